@@ -16,10 +16,10 @@ var theHouse = house{
 	floors: map[string]int{
 		"internal/saturate": -1, // beneath all: what the language lacks
 		"bucket":            0, "window": 0, "gossip": 0, "internal/heavy": 0,
-		"cluster": 1, "internal/redistest": 1, "internal/table": 1, "internal/statefile": 1, "docs/picture": 1, "internal/proxytest": 1,
+		"cluster": 1, "internal/testkit/redistest": 1, "internal/table": 1, "internal/statefile": 1, "docs/picture": 1, "internal/testkit/proxytest": 1,
 		"cluster/memnet": 2, "internal/engine": 2,
 		".": 3, "internal/sim": 3,
-		"httplimit": 4, "client": 4, "strict": 4, "metrics": 4, "internal/takertest": 4, "internal/arrivals": 4,
+		"httplimit": 4, "client": 4, "strict": 4, "metrics": 4, "internal/testkit/takertest": 4, "internal/arrivals": 4,
 		"rules": 5, "grpclimit": 5, "envoy": 5, // rules say what httplimit takes
 		"cmd/stint/internal/daemon": 6, "cmd/stint/internal/load": 6, "cmd/stint/internal/fleet": 6,
 		"cmd/stint": 7,
@@ -50,7 +50,7 @@ var theHouse = house{
 		"After", "AfterFunc", "LoadLocation", "Local", "NewTicker", "NewTimer", "Now", "Since", "Sleep", "Tick", "Until",
 	},
 	goroutines: []string{
-		".", "client", "cluster", "cluster/memnet", "internal/takertest", "strict", "cmd/stint", "cmd/stint/internal/daemon", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
+		".", "client", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "cmd/stint/internal/daemon", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 	},
 	locks: []string{
 		".", "client", "cluster", "cluster/memnet", "internal/table", "rules", "strict", "cmd/stint", "cmd/stint/internal/load", "cmd/stint/internal/fleet",

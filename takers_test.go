@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/takertest"
+	"github.com/stint-go/stint/internal/testkit/takertest"
 )
 
 // The suite of all Takers, in memory: a node in each mode, and three that share.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/bench/internal/result"
-	"github.com/stint-go/stint/internal/redistest"
+	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
 // slice is how long a peer has in a round.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-go/stint/internal/proxytest"
+	"github.com/stint-go/stint/internal/testkit/proxytest"
 )
 
 // The clients in docs/clients.md that are not in Go do what it says: they wait, and come back.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stint-go/stint/internal/proxytest"
+	"github.com/stint-go/stint/internal/testkit/proxytest"
 )
 
 // proxies are the real ones, each in front of a server at backend.

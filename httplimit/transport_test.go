@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/proxytest"
+	"github.com/stint-go/stint/internal/testkit/proxytest"
 )
 
 // baseFunc answers without a network.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/redistest"
+	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
 // BenchmarkTake is takes by so many callers, of each algorithm; Bare is EVALSHA of a script

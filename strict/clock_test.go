@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/redistest"
+	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
 // TestClocksApart: clients whose clocks are hours apart share one exact limit, for only

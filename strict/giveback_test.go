@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/redistest"
+	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
 // faulty is a client that cannot reach some keys.

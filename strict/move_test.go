@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/redistest"
+	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
 // A slot moves, to and fro, while nodes push what they owe and hold: what is kept beside a key

@@ -9,7 +9,7 @@ import (
 
 	"github.com/redis/rueidis"
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/redistest"
+	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
 // open is a Store on a server, closed with the test.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
-	"github.com/stint-go/stint/internal/redistest"
-	"github.com/stint-go/stint/internal/takertest"
+	"github.com/stint-go/stint/internal/testkit/redistest"
+	"github.com/stint-go/stint/internal/testkit/takertest"
 	"github.com/stint-go/stint/strict"
 )
 

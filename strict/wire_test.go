@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/redistest"
+	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
 // TestWire: a take costs at most 200 bytes on the wire, both ways together.

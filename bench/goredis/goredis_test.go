@@ -9,8 +9,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/redistest"
-	"github.com/stint-go/stint/internal/takertest"
+	"github.com/stint-go/stint/internal/testkit/redistest"
+	"github.com/stint-go/stint/internal/testkit/takertest"
 	"github.com/stint-go/stint/strict"
 )
 

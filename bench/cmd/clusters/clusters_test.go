@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint/bench/internal/result"
-	"github.com/stint-go/stint/internal/redistest"
+	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
 // Every contestant does everything, and admits something everywhere.

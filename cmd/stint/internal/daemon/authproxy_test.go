@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/stint-go/stint/internal/proxytest"
+	"github.com/stint-go/stint/internal/testkit/proxytest"
 )
 
 // snippet is the code of a language in docs/forward-auth.md, with addresses of this test.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/takertest"
+	"github.com/stint-go/stint/internal/testkit/takertest"
 )
 
 // A wreck is a Taker that gets one thing wrong, and the case that must find it.
