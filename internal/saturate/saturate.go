@@ -1,10 +1,9 @@
-// Package saturate adds numbers that stay at the end of their range instead of wrapping
-// around. It lies beneath all floors.
+// Package saturate provides int64 arithmetic that clamps on overflow instead of wrapping.
 package saturate
 
 import "math"
 
-// Add is a + b.
+// Add returns a + b, clamped to the range of int64.
 func Add(a, b int64) int64 {
 	if c := a + b; (c > a) == (b > 0) {
 		return c
@@ -15,7 +14,7 @@ func Add(a, b int64) int64 {
 	return math.MinInt64
 }
 
-// Sub is a − b.
+// Sub returns a − b, clamped to the range of int64.
 func Sub(a, b int64) int64 {
 	if c := a - b; (c < a) == (b > 0) {
 		return c
