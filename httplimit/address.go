@@ -62,7 +62,7 @@ func (o AddressOptions) compile() (*addressed, error) {
 	for i, p := range a.trusted {
 		switch {
 		case !p.IsValid():
-			fault("Trusted[%d] is no network: use netip.MustParsePrefix(\"10.0.0.0/8\") and the like", i)
+			fault("Trusted[%d] is not a valid network: use a prefix such as netip.MustParsePrefix(\"10.0.0.0/8\")", i)
 		case p.Addr().Is4In6() && p.Bits() >= 96:
 			a.trusted[i] = netip.PrefixFrom(p.Addr().Unmap(), p.Bits()-96)
 		}

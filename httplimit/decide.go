@@ -19,7 +19,7 @@ func (m *limiter) decide(ctx context.Context, rulings []Ruling) (ok bool, err er
 	for i := range rulings {
 		if r := &rulings[i]; r.DryRun {
 			if err := m.take(ctx, r); err != nil { // which must not touch the request
-				m.warn(ctx, "no decision of a dry run", &Verdict{OK: true, Err: err})
+				m.warn(ctx, "dry-run rate limit check failed", &Verdict{OK: true, Err: err})
 			}
 		}
 	}
@@ -93,7 +93,7 @@ func (m *limiter) giveBack(ctx context.Context, rulings []Ruling) {
 			_, err = m.node.Return(ctx, r.Key, r.Policy, r.N)
 		}
 		if err != nil {
-			m.warn(ctx, "a request that was not done stays charged", &Verdict{Err: err})
+			m.warn(ctx, "refund for an unserved request failed", &Verdict{Err: err})
 		}
 	}
 }

@@ -51,19 +51,19 @@ func (h *Headers) check(f *faults) {
 	for _, d := range h.Dialects {
 		oneOf(f, "Headers.Dialects", d, Draft11, Draft06, XRateLimit, NoHeaders)
 		if d == "" {
-			f.add("Headers.Dialects has an empty name: leave it out")
+			f.add("Headers.Dialects has an empty name: remove it")
 		}
 	}
 	has := func(d Dialect) bool { return slices.Contains(h.Dialects, d) }
 	if has(NoHeaders) && len(h.Dialects) > 1 {
-		f.add("Headers.Dialects has none and others: leave one out")
+		f.add("Headers.Dialects combines none with other formats: use none by itself or remove it")
 	}
 	oneOf(f, "Headers.Reset", h.Reset, ResetUnix, ResetDelta, ResetUnixMS, ResetRFC3339)
 	if (h.Reset != "") != has(XRateLimit) {
-		f.add("Headers.Reset is %q: %s needs one, and nothing else does", h.Reset, XRateLimit)
+		f.add("Headers.Reset is %q: it is required with %s and must be empty otherwise", h.Reset, XRateLimit)
 	}
 	if h.Backoff && !has(XRateLimit) {
-		f.add("Headers.Backoff goes with %s", XRateLimit)
+		f.add("Headers.Backoff requires %s in Headers.Dialects", XRateLimit)
 	}
 }
 

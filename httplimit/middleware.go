@@ -52,7 +52,7 @@ type rule struct {
 func (m *limiter) prepare() error {
 	var f faults
 	if m.taker == nil {
-		f.add("no taker: give a *stint.Node, or a client")
+		f.add("taker is nil: pass a *stint.Node or a client")
 	}
 	m.check(&f)
 	if err := f.err(); err != nil {
@@ -127,7 +127,7 @@ func (h *handler) admit(w http.ResponseWriter, r *http.Request, v *Verdict) {
 	delay := v.delay()
 	if pause(r.Context(), delay) != nil {
 		h.giveBack(r.Context(), v.Rulings)
-		h.unavailable(w, r, delay, "The turn of this request does not come in time: try again.")
+		h.unavailable(w, r, delay, "The request would time out in the rate limit queue: try again.")
 		return
 	}
 	h.next.ServeHTTP(w, r)
@@ -144,7 +144,7 @@ func (h *handler) carry(w http.ResponseWriter, r *http.Request, rulings []Ruling
 	case v.Err != nil && h.FailedHandler != nil:
 		h.FailedHandler.ServeHTTP(w, r)
 	case v.Err != nil && !v.OK:
-		h.unavailable(w, r, 0, "The rate limiter cannot decide at the moment: try again.")
+		h.unavailable(w, r, 0, "The rate limiter is temporarily unavailable: try again.")
 	case !v.OK:
 		h.Denied.ServeHTTP(w, r)
 	default:
@@ -199,11 +199,11 @@ func (m *limiter) report(r *http.Request, v *Verdict) {
 	}
 	ctx := r.Context()
 	if v.Err != nil {
-		m.warn(ctx, "no decision", v)
+		m.warn(ctx, "rate limit check failed", v)
 	} else if !v.OK && m.Logger.Enabled(ctx, slog.LevelDebug) {
-		m.Logger.DebugContext(ctx, "request refused", "verdict", v)
+		m.Logger.DebugContext(ctx, "request denied", "verdict", v)
 	} else if m.Logger.Enabled(ctx, slog.LevelDebug) && v.WouldRefuse() != nil {
-		m.Logger.DebugContext(ctx, "request would be refused", "verdict", v)
+		m.Logger.DebugContext(ctx, "request would be denied", "verdict", v)
 	}
 }
 

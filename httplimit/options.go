@@ -110,9 +110,9 @@ func (f *faults) add(format string, args ...any) {
 func (o *Options) check(f *faults) {
 	switch {
 	case len(o.Rules) == 0 && o.Choose == nil:
-		f.add("no Rules: give one at least, or Choose")
+		f.add("no Rules: add at least one rule or set Choose")
 	case len(o.Rules) > 0 && o.Choose != nil:
-		f.add("Rules and Choose: give one of them")
+		f.add("Rules and Choose are both set: use only one")
 	}
 	for i := range o.Rules {
 		if err := o.Rules[i].Limit.Validate(); err != nil {
@@ -120,7 +120,7 @@ func (o *Options) check(f *faults) {
 		}
 		name := called(o.Rules[i].Limit)
 		if slices.ContainsFunc(o.Rules[:i], func(r Rule) bool { return called(r.Limit) == name }) {
-			f.add("Rules[%d] has the limit %s, as a rule before it: give it another Name, or their keys are counted together", i, name)
+			f.add("Rules[%d] repeats the limit %s of an earlier rule and would share its counts: give it a different Name", i, name)
 		}
 	}
 	oneOf(f, "Failed", o.Failed, FailOpen, FailClosed)

@@ -111,7 +111,7 @@ func sentence(r *Ruling) string {
 	case r.Policy.Events == 0:
 		return "Requests are blocked."
 	case r.RetryAfter == stint.Never:
-		return fmt.Sprintf("The limit of %s can never admit this request: it costs more than that holds.", r.Policy)
+		return fmt.Sprintf("The request costs more than the limit of %s can ever allow.", r.Policy)
 	}
 	return fmt.Sprintf("The limit of %s is used up: try again in %d s.", r.Policy, max(ceil(r.RetryAfter, time.Second), 1))
 }

@@ -104,7 +104,7 @@ func (t *Transport) turn(r *http.Request) error {
 		key = t.Key(r)
 	}
 	if err := t.Limit.Wait(r.Context(), key, 1); err != nil {
-		return fmt.Errorf("waiting for the limit of %q: %w", key, err)
+		return fmt.Errorf("waiting for the rate limit on %q: %w", key, err)
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func again(r *http.Request) (*http.Request, error) {
 	if r.GetBody != nil {
 		body, err := r.GetBody()
 		if err != nil {
-			return nil, fmt.Errorf("the body, once more: %w", err)
+			return nil, fmt.Errorf("reopening the request body for a retry: %w", err)
 		}
 		next.Body = body
 	}
@@ -159,7 +159,7 @@ func again(r *http.Request) (*http.Request, error) {
 // inTime says why a wait cannot end before the deadline.
 func inTime(ctx context.Context, wait time.Duration) error {
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < wait {
-		return fmt.Errorf("the server refuses: %w", &stint.WaitError{Wait: wait})
+		return fmt.Errorf("retrying a request that the server denied: %w", &stint.WaitError{Wait: wait})
 	}
 	return nil
 }

@@ -30,57 +30,57 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 func seconds(d time.Duration) float64 { return d.Seconds() }
 
 var nodeFigures = []figure{
-	gauge("nodes", "Nodes alive as this one sees it, itself included.", func(s *stint.Stats) float64 { return float64(s.Nodes) }),
-	gauge("joining", "1 until the counts of the peers are here.", func(s *stint.Stats) float64 { return number(s.Joining) }),
-	gauge("missing_parts", "Of 64 parts of the keys, how many could not be had from any peer when the node joined.",
+	gauge("nodes", "Live nodes known to this node, including itself.", func(s *stint.Stats) float64 { return float64(s.Nodes) }),
+	gauge("joining", "1 while the node waits for state transfer from its peers.", func(s *stint.Stats) float64 { return number(s.Joining) }),
+	gauge("missing_parts", "Parts of the key space, out of 64, that no peer could transfer when the node joined.",
 		func(s *stint.Stats) float64 { return float64(s.Missing) }),
 
-	gauge("limits", "Limits in force.", func(s *stint.Stats) float64 { return float64(len(s.Limits)) }),
-	gauge("keys", "Keys remembered.", func(s *stint.Stats) float64 { return float64(s.Keys) }),
-	gauge("keys_max", "Keys that may be remembered.", func(s *stint.Stats) float64 { return float64(s.MaxKeys) }),
-	gauge("table_bytes", "Memory that the counts of all keys take, about.", func(s *stint.Stats) float64 { return float64(s.TableBytes) }),
-	gauge("holds", "Holds that are open.", func(s *stint.Stats) float64 { return float64(s.Holds) }),
-	gauge("bans", "Bans in force.", func(s *stint.Stats) float64 { return float64(s.Bans) }),
-	count("evicted_keys_total", "Keys dropped for others although they carried something.", func(s *stint.Stats) int64 { return s.Evicted }),
-	count("overflowed_takes_total", "Takes of keys that found no room, decided on one count a limit.", func(s *stint.Stats) int64 { return s.Overflowed }),
+	gauge("limits", "Active limits.", func(s *stint.Stats) float64 { return float64(len(s.Limits)) }),
+	gauge("keys", "Keys tracked in memory.", func(s *stint.Stats) float64 { return float64(s.Keys) }),
+	gauge("keys_max", "Maximum number of keys tracked in memory.", func(s *stint.Stats) float64 { return float64(s.MaxKeys) }),
+	gauge("table_bytes", "Approximate memory used by the key table.", func(s *stint.Stats) float64 { return float64(s.TableBytes) }),
+	gauge("holds", "Open holds.", func(s *stint.Stats) float64 { return float64(s.Holds) }),
+	gauge("bans", "Active bans.", func(s *stint.Stats) float64 { return float64(s.Bans) }),
+	count("evicted_keys_total", "Keys evicted from a full table while they still had usage.", func(s *stint.Stats) int64 { return s.Evicted }),
+	count("overflowed_takes_total", "Takes decided on a limit's shared overflow bucket because the table was full.", func(s *stint.Stats) int64 { return s.Overflowed }),
 
-	gauge("log_entries", "Entries kept for peers that have not acknowledged them.", func(s *stint.Stats) float64 { return float64(s.LogEntries) }),
-	gauge("log_bytes", "Memory that they take, about.", func(s *stint.Stats) float64 { return float64(s.LogBytes) }),
-	gauge("batch_gap_seconds", "Least time between two batches to a peer.", func(s *stint.Stats) float64 { return seconds(s.Gap) }),
-	gauge("clock_skew_seconds", "This node's wall clock less cluster time, by which windows are cut.", func(s *stint.Stats) float64 { return seconds(s.Skew) }),
-	count("forgiven_events_total", "Events not charged because they came late, or not told to peers away too long.", func(s *stint.Stats) int64 { return s.Forgiven }),
-	count("lost_drains_total", "Steps of peers' logs that could no longer be had.", func(s *stint.Stats) int64 { return s.Lost }),
-	count("dropped_events_total", "Events of peers under limits that found no room.", func(s *stint.Stats) int64 { return s.Dropped }),
-	count("dropped_records_total", "Holds and bans of peers that found no room.", func(s *stint.Stats) int64 { return s.Unheld }),
-	count("malformed_frames_total", "Frames of peers that could not be read.", func(s *stint.Stats) int64 { return s.Malformed }),
+	gauge("log_entries", "Replication log entries that peers have not yet acknowledged.", func(s *stint.Stats) float64 { return float64(s.LogEntries) }),
+	gauge("log_bytes", "Approximate memory used by the replication log.", func(s *stint.Stats) float64 { return float64(s.LogBytes) }),
+	gauge("batch_gap_seconds", "Batch interval: the average time between batches to a peer at the maximum send rate.", func(s *stint.Stats) float64 { return seconds(s.Gap) }),
+	gauge("clock_skew_seconds", "This node's wall clock minus cluster time, to which windows are aligned.", func(s *stint.Stats) float64 { return seconds(s.Skew) }),
+	count("forgiven_events_total", "Events discarded because they arrived late or a peer was unreachable for too long.", func(s *stint.Stats) int64 { return s.Forgiven }),
+	count("lost_drains_total", "Records of peers' replication logs that this node missed and cannot recover.", func(s *stint.Stats) int64 { return s.Lost }),
+	count("dropped_events_total", "Events from peers dropped because this node had no capacity for their limits.", func(s *stint.Stats) int64 { return s.Dropped }),
+	count("dropped_records_total", "Holds and bans from peers dropped because this node was at capacity.", func(s *stint.Stats) int64 { return s.Unheld }),
+	count("malformed_frames_total", "Frames from peers that could not be decoded.", func(s *stint.Stats) int64 { return s.Malformed }),
 }
 
 // The metrics that have a label, or may not be there.
 var (
-	takes     = desc("takes_total", "Events asked for, by limit, by what was answered, and by who decided.", "limit", "result", "source")
-	remaining = desc("remaining_ratio", "Admitted takes by what they left of the limit, from 0, nothing, to 1. From 15,000 takes a second on it is estimated from a sample.", "limit")
-	bound     = desc("overshoot_bound_events", "By how many events a key may exceed the limit, because of what this node has not heard.", "limit")
-	excess    = desc("overshoot_excess_events", "By how many events the key stood beyond the limit that was overspent most, in the last 10 to 20 s.", "limit")
+	takes     = desc("takes_total", "Events requested, by limit, result and decision source.", "limit", "result", "source")
+	remaining = desc("remaining_ratio", "Fraction of the limit remaining after each allowed take, from 0 to 1. Sampled above 15,000 takes per second.", "limit")
+	bound     = desc("overshoot_bound_events", "Upper bound on the events by which a key can exceed the limit because of usage not yet replicated to this node.", "limit")
+	excess    = desc("overshoot_excess_events", "Largest number of events by which a key exceeded the limit in the last 10 to 20 s.", "limit")
 
-	peers      = desc("peers", "Other nodes by their state; in_step are those alive whose news comes through, both ways.", "state")
-	peerLag    = desc("peer_lag_seconds", "Age of the peer's newest news when it was applied, or for how long more is overdue.", "peer")
-	peerWorst  = desc("peer_lag_worst_seconds", "Age of the peer's oldest news when it was applied, in the last 10 to 20 s.", "peer")
-	peerLog    = desc("peer_backlog_entries", "Entries that the peer has not acknowledged.", "peer")
+	peers      = desc("peers", "Other nodes by state; in_step counts live peers with a replication session in both directions.", "state")
+	peerLag    = desc("peer_lag_seconds", "Replication lag of the peer's latest update, or how long the next one is overdue.", "peer")
+	peerWorst  = desc("peer_lag_worst_seconds", "Highest replication lag of the peer in the last 10 to 20 s.", "peer")
+	peerLog    = desc("peer_backlog_entries", "Replication log entries that the peer has not acknowledged.", "peer")
 	peerOut    = desc("peer_sent_bytes_total", "Bytes sent to the peer.", "peer")
 	peerIn     = desc("peer_received_bytes_total", "Bytes received from the peer.", "peer")
-	peerRedial = desc("peer_reconnects_total", "How often the link to the peer was made anew.", "peer")
+	peerRedial = desc("peer_reconnects_total", "Reconnections to the peer.", "peer")
 
-	storeErrors   = desc("strict_errors_total", "Calls that the strict store failed, by cause.", "cause")
-	storeAway     = desc("strict_away", "1 while the strict store is not asked, because it failed too often in a row.")
-	storeTime     = desc("strict_duration_seconds", "How long the strict store took to answer; calls that it failed do not count.")
-	storeFell     = desc("strict_fallback_events_total", "Events decided on in place of the strict store, by the on_failure of their limits.", "choice")
-	storeOwed     = desc("strict_owed_events", "Events admitted in place of the strict store that it must still be told.")
-	storeOwedKeys = desc("strict_owed_keys", "Keys that they are of.")
-	storeUnpaid   = desc("strict_unpaid_events_total", "Events admitted in its place that it will never be told: there was no room to remember them.")
+	storeErrors   = desc("strict_errors_total", "Failed calls to the strict store, by cause.", "cause")
+	storeAway     = desc("strict_away", "1 while the strict store's circuit breaker is open after consecutive failures.")
+	storeTime     = desc("strict_duration_seconds", "Latency of successful calls to the strict store.")
+	storeFell     = desc("strict_fallback_events_total", "Events decided without the strict store, by on_failure policy.", "choice")
+	storeOwed     = desc("strict_owed_events", "Events allowed without the strict store and not yet written to it.")
+	storeOwedKeys = desc("strict_owed_keys", "Keys with pending writes to the strict store.")
+	storeUnpaid   = desc("strict_unpaid_events_total", "Events never written to the strict store because the pending write queue was full.")
 
-	reloads      = desc("reloads_total", "How often the rules were read anew, by how it went.", "result")
-	reloadFailed = desc("reload_failed", "1 if the rules could not be read anew the last time; those from before are in force.")
-	wouldDeny    = desc("would_deny_total", "Events that would have been refused if it were not for a dry run.", "limit")
+	reloads      = desc("reloads_total", "Rules reloads, by result.", "result")
+	reloadFailed = desc("reload_failed", "1 if the last rules reload failed and the previous rules are still active.")
+	wouldDeny    = desc("would_deny_total", "Events that a dry run would have denied.", "limit")
 )
 
 var labelled = []*prometheus.Desc{

@@ -34,7 +34,7 @@ func (f Faults) Error() string {
 	lines := make([]string, 0, len(f))
 	for i, fault := range f {
 		if i == maxFaults {
-			lines = append(lines, fmt.Sprintf("%s: and %d faults more", fault.File, len(f)-i))
+			lines = append(lines, fmt.Sprintf("%s: and %d more errors", fault.File, len(f)-i))
 			break
 		}
 		lines = append(lines, fault.Error())
@@ -67,7 +67,7 @@ func oneOf(word string, words []string) string {
 	case best != "":
 		return fmt.Sprintf("did you mean %s?", best)
 	case len(words) == 0:
-		return "there are none: write one first"
+		return "none are defined: define one first"
 	case len(words) > most:
 		return fmt.Sprintf("use one of %s, … (%d more)", strings.Join(words[:most], ", "), len(words)-most)
 	}

@@ -75,7 +75,7 @@ func way(path string) (names []string, err error) {
 			continue
 		}
 		if names = append(names, next); len(names) > maxLinks {
-			return names, errors.New("too many symlinks on the way to " + path)
+			return names, errors.New("too many symlinks in " + path)
 		}
 		if !filepath.IsAbs(target) {
 			target = filepath.Join(done, target)

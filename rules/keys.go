@@ -36,10 +36,10 @@ type keyPart struct {
 
 // keyParts reads a key: one part, or several that make a key together.
 func (p *parser) keyParts(e entry, words []string) (parts []keyPart) {
-	want := "one of " + strings.Join(words, ", ") + ", with the name of a header after the last two"
+	want := "one of " + strings.Join(words, ", ") + "; the last two take a header name"
 	nodes := p.items(e.value, e.field, want)
 	if e.value.Kind == sequence && (len(nodes) == 0 || len(nodes) > maxItems) {
-		p.fault(e.value, e.field, "%d parts: write 1 to %d", len(nodes), maxItems)
+		p.fault(e.value, e.field, "key has %d parts: use 1 to %d", len(nodes), maxItems)
 	}
 	for i, n := range nodes {
 		field := e.field
@@ -54,9 +54,9 @@ func (p *parser) keyParts(e entry, words []string) (parts []keyPart) {
 		kind := keyKind(slices.Index(keyWords, word))
 		switch takes := kind == byHeader || kind == bySecret; {
 		case !slices.Contains(words, word):
-			p.fault(n, field, "unknown %s: %s", quote(word), oneOf(word, words))
+			p.fault(n, field, "unknown key part %s: %s", quote(word), oneOf(word, words))
 		case !takes && rest != "":
-			p.fault(n, field, "%s after %s: leave it out", quote(rest), word)
+			p.fault(n, field, "unexpected %s after %s: remove it", quote(rest), word)
 		case takes:
 			name := *n
 			name.Value = strings.TrimSpace(rest)
@@ -79,7 +79,7 @@ func (p *parser) header(n node, field string) string {
 	if strings.ContainsFunc(name, func(c rune) bool {
 		return !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '-' || c == '_')
 	}) {
-		p.fault(n, field, "%s is no header: write letters, digits and hyphens, such as X-Api-Key", quote(name))
+		p.fault(n, field, "%s is not a valid header name: use letters, digits and hyphens, such as X-Api-Key", quote(name))
 		return ""
 	}
 	return http.CanonicalHeaderKey(name)
@@ -110,10 +110,10 @@ func (p *parser) dryRun(e entry) { p.set.dry = p.boolean(e.value, e.field) }
 func (p *parser) callerKey(n node, field string) (string, bool) {
 	switch {
 	case len(n.Value) > maxCaller:
-		p.fault(n, field, "a caller of %d bytes: use at most %d", len(n.Value), maxCaller)
+		p.fault(n, field, "caller is %d bytes long: use at most %d", len(n.Value), maxCaller)
 		return "", false
 	case n.Value == "":
-		p.fault(n, field, "an empty caller: write a key or an address")
+		p.fault(n, field, "caller is empty: use a key or an address")
 		return "", false
 	}
 	network, ok := parseNetwork(n.Value)
@@ -121,7 +121,7 @@ func (p *parser) callerKey(n node, field string) (string, bool) {
 	case !ok:
 		return n.Value, true
 	case network.Bits() < p.set.clientBits(network.Addr()):
-		p.fault(n, field, "%s is a network of many callers: write an address, or use allow and block", network)
+		p.fault(n, field, "%s covers more than one caller: use a single address, or list the network under allow or block", network)
 		return "", false
 	}
 	return p.set.addressKey(network.Addr()), true

@@ -22,13 +22,13 @@ type rule struct {
 
 // limits reads the limits with names.
 func (p *parser) limits(e entry) {
-	for _, l := range p.entries(e.value, e.field, "NAME: RATE, a line for each") {
+	for _, l := range p.entries(e.value, e.field, "one NAME: RATE per line") {
 		if l.name == tierWord {
-			p.fault(l.at, l.field, "%s stands for the limits of the caller's tier: choose another name", tierWord)
+			p.fault(l.at, l.field, "%s is reserved for the limits of the caller's tier: choose another name", tierWord)
 			continue
 		}
 		if l.name == "" {
-			p.fault(l.at, l.field, "a limit without a name: write one, such as api")
+			p.fault(l.at, l.field, "limit name is empty: use a name such as api")
 			continue
 		}
 		if l.value.Kind == mapping {
@@ -52,7 +52,7 @@ func (p *parser) limitMapping(e entry) {
 		"overrides": func(sub entry) { overrides = &sub },
 	}, inText)
 	if text == nil {
-		p.fault(e.at, e.field, "limit is missing: write limit: RATE, such as 100/min, or unlimited, or blocked")
+		p.fault(e.at, e.field, "limit is missing: add limit: RATE, such as 100/min, unlimited or blocked")
 		return
 	}
 	i, ok := p.add(text.value, text.field, e.name, true)
@@ -71,13 +71,13 @@ func inText(word string) string {
 		"rate", "events", "per", "period", "burst", "algorithm", "calendar", "zone", "mode", "on_failure", "near", "name",
 	}
 	if slices.Contains(words, word) {
-		return "all of a limit is one text: write limit: 100/min burst=20 mode=local"
+		return "put it in the limit string, as in limit: 100/min burst=20 mode=local"
 	}
 	return ""
 }
 
 func (p *parser) overrides(i int, name string, dry bool, e entry) {
-	for _, o := range p.entries(e.value, e.field, "CALLER: RATE, a line for each") {
+	for _, o := range p.entries(e.value, e.field, "one CALLER: RATE per line") {
 		key, ok := p.callerKey(o.at, o.field)
 		if !ok {
 			continue
@@ -125,7 +125,7 @@ func overrideName(limit, key string) string {
 // add reads the text of a limit and gives it a place. A name in the text must be the given
 // one, if that is fixed, and goes before it otherwise.
 func (p *parser) add(n node, field, name string, fixed bool) (i int, ok bool) {
-	text, ok := p.word(n, field, "a rate such as 100/min, or unlimited, or blocked")
+	text, ok := p.word(n, field, "a rate such as 100/min, unlimited or blocked")
 	if !ok {
 		return 0, false
 	}
@@ -135,7 +135,7 @@ func (p *parser) add(n node, field, name string, fixed bool) (i int, ok bool) {
 		return 0, false
 	}
 	if fixed && l.Name != "" && l.Name != name {
-		p.fault(n, field, "two names, %s and %s: leave name= out", quote(name), quote(l.Name))
+		p.fault(n, field, "conflicting names %s and %s: remove name=", quote(name), quote(l.Name))
 		return 0, false
 	}
 	if l.Name == "" {
@@ -152,12 +152,12 @@ func (p *parser) add(n node, field, name string, fixed bool) (i int, ok bool) {
 func (p *parser) place(n node, field string, r rule) (i int, ok bool) {
 	name := r.limit.Name
 	if j, taken := p.names[name]; taken {
-		p.fault(n, field, "limit %s is there already, in line %d: give this one another name by name=", quote(name), p.set.limits[j].line)
+		p.fault(n, field, "limit %s is already defined on line %d: rename this one with name=", quote(name), p.set.limits[j].line)
 		return 0, false
 	}
 	if len(p.set.limits) >= MaxLimits { // case 29
 		if !p.tooMany {
-			p.fault(n, field, "more than %d limits: make the caller the key of one limit, and not a limit of each caller", MaxLimits)
+			p.fault(n, field, "more than %d limits: use one limit keyed by caller instead of one limit per caller", MaxLimits)
 		}
 		p.tooMany = true
 		return 0, false

@@ -65,15 +65,15 @@ func (p *parser) listing(e entry, allowed bool) {
 		l := &p.set.lists
 		switch {
 		case !isNetwork && looksLikeNetwork(text):
-			p.fault(n, field, "%s is no network: write one such as 10.0.0.0/8 or 2001:db8::/32", quote(text))
+			p.fault(n, field, "%s is not a valid network: use CIDR notation, such as 10.0.0.0/8 or 2001:db8::/32", quote(text))
 		case !isNetwork:
 			if before, twice := l.keys[text]; twice && before != allowed {
-				p.fault(n, field, "%s is allowed and blocked: keep one", quote(text))
+				p.fault(n, field, "%s is in both allow and block: remove one", quote(text))
 			}
 			set(&l.keys, text, allowed)
 		default:
 			if before, twice := l.networks[network]; twice && before != allowed {
-				p.fault(n, field, "%s is allowed and blocked: keep one", network)
+				p.fault(n, field, "%s is in both allow and block: remove one", network)
 			}
 			set(&l.networks, network, allowed)
 			l.note(network)
@@ -139,7 +139,7 @@ func (p *parser) networks(e entry) (all []netip.Prefix) {
 		}
 		network, ok := parseNetwork(text)
 		if !ok {
-			p.fault(n, index(e.field, i), "%s is no network: write one such as 10.0.0.0/8 or 2001:db8::/32", quote(text))
+			p.fault(n, index(e.field, i), "%s is not a valid network: use CIDR notation, such as 10.0.0.0/8 or 2001:db8::/32", quote(text))
 			continue
 		}
 		all = append(all, network)

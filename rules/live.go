@@ -98,12 +98,12 @@ func (l *Live) Reload() (changed bool, err error) {
 	if err != nil {
 		s.Failed++
 		s.LastError = err.Error()
-		l.log.Error("rules not taken: those in force stay", "file", l.path, "err", err)
+		l.log.Error("rules reload failed: keeping previous rules", "file", l.path, "err", err)
 	} else {
 		s.Reloads++
 		s.LastError = ""
 		limits, tiers, routes := l.Set().Size()
-		l.log.Info("rules reread", "file", l.path, "changed", changed, "limits", limits, "tiers", tiers, "routes", routes)
+		l.log.Info("rules reloaded", "file", l.path, "changed", changed, "limits", limits, "tiers", tiers, "routes", routes)
 	}
 	l.stats.Store(&s)
 	return changed, err
@@ -152,7 +152,7 @@ func (l *Live) applyLocked(set *Set) ([]*stint.Limiter, error) {
 		old, known := before[r.limit.Name]
 		switch {
 		case slices.Contains(l.opts.Reserved, r.limit.Name):
-			return nil, r.fault(set.file, errors.New("the program has a limit of this name, by --limit or by itself: choose another name"))
+			return nil, r.fault(set.file, errors.New("this limit name is reserved by the program or its --limit flag: choose another name"))
 		case known && old == r.limit:
 			continue
 		case known:

@@ -62,7 +62,7 @@ func Middleware(taker stint.Taker, rules Decider, identify Identify, options htt
 	}, nil
 }
 
-var errRules = errors.New("rules: options.Rules and Choose are for the rules to say: leave them out")
+var errRules = errors.New("rules: options.Rules and options.Choose conflict with the rules file: leave them unset")
 
 type verdictKey struct{}
 
@@ -77,7 +77,7 @@ func From(ctx context.Context) *Verdict {
 func refuse(w http.ResponseWriter, _ *http.Request) {
 	text, err := json.Marshal(map[string]any{
 		"type": "about:blank", "title": http.StatusText(http.StatusForbidden), "status": http.StatusForbidden,
-		"detail": "Requests of this caller are blocked.",
+		"detail": "Requests from this caller are blocked.",
 	})
 	if err != nil { // of words and numbers
 		text = nil

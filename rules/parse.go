@@ -92,9 +92,9 @@ var fields = []struct {
 }
 
 func (p *parser) top(n *yaml.Node) {
-	const want = "limits, tiers, routes and so on, each with a colon"
+	const want = "a mapping with fields such as limits, tiers and routes"
 	if n.Kind == yaml.ScalarNode { // perhaps a file of keys, which no log should have
-		p.fault(n, "", "text without a colon: write %s", want)
+		p.fault(n, "", "found plain text: expected %s", want)
 		return
 	}
 	given := map[string]entry{}
@@ -117,10 +117,10 @@ func (p *parser) top(n *yaml.Node) {
 	}
 	p.addresses(n)
 	if t := p.set.tiers; len(t) > 0 && p.set.defaultTier == "" && p.faultless("default_tier") {
-		p.fault(tiersAt, "default_tier", "missing: name the tier of callers who have none, one of %s", listOf(t))
+		p.fault(tiersAt, "default_tier", "required with tiers: set it to one of %s", listOf(t))
 	}
 	if len(p.set.limits) == 0 && len(p.faults) == 0 && p.set.lists.empty() {
-		p.fault(n, "", "nothing is limited: write limits, and routes or tiers that name them")
+		p.fault(n, "", "no limits are defined: add limits, and routes or tiers that use them")
 	}
 }
 

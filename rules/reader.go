@@ -31,14 +31,14 @@ func (r *reader) document(text string) node {
 		return nil
 	}
 	if !utf8.ValidString(text) {
-		r.fault(broken(text), "", "not UTF-8 from here on: write the file anew in that encoding")
+		r.fault(broken(text), "", "invalid UTF-8: save the file as UTF-8")
 		return nil
 	}
 	in := yaml.NewDecoder(strings.NewReader(text))
 	var doc, more yaml.Node
 	switch err := in.Decode(&doc); {
 	case errors.Is(err, io.EOF) || err == nil && (len(doc.Content) == 0 || isNull(doc.Content[0])):
-		r.fault(top, "", "the file is empty: write limits and what goes by them; what is in force stays")
+		r.fault(top, "", "the file is empty: define at least one limit")
 		return nil
 	case err != nil:
 		r.syntax(err)
@@ -46,7 +46,7 @@ func (r *reader) document(text string) node {
 	}
 	switch err := in.Decode(&more); {
 	case err == nil:
-		r.fault(&more, "", "a second document begins: keep one, without a line of ---")
+		r.fault(&more, "", "multiple YAML documents: merge them and remove the --- line")
 		return nil
 	case !errors.Is(err, io.EOF):
 		r.syntax(err)
@@ -79,7 +79,7 @@ func (r *reader) syntax(err error) {
 	if load := (*yaml.LoadError)(nil); errors.As(err, &load) {
 		at.Line, at.Column, text = load.Mark.Line, load.Mark.Column, load.Message
 	}
-	r.fault(at, "", "not YAML: %s: mend what stands there or just before; tabs do not indent, and text with \": \" or \" #\" needs quotes", text)
+	r.fault(at, "", "invalid YAML: %s: check this line and the one before; indent with spaces, and quote text that contains \": \" or \" #\"", text)
 }
 
 // plain finds what this file does not take of YAML: what is written once and meant twice, by
@@ -87,11 +87,11 @@ func (r *reader) syntax(err error) {
 func (r *reader) plain(n node) {
 	switch {
 	case n.Kind == yaml.AliasNode:
-		r.fault(n, "", "*%s is an alias: write out what it stands for", n.Value)
+		r.fault(n, "", "YAML alias *%s is not supported: write out the value", n.Value)
 	case n.Anchor != "":
-		r.fault(n, "", "&%s is an anchor, and there are no aliases here: leave it out", n.Anchor)
+		r.fault(n, "", "YAML anchor &%s is not supported: remove it", n.Anchor)
 	case n.Style&yaml.TaggedStyle != 0:
-		r.fault(n, "", "%s is a tag: leave it out", n.Tag)
+		r.fault(n, "", "YAML tag %s is not supported: remove it", n.Tag)
 	}
 	for _, child := range n.Content {
 		r.plain(child)
@@ -109,7 +109,7 @@ type entry struct {
 // entries is the fields of a mapping in their order, each once. What is none is a fault.
 func (r *reader) entries(n node, field, want string) []entry {
 	if n.Kind != yaml.MappingNode {
-		r.fault(n, field, "%s: write %s", form(n), want)
+		r.fault(n, field, "found %s: expected %s", form(n), want)
 		return nil
 	}
 	all := make([]entry, 0, len(n.Content)/2)
@@ -119,10 +119,10 @@ func (r *reader) entries(n node, field, want string) []entry {
 		e := entry{name: at.Value, at: at, value: value, field: join(field, at.Value)}
 		switch line, twice := lines[e.name]; {
 		case at.Kind != yaml.ScalarNode:
-			r.fault(at, field, "%s as a name: write a word", form(at))
+			r.fault(at, field, "found %s: expected a field name", form(at))
 			continue
 		case twice:
-			r.fault(at, e.field, "given twice, in line %d as well: keep one", line)
+			r.fault(at, e.field, "already defined on line %d: remove one", line)
 			continue
 		}
 		lines[e.name] = at.Line
@@ -139,14 +139,14 @@ func (r *reader) items(n node, field, want string) []node {
 	case n.Kind == yaml.ScalarNode && !isNull(n):
 		return []node{n}
 	}
-	r.fault(n, field, "%s: write %s", form(n), want)
+	r.fault(n, field, "found %s: expected %s", form(n), want)
 	return nil
 }
 
 // word is the text of a single value.
 func (r *reader) word(n node, field, want string) (string, bool) {
 	if n.Kind != yaml.ScalarNode || isNull(n) || n.Value == "" {
-		r.fault(n, field, "%s: write %s", form(n), want)
+		r.fault(n, field, "found %s: expected %s", form(n), want)
 		return "", false
 	}
 	return n.Value, true
@@ -154,7 +154,7 @@ func (r *reader) word(n node, field, want string) (string, bool) {
 
 func (r *reader) boolean(n node, field string) bool {
 	if n.Kind != yaml.ScalarNode || n.Tag != "!!bool" {
-		r.fault(n, field, "%s: write true or false", form(n))
+		r.fault(n, field, "found %s: expected true or false", form(n))
 		return false
 	}
 	return strings.EqualFold(n.Value, "true")
@@ -164,7 +164,7 @@ func (r *reader) boolean(n node, field string) bool {
 func (r *reader) integer(n node, field string, least, most int64) (int64, bool) {
 	v, err := strconv.ParseInt(n.Value, 10, 64)
 	if n.Kind != yaml.ScalarNode || n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) != 0 || err != nil || v < least || v > most {
-		r.fault(n, field, "%s: write a whole number, %d to %d", form(n), least, most)
+		r.fault(n, field, "found %s: expected an integer from %d to %d", form(n), least, most)
 		return 0, false
 	}
 	return v, true
@@ -182,7 +182,7 @@ func form(n node) string {
 	case n.Kind == yaml.AliasNode:
 		return "an alias"
 	case isNull(n), n.Value == "":
-		return "nothing is given"
+		return "no value"
 	}
 	return quote(n.Value)
 }

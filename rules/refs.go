@@ -31,7 +31,7 @@ func (p *parser) refs(n node, field, owner string, ofRoute bool) (refs []int) {
 		switch {
 		case !ok:
 		case slices.Contains(refs, ref):
-			p.fault(item, at, "named twice: keep one, and give the route a cost to count more")
+			p.fault(item, at, "limit is listed twice: remove one, and set the route's cost to consume more per request")
 		default:
 			refs = append(refs, ref)
 		}
@@ -53,9 +53,9 @@ func (p *parser) ref(n node, field, name string, ofRoute bool) (int, bool) {
 	switch {
 	case p.broken[text]: // as was said where it stands
 	case text == tierWord && !ofRoute:
-		p.fault(n, field, "a tier within a tier: write its limits")
+		p.fault(n, field, "a tier cannot contain tier: list its limits")
 	case text == tierWord && len(p.set.tiers) == 0:
-		p.fault(n, field, "there are no tiers: write tiers, or leave %s out", tierWord)
+		p.fault(n, field, "no tiers are defined: add tiers or remove %s", tierWord)
 	case text == tierWord:
 		return ofTier, true
 	case isRate(text):
@@ -70,7 +70,7 @@ func (p *parser) ref(n node, field, name string, ofRoute bool) (int, bool) {
 // faults only the first are read.
 func (p *parser) meant(text string, ofRoute bool) string {
 	if len(p.faults) >= maxFaults {
-		return "write it first"
+		return "define it under limits"
 	}
 	words := sorted(append(keysOf(p.names), keysOf(p.broken)...))
 	if ofRoute && len(p.set.tiers) > 0 {

@@ -23,7 +23,7 @@ type route struct {
 }
 
 func (p *parser) routes(e entry) {
-	all := p.entries(e.value, e.field, "PATTERN: LIMITS, a line for each, such as POST /api/search: [tier]")
+	all := p.entries(e.value, e.field, "one PATTERN: LIMITS per line, such as POST /api/search: [tier]")
 	if len(all) > MaxRoutes {
 		p.fault(e.at, e.field, "%d routes: use at most %d", len(all), MaxRoutes)
 		return
@@ -68,14 +68,14 @@ func (p *parser) route(e entry) *route {
 		"dry_run": func(sub entry) { r.dry = p.boolean(sub.value, sub.field) },
 	}, func(word string) string {
 		if word == "limit" || word == "rate" {
-			return "write limits: and a list of names or rates"
+			return "use limits: with a list of names or rates"
 		}
 		return ""
 	})
 	if !limits && len(p.set.tiers) > 0 {
 		r.limits = []int{ofTier}
 	} else if !limits {
-		p.fault(e.at, e.field, "limits is missing: write a list of names or rates, or [] for none")
+		p.fault(e.at, e.field, "limits is missing: add a list of names or rates, or [] for none")
 	}
 	p.affordable(cost, r)
 	return r
@@ -92,7 +92,7 @@ func (p *parser) affordable(at entry, r *route) {
 		for _, j := range all {
 			l := p.set.limits[j].limit
 			if most := cmp.Or(l.Burst, l.Events); most > 0 && r.cost > most {
-				p.fault(at.value, at.field, "%d is more than limit %s ever has, %d: nothing would be admitted; lower the cost, or raise the burst",
+				p.fault(at.value, at.field, "cost %d exceeds the capacity of limit %s (%d), so every request would be denied: lower the cost or raise the burst",
 					r.cost, quote(l.Name), most)
 			}
 		}
@@ -111,15 +111,15 @@ func (p *parser) register(pattern string, lines map[string]int) (why string) {
 		}
 	}()
 	if pattern == "" {
-		return "an empty pattern: write one such as POST /api/search, or default"
+		return "pattern is empty: use a pattern such as POST /api/search, or default"
 	}
 	// net/http takes a method in small letters for one of its own.
 	if method, rest, ok := strings.Cut(pattern, " "); ok && method != strings.ToUpper(method) {
-		return "methods are in capitals: write " + strings.ToUpper(method) + " " + strings.TrimSpace(rest)
+		return "the method must be uppercase: use " + strings.ToUpper(method) + " " + strings.TrimSpace(rest)
 	}
 	host, _, _ := strings.Cut(strings.TrimSpace(pattern[strings.IndexAny(pattern, " \t")+1:]), "/")
 	if plain := plainHost(host); host != plain {
-		return "hosts are in small letters, without a port: write " + quote(plain) + " for " + quote(host)
+		return "the host must be lowercase, without a port or trailing dot: use " + quote(plain) + " instead of " + quote(host)
 	}
 	p.set.hosted = p.set.hosted || host != ""
 	p.set.mux.Handle(pattern, http.NotFoundHandler())
@@ -127,11 +127,11 @@ func (p *parser) register(pattern string, lines map[string]int) (why string) {
 }
 
 func patternFault(pattern, text string, lines map[string]int) string {
-	const remedy = "write METHOD /path, HOST/path or /path, as for net/http, or default"
+	const remedy = "use a net/http pattern (METHOD /path, HOST/path or /path) or default"
 	if m := conflict.FindStringSubmatch(text); m != nil {
 		why := strings.ReplaceAll(strings.TrimSpace(m[2]), ".\n", "\n")
-		return "conflicts with " + quote(m[1]) + " in line " + itoa(lines[m[1]]) + ": " +
-			strings.ReplaceAll(strings.TrimSuffix(why, "."), "\n", "; ") + ": make one of them more special"
+		return "conflicts with " + quote(m[1]) + " on line " + itoa(lines[m[1]]) + ": " +
+			strings.ReplaceAll(strings.TrimSuffix(why, "."), "\n", "; ") + ": make one of them more specific"
 	}
 	_, after, found := strings.Cut(text, "parsing ")
 	if found {
@@ -139,5 +139,5 @@ func patternFault(pattern, text string, lines map[string]int) string {
 			text = reason
 		}
 	}
-	return "no pattern: " + text + ": " + remedy
+	return "invalid pattern: " + text + ": " + remedy
 }

@@ -6,9 +6,9 @@ import "strings"
 
 func (p *parser) tiers(e entry) {
 	p.set.tiers = map[string][]int{}
-	for _, t := range p.entries(e.value, e.field, "TIER: [RATE, …], a line for each") {
+	for _, t := range p.entries(e.value, e.field, "one TIER: [RATE, …] per line") {
 		if t.name == "" || strings.ContainsAny(t.name, " \"'`\\=") {
-			p.fault(t.at, t.field, "%s is no name: write a word without spaces and quotes", quote(t.name))
+			p.fault(t.at, t.field, "%s is not a valid tier name: use a name without spaces, quotes, backslashes or =", quote(t.name))
 			continue
 		}
 		p.set.tiers[t.name] = p.refs(t.value, t.field, t.name, false)
@@ -38,7 +38,7 @@ func (p *parser) tierHeader(e entry) {
 
 // callers says which tier a caller has.
 func (p *parser) callers(e entry) {
-	for _, c := range p.entries(e.value, e.field, "CALLER: TIER, a line for each") {
+	for _, c := range p.entries(e.value, e.field, "one CALLER: TIER per line") {
 		key, ok := p.callerKey(c.at, c.field)
 		if !ok {
 			continue
@@ -55,7 +55,7 @@ func (p *parser) callers(e entry) {
 func (p *parser) list(at node, field string) bool {
 	p.listed++
 	if p.listed == MaxListed+1 {
-		p.fault(at, field, "more than %d in callers, allow and block: use networks, or tell the tier by tier_header", MaxListed)
+		p.fault(at, field, "more than %d entries in callers, allow and block: use networks, or pass the tier in tier_header", MaxListed)
 	}
 	return p.listed <= MaxListed
 }

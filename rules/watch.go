@@ -49,7 +49,7 @@ func (l *Live) Watch(ctx context.Context) error {
 			if !ok {
 				return nil
 			}
-			l.log.Warn("some changes of the rules may have been missed: looking now", "err", err)
+			l.log.Warn("rules watcher failed: checking the file for missed changes", "err", err)
 		case <-quiet.C:
 			first = time.Time{}
 			if gone = !l.look(&f, gone); gone {
@@ -70,7 +70,7 @@ func (l *Live) Watch(ctx context.Context) error {
 func (l *Live) look(f *followed, gone bool) bool {
 	err := f.follow()
 	if err != nil && !gone {
-		l.log.Warn("the rules are not where they were", "file", l.path, "err", err)
+		l.log.Warn("cannot watch rules file: retrying", "file", l.path, "err", err)
 	}
 	if l.differs() {
 		l.Reload()

@@ -39,7 +39,7 @@ type reply struct {
 	swap  swap  // of statusChanged: all but the new
 }
 
-var errReply = errors.New("a script's answer is cut short: is another version of Stint using the same prefix?")
+var errReply = errors.New("truncated script reply: check whether another version of Stint uses the same prefix")
 
 // reader takes an answer apart. What is missing reads as 0 and makes it short.
 type reader struct {

@@ -9,7 +9,7 @@ import (
 // had changed: once, unless two clients with different limits under one name go on.
 const rounds = 8
 
-var errRounds = errors.New("the limit has another definition elsewhere, and both are in use: give every node the same")
+var errRounds = errors.New("conflicting definitions of the limit are in use: give every node the same definition")
 
 // group is the asks of one key, which are one call, and what was said to each.
 type group struct {

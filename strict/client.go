@@ -169,7 +169,7 @@ func (l *link) Ping(ctx context.Context) error {
 
 var (
 	errClosed  = errors.New("the store is closed: open a new one")
-	errNoReply = errors.New("the server did not answer")
+	errNoReply = errors.New("the server did not respond")
 )
 
 // ready is the client, if there is any sense in asking it.
@@ -228,7 +228,7 @@ func (l *link) sent(ctx context.Context, r rueidis.RedisResult) (string, error) 
 			l.well.Store(true)
 		}
 		if err != nil && l.option.ForceSingleClient && code(err) == "MOVED" {
-			err = fmt.Errorf("%w (this is a cluster: say ?cluster=true in the URL)", err)
+			err = fmt.Errorf("%w (the server is part of a Redis Cluster: add ?cluster=true to the URL)", err)
 		}
 		return text, err
 	}

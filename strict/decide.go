@@ -51,16 +51,16 @@ func (s *Store) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.
 func fits(a *stint.StoreAsk) error {
 	switch {
 	case a.N < 0:
-		return fmt.Errorf("%d events: use 0 or more", a.N)
+		return fmt.Errorf("event count is %d: use 0 or more", a.N)
 	case a.Verb > stint.StoreHold:
-		return fmt.Errorf("verb %d: there is none", a.Verb)
+		return fmt.Errorf("unknown store operation %d", a.Verb)
 	case a.Verb == stint.StoreHold && a.TTL <= 0:
-		return fmt.Errorf("a hold for %v: use a positive duration", a.TTL)
+		return fmt.Errorf("hold TTL is %v: use a positive duration", a.TTL)
 	}
 	return nil
 }
 
-var errTogether = errors.New("a hold or a reservation beside another take of the same key and limit: ask for it by itself")
+var errTogether = errors.New("cannot combine a hold, reservation or different limit definition with another take of the same key and limit: use separate calls")
 
 // arrange finds an ask's place.
 func (s *Store) arrange(f *frame, a *stint.StoreAsk, at *place) error {
@@ -135,7 +135,7 @@ func (s *Store) ask(ctx context.Context, groups []group, refused bool) (err erro
 		}
 		g.charged = false
 		if back := s.giveBack(ctx, g); back != nil {
-			return failed(fmt.Errorf("what was taken could not be given back: %w", errors.Join(back, err)), true)
+			return failed(fmt.Errorf("refunding a partial take: %w", errors.Join(back, err)), true)
 		}
 	}
 	return err

@@ -69,7 +69,7 @@ func Open(url string, opts *Options) (*Store, error) {
 	}
 	if opts != nil && opts.TLS != nil {
 		if o.TLSConfig == nil {
-			return nil, errors.New("strict: Options.TLS with a redis URL: use rediss")
+			return nil, errors.New("strict: Options.TLS is set but the URL scheme is redis: use rediss")
 		}
 		o.TLSConfig = opts.TLS
 		o.Sentinel.TLSConfig = opts.TLS

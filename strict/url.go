@@ -35,7 +35,7 @@ func parseURL(text string) (o rueidis.ClientOption, err error) {
 	case "rediss":
 		o.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12}
 	default:
-		return o, fmt.Errorf("URL: scheme %.20q: use redis, or rediss for TLS", scheme)
+		return o, fmt.Errorf("URL: unsupported scheme %.20q: use redis, or rediss for TLS", scheme)
 	}
 	end := strings.IndexAny(rest, "/?#")
 	if end < 0 {
@@ -50,7 +50,7 @@ func parseURL(text string) (o rueidis.ClientOption, err error) {
 	}
 	path, query, _ := strings.Cut(rest, "?")
 	if strings.Contains(path+query, "#") {
-		return o, errors.New("URL: a # has no meaning there: write %23 in a user or password")
+		return o, errors.New("URL: unexpected #: write %23 in a user or password")
 	}
 	port := "6379"
 	if err = parseQuery(&o, query); err != nil {
@@ -74,10 +74,10 @@ func parseURL(text string) (o rueidis.ClientOption, err error) {
 func credentials(info string) (user, password string, err error) {
 	user, password, _ = strings.Cut(info, ":")
 	if user, err = url.PathUnescape(user); err != nil {
-		return "", "", errors.New("URL: the user has a % that begins no escape: write %25")
+		return "", "", errors.New("URL: the user has an invalid % escape: write %25 for a percent sign")
 	}
 	if password, err = url.PathUnescape(password); err != nil {
-		return "", "", errors.New("URL: the password has a % that begins no escape: write %25")
+		return "", "", errors.New("URL: the password has an invalid % escape: write %25 for a percent sign")
 	}
 	return user, password, nil
 }
@@ -87,7 +87,7 @@ func hosts(list, port string) (addresses []string, err error) {
 		if strings.Contains(host, ":") && !strings.HasSuffix(host, "]") {
 			name, number, err := net.SplitHostPort(host)
 			if n, bad := strconv.Atoi(number); err != nil || bad != nil || n < 1 || n > 65535 {
-				return nil, fmt.Errorf("URL: host %.80q: use host:port, the port from 1 to 65535", host)
+				return nil, fmt.Errorf("URL: invalid host %.80q: use host:port with a port from 1 to 65535", host)
 			}
 			host = net.JoinHostPort(name, number)
 		} else {
@@ -108,7 +108,7 @@ func database(path string) (int, error) {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 0 {
-		return 0, fmt.Errorf("URL: database %.20q: use a number, such as /0", text)
+		return 0, fmt.Errorf("URL: invalid database %.20q: use a number, such as /0", text)
 	}
 	return n, nil
 }
@@ -119,11 +119,11 @@ var parameters = []string{"cluster", "sentinel", "sentinel_user", "sentinel_pass
 func parseQuery(o *rueidis.ClientOption, query string) error {
 	values, err := url.ParseQuery(query)
 	if err != nil {
-		return errors.New("URL: the part after ? cannot be read: use name=value, with & between them")
+		return errors.New("URL: invalid query: use name=value pairs separated by &")
 	}
 	for name := range values {
 		if !slices.Contains(parameters, name) {
-			return fmt.Errorf("URL: parameter %.40q: use one of %s", name, strings.Join(parameters, ", "))
+			return fmt.Errorf("URL: unknown parameter %.40q: use one of %s", name, strings.Join(parameters, ", "))
 		}
 	}
 	o.ForceSingleClient = true
@@ -144,13 +144,13 @@ func check(o rueidis.ClientOption) error {
 	cluster := !o.ForceSingleClient
 	switch {
 	case cluster && o.Sentinel.MasterSet != "":
-		return errors.New("URL: cluster and sentinel together: a cluster fails over by itself, leave sentinel out")
+		return errors.New("URL: cluster and sentinel are both set: remove sentinel, since Redis Cluster has its own failover")
 	case cluster && o.SelectDB != 0:
-		return fmt.Errorf("URL: database %d of a cluster: it has only 0, leave it out", o.SelectDB)
+		return fmt.Errorf("URL: database %d is not available in Redis Cluster: remove the database number", o.SelectDB)
 	case o.Sentinel.MasterSet == "" && (o.Sentinel.Username != "" || o.Sentinel.Password != ""):
-		return errors.New("URL: sentinel_user or sentinel_password without sentinel: name the primary's set, sentinel=NAME")
+		return errors.New("URL: sentinel_user and sentinel_password require sentinel: add sentinel=NAME with the primary's name")
 	case !cluster && o.Sentinel.MasterSet == "" && len(o.InitAddress) > 1:
-		return errors.New("URL has several hosts: say cluster=true, or sentinel=NAME if they are sentinels")
+		return errors.New("URL has several hosts: add cluster=true, or sentinel=NAME if they are sentinels")
 	}
 	return nil
 }

@@ -57,7 +57,7 @@ func (s *Store) Ban(ctx context.Context, l stint.Limit, key string, d time.Durat
 // Settle implements [stint.Store].
 func (s *Store) Settle(ctx context.Context, id stint.HoldID, actual int64) error {
 	if actual < 0 {
-		return failed(fmt.Errorf("a hold settled with %d events: use 0 or more", actual), false)
+		return failed(fmt.Errorf("cannot settle a hold with %d events: use 0 or more", actual), false)
 	}
 	where := s.holdKey(id.String())
 	text, err := s.run(ctx, s.scripts.index, []string{where}, []string{"get"})
