@@ -33,7 +33,7 @@ check: ## gofmt, go vet, staticcheck, and the architecture
 	fi
 	$(GO) vet ./...
 	$(LINT) ./...
-	$(GO) test -run '^(TestArchitecture|TestStyle|TestHouse)$$' .
+	$(GO) test -count 1 ./test/arch
 
 .PHONY: fuzz
 fuzz: ## each fuzz target for FUZZTIME

@@ -1,4 +1,4 @@
-package stint_test
+package arch_test
 
 import (
 	"fmt"
@@ -20,7 +20,7 @@ const maxLines = 400
 // TestStyle checks those few rules of CONTRIBUTING.md that a program can check
 // and the linter does not.
 func TestStyle(t *testing.T) {
-	for _, fault := range styleFaults(os.DirFS(".")) {
+	for _, fault := range styleFaults(os.DirFS(moduleRoot)) {
 		t.Error(fault)
 	}
 }

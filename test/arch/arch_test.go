@@ -1,4 +1,4 @@
-package stint_test
+package arch_test
 
 import (
 	"os"
@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 )
+
+const moduleRoot = "../.."
 
 // theHouse is how this module is laid out. A new package, or a new module from
 // outside, is given its place here first; docs/dependencies.md has a paragraph
@@ -58,7 +60,7 @@ var theHouse = house{
 }
 
 func TestArchitecture(t *testing.T) {
-	for _, fault := range theHouse.check(os.DirFS(".")) {
+	for _, fault := range theHouse.check(os.DirFS(moduleRoot)) {
 		t.Error(fault)
 	}
 }
@@ -73,7 +75,7 @@ func unwantedIn(packages []string) []string {
 }
 
 func TestRootLinksNothingUnwanted(t *testing.T) {
-	out, err := exec.Command("go", "list", "-deps", ".").Output()
+	out, err := exec.Command("go", "list", "-deps", moduleRoot).Output()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,11 +94,11 @@ func TestRootLinksNothingUnwanted(t *testing.T) {
 
 // Each module that go.mod asks for by itself has an owner and a paragraph.
 func TestModulesAreAccountedFor(t *testing.T) {
-	mod, err := os.ReadFile("go.mod")
+	mod, err := os.ReadFile(moduleRoot + "/go.mod")
 	if err != nil {
 		t.Fatal(err)
 	}
-	doc, err := os.ReadFile("docs/dependencies.md")
+	doc, err := os.ReadFile(moduleRoot + "/docs/dependencies.md")
 	if err != nil {
 		t.Fatal(err)
 	}

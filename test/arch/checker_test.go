@@ -1,4 +1,4 @@
-package stint_test
+package arch_test
 
 import (
 	"fmt"
