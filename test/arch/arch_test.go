@@ -1,3 +1,4 @@
+// Package arch_test enforces the import layers and documentation rules of CONTRIBUTING.md.
 package arch_test
 
 import (
@@ -10,24 +11,37 @@ import (
 
 const moduleRoot = "../.."
 
-// theHouse is how this module is laid out. A new package, or a new module from
-// outside, is given its place here first; docs/dependencies.md has a paragraph
-// for each module.
-var theHouse = house{
+// stint is the architecture of this module. Add every new package and dependency here.
+var stint = architecture{
 	module: "github.com/stint-go/stint",
-	floors: map[string]int{
-		"internal/saturate": -1, // beneath all: what the language lacks
-		"bucket":            0, "window": 0, "gossip": 0, "internal/heavy": 0,
-		"cluster": 1, "internal/testkit/redistest": 1, "internal/table": 1, "internal/statefile": 1, "docs/picture": 1, "internal/testkit/proxytest": 1,
-		"cluster/memnet": 2, "internal/engine": 2,
-		".": 3, "internal/sim": 3,
-		"httplimit": 4, "client": 4, "strict": 4, "metrics": 4, "internal/testkit/takertest": 4, "internal/arrivals": 4,
-		"rules": 5, "grpclimit": 5, "envoy": 5, // rules say what httplimit takes
-		"cmd/stint/internal/daemon": 6, "cmd/stint/internal/load": 6, "cmd/stint/internal/fleet": 6,
-		"cmd/stint": 7,
-		"deploy":    8, // tests alone
+	layers: map[string]int{
+		"internal/saturate": -1, "internal/validate": -1,
+
+		"bucket": 0, "window": 0, "gossip": 0, "internal/heavy": 0,
+
+		"cluster": 1, "internal/table": 1, "internal/statefile": 1, "internal/sample": 1, "internal/waitq": 1,
+		"docs/picture": 1, "internal/testkit": 1,
+
+		"cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
+
+		"internal/strictmode": 3, "internal/persist": 3,
+
+		".": 4, "internal/sim": 4,
+
+		"internal/api": 5,
+
+		"httplimit": 6, "client": 6, "strict": 6, "metrics": 6, "internal/arrivals": 6,
+		"internal/testkit/takertest": 6, "internal/testkit/nodetest": 6,
+
+		"rules": 7,
+
+		"cmd/stint/internal/daemon": 8, "cmd/stint/internal/load": 8, "cmd/stint/internal/fleet": 8,
+
+		"cmd/stint": 9,
+
+		"deploy": 10, "test/arch": 10, "test/cluster": 10, "test/compat": 10, "test/perf": 10,
+		"test/security": 10, "test/strict": 10,
 	},
-	planned: []string{"grpclimit", "envoy"},
 	owners: map[string][]string{
 		"github.com/hashicorp/memberlist":     {"cluster"},
 		"golang.org/x/time":                   {}, // tests only
@@ -40,7 +54,7 @@ var theHouse = house{
 		"github.com/fsnotify/fsnotify":        {"rules"},
 		"github.com/redis/rueidis":            {"strict"},
 	},
-	testers: []string{
+	testOnly: []string{
 		"golang.org/x/time", "pgregory.net/rapid", "github.com/rogpeppe/go-internal", "github.com/santhosh-tekuri/jsonschema",
 	},
 	pure: []string{
@@ -49,23 +63,26 @@ var theHouse = house{
 	},
 	calendars: []string{"window"},
 	clocks: []string{
+		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq",
 		"After", "AfterFunc", "LoadLocation", "Local", "NewTicker", "NewTimer", "Now", "Since", "Sleep", "Tick", "Until",
 	},
 	goroutines: []string{
+		"internal/strictmode",
 		".", "client", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "cmd/stint/internal/daemon", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 	},
 	locks: []string{
+		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq",
 		".", "client", "cluster", "cluster/memnet", "internal/table", "rules", "strict", "cmd/stint", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 	},
 }
 
 func TestArchitecture(t *testing.T) {
-	for _, fault := range theHouse.check(os.DirFS(moduleRoot)) {
-		t.Error(fault)
+	for _, violation := range stint.check(os.DirFS(moduleRoot)) {
+		t.Error(violation)
 	}
 }
 
-// What a user's build must not get from importing the root package.
+// unwanted lists the dependencies that importing the root package must never link.
 var unwanted = []string{"redis", "grpc", "prometheus", "yaml"}
 
 func unwantedIn(packages []string) []string {
@@ -80,25 +97,25 @@ func TestRootLinksNothingUnwanted(t *testing.T) {
 		t.Fatal(err)
 	}
 	packages := strings.Fields(string(out))
-	if !slices.Contains(packages, theHouse.module) {
+	if !slices.Contains(packages, stint.module) {
 		t.Fatalf("got %d packages without the root package", len(packages))
 	}
 	for _, path := range unwantedIn(packages) {
-		t.Errorf("the root package links %s: keep it to a package of a higher floor", path)
+		t.Errorf("the root package links %s: import it only in a higher layer", path)
 	}
 	bad := []string{"github.com/redis/go-redis/v9", "google.golang.org/grpc/codes", "go.yaml.in/yaml/v3"}
 	if got := unwantedIn(append(packages, bad...)); !slices.Equal(got, bad) {
-		t.Errorf("got %q of a bad list, want %q", got, bad)
+		t.Errorf("found %q in a list with unwanted packages, want %q", got, bad)
 	}
 }
 
-// Each module that go.mod asks for by itself has an owner and a paragraph.
+// Every direct dependency has an owning package and a row in the design page.
 func TestModulesAreAccountedFor(t *testing.T) {
 	mod, err := os.ReadFile(moduleRoot + "/go.mod")
 	if err != nil {
 		t.Fatal(err)
 	}
-	doc, err := os.ReadFile(moduleRoot + "/docs/dependencies.md")
+	doc, err := os.ReadFile(moduleRoot + "/docs/internals/design.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,11 +124,11 @@ func TestModulesAreAccountedFor(t *testing.T) {
 		t.Fatalf("got only the modules %q from go.mod", modules)
 	}
 	for _, module := range modules {
-		if _, ok := theHouse.ownerOf(module); !ok && !within(module, theHouse.testers) {
+		if _, ok := stint.ownerOf(module); !ok && !within(module, stint.testOnly) {
 			t.Errorf("go.mod: %s has no owner: give it one in arch_test.go", module)
 		}
-		if !strings.Contains(string(doc), "\n## "+module+"\n") {
-			t.Errorf("docs/dependencies.md: no paragraph on %s", module)
+		if !strings.Contains(string(doc), "\n| `"+module+"` |") {
+			t.Errorf("docs/internals/design.md: the dependency table lacks %s", module)
 		}
 	}
 }

@@ -13,50 +13,48 @@ import (
 	"strings"
 )
 
-// A house says which package may import and do what. Packages go by their
-// folder below the module, the root package by ".".
-type house struct {
+// An architecture says what each package may import and do. Packages are named by their
+// directory relative to the module root.
+type architecture struct {
 	module     string
-	floors     map[string]int      // a package imports only packages of lower floors
-	planned    []string            // packages with a floor that are not built yet
-	owners     map[string][]string // outside module: the packages that may import it
-	testers    []string            // outside modules that any test may import
-	pure       []string            // all that floor 0 may import of the standard library
-	calendars  []string            // packages of floor 0 that may also import time, but for
-	clocks     []string            // these of its names, which read a clock, wait, or read the machine's zones
+	layers     map[string]int      // a package imports only packages of lower layers
+	owners     map[string][]string // external module: the packages that may import it
+	testOnly   []string            // external modules that any test may import
+	pure       []string            // standard packages that layer 0 may import
+	calendars  []string            // packages of layer 0 that may also import time
+	clocks     []string            // names in package time that those packages must not use
 	goroutines []string            // packages that may start goroutines
 	locks      []string            // packages that may import sync
 }
 
-// check returns what is wrong with the Go files of fsys, as "file:line: reason".
-// Tests may import upwards, for the compiler sees to it that no cycle comes of
-// that, and may start what they like.
-func (h house) check(fsys fs.FS) []string {
-	c := &checker{house: h, files: token.NewFileSet(), seen: map[string]bool{}}
+// check returns the violations in fsys as "file:line: reason". Tests may import any layer
+// and start goroutines.
+func (a architecture) check(fsys fs.FS) []string {
+	c := &checker{architecture: a, files: token.NewFileSet(), seen: map[string]bool{}}
 	err := fs.WalkDir(fsys, ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
 		case d.IsDir():
-			return enter(fsys, name)
+			return skipForeign(fsys, name)
 		case strings.HasSuffix(name, ".go"):
 			return c.file(fsys, name)
 		}
 		return nil
 	})
 	if err != nil {
-		c.faults = append(c.faults, err.Error())
+		c.violations = append(c.violations, err.Error())
 	}
-	for _, pkg := range slices.Sorted(maps.Keys(h.floors)) {
-		if !c.seen[pkg] && !slices.Contains(h.planned, pkg) {
-			c.faults = append(c.faults, fmt.Sprintf("%s: has a floor but no files: take it off the table", pkg))
+	for _, pkg := range slices.Sorted(maps.Keys(a.layers)) {
+		if !c.seen[pkg] {
+			c.violations = append(c.violations, fmt.Sprintf("%s: has a layer but no files: remove it from arch_test.go", pkg))
 		}
 	}
-	return c.faults
+	return c.violations
 }
 
-// enter skips folders that are not part of this module.
-func enter(fsys fs.FS, dir string) error {
+// skipForeign skips folders that are not part of this module.
+func skipForeign(fsys fs.FS, dir string) error {
 	base := path.Base(dir)
 	if dir == "." {
 		return nil
@@ -71,15 +69,15 @@ func enter(fsys fs.FS, dir string) error {
 }
 
 type checker struct {
-	house
-	files  *token.FileSet
-	seen   map[string]bool // packages with files
-	faults []string
+	architecture
+	files      *token.FileSet
+	seen       map[string]bool // packages with files
+	violations []string
 }
 
-func (c *checker) fault(at token.Pos, format string, args ...any) {
+func (c *checker) violation(at token.Pos, format string, args ...any) {
 	pos := c.files.Position(at)
-	c.faults = append(c.faults, fmt.Sprintf("%s:%d: %s", pos.Filename, pos.Line, fmt.Sprintf(format, args...)))
+	c.violations = append(c.violations, fmt.Sprintf("%s:%d: %s", pos.Filename, pos.Line, fmt.Sprintf(format, args...)))
 }
 
 func (c *checker) file(fsys fs.FS, name string) error {
@@ -89,13 +87,13 @@ func (c *checker) file(fsys fs.FS, name string) error {
 	}
 	f, err := parser.ParseFile(c.files, name, text, parser.SkipObjectResolution)
 	if err != nil {
-		c.faults = append(c.faults, err.Error())
+		c.violations = append(c.violations, err.Error())
 		return nil
 	}
 	pkg, test := path.Dir(name), strings.HasSuffix(name, "_test.go")
-	floor, known := c.floors[pkg]
+	layer, known := c.layers[pkg]
 	if !known {
-		c.fault(f.Package, "unknown package %s: give it a floor in arch_test.go", pkg)
+		c.violation(f.Package, "unknown package %s: give it a layer in arch_test.go", pkg)
 		return nil
 	}
 	c.seen[pkg] = true
@@ -103,8 +101,8 @@ func (c *checker) file(fsys fs.FS, name string) error {
 		c.imported(spec, pkg, test)
 	}
 	if !test {
-		c.statements(f, floor, slices.Contains(c.goroutines, pkg))
-		c.clockless(f, pkg)
+		c.statements(f, layer, slices.Contains(c.goroutines, pkg))
+		c.checkClocks(f, pkg)
 	}
 	return nil
 }
@@ -112,7 +110,7 @@ func (c *checker) file(fsys fs.FS, name string) error {
 func (c *checker) imported(spec *ast.ImportSpec, pkg string, test bool) {
 	name, err := strconv.Unquote(spec.Path.Value)
 	if err != nil {
-		c.fault(spec.Pos(), "import %s: %v", spec.Path.Value, err)
+		c.violation(spec.Pos(), "import %s: %v", spec.Path.Value, err)
 		return
 	}
 	first, _, _ := strings.Cut(name, "/")
@@ -128,43 +126,43 @@ func (c *checker) imported(spec *ast.ImportSpec, pkg string, test bool) {
 }
 
 func (c *checker) inside(spec *ast.ImportSpec, pkg, own string, test bool) {
-	floor, known := c.floors[own]
+	layer, known := c.layers[own]
 	switch {
 	case !known:
-		c.fault(spec.Pos(), "import of unknown package %s: give it a floor in arch_test.go", own)
-	case !test && floor >= c.floors[pkg]:
-		c.fault(spec.Pos(), "%s (floor %d) imports %s (floor %d): imports go only to lower floors", pkg, c.floors[pkg], own, floor)
+		c.violation(spec.Pos(), "import of unknown package %s: give it a layer in arch_test.go", own)
+	case !test && layer >= c.layers[pkg]:
+		c.violation(spec.Pos(), "%s (layer %d) imports %s (layer %d): imports go only to lower layers", pkg, c.layers[pkg], own, layer)
 	}
 }
 
 func (c *checker) outside(spec *ast.ImportSpec, pkg, name string, test bool) {
-	if test && within(name, c.testers) {
+	if test && within(name, c.testOnly) {
 		return
 	}
 	owners, ok := c.ownerOf(name)
 	switch {
 	case !ok:
-		c.fault(spec.Pos(), "%s imports %s, which has no owner: give it one in arch_test.go, and a paragraph in docs/dependencies.md", pkg, name)
+		c.violation(spec.Pos(), "%s imports %s, which has no owner: give it one in arch_test.go, and a row in docs/internals/design.md", pkg, name)
 	case !slices.Contains(owners, pkg):
-		c.fault(spec.Pos(), "%s imports %s: only %s may", pkg, name, strings.Join(owners, ", "))
+		c.violation(spec.Pos(), "%s imports %s: only %s may", pkg, name, strings.Join(owners, ", "))
 	}
 }
 
 func (c *checker) standard(spec *ast.ImportSpec, pkg, name string) {
 	switch {
-	case c.floors[pkg] == 0 && name == "time" && slices.Contains(c.calendars, pkg):
+	case c.layers[pkg] == 0 && name == "time" && slices.Contains(c.calendars, pkg):
 		if spec.Name != nil {
-			c.fault(spec.Pos(), "%s (floor 0) imports time as %s: its clocks are found by its own name", pkg, spec.Name)
+			c.violation(spec.Pos(), "%s (layer 0) imports time as %s: import it without an alias", pkg, spec.Name)
 		}
-	case c.floors[pkg] <= 0 && !slices.Contains(c.pure, name):
-		c.fault(spec.Pos(), "%s (floor 0) imports %s: floor 0 has no clock, lock, goroutine, channel, network or chance", pkg, name)
-	case c.floors[pkg] > 0 && name == "sync" && !slices.Contains(c.locks, pkg):
-		c.fault(spec.Pos(), "%s imports sync: only %s may lock", pkg, strings.Join(c.locks, ", "))
+	case c.layers[pkg] <= 0 && !slices.Contains(c.pure, name):
+		c.violation(spec.Pos(), "%s (layer 0) imports %s: layer 0 has no clock, lock, goroutine, channel, network or randomness", pkg, name)
+	case c.layers[pkg] > 0 && name == "sync" && !slices.Contains(c.locks, pkg):
+		c.violation(spec.Pos(), "%s imports sync: only %s may lock", pkg, strings.Join(c.locks, ", "))
 	}
 }
 
-// clockless finds clocks in packages that may import time for calendars.
-func (c *checker) clockless(f *ast.File, pkg string) {
+// checkClocks finds clocks in packages that may import time for calendars.
+func (c *checker) checkClocks(f *ast.File, pkg string) {
 	if !slices.Contains(c.calendars, pkg) {
 		return
 	}
@@ -174,16 +172,16 @@ func (c *checker) clockless(f *ast.File, pkg string) {
 			return true
 		}
 		if from, ok := sel.X.(*ast.Ident); ok && from.Name == "time" && slices.Contains(c.clocks, sel.Sel.Name) {
-			c.fault(n.Pos(), "time.%s on floor 0: only its calendar may be used there", sel.Sel.Name)
+			c.violation(n.Pos(), "time.%s in layer 0: only its calendar may be used there", sel.Sel.Name)
 		}
 		return true
 	})
 }
 
-// statements finds goroutines where none may start, and channels on floor 0.
+// statements finds goroutines where none may start, and channels in layer 0.
 // Goroutines are also started by wg.Go, group.Go and the AfterFuncs of time and
-// context; those go by their names here.
-func (c *checker) statements(f *ast.File, floor int, mayGo bool) {
+// context; those are recognized by name.
+func (c *checker) statements(f *ast.File, layer int, mayGo bool) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		what := ""
 		switch n := n.(type) {
@@ -194,27 +192,27 @@ func (c *checker) statements(f *ast.File, floor int, mayGo bool) {
 				what = n.Sel.Name
 			}
 		case *ast.ChanType, *ast.SendStmt, *ast.SelectStmt:
-			c.channel(n, floor)
+			c.channel(n, layer)
 		case *ast.UnaryExpr:
 			if n.Op == token.ARROW {
-				c.channel(n, floor)
+				c.channel(n, layer)
 			}
 		}
 		if what != "" && !mayGo {
-			c.fault(n.Pos(), "%s: only %s may start goroutines", what, strings.Join(c.goroutines, ", "))
+			c.violation(n.Pos(), "%s: only %s may start goroutines", what, strings.Join(c.goroutines, ", "))
 		}
 		return true
 	})
 }
 
-func (c *checker) channel(n ast.Node, floor int) {
-	if floor <= 0 {
-		c.fault(n.Pos(), "channel on floor 0: take and return values instead")
+func (c *checker) channel(n ast.Node, layer int) {
+	if layer <= 0 {
+		c.violation(n.Pos(), "channel in layer 0: take and return values instead")
 	}
 }
 
-func (h house) ownerOf(name string) ([]string, bool) {
-	for module, owners := range h.owners {
+func (a architecture) ownerOf(name string) ([]string, bool) {
+	for module, owners := range a.owners {
 		if within(name, []string{module}) {
 			return owners, true
 		}

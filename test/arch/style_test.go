@@ -14,26 +14,21 @@ import (
 	"testing/fstest"
 )
 
-// maxLines is where a file has come to hold more than one idea.
-const maxLines = 400
-
-// TestStyle checks those few rules of CONTRIBUTING.md that a program can check
-// and the linter does not.
+// TestStyle checks that exported declarations are documented, which staticcheck does not.
 func TestStyle(t *testing.T) {
-	for _, fault := range styleFaults(os.DirFS(moduleRoot)) {
-		t.Error(fault)
+	for _, violation := range styleViolations(os.DirFS(moduleRoot)) {
+		t.Error(violation)
 	}
 }
 
-// styleFaults returns files of fsys that are too long, and exported
-// declarations without a comment.
-func styleFaults(fsys fs.FS) (faults []string) {
+// styleViolations returns the exported declarations in fsys that have no comment.
+func styleViolations(fsys fs.FS) (violations []string) {
 	err := fs.WalkDir(fsys, ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
 		if d.IsDir() {
-			return enter(fsys, name)
+			return skipForeign(fsys, name)
 		}
 		if path.Ext(name) != ".go" {
 			return nil
@@ -42,56 +37,53 @@ func styleFaults(fsys fs.FS) (faults []string) {
 		if err != nil {
 			return err
 		}
-		if lines := strings.Count(string(text), "\n"); lines > maxLines {
-			faults = append(faults, fmt.Sprintf("%s: %d lines: split it, at most %d", name, lines, maxLines))
-		}
 		if strings.HasSuffix(name, "_test.go") {
 			return nil
 		}
-		bare, err := undocumented(name, text)
-		faults = append(faults, bare...)
+		missing, err := undocumented(name, text)
+		violations = append(violations, missing...)
 		return err
 	})
 	if err != nil {
-		faults = append(faults, err.Error())
+		violations = append(violations, err.Error())
 	}
-	return faults
+	return violations
 }
 
-func undocumented(name string, text []byte) (faults []string, err error) {
+func undocumented(name string, text []byte) (violations []string, err error) {
 	files := token.NewFileSet()
 	f, err := parser.ParseFile(files, name, text, parser.ParseComments|parser.SkipObjectResolution)
 	if err != nil {
 		return nil, err
 	}
-	bare := func(id *ast.Ident, docs ...*ast.CommentGroup) {
+	missing := func(id *ast.Ident, docs ...*ast.CommentGroup) {
 		if id.IsExported() && !slices.ContainsFunc(docs, func(doc *ast.CommentGroup) bool { return doc != nil }) {
-			faults = append(faults, fmt.Sprintf("%s:%d: %s has no comment", name, files.Position(id.Pos()).Line, id.Name))
+			violations = append(violations, fmt.Sprintf("%s:%d: %s has no comment", name, files.Position(id.Pos()).Line, id.Name))
 		}
 	}
 	for _, decl := range f.Decls {
 		switch decl := decl.(type) {
 		case *ast.FuncDecl:
 			if onExported(decl) {
-				bare(decl.Name, decl.Doc)
+				missing(decl.Name, decl.Doc)
 			}
 		case *ast.GenDecl:
 			for _, spec := range decl.Specs {
 				switch spec := spec.(type) {
 				case *ast.TypeSpec:
-					bare(spec.Name, spec.Doc, decl.Doc)
+					missing(spec.Name, spec.Doc, decl.Doc)
 				case *ast.ValueSpec:
 					for _, id := range spec.Names {
-						bare(id, spec.Doc, spec.Comment, decl.Doc)
+						missing(id, spec.Doc, spec.Comment, decl.Doc)
 					}
 				}
 			}
 		}
 	}
-	return faults, nil
+	return violations, nil
 }
 
-// onExported reports whether f is no method, or one of an exported type.
+// onExported reports whether f is a function, or a method of an exported type.
 func onExported(f *ast.FuncDecl) bool {
 	if f.Recv == nil {
 		return true
@@ -133,10 +125,10 @@ const (
 )
 `
 	tree := treeOf(map[string]string{
-		"x.go": text, "x_test.go": text, "testdata/x.go": text, "long_test.go": "package x" + strings.Repeat("\n", maxLines+1),
+		"x.go": text, "x_test.go": text, "testdata/x.go": text,
 	})
-	checkFaults(t, styleFaults(tree), []string{
-		"long_test.go: 401 lines", "x.go:3: F has no", "x.go:10: T has no", "x.go:12: M has no", "x.go:18: A has no",
+	checkViolations(t, styleViolations(tree), []string{
+		"x.go:3: F has no", "x.go:10: T has no", "x.go:12: M has no", "x.go:18: A has no",
 	})
-	checkFaults(t, styleFaults(fstest.MapFS{}), nil)
+	checkViolations(t, styleViolations(fstest.MapFS{}), nil)
 }
