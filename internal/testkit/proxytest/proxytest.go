@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // startWait and stopWait are how long a process may take to listen, and to end.
@@ -74,14 +76,7 @@ func Caddy(t testing.TB, sites string) string {
 // install it: for root, on a Debian, with CI set.
 func Have(t testing.TB, program string) {
 	t.Helper()
-	if _, err := exec.LookPath(program); err == nil {
-		return
-	}
-	_, err := os.Stat("/etc/debian_version")
-	if os.Getenv("CI") != "" && os.Geteuid() == 0 && err == nil {
-		t.Fatalf("no %s although this is CI: .ci/packages was to install it", program)
-	}
-	t.Skipf("no %s here: install it, on Debian by apt-get install %s", program, program)
+	testkit.RequireProgram(t, program)
 }
 
 // freeAddr is an address that nobody listens at. Where all of 127.0.0.0/8 is this machine, it

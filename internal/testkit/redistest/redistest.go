@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // patience is how long a server may take to start, on a machine that does much else.
@@ -34,25 +36,10 @@ type Server struct {
 // returns when it answers. Where there is no redis-server the test is skipped, but not in CI.
 func Start(t testing.TB, args ...string) *Server {
 	t.Helper()
-	need(t)
 	s := &Server{t: t, args: args, dir: t.TempDir(), port: FreePort(t)}
 	t.Cleanup(s.Kill)
 	s.Restart()
 	return s
-}
-
-// need skips a test that this machine cannot make, unless it is one that can install
-// redis-server.
-func need(t testing.TB) {
-	t.Helper()
-	if _, err := exec.LookPath("redis-server"); err == nil {
-		return
-	}
-	_, notDebian := os.Stat("/etc/debian_version")
-	if os.Getenv("CI") != "" && os.Getuid() == 0 && notDebian == nil {
-		t.Fatal("no redis-server: apt-get install redis-server")
-	}
-	t.Skip("no redis-server here: install it to make this test")
 }
 
 // FreePort is a port of the loopback that nobody listens on, low enough that the one
@@ -129,6 +116,7 @@ func (s *Server) Restart() {
 // Launch is Restart, but returns at once.
 func (s *Server) Launch() {
 	s.t.Helper()
+	testkit.RequireProgram(s.t, "redis-server")
 	s.Kill()
 	args := append([]string{"--bind", "127.0.0.1", "--port", strconv.Itoa(s.port), "--dir", s.dir, "--save", "", "--appendonly", "no",
 		"--logfile", filepath.Join(s.dir, "redis.log"), "--daemonize", "no"}, s.args...)
