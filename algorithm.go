@@ -1,5 +1,12 @@
 package stint
 
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
 // Algorithm says how a limit counts. The zero value is TokenBucket.
 type Algorithm uint8
 
@@ -92,3 +99,195 @@ func (m *Mode) UnmarshalText(text []byte) (err error) {
 }
 
 func (m Mode) known() bool { return int(m) < len(modeWords) }
+
+// Calendar cuts the windows of a FixedWindow limit at midnights of the calendar,
+// in the limit's Zone, instead of from equal periods. The zero value is
+// NoCalendar. A day of 25 hours is one window, as is a month of 28 days.
+type Calendar uint8
+
+const (
+	// NoCalendar cuts equal periods, counted from 1970-01-01 00:00 UTC.
+	NoCalendar Calendar = iota
+	// CalendarDay starts a window at each midnight.
+	CalendarDay
+	// CalendarWeek starts a window at each midnight before a Monday.
+	CalendarWeek
+	// CalendarMonth starts a window at the midnight before each first of the month.
+	CalendarMonth
+)
+
+var calendarWords = []string{"none", "day", "week", "month"}
+
+// ParseCalendar is the inverse of Calendar.String.
+func ParseCalendar(text string) (Calendar, error) {
+	return parseWord[Calendar]("calendar", calendarWords, text)
+}
+
+// String returns the word for c in a limit's text, such as month.
+func (c Calendar) String() string { return wordOf("calendar", calendarWords, c) }
+
+// MarshalText returns the word that String does; it fails on a value without one.
+func (c Calendar) MarshalText() ([]byte, error) {
+	return marshalWord("calendar", calendarWords, c)
+}
+
+// UnmarshalText accepts the words that String returns.
+func (c *Calendar) UnmarshalText(text []byte) (err error) {
+	*c, err = ParseCalendar(string(text))
+	return err
+}
+
+func (c Calendar) known() bool { return int(c) < len(calendarWords) }
+
+// Periods longer than a Go duration has a unit for. A month is so long only by name.
+const (
+	day   = 24 * time.Hour
+	week  = 7 * day
+	month = 30 * day
+)
+
+// nominal is the Per of a limit by c: what its windows are called, and not how
+// long each is.
+func (c Calendar) nominal() time.Duration {
+	switch c {
+	case CalendarDay:
+		return day
+	case CalendarWeek:
+		return week
+	case CalendarMonth:
+		return month
+	}
+	return time.Second
+}
+
+// checkCalendar leaves out what does not matter to a blocked limit.
+func (l Limit) checkCalendar(f *faults) {
+	switch {
+	case !l.Calendar.known():
+		f.add("Calendar is %d: use CalendarDay, CalendarWeek or CalendarMonth, or leave it out", l.Calendar)
+	case l.Algorithm == Unmetered && l.Calendar != NoCalendar:
+		f.add("Calendar is %s on an unlimited limit: use Unlimited(), or another Algorithm", l.Calendar)
+	case l.Calendar != NoCalendar && l.Events > 0:
+		l.checkWindows(f)
+	}
+	switch {
+	case l.Calendar == NoCalendar && l.Zone != "" && l.Events > 0:
+		f.add("Zone is %s without a Calendar: set one, or leave Zone out", quote(l.Zone))
+	case l.Zone != "":
+		if _, err := zone(l.Zone); err != nil {
+			f.add("Zone %w", err)
+		}
+	}
+}
+
+// checkWindows finds what else in l does not go with its Calendar.
+func (l Limit) checkWindows(f *faults) {
+	if a := l.algorithm(); a != FixedWindow && a.known() {
+		f.add("Calendar is %s, but %s has none: leave it out, or use %s", l.Calendar, a, FixedWindow)
+	}
+	if length := l.Calendar.nominal(); l.Per > 0 && l.Per != length {
+		f.add("Per is %v, but Calendar is %s: use %v, in text %d/%s, or leave one of them out",
+			l.Per, l.Calendar, length, l.Events, l.Calendar)
+	}
+}
+
+// Failure says how takes of a limit in mode [Strict] are decided while the store does not
+// answer. The zero value is FailPeers.
+type Failure uint8
+
+const (
+	// FailPeers goes on as in mode Shared: each node decides from its own count and what
+	// its peers have told it. All strict takes are in that count.
+	FailPeers Failure = iota
+	// FailLocal gives each node the whole limit to itself: what it has admitted counts,
+	// through the store or not; what its peers did, does not.
+	FailLocal
+	// FailOpen admits what the limit could ever admit, and counts it. A ban holds.
+	FailOpen
+	// FailClosed refuses.
+	FailClosed
+)
+
+var failureWords = [...]string{"peers", "local", "open", "closed"}
+
+// ParseFailure is the inverse of Failure.String.
+func ParseFailure(text string) (Failure, error) {
+	return parseWord[Failure]("on_failure", failureWords[:], text)
+}
+
+// String returns the word for f in a limit's text, such as closed.
+func (f Failure) String() string { return wordOf("on_failure", failureWords[:], f) }
+
+// MarshalText returns the word that String does; it fails on a value without one.
+func (f Failure) MarshalText() ([]byte, error) { return marshalWord("on_failure", failureWords[:], f) }
+
+// UnmarshalText accepts the words that String returns.
+func (f *Failure) UnmarshalText(text []byte) (err error) {
+	*f, err = ParseFailure(string(text))
+	return err
+}
+
+func (f Failure) known() bool { return int(f) < len(failureWords) }
+
+// checkStrict looks at what only a strict limit may say.
+func (l Limit) checkStrict(f *faults) {
+	switch {
+	case !l.OnFailure.known():
+		f.add("OnFailure is %d: use FailPeers, FailLocal, FailOpen or FailClosed", l.OnFailure)
+	case l.OnFailure != FailPeers && l.Mode != Strict && l.Mode.known():
+		f.add("OnFailure is %s, but mode %s asks no store: leave it out, or use mode=%s", l.OnFailure, l.Mode, Strict)
+	}
+	switch {
+	case l.Near == 0:
+	case !(l.Near > 0 && l.Near < 1): // also what is no number
+		f.add("Near is %v: use a number between 0 and 1, such as 0.8, or leave it out to ask the store on each take", l.Near)
+	case l.Mode != Strict && l.Mode.known():
+		f.add("Near is %s, but mode %s asks no store: leave it out, or use mode=%s", nearText(l.Near), l.Mode, Strict)
+	}
+}
+
+func nearText(near float64) string { return strconv.FormatFloat(near, 'g', -1, 64) }
+
+func (l *Limit) parseNear(text string, f *faults) {
+	near, err := strconv.ParseFloat(text, 64)
+	if err != nil || near == 0 {
+		f.add("near is %s: use a number between 0 and 1, such as 0.8, or leave it out to ask the store on each take", quote(text))
+		return
+	}
+	l.Near = near
+}
+
+// The words of Algorithm, Mode, Failure, Source and the like: a value is the index of its word.
+
+func wordOf[E ~uint8](kind string, words []string, v E) string {
+	if int(v) < len(words) {
+		return words[v]
+	}
+	return fmt.Sprintf("%s(%d)", kind, uint8(v))
+}
+
+func marshalWord[E ~uint8](kind string, words []string, v E) ([]byte, error) {
+	if int(v) >= len(words) {
+		return nil, fmt.Errorf("%s %d does not exist: use one of %s", kind, uint8(v), strings.Join(words, ", "))
+	}
+	return []byte(words[v]), nil
+}
+
+func parseWord[E ~uint8](kind string, words []string, text string) (E, error) {
+	for i, word := range words {
+		if word == text {
+			return E(i), nil
+		}
+	}
+	return 0, fmt.Errorf("unknown %s %s: use one of %s", kind, quote(text), strings.Join(words, ", "))
+}
+
+// quote makes text of unknown origin fit for a message: quoted, on one line,
+// and not long.
+func quote(text string) string {
+	const most = 80
+	if len(text) > most {
+		return fmt.Sprintf("%q (%d bytes)", strings.ToValidUTF8(text[:most], "")+"…", len(text))
+	}
+	return fmt.Sprintf("%q", text)
+}
