@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/stint-go/stint/internal/validate"
 )
 
 // Algorithm says how a limit counts. The zero value is TokenBucket.
@@ -161,32 +163,32 @@ func (c Calendar) nominal() time.Duration {
 }
 
 // checkCalendar leaves out what does not matter to a blocked limit.
-func (l Limit) checkCalendar(f *faults) {
+func (l Limit) checkCalendar(errs *validate.Errors) {
 	switch {
 	case !l.Calendar.known():
-		f.add("Calendar is %d: use CalendarDay, CalendarWeek or CalendarMonth, or leave it out", l.Calendar)
+		errs.Add("Calendar is %d: use CalendarDay, CalendarWeek or CalendarMonth, or leave it out", l.Calendar)
 	case l.Algorithm == Unmetered && l.Calendar != NoCalendar:
-		f.add("Calendar is %s on an unlimited limit: use Unlimited(), or another Algorithm", l.Calendar)
+		errs.Add("Calendar is %s on an unlimited limit: use Unlimited(), or another Algorithm", l.Calendar)
 	case l.Calendar != NoCalendar && l.Events > 0:
-		l.checkWindows(f)
+		l.checkWindows(errs)
 	}
 	switch {
 	case l.Calendar == NoCalendar && l.Zone != "" && l.Events > 0:
-		f.add("Zone is %s without a Calendar: set one, or leave Zone out", quote(l.Zone))
+		errs.Add("Zone is %s without a Calendar: set one, or leave Zone out", quote(l.Zone))
 	case l.Zone != "":
 		if _, err := zone(l.Zone); err != nil {
-			f.add("Zone %w", err)
+			errs.Add("Zone %w", err)
 		}
 	}
 }
 
 // checkWindows finds what else in l does not go with its Calendar.
-func (l Limit) checkWindows(f *faults) {
+func (l Limit) checkWindows(errs *validate.Errors) {
 	if a := l.algorithm(); a != FixedWindow && a.known() {
-		f.add("Calendar is %s, but %s has none: leave it out, or use %s", l.Calendar, a, FixedWindow)
+		errs.Add("Calendar is %s, but %s does not support it: remove it, or use %s", l.Calendar, a, FixedWindow)
 	}
 	if length := l.Calendar.nominal(); l.Per > 0 && l.Per != length {
-		f.add("Per is %v, but Calendar is %s: use %v, in text %d/%s, or leave one of them out",
+		errs.Add("Per is %v, but Calendar is %s: use %v (written %d/%s), or remove one of them",
 			l.Per, l.Calendar, length, l.Events, l.Calendar)
 	}
 }
@@ -230,28 +232,28 @@ func (f *Failure) UnmarshalText(text []byte) (err error) {
 func (f Failure) known() bool { return int(f) < len(failureWords) }
 
 // checkStrict looks at what only a strict limit may say.
-func (l Limit) checkStrict(f *faults) {
+func (l Limit) checkStrict(errs *validate.Errors) {
 	switch {
 	case !l.OnFailure.known():
-		f.add("OnFailure is %d: use FailPeers, FailLocal, FailOpen or FailClosed", l.OnFailure)
+		errs.Add("OnFailure is %d: use FailPeers, FailLocal, FailOpen or FailClosed", l.OnFailure)
 	case l.OnFailure != FailPeers && l.Mode != Strict && l.Mode.known():
-		f.add("OnFailure is %s, but mode %s asks no store: leave it out, or use mode=%s", l.OnFailure, l.Mode, Strict)
+		errs.Add("OnFailure is %s, but mode %s does not use a store: remove it, or use mode=%s", l.OnFailure, l.Mode, Strict)
 	}
 	switch {
 	case l.Near == 0:
 	case !(l.Near > 0 && l.Near < 1): // also what is no number
-		f.add("Near is %v: use a number between 0 and 1, such as 0.8, or leave it out to ask the store on each take", l.Near)
+		errs.Add("Near is %v: use a number between 0 and 1, such as 0.8, or omit it to query the store on every take", l.Near)
 	case l.Mode != Strict && l.Mode.known():
-		f.add("Near is %s, but mode %s asks no store: leave it out, or use mode=%s", nearText(l.Near), l.Mode, Strict)
+		errs.Add("Near is %s, but mode %s does not use a store: remove it, or use mode=%s", nearText(l.Near), l.Mode, Strict)
 	}
 }
 
 func nearText(near float64) string { return strconv.FormatFloat(near, 'g', -1, 64) }
 
-func (l *Limit) parseNear(text string, f *faults) {
+func (l *Limit) parseNear(text string, errs *validate.Errors) {
 	near, err := strconv.ParseFloat(text, 64)
 	if err != nil || near == 0 {
-		f.add("near is %s: use a number between 0 and 1, such as 0.8, or leave it out to ask the store on each take", quote(text))
+		errs.Add("near is %s: use a number between 0 and 1, such as 0.8, or omit it to query the store on every take", quote(text))
 		return
 	}
 	l.Near = near

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/internal/statefile"
+	"github.com/stint-go/stint/internal/validate"
 )
 
 // A Config says how a Node counts and whom it counts with. The zero Config is a node
@@ -102,15 +103,15 @@ type Config struct {
 
 // withDefaults returns a copy of c with every field filled in, or all faults of c.
 func (c Config) withDefaults() (Config, error) {
-	var f faults
-	c.checkNames(&f)
-	c.checkBounds(&f)
+	var errs validate.Errors
+	c.checkNames(&errs)
+	c.checkBounds(&errs)
 	if c.StateFile != "" {
 		if err := statefile.Writable(c.StateFile); err != nil {
-			f.add("StateFile %s: %w", c.StateFile, err)
+			errs.AddField("StateFile", "%s: %w", c.StateFile, err)
 		}
 	}
-	if err := f.err("config"); err != nil {
+	if err := errs.Err("config"); err != nil {
 		return c, err
 	}
 	if c.Name == "" {
@@ -145,49 +146,49 @@ func fill[T int | time.Duration](field *T, value T) {
 	}
 }
 
-func (c *Config) checkNames(f *faults) {
-	if len(c.Name) > maxName {
-		f.add("Name has %d bytes: use at most %d", len(c.Name), maxName)
+func (c *Config) checkNames(errs *validate.Errors) {
+	if len(c.Name) > validate.MaxName {
+		errs.AddField("Name", "has %d bytes: use at most %d", len(c.Name), validate.MaxName)
 	}
 	if c.HashSeed != nil && len(c.HashSeed) != 16 {
-		f.add("HashSeed has %d bytes: use 16, the same on all nodes", len(c.HashSeed))
+		errs.AddField("HashSeed", "has %d bytes: use 16, the same on all nodes", len(c.HashSeed))
 	}
 	if c.Bind == "" {
 		if len(c.Join) > 0 || c.Advertise != "" {
-			f.add("Join and Advertise need Bind: say on which host:port to listen, such as \":7946\"")
+			errs.AddField("Bind", "is required to join peers or advertise an address: set the host:port to listen on, such as \":7946\"")
 		}
 		return
 	}
 	if _, _, err := net.SplitHostPort(c.Bind); err != nil {
-		f.add("Bind is %q: use host:port, such as \":7946\" or \"10.0.0.1:0\"", c.Bind)
+		errs.AddField("Bind", "is %q: use host:port, such as \":7946\" or \"10.0.0.1:0\"", c.Bind)
 	}
 	for _, seed := range c.Join {
 		if err := cluster.CheckSeed(seed); err != nil {
-			f.add("Join has %w", err)
+			errs.AddField("Join", "has %w", err)
 		}
 	}
 	if err := cluster.CheckKeys(c.ClusterKeys); err != nil {
-		f.add("ClusterKeys: %w", err)
+		errs.AddField("ClusterKeys", "is invalid: %w", err)
 	}
 	if c.TLS != nil {
 		if err := cluster.CheckTLS(c.TLS); err != nil {
-			f.add("TLS: %w", err)
+			errs.AddField("TLS", "is invalid: %w", err)
 		}
 	}
 }
 
-func (c *Config) checkBounds(f *faults) {
+func (c *Config) checkBounds(errs *validate.Errors) {
 	if c.JoinTimeout < 0 {
-		f.add("JoinTimeout is %v: use a positive duration, or 0 for 10s", c.JoinTimeout)
+		errs.AddField("JoinTimeout", "is %v: use a positive duration, or 0 for 10s", c.JoinTimeout)
 	}
 	if c.SyncInterval != 0 && (c.SyncInterval < 10*time.Millisecond || c.SyncInterval > 2*time.Second) {
-		f.add("SyncInterval is %v: use 10ms to 2s, or 0 for 100ms", c.SyncInterval)
+		errs.AddField("SyncInterval", "is %v: use 10ms to 2s, or 0 for 100ms", c.SyncInterval)
 	}
 	if c.PartitionMemory != 0 && (c.PartitionMemory < time.Second || c.PartitionMemory > 30*day) {
-		f.add("PartitionMemory is %v: use 1s to 30 days, or 0 for 10m", c.PartitionMemory)
+		errs.AddField("PartitionMemory", "is %v: use 1s to 30 days, or 0 for 10m", c.PartitionMemory)
 	}
 	if c.StrictTimeout != 0 && (c.StrictTimeout < time.Millisecond || c.StrictTimeout > time.Minute) {
-		f.add("StrictTimeout is %v: use 1ms to 1m, or 0 for 50ms", c.StrictTimeout)
+		errs.AddField("StrictTimeout", "is %v: use 1ms to 1m, or 0 for 50ms", c.StrictTimeout)
 	}
 	bounds := []struct {
 		name    string
@@ -195,7 +196,7 @@ func (c *Config) checkBounds(f *faults) {
 	}{{"MaxKeys", c.MaxKeys, 1 << 28}, {"MaxLimits", c.MaxLimits, 1 << 24}, {"MaxLogBytes", c.MaxLogBytes, 1 << 30}}
 	for _, b := range bounds {
 		if b.n < 0 || b.n > b.most {
-			f.add("%s is %d: use 1 to %d, or 0 for the default", b.name, b.n, b.most)
+			errs.AddField(b.name, "is %d: use 1 to %d, or 0 for the default", b.n, b.most)
 		}
 	}
 }

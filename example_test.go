@@ -245,7 +245,7 @@ func ExampleParseLimit_faults() {
 	_, err := stint.ParseLimit("0.5/s burts=3")
 	fmt.Println(err)
 	// Output:
-	// limit "0.5/s burts=3": events "0.5" is no whole number: write 1/2s
+	// limit "0.5/s burts=3": events "0.5" is not a whole number: write 1/2s
 	// limit "0.5/s burts=3": unknown option "burts": use one of burst, algorithm, calendar, zone, mode, on_failure, near, name
 }
 
@@ -287,7 +287,7 @@ func ExampleLimit_Validate() {
 	fmt.Println(l.Validate())
 	// Output:
 	// limit "api": Events is -1: use a positive number, or 0 to block
-	// limit "api": Burst is -5: use a positive number, or 0 for as many as Events
+	// limit "api": Burst is -5: use a positive number, or 0 to default to Events
 }
 
 func ExampleLimit_String() {

@@ -9,6 +9,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/stint-go/stint/internal/validate"
 )
 
 // A Limit says how many events a key may have. It is a value: copy it, compare
@@ -237,14 +239,12 @@ const (
 	// minWindow bounds the Per of windows and logs, whose parts would come close to
 	// the microseconds of the wire and to what a clock can tell.
 	minWindow = time.Millisecond
-
-	maxName = 128 // bytes
 )
 
 // Validate returns every fault of l at once, a line for each, naming the field
 // and what to change, or nil. Whether a node can have it is another matter: one
 // without a store answers ErrNoStore to a strict limit.
-func (l Limit) Validate() error { return l.faults().err(l.title()) }
+func (l Limit) Validate() error { return l.check().Err(l.title()) }
 
 // title names l in a message.
 func (l Limit) title() string {
@@ -254,35 +254,35 @@ func (l Limit) title() string {
 	return "limit " + quote(l.Name)
 }
 
-func (l Limit) faults() faults {
-	var f faults
-	l.checkName(&f)
-	l.checkRate(&f)
-	l.checkBurst(&f)
-	l.checkCalendar(&f)
+func (l Limit) check() validate.Errors {
+	var errs validate.Errors
+	l.checkName(&errs)
+	l.checkRate(&errs)
+	l.checkBurst(&errs)
+	l.checkCalendar(&errs)
 	if !l.Algorithm.known() {
-		f.add("Algorithm is %d: use one of %s", l.Algorithm, strings.Join(algorithmWords, ", "))
+		errs.Add("Algorithm is %d: use one of %s", l.Algorithm, strings.Join(algorithmWords, ", "))
 	}
 	if !l.Mode.known() {
-		f.add("Mode is %d: use one of %s", l.Mode, strings.Join(modeWords, ", "))
+		errs.Add("Mode is %d: use one of %s", l.Mode, strings.Join(modeWords, ", "))
 	}
-	l.checkStrict(&f)
-	return f
+	l.checkStrict(&errs)
+	return errs
 }
 
-func (l Limit) checkName(f *faults) {
-	if len(l.Name) > maxName {
-		f.add("Name has %d bytes: use at most %d", len(l.Name), maxName)
+func (l Limit) checkName(errs *validate.Errors) {
+	if len(l.Name) > validate.MaxName {
+		errs.Add("Name has %d bytes: use at most %d", len(l.Name), validate.MaxName)
 	}
 	if !utf8.ValidString(l.Name) {
-		f.add("Name is not valid UTF-8: use printable characters")
+		errs.Add("Name is not valid UTF-8: use printable characters")
 	}
 	if strings.ContainsFunc(l.Name, unfitForName) {
-		f.add(`Name has a space, a quote, '\', '=' or an unprintable character: leave those out`)
+		errs.Add(`Name has a space, a quote, '\', '=' or an unprintable character: remove it`)
 	}
 	// A limit without a name goes by its text, so no name may look like one.
 	if _, bad := parseRate(l.Name); len(bad) == 0 {
-		f.add("Name reads as a rate, which is how a limit without a name is called: choose another")
+		errs.Add("Name looks like a rate, and such names are reserved for unnamed limits: choose another")
 	}
 }
 
@@ -290,36 +290,36 @@ func unfitForName(r rune) bool {
 	return !unicode.IsPrint(r) || strings.ContainsRune(" \"'`\\=", r)
 }
 
-func (l Limit) checkRate(f *faults) {
+func (l Limit) checkRate(errs *validate.Errors) {
 	switch {
 	case l.unset():
-		f.add("Events and Per are not set: set them, or use Blocked() or Unlimited()")
+		errs.Add("Events and Per are not set: set them, or use Blocked() or Unlimited()")
 	case l.Events < 0:
-		f.add("Events is %d: use a positive number, or 0 to block", l.Events)
+		errs.Add("Events is %d: use a positive number, or 0 to block", l.Events)
 	case l.Events > 0 && l.Algorithm == Unmetered:
-		f.add("Events is %d on an unlimited limit: use Unlimited(), or another Algorithm", l.Events)
+		errs.Add("Events is %d on an unlimited limit: use Unlimited(), or another Algorithm", l.Events)
 	}
 	switch {
 	case l.Per < 0:
-		f.add("Per is %v: use a positive duration, or 0 for one second", l.Per)
+		errs.Add("Per is %v: use a positive duration, or 0 for one second", l.Per)
 	case l.Per > maxPer:
-		f.add("Per is %v: use at most %v, which is ten years", l.Per, maxPer)
+		errs.Add("Per is %v: use at most %v, which is ten years", l.Per, maxPer)
 	case l.Per > 0 && l.Per < minWindow && l.Events > 0 && l.algorithm().hasWindow():
-		f.add("Per is %v: use at least %v with %s, or %s", l.Per, minWindow, l.algorithm(), TokenBucket)
+		errs.Add("Per is %v: use at least %v with %s, or switch to %s", l.Per, minWindow, l.algorithm(), TokenBucket)
 	}
 }
 
-func (l Limit) checkBurst(f *faults) {
+func (l Limit) checkBurst(errs *validate.Errors) {
 	switch {
 	case l.Burst < 0:
-		f.add("Burst is %d: use a positive number, or 0 for as many as Events", l.Burst)
+		errs.Add("Burst is %d: use a positive number, or 0 to default to Events", l.Burst)
 	case l.Algorithm == Unmetered && l.Burst > 0:
-		f.add("Burst is %d on an unlimited limit: use Unlimited(), or another Algorithm", l.Burst)
+		errs.Add("Burst is %d on an unlimited limit: use Unlimited(), or another Algorithm", l.Burst)
 	case l.Events <= 0 || l.Burst == 0 || l.Burst == l.Events:
 	case l.Algorithm.known() && !l.algorithm().hasBurst():
-		f.add("Burst is %d, but %s has none: leave it out, or use %s", l.Burst, l.algorithm(), TokenBucket)
+		errs.Add("Burst is %d, but %s does not support it: remove it, or use %s", l.Burst, l.algorithm(), TokenBucket)
 	case l.Burst > l.maxBurst():
-		f.add("Burst is %d, which takes over 70 years to refill: use at most %d, or more Events", l.Burst, l.maxBurst())
+		errs.Add("Burst is %d, which takes over 70 years to refill: use at most %d, or raise Events", l.Burst, l.maxBurst())
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 	_ "time/tzdata" // the zones, for machines that have none
+
+	"github.com/stint-go/stint/internal/validate"
 )
 
 // Words that stand in place of a rate.
@@ -22,10 +24,6 @@ const (
 
 // wordMonth is the one period that has no length of its own.
 const wordMonth = "month"
-
-// maxText is in bytes: room for every option at its longest, and none for a text
-// whose faults alone would fill a log.
-const maxText = 1024
 
 const options = "burst, algorithm, calendar, zone, mode, on_failure, near, name"
 
@@ -54,23 +52,23 @@ const options = "burst, algorithm, calendar, zone, mode, on_failure, near, name"
 // calendar=month zone=Europe/Paris and 1000/day mode=strict name=reports are
 // limits. All faults of a text are reported at once, each with what to change.
 func ParseLimit(text string) (Limit, error) {
-	if len(text) > maxText {
-		return Limit{}, fmt.Errorf("limit %s: use at most %d bytes", quote(text), maxText)
+	if len(text) > validate.MaxText {
+		return Limit{}, fmt.Errorf("limit %s: too long: use at most %d bytes", quote(text), validate.MaxText)
 	}
 	words := strings.Fields(text)
 	if len(words) == 0 {
-		return Limit{}, errors.New("limit is empty: write a rate such as 100/min, or unlimited, or blocked")
+		return Limit{}, errors.New("limit is empty: write a rate such as 100/min, unlimited or blocked")
 	}
-	l, f := parseRate(words[0])
+	l, errs := parseRate(words[0])
 	seen := map[string]bool{}
 	for _, word := range words[1:] {
-		l.parseOption(word, seen, &f)
+		l.parseOption(word, seen, &errs)
 	}
-	l.checkTogether(words, seen, &f)
-	if len(f) == 0 {
-		f = l.faults()
+	l.checkTogether(words, seen, &errs)
+	if len(errs) == 0 {
+		errs = l.check()
 	}
-	if err := f.err("limit " + quote(text)); err != nil {
+	if err := errs.Err("limit " + quote(text)); err != nil {
 		return Limit{}, err
 	}
 	return l.canonical(), nil
@@ -79,15 +77,15 @@ func ParseLimit(text string) (Limit, error) {
 // checkTogether finds words of which each may be said, but not without the other, or
 // not with it: in a Limit the Calendar would turn a TokenBucket, the zero value, into
 // windows.
-func (l Limit) checkTogether(words []string, seen map[string]bool, f *faults) {
+func (l Limit) checkTogether(words []string, seen map[string]bool, errs *validate.Errors) {
 	if seen["on_failure"] && l.OnFailure == FailPeers && l.Mode != Strict { // the rest are faults of the Limit
-		f.add("on_failure %s needs mode=%s: add it, or leave on_failure out", l.OnFailure, Strict)
+		errs.Add("on_failure %s needs mode=%s: add it, or leave on_failure out", l.OnFailure, Strict)
 	}
 	if strings.HasSuffix(words[0], "/"+wordMonth) && l.Calendar != CalendarMonth {
-		f.add("%s needs calendar=month: add it, or write 720h for any 30 days", quote(words[0]))
+		errs.Add("%s needs calendar=month: add it, or write 720h for a 30-day period", quote(words[0]))
 	}
 	if l.Calendar != NoCalendar && slices.Contains(words, "algorithm="+TokenBucket.String()) {
-		f.add("algorithm %s has no calendar: leave one of them out, or use %s", TokenBucket, FixedWindow)
+		errs.Add("algorithm %s has no calendar: leave one of them out, or use %s", TokenBucket, FixedWindow)
 	}
 }
 
@@ -104,7 +102,7 @@ func (l Limit) canonical() Limit {
 	return l
 }
 
-func parseRate(text string) (l Limit, f faults) {
+func parseRate(text string) (l Limit, errs validate.Errors) {
 	switch text {
 	case wordUnlimited:
 		return Unlimited(), nil
@@ -113,19 +111,19 @@ func parseRate(text string) (l Limit, f faults) {
 	}
 	number, period, ok := strings.Cut(text, "/")
 	if !ok {
-		f.add("%s is no rate: write events/period such as 100/min, or unlimited, or blocked", quote(text))
-		return l, f
+		errs.Add("%s is not a rate: write events/period such as 100/min, unlimited or blocked", quote(text))
+		return l, errs
 	}
-	l.Per = parsePeriod(period, &f)
+	l.Per = parsePeriod(period, &errs)
 	advice := "use a positive number, or 0 to block"
 	if whole := wholeRate(number, l.Per); whole != "" && period != wordMonth {
 		advice = "write " + whole
 	}
-	l.Events = parseNumber("events", number, advice, &f)
-	return l, f
+	l.Events = parseNumber("events", number, advice, &errs)
+	return l, errs
 }
 
-func parsePeriod(text string, f *faults) time.Duration {
+func parsePeriod(text string, errs *validate.Errors) time.Duration {
 	switch text {
 	case "s", "sec", "second":
 		return time.Second
@@ -143,22 +141,22 @@ func parsePeriod(text string, f *faults) time.Duration {
 	d, err := time.ParseDuration(text)
 	switch {
 	case err != nil:
-		f.add("unknown period %s: use s, min, h, day, week or a duration such as 10m or 1h30m", quote(text))
+		errs.Add("unknown period %s: use s, min, h, day, week or a duration such as 10m or 1h30m", quote(text))
 	case d <= 0:
-		f.add("period %s is not positive: use one such as s or 10m", quote(text))
+		errs.Add("period %s is not positive: use one such as s or 10m", quote(text))
 	}
 	return d
 }
 
-func parseNumber(what, text, advice string, f *faults) int64 {
+func parseNumber(what, text, advice string, errs *validate.Errors) int64 {
 	n, err := strconv.ParseInt(text, 10, 64)
 	switch {
 	case errors.Is(err, strconv.ErrRange):
-		f.add("%s %s is out of range: use at most %d", what, quote(text), int64(math.MaxInt64))
+		errs.Add("%s %s is out of range: use at most %d", what, quote(text), int64(math.MaxInt64))
 	case err != nil:
-		f.add("%s %s is no whole number: %s", what, quote(text), advice)
+		errs.Add("%s %s is not a whole number: %s", what, quote(text), advice)
 	case n < 0:
-		f.add("%s %s is negative: %s", what, quote(text), advice)
+		errs.Add("%s %s is negative: %s", what, quote(text), advice)
 	}
 	return n
 }
@@ -182,19 +180,19 @@ func wholeRate(number string, per time.Duration) string {
 
 // parseOption sets what word, which is name=value, says. The rate is set
 // already, and seen has the options before this one.
-func (l *Limit) parseOption(word string, seen map[string]bool, f *faults) {
+func (l *Limit) parseOption(word string, seen map[string]bool, errs *validate.Errors) {
 	name, value, ok := strings.Cut(word, "=")
 	if !ok {
-		f.add("%s is no option: write name=value, with one of %s", quote(word), options)
+		errs.Add("%s is not an option: write name=value, with one of %s", quote(word), options)
 		return
 	}
 	var err error
 	switch name {
 	case "burst":
-		sound := len(*f)
-		l.Burst = parseNumber(name, value, "use a positive number", f)
-		if l.Burst == 0 && len(*f) == sound {
-			f.add("burst 0 would admit nothing: leave it out for as many as events, or write blocked")
+		sound := len(*errs)
+		l.Burst = parseNumber(name, value, "use a positive number", errs)
+		if l.Burst == 0 && len(*errs) == sound {
+			errs.Add("burst 0 would deny everything: omit it to use the event count, or write blocked")
 		}
 	case "algorithm":
 		err = l.parseAlgorithm(value)
@@ -202,27 +200,27 @@ func (l *Limit) parseOption(word string, seen map[string]bool, f *faults) {
 		l.Calendar, err = ParseCalendar(value)
 	case "zone":
 		if l.Zone = value; value == "" {
-			f.add("zone is empty: give one, or leave the option out for UTC")
+			errs.Add("zone is empty: set a value, or omit the option for UTC")
 		}
 	case "mode":
 		l.Mode, err = ParseMode(value)
 	case "on_failure":
 		l.OnFailure, err = ParseFailure(value)
 	case "near":
-		l.parseNear(value, f)
+		l.parseNear(value, errs)
 	case "name":
 		if l.Name = value; value == "" {
-			f.add("name is empty: give one, or leave the option out")
+			errs.Add("name is empty: set a value, or omit the option")
 		}
 	default:
-		f.add("unknown option %s: use one of %s", quote(name), options)
+		errs.Add("unknown option %s: use one of %s", quote(name), options)
 		return
 	}
 	if err != nil {
-		f.add("%w", err)
+		errs.Add("%w", err)
 	}
 	if seen[name] {
-		f.add("option %s is given twice: keep one", name)
+		errs.Add("option %s is given twice: keep one", name)
 	}
 	seen[name] = true
 }
@@ -233,9 +231,9 @@ func (l *Limit) parseAlgorithm(text string) error {
 	a, err := ParseAlgorithm(text)
 	switch {
 	case a == Unmetered:
-		return errors.New("algorithm unlimited is not a choice: write unlimited in place of the rate")
+		return errors.New("algorithm=unlimited is not allowed: write unlimited in place of the rate")
 	case l.Algorithm == Unmetered:
-		return fmt.Errorf("algorithm %s says nothing on an unlimited limit: leave it out", quote(text))
+		return fmt.Errorf("algorithm %s has no effect on an unlimited limit: leave it out", quote(text))
 	}
 	l.Algorithm = a
 	return err
@@ -274,7 +272,7 @@ func zone(name string) (*time.Location, error) {
 		return nil, fmt.Errorf("%s differs from node to node: %s", quote(name), useIANA)
 	}
 	if len(name) > maxZoneName || !zoneName.MatchString(name) {
-		return nil, fmt.Errorf("%s is no time zone: %s", quote(name), useIANA)
+		return nil, fmt.Errorf("%s is not a time zone name: %s", quote(name), useIANA)
 	}
 	loc, err := time.LoadLocation(name)
 	if err != nil {
@@ -292,7 +290,7 @@ func keepZone(loc *time.Location) (*time.Location, error) {
 		return kept, nil
 	}
 	if len(zones.byName) >= maxZones {
-		return nil, fmt.Errorf("%s is one time zone too many: use at most %d", quote(name), maxZones)
+		return nil, fmt.Errorf("%s exceeds the number of distinct time zones: use at most %d", quote(name), maxZones)
 	}
 	zones.byName[name] = loc
 	return loc, nil

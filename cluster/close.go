@@ -23,7 +23,7 @@ func (c *Cluster) Close(ctx context.Context) error {
 	c.mu.Unlock()
 	if first {
 		if err := c.farewell(ctx); err != nil {
-			c.ended = fmt.Errorf("cluster: closed without a full goodbye: %w", err)
+			c.ended = fmt.Errorf("cluster: graceful leave did not finish: %w", err)
 		}
 		c.stop()
 		close(c.closed)
@@ -54,7 +54,7 @@ func (c *Cluster) farewell(ctx context.Context) error {
 	}
 	if left > 0 && ctx.Err() == nil {
 		if err := c.list.Leave(left); err != nil {
-			c.cfg.Logger.Debug("the goodbye did not spread", "err", err)
+			c.cfg.Logger.Debug("leave broadcast failed", "err", err)
 		}
 	}
 	return ctx.Err()

@@ -103,7 +103,7 @@ func assemble(cfg Config, w *wire, now time.Time) *Cluster {
 
 // seal sets how streams and packets are sealed, and says so if they are not.
 func (c *Cluster) seal(keys *ring) {
-	remedy := []any{"remedy", "give every node the same cluster key of 32 random bytes, which stint keygen makes"}
+	remedy := []any{"remedy", "generate a 32-byte cluster key with stint keygen and give it to every node"}
 	if keys != nil {
 		c.ring.Store(keys)
 		c.keyring = new(memberlist.Keyring)
@@ -116,9 +116,9 @@ func (c *Cluster) seal(keys *ring) {
 	}
 	switch {
 	case c.wire.links == nil:
-		c.cfg.Logger.Warn("no cluster key: whoever reaches the port can read, forge and join", remedy...)
+		c.cfg.Logger.Warn("no cluster key: traffic is plaintext, and anyone who can reach the port can join and forge updates", remedy...)
 	case keys == nil:
-		c.cfg.Logger.Warn("no cluster key: links are sealed, but whoever reaches the port can be a member", remedy...)
+		c.cfg.Logger.Warn("no cluster key: links are encrypted, but anyone who can reach the port can join", remedy...)
 	}
 }
 

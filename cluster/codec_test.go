@@ -8,12 +8,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/validate"
 )
 
 func TestMeta(t *testing.T) {
 	for _, m := range []meta{
 		{1, 0, "a"},
-		{1<<64 - 1, 1<<64 - 1, strings.Repeat("ü", maxName/2)},
+		{1<<64 - 1, 1<<64 - 1, strings.Repeat("ü", validate.MaxName/2)},
 	} {
 		b := m.encode()
 		got, err := decodeMeta(append(b, "later"...))
@@ -26,7 +28,7 @@ func TestMeta(t *testing.T) {
 			}
 		}
 	}
-	for _, bad := range []meta{{0, 1, "a"}, {1, 1, ""}, {1, 1, strings.Repeat("x", maxName+1)}} {
+	for _, bad := range []meta{{0, 1, "a"}, {1, 1, ""}, {1, 1, strings.Repeat("x", validate.MaxName+1)}} {
 		if _, err := decodeMeta(bad.encode()); err == nil {
 			t.Errorf("%v was decoded", bad)
 		}

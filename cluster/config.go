@@ -4,19 +4,18 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"encoding/binary"
-	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"slices"
 	"time"
+
+	"github.com/stint-go/stint/internal/validate"
 )
 
 const (
 	// MaxFrame is the largest frame in bytes that Send takes and a peer may send.
 	MaxFrame = 1 << 20
 
-	maxName  = 128
 	maxLabel = 255
 )
 
@@ -134,37 +133,34 @@ func (c Config) withDefaults() (Config, error) {
 }
 
 func (c *Config) validate() error {
-	var errs []error
-	fault := func(format string, args ...any) {
-		errs = append(errs, fmt.Errorf("cluster: "+format, args...))
-	}
-	if c.Name == "" || len(c.Name) > maxName {
-		fault("Name %q must have 1 to %d bytes", c.Name, maxName)
+	var errs validate.Errors
+	if c.Name == "" || len(c.Name) > validate.MaxName {
+		errs.AddField("Name", "%q must have 1 to %d bytes", c.Name, validate.MaxName)
 	}
 	if len(c.Label) > maxLabel {
-		fault("Label has %d bytes, at most %d are allowed", len(c.Label), maxLabel)
+		errs.AddField("Label", "has %d bytes, at most %d are allowed", len(c.Label), maxLabel)
 	}
 	if _, _, err := net.SplitHostPort(c.Bind); err != nil {
-		fault("Bind %q must be host:port: %v", c.Bind, err)
+		errs.AddField("Bind", "%q must be host:port: %v", c.Bind, err)
 	}
 	for _, seed := range c.Join {
 		if err := CheckSeed(seed); err != nil {
-			fault("Join %w", err)
+			errs.AddField("Join", "%w", err)
 		}
 	}
 	if err := CheckKeys(c.Keys); err != nil {
-		fault("Keys: %w", err)
+		errs.AddField("Keys", "is invalid: %w", err)
 	}
 	if c.TLS != nil {
 		if err := CheckTLS(c.TLS); err != nil {
-			fault("TLS: %w", err)
+			errs.AddField("TLS", "is invalid: %w", err)
 		}
 	}
 	if c.ProbeInterval < 10*time.Millisecond {
-		fault("ProbeInterval %v must be at least 10ms", c.ProbeInterval)
+		errs.AddField("ProbeInterval", "%v must be at least 10ms", c.ProbeInterval)
 	}
 	if c.Forget < 0 {
-		fault("Forget %v must not be negative", c.Forget)
+		errs.AddField("Forget", "%v must not be negative", c.Forget)
 	}
-	return errors.Join(errs...)
+	return errs.Err("cluster")
 }

@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/validate"
 )
 
 func TestConfigFaults(t *testing.T) {
 	_, err := Open(Config{
-		Name: strings.Repeat("x", maxName+1), Label: strings.Repeat("x", maxLabel+1), Bind: "nowhere",
+		Name: strings.Repeat("x", validate.MaxName+1), Label: strings.Repeat("x", maxLabel+1), Bind: "nowhere",
 		Join: []string{"seed", ":1"}, ProbeInterval: time.Microsecond, Forget: -1,
 	})
 	if err == nil {

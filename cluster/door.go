@@ -80,7 +80,7 @@ func (w *wire) refuse(c *wireConn, first byte, err error) {
 	if fault == nil {
 		return // it was cut, or took too long
 	}
-	w.faults.log(hostOf(c), "closed a stream: "+fault.Error(), "err", err)
+	w.faults.log(hostOf(c), "rejected a stream: "+fault.Error(), "err", err)
 	switch {
 	case fault == errSealed:
 		c.Write([]byte(noHandshake))

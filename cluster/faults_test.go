@@ -20,7 +20,7 @@ func TestFaultsOfManyAddresses(t *testing.T) {
 			t.Errorf("%d warnings, want 1 to %d", got, 2*maxFaults)
 		}
 		time.Sleep(time.Hour)
-		f.log("10.0.0.7", "a member does not take what we send")
+		f.log("10.0.0.7", "outgoing link timed out")
 		if got := log.warnings("peer=10.0.0.7"); got != 1 {
 			t.Errorf("%d warnings an hour later, want 1", got)
 		}

@@ -38,7 +38,7 @@ const (
 
 var (
 	errGoodbye  = errors.New("the peer left")
-	errHandover = errors.New("the peer goes on with another stream")
+	errHandover = errors.New("the peer switched to a new stream")
 )
 
 // errFrameSize is the error of a length above MaxFrame.

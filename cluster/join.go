@@ -167,7 +167,7 @@ func (c *Cluster) survey() (alive map[string]bool, lost []string) {
 	}
 	c.mu.Unlock()
 	for _, m := range clashes {
-		c.cfg.Logger.Error("two live nodes have one name: give each its own", "name", m.Name, "addr", m.Addr)
+		c.cfg.Logger.Error("duplicate node name: give each node a unique name", "name", m.Name, "addr", m.Addr)
 	}
 	return alive, lost
 }
@@ -178,7 +178,7 @@ func (c *Cluster) try(addr string, alive map[string]bool) {
 	defer func() { c.seeker.done(addr, time.Now(), answered) }()
 	targets, err := c.lookUp(addr)
 	if err != nil {
-		c.tryFailed(addr, "a seed cannot be resolved; trying on", err)
+		c.tryFailed(addr, "cannot resolve seed; will retry", err)
 		return
 	}
 	start := time.Now()
@@ -201,7 +201,7 @@ func (c *Cluster) try(addr string, alive map[string]bool) {
 		answered = true
 	}
 	if err != nil && !answered {
-		c.tryFailed(addr, "a seed does not let us join"+why(err)+"; trying on", err)
+		c.tryFailed(addr, "cannot join seed"+why(err)+"; will retry", err)
 	}
 }
 
@@ -216,13 +216,13 @@ func why(err error) string {
 	}
 	switch {
 	case strings.Contains(text, keyNeeded):
-		return ": it has a cluster key, and this node has none"
+		return ": peer requires a cluster key, but this node has none"
 	case strings.Contains(text, "remote error: tls:"):
 		return ": " + errRefusedKey.Error()
 	}
 	for _, e := range []error{io.EOF, syscall.ECONNRESET, syscall.EPIPE} {
 		if strings.Contains(text, e.Error()) {
-			return ": it hangs up, its label or cluster key may be another"
+			return ": peer closed the connection: check that the label and cluster key match"
 		}
 	}
 	return ""
@@ -234,6 +234,6 @@ func (c *Cluster) tryFailed(addr, cause string, err error) {
 	case slices.Contains(c.seeker.seeds, addr):
 		c.faults.log(addr, cause, "err", err)
 	default:
-		c.cfg.Logger.Debug("a lost member does not answer", "addr", addr, "err", err)
+		c.cfg.Logger.Debug("dead member is still unreachable", "addr", addr, "err", err)
 	}
 }

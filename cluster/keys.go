@@ -28,11 +28,11 @@ const (
 // may be none or up to 16, of KeySize bytes each, and no two alike.
 func CheckKeys(keys [][]byte) error {
 	if len(keys) > maxKeys {
-		return fmt.Errorf("%d cluster keys are too many: use at most %d", len(keys), maxKeys)
+		return fmt.Errorf("too many cluster keys (%d): use at most %d", len(keys), maxKeys)
 	}
 	for i, k := range keys {
 		if len(k) != KeySize {
-			return fmt.Errorf("cluster key %d has %d bytes: use %d, all random", i+1, len(k), KeySize)
+			return fmt.Errorf("cluster key %d has %d bytes: use %d random bytes", i+1, len(k), KeySize)
 		}
 		for j := range i {
 			if bytes.Equal(keys[j], k) {
@@ -57,11 +57,11 @@ func newRing(keys [][]byte) (*ring, error) {
 	for i, k := range keys {
 		m, err := hkdf.Key(sha256.New, k, nil, "stint cluster membership 1", KeySize)
 		if err != nil {
-			return nil, fmt.Errorf("deriving from a key: %w", err)
+			return nil, fmt.Errorf("deriving a key: %w", err)
 		}
 		seed, err := hkdf.Key(sha256.New, k, nil, "stint cluster streams 1", ed25519.SeedSize)
 		if err != nil {
-			return nil, fmt.Errorf("deriving from a key: %w", err)
+			return nil, fmt.Errorf("deriving a key: %w", err)
 		}
 		private := ed25519.NewKeyFromSeed(seed)
 		r.membership = append(r.membership, m)
@@ -129,7 +129,7 @@ func pinOf(s tls.ConnectionState) ed25519.PublicKey {
 // one with Keys keeps at least one: that is the error, or that the keys are bad.
 func (c *Cluster) SetKeys(keys [][]byte) error {
 	if c.keyring == nil || len(keys) == 0 {
-		return errors.New("cluster: keys cannot be set or unset while the node runs, only changed")
+		return errors.New("cluster: cannot turn encryption on or off while the node runs: restart the node")
 	}
 	if err := CheckKeys(keys); err != nil {
 		return fmt.Errorf("cluster: %w", err)

@@ -23,9 +23,9 @@ const (
 )
 
 var (
-	errDrained    = errors.New("all was sent, and the goodbye")
-	errHandedOver = errors.New("all was taken, another stream goes on")
-	errReopened   = errors.New("broken on purpose")
+	errDrained    = errors.New("queue flushed and leave message sent")
+	errHandedOver = errors.New("handed over to a new stream")
+	errReopened   = errors.New("closed for redial")
 )
 
 // link is the outgoing side of a pair: it keeps one stream to the peer open,

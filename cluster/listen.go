@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"strings"
 	"time"
+
+	"github.com/stint-go/stint/internal/validate"
 )
 
 // listen opens one port for streams and packets. When the port is ours to
@@ -50,7 +52,7 @@ func advertised(names Resolver, configured string, bound netip.AddrPort) (netip.
 		if h, p, err := net.SplitHostPort(configured); err == nil {
 			n, err := net.DefaultResolver.LookupPort(context.Background(), "tcp", p)
 			if err != nil {
-				return netip.AddrPort{}, fmt.Errorf("Advertise %q: %w", configured, err)
+				return netip.AddrPort{}, validate.Field("Advertise", "%q: %w", configured, err)
 			}
 			host = h
 			if n != 0 {
@@ -65,7 +67,7 @@ func advertised(names Resolver, configured string, bound netip.AddrPort) (netip.
 		defer cancel()
 		ips, err := resolve(ctx, names, host)
 		if err != nil {
-			return netip.AddrPort{}, fmt.Errorf("Advertise %q: %w", configured, err)
+			return netip.AddrPort{}, validate.Field("Advertise", "%q: %w", configured, err)
 		}
 		ip = ips[0]
 	case bound.Addr().IsUnspecified():
@@ -74,7 +76,7 @@ func advertised(names Resolver, configured string, bound netip.AddrPort) (netip.
 		ip = bound.Addr()
 	}
 	if ip.IsUnspecified() || ip.Zone() != "" {
-		return netip.AddrPort{}, fmt.Errorf("Advertise %s is no address that others can reach: name one", ip)
+		return netip.AddrPort{}, validate.Field("Advertise", "%s is not reachable by peers: use a specific address of this machine", ip)
 	}
 	return netip.AddrPortFrom(ip, port), nil
 }

@@ -78,7 +78,7 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if _, ok := d.known[n.Name]; !ok && n.Name != d.id && len(d.known) >= maxMembers {
-		return fmt.Errorf("there are %d members already", maxMembers)
+		return fmt.Errorf("cluster is full: %d members", maxMembers)
 	}
 	return nil
 }
@@ -123,14 +123,14 @@ func (d *delegate) report(n *memberlist.Node) {
 
 var levelPrefix = regexp.MustCompile(`^\[[A-Z]+\] (memberlist: )?`)
 
-const noKeyOpens = "refused packets that no cluster key of ours opens"
+const noKeyOpens = "rejected packets that no cluster key can decrypt"
 
 // strangers are memberlist's lines about those who do not belong here, by how
 // they begin, and what we say instead.
 var strangers = map[string]string{
 	"Decrypt packet failed": noKeyOpens,
-	"discarding packet":     "refused packets of a cluster with another label",
-	"discarding stream":     "refused a stream of a cluster with another label",
+	"discarding packet":     "rejected packets with a different cluster label",
+	"discarding stream":     "rejected a stream with a different cluster label",
 }
 
 // logWriter turns memberlist's lines into records at debug: most of its errors

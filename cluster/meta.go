@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/stint-go/stint/internal/validate"
 )
 
 // protocol is the version of this package's wire forms: of meta and of the
@@ -27,7 +29,7 @@ type meta struct {
 
 const metaFixed = 1 + 8 + 8 + 1
 
-var errMeta = errors.New("metadata is not that of this kind of cluster")
+var errMeta = errors.New("invalid member metadata")
 
 // encode gives at most 146 bytes; memberlist allows 512.
 func (m meta) encode() []byte {
@@ -48,7 +50,7 @@ func decodeMeta(b []byte) (meta, error) {
 		start:       binary.BigEndian.Uint64(b[9:]),
 	}
 	n, rest := int(b[metaFixed-1]), b[metaFixed:]
-	if n == 0 || n > maxName || n > len(rest) || m.incarnation == 0 {
+	if n == 0 || n > validate.MaxName || n > len(rest) || m.incarnation == 0 {
 		return meta{}, errMeta
 	}
 	m.name = string(rest[:n])

@@ -178,13 +178,13 @@ func (c *Cluster) linkFailed(m Member, err error) {
 		// It was restarted, and membership has not noticed.
 		c.seeker.hint(m.Addr)
 	case errors.As(err, &r) && r.answer != answerBusy:
-		c.faults.log(m.Name, "a member refuses our link: "+r.answer.String(), "addr", m.Addr)
+		c.faults.log(m.Name, "outgoing link rejected: "+r.answer.String(), "addr", m.Addr)
 		return
 	case fault != nil:
-		c.faults.log(m.Name, "a link to a member cannot be sealed: "+fault.Error(), "addr", m.Addr, "err", err)
+		c.faults.log(m.Name, "TLS handshake with member failed: "+fault.Error(), "addr", m.Addr, "err", err)
 		return
 	case isTimeout(err):
-		c.faults.log(m.Name, "a member does not take what we send", "addr", m.Addr, "err", err)
+		c.faults.log(m.Name, "outgoing link timed out", "addr", m.Addr, "err", err)
 		return
 	}
 	c.cfg.Logger.Debug("link failed", "name", m.Name, "addr", m.Addr, "err", err)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/stint-go/stint/internal/validate"
 )
 
 // The first byte of a stream says what it is. memberlist opens its own in clear
@@ -58,19 +60,19 @@ func (a answer) String() string {
 	case answerWelcome:
 		return "welcome"
 	case answerLabel:
-		return "its cluster has another label"
+		return "peer has a different cluster label"
 	case answerVersion:
-		return "it does not speak this protocol version"
+		return "unsupported protocol version"
 	case answerStranger:
-		return "another incarnation lives at this address"
+		return "a different process now uses this address"
 	case answerMalformed:
-		return "it did not understand the preamble"
+		return "malformed preamble"
 	case answerBusy:
-		return "it is closing or has too many links"
+		return "peer is shutting down or has too many links"
 	case answerSealed:
-		return "it wants links sealed"
+		return "peer requires encryption"
 	case answerTaken:
-		return "it has taken all"
+		return "handover acknowledged"
 	}
 	return fmt.Sprintf("answer %d", byte(a))
 }
@@ -119,7 +121,7 @@ func decodePreamble(b []byte) (preamble, error) {
 	p := preamble{from: binary.BigEndian.Uint64(b), to: binary.BigEndian.Uint64(b[8:])}
 	label, b, ok1 := cutString(b[16:])
 	name, _, ok2 := cutString(b)
-	if !ok1 || !ok2 || name == "" || len(name) > maxName || p.from == 0 {
+	if !ok1 || !ok2 || name == "" || len(name) > validate.MaxName || p.from == 0 {
 		return preamble{}, refused{answerMalformed}
 	}
 	p.label, p.name = label, name
@@ -151,7 +153,7 @@ func readAnswer(r io.Reader) error {
 		if errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
-		return fmt.Errorf("waiting for the answer to the preamble: %w", err)
+		return fmt.Errorf("reading the preamble response: %w", err)
 	}
 	if a := answer(b[0]); a != answerWelcome {
 		return refused{a}

@@ -8,8 +8,8 @@ import (
 )
 
 var (
-	errSpoke = errors.New("the peer wrote on a stream that is not its own")
-	errTaken = errors.New("the peer has taken all")
+	errSpoke = errors.New("the peer wrote on a one-way stream")
+	errTaken = errors.New("the peer acknowledged the handover")
 )
 
 // pump writes queued frames until the stream breaks (that error), the link

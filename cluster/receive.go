@@ -24,13 +24,13 @@ func (c *Cluster) receive(conn net.Conn) {
 		if errors.As(err, &r) {
 			conn.Write([]byte{byte(r.answer)})
 		}
-		c.faults.log(host, "refused a link with a malformed preamble", "err", err)
+		c.faults.log(host, "rejected a link with a malformed preamble", "err", err)
 		return
 	}
 	if a := p.check(c.cfg.Label, c.self.Incarnation); a != answerWelcome {
 		conn.Write([]byte{byte(a)})
 		if a == answerLabel {
-			c.faults.log(host, "refused a link of a cluster with another label", "name", p.name, "label", p.label)
+			c.faults.log(host, "rejected a link with a different cluster label", "name", p.name, "label", p.label)
 		}
 		return
 	}
@@ -83,10 +83,10 @@ func (c *Cluster) readFrames(p preamble, peer *peer, conn net.Conn) {
 			conn.Write([]byte{byte(answerTaken)})
 			return
 		case errors.As(err, &size):
-			c.faults.log(hostOf(conn), "closed a link that sent too large a frame", "name", p.name, "err", err)
+			c.faults.log(hostOf(conn), "closed a link that sent an oversized frame", "name", p.name, "err", err)
 			return
 		case err != nil:
-			c.cfg.Logger.Debug("a peer's link ended", "name", p.name, "err", err)
+			c.cfg.Logger.Debug("incoming link closed", "name", p.name, "err", err)
 			return
 		}
 		peer.count.framesIn.Add(1)

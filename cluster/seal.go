@@ -27,12 +27,12 @@ const (
 
 // Why a stream is not sealed as it should be, of the other side.
 var (
-	errStrangeKey     = errors.New("its cluster key is none of ours")
-	errRefusedKey     = errors.New("it does not accept our cluster key or certificate")
-	errBadCertificate = errors.New("its certificate does not hold")
-	errNoTLS          = errors.New("it does not speak TLS as this cluster does")
-	errInClear        = errors.New("it is in clear, and this node seals")
-	errSealed         = errors.New("it is sealed, and this node has no cluster key")
+	errStrangeKey     = errors.New("peer uses an unknown cluster key")
+	errRefusedKey     = errors.New("peer rejected this node's cluster key or certificate")
+	errBadCertificate = errors.New("peer's certificate failed verification")
+	errNoTLS          = errors.New("peer's TLS handshake is incompatible")
+	errInClear        = errors.New("peer uses plaintext, but this node requires encryption")
+	errSealed         = errors.New("peer uses encryption, but this node has no cluster key")
 
 	sealFaults = []error{errStrangeKey, errRefusedKey, errBadCertificate, errNoTLS, errInClear, errSealed}
 )
@@ -117,17 +117,17 @@ func harden(c *tls.Config, proto string) *tls.Config {
 func CheckTLS(c *tls.Config) error {
 	var errs []error
 	if c.MaxVersion != 0 && c.MaxVersion < tls.VersionTLS13 {
-		errs = append(errs, errors.New("version 1.3 is needed: leave MaxVersion 0"))
+		errs = append(errs, errors.New("TLS 1.3 is required: leave MaxVersion unset"))
 	}
 	if c.GetConfigForClient != nil {
 		return errors.Join(errs...) // the rest is what that returns
 	}
 	if len(c.Certificates) == 0 && c.GetCertificate == nil {
-		errs = append(errs, errors.New("there is no certificate: set Certificates, for the side that dials and the other"))
+		errs = append(errs, errors.New("no certificate: set Certificates to one that is valid for both client and server"))
 	}
 	custom := c.ClientAuth == tls.RequireAnyClientCert && (c.VerifyConnection != nil || c.VerifyPeerCertificate != nil)
 	if c.ClientAuth != tls.RequireAndVerifyClientCert && !custom {
-		errs = append(errs, errors.New("it lets anybody in: set ClientAuth to tls.RequireAndVerifyClientCert, and ClientCAs"))
+		errs = append(errs, errors.New("client certificates are not verified: set ClientAuth to tls.RequireAndVerifyClientCert and set ClientCAs"))
 	}
 	return errors.Join(errs...)
 }

@@ -26,7 +26,7 @@ func TestStrangersStayOut(t *testing.T) {
 		{"a wrong key", [][]byte{key(1)}, [][]byte{key(2)}, []string{"does not accept our cluster key"}, []string{"none of ours"}},
 		{"a key that is only second with us", [][]byte{key(1), key(2)}, [][]byte{key(2)}, []string{"does not accept our cluster key"}, []string{"none of ours"}},
 		{"a key that is only second with them", [][]byte{key(1)}, [][]byte{key(2), key(1)}, []string{"none of ours"}, []string{"does not accept our cluster key"}},
-		{"in clear, to one with a key", [][]byte{key(1)}, nil, []string{"it is in clear"}, []string{"it has a cluster key, and this node has none"}},
+		{"in clear, to one with a key", [][]byte{key(1)}, nil, []string{"it is in clear"}, []string{"peer requires a cluster key, but this node has none"}},
 		{"with a key, to one in clear", nil, [][]byte{key(1)}, []string{"it is sealed"}, []string{"does not accept our cluster key"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -202,8 +202,8 @@ func TestOwnTLS(t *testing.T) {
 				}
 			}
 		}
-		if a.log.warnings("peer=c", "its certificate does not hold") != 1 || a.log.warnings("peer=e", "its certificate does not hold") != 1 ||
-			d.log.warnings("peer=a", "it wants links sealed") != 1 || c.log.warnings("peer=a", "does not accept our") != 1 {
+		if a.log.warnings("peer=c", "peer's certificate failed verification") != 1 || a.log.warnings("peer=e", "peer's certificate failed verification") != 1 ||
+			d.log.warnings("peer=a", "peer requires encryption") != 1 || c.log.warnings("peer=a", "does not accept our") != 1 {
 			r.Errorf("got the logs\n%s\n%s\n%s", a.log, c.log, d.log)
 		}
 		if got := a.log.warnings(); got > 9 {

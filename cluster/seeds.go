@@ -34,7 +34,7 @@ type Resolver interface {
 func CheckSeed(seed string) error {
 	if name, ok := strings.CutPrefix(seed, srvPrefix); ok {
 		if name == "" || strings.ContainsAny(name, ":/ ") {
-			return fmt.Errorf("%q: after dnssrv+ comes the name of SRV records, without a port", seed)
+			return fmt.Errorf("%q: dnssrv+ must be followed by an SRV record name without a port", seed)
 		}
 		return nil
 	}

@@ -18,7 +18,7 @@ const (
 	sealBytes    = 1 + 12 + 16 // form, nonce and tag
 )
 
-var errOldForm = errors.New("cluster: a membership stream is not sealed as ours are")
+var errOldForm = errors.New("cluster: membership stream uses an unsupported encryption format")
 
 // deadlyPacket tells whether a packet is of the older form.
 func deadlyPacket(b []byte) bool {

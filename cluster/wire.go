@@ -141,7 +141,7 @@ func (w *wire) readPackets() {
 			continue
 		}
 		if w.members != nil && deadlyPacket(buf[:n]) {
-			w.faults.log(hostIn(from.String()), noKeyOpens, "err", "it has another form")
+			w.faults.log(hostIn(from.String()), noKeyOpens, "err", "unsupported encryption format")
 			continue
 		}
 		p := &memberlist.Packet{Buf: append([]byte(nil), buf[:n]...), From: from, Timestamp: now}
@@ -254,7 +254,7 @@ func (w *wire) DialTimeout(addr string, timeout time.Duration) (net.Conn, error)
 	s, err := w.members.dial(c, sealedMembershipByte)
 	if err != nil {
 		c.Close()
-		return nil, fmt.Errorf("sealing a stream: %w", err)
+		return nil, fmt.Errorf("TLS handshake: %w", err)
 	}
 	return &vetted{Conn: s}, s.SetDeadline(time.Time{})
 }
