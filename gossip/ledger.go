@@ -290,3 +290,16 @@ func (g *Ledger) redial(l *link) {
 func (g *Ledger) note(peer uint64, format string, args ...any) {
 	g.out.Notes = append(g.out.Notes, Note{peer, fmt.Sprintf(format, args...)})
 }
+
+// Output hands over what has gathered. The slices are valid until the next call of
+// Output; the frames' bytes for ever.
+func (g *Ledger) Output() Output {
+	out := g.out
+	clear(g.frames)
+	if cap(g.charges) > 1<<16 {
+		g.charges = nil
+	}
+	g.out = Output{Charges: g.charges[:0], Frames: g.frames[:0]}
+	g.charges, g.frames = out.Charges, out.Frames
+	return out
+}
