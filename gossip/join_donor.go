@@ -49,7 +49,7 @@ func (g *Ledger) wanted(now int64, l *link, h header, m *want) {
 		return
 	}
 	if len(missing) > 0 {
-		g.note(l.peer, "joins though %d members do not hold their logs for it yet", len(missing))
+		g.note(l.peer, "starting state transfer although %d members are not yet retaining their logs for the joining node", len(missing))
 	}
 	g.out.Wants = append(g.out.Wants, Want{Peer: l.peer, Ask: m.Ask, Chunk: m.Chunk, Most: g.alike(m.Chunk)})
 }

@@ -269,7 +269,7 @@ func TestJoinDeadline(t *testing.T) {
 		if n.Joining() || n.Missing() != Chunks-chunks || w.now-began < 4000*ms {
 			t.Errorf("got joining %v, %d chunks missing, want %d", n.Joining(), n.Missing(), Chunks-chunks)
 		}
-		if !slices.ContainsFunc(n.notes, func(m Note) bool { return strings.Contains(m.Text, "joined with what there is") }) {
+		if !slices.ContainsFunc(n.notes, func(m Note) bool { return strings.Contains(m.Text, "state transfer timed out") }) {
 			t.Errorf("got notes %v", n.notes)
 		}
 		before := n.sum()

@@ -257,11 +257,11 @@ func (g *Ledger) joined(now int64) {
 	}
 	if missing > 0 && j.metAt != 0 && now >= j.deadline(g.cfg.JoinTimeout) {
 		g.missing = missing
-		g.note(0, "joined with what there is: the counts of %d in %d parts of the keys were not to be had in time", missing, Chunks)
+		g.note(0, "state transfer timed out: joined without %d of %d key ranges", missing, Chunks)
 	}
 	if lost := j.lost(); lost > 0 {
 		g.lost += lost
-		g.note(0, "%d drains lost while joining", lost)
+		g.note(0, "%d log records lost while joining", lost)
 	}
 	for _, origin := range g.origins() {
 		if s := g.sources[origin]; s.session != 0 && !s.refused {

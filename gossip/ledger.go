@@ -241,7 +241,7 @@ func (g *Ledger) giveUp() bool {
 	if worst == nil {
 		return false
 	}
-	g.note(worst.peer, "log full: %d drains skipped for %q", g.log.head-worst.cursor, worst.name)
+	g.note(worst.peer, "replication log full: %d log records skipped for %q", g.log.head-worst.cursor, worst.name)
 	if worst.deadAt != 0 {
 		g.links = slices.DeleteFunc(g.links, func(l *link) bool { return l == worst })
 		return true

@@ -59,7 +59,7 @@ func (p *parts) begin(from, to uint64, total int) {
 func (g *Ledger) gather(p *parts, body []byte, size int) error {
 	most := max(maxGathered, g.cfg.MaxBytes)
 	if p.bytes += size + 64; p.bytes > most {
-		return fmt.Errorf("gossip: the drains (%d, %d] come in more than %d bytes", p.from, p.to, most)
+		return fmt.Errorf("gossip: log records (%d, %d] exceed the reassembly limit of %d bytes", p.from, p.to, most)
 	}
 	p.bodies = append(p.bodies, body)
 	return nil
@@ -145,7 +145,7 @@ func (g *Ledger) greeted(now int64, h header, m *hello) {
 		if len(g.sources) >= maxSources {
 			if !g.crowded {
 				g.crowded = true
-				g.note(h.origin, "there were %d nodes lately, and no more can be heard before some are forgotten", len(g.sources))
+				g.note(h.origin, "too many recent peers (%d): ignoring new peers until old ones expire", len(g.sources))
 			}
 			return
 		}
@@ -191,9 +191,9 @@ func (s *source) close() { s.started, s.holding, s.parts = false, false, parts{}
 func (g *Ledger) refusal(m *hello) string {
 	switch {
 	case m.Oldest > Version || m.Version < Oldest:
-		return fmt.Sprintf("speaks protocol %d to %d, this node %d to %d: upgrade one of them", m.Oldest, m.Version, Oldest, Version)
+		return fmt.Sprintf("peer supports protocol %d to %d, this node %d to %d: upgrade the older node", m.Oldest, m.Version, Oldest, Version)
 	case m.Seed != g.cfg.Seed:
-		return "hashes keys with another seed: give all nodes the same HashSeed and Label"
+		return "peer hashes keys with another seed: give all nodes the same HashSeed and Label"
 	}
 	return ""
 }
@@ -235,7 +235,7 @@ func (g *Ledger) lose(origin uint64, s *source, to uint64) {
 func (g *Ledger) missed(origin uint64, s *source, n uint64) {
 	if n > 0 {
 		s.lost, g.lost = s.lost+n, g.lost+n
-		g.note(origin, "%d drains lost: its log no longer had them", n)
+		g.note(origin, "%d log records lost: no longer available in the peer's replication log", n)
 	}
 }
 

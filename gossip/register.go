@@ -138,7 +138,7 @@ func (g *Ledger) learn(now int64, origin uint64, r *Record) {
 	case old == nil && !g.room(now):
 		if g.register.dropped++; !g.register.full {
 			g.register.full = true
-			g.note(origin, "%d holds and bans are known, and there is room for no more: those of peers are dropped", len(g.register.known))
+			g.note(origin, "too many holds and bans (%d): dropping new ones from peers", len(g.register.known))
 		}
 		return
 	}

@@ -244,7 +244,7 @@ func (d *decoder) skipValue(depth int) {
 	switch {
 	case d.err != nil:
 	case depth > 8, msgpcode.IsExt(c), msgpcode.IsFixedExt(c):
-		d.fail("field of a kind that no version uses")
+		d.fail("unsupported field type or nesting depth")
 	case msgpcode.IsFixedArray(c), c == msgpcode.Array16, c == msgpcode.Array32:
 		for n := d.array(1); n > 0 && d.err == nil; n-- {
 			d.skipValue(depth + 1)

@@ -273,7 +273,7 @@ func (e *Engine) settle(now int64) {
 // maxText is more bytes than the name or text of any limit has.
 const maxText = 1024
 
-var errLongText = errors.New("its name or text is longer than any can be")
+var errLongText = errors.New("name or text is too long")
 
 // complain notes what is wrong with something of a peer, the first time for each cause:
 // peers repeat themselves.
@@ -292,7 +292,7 @@ func (e *Engine) complain(peer uint64, what string, err error) {
 // returns what it says.
 func (e *Engine) learn(d gossip.Definition) (def table.Def) {
 	if len(d.Name) > maxText || len(d.Text) > maxText {
-		e.complain(0, "a limit of a peer", errLongText)
+		e.complain(0, "ignoring a limit from a peer", errLongText)
 		return def
 	}
 	if d.ID != table.ID(d.Name) {
@@ -300,7 +300,7 @@ func (e *Engine) learn(d gossip.Definition) (def table.Def) {
 	}
 	def = e.cfg.Parse(d.Text)
 	if _, err := e.table.Learn(d.ID, def); err != nil {
-		e.complain(0, "limit "+d.Name+" of a peer", err)
+		e.complain(0, "ignoring limit "+d.Name+" from a peer", err)
 	} else if l := e.table.Lookup(d.ID); !l.Defined() {
 		e.texts[d.ID] = d
 		e.remembers(d.ID)

@@ -25,7 +25,7 @@ func TestLimitsOfPeersAreBounded(t *testing.T) {
 	if len(b.texts) > 0 {
 		t.Errorf("got %d texts kept", len(b.texts))
 	}
-	if n := len(c.notes); n != 1 || !strings.Contains(c.notes[0], "longer than any can be") {
+	if n := len(c.notes); n != 1 || !strings.Contains(c.notes[0], "name or text is too long") {
 		t.Errorf("got %d notes: %.300q", n, c.notes)
 	}
 }

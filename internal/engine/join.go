@@ -124,7 +124,7 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 				as = *l.Def() // as far as anybody can tell
 			}
 			if as.Kind != kinds[r.Shape] {
-				e.cfg.Note(gossip.Note{Peer: c.Donor, Text: "counts of a limit were not taken over: its definition is not understood"})
+				e.cfg.Note(gossip.Note{Peer: c.Donor, Text: "state transfer skipped a limit's counts: unsupported definition"})
 				continue
 			}
 		}

@@ -22,5 +22,5 @@ func (e *Engine) compare(now int64, d gossip.Definition, def table.Def) {
 		return
 	}
 	e.differed = now
-	e.cfg.Note(gossip.Note{Text: fmt.Sprintf("limit %s is %s here and %s at a peer: each node decides by its own", d.Name, own, d.Text)})
+	e.cfg.Note(gossip.Note{Text: fmt.Sprintf("limit %s is %s here and %s at a peer: each node enforces its own definition", d.Name, own, d.Text)})
 }

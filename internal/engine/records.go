@@ -10,9 +10,9 @@ import (
 
 var (
 	// ErrNoHold means that a hold is unknown: settled before, or forgotten.
-	ErrNoHold = errors.New("no such hold: it was settled or released before, or it is forgotten")
+	ErrNoHold = errors.New("no such hold: already settled or released, or expired too long ago")
 	// ErrTooManyHolds means that no more holds and bans can be kept.
-	ErrTooManyHolds = errors.New("too many holds and bans: settle holds, or give them a shorter life")
+	ErrTooManyHolds = errors.New("too many holds and bans: settle holds or use a shorter TTL")
 )
 
 // maxLocal bounds the holds of limits that are not shared, and maxHolds all: more than a
@@ -227,7 +227,7 @@ func (e *Engine) heed(now int64, r gossip.Record) {
 			until = now
 		}
 		if err := e.table.Ban(l, r.Hash, now, until); err != nil {
-			e.complain(r.Writer, "ban of a peer not applied", err)
+			e.complain(r.Writer, "cannot apply a ban from a peer", err)
 		}
 	case gossip.RecordHold:
 		h := e.holds[hold{r.Maker, r.ID}]

@@ -69,13 +69,13 @@ func (w *World) observeDelivery(from, to *Node, data []byte) {
 
 func (w *World) observeNote(n *Node, m gossip.Note) {
 	switch {
-	case strings.HasPrefix(m.Text, "log full"):
+	case strings.HasPrefix(m.Text, "replication log full"):
 		w.reach(Full)
-	case strings.HasPrefix(m.Text, "joins though"):
+	case strings.HasPrefix(m.Text, "starting state transfer although"):
 		w.waive()
-	case n.filed && strings.HasSuffix(m.Text, "drains lost while joining"):
+	case n.filed && strings.HasSuffix(m.Text, "log records lost while joining"):
 		w.opts.Lossy = true
-	case strings.HasPrefix(m.Text, "joined with what there is"):
+	case strings.HasPrefix(m.Text, "state transfer timed out"):
 		w.reach(Deadlines)
 		w.waive()
 	}

@@ -31,7 +31,7 @@ func (d *decoder) chunk(data []byte) error {
 		}
 	}
 	if d.bad {
-		return malformed("a chunk makes no sense")
+		return malformed("invalid chunk")
 	}
 	return nil
 }

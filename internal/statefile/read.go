@@ -101,7 +101,7 @@ func parse(r io.Reader, v Visitor) error {
 	case io.EOF:
 		return nil
 	case nil:
-		return malformed("bytes after the end")
+		return malformed("trailing data")
 	default:
 		return err
 	}
@@ -114,7 +114,7 @@ func parseHeader(in *bufio.Reader) (h Header, err error) {
 	if got, err := in.ReadByte(); err != nil {
 		return h, err
 	} else if got != format {
-		return h, fmt.Errorf("%w (its format is %d, that of this version %d)", ErrVersion, got, format)
+		return h, fmt.Errorf("%w (file format %d, supported format %d)", ErrVersion, got, format)
 	}
 	var fixed [16]byte
 	_, err = io.ReadFull(in, fixed[:])

@@ -6,11 +6,11 @@ import "errors"
 // of it was handed out then. Write returns ErrForeign as well.
 var (
 	// ErrForeign means that it was not written by this package, or is no file.
-	ErrForeign = errors.New("not a state file: give the name of another file, or move this one away")
+	ErrForeign = errors.New("not a state file: choose another path or move this file")
 	// ErrTorn means that the file is cut short or damaged.
-	ErrTorn = errors.New("incomplete or damaged: restore it from a copy, or do without it")
+	ErrTorn = errors.New("incomplete or damaged: restore it from a backup or delete it")
 	// ErrVersion means that the file is whole, and of another format.
-	ErrVersion = errors.New("written by another version of Stint: use that one, or another file")
+	ErrVersion = errors.New("written by another version of Stint: use that version or another file")
 	// ErrSeed means that keys were hashed with another seed, so that no row could be
 	// matched with a key.
 	ErrSeed = errors.New("written with another hash seed: use the same seed, or another file")

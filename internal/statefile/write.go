@@ -12,7 +12,7 @@ import (
 	"syscall"
 )
 
-var errShared = errors.New("another process writes this state file: give each node a file of its own")
+var errShared = errors.New("another process is writing this state file: give each node its own file")
 
 // Write replaces the file at path, readable by its owner alone, by what fill gives the
 // Writer. Whatever happens, power cuts included, the file at path is either the old one
@@ -45,7 +45,7 @@ func Writable(path string) error {
 		f, err = os.CreateTemp(filepath.Dir(at), ".stint-*") // not path + ".tmp", which somebody else may be writing
 	}
 	if err != nil {
-		return fmt.Errorf("%w: name a file in a folder that is there and that this process may write to", err)
+		return fmt.Errorf("%w: choose a path in an existing, writable directory", err)
 	}
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }

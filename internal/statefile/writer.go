@@ -21,7 +21,7 @@ const (
 )
 
 var (
-	errNoLimit = errors.New("row of a limit that was not written before it")
+	errNoLimit = errors.New("row refers to a limit that has not been written")
 	errTooLong = errors.New("too long for a state file")
 )
 
