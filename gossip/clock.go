@@ -5,47 +5,45 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// wall is a node's wall clock minus its monotonic time, as it tells it to a peer. Only
-// what both say of themselves at one instant is compared, through the difference of
-// their monotonic clocks.
-type wall struct {
+// wallOffset is a node's wall clock minus its monotonic clock, as sent to peers. Two nodes'
+// offsets are compared through the difference between their monotonic clocks.
+type wallOffset struct {
 	Raw   int64
 	Known bool
 }
 
-// SetWall tells the ledger this node's wall clock minus its monotonic time, in
-// nanoseconds; until then LinkStats.Wall is not known. Call it about as often as the
-// wall clock might be set.
-func (g *Ledger) SetWall(raw int64) { g.wall = wall{raw, true} }
+// SetWall sets this node's wall clock minus its monotonic clock, in nanoseconds.
+// [LinkStats.Wall] is unknown until the first call. Call it periodically to track changes to
+// the wall clock.
+func (g *Ledger) SetWall(raw int64) { g.wall = wallOffset{raw, true} }
 
-// wallOf is how far a peer's wall clock is ahead of ours at one instant. A frame of the
-// peer arrives, by our clock, later than it was sent by the peer's: by the difference
-// of the clocks and the way. The least of that is known, and so is the least round trip,
-// half of which is taken for the way; the error is at most the other half.
-func (g *Ledger) wallOf(now int64, l *link, s *source) (ahead int64, known bool) {
-	if l.state != live || s == nil || !s.started || !s.wall.Known || !g.wall.Known || !l.roundTrip.seen() {
+// wallSkew returns how far a peer's wall clock is ahead of ours. A frame's receive time minus
+// its send time is the offset between the monotonic clocks plus the network delay. The delay is
+// estimated as half the minimum round trip, so the error is at most the other half.
+func (g *Ledger) wallSkew(now int64, l *link, s *source) (ahead int64, known bool) {
+	if l.state != linkEstablished || s == nil || !s.started || !s.wall.Known || !g.wall.Known || !l.roundTrip.seen() {
 		return 0, false
 	}
 	clock := saturate.Sub(l.roundTrip.least(now)/2, s.delay.least(now))
 	return saturate.Add(clock, saturate.Sub(s.wall.Raw, g.wall.Raw)), true
 }
 
-// told keeps what a peer says of its wall clock.
-func (g *Ledger) told(peer uint64, w wall) {
+// setPeerWall stores the wall clock offset that a peer reported.
+func (g *Ledger) setPeerWall(peer uint64, w wallOffset) {
 	if s := g.sources[peer]; s != nil && w.Known {
 		s.wall = w
 	}
 }
 
-func (e *encoder) wall(w wall) {
+func (e *encoder) wall(w wallOffset) {
 	if w.Known {
 		e.int(w.Raw)
 	} else {
-		e.keep(e.enc.EncodeNil())
+		e.check(e.enc.EncodeNil())
 	}
 }
 
-func (d *decoder) wall() (w wall) {
+func (d *decoder) wall() (w wallOffset) {
 	if d.err != nil {
 		return w
 	}

@@ -145,7 +145,7 @@ func TestWallInEachFrame(t *testing.T) {
 	a.closed(b)
 	a.open(b)
 	w.handAll(w.take(kind(a, kindHello)))
-	b.wall = wall{}
+	b.wall = wallOffset{}
 	w.settle()
 	check("WELCOME", 4)
 }

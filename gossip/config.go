@@ -1,52 +1,57 @@
 package gossip
 
-// Version is the protocol version this package speaks; Oldest the oldest that it
-// still understands. Both stand in the handshake.
+// Version is the protocol version this package implements, and Oldest is the oldest version it
+// accepts. Both are sent in the handshake.
 const (
 	Version = 1
 	Oldest  = 1
 )
 
-// Config says who this node is. Zero durations take the default; all are nanoseconds.
+// Config configures a [Ledger]. Times and durations are in nanoseconds. A duration or size of
+// zero selects the default.
 type Config struct {
-	Incarnation uint64 // of this process: random, not 0
-	Born        int64  // the caller's time at New
-	Name        string // of the node, as peers know it
-	Seed        uint64 // fingerprint of what hashes keys; peers with another are refused
-	// Rand makes nonces; it must not repeat itself between incarnations.
+	Incarnation uint64 // random, nonzero ID of this process
+	Born        int64  // the caller's time when it calls New
+	Name        string // the node's name in the cluster
+	Seed        uint64 // fingerprint of the key hash seed; peers with a different one are rejected
+	// Rand generates nonces. Its sequence must differ between incarnations.
 	Rand func() uint64
-	// Compose is what a and then b spent on one key. Amounts of windows add without it.
+	// Compose combines two entries for the same key, where a precedes b. It is not called for
+	// window entries, which are summed.
 	Compose func(a, b Entry) Entry
-	// Expired reports whether an entry matters to nobody any more, as the amount of a
-	// window that is over everywhere. What it names is dropped, now or later. Optional.
+	// Expired reports whether no node needs an entry any more, for example because its window
+	// has ended everywhere. Such entries are eventually dropped. Optional.
 	Expired func(e Entry) bool
-	// Memory is how long what is spent now may matter to a peer that does not hear of it,
-	// in nanoseconds: the cursor of a dead peer is kept for that, where it is longer than
-	// PartitionMemory, and MaxMemory at most. Stale reports whether a peer that has been
-	// away since before the entry can do without it; what it names is dropped where all who
-	// lack it have been dead for longer than PartitionMemory, and counted. Both optional.
+	// Memory returns how long current usage can remain relevant to a peer that has not received
+	// it. A dead peer's cursor is kept that long, but at least PartitionMemory and at most
+	// MaxMemory. Optional.
 	Memory func() int64
-	Stale  func(e Entry) bool
 
-	// Joins says that the node learns its peers' counts before it is ready. One that is
-	// First, because it was told of no peer, is ready by itself, until it meets one that is.
+	// Stale reports whether an entry is too old to matter to a returning peer. A stale entry
+	// is dropped, and counted in [Ledger.Forgiven], if every peer that lacks it has been dead
+	// for longer than PartitionMemory. Optional.
+	Stale func(e Entry) bool
+
+	// Joins enables state transfer: the node copies a peer's counts before it becomes ready.
+	// First marks a node with no configured peers. It is ready immediately, but may still start
+	// a state transfer when it discovers a ready peer.
 	Joins, First bool
-	JoinTimeout  int64 // ready with what there is, so long after the first peer was seen; default 10 s
-	Settle       int64 // membership stands still so long before a node is ready for want of any that is; default 500 ms
-	HoldTimeout  int64 // a donor waits so long until all hold their logs for the newcomer; default 3 s
-	Grace        int64 // the log is kept from birth for so long; default 10 s
+	JoinTimeout  int64 // maximum time to join, from when the first peer is seen; default 10 s
+	Settle       int64 // how long membership must be stable to start without a ready peer; default 500 ms
+	HoldTimeout  int64 // how long a donor waits for all members to retain their logs; default 3 s
+	Grace        int64 // how long after Born the whole log is retained; default 10 s
 
-	Gap             int64 // time between two batches on one link, in the long run: see Pace; default 2 ms, 0.5 ms a node if that is more
-	Resend          int64 // unacknowledged for so long is sent again; default 300 ms
-	Timeout         int64 // unacknowledged for so long, the link is dialled anew; default 1.5 s
-	Keepalive       int64 // an idle link is heard of this often; default 1 s
-	PartitionMemory int64 // how long a dead peer's cursor is kept whatever it lacks; default 10 min
-	MaxMemory       int64 // how long it is kept at most, see Memory; default 32 days
-	Window          int   // frames of batches in flight on a link, more where the round trip is long; default 16
-	MaxBytes        int   // of the log; default 64 MiB
-	MaxRecords      int   // most records known at a time, those remembered included; default 100,000
-	MaxGathered     int   // most bytes of batches of peers that are here in part; default 256 MiB
-	MaxFrame        int   // most bytes of a frame; default 512 KiB
+	Gap             int64 // average batch interval (see Pace); default 2 ms; raised to 0.5 ms per node
+	Resend          int64 // retransmit after this long without an acknowledgement; default 300 ms
+	Timeout         int64 // redial after this long without an acknowledgement; default 1.5 s
+	Keepalive       int64 // ping interval on an idle link; default 1 s
+	PartitionMemory int64 // minimum time to keep a dead peer's cursor; default 10 min
+	MaxMemory       int64 // maximum time to keep it (see Memory); default 32 days
+	Window          int   // batch frames in flight per link, raised for long round trips; default 16
+	MaxBytes        int   // maximum size of the log; default 64 MiB
+	MaxRecords      int   // maximum number of holds and bans, including ended ones; default 100,000
+	MaxGathered     int   // maximum bytes of partly received batches from all peers; default 256 MiB
+	MaxFrame        int   // maximum frame size; default 512 KiB
 }
 
 func (c Config) withDefaults() Config {
@@ -69,7 +74,7 @@ func (c Config) withDefaults() Config {
 	set(&c.Settle, 500*ms)
 	set(&c.HoldTimeout, 3_000*ms)
 	set(&c.Grace, 10_000*ms)
-	c.JoinTimeout = min(c.JoinTimeout, c.PartitionMemory) // a newcomer is never taken for one that has forgotten
+	c.JoinTimeout = min(c.JoinTimeout, c.PartitionMemory) // so a joining node is never mistaken for one whose state expired
 	if c.Window <= 0 {
 		c.Window = 16
 	}

@@ -1,30 +1,37 @@
-// Package gossip is the protocol by which nodes tell each other what they have
-// spent, held and banned: a pure state machine, without clock, socket, lock or
-// goroutine.
+// Package gossip implements the protocol that replicates usage, holds and bans between Stint
+// nodes. It is a pure state machine with no clock, socket, lock or goroutine. Applications
+// normally use it through package stint.
 //
-// A [Ledger] answers three questions for one node: what have I spent, who has heard
-// how much of it, and how much of each peer's have I applied?
+// The caller feeds a [Ledger] with [Ledger.Append], [Ledger.Receive], [Ledger.Tick] and
+// membership events, then collects deltas to apply and frames to send from [Ledger.Output].
+// Times are the caller's monotonic nanoseconds, except for cluster time, the wall clock time
+// that nodes agree on to align windows. Peers are identified by incarnation, a random ID that
+// changes each time a node starts.
 //
-// What a node spends goes into its log, one numbered drain after another
-// ([Ledger.Append]). A link is a cursor into that log: a batch covers the drains
-// (from, to] and a peer applies it if and only if from is its own number for this
-// log; then the number becomes to and is acknowledged. What a peer already has is
-// dropped, a gap is asked for again. So every amount is applied exactly once, whatever
-// the network does, and amounts are plain sums: no counter per key and peer, nothing
-// to merge by maximum.
+// # Replication
 //
-// Drains that no peer's cursor separates coalesce, so that a slow or absent peer costs
-// one entry a key. Amounts of windows are of one window each and leave the log when that
-// is over. The log has a bound in bytes; a cursor that falls off its end
-// skips, and what it skips is counted.
+// Each node is the origin of one replication log. It flushes its usage to the log as numbered
+// log records, each a list of per-key deltas ([Entry]), and keeps a cursor into the log for
+// every peer. A batch covers the log records (from, to]. A peer applies it only if from equals
+// its applied sequence number for that log, then acknowledges to. Duplicates are dropped and
+// gaps are retransmitted. Each delta is therefore applied exactly once and can simply be added,
+// with no counter per key and peer.
 //
-// Holds and bans are registers that every node keeps ([Record], [Ledger.Put]): of two
-// versions the newer stands, so they may come twice and in any order.
+// Adjacent log records are merged unless a cursor separates them, so a slow or unreachable peer
+// costs one entry per key. A window's entries are dropped after the window ends. The log's size
+// is bounded: a peer that falls too far behind skips ahead and counts what it missed in
+// [Ledger.Lost].
 //
-// The machine takes values in ([Ledger.Receive], [Ledger.Append], [Ledger.Tick], …)
-// and gives values out ([Ledger.Output]): charges to apply, frames to send. Times are
-// the caller's monotonic nanoseconds. The wire form is in docs/protocol.md; the rules
-// of sessions and boundaries, and why each is there, in docs/design.md.
+// # Holds and bans
 //
-// A Ledger is not safe for concurrent use.
+// A hold or ban is a [Record], a last-writer-wins register stored on every node. Unlike log
+// records, its versions may be applied repeatedly and in any order.
+//
+// # Joining
+//
+// A joining node asks every peer to retain its log, copies the table of one ready peer, the
+// donor, and then receives each log from the point that the copy includes.
+//
+// See docs/internals/protocol.md for the wire format and the session rules, and
+// docs/internals/design.md for the model behind them.
 package gossip

@@ -11,7 +11,7 @@ func (r *run) calm() {
 		for _, m := range r.nodes() {
 			if n != m {
 				n.up(m)
-				if n.link(m.id).state == closed {
+				if n.link(m.id).state == linkClosed {
 					n.open(m)
 				}
 			}

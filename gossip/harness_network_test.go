@@ -142,10 +142,10 @@ func (n *node) verify() {
 	if bytes != n.log.bytes {
 		fail("the log counts %d bytes and has %d", n.log.bytes, bytes)
 	}
-	if len(n.register.known) != len(n.register.ends) || len(n.register.known) > n.cfg.MaxRecords {
-		fail("%d records are known, %d ends", len(n.register.known), len(n.register.ends))
+	if len(n.register.known) != len(n.register.expiries) || len(n.register.known) > n.cfg.MaxRecords {
+		fail("%d records are known, %d ends", len(n.register.known), len(n.register.expiries))
 	}
-	for k := range n.register.tellers {
+	for k := range n.register.senders {
 		if n.register.known[k] == nil {
 			fail("who told %v is remembered, and it is not", k)
 		}
@@ -157,12 +157,12 @@ func (n *node) verify() {
 		if n.log.boundary(l.cursor) != l.cursor {
 			fail("cursor %d of %d is no boundary", l.cursor, l.peer)
 		}
-		for _, f := range l.flight {
+		for _, f := range l.unacked {
 			if n.log.boundary(f.to) != f.to {
 				fail("end %d of a batch on its way to %d is no boundary", f.to, l.peer)
 			}
 		}
-		if l.state >= starting && n.log.boundary(l.sent) != l.sent {
+		if l.state >= linkStartSent && n.log.boundary(l.sent) != l.sent {
 			fail("what %d was sent ends at %d, which is no boundary", l.peer, l.sent)
 		}
 	}

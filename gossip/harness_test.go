@@ -214,16 +214,16 @@ func (w *world) hand(p packet) {
 	charges := len(p.to.charges)
 	p.to.collect()
 	if joined { // what it has lost by then is of no one log
-		before, lost = [Chunks]number{}, p.to.Lost()
+		before, lost = [Chunks]seqNum{}, p.to.Lost()
 	}
 	p.to.audit(p.from, &before, p.to.Lost()-lost, p.to.charges[charges:])
 }
 
 // vectorOf is a node's numbers of an origin.
-func (n *node) vectorOf(origin *node) (v [Chunks]number) {
+func (n *node) vectorOf(origin *node) (v [Chunks]seqNum) {
 	if s := n.sources[origin.id]; s != nil {
 		for c := range v {
-			v[c] = s.numbers.at(c)
+			v[c] = s.applied.at(c)
 		}
 	}
 	return v
@@ -231,7 +231,7 @@ func (n *node) vectorOf(origin *node) (v [Chunks]number) {
 
 // audit holds one receipt against the origin's own record: a chunk's number moves over
 // drains that are then applied to it to the event, or over ones that are counted as lost.
-func (n *node) audit(from *node, before *[Chunks]number, lost uint64, charges []Charge) {
+func (n *node) audit(from *node, before *[Chunks]seqNum, lost uint64, charges []Charge) {
 	n.w.t.Helper()
 	got := make(map[windowKey]int64)
 	for _, c := range charges {

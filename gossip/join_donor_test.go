@@ -79,9 +79,9 @@ func (n *node) donors() (donors []uint64) {
 }
 
 // all are claims to have all that is held for a newcomer.
-func (n *node) all() (claims []claim) {
+func (n *node) all() (claims []originSeq) {
 	for _, origin := range n.origins() {
-		claims = append(claims, claim{origin, number{numberKnown, n.sources[origin].heldAt}, 0})
+		claims = append(claims, originSeq{origin, seqNum{seqKnown, n.sources[origin].retainedFrom}, 0})
 	}
 	return claims
 }
@@ -124,7 +124,7 @@ func TestDonorDiesHalfWay(t *testing.T) {
 			if got := len(n.donors()); got != 2 {
 				t.Errorf("at %d: %d donors have given something", at, got)
 			}
-			if n.sources[all[0].id].numbers.each == nil {
+			if n.sources[all[0].id].applied.each == nil {
 				t.Error("all chunks have one number of a log: nothing was tried")
 			}
 			for _, m := range append(all, n) {
@@ -150,7 +150,7 @@ func TestDonorSaysGoodbyeAndNonsense(t *testing.T) {
 	h := header{kindChunk, donor.id, n.id, s.session, s.nonce}
 	for _, frame := range [][]byte{
 		encodeFrame(header{kindGoodbye, donor.id, n.id, 0, 0}, nil),
-		encodeChunk(h, &chunk{Ask: n.join.ask, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.all()}, []byte{0xc0}),
+		encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.all()}, []byte{0xc0}),
 	} {
 		_ = n.Receive(w.now, donor.id, frame)
 	}
@@ -168,14 +168,14 @@ func TestDonorSaysGoodbyeAndNonsense(t *testing.T) {
 func TestDonorGivesTooMuch(t *testing.T) {
 	for name, answer := range map[string]func(*node, header) []byte{
 		"nonsense": func(n *node, h header) []byte {
-			return encodeChunk(h, &chunk{Ask: n.join.ask, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.all()}, []byte{0xc0})
+			return encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.all()}, []byte{0xc0})
 		},
 		"a key of another chunk": func(n *node, h header) []byte {
 			body := encodeRows(0, nil, []Row{{Limit: 1, Hash: 1}}, nil, 1000)[0]
-			return encodeChunk(h, &chunk{Ask: n.join.ask, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.all()}, body)
+			return encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Parts: 1, Numbers: n.all()}, body)
 		},
 		"without end": func(n *node, h header) []byte {
-			return encodeChunk(h, &chunk{Ask: n.join.ask, From: n.join.chunk, To: Chunks, Part: len(n.join.given.bodies), Parts: 1 << 20}, make([]byte, 1<<20))
+			return encodeChunk(h, &chunk{Request: n.join.request, From: n.join.chunk, To: Chunks, Part: len(n.join.transfer.bodies), Parts: 1 << 20}, make([]byte, 1<<20))
 		},
 	} {
 		w := newWorld(t)

@@ -181,7 +181,7 @@ func TestLogIsFullDuringAJoin(t *testing.T) {
 			o.closed(away)
 			o.down(away)
 		}
-		held := n.sources[o.id].heldAt
+		held := n.sources[o.id].retainedFrom
 		for range 100 { // a drain each, since the log is held
 			o.wide(1)
 			total += 8
@@ -196,7 +196,7 @@ func TestLogIsFullDuringAJoin(t *testing.T) {
 			o.open(away)
 		}
 		w.pass(8000 * ms)
-		if !dead && n.sources[o.id].heldAt == held {
+		if !dead && n.sources[o.id].retainedFrom == held {
 			t.Error("the log is held from where it was")
 		}
 		w.same(total, append(all, n)...)
@@ -219,7 +219,7 @@ func TestNumbersStayBoundaries(t *testing.T) {
 		}
 	}
 	w.loaded(n, Chunks, spend)
-	if n.sources[all[0].id].numbers.each == nil {
+	if n.sources[all[0].id].applied.each == nil {
 		t.Fatal("all chunks have one number")
 	}
 	for range 50 {
@@ -278,7 +278,7 @@ func TestServedCountsAsTold(t *testing.T) {
 			}
 		}
 	}
-	w.skip(2*n.memory() + 1)
+	w.skip(2*n.sourceTTL() + 1)
 	n.tick()
 	if _, known := n.Number(o.id); known {
 		t.Fatal("the number is kept for ever")

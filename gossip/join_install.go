@@ -6,58 +6,60 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// turnedDown is a donor's refusal: not ready itself, or somebody does not hold yet.
-func (g *Ledger) turnedDown(now int64, h header, m *refused) {
+// handleRefused handles a donor that is itself joining or is waiting for a member to retain its
+// log.
+func (g *Ledger) handleRefused(now int64, h header, m *refused) {
 	j := g.join
-	if j == nil || h.origin != j.donor || m.Ask != j.ask {
+	if j == nil || h.origin != j.donor || m.Request != j.request {
 		return
 	}
-	j.movedAt, j.retryAt, j.waits = now, now+g.cfg.Resend/4, true
+	j.progressAt, j.retryAt, j.donorWaiting = now, now+g.cfg.Resend/4, true
 	if m.Joining {
 		if l := g.link(j.donor); l != nil {
 			l.ready = false
 		}
-		j.leave()
+		j.dropDonor()
 	}
 }
 
-// given takes in a part of what was asked for. All parts together are merged.
-func (g *Ledger) given(now int64, h header, s *source, f *frame) error {
+// handleChunk buffers one part of the donor's response, and installs the response once it is
+// complete.
+func (g *Ledger) handleChunk(now int64, h header, s *source, f *frame) error {
 	j, m := g.join, f.chunk
-	if j == nil || h.origin != j.donor || m.Ask != j.ask || m.From != j.chunk {
+	if j == nil || h.origin != j.donor || m.Request != j.request || m.From != j.chunk {
 		return nil
 	}
-	j.movedAt = now
-	v := &j.given
+	j.progressAt = now
+	v := &j.transfer
 	switch {
 	case m.Part == 0 && v.total == 0:
 		v.chunk = *m
-		v.parts.begin(0, 1, m.Parts)
-	case m.Part != len(v.bodies), m.Cut != v.Cut, m.Parts != v.total:
-		return nil // come twice, or too early
+		v.reassembly.begin(0, 1, m.Parts)
+	case m.Part != len(v.bodies), m.SnapshotAt != v.SnapshotAt, m.Parts != v.total:
+		return nil // duplicate or out of order
 	}
-	if err := g.gather(&v.parts, f.body, f.size); err != nil {
-		g.giveUpDonor(now)
+	if err := g.addPart(&v.reassembly, f.body, f.size); err != nil {
+		g.failDonor(now)
 		return err
 	}
-	if !v.whole() {
-		g.want(now, false)
+	if !v.complete() {
+		g.sendWant(now, false)
 		return nil
 	}
-	if g.behind(now, v.has) {
-		j.given, j.waits, j.retryAt = given{}, true, now+g.cfg.Resend/4
+	if g.lagsRetainedLog(now, v.seqOf) {
+		j.transfer, j.donorWaiting, j.retryAt = incomingTransfer{}, true, now+g.cfg.Resend/4
 		return nil
 	}
-	if err := g.take(now, h.origin, s); err != nil {
-		g.giveUpDonor(now)
+	if err := g.installChunks(now, h.origin, s); err != nil {
+		g.failDonor(now)
 		return err
 	}
-	g.askNext(now)
+	g.requestNextChunk(now)
 	return nil
 }
 
-// has is how much of a log is in what was given.
-func (v *given) has(origin uint64) uint64 {
+// seqOf returns the sequence number up to which the transfer includes origin's log.
+func (v *incomingTransfer) seqOf(origin uint64) uint64 {
 	for _, n := range v.Numbers {
 		if n.origin == origin {
 			return n.N
@@ -66,42 +68,43 @@ func (v *given) has(origin uint64) uint64 {
 	return 0
 }
 
-// behind reports whether something has less of a log than is held for us: what lies
-// between, a donor must have heard before it is of use. When half of the time is over,
-// what there is is better than nothing.
-func (g *Ledger) behind(now int64, has func(origin uint64) uint64) bool {
+// lagsRetainedLog reports whether a snapshot ends before the start of some log retained for us.
+// Using it would leave a gap, so the donor must catch up first. After half of JoinTimeout it
+// returns false, because a gap is better than no snapshot.
+func (g *Ledger) lagsRetainedLog(now int64, has func(origin uint64) uint64) bool {
 	if now >= g.join.deadline(g.cfg.JoinTimeout)-g.cfg.JoinTimeout/2 {
 		return false
 	}
 	for origin := range g.sources {
-		if from, ok := g.keptFrom(origin); ok && has(origin) < from {
+		if from, ok := g.retainedFrom(origin); ok && has(origin) < from {
 			return true
 		}
 	}
 	return false
 }
 
-// keptFrom is the number after which somebody who lives keeps all of its log for us.
-func (g *Ledger) keptFrom(origin uint64) (from uint64, ok bool) {
+// retainedFrom returns the sequence number after which a live origin retains its log for us.
+func (g *Ledger) retainedFrom(origin uint64) (from uint64, ok bool) {
 	s, l := g.sources[origin], g.link(origin)
-	if s == nil || !s.holding || l == nil || l.deadAt != 0 {
+	if s == nil || !s.retaining || l == nil || l.deadAt != 0 {
 		return 0, false
 	}
-	return s.heldAt, true
+	return s.retainedFrom, true
 }
 
-// take hands over the chunks that are here, in our time, with what they lack of our own.
-func (g *Ledger) take(now int64, donor uint64, s *source) error {
+// installChunks outputs the received chunks in local time, together with the local usage that
+// they lack.
+func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
 	j := g.join
-	v := &j.given
+	v := &j.transfer
 	out := Chunk{Donor: donor, From: v.From, To: v.To}
-	if err := decodeAllRows(v.bodies, v.Cut, &out); err != nil {
+	if err := decodeAllRows(v.bodies, v.SnapshotAt, &out); err != nil {
 		return err
 	}
-	here := min(saturate.Add(v.Cut, s.delay.least(now)), now)
-	out.Wall = saturate.Sub(v.Wall, here)
+	local := min(saturate.Add(v.SnapshotAt, s.delay.least(now)), now)
+	out.Wall = saturate.Sub(v.Wall, local)
 	for i := range out.Rows {
-		out.Rows[i].move(v.Cut, here)
+		out.Rows[i].translate(v.SnapshotAt, local)
 	}
 	first, last := Range(v.From, v.To)
 	if slices.ContainsFunc(out.Rows, func(r Row) bool { return r.Hash < first || r.Hash > last }) {
@@ -112,33 +115,33 @@ func (g *Ledger) take(now int64, donor uint64, s *source) error {
 		r := out.Holds[i].Record
 		records[i] = &r
 	}
-	g.learnAll(now, donor, s, v.Cut, records)
+	g.mergeRecords(now, donor, s, v.SnapshotAt, records)
 	for i := range out.Holds {
 		out.Holds[i].Record = *records[i]
 	}
-	told := v.has(g.cfg.Incarnation)
-	own, gap := g.ownSince(told, first, last)
+	included := v.seqOf(g.cfg.Incarnation)
+	own, gap := g.ownSince(included, first, last)
 	out.Own = own
 	for c := v.From; c < v.To; {
-		from, how := c, g.compare(c, v.Numbers, gap == told)
-		for ; c < v.To && g.compare(c, v.Numbers, gap == told) == how; c++ {
-			j.claim(c, v.Numbers, how)
+		from, mode := c, g.chooseMerge(c, v.Numbers, gap == included)
+		for ; c < v.To && g.chooseMerge(c, v.Numbers, gap == included) == mode; c++ {
+			j.mergeVector(c, v.Numbers, mode)
 			j.loaded[c] = true
 		}
-		if how == ignored {
+		if mode == mergeSkip {
 			g.out.Definitions = append(g.out.Definitions, out.Definitions...)
 			continue
 		}
-		j.misses(g.cfg.Incarnation, told, gap)
-		part := out.cut(from, c)
-		part.Exact = how == instead
+		j.addMissed(g.cfg.Incarnation, included, gap)
+		part := out.slice(from, c)
+		part.Exact = mode == mergeReplace
 		g.out.Chunks = append(g.out.Chunks, part)
 	}
 	return nil
 }
 
-// cut is a part of c, of some of its chunks.
-func (c Chunk) cut(from, to int) Chunk {
+// slice returns the part of c that lies in the chunks [from, to).
+func (c Chunk) slice(from, to int) Chunk {
 	if from == c.From && to == c.To {
 		return c
 	}
@@ -151,40 +154,40 @@ func (c Chunk) cut(from, to int) Chunk {
 	return c
 }
 
-// claim notes what a chunk has in it. Where two were merged by maximum, the greater of two
-// numbers holds, what one of them lacks of the other is counted, for of each key only one
-// is taken, and what one of them did not name is doubtful.
-func (j *join) claim(c int, claims []claim, how merging) {
-	before := j.claims[c]
-	if how == ignored {
+// mergeVector updates the sequence numbers of chunk c after a merge. With mergeMax, the higher
+// number wins, and the difference counts as lost because each key keeps only one side's count.
+// An origin that only one side knew becomes uncertain.
+func (j *join) mergeVector(c int, seqs []originSeq, mode mergeMode) {
+	before := j.vectors[c]
+	if mode == mergeSkip {
 		return
 	}
-	j.claims[c] = make(map[uint64]claim, len(claims))
-	for _, n := range claims {
-		if before != nil && how == byMaximum {
+	j.vectors[c] = make(map[uint64]originSeq, len(seqs))
+	for _, n := range seqs {
+		if before != nil && mode == mergeMax {
 			old, ok := before[n.origin]
 			if !ok {
-				n.Kind = numberDoubtful
+				n.Kind = seqUncertain
 			} else {
-				j.misses(n.origin, min(old.N, n.N), max(old.N, n.N))
-				n.number = number{max(old.Kind, n.Kind), max(old.N, n.N)}
+				j.addMissed(n.origin, min(old.N, n.N), max(old.N, n.N))
+				n.seqNum = seqNum{max(old.Kind, n.Kind), max(old.N, n.N)}
 			}
 		}
-		j.claims[c][n.origin] = n
+		j.vectors[c][n.origin] = n
 	}
-	if how == instead {
+	if mode == mergeReplace {
 		return
 	}
 	for origin, old := range before {
-		if _, ok := j.claims[c][origin]; !ok {
-			old.Kind = numberDoubtful
-			j.claims[c][origin] = old
+		if _, ok := j.vectors[c][origin]; !ok {
+			old.Kind = seqUncertain
+			j.vectors[c][origin] = old
 		}
 	}
 }
 
-// misses notes that the drains (from, to] of a log may be missing of some keys.
-func (j *join) misses(origin, from, to uint64) {
+// addMissed notes that some keys may lack origin's log records (from, to].
+func (j *join) addMissed(origin, from, to uint64) {
 	if from < to {
 		if j.missed == nil {
 			j.missed = make(map[uint64][]span)
@@ -193,27 +196,27 @@ func (j *join) misses(origin, from, to uint64) {
 	}
 }
 
-// lost is how many drains are missing of some key.
+// lost returns the number of log records that at least one key may lack.
 func (j *join) lost() (n uint64) {
 	for _, spans := range j.missed {
-		n += covered(spans)
+		n += unionSize(spans)
 	}
 	return n
 }
 
-// ownSince is what this node has told after a drain, of the keys in a range. Some of the
-// drains up to gap are missing; none if that is drain.
-func (g *Ledger) ownSince(drain, first, last uint64) (own []Entry, gap uint64) {
-	gap = max(drain, g.log.base())
+// ownSince returns the local log's entries after seq for the hashes [first, last]. The log
+// records (seq, gap] are unavailable; gap equals seq if nothing is missing.
+func (g *Ledger) ownSince(seq, first, last uint64) (own []Entry, gap uint64) {
+	gap = max(seq, g.log.base())
 	for _, s := range g.log.segments {
 		switch {
-		case s.from >= drain:
+		case s.from >= seq:
 			for _, e := range s.entries {
 				if e.Hash >= first && e.Hash <= last {
 					own = append(own, e)
 				}
 			}
-		case s.to > drain:
+		case s.to > seq:
 			gap = s.to
 		}
 	}

@@ -6,112 +6,115 @@ import (
 	"slices"
 )
 
-// A newcomer has every peer hold its log for it, then takes one ready peer's table, some
-// chunks at a time, each with its own vector. It applies no batches before it has them
-// all. Then it states to each origin the numbers of its chunks, and hears its log from
-// there.
+// A joining node has every peer retain its log, then copies a donor's table a few chunks at a
+// time, each with its own sequence numbers. It applies no batches until it has every chunk. It
+// then reports the sequence numbers to each origin, which resumes from there.
 
-// join is how far a newcomer has come.
+// join tracks the progress of this node's state transfer.
 type join struct {
-	since  int64 // when it began
-	metAt  int64 // when the first peer was seen; 0: none yet
-	seenAt int64 // when the last one was
+	startedAt   int64
+	firstPeerAt int64 // when the first peer came up; 0 if none has
+	lastPeerAt  int64 // when the latest peer came up
 
-	loaded [Chunks]bool
-	claims [Chunks]map[uint64]claim // by origin: what the chunk has of its log
-	missed map[uint64][]span        // by origin: drains that some keys miss, as far as that is known
+	loaded  [Chunks]bool
+	vectors [Chunks]map[uint64]originSeq // by origin: how much of its log each chunk includes
+	missed  map[uint64][]span            // by origin: log records that some keys are known to lack
 
-	donor   uint64 // 0: none
-	session uint64 // of the donor's log with us
-	ask     uint64
-	chunk   int   // that was asked for
-	retryAt int64 // when it is asked for again
-	movedAt int64 // when the donor last gave a sign of life
-	waits   bool  // it does, for others to hold their logs
-	given   given
+	donor        uint64 // 0 if none
+	session      uint64 // the donor's session with us
+	request      uint64
+	chunk        int   // first chunk requested
+	retryAt      int64 // when to repeat the request
+	progressAt   int64 // when the donor last responded
+	donorWaiting bool  // the donor is waiting for other members
+	transfer     incomingTransfer
 }
 
-// given is the parts of an answer that are here.
-type given struct {
-	chunk // of part 0
-	parts
+// incomingTransfer is a partly received response from the donor.
+type incomingTransfer struct {
+	chunk // from part 0
+	reassembly
 }
 
-// claim is how much of a log a donor's chunk has in it.
-type claim struct {
+// originSeq is how much of one origin's log a chunk includes.
+type originSeq struct {
 	origin uint64
-	number
-	silent int64 // ns since the donor heard of it
+	seqNum
+	silent int64 // ns since the donor last received from the origin
 }
 
-func newJoin(now int64) *join { return &join{since: now} }
+func newJoin(now int64) *join { return &join{startedAt: now} }
 
-// seen notes that a peer is there.
-func (j *join) seen(now int64) {
-	j.seenAt = now
-	if j.metAt == 0 {
-		j.metAt = max(now, 1)
+// sawPeer notes that a peer has come up.
+func (j *join) sawPeer(now int64) {
+	j.lastPeerAt = now
+	if j.firstPeerAt == 0 {
+		j.firstPeerAt = max(now, 1)
 	}
 }
 
-// deadline is when the node is ready with what it has.
+// deadline returns when the node becomes ready even if chunks are missing.
 func (j *join) deadline(timeout int64) int64 {
-	if j.metAt != 0 {
-		return j.metAt + timeout
+	if j.firstPeerAt != 0 {
+		return j.firstPeerAt + timeout
 	}
-	return j.since + timeout
+	return j.startedAt + timeout
 }
 
-// next is the first chunk that is not here, -1 if all are.
+// next returns the first missing chunk, or -1 if all are loaded.
 func (j *join) next() int { return slices.Index(j.loaded[:], false) }
 
-// leave gives up the donor, and what it has begun to give.
-func (j *join) leave() { j.donor, j.given, j.waits = 0, given{}, false }
+// dropDonor abandons the donor and any partial response.
+func (j *join) dropDonor() { j.donor, j.transfer, j.donorWaiting = 0, incomingTransfer{}, false }
 
-// Joining reports whether this node does not have the counts of its peers yet.
+// Joining reports whether this node is still waiting for its peers' counts.
+//
+// A node that became ready on its own may join later, when it discovers a ready peer or one
+// with a newer state file. It does not if it has already sent part of its log, or if it has
+// applied a peer's updates and has no state file. Two clusters that formed separately therefore
+// exchange only what their logs still contain.
 func (g *Ledger) Joining() bool { return g.join != nil }
 
-// meet is what a ready node does that meets a ready peer, or one with a newer state file: if
-// nobody knows of anything that it has spent, and it has applied nothing of anybody or has a
-// state file itself, it turns newcomer. All incoming sessions end.
-func (g *Ledger) meet(now int64) {
-	if !g.alone || g.join != nil || g.log.told > 0 || !g.unheard() {
+// maybeRejoin is called on discovering a ready peer or one with a newer state file. If this
+// node is eligible (see Joining), it starts a state transfer and ends all incoming sessions.
+func (g *Ledger) maybeRejoin(now int64) {
+	if !g.standalone || g.join != nil || g.log.sent > 0 || !g.canRejoin() {
 		return
 	}
-	j := g.rejoin(now)
+	j := g.newRejoin(now)
 	for _, origin := range g.origins() {
 		s := g.sources[origin]
 		s.close()
 		s.nonce = g.cfg.Rand()
 	}
-	g.alone, g.join = false, j
+	g.standalone, g.join = false, j
 	for _, origin := range g.origins() {
-		if s := g.sources[origin]; s.session != 0 && !s.refused {
-			g.welcome(origin, s, 0) // so that it begins anew at once
+		if s := g.sources[origin]; s.session != 0 && !s.rejected {
+			g.sendWelcome(origin, s, 0) // makes the origin restart its session now
 		}
 	}
 	for _, l := range g.links {
 		if l.deadAt == 0 {
-			g.join.seen(now)
+			g.join.sawPeer(now)
 		}
 	}
-	g.settle()
+	g.compactLog()
 }
 
-// heldBy is an origin keeping its log for us from a number on. Chunks that have less of it
-// are taken over anew.
-func (g *Ledger) heldBy(now int64, s *source, m *holding) {
+// handleHolding notes that an origin retains its log for us after m.From. Chunks that end
+// before that point are requested again.
+func (g *Ledger) handleHolding(now int64, s *source, m *holding) {
 	j := g.join
-	if j == nil || s.holding && m.From <= s.heldAt {
+	if j == nil || s.retaining && m.From <= s.retainedFrom {
 		return
 	}
-	s.holding, s.heldAt = true, m.From
+	s.retaining, s.retainedFrom = true, m.From
 	for c := range j.loaded {
-		j.loaded[c] = j.loaded[c] && !g.behind(now, func(origin uint64) uint64 { return j.claims[c][origin].N })
+		j.loaded[c] = j.loaded[c] && !g.lagsRetainedLog(now, func(origin uint64) uint64 { return j.vectors[c][origin].N })
 	}
 }
 
-// tickJoin does what is due of joining and says when it wants to be called again.
+// tickJoin advances the state transfer and returns its next deadline.
 func (g *Ledger) tickJoin(now int64) (next int64) {
 	j := g.join
 	if j == nil {
@@ -119,54 +122,54 @@ func (g *Ledger) tickJoin(now int64) (next int64) {
 	}
 	deadline := j.deadline(g.cfg.JoinTimeout)
 	if now >= deadline {
-		g.joined(now)
+		g.finishJoin(now)
 		return math.MaxInt64
 	}
 	if j.donor != 0 {
-		g.watchDonor(now)
+		g.checkDonor(now)
 	}
 	if j.donor == 0 && !g.chooseDonor(now) {
-		at := g.firstAt()
+		at := g.bootstrapAt()
 		if now >= at {
-			g.joined(now)
+			g.finishJoin(now)
 			return math.MaxInt64
 		}
 		return min(deadline, at)
 	}
 	if now >= j.retryAt {
-		g.want(now, true)
+		g.sendWant(now, true)
 	}
-	return min(deadline, j.retryAt, j.movedAt+g.cfg.Timeout)
+	return min(deadline, j.retryAt, j.progressAt+g.cfg.Timeout)
 }
 
-// watchDonor leaves one that is gone, silent, or has begun another session; and one that
-// waits for somebody to hold his log, for whom others may not wait.
-func (g *Ledger) watchDonor(now int64) {
+// checkDonor drops a donor that is gone, unresponsive or in a new session. It also drops one
+// that is waiting for a member, because another donor may not need to wait.
+func (g *Ledger) checkDonor(now int64) {
 	j := g.join
 	l, s := g.link(j.donor), g.sources[j.donor]
 	switch {
 	case l == nil || l.deadAt != 0 || s == nil || s.session != j.session || !l.ready:
-		j.leave()
-	case now-j.movedAt >= g.cfg.Timeout, j.waits && now >= j.retryAt:
-		g.giveUpDonor(now)
+		j.dropDonor()
+	case now-j.progressAt >= g.cfg.Timeout, j.donorWaiting && now >= j.retryAt:
+		g.failDonor(now)
 	}
 }
 
-// giveUpDonor leaves a donor that has failed us: others go before it from now on.
-func (g *Ledger) giveUpDonor(now int64) {
-	if l := g.link(g.join.donor); l != nil { // else it has said goodbye meanwhile
+// failDonor drops the donor and gives it the lowest priority.
+func (g *Ledger) failDonor(now int64) {
+	if l := g.link(g.join.donor); l != nil { // nil if the donor has left
 		l.failedAt = now
 	}
-	g.join.leave()
+	g.join.dropDonor()
 }
 
-// chooseDonor asks the ready peer that failed us longest ago; of several each newcomer
-// has another.
+// chooseDonor requests chunks from the ready peer that failed least recently, and reports
+// whether there is one. Each joining node breaks ties differently, which spreads the load.
 func (g *Ledger) chooseDonor(now int64) bool {
 	var best *link
 	for _, l := range g.links {
 		s := g.sources[l.peer]
-		if l.deadAt == 0 && l.ready && s != nil && s.holding && (best == nil || g.prefers(l, best)) {
+		if l.deadAt == 0 && l.ready && s != nil && s.retaining && (best == nil || g.prefers(l, best)) {
 			best = l
 		}
 	}
@@ -174,8 +177,8 @@ func (g *Ledger) chooseDonor(now int64) bool {
 		return false
 	}
 	j := g.join
-	j.donor, j.session, j.movedAt = best.peer, g.sources[best.peer].session, now
-	g.askNext(now)
+	j.donor, j.session, j.progressAt = best.peer, g.sources[best.peer].session, now
+	g.requestNextChunk(now)
 	return true
 }
 
@@ -186,45 +189,47 @@ func (g *Ledger) prefers(a, b *link) bool {
 	return a.peer^g.cfg.Incarnation < b.peer^g.cfg.Incarnation
 }
 
-// firstAt is when this node is ready because no member is: they all join, and it has the
-// newest state file, or the lowest name of those that have.
-func (g *Ledger) firstAt() int64 {
+// bootstrapAt returns when this node may become ready without a donor, or math.MaxInt64. All
+// live members must be joining, and this node must have the newest state file. The lowest name
+// breaks ties.
+func (g *Ledger) bootstrapAt() int64 {
 	alive := 0
 	for _, l := range g.links {
 		if l.deadAt != 0 {
 			continue
 		}
 		alive++
-		if l.state != waiting || cmp.Or(cmp.Compare(g.written, l.written), cmp.Compare(l.name, g.cfg.Name), order(l.peer, g.cfg.Incarnation)) < 0 {
+		if l.state != linkPeerJoining || cmp.Or(cmp.Compare(g.written, l.written), cmp.Compare(l.name, g.cfg.Name), order(l.peer, g.cfg.Incarnation)) < 0 {
 			return math.MaxInt64
 		}
 	}
 	if alive == 0 {
 		return math.MaxInt64
 	}
-	return g.join.seenAt + g.cfg.Settle
+	return g.join.lastPeerAt + g.cfg.Settle
 }
 
-// askNext asks for the next chunk, or is done.
-func (g *Ledger) askNext(now int64) {
+// requestNextChunk requests the first missing chunk, or finishes the join if there is none.
+func (g *Ledger) requestNextChunk(now int64) {
 	j := g.join
-	j.given = given{}
+	j.transfer = incomingTransfer{}
 	if j.chunk = j.next(); j.chunk < 0 {
-		g.joined(now)
+		g.finishJoin(now)
 		return
 	}
-	j.ask++
-	g.want(now, false)
+	j.request++
+	g.sendWant(now, false)
 }
 
-// want asks for what is missing of the chunk; again says that it may have been sent.
-func (g *Ledger) want(now int64, again bool) {
+// sendWant requests the missing parts of the current response. If again is set, the donor
+// retransmits parts that it has already sent.
+func (g *Ledger) sendWant(now int64, again bool) {
 	j := g.join
 	s := g.sources[j.donor]
 	j.retryAt = now + g.cfg.Resend
-	m := &want{Ask: j.ask, Chunk: j.chunk, Have: len(j.given.bodies), Again: again}
+	m := &want{Request: j.request, Chunk: j.chunk, Have: len(j.transfer.bodies), Again: again}
 	for origin, s := range g.sources {
-		if s.holding {
+		if s.retaining {
 			m.Holders = append(m.Holders, origin)
 		}
 	}
@@ -232,8 +237,8 @@ func (g *Ledger) want(now int64, again bool) {
 	g.reply(header{kind: kindWant, origin: j.donor, peer: g.cfg.Incarnation, session: s.session, nonce: s.nonce}, m)
 }
 
-// joined has this node ready with what it has, and states its numbers to every origin.
-func (g *Ledger) joined(now int64) {
+// finishJoin makes this node ready and reports its sequence numbers to every origin.
+func (g *Ledger) finishJoin(now int64) {
 	j := g.join
 	g.join = nil
 	missing := 0
@@ -241,21 +246,21 @@ func (g *Ledger) joined(now int64) {
 		if !j.loaded[c] {
 			missing++
 		}
-		if j.claims[c] == nil {
-			continue // it has what it had, which was nothing
+		if j.vectors[c] == nil {
+			continue // neither restored nor transferred
 		}
 		for _, s := range g.sources {
-			s.numbers.set(c, number{}) // of whom a donor knows nothing, it may have forgotten
+			s.applied.set(c, seqNum{}) // the donor may have expired an origin that it does not list
 		}
-		for origin, n := range j.claims[c] {
+		for origin, n := range j.vectors[c] {
 			if origin == g.cfg.Incarnation {
 				continue
 			}
-			g.alone = g.alone && !j.loaded[c]
-			g.sourceOf(now, n).numbers.set(c, n.number)
+			g.standalone = g.standalone && !j.loaded[c]
+			g.ensureSource(now, n).applied.set(c, n.seqNum)
 		}
 	}
-	if missing > 0 && j.metAt != 0 && now >= j.deadline(g.cfg.JoinTimeout) {
+	if missing > 0 && j.firstPeerAt != 0 && now >= j.deadline(g.cfg.JoinTimeout) {
 		g.missing = missing
 		g.note(0, "state transfer timed out: joined without %d of %d key ranges", missing, Chunks)
 	}
@@ -264,18 +269,18 @@ func (g *Ledger) joined(now int64) {
 		g.note(0, "%d log records lost while joining", lost)
 	}
 	for _, origin := range g.origins() {
-		if s := g.sources[origin]; s.session != 0 && !s.refused {
-			s.numbers.pack()
+		if s := g.sources[origin]; s.session != 0 && !s.rejected {
+			s.applied.pack()
 			s.close()
-			g.welcome(origin, s, 0)
+			g.sendWelcome(origin, s, 0)
 		} else {
-			s.numbers.pack()
+			s.applied.pack()
 		}
 	}
-	g.settle()
+	g.compactLog()
 }
 
-// origins is whose logs we know of, in order.
+// origins returns the known origins in ascending order.
 func (g *Ledger) origins() (origins []uint64) {
 	for origin := range g.sources {
 		origins = append(origins, origin)
@@ -284,11 +289,11 @@ func (g *Ledger) origins() (origins []uint64) {
 	return origins
 }
 
-// Loaded is how many of the Chunks a node has that is joining.
+// Loaded returns how many chunks a joining node has received, or 0 if the node is not joining.
 func (g *Ledger) Loaded() (n int) {
 	if g.join != nil {
-		for _, here := range g.join.loaded {
-			if here {
+		for _, local := range g.join.loaded {
+			if local {
 				n++
 			}
 		}
@@ -296,6 +301,5 @@ func (g *Ledger) Loaded() (n int) {
 	return n
 }
 
-// Missing is how many chunks this node was ready without, because they were not to be had
-// in time.
+// Missing returns how many chunks were still missing if the state transfer timed out.
 func (g *Ledger) Missing() int { return g.missing }

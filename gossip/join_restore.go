@@ -7,197 +7,202 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// A node that has read a state file knows, chunk by chunk, how much of each log its table
-// has in it, before it hears of anybody. That is provisional: of a chunk that a donor gives
-// it, only what the donor does not have counts for anything; where nobody answers, its
-// numbers are stated to the origins, who continue from there.
+// A state file records how much of each log every chunk includes. The restored state is
+// provisional: it is replaced by a donor's chunk unless it has something the donor lacks.
+// Without a donor, the origins resume from the restored sequence numbers.
 
-// Known is how much of one log a chunk of the table has in it.
+// Known describes how much of one origin's log a chunk of the table includes.
 type Known struct {
 	Origin   uint64 // incarnation
-	Number   uint64 // of its drains, all up to this are in it, or lost
-	Doubtful bool   // perhaps more are: see the rule of joining for merged chunks
-	Silent   int64  // ns since the origin was last heard of, while this node ran
+	Number   uint64 // log records up to this sequence number are included or lost
+	Doubtful bool   // later ones may be included too, because two snapshots were merged
+	Silent   int64  // ns since the last frame from the origin, excluding this node's downtime
 }
 
-// Vector is how much of each log a chunk of this node's table has in it, its own included, in
-// order of origin. It says what is in the table between two calls of the Ledger, when all
-// that was taken of the chunk has been appended, and what Output gave is applied.
+// Vector returns how much of each log, including this node's, a chunk of the table includes,
+// sorted by origin. It matches the table once the caller has appended all of the chunk's local
+// usage and applied the latest [Output].
 func (g *Ledger) Vector(now int64, chunk int) (known []Known) {
 	for _, c := range g.vector(now, chunk) {
-		known = append(known, Known{c.origin, c.N, c.Kind == numberDoubtful, c.silent})
+		known = append(known, Known{c.origin, c.N, c.Kind == seqUncertain, c.silent})
 	}
 	slices.SortFunc(known, func(a, b Known) int { return order(a.Origin, b.Origin) })
 	return known
 }
 
-// vector is that with this node last.
-func (g *Ledger) vector(now int64, chunk int) (claims []claim) {
+// vector is like Vector but lists this node last.
+func (g *Ledger) vector(now int64, chunk int) (seqs []originSeq) {
 	if j := g.join; j != nil {
-		for _, c := range j.claims[chunk] {
+		for _, c := range j.vectors[chunk] {
 			if c.origin != g.cfg.Incarnation {
-				claims = append(claims, c)
+				seqs = append(seqs, c)
 			}
 		}
-		slices.SortFunc(claims, func(a, b claim) int { return order(a.origin, b.origin) })
+		slices.SortFunc(seqs, func(a, b originSeq) int { return order(a.origin, b.origin) })
 	} else {
 		for _, origin := range g.origins() {
 			s := g.sources[origin]
-			if n := s.numbers.at(chunk); n.Kind != numberNone {
-				claims = append(claims, claim{origin, n, max(now-s.heardAt, 0)})
+			if n := s.applied.at(chunk); n.Kind != seqNone {
+				seqs = append(seqs, originSeq{origin, n, max(now-s.receivedAt, 0)})
 			}
 		}
 	}
-	return append(claims, claim{g.cfg.Incarnation, number{numberKnown, g.log.head}, 0})
+	return append(seqs, originSeq{g.cfg.Incarnation, seqNum{seqKnown, g.log.head}, 0})
 }
 
-// Know says, before the first Up, that the chunks from … to − 1 of the table hold what a
-// state file had: so much of each log, as Vector gave it. written is when that was, in
-// cluster time; of nodes that all start again, the one with the newest file is ready first. A
-// file that does not say what it has of whom gives no vector for any chunk.
+// Know declares that the chunks [from, to) were restored from a state file, with the vector
+// that [Ledger.Vector] returned when they were saved. Call it before the first [Ledger.Up]. If
+// the file has no vectors, pass none for every chunk.
+//
+// written is the cluster time at which the file was saved. When all nodes restart together, the
+// one with the newest file becomes ready first.
+//
+// Restored usage is not appended to the log, because peers may already have part of it. A
+// restarted node can therefore count more than its peers until that usage expires.
 func (g *Ledger) Know(now, written int64, from, to int, vector []Known) {
-	claims := make(map[uint64]claim, len(vector))
+	seqs := make(map[uint64]originSeq, len(vector))
 	for _, k := range vector {
-		n := number{numberKnown, k.Number}
+		n := seqNum{seqKnown, k.Number}
 		if k.Doubtful {
-			n.Kind = numberDoubtful
+			n.Kind = seqUncertain
 		}
 		if k.Origin != g.cfg.Incarnation {
-			claims[k.Origin] = claim{k.Origin, n, max(k.Silent, 0)}
+			seqs[k.Origin] = originSeq{k.Origin, n, max(k.Silent, 0)}
 		}
 	}
 	g.written = max(written, 1)
 	for c := max(from, 0); c < min(to, Chunks); c++ {
 		if g.join != nil {
-			g.join.claims[c] = claims
+			g.join.vectors[c] = seqs
 			continue
 		}
-		for _, n := range claims {
-			g.sourceOf(now, n).numbers.set(c, n.number)
+		for _, n := range seqs {
+			g.ensureSource(now, n).applied.set(c, n.seqNum)
 		}
 	}
 	for _, s := range g.sources {
-		s.numbers.pack()
+		s.applied.pack()
 	}
 }
 
-// sourceOf is the origin of a claim, known from now on.
-func (g *Ledger) sourceOf(now int64, n claim) *source {
+// ensureSource returns the source for n's origin, creating it if needed.
+func (g *Ledger) ensureSource(now int64, n originSeq) *source {
 	s := g.sources[n.origin]
 	if s == nil {
-		s = &source{heardAt: saturate.Sub(now, max(n.silent, 0))}
+		s = &source{receivedAt: saturate.Sub(now, max(n.silent, 0))}
 		g.sources[n.origin] = s
 	}
 	return s
 }
 
-// unheard reports whether this node has nothing of anybody, or has a state file. Then it may
-// take over the counts of others, once, though it was ready by itself.
-func (g *Ledger) unheard() bool {
+// canRejoin reports whether this node has a state file or has applied nothing from any peer.
+// Only then may a standalone node start a state transfer.
+func (g *Ledger) canRejoin() bool {
 	if g.written > 0 {
 		return true
 	}
 	for _, s := range g.sources {
-		if s.numbers.any() {
+		if s.applied.any() {
 			return false
 		}
 	}
 	return true
 }
 
-// rejoin is a join of a node that was ready: if it has a state file, its numbers as they
-// stand are what its chunks have.
-func (g *Ledger) rejoin(now int64) *join {
+// newRejoin returns the join state for a node that was ready. With a state file, its chunks
+// start from their current sequence numbers.
+func (g *Ledger) newRejoin(now int64) *join {
 	j := newJoin(now)
 	if g.written == 0 {
 		return j
 	}
 	for c := range Chunks {
-		j.claims[c] = make(map[uint64]claim)
+		j.vectors[c] = make(map[uint64]originSeq)
 		for _, n := range g.vector(now, c) {
-			j.claims[c][n.origin] = n
+			j.vectors[c][n.origin] = n
 		}
 	}
 	return j
 }
 
-// newer reports whether this node, which was ready by itself, may yet have to make way for
-// the state file of somebody whom it has not seen: all may be starting again at once.
-func (g *Ledger) newer(now int64, asks *link) bool {
-	return g.alone && (g.written > 0 || asks.written > 0) &&
+// awaitsNewerState reports whether a standalone node should wait before acting as a donor. The
+// whole cluster may be restarting, and an undiscovered member may have a newer state file.
+func (g *Ledger) awaitsNewerState(now int64, requester *link) bool {
+	return g.standalone && (g.written > 0 || requester.written > 0) &&
 		slices.ContainsFunc(g.links, func(l *link) bool { return l.deadAt == 0 && now-l.upAt < g.cfg.Settle })
 }
 
-// merging is how a donor's chunk meets what this node has of it.
-type merging uint8
+// mergeMode is how a donor's chunk is combined with the local one.
+type mergeMode uint8
 
 const (
-	byMaximum merging = iota // of each key, what is more
-	instead                  // the donor has all that is here, and takes its place
-	ignored                  // all that the donor has is here
+	mergeMax     mergeMode = iota // keep the higher usage for each key
+	mergeReplace                  // the donor's chunk includes the local one
+	mergeSkip                     // the local chunk includes the donor's
 )
 
-// compare says how a chunk with these claims is to be merged with what is here; whole, that
-// nothing of this node's own is missing from its log that the donor lacks. A maximum of two
-// is only for those of which each has something that the other has not, and that nobody can
-// tell again: it takes what was given back for spent, and loses, of a key, what one side
-// alone has.
-func (g *Ledger) compare(c int, claims []claim, whole bool) merging {
-	before, self := g.join.claims[c], g.cfg.Incarnation
-	there := make(map[uint64]number, len(claims))
-	more := false // there is more in the donor's
-	for _, n := range claims {
+// chooseMerge returns how to merge the donor's chunk c, whose vector is seqs. whole means that
+// the log still has all local usage that the donor lacks.
+//
+// mergeMax is the last resort, for when each side has usage that the other lacks and no origin
+// can replay it. It can undo refunds, and it loses one side's extra usage of each key.
+func (g *Ledger) chooseMerge(c int, seqs []originSeq, whole bool) mergeMode {
+	before, self := g.join.vectors[c], g.cfg.Incarnation
+	donorSeqs := make(map[uint64]seqNum, len(seqs))
+	more := false // the donor has something we lack
+	for _, n := range seqs {
 		if n.origin == self {
 			continue
 		}
-		there[n.origin] = n.number
-		if n.N > 0 && !before[n.origin].covers(n.number) {
+		donorSeqs[n.origin] = n.seqNum
+		if n.N > 0 && !before[n.origin].covers(n.seqNum) {
 			more = true
 		}
 	}
 	for origin, n := range before {
-		if origin == self || n.N == 0 && n.known() || there[origin].covers(n.number) || g.tellsAgain(origin, there[origin]) {
+		if origin == self || n.N == 0 && n.known() || donorSeqs[origin].covers(n.seqNum) || g.canReplay(origin, donorSeqs[origin]) {
 			continue
 		}
 		if more {
-			return byMaximum
+			return mergeMax
 		}
-		return ignored
+		return mergeSkip
 	}
 	if whole {
-		return instead
+		return mergeReplace
 	}
-	return byMaximum
+	return mergeMax
 }
 
-// tellsAgain reports whether an origin lives and keeps all of its log for us that a donor lacks.
-func (g *Ledger) tellsAgain(origin uint64, donor number) bool {
-	from, ok := g.keptFrom(origin)
-	return ok && donor.Kind != numberDoubtful && from <= donor.N
+// canReplay reports whether origin is alive and retains every log record that the donor lacks.
+func (g *Ledger) canReplay(origin uint64, donor seqNum) bool {
+	from, ok := g.retainedFrom(origin)
+	return ok && donor.Kind != seqUncertain && from <= donor.N
 }
 
-// covers reports whether all of a log that m stands for is in n.
-func (n number) covers(m number) bool { return n.known() && m.known() && n.N >= m.N }
+// covers reports whether n is known to include everything that m does.
+func (n seqNum) covers(m seqNum) bool { return n.known() && m.known() && n.N >= m.N }
 
-// Alike is how many chunks, from one on, have the same Vector.
+// Alike returns how many consecutive chunks, starting at chunk, have the same [Ledger.Vector].
 func (g *Ledger) Alike(chunk int) int {
 	j := g.join
 	if j == nil {
-		return g.alike(chunk)
+		return g.sameVectorRun(chunk)
 	}
-	same := func(a, b claim) bool { return a.number == b.number }
+	same := func(a, b originSeq) bool { return a.seqNum == b.seqNum }
 	for c := chunk + 1; c < Chunks; c++ {
-		if !maps.EqualFunc(j.claims[chunk], j.claims[c], same) {
+		if !maps.EqualFunc(j.vectors[chunk], j.vectors[c], same) {
 			return c - chunk
 		}
 	}
 	return Chunks - chunk
 }
 
-// Life is until when some version of the record matters to anyone, ≥ Until.
+// Life returns the time until which any version of the record can have an effect. It is at
+// least r.Until.
 func (r *Record) Life() int64 { return max(r.life, r.Until) }
 
-// Recall is Restore of a record that had this Life.
+// Recall is like [Ledger.Restore] but also restores the record's [Record.Life].
 func (g *Ledger) Recall(now int64, r Record, life int64) (accepted bool) {
 	r.life = life
 	return g.Restore(now, r)

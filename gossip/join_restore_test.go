@@ -16,7 +16,7 @@ func (w *world) reborn(name string, change func(*Config), written, count int64, 
 }
 
 // stated are the numbers of a node for the log of another.
-func (n *node) stated(of *node) number { return n.sources[of.id].numbers.at(0) }
+func (n *node) stated(of *node) seqNum { return n.sources[of.id].applied.at(0) }
 
 // Rule 14. A node restarts with its state file while a peer's log still has all that it ever
 // told. Nobody else answers; the peer continues from what the file names, and from there
@@ -43,7 +43,7 @@ func TestPeersContinueFromAStateFile(t *testing.T) {
 		w.crash(a)
 		b.spend(100)
 		heir := w.reborn("a", joins(true), w.now, count, vector...)
-		heir.log.told = heir.log.head + 1 // it has served somebody: it takes over no counts
+		heir.log.sent = heir.log.head + 1 // it has served somebody: it takes over no counts
 		heir.spend(1000)
 		meeting(heir, b)
 		w.pass(3000 * ms)
@@ -70,7 +70,7 @@ func TestPeersNoLongerHaveWhatAStateFileLacks(t *testing.T) {
 		c.spend(1)
 	}
 	heir := w.reborn("a", joins(true), w.now, 2, Known{Origin: b.id, Number: 2})
-	heir.log.told = 1
+	heir.log.sent = 1
 	meeting(heir, b)
 	meeting(heir, c)
 	w.pass(3000 * ms)
@@ -78,7 +78,7 @@ func TestPeersNoLongerHaveWhatAStateFileLacks(t *testing.T) {
 		t.Errorf("got %d drains lost, want 3 of b's and all 5 of c's", got)
 	}
 	for _, of := range []*node{b, c} {
-		if got := heir.stated(of); got != (number{numberKnown, 5}) {
+		if got := heir.stated(of); got != (seqNum{seqKnown, 5}) {
 			t.Errorf("got the number %+v of %s, want 5", got, of.name)
 		}
 	}
@@ -91,10 +91,10 @@ func TestDoubtfulNumberOfAnOldLog(t *testing.T) {
 	for range 5 {
 		b.spend(1)
 	}
-	b.log.told = 5
+	b.log.sent = 5
 	w.skip(3000 * ms)
 	heir := w.reborn("a", joins(true), w.now, 2, Known{Origin: b.id, Number: 2, Doubtful: true})
-	heir.log.told = 1
+	heir.log.sent = 1
 	meeting(heir, b)
 	w.pass(3000 * ms)
 	if got := heir.count(); got != 2 || heir.Lost() != 3 {
@@ -131,9 +131,9 @@ func TestOwnLogIsNotLostWithAFile(t *testing.T) {
 
 // Numbers that a donor is in doubt about come as such.
 func TestClaimsRoundTrip(t *testing.T) {
-	want := []claim{{1, number{numberKnown, 7}, 3}, {math.MaxUint64, number{numberDoubtful, math.MaxUint64}, math.MaxInt64}, {3, number{numberKnown, 0}, 0}}
+	want := []originSeq{{1, seqNum{seqKnown, 7}, 3}, {math.MaxUint64, seqNum{seqUncertain, math.MaxUint64}, math.MaxInt64}, {3, seqNum{seqKnown, 0}, 0}}
 	m := &chunk{From: 3, To: 5, Parts: 1, Numbers: want}
-	f, err := decodeFrame(encodeCarrier(header{kind: kindChunk}, m, nil))
+	f, err := decodeFrame(encodeFramePrefix(header{kind: kindChunk}, m, nil))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -166,11 +166,11 @@ func TestFileAndSnapshotByMaximum(t *testing.T) {
 	if heir.Lost() == 0 {
 		t.Error("nothing is counted as lost, and one of each key's two counts was taken")
 	}
-	if got := heir.stated(o); got != (number{numberKnown, 2}) {
+	if got := heir.stated(o); got != (seqNum{seqKnown, 2}) {
 		t.Errorf("got %+v of o, want the greater number, 2", got)
 	}
 	for _, origin := range []uint64{old, gone} {
-		if got := heir.sources[origin].numbers.at(0); got.Kind != numberDoubtful {
+		if got := heir.sources[origin].applied.at(0); got.Kind != seqUncertain {
 			t.Errorf("got %+v of a log that the file alone names, want it doubtful", got)
 		}
 	}
@@ -188,59 +188,59 @@ func TestFileAndSnapshotByMaximum(t *testing.T) {
 // How what a donor has meets what a file has.
 func TestCompareAndClaim(t *testing.T) {
 	const self = 1
-	known := func(origin, n uint64) claim { return claim{origin, number{numberKnown, n}, 0} }
-	doubtful := func(origin, n uint64) claim { return claim{origin, number{numberDoubtful, n}, 0} }
+	known := func(origin, n uint64) originSeq { return originSeq{origin, seqNum{seqKnown, n}, 0} }
+	doubtful := func(origin, n uint64) originSeq { return originSeq{origin, seqNum{seqUncertain, n}, 0} }
 	tests := []struct {
 		name        string
-		file, donor []claim
+		file, donor []originSeq
 		partial     bool // something of our own has left the log, and the donor lacks it
-		how         merging
-		want        []claim
+		how         mergeMode
+		want        []originSeq
 		lost        uint64
 		held        map[uint64]uint64 // by origin: from where it keeps its log for us
 		dead        bool              // and they are
 	}{
-		{"the donor has as much", []claim{known(2, 5)}, []claim{known(2, 5)}, false, instead, []claim{known(2, 5)}, 0, nil, false},
-		{"the donor has more", []claim{known(2, 5), known(3, 1)}, []claim{known(2, 6), known(3, 1), known(4, 9)}, false, instead, []claim{known(2, 6), known(3, 1), known(4, 9)}, 0, nil, false},
-		{"the file has more", []claim{known(2, 5), known(3, 1)}, []claim{known(2, 4), known(4, 0)}, false, ignored, []claim{known(2, 5), known(3, 1)}, 0, nil, false},
-		{"each has more", []claim{known(2, 5), known(3, 1)}, []claim{known(2, 3), known(3, 4)}, false, byMaximum, []claim{known(2, 5), known(3, 4)}, 5, nil, false},
-		{"each names another", []claim{known(2, 5)}, []claim{known(3, 4)}, false, byMaximum, []claim{doubtful(2, 5), doubtful(3, 4)}, 0, nil, false},
-		{"the file is in doubt", []claim{doubtful(2, 5)}, []claim{known(2, 7)}, false, byMaximum, []claim{doubtful(2, 7)}, 2, nil, false},
-		{"the donor is in doubt", []claim{known(2, 5)}, []claim{doubtful(2, 7)}, false, byMaximum, []claim{doubtful(2, 7)}, 2, nil, false},
-		{"the file names nobody", []claim{}, []claim{known(2, 7)}, false, instead, []claim{known(2, 7)}, 0, nil, false},
-		{"a log of nothing", []claim{known(2, 0)}, []claim{known(3, 7)}, false, instead, []claim{known(3, 7)}, 0, nil, false},
-		{"what the donor has of our own log", []claim{}, []claim{known(self, 3)}, false, instead, []claim{known(self, 3)}, 0, nil, false},
-		{"our own is not whole", []claim{known(2, 5)}, []claim{known(2, 7)}, true, byMaximum, []claim{known(2, 7)}, 2, nil, false},
-		{"no file", nil, []claim{known(2, 7)}, false, instead, []claim{known(2, 7)}, 0, nil, false},
-		{"no file, our own is not whole", nil, []claim{known(2, 7)}, true, byMaximum, []claim{known(2, 7)}, 0, nil, false},
-		{"who lives tells it again", []claim{known(2, 5), known(3, 1)}, []claim{known(2, 3), known(3, 4)}, false, instead, []claim{known(2, 3), known(3, 4)}, 0, map[uint64]uint64{2: 3}, false},
-		{"who has died will not", []claim{known(2, 5), known(3, 1)}, []claim{known(2, 3), known(3, 4)}, false, byMaximum, []claim{known(2, 5), known(3, 4)}, 5, map[uint64]uint64{2: 3}, true},
-		{"who lives has let it go", []claim{known(2, 5), known(3, 1)}, []claim{known(2, 3), known(3, 4)}, false, byMaximum, []claim{known(2, 5), known(3, 4)}, 5, map[uint64]uint64{2: 4}, false},
-		{"a log that the donor never heard is here", []claim{known(2, 5)}, []claim{known(3, 4)}, false, instead, []claim{known(3, 4)}, 0, map[uint64]uint64{2: 0}, false},
-		{"a log that the donor forgot is here in part", []claim{known(2, 5)}, []claim{known(3, 4)}, false, byMaximum, []claim{doubtful(2, 5), doubtful(3, 4)}, 0, map[uint64]uint64{2: 1}, false},
+		{"the donor has as much", []originSeq{known(2, 5)}, []originSeq{known(2, 5)}, false, mergeReplace, []originSeq{known(2, 5)}, 0, nil, false},
+		{"the donor has more", []originSeq{known(2, 5), known(3, 1)}, []originSeq{known(2, 6), known(3, 1), known(4, 9)}, false, mergeReplace, []originSeq{known(2, 6), known(3, 1), known(4, 9)}, 0, nil, false},
+		{"the file has more", []originSeq{known(2, 5), known(3, 1)}, []originSeq{known(2, 4), known(4, 0)}, false, mergeSkip, []originSeq{known(2, 5), known(3, 1)}, 0, nil, false},
+		{"each has more", []originSeq{known(2, 5), known(3, 1)}, []originSeq{known(2, 3), known(3, 4)}, false, mergeMax, []originSeq{known(2, 5), known(3, 4)}, 5, nil, false},
+		{"each names another", []originSeq{known(2, 5)}, []originSeq{known(3, 4)}, false, mergeMax, []originSeq{doubtful(2, 5), doubtful(3, 4)}, 0, nil, false},
+		{"the file is in doubt", []originSeq{doubtful(2, 5)}, []originSeq{known(2, 7)}, false, mergeMax, []originSeq{doubtful(2, 7)}, 2, nil, false},
+		{"the donor is in doubt", []originSeq{known(2, 5)}, []originSeq{doubtful(2, 7)}, false, mergeMax, []originSeq{doubtful(2, 7)}, 2, nil, false},
+		{"the file names nobody", []originSeq{}, []originSeq{known(2, 7)}, false, mergeReplace, []originSeq{known(2, 7)}, 0, nil, false},
+		{"a log of nothing", []originSeq{known(2, 0)}, []originSeq{known(3, 7)}, false, mergeReplace, []originSeq{known(3, 7)}, 0, nil, false},
+		{"what the donor has of our own log", []originSeq{}, []originSeq{known(self, 3)}, false, mergeReplace, []originSeq{known(self, 3)}, 0, nil, false},
+		{"our own is not whole", []originSeq{known(2, 5)}, []originSeq{known(2, 7)}, true, mergeMax, []originSeq{known(2, 7)}, 2, nil, false},
+		{"no file", nil, []originSeq{known(2, 7)}, false, mergeReplace, []originSeq{known(2, 7)}, 0, nil, false},
+		{"no file, our own is not whole", nil, []originSeq{known(2, 7)}, true, mergeMax, []originSeq{known(2, 7)}, 0, nil, false},
+		{"who lives tells it again", []originSeq{known(2, 5), known(3, 1)}, []originSeq{known(2, 3), known(3, 4)}, false, mergeReplace, []originSeq{known(2, 3), known(3, 4)}, 0, map[uint64]uint64{2: 3}, false},
+		{"who has died will not", []originSeq{known(2, 5), known(3, 1)}, []originSeq{known(2, 3), known(3, 4)}, false, mergeMax, []originSeq{known(2, 5), known(3, 4)}, 5, map[uint64]uint64{2: 3}, true},
+		{"who lives has let it go", []originSeq{known(2, 5), known(3, 1)}, []originSeq{known(2, 3), known(3, 4)}, false, mergeMax, []originSeq{known(2, 5), known(3, 4)}, 5, map[uint64]uint64{2: 4}, false},
+		{"a log that the donor never heard is here", []originSeq{known(2, 5)}, []originSeq{known(3, 4)}, false, mergeReplace, []originSeq{known(3, 4)}, 0, map[uint64]uint64{2: 0}, false},
+		{"a log that the donor forgot is here in part", []originSeq{known(2, 5)}, []originSeq{known(3, 4)}, false, mergeMax, []originSeq{doubtful(2, 5), doubtful(3, 4)}, 0, map[uint64]uint64{2: 1}, false},
 	}
 	for _, tt := range tests {
 		g := New(Config{Incarnation: self, Joins: true})
 		for origin, from := range tt.held {
-			g.sources[origin] = &source{holding: true, heldAt: from}
+			g.sources[origin] = &source{retaining: true, retainedFrom: from}
 			if g.Up(0, origin, ""); tt.dead {
 				g.Down(1, origin)
 			}
 		}
 		j := g.join
 		if tt.file != nil {
-			j.claims[9] = make(map[uint64]claim)
+			j.vectors[9] = make(map[uint64]originSeq)
 			for _, c := range tt.file {
-				j.claims[9][c.origin] = c
+				j.vectors[9][c.origin] = c
 			}
 		}
-		how := g.compare(9, tt.donor, !tt.partial)
-		j.claim(9, tt.donor, how)
-		var got []claim
-		for _, c := range j.claims[9] {
+		how := g.chooseMerge(9, tt.donor, !tt.partial)
+		j.mergeVector(9, tt.donor, how)
+		var got []originSeq
+		for _, c := range j.vectors[9] {
 			got = append(got, c)
 		}
-		slices.SortFunc(got, func(a, b claim) int { return order(a.origin, b.origin) })
+		slices.SortFunc(got, func(a, b originSeq) int { return order(a.origin, b.origin) })
 		if how != tt.how || !slices.Equal(got, tt.want) || j.lost() != tt.lost {
 			t.Errorf("%s: got %d, %+v, %d lost; want %d, %+v, %d", tt.name, how, got, j.lost(), tt.how, tt.want, tt.lost)
 		}
@@ -251,9 +251,9 @@ func TestCompareAndClaim(t *testing.T) {
 func TestLossOfManyChunksIsOne(t *testing.T) {
 	j := newJoin(0)
 	for range Chunks {
-		j.misses(2, 3, 8)
-		j.misses(2, 5, 9)
-		j.misses(4, 1, 2)
+		j.addMissed(2, 3, 8)
+		j.addMissed(2, 5, 9)
+		j.addMissed(4, 1, 2)
 	}
 	if got := j.lost(); got != 7 {
 		t.Errorf("got %d drains lost, want 7", got)

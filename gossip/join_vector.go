@@ -2,57 +2,57 @@ package gossip
 
 import "slices"
 
-// Chunks is into how many ranges the hashes of keys are cut, by their highest bits: what a
-// newcomer takes over at a time, and what has a number of its own for each log. It is the
-// same on all nodes.
+// Chunks is the number of ranges into which key hashes are divided by their top bits. A chunk
+// is the unit of state transfer and has its own applied sequence number for each log. The value
+// is part of the protocol.
 const (
 	Chunks    = 64
 	chunkBits = 6
 )
 
-// ChunkOf is the chunk that a key's hash is in.
+// ChunkOf returns the chunk that contains a key hash.
 func ChunkOf(hash uint64) int { return int(hash >> (64 - chunkBits)) }
 
-// Range is the hashes of the chunks from … to − 1: the first, and the last.
+// Range returns the first and last hash in the chunks [from, to).
 func Range(from, to int) (first, last uint64) {
 	return uint64(from) << (64 - chunkBits), uint64(to)<<(64-chunkBits) - 1
 }
 
-// number is how much of a log a peer has of one chunk of the table.
-type number struct {
+// seqNum is the applied sequence number of one log in one chunk.
+type seqNum struct {
 	Kind uint8
 	N    uint64
 }
 
 const (
-	numberNone     = 0
-	numberKnown    = 1
-	numberDoubtful = 2 // of a table merged from two, of which one knew the log
+	seqNone      = 0
+	seqKnown     = 1
+	seqUncertain = 2 // merged from two snapshots, only one of which knew the log
 )
 
-func (n number) known() bool { return n.Kind == numberKnown }
+func (n seqNum) known() bool { return n.Kind == seqKnown }
 
-// vector is how much of one log is in each chunk of the table. The chunks have one number
-// but for a while after a node has joined.
+// vector holds one log's applied sequence number for each chunk. The numbers differ only for a
+// short time after joining.
 type vector struct {
-	all  number          // of all, where each is nil
-	each *[Chunks]number // not all the same
+	all  seqNum          // applies to every chunk if each is nil
+	each *[Chunks]seqNum // non-nil while the numbers differ
 }
 
-func (v *vector) at(chunk int) number {
+func (v *vector) at(chunk int) seqNum {
 	if v.each != nil {
 		return v.each[chunk]
 	}
 	return v.all
 }
 
-// set changes one chunk's number; pack once all are set.
-func (v *vector) set(chunk int, n number) {
+// set sets one chunk's sequence number. Call pack after the last set.
+func (v *vector) set(chunk int, n seqNum) {
 	if v.each == nil {
 		if v.all == n {
 			return
 		}
-		v.each = new([Chunks]number)
+		v.each = new([Chunks]seqNum)
 		for i := range v.each {
 			v.each[i] = v.all
 		}
@@ -60,14 +60,14 @@ func (v *vector) set(chunk int, n number) {
 	v.each[chunk] = n
 }
 
-// pack gives up what is the same for all.
+// pack switches to the compact form if all numbers are equal.
 func (v *vector) pack() {
-	if v.each != nil && !slices.ContainsFunc(v.each[1:], func(n number) bool { return n != v.each[0] }) {
+	if v.each != nil && !slices.ContainsFunc(v.each[1:], func(n seqNum) bool { return n != v.each[0] }) {
 		v.all, v.each = v.each[0], nil
 	}
 }
 
-// raise has all chunks at n at least.
+// raise advances every chunk to at least n.
 func (v *vector) raise(n uint64) {
 	if v.each == nil {
 		v.all.N = max(v.all.N, n)
@@ -79,10 +79,10 @@ func (v *vector) raise(n uint64) {
 	v.pack()
 }
 
-// startOf is the number from which a START has a chunk told.
+// startOf returns the sequence number at which a START resumes a chunk.
 func startOf(starts []uint64, chunk int) uint64 { return starts[min(chunk, len(starts)-1)] }
 
-// allows reports whether a log can be told from there: nowhere twice.
+// allows reports whether resuming at starts would apply nothing twice.
 func (v *vector) allows(starts []uint64) bool {
 	for c := range Chunks {
 		if n := v.at(c); n.known() && startOf(starts, c) < n.N {
@@ -92,28 +92,28 @@ func (v *vector) allows(starts []uint64) bool {
 	return true
 }
 
-// begin has the chunks stand where a START says. It returns how many drains some of them
-// miss; with all, also of what has no number: as far as anybody can tell, all before.
+// begin moves the chunks to starts and returns how many log records at least one chunk skips.
+// If all is set, a chunk without a sequence number counts as skipping from 0.
 func (v *vector) begin(starts []uint64, all bool) (missed uint64) {
 	var gaps []span
 	for c := range Chunks {
-		if n, at := v.at(c), startOf(starts, c); at > n.N && (all || n.Kind != numberNone) {
+		if n, at := v.at(c), startOf(starts, c); at > n.N && (all || n.Kind != seqNone) {
 			gaps = append(gaps, span{n.N, at})
 		}
 	}
 	for c := range Chunks {
-		v.set(c, number{numberKnown, startOf(starts, c)})
+		v.set(c, seqNum{seqKnown, startOf(starts, c)})
 	}
 	v.pack()
-	return covered(gaps)
+	return unionSize(gaps)
 }
 
-// takes reports whether the drains (from, …] continue a chunk's number. It is false where
-// the chunk has them already, and where it has some of them.
-func (v *vector) takes(chunk int, from uint64) bool { return v.at(chunk).N <= from }
+// accepts reports whether a chunk includes no log record after from, so that a batch starting
+// there can be applied to it.
+func (v *vector) accepts(chunk int, from uint64) bool { return v.at(chunk).N <= from }
 
-// straddled is how many of the drains (from, to] some chunk misses because it had some of
-// them, and not all.
+// straddled returns how many log records of the batch (from, to] are lost to chunks that must
+// skip it because they already include part of it.
 func (v *vector) straddled(from, to uint64) uint64 {
 	var gaps []span
 	if v.each != nil {
@@ -123,29 +123,29 @@ func (v *vector) straddled(from, to uint64) uint64 {
 			}
 		}
 	}
-	return covered(gaps)
+	return unionSize(gaps)
 }
 
-// list is the numbers as they are told: one, if all are the same.
-func (v *vector) list() []number {
+// list returns the wire form: one number per chunk, or a single one if all are equal.
+func (v *vector) list() []seqNum {
 	if v.each != nil {
 		return v.each[:]
 	}
-	return []number{v.all}
+	return []seqNum{v.all}
 }
 
-// known reports whether every chunk's number is.
+// known reports whether every chunk's sequence number is known.
 func (v *vector) known() bool {
-	return !slices.ContainsFunc(v.list(), func(n number) bool { return !n.known() })
+	return !slices.ContainsFunc(v.list(), func(n seqNum) bool { return !n.known() })
 }
 
-// any reports whether some chunk has some of the log in it.
+// any reports whether any chunk includes part of the log.
 func (v *vector) any() bool {
-	return slices.ContainsFunc(v.list(), func(n number) bool { return n.N > 0 })
+	return slices.ContainsFunc(v.list(), func(n seqNum) bool { return n.N > 0 })
 }
 
-// least is the lowest of the numbers.
-func (v *vector) least() uint64 {
+// lowest returns the lowest sequence number.
+func (v *vector) lowest() uint64 {
 	least := v.at(0).N
 	for _, n := range v.list() {
 		least = min(least, n.N)
@@ -153,11 +153,11 @@ func (v *vector) least() uint64 {
 	return least
 }
 
-// span is one stretch (from, to] of drains.
+// span is the range of log records (from, to].
 type span struct{ from, to uint64 }
 
-// covered is how many drains are in any of the spans.
-func covered(spans []span) (n uint64) {
+// unionSize returns the number of log records in the union of spans, which it sorts.
+func unionSize(spans []span) (n uint64) {
 	slices.SortFunc(spans, func(a, b span) int { return order(a.from, b.from) })
 	end := uint64(0)
 	for _, s := range spans {

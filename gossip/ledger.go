@@ -6,78 +6,79 @@ import (
 	"slices"
 )
 
-// Ledger is one node's side of the protocol. See the package comment.
+// Ledger is one node's replication state: its log, each peer's cursor into that log, and how
+// much of each peer's log it has applied. It is not safe for concurrent use.
 type Ledger struct {
-	cfg     Config
-	log     log
-	links   []*link            // sorted by incarnation: who hears us
-	alive   int                // of them
-	sources map[uint64]*source // whom we hear
-	owing   []*source          // those of whom something waits to be acknowledged
-	session uint64             // the newest opened with anyone: a peer may outlive its link
-	took    mostOf             // how long it took to take something in: see Took
-	out     Output
-	charges []Charge // spare, for Output
-	frames  []Frame
-	lost    uint64
-	sweptAt int64 // when numbers were last looked at
+	cfg         Config
+	log         log
+	links       []*link            // send state per peer, sorted by incarnation
+	alive       int                // number of links to live peers
+	sources     map[uint64]*source // receive state per origin
+	pendingAcks []*source          // sources with a delayed acknowledgement
+	session     uint64             // latest session number; global because a peer may outlive its link
+	applyDelay  mostOf             // see Took
+	out         Output
+	charges     []Charge // buffer reused by Output
+	frames      []Frame
+	lost        uint64
+	sweptAt     int64 // when expireOrigins last ran
 
-	join  *join // nil: this node has the counts
-	young bool  // its log is kept from the first drain on
-	whole bool  // it can be: nothing of it was given up
-	alone bool  // it was ready by itself, and may turn newcomer: see meet
+	join        *join // nil once this node is ready
+	inGrace     bool  // Config.Grace has not elapsed
+	logComplete bool  // retention of the whole log has not been abandoned
+	standalone  bool  // has received no donor's state and served none; see maybeRejoin
 
-	missing int   // chunks that it could not have
-	written int64 // when its state file was, in cluster time; 0: it has none
-	crowded bool  // that there are maxSources was noted
+	missing           int   // chunks missing when the join timed out
+	written           int64 // cluster time of the restored state file; 0 if none
+	sourceLimitLogged bool  // reaching maxSources has been logged
 
-	register register
-	opening  *opening // the newest, while nothing has changed
-	wall     wall     // ours
+	register   register
+	startCache *startPayload // cleared when a definition or record changes
+	wall       wallOffset
 }
 
-// New makes the ledger of a node that has spent nothing and knows nobody.
+// New returns a Ledger with an empty log and no peers.
 func New(cfg Config) *Ledger {
 	g := &Ledger{cfg: cfg.withDefaults(), sources: make(map[uint64]*source)}
-	g.register = register{known: make(map[RecordKey]*Record), tellers: make(map[RecordKey]uint64), memory: 2 * g.cfg.PartitionMemory}
+	g.register = register{known: make(map[RecordKey]*Record), senders: make(map[RecordKey]uint64), ttl: 2 * g.cfg.PartitionMemory}
 	g.log.compose, g.log.expired, g.log.stale = cfg.Compose, cfg.Expired, cfg.Stale
-	g.young, g.whole, g.alone = cfg.Joins, cfg.Joins, cfg.Joins
+	g.inGrace, g.logComplete, g.standalone = cfg.Joins, cfg.Joins, cfg.Joins
 	if cfg.Joins && !cfg.First {
 		g.join = newJoin(cfg.Born)
 	}
 	return g
 }
 
-// Append puts one drain into the log: what was spent since the last, at most one entry
-// for each key, or each window of a key. since is the time at which the first of the
-// entries became urgent, or now. The entries are copied.
+// Append adds the usage since the previous flush to the log. entries must have at most one
+// entry per key, or per key and window, and is copied. since is when the first entry became
+// urgent (due to be sent before the next periodic flush), or now. Replication lag is measured
+// from it.
 func (g *Ledger) Append(now, since int64, entries []Entry) {
-	for len(entries) > 0 { // a segment of one drain fits one frame
+	for len(entries) > 0 { // split so that each log record fits in a frame
 		n := min(len(entries), max(g.cfg.MaxFrame/maxEntryBytes, 1))
 		g.log.append(now, &segment{first: min(since, now), entries: slices.Clone(entries[:n])})
 		entries = entries[n:]
 	}
-	g.settle()
+	g.compactLog()
 }
 
-// Define announces limits; a later one of the same ID replaces it. Many at once cost little
-// more than one.
+// Define announces limits to peers, replacing earlier definitions with the same ID. One call
+// with many definitions is much cheaper than a call for each.
 func (g *Ledger) Define(now int64, defs ...Definition) {
-	news := make([]Definition, 0, len(defs))
+	changed := make([]Definition, 0, len(defs))
 	for _, d := range defs {
 		if g.log.define(d) {
-			news = append(news, d)
+			changed = append(changed, d)
 		}
 	}
-	if len(news) > 0 {
-		g.log.append(now, &segment{first: math.MaxInt64, defs: news}) // no news of counts
-		g.opening = nil
-		g.settle()
+	if len(changed) > 0 {
+		g.log.append(now, &segment{first: math.MaxInt64, defs: changed}) // does not count towards lag
+		g.startCache = nil
+		g.compactLog()
 	}
 }
 
-// Up says that a member is alive: its news matters to us and ours to it. The log is
-// kept for it from now on.
+// Up marks a member as alive. From now on, log records are retained until it acknowledges them.
 func (g *Ledger) Up(now int64, peer uint64, name string) {
 	if peer == g.cfg.Incarnation || peer == 0 {
 		return
@@ -85,58 +86,62 @@ func (g *Ledger) Up(now int64, peer uint64, name string) {
 	l := g.link(peer)
 	if l == nil {
 		l = newLink(peer, g.log.base())
-		l.wordAt = now
+		l.activeAt = now
 		i, _ := slices.BinarySearchFunc(g.links, peer, byIncarnation)
 		g.links = slices.Insert(g.links, i, l)
 	}
-	if l.long {
+	if l.longDead {
 		g.log.pruneAged()
 	}
 	if l.deadAt != 0 || l.upAt == 0 {
 		l.upAt = now
 	}
-	l.name, l.deadAt, l.long = name, 0, false
-	g.count()
+	l.name, l.deadAt, l.longDead = name, 0, false
+	g.countAlive()
 	if g.join != nil {
-		g.join.seen(now)
+		g.join.sawPeer(now)
 	}
 }
 
-// Down says that a member was declared dead. Its cursor is kept for
-// Config.PartitionMemory, and longer where what is spent matters longer: it may only have
-// been out of reach.
+// Down marks a member as dead. It may only be partitioned, so its cursor is kept for
+// [Config.PartitionMemory], or longer if [Config.Memory] requires it. That costs one entry per
+// key until the cursor expires or the node restarts under the same name.
+//
+// Holds and bans received from the member are relayed to the other peers, which may have missed
+// them.
 func (g *Ledger) Down(now int64, peer uint64) {
 	if l := g.link(peer); l != nil && l.deadAt == 0 {
 		l.deadAt = max(now, 1)
 		l.close()
-		g.count()
-		if l.hold || slices.ContainsFunc(g.links, l.precedes) {
-			g.free(func(m *link) bool { return m == l })
+		g.countAlive()
+		if l.retain || slices.ContainsFunc(g.links, l.replacedBy) {
+			g.removeLinks(func(m *link) bool { return m == l })
 		}
 	}
-	g.inherit(now, peer, g.register.sorted(func(r *Record) bool { return g.register.tellers[r.Key()] == peer }))
+	g.relayRecords(now, peer, g.register.sorted(func(r *Record) bool { return g.register.senders[r.Key()] == peer }))
 }
 
-// Open says that a fresh stream to the member is there: a new session starts on it.
+// Open starts a session on a newly opened stream to peer.
 func (g *Ledger) Open(now int64, peer uint64) {
 	if l := g.link(peer); l != nil && l.deadAt == 0 {
 		g.session++
-		l.session, l.asked = g.session, 0
+		l.session, l.request = g.session, 0
 		l.close()
-		l.state = greeting
-		g.greet(now, l)
+		l.state = linkHelloSent
+		g.sendHello(now, l)
 	}
 }
 
-// Closed says that the stream to the member broke.
+// Closed ends the session with peer after its stream breaks. The next session resends whatever
+// the peer has not applied.
 func (g *Ledger) Closed(peer uint64) {
 	if l := g.link(peer); l != nil {
 		l.close()
 	}
 }
 
-// Goodbye tells every peer that this node leaves, so that they need not keep its
-// cursor. Call it after Quiet has said that all is acknowledged.
+// Goodbye announces a graceful leave, so that peers can drop their cursors for this node. Call
+// it after [Ledger.Quiet] returns true.
 func (g *Ledger) Goodbye() {
 	for _, l := range g.links {
 		if l.deadAt == 0 {
@@ -145,96 +150,97 @@ func (g *Ledger) Goodbye() {
 	}
 }
 
-// Tick does what time has made due: batches, repeats, keepalives, forgetting. It
-// returns the time by which it wants to be called again, at the latest.
+// Tick sends any batches, retransmissions and keepalives that are due, and expires old state.
+// It returns the latest time at which it must be called again.
 func (g *Ledger) Tick(now int64) (next int64) {
-	g.forget(now)
-	g.age(now)
-	next = min(g.tickJoin(now), g.payAcks(now))
+	g.expire(now)
+	g.expirePins(now)
+	next = min(g.tickJoin(now), g.flushAcks(now))
 	for _, l := range g.links {
 		next = min(next, g.tickLink(now, l))
 	}
 	return next
 }
 
-// free drops cursors, and what the log kept for them alone.
-func (g *Ledger) free(whose func(*link) bool) {
+// removeLinks drops the matching links and the log records that only they needed.
+func (g *Ledger) removeLinks(match func(*link) bool) {
 	n := len(g.links)
-	if g.links = slices.DeleteFunc(g.links, whose); len(g.links) != n {
-		g.count()
-		g.settle()
+	if g.links = slices.DeleteFunc(g.links, match); len(g.links) != n {
+		g.countAlive()
+		g.compactLog()
 	}
 }
 
-// settle merges and drops what no cursor needs any more, then enforces the bound.
-func (g *Ledger) settle() {
-	g.log.compact(g.links, g.keeps())
+// compactLog merges and drops log records as the cursors allow, then enforces MaxBytes.
+func (g *Ledger) compactLog() {
+	g.log.compact(g.links, g.retention())
 	if g.log.bytes > g.cfg.MaxBytes {
 		g.log.prune()
 	}
-	for g.log.bytes > g.cfg.MaxBytes && g.giveUp() {
-		g.log.compact(g.links, g.keeps())
+	for g.log.bytes > g.cfg.MaxBytes && g.shedLog() {
+		g.log.compact(g.links, g.retention())
 	}
 }
 
-// keeps says what the log keeps though no cursor asks for it: everything, from birth and
-// for longer than it takes until everyone is known; while nobody has been told anything;
-// and while this node joins, for what a chunk lacks of our own is taken from it.
-func (g *Ledger) keeps() keeping {
+// retention returns what the log must keep regardless of cursors. It keeps everything during
+// the grace period, while members are being discovered, and until something has been sent. A
+// joining node also keeps it unmerged, to extract the local usage that a donor lacks.
+func (g *Ledger) retention() retention {
 	switch {
-	case !g.whole:
-		return nothing
+	case !g.logComplete:
+		return retainNone
 	case g.join != nil:
-		return asItIs
-	case g.young || g.log.told == 0:
-		return allOfIt
+		return retainUnmerged
+	case g.inGrace || g.log.sent == 0:
+		return retainAll
 	}
-	return nothing
+	return retainNone
 }
 
-// age ends the node's youth, and the patience with members that state no numbers; of those that
-// never will, at once.
-func (g *Ledger) age(now int64) {
-	late := g.estrange(func(l *link) bool { return now-l.upAt > g.cfg.JoinTimeout })
+// expirePins ends the grace period when due, and unpins the log for members that have not
+// reported their sequence numbers within JoinTimeout. Incompatible peers are unpinned
+// immediately.
+func (g *Ledger) expirePins(now int64) {
+	late := g.unpin(func(l *link) bool { return now-l.upAt > g.cfg.JoinTimeout })
 	for _, l := range g.links {
-		if l.cursor < g.log.head && g.foreign(l) {
+		if l.cursor < g.log.head && g.incompatible(l) {
 			l.skipTo(g.log.head)
-			l.strange, late = true, true
+			l.unpinned, late = true, true
 		}
 	}
-	if g.young && now-g.cfg.Born > g.cfg.Grace {
-		g.young, late = false, true
+	if g.inGrace && now-g.cfg.Born > g.cfg.Grace {
+		g.inGrace, late = false, true
 	}
 	if late {
-		g.settle()
+		g.compactLog()
 	}
 }
 
-// estrange keeps the log apart no longer for some that have not stated their numbers. It
-// reports whether there were any.
-func (g *Ledger) estrange(whom func(*link) bool) (any bool) {
+// unpin stops the matching peers that have not reported their sequence numbers from blocking
+// log merging. It reports whether there were any.
+func (g *Ledger) unpin(match func(*link) bool) (found bool) {
 	for _, l := range g.links {
-		if !l.hold && l.pins() && whom(l) {
-			l.strange, any = true, true
+		if !l.retain && l.pins() && match(l) {
+			l.unpinned, found = true, true
 		}
 	}
-	return any
+	return found
 }
 
-// giveUp sacrifices to the log's bound what is kept for nobody yet, else one cursor: that
-// of a newcomer, who joins anew; of the dead the oldest; the slowest of the living, which
-// then starts again at the head. Its loss is counted by the peer that suffers it.
-func (g *Ledger) giveUp() bool {
-	if g.keeps() != nothing {
-		g.whole, g.alone = false, false
+// shedLog removes one reason to retain an oversized log and reports whether it found one. It
+// abandons retention for undiscovered peers first, then pins, then one cursor (see shedBefore).
+// A live peer restarts at the head and counts the loss itself.
+func (g *Ledger) shedLog() bool {
+	if g.retention() != retainNone {
+		g.logComplete, g.standalone = false, false
 		return true
 	}
-	if g.estrange(func(*link) bool { return true }) {
+	if g.unpin(func(*link) bool { return true }) {
 		return true
 	}
 	var worst *link
 	for _, l := range g.links {
-		if l.cursor < g.log.head && (worst == nil || l.worseThan(worst)) {
+		if l.cursor < g.log.head && (worst == nil || l.shedBefore(worst)) {
 			worst = l
 		}
 	}
@@ -258,13 +264,13 @@ func (g *Ledger) link(peer uint64) *link {
 	return nil
 }
 
-// gap is the time between two batches on a link in the long run: it grows with the nodes alive, so
-// that a node writes no more often for having more peers.
-func (g *Ledger) gap() int64 { return max(g.cfg.Gap, int64(1+g.alive)*500_000) }
+// batchInterval returns the average time between batches on a link. It grows with the cluster,
+// which keeps a node's total send rate bounded.
+func (g *Ledger) batchInterval() int64 { return max(g.cfg.Gap, int64(1+g.alive)*500_000) }
 
-// count is called whenever somebody has come, died or gone: the gap is asked for with every
-// charge.
-func (g *Ledger) count() {
+// countAlive updates g.alive after a membership change. The count is cached because the batch
+// interval is read for every applied delta.
+func (g *Ledger) countAlive() {
 	g.alive = 0
 	for _, l := range g.links {
 		if l.deadAt == 0 {
@@ -278,7 +284,7 @@ func (g *Ledger) send(to uint64, frame []byte) {
 }
 
 func (g *Ledger) sendBody(to uint64, h header, m message, body []byte) {
-	g.out.Frames = append(g.out.Frames, Frame{to, encodeCarrier(h, m, body), body})
+	g.out.Frames = append(g.out.Frames, Frame{to, encodeFramePrefix(h, m, body), body})
 }
 
 func (g *Ledger) redial(l *link) {
@@ -291,8 +297,8 @@ func (g *Ledger) note(peer uint64, format string, args ...any) {
 	g.out.Notes = append(g.out.Notes, Note{peer, fmt.Sprintf(format, args...)})
 }
 
-// Output hands over what has gathered. The slices are valid until the next call of
-// Output; the frames' bytes for ever.
+// Output returns and clears the pending output. The slices are valid until the next call; the
+// frames' bytes remain valid indefinitely.
 func (g *Ledger) Output() Output {
 	out := g.out
 	clear(g.frames)

@@ -271,7 +271,7 @@ func TestRecordsFitFrames(t *testing.T) {
 		r.Label = strings.Repeat("x", i%MaxLabel)
 		a.put(r)
 	}
-	told := a.named(a.log.segments[0])
+	told := a.segmentRecords(a.log.segments[0])
 	var heard []*Record
 	for _, most := range []int{1, 300, 5000, 1 << 20} {
 		heard = heard[:0]

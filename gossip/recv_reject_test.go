@@ -17,12 +17,12 @@ func TestStrangersAreRefused(t *testing.T) {
 		ok    bool
 		note  string
 	}{
-		"same":            {hello{Version, Oldest, 7, 0, wall{}, false}, true, ""},
-		"newer, compat":   {hello{Version + 5, Version, 7, 0, wall{}, false}, true, ""},
-		"newer":           {hello{Version + 5, Version + 1, 7, 0, wall{}, false}, false, "protocol"},
-		"older":           {hello{Oldest - 1, Oldest - 1, 7, 0, wall{}, false}, false, "protocol"},
-		"another seed":    {hello{Version, Oldest, 8, 0, wall{}, false}, false, "seed"},
-		"both are faulty": {hello{Version + 5, Version + 1, 8, 0, wall{}, false}, false, "protocol"},
+		"same":            {hello{Version, Oldest, 7, 0, wallOffset{}, false}, true, ""},
+		"newer, compat":   {hello{Version + 5, Version, 7, 0, wallOffset{}, false}, true, ""},
+		"newer":           {hello{Version + 5, Version + 1, 7, 0, wallOffset{}, false}, false, "protocol"},
+		"older":           {hello{Oldest - 1, Oldest - 1, 7, 0, wallOffset{}, false}, false, "protocol"},
+		"another seed":    {hello{Version, Oldest, 8, 0, wallOffset{}, false}, false, "seed"},
+		"both are faulty": {hello{Version + 5, Version + 1, 8, 0, wallOffset{}, false}, false, "protocol"},
 	} {
 		w := newWorld(t)
 		a, b := w.born("a"), w.born("b")
@@ -236,15 +236,15 @@ func TestAdditionsToNumbersAreSkipped(t *testing.T) {
 	e.array(2)
 	for i := range uint64(2) {
 		e.array(4)
-		e.uint(numberKnown, i)
+		e.uint(seqKnown, i)
 		e.string("more")
 		e.array(0)
 	}
 	e.int(5)
-	e.wall(wall{})
+	e.wall(wallOffset{})
 	e.int(0)
 	f, err := decodeFrame(e.bytes())
-	if err != nil || len(f.welcome.Numbers) != 2 || f.welcome.Numbers[1] != (number{numberKnown, 1}) || f.welcome.Echo != 5 {
+	if err != nil || len(f.welcome.Numbers) != 2 || f.welcome.Numbers[1] != (seqNum{seqKnown, 1}) || f.welcome.Echo != 5 {
 		t.Errorf("got %+v, %v", f, err)
 	}
 }

@@ -8,18 +8,19 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// register is the newest version of every record that this node knows.
+// register stores the newest known version of every hold and ban.
 type register struct {
-	known   map[RecordKey]*Record // never changed in place
-	ends    ends                  // one of each known record
-	tellers map[RecordKey]uint64  // whom we have a record from, unless we have told it
-	newest  uint64                // highest version of any record
-	memory  int64                 // how long after its life a record is remembered
-	dropped uint64                // of peers, for want of room
-	full    bool                  // that was noted
+	known      map[RecordKey]*Record // the records are immutable
+	expiries   ends                  // one item per known record
+	senders    map[RecordKey]uint64  // the peer each record came from, until we replicate it ourselves
+	newest     uint64                // highest version of any record
+	ttl        int64                 // how long a record is kept after its life ends
+	dropped    uint64                // peers' records dropped at MaxRecords
+	fullLogged bool                  // reaching MaxRecords has been logged
 }
 
-// maxVersion is more than honest nodes reach: a higher one concerns its own record alone.
+// maxVersion is beyond what correct nodes reach. Higher versions do not advance newest, so they
+// affect only their own record.
 const maxVersion = 1 << 48
 
 // end says from when on to look whether a record can be forgotten.
@@ -44,7 +45,7 @@ func (h *ends) Pop() any {
 func (g *register) set(r *Record) {
 	key := r.Key()
 	if g.known[key] == nil {
-		heap.Push(&g.ends, end{r.life, key})
+		heap.Push(&g.expiries, end{r.life, key})
 	}
 	g.known[key] = r
 	if r.Version < maxVersion {
@@ -52,25 +53,24 @@ func (g *register) set(r *Record) {
 	}
 }
 
-// forget drops the records that have been over for long enough and reports whether
-// there were any.
-func (g *register) forget(now int64) (any bool) {
-	for len(g.ends) > 0 && saturate.Sub(now, g.ends[0].at) > g.memory {
-		top := &g.ends[0]
+// expire drops records whose life ended more than ttl ago and reports whether there were any.
+func (g *register) expire(now int64) (found bool) {
+	for len(g.expiries) > 0 && saturate.Sub(now, g.expiries[0].at) > g.ttl {
+		top := &g.expiries[0]
 		if r := g.known[top.key]; r.life > top.at {
 			top.at = r.life
-			heap.Fix(&g.ends, 0)
+			heap.Fix(&g.expiries, 0)
 			continue
 		}
 		delete(g.known, top.key)
-		delete(g.tellers, top.key)
-		heap.Pop(&g.ends)
-		any = true
+		delete(g.senders, top.key)
+		heap.Pop(&g.expiries)
+		found = true
 	}
-	return any
+	return found
 }
 
-// sorted are those that match, in order of their keys.
+// sorted returns the matching records in key order.
 func (g *register) sorted(match func(*Record) bool) (records []*Record) {
 	for _, r := range g.known {
 		if match(r) {
@@ -81,22 +81,24 @@ func (g *register) sorted(match func(*Record) bool) (records []*Record) {
 	return records
 }
 
-// Put makes r the newest version of its record, by this node's word: it sets Version
-// and Writer, keeps r and puts it into the log, as a drain of its own. Labels that are
-// too long are cut. Version is above that of any record this node has seen: peers may
-// remember one that it has forgotten. The record is remembered everywhere for as long as
-// any version of it, or news that it is over, can matter to anyone, whatever Until
-// becomes.
+// Put stores r as the newest version of its record and appends it to the log. It truncates
+// Label to [MaxLabel] and sets Writer and Version. The version exceeds that of all records seen
+// so far, because peers may still have one that has expired here.
 //
-// Not accepted, and nothing changed, if r is no record (another kind, N or Per
-// negative, a ban with a maker) or is a new one and there are Config.MaxRecords.
+// Peers accept the record until [Config.PartitionMemory] after its [Record.Life], even if a
+// later version shortens Until. A node partitioned for longer misses the update, which
+// [Ledger.Lost] does not count. Records are kept for twice that time and count towards
+// [Config.MaxRecords] until then.
+//
+// Put returns false and changes nothing if r is invalid (unknown Kind, negative N or Per, or a
+// ban with a Maker or ID), or if it is new and MaxRecords has been reached.
 func (g *Ledger) Put(now int64, r Record) (accepted bool) {
 	r.Label = r.Label[:min(len(r.Label), MaxLabel)]
-	if !r.sound() {
+	if !r.valid() {
 		return false
 	}
 	old := g.register.known[r.Key()]
-	if old == nil && !g.room(now) {
+	if old == nil && !g.hasRecordCapacity(now) {
 		return false
 	}
 	r.Version, r.Writer, r.life = g.register.newest+1, g.cfg.Incarnation, max(r.Until, now)
@@ -104,94 +106,94 @@ func (g *Ledger) Put(now int64, r Record) (accepted bool) {
 		r.Version, r.life = max(r.Version, old.Version+1), max(r.life, old.life)
 	}
 	if old != nil && old.Version == math.MaxUint64 {
-		return false // nothing is newer
+		return false // the version would overflow
 	}
-	g.keep(&r)
-	delete(g.register.tellers, r.Key())
-	g.tellRecord(now, r.Key())
+	g.storeRecord(&r)
+	delete(g.register.senders, r.Key())
+	g.replicateRecord(now, r.Key())
 	return true
 }
 
-// Restore takes in a record that was kept on disk, as if a peer had told it: Version
-// and Writer are its own, and peers hear of it when next a session opens. It reports
-// whether it was newer than what this node had.
+// Restore merges a record from a state file, keeping its Version and Writer, and reports
+// whether it was accepted as the newest version. Peers receive it when their next session
+// starts.
 func (g *Ledger) Restore(now int64, r Record) (accepted bool) {
 	n := len(g.out.Records)
-	g.learn(now, 0, &r)
+	g.mergeRecord(now, 0, &r)
 	accepted = len(g.out.Records) > n
 	g.out.Records = g.out.Records[:n]
 	return accepted
 }
 
-// learn takes in a record of a peer if it is newer than what this node has. One whose
-// life has been over for PartitionMemory is ignored, and one that was known is remembered
-// for twice as long: so what was forgotten never comes back, and is not applied twice.
-func (g *Ledger) learn(now int64, origin uint64, r *Record) {
-	if r.life = max(r.life, r.Until); !r.sound() || saturate.Sub(now, r.life) > g.cfg.PartitionMemory {
+// mergeRecord stores a peer's record if it is newer than ours. Records are accepted for
+// PartitionMemory after their life ends but kept for twice as long, so an expired record cannot
+// come back and be applied twice.
+func (g *Ledger) mergeRecord(now int64, origin uint64, r *Record) {
+	if r.life = max(r.life, r.Until); !r.valid() || saturate.Sub(now, r.life) > g.cfg.PartitionMemory {
 		return
 	}
 	old := g.register.known[r.Key()]
 	switch {
 	case old != nil && !r.NewerThan(old):
-		g.outlive(now, old, r)
+		g.extendLife(now, old, r)
 		return
-	case old == nil && !g.room(now):
-		if g.register.dropped++; !g.register.full {
-			g.register.full = true
+	case old == nil && !g.hasRecordCapacity(now):
+		if g.register.dropped++; !g.register.fullLogged {
+			g.register.fullLogged = true
 			g.note(origin, "too many holds and bans (%d): dropping new ones from peers", len(g.register.known))
 		}
 		return
 	}
-	news := RecordNews{New: *r, Known: old != nil}
+	update := RecordNews{New: *r, Known: old != nil}
 	if old != nil {
-		news.Old = *old
+		update.Old = *old
 	}
-	g.keep(r)
-	g.register.tellers[r.Key()] = origin
-	g.out.Records = append(g.out.Records, news)
+	g.storeRecord(r)
+	g.register.senders[r.Key()] = origin
+	g.out.Records = append(g.out.Records, update)
 }
 
-// outlive keeps what this node knows for as long as an older version matters that a peer
-// has told. If it was over for so long that no START brings it any more, it is told
-// again: whoever has the older version may not have heard of it.
-func (g *Ledger) outlive(now int64, known, older *Record) {
+// extendLife keeps known for as long as an older version from a peer can have an effect. If
+// known is too old to be included in a START, the peer may never have received it, so it is
+// replicated again.
+func (g *Ledger) extendLife(now int64, known, older *Record) {
 	if !known.NewerThan(older) || older.life <= known.life {
 		return
 	}
 	longer := *known
 	longer.life = older.life
-	g.keep(&longer)
+	g.storeRecord(&longer)
 	if saturate.Sub(now, known.life) > g.cfg.PartitionMemory {
-		g.tellRecord(now, known.Key())
+		g.replicateRecord(now, known.Key())
 	}
 }
 
-// tellRecord puts a record into the log.
-func (g *Ledger) tellRecord(now int64, key RecordKey) {
+// replicateRecord appends a reference to a record to the log.
+func (g *Ledger) replicateRecord(now int64, key RecordKey) {
 	g.log.append(now, &segment{first: now, records: []RecordKey{key}})
-	g.settle()
+	g.compactLog()
 }
 
-// room reports whether one more record may be known.
-func (g *Ledger) room(now int64) bool {
+// hasRecordCapacity reports whether another record fits, expiring old ones if necessary.
+func (g *Ledger) hasRecordCapacity(now int64) bool {
 	if len(g.register.known) >= g.cfg.MaxRecords {
-		g.forgetRecords(now)
+		g.expireRecords(now)
 	}
 	return len(g.register.known) < g.cfg.MaxRecords
 }
 
-func (g *Ledger) keep(r *Record) {
+func (g *Ledger) storeRecord(r *Record) {
 	g.register.set(r)
-	g.opening = nil
+	g.startCache = nil
 }
 
-func (g *Ledger) forgetRecords(now int64) {
-	if g.register.forget(now) {
-		g.opening, g.register.full = nil, false
+func (g *Ledger) expireRecords(now int64) {
+	if g.register.expire(now) {
+		g.startCache, g.register.fullLogged = nil, false
 	}
 }
 
-// Record is the newest version of a record that this node knows, over or not.
+// Record returns the newest known version of a record, even if it has ended.
 func (g *Ledger) Record(key RecordKey) (r Record, ok bool) {
 	if known := g.register.known[key]; known != nil {
 		return *known, true
@@ -199,8 +201,8 @@ func (g *Ledger) Record(key RecordKey) (r Record, ok bool) {
 	return r, false
 }
 
-// Records are all of a kind that this node knows, those over, settled and lifted
-// included, sorted by key.
+// Records returns all known records of a kind sorted by key, including expired, settled and
+// lifted ones.
 func (g *Ledger) Records(kind RecordKind) []Record {
 	known := g.register.sorted(func(r *Record) bool { return r.Kind == kind })
 	records := make([]Record, len(known))
@@ -210,12 +212,12 @@ func (g *Ledger) Records(kind RecordKind) []Record {
 	return records
 }
 
-// RecordsDropped is how many records of peers found no room.
+// RecordsDropped returns how many records from peers were dropped because of
+// [Config.MaxRecords].
 func (g *Ledger) RecordsDropped() uint64 { return g.register.dropped }
 
-// named are the records that a segment names, as they stand, in order: what they were
-// before matters to nobody.
-func (g *Ledger) named(s *segment) (records []*Record) {
+// segmentRecords returns the current versions of the records that s refers to, in key order.
+func (g *Ledger) segmentRecords(s *segment) (records []*Record) {
 	for _, k := range s.records {
 		if r := g.register.known[k]; r != nil {
 			records = append(records, r)
@@ -225,28 +227,27 @@ func (g *Ledger) named(s *segment) (records []*Record) {
 	return records
 }
 
-// inherit has this node tell, as news of its own, those of some records that it has from a
-// peer that is no more: the peer may have told some of us and not others. Who had one from
-// somebody who lives leaves that to him; so however many die, each record that one of
-// the living knows is told by one of them.
-func (g *Ledger) inherit(now int64, peer uint64, records []*Record) {
+// relayRecords replicates those of records that came from peer, which is gone and may have
+// reached only some nodes. Records from live peers are left to their senders. However many
+// nodes die, a record known to any survivor is therefore sent by some survivor.
+func (g *Ledger) relayRecords(now int64, peer uint64, records []*Record) {
 	s := &segment{first: now}
 	for _, r := range records {
-		if g.register.tellers[r.Key()] != peer {
+		if g.register.senders[r.Key()] != peer {
 			continue
 		}
-		delete(g.register.tellers, r.Key())
+		delete(g.register.senders, r.Key())
 		if saturate.Sub(now, r.life) <= g.cfg.PartitionMemory {
 			s.records = append(s.records, r.Key())
 		}
 	}
 	if len(s.records) > 0 {
 		g.log.append(now, s)
-		g.settle()
+		g.compactLog()
 	}
 }
 
-// gone reports whether a peer that has told us something is not there to tell others.
+// gone reports whether a known origin has died or left.
 func (g *Ledger) gone(peer uint64) bool {
 	if l := g.link(peer); l != nil {
 		return l.deadAt != 0

@@ -23,7 +23,7 @@ func TestRecordsAreForgotten(t *testing.T) {
 	}
 	for late, want := range map[int64]bool{0: true, 1: false} {
 		b := w.born("b")
-		b.learn(r.Until+b.cfg.PartitionMemory+late, 1, &Record{Kind: RecordBan, Version: 1, Until: r.Until})
+		b.mergeRecord(r.Until+b.cfg.PartitionMemory+late, 1, &Record{Kind: RecordBan, Version: 1, Until: r.Until})
 		if got := len(b.Output().Records) == 1; got != want {
 			t.Errorf("told %d ns later than PartitionMemory after its life: taken in: %v, want %v", late, got, want)
 		}
@@ -50,7 +50,7 @@ func TestForgottenRecordsStayAway(t *testing.T) {
 	if len(a.Records(RecordHold)) != 0 || len(b.Records(RecordHold)) != 1 {
 		t.Fatalf("got %d and %d records, want a to have forgotten", len(a.Records(RecordHold)), len(b.Records(RecordHold)))
 	}
-	b.link(a.id).state, b.opening = closed, cutOpening(nil, b.register.sorted(func(*Record) bool { return true }), 1000) // told all the same
+	b.link(a.id).state, b.startCache = linkClosed, splitStart(nil, b.register.sorted(func(*Record) bool { return true }), 1000) // told all the same
 	b.open(a)
 	w.settle()
 	if len(a.news) != 0 || !b.Quiet() {
@@ -116,7 +116,7 @@ func TestVersionsOfALife(t *testing.T) {
 	}
 	same := known
 	same.life += 1000 * ms
-	a.learn(w.now, b.id, &same)
+	a.mergeRecord(w.now, b.id, &same)
 	if got, _ := a.Record(known.Key()); got != known {
 		t.Errorf("got %+v, want %+v", got, known)
 	}

@@ -80,8 +80,8 @@ func TestNumberAtNoBoundaryMovesUp(t *testing.T) {
 	a.closed(b)
 	a.spend(1)
 	l := a.link(b.id)
-	l.cursor, l.flight = 4, nil // as if b's cursor had been given up
-	a.settle()
+	l.cursor, l.unacked = 4, nil // as if b's cursor had been given up
+	a.compactLog()
 	if got := a.ends(); !slices.Equal(got, []uint64{4}) {
 		t.Fatalf("got ends %v, want 4 alone", got)
 	}
@@ -150,7 +150,7 @@ func TestMissingNumberForAnOldOrigin(t *testing.T) {
 	w.settle() // b has 2
 	a.closed(b)
 	a.spend(4) // nobody has 3
-	w.skip(a.memory() + 1)
+	w.skip(a.sourceTTL() + 1)
 	c.tick()
 	if _, known := c.Number(a.id); known {
 		t.Fatal("c was to have forgotten")
@@ -171,7 +171,7 @@ func TestMissingNumberForASilentOrigin(t *testing.T) {
 	b.up(a)
 	a.spend(1)
 	a.spend(2)
-	w.skip(a.memory() + 1)
+	w.skip(a.sourceTTL() + 1)
 	a.open(b)
 	w.settle()
 	if got := b.heard[a.id].sums[about(1, 0)]; got != 3 {
@@ -189,8 +189,8 @@ func TestMissingNumberAfterASuspension(t *testing.T) {
 	a.closed(c) // c holds the log at 0
 	a.spend(1)
 	w.settle()
-	w.skip(b.memory() + 1)
-	a.clock -= b.memory()
+	w.skip(b.sourceTTL() + 1)
+	a.clock -= b.sourceTTL()
 	b.tick()
 	if _, known := b.Number(a.id); known {
 		t.Fatal("b was to have forgotten")
@@ -209,8 +209,8 @@ func TestOldComesBeforeForgotten(t *testing.T) {
 	a.spend(1)
 	w.settle()
 	for _, slow := range []int64{0, 500, 1000} { // millionths
-		age := a.memory() - a.memory()/1_000_000*slow
-		if got := a.startFor(a.cfg.Born+age, newLink(9, 0), number{}); got != 1 {
+		age := a.sourceTTL() - a.sourceTTL()/1_000_000*slow
+		if got := a.startFor(a.cfg.Born+age, newLink(9, 0), seqNum{}); got != 1 {
 			t.Errorf("clock slow by %d ppm: starts at %d what may be forgotten, want 1", slow, got)
 		}
 	}

@@ -5,98 +5,97 @@ import (
 	"slices"
 )
 
-// link is one peer as it hears us: a cursor into our log, and the session that moves
-// it forward.
+// link is the send state for one peer: its cursor into our log and the current session.
 type link struct {
-	peer   uint64 // incarnation
-	name   string
-	acked  bool   // it has acknowledged some session: it had a number
-	cursor uint64 // drains up to this are acknowledged, or given up
-	upAt   int64  // when it last came up
-	deadAt int64  // when it was declared dead; 0: alive
-	long   bool   // and that is longer ago than PartitionMemory
+	peer     uint64 // incarnation
+	name     string
+	acked    bool   // the peer has acknowledged a session, so it once had a sequence number
+	cursor   uint64 // log records up to this are acknowledged or skipped
+	upAt     int64  // when the peer last came up
+	deadAt   int64  // when the peer was declared dead; 0 if alive
+	longDead bool   // dead for longer than PartitionMemory
 
-	metAt  int64 // when it last answered a hello; 0: never yet
-	wordAt int64 // when it last gave a sign of life: was first seen, or said anything of our log
+	welcomedAt int64 // when the peer last reported its sequence numbers; 0 if never
+	activeAt   int64 // when the peer was discovered or last responded
 
-	strange bool // and has stated no number for so long that nothing is kept apart for it
+	unpinned bool // log merging no longer waits for the peer's sequence numbers
 
-	ready   bool   // it has the counts, as it says
-	written int64  // when its state file was, as it says; 0: it has none
-	hold    bool   // it joins: the log is kept for it from the cursor on, and nothing coalesces
-	wantsAt int64  // when it first asked for a chunk; 0: not yet
-	asked   uint64 // the newest of its asks
-	serving *serving
+	ready       bool   // the peer reports that it has finished joining
+	written     int64  // cluster time of the peer's state file; 0 if none
+	retain      bool   // the peer is joining: keep the log unmerged from cursor on
+	firstWantAt int64  // when the peer first requested a chunk; 0 if never
+	request     uint64 // ID of its latest request
+	transfer    *outgoingTransfer
 
-	failedAt int64 // when it last was a donor and failed us; 0: never
+	failedAt int64 // when the peer last failed as our donor; 0 if never
 
-	state   linkState
-	session uint64   // grows with each stream
-	nonce   uint64   // of the peer, for this session
-	starts  []uint64 // the numbers that opened the session: one, or one a chunk
-	marks   []uint64 // those above the cursor, in order: boundaries until it has passed them
-	askedAt int64    // when the session's last hello or start went out
+	state       linkState
+	session     uint64   // increases with each stream
+	nonce       uint64   // the peer's nonce for this session
+	starts      []uint64 // where the session started: one number, or one per chunk
+	boundaries  []uint64 // starts above cursor, sorted; the log is not merged across them
+	handshakeAt int64    // when HELLO or START was last sent
 
-	opening *opening // what the START of the session brings; nil once it is acknowledged
-	held    int      // parts of it that are with the peer
-	offered int      // parts of it that were sent, ≥ held
+	start      *startPayload // nil once acknowledged
+	startAcked int           // parts of start acknowledged
+	startSent  int           // parts of start sent, ≥ startAcked
 
-	flight     []flight // unacknowledged batches, oldest first; kept over sessions until the peer states its number
-	sent       uint64   // end of the last batch of this session
-	movedAt    int64    // when the peer last stated more than before
-	resentAt   int64    // when all in flight was last sent again
-	sentAt     int64    // when the last frame of this session went out
-	pace       Pace     // of batches, by when the newest drain of each was cut
-	unanswered int64    // when the first frame went out that no acknowledgement has followed; 0: none
+	unacked    []inflightBatch // oldest first; kept across sessions until the peer reports its position
+	sent       uint64          // end of the last batch in this session
+	progressAt int64           // when the peer last acknowledged something new
+	resentAt   int64           // time of the last retransmission
+	sentAt     int64           // when the last frame of this session was sent
+	pace       Pace            // paces batches by their flush times
+	unanswered int64           // send time of the oldest unanswered frame; 0 if none
 	redials    int64
 	roundTrip  leastOf
 }
 
-// flight is one batch on its way, in so many parts, of which 0 ≤ held ≤ sent ≤ parts.
-type flight struct {
+// inflightBatch is an unacknowledged batch. 0 ≤ acked ≤ sent ≤ parts.
+type inflightBatch struct {
 	from, to uint64
 	parts    int
-	weight   int   // of each part, in the window
-	sent     int   // went out
-	held     int   // are with the peer, which applies them when it has all
-	firstAt  int64 // when the first of them went out
+	weight   int   // send window slots per part
+	sent     int   // parts sent
+	acked    int   // parts that the peer has buffered
+	firstAt  int64 // when the first part was sent
 }
 
 type linkState uint8
 
 const (
-	closed   linkState = iota // no stream
-	greeting                  // hello sent, no welcome yet
-	waiting                   // welcomed by a newcomer, that will state its numbers later
-	starting                  // start sent, not acknowledged yet
-	live
+	linkClosed      linkState = iota // no stream
+	linkHelloSent                    // waiting for WELCOME
+	linkPeerJoining                  // the peer will report its sequence numbers after joining
+	linkStartSent                    // waiting for START to be acknowledged
+	linkEstablished
 )
 
 func newLink(peer, cursor uint64) *link { return &link{peer: peer, cursor: cursor, sent: cursor} }
 
 func byIncarnation(l *link, peer uint64) int { return order(l.peer, peer) }
 
-// close ends the session. What was in flight stays a boundary of the log.
+// close ends the session. The ends of unacknowledged batches remain log boundaries.
 func (l *link) close() {
-	l.state, l.unanswered, l.opening, l.serving, l.ready = closed, 0, nil, nil, false
+	l.state, l.unanswered, l.start, l.transfer, l.ready = linkClosed, 0, nil, nil, false
 }
 
-// precedes reports whether l is dead and heir, of the same name, lives in its place
-// and has stated its numbers. It must have done so after l's last sign of life: the
-// older incarnation may be the one still counted as alive.
-func (l *link) precedes(heir *link) bool {
-	return l.deadAt != 0 && heir.deadAt == 0 && heir.metAt != 0 && heir.metAt >= l.wordAt && l.name == heir.name && l.name != ""
+// replacedBy reports whether l is dead and successor is a live incarnation with the same name.
+// The successor must have reported its sequence numbers after l was last active; otherwise it
+// could be the older incarnation, not yet declared dead.
+func (l *link) replacedBy(successor *link) bool {
+	return l.deadAt != 0 && successor.deadAt == 0 && successor.welcomedAt != 0 && successor.welcomedAt >= l.activeAt && l.name == successor.name && l.name != ""
 }
 
-// pins reports whether the log must stay as it is for l: it joins, or it has not stated its
-// numbers yet, which may stand anywhere.
+// pins reports whether l blocks log merging. A peer that is joining or has not reported its
+// sequence numbers may need to resume at any position.
 func (l *link) pins() bool {
-	return l.hold || l.metAt == 0 && !l.strange
+	return l.retain || l.welcomedAt == 0 && !l.unpinned
 }
 
-// sentTo reports whether n ends a batch of which the peer may have stated nothing yet.
+// sentTo reports whether an unacknowledged batch ends at n.
 func (l *link) sentTo(n uint64) bool {
-	for _, f := range l.flight {
+	for _, f := range l.unacked {
 		if f.to == n {
 			return true
 		}
@@ -104,85 +103,84 @@ func (l *link) sentTo(n uint64) bool {
 	return false
 }
 
-// fly adds a batch to those in flight.
-func (l *link) fly(f flight) *flight {
-	l.flight, l.sent = append(l.flight, f), f.to
-	return &l.flight[len(l.flight)-1]
+// addBatch tracks a new in-flight batch.
+func (l *link) addBatch(f inflightBatch) *inflightBatch {
+	l.unacked, l.sent = append(l.unacked, f), f.to
+	return &l.unacked[len(l.unacked)-1]
 }
 
-// inFlight is how many frames are.
+// inFlight returns the number of unacknowledged batch frames.
 func (l *link) inFlight() (n int) {
-	for _, f := range l.flight {
-		n += f.sent - f.held
+	for _, f := range l.unacked {
+		n += f.sent - f.acked
 	}
 	return n
 }
 
-// load is what they come to in the window.
+// load returns how many send window slots are in use.
 func (l *link) load() (n int) {
-	for _, f := range l.flight {
-		n += (f.sent - f.held) * f.weight
+	for _, f := range l.unacked {
+		n += (f.sent - f.acked) * f.weight
 	}
 	return n
 }
 
-// unfinished is the batch of which some parts have yet to be sent, or nil. It is the
-// last.
-func (l *link) unfinished() *flight {
-	if n := len(l.flight); n > 0 && l.flight[n-1].sent < l.flight[n-1].parts {
-		return &l.flight[n-1]
+// unfinished returns the last batch if it has unsent parts, or nil.
+func (l *link) unfinished() *inflightBatch {
+	if n := len(l.unacked); n > 0 && l.unacked[n-1].sent < l.unacked[n-1].parts {
+		return &l.unacked[n-1]
 	}
 	return nil
 }
 
-// waitsSince is the time from which the oldest batch in flight has waited for an answer
-// of its own.
-func (l *link) waitsSince() int64 { return max(l.flight[0].firstAt, l.movedAt, 1) }
+// waitsSince returns when the oldest in-flight batch began waiting for its own acknowledgement.
+func (l *link) waitsSince() int64 { return max(l.unacked[0].firstAt, l.progressAt, 1) }
 
-func (l *link) resentOrMoved() int64 { return max(l.waitsSince(), l.resentAt) }
+func (l *link) resendBase() int64 { return max(l.waitsSince(), l.resentAt) }
 
-// stated moves the cursor to what the peer says it has: all up to n, and so many parts
-// of the batch after it. It reports whether that was news.
-func (l *link) stated(n uint64, parts int) bool {
+// advance applies an acknowledgement of the log up to n and the given number of parts of the
+// next batch. It reports whether that was progress.
+func (l *link) advance(n uint64, parts int) bool {
 	moved := n > l.cursor
 	l.cursor = n
-	for len(l.marks) > 0 && l.marks[0] <= n {
-		l.marks = l.marks[1:]
+	for len(l.boundaries) > 0 && l.boundaries[0] <= n {
+		l.boundaries = l.boundaries[1:]
 	}
 	i := 0
-	for i < len(l.flight) && l.flight[i].to <= n {
+	for i < len(l.unacked) && l.unacked[i].to <= n {
 		i++
 	}
-	l.flight = append(l.flight[:0], l.flight[i:]...)
-	if len(l.flight) > 0 && l.flight[0].held < parts && parts <= l.flight[0].sent {
-		l.flight[0].held, moved = parts, true
+	l.unacked = append(l.unacked[:0], l.unacked[i:]...)
+	if len(l.unacked) > 0 && l.unacked[0].acked < parts && parts <= l.unacked[0].sent {
+		l.unacked[0].acked, moved = parts, true
 	}
 	return moved
 }
 
-// skipTo gives up what lies before n.
+// skipTo moves the cursor to n and abandons everything in flight.
 func (l *link) skipTo(n uint64) {
-	l.cursor, l.sent, l.flight, l.marks, l.hold = n, n, l.flight[:0], nil, false
+	l.cursor, l.sent, l.unacked, l.boundaries, l.retain = n, n, l.unacked[:0], nil, false
 }
 
-// startAt has it begin at the lowest of the numbers; the others stay boundaries until it gets there.
+// startAt moves the cursor to the lowest of starts. The others remain log boundaries until the
+// cursor passes them.
 func (l *link) startAt(starts []uint64) {
 	l.skipTo(slices.Min(starts))
 	l.starts = starts
 	for _, n := range starts {
 		if n > l.cursor {
-			l.marks = append(l.marks, n)
+			l.boundaries = append(l.boundaries, n)
 		}
 	}
-	slices.Sort(l.marks)
-	l.marks = slices.Compact(l.marks)
+	slices.Sort(l.boundaries)
+	l.boundaries = slices.Compact(l.boundaries)
 }
 
-// worseThan says whose cursor goes first when the log is full: a newcomer's, who starts
-// again; of the dead the one longest dead, then of the living the one furthest behind.
-func (l *link) worseThan(m *link) bool {
-	if l.hold != m.hold {
-		return l.hold
+// shedBefore reports whether l loses its cursor before m when the log is full. Joining peers go
+// first because they can start again, then the longest dead, then the furthest behind.
+func (l *link) shedBefore(m *link) bool {
+	if l.retain != m.retain {
+		return l.retain
 	}
 	if (l.deadAt != 0) != (m.deadAt != 0) {
 		return l.deadAt != 0
@@ -193,59 +191,58 @@ func (l *link) worseThan(m *link) bool {
 	return l.cursor < m.cursor
 }
 
-// A Pace spaces what leaves a node: one a gap in the long run. What did not leave while
-// there was nothing to tell is saved, up to three times, and then they may follow each
-// other a quarter of a gap apart. So the first news of a key that nears its limit leaves
-// without delay, several times over, and what leaves in a second is hardly more.
+// Pace limits sends to one per batch interval (gap) on average. While idle it earns credit for
+// up to three extra sends, which may follow each other a quarter of an interval apart. The
+// first updates for a key nearing its limit thus go out promptly, without raising the long-run
+// rate.
 //
-// It is the generic cell rate algorithm, that of package bucket, with a burst of four. A
-// Pace of which the last leave was marked is due within a gap of it. The zero Pace is due
-// at any time.
+// It is the generic cell rate algorithm of package bucket with a burst of four. The next send
+// is always due within one interval of the last. The zero Pace is due immediately.
 type Pace struct {
-	last int64 // when the newest left; ns
-	full int64 // when all is saved again; ns, last < full ≤ last + 4 gaps, of those in force then
+	last int64 // time of the last send, ns
+	full int64 // when all credit is restored; last < full ≤ last + 4 intervals
 }
 
-const saved = 3
+const paceCredit = 3
 
-// Due is the earliest time at which the next may leave.
+// Due returns the earliest time for the next send, given the batch interval gap.
 func (p *Pace) Due(gap int64) int64 {
 	if p.full == 0 {
 		return math.MinInt64
 	}
-	return max(p.last+gap/(saved+1), min(p.full-saved*gap, p.last+gap))
+	return max(p.last+gap/(paceCredit+1), min(p.full-paceCredit*gap, p.last+gap))
 }
 
-// Mark says that one left at now.
+// Mark records a send at now.
 func (p *Pace) Mark(now, gap int64) { p.last, p.full = now, max(p.full, now)+gap }
 
-// sendBatches sends what the peer has not been sent yet, once a gap or as the link's Pace
-// allows, and again what it has not acknowledged in time. It returns when it wants to be
-// called again. The pace counts from when the newest of what was sent last was drained,
-// not from when it was sent: else a link once out of step with the drains would stay so,
-// and news would wait for the drain and then, up to another gap, for the link.
+// sendBatches sends new batches as the link's Pace allows, retransmits overdue ones and returns
+// the next deadline.
+//
+// Pacing uses flush times rather than send times. Otherwise a link that fell out of phase with
+// the flushes would stay so, and updates would wait up to an extra batch interval.
 func (g *Ledger) sendBatches(now int64, l *link) (next int64) {
 	next = math.MaxInt64
 	if (l.sent < g.log.head || l.unfinished() != nil) && l.load() < g.window(now, l) {
-		if due := l.pace.Due(g.gap()); now < due {
+		if due := l.pace.Due(g.batchInterval()); now < due {
 			next = due
 		} else {
 			g.sendNew(now, l)
 		}
 	}
-	if len(l.flight) > 0 {
-		if now-l.resentOrMoved() >= g.cfg.Resend {
+	if len(l.unacked) > 0 {
+		if now-l.resendBase() >= g.cfg.Resend {
 			g.resend(now, l)
 		}
-		next = min(next, l.resentOrMoved()+g.cfg.Resend)
+		next = min(next, l.resendBase()+g.cfg.Resend)
 	}
 	return next
 }
 
-// sendNew fills the window. A segment that takes more frames than there is room for is
-// finished as the peer acknowledges its parts: a link's queue is bounded.
+// sendNew fills the send window. The link's queue is bounded, so the rest of a large segment is
+// sent as the peer acknowledges its parts.
 func (g *Ledger) sendNew(now int64, l *link) {
-	l.pace.Mark(g.log.cutAt, g.gap())
+	l.pace.Mark(g.log.flushedAt, g.batchInterval())
 	for room := g.window(now, l) - l.load(); room > 0; {
 		f := l.unfinished()
 		if f == nil {
@@ -254,8 +251,8 @@ func (g *Ledger) sendNew(now int64, l *link) {
 				return
 			}
 			parts := g.encoded(s)
-			f = l.fly(flight{from: s.from, to: s.to, parts: len(parts), weight: weight(parts[0]), firstAt: now})
-			g.log.told = max(g.log.told, s.to)
+			f = l.addBatch(inflightBatch{from: s.from, to: s.to, parts: len(parts), weight: weight(parts[0]), firstAt: now})
+			g.log.sent = max(g.log.sent, s.to)
 		}
 		g.sendPart(now, l, f, f.sent)
 		f.sent++
@@ -263,49 +260,49 @@ func (g *Ledger) sendNew(now int64, l *link) {
 	}
 }
 
-// window is how much may be in flight on a link: as much as a batch each gap comes to in
-// a round trip, those that were saved, and those whose acknowledgement waits, where that is
-// more than the configured window. Else news to a peer far away would wait for
-// acknowledgements, for longer than the gap that promise 3 counts on.
-// The least round trip is not that of a peer who is slow to take what he is sent.
+// window returns the size of the send window, at least Config.Window. It covers one round trip
+// of batches plus the pacing credit and delayed ACKs. Otherwise updates to a distant peer would
+// wait longer than the batch interval that the overshoot bound assumes. Using the minimum round
+// trip keeps a slow receiver from enlarging its window.
 func (g *Ledger) window(now int64, l *link) int {
 	const most = 256
-	trip := l.roundTrip.least(now) / g.gap()
-	return max(g.cfg.Window, int(min(trip+min(trip, ackGaps)+2+saved, most)))
+	trip := l.roundTrip.least(now) / g.batchInterval()
+	return max(g.cfg.Window, int(min(trip+min(trip, ackDelayIntervals)+2+paceCredit, most)))
 }
 
-// weight is what a frame counts in the window: a large one counts as several, for a
-// link's queue is bounded in bytes.
+// weight returns how many send window slots a frame takes. Large frames take several because
+// the link's queue is limited in bytes.
 func weight(body []byte) int { return 1 + len(body)>>17 }
 
-// resend repeats all that is in flight. Its bodies are the same to the byte: its
-// segments cannot have changed while their ends are boundaries.
+// resend retransmits everything in flight. The bodies are identical, because a segment cannot
+// change while its ends are boundaries.
 func (g *Ledger) resend(now int64, l *link) {
 	l.resentAt = now
-	for i := range l.flight {
-		for f, part := &l.flight[i], l.flight[i].held; part < f.sent; part++ {
+	for i := range l.unacked {
+		for f, part := &l.unacked[i], l.unacked[i].acked; part < f.sent; part++ {
 			g.sendPart(now, l, f, part)
 		}
 	}
 }
 
-func (g *Ledger) sendPart(now int64, l *link, f *flight, part int) {
+func (g *Ledger) sendPart(now int64, l *link, f *inflightBatch, part int) {
 	s := g.log.after(f.from)
 	if s == nil || s.from != f.from || s.to != f.to {
-		return // cannot be, for the same reason
+		return // unreachable: in-flight segments are never merged
 	}
-	g.mark(now, l)
+	g.markSent(now, l)
 	h := header{kind: kindBatch, origin: g.cfg.Incarnation, peer: l.peer, session: l.session, nonce: l.nonce}
 	b := batch{From: f.from, To: f.to, Part: part, Parts: f.parts, Sent: now}
 	g.sendBody(l.peer, h, &b, g.encoded(s)[part])
 }
 
-// encoded is a segment's bodies, made once for all links, without what has expired.
+// encoded returns a segment's bodies without expired entries. They are encoded once for all
+// links.
 func (g *Ledger) encoded(s *segment) [][]byte {
 	if s.parts == nil {
 		g.log.bytes -= s.size()
 		g.log.pruneSegment(s)
-		s.parts = encodeBodies(s, g.named(s), g.cfg.MaxFrame)
+		s.parts = encodeBodies(s, g.segmentRecords(s), g.cfg.MaxFrame)
 		g.log.bytes += s.size()
 	}
 	return s.parts

@@ -238,8 +238,8 @@ func TestStuckPeerIsRedialled(t *testing.T) {
 	for range 40 {
 		a.tick()
 		w.take(kind(a, kindBatch))
-		if l := a.links[0]; l.state == live {
-			a.ping(w.now, l)
+		if l := a.links[0]; l.state == linkEstablished {
+			a.sendPing(w.now, l)
 			a.collect()
 		}
 		w.settleOnly(b)

@@ -6,25 +6,24 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// segment is the drains (from, to] of the log, as one: at most one entry for a key or a
-// window of it, and at most one mention of a record, which is told as it stands when it
-// is told.
+// segment is the log records (from, to] merged together. It has at most one entry per key, or
+// per key and window. It refers to holds and bans by key, so their latest version is sent.
 type segment struct {
-	from, to uint64
-	first    int64 // when its oldest news became urgent, or was drained; the end of time if it has none but definitions
-	last     int64 // when its newest drain was cut
-	entries  []Entry
-	defs     []Definition
-	records  []RecordKey
-	index    map[entryKey]int32     // of entries of no window; nil until something was merged
-	windows  map[windowKey]int32    // of the others; nil likewise
-	named    map[RecordKey]struct{} // records; nil likewise
-	pruned   int                    // entries that were left when last looked for expired ones
-	parts    [][]byte               // encoded, while a batch of it may be sent
+	from, to  uint64
+	first     int64 // when its oldest update became urgent or was flushed; MaxInt64 if only definitions
+	last      int64 // time of its latest flush
+	entries   []Entry
+	defs      []Definition
+	records   []RecordKey
+	index     map[entryKey]int32     // positions of non-window entries; nil until the first merge
+	windows   map[windowKey]int32    // positions of window entries; nil until the first merge
+	recordSet map[RecordKey]struct{} // index of records; nil until the first merge
+	pruned    int                    // len(entries) after the last pruning
+	parts     [][]byte               // cached encoding
 }
 
-// entryKey is what entries are about, and windowKey what those of windows are: the
-// former is half as large, and quicker to find.
+// entryKey identifies a non-window entry and windowKey a window entry. They are separate
+// because the smaller key is faster to look up.
 type (
 	entryKey  struct{ limit, hash uint64 }
 	windowKey struct {
@@ -37,24 +36,24 @@ func (e *Entry) key() entryKey { return entryKey{e.Limit, e.Hash} }
 
 func (e *Entry) window() windowKey { return windowKey{e.key(), e.Start, e.Per} }
 
-// log is what this node has spent, from the oldest drain that a cursor may still ask
-// for. Segments are adjacent: each starts where the one before it ends.
+// log is this node's replication log, from the oldest log record that a peer may still need.
+// Each segment starts where the previous one ends.
 type log struct {
-	compose  func(a, b Entry) Entry
-	expired  func(e Entry) bool // may be nil
-	stale    func(e Entry) bool // may be nil
-	aged     uint64             // drains up to this are lacked by peers long dead alone
-	forgiven int64              // events of entries that were stale
-	head     uint64             // number of the newest drain
-	told     uint64             // number of the newest drain that was sent to anyone
-	cutAt    int64              // when the newest drain was
-	prunedAt int64              // when all segments were last
-	segments []*segment
-	bytes    int
-	defs     []Definition // live ones, sorted by ID
+	compose   func(a, b Entry) Entry
+	expired   func(e Entry) bool // may be nil
+	stale     func(e Entry) bool // may be nil
+	aged      uint64             // only long-dead peers lack the log records up to this
+	discarded int64              // events in entries dropped as stale
+	head      uint64             // sequence number of the newest log record
+	sent      uint64             // highest sequence number sent to any peer
+	flushedAt int64              // time of the latest append
+	prunedAt  int64              // when prune last ran
+	segments  []*segment
+	bytes     int
+	defs      []Definition // current definitions, sorted by ID
 }
 
-// base is the number before the oldest drain that is still here.
+// base returns the sequence number just before the oldest retained log record.
 func (lg *log) base() uint64 {
 	if len(lg.segments) == 0 {
 		return lg.head
@@ -62,16 +61,16 @@ func (lg *log) base() uint64 {
 	return lg.segments[0].from
 }
 
-// append puts one drain into the log: s, which is cut now.
+// append adds s as one log record flushed at now.
 func (lg *log) append(now int64, s *segment) {
 	s.from, s.to, s.last = lg.head, lg.head+1, now
 	lg.head++
-	lg.cutAt = now
+	lg.flushedAt = now
 	lg.segments = append(lg.segments, s)
 	lg.bytes += s.size()
 }
 
-// define keeps d as the live definition of its ID and reports whether it was news.
+// define stores d and reports whether it is new or changed.
 func (lg *log) define(d Definition) bool {
 	i, found := slices.BinarySearchFunc(lg.defs, d.ID, func(d Definition, id uint64) int { return order(d.ID, id) })
 	switch {
@@ -85,7 +84,7 @@ func (lg *log) define(d Definition) bool {
 	return true
 }
 
-// after is the segment that continues a cursor, nil at the head.
+// after returns the segment that follows cursor, or nil at the head.
 func (lg *log) after(cursor uint64) *segment {
 	if i := lg.find(cursor); i < len(lg.segments) {
 		return lg.segments[i]
@@ -93,13 +92,13 @@ func (lg *log) after(cursor uint64) *segment {
 	return nil
 }
 
-// find is the index of the first segment with from ≥ n.
+// find returns the index of the first segment with from ≥ n.
 func (lg *log) find(n uint64) int {
 	i, _ := slices.BinarySearchFunc(lg.segments, n, func(s *segment, n uint64) int { return order(s.from, n) })
 	return i
 }
 
-// boundary is the least number ≥ n at which a cursor can stand.
+// boundary returns the first segment boundary at or after n.
 func (lg *log) boundary(n uint64) uint64 {
 	if s := lg.after(n); s != nil {
 		return s.from
@@ -114,32 +113,30 @@ func (lg *log) entriesAfter(cursor uint64) (n int) {
 	return n
 }
 
-// keeping is what the log keeps that no cursor asks for.
-type keeping uint8
+// retention is what the log keeps beyond what the cursors need.
+type retention uint8
 
 const (
-	nothing keeping = iota
-	allOfIt         // all drains, of which some may be one
-	asItIs          // and that each by itself
+	retainNone     retention = iota
+	retainAll                // every log record, possibly merged
+	retainUnmerged           // every log record, separately
 )
 
-// compact drops what every link has acknowledged and merges neighbours that no cursor
-// and no end of an unacknowledged batch separates. (Such an end stays a boundary until
-// the peer has stated its number: it may have applied the batch, and a batch that
-// covers the same drains and more would then be dropped or doubled.)
+// compact drops segments that every link has acknowledged and merges neighbours that no cursor
+// or unacknowledged batch separates. The end of such a batch stays a boundary because the peer
+// may have applied it; a larger batch overlapping it would then be lost or counted twice.
 //
-// What a hold covers is kept as it is, and so is all while keep says so, or while a member
-// that was just seen has not said what it has: rule 10.
-func (lg *log) compact(links []*link, keep keeping) {
+// Nothing is merged under retainUnmerged or while a link pins the log.
+func (lg *log) compact(links []*link, keep retention) {
 	least := lg.head
-	if keep != nothing {
+	if keep != retainNone {
 		least = lg.base()
 	}
-	if lg.aged = least; keep == nothing {
+	if lg.aged = least; keep == retainNone {
 		lg.aged = lg.head
 	}
 	for _, l := range links {
-		if least = min(least, l.cursor); !l.long {
+		if least = min(least, l.cursor); !l.longDead {
 			lg.aged = min(lg.aged, l.cursor)
 		}
 	}
@@ -149,11 +146,11 @@ func (lg *log) compact(links []*link, keep keeping) {
 		drop++
 	}
 	lg.segments = slices.Delete(lg.segments, 0, drop)
-	if keep == asItIs || slices.ContainsFunc(links, (*link).pins) {
+	if keep == retainUnmerged || slices.ContainsFunc(links, (*link).pins) {
 		return
 	}
 	for i := 0; i+1 < len(lg.segments); {
-		if separated(links, lg.segments[i].to) {
+		if isBoundary(links, lg.segments[i].to) {
 			i++
 			continue
 		}
@@ -165,9 +162,9 @@ func (lg *log) compact(links []*link, keep keeping) {
 	}
 }
 
-func separated(links []*link, n uint64) bool {
+func isBoundary(links []*link, n uint64) bool {
 	for _, l := range links {
-		if l.cursor == n || l.sentTo(n) || slices.Contains(l.marks, n) {
+		if l.cursor == n || l.sentTo(n) || slices.Contains(l.boundaries, n) {
 			return true
 		}
 	}
@@ -184,7 +181,7 @@ func order(a, b uint64) int {
 	return 0
 }
 
-// merge is a and then b, in the larger of the two.
+// merge combines a with its successor b, reusing the larger of the two.
 func (lg *log) merge(a, b *segment) *segment {
 	into, from, swap := a, b, false
 	if len(a.entries) < len(b.entries) {
@@ -201,13 +198,13 @@ func (lg *log) merge(a, b *segment) *segment {
 	return into
 }
 
-// mergeEntries adds those of from; earlier says that they were spent before.
+// mergeEntries adds from's entries to into. earlier means that from precedes into in the log.
 func (lg *log) mergeEntries(into, from *segment, earlier bool) {
 	if into.index == nil && len(from.entries) > 0 {
 		into.index = make(map[entryKey]int32, len(into.entries)+len(from.entries))
 		into.windows = make(map[windowKey]int32)
 		for i := range into.entries {
-			into.note(&into.entries[i], int32(i))
+			into.setIndex(&into.entries[i], int32(i))
 		}
 	}
 	for i := range from.entries {
@@ -215,7 +212,7 @@ func (lg *log) mergeEntries(into, from *segment, earlier bool) {
 		j, ok := into.find(e)
 		switch {
 		case !ok:
-			into.note(e, int32(len(into.entries)))
+			into.setIndex(e, int32(len(into.entries)))
 			into.entries = append(into.entries, *e)
 		case e.Per != 0:
 			into.entries[j].N = saturate.Add(into.entries[j].N, e.N)
@@ -227,7 +224,7 @@ func (lg *log) mergeEntries(into, from *segment, earlier bool) {
 	}
 }
 
-// find is where the segment has an entry about the same as e.
+// find returns the index of the entry with the same key and window as e.
 func (s *segment) find(e *Entry) (i int32, ok bool) {
 	if e.Per == 0 {
 		i, ok = s.index[e.key()]
@@ -237,7 +234,7 @@ func (s *segment) find(e *Entry) (i int32, ok bool) {
 	return i, ok
 }
 
-func (s *segment) note(e *Entry, i int32) {
+func (s *segment) setIndex(e *Entry, i int32) {
 	if e.Per == 0 {
 		s.index[e.key()] = i
 	} else {
@@ -249,15 +246,15 @@ func (s *segment) mergeRecords(from *segment) {
 	if len(from.records) == 0 {
 		return
 	}
-	if s.named == nil {
-		s.named = make(map[RecordKey]struct{}, len(s.records)+len(from.records))
+	if s.recordSet == nil {
+		s.recordSet = make(map[RecordKey]struct{}, len(s.records)+len(from.records))
 		for _, k := range s.records {
-			s.named[k] = struct{}{}
+			s.recordSet[k] = struct{}{}
 		}
 	}
 	for _, k := range from.records {
-		if _, ok := s.named[k]; !ok {
-			s.named[k] = struct{}{}
+		if _, ok := s.recordSet[k]; !ok {
+			s.recordSet[k] = struct{}{}
 			s.records = append(s.records, k)
 		}
 	}
@@ -287,14 +284,14 @@ func mergeDefs(a, b []Definition) []Definition {
 	return merged
 }
 
-// prune drops from all segments what has expired, before anything else is given up. It
-// looks at all entries, so it does so once a second at most.
+// prune drops expired entries from all segments, to avoid shedding a cursor. It scans the whole
+// log, so it runs at most once a second.
 func (lg *log) prune() {
 	const second = 1_000_000_000
-	if lg.prunedAt != 0 && lg.cutAt-lg.prunedAt < second {
+	if lg.prunedAt != 0 && lg.flushedAt-lg.prunedAt < second {
 		return
 	}
-	lg.prunedAt = max(lg.cutAt, 1)
+	lg.prunedAt = max(lg.flushedAt, 1)
 	for _, s := range lg.segments {
 		lg.bytes -= s.size()
 		lg.pruneSegment(s)
@@ -302,10 +299,9 @@ func (lg *log) prune() {
 	}
 }
 
-// pruneSegment drops the entries that matter to nobody any more: those that have
-// expired, amounts of a window that come to nothing, and what is stale where only peers
-// long dead lack it. (A run of a bucket that comes to nothing may still matter, see
-// bucket.Run.) A segment's bodies, once made, stay.
+// pruneSegment drops expired entries, window entries that sum to zero, and stale entries that
+// only long-dead peers lack. A bucket entry that sums to zero can still have an effect; see
+// bucket.Run. The cached encoding is left unchanged.
 func (lg *log) pruneSegment(s *segment) {
 	n := len(s.entries)
 	stale := lg.stale != nil && s.to <= lg.aged
@@ -314,7 +310,7 @@ func (lg *log) pruneSegment(s *segment) {
 		case e.Per != 0 && e.N == 0, lg.expired != nil && lg.expired(e):
 			return true
 		case stale && lg.stale(e):
-			lg.forgiven = saturate.Add(lg.forgiven, max(e.N, 0))
+			lg.discarded = saturate.Add(lg.discarded, max(e.N, 0))
 			return true
 		}
 		return false
@@ -328,9 +324,9 @@ func (lg *log) pruneSegment(s *segment) {
 	s.pruned = len(s.entries)
 }
 
-// size is a segment's memory in bytes, about.
+// size estimates the segment's memory use in bytes.
 func (s *segment) size() int {
-	n := 160 + 40*cap(s.entries) + 24*len(s.index) + 40*len(s.windows) + 64*len(s.defs) + 40*cap(s.records) + 48*len(s.named)
+	n := 160 + 40*cap(s.entries) + 24*len(s.index) + 40*len(s.windows) + 64*len(s.defs) + 40*cap(s.records) + 48*len(s.recordSet)
 	for _, p := range s.parts {
 		n += len(p)
 	}

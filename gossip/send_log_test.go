@@ -13,7 +13,7 @@ func TestCoalescingKeepsTheOrder(t *testing.T) {
 		c.Compose = func(a, b Entry) Entry { a.N, a.Start = a.N+b.N, 10*a.Start+b.Start; return a }
 	})
 	a.Up(w.now, 9, "absent")
-	a.link(9).metAt = 1 // as if it had said what it has
+	a.link(9).welcomedAt = 1 // as if it had said what it has
 	drains := [][]Entry{
 		{{1, 1, 1, 1, 0}},
 		{{1, 1, 1, 2, 0}, {1, 2, 1, 2, 0}, {2, 1, 1, 2, 0}},
@@ -47,7 +47,7 @@ func TestCoalescingKeepsTheLaterDefinition(t *testing.T) {
 	w := newWorld(t)
 	a := w.born("a")
 	a.Up(w.now, 9, "absent")
-	a.link(9).metAt = 1 // as if it had said what it has
+	a.link(9).welcomedAt = 1 // as if it had said what it has
 	for _, d := range []Definition{{1, "a", "1/s"}, {2, "b", "1/s"}, {1, "a", "2/s"}, {3, "c", "1/s"}, {2, "b", "3/s"}} {
 		a.define(d)
 	}
@@ -62,7 +62,7 @@ func TestAppendCopies(t *testing.T) {
 	w := newWorld(t)
 	a := w.born("a")
 	a.Up(w.now, 9, "absent")
-	a.link(9).metAt = 1 // as if it had said what it has
+	a.link(9).welcomedAt = 1 // as if it had said what it has
 	entries := []Entry{{1, 1, 5, w.now, 0}}
 	a.Append(w.now, w.now, entries)
 	entries[0].N = 7
@@ -80,7 +80,7 @@ func TestDrainsFitFrames(t *testing.T) {
 		w := newWorld(t)
 		a := w.born("a", func(c *Config) { c.MaxFrame = test.frame })
 		a.Up(w.now, 9, "absent")
-		a.link(9).metAt = 1 // as if it had said what it has
+		a.link(9).welcomedAt = 1 // as if it had said what it has
 		a.Append(w.now, w.now, typical(test.entries, w.now))
 		if entries, _ := a.Size(); a.Head() != test.want || entries != test.entries {
 			t.Errorf("%d entries, frames of %d: got %d drains of %d entries, want %d", test.entries, test.frame, a.Head(), entries, test.want)

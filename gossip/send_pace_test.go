@@ -44,7 +44,7 @@ func TestPaceLaws(t *testing.T) {
 			now = max(now, p.Due(gap))
 			p.Mark(now, gap)
 		}
-		if n > 100+saved+2 {
+		if n > 100+paceCredit+2 {
 			t.Errorf("gap %d: %d have left in 100 gaps", gap, n)
 		}
 	}

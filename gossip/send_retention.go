@@ -7,79 +7,78 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// What is remembered of those who are gone. A dead peer's cursor is kept for
-// PartitionMemory whatever it lacks, and for as long as what is spent may matter, of which
-// the entries that still do are kept. The number of a silent origin is kept for twice the
-// longest that any cursor is; numbers beyond maxSilent go sooner, but never before an
-// origin counts as old, which is what makes a missing number safe (see startFor).
+// A dead peer's cursor is kept for PartitionMemory with all its entries, and after that for as
+// long as usage can remain relevant, without the stale ones. A silent origin's sequence number
+// is kept twice as long as any cursor. Numbers in excess of maxSilent expire sooner, but never
+// before minSourceTTL, on which startFor relies.
 const (
-	maxLong   = 64   // cursors kept for longer than PartitionMemory
-	maxSilent = 4096 // numbers kept for longer than an origin takes to be old
+	maxLongDead = 64   // cursors kept beyond PartitionMemory
+	maxSilent   = 4096 // sources kept beyond minSourceTTL
 )
 
-// forget drops what is remembered no longer.
-func (g *Ledger) forget(now int64) {
-	g.forgetPeers(now)
-	g.forgetOrigins(now)
-	g.forgetRecords(now)
+// expire drops cursors, sources and records that are past their retention time.
+func (g *Ledger) expire(now int64) {
+	g.expirePeers(now)
+	g.expireOrigins(now)
+	g.expireRecords(now)
 }
 
-// forgetPeers drops cursors of peers long dead, and of what they lack all that is stale.
-func (g *Ledger) forgetPeers(now int64) {
-	most := g.cursorMemory()
-	g.free(func(l *link) bool { return l.deadAt != 0 && now-l.deadAt > most })
+// expirePeers drops expired cursors, and stale entries that only long-dead peers lack.
+func (g *Ledger) expirePeers(now int64) {
+	limit := g.cursorTTL()
+	g.removeLinks(func(l *link) bool { return l.deadAt != 0 && now-l.deadAt > limit })
 	long, aged := 0, false
 	var oldest *link
 	for _, l := range g.links {
 		if l.deadAt == 0 || now-l.deadAt <= g.cfg.PartitionMemory {
 			continue
 		}
-		aged = aged || !l.long
-		l.long = true
+		aged = aged || !l.longDead
+		l.longDead = true
 		if long++; oldest == nil || l.deadAt < oldest.deadAt {
 			oldest = l
 		}
 	}
-	if long > maxLong {
-		g.free(func(l *link) bool { return l == oldest })
+	if long > maxLongDead {
+		g.removeLinks(func(l *link) bool { return l == oldest })
 	}
 	if aged {
-		g.settle()
+		g.compactLog()
 		g.log.pruneAged()
-		g.settle()
+		g.compactLog()
 	}
 }
 
-// cursorMemory is how long a dead peer's cursor is kept.
-func (g *Ledger) cursorMemory() int64 {
+// cursorTTL returns how long a dead peer's cursor is kept.
+func (g *Ledger) cursorTTL() int64 {
 	if g.cfg.Memory == nil {
 		return g.cfg.PartitionMemory
 	}
 	return max(g.cfg.PartitionMemory, min(g.cfg.Memory(), g.cfg.MaxMemory))
 }
 
-// forgetsAt is when there is something to forget of a dead peer.
-func (g *Ledger) forgetsAt(l *link) int64 {
-	if l.long {
-		return saturate.Add(l.deadAt, g.cursorMemory()+1)
+// nextExpiry returns when expirePeers next has work to do for a dead peer.
+func (g *Ledger) nextExpiry(l *link) int64 {
+	if l.longDead {
+		return saturate.Add(l.deadAt, g.cursorTTL()+1)
 	}
 	return l.deadAt + g.cfg.PartitionMemory + 1
 }
 
-// forgetOrigins drops the numbers of origins long silent. It looks at all of them, and so
-// does not at every call.
-func (g *Ledger) forgetOrigins(now int64) {
+// expireOrigins drops long-silent sources. It scans all of them, so it runs at most once per
+// Keepalive.
+func (g *Ledger) expireOrigins(now int64) {
 	if now-g.sweptAt < g.cfg.Keepalive {
 		return
 	}
 	g.sweptAt = now
 	var silent []uint64
 	for inc, s := range g.sources {
-		switch quiet := now - s.heardAt; {
-		case quiet > g.memory(), s.left && quiet > g.old()+g.cfg.Timeout:
+		switch quiet := now - s.receivedAt; {
+		case quiet > g.sourceTTL(), s.left && quiet > g.minSourceTTL()+g.cfg.Timeout:
 			delete(g.sources, inc)
-			g.crowded = false
-		case quiet > g.old()+g.cfg.Timeout:
+			g.sourceLimitLogged = false
+		case quiet > g.minSourceTTL()+g.cfg.Timeout:
 			silent = append(silent, inc)
 		}
 	}
@@ -87,27 +86,26 @@ func (g *Ledger) forgetOrigins(now int64) {
 		return
 	}
 	slices.SortFunc(silent, func(a, b uint64) int {
-		return cmp.Or(cmp.Compare(g.sources[a].heardAt, g.sources[b].heardAt), order(a, b))
+		return cmp.Or(cmp.Compare(g.sources[a].receivedAt, g.sources[b].receivedAt), order(a, b))
 	})
 	for _, inc := range silent[:len(silent)-maxSilent] {
 		delete(g.sources, inc)
 	}
-	g.crowded = false
+	g.sourceLimitLogged = false
 }
 
-// old is the age from which on an origin takes a peer without its number for one that has
-// forgotten it.
-func (g *Ledger) old() int64 { return 2 * g.cfg.PartitionMemory }
+// minSourceTTL returns the minimum time for which peers keep an origin's sequence number. An
+// older origin must assume that a peer without a number may have expired it.
+func (g *Ledger) minSourceTTL() int64 { return 2 * g.cfg.PartitionMemory }
 
-// memory is F, how long the number of a silent origin is kept: a cursor is always
-// forgotten before the number that it matches.
-func (g *Ledger) memory() int64 { return 2*g.cfg.MaxMemory + g.cfg.Timeout }
+// sourceTTL returns how long a silent origin's sequence number is kept. It always outlasts the
+// matching cursor at the origin.
+func (g *Ledger) sourceTTL() int64 { return 2*g.cfg.MaxMemory + g.cfg.Timeout }
 
-// PartitionMemory is how long the cursor of a dead peer is kept at least, in nanoseconds:
-// as configured, or the default.
+// PartitionMemory returns the effective [Config.PartitionMemory] in nanoseconds.
 func (g *Ledger) PartitionMemory() int64 { return g.cfg.PartitionMemory }
 
-// pruneAged drops what is stale of all that only peers long dead lack.
+// pruneAged drops stale entries from the segments that only long-dead peers lack.
 func (lg *log) pruneAged() {
 	for _, s := range lg.segments {
 		if s.to > lg.aged {
@@ -115,7 +113,7 @@ func (lg *log) pruneAged() {
 		}
 		lg.bytes -= s.size()
 		lg.pruneSegment(s)
-		s.parts = nil // of a session that is over
+		s.parts = nil // encoded for a session that has ended
 		lg.bytes += s.size()
 	}
 }

@@ -114,7 +114,7 @@ func TestStaleEntriesAreDropped(t *testing.T) {
 func TestLongDeadPeersAreBounded(t *testing.T) {
 	w := newWorld(t)
 	a := w.born("a", lasting(24*hour))
-	const peers = maxLong + 10
+	const peers = maxLongDead + 10
 	for i := range peers {
 		n := w.born(fmt.Sprint("n", i))
 		a.up(n)
@@ -134,8 +134,8 @@ func TestLongDeadPeersAreBounded(t *testing.T) {
 	for range peers {
 		a.tick()
 	}
-	if got := len(a.links); got != maxLong || a.link(2) != nil || a.link(peers+1) == nil {
-		t.Errorf("got %d cursors, want %d and the longest dead gone", got, maxLong)
+	if got := len(a.links); got != maxLongDead || a.link(2) != nil || a.link(peers+1) == nil {
+		t.Errorf("got %d cursors, want %d and the longest dead gone", got, maxLongDead)
 	}
 }
 
@@ -145,12 +145,12 @@ func TestSilentNumbersAreBounded(t *testing.T) {
 	w := newWorld(t)
 	a := w.born("a", lasting(24*hour))
 	for i := range maxSilent + 100 {
-		s := &source{heardAt: w.now + int64(i)}
-		s.numbers.all = number{numberKnown, 9}
+		s := &source{receivedAt: w.now + int64(i)}
+		s.applied.all = seqNum{seqKnown, 9}
 		a.sources[uint64(1000+i)] = s
 	}
 	a.sources[1000+maxSilent].left = true
-	safe := a.old() + a.cfg.Timeout
+	safe := a.minSourceTTL() + a.cfg.Timeout
 	w.skip(safe)
 	a.tick()
 	if got := len(a.sources); got != maxSilent+100 {
@@ -161,7 +161,7 @@ func TestSilentNumbersAreBounded(t *testing.T) {
 	if got := len(a.sources); got != maxSilent || a.sources[1098] != nil || a.sources[1099] == nil || a.sources[1000+maxSilent] != nil {
 		t.Errorf("got %d numbers, want %d without the longest silent and who left", got, maxSilent)
 	}
-	w.skip(a.memory())
+	w.skip(a.sourceTTL())
 	a.tick()
 	if got := len(a.sources); got != 0 {
 		t.Errorf("got %d numbers for ever", got)
@@ -175,7 +175,7 @@ func TestLossOfAnUnknownLogIsCounted(t *testing.T) {
 	for _, joins := range []bool{true, false} {
 		w := newWorld(t)
 		a, b := w.born("a"), w.born("b", func(c *Config) { c.Joins, c.First = joins, true })
-		b.alone = false // it has told others of its own, and joins nobody
+		b.standalone = false // it has told others of its own, and joins nobody
 		for range 3 {
 			a.spend(1) // kept for nobody
 		}

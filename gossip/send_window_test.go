@@ -50,7 +50,7 @@ func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
 			a.spend(1)
 			a.tick()
 			sent += len(w.take(kind(a, kindBatch)))
-			a.link(b.id).movedAt = w.now // nothing is sent again
+			a.link(b.id).progressAt = w.now // nothing is sent again
 		}
 		if int64(sent) != test.want {
 			t.Errorf("round trip %d ms: got %d batches in flight, want %d", test.trip, sent, test.want)

@@ -7,72 +7,73 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// A session is opened by three frames: HELLO says who calls whom, WELCOME answers with
-// a nonce of the receiver and its number for this log, START says from which number
-// the log will be told. Every later frame carries session and nonce, so that nothing
-// of an earlier session, however late, is mistaken for part of this one.
+// A session opens with a three-way handshake. HELLO identifies both sides, WELCOME returns the
+// receiver's nonce and applied sequence number, and START gives the position at which
+// replication resumes. Later frames carry the session number and nonce, so delayed frames from
+// earlier sessions are ignored.
 
-func (g *Ledger) greet(now int64, l *link) {
-	l.askedAt = now
-	g.mark(now, l)
+func (g *Ledger) sendHello(now int64, l *link) {
+	l.handshakeAt = now
+	g.markSent(now, l)
 	h := header{kind: kindHello, origin: g.cfg.Incarnation, peer: l.peer, session: l.session}
 	g.send(l.peer, encodeFrame(h, &hello{Version: Version, Oldest: Oldest, Seed: g.cfg.Seed, Sent: now, Wall: g.wall, Joining: g.join != nil}))
 }
 
-// mark notes that a frame went out on which an answer must follow.
-func (g *Ledger) mark(now int64, l *link) {
+// markSent notes that a frame requiring a response was sent.
+func (g *Ledger) markSent(now int64, l *link) {
 	l.sentAt = now
 	if l.unanswered == 0 {
 		l.unanswered = max(now, 1)
 	}
 }
 
-// welcomed is the peer's answer to our hello. A newcomer has its numbers later: until
-// then the log is held for it, from the oldest drain that is left.
-func (g *Ledger) welcomed(now int64, l *link, h header, w *welcome) {
-	if l.state >= starting && w.Joining && h.session == l.session && h.nonce != l.nonce {
-		g.redial(l) // it was ready and has turned newcomer
+// handleWelcome handles the response to our HELLO. A joining peer reports its sequence numbers
+// later, and the log is retained for it until then.
+func (g *Ledger) handleWelcome(now int64, l *link, h header, w *welcome) {
+	if l.state >= linkStartSent && w.Joining && h.session == l.session && h.nonce != l.nonce {
+		g.redial(l) // the peer was ready and has started to join
 		return
 	}
-	if l.state != greeting && (l.state != waiting || h.nonce != l.nonce) || h.session != l.session || len(w.Numbers) != 1 && len(w.Numbers) != Chunks {
+	if l.state != linkHelloSent && (l.state != linkPeerJoining || h.nonce != l.nonce) || h.session != l.session || len(w.Numbers) != 1 && len(w.Numbers) != Chunks {
 		return
 	}
-	g.answered(now, l, w.Echo)
-	g.told(l.peer, w.Wall)
-	l.nonce, l.wordAt, l.ready, l.written = h.nonce, now, !w.Joining, w.Written
+	g.markAnswered(now, l, w.Echo)
+	g.setPeerWall(l.peer, w.Wall)
+	l.nonce, l.activeAt, l.ready, l.written = h.nonce, now, !w.Joining, w.Written
 	if w.Joining {
-		if w.Written > g.written { // it has counts that are newer than ours
-			g.meet(now)
+		if w.Written > g.written { // the peer's state file is newer
+			g.maybeRejoin(now)
 		}
-		l.state, l.acked = waiting, false
-		g.holdFor(now, l)
+		l.state, l.acked = linkPeerJoining, false
+		g.retainLogFor(now, l)
 		return
 	}
-	g.meet(now)
-	l.metAt = now
+	g.maybeRejoin(now)
+	l.welcomedAt = now
 	starts := make([]uint64, len(w.Numbers))
 	for c, n := range w.Numbers {
 		starts[c] = g.startFor(now, l, n)
 	}
 	l.startAt(starts)
-	l.state, l.wantsAt, l.serving = starting, 0, nil
-	g.settle()
-	g.free(func(m *link) bool { return m.precedes(l) })
-	l.opening, l.held = g.openingNow(now), 0
-	g.start(now, l)
+	l.state, l.firstWantAt, l.transfer = linkStartSent, 0, nil
+	g.compactLog()
+	g.removeLinks(func(m *link) bool { return m.replacedBy(l) })
+	l.start, l.startAcked = g.currentStart(now), 0
+	g.sendStart(now, l)
 }
 
-// startFor is where a peer's hearing of this log begins, from the number it states.
-// Only a number at a boundary can be continued; another moves up to the next one, and
-// the peer counts the difference as lost. A peer without a number hears all that is
-// still here, unless it has heard of this log and forgotten, or may have, this log
-// being so old: then it starts past everything ever told to anyone. (Old is a little
-// less than what peers remember: clocks differ in speed.)
-func (g *Ledger) startFor(now int64, l *link, n number) uint64 {
+// startFor returns where replication resumes for a peer that reports n. A number inside a
+// merged segment moves up to the next boundary, and the peer counts the difference as lost.
+//
+// A peer without a number receives the whole retained log, unless it may have had one and
+// expired it. It then starts after everything ever sent, so nothing is applied twice.
+// minSourceTTL is slightly shorter than the time peers actually keep a number, to allow for
+// clock drift.
+func (g *Ledger) startFor(now int64, l *link, n seqNum) uint64 {
 	switch {
-	case n.Kind != numberKnown && (l.acked || now-g.cfg.Born > g.old()):
-		return g.log.boundary(g.log.told)
-	case n.Kind == numberNone:
+	case n.Kind != seqKnown && (l.acked || now-g.cfg.Born > g.minSourceTTL()):
+		return g.log.boundary(g.log.sent)
+	case n.Kind == seqNone:
 		return g.log.base()
 	case n.N > g.log.head:
 		return g.log.head
@@ -80,47 +81,47 @@ func (g *Ledger) startFor(now int64, l *link, n number) uint64 {
 	return g.log.boundary(max(n.N, g.log.base()))
 }
 
-// acknowledged is a peer stating its number within a session.
-func (g *Ledger) acknowledged(now int64, l *link, h header, a *ack) {
-	if l.state < starting || h.session != l.session || h.nonce != l.nonce {
+// handleAck advances the peer's cursor and retransmits if the peer reports a gap.
+func (g *Ledger) handleAck(now int64, l *link, h header, a *ack) {
+	if l.state < linkStartSent || h.session != l.session || h.nonce != l.nonce {
 		return
 	}
 	if a.Number != l.cursor && !l.sentTo(a.Number) {
-		return // older than what it stated before, or nothing we sent
+		return // outdated, or not the end of a batch we sent
 	}
-	long := l.state == starting && len(l.opening.pieces) > 1 // what followed the first part was dropped
-	l.state, l.acked, l.wordAt, l.opening = live, true, now, nil
-	g.answered(now, l, a.Echo)
-	g.told(l.peer, a.Wall)
-	if l.stated(a.Number, a.Parts) {
-		l.movedAt = now
-		g.settle()
+	multipart := l.state == linkStartSent && len(l.start.parts) > 1 // the peer drops batches during a multi-part START
+	l.state, l.acked, l.activeAt, l.start = linkEstablished, true, now, nil
+	g.markAnswered(now, l, a.Echo)
+	g.setPeerWall(l.peer, a.Wall)
+	if l.advance(a.Number, a.Parts) {
+		l.progressAt = now
+		g.compactLog()
 	}
-	if long {
-		l.movedAt = now
+	if multipart {
+		l.progressAt = now
 	}
-	if len(l.flight) > 0 {
+	if len(l.unacked) > 0 {
 		l.unanswered = l.waitsSince()
-		if long || a.Gap && a.Echo >= l.resentAt { // else what is missing is on its way already
+		if multipart || a.Gap && a.Echo >= l.resentAt { // an older gap has already been retransmitted
 			g.resend(now, l)
 		}
 	}
 }
 
-// answered notes that the peer has replied to what was sent at the time it echoes.
-func (g *Ledger) answered(now int64, l *link, echo int64) {
+// markAnswered notes a response and samples the round trip from the echoed send time.
+func (g *Ledger) markAnswered(now int64, l *link, echo int64) {
 	l.unanswered = 0
 	if echo > 0 && echo <= now {
 		l.roundTrip.see(now, now-echo)
 	}
 }
 
-// tickLink does what is due on one link and says when it wants to be called again.
+// tickLink runs one link's timers and returns its next deadline.
 func (g *Ledger) tickLink(now int64, l *link) (next int64) {
 	if l.deadAt != 0 {
-		return g.forgetsAt(l)
+		return g.nextExpiry(l)
 	}
-	if l.state == closed {
+	if l.state == linkClosed {
 		return math.MaxInt64
 	}
 	if l.unanswered != 0 && now-l.unanswered >= g.cfg.Timeout {
@@ -128,16 +129,16 @@ func (g *Ledger) tickLink(now int64, l *link) (next int64) {
 		return math.MaxInt64
 	}
 	switch l.state {
-	case greeting, waiting, starting:
-		next = g.repeatOpening(now, l)
-	case live:
+	case linkHelloSent, linkPeerJoining, linkStartSent:
+		next = g.retryHandshake(now, l)
+	case linkEstablished:
 		next = max(l.sentAt+g.cfg.Keepalive, now+1)
 		if now-l.sentAt >= g.cfg.Keepalive {
-			g.ping(now, l)
+			g.sendPing(now, l)
 			next = now + g.cfg.Keepalive
 		}
 	}
-	if l.state >= starting {
+	if l.state >= linkStartSent {
 		next = min(next, g.sendBatches(now, l))
 	}
 	if l.unanswered != 0 {
@@ -146,83 +147,82 @@ func (g *Ledger) tickLink(now int64, l *link) (next int64) {
 	return next
 }
 
-func (g *Ledger) repeatOpening(now int64, l *link) (next int64) {
-	if now-l.askedAt >= g.cfg.Resend {
-		if l.state != starting {
-			g.greet(now, l)
+func (g *Ledger) retryHandshake(now int64, l *link) (next int64) {
+	if now-l.handshakeAt >= g.cfg.Resend {
+		if l.state != linkStartSent {
+			g.sendHello(now, l)
 		} else {
-			g.start(now, l)
+			g.sendStart(now, l)
 		}
 	}
-	return l.askedAt + g.cfg.Resend
+	return l.handshakeAt + g.cfg.Resend
 }
 
-func (g *Ledger) ping(now int64, l *link) {
-	g.mark(now, l)
+func (g *Ledger) sendPing(now int64, l *link) {
+	g.markSent(now, l)
 	h := header{kind: kindPing, origin: g.cfg.Incarnation, peer: l.peer, session: l.session, nonce: l.nonce}
 	g.send(l.peer, encodeFrame(h, &ping{Sent: now, Wall: g.wall}))
 }
 
-// opening is what a START brings: all live definitions and records, cut into what a
-// frame holds. Links that open at the same time share one; it stays as it is for as
-// long as a session takes to open, for its parts are asked for by number.
-type opening struct{ pieces []piece }
+// startPayload is the content of a START: all current definitions and records, split into
+// frames. It is immutable, because links share it and its parts are acknowledged by index.
+type startPayload struct{ parts []startPart }
 
-type piece struct {
+type startPart struct {
 	defs    []Definition
 	records []*Record
 }
 
-func cutOpening(defs []Definition, records []*Record, max int) *opening {
-	o := &opening{}
+func splitStart(defs []Definition, records []*Record, max int) *startPayload {
+	o := &startPayload{}
 	for {
 		d, room := fitDefinitions(defs, max)
 		r, _ := fitRecords(records, room)
 		if d == 0 && r == 0 {
-			r = min(1, len(records)) // whatever max is
+			r = min(1, len(records)) // make progress even if max is too small
 		}
-		o.pieces = append(o.pieces, piece{defs[:d], records[:r]})
+		o.parts = append(o.parts, startPart{defs[:d], records[:r]})
 		if defs, records = defs[d:], records[r:]; len(defs) == 0 && len(records) == 0 {
 			return o
 		}
 	}
 }
 
-// openingNow is what a session that opens now has to tell. Records over for so long that
-// no peer would take them in are left out.
-func (g *Ledger) openingNow(now int64) *opening {
-	if g.opening == nil {
+// currentStart returns the payload for a new session, omitting records too old for peers to
+// accept.
+func (g *Ledger) currentStart(now int64) *startPayload {
+	if g.startCache == nil {
 		records := g.register.sorted(func(r *Record) bool { return saturate.Sub(now, r.life) <= g.cfg.PartitionMemory })
-		g.opening = cutOpening(slices.Clone(g.log.defs), records, g.cfg.MaxFrame)
+		g.startCache = splitStart(slices.Clone(g.log.defs), records, g.cfg.MaxFrame)
 	}
-	return g.opening
+	return g.startCache
 }
 
-// start sends the START of the session, from the first part that the peer does not have.
-func (g *Ledger) start(now int64, l *link) {
-	l.offered = l.held
-	g.offer(now, l)
+// sendStart sends START, beginning with the first unacknowledged part.
+func (g *Ledger) sendStart(now int64, l *link) {
+	l.startSent = l.startAcked
+	g.sendStartParts(now, l)
 }
 
-// offer sends as many parts of a START as the window has room for, taking all for full.
-func (g *Ledger) offer(now int64, l *link) {
-	l.askedAt = now
-	g.mark(now, l)
+// sendStartParts sends as many parts as fit in the send window, assuming full-size frames.
+func (g *Ledger) sendStartParts(now int64, l *link) {
+	l.handshakeAt = now
+	g.markSent(now, l)
 	h := header{kind: kindStart, origin: g.cfg.Incarnation, peer: l.peer, session: l.session, nonce: l.nonce}
-	pieces, room := l.opening.pieces, max(g.window(now, l)/(1+g.cfg.MaxFrame>>17), 1)
-	for ; l.offered < min(l.held+room, len(pieces)); l.offered++ {
-		p := &pieces[l.offered]
-		g.send(l.peer, encodeFrame(h, &start{Numbers: l.starts, Part: l.offered, Parts: len(pieces), Sent: now, Defs: p.defs, Records: p.records}))
+	pieces, room := l.start.parts, max(g.window(now, l)/(1+g.cfg.MaxFrame>>17), 1)
+	for ; l.startSent < min(l.startAcked+room, len(pieces)); l.startSent++ {
+		p := &pieces[l.startSent]
+		g.send(l.peer, encodeFrame(h, &start{Numbers: l.starts, Part: l.startSent, Parts: len(pieces), Sent: now, Defs: p.defs, Records: p.records}))
 	}
 }
 
-// holds is the peer having so many parts of our START: it is sent more of them.
-func (g *Ledger) holds(now int64, l *link, h header, m *held) {
-	if l.state != starting || h.session != l.session || h.nonce != l.nonce || m.Parts <= l.held || m.Parts >= len(l.opening.pieces) {
+// handleHeld handles a partial acknowledgement of START by sending more parts.
+func (g *Ledger) handleHeld(now int64, l *link, h header, m *held) {
+	if l.state != linkStartSent || h.session != l.session || h.nonce != l.nonce || m.Parts <= l.startAcked || m.Parts >= len(l.start.parts) {
 		return
 	}
-	g.answered(now, l, m.Echo)
-	l.held = m.Parts
-	l.offered = max(l.offered, l.held)
-	g.offer(now, l)
+	g.markAnswered(now, l, m.Echo)
+	l.startAcked = m.Parts
+	l.startSent = max(l.startSent, l.startAcked)
+	g.sendStartParts(now, l)
 }

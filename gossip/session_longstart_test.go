@@ -37,7 +37,7 @@ func TestStartLongerThanWhatIsGathered(t *testing.T) {
 	l := a.link(b.id)
 	h := header{kindStart, a.id, b.id, l.session, l.nonce}
 	defs := []Definition{{ID: 1, Name: "api", Text: strings.Repeat("x", 1<<20)}}
-	const parts = maxGathered>>20 + 2
+	const parts = maxReassemblyBytes>>20 + 2
 	for i := range parts {
 		frame := encodeFrame(h, &start{Numbers: l.starts, Part: i, Parts: parts, Sent: w.now, Defs: defs})
 		if err := b.Receive(w.now, a.id, frame); err != nil {

@@ -49,7 +49,7 @@ func TestStartStaysAsItIs(t *testing.T) {
 	w.handAll(w.take(kind(b, kindWelcome)))
 	for i := range 50 {
 		w.handAll(w.take(kind(a, kindStart)))
-		a.learn(w.now, 77, &Record{Kind: RecordBan, Hash: uint64(i), Version: 1, Until: w.now + 1e12}) // sorts before all
+		a.mergeRecord(w.now, 77, &Record{Kind: RecordBan, Hash: uint64(i), Version: 1, Until: w.now + 1e12}) // sorts before all
 		a.Output()
 		if i%2 == 0 {
 			w.handAll(w.take(kind(b, kindHeld))) // else it is lost
@@ -67,7 +67,7 @@ func TestStartStaysAsItIs(t *testing.T) {
 		}
 	}
 	if missing > 0 || !a.Quiet() {
-		t.Errorf("got %d records missing, quiet %v, held %d of 200, redials %v, at %d", missing, a.Quiet(), a.link(b.id).held, a.redials, w.now/ms)
+		t.Errorf("got %d records missing, quiet %v, held %d of 200, redials %v, at %d", missing, a.Quiet(), a.link(b.id).startAcked, a.redials, w.now/ms)
 	}
 }
 
@@ -83,12 +83,12 @@ func TestOpeningIsShared(t *testing.T) {
 	w.handAll(w.take(func(p packet) bool { return p.to == a || p.from == a && p.frame().hello != nil }))
 	w.handAll(w.take(func(p packet) bool { return p.frame().welcome != nil }))
 	lb, lc := a.link(b.id), a.link(c.id)
-	if lb.opening == nil || lb.opening != lc.opening || len(lb.opening.pieces[0].records) != 1 {
-		t.Fatalf("got %+v and %+v, want one with one record", lb.opening, lc.opening)
+	if lb.start == nil || lb.start != lc.start || len(lb.start.parts[0].records) != 1 {
+		t.Fatalf("got %+v and %+v, want one with one record", lb.start, lc.start)
 	}
 	w.settle()
-	if lb.opening != nil || lc.opening != nil || len(b.news) != 1 || !a.Quiet() {
-		t.Errorf("got %+v after it was acknowledged, %d news", lb.opening, len(b.news))
+	if lb.start != nil || lc.start != nil || len(b.news) != 1 || !a.Quiet() {
+		t.Errorf("got %+v after it was acknowledged, %d news", lb.start, len(b.news))
 	}
 }
 
@@ -99,22 +99,22 @@ func TestHeldOfOthers(t *testing.T) {
 	w.handAll(w.take(kind(b, kindWelcome)))
 	w.takeAll()
 	l := a.link(b.id)
-	parts := len(l.opening.pieces)
+	parts := len(l.start.parts)
 	for _, m := range []struct {
 		session, nonce uint64
 		parts          int
 	}{{l.session + 1, l.nonce, 1}, {l.session, l.nonce + 1, 1}, {l.session, l.nonce, 0}, {l.session, l.nonce, parts}, {l.session, l.nonce, 1 << 20}} {
 		w.hand(packet{b, a, encodeFrame(header{kindHeld, a.id, b.id, m.session, m.nonce}, &held{Parts: m.parts, Echo: w.now})})
-		if l.held != 0 || len(w.wire) > 0 || l.state != starting {
+		if l.startAcked != 0 || len(w.wire) > 0 || l.state != linkStartSent {
 			t.Fatalf("%+v was believed", m)
 		}
 	}
 	w.hand(packet{b, a, encodeFrame(header{kindHeld, a.id, b.id, l.session, l.nonce}, &held{Parts: parts - 1, Echo: w.now})})
-	if l.held != parts-1 || len(w.take(kind(a, kindStart))) != 1 {
+	if l.startAcked != parts-1 || len(w.take(kind(a, kindStart))) != 1 {
 		t.Error("true word was not believed")
 	}
 	w.hand(packet{b, a, encodeFrame(header{kindHeld, a.id, b.id, l.session, l.nonce}, &held{Parts: 1, Echo: w.now})})
-	if l.held != parts-1 || len(w.wire) > 0 {
+	if l.startAcked != parts-1 || len(w.wire) > 0 {
 		t.Error("an older word came late and was believed")
 	}
 }

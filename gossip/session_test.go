@@ -28,7 +28,7 @@ func TestLateFramesOfADeadSession(t *testing.T) {
 	}
 	for _, forgotten := range []bool{false, true} {
 		if forgotten {
-			w.skip(a.memory() + 1)
+			w.skip(a.sourceTTL() + 1)
 			a.tick()
 			if _, known := a.Number(b.id); known {
 				t.Fatal("the number of a silent origin is kept for ever")
@@ -60,7 +60,7 @@ func TestLateHelloIsNotAnswered(t *testing.T) {
 	w.skip(5 * ms)
 	w.handAll(first)
 	w.handAll(second)
-	if len(w.wire) > 0 || a.sources[b.id].heardAt == w.now || !b.Quiet() {
+	if len(w.wire) > 0 || a.sources[b.id].receivedAt == w.now || !b.Quiet() {
 		t.Errorf("got answers %v, quiet %v", w.wire, b.Quiet())
 	}
 }

@@ -2,39 +2,44 @@ package gossip
 
 import "github.com/stint-go/stint/internal/saturate"
 
-// LinkStats is one peer as this node's log sees it.
+// LinkStats describes replication to and from one peer. Durations are in nanoseconds.
+//
+// Lag is measured from when an update became urgent or was flushed, not from the take. It is an
+// upper bound that includes the minimum round trip, the uncertainty between the two clocks. It
+// also grows while updates or keepalives are overdue, even if the stream is open. LagMax stays
+// high for 10 to 20 s after a partition heals.
 type LinkStats struct {
 	Peer       uint64
 	Name       string
 	Alive      bool
-	InStep     bool   // its session is acknowledged
-	Joining    bool   // it does not have the counts yet, and our log is held for it
-	Behind     uint64 // drains it has not acknowledged
-	Backlog    int    // entries it has not acknowledged
-	InFlight   int    // frames of batches sent and not acknowledged
+	InStep     bool   // the outgoing session is established
+	Joining    bool   // the peer is joining, and our log is retained for it
+	Behind     uint64 // unacknowledged log records
+	Backlog    int    // unacknowledged entries
+	InFlight   int    // unacknowledged batch frames
 	Redials    int64
-	RoundTrip  int64 // least seen in the last minute, ns; 0: none yet
-	SilentFor  int64 // since it last acknowledged anything, ns; 0 if nothing is due
-	SourceSeen bool  // its own log is in session with us
-	Lag        int64 // age of the newest of its news when we applied it, or how long more is overdue, ns
-	LagMax     int64 // the worst of the last 10 to 20 s
-	Overdue    int64 // for how long news or a sign of life is, that we could apply; ns
-	HeardAt    int64 // when its last frame came
+	RoundTrip  int64 // minimum over about the last minute; 0 if unknown
+	SilentFor  int64 // how long a response has been outstanding; 0 if none is
+	SourceSeen bool  // the incoming session is established
+	Lag        int64 // replication lag of the peer's latest update
+	LagMax     int64 // maximum lag over the last 10 to 20 s
+	Overdue    int64 // how long a usable batch or keepalive has been overdue
+	HeardAt    int64 // when the peer's last frame arrived
 	Lost       uint64
-	Wall       int64 // the peer's wall clock minus ours at one instant, ns; see Ledger.SetWall
-	WallKnown  bool  // Wall means something
+	Wall       int64 // the peer's wall clock minus ours; see Ledger.SetWall
+	WallKnown  bool  // whether Wall is valid
 }
 
-// Took says how long ago, by now, the time was read that was given with the last frame, when
-// its charges are applied: a goroutine may lose its core in between. Until then nobody has
-// heard of them, so the worst of the last 10 to 20 s counts in LagMax.
-func (g *Ledger) Took(now, d int64) { g.took.see(now, d) }
+// Took records that a frame's deltas were applied d nanoseconds after the time passed to
+// [Ledger.Receive], for example because the goroutine was descheduled. The maximum over the
+// last 10 to 20 s is added to [LinkStats.LagMax].
+func (g *Ledger) Took(now, d int64) { g.applyDelay.see(now, d) }
 
-// Links describes every peer whose cursor is kept, sorted by incarnation.
+// Links returns statistics for every peer that has a cursor, sorted by incarnation.
 func (g *Ledger) Links(now int64) []LinkStats {
 	stats := make([]LinkStats, 0, len(g.links))
 	for _, l := range g.links {
-		s := LinkStats{Peer: l.peer, Name: l.name, Alive: l.deadAt == 0, InStep: l.state == live, Joining: l.hold || l.state == waiting,
+		s := LinkStats{Peer: l.peer, Name: l.name, Alive: l.deadAt == 0, InStep: l.state == linkEstablished, Joining: l.retain || l.state == linkPeerJoining,
 			Behind: g.log.head - l.cursor, Backlog: g.log.entriesAfter(l.cursor), InFlight: l.inFlight(),
 			Redials: l.redials, RoundTrip: l.roundTrip.least(now)}
 		if l.unanswered != 0 {
@@ -42,93 +47,98 @@ func (g *Ledger) Links(now int64) []LinkStats {
 		}
 		current := l.upAt
 		if src := g.sources[l.peer]; src != nil {
-			s.SourceSeen, s.HeardAt, s.Lost = src.started, src.heardAt, src.lost
-			s.Wall, s.WallKnown = g.wallOf(now, l, src)
-			s.Lag, s.LagMax = src.lag, src.worst.most(now)
-			if src.currentAt != 0 {
-				current = src.currentAt
+			s.SourceSeen, s.HeardAt, s.Lost = src.started, src.receivedAt, src.lost
+			s.Wall, s.WallKnown = g.wallSkew(now, l, src)
+			s.Lag, s.LagMax = src.lag, src.maxLag.most(now)
+			if src.caughtUpAt != 0 {
+				current = src.caughtUpAt
 			}
 		}
 		s.Overdue = max(now-current-g.cfg.Keepalive, 0)
 		s.Lag, s.LagMax = saturate.Add(max(s.Lag, s.Overdue), s.RoundTrip), saturate.Add(max(s.LagMax, s.Overdue), s.RoundTrip)
-		s.LagMax = saturate.Add(s.LagMax, g.took.most(now))
+		s.LagMax = saturate.Add(s.LagMax, g.applyDelay.most(now))
 		stats = append(stats, s)
 	}
 	return stats
 }
 
-// Quiet reports whether every living peer has acknowledged everything. One of another seed
-// or protocol never will: it refuses us, as we do it.
+// Quiet reports whether every live peer has acknowledged the whole log. It ignores peers with
+// an incompatible hash seed or protocol version, which never will.
 func (g *Ledger) Quiet() bool {
 	for _, l := range g.links {
-		if l.deadAt == 0 && (l.state != live || l.cursor != g.log.head) && !g.foreign(l) {
+		if l.deadAt == 0 && (l.state != linkEstablished || l.cursor != g.log.head) && !g.incompatible(l) {
 			return false
 		}
 	}
 	return true
 }
 
-// foreign reports whether a peer was refused and has not answered our HELLO.
-func (g *Ledger) foreign(l *link) bool {
-	if l.state > greeting {
+// incompatible reports whether we rejected the peer and it has not answered our HELLO.
+func (g *Ledger) incompatible(l *link) bool {
+	if l.state > linkHelloSent {
 		return false
 	}
 	s := g.sources[l.peer]
-	return s != nil && s.refused
+	return s != nil && s.rejected
 }
 
-// Heard reports whether every living peer's log is in session with us. One of another seed or
-// protocol never will be, nor perhaps one that has not been for JoinTimeout: such are passed
-// over, unless there are no others. Then this node is the odd one.
+// Heard reports whether every live peer has established a session to this node. It ignores
+// incompatible peers and those that came up more than [Config.JoinTimeout] ago without one. If
+// it would ignore all live peers, it returns false, since the problem is probably this node.
 func (g *Ledger) Heard(now int64) bool {
-	heard, odd := 0, 0
+	established, skipped := 0, 0
 	for _, l := range g.links {
 		s := g.sources[l.peer]
 		switch {
 		case l.deadAt != 0:
 		case s != nil && s.started:
-			heard++
-		case g.foreign(l) || now-l.upAt > g.cfg.JoinTimeout:
-			odd++
+			established++
+		case g.incompatible(l) || now-l.upAt > g.cfg.JoinTimeout:
+			skipped++
 		default:
 			return false
 		}
 	}
-	return heard > 0 || odd == 0
+	return established > 0 || skipped == 0
 }
 
-// Number is how much of an origin's log has been applied to every chunk; ok is false if
-// none of it.
+// Number returns the sequence number up to which origin's log has been applied to every chunk.
+// ok is false if that is unknown.
 func (g *Ledger) Number(origin uint64) (n uint64, ok bool) {
 	s := g.sources[origin]
-	if s == nil || !s.numbers.known() {
+	if s == nil || !s.applied.known() {
 		return 0, false
 	}
-	return s.numbers.least(), true
+	return s.applied.lowest(), true
 }
 
-// NumberOf is the same of one chunk.
+// NumberOf is like [Ledger.Number] for a single chunk.
 func (g *Ledger) NumberOf(origin uint64, chunk int) (n uint64, ok bool) {
 	s := g.sources[origin]
 	if s == nil {
 		return 0, false
 	}
-	return s.numbers.at(chunk).N, s.numbers.at(chunk).known()
+	return s.applied.at(chunk).N, s.applied.at(chunk).known()
 }
 
-// Head is the number of the newest drain.
+// Head returns the sequence number of the newest log record.
 func (g *Ledger) Head() uint64 { return g.log.head }
 
-// Size is the log's entries and their bytes in memory.
+// Size returns the number of entries in the log and its approximate memory use.
 func (g *Ledger) Size() (entries, bytes int) { return g.log.entriesAfter(0), g.log.bytes }
 
-// Lost is how many drains of peers this node skipped because they were no longer to
-// be had.
+// Lost returns how many of its peers' log records (not events) this node skipped because they
+// were no longer available.
+//
+// The count errs high. If a log is new to this node, everything before its starting position
+// counts; an origin older than twice [Config.PartitionMemory] sends such a node only what it
+// has not yet sent to anyone. If a state file and a donor's chunk are merged by taking each
+// key's maximum, the log records that only one of them included count too.
 func (g *Ledger) Lost() uint64 { return g.lost }
 
-// Forgiven is how many events of this node peers were not told when they were back, or
-// would not be: see Config.Stale.
-func (g *Ledger) Forgiven() int64 { return g.log.forgiven }
+// Forgiven returns how many local events were discarded as stale before reaching long-dead
+// peers, whether or not those peers return. See [Config.Stale].
+func (g *Ledger) Forgiven() int64 { return g.log.discarded }
 
-// Gap is the time between two batches on one link now, in nanoseconds: see Pace.
-func (g *Ledger) Gap() int64 { return g.gap() }
+// Gap returns the current batch interval in nanoseconds. See [Pace].
+func (g *Ledger) Gap() int64 { return g.batchInterval() }

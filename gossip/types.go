@@ -2,60 +2,64 @@ package gossip
 
 import "slices"
 
-// Entry is what an origin spent on one key in one stretch of its log: N events, with
-// the effective start of the run (see bucket.Run), in the origin's monotonic
-// nanoseconds. N is negative where more was given back than taken; a run that begins
-// with a refund may start effectively later than it ended.
+// Entry is a delta: the usage of one key over a range of an origin's log. N is the number of
+// events, and is negative if refunds exceeded takes.
 //
-// If Per is not 0 it is an amount of a window: Start is where that window starts, in
-// cluster time, and Per > 0 its length. The window is part of what the entry is about:
-// amounts of one window add, those of different windows never meet.
+// If Per is 0, Start is the effective start of the run (see bucket.Run) in the origin's
+// monotonic nanoseconds. For a run that begins with a refund, it can be later than the run's
+// end.
+//
+// If Per is positive, the entry belongs to the window of that length which begins at Start in
+// cluster time. Entries for the same window are summed; different windows are never merged.
 type Entry struct {
 	Limit uint64 // hash of the limit's name
-	Hash  uint64 // of the key
+	Hash  uint64 // hash of the key
 	N     int64
 	Start int64
 	Per   int64
 }
 
-// Charge is an entry as its receiver applies it. Start is in the receiver's time, and
-// as far ahead of the moment of receipt as it was ahead of the drain, at most. Of a
-// window, Start is in cluster time still.
+// Charge is a remote delta for the caller to apply. For a window, Start is still in cluster
+// time. Otherwise it is in the receiver's time, and is no further ahead of the time of receipt
+// than it was ahead of the flush.
+//
+// The conversion errs late, by the minimum network delay plus rounding to microseconds. A later
+// start can only leave fewer events remaining.
 type Charge struct {
 	Origin uint64
 	Entry
 }
 
-// Definition announces a limit: amounts name it by ID only. Text is the limit's text
-// form. A node keeps its own definition where it has one.
+// Definition announces a limit, which entries refer to by ID. Text is the limit's text form. A
+// node's own definition takes precedence over a peer's.
 type Definition struct {
 	ID   uint64
 	Name string
 	Text string
 }
 
-// Output is what the machine wants done since the last call of [Ledger.Output], in the
-// order of the fields: what it acknowledges in Frames counts as applied.
+// Output is the work produced since the last call to [Ledger.Output]. The caller must process
+// the fields in order, because Frames acknowledges the updates before it as applied.
 type Output struct {
-	Definitions []Definition // of peers
-	Chunks      []Chunk      // of a donor, to be merged
+	Definitions []Definition // limits announced by peers
+	Chunks      []Chunk      // donor state to merge
 	Charges     []Charge
 	Records     []RecordNews
 	Frames      []Frame
-	Wants       []Want   // of newcomers, to be answered by Serve
-	Redial      []uint64 // drop the stream to these incarnations and dial again
-	Notes       []Note   // for the log of the node
+	Wants       []Want   // requests to answer with Ledger.Serve
+	Redial      []uint64 // incarnations whose streams must be closed and redialled
+	Notes       []Note   // messages to log
 }
 
-// Frame is bytes for one peer: Data, and Body after it, which frames for several peers
-// may share. Nobody changes them any more.
+// Frame is an encoded message for one peer: Data followed by Body. Several frames may share a
+// Body. Neither slice may be modified.
 type Frame struct {
 	To   uint64 // incarnation
 	Data []byte
-	Body []byte // of what carries one, else nil
+	Body []byte // nil if the frame has no body
 }
 
-// Bytes is the frame in one piece.
+// Bytes returns Data and Body as one slice.
 func (f Frame) Bytes() []byte {
 	if f.Body == nil {
 		return f.Data
@@ -63,8 +67,8 @@ func (f Frame) Bytes() []byte {
 	return slices.Concat(f.Data, f.Body)
 }
 
-// Note is something an operator should know.
+// Note is a log message for the operator.
 type Note struct {
-	Peer uint64 // incarnation; 0: any
+	Peer uint64 // incarnation concerned; 0 if none in particular
 	Text string
 }

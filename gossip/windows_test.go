@@ -11,7 +11,7 @@ func alone(t *testing.T, change ...func(*Config)) (w *world, a *node) {
 	w = newWorld(t)
 	a = w.born("a", change...)
 	a.Up(w.now, 9, "absent")
-	a.link(9).metAt = 1 // as if it had said what it has
+	a.link(9).welcomedAt = 1 // as if it had said what it has
 	return w, a
 }
 

@@ -1,19 +1,17 @@
 package gossip
 
-// A body is what a batch carries, encoded once and shared by all links: the time its
-// newest drain was cut, the time its oldest news became urgent, and what was defined,
-// spent and recorded.
+// A body is the payload of a batch, encoded once and shared by all links. last is the time of
+// its latest flush, and first is when its oldest update became urgent.
 //
 //	[last, first, [definition…], [group…], [record…]]
 
-// encodeBodies is a segment in as many bodies of at most max bytes as it needs. records
-// are those that it names.
+// encodeBodies encodes s and the records it refers to as bodies of at most max bytes each.
 func encodeBodies(s *segment, records []*Record, max int) (bodies [][]byte) {
-	for rest, defs := inGroups(s.entries, s.last), s.defs; ; {
+	for rest, defs := sortByGroup(s.entries, s.last), s.defs; ; {
 		d, room := fitDefinitions(defs, max)
 		r, room := fitRecords(records, room)
 		n := fitEntries(rest, s.last, room)
-		if d == 0 && r == 0 && n == 0 { // whatever max is
+		if d == 0 && r == 0 && n == 0 { // make progress even if max is too small
 			r = min(1, len(records))
 			n = min(1-r, len(rest))
 		}
@@ -25,7 +23,8 @@ func encodeBodies(s *segment, records []*Record, max int) (bodies [][]byte) {
 	}
 }
 
-// fitDefinitions is how many fit, but at least one, and the room that they leave.
+// fitDefinitions returns how many definitions fit in room bytes, and the bytes left. It always
+// includes the first.
 func fitDefinitions(defs []Definition, room int) (n, left int) {
 	for ; n < len(defs); n++ {
 		size := 24 + len(defs[n].Name) + len(defs[n].Text)
@@ -37,7 +36,7 @@ func fitDefinitions(defs []Definition, room int) (n, left int) {
 	return n, room
 }
 
-// fitRecords is how many fit, and the room that they leave.
+// fitRecords returns how many records fit in room bytes, and the bytes left.
 func fitRecords(records []*Record, room int) (n, left int) {
 	for ; n < len(records); n++ {
 		size := maxRecordBytes + len(records[n].Label)
@@ -77,14 +76,14 @@ func encodeBody(s *segment, entries []Entry, defs []Definition, records []*Recor
 	return e.bytes()
 }
 
-// body is a decoded body's own fields, in the origin's time.
+// body is a decoded body without its entries. Times are the origin's.
 type body struct {
 	last, first int64
 	defs        []Definition
 	records     []*Record
 }
 
-// decodeBody hands each entry to yield, in the origin's time.
+// decodeBody decodes a body and passes each entry to yield, in the origin's time.
 func decodeBody(data []byte, yield func(Entry)) (body, error) {
 	d := newDecoder(data)
 	fields := d.array(1)

@@ -99,8 +99,8 @@ func TestNestingIsBounded(t *testing.T) {
 // maxGathered, however small what it sends is; or than a log may have, if that is more: else
 // a peer that was away would never get past a batch larger than that.
 func TestGatheredPartsAreBounded(t *testing.T) {
-	gatherAll(t, 0, maxGathered)
-	gatherAll(t, 3*maxGathered/2, 3*maxGathered/2)
+	gatherAll(t, 0, maxReassemblyBytes)
+	gatherAll(t, 3*maxReassemblyBytes/2, 3*maxReassemblyBytes/2)
 }
 
 func gatherAll(t *testing.T, log, most int) {
@@ -120,7 +120,7 @@ func gatherAll(t *testing.T, log, most int) {
 		held += len(frame)
 		b.Output()
 	}
-	if held > most || held < most-maxGathered/4 {
+	if held > most || held < most-maxReassemblyBytes/4 {
 		t.Errorf("got %d bytes held, want about %d at most", held, most)
 	}
 	if n, _ := b.Number(a.id); n != 0 {

@@ -22,11 +22,11 @@ var definitions = rapid.SliceOfN(rapid.Custom(func(t *rapid.T) Definition {
 	return Definition{rapid.Uint64().Draw(t, "id"), rapid.String().Draw(t, "name"), rapid.String().Draw(t, "text")}
 }), 0, 5)
 
-var walls = rapid.Custom(func(t *rapid.T) wall {
+var walls = rapid.Custom(func(t *rapid.T) wallOffset {
 	if rapid.Bool().Draw(t, "known") {
-		return wall{rapid.Int64().Draw(t, "raw"), true}
+		return wallOffset{rapid.Int64().Draw(t, "raw"), true}
 	}
-	return wall{}
+	return wallOffset{}
 })
 
 var records = rapid.SliceOfN(rapid.Custom(func(t *rapid.T) *Record {
@@ -50,8 +50,8 @@ var messages = map[string]func(t *rapid.T) (want frame, data []byte){
 		return frame{header: h, hello: &m, sent: m.Sent}, encodeFrame(h, &m)
 	},
 	"welcome": func(t *rapid.T) (frame, []byte) {
-		numbers := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) number {
-			return number{rapid.Uint8().Draw(t, "kind"), rapid.Uint64().Draw(t, "n")}
+		numbers := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) seqNum {
+			return seqNum{rapid.Uint8().Draw(t, "kind"), rapid.Uint64().Draw(t, "n")}
 		}), 0, 4).Draw(t, "numbers")
 		m := welcome{rapid.Bool().Draw(t, "joining"), numbers, rapid.Int64().Draw(t, "echo"), walls.Draw(t, "wall"), rapid.Int64().Draw(t, "written")}
 		h := drawHeader(t, kindWelcome)
@@ -252,5 +252,5 @@ func TestBodiesAreShared(t *testing.T) {
 
 // encodeBatch is a whole batch frame.
 func encodeBatch(h header, b *batch, body []byte) []byte {
-	return slices.Concat(encodeCarrier(h, b, body), body)
+	return slices.Concat(encodeFramePrefix(h, b, body), body)
 }

@@ -12,16 +12,16 @@ import (
 
 var errMalformed = errors.New("gossip: malformed frame")
 
-// frame is a decoded frame: the message of its kind is set, the others are nil.
+// frame is a decoded frame. Only the message matching header.kind is non-nil.
 type frame struct {
 	header  header
-	sent    int64 // sender's time, of frames of a log
+	sent    int64 // the sender's time, in frames from an origin
 	hello   *hello
 	welcome *welcome
 	start   *start
 	batch   *batch
-	body    []byte // of a batch, encoded; a part of the frame's bytes
-	size    int    // of the whole frame
+	body    []byte // encoded body of a BATCH or CHUNK; aliases the input
+	size    int    // length of the encoded frame
 	ack     *ack
 	ping    *ping
 	held    *held
@@ -31,8 +31,8 @@ type frame struct {
 	refused *refused
 }
 
-// decodeFrame never panics and never allocates more than a small multiple of the
-// frame's size: every count is checked against the bytes that are left.
+// decodeFrame decodes untrusted input. Every count is checked against the remaining bytes, so
+// it never panics or allocates more than a small multiple of len(data).
 func decodeFrame(data []byte) (*frame, error) {
 	d := newDecoder(data)
 	n := d.array(1)
@@ -47,15 +47,15 @@ func decodeFrame(data []byte) (*frame, error) {
 	return f, d.err
 }
 
-// message reads the fields of a frame's own, of which there are so many. Those of a later
-// version follow them, and are not read.
+// message decodes the fields after the header; own is their number. It ignores trailing fields
+// added by later versions.
 func (d *decoder) message(f *frame, own int) {
 	switch kind := f.header.kind; {
 	case kind == kindHello && own >= 6:
 		f.hello = &hello{Version: d.small(), Oldest: d.small(), Seed: d.uint(), Sent: d.int(), Wall: d.wall(), Joining: d.bool()}
 		f.sent = f.hello.Sent
 	case kind == kindWelcome && own >= 5:
-		f.welcome = &welcome{Joining: d.bool(), Numbers: d.numbers(), Echo: d.int(), Wall: d.wall(), Written: d.int()}
+		f.welcome = &welcome{Joining: d.bool(), Numbers: d.seqNums(), Echo: d.int(), Wall: d.wall(), Written: d.int()}
 	case kind == kindStart && own >= 6:
 		f.start = &start{Numbers: d.uints(), Part: d.small(), Parts: d.small(), Sent: d.int(), Defs: d.definitions()}
 		f.sent = f.start.Sent
@@ -80,26 +80,25 @@ func (d *decoder) message(f *frame, own int) {
 		f.holding = &holding{From: d.uint(), Sent: d.int()}
 		f.sent = f.holding.Sent
 	case kind == kindWant && own >= 5:
-		f.want = &want{Ask: d.uint(), Chunk: d.small(), Have: d.small(), Again: d.bool(), Holders: d.uints()}
+		f.want = &want{Request: d.uint(), Chunk: d.small(), Have: d.small(), Again: d.bool(), Holders: d.uints()}
 		if f.want.Chunk >= Chunks {
 			d.fail("range")
 		}
 	case kind == kindChunk && own >= 10:
-		f.chunk = &chunk{Ask: d.uint(), From: d.small(), To: d.small(), Part: d.small(), Parts: d.small(), Sent: d.int(), Cut: d.int(), Numbers: d.claims(), Wall: d.int()}
+		f.chunk = &chunk{Request: d.uint(), From: d.small(), To: d.small(), Part: d.small(), Parts: d.small(), Sent: d.int(), SnapshotAt: d.int(), Numbers: d.originSeqs(), Wall: d.int()}
 		f.body, f.sent = d.bin(), f.chunk.Sent
 		if m := f.chunk; m.Part >= m.Parts || m.From >= m.To || m.To > Chunks {
 			d.fail("range")
 		}
 	case kind == kindRefused && own >= 4:
-		f.refused = &refused{Ask: d.uint(), Joining: d.bool(), Missing: d.uints(), Sent: d.int()}
+		f.refused = &refused{Request: d.uint(), Joining: d.bool(), Missing: d.uints(), Sent: d.int()}
 		f.sent = f.refused.Sent
 	case kind >= kindHello && kind <= kindRefused && kind != kindGoodbye:
 		d.fail("fields")
 	}
 }
 
-// decoder reads msgpack from memory. The first fault sticks; after it every value is
-// zero.
+// decoder reads msgpack from memory. After the first error, every read returns zero.
 type decoder struct {
 	data []byte
 	r    *bytes.Reader
@@ -118,19 +117,20 @@ func (d *decoder) fail(what string) {
 	}
 }
 
-func (d *decoder) keep(what string, err error) {
+func (d *decoder) check(what string, err error) {
 	if err != nil {
 		d.fail(what)
 	}
 }
 
-// array is an array's length, which its elements of at least size bytes must allow.
+// array reads an array length and checks that the input can hold that many elements of at least
+// size bytes.
 func (d *decoder) array(size int) int {
 	if d.err != nil {
 		return 0
 	}
 	n, err := d.dec.DecodeArrayLen()
-	d.keep("array", err)
+	d.check("array", err)
 	if n < 0 || n > d.r.Len()/size {
 		d.fail("array length")
 	}
@@ -144,7 +144,7 @@ func (d *decoder) uint() (v uint64) {
 	if d.err == nil {
 		var err error
 		v, err = d.dec.DecodeUint64()
-		d.keep("number", err)
+		d.check("number", err)
 	}
 	return v
 }
@@ -153,12 +153,12 @@ func (d *decoder) int() (v int64) {
 	if d.err == nil {
 		var err error
 		v, err = d.dec.DecodeInt64()
-		d.keep("number", err)
+		d.check("number", err)
 	}
 	return v
 }
 
-// small is a count or index that no honest frame has large.
+// small reads a count or index and rejects implausibly large values.
 func (d *decoder) small() int {
 	v := d.uint()
 	if v > 1<<20 {
@@ -172,18 +172,18 @@ func (d *decoder) bool() (v bool) {
 	if d.err == nil {
 		var err error
 		v, err = d.dec.DecodeBool()
-		d.keep("flag", err)
+		d.check("flag", err)
 	}
 	return v
 }
 
-// bin is a part of the data, not a copy.
+// bin reads a byte string. The result aliases the input.
 func (d *decoder) bin() []byte {
 	if d.err != nil {
 		return nil
 	}
 	n, err := d.dec.DecodeBytesLen()
-	d.keep("bytes", err)
+	d.check("bytes", err)
 	if n < 0 || n > d.r.Len() {
 		d.fail("bytes length")
 	}
@@ -192,7 +192,7 @@ func (d *decoder) bin() []byte {
 	}
 	at := len(d.data) - d.r.Len()
 	_, err = d.r.Seek(int64(n), io.SeekCurrent)
-	d.keep("bytes", err)
+	d.check("bytes", err)
 	return d.data[at : at+n : at+n]
 }
 
@@ -206,11 +206,11 @@ func (d *decoder) uints() []uint64 {
 	return vs
 }
 
-func (d *decoder) numbers() []number {
-	ns := make([]number, d.array(3))
+func (d *decoder) seqNums() []seqNum {
+	ns := make([]seqNum, d.array(3))
 	for i := range ns {
 		fields := d.array(1)
-		ns[i] = number{Kind: uint8(min(d.uint(), 255)), N: d.uint()}
+		ns[i] = seqNum{Kind: uint8(min(d.uint(), 255)), N: d.uint()}
 		d.skip(fields - 2)
 	}
 	return ns
@@ -226,7 +226,7 @@ func (d *decoder) definitions() []Definition {
 	return defs
 }
 
-// skip passes over fields that a later version may have added.
+// skip skips n fields added by a later version.
 func (d *decoder) skip(n int) {
 	if n < 0 {
 		d.fail("fields")
@@ -236,11 +236,11 @@ func (d *decoder) skip(n int) {
 	}
 }
 
-// skipValue passes over one value, without going deeper than any frame of ours does:
-// msgpack's own Skip would follow a megabyte of nested arrays down.
+// skipValue skips one value with a depth limit. msgpack's Skip would recurse through a megabyte
+// of nested arrays.
 func (d *decoder) skipValue(depth int) {
 	c, err := d.dec.PeekCode()
-	d.keep("field", err)
+	d.check("field", err)
 	switch {
 	case d.err != nil:
 	case depth > 8, msgpcode.IsExt(c), msgpcode.IsFixedExt(c):
@@ -251,7 +251,7 @@ func (d *decoder) skipValue(depth int) {
 		}
 	case msgpcode.IsFixedMap(c), c == msgpcode.Map16, c == msgpcode.Map32:
 		n, err := d.dec.DecodeMapLen()
-		d.keep("map", err)
+		d.check("map", err)
 		if n < 0 || n > d.r.Len() {
 			d.fail("map length")
 		}
@@ -261,6 +261,6 @@ func (d *decoder) skipValue(depth int) {
 	case msgpcode.IsBin(c), msgpcode.IsString(c):
 		d.bin()
 	default:
-		d.keep("field", d.dec.Skip())
+		d.check("field", d.dec.Skip())
 	}
 }

@@ -8,30 +8,30 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// A frame is a msgpack array: five numbers that every kind has, then the kind's own
-// fields. A reader takes the fields it knows and skips what follows, and drops kinds
-// it does not know, so that two neighbouring versions can share a cluster.
+// header is the start of every frame. A frame is a msgpack array of these five numbers followed
+// by the fields of its kind. Readers ignore extra fields and unknown kinds, so adjacent
+// versions can share a cluster.
 type header struct {
 	kind    uint8
-	origin  uint64 // incarnation whose log this is about
-	peer    uint64 // incarnation that hears it
+	origin  uint64 // incarnation that owns the log
+	peer    uint64 // incarnation that receives the log
 	session uint64
 	nonce   uint64
 }
 
 const (
-	kindHello   = 1  // origin → peer: may I tell you my log?
-	kindWelcome = 2  // peer → origin: yes, and so much of it I have
-	kindStart   = 3  // origin → peer: I begin from here; and all definitions and records
-	kindBatch   = 4  // origin → peer: the drains (from, to]
-	kindAck     = 5  // peer → origin: I have so much
-	kindPing    = 6  // origin → peer: are you there?
-	kindGoodbye = 7  // origin → peer: I leave; keep nothing for me
-	kindHeld    = 8  // peer → origin: so many parts of your START are here
-	kindHolding = 9  // origin → newcomer: I keep my log for you
-	kindWant    = 10 // newcomer → donor: a chunk of your table, please
-	kindChunk   = 11 // donor → newcomer: some chunks of my table
-	kindRefused = 12 // donor → newcomer: not now
+	kindHello   = 1  // origin → peer: opens a session
+	kindWelcome = 2  // peer → origin: nonce and applied sequence numbers
+	kindStart   = 3  // origin → peer: starting position, all definitions and records
+	kindBatch   = 4  // origin → peer: log records (from, to]
+	kindAck     = 5  // peer → origin: applied sequence number
+	kindPing    = 6  // origin → peer: keepalive
+	kindGoodbye = 7  // origin → peer: graceful leave
+	kindHeld    = 8  // peer → origin: number of START parts received
+	kindHolding = 9  // origin → joining node: the log is being retained
+	kindWant    = 10 // joining node → donor: requests chunks
+	kindChunk   = 11 // donor → joining node: snapshot of some chunks
+	kindRefused = 12 // donor → joining node: retry later
 )
 
 const headerFields = 5
@@ -40,16 +40,16 @@ type hello struct {
 	Version, Oldest int
 	Seed            uint64
 	Sent            int64
-	Wall            wall
-	Joining         bool // the origin is
+	Wall            wallOffset
+	Joining         bool // the origin is joining
 }
 
 type welcome struct {
 	Joining bool
-	Numbers []number // one, or one for each chunk
+	Numbers []seqNum // one, or one for each chunk
 	Echo    int64    // the hello's Sent
-	Wall    wall
-	Written int64 // when the peer's state file was, in cluster time; 0: none
+	Wall    wallOffset
+	Written int64 // cluster time of the peer's state file; 0 if none
 }
 
 type start struct {
@@ -68,15 +68,15 @@ type batch struct {
 
 type ack struct {
 	Number uint64
-	Parts  int // of the batch that continues Number, so many parts are here
+	Parts  int // parts received of the batch after Number
 	Gap    bool
 	Echo   int64
-	Wall   wall
+	Wall   wallOffset
 }
 
 type ping struct {
 	Sent int64
-	Wall wall
+	Wall wallOffset
 }
 
 type held struct {
@@ -84,7 +84,7 @@ type held struct {
 	Echo  int64 // the start's Sent
 }
 
-// message is a kind's own fields.
+// message is the part of a frame that depends on its kind.
 type message interface{ encode(e *encoder) }
 
 func (m *hello) encode(e *encoder) {
@@ -144,8 +144,8 @@ func (m *held) encode(e *encoder) {
 	e.int(m.Echo)
 }
 
-// encoder writes to memory, where nothing can fail; what msgpack returns is kept for
-// form's sake and checked once.
+// encoder writes msgpack to memory. That should never fail, so errors are collected and checked
+// once, in bytes.
 type encoder struct {
 	buf    bytes.Buffer
 	enc    *msgpack.Encoder
@@ -159,26 +159,26 @@ func newEncoder(h header) *encoder {
 	return e
 }
 
-func (e *encoder) keep(err error) { e.err = errors.Join(e.err, err) }
+func (e *encoder) check(err error) { e.err = errors.Join(e.err, err) }
 
-// fields opens the frame: the header's fields and n more.
+// fields writes the header of a frame with n further fields.
 func (e *encoder) fields(n int) {
 	e.array(headerFields + n)
 	e.uint(uint64(e.header.kind), e.header.origin, e.header.peer, e.header.session, e.header.nonce)
 }
 
-func (e *encoder) array(n int) { e.keep(e.enc.EncodeArrayLen(n)) }
+func (e *encoder) array(n int) { e.check(e.enc.EncodeArrayLen(n)) }
 
 func (e *encoder) uint(vs ...uint64) {
 	for _, v := range vs {
-		e.keep(e.enc.EncodeUint(v))
+		e.check(e.enc.EncodeUint(v))
 	}
 }
 
-func (e *encoder) int(v int64)     { e.keep(e.enc.EncodeInt(v)) }
-func (e *encoder) bool(v bool)     { e.keep(e.enc.EncodeBool(v)) }
-func (e *encoder) bin(b []byte)    { e.keep(e.enc.EncodeBytes(b)) }
-func (e *encoder) string(s string) { e.keep(e.enc.EncodeString(s)) }
+func (e *encoder) int(v int64)     { e.check(e.enc.EncodeInt(v)) }
+func (e *encoder) bool(v bool)     { e.check(e.enc.EncodeBool(v)) }
+func (e *encoder) bin(b []byte)    { e.check(e.enc.EncodeBytes(b)) }
+func (e *encoder) string(s string) { e.check(e.enc.EncodeString(s)) }
 func (e *encoder) definitions(defs []Definition) {
 	e.array(len(defs))
 	for _, d := range defs {
@@ -196,7 +196,7 @@ func (e *encoder) bytes() []byte {
 	return e.buf.Bytes()
 }
 
-// encodeFrame is a whole frame; m is nil for a kind without fields of its own.
+// encodeFrame returns a complete frame. m is nil for a kind that has only a header.
 func encodeFrame(h header, m message) []byte {
 	e := newEncoder(h)
 	if m == nil {
@@ -207,42 +207,42 @@ func encodeFrame(h header, m message) []byte {
 	return e.bytes()
 }
 
-// encodeCarrier is what comes before the body in a frame that carries one.
-func encodeCarrier(h header, m message, body []byte) []byte {
+// encodeFramePrefix returns the bytes of a frame that precede body.
+func encodeFramePrefix(h header, m message, body []byte) []byte {
 	e := newEncoder(h)
 	m.encode(e)
-	e.keep(e.enc.EncodeBytesLen(len(body)))
+	e.check(e.enc.EncodeBytesLen(len(body)))
 	return e.bytes()
 }
 
-// The frames of joining.
+// State transfer messages.
 
 type holding struct {
-	From uint64 // the log has all drains after it, each by itself
+	From uint64 // log records after this are retained unmerged
 	Sent int64
 }
 
 type want struct {
-	Ask     uint64 // grows with each chunk asked for
+	Request uint64 // increases with each new request
 	Chunk   int
-	Have    int      // parts of it that are here
-	Again   bool     // more of them may be lost
-	Holders []uint64 // who hold their logs
+	Have    int      // parts received so far
+	Again   bool     // retransmit the parts after those
+	Holders []uint64 // origins that are retaining their logs
 }
 
 type chunk struct {
-	Ask         uint64
-	From, To    int // chunks From … To − 1
-	Part, Parts int
-	Sent, Cut   int64
-	Numbers     []claim // in part 0: what is in it of each log
-	Wall        int64   // cluster time at Cut
+	Request          uint64
+	From, To         int // chunks [From, To)
+	Part, Parts      int
+	Sent, SnapshotAt int64
+	Numbers          []originSeq // part 0 only: how much of each log the snapshot includes
+	Wall             int64       // cluster time at SnapshotAt
 }
 
 type refused struct {
-	Ask     uint64
-	Joining bool     // the donor has no counts itself
-	Missing []uint64 // members who do not hold their logs yet
+	Request uint64
+	Joining bool     // the donor is itself joining
+	Missing []uint64 // members not yet retaining their logs
 	Sent    int64
 }
 
@@ -254,7 +254,7 @@ func (m *holding) encode(e *encoder) {
 
 func (m *want) encode(e *encoder) {
 	e.fields(5)
-	e.uint(m.Ask, uint64(m.Chunk), uint64(m.Have))
+	e.uint(m.Request, uint64(m.Chunk), uint64(m.Have))
 	e.bool(m.Again)
 	e.array(len(m.Holders))
 	e.uint(m.Holders...)
@@ -262,42 +262,42 @@ func (m *want) encode(e *encoder) {
 
 func (m *chunk) encode(e *encoder) {
 	e.fields(10)
-	e.uint(m.Ask, uint64(m.From), uint64(m.To), uint64(m.Part), uint64(m.Parts))
+	e.uint(m.Request, uint64(m.From), uint64(m.To), uint64(m.Part), uint64(m.Parts))
 	e.int(m.Sent)
-	e.int(m.Cut)
+	e.int(m.SnapshotAt)
 	e.array(len(m.Numbers))
 	for _, n := range m.Numbers {
 		e.array(4)
 		e.uint(n.origin, n.N)
 		e.int(n.silent)
-		e.bool(n.Kind == numberDoubtful)
+		e.bool(n.Kind == seqUncertain)
 	}
 	e.int(m.Wall)
 }
 
 func (m *refused) encode(e *encoder) {
 	e.fields(4)
-	e.uint(m.Ask)
+	e.uint(m.Request)
 	e.bool(m.Joining)
 	e.array(len(m.Missing))
 	e.uint(m.Missing...)
 	e.int(m.Sent)
 }
 
-func (d *decoder) claims() []claim {
+func (d *decoder) originSeqs() []originSeq {
 	n := d.array(5)
 	if n > maxSources {
 		d.fail("claims")
 		return nil
 	}
-	claims := make([]claim, n)
-	for i := range claims {
+	seqs := make([]originSeq, n)
+	for i := range seqs {
 		fields := d.array(1)
-		claims[i] = claim{d.uint(), number{numberKnown, d.uint()}, d.int()}
+		seqs[i] = originSeq{d.uint(), seqNum{seqKnown, d.uint()}, d.int()}
 		if d.bool() {
-			claims[i].Kind = numberDoubtful
+			seqs[i].Kind = seqUncertain
 		}
 		d.skip(fields - 4)
 	}
-	return claims
+	return seqs
 }

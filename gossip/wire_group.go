@@ -9,11 +9,10 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// A group is the entries of a body that have something in common, by column: hashes of
-// 8 bytes, amounts as varints, and for amounts of no window ages as varints. An age is
-// how long before the cut a run started, in microseconds. Entries that started after
-// the cut are a group of their own, of age 0, with one more column, how long after. All
-// times are rounded so that no start is told as earlier than it was.
+// A group encodes entries with the same limit and window as columns: 8-byte hashes, varint
+// amounts and, for non-window entries, varint ages. An age is the microseconds from a run's
+// start to the flush. Runs that start after the flush form a separate group with age 0 and an
+// extra column for the offset. Rounding never makes a start earlier.
 //
 //	[0, limit, count, hashes, amounts, ages] or [0, limit, count, hashes, amounts, ages, aheads]
 //	[1, limit, count, start, per, hashes, amounts]
@@ -24,17 +23,17 @@ const (
 	groupWindow  = 1
 )
 
-// What an entry and a group's head take on the wire at most.
+// Maximum encoded sizes of an entry and a group header.
 const (
 	maxEntryBytes = 8 + 2*binary.MaxVarintLen64
 	maxGroupBytes = 48
 )
 
-// group is what the entries of one have in common.
+// group is the key by which entries are grouped.
 type group struct {
 	limit      uint64
-	start, per int64 // of a window
-	ahead      bool  // started after the cut
+	start, per int64 // window entries only
+	ahead      bool  // the run starts after the flush
 }
 
 func groupOf(e *Entry, last int64) group {
@@ -57,7 +56,7 @@ func (a group) compare(b group) int {
 	return cmp.Or(cmp.Compare(a.per, b.per), cmp.Compare(a.start, b.start))
 }
 
-// groups cuts entries that are in order into stretches of one group each.
+// groups splits sorted entries into one slice per group.
 func groups(entries []Entry, last int64) (groups [][]Entry) {
 	for i, j := 0, 0; i < len(entries); i = j {
 		for g := groupOf(&entries[i], last); j < len(entries) && groupOf(&entries[j], last) == g; j++ {
@@ -111,7 +110,7 @@ func (e *encoder) group(last int64, entries []Entry) {
 	e.bin(column)
 }
 
-// group hands each entry of a group to yield, in the origin's time.
+// group decodes a group and passes each entry to yield, in the origin's time.
 func (d *decoder) group(last int64, yield func(Entry)) {
 	fields := d.array(1)
 	switch d.uint() {
@@ -175,7 +174,7 @@ func (d *decoder) window(fields int, yield func(Entry)) {
 	}
 }
 
-// hashes is a column of so many.
+// hashes reads a column of count hashes.
 func (d *decoder) hashes(count uint64) []byte {
 	hashes := d.bin()
 	if d.err == nil && (len(hashes)%8 != 0 || uint64(len(hashes)/8) != count) {
@@ -184,46 +183,46 @@ func (d *decoder) hashes(count uint64) []byte {
 	return hashes
 }
 
-// inGroups is entries in order of their groups: themselves if they are, or a copy.
-// Groups are few and entries many, so they are dealt out rather than sorted.
-func inGroups(entries []Entry, last int64) []Entry {
-	var h hands
+// sortByGroup returns entries ordered by group, copying them only if they are out of order. It
+// uses a counting sort because there are few groups and many entries.
+func sortByGroup(entries []Entry, last int64) []Entry {
+	var h groupBins
 	sorted := true
 	for i, j := 0, 0; i < len(entries); i = j {
 		g := groupOf(&entries[i], last)
 		for j = i + 1; j < len(entries) && groupOf(&entries[j], last) == g; {
 			j++
 		}
-		k := h.of(g)
+		k := h.indexOf(g)
 		sorted = sorted && h.all[k].size == 0 && (k == 0 || h.all[k-1].compare(g) < 0)
 		h.all[k].size += j - i
 	}
 	if sorted {
 		return entries
 	}
-	h.place()
-	dealt := make([]Entry, len(entries))
+	h.assignOffsets()
+	grouped := make([]Entry, len(entries))
 	for i := range entries {
-		k := h.of(groupOf(&entries[i], last))
-		dealt[h.all[k].next] = entries[i]
+		k := h.indexOf(groupOf(&entries[i], last))
+		grouped[h.all[k].next] = entries[i]
 		h.all[k].next++
 	}
-	return dealt
+	return grouped
 }
 
-// hands are the groups that entries are dealt to, in order of appearance.
-type hands struct {
-	all   []hand
-	index map[group]int // where there are too many to look at each
+// groupBins holds the counting sort's bins in order of first appearance.
+type groupBins struct {
+	all   []groupBin
+	index map[group]int // bins beyond the first few, which are searched linearly
 }
 
-type hand struct {
+type groupBin struct {
 	group
 	size, next int
 }
 
-// of is where the hand of a group is; a new one is empty.
-func (h *hands) of(g group) int {
+// indexOf returns the index of g's bin, adding an empty one if needed.
+func (h *groupBins) indexOf(g group) int {
 	const few = 8
 	for k := range h.all[:min(len(h.all), few)] {
 		if h.all[k].group == g {
@@ -233,7 +232,7 @@ func (h *hands) of(g group) int {
 	if k, ok := h.index[g]; ok {
 		return k
 	}
-	if h.all = append(h.all, hand{group: g}); len(h.all) > few {
+	if h.all = append(h.all, groupBin{group: g}); len(h.all) > few {
 		if h.index == nil {
 			h.index = make(map[group]int)
 		}
@@ -242,8 +241,8 @@ func (h *hands) of(g group) int {
 	return len(h.all) - 1
 }
 
-// place has each hand begin where those before it end.
-func (h *hands) place() {
+// assignOffsets sets each bin's starting position in the sorted output.
+func (h *groupBins) assignOffsets() {
 	ordered := make([]int, len(h.all))
 	for k := range ordered {
 		ordered[k] = k

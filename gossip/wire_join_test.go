@@ -22,8 +22,8 @@ var joinMessages = map[string]func(t *rapid.T) (want frame, data []byte){
 		return frame{header: h, want: &m}, encodeFrame(h, &m)
 	},
 	"chunk": func(t *rapid.T) (frame, []byte) {
-		claims := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) claim {
-			return claim{rapid.Uint64().Draw(t, "origin"), number{numberKnown, rapid.Uint64().Draw(t, "n")}, rapid.Int64().Draw(t, "silent")}
+		claims := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) originSeq {
+			return originSeq{rapid.Uint64().Draw(t, "origin"), seqNum{seqKnown, rapid.Uint64().Draw(t, "n")}, rapid.Int64().Draw(t, "silent")}
 		}), 0, 4)
 		parts, to := rapid.IntRange(1, 1<<20).Draw(t, "parts"), rapid.IntRange(1, Chunks).Draw(t, "to")
 		m := chunk{rapid.Uint64().Draw(t, "ask"), rapid.IntRange(0, to-1).Draw(t, "from"), to, rapid.IntRange(0, parts-1).Draw(t, "part"), parts,
@@ -40,7 +40,7 @@ var joinMessages = map[string]func(t *rapid.T) (want frame, data []byte){
 
 // encodeChunk is a whole CHUNK.
 func encodeChunk(h header, m *chunk, body []byte) []byte {
-	return slices.Concat(encodeCarrier(h, m, body), body)
+	return slices.Concat(encodeFramePrefix(h, m, body), body)
 }
 
 // normalJoin is f with no difference between nil and empty.
@@ -52,7 +52,7 @@ func normalJoin(f frame) frame {
 		f.want = &m
 	case f.chunk != nil:
 		m := *f.chunk
-		m.Numbers = append([]claim(nil), m.Numbers...)
+		m.Numbers = append([]originSeq(nil), m.Numbers...)
 		f.chunk = &m
 	case f.refused != nil:
 		m := *f.refused
@@ -70,7 +70,7 @@ func joinSamples() [][]byte {
 	return [][]byte{
 		encodeFrame(of(kindHolding), &holding{3, 5}),
 		encodeFrame(of(kindWant), &want{1, 63, 2, true, []uint64{1, 1 << 63}}),
-		encodeChunk(of(kindChunk), &chunk{1, 0, Chunks, 0, 1, 5, 4, []claim{{1, number{numberKnown, 3}, 0}, {9, number{numberKnown, 1}, 1 << 40}}, 7}, body),
+		encodeChunk(of(kindChunk), &chunk{1, 0, Chunks, 0, 1, 5, 4, []originSeq{{1, seqNum{seqKnown, 3}, 0}, {9, seqNum{seqKnown, 1}, 1 << 40}}, 7}, body),
 		encodeFrame(of(kindRefused), &refused{1, true, []uint64{3}, 5}),
 		body,
 	}

@@ -6,19 +6,19 @@ import (
 	"slices"
 )
 
-// Shape says what a row's numbers are.
+// Shape determines which fields of a [Row] are used and what they mean.
 type Shape uint8
 
-// Shapes of rows.
+// Row shapes.
 const (
-	RowBucket  Shape = 0 // At, a time; Rem
-	RowWindow  Shape = 1 // At, where the newest window starts in cluster time; Counts
-	RowLog     Shape = 2 // Moments
-	RowUnknown Shape = 3 // of a limit without a definition: At, a time, or a window's start if Rem is not 0; Rem, Counts
+	RowBucket  Shape = 0 // token bucket: At (a time) and Rem
+	RowWindow  Shape = 1 // window: At (start of the newest window, in cluster time) and Counts
+	RowLog     Shape = 2 // sliding log: Moments
+	RowUnknown Shape = 3 // undefined limit: At (a time, or a window start if Rem is not 0), Rem and Counts
 )
 
-// Row is the state of one key, as a donor has it. Times are the holder's monotonic
-// nanoseconds.
+// Row is the state of one key in a state transfer. Times are local monotonic nanoseconds unless
+// the [Shape] says otherwise.
 type Row struct {
 	Limit, Hash uint64
 	Shape       Shape
@@ -28,48 +28,52 @@ type Row struct {
 	Moments     []Moment
 }
 
-// Moment is events of a log at one time.
+// Moment is N events at time At in a sliding log.
 type Moment struct{ At, N int64 }
 
-// Held is a hold, and as how many events the row of its key counts it.
+// Held is a hold together with the number of its events that its key's row includes.
 type Held struct {
 	Record  Record
 	Charged int64
 }
 
-// Chunk is a range of a donor's table, to be merged: what each key has become there, and
-// what this node has told of it since as far as the donor knew (Own). Times are this
-// node's.
+// Chunk is a snapshot of part of a donor's table, for the caller to merge. Own lists this
+// node's logged usage that the snapshot lacks. Times are local.
+//
+// If Exact is set, Rows, Own, Holds and unflushed usage account for all local state in the
+// range and replace it, even for keys that are not in Rows. Otherwise each key keeps the higher
+// of the two counts.
 type Chunk struct {
 	Donor       uint64
-	From, To    int // chunks From … To − 1
+	From, To    int // chunks [From, To)
 	Definitions []Definition
 	Rows        []Row
 	Holds       []Held
 	Own         []Entry
-	Wall        int64 // the donor's cluster time, less our time
-	Exact       bool  // all that is here of its keys is in it, in Own, in Holds or unsent: they are to be just that, also those not in Rows
+	Wall        int64 // the donor's cluster time minus local monotonic time
+	Exact       bool
 }
 
-// move has the row's times as long before or after here as they were before or after cut.
-func (r *Row) move(cut, here int64) {
+// translate converts the row's times to our clock, given that the donor's time base corresponds
+// to our time local.
+func (r *Row) translate(base, local int64) {
 	switch r.Shape {
 	case RowBucket:
-		r.At = moved(r.At, cut, here)
+		r.At = translateTime(r.At, base, local)
 	case RowLog:
 		for i := range r.Moments {
-			r.Moments[i].At = moved(r.Moments[i].At, cut, here)
+			r.Moments[i].At = translateTime(r.Moments[i].At, base, local)
 		}
 	case RowUnknown:
 		if r.Rem == 0 {
-			r.At = moved(r.At, cut, here)
+			r.At = translateTime(r.At, base, local)
 		}
 	}
 }
 
-// What follows the head of a CHUNK: definitions, groups of rows, holds, and as what each of
-// these is charged. Rows of one limit and shape are a group; in data, a row's numbers follow
-// each other as varints, times as nanoseconds from the cut.
+// The body of a CHUNK has definitions, groups of rows, holds and each hold's Charged value. A
+// group has the rows of one limit and shape. Its data is each row's fields as varints, with
+// times in nanoseconds relative to the snapshot.
 //
 //	[[definition…], [[shape, limit, count, hashes, data]…], [record…], charges]
 const (
@@ -80,18 +84,18 @@ const (
 
 func (r *Row) sameGroup(o *Row) bool { return r.Limit == o.Limit && r.Shape == o.Shape }
 
-// encodeRows is all of it in as many bodies of at most max bytes as it needs.
-func encodeRows(cut int64, defs []Definition, rows []Row, holds []Held, max int) (bodies [][]byte) {
+// encodeRows encodes a snapshot as bodies of at most max bytes each. It sorts rows in place.
+func encodeRows(base int64, defs []Definition, rows []Row, holds []Held, max int) (bodies [][]byte) {
 	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Or(order(a.Limit, b.Limit), cmp.Compare(a.Shape, b.Shape)) })
 	for {
 		d, room := fitDefinitions(defs, max)
 		h := min(len(holds), room/(maxRecordBytes+binary.MaxVarintLen64))
 		n := fitRows(rows, room-h*(maxRecordBytes+binary.MaxVarintLen64))
-		if d == 0 && h == 0 && n == 0 { // whatever max is
+		if d == 0 && h == 0 && n == 0 { // make progress even if max is too small
 			h = min(1, len(holds))
 			n = min(1-h, len(rows))
 		}
-		bodies = append(bodies, encodeRowBody(cut, defs[:d], rows[:n], holds[:h]))
+		bodies = append(bodies, encodeRowBody(base, defs[:d], rows[:n], holds[:h]))
 		if defs, rows, holds = defs[d:], rows[n:], holds[h:]; len(defs) == 0 && len(rows) == 0 && len(holds) == 0 {
 			return bodies
 		}
@@ -110,7 +114,7 @@ func fitRows(rows []Row, room int) (n int) {
 	return n
 }
 
-// size is what a row takes at most.
+// size returns an upper bound on the row's encoded size.
 func (r *Row) size() int {
 	if r.Shape == RowBucket {
 		return 8 + 2*binary.MaxVarintLen64
@@ -118,7 +122,7 @@ func (r *Row) size() int {
 	return maxRowBytes + maxMomentBytes*len(r.Moments)
 }
 
-func encodeRowBody(cut int64, defs []Definition, rows []Row, holds []Held) []byte {
+func encodeRowBody(base int64, defs []Definition, rows []Row, holds []Held) []byte {
 	e := newEncoder(header{})
 	e.buf.Grow(64 + 24*len(rows))
 	e.array(4)
@@ -134,19 +138,19 @@ func encodeRowBody(cut int64, defs []Definition, rows []Row, holds []Held) []byt
 		for j = i + 1; j < len(rows) && rows[j].sameGroup(&rows[i]); {
 			j++
 		}
-		e.rows(cut, rows[i:j])
+		e.rows(base, rows[i:j])
 	}
 	records, charges := make([]*Record, len(holds)), []byte{}
 	for i := range holds {
 		records[i] = &holds[i].Record
 		charges = binary.AppendVarint(charges, holds[i].Charged)
 	}
-	e.records(cut, records)
+	e.records(base, records)
 	e.bin(charges)
 	return e.bytes()
 }
 
-func (e *encoder) rows(cut int64, rows []Row) {
+func (e *encoder) rows(base int64, rows []Row) {
 	e.array(5)
 	e.uint(uint64(rows[0].Shape), rows[0].Limit, uint64(len(rows)))
 	column := make([]byte, 0, 8*len(rows))
@@ -156,25 +160,25 @@ func (e *encoder) rows(cut int64, rows []Row) {
 	e.bin(column)
 	column = column[:0]
 	for i := range rows {
-		column = rows[i].append(column, cut)
+		column = rows[i].append(column, base)
 	}
 	e.bin(column)
 }
 
-func (r *Row) append(data []byte, cut int64) []byte {
+func (r *Row) append(data []byte, base int64) []byte {
 	switch r.Shape {
 	case RowBucket:
-		return binary.AppendUvarint(binary.AppendVarint(data, r.At-cut), r.Rem)
+		return binary.AppendUvarint(binary.AppendVarint(data, r.At-base), r.Rem)
 	case RowLog:
 		data = binary.AppendUvarint(data, uint64(len(r.Moments)))
 		for _, m := range r.Moments {
-			data = binary.AppendVarint(binary.AppendVarint(data, m.At-cut), m.N)
+			data = binary.AppendVarint(binary.AppendVarint(data, m.At-base), m.N)
 		}
 		return data
 	case RowUnknown:
 		at := r.At
 		if r.Rem == 0 {
-			at -= cut
+			at -= base
 		}
 		data = binary.AppendUvarint(binary.AppendVarint(data, at), r.Rem)
 	default:
@@ -186,33 +190,33 @@ func (r *Row) append(data []byte, cut int64) []byte {
 	return data
 }
 
-// minRowBytes is what a row takes at least, so that there is room for all at once.
+// minRowBytes is the minimum encoded size of a row, used to preallocate.
 const minRowBytes = 10
 
-// decodeAllRows adds what bodies hold to into, in the donor's time.
-func decodeAllRows(bodies [][]byte, cut int64, into *Chunk) error {
+// decodeAllRows appends the contents of bodies to into, in the donor's time.
+func decodeAllRows(bodies [][]byte, base int64, into *Chunk) error {
 	size := 0
 	for _, data := range bodies {
 		size += len(data)
 	}
 	into.Rows = slices.Grow(into.Rows, size/minRowBytes)
 	for _, data := range bodies {
-		if err := decodeRows(data, cut, into); err != nil {
+		if err := decodeRows(data, base, into); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func decodeRows(data []byte, cut int64, into *Chunk) error {
+func decodeRows(data []byte, base int64, into *Chunk) error {
 	into.Rows = slices.Grow(into.Rows, len(data)/minRowBytes)
 	d := newDecoder(data)
 	fields := d.array(1)
 	into.Definitions = append(into.Definitions, d.definitions()...)
 	for groups := d.array(1); groups > 0 && d.err == nil; groups-- {
-		into.Rows = d.rows(cut, into.Rows)
+		into.Rows = d.rows(base, into.Rows)
 	}
-	records := d.records(cut)
+	records := d.records(base)
 	charges := d.bin()
 	d.skip(fields - 4)
 	for _, r := range records {
@@ -227,7 +231,7 @@ func decodeRows(data []byte, cut int64, into *Chunk) error {
 	return d.err
 }
 
-func (d *decoder) rows(cut int64, rows []Row) []Row {
+func (d *decoder) rows(base int64, rows []Row) []Row {
 	fields := d.array(1)
 	shape, limit, count := d.uint(), d.uint(), d.uint()
 	hashes, data := d.hashes(count), d.bin()
@@ -238,7 +242,7 @@ func (d *decoder) rows(cut int64, rows []Row) []Row {
 	for ; len(hashes) > 0; hashes = hashes[8:] {
 		r := Row{Limit: limit, Hash: binary.LittleEndian.Uint64(hashes), Shape: Shape(shape)}
 		var ok bool
-		if data, ok = r.read(data, cut); !ok {
+		if data, ok = r.read(data, base); !ok {
 			d.fail("rows")
 			break
 		}
@@ -247,8 +251,8 @@ func (d *decoder) rows(cut int64, rows []Row) []Row {
 	return rows
 }
 
-// read is append's reverse.
-func (r *Row) read(data []byte, cut int64) (rest []byte, ok bool) {
+// read decodes what append encoded.
+func (r *Row) read(data []byte, base int64) (rest []byte, ok bool) {
 	ok = true
 	uint := func() uint64 {
 		v, n := binary.Uvarint(data)
@@ -265,7 +269,7 @@ func (r *Row) read(data []byte, cut int64) (rest []byte, ok bool) {
 	}
 	switch r.Shape {
 	case RowBucket:
-		r.At, r.Rem = int()+cut, uint()
+		r.At, r.Rem = int()+base, uint()
 		return data, ok
 	case RowLog:
 		n := uint()
@@ -274,12 +278,12 @@ func (r *Row) read(data []byte, cut int64) (rest []byte, ok bool) {
 		}
 		r.Moments = make([]Moment, n)
 		for i := range r.Moments {
-			r.Moments[i] = Moment{int() + cut, int()}
+			r.Moments[i] = Moment{int() + base, int()}
 		}
 		return data, ok
 	case RowUnknown:
 		if r.At, r.Rem = int(), uint(); r.Rem == 0 {
-			r.At += cut
+			r.At += base
 		}
 	default:
 		r.At = int()
