@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	adoptFor = 3_000_000_000 // ns for which a newcomer goes by its donor's cluster time until it knows all clocks
+	adoptFor = 3_000_000_000 // ns for which the donor's cluster time is used while some peers' clocks are unknown
 	never    = math.MinInt64 / 2
 )
 
-// tell brings cluster time up to date: this node's wall clock, drawn to the median of all
-// clocks in the cluster. While it joins that is as it was, then as the donor has it.
-func (e *Engine) tell(now int64) {
+// updateClock moves cluster time towards the median of all nodes' wall clocks. A joining node
+// leaves it unchanged until it adopts the donor's.
+func (e *Engine) updateClock(now int64) {
 	raw := e.cfg.Wall()
 	e.ledger.SetWall(raw)
 	e.walls = e.walls[:0]
@@ -27,14 +27,15 @@ func (e *Engine) tell(now int64) {
 		e.adopted = never
 	}
 	e.table.SetWall(e.clock.Offset())
-	e.at = now
+	e.clockAt = now
 }
 
-// Skew is this node's own wall clock less cluster time, in nanoseconds.
+// Skew returns this node's wall clock minus cluster time, in nanoseconds.
 func (e *Engine) Skew() int64 { return e.clock.Skew() }
 
-// over reports whether an amount's window, and the one in which it still has weight, are
-// over on every clock: nobody would charge it.
-func (e *Engine) over(a gossip.Entry) bool {
-	return a.Per != 0 && e.table.Wall(e.at)-a.Start > 3*a.Per
+// windowExpired reports whether an entry's window, and the next one in which it still has
+// weight, have ended on every node. An entry of a window shorter than the sync interval can
+// expire before it is sent.
+func (e *Engine) windowExpired(a gossip.Entry) bool {
+	return a.Per != 0 && e.table.Wall(e.clockAt)-a.Start > 3*a.Per
 }

@@ -5,7 +5,7 @@ import "container/heap"
 // end is when to look at a hold again.
 type end struct {
 	at   int64
-	hold hold
+	hold holdID
 }
 
 // ends is a heap of them, the next first.
@@ -23,6 +23,6 @@ func (h *ends) Pop() any {
 	return x
 }
 
-func (e *Engine) watch(at int64, name hold) { heap.Push(&e.ends, end{at, name}) }
+func (e *Engine) watch(at int64, name holdID) { heap.Push(&e.expiries, end{at, name}) }
 
-func (e *Engine) unwatch() hold { return heap.Pop(&e.ends).(end).hold }
+func (e *Engine) unwatch() holdID { return heap.Pop(&e.expiries).(end).hold }

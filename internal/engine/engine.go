@@ -1,10 +1,11 @@
-// Package engine joins the table and the log: what a table's takes spend becomes
-// drains and batches, and what peers' batches say is charged to the table. It starts
-// no goroutine and reads no clock, so that a Node can wrap it in both and a simulator
-// in neither.
+// Package engine connects a node's table to its replication log. It flushes local usage from
+// the table to a [gossip.Ledger], applies remote deltas to the table, and manages holds, bans,
+// state transfer and cluster time.
 //
-// An Engine is not safe for concurrent use, but for [Engine.Poke]; the table under it
-// is.
+// It starts no goroutines and reads no clock, so the same code runs in a Node and in the
+// simulator. Times are the caller's monotonic nanoseconds.
+//
+// Only [Engine.Poke] and the underlying table are safe for concurrent use.
 package engine
 
 import (
@@ -18,8 +19,8 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// Table is what an engine needs of a [table.Table]. It is an interface so that a
-// simulator can see what is drained and charged.
+// Table is the part of [table.Table] that the engine uses. It is an interface so that the
+// simulator can observe flushes and applied deltas.
 type Table interface {
 	Lookup(id uint64) *table.Limit
 	Learn(id uint64, d table.Def) (*table.Limit, error)
@@ -30,30 +31,30 @@ type Table interface {
 	SetWall(offset int64)
 	Wall(now int64) int64
 	Sweep(now int64, shards int)
-	Cut(now int64, first, last uint64, told func(l *table.Limit, hash uint64, r table.Row), emit func(l *table.Limit, s *table.Saved))
+	Cut(now int64, first, last uint64, flushed func(l *table.Limit, hash uint64, r table.Row), emit func(l *table.Limit, s *table.Saved))
 	Merge(l *table.Limit, now int64, o table.Other)
 	Nothing(l *table.Limit, hash uint64, now int64) table.Other
 	Keys(first, last uint64, emit func(l *table.Limit, hash uint64))
 	Stats() table.Stats
 }
 
-// Config says what an engine works on. Send, Redial and Note are called from within
-// the engine's methods and must not call back.
+// Config configures an [Engine]. Send, Redial and Note are called synchronously and must not
+// call back into the engine.
 type Config struct {
 	Table  Table
-	Ledger gossip.Config // Compose is filled in here unless set
-	Sync   int64         // everything spent is told after so many ns at the latest; default 100 ms
+	Ledger gossip.Config // New sets Born, Expired, Stale, Memory and, if nil, Compose
+	Sync   int64         // interval between full flushes, ns; default 100 ms
 
-	// CutKeys is about how many keys a newcomer is given at a time: what that takes holds
-	// up this node's gossip, though none of its takes. Default 16,384.
+	// CutKeys is the approximate number of keys in one snapshot step. A step delays this node's
+	// replication but not its takes. The default is 16,384.
 	CutKeys int
 
-	// Wall is what the node's wall clock shows, in ns since the Unix epoch, less the now of
-	// that moment. Windows are cut by what the cluster's clocks agree on; nil is 0.
+	// Wall returns the wall clock in Unix nanoseconds minus the monotonic time. It is this
+	// node's input to cluster time, which aligns windows. If nil, the offset is 0.
 	Wall func() int64
 
-	// Parse turns the text form of a peer's limit into a definition; one that it does
-	// not understand gives table.Unknown, whose amounts are kept until it does.
+	// Parse converts the text form of a peer's limit to a definition. For unsupported text it
+	// returns kind table.Unknown, and the limit's deltas are kept until it is defined.
 	Parse func(text string) table.Def
 
 	Send   func(gossip.Frame)
@@ -61,50 +62,50 @@ type Config struct {
 	Note   func(gossip.Note)
 }
 
-// Engine is one node's table and log at work.
+// Engine replicates one node's table.
 type Engine struct {
-	cfg    Config
-	table  Table
-	ledger *gossip.Ledger
-	nodes  int // alive, this one included
-	alive  map[uint64]bool
-	most   int   // nodes whose fresh news may still come; most ≥ nodes
-	fewer  int64 // when nodes last fell
+	cfg         Config
+	table       Table
+	ledger      *gossip.Ledger
+	nodes       int // live nodes, including this one
+	alive       map[uint64]bool
+	recentNodes int   // nodes whose recent updates may still arrive; ≥ nodes
+	shrankAt    int64 // when nodes last decreased
 
 	poked   atomic.Bool // an entry is urgent
-	pace    gossip.Pace // of drains
-	synced  int64       // when the last drain of everything was
+	pace    gossip.Pace // paces flushes
+	synced  int64       // time of the last full flush
 	entries []gossip.Entry
 
-	clock *window.Clock
-	at    int64   // when the clock was last told
-	walls []int64 // of the peers against ours; scratch
+	clock   *window.Clock
+	clockAt int64   // when updateClock last ran
+	walls   []int64 // scratch space for the peers' clock skews
 
-	longest int64 // memory of any limit
+	maxRetention int64 // longest retention of any limit
 
-	adopted int64 // when it took over the donor's cluster time, while it joins
+	adopted int64 // when the donor's cluster time was adopted, or never
 
-	holds map[hold]*held
-	local int // holds of limits that are not shared
-	ends  ends
-	keep  int64                              // ns for which holds are remembered after their end
-	bans  map[gossip.RecordKey]gossip.Record // of limits that are not shared
-	live  int                                // bans that were left when last looked for those that are over
-	texts map[uint64]gossip.Definition       // all known, this node's own before those of peers
+	holds         map[holdID]*holdState
+	localHolds    int // number of holds on unshared limits
+	expiries      ends
+	holdRetention int64                              // ns for which a hold is kept after it expires
+	localBans     map[gossip.RecordKey]gossip.Record // bans on unshared limits
+	activeBans    int                                // len(localBans) after the last cleanup
+	definitions   map[uint64]gossip.Definition       // local definitions take precedence over peers'
 
-	limit   *table.Limit // of the last charge: they come grouped
-	heard   map[uint64]*hearing
-	excess  map[uint64]*peak // by limit
-	dropped int64            // events of limits past the table's bound
-	told    map[string]bool  // faults of peers' limits and bans that were noted, by their cause
+	lastLimit *table.Limit // lookup cache; deltas arrive grouped by limit
+	usage     map[uint64]*peerUsage
+	excess    map[uint64]*peak // by limit
+	dropped   int64            // remote events dropped because there are too many limits
+	warned    map[string]bool  // causes that warnOnce has logged
 
-	differed int64 // when it was last noted that a limit differs from a peer's; 0: never
+	mismatchAt int64 // when warnMismatch last logged; 0 if never
 }
 
 // sweepShards is how many shards of the table are swept in each sync interval.
 const sweepShards = 4
 
-// New makes the engine of a node that is alone.
+// New returns an Engine with no peers.
 func New(now int64, cfg Config) *Engine {
 	if cfg.Sync <= 0 {
 		cfg.Sync = 100_000_000
@@ -116,113 +117,110 @@ func New(now int64, cfg Config) *Engine {
 		cfg.Wall = func() int64 { return 0 }
 	}
 	e := &Engine{
-		cfg: cfg, table: cfg.Table, nodes: 1, alive: make(map[uint64]bool), heard: make(map[uint64]*hearing),
-		clock: window.NewClock(cfg.Wall()), holds: make(map[hold]*held), bans: make(map[gossip.RecordKey]gossip.Record),
-		texts: make(map[uint64]gossip.Definition), excess: make(map[uint64]*peak), adopted: never, told: make(map[string]bool),
+		cfg: cfg, table: cfg.Table, nodes: 1, alive: make(map[uint64]bool), usage: make(map[uint64]*peerUsage),
+		clock: window.NewClock(cfg.Wall()), holds: make(map[holdID]*holdState), localBans: make(map[gossip.RecordKey]gossip.Record),
+		definitions: make(map[uint64]gossip.Definition), excess: make(map[uint64]*peak), adopted: never, warned: make(map[string]bool),
 	}
 	cfg.Ledger.Born = now
 	if cfg.Ledger.Compose == nil {
 		cfg.Ledger.Compose = e.compose
 	}
-	cfg.Ledger.Expired, cfg.Ledger.Stale = e.over, e.stale
-	cfg.Ledger.Memory = func() int64 { return e.longest }
+	cfg.Ledger.Expired, cfg.Ledger.Stale = e.windowExpired, e.stale
+	cfg.Ledger.Memory = func() int64 { return e.maxRetention }
 	e.ledger = gossip.New(cfg.Ledger)
-	e.keep = 2 * e.ledger.PartitionMemory()
+	e.holdRetention = 2 * e.ledger.PartitionMemory()
 	e.synced = now
-	e.tell(now)
+	e.updateClock(now)
 	return e
 }
 
-// Poke says that an entry of the table has become urgent: the next Step drains what
-// is. It reports whether nobody had said so since the last urgent drain. Safe for
-// concurrent use.
+// Poke signals that a table entry has become urgent, so that [Engine.Step] flushes it early. It
+// reports whether this is the first signal since the last flush. It is safe for concurrent use.
 func (e *Engine) Poke() bool { return !e.poked.Swap(true) }
 
-// Define announces limits of this node to its peers.
+// Define announces this node's limits to its peers.
 func (e *Engine) Define(now int64, defs ...gossip.Definition) {
 	e.ledger.Define(now, defs...)
 	for _, d := range defs {
-		e.texts[d.ID] = d
-		e.remembers(d.ID)
+		e.definitions[d.ID] = d
+		e.extendRetention(d.ID)
 	}
-	e.settle(now)
+	e.processOutput(now)
 }
 
-// Up says that a member is alive.
+// Up marks a member as alive.
 func (e *Engine) Up(now int64, peer uint64, name string) {
 	e.alive[peer] = true
 	e.ledger.Up(now, peer, name)
-	e.count(now)
+	e.countNodes(now)
 }
 
-// Down says that a member was declared dead, or has left.
+// Down marks a member as dead or departed.
 func (e *Engine) Down(now int64, peer uint64) {
 	delete(e.alive, peer)
-	delete(e.heard, peer)
+	delete(e.usage, peer)
 	e.ledger.Down(now, peer)
-	e.count(now)
+	e.countNodes(now)
 }
 
-// Open says that a fresh stream to a member is there.
-func (e *Engine) Open(now int64, peer uint64) { e.ledger.Open(now, peer); e.settle(now) }
+// Open starts a session on a newly opened stream to peer.
+func (e *Engine) Open(now int64, peer uint64) { e.ledger.Open(now, peer); e.processOutput(now) }
 
-// Closed says that the stream to a member broke.
+// Closed ends the session with peer after its stream breaks.
 func (e *Engine) Closed(peer uint64) { e.ledger.Closed(peer) }
 
-func (e *Engine) count(now int64) {
+func (e *Engine) countNodes(now int64) {
 	nodes := len(e.alive) + 1
 	if nodes < e.nodes {
-		e.fewer = now
+		e.shrankAt = now
 	}
-	e.nodes, e.most = nodes, max(e.most, nodes)
+	e.nodes, e.recentNodes = nodes, max(e.recentNodes, nodes)
 	e.table.SetNodes(e.nodes)
-	e.settle(now)
+	e.processOutput(now)
 }
 
-// Receive takes in a frame that came from a peer. The error says why a malformed one
-// was dropped.
+// Receive processes a frame from a peer. It returns an error if the frame is malformed.
 func (e *Engine) Receive(now int64, from uint64, frame []byte) error {
 	err := e.ledger.Receive(now, from, frame)
-	e.settle(now)
+	e.processOutput(now)
 	return err
 }
 
-// Step does what is due: everything unsent is drained once in a sync interval, urgent
-// entries as soon as the pace allows, and the links are served. It
-// returns the time by which it must be called again, earlier only if poked.
+// Step flushes all usage once per sync interval, flushes urgent entries as pacing allows, and
+// runs the ledger's timers. Call it again by the returned time, or after [Engine.Poke].
 func (e *Engine) Step(now int64) (next int64) {
 	switch {
 	case now-e.synced >= e.cfg.Sync:
-		e.tell(now)
+		e.updateClock(now)
 		e.expire(now)
 		e.Drain(now)
 		e.table.Sweep(now, sweepShards)
-		e.age(now)
+		e.updateLag(now)
 	case e.poked.Load() && now >= e.pace.Due(e.ledger.Gap()):
-		e.drain(now, true)
+		e.flush(now, true)
 	}
 	next = min(e.ledger.Tick(now), e.synced+e.cfg.Sync)
 	if e.poked.Load() {
 		next = min(next, e.pace.Due(e.ledger.Gap()))
 	}
-	e.settle(now)
+	e.processOutput(now)
 	return next
 }
 
-// Serve is Step without draining: what is unsent stays so.
+// Serve runs the ledger's timers like [Engine.Step], but does not flush.
 func (e *Engine) Serve(now int64) (next int64) {
 	next = e.ledger.Tick(now)
-	e.settle(now)
+	e.processOutput(now)
 	return next
 }
 
-// Drain puts everything unsent into the log now.
+// Drain flushes all unsent usage to the log.
 func (e *Engine) Drain(now int64) {
-	e.drain(now, false)
+	e.flush(now, false)
 	e.synced = now
 }
 
-func (e *Engine) drain(now int64, urgentOnly bool) {
+func (e *Engine) flush(now int64, urgentOnly bool) {
 	e.poked.Store(false)
 	e.pace.Mark(now, e.ledger.Gap())
 	e.entries = e.entries[:0]
@@ -237,21 +235,21 @@ func (e *Engine) drain(now int64, urgentOnly bool) {
 	}
 }
 
-// settle applies what peers have said, then hands out what the ledger wants sent: an
-// acknowledgement leaves after its charges are in the table.
-func (e *Engine) settle(now int64) {
+// processOutput handles the ledger's output. It applies updates before sending frames, so a
+// delta is in the table before it is acknowledged.
+func (e *Engine) processOutput(now int64) {
 	out := e.ledger.Output()
 	for _, d := range out.Definitions {
-		e.compare(now, d, e.learn(d))
+		e.warnMismatch(now, d, e.learnDefinition(d))
 	}
 	for i := range out.Chunks {
 		e.merge(now, &out.Chunks[i])
 	}
 	for i := range out.Charges {
-		e.charge(now, &out.Charges[i])
+		e.applyDelta(now, &out.Charges[i])
 	}
 	for i := range out.Records {
-		e.heed(now, out.Records[i].New)
+		e.applyRecord(now, out.Records[i].New)
 	}
 	for _, f := range out.Frames {
 		e.cfg.Send(f)
@@ -266,7 +264,7 @@ func (e *Engine) settle(now int64) {
 		for _, w := range out.Wants {
 			e.serve(now, w)
 		}
-		e.settle(now)
+		e.processOutput(now)
 	}
 }
 
@@ -275,24 +273,23 @@ const maxText = 1024
 
 var errLongText = errors.New("name or text is too long")
 
-// complain notes what is wrong with something of a peer, the first time for each cause:
-// peers repeat themselves.
-func (e *Engine) complain(peer uint64, what string, err error) {
+// warnOnce logs a problem with a peer's data once per root cause, since peers resend it.
+func (e *Engine) warnOnce(peer uint64, what string, err error) {
 	cause := err
 	for next := errors.Unwrap(cause); next != nil; next = errors.Unwrap(cause) {
 		cause = next
 	}
-	if !e.told[cause.Error()] {
-		e.told[cause.Error()] = true
+	if !e.warned[cause.Error()] {
+		e.warned[cause.Error()] = true
 		e.cfg.Note(gossip.Note{Peer: peer, Text: what + ": " + err.Error()})
 	}
 }
 
-// learn takes a peer's definition for limits that this node has none of its own for, and
-// returns what it says.
-func (e *Engine) learn(d gossip.Definition) (def table.Def) {
+// learnDefinition parses and returns a peer's definition, and adopts it unless the limit is
+// defined locally.
+func (e *Engine) learnDefinition(d gossip.Definition) (def table.Def) {
 	if len(d.Name) > maxText || len(d.Text) > maxText {
-		e.complain(0, "ignoring a limit from a peer", errLongText)
+		e.warnOnce(0, "ignoring a limit from a peer", errLongText)
 		return def
 	}
 	if d.ID != table.ID(d.Name) {
@@ -300,17 +297,17 @@ func (e *Engine) learn(d gossip.Definition) (def table.Def) {
 	}
 	def = e.cfg.Parse(d.Text)
 	if _, err := e.table.Learn(d.ID, def); err != nil {
-		e.complain(0, "ignoring limit "+d.Name+" from a peer", err)
+		e.warnOnce(0, "ignoring limit "+d.Name+" from a peer", err)
 	} else if l := e.table.Lookup(d.ID); !l.Defined() {
-		e.texts[d.ID] = d
-		e.remembers(d.ID)
+		e.definitions[d.ID] = d
+		e.extendRetention(d.ID)
 	}
-	e.limit = nil
+	e.lastLimit = nil
 	return def
 }
 
-// charge applies one entry of a peer.
-func (e *Engine) charge(now int64, c *gossip.Charge) {
+// applyDelta applies one remote delta to the table.
+func (e *Engine) applyDelta(now int64, c *gossip.Charge) {
 	l := e.limitOf(c.Limit)
 	if l == nil {
 		e.dropped = saturate.Add(e.dropped, max(c.N, 0))
@@ -318,28 +315,30 @@ func (e *Engine) charge(now int64, c *gossip.Charge) {
 	}
 	def := l.Def()
 	if l.Defined() && !def.Shared {
-		return // here each node has the whole limit
+		return // a local limit ignores peers
 	}
-	e.note(now, c)
-	e.table.Charge(l, c.Hash, now, table.Row{N: c.N, Start: c.Start, Per: c.Per}, e.debt(now, def, c.Start, c.Per))
-	e.exceeded(now, l)
+	e.recordUsage(now, c)
+	e.table.Charge(l, c.Hash, now, table.Row{N: c.N, Start: c.Start, Per: c.Per}, e.maxDebt(now, def, c.Start, c.Per))
+	e.recordExcess(now, l)
 }
 
-// debt is how far news may push a bucket below empty: if it is older than
-// bucket.FreshFor, by one burst; fresher news counts in full.
-func (e *Engine) debt(now int64, def *table.Def, start, per int64) int64 {
+// maxDebt returns how far a delta may push a bucket below empty. Recent deltas count in full.
+// One older than bucket.FreshFor causes at most one burst of debt, even if the peer was only
+// slow.
+func (e *Engine) maxDebt(now int64, def *table.Def, start, per int64) int64 {
 	switch {
 	case def.Kind != table.Bucket:
 		return 0
 	case per != 0 || now-start < bucket.FreshFor:
-		return def.Bucket.Debt(e.tellers(now))
+		return def.Bucket.Debt(e.activeNodes(now))
 	}
 	return def.Bucket.DebtStale()
 }
 
-// limitOf is the limit of an amount, unknown so far if need be; nil if there is no room.
+// limitOf returns the limit with the given ID, registering it as unknown if necessary. It
+// returns nil if there are too many limits.
 func (e *Engine) limitOf(id uint64) *table.Limit {
-	if e.limit == nil || e.limit.ID() != id {
+	if e.lastLimit == nil || e.lastLimit.ID() != id {
 		l := e.table.Lookup(id)
 		if l == nil {
 			var err error
@@ -347,22 +346,21 @@ func (e *Engine) limitOf(id uint64) *table.Limit {
 				return nil
 			}
 		}
-		e.limit = l
+		e.lastLimit = l
 	}
-	return e.limit
+	return e.lastLimit
 }
 
-// tellers is how many nodes, this one included, fresh news may be of: those who were
-// alive when it was fresh, and in any case the one that tells it. A node may be declared
-// dead, wrongly or not, with its news under way.
-func (e *Engine) tellers(now int64) int {
-	if now-e.fewer >= bucket.FreshFor {
-		e.most = e.nodes
+// activeNodes returns how many nodes, including this one, recent deltas may come from. It
+// includes nodes that just died, whose updates may be in flight, and at least one peer.
+func (e *Engine) activeNodes(now int64) int {
+	if now-e.shrankAt >= bucket.FreshFor {
+		e.recentNodes = e.nodes
 	}
-	return max(e.most, 2)
+	return max(e.recentNodes, 2)
 }
 
-// compose is what a and then b spent on one key of one limit.
+// compose combines two entries for the same key, where a precedes b.
 func (e *Engine) compose(a, b gossip.Entry) gossip.Entry {
 	if l := e.table.Lookup(a.Limit); l != nil && l.Def().Kind == table.Bucket {
 		rate := &l.Def().Bucket

@@ -22,8 +22,8 @@ func TestLimitsOfPeersAreBounded(t *testing.T) {
 		a.Define(c.now, gossip.Definition{ID: table.ID(short), Name: short, Text: "10" + long})
 	}
 	c.run(second)
-	if len(b.texts) > 0 {
-		t.Errorf("got %d texts kept", len(b.texts))
+	if len(b.definitions) > 0 {
+		t.Errorf("got %d texts kept", len(b.definitions))
 	}
 	if n := len(c.notes); n != 1 || !strings.Contains(c.notes[0], "name or text is too long") {
 		t.Errorf("got %d notes: %.300q", n, c.notes)

@@ -10,9 +10,9 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// cut takes chunks out of the table, from one on: most at most, or as many as have about
-// Config.CutKeys keys. What is unsent of them goes into the log.
-func (e *Engine) cut(now int64, from, most int, emit func(l *table.Limit, s *table.Saved)) (to int, first, last uint64) {
+// snapshot emits up to most chunks starting at from, stopping at about Config.CutKeys keys, and
+// flushes their unsent usage to the log.
+func (e *Engine) snapshot(now int64, from, most int, emit func(l *table.Limit, s *table.Saved)) (to int, first, last uint64) {
 	keys := e.table.Stats().Keys
 	to = from + min(max(e.cfg.CutKeys*gossip.Chunks/max(keys, 1), 1), most)
 	first, last = gossip.Range(from, to)
@@ -26,12 +26,11 @@ func (e *Engine) cut(now int64, from, most int, emit func(l *table.Limit, s *tab
 	return to, first, last
 }
 
-// serve gives a newcomer what it wants of the table. What is unsent of it goes into the
-// log first, in the same step.
+// serve responds to a joining node's request with a snapshot.
 func (e *Engine) serve(now int64, w gossip.Want) {
 	var rows []gossip.Row
 	var defs []gossip.Definition
-	to, first, last := e.cut(now, w.Chunk, w.Most, func(l *table.Limit, s *table.Saved) {
+	to, first, last := e.snapshot(now, w.Chunk, w.Most, func(l *table.Limit, s *table.Saved) {
 		if def := l.Def(); def.Shared || def.Kind == table.Unknown {
 			rows = append(rows, rowOf(l, s))
 		}
@@ -39,8 +38,8 @@ func (e *Engine) serve(now int64, w gossip.Want) {
 	named := make(map[uint64]bool)
 	for i := range rows {
 		if id := rows[i].Limit; !named[id] {
-			if named[id] = true; e.texts[id].ID == id {
-				defs = append(defs, e.texts[id])
+			if named[id] = true; e.definitions[id].ID == id {
+				defs = append(defs, e.definitions[id])
 			}
 		}
 	}
@@ -48,8 +47,8 @@ func (e *Engine) serve(now int64, w gossip.Want) {
 	e.ledger.Serve(now, e.table.Wall(now), w, to, defs, rows, e.holdsIn(first, last, false))
 }
 
-// holdsIn are the holds of the keys in a range, over or not, in order: all, or those of
-// limits that are shared.
+// holdsIn returns the holds on the hashes [first, last], including ended ones, sorted by ID. It
+// omits those on unshared limits unless all is set.
 func (e *Engine) holdsIn(first, last uint64, all bool) (holds []gossip.Held) {
 	for _, h := range e.holds {
 		if (all || h.shared) && h.record.Hash >= first && h.record.Hash <= last {
@@ -87,29 +86,28 @@ func rowOf(l *table.Limit, s *table.Saved) gossip.Row {
 	return r
 }
 
-// keyID is a key of a limit.
+// keyID identifies a key within a limit.
 type keyID struct{ limit, hash uint64 }
 
 func (k keyID) compare(o keyID) int {
 	return cmp.Or(cmp.Compare(k.limit, o.limit), cmp.Compare(k.hash, o.hash))
 }
 
-// merge takes over what a donor has: on top of each row comes what this node has spent and
-// the donor had not heard of.
+// merge installs a donor's chunk, adding to each row the local usage that the donor lacked.
 func (e *Engine) merge(now int64, c *gossip.Chunk) {
 	e.adopt(now, c.Wall)
 	defs := make(map[uint64]table.Def, len(c.Definitions))
 	for _, d := range c.Definitions {
-		defs[d.ID] = e.learn(d)
+		defs[d.ID] = e.learnDefinition(d)
 	}
-	m := merger{more: make(map[keyID][]table.Row), lack: make(map[keyID][]table.Row)}
+	m := merger{donorLacks: make(map[keyID][]table.Row), localLacks: make(map[keyID][]table.Row)}
 	for i := range c.Own {
 		o := &c.Own[i]
-		m.more.add(o.Limit, o.Hash, table.Row{N: o.N, Start: o.Start, Per: o.Per})
+		m.donorLacks.add(o.Limit, o.Hash, table.Row{N: o.N, Start: o.Start, Per: o.Per})
 	}
 	e.addHolds(c, &m)
 	if c.Exact {
-		e.clear(now, c, &m)
+		e.resetAbsent(now, c, &m)
 	}
 	saved := &table.Saved{}
 	for i := range c.Rows {
@@ -121,7 +119,7 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 		as := table.Def{}
 		if r.Shape != gossip.RowUnknown {
 			if as = defs[r.Limit]; as.Kind == table.Unknown {
-				as = *l.Def() // as far as anybody can tell
+				as = *l.Def() // assume that the donor's definition matches ours
 			}
 			if as.Kind != kinds[r.Shape] {
 				e.cfg.Note(gossip.Note{Peer: c.Donor, Text: "state transfer skipped a limit's counts: unsupported definition"})
@@ -133,12 +131,12 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 			saved.Log = append(saved.Log, window.Event(m))
 		}
 		id := keyID{r.Limit, r.Hash}
-		e.table.Merge(l, now, table.Other{Saved: saved, As: &as, More: m.more[id], Lack: m.lack[id], Exact: c.Exact})
+		e.table.Merge(l, now, table.Other{Saved: saved, As: &as, More: m.donorLacks[id], Lack: m.localLacks[id], Exact: c.Exact})
 	}
 }
 
-// merger is what comes on top of rows: of a donor's what it lacks, of ours what we lack.
-type merger struct{ more, lack rows }
+// merger holds the deltas to add to each side's rows before they are merged.
+type merger struct{ donorLacks, localLacks rows }
 
 type rows map[keyID][]table.Row
 
@@ -147,9 +145,9 @@ func (m rows) add(limit, hash uint64, r table.Row) {
 	m[id] = append(m[id], r)
 }
 
-// clear has the keys that a donor has no rows of count what is this node's own, be it less
-// than nothing.
-func (e *Engine) clear(now int64, c *gossip.Chunk, m *merger) {
+// resetAbsent resets keys for which the donor has no row to just the local usage that it
+// lacked, which may be negative.
+func (e *Engine) resetAbsent(now int64, c *gossip.Chunk, m *merger) {
 	given := make(map[keyID]struct{}, len(c.Rows))
 	for i := range c.Rows {
 		given[keyID{c.Rows[i].Limit, c.Rows[i].Hash}] = struct{}{}
@@ -160,12 +158,12 @@ func (e *Engine) clear(now int64, c *gossip.Chunk, m *merger) {
 		if _, ok := given[id]; !ok && (l.Def().Shared || l.Def().Kind == table.Unknown) {
 			given[id] = struct{}{}
 			o := e.table.Nothing(l, hash, now)
-			o.More, o.Exact = m.more[id], true
+			o.More, o.Exact = m.donorLacks[id], true
 			e.table.Merge(l, now, o)
 		}
 	}
 	e.table.Keys(first, last, clear)
-	for _, id := range slices.SortedFunc(maps.Keys(m.more), keyID.compare) { // also what has come to nothing here
+	for _, id := range slices.SortedFunc(maps.Keys(m.donorLacks), keyID.compare) { // includes keys with no local entry
 		if l := e.limitOf(id.limit); l != nil {
 			clear(l, id.hash)
 		}
@@ -174,7 +172,7 @@ func (e *Engine) clear(now int64, c *gossip.Chunk, m *merger) {
 
 var kinds = [...]table.Kind{gossip.RowBucket: table.Bucket, gossip.RowWindow: table.Window, gossip.RowLog: table.Log}
 
-// adopt has the node cut its windows as the donor does, from its first chunk on.
+// adopt switches to the donor's cluster time when the first chunk arrives.
 func (e *Engine) adopt(now, wall int64) {
 	if e.adopted == never {
 		e.adopted = now
@@ -183,20 +181,20 @@ func (e *Engine) adopt(now, wall int64) {
 	}
 }
 
-// addHolds takes over the donor's holds as the rows count them. What this node counts of
-// the others, or counts otherwise, comes on top; but for what the donor has a later word of,
-// where its rows stand for all that there is here.
+// addHolds adopts the donor's holds as its rows count them. Where this node counts a hold
+// differently, the difference is added to the donor's row, unless the chunk is exact and the
+// donor's version is newer.
 func (e *Engine) addHolds(c *gossip.Chunk, m *merger) {
-	counted := make(map[hold]int64, len(c.Holds))
+	counted := make(map[holdID]int64, len(c.Holds))
 	for i := range c.Holds {
 		r, n := &c.Holds[i].Record, c.Holds[i].Charged
-		name := hold{r.Maker, r.ID}
+		name := holdID{r.Maker, r.ID}
 		switch h := e.holds[name]; {
 		case h == nil:
 			if len(e.holds) < maxHolds {
-				e.remember(&held{record: *r, charged: n, shared: true})
+				e.trackHold(&holdState{record: *r, charged: n, shared: true})
 			}
-			m.lack.add(r.Limit, r.Hash, table.Row{N: n, Start: r.Start, Per: r.Per})
+			m.localLacks.add(r.Limit, r.Hash, table.Row{N: n, Start: r.Start, Per: r.Per})
 		case c.Exact && r.NewerThan(&h.record):
 			h.charged = n
 		}
@@ -206,13 +204,13 @@ func (e *Engine) addHolds(c *gossip.Chunk, m *merger) {
 	for name, h := range e.holds {
 		r := &h.record
 		if n := h.charged - counted[name]; n != 0 && h.shared && r.Hash >= first && r.Hash <= last {
-			m.more.add(r.Limit, r.Hash, table.Row{N: n, Start: r.Start, Per: r.Per})
+			m.donorLacks.add(r.Limit, r.Hash, table.Row{N: n, Start: r.Start, Per: r.Per})
 		}
 	}
 }
 
-// Joining reports whether this node does not have its peers' counts yet.
+// Joining reports whether this node is still waiting for its peers' counts.
 func (e *Engine) Joining() bool { return e.ledger.Joining() }
 
-// Missing is how many of gossip.Chunks parts of the counts it could not have in time.
+// Missing returns how many chunks were still missing if the state transfer timed out.
 func (e *Engine) Missing() int { return e.ledger.Missing() }

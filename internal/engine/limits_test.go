@@ -24,7 +24,7 @@ func TestLocalBansAreForgotten(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := len(n.bans); got > 64 {
+	if got := len(n.localBans); got > 64 {
 		t.Errorf("%d bans are kept, of which one is in force", got)
 	}
 }
@@ -50,13 +50,13 @@ func TestSumsDoNotWrap(t *testing.T) {
 	c.define(n, "api", perHour(100), "100/h")
 	n.Up(c.now, 2, "b")
 	for range 2 {
-		n.charge(c.now, &gossip.Charge{Origin: 2, Entry: gossip.Entry{Limit: 7, N: math.MaxInt64}})
-		n.charge(c.now, &gossip.Charge{Origin: 2, Entry: gossip.Entry{Limit: table.ID("api"), N: math.MaxInt64, Start: c.now}})
+		n.applyDelta(c.now, &gossip.Charge{Origin: 2, Entry: gossip.Entry{Limit: 7, N: math.MaxInt64}})
+		n.applyDelta(c.now, &gossip.Charge{Origin: 2, Entry: gossip.Entry{Limit: table.ID("api"), N: math.MaxInt64, Start: c.now}})
 	}
 	if got := n.Dropped(); got != math.MaxInt64 {
 		t.Errorf("%d events dropped", got)
 	}
-	if got := n.heard[2].limits[table.ID("api")].current; got != math.MaxInt64 {
+	if got := n.usage[2].limits[table.ID("api")].current; got != math.MaxInt64 {
 		t.Errorf("heard of %d events", got)
 	}
 	if got := n.compose(gossip.Entry{Limit: 7, N: math.MinInt64}, gossip.Entry{Limit: 7, N: -1}).N; got != math.MinInt64 {
@@ -109,7 +109,7 @@ func TestLocalHoldsHaveTheirRoom(t *testing.T) {
 	if err := n.Settle(c.now, n.cfg.Ledger.Incarnation, 0, 0); err != nil {
 		t.Errorf("settling one: %v", err)
 	}
-	c.now = until + n.keep + second
+	c.now = until + n.holdRetention + second
 	n.Step(c.now)
 	until = c.now + second
 	if err := hold(0); err != nil {

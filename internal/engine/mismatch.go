@@ -7,20 +7,21 @@ import (
 	"github.com/stint-go/stint/internal/table"
 )
 
-// differsEvery is how often, in ns, an operator hears that limits differ: in a roll-out many do.
-const differsEvery = 60_000_000_000
+// mismatchLogInterval is the minimum time in ns between mismatch warnings, of which a rollout
+// can cause many.
+const mismatchLogInterval = 60_000_000_000
 
-// compare notes that a peer has another limit of the same name: for a while in a roll-out, else
-// by mistake.
-func (e *Engine) compare(now int64, d gossip.Definition, def table.Def) {
+// warnMismatch logs that a peer defines a limit differently. That is expected only during a
+// rollout.
+func (e *Engine) warnMismatch(now int64, d gossip.Definition, def table.Def) {
 	l := e.table.Lookup(d.ID)
 	if def.Kind == table.Unknown || l == nil || !l.Defined() || !l.Def().Shared {
 		return
 	}
-	own := e.texts[d.ID].Text
-	if d.Text == own || def == *l.Def() || e.differed != 0 && now-e.differed < differsEvery {
+	own := e.definitions[d.ID].Text
+	if d.Text == own || def == *l.Def() || e.mismatchAt != 0 && now-e.mismatchAt < mismatchLogInterval {
 		return
 	}
-	e.differed = now
+	e.mismatchAt = now
 	e.cfg.Note(gossip.Note{Text: fmt.Sprintf("limit %s is %s here and %s at a peer: each node enforces its own definition", d.Name, own, d.Text)})
 }

@@ -8,31 +8,30 @@ import (
 	"github.com/stint-go/stint/internal/table"
 )
 
-// hearing is what one peer has told us of.
-type hearing struct {
-	age    int64 // of its news at worst, with the gap between two batches; ns
-	limits map[uint64]*spending
+// peerUsage tracks the deltas received from one peer.
+type peerUsage struct {
+	lag    int64 // maximum replication lag plus the batch interval, ns
+	limits map[uint64]*usagePeak
 }
 
-// spending is the most events that a peer told us of, under one limit, in any stretch
-// as long as its news is old: what it may have spent unheard. Events are counted in
-// stretches that start at least that far apart, so that two neighbours cover any other
-// of that length.
-type spending struct {
+// usagePeak estimates a peer's unreplicated usage of one limit as the most events it reported
+// in any period as long as its lag. Events are counted in intervals at least that long, so any
+// such period lies within two adjacent intervals.
+type usagePeak struct {
 	since           int64
-	current, before int64 // events of this stretch, and of its neighbour
-	peak                  // of two neighbours
+	current, before int64 // events in this interval and the previous one
+	peak                  // of current + before
 }
 
 // peak is the most of the last 10 to 20 s: of these 10 s, and of the 10 s before.
 type peak struct{ turnedAt, most, mostBefore int64 }
 
 const (
-	second   = 1_000_000_000
-	patience = second / 2 // with a sign of life that is late
+	second       = 1_000_000_000
+	overdueGrace = second / 2 // how late a keepalive may be before Bound assumes the worst
 )
 
-func (s *spending) add(now, n, length int64) {
+func (s *usagePeak) add(now, n, length int64) {
 	switch past := now - s.since; {
 	case past >= 2*length:
 		s.since, s.current, s.before = now, 0, 0
@@ -63,40 +62,40 @@ func (p *peak) of(now int64) int64 {
 	return max(p.most, p.mostBefore)
 }
 
-func (e *Engine) note(now int64, c *gossip.Charge) {
+func (e *Engine) recordUsage(now int64, c *gossip.Charge) {
 	if !e.alive[c.Origin] {
-		return // its last words; nothing would forget them
+		return // nothing would delete a dead peer's entry
 	}
-	h := e.heard[c.Origin]
+	h := e.usage[c.Origin]
 	if h == nil {
-		h = &hearing{limits: make(map[uint64]*spending)}
-		e.heard[c.Origin] = h
+		h = &peerUsage{limits: make(map[uint64]*usagePeak)}
+		e.usage[c.Origin] = h
 	}
 	s := h.limits[c.Limit]
 	if s == nil {
-		s = &spending{since: now, peak: peak{turnedAt: now}}
+		s = &usagePeak{since: now, peak: peak{turnedAt: now}}
 		h.limits[c.Limit] = s
 	}
-	s.add(now, max(c.N, 0), max(h.age, e.ledger.Gap()))
+	s.add(now, max(c.N, 0), max(h.lag, e.ledger.Gap()))
 }
 
-// age brings up to date how old the peers' news is.
-func (e *Engine) age(now int64) {
+// updateLag refreshes each peer's replication lag.
+func (e *Engine) updateLag(now int64) {
 	for _, s := range e.ledger.Links(now) {
-		if h := e.heard[s.Peer]; h != nil {
-			h.age = s.LagMax + e.ledger.Gap()
+		if h := e.usage[s.Peer]; h != nil {
+			h.lag = s.LagMax + e.ledger.Gap()
 		}
 	}
 }
 
-// Bound is promise 3 with measured figures: by how many events any one key of a limit
-// may now stand above burst + rate·t, because of what the peers in touch have spent
-// and this node has not heard. For each peer that is what it may hold unsent, θ − 1,
-// and what it spends while its news is under way: the most that it told of in any
-// stretch as long as the worst age of its news, over the last 10 to 20 s, but never more
-// than the limit lets one node spend in that time, which is what counts of one whose news
-// is overdue. A burst that strikes all nodes at one instant is known, and counts, once
-// they have told of it.
+// Bound returns the overshoot bound from current measurements: by how many events any key of l
+// may exceed burst + rate·t because of live peers' unreplicated usage.
+//
+// Each peer contributes the θ − 1 events that it may leave unflushed, where θ is the urgency
+// threshold, plus its usage in flight (see usagePeak) at its highest in the last 10 to 20 s.
+// The contribution is capped at what the limit allows one node during its lag, and an overdue
+// peer contributes the cap. A simultaneous burst on all nodes is included only once it has been
+// replicated.
 func (e *Engine) Bound(now int64, l *table.Limit) float64 {
 	burst, rate := e.capacity(now, l.Def())
 	if burst == 0 || !l.Def().Shared {
@@ -108,12 +107,12 @@ func (e *Engine) Bound(now int64, l *table.Limit) float64 {
 		if !s.Alive {
 			continue
 		}
-		age := float64(s.LagMax+e.ledger.Gap()) / second
-		spent, most := 0.0, burst+rate*age
-		if h := e.heard[s.Peer]; h != nil && h.limits[l.ID()] != nil {
+		lag := float64(s.LagMax+e.ledger.Gap()) / second
+		spent, most := 0.0, burst+rate*lag
+		if h := e.usage[s.Peer]; h != nil && h.limits[l.ID()] != nil {
 			spent = float64(h.limits[l.ID()].of(now))
 		}
-		if s.Overdue > patience {
+		if s.Overdue > overdueGrace {
 			spent = most
 		}
 		sum += min(theta-1+spent, most)
@@ -121,8 +120,8 @@ func (e *Engine) Bound(now int64, l *table.Limit) float64 {
 	return math.Ceil(sum)
 }
 
-// exceeded notes by how much charges have left keys of a limit beyond it.
-func (e *Engine) exceeded(now int64, l *table.Limit) {
+// recordExcess samples how far remote deltas have pushed keys beyond l.
+func (e *Engine) recordExcess(now int64, l *table.Limit) {
 	n := l.Exceeded()
 	if n == 0 {
 		return
@@ -135,8 +134,8 @@ func (e *Engine) exceeded(now int64, l *table.Limit) {
 	p.see(now, n)
 }
 
-// Excess is by how many events the key of a limit that others and this node have together
-// overspent most stood beyond it, in the last 10 to 20 s, as far as this node has heard.
+// Excess returns the largest overshoot, in events, that this node observed for any key of l in
+// the last 10 to 20 s.
 func (e *Engine) Excess(now int64, l *table.Limit) int64 {
 	if p := e.excess[l.ID()]; p != nil {
 		return p.of(now)
@@ -144,8 +143,7 @@ func (e *Engine) Excess(now int64, l *table.Limit) int64 {
 	return 0
 }
 
-// capacity is how much a key of a limit can have at once, and how much comes back in a
-// second; nothing of a limit that does not count.
+// capacity returns a limit's burst and rate per second, or zeros if it does not count events.
 func (e *Engine) capacity(now int64, d *table.Def) (burst, rate float64) {
 	switch d.Kind {
 	case table.Bucket:
@@ -159,46 +157,46 @@ func (e *Engine) capacity(now int64, d *table.Def) (burst, rate float64) {
 	return 0, 0
 }
 
-// Links is what is known of each peer.
+// Links returns replication statistics for each peer.
 func (e *Engine) Links(now int64) []gossip.LinkStats { return e.ledger.Links(now) }
 
-// Lost is how many drains of peers could no longer be had when they were due.
+// Lost returns how many of its peers' log records this node missed. See [gossip.Ledger.Lost].
 func (e *Engine) Lost() int64 { return int64(e.ledger.Lost()) }
 
-// Forgiven is how many events of this node peers that were away too long are not told.
+// Forgiven returns how many local events were discarded before reaching long-dead peers.
 func (e *Engine) Forgiven() int64 { return e.ledger.Forgiven() }
 
-// Dropped is how many events of peers fell to limits past the table's bound.
+// Dropped returns how many remote events were dropped because there were too many limits.
 func (e *Engine) Dropped() int64 { return e.dropped }
 
-// RecordsDropped is how many holds and bans of peers found no room.
+// RecordsDropped returns how many holds and bans from peers were dropped for lack of capacity.
 func (e *Engine) RecordsDropped() int64 { return int64(e.ledger.RecordsDropped()) }
 
-// LogSize is the entries that are kept for peers which have not acknowledged them, and
-// about the bytes that takes.
+// LogSize returns the number of entries in the replication log and its approximate memory use.
 func (e *Engine) LogSize() (entries, bytes int) { return e.ledger.Size() }
 
-// Gap is for how long urgent news may wait to leave, in nanoseconds: see gossip.Pace.
+// Gap returns the batch interval in nanoseconds. See [gossip.Pace].
 func (e *Engine) Gap() int64 { return e.ledger.Gap() }
 
-// Nodes is how many are alive, this one included.
+// Nodes returns the number of live nodes, including this one.
 func (e *Engine) Nodes() int { return e.nodes }
 
-// Took says that what came at a time read d ns ago is charged now.
+// Took records that a frame was applied d ns after its receive time. See [gossip.Ledger.Took].
 func (e *Engine) Took(now, d int64) { e.ledger.Took(now, d) }
 
-// Heard reports whether every living peer has begun to tell this node its log, or could have for
-// long enough.
+// Heard reports whether the live peers have established their sessions. See
+// [gossip.Ledger.Heard].
 func (e *Engine) Heard(now int64) bool { return e.ledger.Heard(now) }
 
-// Quiet reports whether every living peer has acknowledged all this node has spent.
+// Quiet reports whether every live peer has acknowledged the whole log.
 func (e *Engine) Quiet() bool { return e.ledger.Quiet() }
 
-// Ledger is the log itself, for tests.
+// Ledger returns the underlying ledger. Only tests and the simulator use it.
 func (e *Engine) Ledger() *gossip.Ledger { return e.ledger }
 
-// Goodbye frees this node's cursors at its peers. Nothing more is received after it.
+// Goodbye announces a graceful leave. Peers drop their cursors for this node and stop sending
+// to it.
 func (e *Engine) Goodbye(now int64) {
 	e.ledger.Goodbye()
-	e.settle(now)
+	e.processOutput(now)
 }

@@ -89,7 +89,7 @@ func TestSpendingCoversEveryStretch(t *testing.T) {
 	const length = 10
 	for pause := int64(0); pause < 40; pause++ {
 		for split := int64(0); split <= length; split++ {
-			s := &spending{}
+			s := &usagePeak{}
 			s.add(0, 1, length)
 			s.add(pause, 50, length)
 			s.add(pause+split, 50, length)
@@ -98,7 +98,7 @@ func TestSpendingCoversEveryStretch(t *testing.T) {
 			}
 		}
 	}
-	s := &spending{}
+	s := &usagePeak{}
 	for i := range int64(1000) {
 		s.add(i, 1, length)
 	}

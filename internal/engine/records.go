@@ -9,40 +9,40 @@ import (
 )
 
 var (
-	// ErrNoHold means that a hold is unknown: settled before, or forgotten.
+	// ErrNoHold means that a hold is unknown, already settled or no longer retained.
 	ErrNoHold = errors.New("no such hold: already settled or released, or expired too long ago")
-	// ErrTooManyHolds means that no more holds and bans can be kept.
+	// ErrTooManyHolds means that the maximum number of holds and bans has been reached.
 	ErrTooManyHolds = errors.New("too many holds and bans: settle holds or use a shorter TTL")
 )
 
-// maxLocal bounds the holds of limits that are not shared, and maxHolds all: more than a
-// donor has that keeps to its own bounds.
+// maxLocal limits the holds on unshared limits. maxHolds limits the total during a state
+// transfer, and is more than a correct donor sends.
 const (
 	maxLocal = 100_000
 	maxHolds = 2 * maxLocal
 )
 
-// hold names a hold in the cluster.
-type hold struct{ maker, id uint64 }
+// holdID identifies a hold across the cluster.
+type holdID struct{ maker, id uint64 }
 
-// held is a hold as this node has applied it. An open one counts as what it holds until
-// it expires, then as nothing; a settled one as what was spent, also if it had expired.
-type held struct {
+// holdState is a hold as applied to the table. An open hold counts in full until it expires,
+// and then as zero. A settled hold counts as its actual usage, even if it had expired.
+type holdState struct {
 	record  gossip.Record
-	charged int64 // events of it that the table counts now
+	charged int64 // events that the table currently counts
 	shared  bool
 }
 
-// due is what the hold counts as at now.
-func (h *held) due(now int64) int64 {
+// due returns how many events the hold should count as at now.
+func (h *holdState) due(now int64) int64 {
 	if h.record.Open && now >= h.record.Until {
 		return 0
 	}
 	return h.record.N
 }
 
-// Hold makes a hold of n events, already taken by table.Hold where mark says, that
-// expires at until. If it cannot be kept, the events are given back.
+// Hold registers a hold of n events that expires at until. The caller has already consumed them
+// with table.Hold, which returned mark. On error the events are refunded.
 func (e *Engine) Hold(now int64, l *table.Limit, hash uint64, n int64, mark table.Row, until int64) (maker, id uint64, err error) {
 	maker, id = e.cfg.Ledger.Incarnation, e.cfg.Ledger.Rand()
 	if err := e.HoldNamed(now, l, hash, id, n, mark, until); err != nil {
@@ -51,33 +51,34 @@ func (e *Engine) Hold(now int64, l *table.Limit, hash uint64, n int64, mark tabl
 	return maker, id, nil
 }
 
-// HoldNamed is Hold under an id that the caller has drawn at random.
+// HoldNamed is like [Engine.Hold] with a random id chosen by the caller.
 func (e *Engine) HoldNamed(now int64, l *table.Limit, hash, id uint64, n int64, mark table.Row, until int64) error {
 	r := gossip.Record{
 		Kind: gossip.RecordHold, Limit: l.ID(), Hash: hash, Maker: e.cfg.Ledger.Incarnation, ID: id,
 		Open: true, N: n, Start: mark.Start, Per: mark.Per, Until: until,
 	}
-	h := &held{record: r, charged: n, shared: l.Def().Shared}
-	if !h.shared && e.local >= maxLocal || !e.put(now, h, r) {
+	h := &holdState{record: r, charged: n, shared: l.Def().Shared}
+	if !h.shared && e.localHolds >= maxLocal || !e.put(now, h, r) {
 		mark.N = -n
 		e.table.Charge(l, hash, now, mark, 0)
 		return ErrTooManyHolds
 	}
-	e.remember(h)
-	e.settle(now)
+	e.trackHold(h)
+	e.processOutput(now)
 	return nil
 }
 
-// HeldBy is the limit of a hold that this node knows, settled or not; 0 of no other.
+// HeldBy returns the ID of the limit of an open or settled hold, or 0 if the hold is unknown.
 func (e *Engine) HeldBy(maker, id uint64) (limit uint64) {
-	if h := e.holds[hold{maker, id}]; h != nil {
+	if h := e.holds[holdID{maker, id}]; h != nil {
 		return h.record.Limit
 	}
 	return 0
 }
 
-// put tells the peers of a hold, if its limit is shared.
-func (e *Engine) put(now int64, h *held, r gossip.Record) bool {
+// put updates h's record and, if its limit is shared, replicates it. It reports whether it
+// succeeded.
+func (e *Engine) put(now int64, h *holdState, r gossip.Record) bool {
 	if h.shared {
 		if !e.ledger.Put(now, r) {
 			return false
@@ -88,10 +89,11 @@ func (e *Engine) put(now int64, h *held, r gossip.Record) bool {
 	return true
 }
 
-// Settle ends a hold: actual is what was spent of it, or beyond it. A hold that has
-// expired can still be settled for a while: what was spent, was.
+// Settle ends a hold with its actual usage, which may exceed the amount held. An expired hold
+// can still be settled for twice PartitionMemory. Its events were available to others
+// meanwhile, so this may cause debt.
 func (e *Engine) Settle(now int64, maker, id uint64, actual int64) error {
-	h := e.holds[hold{maker, id}]
+	h := e.holds[holdID{maker, id}]
 	if h == nil || !h.record.Open {
 		return ErrNoHold
 	}
@@ -100,13 +102,13 @@ func (e *Engine) Settle(now int64, maker, id uint64, actual int64) error {
 	if !e.put(now, h, r) {
 		return ErrTooManyHolds
 	}
-	e.weigh(now, h)
-	e.settle(now)
+	e.reconcileHold(now, h)
+	e.processOutput(now)
 	return nil
 }
 
-// weigh makes the table count a hold as what is due.
-func (e *Engine) weigh(now int64, h *held) {
+// reconcileHold adjusts the table so that it counts h.due(now) events for h.
+func (e *Engine) reconcileHold(now int64, h *holdState) {
 	r := &h.record
 	delta := h.due(now) - h.charged
 	h.charged += delta
@@ -114,51 +116,51 @@ func (e *Engine) weigh(now int64, h *held) {
 	if delta == 0 || l == nil {
 		return
 	}
-	e.table.Charge(l, r.Hash, now, table.Row{N: delta, Start: r.Start, Per: r.Per}, e.debt(now, l.Def(), r.Start, r.Per))
-	e.exceeded(now, l)
+	e.table.Charge(l, r.Hash, now, table.Row{N: delta, Start: r.Start, Per: r.Per}, e.maxDebt(now, l.Def(), r.Start, r.Per))
+	e.recordExcess(now, l)
 	if r.Writer != e.cfg.Ledger.Incarnation {
-		e.note(now, &gossip.Charge{Origin: r.Writer, Entry: gossip.Entry{Limit: r.Limit, Hash: r.Hash, N: delta}})
+		e.recordUsage(now, &gossip.Charge{Origin: r.Writer, Entry: gossip.Entry{Limit: r.Limit, Hash: r.Hash, N: delta}})
 	}
 }
 
-// remember keeps a hold and looks at it again when it expires.
-func (e *Engine) remember(h *held) {
-	e.holds[hold{h.record.Maker, h.record.ID}] = h
+// trackHold stores a hold and schedules its expiry.
+func (e *Engine) trackHold(h *holdState) {
+	e.holds[holdID{h.record.Maker, h.record.ID}] = h
 	if !h.shared {
-		e.local++
+		e.localHolds++
 	}
-	e.watch(h.record.Until, hold{h.record.Maker, h.record.ID})
+	e.watch(h.record.Until, holdID{h.record.Maker, h.record.ID})
 }
 
-// expire applies what has come to its end.
+// expire refunds expired holds and deletes those past their retention.
 func (e *Engine) expire(now int64) {
-	for len(e.ends) > 0 && e.ends[0].at <= now {
+	for len(e.expiries) > 0 && e.expiries[0].at <= now {
 		name := e.unwatch()
 		h := e.holds[name]
 		if h == nil {
 			continue
 		}
-		e.weigh(now, h)
-		if forget := h.record.Until + e.keep; forget > now {
+		e.reconcileHold(now, h)
+		if forget := h.record.Until + e.holdRetention; forget > now {
 			e.watch(forget, name)
 		} else {
 			delete(e.holds, name)
 			if !h.shared {
-				e.local--
+				e.localHolds--
 			}
 		}
 	}
 }
 
-// Ban refuses everything asked of a key until a time, and has the peers do so if the
-// limit is shared; a time that is over lifts the ban. label is for people.
+// Ban denies all takes of a key until the given time, on every node if the limit is shared. A
+// time that has passed lifts the ban. label is the key's readable form.
 func (e *Engine) Ban(now int64, l *table.Limit, hash uint64, label string, until int64) error {
 	if err := e.table.Ban(l, hash, now, until); err != nil {
 		return err
 	}
 	r := gossip.Record{Kind: gossip.RecordBan, Limit: l.ID(), Hash: hash, Open: until > now, Until: until, Label: label}
 	if !l.Def().Shared {
-		e.banHere(now, r)
+		e.storeLocalBan(now, r)
 		return nil
 	}
 	if old, known := e.ledger.Record(r.Key()); !r.Open {
@@ -171,32 +173,32 @@ func (e *Engine) Ban(now int64, l *table.Limit, hash uint64, label string, until
 		_ = e.table.Ban(l, hash, now, now)
 		return ErrTooManyHolds
 	}
-	e.settle(now)
+	e.processOutput(now)
 	return nil
 }
 
-// banHere keeps a ban that concerns no peer, for [Engine.Bans]. Before there are twice as
-// many as were in force, those that are over go.
-func (e *Engine) banHere(now int64, r gossip.Record) {
-	if len(e.bans) >= 2*max(e.live, 16) {
-		maps.DeleteFunc(e.bans, func(_ gossip.RecordKey, r gossip.Record) bool { return r.Until <= now })
-		e.live = len(e.bans)
+// storeLocalBan stores a ban on an unshared limit for [Engine.Bans]. Expired bans are removed
+// whenever the map has doubled.
+func (e *Engine) storeLocalBan(now int64, r gossip.Record) {
+	if len(e.localBans) >= 2*max(e.activeBans, 16) {
+		maps.DeleteFunc(e.localBans, func(_ gossip.RecordKey, r gossip.Record) bool { return r.Until <= now })
+		e.activeBans = len(e.localBans)
 	}
-	if delete(e.bans, r.Key()); r.Open {
-		e.bans[r.Key()] = r
+	if delete(e.localBans, r.Key()); r.Open {
+		e.localBans[r.Key()] = r
 	}
 }
 
-// Bans are the bans in force, in no order.
+// Bans returns the active bans in no particular order.
 func (e *Engine) Bans(now int64) (bans []gossip.Record) {
 	for _, r := range e.ledger.Records(gossip.RecordBan) {
 		if r.Open && r.Until > now {
 			bans = append(bans, r)
 		}
 	}
-	for key, r := range e.bans {
+	for key, r := range e.localBans {
 		if r.Until <= now {
-			delete(e.bans, key)
+			delete(e.localBans, key)
 			continue
 		}
 		bans = append(bans, r)
@@ -204,7 +206,7 @@ func (e *Engine) Bans(now int64) (bans []gossip.Record) {
 	return bans
 }
 
-// Holds are the open holds, in no order.
+// Holds returns the open holds in no particular order.
 func (e *Engine) Holds(now int64) (open []gossip.Record) {
 	for _, h := range e.holds {
 		if h.record.Open && h.record.Until > now {
@@ -214,8 +216,8 @@ func (e *Engine) Holds(now int64) (open []gossip.Record) {
 	return open
 }
 
-// heed applies a record of a peer.
-func (e *Engine) heed(now int64, r gossip.Record) {
+// applyRecord applies a hold or ban from a peer.
+func (e *Engine) applyRecord(now int64, r gossip.Record) {
 	l := e.limitOf(r.Limit)
 	if l == nil || l.Defined() && !l.Def().Shared {
 		return
@@ -227,15 +229,15 @@ func (e *Engine) heed(now int64, r gossip.Record) {
 			until = now
 		}
 		if err := e.table.Ban(l, r.Hash, now, until); err != nil {
-			e.complain(r.Writer, "cannot apply a ban from a peer", err)
+			e.warnOnce(r.Writer, "cannot apply a ban from a peer", err)
 		}
 	case gossip.RecordHold:
-		h := e.holds[hold{r.Maker, r.ID}]
+		h := e.holds[holdID{r.Maker, r.ID}]
 		if h == nil {
-			h = &held{shared: true, record: r}
-			e.remember(h)
+			h = &holdState{shared: true, record: r}
+			e.trackHold(h)
 		}
 		h.record = r
-		e.weigh(now, h)
+		e.reconcileHold(now, h)
 	}
 }

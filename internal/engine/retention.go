@@ -5,15 +5,15 @@ import (
 	"github.com/stint-go/stint/internal/table"
 )
 
-// memory is how long what is spent under a limit may matter to a peer that is away: until
-// its window is over, or what it did to a bucket has come back twice: once for the events,
-// once for the debt that late news may leave.
-func memory(d *table.Def) int64 {
+// retention returns how long usage of a limit stays relevant to an unreachable peer: until its
+// window ends, or until a bucket has refilled twice, once for the events and once for the debt
+// that late deltas can cause.
+func retention(d *table.Def) int64 {
 	switch {
 	case !d.Shared:
 		return 0
 	case d.Kind == table.Bucket:
-		return 2 * d.Bucket.DebtStale() // of at most 2^61 ns
+		return 2 * d.Bucket.DebtStale() // cannot overflow: DebtStale is at most 2^61 ns
 	case d.Kind == table.Window:
 		return d.Window.Memory()
 	case d.Kind == table.Log:
@@ -22,16 +22,16 @@ func memory(d *table.Def) int64 {
 	return 0
 }
 
-// remembers notes that a limit is in use. One that was stays so: it may have been
-// lengthened or be another at a peer.
-func (e *Engine) remembers(id uint64) {
+// extendRetention raises maxRetention to cover a limit. It never lowers it, because a peer may
+// define the limit differently.
+func (e *Engine) extendRetention(id uint64) {
 	if l := e.table.Lookup(id); l != nil {
-		e.longest = max(e.longest, memory(l.Def()))
+		e.maxRetention = max(e.maxRetention, retention(l.Def()))
 	}
 }
 
-// stale reports whether an amount is so old that a peer which was away all the time can do
-// without it. Amounts of windows expire instead.
+// stale reports whether an entry is too old to matter to a returning peer. Window entries
+// expire instead.
 func (e *Engine) stale(a gossip.Entry) bool {
 	l := e.table.Lookup(a.Limit)
 	if l == nil || a.Per != 0 {
@@ -45,5 +45,5 @@ func (e *Engine) stale(a gossip.Entry) bool {
 	default:
 		return false
 	}
-	return e.at-last > memory(l.Def())
+	return e.clockAt-last > retention(l.Def())
 }

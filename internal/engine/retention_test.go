@@ -30,11 +30,11 @@ func TestMemory(t *testing.T) {
 		"not a shared": {table.Def{Kind: table.Unknown}, 0},
 	} {
 		test.def.Shared = name != "not a shared"
-		if got := memory(&test.def); got < test.want-test.want/1000 || got > test.want {
+		if got := retention(&test.def); got < test.want-test.want/1000 || got > test.want {
 			t.Errorf("%s: got %d, want %d", name, got, test.want)
 		}
 		test.def.Shared = false
-		if got := memory(&test.def); got != 0 {
+		if got := retention(&test.def); got != 0 {
 			t.Errorf("%s, not shared: got %d, want 0", name, got)
 		}
 	}
@@ -55,10 +55,10 @@ func TestStale(t *testing.T) {
 		}
 		e.Define(0, gossip.Definition{ID: table.ID(name), Name: name})
 	}
-	if e.longest != 60*second {
-		t.Errorf("got a memory of %d for all limits, want 60 s", e.longest)
+	if e.maxRetention != 60*second {
+		t.Errorf("got a memory of %d for all limits, want 60 s", e.maxRetention)
 	}
-	e.at = 100 * second
+	e.clockAt = 100 * second
 	for _, test := range []struct {
 		limit string
 		entry gossip.Entry

@@ -5,32 +5,32 @@ import (
 	"github.com/stint-go/stint/internal/table"
 )
 
-// Part is some chunks of a node's table, as a state file keeps them: whose news is in
-// them, and what of their keys is held.
+// Part describes a range of chunks in a state file: how much of each log they include, and the
+// holds on their keys.
 type Part struct {
-	From, To int // chunks From … To − 1
+	From, To int // chunks [From, To)
 	Vector   []gossip.Known
-	Holds    []gossip.Held // over or not, also of limits that are not shared
+	Holds    []gossip.Held // includes ended holds and those on unshared limits
 }
 
-// Save cuts chunks of the table from one on, as many as can be had at once. What is unsent
-// of them goes into the log in the same step. What emit is given is valid until it returns.
+// Save snapshots as many chunks as fit in one step, starting at from. It flushes their unsent
+// usage in the same step, ahead of the next sync. emit must not retain s.
 func (e *Engine) Save(now int64, from int, emit func(l *table.Limit, s *table.Saved)) Part {
-	to, first, last := e.cut(now, from, e.ledger.Alike(from), emit)
+	to, first, last := e.snapshot(now, from, e.ledger.Alike(from), emit)
 	return Part{From: from, To: to, Vector: e.ledger.Vector(now, from), Holds: e.holdsIn(first, last, true)}
 }
 
-// SavedBans are the bans to be saved, lifted ones too, for peers may not know yet; in no
-// order.
+// SavedBans returns the bans to persist, in no particular order. It includes lifted bans,
+// because peers may not have received that update.
 func (e *Engine) SavedBans() []gossip.Record {
 	bans := e.ledger.Records(gossip.RecordBan)
-	for _, r := range e.bans {
+	for _, r := range e.localBans {
 		bans = append(bans, r)
 	}
 	return bans
 }
 
-// Life is until when a record of this node matters to anyone.
+// Life returns the [gossip.Record.Life] of the newest known version of r.
 func (e *Engine) Life(r *gossip.Record) int64 {
 	if known, ok := e.ledger.Record(r.Key()); ok {
 		return known.Life()
@@ -38,24 +38,24 @@ func (e *Engine) Life(r *gossip.Record) int64 {
 	return r.Life()
 }
 
-// Definition is what this node knows of a limit that is shared.
+// Definition returns the definition of a shared limit.
 func (e *Engine) Definition(id uint64) (d gossip.Definition, ok bool) {
-	d, ok = e.texts[id]
+	d, ok = e.definitions[id]
 	return d, ok
 }
 
-// Remember takes over the definition of a shared limit from before a restart, to tell it
-// newcomers. The table has learned it.
-func (e *Engine) Remember(d gossip.Definition) { e.texts[d.ID] = d }
+// Remember restores a shared limit's definition so that it can be sent to joining nodes. The
+// table must already have the limit.
+func (e *Engine) Remember(d gossip.Definition) { e.definitions[d.ID] = d }
 
-// Know says, before the first Up, whose news is in what was restored of some chunks: see
-// [gossip.Ledger.Know].
+// Know declares how much of each log the restored chunks include. Call it before the first
+// [Engine.Up]. See [gossip.Ledger.Know].
 func (e *Engine) Know(now, written int64, p Part) {
 	e.ledger.Know(now, written, p.From, p.To, p.Vector)
 }
 
-// Recall takes over a hold or a ban from before a restart, with its life. charged is what
-// has been restored of a hold; one that is over by now comes off with the next Step.
+// Recall restores a hold or ban from a state file. charged is how many of a hold's events the
+// restored row includes. A hold that has since expired is refunded at the next sync.
 func (e *Engine) Recall(now int64, r gossip.Record, charged, life int64) error {
 	l := e.limitOf(r.Limit)
 	if l == nil {
@@ -67,15 +67,15 @@ func (e *Engine) Recall(now int64, r gossip.Record, charged, life int64) error {
 		case shared && !e.ledger.Recall(now, r, life), !open:
 			return nil
 		case !shared:
-			e.banHere(now, r)
+			e.storeLocalBan(now, r)
 		}
 		return e.table.Ban(l, r.Hash, now, r.Until)
 	}
-	h := &held{record: r, charged: charged, shared: shared}
+	h := &holdState{record: r, charged: charged, shared: shared}
 	if shared && !e.ledger.Recall(now, r, life) {
-		e.weigh(now, h) // so long over that nobody speaks of it any more
+		e.reconcileHold(now, h) // too old to be replicated
 		return nil
 	}
-	e.remember(h)
+	e.trackHold(h)
 	return nil
 }

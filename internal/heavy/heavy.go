@@ -1,19 +1,18 @@
-// Package heavy finds, in a stream of events of many keys, the keys that have most, in
-// bounded memory, and says how far off it may be.
+// Package heavy finds the most frequent keys (heavy hitters) in a stream of events, in bounded
+// memory and with an error estimate.
 //
-// A [Sketch] keeps a fixed number of counters by the rule of Space-Saving: a key without a
-// counter takes the least one, together with what that had counted, for as much may have been
-// its own (Metwally, Agrawal and El Abbadi, "Efficient computation of frequent and top-k
-// elements in data streams", ICDT 2005). Counters are in sets of eight, chosen by the hash
-// of the key, so that an event looks at eight of them and there is nothing to keep in order.
-// It forgets by periods: it has those of this period and the one before.
+// A [Sketch] keeps a fixed number of counters using Space-Saving: a new key takes over the
+// smallest counter and inherits its count as possible error (Metwally, Agrawal and El Abbadi,
+// "Efficient computation of frequent and top-k elements in data streams", ICDT 2005). A key's
+// hash selects a set of eight counters, so an update scans only those and nothing is kept
+// sorted. Counts cover the current and the previous period.
 //
-// It is fed a sample. Of n events under a threshold z, one that counts for z is taken with
-// probability n/z, of n above it all (threshold sampling: Duffield, Lund and Thorup, "Learn
-// more, sample less", IEEE Transactions on Information Theory 51, 2005): the sum is right on
-// average whatever z was meanwhile, and how far it strays is known. A [Pace] chooses z.
+// The input is a threshold sample. For a threshold z, n < z events are recorded as z with
+// probability n/z, and larger amounts are recorded exactly (Duffield, Lund and Thorup, "Learn
+// more, sample less", IEEE Transactions on Information Theory 51, 2005). The sum is unbiased
+// even if z changes, and its variance is known. A [Pace] chooses z.
 //
-// Pure: time is an argument.
+// The package reads no clock; the caller passes in the time.
 package heavy
 
 import (

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Kinds of frames, as in docs/protocol.md.
+// Kinds of frames, as in docs/internals/protocol.md.
 const (
 	hello   = 1
 	welcome = 2

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// row is one workload of the table that docs/design.md prints: what the cluster admits
+// row is one workload of the table that docs/internals/design.md prints: what the cluster admits
 // against what one central bucket would have, at a delay of 1 ms and of 20 ms.
 type row struct {
 	name  string

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A crowd holds its limit: the figures of docs/scale.md come from here.
+// A crowd holds its limit: the figures of docs/performance.md come from here.
 func TestScale(t *testing.T) {
 	for _, nodes := range []int{2, 7} {
 		g, err := Scale(Crowd{Nodes: nodes, Keys: 20, Rate: 100, Demand: 2, Delay: Millisecond, Lasts: 3 * Second, Seed: 1})
@@ -30,7 +30,7 @@ func TestScale(t *testing.T) {
 func TestManyNodes(t *testing.T) {
 	text := os.Getenv("STINT_NODES")
 	if text == "" {
-		t.Skip("runs as many nodes as STINT_NODES says: see docs/scale.md")
+		t.Skip("runs as many nodes as STINT_NODES says: see docs/performance.md")
 	}
 	nodes, err := strconv.Atoi(text)
 	if err != nil || nodes < 2 {

@@ -85,7 +85,7 @@ func TestRefused(t *testing.T) {
 		"other seed":                  {encode(t, other), ErrSeed},
 		"other seed, torn":            {encode(t, other)[:100], ErrTorn},
 		"no end, right sum":           {sealed(body[:len(body)-4]), ErrTorn},
-		"trailing data":         {sealed(append(bytes.Clone(body), 0)), ErrTorn},
+		"trailing data":               {sealed(append(bytes.Clone(body), 0)), ErrTorn},
 		"chunk of 4 GB":               {sealed(append(bytes.Clone(body[:len(body)-4]), 255, 255, 255, 255)), ErrTorn},
 		"chunk longer than the file":  {sealed(append(bytes.Clone(body[:len(body)-4]), 255, 255, 0, 0)), ErrTorn},
 		"vector longer than its file": {chunks([]byte{itemPart, 0, 1, 255, 255, 255, 255, 15}), ErrTorn},
