@@ -3,6 +3,8 @@ package gossip
 import (
 	"math"
 	"testing"
+
+	"github.com/stint-go/stint/internal/rolling"
 )
 
 // trip carries one drain from a to b, out and back taking so long.
@@ -60,7 +62,7 @@ func TestRoundTrip(t *testing.T) {
 func TestRoundTripOfAResentFrame(t *testing.T) {
 	w, a, b := pair(t)
 	w.skip(100_000 * ms)
-	a.link(b.id).roundTrip = leastOf{}
+	a.link(b.id).roundTrip = rolling.Min{}
 	a.spend(1)
 	a.tick()
 	w.takeAll()
@@ -197,26 +199,6 @@ func TestTimesSaturate(t *testing.T) {
 			if got := b.Links(w.now)[0]; got.Lag < 0 || got.LagMax < 0 {
 				t.Errorf("told %d, sent %d: got lag %d, %d", at, sent, got.Lag, got.LagMax)
 			}
-		}
-	}
-}
-
-func TestExtremes(t *testing.T) {
-	const s = 1000 * ms
-	var least leastOf
-	for _, x := range []struct{ at, see, want int64 }{
-		{0, 5, 5}, {1, 7, 5}, {29, 6, 5}, {31, 9, 5}, {59, 8, 5}, {61, 8, 8}, {62, 3, 3}, {91, 4, 3}, {121, 9, 4}, {400, 100, 100},
-	} {
-		if least.see(x.at*s, x.see); least.least(x.at*s) != x.want {
-			t.Errorf("at %d s: got the least %d, want %d", x.at, least.least(x.at*s), x.want)
-		}
-	}
-	var most mostOf
-	for _, x := range []struct{ at, see, want int64 }{
-		{0, 5, 5}, {1, 3, 5}, {9, 4, 5}, {11, 3, 5}, {19, 2, 5}, {21, 1, 3}, {31, 0, 1}, {500, 0, 0}, {501, 7, 7},
-	} {
-		if most.see(x.at*s, x.see); most.most(x.at*s) != x.want {
-			t.Errorf("at %d s: got the most %d, want %d", x.at, most.most(x.at*s), x.want)
 		}
 	}
 }

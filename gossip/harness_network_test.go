@@ -142,8 +142,8 @@ func (n *node) verify() {
 	if bytes != n.log.bytes {
 		fail("the log counts %d bytes and has %d", n.log.bytes, bytes)
 	}
-	if len(n.register.known) != len(n.register.expiries) || len(n.register.known) > n.cfg.MaxRecords {
-		fail("%d records are known, %d ends", len(n.register.known), len(n.register.expiries))
+	if len(n.register.known) != n.register.expiries.Len() || len(n.register.known) > n.cfg.MaxRecords {
+		fail("%d records are known, %d ends", len(n.register.known), n.register.expiries.Len())
 	}
 	for k := range n.register.senders {
 		if n.register.known[k] == nil {

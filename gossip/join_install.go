@@ -101,7 +101,7 @@ func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
 	if err := decodeAllRows(v.bodies, v.SnapshotAt, &out); err != nil {
 		return err
 	}
-	local := min(saturate.Add(v.SnapshotAt, s.delay.least(now)), now)
+	local := min(saturate.Add(v.SnapshotAt, s.delay.Value()), now)
 	out.Wall = saturate.Sub(v.Wall, local)
 	for i := range out.Rows {
 		out.Rows[i].translate(v.SnapshotAt, local)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"github.com/stint-go/stint/internal/rolling"
 )
 
 // Ledger is one node's replication state: its log, each peer's cursor into that log, and how
@@ -16,7 +18,7 @@ type Ledger struct {
 	sources     map[uint64]*source // receive state per origin
 	pendingAcks []*source          // sources with a delayed acknowledgement
 	session     uint64             // latest session number; global because a peer may outlive its link
-	applyDelay  mostOf             // see Took
+	applyDelay  rolling.Max        // see Took
 	out         Output
 	charges     []Charge // buffer reused by Output
 	frames      []Frame

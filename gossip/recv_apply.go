@@ -11,7 +11,7 @@ import (
 // outputs nothing.
 func (g *Ledger) apply(now int64, origin uint64, s *source, bodies [][]byte) error {
 	charges, defs, first := len(g.out.Charges), len(g.out.Definitions), int64(math.MaxInt64)
-	shift := s.delay.least(now)
+	shift := s.delay.Value()
 	decoded := make([]body, len(bodies))
 	yield := func(e Entry) { g.out.Charges = append(g.out.Charges, Charge{origin, e}) }
 	if s.applied.each != nil {
@@ -44,7 +44,7 @@ func (g *Ledger) apply(now int64, origin uint64, s *source, bodies [][]byte) err
 	}
 	if first < math.MaxInt64 {
 		s.lag = saturate.Sub(now, min(first, now))
-		s.maxLag.see(now, s.lag)
+		s.maxLag.Observe(now, s.lag)
 	}
 	return nil
 }
@@ -52,7 +52,7 @@ func (g *Ledger) apply(now int64, origin uint64, s *source, bodies [][]byte) err
 // mergeRecords converts records sent at the origin's time at to local time, and merges them.
 func (g *Ledger) mergeRecords(now int64, origin uint64, s *source, at int64, records []*Record) {
 	before := len(g.out.Records)
-	local := min(saturate.Add(at, s.delay.least(now)), now)
+	local := min(saturate.Add(at, s.delay.Value()), now)
 	for _, r := range records {
 		if r.Until, r.life = translateTime(r.Until, at, local), translateTime(r.life, at, local); r.Per == 0 {
 			r.Start = translateTime(r.Start, at, local)

@@ -3,6 +3,8 @@ package gossip
 import (
 	"fmt"
 	"math"
+
+	"github.com/stint-go/stint/internal/rolling"
 )
 
 // source is the receive state for one origin: how much of its log has been applied, and its
@@ -22,12 +24,12 @@ type source struct {
 	pendingAck pendingAck
 	ackedAt    int64 // when a batch was last acknowledged
 
-	receivedAt int64      // when the last frame arrived
-	caughtUpAt int64      // when we last had everything the origin had sent; 0 if never
-	wall       wallOffset // as last reported by the origin
-	delay      leastOf    // receive time minus send time, including the clock offset
-	lag        int64      // replication lag of the last batch
-	maxLag     mostOf
+	receivedAt int64       // when the last frame arrived
+	caughtUpAt int64       // when we last had everything the origin had sent; 0 if never
+	wall       wallOffset  // as last reported by the origin
+	delay      rolling.Min // receive time minus send time, including the clock offset
+	lag        int64       // replication lag of the last batch
+	maxLag     rolling.Max
 	lost       uint64 // log records skipped
 }
 
@@ -118,7 +120,7 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 		return nil
 	}
 	s.receivedAt = now
-	s.delay.see(now, now-f.sent)
+	s.delay.Observe(now, now-f.sent)
 	switch h.kind {
 	case kindStart:
 		g.handleStart(now, h, s, f)
@@ -172,7 +174,7 @@ func (g *Ledger) handleHello(now int64, h header, m *hello) {
 		s.close()
 	}
 	s.receivedAt = now
-	s.delay.see(now, now-m.Sent)
+	s.delay.Observe(now, now-m.Sent)
 	g.setPeerWall(h.origin, m.Wall)
 	g.sendWelcome(h.origin, s, m.Sent)
 }

@@ -1,51 +1,32 @@
 package gossip
 
 import (
-	"container/heap"
 	"math"
 	"slices"
 
+	"github.com/stint-go/stint/internal/expiry"
 	"github.com/stint-go/stint/internal/saturate"
 )
 
 // register stores the newest known version of every hold and ban.
 type register struct {
-	known      map[RecordKey]*Record // the records are immutable
-	expiries   ends                  // one item per known record
-	senders    map[RecordKey]uint64  // the peer each record came from, until we replicate it ourselves
-	newest     uint64                // highest version of any record
-	ttl        int64                 // how long a record is kept after its life ends
-	dropped    uint64                // peers' records dropped at MaxRecords
-	fullLogged bool                  // reaching MaxRecords has been logged
+	known      map[RecordKey]*Record  // the records are immutable
+	expiries   expiry.Heap[RecordKey] // one item per known record
+	senders    map[RecordKey]uint64   // the peer each record came from, until we replicate it ourselves
+	newest     uint64                 // highest version of any record
+	ttl        int64                  // how long a record is kept after its life ends
+	dropped    uint64                 // peers' records dropped at MaxRecords
+	fullLogged bool                   // reaching MaxRecords has been logged
 }
 
 // maxVersion is beyond what correct nodes reach. Higher versions do not advance newest, so they
 // affect only their own record.
 const maxVersion = 1 << 48
 
-// end says from when on to look whether a record can be forgotten.
-type end struct {
-	at  int64
-	key RecordKey
-}
-
-type ends []end
-
-func (h ends) Len() int           { return len(h) }
-func (h ends) Less(i, j int) bool { return h[i].at < h[j].at }
-func (h ends) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *ends) Push(x any)        { *h = append(*h, x.(end)) }
-func (h *ends) Pop() any {
-	last := len(*h) - 1
-	x := (*h)[last]
-	*h = (*h)[:last]
-	return x
-}
-
 func (g *register) set(r *Record) {
 	key := r.Key()
 	if g.known[key] == nil {
-		heap.Push(&g.expiries, end{r.life, key})
+		g.expiries.Push(r.life, key)
 	}
 	g.known[key] = r
 	if r.Version < maxVersion {
@@ -55,16 +36,14 @@ func (g *register) set(r *Record) {
 
 // expire drops records whose life ended more than ttl ago and reports whether there were any.
 func (g *register) expire(now int64) (found bool) {
-	for len(g.expiries) > 0 && saturate.Sub(now, g.expiries[0].at) > g.ttl {
-		top := &g.expiries[0]
-		if r := g.known[top.key]; r.life > top.at {
-			top.at = r.life
-			heap.Fix(&g.expiries, 0)
+	for g.expiries.Len() > 0 && saturate.Sub(now, g.expiries.Next()) > g.ttl {
+		at, key := g.expiries.Next(), g.expiries.Pop()
+		if life := g.known[key].life; life > at {
+			g.expiries.Push(life, key)
 			continue
 		}
-		delete(g.known, top.key)
-		delete(g.senders, top.key)
-		heap.Pop(&g.expiries)
+		delete(g.known, key)
+		delete(g.senders, key)
 		found = true
 	}
 	return found

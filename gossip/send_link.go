@@ -3,6 +3,8 @@ package gossip
 import (
 	"math"
 	"slices"
+
+	"github.com/stint-go/stint/internal/rolling"
 )
 
 // link is the send state for one peer: its cursor into our log and the current session.
@@ -48,7 +50,7 @@ type link struct {
 	pace       Pace            // paces batches by their flush times
 	unanswered int64           // send time of the oldest unanswered frame; 0 if none
 	redials    int64
-	roundTrip  leastOf
+	roundTrip  rolling.Min
 }
 
 // inflightBatch is an unacknowledged batch. 0 ≤ acked ≤ sent ≤ parts.
@@ -223,7 +225,7 @@ func (p *Pace) Mark(now, gap int64) { p.last, p.full = now, max(p.full, now)+gap
 // the flushes would stay so, and updates would wait up to an extra batch interval.
 func (g *Ledger) sendBatches(now int64, l *link) (next int64) {
 	next = math.MaxInt64
-	if (l.sent < g.log.head || l.unfinished() != nil) && l.load() < g.window(now, l) {
+	if (l.sent < g.log.head || l.unfinished() != nil) && l.load() < g.window(l) {
 		if due := l.pace.Due(g.batchInterval()); now < due {
 			next = due
 		} else {
@@ -243,7 +245,7 @@ func (g *Ledger) sendBatches(now int64, l *link) (next int64) {
 // sent as the peer acknowledges its parts.
 func (g *Ledger) sendNew(now int64, l *link) {
 	l.pace.Mark(g.log.flushedAt, g.batchInterval())
-	for room := g.window(now, l) - l.load(); room > 0; {
+	for room := g.window(l) - l.load(); room > 0; {
 		f := l.unfinished()
 		if f == nil {
 			s := g.log.after(l.sent)
@@ -264,9 +266,9 @@ func (g *Ledger) sendNew(now int64, l *link) {
 // of batches plus the pacing credit and delayed ACKs. Otherwise updates to a distant peer would
 // wait longer than the batch interval that the overshoot bound assumes. Using the minimum round
 // trip keeps a slow receiver from enlarging its window.
-func (g *Ledger) window(now int64, l *link) int {
+func (g *Ledger) window(l *link) int {
 	const most = 256
-	trip := l.roundTrip.least(now) / g.batchInterval()
+	trip := l.roundTrip.Value() / g.batchInterval()
 	return max(g.cfg.Window, int(min(trip+min(trip, ackDelayIntervals)+2+paceCredit, most)))
 }
 

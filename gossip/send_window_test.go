@@ -3,6 +3,8 @@ package gossip
 import (
 	"slices"
 	"testing"
+
+	"github.com/stint-go/stint/internal/rolling"
 )
 
 // Rule 6. At most Window frames are in flight on a link; what is spent meanwhile coalesces.
@@ -38,8 +40,8 @@ func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
 			w.skip(wait * ms)
 			w.handAll(hither)
 			w.handAll(w.takeAll())
-			a.link(b.id).roundTrip = leastOf{}
-			a.link(b.id).roundTrip.see(w.now, test.trip*ms)
+			a.link(b.id).roundTrip = rolling.Min{}
+			a.link(b.id).roundTrip.Observe(w.now, test.trip*ms)
 		}
 		if !a.Quiet() {
 			t.Fatal("the link is not open")

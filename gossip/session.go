@@ -112,7 +112,7 @@ func (g *Ledger) handleAck(now int64, l *link, h header, a *ack) {
 func (g *Ledger) markAnswered(now int64, l *link, echo int64) {
 	l.unanswered = 0
 	if echo > 0 && echo <= now {
-		l.roundTrip.see(now, now-echo)
+		l.roundTrip.Observe(now, now-echo)
 	}
 }
 
@@ -209,7 +209,7 @@ func (g *Ledger) sendStartParts(now int64, l *link) {
 	l.handshakeAt = now
 	g.markSent(now, l)
 	h := header{kind: kindStart, origin: g.cfg.Incarnation, peer: l.peer, session: l.session, nonce: l.nonce}
-	pieces, room := l.start.parts, max(g.window(now, l)/(1+g.cfg.MaxFrame>>17), 1)
+	pieces, room := l.start.parts, max(g.window(l)/(1+g.cfg.MaxFrame>>17), 1)
 	for ; l.startSent < min(l.startAcked+room, len(pieces)); l.startSent++ {
 		p := &pieces[l.startSent]
 		g.send(l.peer, encodeFrame(h, &start{Numbers: l.starts, Part: l.startSent, Parts: len(pieces), Sent: now, Defs: p.defs, Records: p.records}))

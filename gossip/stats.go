@@ -33,7 +33,7 @@ type LinkStats struct {
 // Took records that a frame's deltas were applied d nanoseconds after the time passed to
 // [Ledger.Receive], for example because the goroutine was descheduled. The maximum over the
 // last 10 to 20 s is added to [LinkStats.LagMax].
-func (g *Ledger) Took(now, d int64) { g.applyDelay.see(now, d) }
+func (g *Ledger) Took(now, d int64) { g.applyDelay.Observe(now, d) }
 
 // Links returns statistics for every peer that has a cursor, sorted by incarnation.
 func (g *Ledger) Links(now int64) []LinkStats {
@@ -41,22 +41,22 @@ func (g *Ledger) Links(now int64) []LinkStats {
 	for _, l := range g.links {
 		s := LinkStats{Peer: l.peer, Name: l.name, Alive: l.deadAt == 0, InStep: l.state == linkEstablished, Joining: l.retain || l.state == linkPeerJoining,
 			Behind: g.log.head - l.cursor, Backlog: g.log.entriesAfter(l.cursor), InFlight: l.inFlight(),
-			Redials: l.redials, RoundTrip: l.roundTrip.least(now)}
+			Redials: l.redials, RoundTrip: l.roundTrip.Value()}
 		if l.unanswered != 0 {
 			s.SilentFor = now - l.unanswered
 		}
 		current := l.upAt
 		if src := g.sources[l.peer]; src != nil {
 			s.SourceSeen, s.HeardAt, s.Lost = src.started, src.receivedAt, src.lost
-			s.Wall, s.WallKnown = g.wallSkew(now, l, src)
-			s.Lag, s.LagMax = src.lag, src.maxLag.most(now)
+			s.Wall, s.WallKnown = g.wallSkew(l, src)
+			s.Lag, s.LagMax = src.lag, src.maxLag.Value(now)
 			if src.caughtUpAt != 0 {
 				current = src.caughtUpAt
 			}
 		}
 		s.Overdue = max(now-current-g.cfg.Keepalive, 0)
 		s.Lag, s.LagMax = saturate.Add(max(s.Lag, s.Overdue), s.RoundTrip), saturate.Add(max(s.LagMax, s.Overdue), s.RoundTrip)
-		s.LagMax = saturate.Add(s.LagMax, g.applyDelay.most(now))
+		s.LagMax = saturate.Add(s.LagMax, g.applyDelay.Value(now))
 		stats = append(stats, s)
 	}
 	return stats

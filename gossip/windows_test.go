@@ -156,8 +156,8 @@ func TestTypicalWindowEntryIsSmall(t *testing.T) {
 	}
 }
 
-// rolling names entries of windows that ended before *now.
-func rolling(now *int64) func(*Config) {
+// rollingWindows names entries of windows that ended before *now.
+func rollingWindows(now *int64) func(*Config) {
 	return func(c *Config) { c.Expired = func(e Entry) bool { return e.Per != 0 && e.Start+e.Per <= *now } }
 }
 
@@ -165,7 +165,7 @@ func rolling(now *int64) func(*Config) {
 // the time it is away.
 func TestExpiredWindowsLeaveTheLog(t *testing.T) {
 	now := int64(0)
-	w, a := alone(t, rolling(&now))
+	w, a := alone(t, rollingWindows(&now))
 	for ; now < 1000; now++ {
 		entries := []Entry{{2, 1, 1, w.now, 0}}
 		for i := range uint64(100) {
@@ -187,7 +187,7 @@ func TestExpiredWindowsLeaveTheLog(t *testing.T) {
 // same to the byte.
 func TestExpiredWindowsAreNotSent(t *testing.T) {
 	now := int64(0)
-	w, a, b := pair(t, rolling(&now))
+	w, a, b := pair(t, rollingWindows(&now))
 	w.over = func(k windowKey) bool { return k.start+k.per <= now }
 	w.skip(10 * ms)
 	a.append([]Entry{{1, 1, 1, 0, 10}, {1, 1, 2, 10, 10}, {1, 2, 3, 0, 10}, {2, 1, 4, w.now, 0}})
@@ -216,7 +216,7 @@ func TestExpiredWindowsAreNotSent(t *testing.T) {
 // Before a cursor is given up for want of room, what has expired goes.
 func TestExpiredWindowsGoBeforeCursors(t *testing.T) {
 	now := int64(0)
-	w, a := alone(t, rolling(&now), func(c *Config) { c.MaxBytes = 120_000 })
+	w, a := alone(t, rollingWindows(&now), func(c *Config) { c.MaxBytes = 120_000 })
 	fill := func(from, to uint64) {
 		for i := from; i < to; i++ {
 			a.append([]Entry{{1, i, 1, now, 1}})
@@ -240,7 +240,7 @@ func TestExpiredWindowsGoBeforeCursors(t *testing.T) {
 // for again at every step while the log is full of what is in force.
 func TestFullLogLooksForExpiredWindows(t *testing.T) {
 	now, asked := int64(0), 0
-	w, a, _ := pair(t, rolling(&now), func(c *Config) {
+	w, a, _ := pair(t, rollingWindows(&now), func(c *Config) {
 		c.Window, c.MaxBytes, c.Timeout, c.Resend = 200, 120_000, 1e12, 1e12
 		expired := c.Expired
 		c.Expired = func(e Entry) bool { asked++; return expired(e) }

@@ -14,8 +14,11 @@ import (
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/expiry"
+	"github.com/stint-go/stint/internal/rolling"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/validate"
 	"github.com/stint-go/stint/window"
 )
 
@@ -87,7 +90,7 @@ type Engine struct {
 
 	holds         map[holdID]*holdState
 	localHolds    int // number of holds on unshared limits
-	expiries      ends
+	expiries      expiry.Heap[holdID]
 	holdRetention int64                              // ns for which a hold is kept after it expires
 	localBans     map[gossip.RecordKey]gossip.Record // bans on unshared limits
 	activeBans    int                                // len(localBans) after the last cleanup
@@ -95,9 +98,9 @@ type Engine struct {
 
 	lastLimit *table.Limit // lookup cache; deltas arrive grouped by limit
 	usage     map[uint64]*peerUsage
-	excess    map[uint64]*peak // by limit
-	dropped   int64            // remote events dropped because there are too many limits
-	warned    map[string]bool  // causes that warnOnce has logged
+	excess    map[uint64]*rolling.Max // by limit
+	dropped   int64                   // remote events dropped because there are too many limits
+	warned    map[string]bool         // causes that warnOnce has logged
 
 	mismatchAt int64 // when warnMismatch last logged; 0 if never
 }
@@ -119,7 +122,7 @@ func New(now int64, cfg Config) *Engine {
 	e := &Engine{
 		cfg: cfg, table: cfg.Table, nodes: 1, alive: make(map[uint64]bool), usage: make(map[uint64]*peerUsage),
 		clock: window.NewClock(cfg.Wall()), holds: make(map[holdID]*holdState), localBans: make(map[gossip.RecordKey]gossip.Record),
-		definitions: make(map[uint64]gossip.Definition), excess: make(map[uint64]*peak), adopted: never, warned: make(map[string]bool),
+		definitions: make(map[uint64]gossip.Definition), excess: make(map[uint64]*rolling.Max), adopted: never, warned: make(map[string]bool),
 	}
 	cfg.Ledger.Born = now
 	if cfg.Ledger.Compose == nil {
@@ -268,9 +271,6 @@ func (e *Engine) processOutput(now int64) {
 	}
 }
 
-// maxText is more bytes than the name or text of any limit has.
-const maxText = 1024
-
 var errLongText = errors.New("name or text is too long")
 
 // warnOnce logs a problem with a peer's data once per root cause, since peers resend it.
@@ -288,7 +288,7 @@ func (e *Engine) warnOnce(peer uint64, what string, err error) {
 // learnDefinition parses and returns a peer's definition, and adopts it unless the limit is
 // defined locally.
 func (e *Engine) learnDefinition(d gossip.Definition) (def table.Def) {
-	if len(d.Name) > maxText || len(d.Text) > maxText {
+	if len(d.Name) > validate.MaxText || len(d.Text) > validate.MaxText {
 		e.warnOnce(0, "ignoring a limit from a peer", errLongText)
 		return def
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/validate"
 )
 
 // Names and texts of limits that are longer than any node of ours makes are not kept: of
@@ -16,7 +17,7 @@ func TestLimitsOfPeersAreBounded(t *testing.T) {
 	c := crowdOf(t, 2)
 	a, b := c.nodes[0], c.nodes[1]
 	for i := range 50 {
-		long := fmt.Sprint(i, strings.Repeat("x", maxText))
+		long := fmt.Sprint(i, strings.Repeat("x", validate.MaxText))
 		a.Define(c.now, gossip.Definition{ID: table.ID(long), Name: long, Text: "10"})
 		short := fmt.Sprint("short", i)
 		a.Define(c.now, gossip.Definition{ID: table.ID(short), Name: short, Text: "10" + long})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/validate"
 )
 
 // Promise 8. Bans that concern no peer are forgotten when they are over, though nobody asks
@@ -76,7 +77,7 @@ func TestLongTextsAreNotRead(t *testing.T) {
 	}
 	n.merge(c.now, &gossip.Chunk{To: 1, Definitions: []gossip.Definition{
 		{ID: table.ID("api"), Name: "api", Text: "10/h"},
-		{ID: table.ID("web"), Name: "web", Text: strings.Repeat("x ", maxText)},
+		{ID: table.ID("web"), Name: "web", Text: strings.Repeat("x ", validate.MaxText)},
 	}})
 	if longest != len("10/h") || times != 1 {
 		t.Errorf("read %d texts of up to %d bytes, want the short one once", times, longest)

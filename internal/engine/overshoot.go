@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/rolling"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/table"
 )
@@ -19,12 +20,9 @@ type peerUsage struct {
 // such period lies within two adjacent intervals.
 type usagePeak struct {
 	since           int64
-	current, before int64 // events in this interval and the previous one
-	peak                  // of current + before
+	current, before int64       // events in this interval and the previous one
+	peak            rolling.Max // of current + before
 }
-
-// peak is the most of the last 10 to 20 s: of these 10 s, and of the 10 s before.
-type peak struct{ turnedAt, most, mostBefore int64 }
 
 const (
 	second       = 1_000_000_000
@@ -39,27 +37,7 @@ func (s *usagePeak) add(now, n, length int64) {
 		s.since, s.current, s.before = now, 0, s.current
 	}
 	s.current = saturate.Add(s.current, n)
-	s.see(now, saturate.Add(s.before, s.current))
-}
-
-func (p *peak) see(now, n int64) {
-	p.turn(now)
-	p.most = max(p.most, n)
-}
-
-func (p *peak) turn(now int64) {
-	switch past := now - p.turnedAt; {
-	case past >= 20*second:
-		p.turnedAt, p.most, p.mostBefore = now, 0, 0
-	case past >= 10*second:
-		p.turnedAt, p.most, p.mostBefore = now, 0, p.most
-	}
-}
-
-// of is the most, of late.
-func (p *peak) of(now int64) int64 {
-	p.turn(now)
-	return max(p.most, p.mostBefore)
+	s.peak.Observe(now, saturate.Add(s.before, s.current))
 }
 
 func (e *Engine) recordUsage(now int64, c *gossip.Charge) {
@@ -73,7 +51,7 @@ func (e *Engine) recordUsage(now int64, c *gossip.Charge) {
 	}
 	s := h.limits[c.Limit]
 	if s == nil {
-		s = &usagePeak{since: now, peak: peak{turnedAt: now}}
+		s = &usagePeak{since: now}
 		h.limits[c.Limit] = s
 	}
 	s.add(now, max(c.N, 0), max(h.lag, e.ledger.Gap()))
@@ -110,7 +88,7 @@ func (e *Engine) Bound(now int64, l *table.Limit) float64 {
 		lag := float64(s.LagMax+e.ledger.Gap()) / second
 		spent, most := 0.0, burst+rate*lag
 		if h := e.usage[s.Peer]; h != nil && h.limits[l.ID()] != nil {
-			spent = float64(h.limits[l.ID()].of(now))
+			spent = float64(h.limits[l.ID()].peak.Value(now))
 		}
 		if s.Overdue > overdueGrace {
 			spent = most
@@ -128,17 +106,17 @@ func (e *Engine) recordExcess(now int64, l *table.Limit) {
 	}
 	p := e.excess[l.ID()]
 	if p == nil {
-		p = &peak{turnedAt: now}
+		p = new(rolling.Max)
 		e.excess[l.ID()] = p
 	}
-	p.see(now, n)
+	p.Observe(now, n)
 }
 
 // Excess returns the largest overshoot, in events, that this node observed for any key of l in
 // the last 10 to 20 s.
 func (e *Engine) Excess(now int64, l *table.Limit) int64 {
 	if p := e.excess[l.ID()]; p != nil {
-		return p.of(now)
+		return p.Value(now)
 	}
 	return 0
 }

@@ -129,20 +129,20 @@ func (e *Engine) trackHold(h *holdState) {
 	if !h.shared {
 		e.localHolds++
 	}
-	e.watch(h.record.Until, holdID{h.record.Maker, h.record.ID})
+	e.expiries.Push(h.record.Until, holdID{h.record.Maker, h.record.ID})
 }
 
 // expire refunds expired holds and deletes those past their retention.
 func (e *Engine) expire(now int64) {
-	for len(e.expiries) > 0 && e.expiries[0].at <= now {
-		name := e.unwatch()
+	for e.expiries.Len() > 0 && e.expiries.Next() <= now {
+		name := e.expiries.Pop()
 		h := e.holds[name]
 		if h == nil {
 			continue
 		}
 		e.reconcileHold(now, h)
 		if forget := h.record.Until + e.holdRetention; forget > now {
-			e.watch(forget, name)
+			e.expiries.Push(forget, name)
 		} else {
 			delete(e.holds, name)
 			if !h.shared {

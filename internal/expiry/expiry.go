@@ -1,0 +1,40 @@
+// Package expiry provides a min-heap of keys ordered by deadline.
+package expiry
+
+import "container/heap"
+
+// Heap is a min-heap of keys ordered by deadline. The zero value is empty. It is not safe
+// for concurrent use.
+type Heap[K any] struct{ items items[K] }
+
+// Len returns the number of keys in the heap.
+func (h *Heap[K]) Len() int { return len(h.items) }
+
+// Push adds key with the deadline at.
+func (h *Heap[K]) Push(at int64, key K) { heap.Push(&h.items, item[K]{at, key}) }
+
+// Next returns the earliest deadline. The heap must not be empty.
+func (h *Heap[K]) Next() int64 { return h.items[0].at }
+
+// Pop removes and returns the key with the earliest deadline. The heap must not be empty.
+func (h *Heap[K]) Pop() K { return heap.Pop(&h.items).(item[K]).key }
+
+type item[K any] struct {
+	at  int64
+	key K
+}
+
+// items implements [heap.Interface].
+type items[K any] []item[K]
+
+func (s items[K]) Len() int           { return len(s) }
+func (s items[K]) Less(i, j int) bool { return s[i].at < s[j].at }
+func (s items[K]) Swap(i, j int)      { s[i], s[j] = s[j], s[i] }
+func (s *items[K]) Push(x any)        { *s = append(*s, x.(item[K])) }
+
+func (s *items[K]) Pop() any {
+	last := len(*s) - 1
+	x := (*s)[last]
+	*s = (*s)[:last]
+	return x
+}
