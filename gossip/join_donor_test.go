@@ -210,7 +210,7 @@ func TestDonorGivesTooMuch(t *testing.T) {
 // Parts of an answer get lost, come twice and out of order: each counts once.
 func TestPartsOfAnAnswer(t *testing.T) {
 	seeds := uint64(40)
-	if raceEnabled {
+	if raceEnabled || testing.Short() {
 		seeds = 8
 	}
 	for seed := range seeds {

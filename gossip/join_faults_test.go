@@ -105,7 +105,7 @@ func TestRestartWhileAnotherJoins(t *testing.T) {
 // them, and streams break: nothing is doubled, and what is missing is counted.
 func TestFalseDeathsDuringAJoin(t *testing.T) {
 	seeds, lost := uint64(200), uint64(0)
-	if raceEnabled {
+	if raceEnabled || testing.Short() {
 		seeds = 20
 	}
 	for seed := range seeds {

@@ -27,6 +27,9 @@ var weathers = []weather{
 // is applied once or counted as lost; and where nothing was forgotten nor fell off a log
 // nothing is lost. The oracle in world checks each receipt; here the end is checked.
 func TestRandomRuns(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs 600 seeds to reach the rare cases that lose log records")
+	}
 	for _, kind := range weathers {
 		t.Run(kind.name, func(t *testing.T) {
 			lost := uint64(0)

@@ -7,7 +7,7 @@ import "testing"
 // breaks. No bucket was ever full meanwhile: one node had emptied it for all before.
 func TestBalancesAreAlike(t *testing.T) {
 	seeds := uint64(30)
-	if raceEnabled {
+	if raceEnabled || testing.Short() {
 		seeds = 5
 	}
 	compared := 0

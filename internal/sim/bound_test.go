@@ -54,7 +54,7 @@ func boundSeed(seed uint64) (*World, error) {
 
 func TestBound(t *testing.T) {
 	seeds := uint64(200)
-	if raceEnabled {
+	if raceEnabled || testing.Short() {
 		seeds = 20
 	}
 	var sum Stats

@@ -36,7 +36,7 @@ func TestCase20And21(t *testing.T) {
 // windows are equal on all nodes once everybody has it, however nodes disagreed before.
 func TestWindowsAgreeAfterChange(t *testing.T) {
 	seeds := uint64(30)
-	if raceEnabled {
+	if raceEnabled || testing.Short() {
 		seeds = 4
 	}
 	var sum Stats

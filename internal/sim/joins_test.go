@@ -15,7 +15,7 @@ func joiners(seed uint64, nodes int, limits ...Limit) *World {
 }
 
 func joinSeeds() uint64 {
-	if raceEnabled {
+	if raceEnabled || testing.Short() {
 		return 1
 	}
 	return 6

@@ -12,7 +12,7 @@ import (
 // since, what is old is told no more.
 func TestLongCut(t *testing.T) {
 	seeds := uint64(20)
-	if raceEnabled {
+	if raceEnabled || testing.Short() {
 		seeds = 4
 	}
 	var sum Stats

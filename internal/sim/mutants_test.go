@@ -14,6 +14,9 @@ import (
 // none. The rules are broken from outside, by forging frames and by standing between
 // engine and table.
 func TestMutants(t *testing.T) {
+	if testing.Short() {
+		t.Skip("searches up to 200 seeds per mutant")
+	}
 	for _, m := range []struct {
 		name string
 		make func() Mutant

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// row is one workload of the table that docs/internals/design.md prints: what the cluster admits
+// row is one workload of the table that TestRates prints: what the cluster allows
 // against what one central bucket would have, at a delay of 1 ms and of 20 ms.
 type row struct {
 	name  string
@@ -44,7 +44,7 @@ func TestRates(t *testing.T) {
 	var table strings.Builder
 	fmt.Fprintf(&table, "\n%-32s %28s %28s\n", "", "τ = 1 ms", "τ = 20 ms")
 	for _, r := range rows {
-		if raceEnabled {
+		if raceEnabled || testing.Short() {
 			r.lasts = max(r.lasts/10, min(r.lasts, Second))
 			r.give = max(r.give, 0.1)
 		}

@@ -71,7 +71,7 @@ func heapInUse() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// model is what docs/performance.md derives: news goes to each peer as it arises, but only every g,
+// model predicts the traffic: updates go to each peer as they arise, but only every g,
 // with an entry for each key that was taken of since; at the limit, where all is urgent, what
 // is too much is what the others spend in τ + g.
 func (g *Growth) model(c Crowd) {

@@ -30,7 +30,7 @@ func TestScale(t *testing.T) {
 func TestManyNodes(t *testing.T) {
 	text := os.Getenv("STINT_NODES")
 	if text == "" {
-		t.Skip("runs as many nodes as STINT_NODES says: see docs/performance.md")
+		t.Skip("set STINT_NODES to the number of nodes to simulate")
 	}
 	nodes, err := strconv.Atoi(text)
 	if err != nil || nodes < 2 {

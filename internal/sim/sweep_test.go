@@ -54,7 +54,7 @@ func TestSeeds(t *testing.T) {
 	}
 	const workers = 4
 	seeds := uint64(1000)
-	if raceEnabled {
+	if raceEnabled || testing.Short() {
 		seeds = 80
 	}
 	var sums [workers]Stats
@@ -80,7 +80,7 @@ func sawEverything(t *testing.T, s *Stats) {
 		t.Errorf("%d admitted, %d refused", s.Takes, s.Refused)
 	}
 	for m, n := range s.Reached {
-		if n == 0 && !raceEnabled { // which has few seeds
+		if n == 0 && !raceEnabled && !testing.Short() { // those run too few seeds
 			t.Errorf("no seed came to: %v", Mark(m))
 		}
 	}

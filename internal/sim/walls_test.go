@@ -17,7 +17,7 @@ func (w *World) apart() (most int64) {
 // frame between them, which is remembered for a minute.
 func TestClusterTime(t *testing.T) {
 	seeds := uint64(100)
-	if raceEnabled {
+	if raceEnabled || testing.Short() {
 		seeds = 10
 	}
 	for seed := uint64(1); seed <= seeds; seed++ {
