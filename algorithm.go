@@ -9,30 +9,34 @@ import (
 	"github.com/stint-go/stint/internal/validate"
 )
 
-// Algorithm says how a limit counts. The zero value is TokenBucket.
+// Algorithm selects how a limit counts events. The zero value is [TokenBucket].
+//
+// Buckets use the process's monotonic clock, so changing the wall clock does not
+// affect them. Windows use cluster time, which slowly follows the wall clocks of all
+// nodes. While cluster time is being slowed down, a window's RetryAfter can be up to
+// 5% too short.
 type Algorithm uint8
 
 const (
-	// TokenBucket holds up to Burst events and regains Events of them in each
-	// Per, evenly. Here it is the generic cell rate algorithm, which is the
-	// same thing with one number of state (ITU-T I.371, annex A).
+	// TokenBucket holds up to Burst events and refills evenly at Events per period. It
+	// is implemented as the generic cell rate algorithm (GCRA; ITU-T I.371, annex A),
+	// which needs only one number per key.
 	TokenBucket Algorithm = iota
-	// LeakyBucket is a queue of Burst places that empties at the limit's
-	// rate: a decision says after which Delay its take may go.
+	// LeakyBucket is a queue of up to Burst events that drains at the limit's rate.
+	// After an allowed take, the caller should wait for [Decision.Delay].
 	LeakyBucket
-	// FixedWindow admits Events in each period, periods being cut from the
-	// clock of the cluster, all alike or by a Calendar: so up to twice Events
-	// around the end of one.
+	// FixedWindow allows Events in each window. Windows have equal length or follow a
+	// [Calendar]. Up to twice Events can pass around a window boundary.
 	FixedWindow
-	// SlidingWindow admits Events in any period, as estimated from the counts
-	// of the running window and the one before it. Just under twice Events if
-	// a burst ends with a window and more is asked all through the next.
+	// SlidingWindow allows about Events in any period, estimated from the counts of
+	// the current and previous windows. The worst case is just under twice Events: a
+	// burst at the end of one window, then steady demand throughout the next.
 	SlidingWindow
-	// SlidingLog admits Events in any period, whatever the traffic, from the
-	// times of the events themselves.
+	// SlidingLog allows at most Events in any period, for any traffic pattern, by
+	// recording when events happened.
 	SlidingLog
-	// Unmetered admits everything. It is the algorithm of Unlimited and says
-	// so; no number in a Limit ever means "no limit".
+	// Unmetered allows everything. It is the algorithm of [Unlimited]; no numeric
+	// value in a Limit means "no limit".
 	Unmetered
 )
 
@@ -40,20 +44,21 @@ var algorithmWords = []string{
 	"token-bucket", "leaky-bucket", "fixed-window", "sliding-window", "sliding-log", "unlimited",
 }
 
-// ParseAlgorithm is the inverse of Algorithm.String.
+// ParseAlgorithm returns the algorithm with the given name: token-bucket,
+// leaky-bucket, fixed-window, sliding-window, sliding-log or unlimited.
 func ParseAlgorithm(text string) (Algorithm, error) {
 	return parseWord[Algorithm]("algorithm", algorithmWords, text)
 }
 
-// String returns the word for a in a limit's text, such as sliding-window.
+// String returns the name of a in a limit's text, such as sliding-window.
 func (a Algorithm) String() string { return wordOf("algorithm", algorithmWords, a) }
 
-// MarshalText returns the word that String does; it fails on a value without one.
+// MarshalText returns the same name as String, or an error for an undefined value.
 func (a Algorithm) MarshalText() ([]byte, error) {
 	return marshalWord("algorithm", algorithmWords, a)
 }
 
-// UnmarshalText accepts the words that String returns.
+// UnmarshalText accepts the names that String returns.
 func (a *Algorithm) UnmarshalText(text []byte) (err error) {
 	*a, err = ParseAlgorithm(string(text))
 	return err
@@ -64,37 +69,38 @@ func (a Algorithm) known() bool { return int(a) < len(algorithmWords) }
 // hasBurst reports whether Burst may differ from Events.
 func (a Algorithm) hasBurst() bool { return a == TokenBucket || a == LeakyBucket }
 
-// hasWindow reports whether events count for one Per and then not at all.
+// hasWindow reports whether events expire after a period instead of refilling.
 func (a Algorithm) hasWindow() bool {
 	return a == FixedWindow || a == SlidingWindow || a == SlidingLog
 }
 
-// Mode says who decides on a limit. The zero value is Shared.
+// Mode selects where a limit's takes are decided. The zero value is [Shared].
 type Mode uint8
 
 const (
-	// Shared lets each node decide at once, from its own count and what its
-	// peers have told it. All nodes together hold the limit, but for what is
-	// still on its way between them.
+	// Shared enforces one limit across the cluster. Each node decides immediately from
+	// its own usage and that replicated by its peers, so the cluster can exceed the
+	// limit by usage that has not been replicated yet.
 	Shared Mode = iota
-	// Local gives each node the whole limit; peers are told nothing.
+	// Local gives each node the whole limit. The node does not replicate its usage and
+	// ignores that of its peers, even if they define the limit as Shared.
 	Local
-	// Strict asks a store that all nodes share, on every take.
+	// Strict decides every take in a store that all nodes share; see [Config.Strict].
 	Strict
 )
 
 var modeWords = []string{"shared", "local", "strict"}
 
-// ParseMode is the inverse of Mode.String.
+// ParseMode returns the mode with the given name: shared, local or strict.
 func ParseMode(text string) (Mode, error) { return parseWord[Mode]("mode", modeWords, text) }
 
-// String returns the word for m in a limit's text, such as local.
+// String returns the name of m in a limit's text, such as local.
 func (m Mode) String() string { return wordOf("mode", modeWords, m) }
 
-// MarshalText returns the word that String does; it fails on a value without one.
+// MarshalText returns the same name as String, or an error for an undefined value.
 func (m Mode) MarshalText() ([]byte, error) { return marshalWord("mode", modeWords, m) }
 
-// UnmarshalText accepts the words that String returns.
+// UnmarshalText accepts the names that String returns.
 func (m *Mode) UnmarshalText(text []byte) (err error) {
 	*m, err = ParseMode(string(text))
 	return err
@@ -102,38 +108,39 @@ func (m *Mode) UnmarshalText(text []byte) (err error) {
 
 func (m Mode) known() bool { return int(m) < len(modeWords) }
 
-// Calendar cuts the windows of a FixedWindow limit at midnights of the calendar,
-// in the limit's Zone, instead of from equal periods. The zero value is
-// NoCalendar. A day of 25 hours is one window, as is a month of 28 days.
+// Calendar aligns the windows of a [FixedWindow] limit to days, weeks or months in
+// [Limit.Zone]. Windows then vary in length: a 25-hour day is one window, and so is a
+// 28-day month. The zero value is [NoCalendar].
 type Calendar uint8
 
 const (
-	// NoCalendar cuts equal periods, counted from 1970-01-01 00:00 UTC.
+	// NoCalendar uses windows of equal length, counted from 1970-01-01 00:00 UTC. That
+	// day was a Thursday, so weekly windows start on Thursdays.
 	NoCalendar Calendar = iota
 	// CalendarDay starts a window at each midnight.
 	CalendarDay
-	// CalendarWeek starts a window at each midnight before a Monday.
+	// CalendarWeek starts a window at 00:00 each Monday.
 	CalendarWeek
-	// CalendarMonth starts a window at the midnight before each first of the month.
+	// CalendarMonth starts a window at 00:00 on the first day of each month.
 	CalendarMonth
 )
 
 var calendarWords = []string{"none", "day", "week", "month"}
 
-// ParseCalendar is the inverse of Calendar.String.
+// ParseCalendar returns the calendar with the given name: none, day, week or month.
 func ParseCalendar(text string) (Calendar, error) {
 	return parseWord[Calendar]("calendar", calendarWords, text)
 }
 
-// String returns the word for c in a limit's text, such as month.
+// String returns the name of c in a limit's text, such as month.
 func (c Calendar) String() string { return wordOf("calendar", calendarWords, c) }
 
-// MarshalText returns the word that String does; it fails on a value without one.
+// MarshalText returns the same name as String, or an error for an undefined value.
 func (c Calendar) MarshalText() ([]byte, error) {
 	return marshalWord("calendar", calendarWords, c)
 }
 
-// UnmarshalText accepts the words that String returns.
+// UnmarshalText accepts the names that String returns.
 func (c *Calendar) UnmarshalText(text []byte) (err error) {
 	*c, err = ParseCalendar(string(text))
 	return err
@@ -141,15 +148,15 @@ func (c *Calendar) UnmarshalText(text []byte) (err error) {
 
 func (c Calendar) known() bool { return int(c) < len(calendarWords) }
 
-// Periods longer than a Go duration has a unit for. A month is so long only by name.
+// Periods that package time has no constant for. The length of a month is nominal.
 const (
 	day   = 24 * time.Hour
 	week  = 7 * day
 	month = 30 * day
 )
 
-// nominal is the Per of a limit by c: what its windows are called, and not how
-// long each is.
+// nominal returns the default Per of a limit with calendar c. Actual windows may be
+// shorter or longer.
 func (c Calendar) nominal() time.Duration {
 	switch c {
 	case CalendarDay:
@@ -162,7 +169,8 @@ func (c Calendar) nominal() time.Duration {
 	return time.Second
 }
 
-// checkCalendar leaves out what does not matter to a blocked limit.
+// checkCalendar validates Calendar and Zone. It skips checks that are irrelevant to a
+// blocked limit.
 func (l Limit) checkCalendar(errs *validate.Errors) {
 	switch {
 	case !l.Calendar.known():
@@ -182,7 +190,7 @@ func (l Limit) checkCalendar(errs *validate.Errors) {
 	}
 }
 
-// checkWindows finds what else in l does not go with its Calendar.
+// checkWindows reports fields that conflict with l.Calendar.
 func (l Limit) checkWindows(errs *validate.Errors) {
 	if a := l.algorithm(); a != FixedWindow && a.known() {
 		errs.Add("Calendar is %s, but %s does not support it: remove it, or use %s", l.Calendar, a, FixedWindow)
@@ -193,37 +201,38 @@ func (l Limit) checkWindows(errs *validate.Errors) {
 	}
 }
 
-// Failure says how takes of a limit in mode [Strict] are decided while the store does not
-// answer. The zero value is FailPeers.
+// Failure is the policy that decides takes of a [Strict] limit while the store is
+// unavailable. The zero value is [FailPeers].
 type Failure uint8
 
 const (
-	// FailPeers goes on as in mode Shared: each node decides from its own count and what
-	// its peers have told it. All strict takes are in that count.
+	// FailPeers falls back to [Shared] mode. Strict takes are always replicated to
+	// peers, so usage from before the outage still counts.
 	FailPeers Failure = iota
-	// FailLocal gives each node the whole limit to itself: what it has admitted counts,
-	// through the store or not; what its peers did, does not.
+	// FailLocal gives each node the whole limit. Everything that the node itself
+	// allowed counts, including before the outage; its peers' usage does not.
 	FailLocal
-	// FailOpen admits what the limit could ever admit, and counts it. A ban holds.
+	// FailOpen allows and counts every take, unless it exceeds the limit's capacity or
+	// the key is banned.
 	FailOpen
-	// FailClosed refuses.
+	// FailClosed denies every take.
 	FailClosed
 )
 
 var failureWords = [...]string{"peers", "local", "open", "closed"}
 
-// ParseFailure is the inverse of Failure.String.
+// ParseFailure returns the policy with the given name: peers, local, open or closed.
 func ParseFailure(text string) (Failure, error) {
 	return parseWord[Failure]("on_failure", failureWords[:], text)
 }
 
-// String returns the word for f in a limit's text, such as closed.
+// String returns the name of f in a limit's text, such as closed.
 func (f Failure) String() string { return wordOf("on_failure", failureWords[:], f) }
 
-// MarshalText returns the word that String does; it fails on a value without one.
+// MarshalText returns the same name as String, or an error for an undefined value.
 func (f Failure) MarshalText() ([]byte, error) { return marshalWord("on_failure", failureWords[:], f) }
 
-// UnmarshalText accepts the words that String returns.
+// UnmarshalText accepts the names that String returns.
 func (f *Failure) UnmarshalText(text []byte) (err error) {
 	*f, err = ParseFailure(string(text))
 	return err
@@ -231,7 +240,7 @@ func (f *Failure) UnmarshalText(text []byte) (err error) {
 
 func (f Failure) known() bool { return int(f) < len(failureWords) }
 
-// checkStrict looks at what only a strict limit may say.
+// checkStrict validates the fields that require Strict mode.
 func (l Limit) checkStrict(errs *validate.Errors) {
 	switch {
 	case !l.OnFailure.known():
@@ -241,7 +250,7 @@ func (l Limit) checkStrict(errs *validate.Errors) {
 	}
 	switch {
 	case l.Near == 0:
-	case !(l.Near > 0 && l.Near < 1): // also what is no number
+	case !(l.Near > 0 && l.Near < 1): // also catches NaN
 		errs.Add("Near is %v: use a number between 0 and 1, such as 0.8, or omit it to query the store on every take", l.Near)
 	case l.Mode != Strict && l.Mode.known():
 		errs.Add("Near is %s, but mode %s does not use a store: remove it, or use mode=%s", nearText(l.Near), l.Mode, Strict)
@@ -259,7 +268,8 @@ func (l *Limit) parseNear(text string, errs *validate.Errors) {
 	l.Near = near
 }
 
-// The words of Algorithm, Mode, Failure, Source and the like: a value is the index of its word.
+// The functions below convert between an enum and its keyword. An enum value is an
+// index into words.
 
 func wordOf[E ~uint8](kind string, words []string, v E) string {
 	if int(v) < len(words) {
@@ -284,12 +294,11 @@ func parseWord[E ~uint8](kind string, words []string, text string) (E, error) {
 	return 0, fmt.Errorf("unknown %s %s: use one of %s", kind, quote(text), strings.Join(words, ", "))
 }
 
-// quote makes text of unknown origin fit for a message: quoted, on one line,
-// and not long.
+// quote formats untrusted text for a message: quoted, escaped and truncated.
 func quote(text string) string {
-	const most = 80
-	if len(text) > most {
-		return fmt.Sprintf("%q (%d bytes)", strings.ToValidUTF8(text[:most], "")+"…", len(text))
+	const maxLen = 80
+	if len(text) > maxLen {
+		return fmt.Sprintf("%q (%d bytes)", strings.ToValidUTF8(text[:maxLen], "")+"…", len(text))
 	}
 	return fmt.Sprintf("%q", text)
 }

@@ -16,95 +16,114 @@ import (
 	"github.com/stint-go/stint/internal/validate"
 )
 
-// A Config says how a Node counts and whom it counts with. The zero Config is a node
-// that stands alone and listens nowhere.
+// Config configures a [Node]. Every field is optional. The zero Config opens a
+// standalone node that does not listen on any port.
 type Config struct {
-	// Name is what people call the node, unique in its cluster; at most 128 bytes.
-	// Default: the host's name and some random digits.
+	// Name identifies the node in logs and member lists. It should be unique in the
+	// cluster, and is at most 128 bytes. Default: the host name plus random digits.
 	Name string
 
-	// Bind is the host:port to listen on for peers, TCP and UDP; port 0 picks a free
-	// one, see Node.Addr. Empty: the node stands alone.
+	// Bind is the host:port on which the node listens for peers, over both TCP and
+	// UDP. Port 0 picks a free port; see [Node.Addr]. If Bind is empty, the node is
+	// standalone.
 	Bind string
-	// Advertise is the host or host:port by which peers reach the node. Default: where
-	// it listens.
+	// Advertise is the host or host:port at which peers reach the node. Default: the
+	// Bind address or, if that has no specific host, an address of this machine,
+	// preferably a private one.
 	Advertise string
-	// Join names peers to meet; one that answers is enough, and names are looked up for
-	// every attempt. "host:port" tries some of the addresses of a host, "dns+host:port"
-	// all of them (A and AAAA, as of a headless service), "dnssrv+name" the hosts and
-	// ports of SRV records. Open does not wait for them, and a node that finds nobody
-	// serves alone and keeps looking.
+	// Join lists seeds: addresses through which the node discovers the cluster. One
+	// reachable seed is enough, and the list may include the node itself. "host:port"
+	// tries up to three of the host's addresses, "dns+host:port" tries all its A and
+	// AAAA records (for a headless service), and "dnssrv+name" tries the targets of
+	// SRV records. Names are resolved on every attempt.
+	//
+	// [Open] does not wait for seeds. A node that reaches none serves on its own and
+	// keeps trying. After a partition of more than 24 hours, nodes find each other
+	// only through seeds, so list some from every site.
 	Join []string
-	// JoinTimeout is how long Ready waits for the first peer if Join names any; and, from
-	// then on, for the counts of all keys, which the node takes over from one that is
-	// ready. When it is over the node is ready with what it has, says so in the log, and
-	// Stats.Missing shows it. Default 10 s; PartitionMemory if that is less.
+	// JoinTimeout bounds each of the two waits in [Node.Ready]: for the first peer, if
+	// Join is set, and then for the state transfer from a ready peer. After a timeout
+	// the node becomes ready with the counts it has, logs the fact and reports it in
+	// [Stats.Missing]. Default: 10s, or PartitionMemory if that is shorter.
 	JoinTimeout time.Duration
-	// Label keeps clusters apart: nodes with another label are refused. It travels in
-	// clear and guards against mistakes only.
+	// Label names the cluster. Nodes with a different label are rejected. The label is
+	// sent in plaintext and only guards against misconfiguration.
 	Label string
-	// HashSeed is the secret that keeps outsiders from choosing two keys that share a
-	// count: 16 bytes, the same on all nodes, never changed. Without one it follows
-	// from Label, and anybody can compute such keys.
+	// HashSeed is a 16-byte secret for hashing keys. Keys with the same 64-bit hash
+	// share a count, and the secret keeps attackers from finding such keys. It must be
+	// the same on all nodes and must never change: a node with a different seed
+	// becomes a member, but exchanges no usage. Default: derived from Label, which
+	// lets anyone compute collisions.
 	HashSeed []byte
 
-	// ClusterKeys seal all that nodes say to each other: 32 random bytes each, the same on
-	// all nodes; the first seals, all open. Who has none of them can neither read, forge
-	// nor replay what is spent, nor be a member. See Node.SetClusterKeys for how to change
-	// them. None: all is in clear, and a warning is logged.
+	// ClusterKeys encrypt and authenticate all traffic between nodes. Each key is 32
+	// random bytes, and all nodes need the same keys. The first key is used to send;
+	// any of them is accepted. A host without a key cannot join the cluster, or read,
+	// forge or replay usage. See [Node.SetClusterKeys] for rotation. Default: traffic
+	// is plaintext, and the node logs a warning.
 	ClusterKeys [][]byte
-	// TLS seals the links instead, with certificates of your own; membership stays as
-	// ClusterKeys say. It serves both sides of a link: it needs a certificate, RootCAs,
-	// ClientCAs and ClientAuth tls.RequireAndVerifyClientCert. Without ServerName,
-	// certificates must be for the IP addresses of their nodes.
+	// TLS secures replication with your own certificates. Membership traffic still
+	// uses ClusterKeys. The node is both client and server, so set a certificate,
+	// RootCAs, ClientCAs, and ClientAuth to [tls.RequireAndVerifyClientCert]. Unless
+	// ServerName is set, each certificate must be valid for its node's IP address.
 	TLS *tls.Config
 
-	// SyncInterval is how long what was spent may wait before peers are told, far from
-	// the limit; near it they are told within milliseconds. Default 100 ms; 10 ms to 2 s.
+	// SyncInterval is how long a node may delay replicating the usage of a key that is
+	// far from its limit. Usage near the limit is sent within milliseconds. Range:
+	// 10ms to 2s. Default: 100ms.
 	SyncInterval time.Duration
-	// PartitionMemory is how long the log is kept for a peer that was declared dead,
-	// whatever is in it. What still counts is kept for longer, within MaxLogBytes: as long
-	// as the longest window of any limit, or twice what the largest burst takes to come
-	// back, 32 days at most. Default 10 min; the same on all nodes.
+	// PartitionMemory is how long the whole replication log is kept for a peer that
+	// was declared dead. Usage that still affects a limit is kept longer, subject to
+	// MaxLogBytes: for the longest window of any limit or twice the longest refill
+	// time, up to 32 days. Use the same value on all nodes. Range: 1s to 30 days.
+	// Default: 10m.
 	PartitionMemory time.Duration
 
-	// MaxKeys bounds the keys remembered at a time. Default 1,000,000, of about 80
-	// bytes each.
+	// MaxKeys is the maximum number of keys tracked at once. Each has a 64-byte entry
+	// plus table overhead; docs/performance.md has measurements. When the table is
+	// full, keys with capacity left may be evicted. Keys that still do not fit share
+	// one overflow bucket per limit. Default: 1,000,000.
 	MaxKeys int
-	// MaxLimits bounds the limits known at a time, those of peers included. Default
-	// 10,000.
+	// MaxLimits is the maximum number of limits, including those learned from peers.
+	// Limits are never removed. Default: 10,000.
 	MaxLimits int
-	// MaxLogBytes bounds what is kept for peers that have not acknowledged it. Default
-	// 128 bytes for each of MaxKeys, which is room for an entry of every key; 64 MiB to 1 GiB.
+	// MaxLogBytes is the maximum size of the replication log, which holds updates
+	// until peers acknowledge them. Default: 128 bytes times MaxKeys (enough for one
+	// update per key), but at least 64 MiB and at most 1 GiB.
 	MaxLogBytes int
 
-	// StateFile names a file that keeps the counts over a restart: it is read by Open, and
-	// written every few seconds and by Close. In a cluster it decides until the peers'
-	// counts take its place, or where nobody answers. Each node needs its own. A file that is
-	// damaged is put aside, with a word in the log, and the node starts empty; one that is
-	// not Stint's, or cannot be written, is an error of Open. Default: none.
+	// StateFile is the path of a file that preserves counts across restarts. Each node
+	// needs its own. [Open] reads it; the node writes it every few seconds and in
+	// [Node.Close]. In a cluster, the saved counts apply until a peer's counts arrive.
+	// Downtime is measured by the wall clock, so a wrong clock refills buckets early
+	// or late.
+	//
+	// If the file is corrupt, the node renames it, logs the fact and starts empty.
+	// Open fails if the path is not writable or holds some other kind of file.
+	// Default: no state file.
 	StateFile string
 
-	// Strict is the store of limits in mode Strict, such as the one that package strict
-	// has on Redis. The node asks it until long after Close: whoever made it closes it, when
-	// no take can come any more. Default: none, and such limits cannot be had.
+	// Strict is the store for limits in [Strict] mode, such as the Redis store of
+	// package strict. Takes still use it after [Node.Close], so the caller must close
+	// the store after the last take. Default: none; strict limits fail with
+	// [ErrNoStore].
 	Strict Store
-	// StrictTimeout is how long a take of a strict limit waits for the store, before the
-	// limit's OnFailure decides it. Default 50 ms; 1 ms to 1 minute.
+	// StrictTimeout is how long a strict take waits for the store before
+	// [Limit.OnFailure] decides it. Range: 1ms to 1m. Default: 50ms.
 	StrictTimeout time.Duration
 
-	// Transport is the network. Default: real sockets. Package cluster/memnet has one
-	// for tests.
+	// Transport carries traffic between nodes. Package cluster/memnet provides an
+	// in-memory network for tests. Default: TCP and UDP sockets.
 	Transport cluster.Transport
-	// Logger hears of members that come and go and of what an operator should mend;
-	// never of single decisions. Default: nothing is logged.
+	// Logger receives membership changes and problems that need an operator's
+	// attention. Individual decisions are never logged. Default: no logging.
 	Logger *slog.Logger
 }
 
-// withDefaults returns a copy of c with every field filled in, or all faults of c.
+// withDefaults validates c and returns a copy with the defaults filled in.
 func (c Config) withDefaults() (Config, error) {
 	var errs validate.Errors
-	c.checkNames(&errs)
+	c.checkCluster(&errs)
 	c.checkBounds(&errs)
 	if c.StateFile != "" {
 		if err := statefile.Writable(c.StateFile); err != nil {
@@ -146,7 +165,7 @@ func fill[T int | time.Duration](field *T, value T) {
 	}
 }
 
-func (c *Config) checkNames(errs *validate.Errors) {
+func (c *Config) checkCluster(errs *validate.Errors) {
 	if len(c.Name) > validate.MaxName {
 		errs.AddField("Name", "has %d bytes: use at most %d", len(c.Name), validate.MaxName)
 	}
@@ -191,12 +210,12 @@ func (c *Config) checkBounds(errs *validate.Errors) {
 		errs.AddField("StrictTimeout", "is %v: use 1ms to 1m, or 0 for 50ms", c.StrictTimeout)
 	}
 	bounds := []struct {
-		name    string
-		n, most int
+		name   string
+		n, max int
 	}{{"MaxKeys", c.MaxKeys, 1 << 28}, {"MaxLimits", c.MaxLimits, 1 << 24}, {"MaxLogBytes", c.MaxLogBytes, 1 << 30}}
 	for _, b := range bounds {
-		if b.n < 0 || b.n > b.most {
-			errs.AddField(b.name, "is %d: use 1 to %d, or 0 for the default", b.n, b.most)
+		if b.n < 0 || b.n > b.max {
+			errs.AddField(b.name, "is %d: use 1 to %d, or 0 for the default", b.n, b.max)
 		}
 	}
 }

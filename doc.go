@@ -1,94 +1,127 @@
-// Package stint limits rates across the nodes of a service. Every node decides
-// in its own memory and tells its peers what it has spent; together they hold
-// one limit per key, without a central store and without a network call on the
-// way of a request.
+// Package stint is a rate limiter for services that run as several processes.
+// Each process decides in its own memory and replicates its usage to the others
+// in the background. Together they enforce one limit per key, with no central
+// store and no network call on the request path. Limits that must be exact can
+// use Redis instead.
 //
-// # A start
+// # Getting started
+//
+// Open one [Node] in each process. For a service on three hosts, run the same
+// code on all three:
 //
 //	node, err := stint.Open(stint.Config{
-//		Bind:   "10.0.0.5:7946",
-//		Join:   []string{"10.0.0.6:7946"},
-//		Logger: slog.Default(), // hears of peers that cannot be found, among other things
+//		Bind:   ":7946", // TCP and UDP
+//		Join:   []string{"10.0.0.1:7946", "10.0.0.2:7946", "10.0.0.3:7946"},
+//		Logger: slog.Default(),
 //	})
 //	if err != nil {
 //		return err
 //	}
 //	defer node.Close(context.Background())
 //
-//	api := node.Limiter(stint.PerSecond(100).WithName("api"))
-//
-//	if d := api.Allow(userID); !d.OK {
-//		// refused: try again after d.RetryAfter
+//	// Wait until this node has copied the current counts from a peer.
+//	if err := node.Ready(ctx); err != nil {
+//		return err
 //	}
 //
-// The zero [Config] opens a node that stands alone and listens nowhere, which is
-// what a test or a single process wants. Nothing else changes when peers come.
+//	api := node.Limiter(stint.PerSecond(100).WithName("api"))
+//
+// Then, for each request:
+//
+//	if d := api.Allow(userID); !d.OK {
+//		// Denied. The caller can retry after d.RetryAfter.
+//	}
+//
+// Each user now gets 100 requests per second in total, whichever processes serve
+// them. The processes can start in any order: a node that finds no peer becomes
+// ready after [Config.JoinTimeout] and keeps looking. To run all three on one
+// machine, give each its own port in Bind and list the three addresses in Join.
+// The zero [Config] opens a standalone node, for a test or a single process.
+//
+// In production, also set [Config.ClusterKeys] and [Config.HashSeed]. Without a
+// cluster key, anyone who can reach the port can join the cluster.
+//
+// Package [github.com/stint-go/stint/httplimit] provides net/http middleware.
+//
+// # Terms
+//
+//   - A node is one instance of the limiter. Its peers are the other nodes in the
+//     cluster.
+//   - A key identifies what is limited, such as a user or an IP address. Keys may
+//     come from untrusted input.
+//   - An event is the unit that a limit counts: a request, a byte, a token.
+//   - A take is an attempt to consume events for a key. It is allowed or denied
+//     as a whole.
+//   - The burst is the most events that an idle key can consume at once.
+//   - A hold is a take of an estimated cost. Settling the hold replaces the
+//     estimate with the actual cost.
+//   - Overshoot is usage above the limit, allowed because other nodes' usage had
+//     not been replicated yet.
+//   - Debt is a negative balance, for example after overshoot. The key is denied
+//     until its bucket has refilled.
+//   - An incarnation is a random number that identifies one run of a node.
 //
 // # Limits
 //
-// A [Limit] is a value: so many events per period, a burst, an algorithm, a
-// mode, and a name that keeps it apart from other limits. Make one with
-// [PerSecond] and its kin, or from text with [ParseLimit]. Limits are few and
-// defined by the program or its configuration; keys (users, addresses, routes)
-// are many and may come from anybody.
+// A [Limit] is a value that holds a rate, a burst, an [Algorithm], a [Mode] and a
+// name. Build one with a constructor such as [PerSecond], or from text such as
+// "100/min burst=20" with [ParseLimit]. Define few limits, and put whatever varies
+// between callers in the key.
 //
-// Bind a limit to a node once with [Node.Limiter] and use the [Limiter] for
-// ever: that is the fast way. [Node.Allow] takes the limit along with each call.
-// A limit can be changed while in use with [Node.SetLimit]; what its keys have
-// spent stays spent.
+// [Node.Limiter] binds a limit to a node. Keeping that [Limiter] is faster than
+// calling [Node.Allow], which looks the limit up each time. [Node.SetLimit] changes
+// a limit at run time and preserves each key's usage.
 //
 // # Decisions
 //
-// To take is to ask for events of a key. A [Decision] says whether they may
-// happen, how many more could, and after how long it is worth asking again. A
-// refusal is not an error, costs the key nothing and changes nothing. Waiting
-// for RetryAfter is enough if nobody else takes meanwhile; it is [Never] when no
-// wait can help, because more was asked than the limit ever holds.
+// A take returns a [Decision]: whether it was allowed, how many events remain, and
+// when to retry. A denial is not an error and consumes nothing. A retry after
+// RetryAfter succeeds unless the key is used in the meantime. RetryAfter is
+// [Never] if the take exceeds the limit's capacity.
 //
-// A take for several limits at once that must not charge the first when the
-// second refuses is [Node.TakeAll].
+// Other operations:
 //
-// # Other verbs
+//   - [Node.TakeAll] consumes from several limits, or from none if one denies.
+//   - [Limiter.Peek] reports a key's state without consuming anything.
+//   - [Limiter.Wait] blocks until a take is allowed.
+//   - [Limiter.Reserve] makes a take that can be canceled.
+//   - [Limiter.Hold] makes a take whose cost is known only later.
+//   - [Limiter.Return] and [Limiter.Reset] refund events.
+//   - [Limiter.Ban] denies all of a key's takes for a given time.
 //
-// [Limiter.Wait] waits for its turn, [Limiter.Reserve] makes a take that can be
-// cancelled, and [Limiter.Hold] one whose cost is known only afterwards.
-// [Limiter.Return] and [Limiter.Reset] give back, [Limiter.Ban] refuses
-// everything. What they do, they do on every node.
+// Refunds, holds and bans are replicated, as takes are.
 //
 // # Modes
 //
-// In mode [Local] each node has the whole limit to itself. In mode [Shared], the
-// default, all nodes hold it together: each decides at once from what it knows,
-// and sends news of what it spends, the sooner the closer a key is to its limit.
-// What is spent twice because news was still under way is the overshoot. It is
-// bounded by what the other nodes spent in that time, and it is repaid: the key
-// goes into debt and the rate in the long run is the limit's. A burst that
-// strikes all nodes in the same instant is inside that bound, and the bound is
-// then large: up to one burst for each node. Cut off from its peers, a node goes
-// on with what it knows.
+// In [Shared] mode, the default, all nodes enforce one limit together. A node
+// replicates usage sooner as a key approaches its limit. Overshoot is bounded by
+// what the other nodes allow during the replication lag; [Node.Stats] reports the
+// current bound. A bucket repays overshoot as debt, so its long-run rate matches
+// the limit. In the worst case, requests reach all nodes at the same instant and
+// each node allows a full burst. During a network partition, each side enforces
+// the whole limit on its own.
 //
-// Mode [Strict] asks a store that all nodes share, on every take, such as the
-// one that package strict has on Redis: set Config.Strict. Then no event too
-// many is admitted. While the store does not answer, the limit's OnFailure
-// decides, by default as in mode Shared, for all that strict takes spend is told
-// the peers too; a circuit breaker sees to it that takes do not wait for it.
-// What was admitted meanwhile is told to the store when it is back. With
-// [Limit.Near] the store is asked only about keys that are close to their limit.
+// In [Local] mode, each node has the whole limit to itself.
 //
-// [Node.Stats] shows the bound as it is now, from the age of the news that
-// arrives.
+// In [Strict] mode, a shared store decides every take, so there is no overshoot.
+// Set [Config.Strict] to the Redis store from package
+// [github.com/stint-go/stint/strict]. While the store is unavailable, a circuit
+// breaker keeps takes from waiting for it and [Limit.OnFailure] decides them, by
+// default as in Shared mode. That usage is written to the store when it recovers.
+// With [Limit.Near], only keys close to their limit wait for the store.
 //
 // # Memory
 //
-// A node keeps one small entry for each key in use and none for a key that has
-// its whole budget. The table has a hard bound, Config.MaxKeys. When it is
-// full, keys that carry no information go first, and no flood of fresh keys
-// makes a limited key forget that it is limited.
+// A node keeps one small entry for each active key, and drops it after the key has
+// regained its full capacity. [Config.MaxKeys] bounds the number of entries. A
+// flood of new keys cannot evict a key that has reached its limit.
 //
-// # Concurrency and closing
+// # Concurrency and shutdown
 //
-// Everything here is safe for concurrent use, and taking allocates nothing.
-// [Node.Close] says goodbye to the peers for as long as its context allows, and
-// stops everything. Decisions go on after it, from what the node knew, so that a
-// server that is being drained still limits.
+// Nodes and limiters are safe for concurrent use. In Shared and Local mode,
+// [Limiter.Allow] does not allocate or use the network. Strict takes do both.
+//
+// [Node.Close] sends remaining usage to the peers, leaves the cluster and stops
+// all background work. A closed node still decides from its own counts, so a
+// server keeps limiting while it drains.
 package stint

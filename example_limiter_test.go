@@ -12,7 +12,7 @@ import (
 )
 
 func ExampleLimiter_Allow() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	login := node.Limiter(stint.PerHour(2).WithName("login"))
@@ -24,7 +24,7 @@ func ExampleLimiter_Allow() {
 }
 
 func ExampleLimiter_AllowN() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	tokens := node.Limiter(stint.PerDay(10_000).WithName("tokens"))
@@ -32,9 +32,9 @@ func ExampleLimiter_AllowN() {
 	// Output: true false true
 }
 
-// A negative number is an error; so is all that is asked of a limit that cannot be had.
+// Take returns an error for a negative count or an invalid limit.
 func ExampleLimiter_Take() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	login := node.Limiter(stint.PerHour(2).WithName("login"))
@@ -48,7 +48,7 @@ func ExampleLimiter_Take() {
 }
 
 func ExampleLimiter_Peek() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	login := node.Limiter(stint.PerHour(2).WithName("login"))
@@ -57,9 +57,9 @@ func ExampleLimiter_Peek() {
 	// Output: 1 2
 }
 
-// A Limiter follows the limit's name.
+// A Limiter uses the latest definition of its limit's name.
 func ExampleLimiter_Limit() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	login := node.Limiter(stint.PerHour(2).WithName("login"))
@@ -69,7 +69,7 @@ func ExampleLimiter_Limit() {
 }
 
 func ExampleLimiter_Err() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	strict := node.Limiter(stint.PerHour(2).WithMode(stint.Strict).WithName("login"))
@@ -81,7 +81,7 @@ func ExampleLimiter_Err() {
 }
 
 func ExampleNode_Limit() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	node.Allow("ann", stint.PerSecond(5).WithBurst(20).WithName("api"))
@@ -101,19 +101,19 @@ func ExampleNode_Name() {
 		return
 	}
 	defer node.Close(context.Background())
-	fmt.Printf("%s %q\n", node.Name(), node.Addr()) // alone it has no address
+	fmt.Printf("%s %q\n", node.Name(), node.Addr()) // a standalone node has no address
 	// Output: billing-3 ""
 }
 
 func ExampleLimiter_Wait() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 	calls := node.Limiter(stint.PerMinute(2).WithName("calls"))
 	calls.AllowN("partner", 2)
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	err := calls.Wait(ctx, "partner", 1) // the next comes back in 30 s
+	err := calls.Wait(ctx, "partner", 1) // the next event is available in 30s
 	var late *stint.WaitError
 	fmt.Println(errors.Is(err, context.DeadlineExceeded), errors.As(err, &late) && late.Wait > 29*time.Second)
 	// Output:
@@ -121,12 +121,12 @@ func ExampleLimiter_Wait() {
 }
 
 func ExampleLimiter_Wait_leakyBucket() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 	calls := node.Limiter(stint.PerSecond(100).WithAlgorithm(stint.LeakyBucket).WithName("calls"))
 
 	start := time.Now()
-	for range 3 { // the first goes at once, the others 10 ms after the one before
+	for range 3 { // the first call returns immediately, the others 10ms apart
 		if err := calls.Wait(context.Background(), "partner", 1); err != nil {
 			fmt.Println(err)
 		}
@@ -137,7 +137,7 @@ func ExampleLimiter_Wait_leakyBucket() {
 }
 
 func ExampleLimiter_Reserve() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 	mails := node.Limiter(stint.PerDay(100).WithName("mails"))
 
@@ -151,7 +151,7 @@ func ExampleLimiter_Reserve() {
 }
 
 func ExampleLimiter_Reserve_ahead() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 	jobs := node.Limiter(stint.PerHour(60).WithMode(stint.Local).WithName("jobs"))
 	jobs.AllowN("nightly", 60)
@@ -163,14 +163,14 @@ func ExampleLimiter_Reserve_ahead() {
 }
 
 func ExampleLimiter_Hold() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 	tokens := node.Limiter(stint.PerDay(10_000).WithName("tokens"))
 	ctx := context.Background()
 
-	hold, err := tokens.Hold(ctx, "ann", 4000, time.Minute) // what the answer may cost at most
+	hold, err := tokens.Hold(ctx, "ann", 4000, time.Minute) // the estimated maximum cost
 	fmt.Println(hold.OK, hold.Remaining, err)
-	err = hold.Settle(ctx, 1234) // what it did cost
+	err = hold.Settle(ctx, 1234) // the actual cost
 	fmt.Println(tokens.Peek("ann").Remaining, err)
 	// Output:
 	// true 6000 <nil>
@@ -178,7 +178,7 @@ func ExampleLimiter_Hold() {
 }
 
 func ExampleHold_Release() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 	tokens := node.Limiter(stint.PerDay(10_000).WithName("tokens"))
 	ctx := context.Background()
@@ -192,13 +192,13 @@ func ExampleHold_Release() {
 }
 
 func ExampleNode_Settle() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 	tokens := node.Limiter(stint.PerDay(10_000).WithName("tokens"))
 	ctx := context.Background()
 
 	hold, _ := tokens.Hold(ctx, "ann", 4000, time.Minute)
-	name := hold.ID().String() // handed to a worker, on whatever node
+	name := hold.ID().String() // can be passed to a worker on any node
 
 	id, _ := stint.ParseHoldID(name)
 	fmt.Println(node.Settle(ctx, id, 1000), tokens.Peek("ann").Remaining)
@@ -207,21 +207,21 @@ func ExampleNode_Settle() {
 }
 
 func ExampleLimiter_Return() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 	api := node.Limiter(stint.PerHour(100).WithName("api"))
 	ctx := context.Background()
 
 	api.AllowN("ann", 30)
 	fmt.Println(api.Return(ctx, "ann", 10))
-	fmt.Println(api.Return(ctx, "ann", 1000)) // no more than was used
+	fmt.Println(api.Return(ctx, "ann", 1000)) // refunds at most what was consumed
 	// Output:
 	// 10 <nil>
 	// 20 <nil>
 }
 
 func ExampleLimiter_Reset() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 	login := node.Limiter(stint.PerHour(5).WithName("login"))
 
@@ -236,7 +236,7 @@ func ExampleLimiter_Reset() {
 }
 
 func ExampleLimiter_Ban() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 	api := node.Limiter(stint.PerHour(100).WithName("api"))
 	ctx := context.Background()
@@ -252,7 +252,7 @@ func ExampleLimiter_Ban() {
 }
 
 func ExampleNode_TakeAll_three() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 	limits := []stint.Limit{
 		stint.PerSecond(20).WithName("burst"), stint.PerMinute(30).WithName("steady"),
@@ -267,16 +267,16 @@ func ExampleNode_TakeAll_three() {
 		ok, _ := node.TakeAll(context.Background(), takes, into)
 		for _, d := range into {
 			if !d.OK {
-				fmt.Println("refused by", d.Limit)
+				fmt.Println("denied by", d.Limit)
 			}
 		}
 		fmt.Println(ok, node.Peek("ann", limits[2]).Remaining)
 	}
 	// Output:
 	// true 985
-	// refused by burst
+	// denied by burst
 	// false 985
-	// refused by burst
+	// denied by burst
 	// false 985
 }
 
@@ -290,7 +290,7 @@ func Example_stateFile() {
 	cfg := stint.Config{StateFile: filepath.Join(dir, "counts")}
 	quota := stint.PerDay(1000).WithName("quota")
 
-	for range 2 { // the second process goes on where the first ended
+	for range 2 { // the second run starts with the counts of the first
 		node, err := stint.Open(cfg)
 		if err != nil {
 			fmt.Println(err)

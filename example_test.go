@@ -10,8 +10,8 @@ import (
 	"github.com/stint-go/stint/cluster/memnet"
 )
 
-// alone is the node of the examples that need no peers.
-func alone() *stint.Node {
+// standalone opens a node without peers.
+func standalone() *stint.Node {
 	node, err := stint.Open(stint.Config{Name: "n1"})
 	if err != nil {
 		panic(err)
@@ -19,7 +19,7 @@ func alone() *stint.Node {
 	return node
 }
 
-// The zero Config stands alone; Bind and Join make it one of several.
+// The zero Config opens a standalone node. Set Bind and Join to form a cluster.
 func ExampleOpen() {
 	node, err := stint.Open(stint.Config{})
 	if err != nil {
@@ -36,8 +36,8 @@ func ExampleOpen() {
 	// Output: true true true false true
 }
 
-// All faults of a Config come at once.
-func ExampleOpen_faults() {
+// Open reports all configuration errors at once.
+func ExampleOpen_errors() {
 	_, err := stint.Open(stint.Config{Bind: "7946", SyncInterval: time.Hour})
 	fmt.Println(err)
 	// Output:
@@ -46,7 +46,7 @@ func ExampleOpen_faults() {
 }
 
 func ExampleNode_Allow() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	hourly := stint.PerHour(1).WithName("report")
@@ -59,7 +59,7 @@ func ExampleNode_Allow() {
 }
 
 func ExampleNode_AllowN() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	bytes := stint.PerDay(1000).WithName("bytes")
@@ -72,10 +72,10 @@ func ExampleNode_AllowN() {
 	// true
 }
 
-// Take is for limits that are not known when the program is written: it has an error
-// for those that cannot be had.
+// Take returns an error for a limit that the node cannot use, which suits limits that
+// are loaded at run time.
 func ExampleNode_Take() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	ctx := context.Background()
@@ -93,9 +93,9 @@ func ExampleNode_Take() {
 	// false 0 limit "api": mode strict needs a store: set Config.Strict (stint serve --redis URL), or use mode shared or local
 }
 
-// The first limit is not charged when the second refuses.
+// If the second limit denies, nothing is consumed from the first.
 func ExampleNode_TakeAll() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	user := stint.PerHour(10).WithName("user")
@@ -114,7 +114,7 @@ func ExampleNode_TakeAll() {
 }
 
 func ExampleNode_Peek() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	api := stint.PerHour(100).WithName("api")
@@ -123,9 +123,9 @@ func ExampleNode_Peek() {
 	// Output: 70 70
 }
 
-// A Limiter is the fast way: its limit is looked up once.
+// A Limiter is faster than Node.Allow because it looks up its limit only once.
 func ExampleNode_Limiter() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	api := node.Limiter(stint.PerHour(2).WithName("api"))
@@ -136,9 +136,9 @@ func ExampleNode_Limiter() {
 	// Output: true true false true false 1
 }
 
-// What is used stays used.
+// Changing a limit preserves each key's usage.
 func ExampleNode_SetLimit() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	api := node.Limiter(stint.PerHour(100).WithName("api"))
@@ -155,7 +155,7 @@ func ExampleNode_SetLimit() {
 }
 
 func ExampleNode_Limits() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	node.Limiter(stint.PerMinute(100).WithName("login"))
@@ -172,7 +172,7 @@ func ExampleNode_Limits() {
 }
 
 func ExampleNode_Stats() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	api := stint.PerHour(5).WithName("api")
@@ -184,7 +184,8 @@ func ExampleNode_Stats() {
 	// Output: 1 1 api 5 3
 }
 
-// Two nodes on a network in memory: what one has taken the other knows.
+// A node's usage still counts after it has left the cluster. This example uses an
+// in-memory network.
 func ExampleNode_Close() {
 	network, ctx := memnet.New(1), context.Background()
 	open := func(name, ip string, join ...string) *stint.Node {
@@ -203,7 +204,7 @@ func ExampleNode_Close() {
 
 	api := stint.PerDay(100).WithName("api")
 	b.AllowN("ann", api, 40)
-	fmt.Println(b.Close(ctx)) // hands over what it has not told yet
+	fmt.Println(b.Close(ctx)) // sends usage that has not been replicated yet
 	fmt.Println(a.Peek("ann", api).Remaining)
 	// Output:
 	// <nil>
@@ -211,7 +212,7 @@ func ExampleNode_Close() {
 }
 
 func ExampleNode_Ready() {
-	node := alone()
+	node := standalone()
 	fmt.Println(node.Ready(context.Background()))
 	node.Close(context.Background())
 	fmt.Println(node.Ready(context.Background()))
@@ -221,7 +222,7 @@ func ExampleNode_Ready() {
 }
 
 func ExampleNode_Members() {
-	node := alone()
+	node := standalone()
 	defer node.Close(context.Background())
 
 	for _, m := range node.Members() {
@@ -240,8 +241,8 @@ func ExampleParseLimit() {
 	// Output: api 20 1s 50
 }
 
-// Every fault is reported at once, with what to change.
-func ExampleParseLimit_faults() {
+// ParseLimit reports all errors at once, each with a fix.
+func ExampleParseLimit_errors() {
 	_, err := stint.ParseLimit("0.5/s burts=3")
 	fmt.Println(err)
 	// Output:
@@ -312,7 +313,7 @@ func ExampleLimit_WithAlgorithm() {
 	// Output: 1000/day algorithm=fixed-window
 }
 
-// A quota that begins anew at each midnight in Paris.
+// A quota that resets at midnight in Paris.
 func ExampleLimit_WithCalendar() {
 	l := stint.PerDay(1000).WithCalendar(stint.CalendarDay, "Europe/Paris")
 	fmt.Println(l)

@@ -13,44 +13,46 @@ import (
 	"github.com/stint-go/stint/internal/validate"
 )
 
-// A Limit says how many events a key may have. It is a value: copy it, compare
-// it with ==, use it as the key of a map. Two limits with different names never
-// share a budget, whatever else they have in common; a limit without a name
-// goes by its text.
+// A Limit defines how many events each key may consume. It is a comparable value and
+// can be used as a map key.
 //
-// Zero Events block everything, and then the other fields do not matter. The
-// zero Limit is not a limit at all but one that somebody forgot to set, and
-// Validate says so: use Blocked or Unlimited where you mean that.
+// A limit is identified by its name: limits with different names never share counts.
+// An unnamed limit is identified by its text, so two uses of PerSecond(10) on one node
+// are the same limit. Name them to count them separately.
 //
-// Its text form is that of ParseLimit and the same everywhere: in flags, in
-// files, in JSON.
+// A limit of zero Events per period denies everything. The zero Limit is invalid,
+// which catches limits that were never set; use [Blocked] or [Unlimited] instead.
+//
+// Flags, rules files and JSON all use the text form described at [ParseLimit].
 type Limit struct {
-	// Name keeps the keys of one limit apart from those of another, and
-	// labels its metrics. At most 128 bytes, without white space, quotes,
-	// backslashes, '=' and unprintable characters; not itself a rate
-	// like 10/s.
+	// Name identifies the limit and labels its metrics. It is at most 128 bytes, must
+	// not contain white space, quotes, backslashes, '=' or unprintable characters, and
+	// must not look like a rate, such as 10/s.
 	Name string
-	// Events is how many events each Per brings; 0 blocks.
+	// Events is the number of events allowed per period. Zero denies everything.
 	Events int64
-	// Per is the period of Events: one second if zero, ten years at most; of
-	// windows and logs one millisecond at least. With a Calendar it is what a
-	// window is called: 24, 168 or 720 hours for a day, week or month, or zero.
+	// Per is the period. Zero means one second. The maximum is ten years, and window
+	// and log algorithms need at least one millisecond. With a Calendar, Per must be
+	// zero or the nominal length of a day, week or month: 24, 168 or 720 hours.
 	Per time.Duration
-	// Burst is how many events may happen at once; Events if zero. Only
-	// buckets have one.
+	// Burst is the most events that a key can consume at once. Zero means Events. It
+	// applies only to [TokenBucket] and [LeakyBucket], and must refill within about 73
+	// years. In [Shared] mode, a burst that refills faster than usage replicates
+	// allows less than the rate; see docs/guarantees.md.
 	Burst int64
-	// Algorithm is TokenBucket if zero, but FixedWindow with a Calendar.
+	// Algorithm selects how events are counted. The zero value means [TokenBucket], or
+	// [FixedWindow] if Calendar is set.
 	Algorithm Algorithm
 	// Calendar, if not zero, is where the windows of a FixedWindow are cut: at
 	// midnights in Zone.
 	Calendar Calendar
-	// Zone is the IANA name of a time zone, such as Europe/Paris: UTC if
-	// empty. It goes with a Calendar and with nothing else.
+	// Zone is an IANA time zone name, such as Europe/Paris. Empty means UTC. It
+	// requires a Calendar.
 	Zone string
-	// Mode is Shared if zero.
+	// Mode selects where takes are decided. The zero value is [Shared].
 	Mode Mode
-	// OnFailure is how a Strict limit is decided while its store does not answer:
-	// FailPeers if zero. It goes with mode Strict and with nothing else.
+	// OnFailure selects how takes are decided while the store is unavailable. The zero
+	// value is [FailPeers]. It requires [Strict] mode.
 	OnFailure Failure
 	// Near, if not zero, is up to which part of a Strict limit each node decides from
 	// what it and its peers have counted, and tells the store soon after: of 0.8 the
@@ -71,39 +73,39 @@ func PerHour(n int64) Limit { return Limit{Events: n, Per: time.Hour} }
 // PerDay returns a limit of n events per 24 hours, with a burst of n.
 func PerDay(n int64) Limit { return Limit{Events: n, Per: day} }
 
-// Unlimited returns the limit that admits everything.
+// Unlimited returns a limit that allows everything.
 func Unlimited() Limit { return Limit{Algorithm: Unmetered} }
 
-// Blocked returns the limit that admits nothing. It equals PerSecond(0).
+// Blocked returns a limit that denies everything. It equals PerSecond(0).
 func Blocked() Limit { return Limit{Per: time.Second} }
 
-// WithName returns a copy of l with that Name.
+// WithName returns a copy of l with the given Name.
 func (l Limit) WithName(name string) Limit { l.Name = name; return l }
 
-// WithBurst returns a copy of l with that Burst.
+// WithBurst returns a copy of l with the given Burst.
 func (l Limit) WithBurst(n int64) Limit { l.Burst = n; return l }
 
-// WithAlgorithm returns a copy of l with that Algorithm.
+// WithAlgorithm returns a copy of l with the given Algorithm.
 func (l Limit) WithAlgorithm(a Algorithm) Limit { l.Algorithm = a; return l }
 
-// WithCalendar returns a copy of l with that Calendar and Zone.
+// WithCalendar returns a copy of l with the given Calendar and Zone.
 func (l Limit) WithCalendar(c Calendar, zone string) Limit {
 	l.Calendar, l.Zone = c, zone
 	return l
 }
 
-// WithMode returns a copy of l with that Mode.
+// WithMode returns a copy of l with the given Mode.
 func (l Limit) WithMode(m Mode) Limit { l.Mode = m; return l }
 
-// WithOnFailure returns a copy of l with that OnFailure.
+// WithOnFailure returns a copy of l with the given OnFailure.
 func (l Limit) WithOnFailure(f Failure) Limit { l.OnFailure = f; return l }
 
-// WithNear returns a copy of l with that Near.
-func (l Limit) WithNear(part float64) Limit { l.Near = part; return l }
+// WithNear returns a copy of l with the given Near.
+func (l Limit) WithNear(fraction float64) Limit { l.Near = fraction; return l }
 
-// withDefaults returns a valid l with every field filled in, so that limits
-// which mean the same are equal. What does not matter to an unlimited or a
-// blocked limit is dropped.
+// withDefaults fills in the defaults of a valid limit, so that equivalent limits
+// compare equal. It clears fields that have no effect on an unlimited or blocked
+// limit.
 func (l Limit) withDefaults() Limit {
 	switch {
 	case l.Algorithm == Unmetered:
@@ -120,8 +122,7 @@ func (l Limit) withDefaults() Limit {
 	return l
 }
 
-// algorithm is the one that l is counted by. There is no bucket by calendar, so a
-// Calendar that stands alone says enough.
+// algorithm returns the effective algorithm: a Calendar implies FixedWindow.
 func (l Limit) algorithm() Algorithm {
 	if l.Algorithm == TokenBucket && l.Calendar != NoCalendar {
 		return FixedWindow
@@ -129,14 +130,14 @@ func (l Limit) algorithm() Algorithm {
 	return l.Algorithm
 }
 
-// unset reports whether nothing was said about the rate.
+// unset reports whether l has no rate.
 func (l Limit) unset() bool {
 	return l.Events == 0 && l.Per == 0 && l.Algorithm != Unmetered
 }
 
-// String returns the text of l in its one canonical form, without the name and
-// with defaults left out: 100/min, 20/s burst=50, unlimited. ParseLimit reads
-// it back if l is valid. The zero Limit reads unset.
+// String returns the canonical text of l without its name or defaults, such as
+// "100/min", "20/s burst=50" or "unlimited". [ParseLimit] accepts the result if l is
+// valid. The zero Limit returns "unset".
 func (l Limit) String() string {
 	if l.unset() {
 		return "unset"
@@ -181,8 +182,7 @@ func (l Limit) periodText() string {
 	return periodText(l.Per)
 }
 
-// periodText returns the shortest text of d that ParseLimit reads: 1h and not
-// 1h0m0s, s and not 1s.
+// periodText formats d compactly for ParseLimit: "2h" for 2h0m0s, "s" for 1s.
 func periodText(d time.Duration) string {
 	switch d {
 	case time.Second:
@@ -206,9 +206,8 @@ func periodText(d time.Duration) string {
 	return text
 }
 
-// MarshalText returns the text of l, its name included, from which
-// UnmarshalText makes an equal limit but for defaults spelled out. It fails if
-// l is not valid.
+// MarshalText returns the text of l, including its name. [Limit.UnmarshalText] turns
+// it back into an equivalent limit. It returns an error if l is invalid.
 func (l Limit) MarshalText() ([]byte, error) {
 	if err := l.Validate(); err != nil {
 		return nil, err
@@ -220,7 +219,7 @@ func (l Limit) MarshalText() ([]byte, error) {
 	return []byte(text), nil
 }
 
-// UnmarshalText sets l to what ParseLimit makes of text.
+// UnmarshalText parses text with [ParseLimit]. On error, l is unchanged.
 func (l *Limit) UnmarshalText(text []byte) error {
 	parsed, err := ParseLimit(string(text))
 	if err != nil {
@@ -231,22 +230,22 @@ func (l *Limit) UnmarshalText(text []byte) error {
 }
 
 const (
-	// maxPer bounds Per, and maxRefill (73 years) how long a whole burst may
-	// take to come back, so that no sum of a few of them leaves an int64.
+	// maxPer bounds Per, and maxRefill (73 years) bounds the time to refill a burst,
+	// so that adding a few such durations cannot overflow an int64.
 	maxPer    = 3652 * day
 	maxRefill = 1 << 61 * time.Nanosecond
 
-	// minWindow bounds the Per of windows and logs, whose parts would come close to
-	// the microseconds of the wire and to what a clock can tell.
+	// minWindow is the shortest period of a window or log. Shorter ones would approach
+	// the resolution of the clock and of the wire format (microseconds).
 	minWindow = time.Millisecond
 )
 
-// Validate returns every fault of l at once, a line for each, naming the field
-// and what to change, or nil. Whether a node can have it is another matter: one
-// without a store answers ErrNoStore to a strict limit.
+// Validate returns nil if l is valid. Otherwise the error has one line per problem,
+// naming the field and the fix. A node can still reject a valid limit, with
+// [ErrNoStore] or [ErrTooManyLimits].
 func (l Limit) Validate() error { return l.check().Err(l.title()) }
 
-// title names l in a message.
+// title returns the prefix for errors about l.
 func (l Limit) title() string {
 	if l.Name == "" {
 		return "limit"
@@ -277,16 +276,16 @@ func (l Limit) checkName(errs *validate.Errors) {
 	if !utf8.ValidString(l.Name) {
 		errs.Add("Name is not valid UTF-8: use printable characters")
 	}
-	if strings.ContainsFunc(l.Name, unfitForName) {
+	if strings.ContainsFunc(l.Name, invalidInName) {
 		errs.Add(`Name has a space, a quote, '\', '=' or an unprintable character: remove it`)
 	}
-	// A limit without a name goes by its text, so no name may look like one.
+	// An unnamed limit is identified by its text, which no name may collide with.
 	if _, bad := parseRate(l.Name); len(bad) == 0 {
 		errs.Add("Name looks like a rate, and such names are reserved for unnamed limits: choose another")
 	}
 }
 
-func unfitForName(r rune) bool {
+func invalidInName(r rune) bool {
 	return !unicode.IsPrint(r) || strings.ContainsRune(" \"'`\\=", r)
 }
 
@@ -323,15 +322,14 @@ func (l Limit) checkBurst(errs *validate.Errors) {
 	}
 }
 
-// maxBurst returns the largest burst that refills within maxRefill, which is
-// Events·maxRefill ÷ Per, for positive Events. A negative Per is a fault of its
-// own and bounds nothing.
+// maxBurst returns the largest burst that refills within maxRefill: Events * maxRefill
+// / Per. Events must be positive. checkRate reports a negative Per.
 func (l Limit) maxBurst() int64 {
 	per := uint64(l.withDefaults().Per)
 	hi, lo := bits.Mul64(uint64(l.Events), uint64(maxRefill))
 	if hi >= per {
 		return math.MaxInt64
 	}
-	most, _ := bits.Div64(hi, lo, per)
-	return int64(min(most, math.MaxInt64))
+	burst, _ := bits.Div64(hi, lo, per)
+	return int64(min(burst, math.MaxInt64))
 }

@@ -27,7 +27,7 @@ func TestLimitValidate(t *testing.T) {
 		{"burst of a window spelled out", PerSecond(5).WithAlgorithm(FixedWindow).WithBurst(5), nil},
 		// Case 22: absent, then negative.
 		{"absent", Limit{}, []string{"limit: Events and Per are not set"}},
-		{"absent but for its name", Limit{Name: "api"}, []string{`limit "api": Events and Per are not set`}},
+		{"only a name", Limit{Name: "api"}, []string{`limit "api": Events and Per are not set`}},
 		{"only a burst", Limit{Burst: 5}, []string{"Events and Per are not set"}},
 		{"negative events", PerSecond(-1), []string{"Events is -1: use a positive number, or 0 to block"}},
 		{"negative everything", Limit{Name: "a b", Events: -1, Per: -1, Burst: -1, Algorithm: 77, Mode: 88}, []string{
@@ -45,20 +45,20 @@ func TestLimitValidate(t *testing.T) {
 		{"calendar of no events", Limit{Per: 1, Algorithm: SlidingLog, Calendar: CalendarWeek, Zone: "UTC"}, nil},
 		{"shortest window", Limit{Events: 5, Per: time.Millisecond, Algorithm: SlidingLog}, nil},
 		{"window too short", Limit{Events: 5, Per: 999 * time.Microsecond, Algorithm: FixedWindow}, []string{"Per is 999µs: use at least 1ms with fixed-window, or switch to token-bucket"}},
-		{"calendar that is none", Limit{Events: 5, Calendar: 9}, []string{"Calendar is 9: use CalendarDay"}},
+		{"undefined calendar", Limit{Events: 5, Calendar: 9}, []string{"Calendar is 9: use CalendarDay"}},
 		{"calendar of a bucket", PerDay(5).WithAlgorithm(LeakyBucket).WithCalendar(CalendarDay, ""), []string{"Calendar is day, but leaky-bucket does not support it: remove it, or use fixed-window"}},
 		{"calendar of another length", PerHour(5).WithCalendar(CalendarMonth, ""), []string{"Per is 1h0m0s, but Calendar is month: use 720h0m0s (written 5/month"}},
 		{"calendar with a burst", PerDay(5).WithBurst(6).WithCalendar(CalendarDay, ""), []string{"Burst is 6, but fixed-window does not support it"}},
 		{"calendar on unlimited", Unlimited().WithCalendar(CalendarDay, ""), []string{"Calendar is day on an unlimited limit"}},
 		{"zone without a calendar", PerDay(5).WithCalendar(NoCalendar, "UTC"), []string{`Zone is "UTC" without a Calendar`}},
-		{"zone of nowhere", PerDay(5).WithCalendar(CalendarDay, "Mars/Olympus"), []string{`Zone "Mars/Olympus" is unknown: use an IANA name such as Europe/Paris`}},
-		{"all that a calendar forbids", PerHour(5).WithAlgorithm(SlidingLog).WithCalendar(CalendarDay, "Local"), []string{
+		{"unknown zone", PerDay(5).WithCalendar(CalendarDay, "Mars/Olympus"), []string{`Zone "Mars/Olympus" is unknown: use an IANA name such as Europe/Paris`}},
+		{"several calendar conflicts", PerHour(5).WithAlgorithm(SlidingLog).WithCalendar(CalendarDay, "Local"), []string{
 			"but sliding-log does not support it", "use 24h0m0s (written 5/day", `Zone "Local" differs from node to node`,
 		}},
 		{"long name", PerSecond(1).WithName(strings.Repeat("n", 129)), []string{"Name has 129 bytes: use at most 128"}},
 		{"broken name", PerSecond(1).WithName("a\xff"), []string{"not valid UTF-8"}},
 		{"name of two lines", PerSecond(1).WithName("a\nb"), []string{`limit "a\nb": Name has`}},
-		{"name like the text of another", PerSecond(1).WithName("100/min"), []string{"Name looks like a rate"}},
+		{"name that looks like a rate", PerSecond(1).WithName("100/min"), []string{"Name looks like a rate"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -74,7 +74,7 @@ func TestLimitValidate(t *testing.T) {
 			}
 			lines := strings.Split(err.Error(), "\n")
 			if got, want := len(lines), len(tt.want); got != want {
-				t.Fatalf("got %d faults, want %d:\n%v", got, want, err)
+				t.Fatalf("got %d errors, want %d:\n%v", got, want, err)
 			}
 			for i, want := range tt.want {
 				if !strings.HasPrefix(lines[i], "limit") || !strings.Contains(lines[i], want) {

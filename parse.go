@@ -11,32 +11,32 @@ import (
 	"strings"
 	"sync"
 	"time"
-	_ "time/tzdata" // the zones, for machines that have none
+	_ "time/tzdata" // for machines without a time zone database
 
 	"github.com/stint-go/stint/internal/validate"
 )
 
-// Words that stand in place of a rate.
+// Keywords that can replace a rate.
 const (
 	wordUnlimited = "unlimited"
 	wordBlocked   = "blocked"
 )
 
-// wordMonth is the one period that has no length of its own.
+// wordMonth is the only period without a fixed length.
 const wordMonth = "month"
 
 const options = "burst, algorithm, calendar, zone, mode, on_failure, near, name"
 
-// ParseLimit reads a limit from its text:
+// ParseLimit parses the text form of a limit:
 //
 //	RATE [name=value …]
 //
-// RATE is events/period, or unlimited, or blocked. Events is a whole number;
-// 0 blocks. Period is a Go duration such as 10m or 1h30m, or one of s, sec,
-// second, m, min, minute, h, hour, d, day, w, week; or month, which needs
-// calendar=month. The options, each at most once and in any order:
+// RATE is events/period, "unlimited" or "blocked". Events is a whole number; 0
+// denies everything. The period is a Go duration such as 10m or 1h30m, or one of
+// s, sec, second, m, min, minute, h, hour, d, day, w, week and month. A month
+// requires calendar=month. Each option may appear once, in any order:
 //
-//	burst=N          default: as many as events; buckets only
+//	burst=N          default: the event count; buckets only
 //	algorithm=A      token-bucket (default), leaky-bucket, fixed-window,
 //	                 sliding-window or sliding-log
 //	calendar=C       day, week (from Monday) or month: fixed windows that
@@ -44,13 +44,20 @@ const options = "burst, algorithm, calendar, zone, mode, on_failure, near, name"
 //	zone=ZONE        an IANA name such as Europe/Paris, for the calendar;
 //	                 default: UTC
 //	mode=M           shared (default), local or strict
-//	on_failure=F     peers (default), local, open or closed; with mode=strict
-//	near=X           between 0 and 1, such as 0.8; with mode=strict
+//	on_failure=F     peers (default), local, open or closed; needs mode=strict
+//	near=X           between 0 and 1, such as 0.8; needs mode=strict
 //	name=NAME        default: none
 //
-// So 100/min, 20/s burst=50, 5/10m algorithm=sliding-window, 1/3s, 10000/month
-// calendar=month zone=Europe/Paris and 1000/day mode=strict name=reports are
-// limits. All faults of a text are reported at once, each with what to change.
+// A calendar implies fixed-window; any other algorithm is then an error. Examples:
+//
+//	100/min
+//	1/3s
+//	20/s burst=50
+//	5/10m algorithm=sliding-window
+//	10000/month calendar=month zone=Europe/Paris
+//	1000/day mode=strict name=reports
+//
+// The error has one line for each problem found, with a suggested fix.
 func ParseLimit(text string) (Limit, error) {
 	if len(text) > validate.MaxText {
 		return Limit{}, fmt.Errorf("limit %s: too long: use at most %d bytes", quote(text), validate.MaxText)
@@ -64,7 +71,7 @@ func ParseLimit(text string) (Limit, error) {
 	for _, word := range words[1:] {
 		l.parseOption(word, seen, &errs)
 	}
-	l.checkTogether(words, seen, &errs)
+	l.checkConflicts(words, seen, &errs)
 	if len(errs) == 0 {
 		errs = l.check()
 	}
@@ -74,11 +81,11 @@ func ParseLimit(text string) (Limit, error) {
 	return l.canonical(), nil
 }
 
-// checkTogether finds words of which each may be said, but not without the other, or
-// not with it: in a Limit the Calendar would turn a TokenBucket, the zero value, into
-// windows.
-func (l Limit) checkTogether(words []string, seen map[string]bool, errs *validate.Errors) {
-	if seen["on_failure"] && l.OnFailure == FailPeers && l.Mode != Strict { // the rest are faults of the Limit
+// checkConflicts reports conflicts that are visible only in the text. A Limit cannot
+// distinguish an explicit algorithm=token-bucket or on_failure=peers from the zero
+// value, or a month from 720h.
+func (l Limit) checkConflicts(words []string, seen map[string]bool, errs *validate.Errors) {
+	if seen["on_failure"] && l.OnFailure == FailPeers && l.Mode != Strict { // checkStrict covers the other policies
 		errs.Add("on_failure %s needs mode=%s: add it, or leave on_failure out", l.OnFailure, Strict)
 	}
 	if strings.HasSuffix(words[0], "/"+wordMonth) && l.Calendar != CalendarMonth {
@@ -89,8 +96,7 @@ func (l Limit) checkTogether(words []string, seen map[string]bool, errs *validat
 	}
 }
 
-// canonical returns the one limit that stands for all which mean the same as
-// the valid l: the one that a constructor would give.
+// canonical returns the normal form of a valid limit, as a constructor would build it.
 func (l Limit) canonical() Limit {
 	l = l.withDefaults()
 	if l.Burst == l.Events {
@@ -161,8 +167,8 @@ func parseNumber(what, text, advice string, errs *validate.Errors) int64 {
 	return n
 }
 
-// wholeRate rewrites a short decimal number of events per period, such as
-// 0.5/s, in whole numbers: 1/2s. It is empty if that cannot be done.
+// wholeRate rewrites a fractional rate in whole numbers: 0.5/s becomes 1/2s. It
+// returns "" if that is not possible.
 func wholeRate(number string, per time.Duration) string {
 	if len(number) > 12 || strings.Trim(number, "0123456789.") != "" || strings.Count(number, ".") != 1 {
 		return ""
@@ -178,8 +184,8 @@ func wholeRate(number string, per time.Duration) string {
 	return fmt.Sprintf("%s/%s", ratio.Num(), periodText(per*periods))
 }
 
-// parseOption sets what word, which is name=value, says. The rate is set
-// already, and seen has the options before this one.
+// parseOption applies one name=value option to l, whose rate is already set. seen
+// holds the names of the preceding options.
 func (l *Limit) parseOption(word string, seen map[string]bool, errs *validate.Errors) {
 	name, value, ok := strings.Cut(word, "=")
 	if !ok {
@@ -189,9 +195,9 @@ func (l *Limit) parseOption(word string, seen map[string]bool, errs *validate.Er
 	var err error
 	switch name {
 	case "burst":
-		sound := len(*errs)
+		before := len(*errs)
 		l.Burst = parseNumber(name, value, "use a positive number", errs)
-		if l.Burst == 0 && len(*errs) == sound {
+		if l.Burst == 0 && len(*errs) == before {
 			errs.Add("burst 0 would deny everything: omit it to use the event count, or write blocked")
 		}
 	case "algorithm":
@@ -225,8 +231,8 @@ func (l *Limit) parseOption(word string, seen map[string]bool, errs *validate.Er
 	seen[name] = true
 }
 
-// parseAlgorithm keeps apart what only the rate can say, that a limit is
-// unlimited, and what only the option can.
+// parseAlgorithm applies the algorithm option. Only the rate can make a limit
+// unlimited, and an unlimited limit takes no algorithm.
 func (l *Limit) parseAlgorithm(text string) error {
 	a, err := ParseAlgorithm(text)
 	switch {
@@ -239,9 +245,9 @@ func (l *Limit) parseAlgorithm(text string) error {
 	return err
 }
 
-// zoneName fits each name of the IANA time zone database. What else the same folder
-// holds on many machines starts in lower case: their own localtime, the zones
-// that count leap seconds.
+// zoneName matches every name in the IANA time zone database. It excludes the
+// machine-specific files in the same directory, which start in lower case: localtime
+// and the zones that count leap seconds.
 var zoneName = regexp.MustCompile(`^[A-Z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$`)
 
 const useIANA = "use an IANA name such as Europe/Paris"
@@ -249,18 +255,17 @@ const useIANA = "use an IANA name such as Europe/Paris"
 const (
 	defaultZone = "UTC"
 	maxZoneName = 64   // bytes
-	maxZones    = 1024 // more than there are; file systems that ignore case have more spellings
+	maxZones    = 1024 // more than exist; case-insensitive file systems accept many spellings
 )
 
-// zones has what was loaded, so that equal names give equal pointers.
+// zones caches loaded zones, so that equal names give equal pointers.
 var zones = struct {
 	mu     sync.Mutex
 	byName map[string]*time.Location
 }{byName: map[string]*time.Location{"": time.UTC, defaultZone: time.UTC}}
 
-// zone is the time zone of an IANA name, UTC for the empty one: from the machine's own
-// database if it has one, else from the one that is linked in. Its errors start
-// with the name.
+// zone returns the time zone with the given IANA name, or UTC for "". It prefers the
+// machine's database to the embedded one. Errors start with the quoted name.
 func zone(name string) (*time.Location, error) {
 	zones.mu.Lock()
 	loc := zones.byName[name]
@@ -278,11 +283,11 @@ func zone(name string) (*time.Location, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s is unknown: %s", quote(name), useIANA)
 	}
-	return keepZone(loc)
+	return cacheZone(loc)
 }
 
-// keepZone returns the first that was loaded of a name.
-func keepZone(loc *time.Location) (*time.Location, error) {
+// cacheZone caches loc and returns it, or returns the cached zone of the same name.
+func cacheZone(loc *time.Location) (*time.Location, error) {
 	zones.mu.Lock()
 	defer zones.mu.Unlock()
 	name := loc.String()

@@ -94,7 +94,7 @@ func TestParseLimit(t *testing.T) {
 }
 
 // Case 22: an absent or negative limit is an error that names what to change.
-func TestParseLimitFaults(t *testing.T) {
+func TestParseLimitErrors(t *testing.T) {
 	tests := []struct {
 		text string
 		want []string
@@ -191,9 +191,9 @@ func TestParseLimitFaults(t *testing.T) {
 	}
 }
 
-// The limits of docs/algorithms.md are ones.
+// Every limit shown in docs/limits.md must parse.
 func TestDocumentedLimits(t *testing.T) {
-	page, err := os.ReadFile("docs/algorithms.md")
+	page, err := os.ReadFile("docs/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -208,7 +208,7 @@ func TestDocumentedLimits(t *testing.T) {
 	}
 }
 
-// anyLimit draws valid limits, with defaults left out as often as spelled out.
+// anyLimit generates valid limits, with both implicit and explicit defaults.
 func anyLimit(t *rapid.T) Limit {
 	l := Limit{
 		Name:      rapid.StringMatching(`[a-z][a-z0-9/.:{}_-]{0,20}|`).Draw(t, "name"),
@@ -290,7 +290,7 @@ func FuzzParseLimit(f *testing.F) {
 	})
 }
 
-// Limits of equal zones are counted alike, which the table sees by the pointer.
+// Equal names must give the same pointer, because the table compares zones by pointer.
 func TestZone(t *testing.T) {
 	for _, name := range []string{"Europe/Paris", "America/Argentina/Buenos_Aires", "Etc/GMT+12", "GB", "EST5EDT"} {
 		got, err := zone(name)
@@ -298,7 +298,7 @@ func TestZone(t *testing.T) {
 			t.Errorf("%s: got %v, %v", name, got, err)
 		}
 		if again, _ := zone(name); again != got {
-			t.Errorf("%s: got another the second time", name)
+			t.Errorf("%s: got a different pointer on the second call", name)
 		}
 	}
 	for _, name := range []string{"", "UTC"} {
@@ -312,12 +312,12 @@ func TestZone(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, want := noon.In(paris).Hour(), 14; got != want {
-		t.Errorf("got %d o'clock in Paris at noon of a summer's day, want %d", got, want)
+		t.Errorf("got %d o'clock in Paris at 12:00 UTC in summer, want %d", got, want)
 	}
 }
 
-// What differs from machine to machine, or spells a name in another way, is no zone.
-func TestZoneFaults(t *testing.T) {
+// Machine-specific zones and alternative spellings are rejected.
+func TestZoneErrors(t *testing.T) {
 	for name, want := range map[string]string{
 		"Local":                         `"Local" differs from node to node`,
 		"localtime":                     "is not a time zone name",
@@ -340,7 +340,7 @@ func TestZoneFaults(t *testing.T) {
 	}
 }
 
-// The database that Go brings has no name that zone would refuse.
+// zone accepts every name in Go's time zone database.
 func TestZoneTakesEveryName(t *testing.T) {
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
@@ -348,7 +348,7 @@ func TestZoneTakesEveryName(t *testing.T) {
 	}
 	database, err := zip.OpenReader(filepath.Join(strings.TrimSpace(string(root)), "lib", "time", "zoneinfo.zip"))
 	if err != nil {
-		t.Skip(err) // Go as some systems package it
+		t.Skip(err) // some distributions package Go without this file
 	}
 	defer database.Close()
 	names := 0
@@ -358,7 +358,7 @@ func TestZoneTakesEveryName(t *testing.T) {
 		}
 		names++
 		if !zoneName.MatchString(f.Name) || len(f.Name) > maxZoneName {
-			t.Errorf("%s would be refused", f.Name)
+			t.Errorf("%s would be rejected", f.Name)
 		}
 	}
 	if names < 400 || names >= maxZones {
@@ -370,13 +370,13 @@ func TestZonesAreBounded(t *testing.T) {
 	defer func(kept map[string]*time.Location) { zones.byName = kept }(zones.byName)
 	zones.byName = map[string]*time.Location{}
 	for i := range maxZones {
-		if _, err := keepZone(time.FixedZone(fmt.Sprint(i), 0)); err != nil {
+		if _, err := cacheZone(time.FixedZone(fmt.Sprint(i), 0)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	want := zones.byName["7"]
-	if got, err := keepZone(time.FixedZone("7", 0)); got != want || err != nil {
-		t.Errorf("got %v, %v, want the one that was kept", got, err)
+	if got, err := cacheZone(time.FixedZone("7", 0)); got != want || err != nil {
+		t.Errorf("got %v, %v, want the cached zone", got, err)
 	}
 	if got, err := zone("Europe/Paris"); err == nil || !strings.Contains(err.Error(), "use at most 1024") {
 		t.Errorf("got %v, %v, want an error past the bound", got, err)
