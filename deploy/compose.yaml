@@ -1,7 +1,7 @@
-# Three nodes of one cluster, and Prometheus with the alerts:
+# A three-node cluster, and Prometheus with the alert rules:
 #   docker compose -f deploy/compose.yaml up
 #   curl -d '{"limit":"api","key":"u1"}' localhost:8081/v1/take
-# Each node answers on its own port, 8081 to 8083; Prometheus on 9090.
+# The nodes listen on ports 8081 to 8083, and Prometheus on 9090.
 name: stint
 
 x-node: &node

@@ -1,4 +1,4 @@
-# One static binary and nothing else: no shell, no libc. Time zones are linked in.
+# A static binary with embedded time zone data. The image has no shell or libc.
 #   docker build -f deploy/docker/Dockerfile -t stint .
 FROM golang:1.26 AS build
 WORKDIR /src
@@ -8,7 +8,7 @@ COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w" -o /stint ./cmd/stint
 
 FROM scratch
-# For a Redis behind TLS.
+# CA certificates, for Redis over TLS.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /stint /stint
 USER 65534:65534

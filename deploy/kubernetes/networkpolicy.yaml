@@ -1,5 +1,5 @@
-# Gossip among the nodes alone; HTTP from this namespace, and from others that are labelled to
-# use it. Whoever reaches HTTP may ban, reset and read.
+# Allows gossip only between Stint pods, and HTTP from this namespace and labelled namespaces.
+# The HTTP API has no authentication: any client can read, reset and ban keys.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

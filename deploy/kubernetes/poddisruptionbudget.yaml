@@ -1,4 +1,4 @@
-# One at a time, so that there is always somebody with the counts to take over from.
+# Evict one pod at a time, so that its replacement can get the current usage from a peer.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

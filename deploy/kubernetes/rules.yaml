@@ -1,4 +1,4 @@
-# The rules, read again by every node when they change: see docs/rules.md.
+# Every node reloads these rules when they change. See docs/rules.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,4 @@
-# What services ask.
+# The HTTP API, for applications.
 apiVersion: v1
 kind: Service
 metadata:
@@ -9,8 +9,8 @@ spec:
   ports:
     - {name: http, port: 8080, targetPort: http}
 ---
-# How the nodes find each other. Those that are not ready yet are in it, or pods that start
-# together would not see each other and never be ready.
+# Peer discovery. It includes pods that are not ready; otherwise pods that start together could
+# not find each other and would never become ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,5 +1,5 @@
-# A StatefulSet for its stable names: a node that starts again is the same in the metrics. The
-# counts need no volume: a node takes them over from the others before it is ready.
+# A StatefulSet gives a restarted node the same name in metrics. No persistent volume is needed:
+# a node gets the current usage from its peers before it reports ready.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -19,7 +19,7 @@ spec:
         prometheus.io/port: "8080"
     spec:
       automountServiceAccountToken: false
-      # Longer than --linger, what is under way (10 s) and the goodbye (5 s) take.
+      # Must cover --linger, requests in flight (10 s) and leaving the cluster (5 s).
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -45,8 +45,7 @@ spec:
             - --join=dns+stint-gossip:7946
             - --key-file=/etc/stint/keys/stint.keys
             - --config=/etc/stint/rules/rules.yaml
-            # Told to stop it says so at readyz, and goes on deciding until no service sends
-            # it anything any more.
+            # After SIGTERM, fail /readyz but keep serving until traffic has moved away.
             - --linger=5s
             - --log=json
           env:
@@ -58,7 +57,7 @@ spec:
             - {name: http, containerPort: 8080}
             - {name: gossip, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
-          # Alive is all that a restart could mend; ready waits for the counts of the others.
+          # Liveness checks only the process. Readiness also waits for state transfer.
           livenessProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 10
@@ -75,7 +74,7 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: keys, mountPath: /etc/stint/keys, readOnly: true}
-            # The directory, not the file: a file mounted by itself never changes.
+            # Mount the directory: a file mounted with subPath is never updated.
             - {name: rules, mountPath: /etc/stint/rules, readOnly: true}
       volumes:
         - name: keys

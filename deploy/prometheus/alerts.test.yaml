@@ -3,7 +3,7 @@ rule_files: [alerts.yaml]
 evaluation_interval: 1m
 
 tests:
-  - name: all is well
+  - name: a healthy cluster
     interval: 1m
     input_series:
       - {series: 'up{job="stint", instance="a"}', values: '1x30'}
@@ -38,7 +38,7 @@ tests:
       - {eval_time: 30m, alertname: StintReloadFailed}
       - {eval_time: 30m, alertname: StintClockSkew}
 
-  - name: other jobs are none of our business
+  - name: other jobs are ignored
     interval: 1m
     input_series:
       - {series: 'up{job="node", instance="a"}', values: '0x30'}
@@ -55,10 +55,10 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: stint, instance: a}
             exp_annotations:
-              summary: Stint on a does not answer
-              description: The others go on with what they know. What it had spent and not told yet is lost with it, unless it comes back with its state file.
+              summary: Stint on a is down
+              description: The other nodes keep running. Usage that this node had not replicated is lost unless it restarts with its state file.
 
-  - name: much is refused, on both nodes together
+  - name: high denial rate across both nodes
     interval: 1m
     input_series:
       - {series: 'stint_takes_total{job="stint", instance="a", limit="api", result="allowed", source="shared"}', values: '0+600x30'}
@@ -71,10 +71,10 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: stint, limit: api}
             exp_annotations:
-              summary: 25% of what is asked of limit api is refused
-              description: One caller out of hand, or a limit that is too low. stint top names the keys.
+              summary: 25% of events for limit api are denied
+              description: A caller is sending too much, or the limit is too low. Run stint top to list the most denied keys.
 
-  - name: the store fails now and then, and then for good
+  - name: the store fails intermittently, then completely
     interval: 1m
     input_series:
       - {series: 'stint_strict_errors_total{job="stint", instance="a", cause="timeout"}', values: '0+60x30'}
@@ -87,17 +87,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: stint, cause: timeout}
             exp_annotations:
-              summary: The strict store fails, cause timeout
-              description: Strict limits that meet it are decided as their on_failure says.
+              summary: Strict store calls are failing with cause timeout
+              description: Affected requests are decided by their limit's on_failure policy.
       - eval_time: 20m
         alertname: StintRedisAway
         exp_alerts:
           - exp_labels: {severity: critical, job: stint, instance: a}
             exp_annotations:
-              summary: a does not ask its strict store any more
-              description: Too many calls failed in a row. It is tried several times a second, and asked again when it answers.
+              summary: a has opened the strict store's circuit breaker
+              description: Too many consecutive calls failed, so on_failure policies apply. The node probes the store several times a second and resumes when it responds.
 
-  - name: a peer's news is late
+  - name: high replication lag
     interval: 1m
     input_series:
       - {series: 'stint_peer_lag_worst_seconds{job="stint", instance="a", peer="b"}', values: '0.01x5 3x10'}
@@ -108,10 +108,10 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: stint, instance: a, peer: b}
             exp_annotations:
-              summary: a hears of b 3s late
-              description: What the peer spends meanwhile can be spent here once more. Look at the load of both, and at the network between them.
+              summary: a receives updates from b 3s late
+              description: Limits can be exceeded by usage that is not yet replicated. Check the load on both nodes and the network between them.
 
-  - name: a node sees nobody, and one sees a peer and does not hear it
+  - name: one node is isolated and another has no session with a peer
     interval: 1m
     input_series:
       - {series: 'stint_nodes{job="stint", instance="a"}', values: '3x10'}
@@ -127,11 +127,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: stint, instance: c}
             exp_annotations:
-              summary: c does not see, or does not hear, all nodes
-              description: &split Each side of a split admits the whole limit. stint members shows how each node stands with the others.
+              summary: c is not connected to all nodes
+              description: &split Each side of a partition allows the full limit. Run stint members to check each node's connections.
           - exp_labels: {severity: critical, job: stint, instance: a}
             exp_annotations:
-              summary: a does not see, or does not hear, all nodes
+              summary: a is not connected to all nodes
               description: *split
 
   - name: the table fills up, and is full
@@ -147,20 +147,20 @@ tests:
         alertname: StintTableNearlyFull
         exp_alerts:
           - exp_labels: {severity: warning, job: stint, instance: a}
-            exp_annotations: {summary: "a remembers 95% of the keys it has room for"}
+            exp_annotations: {summary: "a is using 95% of its key capacity"}
       - eval_time: 25m
         alertname: StintTableFull
         exp_alerts:
           - exp_labels: {severity: critical, job: stint, instance: a}
             exp_annotations:
-              summary: a has no room for all keys
-              description: &full Keys are forgotten that carried something, or decided together on one count. Raise --max-keys, or look for a flood of fresh keys.
+              summary: a has a full key table
+              description: &full Keys with usage are being evicted or share an overflow bucket. Raise --max-keys, or look for a flood of new keys.
           - exp_labels: {severity: critical, job: stint, instance: b}
             exp_annotations:
-              summary: b has no room for all keys
+              summary: b has a full key table
               description: *full
 
-  - name: counts are lost, each way
+  - name: each cause of lost usage
     interval: 1m
     input_series:
       - {series: 'stint_lost_drains_total{job="stint", instance="a"}', values: '0x3 1x10'}
@@ -174,23 +174,23 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: stint, instance: a}
             exp_annotations:
-              summary: a has not charged all that was spent elsewhere
-              description: &lost A peer was away for longer than its log is kept, or there was no room for its limits, holds or bans.
+              summary: a has lost usage data
+              description: &lost A partition outlasted the replication log, or the node had no capacity for a peer's limits, holds or bans, or for pending strict writes.
           - exp_labels: {severity: warning, job: stint, instance: b}
             exp_annotations:
-              summary: b has not charged all that was spent elsewhere
+              summary: b has lost usage data
               description: *lost
           - exp_labels: {severity: warning, job: stint, instance: c}
             exp_annotations:
-              summary: c has not charged all that was spent elsewhere
+              summary: c has lost usage data
               description: *lost
           - exp_labels: {severity: warning, job: stint, instance: d}
             exp_annotations:
-              summary: d has not charged all that was spent elsewhere
+              summary: d has lost usage data
               description: *lost
       - {eval_time: 13m, alertname: StintCountsLost}
 
-  - name: rules cannot be read
+  - name: a rules reload fails
     interval: 1m
     input_series:
       - {series: 'stint_reload_failed{job="stint", instance="a"}', values: '0x3 1x10'}
@@ -201,10 +201,10 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: stint, instance: a}
             exp_annotations:
-              summary: a could not read its rules anew
-              description: The rules from before are in force. Its log says which line is wrong; stint check-config says so beforehand.
+              summary: a failed to reload its rules
+              description: The previous rules are still active. The node's log has the error. Validate files with stint check-config before deploying them.
 
-  - name: a clock is off
+  - name: clock skew
     interval: 1m
     input_series:
       - {series: 'stint_clock_skew_seconds{job="stint", instance="a"}', values: '-8x10'}
@@ -213,4 +213,4 @@ tests:
         alertname: StintClockSkew
         exp_alerts:
           - exp_labels: {severity: warning, job: stint, instance: a}
-            exp_annotations: {summary: The clock of a is 8s off those of its peers}
+            exp_annotations: {summary: The clock of a differs from cluster time by 8s}

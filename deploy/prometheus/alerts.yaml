@@ -1,5 +1,5 @@
-# Alerts for Stint: see docs/metrics.md for what each figure means. Tested by alerts.test.yaml
-# (promtool test rules). All nodes of a cluster are one job.
+# Alerts for Stint. They assume one Prometheus job per cluster. docs/operations.md describes the
+# metrics. Test with: promtool test rules alerts.test.yaml
 groups:
   - name: stint
     rules:
@@ -8,8 +8,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Stint on {{ $labels.instance }} does not answer"
-          description: The others go on with what they know. What it had spent and not told yet is lost with it, unless it comes back with its state file.
+          summary: "Stint on {{ $labels.instance }} is down"
+          description: The other nodes keep running. Usage that this node had not replicated is lost unless it restarts with its state file.
 
       - alert: StintRejectsMuch
         expr: |
@@ -19,32 +19,32 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of what is asked of limit {{ $labels.limit }} is refused"
-          description: One caller out of hand, or a limit that is too low. stint top names the keys.
+          summary: "{{ $value | humanizePercentage }} of events for limit {{ $labels.limit }} are denied"
+          description: A caller is sending too much, or the limit is too low. Run stint top to list the most denied keys.
 
       - alert: StintRedisErrors
         expr: sum by (job, cause) (rate(stint_strict_errors_total[5m])) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The strict store fails, cause {{ $labels.cause }}"
-          description: Strict limits that meet it are decided as their on_failure says.
+          summary: "Strict store calls are failing with cause {{ $labels.cause }}"
+          description: Affected requests are decided by their limit's on_failure policy.
 
       - alert: StintRedisAway
         expr: stint_strict_away == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not ask its strict store any more"
-          description: Too many calls failed in a row. It is tried several times a second, and asked again when it answers.
+          summary: "{{ $labels.instance }} has opened the strict store's circuit breaker"
+          description: Too many consecutive calls failed, so on_failure policies apply. The node probes the store several times a second and resumes when it responds.
 
       - alert: StintPeerLag
         expr: stint_peer_lag_worst_seconds > 2
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} hears of {{ $labels.peer }} {{ $value | humanizeDuration }} late"
-          description: What the peer spends meanwhile can be spent here once more. Look at the load of both, and at the network between them.
+          summary: "{{ $labels.instance }} receives updates from {{ $labels.peer }} {{ $value | humanizeDuration }} late"
+          description: Limits can be exceeded by usage that is not yet replicated. Check the load on both nodes and the network between them.
 
       - alert: StintClusterSplit
         expr: |
@@ -53,8 +53,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not see, or does not hear, all nodes"
-          description: Each side of a split admits the whole limit. stint members shows how each node stands with the others.
+          summary: "{{ $labels.instance }} is not connected to all nodes"
+          description: Each side of a partition allows the full limit. Run stint members to check each node's connections.
 
       - alert: StintTableFull
         expr: |
@@ -62,15 +62,15 @@ groups:
           or increase(stint_overflowed_takes_total[5m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has no room for all keys"
-          description: Keys are forgotten that carried something, or decided together on one count. Raise --max-keys, or look for a flood of fresh keys.
+          summary: "{{ $labels.instance }} has a full key table"
+          description: Keys with usage are being evicted or share an overflow bucket. Raise --max-keys, or look for a flood of new keys.
 
       - alert: StintTableNearlyFull
         expr: stint_keys / stint_keys_max > 0.9
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} remembers {{ $value | humanizePercentage }} of the keys it has room for"
+          summary: "{{ $labels.instance }} is using {{ $value | humanizePercentage }} of its key capacity"
 
       - alert: StintCountsLost
         expr: |
@@ -80,20 +80,20 @@ groups:
           or increase(stint_strict_unpaid_events_total[5m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has not charged all that was spent elsewhere"
-          description: A peer was away for longer than its log is kept, or there was no room for its limits, holds or bans.
+          summary: "{{ $labels.instance }} has lost usage data"
+          description: A partition outlasted the replication log, or the node had no capacity for a peer's limits, holds or bans, or for pending strict writes.
 
       - alert: StintReloadFailed
         expr: stint_reload_failed == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} could not read its rules anew"
-          description: The rules from before are in force. Its log says which line is wrong; stint check-config says so beforehand.
+          summary: "{{ $labels.instance }} failed to reload its rules"
+          description: The previous rules are still active. The node's log has the error. Validate files with stint check-config before deploying them.
 
       - alert: StintClockSkew
         expr: abs(stint_clock_skew_seconds) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off those of its peers"
+          summary: "The clock of {{ $labels.instance }} differs from cluster time by {{ $value | humanizeDuration }}"

@@ -1,4 +1,4 @@
-# Scrapes every node of a cluster and watches what alerts.yaml watches.
+# Scrapes every node of a cluster and evaluates alerts.yaml.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -8,8 +8,8 @@ rule_files:
 
 scrape_configs:
   - job_name: stint
-    # Each node answers at /metrics on its HTTP port. On Kubernetes, the headless service of
-    # deploy/kubernetes has an address for each:
+    # Each node serves /metrics on its HTTP port. On Kubernetes, discover the nodes through the
+    # headless service in deploy/kubernetes:
     #   dns_sd_configs:
     #     - names: [stint-gossip.stint.svc]
     #       type: A
