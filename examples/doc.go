@@ -1,4 +1,3 @@
-// Package examples is the root of programs that show Stint at work, each in a folder of its
-// own and tested. They are a module of their own, so that what they use besides Stint (chi,
-// gin, echo) reaches nobody's build: run them from this folder.
+// Package examples holds tested example programs, one per directory. It is a separate module so
+// that Stint does not depend on chi, gin or echo. Run the examples from this directory.
 package examples

@@ -1,4 +1,4 @@
-// Package chi limits requests in front of chi, whose middleware is that of net/http.
+// Package chi adds rate limiting to a chi router, which accepts net/http middleware directly.
 package chi
 
 import (
@@ -11,7 +11,7 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
-// Router serves /items/{id}, ten a minute for each client and route.
+// Router serves /items/{id}, limited to ten requests per minute for each client and route.
 func Router(taker stint.Taker) (http.Handler, error) {
 	limit, err := httplimit.New(taker, httplimit.Options{Rules: []httplimit.Rule{{
 		Limit: stint.PerMinute(10).WithName("items"),
@@ -27,7 +27,7 @@ func Router(taker stint.Taker) (http.Handler, error) {
 	return r, nil
 }
 
-// route is the pattern that chi has matched.
+// route returns the pattern that chi matched.
 func route(r *http.Request) (string, bool) {
 	pattern := chi.RouteContext(r.Context()).RoutePattern()
 	return pattern, pattern != ""

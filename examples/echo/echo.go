@@ -1,4 +1,4 @@
-// Package echo limits requests in front of echo, which takes middleware of net/http as it is.
+// Package echo adds rate limiting to an Echo router with echo.WrapMiddleware.
 package echo
 
 import (
@@ -10,7 +10,7 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
-// Router serves /items/:id, ten a minute for each client.
+// Router serves /items/:id, limited to ten requests per minute for each client.
 func Router(taker stint.Taker) (http.Handler, error) {
 	limit, err := httplimit.New(taker, httplimit.Options{Rules: []httplimit.Rule{
 		{Limit: stint.PerMinute(10).WithName("items")},

@@ -1,4 +1,4 @@
-// Package gin limits requests in front of gin.
+// Package gin adds rate limiting to a Gin router.
 package gin
 
 import (
@@ -10,7 +10,7 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
-// Router serves /items/:id, ten a minute for each client.
+// Router serves /items/:id, limited to ten requests per minute for each client.
 func Router(taker stint.Taker) (http.Handler, error) {
 	limit, err := httplimit.New(taker, httplimit.Options{Rules: []httplimit.Rule{
 		{Limit: stint.PerMinute(10).WithName("items")},
@@ -24,13 +24,13 @@ func Router(taker stint.Taker) (http.Handler, error) {
 	return r, nil
 }
 
-// wrap makes middleware of net/http gin's.
+// wrap adapts net/http middleware to Gin.
 func wrap(middleware func(http.Handler) http.Handler) gin.HandlerFunc {
 	return func(c *gin.Context) {
 		passed := false
 		middleware(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			passed = true
-			c.Request = r // which has the verdict
+			c.Request = r // its context may carry the verdict
 			c.Next()
 		})).ServeHTTP(c.Writer, c.Request)
 		if !passed {

@@ -1,9 +1,9 @@
-// Command outbound calls a third party that allows so many requests a second, from however
-// many processes: they share the limit, and wait for their turn instead of being refused.
+// Command outbound calls a rate-limited third-party API. It waits before each request to stay
+// within the limit.
 //
 //	go run ./outbound -url https://example.com/ -limit 5/s -n 20
 //
-// With -gossip and -join, as for any node, several of them together keep the limit.
+// Use -gossip and -join to share the limit between several processes.
 package main
 
 import (
@@ -21,10 +21,10 @@ import (
 )
 
 func main() {
-	url := flag.String("url", "http://127.0.0.1:8080/healthz", "what to ask")
-	limit := flag.String("limit", "5/s", "what the third party allows")
-	n := flag.Int("n", 20, "how often")
-	gossip := flag.String("gossip", "", "talk to the other nodes here; empty: alone")
+	url := flag.String("url", "http://127.0.0.1:8080/healthz", "URL to request")
+	limit := flag.String("limit", "5/s", "rate limit of the third-party API")
+	n := flag.Int("n", 20, "number of requests")
+	gossip := flag.String("gossip", "", "listen address for cluster traffic; empty for a standalone node")
 	join := flag.String("join", "", "address of another node")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -59,8 +59,8 @@ func run(ctx context.Context, cfg stint.Config, text, url string, n int) (err er
 	return nil
 }
 
-// caller is a client that waits for its turn, one for each host, and does as a server says
-// that refuses it all the same.
+// caller returns a client that applies limit to each host, and honors Retry-After if the server
+// still denies a request.
 func caller(node *stint.Node, limit stint.Limit) *http.Client {
 	return &http.Client{Transport: &httplimit.Transport{Limit: node.Limiter(limit.WithName("outbound"))}}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// The third party, which allows 20 at once and then 50 a second, refuses nobody.
+// A server that allows 50 requests per second with a burst of 20 never has to deny one.
 func TestOutbound(t *testing.T) {
 	theirs, err := stint.Open(stint.Config{})
 	if err != nil {
@@ -28,7 +28,7 @@ func TestOutbound(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	// A little less than is allowed, for the clocks are two and the way is not always as long.
+	// Stay a little below the server's limit, to allow for clock and latency differences.
 	if err := run(t.Context(), stint.Config{}, "40/s burst=10", server.URL, 30); err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func TestOutbound(t *testing.T) {
 	}
 }
 
-// Who cannot be served in time hears so at once: case 18.
+// A request that cannot be sent before its deadline fails immediately: case 18.
 func TestOutboundInTime(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

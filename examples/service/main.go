@@ -1,5 +1,5 @@
-// Command service is a web service with a node in it. Run it on several machines, or several
-// times on one, and together they hold one limit:
+// Command service is a web service with an embedded Stint node. All its instances enforce one
+// shared limit. Run each command in its own terminal:
 //
 //	go run ./service -http :8081 -gossip 127.0.0.1:7001
 //	go run ./service -http :8082 -gossip 127.0.0.1:7002 -join 127.0.0.1:7001
@@ -27,8 +27,8 @@ import (
 )
 
 func main() {
-	addr := flag.String("http", ":8080", "answer HTTP here")
-	gossip := flag.String("gossip", "", "talk to the other nodes here; empty: alone")
+	addr := flag.String("http", ":8080", "HTTP listen address")
+	gossip := flag.String("gossip", "", "listen address for cluster traffic; empty for a standalone node")
 	join := flag.String("join", "", "address of another node")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -39,7 +39,7 @@ func main() {
 	}
 }
 
-// run serves until the context ends, and then says goodbye.
+// run serves until ctx ends, then shuts down gracefully.
 func run(ctx context.Context, addr, gossip, join string) error {
 	cfg := stint.Config{Bind: gossip, Logger: slog.Default()}
 	if join != "" {
@@ -55,19 +55,20 @@ func run(ctx context.Context, addr, gossip, join string) error {
 	}
 	server := &http.Server{Addr: addr, Handler: handler, ReadHeaderTimeout: 5 * time.Second}
 	slog.Info("serving", "http", addr)
-	broken := make(chan error, 1)
-	go func() { broken <- server.ListenAndServe() }()
+	serveErr := make(chan error, 1)
+	go func() { serveErr <- server.ListenAndServe() }()
 	select {
-	case err = <-broken:
+	case err = <-serveErr:
 	case <-ctx.Done():
 	}
-	goodbye, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	shutdown, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	// First no more requests, then no more node: it still decides while the server drains.
-	return errors.Join(err, server.Shutdown(goodbye), node.Close(goodbye))
+	// Stop the server first, so that the node replicates the usage of the last requests.
+	return errors.Join(err, server.Shutdown(shutdown), node.Close(shutdown))
 }
 
-// service is what it serves: a greeting, ten a minute for each client, and its figures.
+// service returns the routes: a greeting limited to ten requests per minute for each client,
+// metrics, and a readiness probe.
 func service(node *stint.Node) (http.Handler, error) {
 	limit, err := httplimit.New(node, httplimit.Options{
 		Rules: []httplimit.Rule{{Limit: stint.PerMinute(10).WithName("greetings")}}, // by address

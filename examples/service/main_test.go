@@ -43,7 +43,7 @@ func TestService(t *testing.T) {
 	}
 }
 
-// It ends in order, without an error, when it is told to.
+// The service shuts down cleanly when its context ends.
 func TestRunEnds(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

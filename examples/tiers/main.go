@@ -1,5 +1,5 @@
-// Command tiers serves callers by what they pay for. Who pays for what, and what that is,
-// stands in a file of rules, which is read again when it changes:
+// Command tiers limits callers by their pricing plan. A rules file defines the plans and is
+// reloaded when it changes:
 //
 //	go run ./tiers -rules tiers/rules.yaml
 //	curl -i -H 'X-Api-Key: key-of-acme' localhost:8080/search
@@ -22,8 +22,8 @@ import (
 )
 
 func main() {
-	addr := flag.String("http", ":8080", "answer HTTP here")
-	file := flag.String("rules", "rules.yaml", "file of rules")
+	addr := flag.String("http", ":8080", "HTTP listen address")
+	file := flag.String("rules", "rules.yaml", "path of the rules file")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -58,7 +58,7 @@ func run(ctx context.Context, addr, file string) (err error) {
 	return <-watching
 }
 
-// service is what the rules stand in front of.
+// service returns the application's handler, wrapped in the rules middleware.
 func service(node *stint.Node, live *rules.Live) (http.Handler, error) {
 	limit, err := rules.Middleware(node, live, nil, httplimit.Options{})
 	if err != nil {

@@ -1,5 +1,5 @@
-# Free callers have 5 requests a minute, those of pro 50, and 1,000 a day; a search counts as
-# three.
+# The free tier allows 5 requests per minute. The pro tier allows 50 per minute and 1,000 per
+# day. A search counts as three requests.
 tiers:
   free: [5/min]
   pro: [50/min, 1000/day]

@@ -1,6 +1,6 @@
-// Command tokens keeps a language model's callers to a budget of tokens. What an answer costs
-// is known only when it is there: so an estimate is held, and settled with the truth. What was
-// held and not used comes back, on every node.
+// Command tokens enforces a per-user token budget for a language model. The cost of a response
+// is known only afterwards, so it holds (reserves) an estimate and then settles the hold with
+// the actual cost. Unused tokens are refunded on every node.
 //
 //	go run ./tokens
 package main
@@ -15,23 +15,22 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// errBudget is that a caller has no tokens left for what it asks.
-var errBudget = errors.New("budget of tokens is used up")
+// errBudget reports that the user has too few tokens for the request.
+var errBudget = errors.New("token budget exceeded")
 
-// A model answers a prompt with at most so many tokens, and says how many it took.
-type model func(ctx context.Context, prompt string, most int64) (answer string, used int64, err error)
+// A model answers a prompt within maxTokens and returns the number of tokens it used.
+type model func(ctx context.Context, prompt string, maxTokens int64) (answer string, used int64, err error)
 
-// budget puts a limit of tokens in front of a model.
+// budget wraps a model with a token limit.
 type budget struct {
 	tokens *stint.Limiter
 	model  model
 }
 
-// ask answers a prompt of a user.
-func (b *budget) ask(ctx context.Context, user, prompt string, most int64) (string, error) {
-	estimate := int64(len(prompt))/4 + most
-	// If this process dies before it settles, the hold ends by itself after the time that an
-	// answer may take.
+// ask answers the prompt if the user's budget allows it.
+func (b *budget) ask(ctx context.Context, user, prompt string, maxTokens int64) (string, error) {
+	estimate := int64(len(prompt))/4 + maxTokens
+	// If this process crashes before settling, the hold expires after two minutes.
 	hold, err := b.tokens.Hold(ctx, user, estimate, 2*time.Minute)
 	if err != nil {
 		return "", err
@@ -39,7 +38,7 @@ func (b *budget) ask(ctx context.Context, user, prompt string, most int64) (stri
 	if !hold.OK {
 		return "", fmt.Errorf("%w: %d left, try again in %v", errBudget, hold.Remaining, hold.RetryAfter.Round(time.Second))
 	}
-	answer, used, err := b.model(ctx, prompt, most)
+	answer, used, err := b.model(ctx, prompt, maxTokens)
 	if err != nil {
 		return "", errors.Join(err, hold.Release(context.WithoutCancel(ctx)))
 	}
@@ -63,18 +62,18 @@ func run(ctx context.Context) error {
 	for range 4 {
 		answer, err := b.ask(ctx, "ann", "say it again, please", 400)
 		if errors.Is(err, errBudget) {
-			fmt.Println("ann is refused:", err)
+			fmt.Println("ann is denied:", err)
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		fmt.Printf("ann is told %q and has %d tokens left\n", answer, b.tokens.Peek("ann").Remaining)
+		fmt.Printf("ann gets %q and has %d tokens left\n", answer, b.tokens.Peek("ann").Remaining)
 	}
 	return nil
 }
 
 // parrot stands in for a model.
-func parrot(_ context.Context, prompt string, most int64) (string, int64, error) {
-	return prompt, min(300, most), nil
+func parrot(_ context.Context, prompt string, maxTokens int64) (string, int64, error) {
+	return prompt, min(300, maxTokens), nil
 }

@@ -18,10 +18,10 @@ func TestBudget(t *testing.T) {
 	used, fails := int64(30), error(nil)
 	b := &budget{node.Limiter(stint.PerDay(100).WithName("tokens")), func(context.Context, string, int64) (string, int64, error) { return "yes", used, fails }}
 	for _, step := range []struct {
-		name        string
-		most, used  int64
-		fails, want error
-		left        int64
+		name            string
+		maxTokens, used int64
+		fails, want     error
+		left            int64
 	}{
 		{"less than held: the rest is back", 60, 30, nil, nil, 70},
 		{"the model fails: all is back", 60, 0, broken, broken, 70},
@@ -30,7 +30,7 @@ func TestBudget(t *testing.T) {
 		{"nothing to speak of is left", 10, 10, nil, errBudget, 5},
 	} {
 		used, fails = step.used, step.fails
-		if _, err := b.ask(t.Context(), "ann", "go", step.most); !errors.Is(err, step.want) {
+		if _, err := b.ask(t.Context(), "ann", "go", step.maxTokens); !errors.Is(err, step.want) {
 			t.Errorf("%s: %v, want %v", step.name, err, step.want)
 		}
 		if left := b.tokens.Peek("ann").Remaining; left != step.left {
@@ -42,7 +42,7 @@ func TestBudget(t *testing.T) {
 func Example() {
 	run(context.Background())
 	// Output:
-	// ann is told "say it again, please" and has 700 tokens left
-	// ann is told "say it again, please" and has 400 tokens left
-	// ann is refused: budget of tokens is used up: 400 left, try again in 7m12s
+	// ann gets "say it again, please" and has 700 tokens left
+	// ann gets "say it again, please" and has 400 tokens left
+	// ann is denied: token budget exceeded: 400 left, try again in 7m12s
 }

@@ -1,4 +1,4 @@
-// Package try is the test of all routers: ten requests pass, and the eleventh does not.
+// Package try holds the test shared by the router examples.
 package try
 
 import (
@@ -10,7 +10,7 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// Router makes requests of /items/7.
+// Router checks that ten requests for /items/7 are allowed and further ones are denied.
 func Router(t *testing.T, router func(stint.Taker) (http.Handler, error)) {
 	node, err := stint.Open(stint.Config{})
 	if err != nil {
