@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// prefersText says whether a request would rather have text/plain than JSON, by its Accept
-// (RFC 9110, section 12.5.1). A client that wants neither gets JSON.
+// prefersText reports whether the request's Accept header ranks text/plain above JSON (RFC 9110,
+// section 12.5.1). A client that accepts neither gets JSON.
 func prefersText(r *http.Request) bool {
 	accept := r.Header["Accept"]
 	return quality(accept, "text/plain") > max(quality(accept, "application/problem+json"), quality(accept, "application/json"))
 }
 
-// quality is how much a media type is wanted: 0 to 1, by the most specific range that has it.
+// quality returns the weight, 0 to 1, of the most specific range that matches media.
 func quality(accept []string, media string) (q float64) {
 	kind, _, _ := strings.Cut(media, "/")
-	best := 0 // how specific the range is that q is from
+	best := 0 // specificity of the range that q came from
 	for _, line := range accept {
 		for entry := range strings.SplitSeq(line, ",") {
 			pattern, params, _ := strings.Cut(entry, ";")
@@ -37,7 +37,7 @@ func quality(accept []string, media string) (q float64) {
 	return q
 }
 
-// weight is the q of the parameters of a range: 1 without one, 0 if it cannot be read.
+// weight returns a range's q parameter: 1 if it is absent, 0 if it is invalid.
 func weight(params string) float64 {
 	for param := range strings.SplitSeq(params, ";") {
 		name, value, _ := strings.Cut(param, "=")

@@ -9,32 +9,34 @@ import (
 	"strings"
 )
 
-// AddressOptions say how Address finds the client. The zero value trusts nobody.
+// AddressOptions configure how [Address] finds the client. The zero value trusts no proxy.
 type AddressOptions struct {
-	// Trusted are the networks of your own proxies, such as 10.0.0.0/8. Only what they
-	// say about whom they speak for is read.
+	// Trusted lists the networks of your own proxies, such as 10.0.0.0/8. The forwarding header
+	// is read only on requests from these networks.
 	Trusted []netip.Prefix
-	// TrustLocal trusts peers that have no IP address: those of a Unix socket.
+	// TrustLocal trusts connections that have no IP address, such as those on a Unix socket.
 	TrustLocal bool
-	// Header is where the trusted proxies say it: "X-Forwarded-For" (default),
-	// "Forwarded" (RFC 7239), or another with the form of the first, such as
-	// "X-Real-IP". Only this one is read: a proxy passes on, as the client sent it, what
-	// it does not write itself.
+	// Header is the forwarding header that the trusted proxies write: "X-Forwarded-For" (the
+	// default), "Forwarded" (RFC 7239), or another header in the X-Forwarded-For format, such as
+	// "X-Real-IP". No other header is read, because the client controls any header that the
+	// proxy does not write.
 	Header string
-	// IPv6Bits is how much of an IPv6 address is one client. Default 64, the least that
-	// a client is given; up to 128.
+	// IPv6Bits is the prefix length that identifies one IPv6 client, up to 128. The default is
+	// 64, the smallest network usually assigned to a client.
 	IPv6Bits int
 }
 
 const forwardedFor, forwarded = "X-Forwarded-For", "Forwarded"
 
-// Address counts by the client's address: the peer's, or if that is a trusted proxy, the last
-// one in the header that is not a trusted proxy's. The entries before that one are the
-// client's to forge and are never read. Where an entry cannot be read, as one that hides its client
-// ("unknown", "_hidden"), the proxy that wrote it counts as the client.
+// Address returns a [Key] for the client's IP address, or an error if o is invalid.
 //
-// An IPv4 address mapped into IPv6 is the IPv4 address. Ports and zones do not matter. A peer
-// without an address, of a Unix socket, counts as what its RemoteAddr says.
+// The client is the connection's remote address. If that is a trusted proxy, the client is the
+// rightmost untrusted address in the forwarding header. Entries further left can be forged and
+// are never read. If an entry is invalid or obfuscated ("unknown", "_hidden"), the proxy that
+// wrote it counts as the client.
+//
+// IPv4-mapped IPv6 addresses count as IPv4. Ports and zones are ignored. A connection with no IP
+// address, such as one on a Unix socket, is keyed by its RemoteAddr.
 func Address(o AddressOptions) (Key, error) {
 	a, err := o.compile()
 	if err != nil {
@@ -43,8 +45,9 @@ func Address(o AddressOptions) (Key, error) {
 	return KeyFunc(false, a.key), nil
 }
 
-// ClientAddress finds the whole address that Address counts by, whatever IPv6Bits says. It is
-// not valid where the peer has none.
+// ClientAddress returns a function that finds the client as [Address] does and returns its full
+// address, ignoring IPv6Bits. The result is the zero [netip.Addr] if the client has no IP
+// address.
 func ClientAddress(o AddressOptions) (func(r *http.Request) netip.Addr, error) {
 	a, err := o.compile()
 	if err != nil {
@@ -88,12 +91,12 @@ func (o AddressOptions) compile() (*addressed, error) {
 func mustAddress(o AddressOptions) Key {
 	k, err := Address(o)
 	if err != nil {
-		panic(err) // only options of our own come here
+		panic(err) // only called with constant options
 	}
 	return k
 }
 
-// addressed finds clients by their addresses.
+// addressed is the validated form of AddressOptions.
 type addressed struct {
 	trusted []netip.Prefix
 	local   bool
@@ -113,7 +116,7 @@ func (a *addressed) key(r *http.Request) (string, bool) {
 	return client.String(), true
 }
 
-// client is whose request it is; not valid if that is a peer without an address.
+// client returns the client's address, or the zero Addr if it has none.
 func (a *addressed) client(r *http.Request) netip.Addr {
 	client := peer(r.RemoteAddr)
 	if !a.trusts(client) {
@@ -124,7 +127,7 @@ func (a *addressed) client(r *http.Request) netip.Addr {
 		for rest, more := lines[i], true; more; {
 			var entry string
 			if entry, rest, more = a.last(rest); entry == "" {
-				continue // of no meaning in a list
+				continue // empty list elements are ignored
 			}
 			next := a.parse(entry)
 			if !next.IsValid() {
@@ -138,7 +141,7 @@ func (a *addressed) client(r *http.Request) netip.Addr {
 	return client
 }
 
-// last cuts the last entry off a line. more says that something is before it.
+// last splits the last entry off a header line. more reports whether anything precedes it.
 func (a *addressed) last(line string) (entry, before string, more bool) {
 	if a.header == forwarded {
 		return lastElement(line)
@@ -166,7 +169,7 @@ func (a *addressed) trusts(addr netip.Addr) bool {
 	return false
 }
 
-// peer reads the address of an http.Request.
+// peer parses http.Request.RemoteAddr.
 func peer(remote string) netip.Addr {
 	if ap, err := netip.ParseAddrPort(remote); err == nil {
 		return plain(ap.Addr())
@@ -174,5 +177,5 @@ func peer(remote string) netip.Addr {
 	return hostAddress(remote)
 }
 
-// plain is an address without zone, and as IPv4 if it is that.
+// plain removes the zone and unmaps an IPv4-mapped address.
 func plain(addr netip.Addr) netip.Addr { return addr.Unmap().WithZone("") }

@@ -6,11 +6,11 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// decide asks the taker: first for all that is in force, and if that is admitted, or nothing
-// could be decided, for each dry run. ok says whether the request may go on.
+// decide takes from the enforced limits and reports whether the request may proceed. Dry-run
+// limits are consumed only if it may.
 func (m *limiter) decide(ctx context.Context, rulings []Ruling) (ok bool, err error) {
-	ok, err = m.inForce(ctx, rulings)
-	if err != nil { // of a client who hung up, the request would be done and not be counted
+	ok, err = m.enforce(ctx, rulings)
+	if err != nil { // never fail open on a disconnect: that would let a client avoid being counted
 		ok = m.Failed != FailClosed && ctx.Err() == nil
 	}
 	if !ok {
@@ -18,7 +18,7 @@ func (m *limiter) decide(ctx context.Context, rulings []Ruling) (ok bool, err er
 	}
 	for i := range rulings {
 		if r := &rulings[i]; r.DryRun {
-			if err := m.take(ctx, r); err != nil { // which must not touch the request
+			if err := m.take(ctx, r); err != nil { // a failed dry run must not affect the request
 				m.warn(ctx, "dry-run rate limit check failed", &Verdict{OK: true, Err: err})
 			}
 		}
@@ -26,8 +26,8 @@ func (m *limiter) decide(ctx context.Context, rulings []Ruling) (ok bool, err er
 	return ok, err
 }
 
-// inForce takes for those rulings that are no dry runs.
-func (m *limiter) inForce(ctx context.Context, rulings []Ruling) (ok bool, err error) {
+// enforce takes from the limits that are not dry runs.
+func (m *limiter) enforce(ctx context.Context, rulings []Ruling) (ok bool, err error) {
 	several := 0
 	for i := range rulings {
 		if !rulings[i].DryRun {
@@ -49,7 +49,7 @@ func (m *limiter) inForce(ctx context.Context, rulings []Ruling) (ok bool, err e
 	return true, nil
 }
 
-// take asks for one ruling.
+// take fills in the decision of one ruling.
 func (m *limiter) take(ctx context.Context, r *Ruling) (err error) {
 	if r.limiter != nil {
 		r.Decision, err = r.limiter.Take(ctx, r.Key, r.N)
@@ -60,7 +60,7 @@ func (m *limiter) take(ctx context.Context, r *Ruling) (err error) {
 	return err
 }
 
-// together takes for several rulings in one step.
+// together takes from several limits with one TakeAll call.
 func (m *limiter) together(ctx context.Context, rulings []Ruling, several int) (ok bool, err error) {
 	takes, into := make([]stint.Take, 0, several), make([]stint.Decision, several)
 	for i := range rulings {
@@ -80,9 +80,9 @@ func (m *limiter) together(ctx context.Context, rulings []Ruling, several int) (
 	return ok, nil
 }
 
-// giveBack returns what was taken for a request that is not done. Only a node can.
-func (m *limiter) giveBack(ctx context.Context, rulings []Ruling) {
-	ctx = context.WithoutCancel(ctx) // which may be why
+// refund returns the events of a request that was not served. Only a node supports refunds.
+func (m *limiter) refund(ctx context.Context, rulings []Ruling) {
+	ctx = context.WithoutCancel(ctx) // cancellation may be the reason for the refund
 	for i := range rulings {
 		var err error
 		switch r := &rulings[i]; {

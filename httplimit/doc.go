@@ -1,5 +1,5 @@
-// Package httplimit limits requests in front of an http.Handler, and makes clients that keep
-// to the limits of others.
+// Package httplimit provides rate limiting middleware for net/http, and a client transport that
+// respects servers' rate limits.
 //
 //	limit, err := httplimit.New(node, httplimit.Options{Rules: []httplimit.Rule{
 //		{Limit: stint.PerMinute(100).WithName("api")},
@@ -9,31 +9,30 @@
 //	}
 //	http.ListenAndServe(addr, limit(mux))
 //
-// That is a hundred a minute for each client address, IPv6 by its /64. A refused request is
-// answered 429 with Retry-After and a problem in JSON; every answer says what is left, in the
-// fields RateLimit and RateLimit-Policy. All of it can be chosen: see [Options].
+// This allows 100 requests per minute for each IPv4 address or IPv6 /64. A denied request gets a
+// 429 response with Retry-After and a JSON body. Allowed and denied responses both carry
+// RateLimit and RateLimit-Policy headers. [Options] changes these defaults.
 //
-// # Whose request it is
+// # Identifying the client
 //
-// A [Key] says what a rule counts by. [Address] believes no header unless the peer is a proxy
-// that it was told to trust. A key is a claim for as long as nobody has checked it: put what
-// authenticates in front of a rule by [Header] or [BasicUser].
+// A [Key] selects what a rule counts by. [Address] reads forwarding headers only from proxies
+// that you configure as trusted. The middleware does not verify credentials, so authenticate
+// requests before they reach a rule keyed by [Header] or [BasicUser].
 //
 // # Several limits
 //
-// A request under several rules passes if all of them admit it; if one refuses, none is
-// charged. That needs a taker that can take from several limits in one step, as *stint.Node
-// and client.Client do with TakeAll. With any other taker the rules are asked one after
-// another until one refuses, and those before it stay charged: put the rule that refuses most
-// first.
+// A request passes only if every rule allows it. If one rule denies it, nothing is consumed from
+// the others. This requires a [stint.Taker] with a TakeAll method, such as [stint.Node] or
+// client.Client. With any other Taker the rules are checked in order until one denies, and
+// earlier rules are not refunded, so put the most restrictive rule first.
 //
-// # What was decided
+// # Reading the decision
 //
-// [From] gives handlers the [Verdict]: which limit refused, or would have in a dry run, and with
-// Options.Verdicts what is left. It is for the log, too, where keys that are secrets appear as
-// hashes.
+// [From] returns a request's [Verdict], which names the limit that denied it or would have
+// denied it in a dry run. Set [Options.Verdicts] to get one for allowed requests too. A Verdict
+// can be logged with log/slog; secret keys appear as hashes.
 //
 // # Clients
 //
-// [Transport] is the other side: an http.RoundTripper that waits as it is told to.
+// [Transport] is an [http.RoundTripper] that honors Retry-After and can limit outgoing requests.
 package httplimit

@@ -12,8 +12,8 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
-func alone() *stint.Node {
-	node, err := stint.Open(stint.Config{Name: "alone"})
+func openNode() *stint.Node {
+	node, err := stint.Open(stint.Config{Name: "example"})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -23,7 +23,7 @@ func alone() *stint.Node {
 func hello(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "hello") }
 
 func ExampleNew() {
-	node := alone()
+	node := openNode()
 	defer node.Close(context.Background())
 
 	limit, err := httplimit.New(node, httplimit.Options{Rules: []httplimit.Rule{
@@ -44,9 +44,10 @@ func ExampleNew() {
 	// 429 "api";q=2;w=60 "30"
 }
 
-// Two limits: one for each client behind our proxies, and one for each user, by cost.
+// This example applies two limits: one per client address behind trusted proxies, and one per
+// user with a cost for each request.
 func ExampleOptions() {
-	node := alone()
+	node := openNode()
 	defer node.Close(context.Background())
 
 	client, err := httplimit.Address(httplimit.AddressOptions{Trusted: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}})
@@ -64,8 +65,8 @@ func ExampleOptions() {
 			}},
 		},
 		Denied: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			refused := httplimit.From(r.Context()).Refused()
-			http.Error(w, "too many "+refused.Limit, http.StatusTooManyRequests)
+			denied := httplimit.From(r.Context()).Refused()
+			http.Error(w, "too many "+denied.Limit, http.StatusTooManyRequests)
 		}),
 	})
 	if err != nil {
@@ -85,10 +86,9 @@ func ExampleOptions() {
 	// 429 too many searches
 }
 
-// A client that waits when it is told to, and keeps to what a partner allows all our nodes
-// together.
+// This client honors Retry-After and keeps the whole cluster within a partner's limit.
 func ExampleTransport() {
-	node := alone()
+	node := openNode()
 	defer node.Close(context.Background())
 
 	full := true

@@ -8,28 +8,27 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// maxFields is as many as all dialects at once have.
+// maxFields is the number of headers sent when every format is enabled.
 const maxFields = 10
 
-// fields says where in one piece of text the value of each field ends. The text goes from
-// function to function by value, as append has it, so that it need not be on the heap. The structured
-// fields are written by hand, for speed; tests hold them against a library that reads and
-// writes such.
+// fields records where each header value ends in a shared buffer. The buffer is passed by value,
+// append-style, so that it stays on the stack. Structured fields are encoded here for speed;
+// tests compare the output with a structured field library.
 type fields struct {
 	names [maxFields]string
-	list  [maxFields]bool // the field is a list, and may stand in several lines
+	list  [maxFields]bool // the header is a list and may be repeated
 	ends  [maxFields]int
 	n     int
 }
 
-// add ends the value of a field with the text so far.
+// add records a header whose value ends at the end of text.
 func (f *fields) add(name string, list bool, text []byte) {
 	f.names[f.n], f.list[f.n], f.ends[f.n] = name, list, len(text)
 	f.n++
 }
 
-// flush makes headers of the fields. A field of another middleware is added to if it is a
-// list, and replaced otherwise.
+// flush writes the headers. If another middleware already set one, a list is appended to and any
+// other value is replaced.
 func (f *fields) flush(header http.Header, text []byte) {
 	all, values, from := string(text), make([]string, f.n), 0
 	for i := range values {
@@ -44,7 +43,7 @@ func (f *fields) flush(header http.Header, text []byte) {
 	}
 }
 
-// appendPolicies writes the limits in force.
+// appendPolicies appends the enforced limits.
 func appendPolicies(b []byte, v *Verdict, draft06 bool) []byte {
 	first := true
 	for i := range v.Rulings {
@@ -102,7 +101,7 @@ func appendService(b []byte, r *Ruling, after time.Duration, known bool) []byte 
 	return b
 }
 
-// appendReset writes a time so far from now, rounded up.
+// appendReset appends the time now+after in the given format, rounded up.
 func appendReset(b []byte, form Reset, after time.Duration, now time.Time) []byte {
 	switch form {
 	case ResetDelta:
@@ -116,19 +115,19 @@ func appendReset(b []byte, form Reset, after time.Duration, now time.Time) []byt
 	}
 }
 
-// at is a time in whole seconds, rounded up, in UTC.
+// at returns now+after in UTC, rounded up to a whole second.
 func at(now time.Time, after time.Duration) time.Time {
 	return time.Unix(now.Add(after+time.Second-1).Unix(), 0).UTC()
 }
 
-// maxInteger is the largest that a structured field can have (RFC 9651, section 3.3.1).
+// maxInteger is the largest structured field integer (RFC 9651, section 3.3.1).
 const maxInteger = 999_999_999_999_999
 
 func appendNumber(b []byte, name string, n int64) []byte {
 	return strconv.AppendInt(append(b, name...), min(max(n, 0), maxInteger), 10)
 }
 
-// ceil is how many units d has, rounded up.
+// ceil returns d/unit, rounded up.
 func ceil(d, unit time.Duration) int64 {
 	n := d / unit
 	if d%unit > 0 {
@@ -137,9 +136,9 @@ func ceil(d, unit time.Duration) int64 {
 	return int64(n)
 }
 
-// appendName appends a name as a structured string (RFC 9651, section 3.3.3), which has only
-// the printable characters of ASCII. What is not one is written as in a URL, and so is the
-// percent sign, so that no two names become the same.
+// appendName appends name as a structured string (RFC 9651, section 3.3.3), which allows only
+// printable ASCII. Other bytes and the percent sign are percent-encoded, so distinct names stay
+// distinct.
 func appendName(b []byte, name string) []byte {
 	const digits = "0123456789abcdef"
 	b = append(b, '"')

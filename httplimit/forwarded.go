@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// hostAddress reads an address as proxies write it: with or without a port, of IPv6 with or
-// without brackets. It is not valid if that is none, such as "unknown".
+// hostAddress parses an address with an optional port and optional IPv6 brackets. It returns the
+// zero Addr for anything else, such as "unknown".
 func hostAddress(text string) netip.Addr {
 	if addr, err := netip.ParseAddr(text); err == nil {
 		return plain(addr)
@@ -34,8 +34,8 @@ func hostAddress(text string) netip.Addr {
 	return plain(addr)
 }
 
-// portLike says whether text is nothing, or a colon and a port, which RFC 7239 allows to be
-// hidden: ":_x".
+// portLike reports whether text is empty or a colon followed by a port. RFC 7239 allows
+// obfuscated ports such as ":_x".
 func portLike(text string) bool {
 	if text == "" {
 		return true
@@ -46,13 +46,13 @@ func portLike(text string) bool {
 	}) < 0
 }
 
-// unreadable is an element that no address is read from.
+// unreadable is an element that never parses as an address.
 const unreadable = `"`
 
-// lastElement cuts the last element off a Forwarded line. It reads from the right, so that
-// nothing a client wrote further left, such as a quote that never ends, changes what the
-// proxies added. A quote that neither follows an equals sign nor ends a value, which a client may have
-// smuggled into what a proxy wrote, makes the element unreadable.
+// lastElement splits the last element off a Forwarded line. It scans from the right so that
+// client input further left, such as an unclosed quote, cannot change what the proxies appended.
+// A quote that neither follows an equals sign nor ends a value may have been injected by the
+// client, and makes the element unreadable.
 func lastElement(line string) (element, before string, more bool) {
 	quoted := false
 	for i := len(line) - 1; i >= 0; i-- {
@@ -77,8 +77,9 @@ func endsValue(rest string) bool {
 	return rest == "" || rest[0] == ';' || rest[0] == ','
 }
 
-// forwardedAddress is the address in the for parameter of an element of Forwarded (RFC 7239,
-// sections 4 and 6); not valid if there is none, or it hides the client, or stands there twice.
+// forwardedAddress returns the address in the "for" parameter of a Forwarded element (RFC 7239,
+// sections 4 and 6). It returns the zero Addr if the parameter is missing, obfuscated or
+// repeated.
 func forwardedAddress(element string) netip.Addr {
 	var addr netip.Addr
 	seen := false
@@ -98,7 +99,7 @@ func forwardedAddress(element string) netip.Addr {
 	return addr
 }
 
-// cutPair cuts the first pair off the pairs of an element, which semicolons divide.
+// cutPair splits the first of an element's semicolon-separated pairs from the rest.
 func cutPair(element string) (pair, rest string) {
 	quoted := false
 	for i := range len(element) {
@@ -112,8 +113,8 @@ func cutPair(element string) (pair, rest string) {
 	return element, ""
 }
 
-// nodeAddress reads the value of a for parameter: a token, or a string in quotes. What has
-// a colon must be in quotes, and IPv6 in brackets; some proxies write neither, and are read.
+// nodeAddress parses a "for" value: a token or a quoted string. The RFC requires quotes around
+// values with a colon and brackets around IPv6, but some proxies omit both.
 func nodeAddress(value string) netip.Addr {
 	value = strings.TrimSpace(value)
 	if inner, ok := strings.CutPrefix(value, `"`); ok {

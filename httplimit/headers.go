@@ -6,28 +6,30 @@ import (
 	"time"
 )
 
-// A Dialect is a way to tell clients of their limits in headers, by its name.
+// A Dialect names a format of rate limit response headers.
 type Dialect string
 
-// The dialects; docs/headers.md shows each.
+// The header formats. docs/http.md has an example of each.
 const (
-	// Draft11 is draft-ietf-httpapi-ratelimit-headers-11 (and 08 to 10): RateLimit-Policy has
-	// a structured item for each limit, RateLimit one for the limit that binds. The default.
+	// Draft11, the default, is draft-ietf-httpapi-ratelimit-headers, revisions 08 to 11.
+	// RateLimit-Policy lists every limit, and RateLimit describes the most restrictive one (see
+	// [Verdict.Binding]).
 	Draft11 Dialect = "draft-11"
-	// Draft06 is revision 06 (and 04, 05): RateLimit-Limit, -Remaining, -Reset in seconds
-	// from now, and RateLimit-Policy, unless Draft11 is sent beside it.
+	// Draft06 is revisions 04 to 06: RateLimit-Limit, RateLimit-Remaining, RateLimit-Reset
+	// (seconds from now) and RateLimit-Policy. When combined with Draft11, RateLimit-Policy has
+	// the Draft11 format.
 	Draft06 Dialect = "draft-06"
-	// XRateLimit is X-RateLimit-Limit, -Remaining and -Reset, in the form that
-	// Headers.Reset says.
+	// XRateLimit sends X-RateLimit-Limit, X-RateLimit-Remaining and X-RateLimit-Reset. It
+	// requires [Headers.Reset].
 	XRateLimit Dialect = "x-ratelimit"
-	// NoHeaders stands alone and sends none of them. Retry-After is sent all the same.
+	// NoHeaders sends only Retry-After. It cannot be combined with other formats.
 	NoHeaders Dialect = "none"
 )
 
-// Reset is a form of the time in X-RateLimit-Reset, of which there are several in use.
+// Reset is the time format of X-RateLimit-Reset, which has no standard.
 type Reset string
 
-// The forms of a reset.
+// The formats of X-RateLimit-Reset.
 const (
 	ResetUnix    Reset = "unix"    // seconds since 1970: GitHub and most others
 	ResetDelta   Reset = "delta"   // seconds from now
@@ -35,15 +37,18 @@ const (
 	ResetRFC3339 Reset = "rfc3339" // 2026-12-01T12:00:00Z
 )
 
-// Headers say which headers answers have, whether allowed or not. Beside these a refusal has
-// Retry-After: whole seconds, at least 1, and never before what the other fields say in seconds; unless
-// no wait helps.
+// Headers selects the rate limit headers of allowed and denied responses.
+//
+// A denial also has Retry-After, unless the request can never be allowed. Its value is in whole
+// seconds, at least 1, and never less than the delay in the other headers.
 type Headers struct {
-	// Dialects are sent all at once. Default: Draft11.
+	// Dialects lists the formats to send together. The default is [Draft11].
 	Dialects []Dialect
-	// Reset is the form of X-RateLimit-Reset. It has no default: XRateLimit needs it.
+	// Reset is the format of X-RateLimit-Reset. It is required with [XRateLimit] and must be
+	// empty otherwise.
 	Reset Reset
-	// Backoff sends X-RateLimit-Backoff with a refusal: the seconds to wait, as Retry-After.
+	// Backoff adds X-RateLimit-Backoff to denials, with the same value as Retry-After. It
+	// requires [XRateLimit].
 	Backoff bool
 }
 
@@ -67,19 +72,19 @@ func (h *Headers) check(f *faults) {
 	}
 }
 
-// Validate says all that is wrong with h.
+// Validate returns an error that lists every problem with h, or nil.
 func (h Headers) Validate() error {
 	var f faults
 	h.check(&f)
 	return f.err()
 }
 
-// Set writes the headers of a verdict, for those who answer by themselves; h must be valid.
+// Set writes the headers for v, for callers that build their own response. h must be valid.
 func (h Headers) Set(header http.Header, v *Verdict) {
 	h.compile().set(header, v, time.Now)
 }
 
-// dialects are Headers made quick.
+// dialects is the precomputed form of Headers.
 type dialects struct {
 	draft11, draft06, x, backoff bool
 	reset                        Reset
@@ -139,7 +144,7 @@ func (d dialects) set(header http.Header, v *Verdict, now func() time.Time) {
 	f.flush(header, b)
 }
 
-// appendPair writes the first two fields of a dialect that has a field for each number.
+// appendPair appends the Limit and Remaining headers.
 func appendPair(b []byte, f *fields, names *[3]string, r *Ruling) []byte {
 	b = appendNumber(b, "", quantity(&r.Policy))
 	f.add(names[0], false, b)
@@ -148,7 +153,7 @@ func appendPair(b []byte, f *fields, names *[3]string, r *Ruling) []byte {
 	return b
 }
 
-// The canonical names of fields, as http.Header has them.
+// Header names in the canonical form that http.Header uses.
 const policyField, limitField = "Ratelimit-Policy", "Ratelimit"
 
 var (

@@ -7,29 +7,30 @@ import (
 	"strings"
 )
 
-// A Key finds in a request what a rule counts by: an address, a user, a route. A request that
-// does not have it counts by the empty key, together with all others that do not; see Or.
-// The zero Key is Address() without trusted proxies.
+// A Key extracts from a request the value that a rule counts by, such as an address, a user or a
+// route. Requests that lack the value all share the empty key; [Key.Or] adds a fallback. The
+// zero Key is [Address] with no trusted proxies.
 //
-// Keys of whatever length and content do no harm: they are hashed to be counted, and cut or
-// hashed to be logged.
+// Values may have any length and content. They are hashed for counting, and long or secret
+// values are hashed in logs.
 type Key struct {
 	of     func(r *http.Request) (key string, found bool)
 	secret bool // logs show a hash
 }
 
-// KeyFunc counts by what f returns. secret says that it is for nobody to read: logs show a
-// hash of it.
+// KeyFunc returns a [Key] that calls f. If secret is true, the middleware logs a hash instead of
+// the value.
 func KeyFunc(secret bool, f func(r *http.Request) (key string, found bool)) Key {
 	return Key{f, secret}
 }
 
-// Header counts by the value of a header, such as X-API-Key, which is taken for a secret. Whoever
-// can invent values has as many budgets: something before the middleware must check them.
+// Header returns a [Key] for the value of a header, such as X-API-Key. The value is treated as a
+// secret. Validate it before the middleware runs, because each value a client invents gets its
+// own budget.
 func Header(name string) Key {
 	name = http.CanonicalHeaderKey(name)
 	return KeyFunc(true, func(r *http.Request) (string, bool) {
-		if name == "Host" { // which a server takes out of the headers
+		if name == "Host" { // net/http removes Host from the header map
 			return r.Host, r.Host != ""
 		}
 		values := r.Header[name]
@@ -40,8 +41,8 @@ func Header(name string) Key {
 	})
 }
 
-// BasicUser counts by the user of basic authentication, whose password something before the
-// middleware must have checked.
+// BasicUser returns a [Key] for the HTTP Basic authentication user. Check the password before
+// the middleware runs.
 func BasicUser() Key {
 	return KeyFunc(false, func(r *http.Request) (string, bool) {
 		user, _, ok := r.BasicAuth()
@@ -49,9 +50,9 @@ func BasicUser() Key {
 	})
 }
 
-// Value counts by the value that something before the middleware put into the request's
-// context, such as the name of who is logged in: a string, a fmt.Stringer, or what fmt.Sprint
-// makes of it.
+// Value returns a [Key] for the request context value stored under key, such as the
+// authenticated user. Values that are not strings are formatted with their String method or
+// [fmt.Sprint].
 func Value(key any) Key {
 	return KeyFunc(false, func(r *http.Request) (string, bool) {
 		switch v := r.Context().Value(key).(type) {
@@ -67,9 +68,9 @@ func Value(key any) Key {
 	})
 }
 
-// Pattern counts by the route, as the pattern of mux that the request matches. With a nil mux
-// it is the request's own Pattern, which is there only behind the mux: for middleware that
-// stands between a mux and a handler.
+// Pattern returns a [Key] for the pattern in mux that matches the request. If mux is nil it uses
+// [http.Request.Pattern], which is set only when the middleware runs between a mux and a
+// handler.
 func Pattern(mux *http.ServeMux) Key {
 	return KeyFunc(false, func(r *http.Request) (string, bool) {
 		pattern := r.Pattern
@@ -80,8 +81,8 @@ func Pattern(mux *http.ServeMux) Key {
 	})
 }
 
-// Join counts by several keys together, such as user and route. Whatever the parts contain,
-// no two lists of parts make the same key.
+// Join returns a [Key] that combines several keys, such as user and route. Different lists of
+// values always produce different keys.
 func Join(parts ...Key) Key {
 	joined := Key{}
 	for _, part := range parts {
@@ -102,8 +103,8 @@ func Join(parts ...Key) Key {
 	return joined
 }
 
-// Or counts by k where a request has it and by other where not: by user, or by address for
-// those who are nobody. A value of k never is taken for the same value of other.
+// Or returns a [Key] that uses k if the request has it and other if not: for example the user,
+// or the address of an anonymous client. Values of k never collide with values of other.
 func (k Key) Or(other Key) Key {
 	return Key{secret: k.secret || other.secret, of: func(r *http.Request) (string, bool) {
 		if value, found := k.in(r); found {

@@ -16,14 +16,15 @@ type allTaker interface {
 	TakeAll(ctx context.Context, takes []stint.Take, into []stint.Decision) (ok bool, err error)
 }
 
-// New makes middleware that limits requests as options say, or says all that is wrong with
-// them. Limits are put in force if the taker is a *stint.Node. If the taker has a method
-// TakeAll like that of a node, several limits are taken from in one step; see the package's
-// comment for what happens without.
+// New returns rate limiting middleware, or an error that lists every invalid option. If taker is
+// a [*stint.Node], New defines the rules' limits on it. If taker has a method like
+// [stint.Node.TakeAll], a request consumes from all its limits or none; the package
+// documentation describes the behavior otherwise.
 //
-// An admitted request under a leaky bucket waits out its Delay before it goes on. One whose
-// context ends first, or has a deadline that does, is answered 503; at a *stint.Node it is not
-// charged. An http.Server's WriteTimeout is no such deadline: it must be longer than the Delay.
+// A request allowed by a leaky bucket waits for [stint.Decision.Delay] before it proceeds. If
+// its context ends first, or has a deadline that would, the response is 503 and a Node refunds
+// the events. [http.Server.WriteTimeout] does not set a context deadline, so keep it longer than
+// the longest delay.
 func New(taker stint.Taker, options Options) (func(http.Handler) http.Handler, error) {
 	m := &limiter{taker: taker, Options: options, dialects: options.Headers.compile()}
 	if err := m.prepare(); err != nil {
@@ -36,17 +37,17 @@ type limiter struct {
 	Options
 	dialects
 	taker stint.Taker
-	all   allTaker    // nil: the taker has none
-	node  *stint.Node // nil: it is none
+	all   allTaker    // nil if taker has no TakeAll
+	node  *stint.Node // nil if taker is not a node
 	rules []rule
 
-	warned atomic.Int64 // when, in Unix nanoseconds, an error was last logged
+	warned atomic.Int64 // time of the last warning, in Unix nanoseconds
 }
 
-// rule is a Rule made ready.
+// rule is a Rule bound to its limiter.
 type rule struct {
 	Rule
-	limiter *stint.Limiter // nil: not of a node
+	limiter *stint.Limiter // nil if the taker is not a node
 }
 
 func (m *limiter) prepare() error {
@@ -70,7 +71,7 @@ func (m *limiter) prepare() error {
 		m.rules = append(m.rules, ready)
 	}
 	if m.Denied == nil {
-		m.Denied = http.HandlerFunc(m.refuse)
+		m.Denied = http.HandlerFunc(m.deny)
 	}
 	if m.Logger == nil {
 		m.Logger = slog.New(slog.DiscardHandler)
@@ -84,7 +85,7 @@ type handler struct {
 	next http.Handler
 }
 
-// exchange is the context of a request that its verdict goes with.
+// exchange is a request context that carries the verdict.
 type exchange struct {
 	context.Context
 	verdict Verdict
@@ -99,8 +100,8 @@ func (x *exchange) Value(key any) any {
 	return x.Context.Value(key)
 }
 
-// ServeHTTP decides on a request. What most requests need, that pass and whose verdict nobody
-// asked for, stays on the stack: nothing that is called from here before carry may keep it.
+// ServeHTTP limits one request. In the common case, an allowed request with no observer, the
+// rulings stay on the stack: nothing called before carry may retain them.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if h.Skip != nil && h.Skip(r) {
 		h.next.ServeHTTP(w, r)
@@ -113,7 +114,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	ok, err := h.decide(r.Context(), rulings)
-	v := Verdict{OK: ok, Rulings: rulings} // err, in it, would take the rulings along to the heap
+	v := Verdict{OK: ok, Rulings: rulings} // including err would make rulings escape to the heap
 	h.dialects.set(w.Header(), &v, time.Now)
 	if h.Verdicts || h.Observe != nil || !ok || err != nil || v.WouldRefuse() != nil {
 		h.carry(w, r, rulings, ok, err)
@@ -122,18 +123,18 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.admit(w, r, &v)
 }
 
-// admit has a request done once its turn has come. If that is too late, what it took comes back.
+// admit serves a request after its delay, or refunds it if the context ends first.
 func (h *handler) admit(w http.ResponseWriter, r *http.Request, v *Verdict) {
 	delay := v.delay()
 	if pause(r.Context(), delay) != nil {
-		h.giveBack(r.Context(), v.Rulings)
+		h.refund(r.Context(), v.Rulings)
 		h.unavailable(w, r, delay, "The request would time out in the rate limit queue: try again.")
 		return
 	}
 	h.next.ServeHTTP(w, r)
 }
 
-// carry goes on with a request that carries its verdict.
+// carry attaches the verdict to the request and calls the appropriate handler.
 func (h *handler) carry(w http.ResponseWriter, r *http.Request, rulings []Ruling, ok bool, err error) {
 	x := &exchange{Context: r.Context()}
 	v := &x.verdict
@@ -152,7 +153,7 @@ func (h *handler) carry(w http.ResponseWriter, r *http.Request, rulings []Ruling
 	}
 }
 
-// ask appends what a request asks for.
+// ask appends an undecided ruling for each limit that applies to r.
 func (m *limiter) ask(r *http.Request, into []Ruling) []Ruling {
 	if m.Choose != nil {
 		return m.chosen(m.Choose(r, nil), into)
@@ -177,7 +178,7 @@ func (m *limiter) ask(r *http.Request, into []Ruling) []Ruling {
 	return into
 }
 
-// chosen appends what Choose has chosen.
+// chosen appends an undecided ruling for each result of Choose.
 func (m *limiter) chosen(asks []Ask, into []Ruling) []Ruling {
 	for _, a := range asks {
 		if a.N < 0 {
@@ -192,7 +193,7 @@ func (m *limiter) chosen(asks []Ask, into []Ruling) []Ruling {
 	return into
 }
 
-// report tells those who want to know.
+// report passes the verdict to the observer and the logger.
 func (m *limiter) report(r *http.Request, v *Verdict) {
 	if m.Observe != nil {
 		m.Observe(r, v)
@@ -207,7 +208,7 @@ func (m *limiter) report(r *http.Request, v *Verdict) {
 	}
 }
 
-// warn logs what is wrong, once a second at most.
+// warn logs at most one warning per second.
 func (m *limiter) warn(ctx context.Context, text string, v *Verdict) {
 	last, now := m.warned.Load(), time.Now().UnixNano()
 	if now-last >= int64(time.Second) && m.warned.CompareAndSwap(last, now) {
@@ -215,7 +216,7 @@ func (m *limiter) warn(ctx context.Context, text string, v *Verdict) {
 	}
 }
 
-// delay is how long what was admitted has to wait.
+// delay returns how long an allowed request must wait.
 func (v *Verdict) delay() (d time.Duration) {
 	for i := range v.Rulings {
 		if r := &v.Rulings[i]; !r.DryRun && r.OK {
@@ -225,7 +226,7 @@ func (v *Verdict) delay() (d time.Duration) {
 	return d
 }
 
-// pause waits, but not at all if the context is known to end first.
+// pause waits for d. It fails immediately if the context's deadline is sooner.
 func pause(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return nil

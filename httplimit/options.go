@@ -10,86 +10,89 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// Options say what New makes. Everything but Rules or Choose has a default.
+// Options configure [New]. Set either Rules or Choose; the other fields are optional.
 type Options struct {
-	// Rules are the limits that each request stands under: all of them.
+	// Rules lists the limits that every request must pass.
 	Rules []Rule
-	// Choose, instead of Rules, appends to into what a request asks for, and returns it.
-	// Nothing appended: the request passes without being counted.
+	// Choose selects limits per request, as an alternative to Rules. It appends them to into and
+	// returns the result. If the result is empty, the request passes uncounted.
 	Choose func(r *http.Request, into []Ask) []Ask
 
-	// Skip says which requests pass without being counted, such as those of probes.
+	// Skip reports whether a request, such as a health check, should pass uncounted.
 	Skip func(r *http.Request) bool
-	// DryRun counts and refuses nothing: see Rule.DryRun.
+	// DryRun sets [Rule.DryRun] for every limit.
 	DryRun bool
 
-	// Headers are what answers say of the limits.
+	// Headers selects the rate limit response headers.
 	Headers Headers
 
-	// Body is the form of the body of a refusal.
+	// Body selects the format of a denial's body. The default is [BodyProblem].
 	Body Body
-	// DocumentationURL and UpgradeURL stand in bodies: where a client's programmer reads
-	// on, and where he buys more.
+	// DocumentationURL and UpgradeURL are optional links in a denial's body: where to read about
+	// the limits, and where to get higher ones.
 	DocumentationURL, UpgradeURL string
-	// Denied answers what is refused, instead of a 429 with a body. The headers are set
-	// by then. From has the Verdict.
+	// Denied, if set, handles denied requests instead of the default 429 response. The rate
+	// limit headers are already set, and [From] returns the verdict.
 	Denied http.Handler
 
-	// Failed is what happens to requests that the taker returned an error on.
+	// Failed selects what happens when the taker returns an error. The default is [FailOpen].
 	Failed Failed
-	// FailedHandler answers them, instead. From has the Verdict, with its Err.
+	// FailedHandler, if set, handles those requests instead. [From] returns the verdict, with
+	// the error in [Verdict.Err].
 	FailedHandler http.Handler
 
-	// Verdicts has From find the verdict on requests that pass, too, which is one more
-	// context and one more copy of each request. Without it, From finds those that refused,
-	// failed, or would have refused in a dry run.
+	// Verdicts makes [From] return a verdict for allowed requests too, at the cost of an extra
+	// context and a copy of each request. By default only requests that were denied, failed, or
+	// would have been denied in a dry run have one.
 	Verdicts bool
-	// Observe is called with each verdict, before the request goes on. It must not keep
-	// it. It is for counting; what it does, each request waits for.
+	// Observe is called with each verdict before the request proceeds, for example to record
+	// metrics. It blocks the request and must not retain v.
 	Observe func(r *http.Request, v *Verdict)
-	// Logger hears of refusals at level debug, and of errors at level warn, once a second
-	// at most. Default: nothing is logged.
+	// Logger receives denials at debug level, and at most one error per second at warn level. By
+	// default nothing is logged.
 	Logger *slog.Logger
 }
 
-// A Rule is a limit, and what is counted by it.
+// A Rule applies a limit to each value of a key.
 type Rule struct {
-	// Limit should have a name: clients see it, or its text if it has none.
+	// Limit should have a name. Response headers show the name, or the limit's text form if it
+	// has none.
 	Limit stint.Limit
-	// Key is what is counted by. Default: the client's address, no proxy being trusted.
+	// Key selects what to count by. The default is the client's address, with no trusted
+	// proxies.
 	Key Key
-	// Cost is how many events a request is. Default 1. The rule does not apply to a
-	// request that costs 0 or less.
+	// Cost returns the number of events that a request consumes. The default is 1. The rule does
+	// not apply to a request that costs 0 or less.
 	Cost func(r *http.Request) int64
-	// DryRun counts what the rule would refuse, and refuses nothing: see Ruling.DryRun.
-	// Clients are told nothing of it. It counts what the other rules admit.
+	// DryRun evaluates the rule without denying requests or sending its headers; see
+	// [Verdict.WouldRefuse]. It counts only requests that the other rules allow.
 	DryRun bool
 }
 
-// An Ask is what one request takes of one limit.
+// An Ask is a request to consume N events for Key from one limit. See [Options.Choose].
 type Ask struct {
 	Limit   stint.Limit
-	Limiter *stint.Limiter // instead of Limit, and quicker, if the taker is its node
+	Limiter *stint.Limiter // a faster alternative to Limit; the taker must be its node
 	Key     string
 	Secret  bool  // logs show a hash of the key
-	N       int64 // 0 means 1; one below 0 is left out
+	N       int64 // 0 means 1; if negative, the Ask is ignored
 	DryRun  bool
 }
 
-// Failed is what happens to requests that nothing can be decided on.
+// Failed is the policy for requests whose rate limit check returns an error.
 type Failed string
 
-// The choices of Options.Failed.
+// The values of [Options.Failed].
 const (
-	FailOpen   Failed = "open"   // they pass, unless their clients have hung up; the default
-	FailClosed Failed = "closed" // they are answered 503
+	FailOpen   Failed = "open"   // allow the request unless its context has ended; the default
+	FailClosed Failed = "closed" // respond with 503
 )
 
-// Body is the form of the body of a 429. A client whose Accept prefers text/plain gets a
-// sentence, whatever the form.
+// Body is the format of a 429 response body. A client whose Accept header prefers text/plain
+// always gets plain text.
 type Body string
 
-// The forms of bodies.
+// The values of [Options.Body].
 const (
 	// BodyProblem is application/problem+json (RFC 9457) of the type quota-exceeded, with
 	// violated-policies, limit, remaining, retry_after_seconds and reset_at. The default.
@@ -106,7 +109,7 @@ func (f *faults) add(format string, args ...any) {
 	*f = append(*f, fmt.Errorf("httplimit: "+format, args...))
 }
 
-// check adds what is wrong to f.
+// check adds every validation error to errs.
 func (o *Options) check(f *faults) {
 	switch {
 	case len(o.Rules) == 0 && o.Choose == nil:
@@ -128,7 +131,7 @@ func (o *Options) check(f *faults) {
 	o.Headers.check(f)
 }
 
-// oneOf checks a word that has a default.
+// oneOf checks that got is empty or one of words.
 func oneOf[T ~string](f *faults, field string, got T, words ...T) {
 	if got != "" && !slices.Contains(words, got) {
 		f.add("%s is %q: use one of %q", field, got, words)

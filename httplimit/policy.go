@@ -8,13 +8,13 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// bucketed says whether a limit has a burst apart from its rate.
+// bucketed reports whether l is a token or leaky bucket.
 func bucketed(l *stint.Limit) bool {
 	bucket := l.Algorithm == stint.TokenBucket || l.Algorithm == stint.LeakyBucket
 	return bucket && l.Calendar == stint.NoCalendar
 }
 
-// quantity is the one number that a limit is known by, and never below what can remain of it.
+// quantity returns the value of the Limit header, which is never less than Remaining.
 func quantity(l *stint.Limit) int64 {
 	if bucketed(l) {
 		return max(l.Events, l.Burst)
@@ -22,7 +22,7 @@ func quantity(l *stint.Limit) int64 {
 	return l.Events
 }
 
-// period is a limit's, with its default.
+// period returns the limit's period, applying the default.
 func period(l *stint.Limit) time.Duration {
 	const day = 24 * time.Hour
 	names := [...]time.Duration{stint.CalendarDay: day, stint.CalendarWeek: 7 * day, stint.CalendarMonth: 30 * day}
@@ -32,8 +32,8 @@ func period(l *stint.Limit) time.Duration {
 	return cmp.Or(l.Per, time.Second)
 }
 
-// rate is a limit's rate in whole seconds: quota events in window seconds. Where the period
-// is not of whole seconds it is rounded up, and the events are those that it brings.
+// rate returns the limit as quota events per window seconds. A fractional period is rounded up
+// and the quota is scaled to match.
 func rate(l *stint.Limit) (quota, window int64) {
 	per := period(l)
 	window = int64((per + time.Second - 1) / time.Second)

@@ -10,7 +10,7 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// The problem type of a refusal, as the draft of the RateLimit fields has it.
+// quotaExceeded is the problem type that the RateLimit header draft defines.
 const quotaExceeded = "https://iana.org/assignments/http-problem-types#quota-exceeded"
 
 // problem is application/problem+json (RFC 9457).
@@ -28,7 +28,7 @@ type problem struct {
 	Upgrade       string   `json:"upgrade_url,omitempty"`
 }
 
-// plainBody is application/json. RetryAfter is null if no wait helps.
+// plainBody is application/json. RetryAfter is null if the request can never be allowed.
 type plainBody struct {
 	Error         string `json:"error"`
 	Message       string `json:"message"`
@@ -40,11 +40,11 @@ type plainBody struct {
 	Upgrade       string `json:"upgrade_url,omitempty"`
 }
 
-// refuse answers 429, in the form that the client and the options want.
-func (m *limiter) refuse(w http.ResponseWriter, r *http.Request) {
+// deny responds with 429 in the format selected by the options and the Accept header.
+func (m *limiter) deny(w http.ResponseWriter, r *http.Request) {
 	v := From(r.Context())
 	ruling := v.Refused()
-	if ruling == nil { // which a taker that contradicts itself could bring about
+	if ruling == nil { // only if the taker returned inconsistent results
 		ruling = &v.Rulings[0]
 	}
 	message := sentence(ruling)
@@ -53,7 +53,7 @@ func (m *limiter) refuse(w http.ResponseWriter, r *http.Request) {
 		if m.DocumentationURL != "" {
 			text += "See " + m.DocumentationURL + "\n"
 		}
-		answer(w, http.StatusTooManyRequests, "text/plain; charset=utf-8", []byte(text))
+		respond(w, http.StatusTooManyRequests, "text/plain; charset=utf-8", []byte(text))
 		return
 	}
 	limit, resets := quantity(&ruling.Policy), at(time.Now(), ruling.ResetAfter).Format(time.RFC3339)
@@ -63,18 +63,18 @@ func (m *limiter) refuse(w http.ResponseWriter, r *http.Request) {
 		retry = &seconds
 	}
 	if m.Body == BodyJSON {
-		answerJSON(w, http.StatusTooManyRequests, "application/json", plainBody{
+		respondJSON(w, http.StatusTooManyRequests, "application/json", plainBody{
 			"rate_limit_exceeded", message, ruling.Policy.Events, brief(period(&ruling.Policy)), retry, resets, m.DocumentationURL, m.UpgradeURL,
 		})
 		return
 	}
-	answerJSON(w, http.StatusTooManyRequests, "application/problem+json", problem{
+	respondJSON(w, http.StatusTooManyRequests, "application/problem+json", problem{
 		quotaExceeded, "Too many requests", http.StatusTooManyRequests, message,
 		violated(v), &limit, &ruling.Remaining, retry, resets, m.DocumentationURL, m.UpgradeURL,
 	})
 }
 
-// violated names the limits that refused, as RateLimit-Policy names them.
+// violated returns the limits that denied the request, named as in RateLimit-Policy.
 func violated(v *Verdict) (names []string) {
 	for i := range v.Rulings {
 		if r := &v.Rulings[i]; r.asked && !r.OK && !r.DryRun {
@@ -85,27 +85,27 @@ func violated(v *Verdict) (names []string) {
 	return names
 }
 
-// unavailable answers 503: there is no decision, or the turn after wait is too late.
+// unavailable responds with 503: the check failed, or the request cannot wait long enough.
 func (m *limiter) unavailable(w http.ResponseWriter, r *http.Request, wait time.Duration, message string) {
 	retry := max(ceil(wait, time.Second), 1)
 	w.Header().Set("Retry-After", strconv.FormatInt(retry, 10))
 	if prefersText(r) {
-		answer(w, http.StatusServiceUnavailable, "text/plain; charset=utf-8", []byte(message+"\n"))
+		respond(w, http.StatusServiceUnavailable, "text/plain; charset=utf-8", []byte(message+"\n"))
 		return
 	}
 	if m.Body == BodyJSON {
-		answerJSON(w, http.StatusServiceUnavailable, "application/json", map[string]any{
+		respondJSON(w, http.StatusServiceUnavailable, "application/json", map[string]any{
 			"error": "rate_limiter_unavailable", "message": message, "retry_after_seconds": retry,
 		})
 		return
 	}
-	answerJSON(w, http.StatusServiceUnavailable, "application/problem+json", problem{
+	respondJSON(w, http.StatusServiceUnavailable, "application/problem+json", problem{
 		Type: "about:blank", Title: http.StatusText(http.StatusServiceUnavailable),
 		Status: http.StatusServiceUnavailable, Detail: message, RetryAfter: &retry,
 	})
 }
 
-// sentence says in words why a request is refused.
+// sentence returns the human-readable reason for a denial.
 func sentence(r *Ruling) string {
 	switch {
 	case r.Policy.Events == 0:
@@ -116,7 +116,7 @@ func sentence(r *Ruling) string {
 	return fmt.Sprintf("The limit of %s is used up: try again in %d s.", r.Policy, max(ceil(r.RetryAfter, time.Second), 1))
 }
 
-// brief is a duration without the units of which there are none: 1m, 24h, 1m30s.
+// brief formats a duration without trailing zero units: 1m, 24h, 1m30s.
 func brief(d time.Duration) string {
 	text := d.String()
 	for _, none := range []string{"m0s", "h0m"} {
@@ -127,21 +127,21 @@ func brief(d time.Duration) string {
 	return text
 }
 
-func answerJSON(w http.ResponseWriter, status int, media string, body any) {
+func respondJSON(w http.ResponseWriter, status int, media string, body any) {
 	text, err := json.Marshal(body)
-	if err != nil { // no body of ours has anything that JSON lacks
+	if err != nil { // unreachable: bodies contain only strings and numbers
 		text = []byte("{}")
 	}
-	answer(w, status, media, append(text, '\n'))
+	respond(w, status, media, append(text, '\n'))
 }
 
-// answer writes a body that nobody may keep.
-func answer(w http.ResponseWriter, status int, media string, body []byte) {
+// respond writes an uncacheable response.
+func respond(w http.ResponseWriter, status int, media string, body []byte) {
 	h := w.Header()
 	h.Set("Content-Type", media)
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Del("Content-Length")
 	w.WriteHeader(status)
-	w.Write(body) // an error here is a client that has gone
+	w.Write(body) // fails only if the client has disconnected
 }

@@ -9,14 +9,16 @@ import (
 	"github.com/dunglas/httpsfv"
 )
 
-// longest is what a server's wait is cut to: ten years.
+// longest caps the wait that a server can request at ten years.
 const longest = 3652 * 24 * time.Hour
 
-// RetryAfter is how long an answer says to wait before the next request: by Retry-After, in
-// seconds or as a date (RFC 9110, section 10.2.3); or without that by RateLimit, if an item of
-// it has nothing left (revisions 08 to 11 of its draft), or by RateLimit-Reset, if nothing is
-// by RateLimit-Remaining (up to 06). X-RateLimit-Reset means too many things to be read.
-// said is false if it says nothing, or nothing that can be understood.
+// RetryAfter returns how long resp asks the client to wait before its next request. said is
+// false if the response has no usable header.
+//
+// It first tries Retry-After, in seconds or as a date (RFC 9110, section 10.2.3); then RateLimit
+// items with nothing remaining (draft revisions 08 to 11); then RateLimit-Reset if
+// RateLimit-Remaining is 0 (up to revision 06). It ignores X-RateLimit-Reset, whose format
+// varies between servers.
 func RetryAfter(resp *http.Response) (wait time.Duration, said bool) {
 	if text := resp.Header.Get("Retry-After"); text != "" {
 		if wait, said = retryAfter(text, resp.Header.Get("Date")); said {
@@ -32,8 +34,8 @@ func RetryAfter(resp *http.Response) (wait time.Duration, said bool) {
 	return 0, false
 }
 
-// retryAfter reads seconds, or a date. A date is measured from the server's own, since our
-// clock and his need not agree.
+// retryAfter parses seconds or a date. A date is measured from the response's Date header, since
+// the two clocks may differ.
 func retryAfter(text, date string) (time.Duration, bool) {
 	if wait, ok := seconds(text); ok {
 		return wait, true
@@ -62,8 +64,8 @@ func seconds(text string) (time.Duration, bool) {
 	return time.Duration(n) * time.Second, true
 }
 
-// rateLimit is the longest t of items with nothing left. A field that is malformed is ignored,
-// as the draft has it.
+// rateLimit returns the largest t among items with r=0. It ignores a malformed field, as the
+// draft requires.
 func rateLimit(values []string) (wait time.Duration, said bool) {
 	list, err := httpsfv.UnmarshalList(values)
 	if err != nil {

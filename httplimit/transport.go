@@ -13,45 +13,44 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// A Waiter waits for its turn under a limit. A *stint.Limiter is one.
+// A Waiter blocks until a limit allows n events. [*stint.Limiter] implements it.
 type Waiter interface {
 	Wait(ctx context.Context, key string, n int64) error
 }
 
-// A Transport is an http.RoundTripper that keeps to the limits of servers. Where a server
-// answers 429, or 503 to a request that may be repeated, it waits for as long as Retry-After
-// says, in seconds or as a date, or without that RateLimit's t, and tries again. To that it
-// adds a wait drawn between nothing and a bound that doubles with each try, so that those who
-// were refused together do not come back together. Where a server says nothing, that is all
-// it waits.
+// Transport is an [http.RoundTripper] that respects servers' rate limits. It retries after a
+// 429, and after a 503 if the method is idempotent or the request has an Idempotency-Key header.
+// Before each retry it waits for the time that [RetryAfter] returns, plus exponential backoff
+// with full jitter so that clients do not retry together.
 //
-// If a wait would end after the context's deadline, which is also what http.Client.Timeout is,
-// it fails at once, with an error that is context.DeadlineExceeded. After the last try, or
-// where a server asks for more than MaxWait, the caller gets the answer as it is.
+// If a wait would pass the context's deadline or [http.Client.Timeout], the request fails
+// immediately with an error that matches [context.DeadlineExceeded]. After the last attempt, or
+// if the server asks for more than MaxWait, the response is returned unchanged.
 //
-// A request with a body is repeated only if it has GetBody, as those of http.NewRequest have
-// for a bytes.Buffer, bytes.Reader or strings.Reader. The zero Transport is ready for use, and
-// safe for concurrent use as long as its fields stay.
+// A request with a body is retried only if it has GetBody, which [http.NewRequest] sets for a
+// bytes.Buffer, bytes.Reader or strings.Reader. The zero Transport is ready to use. It is safe
+// for concurrent use as long as its fields are not modified.
 type Transport struct {
-	// Base makes the requests. Default: http.DefaultTransport.
+	// Base sends the requests. The default is [http.DefaultTransport].
 	Base http.RoundTripper
-	// Tries is how often a request is made at most. Default 5.
+	// Tries is the maximum number of attempts, including the first. The default is 5.
 	Tries int
-	// MaxWait is the longest wait between two tries. Default 1 minute.
+	// MaxWait is the longest wait between attempts. The default is 1 minute.
 	MaxWait time.Duration
-	// Backoff bounds the drawn wait after the first try; it doubles with each, up to
-	// MaxWait. Default 200 ms.
+	// Backoff is the maximum jitter before the first retry. It doubles with each retry, up to
+	// MaxWait. The default is 200 ms.
 	Backoff time.Duration
 
-	// Limit, if not nil, is waited for before each try: a fleet whose nodes share a limit
-	// together keeps what a third party allows it. It counts by Key; default: the host.
+	// Limit, if set, is waited on before each attempt. A shared limit keeps a whole cluster
+	// within a third party's quota. Key returns the key to count by; the default is the URL's
+	// host.
 	Limit Waiter
 	Key   func(r *http.Request) string
 }
 
 var _ http.RoundTripper = (*Transport)(nil)
 
-// base is what makes the requests.
+// base returns Base or its default.
 func (t *Transport) base() http.RoundTripper {
 	if t.Base == nil {
 		return http.DefaultTransport
@@ -59,14 +58,14 @@ func (t *Transport) base() http.RoundTripper {
 	return t.Base
 }
 
-// CloseIdleConnections closes those of Base, for http.Client.CloseIdleConnections.
+// CloseIdleConnections closes the idle connections of Base, if it supports that.
 func (t *Transport) CloseIdleConnections() {
 	if base, ok := t.base().(interface{ CloseIdleConnections() }); ok {
 		base.CloseIdleConnections()
 	}
 }
 
-// RoundTrip makes a request, again if need be.
+// RoundTrip sends r, retrying as described for [Transport].
 func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	base, tries := t.base(), cmp.Or(t.Tries, 5)
 	for try := 1; ; try++ {
@@ -74,7 +73,7 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 			return nil, closing(r, err)
 		}
 		resp, err := base.RoundTrip(r)
-		if err != nil || try >= tries || !refusedFor(resp, r) || !repeatable(r) {
+		if err != nil || try >= tries || !retryableStatus(resp, r) || !repeatable(r) {
 			return resp, err
 		}
 		wait, ok := t.wait(resp, try)
@@ -94,7 +93,7 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// turn waits for our own limit.
+// turn waits on t.Limit.
 func (t *Transport) turn(r *http.Request) error {
 	if t.Limit == nil {
 		return nil
@@ -109,7 +108,8 @@ func (t *Transport) turn(r *http.Request) error {
 	return nil
 }
 
-// wait is how long to wait after so many tries, or false for longer than may be.
+// wait returns the delay after the given attempt, or false if the server asks for more than
+// MaxWait.
 func (t *Transport) wait(resp *http.Response, try int) (time.Duration, bool) {
 	most := min(cmp.Or(t.MaxWait, time.Minute), longest)
 	told, _ := RetryAfter(resp)
@@ -123,9 +123,9 @@ func (t *Transport) wait(resp *http.Response, try int) (time.Duration, bool) {
 	return min(told+rand.N(min(bound, most)+1), most), true
 }
 
-// refusedFor says whether a request was refused in a way that passes. What a 503 was answered
-// to may have been done in part.
-func refusedFor(resp *http.Response, r *http.Request) bool {
+// retryableStatus reports whether the response's status permits a retry. After a 503 the request
+// may have been partly processed, so it must be idempotent.
+func retryableStatus(resp *http.Response, r *http.Request) bool {
 	switch resp.StatusCode {
 	case http.StatusTooManyRequests:
 		return true
@@ -143,7 +143,7 @@ func repeatable(r *http.Request) bool {
 	return r.Body == nil || r.Body == http.NoBody || r.GetBody != nil
 }
 
-// again is the same request, with a fresh body.
+// again returns a copy of r with a fresh body.
 func again(r *http.Request) (*http.Request, error) {
 	next := r.Clone(r.Context())
 	if r.GetBody != nil {
@@ -156,7 +156,7 @@ func again(r *http.Request) (*http.Request, error) {
 	return next, nil
 }
 
-// inTime says why a wait cannot end before the deadline.
+// inTime returns an error if wait would pass the context's deadline.
 func inTime(ctx context.Context, wait time.Duration) error {
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < wait {
 		return fmt.Errorf("retrying a request that the server denied: %w", &stint.WaitError{Wait: wait})
@@ -164,7 +164,7 @@ func inTime(ctx context.Context, wait time.Duration) error {
 	return nil
 }
 
-// closing closes the body of a request that is not made, as a RoundTripper must.
+// closing closes the body of an unsent request, as a RoundTripper must.
 func closing(r *http.Request, err error) error {
 	if r.Body == nil {
 		return err
@@ -172,8 +172,8 @@ func closing(r *http.Request, err error) error {
 	return errors.Join(err, r.Body.Close())
 }
 
-// drain reads the rest of an answer, if it is short, so that its connection can be used again.
+// drain discards a short response body so that the connection can be reused.
 func drain(resp *http.Response) {
-	io.CopyN(io.Discard, resp.Body, 64<<10) // what matters is that it ends
+	io.CopyN(io.Discard, resp.Body, 64<<10) // best effort
 	resp.Body.Close()
 }

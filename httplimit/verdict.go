@@ -11,36 +11,37 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// A Verdict is what was decided on a request.
+// A Verdict is the result of checking a request against all its limits.
 type Verdict struct {
-	// OK says that nothing in force refused the request, or that nothing could be decided
-	// and the choice for that is FailOpen.
+	// OK reports that no enforced limit denied the request, or that the check failed under
+	// [FailOpen].
 	OK bool
-	// Rulings are those of the rules that applied, in their order. A ruling that was not
-	// reached, because one before it refused, has the zero Decision.
+	// Rulings has one entry for each rule that applied, in order. A rule that was skipped
+	// because another denied the request has a zero Decision.
 	Rulings []Ruling
-	// Err is why nothing was decided.
+	// Err is the taker's error if the check failed.
 	Err error
 }
 
-// A Ruling is what one rule says.
+// A Ruling is the result of one rule.
 type Ruling struct {
 	stint.Decision
-	// Policy is the limit that was decided by.
+	// Policy is the limit that was applied.
 	Policy stint.Limit
-	// Key and N are what was asked for. Key may be a secret: KeyText is for the log.
+	// Key and N are the key and the number of events requested. Key may be a secret; log
+	// [Ruling.KeyText] instead.
 	Key string
 	N   int64
-	// DryRun says that the rule is not in force: a Decision that is not OK would have
-	// refused the request.
+	// DryRun reports that the rule is not enforced. If the Decision is not OK, the rule would
+	// have denied the request.
 	DryRun bool
 
 	asked, secret bool
 	limiter       *stint.Limiter
 }
 
-// From returns the verdict on the request whose context ctx is. It is nil if the request was
-// skipped, and if it just passed, unless Options.Verdicts is set.
+// From returns the verdict stored in a request's context, or nil. Skipped requests have none.
+// Set [Options.Verdicts] to get one for every allowed request.
 func From(ctx context.Context) *Verdict {
 	v, _ := ctx.Value(verdictKey{}).(*Verdict)
 	return v
@@ -48,8 +49,9 @@ func From(ctx context.Context) *Verdict {
 
 type verdictKey struct{}
 
-// Binding is the ruling that speaks for all that are in force: of refusals, the one with the
-// longest wait; if there is none, the one with the least left. It is nil if none was reached.
+// Binding returns the most restrictive enforced ruling: the denial with the longest wait or, if
+// there is no denial, the ruling with the fewest events remaining. It returns nil if no finite,
+// enforced limit was checked.
 func (v *Verdict) Binding() *Ruling {
 	var best *Ruling
 	for i := range v.Rulings {
@@ -66,7 +68,7 @@ func (v *Verdict) Binding() *Ruling {
 	return best
 }
 
-// Refused is the ruling that refused the request, nil if none did.
+// Refused returns the ruling that denied the request, or nil.
 func (v *Verdict) Refused() *Ruling {
 	if r := v.Binding(); r != nil && !r.OK {
 		return r
@@ -74,8 +76,7 @@ func (v *Verdict) Refused() *Ruling {
 	return nil
 }
 
-// WouldRefuse is the first ruling of a dry run that would have refused the request, nil if
-// none would.
+// WouldRefuse returns the first dry-run ruling that would have denied the request, or nil.
 func (v *Verdict) WouldRefuse() *Ruling {
 	for i := range v.Rulings {
 		if r := &v.Rulings[i]; r.DryRun && r.asked && !r.OK {
@@ -85,8 +86,8 @@ func (v *Verdict) WouldRefuse() *Ruling {
 	return nil
 }
 
-// LogValue is what a log should show: ok, and of the ruling that decided its limit, key, n,
-// remaining and retry_after.
+// LogValue implements [slog.LogValuer]. It logs ok, any error, and the limit, key, n, remaining
+// and retry_after of the deciding ruling.
 func (v *Verdict) LogValue() slog.Value {
 	attrs := []slog.Attr{slog.Bool("ok", v.OK)}
 	r := cmp.Or(v.Refused(), v.WouldRefuse(), v.Binding())
@@ -106,10 +107,10 @@ func (v *Verdict) LogValue() slog.Value {
 	return slog.GroupValue(attrs...)
 }
 
-// longKey is the longest key that a log shows whole.
+// longKey is the length of the longest key that is logged unhashed.
 const longKey = 64
 
-// KeyText is the key for logs: a hash of it if it is a secret or long.
+// KeyText returns the key for logging. A key that is secret or longer than 64 bytes is hashed.
 func (r *Ruling) KeyText() string {
 	if !r.secret && len(r.Key) <= longKey {
 		return r.Key
@@ -118,7 +119,7 @@ func (r *Ruling) KeyText() string {
 	return "sha256:" + hex.EncodeToString(sum[:8])
 }
 
-// called is what a limit goes by: its name, or its text if it has none.
+// called returns the limit's name, or its text form if it has none.
 func called(l stint.Limit) string {
 	if l.Name != "" {
 		return l.Name
@@ -126,10 +127,10 @@ func called(l stint.Limit) string {
 	return l.String()
 }
 
-// more is after how long more can be had, as far as can be told: of a refusal, as much as
-// was asked for. Otherwise it is when the whole budget is back, so that a client that spreads
-// what is left over that time keeps to the limit; but if nothing is left, when the next event
-// is. known is false if no wait helps.
+// more returns the reset delay for the headers. For a denial it is RetryAfter. Otherwise it is
+// the time until the budget is full, so a client that spreads the remainder over that time stays
+// within the limit; for an empty bucket it is the time until the next event. known is false if
+// the request can never be allowed.
 func (r *Ruling) more() (after time.Duration, known bool) {
 	if !r.OK {
 		return r.RetryAfter, r.RetryAfter != stint.Never
