@@ -9,18 +9,17 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
-// addresses makes ready what finds clients, and those who speak for them, by their addresses.
+// addresses builds the functions that find the client's and the connection's address.
 func (p *parser) addresses(top node) {
 	var err, none error
 	p.set.client, err = httplimit.ClientAddress(httplimit.AddressOptions{Trusted: p.set.trusted, Header: p.set.forwarded})
-	p.set.peer, none = httplimit.ClientAddress(httplimit.AddressOptions{}) // nobody speaks for another
-	if err := errors.Join(err, none); err != nil {                         // all of it has been looked at
+	p.set.peer, none = httplimit.ClientAddress(httplimit.AddressOptions{}) // trusts no proxy
+	if err := errors.Join(err, none); err != nil {                         // not expected: the options are already validated
 		p.fault(top, "trusted_proxies", "%v", err)
 	}
 }
 
-// Trusts reports whether a request comes from one of the file's trusted_proxies, so that what
-// it says about whom it speaks for is believed.
+// Trusts reports whether r comes directly from one of the file's trusted_proxies.
 func (s *Set) Trusts(r *http.Request) bool {
 	peer := s.peer(r)
 	return slices.ContainsFunc(s.trusted, func(network netip.Prefix) bool { return network.Contains(peer) })

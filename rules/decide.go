@@ -8,39 +8,45 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
-// Outcome says what is to become of a request.
+// Outcome classifies a request as limited, allowed or blocked.
 type Outcome uint8
 
 const (
-	// Limited requests pass if all Asks are admitted that are no dry runs.
+	// Limited requests pass if every enforced limit in [Verdict.Asks] allows them.
 	Limited Outcome = iota
-	// Allowed requests pass and are not counted.
+	// Allowed requests are on the allow list. They pass and are not counted.
 	Allowed
-	// Blocked requests are refused and not counted.
+	// Blocked requests are on the block list. They are denied and not counted.
 	Blocked
 )
 
-// A Verdict is what rules say about a request. Nothing is taken yet.
+// A Verdict is the result of matching a request against the rules, before any events are
+// consumed.
 type Verdict struct {
 	Outcome Outcome
-	Caller  string          // the key by which the caller is counted, of a secret header its digest
-	Tier    string          // empty if there are none
-	Route   string          // its pattern; default; empty if no route matches
-	Asks    []httplimit.Ask // none: it passes
-	// DryBlocked says that the request would be Blocked but for a dry run of everything.
+	Caller  string          // the caller's key; a digest if it comes from a secret header
+	Tier    string          // empty if the file has no tiers
+	Route   string          // the matched pattern, "default", or empty if no route matches
+	Asks    []httplimit.Ask // the limits to consume from; may be empty
+	// DryBlocked reports that the request would be Blocked if a global dry run were not on.
 	DryBlocked bool
 }
 
-// A Decider says which limits a request has: a Set, or a Live one.
+// A Decider selects the limits for a request. [*Set] and [*Live] implement it.
 type Decider interface {
 	Decide(r *http.Request, who Caller) Verdict
 }
 
-// Decide says what the rules say about a request: method, host, path, headers and RemoteAddr
-// are looked at.
+// Decide matches r against the rules, using its method, host, path, headers and RemoteAddr. It
+// consumes no events.
+//
+// The default route applies when no pattern matches, including when only the method differs. A
+// "/" pattern matches every request and leaves none for the default route. A route's key applies
+// only to its own limits; tier limits are always keyed by caller. The allow and block lists
+// match the full client address, regardless of ipv6_prefix.
 func (s *Set) Decide(r *http.Request, who Caller) Verdict { return s.decide(r, who, nil) }
 
-// decide gives takes their limiters, if there are any: one for each limit.
+// decide implements Decide. limiters is nil or parallel to s.limits.
 func (s *Set) decide(r *http.Request, who Caller, limiters []*stint.Limiter) Verdict {
 	q := s.query(r, who)
 	v := Verdict{Caller: q.key}
@@ -79,21 +85,21 @@ func (s *Set) decide(r *http.Request, who Caller, limiters []*stint.Limiter) Ver
 	return v
 }
 
-// unrouted is the default route where the file has none: the tier, if there are tiers.
+// unrouted applies the caller's tier, if any, when the file has no default route.
 var unrouted = route{limits: []int{ofTier}, cost: 1}
 
-// match is the route of a request: that of the pattern which net/http would choose, once host and
-// path are clean; nil if the file has none for it.
+// match returns the route that net/http would choose after normalizing the host and path. If
+// none matches it returns the default route, which may be nil.
 func (s *Set) match(r *http.Request) *route {
 	if len(s.routes) == 0 {
 		return s.fallback
 	}
-	if s.hosted { // net/http compares hosts letter by letter, and proxies do not
+	if s.hosted { // net/http compares hosts exactly, but proxies do not
 		r = r.WithContext(r.Context())
 		r.Host = plainHost(r.Host)
 	}
 	_, pattern := s.mux.Handler(r)
-	if found := s.routes[pattern]; found != nil { // of CONNECT it can be a path
+	if found := s.routes[pattern]; found != nil { // for CONNECT, pattern can be a path
 		return found
 	}
 	return s.fallback
@@ -109,7 +115,8 @@ type builder struct {
 	dry      bool
 }
 
-// add takes from a limit, or from what the caller has in its place, once.
+// add appends a take from limit i, or from the caller's override of it, unless it is already
+// present.
 func (b *builder) add(i int, key string) {
 	rule := &b.s.limits[i]
 	dry := b.dry || rule.dry
@@ -118,7 +125,7 @@ func (b *builder) add(i int, key string) {
 		rule = &b.s.limits[i]
 	}
 	if slices.ContainsFunc(b.v.Asks, func(a httplimit.Ask) bool { return a.Key == key && a.Limit == rule.limit }) {
-		return // named by the route and by the tier: one cost, not two
+		return // listed by both the route and the tier: consume only once
 	}
 	ask := httplimit.Ask{Limit: rule.limit, Key: key, N: b.route.cost, DryRun: dry}
 	if b.limiters != nil {

@@ -1,9 +1,9 @@
-// Package rules says which limits requests stand under, by a file: limits with names, tiers of
-// callers, routes with their costs and keys, lists of who is never limited or always refused.
+// Package rules configures HTTP rate limits from a YAML file: named limits, caller tiers, routes
+// with costs and keys, and allow and block lists.
 //
 //	live, err := rules.Open(node, "rules.yaml", nil)
 //	if err != nil {
-//		return err // every fault of the file, as file:line:column: field: what is wrong: what to do
+//		return err // one line per error: file:line:column: field: problem: fix
 //	}
 //	go live.Watch(ctx)
 //	limit, err := rules.Middleware(node, live, identify, httplimit.Options{})
@@ -12,10 +12,9 @@
 //	}
 //	http.ListenAndServe(addr, limit(mux))
 //
-// docs/rules.md has every word of such a file, and Schema is its JSON Schema.
+// docs/rules.md describes the file format, and [Schema] returns its JSON Schema.
 //
-// A [Set] is what a file says, and never changes. A [Live] puts it in force at a node and
-// follows the file: a reload takes all of it, or nothing if there is a fault. Counts stay, for a
-// limit is known by its name. [Set.Decide] says what a request asks of which limits, without
-// taking anything, for those who have other uses for it than [Middleware].
+// A [Set] is an immutable parsed file. A [Live] applies a file to a node and reloads it when it
+// changes. [Middleware] enforces either one, and [Set.Decide] returns a request's limits without
+// consuming anything.
 package rules

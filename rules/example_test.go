@@ -11,7 +11,7 @@ import (
 	"github.com/stint-go/stint/rules"
 )
 
-// A service goes by the rules of a file, and follows it.
+// This example enforces a rules file and reloads it when it changes.
 func Example() {
 	node, err := stint.Open(stint.Config{})
 	if err != nil {
@@ -21,7 +21,7 @@ func Example() {
 	defer node.Close(context.Background())
 	live, err := rules.Open(node, "testdata/example.yaml", nil)
 	if err != nil {
-		fmt.Println(err) // a line for each fault, with its place
+		fmt.Println(err) // one line per error, with its position
 		return
 	}
 	ctx, stop := context.WithCancel(context.Background())
@@ -29,7 +29,7 @@ func Example() {
 	done := make(chan error)
 	go func() { done <- live.Watch(ctx) }()
 
-	identify := func(r *http.Request) rules.Caller { // who has logged in, as the program knows
+	identify := func(r *http.Request) rules.Caller { // return the authenticated user here
 		return rules.Caller{Key: r.Header.Get("User")}
 	}
 	limit, err := rules.Middleware(node, live, identify, httplimit.Options{})

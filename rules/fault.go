@@ -7,18 +7,18 @@ import (
 	"strings"
 )
 
-// maxFaults is how many faults of a file are told one by one.
+// maxFaults is the number of errors that Faults.Error lists.
 const maxFaults = 100
 
-// A Fault is one thing that is wrong with a file of rules.
+// A Fault is one validation error in a rules file.
 type Fault struct {
 	File      string
-	Line, Col int    // from 1
-	Field     string // such as limits.api.overrides; empty for what is no YAML
-	Text      string // what is wrong, and what to do about it
+	Line, Col int    // 1-based
+	Field     string // such as limits.api.overrides; empty for syntax and whole-file errors
+	Text      string // the problem and how to fix it
 }
 
-// Error is file:line:col: field: what is wrong: what to do.
+// Error returns "file:line:col: field: text".
 func (f Fault) Error() string {
 	if f.Field == "" {
 		return fmt.Sprintf("%s:%d:%d: %s", f.File, f.Line, f.Col, f.Text)
@@ -26,10 +26,10 @@ func (f Fault) Error() string {
 	return fmt.Sprintf("%s:%d:%d: %s: %s", f.File, f.Line, f.Col, f.Field, f.Text)
 }
 
-// Faults are all that is wrong with a file, in its order.
+// Faults lists all validation errors in a file, in order of position.
 type Faults []Fault
 
-// Error is a line for each fault, the first hundred of them.
+// Error returns one line for each of the first 100 errors, then a count of the rest.
 func (f Faults) Error() string {
 	lines := make([]string, 0, len(f))
 	for i, fault := range f {
@@ -42,7 +42,7 @@ func (f Faults) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// err sorts the faults, and is nil if there are none.
+// err returns the sorted errors, or nil if there are none.
 func (f Faults) err() error {
 	if len(f) == 0 {
 		return nil
@@ -53,10 +53,9 @@ func (f Faults) err() error {
 	return f
 }
 
-// oneOf says what a word that is none of them should be: the one that it was meant to be, if
-// that can be guessed, or any of them.
+// oneOf returns a hint for an unknown word: the closest match, or a list of valid words.
 func oneOf(word string, words []string) string {
-	const most = 16 // of a long list nobody reads the end
+	const most = 16 // keeps the message short
 	best, least := "", max(1, (len(word)+1)/3)+1
 	for _, w := range words {
 		if d := distance(word, w, least); d < least {
@@ -74,8 +73,8 @@ func oneOf(word string, words []string) string {
 	return "use one of " + strings.Join(words, ", ")
 }
 
-// distance is in how many letters two words differ: added, left out, changed or swapped with
-// the next. It may be too low if it is not below most.
+// distance returns the edit distance between a and b, counting insertions, deletions,
+// substitutions and adjacent swaps. Distances above most may be reported as most.
 func distance(a, b string, most int) int {
 	if d := len(a) - len(b); d >= most || -d >= most {
 		return most

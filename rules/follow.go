@@ -9,22 +9,22 @@ import (
 	"github.com/fsnotify/fsnotify"
 )
 
-// maxLinks is how many symlinks may be on the way to a file, as for the kernel.
+// maxLinks is the number of symlinks allowed in a path, as in Linux.
 const maxLinks = 40
 
-// followed watches the folder of a file, and of every symlink on the way to it: what is
-// replaced is told by its folder, not by itself.
-type followed struct {
+// pathWatcher watches the directories of a file and of every symlink in its path, because only a
+// directory reports that an entry was replaced.
+type pathWatcher struct {
 	watcher *fsnotify.Watcher
 	path    string
 	names   map[string]bool // the file and the links
 	folders map[string]bool
 }
 
-// follow looks at the way anew: a link may lead elsewhere now. What can be watched is, also if
-// there is an error.
-func (f *followed) follow() error {
-	names, err := way(f.path)
+// refresh resolves the path again, since a symlink may have changed. On an error it still
+// watches what it can.
+func (f *pathWatcher) refresh() error {
+	names, err := resolve(f.path)
 	f.names = map[string]bool{}
 	folders := map[string]bool{}
 	for _, name := range names {
@@ -32,7 +32,7 @@ func (f *followed) follow() error {
 		folders[filepath.Dir(name)] = true
 	}
 	for folder := range folders {
-		if e := f.watcher.Add(folder); e != nil && err == nil { // also again: it may be another one
+		if e := f.watcher.Add(folder); e != nil && err == nil { // always add: the directory may have been replaced
 			err = e
 		}
 	}
@@ -45,16 +45,15 @@ func (f *followed) follow() error {
 	return err
 }
 
-// concerns reports whether something has happened to the file, a link or a folder, and not only
-// to a neighbour.
-func (f *followed) concerns(e fsnotify.Event) bool {
+// concerns reports whether e affects the file, one of its symlinks or a watched directory.
+func (f *pathWatcher) concerns(e fsnotify.Event) bool {
 	name := filepath.Clean(e.Name)
 	return (f.names[name] || f.folders[name]) && e.Op != fsnotify.Chmod
 }
 
-// way is every symlink on the way to a file, and the file. With an error it is as much as
-// there is.
-func way(path string) (names []string, err error) {
+// resolve returns every symlink in path, followed by the file. On an error it returns those
+// found so far.
+func resolve(path string) (names []string, err error) {
 	path, err = filepath.Abs(path)
 	if err != nil {
 		return nil, err

@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// value is what a part of a key that is not the rules' own is in a request.
+// value returns the user or header value that p selects, and whether the request has it.
 func (p keyPart) value(r *http.Request) (string, bool) {
 	switch p.kind {
 	case byUser:
 		user, _, ok := r.BasicAuth()
 		return user, ok
 	case byHeader, bySecret:
-		if p.header == "Host" { // which net/http keeps apart from the others
+		if p.header == "Host" { // net/http removes Host from the header map
 			return plainHost(r.Host), true
 		}
 		values := r.Header[p.header]
@@ -26,8 +26,8 @@ func (p keyPart) value(r *http.Request) (string, bool) {
 	return "", false
 }
 
-// keyOf is the key of a route's own limits. Whatever a client sends, no two lists of parts make
-// the same key: of several, each is in quotes, and worded has none alone read like that.
+// keyOf returns the key for a route's own limits. Different lists of parts never collide:
+// multiple parts are each quoted, and escapeKey quotes a single part that starts with a quote.
 func (s *Set) keyOf(r *http.Request, q *query, route *route) string {
 	if len(route.key) == 1 {
 		return s.part(r, q, route, route.key[0])
@@ -48,9 +48,9 @@ func (s *Set) part(r *http.Request, q *query, route *route, part keyPart) string
 	case byRoute:
 		return route.pattern
 	case byMethod:
-		return worded(r.Method)
+		return escapeKey(r.Method)
 	case byHost:
-		return worded(plainHost(r.Host))
+		return escapeKey(plainHost(r.Host))
 	case byEveryone:
 		return ""
 	case bySecret:
@@ -58,11 +58,10 @@ func (s *Set) part(r *http.Request, q *query, route *route, part keyPart) string
 		return digest(value)
 	}
 	value, _ := part.value(r)
-	return worded(value)
+	return escapeKey(value)
 }
 
-// plainHost is a host in the one form that all ways to write it have in common: without a port and
-// a dot at the end, in small letters.
+// plainHost normalizes a host: lowercase, with no port or trailing dot.
 func plainHost(host string) string {
 	if strings.Contains(host, ":") {
 		if bare, _, err := net.SplitHostPort(host); err == nil {

@@ -14,7 +14,7 @@ import (
 type keyKind uint8
 
 const (
-	byCaller keyKind = iota // as the file's caller says
+	byCaller keyKind = iota // as set by the file's caller field
 	byAddress
 	byUser
 	byRoute
@@ -22,10 +22,10 @@ const (
 	byHost
 	byEveryone // one budget for all
 	byHeader
-	bySecret // a header that nobody is to read
+	bySecret // a header whose value is hashed
 )
 
-// keyWords are how a file says them; the last two go before the name of a header.
+// keyWords names each keyKind in a file. The last two take a header name.
 var keyWords = []string{"caller", "address", "user", "route", "method", "host", "everyone", "header", "secret"}
 
 // keyPart is one part of a key.
@@ -85,7 +85,8 @@ func (p *parser) header(n node, field string) string {
 	return http.CanonicalHeaderKey(name)
 }
 
-// caller says how callers are told apart: by the first that a request has, or its address.
+// caller parses the ways to identify a caller. The first one present in a request is used, with
+// the address as the fallback.
 func (p *parser) caller(e entry) {
 	words := slices.DeleteFunc(slices.Clone(keyWords), func(w string) bool {
 		return w == "caller" || w == "route" || w == "method" || w == "host" || w == "everyone"
@@ -105,8 +106,8 @@ func (p *parser) ipv6Prefix(e entry) {
 
 func (p *parser) dryRun(e entry) { p.set.dry = p.boolean(e.value, e.field) }
 
-// callerKey is the key that callers go by who are written like this in a file: an address as
-// addresses are counted, or a word.
+// callerKey returns the key for a caller named in the file. Addresses are normalized as they are
+// for requests.
 func (p *parser) callerKey(n node, field string) (string, bool) {
 	switch {
 	case len(n.Value) > maxCaller:
@@ -129,7 +130,7 @@ func (p *parser) callerKey(n node, field string) (string, bool) {
 
 const maxCaller = 1024
 
-// clientBits is how much of an address is one client.
+// clientBits returns the prefix length that identifies one client.
 func (s *Set) clientBits(addr netip.Addr) int {
 	if addr.Is6() {
 		return s.ipv6
@@ -137,7 +138,7 @@ func (s *Set) clientBits(addr netip.Addr) int {
 	return addr.BitLen()
 }
 
-// addressKey is the key of a client without another name.
+// addressKey returns the key of a client identified by its address.
 func (s *Set) addressKey(addr netip.Addr) string {
 	if bits := s.clientBits(addr); bits < addr.BitLen() {
 		network, _ := addr.Prefix(bits) // 1 to 128
@@ -146,9 +147,9 @@ func (s *Set) addressKey(addr netip.Addr) string {
 	return addr.String()
 }
 
-// worded is a key that a client has sent: what reads as an address, a digest or several parts
-// is in quotes, so that nobody passes for another.
-func worded(value string) string {
+// escapeKey quotes a client-supplied value that looks like an address, a digest or a multi-part
+// key, so that a client cannot impersonate those.
+func escapeKey(value string) string {
 	_, address := parseNetwork(value)
 	if address || strings.HasPrefix(value, `"`) || strings.HasPrefix(value, digestMark) {
 		return strconv.Quote(value)
@@ -158,7 +159,7 @@ func worded(value string) string {
 
 const digestMark = "sha256:"
 
-// digest is a key for a value that must not be read in logs.
+// digest returns the key for a value that must not appear in logs.
 func digest(value string) string {
 	sum := sha256.Sum256([]byte(value))
 	return digestMark + hex.EncodeToString(sum[:16])

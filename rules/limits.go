@@ -15,12 +15,12 @@ import (
 type rule struct {
 	limit     stint.Limit
 	dry       bool
-	overrides map[string]int // the rule of a caller in place of this one: index in Set.limits
+	overrides map[string]int // caller to the index of its override in Set.limits
 	line, col int
 	field     string
 }
 
-// limits reads the limits with names.
+// limits parses the named limits.
 func (p *parser) limits(e entry) {
 	for _, l := range p.entries(e.value, e.field, "one NAME: RATE per line") {
 		if l.name == tierWord {
@@ -42,7 +42,7 @@ func (p *parser) limits(e entry) {
 	}
 }
 
-// limitMapping reads a limit that has more than a text.
+// limitMapping parses a limit written as a mapping.
 func (p *parser) limitMapping(e entry) {
 	var text, overrides *entry
 	dry := false
@@ -65,7 +65,7 @@ func (p *parser) limitMapping(e entry) {
 	}
 }
 
-// inText is what to do about a field that belongs into the text of a limit.
+// inText returns a hint for a field that belongs in the limit string.
 func inText(word string) string {
 	words := []string{
 		"rate", "events", "per", "period", "burst", "algorithm", "calendar", "zone", "mode", "on_failure", "near", "name",
@@ -93,8 +93,8 @@ func (p *parser) overrides(i int, name string, dry bool, e entry) {
 	}
 }
 
-// public is a caller as the name of a limit may tell, which peers, clients and metrics are shown: a
-// digest where callers go by a secret, unless it is an address.
+// public returns the form of a caller that may appear in a limit's name, which peers, clients
+// and metrics see. If callers are identified by a secret, anything but an address is hashed.
 func (p *parser) public(key string) string {
 	if _, address := parseNetwork(key); address || !slices.ContainsFunc(p.set.caller, func(part keyPart) bool { return part.kind == bySecret }) {
 		return key
@@ -102,8 +102,8 @@ func (p *parser) public(key string) string {
 	return digest(key)
 }
 
-// overrideName is the limit of one caller: limit[caller], with what no name may have as in a
-// URL, and a digest of a caller that is too long.
+// overrideName returns "limit[caller]". It percent-encodes characters that names cannot contain,
+// and hashes a long caller.
 func overrideName(limit, key string) string {
 	const most = 64
 	var b strings.Builder
@@ -122,8 +122,8 @@ func overrideName(limit, key string) string {
 	return limit + "[" + b.String() + "]"
 }
 
-// add reads the text of a limit and gives it a place. A name in the text must be the given
-// one, if that is fixed, and goes before it otherwise.
+// add parses a limit string and returns its index. A name= option must equal name if fixed is
+// true, and overrides it otherwise.
 func (p *parser) add(n node, field, name string, fixed bool) (i int, ok bool) {
 	text, ok := p.word(n, field, "a rate such as 100/min, unlimited or blocked")
 	if !ok {
@@ -168,8 +168,8 @@ func (p *parser) place(n node, field string, r rule) (i int, ok bool) {
 	return len(p.set.limits) - 1, true
 }
 
-// limitFaults tells each fault of a limit's text at its place, without the title that the
-// field says already.
+// limitFaults reports each error in a limit string, without the prefix that the field already
+// provides.
 func (p *parser) limitFaults(n node, field string, err error) {
 	all := []error{err}
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {

@@ -9,13 +9,13 @@ import (
 
 type node = *yaml.Node
 
-// lists say who is never limited and who is always refused. A caller who is blocked stays so
-// wherever he is; then the smallest network decides that the address is in; a caller
-// who is allowed is so outside of blocked networks, for a key is a claim.
+// lists holds the allow and block lists. A blocked key takes precedence, then the longest
+// matching network, then an allowed key. Allowed keys come last because a client can claim any
+// key.
 type lists struct {
-	keys     map[string]bool       // caller: whether allowed, or else blocked
+	keys     map[string]bool       // true if allowed, false if blocked
 	networks map[netip.Prefix]bool // the same, masked
-	bits     []prefixBits          // that networks have, long ones first
+	bits     []prefixBits          // prefix lengths in networks, longest first
 }
 
 type prefixBits struct {
@@ -25,7 +25,7 @@ type prefixBits struct {
 
 func (l *lists) empty() bool { return len(l.keys) == 0 && len(l.networks) == 0 }
 
-// find says what is to become of a caller without being limited, if it is listed.
+// find reports whether the caller is on a list and, if so, whether it is allowed.
 func (l *lists) find(key string, addr netip.Addr) (allowed, listed bool) {
 	byKey, keyListed := l.keys[key]
 	if keyListed && !byKey {
@@ -37,13 +37,13 @@ func (l *lists) find(key string, addr netip.Addr) (allowed, listed bool) {
 	return byKey, keyListed
 }
 
-// network is what the smallest listed network of an address says.
+// network looks up the longest listed prefix that contains addr.
 func (l *lists) network(addr netip.Addr) (allowed, listed bool) {
 	for _, b := range l.bits {
 		if !addr.IsValid() || b.six != addr.Is6() {
 			continue
 		}
-		network, _ := addr.Prefix(b.bits) // bits are those of a valid one
+		network, _ := addr.Prefix(b.bits) // bits came from a valid prefix
 		if allowed, listed = l.networks[network]; listed {
 			return allowed, true
 		}
@@ -88,7 +88,7 @@ func set[K comparable](m *map[K]bool, key K, v bool) {
 	(*m)[key] = v
 }
 
-// note keeps the lengths of prefixes, long ones first.
+// note records the network's prefix length, longest first.
 func (l *lists) note(network netip.Prefix) {
 	b := prefixBits{network.Addr().Is6(), network.Bits()}
 	if i := slices.IndexFunc(l.bits, func(other prefixBits) bool { return other.bits <= b.bits }); i < 0 {
@@ -98,8 +98,7 @@ func (l *lists) note(network netip.Prefix) {
 	}
 }
 
-// parseNetwork reads a network or an address, which is a network of one. IPv4 mapped into IPv6
-// is IPv4.
+// parseNetwork parses a network or a single address. IPv4-mapped addresses become IPv4.
 func parseNetwork(text string) (netip.Prefix, bool) {
 	if addr, err := netip.ParseAddr(text); err == nil && addr.Zone() == "" {
 		addr = addr.Unmap()
@@ -115,7 +114,8 @@ func parseNetwork(text string) (netip.Prefix, bool) {
 	return network.Masked(), true
 }
 
-// looksLikeNetwork finds what was meant for a network and is none: nobody would be found by it.
+// looksLikeNetwork detects a mistyped network, which would otherwise be accepted as a key that
+// never matches.
 func looksLikeNetwork(text string) bool {
 	slash := 0
 	for _, c := range text {
@@ -130,7 +130,7 @@ func looksLikeNetwork(text string) bool {
 	return slash == 1
 }
 
-// networks reads a list of networks alone.
+// networks parses a list that may contain only networks.
 func (p *parser) networks(e entry) (all []netip.Prefix) {
 	for i, n := range p.items(e.value, e.field, "a list of networks such as 10.0.0.0/8") {
 		text, ok := p.word(n, index(e.field, i), "a network such as 10.0.0.0/8")

@@ -14,49 +14,53 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// Options are what Open can be told beyond a file.
+// Options configure [Open]. A nil *Options selects the defaults.
 type Options struct {
-	// Reserved names of limits are the program's own: a file that has one is not taken.
+	// Reserved lists the names of limits that the program defines itself. A file that defines
+	// one is rejected.
 	Reserved []string
-	// Logger hears of every reload. Default: nothing is logged.
+	// Logger receives the result of every reload. By default nothing is logged.
 	Logger *slog.Logger
 }
 
-// Live is the rules of a file that are in force at a node, and follow the file. A reload takes
-// all of the file or nothing: of a file with a fault the rules stay as they were. What is used
-// of a limit stays used as long as its name does, whatever becomes of its rate. Live is safe
-// for concurrent use.
+// Live is a reloadable rules file applied to a node. A reload applies the whole file or, on any
+// error, keeps the previous rules. Live is safe for concurrent use.
+//
+// Usage is tracked by limit name, so it survives a change of rate. A renamed limit or a new
+// override starts with a full budget. Unnamed limits in a tier or route are named by position
+// (free, free.2), so a limit inserted before another inherits its usage; use name= to avoid
+// that. A limit removed from the file stays defined on the node.
 type Live struct {
 	node *stint.Node
 	path string
 	opts Options
 	log  *slog.Logger
 
-	current atomic.Pointer[inForce]
+	current atomic.Pointer[activeSet]
 	stats   atomic.Pointer[Stats] // written with mu held
 
-	mu    sync.Mutex                // of one reload
-	bound map[string]*stint.Limiter // by the names of limits, those of earlier files too
-	text  []byte                    // in force
-	seen  string                    // what was looked at last: a digest of the text, or why there is none
+	mu    sync.Mutex                // serializes reloads
+	bound map[string]*stint.Limiter // by limit name, including limits of earlier files
+	text  []byte                    // contents of the active file
+	seen  string                    // digest of the last file read, or the read error
 }
 
-// inForce is a Set with the limiters of its limits.
-type inForce struct {
+// activeSet is a Set with a limiter for each of its limits.
+type activeSet struct {
 	set      *Set
 	limiters []*stint.Limiter
 }
 
-// Stats count the reloads of a Live.
+// Stats describes the reloads of a [Live].
 type Stats struct {
-	Reloads   int64     // files taken after the first, changed or not
-	Failed    int64     // files not taken
-	Changed   time.Time // when what is in force came in force
-	LastError string    // of the last reload; empty if it took the file
+	Reloads   int64     // successful reloads, whether or not the file changed
+	Failed    int64     // failed reloads
+	Changed   time.Time // when the active rules were applied
+	LastError string    // error of the last reload; empty if it succeeded
 }
 
-// Open reads a file and puts its limits in force at a node. The error is that of reading it, or
-// Faults.
+// Open reads the file at path and defines its limits on node. It returns an I/O error, or
+// [Faults] if the file is invalid. Call [Live.Watch] to reload it automatically.
 func Open(node *stint.Node, path string, opts *Options) (*Live, error) {
 	l := &Live{node: node, path: path, log: slog.New(slog.DiscardHandler), bound: map[string]*stint.Limiter{}}
 	if opts != nil {
@@ -72,24 +76,24 @@ func Open(node *stint.Node, path string, opts *Options) (*Live, error) {
 	return l, err
 }
 
-// Path is the file's.
+// Path returns the path of the file.
 func (l *Live) Path() string { return l.path }
 
-// Set is what is in force now.
+// Set returns the active rules.
 func (l *Live) Set() *Set { return l.current.Load().set }
 
-// Stats says how reloads went.
+// Stats returns the reload statistics.
 func (l *Live) Stats() Stats { return *l.stats.Load() }
 
-// Decide says what the rules in force say about a request: see Set.Decide. The asks are for
-// the node of this Live.
+// Decide is [Set.Decide] on the active rules. The returned Asks are bound to the node passed to
+// [Open].
 func (l *Live) Decide(r *http.Request, who Caller) Verdict {
 	now := l.current.Load()
 	return now.set.decide(r, who, now.limiters)
 }
 
-// Reload reads the file again, and reports whether it differs from what was in force. If it
-// has a fault the rules stay as they were, and the error says what to mend.
+// Reload reads the file again and reports whether it changed. On an error, which is as for
+// [Open], the previous rules stay active.
 func (l *Live) Reload() (changed bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -109,7 +113,7 @@ func (l *Live) Reload() (changed bool, err error) {
 	return changed, err
 }
 
-// loadLocked takes the file, if it can be taken and is another than that in force.
+// loadLocked applies the file if it is valid and has changed.
 func (l *Live) loadLocked() (changed bool, err error) {
 	text, err := readBounded(l.path)
 	l.seen = seenAs(text, err)
@@ -128,16 +132,16 @@ func (l *Live) loadLocked() (changed bool, err error) {
 		return false, err
 	}
 	l.text = text
-	l.current.Store(&inForce{set, limiters})
+	l.current.Store(&activeSet{set, limiters})
 	s := *l.stats.Load()
 	s.Changed = time.Now()
 	l.stats.Store(&s)
 	return true, nil
 }
 
-// applyLocked puts the limits of a file in force, those that differ from the last file's, one
-// by one, so that no take waits for more than one. If one cannot be had, none is in force; if
-// that shows only on the way, those before it are put back.
+// applyLocked defines the limits that differ from the previous file. They change one at a time,
+// so that no take waits for more than one. If one fails partway, earlier changes are rolled
+// back.
 func (l *Live) applyLocked(set *Set) ([]*stint.Limiter, error) {
 	before := map[string]stint.Limit{}
 	if now := l.current.Load(); now != nil {
@@ -161,7 +165,7 @@ func (l *Live) applyLocked(set *Set) ([]*stint.Limiter, error) {
 		news, places = append(news, r.limit), append(places, r)
 	}
 	if n, err := l.node.SetLimits(news); err != nil {
-		if _, undo := l.node.SetLimits(olds); undo != nil { // they were in force a moment ago
+		if _, undo := l.node.SetLimits(olds); undo != nil { // unlikely: they were just active
 			err = errors.Join(err, undo)
 		}
 		return nil, places[n].fault(set.file, err)
@@ -184,7 +188,7 @@ func (r *rule) fault(file string, err error) error {
 	return Faults{{File: file, Line: r.line, Col: r.col, Field: r.field, Text: err.Error()}}
 }
 
-// differs reports whether the file is not what was looked at last, taken or not.
+// differs reports whether the file has changed since the last load, successful or not.
 func (l *Live) differs() bool {
 	text, err := readBounded(l.path)
 	l.mu.Lock()

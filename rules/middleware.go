@@ -10,13 +10,14 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
-// Middleware puts rules in front of a service: a Live one, which must be of the taker if that
-// is a node, or a Set, which never changes. A nil identify tells callers apart as the file says.
-// What options say of Rules and Choose is the rules' to say and must be empty; the rest is as
-// for httplimit.New, whose error this is.
+// Middleware returns HTTP middleware that enforces a [Set] or a [Live]. If taker is a node, a
+// Live must have been opened on that node. If identify is nil, the file's caller field
+// identifies callers. options.Rules and options.Choose must be unset; the other options and the
+// errors are as for [httplimit.New].
 //
-// A request that the rules block is answered 403, by options.Denied if there is one: From then
-// has a Verdict that is Blocked, and httplimit.From has none. With options.DryRun it passes, uncounted.
+// A request on the block list gets a 403 response, or goes to options.Denied if that is set. In
+// that handler [From] returns a [Blocked] verdict and [httplimit.From] returns nil. With
+// options.DryRun the request passes uncounted.
 func Middleware(taker stint.Taker, rules Decider, identify Identify, options httplimit.Options) (func(http.Handler) http.Handler, error) {
 	if len(options.Rules) > 0 || options.Choose != nil {
 		return nil, errRules
@@ -28,14 +29,14 @@ func Middleware(taker stint.Taker, rules Decider, identify Identify, options htt
 		return into
 	}
 	skip := options.Skip
-	options.Skip = nil // it is asked before the rules are
+	options.Skip = nil // checked below, before the rules
 	limit, err := httplimit.New(taker, options)
 	if err != nil {
 		return nil, err
 	}
 	blocked := options.Denied
 	if blocked == nil {
-		blocked = http.HandlerFunc(refuse)
+		blocked = http.HandlerFunc(deny)
 	}
 	return func(next http.Handler) http.Handler {
 		limited := limit(next)
@@ -66,24 +67,24 @@ var errRules = errors.New("rules: options.Rules and options.Choose conflict with
 
 type verdictKey struct{}
 
-// From returns what the rules said about the request whose context ctx is: to a handler behind
-// Middleware, and to those that options name. It is nil if the request was skipped.
+// From returns the verdict that [Middleware] stored in a request's context, or nil if the
+// request was skipped. It works in the wrapped handler and in handlers set in the options.
 func From(ctx context.Context) *Verdict {
 	v, _ := ctx.Value(verdictKey{}).(*Verdict)
 	return v
 }
 
-// refuse answers a request that is blocked.
-func refuse(w http.ResponseWriter, _ *http.Request) {
+// deny responds to a blocked request.
+func deny(w http.ResponseWriter, _ *http.Request) {
 	text, err := json.Marshal(map[string]any{
 		"type": "about:blank", "title": http.StatusText(http.StatusForbidden), "status": http.StatusForbidden,
 		"detail": "Requests from this caller are blocked.",
 	})
-	if err != nil { // of words and numbers
+	if err != nil { // unreachable: the body contains only strings and numbers
 		text = nil
 	}
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(http.StatusForbidden)
-	w.Write(append(text, '\n')) // an error here is a client that has gone
+	w.Write(append(text, '\n')) // fails only if the client has disconnected
 }

@@ -8,22 +8,23 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// Bounds of one file. Limits are few and callers are many: what differs from caller to caller
-// belongs into the key, see docs/rules.md.
+// Size limits of a rules file. For many callers, use one limit keyed by caller rather than one
+// limit per caller; see docs/rules.md.
 const (
-	// MaxLimits bounds the limits of a file: those with a name, those written into tiers and
-	// routes, and overrides.
+	// MaxLimits is the maximum number of limits, including overrides and limits written inline
+	// in tiers and routes.
 	MaxLimits = 10_000
-	// MaxRoutes bounds its routes.
+	// MaxRoutes is the maximum number of routes.
 	MaxRoutes = 10_000
-	// MaxListed bounds what stands in callers, allow and block together.
+	// MaxListed is the maximum total number of entries in callers, allow and block.
 	MaxListed = 100_000
 
 	maxBytes = 4 << 20
 	maxItems = 16 // limits of a tier or route, parts of a key
 )
 
-// Load reads a file. Its error is that of reading it, or Faults.
+// Load reads and parses the file at path. It returns an I/O error, or [Faults] if the file is
+// invalid.
 func Load(path string) (*Set, error) {
 	text, err := readBounded(path)
 	if err != nil {
@@ -32,7 +33,7 @@ func Load(path string) (*Set, error) {
 	return Parse(path, text)
 }
 
-// readBounded reads no more of a file than is looked at.
+// readBounded reads at most one byte more than the maximum file size.
 func readBounded(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -42,8 +43,9 @@ func readBounded(path string) ([]byte, error) {
 	return readAtMost(f, maxBytes+1)
 }
 
-// Parse makes rules of the text of a file. Name stands in the messages. The error is Faults,
-// all of them at once.
+// Parse parses the contents of a rules file. name is the file name used in errors. If the file
+// is invalid, the error is a [Faults] that lists every problem. An empty file is invalid,
+// because it may be one that is still being written.
 func Parse(name string, text []byte) (*Set, error) {
 	p := &parser{reader: reader{file: name}, names: map[string]int{}, broken: map[string]bool{}}
 	p.set = &Set{
@@ -63,15 +65,14 @@ func Parse(name string, text []byte) (*Set, error) {
 type parser struct {
 	reader
 	set    *Set
-	names  map[string]int  // of limits: index in set.limits
-	broken map[string]bool // limits with names that are there and faulty
+	names  map[string]int  // limit name to index in set.limits
+	broken map[string]bool // named limits that are defined but invalid
 
-	tooMany bool // limits: said once
+	tooMany bool // the MaxLimits error has been reported
 	listed  int
 }
 
-// fields are what a file may have on top, in the order in which they are read: limits before
-// what names them, tiers before callers, and first of all how callers are told apart.
+// fields lists the top-level fields in parsing order. Each comes after those it depends on.
 var fields = []struct {
 	name string
 	read func(p *parser, e entry)
@@ -93,7 +94,7 @@ var fields = []struct {
 
 func (p *parser) top(n *yaml.Node) {
 	const want = "a mapping with fields such as limits, tiers and routes"
-	if n.Kind == yaml.ScalarNode { // perhaps a file of keys, which no log should have
+	if n.Kind == yaml.ScalarNode { // do not quote it: it may be a key file passed by mistake
 		p.fault(n, "", "found plain text: expected %s", want)
 		return
 	}
@@ -124,7 +125,7 @@ func (p *parser) top(n *yaml.Node) {
 	}
 }
 
-// faultless reports whether a field has no fault yet.
+// faultless reports whether field has no error so far.
 func (p *parser) faultless(field string) bool {
 	for _, f := range p.faults {
 		if f.Field == field {
@@ -134,7 +135,7 @@ func (p *parser) faultless(field string) bool {
 	return true
 }
 
-// known are the fields that a mapping below the top may have.
+// known parses a nested mapping and reports fields that are not in read.
 func (p *parser) known(e entry, read map[string]func(entry), remedy func(word string) string) {
 	words := make([]string, 0, len(read))
 	for w := range read {

@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// reader walks the nodes of a file and gathers what is wrong with it.
+// reader walks the YAML nodes of a file and collects validation errors.
 type reader struct {
 	file   string
 	faults Faults
@@ -23,7 +23,7 @@ func (r *reader) fault(at node, field, format string, args ...any) {
 	})
 }
 
-// document is the one document of a text, nil if there is a fault.
+// document returns the only YAML document in text, or nil after reporting an error.
 func (r *reader) document(text string) node {
 	top := &yaml.Node{Line: 1, Column: 1}
 	if len(text) > maxBytes {
@@ -53,12 +53,12 @@ func (r *reader) document(text string) node {
 		return nil
 	}
 	if r.plain(doc.Content[0]); len(r.faults) > 0 {
-		return nil // what is meant by the rest is not known
+		return nil // the rest cannot be interpreted reliably
 	}
 	return doc.Content[0]
 }
 
-// broken is where a text is not UTF-8.
+// broken returns the position of the first invalid UTF-8 byte.
 func broken(text string) node {
 	at := &yaml.Node{Line: 1}
 	for len(text) > 0 {
@@ -82,8 +82,7 @@ func (r *reader) syntax(err error) {
 	r.fault(at, "", "invalid YAML: %s: check this line and the one before; indent with spaces, and quote text that contains \": \" or \" #\"", text)
 }
 
-// plain finds what this file does not take of YAML: what is written once and meant twice, by
-// which a short file can be a long one, and tags.
+// plain rejects tags, anchors and aliases. Aliases could expand a small file into a huge one.
 func (r *reader) plain(n node) {
 	switch {
 	case n.Kind == yaml.AliasNode:
@@ -106,7 +105,7 @@ type entry struct {
 	field string // the whole path
 }
 
-// entries is the fields of a mapping in their order, each once. What is none is a fault.
+// entries returns the fields of a mapping in order. It reports and skips duplicates.
 func (r *reader) entries(n node, field, want string) []entry {
 	if n.Kind != yaml.MappingNode {
 		r.fault(n, field, "found %s: expected %s", form(n), want)
@@ -131,7 +130,7 @@ func (r *reader) entries(n node, field, want string) []entry {
 	return all
 }
 
-// items is the values of a list, a single value being a list of one.
+// items returns the elements of a list. A scalar counts as a list of one.
 func (r *reader) items(n node, field, want string) []node {
 	switch {
 	case n.Kind == yaml.SequenceNode:
@@ -160,7 +159,7 @@ func (r *reader) boolean(n node, field string) bool {
 	return strings.EqualFold(n.Value, "true")
 }
 
-// integer is a whole number of least to most.
+// integer parses an integer from least to most.
 func (r *reader) integer(n node, field string, least, most int64) (int64, bool) {
 	v, err := strconv.ParseInt(n.Value, 10, 64)
 	if n.Kind != yaml.ScalarNode || n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) != 0 || err != nil || v < least || v > most {
@@ -172,7 +171,7 @@ func (r *reader) integer(n node, field string, least, most int64) (int64, bool) 
 
 func isNull(n node) bool { return n.Kind == yaml.ScalarNode && n.Tag == "!!null" }
 
-// form says what stands there instead of what should.
+// form describes an unexpected node for an error message.
 func form(n node) string {
 	switch {
 	case n.Kind == yaml.MappingNode:
@@ -187,7 +186,7 @@ func form(n node) string {
 	return quote(n.Value)
 }
 
-// quote makes text fit for a message: on one line, and not long.
+// quote quotes and truncates text for an error message.
 func quote(text string) string {
 	const most = 80
 	if len(text) > most {

@@ -7,11 +7,11 @@ import (
 	"unicode"
 )
 
-// tierWord stands, in the limits of a route, for those of the caller's tier.
+// tierWord refers to the caller's tier in a route's list of limits.
 const tierWord = "tier"
 
-// refs reads a list of limits, each a name or a text. A text without a name is called
-// like its owner, and after the first with its place in the list.
+// refs parses a list of limit names and inline limits. Unnamed inline limits are named owner,
+// owner.2, owner.3 and so on.
 func (p *parser) refs(n node, field, owner string, ofRoute bool) (refs []int) {
 	nodes := p.items(n, field, "a list of limits, or [] for none")
 	if len(nodes) > maxItems {
@@ -24,7 +24,7 @@ func (p *parser) refs(n node, field, owner string, ofRoute bool) (refs []int) {
 		if n.Kind == sequence {
 			at = index(field, i)
 		}
-		if i > 0 { // so that one more beside the first does not rename it
+		if i > 0 { // no suffix on the first, so that adding a second does not rename it
 			name = fmt.Sprintf("%s.%d", owner, i+1)
 		}
 		ref, ok := p.ref(item, at, name, ofRoute)
@@ -39,7 +39,7 @@ func (p *parser) refs(n node, field, owner string, ofRoute bool) (refs []int) {
 	return refs
 }
 
-// ofTier is the place in the limits of a route that stands for the caller's tier.
+// ofTier is the index in route.limits that refers to the caller's tier.
 const ofTier = -1
 
 func (p *parser) ref(n node, field, name string, ofRoute bool) (int, bool) {
@@ -47,11 +47,11 @@ func (p *parser) ref(n node, field, name string, ofRoute bool) (int, bool) {
 	if !ok {
 		return 0, false
 	}
-	if i, known := p.names[text]; known && text != tierWord { // a tier may be called so, and its limits
+	if i, known := p.names[text]; known && text != tierWord { // a tier, and so its first limit, may be named "tier"
 		return i, true
 	}
 	switch {
-	case p.broken[text]: // as was said where it stands
+	case p.broken[text]: // already reported at its definition
 	case text == tierWord && !ofRoute:
 		p.fault(n, field, "a tier cannot contain tier: list its limits")
 	case text == tierWord && len(p.set.tiers) == 0:
@@ -66,8 +66,8 @@ func (p *parser) ref(n node, field, name string, ofRoute bool) (int, bool) {
 	return 0, false
 }
 
-// meant says which limit an unknown one should be. That takes a look at all of them, and of many
-// faults only the first are read.
+// meant returns a hint for an unknown limit. The search scans every name, so it is skipped for
+// errors that will not be printed.
 func (p *parser) meant(text string, ofRoute bool) string {
 	if len(p.faults) >= maxFaults {
 		return "define it under limits"
@@ -79,8 +79,8 @@ func (p *parser) meant(text string, ofRoute bool) string {
 	return oneOf(text, words)
 }
 
-// isRate reports whether a text is meant to be a limit's and not its name: no name has a
-// space or reads like a rate.
+// isRate reports whether text is an inline limit rather than a name. Names cannot contain spaces
+// or look like rates.
 func isRate(text string) bool {
 	first, _, several := strings.Cut(text, " ")
 	number, _, slash := strings.Cut(first, "/")

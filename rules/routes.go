@@ -13,7 +13,7 @@ import (
 // defaultRoute is for requests that no pattern matches.
 const defaultRoute = "default"
 
-// route is what becomes of requests that match a pattern.
+// route holds the settings for requests that match a pattern.
 type route struct {
 	pattern string
 	limits  []int // ofTier: those of the caller's tier
@@ -81,8 +81,8 @@ func (p *parser) route(e entry) *route {
 	return r
 }
 
-// affordable finds limits of a route that can never pay its cost, those of single callers
-// included. Tiers may be meant like that.
+// affordable reports limits and overrides whose capacity is below the route's cost. Tiers are
+// exempt, since excluding a tier from a route may be intended.
 func (p *parser) affordable(at entry, r *route) {
 	for _, i := range r.limits {
 		if i == ofTier {
@@ -99,11 +99,11 @@ func (p *parser) affordable(at entry, r *route) {
 	}
 }
 
-// conflict is what net/http says of two patterns that match the same requests and of which
-// none is the more special; the places that it names are in this package.
+// conflict matches the net/http panic for overlapping patterns. The source locations in it point
+// to this package, so they are dropped.
 var conflict = regexp.MustCompile(`conflicts with pattern "((?:[^"\\]|\\.)*)" \(registered at [^)]*\):\n?((?s).*)`)
 
-// register gives a pattern to the mux, which panics if it does not like it.
+// register adds a pattern to the mux and converts a panic into an error message.
 func (p *parser) register(pattern string, lines map[string]int) (why string) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -113,7 +113,7 @@ func (p *parser) register(pattern string, lines map[string]int) (why string) {
 	if pattern == "" {
 		return "pattern is empty: use a pattern such as POST /api/search, or default"
 	}
-	// net/http takes a method in small letters for one of its own.
+	// net/http would accept a lowercase method as a custom method.
 	if method, rest, ok := strings.Cut(pattern, " "); ok && method != strings.ToUpper(method) {
 		return "the method must be uppercase: use " + strings.ToUpper(method) + " " + strings.TrimSpace(rest)
 	}

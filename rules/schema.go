@@ -8,6 +8,6 @@ import (
 //go:embed schema.json
 var schema []byte
 
-// Schema is the JSON Schema of files of rules (draft 2020-12), for editors: it knows the form of
-// a file, and not whether what is named is there.
+// Schema returns the JSON Schema (draft 2020-12) of a rules file, for use in editors. It checks
+// structure only, not whether referenced limits and tiers exist.
 func Schema() []byte { return slices.Clone(schema) }

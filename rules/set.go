@@ -15,7 +15,7 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// A Set is the rules of one file. It never changes, and is safe for concurrent use.
+// A Set is a parsed rules file. It is immutable and safe for concurrent use.
 type Set struct {
 	file   string
 	limits []rule
@@ -40,8 +40,8 @@ type Set struct {
 	dry      bool
 }
 
-// Limits is every limit of the file: those with names, those written into tiers and routes,
-// and overrides.
+// Limits returns every limit in the file, including overrides and limits written inline in tiers
+// and routes.
 func (s *Set) Limits() []stint.Limit {
 	all := make([]stint.Limit, len(s.limits))
 	for i := range s.limits {
@@ -50,7 +50,7 @@ func (s *Set) Limits() []stint.Limit {
 	return all
 }
 
-// Size is how much there is of the file, for a line in a log.
+// Size returns the number of limits, tiers and routes in the file.
 func (s *Set) Size() (limits, tiers, routes int) {
 	routes = len(s.routes)
 	if s.fallback != nil {

@@ -2,7 +2,7 @@ package rules
 
 import "strings"
 
-// A tier's limits go by the caller, over all routes together.
+// A tier's limits are keyed by caller and shared across all routes.
 
 func (p *parser) tiers(e entry) {
 	p.set.tiers = map[string][]int{}
@@ -19,7 +19,7 @@ func (p *parser) defaultTier(e entry) {
 	p.set.defaultTier, _ = p.tier(e)
 }
 
-// tier is the name of a tier that there is.
+// tier parses the name of a defined tier.
 func (p *parser) tier(e entry) (string, bool) {
 	name, ok := p.word(e.value, e.field, "the name of a tier")
 	if !ok {
@@ -36,7 +36,7 @@ func (p *parser) tierHeader(e entry) {
 	p.set.tierHeader = p.header(e.value, e.field)
 }
 
-// callers says which tier a caller has.
+// callers parses the assignment of callers to tiers.
 func (p *parser) callers(e entry) {
 	for _, c := range p.entries(e.value, e.field, "one CALLER: TIER per line") {
 		key, ok := p.callerKey(c.at, c.field)
@@ -51,7 +51,7 @@ func (p *parser) callers(e entry) {
 	}
 }
 
-// list counts one that is listed, while there is room.
+// list counts one entry and reports whether it is within MaxListed.
 func (p *parser) list(at node, field string) bool {
 	p.listed++
 	if p.listed == MaxListed+1 {

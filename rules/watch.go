@@ -9,30 +9,31 @@ import (
 )
 
 const (
-	// settle is how long a file must have been left alone before it is read: editors and
-	// copies write in pieces.
+	// settle is how long a file must be unchanged before it is read, because editors and copies
+	// write in pieces.
 	settle = 100 * time.Millisecond
-	// patience is how long that may put off a reload.
+	// patience is the longest that repeated changes can delay a reload.
 	patience = time.Second
 )
 
-// Watch reloads the file whenever it changes, until the context ends: when it is written,
-// replaced, or a symlink on its way leads elsewhere, as with a ConfigMap of Kubernetes. It
-// looks at the beginning as well, for what has changed since the last load. The error is nil once the context has ended, or says why changes cannot be
-// noticed: file systems over a network often cannot tell, and then Reload remains.
+// Watch reloads the file whenever it is written or replaced, or a symlink in its path changes,
+// as in a Kubernetes ConfigMap update. It also picks up changes made since the last load. It
+// blocks until ctx ends and then returns nil, or returns an error if it cannot start watching.
+//
+// Network file systems often do not report changes; call [Live.Reload] for those.
 func (l *Live) Watch(ctx context.Context) error {
 	w, err := fsnotify.NewWatcher()
 	if err != nil {
 		return fmt.Errorf("rules: watching %s: %w", l.path, err)
 	}
 	defer w.Close()
-	f := followed{watcher: w, path: l.path}
-	if err := f.follow(); err != nil {
+	f := pathWatcher{watcher: w, path: l.path}
+	if err := f.refresh(); err != nil {
 		return fmt.Errorf("rules: watching %s: %w", l.path, err)
 	}
 	quiet := time.NewTimer(settle)
 	defer quiet.Stop()
-	var first time.Time // of the events that are not looked at yet
+	var first time.Time // time of the oldest unhandled event
 	gone := false
 	for {
 		select {
@@ -53,7 +54,7 @@ func (l *Live) Watch(ctx context.Context) error {
 		case <-quiet.C:
 			first = time.Time{}
 			if gone = !l.look(&f, gone); gone {
-				quiet.Reset(patience) // for nothing tells when a folder is there again
+				quiet.Reset(patience) // poll: no event announces that a directory is back
 			}
 			continue
 		}
@@ -65,10 +66,10 @@ func (l *Live) Watch(ctx context.Context) error {
 	}
 }
 
-// look takes the file if it is another, and reports whether it is where it can be watched. gone
-// says that it was not the last time.
-func (l *Live) look(f *followed, gone bool) bool {
-	err := f.follow()
+// look reloads the file if it changed and reports whether it can be watched. gone is true if the
+// previous attempt failed.
+func (l *Live) look(f *pathWatcher, gone bool) bool {
+	err := f.refresh()
 	if err != nil && !gone {
 		l.log.Warn("cannot watch rules file: retrying", "file", l.path, "err", err)
 	}

@@ -208,7 +208,7 @@ func TestLinksThatGoRound(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if names, err := way(a); err == nil || len(names) > maxLinks+1 {
+	if names, err := resolve(a); err == nil || len(names) > maxLinks+1 {
 		t.Errorf("%d names, %v", len(names), err)
 	}
 }

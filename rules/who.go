@@ -5,24 +5,24 @@ import (
 	"net/netip"
 )
 
-// A Caller is who sends a request, as the program knows: somebody who has logged in, or the
-// owner of a key.
+// A Caller is the sender of a request as identified by the application, such as a logged-in user
+// or the owner of an API key.
 type Caller struct {
-	// Key is what they are counted by, and called in a file. Empty: as the file's caller
-	// says, which is the client's address if it says nothing.
+	// Key is the caller's rate limit key and its name in the rules file. If empty, the file's
+	// caller field applies, which defaults to the client's address.
 	Key string
-	// Tier is theirs unless the file's callers say otherwise. Empty or unknown: as
-	// the file says.
+	// Tier is the caller's tier, unless the file's callers field assigns one. If empty or
+	// unknown, the file's tier_header or default_tier applies.
 	Tier string
 }
 
-// Identify finds the caller of a request. What it returns is believed.
+// Identify returns the caller of a request. The result is trusted without further checks.
 type Identify func(r *http.Request) Caller
 
-// query is a request as it is looked at.
+// query holds the identity extracted from a request.
 type query struct {
-	name string // of the caller as files write it
-	key  string // by which the caller is counted
+	name string // the caller as written in a rules file
+	key  string // the rate limit key
 	tier string
 	addr netip.Addr
 }
@@ -34,7 +34,7 @@ func (s *Set) query(r *http.Request, who Caller) query {
 	}
 	for _, part := range s.caller {
 		if value, ok := part.value(r); ok && value != "" {
-			q.name = worded(value)
+			q.name = escapeKey(value)
 			if q.key = q.name; part.kind == bySecret {
 				q.key = digest(value)
 			}
@@ -49,7 +49,7 @@ func (s *Set) query(r *http.Request, who Caller) query {
 	return q
 }
 
-// addressOf is the key of a client by its address, or of what has none.
+// addressOf returns the key for addr, or RemoteAddr if the client has no IP address.
 func (s *Set) addressOf(r *http.Request, addr netip.Addr) string {
 	if !addr.IsValid() {
 		return r.RemoteAddr
@@ -57,8 +57,8 @@ func (s *Set) addressOf(r *http.Request, addr netip.Addr) string {
 	return s.addressKey(addr)
 }
 
-// tierOf is the caller's tier: as the file says of this caller, as the program says, as a trusted
-// proxy says, or the default.
+// tierOf returns the caller's tier from the first source that has one: the file's callers, the
+// application, a trusted proxy's header, the default.
 func (s *Set) tierOf(r *http.Request, q *query) string {
 	if len(s.tiers) == 0 {
 		return ""

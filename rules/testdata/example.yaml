@@ -1,45 +1,45 @@
 # yaml-language-server: $schema=../schema.json
 #
-# Rules of stint: which limits there are, and which requests stand under them.
-# Check a file with `stint check-config FILE`; docs/rules.md has every word.
+# An example Stint rules file. Validate a file with `stint check-config FILE`. docs/rules.md
+# describes every field.
 
-# Limits with names. A rate is EVENTS/PERIOD, and all of it stands in one text:
+# Named limits. Each is one string, EVENTS/PERIOD followed by options:
 # 20/s burst=50, 5/10m algorithm=sliding-log, 1000/day calendar=day zone=Europe/Paris.
-# `blocked` refuses everything and `unlimited` nothing.
+# `blocked` denies everything and `unlimited` allows everything.
 limits:
   api: 600/min burst=100
   search:
     limit: 10/s burst=50
-    overrides:              # callers with a rate of their own
+    overrides:              # rates for individual callers
       acme: 100/s burst=200
       "192.0.2.10": unlimited
   login: 5/min algorithm=sliding-log
   uploads:
     limit: 100/h mode=local
-    dry_run: true           # counted and never refused: try a limit before it bites
+    dry_run: true           # count but never deny, to try out a limit
 
-# What a caller may do in all, over all routes. The limits of a tier are called free, free.2,
-# free.3 and so on, unless name= says otherwise.
+# Tier limits are counted per caller across all routes. They are named free, free.2, free.3 and
+# so on, unless they have a name= option.
 tiers:
   free: [60/min burst=20, 1000/day]
   pro: [api]
 default_tier: free
 
-# Who a caller is: the first of these that a request has, and its address if it has none. What
-# checks the keys must stand in front: until then anybody can say that he is acme, or monitoring.
+# The first source present in the request identifies the caller. Stint does not verify API keys:
+# authenticate requests first, or any client can claim to be acme or monitoring.
 caller: [header X-Api-Key, address]
 callers:
   acme: pro
   "192.0.2.10": pro
 
-# Proxies whose X-Forwarded-For is believed, and tier_header, if there is one.
+# Proxies whose X-Forwarded-For and tier_header are trusted.
 trusted_proxies: [127.0.0.0/8, "::1", 10.0.0.0/8]
 
-# Never limited, and always refused. Of networks the smallest that an address is in decides.
+# Never limited, and always denied. The most specific matching network wins.
 allow: [10.20.0.0/16, monitoring]
 block: [198.51.100.0/24, "2001:db8:bad::/48"]
 
-# Patterns as those of net/http: METHOD HOST/PATH, of which the most special one counts.
+# net/http patterns: METHOD HOST/PATH. The most specific pattern wins.
 # `tier` stands for the limits of the caller's tier.
 routes:
   GET /healthz: []                  # no limit at all
@@ -48,7 +48,7 @@ routes:
     cost: 5
   POST /login:
     limits: [login]
-    key: [address, route]           # not by caller, who may claim to be anyone
+    key: [address, route]           # the caller is not authenticated yet
   POST /uploads/{file...}: [tier, uploads]
-  GET /export: 1/10s                # a limit of this route alone
+  GET /export: 1/10s                # an inline limit for this route only
   default: [tier]
