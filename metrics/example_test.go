@@ -15,7 +15,7 @@ import (
 	"github.com/stint-go/stint/metrics"
 )
 
-// A service shows its node's figures, and what a limit on trial would have refused.
+// This example exports a node's metrics and counts what a dry-run limit would have denied.
 func Example() {
 	node, err := stint.Open(stint.Config{})
 	if err != nil {
@@ -23,12 +23,12 @@ func Example() {
 		return
 	}
 	defer node.Close(context.Background())
-	var trial metrics.Tally
+	var wouldDeny metrics.Tally
 	limit, err := httplimit.New(node, httplimit.Options{
 		Rules: []httplimit.Rule{{Limit: stint.PerHour(1).WithName("api"), DryRun: true}},
 		Observe: func(_ *http.Request, v *httplimit.Verdict) {
 			if r := v.WouldRefuse(); r != nil {
-				trial.Add(r.Limit, r.N)
+				wouldDeny.Add(r.Limit, r.N)
 			}
 		},
 	})
@@ -37,7 +37,7 @@ func Example() {
 		return
 	}
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(metrics.New(node, &metrics.Options{WouldDeny: trial.Counts}))
+	registry.MustRegister(metrics.New(node, &metrics.Options{WouldDeny: wouldDeny.Counts}))
 
 	service := limit(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	for range 3 {

@@ -8,19 +8,19 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// figure is a metric without a label.
-type figure struct {
+// nodeMetric is a metric without labels.
+type nodeMetric struct {
 	desc  *prometheus.Desc
 	kind  prometheus.ValueType
 	value func(s *stint.Stats) float64
 }
 
-func gauge(name, help string, value func(s *stint.Stats) float64) figure {
-	return figure{desc(name, help), prometheus.GaugeValue, value}
+func gauge(name, help string, value func(s *stint.Stats) float64) nodeMetric {
+	return nodeMetric{desc(name, help), prometheus.GaugeValue, value}
 }
 
-func count(name, help string, value func(s *stint.Stats) int64) figure {
-	return figure{desc(name, help), prometheus.CounterValue, func(s *stint.Stats) float64 { return float64(value(s)) }}
+func count(name, help string, value func(s *stint.Stats) int64) nodeMetric {
+	return nodeMetric{desc(name, help), prometheus.CounterValue, func(s *stint.Stats) float64 { return float64(value(s)) }}
 }
 
 func desc(name, help string, labels ...string) *prometheus.Desc {
@@ -29,7 +29,7 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 
 func seconds(d time.Duration) float64 { return d.Seconds() }
 
-var nodeFigures = []figure{
+var nodeMetrics = []nodeMetric{
 	gauge("nodes", "Live nodes known to this node, including itself.", func(s *stint.Stats) float64 { return float64(s.Nodes) }),
 	gauge("joining", "1 while the node waits for state transfer from its peers.", func(s *stint.Stats) float64 { return number(s.Joining) }),
 	gauge("missing_parts", "Parts of the key space, out of 64, that no peer could transfer when the node joined.",
@@ -55,7 +55,7 @@ var nodeFigures = []figure{
 	count("malformed_frames_total", "Frames from peers that could not be decoded.", func(s *stint.Stats) int64 { return s.Malformed }),
 }
 
-// The metrics that have a label, or may not be there.
+// Metrics that have labels or are not always present.
 var (
 	takes     = desc("takes_total", "Events requested, by limit, result and decision source.", "limit", "result", "source")
 	remaining = desc("remaining_ratio", "Fraction of the limit remaining after each allowed take, from 0 to 1. Sampled above 15,000 takes per second.", "limit")

@@ -12,15 +12,15 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// Handler answers Prometheus with a node's figures, and with those of the process and of Go's
-// runtime. It is for a program that has no registry of its own.
+// Handler returns a Prometheus scrape handler for the node, process and Go runtime metrics. A
+// program with its own registry should register [New] instead.
 func Handler(node *stint.Node, opts *Options) http.Handler {
 	r := prometheus.NewPedanticRegistry()
 	r.MustRegister(New(node, opts), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{})
 }
 
-// label is a name as the value of a label, which must be UTF-8.
+// label converts name to a label value, which must be valid UTF-8.
 func label(name string) string {
 	if utf8.ValidString(name) {
 		return name

@@ -8,19 +8,18 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// series is the figures under one label.
+// series holds the metrics for one value of the limit label.
 type series struct {
 	takes         map[decided]int64
 	left          []int64
 	bound, excess float64
 }
 
-// decided is what became of takes.
+// decided holds the result and source labels of stint_takes_total.
 type decided struct{ result, source string }
 
-// limits sends what there is of each limit. Which limits have a label of their own is settled
-// by when they came in force, so that it stays: a counter that moved to Other would seem to
-// jump there.
+// limits collects the per-limit metrics. Labels are assigned in the order in which limits were
+// defined and never change: moving a counter to Other would look like a spike.
 func (c *collector) limits(ch chan<- prometheus.Metric, all []stint.LimitStats) {
 	var other *series
 	for i := range all {
@@ -50,8 +49,8 @@ func seriesOf(l *stint.LimitStats) *series {
 	return s
 }
 
-// expected reports whether it is usual for takes of a limit to be decided so: those counters
-// are there from 0 on, so that no first event goes unseen.
+// expected reports whether s is a normal source for mode m. Those counters are exported from
+// zero so that rate() sees their first increment.
 func expected(m stint.Mode, s stint.Source) bool {
 	switch m {
 	case stint.Local:
@@ -84,8 +83,8 @@ func (s *series) send(ch chan<- prometheus.Metric, limit string) {
 	ch <- prometheus.MustNewConstMetric(excess, prometheus.GaugeValue, s.excess, limit)
 }
 
-// remaining is a histogram. Of its sum only so much is known: each take counts as the upper
-// bound of its part.
+// remaining returns the histogram. Its sum is an estimate that counts each take at the upper
+// bound of its bucket.
 func (s *series) remaining(limit string) prometheus.Metric {
 	buckets, total, sum := map[float64]uint64{}, uint64(0), 0.0
 	for i, bound := range stint.LeftBounds() {

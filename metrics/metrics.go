@@ -1,10 +1,14 @@
-// Package metrics shows a node's figures to Prometheus.
+// Package metrics exports a node's statistics to Prometheus.
 //
 //	prometheus.MustRegister(metrics.New(node, nil))
 //
-// They are read when they are asked for, by [stint.Node.Stats]; a take does not know whether
-// anybody does. Nothing is ever labelled by key: what keys are refused most is for
-// [stint.Node.TopDenied]. docs/metrics.md has each metric with its unit and what to make of it.
+// Metrics are read from [stint.Node.Stats] at scrape time, so registering a collector adds no
+// work to a rate limit check. No metric is labelled by key; use [stint.Node.TopDenied] to find
+// the most denied keys.
+//
+// stint_takes_total counts events rather than calls, so it can be compared with the limit.
+// stint_remaining_ratio is estimated from a sample above 15,000 decisions per second.
+// docs/operations.md describes every metric.
 package metrics
 
 import (
@@ -16,35 +20,34 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// What Options leave out.
+// Defaults for [Options].
 const (
 	DefaultMaxLimits = 100
 	DefaultMaxPeers  = 100
 )
 
-// Other is the label of all limits past those that have their own.
+// Other is the label value shared by all limits beyond [Options.MaxLimits].
 const Other = "other"
 
-// Options are what more a collector may show. A nil *Options is the zero value.
+// Options configure a collector. A nil *Options selects the defaults.
 type Options struct {
-	// MaxLimits is the most limits with a label of their own, of those that came in force
-	// first; all others are added up under Other. 0 means DefaultMaxLimits.
+	// MaxLimits is the number of limits that get their own label, in order of definition. Later
+	// limits are combined under [Other], however busy they are. 0 means [DefaultMaxLimits].
 	MaxLimits int
-	// MaxPeers is the most peers that are shown one by one, the first by name. 0 means
-	// DefaultMaxPeers.
+	// MaxPeers is the number of peers that get their own series, in order of name. 0 means
+	// [DefaultMaxPeers].
 	MaxPeers int
-	// Reloads says how often rules were read anew, and how the last time went. Nil: there
-	// are none.
+	// Reloads returns the rules reload counters. If nil, the reload metrics are omitted.
 	Reloads func() Reloads
-	// WouldDeny says by limit how many events would have been refused if it were not for a
-	// dry run. Nil: there is none.
+	// WouldDeny returns the events that dry runs would have denied, by limit name; see [Tally].
+	// If nil, stint_would_deny_total is omitted.
 	WouldDeny func() map[string]int64
 }
 
-// Reloads are how often rules were read anew.
+// Reloads counts the reloads of a rules file.
 type Reloads struct {
 	Succeeded, Failed int64
-	LastFailed        bool // the rules in force are not those of the file
+	LastFailed        bool // the last reload failed, so the previous rules are still active
 }
 
 // collector is a prometheus.Collector.
@@ -53,8 +56,8 @@ type collector struct {
 	opts Options
 }
 
-// New makes a collector of a node's figures. It is safe for concurrent use, and goes on
-// after the node's Close.
+// New returns a collector for the node's metrics. It is safe for concurrent use and keeps
+// working after the node is closed.
 func New(node *stint.Node, opts *Options) prometheus.Collector {
 	c := &collector{node: node}
 	if opts != nil {
@@ -69,9 +72,9 @@ func New(node *stint.Node, opts *Options) prometheus.Collector {
 	return c
 }
 
-// Describe sends every metric there may be.
+// Describe implements prometheus.Collector.
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, f := range nodeFigures {
+	for _, f := range nodeMetrics {
 		ch <- f.desc
 	}
 	for _, d := range labelled {
@@ -79,10 +82,10 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect sends those there are.
+// Collect implements prometheus.Collector.
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	s := c.node.Stats()
-	for _, f := range nodeFigures {
+	for _, f := range nodeMetrics {
 		ch <- prometheus.MustNewConstMetric(f.desc, f.kind, f.value(&s))
 	}
 	c.limits(ch, s.Limits)
@@ -93,7 +96,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	c.others(ch, s.Limits)
 }
 
-// others are the figures that a node does not know of.
+// others collects the metrics supplied through Options.
 func (c *collector) others(ch chan<- prometheus.Metric, limits []stint.LimitStats) {
 	if c.opts.Reloads != nil {
 		r := c.opts.Reloads()
@@ -106,7 +109,7 @@ func (c *collector) others(ch chan<- prometheus.Metric, limits []stint.LimitStat
 	}
 }
 
-// wouldDeny labels the limits that have a label anyway, as far as there is one of them.
+// wouldDeny collects dry-run denials under the same limit labels as the other metrics.
 func (c *collector) wouldDeny(ch chan<- prometheus.Metric, limits []stint.LimitStats, events map[string]int64) {
 	own := map[string]bool{}
 	for _, l := range limits {

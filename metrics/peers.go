@@ -9,13 +9,13 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// states are those of stint.Member.
+// states lists the values of stint.Member.State.
 var states = []string{"alive", "dead", "left"}
 
 const alive = "alive"
 
-// peers sends what there is of each other node: of one alive a line each, of the others only
-// how many there are. Two members of one name, of which one has died, are one peer here.
+// peers collects the peer counts by state, and a set of series for each live peer. Members with
+// the same name are reported as one peer.
 func (c *collector) peers(ch chan<- prometheus.Metric, all []stint.Member) {
 	number, inStep := map[string]int{}, 0
 	living := map[string]stint.Member{}
@@ -42,8 +42,7 @@ func (c *collector) peers(ch chan<- prometheus.Metric, all []stint.Member) {
 	}
 }
 
-// worse is the one of two peers of one name of whom more is to be said; the zero Member says
-// nothing.
+// worse returns the member with the higher lag, or b if they are equal.
 func worse(a, b stint.Member) stint.Member {
 	if a.LagMax > b.LagMax {
 		return a

@@ -6,7 +6,7 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// store sends what there is of a strict store.
+// store collects the strict store's metrics.
 func store(ch chan<- prometheus.Metric, s *stint.StrictStats) {
 	count := func(d *prometheus.Desc, n int64, label ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(n), label...)

@@ -5,16 +5,16 @@ import (
 	"sync/atomic"
 )
 
-// A Tally counts events by limit, for Options.WouldDeny. The zero value is empty. It is safe
-// for concurrent use.
+// A Tally counts events by limit, for [Options.WouldDeny]. The zero value is ready to use. It is
+// safe for concurrent use.
 type Tally struct {
 	counts atomic.Pointer[map[string]*atomic.Int64] // replaced when a limit is new
 }
 
-// maxTally is the most limits that a Tally tells apart; others are one, of no name.
+// maxTally is the number of limits that a Tally tracks. Further limits share the empty name.
 const maxTally = 10_000
 
-// Add counts n events of a limit.
+// Add adds n events to the count of the named limit.
 func (t *Tally) Add(limit string, n int64) {
 	for {
 		old := t.counts.Load()
@@ -39,7 +39,7 @@ func (t *Tally) Add(limit string, n int64) {
 	}
 }
 
-// Counts is what was counted of each limit.
+// Counts returns a copy of the counts, by limit name.
 func (t *Tally) Counts() map[string]int64 {
 	out := map[string]int64{}
 	if counts := t.counts.Load(); counts != nil {
