@@ -11,37 +11,37 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// status is what a script says of an ask.
+// status is a script's result for one request.
 type status byte
 
 const (
 	statusRefused status = iota
-	statusPassed         // it fits; unless another of the call was refused, it was done
-	statusMoved          // now is not in the window that was said to be current
-	statusChanged        // the bucket was counted with another T
+	statusPassed         // allowed, and applied unless another request in the call was denied
+	statusMoved          // Redis's time is outside the window that the client sent
+	statusChanged        // the bucket was stored with a different T
 	statusNoHold
-	statusBanned status = 16 // added to another
+	statusBanned status = 16 // flag combined with another status
 )
 
-// reply is what a script said of an ask: the state of the key as it was found, with what
-// is owed and held already settled.
+// reply is a script's response to one request: the key's state before the operation, after
+// applying pending writes and expiring holds.
 type reply struct {
 	status status
-	banned int64 // µs still
+	banned int64 // µs until the ban ends
 
-	now       int64 // µs, of Redis's clock; not of buckets
+	now       int64 // µs on Redis's clock; not set for buckets
 	used      span  // of buckets
 	cur, prev int64 // of windows and logs
-	lasts     int64 // µs, of logs: until all of it is over
-	wait      int64 // µs, of logs: until the ask would pass; -1: never
+	lasts     int64 // µs until a log's newest event expires
+	wait      int64 // µs until a log would allow the request; -1 for never
 
-	given int64 // by verbGive, not of buckets
-	swap  swap  // of statusChanged: all but the new
+	given int64 // events refunded by verbGive; not set for buckets
+	swap  swap  // for statusChanged; newAt and newF are not set
 }
 
 var errReply = errors.New("truncated script reply: check whether another version of Stint uses the same prefix")
 
-// reader takes an answer apart. What is missing reads as 0 and makes it short.
+// reader decodes a reply. Reading past the end returns 0 and sets short.
 type reader struct {
 	text  string
 	short bool
@@ -61,8 +61,8 @@ func (r *reader) count() int64 { return int64(r.word()) }
 
 func (r *reader) whole() int64 { return int64(math.Float64frombits(r.word())) }
 
-// decode reads one ask's part of an answer, and returns the rest of it. An ask that was
-// not looked at, because of another, has an empty part, and is not done.
+// decode parses this request's part of a reply and returns the rest. The part is empty, and
+// looked is false, if the script skipped the request because of another.
 func (a *ask) decode(text string) (r reply, looked bool, rest string, err error) {
 	if text == "" || len(text) <= int(text[0]) {
 		return r, false, "", errReply
@@ -115,15 +115,15 @@ func (a *ask) state(r *reply, in *reader) {
 	}
 }
 
-// question is one of the takes that an ask stands for.
+// question is one of the takes merged into a script request.
 type question struct {
-	n, sum int64 // its events, and with those before it under the same limit
-	total  int64 // that was asked for
+	n, sum int64 // its events, and the running total for the same limit and key
+	total  int64 // events in the merged request
 	verb   verb
 }
 
-// fits is what the script said, if it says something about this question, and else what
-// the arithmetic here says.
+// fits returns the script's result if that determines this take, and otherwise the result
+// computed locally.
 func (q question) fits(passed, here bool) bool {
 	switch {
 	case passed && q.sum <= q.total:
@@ -134,7 +134,7 @@ func (q question) fits(passed, here bool) bool {
 	return here
 }
 
-// answer is what a question is told: charged says that all of the call was done.
+// answer builds the response to one take. charged reports whether the call was applied.
 func (p *plan) answer(r *reply, q question, charged bool) stint.StoreAnswer {
 	var a stint.StoreAnswer
 	switch p.kind {
@@ -167,7 +167,7 @@ func (p *plan) answerBucket(r *reply, q question, charged bool) (a stint.StoreAn
 		a.RetryAfter = wait(l.RetryAfter(before, 0, q.sum))
 		return a
 	}
-	if !fits { // ahead of time, or by a rate that had to be rounded
+	if !fits { // a reservation, or a rounded rate
 		if q.verb == verbReserve {
 			var ahead int64
 			after, ahead, _ = l.Borrow(before, 0, q.sum)
@@ -176,7 +176,7 @@ func (p *plan) answerBucket(r *reply, q question, charged bool) (a stint.StoreAn
 			after = bucket.State{At: before.At + l.Interval(q.sum)}
 		}
 	}
-	if p.queue { // when all before it have gone
+	if p.queue { // wait for the events queued ahead
 		a.Delay = wait(max(l.ResetAfter(after, 0)-l.Interval(q.n), 0))
 	}
 	if !charged {
@@ -186,7 +186,7 @@ func (p *plan) answerBucket(r *reply, q question, charged bool) (a stint.StoreAn
 	return a
 }
 
-// wait is a duration of so many nanoseconds, in whole microseconds.
+// wait converts nanoseconds to a duration, rounded up to whole microseconds.
 func wait(ns int64) time.Duration { return time.Duration(up(ns)) }
 
 func (p *plan) answerWindow(r *reply, q question, charged bool) (a stint.StoreAnswer) {
@@ -211,9 +211,9 @@ func (p *plan) answerLog(r *reply, q question, charged bool) (a stint.StoreAnswe
 	switch {
 	case !a.OK && q.sum > p.limit.Events:
 		a.RetryAfter = stint.Never
-	case !a.OK && q.sum > q.total: // the script was not asked for so many
+	case !a.OK && q.sum > q.total: // the script was sent a smaller amount
 		a.RetryAfter = a.ResetAfter
-	case !a.OK && r.wait < 0: // it was for more than can ever be
+	case !a.OK && r.wait < 0: // the merged request exceeds the limit
 		a.RetryAfter = a.ResetAfter
 	case !a.OK:
 		a.RetryAfter = time.Duration(r.wait) * time.Microsecond
@@ -226,7 +226,7 @@ func (p *plan) answerLog(r *reply, q question, charged bool) (a stint.StoreAnswe
 	return a
 }
 
-// flat answers what needs no asking.
+// flat returns the response for an unlimited or blocked limit, which needs no Redis call.
 func (p *plan) flat() stint.StoreAnswer {
 	if p.unlimited() {
 		return stint.StoreAnswer{OK: true, Remaining: math.MaxInt64}
@@ -234,7 +234,7 @@ func (p *plan) flat() stint.StoreAnswer {
 	return stint.StoreAnswer{RetryAfter: stint.Never}
 }
 
-// windowState is the counts that a script found, as package window has them.
+// windowState converts a reply's counts to a window.State.
 func windowState(from int64, r *reply) window.State {
 	return window.State{From: from, Counts: [3]int64{r.cur, r.prev}}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// verb is what a script is asked for. Those of stint.StoreVerb have their numbers.
+// verb is a script operation. The first four equal the stint.StoreVerb values.
 type verb byte
 
 const (
@@ -17,23 +17,23 @@ const (
 	verbPeek    = verb(stint.StorePeek)
 	verbReserve = verb(stint.StoreReserve)
 	verbHold    = verb(stint.StoreHold)
-	verbGive    = verbHold + 1 // give back
+	verbGive    = verbHold + 1 // refund
 	verbSettle  = verbHold + 2
 	verbBan     = verbHold + 3
 )
 
-// What else an ask has.
+// Flags for the optional parts of a request.
 const (
 	flagOwed = 1 << iota
 	flagSeen
-	flagFine // a bucket whose T is no whole number of microseconds
-	flagMany // not one event, of a bucket
+	flagFine // a bucket whose T is not a whole number of microseconds
+	flagMany // a bucket request with n != 1
 	flagSwap
 	flagCalendar
 	flagReset
 )
 
-// ask is one key's part in a call.
+// ask is the request for one Redis key in a script call.
 type ask struct {
 	plan *plan
 	key  string // in Redis
@@ -45,7 +45,7 @@ type ask struct {
 	mark   int64
 	reset  bool
 	ban    time.Duration
-	owed   *stint.StoreAsk // whose Owed is pushed along
+	owed   *stint.StoreAsk // carries a pending write to send along
 	seen   int64
 	swap   *swap
 	window bounds // of a calendar
@@ -54,15 +54,15 @@ type ask struct {
 // bounds are those of a window, in µs.
 type bounds struct{ from, to int64 }
 
-// swap is a bucket's state as it was counted with another T, and what it is in this one.
+// swap converts a bucket stored with another T to the current T.
 type swap struct {
-	at, f       uint64 // when it is full again, by the clock of now
-	was         uint64 // as it is kept
+	at, f       uint64 // when the bucket is full again, on the current clock
+	was         uint64 // the stored value of at
 	w, tf, base uint64 // T
 	newAt, newF uint64
 }
 
-// encode is a as scripts read it: numbers are little-endian doubles, counts 64 bits.
+// encode appends the request in the scripts' format: little-endian doubles and 64-bit counts.
 func (a *ask) encode(b []byte) []byte {
 	var flags byte
 	set := func(on bool, flag byte) {
@@ -133,7 +133,7 @@ func (a *ask) extras(b []byte) []byte {
 	return b
 }
 
-// amount is so many events as a pair.
+// amount appends n events as a pair of doubles.
 func (a *ask) amount(b []byte, n int64) []byte {
 	if a.plan.kind == kindBucket {
 		s := a.plan.rate.span(n)
@@ -150,7 +150,7 @@ func doubles(b []byte, v ...uint64) []byte {
 	return b
 }
 
-// appendHold appends the 16 bytes of a hold's name.
+// appendHold appends the 16 bytes of a hold's ID.
 func appendHold(b []byte, id stint.HoldID) []byte {
 	b, _ = hex.AppendDecode(b, []byte(id.String())) // which is hexadecimal
 	return b

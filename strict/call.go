@@ -5,13 +5,13 @@ import (
 	"errors"
 )
 
-// rounds bounds how often a call is asked again, because a window had ended or a limit
-// had changed: once, unless two clients with different limits under one name go on.
+// rounds bounds the attempts of a call that finds an ended window or a changed limit. One retry
+// is enough unless clients keep using different limits under one name.
 const rounds = 8
 
 var errRounds = errors.New("conflicting definitions of the limit are in use: give every node the same definition")
 
-// group is the asks of one key, which are one call, and what was said to each.
+// group holds the requests for one key, sent in one script call, and their replies.
 type group struct {
 	key     string // the caller's
 	asks    []ask
@@ -22,7 +22,7 @@ type group struct {
 	text       []byte
 }
 
-// call asks of one key, in one step.
+// call runs a group's requests atomically.
 func (s *Store) call(ctx context.Context, g *group) error {
 	g.replies = append(g.replies[:0], make([]reply, len(g.asks))...)
 	for range rounds {
@@ -55,8 +55,8 @@ func (s *Store) call(ctx context.Context, g *group) error {
 	return failed(errRounds, false)
 }
 
-// read takes an answer apart. If something has to be asked otherwise first, it gets that
-// ready and reports false: then nothing was done.
+// read decodes a reply. If a request needs correcting, it prepares the retry and returns false;
+// the script changed nothing in that case.
 func (s *Store) read(asks []ask, replies []reply, text string) (done bool, err error) {
 	done = true
 	for i := range asks {
@@ -83,7 +83,7 @@ func (s *Store) read(asks []ask, replies []reply, text string) (done bool, err e
 	return done, nil
 }
 
-// change is what a bucket's state is after a change of its limit.
+// change converts a bucket's state to its new limit.
 func (a *ask) change(r *reply) *swap {
 	w := r.swap
 	used := span{w.at - uint64(r.now), w.f}
@@ -93,17 +93,17 @@ func (a *ask) change(r *reply) *swap {
 	return &w
 }
 
-// learn keeps what Redis's clock is ahead of this one by.
+// learn records the offset of Redis's clock from the local clock.
 func (s *Store) learn(now int64) { s.offset.Store(now - s.now().UnixMicro()) }
 
-// current is the window that should be running by Redis's clock, as far as it is known.
+// current returns the current window by the best estimate of Redis's clock.
 func (s *Store) current(p *plan) bounds {
 	wall := s.now().UnixMicro() + s.offset.Load()
 	f := p.window.Frame(wall * 1000)
 	return bounds{f.From / 1000, f.To / 1000}
 }
 
-// scriptOf is the least script that does all asks.
+// scriptOf returns the smallest script that handles all the requests.
 func (s *Store) scriptOf(asks []ask) *script {
 	k := asks[0].plan.kind
 	for i := range asks {
@@ -114,8 +114,8 @@ func (s *Store) scriptOf(asks []ask) *script {
 	return s.scripts.of[k]
 }
 
-// run runs a script, which Redis is sent if it does not know it: it was never run there,
-// Redis was restarted, or another took over.
+// run runs a script by its SHA-1, and sends its text if Redis has not cached it: on first use,
+// or after a restart or failover.
 func (s *Store) run(ctx context.Context, l *script, keys, args []string) (string, error) {
 	ctx, cancel := s.bound(ctx)
 	defer cancel()

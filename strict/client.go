@@ -12,61 +12,63 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// A Client runs scripts on Redis. [Open] makes one; an application that holds a client of
-// its own can hand it to [New]: each method is one command, answered by a bulk string, and
-// errors of Redis keep their text, NOSCRIPT above all. Commands must not be repeated by
-// themselves after an error, or a take may be made twice. All keys of a call have one hash
-// slot. It is safe for concurrent use.
+// A Client runs scripts on Redis. [Open] creates its own. To reuse another Redis client, such as
+// go-redis, write an adapter that implements Client and pass it to [New].
+//
+// Each method sends one command; scripts reply with a bulk string. All keys in a call are in one
+// hash slot. An implementation must be safe for concurrent use and must preserve the text of
+// Redis errors, especially NOSCRIPT. It must not retry commands, because a retry could consume
+// events twice.
 type Client interface {
-	// EvalSha runs a script by its SHA-1: EVALSHA.
+	// EvalSha runs a cached script with EVALSHA.
 	EvalSha(ctx context.Context, sha string, keys, args []string) (string, error)
-	// Eval runs a script by its text: EVAL. Redis knows it from then on.
+	// Eval runs a script with EVAL, which also caches it.
 	Eval(ctx context.Context, text string, keys, args []string) (string, error)
-	// Ping asks whether Redis is there: PING.
+	// Ping sends PING.
 	Ping(ctx context.Context) error
 }
 
 const (
-	mendEvery   = 100 * time.Millisecond // between two attempts to get a connection back
-	mendTimeout = 2 * time.Second        // of one
-	maxStraight = 512                    // callers at once that go straight to rueidis, whose queue of 1024 keeps whoever finds it full
-	maxAsking   = 64                     // others that ask at once
+	reconnectEvery   = 100 * time.Millisecond // time between reconnection attempts
+	reconnectTimeout = 2 * time.Second        // timeout of one attempt
+	maxDirect        = 512                    // concurrent direct calls; rueidis blocks once its queue of 1024 is full
+	maxAsync         = 64                     // concurrent calls through a goroutine
 )
 
-// link is the Client of Open. While all goes well its callers go straight to rueidis. After
-// a failure, and in a crowd, where that may dial or wait for a full queue and so keep a
-// caller past his deadline, they wait for it from outside, a few at a time. One goroutine
-// sees to it that the connection comes back.
+// link is the Client that Open creates. While it is healthy, callers use rueidis directly. After
+// a failure or under heavy load, rueidis may block past the caller's deadline on a dial or a
+// full queue, so a bounded number of goroutines make the calls instead. One further goroutine
+// reconnects.
 type link struct {
-	option   rueidis.ClientOption
-	client   atomic.Pointer[rueidis.Client]
-	well     atomic.Bool
-	straight atomic.Int64  // callers that went straight to rueidis
-	asking   chan struct{} // holds one for each other
+	option  rueidis.ClientOption
+	client  atomic.Pointer[rueidis.Client]
+	healthy atomic.Bool
+	direct  atomic.Int64  // direct calls in progress
+	async   chan struct{} // semaphore for calls through a goroutine
 
 	ctx     context.Context // until Close
 	cancel  context.CancelFunc
 	closing sync.Once
 
-	mu      sync.Mutex // guards what follows; nothing is called while it is held
-	mending bool
-	closed  bool
-	why     error // there is no client
-	done    sync.WaitGroup
+	mu           sync.Mutex // guards what follows; nothing is called while it is held
+	reconnecting bool
+	closed       bool
+	why          error // the last connection error
+	done         sync.WaitGroup
 }
 
 func openLink(o rueidis.ClientOption) *link {
-	l := &link{option: o, asking: make(chan struct{}, maxAsking)}
+	l := &link{option: o, async: make(chan struct{}, maxAsync)}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	if l.connect() != nil {
-		l.mend()
+		l.reconnect()
 	} else {
-		l.well.Store(true)
+		l.healthy.Store(true)
 	}
 	return l
 }
 
-// connect makes the client. That of a single server is there at once, connected or not.
+// connect creates the client. For a single server, rueidis returns one even if dialing fails.
 func (l *link) connect() error {
 	c, err := rueidis.NewClient(l.option)
 	if c != nil {
@@ -78,23 +80,23 @@ func (l *link) connect() error {
 	return err
 }
 
-// mend has the connection come back, unless that is under way.
-func (l *link) mend() {
+// reconnect starts the reconnection loop unless it is running.
+func (l *link) reconnect() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.mending || l.closed {
+	if l.reconnecting || l.closed {
 		return
 	}
-	l.mending = true
+	l.reconnecting = true
 	l.done.Add(1)
-	go l.mendLoop()
+	go l.reconnectLoop()
 }
 
-func (l *link) mendLoop() {
+func (l *link) reconnectLoop() {
 	defer l.done.Done()
-	tick := time.NewTicker(mendEvery)
+	tick := time.NewTicker(reconnectEvery)
 	defer tick.Stop()
-	for !l.mended() {
+	for !l.tryReconnect() {
 		select {
 		case <-tick.C:
 		case <-l.ctx.Done():
@@ -103,7 +105,7 @@ func (l *link) mendLoop() {
 	}
 }
 
-func (l *link) mended() bool {
+func (l *link) tryReconnect() bool {
 	c := l.client.Load()
 	if c == nil {
 		if l.connect() != nil {
@@ -111,15 +113,15 @@ func (l *link) mended() bool {
 		}
 		c = l.client.Load()
 	}
-	ctx, cancel := context.WithTimeout(l.ctx, mendTimeout)
+	ctx, cancel := context.WithTimeout(l.ctx, reconnectTimeout)
 	defer cancel()
 	if err := (*c).Do(ctx, (*c).B().Ping().Build()).NonRedisError(); err != nil {
 		return false
 	}
 	l.mu.Lock()
-	l.mending = false
+	l.reconnecting = false
 	l.mu.Unlock()
-	l.well.Store(true)
+	l.healthy.Store(true)
 	return true
 }
 
@@ -135,8 +137,8 @@ func (l *link) end() {
 	if c := l.client.Load(); c != nil {
 		(*c).Close()
 	}
-	for range maxAsking { // nobody asks any more
-		l.asking <- struct{}{}
+	for range maxAsync { // wait for calls in progress
+		l.async <- struct{}{}
 	}
 }
 
@@ -172,7 +174,7 @@ var (
 	errNoReply = errors.New("the server did not respond")
 )
 
-// ready is the client, if there is any sense in asking it.
+// ready returns the client, or an error if a call cannot succeed.
 func (l *link) ready(ctx context.Context) (rueidis.Client, error) {
 	c := l.client.Load()
 	if c == nil {
@@ -189,20 +191,20 @@ func (l *link) ready(ctx context.Context) (rueidis.Client, error) {
 
 // do sends a command.
 func (l *link) do(ctx context.Context, c rueidis.Client, command rueidis.Completed) (string, error) {
-	if l.straight.Add(1) <= maxStraight && l.well.Load() {
-		defer l.straight.Add(-1) // after well is false, if this fails: its place in the queue may stay taken
+	if l.direct.Add(1) <= maxDirect && l.healthy.Load() {
+		defer l.direct.Add(-1) // after a failure has cleared healthy: the queue slot may still be in use
 		return l.sent(ctx, c.Do(ctx, command))
 	}
-	l.straight.Add(-1)
-	return l.aside(ctx, c, command)
+	l.direct.Add(-1)
+	return l.doAsync(ctx, c, command)
 }
 
-// absent is why there is no client yet, of a cluster or sentinels that could not be found.
+// absent returns the error for a cluster or sentinels that have not been reached yet.
 func (l *link) absent() error {
 	l.mu.Lock()
 	err := l.why
 	l.mu.Unlock()
-	l.mend()
+	l.reconnect()
 	return &stint.StoreError{Cause: causeOfAbsence(err), Err: err}
 }
 
@@ -211,21 +213,21 @@ func causeOfAbsence(err error) stint.Cause {
 	if errors.As(known(err), &e) {
 		return e.Cause
 	}
-	if c, _ := told(err); c != stint.CauseOther {
+	if c, _ := replyCause(err); c != stint.CauseOther {
 		return c
 	}
-	if c, _ := unsaid(context.Background(), err); c != stint.CauseOther {
+	if c, _ := networkCause(context.Background(), err); c != stint.CauseOther {
 		return c
 	}
 	return stint.CauseDown
 }
 
-// sent notes whether there was an answer, of whatever kind.
+// sent updates the link's health. Any reply from Redis, even an error, counts as healthy.
 func (l *link) sent(ctx context.Context, r rueidis.RedisResult) (string, error) {
 	text, err := r.ToString()
 	if r.NonRedisError() == nil {
-		if !l.well.Load() {
-			l.well.Store(true)
+		if !l.healthy.Load() {
+			l.healthy.Store(true)
 		}
 		if err != nil && l.option.ForceSingleClient && code(err) == "MOVED" {
 			err = fmt.Errorf("%w (the server is part of a Redis Cluster: add ?cluster=true to the URL)", err)
@@ -233,43 +235,43 @@ func (l *link) sent(ctx context.Context, r rueidis.RedisResult) (string, error) 
 		return text, err
 	}
 	if !errors.Is(err, context.Canceled) {
-		l.well.Store(false)
-		l.mend()
+		l.healthy.Store(false)
+		l.reconnect()
 	}
 	return text, known(err)
 }
 
-// known gives those errors of rueidis a cause that are its own.
+// known classifies the errors that rueidis itself defines.
 func known(err error) error {
 	switch {
 	case errors.Is(err, rueidis.ErrNoSlot), errors.Is(err, rueidis.ErrNoAddr):
 		return &stint.StoreError{Cause: stint.CauseDown, Err: err}
-	case errors.Is(err, rueidis.ErrClosing): // while it was asked, or before
+	case errors.Is(err, rueidis.ErrClosing): // before or during the call
 		return &stint.StoreError{Cause: stint.CauseRefused, Unknown: true, Err: err}
 	}
 	return err
 }
 
-// result is what a command came to.
+// result is the outcome of a command.
 type result struct {
 	text string
 	err  error
 }
 
-// aside is do where that may take longer than the caller has: it returns when the context ends.
-func (l *link) aside(ctx context.Context, c rueidis.Client, command rueidis.Completed) (string, error) {
+// doAsync sends a command from a goroutine, so that it can return as soon as ctx ends.
+func (l *link) doAsync(ctx context.Context, c rueidis.Client, command rueidis.Completed) (string, error) {
 	select {
-	case l.asking <- struct{}{}:
+	case l.async <- struct{}{}:
 	case <-l.ctx.Done():
 		return "", &stint.StoreError{Cause: stint.CauseOther, Err: errClosed}
 	case <-ctx.Done():
 		return "", &stint.StoreError{Cause: stint.CauseTimeout, Err: errors.Join(errNoReply, ctx.Err())}
 	}
 	answered := make(chan result, 1)
-	go func() { // ends with its command: when it is answered, or its connection is given up
+	go func() { // exits on a reply or when the connection is dropped
 		text, err := l.sent(ctx, c.Do(ctx, command))
 		answered <- result{text, err}
-		<-l.asking
+		<-l.async
 	}()
 	select {
 	case r := <-answered:

@@ -10,8 +10,8 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// Decide implements [stint.Store]. Of several asks under one limit and for one key the
-// events add up, and such asks may only take and peek.
+// Decide implements [stint.Store]. Requests for the same limit and key are added together, and
+// must all be takes or peeks.
 func (s *Store) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.StoreAnswer) error {
 	f, refused := frames.Get().(*frame), false
 	for i := range asks {
@@ -47,7 +47,7 @@ func (s *Store) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.
 	return nil
 }
 
-// fits says what an ask may not be.
+// fits validates a request.
 func fits(a *stint.StoreAsk) error {
 	switch {
 	case a.N < 0:
@@ -62,7 +62,7 @@ func fits(a *stint.StoreAsk) error {
 
 var errTogether = errors.New("cannot combine a hold, reservation or different limit definition with another take of the same key and limit: use separate calls")
 
-// arrange finds an ask's place.
+// arrange assigns a request to its key's group.
 func (s *Store) arrange(f *frame, a *stint.StoreAsk, at *place) error {
 	at.group = f.group(a.Key)
 	g := &f.groups[at.group]
@@ -83,8 +83,7 @@ func (s *Store) arrange(f *frame, a *stint.StoreAsk, at *place) error {
 	return nil
 }
 
-// join adds another ask of the same limit and key. What it owes is pushed if the first
-// owes nothing.
+// join merges another request for the same limit and key. Only the first pending write is sent.
 func (a *ask) join(other *stint.StoreAsk, at *place) error {
 	if a.verb > verbPeek || verb(other.Verb) > verbPeek || a.plan.limit != at.plan.limit {
 		return errTogether
@@ -104,8 +103,8 @@ func (a *ask) join(other *stint.StoreAsk, at *place) error {
 	return nil
 }
 
-// ask asks group after group. Once one is refused, the others are only asked what they
-// would have said, and what was charged before is given back.
+// ask sends the groups in order. After a denial it only peeks at the remaining groups and
+// refunds the earlier ones.
 func (s *Store) ask(ctx context.Context, groups []group, refused bool) (err error) {
 	done := 0
 	for done < len(groups) {
@@ -134,7 +133,7 @@ func (s *Store) ask(ctx context.Context, groups []group, refused bool) (err erro
 			continue
 		}
 		g.charged = false
-		if back := s.giveBack(ctx, g); back != nil {
+		if back := s.refund(ctx, g); back != nil {
 			return failed(fmt.Errorf("refunding a partial take: %w", errors.Join(back, err)), true)
 		}
 	}
@@ -147,7 +146,7 @@ func (g *group) peek() {
 	}
 }
 
-// passed reports whether no ask of the group was refused.
+// passed reports whether every request in the group was allowed.
 func (g *group) passed() bool {
 	for i := range g.asks {
 		if r := &g.replies[i]; g.asks[i].verb != verbPeek && (r.status != statusPassed || r.banned > 0) {
@@ -157,12 +156,12 @@ func (g *group) passed() bool {
 	return true
 }
 
-// courtesy bounds how long giving back may take after the caller's time is over.
-const courtesy = time.Second
+// refundTimeout bounds a refund, which may outlast the caller's context.
+const refundTimeout = time.Second
 
-// giveBack gives back exactly what a group has taken.
-func (s *Store) giveBack(ctx context.Context, g *group) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), courtesy)
+// refund returns exactly what a group consumed.
+func (s *Store) refund(ctx context.Context, g *group) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), refundTimeout)
 	defer cancel()
 	back := group{asks: make([]ask, 0, len(g.asks))}
 	for i := range g.asks {

@@ -1,33 +1,44 @@
-// Package strict decides on limits in Redis, for limits that must not be exceeded by one
-// event: every take asks, all nodes share one count, and nobody's clock matters but
-// Redis's. A [Store] goes into stint.Config.Strict and then serves all limits in mode
-// stint.Strict; by itself it is a [stint.Taker].
+// Package strict enforces limits in Redis, for limits that must be exact. All nodes share one
+// count, and only Redis's clock is used. Each decision costs a round trip. Set a [Store] as
+// [stint.Config.Strict] to serve every limit in mode [stint.Strict], or use it without a node as
+// a [stint.Taker].
 //
-// A take is one script, which runs in one step on the Redis that has the key. There is one
-// for each algorithm (the leaky bucket is the token bucket, read otherwise) and one for
-// takes of several limits; all of a caller's key is in one hash slot, whatever the limits,
-// so that several limits of a key are one step in a cluster too. A script reads Redis's
-// clock, decides, and writes only if it admits, with a TTL in the same command. A TTL that
-// somebody took away is set again by the next take.
+// The package is tested with Redis 7.0 and uses no feature newer than 6.2.
 //
-// # Numbers
+// # Scripts
 //
-// Lua has doubles only, exact up to 2^53, and limits go up to 2^63. So amounts are pairs:
-// counts of events as two words of 32 bits; of buckets, the time in which n events come
-// back, as whole microseconds and a fraction whose denominator is that of the limit's own
-// T (of 2^52 where that would be greater), multiplied out here in 128 bits. Scripts add
-// and compare with carry. A sliding window compares products of 128 bits. So decisions
-// are exact to the event, of buckets with T rounded up by less than 1/2^52 µs beyond
-// 4·10^12 events a second. Time is that of Redis, in whole microseconds: periods are
-// rounded up to them, and so are waits, so that waiting exactly RetryAfter is enough.
+// Each take runs one atomic Lua script, which reads Redis's clock, decides, and writes the new
+// state together with its TTL. The next take restores a TTL that was removed. A take may need a
+// second round trip after Redis restarts, at the start of a calendar window, or after its limit
+// changes.
 //
-// # What is kept
+// A denial consumes nothing. It writes only to apply usage allowed during an outage, release an
+// expired hold, record a changed rate, or adjust to a server clock that moved back. An expired
+// hold refunds nothing once its bucket is full or its window has ended.
 //
-// A key's record is 26 bytes for most buckets, 50 for those whose T is no whole number of
-// microseconds, 26 and 34 for windows, and 14 and 16 for each moment of a take for logs, of
-// which there are at most 256 (then they are put together, as in package window). With its name
-// that is 104 to 120 bytes of Redis's memory, up to 4.5 kB for a log. It goes by itself a
-// second after it says nothing any more.
+// Changing a limit's rate, burst or period preserves usage. Changing its algorithm resets usage:
+// bans remain, and earlier holds refund nothing.
 //
-// It is tested with Redis 7.0, and uses nothing that is newer than 6.2.
+// # Keys and memory
+//
+// Redis keys have the form prefix:{key}:limit. The hash tag is the caller's key alone, so a take
+// from several limits for one key is atomic in Redis Cluster too. Keys and limit names are
+// escaped, and hashed if they exceed 64 bytes.
+//
+// A record is 26 bytes for a bucket (50 if the time per event is not a whole number of
+// microseconds), 26 for a fixed window and 34 for a sliding window. With its key, that uses 104
+// to 120 bytes of Redis memory. A sliding log is 14 bytes plus 16 per timestamp, and uses up to
+// 4.5 kB; beyond 256 timestamps, entries are merged. A record expires one second after it stops
+// affecting decisions.
+//
+// # Precision
+//
+// Lua numbers are exact only up to 2^53 and limits go up to 2^63, so the scripts compute with
+// pairs. An event count is two 32-bit words. A bucket's refill time is whole microseconds plus a
+// fraction with a denominator of at most 2^52. A sliding window compares 128-bit products.
+// Decisions are therefore exact to the event, except that above 4·10^12 events per second a
+// bucket's time per event is rounded up by less than 1/2^52 µs.
+//
+// Redis's clock has microsecond resolution. Periods and waits are rounded up to whole
+// microseconds, so waiting exactly RetryAfter is enough.
 package strict

@@ -12,7 +12,7 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// failed is an error of ours.
+// failed wraps an error from this package in a StoreError.
 func failed(err error, unknown bool) error {
 	if err == nil {
 		return nil
@@ -20,8 +20,8 @@ func failed(err error, unknown bool) error {
 	return &stint.StoreError{Cause: stint.CauseOther, Unknown: unknown, Err: err}
 }
 
-// codes are the first words of Redis's errors. What it says of a script has them too,
-// further back in versions before 7.
+// codes maps Redis error prefixes to causes. Before Redis 7, errors raised inside a script have
+// the code later in the message.
 var codes = []struct {
 	code  string
 	cause stint.Cause
@@ -36,7 +36,7 @@ var codes = []struct {
 	{"UNKILLABLE", stint.CauseScript},
 }
 
-// code is the first word of an error of Redis, in capitals, or empty.
+// code returns the uppercase prefix of a Redis error, or "".
 func code(err error) string {
 	word, _, _ := strings.Cut(err.Error(), " ")
 	for i := range len(word) {
@@ -47,23 +47,23 @@ func code(err error) string {
 	return word
 }
 
-// failure is a client's error with its cause. Whatever Redis has said, it has done
-// nothing; where nothing was said, it may have.
+// failure classifies a client error. After an error reply, Redis has applied nothing. Without a
+// reply, the command may have run.
 func failure(ctx context.Context, err error) error {
 	var known *stint.StoreError
 	if errors.As(err, &known) {
 		return err
 	}
 	e := &stint.StoreError{Err: err}
-	e.Cause, e.Unknown = told(err)
+	e.Cause, e.Unknown = replyCause(err)
 	if e.Cause == stint.CauseOther {
-		e.Cause, e.Unknown = unsaid(ctx, err)
+		e.Cause, e.Unknown = networkCause(ctx, err)
 	}
 	return e
 }
 
-// told finds the cause in what Redis said.
-func told(err error) (stint.Cause, bool) {
+// replyCause classifies an error reply from Redis.
+func replyCause(err error) (stint.Cause, bool) {
 	first, text := code(err), err.Error()
 	for _, c := range codes {
 		if c.code == first || first == "ERR" && strings.Contains(text, "-"+c.code+" ") {
@@ -81,8 +81,8 @@ func told(err error) (stint.Cause, bool) {
 	return stint.CauseOther, false
 }
 
-// unsaid finds the cause where Redis said nothing.
-func unsaid(ctx context.Context, err error) (c stint.Cause, unknown bool) {
+// networkCause classifies a failure without a reply.
+func networkCause(ctx context.Context, err error) (c stint.Cause, unknown bool) {
 	var op *net.OpError
 	dialing := errors.As(err, &op) && op.Op == "dial"
 	var timeout net.Error
@@ -103,5 +103,5 @@ func unsaid(ctx context.Context, err error) (c stint.Cause, unknown bool) {
 	return stint.CauseOther, !refusal(err)
 }
 
-// refusal reports whether an error is an answer of Redis, of a kind that is not known.
+// refusal reports whether err is an error reply from Redis.
 func refusal(err error) bool { return code(err) != "" }

@@ -9,11 +9,11 @@ import (
 	"github.com/stint-go/stint/strict"
 )
 
-// A Store is a Taker by itself.
+// A Store can enforce limits without a node.
 func ExampleOpen() {
 	store, err := strict.Open("redis://localhost/0", nil)
 	if err != nil {
-		fmt.Println(err) // says what is wrong with the URL
+		fmt.Println(err) // the URL is invalid
 		return
 	}
 	defer store.Close()
@@ -22,13 +22,13 @@ func ExampleOpen() {
 	logins := stint.Limit{Name: "logins", Events: 5, Per: 10 * time.Minute, Algorithm: stint.SlidingLog}
 	switch d, err := store.Take(ctx, "ann", logins, 1); {
 	case err != nil:
-		fmt.Println("Redis does not answer:", err)
+		fmt.Println("Redis is unavailable:", err)
 	case !d.OK:
-		fmt.Println("again in", d.RetryAfter)
+		fmt.Println("retry in", d.RetryAfter)
 	}
 }
 
-// console is a client of the application's own: here one that only prints.
+// console stands in for an adapter to the application's Redis client. It prints each command.
 type console struct{}
 
 func (console) EvalSha(_ context.Context, _ string, keys, _ []string) (string, error) {

@@ -2,16 +2,16 @@ package strict
 
 import "sync"
 
-// place is where the answer to one of the asks of Decide is found.
+// place locates the reply to one request passed to Decide.
 type place struct {
 	plan  *plan
-	group int // -1: decided without asking
-	ask   int // of the group
+	group int // -1 if no Redis call is needed
+	ask   int // index in the group
 	q     question
 }
 
-// frame is what Decide works in. It serves again after a call that ended well; one that did
-// not may still be under way.
+// frame is the scratch space of Decide. It is reused only after a successful call, because a
+// failed call may still be in flight.
 type frame struct {
 	places []place
 	groups []group
@@ -19,7 +19,7 @@ type frame struct {
 
 var frames = sync.Pool{New: func() any { return new(frame) }}
 
-// free makes f ready to serve again.
+// free resets f and returns it to the pool.
 func (f *frame) free() {
 	for i := range f.groups {
 		g := &f.groups[i]
@@ -33,7 +33,7 @@ func (f *frame) free() {
 	frames.Put(f)
 }
 
-// group finds the asks of a key.
+// group returns the index of the key's group, adding one if needed.
 func (f *frame) group(key string) int {
 	for i := range f.groups {
 		if f.groups[i].key == key {
@@ -41,7 +41,7 @@ func (f *frame) group(key string) int {
 		}
 	}
 	if n := len(f.groups); n < cap(f.groups) {
-		f.groups = f.groups[:n+1] // with the room that its asks had
+		f.groups = f.groups[:n+1] // reuses the group's buffers
 	} else {
 		f.groups = append(f.groups, group{})
 	}

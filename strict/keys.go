@@ -6,19 +6,18 @@ import (
 	"strings"
 )
 
-// Names of keys in Redis. All that a caller's key has, under whatever limits, is in one
-// hash slot, for the tag between the braces is that of the key alone:
+// Redis key names. The hash tag is the caller's key alone, so all its limits share a slot:
 //
-//	prefix:{key}:limit         what is counted
-//	prefix:{key}:limit aside   holds, and what nodes have pushed
-//	prefix:hold:{id}           where a hold is
+//	prefix:{key}:limit         usage
+//	prefix:{key}:limit aside   holds, and sequence numbers of applied pending writes
+//	prefix:hold:{id}           the limit and key of a hold
 //
-// Names are written so that no two are alike: of keys and limits, all bytes that are not
-// printable ASCII, and %, #, {, } and the space, are written as %XX. What is longer than
-// maxPart bytes then is # and 128 bits of its SHA-256; an empty key is % alone.
+// To keep names distinct, %, #, {, }, space and bytes outside printable ASCII are written as
+// %XX. A part longer than maxPart bytes after escaping becomes # followed by 128 bits of its
+// SHA-256. An empty key is a single %.
 const maxPart = 64
 
-// part is text as a part of a key's name.
+// part encodes text for use in a Redis key.
 func part(text string) string {
 	if text == "" {
 		return "%"
@@ -59,10 +58,10 @@ func plain(c byte) bool {
 // limitKey is a limit's name in keys.
 func limitKey(name string) string { return part(name) }
 
-// key is where a key is counted under a limit.
+// key returns the Redis key that stores a key's usage of a limit.
 func (s *Store) key(p *plan, key string) string {
 	return s.prefix + ":{" + part(key) + "}:" + p.name
 }
 
-// holdKey is where it says where a hold is.
+// holdKey returns the Redis key of a hold's index entry.
 func (s *Store) holdKey(id string) string { return s.prefix + ":hold:{" + id + "}" }

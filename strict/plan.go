@@ -10,12 +10,11 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// plan is a limit made ready for asking: what its scripts are told, and the arithmetic
-// that reads their answers.
+// plan is a precomputed limit: its script arguments and the arithmetic for reading replies.
 type plan struct {
 	limit stint.Limit // with its defaults and a name
-	name  string      // as keys have it
-	kind  kind        // 0: decided without asking
+	name  string      // encoded for Redis keys
+	kind  kind        // 0 if no Redis call is needed
 
 	rate   rate // of buckets
 	all    span // of the whole burst
@@ -28,13 +27,13 @@ type plan struct {
 	log      window.LogLimit
 }
 
-// unlimited reports whether a limit without a kind admits everything, rather than nothing.
+// unlimited distinguishes an unlimited limit from a blocked one when kind is 0.
 func (p *plan) unlimited() bool { return p.limit.Algorithm == stint.Unmetered }
 
-// newPlan is the plan of a limit, or its faults.
+// newPlan validates l and returns its plan.
 func newPlan(l stint.Limit) (*plan, error) {
 	bare := l
-	if text := l.String(); l.Name == text { // as a limit without a name is called
+	if text := l.String(); l.Name == text { // the default name of an unnamed limit
 		bare.Name = ""
 	}
 	if err := bare.Validate(); err != nil {
@@ -73,11 +72,10 @@ func newPlan(l stint.Limit) (*plan, error) {
 // micros is a duration in whole microseconds, rounded up.
 func micros(d time.Duration) int64 { return up(int64(d)) / 1000 }
 
-// maxPlans bounds what a Store remembers of limits; beyond it they are made ready anew
-// each time.
+// maxPlans bounds the plan cache. Further limits are planned on every call.
 const maxPlans = 10_000
 
-// plan is that of a limit, kept from its first use.
+// plan returns the plan for l, cached from its first use.
 func (s *Store) plan(l stint.Limit) (*plan, error) {
 	if p, ok := s.plans.Load(l); ok {
 		return p.(*plan), nil

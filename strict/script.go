@@ -7,9 +7,12 @@ import (
 	"strings"
 )
 
-// The scripts' parts. One script for each algorithm has its own part and those that all
-// have, so that a take runs no more than it needs, and before them its quick part, for a
-// take of one key; the one for several has all but those.
+// Script fragments. Each algorithm's script includes only the fragments it needs; the script for
+// mixed algorithms includes all but the quick ones.
+//
+// A quick fragment deliberately repeats its algorithm for the common single-key take, because
+// defining the general functions in Lua takes longer than the take itself. Tests compare both
+// paths with packages bucket and window.
 var (
 	//go:embed lua/head.lua
 	luaHead string
@@ -41,7 +44,7 @@ var (
 	luaIndex string
 )
 
-// kind is the algorithm as scripts call it.
+// kind identifies an algorithm to the scripts.
 type kind byte
 
 const (
@@ -51,7 +54,7 @@ const (
 	kindLog                     // the sliding log
 )
 
-// A script is a Lua text and its SHA-1, which is what Redis calls it.
+// A script is Lua source and the SHA-1 by which Redis caches it.
 type script struct{ text, sha string }
 
 func newScript(parts ...string) *script {

@@ -17,10 +17,9 @@ const (
 	maxWhole = 1 << 52 // µs, 142 years; so does that of two spans
 )
 
-// rate is T, the time in which one event comes back, as num/base µs. It is exact where
-// base needs no more than 52 bits, as for all rates up to 4·10^12 a second, and else rounded
-// up to 1/2^52 µs, so that the rate is never more than the limit's, and less by no more
-// than 3·10^-4 up to 10^18 a second.
+// rate is T, the time to refill one event, as num/base µs. It is exact if base fits in 52 bits,
+// which holds up to 4·10^12 events per second. Above that T is rounded up to 1/2^52 µs, so the
+// rate never exceeds the limit and is at most 0.03% low up to 10^18 per second.
 type rate struct {
 	num, base uint64
 	den       uint64 // of T in ns, in lowest terms: what bucket.State.Rem counts in
@@ -52,7 +51,7 @@ func gcd(a, b uint64) uint64 {
 	return a
 }
 
-// span is n·T, cut to maxWhole.
+// span returns n·T, capped at maxWhole.
 func (r rate) span(n int64) span {
 	hi, lo := bits.Mul64(uint64(max(n, 0)), r.num)
 	if hi >= r.base {
@@ -65,8 +64,8 @@ func (r rate) span(n int64) span {
 	return span{w, f}
 }
 
-// state is a bucket that is full again after so long, as of the time 0: the same, but for
-// rates that had to be rounded, up to the next part of a nanosecond that the bucket knows.
+// state returns a bucket that is full at time s. It is exact except for rounded rates, where it
+// rounds up to the bucket's resolution.
 func (r rate) state(s span) bucket.State {
 	hi, lo := bits.Mul64(s.f, 1000)
 	ns, rest := bits.Div64(hi, lo, r.base)
@@ -82,8 +81,8 @@ func (r rate) state(s span) bucket.State {
 	return bucket.State{At: at, Rem: rem}
 }
 
-// scaled is what a span counted with the rate of another limit is in this one: so many
-// events, at the rate of r. Parts are rounded up, so that a change mints nothing.
+// scaled converts a span at rate from to the same number of events at rate r. It rounds up, so
+// that changing a limit never creates events.
 func (r rate) scaled(s span, from rate) span {
 	// s/base′ ÷ num′/base′ · num/base, in parts of 1/base
 	n := new(big.Int).Mul(big.NewInt(int64(s.w)), new(big.Int).SetUint64(from.base))
@@ -100,8 +99,7 @@ func (r rate) scaled(s span, from rate) span {
 	return span{w.Uint64(), f.Uint64()}
 }
 
-// up rounds nanoseconds up to whole microseconds, which is what Redis's clock can tell:
-// waiting for so long is then enough.
+// up rounds nanoseconds up to whole microseconds, the resolution of Redis's clock.
 func up(ns int64) int64 {
 	if ns > math.MaxInt64-999 {
 		return ns

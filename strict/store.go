@@ -13,22 +13,23 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// Options are further choices. The zero value, and nil, is a documented default for each.
+// Options configure a [Store]. A nil *Options or a zero field selects the default.
 type Options struct {
-	// Prefix begins the name of every key in Redis: stint if empty. Stores with different
-	// prefixes share nothing. At most 32 printable bytes without braces and spaces.
+	// Prefix starts every Redis key. Stores with different prefixes share no state. It must be
+	// at most 32 printable ASCII characters, without braces or spaces. The default is "stint".
 	Prefix string
-	// Timeout bounds a call whose context has no deadline: one second if zero.
+	// Timeout bounds a call whose context has no deadline. The default is one second.
 	Timeout time.Duration
-	// TLS is how a rediss URL is dialled, if the machine's own roots are not enough: at
-	// least TLS 1.2, the server's name from the URL. Only Open uses it.
+	// TLS configures connections for a rediss URL, for example to trust a private CA. The
+	// default uses the system roots, TLS 1.2 or later, and the server name from the URL. Only
+	// [Open] uses it.
 	TLS *tls.Config
 
 	now func() time.Time // for tests
 }
 
-// Store is a [stint.Store] and, for use without a node, a [stint.Taker] on Redis. It is
-// safe for concurrent use. Make one with [Open] or [New].
+// Store implements [stint.Store] on Redis, and [stint.Taker] for use without a node. Create one
+// with [Open] or [New]. It is safe for concurrent use.
 type Store struct {
 	client  Client
 	close   func()
@@ -37,9 +38,9 @@ type Store struct {
 	scripts *scripts
 	now     func() time.Time
 
-	offset  atomic.Int64 // µs that Redis's clock is ahead of this one, as far as it is known
+	offset  atomic.Int64 // estimate of Redis's clock minus the local clock, in µs
 	plans   sync.Map     // stint.Limit → *plan
-	planned atomic.Int64 // how many, about
+	planned atomic.Int64 // approximate size of plans
 }
 
 var (
@@ -47,17 +48,19 @@ var (
 	_ stint.Taker = (*Store)(nil)
 )
 
-// Open opens a Store by the URL of a server, of a cluster or of sentinels:
+// Open returns a Store for the Redis server, cluster or sentinels at url:
 //
 //	redis://localhost                                   one server, port 6379
 //	rediss://user:password@redis.example:6380/2         TLS, an ACL user, database 2
 //	redis://:password@localhost                         the default user
-//	redis://a,b:6379,c?cluster=true                     a cluster, of which these are some nodes
-//	redis://a:26379,b:26379/0?sentinel=main             sentinels, and what they call the primary;
-//	                                                    sentinel_user and sentinel_password are theirs
+//	redis://a,b:6379,c?cluster=true                     Redis Cluster seed nodes
+//	redis://a:26379,b:26379/0?sentinel=main             sentinels and the primary's name
 //
-// What is not allowed in a URL is written %XX in users and passwords. It does not fail
-// because nobody answers: calls say so until somebody does. Close ends its connections.
+// The sentinel_user and sentinel_password parameters authenticate to sentinels. Percent-encode
+// special characters in user names and passwords.
+//
+// Open succeeds even if Redis is unreachable; calls then fail until it has connected in the
+// background. Call [Store.Close] to release the connections.
 func Open(url string, opts *Options) (*Store, error) {
 	o, err := parseURL(url)
 	if err != nil {
@@ -79,7 +82,7 @@ func Open(url string, opts *Options) (*Store, error) {
 	return s, nil
 }
 
-// New is a Store on a client that the application already has, and closes itself.
+// New returns a Store that uses c. The caller remains responsible for closing c.
 func New(c Client, opts *Options) (*Store, error) {
 	s, err := newStore(opts)
 	if err != nil {
@@ -120,7 +123,7 @@ func newStore(opts *Options) (*Store, error) {
 
 func unfit(r rune) bool { return r <= ' ' || r >= 0x7f || r == '{' || r == '}' }
 
-// Ping asks whether Redis answers. Errors are a [stint.StoreError].
+// Ping checks that Redis responds. Any error is a [*stint.StoreError].
 func (s *Store) Ping(ctx context.Context) error {
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
@@ -130,7 +133,8 @@ func (s *Store) Ping(ctx context.Context) error {
 	return nil
 }
 
-// Close ends the connections that Open has made. Calls after it fail.
+// Close closes the connections made by [Open], after which calls fail. It does nothing for a
+// Store created with [New].
 func (s *Store) Close() error {
 	s.close()
 	return nil
@@ -138,7 +142,7 @@ func (s *Store) Close() error {
 
 func nothing() {}
 
-// bound gives a context a deadline that has none.
+// bound applies the default timeout if ctx has no deadline.
 func (s *Store) bound(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, nothing

@@ -7,9 +7,9 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// Take takes n events of a key under a limit, whatever its Mode, for use without a node:
-// see [stint.Taker]. A refusal is no error; n = 0 only looks. Errors are a
-// [stint.StoreError]: then nothing was decided.
+// Take implements [stint.Taker]. It consumes n events for key in Redis, regardless of the
+// limit's Mode; n = 0 only peeks. A denial is not an error. Any error is a [*stint.StoreError]
+// and means that there is no decision.
 func (s *Store) Take(ctx context.Context, key string, l stint.Limit, n int64) (d stint.Decision, err error) {
 	asks, into := [1]stint.StoreAsk{{Limit: l, Key: key, N: n}}, [1]stint.StoreAnswer{}
 	if err := s.Decide(ctx, asks[:], into[:]); err != nil {
@@ -22,5 +22,5 @@ func (s *Store) Take(ctx context.Context, key string, l stint.Limit, n int64) (d
 	}, nil
 }
 
-// called is what a limit goes by.
+// called returns the limit's name, or its text form if it has none.
 func called(l stint.Limit) string { return cmp.Or(l.Name, l.String()) }

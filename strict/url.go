@@ -14,17 +14,17 @@ import (
 	"github.com/redis/rueidis"
 )
 
-// defaults of a connection.
+// Connection defaults.
 const (
 	dialTimeout = time.Second
-	hungAfter   = 2 * time.Second // a connection that answers nothing for so long is given up
-	checkEvery  = time.Second     // a quiet connection is asked whether it lives
+	hungAfter   = 2 * time.Second // drop a connection that is unresponsive for this long
+	checkEvery  = time.Second     // keepalive interval
 )
 
 const useURL = "use redis://[user:password@]host[:port][,host:port…][/db][?cluster=true or ?sentinel=NAME]"
 
-// parseURL makes of a URL what the client needs. No error contains the URL, or more of it
-// than the part that is wrong, and never the password.
+// parseURL converts a URL to client options. Errors quote only the invalid part, never the whole
+// URL or the password.
 func parseURL(text string) (o rueidis.ClientOption, err error) {
 	scheme, rest, ok := strings.Cut(text, "://")
 	if !ok {
@@ -113,7 +113,7 @@ func database(path string) (int, error) {
 	return n, nil
 }
 
-// parameters are what may stand behind the question mark.
+// parameters lists the valid query parameters.
 var parameters = []string{"cluster", "sentinel", "sentinel_user", "sentinel_password"}
 
 func parseQuery(o *rueidis.ClientOption, query string) error {
@@ -139,7 +139,7 @@ func parseQuery(o *rueidis.ClientOption, query string) error {
 	return nil
 }
 
-// check finds parts that do not go together.
+// check rejects conflicting options.
 func check(o rueidis.ClientOption) error {
 	cluster := !o.ForceSingleClient
 	switch {
@@ -155,13 +155,13 @@ func check(o rueidis.ClientOption) error {
 	return nil
 }
 
-// withDefaults fills in how the client shall work. It never asks again by itself: a take
-// might be made twice.
+// withDefaults sets the fixed client options. Retries are off because they could apply a take
+// twice.
 func withDefaults(o rueidis.ClientOption) rueidis.ClientOption {
 	o.DisableRetry, o.DisableCache = true, true
 	o.Dialer.Timeout, o.Dialer.KeepAlive, o.ConnWriteTimeout = dialTimeout, checkEvery, hungAfter
 	o.ReadBufferEachConn, o.WriteBufferEachConn = 1<<16, 1<<16
-	o.PipelineMultiplex = -1 // one connection a server, on which callers' commands are gathered
+	o.PipelineMultiplex = -1 // one pipelined connection per server
 	o.ClusterOption.MaxMovedRedirections = 5
 	o.Sentinel.Dialer, o.Sentinel.TLSConfig = o.Dialer, o.TLSConfig
 	o.Sentinel.TopologyRefreshInterval = 5 * time.Second

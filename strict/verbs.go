@@ -29,7 +29,7 @@ func (s *Store) Return(ctx context.Context, l stint.Limit, key string, n, mark i
 	return p.given(&g.replies[0], n, a.reset), nil
 }
 
-// given is how many events came back, of n.
+// given returns how many of the n events were refunded.
 func (p *plan) given(r *reply, n int64, reset bool) int64 {
 	switch {
 	case p.kind == kindBucket:
@@ -41,8 +41,8 @@ func (p *plan) given(r *reply, n int64, reset bool) int64 {
 	return r.given
 }
 
-// Ban implements [stint.Store]. Of limits that have no keys, unlimited or blocked, it
-// returns an error.
+// Ban implements [stint.Store]. It returns an error for an unlimited or blocked limit, which
+// stores no keys.
 func (s *Store) Ban(ctx context.Context, l stint.Limit, key string, d time.Duration) error {
 	p, err := s.plan(l)
 	switch {
@@ -76,15 +76,15 @@ func (s *Store) Settle(ctx context.Context, id stint.HoldID, actual int64) error
 	if g.replies[0].status == statusNoHold {
 		return stint.ErrNoHold
 	}
-	// Best effort: it has a TTL, and leads nowhere any more.
+	// Best effort: the stale index entry is harmless and has a TTL.
 	_, _ = s.run(ctx, s.scripts.index, []string{where}, []string{"del"})
 	return nil
 }
 
-// grace is how long a hold can still be settled after it has come back by itself.
+// grace is how long a hold can still be settled after it expires.
 const grace = 5 * time.Minute
 
-// point leaves a pointer to each hold of a group, so that its id alone settles it.
+// point writes an index entry for each hold in a group, so that it can be settled by ID.
 func (s *Store) point(ctx context.Context, g *group) error {
 	for i := range g.asks {
 		a := &g.asks[i]
@@ -101,7 +101,7 @@ func (s *Store) point(ctx context.Context, g *group) error {
 	return nil
 }
 
-// pointed is the ask of a hold's limit and key.
+// pointed parses an index entry into a request for the hold's limit and key.
 func (s *Store) pointed(text string) (ask, bool) {
 	limit, rest, _ := strings.Cut(text, "\n")
 	name, key, ok := strings.Cut(rest, "\n")
