@@ -2,8 +2,10 @@ package table
 
 import (
 	"math"
+	"math/bits"
 
 	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/window"
 )
 
@@ -196,4 +198,122 @@ func flat(k Kind) Result {
 		return Result{OK: true, Remaining: math.MaxInt64}
 	}
 	return Result{RetryAfter: bucket.Never}
+}
+
+// rollLocked makes a window's entry stand at now, and returns where that is.
+func (t *Table) rollLocked(w *windowBody, v *version, now int64) (f window.Frame, wall int64) {
+	wall = t.Wall(now)
+	f = v.frameAt(wall)
+	from := w.state.From
+	v.Window.Roll(&w.state, f)
+	w.follow(from, f)
+	return f, wall
+}
+
+// where is the index of f's own window in the counts of a state that stands at f, and in
+// unsent.
+func (w *windowBody) where(f window.Frame) int {
+	if w.state.From > f.From {
+		return 1
+	}
+	return 0
+}
+
+// add records events of a window as unsent.
+func (w *windowBody) add(i int, n int64) { w.unsent[i] = saturate.Add(w.unsent[i], n) }
+
+// follow moves what is unsent along with the state, which stood at from and was then made
+// to stand at f.
+//
+// What falls off the end is dropped: it is of a window that is over, and the one after it
+// too, on this node's clock, and takes that long to fetch only if windows are shorter
+// than the time between two drains.
+func (w *windowBody) follow(from int64, f window.Frame) {
+	if w.state.From != from {
+		w.move(from, f)
+	}
+}
+
+func (w *windowBody) move(from int64, f window.Frame) {
+	switch to := w.state.From; {
+	case from >= f.After: // the clock went back, and all counts in f's window now
+		all := saturate.Add(w.unsent[0], w.unsent[1])
+		w.unsent = [2]int64{}
+		w.unsent[w.where(f)] = all
+	case to == f.From && from >= f.From || to == f.To && from >= f.To: // another cut
+	case to == f.From && from >= f.Before, to == f.To && from >= f.From:
+		w.unsent = [2]int64{0, w.unsent[0]}
+	default:
+		w.unsent = [2]int64{}
+	}
+}
+
+// add records events at a time, not before those of the last call, as unsent.
+func (b *logBody) add(n, at int64) {
+	if b.unsent == 0 {
+		b.first, b.last = at, at
+	}
+	b.first, b.last = min(b.first, at), max(b.last, at)
+	b.unsent = saturate.Add(b.unsent, n)
+}
+
+// run is where a take of the entry is to be recorded: in scratch if nobody will ask.
+func (e *entry) run(v *version, scratch *bucket.Run) *bucket.Run {
+	if v.record {
+		return &e.unsent
+	}
+	return scratch
+}
+
+// markSpentLocked marks slot i, which has so much unsent and left remain of its budget,
+// unless it has the marks it needs. It reports whether to poke once the lock is free.
+func (t *Table) markSpentLocked(s *shard, i int, unsent, left, now int64) bool {
+	return t.unmarked(&s.groups[i/groupSlots], slotBit(i), unsent, left) && t.markLocked(s, i, unsent, left, now)
+}
+
+// unmarked reports whether a slot with so much unsent lacks a mark that it should have.
+func (t *Table) unmarked(g *group, bit uint8, unsent, left int64) bool {
+	return g.dirty&bit == 0 || g.urgent&bit == 0 && t.pressing(unsent, left)
+}
+
+// markLocked marks slot i as dirty, and as urgent if it is. It reports whether to poke.
+func (t *Table) markLocked(s *shard, i int, unsent, left, now int64) bool {
+	g, bit := &s.groups[i/groupSlots], slotBit(i)
+	if g.dirty&bit == 0 {
+		g.dirty |= bit
+		if s.dirtyCount++; s.dirtyCount == 1 {
+			t.dirty.set(s.index)
+		}
+	}
+	if g.urgent&bit != 0 || !t.pressing(unsent, left) {
+		return false
+	}
+	g.urgent |= bit
+	if s.urgentCount++; s.urgentCount == 1 {
+		s.urgentSince = now
+		t.urgent.set(s.index)
+	}
+	return !t.poked.Load() && t.poked.CompareAndSwap(false, true)
+}
+
+// pressing is the rule of urgency: |unsent| ≥ max(1, left/2N).
+func (t *Table) pressing(unsent, left int64) bool {
+	if unsent == 0 {
+		return false
+	}
+	hi, lo := bits.Mul64(abs(unsent)+1, uint64(t.twoN.Load()))
+	return hi != 0 || lo > uint64(left)
+}
+
+func (t *Table) poke() {
+	if t.pokeFunc != nil {
+		t.pokeFunc()
+	}
+}
+
+func abs(n int64) uint64 {
+	if n < 0 {
+		return -uint64(n)
+	}
+	return uint64(n)
 }

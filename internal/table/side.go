@@ -1,8 +1,6 @@
 package table
 
-import (
-	"github.com/stint-go/stint/window"
-)
+import "github.com/stint-go/stint/window"
 
 // aside is what a shard knows beside its entries: what does not fit them, or needs none.
 type aside struct {
