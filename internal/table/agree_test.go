@@ -159,5 +159,5 @@ func (t *Table) windowed(l *Limit, hash uint64, now int64) [2]int64 {
 		return [2]int64{0, left}
 	}
 	w := s.entries[i].window()
-	return [2]int64{max(w.state.Counts[w.where(l.current.Load().frameAt(t.Wall(now)))], 0), left}
+	return [2]int64{max(w.state.Counts[w.currentIndex(l.current.Load().frameAt(t.Wall(now)))], 0), left}
 }

@@ -2,9 +2,9 @@ package table
 
 import "testing"
 
-// TestNewsAheadOverABoundary: what is unsent of a window that has just ended is told,
-// though the first thing that happens in the next is news from a peer of the one after.
-func TestNewsAheadOverABoundary(t *testing.T) {
+// The unsent delta of a window that just ended is still flushed if the first update in the
+// next window comes from a peer that is one window ahead.
+func TestDeltaAheadOverABoundary(t *testing.T) {
 	for name, d := range map[string]Def{"fixed": fixed(10, 10*second), "sliding": sliding(10, 10*second)} {
 		tab := New(Config{Record: true})
 		l := define(t, tab, "x", d)

@@ -7,25 +7,24 @@ import (
 )
 
 var (
-	// ErrTooManyBans means that as many keys are banned as a quarter of Config.MaxKeys.
-	ErrTooManyBans = errors.New("too many bans: lift some, or raise MaxKeys")
-	// ErrNoKeys means that a limit decides without looking at keys.
+	// ErrTooManyBans means that the number of bans has reached Config.MaxKeys/4.
+	ErrTooManyBans = errors.New("too many bans: remove some bans or raise MaxKeys")
+	// ErrNoKeys means that the limit keeps no per-key state.
 	ErrNoKeys = errors.New("an unlimited or blocked limit has no keys to ban")
 )
 
-// banID names a key, as in an entry.
+// banID identifies a banned key.
 type banID struct {
 	hash  uint64
 	limit uint32
 }
 
-// Ban has everything that is asked of a key refused until a time on the caller's clock;
-// one that is not after now lifts the ban. What the key has used is another matter: takes
-// and charges from before stay, and charges go on.
+// Ban denies every take of a key until the given time. If until is not after now, it lifts
+// the ban. A ban does not change the key's usage, and charges still apply.
 //
-// A ban needs no entry, so there is always room for it, up to a quarter of
-// Config.MaxKeys; beyond that Ban returns ErrTooManyBans. Of limits that have no keys it
-// returns ErrNoKeys, but one whose definition is not known yet may have some.
+// Bans need no entry, so they work in a full table. Ban returns [ErrTooManyBans] beyond
+// Config.MaxKeys/4 bans, counting expired ones that have not been swept. It returns
+// [ErrNoKeys] for an Unlimited or Blocked limit. Keys of an Unknown limit can be banned.
 func (t *Table) Ban(l *Limit, hash uint64, now, until int64) error {
 	if k := l.current.Load().Kind; k == Unlimited || k == Blocked {
 		return ErrNoKeys
@@ -41,7 +40,7 @@ func (t *Table) Ban(l *Limit, hash uint64, now, until int64) error {
 }
 
 func (t *Table) banLocked(s *shard, id banID, until int64) error {
-	a := s.besides()
+	a := s.ensureSide()
 	if _, known := a.bans[id]; !known {
 		if t.bans.Add(1) > max(t.maxKeys/4, 1) {
 			t.bans.Add(-1)
@@ -59,27 +58,27 @@ func (t *Table) banLocked(s *shard, id banID, until int64) error {
 }
 
 func (t *Table) unbanLocked(s *shard, id banID) {
-	if s.aside == nil {
+	if s.side == nil {
 		return
 	}
-	if _, known := s.aside.bans[id]; !known {
+	if _, known := s.side.bans[id]; !known {
 		return
 	}
-	delete(s.aside.bans, id)
+	delete(s.side.bans, id)
 	t.bans.Add(-1)
 	if i := s.find(id.hash, id.limit); i >= 0 {
 		s.entries[i].flags &^= banned
 	}
 }
 
-// banLeft is how long a key is still banned, in nanoseconds: 0 if it is not. A ban that
-// is over goes.
+// banLeft returns the nanoseconds left on a key's ban, or 0 if it is not banned. It
+// removes an expired ban.
 func (t *Table) banLeft(s *shard, l *Limit, hash uint64, now int64) int64 {
-	if s.aside == nil || len(s.aside.bans) == 0 {
+	if s.side == nil || len(s.side.bans) == 0 {
 		return 0
 	}
 	id := banID{hash, l.index}
-	until, known := s.aside.bans[id]
+	until, known := s.side.bans[id]
 	switch {
 	case !known:
 		return 0
@@ -90,30 +89,30 @@ func (t *Table) banLeft(s *shard, l *Limit, hash uint64, now int64) int64 {
 	return saturate.Sub(until, now)
 }
 
-// ban makes r what a banned key is told.
+// ban turns r into the denial for a ban that ends in left nanoseconds.
 func (r *Result) ban(left int64) {
 	r.OK, r.Remaining = false, 0
 	r.RetryAfter, r.ResetAfter = max(r.RetryAfter, left), max(r.ResetAfter, left)
 }
 
-// fewBans is how many bans of a shard a sweep looks at.
-const fewBans = 256
+// bansPerSweep is the number of bans that one sweep examines in each shard.
+const bansPerSweep = 256
 
-// sweepBansLocked drops bans that are over: of so many, any.
+// sweepBansLocked removes the expired bans among an arbitrary bansPerSweep.
 func (t *Table) sweepBansLocked(s *shard, now int64) {
-	if s.aside == nil {
+	if s.side == nil {
 		return
 	}
 	seen := 0
-	for id, until := range s.aside.bans {
+	for id, until := range s.side.bans {
 		if until <= now {
 			t.unbanLocked(s, id)
 		}
-		if seen++; seen == fewBans {
+		if seen++; seen == bansPerSweep {
 			break
 		}
 	}
-	if len(s.aside.bans) == 0 {
-		s.aside.bans = nil
+	if len(s.side.bans) == 0 {
+		s.side.bans = nil
 	}
 }

@@ -5,18 +5,18 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// Charge applies what was spent at another node, without asking; an N below zero is a
-// refund, which never lifts a key above full. It is never recorded as unsent. Debt bounds
-// how far a bucket may be pushed below empty, in nanoseconds ([bucket.Limit.Debt]); what
-// is cut off is counted as forgiven.
+// Charge applies a remote delta without checking the limit and without recording it for
+// replication. A negative N is a refund, which never raises a key above its full budget.
+// debt bounds how far below empty a bucket can go, in nanoseconds ([bucket.Limit.Debt]);
+// usage beyond that is discarded and counted in Stats.Forgiven.
 //
-// An amount that comes in the terms of another kind, as while a change is rolled out,
-// goes where it happened: into the window of its Start, or, coming from a window, to the
-// end of that or now, whichever is earlier.
+// During a rollout, a delta may come from a different algorithm. A bucket or log delta
+// then goes into the window that contains its Start. A window delta is applied at the end
+// of its window or at now, whichever is earlier.
 //
-// An absent key is inserted as by Take; where there is no room, the limit's overflow
-// entry is charged. Amounts of a limit of kind Unknown are added up until it is defined;
-// those of unlimited and blocked limits are dropped.
+// An absent key is inserted as in [Table.Take], falling back to the overflow entry. Deltas
+// for an Unknown limit accumulate until it is defined, and can then cause at most one
+// burst of debt. Deltas for Unlimited and Blocked limits are dropped.
 func (t *Table) Charge(l *Limit, hash uint64, now int64, r Row, debt int64) {
 	s := t.shard(hash)
 	s.mu.Lock()
@@ -26,7 +26,7 @@ func (t *Table) Charge(l *Limit, hash uint64, now int64, r Row, debt int64) {
 		return
 	}
 	i := s.find(hash, l.index)
-	if i < 0 && !t.traceless(v, now, r) {
+	if i < 0 && !t.isNoOp(v, now, r) {
 		if i = t.insertLocked(s, l, v, hash, now); i < 0 {
 			s.mu.Unlock()
 			t.overflowed.Add(1)
@@ -41,25 +41,25 @@ func (t *Table) Charge(l *Limit, hash uint64, now int64, r Row, debt int64) {
 	}
 }
 
-// traceless reports whether a charge leaves an absent key as it is, or so long at rest
-// that no fresh news of it can make a difference.
-func (t *Table) traceless(v *version, now int64, r Row) bool {
+// isNoOp reports whether charging an absent key would leave it unchanged, or idle for so
+// long that it needs no entry.
+func (t *Table) isNoOp(v *version, now int64, r Row) bool {
 	switch v.Kind {
 	case Bucket:
-		return v.Bucket.RunFrom(r.N, t.startOf(r, now)).M < restingAt(now)
+		return v.Bucket.RunFrom(r.N, t.startOf(r, now)).M < idleCutoff(now)
 	case Window:
 		var s window.State
 		wall := t.Wall(now)
 		f := v.frameAt(wall)
 		from, per := t.windowOf(v, f, wall, r)
-		return !v.Window.Charge(&s, f, from, per, r.N) || v.Window.AtRest(s, t.Wall(restingAt(now)))
+		return !v.Window.Charge(&s, f, from, per, r.N) || v.Window.AtRest(s, t.Wall(idleCutoff(now)))
 	case Log:
 		return r.N < 0 || v.Log.Used(window.Log{{At: min(t.startOf(r, now), now), N: 1}}, now) == 0
 	}
 	return r.N < 0 && r.Per == 0
 }
 
-// chargeLocked charges slot i. It reports whether to poke once the lock is free.
+// chargeLocked charges slot i. It reports whether to call poke after unlocking.
 func (t *Table) chargeLocked(s *shard, l *Limit, v *version, i int, now int64, r Row, debt int64) bool {
 	e := &s.entries[i]
 	t.refreshLocked(s, i, l, v, now)
@@ -71,51 +71,51 @@ func (t *Table) chargeLocked(s *shard, l *Limit, v *version, i int, now int64, r
 	if v.Kind == Unknown {
 		return false
 	}
-	l.exceeds(t.beyondLocked(s, e, v, now))
+	l.recordOvershoot(t.overshootLocked(s, e, v, now))
 	if s.groups[i/groupSlots].dirty&slotBit(i) == 0 {
 		return false
 	}
-	return t.touchedLocked(s, i, t.remainingLocked(s, e, v, now), now)
+	return t.markChangedLocked(s, i, t.remainingLocked(s, e, v, now), now)
 }
 
-// chargeEntry charges an entry that is written for v.
+// chargeEntry charges an entry that is up to date with v.
 func (t *Table) chargeEntry(s *shard, e *entry, v *version, now int64, r Row, debt int64) {
 	switch v.Kind {
 	case Bucket:
 		b := &v.Bucket
 		state, forgiven := b.Charge(e.state, now, b.RunFrom(r.N, t.startOf(r, now)), debt)
 		e.state = state
-		t.forgiven.add(forgiven)
+		t.forgiven.Add(forgiven)
 	case Window:
 		w, wall := e.window(), t.Wall(now)
 		f := v.frameAt(wall)
 		from, per := t.windowOf(v, f, wall, r)
 		at := w.state.From
 		v.Window.Charge(&w.state, f, from, per, r.N)
-		w.follow(at, f)
+		w.rollUnsent(at, f)
 	case Log:
 		if r.N > 0 || e.log().slab > 0 {
-			v.Log.Charge(s.ownLog(e), now, t.startOf(r, now), r.N)
+			v.Log.Charge(s.ensureLog(e), now, t.startOf(r, now), r.N)
 		}
 	case Unknown:
 		e.unknown().add(r)
 	}
 }
 
-// chargeWindow charges an entry of windows. If that puts it a window ahead, what is
-// unsent of the window before is left for the next drain.
+// chargeWindow charges a window entry. If that advances the entry by one window, it spills
+// the previous window's unsent delta.
 func (t *Table) chargeWindow(s *shard, e *entry, l *Limit, v *version, now int64, r Row) {
 	w := e.window()
 	f, _ := t.rollLocked(w, v, now)
 	from, before := w.state.From, w.unsent[1]
 	t.chargeEntry(s, e, v, now, r, 0)
 	if w.state.From != from && before != 0 {
-		t.leaveLocked(s, row{l, e.hash, Row{before, f.Before, f.From - f.Before}})
+		t.spillLocked(s, row{l, e.hash, Row{before, f.Before, f.From - f.Before}})
 	}
 }
 
-// startOf is when an amount was spent, on this node's clock: of a window, at its end,
-// unless it goes on.
+// startOf returns the monotonic time of a delta. For a window delta, that is the end of
+// the window, or now if the window is still open.
 func (t *Table) startOf(r Row, now int64) int64 {
 	if r.Per == 0 {
 		return r.Start
@@ -123,7 +123,7 @@ func (t *Table) startOf(r Row, now int64) int64 {
 	return min(t.monotonic(saturate.Add(r.Start, r.Per)), now)
 }
 
-// windowOf is the window that an amount belongs to, in cluster time.
+// windowOf returns the window that a delta belongs to, in cluster time.
 func (t *Table) windowOf(v *version, f window.Frame, wall int64, r Row) (from, per int64) {
 	if r.Per != 0 {
 		return r.Start, r.Per
@@ -134,29 +134,28 @@ func (t *Table) windowOf(v *version, f window.Frame, wall int64, r Row) (from, p
 	return f.From, f.To - f.From
 }
 
-// beyondLocked is by how many events more than its limit has are in use of a key: by so
-// many others and this node have overspent it together.
-func (t *Table) beyondLocked(s *shard, e *entry, v *version, now int64) int64 {
+// overshootLocked returns the number of events by which a key's usage exceeds the limit.
+func (t *Table) overshootLocked(s *shard, e *entry, v *version, now int64) int64 {
 	if v.Kind == Bucket {
 		return v.Bucket.Beyond(e.state, now)
 	}
-	return max(t.usedLocked(s, e, v, now)-v.most, 0)
+	return max(t.usedLocked(s, e, v, now)-v.capacity, 0)
 }
 
-func (l *Limit) exceeds(n int64) {
+func (l *Limit) recordOvershoot(n int64) {
 	for n > 0 {
-		old := l.beyond.Load()
-		if n <= old || l.beyond.CompareAndSwap(old, n) {
+		old := l.overshoot.Load()
+		if n <= old || l.overshoot.CompareAndSwap(old, n) {
 			return
 		}
 	}
 }
 
-// Exceeded is the most events by which charges have left a key of the limit beyond it
-// since the last call.
+// Exceeded returns the largest overshoot, in events, that a charge has left on any key of
+// the limit since the previous call.
 func (l *Limit) Exceeded() int64 {
-	if l.beyond.Load() == 0 {
+	if l.overshoot.Load() == 0 {
 		return 0
 	}
-	return l.beyond.Swap(0)
+	return l.overshoot.Swap(0)
 }

@@ -120,7 +120,7 @@ func check(t testing.TB, tab *Table) {
 				}
 			}
 			if e.flags&logged != 0 && e.log().slab > 0 {
-				if h := e.log().slab; logs[h] || int(h) > len(s.aside.logs.logs) || slices.Contains(s.aside.logs.free, h) {
+				if h := e.log().slab; logs[h] || int(h) > len(s.side.logs.logs) || slices.Contains(s.side.logs.free, h) {
 					t.Fatalf("shard %d slot %d: handle %d of a log is another's, or free", i, j, h)
 				}
 				logs[e.log().slab] = true
@@ -131,7 +131,7 @@ func check(t testing.TB, tab *Table) {
 			if got := s.find(e.hash, e.limit); got != j {
 				t.Fatalf("shard %d slot %d: found at %d", i, j, got)
 			}
-			for at := home(e.hash, len(s.groups)); at != j/groupSlots; at = (at + 1) % len(s.groups) {
+			for at := homeGroup(e.hash, len(s.groups)); at != j/groupSlots; at = (at + 1) % len(s.groups) {
 				passed[at]++
 			}
 		}
@@ -139,11 +139,11 @@ func check(t testing.TB, tab *Table) {
 			t.Fatalf("shard %d: counted %d used, %d dirty, %d urgent; it says %d, %d, %d",
 				i, used, dirty, urgent, s.used, s.dirtyCount, s.urgentCount)
 		}
-		if a := s.aside; a != nil {
+		if a := s.side; a != nil {
 			if len(logs)+len(a.logs.free) != len(a.logs.logs) {
 				t.Fatalf("shard %d: %d logs in use and %d free, of %d", i, len(logs), len(a.logs.free), len(a.logs.logs))
 			}
-			if len(a.left) > 0 && tab.dirty[i/64].Load()>>(i%64)&1 == 0 {
+			if len(a.spilled) > 0 && tab.dirty[i/64].Load()>>(i%64)&1 == 0 {
 				t.Fatalf("shard %d: something left to tell, but no mark", i)
 			}
 			bans += len(a.bans)
@@ -171,4 +171,14 @@ func check(t testing.TB, tab *Table) {
 	if keys > tab.Stats().MaxKeys {
 		t.Fatalf("%d keys, more than MaxKeys %d", keys, tab.Stats().MaxKeys)
 	}
+}
+
+// Counts returns the counts that EachLimit reports for l.
+func (l *Limit) Counts() (allowed, denied int64) {
+	l.table.EachLimit(func(other *Limit, a, d int64) {
+		if other == l {
+			allowed, denied = a, d
+		}
+	})
+	return allowed, denied
 }

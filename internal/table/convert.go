@@ -7,30 +7,30 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// refreshLocked rewrites the entry in slot i for v, the definition in force, which has
-// keys to count, if it was written for an older one. What is used stays used. What is
-// unsent is told in the terms it was spent in: it stays where it is while these are the
-// same, else it is left for the next drain.
+// refreshLocked converts the entry in slot i to the active definition v, which must have
+// per-key state, if it was written under an older one. Usage is preserved. An unsent delta
+// is replicated in its original form, so it is spilled if the algorithm or the window
+// boundaries changed.
 func (t *Table) refreshLocked(s *shard, i int, l *Limit, v *version, now int64) {
 	e := &s.entries[i]
 	old := l.at(e.gen)
 	switch {
 	case old == v:
 	case e.flags&unknown != 0:
-		t.settle(s, e, v, now)
+		t.resolveUnknown(s, e, v, now)
 	case old.Kind != v.Kind:
-		t.recast(s, e, l, old, v, now)
+		t.convertKind(s, e, l, old, v, now)
 	case v.Kind == Bucket:
-		e.rerate(old, v, now)
+		e.convertRate(old, v, now)
 	case v.Kind == Window && !old.Window.SameCut(&v.Window):
-		t.recast(s, e, l, old, v, now)
+		t.convertKind(s, e, l, old, v, now)
 	}
 	e.gen = v.gen
 }
 
-// rerate carries a bucket over to another rate or burst.
-func (e *entry) rerate(old, v *version, now int64) {
-	if e.state.At < now { // full since then, and that still counts for late news
+// convertRate converts a bucket to a new rate or burst.
+func (e *entry) convertRate(old, v *version, now int64) {
+	if e.state.At < now { // keep the time at which it filled up: late deltas depend on it
 		e.state = bucket.State{At: e.state.At}
 	} else {
 		e.state = old.Bucket.Convert(e.state, now, &v.Bucket)
@@ -40,17 +40,17 @@ func (e *entry) rerate(old, v *version, now int64) {
 	}
 }
 
-// recast makes what is used of a key one amount of now, by another kind of limit or in
-// other windows.
-func (t *Table) recast(s *shard, e *entry, l *Limit, old, v *version, now int64) {
+// convertKind converts an entry to another algorithm or window alignment, by charging its
+// usage as a single delta at now.
+func (t *Table) convertKind(s *shard, e *entry, l *Limit, old, v *version, now int64) {
 	used := t.usedLocked(s, e, old, now)
 	for _, r := range e.rows(old) {
 		if r.N != 0 {
-			t.leaveLocked(s, row{l, e.hash, r})
+			t.spillLocked(s, row{l, e.hash, r})
 		}
 	}
 	s.freeLog(e)
-	e.blank(v)
+	e.reset(v)
 	if used <= 0 {
 		return
 	}
@@ -59,10 +59,10 @@ func (t *Table) recast(s *shard, e *entry, l *Limit, old, v *version, now int64)
 	t.chargeEntry(s, e, v, now, r, bucket.Never)
 }
 
-// settle makes an entry of what peers told while the limit was unknown.
-func (t *Table) settle(s *shard, e *entry, v *version, now int64) {
+// resolveUnknown applies the deltas that accumulated while the limit was Unknown.
+func (t *Table) resolveUnknown(s *shard, e *entry, v *version, now int64) {
 	u := *e.unknown()
-	e.blank(v)
+	e.reset(v)
 	for _, r := range u.rows() {
 		if r.N != 0 {
 			t.chargeEntry(s, e, v, now, r, v.staleDebt())
@@ -70,7 +70,7 @@ func (t *Table) settle(s *shard, e *entry, v *version, now int64) {
 	}
 }
 
-// staleDebt bounds the debt that amounts of a time without a definition can make.
+// staleDebt returns the debt bound for deltas that arrived before the definition.
 func (v *version) staleDebt() int64 {
 	if v.Kind == Bucket {
 		return v.Bucket.DebtStale()
@@ -78,8 +78,8 @@ func (v *version) staleDebt() int64 {
 	return 0
 }
 
-// add puts a charge on an entry of an unknown limit. Without windows, what is given back
-// before it was taken is lost, as it would be on a full bucket.
+// add accumulates a delta. Without windows, a refund that arrives before its take is lost,
+// as it would be on a full bucket.
 func (u *unknownBody) add(r Row) {
 	switch {
 	case r.Per == 0 && u.per == 0:
@@ -87,46 +87,46 @@ func (u *unknownBody) add(r Row) {
 		u.n = max(saturate.Add(u.n, r.N), 0)
 	case r.Per == 0, r.Start == u.start:
 		u.n = saturate.Add(u.n, r.N)
-	case u.per == 0: // windows from now on
+	case u.per == 0: // the first window delta
 		u.start, u.per = r.Start, r.Per
 		u.n = saturate.Add(u.n, r.N)
 	case r.Start > u.start:
-		u.turn(r)
-	case r.Start == u.before && u.old != 0 || r.Start+r.Per == u.start:
-		u.before, u.old = r.Start, saturate.Add(u.old, r.N)
+		u.advance(r)
+	case r.Start == u.prevStart && u.prevN != 0 || r.Start+r.Per == u.start:
+		u.prevStart, u.prevN = r.Start, saturate.Add(u.prevN, r.N)
 	}
 }
 
-// turn begins a newer window.
-func (u *unknownBody) turn(r Row) {
-	u.before, u.old = u.start, u.n
+// advance starts a newer window.
+func (u *unknownBody) advance(r Row) {
+	u.prevStart, u.prevN = u.start, u.n
 	if saturate.Add(u.start, u.per) != r.Start {
-		u.before, u.old = math.MinInt64, 0
+		u.prevStart, u.prevN = math.MinInt64, 0
 	}
 	u.start, u.per, u.n = r.Start, r.Per, r.N
 }
 
-// rows is what is known, the older window first.
+// rows returns the accumulated deltas, older window first.
 func (u *unknownBody) rows() (rows [2]Row) {
-	if u.old != 0 {
-		rows[0] = Row{u.old, u.before, u.start - u.before}
+	if u.prevN != 0 {
+		rows[0] = Row{u.prevN, u.prevStart, u.start - u.prevStart}
 	}
 	rows[1] = Row{u.n, u.start, u.per}
 	return rows
 }
 
-// counted is how many events there are already where an amount would go.
+// counted returns the events already accumulated in the window that r belongs to.
 func (u *unknownBody) counted(r Row) int64 {
 	switch {
 	case r.Per == 0, r.Start == u.start:
 		return u.n
-	case r.Start == u.before:
-		return u.old
+	case r.Start == u.prevStart:
+		return u.prevN
 	}
 	return 0
 }
 
-// merge is mergeLocked for a limit without a definition.
+// merge is mergeLocked for an Unknown limit.
 func (u *unknownBody) merge(saved *Saved, more []Row, exact bool) {
 	other := unknownSaved(saved)
 	for _, r := range more {
@@ -142,7 +142,7 @@ func (u *unknownBody) merge(saved *Saved, more []Row, exact bool) {
 	}
 }
 
-// unknownSaved is a saved key of a limit without a definition: see [Table.Cut].
+// unknownSaved decodes a saved key of an Unknown limit; see [Table.Cut].
 func unknownSaved(saved *Saved) unknownBody {
-	return unknownBody{start: saved.At, per: int64(saved.Rem), n: saved.Counts[0], old: saved.Counts[1], before: saved.Counts[2]}
+	return unknownBody{start: saved.At, per: int64(saved.Rem), n: saved.Counts[0], prevN: saved.Counts[1], prevStart: saved.Counts[2]}
 }

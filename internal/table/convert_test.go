@@ -69,9 +69,9 @@ func TestLowered(t *testing.T) {
 	}
 }
 
-// TestAnotherCut: where windows begin at other times, what is used counts in the current
+// TestChangeOfWindowAlignment: where windows begin at other times, what is used counts in the current
 // one.
-func TestAnotherCut(t *testing.T) {
+func TestChangeOfWindowAlignment(t *testing.T) {
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", fixed(10, 10*second))
 	tab.Take(l, 7, 105*second, 6)

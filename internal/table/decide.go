@@ -9,64 +9,64 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// What each kind does with an entry. The entry is ready: v, the definition in force, has
-// keys to count, and the body is written for it.
+// This file applies each algorithm to an entry. Unless noted otherwise, v is the active
+// definition, it has per-key state, and the entry is up to date with it.
 
-// spendLocked asks for n ≥ 1 events of the entry in slot i. news says that what is
-// admitted is to be told to peers, if v records. It reports whether to poke once the lock
-// is free.
-func (t *Table) spendLocked(s *shard, i int, v *version, now, n int64, news bool) (r Result, poke bool) {
+// consumeLocked tries to consume n ≥ 1 events from slot i. If replicate and v.record are
+// set, it adds allowed events to the unsent delta. It reports whether to call poke after
+// unlocking.
+func (t *Table) consumeLocked(s *shard, i int, v *version, now, n int64, replicate bool) (r Result, poke bool) {
 	e := &s.entries[i]
-	news = news && v.record
+	replicate = replicate && v.record
 	switch v.Kind {
 	case Bucket:
 		var unrecorded bucket.Run
 		run := &unrecorded
-		if news {
+		if replicate {
 			run = &e.unsent
 		}
 		r.Remaining, r.RetryAfter = v.Bucket.Spend(&e.state, run, now, n)
-		r.ResetAfter = until(e.state, now)
+		r.ResetAfter = untilFull(e.state, now)
 	case Window:
-		r = t.spendWindow(e.window(), v, now, n, news)
+		r = t.consumeWindow(e.window(), v, now, n, replicate)
 	default:
-		r = s.spendLog(e, v, now, n, news)
+		r = s.consumeLog(e, v, now, n, replicate)
 	}
 	if r.OK = r.RetryAfter == 0; !r.OK {
 		return r, false
 	}
-	return r, v.record && t.touchedLocked(s, i, r.Remaining, now)
+	return r, v.record && t.markChangedLocked(s, i, r.Remaining, now)
 }
 
-// touchedLocked marks slot i after its key has changed and left remain of its budget. It
-// reports whether to poke.
-func (t *Table) touchedLocked(s *shard, i int, left, now int64) bool {
+// markChangedLocked updates the dirty and urgent bits of slot i after a change that leaves
+// left events in its budget. It reports whether to call poke.
+func (t *Table) markChangedLocked(s *shard, i int, left, now int64) bool {
 	g, bit := &s.groups[i/groupSlots], slotBit(i)
 	unsent := s.entries[i].pending()
 	if unsent == 0 && g.dirty&bit == 0 {
 		return false
 	}
-	return t.unmarked(g, bit, unsent, left) && t.markLocked(s, i, unsent, left, now)
+	return t.needsMark(g, bit, unsent, left) && t.markLocked(s, i, unsent, left, now)
 }
 
-func (t *Table) spendWindow(w *windowBody, v *version, now, n int64, news bool) (r Result) {
+func (t *Table) consumeWindow(w *windowBody, v *version, now, n int64, replicate bool) (r Result) {
 	wall := t.Wall(now)
 	f := v.frameAt(wall)
 	from := w.state.From
 	charged, left, retry := v.Window.Take(&w.state, f, wall, n)
-	w.follow(from, f)
+	w.rollUnsent(from, f)
 	if retry > 0 {
 		return Result{false, left, retry, v.Window.ResetAfter(w.state, f, wall)}
 	}
-	i := w.where(f)
-	if !news { // what was below zero is settled as news, whoever tells of the n
+	i := w.currentIndex(f)
+	if !replicate { // clearing a negative count is replicated even if the n events are not
 		charged -= n
 	}
 	if v.record && charged != 0 {
 		w.add(i, charged)
 	}
-	// When the budget is back does not depend on how much counts. (To copy the state so
-	// soon after it was written would have the processor wait.)
+	// The reset time depends only on which counts are positive. Copying the real state
+	// right after writing it would stall the CPU.
 	some := window.State{From: w.state.From}
 	if some.Counts[i] = 1; i > 0 {
 		some.Counts[0] = w.state.Counts[0]
@@ -74,55 +74,55 @@ func (t *Table) spendWindow(w *windowBody, v *version, now, n int64, news bool) 
 	return Result{true, left, 0, v.Window.ResetAfter(some, f, wall)}
 }
 
-func (s *shard) spendLog(e *entry, v *version, now, n int64, news bool) (r Result) {
-	log := s.ownLog(e)
+func (s *shard) consumeLog(e *entry, v *version, now, n int64, replicate bool) (r Result) {
+	log := s.ensureLog(e)
 	r.Remaining, r.RetryAfter = v.Log.Take(log, now, n)
 	r.ResetAfter = v.Log.ResetAfter(*log, now)
-	if r.RetryAfter == 0 && news {
+	if r.RetryAfter == 0 && replicate {
 		e.log().add(n, now)
 	}
 	return r
 }
 
-// weighLocked is what a take of n ≥ 0 would get of the entry in slot i; -1 stands for an
-// absent key.
-func (t *Table) weighLocked(s *shard, i int, v *version, now, n int64) (r Result) {
+// peekLocked evaluates a take of n ≥ 0 events from slot i without consuming them. i is -1
+// for an absent key.
+func (t *Table) peekLocked(s *shard, i int, v *version, now, n int64) (r Result) {
 	if i < 0 {
-		return t.weighAbsent(v, now, n)
+		return t.peekAbsent(v, now, n)
 	}
 	e := &s.entries[i]
 	switch v.Kind {
 	case Bucket:
 		after, ok := v.Bucket.Take(e.state, now, n)
 		if !ok {
-			e.state = after // the clock may have gone back
+			e.state = after // Take resets the state if the clock went backwards
 		}
-		return weighBucket(&v.Bucket, e.state, now, n, ok)
+		return peekBucket(&v.Bucket, e.state, now, n, ok)
 	case Window:
 		f, wall := t.rollLocked(e.window(), v, now)
-		return weighWindow(v, e.window().state, f, wall, n)
+		return peekWindow(v, e.window().state, f, wall, n)
 	}
-	return weighLog(v, s.events(e), now, n)
+	return peekLog(v, s.events(e), now, n)
 }
 
-func (t *Table) weighAbsent(v *version, now, n int64) Result {
+func (t *Table) peekAbsent(v *version, now, n int64) Result {
 	switch v.Kind {
 	case Bucket:
 		_, ok := v.Bucket.Take(full, now, n)
-		return weighBucket(&v.Bucket, full, now, n, ok)
+		return peekBucket(&v.Bucket, full, now, n, ok)
 	case Window:
 		wall := t.Wall(now)
 		f := v.frameAt(wall)
-		return weighWindow(v, window.State{From: f.From}, f, wall, n)
+		return peekWindow(v, window.State{From: f.From}, f, wall, n)
 	}
-	return weighLog(v, nil, now, n)
+	return peekLog(v, nil, now, n)
 }
 
-// fitsLocked reports whether a take of n ≥ 0 would pass. Like weighLocked it makes the
-// entry stand at now.
+// fitsLocked reports whether a take of n ≥ 0 events would be allowed. Like peekLocked, it
+// advances the entry to now.
 func (t *Table) fitsLocked(s *shard, i int, v *version, now, n int64) bool {
 	if i < 0 {
-		return n <= v.most
+		return n <= v.capacity
 	}
 	e := &s.entries[i]
 	switch v.Kind {
@@ -139,28 +139,28 @@ func (t *Table) fitsLocked(s *shard, i int, v *version, now, n int64) bool {
 	return v.Log.RetryAfter(s.events(e), now, n) == 0
 }
 
-func weighBucket(b *bucket.Limit, s bucket.State, now, n int64, ok bool) Result {
+func peekBucket(b *bucket.Limit, s bucket.State, now, n int64, ok bool) Result {
 	r := Result{OK: ok, Remaining: b.Remaining(s, now), ResetAfter: b.ResetAfter(s, now)}
 	if !ok {
 		if r.RetryAfter = b.RetryAfter(s, now, n); r.RetryAfter == 0 {
-			r.RetryAfter = bucket.Never // the end of time
+			r.RetryAfter = bucket.Never // the timestamp would overflow
 		}
 	}
 	return r
 }
 
-func weighWindow(v *version, s window.State, f window.Frame, wall, n int64) Result {
+func peekWindow(v *version, s window.State, f window.Frame, wall, n int64) Result {
 	retry := v.Window.RetryAfter(s, f, wall, n)
 	return Result{retry == 0, v.Window.Remaining(s, f, wall), retry, v.Window.ResetAfter(s, f, wall)}
 }
 
-func weighLog(v *version, log window.Log, now, n int64) Result {
+func peekLog(v *version, log window.Log, now, n int64) Result {
 	retry := v.Log.RetryAfter(log, now, n)
 	return Result{retry == 0, v.Log.Remaining(log, now), retry, v.Log.ResetAfter(log, now)}
 }
 
-// usedLocked is how many events of an entry count at now, by v, the definition that it is
-// written for; a part of an event counts as one.
+// usedLocked returns the entry's usage at now, rounded up to whole events. v is the
+// definition that the entry was written under, which need not be the active one.
 func (t *Table) usedLocked(s *shard, e *entry, v *version, now int64) int64 {
 	switch v.Kind {
 	case Bucket:
@@ -172,16 +172,16 @@ func (t *Table) usedLocked(s *shard, e *entry, v *version, now int64) int64 {
 	return v.Log.Used(s.events(e), now)
 }
 
-// remainingLocked is how many events could be taken of an entry.
+// remainingLocked returns the number of events that the entry would allow at now.
 func (t *Table) remainingLocked(s *shard, e *entry, v *version, now int64) int64 {
 	if v.Kind == Bucket {
 		return v.Bucket.Remaining(e.state, now)
 	}
-	return max(v.most-t.usedLocked(s, e, v, now), 0)
+	return max(v.capacity-t.usedLocked(s, e, v, now), 0)
 }
 
-// until is how long it takes from now until a bucket is full.
-func until(s bucket.State, now int64) int64 {
+// untilFull returns the nanoseconds from now until the bucket is full.
+func untilFull(s bucket.State, now int64) int64 {
 	if s.At < now {
 		return 0
 	}
@@ -192,55 +192,54 @@ func until(s bucket.State, now int64) int64 {
 	return d
 }
 
-// flat is every decision of a limit without entries.
-func flat(k Kind) Result {
+// constantResult returns the decision of a limit that has no per-key state.
+func constantResult(k Kind) Result {
 	if k == Unlimited {
 		return Result{OK: true, Remaining: math.MaxInt64}
 	}
 	return Result{RetryAfter: bucket.Never}
 }
 
-// rollLocked makes a window's entry stand at now, and returns where that is.
+// rollLocked advances a window entry to now and returns the frame and the cluster time.
 func (t *Table) rollLocked(w *windowBody, v *version, now int64) (f window.Frame, wall int64) {
 	wall = t.Wall(now)
 	f = v.frameAt(wall)
 	from := w.state.From
 	v.Window.Roll(&w.state, f)
-	w.follow(from, f)
+	w.rollUnsent(from, f)
 	return f, wall
 }
 
-// where is the index of f's own window in the counts of a state that stands at f, and in
-// unsent.
-func (w *windowBody) where(f window.Frame) int {
+// currentIndex returns the index of f's current window in state.Counts and in unsent. The
+// state must have been rolled to f.
+func (w *windowBody) currentIndex(f window.Frame) int {
 	if w.state.From > f.From {
 		return 1
 	}
 	return 0
 }
 
-// add records events of a window as unsent.
+// add adds n events to the unsent delta of window i.
 func (w *windowBody) add(i int, n int64) { w.unsent[i] = saturate.Add(w.unsent[i], n) }
 
-// follow moves what is unsent along with the state, which stood at from and was then made
-// to stand at f.
+// rollUnsent realigns the unsent deltas after the state was rolled to f. from is the
+// previous value of state.From.
 //
-// What falls off the end is dropped: it is of a window that is over, and the one after it
-// too, on this node's clock, and takes that long to fetch only if windows are shorter
-// than the time between two drains.
-func (w *windowBody) follow(from int64, f window.Frame) {
+// A delta that is two or more windows old is dropped, since no peer would count it. That
+// happens only if windows are shorter than the interval between flushes.
+func (w *windowBody) rollUnsent(from int64, f window.Frame) {
 	if w.state.From != from {
-		w.move(from, f)
+		w.shiftUnsent(from, f)
 	}
 }
 
-func (w *windowBody) move(from int64, f window.Frame) {
+func (w *windowBody) shiftUnsent(from int64, f window.Frame) {
 	switch to := w.state.From; {
-	case from >= f.After: // the clock went back, and all counts in f's window now
+	case from >= f.After: // the clock went backwards: count everything in the current window
 		all := saturate.Add(w.unsent[0], w.unsent[1])
 		w.unsent = [2]int64{}
-		w.unsent[w.where(f)] = all
-	case to == f.From && from >= f.From || to == f.To && from >= f.To: // another cut
+		w.unsent[w.currentIndex(f)] = all
+	case to == f.From && from >= f.From || to == f.To && from >= f.To: // same window, new alignment
 	case to == f.From && from >= f.Before, to == f.To && from >= f.From:
 		w.unsent = [2]int64{0, w.unsent[0]}
 	default:
@@ -248,7 +247,7 @@ func (w *windowBody) move(from int64, f window.Frame) {
 	}
 }
 
-// add records events at a time, not before those of the last call, as unsent.
+// add adds n events, taken at the given time, to the unsent delta.
 func (b *logBody) add(n, at int64) {
 	if b.unsent == 0 {
 		b.first, b.last = at, at
@@ -257,7 +256,7 @@ func (b *logBody) add(n, at int64) {
 	b.unsent = saturate.Add(b.unsent, n)
 }
 
-// run is where a take of the entry is to be recorded: in scratch if nobody will ask.
+// run returns the run in which to record a take: scratch if v is not replicated.
 func (e *entry) run(v *version, scratch *bucket.Run) *bucket.Run {
 	if v.record {
 		return &e.unsent
@@ -265,18 +264,19 @@ func (e *entry) run(v *version, scratch *bucket.Run) *bucket.Run {
 	return scratch
 }
 
-// markSpentLocked marks slot i, which has so much unsent and left remain of its budget,
-// unless it has the marks it needs. It reports whether to poke once the lock is free.
-func (t *Table) markSpentLocked(s *shard, i int, unsent, left, now int64) bool {
-	return t.unmarked(&s.groups[i/groupSlots], slotBit(i), unsent, left) && t.markLocked(s, i, unsent, left, now)
+// markIfNeededLocked calls markLocked unless slot i already has the bits it needs. It
+// reports whether to call poke after unlocking.
+func (t *Table) markIfNeededLocked(s *shard, i int, unsent, left, now int64) bool {
+	return t.needsMark(&s.groups[i/groupSlots], slotBit(i), unsent, left) && t.markLocked(s, i, unsent, left, now)
 }
 
-// unmarked reports whether a slot with so much unsent lacks a mark that it should have.
-func (t *Table) unmarked(g *group, bit uint8, unsent, left int64) bool {
-	return g.dirty&bit == 0 || g.urgent&bit == 0 && t.pressing(unsent, left)
+// needsMark reports whether a slot lacks a dirty or urgent bit that it should have.
+func (t *Table) needsMark(g *group, bit uint8, unsent, left int64) bool {
+	return g.dirty&bit == 0 || g.urgent&bit == 0 && t.isUrgent(unsent, left)
 }
 
-// markLocked marks slot i as dirty, and as urgent if it is. It reports whether to poke.
+// markLocked marks slot i dirty, and urgent if it qualifies. It reports whether to call
+// poke.
 func (t *Table) markLocked(s *shard, i int, unsent, left, now int64) bool {
 	g, bit := &s.groups[i/groupSlots], slotBit(i)
 	if g.dirty&bit == 0 {
@@ -285,7 +285,7 @@ func (t *Table) markLocked(s *shard, i int, unsent, left, now int64) bool {
 			t.dirty.set(s.index)
 		}
 	}
-	if g.urgent&bit != 0 || !t.pressing(unsent, left) {
+	if g.urgent&bit != 0 || !t.isUrgent(unsent, left) {
 		return false
 	}
 	g.urgent |= bit
@@ -296,8 +296,8 @@ func (t *Table) markLocked(s *shard, i int, unsent, left, now int64) bool {
 	return !t.poked.Load() && t.poked.CompareAndSwap(false, true)
 }
 
-// pressing is the rule of urgency: |unsent| ≥ max(1, left/2N).
-func (t *Table) pressing(unsent, left int64) bool {
+// isUrgent reports whether |unsent| ≥ max(1, left/2N), where N is the number of nodes.
+func (t *Table) isUrgent(unsent, left int64) bool {
 	if unsent == 0 {
 		return false
 	}

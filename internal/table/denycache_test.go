@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// refusedOften is a table with a key whose bucket of 10 an hour is empty at 0 and whose
-// refusal is on a notice.
-func refusedOften(t *testing.T) (tab *Table, l *Limit, hash uint64, s *shard) {
+// deniedOften returns a table with a key in the deny cache. Its bucket of 10 per hour is
+// empty at time 0.
+func deniedOften(t *testing.T) (tab *Table, l *Limit, hash uint64, s *shard) {
 	tab = New(Config{Record: true, MaxKeys: 1000})
 	l = define(t, tab, "x", def(10, hour, 10))
 	hash = l.Hash("ann")
@@ -17,19 +17,19 @@ func refusedOften(t *testing.T) (tab *Table, l *Limit, hash uint64, s *shard) {
 	if !tab.Take(l, hash, 0, 10).OK {
 		t.Fatal("the first take is refused")
 	}
-	for range 3 * patience {
+	for range 3 * denyStreak {
 		tab.Take(l, hash, 0, 1)
 	}
-	if s.mu.notice.Load()&1 == 0 {
-		t.Fatal("no notice is up")
+	if s.mu.seq.Load()&1 == 0 {
+		t.Fatal("the key is not cached")
 	}
 	return tab, l, hash, s
 }
 
-// A key that is refused over and over is refused while somebody else has the lock, and all
-// refusals count.
+// A cached key is denied while another goroutine holds the lock, and every denial is
+// counted.
 func TestRefusedWithoutTheLock(t *testing.T) {
-	tab, l, hash, s := refusedOften(t)
+	tab, l, hash, s := deniedOften(t)
 	s.mu.Mutex.Lock()
 	for _, n := range []int64{1, 2, 11, math.MaxInt64} {
 		got := tab.Take(l, hash, hour/20, n)
@@ -50,24 +50,24 @@ func TestRefusedWithoutTheLock(t *testing.T) {
 	}
 }
 
-// Whoever waits for the lock takes the notice down. Broken once: TakeAll left it up where it had to wait.
-func TestWaitTakesTheNoticeDown(t *testing.T) {
-	_, _, _, s := refusedOften(t)
-	s.queue()
-	if s.mu.notice.Load()&1 == 0 {
-		t.Error("queue has taken the notice down")
+// A caller that had to wait for the lock, as TakeAll may, must still invalidate the cache.
+func TestContendedLockInvalidatesDenyCache(t *testing.T) {
+	_, _, _, s := deniedOften(t)
+	s.spinLock()
+	if s.mu.seq.Load()&1 == 0 {
+		t.Error("spinLock invalidated the cache")
 	}
 	s.mu.Mutex.Unlock()
-	s.wait()
-	if s.mu.notice.Load()&1 != 0 {
-		t.Error("the notice is up for one who may change the key")
+	s.lockContended()
+	if s.mu.seq.Load()&1 != 0 {
+		t.Error("lockContended left the cache valid")
 	}
 	s.mu.Unlock()
 }
 
-// Many refuse one key while others give it back: each event is admitted once.
+// With concurrent denials and refunds of one key, each refunded event is allowed once.
 func TestRefusalsBesideRefunds(t *testing.T) {
-	tab, l, hash, _ := refusedOften(t)
+	tab, l, hash, _ := deniedOften(t)
 	var given, got, refused atomic.Int64
 	var takers, giver sync.WaitGroup
 	stop := make(chan struct{})
@@ -107,30 +107,30 @@ func TestRefusalsBesideRefunds(t *testing.T) {
 	}
 }
 
-// noticed is a table with one key that has been refused so often that a notice of it is up.
-func noticed(t *testing.T) (tab *Table, l *Limit, s *shard) {
+// cachedKey returns a table with one key that was denied often enough to be cached.
+func cachedKey(t *testing.T) (tab *Table, l *Limit, s *shard) {
 	tab = New(Config{Record: true})
 	l = define(t, tab, "x", def(1, second, 10))
 	s = tab.shard(7)
 	tab.Take(l, 7, 0, 10)
-	for i := range 2 * patience {
-		if up := s.mu.notice.Load()&1 != 0; up != (i > patience) {
-			t.Fatalf("after %d refusals a notice is up: %v", i, up)
+	for i := range 2 * denyStreak {
+		if up := s.mu.seq.Load()&1 != 0; up != (i > denyStreak) {
+			t.Fatalf("after %d denials, cached = %v", i, up)
 		}
 		tab.Take(l, 7, 0, 1)
 	}
 	return tab, l, s
 }
 
-// takeDown has the next take decided under the lock.
-func (s *shard) takeDown() {
+// invalidateCache forces the next take onto the locked path.
+func (s *shard) invalidateCache() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 }
 
-// What a notice refuses is what the lock would refuse, to the nanosecond; whatever changes
-// the key, or could, takes the notice down first; and what it refused is counted.
-func TestNotice(t *testing.T) {
+// The cache gives exactly the results and counts of the locked path, and every operation
+// that could change the key invalidates it.
+func TestDenyCache(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(tab *Table, l *Limit)
@@ -151,19 +151,19 @@ func TestNotice(t *testing.T) {
 		{"all of two", func(tab *Table, l *Limit) { tab.TakeAll([]Ask{{l, 7, 1}, {l, 8, 1}}, 1, make([]Result, 2)) }, 5, 1, false},
 		{"another key", func(tab *Table, l *Limit) { tab.Take(l, 8, 1, 1) }, 5, 1, false},
 	} {
-		tab, l, s := noticed(t)
+		tab, l, s := cachedKey(t)
 		if tab.shard(8) != s {
 			t.Fatal("the keys lie in two shards")
 		}
 		c.change(tab, l)
-		up := s.mu.notice.Load()
+		up := s.mu.seq.Load()
 		got := tab.Take(l, 7, c.now, c.n)
-		if stays := up&1 != 0 && s.mu.notice.Load() == up; stays != c.stays {
-			t.Errorf("%s: the notice stays: %v", c.name, stays)
+		if stays := up&1 != 0 && s.mu.seq.Load() == up; stays != c.stays {
+			t.Errorf("%s: cache still valid = %v", c.name, stays)
 		}
-		tab2, l2, s2 := noticed(t)
+		tab2, l2, s2 := cachedKey(t)
 		c.change(tab2, l2)
-		s2.takeDown()
+		s2.invalidateCache()
 		if want := tab2.Take(l2, 7, c.now, c.n); got != want {
 			t.Errorf("%s: got %+v, by the lock %+v", c.name, got, want)
 		}
@@ -175,33 +175,33 @@ func TestNotice(t *testing.T) {
 	}
 }
 
-// A notice is of one limit and one definition: a key of the same hash under another limit,
-// and the key itself once the limit has changed, are decided on by their own.
-func TestNoticeIsOfOneDefinition(t *testing.T) {
-	first, _, _ := noticed(t)
+// The cache applies neither to the same hash under another limit nor to the same key after
+// a redefinition.
+func TestDenyCacheIsPerDefinition(t *testing.T) {
+	first, _, _ := cachedKey(t)
 	other := define(t, first, "other", def(1, second, 10))
 	if r := first.Take(other, 7, 0, 1); !r.OK {
 		t.Errorf("another limit: got %+v", r)
 	}
-	tab, l, _ := noticed(t)
+	tab, l, _ := cachedKey(t)
 	define(t, tab, "x", def(10, second, 20))
 	if r := tab.Take(l, 7, 0, 1); !r.OK {
 		t.Errorf("a wider limit: got %+v", r)
 	}
 }
 
-// A clock that went back is for the lock: it sets the key right, and the old notice is
-// not believed again.
-func TestNoticeOfAClockThatWentBack(t *testing.T) {
+// If the clock goes backwards, the locked path resets the key and the cached state is
+// discarded.
+func TestDenyCacheWithClockGoingBack(t *testing.T) {
 	const later = 1 << 60
 	tab := New(Config{})
 	l := define(t, tab, "x", def(1, second, 10))
 	tab.Take(l, 7, later, 10)
-	for range 2 * patience {
+	for range 2 * denyStreak {
 		tab.Take(l, 7, later, 1)
 	}
-	if tab.shard(7).mu.notice.Load()&1 == 0 {
-		t.Fatal("no notice is up")
+	if tab.shard(7).mu.seq.Load()&1 == 0 {
+		t.Fatal("the key is not cached")
 	}
 	if r := tab.Take(l, 7, 0, 1); r.OK || r.RetryAfter != second {
 		t.Errorf("got %+v, want a wait of a second", r)
@@ -211,9 +211,9 @@ func TestNoticeOfAClockThatWentBack(t *testing.T) {
 	}
 }
 
-// Takers, charges and refunds beside each other: no take is admitted that the bucket did not
-// have, and each refusal is counted once, with a lock or without.
-func TestNoticesAtOnce(t *testing.T) {
+// With concurrent takes, charges and refunds, no take exceeds the budget and each denial
+// is counted once.
+func TestDenyCacheConcurrent(t *testing.T) {
 	const takers, each = 4, 20_000
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", def(1, hour, 10))
@@ -244,7 +244,7 @@ func TestNoticesAtOnce(t *testing.T) {
 	if sum < 10 || sum > 10+2*takers*each/1000 {
 		t.Errorf("%d admitted", sum)
 	}
-	if l.refusals.Load().load() == 0 {
+	if l.cachedDenials.Load().load() == 0 {
 		t.Error("nothing was refused without the lock")
 	}
 }

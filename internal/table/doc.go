@@ -1,22 +1,26 @@
-// Package table keeps the state of every key in memory: what is left of its bucket, what
-// its windows or its log have counted, and what this node has spent on it and not yet
-// told its peers.
+// Package table holds the in-memory state of every key: its token bucket, window counts or
+// sliding log, and the local usage that has not yet been replicated to peers.
 //
-// Every verb works on one entry, found by a keyed hash of limit and key (the key
-// itself is never kept), under the lock of one of many small shards. An entry is
-// 64 bytes without a pointer: one cache line to miss, nothing for the garbage
-// collector to scan.
+// Each operation locks one of many small shards and works on one entry, found by a keyed
+// hash of the key. The table never stores the key itself. An entry is 64 bytes with no
+// pointers, so it occupies one cache line and the garbage collector does not scan it.
+// Sliding logs, bans and deltas that do not fit in an entry live in the shard's side data.
+// The number of entries is bounded; [Table.Take] describes eviction.
 //
-// An absent key is a full bucket, or one whose windows have counted nothing. So entries
-// whose bucket is full again, or whose windows are over, and that have nothing unsent carry
-// no information: they are "at rest" and may go at any time. What an entry has no room
-// for its shard keeps aside: logs, bans, and what is still to be told in the terms of an
-// older definition.
-// The number of entries is bounded; see [Table.Take] for what happens at the bound.
+// # Terms
 //
-// The package has no clock and starts no goroutine. Times are int64 nanoseconds from
-// 0 on, of one monotonic clock of the caller's. Everything exported is safe for concurrent use.
+// An entry is dirty while it has an unsent delta: local usage that [Table.Drain] has not
+// yet flushed. It is urgent when that delta is large relative to the remaining budget. To
+// charge a key is to apply a delta without checking the limit.
 //
-// Locks: a shard's mutex, several of them only in index order ([Table.TakeAll], [Table.Drain]); the
-// registry's mutex, never together with a shard's. Callbacks run without either.
+// An absent key has its full budget. An entry is idle, and can be removed, when it is not
+// dirty and its bucket is full or its events have expired.
+//
+// # Time and concurrency
+//
+// The package reads no clock and starts no goroutine. Times are non-negative nanoseconds
+// on the caller's monotonic clock. All exported methods are safe for concurrent use.
+//
+// Shards are locked in index order ([Table.TakeAll], [Table.Drain]). The registry lock is
+// never held together with a shard lock. Callbacks run with no lock held.
 package table

@@ -6,26 +6,25 @@ import (
 	"runtime"
 )
 
-// rows is how many rows a drain copies under one hold of a shard's lock, two for an entry
-// at most.
-const rows = 256
+// drainRows is the maximum number of rows that Drain copies before it unlocks. An entry
+// yields at most two.
+const drainRows = 256
 
-// row is an entry's unsent amount on its way out.
+// row is an outgoing delta with its key.
 type row struct {
 	limit *Limit
 	hash  uint64
 	Row
 }
 
-// Drain takes what is unsent out of the table: of all entries, or of the urgent ones.
-// It calls emit for each, without a lock held. Of one key there may be several rows: of
-// two windows, or in the terms of two definitions. Amounts taken while it runs are in it
-// or in the next, once.
+// Drain flushes the unsent deltas of all dirty entries, or only of the urgent ones, and
+// calls emit for each with no lock held. A key can yield several rows, for two windows or
+// two definitions. A concurrent take is emitted exactly once, by this call or the next.
 //
-// It reports whether there was anything, and since when the first of the emitted
-// entries had been urgent, math.MaxInt64 if none was.
+// It returns the earliest time at which a flushed entry became urgent (math.MaxInt64 if
+// none did) and whether it emitted anything.
 func (t *Table) Drain(urgentOnly bool, emit func(l *Limit, hash uint64, r Row)) (since int64, any bool) {
-	t.poked.Store(false) // before looking: who becomes urgent from here on pokes again
+	t.poked.Store(false) // before the scan, so that an entry that turns urgent during it pokes again
 	marks := t.dirty
 	if urgentOnly {
 		marks = t.urgent
@@ -35,40 +34,39 @@ func (t *Table) Drain(urgentOnly bool, emit func(l *Limit, hash uint64, r Row)) 
 		if marks[w].Load() == 0 {
 			continue
 		}
-		var few [together]*shard
+		var batch [shardBatch]*shard
 		for m := marks[w].Swap(0); m != 0; {
 			n := 0
-			for ; m != 0 && n < together; m &= m - 1 {
-				few[n] = &t.shards[w*64+bits.TrailingZeros64(m)]
+			for ; m != 0 && n < shardBatch; m &= m - 1 {
+				batch[n] = &t.shards[w*64+bits.TrailingZeros64(m)]
 				n++
 			}
-			at, some := t.drainShards(few[:n], urgentOnly, emit)
+			at, some := t.drainShards(batch[:n], urgentOnly, emit)
 			since, any = min(since, at), any || some
 		}
 	}
 	return since, any
 }
 
-// together is how many shards are held at once to be drained: enough that the processor
-// fetches their entries from memory side by side instead of one after the other, which
-// is most of what a drain costs.
-const together = 8
+// shardBatch is the number of shards that Drain locks at once. Cache misses dominate its
+// cost, and batching lets the CPU overlap them.
+const shardBatch = 8
 
-// drainShards drains a few shards, in the order of their locks. Those with more than
-// the rest leaves room for go one by one.
+// drainShards flushes a batch of shards, given in lock order. Shards that do not fit in
+// the buffer are flushed individually afterwards.
 func (t *Table) drainShards(shards []*shard, urgentOnly bool, emit func(*Limit, uint64, Row)) (since int64, any bool) {
-	var buf [rows]row
-	var many [together]*shard
+	var buf [drainRows]row
+	var deferred [shardBatch]*shard
 	since = math.MaxInt64
-	n, later := 0, many[:0]
+	n, later := 0, deferred[:0]
 	for _, s := range shards {
 		s.mu.Lock()
 	}
 	for _, s := range shards {
-		runtime.KeepAlive(s.touchLocked(urgentOnly))
+		runtime.KeepAlive(s.prefetchLocked(urgentOnly))
 	}
 	for _, s := range shards {
-		if n+2*s.markedLocked(urgentOnly) > len(buf) || !urgentOnly && s.leftLocked() > 0 {
+		if n+2*s.markedLocked(urgentOnly) > len(buf) || !urgentOnly && s.spilledLocked() > 0 {
 			later = append(later, s)
 			continue
 		}
@@ -82,7 +80,7 @@ func (t *Table) drainShards(shards []*shard, urgentOnly bool, emit func(*Limit, 
 		s.mu.Unlock()
 	}
 	for i := range buf[:n] {
-		buf[i].tell(emit)
+		buf[i].emitTo(emit)
 	}
 	any = n > 0
 	for _, s := range later {
@@ -92,7 +90,7 @@ func (t *Table) drainShards(shards []*shard, urgentOnly bool, emit func(*Limit, 
 	return since, any
 }
 
-// markedLocked is how many entries are to be drained.
+// markedLocked returns the number of entries to flush.
 func (s *shard) markedLocked(urgentOnly bool) int {
 	if urgentOnly {
 		return int(s.urgentCount)
@@ -100,8 +98,8 @@ func (s *shard) markedLocked(urgentOnly bool) int {
 	return int(s.dirtyCount)
 }
 
-// touchLocked reads from every entry that is to be drained, and depends on none of them.
-func (s *shard) touchLocked(urgentOnly bool) (sum uint64) {
+// prefetchLocked pulls the entries to flush into the CPU cache, using independent loads.
+func (s *shard) prefetchLocked(urgentOnly bool) (sum uint64) {
 	left := s.markedLocked(urgentOnly)
 	for at := 0; at < len(s.groups) && left > 0; at++ {
 		m := s.groups[at].marked(urgentOnly)
@@ -120,18 +118,18 @@ func (g *group) marked(urgentOnly bool) uint8 {
 	return g.dirty
 }
 
-func (r *row) tell(emit func(*Limit, uint64, Row)) { emit(r.limit, r.hash, r.Row) }
+func (r *row) emitTo(emit func(*Limit, uint64, Row)) { emit(r.limit, r.hash, r.Row) }
 
-// drainShard drains one shard, a few rows at a time.
+// drainShard flushes one shard, up to drainRows rows at a time.
 func (t *Table) drainShard(s *shard, urgentOnly bool, emit func(*Limit, uint64, Row)) (since int64, any bool) {
-	var buf [rows]row
+	var buf [drainRows]row
 	since = math.MaxInt64
 	if !urgentOnly {
-		any = s.drainLeft(emit)
+		any = s.drainSpilled(emit)
 	}
 	for from, groups := 0, -1; from >= 0; {
 		s.mu.Lock()
-		if groups != len(s.groups) { // it grew meanwhile, and its entries have moved
+		if groups != len(s.groups) { // a resize moved the entries: start again
 			from, groups = 0, len(s.groups)
 		}
 		if s.urgentCount > 0 {
@@ -141,29 +139,29 @@ func (t *Table) drainShard(s *shard, urgentOnly bool, emit func(*Limit, uint64, 
 		n, from = t.fetchLocked(s, buf[:], from, urgentOnly)
 		s.mu.Unlock()
 		for i := range buf[:n] {
-			buf[i].tell(emit)
+			buf[i].emitTo(emit)
 		}
 		any = any || n > 0
 	}
 	return since, any
 }
 
-// drainLeft takes out the amounts that were left beside the entries.
-func (s *shard) drainLeft(emit func(*Limit, uint64, Row)) bool {
+// drainSpilled flushes the spilled deltas and reports whether there were any.
+func (s *shard) drainSpilled(emit func(*Limit, uint64, Row)) bool {
 	s.mu.Lock()
 	var left []row
-	if s.aside != nil {
-		left, s.aside.left = s.aside.left, nil
+	if s.side != nil {
+		left, s.side.spilled = s.side.spilled, nil
 	}
 	s.mu.Unlock()
 	for i := range left {
-		left[i].tell(emit)
+		left[i].emitTo(emit)
 	}
 	return len(left) > 0
 }
 
-// fetchLocked moves unsent amounts to buf, from group from on. It returns how many and
-// the group to go on from, -1 at the end.
+// fetchLocked moves unsent deltas into buf, starting at group from. It returns their
+// number and the group to resume at, or -1 when done.
 func (t *Table) fetchLocked(s *shard, buf []row, from int, urgentOnly bool) (n, next int) {
 	limits := *t.limits.Load()
 	for at := from; at < len(s.groups); at++ {
@@ -191,10 +189,10 @@ func (t *Table) fetchLocked(s *shard, buf []row, from int, urgentOnly bool) (n, 
 					n++
 				}
 			}
-			e.told()
+			e.clearUnsent()
 		}
 	}
-	// What was marked behind our back has the next drain come again.
+	// Entries marked behind the cursor while the shard was unlocked go in the next flush.
 	if s.dirtyCount > 0 {
 		t.dirty.set(s.index)
 	}

@@ -8,83 +8,84 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// entry is the state of one key: 64 bytes, one cache line, without pointers. Its body is
-// read as one of four structs of the same size; which one, the flags say.
+// entry is the state of one key: 64 bytes, one cache line, no pointers. Its body is a
+// union of four structs of equal size, selected by the flags.
 type entry struct {
 	hash uint64
 	bucketBody
-	form
+	header
 }
 
-// form says whose an entry is and how it is to be read.
-type form struct {
-	limit uint32 // index of the limit, from 1; (limit, hash) is the entry's identity
-	gen   uint16 // generation of the definition by which the body is to be read
+// header identifies an entry's limit and the format of its body.
+type header struct {
+	limit uint32 // 1-based index of the limit; (limit, hash) identifies the entry
+	gen   uint16 // generation of the definition that the body was written under
 	flags flags
 }
 
 type flags uint16
 
 const (
-	// unknown: the limit had no definition when this was written.
+	// unknown: the body is an unknownBody.
 	unknown flags = 1 << iota
 	// windowed and logged: the body is a windowBody or a logBody.
 	windowed
 	logged
-	// overflow: decides for keys that found no room; not counted, never a victim.
+	// overflow: the entry is shared by keys that did not fit in the table. It is never
+	// evicted and does not count towards MaxKeys.
 	overflow
-	// pinned: TakeAll is at work on it.
+	// pinned: TakeAll is using the entry, so it must not be removed.
 	pinned
-	// banned: the shard has a ban of the key. It may be over.
+	// banned: the shard has a ban for the key, possibly expired.
 	banned
 
-	// shape says what the body is; none of it: a bucketBody.
-	shape = unknown | windowed | logged
+	// bodyMask selects the body type. If no bit is set, it is a bucketBody.
+	bodyMask = unknown | windowed | logged
 )
 
-// bucketBody is the body of a token bucket's entry.
+// bucketBody is the entry body for a token bucket.
 type bucketBody struct {
 	state  bucket.State
-	unsent bucket.Run // what no drain has fetched yet; N = 0: nothing
+	unsent bucket.Run // not yet flushed; empty if N = 0
 	_      [2]uint64
 }
 
-// windowBody is the body of an entry of a fixed or sliding window.
+// windowBody is the entry body for a fixed or sliding window.
 type windowBody struct {
 	state  window.State
-	unsent [2]int64 // events of state's newest window and of the one before that no drain has fetched
+	unsent [2]int64 // events not yet flushed, for state's newest window and the one before
 }
 
-// logBody is the body of an entry of a sliding log; the log itself is in the shard's slab.
+// logBody is the entry body for a sliding log. The log itself is in the shard's slab.
 type logBody struct {
-	slab   uint32 // its handle; 0: none, and empty
+	slab   uint32 // handle of the log; 0 if none is allocated
 	_      uint32
-	unsent int64 // events that no drain has fetched yet
-	first  int64 // when the first of them were taken
-	last   int64 // when the last of them were
+	unsent int64 // events not yet flushed
+	first  int64 // time of the earliest unsent event
+	last   int64 // time of the latest unsent event
 	_      [2]uint64
 }
 
-// unknownBody is the body of an entry of a limit without a definition: what peers told of
-// it, in the newest window they named and in the one before, or without windows.
+// unknownBody is the entry body for an Unknown limit. It accumulates remote deltas for the
+// two newest windows, or as a single total if the deltas have no windows.
 type unknownBody struct {
-	start  int64 // of the newest window; without windows, the latest start
-	per    int64 // its length; 0: without windows
-	n      int64 // events in it
-	before int64 // start of the window before
-	old    int64 // events in that
-	_      uint64
+	start     int64 // start of the newest window; without windows, the latest Row.Start
+	per       int64 // length of the newest window; 0 without windows
+	n         int64 // events in the newest window
+	prevStart int64 // start of the previous window
+	prevN     int64 // events in the previous window
+	_         uint64
 }
 
 func (e *entry) window() *windowBody   { return (*windowBody)(unsafe.Pointer(&e.bucketBody)) }
 func (e *entry) log() *logBody         { return (*logBody)(unsafe.Pointer(&e.bucketBody)) }
 func (e *entry) unknown() *unknownBody { return (*unknownBody)(unsafe.Pointer(&e.bucketBody)) }
 
-// full is the state of an absent key's bucket, whatever the time.
+// full is the state of an absent key's bucket. It is full at any time.
 var full = bucket.State{At: math.MinInt64}
 
-// shapeOf is how the body of a limit's entry is read.
-func shapeOf(k Kind) flags {
+// bodyFlags returns the flags that select the body type for k.
+func bodyFlags(k Kind) flags {
 	switch k {
 	case Bucket:
 		return 0
@@ -96,10 +97,10 @@ func shapeOf(k Kind) flags {
 	return unknown
 }
 
-// blank makes the body that of an absent key of v, the definition in force.
-func (e *entry) blank(v *version) {
+// reset sets the body to the state of an absent key under v.
+func (e *entry) reset(v *version) {
 	e.bucketBody = bucketBody{}
-	e.flags = e.flags&^shape | shapeOf(v.Kind)
+	e.flags = e.flags&^bodyMask | bodyFlags(v.Kind)
 	e.gen = v.gen
 	switch v.Kind {
 	case Bucket:
@@ -109,9 +110,9 @@ func (e *entry) blank(v *version) {
 	}
 }
 
-// pending is how many events of the entry are unsent; refunds count as well.
+// pending returns the size of the entry's unsent delta, in events, including refunds.
 func (e *entry) pending() int64 {
-	switch e.flags & shape {
+	switch e.flags & bodyMask {
 	case 0:
 		return e.unsent.N
 	case windowed:
@@ -126,9 +127,9 @@ func (e *entry) pending() int64 {
 	return 0
 }
 
-// rows is what is unsent of an entry, written for v, as it is told.
+// rows returns the unsent deltas of an entry that was written under v.
 func (e *entry) rows(v *version) (rows [2]Row) {
-	switch e.flags & shape {
+	switch e.flags & bodyMask {
 	case 0:
 		rows[0] = Row{N: e.unsent.N, Start: v.Bucket.Start(e.unsent)}
 	case windowed:
@@ -145,9 +146,9 @@ func (e *entry) rows(v *version) (rows [2]Row) {
 	return rows
 }
 
-// told forgets what is unsent.
-func (e *entry) told() {
-	switch e.flags & shape {
+// clearUnsent empties the unsent delta.
+func (e *entry) clearUnsent() {
+	switch e.flags & bodyMask {
 	case 0:
 		e.unsent = bucket.Run{}
 	case windowed:

@@ -9,25 +9,26 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// sample is how many entries are compared for the least loss, in groups.
-const sample = 8
+// evictionSample is the minimum number of candidates that an eviction compares. Groups are
+// always scanned whole.
+const evictionSample = 8
 
-// insertLocked makes an entry for a key that has none and returns its slot, or -1 if
-// there is no room. An overflow entry always has room.
+// insertLocked creates an entry for an absent key and returns its slot, or -1 if the table
+// is full and nothing can be evicted. Inserting an overflow entry always succeeds.
 func (t *Table) insertLocked(s *shard, l *Limit, v *version, hash uint64, now int64) int {
-	e := entry{hash: hash, form: form{limit: l.index}}
-	e.blank(v)
-	if s.aside != nil {
-		if _, known := s.aside.bans[banID{hash, l.index}]; known {
+	e := entry{hash: hash, header: header{limit: l.index}}
+	e.reset(v)
+	if s.side != nil {
+		if _, known := s.side.bans[banID{hash, l.index}]; known {
 			e.flags |= banned
 		}
 	}
 	if hash == l.overflow {
 		e.flags |= overflow
-	} else if !t.admitLocked(s, now) {
+	} else if !t.reserveLocked(s, now) {
 		return -1
 	}
-	if s.room() == 0 {
+	if s.available() == 0 {
 		t.growLocked(s, now)
 	}
 	i := s.place(hash)
@@ -35,8 +36,9 @@ func (t *Table) insertLocked(s *shard, l *Limit, v *version, hash uint64, now in
 	return i
 }
 
-// admitLocked counts one more entry, if need be by giving up another of the shard.
-func (t *Table) admitLocked(s *shard, now int64) bool {
+// reserveLocked reserves capacity for one entry, evicting from the shard if necessary. It
+// reports whether it succeeded.
+func (t *Table) reserveLocked(s *shard, now int64) bool {
 	if int(s.used) < t.maxShard && t.keys.Load() < t.maxKeys {
 		if t.keys.Add(1) <= t.maxKeys {
 			return true
@@ -47,25 +49,24 @@ func (t *Table) admitLocked(s *shard, now int64) bool {
 	if i < 0 {
 		return false
 	}
-	if !t.restsAt(s, &s.entries[i], now) {
+	if !t.idleAt(s, &s.entries[i], now) {
 		t.evicted.Add(1)
 	}
 	s.drop(i)
 	return true
 }
 
-// growLocked makes room: by dropping what is at rest, if that is enough of it, else by
-// moving to a larger size.
+// growLocked frees slots by removing idle entries, and resizes the shard to fit the rest.
 func (t *Table) growLocked(s *shard, now int64) {
 	t.cleanLocked(s, now)
 	used := int(s.used)
-	if n := sizeFor(used + used/16 + 1); n*groupLoad != int(s.most) {
+	if n := sizeFor(used + used/16 + 1); n*groupLoad != int(s.capacity) {
 		s.resize(n)
 	}
 }
 
-// victimLocked chooses the entry to give up for a fresh key, -1 if none may go. The
-// search goes round the shard like the hand of a clock.
+// victimLocked returns the slot to evict, or -1 if no entry is evictable. As in the CLOCK
+// algorithm, each scan resumes where the previous one stopped.
 func (t *Table) victimLocked(s *shard, now int64) int {
 	if s.used == 0 {
 		return -1
@@ -82,31 +83,31 @@ func (t *Table) victimLocked(s *shard, now int64) int {
 			if e.flags&overflow != 0 {
 				continue
 			}
-			if t.restsAt(s, e, now) {
+			if t.idleAt(s, e, now) {
 				return i
 			}
 			seen++
-			if e.flags&pinned != 0 || e.flags&shape == 0 && e.state.At-now >= least {
+			if e.flags&pinned != 0 || e.flags&bodyMask == 0 && e.state.At-now >= least {
 				continue
 			}
-			if carries, limited := t.carries(s, i, now); carries < least && !limited {
-				best, least = i, carries
+			if cost, limited := t.evictionCost(s, i, now); cost < least && !limited {
+				best, least = i, cost
 			}
 		}
-		if best >= 0 && seen >= sample {
+		if best >= 0 && seen >= evictionSample {
 			break
 		}
 	}
 	return best
 }
 
-// carries is how much would be forgotten with the entry in slot i, as the time in which
-// its limit's rate gives as many events back; and whether its key is at its limit.
-func (t *Table) carries(s *shard, i int, now int64) (span int64, limited bool) {
+// evictionCost returns the usage that evicting slot i would lose, expressed as the time
+// that the limit takes to refill it, and whether the key is at its limit.
+func (t *Table) evictionCost(s *shard, i int, now int64) (span int64, limited bool) {
 	e := &s.entries[i]
 	l := t.limit(e.limit)
 	v := l.current.Load()
-	if !v.Kind.counts() {
+	if !v.Kind.stateful() {
 		return 0, false
 	}
 	t.refreshLocked(s, i, l, v, now)
@@ -115,11 +116,11 @@ func (t *Table) carries(s *shard, i int, now int64) (span int64, limited bool) {
 		return saturate.Sub(e.state.At, now), !ok
 	}
 	used := t.usedLocked(s, e, v, now)
-	return spread(used, v.most, t.length(v, now)), used >= v.most
+	return prorate(used, v.capacity, t.period(v, now)), used >= v.capacity
 }
 
-// length is how long the budget of windows or a log lasts.
-func (t *Table) length(v *version, now int64) int64 {
+// period returns the length of the current window, or the period of a log.
+func (t *Table) period(v *version, now int64) int64 {
 	if v.Kind == Window {
 		f := v.frameAt(t.Wall(now))
 		return f.To - f.From
@@ -127,40 +128,40 @@ func (t *Table) length(v *version, now int64) int64 {
 	return v.Log.ResetAfter(window.Log{{At: now, N: 1}}, now)
 }
 
-// spread is used/most of a length.
-func spread(used, most, length int64) int64 {
-	if used >= most {
+// prorate returns length × used/capacity, clamped to [0, length].
+func prorate(used, capacity, length int64) int64 {
+	if used >= capacity {
 		return length
 	}
 	hi, lo := bits.Mul64(uint64(max(used, 0)), uint64(length))
-	q, _ := bits.Div64(hi, lo, uint64(most)) // used < most
+	q, _ := bits.Div64(hi, lo, uint64(capacity)) // used < capacity
 	return int64(q)
 }
 
-// grace is how long, in nanoseconds, a bucket has been full before its entry is cleaned
-// away. Since when it has been full matters to news from before that moment, so it is
-// as long as news counts as fresh; and longer than any taker sits between its clock and
-// the lock, so that a late one does not find more than there was at its time.
+// grace is how long an entry must be idle before it is removed, in nanoseconds. A late
+// delta needs the time at which the bucket filled up, so the entry is kept for as long as
+// deltas count as fresh. That also covers a take that is delayed between reading the clock
+// and locking, which must not find a fuller bucket than existed at its timestamp.
 const grace = bucket.FreshFor
 
-// restingAt is the time since which what is cleaned away at now has been full.
-func restingAt(now int64) int64 {
+// idleCutoff returns now − grace. Entries that were idle by then can be removed.
+func idleCutoff(now int64) int64 {
 	if at := now - grace; at < now {
 		return at
 	}
 	return math.MinInt64
 }
 
-// Sweep drops the entries at rest of the next so many shards, and gives back slots
-// where many are free. Each shard is locked for some ten microseconds.
+// Sweep visits the given number of shards, round-robin. It removes idle entries and
+// expired bans, and shrinks sparse shards. Each shard is locked for tens of microseconds.
 func (t *Table) Sweep(now int64, shards int) {
 	for range min(shards, len(t.shards)) {
 		s := &t.shards[int(t.swept.Add(1)-1)%len(t.shards)]
 		s.mu.Lock()
 		t.sweepBansLocked(s, now)
-		if s.most > 0 {
+		if s.capacity > 0 {
 			t.cleanLocked(s, now)
-			s.packLogs()
+			s.compactLogs()
 			if n := sizeFor(int(s.used + s.used/8)); n < len(s.groups) {
 				s.resize(n)
 			}
@@ -169,9 +170,9 @@ func (t *Table) Sweep(now int64, shards int) {
 	}
 }
 
-// cleanLocked drops the entries that have been at rest for a while.
+// cleanLocked removes the entries that have been idle for the grace period.
 func (t *Table) cleanLocked(s *shard, now int64) {
-	at := restingAt(now)
+	at := idleCutoff(now)
 	gone := int64(0)
 	for i := range s.groups {
 		g := &s.groups[i]
@@ -179,9 +180,9 @@ func (t *Table) cleanLocked(s *shard, now int64) {
 			slot := i*groupSlots + bits.TrailingZeros8(m)
 			e := &s.entries[slot]
 			if e.flags&unknown != 0 {
-				t.enlighten(s, slot, now)
+				t.resolveIfDefined(s, slot, now)
 			}
-			if !t.restsAt(s, e, at) {
+			if !t.idleAt(s, e, at) {
 				continue
 			}
 			if e.flags&overflow == 0 {
@@ -195,16 +196,15 @@ func (t *Table) cleanLocked(s *shard, now int64) {
 	}
 }
 
-// restsAt reports whether an entry, which must not be dirty, carries no information at
-// now.
-func (t *Table) restsAt(s *shard, e *entry, now int64) bool {
-	if e.flags&(shape|pinned) == 0 {
+// idleAt reports whether an entry, which must not be dirty, is idle at now.
+func (t *Table) idleAt(s *shard, e *entry, now int64) bool {
+	if e.flags&(bodyMask|pinned) == 0 {
 		return e.state.At < now
 	}
-	return t.othersRest(s, e, now)
+	return t.idleAtSlow(s, e, now)
 }
 
-func (t *Table) othersRest(s *shard, e *entry, now int64) bool {
+func (t *Table) idleAtSlow(s *shard, e *entry, now int64) bool {
 	if e.flags&(unknown|pinned) != 0 {
 		return false
 	}
@@ -213,15 +213,15 @@ func (t *Table) othersRest(s *shard, e *entry, now int64) bool {
 	case e.flags&logged != 0:
 		return v.Log.AtRest(s.events(e), now)
 	case v.fixed:
-		return fixedRests(state, v.frameAt(t.Wall(now)))
+		return fixedIdle(state, v.frameAt(t.Wall(now)))
 	default:
 		return v.Window.AtRest(*state, t.Wall(now))
 	}
 }
 
-// fixedRests is [window.Limit.AtRest] of a window that does not slide, by the frame of the
-// moment: so the calendar is asked once, and not for each entry.
-func fixedRests(s *window.State, f window.Frame) bool {
+// fixedIdle is [window.Limit.AtRest] for a fixed window. It takes the current frame, to
+// avoid a calendar lookup for each entry.
+func fixedIdle(s *window.State, f window.Frame) bool {
 	switch {
 	case s.From < f.From:
 		return true
@@ -230,19 +230,19 @@ func fixedRests(s *window.State, f window.Frame) bool {
 	case s.From == f.To:
 		return s.Counts[0] == 0 && s.Counts[1] == 0
 	}
-	return s.Counts == [3]int64{} // the clock went back
+	return s.Counts == [3]int64{} // the clock went backwards
 }
 
-// enlighten turns an entry of a limit that was unknown into what its definition, if there
-// is one by now, makes of it.
-func (t *Table) enlighten(s *shard, i int, now int64) {
+// resolveIfDefined converts an entry of a formerly Unknown limit if the definition has
+// arrived.
+func (t *Table) resolveIfDefined(s *shard, i int, now int64) {
 	e := &s.entries[i]
 	l := t.limit(e.limit)
 	switch v := l.current.Load(); {
 	case v.Kind == Unknown:
-	case v.Kind.counts():
+	case v.Kind.stateful():
 		t.refreshLocked(s, i, l, v, now)
-	default: // entries mean nothing to it
-		e.bucketBody, e.flags = bucketBody{state: full}, e.flags&^shape
+	default: // the limit has no per-key state: make the entry idle
+		e.bucketBody, e.flags = bucketBody{state: full}, e.flags&^bodyMask
 	}
 }

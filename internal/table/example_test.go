@@ -14,7 +14,7 @@ const (
 	minute = int64(time.Minute)
 )
 
-// Example has a node admit two of three takes, and tell its peer.
+// A node allows two of three takes and replicates them to a peer.
 func Example() {
 	def := table.Def{Kind: table.Bucket, Bucket: bucket.New(2, minute, 2), Shared: true}
 	here, there := table.New(table.Config{Record: true}), table.New(table.Config{})
@@ -43,7 +43,7 @@ func ExampleTable_Define() {
 	l, _ := t.Define("api", table.Def{Kind: table.Bucket, Bucket: bucket.New(10, second, 10)})
 	t.Take(l, l.Hash("ann"), 0, 4)
 
-	// A change takes effect with the next take, and what is used stays used.
+	// A new definition applies from the next take, and the key keeps its usage.
 	same, _ := t.Define("api", table.Def{Kind: table.Bucket, Bucket: bucket.New(10, second, 20)})
 	fmt.Println(same == l, t.Peek(l, l.Hash("ann"), 0, 1).Remaining)
 	// Output: true 16
@@ -64,11 +64,10 @@ func ExampleTable_TakeAll() {
 	// false 9 0
 }
 
-// ExampleTable_Refund gives back two of three events, in the window that they were
-// taken in.
+// Two of three events are refunded to the window they were taken in.
 func ExampleTable_Refund() {
 	t := table.New(table.Config{Record: true})
-	t.SetWall(1_700_000_000 * second) // what the cluster's clocks show at 0
+	t.SetWall(1_700_000_000 * second) // cluster time when now is 0
 	l, _ := t.Define("api", table.Def{Kind: table.Window, Window: window.NewFixed(10, minute), Shared: true})
 	mark := t.Mark(l, 0)
 	t.Take(l, l.Hash("ann"), 0, 3)
@@ -90,8 +89,7 @@ func ExampleTable_Ban() {
 	// Output: false 1m0s
 }
 
-// ExampleTable_Borrow takes more than is there, as a reservation does, and says when it
-// would have been.
+// Borrow reserves events ahead of time and returns the wait for them.
 func ExampleTable_Borrow() {
 	t := table.New(table.Config{})
 	l, _ := t.Define("mail", table.Def{Kind: table.Bucket, Bucket: bucket.New(1, second, 1)})
@@ -105,7 +103,7 @@ func ExampleTable_Borrow() {
 	// 2s
 }
 
-// ExampleTable_Dump carries a key over to another table.
+// Dump and Restore copy a key to another table.
 func ExampleTable_Dump() {
 	def := table.Def{Kind: table.Log, Log: window.NewLog(5, minute)}
 	old, fresh := table.New(table.Config{}), table.New(table.Config{})
@@ -123,19 +121,19 @@ func ExampleTable_Sweep() {
 	t.Take(l, l.Hash("ann"), 0, 5)
 	fmt.Println(t.Stats().Keys)
 
-	t.Sweep(minute, 1<<16) // the bucket has long been full again
+	t.Sweep(minute, 1<<16) // the bucket refilled long ago
 	fmt.Println(t.Stats().Keys)
 	// Output:
 	// 1
 	// 0
 }
 
-func ExampleLimit_Counts() {
+func ExampleTable_EachLimit() {
 	t := table.New(table.Config{})
 	l, _ := t.Define("api", table.Def{Kind: table.Bucket, Bucket: bucket.New(1, second, 3)})
 	for range 5 {
 		t.Take(l, l.Hash("ann"), 0, 1)
 	}
-	fmt.Println(l.Counts())
+	t.EachLimit(func(_ *table.Limit, allowed, denied int64) { fmt.Println(allowed, denied) })
 	// Output: 3 2
 }

@@ -8,23 +8,23 @@ import (
 	"unsafe"
 )
 
-// shortKey is the most bytes of a key that the quick hash takes: 8 words, the last of
-// which is short and carries the length.
+// shortKey is the longest key, in bytes, that is hashed with multiply-shift: eight words,
+// less one byte for the length.
 const shortKey = 63
 
-// hashKey is what the keys of one limit are hashed under: multipliers for short ones, a
-// SipHash key for long ones. docs/hash.md says why these functions.
+// hashKey is a limit's secret hash key: multipliers for short keys and a SipHash key for
+// long ones. docs/internals/design.md explains the choice of functions.
 type hashKey struct {
-	add  wide
-	mul  [(shortKey + 1) / 8]wide
+	add  uint128
+	mul  [(shortKey + 1) / 8]uint128
 	long sipKey
 }
 
-// wide is a 128-bit number.
-type wide struct{ hi, lo uint64 }
+// uint128 is an unsigned 128-bit integer.
+type uint128 struct{ hi, lo uint64 }
 
-// derive gives the limit with this id a key of its own, so that hashing a key costs
-// its own bytes only, and the hash that its overflow entry goes by.
+// derive returns a limit's hash key and the hash of its overflow entry. With a hash key
+// per limit, a take does not need to hash the limit's name.
 func derive(seed [16]byte, id uint64) (key hashKey, overflow uint64) {
 	var block [32]byte
 	var blocks uint64
@@ -40,26 +40,26 @@ func derive(seed [16]byte, id uint64) (key hashKey, overflow uint64) {
 		blocks++
 		return word
 	}
-	key.add = wide{next(), next()}
+	key.add = uint128{next(), next()}
 	for i := range key.mul {
-		key.mul[i] = wide{next(), next()}
+		key.mul[i] = uint128{next(), next()}
 	}
 	key.long = newSIPKey(next(), next())
 	return key, next()
 }
 
-// sum hashes a string of any length. A short one by vector multiply-shift, strongly
-// universal (Dietzfelbinger 1996; Thorup, "High speed hashing for integers and
-// strings", 2015): the high half of add + Σ mul·word, modulo 2^128. The last word is
-// what is left of the string below its length.
+// sum hashes a string of any length. Short strings use vector multiply-shift, which is
+// strongly universal (Dietzfelbinger 1996; Thorup, "High speed hashing for integers and
+// strings", 2015): the high half of add + Σ mul·word, modulo 2^128. The last word holds
+// the trailing bytes, with the length in its top byte.
 func (k *hashKey) sum(s string) uint64 {
 	b := unsafe.Slice(unsafe.StringData(s), len(s)) // read only
 	n := len(b)
-	if n >= 8 && n < 16 { // most keys: no loop, no choice
-		hi, lo := k.mul[0].fold(k.add.hi, k.add.lo, binary.LittleEndian.Uint64(b))
+	if n >= 8 && n < 16 { // the common case, unrolled
+		hi, lo := k.mul[0].mulAdd(k.add.hi, k.add.lo, binary.LittleEndian.Uint64(b))
 		rest := binary.LittleEndian.Uint64(b[n-8:]) >> 8 >> (56 - 8*uint(n&7))
-		hi, _ = k.mul[1].fold(hi, lo, uint64(n)<<56|rest)
-		return scatter(hi)
+		hi, _ = k.mul[1].mulAdd(hi, lo, uint64(n)<<56|rest)
+		return finalize(hi)
 	}
 	if n > shortKey {
 		return k.long.sum(s)
@@ -67,30 +67,30 @@ func (k *hashKey) sum(s string) uint64 {
 	last := uint64(n)<<56 | tail(b)
 	hi, lo, i := k.add.hi, k.add.lo, 0
 	for ; len(b) >= 8; b = b[8:] {
-		hi, lo = k.mul[i&7].fold(hi, lo, binary.LittleEndian.Uint64(b))
+		hi, lo = k.mul[i&7].mulAdd(hi, lo, binary.LittleEndian.Uint64(b))
 		i++
 	}
-	hi, _ = k.mul[i&7].fold(hi, lo, last)
-	return scatter(hi)
+	hi, _ = k.mul[i&7].mulAdd(hi, lo, last)
+	return finalize(hi)
 }
 
-// fold is (hi, lo) + m·word, modulo 2^128.
-func (m *wide) fold(hi, lo, word uint64) (uint64, uint64) {
+// mulAdd returns (hi, lo) + m·word, modulo 2^128.
+func (m *uint128) mulAdd(hi, lo, word uint64) (uint64, uint64) {
 	h, l := bits.Mul64(m.lo, word)
 	lo, carry := bits.Add64(lo, l, 0)
 	return hi + h + m.hi*word + carry, lo
 }
 
-// scatter is one to one: it keeps two strings apart as far as they were, and keeps
-// those of a series from standing in a row.
-func scatter(h uint64) uint64 {
+// finalize spreads out the hashes of sequential keys. It is a bijection, so it adds no
+// collisions.
+func finalize(h uint64) uint64 {
 	h ^= h >> 32
 	h *= 0x9e3779b97f4a7c15
 	return h ^ h>>32
 }
 
-// tail is the bytes behind the last whole word of eight, as a little-endian number.
-// It is read in few loads, which may overlap.
+// tail returns the bytes after the last whole 8-byte word as a little-endian integer. It
+// uses overlapping loads instead of a loop.
 func tail(b []byte) uint64 {
 	n := len(b)
 	switch {
@@ -105,9 +105,9 @@ func tail(b []byte) uint64 {
 	return 0
 }
 
-// sipKey is a key of SipHash-1-3 (Aumasson and Bernstein, "SipHash: a fast
-// short-input PRF", 2012, with the round counts of the reduced version that Rust and
-// Python use), kept as the state it starts from.
+// sipKey is a SipHash-1-3 key, stored as the initial state (Aumasson and Bernstein,
+// "SipHash: a fast short-input PRF", 2012, with the reduced rounds that Rust and Python
+// use).
 type sipKey struct{ v0, v1, v2, v3 uint64 }
 
 func newSIPKey(k0, k1 uint64) sipKey {

@@ -76,7 +76,7 @@ func TestLongHashIsSipHash13(t *testing.T) {
 // TestShortHashIsMultiplyShift compares with the definition, in big numbers.
 func TestShortHashIsMultiplyShift(t *testing.T) {
 	key, _ := derive([16]byte{1, 2, 3}, 4)
-	number := func(w wide) *big.Int {
+	number := func(w uint128) *big.Int {
 		n := new(big.Int).SetUint64(w.hi)
 		return n.Lsh(n, 64).Add(n, new(big.Int).SetUint64(w.lo))
 	}
@@ -90,7 +90,7 @@ func TestShortHashIsMultiplyShift(t *testing.T) {
 			sum.Add(sum, word.Mul(word, number(key.mul[i/8])))
 		}
 		sum.Rsh(sum, 64).And(sum, new(big.Int).SetUint64(math.MaxUint64))
-		if got, want := key.sum(msg), scatter(sum.Uint64()); got != want {
+		if got, want := key.sum(msg), finalize(sum.Uint64()); got != want {
 			t.Fatalf("%d bytes: %#x, want %#x", n, got, want)
 		}
 	}
@@ -147,8 +147,8 @@ func TestHashFillsShardsAndGroupsEvenly(t *testing.T) {
 	for i := range uint64(keys) {
 		binary.LittleEndian.PutUint64(buf[5:], i)
 		h := l.Hash(string(buf))
-		shards[tab.place(h)%cells]++
-		homes[home(h, cells)]++
+		shards[tab.shardIndex(h)%cells]++
+		homes[homeGroup(h, cells)]++
 		tags[tagOf(h)%cells]++
 	}
 	for name, counts := range map[string][cells]float64{"shards": shards, "homes": homes, "tags": tags} {

@@ -87,7 +87,7 @@ func (m *plains) peek(k *plain, now, n int64) (r Result) {
 	switch k.def.Kind {
 	case Bucket:
 		_, ok := k.def.Bucket.Take(k.bucket, now, n)
-		r = weighBucket(&k.def.Bucket, k.bucket, now, n, ok)
+		r = peekBucket(&k.def.Bucket, k.bucket, now, n, ok)
 	case Window:
 		f, wall := m.frame(k, now)
 		retry := k.def.Window.RetryAfter(k.window, f, wall, n)

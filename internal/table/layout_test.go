@@ -59,7 +59,7 @@ func TestSlotsAreAlignedToCacheLines(t *testing.T) {
 		if room := size * groupLoad; room < n {
 			t.Fatalf("sizeFor(%d) = %d groups, room for %d", n, size, room)
 		}
-		if size*groupLoad == int(h.most) {
+		if size*groupLoad == int(h.capacity) {
 			continue
 		}
 		h.resize(size)

@@ -4,44 +4,45 @@ import (
 	"sync/atomic"
 
 	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/window"
 )
 
-// Kind says how a limit decides.
+// Kind is a limit's algorithm.
 type Kind uint8
 
 const (
-	// Unknown is a limit of which only peers' amounts are known: they are kept until a
-	// definition arrives. Takes are refused; callers look at Def first.
+	// Unknown is a limit for which deltas have arrived but no definition. The deltas are
+	// kept until it does. Takes are denied, so callers check [Limit.Def] first.
 	Unknown Kind = iota
 	// Bucket is a token bucket.
 	Bucket
-	// Window is a fixed or a sliding window, cut from cluster time: see [Table.SetWall].
+	// Window is a fixed or sliding window, aligned to cluster time; see [Table.SetWall].
 	Window
 	// Log is a sliding log.
 	Log
-	// Unlimited admits everything and keeps no entries.
+	// Unlimited allows everything and keeps no entries.
 	Unlimited
-	// Blocked refuses everything and keeps no entries.
+	// Blocked denies everything and keeps no entries.
 	Blocked
 )
 
-// counts reports whether limits of this kind have keys to decide by.
-func (k Kind) counts() bool { return k == Bucket || k == Window || k == Log }
+// stateful reports whether limits of this kind decide from per-key state.
+func (k Kind) stateful() bool { return k == Bucket || k == Window || k == Log }
 
-// Def is the definition of a limit: comparable, never changed once handed over.
+// Def is the definition of a limit. It is comparable.
 type Def struct {
 	Kind   Kind
-	Bucket bucket.Limit    // of a Bucket
-	Window window.Limit    // of a Window
-	Log    window.LogLimit // of a Log
-	Shared bool            // takes are recorded for peers, if the table records
-	Strict bool            // a store decides: a word to the caller, the table counts alike
-	Queue  bool            // a Bucket seen as a queue: a word to the caller, the table counts alike
+	Bucket bucket.Limit    // if Kind is Bucket
+	Window window.Limit    // if Kind is Window
+	Log    window.LogLimit // if Kind is Log
+	Shared bool            // takes are recorded for replication, if Config.Record is set
+	Strict bool            // a store decides; for the caller only, the table ignores it
+	Queue  bool            // the Bucket acts as a queue; for the caller only, the table ignores it
 }
 
-// Limit is a limit's handle. It stays the same as long as the table lives, whatever
-// becomes of the definition.
+// Limit is a handle to a limit. It stays valid for the life of the table, across
+// redefinitions.
 type Limit struct {
 	current atomic.Pointer[version]
 	key     hashKey
@@ -50,58 +51,58 @@ type Limit struct {
 
 	table    *Table
 	id       uint64
-	overflow uint64                     // hash of the entry that decides for keys without room
+	overflow uint64                     // hash of the overflow entry
 	versions atomic.Pointer[[]*version] // by generation; entries convert lazily
 
-	name string // once defined; guarded by registry.mu
+	name string // set by Define; guarded by registry.mu
 
-	_               [64]byte // what is written below shares no cache line with the above
-	allowed, denied counter
-	refusals        atomic.Pointer[parted] // those decided without a lock
-	beyond          atomic.Int64           // the most that a charge has left a key beyond the limit, until told
+	_               [64]byte // keeps the counters off the read-mostly cache lines above
+	allowed, denied saturate.Counter
+	cachedDenials   atomic.Pointer[stripedCounter] // denials served by the deny cache
+	overshoot       atomic.Int64                   // largest overshoot since the last call to Exceeded
 }
 
 // version is one definition of a limit, past or present.
 type version struct {
-	plain  form // of the entries that Take decides on in few steps; of other kinds: none
-	gen    uint16
-	record bool
+	fastHeader header // of entries eligible for Take's fast path; matches none unless Kind is Bucket
+	gen        uint16
+	record     bool
 	Def
-	most   int64 // the most events that one take can get
-	fixed  bool  // of a Window: nothing counts once it is over
-	frames atomic.Pointer[frames]
+	capacity int64 // the largest take that can be allowed
+	fixed    bool  // a Window that does not slide
+	frames   atomic.Pointer[frames]
 }
 
 func newVersion(d Def, gen int, record bool) *version {
-	v := &version{gen: uint16(gen), record: record, plain: form{flags: shape}, Def: d}
+	v := &version{gen: uint16(gen), record: record, fastHeader: header{flags: bodyMask}, Def: d}
 	switch d.Kind {
 	case Bucket:
-		v.most = v.Bucket.Burst()
+		v.capacity = v.Bucket.Burst()
 	case Window:
-		v.most = v.Window.Events()
+		v.capacity = v.Window.Events()
 		v.fixed = v.Window.AtRest(window.State{From: v.Window.Frame(0).Before, Counts: [3]int64{1}}, 0)
 	case Log:
-		v.most = v.Log.Events()
+		v.capacity = v.Log.Events()
 	}
 	return v
 }
 
-// ID is the number by which peers know the limit.
+// ID returns the number that identifies the limit across the cluster.
 func (l *Limit) ID() uint64 { return l.id }
 
-// Def is the definition in force. It must not be changed.
+// Def returns the active definition. The caller must not modify it.
 func (l *Limit) Def() *Def { return &l.current.Load().Def }
 
-// Defined reports whether Define has named this limit, or peers only.
+// Defined reports whether the limit was defined locally, not only learned from peers.
 func (l *Limit) Defined() bool { return l.defined.Load() }
 
-// Hash is the keyed hash of a key under this limit. Who does not know the seed cannot
-// find two keys with the same hash.
+// Hash returns the keyed hash of key under this limit. Keys with equal hashes share a
+// budget; constructing such a pair requires the seed or observed hashes.
 func (l *Limit) Hash(key string) uint64 { return l.key.sum(key) }
 
 func (l *Limit) at(gen uint16) *version { return (*l.versions.Load())[gen] }
 
-// setLocked makes d the definition in force, with the registry locked.
+// setLocked makes d the active definition. The registry must be locked.
 func (l *Limit) setLocked(d Def) error {
 	var versions []*version
 	if p := l.versions.Load(); p != nil {
@@ -115,9 +116,9 @@ func (l *Limit) setLocked(d Def) error {
 	}
 	v := newVersion(d, len(versions), d.Shared && l.table.record)
 	if d.Kind == Bucket {
-		v.plain = form{limit: l.index, gen: v.gen}
+		v.fastHeader = header{limit: l.index, gen: v.gen}
 	}
-	versions = append(versions, v) // readers of the old slice do not look past its end
+	versions = append(versions, v) // safe: readers of the old slice stop at its length
 	l.versions.Store(&versions)
 	l.current.Store(v)
 	return nil

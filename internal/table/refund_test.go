@@ -98,9 +98,9 @@ func TestRefundByMark(t *testing.T) {
 	}
 }
 
-// TestRefundOfToldAndUntold: a log's refund of takes that were told is news of its own, at
+// TestRefundOfSentAndUnsent: a log's refund of takes that were told is news of its own, at
 // their time, beside the news of others.
-func TestRefundOfToldAndUntold(t *testing.T) {
+func TestRefundOfSentAndUnsent(t *testing.T) {
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", logging(10, 10*second))
 	tab.Take(l, 7, 101*second, 3)
@@ -276,7 +276,7 @@ func TestLogsGoWithTheirEntries(t *testing.T) {
 		tab.Take(l, mix(i), 20*second, 1)
 	}
 	tab.Sweep(21*second, 1)
-	if got := len(tab.shards[0].aside.logs.logs); got != 10 {
+	if got := len(tab.shards[0].side.logs.logs); got != 10 {
 		t.Errorf("%d places for logs, want 10", got)
 	}
 	for i := range 10 {
@@ -291,7 +291,7 @@ func TestLogsGoWithTheirEntries(t *testing.T) {
 		}
 	}
 	check(t, tab)
-	if free := tab.shards[0].aside.logs.free; len(free) != 10 {
+	if free := tab.shards[0].side.logs.free; len(free) != 10 {
 		t.Errorf("%d free places, want 10", len(free))
 	}
 	if window.MaxEvents > dumpEvents {

@@ -9,21 +9,21 @@ import (
 	"sync/atomic"
 )
 
-// maxGeneration is the last generation of a definition that an entry can name.
+// maxGeneration is the largest generation that fits in an entry's header.
 const maxGeneration = 1<<16 - 1
 
 var (
 	// ErrTooManyLimits means that Config.MaxLimits is reached.
-	ErrTooManyLimits = errors.New("too many limits, with those of names no longer in use: use keys rather than limits of their own, raise MaxLimits, or restart to forget old names")
+	ErrTooManyLimits = errors.New("too many limits (unused names count too): use one limit with many keys, raise MaxLimits, or restart to drop unused names")
 	// ErrTooManyChanges means that a limit's definition has changed 65,535 times.
-	ErrTooManyChanges = errors.New("definition changed too often: restart the node, or give the limit another name")
-	// ErrNameTaken means that a name has the same ID as another one's.
-	ErrNameTaken = errors.New("name collides with another limit's: give it another name")
+	ErrTooManyChanges = errors.New("redefined too many times: restart the node or rename the limit")
+	// ErrNameTaken means that two limit names have the same ID.
+	ErrNameTaken = errors.New("name has the same hash as another limit: rename the limit")
 
-	errNoKind = errors.New("definition without a kind")
+	errNoKind = errors.New("definition has no kind")
 )
 
-// registry is the limits of a table. They are never removed.
+// registry holds a table's limits. Limits are never removed.
 type registry struct {
 	maxLimits int
 	seed      [16]byte
@@ -39,16 +39,16 @@ func (r *registry) init(maxLimits int, seed [16]byte) {
 	r.limits.Store(new([]*Limit))
 }
 
-// ID is the number that stands for a limit's name among nodes: 64 bits of its
-// SHA-256, never 0. It does not depend on the seed.
+// ID returns the cluster-wide identifier of a limit name: 64 bits of its SHA-256, never 0.
+// It does not depend on the seed.
 func ID(name string) uint64 {
 	sum := sha256.Sum256([]byte(name))
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }
 
-// Define gives the limit of this name its definition, which takes effect with the next
-// take: what is used of a key stays used. It returns the limit's handle, always the
-// same for a name. A definition equal to the last one changes nothing.
+// Define creates or redefines the named limit and returns its handle, which is always the
+// same for a name. The definition applies from the next take, and keys keep their usage.
+// Repeating the active definition has no effect.
 func (t *Table) Define(name string, d Def) (*Limit, error) {
 	if d.Kind == Unknown {
 		return nil, fmt.Errorf("limit %q: %w", name, errNoKind)
@@ -70,36 +70,37 @@ func (t *Table) Define(name string, d Def) (*Limit, error) {
 	return l, nil
 }
 
-// Learn takes over a definition from a peer, for a limit that has not been defined
-// here: Define's word goes first, before and after. A Def of kind Unknown makes room
-// for amounts of a limit that nobody has explained yet, and never replaces another.
+// Learn adopts a peer's definition, unless the limit is defined locally: [Table.Define]
+// always takes precedence. A Def of kind Unknown registers the limit so that its deltas
+// can be kept, and never replaces a definition.
 func (t *Table) Learn(id uint64, d Def) (*Limit, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	l, err := t.addLocked(id, d)
 	if err != nil {
-		return nil, fmt.Errorf("limit %#x of a peer: %w", id, err)
+		return nil, fmt.Errorf("limit %#x from a peer: %w", id, err)
 	}
 	if l.defined.Load() || d.Kind == Unknown {
 		return l, nil
 	}
 	if err := l.setLocked(d); err != nil {
-		return nil, fmt.Errorf("limit %#x of a peer: %w", id, err)
+		return nil, fmt.Errorf("limit %#x from a peer: %w", id, err)
 	}
 	return l, nil
 }
 
-// Lookup returns the limit with this ID, nil if there is none.
+// Lookup returns the limit with the given ID, or nil.
 func (t *Table) Lookup(id uint64) *Limit {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.byID[id]
 }
 
-// Room is for how many more limits there is room.
+// Room returns the number of limits that can still be added.
 func (t *Table) Room() int { return t.maxLimits - len(*t.limits.Load()) }
 
-// addLocked returns the limit with this ID and makes it, as d, if need be.
+// addLocked returns the limit with the given ID, creating it with definition d if
+// necessary.
 func (t *Table) addLocked(id uint64, d Def) (*Limit, error) {
 	if l := t.byID[id]; l != nil {
 		return l, nil
@@ -113,7 +114,7 @@ func (t *Table) addLocked(id uint64, d Def) (*Limit, error) {
 	if err := l.setLocked(d); err != nil {
 		return nil, err
 	}
-	limits = append(limits, l) // readers of the old slice do not look past its end
+	limits = append(limits, l) // safe: readers of the old slice stop at its length
 	t.limits.Store(&limits)
 	t.byID[id] = l
 	return l, nil

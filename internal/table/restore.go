@@ -9,12 +9,13 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// Restore makes a key's state what was saved of it, or, where there is one already, no less
-// used than that: of a bucket the later At counts, of windows the greater count of each, of
-// logs the one with more in force at now. It is never recorded as unsent. Saved is as Dump gave it, with its times
-// made this table's; whatever it holds, no call panics. Limits that do not count, and
-// keys that have been at rest for longer than older news may take, are passed over. Where there is no room, the limit's overflow
-// entry is restored.
+// Restore loads a saved key without recording it for replication. If the key has an entry,
+// the higher usage wins: the later At of a bucket, the larger count of each window, or the
+// log with more unexpired events.
+//
+// The times in saved must be on this table's clocks. No value of saved causes a panic.
+// Restore skips limits without per-key state and keys that have been idle for the grace
+// period. If the key cannot be inserted, it restores into the overflow entry.
 func (t *Table) Restore(l *Limit, now int64, saved *Saved) {
 	t.restore(l, saved.Hash, now, saved)
 }
@@ -23,11 +24,11 @@ func (t *Table) restore(l *Limit, hash uint64, now int64, saved *Saved) {
 	s := t.shard(hash)
 	s.mu.Lock()
 	v := l.current.Load()
-	if !v.Kind.counts() || t.idle(v, restingAt(now), saved) {
+	if !v.Kind.stateful() || t.savedIdle(v, idleCutoff(now), saved) {
 		s.mu.Unlock()
 		return
 	}
-	i := t.readyLocked(s, l, v, hash, now)
+	i := t.lookupLocked(s, l, v, hash, now)
 	fresh := i < 0
 	if fresh {
 		if i = t.insertLocked(s, l, v, hash, now); i < 0 {
@@ -40,21 +41,21 @@ func (t *Table) restore(l *Limit, hash uint64, now int64, saved *Saved) {
 	e := &s.entries[i]
 	switch v.Kind {
 	case Bucket:
-		e.state = v.Bucket.Later(e.state, bucketOf(&v.Bucket, saved))
+		e.state = v.Bucket.Later(e.state, bucketSaved(&v.Bucket, saved))
 	case Window:
 		t.restoreWindow(e.window(), v, now, saved, fresh)
 	default:
 		t.restoreLog(s, e, v, now, saved)
 	}
-	poke := t.touchedLocked(s, i, t.remainingLocked(s, e, v, now), now)
+	poke := t.markChangedLocked(s, i, t.remainingLocked(s, e, v, now), now)
 	s.mu.Unlock()
 	if poke {
 		t.poke()
 	}
 }
 
-// idle reports whether a saved key is at rest.
-func (t *Table) idle(v *version, now int64, saved *Saved) bool {
+// savedIdle reports whether a saved key is idle at now.
+func (t *Table) savedIdle(v *version, now int64, saved *Saved) bool {
 	switch v.Kind {
 	case Bucket:
 		return saved.At < now
@@ -64,13 +65,13 @@ func (t *Table) idle(v *version, now int64, saved *Saved) bool {
 	return v.Log.Used(logSaved(saved), now) == 0
 }
 
-// bucketOf is a saved bucket of a limit. Its Rem is from a peer or a file: the limit has its say
-// on it, or more would remain than the burst.
-func bucketOf(b *bucket.Limit, saved *Saved) bucket.State {
+// bucketSaved returns the state of a saved bucket. It normalizes Rem, which comes from a
+// peer or a file and could otherwise leave more than the burst remaining.
+func bucketSaved(b *bucket.Limit, saved *Saved) bucket.State {
 	return b.Later(full, bucket.State{At: saved.At, Rem: saved.Rem})
 }
 
-// windowSaved is a saved window, which begins where the limit begins one.
+// windowSaved returns the state of a saved window, aligned to the limit's boundaries.
 func (t *Table) windowSaved(v *version, saved *Saved) window.State {
 	return window.State{From: v.Window.Frame(saved.At).From, Counts: saved.Counts}
 }
@@ -78,33 +79,34 @@ func (t *Table) windowSaved(v *version, saved *Saved) window.State {
 func (t *Table) restoreWindow(w *windowBody, v *version, now int64, saved *Saved, fresh bool) {
 	f, _ := t.rollLocked(w, v, now)
 	other := t.windowSaved(v, saved)
-	if v.Window.Roll(&other, f); fresh { // more given back than has been heard of is less than nothing
-		w.state = w.meet(other, f)
+	if v.Window.Roll(&other, f); fresh { // keep negative counts: a refund can precede its take
+		w.state = w.align(other, f)
 		return
 	}
-	w.later(other, f)
+	w.mergeMax(other, f)
 }
 
-// later makes counts no less than those of other, which was rolled to the same moment.
-func (w *windowBody) later(other window.State, f window.Frame) {
-	other = w.meet(other, f)
+// mergeMax raises each count to that of other, which must be rolled to the same frame.
+func (w *windowBody) mergeMax(other window.State, f window.Frame) {
+	other = w.align(other, f)
 	for i := range other.Counts {
 		w.state.Counts[i] = max(w.state.Counts[i], other.Counts[i])
 	}
 }
 
-// meet has w, with what is unsent of it, and other stand at the same window: the later one.
-func (w *windowBody) meet(other window.State, f window.Frame) window.State {
-	if from := w.state.From; other.From > from { // the other one is a window ahead
+// align advances w (with its unsent deltas) or other so that both have the same newest
+// window, and returns other.
+func (w *windowBody) align(other window.State, f window.Frame) window.State {
+	if from := w.state.From; other.From > from { // other is one window ahead
 		w.state = window.State{From: other.From, Counts: shift(w.state.Counts)}
-		w.follow(from, f)
+		w.rollUnsent(from, f)
 	} else if other.From < from {
 		other = window.State{From: from, Counts: shift(other.Counts)}
 	}
 	return other
 }
 
-// shift is counts as seen from one window later.
+// shift returns the counts advanced by one window.
 func shift(c [3]int64) [3]int64 { return [3]int64{0, c[0], c[1]} }
 
 func (t *Table) restoreLog(s *shard, e *entry, v *version, now int64, saved *Saved) {
@@ -112,13 +114,13 @@ func (t *Table) restoreLog(s *shard, e *entry, v *version, now int64, saved *Sav
 	for _, ev := range logSaved(saved) {
 		v.Log.Charge(&other, now, ev.At, ev.N)
 	}
-	log := s.ownLog(e)
+	log := s.ensureLog(e)
 	if v.Log.Used(other, now) > v.Log.Used(*log, now) {
 		*log = other
 	}
 }
 
-// logSaved is a saved log, in order and without what no log holds.
+// logSaved returns a saved log, sorted and without non-positive counts.
 func logSaved(saved *Saved) window.Log {
 	log := window.Log(saved.Log)
 	sorted := slices.IsSortedFunc(log, func(a, b window.Event) int { return cmp.Compare(a.At, b.At) })
@@ -130,16 +132,16 @@ func logSaved(saved *Saved) window.Log {
 	return log
 }
 
-// Other is a key as another node has it.
+// Other is another node's state of a key, for [Table.Merge].
 type Other struct {
 	*Saved
-	As    *Def  // the definition by which it is saved
-	More  []Row // what has been spent here that it does not have, but for what is unsent
-	Lack  []Row // what it has that is not counted here, and is to be, whichever is more
-	Exact bool  // all that there is here is in it, in More or unsent
+	As    *Def  // the definition that Saved was written under
+	More  []Row // local usage that Saved lacks, excluding unsent deltas
+	Lack  []Row // usage in Saved that the local state lacks; added to it before comparing
+	Exact bool  // Saved, More and the unsent deltas cover all usage known locally
 }
 
-// Nothing is a key of a limit as a node has it that counts nothing of it.
+// Nothing returns the state of a key on a node that has no usage for it.
 func (t *Table) Nothing(l *Limit, hash uint64, now int64) Other {
 	def := l.Def()
 	o := Other{Saved: &Saved{Hash: hash, At: t.Wall(now)}, As: def}
@@ -152,8 +154,9 @@ func (t *Table) Nothing(l *Limit, hash uint64, now int64) Other {
 	return o
 }
 
-// Merge makes a key's state no less used than another node's with what has been spent
-// here on top; or just that, if it is Exact. Else it is as Restore.
+// Merge adds o.More and the key's unsent deltas to another node's state. If o.Exact is
+// set, the sum replaces the local state. Otherwise the higher usage wins, as in
+// [Table.Restore].
 func (t *Table) Merge(l *Limit, now int64, o Other) { t.merge(l, o.Hash, now, o) }
 
 func (t *Table) merge(l *Limit, hash uint64, now int64, o Other) {
@@ -181,22 +184,22 @@ func (t *Table) merge(l *Limit, hash uint64, now int64, o Other) {
 	}
 }
 
-// mergeable reports whether what was saved means anything to a limit that is v; here, that
-// there is an entry of the key.
-func (t *Table) mergeable(v *version, now int64, o *Other, here bool) bool {
+// mergeable reports whether o can affect a key under v. exists says whether the key has an
+// entry.
+func (t *Table) mergeable(v *version, now int64, o *Other, exists bool) bool {
 	switch {
 	case v.Kind == Unlimited, v.Kind == Blocked:
 		return false
 	case o.As.Kind == Unknown:
 		return true
-	case !o.As.Kind.counts(), v.Kind == Unknown:
+	case !o.As.Kind.stateful(), v.Kind == Unknown:
 		return false
 	}
-	return len(o.More) > 0 || o.Exact && here || !t.idle(v.like(o.As), restingAt(now), o.Saved)
+	return len(o.More) > 0 || o.Exact && exists || !t.savedIdle(v.withDef(o.As), idleCutoff(now), o.Saved)
 }
 
-// like is v if that is as, or a version to read as by.
-func (v *version) like(as *Def) *version {
+// withDef returns v if its definition is as, and otherwise a temporary version for as.
+func (v *version) withDef(as *Def) *version {
 	if v.Def == *as {
 		return v
 	}
@@ -208,8 +211,8 @@ func (t *Table) mergeLocked(s *shard, l *Limit, v *version, i int, now int64, o 
 	t.refreshLocked(s, i, l, v, now)
 	rows := e.rows(v)
 	more := append(slices.Clone(o.More), rows[:]...)
-	for k := range s.leftLocked() {
-		if r := &s.aside.left[k]; r.limit == l && r.hash == e.hash {
+	for k := range s.spilledLocked() {
+		if r := &s.side.spilled[k]; r.limit == l && r.hash == e.hash {
 			more = append(more, r.Row)
 		}
 	}
@@ -218,14 +221,14 @@ func (t *Table) mergeLocked(s *shard, l *Limit, v *version, i int, now int64, o 
 			t.chargeEntry(s, e, v, now, r, bucket.Never)
 		}
 	}
-	saved, first := t.recut(v, now, o.Saved, o.As)
+	saved, first := t.convertSaved(v, now, o.Saved, o.As)
 	more = append(first[:len(first):len(first)], more...)
-	slices.SortFunc(more, func(a, b Row) int { // by time, but what was given back comes off last
+	slices.SortFunc(more, func(a, b Row) int { // by time, but refunds last
 		return cmp.Or(cmp.Compare(min(b.N, 0), min(a.N, 0)), cmp.Compare(a.Start, b.Start))
 	})
 	switch v.Kind {
 	case Bucket:
-		state := bucketOf(&v.Bucket, saved)
+		state := bucketSaved(&v.Bucket, saved)
 		for _, r := range more {
 			if r.N != 0 {
 				state, _ = v.Bucket.Charge(state, now, v.Bucket.RunFrom(r.N, t.startOf(r, now)), bucket.Never)
@@ -243,21 +246,21 @@ func (t *Table) mergeLocked(s *shard, l *Limit, v *version, i int, now int64, o 
 	default:
 		t.mergeLog(s, e, v, now, saved, more, o.Exact)
 	}
-	return t.touchedLocked(s, i, t.remainingLocked(s, e, v, now), now)
+	return t.markChangedLocked(s, i, t.remainingLocked(s, e, v, now), now)
 }
 
-// recut is what was saved under a definition, in the terms of v, the one in force, and
-// amounts that come on top.
-func (t *Table) recut(v *version, now int64, saved *Saved, as *Def) (*Saved, []Row) {
-	old := v.like(as)
+// convertSaved converts a key saved under as to the active definition v. It returns a base
+// state and deltas to apply to it.
+func (t *Table) convertSaved(v *version, now int64, saved *Saved, as *Def) (*Saved, []Row) {
+	old := v.withDef(as)
 	switch {
 	case as.Kind == v.Kind && v.Kind == Bucket:
 		s := *saved
 		if as.Bucket != v.Bucket {
-			b := bucketOf(&as.Bucket, saved)
+			b := bucketSaved(&as.Bucket, saved)
 			if b.At >= now {
 				b = as.Bucket.Convert(b, now, &v.Bucket)
-			} else if b.Rem > 0 { // parts of another nanosecond
+			} else if b.Rem > 0 { // Rem is in the old rate's units: round up
 				b = bucket.State{At: b.At + 1}
 			}
 			s.At, s.Rem = b.At, b.Rem
@@ -277,7 +280,7 @@ func (t *Table) recut(v *version, now int64, saved *Saved, as *Def) (*Saved, []R
 		rows := u.rows()
 		return blank, rows[:]
 	case Bucket:
-		r.N = as.Bucket.Burst() - as.Bucket.Remaining(bucketOf(&as.Bucket, saved), now)
+		r.N = as.Bucket.Burst() - as.Bucket.Remaining(bucketSaved(&as.Bucket, saved), now)
 	case Window:
 		wall := t.Wall(now)
 		r.N = as.Window.Used(t.windowSaved(old, saved), as.Window.Frame(wall), wall)
@@ -297,9 +300,9 @@ func (t *Table) mergeWindow(w *windowBody, v *version, now int64, other window.S
 		}
 	}
 	if exact {
-		w.state = w.meet(other, f)
+		w.state = w.align(other, f)
 	} else {
-		w.later(other, f)
+		w.mergeMax(other, f)
 	}
 }
 
@@ -313,7 +316,7 @@ func (t *Table) mergeLog(s *shard, e *entry, v *version, now int64, saved *Saved
 			v.Log.Charge(&other, now, t.startOf(r, now), r.N)
 		}
 	}
-	log := s.ownLog(e)
+	log := s.ensureLog(e)
 	if exact || v.Log.Used(other, now) > v.Log.Used(*log, now) {
 		*log = other
 	}

@@ -4,80 +4,77 @@ import "math/bits"
 
 const (
 	groupSlots = 8
-	groupLoad  = 7 // entries a group on average before the shard grows
+	groupLoad  = 7 // average entries per group at which the shard grows
 
 	lows  = 0x0101010101010101
 	highs = 0x8080808080808080
 )
 
-// group is what a lookup reads of eight slots before it touches any: two bytes a slot,
-// four groups a cache line.
+// group is the metadata of eight slots. Four groups fit in a cache line.
 type group struct {
-	tags   uint64 // a byte a slot: 0 is empty, else 0x80 and seven bits of the hash
-	dirty  uint8  // a bit a slot: something is unsent
+	tags   uint64 // one byte per slot: 0 if empty, else 0x80 plus seven bits of the hash
+	dirty  uint8  // one bit per slot: the entry may have an unsent delta
 	urgent uint8  // a subset of dirty
-	passed uint32 // entries for which a search begins at an earlier group and goes on past this one
+	passed uint32 // number of entries whose probe sequence continues past this group
 }
 
-// slots is an open-addressing hash table in groups of eight slots. A search begins at
-// the key's home group and goes on to the next while entries have been placed past the
-// group; since that is counted both ways, removal leaves nothing behind.
+// slots is an open-addressing hash table with groups of eight slots. A lookup starts at
+// the key's home group and probes the next for as long as group.passed is non-zero.
+// Removal decrements that count, so there are no tombstones.
 //
-// With many keys the misses of the processor's caches are what a search costs: one for
-// the group and one for the entry. So an entry is put, if it is free, into the one slot
-// of its home group that its hash names, and a search looks there first: both misses
-// are then under way at once.
+// In a large table a lookup costs two cache misses, one for the group and one for the
+// entry. To overlap them, each hash has a home slot within its home group, which insertion
+// prefers and lookup checks first.
 type slots struct {
-	groups  []group
-	entries []entry // eight a group
-	used    int32   // ≤ most
-	most    int32   // groupLoad a group
-	hand    int32   // group at which the search for a victim goes on
-	_       int32
+	groups   []group
+	entries  []entry // groupSlots per group
+	used     int32   // ≤ capacity
+	capacity int32   // groupLoad per group
+	hand     int32   // the group at which the last eviction scan stopped
+	_        int32
 }
 
-// none is the slots of a shard without entries. Nothing is ever written to its slices.
-var none = slots{groups: make([]group, 1), entries: make([]entry, groupSlots)}
+// emptySlots is shared by all empty shards. Its slices are never written.
+var emptySlots = slots{groups: make([]group, 1), entries: make([]entry, groupSlots)}
 
-// room is how many more entries fit without growing.
-func (h *slots) room() int { return int(h.most - h.used) }
+// available returns the number of entries that can be added without growing.
+func (h *slots) available() int { return int(h.capacity - h.used) }
 
-// home is the group at which the search for a hash begins. Of the hash, the high bits
-// choose the shard, the low 32 the home, the next three the seat; bits 40 to 46 are the
-// tag.
-func home(hash uint64, groups int) int { return int(uint64(uint32(hash)) * uint64(groups) >> 32) }
+// homeGroup returns the first group to probe. The high bits of a hash select the shard,
+// the low 32 the home group and the next three the home slot. Bits 40 to 46 are the tag.
+func homeGroup(hash uint64, groups int) int { return int(uint64(uint32(hash)) * uint64(groups) >> 32) }
 
-// seat is the slot of its home group that a hash names.
-func seat(hash uint64) int { return int(hash >> 32 & (groupSlots - 1)) }
+// homeSlot returns the preferred slot within the home group.
+func homeSlot(hash uint64) int { return int(hash >> 32 & (groupSlots - 1)) }
 
 func tagOf(hash uint64) uint64 { return 0x80 | hash>>40&0x7f }
 
-// slotBit is the bit of a slot in its group's dirty and urgent.
+// slotBit returns the bit of slot i in group.dirty and group.urgent.
 func slotBit(i int) uint8 { return 1 << (i % groupSlots) }
 
-// match has the high bit of each byte of tags that equals tag; and perhaps that of a
-// byte above such a one.
+// match sets the high bit of each byte of tags that equals tag. Bytes above a true match
+// can be false positives.
 func match(tags, tag uint64) uint64 {
 	x := tags ^ tag*lows
 	return (x - lows) &^ x & highs
 }
 
-// occupied is a bit a slot.
+// occupied returns a mask with one bit per occupied slot.
 func (g *group) occupied() uint8 {
 	return uint8((g.tags & highs >> 7) * 0x0102040810204080 >> 56)
 }
 
-// find returns the slot of the entry, -1 if there is none.
+// find returns the slot of an entry, or -1.
 func (h *slots) find(hash uint64, limit uint32) int {
-	at := home(hash, len(h.groups))
-	i, tags := at*groupSlots+seat(hash), h.groups[at].tags // fetched while the entry is
+	at := homeGroup(hash, len(h.groups))
+	i, tags := at*groupSlots+homeSlot(hash), h.groups[at].tags // load the tags now, to overlap the misses
 	if e := &h.entries[i]; e.hash == hash && e.limit == limit {
 		return i
 	}
 	return h.search(hash, limit, at, tags)
 }
 
-// search is find from a group with these tags on.
+// search is the slow path of find. It probes from group at, whose tags are given.
 func (h *slots) search(hash uint64, limit uint32, at int, tags uint64) int {
 	tag := tagOf(hash)
 	for range h.groups {
@@ -98,18 +95,18 @@ func (h *slots) search(hash uint64, limit uint32, at int, tags uint64) int {
 	return -1
 }
 
-// place takes a free slot for an entry that is not there. There must be room.
+// place claims a slot for a new entry. The table must not be full.
 func (h *slots) place(hash uint64) int {
 	h.used++
-	at := home(hash, len(h.groups))
-	if h.take(at, seat(hash), hash) {
-		return at*groupSlots + seat(hash)
+	at := homeGroup(hash, len(h.groups))
+	if h.claim(at, homeSlot(hash), hash) {
+		return at*groupSlots + homeSlot(hash)
 	}
 	for {
 		g := &h.groups[at]
 		if free := ^g.tags & highs; free != 0 {
 			slot := bits.TrailingZeros64(free) / 8
-			h.take(at, slot, hash)
+			h.claim(at, slot, hash)
 			return at*groupSlots + slot
 		}
 		g.passed++
@@ -119,8 +116,8 @@ func (h *slots) place(hash uint64) int {
 	}
 }
 
-// take marks a slot of a group as occupied if it is free.
-func (h *slots) take(at, slot int, hash uint64) bool {
+// claim marks a slot as occupied and reports whether it was free.
+func (h *slots) claim(at, slot int, hash uint64) bool {
 	g := &h.groups[at]
 	if g.tags>>(8*slot)&0x80 != 0 {
 		return false
@@ -132,7 +129,7 @@ func (h *slots) take(at, slot int, hash uint64) bool {
 // remove frees a slot whose entry is not dirty.
 func (h *slots) remove(i int) {
 	last := i / groupSlots
-	at := home(h.entries[i].hash, len(h.groups))
+	at := homeGroup(h.entries[i].hash, len(h.groups))
 	for at != last {
 		h.groups[at].passed--
 		if at++; at == len(h.groups) {
@@ -144,15 +141,15 @@ func (h *slots) remove(i int) {
 	h.used--
 }
 
-// resize moves everything to so many groups, which must have room; 0 frees the slots
-// of an empty table.
+// resize rehashes into the given number of groups, which must hold all entries. Zero
+// releases the memory of an empty table.
 func (h *slots) resize(groups int) {
 	old := *h
 	if groups == 0 {
-		*h = none
+		*h = emptySlots
 		return
 	}
-	*h = slots{groups: make([]group, groups), entries: make([]entry, groups*groupSlots), most: int32(groups * groupLoad)}
+	*h = slots{groups: make([]group, groups), entries: make([]entry, groups*groupSlots), capacity: int32(groups * groupLoad)}
 	if old.used == 0 {
 		return
 	}
@@ -160,14 +157,15 @@ func (h *slots) resize(groups int) {
 	h.moveFrom(&old, false)
 }
 
-// moveFrom moves the entries of another table whose seats are free, or all.
-func (h *slots) moveFrom(old *slots, seated bool) {
+// moveFrom moves entries from old. If homeOnly is set, it moves only those whose home slot
+// is free.
+func (h *slots) moveFrom(old *slots, homeOnly bool) {
 	for at := range old.groups {
 		g := &old.groups[at]
 		for m := g.occupied(); m != 0; m &= m - 1 {
 			slot := bits.TrailingZeros8(m)
 			e := &old.entries[at*groupSlots+slot]
-			if seated && h.groups[home(e.hash, len(h.groups))].occupied()>>seat(e.hash)&1 != 0 {
+			if homeOnly && h.groups[homeGroup(e.hash, len(h.groups))].occupied()>>homeSlot(e.hash)&1 != 0 {
 				continue
 			}
 			i := h.place(e.hash)
@@ -180,10 +178,11 @@ func (h *slots) moveFrom(old *slots, seated bool) {
 	}
 }
 
-// sizeFor is the least size that has room for so many entries, in groups. Sizes double up to
-// 64 groups, since growth costs an insertion more than anything but its cache misses. From
-// there on, where most shards of a full table are, steps are of at most a quarter, in whole
-// pages of 8 kB. All are multiples of a cache line, so that an entry never lies across two.
+// sizeFor returns the smallest size, in groups, that holds the given number of entries.
+// Sizes double up to 64 groups, because growth is the largest cost of insertion after
+// cache misses. Most shards of a full table are larger, so further steps are at most 25 %,
+// in whole 8 KiB pages. Every size is a multiple of a cache line, so no entry straddles
+// two.
 func sizeFor(entries int) int {
 	if entries == 0 {
 		return 0

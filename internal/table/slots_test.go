@@ -42,12 +42,12 @@ func TestSlotsAgainstMap(t *testing.T) {
 				h.remove(i)
 				delete(want, k)
 			case i < 0:
-				if h.room() == 0 {
+				if h.available() == 0 {
 					h.resize(sizeFor(int(h.used) + 1 + rnd.IntN(40)))
 				}
 				v := rnd.Int64()
 				i = h.place(k.hash)
-				h.entries[i] = entry{hash: k.hash, form: form{limit: k.limit}, bucketBody: bucketBody{state: bucket.State{At: v}}}
+				h.entries[i] = entry{hash: k.hash, header: header{limit: k.limit}, bucketBody: bucketBody{state: bucket.State{At: v}}}
 				want[k] = v
 			case rnd.IntN(100) == 0:
 				h.resize(sizeFor(int(h.used)))
@@ -74,7 +74,7 @@ func TestMarksMoveWithTheirEntries(t *testing.T) {
 	h.resize(0)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for i := range 200 {
-		if h.room() == 0 {
+		if h.available() == 0 {
 			h.resize(sizeFor(int(h.used) + 1))
 		}
 		hash := rnd.Uint64()

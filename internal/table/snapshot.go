@@ -7,34 +7,36 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// Saved is one key's state, raw, under the definition in force. Times are the table's own:
-// of a bucket and a log the caller's clock, of a window cluster time.
+// Saved is the raw state of one key under the active definition. Buckets and logs use the
+// caller's monotonic clock; windows use cluster time.
 type Saved struct {
 	Hash   uint64
-	At     int64          // of a bucket: when it is full again; of a window: the start of the newest
-	Rem    uint64         // of a bucket: what comes on top of At (bucket.State)
-	Counts [3]int64       // of a window, and those before it (window.State)
-	Log    []window.Event // of a log
+	At     int64          // bucket: when it is full again; window: start of the newest window
+	Rem    uint64         // bucket: the fractional part of At; see bucket.State
+	Counts [3]int64       // window: counts, newest first; see window.State
+	Log    []window.Event // log: its events
 }
 
-// dumpKeys and dumpEvents are after how many keys, or events of logs, a dump lets go of
-// the shard.
+// A snapshot unlocks the shard after copying dumpKeys keys or dumpEvents log records.
 const (
 	dumpKeys   = 128
 	dumpEvents = 4096
 )
 
-// Dump calls emit for every key that is not at rest at now and whose limit counts, without
-// a lock held. Each shard is locked for some ten microseconds at a time; so keys are seen
-// at different moments, each once, or more often if its shard grows meanwhile. What emit
-// gets is valid until it returns. Bans are not in it.
+// Dump calls emit, with no lock held, for every key that is not idle and whose limit has
+// per-key state. It omits bans. Only tests and the simulator use it; nodes use
+// [Table.Cut].
+//
+// Shards are locked for tens of microseconds at a time, so keys are read at different
+// moments, and a key can be emitted again if its shard is resized. s is valid only until
+// emit returns.
 func (t *Table) Dump(now int64, emit func(l *Limit, s *Saved)) {
 	d := dump{t: t, now: now, limits: make([]*Limit, 0, dumpKeys), saved: make([]Saved, dumpKeys)}
 	for i := range t.shards {
 		s := &t.shards[i]
 		for from, groups := 0, -1; from >= 0; {
 			s.mu.Lock()
-			if groups != len(s.groups) { // it grew meanwhile, and its entries have moved
+			if groups != len(s.groups) { // a resize moved the entries: start again
 				from, groups = 0, len(s.groups)
 			}
 			from = d.copyLocked(s, from)
@@ -46,17 +48,17 @@ func (t *Table) Dump(now int64, emit func(l *Limit, s *Saved)) {
 	}
 }
 
-// dump is what one Dump works with.
+// dump is the working state of one call to Dump.
 type dump struct {
 	t      *Table
 	now    int64
 	limits []*Limit
-	saved  []Saved // as many as limits, and then some
+	saved  []Saved // saved[i] belongs to limits[i]; the rest is spare
 	events []window.Event
 }
 
-// copyLocked copies entries from a group on. It returns the group to go on from, -1 at
-// the end.
+// copyLocked copies entries, starting at group from. It returns the group to resume at, or
+// -1 when done.
 func (d *dump) copyLocked(s *shard, from int) int {
 	d.limits, d.events = d.limits[:0], d.events[:0]
 	if s.used == 0 {
@@ -70,11 +72,11 @@ func (d *dump) copyLocked(s *shard, from int) int {
 		g := &s.groups[at]
 		for m := g.occupied(); m != 0; m &= m - 1 {
 			i := at*groupSlots + bits.TrailingZeros8(m)
-			if g.dirty&slotBit(i) == 0 && d.t.restsAt(s, &s.entries[i], d.now) {
+			if g.dirty&slotBit(i) == 0 && d.t.idleAt(s, &s.entries[i], d.now) {
 				continue
 			}
 			l := limits[s.entries[i].limit-1]
-			if v := l.current.Load(); v.Kind.counts() {
+			if v := l.current.Load(); v.Kind.stateful() {
 				d.t.refreshLocked(s, i, l, v, d.now)
 				d.saved[len(d.limits)] = d.save(s, &s.entries[i])
 				d.limits = append(d.limits, l)
@@ -85,7 +87,7 @@ func (d *dump) copyLocked(s *shard, from int) int {
 }
 
 func (d *dump) save(s *shard, e *entry) Saved {
-	switch k := (Saved{Hash: e.hash}); e.flags & shape {
+	switch k := (Saved{Hash: e.hash}); e.flags & bodyMask {
 	case windowed:
 		k.At, k.Counts = e.window().state.From, e.window().state.Counts
 		return k
@@ -100,30 +102,31 @@ func (d *dump) save(s *shard, e *entry) Saved {
 	}
 }
 
-// Cut calls emit for every key whose hash is in [first, last] as Dump does, those of
-// unknown limits too, and told for what was unsent of it, which is taken out of the table
-// at the same moment: what has been drained, the cut included, is all that the saved
-// states have of what was taken here. Neither is called with a lock held.
+// Cut snapshots the keys whose hashes are in [first, last]. It calls emit as [Table.Dump]
+// does, and atomically with reading each key it removes the key's unsent deltas and passes
+// them to flush. A saved state therefore contains exactly the local usage that has been
+// flushed. Both callbacks run with no lock held.
 //
-// What is at rest only for a short while counts still, where older events come on top.
+// Cut includes keys that became idle within the grace period, because late deltas depend
+// on their state.
 //
-// Of an unknown limit, At is when the newest of its amounts started, Rem how long that
-// window is (0: none), and Counts the events in it, in the window before, and where that
-// starts.
-func (t *Table) Cut(now int64, first, last uint64, told func(l *Limit, hash uint64, r Row), emit func(l *Limit, s *Saved)) {
+// It also includes keys of Unknown limits. For these, At is the start of the newest delta,
+// Rem is its window length (0 if it has none), and Counts holds the events in that window,
+// the events in the previous window, and the previous window's start.
+func (t *Table) Cut(now int64, first, last uint64, flush func(l *Limit, hash uint64, r Row), emit func(l *Limit, s *Saved)) {
 	d := dump{t: t, now: now, limits: make([]*Limit, 0, dumpKeys), saved: make([]Saved, dumpKeys)}
-	c := cut{dump: &d, first: first, last: last}
-	for i := t.place(first); i <= t.place(last); i++ {
+	c := snapshot{dump: &d, first: first, last: last}
+	for i := t.shardIndex(first); i <= t.shardIndex(last); i++ {
 		s := &t.shards[i]
 		for from, groups := 0, -1; from >= 0; {
 			s.mu.Lock()
-			if groups != len(s.groups) { // it grew meanwhile, and its entries have moved
+			if groups != len(s.groups) { // a resize moved the entries: start again
 				from, groups = 0, len(s.groups)
 			}
 			from = c.copyLocked(s, from)
 			s.mu.Unlock()
-			for i := range c.told {
-				c.told[i].tell(told)
+			for i := range c.flushed {
+				c.flushed[i].emitTo(flush)
 			}
 			for j, l := range d.limits {
 				emit(l, &d.saved[j])
@@ -132,17 +135,17 @@ func (t *Table) Cut(now int64, first, last uint64, told func(l *Limit, hash uint
 	}
 }
 
-type cut struct {
+type snapshot struct {
 	*dump
 	first, last uint64
-	told        []row
+	flushed     []row
 }
 
-// copyLocked is dump's, for the keys of the cut.
-func (c *cut) copyLocked(s *shard, from int) int {
-	c.limits, c.events, c.told = c.limits[:0], c.events[:0], c.told[:0]
-	if from == 0 { // what was left beside entries that are gone
-		c.leftLocked(s, func(r *row) bool { return r.hash >= c.first && r.hash <= c.last && s.find(r.hash, r.limit.index) < 0 })
+// copyLocked is like dump.copyLocked, for the snapshot's hash range.
+func (c *snapshot) copyLocked(s *shard, from int) int {
+	c.limits, c.events, c.flushed = c.limits[:0], c.events[:0], c.flushed[:0]
+	if from == 0 { // spilled deltas whose entries are gone
+		c.drainSpilledLocked(s, func(r *row) bool { return r.hash >= c.first && r.hash <= c.last && s.find(r.hash, r.limit.index) < 0 })
 	}
 	if s.used == 0 {
 		return -1
@@ -163,17 +166,17 @@ func (c *cut) copyLocked(s *shard, from int) int {
 	return -1
 }
 
-func (c *cut) entryLocked(s *shard, i int, l *Limit) {
+func (c *snapshot) entryLocked(s *shard, i int, l *Limit) {
 	t, e, v := c.t, &s.entries[i], l.current.Load()
-	if v.Kind.counts() {
+	if v.Kind.stateful() {
 		t.refreshLocked(s, i, l, v, c.now)
 	}
-	c.takeLocked(s, i, l)
+	c.drainEntryLocked(s, i, l)
 	switch {
 	case v.Kind == Unknown:
 		u := e.unknown()
-		c.saved[len(c.limits)] = Saved{Hash: e.hash, At: u.start, Rem: uint64(u.per), Counts: [3]int64{u.n, u.old, u.before}}
-	case !v.Kind.counts() || t.restsAt(s, e, restingAt(c.now)):
+		c.saved[len(c.limits)] = Saved{Hash: e.hash, At: u.start, Rem: uint64(u.per), Counts: [3]int64{u.n, u.prevN, u.prevStart}}
+	case !v.Kind.stateful() || t.idleAt(s, e, idleCutoff(c.now)):
 		return
 	default:
 		c.saved[len(c.limits)] = c.save(s, e)
@@ -181,8 +184,8 @@ func (c *cut) entryLocked(s *shard, i int, l *Limit) {
 	c.limits = append(c.limits, l)
 }
 
-// takeLocked takes out what is unsent of the entry in slot i, also what is left beside it.
-func (c *cut) takeLocked(s *shard, i int, l *Limit) {
+// drainEntryLocked flushes the unsent deltas of slot i, including spilled ones.
+func (c *snapshot) drainEntryLocked(s *shard, i int, l *Limit) {
 	e, g, bit := &s.entries[i], &s.groups[i/groupSlots], slotBit(i)
 	if g.dirty&bit != 0 {
 		s.dirtyCount--
@@ -193,34 +196,34 @@ func (c *cut) takeLocked(s *shard, i int, l *Limit) {
 		g.urgent &^= bit
 		for _, r := range e.rows(l.at(e.gen)) {
 			if r.N != 0 {
-				c.told = append(c.told, row{l, e.hash, r})
+				c.flushed = append(c.flushed, row{l, e.hash, r})
 			}
 		}
-		e.told()
+		e.clearUnsent()
 	}
-	c.leftLocked(s, func(r *row) bool { return r.limit == l && r.hash == e.hash })
+	c.drainSpilledLocked(s, func(r *row) bool { return r.limit == l && r.hash == e.hash })
 }
 
-// leftLocked takes out what was left beside entries, of some keys.
-func (c *cut) leftLocked(s *shard, of func(*row) bool) {
-	if s.leftLocked() == 0 {
+// drainSpilledLocked flushes the selected spilled deltas.
+func (c *snapshot) drainSpilledLocked(s *shard, selected func(*row) bool) {
+	if s.spilledLocked() == 0 {
 		return
 	}
-	s.aside.left = slices.DeleteFunc(s.aside.left, func(r row) bool {
-		if !of(&r) {
+	s.side.spilled = slices.DeleteFunc(s.side.spilled, func(r row) bool {
+		if !selected(&r) {
 			return false
 		}
-		c.told = append(c.told, r)
+		c.flushed = append(c.flushed, r)
 		return true
 	})
 }
 
-// Keys calls emit for every key that there is an entry of and whose hash is in [first, last],
-// at rest or not, without a lock held. Keys that come or go meanwhile may be in it or not.
+// Keys calls emit, with no lock held, for every entry whose hash is in [first, last], idle
+// or not. Keys inserted or removed concurrently may or may not be included.
 func (t *Table) Keys(first, last uint64, emit func(l *Limit, hash uint64)) {
 	type key struct{ limit, hash uint64 }
 	var keys []key
-	for i := t.place(first); i <= t.place(last); i++ {
+	for i := t.shardIndex(first); i <= t.shardIndex(last); i++ {
 		s := &t.shards[i]
 		keys = keys[:0]
 		s.mu.Lock()

@@ -133,7 +133,7 @@ func TestMergeAcrossDefinitions(t *testing.T) {
 // What was given back of a log is left beside its entry, which goes if that was all. A cut has it
 // all the same. It had not: a newcomer was given a key without the events, and then told that they
 // were given back.
-func TestCutTellsWhatHasNoEntry(t *testing.T) {
+func TestCutFlushesSpilledDeltas(t *testing.T) {
 	const now = 1000 * second
 	tab := New(Config{Record: true})
 	l := define(t, tab, "a", kinds(50, 1000*second)["log"])

@@ -2,52 +2,51 @@ package table
 
 import "github.com/stint-go/stint/internal/saturate"
 
-// What a key is charged with, or looked at for, where somebody else has decided: the store
-// of a strict limit.
+// This file supports strict limits, for which a store decides and the table tracks usage.
 
-// Spend charges n ≥ 1 events of a key at now that were admitted elsewhere, whether or not
-// the key has them, as this node's own spending: counted as allowed and, if news, unsent. A
-// bucket goes into debt as far as fresh news of a peer would push it, at least; what
-// is cut off is forgiven. The result is what is left then, and OK.
-func (t *Table) Spend(l *Limit, hash uint64, now, n int64, news bool) Result {
+// Spend consumes n ≥ 1 events that were allowed elsewhere, even if they exceed the key's
+// budget. They count as allowed by this node and, if replicate is set, are recorded for
+// replication. A bucket can go as far into debt as one peer's fresh deltas could push it;
+// usage beyond that is counted in Stats.Forgiven. The result is always OK.
+func (t *Table) Spend(l *Limit, hash uint64, now, n int64, replicate bool) Result {
 	s := t.shard(hash)
 	s.mu.Lock()
-	return t.grantLocked(s, l, hash, now, n, news)
+	return t.grantLocked(s, l, hash, now, n, replicate)
 }
 
-// Admit is Spend, but of a banned key it is Take, which the ban refuses.
-func (t *Table) Admit(l *Limit, hash uint64, now, n int64, news bool) Result {
+// Admit is like [Table.Spend], except that it denies a banned key.
+func (t *Table) Admit(l *Limit, hash uint64, now, n int64, replicate bool) Result {
 	s := t.shard(hash)
 	s.mu.Lock()
 	if t.banLeft(s, l, hash, now) > 0 {
-		return t.takeLocked(s, l, hash, now, n, news)
+		return t.takeLocked(s, l, hash, now, n, replicate)
 	}
-	return t.grantLocked(s, l, hash, now, n, news)
+	return t.grantLocked(s, l, hash, now, n, replicate)
 }
 
-// grantLocked is Spend with the shard locked; it unlocks it.
-func (t *Table) grantLocked(s *shard, l *Limit, hash uint64, now, n int64, news bool) Result {
+// grantLocked implements Spend. It unlocks the shard.
+func (t *Table) grantLocked(s *shard, l *Limit, hash uint64, now, n int64, replicate bool) Result {
 	v := l.current.Load()
-	if !v.Kind.counts() {
+	if !v.Kind.stateful() {
 		s.mu.Unlock()
 		l.count(n, true)
-		r := flat(v.Kind)
+		r := constantResult(v.Kind)
 		r.OK, r.RetryAfter = true, 0
 		return r
 	}
-	i := t.readyLocked(s, l, v, hash, now)
+	i := t.lookupLocked(s, l, v, hash, now)
 	if i < 0 {
 		if i = t.insertLocked(s, l, v, hash, now); i < 0 {
 			s.mu.Unlock()
 			t.overflowed.Add(1)
-			return t.Spend(l, l.overflow, now, n, news)
+			return t.Spend(l, l.overflow, now, n, replicate)
 		}
 	}
-	r, poke := t.spendLocked(s, i, v, now, n, news)
+	r, poke := t.consumeLocked(s, i, v, now, n, replicate)
 	if !r.OK {
-		r, poke = t.forceLocked(s, l, i, v, now, n, news && v.record)
+		r, poke = t.forceLocked(s, l, i, v, now, n, replicate && v.record)
 	}
-	s.of(l).admit(n)
+	s.countsFor(l).addAllowed(n)
 	s.mu.Unlock()
 	if poke {
 		t.poke()
@@ -55,44 +54,44 @@ func (t *Table) grantLocked(s *shard, l *Limit, hash uint64, now, n int64, news 
 	return r
 }
 
-// forceLocked charges what does not fit.
-func (t *Table) forceLocked(s *shard, l *Limit, i int, v *version, now, n int64, news bool) (r Result, poke bool) {
+// forceLocked consumes n events that exceed the key's budget.
+func (t *Table) forceLocked(s *shard, l *Limit, i int, v *version, now, n int64, replicate bool) (r Result, poke bool) {
 	e := &s.entries[i]
 	switch v.Kind {
 	case Bucket:
 		state, forgiven := v.Bucket.Charge(e.state, now, v.Bucket.RunFrom(n, now), v.Bucket.Debt(2))
 		e.state = state
-		t.forgiven.add(forgiven)
-		if news {
+		t.forgiven.Add(forgiven)
+		if replicate {
 			e.unsent = v.Bucket.Extend(e.unsent, now, n)
 		}
 	case Window:
 		w := e.window()
 		f, _ := t.rollLocked(w, v, now)
-		at := w.where(f)
+		at := w.currentIndex(f)
 		count := w.state.Counts[at]
 		w.state.Counts[at] = saturate.Add(max(count, 0), n)
-		if news {
+		if replicate {
 			w.add(at, n)
 		}
-		if v.record && count < 0 { // settled as news, whoever tells of the n
+		if v.record && count < 0 { // clearing a negative count is replicated even if the n events are not
 			w.add(at, -count)
 		}
 	default:
-		v.Log.Charge(s.ownLog(e), now, now, n)
-		if news {
+		v.Log.Charge(s.ensureLog(e), now, now, n)
+		if replicate {
 			e.log().add(n, now)
 		}
 	}
-	l.exceeds(t.beyondLocked(s, e, v, now))
-	r = t.weighLocked(s, i, v, now, 0)
+	l.recordOvershoot(t.overshootLocked(s, e, v, now))
+	r = t.peekLocked(s, i, v, now, 0)
 	r.OK, r.RetryAfter = true, 0
-	return r, v.record && t.touchedLocked(s, i, r.Remaining, now)
+	return r, v.record && t.markChangedLocked(s, i, r.Remaining, now)
 }
 
-// TakeBelow is Take, of n ≥ 1 events, while no more than upTo events of a key are in use
-// after it, or the key is banned. Else it decides nothing and changes nothing: ok is
-// false. used is how many were in use before.
+// TakeBelow takes n ≥ 1 events as [Table.Take] does, provided that the key's usage would
+// not exceed upTo or the key is banned. Otherwise it changes nothing and ok is false. used
+// is the usage before the take.
 func (t *Table) TakeBelow(l *Limit, hash uint64, now, n, upTo int64) (r Result, used int64, ok bool) {
 	s := t.shard(hash)
 	s.mu.Lock()
@@ -104,8 +103,8 @@ func (t *Table) TakeBelow(l *Limit, hash uint64, now, n, upTo int64) (r Result, 
 	return t.takeLocked(s, l, hash, now, n, true), used, true
 }
 
-// Used is how many events of a key are in use, as far as is known here, and how long it is
-// still banned, in nanoseconds: 0 if it is not.
+// Used returns a key's usage as known to this node, and the nanoseconds left on its ban,
+// or 0 if it is not banned.
 func (t *Table) Used(l *Limit, hash uint64, now int64) (used, ban int64) {
 	s := t.shard(hash)
 	s.mu.Lock()
@@ -115,10 +114,10 @@ func (t *Table) Used(l *Limit, hash uint64, now int64) (used, ban int64) {
 
 func (t *Table) inUseLocked(s *shard, l *Limit, hash uint64, now int64) (used, ban int64) {
 	v := l.current.Load()
-	if !v.Kind.counts() {
+	if !v.Kind.stateful() {
 		return 0, 0
 	}
-	if i := t.readyLocked(s, l, v, hash, now); i >= 0 {
+	if i := t.lookupLocked(s, l, v, hash, now); i >= 0 {
 		used = t.usedLocked(s, &s.entries[i], v, now)
 	}
 	return used, t.banLeft(s, l, hash, now)

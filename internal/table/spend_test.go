@@ -67,7 +67,7 @@ func TestAdmit(t *testing.T) {
 }
 
 // A hold is told by its record: Spend of one leaves nothing unsent.
-func TestSpendWithoutNews(t *testing.T) {
+func TestSpendWithoutReplication(t *testing.T) {
 	for name, d := range kinds(10, 10*second) {
 		tab := New(Config{Record: true})
 		l := define(t, tab, name, d)

@@ -10,41 +10,40 @@ import (
 )
 
 const (
-	// DefaultMaxKeys is the bound of entries if the configuration names none.
+	// DefaultMaxKeys is the default for Config.MaxKeys.
 	DefaultMaxKeys = 1_000_000
-	// DefaultMaxLimits is the bound of limits if the configuration names none.
+	// DefaultMaxLimits is the default for Config.MaxLimits.
 	DefaultMaxLimits = 10_000
 
-	keysPerShard = 1024 // at most, on average, in a full table of up to maxShards
+	keysPerShard = 1024 // maximum average in a full table, until maxShards is reached
 	maxShards    = 1 << 16
 )
 
 // Config is the configuration of a [Table]. The zero value is usable.
 type Config struct {
-	// MaxKeys is the most entries the table holds at a time; 0 means DefaultMaxKeys.
-	// One overflow entry a limit comes on top.
+	// MaxKeys is the maximum number of entries, not counting one overflow entry per limit.
+	// Zero means DefaultMaxKeys.
 	MaxKeys int
 
-	// MaxLimits is the most limits the table knows, defined and learned; 0 means
+	// MaxLimits is the maximum number of limits, defined or learned. Zero means
 	// DefaultMaxLimits.
 	MaxLimits int
 
-	// Seed is the secret behind the hash of keys, the same on all nodes. Who knows it
-	// can choose two keys that share a budget.
+	// Seed is the secret for hashing keys, and must be the same on all nodes. Anyone who
+	// knows it can construct two keys that share a budget.
 	Seed [16]byte
 
-	// Record says that what is taken from shared limits is kept for peers, to be
-	// fetched by Drain. A node without peers leaves it off.
+	// Record makes the table keep the deltas of shared limits for Drain. A standalone node
+	// leaves it off.
 	Record bool
 
-	// Poke is called when an entry becomes urgent and none has since the last Drain
-	// began. It runs on the taker's goroutine without any lock held and must not
-	// block. It may be nil.
+	// Poke, if not nil, requests a flush. It is called for the first entry that becomes
+	// urgent since the last Drain began. It runs on the caller's goroutine with no lock
+	// held, and must not block.
 	Poke func()
 }
 
-// Table is a bounded map from (limit, hash of key) to the state of the key.
-// Make one with New.
+// Table is a bounded map from (limit, key hash) to the key's state. Create one with [New].
 type Table struct {
 	shards []shard
 	shift  uint // a key's shard is hash >> 1 >> shift
@@ -52,25 +51,25 @@ type Table struct {
 	urgent bitmap
 
 	maxKeys  int64
-	maxShard int // entries in one shard; only hashes that were not drawn evenly reach it
+	maxShard int // maximum entries per shard; only skewed hashes reach it
 	record   bool
 	pokeFunc func()
 
 	wall  atomic.Int64 // cluster time − now
-	twoN  atomic.Int64 // 2 × nodes, for the rule of urgency
-	poked atomic.Bool  // an entry became urgent since the last drain began
+	twoN  atomic.Int64 // 2 × nodes; see isUrgent
+	poked atomic.Bool  // an entry has become urgent since the last Drain began
 	swept atomic.Uint32
 
-	keys       atomic.Int64 // entries, without overflow entries; ≤ maxKeys but for moments
+	keys       atomic.Int64 // entries, excluding overflow entries; may briefly exceed maxKeys
 	evicted    atomic.Int64
 	overflowed atomic.Int64
-	forgiven   counter
+	forgiven   saturate.Counter
 	bans       atomic.Int64
 
 	registry
 }
 
-// New makes an empty table.
+// New returns an empty table.
 func New(cfg Config) *Table {
 	if cfg.MaxKeys <= 0 {
 		cfg.MaxKeys = DefaultMaxKeys
@@ -97,7 +96,8 @@ func New(cfg Config) *Table {
 	return t
 }
 
-// shardsFor is the least power of two of shards that keeps them at keysPerShard.
+// shardsFor returns the smallest power of two that gives at most keysPerShard keys per
+// shard, up to maxShards.
 func shardsFor(maxKeys int) int {
 	n := 1
 	for n < maxShards && n*keysPerShard < maxKeys {
@@ -106,27 +106,27 @@ func shardsFor(maxKeys int) int {
 	return n
 }
 
-// SetNodes tells the table how many nodes, itself included, share its limits. The
-// more there are, the less may stay unsent before it is urgent.
+// SetNodes sets the cluster size, including this node. In a larger cluster, smaller deltas
+// are urgent.
 func (t *Table) SetNodes(n int) { t.twoN.Store(2 * int64(min(max(n, 1), 1<<20))) }
 
-func (t *Table) place(hash uint64) uint64 { return hash >> 1 >> (t.shift & 63) }
+func (t *Table) shardIndex(hash uint64) uint64 { return hash >> 1 >> (t.shift & 63) }
 
-func (t *Table) shard(hash uint64) *shard { return &t.shards[t.place(hash)] }
+func (t *Table) shard(hash uint64) *shard { return &t.shards[t.shardIndex(hash)] }
 
 // Stats are counters and gauges of a table. The counters saturate.
 type Stats struct {
-	Keys    int // entries in use, overflow entries not counted
+	Keys    int // entries, excluding overflow entries
 	MaxKeys int
 	Limits  int // defined and learned
-	Bans    int // of keys, those that are over but not swept yet included
+	Bans    int // including expired bans that have not been swept
 
-	Evicted    int64 // entries dropped for a fresh key although they carried something
-	Overflowed int64 // takes and charges put on a limit's overflow entry
-	Forgiven   int64 // events of charges cut off by the bound on debt
+	Evicted    int64 // entries evicted while they still had usage
+	Overflowed int64 // takes and charges redirected to an overflow entry
+	Forgiven   int64 // charged events discarded by the debt bound
 }
 
-// Stats returns the present figures.
+// Stats returns the current statistics.
 func (t *Table) Stats() Stats {
 	return Stats{
 		Keys:       int(min(t.keys.Load(), t.maxKeys)),
@@ -135,46 +135,46 @@ func (t *Table) Stats() Stats {
 		Bans:       int(t.bans.Load()),
 		Evicted:    t.evicted.Load(),
 		Overflowed: t.overflowed.Load(),
-		Forgiven:   t.forgiven.load(),
+		Forgiven:   t.forgiven.Load(),
 	}
 }
 
-// Nodes is what SetNodes said last.
+// Nodes returns the cluster size set by [Table.SetNodes].
 func (t *Table) Nodes() int { return int(t.twoN.Load() / 2) }
 
-// spins is how often a taker looks again before it queues for a shard's lock. The lock
-// is held for a fraction of what it costs to queue.
+// spins is the number of times that a take retries a shard's lock before it blocks. The
+// lock is held for much less time than blocking costs.
 const spins = 32
 
-// shard is one part of the table: a lock and a small hash table of its own, in three
-// cache lines, of which most takes need two.
+// shard is a small hash table with its own lock. It occupies three cache lines, of which
+// most takes touch two.
 type shard struct {
-	mu latch
+	mu shardMutex
 	slots
-	tally
-	urgentSince int64  // now of the take or charge that made the first urgent entry urgent
-	dirtyCount  int32  // entries with something unsent
-	urgentCount int32  // of these, the urgent
-	aside       *aside // nil until something does not fit an entry
+	shardCounts
+	urgentSince int64     // when the oldest urgent entry became urgent
+	dirtyCount  int32     // dirty entries
+	urgentCount int32     // dirty entries that are urgent
+	side        *sideData // nil until needed
 
-	put   notice
-	index int32 // the shard's number
+	cache denyCache
+	index int32 // in Table.shards
 	_     [12]byte
 }
 
 func (s *shard) init(index int) {
 	s.index = int32(index)
-	s.slots = none
+	s.slots = emptySlots
 }
 
-// wait is mu.Lock for a taker who found the lock taken.
-func (s *shard) wait() {
-	s.queue()
-	s.mu.retract()
+// lockContended is mu.Lock for a caller whose TryLock failed.
+func (s *shard) lockContended() {
+	s.spinLock()
+	s.mu.invalidate()
 }
 
-// queue is wait, but leaves the notice up.
-func (s *shard) queue() {
+// spinLock locks the shard without invalidating the deny cache.
+func (s *shard) spinLock() {
 	for range spins {
 		if s.mu.Mutex.TryLock() {
 			return
@@ -183,46 +183,46 @@ func (s *shard) queue() {
 	s.mu.Mutex.Lock()
 }
 
-// bitmap has a bit a shard: which ones have something to drain. A bit may be set
-// though nothing is there, never the other way round once the shard's lock is free.
+// bitmap has one bit per shard, set if the shard may have deltas to flush. A spurious bit
+// is harmless. A missing bit would lose deltas, so it is set before the shard is unlocked.
 type bitmap []atomic.Uint64
 
 func newBitmap(shards int) bitmap { return make(bitmap, (shards+63)/64) }
 
 func (b bitmap) set(shard int32) { b[shard>>6].Or(1 << (shard & 63)) }
 
-// SetWall sets cluster time, from which windows are cut: the caller's now + offset, in
-// nanoseconds since the Unix epoch. It is 0 in a new table.
+// SetWall sets cluster time, to which windows are aligned, to now + offset nanoseconds
+// since the Unix epoch. The initial offset is 0.
 func (t *Table) SetWall(offset int64) { t.wall.Store(offset) }
 
-// Wall is the cluster time at now.
+// Wall returns the cluster time at now.
 func (t *Table) Wall(now int64) int64 { return saturate.Add(now, t.wall.Load()) }
 
 // monotonic is the inverse of Wall.
 func (t *Table) monotonic(wall int64) int64 { return saturate.Sub(wall, t.wall.Load()) }
 
-// minKept is the length, in nanoseconds, of windows whose frame is worth keeping.
-const minKept = 1_000_000_000
+// minCachedWindow is the shortest window whose frame is cached, in nanoseconds.
+const minCachedWindow = 1_000_000_000
 
-// frames are those of a limit that were looked at last.
+// frames caches a limit's two most recently computed frames.
 type frames struct{ newer, older window.Frame }
 
-// frameAt is the frame of a moment of cluster time: a division, and more for calendars,
-// unless it is one of the last.
+// frameAt returns the frame that contains wall. A cache miss costs a division or a
+// calendar lookup.
 func (v *version) frameAt(wall int64) window.Frame {
 	if k := v.frames.Load(); k != nil && k.newer.Contains(wall) {
 		return k.newer
 	}
-	return v.cut(wall)
+	return v.frameAtSlow(wall)
 }
 
-func (v *version) cut(wall int64) window.Frame {
+func (v *version) frameAtSlow(wall int64) window.Frame {
 	known := v.frames.Load()
 	if known != nil && known.older.Contains(wall) {
 		return known.older
 	}
 	f := v.Window.Frame(wall)
-	if f.To-f.From < minKept {
+	if f.To-f.From < minCachedWindow {
 		return f
 	}
 	k := &frames{newer: f}
@@ -236,13 +236,13 @@ func (v *version) cut(wall int64) window.Frame {
 	return f
 }
 
-// Row is an amount of events, negative for a refund, on its way out or in. That of a
-// window is named by where the window lies: Start in cluster time, and Per, its length.
-// Any other has Per 0, and Start is when the events were spent, on this node's clock: for
-// a bucket the effective start of the run ([bucket.Limit.Start]), for a log its last.
+// Row is a delta of N events; N is negative for a refund. For a window, Start is its start
+// in cluster time and Per its length. Otherwise Per is 0 and Start is on this node's
+// monotonic clock: the effective start of a bucket's run ([bucket.Limit.Start]), or the
+// time of a log's latest event.
 type Row struct{ N, Start, Per int64 }
 
-// Mark is when and where a take at now lands, to refund it by. N is 0.
+// Mark returns the time or window of a take at now, for [Table.Refund]. Its N is 0.
 func (t *Table) Mark(l *Limit, now int64) Row {
 	return t.mark(l.current.Load(), now)
 }
@@ -255,27 +255,27 @@ func (t *Table) mark(v *version, now int64) Row {
 	return Row{Start: f.From, Per: f.To - f.From}
 }
 
-// Bytes is how much memory the table takes, about: shards, slots, logs, bans and what is kept
-// aside. It locks one shard after the other.
+// Bytes estimates the memory used by shards, slots and side data. It locks each shard in
+// turn.
 func (t *Table) Bytes() int64 {
 	bytes := len(t.shards) * int(unsafe.Sizeof(shard{}))
 	for i := range t.shards {
 		s := &t.shards[i]
 		s.mu.Lock()
-		if s.used > 0 || s.most > 0 {
+		if s.used > 0 || s.capacity > 0 {
 			bytes += len(s.entries)*int(unsafe.Sizeof(entry{})) + len(s.groups)*int(unsafe.Sizeof(group{}))
 		}
-		if s.aside != nil {
-			bytes += s.aside.bytes()
+		if s.side != nil {
+			bytes += s.side.bytes()
 		}
 		s.mu.Unlock()
 	}
 	return int64(bytes)
 }
 
-func (a *aside) bytes() int {
+func (a *sideData) bytes() int {
 	const header = int(unsafe.Sizeof(window.Log{}))
-	bytes := int(unsafe.Sizeof(*a)) + len(a.bans)*int(unsafe.Sizeof(banID{})+8) + cap(a.left)*int(unsafe.Sizeof(row{}))
+	bytes := int(unsafe.Sizeof(*a)) + len(a.bans)*int(unsafe.Sizeof(banID{})+8) + cap(a.spilled)*int(unsafe.Sizeof(row{}))
 	for _, log := range a.logs.logs {
 		bytes += header + cap(log)*int(unsafe.Sizeof(window.Event{}))
 	}

@@ -177,7 +177,7 @@ func TestHotPathAllocatesNothing(t *testing.T) {
 	tab := New(Config{Record: true})
 	l, m := define(t, tab, "x", def(1e9, second, 1e6)), define(t, tab, "y", def(1, hour, 1))
 	now := int64(0)
-	asks := make([]Ask, fewAsks)
+	asks := make([]Ask, maxStackTakes)
 	for i := range asks {
 		asks[i] = Ask{l, l.Hash(string(rune('a' + i/2))), 1}
 	}
