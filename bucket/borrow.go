@@ -1,12 +1,11 @@
 package bucket
 
-// Borrow takes n ≥ 1 events at now, even if they are not there yet: ahead of time, on
-// top of all that was borrowed before. It returns the new state and how long to wait, in
-// nanoseconds from now, until the n events could have been taken.
+// Borrow consumes n ≥ 1 events even if they are not available yet, queuing behind earlier
+// borrows. It returns the new state and the nanoseconds from now until the events are
+// available.
 //
-// It reports false, and returns the old state, if n is more than the burst, or the key
-// so far ahead that no debt of a cluster could explain it: beyond that, [Limit.Take]
-// would hold the state for a clock that went back.
+// It returns s and false if n is less than 1 or exceeds the burst, or if the debt would
+// grow so large that [Limit.Take] would mistake it for a clock that went backwards.
 func (l *Limit) Borrow(s State, now, n int64) (_ State, wait int64, ok bool) {
 	used := l.used(s, now)
 	if used.ns > l.most {

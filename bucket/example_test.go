@@ -7,13 +7,13 @@ import (
 	"github.com/stint-go/stint/bucket"
 )
 
-// tenPerSecond is the limit of the examples: 10 per second, 5 at once.
+// tenPerSecond returns a limit of 10 events per second with a burst of 5.
 func tenPerSecond() bucket.Limit { return bucket.New(10, int64(time.Second), 5) }
 
-// ms is a time of the examples.
+// ms converts milliseconds to nanoseconds.
 func ms(n int64) int64 { return n * int64(time.Millisecond) }
 
-// A caller keeps one State a key and stores what Take returns, refused or not.
+// Keep one State per key, and store the state that Take returns even after a denial.
 func Example() {
 	l := tenPerSecond()
 	keys := make(map[string]bucket.State)
@@ -30,7 +30,7 @@ func Example() {
 }
 
 func ExampleNew() {
-	l := bucket.New(1, 3*int64(time.Second), 1) // one in three seconds
+	l := bucket.New(1, 3*int64(time.Second), 1) // one event every three seconds
 	s, ok := l.Take(bucket.State{}, 0, 1)
 	fmt.Println(ok, time.Duration(l.RetryAfter(s, 0, 1)))
 	// Output: true 3s
@@ -46,7 +46,7 @@ func ExampleLimit_Take() {
 	l := tenPerSecond()
 	s, ok := l.Take(bucket.State{}, ms(0), 4)
 	fmt.Println(ok, l.Remaining(s, ms(0)))
-	s, ok = l.Take(s, ms(50), 2) // one and a half are there
+	s, ok = l.Take(s, ms(50), 2) // only 1.5 events are available
 	fmt.Println(ok, l.Remaining(s, ms(50)))
 	s, ok = l.Take(s, ms(100), 2)
 	fmt.Println(ok, l.Remaining(s, ms(100)))
@@ -82,8 +82,8 @@ func ExampleLimit_ResetAfter() {
 	// Output: 200ms 50ms
 }
 
-// Two events are in use when the limit is doubled: they stay in use, and come back
-// twice as fast.
+// Two events have been consumed when the limit doubles. They still count, and refill twice
+// as fast.
 func ExampleLimit_Convert() {
 	old, now := tenPerSecond(), bucket.New(20, int64(time.Second), 10)
 	s, _ := old.Take(bucket.State{}, ms(0), 2)
@@ -92,14 +92,14 @@ func ExampleLimit_Convert() {
 	// Output: 8 100ms
 }
 
-// What one node admits it tells another as one run.
+// A node collects its takes and refunds in one run to send to its peers.
 func ExampleLimit_Extend() {
 	l := tenPerSecond()
 	var r bucket.Run
 	r = l.Extend(r, ms(0), 2)
 	r = l.Extend(r, ms(100), 2)
 	fmt.Println(r.N, time.Duration(r.M))
-	r = l.Extend(r, ms(100), -1) // one is given back
+	r = l.Extend(r, ms(100), -1) // refund one event
 	fmt.Println(r.N, time.Duration(r.M))
 	// Output:
 	// 4 400ms
@@ -115,7 +115,7 @@ func ExampleLimit_Compose() {
 	// Output: 5 1.1s
 }
 
-// Start is what travels beside N; RunFrom makes the run again.
+// The sender transmits N and Start. The receiver rebuilds the run with RunFrom.
 func ExampleLimit_Start() {
 	l := tenPerSecond()
 	r := l.Extend(bucket.Run{}, ms(700), 3)
@@ -131,8 +131,8 @@ func ExampleLimit_RunFrom() {
 	// Output: 3 1s
 }
 
-// Two nodes each admitted four of a burst of five. The second to hear of the other
-// is three events in debt.
+// Two nodes each allow four events from a burst of five. After applying its peer's run, a
+// node is about three events in debt.
 func ExampleLimit_Charge() {
 	l := tenPerSecond()
 	s, _ := l.Take(bucket.State{}, ms(0), 4)
@@ -147,7 +147,7 @@ func ExampleLimit_Debt() {
 	// Output: 0s 11s
 }
 
-// After a partition a key owes one burst at most; the rest is forgiven.
+// After a partition, debt is capped at one burst and the remaining usage is discarded.
 func ExampleLimit_DebtStale() {
 	l := tenPerSecond()
 	s, forgiven := l.Charge(bucket.State{}, ms(0), l.RunFrom(1000, ms(0)), l.DebtStale())

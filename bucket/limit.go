@@ -1,17 +1,20 @@
-// Package bucket is the arithmetic of the token bucket, as GCRA: pure functions
-// over int64 nanoseconds, without clock, lock or allocation.
+// Package bucket implements token bucket arithmetic with the generic cell rate algorithm
+// (GCRA). It reads no clock, takes no lock and does not allocate: the caller stores a
+// [State] for each key and passes in the time. For a complete rate limiter, use
+// [github.com/stint-go/stint].
 //
-// The generic cell rate algorithm (ITU-T I.371, "virtual scheduling") keeps one
-// number a key: the time at which its bucket will be full again, the theoretical
-// arrival time. A take of n events moves it n emission intervals T ahead and is
-// admitted if it then lies no more than burst·T ahead of now. See [State].
+// An event is one token, and a take is a request to consume events. GCRA (ITU-T I.371,
+// "virtual scheduling") stores one value per key, the theoretical arrival time, at which
+// the bucket is full again. With T the time to refill one event, a take of n events
+// advances that value by n·T, and is allowed if the result is at most burst·T after now.
 //
-// What happened at another node is a [Run]: it is applied without asking
-// ([Limit.Charge]), in whatever order the news arrives, and runs compose, so that
-// several can travel as one.
+// A [Run] summarizes usage on another node. [Limit.Charge] applies runs in any order
+// without checking the limit, which can push a bucket below empty. The bucket is then in
+// debt, and denies takes until it has refilled. [Limit.Compose] merges runs so that
+// several can be sent as one.
 //
-// Times are monotonic nanoseconds of one node. All sums saturate: no input of any
-// int64 panics or wraps.
+// Times are nanoseconds on one node's monotonic clock. Arithmetic saturates: no int64
+// input causes a panic or wraps around.
 package bucket
 
 import (
@@ -21,28 +24,27 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// Never is the wait, in nanoseconds, of a take that no wait can help.
+// Never is the wait returned for a take that can never be allowed.
 const Never = math.MaxInt64
 
-// maxSpan bounds the time that a whole burst takes to come back: 2^61 ns, 73 years.
-// Every used span and every admitted take then stay far from overflow.
+// maxSpan bounds the time to refill a whole burst: 2^61 ns, or 73 years. This keeps the
+// arithmetic of allowed takes far from overflow.
 const maxSpan = 1 << 61
 
-// FreshFor is how long news counts as fresh, in nanoseconds: see [Limit.Debt].
+// FreshFor is the age, in nanoseconds, up to which a remote update counts as fresh. See
+// [Limit.Debt] and [Limit.DebtStale].
 const FreshFor = 5_000_000_000
 
-// mostNodes bounds how far ahead of now a state can be by debt rather than by a
-// clock that went back: see [Limit.Take].
+// mostNodes is the cluster size assumed when distinguishing debt from a clock that went
+// backwards; see [Limit.Take].
 const mostNodes = 1024
 
-// Limit is a rate and a burst, prepared for arithmetic. It is immutable and safe
-// for concurrent use; use it by pointer. Make one with [New]: the zero Limit is
-// not usable.
+// Limit is a rate and a burst. It is immutable and safe for concurrent use; pass it by
+// pointer. Create one with [New]; the zero value is not usable.
 //
-// The emission interval T = per/events is kept as a fraction in lowest terms,
-// num/den nanoseconds, and states carry the rest of the division ([State.Rem]), so
-// that the long-run rate is exact for any rate: 1 per 3 s as well as 700,000,000
-// per second.
+// The refill interval T is stored as a fraction of nanoseconds, and each [State] carries
+// the remainder, so the long-run rate is exact for any rate, from 1 per 3 seconds to
+// 700,000,000 per second.
 type Limit struct {
 	num, den uint64 // T = num/den ns
 	one      span   // T
@@ -55,17 +57,17 @@ type Limit struct {
 	size     uint8  // of num, in bits
 }
 
-// State is what a bucket remembers of a key: the time At, in nanoseconds, plus
-// Rem/den of a nanosecond, at which it is full again. A bucket whose At is not
-// after now is full; the zero State is full at any time from 0 on.
+// State is the state of one key: the time at which its bucket is full again. That time is
+// At nanoseconds plus a fraction Rem/den, where den is the denominator of the limit's
+// refill interval in lowest terms. The zero value is a full bucket at any time ≥ 0.
 type State struct {
 	At  int64
 	Rem uint64 // 0 ≤ Rem < den
 }
 
-// New prepares a limit of so many events per so many nanoseconds with a burst.
-// Values below 1 count as 1. A burst that would take longer than 73 years to come
-// back is cut to what comes back in that time, and so is a T longer than that.
+// New returns a limit that refills the given number of events every perNanos nanoseconds
+// and holds at most burst. Arguments below 1 are treated as 1. The refill interval is
+// capped at 73 years, and the burst at the number of events that refill in 73 years.
 func New(events, perNanos, burst int64) Limit {
 	num, den := uint64(max(perNanos, 1)), uint64(max(events, 1))
 	g := gcd(num, den)
@@ -84,12 +86,12 @@ func New(events, perNanos, burst int64) Limit {
 	return l
 }
 
-// Burst is the most events that one take can get.
+// Burst returns the bucket's capacity, which is the largest take it can allow.
 func (l *Limit) Burst() int64 { return l.burst }
 
-// Debt is how far below empty, in nanoseconds of refill, fresh news may push a key in
-// a cluster of so many nodes: what all the others could have spent without knowing.
-// Only a faulty peer exceeds it.
+// Debt returns the debt bound to pass to [Limit.Charge] for a fresh update in a cluster of
+// the given size, in nanoseconds of refill. It covers a full burst plus [FreshFor] of
+// refill for every other node, so only a faulty peer exceeds it.
 func (l *Limit) Debt(nodes int) int64 {
 	each := saturate.Add(l.all.up(), FreshFor)
 	others := uint64(max(nodes-1, 0))
@@ -100,9 +102,10 @@ func (l *Limit) Debt(nodes int) int64 {
 	return int64(lo)
 }
 
-// DebtStale is the same for news older than [FreshFor], as after a partition: one
-// burst, so that no key is locked out for longer than (burst+n)·T.
+// DebtStale returns the debt bound for an update older than [FreshFor], whether it was
+// delayed by a partition or a slow peer. The bound is one burst, so such updates delay a
+// take of n events by at most (burst+n)·T.
 func (l *Limit) DebtStale() int64 { return l.all.ns }
 
-// PerSecond is the rate, in events a second.
+// PerSecond returns the rate in events per second.
 func (l *Limit) PerSecond() float64 { return 1e9 * float64(l.den) / float64(l.num) }

@@ -2,45 +2,44 @@ package bucket
 
 import "github.com/stint-go/stint/internal/saturate"
 
-// Run is a series of takes and refunds at one node, as another node needs to know
-// it: N events, and M, the At that the run alone would have left on a full bucket, in
-// nanoseconds. Applying it is
+// Run summarizes a sequence of takes and refunds on one node, for replication. N is the
+// net number of events. M is the State.At that the sequence would leave on a full bucket.
+// Applying a run computes
 //
 //	At ← max(At + N·T, M)
 //
-// The two terms are the two things a run can do: push a bucket that was in use N
-// intervals on, or start from a full one. Applied in whatever order, takes leave At no
-// earlier than the same takes in order of time would have: never more remaining.
+// The first term covers a bucket that was in use, the second one that was full. Takes
+// applied out of order never leave more events remaining than they would in order.
 //
-// Where refunds outweigh takes N is negative, and M still counts: what was given back
-// to a full bucket is lost, what was taken after it is not.
+// N is negative if refunds exceed takes. M still applies then: a refund to a full bucket
+// is lost, but a take after it counts.
 //
-// Runs are made of times from 0 on. The zero Run is empty; one with N = 0 and another
-// M is not.
+// Times in a run must be ≥ 0. The zero value is the empty run; a run with N = 0 and M ≠ 0
+// is not empty.
 type Run struct {
 	N, M int64
 }
 
-// Extend appends a take of n events at now to a run; n is negative for a refund.
+// Extend returns r followed by a take of n events at now. A negative n is a refund.
 func (l *Limit) Extend(r Run, now, n int64) Run {
 	return Run{saturate.Add(r.N, n), l.shift(max(r.M, now), n)}
 }
 
-// Compose is the run of a and then b. It is exact: applying it equals applying a and
-// then b, whatever the state. M is rounded up where T is not a whole number of
-// nanoseconds, so that At may come out later by less than 1 ns, and never earlier.
+// Compose returns a run equivalent to applying a and then b, for any state. If T is not a
+// whole number of nanoseconds, M is rounded up, so At can be less than 1 ns late but never
+// early.
 func (l *Limit) Compose(a, b Run) Run {
 	return Run{saturate.Add(a.N, b.N), max(l.shift(a.M, b.N), b.M)}
 }
 
-// Start is the run's effective start, M − N·T: the time at which N events at once
-// would have had the same effect. For takes it lies within the time that the run
-// lasted; and it says the same as M whatever the receiver's rate is, so it is what
-// travels.
+// Start returns the run's effective start, M − N·T: the time at which a single take of N
+// events would have had the same effect. For a run without refunds, it lies between the
+// first and the last take. Nodes send it instead of M because it stays meaningful to a
+// receiver with a different rate.
 func (l *Limit) Start(r Run) int64 { return l.shift(r.M, -max(r.N, -Never)) }
 
-// RunFrom is the run of n events that started effectively at start: Start's inverse,
-// with M rounded up by at most 1 ns.
+// RunFrom returns the run of n events with the given effective start. It is the inverse of
+// [Limit.Start], with M rounded up by at most 1 ns.
 func (l *Limit) RunFrom(n, start int64) Run { return Run{n, l.shift(start, n)} }
 
 // shift is at + n·T in whole nanoseconds, rounded up.
@@ -54,10 +53,12 @@ func (l *Limit) move(at span, n int64) span {
 	return l.add(at, l.span(n))
 }
 
-// Charge applies what happened elsewhere, without asking. At is not pushed further
-// than debt nanoseconds beyond an empty bucket at now ([Limit.Debt],
-// [Limit.DebtStale]), nor back from where it was by that; forgiven is the number of
-// whole events, of the N, that were cut off so.
+// Charge applies a run from another node without checking the limit, and returns the new
+// state. A refund never raises the bucket above full.
+//
+// The run can push the bucket at most debt nanoseconds of refill below empty; see
+// [Limit.Debt] and [Limit.DebtStale]. The bound does not reduce existing debt. forgiven is
+// the number of the run's events that the bound discarded, rounded down.
 func (l *Limit) Charge(s State, now int64, r Run, debt int64) (_ State, forgiven int64) {
 	old := span{s.At, s.Rem}
 	at := l.move(old, r.N)

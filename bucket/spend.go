@@ -2,10 +2,12 @@ package bucket
 
 import "math/bits"
 
-// Spend is Take, Extend and Remaining in one step, for the hot path: it asks for n ≥ 0
-// events of s at now and, if it gets them, appends them to r. It returns how many
-// events then remain and how long to wait for these n in nanoseconds: 0 if and only if
-// they were admitted. Refused, s changes only as Take says, and r not at all.
+// Spend combines [Limit.Take], [Limit.Extend] and [Limit.Remaining] for hot paths. It
+// tries to consume n ≥ 0 events from s and, if they are allowed, appends them to r.
+//
+// It returns the remaining events and the nanoseconds to wait, which is 0 if and only if
+// the take was allowed. A denial leaves r unchanged, and changes s only if the clock went
+// backwards.
 func (l *Limit) Spend(s *State, r *Run, now, n int64) (left, retry int64) {
 	if n != 1 || uint64(now) > maxSpan {
 		return l.spend(s, r, now, n)
@@ -19,8 +21,9 @@ func (l *Limit) Spend(s *State, r *Run, now, n int64) (left, retry int64) {
 	return l.spend(s, r, now, n)
 }
 
-// WaitOne is how long to wait for one event, where few steps say so and it is not there.
-// Elsewhere it is 0.
+// WaitOne is an inlinable fast path that returns the nanoseconds until one event is
+// available. It returns 0 if one is available now or the fast path does not apply; use
+// [Limit.Spend] in that case.
 func (l *Limit) WaitOne(s *State, now int64) int64 {
 	used := max(s.At, now) - now
 	if uint64(used) >= l.quick {
@@ -29,10 +32,11 @@ func (l *Limit) WaitOne(s *State, now int64) int64 {
 	return max(used+l.one.ns-l.all.ns, 0)
 }
 
-// SpendOne is Spend of one event where few steps do: whole nanoseconds, and an event that is
-// there. It returns how long it then takes until the bucket is full, of which Left makes
-// how many events remain. Elsewhere it returns -1 and changes nothing. All three are small
-// enough to be inlined.
+// SpendOne is the inlinable fast path of [Limit.Spend] for one event. It returns the
+// nanoseconds until the bucket is full, which [Limit.Left] converts to remaining events.
+//
+// It returns -1 and changes nothing if the event is not available, T is not a whole number
+// of nanoseconds, or now, r.N or r.M is outside [0, 2^61). Use Spend in that case.
 func (l *Limit) SpendOne(s *State, r *Run, now int64) (used int64) {
 	at := max(s.At, now) + l.one.ns
 	if uint64(at-now) >= l.fits || (now|r.N|r.M)>>61 != 0 { // none is negative, no sum overflows
@@ -44,7 +48,7 @@ func (l *Limit) SpendOne(s *State, r *Run, now int64) (used int64) {
 	return at - now
 }
 
-// Left is how many events remain after SpendOne.
+// Left returns the remaining events, given a non-negative result of [Limit.SpendOne].
 func (l *Limit) Left(used int64) int64 { return l.whole(l.all.ns - used) }
 
 // whole is ns / num, rounded down, for 0 ≤ ns < 2^61 and den = 1: how many whole events come
@@ -71,7 +75,7 @@ func (l *Limit) spend(s *State, r *Run, now, n int64) (left, retry int64) {
 	*s = next
 	if !ok {
 		if retry = l.RetryAfter(next, now, n); retry == 0 {
-			retry = Never // the end of time
+			retry = Never // the timestamp would overflow
 		}
 	} else if n > 0 {
 		*r = l.Extend(*r, now, n)

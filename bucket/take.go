@@ -6,13 +6,13 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// Take asks for n events at now. Admitted, it returns the new state; refused, the
-// old one: a refusal costs nothing. A take of more than the burst, or of a negative
-// number, is refused; a take of 0 passes unless the key is in debt.
+// Take tries to consume n events at now. It returns the state to store and whether the
+// take was allowed. A denied take consumes nothing. A take is always denied if n is
+// negative or exceeds the burst. A take of 0 is allowed unless the bucket is in debt.
 //
-// Should the clock have gone back so far that no debt could explain the state, the
-// bucket counts as empty at now, and that is the state returned, refused or not:
-// nothing is minted and nobody waits for the old time to come round again.
+// If s is further ahead of now than any debt could explain, Take assumes that the clock
+// went backwards and resets the bucket to empty at now, even if it denies the take. The
+// key gains no events, and does not have to wait for the clock to catch up.
 func (l *Limit) Take(s State, now, n int64) (State, bool) {
 	used := l.used(s, now)
 	if used.ns > l.most {
@@ -27,7 +27,7 @@ func (l *Limit) Take(s State, now, n int64) (State, bool) {
 		return s, false
 	}
 	at := now + used.ns
-	if at < now { // the end of time
+	if at < now { // the timestamp overflowed
 		return s, false
 	}
 	return State{at, used.rem}, true
@@ -41,7 +41,8 @@ func (l *Limit) used(s State, now int64) span {
 	return span{saturate.Sub(s.At, now), s.Rem}
 }
 
-// Remaining is how many events could be taken at now: 0 … burst.
+// Remaining returns the number of events available at now, from 0 to the burst. It is 0
+// for a bucket in debt.
 func (l *Limit) Remaining(s State, now int64) int64 {
 	used := l.used(s, now)
 	if !l.all.after(used) {
@@ -50,9 +51,9 @@ func (l *Limit) Remaining(s State, now int64) int64 {
 	return l.events(l.sub(l.all, used))
 }
 
-// RetryAfter is how long, in nanoseconds from now, until n events could be taken if
-// nobody else took any: 0 if they could now, at least 1 otherwise, [Never] if n is
-// more than the burst or negative.
+// RetryAfter returns the nanoseconds from now until n events are available, assuming no
+// other takes. The wait includes repaying any debt. It is 0 if the events are available
+// now, and [Never] if n is negative or exceeds the burst.
 func (l *Limit) RetryAfter(s State, now, n int64) int64 {
 	if n > l.burst || n < 0 {
 		return Never
@@ -64,18 +65,18 @@ func (l *Limit) RetryAfter(s State, now, n int64) int64 {
 	return l.sub(want, l.all).up()
 }
 
-// ResetAfter is how long, in nanoseconds from now, until the whole burst is back.
+// ResetAfter returns the nanoseconds from now until the bucket is full.
 func (l *Limit) ResetAfter(s State, now int64) int64 { return l.used(s, now).up() }
 
-// Convert carries a state over to a changed limit: the events in use at now stay in
-// use, parts of one included, and come back at the new rate. A burst now smaller than
-// what is in use leaves the key in debt.
+// Convert returns the equivalent of s under the limit to. The usage at now, including
+// fractions of an event, is preserved and refills at the new rate. If it exceeds the new
+// burst, the bucket is in debt.
 func (l *Limit) Convert(s State, now int64, to *Limit) State {
 	n, rest := l.divide(l.used(s, now))
 	hi, lo := bits.Mul64(rest, to.num)
 	part, left := bits.Div64(hi, lo, l.num) // rest/num of to's T, in 1/den ns: rest < num
 	if left > 0 {
-		part++ // up: to and fro mints nothing
+		part++ // round up, so that converting back and forth gains nothing
 	}
 	back := to.add(to.span(n), span{int64(part / to.den), part % to.den})
 	return State{saturate.Add(now, back.ns), back.rem}

@@ -2,8 +2,8 @@ package bucket
 
 import "github.com/stint-go/stint/internal/saturate"
 
-// Used is how many events are in use at now, one that has come back in part included;
-// more than the burst in debt.
+// Used returns the number of consumed events that have not refilled by now, rounded up. It
+// exceeds the burst if the bucket is in debt.
 func (l *Limit) Used(s State, now int64) int64 {
 	n, rest := l.divide(l.used(s, now))
 	if rest > 0 {
@@ -12,8 +12,8 @@ func (l *Limit) Used(s State, now int64) int64 {
 	return n
 }
 
-// Beyond is how many events more are in use at now than the burst, one in part included:
-// 0 unless the key is in debt.
+// Beyond returns the bucket's debt at now: the number of events by which usage exceeds the
+// burst, rounded up, or 0.
 func (l *Limit) Beyond(s State, now int64) int64 {
 	used := l.used(s, now)
 	if !used.after(l.all) {
@@ -26,8 +26,8 @@ func (l *Limit) Beyond(s State, now int64) int64 {
 	return n
 }
 
-// Later is the later of two states of a key: the one with fewer remaining. A state that
-// is none of this limit's, because its Rem is too great, counts as the next nanosecond.
+// Later returns whichever state has more usage. A state whose Rem is out of range for this
+// limit is first rounded up to the next nanosecond.
 func (l *Limit) Later(a, b State) State {
 	at, other := l.sane(a), l.sane(b)
 	if other.after(at) {

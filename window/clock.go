@@ -19,14 +19,16 @@ const (
 	calm = 5_000_000
 )
 
-// Clock derives cluster time from a node's own two clocks and its peers': cluster time is
-// now + Offset, now being the monotonic clock. It is a pure state machine: the caller
-// reads the clocks. It is not safe for concurrent use. Make one with [NewClock].
+// Clock computes cluster time: the median of all members' wall clocks, or the mean of the
+// middle two. Cluster time is now + [Clock.Offset], where now is the node's monotonic
+// time.
 //
-// Cluster time is the median of the wall clocks of all members, or the mean of the middle
-// two. It is slewed to there, so that no window is cut short by much when a clock is set.
-// It steps only where nodes that counted apart come together, and where a lone node's
-// clock is set.
+// A Clock normally slews (adjusts gradually) towards the median, so that setting a wall
+// clock does not shorten a window by much. While it slews backwards, a wait computed in
+// cluster time can be up to 5 % too short. [Clock.Step] lists the cases in which it jumps.
+//
+// The caller supplies all clock readings. A Clock is not safe for concurrent use. Create
+// one with [NewClock].
 type Clock struct {
 	offset int64 // cluster time − now
 	raw    int64 // wall clock − now, at the last step
@@ -41,20 +43,21 @@ type Clock struct {
 	around []int64 // used again
 }
 
-// NewClock is the clock of a node that knows of no peers. raw is its wall clock, in
-// nanoseconds since the Unix epoch, less now.
+// NewClock returns the clock of a node that has no peers yet. raw is the node's wall
+// clock, in nanoseconds since the Unix epoch, minus its monotonic time.
 func NewClock(raw int64) *Clock { return &Clock{offset: raw, raw: raw} }
 
-// Step moves cluster time on; it is called about ten times a second. raw is this node's
-// wall clock less now, as read at now; peers are what the raw wall clocks of the live
-// peers are ahead of this one's, in nanoseconds. The slice is only read.
+// Step updates cluster time. Call it about ten times per second. raw is this node's wall
+// clock minus now. peers holds how far each live peer's wall clock is ahead of this
+// node's, in nanoseconds; Step does not modify it.
 //
-// Among peers cluster time is slewed, by a twentieth of the time gone by, from when it is
-// more than 5 ms off until it is right. It steps to the
-// median when the first peer is met, and when there are more of them than before and it
-// is more than 1 s off. Alone, it goes on as it was among them: the wall clock, as far
-// off as it was. It is slewed, and steps if that is more than 10 minutes off, as when
-// somebody set the wall clock.
+// Once cluster time is more than 5 ms from the median, Step slews it by up to 5 % of the
+// elapsed time until they match. It jumps to the median when the first peer appears, or
+// when the number of peers grows and the error exceeds 1 s.
+//
+// A node that loses its peers keeps its last offset from its own wall clock, so that a
+// partition does not open a new window on a node whose clock is wrong. Without peers,
+// cluster time jumps only if the error exceeds 10 minutes, as when the wall clock is set.
 func (c *Clock) Step(now, raw int64, peers []int64) {
 	elapsed := max(saturate.Sub(now, c.now), 0)
 	if !c.begun {
@@ -78,8 +81,9 @@ func (c *Clock) Step(now, raw int64, peers []int64) {
 	c.now, c.raw, c.peers, c.begun = now, raw, len(peers), true
 }
 
-// Adopt takes over cluster time, less now, from a peer whose counts this node takes over.
-// The next Step, for which all peers' clocks should be known, takes it for one of them.
+// Adopt sets cluster time to now + offset, as reported by the peer that transfers its
+// state to this node. The next [Clock.Step] should include all peers' clocks; it jumps to
+// their median only if the error exceeds 1 s.
 func (c *Clock) Adopt(now, offset int64) {
 	c.offset, c.known, c.slewed = offset, saturate.Sub(offset, c.raw), false
 	c.now, c.peers, c.begun, c.adopted = now, 0, true, true
@@ -111,8 +115,9 @@ func (c *Clock) median(peers []int64) int64 {
 // beyond reports whether n is further from 0 than most.
 func beyond(n, most int64) bool { return n > most || n < -most }
 
-// Offset is cluster time less now, in nanoseconds.
+// Offset returns cluster time minus monotonic time, in nanoseconds.
 func (c *Clock) Offset() int64 { return c.offset }
 
-// Skew is what this node's own wall clock was ahead of cluster time at the last step.
+// Skew returns how far this node's wall clock was ahead of cluster time at the last
+// [Clock.Step], in nanoseconds.
 func (c *Clock) Skew() int64 { return saturate.Sub(c.raw, c.offset) }

@@ -7,12 +7,12 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// noon is a moment of the examples, in cluster time; a minute begins there.
+// noon is a cluster time at the start of a minute.
 var noon = time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC).UnixNano()
 
 func s(n int64) int64 { return n * int64(time.Second) }
 
-// A caller keeps one State a key.
+// Keep one State per key.
 func Example() {
 	l := window.NewFixed(2, s(60))
 	keys := make(map[string]*window.State)
@@ -37,7 +37,7 @@ func ExampleNewFixed() {
 	// Output: 100 2m0s 3m0s
 }
 
-// Of the window before counts what the last minute still covers.
+// The previous window counts in proportion to its overlap with the last minute.
 func ExampleNewSliding() {
 	l := window.NewSliding(100, s(60))
 	var key window.State
@@ -57,7 +57,7 @@ func ExampleNewCalendar() {
 		return
 	}
 	l := window.NewCalendar(1000, window.Day, paris)
-	f := l.Frame(time.Date(2026, 10, 25, 12, 0, 0, 0, paris).UnixNano()) // clocks go back
+	f := l.Frame(time.Date(2026, 10, 25, 12, 0, 0, 0, paris).UnixNano()) // daylight saving time ends
 	fmt.Println(time.Unix(0, f.From).In(paris), time.Duration(f.To-f.From))
 	// Output: 2026-10-25 00:00:00 +0200 CEST 25h0m0s
 }
@@ -75,7 +75,7 @@ func ExampleFrame_Contains() {
 	// Output: true true false
 }
 
-// A window one ahead stays: the count of the current one is then the second.
+// A state that is one window ahead is kept, and the current window has index 1.
 func ExampleLimit_Roll() {
 	l := window.NewFixed(100, s(60))
 	key := window.State{From: noon + s(60), Counts: [3]int64{1, 20, 3}}
@@ -101,7 +101,7 @@ func ExampleLimit_Take() {
 	// 0 1 10s
 }
 
-// Another node admitted 70 of the same minute, and, its clock a little ahead, 5 of the
+// A peer allowed 70 events in the same minute and, because its clock is fast, 5 in the
 // next.
 func ExampleLimit_Charge() {
 	l := window.NewFixed(100, s(60))
@@ -173,9 +173,9 @@ func ExampleLogLimit_Take() {
 func ExampleLogLimit_Charge() {
 	l := window.NewLog(10, s(60))
 	var key window.Log
-	l.Charge(&key, s(100), s(70), 8) // a peer's, half a minute ago
+	l.Charge(&key, s(100), s(70), 8) // a peer allowed 8 events 30 s ago
 	fmt.Println(l.Remaining(key, s(100)), time.Duration(l.RetryAfter(key, s(100), 3)))
-	l.Charge(&key, s(100), s(70), -5) // it gives some back
+	l.Charge(&key, s(100), s(70), -5) // the peer refunds 5 of them
 	fmt.Println(l.Used(key, s(100)), l.Remaining(key, s(100)))
 	fmt.Println(time.Duration(l.ResetAfter(key, s(100))), l.AtRest(key, s(100)), l.AtRest(key, s(130)))
 	// Output:
@@ -184,7 +184,7 @@ func ExampleLogLimit_Charge() {
 	// 30s false true
 }
 
-// A node whose wall clock is 4 s ahead meets one that is right.
+// A node whose wall clock is 4 s fast joins a node whose clock is correct.
 func ExampleClock() {
 	now, right := int64(0), noon
 	c := window.NewClock(right + s(4))

@@ -6,12 +6,12 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// Frame is where a moment of cluster time stands: in the window [From, To), after the
-// window [Before, From) and ahead of [To, After).
+// Frame holds the boundaries of three consecutive windows in cluster time: the previous
+// window [Before, From), the current window [From, To) and the next window [To, After).
 type Frame struct{ Before, From, To, After int64 }
 
-// Frame finds the windows around wall. With a calendar this takes about a microsecond:
-// keep the frame for as long as it contains wall.
+// Frame returns the frame whose current window contains wall. For a calendar limit this
+// takes about a microsecond, so reuse the frame while [Frame.Contains] is true.
 func (l *Limit) Frame(wall int64) Frame {
 	if l.unit != None {
 		return l.dates(wall)
@@ -24,8 +24,8 @@ func (l *Limit) Frame(wall int64) Frame {
 	return Frame{saturate.Sub(from, l.per), from, to, saturate.Add(to, l.per)}
 }
 
-// Contains reports whether wall is in the frame's own window, [From, To). The last
-// window has no end.
+// Contains reports whether wall is in the current window, [From, To). A window whose To is
+// math.MaxInt64 never ends.
 func (f Frame) Contains(wall int64) bool {
 	return f.From <= wall && (wall < f.To || f.To == math.MaxInt64)
 }

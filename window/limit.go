@@ -1,21 +1,24 @@
-// Package window is the arithmetic of counting windows: fixed, sliding and calendar
-// windows ([Limit]), the exact sliding log ([LogLimit]), and the clock that a cluster
-// cuts its windows by ([Clock]). All are pure functions over int64 nanoseconds, without
-// clock or lock.
+// Package window implements the arithmetic of fixed, sliding and calendar windows
+// ([Limit]), an exact sliding log ([LogLimit]), and the clock that aligns windows across a
+// cluster ([Clock]). It reads no clock and takes no lock: the caller stores each key's
+// state and passes in the time. For a complete rate limiter, use
+// [github.com/stint-go/stint].
 //
-// Windows are cut from cluster time: nanoseconds since the Unix epoch, as the cluster
-// agrees on them. It is called wall here, in contrast to now, the monotonic time of one
-// node. A window goes by its start, so that what is heard late lands in its own window
-// or nowhere.
+// An event is the unit that a limit counts, and a take is a request to consume events.
+// Parameters named wall are in cluster time: nanoseconds since the Unix epoch, as agreed
+// by the cluster. Parameters named now are nanoseconds on one node's monotonic clock. A
+// window is identified by its start, so a late update counts in its original window or not
+// at all.
 //
-// What each admits at worst, of a limit of L events per P:
+// For a limit of L events per period P, the most that each algorithm allows in any
+// interval of length P is:
 //
-//	fixed     2·L in a span of P: L at the end of a window, L at the start of the next
-//	sliding   2·L−1 in a span of P, to traffic that knows where windows begin; about L to any other
-//	log       L in any span of P, at 16 bytes for each moment of a take ([MaxEvents])
+//	fixed     2·L: L at the end of one window and L at the start of the next
+//	sliding   2·L−1 for traffic timed to the window boundaries, otherwise about L
+//	log       L, at a cost of 16 bytes per distinct timestamp (see MaxEvents)
 //
-// All sums saturate: no input of any int64 panics or wraps. Within 73 years of the
-// epoch, on either side, answers are exact.
+// Arithmetic saturates: no int64 input causes a panic or wraps around. Results are exact
+// within 73 years of the epoch.
 package window
 
 import (
@@ -23,27 +26,27 @@ import (
 	"time"
 )
 
-// Never is the wait, in nanoseconds, of a take that no wait can help.
+// Never is the wait returned for a take that can never be allowed.
 const Never = math.MaxInt64
 
 // maxPer bounds the length of a window: 2^61 ns, 73 years, so that three in a row are
 // still an int64.
 const maxPer = 1 << 61
 
-// Calendar is a unit of windows that a calendar cuts. Their lengths differ.
+// Calendar is the unit of a calendar window. Such windows vary in length.
 type Calendar uint8
 
-// Calendars.
+// Calendar units.
 const (
-	None  Calendar = iota // windows of equal length
-	Day                   // from midnight to midnight: 23 to 25 hours where clocks change
-	Week                  // from Monday to Monday
-	Month                 // from the first to the first
+	None  Calendar = iota // no calendar: windows of equal length
+	Day                   // starts at midnight; 23 to 25 hours with daylight saving time
+	Week                  // starts on Monday
+	Month                 // starts on the first day of the month
 )
 
-// Limit is so many events in each window. It is immutable, comparable, and safe for
-// concurrent use; use it by pointer. Make one with [NewFixed], [NewSliding] or
-// [NewCalendar]: the zero Limit is not usable.
+// Limit allows a number of events per window. It is immutable, comparable and safe for
+// concurrent use; pass it by pointer. Create one with [NewFixed], [NewSliding] or
+// [NewCalendar]; the zero value is not usable.
 type Limit struct {
 	events  int64 // ≥ 1
 	per     int64 // ns, 1 … maxPer; 0 if and only if a calendar cuts
@@ -52,24 +55,26 @@ type Limit struct {
 	zone    *time.Location // of the calendar; else nil
 }
 
-// NewFixed is a limit of so many events in each window of so many nanoseconds, counted
-// from the Unix epoch. Values below 1 count as 1, windows longer than 73 years are cut
-// to that.
+// NewFixed returns a limit that allows the given number of events in each window of per
+// nanoseconds. Arguments below 1 are treated as 1, and per is capped at 73 years.
+//
+// Windows are aligned to the Unix epoch, so seven-day windows start on Thursdays. Use
+// [NewCalendar] for weeks that start on Monday.
 func NewFixed(events, per int64) Limit {
 	return Limit{events: max(events, 1), per: min(max(per, 1), maxPer)}
 }
 
-// NewSliding is the same, but of the window before counts that part which the last per
-// nanoseconds still cover, as if its events had come evenly.
+// NewSliding returns a sliding window counter. It is like [NewFixed], but also counts the
+// previous window, weighted by its overlap with the last per nanoseconds.
 func NewSliding(events, per int64) Limit {
 	l := NewFixed(events, per)
 	l.sliding = true
 	return l
 }
 
-// NewCalendar is a limit of so many events each day, week or month of a zone; nil means
-// UTC, and an unknown unit Day. Limits of one zone are equal if they got the same
-// pointer.
+// NewCalendar returns a limit that allows the given number of events per day, week or
+// month in a time zone. A nil zone means UTC, and any unit other than [Week] or [Month]
+// means [Day]. Limits compare equal only if they have the same zone pointer.
 func NewCalendar(events int64, unit Calendar, zone *time.Location) Limit {
 	if zone == nil {
 		zone = time.UTC
@@ -80,16 +85,16 @@ func NewCalendar(events int64, unit Calendar, zone *time.Location) Limit {
 	return Limit{events: max(events, 1), unit: unit, zone: zone}
 }
 
-// Events is the most events that one take can get.
+// Events returns the number of events allowed per window.
 func (l *Limit) Events() int64 { return l.events }
 
-// SameCut reports whether both limits begin their windows at the same times, so that
-// counts of one are counts of the other.
+// SameCut reports whether l and m have the same window boundaries, so that a [State] of
+// one is valid for the other.
 func (l *Limit) SameCut(m *Limit) bool {
 	return l.per == m.per && l.unit == m.unit && l.zone == m.zone
 }
 
-// Memory is how long, in nanoseconds, what is counted now may matter at most.
+// Memory returns the longest time for which an event can affect decisions, in nanoseconds.
 func (l *Limit) Memory() int64 {
 	const hour = 3600 * 1_000_000_000
 	switch l.unit {

@@ -6,47 +6,45 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// MaxEvents is the most records that one log holds, at 16 bytes each. A log of more
-// moments than that is coarsened: those within a 128th of the period are put together
-// at the latest of them. It may then refuse for so much too long, and never admits more
-// than the limit.
+// MaxEvents is the maximum number of records in a [Log], at 16 bytes each. A full log
+// merges the records within each 1/128 of the period into the latest of them. It may then
+// deny for that much too long, but never allows more than the limit.
 const MaxEvents = 256
 
-// LogLimit is so many events in any span of so many nanoseconds, exactly. It is
-// immutable, comparable, and safe for concurrent use; use it by pointer. Make one with
-// [NewLog]: the zero LogLimit is not usable.
+// LogLimit is a sliding log: it allows at most a given number of events in any interval of
+// a given length. It is immutable, comparable and safe for concurrent use; pass it by
+// pointer. Create one with [NewLog]; the zero value is not usable.
 //
-// Times are monotonic nanoseconds of one node, not cluster time: a log has no window to
-// cut.
+// A log has no window boundaries, so it uses one node's monotonic clock, not cluster time.
 type LogLimit struct {
 	events int64 // ≥ 1
 	per    int64 // ns, 1 … maxPer
 }
 
-// Event is N ≥ 1 events at a time; they count until At and the limit's period are over.
+// Event is a log record of N ≥ 1 events at time At. It expires one period after At.
 type Event struct{ At, N int64 }
 
-// Log is what is remembered of a key: its events, sorted by time, each time once, at most
-// [MaxEvents]. Refused takes are not in it. Its array is used again; it is not safe for
-// concurrent use. The empty Log is of a key that nothing was taken of.
+// Log is the state of one key under a [LogLimit]: at most [MaxEvents] records, sorted by
+// time, with distinct timestamps. Denied takes are not recorded. The zero value has no
+// usage. A Log is modified in place and is not safe for concurrent use.
 type Log []Event
 
-// NewLog is a limit of so many events in any span of so many nanoseconds. Values below 1
-// count as 1, periods longer than 73 years are cut to that.
+// NewLog returns a limit that allows the given number of events in any interval of per
+// nanoseconds. Arguments below 1 are treated as 1, and per is capped at 73 years.
 func NewLog(events, per int64) LogLimit {
 	return LogLimit{max(events, 1), min(max(per, 1), maxPer)}
 }
 
-// Events is the most events that one take can get.
+// Events returns the number of events allowed per period.
 func (l *LogLimit) Events() int64 { return l.events }
 
-// Per is how long an event counts, in nanoseconds.
+// Per returns the period in nanoseconds.
 func (l *LogLimit) Per() int64 { return l.per }
 
-// Take asks for n ≥ 0 events at now. It returns how many events then remain and how long
-// to wait for these n, in nanoseconds: 0 if and only if they were admitted, [Never] if n
-// is more than the limit or negative. A take of 0 passes unless more is used than the
-// limit. Refused, the log loses what has expired and is otherwise as before.
+// Take tries to consume n events at now. It returns the remaining events and the
+// nanoseconds to wait, which is 0 if and only if the take was allowed, and [Never] if n is
+// negative or exceeds the limit. A take of 0 is allowed unless usage exceeds the limit. A
+// denied take consumes nothing, but still removes expired records.
 func (l *LogLimit) Take(log *Log, now, n int64) (left, retry int64) {
 	l.expire(log, now)
 	room := l.events - log.sum()
@@ -59,12 +57,13 @@ func (l *LogLimit) Take(log *Log, now, n int64) (left, retry int64) {
 	return room - n, 0
 }
 
-// Charge adds what happened elsewhere, without asking: n events at a time. A time after
-// now counts as now, and what has expired is not counted.
+// Charge adds n events that another node allowed at time at, without checking the limit. A
+// time after now is treated as now, and expired events are ignored.
 //
-// A negative n takes events out: those at that time, else the nearest before it, else the
-// nearest after it, for news of one take may come with slightly different times. What
-// stays then counts no shorter than what happened. Nothing is taken out of an empty log.
+// A negative n is a refund. Replicated timestamps are approximate, so it removes the
+// events at that time first, then the nearest earlier ones, then the nearest later ones.
+// The events that remain expire no earlier than the real ones. A refund to an empty log
+// has no effect.
 func (l *LogLimit) Charge(log *Log, now, at, n int64) {
 	l.expire(log, now)
 	at = min(at, now)
@@ -77,17 +76,17 @@ func (l *LogLimit) Charge(log *Log, now, at, n int64) {
 	}
 }
 
-// Used is how many events count at now. It may be more than the limit.
+// Used returns the number of unexpired events at now. It can exceed the limit.
 func (l *LogLimit) Used(log Log, now int64) int64 { return l.inForce(log, now).sum() }
 
-// Remaining is how many events could be taken at now: 0 … events.
+// Remaining returns the number of events available at now, from 0 to the limit.
 func (l *LogLimit) Remaining(log Log, now int64) int64 {
 	return max(l.events-l.Used(log, now), 0)
 }
 
-// RetryAfter is how long, in nanoseconds from now, until n events could be taken if
-// nobody else took any: 0 if they could now, else the least wait that is enough, [Never]
-// if none is or n is negative.
+// RetryAfter returns the nanoseconds from now until n events are available, assuming no
+// other takes. It is 0 if they are available now, and [Never] if n is negative or no wait
+// is long enough.
 func (l *LogLimit) RetryAfter(log Log, now, n int64) int64 {
 	log = l.inForce(log, now)
 	if n >= 0 && n <= l.events-log.sum() {
@@ -120,7 +119,7 @@ func (l *LogLimit) ends(at, now int64) int64 {
 	return max(saturate.Sub(end, now), 1)
 }
 
-// ResetAfter is how long, in nanoseconds from now, until the whole budget is back.
+// ResetAfter returns the nanoseconds from now until all events have expired.
 func (l *LogLimit) ResetAfter(log Log, now int64) int64 {
 	log = l.inForce(log, now)
 	if len(log) == 0 {
@@ -129,7 +128,7 @@ func (l *LogLimit) ResetAfter(log Log, now int64) int64 {
 	return l.ends(log[len(log)-1].At, now)
 }
 
-// AtRest reports whether nothing in the log counts at now or later.
+// AtRest reports whether all events have expired by now, so that the log can be discarded.
 func (l *LogLimit) AtRest(log Log, now int64) bool {
 	return len(log) == 0 || l.expired(log[len(log)-1].At, now)
 }

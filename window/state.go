@@ -2,21 +2,21 @@ package window
 
 import "github.com/stint-go/stint/internal/saturate"
 
-// State is what is remembered of a key: the counts of the newest window that anything
-// was counted in, of the one before, and of the one before that. A count may be negative:
-// a refund may come before what it refunds. It may be above the limit: peers did not
-// know. The zero State is of a key that nothing was taken of.
+// State is the state of one key under a [Limit]: the counts of three consecutive windows,
+// newest first. A count can be negative, because a refund can arrive before its take. It
+// can exceed the limit, because nodes allow events before they receive each other's
+// updates. The zero value has no usage.
 type State struct {
 	From   int64 // start of the newest window, in cluster time
 	Counts [3]int64
 }
 
-// Roll makes s stand at f, and returns which of its counts is that of f's own window.
+// Roll advances s to f and returns the index of the current window in s.Counts.
 //
-// A state that is older moves on. One that is a single window ahead stays, for a peer's
-// clock may be a little ahead, and then the count is Counts[1]; else it is Counts[0].
-// If s is further ahead the clock went back: what s had used counts in f's window, so
-// that nothing is minted, and no longer than that, so that nobody is locked out.
+// The index is normally 0. A state that is one window ahead is kept, because a peer's
+// clock may be slightly fast, and the index is then 1. If s is further ahead, Roll assumes
+// that the clock went backwards and moves its usage into the current window. The key gains
+// no events, and does not have to wait for the clock to catch up.
 func (l *Limit) Roll(s *State, f Frame) (where int) {
 	if s.From == f.From {
 		return 0
@@ -55,15 +55,15 @@ func (l *Limit) fold(c [3]int64) int64 {
 	return used
 }
 
-// Charge adds what happened elsewhere, without asking: n events, or a refund if n is
-// negative, of the window [from, from+per) as it was cut where they happened. f is the
-// frame of now. It reports whether they were counted.
+// Charge adds n events that another node counted in the window [from, from+per), without
+// checking the limit. A negative n is a refund. f is the current frame. Charge reports
+// whether the events were counted.
 //
-// A window of this limit's cut is charged if s keeps it: the one ahead, the current one,
-// and those before. What is still further ahead is charged to the current one; what is
-// older is counted nowhere. Where limits differ, as while a change is rolled out, the
-// window is charged that contains the end of [from, from+per), or the current one if that
-// is earlier.
+// Events count in their own window if it is the next one, the current one, or an earlier
+// one that s still holds. Older events are ignored, and events further ahead count in the
+// current window. If the sender's boundaries differ, as during a rollout, the events count
+// in the window that contains the end of the sender's, or in the current window if that is
+// earlier.
 func (l *Limit) Charge(s *State, f Frame, from, per, n int64) bool {
 	i := l.Roll(s, f)
 	end := saturate.Add(from, saturate.Sub(per, 1))
@@ -88,8 +88,8 @@ func (l *Limit) Charge(s *State, f Frame, from, per, n int64) bool {
 	return true
 }
 
-// AtRest reports whether nothing in s can matter at wall or later, so that s may be
-// forgotten.
+// AtRest reports whether s can no longer affect a decision at wall or later, so that it
+// can be discarded.
 func (l *Limit) AtRest(s State, wall int64) bool {
 	i := 0 // of the newest window that has a count
 	for i < len(s.Counts) && s.Counts[i] == 0 {

@@ -7,14 +7,14 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// Take asks for n ≥ 0 events at wall, whose frame is f. It returns how many events then
-// remain and how long to wait for these n, in nanoseconds: 0 if and only if they were
-// admitted, [Never] if n is more than the limit or negative. A take of 0 passes unless
-// more is used than the limit. Refused, s changes only as Roll says.
+// Take tries to consume n events at wall, whose frame must be f. left is the number of
+// remaining events. retry is the nanoseconds to wait: 0 if and only if the take was
+// allowed, and [Never] if n is negative or exceeds the limit. A take of 0 is allowed
+// unless usage exceeds the limit. A denial changes s only as [Limit.Roll] does.
 //
-// charged is what a take added to the count of f's window: n, and what that count was
-// below zero, which is settled first. So no refund that finds nothing to refund lifts a
-// key above full, and those who are told what was charged count alike.
+// charged is the amount added to the current window's count, and is the delta to send to
+// peers. It exceeds n if the count was negative: Take first raises the count to zero, so
+// that an unmatched refund grants no extra events.
 func (l *Limit) Take(s *State, f Frame, wall, n int64) (charged, left, retry int64) {
 	i := l.Roll(s, f)
 	room := l.events - l.used(s, i, f, wall)
@@ -64,21 +64,24 @@ func (l *Limit) weigh(count, left int64) int64 {
 	return int64(q)
 }
 
-// Used is how many events count at wall; of windows that slide rounded up. It may be more
-// than the limit.
+// Used returns the usage at wall, rounded up for a sliding window. It can exceed the
+// limit.
 func (l *Limit) Used(s State, f Frame, wall int64) int64 {
 	i := l.Roll(&s, f)
 	return l.used(&s, i, f, wall)
 }
 
-// Remaining is how many events could be taken at wall: 0 … events.
+// Remaining returns the number of events available at wall, from 0 to the limit.
 func (l *Limit) Remaining(s State, f Frame, wall int64) int64 {
 	return max(l.events-l.Used(s, f, wall), 0)
 }
 
-// RetryAfter is how long, in nanoseconds from wall, until n events could be taken if
-// nobody else took any: 0 if they could now, else the least wait that is enough, [Never]
-// if none is or n is negative.
+// RetryAfter returns the nanoseconds from wall until n events are available, assuming no
+// other takes. It is 0 if they are available now, and [Never] if n is negative or no wait
+// is long enough.
+//
+// If a peer with a fast clock has already counted events in the next window, a take made
+// later than the returned time can be denied again.
 func (l *Limit) RetryAfter(s State, f Frame, wall, n int64) int64 {
 	i := l.Roll(&s, f)
 	if n >= 0 && n <= l.events-l.used(&s, i, f, wall) {
@@ -136,7 +139,7 @@ func after(wall, wait int64) int64 {
 	return max(wait, 1)
 }
 
-// ResetAfter is how long, in nanoseconds from wall, until the whole budget is back.
+// ResetAfter returns the nanoseconds from wall until the full limit is available.
 func (l *Limit) ResetAfter(s State, f Frame, wall int64) int64 {
 	i := l.Roll(&s, f)
 	last := 0 // windows from now on in which something counts
