@@ -1,12 +1,12 @@
 package httplimit
 
 import (
-	"errors"
-	"fmt"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/stint-go/stint/internal/validate"
 )
 
 // AddressOptions configure how [Address] finds the client. The zero value trusts no proxy.
@@ -58,14 +58,11 @@ func ClientAddress(o AddressOptions) (func(r *http.Request) netip.Addr, error) {
 
 func (o AddressOptions) compile() (*addressed, error) {
 	a := addressed{trusted: slices.Clone(o.Trusted), local: o.TrustLocal, bits: o.IPv6Bits}
-	var faults []error
-	fault := func(format string, args ...any) {
-		faults = append(faults, fmt.Errorf("AddressOptions: "+format, args...))
-	}
+	var errs validate.Errors
 	for i, p := range a.trusted {
 		switch {
 		case !p.IsValid():
-			fault("Trusted[%d] is not a valid network: use a prefix such as netip.MustParsePrefix(\"10.0.0.0/8\")", i)
+			errs.Add("Trusted[%d] is not a valid network: use a prefix such as netip.MustParsePrefix(\"10.0.0.0/8\")", i)
 		case p.Addr().Is4In6() && p.Bits() >= 96:
 			a.trusted[i] = netip.PrefixFrom(p.Addr().Unmap(), p.Bits()-96)
 		}
@@ -74,15 +71,15 @@ func (o AddressOptions) compile() (*addressed, error) {
 		a.bits = 64
 	}
 	if a.bits < 1 || a.bits > 128 {
-		fault("IPv6Bits is %d: use 1 to 128, or 0 for 64", o.IPv6Bits)
+		errs.Add("IPv6Bits is %d: use 1 to 128, or 0 for 64", o.IPv6Bits)
 	}
 	if a.header = http.CanonicalHeaderKey(o.Header); a.header == "" {
 		a.header = forwardedFor
 	}
 	if strings.ContainsAny(o.Header, " \t\r\n:,") {
-		fault("Header is %q: use the name of a header, such as %s", o.Header, forwardedFor)
+		errs.Add("Header is %q: use the name of a header, such as %s", o.Header, forwardedFor)
 	}
-	if err := errors.Join(faults...); err != nil {
+	if err := errs.Err("AddressOptions"); err != nil {
 		return nil, err
 	}
 	return &a, nil

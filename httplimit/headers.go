@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"github.com/stint-go/stint/internal/validate"
 )
 
 // A Dialect names a format of rate limit response headers.
@@ -52,31 +54,31 @@ type Headers struct {
 	Backoff bool
 }
 
-func (h *Headers) check(f *faults) {
+func (h *Headers) check(errs *validate.Errors) {
 	for _, d := range h.Dialects {
-		oneOf(f, "Headers.Dialects", d, Draft11, Draft06, XRateLimit, NoHeaders)
+		oneOf(errs, "Headers.Dialects", d, Draft11, Draft06, XRateLimit, NoHeaders)
 		if d == "" {
-			f.add("Headers.Dialects has an empty name: remove it")
+			errs.Add("Headers.Dialects has an empty name: remove it")
 		}
 	}
 	has := func(d Dialect) bool { return slices.Contains(h.Dialects, d) }
 	if has(NoHeaders) && len(h.Dialects) > 1 {
-		f.add("Headers.Dialects combines none with other formats: use none by itself or remove it")
+		errs.Add("Headers.Dialects combines none with other formats: use none by itself or remove it")
 	}
-	oneOf(f, "Headers.Reset", h.Reset, ResetUnix, ResetDelta, ResetUnixMS, ResetRFC3339)
+	oneOf(errs, "Headers.Reset", h.Reset, ResetUnix, ResetDelta, ResetUnixMS, ResetRFC3339)
 	if (h.Reset != "") != has(XRateLimit) {
-		f.add("Headers.Reset is %q: it is required with %s and must be empty otherwise", h.Reset, XRateLimit)
+		errs.Add("Headers.Reset is %q: it is required with %s and must be empty otherwise", h.Reset, XRateLimit)
 	}
 	if h.Backoff && !has(XRateLimit) {
-		f.add("Headers.Backoff requires %s in Headers.Dialects", XRateLimit)
+		errs.Add("Headers.Backoff requires %s in Headers.Dialects", XRateLimit)
 	}
 }
 
 // Validate returns an error that lists every problem with h, or nil.
 func (h Headers) Validate() error {
-	var f faults
-	h.check(&f)
-	return f.err()
+	var errs validate.Errors
+	h.check(&errs)
+	return errs.Err("httplimit")
 }
 
 // Set writes the headers for v, for callers that build their own response. h must be valid.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/validate"
 )
 
 // An allTaker takes from several limits in one step, as *stint.Node does.
@@ -51,12 +52,12 @@ type rule struct {
 }
 
 func (m *limiter) prepare() error {
-	var f faults
+	var errs validate.Errors
 	if m.taker == nil {
-		f.add("taker is nil: pass a *stint.Node or a client")
+		errs.Add("taker is nil: pass a *stint.Node or a client")
 	}
-	m.check(&f)
-	if err := f.err(); err != nil {
+	m.check(&errs)
+	if err := errs.Err("httplimit"); err != nil {
 		return err
 	}
 	m.all, _ = m.taker.(allTaker)
@@ -65,7 +66,7 @@ func (m *limiter) prepare() error {
 		ready := rule{Rule: r}
 		if m.node != nil {
 			if ready.limiter = m.node.Limiter(r.Limit); ready.limiter.Err() != nil {
-				f.add("Rules[%d]: %w", i, ready.limiter.Err())
+				errs.Add("Rules[%d]: %w", i, ready.limiter.Err())
 			}
 		}
 		m.rules = append(m.rules, ready)
@@ -76,7 +77,7 @@ func (m *limiter) prepare() error {
 	if m.Logger == nil {
 		m.Logger = slog.New(slog.DiscardHandler)
 	}
-	return f.err()
+	return errs.Err("httplimit")
 }
 
 // handler is the middleware in front of one handler.

@@ -1,13 +1,12 @@
 package httplimit
 
 import (
-	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"slices"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/validate"
 )
 
 // Options configure [New]. Set either Rules or Choose; the other fields are optional.
@@ -102,40 +101,31 @@ const (
 	BodyJSON Body = "json"
 )
 
-// faults gathers what is wrong with options.
-type faults []error
-
-func (f *faults) add(format string, args ...any) {
-	*f = append(*f, fmt.Errorf("httplimit: "+format, args...))
-}
-
 // check adds every validation error to errs.
-func (o *Options) check(f *faults) {
+func (o *Options) check(errs *validate.Errors) {
 	switch {
 	case len(o.Rules) == 0 && o.Choose == nil:
-		f.add("no Rules: add at least one rule or set Choose")
+		errs.Add("no Rules: add at least one rule or set Choose")
 	case len(o.Rules) > 0 && o.Choose != nil:
-		f.add("Rules and Choose are both set: use only one")
+		errs.Add("Rules and Choose are both set: use only one")
 	}
 	for i := range o.Rules {
 		if err := o.Rules[i].Limit.Validate(); err != nil {
-			f.add("Rules[%d]: %w", i, err)
+			errs.Add("Rules[%d]: %w", i, err)
 		}
 		name := called(o.Rules[i].Limit)
 		if slices.ContainsFunc(o.Rules[:i], func(r Rule) bool { return called(r.Limit) == name }) {
-			f.add("Rules[%d] repeats the limit %s of an earlier rule and would share its counts: give it a different Name", i, name)
+			errs.Add("Rules[%d] repeats the limit %s of an earlier rule and would share its counts: give it a different Name", i, name)
 		}
 	}
-	oneOf(f, "Failed", o.Failed, FailOpen, FailClosed)
-	oneOf(f, "Body", o.Body, BodyProblem, BodyJSON)
-	o.Headers.check(f)
+	oneOf(errs, "Failed", o.Failed, FailOpen, FailClosed)
+	oneOf(errs, "Body", o.Body, BodyProblem, BodyJSON)
+	o.Headers.check(errs)
 }
 
 // oneOf checks that got is empty or one of words.
-func oneOf[T ~string](f *faults, field string, got T, words ...T) {
+func oneOf[T ~string](errs *validate.Errors, field string, got T, words ...T) {
 	if got != "" && !slices.Contains(words, got) {
-		f.add("%s is %q: use one of %q", field, got, words)
+		errs.Add("%s is %q: use one of %q", field, got, words)
 	}
 }
-
-func (f faults) err() error { return errors.Join(f...) }
