@@ -42,6 +42,13 @@ func parseURL(text string) (o rueidis.ClientOption, err error) {
 		end = len(rest)
 	}
 	authority, rest := rest[:end], rest[end:]
+	defer func() {
+		// An unescaped delimiter in a password ends the authority early, so the
+		// part that an error quotes may belong to the password.
+		if err != nil && strings.Contains(rest, "@") {
+			err = errors.New("URL is invalid: percent-encode / ? # and @ in users and passwords (%2F %3F %23 %40)")
+		}
+	}()
 	if at := strings.LastIndexByte(authority, '@'); at >= 0 {
 		if o.Username, o.Password, err = credentials(authority[:at]); err != nil {
 			return o, err
