@@ -1,12 +1,12 @@
--- Beside a key, in a hash of its own: the holds on it, and what each incarnation has pushed.
--- Who writes it has named it among the script's keys: while the slot is on its way to another
--- server, and one of the two has gone, Redis refuses that, or there would be two of the hash.
+-- The "aside" hash of a key stores its holds and the last pending write applied from each
+-- incarnation. A script that writes it must declare it in KEYS. Redis then rejects the call
+-- while a slot migration has moved only one of the two keys, which would duplicate the hash.
 local function beside(q)
   return q.key .. ' aside'
 end
 
--- remember sets a field of the hash, and sees to it that this lasts until a time. The TTL is
--- asked for first too, so that a user who may not do that leaves no key without one.
+-- remember sets a field and extends the hash's TTL to a given time. It also tries the TTL
+-- command first, so that a user without that permission never leaves a key with no TTL.
 local function remember(q, field, value, till)
   local name, ms = beside(q), math.ceil((till - now) / 1000) + SLACK
   local left = call('PTTL', name)
@@ -19,8 +19,8 @@ local function remember(q, field, value, till)
   call('PEXPIRE', name, ms)
 end
 
--- held is what a hold has taken of the key as it is counted now: nothing if another algorithm
--- counted it then, for the key was started afresh since. Of those that know no T, t tells which.
+-- held returns a hold's amount under the current limit. It is zero if the algorithm changed,
+-- since that reset the key. For algorithms without T, t identifies the algorithm.
 local function held(alg, q, x, y, t, base)
   local mine = alg.t(q)
   if t ~= mine and (t <= 0 or mine <= 0) then
@@ -29,11 +29,11 @@ local function held(alg, q, x, y, t, base)
   return alg.held(q, x, y, t, base)
 end
 
--- lapse gives back what is held longer than it should be, and says when the next is due.
+-- lapse refunds expired holds and records when the next one expires.
 local function lapse(alg, q, s)
   local name, due = beside(q), 0
   local all = redis.pcall('HGETALL', name)
-  if all.err or #all == 0 then -- on its way to another server, or yet to come here
+  if all.err or #all == 0 then -- the hash is migrating to or from this server
     s.due, s.dirty = now + 1000000, true
     return
   end
@@ -62,7 +62,7 @@ local function hold(alg, q, s)
   end
 end
 
--- settle makes a hold count as what was spent: x, y.
+-- settle replaces a hold's amount with the actual usage x, y.
 local function settle(alg, q, s)
   local name = beside(q)
   local h = call('HGET', name, 'h' .. q.id)
@@ -75,7 +75,7 @@ local function settle(alg, q, s)
   end
   call('HDEL', name, 'h' .. q.id)
   if s.foreign then
-    return PASSED -- nothing that is counted now was held
+    return PASSED -- the hold is not part of the current usage
   end
   x, y = held(alg, q, x, y, t, base)
   if less(x, y, q.x, q.y) then
@@ -89,7 +89,7 @@ local function settle(alg, q, s)
   return PASSED
 end
 
--- forget drops what incarnations pushed that have not been heard of for long.
+-- forget drops the sequence numbers of incarnations that have been silent for MEMORY.
 local function forget(q)
   local name = beside(q)
   if call('HLEN', name) < 64 then
@@ -103,7 +103,7 @@ local function forget(q)
   end
 end
 
--- owe charges what a node has admitted without asking, unless it was charged before.
+-- owe applies a pending write, unless it was already applied.
 local function owe(alg, q, s, known)
   local o = q.owed
   local field = 'q' .. o.incarnation

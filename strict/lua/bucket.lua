@@ -1,6 +1,6 @@
--- Token and leaky bucket: GCRA. Of a key is kept when it is full again, T, the time in which
--- one event comes back, that it was counted with, and when that was. In a state r is how far from now it
--- is full again, negative if it has been for so long, and u the same but 0 then.
+-- Token and leaky bucket (GCRA). A record stores when the bucket is full again, T (the time to
+-- refill one event) and the time of the write. In a state, r is the time until the bucket is
+-- full, negative if it already is, and u is max(r, 0).
 local bucket = {}
 
 function bucket.read(a, flags)
@@ -14,7 +14,7 @@ function bucket.read(a, flags)
   if has(flags, MANY) then
     q.x, q.y, p = unpack('<dd', a, p)
   end
-  -- Further ahead nothing is reserved.
+  -- Reservations reach no further ahead than this.
   q.most = math.min(q.mw + 1023 * (q.mw + 5000001), 4000000000000000)
   return q, p
 end
@@ -32,11 +32,11 @@ function bucket.open(q, raw, at)
     when, x, y, tw, tf, base = unpack('<dddddd', raw, at)
   end
   local was = x
-  if when > now then -- the clock went back: what was used then is used now
+  if when > now then -- the clock went back: keep the same usage
     x, s.dirty = x - (when - now), true
   end
   if (tw ~= q.tw or tf ~= q.tf or base ~= q.base) and (x > now or x == now and y > 0) then
-    -- The limit has changed. The client, which can multiply, says what this is in its T.
+    -- The limit changed. The client has exact arithmetic and converts the state to the new T.
     local w = q.swap
     if not w or w[1] ~= was or w[2] ~= y or w[3] ~= tw or w[4] ~= tf or w[5] ~= base then
       return nil, pack('<Bddddddd', CHANGED, now, x, was, y, tw, tf, base)
@@ -71,7 +71,7 @@ function bucket.take(q, s, nx, ny)
   used(s, add(s.ux, s.uy, nx, ny, q.base))
 end
 
--- charge is max(full again, at) + n, but no further than a second burst beyond the first.
+-- charge computes max(full time, at) + n, capped at one burst of debt.
 function bucket.charge(q, s, nx, ny, at)
   local x, y = s.rx, s.ry
   if less(x, y, at - now, 0) then
@@ -97,7 +97,7 @@ function bucket.give(q, s, nx, ny)
   return 0, 0
 end
 
--- held is an amount that was taken when T was another.
+-- held converts an amount that was taken with a different T.
 function bucket.held(q, x, y, t, base)
   local mine = q.tw + q.tf / q.base
   if t == mine and base == q.base then

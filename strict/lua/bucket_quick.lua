@@ -1,5 +1,5 @@
--- A take or peek of one key, with nothing else to do: straight through, for to make the
--- functions below ready takes longer than all this. What is not so simple falls through.
+-- Fast path for a plain take or peek of one key: defining the functions below takes longer than
+-- all of this. Other requests fall through.
 if #KEYS == 1 then
   local a, key = ARGV[1], KEYS[1]
   local _, verb, flags, tw, mw = unpack('<BBBdd', a)

@@ -1,12 +1,12 @@
--- What all algorithms have in common.
+-- Definitions shared by all algorithms.
 local algs = {}
 
 local TAKE, PEEK, RESERVE, HOLD, GIVE, SETTLE, BAN = 0, 1, 2, 3, 4, 5, 6
 local OWED, SEEN, FINE, MANY, SWAP, CALENDAR, RESET = 1, 2, 4, 8, 16, 32, 64
 local REFUSED, PASSED, MOVED, CHANGED, NOHOLD = 0, 1, 2, 3, 4
-local SLACK = 1000         -- ms that a key outlives what it says: Redis counts its TTL from a moment before now
-local GRACE = 300000000    -- µs that a hold can still be settled after it has come back
-local MEMORY = 3600000000  -- µs that the last sequence of an incarnation is remembered at least
+local SLACK = 1000         -- extra TTL in ms: Redis counts a TTL from slightly before now
+local GRACE = 300000000    -- µs for which an expired hold can still be settled
+local MEMORY = 3600000000  -- minimum µs to keep an incarnation's last sequence number
 local WORD = 4294967296    -- 2^32, the base of counts
 
 local function has(flags, bit)

@@ -7,7 +7,7 @@ local function plus(ax, ay, bx, by)
   return x, y
 end
 
--- minus gives n of a count back, all of it at most: what is left, and what was given.
+-- minus subtracts up to n from a count. It returns the remainder and the amount subtracted.
 local function minus(ax, ay, nx, ny)
   if less(ax, ay, nx, ny) then
     nx, ny = ax, ay
@@ -16,7 +16,7 @@ local function minus(ax, ay, nx, ny)
   return x, y, nx, ny
 end
 
--- counted reads what all asks of counts begin with: n, and how many may be.
+-- counted reads the start of a window or log request: n and the limit.
 local function counted(a)
   local q, p = { base = WORD }, nil
   q.y, q.x, q.my, q.mx, p = unpack('<I4I4I4I4', a, 4)

@@ -1,5 +1,5 @@
--- Fixed window. Of a key is kept the newest window that something was counted in, and how
--- much. The client says which window of a calendar it should be now.
+-- Fixed window. A record stores the latest window with usage, and its count. For calendar
+-- limits, the client sends the bounds of the current window.
 local fixed = {}
 
 function fixed.read(a, flags)
@@ -21,7 +21,7 @@ function fixed.open(q, raw, at)
   local s = { cx = 0, cy = 0 }
   if raw then
     local from, to, y, x = unpack('<ddI4I4', raw, at)
-    -- Of another cut, or ahead since the clock went back: it counts in the running window.
+    -- Aligned differently, or ahead because the clock went back: count it in this window.
     if from == q.from or now < to then
       s.cx, s.cy, s.dirty = x, y, from > now
     end

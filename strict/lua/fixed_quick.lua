@@ -1,4 +1,4 @@
--- A take or peek of one key, as in the script of buckets.
+-- Fast path for a take or peek of one key; see bucket_quick.lua.
 if #KEYS == 1 then
   local a, key = ARGV[1], KEYS[1]
   local _, verb, flags, ny, nx, my, mx, from, to = unpack('<BBBI4I4I4I4d', a)

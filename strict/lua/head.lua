@@ -1,6 +1,6 @@
--- What every script begins with. Amounts are pairs x, y that mean x + y/base or, of counts,
--- x·2^32 + y: a double is exact only up to 2^53. Times are whole microseconds, which are
--- exact until 2255.
+-- The start of every script. A double is exact only up to 2^53, so amounts are pairs x, y: x +
+-- y/base for buckets and x·2^32 + y for counts. Times are whole microseconds, which are exact
+-- until the year 2255.
 local unpack, pack, call = struct.unpack, struct.pack, redis.call
 local time = call('TIME')
 local now = time[1] * 1000000 + time[2]

@@ -1,5 +1,5 @@
--- Where a hold is, so that its id alone is enough to settle it. A hold of another's key has
--- another slot, so that this is a step of its own.
+-- Maps a hold's ID to its limit and key. The entry is in a different hash slot from the key, so
+-- it needs its own call.
 if ARGV[1] == 'set' then
   redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3])
   return ''

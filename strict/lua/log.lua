@@ -1,6 +1,6 @@
--- Sliding log: how many events count, as a pair whose first number has no bound, for news
--- may add up to more than a count holds, and a record of 16 bytes for each moment of a take,
--- the oldest first. Most takes look at the ends of it only.
+-- Sliding log: a total, followed by a 16-byte record per timestamp, oldest first. The total's
+-- high word is unbounded, because usage reported by nodes can overflow a count. Most takes read
+-- only the two ends of the log.
 local log = {}
 local RECORDS, GRAINS = 256, 128
 
@@ -10,7 +10,7 @@ function log.read(a)
   return q, p
 end
 
--- record is the one at p of the text.
+-- record reads the record at offset p.
 local function record(text, p)
   local at, y, x = unpack('<dI4I4', text, p)
   return at, x, y
@@ -64,7 +64,7 @@ function log.fits(q, s)
   return not less(q.mx, q.my, x, y) and not less(q.mx, q.my, q.x, q.y)
 end
 
--- coarsen puts records of one grain of the period together, at the latest of them.
+-- coarsen merges the records in each slice of the period into the latest of them.
 local function coarsen(q, s)
   local grain = math.floor((q.per - 1) / GRAINS) + 1
   while #s.text >= 16 * RECORDS do
@@ -82,7 +82,7 @@ local function coarsen(q, s)
   end
 end
 
--- put adds n events at a time: with those of that moment, or else in their place.
+-- put adds n events at a time, to an existing record or a new one in order.
 local function put(q, s, nx, ny, at)
   s.cx, s.cy = add(s.cx, s.cy, nx, ny, WORD)
   local size = #s.text
@@ -125,7 +125,7 @@ function log.charge(q, s, nx, ny, at)
   end
 end
 
--- give takes events out: those at the mark and before it, then those after, the nearest first.
+-- give removes events: first at or before the mark, then after it, nearest first.
 function log.give(q, s, nx, ny, mark)
   if mark == 0 then
     mark = now
@@ -162,7 +162,7 @@ function log.t()
   return -2
 end
 
--- lasts is for how long from now the newest event counts.
+-- lasts returns the time until the newest event expires.
 local function lasts(q, s)
   if #s.text == 0 then
     return 0
@@ -178,7 +178,7 @@ function log.mark()
   return now
 end
 
--- wait is how long until so many are over that n fit; -1 if they never do.
+-- wait returns the time until n events fit, or -1 if they never will.
 local function wait(q, s)
   if less(q.mx, q.my, q.x, q.y) then
     return -1

@@ -1,5 +1,5 @@
--- A take of one key that fits and becomes one more record, none having expired, as in the
--- script of buckets.
+-- Fast path for an allowed take of one key that appends a record while none has expired; see
+-- bucket_quick.lua.
 if #KEYS == 1 then
   local a, key = ARGV[1], KEYS[1]
   local _, verb, flags, ny, nx, my, mx, per = unpack('<BBBI4I4I4I4d', a)

@@ -1,5 +1,5 @@
--- What every script ends with: read all asks, decide, and write all or nothing of them. After
--- their keys come those beside them that they need.
+-- The end of every script: read the requests, decide, and apply all or none. KEYS lists the
+-- requests' keys, then the "aside" hashes that they need.
 local asks, pass = {}, true
 for i = 1, #ARGV do
   local a = ARGV[i]
@@ -40,7 +40,7 @@ for i = 1, #ARGV do
   asks[i] = { alg, q, s, other, raw, kind }
   if s then
     s.ban, s.due = ban, due
-    s.foreign = verb == SETTLE and raw and not known -- the hold is older than the algorithm
+    s.foreign = verb == SETTLE and raw and not known -- the hold predates a change of algorithm
   else
     pass = nil
   end
@@ -51,7 +51,7 @@ local function answer(text)
   out[#out + 1] = string.char(#text) .. text
 end
 
-if pass == nil then -- something has to be asked otherwise first: nothing is done
+if pass == nil then -- the client must correct a request and retry: write nothing
   for _, w in ipairs(asks) do
     answer(w[4] or '')
   end
@@ -103,7 +103,7 @@ for _, w in ipairs(asks) do
       end
       call('SET', q.key, head .. alg.pack(q, s), 'PX', ms)
     elseif call('PTTL', q.key) == -1 then
-      call('PEXPIRE', q.key, ms) -- somebody took its TTL away
+      call('PEXPIRE', q.key, ms) -- restore a removed TTL
     end
   end
   if banned then

@@ -1,5 +1,5 @@
--- Sliding window: the counts of the running window and of the one before it, which counts
--- by the part of it that is still in view.
+-- Sliding window: the counts of the current and the previous window. The previous count is
+-- weighted by its overlap with the last period.
 local sliding = {}
 
 -- digits of a whole number below 2^63, of 16 bits each, the lowest first.
@@ -37,8 +37,8 @@ local function within(ax, ay, m, bx, by, k)
   return true
 end
 
--- part is the part of a count that counts while left of per is in view, rounded up, and no more
--- than a count can be: doubles round the largest up to 2^63.
+-- part returns count·left/per, rounded up and capped, because doubles round the largest count up
+-- to 2^63.
 local function part(x, y, left, per)
   local v = math.ceil((x * WORD + y) * left / per)
   return plus(0, 0, math.floor(v / WORD), v % WORD)
@@ -64,7 +64,7 @@ function sliding.open(q, raw, at)
   elseif per == q.per and to == q.from then
     s.bx, s.by = cx, cy
   elseif from > now then
-    -- The clock went back: what is used counts in the running window, the limit at most.
+    -- The clock went back: count the usage in the current window, up to the limit.
     local x, y = plus(cx, cy, bx, by)
     if less(q.mx, q.my, x, y) then
       x, y = q.mx, q.my

@@ -1,4 +1,4 @@
--- A take or peek of one key, as in the script of buckets.
+-- Fast path for a take or peek of one key; see bucket_quick.lua.
 if #KEYS == 1 then
   local a, key = ARGV[1], KEYS[1]
   local _, verb, flags, ny, nx, my, mx, per = unpack('<BBBI4I4I4I4d', a)
@@ -27,7 +27,7 @@ if #KEYS == 1 then
       local weight = (bx * 4294967296 + by) * (from + per - now)
       local room = ((mx - x) * 4294967296 + my - y) * per
       if weight >= 9007199254740992 or weight > 0 and room >= 9007199254740992 then
-        plain = false -- to be compared with more digits
+        plain = false -- needs the exact comparison
       elseif weight > room then
         status = 0
       end
