@@ -1,6 +1,7 @@
 package httplimit
 
 import (
+	"bytes"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -15,12 +16,13 @@ import (
 	"github.com/stint-go/stint/internal/testkit/proxytest"
 )
 
-// The clients in docs/clients.md that are not in Go do what it says: they wait, and come back.
+// The clients in docs/http.md that are not written in Go wait after a 429 and retry.
 func TestDocumentedClients(t *testing.T) {
-	text, err := os.ReadFile("../docs/clients.md")
+	text, err := os.ReadFile("../docs/http.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, text, _ = bytes.Cut(text, []byte("## Clients\n"))
 	for _, tt := range []struct{ language, needs, run string }{{"python", "python3", "python3"}, {"sh", "curl", "sh"}} {
 		t.Run(tt.language, func(t *testing.T) {
 			t.Parallel()

@@ -12,11 +12,11 @@ import (
 	"testing"
 )
 
-// The answers in docs/headers.md, in their order: what makes each pair, or each refusal.
+// documented lists the options for each section of testdata/responses.md, in order.
 var documented = []struct {
-	o      Options
-	accept string
-	alone  bool // the refusal only
+	o          Options
+	accept     string
+	denialOnly bool
 }{
 	{},
 	{o: Options{Headers: Headers{Dialects: []Dialect{Draft06}}}},
@@ -26,35 +26,41 @@ var documented = []struct {
 	{o: Options{Headers: Headers{Dialects: []Dialect{XRateLimit}, Reset: ResetRFC3339}}},
 	{o: Options{Headers: Headers{Dialects: []Dialect{Draft11, XRateLimit}, Reset: ResetUnix}}},
 	{o: Options{Headers: Headers{Dialects: []Dialect{NoHeaders}}}},
-	{o: Options{Body: BodyJSON, DocumentationURL: "https://example.com/limits", UpgradeURL: "https://example.com/more"}, alone: true},
-	{o: Options{DocumentationURL: "https://example.com/limits"}, accept: "text/plain", alone: true},
+	{o: Options{Body: BodyJSON, DocumentationURL: "https://example.com/limits", UpgradeURL: "https://example.com/more"}, denialOnly: true},
+	{o: Options{DocumentationURL: "https://example.com/limits"}, accept: "text/plain", denialOnly: true},
 }
 
-// The answers that docs/headers.md shows are those that a server gives, but for the time.
+// The example responses match a real server's, except for timestamps.
 func TestDocumentedAnswers(t *testing.T) {
-	text, err := os.ReadFile("../docs/headers.md")
+	var all []string
+	for _, d := range documented {
+		all = append(all, answers(t, d.o, d.accept, d.denialOnly)...)
+	}
+	checkExamples(t, "testdata/responses.md", all)
+	// The manual shows both draft-11 responses, and the allowed one for draft-06 and x-ratelimit.
+	checkExamples(t, "../docs/http.md", []string{all[0], all[1], all[2], all[4]})
+}
+
+// checkExamples compares the HTTP responses in a Markdown file with want.
+func checkExamples(t *testing.T, file string, want []string) {
+	t.Helper()
+	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var got, want []string
-	for _, block := range regexp.MustCompile("(?s)```\n(HTTP/.*?)```").FindAllSubmatch(text, -1) {
-		want = append(want, timeless(string(block[1])))
+	blocks := regexp.MustCompile("(?s)```\n(HTTP/.*?)```").FindAllSubmatch(text, -1)
+	if len(blocks) != len(want) {
+		t.Fatalf("%s has %d responses, want %d", file, len(blocks), len(want))
 	}
-	for _, d := range documented {
-		got = append(got, answers(t, d.o, d.accept, d.alone)...)
-	}
-	if len(got) != len(want) {
-		t.Fatalf("%d answers in the document, want %d", len(want), len(got))
-	}
-	for i := range got {
-		if got[i] != want[i] {
-			t.Errorf("answer %d: the server says\n%s\nthe document\n%s", i, got[i], want[i])
+	for i, block := range blocks {
+		if got := timeless(string(block[1])); got != want[i] {
+			t.Errorf("%s, response %d:\n%s\nthe server sends:\n%s", file, i, got, want[i])
 		}
 	}
 }
 
-// answers are the first and the third under a limit of two a minute.
-func answers(t *testing.T, o Options, accept string, refusalOnly bool) (all []string) {
+// answers returns the first and third response under a limit of two per minute.
+func answers(t *testing.T, o Options, accept string, denialOnly bool) (all []string) {
 	o.Rules = []Rule{{Limit: limit(t, "api", "2/min")}}
 	mw, err := New(alone(t), o)
 	if err != nil {
@@ -76,17 +82,17 @@ func answers(t *testing.T, o Options, accept string, refusalOnly bool) (all []st
 		if err := resp.Write(&b); err != nil {
 			t.Fatal(err)
 		}
-		if i == 2 || i == 0 && !refusalOnly {
+		if i == 2 || i == 0 && !denialOnly {
 			all = append(all, timeless(b.String()))
 		}
 	}
 	return all
 }
 
-// A time is a date, or a reset that is no number of seconds.
+// times matches dates and absolute reset times.
 var times = regexp.MustCompile(`Date: .*|\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ|\b\d{10,13}\b`)
 
-// timeless is an answer with its headers in order and all times alike.
+// timeless sorts the headers of a response and masks its timestamps.
 func timeless(answer string) string {
 	answer = strings.ReplaceAll(answer, "\r\n", "\n")
 	head, body, _ := strings.Cut(answer, "\n\n")

@@ -347,8 +347,8 @@ func TestOptionFaults(t *testing.T) {
 		Headers: Headers{Dialects: []Dialect{"draft-1", NoHeaders, ""}, Reset: "soon", Backoff: true},
 	})
 	for _, want := range []string{
-		"no taker", "Rules and Choose", "Rules[0]", "Rules[2] has the limit api", `Failed is "ajar"`, `Body is "xml"`,
-		`Headers.Dialects is "draft-1"`, "empty name", "none and others", `Headers.Reset is "soon"`, "Headers.Backoff",
+		"taker is nil", "Rules and Choose", "Rules[0]", "Rules[2] repeats the limit api", `Failed is "ajar"`, `Body is "xml"`,
+		`Headers.Dialects is "draft-1"`, "empty name", "none with other formats", `Headers.Reset is "soon"`, "Headers.Backoff",
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want it to say %s", err, want)
