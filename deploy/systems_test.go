@@ -72,6 +72,9 @@ func TestKubernetes(t *testing.T) {
 
 // TestSystems asks the systems' own tools, where they are.
 func TestSystems(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs systemd-analyze and kubectl")
+	}
 	t.Run("systemd", func(t *testing.T) {
 		tool := need(t, "systemd-analyze")
 		self, err := os.Executable() // ExecStart must be there

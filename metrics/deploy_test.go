@@ -57,7 +57,7 @@ func named(text string) (all []string) {
 // of all of them.
 func TestNamesAreThose(t *testing.T) {
 	all := names(t)
-	for _, file := range []string{deploy + "prometheus/alerts.yaml", deploy + "prometheus/alerts.test.yaml", deploy + "grafana/stint.json", "../docs/metrics.md"} {
+	for _, file := range []string{deploy + "prometheus/alerts.yaml", deploy + "prometheus/alerts.test.yaml", deploy + "grafana/stint.json", "../docs/operations.md"} {
 		spoken := named(read(t, file))
 		if len(spoken) < 10 {
 			t.Errorf("%s: speaks only of %q", file, spoken)
@@ -68,10 +68,10 @@ func TestNamesAreThose(t *testing.T) {
 			}
 		}
 	}
-	doc := named(read(t, "../docs/metrics.md"))
+	doc := named(read(t, "../docs/operations.md"))
 	for _, name := range all {
 		if !slices.Contains(doc, name) {
-			t.Errorf("docs/metrics.md: nothing on %s", name)
+			t.Errorf("docs/operations.md: nothing on %s", name)
 		}
 	}
 }
@@ -136,7 +136,7 @@ func TestAlerts(t *testing.T) {
 	promtool(t, "check", "config", "prometheus.yaml")
 	promtool(t, "test", "rules", "alerts.test.yaml")
 	tests := read(t, deploy+"prometheus/alerts.test.yaml")
-	doc := read(t, "../docs/metrics.md")
+	doc := read(t, "../docs/operations.md")
 	alerts := regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(read(t, deploy+"prometheus/alerts.yaml"), -1)
 	for _, a := range alerts {
 		if fires := "alertname: " + a[1] + "\n        exp_alerts:"; !strings.Contains(tests, fires) {
@@ -146,7 +146,7 @@ func TestAlerts(t *testing.T) {
 			t.Errorf("%s: no test in which it keeps quiet", a[1])
 		}
 		if !strings.Contains(doc, "`"+a[1]+"`") {
-			t.Errorf("%s: not in docs/metrics.md", a[1])
+			t.Errorf("%s: not in docs/operations.md", a[1])
 		}
 	}
 	if len(alerts) < 8 {
@@ -158,6 +158,9 @@ func TestAlerts(t *testing.T) {
 // without.
 func promtool(t *testing.T, args ...string) {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("needs promtool")
+	}
 	if _, err := exec.LookPath("promtool"); err != nil {
 		_, debian := os.Stat("/etc/debian_version")
 		if os.Getenv("CI") != "" && os.Geteuid() == 0 && debian == nil {

@@ -60,7 +60,7 @@ func TestLimits(t *testing.T) {
 	n.Allow("ann", stint.Blocked().WithName("shut"))
 	n.Allow("ann", stint.Unlimited().WithName("free"))
 	expect(t, metrics.New(n, full()), `
-		# HELP stint_takes_total Events asked for, by limit, by what was answered, and by who decided.
+		# HELP stint_takes_total Events requested, by limit, result and decision source.
 		# TYPE stint_takes_total counter
 		stint_takes_total{limit="api",result="allowed",source="shared"} 9
 		stint_takes_total{limit="api",result="denied",source="shared"} 3
@@ -70,15 +70,15 @@ func TestLimits(t *testing.T) {
 		stint_takes_total{limit="here",result="denied",source="local"} 0
 		stint_takes_total{limit="shut",result="allowed",source="shared"} 0
 		stint_takes_total{limit="shut",result="denied",source="shared"} 1
-		# HELP stint_would_deny_total Events that would have been refused if it were not for a dry run.
+		# HELP stint_would_deny_total Events that a dry run would have denied.
 		# TYPE stint_would_deny_total counter
 		stint_would_deny_total{limit="api"} 7
 		stint_would_deny_total{limit="other"} 2
-		# HELP stint_reloads_total How often the rules were read anew, by how it went.
+		# HELP stint_reloads_total Rules reloads, by result.
 		# TYPE stint_reloads_total counter
 		stint_reloads_total{result="failure"} 2
 		stint_reloads_total{result="success"} 3
-		# HELP stint_reload_failed 1 if the rules could not be read anew the last time; those from before are in force.
+		# HELP stint_reload_failed 1 if the last rules reload failed and the previous rules are still active.
 		# TYPE stint_reload_failed gauge
 		stint_reload_failed 1
 	`, "stint_takes_total", "stint_would_deny_total", "stint_reloads_total", "stint_reload_failed")
@@ -91,7 +91,7 @@ func TestRemaining(t *testing.T) {
 		n.Allow("ann", api)
 	}
 	expect(t, metrics.New(n, nil), `
-		# HELP stint_remaining_ratio Admitted takes by what they left of the limit, from 0, nothing, to 1. From 15,000 takes a second on it is estimated from a sample.
+		# HELP stint_remaining_ratio Fraction of the limit remaining after each allowed take, from 0 to 1. Sampled above 15,000 takes per second.
 		# TYPE stint_remaining_ratio histogram
 		stint_remaining_ratio_bucket{limit="api",le="0"} 1
 		stint_remaining_ratio_bucket{limit="api",le="0.05"} 1
@@ -122,7 +122,7 @@ func TestLimitsPastTheBound(t *testing.T) {
 		n.Allow("ann", stint.PerHour(10).WithName(fmt.Sprint("user", i)))
 	}
 	expect(t, c, `
-		# HELP stint_takes_total Events asked for, by limit, by what was answered, and by who decided.
+		# HELP stint_takes_total Events requested, by limit, result and decision source.
 		# TYPE stint_takes_total counter
 		stint_takes_total{limit="m",result="allowed",source="shared"} 6
 		stint_takes_total{limit="m",result="denied",source="shared"} 0
@@ -130,7 +130,7 @@ func TestLimitsPastTheBound(t *testing.T) {
 		stint_takes_total{limit="other",result="denied",source="shared"} 8
 		stint_takes_total{limit="z",result="allowed",source="shared"} 5
 		stint_takes_total{limit="z",result="denied",source="shared"} 0
-		# HELP stint_would_deny_total Events that would have been refused if it were not for a dry run.
+		# HELP stint_would_deny_total Events that a dry run would have denied.
 		# TYPE stint_would_deny_total counter
 		stint_would_deny_total{limit="other"} 5
 		stint_would_deny_total{limit="z"} 1
@@ -194,9 +194,9 @@ func TestPeers(t *testing.T) {
 		time.Sleep(time.Second)
 		c := metrics.New(nodes[0], nil)
 		const head = `
-			# HELP stint_nodes Nodes alive as this one sees it, itself included.
+			# HELP stint_nodes Live nodes known to this node, including itself.
 			# TYPE stint_nodes gauge
-			# HELP stint_peers Other nodes by their state; in_step are those alive whose news comes through, both ways.
+			# HELP stint_peers Other nodes by state; in_step counts live peers with a replication session in both directions.
 			# TYPE stint_peers gauge
 		`
 		expect(t, c, head+`

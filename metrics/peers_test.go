@@ -33,7 +33,7 @@ func TestPeersOfOddNames(t *testing.T) {
 		{Name: "twin", State: "dead", LagMax: time.Hour},
 		{Name: "a\xffb", State: "alive"},
 	}
-	want := `# HELP stint_peer_lag_worst_seconds Age of the peer's oldest news when it was applied, in the last 10 to 20 s.
+	want := `# HELP stint_peer_lag_worst_seconds Highest replication lag of the peer in the last 10 to 20 s.
 # TYPE stint_peer_lag_worst_seconds gauge
 stint_peer_lag_worst_seconds{peer="\"a\\xffb\""} 0
 stint_peer_lag_worst_seconds{peer="twin"} 60

@@ -44,13 +44,13 @@ func TestStore(t *testing.T) {
 		n.Allow("ann", pay)
 	}
 	expect(t, metrics.New(n, nil), `
-		# HELP stint_takes_total Events asked for, by limit, by what was answered, and by who decided.
+		# HELP stint_takes_total Events requested, by limit, result and decision source.
 		# TYPE stint_takes_total counter
 		stint_takes_total{limit="pay",result="allowed",source="fallback"} 0
 		stint_takes_total{limit="pay",result="allowed",source="strict"} 1
 		stint_takes_total{limit="pay",result="denied",source="fallback"} 3
 		stint_takes_total{limit="pay",result="denied",source="strict"} 0
-		# HELP stint_strict_errors_total Calls that the strict store failed, by cause.
+		# HELP stint_strict_errors_total Failed calls to the strict store, by cause.
 		# TYPE stint_strict_errors_total counter
 		stint_strict_errors_total{cause="down"} 0
 		stint_strict_errors_total{cause="forbidden"} 0
@@ -63,13 +63,13 @@ func TestStore(t *testing.T) {
 		stint_strict_errors_total{cause="refused"} 0
 		stint_strict_errors_total{cause="script"} 0
 		stint_strict_errors_total{cause="timeout"} 0
-		# HELP stint_strict_fallback_events_total Events decided on in place of the strict store, by the on_failure of their limits.
+		# HELP stint_strict_fallback_events_total Events decided without the strict store, by on_failure policy.
 		# TYPE stint_strict_fallback_events_total counter
 		stint_strict_fallback_events_total{choice="closed"} 3
 		stint_strict_fallback_events_total{choice="local"} 0
 		stint_strict_fallback_events_total{choice="open"} 0
 		stint_strict_fallback_events_total{choice="peers"} 0
-		# HELP stint_strict_away 1 while the strict store is not asked, because it failed too often in a row.
+		# HELP stint_strict_away 1 while the strict store's circuit breaker is open after consecutive failures.
 		# TYPE stint_strict_away gauge
 		stint_strict_away 0
 	`, "stint_takes_total", "stint_strict_errors_total", "stint_strict_fallback_events_total", "stint_strict_away")
