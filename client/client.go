@@ -38,6 +38,8 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/validate"
 )
 
 // A Failure is what a take is told if the daemon cannot be asked.
@@ -81,11 +83,11 @@ type Config struct {
 
 // A Client asks a daemon. It is safe for concurrent use.
 type Client struct {
-	cfg  Config
-	base string
-	ctx  context.Context // of all requests, until Close
-	stop context.CancelFunc
-	wg   sync.WaitGroup // of requests, and of those who send them
+	cfg    Config
+	daemon api.Client
+	ctx    context.Context // of all requests, until Close
+	stop   context.CancelFunc
+	wg     sync.WaitGroup // of requests, and of those who send them
 
 	mu       sync.Mutex
 	queue    []*pending // not sent yet
@@ -104,7 +106,7 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{cfg: cfg, base: base}
+	c := &Client{cfg: cfg, daemon: api.Client{BaseURL: base, HTTP: cfg.HTTP}}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	return c, nil
 }
@@ -124,21 +126,20 @@ func (c *Client) Close() {
 }
 
 func (c Config) withDefaults() (Config, string, error) {
-	var faults []error
-	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf("client: "+format, args...)) }
+	var errs validate.Errors
 	base, err := baseURL(c.URL)
 	if err != nil {
-		fault("%w", err)
+		errs.Add("%w", err)
 	}
 	if !slices.Contains([]Failure{FailError, FailOpen, FailClosed, FailLocal}, c.Failure) {
-		fault("Failure is %q: use open, closed, local, or nothing for an error", c.Failure)
+		errs.Add("Failure is %q: use open, closed, local, or nothing for an error", c.Failure)
 	}
 	if (c.Failure == FailLocal) != (c.Local != nil) {
-		fault("Local and Failure %q go together: give both or neither", FailLocal)
+		errs.Add("Local and Failure %q go together: give both or neither", FailLocal)
 	}
 	number := func(name string, n *int, def, most int) {
 		if *n < 0 || *n > most {
-			fault("%s is %d: use 1 to %d, or 0 for %d", name, *n, most, def)
+			errs.Add("%s is %d: use 1 to %d, or 0 for %d", name, *n, most, def)
 		}
 		if *n == 0 {
 			*n = def
@@ -146,41 +147,33 @@ func (c Config) withDefaults() (Config, string, error) {
 	}
 	duration := func(name string, d *time.Duration, def time.Duration) {
 		if *d < 0 {
-			fault("%s is %v: use a positive duration, or 0 for %v", name, *d, def)
+			errs.Add("%s is %v: use a positive duration, or 0 for %v", name, *d, def)
 		}
 		if *d == 0 {
 			*d = def
 		}
 	}
 	number("Requests", &c.Requests, 4, 1000)
-	number("Batch", &c.Batch, 100, 1000)
+	number("Batch", &c.Batch, 100, api.MaxTakes)
 	duration("Timeout", &c.Timeout, time.Second)
 	duration("Backoff", &c.Backoff, 100*time.Millisecond)
 	duration("MaxBackoff", &c.MaxBackoff, max(5*time.Second, c.Backoff))
 	if c.Backoff > c.MaxBackoff {
-		fault("Backoff is %v, above MaxBackoff, which is %v", c.Backoff, c.MaxBackoff)
+		errs.Add("Backoff is %v, above MaxBackoff, which is %v", c.Backoff, c.MaxBackoff)
 	}
 	if c.HTTP == nil {
 		c.HTTP = &http.Client{Transport: &http.Transport{
 			MaxIdleConnsPerHost: c.Requests, MaxConnsPerHost: 2 * c.Requests, IdleConnTimeout: time.Minute,
 		}}
 	}
-	return c, base, errors.Join(faults...)
+	return c, base, errs.Err("client")
 }
 
 // baseURL is a URL without a slash at the end.
 func baseURL(text string) (string, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.RawQuery != "" || u.Fragment != "" {
-		return "", fmt.Errorf("URL is %q: use that of a daemon, such as http://127.0.0.1:8080", shown(text))
+		return "", fmt.Errorf("URL is %q: use that of a daemon, such as http://127.0.0.1:8080", api.RedactURL(text))
 	}
 	return strings.TrimSuffix(u.String(), "/"), nil
-}
-
-// shown is a URL for errors: without a user and his password.
-func shown(text string) string {
-	if i := strings.LastIndexByte(text, '@'); i >= 0 {
-		return "…" + text[i:]
-	}
-	return text
 }

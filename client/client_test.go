@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -15,12 +14,12 @@ import (
 	"github.com/stint-go/stint"
 )
 
-var api = stint.PerHour(10).WithName("api")
+var hourly = stint.PerHour(10).WithName("api")
 
 // daemon is a fake with the limit api.
 func daemon(t *testing.T) *fake {
 	node := alone(t)
-	if err := node.SetLimit(api); err != nil {
+	if err := node.SetLimit(hourly); err != nil {
 		t.Fatal(err)
 	}
 	return &fake{node: node}
@@ -44,7 +43,7 @@ func TestTake(t *testing.T) {
 				t.Errorf("%d: got %+v, %v, want %+v", tt.n, got, err, tt.want)
 			}
 		}
-		if _, err := c.Take(ctx, "u", api, -1); err == nil {
+		if _, err := c.Take(ctx, "u", hourly, -1); err == nil {
 			t.Error("a negative take: no error")
 		}
 		_, err := c.Take(ctx, "u", stint.Limit{Name: "nix"}, 1)
@@ -60,11 +59,11 @@ func TestTakeAll(t *testing.T) {
 		f := daemon(t)
 		c := f.client(t, Config{})
 		into := make([]stint.Decision, 2)
-		ok, err := c.TakeAll(t.Context(), []stint.Take{{Limit: api, Key: "u", N: 3}, {Limit: api, Key: "v"}}, into)
+		ok, err := c.TakeAll(t.Context(), []stint.Take{{Limit: hourly, Key: "u", N: 3}, {Limit: hourly, Key: "v"}}, into)
 		if !ok || err != nil || into[0].Remaining != 7 || into[1].Remaining != 9 {
 			t.Errorf("admitted: %v, %v, %+v", ok, err, into)
 		}
-		ok, err = c.TakeAll(t.Context(), []stint.Take{{Limit: api, Key: "u"}, {Limiter: f.node.Limiter(api), Key: "v", N: 10}}, into)
+		ok, err = c.TakeAll(t.Context(), []stint.Take{{Limit: hourly, Key: "u"}, {Limiter: f.node.Limiter(hourly), Key: "v", N: 10}}, into)
 		if ok || err != nil || !into[0].OK || into[1].OK || into[0].Remaining != 7 {
 			t.Errorf("refused: %v, %v, %+v", ok, err, into)
 		}
@@ -85,7 +84,7 @@ func TestTakesAreBatched(t *testing.T) {
 		admitted := 0
 		for range 100 {
 			wg.Go(func() {
-				if d, err := c.Take(t.Context(), "u", api, 1); err == nil && d.OK {
+				if d, err := c.Take(t.Context(), "u", hourly, 1); err == nil && d.OK {
 					mu.Lock()
 					admitted++
 					mu.Unlock()
@@ -113,22 +112,22 @@ func TestContextEnds(t *testing.T) {
 		f.gate = make(chan struct{})
 		c := f.client(t, Config{Requests: 1, Failure: FailOpen, Timeout: time.Hour})
 		var wg sync.WaitGroup
-		wg.Go(func() { c.Take(t.Context(), "u", api, 1) })
+		wg.Go(func() { c.Take(t.Context(), "u", hourly, 1) })
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := c.Take(ctx, "u", api, 5); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := c.Take(ctx, "u", hourly, 5); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v, whatever is chosen for failures", err)
 		}
-		if _, err := c.TakeAll(ctx, []stint.Take{{Limit: api}}, make([]stint.Decision, 1)); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := c.TakeAll(ctx, []stint.Take{{Limit: hourly}}, make([]stint.Decision, 1)); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("TakeAll: got %v", err)
 		}
 		close(f.gate)
 		wg.Wait()
-		if got := f.node.Peek("u", api).Remaining; got != 9 {
+		if got := f.node.Peek("u", hourly).Remaining; got != 9 {
 			t.Errorf("%d remain, want 9", got)
 		}
-		if d, err := c.Take(t.Context(), "u", api, 1); err != nil || d.Remaining != 8 {
+		if d, err := c.Take(t.Context(), "u", hourly, 1); err != nil || d.Remaining != 8 {
 			t.Errorf("afterwards: %+v, %v: hanging up is no failure of the daemon", d, err)
 		}
 	})
@@ -142,7 +141,7 @@ func TestClose(t *testing.T) {
 		errs := make(chan error, 2)
 		for range 2 { // one under way, one queued
 			go func() {
-				_, err := c.Take(t.Context(), "u", api, 1)
+				_, err := c.Take(t.Context(), "u", hourly, 1)
 				errs <- err
 			}()
 			synctest.Wait()
@@ -153,7 +152,7 @@ func TestClose(t *testing.T) {
 				t.Errorf("got %v", err)
 			}
 		}
-		if _, err := c.Take(t.Context(), "u", api, 1); !errors.Is(err, stint.ErrClosed) {
+		if _, err := c.Take(t.Context(), "u", hourly, 1); !errors.Is(err, stint.ErrClosed) {
 			t.Errorf("after Close: %v", err)
 		}
 		c.Close()
@@ -174,7 +173,7 @@ func TestCloseDuringTakeAll(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		go c.TakeAll(t.Context(), []stint.Take{{Limit: api}}, make([]stint.Decision, 1))
+		go c.TakeAll(t.Context(), []stint.Take{{Limit: hourly}}, make([]stint.Decision, 1))
 		synctest.Wait()
 		if c.Close(); !ended {
 			t.Error("closed with a request under way")
@@ -193,7 +192,7 @@ func TestOddKeys(t *testing.T) {
 	c := f.client(t, Config{})
 	long := strings.Repeat("x", 10_000)
 	for _, key := range []string{"", "\xff", "\xfe", "\ufffd", long + "a", long + "b", "{}\n", "<&>"} {
-		if d, err := c.Take(t.Context(), key, api, 1); err != nil || d.Remaining != 9 {
+		if d, err := c.Take(t.Context(), key, hourly, 1); err != nil || d.Remaining != 9 {
 			t.Errorf("key %.20q: %+v, %v, want it to be one of its own", key, d, err)
 		}
 	}
@@ -204,10 +203,10 @@ func TestOddKeys(t *testing.T) {
 	}
 	defer one.Close()
 	for range 50 {
-		one.queue = append(one.queue, &pending{ask: newAsk(long, api, 1), done: make(chan struct{})})
+		one.queue = append(one.queue, &pending{take: newTake(long, hourly, 1), done: make(chan struct{})})
 	}
 	for range 50 {
-		one.queue = append(one.queue, &pending{ask: newAsk("", api.WithName(long), 1), done: make(chan struct{})})
+		one.queue = append(one.queue, &pending{take: newTake("", hourly.WithName(long), 1), done: make(chan struct{})})
 	}
 	for left := 100; left > 0; {
 		n := len(one.next())
@@ -230,17 +229,6 @@ func TestConfigFaults(t *testing.T) {
 	for _, url := range []string{"", "127.0.0.1:8080", "ftp://x", "http://", "http://x/?a=b", "http://x#y", ":"} {
 		if _, err := New(Config{URL: url}); err == nil {
 			t.Errorf("URL %q: no error", url)
-		}
-	}
-}
-
-func TestDuration(t *testing.T) {
-	for seconds, want := range map[float64]time.Duration{
-		0: 0, 0.000001: time.Microsecond, 1.5: 1500 * time.Millisecond, 718.904368: 718904368 * time.Microsecond,
-		-1: stint.Never, math.NaN(): stint.Never, 1e300: stint.Never - 1, 9e9: 9e18,
-	} {
-		if got := duration(seconds); got != want {
-			t.Errorf("%g: got %v, want %v", seconds, got, want)
 		}
 	}
 }

@@ -35,18 +35,18 @@ func TestFailures(t *testing.T) {
 				f := daemon(t)
 				down(f)
 				c := f.client(t, tt.cfg)
-				d, err := c.Take(t.Context(), "u", api, 1)
+				d, err := c.Take(t.Context(), "u", hourly, 1)
 				if d.OK != tt.ok || !errors.Is(err, tt.err) || (d.RetryAfter > 0) != tt.retry || err == nil && d.Source != stint.SourceFallback {
 					t.Errorf("%q: got %+v, %v", tt.cfg.Failure, d, err)
 				}
 				into := make([]stint.Decision, 2)
-				ok, err := c.TakeAll(t.Context(), []stint.Take{{Limit: api, Key: "a"}, {Limit: api, Key: "b"}}, into)
+				ok, err := c.TakeAll(t.Context(), []stint.Take{{Limit: hourly, Key: "a"}, {Limit: hourly, Key: "b"}}, into)
 				if ok != tt.ok || !errors.Is(err, tt.err) || err == nil && into[0].Source != stint.SourceFallback {
 					t.Errorf("%q, TakeAll: got %v, %v, %+v", tt.cfg.Failure, ok, err, into)
 				}
 			}
 		}
-		if got := local.Peek("a", api).Remaining; got != 7 {
+		if got := local.Peek("a", hourly).Remaining; got != 7 {
 			t.Errorf("%d remain of the local limit, want 7", got)
 		}
 	})
@@ -60,7 +60,7 @@ func TestFailLocalOneByOne(t *testing.T) {
 		f.down = errors.New("connection refused")
 		c := f.client(t, Config{Failure: FailLocal, Local: takerFunc(node.Take)})
 		into := []stint.Decision{{Limit: "x"}, {Limit: "y"}, {Limit: "z"}}
-		ok, err := c.TakeAll(t.Context(), []stint.Take{{Limit: api, Key: "a"}, {Limit: api, Key: "a", N: 10}, {Limit: api, Key: "a"}}, into)
+		ok, err := c.TakeAll(t.Context(), []stint.Take{{Limit: hourly, Key: "a"}, {Limit: hourly, Key: "a", N: 10}, {Limit: hourly, Key: "a"}}, into)
 		if ok || err != nil || !into[0].OK || into[1].OK || into[2] != (stint.Decision{}) {
 			t.Errorf("got %v, %v, %+v", ok, err, into)
 		}
@@ -81,7 +81,7 @@ func TestBackoff(t *testing.T) {
 		f.down = errors.New("connection refused")
 		c := f.client(t, Config{Backoff: 100 * time.Millisecond, MaxBackoff: time.Second})
 		take := func() error {
-			_, err := c.Take(t.Context(), "u", api, 1)
+			_, err := c.Take(t.Context(), "u", hourly, 1)
 			return err
 		}
 		start := time.Now()
@@ -125,7 +125,7 @@ func TestOneTries(t *testing.T) {
 		done := make(chan error, 10)
 		for range 10 {
 			go func() {
-				_, err := c.Take(t.Context(), "u", api, 1)
+				_, err := c.Take(t.Context(), "u", hourly, 1)
 				done <- err
 			}()
 		}
@@ -138,10 +138,10 @@ func TestOneTries(t *testing.T) {
 			t.Errorf("ten takes took %v and %d requests, want 1s and 1", took, len(f.asked()))
 		}
 		time.Sleep(100 * time.Millisecond)
-		go c.Take(t.Context(), "u", api, 1) // tries
+		go c.Take(t.Context(), "u", hourly, 1) // tries
 		synctest.Wait()
 		start = time.Now()
-		if _, err := c.Take(t.Context(), "u", api, 1); !errors.Is(err, ErrUnavailable) || time.Since(start) != 0 {
+		if _, err := c.Take(t.Context(), "u", hourly, 1); !errors.Is(err, ErrUnavailable) || time.Since(start) != 0 {
 			t.Errorf("beside the one that tries: %v after %v", err, time.Since(start))
 		}
 		time.Sleep(2 * time.Second)
@@ -158,7 +158,7 @@ func TestFailuresTogether(t *testing.T) {
 		done := make(chan error, 4)
 		for range 4 {
 			go func() {
-				_, err := c.Take(t.Context(), "u", api, 1)
+				_, err := c.Take(t.Context(), "u", hourly, 1)
 				done <- err
 			}()
 		}
@@ -176,12 +176,12 @@ func TestFailuresTogether(t *testing.T) {
 // A password in the URL stays out of errors, which end up in logs.
 func TestPasswordIsNotTold(t *testing.T) {
 	_, refused := New(Config{URL: "http://ann:s3cret@daemon/?a=b"})
-	c, err := New(Config{URL: "http://ann:s3cret@daemon"})
+	c, err := New(Config{URL: "http://ann:s3cret@daemon", HTTP: &http.Client{Transport: fixedResponse{404, "not here"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	_, strange := c.read(&http.Response{StatusCode: 404, Status: "404 Not Found"}, []byte("not here"), 1)
+	_, strange := c.Take(t.Context(), "u", hourly, 1)
 	for _, err := range []error{refused, strange} {
 		if err == nil || strings.Contains(err.Error(), "s3cret") || !strings.Contains(err.Error(), "@daemon") {
 			t.Errorf("got %v, want an error that names the host and not the password", err)

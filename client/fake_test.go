@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
 )
 
 // alone is a node without peers.
@@ -49,7 +50,7 @@ func (f *fake) asked() []int {
 }
 
 func (f *fake) RoundTrip(r *http.Request) (*http.Response, error) {
-	var in struct{ Takes []ask }
+	var in api.BatchRequest
 	text, err := io.ReadAll(r.Body)
 	if err != nil {
 		return nil, err
@@ -77,7 +78,7 @@ func (f *fake) RoundTrip(r *http.Request) (*http.Response, error) {
 	return f.decide(r, in.Takes)
 }
 
-func (f *fake) decide(r *http.Request, asks []ask) (*http.Response, error) {
+func (f *fake) decide(r *http.Request, asks []api.Take) (*http.Response, error) {
 	if f.node == nil {
 		return nil, errors.New("no node")
 	}
@@ -89,9 +90,9 @@ func (f *fake) decide(r *http.Request, asks []ask) (*http.Response, error) {
 			results[i] = map[string]any{"error": "limit " + a.Limit, "status": 404}
 			continue
 		}
-		takes[i] = stint.Take{Limit: l, Key: a.Key, N: a.N}
+		takes[i] = stint.Take{Limit: l, Key: *a.Key, N: *a.N}
 		if r.URL.Path == "/v1/batch" {
-			into[i] = f.node.AllowN(a.Key, l, a.N)
+			into[i] = f.node.AllowN(*a.Key, l, *a.N)
 		}
 	}
 	if r.URL.Path == "/v1/take" {
@@ -130,4 +131,14 @@ func (f *fake) client(t *testing.T, cfg Config) *Client {
 	}
 	t.Cleanup(c.Close)
 	return c
+}
+
+// fixedResponse is a transport that gives every request the same response.
+type fixedResponse struct {
+	status int
+	body   string
+}
+
+func (f fixedResponse) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: f.status, Body: io.NopCloser(strings.NewReader(f.body))}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
 )
 
 // Whatever a server answers, a take has a decision with times that make sense, or an error.
@@ -17,19 +18,20 @@ func FuzzAnswer(f *testing.F) {
 	f.Add(429, `{"ok":false,"results":[{"source":"nowhere"}]}`)
 	f.Add(503, `{"error":"shutting down"}`)
 	f.Add(404, `404 page not found`)
-	c, err := New(Config{URL: "http://daemon"})
-	if err != nil {
-		f.Fatal(err)
-	}
 	f.Fuzz(func(t *testing.T, status int, text string) {
-		results, err := c.read(&http.Response{StatusCode: status}, []byte(text), 1)
+		c, err := New(Config{URL: "http://daemon", HTTP: &http.Client{Transport: fixedResponse{status, text}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		results, err := c.exchange(t.Context(), "/v1/batch", []api.Take{api.NewTake("api", "u", 1)})
 		if err != nil {
 			if !errors.Is(err, ErrUnavailable) && status/100 == 2 {
 				t.Errorf("%d: %v", status, err)
 			}
 			return
 		}
-		d, err := results[0].decision()
+		d, err := decodeResult(results[0])
 		if err == nil && (d.RetryAfter < 0 || d.ResetAfter < 0 || d.Delay < 0 || d.Source > stint.SourceFallback) {
 			t.Errorf("got %+v", d)
 		}

@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
 )
 
 // pending is a take on its way.
 type pending struct {
-	ask  ask
+	take api.Take
 	done chan struct{} // closed once what follows is there
 	d    stint.Decision
 	err  error
@@ -35,7 +36,7 @@ func (c *Client) Take(ctx context.Context, key string, l stint.Limit, n int64) (
 	if err := ctx.Err(); err != nil {
 		return stint.Decision{}, err
 	}
-	p := &pending{ask: newAsk(key, l, n), done: make(chan struct{})}
+	p := &pending{take: newTake(key, l, n), done: make(chan struct{})}
 	if err := c.enqueue(p); err != nil {
 		return c.instead(ctx, key, l, n, err)
 	}
@@ -82,17 +83,17 @@ func (c *Client) send() {
 		if batch == nil {
 			return
 		}
-		asks := make([]ask, len(batch))
+		encoded := make([]api.Take, len(batch))
 		for i, p := range batch {
-			asks[i] = p.ask
+			encoded[i] = p.take
 		}
-		results, err := c.batch(asks)
+		results, err := c.batch(encoded)
 		if err != nil {
 			settle(batch, err)
 			continue
 		}
 		for i, p := range batch {
-			p.d, p.err = results[i].decision()
+			p.d, p.err = decodeResult(results[i])
 			close(p.done)
 		}
 	}
@@ -107,7 +108,7 @@ func (c *Client) next() []*pending {
 	defer c.mu.Unlock()
 	n, bytes := 0, 0
 	for n < min(len(c.queue), c.cfg.Batch) && (n == 0 || bytes < maxBytes) {
-		bytes += 6 * (len(c.queue[n].ask.Limit) + len(c.queue[n].ask.Key)) // escaped, at worst
+		bytes += 6 * (len(c.queue[n].take.Limit) + len(*c.queue[n].take.Key)) // escaped, at worst
 		n++
 	}
 	if n > 1 && bytes > maxBytes {
@@ -131,12 +132,12 @@ func (c *Client) TakeAll(ctx context.Context, takes []stint.Take, into []stint.D
 	if len(takes) == 0 {
 		return true, nil
 	}
-	asks := make([]ask, len(takes))
+	encoded := make([]api.Take, len(takes))
 	for i := range takes {
 		if takes[i].N < 0 {
 			return false, fmt.Errorf("take %d: %d events: ask for 1 or more", i, takes[i].N)
 		}
-		asks[i] = newAsk(takes[i].Key, limitOf(&takes[i]), max(takes[i].N, 1))
+		encoded[i] = newTake(takes[i].Key, limitOf(&takes[i]), max(takes[i].N, 1))
 	}
 	c.mu.Lock()
 	if err = c.mayAskLocked(); err == nil {
@@ -144,7 +145,7 @@ func (c *Client) TakeAll(ctx context.Context, takes []stint.Take, into []stint.D
 	}
 	c.mu.Unlock()
 	if err == nil {
-		err = c.together(ctx, asks, into)
+		err = c.together(ctx, encoded, into)
 		c.wg.Done()
 	}
 	if err != nil {

@@ -1,122 +1,81 @@
 package client
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"math"
 	"math/rand/v2"
 	"net/http"
 	"time"
 	"unicode/utf8"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
 )
 
-// maxAnswer bounds what is read of an answer.
-const maxAnswer = 4 << 20
-
-// ask is a take on the wire.
-type ask struct {
-	Limit string `json:"limit"`
-	Key   string `json:"key"`
-	N     int64  `json:"n"`
-}
-
-// newAsk is the take of a key. A key that is not UTF-8, which JSON would change, so that two
-// keys became one, goes as hex digits behind a character that no key in use has.
-func newAsk(key string, l stint.Limit, n int64) ask {
+// newTake returns the JSON form of a take. JSON encoding replaces invalid UTF-8, which would
+// merge distinct keys, so such a key is sent as a NUL followed by its bytes in hexadecimal.
+func newTake(key string, l stint.Limit, n int64) api.Take {
 	if !utf8.ValidString(key) {
 		key = "\x00" + hex.EncodeToString([]byte(key))
 	}
-	return ask{called(l), key, n}
+	return api.NewTake(called(l), key, n)
 }
 
 // called is what a limit goes by.
 func called(l stint.Limit) string { return cmp.Or(l.Name, l.String()) }
 
-// result is a decision on the wire, in seconds, or what is wrong with a take.
-type result struct {
-	OK         bool         `json:"ok"`
-	Limit      string       `json:"limit"`
-	Remaining  int64        `json:"remaining"`
-	RetryAfter float64      `json:"retry_after"`
-	ResetAfter float64      `json:"reset_after"`
-	Delay      float64      `json:"delay"`
-	Source     stint.Source `json:"source"`
-
-	Error  string `json:"error"`
-	Status int    `json:"status"`
-}
-
-func (r *result) decision() (stint.Decision, error) {
-	if r.Error != "" {
-		return stint.Decision{}, asError(r.Status, r.Error)
+// decodeResult returns the decision or the error that r holds.
+func decodeResult(r api.Result) (stint.Decision, error) {
+	if r.Failed() {
+		return stint.Decision{}, convertError(r.Error)
 	}
-	return stint.Decision{
-		OK: r.OK, Limit: r.Limit, Remaining: r.Remaining, Source: r.Source,
-		RetryAfter: duration(r.RetryAfter), ResetAfter: duration(r.ResetAfter), Delay: duration(r.Delay),
-	}, nil
+	return r.Decode(), nil
 }
 
-// duration reads seconds, which are of whole microseconds; below 0 stands for Never.
-func duration(seconds float64) time.Duration {
-	switch us := math.Round(seconds * 1e6); {
-	case us < 0 || us != us:
-		return stint.Never
-	case us >= float64(stint.Never/1000):
-		return stint.Never - 1
-	default:
-		return time.Duration(us) * time.Microsecond
-	}
+// daemonError has the daemon's message and wraps the matching error of package stint.
+type daemonError struct {
+	message  string
+	sentinel error
 }
 
-// said is an error in a daemon's words.
-type said struct {
-	text string
-	is   error
-}
+func (e *daemonError) Error() string { return e.message }
+func (e *daemonError) Unwrap() error { return e.sentinel }
 
-func (e *said) Error() string { return e.text }
-func (e *said) Unwrap() error { return e.is }
-
-// asError is what a daemon says is wrong.
-func asError(status int, text string) error {
+// convertError maps an error response to an error that callers can test with [errors.Is].
+func convertError(e *api.Error) error {
 	switch {
-	case status == http.StatusNotFound:
-		return &said{text, stint.ErrUnknownLimit}
-	case status == http.StatusNotImplemented:
-		return &said{text, stint.ErrNoStore}
-	case status >= http.StatusInternalServerError:
-		return fmt.Errorf("%w: it says %s", ErrUnavailable, text)
+	case e.Status == http.StatusNotFound:
+		return &daemonError{e.Message, stint.ErrUnknownLimit}
+	case e.Status == http.StatusNotImplemented:
+		return &daemonError{e.Message, stint.ErrNoStore}
+	case e.Status >= http.StatusInternalServerError:
+		return fmt.Errorf("%w: %w", ErrUnavailable, e)
 	}
-	return errors.New(text)
+	return e
 }
 
 // batch makes one request of independent takes.
-func (c *Client) batch(asks []ask) ([]result, error) {
+func (c *Client) batch(takes []api.Take) ([]api.Result, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, c.cfg.Timeout)
 	defer cancel()
-	return c.post(ctx, "/v1/batch", asks)
+	return c.post(ctx, "/v1/batch", takes)
 }
 
 // together makes one request of takes that are had all or not at all.
-func (c *Client) together(parent context.Context, asks []ask, into []stint.Decision) error {
+func (c *Client) together(parent context.Context, takes []api.Take, into []stint.Decision) error {
 	ctx, cancel := context.WithTimeout(c.ctx, c.cfg.Timeout)
 	defer cancel()
 	defer context.AfterFunc(parent, cancel)()
-	results, err := c.post(ctx, "/v1/take", asks)
+	results, err := c.post(ctx, "/v1/take", takes)
 	if parent.Err() != nil {
 		return parent.Err()
 	}
 	for i := range results {
 		if err == nil {
-			into[i], err = results[i].decision()
+			into[i], err = decodeResult(results[i])
 		}
 	}
 	return err
@@ -124,9 +83,9 @@ func (c *Client) together(parent context.Context, asks []ask, into []stint.Decis
 
 // post makes one request and returns a result for each take. It notes whether the daemon
 // answers.
-func (c *Client) post(ctx context.Context, path string, asks []ask) ([]result, error) {
+func (c *Client) post(ctx context.Context, path string, takes []api.Take) ([]api.Result, error) {
 	start := time.Now()
-	results, err := c.exchange(ctx, path, asks)
+	results, err := c.exchange(ctx, path, takes)
 	switch {
 	case c.ctx.Err() != nil:
 		return nil, stint.ErrClosed
@@ -139,43 +98,22 @@ func (c *Client) post(ctx context.Context, path string, asks []ask) ([]result, e
 	return results, err
 }
 
-// exchange makes one request. It is ErrUnavailable unless a daemon answers, well or not.
-func (c *Client) exchange(ctx context.Context, path string, asks []ask) ([]result, error) {
-	body, err := json.Marshal(map[string]any{"takes": asks})
-	if err != nil {
-		return nil, err
-	}
-	req, err := http.NewRequestWithContext(ctx, "POST", c.base+path, bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := c.cfg.HTTP.Do(req)
-	if err != nil {
+// exchange sends one request and returns one result per take. The error wraps [ErrUnavailable]
+// if the daemon is unreachable or failing.
+func (c *Client) exchange(ctx context.Context, path string, takes []api.Take) ([]api.Result, error) {
+	var body api.BatchResponse
+	_, err := c.daemon.Do(ctx, http.MethodPost, path, api.BatchRequest{Takes: takes}, &body)
+	var reported *api.Error
+	switch {
+	case errors.As(err, &reported):
+		return nil, convertError(reported)
+	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
+	case len(body.Results) != len(takes):
+		return nil, fmt.Errorf("%w: %s returned %d results for %d takes",
+			ErrUnavailable, api.RedactURL(c.daemon.BaseURL), len(body.Results), len(takes))
 	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
-	}
-	return c.read(resp, text, len(asks))
-}
-
-// read makes results of an answer.
-func (c *Client) read(resp *http.Response, text []byte, want int) ([]result, error) {
-	var out struct {
-		Results []result
-		Error   string
-	}
-	err := json.Unmarshal(text, &out)
-	switch ok := resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusTooManyRequests; {
-	case err == nil && ok && len(out.Results) == want:
-		return out.Results, nil
-	case err == nil && !ok && out.Error != "":
-		return nil, asError(resp.StatusCode, out.Error)
-	}
-	return nil, fmt.Errorf("%w: %s answers %s, and not as one", ErrUnavailable, shown(c.base), resp.Status)
+	return body.Results, nil
 }
 
 // mayAskLocked says why a daemon should not be asked now. After a failure one take tries again

@@ -10,10 +10,12 @@ import (
 	"unicode"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stint-go/stint/internal/api"
 )
 
 func banCommand() *cobra.Command {
-	var a asking
+	var r remote
 	var k keyed
 	var last time.Duration
 	cmd := &cobra.Command{
@@ -28,10 +30,10 @@ this one, whether it is longer or shorter. Nothing but this verb ever bans a key
 			if last <= 0 {
 				return flagError("for", fmt.Errorf("%v: give a time above 0, such as 1h", last))
 			}
-			return a.done(cmd, "/v1/ban", k.with("for", last.Seconds()), "banned for "+last.String())
+			return r.execute(cmd, "/v1/ban", api.BanRequest{Target: k.target(), For: api.NewTimeout(last)}, "banned for "+last.String())
 		},
 	}
-	a.flags(cmd)
+	r.flags(cmd)
 	k.flags(cmd)
 	cmd.Flags().DurationVar(&last, "for", 0, "how long, such as 90s or 24h (required)")
 	cmd.MarkFlagRequired("for")
@@ -39,7 +41,7 @@ this one, whether it is longer or shorter. Nothing but this verb ever bans a key
 }
 
 func unbanCommand() *cobra.Command {
-	var a asking
+	var r remote
 	var k keyed
 	cmd := &cobra.Command{
 		Use:     "unban --limit NAME --key KEY",
@@ -47,16 +49,16 @@ func unbanCommand() *cobra.Command {
 		Example: `  stint unban --limit login --key 192.0.2.7`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.done(cmd, "/v1/unban", k.body(), "no ban left")
+			return r.execute(cmd, "/v1/unban", k.target(), "no ban left")
 		},
 	}
-	a.flags(cmd)
+	r.flags(cmd)
 	k.flags(cmd)
 	return cmd
 }
 
 func bansCommand() *cobra.Command {
-	var a asking
+	var r remote
 	cmd := &cobra.Command{
 		Use:   "bans",
 		Short: "List the bans that a server knows",
@@ -66,13 +68,8 @@ first 128 bytes; one with white space or unprintable characters is quoted.`,
   stint bans --server 10.0.0.7:8080 --json | jq '.bans[].key'`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var body struct {
-				Bans []struct {
-					Limit, Key string
-					For        float64
-				}
-			}
-			return a.get(cmd, "/v1/bans", &body, func(out io.Writer) error {
+			var body api.BansResponse
+			return r.get(cmd, "/v1/bans", &body, func(out io.Writer) error {
 				w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 				fmt.Fprintln(w, "LIMIT\tKEY\tSTILL FOR")
 				for _, b := range body.Bans {
@@ -82,7 +79,7 @@ first 128 bytes; one with white space or unprintable characters is quoted.`,
 			})
 		},
 	}
-	a.flags(cmd)
+	r.flags(cmd)
 	return cmd
 }
 
@@ -93,13 +90,4 @@ func shown(key string) string {
 		return strconv.Quote(key)
 	}
 	return key
-}
-
-// done asks for something of which there is nothing to tell but that it is done.
-func (a *asking) done(cmd *cobra.Command, path string, body map[string]any, said string) error {
-	var got struct{ OK bool }
-	return a.post(cmd, path, body, &got, func(out io.Writer) error {
-		_, err := fmt.Fprintln(out, said)
-		return err
-	})
 }

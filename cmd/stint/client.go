@@ -1,9 +1,7 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,12 +13,14 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stint-go/stint/internal/api"
 )
 
 const defaultServer = "127.0.0.1:8080"
 
-// answerWait is how long a daemon may take to answer, beside what it is asked to wait.
-const answerWait = 10 * time.Second
+// responseTimeout is how long a daemon may take to respond, in addition to --wait.
+const responseTimeout = 10 * time.Second
 
 // hostPort is the host:port of a --server; without a host it is this machine.
 func hostPort(server string) (string, error) {
@@ -34,90 +34,62 @@ func hostPort(server string) (string, error) {
 	return u.Host, nil
 }
 
-// asking is a verb that asks a server: its flags, and how long the server may wait.
-type asking struct {
+// remote holds the flags of a subcommand that sends requests to a daemon.
+type remote struct {
 	server string
 	json   bool
 	wait   time.Duration
 }
 
-func (a *asking) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&a.server, "server", defaultServer, "address of a daemon, `HOST:PORT`")
-	cmd.Flags().BoolVar(&a.json, "json", false, "print the answer as JSON")
+func (r *remote) flags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&r.server, "server", defaultServer, "address of a daemon, `HOST:PORT`")
+	cmd.Flags().BoolVar(&r.json, "json", false, "print the answer as JSON")
 }
 
-// ask makes one request and prints the answer: as JSON, or by say, once it is read into
-// into. It is errNo if the answer is a refusal. An answer with an error in it, or of any
-// other status, is an error.
-func (a *asking) ask(cmd *cobra.Command, method, path string, body, into any, say func(out io.Writer) error) error {
-	status, text, err := a.fetch(cmd.Context(), method, path, body)
+// call sends one request and decodes the response into the value that into points to. It
+// prints the raw response with --json, and calls render otherwise. A denial returns errNo.
+func (r *remote) call(cmd *cobra.Command, method, path string, body, into any, render func(io.Writer) error) error {
+	addr, err := hostPort(r.server)
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal(text, into); err != nil {
-		return fmt.Errorf("the answer is not what a stint server says: %w", err)
+	ctx, cancel := context.WithTimeout(cmd.Context(), r.wait+responseTimeout)
+	defer cancel()
+	daemon := api.Client{BaseURL: "http://" + addr, HTTP: http.DefaultClient}
+	resp, err := daemon.Do(ctx, method, path, body, into)
+	switch {
+	case err != nil && cmd.Context().Err() != nil:
+		return context.Cause(cmd.Context()) // interrupted
+	case errors.As(err, new(*api.Error)):
+		return fmt.Errorf("%s: %w", daemon.BaseURL, err)
+	case err != nil:
+		return fmt.Errorf("stint server unavailable: %w; check --server", err)
 	}
-	if a.json {
-		_, err = cmd.OutOrStdout().Write(text)
+	if r.json {
+		_, err = cmd.OutOrStdout().Write(resp.Body)
 	} else {
-		err = say(cmd.OutOrStdout())
+		err = render(cmd.OutOrStdout())
 	}
-	if err == nil && status == http.StatusTooManyRequests {
+	if err == nil && resp.Denied {
 		return errNo
 	}
 	return err
 }
 
-// get is ask for a verb that only looks, post for the others.
-func (a *asking) get(cmd *cobra.Command, path string, into any, say func(out io.Writer) error) error {
-	return a.ask(cmd, "GET", path, nil, into, say)
+func (r *remote) get(cmd *cobra.Command, path string, into any, render func(io.Writer) error) error {
+	return r.call(cmd, http.MethodGet, path, nil, into, render)
 }
 
-func (a *asking) post(cmd *cobra.Command, path string, body map[string]any, into any, say func(out io.Writer) error) error {
-	return a.ask(cmd, "POST", path, body, into, say)
+func (r *remote) post(cmd *cobra.Command, path string, body, into any, render func(io.Writer) error) error {
+	return r.call(cmd, http.MethodPost, path, body, into, render)
 }
 
-// fetch makes one request.
-func (a *asking) fetch(ctx context.Context, method, path string, body any) (status int, answer []byte, err error) {
-	addr, err := hostPort(a.server)
-	if err != nil {
-		return 0, nil, err
-	}
-	inTime, cancel := context.WithTimeout(ctx, a.wait+answerWait)
-	defer cancel()
-	var in io.Reader
-	if body != nil {
-		text, err := json.Marshal(body)
-		if err != nil {
-			return 0, nil, err
-		}
-		in = bytes.NewReader(text)
-	}
-	req, err := http.NewRequestWithContext(inTime, method, "http://"+addr+path, in)
-	if err != nil {
-		return 0, nil, err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	switch {
-	case ctx.Err() != nil:
-		return 0, nil, context.Cause(ctx) // interrupted
-	case err != nil:
-		return 0, nil, fmt.Errorf("no answer from a stint server, see --server: %w", err)
-	}
-	defer resp.Body.Close()
-	answer, err = io.ReadAll(io.LimitReader(resp.Body, 16<<20))
-	if err != nil {
-		return 0, nil, fmt.Errorf("reading the answer of %s: %w", addr, err)
-	}
-	switch resp.StatusCode {
-	case http.StatusOK, http.StatusTooManyRequests:
-		return resp.StatusCode, answer, nil
-	}
-	var said struct{ Error string }
-	if json.Unmarshal(answer, &said) == nil && said.Error != "" {
-		return 0, nil, fmt.Errorf("http://%s: %s", addr, said.Error)
-	}
-	return 0, nil, fmt.Errorf("http://%s: %s: is that a stint server? See --server", addr, resp.Status)
+// execute runs an operation that has no result, and prints message if it succeeds.
+func (r *remote) execute(cmd *cobra.Command, path string, body any, message string) error {
+	return r.post(cmd, path, body, new(api.OKResponse), func(out io.Writer) error {
+		_, err := fmt.Fprintln(out, message)
+		return err
+	})
 }
 
 // keyed are the flags that name a key.
@@ -145,12 +117,6 @@ func (k *keyText) Set(text string) error {
 	return nil
 }
 
-// body is the request about the key.
-func (k *keyed) body() map[string]any { return map[string]any{"limit": k.limit, "key": k.key} }
+func (k *keyed) target() api.Target { return api.Target{Limit: k.limit, Key: &k.key} }
 
-// with is the same and one thing more.
-func (k *keyed) with(field string, value any) map[string]any {
-	body := k.body()
-	body[field] = value
-	return body
-}
+func (k *keyed) take(n int64) api.Take { return api.NewTake(k.limit, k.key, n) }

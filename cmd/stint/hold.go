@@ -6,10 +6,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stint-go/stint/internal/api"
 )
 
 func holdCommand() *cobra.Command {
-	var a asking
+	var r remote
 	var k keyed
 	var n int64
 	var ttl time.Duration
@@ -32,22 +34,18 @@ What is denied prints nothing but its reason, to standard error. Exit codes: 0 h
 			case ttl <= 0:
 				return flagError("ttl", fmt.Errorf("%v: give a time above 0, such as 2m", ttl))
 			}
-			var h struct {
-				decision
-				Hold string
-			}
-			body := k.with("n", n)
-			body["ttl"] = ttl.Seconds()
-			return a.post(cmd, "/v1/hold", body, &h, func(out io.Writer) error {
+			var h api.HoldResponse
+			body := api.HoldRequest{Take: k.take(n), TTL: api.NewTimeout(ttl)}
+			return r.post(cmd, "/v1/hold", body, &h, func(out io.Writer) error {
 				if !h.OK {
-					return h.print(cmd.ErrOrStderr(), "", "denied")
+					return printDecision(cmd.ErrOrStderr(), &h.Decision, "", "denied")
 				}
 				_, err := fmt.Fprintln(out, h.Hold)
 				return err
 			})
 		},
 	}
-	a.flags(cmd)
+	r.flags(cmd)
 	k.flags(cmd)
 	cmd.Flags().Int64Var(&n, "n", 1, "how many events, by estimate")
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "how long the hold lasts if nobody ends it, such as 2m (required)")
@@ -56,7 +54,7 @@ What is denied prints nothing but its reason, to standard error. Exit codes: 0 h
 }
 
 func settleCommand() *cobra.Command {
-	var a asking
+	var r remote
 	var hold string
 	var n int64
 	cmd := &cobra.Command{
@@ -71,10 +69,11 @@ than was held is charged, too. A hold ends once; that it has ended before is an 
 			if n < 0 {
 				return flagError("n", fmt.Errorf("%d: say how many were spent, 0 or more", n))
 			}
-			return a.done(cmd, "/v1/settle", map[string]any{"hold": hold, "n": n}, fmt.Sprintf("settled: %d", n))
+			body := api.SettleRequest{ReleaseRequest: api.ReleaseRequest{Hold: hold}, N: &n}
+			return r.execute(cmd, "/v1/settle", body, fmt.Sprintf("settled: %d", n))
 		},
 	}
-	a.flags(cmd)
+	r.flags(cmd)
 	holdFlag(cmd, &hold)
 	cmd.Flags().Int64Var(&n, "n", 0, "how many events were spent (required)")
 	cmd.MarkFlagRequired("n")
@@ -82,7 +81,7 @@ than was held is charged, too. A hold ends once; that it has ended before is an 
 }
 
 func releaseCommand() *cobra.Command {
-	var a asking
+	var r remote
 	var hold string
 	cmd := &cobra.Command{
 		Use:     "release --hold ID",
@@ -90,10 +89,10 @@ func releaseCommand() *cobra.Command {
 		Example: `  stint release --hold "$id"`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.done(cmd, "/v1/release", map[string]any{"hold": hold}, "released")
+			return r.execute(cmd, "/v1/release", api.ReleaseRequest{Hold: hold}, "released")
 		},
 	}
-	a.flags(cmd)
+	r.flags(cmd)
 	holdFlag(cmd, &hold)
 	return cmd
 }

@@ -6,10 +6,12 @@ import (
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stint-go/stint/internal/api"
 )
 
 func membersCommand() *cobra.Command {
-	var a asking
+	var r remote
 	cmd := &cobra.Command{
 		Use:   "members",
 		Short: "List the nodes that a server knows, and how old its news of each is",
@@ -27,11 +29,8 @@ have told of it); the excess is what came of it.`,
   stint members --server 10.0.0.7:8080 --json | jq '.members[].name'`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var body struct {
-				Members []member
-				Limits  []overshoot
-			}
-			return a.get(cmd, "/v1/members", &body, func(out io.Writer) error {
+			var body api.MembersResponse
+			return r.get(cmd, "/v1/members", &body, func(out io.Writer) error {
 				if err := printMembers(out, body.Members); err != nil {
 					return err
 				}
@@ -39,46 +38,26 @@ have told of it); the excess is what came of it.`,
 			})
 		},
 	}
-	a.flags(cmd)
+	r.flags(cmd)
 	return cmd
 }
 
-// member is a node as a server sees it; times are milliseconds.
-type member struct {
-	Name, Addr, State string
-	Self, Joining     bool
-	InSession         bool    `json:"in_session"`
-	Lag               float64 `json:"lag_ms"`
-	Worst             float64 `json:"lag_max_ms"`
-	Backlog, Unacked  int
-	Out               int64 `json:"bytes_out"`
-	In                int64 `json:"bytes_in"`
-	Reconnects        int64
-}
-
-// overshoot is by how much a limit may be overspent, and was.
-type overshoot struct {
-	Name   string
-	Bound  float64
-	Excess int64
-}
-
-func printMembers(out io.Writer, all []member) error {
+func printMembers(out io.Writer, all []api.Member) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "NAME\tADDRESS\tSTATE\tLAG\tWORST\tBACKLOG\tUNACKED\tOUT\tIN\tRECONNECTS")
 	for _, m := range all {
 		if m.Self {
-			fmt.Fprintf(w, "%s\t%s\t%s\t\t\t\t\t\t\t\n", m.Name, m.Addr, m.state())
+			fmt.Fprintf(w, "%s\t%s\t%s\t\t\t\t\t\t\t\n", m.Name, m.Addr, memberState(&m))
 			continue
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%.1f ms\t%.1f ms\t%d\t%d\t%s\t%s\t%d\n",
-			m.Name, m.Addr, m.state(), m.Lag, m.Worst, m.Backlog, m.Unacked, size(m.Out), size(m.In), m.Reconnects)
+			m.Name, m.Addr, memberState(&m), m.Lag, m.LagMax, m.Backlog, m.Unacked, size(m.BytesOut), size(m.BytesIn), m.Reconnects)
 	}
 	return w.Flush()
 }
 
-// state is the member's, and what more there is to say of one that lives.
-func (m *member) state() string {
+// memberState returns the STATE column of a member.
+func memberState(m *api.Member) string {
 	switch {
 	case m.Joining:
 		return m.State + " (joining)"
@@ -90,7 +69,7 @@ func (m *member) state() string {
 	return m.State
 }
 
-func printOvershoot(out io.Writer, limits []overshoot) error {
+func printOvershoot(out io.Writer, limits []api.Overshoot) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	head := "\nLIMIT\tBOUND\tEXCESS\n"
 	for _, l := range limits {

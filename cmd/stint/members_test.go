@@ -4,19 +4,21 @@ import (
 	"math"
 	"strings"
 	"testing"
+
+	"github.com/stint-go/stint/internal/api"
 )
 
 func TestPrintMembers(t *testing.T) {
 	var out strings.Builder
-	err := printMembers(&out, []member{
+	err := printMembers(&out, []api.Member{
 		{Name: "a", Addr: "10.0.0.1:7946", State: "alive", Self: true},
-		{Name: "b", Addr: "10.0.0.2:7946", State: "alive", InSession: true, Lag: 1.25, Worst: 3, Backlog: 4, Unacked: 2, Out: 999, In: 1_250_000, Reconnects: 1},
+		{Name: "b", Addr: "10.0.0.2:7946", State: "alive", InSession: true, Lag: 1.25, LagMax: 3, Backlog: 4, Unacked: 2, BytesOut: 999, BytesIn: 1_250_000, Reconnects: 1},
 		{Name: "c", Addr: "10.0.0.3:7946", State: "alive"},
 		{Name: "d", Addr: "10.0.0.4:7946", State: "alive", Joining: true},
 		{Name: "e", Addr: "10.0.0.5:7946", State: "dead"},
 	})
 	if err == nil {
-		err = printOvershoot(&out, []overshoot{{"none", 0, 0}, {"api", 12, 3}, {"old", 0, 1}})
+		err = printOvershoot(&out, []api.Overshoot{{Name: "none"}, {Name: "api", Bound: 12, Excess: 3}, {Name: "old", Excess: 1}})
 	}
 	if err != nil {
 		t.Fatal(err)

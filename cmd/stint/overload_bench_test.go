@@ -80,7 +80,8 @@ func overload(b *testing.B, cfg load.Config) {
 		if r.Bound == nil {
 			continue
 		}
-		over = append(over, (r.Excess-float64(len(cfg.Addrs)-1))/r.Rule.PerSecond()*1e3)
+		perSecond := float64(r.Rule.Events) / r.Rule.Per.Seconds()
+		over = append(over, (r.Excess-float64(len(cfg.Addrs)-1))/perSecond*1e3)
 		if bound = min(bound, *r.Bound); r.Broken {
 			broken++
 		}

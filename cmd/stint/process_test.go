@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"os/exec"
 	"slices"
 	"strings"
@@ -15,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/api"
 )
 
 // process is a stint serve of its own.
@@ -138,9 +139,7 @@ func (p *process) post(t *testing.T, path string, body, into any) {
 
 // alive is the incarnation of each member that the process believes to be alive.
 func (p *process) alive() map[string]string {
-	var body struct {
-		Members []struct{ Name, State, Incarnation string }
-	}
+	var body api.MembersResponse
 	if err := p.get("/v1/members", &body); err != nil {
 		return nil
 	}
@@ -155,12 +154,7 @@ func (p *process) alive() map[string]string {
 
 // hears says whether the process is in session with all others.
 func (p *process) hears() bool {
-	var body struct {
-		Members []struct {
-			Self      bool
-			InSession bool `json:"in_session"`
-		}
-	}
+	var body api.MembersResponse
 	if err := p.get("/v1/members", &body); err != nil {
 		return false
 	}
@@ -174,8 +168,8 @@ func (p *process) hears() bool {
 
 // remaining is what the process has left of a key.
 func (p *process) remaining(limit, key string) (int64, error) {
-	var body struct{ Remaining int64 }
-	err := p.get("/v1/peek?"+url.Values{"limit": {limit}, "key": {key}}.Encode(), &body)
+	var body api.Decision
+	err := p.get(api.PeekPath(limit, key), &body)
 	return body.Remaining, err
 }
 

@@ -5,10 +5,12 @@ import (
 	"io"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stint-go/stint/internal/api"
 )
 
 func returnCommand() *cobra.Command {
-	var a asking
+	var r remote
 	var k keyed
 	var n int64
 	cmd := &cobra.Command{
@@ -24,17 +26,17 @@ from the present one.`,
 			if n < 0 {
 				return flagError("n", fmt.Errorf("%d: give 0 events back or more", n))
 			}
-			return a.refund(cmd, "/v1/return", k.with("n", n))
+			return r.refund(cmd, "/v1/return", k.take(n))
 		},
 	}
-	a.flags(cmd)
+	r.flags(cmd)
 	k.flags(cmd)
 	cmd.Flags().Int64Var(&n, "n", 1, "how many events")
 	return cmd
 }
 
 func resetCommand() *cobra.Command {
-	var a asking
+	var r remote
 	var k keyed
 	cmd := &cobra.Command{
 		Use:   "reset --limit NAME --key KEY",
@@ -45,18 +47,18 @@ server asked has not heard of yet stays charged. A ban stays, too: see stint unb
   stint reset --limit api --key user1 --json | jq .returned`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.refund(cmd, "/v1/reset", k.body())
+			return r.refund(cmd, "/v1/reset", k.target())
 		},
 	}
-	a.flags(cmd)
+	r.flags(cmd)
 	k.flags(cmd)
 	return cmd
 }
 
 // refund asks for events to be given back.
-func (a *asking) refund(cmd *cobra.Command, path string, body map[string]any) error {
-	var got struct{ Returned int64 }
-	return a.post(cmd, path, body, &got, func(out io.Writer) error {
+func (r *remote) refund(cmd *cobra.Command, path string, body any) error {
+	var got api.RefundResponse
+	return r.post(cmd, path, body, &got, func(out io.Writer) error {
 		_, err := fmt.Fprintf(out, "returned: %d\n", got.Returned)
 		return err
 	})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cmd/stint/internal/daemon"
+	"github.com/stint-go/stint/internal/validate"
 )
 
 func serveCommand() *cobra.Command {
@@ -99,7 +100,7 @@ func serve(ctx context.Context, f *serveFlags, cfg stint.Config, limits []stint.
 	defer listener.Close()
 	node, err := stint.Open(cfg)
 	if err != nil {
-		return errors.New(byFlag.Replace(err.Error()))
+		return validate.Rename(err, configFlags)
 	}
 	for _, l := range limits {
 		if err := node.SetLimit(l); err != nil {

@@ -100,11 +100,11 @@ func (f *serveFlags) config() (cfg stint.Config, limits []stint.Limit, err error
 	return cfg, limits, errors.Join(errs...)
 }
 
-// byFlag puts the name of the flag in place of the field of stint.Config that it fills.
-var byFlag = strings.NewReplacer(
-	"config: Name", "--name:", "config: Bind is", "--gossip:", "config: Join has", "--join:", "config: StateFile", "--state:",
-	"config: SyncInterval is", "--sync-interval:", "config: MaxKeys is", "--max-keys:",
-)
+// configFlags maps fields of [stint.Config] to the flags that set them.
+var configFlags = map[string]string{
+	"Name": "--name", "Bind": "--gossip", "Join": "--join",
+	"StateFile": "--state", "SyncInterval": "--sync-interval", "MaxKeys": "--max-keys",
+}
 
 // parseNamed reads NAME=SPEC.
 func parseNamed(text string) (stint.Limit, error) {

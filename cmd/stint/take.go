@@ -1,29 +1,18 @@
 package main
 
 import (
-	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"math"
-	"net/http"
-	"net/url"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/client"
-	"github.com/stint-go/stint/cmd/stint/internal/daemon"
+	"github.com/stint-go/stint/internal/api"
 )
 
-// maxWait is the longest that a server lets a take wait.
-const maxWait = time.Hour
-
 func takeCommand() *cobra.Command {
-	var a asking
+	var r remote
 	var k keyed
 	var n int64
 	cmd := &cobra.Command{
@@ -40,75 +29,32 @@ at once. To interrupt it gives back what it had.`,
   if stint take --limit mail --key "$USER"; then send; fi`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			body := k.with("n", n)
+			body := api.TakeRequest{Take: k.take(n)}
 			switch {
 			case n < 0:
 				return flagError("n", fmt.Errorf("%d: ask for 0 events (a peek) or more", n))
-			case a.wait < 0 || a.wait > maxWait:
-				return flagError("wait", fmt.Errorf("%v: give 0 (not to wait) to %v", a.wait, maxWait))
-			case a.wait > 0 && n == 0:
-				return flagError("wait", fmt.Errorf("%v: a peek, of 0 events, does not wait", a.wait))
-			case a.wait > 0:
-				body["wait"] = a.wait.Seconds()
+			case r.wait < 0 || r.wait > api.MaxWait:
+				return flagError("wait", fmt.Errorf("%v: give 0 (not to wait) to %v", r.wait, api.MaxWait))
+			case r.wait > 0 && n == 0:
+				return flagError("wait", fmt.Errorf("%v: a peek, of 0 events, does not wait", r.wait))
+			case r.wait > 0:
+				body.Wait = api.NewTimeout(r.wait)
 			}
-			if a.wait == 0 {
-				return takeAtOnce(cmd, &a, &k, n)
-			}
-			var d decision
-			return a.post(cmd, "/v1/take", body, &d, func(out io.Writer) error {
-				return d.print(out, "allowed", "denied")
+			var d api.Decision
+			return r.post(cmd, "/v1/take", body, &d, func(out io.Writer) error {
+				return printDecision(out, &d, "allowed", "denied")
 			})
 		},
 	}
-	a.flags(cmd)
+	r.flags(cmd)
 	k.flags(cmd)
 	cmd.Flags().Int64Var(&n, "n", 1, "how many events; 0 asks without taking")
-	cmd.Flags().DurationVar(&a.wait, "wait", 0, "wait for so long at most until they can be had")
+	cmd.Flags().DurationVar(&r.wait, "wait", 0, "wait for so long at most until they can be had")
 	return cmd
 }
 
-// takeAtOnce takes as a service would, by package client.
-func takeAtOnce(cmd *cobra.Command, a *asking, k *keyed, n int64) error {
-	addr, err := hostPort(a.server)
-	if err != nil {
-		return err
-	}
-	c, err := client.New(client.Config{URL: "http://" + addr, HTTP: http.DefaultClient, Timeout: answerWait})
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	d, err := c.Take(cmd.Context(), k.key, stint.Limit{Name: k.limit}, n)
-	switch {
-	case err != nil && cmd.Context().Err() != nil:
-		return context.Cause(cmd.Context()) // interrupted
-	case errors.Is(err, client.ErrUnavailable):
-		why := strings.TrimPrefix(err.Error(), client.ErrUnavailable.Error())
-		return fmt.Errorf("%w, see --server%s", client.ErrUnavailable, why)
-	case err != nil:
-		return fmt.Errorf("http://%s: %w", addr, err)
-	}
-	text, err := daemon.Text(&d)
-	if err != nil {
-		return err
-	}
-	if a.json {
-		_, err = cmd.OutOrStdout().Write(text)
-	} else {
-		var said decision
-		if err := json.Unmarshal(text, &said); err != nil {
-			return err
-		}
-		err = said.print(cmd.OutOrStdout(), "allowed", "denied")
-	}
-	if err == nil && !d.OK {
-		return errNo
-	}
-	return err
-}
-
 func peekCommand() *cobra.Command {
-	var a asking
+	var r remote
 	var k keyed
 	cmd := &cobra.Command{
 		Use:   "peek --limit NAME --key KEY",
@@ -117,28 +63,18 @@ func peekCommand() *cobra.Command {
   stint peek --limit api --key user1 --json | jq .remaining`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var d decision
-			query := "/v1/peek?" + url.Values{"limit": {k.limit}, "key": {k.key}}.Encode()
-			return a.get(cmd, query, &d, func(out io.Writer) error {
-				return d.print(out, "would be allowed", "would be denied")
+			var d api.Decision
+			return r.get(cmd, api.PeekPath(k.limit, k.key), &d, func(out io.Writer) error {
+				return printDecision(out, &d, "would be allowed", "would be denied")
 			})
 		},
 	}
-	a.flags(cmd)
+	r.flags(cmd)
 	k.flags(cmd)
 	return cmd
 }
 
-// decision is what a server decided, in seconds.
-type decision struct {
-	OK         bool
-	Remaining  int64
-	RetryAfter float64 `json:"retry_after"`
-	ResetAfter float64 `json:"reset_after"`
-	Delay      float64
-}
-
-func (d *decision) print(out io.Writer, yes, no string) (err error) {
+func printDecision(out io.Writer, d *api.Decision, yes, no string) (err error) {
 	switch {
 	case d.OK && d.Remaining == math.MaxInt64:
 		_, err = fmt.Fprintf(out, "%s: unlimited\n", yes)

@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stint-go/stint/internal/api"
 )
 
 func topCommand() *cobra.Command {
-	var a asking
+	var r remote
 	var n int
 	var every time.Duration
 	var once bool
@@ -36,14 +38,14 @@ there are the first 128 bytes; one with white space or unprintable characters is
 			case every <= 0:
 				return flagError("every", fmt.Errorf("%v: give a time above 0, such as 1s", every))
 			}
-			t := &topView{asking: &a, path: fmt.Sprint("/v1/top?n=", n), live: !once && !a.json && isTerminal(cmd.OutOrStdout())}
+			t := &topView{remote: &r, path: fmt.Sprint("/v1/top?n=", n), live: !once && !r.json && isTerminal(cmd.OutOrStdout())}
 			if once {
 				return t.show(cmd)
 			}
 			return t.follow(cmd, every)
 		},
 	}
-	a.flags(cmd)
+	r.flags(cmd)
 	cmd.Flags().IntVar(&n, "n", 10, "how many keys")
 	cmd.Flags().DurationVar(&every, "every", time.Second, "look again so often")
 	cmd.Flags().BoolVar(&once, "once", false, "look once, for scripts")
@@ -52,7 +54,7 @@ there are the first 128 bytes; one with white space or unprintable characters is
 
 // topView is a table that is shown again and again.
 type topView struct {
-	*asking
+	*remote
 	path string
 	live bool // on a terminal, in its place
 	last int  // lines of the table before
@@ -77,19 +79,10 @@ func (t *topView) follow(cmd *cobra.Command, every time.Duration) error {
 	}
 }
 
-// denied is what a server says of the keys that it refuses most.
-type denied struct {
-	Top []struct {
-		Limit, Key    string
-		Events, Error int64
-	}
-	Within float64 // seconds
-}
-
 func (t *topView) show(cmd *cobra.Command) error {
-	var d denied
+	var d api.TopResponse
 	return t.get(cmd, t.path, &d, func(out io.Writer) error {
-		table := d.table(t.live)
+		table := topTable(&d, t.live)
 		if t.live {
 			table = t.inPlace(table)
 		}
@@ -102,8 +95,8 @@ func (t *topView) show(cmd *cobra.Command) error {
 // lines are many.
 const liveKey = 48
 
-// table is the answer for people, with keys cut so that they fit a line.
-func (d *denied) table(fit bool) string {
+// topTable formats a response. If fit is set, it truncates keys to fit on one line.
+func topTable(d *api.TopResponse, fit bool) string {
 	var b strings.Builder
 	if len(d.Top) == 0 {
 		b.WriteString("nothing refused\n")

@@ -31,7 +31,7 @@ func TestTopFollows(t *testing.T) {
 			json.NewEncoder(w).Encode(map[string]any{"top": top[:2-asked], "within": 60})
 		}))
 		var out strings.Builder
-		view := &topView{asking: &asking{server: server.Listener.Addr().String()}, path: "/v1/top?n=5", live: live}
+		view := &topView{remote: &remote{server: server.Listener.Addr().String()}, path: "/v1/top?n=5", live: live}
 		cmd := &cobra.Command{}
 		cmd.SetContext(ctx)
 		cmd.SetOut(&out)

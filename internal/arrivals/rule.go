@@ -25,9 +25,6 @@ func (r Rule) Bucket() bool {
 	return r.Algorithm == stint.TokenBucket || r.Algorithm == stint.LeakyBucket
 }
 
-// PerSecond is the rate in events a second.
-func (r Rule) PerSecond() float64 { return float64(r.Events) / r.Per.Seconds() }
-
 // perNano is the rate in events a nanosecond.
 func (r Rule) perNano() float64 { return float64(r.Events) / float64(r.Per) }
 

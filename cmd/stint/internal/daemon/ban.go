@@ -2,44 +2,26 @@ package daemon
 
 import (
 	"net/http"
-	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
 )
 
-// maxLife is the longest that a ban or a hold may last: that of the node.
-const maxLife = 3652 * 24 * time.Hour
-
-// banRequest is the body of POST /v1/ban.
-type banRequest struct {
-	named
-	For *float64 `json:"for"` // seconds
-}
-
-func (b *banRequest) check(place string) error {
-	if err := b.named.check(place); err != nil {
-		return err
-	}
-	_, err := duration("for", b.For, maxLife)
-	return err
-}
-
 func (d *Daemon) ban(w http.ResponseWriter, r *http.Request) {
-	var req banRequest
+	var req api.BanRequest
 	limit, ok := d.read(w, r, &req)
 	if !ok || !banning(w, req.Limit, limit) {
 		return
 	}
-	last, _ := duration("for", req.For, maxLife) // as checked
-	if err := d.node.Ban(r.Context(), *req.Key, limit, last); err != nil {
+	if err := d.node.Ban(r.Context(), *req.Key, limit, req.For.Duration()); err != nil {
 		d.failed(w, "ban", err)
 		return
 	}
-	reply(w, http.StatusOK, okBody{true})
+	reply(w, http.StatusOK, api.OKResponse{OK: true})
 }
 
 func (d *Daemon) unban(w http.ResponseWriter, r *http.Request) {
-	var req named
+	var req api.Target
 	limit, ok := d.read(w, r, &req)
 	if !ok || !banning(w, req.Limit, limit) {
 		return
@@ -48,7 +30,7 @@ func (d *Daemon) unban(w http.ResponseWriter, r *http.Request) {
 		d.failed(w, "unban", err)
 		return
 	}
-	reply(w, http.StatusOK, okBody{true})
+	reply(w, http.StatusOK, api.OKResponse{OK: true})
 }
 
 // banning says whether a limit has keys that can be banned. If not, it has answered.
@@ -60,16 +42,10 @@ func banning(w http.ResponseWriter, name string, l stint.Limit) bool {
 	return true
 }
 
-type banBody struct {
-	Limit string  `json:"limit"`
-	Key   string  `json:"key"`
-	For   float64 `json:"for"` // seconds, still
-}
-
 func (d *Daemon) bans(w http.ResponseWriter, _ *http.Request) {
-	all := []banBody{}
+	all := []api.Ban{}
 	for _, b := range d.node.Bans() {
-		all = append(all, banBody{b.Limit, b.Key, seconds(b.For)})
+		all = append(all, api.Ban{Limit: b.Limit, Key: b.Key, For: api.Seconds(b.For)})
 	}
-	reply(w, http.StatusOK, map[string]any{"bans": all})
+	reply(w, http.StatusOK, api.BansResponse{Bans: all})
 }

@@ -3,59 +3,46 @@ package daemon
 import (
 	"net/http"
 
-	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
 )
-
-// batchRequest is the body of POST /v1/batch.
-type batchRequest struct {
-	Takes []ask `json:"takes"`
-}
-
-// faultBody is the result of a take that makes no sense, with the status that it would have
-// had alone.
-type faultBody struct {
-	Error  string `json:"error"`
-	Status int    `json:"status"`
-}
 
 // batch makes takes that have nothing to do with each other, in their order: one that is
 // refused, or makes no sense, is no matter to the others. It always answers 200.
 func (d *Daemon) batch(w http.ResponseWriter, r *http.Request) {
-	var req batchRequest
+	var req api.BatchRequest
 	if status, err := decode(w, r, &req); err != nil {
 		fail(w, status, "%v", err)
 		return
 	}
-	switch n := len(req.Takes); {
-	case n == 0:
-		fail(w, http.StatusBadRequest, "takes is empty: give at least one")
-		return
-	case n > maxTakes:
-		fail(w, http.StatusBadRequest, "takes has %d, more than %d: send several requests", n, maxTakes)
+	if err := req.Validate(); err != nil {
+		fail(w, http.StatusBadRequest, "%v", err)
 		return
 	}
-	results := make([]any, len(req.Takes))
+	results := make([]api.Result, len(req.Takes))
 	for i := range req.Takes {
 		results[i] = d.one(r, &req.Takes[i])
 	}
-	reply(w, http.StatusOK, map[string]any{"results": results})
+	reply(w, http.StatusOK, api.BatchResponse{Results: results})
 }
 
 // one is the result of a take of a batch.
-func (d *Daemon) one(r *http.Request, a *ask) any {
-	if err := a.check(""); err != nil {
-		return faultBody{err.Error(), http.StatusBadRequest}
+func (d *Daemon) one(r *http.Request, a *api.Take) api.Result {
+	if err := a.Validate(); err != nil {
+		return errorResult(err, http.StatusBadRequest)
 	}
 	limit, ok := d.node.Limit(a.Limit)
 	if !ok {
-		return faultBody{unknown(a.Limit).Error(), http.StatusNotFound}
+		return errorResult(unknown(a.Limit), http.StatusNotFound)
 	}
-	dec, err := d.node.Take(r.Context(), *a.Key, limit, a.events())
+	dec, err := d.node.Take(r.Context(), *a.Key, limit, a.Events())
 	if err != nil {
-		return faultBody{err.Error(), d.status("take", err)}
+		return errorResult(err, d.status("take", err))
 	}
-	return decision(&dec)
+	body := api.NewDecision(&dec)
+	return api.Result{Decision: &body}
 }
 
-// Text is a decision as the daemon answers it, on a line.
-func Text(d *stint.Decision) ([]byte, error) { return encode(decision(d)) }
+// errorResult reports a failed take with the status it would have had as a request of its own.
+func errorResult(err error, status int) api.Result {
+	return api.Result{Error: &api.Error{Message: err.Error(), Status: status}}
+}

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/metrics"
 	"github.com/stint-go/stint/rules"
 )
@@ -143,7 +144,7 @@ func sameSite(h http.Handler) http.Handler {
 }
 
 func (d *Daemon) healthz(w http.ResponseWriter, _ *http.Request) {
-	reply(w, http.StatusOK, map[string]bool{"ok": true})
+	reply(w, http.StatusOK, api.OKResponse{OK: true})
 }
 
 func (d *Daemon) readyz(w http.ResponseWriter, r *http.Request) {
@@ -180,7 +181,7 @@ func encode(body any) ([]byte, error) {
 }
 
 func fail(w http.ResponseWriter, status int, format string, args ...any) {
-	reply(w, status, map[string]string{"error": fmt.Sprintf(format, args...)})
+	reply(w, status, api.Error{Message: fmt.Sprintf(format, args...)})
 }
 
 // failed tells why a verb could not do what it was asked.

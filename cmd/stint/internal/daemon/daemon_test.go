@@ -12,9 +12,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/arrivals"
 )
 
@@ -119,19 +119,6 @@ func TestTakeAnswer(t *testing.T) {
 	}
 }
 
-func TestSeconds(t *testing.T) {
-	for _, tt := range []struct {
-		in   time.Duration
-		want float64
-	}{
-		{0, 0}, {1, 0.000001}, {600 * time.Millisecond, 0.6}, {time.Second + 1, 1.000001}, {stint.Never, -1},
-	} {
-		if got := seconds(tt.in); got != tt.want {
-			t.Errorf("seconds(%v) = %v, want %v", tt.in, got, tt.want)
-		}
-	}
-}
-
 func TestTakeAll(t *testing.T) { // case 10
 	_, h := alone(t)
 	resp, body := call(t, h, "POST", "/v1/take",
@@ -157,7 +144,7 @@ func TestTakeAll(t *testing.T) { // case 10
 func TestTakeRefusesNonsense(t *testing.T) {
 	_, h := alone(t)
 	long := `{"limit":"api","key":"` + strings.Repeat("k", maxBody) + `"}`
-	many := `{"takes":[` + strings.Repeat(`{"limit":"api","key":"u"},`, maxTakes) + `{"limit":"api","key":"u"}]}`
+	many := `{"takes":[` + strings.Repeat(`{"limit":"api","key":"u"},`, api.MaxTakes) + `{"limit":"api","key":"u"}]}`
 	for _, tt := range []refusal{
 		{"empty", ``, 400, "body"},
 		{"not JSON", `limit=api`, 400, "body"},

@@ -1,30 +1,29 @@
 package daemon
 
-import "net/http"
+import (
+	"net/http"
 
-// returnedBody says how many events came back.
-type returnedBody struct {
-	Returned int64 `json:"returned"`
-}
+	"github.com/stint-go/stint/internal/api"
+)
 
 // giveBack gives events back that were taken and not used.
 func (d *Daemon) giveBack(w http.ResponseWriter, r *http.Request) {
-	var req ask
+	var req api.Take
 	limit, ok := d.read(w, r, &req)
 	if !ok {
 		return
 	}
-	n, err := d.node.Return(r.Context(), *req.Key, limit, req.events())
+	n, err := d.node.Return(r.Context(), *req.Key, limit, req.Events())
 	if err != nil {
 		d.failed(w, "return", err)
 		return
 	}
-	reply(w, http.StatusOK, returnedBody{n})
+	reply(w, http.StatusOK, api.RefundResponse{Returned: n})
 }
 
 // reset gives back all that a key has used.
 func (d *Daemon) reset(w http.ResponseWriter, r *http.Request) {
-	var req named
+	var req api.Target
 	limit, ok := d.read(w, r, &req)
 	if !ok {
 		return
@@ -34,5 +33,5 @@ func (d *Daemon) reset(w http.ResponseWriter, r *http.Request) {
 		d.failed(w, "reset", err)
 		return
 	}
-	reply(w, http.StatusOK, returnedBody{n})
+	reply(w, http.StatusOK, api.RefundResponse{Returned: n})
 }

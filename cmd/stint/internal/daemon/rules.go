@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"time"
 
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/metrics"
 	"github.com/stint-go/stint/rules"
 )
@@ -50,15 +50,6 @@ func pass(w http.ResponseWriter, _ *http.Request) {
 
 var errNoRules = errors.New("this node has no file of rules: start it with --config FILE")
 
-// ruleFault is one thing that is wrong with a file.
-type ruleFault struct {
-	File  string `json:"file"`
-	Line  int    `json:"line"`
-	Col   int    `json:"col"`
-	Field string `json:"field,omitempty"`
-	Error string `json:"error"`
-}
-
 // reload reads the file of rules again: 422 if it is not taken.
 func (d *Daemon) reload(w http.ResponseWriter, _ *http.Request) {
 	if d.rules == nil {
@@ -67,42 +58,29 @@ func (d *Daemon) reload(w http.ResponseWriter, _ *http.Request) {
 	}
 	changed, err := d.rules.Reload()
 	if err != nil {
-		body := struct {
-			Error  string      `json:"error"`
-			Faults []ruleFault `json:"faults"`
-		}{fmt.Sprintf("rules not taken, those in force stay: %v", err), []ruleFault{}}
+		body := api.ReloadFailure{
+			Error:  fmt.Sprintf("rules reload failed, keeping previous rules: %v", err),
+			Faults: []api.RuleError{},
+		}
 		var faults rules.Faults
 		if errors.As(err, &faults) {
 			for _, f := range faults {
-				body.Faults = append(body.Faults, ruleFault{f.File, f.Line, f.Col, f.Field, f.Text})
+				body.Faults = append(body.Faults, api.RuleError{File: f.File, Line: f.Line, Col: f.Col, Field: f.Field, Error: f.Text})
 			}
 		}
 		reply(w, http.StatusUnprocessableEntity, body)
 		return
 	}
 	limits, tiers, routes := d.rules.Set().Size()
-	reply(w, http.StatusOK, struct {
-		OK      bool `json:"ok"`
-		Changed bool `json:"changed"`
-		Limits  int  `json:"limits"`
-		Tiers   int  `json:"tiers"`
-		Routes  int  `json:"routes"`
-	}{true, changed, limits, tiers, routes})
+	reply(w, http.StatusOK, api.ReloadResponse{OK: true, Changed: changed, Limits: limits, Tiers: tiers, Routes: routes})
 }
 
-// rulesBody is how reloads went.
-type rulesBody struct {
-	File      string    `json:"file"`
-	Changed   time.Time `json:"changed"`
-	Reloads   int64     `json:"reloads"`
-	Failed    int64     `json:"failed"`
-	LastError string    `json:"last_error,omitempty"`
-}
-
-func (d *Daemon) rulesStats() *rulesBody {
+func (d *Daemon) rulesStats() *api.RulesStats {
 	if d.rules == nil {
 		return nil
 	}
 	s := d.rules.Stats()
-	return &rulesBody{d.rules.Path(), s.Changed.UTC(), s.Reloads, s.Failed, s.LastError}
+	return &api.RulesStats{
+		File: d.rules.Path(), Changed: s.Changed.UTC(), Reloads: s.Reloads, Failed: s.Failed, LastError: s.LastError,
+	}
 }

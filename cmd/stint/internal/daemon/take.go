@@ -5,18 +5,12 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/arrivals"
 )
 
-// request is the body of POST /v1/take.
-type request struct {
-	ask
-	Wait  *float64 `json:"wait"` // seconds
-	Takes []ask    `json:"takes"`
-}
-
 func (d *Daemon) take(w http.ResponseWriter, r *http.Request) {
-	var req request
+	var req api.TakeRequest
 	if status, err := decode(w, r, &req); err != nil {
 		fail(w, status, "%v", err)
 		return
@@ -29,18 +23,18 @@ func (d *Daemon) take(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	if req.Wait != nil && *req.Wait != 0 {
+	if req.Waits() {
 		d.takeInTurn(w, r, &req, limit)
 		return
 	}
 	from := time.Now()
-	dec, err := d.node.Take(r.Context(), *req.Key, limit, req.events())
+	dec, err := d.node.Take(r.Context(), *req.Key, limit, req.Events())
 	stamp(w, from)
 	if err != nil {
 		d.failed(w, "take", err)
 		return
 	}
-	answer(w, &dec, decision(&dec))
+	answer(w, &dec, api.NewDecision(&dec))
 }
 
 // stamp notes when the decision was made: after from, and before now. stint load orders takes

@@ -7,12 +7,10 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
 )
 
-// maxTakes bounds the takes of one request.
-const maxTakes = 1000
-
-func (d *Daemon) takeAll(w http.ResponseWriter, r *http.Request, req *request) {
+func (d *Daemon) takeAll(w http.ResponseWriter, r *http.Request, req *api.TakeRequest) {
 	takes, status, err := d.takes(req)
 	if err != nil {
 		fail(w, status, "%v", err)
@@ -27,47 +25,43 @@ func (d *Daemon) takeAll(w http.ResponseWriter, r *http.Request, req *request) {
 		return
 	}
 	tight := tightest(into)
-	results := make([]decisionBody, len(into))
+	results := make([]api.Decision, len(into))
 	for i := range into {
-		results[i] = decision(&into[i])
+		results[i] = api.NewDecision(&into[i])
 	}
-	all := decision(tight)
+	all := api.NewDecision(tight)
 	for _, one := range results { // what was taken together goes together
 		all.Delay = max(all.Delay, one.Delay)
 	}
-	answer(w, tight, struct {
-		decisionBody
-		Results []decisionBody `json:"results"`
-	}{all, results})
+	answer(w, tight, api.TakeAllResponse{Decision: all, Results: results})
 }
 
 // takes checks the takes of a request and names their limits.
-func (d *Daemon) takes(req *request) ([]stint.Take, int, error) {
+func (d *Daemon) takes(req *api.TakeRequest) ([]stint.Take, int, error) {
 	bad := http.StatusBadRequest
 	switch {
-	case req.given():
+	case req.Take != api.Take{}:
 		return nil, bad, errors.New("limit, key and n stand beside takes: put them into it")
 	case req.Wait != nil:
 		return nil, bad, errors.New("wait stands beside takes: a list is had at once or not at all, so leave it out")
-	case len(req.Takes) == 0:
-		return nil, bad, errors.New("takes is empty: give at least one")
-	case len(req.Takes) > maxTakes:
-		return nil, bad, fmt.Errorf("takes has %d, more than %d: send several requests", len(req.Takes), maxTakes)
+	}
+	if err := (api.BatchRequest{Takes: req.Takes}).Validate(); err != nil {
+		return nil, bad, err
 	}
 	takes := make([]stint.Take, len(req.Takes))
 	for i := range req.Takes {
 		a, name := &req.Takes[i], fmt.Sprintf("takes[%d].", i)
-		if err := a.check(name); err != nil {
-			return nil, bad, err
+		if err := a.Validate(); err != nil {
+			return nil, bad, fmt.Errorf("%s%w", name, err)
 		}
-		if a.events() == 0 {
+		if a.Events() == 0 {
 			return nil, bad, fmt.Errorf("%sn is 0: a list takes together and cannot peek; leave this one out", name)
 		}
 		limit, ok := d.node.Limit(a.Limit)
 		if !ok {
 			return nil, http.StatusNotFound, unknown(a.Limit)
 		}
-		takes[i] = stint.Take{Limit: limit, Key: *a.Key, N: a.events()}
+		takes[i] = stint.Take{Limit: limit, Key: *a.Key, N: a.Events()}
 	}
 	return takes, 0, nil
 }

@@ -4,17 +4,12 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+
+	"github.com/stint-go/stint/internal/api"
 )
 
 // topDefault is how many keys are named if nobody says.
 const topDefault = 10
-
-type topBody struct {
-	Limit  string `json:"limit"`
-	Key    string `json:"key"`
-	Events int64  `json:"events"`
-	Error  int64  `json:"error"`
-}
 
 // top names the keys that are refused most.
 func (d *Daemon) top(w http.ResponseWriter, r *http.Request) {
@@ -34,10 +29,10 @@ func (d *Daemon) top(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	top, within := []topBody{}, 0.0
+	top, within := []api.DeniedKey{}, 0.0
 	for _, k := range d.node.TopDenied(n) {
-		top = append(top, topBody{k.Limit, k.Key, k.Events, k.Error})
+		top = append(top, api.DeniedKey{Limit: k.Limit, Key: k.Key, Events: k.Events, Error: k.Error})
 		within = k.Within.Seconds()
 	}
-	reply(w, http.StatusOK, map[string]any{"top": top, "within": within})
+	reply(w, http.StatusOK, api.TopResponse{Top: top, Within: within})
 }

@@ -5,6 +5,8 @@ package fleet
 import (
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/api"
 )
 
 // What must be counted follows from what clients know, and a count that is off by one event
@@ -58,19 +60,19 @@ func TestWant(t *testing.T) {
 
 // A node is settled if all others live, hear it, and have acknowledged all.
 func TestSettled(t *testing.T) {
-	well := Peer{State: "alive", InSession: true}
+	well := api.Member{State: "alive", InSession: true}
 	tests := map[string]struct {
-		peers []Peer
+		peers []api.Member
 		want  bool
 	}{
-		"two":         {[]Peer{well, well}, true},
-		"one missing": {[]Peer{well}, false},
-		"one dead":    {[]Peer{well, {State: "dead"}}, false},
-		"an old self": {[]Peer{well, well, {State: "dead", Backlog: 3}}, true},
-		"a stranger":  {[]Peer{well, well, well}, false},
-		"not heard":   {[]Peer{well, {State: "alive"}}, false},
-		"a backlog":   {[]Peer{well, {State: "alive", InSession: true, Backlog: 1}}, false},
-		"under way":   {[]Peer{well, {State: "alive", InSession: true, Unacked: 1}}, false},
+		"two":         {[]api.Member{well, well}, true},
+		"one missing": {[]api.Member{well}, false},
+		"one dead":    {[]api.Member{well, {State: "dead"}}, false},
+		"an old self": {[]api.Member{well, well, {State: "dead", Backlog: 3}}, true},
+		"a stranger":  {[]api.Member{well, well, well}, false},
+		"not heard":   {[]api.Member{well, {State: "alive"}}, false},
+		"a backlog":   {[]api.Member{well, {State: "alive", InSession: true, Backlog: 1}}, false},
+		"under way":   {[]api.Member{well, {State: "alive", InSession: true, Unacked: 1}}, false},
 	}
 	for name, test := range tests {
 		s := Stats{Peers: test.peers}

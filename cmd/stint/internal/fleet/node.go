@@ -5,17 +5,19 @@ package fleet
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"os"
 	"os/exec"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/stint-go/stint/internal/api"
 )
 
 // A Node is one process of stint serve, from its start to its end. One that is started again
@@ -116,60 +118,30 @@ func (n *Node) Running() bool {
 	}
 }
 
-// Get reads an answer of the node, whatever its status.
-func (n *Node) Get(path string, into any) (status int, err error) {
-	resp, err := n.client.Get("http://" + n.HTTP + path)
-	if err != nil {
-		return 0, err
+// get decodes the node's response to a GET request.
+func (n *Node) get(path string, into any) error {
+	if _, err := (api.Client{BaseURL: "http://" + n.HTTP, HTTP: n.client}).Get(context.Background(), path, into); err != nil {
+		return fmt.Errorf("%s: %s: %w", n.Name, path, err)
 	}
-	defer resp.Body.Close()
-	return resp.StatusCode, json.NewDecoder(resp.Body).Decode(into)
+	return nil
 }
 
-// Ready says whether the node calls itself ready.
-func (n *Node) Ready() bool {
-	var body struct{}
-	status, err := n.Get("/readyz", &body)
-	return err == nil && status == http.StatusOK
-}
+// Ready reports whether the node's readiness check passes.
+func (n *Node) Ready() bool { return n.get("/readyz", new(struct{})) == nil }
 
-// Remaining is what the node has left of a key.
+// Remaining returns the events that a key has left on the node.
 func (n *Node) Remaining(limit, key string) (int64, error) {
-	var body struct{ Remaining int64 }
-	status, err := n.Get("/v1/peek?"+url.Values{"limit": {limit}, "key": {key}}.Encode(), &body)
-	if err == nil && status != http.StatusOK {
-		err = fmt.Errorf("%s: peek %s/%s: status %d", n.Name, limit, key, status)
-	}
+	var body api.Decision
+	err := n.get(api.PeekPath(limit, key), &body)
 	return body.Remaining, err
 }
 
-// A Peer is another member, as a node sees it.
-type Peer struct {
-	Name      string
-	State     string
-	InSession bool    `json:"in_session"`
-	LagMax    float64 `json:"lag_max_ms"`
-	Backlog   int
-	Unacked   int
-}
-
-// Stats are those figures of a node that are looked at here.
-type Stats struct {
-	Nodes                            int
-	Lost, Dropped, Forgiven, Evicted int64
-	Overflowed, Malformed            int64
-	Keys                             int
-	Gap                              float64 `json:"gap_ms"`
-	Limits                           []struct {
-		Name  string
-		Bound float64
-	}
-	Peers []Peer
-}
+// Stats is the response of GET /v1/stats.
+type Stats api.Stats
 
 // Stats asks the node for them.
 func (n *Node) Stats() (s Stats, err error) {
-	_, err = n.Get("/v1/stats", &s)
+	err = n.get("/v1/stats", &s)
 	return s, err
 }
 

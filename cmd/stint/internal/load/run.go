@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/arrivals"
 )
 
@@ -171,9 +172,7 @@ func (cfg *Config) key(k int) string {
 
 // body is the request for a take of key k.
 func (cfg *Config) body(k int) []byte {
-	body, _ := json.Marshal(struct { // strings always encode
-		Limit string `json:"limit"`
-		Key   string `json:"key"`
-	}{cfg.Limit, cfg.key(k)})
+	key := cfg.key(k)
+	body, _ := json.Marshal(api.Target{Limit: cfg.Limit, Key: &key}) // strings always encode
 	return body
 }

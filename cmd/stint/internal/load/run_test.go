@@ -80,7 +80,7 @@ func (f *fleet) handler(j int) http.Handler {
 		fmt.Fprintf(w, `{"nodes":%d,"gap_ms":2}`, len(f.addrs))
 	})
 	mux.HandleFunc("GET /v1/peek", func(w http.ResponseWriter, r *http.Request) {
-		io.WriteString(w, `{"reset_after":0}`)
+		io.WriteString(w, `{"limit":"api","reset_after":0}`)
 	})
 	return mux
 }

@@ -2,14 +2,12 @@ package load
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"io"
 	"math"
 	"net/http"
-	"net/url"
 	"sync"
 	"time"
+
+	"github.com/stint-go/stint/internal/api"
 )
 
 // watchEvery is how often servers are asked how old their news is.
@@ -52,18 +50,8 @@ func (w *watcher) sample() {
 }
 
 func (w *watcher) ask(addr string) {
-	var members struct {
-		Members []struct {
-			Self  bool    `json:"self"`
-			State string  `json:"state"`
-			Lag   float64 `json:"lag_max_ms"`
-		} `json:"members"`
-	}
-	var stats struct {
-		Nodes int     `json:"nodes"`
-		Skew  float64 `json:"skew_ms"`
-		Gap   float64 `json:"gap_ms"`
-	}
+	var members api.MembersResponse
+	var stats api.Stats
 	err := getJSON(w.client, addr, "/v1/members", &members)
 	if err == nil {
 		err = getJSON(w.client, addr, "/v1/stats", &stats)
@@ -80,7 +68,7 @@ func (w *watcher) ask(addr string) {
 			continue
 		}
 		w.apart = w.apart || m.State != "alive"
-		w.lag = max(w.lag, time.Duration(m.Lag*float64(time.Millisecond)))
+		w.lag = max(w.lag, time.Duration(m.LagMax*float64(time.Millisecond)))
 	}
 	w.gap = max(w.gap, time.Duration(stats.Gap*float64(time.Millisecond)))
 	w.skew = max(w.skew, time.Duration(math.Abs(stats.Skew)*float64(time.Millisecond)))
@@ -91,9 +79,7 @@ func (w *watcher) ask(addr string) {
 
 // limits returns the limits that a server has, name to text.
 func limits(c *http.Client, addr string) (map[string]string, error) {
-	var body struct {
-		Limits []struct{ Name, Limit string } `json:"limits"`
-	}
+	var body api.LimitsResponse
 	if err := getJSON(c, addr, "/v1/limits", &body); err != nil {
 		return nil, err
 	}
@@ -106,22 +92,12 @@ func limits(c *http.Client, addr string) (map[string]string, error) {
 
 // used says whether anything of a key is in use at a server.
 func used(c *http.Client, addr, limit, key string) (bool, error) {
-	var peek struct {
-		ResetAfter float64 `json:"reset_after"`
-	}
-	err := getJSON(c, addr, "/v1/peek?"+url.Values{"limit": {limit}, "key": {key}}.Encode(), &peek)
+	var peek api.Decision
+	err := getJSON(c, addr, api.PeekPath(limit, key), &peek)
 	return peek.ResetAfter > 0, err
 }
 
 func getJSON(c *http.Client, addr, path string, into any) error {
-	resp, err := c.Get("http://" + addr + path)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 200))
-		return fmt.Errorf("http://%s%s: %s: %s", addr, path, resp.Status, text)
-	}
-	return json.NewDecoder(io.LimitReader(resp.Body, 16<<20)).Decode(into)
+	_, err := api.Client{BaseURL: "http://" + addr, HTTP: c}.Get(context.Background(), path, into)
+	return err
 }

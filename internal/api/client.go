@@ -1,0 +1,104 @@
+// Package api defines the JSON bodies of the daemon's HTTP API, and the HTTP client that
+// package client and the stint command share.
+//
+// The JSON field names are a public interface. Durations are in seconds, except in fields
+// whose JSON name ends in _ms.
+package api
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+)
+
+// maxResponse is the size limit of a response body, in bytes.
+const maxResponse = 16 << 20
+
+// A Client sends requests to one daemon. It does not retry.
+type Client struct {
+	BaseURL string // without a trailing slash
+	HTTP    *http.Client
+}
+
+// A Response is the undecoded result of a successful request.
+type Response struct {
+	Denied bool // the status was 429
+	Body   []byte
+}
+
+// Get requests path and decodes the response into the value that into points to. An error
+// reported by the daemon is an [*Error]. Any other error means that no daemon responded.
+func (c Client) Get(ctx context.Context, path string, into any) (Response, error) {
+	return c.Do(ctx, http.MethodGet, path, nil, into)
+}
+
+// Do is like [Client.Get] for any method. It sends body as JSON unless body is nil.
+// A denial is not an error.
+func (c Client) Do(ctx context.Context, method, path string, body, into any) (Response, error) {
+	req, err := c.newRequest(ctx, method, path, body)
+	if err != nil {
+		return Response{}, err
+	}
+	resp, err := c.HTTP.Do(req)
+	if err != nil {
+		return Response{}, err
+	}
+	defer resp.Body.Close()
+	data, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
+	if err == nil && len(data) > maxResponse {
+		err = fmt.Errorf("body exceeds %d bytes", maxResponse)
+	}
+	if err != nil {
+		return Response{}, fmt.Errorf("reading the response from %s: %w", RedactURL(c.BaseURL), err)
+	}
+
+	denied := method == http.MethodPost && resp.StatusCode == http.StatusTooManyRequests
+	if resp.StatusCode == http.StatusOK || denied {
+		if decode(data, into) {
+			return Response{Denied: denied, Body: data}, nil
+		}
+	} else if reported := new(Error); decode(data, reported) {
+		reported.Status = resp.StatusCode
+		return Response{}, reported
+	}
+	return Response{}, fmt.Errorf("%s returned status %d with an unexpected body", RedactURL(c.BaseURL), resp.StatusCode)
+}
+
+func (c Client) newRequest(ctx context.Context, method, path string, body any) (*http.Request, error) {
+	if body == nil {
+		return http.NewRequestWithContext(ctx, method, c.BaseURL+path, nil)
+	}
+	data, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	req, err := http.NewRequestWithContext(ctx, method, c.BaseURL+path, bytes.NewReader(data))
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	return req, nil
+}
+
+// decode unmarshals a response and reports whether it has the expected form. Unknown fields
+// are ignored, so any JSON object decodes; a type's complete method keeps the response of an
+// unrelated service from being read as a result.
+func decode(data []byte, into any) bool {
+	if json.Unmarshal(data, into) != nil {
+		return false
+	}
+	body, ok := into.(interface{ complete() bool })
+	return !ok || body.complete()
+}
+
+// RedactURL removes the user name and password from a URL, which need not be valid.
+func RedactURL(text string) string {
+	if i := strings.LastIndexByte(text, '@'); i >= 0 {
+		return "…" + text[i:]
+	}
+	return text
+}

@@ -1,0 +1,142 @@
+package api
+
+import (
+	"math"
+	"time"
+
+	"github.com/stint-go/stint"
+)
+
+// An Error is the body of an error response, or the result of a failed take in a batch.
+type Error struct {
+	Message string `json:"error"`
+	Status  int    `json:"status,omitempty"` // HTTP status; the daemon sends it only in a batch
+}
+
+// Error returns e.Message.
+func (e *Error) Error() string { return e.Message }
+
+func (e *Error) complete() bool { return e != nil && e.Message != "" }
+
+// OKResponse is the response of an operation that has no result.
+type OKResponse struct {
+	OK bool `json:"ok"`
+}
+
+func (r *OKResponse) complete() bool { return r.OK }
+
+// A Decision is the JSON form of a [stint.Decision], and the response of POST /v1/take and
+// GET /v1/peek. Durations are rounded up to a microsecond, so waiting that long is enough.
+type Decision struct {
+	OK         bool         `json:"ok"`
+	Limit      string       `json:"limit"`
+	Remaining  int64        `json:"remaining"`
+	RetryAfter float64      `json:"retry_after"` // 0 if allowed, -1 if the take can never be allowed
+	ResetAfter float64      `json:"reset_after"`
+	Delay      float64      `json:"delay,omitempty"` // leaky bucket: how long to wait before proceeding
+	Source     stint.Source `json:"source"`
+}
+
+// NewDecision converts d to its JSON form.
+func NewDecision(d *stint.Decision) Decision {
+	return Decision{
+		OK: d.OK, Limit: d.Limit, Remaining: d.Remaining, Source: d.Source,
+		RetryAfter: Seconds(d.RetryAfter), ResetAfter: Seconds(d.ResetAfter), Delay: Seconds(d.Delay),
+	}
+}
+
+// Decode is the inverse of [NewDecision].
+func (d *Decision) Decode() stint.Decision {
+	return stint.Decision{
+		OK: d.OK, Limit: d.Limit, Remaining: d.Remaining, Source: d.Source,
+		RetryAfter: Duration(d.RetryAfter), ResetAfter: Duration(d.ResetAfter), Delay: Duration(d.Delay),
+	}
+}
+
+func (d *Decision) complete() bool { return d.Limit != "" }
+
+// Seconds converts d to seconds, rounded up to a microsecond. [stint.Never] becomes -1
+// rather than null, so that clients can always decode into a number.
+func Seconds(d time.Duration) float64 {
+	if d == stint.Never {
+		return -1
+	}
+	return math.Ceil(float64(d)/1e3) / 1e6
+}
+
+// Duration is the inverse of [Seconds]. Values that are too large saturate.
+func Duration(seconds float64) time.Duration {
+	switch us := math.Round(seconds * 1e6); {
+	case us < 0 || math.IsNaN(us):
+		return stint.Never
+	case us >= float64(stint.Never/1000):
+		return stint.Never - 1
+	default:
+		return time.Duration(us) * time.Microsecond
+	}
+}
+
+// TakeAllResponse is the response of POST /v1/take to a list of takes: the most restrictive
+// decision, and one decision per take. It also decodes as a [BatchResponse].
+type TakeAllResponse struct {
+	Decision
+	Results []Decision `json:"results"`
+}
+
+// BatchResponse is the response of POST /v1/batch, with one result per take.
+type BatchResponse struct {
+	Results []Result `json:"results"`
+}
+
+func (r *BatchResponse) complete() bool {
+	for _, result := range r.Results {
+		if result.Decision == nil && !result.Failed() {
+			return false
+		}
+	}
+	return true
+}
+
+// A Result holds either a decision or an error.
+type Result struct {
+	*Decision
+	*Error
+}
+
+// Failed reports whether r holds an error.
+func (r Result) Failed() bool { return r.Error.complete() }
+
+// HoldResponse is the response of POST /v1/hold.
+type HoldResponse struct {
+	Decision
+	Hold string `json:"hold,omitempty"` // the hold's ID; empty if denied
+}
+
+// RefundResponse is the response of POST /v1/return and /v1/reset.
+type RefundResponse struct {
+	Returned int64 `json:"returned"` // events refunded
+}
+
+// ReloadResponse is the response of a successful POST /v1/reload.
+type ReloadResponse struct {
+	OK      bool `json:"ok"`
+	Changed bool `json:"changed"`
+	Limits  int  `json:"limits"`
+	Tiers   int  `json:"tiers"`
+	Routes  int  `json:"routes"`
+}
+
+// ReloadFailure is the response of a failed POST /v1/reload.
+type ReloadFailure struct {
+	Error  string      `json:"error"`
+	Faults []RuleError `json:"faults"`
+}
+
+// A RuleError is one validation error in a rules file.
+type RuleError struct {
+	File  string `json:"file"`
+	Line  int    `json:"line"`
+	Col   int    `json:"col"`
+	Field string `json:"field,omitempty"`
+	Error string `json:"error"`
+}

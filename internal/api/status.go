@@ -1,0 +1,133 @@
+package api
+
+import (
+	"time"
+
+	"github.com/stint-go/stint"
+)
+
+// LimitsResponse is the response of GET /v1/limits.
+type LimitsResponse struct {
+	Limits []Limit `json:"limits"`
+}
+
+// A Limit is a limit's name and text form.
+type Limit struct {
+	Name  string `json:"name"`
+	Limit string `json:"limit"`
+}
+
+// MembersResponse is the response of GET /v1/members.
+type MembersResponse struct {
+	Limits  []Overshoot `json:"limits"`
+	Members []Member    `json:"members"`
+}
+
+// A Member is the JSON form of a [stint.Member]. Incarnation is a hexadecimal string,
+// because 64 bits do not fit in a JavaScript number.
+type Member struct {
+	Name        string  `json:"name"`
+	Addr        string  `json:"addr"`
+	Self        bool    `json:"self"`
+	State       string  `json:"state"`
+	Joining     bool    `json:"joining"`
+	Incarnation string  `json:"incarnation"`
+	InSession   bool    `json:"in_session"`
+	Lag         float64 `json:"lag_ms"`
+	LagMax      float64 `json:"lag_max_ms"`
+	Backlog     int     `json:"backlog"`
+	Unacked     int     `json:"unacked"`
+	BytesOut    int64   `json:"bytes_out"`
+	BytesIn     int64   `json:"bytes_in"`
+	Reconnects  int64   `json:"reconnects"`
+}
+
+// Overshoot holds a limit's overshoot bound and its recent overshoot, in events.
+type Overshoot struct {
+	Name   string  `json:"name"`
+	Bound  float64 `json:"bound"`
+	Excess int64   `json:"excess"`
+}
+
+// Stats is the JSON form of [stint.Stats], and the response of GET /v1/stats.
+type Stats struct {
+	Name       string       `json:"name"`
+	Nodes      int          `json:"nodes"`
+	Joining    bool         `json:"joining"`
+	Missing    int          `json:"missing"`
+	Keys       int          `json:"keys"`
+	MaxKeys    int          `json:"max_keys"`
+	TableBytes int64        `json:"table_bytes"`
+	Evicted    int64        `json:"evicted"`
+	Overflowed int64        `json:"overflowed"`
+	Forgiven   int64        `json:"forgiven"`
+	Lost       int64        `json:"lost"`
+	Dropped    int64        `json:"dropped"`
+	Unheld     int64        `json:"unheld"`
+	Malformed  int64        `json:"malformed"`
+	LogEntries int          `json:"log_entries"`
+	LogBytes   int          `json:"log_bytes"`
+	Gap        float64      `json:"gap_ms"`
+	Holds      int          `json:"holds"`
+	Bans       int          `json:"bans"`
+	Skew       float64      `json:"skew_ms"`
+	Limits     []LimitStats `json:"limits"`
+	Peers      []Member     `json:"peers"`
+	Strict     *StrictStats `json:"strict,omitempty"`
+	Rules      *RulesStats  `json:"rules,omitempty"`
+}
+
+// LimitStats holds the counters of one limit.
+type LimitStats struct {
+	Name    string  `json:"name"`
+	Limit   string  `json:"limit"`
+	Allowed int64   `json:"allowed"`
+	Denied  int64   `json:"denied"`
+	Bound   float64 `json:"bound"`
+	Excess  int64   `json:"excess"`
+}
+
+// StrictStats is the JSON form of [stint.StrictStats].
+type StrictStats struct {
+	Away      bool                    `json:"away"`
+	Failures  map[string]int64        `json:"failures"`  // by cause
+	Fallbacks map[stint.Failure]int64 `json:"fallbacks"` // events, by on_failure
+	Owed      int64                   `json:"owed"`
+	OwedKeys  int                     `json:"owed_keys"`
+	Unpaid    int64                   `json:"unpaid"`
+}
+
+// RulesStats counts the reloads of the rules file.
+type RulesStats struct {
+	File      string    `json:"file"`
+	Changed   time.Time `json:"changed"`
+	Reloads   int64     `json:"reloads"`
+	Failed    int64     `json:"failed"`
+	LastError string    `json:"last_error,omitempty"`
+}
+
+// BansResponse is the response of GET /v1/bans.
+type BansResponse struct {
+	Bans []Ban `json:"bans"`
+}
+
+// A Ban is an active ban.
+type Ban struct {
+	Limit string  `json:"limit"`
+	Key   string  `json:"key"`
+	For   float64 `json:"for"` // seconds remaining
+}
+
+// TopResponse is the response of GET /v1/top.
+type TopResponse struct {
+	Top    []DeniedKey `json:"top"`
+	Within float64     `json:"within"`
+}
+
+// A DeniedKey is a key with its estimated denied events and the margin of error.
+type DeniedKey struct {
+	Limit  string `json:"limit"`
+	Key    string `json:"key"`
+	Events int64  `json:"events"`
+	Error  int64  `json:"error"`
+}
