@@ -1,5 +1,5 @@
-// Package client is a Taker over the HTTP of a stint daemon, so that a service with a daemon
-// beside it runs the same code as one with a node inside.
+// Package client implements [stint.Taker] over the HTTP API of a stint daemon, so the same
+// code works with a sidecar daemon and with an embedded [stint.Node].
 //
 //	limits, err := client.New(client.Config{URL: "http://127.0.0.1:8080", Failure: client.FailOpen})
 //	if err != nil {
@@ -8,22 +8,23 @@
 //	defer limits.Close()
 //	d, err := limits.Take(ctx, user, stint.Limit{Name: "api"}, 1)
 //
-// The daemon decides by its own limit of that name. Whatever else the limit says is for
-// headers, and for the local taker of FailLocal.
+// Only the limit's name is sent, and the daemon applies its own limit of that name. The other
+// fields matter only for the middleware's response headers and for [FailLocal].
 //
-// # What goes over the wire
+// # Batching
 //
-// Connections are kept. A take is sent at once; while as many requests as Config.Requests are
-// under way, those that come are gathered, and go out together as soon as one of them is
-// answered. So one caller waits for nobody, and a thousand share a few requests.
+// The client reuses connections and sends each take immediately, unless [Config.Requests]
+// requests are already in flight. Further takes then queue, and are sent as one batch when a
+// request completes. A single caller sees no added delay, and many callers share few requests.
 //
 // # Failures
 //
-// A daemon that does not answer, or not in time, or with an error of its own, is a failure:
-// Config.Failure says what a take is told then. After one the daemon is left alone for a time
-// that doubles from failure to failure, in which takes fail at once; then one take tries
-// again. A take that failed may have been charged all the same. A limit that the daemon does
-// not know is no failure but an error, whatever the choice.
+// If the daemon is unreachable, times out or returns a server error, [Config.Failure]
+// determines the result. The client then backs off exponentially. During the backoff it applies
+// the failure policy without sending requests; afterwards, one take probes the daemon. A failed
+// take may still have been counted by the daemon.
+//
+// An unknown limit returns [stint.ErrUnknownLimit] under every failure policy.
 package client
 
 import (
@@ -42,46 +43,48 @@ import (
 	"github.com/stint-go/stint/internal/validate"
 )
 
-// A Failure is what a take is told if the daemon cannot be asked.
+// A Failure is the policy for takes while the daemon is unavailable.
 type Failure string
 
-// The choices of Config.Failure.
+// Values for [Config.Failure].
 const (
-	FailError  Failure = ""       // an error; the default
-	FailOpen   Failure = "open"   // admitted
-	FailClosed Failure = "closed" // refused, until the daemon is asked again
-	FailLocal  Failure = "local"  // what Config.Local says
+	FailError  Failure = ""       // return an error (default)
+	FailOpen   Failure = "open"   // allow
+	FailClosed Failure = "closed" // deny, with a RetryAfter that covers the backoff
+	FailLocal  Failure = "local"  // use Config.Local
 )
 
-// ErrUnavailable is the error of a take that a daemon was not asked for, or that it did not
-// answer.
-var ErrUnavailable = errors.New("no answer from a stint server")
+// ErrUnavailable is wrapped by the error of a take under [FailError] when the daemon is
+// unreachable or failing, or the client is backing off.
+var ErrUnavailable = errors.New("stint server unavailable")
 
-// A Config says which daemon to ask, and how. Everything but URL has a default.
+// Config configures a [Client]. Only URL is required.
 type Config struct {
-	// URL is where the daemon listens, such as http://127.0.0.1:8080.
+	// URL is the daemon's base URL, such as http://127.0.0.1:8080.
 	URL string
-	// HTTP makes the requests; its Timeout is not needed. Default: one that keeps as many
-	// connections as Requests.
+	// HTTP sends the requests. It needs no timeout of its own. The default keeps up to
+	// Requests idle connections.
 	HTTP *http.Client
-	// Timeout bounds each request. Default 1 s.
+	// Timeout is the time limit for each request. The default is 1 s.
 	Timeout time.Duration
-	// Requests is how many requests are under way at once at most; takes beyond are sent
-	// together. Default 4.
+	// Requests is the maximum number of concurrent requests for [Client.Take]; further takes
+	// are batched. The default is 4 and the maximum 1000.
 	Requests int
-	// Batch is how many takes one request has at most. Default 100; up to 1000.
+	// Batch is the maximum number of takes per batch. The default is 100 and the maximum 1000.
 	Batch int
 
-	// Failure is what a take is told if the daemon cannot be asked.
+	// Failure applies while the daemon is unavailable. The default is [FailError].
 	Failure Failure
-	// Local decides then, with FailLocal: a node that stands alone, for instance.
+	// Local is the fallback limiter, typically a standalone [stint.Node]. Set it if and only
+	// if Failure is [FailLocal].
 	Local stint.Taker
-	// Backoff is how long a daemon is left alone after a failure; it doubles with each, up
-	// to MaxBackoff, and half of it is drawn. Default 100 ms, up to 5 s.
+	// Backoff is how long the client stops sending after a failure. It doubles with each
+	// consecutive failure up to MaxBackoff, and jitter shortens it by up to half. The defaults
+	// are 100 ms and 5 s.
 	Backoff, MaxBackoff time.Duration
 }
 
-// A Client asks a daemon. It is safe for concurrent use.
+// A Client sends takes to one daemon. It is safe for concurrent use.
 type Client struct {
 	cfg    Config
 	daemon api.Client
@@ -100,7 +103,8 @@ type Client struct {
 
 var _ stint.Taker = (*Client)(nil)
 
-// New makes a Client, or says all that is wrong with a configuration. It asks nothing yet.
+// New returns a Client, or an error that lists every invalid field of cfg. It does not
+// contact the daemon.
 func New(cfg Config) (*Client, error) {
 	cfg, base, err := cfg.withDefaults()
 	if err != nil {
@@ -111,8 +115,8 @@ func New(cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// Close ends the requests under way and waits for that. Takes then fail as if the daemon did
-// not answer; those of FailError with stint.ErrClosed.
+// Close cancels the requests in flight and waits for them to end. Those takes and later ones
+// follow [Config.Failure]; under [FailError] they return [stint.ErrClosed].
 func (c *Client) Close() {
 	c.mu.Lock()
 	c.closed = true
@@ -132,10 +136,10 @@ func (c Config) withDefaults() (Config, string, error) {
 		errs.Add("%w", err)
 	}
 	if !slices.Contains([]Failure{FailError, FailOpen, FailClosed, FailLocal}, c.Failure) {
-		errs.Add("Failure is %q: use open, closed, local, or nothing for an error", c.Failure)
+		errs.Add("Failure is %q: use FailError, FailOpen, FailClosed or FailLocal", c.Failure)
 	}
 	if (c.Failure == FailLocal) != (c.Local != nil) {
-		errs.Add("Local and Failure %q go together: give both or neither", FailLocal)
+		errs.Add("Local and Failure %q require each other: set both or neither", FailLocal)
 	}
 	number := func(name string, n *int, def, most int) {
 		if *n < 0 || *n > most {
@@ -159,7 +163,7 @@ func (c Config) withDefaults() (Config, string, error) {
 	duration("Backoff", &c.Backoff, 100*time.Millisecond)
 	duration("MaxBackoff", &c.MaxBackoff, max(5*time.Second, c.Backoff))
 	if c.Backoff > c.MaxBackoff {
-		errs.Add("Backoff is %v, above MaxBackoff, which is %v", c.Backoff, c.MaxBackoff)
+		errs.Add("Backoff is %v: must not exceed MaxBackoff (%v)", c.Backoff, c.MaxBackoff)
 	}
 	if c.HTTP == nil {
 		c.HTTP = &http.Client{Transport: &http.Transport{
@@ -173,7 +177,7 @@ func (c Config) withDefaults() (Config, string, error) {
 func baseURL(text string) (string, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.RawQuery != "" || u.Fragment != "" {
-		return "", fmt.Errorf("URL is %q: use that of a daemon, such as http://127.0.0.1:8080", api.RedactURL(text))
+		return "", fmt.Errorf("URL is %q: use the daemon's base URL, such as http://127.0.0.1:8080", api.RedactURL(text))
 	}
 	return strings.TrimSuffix(u.String(), "/"), nil
 }

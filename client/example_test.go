@@ -9,17 +9,18 @@ import (
 	"github.com/stint-go/stint/client"
 )
 
-// A service asks the daemon beside it. While that does not answer, a node in the service decides.
+// This example uses a sidecar daemon, and falls back to an embedded node while the daemon is
+// unavailable.
 func Example() {
-	own, err := stint.Open(stint.Config{})
+	fallback, err := stint.Open(stint.Config{})
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
-	defer own.Close(context.Background())
+	defer fallback.Close(context.Background())
 	daemon := httptest.NewServer(nil)
-	daemon.Close() // it is away
-	limits, err := client.New(client.Config{URL: daemon.URL, Failure: client.FailLocal, Local: own})
+	daemon.Close() // simulate an outage
+	limits, err := client.New(client.Config{URL: daemon.URL, Failure: client.FailLocal, Local: fallback})
 	if err != nil {
 		fmt.Println(err)
 		return

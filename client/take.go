@@ -27,11 +27,12 @@ func settle(all []*pending, err error) {
 	}
 }
 
-// Take takes n events of a key under the daemon's limit of that name. If the context ends
-// first, the events may have been taken.
+// Take consumes n events for key if the daemon's limit named l.Name allows them, and returns
+// the decision. A denial is not an error. An n of 0 consumes nothing, and a negative n is an
+// error. If ctx ends first, Take returns ctx.Err() and the events may still be consumed.
 func (c *Client) Take(ctx context.Context, key string, l stint.Limit, n int64) (stint.Decision, error) {
 	if n < 0 {
-		return stint.Decision{}, fmt.Errorf("a take of %d events: ask for 1 or more, or 0 to look", n)
+		return stint.Decision{}, fmt.Errorf("cannot take %d events: use a positive number, or 0 to peek", n)
 	}
 	if err := ctx.Err(); err != nil {
 		return stint.Decision{}, err
@@ -123,11 +124,14 @@ func (c *Client) next() []*pending {
 	return batch
 }
 
-// TakeAll makes all of the takes or none, in one step: see stint.Node.TakeAll. It is one
-// request of its own.
+// TakeAll performs all of the takes or none, like [stint.Node.TakeAll], and reports whether
+// they were allowed. It stores the decision for takes[i] in into[i]. An N of 0 counts as 1.
+// Each call is a separate request.
+//
+// Under [FailLocal], the fallback is atomic only if [Config.Local] has a TakeAll method.
 func (c *Client) TakeAll(ctx context.Context, takes []stint.Take, into []stint.Decision) (ok bool, err error) {
 	if len(into) < len(takes) {
-		return false, fmt.Errorf("room for %d decisions on %d takes: make into as long as takes", len(into), len(takes))
+		return false, fmt.Errorf("TakeAll: len(into) is %d, need at least len(takes) = %d", len(into), len(takes))
 	}
 	if len(takes) == 0 {
 		return true, nil
@@ -135,7 +139,7 @@ func (c *Client) TakeAll(ctx context.Context, takes []stint.Take, into []stint.D
 	encoded := make([]api.Take, len(takes))
 	for i := range takes {
 		if takes[i].N < 0 {
-			return false, fmt.Errorf("take %d: %d events: ask for 1 or more", i, takes[i].N)
+			return false, fmt.Errorf("TakeAll: takes[%d].N is %d: use a positive number", i, takes[i].N)
 		}
 		encoded[i] = newTake(takes[i].Key, limitOf(&takes[i]), max(takes[i].N, 1))
 	}

@@ -125,7 +125,7 @@ func (c *Client) mayAskLocked() error {
 	case c.failures == 0:
 		return nil
 	case now.Before(c.until):
-		return fmt.Errorf("%w: it is asked again in %v", ErrUnavailable, c.until.Sub(now).Round(time.Millisecond))
+		return fmt.Errorf("%w: next attempt in %v", ErrUnavailable, c.until.Sub(now).Round(time.Millisecond))
 	default:
 		c.until = now.Add(c.cfg.Timeout)
 		return nil

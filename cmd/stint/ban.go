@@ -20,22 +20,22 @@ func banCommand() *cobra.Command {
 	var last time.Duration
 	cmd := &cobra.Command{
 		Use:   "ban --limit NAME --key KEY --for TIME",
-		Short: "Refuse everything asked of a key for a time",
-		Long: `Refuse everything asked of a key for a time, on every node. Another ban of the key replaces
-this one, whether it is longer or shorter. Nothing but this verb ever bans a key.`,
+		Short: "Deny all requests for a key for a period",
+		Long: `Deny all requests for a key on every node for a period. A new ban replaces the key's
+current ban, even if it is shorter. Stint never bans a key automatically.`,
 		Example: `  stint ban --limit login --key 192.0.2.7 --for 1h
   stint unban --limit login --key 192.0.2.7`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if last <= 0 {
-				return flagError("for", fmt.Errorf("%v: give a time above 0, such as 1h", last))
+				return flagError("for", fmt.Errorf("%v: use a positive duration, such as 1h", last))
 			}
 			return r.execute(cmd, "/v1/ban", api.BanRequest{Target: k.target(), For: api.NewTimeout(last)}, "banned for "+last.String())
 		},
 	}
 	r.flags(cmd)
 	k.flags(cmd)
-	cmd.Flags().DurationVar(&last, "for", 0, "how long, such as 90s or 24h (required)")
+	cmd.Flags().DurationVar(&last, "for", 0, "duration of the ban, such as 90s or 24h (required)")
 	cmd.MarkFlagRequired("for")
 	return cmd
 }
@@ -45,11 +45,11 @@ func unbanCommand() *cobra.Command {
 	var k keyed
 	cmd := &cobra.Command{
 		Use:     "unban --limit NAME --key KEY",
-		Short:   "Lift the ban of a key, if there is one",
+		Short:   "Remove a key's ban, if it has one",
 		Example: `  stint unban --limit login --key 192.0.2.7`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return r.execute(cmd, "/v1/unban", k.target(), "no ban left")
+			return r.execute(cmd, "/v1/unban", k.target(), "unbanned")
 		},
 	}
 	r.flags(cmd)
@@ -61,9 +61,9 @@ func bansCommand() *cobra.Command {
 	var r remote
 	cmd := &cobra.Command{
 		Use:   "bans",
-		Short: "List the bans that a server knows",
-		Long: `List the bans that a server knows, and how long each lasts still. Of a key there are the
-first 128 bytes; one with white space or unprintable characters is quoted.`,
+		Short: "List active bans",
+		Long: `List the active bans and the time until each expires. Keys are truncated to 128 bytes,
+and quoted if they contain whitespace or unprintable characters.`,
 		Example: `  stint bans
   stint bans --server 10.0.0.7:8080 --json | jq '.bans[].key'`,
 		Args: noArgs,
@@ -71,7 +71,7 @@ first 128 bytes; one with white space or unprintable characters is quoted.`,
 			var body api.BansResponse
 			return r.get(cmd, "/v1/bans", &body, func(out io.Writer) error {
 				w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-				fmt.Fprintln(w, "LIMIT\tKEY\tSTILL FOR")
+				fmt.Fprintln(w, "LIMIT\tKEY\tEXPIRES IN")
 				for _, b := range body.Bans {
 					fmt.Fprintf(w, "%s\t%s\t%s\n", b.Limit, shown(b.Key), when("", b.For))
 				}

@@ -13,12 +13,13 @@ func checkConfigCommand() *cobra.Command {
 	schema := false
 	cmd := &cobra.Command{
 		Use:   "check-config FILE...",
-		Short: "Say what is wrong with files of rules",
-		Long: `Say what is wrong with files of rules, as serve --config takes them: all of it, a line for each
-fault, FILE:LINE:COLUMN: FIELD: what is wrong: what to do. The exit code is 0 if there is nothing,
-1 if there is something, 2 if a file cannot be read.
+		Short: "Validate rules files",
+		Long: `Validate rules files for stint serve --config. Each error is printed on its own line,
+as FILE:LINE:COLUMN: FIELD: message.
 
-A file in short (docs/rules.md has all of it):
+Exit codes: 0 valid, 1 invalid, 2 a file cannot be read.
+
+An example file (see docs/rules.md for the reference):
 
   limits:
     api: 600/min burst=100
@@ -38,7 +39,7 @@ A file in short (docs/rules.md has all of it):
   stint check-config --schema > rules.schema.json`,
 		Args: func(_ *cobra.Command, files []string) error {
 			if (len(files) == 0) != schema {
-				return errors.New("name files, or give --schema alone")
+				return errors.New("specify either files to check or --schema")
 			}
 			return nil
 		},
@@ -50,7 +51,7 @@ A file in short (docs/rules.md has all of it):
 			return checkConfig(cmd, files)
 		},
 	}
-	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON Schema of such files, for editors")
+	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON Schema for rules files, for editors")
 	return cmd
 }
 
@@ -67,7 +68,7 @@ func checkConfig(cmd *cobra.Command, files []string) (result error) {
 			return err
 		default:
 			limits, tiers, routes := set.Size()
-			fmt.Fprintf(out, "%s: in order: %d limits, %d tiers, %d routes\n", file, limits, tiers, routes)
+			fmt.Fprintf(out, "%s: ok: %d limits, %d tiers, %d routes\n", file, limits, tiers, routes)
 		}
 	}
 	return result

@@ -26,7 +26,7 @@ const responseTimeout = 10 * time.Second
 func hostPort(server string) (string, error) {
 	u, err := url.Parse("http://" + strings.TrimPrefix(server, "http://"))
 	if err != nil || u.Port() == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
-		return "", flagError("server", fmt.Errorf("%q: give host:port, such as %s", server, defaultServer))
+		return "", flagError("server", fmt.Errorf("%q: use host:port, such as %s", server, defaultServer))
 	}
 	if u.Hostname() == "" {
 		return net.JoinHostPort("127.0.0.1", u.Port()), nil
@@ -42,8 +42,8 @@ type remote struct {
 }
 
 func (r *remote) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&r.server, "server", defaultServer, "address of a daemon, `HOST:PORT`")
-	cmd.Flags().BoolVar(&r.json, "json", false, "print the answer as JSON")
+	cmd.Flags().StringVar(&r.server, "server", defaultServer, "`HOST:PORT` of the daemon's HTTP API")
+	cmd.Flags().BoolVar(&r.json, "json", false, "print the response as JSON")
 }
 
 // call sends one request and decodes the response into the value that into points to. It
@@ -97,7 +97,7 @@ type keyed struct{ limit, key string }
 
 func (k *keyed) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&k.limit, "limit", "", "`NAME` of the limit (required)")
-	cmd.Flags().Var((*keyText)(&k.key), "key", "the `KEY`: a user, an address, a route (required; may be empty)")
+	cmd.Flags().Var((*keyText)(&k.key), "key", "`KEY` to limit, such as a user ID or IP address (required; may be empty)")
 	cmd.MarkFlagRequired("limit")
 	cmd.MarkFlagRequired("key")
 }
@@ -111,7 +111,7 @@ func (k *keyText) Type() string   { return "string" }
 
 func (k *keyText) Set(text string) error {
 	if !utf8.ValidString(text) {
-		return errors.New("the key is not UTF-8: give it in that encoding")
+		return errors.New("key is not valid UTF-8")
 	}
 	*k = keyText(text)
 	return nil

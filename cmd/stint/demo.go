@@ -27,13 +27,15 @@ func demoCommand() *cobra.Command {
 	var lasts time.Duration
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Start a few nodes here, ask them for five times a limit, and see what they admit",
-		Long: `Start a few nodes in this process, which gossip over real sockets on this machine, and ask each
-in turn for the same key, five times as often as the limit allows. At the end, side by side:
-what they admitted, what one bucket in the middle would have, and what as many
-limiters did that were asked the same but do not know of each other.
+		Short: "Run a local cluster and overload a shared limit",
+		Long: `Start several nodes in this process, connected over loopback, and send them requests
+for one key, round-robin, at five times the limit. Then compare what the cluster allowed
+with one central token bucket and with independent limiters given the same requests.
 
-Exit codes: 0 the nodes kept the bound on what they may overspend, 1 they broke it, 2 error.`,
+The cluster can exceed the limit only by usage that has not yet been replicated. The
+demo calculates this overshoot bound from the measured replication lag.
+
+Exit codes: 0 within the bound, 1 bound exceeded, 2 error.`,
 		Example: `  stint demo
   stint demo --nodes 5 --limit '1000/s burst=200' --for 5s`,
 		Args: noArgs,
@@ -45,9 +47,9 @@ Exit codes: 0 the nodes kept the bound on what they may overspend, 1 they broke 
 			return d.run(cmd.Context(), cmd.OutOrStdout())
 		},
 	}
-	cmd.Flags().IntVar(&nodes, "nodes", 3, "how many nodes")
-	cmd.Flags().StringVar(&limitText, "limit", "100/s", "the limit, `RATE [burst=N]`")
-	cmd.Flags().DurationVar(&lasts, "for", 10*time.Second, "how long to ask")
+	cmd.Flags().IntVar(&nodes, "nodes", 3, "number of nodes")
+	cmd.Flags().StringVar(&limitText, "limit", "100/s", "shared limit, as `RATE [burst=N]`")
+	cmd.Flags().DurationVar(&lasts, "for", 10*time.Second, "duration of the run")
 	return cmd
 }
 
@@ -76,20 +78,20 @@ func newDemo(nodes int, limitText string, lasts time.Duration) (*demo, error) {
 	}
 	d := &demo{limit: limit.WithName("demo")}
 	if d.rule, err = arrivals.RuleOf(limit); err != nil {
-		return nil, flagError("limit", fmt.Errorf("%w: give a rate such as 100/s", err))
+		return nil, flagError("limit", fmt.Errorf("%w: use a rate such as 100/s", err))
 	}
 	if limit.Algorithm != stint.TokenBucket || limit.Calendar != stint.NoCalendar {
-		return nil, flagError("limit", fmt.Errorf("%s: the demo is of a token bucket", limit))
+		return nil, flagError("limit", fmt.Errorf("%s: the demo supports only token buckets", limit))
 	}
 	if limit.Mode != stint.Shared {
-		return nil, flagError("limit", fmt.Errorf("mode %s: the demo is of mode shared", limit.Mode))
+		return nil, flagError("limit", fmt.Errorf("mode %s: the demo supports only mode shared", limit.Mode))
 	}
 	if nodes < 1 || nodes > 100 {
-		return nil, flagError("nodes", fmt.Errorf("%d: give 1 to 100", nodes))
+		return nil, flagError("nodes", fmt.Errorf("%d: use 1 to 100", nodes))
 	}
 	rate := demoTimes * float64(d.rule.Events) / d.rule.Per.Seconds()
 	if rate > demoFastest {
-		return nil, flagError("limit", fmt.Errorf("%s: this machine will not ask so often; give at most %d/s", limit, demoFastest/demoTimes))
+		return nil, flagError("limit", fmt.Errorf("%s is too high for the demo: use at most %d/s", limit, demoFastest/demoTimes))
 	}
 	d.plan = arrivals.Plan{Rate: rate, For: lasts, Servers: nodes, Keys: 1}
 	if err := d.plan.Validate(); err != nil {
@@ -101,7 +103,7 @@ func newDemo(nodes int, limitText string, lasts time.Duration) (*demo, error) {
 }
 
 func (d *demo) run(ctx context.Context, out io.Writer) error {
-	fmt.Fprintf(out, "Nodes on loopback: %d. Limit: %s for one key, asked for %.4g times a second.\n",
+	fmt.Fprintf(out, "Nodes on loopback: %d. Limit: %s on one key. Load: %.6g requests/s.\n",
 		len(d.nodes), d.limit, d.plan.Rate)
 	defer d.stop()
 	if err := d.start(ctx); err != nil {
@@ -109,8 +111,8 @@ func (d *demo) run(ctx context.Context, out io.Writer) error {
 	}
 	watching, stopWatching := context.WithCancel(context.Background())
 	var side sync.WaitGroup
-	news := &demoNews{}
-	side.Go(func() { news.watch(watching, d.nodes) })
+	lag := &lagMonitor{}
+	side.Go(func() { lag.watch(watching, d.nodes) })
 	side.Go(func() { d.show(watching, out) })
 
 	start := time.Now()
@@ -118,7 +120,7 @@ func (d *demo) run(ctx context.Context, out io.Writer) error {
 	lasted := time.Since(start)
 	stopWatching()
 	side.Wait()
-	if d.compare(out, n, lasted, news.worst()) {
+	if d.compare(out, n, lasted, lag.worst()) {
 		return errNo
 	}
 	return nil
@@ -156,7 +158,7 @@ func (d *demo) meet(ctx context.Context) error {
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
-				return fmt.Errorf("%s hears of only %d nodes, not %d: %w", n.node.Name(), n.hears(), len(d.nodes), ctx.Err())
+				return fmt.Errorf("%s reached only %d of %d nodes: %w", n.node.Name(), n.hears(), len(d.nodes), ctx.Err())
 			}
 		}
 	}

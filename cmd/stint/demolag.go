@@ -8,8 +8,8 @@ import (
 	"github.com/stint-go/stint/internal/arrivals"
 )
 
-// demoNews keeps the worst of what nodes say of how well informed they are.
-type demoNews struct {
+// lagMonitor records the highest replication lag and batch interval that any node reports.
+type lagMonitor struct {
 	mu    sync.Mutex
 	lag   time.Duration
 	gap   time.Duration
@@ -17,7 +17,7 @@ type demoNews struct {
 }
 
 // watch samples until the context ends, and once more then.
-func (w *demoNews) watch(ctx context.Context, nodes []*demoNode) {
+func (w *lagMonitor) watch(ctx context.Context, nodes []*demoNode) {
 	tick := time.NewTicker(250 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -35,7 +35,7 @@ func (w *demoNews) watch(ctx context.Context, nodes []*demoNode) {
 	}
 }
 
-func (w *demoNews) sample(n *demoNode) {
+func (w *lagMonitor) sample(n *demoNode) {
 	s := n.node.Stats()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -50,7 +50,7 @@ func (w *demoNews) sample(n *demoNode) {
 	}
 }
 
-func (w *demoNews) worst() arrivals.News {
+func (w *lagMonitor) worst() arrivals.News {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return arrivals.News{Age: w.lag + w.gap, Nodes: w.nodes}

@@ -57,7 +57,7 @@ func (d *demo) line(out io.Writer, since time.Duration, _ bool) {
 	fmt.Fprintf(out, "%3.0f s ", since.Seconds())
 	for i, n := range d.nodes {
 		admitted, refused := n.count.admitted.Load(), n.count.refused.Load()
-		fmt.Fprintf(out, " | node-%d asked %d admitted %d refused %d", i+1, admitted+refused, admitted, refused)
+		fmt.Fprintf(out, " | node-%d requests %d allowed %d denied %d", i+1, admitted+refused, admitted, refused)
 	}
 	fmt.Fprintln(out)
 }
@@ -69,14 +69,14 @@ func (d *demo) table(out io.Writer, since time.Duration, first bool) {
 	row := func(name string, asked, admitted, refused any) {
 		fmt.Fprintf(out, "\x1b[K%-10s %10v %10v %10v\n", name, asked, admitted, refused)
 	}
-	row(fmt.Sprintf("%.1f s", since.Seconds()), "asked", "admitted", "refused")
+	row(fmt.Sprintf("%.1f s", since.Seconds()), "requests", "allowed", "denied")
 	var admitted, refused int64
 	for i, n := range d.nodes {
 		a, r := n.count.admitted.Load(), n.count.refused.Load()
 		admitted, refused = admitted+a, refused+r
 		row(fmt.Sprintf("node-%d", i+1), a+r, a, r)
 	}
-	row("all", admitted+refused, admitted, refused)
+	row("total", admitted+refused, admitted, refused)
 }
 
 // compare writes the last table and says whether the nodes broke their bound.
@@ -85,7 +85,7 @@ func (d *demo) compare(out io.Writer, n int, lasted time.Duration, news arrivals
 	shared := arrivals.Analyse(d.shared[:n], d.rule, &news, names)
 	alone := arrivals.Analyse(d.alone[:n], d.rule, nil, names)
 
-	fmt.Fprintf(out, "\n%d takes in %.1f s, for a limit of %s:\n\n", n, lasted.Seconds(), d.limit)
+	fmt.Fprintf(out, "\n%d requests in %.1f s against a limit of %s:\n\n", n, lasted.Seconds(), d.limit)
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', tabwriter.AlignRight)
 	row := func(name string, admitted int64, excess float64) {
 		times := 1.0
@@ -94,18 +94,18 @@ func (d *demo) compare(out io.Writer, n int, lasted time.Duration, news arrivals
 		}
 		fmt.Fprintf(w, "%s\t%d\t%.1f\t%.2f\t%.1f\t\n", name, admitted, float64(admitted)/lasted.Seconds(), times, excess)
 	}
-	fmt.Fprintf(w, "\tadmitted\ta second\t× central\tmost over the limit\t\n")
+	fmt.Fprintf(w, "\tallowed\tper second\t× central\tmax overshoot\t\n")
 	row("Stint, nodes: "+strconv.Itoa(len(d.nodes)), shared.Admitted, shared.Excess)
 	row("one central bucket", shared.Central, 0)
 	row("independent limiters: "+strconv.Itoa(len(d.nodes)), alone.Admitted, alone.Excess)
 	w.Flush()
 
-	fmt.Fprintf(out, "\nMost over the limit is in events, over any interval beyond burst + rate·t. With news up to\n"+
-		"%.1f ms old, as measured, the nodes could honestly have been %s over.\n", news.Age.Seconds()*1e3, boundText(shared.Bound))
+	fmt.Fprintf(out, "\nOvershoot is the number of events allowed above burst + rate × time, in any interval.\n"+
+		"Measured replication lag: up to %.1f ms. Overshoot bound for that lag: %s.\n", news.Age.Seconds()*1e3, boundText(shared.Bound))
 	if shared.Broken {
-		fmt.Fprintf(out, "THE BOUND IS BROKEN, by %.1f events.\n", shared.Beyond)
+		fmt.Fprintf(out, "BOUND EXCEEDED by %.1f events.\n", shared.Beyond)
 	} else {
-		fmt.Fprintln(out, "The bound was kept at every instant.")
+		fmt.Fprintln(out, "The cluster stayed within the bound.")
 	}
 	return shared.Broken
 }

@@ -26,7 +26,7 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Connection", "close")
 		w.WriteHeader(http.StatusServiceUnavailable)
-		w.Write([]byte(`{"error":"shutting down: ask another node"}` + "\n")) // an error here is a client that has gone
+		w.Write([]byte(`{"error":"shutting down: retry on another node"}` + "\n")) // an error here is a client that has gone
 		return
 	}
 	defer g.leave()

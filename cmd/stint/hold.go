@@ -17,22 +17,23 @@ func holdCommand() *cobra.Command {
 	var ttl time.Duration
 	cmd := &cobra.Command{
 		Use:   "hold --limit NAME --key KEY --n N --ttl TIME",
-		Short: "Take events until their number is known: exit 0 held, 1 denied, 2 error",
-		Long: `Take an estimate of events for something whose cost is known only afterwards, and print the
-name of the hold, which stint settle or stint release ends, at any server of the cluster that
-has heard of it. A hold that nobody ends gives all back after its --ttl.
+		Short: "Reserve events for work whose cost is known later",
+		Long: `Reserve an estimated number of events and print the hold's ID. End the hold with
+stint settle or stint release, on any node that it has been replicated to. A hold that
+is still open after --ttl is refunded in full.
 
-What is denied prints nothing but its reason, to standard error. Exit codes: 0 held, 1 denied,
-2 error.`,
+If the hold is denied, the reason goes to standard error and standard output is empty.
+
+Exit codes: 0 held, 1 denied, 2 error.`,
 		Example: `  id=$(stint hold --limit tokens --key user1 --n 4000 --ttl 2m) || exit
   stint settle --hold "$id" --n 2713`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case n < 1:
-				return flagError("n", fmt.Errorf("%d: hold 1 event or more", n))
+				return flagError("n", fmt.Errorf("%d: hold at least 1 event", n))
 			case ttl <= 0:
-				return flagError("ttl", fmt.Errorf("%v: give a time above 0, such as 2m", ttl))
+				return flagError("ttl", fmt.Errorf("%v: use a positive duration, such as 2m", ttl))
 			}
 			var h api.HoldResponse
 			body := api.HoldRequest{Take: k.take(n), TTL: api.NewTimeout(ttl)}
@@ -47,8 +48,8 @@ What is denied prints nothing but its reason, to standard error. Exit codes: 0 h
 	}
 	r.flags(cmd)
 	k.flags(cmd)
-	cmd.Flags().Int64Var(&n, "n", 1, "how many events, by estimate")
-	cmd.Flags().DurationVar(&ttl, "ttl", 0, "how long the hold lasts if nobody ends it, such as 2m (required)")
+	cmd.Flags().Int64Var(&n, "n", 1, "estimated number of events")
+	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time until the hold expires, such as 2m (required)")
 	cmd.MarkFlagRequired("ttl")
 	return cmd
 }
@@ -59,15 +60,15 @@ func settleCommand() *cobra.Command {
 	var n int64
 	cmd := &cobra.Command{
 		Use:   "settle --hold ID --n N",
-		Short: "End a hold: so many events were spent",
-		Long: `End a hold: so many events were spent, and the rest of it comes back on every node. More
-than was held is charged, too. A hold ends once; that it has ended before is an error.`,
+		Short: "End a hold with the number of events used",
+		Long: `End a hold with the number of events actually used. The rest is refunded on every node.
+Usage above the held amount is also counted. Ending a hold twice is an error.`,
 		Example: `  stint settle --hold "$id" --n 2713
   stint settle --server 10.0.0.7:8080 --hold "$id" --n 2713`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if n < 0 {
-				return flagError("n", fmt.Errorf("%d: say how many were spent, 0 or more", n))
+				return flagError("n", fmt.Errorf("%d: must not be negative", n))
 			}
 			body := api.SettleRequest{ReleaseRequest: api.ReleaseRequest{Hold: hold}, N: &n}
 			return r.execute(cmd, "/v1/settle", body, fmt.Sprintf("settled: %d", n))
@@ -75,7 +76,7 @@ than was held is charged, too. A hold ends once; that it has ended before is an 
 	}
 	r.flags(cmd)
 	holdFlag(cmd, &hold)
-	cmd.Flags().Int64Var(&n, "n", 0, "how many events were spent (required)")
+	cmd.Flags().Int64Var(&n, "n", 0, "number of events used (required)")
 	cmd.MarkFlagRequired("n")
 	return cmd
 }
@@ -85,7 +86,7 @@ func releaseCommand() *cobra.Command {
 	var hold string
 	cmd := &cobra.Command{
 		Use:     "release --hold ID",
-		Short:   "End a hold: nothing was spent",
+		Short:   "End a hold and refund all of it",
 		Example: `  stint release --hold "$id"`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -98,6 +99,6 @@ func releaseCommand() *cobra.Command {
 }
 
 func holdFlag(cmd *cobra.Command, id *string) {
-	cmd.Flags().StringVar(id, "hold", "", "the `ID` that stint hold printed (required)")
+	cmd.Flags().StringVar(id, "hold", "", "`ID` printed by stint hold (required)")
 	cmd.MarkFlagRequired("hold")
 }

@@ -31,15 +31,15 @@ type keyFile struct {
 func readKeyFile(name string) (*keyFile, error) {
 	f, err := os.Open(name)
 	if err != nil {
-		return nil, fmt.Errorf("%w: make one with stint keygen", err)
+		return nil, fmt.Errorf("%w: create a key file with stint keygen", err)
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, maxKeyFileSize+1))
 	if err != nil {
-		return nil, fmt.Errorf("%w: make one with stint keygen", err)
+		return nil, fmt.Errorf("%w: create a key file with stint keygen", err)
 	}
 	if len(text) > maxKeyFileSize {
-		return nil, fmt.Errorf("%s: over %d bytes: name a file as stint keygen makes it", name, maxKeyFileSize)
+		return nil, fmt.Errorf("%s: over %d bytes: use a file created by stint keygen", name, maxKeyFileSize)
 	}
 	keys, err := parseKeyFile(string(text))
 	if err != nil {
@@ -60,7 +60,7 @@ func parseKeyFile(text string) (*keyFile, error) {
 		}
 	}
 	if len(errs) == 0 && f.seed == nil && len(f.keys) == 0 {
-		errs = append(errs, errors.New("no key and no seed: make a file with stint keygen"))
+		errs = append(errs, errors.New("no key and no seed: create a key file with stint keygen"))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
@@ -73,25 +73,25 @@ func (f *keyFile) line(number int, words []string) error {
 		return nil
 	}
 	if len(words) != 2 {
-		return errors.New("write key HEX or seed HEX")
+		return errors.New("expected key HEX or seed HEX")
 	}
 	secret, err := hex.DecodeString(words[1])
 	switch words[0] {
 	case "key":
 		if err != nil || len(secret) != keyBytes {
-			return fmt.Errorf("a key is %d hexadecimal digits", 2*keyBytes)
+			return fmt.Errorf("key must be %d hexadecimal digits", 2*keyBytes)
 		}
 		return f.addKey(number, secret)
 	case "seed":
 		if err != nil || len(secret) != seedBytes {
-			return fmt.Errorf("a seed is %d hexadecimal digits", 2*seedBytes)
+			return fmt.Errorf("seed must be %d hexadecimal digits", 2*seedBytes)
 		}
 		if f.seed != nil {
-			return fmt.Errorf("a second seed, after that on line %d: all keys are hashed with one", f.seedAt)
+			return fmt.Errorf("seed is already set on line %d: keep only one", f.seedAt)
 		}
 		f.seed, f.seedAt = secret, number
 	default:
-		return errors.New("unknown word: write key HEX or seed HEX")
+		return errors.New("unknown keyword: expected key HEX or seed HEX")
 	}
 	return nil
 }
@@ -99,11 +99,11 @@ func (f *keyFile) line(number int, words []string) error {
 func (f *keyFile) addKey(number int, key []byte) error {
 	for i, k := range f.keys {
 		if bytes.Equal(k, key) {
-			return fmt.Errorf("the key of line %d once more: give each key once", f.at[i])
+			return fmt.Errorf("duplicate of the key on line %d: remove it", f.at[i])
 		}
 	}
 	if len(f.keys) == maxFileKeys {
-		return fmt.Errorf("one key more than the %d that a node takes: drop old ones", maxFileKeys)
+		return fmt.Errorf("more than %d keys: remove old ones", maxFileKeys)
 	}
 	f.keys, f.at = append(f.keys, key), append(f.at, number)
 	return nil

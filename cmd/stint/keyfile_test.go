@@ -33,15 +33,15 @@ func TestParseKeyFile(t *testing.T) {
 	for _, tt := range []struct{ name, text, want string }{
 		{"empty", "", "no key and no seed"},
 		{"only comments", "# key " + key, "no key and no seed"},
-		{"short key", "\nkey " + key[2:], "line 2: a key is 64 hexadecimal digits"},
-		{"not hex", "seed " + strings.Repeat("xy", seedBytes), "line 1: a seed is 32 hexadecimal digits"},
-		{"second seed", "seed " + seed + "\nseed " + seed, "line 2: a second seed, after that on line 1"},
-		{"a key twice", "key " + key + "\n\nkey " + strings.ToUpper(key), "line 3: the key of line 1 once more"},
-		{"many keys", manyKeys(maxFileKeys + 1), "line 17: one key more than the 16"},
-		{"no value", "key", "line 1: write key HEX or seed HEX"},
-		{"more values", "key " + key + " " + key, "line 1: write key HEX or seed HEX"},
-		{"unknown word", "sed " + seed, "line 1: unknown word"},
-		{"all at once", "sed " + seed + "\nkey ab", "line 2: a key is"},
+		{"short key", "\nkey " + key[2:], "line 2: key must be 64 hexadecimal digits"},
+		{"not hex", "seed " + strings.Repeat("xy", seedBytes), "line 1: seed must be 32 hexadecimal digits"},
+		{"second seed", "seed " + seed + "\nseed " + seed, "line 2: seed is already set on line 1"},
+		{"a key twice", "key " + key + "\n\nkey " + strings.ToUpper(key), "line 3: duplicate of the key on line 1"},
+		{"many keys", manyKeys(maxFileKeys + 1), "line 17: more than 16 keys"},
+		{"no value", "key", "line 1: expected key HEX or seed HEX"},
+		{"more values", "key " + key + " " + key, "line 1: expected key HEX or seed HEX"},
+		{"unknown word", "sed " + seed, "line 1: unknown keyword"},
+		{"all at once", "sed " + seed + "\nkey ab", "line 2: key must be"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			_, err := parseKeyFile(tt.text)

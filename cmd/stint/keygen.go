@@ -15,15 +15,21 @@ func keygenCommand() *cobra.Command {
 	var out string
 	cmd := &cobra.Command{
 		Use:   "keygen",
-		Short: "Make a key file: the secrets that the nodes of a cluster share",
-		Long: `Make a key file for serve --key-file, the same on every node. It has two secrets:
+		Short: "Generate a cluster's key file",
+		Long: `Generate a key file for stint serve --key-file. Use the same file on every node.
+It contains two secrets:
 
-  key HEX    32 bytes, seals what nodes send each other; the first line seals, all
-             open. To change it, take three steps, each on every node before the
-             next: add the new line last, move it first, delete the old one; and
-             after each kill -HUP the daemon, which then reads its file again
-  seed HEX   16 bytes, of the hash that keys are stored under, so that nobody outside
-             can choose keys that share an entry; never change it`,
+  key HEX    32 bytes. Encrypts traffic between nodes. If there are several key
+             lines, the first is used to encrypt and all are accepted.
+  seed HEX   16 bytes. Seeds the hash of rate limit keys, so that an attacker cannot
+             choose keys that collide. Never change it.
+
+To rotate the key, complete each step on every node before starting the next, and
+send the daemon SIGHUP after each edit:
+
+  1. Add the new key after the old one.
+  2. Move the new key to the top.
+  3. Delete the old key.`,
 		Example: `  stint keygen --out stint.keys
   stint keygen | ssh node1 'umask 077; cat > stint.keys'`,
 		Args: noArgs,
@@ -36,14 +42,14 @@ func keygenCommand() *cobra.Command {
 			return writeSecret(out, text)
 		},
 	}
-	cmd.Flags().StringVar(&out, "out", "", "write to this new `FILE`, for its owner only; default: print")
+	cmd.Flags().StringVar(&out, "out", "", "create `FILE`, readable only by its owner (default: standard output)")
 	return cmd
 }
 
 func newKeyFile() string {
 	secret := make([]byte, keyBytes+seedBytes)
 	rand.Read(secret) // never fails
-	return fmt.Sprintf("# Key file of a stint cluster: secret, and the same on every node.\nkey %x\nseed %x\n",
+	return fmt.Sprintf("# Stint key file. Keep it secret, and use the same file on every node.\nkey %x\nseed %x\n",
 		secret[:keyBytes], secret[keyBytes:])
 }
 
@@ -51,7 +57,7 @@ func newKeyFile() string {
 func writeSecret(name, text string) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return flagError("out", fmt.Errorf("%s exists: name a new file, or remove that one first", name))
+		return flagError("out", fmt.Errorf("%s already exists: choose another name or remove it", name))
 	}
 	if err != nil {
 		return flagError("out", err)

@@ -40,13 +40,13 @@ func (k *keyReload) reload(set func(keys [][]byte) error, log *slog.Logger) {
 		err = set(keys)
 	}
 	if err != nil {
-		log.Error("key file not taken: the keys stay as they were", "err", err)
+		log.Error("key file reload failed: keeping previous keys", "err", err)
 		return
 	}
-	log.Info("key file reread", "file", k.file, "keys", len(keys),
+	log.Info("key file reloaded", "file", k.file, "keys", len(keys),
 		"changed", !slices.EqualFunc(keys, k.keys, bytes.Equal), "seals", sameOrNew(keys, k.keys))
 	if len(keys) > 0 && !slices.ContainsFunc(keys, k.has) {
-		log.Warn("no key of before is left: nodes that do not have the new ones are shut out until they do")
+		log.Warn("all cluster keys replaced: peers cannot connect until they have a new key")
 	}
 	k.keys = keys
 }
@@ -57,9 +57,9 @@ func sameOrNew(keys, before [][]byte) string {
 	case len(keys) == 0:
 		return "none"
 	case bytes.Equal(keys[0], before[0]):
-		return "the same key as before"
+		return "same primary key"
 	}
-	return "another key than before"
+	return "new primary key"
 }
 
 func (k *keyReload) has(key []byte) bool {
@@ -69,7 +69,7 @@ func (k *keyReload) has(key []byte) bool {
 // read returns the keys that the file has now, if they can follow those in force.
 func (k *keyReload) read() ([][]byte, error) {
 	if info, err := os.Stat(k.file); err == nil && !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is no regular file, and cannot be read twice: name one with --key-file", k.file)
+		return nil, fmt.Errorf("%s is not a regular file and cannot be reloaded: restart with a regular --key-file", k.file)
 	}
 	f, err := readKeyFile(k.file)
 	if err != nil {
@@ -83,13 +83,13 @@ func (k *keyReload) read() ([][]byte, error) {
 	}
 	var errs []error
 	if !bytes.Equal(f.seed, k.seed) {
-		errs = append(errs, fault(f.seedAt, "the seed is not the one that this node started with: put that back, for it never changes"))
+		errs = append(errs, fault(f.seedAt, "the seed cannot change: restore the seed that this node started with"))
 	}
 	switch {
 	case len(k.keys) == 0 && len(f.keys) > 0:
-		errs = append(errs, fault(f.at[0], "a first key: stop all nodes and start them again, for those with a key and those without do not speak to each other"))
+		errs = append(errs, fault(f.at[0], "cannot enable encryption on reload: stop and restart all nodes, because encrypted and plaintext nodes cannot connect"))
 	case len(k.keys) > 0 && len(f.keys) == 0:
-		errs = append(errs, fault(0, "no key is left: keep one, or stop all nodes to go on in clear"))
+		errs = append(errs, fault(0, "cannot disable encryption on reload: keep a key, or stop and restart all nodes"))
 	}
 	return f.keys, errors.Join(errs...)
 }

@@ -46,16 +46,16 @@ func TestKeyReload(t *testing.T) {
 		keys                string // in force afterwards
 		log                 []string
 	}{
-		{"the next key", lines("1", "a"), lines("12", "a"), nil, "12", []string{"level=INFO", "keys=2", "changed=true", "the same key as before"}},
-		{"the next key first", lines("12", "a"), lines("21", "a"), nil, "21", []string{"level=INFO", "changed=true", "another key than before"}},
+		{"the next key", lines("1", "a"), lines("12", "a"), nil, "12", []string{"level=INFO", "keys=2", "changed=true", "same primary key"}},
+		{"the next key first", lines("12", "a"), lines("21", "a"), nil, "21", []string{"level=INFO", "changed=true", "new primary key"}},
 		{"the same", lines("12", "a"), "# moved\n" + lines("12", "a"), refuses, "12", []string{"level=INFO", "changed=false"}},
-		{"no step between", lines("1", "a"), lines("2", "a"), nil, "2", []string{"level=WARN", "no key of before is left"}},
-		{"a bad line", lines("1", "a"), lines("12", "a") + "key 12", nil, "1", []string{"level=ERROR", "keys: line 4: a key is 64", "the keys stay"}},
-		{"another seed", lines("1", "a"), lines("12", "b"), nil, "1", []string{"level=ERROR", "keys: line 3: the seed is not the one", "put that back", "the keys stay"}},
-		{"no seed any more", lines("1", "a"), lines("12", ""), nil, "1", []string{"level=ERROR", "keys: the seed is not the one"}},
+		{"no step between", lines("1", "a"), lines("2", "a"), nil, "2", []string{"level=WARN", "all cluster keys replaced"}},
+		{"a bad line", lines("1", "a"), lines("12", "a") + "key 12", nil, "1", []string{"level=ERROR", "keys: line 4: key must be 64", "keeping previous keys"}},
+		{"another seed", lines("1", "a"), lines("12", "b"), nil, "1", []string{"level=ERROR", "keys: line 3: the seed cannot change", "restore the seed", "keeping previous keys"}},
+		{"no seed any more", lines("1", "a"), lines("12", ""), nil, "1", []string{"level=ERROR", "keys: the seed cannot change"}},
 		{"a first seed", lines("1", ""), lines("12", "a"), nil, "1", []string{"level=ERROR", "keys: line 3: the seed"}},
-		{"a first key", lines("", "a"), lines("1", "a"), nil, "", []string{"level=ERROR", "keys: line 1: a first key", "start them again"}},
-		{"no key left", lines("1", "a"), lines("", "a"), nil, "1", []string{"level=ERROR", "keys: no key is left: keep one"}},
+		{"a first key", lines("", "a"), lines("1", "a"), nil, "", []string{"level=ERROR", "keys: line 1: cannot enable encryption", "restart all nodes"}},
+		{"no key left", lines("1", "a"), lines("", "a"), nil, "1", []string{"level=ERROR", "keys: cannot disable encryption on reload: keep a key"}},
 		{"a seed alone", lines("", "a"), lines("", "a"), nil, "", []string{"level=INFO", "keys=0", "changed=false"}},
 		{"empty", lines("1", "a"), "", nil, "1", []string{"level=ERROR", "keys: no key and no seed", "stint keygen"}},
 		{"refused by the node", lines("1", "a"), lines("12", "a"), refuses, "1", []string{"level=ERROR", "not now"}},
@@ -96,7 +96,7 @@ func TestKeyReload(t *testing.T) {
 	}
 	t.Run("gone, or no file", func(t *testing.T) {
 		dir := t.TempDir()
-		for name, word := range map[string]string{filepath.Join(dir, "gone"): "stint keygen", dir: "no regular file"} {
+		for name, word := range map[string]string{filepath.Join(dir, "gone"): "stint keygen", dir: "not a regular file"} {
 			var log bytes.Buffer
 			k := &keyReload{file: name}
 			k.reload(refuses, slog.New(slog.NewTextHandler(&log, nil)))
@@ -151,10 +151,10 @@ func TestRotationUnderLoad(t *testing.T) {
 	for _, keys := range []string{"12", "21", "2"} {
 		<-second
 		for _, p := range all {
-			hangUp(p, lines(keys, "a"), `"msg":"key file reread"`, fmt.Sprintf(`"keys":%d`, len(keys)))
+			hangUp(p, lines(keys, "a"), `"msg":"key file reloaded"`, fmt.Sprintf(`"keys":%d`, len(keys)))
 		}
-		hangUp(one, lines(keys, "b"), `"level":"ERROR"`, "line", "the seed is not the one")
-		hangUp(one, lines(keys, "a")+"key", `"level":"ERROR"`, "one.keys: line", "write key HEX")
+		hangUp(one, lines(keys, "b"), `"level":"ERROR"`, "line", "the seed cannot change")
+		hangUp(one, lines(keys, "a")+"key", `"level":"ERROR"`, "one.keys: line", "expected key HEX")
 		eventually(t, 10*time.Second, "all in session", func() bool { return inSession(all, 3) })
 	}
 	<-second
@@ -175,7 +175,7 @@ func TestRotationUnderLoad(t *testing.T) {
 
 	late := start("late", "--join", one.gossip)
 	eventually(t, 20*time.Second, "the old key is refused, and both sides say so", func() bool {
-		return late.said(`"level":"WARN"`, "its cluster key is none of ours") == 1 && one.said(`"level":"WARN"`, "does not accept our cluster key") == 1
+		return late.said(`"level":"WARN"`, "unknown cluster key") == 1 && one.said(`"level":"WARN"`, "rejected this node's cluster key") == 1
 	})
 	if !inSession(all, 3) || len(late.alive()) != 1 {
 		t.Errorf("one sees %v, late %v", one.alive(), late.alive())

@@ -22,16 +22,24 @@ func loadCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "load --server A --server B … --limit NAME",
-		Short: "Drive servers at a fixed rate and judge what they admitted",
-		Long: `Drive servers at a fixed rate, open loop (the next take is not held up by the last), and
-judge what they admitted together: against one central counter on the same arrivals, and
-against the bound on what nodes can overspend that hear of each other late. Servers and
-generator must share a clock: run it on the servers' machine, or read the figures with care.
+		Short: "Send load to servers and measure their accuracy",
+		Long: `Send requests at a fixed rate and compare what the servers allowed with one central
+limiter given the same requests. Also check the overshoot bound: a cluster may exceed
+its limit only by usage that has not yet been replicated.
 
-Patterns: even (each server in turn), skew=0.9 (that share to the first server, the rest
-to the others in turn), burst=100 (so many at one instant, then none until the rate is met).
+The load is open-loop: a slow response does not delay the next request. Latency counts
+from when a request was due. A request that cannot be sent is reported as unsent and is
+not retried.
 
-Exit codes: 0 done, 1 the bound is broken, 2 error.`,
+For accurate results, use keys that are idle, because the central limiter starts with no
+usage. Run the command on the servers' machine, because it compares their timestamps.
+
+Patterns:
+  even       round-robin across the servers
+  skew=0.9   90% to the first server, the rest round-robin across the others
+  burst=100  100 requests at once, with pauses that keep the average rate
+
+Exit codes: 0 success, 1 bound exceeded, 2 error.`,
 		Example: `  stint load --server :8080 --server :8081 --limit api --rate 500 --for 10s
   stint load --server :8080 --server :8081 --limit api --keys 1000 --rate 3000 --pattern skew=0.9
   stint load --server :8080 --limit api --json | jq .excess`,
@@ -44,7 +52,7 @@ Exit codes: 0 done, 1 the bound is broken, 2 error.`,
 				return err
 			}
 			if cfg.Keys < 1 {
-				return flagError("keys", fmt.Errorf("%d: give at least 1", cfg.Keys))
+				return flagError("keys", fmt.Errorf("%d: use at least 1", cfg.Keys))
 			}
 			if !quiet {
 				cfg.Progress = cmd.ErrOrStderr()
@@ -67,16 +75,16 @@ Exit codes: 0 done, 1 the bound is broken, 2 error.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringArrayVar(&servers, "server", []string{defaultServer}, "address of a daemon, `HOST:PORT`; repeat for more")
-	f.StringVar(&cfg.Limit, "limit", "", "`NAME` of the limit at the servers (required)")
+	f.StringArrayVar(&servers, "server", []string{defaultServer}, "`HOST:PORT` of a daemon's HTTP API (repeatable)")
+	f.StringVar(&cfg.Limit, "limit", "", "`NAME` of the limit (required)")
 	cfg.KeyName = "load"
-	f.Var((*keyText)(&cfg.KeyName), "key", "the `KEY`; with --keys the beginning of each")
-	f.IntVar(&cfg.Keys, "keys", 1, "spread the takes over `N` keys")
-	f.Float64Var(&cfg.Rate, "rate", 100, "takes a second, over all servers")
-	f.DurationVar(&cfg.For, "for", 10*time.Second, "how long")
-	f.StringVar(&pattern, "pattern", "even", "even, skew=SHARE or burst=N")
+	f.Var((*keyText)(&cfg.KeyName), "key", "`KEY` to use, or the key prefix with --keys")
+	f.IntVar(&cfg.Keys, "keys", 1, "spread the requests over `N` keys")
+	f.Float64Var(&cfg.Rate, "rate", 100, "requests per second across all servers")
+	f.DurationVar(&cfg.For, "for", 10*time.Second, "duration of the run")
+	f.StringVar(&pattern, "pattern", "even", "traffic pattern: even, skew=SHARE or burst=N")
 	f.BoolVar(&asJSON, "json", false, "print the result as JSON")
-	f.BoolVar(&quiet, "quiet", false, "show no progress")
+	f.BoolVar(&quiet, "quiet", false, "do not print progress")
 	cmd.MarkFlagRequired("limit")
 	return cmd
 }

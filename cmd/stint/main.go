@@ -1,6 +1,6 @@
-// Command stint serves, asks and tries out a rate limiter whose nodes gossip.
+// Command stint runs, queries and load-tests the nodes of a distributed rate limiter.
 //
-// See stint --help, and stint VERB --help for each verb.
+// Run "stint --help" for the list of subcommands, and "stint COMMAND --help" for details.
 package main
 
 import (
@@ -47,12 +47,18 @@ func run() int {
 func root() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "stint",
-		Short: "A rate limiter whose nodes gossip",
-		Long: `Stint limits how often things happen, on many nodes at once, without a central
-service: every node decides by itself, in memory, and tells the others what it spent.
+		Short: "A distributed rate limiter",
+		Long: `Stint enforces rate limits across many nodes without a central service. Each node
+decides in memory and replicates its usage to the others.
 
-Exit codes: 0 yes or done, 1 no (take, hold: denied; load, demo: the bound is broken;
-check-config: faults), 2 error.`,
+A limit, such as 100/s, counts events per key: a user, an IP address or any other
+string. A take consumes events if the limit allows them.
+
+Exit codes:
+  0  success
+  1  denied (take, hold), overshoot bound exceeded (load, demo), or invalid rules
+     (check-config)
+  2  error`,
 		Example: `  stint demo
   stint serve --limit api=100/s
   stint take --limit api --key user1`,
@@ -75,7 +81,7 @@ func flagError(flag string, err error) error { return fmt.Errorf("--%s: %w", fla
 // noArgs is for the verbs that take flags alone.
 func noArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return fmt.Errorf("%q: this verb takes flags alone; see %s --help", args[0], cmd.CommandPath())
+		return fmt.Errorf("unexpected argument %q; see %s --help", args[0], cmd.CommandPath())
 	}
 	return nil
 }

@@ -14,17 +14,23 @@ func membersCommand() *cobra.Command {
 	var r remote
 	cmd := &cobra.Command{
 		Use:   "members",
-		Short: "List the nodes that a server knows, and how old its news of each is",
-		Long: `List the nodes that a server knows, and how it stands with each: lag is the age of
-the newest news from that node, worst the oldest that any news was when it came in
-lately, or for how long more is overdue; backlog what is still to be sent there, unacked
-what is on its way; out and in the bytes on the links, reconnects how often ours broke.
-A node that is alive and not in step is connected, and its news does not come through.
+		Short: "List cluster members and their replication lag",
+		Long: `List the cluster members as one server sees them.
 
-Then, of each limit that may be overspent: the bound is by how many events, of any one
-key, because of what the others have spent and the server has not heard, as far as the
-last 10 to 20 s tell (a burst that strikes all nodes at one instant exceeds it until they
-have told of it); the excess is what came of it.`,
+  STATE       "alive (no session)" means the member is up but its updates are not arriving
+  LAG         age of the latest update from the member
+  MAX LAG     highest recent lag, or how long the next update is overdue
+  BACKLOG     updates waiting to be sent to the member
+  UNACKED     updates sent but not yet acknowledged
+  OUT, IN     bytes sent and received
+  RECONNECTS  how often the connection to the member was reopened
+
+A second table lists the limits that can currently overshoot.
+
+  BOUND       events by which one key can exceed the limit because of replication lag,
+              estimated from the last 10 to 20 s. A burst that reaches all nodes at once
+              can exceed this estimate until it has been replicated.
+  EXCESS      overshoot that was actually observed, in events`,
 		Example: `  stint members
   stint members --server 10.0.0.7:8080 --json | jq '.members[].name'`,
 		Args: noArgs,
@@ -44,7 +50,7 @@ have told of it); the excess is what came of it.`,
 
 func printMembers(out io.Writer, all []api.Member) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tADDRESS\tSTATE\tLAG\tWORST\tBACKLOG\tUNACKED\tOUT\tIN\tRECONNECTS")
+	fmt.Fprintln(w, "NAME\tADDRESS\tSTATE\tLAG\tMAX LAG\tBACKLOG\tUNACKED\tOUT\tIN\tRECONNECTS")
 	for _, m := range all {
 		if m.Self {
 			fmt.Fprintf(w, "%s\t%s\t%s\t\t\t\t\t\t\t\n", m.Name, m.Addr, memberState(&m))
@@ -62,9 +68,9 @@ func memberState(m *api.Member) string {
 	case m.Joining:
 		return m.State + " (joining)"
 	case m.Self:
-		return m.State + " (asked)"
+		return m.State + " (self)"
 	case m.State == "alive" && !m.InSession:
-		return m.State + " (not in step)"
+		return m.State + " (no session)"
 	}
 	return m.State
 }

@@ -24,10 +24,10 @@ func TestPrintMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := `
-NAME ADDRESS STATE LAG WORST BACKLOG UNACKED OUT IN RECONNECTS
-a 10.0.0.1:7946 alive (asked)
+NAME ADDRESS STATE LAG MAX LAG BACKLOG UNACKED OUT IN RECONNECTS
+a 10.0.0.1:7946 alive (self)
 b 10.0.0.2:7946 alive 1.2 ms 3.0 ms 4 2 999 B 1.2 MB 1
-c 10.0.0.3:7946 alive (not in step) 0.0 ms 0.0 ms 0 0 0 B 0 B 0
+c 10.0.0.3:7946 alive (no session) 0.0 ms 0.0 ms 0 0 0 B 0 B 0
 d 10.0.0.4:7946 alive (joining) 0.0 ms 0.0 ms 0 0 0 B 0 B 0
 e 10.0.0.5:7946 dead 0.0 ms 0.0 ms 0 0 0 B 0 B 0
 

@@ -16,7 +16,7 @@ func TestTwoProcessesOfOneName(t *testing.T) {
 	flags = append(flags, "--join", one.gossip)
 	all := []*process{one, serveProcess(t, "twin", flags...), serveProcess(t, "other", flags...)}
 	eventually(t, 20*time.Second, "the name is complained of", func() bool {
-		return one.said(`"level":"ERROR"`, "one name") == 1 && all[1].said(`"level":"ERROR"`, "one name") == 1 && all[2].said(`"level":"ERROR"`, "one name") == 2
+		return one.said(`"level":"ERROR"`, "duplicate node name") == 1 && all[1].said(`"level":"ERROR"`, "duplicate node name") == 1 && all[2].said(`"level":"ERROR"`, "duplicate node name") == 2
 	})
 	for i, p := range all {
 		var d struct{ OK bool }

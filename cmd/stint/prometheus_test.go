@@ -21,7 +21,7 @@ import (
 )
 
 // A real Prometheus, configured as deploy/prometheus says, scrapes three daemons: each
-// question of the README, of docs/metrics.md and of the dashboard has an answer, and every alert can be
+// question of docs/operations.md and of the dashboard has an answer, and every alert can be
 // evaluated, with none of them firing.
 func TestPrometheus(t *testing.T) {
 	t.Parallel() // it waits most of the time
@@ -77,14 +77,13 @@ const deployed = "../../deploy/"
 
 // docQuestions are those of the documentation.
 func docQuestions(t *testing.T) (all []string) {
-	for _, file := range []string{"README.md", "docs/metrics.md"} {
-		found := regexp.MustCompile("(?s)```promql\n(.*?)```").FindAllStringSubmatch(readFile(t, "../../"+file), -1)
-		if len(found) < 2 {
-			t.Fatalf("%s has only the questions %q", file, found)
-		}
-		for _, m := range found {
-			all = append(all, strings.TrimSpace(m[1]))
-		}
+	const file = "docs/operations.md"
+	found := regexp.MustCompile("(?s)```promql\n(.*?)```").FindAllStringSubmatch(readFile(t, "../../"+file), -1)
+	if len(found) < 2 {
+		t.Fatalf("%s has only the questions %q", file, found)
+	}
+	for _, m := range found {
+		all = append(all, strings.TrimSpace(m[1]))
 	}
 	return all
 }

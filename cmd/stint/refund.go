@@ -15,23 +15,22 @@ func returnCommand() *cobra.Command {
 	var n int64
 	cmd := &cobra.Command{
 		Use:   "return --limit NAME --key KEY",
-		Short: "Give events back that were taken and not used",
-		Long: `Give events back that were taken and not used, on every node, and say how many of them
-came back: never more than the key is seen to have used, and of a window only what was taken
-from the present one.`,
+		Short: "Refund events that were taken but not used",
+		Long: `Refund events on every node and print how many were refunded. The refund is capped at
+the key's usage as the server knows it; for a window, at usage in the current window.`,
 		Example: `  stint return --limit mail --key "$USER"
   stint return --limit api --key user1 --n 10`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if n < 0 {
-				return flagError("n", fmt.Errorf("%d: give 0 events back or more", n))
+				return flagError("n", fmt.Errorf("%d: must not be negative", n))
 			}
 			return r.refund(cmd, "/v1/return", k.take(n))
 		},
 	}
 	r.flags(cmd)
 	k.flags(cmd)
-	cmd.Flags().Int64Var(&n, "n", 1, "how many events")
+	cmd.Flags().Int64Var(&n, "n", 1, "number of events")
 	return cmd
 }
 
@@ -40,9 +39,9 @@ func resetCommand() *cobra.Command {
 	var k keyed
 	cmd := &cobra.Command{
 		Use:   "reset --limit NAME --key KEY",
-		Short: "Give back all that a key has used",
-		Long: `Give back all that a key has used, on every node, and say how much that was. What the
-server asked has not heard of yet stays charged. A ban stays, too: see stint unban.`,
+		Short: "Refund all of a key's usage",
+		Long: `Refund all of a key's usage on every node and print the amount. Usage that has not yet
+been replicated to the server is not refunded. A ban stays active; see stint unban.`,
 		Example: `  stint reset --limit api --key user1
   stint reset --limit api --key user1 --json | jq .returned`,
 		Args: noArgs,

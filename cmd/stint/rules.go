@@ -41,7 +41,7 @@ func followRules(node *stint.Node, d *daemon.Daemon, file string, limits []stint
 	go func() {
 		defer close(f.done)
 		if err := live.Watch(ctx); err != nil {
-			log.Warn("changes of the rules are not noticed: send SIGHUP, or POST /v1/reload", "err", err)
+			log.Warn("cannot watch the rules file: reload it with SIGHUP or POST /v1/reload", "err", err)
 		}
 	}()
 	return f, nil

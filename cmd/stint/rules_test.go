@@ -56,7 +56,7 @@ func TestRulesOfAProcess(t *testing.T) {
 	left(p, 130)
 	p.cmd.Process.Signal(syscall.SIGHUP)
 	eventually(t, 20*time.Second, "a bad file at SIGHUP", func() bool { return p.rulesStats(t).Failed == 2 })
-	if n := p.said(`"level":"ERROR"`, "rules not taken: those in force stay", path+":1:15: limits.api: events"); n != 2 {
+	if n := p.said(`"level":"ERROR"`, "rules reload failed: keeping previous rules", path+":1:15: limits.api: events"); n != 2 {
 		t.Errorf("said %d times what is wrong, want 2", n)
 	}
 	resp, err := http.Post("http://"+p.http+"/v1/reload", "", nil)

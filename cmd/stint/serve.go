@@ -19,49 +19,61 @@ func serveCommand() *cobra.Command {
 	var f serveFlags
 	cmd := &cobra.Command{
 		Use:   "serve",
-		Short: "Run a node and answer for it over HTTP",
-		Long: `Run a node and answer for it over HTTP, until SIGTERM or SIGINT: then readyz says no
-(503), takes are decided for as long as --linger says, what is under way is answered, the
-other nodes get the last news while whoever still asks is told 503, and the exit code is 0.
+		Short: "Run a node with an HTTP API",
+		Long: `Run a node with an HTTP API. The API has no authentication.
 
-Without --gossip the node stands alone. With it, it looks for the others at the --join
-addresses, of which one that answers will do, and serves at once meanwhile.
+Limits:
+  Write a limit as NAME=RATE [option=value …], where RATE is a rate such as 100/min or
+  1/3s, "unlimited" or "blocked". Use the same limits on every node. With mode=local,
+  each node enforces the whole limit separately. The algorithms are:
 
-A limit is NAME=RATE [name=value …], a rate such as 100/min or 1/3s, or unlimited, or blocked.
-All nodes need the same ones. With mode=local each node has the whole limit. Algorithms:
-
-  token-bucket    api='20/s burst=50'     (default) even in the long run, with bursts
+  token-bucket    api='20/s burst=50'
+                  a steady rate with bursts (default)
   leaky-bucket    send='10/s burst=100 algorithm=leaky-bucket'
-                                          a queue of burst places: a take is told its delay
+                  queues up to burst events and returns a delay for each take
   fixed-window    day='1000/day calendar=day zone=Europe/Paris'
                   min='100/min algorithm=fixed-window'
-                                          a count for each period, by the calendar or not
+                  one counter per period, optionally aligned to the calendar
   sliding-window  web='100/min algorithm=sliding-window'
-                                          any period, by two counts: exact for even traffic
+                  a rolling period, estimated from two counters; exact for even traffic
   sliding-log     pay='5/10m algorithm=sliding-log'
-                                          any period, exact, from the times of events
+                  an exact rolling period, from the time of each event
 
-With --redis URL, a limit with mode=strict is exact: Redis is asked on every take. While it does
-not answer, the limit's on_failure decides: peers (default), local, open or closed. With
-near=0.8 it is asked only about the last fifth.
+Clustering:
+  Without --gossip the node is standalone. With it, the node joins a cluster through any
+  reachable --join address, and serves requests while it is joining.
+
+Strict mode:
+  With --redis URL, a limit with mode=strict is exact: Redis decides every take. While
+  Redis is unavailable, the limit's on_failure policy applies: peers (default), local,
+  open or closed. With near=0.8, Redis decides only once 80% of the limit is used.
 
   bill='1000/day mode=strict on_failure=closed'
   mail='100/h mode=strict near=0.8'
 
-With --state FILE what is used outlives the process, also where no other node knows of it.
+Files:
+  --state FILE keeps usage across restarts, even if no other node has a copy.
 
-With --key-file, SIGHUP has the file read again: its keys come into force with nothing lost,
-if all of it is in order and the seed is as it was; else the log says what is wrong, and the
-keys stay. See stint keygen --help for how to change a key.
+  --config FILE adds limits, and the rules that /v1/auth applies for reverse proxies. It
+  is reloaded when it changes, on SIGHUP and on POST /v1/reload. A reload is atomic and
+  keeps current usage. See stint check-config --help.
 
-With --config, the limits are those of a file, or more of them, and proxies are answered by its
-rules at /v1/auth. The file is read again when it changes, at SIGHUP and at POST /v1/reload: all of
-it comes into force, with what is used still used, or nothing does, and the log says where it is
-wrong. See stint check-config --help.
+  --key-file FILE is reloaded on SIGHUP. Its seed must not change. Changing the keys
+  reopens peer connections without losing updates. See stint keygen --help.
 
-HTTP: POST /v1/take, /v1/batch, /v1/return, /v1/reset, /v1/hold, /v1/settle, /v1/release, /v1/ban,
-/v1/unban, /v1/reload; /v1/auth; GET /v1/peek?limit=&key=, /v1/bans, /v1/top?n=, /v1/limits,
-/v1/members, /v1/stats, /healthz, /readyz, and /metrics for Prometheus.`,
+  If a reload fails, the node logs the reason and keeps the previous rules or keys.
+
+Shutdown:
+  On SIGTERM or SIGINT, /readyz and waiting takes return 503, and the node keeps serving
+  for --linger. It then finishes requests in flight, rejects new takes with 503, sends
+  its final updates to its peers and exits with code 0.
+
+Endpoints:
+  POST  /v1/take /v1/batch /v1/return /v1/reset /v1/hold /v1/settle /v1/release
+        /v1/ban /v1/unban /v1/reload
+  GET   /v1/peek?limit=&key= /v1/bans /v1/top?n= /v1/limits /v1/members /v1/stats
+        /healthz /readyz /metrics (Prometheus)
+  any   /v1/auth`,
 		Example: `  stint serve --limit api=100/s
   stint serve --limit 'daily=1000/day calendar=day zone=Europe/Paris' --state stint.state
   stint serve --config rules.yaml
@@ -95,7 +107,7 @@ HTTP: POST /v1/take, /v1/batch, /v1/return, /v1/reset, /v1/hold, /v1/settle, /v1
 func serve(ctx context.Context, f *serveFlags, cfg stint.Config, limits []stint.Limit, keys *keyReload, log *slog.Logger) error {
 	listener, err := net.Listen("tcp", f.http)
 	if err != nil {
-		return flagError("http", fmt.Errorf("%w: give a free HOST:PORT of this machine, such as :8080, or port 0 for any", err))
+		return flagError("http", fmt.Errorf("%w: use a free local HOST:PORT, such as :8080, or port 0 to pick one", err))
 	}
 	defer listener.Close()
 	node, err := stint.Open(cfg)
@@ -121,7 +133,7 @@ func serve(ctx context.Context, f *serveFlags, cfg stint.Config, limits []stint.
 	log.Info("serving", "http", listener.Addr().String(), "gossip", node.Addr(), "name", node.Name(),
 		"limits", len(node.Limits()), "pid", os.Getpid(), "version", version())
 	if len(node.Limits()) == 0 {
-		log.Warn("no limits: every take will be answered with 404; give --limit NAME=SPEC, or --config FILE")
+		log.Warn("no limits configured: takes will return 404; set --limit NAME=SPEC or --config FILE")
 	}
 
 	for running := true; running; {

@@ -30,21 +30,21 @@ type serveFlags struct {
 
 func (f *serveFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.StringVar(&f.http, "http", defaultServer, "answer HTTP at `HOST:PORT`; port 0 picks one")
-	fs.StringVar(&f.gossip, "gossip", "", "talk to other nodes at `HOST:PORT`, TCP and UDP; default: stand alone")
-	fs.StringVar(&f.advertise, "advertise", "", "`HOST:PORT` at which other nodes reach this one; default: that of --gossip")
-	fs.StringArrayVar(&f.join, "join", nil, "`SEED` to meet others by: host:port, dns+host:port or dnssrv+name; repeat for more")
-	fs.StringVar(&f.name, "name", "", "`NAME` of the node, its own in the cluster; default: host name and random digits")
-	fs.StringArrayVar(&f.limits, "limit", nil, "`NAME=SPEC` of a limit, such as api=100/s or 'web=100/min algorithm=sliding-window'; repeat for more")
-	fs.StringVar(&f.rules, "config", "", "`FILE` of rules: limits, tiers, routes; read again when it changes, see stint check-config --help")
-	fs.StringVar(&f.state, "state", "", "`FILE` that keeps what is used, so that it outlives this process; default: none")
-	fs.StringVar(&f.keyFile, "key-file", "", "`FILE` made by stint keygen, the same on every node")
-	fs.StringVar(&f.label, "label", "", "`WORD` that keeps clusters apart, the same on every node of one")
-	fs.DurationVar(&f.sync, "sync-interval", 0, "how long news that is not urgent may wait (default 100ms)")
-	fs.IntVar(&f.maxKeys, "max-keys", 0, "most keys to remember (default 1000000)")
-	fs.DurationVar(&f.linger, "linger", 0, "told to stop, go on deciding for so long while readyz says no (default 0s)")
+	fs.StringVar(&f.http, "http", defaultServer, "`HOST:PORT` for the HTTP API; port 0 picks a free port")
+	fs.StringVar(&f.gossip, "gossip", "", "`HOST:PORT` for cluster traffic, TCP and UDP (default: standalone)")
+	fs.StringVar(&f.advertise, "advertise", "", "`HOST:PORT` that peers use to reach this node (default: the --gossip address)")
+	fs.StringArrayVar(&f.join, "join", nil, "`ADDRESS` of a cluster member: host:port, dns+host:port or dnssrv+name (repeatable)")
+	fs.StringVar(&f.name, "name", "", "`NAME` of this node, unique in the cluster (default: host name and a random suffix)")
+	fs.StringArrayVar(&f.limits, "limit", nil, "`NAME=SPEC` of a limit, such as api=100/s or 'web=100/min algorithm=sliding-window' (repeatable)")
+	fs.StringVar(&f.rules, "config", "", "rules `FILE` with limits, tiers and routes; reloaded when it changes")
+	fs.StringVar(&f.state, "state", "", "`FILE` that keeps usage across restarts")
+	fs.StringVar(&f.keyFile, "key-file", "", "`FILE` from stint keygen that encrypts cluster traffic; the same on every node")
+	fs.StringVar(&f.label, "label", "", "cluster `NAME`; only nodes with the same label connect")
+	fs.DurationVar(&f.sync, "sync-interval", 0, "maximum delay before non-urgent updates are sent to peers (default 100ms)")
+	fs.IntVar(&f.maxKeys, "max-keys", 0, "maximum number of keys in memory (default 1000000)")
+	fs.DurationVar(&f.linger, "linger", 0, "how long to keep serving after SIGTERM while /readyz returns 503 (default 0s)")
 	f.strict.register(cmd)
-	fs.StringVar(&f.log, "log", "text", "log as text or json, to standard error")
+	fs.StringVar(&f.log, "log", "text", "format of the log on standard error: text or json")
 }
 
 // config checks the flags, and reports everything that is wrong with them at once.
@@ -62,20 +62,20 @@ func (f *serveFlags) config() (cfg stint.Config, limits []stint.Limit, err error
 	}
 	if f.gossip == "" {
 		if len(f.join) > 0 {
-			bad("join", "a node that stands alone joins nobody: give --gossip HOST:PORT as well")
+			bad("join", "requires --gossip HOST:PORT")
 		}
 		if f.advertise != "" {
-			bad("advertise", "a node that stands alone has no address: give --gossip HOST:PORT as well")
+			bad("advertise", "requires --gossip HOST:PORT")
 		}
 	}
 	if f.sync < 0 {
-		bad("sync-interval", "%v: give a time above 0", f.sync)
+		bad("sync-interval", "%v: use a positive duration", f.sync)
 	}
 	if f.linger < 0 {
-		bad("linger", "%v: give a time of at least 0", f.linger)
+		bad("linger", "%v: must not be negative", f.linger)
 	}
 	if f.maxKeys < 0 {
-		bad("max-keys", "%d: give a number above 0", f.maxKeys)
+		bad("max-keys", "%d: use a positive number", f.maxKeys)
 	}
 	if f.keyFile != "" {
 		keys, err := readKeyFile(f.keyFile)
@@ -110,7 +110,7 @@ var configFlags = map[string]string{
 func parseNamed(text string) (stint.Limit, error) {
 	name, spec, ok := strings.Cut(text, "=")
 	if !ok || name == "" {
-		return stint.Limit{}, fmt.Errorf("%q: write NAME=SPEC, such as api=100/s", text)
+		return stint.Limit{}, fmt.Errorf("%q: use NAME=SPEC, such as api=100/s", text)
 	}
 	l, err := stint.ParseLimit(spec)
 	if err != nil {
@@ -130,5 +130,5 @@ func (f *serveFlags) logger() (*slog.Logger, error) {
 	case "json":
 		return slog.New(slog.NewJSONHandler(os.Stderr, nil)), nil
 	}
-	return nil, flagError("log", fmt.Errorf("%q: give text or json", f.log))
+	return nil, flagError("log", fmt.Errorf("%q: use text or json", f.log))
 }

@@ -18,8 +18,8 @@ type strictFlags struct {
 
 func (f *strictFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.StringVar(&f.redis, "redis", "", "`URL` of the Redis for limits with mode=strict, such as redis://localhost; default: none")
-	fs.DurationVar(&f.timeout, "strict-timeout", 0, "how long a take waits for Redis before its limit's on_failure decides (default 50ms)")
+	fs.StringVar(&f.redis, "redis", "", "Redis `URL` for limits with mode=strict, such as redis://localhost")
+	fs.DurationVar(&f.timeout, "strict-timeout", 0, "how long a take waits for Redis before the limit's on_failure policy applies (default 50ms)")
 }
 
 // config opens the store, which waits for nobody.
@@ -27,9 +27,9 @@ func (f *strictFlags) config(cfg *stint.Config, bad func(flag, format string, ar
 	switch {
 	case f.timeout == 0:
 	case f.redis == "":
-		bad("strict-timeout", "there is no store to wait for: give --redis URL as well")
+		bad("strict-timeout", "requires --redis URL")
 	case f.timeout < time.Millisecond || f.timeout > time.Minute:
-		bad("strict-timeout", "%v: give 1ms to 1m", f.timeout)
+		bad("strict-timeout", "%v: use 1ms to 1m", f.timeout)
 	}
 	if cfg.StrictTimeout = f.timeout; f.redis == "" {
 		return

@@ -33,7 +33,7 @@ func (s *stopping) stop() (err error) {
 	s.daemon.Drain()
 	<-time.After(s.linger)
 	if !s.gate.shut(drainWait) {
-		err = fmt.Errorf("requests still under way after %v", drainWait)
+		err = fmt.Errorf("requests still in flight after %v", drainWait)
 	}
 	return errors.Join(err, goodbye(s.node), shutdown(s.server))
 }
@@ -43,7 +43,7 @@ func shutdown(server *http.Server) error {
 	ctx, cancel := context.WithTimeout(context.Background(), drainWait)
 	defer cancel()
 	if err := server.Shutdown(ctx); err != nil {
-		return errors.Join(fmt.Errorf("answers still under way after %v: %w", drainWait, err), server.Close())
+		return errors.Join(fmt.Errorf("responses still in flight after %v: %w", drainWait, err), server.Close())
 	}
 	return nil
 }

@@ -148,7 +148,7 @@ func TestStrictRedisKilled(t *testing.T) {
 	died := time.Now()
 	eventually(t, 10*time.Second, "all have given it up", func() bool {
 		for _, p := range all {
-			if p.said("is not asked any more") == 0 {
+			if p.said("strict store unavailable") == 0 {
 				return false
 			}
 		}
@@ -161,7 +161,7 @@ func TestStrictRedisKilled(t *testing.T) {
 	took := time.Since(start)
 	eventually(t, 10*time.Second, "all ask it again", func() bool {
 		for _, p := range all {
-			if p.said("answers again") == 0 {
+			if p.said("strict store recovered") == 0 {
 				return false
 			}
 		}
@@ -178,7 +178,7 @@ func TestStrictRedisKilled(t *testing.T) {
 		t.Errorf("%d admitted of 100", s.admitted)
 	}
 	for _, p := range all {
-		if n := p.said("is not asked any more"); n != 1 {
+		if n := p.said("strict store unavailable"); n != 1 {
 			t.Errorf("%s logged %d times that it gave Redis up", p.name, n)
 		}
 	}
@@ -270,6 +270,6 @@ func TestStrictProcessCutOff(t *testing.T) {
 		one.take(all[2], "other")
 	}
 	way.set(false)
-	eventually(t, 10*time.Second, "it asks Redis again", func() bool { return all[2].said("answers again") > 0 })
+	eventually(t, 10*time.Second, "it asks Redis again", func() bool { return all[2].said("strict store recovered") > 0 })
 	agree(t, all, "other", "ann", 93, 93, 0)
 }

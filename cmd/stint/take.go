@@ -17,12 +17,14 @@ func takeCommand() *cobra.Command {
 	var n int64
 	cmd := &cobra.Command{
 		Use:   "take --limit NAME --key KEY",
-		Short: "Ask a server for events: exit 0 allowed, 1 denied, 2 error",
-		Long: `Ask a server for events. Exit codes: 0 allowed, 1 denied, 2 error.
+		Short: "Consume events for a key if the limit allows them",
+		Long: `Consume events for a key if the limit allows them.
 
-With --wait a take that would be denied waits for its turn at the server, behind those who
-came before it, and what is allowed may go at once. If that cannot be in time, it is denied
-at once. To interrupt it gives back what it had.`,
+With --wait, a take that would be denied queues on the server in arrival order, and the
+command returns when the caller may proceed. If the wait would be too long, the take is
+denied immediately. An interrupted wait consumes nothing.
+
+Exit codes: 0 allowed, 1 denied, 2 error.`,
 		Example: `  stint take --limit api --key user1
   stint take --limit api --key user1 --n 10 --json
   stint take --limit api --key user1 --wait 2s
@@ -32,11 +34,11 @@ at once. To interrupt it gives back what it had.`,
 			body := api.TakeRequest{Take: k.take(n)}
 			switch {
 			case n < 0:
-				return flagError("n", fmt.Errorf("%d: ask for 0 events (a peek) or more", n))
+				return flagError("n", fmt.Errorf("%d: must not be negative", n))
 			case r.wait < 0 || r.wait > api.MaxWait:
-				return flagError("wait", fmt.Errorf("%v: give 0 (not to wait) to %v", r.wait, api.MaxWait))
+				return flagError("wait", fmt.Errorf("%v: use 0 (no wait) to %v", r.wait, api.MaxWait))
 			case r.wait > 0 && n == 0:
-				return flagError("wait", fmt.Errorf("%v: a peek, of 0 events, does not wait", r.wait))
+				return flagError("wait", fmt.Errorf("%v: cannot be combined with --n 0", r.wait))
 			case r.wait > 0:
 				body.Wait = api.NewTimeout(r.wait)
 			}
@@ -48,8 +50,8 @@ at once. To interrupt it gives back what it had.`,
 	}
 	r.flags(cmd)
 	k.flags(cmd)
-	cmd.Flags().Int64Var(&n, "n", 1, "how many events; 0 asks without taking")
-	cmd.Flags().DurationVar(&r.wait, "wait", 0, "wait for so long at most until they can be had")
+	cmd.Flags().Int64Var(&n, "n", 1, "number of events; 0 consumes nothing")
+	cmd.Flags().DurationVar(&r.wait, "wait", 0, "maximum time to wait for the events, up to 1h")
 	return cmd
 }
 
@@ -58,7 +60,11 @@ func peekCommand() *cobra.Command {
 	var k keyed
 	cmd := &cobra.Command{
 		Use:   "peek --limit NAME --key KEY",
-		Short: "Look at a key without taking: exit 0 whatever is left, 2 error",
+		Short: "Show a key's remaining events without consuming any",
+		Long: `Show a key's remaining events and whether a take of one event would be allowed.
+
+The exit code is 0 even if the take would be denied; in scripts, read "ok" from --json.
+stint take --n 0 is not equivalent: it succeeds even when no events remain.`,
 		Example: `  stint peek --limit api --key user1
   stint peek --limit api --key user1 --json | jq .remaining`,
 		Args: noArgs,
@@ -79,9 +85,9 @@ func printDecision(out io.Writer, d *api.Decision, yes, no string) (err error) {
 	case d.OK && d.Remaining == math.MaxInt64:
 		_, err = fmt.Fprintf(out, "%s: unlimited\n", yes)
 	case d.OK:
-		_, err = fmt.Fprintf(out, "%s%s: %d left%s\n", yes, when(" in ", d.Delay), d.Remaining, when(", all back in ", d.ResetAfter))
+		_, err = fmt.Fprintf(out, "%s%s: %d left%s\n", yes, when(" in ", d.Delay), d.Remaining, when(", resets in ", d.ResetAfter))
 	case d.RetryAfter < 0:
-		_, err = fmt.Fprintf(out, "%s: no wait can help, it is more than the limit ever holds; %d left\n", no, d.Remaining)
+		_, err = fmt.Fprintf(out, "%s: request exceeds the limit's capacity; %d left\n", no, d.Remaining)
 	default:
 		_, err = fmt.Fprintf(out, "%s: %d left%s\n", no, d.Remaining, when(", try again in ", d.RetryAfter))
 	}

@@ -19,14 +19,14 @@ func topCommand() *cobra.Command {
 	var once bool
 	cmd := &cobra.Command{
 		Use:   "top",
-		Short: "Show the keys that a server refuses most, live",
-		Long: `Show the keys that a server refuses most, until it is interrupted: on a terminal a table that
-stays in its place, elsewhere one after the other.
+		Short: "Show the most frequently denied keys",
+		Long: `Show the keys that one server denies most, refreshing until interrupted. On a terminal
+the table updates in place.
 
-Events is about how many of the key's the server has refused within the last one to two
-minutes, and ± by how much that may be wrong: nothing while fewer than some hundred keys are
-refused, and fewer than 15,000 times a second. Each server knows what itself refused. Of a key
-there are the first 128 bytes; one with white space or unprintable characters is quoted.`,
+EVENTS estimates the events denied in the last one to two minutes, and ± is the margin
+of error. Counts are exact up to a few hundred denied keys and 15,000 denials per second.
+Keys are truncated to 128 bytes, and quoted if they contain whitespace or unprintable
+characters.`,
 		Example: `  stint top
   stint top --server 10.0.0.7:8080 --n 20 --every 5s
   stint top --once --json | jq -r '.top[0].key'`,
@@ -34,9 +34,9 @@ there are the first 128 bytes; one with white space or unprintable characters is
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case n < 1:
-				return flagError("n", fmt.Errorf("%d: give how many keys, 1 or more", n))
+				return flagError("n", fmt.Errorf("%d: use at least 1", n))
 			case every <= 0:
-				return flagError("every", fmt.Errorf("%v: give a time above 0, such as 1s", every))
+				return flagError("every", fmt.Errorf("%v: use a positive duration, such as 1s", every))
 			}
 			t := &topView{remote: &r, path: fmt.Sprint("/v1/top?n=", n), live: !once && !r.json && isTerminal(cmd.OutOrStdout())}
 			if once {
@@ -46,9 +46,9 @@ there are the first 128 bytes; one with white space or unprintable characters is
 		},
 	}
 	r.flags(cmd)
-	cmd.Flags().IntVar(&n, "n", 10, "how many keys")
-	cmd.Flags().DurationVar(&every, "every", time.Second, "look again so often")
-	cmd.Flags().BoolVar(&once, "once", false, "look once, for scripts")
+	cmd.Flags().IntVar(&n, "n", 10, "number of keys to show")
+	cmd.Flags().DurationVar(&every, "every", time.Second, "refresh interval")
+	cmd.Flags().BoolVar(&once, "once", false, "print once and exit")
 	return cmd
 }
 
@@ -99,10 +99,10 @@ const liveKey = 48
 func topTable(d *api.TopResponse, fit bool) string {
 	var b strings.Builder
 	if len(d.Top) == 0 {
-		b.WriteString("nothing refused\n")
+		b.WriteString("no denials\n")
 		return b.String()
 	}
-	fmt.Fprintf(&b, "refused within the last %.0f s:\n", d.Within)
+	fmt.Fprintf(&b, "denied in the last %.0f s:\n", d.Within)
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "LIMIT\tKEY\tEVENTS\t±")
 	for _, k := range d.Top {

@@ -43,7 +43,7 @@ func TestTopFollows(t *testing.T) {
 		if live {
 			cut, back = strings.Repeat("k", liveKey-1)+"…", "\x1b[3A\x1b[J"
 		}
-		want := fmt.Sprintf("refused within the last 60 s:\nLIMIT KEY EVENTS ±\napi %s 1 0\n%snothing refused\n", cut, back)
+		want := fmt.Sprintf("denied in the last 60 s:\nLIMIT KEY EVENTS ±\napi %s 1 0\n%sno denials\n", cut, back)
 		if got := squeezed(out.String()); got != want {
 			t.Errorf("live %t: got\n%q, want\n%q", live, got, want)
 		}

@@ -28,19 +28,19 @@ type Plan struct {
 func (p Plan) Validate() error {
 	var errs []error
 	if !(p.Rate > 0) || p.Rate > 1e7 {
-		errs = append(errs, fmt.Errorf("a rate of %g takes a second: give one above 0 and up to 10,000,000", p.Rate))
+		errs = append(errs, fmt.Errorf("invalid rate of %g requests/s: must be more than 0 and at most 10,000,000", p.Rate))
 	}
 	if p.For <= 0 {
-		errs = append(errs, fmt.Errorf("a run of %v: give a time above 0", p.For))
+		errs = append(errs, fmt.Errorf("invalid run time %v: use a positive duration", p.For))
 	}
 	if p.Servers < 1 || p.Keys < 1 {
-		errs = append(errs, fmt.Errorf("%d servers and %d keys: give at least one of each", p.Servers, p.Keys))
+		errs = append(errs, fmt.Errorf("%d servers and %d keys: use at least one of each", p.Servers, p.Keys))
 	}
 	if p.Pattern.Skew < 0 || p.Pattern.Skew > 1 || p.Pattern.Burst < 0 {
 		errs = append(errs, fmt.Errorf("pattern %v is out of range", p.Pattern))
 	}
 	if p.Rate*p.For.Seconds() > maxTakes {
-		errs = append(errs, fmt.Errorf("%.0f takes in all: the record holds %d; lower the rate or the time", p.Rate*p.For.Seconds(), maxTakes))
+		errs = append(errs, fmt.Errorf("%.0f requests exceed the maximum of %d per run: lower the rate or the duration", p.Rate*p.For.Seconds(), maxTakes))
 	}
 	return errors.Join(errs...)
 }
@@ -140,7 +140,7 @@ func ParsePattern(s string) (Pattern, error) {
 			return Pattern{Burst: n}, nil
 		}
 	}
-	return Pattern{}, fmt.Errorf("pattern %q: give even, skew=0.9 (a share above 0 and up to 1 for the first server) or burst=100 (takes at one instant)", s)
+	return Pattern{}, fmt.Errorf("invalid pattern %q: use even, skew=0.9 (the first server's share, above 0 and at most 1) or burst=100 (requests at once)", s)
 }
 
 // String is the form that ParsePattern reads.

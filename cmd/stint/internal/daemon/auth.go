@@ -20,7 +20,7 @@ var (
 // wait for an answer, after which some let it pass.
 const patience = time.Second
 
-// auth answers a proxy whether a request may pass: see docs/forward-auth.md.
+// auth answers a proxy whether a request may pass: see docs/http.md.
 func (d *Daemon) auth(w http.ResponseWriter, r *http.Request) {
 	if d.rules == nil {
 		fail(w, http.StatusNotFound, "%v", errNoRules)
@@ -34,9 +34,9 @@ func (d *Daemon) auth(w http.ResponseWriter, r *http.Request) {
 	if !d.rules.Set().Trusts(r) {
 		// Once a minute, or anybody could fill the log.
 		if now, last := time.Now().Unix(), d.warned.Load(); now-last >= 60 && d.warned.CompareAndSwap(last, now) {
-			d.log.Warn("forward auth for a peer that is no trusted proxy", "peer", r.RemoteAddr, "file", d.rules.Path())
+			d.log.Warn("forward auth request from an untrusted address", "peer", r.RemoteAddr, "file", d.rules.Path())
 		}
-		fail(w, http.StatusForbidden, "%s is not among the trusted_proxies of the rules: add it", r.RemoteAddr)
+		fail(w, http.StatusForbidden, "%s is not a trusted proxy: add it to trusted_proxies in the rules file", r.RemoteAddr)
 		return
 	}
 	asked, err := original(r, headers)
@@ -66,7 +66,7 @@ func authOptions(path string) (status int, headers [3][]string, err error) {
 		case "original":
 			headers = originals
 		default:
-			return 0, headers, fmt.Errorf("/v1/auth/%s: use /v1/auth, /v1/auth/401, /v1/auth/403, /v1/auth/original or /v1/auth/original/401", path)
+			return 0, headers, fmt.Errorf("unknown path /v1/auth/%s: use /v1/auth, /v1/auth/401, /v1/auth/403, /v1/auth/original or /v1/auth/original/401", path)
 		}
 	}
 	return status, headers, nil
@@ -79,18 +79,18 @@ func original(r *http.Request, headers [3][]string) (*http.Request, error) {
 		for _, name := range names {
 			switch all := r.Header[name]; {
 			case len(all) > 1:
-				return nil, fmt.Errorf("%s stands there %d times: have the proxy replace what a client sends", name, len(all))
+				return nil, fmt.Errorf("header %s appears %d times: configure the proxy to overwrite the client's value", name, len(all))
 			case len(all) == 0 || all[0] == "":
 			case values[i] == "":
 				values[i] = all[0]
 			case originalURL(all[0]).RequestURI() != originalURL(values[i]).RequestURI(): // one is the client's
-				return nil, fmt.Errorf("%s do not agree: have the proxy replace what a client sends", strings.Join(names, " and "))
+				return nil, fmt.Errorf("headers %s conflict: configure the proxy to overwrite the client's value", strings.Join(names, " and "))
 			}
 		}
 	}
 	for i, what := range []string{"method", "URI"} {
 		if values[i] == "" {
-			return nil, fmt.Errorf("no %s, by which the proxy says the %s: have it send that, see docs/forward-auth.md", strings.Join(headers[i], " or "), what)
+			return nil, fmt.Errorf("header %s is missing: configure the proxy to send the original %s; see docs/http.md", strings.Join(headers[i], " or "), what)
 		}
 	}
 	asked := r.WithContext(r.Context())

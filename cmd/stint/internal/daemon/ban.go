@@ -36,7 +36,7 @@ func (d *Daemon) unban(w http.ResponseWriter, r *http.Request) {
 // banning says whether a limit has keys that can be banned. If not, it has answered.
 func banning(w http.ResponseWriter, name string, l stint.Limit) bool {
 	if l.Algorithm == stint.Unmetered || l.Events == 0 {
-		fail(w, http.StatusBadRequest, "limit %q is %s and keeps no keys: ban them under another", name, l)
+		fail(w, http.StatusBadRequest, "limit %q is %s and does not track keys: use a limit with a rate", name, l)
 		return false
 	}
 	return true

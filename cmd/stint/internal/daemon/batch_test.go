@@ -42,7 +42,7 @@ func TestBatchFaults(t *testing.T) {
 		say    string
 	}{
 		{`{"takes":[]}`, 400, "empty"}, {`{}`, 400, "empty"}, {many, 400, "more than 1000"}, {`{"takes":[{"x":1}]}`, 400, "x"},
-		{`{"limit":"web"}`, 400, "limit"}, {`[`, 400, "expected"}, {strings.Repeat(" ", 1<<20) + "{}", 413, "send less"},
+		{`{"limit":"web"}`, 400, "limit"}, {`[`, 400, "expected"}, {strings.Repeat(" ", 1<<20) + "{}", 413, "split the request"},
 	} {
 		resp, body := call(t, h, "POST", "/v1/batch", tt.body)
 		if text, _ := body["error"].(string); resp.StatusCode != tt.status || !strings.Contains(text, tt.say) {

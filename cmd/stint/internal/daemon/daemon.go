@@ -1,11 +1,15 @@
-// Package daemon is the HTTP face of a node: what stint serve listens with.
+// Package daemon implements the HTTP API of stint serve. Package api defines its JSON bodies.
 //
-// All bodies are JSON, but for that of /metrics. A fault is {"error":"what is wrong, and what
-// to change"}: 400 for a request that makes no sense, 403 for a page of another site, 404 for a
-// limit, hold or path that is not there, 405, 413 for a body over 1 MiB, 422 for a file of rules
-// that is not taken, 501 for a strict limit without a store, 503 while the node is joining
-// (readyz), full of holds or bans, or going away, and for what only a strict store can do that does
-// not answer. Durations are seconds.
+// An error response is {"error":"message"} with one of these statuses:
+//
+//	400  invalid request
+//	403  cross-origin browser request, or untrusted proxy
+//	404  unknown limit, hold or path
+//	405  wrong method
+//	413  body over 1 MiB
+//	422  invalid rules file
+//	501  strict limit without a store
+//	503  joining (/readyz), shutting down, too many holds or bans, or strict store unavailable
 package daemon
 
 import (
@@ -56,8 +60,8 @@ func New(node *stint.Node, log *slog.Logger) *Daemon {
 	return d
 }
 
-// Drain makes readyz answer 503 from now on, so that whoever watches it sends its
-// requests elsewhere, and ends the waits of takes. All other calls are answered as before.
+// Drain makes /readyz return 503, so that load balancers stop sending traffic. Waiting takes
+// end with 503 and consume nothing. Other requests are served as before.
 func (d *Daemon) Drain() {
 	d.draining.Store(true)
 	d.drain()
@@ -83,7 +87,7 @@ func (d *Daemon) Handler() http.Handler {
 		mux.HandleFunc(method+" "+path, h)
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Allow", method)
-			fail(w, http.StatusMethodNotAllowed, "%s takes %s, not %s", path, method, r.Method)
+			fail(w, http.StatusMethodNotAllowed, "%s requires %s, got %s", path, method, r.Method)
 		})
 	}
 	route("POST", "/v1/take", d.take)
@@ -138,7 +142,7 @@ func sameSite(h http.Handler) http.Handler {
 	p.AddInsecureBypassPattern("/v1/auth")
 	p.AddInsecureBypassPattern("/v1/auth/")
 	p.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		fail(w, http.StatusForbidden, "a page of another site may change nothing here")
+		fail(w, http.StatusForbidden, "cross-origin browser requests are not allowed")
 	}))
 	return p.Handler(h)
 }
@@ -175,7 +179,7 @@ func reply(w http.ResponseWriter, status int, body any) {
 func encode(body any) ([]byte, error) {
 	text, err := json.Marshal(body)
 	if err != nil { // a number without a JSON form, such as infinity
-		text = []byte(`{"error":"the answer has no JSON form"}`)
+		text = []byte(`{"error":"cannot encode the response as JSON"}`)
 	}
 	return append(text, '\n'), err
 }

@@ -36,9 +36,9 @@ func (d *Daemon) settle(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case err != nil:
 	case req.N == nil:
-		err = errors.New("n is missing: say how many events were spent, 0 if none")
+		err = errors.New("n is missing: set it to the number of events used, which may be 0")
 	case *req.N < 0:
-		err = fmt.Errorf("n is %d: say how many events were spent, 0 or more", *req.N)
+		err = fmt.Errorf("n is %d: must not be negative", *req.N)
 	}
 	if err != nil {
 		fail(w, http.StatusBadRequest, "%v", err)

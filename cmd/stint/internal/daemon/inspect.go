@@ -15,12 +15,12 @@ import (
 func (d *Daemon) peek(w http.ResponseWriter, r *http.Request) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
-		fail(w, http.StatusBadRequest, "the query is malformed: %v", err)
+		fail(w, http.StatusBadRequest, "malformed query: %v", err)
 		return
 	}
 	for name, values := range query {
 		if name != "limit" && name != "key" || len(values) != 1 {
-			fail(w, http.StatusBadRequest, "parameter %q: give limit and key, once each", name)
+			fail(w, http.StatusBadRequest, "unknown or repeated parameter %q: use limit and key, once each", name)
 			return
 		}
 	}

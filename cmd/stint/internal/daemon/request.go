@@ -49,39 +49,39 @@ func decode(w http.ResponseWriter, r *http.Request, into any) (status int, err e
 		if _, err = in.Token(); err == io.EOF {
 			return 0, nil
 		} else if err == nil {
-			err = errors.New("something follows the object")
+			err = errors.New("extra data follows the JSON object")
 		}
 	}
 	if tooLong := (*http.MaxBytesError)(nil); errors.As(err, &tooLong) {
-		return http.StatusRequestEntityTooLarge, fmt.Errorf("the body is over %d bytes: send less at once", maxBody)
+		return http.StatusRequestEntityTooLarge, fmt.Errorf("request body exceeds %d bytes: split the request", maxBody)
 	}
 	if odd := (*json.UnmarshalTypeError)(nil); errors.As(err, &odd) {
 		return http.StatusBadRequest, mistyped(odd)
 	}
 	if err == io.EOF {
-		return http.StatusBadRequest, errors.New("the body is empty: give an object")
+		return http.StatusBadRequest, errors.New("request body is empty: send a JSON object")
 	}
-	return http.StatusBadRequest, fmt.Errorf("the body is not what is expected here: %w", err)
+	return http.StatusBadRequest, fmt.Errorf("invalid request body: %w", err)
 }
 
 // mistyped says in the words of JSON what package json says in those of Go.
 func mistyped(odd *json.UnmarshalTypeError) error {
 	field := odd.Field[strings.LastIndexByte(odd.Field, '.')+1:]
 	if field == "" {
-		field = "the body"
+		field = "request body"
 	}
 	want := "an object"
 	switch odd.Type.Kind() {
 	case reflect.String:
 		want = "a string"
 	case reflect.Int64:
-		want = "a whole number"
+		want = "an integer"
 	case reflect.Float64:
 		want = "a number"
 	case reflect.Slice:
-		want = "a list"
+		want = "an array"
 	}
-	return fmt.Errorf("%s: %s is wanted, not %s", field, want, odd.Value)
+	return fmt.Errorf("%s: expected %s, got %s", field, want, odd.Value)
 }
 
 func unknown(limit string) error {

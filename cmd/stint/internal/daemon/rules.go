@@ -48,7 +48,7 @@ func pass(w http.ResponseWriter, _ *http.Request) {
 	w.WriteHeader(http.StatusOK)
 }
 
-var errNoRules = errors.New("this node has no file of rules: start it with --config FILE")
+var errNoRules = errors.New("no rules file configured: start the node with --config FILE")
 
 // reload reads the file of rules again: 422 if it is not taken.
 func (d *Daemon) reload(w http.ResponseWriter, _ *http.Request) {

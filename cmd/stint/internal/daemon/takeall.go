@@ -41,9 +41,9 @@ func (d *Daemon) takes(req *api.TakeRequest) ([]stint.Take, int, error) {
 	bad := http.StatusBadRequest
 	switch {
 	case req.Take != api.Take{}:
-		return nil, bad, errors.New("limit, key and n stand beside takes: put them into it")
+		return nil, bad, errors.New("limit, key and n cannot be combined with takes: move them into the array")
 	case req.Wait != nil:
-		return nil, bad, errors.New("wait stands beside takes: a list is had at once or not at all, so leave it out")
+		return nil, bad, errors.New("wait cannot be combined with takes: only a single take can wait")
 	}
 	if err := (api.BatchRequest{Takes: req.Takes}).Validate(); err != nil {
 		return nil, bad, err
@@ -55,7 +55,7 @@ func (d *Daemon) takes(req *api.TakeRequest) ([]stint.Take, int, error) {
 			return nil, bad, fmt.Errorf("%s%w", name, err)
 		}
 		if a.Events() == 0 {
-			return nil, bad, fmt.Errorf("%sn is 0: a list takes together and cannot peek; leave this one out", name)
+			return nil, bad, fmt.Errorf("%sn is 0: each entry must take at least 1 event; remove this entry", name)
 		}
 		limit, ok := d.node.Limit(a.Limit)
 		if !ok {

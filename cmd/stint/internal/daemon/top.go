@@ -15,17 +15,17 @@ const topDefault = 10
 func (d *Daemon) top(w http.ResponseWriter, r *http.Request) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
-		fail(w, http.StatusBadRequest, "the query is malformed: %v", err)
+		fail(w, http.StatusBadRequest, "malformed query: %v", err)
 		return
 	}
 	n := topDefault
 	for name, values := range query {
 		if name != "n" || len(values) != 1 {
-			fail(w, http.StatusBadRequest, "parameter %q: give n, once, or nothing", name)
+			fail(w, http.StatusBadRequest, "unknown or repeated parameter %q: only n is accepted", name)
 			return
 		}
 		if n, err = strconv.Atoi(values[0]); err != nil || n < 1 {
-			fail(w, http.StatusBadRequest, "n is %q: give how many keys, 1 or more", values[0])
+			fail(w, http.StatusBadRequest, "n is %q: use a positive integer", values[0])
 			return
 		}
 	}

@@ -27,7 +27,7 @@ func (d *Daemon) takeInTurn(w http.ResponseWriter, r *http.Request, req *api.Tak
 		dec.OK, dec.RetryAfter, dec.Delay = true, 0, 0
 		answer(w, &dec, api.NewDecision(&dec))
 	case r.Context().Err() != nil, d.waiting.Err() != nil: // if it is the client that has gone, nobody reads this
-		fail(w, http.StatusServiceUnavailable, "shutting down: nothing was taken, ask another node")
+		fail(w, http.StatusServiceUnavailable, "shutting down: no events were consumed; retry on another node")
 	case errors.As(err, &late):
 		d.refuseWait(w, req, limit, late.Wait)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, stint.ErrNever), errors.Is(err, stint.ErrQueueFull):

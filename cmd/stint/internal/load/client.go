@@ -169,7 +169,7 @@ func answer(in *bufio.Reader, t *arrivals.Take) (arrivals.Outcome, error) {
 	_, err = io.Copy(io.Discard, resp.Body)
 	resp.Body.Close()
 	if err == nil && resp.Close {
-		err = fmt.Errorf("the server ends the connection")
+		err = fmt.Errorf("server closed the connection")
 	}
 	t.Done = time.Now().UnixNano()
 	t.To = t.Done

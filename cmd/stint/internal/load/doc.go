@@ -1,3 +1,3 @@
-// Package load drives daemons over HTTP by a plan of package arrivals, open loop, and has
-// their answers judged by it.
+// Package load sends open-loop HTTP load to daemons and analyses the results with package
+// arrivals. Latency counts from when a request was due, and unsent requests are not retried.
 package load

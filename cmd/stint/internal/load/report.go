@@ -13,11 +13,11 @@ import (
 // Print writes the result as a table for people.
 func (r *Report) Print(out io.Writer) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintf(w, "server\tasked\tadmitted\trefused\tfailed\tunsent\t\n")
+	fmt.Fprintf(w, "server\trequests\tallowed\tdenied\tfailed\tunsent\t\n")
 	for _, s := range r.Servers {
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t\n", s.Addr, s.Asked, s.Admitted, s.Refused, s.Failed, s.Unsent)
 	}
-	fmt.Fprintf(w, "all\t%d\t%d\t%d\t%d\t%d\t\n", r.Asked, r.Admitted, r.Refused, r.Failed, r.Unsent)
+	fmt.Fprintf(w, "total\t%d\t%d\t%d\t%d\t%d\t\n", r.Asked, r.Admitted, r.Refused, r.Failed, r.Unsent)
 	w.Flush()
 
 	w = tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
@@ -25,17 +25,17 @@ func (r *Report) Print(out io.Writer) {
 		fmt.Fprintf(w, name+"\t"+format+"\n", args...)
 	}
 	fmt.Fprintln(out)
-	row("limit", "%s, pattern %s, keys %d, %.4g takes a second for %.1f s", r.Limit, r.Pattern, r.Keys, r.Rate, r.Seconds)
-	row("admitted", "%d, %.1f a second", r.Admitted, float64(r.Admitted)/r.Seconds)
+	row("limit", "%s, pattern %s, keys %d, %.8g requests/s for %.1f s", r.Limit, r.Pattern, r.Keys, r.Rate, r.Seconds)
+	row("allowed", "%d (%.1f/s)", r.Admitted, float64(r.Admitted)/r.Seconds)
 	if r.Rule.Bucket() {
-		row("central bucket", "%d of the same arrivals; admitted ÷ central = %.4f", r.Central, r.Ratio)
-		row("excess", "%.1f events over any interval, %.1f %% of the burst", r.Excess, r.Percent)
+		row("central bucket", "%d of the same requests; allowed ÷ central = %.4f", r.Central, r.Ratio)
+		row("max overshoot", "%.1f events in any interval, %.1f %% of the burst", r.Excess, r.Percent)
 	} else {
-		row("central counter", "%d of the same arrivals; admitted ÷ central = %.4f", r.Central, r.Ratio)
-		row("excess", "%.1f events of any count, %.1f %% of the limit", r.Excess, r.Percent)
+		row("central counter", "%d of the same requests; allowed ÷ central = %.4f", r.Central, r.Ratio)
+		row("max overshoot", "%.1f events in any window, %.1f %% of the limit", r.Excess, r.Percent)
 	}
 	if r.Bound != nil {
-		row("bound then", "%.1f events, with news up to %.1f ms old at %d nodes: %s", *r.Bound, r.Age, r.Nodes, r.verdict())
+		row("overshoot bound", "%.1f events at that time, for a lag of up to %.1f ms on %d nodes: %s", *r.Bound, r.Age, r.Nodes, r.verdict())
 	}
 	row("latency", "p50 %.2f ms, p90 %.2f ms, p99 %.2f ms, max %.2f ms", r.Latency.P50, r.Latency.P90, r.Latency.P99, r.Latency.Max)
 	w.Flush()
@@ -46,9 +46,9 @@ func (r *Report) Print(out io.Writer) {
 
 func (r *Report) verdict() string {
 	if r.Broken {
-		return fmt.Sprintf("BROKEN by %.1f", r.Beyond)
+		return fmt.Sprintf("EXCEEDED by %.1f", r.Beyond)
 	}
-	return "kept at every instant"
+	return "never exceeded"
 }
 
 // progress writes a line a second until the context ends.
@@ -66,7 +66,7 @@ func progress(ctx context.Context, out io.Writer, t *tally) {
 		case <-tick.C:
 		}
 		asked, admitted := t.asked.Load(), t.by[arrivals.Admitted].Load()
-		fmt.Fprintf(out, "%3d s  asked %d  admitted %d (%d/s)  refused %d  failed %d  unsent %d\n", seconds,
+		fmt.Fprintf(out, "%3d s  requests %d  allowed %d (%d/s)  denied %d  failed %d  unsent %d\n", seconds,
 			asked, admitted, admitted-before, t.by[arrivals.Refused].Load(), t.by[arrivals.Failed].Load(), t.by[arrivals.Unsent].Load())
 		before = admitted
 	}

@@ -63,7 +63,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		Limit: limit.String(), Rule: rule, Pattern: cfg.Pattern.String(), Rate: cfg.Rate, Keys: cfg.Keys,
 	}
 	if inUse, err := used(asker, cfg.Addrs[0], cfg.Limit, cfg.key(0)); err == nil && inUse {
-		r.note("The key was in use before the run; the central counter starts full all the same.")
+		r.note("The key was in use before the run; the central limiter starts with no usage, so the ratio is inaccurate.")
 	}
 
 	w := &watcher{client: asker, addrs: cfg.Addrs}
@@ -72,7 +72,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	news := w.news(r, limit.Mode)
 	r.Result = arrivals.Analyse(takes, rule, news, cfg.Addrs)
 	if r.Admitted+r.Refused == 0 {
-		return nil, errors.New("no take was answered: are the servers up, and do they take this limit?")
+		return nil, errors.New("every request failed: check that the servers are running and have this limit")
 	}
 	return r, nil
 }
@@ -84,7 +84,7 @@ func agreed(c *http.Client, cfg Config) (limit stint.Limit, err error) {
 	for i, addr := range cfg.Addrs {
 		all, err := limits(c, addr)
 		if err != nil {
-			return limit, fmt.Errorf("asking server %s for its limits: %w", addr, err)
+			return limit, fmt.Errorf("fetching limits from %s: %w", addr, err)
 		}
 		text, ok := all[cfg.Limit]
 		if !ok {
@@ -95,7 +95,7 @@ func agreed(c *http.Client, cfg Config) (limit stint.Limit, err error) {
 			return limit, fmt.Errorf("server %s: %w", addr, err)
 		}
 		if i > 0 && l != limit {
-			return limit, fmt.Errorf("limit %q is %s at %s and %s at %s: give all servers the same", cfg.Limit, limit, cfg.Addrs[0], l, addr)
+			return limit, fmt.Errorf("limit %q is %s at %s and %s at %s: use the same limit on all servers", cfg.Limit, limit, cfg.Addrs[0], l, addr)
 		}
 		limit = l
 	}
@@ -114,13 +114,13 @@ func (w *watcher) news(r *Report, mode stint.Mode) *arrivals.News {
 		r.note(fmt.Sprintf("No bound: a limit in mode %s is not shared.", mode))
 		return nil
 	case w.nodes == 0:
-		r.note("No bound: no server told how old its news is.")
+		r.note("No bound: no server reported its replication lag.")
 		return nil
 	case w.apart:
-		r.note("No bound: a server or a member was away for a time, and what it spent is not all known to the others.")
+		r.note("No bound: a server or member was unreachable during the run, so some usage may not have been replicated.")
 		return nil
 	case w.nodes < len(w.addrs):
-		r.note(fmt.Sprintf("No bound: %d servers, but one of them knows of only %d members: they are not one cluster.", len(w.addrs), w.nodes))
+		r.note(fmt.Sprintf("No bound: the %d servers are not one cluster; one reports a cluster size of %d.", len(w.addrs), w.nodes))
 		return nil
 	}
 	return n

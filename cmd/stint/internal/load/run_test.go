@@ -171,7 +171,7 @@ func TestRunBoundsWhatWaits(t *testing.T) {
 	f := newFleet(t, 1)
 	release := make(chan struct{})
 	f.take = func(int, http.ResponseWriter) bool { <-release; return false }
-	out := &watchedBuffer{word: "asked 5000 ", seen: sync.OnceFunc(func() { close(release) })}
+	out := &watchedBuffer{word: "requests 5000 ", seen: sync.OnceFunc(func() { close(release) })}
 	cfg := f.config()
 	cfg.Rate, cfg.For, cfg.Progress = 50_000, 100*time.Millisecond, out
 	r, err := Run(t.Context(), cfg)
@@ -263,7 +263,7 @@ func TestRunNotes(t *testing.T) {
 		setup func(*fleet)
 		note  string
 	}{
-		{"a member away", func(f *fleet) { f.state = "dead" }, "away"},
+		{"a member away", func(f *fleet) { f.state = "dead" }, "unreachable"},
 		{"not shared", func(f *fleet) { f.limits = []string{"100/s mode=local", "100/s mode=local"} }, "mode local"},
 		{"not one cluster", func(f *fleet) { f.addrs = f.addrs[:1:1] }, "not one cluster"},
 	} {
@@ -294,13 +294,13 @@ func TestRunRefuses(t *testing.T) {
 		want  string
 	}{
 		{"no such limit", func(f *fleet, _ *Config) { f.limits[1] = "" }, "--limit api=100/s"},
-		{"limits differ", func(f *fleet, _ *Config) { f.limits[1] = "200/s" }, "give all servers the same"},
+		{"limits differ", func(f *fleet, _ *Config) { f.limits[1] = "200/s" }, "use the same limit on all servers"},
 		{"nothing to judge", func(f *fleet, _ *Config) { f.limits[0], f.limits[1] = "unlimited", "unlimited" }, "with a rate"},
 		{"no server", func(_ *fleet, c *Config) { c.Addrs = []string{closed.Addr().String()} }, "connection refused"},
 		{"no rate", func(_ *fleet, c *Config) { c.Rate = 0 }, "rate"},
 		{"nothing but errors", func(f *fleet, _ *Config) {
 			f.take = func(_ int, w http.ResponseWriter) bool { w.WriteHeader(500); return true }
-		}, "no take was answered"},
+		}, "every request failed"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			f := newFleet(t, 2)
@@ -338,14 +338,14 @@ func TestPrint(t *testing.T) {
 	r.Notes = []string{"A note."}
 	var out strings.Builder
 	r.Print(&out)
-	for _, want := range []string{"a:1", "1.0100", "3.0 events", "12.0 events", "kept at every instant", "A note."} {
+	for _, want := range []string{"a:1", "1.0100", "3.0 events", "12.0 events", "never exceeded", "A note."} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%s", want, out.String())
 		}
 	}
 	r.Broken, r.Beyond = true, 7
 	out.Reset()
-	if r.Print(&out); !strings.Contains(out.String(), "BROKEN by 7.0") {
+	if r.Print(&out); !strings.Contains(out.String(), "EXCEEDED by 7.0") {
 		t.Errorf("a broken bound is not shouted about:\n%s", out.String())
 	}
 }
