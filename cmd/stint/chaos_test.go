@@ -32,6 +32,9 @@ func long(long, short time.Duration) time.Duration {
 // needNet makes a net, or skips the test where there can be none.
 func needNet(t *testing.T, slots int) *fleet.Net {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("needs network namespaces")
+	}
 	n, err := fleet.NewNet(slots)
 	if errors.Is(err, fleet.ErrImpossible) {
 		t.Skip(err)
@@ -57,6 +60,9 @@ type ally struct {
 // startFleet starts nodes in slots 1 to n and waits until they are one cluster.
 func startFleet(t *testing.T, net *fleet.Net, n int, flags ...string) *ally {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("long chaos test")
+	}
 	a := &ally{t: t, net: net, Fleet: fleet.New(fleet.Config{
 		Command: []string{"stint"}, Flags: flags, Net: net, Log: func(line string) { t.Log(line) },
 	})}

@@ -111,6 +111,9 @@ func TestKeyReload(t *testing.T) {
 // at the end each has counted every event that a client was told it may. Files that will
 // not do change nothing. The old key is worth nothing afterwards.
 func TestRotationUnderLoad(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs a cluster of processes")
+	}
 	t.Parallel() // it waits most of the time
 	const quota = 1_000_000
 	dir := t.TempDir()

@@ -10,6 +10,9 @@ import (
 // each of the two; and all end in order, and in good time, when they are told to. An early
 // build hung there.
 func TestTwoProcessesOfOneName(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs a cluster of processes")
+	}
 	t.Parallel() // it waits most of the time
 	flags := []string{"--gossip", "127.0.0.1:0", "--limit", "hourly=100/h"}
 	one := serveProcess(t, "twin", flags...)

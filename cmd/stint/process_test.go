@@ -190,6 +190,9 @@ func eventually(t testing.TB, within time.Duration, what string, ok func() bool)
 // startCluster starts three processes that know of each other.
 func startCluster(t *testing.T, flags ...string) []*process {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("runs a cluster of processes")
+	}
 	flags = append([]string{"--gossip", "127.0.0.1:0"}, flags...)
 	all := []*process{serveProcess(t, "one", flags...)}
 	flags = append(flags, "--join", all[0].gossip)

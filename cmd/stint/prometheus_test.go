@@ -18,12 +18,14 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/cmd/stint/internal/fleet"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // A real Prometheus, configured as deploy/prometheus says, scrapes three daemons: each
 // question of docs/operations.md and of the dashboard has an answer, and every alert can be
 // evaluated, with none of them firing.
 func TestPrometheus(t *testing.T) {
+	testkit.RequireProgram(t, "prometheus")
 	t.Parallel() // it waits most of the time
 	a := startFleet(t, nil, 3, "--limit", "api=20/s", "--limit", "shut=blocked")
 	for i, n := range a.Nodes() {
@@ -121,13 +123,6 @@ type prometheus string
 // deployed, but more often.
 func startPrometheus(t *testing.T, nodes []*fleet.Node) prometheus {
 	t.Helper()
-	if _, err := exec.LookPath("prometheus"); err != nil {
-		_, debian := os.Stat("/etc/debian_version")
-		if os.Getenv("CI") != "" && os.Geteuid() == 0 && debian == nil {
-			t.Fatal("no prometheus although this is CI: .ci/packages was to install it")
-		}
-		t.Skip("no prometheus here: install it, on Debian by apt-get install prometheus")
-	}
 	var targets []string
 	for _, n := range nodes {
 		targets = append(targets, fmt.Sprintf("%q", n.HTTP))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"net/http/httptest"
 	"os"
 	"os/exec"
@@ -31,11 +32,13 @@ const raceExit = "atexit_sleep_ms=50"
 
 // TestScripts runs the verbs as a shell would: testdata/script has one file for each.
 func TestScripts(t *testing.T) {
+	closed := closedPort(t)
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("GORACE", raceExit)
+			env.Setenv("CLOSED", closed)
 			env.Setenv("LATIN1", "caf\xe9")
 			env.Setenv("LONG", strings.Repeat("x", 200))
 			return nil
@@ -45,6 +48,20 @@ func TestScripts(t *testing.T) {
 			"daemon": startDaemon,
 		},
 	})
+}
+
+// closedPort returns a loopback port that refuses connections. It is the client end of an
+// open connection, so it is not assigned to another server during the test.
+func closedPort(t *testing.T) string {
+	server := httptest.NewServer(nil)
+	t.Cleanup(server.Close)
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
+	conn, err := dialer.Dial("tcp", server.Listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	return strconv.Itoa(conn.LocalAddr().(*net.TCPAddr).Port)
 }
 
 // exits CODE PROGRAM ARG…: run a program, which must end with that code.

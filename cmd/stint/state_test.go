@@ -65,6 +65,9 @@ func TestStateFile(t *testing.T) {
 // than what the others know; then all are, and come back. Whatever they had told each other,
 // or had on disk, is counted once everywhere.
 func TestStateFilesOfACluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs a cluster of processes")
+	}
 	t.Parallel() // it waits most of the time
 	dir, limit := t.TempDir(), daily()
 	names := []string{"one", "two", "three"}

@@ -126,6 +126,9 @@ func must(t *testing.T, err error) {
 
 // Each fault does what it says, and no more, and can be mended.
 func TestFaults(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs network namespaces")
+	}
 	t.Parallel()
 	n := needNet(t, 3)
 	one, two := listen(t, n, 1), listen(t, n, 2)
