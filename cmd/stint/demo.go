@@ -35,6 +35,9 @@ with one central token bucket and with independent limiters given the same reque
 The cluster can exceed the limit only by usage that has not yet been replicated. The
 demo calculates this overshoot bound from the measured replication lag.
 
+Nodes do not get equal shares: each token goes to the first request after it refills,
+and with evenly spaced requests that is often on the same node.
+
 Exit codes: 0 within the bound, 1 bound exceeded, 2 error.`,
 		Example: `  stint demo
   stint demo --nodes 5 --limit '1000/s burst=200' --for 5s`,

@@ -160,7 +160,7 @@ func TestAuthOfStrangersInTheLog(t *testing.T) {
 	for i := range 100 {
 		question(h, "/v1/auth", "198.51.100.1:"+strconv.Itoa(1000+i))
 	}
-	if got := strings.Count(log.String(), "no trusted proxy"); got < 1 || got > 50 {
+	if got := strings.Count(log.String(), "untrusted address"); got < 1 || got > 50 {
 		t.Errorf("%d lines of 100 requests, want a few", got)
 	}
 }
