@@ -101,9 +101,9 @@ func (a *ally) settle(within time.Duration) {
 }
 
 // agree waits until all nodes count what clients were told, and says how long that took.
-func (a *ally) agree(b *fleet.Book, within time.Duration, size int64) time.Duration {
+func (a *ally) agree(b *fleet.History, within time.Duration, size int64) time.Duration {
 	a.t.Helper()
-	_, took, err := b.Agree(a.t.Context(), a.Nodes(), within, func(_ fleet.Key, left int64) int64 { return size - left })
+	_, took, err := b.Converge(a.t.Context(), a.Nodes(), within, func(_ fleet.Key, left int64) int64 { return size - left })
 	a.must(err)
 	return took
 }
@@ -138,7 +138,7 @@ func indices(n int) (all []int) {
 
 // judge holds what was admitted of a limit against it, and against the bound in force with
 // news as old as any that was seen.
-func judge(t *testing.T, b *fleet.Book, limit string, seen fleet.Seen) arrivals.Result {
+func judge(t *testing.T, b *fleet.History, limit string, seen fleet.Seen) arrivals.Result {
 	t.Helper()
 	l, err := stint.ParseLimit(limit)
 	if err != nil {

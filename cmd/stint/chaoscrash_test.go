@@ -16,8 +16,8 @@ func TestChaosPause(t *testing.T) {
 	t.Parallel()
 	const size, mostGrowth = 1_000_000, 64 << 20
 	a := startFleet(t, nil, 3, "--limit", "hour=1000000/"+window(20*time.Minute)+" algorithm=fixed-window")
-	b := fleet.NewBook(keys("hour", 50)...)
-	spend := &fleet.Load{Book: b, Keys: indices(50), Rate: 200, Clients: 4}
+	b := fleet.NewHistory(keys("hour", 50)...)
+	spend := &fleet.Load{History: b, Keys: indices(50), Rate: 200, Clients: 4}
 	nodes := a.Nodes()
 	defer spend.Stop()
 	defer nodes[2].Resume() // or else there is no end to a request
@@ -63,7 +63,7 @@ func memory(t *testing.T, nodes []*fleet.Node) (all []int64) {
 }
 
 // waits is half, 99 % and all of the times that answers took which were asked for in between.
-func waits(b *fleet.Book, nodes []*fleet.Node, from, to time.Time) (out [3]time.Duration) {
+func waits(b *fleet.History, nodes []*fleet.Node, from, to time.Time) (out [3]time.Duration) {
 	var all []time.Duration
 	for _, s := range b.Spends() {
 		if s.Asked < from.UnixNano() || s.Asked > to.UnixNano() {
@@ -86,12 +86,12 @@ func TestChaosKill(t *testing.T) {
 	t.Parallel()
 	const size = 100_000
 	a := startFleet(t, nil, 3, "--limit", "hour=100000/"+window(20*time.Minute)+" algorithm=fixed-window")
-	b := fleet.NewBook(append(keys("hour", 20), fleet.Key{Limit: "hour", Key: "before"})...)
-	once := &fleet.Load{Book: b}
+	b := fleet.NewHistory(append(keys("hour", 20), fleet.Key{Limit: "hour", Key: "before"})...)
+	once := &fleet.Load{History: b}
 	for _, n := range a.Nodes() {
 		once.Take(n, 20, 100)
 	}
-	spend := &fleet.Load{Book: b, Keys: indices(20), Rate: 100, Clients: 2}
+	spend := &fleet.Load{History: b, Keys: indices(20), Rate: 100, Clients: 2}
 	defer spend.Stop()
 	watch := a.Watch()
 	defer watch.Stop()

@@ -16,9 +16,9 @@ func TestChaosReplace(t *testing.T) {
 	t.Parallel()
 	const bucket, nodes = "1000/h", 5
 	a := startFleet(t, nil, nodes, "--limit", "bucket="+bucket, "--limit", "window=1000/"+window(20*time.Minute)+" algorithm=fixed-window")
-	b := fleet.NewBook(fleet.Key{Limit: "bucket", Key: "k"})
-	w := fleet.NewBook(fleet.Key{Limit: "window", Key: "k"})
-	loads := []*fleet.Load{{Book: b, Keys: []int{0}, Rate: 20}, {Book: w, Keys: []int{0}, Rate: 20}}
+	b := fleet.NewHistory(fleet.Key{Limit: "bucket", Key: "k"})
+	w := fleet.NewHistory(fleet.Key{Limit: "window", Key: "k"})
+	loads := []*fleet.Load{{History: b, Keys: []int{0}, Rate: 20}, {History: w, Keys: []int{0}, Rate: 20}}
 	for _, l := range loads {
 		defer l.Stop()
 		for _, n := range a.Nodes() {
@@ -67,8 +67,8 @@ func TestChaosGrow(t *testing.T) {
 	t.Parallel()
 	const limit, slots = "100/s burst=100", 10
 	a := startFleet(t, nil, 3, "--limit", "flood="+limit)
-	b := fleet.NewBook(fleet.Key{Limit: "flood", Key: "k"})
-	flood := &fleet.Load{Book: b, Keys: []int{0}, Rate: 60, Clients: 2}
+	b := fleet.NewHistory(fleet.Key{Limit: "flood", Key: "k"})
+	flood := &fleet.Load{History: b, Keys: []int{0}, Rate: 60, Clients: 2}
 	defer flood.Stop()
 	watch := a.Watch()
 	defer watch.Stop()

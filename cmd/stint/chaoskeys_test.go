@@ -32,8 +32,8 @@ func TestChaosKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	book := fleet.NewBook(fleet.Key{Limit: "day", Key: "limited"})
-	taker := &fleet.Load{Book: book}
+	history := fleet.NewHistory(fleet.Key{Limit: "day", Key: "limited"})
+	taker := &fleet.Load{History: history}
 	if got := taker.Take(n, 0, 5); got != fleet.Admitted {
 		t.Fatalf("the whole limit at once: %v", got)
 	}

@@ -27,11 +27,11 @@ func TestChaosCut(t *testing.T) {
 		"--limit", "hour=1000/"+window(20*time.Minute)+" algorithm=fixed-window",
 		"--limit", "bucket="+limit)
 
-	sums := fleet.NewBook(fleet.Key{Limit: "hour", Key: "a"}, fleet.Key{Limit: "hour", Key: "b"})
+	sums := fleet.NewHistory(fleet.Key{Limit: "hour", Key: "a"}, fleet.Key{Limit: "hour", Key: "b"})
 	perNode := 500 / (cut.Seconds() + 10) // at three nodes, to stay below 1000 a key
-	spend := &fleet.Load{Book: sums, Keys: []int{0, 1}, Rate: perNode}
-	floods := fleet.NewBook(fleet.Key{Limit: "bucket", Key: "a"}, fleet.Key{Limit: "bucket", Key: "b"})
-	flood := &fleet.Load{Book: floods, Keys: []int{0, 1}, Rate: 60}
+	spend := &fleet.Load{History: sums, Keys: []int{0, 1}, Rate: perNode}
+	floods := fleet.NewHistory(fleet.Key{Limit: "bucket", Key: "a"}, fleet.Key{Limit: "bucket", Key: "b"})
+	flood := &fleet.Load{History: floods, Keys: []int{0, 1}, Rate: 60}
 	defer spend.Stop()
 	defer flood.Stop()
 
@@ -67,7 +67,7 @@ func TestChaosCut(t *testing.T) {
 }
 
 // lockouts is the longest time, by key, from the heal to an admission or between two.
-func lockouts(b *fleet.Book, healed time.Time) []time.Duration {
+func lockouts(b *fleet.History, healed time.Time) []time.Duration {
 	last, longest := make([]int64, len(b.Keys)), make([]int64, len(b.Keys))
 	for i := range last {
 		last[i] = healed.UnixNano()
@@ -96,8 +96,8 @@ func TestChaosLoss(t *testing.T) {
 	t.Parallel()
 	net := needNet(t, 3)
 	a := startFleet(t, net, 3, "--limit", "hour=100000/"+window(20*time.Minute)+" algorithm=fixed-window")
-	b := fleet.NewBook(keys("hour", 20)...)
-	spend := &fleet.Load{Book: b, Keys: indices(20), Rate: 100}
+	b := fleet.NewHistory(keys("hour", 20)...)
+	spend := &fleet.Load{History: b, Keys: indices(20), Rate: 100}
 	defer spend.Stop()
 	spread := func(fault string, within time.Duration) {
 		t.Helper()

@@ -47,12 +47,12 @@ func countedLimits(need time.Duration) map[string]string {
 // soak is a run.
 type soak struct {
 	*ally
-	book  *fleet.Book
-	load  *fleet.Load // at all nodes
-	exact *fleet.Load // at steady nodes, of keys that no other has
-	watch *fleet.Watch
-	sum   summary
-	lines tail
+	history *fleet.History
+	load    *fleet.Load // at all nodes
+	exact   *fleet.Load // at steady nodes, of keys that no other has
+	watch   *fleet.Watch
+	sum     summary
+	lines   tail
 }
 
 // TestSoak lets five processes suffer faults of all kinds by chance, for as long as
@@ -121,10 +121,10 @@ func newSoak(t *testing.T, net *fleet.Net, lasts time.Duration, seed uint64) *so
 		s.start(slot)
 	}
 	s.settle(settleLimit)
-	s.book = fleet.NewBook(all...)
+	s.history = fleet.NewHistory(all...)
 	rate := min(soakRate, 0.75*soakSize*float64(len(theirs))/soakNodes/lasts.Seconds())
-	s.load = &fleet.Load{Book: s.book, Keys: theirs, Clients: 2, Seed: seed, Rate: rate, Back: 0.05, Hold: 0.03}
-	s.exact = &fleet.Load{Book: s.book, Keys: ours, Clients: 2, Seed: seed + 1, Rate: rate, Back: 0.05, Hold: 0.03}
+	s.load = &fleet.Load{History: s.history, Keys: theirs, Clients: 2, Seed: seed, Rate: rate, Back: 0.05, Hold: 0.03}
+	s.exact = &fleet.Load{History: s.history, Keys: ours, Clients: 2, Seed: seed + 1, Rate: rate, Back: 0.05, Hold: 0.03}
 	for key := range all { // something to give back
 		s.load.Take(s.Nodes()[0], key, 100)
 	}
@@ -167,7 +167,7 @@ func (s *soak) run(lasts time.Duration, p *planner) {
 		}
 	}
 	s.compare("the end")
-	if refused := s.book.Totals()[fleet.Refused]; refused > 0 {
+	if refused := s.history.Totals()[fleet.Refused]; refused > 0 {
 		s.t.Errorf("%d takes were refused of limits of which %d are never used up", refused, soakSize)
 	}
 }
@@ -183,15 +183,15 @@ func (s *soak) compare(when string) {
 		s.t.Fatalf("%s: all in touch and settled: %v", when, err)
 	}
 	s.sum.settled(took)
-	counts, _, err := s.book.Agree(s.t.Context(), s.Nodes(), fleet.HoldTTL+5*time.Second, func(_ fleet.Key, left int64) int64 { return soakSize - left })
+	counts, _, err := s.history.Converge(s.t.Context(), s.Nodes(), fleet.HoldTTL+5*time.Second, func(_ fleet.Key, left int64) int64 { return soakSize - left })
 	if err != nil {
 		s.complain()
 		s.t.Fatalf("%s: %v", when, err)
 	}
-	s.sum.compared(counts, s.book.Want())
-	for key, want := range s.book.Want() {
+	s.sum.compared(counts, s.history.Want())
+	for key, want := range s.history.Want() {
 		if slices.Contains(s.exact.Keys, key) && !want.Exact() {
-			s.t.Fatalf("%s: %v: %+v although it was taken at steady nodes only", when, s.book.Keys[key], want)
+			s.t.Fatalf("%s: %v: %+v although it was taken at steady nodes only", when, s.history.Keys[key], want)
 		}
 	}
 }
@@ -208,8 +208,8 @@ func (s *soak) complain() {
 func (s *soak) calm() {
 	s.t.Helper()
 	time.Sleep(worstAgeFor)
-	b := fleet.NewBook(fleet.Key{Limit: "flood", Key: fmt.Sprint(s.sum.calms)})
-	flood := &fleet.Load{Book: b, Keys: []int{0}, Rate: 100, Clients: 2}
+	b := fleet.NewHistory(fleet.Key{Limit: "flood", Key: fmt.Sprint(s.sum.calms)})
+	flood := &fleet.Load{History: b, Keys: []int{0}, Rate: 100, Clients: 2}
 	watch := s.Watch()
 	flood.Attach(s.Nodes()...)
 	time.Sleep(floodFor)

@@ -86,7 +86,7 @@ func (s *soak) during(e event, begin, end func() error) error {
 // kill ends a process, and notes what only it may have known.
 func (s *soak) kill(n *fleet.Node) {
 	s.Kill(n)
-	s.book.Crashed(n, s.watch.Seen(n).Safe)
+	s.history.Crashed(n, s.watch.Seen(n).Safe)
 	s.detach(n)
 }
 
@@ -102,7 +102,7 @@ func (s *soak) terminate(n *fleet.Node, alone bool) error {
 	s.detach(n)
 	err := s.Terminate(n)
 	if !alone {
-		s.book.Crashed(n, safe)
+		s.history.Crashed(n, safe)
 		return nil
 	}
 	return err

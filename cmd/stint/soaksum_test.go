@@ -74,24 +74,24 @@ func (s *soak) summary(seed uint64) string {
 	w := tabwriter.NewWriter(&out, 0, 0, 2, ' ', 0)
 	row := func(name, format string, args ...any) { fmt.Fprintf(w, name+"\t"+format+"\n", args...) }
 	row("seed", "%d", seed)
-	row("lasted", "%v, %d nodes, %d keys of %d limits", time.Since(s.sum.began).Round(time.Second), soakNodes, len(s.book.Keys), len(s.book.Keys)/soakKeys)
+	row("lasted", "%v, %d nodes, %d keys of %d limits", time.Since(s.sum.began).Round(time.Second), soakNodes, len(s.history.Keys), len(s.history.Keys)/soakKeys)
 	total := 0
 	for _, kind := range troubles {
 		row("  "+string(kind), "%d", s.sum.faults[kind])
 		total += s.sum.faults[kind]
 	}
 	row("faults", "%d; %d restarts, ready after %v at most", total, s.sum.restarts.Load(), s.sum.longReady)
-	by := s.book.Totals()
+	by := s.history.Totals()
 	row("takes", "%d: %d admitted, %d refused, %d unknown, %d not sent", by[0]+by[1]+by[2]+by[3],
 		by[fleet.Admitted], by[fleet.Refused], by[fleet.Unknown], by[fleet.Unsent])
 	exact, all := 0, fleet.Want{}
-	for _, want := range s.book.Want() {
+	for _, want := range s.history.Want() {
 		if want.Exact() {
 			exact++
 		}
 		all.Told, all.Unknown, all.Crashed = all.Told+want.Told, all.Unknown+want.Unknown, all.Crashed+want.Crashed
 	}
-	row("counts", "compared %d times, settled after %v at most: %d keys to the event, %d within what is unknown", s.sum.checks, s.sum.longSettle, exact, len(s.book.Keys)-exact)
+	row("counts", "compared %d times, settled after %v at most: %d keys to the event, %d within what is unknown", s.sum.checks, s.sum.longSettle, exact, len(s.history.Keys)-exact)
 	row("events", "%d told; %d unknown, %d that crashed nodes may have had to themselves", all.Told, all.Unknown, all.Crashed)
 	row("missing", "%d events at some node; %d keys differ between nodes", s.sum.missing, s.sum.apart)
 	row("flood", "%d times %s: %d admitted, %d refused, largest excess %.1f where the bound was %.1f", s.sum.calms, floodLimit,

@@ -78,7 +78,7 @@ func Analyse(takes []Take, rule Rule, news *News, addrs []string) Result {
 	for _, key := range byKey(takes) {
 		r.Central += rule.central(key)
 		r.Missed += rule.missed(key)
-		r.judge(newLedger(rule, key, news), news)
+		r.judge(newTimeline(rule, key, news), news)
 	}
 	r.Ratio = 1
 	if r.Central > 0 {
@@ -105,7 +105,7 @@ func (r *Result) count(t *Take) {
 }
 
 // judge enters the worst of one key.
-func (r *Result) judge(g *ledger, news *News) {
+func (r *Result) judge(g *timeline, news *News) {
 	for i := range g.from {
 		excess := g.excess(i)
 		worst := excess > r.worst

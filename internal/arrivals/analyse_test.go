@@ -195,7 +195,7 @@ func TestExcessAgainstEveryInterval(t *testing.T) {
 func TestBoundLooksBack(t *testing.T) {
 	rule := Rule{Events: 1, Per: time.Hour, Burst: 100}
 	takes := join(takesAt(0, 0, 80, Admitted), takesAt(1000*ms, 1, 20, Admitted))
-	g := newLedger(rule, takes, nil)
+	g := newTimeline(rule, takes, nil)
 	news := News{Age: 10 * time.Millisecond, Nodes: 2}
 	// a second later all have heard of the 80. What is left is 20, and a little for what
 	// each may hide: x = (20 + x − 1) ÷ 4 − 1 + …, which the four steps bring near 5.33 − 1.

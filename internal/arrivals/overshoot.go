@@ -16,7 +16,7 @@ type News struct {
 	Skew  time.Duration // most that any node's own clock was off the time that windows are cut by
 }
 
-// ledger is all admissions of one key, in the order of Take.From.
+// timeline is all admissions of one key, in the order of Take.From.
 //
 // used is what stands in a bucket that is charged with every admission and refuses
 // none: it drains at the rate, never below zero, and each admission adds one. The most
@@ -31,7 +31,7 @@ type News struct {
 // Times are uncertain by To − From. An interval is taken as long as it can have been,
 // from the From of its first to the To of its last admission: an excess found here
 // has happened. The bound, for the same reason, counts all that may have been unheard.
-type ledger struct {
+type timeline struct {
 	rule  Rule
 	from  []int64
 	to    []int64    // running maximum: admissions 0 … i had all been decided by to[i]
@@ -44,9 +44,9 @@ type ledger struct {
 
 type spending struct{ from, to []int64 } // to: running maximum
 
-// newLedger enters the admissions among the answered takes of one key, sorted by From.
-func newLedger(r Rule, takes []Take, news *News) *ledger {
-	g := &ledger{rule: r, windows: r.windows(), clocks: clockError}
+// newTimeline enters the admissions among the answered takes of one key, sorted by From.
+func newTimeline(r Rule, takes []Take, news *News) *timeline {
+	g := &timeline{rule: r, windows: r.windows(), clocks: clockError}
 	if news != nil {
 		g.clocks = max(g.clocks, int64(news.Skew))
 	}
@@ -80,7 +80,7 @@ func appendMax(s []int64, v int64) []int64 {
 
 // excess is the most by which any interval ending with admission i, or the count that it
 // made full, is over the limit; negative if none is.
-func (g *ledger) excess(i int) float64 {
+func (g *timeline) excess(i int) float64 {
 	if !g.rule.Bucket() {
 		if g.turns(g.from[i], g.to[i]) {
 			return math.Inf(-1)
@@ -92,7 +92,7 @@ func (g *ledger) excess(i int) float64 {
 
 // slack is what is left of the burst at time at, all admissions charged: at most that,
 // negative in debt.
-func (g *ledger) slack(at int64) float64 {
+func (g *timeline) slack(at int64) float64 {
 	burst := float64(g.rule.Burst)
 	n := countTo(g.to, at)
 	if n == 0 || g.turns(at, at) {
@@ -120,7 +120,7 @@ const depth = 4
 
 // bound is the most by which the key can honestly be over its limit at admission i: what
 // the node that admitted it had not heard of the others.
-func (g *ledger) bound(i int, news News) float64 {
+func (g *timeline) bound(i int, news News) float64 {
 	unheard := g.unheard(g.from[i], g.to[i], news, depth)
 	sum, own := 0.0, math.Inf(1)
 	for j, u := range unheard {
@@ -147,7 +147,7 @@ func (s *spending) mayBeAt(from int64) bool {
 //
 // and slack is what the node itself believes to be left: what is left in truth, and what
 // it has not heard of the others, never more than the burst.
-func (g *ledger) unheard(at, end int64, news News, depth int) []float64 {
+func (g *timeline) unheard(at, end int64, news News, depth int) []float64 {
 	burst, before := float64(g.rule.Burst), at-int64(news.Age)
 	begun := g.begun(at)
 	if before <= begun { // all that counts was spent since

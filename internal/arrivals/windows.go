@@ -33,7 +33,7 @@ func (r Rule) windows() *window.Limit {
 }
 
 // turns says whether a window may have ended between two times.
-func (g *ledger) turns(from, to int64) bool {
+func (g *timeline) turns(from, to int64) bool {
 	return g.windows != nil && g.windows.Frame(from-g.clocks) != g.windows.Frame(to+g.clocks)
 }
 
@@ -42,7 +42,7 @@ func (g *ledger) turns(from, to int64) bool {
 //   - a log, those of the last Per;
 //   - a fixed window, those since it began. What came about then is of the one before;
 //   - a sliding window, these and that part of the last one's that the last Per covers.
-func (g *ledger) count(at int64, n int) float64 {
+func (g *timeline) count(at int64, n int) float64 {
 	since := func(from int64) float64 { return float64(n - min(n, countTo(g.from, from))) }
 	if g.windows == nil {
 		return since(at - int64(g.rule.Per))
@@ -58,7 +58,7 @@ func (g *ledger) count(at int64, n int) float64 {
 
 // begun is when, at the earliest, the fixed window of a time began: what was spent before
 // counts no more. Of all else it is never.
-func (g *ledger) begun(at int64) int64 {
+func (g *timeline) begun(at int64) int64 {
 	if g.windows == nil || g.rule.Algorithm == stint.SlidingWindow {
 		return math.MinInt64
 	}

@@ -27,7 +27,7 @@ const (
 // A Spend is one take of a client, of N events; with N below 0 they were given back. Times are Unix nanoseconds of this machine.
 type Spend struct {
 	Node     int32 // Node.ID
-	Key      int32 // index in Book.Keys
+	Key      int32 // index in History.Keys
 	N        int64
 	Outcome  Outcome
 	From, To int64 // the decision fell in here, as the node says, or between asking and answer
@@ -36,8 +36,8 @@ type Spend struct {
 	Fault    error // why it is Unknown or Unsent
 }
 
-// A Book has what clients were told. Its methods may be called at any time.
-type Book struct {
+// A History has what clients were told. Its methods may be called at any time.
+type History struct {
 	Keys []Key
 
 	mu      sync.Mutex
@@ -45,29 +45,29 @@ type Book struct {
 	crashed map[int32]int64 // by Node.ID: when all that it had admitted was known to all for certain
 }
 
-// NewBook makes an empty one for those keys.
-func NewBook(keys ...Key) *Book { return &Book{Keys: keys, crashed: make(map[int32]int64)} }
+// NewHistory makes an empty one for those keys.
+func NewHistory(keys ...Key) *History { return &History{Keys: keys, crashed: make(map[int32]int64)} }
 
 // Enter notes a take.
-func (b *Book) Enter(s Spend) {
-	b.mu.Lock()
-	b.spends = append(b.spends, s)
-	b.mu.Unlock()
+func (h *History) Enter(s Spend) {
+	h.mu.Lock()
+	h.spends = append(h.spends, s)
+	h.mu.Unlock()
 }
 
 // Crashed notes that a node ended without a goodbye that all have heard. What it admitted
 // and told clients after the safe moment some of the others may know, or all, or none.
-func (b *Book) Crashed(n *Node, safe time.Time) {
-	b.mu.Lock()
-	b.crashed[n.ID] = safe.UnixNano()
-	b.mu.Unlock()
+func (h *History) Crashed(n *Node, safe time.Time) {
+	h.mu.Lock()
+	h.crashed[n.ID] = safe.UnixNano()
+	h.mu.Unlock()
 }
 
 // Spends are all takes so far, in the order in which they were answered.
-func (b *Book) Spends() []Spend {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.spends[:len(b.spends):len(b.spends)]
+func (h *History) Spends() []Spend {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.spends[:len(h.spends):len(h.spends)]
 }
 
 // A Want is what a key's count must be: Least ≤ count ≤ Most, and the same at every node if
@@ -111,32 +111,32 @@ func (w *Want) enter(s *Spend, crashed bool) {
 }
 
 // Want reckons up, by index in Keys.
-func (b *Book) Want() []Want {
-	spends := b.Spends()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	want := make([]Want, len(b.Keys))
+func (h *History) Want() []Want {
+	spends := h.Spends()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	want := make([]Want, len(h.Keys))
 	for i := range spends {
 		s := &spends[i]
-		safe, crashed := b.crashed[s.Node]
+		safe, crashed := h.crashed[s.Node]
 		want[s.Key].enter(s, crashed && s.Answered > safe)
 	}
 	return want
 }
 
 // Fault is that of the first take without an answer, or nil.
-func (b *Book) Fault() error {
-	for _, s := range b.Spends() {
+func (h *History) Fault() error {
+	for _, s := range h.Spends() {
 		if s.Fault != nil {
-			return fmt.Errorf("node %d, %v: %w", s.Node, b.Keys[s.Key], s.Fault)
+			return fmt.Errorf("node %d, %v: %w", s.Node, h.Keys[s.Key], s.Fault)
 		}
 	}
 	return nil
 }
 
 // Totals are takes by outcome.
-func (b *Book) Totals() (by [Admitted + 1]int) {
-	for _, s := range b.Spends() {
+func (h *History) Totals() (by [Admitted + 1]int) {
+	for _, s := range h.Spends() {
 		by[s.Outcome]++
 	}
 	return by

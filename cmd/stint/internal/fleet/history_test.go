@@ -33,7 +33,7 @@ func TestWant(t *testing.T) {
 		"others live on":  {[]Spend{take(node, 5, Admitted, at(11))}, 5, 5, 0},
 	}
 	for name, test := range tests {
-		b := NewBook(Key{"l", "k"})
+		b := NewHistory(Key{"l", "k"})
 		b.Crashed(&Node{ID: dead}, time.Unix(10, 0))
 		for _, s := range test.spends {
 			b.Enter(s)

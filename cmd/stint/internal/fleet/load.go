@@ -22,11 +22,11 @@ import (
 const answerLimit = 90 * time.Second
 
 // A Load has clients at nodes, each of which takes one event of a key by chance, waits for
-// the answer, enters it in the book, and goes on when the time has come. Some of them may
+// the answer, enters it in the history, and goes on when the time has come. Some of them may
 // give an event back instead, or hold two and settle for one.
 type Load struct {
-	Book    *Book
-	Keys    []int   // indices in the book's
+	History *History
+	Keys    []int   // indices in the history's
 	Rate    float64 // takes a second and node, answers permitting
 	Clients int     // at each node; 0: 1
 	Back    float64 // share of requests that give back; there must be something to be had
@@ -123,7 +123,7 @@ func (l *Load) Take(n *Node, key int, events int64) Outcome {
 	s := l.spend(n, key, events)
 	var into struct{}
 	l.ask(n, "/v1/take", map[string]any{"n": events}, &s, &into)
-	l.Book.Enter(s)
+	l.History.Enter(s)
 	return s.Outcome
 }
 
@@ -135,7 +135,7 @@ func (l *Load) GiveBack(n *Node, key int) Outcome {
 	if s.Outcome == Admitted {
 		s.N = -into.Returned
 	}
-	l.Book.Enter(s)
+	l.History.Enter(s)
 	return s.Outcome
 }
 
@@ -153,7 +153,7 @@ func (l *Load) HoldAndSettle(n *Node, key int) Outcome {
 	case Unknown:
 		s.N = 0 // it may be there, and then expires
 	}
-	l.Book.Enter(s)
+	l.History.Enter(s)
 	return s.Outcome
 }
 
@@ -169,7 +169,7 @@ func (l *Load) spend(n *Node, key int, events int64) Spend {
 
 // ask makes a request about a key.
 func (l *Load) ask(n *Node, path string, body map[string]any, s *Spend, into any) {
-	k := l.Book.Keys[s.Key]
+	k := l.History.Keys[s.Key]
 	body["limit"], body["key"] = k.Limit, k.Key
 	text, _ := json.Marshal(body) // always encodes
 	l.post(n, path, text, s, into)
