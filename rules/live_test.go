@@ -104,7 +104,7 @@ func TestReload(t *testing.T) {
 		if s := l.Stats(); s.Reloads != 5 || s.Failed != 0 || s.LastError != "" || s.Changed.IsZero() {
 			t.Errorf("%s: stats %+v, want 5 reloads", rate, s)
 		}
-		if got := log.String(); strings.Count(got, "rules reread") != 5 || !strings.Contains(got, "changed=false") {
+		if got := log.String(); strings.Count(got, "rules reloaded") != 5 || !strings.Contains(got, "changed=false") {
 			t.Errorf("%s: log\n%s", rate, got)
 		}
 	}
@@ -114,12 +114,12 @@ func TestReload(t *testing.T) {
 func TestReloadRefused(t *testing.T) {
 	const good = "limits: {a: 10/h, b: 10/h}\nroutes: {/: a}\n"
 	for _, tt := range []struct{ name, file, want string }{
-		{"no YAML", "limits: {a: 1/h", "rules.yaml:2:1: not YAML"},
+		{"no YAML", "limits: {a: 1/h", "rules.yaml:2:1: invalid YAML"},
 		{"a field", "limits: {a: 1/h}\nroute: {/: a}\n", "rules.yaml:2:1: route: unknown field: did you mean routes?"},
 		{"negative", "limits: {a: -1/h}\n", `rules.yaml:1:13: limits.a: events "-1" is negative`}, // case 22
 		{"empty", "", "rules.yaml:1:1: the file is empty"},
-		{"a limit too many", "limits: {a: 1/h, b: 2/h, c: 1/h, d: 1/h}\nroutes: {/: b}\n", `rules.yaml:1:37: limits.d: limit "d": too many limits, with those of names no longer in use`}, // case 29
-		{"a name of the program", "limits: {a: 1/h, own: 1/h}\nroutes: {/: a}\n", "rules.yaml:1:23: limits.own: the program has a limit of this name"},
+		{"a limit too many", "limits: {a: 1/h, b: 2/h, c: 1/h, d: 1/h}\nroutes: {/: b}\n", `rules.yaml:1:37: limits.d: limit "d": too many limits (unused names count too)`}, // case 29
+		{"a name of the program", "limits: {a: 1/h, own: 1/h}\nroutes: {/: a}\n", "rules.yaml:1:23: limits.own: this limit name is reserved"},
 	} {
 		n := alone(t, stint.Config{MaxLimits: 3})
 		l, log := live(t, n, good, "own")
@@ -136,7 +136,7 @@ func TestReloadRefused(t *testing.T) {
 		if s := l.Stats(); s.Failed != 1 || s.Reloads != 0 || s.LastError != err.Error() {
 			t.Errorf("%s: stats %+v", tt.name, s)
 		}
-		if got := log.String(); strings.Count(got, "level=ERROR") != 1 || !strings.Contains(got, "those in force stay") {
+		if got := log.String(); strings.Count(got, "level=ERROR") != 1 || !strings.Contains(got, "keeping previous rules") {
 			t.Errorf("%s: log\n%s", tt.name, got)
 		}
 		if d := take(t, l, 1); d.Remaining != 5 || d.Limit != "a" {
@@ -195,22 +195,22 @@ func TestBounds(t *testing.T) {
 		listed.WriteString("- u" + itoa(i) + "\n")
 	}
 	for _, tt := range []struct{ text, want string }{
-		{limits.String(), "rules.yaml:10002:15: limits.user-10000: more than 10000 limits: make the caller the key"},
+		{limits.String(), "rules.yaml:10002:15: limits.user-10000: more than 10000 limits: use one limit keyed by caller"},
 		{routes.String(), "rules.yaml:1:1: routes: 10001 routes: use at most 10000"},
-		{misnamed.String(), "rules.yaml: and 9900 faults more"},
-		{listed.String(), "rules.yaml:100003:3: block[100000]: more than 100000 in callers, allow and block"},
+		{misnamed.String(), "rules.yaml: and 9900 more errors"},
+		{listed.String(), "rules.yaml:100003:3: block[100000]: more than 100000 entries in callers, allow and block"},
 		{strings.Repeat("#", maxBytes+1), "rules.yaml:1:1: the file has 4194305 bytes: use at most 4194304"},
 		{"a: " + strings.Repeat("[", 1<<20), "exceeded max depth"},
 		{"limits: {a: 1/s}\ntiers: {t: [" + strings.Repeat("a, ", 17) + "]}", "17 limits: use at most 16"},
-		{"routes: {/: {key: [" + strings.Repeat("user, ", 17) + "]}}", "17 parts: write 1 to 16"},
-		{"limits: {a: {limit: 1/s, overrides: {" + strings.Repeat("k", 1025) + ": 1/s}}}", "a caller of 1025 bytes: use at most 1024"},
+		{"routes: {/: {key: [" + strings.Repeat("user, ", 17) + "]}}", "17 parts: use 1 to 16"},
+		{"limits: {a: {limit: 1/s, overrides: {" + strings.Repeat("k", 1025) + ": 1/s}}}", "caller is 1025 bytes long: use at most 1024"},
 	} {
 		_, err := Parse("rules.yaml", []byte(tt.text))
 		if err == nil || !strings.Contains(err.Error(), tt.want) || strings.Count(err.Error(), "more than") > 1 {
 			t.Errorf("%.40s…: got %.500v, want %s", tt.text, err, tt.want)
 		}
 	}
-	if err := tooMany(maxFaults + 7); !strings.HasSuffix(err.Error(), "\nrules.yaml: and 7 faults more") {
+	if err := tooMany(maxFaults + 7); !strings.HasSuffix(err.Error(), "\nrules.yaml: and 7 more errors") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -51,7 +51,7 @@ routes:
 		{ask("GET /free", "192.0.2.1:5"), 200, "", "limited caller=192.0.2.1 tier=free route=GET /free"},
 		{ask("GET /other", "192.0.2.1:5", "User: ann", "Tier: pro"), 200, `"pro";r=99;t=`, "limited caller=ann tier=pro route= pro/ann"},
 		{ask("GET /other", "10.0.0.1:5"), 200, "", "allowed caller=10.0.0.1"},
-		{ask("GET /other", "198.51.100.1:5"), 403, "", `"detail":"Requests of this caller are blocked."`},
+		{ask("GET /other", "198.51.100.1:5"), 403, "", `"detail":"Requests from this caller are blocked."`},
 	} {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, tt.r)

@@ -163,7 +163,7 @@ func (r *reader) boolean(n node, field string) bool {
 func (r *reader) integer(n node, field string, least, most int64) (int64, bool) {
 	v, err := strconv.ParseInt(n.Value, 10, 64)
 	if n.Kind != yaml.ScalarNode || n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) != 0 || err != nil || v < least || v > most {
-		r.fault(n, field, "found %s: expected an integer from %d to %d", form(n), least, most)
+		r.fault(n, field, "found %s: expected an unquoted integer from %d to %d", form(n), least, most)
 		return 0, false
 	}
 	return v, true

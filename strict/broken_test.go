@@ -36,7 +36,7 @@ func TestBrokenConnection(t *testing.T) {
 	if got := fell.Load(); got == 0 || got > callers*kills {
 		t.Errorf("%d takes did without a server that was there, want no more than were under way, %d", got, callers*kills)
 	}
-	if text := log.take(); strings.Contains(text, "is not asked any more") {
+	if text := log.take(); strings.Contains(text, "strict store unavailable") {
 		t.Errorf("it was given up:\n%s", text)
 	}
 }

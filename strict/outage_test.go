@@ -240,7 +240,7 @@ func (r *outageRig) takes() (fell int) {
 	return fell
 }
 
-// givenUp reports whether the store is not asked any more while it fails.
+// givenUp reports whether the store strict store unavailable while it fails.
 func (r *outageRig) givenUp() bool { return r.cause != stint.CauseKey }
 
 func (r *outageRig) run() {
@@ -290,11 +290,11 @@ func (r *outageRig) logged() {
 	changes := 0
 	if r.givenUp() {
 		changes = 1
-		await(r.T, "the return is logged", func() bool { return strings.Contains(r.log.text(), "answers again") })
+		await(r.T, "the return is logged", func() bool { return strings.Contains(r.log.text(), "circuit breaker closed") })
 	}
 	text := r.log.take()
 	for c := stint.CauseOther; c <= stint.CauseKey; c++ {
-		lines := strings.Count(text, "did not answer\" cause="+c.String())
+		lines := strings.Count(text, "call failed\" cause="+c.String())
 		ours := c == r.cause || slices.Contains(r.others, c)
 		if lines > 1 || lines == 1 && !ours || lines == 0 && c == r.cause && !strings.Contains(text, "cause="+c.String()) {
 			r.Errorf("%d lines for %s:\n%s", lines, c, text)
@@ -303,9 +303,9 @@ func (r *outageRig) logged() {
 			r.Errorf("%d failures for %s", failures, c)
 		}
 	}
-	for _, once := range []string{"is not asked any more", "answers again"} {
+	for _, once := range []string{"strict store unavailable", "circuit breaker closed"} {
 		if got := strings.Count(text, once); got != changes {
-			r.Errorf("it is logged %d times that the store %s:\n%s", got, once, text)
+			r.Errorf("%d log lines contain %q:\n%s", got, once, text)
 		}
 	}
 }
