@@ -101,8 +101,8 @@ func static(t *testing.T, dir string) {
 	}
 }
 
-// takesFlags sees that every flag that a file gives is one of the verb's, and that the file of
-// rules among them is valid.
+// takesFlags checks that the deployment files use only existing flags, and that their rules file
+// is valid.
 func takesFlags(t *testing.T, bin string) {
 	help := map[string][]string{}
 	flags := regexp.MustCompile(`^--[a-z-]+`)

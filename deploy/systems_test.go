@@ -70,7 +70,7 @@ func TestKubernetes(t *testing.T) {
 	}
 }
 
-// TestSystems asks the systems' own tools, where they are.
+// TestSystems validates the files with systemd-analyze and kubectl, if they are installed.
 func TestSystems(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs systemd-analyze and kubectl")

@@ -36,8 +36,8 @@ func lines(h http.Header) string {
 	return b.String()
 }
 
-// The golden headers of every dialect: of an answer that was allowed, one that was refused,
-// and one that no wait can help.
+// Golden headers in every format, for a request that is allowed, denied, or too large ever to be
+// allowed.
 func TestDialects(t *testing.T) {
 	api, day := limit(t, "api", "100/min"), limit(t, "day", "1000/day calendar=day")
 	allowed := &Verdict{OK: true, Rulings: []Ruling{

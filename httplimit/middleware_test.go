@@ -32,7 +32,7 @@ func TestAllowedThenRefused(t *testing.T) {
 	}
 }
 
-// case 10: the second limit refuses, and the first is not charged.
+// case 10: when the second limit denies, nothing is consumed from the first.
 func TestSeveralLimits(t *testing.T) {
 	node := alone(t)
 	wide, narrow := limit(t, "wide", "100/min"), limit(t, "narrow", "2/min")
@@ -52,7 +52,7 @@ func TestSeveralLimits(t *testing.T) {
 	}
 }
 
-// Without TakeAll the limits before the one that refuses stay charged, as the manual says.
+// Without TakeAll, the limits before the one that denies are not refunded.
 func TestSeveralLimitsOneByOne(t *testing.T) {
 	node := alone(t)
 	wide, narrow := limit(t, "wide", "100/min"), limit(t, "narrow", "2/min")
@@ -195,9 +195,8 @@ func TestFailed(t *testing.T) {
 	}
 }
 
-// Which limit refused is there for the handler and the log, a secret key as a hash.
-// Who hangs up before a taker far away has answered is not let through for it, whatever the
-// choice for failures: the request would be done, and count for nothing.
+// A client that disconnects before a remote taker responds is not let through under any failure
+// policy, because its request would be served without being counted.
 func TestGoneBeforeTheDecision(t *testing.T) {
 	far := takerFunc(func(ctx context.Context, _ string, _ stint.Limit, _ int64) (stint.Decision, error) {
 		<-ctx.Done()
@@ -267,8 +266,8 @@ func TestLeakyBucketDelays(t *testing.T) {
 	}
 }
 
-// Whose turn does not come before the request's own deadline is told so at once, with when it
-// would, and is not charged. Who hangs up while he waits is not either.
+// A request whose delay exceeds its deadline fails immediately with Retry-After and is refunded.
+// A client that disconnects while waiting is refunded too.
 func TestLeakyBucketTooLate(t *testing.T) {
 	for _, verdicts := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -296,7 +295,7 @@ func TestLeakyBucketTooLate(t *testing.T) {
 	}
 }
 
-// case 17: who waits as long as the header says is served.
+// case 17: a client that waits for Retry-After is allowed.
 func TestRetryAfterIsEnough(t *testing.T) {
 	for _, text := range []string{"1/3s", "7/s", "100/min", "5/10s algorithm=fixed-window", "5/10s algorithm=sliding-window", "5/10s algorithm=sliding-log"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -339,7 +338,7 @@ func TestChangedLimit(t *testing.T) {
 	}
 }
 
-// All faults of options are told at once.
+// All invalid options are reported at once.
 func TestOptionFaults(t *testing.T) {
 	_, err := New(nil, Options{
 		Rules:  []Rule{{}, {Limit: limit(t, "api", "3/min")}, {Limit: limit(t, "api", "4/min")}},

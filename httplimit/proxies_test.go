@@ -64,7 +64,7 @@ func behind(t *testing.T, i int, o AddressOptions) (url string, from func(ip str
 	}
 }
 
-// ask makes a request through a proxy. Forged, if not empty, is what the client says of itself.
+// ask sends a request through a proxy. If forged is not empty, the client claims that address.
 func ask(t *testing.T, c *http.Client, url, forged string) *http.Response {
 	t.Helper()
 	req, err := http.NewRequest("GET", url+"/items", nil)
@@ -98,8 +98,8 @@ func limitIn(t *testing.T, resp *http.Response) (remaining, wait int64) {
 	return service[0]["r"], service[0]["t"]
 }
 
-// Behind a real proxy that is trusted: 100 pass and the next is refused, with headers that the
-// client can read; what it forges changes nothing, and another client is another (case 15).
+// Behind a real, trusted proxy, 100 requests pass and the next is denied. Forged headers have no
+// effect, and another client has its own budget (case 15).
 func TestBehindTrustedProxies(t *testing.T) {
 	for i, proxy := range proxies {
 		t.Run(proxy.name, func(t *testing.T) {
@@ -127,7 +127,7 @@ func TestBehindTrustedProxies(t *testing.T) {
 	}
 }
 
-// Behind a proxy that nobody said to trust, all are one client: the proxy.
+// Behind an untrusted proxy, all clients share the proxy's budget.
 func TestBehindUntrustedProxies(t *testing.T) {
 	for i, proxy := range proxies {
 		t.Run(proxy.name, func(t *testing.T) {

@@ -111,7 +111,7 @@ func TestTransportWaits(t *testing.T) {
 	}
 }
 
-// What is drawn spreads those who were refused together over the whole of the wait.
+// Jitter spreads clients that were denied together over the whole backoff interval.
 func TestTransportJitter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var early, late, doubled int
@@ -284,8 +284,7 @@ func swarm(c *http.Client, url string, n int) (failed int64) {
 	return bad.Load()
 }
 
-// 500 requests against 100 a second: none of the refusals reaches the caller, and it takes the
-// 4 s that it must and not much more.
+// 500 requests at a limit of 100 per second take about 4 s, and no denial reaches the caller.
 func TestTransportAgainstTheMiddleware(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, _ := stand(t, alone(t), Options{Rules: []Rule{{Limit: limit(t, "api", "100/s")}}})

@@ -76,7 +76,7 @@ func TestNamesAreThose(t *testing.T) {
 	}
 }
 
-// The dashboard is one: panels that ask something, none over another, none twice.
+// Every dashboard panel has a query and a unique ID, and no panels overlap.
 func TestDashboard(t *testing.T) {
 	var board struct {
 		Title, UID    string

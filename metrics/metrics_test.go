@@ -143,7 +143,7 @@ func TestLimitsPastTheBound(t *testing.T) {
 	}
 }
 
-// However many keys are refused, that changes numbers and nothing else.
+// The number of series does not depend on the number of denied keys.
 func TestNothingIsLabelledByKey(t *testing.T) {
 	n := alone(t)
 	c := metrics.New(n, full())

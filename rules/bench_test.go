@@ -27,10 +27,9 @@ func tenThousand(rate int) string {
 	return b.String()
 }
 
-// BenchmarkReload10k changes all of 10,000 rules that are in use, at a node that stands alone and
-// at one that tells its peers: how long that takes, and how long the slowest take was meanwhile.
-// Beside that stands the slowest one while as much time went into nothing, for on a busy machine
-// that is long as well.
+// BenchmarkReload10k changes 10,000 limits that are in use, on a standalone and a clustered
+// node. It reports the reload time and the slowest concurrent take. As a baseline for a busy
+// machine, it also reports the slowest take without a reload.
 func BenchmarkReload10k(b *testing.B) {
 	b.Run("alone", func(b *testing.B) { reload10k(b, stint.Config{MaxLimits: 2 * MaxLimits}) })
 	b.Run("cluster", func(b *testing.B) { reload10k(b, stint.Config{MaxLimits: 2 * MaxLimits, Bind: "127.0.0.1:0"}) })

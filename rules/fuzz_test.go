@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// Whatever a file has, it is taken or its faults are told, each with a place within it; and
-// what is taken decides on requests.
+// Any input either parses into usable rules or yields errors with positions inside the file.
 func FuzzParse(f *testing.F) {
 	files, err := filepath.Glob("testdata/bad/*.yaml")
 	if err != nil {

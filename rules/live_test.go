@@ -31,7 +31,7 @@ func write(t testing.TB, path, text string) {
 	}
 }
 
-// live is a file in force at a node, and what is logged of it.
+// live is a rules file applied to a node, with its log.
 func live(t testing.TB, n *stint.Node, text string, reserved ...string) (l *Live, log *bytes.Buffer) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "rules.yaml")

@@ -109,7 +109,7 @@ func TestMiddlewareOptions(t *testing.T) {
 	}
 }
 
-// A dry run refuses nothing, blocks included.
+// A dry run denies nothing, not even blocked callers.
 func TestMiddlewareDryRun(t *testing.T) {
 	set := parse(t, "limits: {a: 1/h}\nroutes: {/: a}\nblock: ann")
 	with, err := Middleware(alone(t, stint.Config{}), set, func(*http.Request) Caller { return Caller{Key: "ann"} }, httplimit.Options{DryRun: true})

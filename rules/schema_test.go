@@ -28,7 +28,7 @@ func compiled(t *testing.T) *jsonschema.Schema {
 	return s
 }
 
-// The schema takes what Parse takes, and refuses those bad files whose fault is one of form.
+// The schema accepts what Parse accepts, and rejects files with structural errors.
 func TestSchema(t *testing.T) {
 	s := compiled(t)
 	validate := func(text []byte) error {

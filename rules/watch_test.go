@@ -155,7 +155,7 @@ func TestWatchLink(t *testing.T) {
 	}
 }
 
-// A folder that is taken away and made anew, as by a checkout or an installer, is found again.
+// Watch recovers when the directory is removed and recreated, as by a checkout or installer.
 func TestWatchFolderReplaced(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "conf")
 	path := filepath.Join(dir, "rules.yaml")

@@ -11,8 +11,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
-// A broken connection fails all calls that are under way, and no other: the server is there,
-// and is not given up. So it is with proxies that start again, and after CLIENT KILL.
+// A broken connection, as after a proxy restart or CLIENT KILL, fails only the calls in flight
+// and does not open the circuit breaker.
 func TestBrokenConnection(t *testing.T) {
 	t.Parallel()
 	r, log := redistest.Start(t), &syncLog{}

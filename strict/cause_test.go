@@ -68,8 +68,8 @@ func TestCauseRefused(t *testing.T) {
 	comesBack(t, late)
 }
 
-// TestCauseTimeout: a server that hangs keeps no caller past his deadline, however many
-// there are, and is there again when it goes on (case 16).
+// TestCauseTimeout: a hung server blocks no caller past its deadline, and is used again when it
+// resumes (case 16).
 func TestCauseTimeout(t *testing.T) {
 	r := redistest.Start(t)
 	s := open(t, r, nil)
@@ -151,8 +151,8 @@ func TestCauseDown(t *testing.T) {
 	wantCause(t, failing(t, s, time.Second), stint.CauseDown, false)
 }
 
-// TestCauseForbidden: who is not known, has the wrong password, or may not do what a
-// script does; and then no key without a TTL is left.
+// TestCauseForbidden covers an unknown user, a wrong password and missing permissions. None
+// leaves a key without a TTL.
 func TestCauseForbidden(t *testing.T) {
 	r := redistest.Start(t, "--requirepass", "right")
 	_, _ = redistest.Do(r.Addr(), "AUTH", "right")
@@ -214,7 +214,7 @@ func lasting(t *testing.T, s *Store) {
 	}
 }
 
-// TestCauseScript: somebody else's script keeps the server busy.
+// TestCauseScript: another client's script keeps the server busy.
 func TestCauseScript(t *testing.T) {
 	r := redistest.Start(t, "--lua-time-limit", "10")
 	s := open(t, r, nil)
@@ -239,7 +239,7 @@ func TestCauseScript(t *testing.T) {
 	t.Fatal("the server was never busy")
 }
 
-// TestCauseKey: somebody else's data stands where a key is counted.
+// TestCauseKey: the Redis key holds another application's data.
 func TestCauseKey(t *testing.T) {
 	r := redistest.Start(t)
 	s := open(t, r, nil)

@@ -64,8 +64,8 @@ func TestParis(t *testing.T) {
 	remaining(t, s, l, "ann", 10)
 }
 
-// TestClockBack: another server, whose clock is behind, takes over: nothing is minted, and
-// nobody waits for the old time to come round again (case 13).
+// TestClockBack: failover to a server whose clock is behind neither creates events nor makes
+// callers wait for the clock to catch up (case 13).
 func TestClockBack(t *testing.T) {
 	r := redistest.Start(t)
 	s, c := underClock(t, r, nil)

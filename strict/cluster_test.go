@@ -94,8 +94,7 @@ func newLoadRig(t *testing.T, url string) *loadRig {
 	return r
 }
 
-// take takes once of a key, and counts it if it was had. That it is decided is all that a
-// client asks for.
+// take takes one event for a key and counts it if allowed. A denial is not a failure.
 func (r *loadRig) take(node int, l stint.Limit, had *atomic.Int64) {
 	d, err := r.nodes[node].Take(bg, key, l, 1)
 	if err != nil {
@@ -135,7 +134,7 @@ func (r *loadRig) strictAgain(after string) {
 	r.Logf("strict %v after %s; fell back for %d so far", time.Since(start).Round(time.Millisecond), after, r.fell("wide"))
 }
 
-// fell is how many events under a limit were admitted in place of the store.
+// fell returns the number of events that a limit's fallback allowed.
 func (r *loadRig) fell(limit string) (sum int64) {
 	for _, n := range r.nodes {
 		for _, l := range n.Stats().Limits {
@@ -147,7 +146,7 @@ func (r *loadRig) fell(limit string) (sum int64) {
 	return sum
 }
 
-// end ends the load and holds what was admitted against the limits.
+// end stops the load and compares the allowed events with the limits.
 func (r *loadRig) end() {
 	r.Helper()
 	close(r.stop)
@@ -174,9 +173,8 @@ func (r *loadRig) end() {
 	r.Logf("%d admitted of %d, %d by fall-back; %d failures", got, narrow, r.fell("narrow"), unknown)
 }
 
-// A slot migrates, a replica takes over, and a primary is killed, all under load: nobody
-// gets an error, and no more is admitted than the limit and what was had in place of the
-// store.
+// Under load, a slot migrates, a replica is promoted and a primary is killed. No caller gets an
+// error, and only fallback decisions exceed the limit.
 func TestClusterUnderLoad(t *testing.T) {
 	t.Parallel()
 	c := redistest.StartCluster(t, true)

@@ -9,8 +9,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
-// TestCrowdAtAHungServer: callers that are more than rueidis has places for are let go when
-// their time is over, and not when the connection is given up (case 16).
+// TestCrowdAtAHungServer: callers that overflow the rueidis queue return at their deadline,
+// without waiting for the connection to be dropped (case 16).
 func TestCrowdAtAHungServer(t *testing.T) {
 	r := redistest.Start(t)
 	s := open(t, r, nil)

@@ -22,7 +22,7 @@ func all(t *testing.T, s *Store, asks ...stint.StoreAsk) ([]stint.StoreAnswer, b
 	return into, ok
 }
 
-// TestAllOrNone: several limits and keys; the last refuses, and nothing is charged (case 10).
+// TestAllOrNone: when the last of several limits and keys denies, nothing is consumed (case 10).
 func TestAllOrNone(t *testing.T) {
 	r := redistest.Start(t)
 	s, _ := underClock(t, r, nil)
@@ -98,8 +98,8 @@ func TestDuplicatesAddUp(t *testing.T) {
 	}
 }
 
-// TestOwed: what a node owes is charged whether or not it fits, once, never past a second
-// burst of a bucket, and into its own window or nowhere.
+// TestOwed: a pending write is applied once, even over the limit. It causes at most one burst of
+// debt in a bucket, and counts only in its own window.
 func TestOwed(t *testing.T) {
 	r := redistest.Start(t)
 	s, c := underClock(t, r, nil)
@@ -134,7 +134,7 @@ func TestOwed(t *testing.T) {
 	c.set(1_700_000_101_000_000)
 	remaining(t, s, log, "ann", 10)
 
-	// A take that is refused pushes what is owed all the same.
+	// A denied take still applies its pending write.
 	took := decide(t, s, stint.StoreAsk{Limit: log, Key: "ann", N: 5, Owed: 6, Incarnation: 1, Sequence: 2})
 	if took.OK || took.Remaining != 4 {
 		t.Errorf("got %+v", took)
@@ -142,8 +142,8 @@ func TestOwed(t *testing.T) {
 	noneWithoutTTL(t, r)
 }
 
-// TestSeen: a store without the key starts it where the node saw it, and what is owed is
-// part of that.
+// TestSeen: a store that lacks the key starts from the node's count, which includes the pending
+// write.
 func TestSeen(t *testing.T) {
 	r := redistest.Start(t)
 	s, _ := underClock(t, r, nil)

@@ -25,8 +25,8 @@ func (f *faulty) EvalSha(ctx context.Context, sha string, keys, args []string) (
 	return f.Client.EvalSha(ctx, sha, keys, args)
 }
 
-// TestGiveBack: asks of several keys of which a later one fails: what the earlier ones
-// took comes back, exactly, also after the caller's time is over.
+// TestGiveBack: when a later key fails, earlier keys are refunded exactly, even after the
+// caller's deadline.
 func TestGiveBack(t *testing.T) {
 	r := redistest.Start(t)
 	s, _ := underClock(t, r, nil)
@@ -54,7 +54,7 @@ func TestGiveBack(t *testing.T) {
 	noneWithoutTTL(t, r)
 }
 
-// TestHoldWithoutAPointer: a hold that nobody could settle is none.
+// TestHoldWithoutAPointer: a hold is undone if its index entry cannot be written.
 func TestHoldWithoutAPointer(t *testing.T) {
 	r := redistest.Start(t)
 	s, _ := underClock(t, r, nil)

@@ -76,8 +76,7 @@ func TestNamesApart(t *testing.T) {
 	}
 }
 
-// TestLostTTL: a key whose TTL was lost gets one with the next take, refused or not
-// (case 25).
+// TestLostTTL: the next take restores a lost TTL, even if it is denied (case 25).
 func TestLostTTL(t *testing.T) {
 	r := redistest.Start(t)
 	s := open(t, r, nil)

@@ -45,7 +45,8 @@ func (m *model) isBucket() bool {
 	return m.limit.Algorithm == stint.TokenBucket || m.limit.Algorithm == stint.LeakyBucket
 }
 
-// take is what a take of n at now, in ns, is told; do says that it is made if it fits.
+// take returns the response to a take of n at now (ns). If do is true, an allowed take is
+// applied.
 func (m *model) take(now, n int64, do bool) (a stint.StoreAnswer) {
 	var retry int64
 	switch {
@@ -129,10 +130,8 @@ var modelled = []stint.Limit{
 	{Events: 400, Per: 1280 * time.Millisecond},
 }
 
-// TestModel: takes, peeks, returns, resets and news, at random times, of all algorithms,
-// are answered as the packages answer that nodes count by, to the event and to the
-// microsecond; by the quick part of each script, and by the other, which one that does
-// everything for several limits has too.
+// TestModel compares random operations on every algorithm with packages bucket and window, to
+// the event and the microsecond. It covers each script's fast path and general path.
 func TestModel(t *testing.T) {
 	r := redistest.Start(t)
 	s, c := underClock(t, r, nil)

@@ -9,9 +9,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
-// A slot moves, to and fro, while nodes push what they owe and hold: what is kept beside a key
-// moves apart from it, and neither is lost or in the way. (It was: whoever came between made
-// what was on its way anew, and the slot could not be moved.)
+// A slot migrates back and forth during pending writes and holds. A key and its "aside" hash
+// move separately; neither may be lost, or recreated in a way that blocks the migration.
 func TestMoveWithWhatIsBeside(t *testing.T) {
 	t.Parallel()
 	c := redistest.StartCluster(t, false)

@@ -24,9 +24,9 @@ type outage struct {
 	lossy  bool   // a take that failed may have been made all the same
 }
 
-// Each cause, by a server that really has it: nobody gets an error, each limit decides as
-// its choice is, each cause is counted and logged once, and once the server is well it is
-// asked again, by itself, and knows of what was admitted meanwhile. case 16
+// Each failure cause is produced on a real server. No caller gets an error, each limit follows
+// its on_failure policy, and each cause is counted and logged once. After recovery the node
+// resumes using the store and writes the usage from the outage (case 16).
 func TestOutages(t *testing.T) {
 	all := map[string]func(t *testing.T) *outage{
 		"killed": killed, "hangs": hangs, "loading": loading, "replica": replica, "full": full, "down": down, "moved": moved,
@@ -135,7 +135,7 @@ func forbidden(t *testing.T) *outage {
 	}
 }
 
-// busy is a server that somebody keeps busy by a script without an end.
+// busy blocks the server with an endless script.
 func busy(t *testing.T) *outage {
 	s := redistest.Start(t, "--busy-reply-threshold", "20")
 	ended := make(chan struct{})
@@ -158,7 +158,7 @@ func busy(t *testing.T) *outage {
 	}
 }
 
-// broken is keys that somebody else has written to: the only outage of which the store is not given up.
+// broken overwrites keys with foreign data: the only failure that leaves the circuit closed.
 func broken(t *testing.T) *outage {
 	s := redistest.Start(t)
 	each := func(do string) {
@@ -310,7 +310,7 @@ func (r *outageRig) logged() {
 	}
 }
 
-// counted checks that the store knows of all that was admitted, once it has been told.
+// counted checks that the store has all allowed events once pending writes are flushed.
 func (r *outageRig) counted() {
 	r.Helper()
 	await(r.T, "nothing is owed", func() bool { return r.node.Stats().Strict.Owed == 0 })

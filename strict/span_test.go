@@ -17,8 +17,8 @@ func (r rate) one() *big.Rat {
 	return new(big.Rat).SetFrac(new(big.Int).SetUint64(r.num), new(big.Int).SetUint64(r.base))
 }
 
-// TestSpans: n·T is exact; a change of the rate keeps the events, rounded up by less than
-// one part, so that it mints nothing; and buckets are told the same.
+// TestSpans: n·T is exact and agrees with package bucket. A rate change preserves usage,
+// rounding up by less than one unit.
 func TestSpans(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 33))
 	some := func() rate { return newRate(1+rnd.Int64N(1<<rnd.IntN(62)), 1+rnd.Int64N(1<<(20+rnd.IntN(30)))) }

@@ -30,7 +30,7 @@ func openStore(t testing.TB, url, prefix string) *strict.Store {
 // memory: case 24, case 26 and the others. No key is left that never expires.
 func TestTakers(t *testing.T) {
 	server := redistest.Start(t)
-	// a microsecond is what Redis's clock can tell
+	// Redis's clock has microsecond resolution
 	inRedis := func(prefix string, open func(t *testing.T, s *strict.Store, r *takertest.Rig)) takertest.Factory {
 		return func(t *testing.T, body func(*takertest.Rig)) {
 			t.Parallel()
@@ -102,7 +102,7 @@ func openThree(t testing.TB, s stint.Store) (nodes []*stint.Node) {
 	return nodes
 }
 
-// inStep waits until each node has heard all that the others had to say.
+// inStep waits until every node has received all updates from the others.
 func inStep(t testing.TB, nodes []*stint.Node) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)

@@ -55,7 +55,7 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// certify writes a certificate of 127.0.0.1 and its key, and returns who vouches for it.
+// certify writes a certificate and key for 127.0.0.1, and returns the roots that trust it.
 func certify(t *testing.T, dir string) *x509.CertPool {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

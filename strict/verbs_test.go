@@ -90,7 +90,7 @@ func TestSettleMore(t *testing.T) {
 	}
 }
 
-// TestHoldOfAChangedLimit: a hold made under another rate gives back as many events.
+// TestHoldOfAChangedLimit: a hold refunds the same number of events after a rate change.
 func TestHoldOfAChangedLimit(t *testing.T) {
 	r := redistest.Start(t)
 	s, c := underClock(t, r, nil)
@@ -174,7 +174,7 @@ func TestReserve(t *testing.T) {
 	remaining(t, s, l, "ann", 5)
 }
 
-// TestBan: refused by every client until it is over; what was used is another matter.
+// TestBan: every client denies a banned key until the ban ends. Usage is unaffected.
 func TestBan(t *testing.T) {
 	r := redistest.Start(t)
 	s, c := underClock(t, r, nil)
