@@ -7,22 +7,23 @@ import (
 )
 
 const (
-	maxCourtesy  = 5 * time.Second // that Close spends on the goodbye at most
-	leaveTimeout = time.Second     // for memberlist to spread it
+	maxLeaveTime = 5 * time.Second // bounds the whole graceful leave
+	leaveTimeout = time.Second     // bounds memberlist's leave broadcast
 )
 
-// Close sends what is queued, tells the others that this node leaves, stops
-// everything and waits until nothing runs. The context, and five seconds,
-// bound the goodbye alone; stopping takes under a second more. Its error says
-// that the context ended before the goodbye was out: the others will find out
-// by themselves. Calls after the first wait for it and return the same.
+// Close sends queued frames, announces that this node is leaving, and waits for all
+// goroutines to stop. The graceful leave ends with ctx or after five seconds; with the
+// default ProbeInterval, stopping takes up to one more second.
+//
+// If ctx ends first, Close still shuts down but returns an error, and peers detect the
+// departure as a failure. Later calls wait for the first and return its result.
 func (c *Cluster) Close(ctx context.Context) error {
 	c.mu.Lock()
 	first := !c.closing
 	c.closing = true
 	c.mu.Unlock()
 	if first {
-		if err := c.farewell(ctx); err != nil {
+		if err := c.leave(ctx); err != nil {
 			c.ended = fmt.Errorf("cluster: graceful leave did not finish: %w", err)
 		}
 		c.stop()
@@ -32,12 +33,12 @@ func (c *Cluster) Close(ctx context.Context) error {
 	return c.ended
 }
 
-// farewell tells every peer over its link, and the rest by gossip.
-func (c *Cluster) farewell(ctx context.Context) error {
+// leave announces the departure on every link, and then by gossip.
+func (c *Cluster) leave(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	courtesy, cancel := context.WithTimeout(ctx, maxCourtesy)
+	leaveCtx, cancel := context.WithTimeout(ctx, maxLeaveTime)
 	defer cancel()
 	for _, l := range c.links() {
 		l.leave()
@@ -45,7 +46,7 @@ func (c *Cluster) farewell(ctx context.Context) error {
 	for _, l := range c.links() {
 		select {
 		case <-l.done:
-		case <-courtesy.Done():
+		case <-leaveCtx.Done():
 		}
 	}
 	left := leaveTimeout
@@ -72,8 +73,8 @@ func (c *Cluster) links() []*link {
 	return all
 }
 
-// stop ends every goroutine and waits for it. memberlist does not wait for its
-// own, of which a probe can last longest: as long as the probe may take.
+// stop ends every goroutine and waits for it. memberlist does not wait for its own
+// goroutines, so stop sleeps for the duration of the longest one, a probe.
 func (c *Cluster) stop() {
 	c.cancel()
 	for _, l := range c.links() {

@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Cluster is this node's membership and its links. Open makes one, Close ends
-// it. All methods are safe for concurrent use, also after Close, when nobody
-// is there any more to send to.
+// Cluster is a node's view of the membership and its links to other members. Create
+// one with [Open]. All methods are safe for concurrent use, even after
+// [Cluster.Close].
 type Cluster struct {
 	cfg      Config // with defaults
 	self     Member
@@ -22,24 +22,24 @@ type Cluster struct {
 	delegate *delegate
 	mail     *mailbox // to the control goroutine
 	seeker   *seeker
-	faults   *faults
-	ring     *atomic.Pointer[ring] // of cluster keys; to nil: there are none
-	keyring  *memberlist.Keyring   // the same for memberlist; nil: there are none
+	peerLog  *peerLog
+	ring     *atomic.Pointer[ring] // holds nil if there are no cluster keys
+	keyring  *memberlist.Keyring   // the same keys for memberlist, or nil
 
-	ctx    context.Context // ends when everything has to stop
+	ctx    context.Context // canceled at shutdown
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // control, search and links; the wire has its own
 	closed chan struct{}  // closed when nothing runs any more
-	ended  error          // of Close; set before closed is
+	ended  error          // result of Close; set before closed is closed
 
-	mu      sync.RWMutex // also: who stores to ring and changes keyring
+	mu      sync.RWMutex // also serializes writes to ring and keyring
 	roster  *roster      // changed by the control goroutine alone
 	peers   map[uint64]*peer
 	closing bool // no new links either way
 }
 
-// Open starts listening, announces this node to the seeds and returns without
-// waiting for them. Its error is about the configuration or the port.
+// Open starts listening and joins the seeds in the background. It returns an error if
+// cfg is invalid or the port cannot be bound.
 func Open(cfg Config) (*Cluster, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -64,7 +64,7 @@ func Open(cfg Config) (*Cluster, error) {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
 	c := assemble(cfg, newWire(cfg.Transport, ln, pc, addr), time.Now())
-	c.seal(keys)
+	c.setUpEncryption(keys)
 	c.list, err = memberlist.Create(memberlistConfig(&c.cfg, c.wire, c.delegate, c.keyring))
 	if err != nil {
 		c.wire.shut()
@@ -81,16 +81,16 @@ func assemble(cfg Config, w *wire, now time.Time) *Cluster {
 	me := meta{incarnation: cfg.Incarnation, start: startOf(now), name: cfg.Name}
 	c := &Cluster{
 		cfg: cfg, self: self, wire: w,
-		mail:   newMailbox(),
-		seeker: newSeeker(cfg.Join, now),
-		faults: newFaults(cfg.Logger),
-		ring:   new(atomic.Pointer[ring]),
-		closed: make(chan struct{}),
-		roster: newRoster(self, me.start),
-		peers:  make(map[uint64]*peer),
+		mail:    newMailbox(),
+		seeker:  newSeeker(cfg.Join, now),
+		peerLog: newPeerLog(cfg.Logger),
+		ring:    new(atomic.Pointer[ring]),
+		closed:  make(chan struct{}),
+		roster:  newRoster(self, me.start),
+		peers:   make(map[uint64]*peer),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	w.onLink, w.faults = c.receive, c.faults
+	w.onLink, w.peerLog = c.receive, c.peerLog
 	c.delegate = &delegate{id: me.id(), meta: me.encode(), post: c.post, known: make(map[string]struct{})}
 	c.delegate.seen = func(s sighting) {
 		c.update(func(now time.Time) []Event { return c.roster.seen(s, now) })
@@ -101,18 +101,18 @@ func assemble(cfg Config, w *wire, now time.Time) *Cluster {
 	return c
 }
 
-// seal sets how streams and packets are sealed, and says so if they are not.
-func (c *Cluster) seal(keys *ring) {
+// setUpEncryption configures encryption, and warns if any traffic stays plaintext.
+func (c *Cluster) setUpEncryption(keys *ring) {
 	remedy := []any{"remedy", "generate a 32-byte cluster key with stint keygen and give it to every node"}
 	if keys != nil {
 		c.ring.Store(keys)
 		c.keyring = new(memberlist.Keyring)
 		install(c.keyring, keys.membership)
-		c.wire.members = &sealer{proto: membershipProto, ring: c.ring}
-		c.wire.links = &sealer{proto: linkProto, ring: c.ring}
+		c.wire.members = &encrypter{proto: membershipProto, ring: c.ring}
+		c.wire.links = &encrypter{proto: linkProto, ring: c.ring}
 	}
 	if c.cfg.TLS != nil {
-		c.wire.links = &sealer{proto: linkProto, own: c.cfg.TLS.Clone()}
+		c.wire.links = &encrypter{proto: linkProto, own: c.cfg.TLS.Clone()}
 	}
 	switch {
 	case c.wire.links == nil:
@@ -122,24 +122,26 @@ func (c *Cluster) seal(keys *ring) {
 	}
 }
 
-// Addr returns the host:port that the others are told, with the port in use.
+// Addr returns the host:port advertised to peers. If [Config.Bind] had port 0, it
+// contains the port that was picked.
 func (c *Cluster) Addr() string { return c.self.Addr }
 
-// Incarnation returns the number of this process.
+// Incarnation returns the number that identifies this run of the node.
 func (c *Cluster) Incarnation() uint64 { return c.self.Incarnation }
 
-// Members returns copies of all members, this node among them, by name: those
-// alive, those lost that are still looked for, and those that left a moment ago.
+// Members returns all members, including this node, sorted by name. It includes dead
+// members that are still being retried and members that left recently.
 func (c *Cluster) Members() []Member {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return c.roster.members()
 }
 
-// post has the control goroutine call f.
+// post schedules f on the control goroutine.
 func (c *Cluster) post(f func()) { c.mail.post(f) }
 
-// update changes the roster and acts on what follows. Control goroutine only.
+// update changes the roster and handles the resulting events. It must run on the
+// control goroutine.
 func (c *Cluster) update(change func(now time.Time) []Event) {
 	now := time.Now()
 	c.mu.Lock()
@@ -149,11 +151,11 @@ func (c *Cluster) update(change func(now time.Time) []Event) {
 	}
 	c.mu.Unlock()
 	for _, e := range events {
-		c.act(e)
+		c.handleEvent(e)
 	}
 }
 
-func (c *Cluster) act(e Event) {
+func (c *Cluster) handleEvent(e Event) {
 	m := e.Member
 	args := []any{"name", m.Name, "addr", m.Addr, "incarnation", fmt.Sprintf("%016x", m.Incarnation)}
 	c.dropLink(m)

@@ -236,17 +236,17 @@ func TestSameNameTwice(t *testing.T) {
 		if a.state(2) != "alive" || a.state(9) != "alive" || !a.linked(2, 3, 9) || !twin.linked(1, 2, 3) {
 			r.Errorf("got %v", a.Members())
 		}
-		if n := a.log.count("level=ERROR", "one name"); n != 2 {
+		if n := a.log.count("level=ERROR", "duplicate node name"); n != 2 {
 			r.Errorf("got %d lines in the log, want one for each:\n%s", n, a.log)
 		}
-		if n := twin.log.count("level=ERROR", "one name"); n != 1 {
+		if n := twin.log.count("level=ERROR", "duplicate node name"); n != 1 {
 			r.Errorf("got %d lines in the twin's log:\n%s", n, twin.log)
 		}
 	})
 }
 
 func TestAnotherLabelIsRefused(t *testing.T) {
-	for name, keys := range map[string][][]byte{"in clear": nil, "sealed": {key(1)}} {
+	for name, keys := range map[string][][]byte{"plaintext": nil, "sealed": {key(1)}} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(r *rig) {
 				r.keys = keys
@@ -260,10 +260,10 @@ func TestAnotherLabelIsRefused(t *testing.T) {
 				if len(n.Members()) != 1 || len(a.Members()) != 3 {
 					r.Errorf("got %v and %v", n.Members(), a.Members())
 				}
-				if got := n.log.warnings("peer=10.0.0.1:7946", "its label"); got != 1 || n.log.warnings() != 1 {
+				if got := n.log.warnings("peer=10.0.0.1:7946", "check that the label"); got != 1 || n.log.warnings() != 1 {
 					r.Errorf("got %d warnings:\n%s", got, n.log)
 				}
-				if got := a.log.warnings("peer=10.0.0.4", "another label"); got != 1 || a.log.warnings() != 1 {
+				if got := a.log.warnings("peer=10.0.0.4", "different cluster label"); got != 1 || a.log.warnings() != 1 {
 					r.Errorf("got %d warnings:\n%s", got, a.log)
 				}
 			})

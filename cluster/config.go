@@ -13,57 +13,57 @@ import (
 )
 
 const (
-	// MaxFrame is the largest frame in bytes that Send takes and a peer may send.
+	// MaxFrame is the maximum size in bytes of a frame, sent or received.
 	MaxFrame = 1 << 20
 
 	maxLabel = 255
 )
 
-// Config says who this node is and where it meets the others. Name is
-// required; the zero value of every other field is a default.
+// Config configures a [Cluster]. Name is required; all other fields have defaults.
 type Config struct {
-	// Name is how people call this node, unique in the cluster, at most 128
-	// bytes. Two live nodes of one name both stay members, and an error is logged.
+	// Name identifies the node in logs and member lists. It should be unique, and is
+	// at most 128 bytes. If two live nodes share a name, both remain members and an
+	// error is logged once.
 	Name string
 
-	// Incarnation tells this process from every other, also from earlier ones
-	// of the same name. Zero: a random one.
+	// Incarnation distinguishes this process from all others, including earlier runs
+	// with the same name. Default: random.
 	Incarnation uint64
 
-	// Label keeps clusters apart: nodes with another label are refused. At most
-	// 255 bytes. It is sent in clear and protects against mistakes only.
+	// Label names the cluster, in at most 255 bytes. Nodes with a different label are
+	// rejected. It is sent in plaintext and only guards against misconfiguration.
 	Label string
 
-	// Keys are the cluster keys, of 32 random bytes each, the same on all nodes:
-	// who has none of them can neither read, forge nor replay frames, nor be a
-	// member. The first seals, all open; see Cluster.SetKeys for how to change
-	// them. None: all is in clear, which is warned of.
+	// Keys are the cluster keys: 32 random bytes each, the same on all nodes. The
+	// first is used to send; any of them is accepted. A host without a key cannot
+	// join, or read, forge or replay frames. See [Cluster.SetKeys] for rotation.
+	// Default: traffic is plaintext, and a warning is logged.
 	Keys [][]byte
 
-	// TLS seals the links instead of Keys; membership stays as Keys say. The same
-	// configuration serves the side that dials and the other: it needs a
-	// certificate, RootCAs, ClientCAs and a ClientAuth that verifies. Without
-	// ServerName, certificates must be for the IP addresses of their nodes. The
-	// version is 1.3, and no session is resumed.
+	// TLS secures links with your own certificates. Membership traffic still uses
+	// Keys. The node is both client and server, so set a certificate, RootCAs,
+	// ClientCAs and a ClientAuth that verifies clients. Unless ServerName is set, each
+	// certificate must be valid for its node's IP address. Links use TLS 1.3 without
+	// session resumption.
 	TLS *tls.Config
 
-	// Bind is the host:port, for TCP and UDP alike, to listen on. Port 0 picks a
-	// free one, see Cluster.Addr. Default ":7946".
+	// Bind is the host:port to listen on, for both TCP and UDP. Port 0 picks a free
+	// port; see [Cluster.Addr]. Default: ":7946".
 	Bind string
 
-	// Advertise is the host or host:port by which the others reach this node. A
-	// name is resolved once, at the start. Default: the address bound, or if
-	// that is unspecified, the machine's first private address.
+	// Advertise is the host or host:port at which peers reach this node. A name is
+	// resolved once, in [Open]. Default: the bound address or, if that is unspecified,
+	// an address of this machine, preferably a private one.
 	Advertise string
 
-	// Join holds seeds, of which one that answers is enough; all are asked again
-	// and again. Names are resolved for every attempt.
+	// Join lists the seeds. One reachable seed is enough. Seeds are retried
+	// periodically, and names are resolved on every attempt.
 	//
-	//	host:port      some of the addresses of a host, by chance
-	//	dns+host:port  all of its addresses (A and AAAA), as of a headless service
+	//	host:port      up to three of the host's addresses, chosen at random
+	//	dns+host:port  all of its addresses (A and AAAA), as for a headless service
 	//	dnssrv+name    all hosts and ports in the SRV records of a name
 	//
-	// A headless service of Kubernetes must have publishNotReadyAddresses, or pods
+	// A Kubernetes headless service must set publishNotReadyAddresses, or pods
 	// that start together do not find each other.
 	Join []string
 
@@ -73,31 +73,32 @@ type Config struct {
 	// Transport is the network. Default: real sockets.
 	Transport Transport
 
-	// Logger gets members' comings and goings at info and faults of peers at
-	// warn, one line per cause and peer; memberlist's own lines at debug.
-	// Default: none.
+	// Logger receives membership changes at info level and memberlist's output at
+	// debug level. A problem with a peer is logged as a warning the first time and at
+	// debug level after that. Default: no logging.
 	Logger *slog.Logger
 
-	// Frame is called with each frame that arrives and the incarnation of its
-	// sender, in order and one at a time per sender, from that link's own
-	// goroutine. The frame is the callee's to keep. It may block: that holds up
-	// its sender alone. It must return before Close can.
+	// Frame is called with each incoming frame and its sender's incarnation. Calls for
+	// one sender are sequential and in order. The callback may keep the frame. If it
+	// blocks, it delays only that sender and [Cluster.Close].
 	Frame func(from uint64, frame []byte)
 
 	// Change is called with each event, in order and one at a time. It must
 	// not block, and must not call Close.
 	Change func(Event)
 
-	// ProbeInterval is the time between two probes, of one member each; half of
-	// it is the time to answer. A dead member is found after three to nine
-	// intervals. Choose at least twice the slowest round trip. Default 200 ms.
+	// ProbeInterval is the time between failure-detection probes. Each probes one
+	// member, which has half the interval to respond, so use at least twice the
+	// slowest round trip. Detecting a failure takes three to nine intervals. Default:
+	// 200ms.
 	ProbeInterval time.Duration
 
-	// Forget is how long a lost member is looked for. Default 24 hours.
+	// Forget is how long the node tries to reconnect to a dead member. After that, the
+	// two find each other only through seeds. Default: 24 hours.
 	Forget time.Duration
 }
 
-// withDefaults returns a copy with defaults filled in, or every fault found.
+// withDefaults returns a copy with defaults filled in, and all validation errors.
 func (c Config) withDefaults() (Config, error) {
 	if c.Bind == "" {
 		c.Bind = ":7946"

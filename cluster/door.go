@@ -6,11 +6,10 @@ import (
 	"time"
 )
 
-const maxUnread = 64 << 10 // read and dropped of a stream that is refused
+const maxUnread = 64 << 10 // bytes discarded from a rejected stream
 
-// route finds out what an accepted stream is, and hands it on or refuses it. It
-// runs in a goroutine of the wire for each, and a stranger can hold it up for
-// firstTimeout.
+// route identifies an accepted stream and dispatches or rejects it. Each stream has
+// its own goroutine, which an unauthenticated peer can occupy for firstTimeout.
 func (w *wire) route(c *wireConn) {
 	var first [1]byte
 	c.SetDeadline(time.Now().Add(firstTimeout))
@@ -41,54 +40,55 @@ func (w *wire) route(c *wireConn) {
 	}
 }
 
-func isLink(first byte) bool { return first == linkByte || first == sealedLinkByte }
+func isLink(first byte) bool { return first == linkByte || first == tlsLinkByte }
 
-// open returns the stream to be read, behind the handshake if there is one. Its
-// error is a sealFault, or that of the network.
+// open performs the handshake, if one is required, and returns the stream to read. Its
+// error is a network error or wraps one of encryptionErrors.
 func (w *wire) open(c *wireConn, first byte) (net.Conn, error) {
 	s := w.members
 	if isLink(first) {
 		s = w.links
 	}
-	switch sealedToo := first == sealedLinkByte || first == sealedMembershipByte; {
-	case s != nil && sealedToo:
-		return s.seal(c, false)
+	switch peerEncrypts := first == tlsLinkByte || first == tlsMembershipByte; {
+	case s != nil && peerEncrypts:
+		return s.handshake(c, false)
 	case s != nil:
-		return nil, errInClear
-	case sealedToo:
-		return nil, errSealed
+		return nil, errPlaintext
+	case peerEncrypts:
+		return nil, errEncrypted
 	case first != linkByte:
 		c.first = []byte{first}
 	}
 	return c, nil
 }
 
-// notInClear is memberlist's message of an error, of type 13, to a node that
-// would join in clear; noHandshake an alert of TLS.
+// Replies to a peer whose encryption setting differs from ours. noHandshake is a TLS
+// alert. keyNeededReply is a memberlist error message (type 13). Peers recognize it by
+// keyNeeded, so that text is part of the wire protocol and must not change.
 const (
 	noHandshake = "\x15\x03\x03\x00\x02\x02\x28"
 
-	keyNeeded  = "a cluster key is needed here"
-	notInClear = "\x0d\x81\xa5Error\xda\x00\x1c" + keyNeeded
+	keyNeeded      = "a cluster key is needed here"
+	keyNeededReply = "\x0d\x81\xa5Error\xda\x00\x1c" + keyNeeded
 )
 
-// refuse says why: to the log, and to the other side where it can understand it,
-// unless TLS has. What that side has said must be read, or its network drops
-// the answer.
+// refuse logs why a stream was rejected and, unless TLS already did, informs the peer.
+// It drains the peer's input, because closing a socket with unread data would discard
+// the reply.
 func (w *wire) refuse(c *wireConn, first byte, err error) {
-	fault := sealFault(err)
-	if fault == nil {
-		return // it was cut, or took too long
+	cause := encryptionError(err)
+	if cause == nil {
+		return // disconnected or timed out
 	}
-	w.faults.log(hostOf(c), "rejected a stream: "+fault.Error(), "err", err)
+	w.peerLog.log(hostOf(c), "rejected a stream: "+cause.Error(), "err", err)
 	switch {
-	case fault == errSealed:
+	case cause == errEncrypted:
 		c.Write([]byte(noHandshake))
-	case fault != errInClear:
+	case cause != errPlaintext:
 	case first == linkByte:
-		c.Write([]byte{byte(answerSealed)})
+		c.Write([]byte{byte(answerNeedsTLS)})
 	case first <= 13 || first == labelByte:
-		c.Write([]byte(notInClear))
+		c.Write([]byte(keyNeededReply))
 	}
 	io.CopyN(io.Discard, c.Conn, maxUnread)
 }

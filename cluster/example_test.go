@@ -7,7 +7,7 @@ import (
 	"github.com/stint-go/stint/cluster"
 )
 
-// Two nodes on the loopback meet, and one sends the other a frame.
+// Two nodes form a cluster on the loopback interface, and one sends the other a frame.
 func ExampleOpen() {
 	linked := make(chan cluster.Member)
 	frames := make(chan string)

@@ -8,26 +8,26 @@ import (
 )
 
 const (
-	maxFaults  = 1024             // causes and peers remembered
-	faultsLast = 10 * time.Minute // at least, before so many are forgotten
+	maxWarnings = 1024             // causes and peers remembered
+	warningsTTL = 10 * time.Minute // minimum time before a full set is cleared
 )
 
-// faults logs what goes wrong with peers: the first time of each cause and
-// peer at warn, after that at debug, and so is all that is beyond maxFaults: nobody
-// can flood the log, not even with ever other addresses.
-type faults struct {
+// peerLog logs problems with peers. The first occurrence of each cause and peer is a
+// warning. Repeats, and anything beyond maxWarnings, go to debug level, so that an
+// attacker cannot flood the log even from many addresses.
+type peerLog struct {
 	logger *slog.Logger
 
 	mu    sync.Mutex
 	seen  map[[2]string]struct{}
-	since time.Time // of the first in seen
+	since time.Time // when the first entry was added to seen
 }
 
-func newFaults(l *slog.Logger) *faults {
-	return &faults{logger: l, seen: make(map[[2]string]struct{})}
+func newPeerLog(l *slog.Logger) *peerLog {
+	return &peerLog{logger: l, seen: make(map[[2]string]struct{})}
 }
 
-func (f *faults) log(peer, cause string, args ...any) {
+func (f *peerLog) log(peer, cause string, args ...any) {
 	level := slog.LevelDebug
 	if f.first(peer, cause) {
 		level = slog.LevelWarn
@@ -35,7 +35,7 @@ func (f *faults) log(peer, cause string, args ...any) {
 	f.logger.Log(context.Background(), level, cause, append([]any{"peer", peer}, args...)...)
 }
 
-func (f *faults) first(peer, cause string) bool {
+func (f *peerLog) first(peer, cause string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	key := [2]string{peer, cause}
@@ -43,8 +43,8 @@ func (f *faults) first(peer, cause string) bool {
 		return false
 	}
 	now := time.Now()
-	if len(f.seen) >= maxFaults {
-		if now.Sub(f.since) < faultsLast {
+	if len(f.seen) >= maxWarnings {
+		if now.Sub(f.since) < warningsTTL {
 			return false
 		}
 		clear(f.seen)

@@ -12,12 +12,12 @@ import (
 func TestFaultsOfManyAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &lines{}
-		f := newFaults(log.logger())
-		for i := range 10 * maxFaults {
-			f.log(fmt.Sprint("2001:db8::", i), noKeyOpens)
+		f := newPeerLog(log.logger())
+		for i := range 10 * maxWarnings {
+			f.log(fmt.Sprint("2001:db8::", i), msgUndecryptable)
 		}
-		if got := log.warnings(noKeyOpens); got < 1 || got > 2*maxFaults {
-			t.Errorf("%d warnings, want 1 to %d", got, 2*maxFaults)
+		if got := log.warnings(msgUndecryptable); got < 1 || got > 2*maxWarnings {
+			t.Errorf("%d warnings, want 1 to %d", got, 2*maxWarnings)
 		}
 		time.Sleep(time.Hour)
 		f.log("10.0.0.7", "outgoing link timed out")

@@ -10,13 +10,12 @@ import (
 	"time"
 )
 
-// A frame on a stream is its length, a big-endian uint32 from 1 to MaxFrame,
-// and its bytes. Two other lengths end a stream. Zero is the goodbye: the sender
-// leaves the cluster and sends nothing more. The greatest is the handover: once
-// the peer has answered that it has taken all, the sender goes on with another
-// stream.
+// A frame is encoded as a big-endian uint32 length, from 1 to MaxFrame, followed by
+// its bytes. Two special lengths end a stream. Zero means that the sender is leaving
+// the cluster. The maximum value is a handover: after the peer acknowledges it, the
+// sender continues on a new stream.
 
-// frame is the bytes of one, in parts.
+// frame holds the bytes of one frame, in parts.
 type frame [][]byte
 
 func (f frame) size() (n int) {
@@ -27,8 +26,8 @@ func (f frame) size() (n int) {
 }
 
 const (
-	goodbye  = 0
-	handover = 1<<32 - 1
+	leaveMarker = 0
+	handover    = 1<<32 - 1
 
 	frameHead   = 4
 	firstGrowth = 16 << 10 // a frame's buffer before its bytes have come
@@ -37,7 +36,7 @@ const (
 )
 
 var (
-	errGoodbye  = errors.New("the peer left")
+	errLeft     = errors.New("the peer left")
 	errHandover = errors.New("the peer switched to a new stream")
 )
 
@@ -58,7 +57,7 @@ func newFrameReader(conn net.Conn) *frameReader {
 	return &frameReader{conn: conn, r: bufio.NewReaderSize(conn, readBuffer)}
 }
 
-// next returns the next frame in memory of its own, errGoodbye or errHandover.
+// next returns the next frame in memory of its own, errLeft or errHandover.
 // Whatever the length says, it allocates 16 KiB and then at most twice what has arrived.
 func (f *frameReader) next() ([]byte, error) {
 	var head [frameHead]byte
@@ -67,8 +66,8 @@ func (f *frameReader) next() ([]byte, error) {
 	}
 	n := binary.BigEndian.Uint32(head[:])
 	switch {
-	case n == goodbye:
-		return nil, errGoodbye
+	case n == leaveMarker:
+		return nil, errLeft
 	case n == handover:
 		return nil, errHandover
 	case n > MaxFrame:
@@ -102,21 +101,21 @@ func (f *frameReader) body(n int) ([]byte, error) {
 	return b, nil
 }
 
-// frameWriter gathers frames into single writes, or into whole records of a
-// sealed stream. It is for one goroutine.
+// frameWriter batches frames into single writes, or into full TLS records. It is not
+// safe for concurrent use.
 type frameWriter struct {
-	conn    net.Conn
-	sealed  *sealed       // conn, if it is
-	records *bufio.Writer // to it
-	timeout time.Duration
-	heads   []byte
-	bufs    net.Buffers
+	conn      net.Conn
+	tlsStream *tlsStream    // conn, if it is encrypted
+	records   *bufio.Writer // buffers writes to the encrypted stream
+	timeout   time.Duration
+	heads     []byte
+	bufs      net.Buffers
 }
 
 func newFrameWriter(conn net.Conn, timeout time.Duration) *frameWriter {
 	w := &frameWriter{conn: conn, timeout: timeout}
-	if s, ok := conn.(*sealed); ok {
-		w.sealed, w.records = s, bufio.NewWriterSize(conn, recordSize)
+	if s, ok := conn.(*tlsStream); ok {
+		w.tlsStream, w.records = s, bufio.NewWriterSize(conn, recordSize)
 		s.hold()
 	}
 	return w
@@ -145,12 +144,12 @@ func (w *frameWriter) write(frames []frame, last ...uint32) error {
 		heads = binary.BigEndian.AppendUint32(heads, n)
 		bufs = append(bufs, heads[at:])
 	}
-	w.bufs = bufs // WriteTo eats what it is called on: keep the array
+	w.bufs = bufs // WriteTo consumes its receiver: keep the array
 	if err := w.conn.SetWriteDeadline(time.Now().Add(w.timeout)); err != nil {
 		return err
 	}
 	defer clear(w.bufs)
-	if w.sealed == nil {
+	if w.tlsStream == nil {
 		_, err := bufs.WriteTo(w.conn)
 		return err
 	}
@@ -160,5 +159,5 @@ func (w *frameWriter) write(frames []frame, last ...uint32) error {
 	if err := w.records.Flush(); err != nil {
 		return err
 	}
-	return w.sealed.flush()
+	return w.tlsStream.flush()
 }

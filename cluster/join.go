@@ -12,24 +12,23 @@ import (
 )
 
 const (
-	seekEvery   = 2 * time.Second        // plus up to as much and a half again
-	seekEager   = 400 * time.Millisecond // while nobody has been met, at the start
-	eagerFor    = 30 * time.Second
-	seedContent = 30 * time.Second // a seed that answered but is no member itself
-	maxAttempts = 8                // under way at a time
-	tryLimit    = 10 * time.Second // after which no more addresses of a seed are tried
+	seekEvery    = 2 * time.Second        // plus up to 150% jitter
+	seekEager    = 400 * time.Millisecond // at startup, until a peer is found
+	eagerFor     = 30 * time.Second
+	seedCooldown = 30 * time.Second // pause for a seed that responded but is not a member's address
+	maxAttempts  = 8                // concurrent join attempts
+	tryLimit     = 10 * time.Second // after which no more addresses of a seed are tried
 )
 
-// seeker chooses whom to ask for the rest of the cluster: seeds and lost
-// members that are not alive, those first that were tried longest ago.
+// seeker chooses which seeds and dead members to contact, least recently tried first.
 type seeker struct {
 	seeds []string
 	start time.Time
 	kick  chan struct{} // look again soon
 
 	mu     sync.Mutex
-	tried  map[string]time.Time // when last; only of what may be tried again
-	rest   map[string]time.Time // not before
+	tried  map[string]time.Time // last attempt, for addresses that may be retried
+	rest   map[string]time.Time // earliest next attempt
 	busy   map[string]bool
 	hinted []string // to be tried next, at most maxAttempts
 }
@@ -44,7 +43,7 @@ func newSeeker(seeds []string, now time.Time) *seeker {
 	}
 }
 
-// hurry has the search go on at once.
+// hurry wakes the discovery loop.
 func (s *seeker) hurry() {
 	select {
 	case s.kick <- struct{}{}:
@@ -52,7 +51,7 @@ func (s *seeker) hurry() {
 	}
 }
 
-// hint has an address tried at once.
+// hint schedules an immediate attempt on addr.
 func (s *seeker) hint(addr string) {
 	s.mu.Lock()
 	if len(s.hinted) < maxAttempts && !slices.Contains(s.hinted, addr) {
@@ -62,8 +61,8 @@ func (s *seeker) hint(addr string) {
 	s.hurry()
 }
 
-// choose returns whom to try now, and marks them busy until done: what was
-// hinted at, one seed and one lost member.
+// choose returns the addresses to try now and marks them busy until done: all hints,
+// one seed and one dead member.
 func (s *seeker) choose(now time.Time, alive map[string]bool, lost []string) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,19 +101,19 @@ func (s *seeker) stalestLocked(now time.Time, addrs []string, alive map[string]b
 	return best
 }
 
-// done ends an attempt. A seed that answered is let alone for a while: its
-// address may be one that no member calls its own.
+// done ends an attempt. A seed that responded is skipped for a while, because its
+// address may not be one that any member advertises.
 func (s *seeker) done(addr string, now time.Time, answered bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.busy, addr)
 	delete(s.rest, addr)
 	if answered && slices.Contains(s.seeds, addr) {
-		s.rest[addr] = now.Add(seedContent)
+		s.rest[addr] = now.Add(seedCooldown)
 	}
 }
 
-// pause is the time to the next look.
+// pause returns the delay before the next round.
 func (s *seeker) pause(now time.Time, met bool) time.Duration {
 	d := seekEvery
 	if !met && len(s.seeds) > 0 && now.Sub(s.start) < eagerFor {
@@ -123,7 +122,7 @@ func (s *seeker) pause(now time.Time, met bool) time.Duration {
 	return d + rand.N(d*3/2)
 }
 
-// seek is the goroutine that looks for seeds and the lost until all is over.
+// seek is the discovery loop. It runs until shutdown.
 func (c *Cluster) seek() {
 	for {
 		alive, lost := c.survey()
@@ -135,7 +134,7 @@ func (c *Cluster) seek() {
 		case <-t.C:
 		case <-c.seeker.kick:
 			t.Stop()
-			// Keeps many hints, and many nodes that lost the same one, apart.
+			// Jitter spreads out bursts of hints, and nodes that lost the same member.
 			if !sleep(c.ctx, 100*time.Millisecond+rand.N(400*time.Millisecond)) {
 				return
 			}
@@ -146,8 +145,8 @@ func (c *Cluster) seek() {
 	}
 }
 
-// survey tidies the roster and returns the addresses that are alive, this
-// node's own too, and those of the lost.
+// survey prunes the roster and returns the addresses of live members, including this
+// node, and of dead members.
 func (c *Cluster) survey() (alive map[string]bool, lost []string) {
 	now := time.Now()
 	c.mu.Lock()
@@ -172,7 +171,7 @@ func (c *Cluster) survey() (alive map[string]bool, lost []string) {
 	return alive, lost
 }
 
-// try asks the nodes at one seed or address for the cluster they are in.
+// try attempts to join the cluster through one seed or address.
 func (c *Cluster) try(addr string, alive map[string]bool) {
 	answered := false
 	defer func() { c.seeker.done(addr, time.Now(), answered) }()
@@ -209,9 +208,9 @@ func (c *Cluster) try(addr string, alive map[string]bool) {
 // keep only the words of those inside.
 func why(err error) string {
 	text := err.Error()
-	for _, fault := range sealFaults {
-		if strings.Contains(text, fault.Error()) {
-			return ": " + fault.Error()
+	for _, cause := range encryptionErrors {
+		if strings.Contains(text, cause.Error()) {
+			return ": " + cause.Error()
 		}
 	}
 	switch {
@@ -232,7 +231,7 @@ func (c *Cluster) tryFailed(addr, cause string, err error) {
 	switch {
 	case c.ctx.Err() != nil:
 	case slices.Contains(c.seeker.seeds, addr):
-		c.faults.log(addr, cause, "err", err)
+		c.peerLog.log(addr, cause, "err", err)
 	default:
 		c.cfg.Logger.Debug("dead member is still unreachable", "addr", addr, "err", err)
 	}

@@ -21,11 +21,11 @@ const (
 	// KeySize is the length of a cluster key in bytes.
 	KeySize = 32
 
-	maxKeys = 16 // in a ring: each is tried on a packet that no other opens
+	maxKeys = 16 // an undecryptable packet costs one attempt per key
 )
 
-// CheckKeys says what is wrong with a ring of cluster keys, if anything: there
-// may be none or up to 16, of KeySize bytes each, and no two alike.
+// CheckKeys returns an error unless keys is valid for [Config.Keys]: at most 16
+// distinct keys of [KeySize] bytes each. An empty list is valid.
 func CheckKeys(keys [][]byte) error {
 	if len(keys) > maxKeys {
 		return fmt.Errorf("too many cluster keys (%d): use at most %d", len(keys), maxKeys)
@@ -43,15 +43,16 @@ func CheckKeys(keys [][]byte) error {
 	return nil
 }
 
-// ring is a ring of cluster keys in the forms they are used in: HKDF makes of
-// each one for memberlist and an Ed25519 pair for TLS. It does not change.
+// ring holds what HKDF derives from each cluster key: a key for memberlist and an
+// Ed25519 key pair for TLS. It is immutable.
 type ring struct {
 	membership [][]byte
 	pins       []ed25519.PublicKey // of the certificates that are accepted
 	cert       tls.Certificate     // of the first key
 }
 
-// newRing is for keys that CheckKeys has found good, at least one.
+// newRing derives a ring from one or more keys that passed CheckKeys. The HKDF labels
+// are part of the wire protocol.
 func newRing(keys [][]byte) (*ring, error) {
 	r := &ring{}
 	for i, k := range keys {
@@ -76,8 +77,8 @@ func newRing(keys [][]byte) (*ring, error) {
 	return r, nil
 }
 
-// selfSigned wraps a key as TLS wants it. Nobody looks at more of it than the
-// public key, so that neither names nor clocks matter.
+// selfSigned wraps key in a certificate. Peers check only the public key, so names and
+// validity dates do not matter.
 func selfSigned(key ed25519.PrivateKey) (tls.Certificate, error) {
 	t := &x509.Certificate{
 		SerialNumber: big.NewInt(1),
@@ -94,8 +95,8 @@ func (r *ring) has(pin ed25519.PublicKey) bool {
 	return slices.ContainsFunc(r.pins, func(p ed25519.PublicKey) bool { return p.Equal(pin) })
 }
 
-// config is that of a TLS side, either, that shows the certificate of the first
-// key and accepts those of all keys, and no other.
+// config returns a client or server configuration that presents the first key's
+// certificate and accepts only certificates of keys in the ring.
 func (r *ring) config() *tls.Config {
 	return &tls.Config{
 		Certificates:       []tls.Certificate{r.cert},
@@ -103,15 +104,14 @@ func (r *ring) config() *tls.Config {
 		InsecureSkipVerify: true, // VerifyConnection is stricter
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if !r.has(pinOf(s)) {
-				return errStrangeKey
+				return errUnknownKey
 			}
 			return nil
 		},
 	}
 }
 
-// pinOf returns the public key that the other side has shown, nil if it is of
-// another kind than ours.
+// pinOf returns the peer's public key, or nil if it is not an Ed25519 key.
 func pinOf(s tls.ConnectionState) ed25519.PublicKey {
 	if len(s.PeerCertificates) == 0 {
 		return nil
@@ -120,13 +120,16 @@ func pinOf(s tls.ConnectionState) ed25519.PublicKey {
 	return pin
 }
 
-// SetKeys puts another ring of cluster keys in force, as Config.Keys describes
-// it. Streams that the first key has not made are made again, streams of peers
-// that showed a key no longer in the ring are broken; what is made again in
-// time loses no frame. To change a key with no downtime, take three steps, each
-// on every node before the next: add the new key as the last, make it the
-// first, drop the old one. A cluster opened without Keys gets none later, and
-// one with Keys keeps at least one: that is the error, or that the keys are bad.
+// SetKeys replaces the cluster keys; see [Config.Keys]. Outgoing streams that use an
+// outdated key are reopened, which increases [LinkStats.Reconnects] but loses no
+// frames if the handover finishes in time. Incoming streams that use a removed key are
+// closed.
+//
+// To rotate a key without downtime, finish each step on every node before starting the
+// next: append the new key, move it to the front, remove the old key.
+//
+// SetKeys returns an error if keys is empty or invalid, or if the cluster was opened
+// without keys.
 func (c *Cluster) SetKeys(keys [][]byte) error {
 	if c.keyring == nil || len(keys) == 0 {
 		return errors.New("cluster: cannot turn encryption on or off while the node runs: restart the node")
@@ -142,28 +145,28 @@ func (c *Cluster) SetKeys(keys [][]byte) error {
 	c.ring.Store(r)
 	install(c.keyring, r.membership)
 	var links []*link
-	var strangers []*inbound
+	var revoked []*inbound
 	for _, p := range c.peers {
 		if p.link != nil {
 			links = append(links, p.link)
 		}
-		if p.in != nil && fromStranger(p.in.conn, r) {
-			strangers = append(strangers, p.in)
+		if p.in != nil && usesRevokedKey(p.in.conn, r) {
+			revoked = append(revoked, p.in)
 		}
 	}
 	c.mu.Unlock()
 	for _, l := range links {
 		l.refresh()
 	}
-	for _, in := range strangers {
+	for _, in := range revoked {
 		in.conn.Close()
 	}
 	return nil
 }
 
-// install gives a memberlist ring these keys. Every moment the first key of
-// either list seals. RemoveKey moves what comes behind the key in a slice that
-// readers may hold, so keys are taken off from the end only.
+// install replaces the keys of a memberlist keyring. At every moment the primary key
+// is the old or the new first key. RemoveKey shifts a slice that readers may hold, so
+// keys are removed only from the end.
 func install(r *memberlist.Keyring, keys [][]byte) {
 	r.AddKey(keys[0])
 	r.UseKey(keys[0])

@@ -94,7 +94,7 @@ func TestSetKeysFaults(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		a := r.start("a", "10.0.0.1", 1)
 		if a.SetKeys([][]byte{key(1)}) == nil {
-			r.Error("a node in clear took a key")
+			r.Error("a node in plaintext took a key")
 		}
 		r.keys = [][]byte{key(1)}
 		b := r.start("b", "10.0.0.2", 2)
@@ -106,7 +106,7 @@ func TestSetKeysFaults(t *testing.T) {
 		if !b.ring.Load().pins[0].Equal(mustRing(r, key(1)).first()) {
 			r.Error("keys that were refused count")
 		}
-		late := &inbound{conn: &sealed{pin: mustRing(r, key(9)).first()}}
+		late := &inbound{conn: &tlsStream{pin: mustRing(r, key(9)).first()}}
 		if _, ok := b.admit(9, late); ok {
 			r.Error("a stream is admitted whose key was dropped since its handshake")
 		}
@@ -218,7 +218,7 @@ func TestRotationThatLeavesOneBehind(t *testing.T) {
 		r.within(10*time.Second, "c is out", func() bool { return a.linked(2) && b.linked(1) })
 		c.Send(1, []byte("of yesterday"))
 		time.Sleep(time.Minute)
-		if len(a.got()) != 0 || a.log.warnings("does not accept our cluster key") == 0 || a.log.warnings() > 4 {
+		if len(a.got()) != 0 || a.log.warnings("rejected this node's cluster key") == 0 || a.log.warnings() > 4 {
 			r.Errorf("got %v and the log\n%s", a.got(), a.log)
 		}
 		c.SetKeys([][]byte{key(2)})

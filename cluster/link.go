@@ -17,7 +17,7 @@ const (
 
 	dialTimeout  = 3 * time.Second // for a connection, and again for the answer to the preamble
 	writeTimeout = 5 * time.Second // for what is gathered in one write
-	steadyAfter  = 5 * time.Second // a stream that lived so long was a good one
+	steadyAfter  = 5 * time.Second // a stream that lasts this long resets the backoff
 	firstBackoff = 50 * time.Millisecond
 	maxBackoff   = 2 * time.Second
 )
@@ -34,7 +34,7 @@ type link struct {
 	peer      Member
 	preamble  []byte
 	transport Transport
-	sealer    *sealer // nil: in clear
+	encrypter *encrypter // nil for plaintext
 	count     *counters
 	changed   func(up bool)   // a stream opened or broke
 	failed    func(err error) // a stream could not be opened, or broke
@@ -42,19 +42,19 @@ type link struct {
 	cancel    context.CancelFunc
 	done      chan struct{} // closed when run returns
 	wake      chan struct{} // there is something to send
-	announced bool          // LinkUp was told; belongs to the control goroutine
+	announced bool          // LinkUp was reported; belongs to the control goroutine
 
 	mu      sync.Mutex
 	conn    net.Conn // in use by run; nil between two
 	open    bool     // frames may be queued
-	leaving bool     // no more of them; say goodbye
+	leaving bool     // accept no more frames; send the leave message
 	redial  bool     // the stream was broken on purpose
-	renew   bool     // go on with another stream, as soon as this one has taken what it can
+	renew   bool     // hand over to a new stream
 	queue   []frame  // len ≤ maxQueueFrames
 	size    int      // bytes in queue, ≤ maxQueueBytes
 }
 
-// send queues a frame, or not if there is no stream or no room.
+// send queues a frame. It returns false if no stream is open or the queue is full.
 func (l *link) send(f frame) bool {
 	n := f.size()
 	l.mu.Lock()
@@ -83,19 +83,19 @@ func (l *link) reopen() {
 	}
 }
 
-// refresh has run go on with another stream if this one was sealed with a key
-// that should not be used any more. The others do not notice.
+// refresh hands over to a new stream if the current one uses an outdated key. The
+// handover causes no events.
 func (l *link) refresh() {
-	if l.sealer == nil || l.sealer.own != nil {
+	if l.encrypter == nil || l.encrypter.own != nil {
 		return
 	}
 	l.mu.Lock()
-	l.renew = l.open && l.conn != nil && stale(l.conn, l.sealer.ring.Load())
+	l.renew = l.open && l.conn != nil && stale(l.conn, l.encrypter.ring.Load())
 	l.mu.Unlock()
 	l.rouse()
 }
 
-// leave sends what is queued and a goodbye, after which run returns. Without
+// leave sends what is queued and a leave message, after which run returns. Without
 // an open stream it returns at once.
 func (l *link) leave() {
 	l.mu.Lock()
@@ -148,8 +148,7 @@ func (l *link) run() {
 	}
 }
 
-// stream opens one and sends on it, and on those that take over from it, until
-// one breaks.
+// stream opens a stream and sends on it, following handovers, until one breaks.
 func (l *link) stream() error {
 	conn, err := l.dial()
 	if err != nil {
@@ -208,14 +207,15 @@ func (l *link) dial() (net.Conn, error) {
 	return greeted, nil
 }
 
-// greet returns the stream that frames go on, sealed if they should be.
+// greet performs any TLS handshake, sends the preamble and returns the stream for
+// frames.
 func (l *link) greet(conn net.Conn) (net.Conn, error) {
 	if err := conn.SetDeadline(time.Now().Add(dialTimeout)); err != nil {
 		return nil, err
 	}
 	hello := l.preamble
-	if l.sealer != nil {
-		s, err := l.sealer.dial(conn, sealedLinkByte)
+	if l.encrypter != nil {
+		s, err := l.encrypter.dial(conn, tlsLinkByte)
 		if err != nil {
 			return nil, err
 		}
@@ -245,8 +245,8 @@ func (l *link) rouse() {
 	}
 }
 
-// backoff is the pause before another try: doubling, and from half to whole of
-// that by chance, so that peers of a node that returns do not all dial at once.
+// backoff returns an exponential delay with jitter, so that the peers of a recovering
+// node do not all dial at once.
 func backoff(tries int) time.Duration {
 	d := maxBackoff
 	if tries < 6 {

@@ -71,7 +71,7 @@ func TestSlowReader(t *testing.T) {
 		a.Send(3, []byte("free"))
 		r.within(time.Second, "another link is free", func() bool { return slices.Equal(c.got(), []string{"1:free"}) })
 		r.within(writeTimeout+5*time.Second, "the stream is given up", func() bool { return slices.Contains(a.told(), "link down b/2") })
-		if n := a.log.count("level=WARN", "does not take what we send", "peer=b"); n != 1 {
+		if n := a.log.count("level=WARN", "outgoing link timed out", "peer=b"); n != 1 {
 			r.Errorf("got %d warnings", n)
 		}
 		time.Sleep(time.Minute)
@@ -130,9 +130,9 @@ func TestGarbage(t *testing.T) {
 		frames []string
 	}{
 		{"nothing", "", 0, "", nil},
-		{"a sealed link", "\xD2\x16\x03\x01", 0, "it is sealed", nil},
-		{"sealed membership", "\xD3\x16\x03\x01", 0, "it is sealed", nil},
-		{"a web browser", "GET / HTTP/1.1\r\n\r\n", 0, "another label", nil},
+		{"a sealed link", "\xD2\x16\x03\x01", 0, "peer uses encryption", nil},
+		{"sealed membership", "\xD3\x16\x03\x01", 0, "peer uses encryption", nil},
+		{"a web browser", "GET / HTTP/1.1\r\n\r\n", 0, "different cluster label", nil},
 		{"half a preamble", string(hello.encode()[:9]), 0, "malformed", nil},
 		{"version 0", "\xD1\x00\x00\x20", answerVersion, "malformed", nil},
 		{"a preamble too short", "\xD1\x01\x00\x05aaaaa", answerMalformed, "malformed", nil},
@@ -140,10 +140,10 @@ func TestGarbage(t *testing.T) {
 		{"strings longer than the preamble", "\xD1\x01\x00\x12" + strings.Repeat("\xff", 18), answerMalformed, "malformed", nil},
 		{"no name", edit(func(p *preamble) { p.name = "" }), answerMalformed, "malformed", nil},
 		{"no incarnation", edit(func(p *preamble) { p.from = 0 }), answerMalformed, "malformed", nil},
-		{"our own incarnation", edit(func(p *preamble) { p.from = 1 }), answerStranger, "", nil},
-		{"for another", edit(func(p *preamble) { p.to = 5 }), answerStranger, "", nil},
-		{"another label", edit(func(p *preamble) { p.label = "x" }), answerLabel, "another label", nil},
-		{"a huge frame", string(hello.encode()) + length(1<<31), answerWelcome, "too large", nil},
+		{"our own incarnation", edit(func(p *preamble) { p.from = 1 }), answerWrongIncarnation, "", nil},
+		{"for another", edit(func(p *preamble) { p.to = 5 }), answerWrongIncarnation, "", nil},
+		{"another label", edit(func(p *preamble) { p.label = "x" }), answerLabel, "different cluster label", nil},
+		{"a huge frame", string(hello.encode()) + length(1<<31), answerWelcome, "oversized", nil},
 		{"half a frame", string(hello.encode()) + length(9) + "abc", answerWelcome, "", nil},
 		{"a frame, then half a length", string(hello.encode()) + length(3) + "abc" + "\x00", answerWelcome, "", []string{"77:abc"}},
 		{"a handover of a stranger", string(hello.encode()) + length(handover), answerWelcome, "", nil},

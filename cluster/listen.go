@@ -11,8 +11,8 @@ import (
 	"github.com/stint-go/stint/internal/validate"
 )
 
-// listen opens one port for streams and packets. When the port is ours to
-// choose, it is chosen for the streams, and again if packets cannot have it.
+// listen binds the same port for streams and packets. For port 0, it retries until it
+// finds a port that is free for both.
 func listen(t Transport, bind string) (net.Listener, net.PacketConn, error) {
 	host, port, err := net.SplitHostPort(bind)
 	if err != nil {
@@ -43,8 +43,8 @@ func listen(t Transport, bind string) (net.Listener, net.PacketConn, error) {
 	}
 }
 
-// advertised returns the address that peers are told: what the configuration
-// says, or where the listener is, as an IP literal that is not unspecified.
+// advertised returns the address to announce to peers: the configured one, or else the
+// bound one. The result always has a specific IP address.
 func advertised(names Resolver, configured string, bound netip.AddrPort) (netip.AddrPort, error) {
 	host, port := "", bound.Port()
 	if configured != "" {

@@ -26,7 +26,7 @@ func memberlistConfig(cfg *Config, w *wire, d *delegate, keys *memberlist.Keyrin
 	c.AdvertiseAddr = w.advertise.Addr().String()
 	c.AdvertisePort = int(w.advertise.Port())
 	c.Delegate, c.Events, c.Alive = d, d, d
-	c.Logger = log.New(&logWriter{cfg.Logger, w.faults, &d.closed}, "", 0)
+	c.Logger = log.New(&logWriter{cfg.Logger, w.peerLog, &d.closed}, "", 0)
 	c.Keyring = keys
 
 	c.EnableCompression = false // costs ten times what the message does
@@ -43,8 +43,8 @@ func memberlistConfig(cfg *Config, w *wire, d *delegate, keys *memberlist.Keyrin
 	return c
 }
 
-// delegate takes memberlist's callbacks, which come under memberlist's own lock:
-// they copy, post and return.
+// delegate receives memberlist's callbacks. They run under memberlist's lock, so they
+// only copy their data and post it to the control goroutine.
 type delegate struct {
 	id   string // of this node in memberlist
 	meta []byte
@@ -52,11 +52,11 @@ type delegate struct {
 	seen func(sighting)
 	lost func(incarnation uint64)
 
-	met    atomic.Bool // there ever was another
+	met    atomic.Bool // another member has been seen
 	closed atomic.Bool // the logger must not be used any more
 
 	mu    sync.Mutex
-	known map[string]struct{} // others that memberlist holds alive, by its name
+	known map[string]struct{} // live peers, by memberlist name
 }
 
 func (d *delegate) NodeMeta(limit int) []byte              { return d.meta }
@@ -65,8 +65,7 @@ func (d *delegate) GetBroadcasts(int, int) [][]byte        { return nil }
 func (d *delegate) LocalState(bool) []byte                 { return nil }
 func (d *delegate) MergeRemoteState(buf []byte, join bool) {}
 
-// NotifyAlive keeps out nodes that are not of this kind, and more than the
-// bound on members.
+// NotifyAlive rejects nodes with invalid metadata, and nodes beyond maxMembers.
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	m, err := decodeMeta(n.Meta)
 	if err != nil {
@@ -115,7 +114,7 @@ func (d *delegate) NotifyLeave(n *memberlist.Node) {
 func (d *delegate) report(n *memberlist.Node) {
 	m, err := decodeMeta(n.Meta)
 	if err != nil {
-		return // NotifyAlive let none such in
+		return // NotifyAlive has already rejected such nodes
 	}
 	s := sighting{m, n.Address()}
 	d.post(func() { d.seen(s) })
@@ -123,22 +122,22 @@ func (d *delegate) report(n *memberlist.Node) {
 
 var levelPrefix = regexp.MustCompile(`^\[[A-Z]+\] (memberlist: )?`)
 
-const noKeyOpens = "rejected packets that no cluster key can decrypt"
+const msgUndecryptable = "rejected packets that no cluster key can decrypt"
 
-// strangers are memberlist's lines about those who do not belong here, by how
-// they begin, and what we say instead.
-var strangers = map[string]string{
-	"Decrypt packet failed": noKeyOpens,
+// rejections maps prefixes of memberlist's log lines about rejected traffic to our own
+// warnings.
+var rejections = map[string]string{
+	"Decrypt packet failed": msgUndecryptable,
 	"discarding packet":     "rejected packets with a different cluster label",
 	"discarding stream":     "rejected a stream with a different cluster label",
 }
 
-// logWriter turns memberlist's lines into records at debug: most of its errors
-// are what a network does on any day.
+// logWriter logs memberlist's output at debug level, because most of its errors are
+// routine network events.
 type logWriter struct {
-	logger *slog.Logger
-	faults *faults
-	closed *atomic.Bool
+	logger  *slog.Logger
+	peerLog *peerLog
+	closed  *atomic.Bool
 }
 
 func (w *logWriter) Write(b []byte) (int, error) {
@@ -146,9 +145,9 @@ func (w *logWriter) Write(b []byte) (int, error) {
 		return len(b), nil
 	}
 	line := levelPrefix.ReplaceAllString(strings.TrimSpace(string(b)), "")
-	for start, cause := range strangers {
+	for start, cause := range rejections {
 		if at := strings.LastIndex(line, " from="); at >= 0 && strings.HasPrefix(line, start) {
-			w.faults.log(hostIn(line[at+len(" from="):]), cause, "err", strings.TrimSuffix(line[:at], ":"))
+			w.peerLog.log(hostIn(line[at+len(" from="):]), cause, "err", strings.TrimSuffix(line[:at], ":"))
 			return len(b), nil
 		}
 	}

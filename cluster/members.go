@@ -6,13 +6,13 @@ import (
 	"slices"
 )
 
-// State is what is known of a member's life.
+// State is a member's liveness as this node sees it.
 type State uint8
 
 const (
-	Alive State = iota // answers probes, or others say so
-	Dead               // stopped answering; still looked for
-	Left               // said goodbye, and is forgotten soon
+	Alive State = iota // responds to direct or indirect probes
+	Dead               // stopped responding; still being retried
+	Left               // left gracefully; soon removed from the list
 )
 
 // String returns "alive", "dead" or "left".
@@ -34,28 +34,28 @@ type Member struct {
 	Addr        string // host:port
 	Incarnation uint64
 	State       State
-	Self        bool // it is this node
+	Self        bool // true for this node
 }
 
-// EventKind says what an Event is about.
+// EventKind is the type of an [Event].
 type EventKind uint8
 
 const (
-	// MemberUp: a member is there that was not, or was lost, or has moved to
-	// another address. Never about this node itself.
+	// MemberUp reports that a peer joined, recovered or changed its address.
 	MemberUp EventKind = iota + 1
 
-	// MemberDown: a member that was up died or left, as its State says.
+	// MemberDown reports that a peer died or left; see [Member.State].
 	MemberDown
 
-	// LinkUp: the outgoing stream to the member is open and empty.
+	// LinkUp reports that the outgoing stream to a peer is open and empty.
 	LinkUp
 
-	// LinkDown: the outgoing stream broke. What was not read there is lost.
+	// LinkDown reports that the outgoing stream broke. Frames that the peer had not
+	// read are lost.
 	LinkDown
 )
 
-// String returns the kind as in "member up".
+// String returns a name such as "member up".
 func (k EventKind) String() string {
 	switch k {
 	case MemberUp:
@@ -70,15 +70,15 @@ func (k EventKind) String() string {
 	return fmt.Sprintf("EventKind(%d)", uint8(k))
 }
 
-// Event is a change of the cluster as this node sees it. For one member they
-// come as MemberUp, then any number of LinkUp and LinkDown in turn, then
-// MemberDown, then perhaps all again.
+// Event is a change in the cluster as this node sees it. Each member's events come in
+// this order: [MemberUp], alternating [LinkUp] and [LinkDown], then [MemberDown]. The
+// sequence repeats if the member recovers.
 type Event struct {
 	Kind   EventKind
 	Member Member
 }
 
-// byNameThenIncarnation orders members for people and for repeatable events.
+// byNameThenIncarnation gives member lists and events a deterministic order.
 func byNameThenIncarnation(a, b Member) int {
 	return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Incarnation, b.Incarnation))
 }

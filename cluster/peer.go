@@ -12,11 +12,11 @@ type counters struct {
 	opened                                 atomic.Int64 // outgoing streams
 }
 
-// peer is what belongs to one incarnation of another node. It is kept while
-// it is in the roster or something of it runs.
+// peer is the state for one incarnation of another node. It is kept while that node is
+// in the roster or has a link.
 type peer struct {
 	count counters
-	turn  chan struct{} // held, by being full, by the stream whose frames are taken
+	turn  chan struct{} // semaphore held by the stream that is delivering frames
 
 	// Guarded by Cluster.mu.
 	link    *link    // nil unless the member is up
@@ -24,12 +24,12 @@ type peer struct {
 	reading int      // accepted streams not yet dismissed
 }
 
-// LinkStats describes the links with one peer. The numbers count from when the
-// peer was first seen, over all streams there were, headers included.
+// LinkStats describes the links to and from one peer. Counters cover all streams since
+// the peer was first seen, and byte counts include frame headers.
 type LinkStats struct {
 	Name        string
 	Incarnation uint64
-	Open        bool // the outgoing stream
+	Open        bool // whether the outgoing stream is open
 	FramesOut   int64
 	BytesOut    int64
 	FramesIn    int64
@@ -39,8 +39,7 @@ type LinkStats struct {
 	QueuedBytes int
 }
 
-// Links returns the state of the links with every other member that Members
-// lists, by name.
+// Links returns statistics for every peer in [Cluster.Members], sorted by name.
 func (c *Cluster) Links() []LinkStats {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -67,20 +66,20 @@ func (s *LinkStats) fill(p *peer) {
 	}
 }
 
-// Send queues a frame of 1 to MaxFrame bytes, in one part or several, for the
-// member with this incarnation, and reports whether it did: not without an open
-// link, nor when 1024 frames or 4 MiB wait there already. It never blocks. A
-// frame queued may still be lost with its stream. Nobody may change the parts
-// afterwards; they may belong to frames for several members.
+// Send queues the concatenation of parts as one frame for the member whose incarnation
+// is to. It never blocks. It returns false if the frame is empty or larger than
+// [MaxFrame], the link is not open, or the queue is full (1024 frames or 4 MiB). A
+// queued frame can still be lost if the stream breaks.
+//
+// The caller must not modify parts afterwards, but may send them to other members.
 func (c *Cluster) Send(to uint64, parts ...[]byte) bool {
 	l, f := c.linkTo(to), frame(parts)
 	n := f.size()
 	return l != nil && n > 0 && n <= MaxFrame && l.send(f)
 }
 
-// Redial breaks the outgoing stream to a member and opens a new one, with a
-// pause of at most 50 ms before it. LinkDown and LinkUp follow. It does nothing
-// while no stream is open.
+// Redial closes the outgoing stream to a member and dials again within 50ms, causing a
+// [LinkDown] and a [LinkUp] event. It does nothing if no stream is open.
 func (c *Cluster) Redial(to uint64) {
 	if l := c.linkTo(to); l != nil {
 		l.reopen()
@@ -118,7 +117,7 @@ func (c *Cluster) startLink(m Member) {
 		peer:      m,
 		preamble:  preamble{from: c.self.Incarnation, to: m.Incarnation, label: c.cfg.Label, name: c.self.Name}.encode(),
 		transport: c.cfg.Transport,
-		sealer:    c.wire.links,
+		encrypter: c.wire.links,
 		done:      make(chan struct{}),
 		wake:      make(chan struct{}, 1),
 	}
@@ -173,18 +172,18 @@ func (c *Cluster) linkChanged(l *link, up bool) {
 // linkFailed is called by a link's own goroutine.
 func (c *Cluster) linkFailed(m Member, err error) {
 	var r refused
-	switch fault := sealFault(err); {
-	case errors.As(err, &r) && r.answer == answerStranger:
+	switch cause := encryptionError(err); {
+	case errors.As(err, &r) && r.answer == answerWrongIncarnation:
 		// It was restarted, and membership has not noticed.
 		c.seeker.hint(m.Addr)
 	case errors.As(err, &r) && r.answer != answerBusy:
-		c.faults.log(m.Name, "outgoing link rejected: "+r.answer.String(), "addr", m.Addr)
+		c.peerLog.log(m.Name, "outgoing link rejected: "+r.answer.String(), "addr", m.Addr)
 		return
-	case fault != nil:
-		c.faults.log(m.Name, "TLS handshake with member failed: "+fault.Error(), "addr", m.Addr, "err", err)
+	case cause != nil:
+		c.peerLog.log(m.Name, "TLS handshake with member failed: "+cause.Error(), "addr", m.Addr, "err", err)
 		return
 	case isTimeout(err):
-		c.faults.log(m.Name, "outgoing link timed out", "addr", m.Addr, "err", err)
+		c.peerLog.log(m.Name, "outgoing link timed out", "addr", m.Addr, "err", err)
 		return
 	}
 	c.cfg.Logger.Debug("link failed", "name", m.Name, "addr", m.Addr, "err", err)

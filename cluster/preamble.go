@@ -9,22 +9,22 @@ import (
 	"github.com/stint-go/stint/internal/validate"
 )
 
-// The first byte of a stream says what it is. memberlist opens its own in clear
-// with 0 to 13, or with 244 if there is a label. After the two sealed ones comes
-// a TLS handshake, and inside it what would come in clear.
+// The first byte of a stream identifies its kind. Plaintext memberlist streams start
+// with 0 to 13, or with 244 if there is a label. The two encrypted kinds continue with
+// a TLS handshake, and then carry the same data as plaintext ones.
 const (
-	linkByte             = 0xD1
-	sealedLinkByte       = 0xD2
-	sealedMembershipByte = 0xD3
-	labelByte            = 244
+	linkByte          = 0xD1
+	tlsLinkByte       = 0xD2
+	tlsMembershipByte = 0xD3
+	labelByte         = 244
 )
 
-// preamble is what the dialling side of a link says first, after the first byte.
+// preamble is the header that the dialing side of a link sends, after the first byte.
 //
 //	byte     protocol
 //	uint16   length of the rest, at most maxPreamble
 //	uint64   incarnation of the sender
-//	uint64   incarnation of the member it wants
+//	uint64   incarnation of the intended receiver
 //	byte, …  length and bytes of the label
 //	byte, …  length and bytes of the sender's name
 //
@@ -45,14 +45,13 @@ const (
 	answerWelcome answer = iota + 1
 	answerLabel
 	answerVersion
-	answerStranger
+	answerWrongIncarnation
 	answerMalformed
 	answerBusy
-	answerSealed // in clear, to a link in clear
+	answerNeedsTLS // plaintext reply to a plaintext link
 )
 
-// answerTaken is what a peer says, long after its welcome, once it has read all
-// up to a handover.
+// answerTaken acknowledges a handover: the receiver has read every frame before it.
 const answerTaken answer = 0x80
 
 func (a answer) String() string {
@@ -63,13 +62,13 @@ func (a answer) String() string {
 		return "peer has a different cluster label"
 	case answerVersion:
 		return "unsupported protocol version"
-	case answerStranger:
+	case answerWrongIncarnation:
 		return "a different process now uses this address"
 	case answerMalformed:
 		return "malformed preamble"
 	case answerBusy:
 		return "peer is shutting down or has too many links"
-	case answerSealed:
+	case answerNeedsTLS:
 		return "peer requires encryption"
 	case answerTaken:
 		return "handover acknowledged"
@@ -77,8 +76,7 @@ func (a answer) String() string {
 	return fmt.Sprintf("answer %d", byte(a))
 }
 
-// refused is the error of a preamble that the other side, or this side of a
-// preamble read, does not accept.
+// refused is the error for a preamble that either side rejected.
 type refused struct{ answer answer }
 
 func (r refused) Error() string { return "link refused: " + r.answer.String() }
@@ -96,8 +94,8 @@ func (p preamble) encode() []byte {
 	return append(b, p.name...)
 }
 
-// readPreamble reads what follows linkByte. Its error is a refused if the
-// bytes are at fault, or that of the reader.
+// readPreamble reads what follows linkByte. It returns a refused error for invalid
+// input, or the reader's error.
 func readPreamble(r io.Reader) (preamble, error) {
 	var head [3]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -142,7 +140,7 @@ func (p preamble) check(label string, self uint64) answer {
 	case p.label != label:
 		return answerLabel
 	case p.to != self || p.from == self:
-		return answerStranger
+		return answerWrongIncarnation
 	}
 	return answerWelcome
 }

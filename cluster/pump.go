@@ -12,10 +12,9 @@ var (
 	errTaken = errors.New("the peer acknowledged the handover")
 )
 
-// pump writes queued frames until the stream breaks (that error), the link
-// stops, all is said (errDrained), or another stream is to go on with the queue
-// (errHandedOver). A second goroutine, gone when pump returns, waits for the end
-// of the stream.
+// pump writes queued frames until the stream breaks, the link stops, the leave message
+// is sent (errDrained) or a handover completes (errHandedOver). A second goroutine
+// watches for the end of the stream and exits before pump returns.
 func (l *link) pump(conn net.Conn) error {
 	ended := make(chan error, 1)
 	go func() { ended <- awaitEnd(conn) }()
@@ -39,7 +38,7 @@ func awaitEnd(conn net.Conn) error {
 	return err
 }
 
-// pumpUntil also tells whether it has read from ended.
+// pumpUntil also reports whether it has read from ended.
 func (l *link) pumpUntil(conn net.Conn, ended <-chan error) (err error, over bool) {
 	w := newFrameWriter(conn, writeTimeout)
 	for {
@@ -66,8 +65,8 @@ func (l *link) pumpUntil(conn net.Conn, ended <-chan error) (err error, over boo
 	}
 }
 
-// part waits until the peer has read all. After a goodbye it then closes; a
-// handover it confirms, and is not waited for longer than for a write.
+// part waits until the peer has read everything. The peer closes the stream after a
+// leave message, and must acknowledge a handover within the write timeout.
 func (l *link) part(last uint32, ended <-chan error) (err error, over bool) {
 	var late <-chan time.Time
 	if last == handover {
@@ -84,7 +83,7 @@ func (l *link) part(last uint32, ended <-chan error) (err error, over bool) {
 		err = os.ErrDeadlineExceeded
 	}
 	switch {
-	case last == goodbye:
+	case last == leaveMarker:
 		err = errDrained
 	case errors.Is(err, errTaken):
 		err = errHandedOver
@@ -92,9 +91,8 @@ func (l *link) part(last uint32, ended <-chan error) (err error, over bool) {
 	return err, over
 }
 
-// take removes from the queue what one write should carry, and tells the length
-// that comes after it if the stream ends with that. What is queued when a stream
-// is handed over is for the next.
+// take dequeues the frames for one write. If the stream ends after them, last holds
+// the special length to send. Frames queued during a handover go to the next stream.
 func (l *link) take() (frames []frame, last []uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,7 +114,7 @@ func (l *link) take() (frames []frame, last []uint32) {
 		frames, l.queue = l.queue[:n:n], l.queue[n:]
 	}
 	if l.leaving && len(l.queue) == 0 {
-		last = []uint32{goodbye}
+		last = []uint32{leaveMarker}
 	}
 	return frames, last
 }

@@ -24,13 +24,13 @@ func (c *Cluster) receive(conn net.Conn) {
 		if errors.As(err, &r) {
 			conn.Write([]byte{byte(r.answer)})
 		}
-		c.faults.log(host, "rejected a link with a malformed preamble", "err", err)
+		c.peerLog.log(host, "rejected a link with a malformed preamble", "err", err)
 		return
 	}
 	if a := p.check(c.cfg.Label, c.self.Incarnation); a != answerWelcome {
 		conn.Write([]byte{byte(a)})
 		if a == answerLabel {
-			c.faults.log(host, "rejected a link with a different cluster label", "name", p.name, "label", p.label)
+			c.peerLog.log(host, "rejected a link with a different cluster label", "name", p.name, "label", p.label)
 		}
 		return
 	}
@@ -51,9 +51,8 @@ func (c *Cluster) receive(conn net.Conn) {
 	c.readFrames(p, peer, conn)
 }
 
-// turn waits until an older stream of the same peer has handed over its last
-// frame, so that a peer's frames come one at a time. It gives up when an even
-// newer stream is there, or the dialling side will have.
+// turn waits until the peer's previous stream has delivered its last frame, which
+// keeps frames in order. It gives up if a newer stream arrives or the dial times out.
 func (c *Cluster) turn(p *peer, in *inbound) bool {
 	t := time.NewTimer(dialTimeout)
 	defer t.Stop()
@@ -75,7 +74,7 @@ func (c *Cluster) readFrames(p preamble, peer *peer, conn net.Conn) {
 		switch {
 		case c.ctx.Err() != nil:
 			return
-		case errors.Is(err, errGoodbye):
+		case errors.Is(err, errLeft):
 			c.post(func() { c.update(func(now time.Time) []Event { return c.roster.leave(p.from, now) }) })
 			return
 		case errors.Is(err, errHandover):
@@ -83,7 +82,7 @@ func (c *Cluster) readFrames(p preamble, peer *peer, conn net.Conn) {
 			conn.Write([]byte{byte(answerTaken)})
 			return
 		case errors.As(err, &size):
-			c.faults.log(hostOf(conn), "closed a link that sent an oversized frame", "name", p.name, "err", err)
+			c.peerLog.log(hostOf(conn), "closed a link that sent an oversized frame", "name", p.name, "err", err)
 			return
 		case err != nil:
 			c.cfg.Logger.Debug("incoming link closed", "name", p.name, "err", err)
@@ -95,11 +94,11 @@ func (c *Cluster) readFrames(p preamble, peer *peer, conn net.Conn) {
 	}
 }
 
-// admit notes the stream as its peer's newest and breaks the one before. It does
-// neither if the key that sealed it is no longer in the ring.
+// admit records in as the peer's newest stream and closes the previous one. It returns
+// false if the node is closing or the stream's key has been removed.
 func (c *Cluster) admit(from uint64, in *inbound) (*peer, bool) {
 	c.mu.Lock()
-	if r := c.ring.Load(); c.closing || r != nil && fromStranger(in.conn, r) {
+	if r := c.ring.Load(); c.closing || r != nil && usesRevokedKey(in.conn, r) {
 		c.mu.Unlock()
 		return nil, false
 	}

@@ -104,7 +104,7 @@ func TestReplay(t *testing.T) {
 				say(r, a.Addr(), s)
 			}
 		}
-		if kinds[sealedLinkByte] < 2 || kinds[sealedMembershipByte] < 2 || len(kinds) != 2 {
+		if kinds[tlsLinkByte] < 2 || kinds[tlsMembershipByte] < 2 || len(kinds) != 2 {
 			r.Errorf("got sessions of kinds %v", kinds)
 		}
 		time.Sleep(time.Minute)
@@ -118,7 +118,7 @@ func TestReplay(t *testing.T) {
 // and one that accepts, as links do, and returns what both say.
 func handshake(t testing.TB, keys *ring, sayNo, hearNo int) (l *line, dialled, accepted error) {
 	near, far := net.Pipe()
-	w := &wire{links: linkSealer(keys), hosts: map[string]int{}, conns: map[*wireConn]struct{}{}, faults: newFaults((&lines{}).logger())}
+	w := &wire{links: linkEncrypter(keys), hosts: map[string]int{}, conns: map[*wireConn]struct{}{}, peerLog: newPeerLog((&lines{}).logger())}
 	w.ctx, w.cancel = context.WithCancel(t.Context())
 	defer w.cancel()
 	in := make(chan error, 1)
@@ -135,14 +135,14 @@ func handshake(t testing.TB, keys *ring, sayNo, hearNo int) (l *line, dialled, a
 		in <- io.ErrUnexpectedEOF // it did not become a link
 	}()
 	l = &line{Conn: near, tape: &tape{sayNo: sayNo, hearNo: hearNo}}
-	out := &link{preamble: preamble{from: 2, to: 1, name: "b"}.encode(), sealer: w.links}
+	out := &link{preamble: preamble{from: 2, to: 1, name: "b"}.encode(), encrypter: w.links}
 	_, dialled = out.greet(l)
 	near.Close()
 	return l, dialled, <-in
 }
 
-func linkSealer(r *ring) *sealer {
-	s := &sealer{proto: linkProto, ring: new(atomic.Pointer[ring])}
+func linkEncrypter(r *ring) *encrypter {
+	s := &encrypter{proto: linkProto, ring: new(atomic.Pointer[ring])}
 	s.ring.Store(r)
 	return s
 }
@@ -183,7 +183,7 @@ func TestKindsDoNotMix(t *testing.T) {
 		near, far := net.Pipe()
 		in := make(chan error, 1)
 		go func() {
-			_, err := linkSealer(keys).seal(far, false)
+			_, err := linkEncrypter(keys).handshake(far, false)
 			far.Close()
 			in <- err
 		}()
@@ -202,10 +202,10 @@ func TestKindsDoNotMix(t *testing.T) {
 // Close says no goodbye of TLS, for which it would wait.
 func TestCloseOfSealedDoesNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		keys := linkSealer(mustRing(t, key(1)))
+		keys := linkEncrypter(mustRing(t, key(1)))
 		near, far := net.Pipe()
-		go keys.seal(far, false)
-		s, err := keys.seal(near, true)
+		go keys.handshake(far, false)
+		s, err := keys.handshake(near, true)
 		if err != nil {
 			t.Fatal(err)
 		}

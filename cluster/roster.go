@@ -9,7 +9,7 @@ const (
 	maxMembers = 4096 // that memberlist may hold at a time
 	maxLost    = 256  // dead members that are looked for
 	showLeft   = time.Minute
-	settled    = 5 * time.Second // after which two of one name are no mere restart
+	settled    = 5 * time.Second // after this, a duplicate name is not just a restart
 )
 
 // sighting is a member as memberlist reports it.
@@ -23,18 +23,18 @@ type record struct {
 	Member
 	start uint64    // of the process, by its own clock
 	heard bool      // memberlist counts it as alive
-	left  bool      // it said goodbye
+	left  bool      // it left gracefully
 	since time.Time // of the State
-	clash bool      // its name being taken was reported
+	clash bool      // its duplicate name has been logged
 }
 
-// roster decides who is a member from what memberlist and links report. It is
-// values in, events out: no lock, clock or goroutine.
+// roster derives the member list from what memberlist and the links report. It is a
+// pure state machine without locks, clocks or goroutines.
 //
-// memberlist believes a killed process alive until probes fail. When another
-// process answers at the same address, the older one must be gone: roster says
-// so at once. The younger is the one that started later; should clocks make
-// that the wrong one, memberlist's verdict puts it right within seconds.
+// memberlist considers a killed process alive until probes fail. When a newer process
+// appears at the same address, roster declares the older one dead at once. Start times
+// come from wall clocks; if skew picks the wrong process, failure detection corrects
+// it within seconds.
 type roster struct {
 	self    Member
 	start   uint64
@@ -45,7 +45,7 @@ func newRoster(self Member, start uint64) *roster {
 	return &roster{self: self, start: start, records: make(map[uint64]*record)}
 }
 
-// seen takes a report that a member is alive.
+// seen records that a member is alive.
 func (r *roster) seen(s sighting, now time.Time) []Event {
 	if s.incarnation == r.self.Incarnation {
 		return nil
@@ -65,7 +65,7 @@ func (r *roster) seen(s sighting, now time.Time) []Event {
 	return events
 }
 
-// lost takes a report that memberlist gave a member up.
+// lost records that memberlist declared a member dead.
 func (r *roster) lost(incarnation uint64, now time.Time) []Event {
 	if rec := r.records[incarnation]; rec != nil {
 		rec.heard = false
@@ -73,7 +73,7 @@ func (r *roster) lost(incarnation uint64, now time.Time) []Event {
 	return r.settle(now)
 }
 
-// leave takes a member's own goodbye. An incarnation that left never returns.
+// leave records a graceful leave. An incarnation that left never returns.
 func (r *roster) leave(incarnation uint64, now time.Time) []Event {
 	if rec := r.records[incarnation]; rec != nil {
 		rec.left = true
@@ -81,8 +81,8 @@ func (r *roster) leave(incarnation uint64, now time.Time) []Event {
 	return r.settle(now)
 }
 
-// settle gives every record its state and returns what changed: first who went
-// down, then who came up, each by name.
+// settle recomputes every member's state and returns the changes: MemberDown events
+// first, then MemberUp events, each sorted by name.
 func (r *roster) settle(now time.Time) []Event {
 	owners := r.owners()
 	var down, up []Member
@@ -117,8 +117,7 @@ func (r *roster) settle(now time.Time) []Event {
 	return events
 }
 
-// owners says which incarnation lives at each address: of those heard there,
-// the one that started last.
+// owners returns, for each address, the live incarnation that started last.
 func (r *roster) owners() map[string]uint64 {
 	owner := map[string]uint64{r.self.Addr: r.self.Incarnation}
 	for _, rec := range r.records {
@@ -140,9 +139,8 @@ func (a *record) younger(b *record) bool {
 	return a.Incarnation > b.Incarnation
 }
 
-// sweep forgets who need not be looked for any longer: those who left, whose
-// address or name has a new owner, who are lost for longer than forget, and
-// the longest lost beyond maxLost.
+// sweep removes members that left, whose address or name has a new owner, or that have
+// been dead for longer than forget. It keeps the newest maxLost dead members.
 func (r *roster) sweep(now time.Time, forget time.Duration) {
 	names := map[string]*record{}
 	addrs := map[string]bool{r.self.Addr: true}
@@ -174,8 +172,8 @@ func (r *roster) sweep(now time.Time, forget time.Duration) {
 	}
 }
 
-// clashes returns, once each, the members that live at the same time as
-// another, this node included, of their name.
+// clashes returns live members that share a name with another live member or with this
+// node. Each is returned only once.
 func (r *roster) clashes(now time.Time) []Member {
 	var old []*record
 	count := map[string]int{r.self.Name: 1}

@@ -13,52 +13,52 @@ import (
 	"sync/atomic"
 )
 
-// A sealed stream is, after its first byte, TLS 1.3. Both sides show a
-// certificate; ALPN binds the stream to its kind. Nothing is resumed.
+// An encrypted stream is TLS 1.3 after its first byte. Both sides present a
+// certificate, ALPN binds the stream to its kind, and sessions are never resumed.
 const (
 	linkProto       = "stint-link"
 	membershipProto = "stint-membership"
 
-	heldBytes   = 32 << 10 // of records that go out in one write
+	heldBytes   = 32 << 10 // buffer that batches TLS records into one write
 	recordSize  = 16 << 10 // bytes that one TLS record holds
-	maxHello    = 16 << 10 // that the other side of a handshake may say, with cluster keys
-	maxOwnHello = 64 << 10 // and with a configuration of the user's
+	maxHello    = 16 << 10 // handshake bytes accepted from a peer, with cluster keys
+	maxOwnHello = 64 << 10 // the same, with Config.TLS
 )
 
-// Why a stream is not sealed as it should be, of the other side.
+// Reasons why a stream could not be encrypted.
 var (
-	errStrangeKey     = errors.New("peer uses an unknown cluster key")
+	errUnknownKey     = errors.New("peer uses an unknown cluster key")
 	errRefusedKey     = errors.New("peer rejected this node's cluster key or certificate")
 	errBadCertificate = errors.New("peer's certificate failed verification")
 	errNoTLS          = errors.New("peer's TLS handshake is incompatible")
-	errInClear        = errors.New("peer uses plaintext, but this node requires encryption")
-	errSealed         = errors.New("peer uses encryption, but this node has no cluster key")
+	errPlaintext      = errors.New("peer uses plaintext, but this node requires encryption")
+	errEncrypted      = errors.New("peer uses encryption, but this node has no cluster key")
 
-	sealFaults = []error{errStrangeKey, errRefusedKey, errBadCertificate, errNoTLS, errInClear, errSealed}
+	encryptionErrors = []error{errUnknownKey, errRefusedKey, errBadCertificate, errNoTLS, errPlaintext, errEncrypted}
 )
 
-// sealer seals the streams of one kind. It does not change but for the ring.
-type sealer struct {
+// encrypter encrypts streams of one kind. Only its ring changes after creation.
+type encrypter struct {
 	proto string
-	own   *tls.Config // the user's; nil: as the ring says
+	own   *tls.Config // Config.TLS, or nil to use the ring
 	ring  *atomic.Pointer[ring]
 }
 
-// sealed is a stream under TLS.
-type sealed struct {
+// tlsStream is a TLS stream.
+type tlsStream struct {
 	*tls.Conn
-	shown, pin ed25519.PublicKey // what this side and the other have shown; nil under a configuration of the user's
+	shown, pin ed25519.PublicKey // our key and the peer's; nil with Config.TLS
 }
 
-// Close breaks the stream below. It says nothing and waits for nobody, not even
-// for a Write that is stuck.
-func (s *sealed) Close() error { return s.NetConn().Close() }
+// Close closes the underlying stream without a TLS close_notify, so that it never
+// blocks, even behind a stuck Write. A final frame marks a clean end instead.
+func (s *tlsStream) Close() error { return s.NetConn().Close() }
 
-// seal runs the handshake, as the dialling side or the other. The deadline is
-// the caller's to set. The stream belongs to the caller if there is an error.
-func (s *sealer) seal(conn net.Conn, dialled bool) (*sealed, error) {
+// handshake performs the TLS handshake, as the client if dialled is true. The caller sets
+// the deadline, and closes conn on error.
+func (s *encrypter) handshake(conn net.Conn, dialled bool) (*tlsStream, error) {
 	cfg, under := s.own, &network{Conn: conn, left: maxOwnHello}
-	out := &sealed{}
+	out := &tlsStream{}
 	if cfg == nil {
 		r := s.ring.Load()
 		cfg, under.left, out.shown = r.config(), maxHello, r.first()
@@ -86,21 +86,21 @@ func (s *sealer) seal(conn net.Conn, dialled bool) (*sealed, error) {
 	return out, nil
 }
 
-// dial seals a stream just opened, of which the first byte says what it is.
-func (s *sealer) dial(conn net.Conn, first byte) (*sealed, error) {
+// dial writes the byte that identifies a new stream, then performs the handshake.
+func (s *encrypter) dial(conn net.Conn, first byte) (*tlsStream, error) {
 	if _, err := conn.Write([]byte{first}); err != nil {
 		return nil, err
 	}
-	return s.seal(conn, true)
+	return s.handshake(conn, true)
 }
 
-// harden returns a copy of a configuration, with what our streams need.
+// harden returns a copy of c with the settings that all streams require.
 func harden(c *tls.Config, proto string) *tls.Config {
 	c = c.Clone()
 	c.MinVersion = tls.VersionTLS13
 	c.NextProtos = []string{proto}
 	c.SessionTicketsDisabled, c.ClientSessionCache = true, nil // each handshake verifies
-	c.DynamicRecordSizingDisabled = true                       // for batches, not for pages
+	c.DynamicRecordSizingDisabled = true                       // batches benefit from full-size records
 	if choose := c.GetConfigForClient; choose != nil {
 		c.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 			chosen, err := choose(h)
@@ -113,14 +113,15 @@ func harden(c *tls.Config, proto string) *tls.Config {
 	return c
 }
 
-// CheckTLS says what a configuration for Config.TLS lacks, if anything.
+// CheckTLS returns an error if c is unsuitable for [Config.TLS]: it must permit TLS
+// 1.3, have a certificate and verify clients.
 func CheckTLS(c *tls.Config) error {
 	var errs []error
 	if c.MaxVersion != 0 && c.MaxVersion < tls.VersionTLS13 {
 		errs = append(errs, errors.New("TLS 1.3 is required: leave MaxVersion unset"))
 	}
 	if c.GetConfigForClient != nil {
-		return errors.Join(errs...) // the rest is what that returns
+		return errors.Join(errs...) // the callback supplies the other settings
 	}
 	if len(c.Certificates) == 0 && c.GetCertificate == nil {
 		errs = append(errs, errors.New("no certificate: set Certificates to one that is valid for both client and server"))
@@ -132,12 +133,12 @@ func CheckTLS(c *tls.Config) error {
 	return errors.Join(errs...)
 }
 
-// explain wraps one of the errors above around an error that means it.
+// explain wraps a TLS alert or verification error in the matching one of encryptionErrors.
 func explain(err error) error {
 	var op *net.OpError
 	var verify *tls.CertificateVerificationError
 	switch {
-	case sealFault(err) != nil:
+	case encryptionError(err) != nil:
 		return err
 	case errors.As(err, &op) && op.Op == "remote error": // an alert
 		return fmt.Errorf("%w: %w", errRefusedKey, err)
@@ -147,21 +148,22 @@ func explain(err error) error {
 	return err
 }
 
-// explainHandshake does so for any error but those of a network.
+// explainHandshake is like explain, but treats any other non-network error as
+// errNoTLS.
 func explainHandshake(err error) error {
 	err = explain(err)
 	var op *net.OpError
 	switch {
-	case sealFault(err) != nil, isTimeout(err), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed),
+	case encryptionError(err) != nil, isTimeout(err), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed),
 		errors.As(err, &op) && op.Op != "local error":
 		return err
 	}
 	return fmt.Errorf("%w: %w", errNoTLS, err)
 }
 
-// sealFault returns the one of the errors above that is in err, or nil.
-func sealFault(err error) error {
-	for _, f := range sealFaults {
+// encryptionError returns the member of encryptionErrors that err wraps, or nil.
+func encryptionError(err error) error {
+	for _, f := range encryptionErrors {
 		if errors.Is(err, f) {
 			return f
 		}
@@ -169,27 +171,26 @@ func sealFault(err error) error {
 	return nil
 }
 
-// fromStranger tells whether whoever is at the other side showed a key that is
-// not in the ring.
-func fromStranger(conn net.Conn, r *ring) bool {
-	s, ok := conn.(*sealed)
+// usesRevokedKey reports whether the peer presented a key that is not in r.
+func usesRevokedKey(conn net.Conn, r *ring) bool {
+	s, ok := conn.(*tlsStream)
 	return ok && s.pin != nil && !r.has(s.pin)
 }
 
-// stale tells whether a stream that this node dialled has to be made again.
+// stale reports whether an outgoing stream uses an outdated key and must be reopened.
 func stale(conn net.Conn, r *ring) bool {
-	s, ok := conn.(*sealed)
+	s, ok := conn.(*tlsStream)
 	return ok && s.shown != nil && (!s.shown.Equal(r.first()) || !r.has(s.pin))
 }
 
-// network is what is below TLS. It can be read only so far, and gathers records
-// once frames are written.
+// network is the connection beneath TLS. It bounds the bytes read during the
+// handshake, and buffers records once frames are being written.
 type network struct {
 	net.Conn
-	left int64 // to be read
+	left int64 // bytes that may still be read
 
 	mu   sync.Mutex
-	held *bufio.Writer // nil: what is written goes at once
+	held *bufio.Writer // nil while writes are unbuffered
 }
 
 func (n *network) Read(p []byte) (int, error) {
@@ -210,15 +211,15 @@ func (n *network) Write(p []byte) (int, error) {
 	return n.held.Write(p)
 }
 
-// hold has records gathered until flush.
-func (s *sealed) hold() {
+// hold starts buffering records until each flush.
+func (s *tlsStream) hold() {
 	n := s.NetConn().(*network)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.held = bufio.NewWriterSize(n.Conn, heldBytes)
 }
 
-func (s *sealed) flush() error {
+func (s *tlsStream) flush() error {
 	n := s.NetConn().(*network)
 	n.mu.Lock()
 	defer n.mu.Unlock()

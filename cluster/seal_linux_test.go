@@ -12,7 +12,7 @@ import (
 // loopback in clear and sealed, in turn, every 5 ms. The metrics are CPU time of the thread
 // that sends and of the one that receives, kernel included, and the ratios.
 func BenchmarkSeal(b *testing.B) {
-	clear, sealed := newCourse(b, nil), newCourse(b, linkSealer(mustRing(b, key(1))))
+	clear, sealed := newCourse(b, nil), newCourse(b, linkEncrypter(mustRing(b, key(1))))
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	frame := make([]byte, 120_000)
@@ -39,7 +39,7 @@ type course struct {
 	before             time.Duration
 }
 
-func newCourse(b *testing.B, s *sealer) *course {
+func newCourse(b *testing.B, s *encrypter) *course {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)
@@ -49,7 +49,7 @@ func newCourse(b *testing.B, s *sealer) *course {
 	go func() {
 		conn, err := ln.Accept()
 		if err == nil && s != nil {
-			conn, err = s.seal(conn, false)
+			conn, err = s.handshake(conn, false)
 		}
 		if err != nil {
 			b.Error(err)
@@ -58,7 +58,7 @@ func newCourse(b *testing.B, s *sealer) *course {
 	}()
 	near, err := net.Dial("tcp", ln.Addr().String())
 	if err == nil && s != nil {
-		near, err = s.seal(near, true)
+		near, err = s.handshake(near, true)
 	}
 	if err != nil {
 		b.Fatal(err)

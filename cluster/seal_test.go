@@ -23,11 +23,11 @@ func TestStrangersStayOut(t *testing.T) {
 		ours, theirs [][]byte
 		we, they     []string // words of the warnings
 	}{
-		{"a wrong key", [][]byte{key(1)}, [][]byte{key(2)}, []string{"does not accept our cluster key"}, []string{"none of ours"}},
-		{"a key that is only second with us", [][]byte{key(1), key(2)}, [][]byte{key(2)}, []string{"does not accept our cluster key"}, []string{"none of ours"}},
-		{"a key that is only second with them", [][]byte{key(1)}, [][]byte{key(2), key(1)}, []string{"none of ours"}, []string{"does not accept our cluster key"}},
-		{"in clear, to one with a key", [][]byte{key(1)}, nil, []string{"it is in clear"}, []string{"peer requires a cluster key, but this node has none"}},
-		{"with a key, to one in clear", nil, [][]byte{key(1)}, []string{"it is sealed"}, []string{"does not accept our cluster key"}},
+		{"a wrong key", [][]byte{key(1)}, [][]byte{key(2)}, []string{"rejected this node's cluster key"}, []string{"unknown cluster key"}},
+		{"a key that is only second with us", [][]byte{key(1), key(2)}, [][]byte{key(2)}, []string{"rejected this node's cluster key"}, []string{"unknown cluster key"}},
+		{"a key that is only second with them", [][]byte{key(1)}, [][]byte{key(2), key(1)}, []string{"unknown cluster key"}, []string{"rejected this node's cluster key"}},
+		{"in plaintext, to one with a key", [][]byte{key(1)}, nil, []string{"peer uses plaintext"}, []string{"peer requires a cluster key, but this node has none"}},
+		{"with a key, to one in plaintext", nil, [][]byte{key(1)}, []string{"peer uses encryption"}, []string{"rejected this node's cluster key"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			inBubble(t, func(r *rig) {
@@ -79,14 +79,14 @@ func TestGarbageToSealed(t *testing.T) {
 		name, send, answer, log string
 	}{
 		{"nothing", "", "", ""},
-		{"a browser", "GET / HTTP/1.1\r\n\r\n", "", "in clear"},
-		{"membership in clear", "\x06abc", notInClear, "in clear"},
-		{"membership in clear, with a label", "\xF4\x04test\x06abc", notInClear, "in clear"},
-		{"a link in clear, with a frame", hello + "\x00\x00\x00\x01x", "\x07", "in clear"},
-		{"a link in clear, with a goodbye", hello + "\x00\x00\x00\x00", "\x07", "in clear"},
-		{"a link in clear, behind the byte of a sealed one", "\xD2" + hello[1:] + "\x00\x00\x00\x00", "", "does not speak TLS"},
-		{"a record that never ends", "\xD2\x16\x03\x01\x40\x00\x01\x00\xff\x00" + strings.Repeat("x", 16<<10-4) + "\x16\x03\x01\x40\x00" + strings.Repeat("x", 16<<10), "", "does not speak TLS"},
-		{"another byte", "\x77", "", "in clear"},
+		{"a browser", "GET / HTTP/1.1\r\n\r\n", "", "plaintext"},
+		{"membership in plaintext", "\x06abc", keyNeededReply, "plaintext"},
+		{"membership in plaintext, with a label", "\xF4\x04test\x06abc", keyNeededReply, "plaintext"},
+		{"a link in plaintext, with a frame", hello + "\x00\x00\x00\x01x", "\x07", "plaintext"},
+		{"a link in plaintext, with a goodbye", hello + "\x00\x00\x00\x00", "\x07", "plaintext"},
+		{"a link in plaintext, behind the byte of a sealed one", "\xD2" + hello[1:] + "\x00\x00\x00\x00", "", "handshake is incompatible"},
+		{"a record that never ends", "\xD2\x16\x03\x01\x40\x00\x01\x00\xff\x00" + strings.Repeat("x", 16<<10-4) + "\x16\x03\x01\x40\x00" + strings.Repeat("x", 16<<10), "", "handshake is incompatible"},
+		{"another byte", "\x77", "", "plaintext"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			inBubble(t, func(r *rig) {
@@ -166,7 +166,7 @@ func (ca *authority) config(t *testing.T, ip string, trusts *authority) *tls.Con
 }
 
 // Links under the user's own TLS: with his authority's certificates they are
-// open, with another's or in clear they are not, and each side says why once.
+// open, with another's or in plaintext they are not, and each side says why once.
 func TestOwnTLS(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		ours, theirs := newAuthority(t), newAuthority(t)
@@ -203,7 +203,7 @@ func TestOwnTLS(t *testing.T) {
 			}
 		}
 		if a.log.warnings("peer=c", "peer's certificate failed verification") != 1 || a.log.warnings("peer=e", "peer's certificate failed verification") != 1 ||
-			d.log.warnings("peer=a", "peer requires encryption") != 1 || c.log.warnings("peer=a", "does not accept our") != 1 {
+			d.log.warnings("peer=a", "peer requires encryption") != 1 || c.log.warnings("peer=a", "rejected this node's") != 1 {
 			r.Errorf("got the logs\n%s\n%s\n%s", a.log, c.log, d.log)
 		}
 		if got := a.log.warnings(); got > 9 {
@@ -220,7 +220,7 @@ func TestCheckTLS(t *testing.T) {
 	}
 	for word, spoil := range map[string]func(c *tls.Config){
 		"no certificate": func(c *tls.Config) { c.Certificates = nil },
-		"lets anybody":   func(c *tls.Config) { c.ClientAuth = tls.VerifyClientCertIfGiven },
+		"not verified":   func(c *tls.Config) { c.ClientAuth = tls.VerifyClientCertIfGiven },
 		"set ClientAuth": func(c *tls.Config) { c.ClientAuth = tls.RequireAnyClientCert },
 		"1.3":            func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 },
 	} {

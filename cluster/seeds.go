@@ -23,14 +23,15 @@ const (
 	srvPrefix = "dnssrv+"
 )
 
-// Resolver looks up names. A *net.Resolver is one. It must be safe for
-// concurrent use.
+// Resolver looks up DNS names. [*net.Resolver] implements it. Implementations must be
+// safe for concurrent use.
 type Resolver interface {
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
 	LookupSRV(ctx context.Context, service, proto, name string) (string, []*net.SRV, error)
 }
 
-// CheckSeed says what is wrong with an entry of Config.Join, if anything.
+// CheckSeed returns an error if seed is not a valid entry for [Config.Join]. It checks
+// only the syntax.
 func CheckSeed(seed string) error {
 	if name, ok := strings.CutPrefix(seed, srvPrefix); ok {
 		if name == "" || strings.ContainsAny(name, ":/ ") {
@@ -45,8 +46,7 @@ func CheckSeed(seed string) error {
 	return nil
 }
 
-// lookUp returns the addresses that a seed, or an address, stands for now, in an
-// order of chance.
+// lookUp resolves a seed or address and returns the results in random order.
 func (c *Cluster) lookUp(seed string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, lookupLimit)
 	defer cancel()

@@ -129,7 +129,7 @@ func TestJoinByNames(t *testing.T) {
 				if len(a.Members()) != 1 {
 					r.Fatalf("got %v", a.Members())
 				}
-				for _, word := range []string{"cannot be resolved", "does not let us join"} {
+				for _, word := range []string{"cannot resolve", "cannot join"} {
 					if n := a.log.warnings(word, "peer="+seed); n != 1 || a.log.warnings() != 2 {
 						r.Errorf("got %d warnings of %q:\n%s", n, word, a.log)
 					}
@@ -181,7 +181,7 @@ func TestStuckResolver(t *testing.T) {
 			Transport: a.host, Logger: a.log.logger(), Change: a.change,
 		})
 		time.Sleep(time.Minute)
-		if n := a.log.warnings("cannot be resolved", "deadline"); n != 1 || a.log.warnings() != 1 {
+		if n := a.log.warnings("cannot resolve", "deadline"); n != 1 || a.log.warnings() != 1 {
 			r.Errorf("got the log\n%s", a.log)
 		}
 		b := r.start("b", "10.0.0.2", 2, "10.0.0.1")

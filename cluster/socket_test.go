@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// Over real sockets, in clear and sealed: three nodes meet, exchange frames,
+// Over real sockets, in plaintext and sealed: three nodes meet, exchange frames,
 // change their key if they have one, one leaves.
 func TestSockets(t *testing.T) {
-	t.Run("in clear", func(t *testing.T) { testSockets(t, nil) })
+	t.Run("plaintext", func(t *testing.T) { testSockets(t, nil) })
 	t.Run("sealed", func(t *testing.T) { testSockets(t, [][]byte{key(1)}) })
 }
 

@@ -16,7 +16,7 @@ import (
 // Random bytes on the port, in streams and packets, by one who has read the
 // protocol: nothing gets in, and each cause is logged once, not each packet.
 func TestRandomBytes(t *testing.T) {
-	for name, keys := range map[string][][]byte{"sealed": {key(1)}, "in clear": nil} {
+	for name, keys := range map[string][][]byte{"sealed": {key(1)}, "plaintext": nil} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(r *rig) {
 				r.keys = keys
@@ -30,7 +30,7 @@ func TestRandomBytes(t *testing.T) {
 				defer pc.Close()
 				dice := rand.New(rand.NewPCG(1, 1))
 				to := net.UDPAddrFromAddrPort(a.wire.advertise)
-				firsts := []byte{linkByte, sealedLinkByte, sealedMembershipByte, labelByte, 0, 6, 10, 22, 0xff}
+				firsts := []byte{linkByte, tlsLinkByte, tlsMembershipByte, labelByte, 0, 6, 10, 22, 0xff}
 				for i := range 2000 {
 					junk := make([]byte, 1+dice.IntN(1400))
 					for i := range junk {
@@ -67,7 +67,7 @@ func TestRandomBytes(t *testing.T) {
 
 // What a stranger can make a node hold does not grow with how long he goes on.
 func TestStrangersCostNoMemory(t *testing.T) {
-	w := &wire{links: linkSealer(mustRing(t, key(1))), hosts: map[string]int{}, conns: map[*wireConn]struct{}{}, faults: newFaults((&lines{}).logger())}
+	w := &wire{links: linkEncrypter(mustRing(t, key(1))), hosts: map[string]int{}, conns: map[*wireConn]struct{}{}, peerLog: newPeerLog((&lines{}).logger())}
 	w.ctx, w.cancel = context.WithCancel(t.Context())
 	defer w.cancel()
 	endless := io.MultiReader(strings.NewReader("\xD2\x16\x03\x01\x40\x00\x01\x00\xff\x00"), zeros{})
@@ -120,8 +120,8 @@ func FuzzStranger(f *testing.F) {
 	f.Add([]byte("\x06\xF4"))
 	f.Fuzz(func(t *testing.T, said []byte) {
 		w := &wire{
-			links: linkSealer(keys), members: &sealer{proto: membershipProto, ring: linkSealer(keys).ring},
-			streams: make(chan net.Conn), hosts: map[string]int{}, conns: map[*wireConn]struct{}{}, faults: newFaults((&lines{}).logger()),
+			links: linkEncrypter(keys), members: &encrypter{proto: membershipProto, ring: linkEncrypter(keys).ring},
+			streams: make(chan net.Conn), hosts: map[string]int{}, conns: map[*wireConn]struct{}{}, peerLog: newPeerLog((&lines{}).logger()),
 			onLink: func(net.Conn) { t.Error("it is a link") },
 		}
 		w.ctx, w.cancel = context.WithCancel(context.Background())

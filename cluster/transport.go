@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Transport is what a Cluster needs of a network: packets and streams on one
-// port. Addresses are host:port with an IP literal. It must be safe for
-// concurrent use. Package memnet has one for tests.
+// Transport is the network that a [Cluster] uses: packets and streams on one port.
+// Addresses are host:port with an IP literal. Implementations must be safe for
+// concurrent use. Package memnet provides one for tests.
 type Transport interface {
 	// ListenPacket opens a port for packets. WriteTo is given *net.UDPAddr.
 	ListenPacket(addr string) (net.PacketConn, error)
@@ -20,10 +20,10 @@ type Transport interface {
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// keepAlive finds within a quarter of a minute that a silent peer is gone.
+// keepAlive detects an unresponsive peer within 15 seconds.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 5}
 
-// packetBuffer is asked of the kernel for packets not yet read.
+// packetBuffer is the UDP receive buffer size to request.
 const packetBuffer = 2 << 20
 
 // sockets is the Transport of the operating system.

@@ -7,29 +7,29 @@ import (
 	"net"
 )
 
-// memberlist seals in two forms, told apart by a byte that no seal covers, and takes the
-// padding of the older one on trust: a sealed packet of the newer form whose byte was
-// changed, which needs no key, ends the process. So does a stream that seals nothing. No
-// node of ours sends either, and what looks like one does not get to memberlist.
+// memberlist has two encryption formats, selected by an unauthenticated version byte,
+// and does not validate the legacy format's padding. An attacker without a key can
+// crash the process by changing that byte in a recorded packet. A stream with an empty
+// encrypted payload also crashes it. Stint sends neither, so both are dropped before
+// they reach memberlist.
 const (
-	oldForm      = 0
-	newForm      = 1
-	encryptedMsg = 10
-	sealBytes    = 1 + 12 + 16 // form, nonce and tag
+	oldForm            = 0
+	newForm            = 1
+	encryptedMsg       = 10
+	encryptionOverhead = 1 + 12 + 16 // version, nonce and tag
 )
 
 var errOldForm = errors.New("cluster: membership stream uses an unsupported encryption format")
 
-// deadlyPacket tells whether a packet is of the older form.
-func deadlyPacket(b []byte) bool {
+// isLegacyPacket reports whether a packet uses the legacy encryption format.
+func isLegacyPacket(b []byte) bool {
 	if len(b) > 1 && b[0] == labelByte {
 		b = b[min(2+int(b[1]), len(b)):]
 	}
 	return len(b) > 0 && b[0] == oldForm
 }
 
-// vetted is a stream on its way to memberlist. It fails before memberlist reads more than
-// the head of a message that it must not see.
+// vetted wraps a stream for memberlist. Reads fail if the message header is unsafe.
 type vetted struct {
 	net.Conn
 	head []byte // read, and not handed on yet
@@ -38,7 +38,7 @@ type vetted struct {
 
 func (v *vetted) Read(b []byte) (int, error) {
 	if !v.seen {
-		head, err := readSealedHead(v.Conn)
+		head, err := readEncryptedHead(v.Conn)
 		if err != nil {
 			return 0, err
 		}
@@ -52,9 +52,9 @@ func (v *vetted) Read(b []byte) (int, error) {
 	return v.Conn.Read(b)
 }
 
-// readSealedHead reads what comes before the nonce: the label if there is one, the type of
+// readEncryptedHead reads what comes before the nonce: the label if there is one, the type of
 // the message, its length and form.
-func readSealedHead(r io.Reader) (head []byte, err error) {
+func readEncryptedHead(r io.Reader) (head []byte, err error) {
 	more := func(n int) []byte {
 		at := len(head)
 		head = append(head, make([]byte, n)...)
@@ -69,10 +69,10 @@ func readSealedHead(r io.Reader) (head []byte, err error) {
 		kind = more(1)[0]
 	}
 	if err != nil || kind != encryptedMsg {
-		return head, err // what is not sealed memberlist refuses
+		return head, err // memberlist rejects plaintext itself
 	}
 	size, form := binary.BigEndian.Uint32(more(4)), more(1)[0]
-	if err == nil && (form != newForm || size <= sealBytes) {
+	if err == nil && (form != newForm || size <= encryptionOverhead) {
 		err = errOldForm
 	}
 	return head, err

@@ -67,7 +67,7 @@ func TestPacketOfTheOlderForm(t *testing.T) {
 				stranger.WriteTo(p, net.UDPAddrFromAddrPort(b.wire.advertise))
 			}
 			time.Sleep(time.Second)
-			if b.log.warnings("no cluster key of ours opens", "peer=10.9.9.9") != 1 || b.log.warnings() != 1 || !b.linked(1) {
+			if b.log.warnings("no cluster key can decrypt", "peer=10.9.9.9") != 1 || b.log.warnings() != 1 || !b.linked(1) {
 				r.Errorf("%q: got %v and the log\n%s", label, b.told(), b.log)
 			}
 		})
@@ -83,7 +83,7 @@ func TestStreamOfTheOlderForm(t *testing.T) {
 	}{
 		{"as ours", "\x0a\x00\x00\x00\x40\x01" + long, true},
 		{"with a label", "\xf4\x04test\x0a\x00\x00\x00\x40\x01" + long, true},
-		{"in clear", "\x06" + long, true}, // memberlist refuses it
+		{"plaintext", "\x06" + long, true}, // memberlist refuses it
 		{"older", "\x0a\x00\x00\x00\x40\x00" + long, false},
 		{"older, with a label", "\xf4\x04test\x0a\x00\x00\x00\x40\x00" + long, false},
 		{"nothing sealed", "\x0a\x00\x00\x00\x1d\x01" + long, false},
@@ -122,7 +122,7 @@ func FuzzVetted(f *testing.F) {
 			t.Errorf("got %q of %q", got, said)
 		}
 		rest, _, err := memberlist.RemoveLabelHeaderFromPacket(said)
-		if err == nil && len(rest) > 0 && rest[0] == oldForm && !deadlyPacket(said) {
+		if err == nil && len(rest) > 0 && rest[0] == oldForm && !isLegacyPacket(said) {
 			t.Errorf("%q gets through", said)
 		}
 	})

@@ -22,19 +22,18 @@ const (
 
 var errClosed = errors.New("cluster: closed")
 
-// wire runs one port: it is the memberlist.Transport, and sends each accepted
-// stream to memberlist or to links by its first byte, once the handshake is over
-// if it has to be sealed. It starts no goroutine before serve, and shut waits
-// for all.
+// wire serves one port and implements memberlist.Transport. It routes each accepted
+// stream to memberlist or to onLink according to its first byte, after any TLS
+// handshake. serve starts its goroutines, and shut waits for them.
 type wire struct {
 	transport Transport
 	ln        net.Listener
 	pc        net.PacketConn
 	advertise netip.AddrPort
-	links     *sealer        // nil: in clear
-	members   *sealer        // of memberlist's streams; nil: in clear
+	links     *encrypter     // nil for plaintext
+	members   *encrypter     // of memberlist's streams; nil for plaintext
 	onLink    func(net.Conn) // owns the stream until it returns; the first byte is read
-	faults    *faults
+	peerLog   *peerLog
 
 	packets chan *memberlist.Packet
 	streams chan net.Conn
@@ -111,7 +110,7 @@ func (w *wire) acceptAll() {
 	}
 }
 
-// rest keeps a failing socket from spinning; it is false when all is over.
+// rest keeps a failing socket from spinning. It returns false after shutdown.
 func (w *wire) rest() bool { return sleep(w.ctx, 50*time.Millisecond) }
 
 // sleep is false if the context ends first.
@@ -140,8 +139,8 @@ func (w *wire) readPackets() {
 		if n == 0 {
 			continue
 		}
-		if w.members != nil && deadlyPacket(buf[:n]) {
-			w.faults.log(hostIn(from.String()), noKeyOpens, "err", "unsupported encryption format")
+		if w.members != nil && isLegacyPacket(buf[:n]) {
+			w.peerLog.log(hostIn(from.String()), msgUndecryptable, "err", "unsupported encryption format")
 			continue
 		}
 		p := &memberlist.Packet{Buf: append([]byte(nil), buf[:n]...), From: from, Timestamp: now}
@@ -153,8 +152,8 @@ func (w *wire) readPackets() {
 	}
 }
 
-// track has shut close the stream; it is false when it is too late for that,
-// or there are too many.
+// track registers a stream for shut to close. It returns false after shutdown, or if
+// there are too many streams.
 func (w *wire) track(c *wireConn) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -173,7 +172,7 @@ func (w *wire) track(c *wireConn) bool {
 	return true
 }
 
-// known counts a stream no longer as one of which nothing is known.
+// known stops counting c against the limits on unidentified streams.
 func (w *wire) known(c *wireConn) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -251,7 +250,7 @@ func (w *wire) DialTimeout(addr string, timeout time.Duration) (net.Conn, error)
 	}
 	deadline, _ := ctx.Deadline()
 	c.SetDeadline(deadline)
-	s, err := w.members.dial(c, sealedMembershipByte)
+	s, err := w.members.dial(c, tlsMembershipByte)
 	if err != nil {
 		c.Close()
 		return nil, fmt.Errorf("TLS handshake: %w", err)

@@ -1,34 +1,29 @@
-// Package memnet is a network in memory, for tests of programs that talk
-// through a cluster.Transport: packets and streams between hosts that exist
-// only inside the process, with the faults of real networks at the test's
-// command.
+// Package memnet is an in-memory network with fault injection, for testing code
+// that uses a [github.com/stint-go/stint/cluster.Transport].
 //
-// A Network holds hosts by IP address. Each Host is a transport: hand it to a
-// node, and the node listens and dials there. Faults (loss, delay, jitter,
-// duplicates, reordering) are set for the whole network or for one direction
-// between two hosts; Cut, Split and Heal break and mend the topology;
-// BreakStreams resets connections; Host.Crash ends a host as kill -9 ends a
-// process.
+// A [Network] holds hosts by IP address, and each [Host] is the transport for one
+// node. [Faults] add loss, delay, jitter, duplication and reordering to the whole
+// network or to one direction between two hosts. [Network.Cut] and [Network.Split]
+// create partitions, and [Network.Heal] removes them. [Network.BreakStreams] resets
+// connections, and [Host.Crash] simulates kill -9.
 //
-// # What it models
+// # Model
 //
-// Packets are lost, doubled, delayed and overtaken one by one. A packet sent
-// across a cut is gone. A receiver that does not read loses packets beyond
-// 4096, as a full socket buffer would.
+// Faults apply to each packet independently. Packets sent across a partition are
+// dropped. A socket buffers 4096 unread packets and drops the rest.
 //
-// Streams never lose or reorder bytes. A lost segment arrives 200 ms late and
-// holds up what follows it. A stream across a cut, in either direction, stalls:
-// neither side is told, writes succeed until 256 KiB are unread and then block
-// until their deadline, and all of it moves on when the network heals. (Real
-// TCP resumes only at its next retransmission, seconds later.) To dial a port
-// where nobody listens is refused; to dial across a cut, or an address that no
-// host has, waits for the context to end.
+// Streams never lose or reorder bytes. A lost segment arrives 200ms late and
+// delays those behind it. A partition in either direction stalls a stream without
+// an error: writes succeed until 256 KiB are unread, then block until their
+// deadline. The stream resumes as soon as the network heals, whereas real TCP
+// would wait for its next retransmission. Dialing a closed port is refused.
+// Dialing across a partition, or to an unknown host, blocks until the context ends.
 //
-// # Time and chance
+// # Time and randomness
 //
-// All waiting goes through package time and channels made by the Network, so a
-// network created inside a testing/synctest bubble runs on the bubble's clock:
-// ten minutes of partition take no time:
+// The package starts no goroutines, and waits only on timers and its own channels.
+// A network created in a [testing/synctest] bubble therefore runs on the bubble's
+// clock, where a ten-minute partition needs no real waiting:
 //
 //	synctest.Test(t, func(t *testing.T) {
 //		net := memnet.New(1)
@@ -39,13 +34,11 @@
 //		net.Heal()
 //	})
 //
-// No goroutines run in the background and nothing blocks on a dead peer. Outside
-// a bubble it runs on the wall clock.
+// Outside a bubble, it runs in real time.
 //
-// Every pair of hosts draws its random numbers from a sequence of its own,
-// derived from the seed given to New, so that the fate of the n-th packet from
-// one host to another does not depend on what other hosts do. (The order in
-// which goroutines send is the scheduler's, and not repeated.)
+// Each pair of hosts has its own random sequence, derived from the seed passed to
+// [New], so what happens to a pair's nth packet does not depend on other hosts.
+// The order in which goroutines send is up to the scheduler and is not reproducible.
 //
 // Everything in the package is safe for concurrent use.
 package memnet

@@ -12,10 +12,10 @@ import (
 	"github.com/stint-go/stint/cluster/memnet"
 )
 
-// A Host is what a cluster needs of a network.
+// Host implements cluster.Transport.
 var _ cluster.Transport = (*memnet.Host)(nil)
 
-// A stream across a cut stalls, and goes on when the network heals.
+// A stream stalls during a partition and resumes when the network heals.
 func Example() {
 	net := memnet.New(1)
 	a, b := net.Host("10.0.0.1"), net.Host("10.0.0.2")
@@ -38,19 +38,19 @@ func Example() {
 	near.Close()
 	far.SetReadDeadline(time.Now().Add(time.Millisecond))
 	_, err = io.ReadAll(far)
-	fmt.Println("apart:", err)
+	fmt.Println("partitioned:", err)
 
 	net.Heal()
 	far.SetReadDeadline(time.Time{})
 	got, err := io.ReadAll(far)
 	fmt.Printf("healed: %s, %v\n", got, err)
 	// Output:
-	// apart: read tcp 10.0.0.2:7946->10.0.0.1:40000: i/o timeout
+	// partitioned: read tcp 10.0.0.2:7946->10.0.0.1:40000: i/o timeout
 	// healed: as if nothing had happened, <nil>
 }
 
 // TestNodesFindEachOtherAgain shows nodes on a slow and lossy network inside a
-// bubble, where ten minutes apart take a moment.
+// bubble, where a ten-minute partition takes a moment.
 func TestNodesFindEachOtherAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := memnet.New(1)

@@ -2,7 +2,7 @@ package memnet
 
 import "time"
 
-// window is how many bytes of one direction may be unread, flying ones included.
+// window is how many bytes of one direction may be unread, including those in flight.
 const window = 256 << 10
 
 // chunk is a piece of a stream, or its end if end is not nil.
@@ -17,12 +17,12 @@ type half struct {
 	pair
 	chunks []chunk // in order; due never falls
 	size   int     // bytes in chunks, at most window
-	ended  bool    // the writer said its last
+	ended  bool    // the writer has closed
 	gone   bool    // the reader has closed
 	wake   chan struct{}
 }
 
-// headLocked tells whether the first chunk has arrived, and if not, when it
+// headLocked reports whether the first chunk has arrived, and if not, when it
 // will (zero: not before something changes).
 func (h *half) headLocked(n *Network) (due time.Time, ready bool) {
 	if len(h.chunks) == 0 {

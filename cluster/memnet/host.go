@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Host is one address of a Network and the sockets open there. It is a
-// cluster.Transport. Get one from Network.Host.
+// Host is one IP address on a [Network], with its sockets. It implements
+// cluster.Transport. Get one from [Network.Host].
 type Host struct {
 	net *Network
 	ip  netip.Addr
@@ -23,8 +23,8 @@ type Host struct {
 	last      uint16 // the last port chosen for a caller who asked for 0
 }
 
-// Host returns the host with this IP address and makes it if there is none. It
-// panics if the address is not an IP.
+// Host returns the host with the given IP address, creating it if needed. It panics if
+// ip is not an IP address.
 func (n *Network) Host(ip string) *Host {
 	addr := mustIP(ip)
 	n.mu.Lock()
@@ -58,7 +58,7 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 	return l, nil
 }
 
-// ListenPacket opens a port for packets; see Listen for the address.
+// ListenPacket opens a port for packets; see [Host.Listen] for the address.
 func (h *Host) ListenPacket(addr string) (net.PacketConn, error) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
@@ -71,8 +71,8 @@ func (h *Host) ListenPacket(addr string) (net.PacketConn, error) {
 	return c, nil
 }
 
-// Dial opens a stream. It takes one round trip, or until the context ends if
-// nobody answers.
+// Dial opens a stream, which takes one round trip. If the remote host is unreachable,
+// Dial blocks until ctx ends.
 func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	c, err := h.dial(ctx, addr)
 	if err != nil {
@@ -81,9 +81,9 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return c, nil
 }
 
-// Crash ends all sockets of the host at once, as the kernel does for a killed
-// process: peers see resets, the host's own calls fail. The host can be
-// listened on again. To model a host without power, Split it off first.
+// Crash closes all of the host's sockets, as the kernel does for a killed process:
+// peers see resets and local calls fail. The host can listen again afterwards. To
+// simulate power loss, isolate it with [Network.Split] first.
 func (h *Host) Crash() {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
@@ -186,8 +186,8 @@ func (h *Host) connectLocked(far *Host, to netip.AddrPort) (*conn, error) {
 	return near, nil
 }
 
-// sleep waits until something moved, the time has come (zero: never), or the
-// context ends, which is the error.
+// sleep waits until moved is closed, the time until (if not zero) arrives, or ctx
+// ends. It returns an error only in the last case.
 func sleep(ctx context.Context, moved <-chan struct{}, until time.Time) error {
 	pause(ctx.Done(), moved, until)
 	return ctx.Err()

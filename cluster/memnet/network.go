@@ -9,23 +9,22 @@ import (
 	"time"
 )
 
-// Faults says how one direction between two hosts misbehaves. The zero value
-// is a perfect network: nothing lost, no delay. Probabilities are from 0 to 1.
+// Faults describes the faults to inject in one direction between two hosts. The zero
+// value means no loss and no delay. Probabilities range from 0 to 1.
 type Faults struct {
-	Loss      float64       // chance that a packet is lost, or a segment of a stream late
+	Loss      float64       // chance that a packet is lost, or a stream segment is delayed
 	Duplicate float64       // chance that a packet arrives twice
 	Reorder   float64       // chance that a packet is held back for about twice the delay, so that later ones overtake it
 	Delay     time.Duration // one-way
 	Jitter    time.Duration // added to Delay, uniform from 0 to Jitter
 }
 
-// resend is what a lost segment costs a stream.
+// resend is the retransmission delay of a lost stream segment.
 const resend = 200 * time.Millisecond
 
 type pair struct{ from, to netip.Addr }
 
-// Network is a set of hosts and the state of the wires between them. Make one
-// with New.
+// Network is a set of hosts and the connections between them. Create one with [New].
 type Network struct {
 	seed uint64
 
@@ -34,12 +33,12 @@ type Network struct {
 	hosts map[netip.Addr]*Host
 	all   Faults
 	pairs map[pair]Faults
-	cuts  map[pair]time.Time // since when nothing passes
+	cuts  map[pair]time.Time // when each partition began
 	dice  map[pair]*rand.Rand
 	moved chan struct{} // closed and replaced when hosts or cuts change
 }
 
-// New returns a network without hosts or faults whose chances derive from seed.
+// New returns an empty network without faults. seed determines its random choices.
 func New(seed uint64) *Network {
 	return &Network{
 		seed:  seed,
@@ -51,7 +50,7 @@ func New(seed uint64) *Network {
 	}
 }
 
-// SetFaults sets the faults of every direction that has none of its own.
+// SetFaults sets the default faults, which [Network.SetFaultsBetween] overrides.
 func (n *Network) SetFaults(f Faults) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -67,8 +66,8 @@ func (n *Network) SetFaultsBetween(from, to string, f Faults) {
 	n.pairs[p] = f
 }
 
-// Cut lets nothing through from one host to the other; packets the other way
-// still pass, streams need both ways. It panics if an address is not an IP.
+// Cut drops all traffic from one host to another. Packets in the opposite direction
+// still pass, but streams stall. It panics if an address is not an IP.
 func (n *Network) Cut(from, to string) {
 	p := pair{mustIP(from), mustIP(to)}
 	n.mu.Lock()
@@ -77,9 +76,9 @@ func (n *Network) Cut(from, to string) {
 	n.moveLocked()
 }
 
-// Split cuts the named hosts off from all others that exist now, both ways.
-// Among themselves, and among the others, hosts still talk. Cuts add up until
-// Heal. It panics if an address is not an IP.
+// Split partitions the given hosts from all other existing hosts, in both directions.
+// Traffic within each side is unaffected. Partitions accumulate until [Network.Heal].
+// It panics if an address is not an IP.
 func (n *Network) Split(side ...string) {
 	inside := make(map[netip.Addr]bool)
 	for _, s := range side {
@@ -99,7 +98,7 @@ func (n *Network) Split(side ...string) {
 	n.moveLocked()
 }
 
-// Heal ends all cuts. Faults stay.
+// Heal removes all partitions. It does not change the configured [Faults].
 func (n *Network) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -136,8 +135,7 @@ func (n *Network) moveLocked() {
 	n.moved = make(chan struct{})
 }
 
-// cutSinceLocked tells since when a stream between the pair stands still; ok
-// is false if it moves.
+// cutSinceLocked returns when streams between the pair stalled, and whether they did.
 func (n *Network) cutSinceLocked(p pair) (since time.Time, ok bool) {
 	there, a := n.cuts[p]
 	back, b := n.cuts[pair{p.to, p.from}]

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	maxUnread = 4096  // packets that wait for a reader, flying ones included
+	maxUnread = 4096  // packets that wait for a reader, including those in flight
 	maxPacket = 65507 // bytes that fit a datagram
 )
 
