@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -191,28 +192,37 @@ func (c *Cluster) try(addr string, alive map[string]bool) {
 		case c.ctx.Err() != nil || time.Since(start) > tryLimit:
 			return
 		}
-		if _, e := c.list.Join([]string{t}); e != nil {
-			if err = errors.Unwrap(e); err == nil { // it is a list, of one, on many lines
-				err = e
-			}
+		if e := c.join(t); e != nil {
+			err = e
 			continue
 		}
 		answered = true
 	}
 	if err != nil && !answered {
-		c.tryFailed(addr, "cannot join seed"+why(err)+"; will retry", err)
+		c.tryFailed(addr, "cannot join seed"+joinHint(err)+"; will retry", err)
 	}
 }
 
-// why tells apart the reasons that people have to act on. memberlist's errors
-// keep only the words of those inside.
-func why(err error) string {
-	text := err.Error()
-	for _, cause := range encryptionErrors {
-		if strings.Contains(text, cause.Error()) {
-			return ": " + cause.Error()
-		}
+// join joins the cluster through the node at addr. memberlist flattens errors to
+// text, so a failed handshake is taken from the wire instead.
+func (c *Cluster) join(addr string) error {
+	stop := c.wire.watchHandshakes(addr)
+	_, err := c.list.Join([]string{addr})
+	handshakeErr := stop()
+	if err == nil {
+		return nil
 	}
+	return cmp.Or(handshakeErr, errors.Unwrap(err), err) // err is a multi-line list of one error
+}
+
+// joinHint returns a suffix for the log message if err has a cause that an
+// operator must fix. Errors after the handshake come from the peer, crypto/tls or
+// the network, and memberlist preserves only their text.
+func joinHint(err error) string {
+	if cause := encryptionError(err); cause != nil {
+		return ": " + cause.Error()
+	}
+	text := err.Error()
 	switch {
 	case strings.Contains(text, keyNeeded):
 		return ": peer requires a cluster key, but this node has none"

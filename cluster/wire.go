@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -46,6 +47,13 @@ type wire struct {
 	accepted int                    // of conns, ≤ maxStreams
 	fresh    int                    // of those accepted, ≤ maxFresh
 	hosts    map[string]int         // of those fresh, by address, each ≤ maxFreshHost
+	watches  []*handshakeWatch      // one for each join in progress
+}
+
+// handshakeWatch holds the latest error of an outgoing handshake with addr.
+type handshakeWatch struct {
+	addr string
+	err  error
 }
 
 // wireConn is a stream that shut closes, with bytes to be read first.
@@ -190,6 +198,31 @@ func (w *wire) knownLocked(c *wireConn) {
 	c.fresh = ""
 }
 
+// watchHandshakes records failed outgoing handshakes with addr until stop is
+// called. stop returns the latest error, or nil.
+func (w *wire) watchHandshakes(addr string) (stop func() error) {
+	watch := &handshakeWatch{addr: addr}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.watches = append(w.watches, watch)
+	return func() error {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.watches = slices.DeleteFunc(w.watches, func(other *handshakeWatch) bool { return other == watch })
+		return watch.err
+	}
+}
+
+func (w *wire) handshakeFailed(addr string, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, watch := range w.watches {
+		if watch.addr == addr {
+			watch.err = err
+		}
+	}
+}
+
 func (c *wireConn) Read(b []byte) (int, error) {
 	if len(c.first) > 0 && len(b) > 0 {
 		n := copy(b, c.first)
@@ -253,7 +286,9 @@ func (w *wire) DialTimeout(addr string, timeout time.Duration) (net.Conn, error)
 	s, err := w.members.dial(c, tlsMembershipByte)
 	if err != nil {
 		c.Close()
-		return nil, fmt.Errorf("TLS handshake: %w", err)
+		err = fmt.Errorf("TLS handshake with %s: %w", addr, err)
+		w.handshakeFailed(addr, err)
+		return nil, err
 	}
 	return &vetted{Conn: s}, s.SetDeadline(time.Time{})
 }
