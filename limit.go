@@ -43,8 +43,7 @@ type Limit struct {
 	// Algorithm selects how events are counted. The zero value means [TokenBucket], or
 	// [FixedWindow] if Calendar is set.
 	Algorithm Algorithm
-	// Calendar, if not zero, is where the windows of a FixedWindow are cut: at
-	// midnights in Zone.
+	// Calendar aligns the windows of a [FixedWindow] limit to midnight in Zone.
 	Calendar Calendar
 	// Zone is an IANA time zone name, such as Europe/Paris. Empty means UTC. It
 	// requires a Calendar.
@@ -54,10 +53,10 @@ type Limit struct {
 	// OnFailure selects how takes are decided while the store is unavailable. The zero
 	// value is [FailPeers]. It requires [Strict] mode.
 	OnFailure Failure
-	// Near, if not zero, is up to which part of a Strict limit each node decides from
-	// what it and its peers have counted, and tells the store soon after: of 0.8 the
-	// store is asked for the last fifth only. Above 0, below 1; docs/strict.md has how
-	// far a key can exceed its limit then. It goes with mode Strict and with nothing else.
+	// Near is the fraction of the limit, between 0 and 1, up to which nodes decide as
+	// in [Shared] mode and update the store in the background. With 0.8, only the last
+	// fifth waits for the store. This permits some overshoot; see docs/strict.md. Zero
+	// sends every take to the store. Near requires [Strict] mode.
 	Near float64
 }
 

@@ -44,7 +44,7 @@ type encrypter struct {
 	ring  *atomic.Pointer[ring]
 }
 
-// tlsStream is a TLS stream.
+// tlsStream is an encrypted stream and the keys that authenticated it.
 type tlsStream struct {
 	*tls.Conn
 	shown, pin ed25519.PublicKey // our key and the peer's; nil with Config.TLS
