@@ -12,6 +12,7 @@ import (
 // Whatever happens to the network and to processes: the events of each member
 // keep their order, and once all is well every node has links to all others.
 func TestChaos(t *testing.T) {
+	skipIfShort(t)
 	const size, rounds = 5, 25
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

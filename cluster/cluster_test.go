@@ -200,6 +200,7 @@ func TestPartitionHeals(t *testing.T) {
 // A node whose seeds are gone is found, and finds, by the addresses of those
 // that were lost.
 func TestPartitionHealsWithoutSeeds(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(r *rig) {
 		a, b, c := r.three()
 		d := r.start("d", "10.0.0.4", 4, "10.0.0.3")
@@ -246,6 +247,7 @@ func TestSameNameTwice(t *testing.T) {
 }
 
 func TestAnotherLabelIsRefused(t *testing.T) {
+	skipIfShort(t)
 	for name, keys := range map[string][][]byte{"plaintext": nil, "sealed": {key(1)}} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(r *rig) {

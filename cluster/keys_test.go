@@ -127,6 +127,7 @@ func mustRing(t interface{ Fatal(...any) }, keys ...[]byte) *ring {
 // A key is replaced on three nodes while frames flow from each to each other:
 // all arrive, in order, and nobody notices. In the end the old key is worth nothing.
 func TestRotation(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(r *rig) {
 		r.keys = [][]byte{key(1)}
 		a, b, c := r.three()
@@ -228,6 +229,7 @@ func TestRotationThatLeavesOneBehind(t *testing.T) {
 
 // Keys change while a link is being dialled, broken and closed.
 func TestRotationAmidRedials(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(r *rig) {
 		r.keys = [][]byte{key(1), key(2)}
 		a, b, _ := r.three()

@@ -37,6 +37,14 @@ type node struct {
 	stall  chan struct{}
 }
 
+// skipIfShort skips a CPU-heavy simulation under go test -short.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("long simulation")
+	}
+}
+
 // inBubble runs a test on a network of its own, and closes its nodes.
 func inBubble(t *testing.T, f func(r *rig)) {
 	synctest.Test(t, func(t *testing.T) {

@@ -168,6 +168,7 @@ func (ca *authority) config(t *testing.T, ip string, trusts *authority) *tls.Con
 // Links under the user's own TLS: with his authority's certificates they are
 // open, with another's or in plaintext they are not, and each side says why once.
 func TestOwnTLS(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(r *rig) {
 		ours, theirs := newAuthority(t), newAuthority(t)
 		open := func(name, ip string, incarnation uint64, cfg *tls.Config) *node {
@@ -184,7 +185,7 @@ func TestOwnTLS(t *testing.T) {
 		r.within(5*time.Second, "they meet", func() bool { return a.linked(2) && b.linked(1) })
 		a.Send(2, []byte("x"))
 		r.within(time.Second, "frames flow", func() bool { return slices.Equal(b.got(), []string{"1:x"}) })
-		if a.log.count("level=WARN", "no cluster key: links are sealed, but") != 1 {
+		if a.log.count("level=WARN", "no cluster key: links are encrypted, but") != 1 {
 			r.Errorf("got the log\n%s", a.log)
 		}
 		c := open("c", "10.0.0.3", 3, theirs.config(t, "10.0.0.3", ours))

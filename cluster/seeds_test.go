@@ -147,6 +147,7 @@ func TestJoinByNames(t *testing.T) {
 // All addresses of a name are asked, so that clusters that it lists become one;
 // names that are this node's own do not count as an answer.
 func TestAllAddressesAreAsked(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(r *rig) {
 		z := &zone{}
 		z.set("pods", "10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.5", "10.0.0.6")
@@ -198,6 +199,7 @@ func TestStuckResolver(t *testing.T) {
 // own; the name is all that any of them is told. In the end it is one cluster of the new,
 // also after half of it was cut off while the pods of both halves were replaced.
 func TestPodsAreReplaced(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(r *rig) {
 		z := &zone{}
 		pods, next := map[string]*node{}, uint64(0)
