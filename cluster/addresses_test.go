@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// told tells what a cluster over real sockets has told.
+// told records the events and frames of a cluster on real sockets.
 type told struct {
 	mu     sync.Mutex
 	events []Event
@@ -30,7 +30,7 @@ func (n *told) note(f func()) {
 	}
 }
 
-// until waits for something to have been told.
+// until waits for cond to hold.
 func (n *told) until(t *testing.T, what string, cond func() bool) {
 	t.Helper()
 	deadline := time.After(30 * time.Second)
@@ -65,7 +65,7 @@ func openSocket(t *testing.T, cfg Config) (*Cluster, *told) {
 	return c, n
 }
 
-// talk has nodes meet, send each other a frame, and hear the goodbye of the last.
+// talk checks that the nodes connect, exchange frames and see the last one leave.
 func talk(t *testing.T, nodes []*Cluster, heard []*told) {
 	t.Helper()
 	count := func(n *told, kind EventKind) (found int) {

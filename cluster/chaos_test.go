@@ -9,8 +9,8 @@ import (
 	"github.com/stint-go/stint/cluster/memnet"
 )
 
-// Whatever happens to the network and to processes: the events of each member
-// keep their order, and once all is well every node has links to all others.
+// Under random network faults and restarts, each member's events stay in order, and
+// all links recover once the faults stop.
 func TestChaos(t *testing.T) {
 	skipIfShort(t)
 	const size, rounds = 5, 25

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Strangers with ever other addresses, which cost them nothing, do not fill the log; and what
-// goes wrong later is told again.
+// Unauthenticated peers cannot flood the log from many addresses, and later problems
+// are still logged.
 func TestFaultsOfManyAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &lines{}

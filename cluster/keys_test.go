@@ -36,7 +36,7 @@ func TestCheckKeys(t *testing.T) {
 	}
 }
 
-// What is derived of a key is a wire form: it must not change.
+// Key derivation is part of the wire protocol and must not change.
 func TestRing(t *testing.T) {
 	r, err := newRing([][]byte{key(1), key(2)})
 	if err != nil {
@@ -51,8 +51,7 @@ func TestRing(t *testing.T) {
 	}
 }
 
-// Whoever reads the keys of memberlist's ring while they change sees no slice
-// change under him: the race detector looks on.
+// install must not modify a slice that a reader holds. The race detector checks this.
 func TestInstall(t *testing.T) {
 	k := func(names string) (keys [][]byte) {
 		for _, n := range names {
@@ -124,8 +123,8 @@ func mustRing(t interface{ Fatal(...any) }, keys ...[]byte) *ring {
 	return r
 }
 
-// A key is replaced on three nodes while frames flow from each to each other:
-// all arrive, in order, and nobody notices. In the end the old key is worth nothing.
+// Rotating the key under traffic loses no frame and causes no event. Afterwards the
+// old key is rejected.
 func TestRotation(t *testing.T) {
 	skipIfShort(t)
 	inBubble(t, func(r *rig) {

@@ -187,7 +187,7 @@ func TestGarbage(t *testing.T) {
 	}
 }
 
-// held counts what strangers make a node keep.
+// held counts the peers and streams that a node retains.
 func (n *node) held() (peers, streams int) {
 	n.Cluster.mu.Lock()
 	defer n.Cluster.mu.Unlock()
@@ -219,8 +219,7 @@ func say(r *rig, addr, what string) (string, error) {
 	return string(b), err
 }
 
-// Whoever connects and says nothing, or half a preamble, is dropped, and is not
-// let in without bound meanwhile.
+// Streams that send nothing, or half a preamble, are limited in number and time out.
 func TestSilentStreamsEnd(t *testing.T) {
 	for _, tt := range []struct {
 		name  string

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// tape is a Transport that keeps what is said on the streams it dials, and ends
-// a stream once so many bytes were said, or heard.
+// tape is a Transport that records outgoing streams and can close one after a given
+// number of bytes.
 type tape struct {
 	Transport
 	sayNo, hearNo int // 0: never
@@ -71,8 +71,7 @@ func (l *line) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Sessions of links and of membership, heard on the wire and said again byte for
-// byte, whole and cut, get nothing in. Nor can what was said be read.
+// Recorded link and membership streams cannot be read or replayed, whole or truncated.
 func TestReplay(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		r.keys = [][]byte{key(1)}
@@ -147,8 +146,7 @@ func linkEncrypter(r *ring) *encrypter {
 	return s
 }
 
-// A link cut at any byte that either side says is no link on that side, or on
-// the other only once it was one.
+// A handshake that is truncated at any byte does not open a link.
 func TestHandshakeCutAnywhere(t *testing.T) {
 	keys := mustRing(t, key(1))
 	l, dialled, accepted := handshake(t, keys, 0, 0)
@@ -199,7 +197,7 @@ func TestKindsDoNotMix(t *testing.T) {
 	}
 }
 
-// Close says no goodbye of TLS, for which it would wait.
+// Close sends no TLS close_notify, which could block.
 func TestCloseOfSealedDoesNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		keys := linkEncrypter(mustRing(t, key(1)))

@@ -24,7 +24,7 @@ type rig struct {
 	nodes []*node
 }
 
-// node is a Cluster that writes down what it is told.
+// node is a Cluster that records its events and frames.
 type node struct {
 	*Cluster
 	host *memnet.Host
@@ -171,7 +171,7 @@ func (n *node) got() []string {
 	return slices.Clone(n.frames)
 }
 
-// linked tells whether LinkUp is the last word about each, and nobody else.
+// linked reports whether exactly the given members have an open link.
 func (n *node) linked(to ...uint64) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -223,14 +223,14 @@ func (l *lines) String() string {
 	return l.b.String()
 }
 
-// warnings tells how many lines of level warn contain the words, but for the one
-// about having no key.
+// warnings counts the warnings that contain all the words, except the one about having
+// no cluster key.
 func (l *lines) warnings(words ...string) int {
 	words = append(words, "level=WARN")
 	return l.count(words...) - l.count(append(words, "no cluster key: ")...)
 }
 
-// count tells how many lines contain all the words.
+// count returns how many lines contain all the words.
 func (l *lines) count(words ...string) int {
 	n := 0
 	for line := range strings.Lines(l.String()) {

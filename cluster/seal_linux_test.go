@@ -9,7 +9,7 @@ import (
 )
 
 // BenchmarkSeal sends what 10,000 entries take, a frame of 120,000 bytes, over the
-// loopback in clear and sealed, in turn, every 5 ms. The metrics are CPU time of the thread
+// loopback with and without TLS, in turn, every 5 ms. The metrics are CPU time of the thread
 // that sends and of the one that receives, kernel included, and the ratios.
 func BenchmarkSeal(b *testing.B) {
 	clear, sealed := newCourse(b, nil), newCourse(b, linkEncrypter(mustRing(b, key(1))))

@@ -71,8 +71,8 @@ func TestRingOfSeveralKeys(t *testing.T) {
 	})
 }
 
-// What is said to a node with a key, by those who have none: no frame gets in,
-// no goodbye, and the stream of a peer is not displaced.
+// A peer without the key cannot deliver a frame or a leave message, or displace a
+// member's stream.
 func TestGarbageToSealed(t *testing.T) {
 	hello := string(preamble{from: 2, to: 1, label: "test", name: "b"}.encode())
 	for _, tt := range []struct {
@@ -165,8 +165,8 @@ func (ca *authority) config(t *testing.T, ip string, trusts *authority) *tls.Con
 	}
 }
 
-// Links under the user's own TLS: with his authority's certificates they are
-// open, with another's or in plaintext they are not, and each side says why once.
+// With Config.TLS, only certificates from the trusted authority open a link. Each side
+// logs a rejection once.
 func TestOwnTLS(t *testing.T) {
 	skipIfShort(t)
 	inBubble(t, func(r *rig) {

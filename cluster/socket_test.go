@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Over real sockets, in plaintext and sealed: three nodes meet, exchange frames,
+// Over real sockets, with and without encryption: three nodes connect, exchange frames,
 // change their key if they have one, one leaves.
 func TestSockets(t *testing.T) {
 	t.Run("plaintext", func(t *testing.T) { testSockets(t, nil) })

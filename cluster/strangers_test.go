@@ -65,7 +65,7 @@ func TestRandomBytes(t *testing.T) {
 	}
 }
 
-// What a stranger can make a node hold does not grow with how long he goes on.
+// An unauthenticated peer cannot make a node's memory grow over time.
 func TestStrangersCostNoMemory(t *testing.T) {
 	w := &wire{links: linkEncrypter(mustRing(t, key(1))), hosts: map[string]int{}, conns: map[*wireConn]struct{}{}, peerLog: newPeerLog((&lines{}).logger())}
 	w.ctx, w.cancel = context.WithCancel(t.Context())
@@ -108,8 +108,8 @@ func (m *mute) SetReadDeadline(time.Time) error  { return nil }
 func (m *mute) SetWriteDeadline(time.Time) error { return nil }
 func (m *mute) RemoteAddr() net.Addr             { return &net.TCPAddr{IP: net.IPv4(10, 9, 9, 9), Port: 1} }
 
-// Whatever a stranger says to a node with a key, it is neither a link nor
-// memberlist's, and is read only so far.
+// With a cluster key, unauthenticated input reaches neither a link nor memberlist, and
+// only a bounded amount is read.
 func FuzzStranger(f *testing.F) {
 	keys := mustRing(f, key(1))
 	l, _, _ := handshake(f, keys, 0, 0)

@@ -36,9 +36,8 @@ func (c tappedConn) WriteTo(b []byte, to net.Addr) (int, error) {
 	return c.PacketConn.WriteTo(b, to)
 }
 
-// Whoever overhears a sealed packet can change the byte that says how it is sealed, and
-// needs no key for it. It ended the process: memberlist took the last byte of what was
-// sealed for a length, and cut off as much.
+// Changing the version byte of a recorded packet needs no key. memberlist would then
+// read the last byte as a padding length and panic.
 func TestPacketOfTheOlderForm(t *testing.T) {
 	for _, label := range []string{"", "test"} {
 		inBubble(t, func(r *rig) {
