@@ -35,7 +35,7 @@ func lanes() []lane {
 	return []lane{
 		{"token bucket", "burst of 20", run(tokenBucket())},
 		{"leaky bucket", "queue of 20", run(leakyBucket())},
-		{"fixed window", "from minute to minute", run(window20(window.NewFixed))},
+		{"fixed window", "resets every minute", run(window20(window.NewFixed))},
 		{"sliding window", "two counters", run(window20(window.NewSliding))},
 		{"sliding log", "exact", run(slidingLog())},
 	}

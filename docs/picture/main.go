@@ -1,4 +1,4 @@
-// Command picture draws what each algorithm lets pass of the same takes, as SVG on its
+// Command picture draws the events that each algorithm allows, as SVG on
 // standard output. From the root of the repository:
 //
 //	go run ./docs/picture > docs/algorithms.svg

@@ -41,7 +41,7 @@ func TestPictureIsWellFormed(t *testing.T) {
 	}
 }
 
-// What docs/algorithms.md says of the picture.
+// The totals shown in the picture in docs/limits.md.
 func TestLanes(t *testing.T) {
 	tests := []struct {
 		name           string

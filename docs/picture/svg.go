@@ -45,7 +45,7 @@ func draw(lanes []lane) []byte {
 	height := top + len(lanes)*pitch + bottom
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %d %d">`+"\n", width, height, width, height)
 	fmt.Fprintln(&b, "<!-- made by: go run ./docs/picture > docs/algorithms.svg -->")
-	fmt.Fprintln(&b, "<title>What each algorithm lets pass of the same takes</title>")
+	fmt.Fprintln(&b, "<title>Events allowed by each algorithm for the same requests</title>")
 	b.WriteString(style)
 	fmt.Fprintf(&b, `<rect width="%d" height="%d" rx="8" fill="#fff"/>`+"\n", width, height)
 	drawHead(&b)
@@ -53,16 +53,16 @@ func draw(lanes []lane) []byte {
 	for i, l := range lanes {
 		drawLane(&b, l, top+i*pitch)
 	}
-	text(&b, left, height-18, "soft", "Strokes: events that pass. Area: how many passed in the last minute; orange is over the limit.")
+	text(&b, left, height-18, "soft", "Ticks: allowed events. Area: total in the preceding minute; orange exceeds the limit.")
 	b.WriteString("</svg>\n")
 	return b.Bytes()
 }
 
 func drawHead(b *bytes.Buffer) {
-	text(b, 20, 30, "title", fmt.Sprintf("A limit of %d per minute, asked five times a second from 0:56 on", limit))
-	text(b, 20, 76, "name", "asked")
+	text(b, 20, 30, "title", fmt.Sprintf("Limit of %d per minute, with five requests per second starting at 0:56", limit))
+	text(b, 20, 76, "name", "requests")
 	fmt.Fprintf(b, `<rect class="asked" x="%s" y="66" width="%s" height="%d"/>`+"\n", px(x(first)), px(right*10-x(first)), tick)
-	text(b, right+85, 58, "soft mid", "most that pass in any")
+	text(b, right+85, 58, "soft mid", "most allowed in any")
 	text(b, right+50, 76, "soft mid", "minute")
 	text(b, right+120, 76, "soft mid", "10 s")
 }
