@@ -105,6 +105,7 @@ func talk(t *testing.T, nodes []*Cluster, heard []*told) {
 
 // Over IPv6, on real sockets.
 func TestIPv6Sockets(t *testing.T) {
+	skipIfShort(t)
 	probe, err := net.Listen("tcp", "[::1]:0")
 	if err != nil {
 		t.Skipf("this machine has no IPv6 loopback: %v", err)
@@ -126,6 +127,7 @@ func TestIPv6Sockets(t *testing.T) {
 // A node that listens everywhere is reached at the address it advertises; one behind a
 // proxy at the proxy's, with another port than its own.
 func TestAdvertise(t *testing.T) {
+	skipIfShort(t)
 	p := newForwarder(t)
 	a, ha := openSocket(t, Config{Name: "a", Incarnation: 1, Bind: "0.0.0.0:0", Advertise: "127.0.0.1"})
 	b, hb := openSocket(t, Config{Name: "b", Incarnation: 2, Bind: "127.0.0.1:0", Advertise: p.addr(), Join: []string{a.Addr()}})

@@ -37,11 +37,11 @@ type node struct {
 	stall  chan struct{}
 }
 
-// skipIfShort skips a CPU-heavy simulation under go test -short.
+// skipIfShort skips a slow test under go test -short.
 func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("long simulation")
+		t.Skip("slow test")
 	}
 }
 
