@@ -15,6 +15,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 // The benchmarks here set a take beside the bare Allow of one limiter of x/time/rate,
@@ -22,23 +23,20 @@ import (
 // stint to xtimerate within one run; make bench-go takes several. Where nothing else is
 // said the node has a peer in the same process: takes are recorded, told, acknowledged.
 
-// plenty is a limit that a benchmark does not reach.
-var plenty = stint.Limit{Name: "plenty", Events: 1e9, Per: time.Second, Burst: 1e9}
-
 // benchPair opens two nodes on a network in memory and waits until they have met.
 func benchPair(b *testing.B) *stint.Node {
 	b.Helper()
 	net := memnet.New(1)
 	open := func(i int, join ...string) *stint.Node {
-		n, err := stint.Open(stint.Config{Name: fmt.Sprint("n", i), Bind: ":7946", Join: join, Transport: net.Host(ip(i))})
+		n, err := stint.Open(stint.Config{Name: fmt.Sprint("n", i), Bind: ":7946", Join: join, Transport: net.Host(nodetest.IP(i))})
 		if err != nil {
 			b.Fatal(err)
 		}
-		b.Cleanup(func() { n.Close(gone()) })
+		b.Cleanup(func() { n.Close(nodetest.Canceled()) })
 		return n
 	}
 	first := open(0)
-	if err := open(1, seed(0)).Ready(context.Background()); err != nil {
+	if err := open(1, nodetest.Addr(0)).Ready(context.Background()); err != nil {
 		b.Fatal(err)
 	}
 	return first
@@ -89,18 +87,9 @@ func bareAllow(r rate.Limit, burst int) func(n int) {
 	}
 }
 
-// always takes one event of the same key.
-func always(l *stint.Limiter) func(n int) {
-	return func(n int) {
-		for range n {
-			l.Allow("user:12345")
-		}
-	}
-}
-
 // One hot key, one goroutine.
 func BenchmarkHotKey(b *testing.B) {
-	compare(b, 1, always(benchPair(b).Limiter(plenty)), bareAllow(1e9, 1e9))
+	compare(b, 1, nodetest.HotKey(benchPair(b).Limiter(nodetest.HighLimit)), bareAllow(1e9, 1e9))
 }
 
 // The same with the limit at each call.
@@ -108,34 +97,31 @@ func BenchmarkHotKeyByLimit(b *testing.B) {
 	n := benchPair(b)
 	compare(b, 1, func(times int) {
 		for range times {
-			n.Allow("user:12345", plenty)
+			n.Allow("user:12345", nodetest.HighLimit)
 		}
 	}, bareAllow(1e9, 1e9))
 }
 
 // One hot key, on all cores.
 func BenchmarkHotKeyParallel(b *testing.B) {
-	compare(b, runtime.GOMAXPROCS(0), always(benchPair(b).Limiter(plenty)), bareAllow(1e9, 1e9))
+	compare(b, runtime.GOMAXPROCS(0), nodetest.HotKey(benchPair(b).Limiter(nodetest.HighLimit)), bareAllow(1e9, 1e9))
 }
 
 // One key at its limit, on all cores: an attack.
 func BenchmarkRefusedParallel(b *testing.B) {
 	l := benchPair(b).Limiter(stint.PerDay(1).WithName("one"))
 	l.Allow("user:12345")
-	compare(b, runtime.GOMAXPROCS(0), always(l), bareAllow(1e-9, 1))
+	compare(b, runtime.GOMAXPROCS(0), nodetest.HotKey(l), bareAllow(1e-9, 1))
 }
-
-// live is how many keys are in use in BenchmarkMillionKeys.
-const live = 1_000_000
 
 // A million live keys, chosen at random, one goroutine. Takes are recorded and drained
 // into the log, for peers of which there is none at the moment.
 func BenchmarkMillionKeys(b *testing.B) {
-	n, err := stint.Open(stint.Config{Bind: ":7946", Transport: memnet.New(1).Host(ip(0))})
+	n, err := stint.Open(stint.Config{Bind: ":7946", Transport: memnet.New(1).Host(nodetest.IP(0))})
 	if err != nil {
 		b.Fatal(err)
 	}
-	b.Cleanup(func() { n.Close(gone()) })
+	b.Cleanup(func() { n.Close(nodetest.Canceled()) })
 	compare(b, 1, millionKeys(b, n), bareAllow(1e9, 1e9))
 }
 
@@ -154,18 +140,18 @@ func millionKeys(b *testing.B, n *stint.Node) func(n int) {
 		binary.LittleEndian.PutUint32(buf[5:], uint32(i))
 		l.AllowN(string(buf), events)
 	}
-	for i := range uint64(live) {
+	for i := range uint64(nodetest.LiveKeys) {
 		take(i, 100_000)
 	}
 	b.Cleanup(func() {
-		if got := n.Stats().Keys; got < live*99/100 {
+		if got := n.Stats().Keys; got < nodetest.LiveKeys*99/100 {
 			b.Errorf("%d keys live at the end, want a million", got)
 		}
 	})
 	rnd := rand.New(rand.NewPCG(1, 2))
 	return func(times int) {
 		for range times {
-			take(rnd.Uint64()%live, 1)
+			take(rnd.Uint64()%nodetest.LiveKeys, 1)
 		}
 	}
 }

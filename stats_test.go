@@ -7,11 +7,12 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 func TestCountersAddUp(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		nodes := r.cluster(3)
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := r.Cluster(3)
 		api, none, all := stint.PerSecond(10).WithName("api"), stint.Blocked().WithName("none"), stint.Unlimited().WithName("all")
 		var allowed, denied int64
 		for i := range 300 {
@@ -49,15 +50,15 @@ func TestCountersAddUp(t *testing.T) {
 }
 
 func TestStatsOfAQuietCluster(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		nodes := r.cluster(3)
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := r.Cluster(3)
 		api := stint.PerSecond(100).WithName("api")
 		local := stint.PerSecond(100).WithName("local").WithMode(stint.Local)
 		for _, n := range nodes {
 			n.AllowN("ann", api, 30)
 			n.AllowN("ann", local, 30)
 		}
-		r.sync()
+		r.Sync()
 		for _, n := range nodes {
 			s := n.Stats()
 			if s.Nodes != 3 || s.Keys != 2 || len(s.Peers) != 2 || s.Gap != 2*time.Millisecond || s.Name != n.Name() {
@@ -88,8 +89,8 @@ func TestStatsOfAQuietCluster(t *testing.T) {
 
 // Alone there is nobody whose news could be late.
 func TestBoundOfALoneNode(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		for _, n := range []*stint.Node{r.alone(), r.open(r.config(0))} {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		for _, n := range []*stint.Node{r.Standalone(), r.Open(r.Config(0))} {
 			n.Allow("ann", stint.PerSecond(100).WithName("api"))
 			if got := n.Stats().Limits[0].Bound; got != 0 {
 				t.Errorf("got a bound of %v alone, want 0", got)
@@ -101,10 +102,10 @@ func TestBoundOfALoneNode(t *testing.T) {
 // A lag is an upper bound of the age that the news had, which a network that is slow
 // all of the time must not hide.
 func TestLagCoversTheDelay(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		nodes := r.cluster(2)
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := r.Cluster(2)
 		const delay = 30 * time.Millisecond
-		r.net.SetFaults(memnet.Faults{Delay: delay})
+		r.Net.SetFaults(memnet.Faults{Delay: delay})
 		api := stint.PerDay(1000).WithName("api")
 		for range 100 {
 			nodes[0].AllowN("ann", api, 5)
@@ -118,13 +119,13 @@ func TestLagCoversTheDelay(t *testing.T) {
 }
 
 func TestBacklogComesAndGoes(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		nodes := r.cluster(2)
-		r.net.Split(ip(1))
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := r.Cluster(2)
+		r.Net.Split(nodetest.IP(1))
 		for i := range 20 {
-			nodes[0].Allow(string(rune('a'+i)), slow(100))
+			nodes[0].Allow(string(rune('a'+i)), nodetest.NoRefill(100))
 		}
-		r.sync()
+		r.Sync()
 		if m := nodes[0].Stats().Peers[0]; m.Backlog != 20 || m.Unacked == 0 {
 			t.Errorf("got a backlog of %d and %d unacknowledged of a peer out of reach, want 20 and some", m.Backlog, m.Unacked)
 		}
@@ -132,21 +133,21 @@ func TestBacklogComesAndGoes(t *testing.T) {
 		if m := nodes[0].Stats().Peers[0]; m.State != "dead" || m.InSession || m.Backlog != 20 {
 			t.Errorf("got %s with a backlog of %d, in session %v; want it kept for a dead peer that may return", m.State, m.Backlog, m.InSession)
 		}
-		r.net.Heal()
-		r.met(nodes...)
+		r.Net.Heal()
+		r.AwaitCluster(nodes...)
 		if m := nodes[0].Stats().Peers[0]; m.Backlog != 0 || m.Unacked != 0 || m.Reconnects == 0 {
 			t.Errorf("got a backlog of %d, %d unacknowledged, %d reconnects after the heal", m.Backlog, m.Unacked, m.Reconnects)
 		}
-		r.checkRemaining(99, "a", slow(100), nodes...)
+		r.CheckRemaining(99, "a", nodetest.NoRefill(100), nodes...)
 	})
 }
 
 func TestStatesOfMembers(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		nodes := r.cluster(3)
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := r.Cluster(3)
 		nodes[1].Close(context.Background())
-		r.kill(2, nodes[2])
-		r.within(10*time.Second, "both are missed", func() bool { return nodes[0].Stats().Nodes == 1 })
+		r.Kill(2, nodes[2])
+		r.Eventually(10*time.Second, "both are missed", func() bool { return nodes[0].Stats().Nodes == 1 })
 		var got []string
 		for _, m := range nodes[0].Members() {
 			got = append(got, m.Name+" "+m.State)
@@ -160,12 +161,12 @@ func TestStatesOfMembers(t *testing.T) {
 // Promise 3, as shown live: at every moment of an even flood the excess over any
 // interval that ends then is within the largest bound that a node shows.
 func TestShownBoundHolds(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
 		const rate, size, seconds = 1000, 4, 2
-		nodes := r.cluster(size)
+		nodes := r.Cluster(size)
 		api := stint.PerSecond(rate).WithName("api")
 		for _, n := range nodes {
-			r.set(n, api)
+			setLimit(r, n, api)
 		}
 		start := time.Now()
 		var total int64
@@ -178,7 +179,7 @@ func TestShownBoundHolds(t *testing.T) {
 				}
 			}
 			for _, n := range nodes {
-				total += admitted(n, "ann", api, 1)
+				total += nodetest.CountAllowed(n, "ann", api, 1)
 			}
 			due := rate * time.Since(start).Seconds()
 			excess := float64(total) - due - floor - rate
@@ -201,8 +202,8 @@ func TestShownBoundHolds(t *testing.T) {
 // large; it was shown as 37 when the rate over a second stood in for what a peer spent
 // unheard.
 func TestShownBoundCoversABurst(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		nodes := r.cluster(4)
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := r.Cluster(4)
 		api := stint.PerSecond(100).WithName("api")
 		for _, n := range nodes {
 			n.AllowN("ann", api, 100)

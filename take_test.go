@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+	"github.com/stint-go/stint/internal/testkit/takertest"
 )
 
 // A verb is one of the ways to take n events, which all must decide alike.
@@ -28,7 +30,7 @@ var verbs = []verb{
 		return n.Take(context.Background(), key, l, events)
 	}},
 	{"Limiter.Take", func(n *stint.Node, key string, l stint.Limit, events int64) (stint.Decision, error) {
-		return n.Limiter(l).Take(gone(), key, events)
+		return n.Limiter(l).Take(nodetest.Canceled(), key, events)
 	}},
 }
 
@@ -65,14 +67,14 @@ func TestTakeOnALoneNode(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			inBubble(t, func(r *rig) {
+			nodetest.Run(t, func(r *nodetest.Rig) {
 				want := tt.want
 				want.Limit = "ten"
 				if tt.limit.Mode == stint.Shared {
 					want.Source = stint.SourceShared
 				}
 				for _, v := range verbs {
-					n := r.alone()
+					n := r.Standalone()
 					n.AllowN("ann", tt.limit, tt.before)
 					time.Sleep(tt.after)
 					if got, err := v.take(n, "ann", tt.limit, tt.n); err != nil || got != want {
@@ -85,10 +87,10 @@ func TestTakeOnALoneNode(t *testing.T) {
 }
 
 func TestNegativeTake(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
 		ten := stint.PerMinute(10).WithName("ten")
 		for _, v := range verbs {
-			n := r.alone()
+			n := r.Standalone()
 			n.AllowN("ann", ten, 4)
 			for _, events := range []int64{-1, math.MinInt64} {
 				got, err := v.take(n, "ann", ten, events)
@@ -100,21 +102,21 @@ func TestNegativeTake(t *testing.T) {
 					t.Errorf("%s: got %+v, want it refused for ever", v.name, got)
 				}
 			}
-			r.checkRemaining(6, "ann", ten, n)
+			r.CheckRemaining(6, "ann", ten, n)
 		}
 	})
 }
 
 // case 2
 func TestFirstTakeAboveTheBurst(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		nodes := r.cluster(3)
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := r.Cluster(3)
 		five := stint.PerHour(5).WithName("five")
 		if d := nodes[0].AllowN("ann", five, 6); d.OK || d.RetryAfter != stint.Never || d.Remaining != 5 {
 			t.Errorf("got %+v of 6 from 5, want it refused for ever and 5 remaining", d)
 		}
-		r.sync()
-		r.checkRemaining(5, "ann", five, nodes...)
+		r.Sync()
+		r.CheckRemaining(5, "ann", five, nodes...)
 		if d := nodes[0].Allow("ann", five); !d.OK || d.Remaining != 4 {
 			t.Errorf("got %+v of 1 afterwards, want 4 remaining", d)
 		}
@@ -122,8 +124,8 @@ func TestFirstTakeAboveTheBurst(t *testing.T) {
 }
 
 func TestPeekChangesNothing(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		n := r.alone()
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		n := r.Standalone()
 		ten := stint.PerMinute(10).WithName("ten")
 		lim := n.Limiter(ten)
 		n.AllowN("ann", ten, 9)
@@ -153,36 +155,36 @@ func TestPeekChangesNothing(t *testing.T) {
 func TestOddKeys(t *testing.T) {
 	long := strings.Repeat("k", 10_000)
 	keys := []string{"", "\n", "a\nb", "a\r\nb", "{}", "{a}b", "\x00", "\xff\xfe", " ", long, long + "k", strings.Repeat("\n", 10_000)}
-	inBubble(t, func(r *rig) {
-		nodes := r.cluster(2)
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := r.Cluster(2)
 		nine := stint.PerDay(9).WithName("nine")
 		for i, key := range keys {
 			nodes[0].AllowN(key, nine, int64(i%8)+1)
 		}
-		r.sync()
+		r.Sync()
 		for i, key := range keys {
-			r.checkRemaining(8-int64(i%8), key, nine, nodes...)
+			r.CheckRemaining(8-int64(i%8), key, nine, nodes...)
 		}
 	})
 }
 
 // case 24
 func TestTwoLimitsOneKey(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		nodes := r.cluster(2)
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := r.Cluster(2)
 		a, b := stint.PerHour(5).WithName("a"), stint.PerHour(5).WithName("b")
 		unnamed, other := stint.PerHour(5), stint.PerHour(6)
 		nodes[0].AllowN("ann", a, 5)
 		nodes[0].AllowN("ann", unnamed, 4)
-		r.sync()
-		r.checkRemaining(0, "ann", a, nodes...)
-		r.checkRemaining(5, "ann", b, nodes...)
-		r.checkRemaining(1, "ann", unnamed, nodes...)
-		r.checkRemaining(6, "ann", other, nodes...)
+		r.Sync()
+		r.CheckRemaining(0, "ann", a, nodes...)
+		r.CheckRemaining(5, "ann", b, nodes...)
+		r.CheckRemaining(1, "ann", unnamed, nodes...)
+		r.CheckRemaining(6, "ann", other, nodes...)
 		// Nothing that follows from how name and key are put together, either.
 		nodes[0].AllowN("bc", stint.PerHour(5).WithName("ab"), 5)
-		r.checkRemaining(5, "c", stint.PerHour(5).WithName("abb"), nodes[0])
-		r.checkRemaining(5, "bbc", a, nodes[0])
+		r.CheckRemaining(5, "c", stint.PerHour(5).WithName("abb"), nodes[0])
+		r.CheckRemaining(5, "bbc", a, nodes[0])
 	})
 }
 
@@ -200,8 +202,8 @@ func TestTakeUnderABadLimit(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			inBubble(t, func(r *rig) {
-				n := r.alone()
+			nodetest.Run(t, func(r *nodetest.Rig) {
+				n := r.Standalone()
 				bad := tt.limit.WithName("bad")
 				lim := n.Limiter(bad)
 				_, err := n.Take(context.Background(), "ann", bad, 1)
@@ -224,4 +226,70 @@ func TestTakeUnderABadLimit(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Promise 1: a take allocates nothing, recorded for peers or not, admitted or refused.
+func TestTakesAllocateNothing(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := map[string]*stint.Node{"alone": r.Standalone(), "with peers": r.Cluster(2)[0]}
+		for name, n := range nodes {
+			many, few := stint.PerHour(1<<40).WithName("many"), stint.PerHour(1).WithName("few")
+			unnamed, local := stint.PerHour(1<<40), stint.PerHour(1<<40).WithName("local").WithMode(stint.Local)
+			lim, none := n.Limiter(many), n.Limiter(few)
+			takes := []stint.Take{{Limiter: lim, Key: "a"}, {Limit: many, Key: "b", N: 2}, {Limit: local, Key: "a"}}
+			refused := append(takes[:2:2], stint.Take{Limiter: none, Key: "a"})
+			eight := append(append(takes, takes...), takes[:2]...)
+			into := make([]stint.Decision, 8)
+			ctx := context.Background()
+			verbs := map[string]func(){
+				"Node.Allow":             func() { n.Allow("ann", many) },
+				"Node.Allow, unnamed":    func() { n.Allow("ann", unnamed) },
+				"Node.AllowN":            func() { n.AllowN("ann", many, 3) },
+				"Node.Allow, refused":    func() { n.Allow("ann", few) },
+				"Node.Take":              func() { n.Take(ctx, "ann", many, 1) },
+				"Node.Peek":              func() { n.Peek("ann", many) },
+				"Limiter.Allow":          func() { lim.Allow("ann") },
+				"Limiter.AllowN":         func() { lim.AllowN("ann", 3) },
+				"Limiter.Allow, refused": func() { none.Allow("ann") },
+				"Limiter.Allow, local":   func() { n.Allow("ann", local) },
+				"Limiter.Take":           func() { lim.Take(ctx, "ann", 1) },
+				"Limiter.Peek":           func() { lim.Peek("ann") },
+				"TakeAll of 3":           func() { n.TakeAll(ctx, takes, into) },
+				"TakeAll of 3, refused":  func() { n.TakeAll(ctx, refused, into) },
+				"TakeAll of 8":           func() { n.TakeAll(ctx, eight, into) },
+				"TakeAll, all on the stack": func() {
+					var decisions [1]stint.Decision
+					n.TakeAll(ctx, []stint.Take{{Limiter: lim, Key: "ann"}}, decisions[:])
+				},
+			}
+			for verb, f := range verbs {
+				if got := testing.AllocsPerRun(200, f); got != 0 {
+					t.Errorf("%s: %s: got %v allocations, want none", name, verb, got)
+				}
+			}
+		}
+	})
+}
+
+// The suite of all Takers, in memory: a node in each mode, and three that share.
+func TestTakers(t *testing.T) {
+	inMemory := func(mode stint.Mode, nodes int) takertest.Factory {
+		return func(t *testing.T, body func(*takertest.Rig)) {
+			nodetest.Run(t, func(r *nodetest.Rig) {
+				tr := &takertest.Rig{T: r.T, Mode: mode, Sync: func() {}}
+				if nodes == 1 {
+					tr.Takers = append(tr.Takers, takertest.OfNode(r.Standalone()))
+				} else {
+					for _, n := range r.Cluster(nodes) {
+						tr.Takers = append(tr.Takers, takertest.OfNode(n))
+					}
+					tr.Sync = r.Sync
+				}
+				body(tr)
+			})
+		}
+	}
+	t.Run("shared", func(t *testing.T) { takertest.Run(t, inMemory(stint.Shared, 1)) })
+	t.Run("local", func(t *testing.T) { takertest.Run(t, inMemory(stint.Local, 1)) })
+	t.Run("three", func(t *testing.T) { takertest.Run(t, inMemory(stint.Shared, 3)) })
 }

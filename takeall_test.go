@@ -8,16 +8,17 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 // case 10
 func TestTakeAllLeavesTheFirstUntouched(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		nodes := r.cluster(3)
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := r.Cluster(3)
 		user := stint.PerHour(10).WithName("user")
 		total := stint.PerHour(5).WithName("total")
 		nodes[0].AllowN("", total, 5)
-		r.sync()
+		r.Sync()
 		for _, n := range nodes {
 			into := make([]stint.Decision, 2)
 			ok, err := n.TakeAll(context.Background(), []stint.Take{{Limit: user, Key: "ann", N: 3}, {Limit: total}}, into)
@@ -31,9 +32,9 @@ func TestTakeAllLeavesTheFirstUntouched(t *testing.T) {
 				t.Errorf("%s: got %+v of the one that refused", n.Name(), d)
 			}
 		}
-		r.sync()
-		r.checkRemaining(10, "ann", user, nodes...)
-		r.checkRemaining(0, "", total, nodes...)
+		r.Sync()
+		r.CheckRemaining(10, "ann", user, nodes...)
+		r.CheckRemaining(0, "", total, nodes...)
 		for _, n := range nodes {
 			if got := n.Stats().Keys; got != 1 {
 				t.Errorf("%s: got %d keys, want the used one only", n.Name(), got)
@@ -43,8 +44,8 @@ func TestTakeAllLeavesTheFirstUntouched(t *testing.T) {
 }
 
 func TestTakeAllTogether(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		nodes := r.cluster(2)
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := r.Cluster(2)
 		user := stint.PerHour(10).WithName("user")
 		total := stint.PerHour(50).WithName("total")
 		takes := []stint.Take{{Limiter: nodes[0].Limiter(user), Key: "ann", N: 2}, {Limit: total, N: 4}, {Limit: stint.Unlimited(), Key: "ann"}}
@@ -55,15 +56,15 @@ func TestTakeAllTogether(t *testing.T) {
 		if into[0].Remaining != 8 || into[1].Remaining != 46 || !into[2].OK || into[3] != (stint.Decision{}) {
 			t.Errorf("got %+v", into)
 		}
-		r.sync()
-		r.checkRemaining(8, "ann", user, nodes...)
-		r.checkRemaining(46, "", total, nodes...)
+		r.Sync()
+		r.CheckRemaining(8, "ann", user, nodes...)
+		r.CheckRemaining(46, "", total, nodes...)
 	})
 }
 
 func TestTakeAllDuplicatesAddUp(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		n := r.alone()
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		n := r.Standalone()
 		ten := stint.PerHour(10).WithName("ten")
 		same := func(events ...int64) []stint.Take {
 			var takes []stint.Take
@@ -81,18 +82,18 @@ func TestTakeAllDuplicatesAddUp(t *testing.T) {
 		if ok || err != nil || !into[0].OK || !into[1].OK || into[2].OK {
 			t.Errorf("got %v, %v, %+v of 4+5+2 from 10", ok, err, into)
 		}
-		r.checkRemaining(10, "ann", ten, n)
+		r.CheckRemaining(10, "ann", ten, n)
 		ok, err = n.TakeAll(context.Background(), same(4, 5, 0), into) // 0 means 1
 		if !ok || err != nil || into[0].Remaining != 6 || into[1].Remaining != 1 || into[2].Remaining != 0 {
 			t.Errorf("got %v, %v, %+v of 4+5+1 from 10", ok, err, into)
 		}
-		r.checkRemaining(0, "ann", ten, n)
+		r.CheckRemaining(0, "ann", ten, n)
 	})
 }
 
 func TestTakeAllManyKeys(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		nodes := r.cluster(2)
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := r.Cluster(2)
 		five := stint.PerHour(5).WithName("five")
 		var takes []stint.Take
 		for i := range 100 {
@@ -105,17 +106,17 @@ func TestTakeAllManyKeys(t *testing.T) {
 		if ok, err := nodes[0].TakeAll(context.Background(), takes, into); ok || err != nil {
 			t.Fatalf("got %v, %v of a hundred once more", ok, err)
 		}
-		r.sync()
+		r.Sync()
 		for i := range takes {
-			r.checkRemaining(4-int64(i%5), takes[i].Key, five, nodes...)
+			r.CheckRemaining(4-int64(i%5), takes[i].Key, five, nodes...)
 		}
 	})
 }
 
 // Waiting for the longest of the waits is enough.
 func TestTakeAllRetryAfterIsTrue(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		n := r.alone()
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		n := r.Standalone()
 		a, b := stint.PerMinute(6).WithName("a"), stint.PerMinute(2).WithName("b")
 		takes := []stint.Take{{Limit: a, N: 3}, {Limit: b}, {Limit: a, N: 2}}
 		into := make([]stint.Decision, 3)
@@ -142,8 +143,8 @@ func TestTakeAllRetryAfterIsTrue(t *testing.T) {
 }
 
 func TestTakeAllErrors(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		n, stranger := r.alone(), r.alone()
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		n, stranger := r.Standalone(), r.Standalone()
 		ten := stint.PerHour(10).WithName("ten")
 		good := stint.Take{Limit: ten, Key: "ann"}
 		tests := []struct {
@@ -163,7 +164,7 @@ func TestTakeAllErrors(t *testing.T) {
 				t.Errorf("%s: got %v, %v, want an error that says %q", tt.name, ok, err, tt.want)
 			}
 		}
-		r.checkRemaining(10, "ann", ten, n)
+		r.CheckRemaining(10, "ann", ten, n)
 		if ok, err := n.TakeAll(context.Background(), nil, nil); !ok || err != nil {
 			t.Errorf("got %v, %v of no takes at all", ok, err)
 		}

@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 // Those who wait are served in the order of their calls, at the limit's rate.
 func TestWaitIsFIFO(t *testing.T) {
-	each(t, func(r *rig, l stint.Limit) {
-		n := r.alone()
+	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
+		n := r.Standalone()
 		l = l.WithName("api")
 		l.Events, l.Burst = 1, 0 // so that no two get their turn at one instant
 		n.Allow("ann", l)
@@ -47,8 +48,8 @@ func TestWaitIsFIFO(t *testing.T) {
 
 // case 18
 func TestWaitDeadlineThatCannotBeMet(t *testing.T) {
-	each(t, func(r *rig, l stint.Limit) {
-		n := r.alone()
+	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
+		n := r.Standalone()
 		n.AllowN("ann", l, 100)
 		start := time.Now()
 		ctx, cancel := context.WithTimeout(bg, time.Millisecond)
@@ -67,8 +68,8 @@ func TestWaitDeadlineThatCannotBeMet(t *testing.T) {
 
 // A deadline that others in the line make impossible fails at once too.
 func TestWaitDeadlineBehindOthers(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		n := r.alone()
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		n := r.Standalone()
 		l := stint.PerSecond(10).WithName("api")
 		n.AllowN("ann", l, 10)
 		ctx, cancel := context.WithCancel(bg)
@@ -95,8 +96,8 @@ func TestWaitDeadlineBehindOthers(t *testing.T) {
 
 // Whoever gives up has taken nothing, and the next in line gets its turn.
 func TestWaitCancelled(t *testing.T) {
-	each(t, func(r *rig, l stint.Limit) {
-		n := r.alone()
+	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
+		n := r.Standalone()
 		n.AllowN("ann", l, 100)
 		ctx, cancel := context.WithCancel(bg)
 		gaveUp, served := make(chan error, 1), make(chan error, 1)
@@ -117,8 +118,8 @@ func TestWaitCancelled(t *testing.T) {
 // A leaky bucket paces those who wait: never faster than its rate, and a cancelled place
 // in the queue comes back.
 func TestWaitLeaky(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		n := r.alone()
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		n := r.Standalone()
 		l := stint.PerSecond(10).WithAlgorithm(stint.LeakyBucket).WithBurst(3).WithName("calls")
 		start := time.Now()
 		for i := range 5 {
@@ -147,8 +148,8 @@ func TestWaitLeaky(t *testing.T) {
 
 // Queues on several nodes do not add up to more than the limit.
 func TestWaitOnManyNodes(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		nodes := r.cluster(3)
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := r.Cluster(3)
 		l := stint.PerSecond(10).WithName("api")
 		for _, n := range nodes {
 			n.Peek("ann", l)
@@ -177,8 +178,8 @@ func TestWaitOnManyNodes(t *testing.T) {
 }
 
 func TestWaitQueueIsBounded(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		n := r.alone()
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		n := r.Standalone()
 		l := stint.PerHour(1).WithName("api")
 		n.Allow("ann", l)
 		ctx, cancel := context.WithCancel(bg)
@@ -215,8 +216,8 @@ func TestWaitEndsEarly(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			inBubble(t, func(r *rig) {
-				n := r.alone()
+			nodetest.Run(t, func(r *nodetest.Rig) {
+				n := r.Standalone()
 				if err := tt.begin(n); err != nil {
 					t.Fatal(err)
 				}
@@ -245,8 +246,8 @@ func TestWaitEndsEarly(t *testing.T) {
 // Who waits for a key for which the table has no room waits for what such keys share. *He never
 // slept: a look at the key found it unused, and each take was refused.*
 func TestWaitWithoutRoom(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		n, l := r.open(stint.Config{MaxKeys: 2}), stint.PerHour(1).WithName("api")
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		n, l := r.Open(stint.Config{MaxKeys: 2}), stint.PerHour(1).WithName("api")
 		for _, key := range []string{"ann", "bob", "cid"} {
 			if d := n.Allow(key, l); !d.OK {
 				t.Fatalf("%s: %+v", key, d)

@@ -1,0 +1,76 @@
+package strict_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+)
+
+// deadStore is a store that nobody answers for.
+type deadStore struct{ stint.Store }
+
+var errDead = &stint.StoreError{Cause: stint.CauseRefused, Err: errors.New("nobody listens")}
+
+func (deadStore) Decide(context.Context, []stint.StoreAsk, []stint.StoreAnswer) error { return errDead }
+func (deadStore) Ping(context.Context) error                                          { return errDead }
+
+// A take of a strict limit while the store is given up, beside a shared one: it must cost at
+// most twice as much, and allocate nothing.
+func BenchmarkStrictAway(b *testing.B) {
+	for _, choice := range []stint.Failure{stint.FailPeers, stint.FailLocal, stint.FailOpen, stint.FailClosed} {
+		b.Run(choice.String(), func(b *testing.B) {
+			net := memnet.New(1)
+			n, err := stint.Open(stint.Config{Bind: ":7946", Transport: net.Host(nodetest.IP(0)), Strict: deadStore{}})
+			if err != nil {
+				b.Fatal(err)
+			}
+			defer n.Close(nodetest.Canceled())
+			shared := n.Limiter(nodetest.HighLimit)
+			strict := n.Limiter(nodetest.HighLimit.WithName("strict").WithMode(stint.Strict).WithOnFailure(choice))
+			for range 10 {
+				strict.Allow("user:12345")
+			}
+			if !n.Stats().Strict.Away {
+				b.Fatal("the store is still asked")
+			}
+			const turn = 500 // so short that few turns are interrupted, and the median is none of them
+			var ratios []float64
+			b.ReportAllocs()
+			for b.Loop() {
+				start := time.Now()
+				nodetest.HotKey(shared)(turn)
+				middle := time.Now()
+				nodetest.HotKey(strict)(turn)
+				ratios = append(ratios, float64(time.Since(middle))/float64(middle.Sub(start)))
+			}
+			slices.Sort(ratios)
+			b.ReportMetric(ratios[len(ratios)/2], "strict/shared")
+			b.ReportMetric(0, "ns/op")
+		})
+	}
+}
+
+// A take that the store decides, in the same process: what a node adds to a round trip.
+func BenchmarkStrictTake(b *testing.B) {
+	for _, near := range []float64{0, 0.999} {
+		b.Run(fmt.Sprint("near=", near), func(b *testing.B) {
+			n, err := stint.Open(stint.Config{Strict: &door{fakeStore: newFakeStore()}})
+			if err != nil {
+				b.Fatal(err)
+			}
+			defer n.Close(nodetest.Canceled())
+			l := n.Limiter(nodetest.HighLimit.WithName("strict").WithMode(stint.Strict).WithNear(near))
+			b.ReportAllocs()
+			for b.Loop() {
+				l.Allow("user:12345")
+			}
+		})
+	}
+}

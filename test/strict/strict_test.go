@@ -1,0 +1,340 @@
+package strict_test
+
+import (
+	"context"
+	"errors"
+	"math"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+)
+
+var bg = context.Background()
+
+// strictRig is nodes that share a store.
+type strictRig struct {
+	*nodetest.Rig
+	store *fakeStore
+	doors []*door
+	nodes []*stint.Node
+}
+
+// withStore opens so many nodes with a store in a bubble: one alone, or a cluster.
+func withStore(t *testing.T, size int, f func(r *strictRig), change ...func(cfg *stint.Config)) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		sr := &strictRig{Rig: r, store: newFakeStore()}
+		for i := range size {
+			d := &door{fakeStore: sr.store}
+			cfg := r.Config(i)
+			if size == 1 {
+				cfg = stint.Config{MaxKeys: nodetest.MaxKeys}
+			}
+			cfg.Strict = d
+			for _, c := range change {
+				c(&cfg)
+			}
+			sr.doors = append(sr.doors, d)
+			sr.nodes = append(sr.nodes, r.Open(cfg))
+		}
+		if size > 1 {
+			r.AwaitCluster(sr.nodes...)
+		}
+		f(sr)
+	})
+}
+
+func (r *strictRig) shut(c stint.Cause) {
+	for _, d := range r.doors {
+		d.shut(c)
+	}
+}
+
+func (r *strictRig) openDoors() {
+	for _, d := range r.doors {
+		d.open()
+	}
+}
+
+// strictAlgorithms are those that a strict limit can count by.
+var strictAlgorithms = []stint.Algorithm{
+	stint.TokenBucket, stint.LeakyBucket, stint.FixedWindow, stint.SlidingWindow, stint.SlidingLog,
+}
+
+// eachAlgorithm runs a test on a strict limit of 100 an hour, of each algorithm.
+func eachAlgorithm(t *testing.T, f func(t *testing.T, l stint.Limit)) {
+	for _, a := range strictAlgorithms {
+		t.Run(a.String(), func(t *testing.T) {
+			f(t, stint.PerHour(100).WithName("api").WithMode(stint.Strict).WithAlgorithm(a))
+		})
+	}
+}
+
+func TestStrictIsExact(t *testing.T) {
+	eachAlgorithm(t, func(t *testing.T, l stint.Limit) {
+		withStore(t, 3, func(r *strictRig) {
+			passed := make([]int64, 3)
+			var all sync.WaitGroup
+			for i, n := range r.nodes {
+				all.Go(func() {
+					for range 300 {
+						d, err := n.Take(context.Background(), "ann", l, 1)
+						if err != nil || d.Source != stint.SourceStrict || d.Limit != "api" {
+							t.Errorf("got %+v, %v", d, err)
+							return
+						}
+						if d.OK {
+							passed[i]++
+						}
+					}
+				})
+			}
+			all.Wait()
+			if got := passed[0] + passed[1] + passed[2]; got != 100 {
+				t.Errorf("%v admitted, want 100 in all", passed)
+			}
+			d := r.nodes[0].Allow("ann", l)
+			if d.OK || d.RetryAfter <= 0 || d.Remaining != 0 {
+				t.Errorf("got %+v past the limit", d)
+			}
+			// Every node knows what was spent, for the day that the store is away.
+			r.Sync()
+			r.shut(stint.CauseRefused)
+			for _, n := range r.nodes {
+				if d := n.Allow("ann", l); d.OK || d.Source != stint.SourceFallback {
+					t.Errorf("%s: got %+v without the store, want a refusal", n.Name(), d)
+				}
+				s := n.Stats().Limits[0]
+				if s.AllowedBy[stint.SourceStrict] != s.Allowed || s.DeniedBy[stint.SourceFallback] != 1 || s.Denied != s.DeniedBy[stint.SourceStrict]+1 {
+					t.Errorf("%s counted %+v", n.Name(), s)
+				}
+			}
+		})
+	})
+}
+
+// A refusal by the store changes nothing in memory.
+func TestStrictRefusalCostsNothing(t *testing.T) {
+	eachAlgorithm(t, func(t *testing.T, l stint.Limit) {
+		withStore(t, 1, func(r *strictRig) {
+			n := r.nodes[0]
+			if d := n.AllowN("ann", l, 60); !d.OK || d.Remaining != 40 {
+				t.Fatalf("got %+v", d)
+			}
+			for _, events := range []int64{41, 101} { // case 2: more than the limit ever holds
+				if d := n.AllowN("ann", l, events); d.OK || d.Source != stint.SourceStrict || (d.RetryAfter == stint.Never) != (events > 100) {
+					t.Errorf("%d events: got %+v, want a refusal", events, d)
+				}
+			}
+			if d := n.Peek("ann", l); !d.OK || d.Remaining != 40 || d.Source != stint.SourceStrict {
+				t.Errorf("got %+v, want 40 left", d)
+			}
+			r.shut(stint.CauseDown)
+			if d := n.Peek("ann", l); !d.OK || d.Remaining != 40 || d.Source != stint.SourceFallback {
+				t.Errorf("got %+v in memory, want 40 left", d)
+			}
+		})
+	})
+}
+
+// The context's end is the caller's error, and none of the store's.
+func TestStrictContextEnds(t *testing.T) {
+	withStore(t, 1, func(r *strictRig) {
+		n, l := r.nodes[0], stint.PerHour(10).WithName("api").WithMode(stint.Strict)
+		if d, err := n.Take(nodetest.Canceled(), "ann", l, 1); !errors.Is(err, context.Canceled) || d.OK {
+			t.Errorf("got %+v, %v, want the context's end", d, err)
+		}
+		if got := r.doors[0].asked(); got != 0 {
+			t.Errorf("the store was asked %d times", got)
+		}
+		r.doors[0].delay.Store(int64(20 * time.Millisecond))
+		for range 20 { // patience for a tenth of the budget says nothing about the store
+			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Millisecond)
+			if _, err := n.Take(ctx, "ann", l, 1); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("got %v, want the deadline", err)
+			}
+			cancel()
+		}
+		if d := n.Allow("ann", l); !d.OK || d.Source != stint.SourceStrict || d.Remaining != 9 {
+			t.Errorf("got %+v, want the store asked as before, and nothing charged", d)
+		}
+		// Patience for most of it does: else callers with deadlines would wait for ever.
+		r.shut(stint.CauseTimeout)
+		for range 5 {
+			ctx, cancel := context.WithTimeout(context.Background(), 40*time.Millisecond)
+			if _, err := n.Take(ctx, "ann", l, 1); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("got %v, want the deadline", err)
+			}
+			cancel()
+		}
+		start := time.Now()
+		if d, err := n.Take(context.Background(), "ann", l, 1); err != nil || d.Source != stint.SourceFallback || time.Since(start) != 0 {
+			t.Errorf("got %+v, %v after %v, want no more waiting", d, err, time.Since(start))
+		}
+		if _, err := n.Take(nodetest.Canceled(), "ann", l, 1); !errors.Is(err, context.Canceled) {
+			t.Errorf("got %v, want the context's end also without the store", err)
+		}
+	})
+}
+
+// Other limits do not need the store, and a peer without one counts along.
+func TestStrictBesideOthers(t *testing.T) {
+	withStore(t, 2, func(r *strictRig) {
+		strict := stint.PerHour(10).WithName("strict").WithMode(stint.Strict)
+		shared, local := stint.PerHour(10).WithName("shared"), stint.PerHour(10).WithName("local").WithMode(stint.Local)
+		r.shut(stint.CauseRefused)
+		for _, l := range []stint.Limit{shared, local} {
+			if d := r.nodes[0].Allow("ann", l); !d.OK || d.Source.String() != l.Mode.String() {
+				t.Errorf("%s: got %+v", l.Name, d)
+			}
+		}
+		if got := r.doors[0].asked(); got != 0 {
+			t.Errorf("the store was asked %d times", got)
+		}
+		free := stint.Unlimited().WithName("free").WithMode(stint.Strict)
+		if d := r.nodes[0].Allow("ann", free); !d.OK || r.doors[0].asked() != 0 {
+			t.Errorf("got %+v of a limit without a count", d)
+		}
+		r.openDoors()
+		cfg := r.Config(2)
+		n := r.Open(cfg)
+		r.AwaitCluster(r.nodes[0], r.nodes[1], n)
+		if err := n.SetLimit(strict); !errors.Is(err, stint.ErrNoStore) {
+			t.Errorf("got %v, want ErrNoStore", err)
+		}
+		r.nodes[0].AllowN("ann", strict, 4)
+		r.Sync()
+		r.nodes[1].Peek("ann", strict)
+		r.Kill(0, r.nodes[0])
+		r.shut(stint.CauseRefused)
+		if d := r.nodes[1].Peek("ann", strict); d.Remaining != 6 || d.Source != stint.SourceFallback {
+			t.Errorf("got %+v, want what a dead peer had taken", d)
+		}
+	})
+}
+
+// Every cause ends in the limit's own choice, and in one line of the log.
+func TestStrictOnFailure(t *testing.T) {
+	type want struct {
+		first, all int64 // of 100: on a node that has taken 60, and on all three
+	}
+	wants := map[stint.Failure]want{
+		stint.FailPeers: {40, 40}, stint.FailLocal: {40, 40 + 100 + 100}, stint.FailOpen: {200, 600}, stint.FailClosed: {0, 0},
+	}
+	for choice, want := range wants {
+		eachAlgorithm(t, func(t *testing.T, l stint.Limit) {
+			l = l.WithOnFailure(choice)
+			t.Run(choice.String(), func(t *testing.T) {
+				withStore(t, 3, func(r *strictRig) {
+					for _, n := range r.nodes {
+						n.Peek("ann", l)
+					}
+					if d := r.nodes[0].AllowN("ann", l, 60); !d.OK {
+						t.Fatalf("got %+v", d)
+					}
+					r.Sync()
+					r.shut(stint.CauseLoading)
+					first := r.fallback(r.nodes[0], l, 200)
+					r.Sync()
+					all := first + r.fallback(r.nodes[1], l, 200)
+					r.Sync()
+					all += r.fallback(r.nodes[2], l, 200)
+					if first != want.first || all != want.all {
+						t.Errorf("%d on the first, %d in all, want %+v", first, all, want)
+					}
+					d := r.nodes[0].AllowN("ann", l, 101)
+					if d.OK || d.RetryAfter != stint.Never {
+						t.Errorf("got %+v of more than the limit ever holds", d)
+					}
+					if got := r.nodes[0].Stats().Strict.Fallbacks[choice]; got != 200+101 {
+						t.Errorf("counted %d events decided so, want 301", got)
+					}
+				})
+			})
+		})
+	}
+}
+
+// A limit that falls back to open refuses nobody for want of memory: keys without room share
+// a count, which said no to them once it was full.
+func TestStrictOpenWithoutRoom(t *testing.T) {
+	withStore(t, 1, func(r *strictRig) {
+		r.shut(stint.CauseRefused)
+		l := stint.PerHour(10).WithName("api").WithMode(stint.Strict).WithOnFailure(stint.FailOpen)
+		for _, key := range []string{"ann", "bob", "cid", "dan"} {
+			if d := r.nodes[0].AllowN(key, l, 10); !d.OK {
+				t.Errorf("%s: got %+v, want all that the limit ever holds", key, d)
+			}
+		}
+	}, func(cfg *stint.Config) { cfg.MaxKeys = 1 })
+}
+
+// fallback takes n times while the store is away.
+func (r *strictRig) fallback(n *stint.Node, l stint.Limit, times int) (passed int64) {
+	for range times {
+		d, err := n.Take(context.Background(), "ann", l, 1)
+		if err != nil || d.Source != stint.SourceFallback || d.Limit != l.Name || d.OK != (d.RetryAfter == 0) || d.Remaining < 0 {
+			r.Fatalf("got %+v, %v", d, err)
+		}
+		if d.OK {
+			passed++
+		}
+	}
+	return passed
+}
+
+// Counters stop at the greatest number, whatever is asked for. *They wrapped around.*
+func TestStrictCountersStop(t *testing.T) {
+	withStore(t, 1, func(r *strictRig) {
+		n, l := r.nodes[0], stint.PerHour(10).WithName("api").WithMode(stint.Strict)
+		for range 3 {
+			n.AllowN("ann", l, math.MaxInt64)
+		}
+		r.shut(stint.CauseRefused)
+		for range 3 {
+			n.AllowN("ann", l, math.MaxInt64)
+		}
+		s := n.Stats()
+		got := s.Limits[0]
+		for _, n := range []int64{got.Denied, got.DeniedBy[stint.SourceStrict], got.DeniedBy[stint.SourceFallback], s.Strict.Fallbacks[stint.FailPeers]} {
+			if n != math.MaxInt64 {
+				t.Errorf("counted %+v, %+v", got, s.Strict)
+				break
+			}
+		}
+	})
+}
+
+// The same where a store decides, and where it does not answer.
+func TestTopDeniedOfStrictLimits(t *testing.T) {
+	eachAlgorithm(t, func(t *testing.T, l stint.Limit) {
+		withStore(t, 1, func(r *strictRig) {
+			n := r.nodes[0]
+			other := stint.PerHour(100).WithName("other")
+			n.AllowN("ann", l, 100)
+			ask := func() {
+				n.Allow("ann", l)
+				n.Reserve(bg, "ann", l, 2)
+				n.Hold(bg, "ann", l, 3, time.Minute)
+				n.TakeAll(bg, []stint.Take{{Limit: l, Key: "ann", N: 4}, {Limit: other, Key: "bob"}}, make([]stint.Decision, 2))
+				n.Peek("ann", l)
+			}
+			ask()
+			r.shut(stint.CauseLoading)
+			ask()
+			refused, nothing := int64(20), int64(1)
+			if l.Algorithm == stint.TokenBucket || l.Algorithm == stint.LeakyBucket {
+				refused, nothing = 18, 2 // the store lets buckets be reserved ahead
+			}
+			top := n.TopDenied(10)
+			if len(top) != 1 || top[0].Limit != l.Name || top[0].Key != "ann" || top[0].Events != refused {
+				r.Errorf("got %v, want %d events of ann", top, refused)
+			}
+			if left := n.Stats().Limits[0].Left; left[0] != nothing {
+				r.Errorf("left %v, want %d takes that left nothing", left, nothing)
+			}
+		})
+	})
+}
