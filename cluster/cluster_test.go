@@ -178,6 +178,7 @@ func TestRestart(t *testing.T) {
 }
 
 func TestPartitionHeals(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(r *rig) {
 		a, b, c := r.three()
 		d := r.start("d", "10.0.0.4", 4, "10.0.0.3")

@@ -11,6 +11,7 @@ import (
 // Over real sockets, with and without encryption: three nodes connect, exchange frames,
 // change their key if they have one, one leaves.
 func TestSockets(t *testing.T) {
+	skipIfShort(t)
 	t.Run("plaintext", func(t *testing.T) { testSockets(t, nil) })
 	t.Run("sealed", func(t *testing.T) { testSockets(t, [][]byte{key(1)}) })
 }

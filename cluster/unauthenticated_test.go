@@ -16,6 +16,7 @@ import (
 // Random bytes on the port, in streams and packets, by one who has read the
 // protocol: nothing gets in, and each cause is logged once, not each packet.
 func TestRandomBytes(t *testing.T) {
+	skipIfShort(t)
 	for name, keys := range map[string][][]byte{"sealed": {key(1)}, "plaintext": nil} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(r *rig) {
