@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -226,4 +227,23 @@ func random() uint64 {
 func fingerprint(seed []byte) uint64 {
 	sum := sha256.Sum256(append([]byte("stint: fingerprint of a hash seed "), seed...))
 	return binary.LittleEndian.Uint64(sum[:])
+}
+
+// now is the node's time: monotonic nanoseconds, by the cheapest clock there is.
+func (n *Node) now() int64 { return int64(time.Since(n.base)) }
+
+// wall is what this machine's wall clock shows, in nanoseconds since the Unix epoch, less
+// the node's time. The engine makes cluster time of it, by which windows are cut.
+func (n *Node) wall() int64 { return time.Now().UnixNano() - n.now() }
+
+// SetClusterKeys puts other cluster keys in force, as Config.ClusterKeys describes them.
+// To change a key with no downtime and nothing lost, take three steps, each on every node
+// before the next: add the new key as the last, make it the first, drop the old one. A node
+// opened without keys gets none later, and the last cannot be taken away: that is the
+// error, or that a key is bad.
+func (n *Node) SetClusterKeys(keys [][]byte) error {
+	if n.cluster == nil {
+		return errors.New("cluster keys: this node stands alone")
+	}
+	return n.cluster.SetKeys(keys)
 }
