@@ -44,7 +44,7 @@ func ExampleLimiter_Take() {
 	fmt.Println(err)
 	// Output:
 	// true <nil>
-	// a take of -1 events: ask for 1 or more, or 0 to look
+	// negative event count -1: use 1 or more, or 0 to peek
 }
 
 func ExampleLimiter_Peek() {

@@ -12,50 +12,55 @@ import (
 
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
 )
 
-// Errors of holds.
+// Errors returned for holds.
 var (
-	// ErrNoHold is returned for a hold that was settled or released before, or that no
-	// node has remembered.
+	// ErrNoHold is returned for a hold that is unknown or already settled or released.
 	ErrNoHold = engine.ErrNoHold
-	// ErrTooManyHolds is returned when no more holds and bans can be kept: 100,000.
+	// ErrTooManyHolds is returned when a node has 100,000 records of holds and bans. An
+	// ended hold is kept for 2 × [Config.PartitionMemory]. By default that allows about 80
+	// new holds per second across the cluster; a shorter PartitionMemory allows more.
 	ErrTooManyHolds = engine.ErrTooManyHolds
 )
 
-// A Hold is an estimate of what something will cost, taken until the truth is known. Its
-// Decision says whether it was had. It ends with Settle or Release, or by itself.
+// A Hold is an estimated cost that stays consumed until it is settled, is released or
+// expires. If OK is false, the hold was denied and consumed nothing.
 type Hold struct {
 	Decision
 	id   HoldID
 	node *Node
 }
 
-// A HoldID names a hold on every node of the cluster. The zero HoldID names none.
+// A HoldID identifies a hold across the cluster. The zero HoldID matches no hold.
 type HoldID struct{ maker, number uint64 }
 
-// Hold takes n events of a key for something whose cost is known only afterwards, such as
-// the tokens of a language model: settle the truth, and the rest comes back on every node.
-// A hold that is neither settled nor released, because its process died, comes back by
-// itself after ttl. A hold that is not OK is a refusal and took nothing; one of 0 events is a
-// look, and cannot be settled: hold 1 where the estimate is 0. Errors are those of Take, a ttl
-// that is not positive, and ErrTooManyHolds.
+// Hold consumes an estimate of n events for work whose cost is known only afterwards, such
+// as a language model's tokens. Call [Hold.Settle] with the actual cost. A hold that is not
+// settled or released within ttl, for example because its process died, is refunded.
+//
+// A hold of 0 events is only a peek and cannot be settled, so hold at least 1. Holds of a
+// strict limit go to the store regardless of [Limit.Near].
+//
+// Hold returns the errors of [Limiter.Take], [ErrTooManyHolds], or an error if ttl is not
+// positive or exceeds ten years.
 func (l *Limiter) Hold(ctx context.Context, key string, n int64, ttl time.Duration) (*Hold, error) {
-	if err := l.fit(n); err != nil {
+	if err := l.check(n); err != nil {
 		return nil, err
 	}
 	if ttl <= 0 || ttl > maxHold {
-		return nil, fmt.Errorf("a hold for %v: use a positive duration of at most %v", ttl, maxHold)
+		return nil, fmt.Errorf("invalid hold TTL %v: use a positive duration of at most %v", ttl, maxHold)
 	}
-	node, handle := l.node, l.counted.table
+	node, handle := l.node, l.state.table
 	if handle.Def().Strict {
-		return l.holdStrictly(ctx, key, n, ttl)
+		return l.holdStrict(ctx, key, n, ttl)
 	}
 	h, now := &Hold{node: node}, node.now()
 	hash, mark := handle.Hash(key), node.table.Mark(handle, now)
 	var err error
-	node.act(func(int64) { // in one step: whoever copies the key counts the hold as its record says
+	node.withEngine(func(int64) { // a snapshot must see both the usage and the record, or neither
 		l.decide(&h.Decision, n, node.table.Hold(handle, hash, now, n))
 		if h.OK && n > 0 {
 			h.id.maker, h.id.number, err = node.engine.Hold(now, handle, hash, n, mark, now+int64(ttl))
@@ -64,48 +69,65 @@ func (l *Limiter) Hold(ctx context.Context, key string, n int64, ttl time.Durati
 	if err != nil {
 		return nil, err
 	}
-	l.notice(hash, key, now, n, &h.Decision)
+	l.observe(hash, key, now, n, &h.Decision)
 	return h, nil
 }
 
-// maxHold bounds the life of holds and bans.
+func (l *Limiter) holdStrict(ctx context.Context, key string, n int64, ttl time.Duration) (*Hold, error) {
+	id, hash := strictmode.HoldID{Maker: l.node.incarnation, Number: randomID()}, l.state.table.Hash(key)
+	res, err := l.state.strict.Hold(ctx, strictmode.Request{Key: key, Hash: hash, N: n, Op: strictmode.OpHold, Hold: id, TTL: ttl})
+	if err != nil {
+		return nil, err
+	}
+	h := &Hold{node: l.node}
+	h.fillStrict(l.state, &res)
+	if h.OK && n > 0 {
+		h.id = HoldID{id.Maker, id.Number}
+	}
+	l.observe(hash, key, res.At, n, &h.Decision)
+	return h, nil
+}
+
+// maxHold is the longest duration of a hold or a ban.
 const maxHold = maxPer
 
-// ID names the hold, so that another process can settle it; zero if it was refused.
+// ID returns the ID by which any node can settle the hold. It is zero if nothing was held.
 func (h *Hold) ID() HoldID { return h.id }
 
-// Settle ends the hold: actual events were spent, and the rest of them comes back. More
-// than was held is charged too, and may put the key into debt. A hold that has expired can
-// still be settled for some minutes: what was spent, was. It returns ErrNoHold the second
-// time.
+// Settle ends the hold at its actual cost and refunds the rest on every node. A cost above
+// the estimate is consumed too, and can put the key into debt. A second call returns
+// [ErrNoHold].
+//
+// An expired hold can still be settled for 2 × [Config.PartitionMemory]. A node that stays
+// partitioned for longer than PartitionMemory after the hold ends does not count its cost.
 func (h *Hold) Settle(ctx context.Context, actual int64) error {
 	return h.node.Settle(ctx, h.id, actual)
 }
 
-// Release ends the hold: nothing was spent.
+// Release ends the hold and refunds all of it.
 func (h *Hold) Release(ctx context.Context) error { return h.node.Settle(ctx, h.id, 0) }
 
-// Settle ends a hold of any node of the cluster, by its name: see Hold.Settle. A node
-// knows a hold of another as soon as it has heard of it.
+// Settle is [Hold.Settle] for a hold created on any node. It can return [ErrNoHold] until
+// the hold has been replicated to this node.
 func (n *Node) Settle(ctx context.Context, id HoldID, actual int64) (err error) {
 	if actual < 0 {
-		return fmt.Errorf("a hold settled with %d events: use 0 or more", actual)
+		return fmt.Errorf("cannot settle a hold with %d events: use 0 or more", actual)
 	}
 	var limit uint64
-	n.act(func(now int64) {
+	n.withEngine(func(now int64) {
 		limit = n.engine.HeldBy(id.maker, id.number)
 		err = n.engine.Settle(now, id.maker, id.number, actual)
 	})
 	if n.strict != nil {
-		return n.settleStrictly(ctx, id, actual, limit, err)
+		return publicError(n.strict.Settle(ctx, strictmode.HoldID{Maker: id.maker, Number: id.number}, actual, limit, err))
 	}
 	return err
 }
 
-// Release ends a hold by its name: nothing was spent.
+// Release ends the hold with the given ID and refunds all of it. See [Node.Settle].
 func (n *Node) Release(ctx context.Context, id HoldID) error { return n.Settle(ctx, id, 0) }
 
-// String is the text form of id, 32 hexadecimal digits.
+// String returns id as 32 hexadecimal digits.
 func (id HoldID) String() string {
 	var b [16]byte
 	binary.BigEndian.PutUint64(b[:8], id.maker)
@@ -113,86 +135,77 @@ func (id HoldID) String() string {
 	return hex.EncodeToString(b[:])
 }
 
-// ParseHoldID is the inverse of HoldID.String.
+// ParseHoldID parses the result of [HoldID.String].
 func ParseHoldID(text string) (id HoldID, err error) {
 	b, err := hex.DecodeString(text)
 	if err != nil || len(b) != 16 {
-		return id, fmt.Errorf("hold %q: use the 32 hexadecimal digits that the hold was answered with", text)
+		return id, fmt.Errorf("invalid hold ID %q: use the 32 hexadecimal digits returned with the hold", text)
 	}
 	return HoldID{binary.BigEndian.Uint64(b[:8]), binary.BigEndian.Uint64(b[8:])}, nil
 }
 
-// MarshalText is String.
+// MarshalText encodes id like [HoldID.String].
 func (id HoldID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }
 
-// UnmarshalText is ParseHoldID.
+// UnmarshalText decodes text like [ParseHoldID].
 func (id *HoldID) UnmarshalText(text []byte) (err error) {
 	*id, err = ParseHoldID(string(text))
 	return err
 }
 
-// ErrTooManyBans is returned when a ban would be one more than a quarter of
-// Config.MaxKeys.
+// ErrTooManyBans is returned when the number of bans would exceed a quarter of
+// [Config.MaxKeys]. Expired bans count for up to half a minute more.
 var ErrTooManyBans = table.ErrTooManyBans
 
-// A Ban is a key under a limit to which everything is refused.
+// A Ban describes a key for which a limit denies all requests.
 type Ban struct {
-	Limit string        // its name; empty if this node does not know it
-	Key   string        // its first 128 bytes
-	For   time.Duration // still
+	Limit string        // the limit's name; empty if this node has not defined it
+	Key   string        // truncated to 128 bytes
+	For   time.Duration // time remaining
 }
 
-// Ban refuses everything asked of a key under this limit for so long, on every node.
-// Nothing but this call ever bans a key. Another Ban replaces the first, whether it is
-// longer or shorter. It returns ErrTooManyBans, and an error for a limit that keeps no
-// keys, unlimited or blocked.
+// Ban denies all requests for key under this limit for d, on every node. It replaces any
+// existing ban, even a longer one. Stint never bans a key automatically.
+//
+// It returns [ErrTooManyBans], or an error if d is not positive or exceeds ten years, or if
+// the limit is unlimited or blocked. If a strict store fails, the nodes still enforce the ban.
 func (l *Limiter) Ban(ctx context.Context, key string, d time.Duration) error {
 	if d <= 0 || d > maxHold {
-		return fmt.Errorf("a ban for %v: use a positive duration of at most %v", d, maxHold)
+		return fmt.Errorf("invalid ban duration %v: use a positive duration of at most %v", d, maxHold)
 	}
 	return l.ban(ctx, key, d)
 }
 
-// Unban lifts a ban, on every node. There need not be one.
+// Unban lifts key's ban, if any, on every node. It returns a [*StoreError] if a strict store
+// fails, since the ban may remain there.
 func (l *Limiter) Unban(ctx context.Context, key string) error { return l.ban(ctx, key, 0) }
 
 func (l *Limiter) ban(ctx context.Context, key string, d time.Duration) (err error) {
 	if l.err != nil {
 		return l.err
 	}
-	handle := l.counted.table
-	l.node.act(func(now int64) {
-		err = l.node.engine.Ban(now, handle, handle.Hash(key), label(key), now+int64(d))
+	handle := l.state.table
+	l.node.withEngine(func(now int64) {
+		err = l.node.engine.Ban(now, handle, handle.Hash(key), banLabel(key), now+int64(d))
 	})
 	if err == nil && handle.Def().Strict {
-		return l.banStrictly(ctx, key, d)
+		return publicError(l.state.strict.Ban(ctx, key, d))
 	}
 	return err
 }
 
-// banStrictly bans a key in the store too. Where it does not answer, the ban holds by
-// what the nodes know; to lift one is an error then.
-func (l *Limiter) banStrictly(ctx context.Context, key string, d time.Duration) error {
-	s, limit := l.node.strict, l.Limit().WithName(l.counted.name)
-	err := s.call(ctx, func(ctx context.Context) error { return s.store.Ban(ctx, limit, key, d) })
-	if d > 0 {
-		return nil
-	}
-	return err
-}
+// banLabel copies the prefix of key that a ban displays, so that the rest can be freed.
+func banLabel(key string) string { return strings.Clone(key[:min(len(key), gossip.MaxLabel)]) }
 
-// label is as much of a key as a ban carries for people to read, and no reference to the rest.
-func label(key string) string { return strings.Clone(key[:min(len(key), gossip.MaxLabel)]) }
-
-// Bans is the bans in force, sorted by limit and key.
+// Bans returns the active bans, sorted by limit and key.
 func (n *Node) Bans() []Ban {
 	n.mu.Lock()
 	now := n.now()
 	records := n.engine.Bans(now)
 	n.mu.Unlock()
 	names := make(map[uint64]string)
-	for _, c := range n.limits.all() {
-		names[c.table.ID()] = c.name
+	for _, s := range n.limits.all() {
+		names[s.table.ID()] = s.name
 	}
 	bans := make([]Ban, len(records))
 	for i, r := range records {

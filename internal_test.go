@@ -1,6 +1,7 @@
 package stint
 
 import (
+	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -13,12 +14,12 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
 )
 
-// case 13: a node's time is read from the monotonic clock, to which nothing that is
-// done to the wall clock matters. The wall clock is read in one place, for windows, and
-// a context's deadline in another.
+// case 13: node time is monotonic, so changing the wall clock does not affect it. The wall
+// clock is read only to align windows and to check a context's deadline.
 func TestOnlyTheMonotonicClock(t *testing.T) {
 	n, err := Open(Config{})
 	if err != nil {
@@ -34,7 +35,10 @@ func TestOnlyTheMonotonicClock(t *testing.T) {
 	}
 
 	reads := make(map[string]int)
-	for _, dir := range []string{".", "bucket", "window", "gossip", "internal/table", "internal/engine"} {
+	for _, dir := range []string{
+		".", "bucket", "window", "gossip", "internal/table", "internal/engine",
+		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq",
+	} {
 		files, err := os.ReadDir(dir)
 		if err != nil {
 			t.Fatal(err)
@@ -54,7 +58,7 @@ func TestOnlyTheMonotonicClock(t *testing.T) {
 		delete(reads, read)
 	}
 	for read := range reads {
-		t.Errorf("%s: decide by Node.now alone", read)
+		t.Errorf("%s: use Node.now instead", read)
 	}
 }
 
@@ -79,10 +83,8 @@ func clockReads(t *testing.T, file string, into map[string]int) {
 	})
 }
 
-// A hold is in the row of its key if and only if it is there as a record, whenever a part of
-// the table is cut, for a file or a newcomer. It was not: the events were taken first and the
-// record made later, so that whoever took over the row, and was told of the hold after that,
-// counted it twice.
+// A snapshot includes a hold's usage if and only if it includes its record. Otherwise a node
+// that restores the usage and receives the record later would count the hold twice.
 func TestSavedHoldsAreOfTheirRows(t *testing.T) {
 	n, err := Open(Config{MaxKeys: 1000})
 	if err != nil {
@@ -90,11 +92,11 @@ func TestSavedHoldsAreOfTheirRows(t *testing.T) {
 	}
 	defer n.Close(t.Context())
 	l := n.Limiter(PerDay(1_000_000_000).WithAlgorithm(FixedWindow))
-	var makers sync.WaitGroup
+	var holders sync.WaitGroup
 	var left atomic.Int32
 	left.Store(2)
 	for range 2 {
-		makers.Go(func() {
+		holders.Go(func() {
 			defer left.Add(-1)
 			for range 2000 {
 				h, err := l.Hold(t.Context(), "ann", 3, time.Hour)
@@ -108,7 +110,7 @@ func TestSavedHoldsAreOfTheirRows(t *testing.T) {
 			}
 		})
 	}
-	for left.Load() > 0 && !t.Failed() { // without a pause: most cuts have a maker wait for them
+	for left.Load() > 0 && !t.Failed() { // no pause, so that most snapshots contend with a hold
 		var used, charged int64
 		n.mu.Lock()
 		p := n.engine.Save(n.now(), 0, func(_ *table.Limit, s *table.Saved) { used += s.Counts[0] + s.Counts[1] })
@@ -120,10 +122,10 @@ func TestSavedHoldsAreOfTheirRows(t *testing.T) {
 			t.Errorf("the rows of the first %d chunks have %d events, and the holds %d", p.To, used, charged)
 		}
 	}
-	makers.Wait()
+	holders.Wait()
 }
 
-// Amounts of a limit that nobody has explained are kept until somebody does.
+// Usage of a limit without a known definition survives restarts until one arrives.
 func TestStateFileKeepsTheUnexplained(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "state")
 	id, hash := table.ID("api"), uint64(7)
@@ -147,11 +149,48 @@ func TestStateFileKeepsTheUnexplained(t *testing.T) {
 		n = open()
 	}
 	defer n.Close(t.Context())
-	l, err = n.table.Learn(id, definitionOf("100/day"))
+	l, err = n.table.Learn(id, parseDefinition("100/day"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := n.table.Peek(l, hash, n.now(), 0).Remaining; got != 95 {
 		t.Errorf("got %d left, want 95", got)
+	}
+}
+
+// The store adapter converts these types by value.
+func TestStrictModeConstants(t *testing.T) {
+	for name, pair := range map[string][2]int{
+		"CauseKey":       {int(CauseKey), int(strictmode.CauseKey)},
+		"FailPeers":      {int(FailPeers), int(strictmode.FailPeers)},
+		"FailLocal":      {int(FailLocal), int(strictmode.FailLocal)},
+		"FailOpen":       {int(FailOpen), int(strictmode.FailOpen)},
+		"FailClosed":     {int(FailClosed), int(strictmode.FailClosed)},
+		"SourceLocal":    {int(SourceLocal), int(strictmode.SourceLocal)},
+		"SourceShared":   {int(SourceShared), int(strictmode.SourceShared)},
+		"SourceStrict":   {int(SourceStrict), int(strictmode.SourceStrict)},
+		"SourceFallback": {int(SourceFallback), int(strictmode.SourceFallback)},
+		"StoreTake":      {int(StoreTake), int(strictmode.OpTake)},
+		"StorePeek":      {int(StorePeek), int(strictmode.OpPeek)},
+		"StoreReserve":   {int(StoreReserve), int(strictmode.OpReserve)},
+		"StoreHold":      {int(StoreHold), int(strictmode.OpHold)},
+		"causes":         {len(causeNames), strictmode.NumCauses},
+		"policies":       {len(failureWords), strictmode.NumFailures},
+	} {
+		if pair[0] != pair[1] {
+			t.Errorf("%s: %d here, %d in strictmode", name, pair[0], pair[1])
+		}
+	}
+}
+
+func TestStoreErrorSurvivesTheAdapter(t *testing.T) {
+	original := &StoreError{Cause: CauseLoading, Err: errors.New("LOADING")}
+	for _, err := range []error{nil, ErrNoHold, original} {
+		if got := publicError(backendError(err)); got != err {
+			t.Errorf("got %#v, want the store's own error %#v", got, err)
+		}
+	}
+	if e, ok := publicError(strictmode.ErrCircuitOpen).(*StoreError); !ok || e.Cause != CauseRefused || e.Unknown {
+		t.Errorf("open breaker: got %#v, want a *StoreError with CauseRefused", e)
 	}
 }

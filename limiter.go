@@ -6,145 +6,163 @@ import (
 	"math"
 	"time"
 
+	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
 )
 
-// A Limiter is one limit of one node, bound once so that a take looks nothing up. It
-// follows the limit's name: after SetLimit it decides by the new definition. Safe for
-// concurrent use.
+// A Limiter is a limit bound to a node, which saves a lookup on every take. It follows the
+// limit's name: after [Node.SetLimit] it uses the new definition. It is safe for concurrent
+// use.
 type Limiter struct {
-	node    *Node
-	counted *counted
-	err     error // why there is no limit to decide by
-	asked   Limit // the limit that could not be had
+	node      *Node
+	state     *limitState
+	err       error // why the limit is unavailable; state is then nil
+	requested Limit // the unavailable limit
 }
 
-// Limiter binds a limit. A name that is in force with another definition takes this
-// one. If the limit cannot be had (it is not valid, not supported, or one too many), the
-// Limiter's Err says why, Take returns it, and Allow, which cannot, refuses.
+// Limiter returns a Limiter for l, replacing any other definition with the same name.
+//
+// If l is invalid, needs a missing store or exceeds [Config.MaxLimits], the error is logged
+// and returned by [Limiter.Err] and [Limiter.Take], and [Limiter.Allow] denies everything.
 func (n *Node) Limiter(l Limit) *Limiter {
 	lim := n.limits.limiter(l)
-	if lim.err == nil && *lim.counted.current.Load() != l.withDefaults() {
+	if lim.err == nil && *lim.state.current.Load() != l.withDefaults() {
 		if err := n.SetLimit(l); err != nil {
-			return &Limiter{node: n, err: err, asked: l}
+			return &Limiter{node: n, err: err, requested: l}
 		}
 	}
 	if lim.err != nil {
-		n.cfg.Logger.Error("limit refused: everything asked of it is refused too", "limit", l.called(), "err", lim.err)
+		n.cfg.Logger.Error("limit unavailable: denying all of its requests", "limit", l.displayName(), "err", lim.err)
 	}
 	return lim
 }
 
-// Allow takes one event of a key. It is Take for those who have no use for an error.
+// Allow consumes one event for key if the limit permits it, and returns the decision. An
+// invalid limit denies with a RetryAfter of [Never]; see [Limiter.Err].
 func (l *Limiter) Allow(key string) (d Decision) {
 	l.take(key, 1, &d)
 	return d
 }
 
-// AllowN takes n events of a key. A negative n is refused; 0 only looks.
+// AllowN is [Limiter.Allow] for n events, all or none. A negative n is denied. An n of 0
+// consumes nothing, and is denied if the key is banned or in debt (beyond its limit).
 func (l *Limiter) AllowN(key string, n int64) (d Decision) {
 	l.take(key, n, &d)
 	return d
 }
 
-// Take takes n events of a key. A refusal is no error. An error means that nothing was
-// decided: the limit cannot be had, n is negative, or, in mode Strict only, the context
-// ended; modes Local and Shared never wait.
+// Take is [Limiter.AllowN] with a context and an error. A denial is not an error. An error
+// means that no decision was made: the limit is unavailable, n is negative, or ctx ended.
+//
+// Only [Strict] limits use ctx; the other modes never block. If the store fails,
+// [Limit.OnFailure] decides and Take returns no error.
 func (l *Limiter) Take(ctx context.Context, key string, n int64) (d Decision, err error) {
-	if err := l.fit(n); err != nil {
+	if err := l.check(n); err != nil {
 		return d, err
 	}
-	if l.counted.table.Def().Strict {
-		err = l.takeStrictly(ctx, key, n, &d)
+	if l.state.table.Def().Strict {
+		err = l.takeStrict(ctx, key, n, &d)
 		return d, err
 	}
 	l.take(key, n, &d)
 	return d, nil
 }
 
-// Peek says what Allow would, and changes nothing.
+// Peek reports whether [Limiter.Allow] would allow an event, without consuming it.
 func (l *Limiter) Peek(key string) Decision { return l.PeekN(key, 1) }
 
-// PeekN says what AllowN would, and changes nothing.
+// PeekN reports whether [Limiter.AllowN] would allow n events, without consuming them.
 func (l *Limiter) PeekN(key string, n int64) (d Decision) {
 	if l.err != nil || n < 0 {
-		l.refuse(&d)
+		l.denyInvalid(&d)
 		return d
 	}
-	handle := l.counted.table
+	handle := l.state.table
 	if handle.Def().Strict {
-		q := question{key: key, hash: handle.Hash(key), n: n, verb: StorePeek}
-		_, _ = l.strictly(context.Background(), &q, &d)
+		d, _ = l.peekStrict(context.Background(), key, handle.Hash(key), n)
 		return d
 	}
 	l.decide(&d, 0, l.node.table.Peek(handle, handle.Hash(key), l.node.now(), n))
 	return d
 }
 
-// Limit is the definition in force.
+// Limit returns the active definition, or the requested one if [Limiter.Err] is not nil.
 func (l *Limiter) Limit() Limit {
 	if l.err != nil {
-		return l.asked
+		return l.requested
 	}
-	return *l.counted.current.Load()
+	return *l.state.current.Load()
 }
 
-// Err says why the limit cannot be had, nil if it can.
+// Err returns the reason the limit is invalid or unavailable, or nil.
 func (l *Limiter) Err() error { return l.err }
 
-// take is every take. It writes the decision field by field where the caller wants it: one
-// made here and copied out costs a sixth of a take, since the processor cannot load in one
-// piece what it has just stored in several.
+// take is the hot path. It fills the caller's Decision in place. Returning one by value
+// costs a sixth of a take, because the copy defeats the CPU's store forwarding.
 func (l *Limiter) take(key string, n int64, d *Decision) {
 	if l.err != nil || n < 0 {
-		l.refuse(d)
+		l.denyInvalid(d)
 		return
 	}
-	c := l.counted
-	def := c.table.Def() // here, where it waits for nothing: a lock lies between
+	s := l.state
+	def := s.table.Def() // loaded before the shard lock, so that the load does not wait for it
 	if def.Strict {
-		_ = l.takeStrictly(context.Background(), key, n, d)
+		_ = l.takeStrict(context.Background(), key, n, d)
 		return
 	}
-	hash, now := c.table.Hash(key), l.node.now()
-	r := l.node.table.Take(c.table, hash, now, n)
-	d.fill(c, def, r)
+	hash, now := s.table.Hash(key), l.node.now()
+	r := l.node.table.Take(s.table, hash, now, n)
+	d.fill(s, def, r)
 	if def.Queue && r.OK {
-		d.queue(def, n, r)
+		d.setDelay(def, n, r)
 	}
-	if s := &l.node.sampler; s.draws(hash, now, n, r.OK) {
-		s.look(c, key, now, n, d)
+	if sampler := &l.node.sampler; sampler.Draws(hash, now, n, r.OK) {
+		recordSample(sampler, s, key, now, n, d)
 	}
 }
 
-// takeStrictly is every take of a strict limit. Without the context's end it has no error.
+// takeStrict is take for a strict limit. The only possible error is the context's.
 //
 //go:noinline
-func (l *Limiter) takeStrictly(ctx context.Context, key string, n int64, d *Decision) error {
-	q := question{key: key, hash: l.counted.table.Hash(key), n: n}
+func (l *Limiter) takeStrict(ctx context.Context, key string, n int64, d *Decision) error {
+	req := strictmode.Request{Key: key, Hash: l.state.table.Hash(key), N: n}
 	if n == 0 {
-		q.verb = StorePeek
+		req.Op = strictmode.OpPeek
 	}
-	_, err := l.strictly(ctx, &q, d)
-	if err == nil {
-		l.notice(q.hash, key, q.at, n, d)
+	var res strictmode.Result
+	if err := l.state.strict.Decide(ctx, &req, &res); err != nil {
+		return err
 	}
-	return err
+	d.fillStrict(l.state, &res)
+	l.observe(req.Hash, key, res.At, n, d)
+	return nil
 }
 
-// decide makes the table's result on n events the decision.
+func (l *Limiter) peekStrict(ctx context.Context, key string, hash uint64, n int64) (d Decision, err error) {
+	var res strictmode.Result
+	err = l.state.strict.Decide(ctx, &strictmode.Request{Key: key, Hash: hash, N: n, Op: strictmode.OpPeek}, &res)
+	d.fillStrict(l.state, &res)
+	return d, err
+}
+
+func (d *Decision) fillStrict(s *limitState, res *strictmode.Result) {
+	d.OK, d.Limit, d.Remaining, d.Source = res.OK, s.name, res.Remaining, Source(res.Source)
+	d.RetryAfter, d.ResetAfter, d.Delay = res.RetryAfter, res.ResetAfter, res.Delay
+}
+
+// decide fills d from the table's result for n events.
 func (l *Limiter) decide(d *Decision, n int64, r table.Result) {
-	def := l.counted.table.Def()
-	d.fill(l.counted, def, r)
+	def := l.state.table.Def()
+	d.fill(l.state, def, r)
 	if def.Queue && r.OK {
-		d.queue(def, n, r)
+		d.setDelay(def, n, r)
 	}
 }
 
-// fill is small enough to be inlined.
-func (d *Decision) fill(c *counted, def *table.Def, r table.Result) {
+// fill must stay small enough to inline.
+func (d *Decision) fill(s *limitState, def *table.Def, r table.Result) {
 	d.OK = r.OK
-	d.Limit = c.name
+	d.Limit = s.name
 	d.Remaining = r.Remaining
 	d.RetryAfter = time.Duration(r.RetryAfter)
 	d.ResetAfter = time.Duration(r.ResetAfter)
@@ -154,83 +172,89 @@ func (d *Decision) fill(c *counted, def *table.Def, r table.Result) {
 	}
 }
 
-// queue says how long an admitted take of a leaky bucket has to wait: until what was in
-// the queue before it has drained.
+// setDelay sets the time until the events ahead in a leaky bucket have drained.
 //
 //go:noinline
-func (d *Decision) queue(def *table.Def, n int64, r table.Result) {
+func (d *Decision) setDelay(def *table.Def, n int64, r table.Result) {
 	d.Delay = time.Duration(max(r.ResetAfter-def.Bucket.Interval(n), 0))
 }
 
-// refuse answers where there is nothing to decide by.
-func (l *Limiter) refuse(d *Decision) {
-	d.Limit = l.asked.called()
-	if l.counted != nil {
-		d.Limit = l.counted.name
+// denyInvalid denies a request with an unavailable limit or a negative count.
+func (l *Limiter) denyInvalid(d *Decision) {
+	d.Limit = l.requested.displayName()
+	if l.state != nil {
+		d.Limit = l.state.name
 	}
 	d.RetryAfter = Never
 }
 
-func errNegative(n int64) error {
-	return fmt.Errorf("a take of %d events: ask for 1 or more, or 0 to look", n)
+// check returns the reason a request for n events cannot be decided, or nil.
+func (l *Limiter) check(n int64) error {
+	if l.err != nil {
+		return l.err
+	}
+	if n < 0 {
+		return errNegative(n)
+	}
+	return nil
 }
 
-// Never is the RetryAfter of a take that no wait can help, because it asks for
-// more events than the limit can ever hold at once. It is the longest Duration;
-// compare with it rather than adding to it.
+func errNegative(n int64) error {
+	return fmt.Errorf("negative event count %d: use 1 or more, or 0 to peek", n)
+}
+
+// Never is the RetryAfter of a take that waiting cannot help, such as one that exceeds the
+// limit's capacity. It is the largest Duration, so adding to it overflows.
 const Never = time.Duration(math.MaxInt64)
 
-// Decision answers a take. The zero Decision is a refusal.
+// A Decision is the result of a take. The zero Decision is a denial.
 type Decision struct {
-	// OK says whether the events may happen. If not, nothing was charged.
+	// OK reports whether the events are allowed. A denial consumes nothing.
 	OK bool
 	// Limit is the name of the limit that decided, or its text if it has no
 	// name.
 	Limit string
-	// Remaining is how many events could still be taken at once, as this
-	// node sees it: never negative, never above the burst.
+	// Remaining is the number of events that could be taken now, from 0 to the burst.
+	// It can drop between takes as usage arrives from peers.
 	Remaining int64
-	// RetryAfter is zero if OK. On a refusal it is how long to wait until the
-	// same take passes, if nobody else takes meanwhile: never zero, and Never
-	// if waiting cannot help.
+	// RetryAfter is zero if OK. Otherwise it is the positive time until the same take
+	// would be allowed, assuming no other takes, or [Never]. It includes repaying any
+	// debt. For windows it can be up to 5% short while node clocks converge.
 	RetryAfter time.Duration
-	// ResetAfter is how long it takes until the whole budget is back, if
-	// nobody takes meanwhile.
+	// ResetAfter is the time until the full budget is available, assuming no other takes.
 	ResetAfter time.Duration
-	// Delay is how long to wait before acting on an admitted take. Only a
-	// leaky bucket and a reservation set it.
+	// Delay is how long the caller must wait before acting on an allowed take. Only
+	// leaky buckets and reservations set it.
 	Delay time.Duration
-	// Source says who decided.
+	// Source identifies the count that the decision was based on.
 	Source Source
 }
 
-// Source says from whose count a Decision was made.
+// A Source identifies the count that a [Decision] was based on.
 type Source uint8
 
 const (
-	// SourceLocal is this node alone.
+	// SourceLocal is this node's own count.
 	SourceLocal Source = iota
-	// SourceShared is this node, from its own count and what its peers have
-	// told it.
+	// SourceShared is this node's count plus the usage replicated from its peers, if any.
+	// A strict limit reports it below [Limit.Near] and for bans that the node knows.
 	SourceShared
-	// SourceStrict is the strict store, asked for this very take.
+	// SourceStrict is the strict store.
 	SourceStrict
-	// SourceFallback is this node in place of a strict store that did not
-	// answer.
+	// SourceFallback is the [Limit.OnFailure] policy, applied because the store failed.
 	SourceFallback
 )
 
-var sourceWords = [...]string{"local", "shared", "strict", "fallback"}
+var sourceNames = [...]string{"local", "shared", "strict", "fallback"}
 
-// String returns the word for s that the HTTP answers use: local, shared,
-// strict or fallback.
-func (s Source) String() string { return wordOf("source", sourceWords[:], s) }
+// String returns "local", "shared", "strict" or "fallback".
+func (s Source) String() string { return wordOf("source", sourceNames[:], s) }
 
-// MarshalText returns the word that String does; it fails on a value without one.
-func (s Source) MarshalText() ([]byte, error) { return marshalWord("source", sourceWords[:], s) }
+// MarshalText returns the name of s, or an error if s is not a defined Source.
+func (s Source) MarshalText() ([]byte, error) { return marshalWord("source", sourceNames[:], s) }
 
-// UnmarshalText accepts the words that String returns.
+// UnmarshalText accepts the names that [Source.String] returns.
 func (s *Source) UnmarshalText(text []byte) (err error) {
-	*s, err = parseWord[Source]("source", sourceWords[:], string(text))
+	*s, err = parseWord[Source]("source", sourceNames[:], string(text))
 	return err
 }

@@ -14,111 +14,126 @@ import (
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/persist"
+	"github.com/stint-go/stint/internal/sample"
+	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/waitq"
 )
 
-// A Node counts the events of keys in its own memory and decides from there. Nodes that
-// know each other tell what they have spent and together hold one limit a key.
+// A Node counts events per key and makes rate limit decisions from memory. Nodes in a
+// cluster replicate their usage to each other and together enforce one limit per key.
 //
-// Make one with Open, a process, and end it with Close. All methods are safe for
-// concurrent use.
+// Create one Node per process with [Open] and stop it with [Node.Close]. All methods are
+// safe for concurrent use.
 type Node struct {
 	cfg     Config
-	base    time.Time // 0 of the node's time; its monotonic part counts
+	base    time.Time // the origin of node time, with a monotonic reading
 	table   *table.Table
-	limits  limits
-	sampler sampler
-	queues  queues
-	keeper  *keeper          // nil: no state file
-	strict  *strict          // nil: no store
-	cluster *cluster.Cluster // nil: alone
-	self    uint64           // incarnation
+	limits  registry
+	sampler sample.Sampler
+	queues  waitq.Queues
+	saver   *persist.Saver          // nil without Config.StateFile
+	strict  *strictmode.Coordinator // nil without Config.Strict
+	cluster *cluster.Cluster        // nil if standalone
 
-	wake     chan struct{} // the loop looks again
+	incarnation uint64 // identifies this run of the node
+
+	wakeup   chan struct{} // wakes the sync loop
 	ready    chan struct{} // closed when the node is ready
 	leaving  chan struct{} // closed when Close begins
-	stop     chan struct{} // ends the loop
-	stopped  chan struct{} // closed when nothing runs any more
+	stop     chan struct{} // closed to stop the sync loop
+	stopped  chan struct{} // closed when the sync loop has returned
 	closing  sync.Once
 	closeErr error
 
-	malformed atomic.Int64 // frames that could not be read
+	malformed atomic.Int64 // frames that failed to decode
 
-	mu      sync.Mutex // guards engine; taken before any lock of table or cluster
-	engine  *engine.Engine
-	wakeAt  int64         // when the loop looks again by itself
-	retired bool          // nothing is drained any more
-	quiet   chan struct{} // closed when all is acknowledged; nil before Close
-	notes   []gossip.Note // to be logged once mu is free
+	mu           sync.Mutex // guards the fields below; acquired before any table or cluster lock
+	engine       *engine.Engine
+	wakeAt       int64         // when the sync loop's timer fires
+	finalFlushed bool          // Close has flushed the last deltas
+	acked        chan struct{} // closed when peers have acknowledged them; nil before Close
+	notes        []gossip.Note // logged after mu is released
 }
 
-// Open starts a node. It does not wait for peers: see Ready. Its error lists every
-// fault of cfg, or says why the port cannot be had.
+// Open starts a node. It does not wait for peers; see [Node.Ready]. It returns an error
+// that lists every invalid field of cfg, or the reason it could not listen.
 func Open(cfg Config) (*Node, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
 	n := &Node{
-		cfg:  cfg,
-		base: time.Now(),
-		wake: make(chan struct{}, 1), ready: make(chan struct{}), leaving: make(chan struct{}),
+		cfg:    cfg,
+		base:   time.Now(),
+		wakeup: make(chan struct{}, 1), ready: make(chan struct{}), leaving: make(chan struct{}),
 		stop: make(chan struct{}), stopped: make(chan struct{}),
 	}
-	n.self = random()
+	n.incarnation = randomID()
 	n.table = table.New(table.Config{
 		MaxKeys: cfg.MaxKeys, MaxLimits: cfg.MaxLimits, Seed: [16]byte(cfg.HashSeed),
 		Record: cfg.Bind != "", Poke: n.poke,
 	})
 	n.limits.init(n)
-	n.sampler.init()
-	if cfg.Strict != nil {
-		n.strict = newStrict(n)
-	}
+	n.sampler.Init()
 	n.engine = engine.New(n.now(), engine.Config{
-		Table: n.table, Sync: int64(cfg.SyncInterval), Parse: definitionOf,
+		Table: n.table, Sync: int64(cfg.SyncInterval), Parse: parseDefinition,
 		Wall: n.wall,
 		Ledger: gossip.Config{
-			Incarnation: n.self, Name: cfg.Name, Seed: fingerprint(cfg.HashSeed), Rand: random,
+			Incarnation: n.incarnation, Name: cfg.Name, Seed: fingerprint(cfg.HashSeed), Rand: randomID,
 			Joins: cfg.Bind != "", First: len(cfg.Join) == 0, JoinTimeout: int64(cfg.JoinTimeout),
 			PartitionMemory: int64(cfg.PartitionMemory), MaxBytes: cfg.MaxLogBytes,
 		},
 		Send: n.send, Redial: n.redial, Note: n.note,
 	})
-	n.openState()
-	if err := n.meet(); err != nil {
+	if cfg.Strict != nil {
+		n.strict = n.newCoordinator()
+	}
+	if cfg.StateFile != "" {
+		n.saver = n.loadState()
+	}
+	if err := n.openCluster(); err != nil {
 		return nil, err
 	}
-	go n.loop()
+	go n.syncLoop()
 	if n.strict != nil {
-		go n.strict.run()
+		go n.strict.Run()
 	}
-	if n.keeper != nil {
-		go n.keeper.keep()
+	if n.saver != nil {
+		go n.saver.Run()
 	}
 	return n, nil
 }
 
-// meet opens the cluster, if there is to be one.
-func (n *Node) meet() (err error) {
+func (n *Node) loadState() *persist.Saver {
+	return persist.Load(persist.Config{
+		Path: n.cfg.StateFile, Seed: fingerprint(n.cfg.HashSeed),
+		Table: n.table, Engine: n.engine, EngineMu: &n.mu, Now: n.now, Logger: n.cfg.Logger,
+		Wake: n.wake, Parse: parseDefinition, Describe: n.limits.describe,
+	})
+}
+
+// openCluster starts listening for peers, unless the node is standalone.
+func (n *Node) openCluster() (err error) {
 	if n.cfg.Bind == "" {
 		return nil
 	}
-	n.mu.Lock() // until the cluster is there, nothing of it may come in
+	n.mu.Lock() // block the callbacks until n.cluster is set
 	defer n.mu.Unlock()
 	n.cluster, err = cluster.Open(cluster.Config{
-		Name: n.cfg.Name, Incarnation: n.self, Label: n.cfg.Label,
+		Name: n.cfg.Name, Incarnation: n.incarnation, Label: n.cfg.Label,
 		Bind: n.cfg.Bind, Advertise: n.cfg.Advertise, Join: n.cfg.Join, Keys: n.cfg.ClusterKeys, TLS: n.cfg.TLS,
 		Transport: n.cfg.Transport, Logger: n.cfg.Logger,
-		Frame: n.receive, Change: n.change,
+		Frame: n.receive, Change: n.memberChanged,
 	})
 	return err
 }
 
-// Name is Config.Name, or what stands in for it.
+// Name returns [Config.Name], or the generated default.
 func (n *Node) Name() string { return n.cfg.Name }
 
-// Addr is the host:port by which peers reach the node, empty if it stands alone.
+// Addr returns the host:port that peers connect to, or "" for a standalone node.
 func (n *Node) Addr() string {
 	if n.cluster == nil {
 		return ""
@@ -126,13 +141,18 @@ func (n *Node) Addr() string {
 	return n.cluster.Addr()
 }
 
-// Ready waits until the node knows what its peers have spent, and spend: until it has
-// taken over the count of every key from one of them, if Config.Join names any, and is in
-// session with every member it sees, but for those of another protocol or HashSeed and those
-// that it cannot reach, unless it sees no others. Config.JoinTimeout bounds both parts: a node
-// that finds nobody serves alone, and one that cannot have all counts with those it has. It
-// returns the context's error, or ErrClosed, from the moment that Close is called. Decisions
-// can be had before, from what is known.
+// Ready blocks until the node has caught up with its cluster: it has copied the current
+// counts from a peer and has a session with every member it knows. Members that are
+// unreachable, or use another protocol version or [Config.HashSeed], are skipped unless
+// there are no others. A node without [Config.Join] is ready at once, and a ready node
+// stays ready until it is closed.
+//
+// After [Config.JoinTimeout], a node that has found no peer, or received only some of the
+// counts, becomes ready with what it has. A node whose peers all use another hash seed
+// does not become ready.
+//
+// Ready returns the context's error if ctx ends first, and [ErrClosed] once [Node.Close]
+// has been called. A node that is not ready still makes decisions, from the usage it knows.
 func (n *Node) Ready(ctx context.Context) error {
 	select {
 	case <-n.leaving:
@@ -140,7 +160,7 @@ func (n *Node) Ready(ctx context.Context) error {
 	default:
 	}
 	select {
-	case <-n.ready: // also for a context that has ended
+	case <-n.ready: // takes priority over an ended context
 		return nil
 	default:
 	}
@@ -154,56 +174,59 @@ func (n *Node) Ready(ctx context.Context) error {
 	}
 }
 
-// Close tells the peers what they have not heard yet, says goodbye and stops
-// everything. The node is not ready any more. A newcomer that joins is waited for, too: it
-// may have a table from before this node's last takes. The context bounds the courtesy, not the stopping: when Close returns,
-// nothing runs. Its error says what the peers may have missed. Decisions can still be
-// had, from this node's count alone, so that a server that drains goes on limiting.
+// Close sends the remaining usage to peers and to the strict store, leaves the cluster,
+// saves the state file and stops all goroutines. It waits for live peers, including those
+// still joining, but not for dead ones. Stopping membership can take up to a second more.
+//
+// If ctx ends first, Close stops waiting and returns an error that says what was not
+// delivered. The node shuts down in either case. Later calls return the same result.
+//
+// A closed node still makes decisions, so that a draining server stays limited, but it no
+// longer exchanges usage with peers.
 func (n *Node) Close(ctx context.Context) error {
-	n.closing.Do(func() { n.closeErr = n.shut(ctx) })
+	n.closing.Do(func() { n.closeErr = n.shutdown(ctx) })
 	<-n.stopped
 	return n.closeErr
 }
 
-func (n *Node) shut(ctx context.Context) (err error) {
+func (n *Node) shutdown(ctx context.Context) (err error) {
 	close(n.leaving)
-	told := make(chan error, 1)
+	flushed := make(chan error, 1)
 	if n.strict != nil {
-		go func() { told <- n.strict.close(ctx) }()
+		go func() { flushed <- n.strict.Close(ctx) }()
 	}
 	if n.cluster != nil {
-		err = n.handOver(ctx)
+		err = n.leave(ctx)
 		if cerr := n.cluster.Close(ctx); err == nil {
 			err = cerr
 		}
 	}
 	if n.strict != nil {
-		if serr := <-told; err == nil {
+		if serr := <-flushed; err == nil {
 			err = serr
 		}
 	}
 	close(n.stop)
 	<-n.stopped
-	if k := n.keeper; k != nil {
-		<-k.done
-		if serr := k.save(); err == nil && serr != nil {
-			err = fmt.Errorf("writing the state file: %w", serr)
+	if n.saver != nil {
+		if serr := n.saver.Close(); err == nil {
+			err = serr
 		}
 	}
 	return err
 }
 
-// handOver drains the last takes and waits until every living peer has them.
-func (n *Node) handOver(ctx context.Context) error {
+// leave flushes the last deltas, waits for live peers to acknowledge them and signs off.
+func (n *Node) leave(ctx context.Context) error {
 	n.mu.Lock()
-	quiet := make(chan struct{})
+	acked := make(chan struct{})
 	n.engine.Drain(n.now())
-	n.quiet, n.retired = quiet, true
+	n.acked, n.finalFlushed = acked, true
 	n.stepLocked()
 	n.unlock()
 	var err error
 	select {
-	case <-quiet:
+	case <-acked:
 	case <-ctx.Done():
 		err = fmt.Errorf("closing: some peers have not acknowledged the last takes: %w", ctx.Err())
 	}
@@ -213,7 +236,8 @@ func (n *Node) handOver(ctx context.Context) error {
 	return err
 }
 
-func random() uint64 {
+// randomID returns a random nonzero number.
+func randomID() uint64 {
 	var b [8]byte
 	for {
 		rand.Read(b[:])
@@ -223,27 +247,30 @@ func random() uint64 {
 	}
 }
 
-// fingerprint tells two seeds apart without giving them away.
+// fingerprint identifies a hash seed without revealing it.
 func fingerprint(seed []byte) uint64 {
 	sum := sha256.Sum256(append([]byte("stint: fingerprint of a hash seed "), seed...))
 	return binary.LittleEndian.Uint64(sum[:])
 }
 
-// now is the node's time: monotonic nanoseconds, by the cheapest clock there is.
+// now returns node time: monotonic nanoseconds since Open.
 func (n *Node) now() int64 { return int64(time.Since(n.base)) }
 
-// wall is what this machine's wall clock shows, in nanoseconds since the Unix epoch, less
-// the node's time. The engine makes cluster time of it, by which windows are cut.
+// wall returns the offset from node time to Unix time, in nanoseconds. The engine derives
+// cluster time from it, to which windows are aligned.
 func (n *Node) wall() int64 { return time.Now().UnixNano() - n.now() }
 
-// SetClusterKeys puts other cluster keys in force, as Config.ClusterKeys describes them.
-// To change a key with no downtime and nothing lost, take three steps, each on every node
-// before the next: add the new key as the last, make it the first, drop the old one. A node
-// opened without keys gets none later, and the last cannot be taken away: that is the
-// error, or that a key is bad.
+// SetClusterKeys replaces [Config.ClusterKeys]. Links to peers reconnect, but no member is
+// reported down and no usage is lost.
+//
+// To rotate a key, complete each step on every node before starting the next: append the
+// new key, move it to the front, remove the old key.
+//
+// It returns an error if a key is invalid, if the node is standalone, or if the call would
+// turn encryption on or off.
 func (n *Node) SetClusterKeys(keys [][]byte) error {
 	if n.cluster == nil {
-		return errors.New("cluster keys: this node stands alone")
+		return errors.New("cannot set cluster keys on a standalone node: set Config.Bind")
 	}
 	return n.cluster.SetKeys(keys)
 }

@@ -10,216 +10,233 @@ import (
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
 	"github.com/stint-go/stint/window"
 )
 
-// limits is what a node knows of its own limits.
-type limits struct {
+// registry holds the limits defined on a node.
+type registry struct {
 	node *Node
 
-	mu      sync.RWMutex
-	byValue map[Limit]*Limiter  // values seen, so that the second call is quick
-	older   map[Limit]*Limiter  // those seen before there were too many: takes under way may still come with one
-	byName  map[string]*counted // what is in force
+	mu       sync.RWMutex
+	byValue  map[Limit]*Limiter // cache of the values seen
+	older    map[Limit]*Limiter // its previous generation, which callers may still be using
+	byName   map[string]*limitState
+	byHandle map[*table.Limit]*limitState // includes the FailLocal counts
 }
 
-// counted is one name and the limit in force under it.
-type counted struct {
+// limitState is the active definition and the statistics of one limit name.
+type limitState struct {
 	name    string
-	number  uint32 // 1 for the first name, and so on
+	number  uint32 // in order of definition, from 1
 	table   *table.Limit
 	current atomic.Pointer[Limit]
+	strict  *strictmode.Limit // set in every mode if the node has a store
 
-	left [len(leftBounds)]atomic.Int64 // admitted takes by what they left, by leftBounds
-
-	// Of a limit in mode Strict only.
-	alone  atomic.Pointer[table.Limit] // what this node counts by for itself, for FailLocal
-	owed   ledger                      // what the store has to be told
-	asked  [2]tally                    // events the store has refused, and admitted
-	fell   [len(failureWords)][2]tally // the same, decided in its place
-	banned tally                       // events refused because this node knows of a ban
-	known  bool                        // to the pusher; guarded by strict.mu
+	left [len(leftBounds)]atomic.Int64 // see LimitStats.Left
 }
 
-func (s *limits) init(n *Node) {
-	s.node, s.byValue, s.byName = n, make(map[Limit]*Limiter), make(map[string]*counted)
+func (r *registry) init(n *Node) {
+	r.node, r.byValue, r.byName = n, make(map[Limit]*Limiter), make(map[string]*limitState)
+	r.byHandle = make(map[*table.Limit]*limitState)
 }
 
-// called is what a limit goes by: its name, or its text if it has none.
-func (l Limit) called() string { return cmp.Or(l.Name, l.String()) }
+// displayName returns the name that identifies l: its Name, or its text if it has none.
+func (l Limit) displayName() string { return cmp.Or(l.Name, l.String()) }
 
-// limiter is the Limiter for a value of Limit. A value that was not seen before
-// defines its name anew.
-func (s *limits) limiter(l Limit) *Limiter {
-	s.mu.RLock()
-	lim := s.byValue[l]
+// limiter returns the Limiter for l. A value not seen before redefines its name.
+func (r *registry) limiter(l Limit) *Limiter {
+	r.mu.RLock()
+	lim := r.byValue[l]
 	if lim == nil {
-		lim = s.older[l]
+		lim = r.older[l]
 	}
-	s.mu.RUnlock()
+	r.mu.RUnlock()
 	if lim != nil {
 		return lim
 	}
-	c, err := s.define(l)
+	s, err := r.define(l)
 	if err != nil {
-		return &Limiter{node: s.node, err: err, asked: l}
+		return &Limiter{node: r.node, err: err, requested: l}
 	}
-	return s.remember(l, c)
+	return r.remember(l, s)
 }
 
-// remember makes a value one that was seen.
-func (s *limits) remember(l Limit, c *counted) *Limiter {
-	lim := &Limiter{node: s.node, counted: c}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.byValue[l] == nil && len(s.byValue) >= 2*s.node.cfg.MaxLimits {
-		s.older, s.byValue = s.byValue, make(map[Limit]*Limiter)
+// remember caches a Limiter for l. Each of the two generations holds 2 × MaxLimits values.
+func (r *registry) remember(l Limit, s *limitState) *Limiter {
+	lim := &Limiter{node: r.node, state: s}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.byValue[l] == nil && len(r.byValue) >= 2*r.node.cfg.MaxLimits {
+		r.older, r.byValue = r.byValue, make(map[Limit]*Limiter)
 	}
-	s.byValue[l] = lim
+	r.byValue[l] = lim
 	return lim
 }
 
-// define puts a limit in force under its name and tells the peers.
-func (s *limits) define(l Limit) (*counted, error) {
-	c, err := s.put(l)
+// define activates l and announces it to peers.
+func (r *registry) define(l Limit) (*limitState, error) {
+	s, err := r.put(l)
 	if err != nil {
 		return nil, err
 	}
-	s.node.announce(c)
-	return c, nil
+	r.node.announce(s)
+	return s, nil
 }
 
-// check returns a limit with its defaults, if this node can count by it.
-func (s *limits) check(l Limit) (Limit, error) {
+// check returns l with its defaults applied, or the reason this node cannot enforce it.
+func (r *registry) check(l Limit) (Limit, error) {
 	if err := l.Validate(); err != nil {
 		return l, err
 	}
 	l = l.withDefaults()
-	if l.Mode == Strict && s.node.cfg.Strict == nil {
+	if l.Mode == Strict && r.node.cfg.Strict == nil {
 		return l, fmt.Errorf("%s: %w", l.title(), ErrNoStore)
 	}
 	return l, nil
 }
 
-// fit says how many limits can be had together, from the first, and why no more. It changes
-// nothing.
-func (s *limits) fit(all []Limit) (n int, err error) {
-	t, fresh := s.node.table, make(map[uint64]struct{})
+// checkAll returns how many leading limits could be defined together, and why the next one
+// could not. It changes nothing.
+func (r *registry) checkAll(all []Limit) (n int, err error) {
+	t, added := r.node.table, make(map[uint64]struct{})
 	for i, l := range all {
-		if l, err = s.check(l); err != nil {
+		if l, err = r.check(l); err != nil {
 			return i, err
 		}
-		names := []string{l.called()}
+		names := []string{l.displayName()}
 		if l.OnFailure == FailLocal {
-			names = append(names, l.called()+aloneSuffix)
+			names = append(names, l.displayName()+localSuffix)
 		}
 		for _, name := range names {
 			if id := table.ID(name); t.Lookup(id) == nil {
-				fresh[id] = struct{}{}
+				added[id] = struct{}{}
 			}
 		}
-		if len(fresh) > 0 && len(fresh) > t.Room() {
-			return i, fmt.Errorf("limit %q: %w", l.called(), ErrTooManyLimits)
+		if len(added) > 0 && len(added) > t.Room() {
+			return i, fmt.Errorf("limit %q: %w", l.displayName(), ErrTooManyLimits)
 		}
 	}
 	return len(all), nil
 }
 
-// put puts a limit in force under its name.
-func (s *limits) put(l Limit) (*counted, error) {
-	l, err := s.check(l)
+// put validates and activates l without announcing it.
+func (r *registry) put(l Limit) (*limitState, error) {
+	l, err := r.check(l)
 	if err != nil {
 		return nil, err
 	}
-	c, err := s.enter(l, l.called(), definition(l))
+	s, err := r.install(l, l.displayName(), definition(l))
 	if err != nil {
 		return nil, err
 	}
-	s.remember(l, c) // as Node.Limit returns it: who holds that must not undo the next SetLimit
-	return c, nil
+	r.remember(l, s) // Node.Limit returns this value; using it must not undo a later SetLimit
+	return s, nil
 }
 
-// enter puts a valid limit, with its defaults, in force under its name.
-func (s *limits) enter(l Limit, name string, d table.Def) (*counted, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	handle, err := s.node.table.Define(name, d)
-	if err != nil {
-		return nil, err
-	}
-	c := s.byName[name]
-	if c == nil {
-		c = &counted{name: name, number: uint32(len(s.byName) + 1), table: handle}
-		s.byName[name] = c
-	}
-	if l.OnFailure == FailLocal {
-		alone := d
-		alone.Shared = false
-		handle, err := s.node.table.Define(name+aloneSuffix, alone)
-		if err != nil {
+// install activates a valid limit that has its defaults applied.
+func (r *registry) install(l Limit, name string, def table.Def) (_ *limitState, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var local *table.Limit
+	if l.OnFailure == FailLocal { // first, so that a failure leaves the active limit unchanged
+		localDef := def
+		localDef.Shared = false
+		if local, err = r.node.table.Define(name+localSuffix, localDef); err != nil {
 			return nil, err
 		}
-		c.alone.Store(handle)
 	}
-	c.current.Store(&l)
-	if l.Mode == Strict {
-		s.node.strict.knows(c)
+	handle, err := r.node.table.Define(name, def)
+	if err != nil {
+		return nil, err
 	}
-	return c, nil
+	s := r.byName[name]
+	if s == nil {
+		s = &limitState{name: name, number: uint32(len(r.byName) + 1), table: handle}
+		if r.node.strict != nil {
+			s.strict = r.node.strict.Bind(handle)
+		}
+		r.byName[name], r.byHandle[handle] = s, s
+	}
+	if local != nil {
+		r.byHandle[local] = s
+	}
+	s.current.Store(&l)
+	if s.strict != nil {
+		s.strict.SetPolicy(strictPolicy(l.WithName(name)), local)
+	}
+	return s, nil
 }
 
-// aloneSuffix makes of a limit's name another that no limit can have.
-const aloneSuffix = " alone"
+// describe returns the name and text under which a table limit is saved in the state file.
+func (r *registry) describe(handle *table.Limit) (name, text string, ok bool) {
+	r.mu.RLock()
+	s := r.byHandle[handle]
+	r.mu.RUnlock()
+	if s == nil {
+		return "", "", false
+	}
+	name, l := s.name, *s.current.Load()
+	if handle != s.table {
+		name += localSuffix
+		l.Mode, l.OnFailure, l.Near = Local, 0, 0
+	}
+	return name, l.String(), true
+}
 
-// announce tells the peers the definitions in force: of two changes at once, the last.
-// Once Close has begun, this node's last news is out.
-func (n *Node) announce(all ...*counted) {
+// localSuffix names a limit's FailLocal count. No valid name contains a space. The suffix
+// is stored in state files and must not change.
+const localSuffix = " alone"
+
+// announce sends definitions to peers, unless the node is closing. It reads them under the
+// engine lock, so the last of two concurrent changes wins.
+func (n *Node) announce(all ...*limitState) {
 	if n.cluster == nil {
 		return
 	}
-	n.act(func(now int64) {
-		if n.retired {
+	n.withEngine(func(now int64) {
+		if n.finalFlushed {
 			return
 		}
-		news := make([]gossip.Definition, 0, len(all))
-		for _, c := range all {
-			if l := c.current.Load(); l.Mode != Local {
-				news = append(news, gossip.Definition{ID: c.table.ID(), Name: c.name, Text: l.String()})
+		defs := make([]gossip.Definition, 0, len(all))
+		for _, s := range all {
+			if l := s.current.Load(); l.Mode != Local {
+				defs = append(defs, gossip.Definition{ID: s.table.ID(), Name: s.name, Text: l.String()})
 			}
 		}
-		n.engine.Define(now, news...)
+		n.engine.Define(now, defs...)
 	})
 }
 
-// all is the limits in force, sorted by name.
-func (s *limits) all() []*counted {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	all := make([]*counted, 0, len(s.byName))
-	for _, c := range s.byName {
-		all = append(all, c)
+// all returns the active limits, sorted by name.
+func (r *registry) all() []*limitState {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	all := make([]*limitState, 0, len(r.byName))
+	for _, s := range r.byName {
+		all = append(all, s)
 	}
-	slices.SortFunc(all, func(a, b *counted) int { return cmp.Compare(a.name, b.name) })
+	slices.SortFunc(all, func(a, b *limitState) int { return cmp.Compare(a.name, b.name) })
 	return all
 }
 
-// numbered is the names of all limits by their numbers.
-func (s *limits) numbered() map[uint32]string {
+// namesByNumber maps each limitState.number to its name.
+func (r *registry) namesByNumber() map[uint32]string {
 	names := make(map[uint32]string)
-	for _, c := range s.all() {
-		names[c.number] = c.name
+	for _, s := range r.all() {
+		names[s.number] = s.name
 	}
 	return names
 }
 
-func (s *limits) named(name string) *counted {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.byName[name]
+func (r *registry) named(name string) *limitState {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.byName[name]
 }
 
-// definition is a valid limit, with its defaults, as the table counts by it.
+// definition converts a valid limit, with defaults applied, to the table's form.
 func definition(l Limit) table.Def {
 	d := table.Def{Shared: l.Mode != Local, Strict: l.Mode == Strict}
 	switch {
@@ -242,18 +259,17 @@ func definition(l Limit) table.Def {
 	return d
 }
 
-// calendarWindow is the window of a limit by the calendar; its zone is known, since the
-// limit is valid.
+// calendarWindow returns the window of a calendar limit. Validation has loaded its zone.
 func calendarWindow(l Limit) window.Limit {
-	place, err := zone(l.Zone)
+	location, err := zone(l.Zone)
 	if err != nil {
-		place = time.UTC
+		location = time.UTC
 	}
-	return window.NewCalendar(l.Events, window.Calendar(l.Calendar), place)
+	return window.NewCalendar(l.Events, window.Calendar(l.Calendar), location)
 }
 
-// definitionOf is a peer's limit, unknown if this version cannot count by it.
-func definitionOf(text string) table.Def {
+// parseDefinition converts a limit's text. Text this version cannot parse is table.Unknown.
+func parseDefinition(text string) table.Def {
 	l, err := ParseLimit(text)
 	if err != nil {
 		return table.Def{}
@@ -261,49 +277,52 @@ func definitionOf(text string) table.Def {
 	return definition(l.withDefaults())
 }
 
-// SetLimit puts a limit in force under its name, or changes the one that is: from the
-// next take on, on this node. What a key has used stays used. It returns
-// ErrTooManyLimits past Config.MaxLimits, ErrNoStore, or the faults of l.
+// SetLimit defines a limit, or replaces the one with the same name, from the next take on.
+// Keys keep their usage. It affects only this node: while nodes disagree, as during a
+// rollout, each applies its own definition to the whole cluster's usage.
+//
+// Limits are never removed, and each can change 65,535 times. SetLimit returns
+// [ErrTooManyLimits], [ErrNoStore] or the error of [Limit.Validate].
 func (n *Node) SetLimit(l Limit) error {
 	_, err := n.limits.define(l)
 	return err
 }
 
-// SetLimits is SetLimit for many, of which the peers are told at once: all of them, or none if
-// one cannot be had. fit is how many can, from the first, so that all[fit] is the one at fault.
-// Those before it are in force only if others took the last room for limits meanwhile, or if it
-// has changed too often.
+// SetLimits is [Node.SetLimit] for several limits, announced to peers together. On success
+// fit is len(all). On error, all[fit] is the limit that failed and normally none is applied.
+// The limits before it are applied only if a concurrent call used up [Config.MaxLimits] or
+// all[fit] has changed too often.
 func (n *Node) SetLimits(all []Limit) (fit int, err error) {
-	if fit, err := n.limits.fit(all); err != nil {
+	if fit, err := n.limits.checkAll(all); err != nil {
 		return fit, err
 	}
-	news := make([]*counted, 0, len(all))
+	defined := make([]*limitState, 0, len(all))
 	for _, l := range all {
-		c, perr := n.limits.put(l)
+		s, perr := n.limits.put(l)
 		if perr != nil {
 			err = perr
 			break
 		}
-		news = append(news, c)
+		defined = append(defined, s)
 	}
-	n.announce(news...)
-	return len(news), err
+	n.announce(defined...)
+	return len(defined), err
 }
 
-// Limit is the limit in force under a name, by SetLimit, Limiter or a take.
+// Limit returns the active limit with the given name and reports whether there is one.
 func (n *Node) Limit(name string) (Limit, bool) {
-	if c := n.limits.named(name); c != nil {
-		return *c.current.Load(), true
+	if s := n.limits.named(name); s != nil {
+		return *s.current.Load(), true
 	}
 	return Limit{}, false
 }
 
-// Limits is every limit in force, sorted by name. One without a name goes by its text.
+// Limits returns all active limits, sorted by name. An unnamed limit sorts by its text.
 func (n *Node) Limits() []Limit {
 	all := n.limits.all()
 	limits := make([]Limit, len(all))
-	for i, c := range all {
-		limits[i] = *c.current.Load()
+	for i, s := range all {
+		limits[i] = *s.current.Load()
 	}
 	return limits
 }

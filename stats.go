@@ -3,110 +3,109 @@ package stint
 import (
 	"cmp"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/heavy"
+	"github.com/stint-go/stint/internal/sample"
 	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
 )
 
 // A Member is one node of the cluster as this node sees it.
 type Member struct {
 	Name        string
-	Addr        string // host:port for peers; empty if it stands alone
-	Incarnation uint64 // of the process: another after a restart
+	Addr        string // host:port for peers; empty for a standalone node
+	Incarnation uint64 // identifies one run of the node; changes on restart
 	Self        bool
 	State       string // alive, dead or left
-	Joining     bool   // it has not taken over the counts of its peers yet
+	Joining     bool   // it is still copying the counts from a peer
 
-	// InSession says that each of the two hears the other's log.
+	// InSession reports that replication is established in both directions.
 	InSession bool
-	// Lag is how old the newest of the member's news was when it was applied here, and
-	// LagMax how old the oldest in the last 10 to 20 s; or, if that is more, for how long
-	// anything that could be applied is overdue. Upper bounds, for the round trip is counted
-	// in. Connected is not in sync; these are.
+	// Lag is the replication lag of the member's latest update, measured from when the
+	// update became urgent. LagMax is the maximum over the last 10 to 20 seconds, so it
+	// stays high that long after a partition heals. Both grow while an update or heartbeat
+	// is overdue, even on an open connection. They include a round trip, so they are upper
+	// bounds.
 	Lag, LagMax time.Duration
-	Backlog     int // entries it has not acknowledged
-	Unacked     int // batches it was sent and has not acknowledged
+	Backlog     int // log entries that it has not acknowledged
+	Unacked     int // batches sent to it and not yet acknowledged
 	BytesOut    int64
 	BytesIn     int64
 	Reconnects  int64
 }
 
-// Stats are a node's counters, since Open, and gauges.
+// Stats is a snapshot of a node's gauges and of its counters since [Open].
 type Stats struct {
 	Name       string
-	Nodes      int  // alive, this one included
-	Joining    bool // the counts of the peers are not all here yet
-	Missing    int  // of 64 parts of the keys, how many could not be had by JoinTimeout
-	Keys       int  // remembered now
+	Nodes      int  // live nodes, including this one
+	Joining    bool // the node is still copying the counts from a peer
+	Missing    int  // key ranges, out of 64, not received within JoinTimeout
+	Keys       int  // keys in the table
 	MaxKeys    int
-	TableBytes int64         // of memory that the counts of all keys take, about
-	Evicted    int64         // keys dropped for others although they carried something
-	Overflowed int64         // takes of keys that found no room, decided on one count a limit
-	Forgiven   int64         // events not charged, because they came late, or not told to peers away too long: promise 4
-	Lost       int64         // drains of peers that could no longer be had
-	Dropped    int64         // events of peers under limits that found no room in MaxLimits
-	Unheld     int64         // holds and bans of peers that found no room
-	Malformed  int64         // frames that could not be read
-	LogEntries int           // kept for peers that have not acknowledged them
-	LogBytes   int           // of memory that takes, about; within MaxLogBytes
-	Gap        time.Duration // time between two batches to a peer, in the long run, now
-	Holds      int           // open
-	Bans       int           // in force
-	Skew       time.Duration // this node's wall clock less cluster time, by which windows are cut
-	Strict     *StrictStats  // nil: no store
+	TableBytes int64         // approximate memory used by the table
+	Evicted    int64         // keys with usage that were evicted from a full table
+	Overflowed int64         // takes decided on their limit's shared overflow count because the table was full
+	Forgiven   int64         // events discarded because they arrived late or a peer was unreachable too long
+	Lost       int64         // peers' log records (not events) that may have been missed; an upper bound
+	Dropped    int64         // peers' events dropped because their limit did not fit in MaxLimits
+	Unheld     int64         // peers' holds and bans dropped for lack of capacity
+	Malformed  int64         // frames that failed to decode
+	LogEntries int           // replication log entries awaiting acknowledgment
+	LogBytes   int           // their approximate memory, at most MaxLogBytes
+	Gap        time.Duration // current average interval between batches to one peer
+	Holds      int           // open holds
+	Bans       int           // active bans
+	Skew       time.Duration // this node's wall clock minus cluster time, to which windows are aligned
+	Strict     *StrictStats  // nil without Config.Strict
 	Limits     []LimitStats
-	Peers      []Member // without this node
+	Peers      []Member // all other members
 }
 
-// LimitStats are the figures of one limit.
+// LimitStats holds one limit's statistics on this node.
 type LimitStats struct {
 	Name    string
-	Limit   string // its text
+	Limit   string // as formatted by Limit.String
 	Allowed int64  // events
 	Denied  int64  // events
 	Mode    Mode
-	Number  int // 1 for the limit that came in force first on this node, and so on
-	// Left counts admitted takes by what they left of the limit: Left[i] is how many left at
-	// most LeftBounds()[i] of it, and more than the bound before. From 15,000 takes a second
-	// on it is an estimate from a sample, right on average.
+	Number  int // order of definition on this node, from 1
+	// Left is a histogram of the budget remaining after allowed takes. Left[i] counts takes
+	// that left a fraction of at most LeftBounds()[i] and more than the previous bound.
+	// Above 15,000 takes per second it is an unbiased estimate from a sample.
 	Left []int64
-	// AllowedBy and DeniedBy are the same by the Source of the decisions. Only a limit in
-	// mode Strict has more than one.
-	AllowedBy, DeniedBy [len(sourceWords)]int64
-	// Bound is an estimate from the last 10 to 20 s: by how many events any one key of the
-	// limit may exceed Burst + rate·t, because of what the peers in touch have spent and
-	// this node has not heard. It is the overshoot that docs/design.md derives, with the
-	// measured age of their news and what they have told; a burst that strikes all nodes
-	// at one instant counts once they have told of it. A peer whose news is overdue counts
-	// with all that it may be spending. Of a limit that a store decides on it is zero.
+	// AllowedBy and DeniedBy split Allowed and Denied by [Source]. Only strict limits have
+	// more than one source.
+	AllowedBy, DeniedBy [len(sourceNames)]int64
+	// Bound estimates the overshoot bound: how many events one key could get beyond
+	// burst + rate × time because reachable peers' usage has not arrived yet. It uses the lag
+	// and usage of the last 10 to 20 seconds, so a simultaneous burst appears only after it
+	// is replicated. An overdue peer counts with all it could be consuming. Bound is zero
+	// while a store decides every take. See docs/guarantees.md.
 	Bound float64
-	// Excess is what came of it, as far as this node has heard: by how many events the key
-	// that was overspent most stood beyond its limit in the last 10 to 20 s. Buckets repay
-	// it, see promise 4.
+	// Excess is the observed overshoot: the most events by which any key exceeded the limit
+	// in the last 10 to 20 seconds, as far as this node knows. Buckets repay it as debt.
 	Excess int64
 }
 
-// LeftBounds are the bounds of LimitStats.Left, as parts of what the limit holds at once, its
-// burst or the events of a window: from 0, nothing left, to 1.
+// LeftBounds returns the upper bounds of [LimitStats.Left], as fractions of the limit's
+// capacity (its burst, or the events per window) from 0 to 1.
 func LeftBounds() []float64 { return slices.Clone(leftBounds[:]) }
 
-func (c *counted) leftOver() []int64 {
-	left := make([]int64, len(c.left))
-	for i := range c.left {
-		left[i] = c.left[i].Load()
+func (s *limitState) leftCounts() []int64 {
+	left := make([]int64, len(s.left))
+	for i := range s.left {
+		left[i] = s.left[i].Load()
 	}
 	return left
 }
 
-// Members is every node this one knows of, itself too, sorted by name.
+// Members returns all known nodes, including this one, sorted by name.
 func (n *Node) Members() []Member {
 	if n.cluster == nil {
-		return []Member{{Name: n.cfg.Name, Incarnation: n.self, Self: true, State: cluster.Alive.String()}}
+		return []Member{{Name: n.cfg.Name, Incarnation: n.incarnation, Self: true, State: cluster.Alive.String()}}
 	}
 	links := make(map[uint64]gossip.LinkStats)
 	n.mu.Lock()
@@ -133,8 +132,7 @@ func (n *Node) Members() []Member {
 	return members
 }
 
-// Stats reads all counters. It takes no lock that a take could wait for longer than for
-// another take.
+// Stats returns the node's statistics. It delays a take no longer than another take would.
 func (n *Node) Stats() Stats {
 	t := n.table.Stats()
 	s := Stats{
@@ -152,29 +150,26 @@ func (n *Node) Stats() Stats {
 	s.Forgiven = saturate.Add(s.Forgiven, n.engine.Forgiven())
 	s.LogEntries, s.LogBytes = n.engine.LogSize()
 	s.Holds, s.Bans = len(n.engine.Holds(now)), len(n.engine.Bans(now))
-	for _, c := range all {
-		l := c.current.Load()
+	for _, state := range all {
+		l := state.current.Load()
 		s.Limits = append(s.Limits, LimitStats{
-			Name: c.name, Limit: l.String(), Mode: l.Mode, Number: int(c.number), Left: c.leftOver(),
-			Bound: n.engine.Bound(now, c.table), Excess: n.engine.Excess(now, c.table),
+			Name: state.name, Limit: l.String(), Mode: l.Mode, Number: int(state.number), Left: state.leftCounts(),
+			Bound: n.engine.Bound(now, state.table), Excess: n.engine.Excess(now, state.table),
 		})
 	}
 	n.mu.Unlock()
 	index := make(map[*table.Limit]int, len(all))
-	for i, c := range all {
-		index[c.table] = i
+	for i, state := range all {
+		index[state.table] = i
 	}
 	n.table.EachLimit(func(l *table.Limit, allowed, denied int64) {
 		if i, ok := index[l]; ok {
 			s.Limits[i].Allowed, s.Limits[i].Denied = allowed, denied
-			s.Limits[i].bySource(all[i])
-			if def := all[i].table.Def(); def.Strict && n.strict.exact(all[i]) {
-				s.Limits[i].Bound = 0
-			}
+			s.Limits[i].splitBySource(all[i])
 		}
 	})
 	if n.strict != nil {
-		s.Strict = n.strict.stats()
+		s.Strict = strictStats(n.strict.Stats())
 	}
 	for _, m := range n.Members() {
 		if !m.Self {
@@ -184,123 +179,119 @@ func (n *Node) Stats() Stats {
 	return s
 }
 
-// StrictStats are the figures of a node's strict store.
+// StrictStats describes a node's use of its strict store.
 type StrictStats struct {
-	// Away says that the store has failed so often in a row that it is not asked: the
-	// circuit breaker is open. It is tried several times a second.
+	// Away reports that the circuit breaker is open: after repeated failures, the node only
+	// probes the store, several times per second.
 	Away bool
-	// Failures are the calls, of takes and of others, that the store failed, by cause.
+	// Failures counts failed store calls, including pings, by cause.
 	Failures map[Cause]int64
-	// Fallbacks are the events that were decided on in its place, admitted or refused, by
-	// what the limit's OnFailure was.
+	// Fallbacks counts the events allowed or denied by each failure policy.
 	Fallbacks map[Failure]int64
-	// Owed is how many events of OwedKeys keys were admitted without the store and are
-	// still to be told to it; Unpaid how many there was no room to remember.
+	// Owed is the number of events in pending writes: allowed without the store and not yet
+	// written to it. OwedKeys is the number of their keys. Unpaid counts events whose writes
+	// were dropped because the buffer was full.
 	Owed     int64
 	OwedKeys int
 	Unpaid   int64
-	// Latency is how long the calls took that the store answered, and LatencySum all of
-	// them together.
+	// Latency is a cumulative histogram of successful [Store.Decide] calls, and LatencySum
+	// their total duration.
 	Latency    []LatencyBucket
 	LatencySum time.Duration
 }
 
-// A LatencyBucket counts what took no longer than UpTo, Never in the last.
+// A LatencyBucket counts the calls that took at most UpTo. The last bucket's UpTo is [Never].
 type LatencyBucket struct {
 	UpTo  time.Duration
 	Count int64
 }
 
-// tally counts events. It stops at the greatest number instead of wrapping, for what is asked
-// for may be any.
-type tally struct{ atomic.Int64 }
-
-// Add adds n ≥ 0 events.
-func (t *tally) Add(n int64) {
-	for old := t.Load(); !t.CompareAndSwap(old, saturate.Add(old, n)); old = t.Load() {
+func strictStats(s strictmode.Stats) *StrictStats {
+	out := &StrictStats{
+		Away: s.CircuitOpen, Owed: s.Pending, OwedKeys: s.PendingKeys, Unpaid: s.Dropped, LatencySum: s.LatencySum,
+		Failures: make(map[Cause]int64), Fallbacks: make(map[Failure]int64),
 	}
+	for cause, n := range s.Failures {
+		out.Failures[Cause(cause)] = n
+	}
+	for policy, n := range s.Fallbacks {
+		out.Fallbacks[Failure(policy)] = n
+	}
+	for _, b := range s.Latency {
+		out.Latency = append(out.Latency, LatencyBucket(b))
+	}
+	return out
 }
 
-// stats reads the figures.
-func (s *strict) stats() *StrictStats {
-	st := &StrictStats{
-		Away: s.away(), Failures: make(map[Cause]int64, causes), Fallbacks: make(map[Failure]int64, len(failureWords)),
-		Unpaid: s.unpaid.Load(), Latency: s.latency.buckets(), LatencySum: time.Duration(s.latency.sum.Load()),
+// splitBySource combines the table's totals, already in l, with strict mode's counters.
+func (l *LimitStats) splitBySource(state *limitState) {
+	var s strictmode.LimitStats
+	if state.strict != nil {
+		s = state.strict.Stats()
 	}
-	st.Owed, st.OwedKeys = s.owes()
-	for i := range s.failures {
-		st.Failures[Cause(i)] = s.failures[i].Load()
+	if s.Exact {
+		l.Bound = 0
 	}
-	s.mu.Lock()
-	limits := s.limits
-	s.mu.Unlock()
-	for f := range failureWords {
-		sum := int64(0)
-		for _, c := range limits {
-			sum = saturate.Add(sum, saturate.Add(c.fell[f][0].Load(), c.fell[f][1].Load()))
-		}
-		st.Fallbacks[Failure(f)] = sum
+	memory := SourceLocal
+	if state.table.Def().Shared {
+		memory = SourceShared
 	}
-	return st
+	l.Denied = saturate.Add(l.Denied, s.ExtraDenied)
+	l.AllowedBy[SourceStrict], l.DeniedBy[SourceStrict] = s.BackendAllowed, s.BackendDenied
+	l.AllowedBy[SourceFallback], l.DeniedBy[SourceFallback] = s.FallbackAllowed, s.FallbackDenied
+	l.AllowedBy[memory] = max(l.Allowed-s.BackendAllowed-s.FallbackAllowed, 0)
+	l.DeniedBy[memory] = max(l.Denied-s.BackendDenied-s.FallbackDenied, 0)
 }
 
-// exact reports whether the store decides on every take of a limit.
-func (s *strict) exact(c *counted) bool { return !s.away() && c.current.Load().Near == 0 }
-
-// bySource splits what the table has counted by who decided.
-func (l *LimitStats) bySource(c *counted) {
-	var fell [2]int64
-	for f := range c.fell {
-		refused, admitted := c.fell[f][0].Load(), c.fell[f][1].Load()
-		fell[0], fell[1] = saturate.Add(fell[0], refused), saturate.Add(fell[1], admitted)
-		if f := Failure(f); f == FailLocal || f == FailClosed { // the table has counted the others
-			l.Denied = saturate.Add(l.Denied, refused)
-		}
-	}
-	l.Denied = saturate.Add(l.Denied, saturate.Add(c.asked[0].Load(), c.banned.Load()))
-	own := SourceLocal
-	if c.table.Def().Shared {
-		own = SourceShared
-	}
-	l.AllowedBy[SourceStrict], l.DeniedBy[SourceStrict] = c.asked[1].Load(), c.asked[0].Load()
-	l.AllowedBy[SourceFallback], l.DeniedBy[SourceFallback] = fell[1], fell[0]
-	l.AllowedBy[own] = max(l.Allowed-l.AllowedBy[SourceStrict]-fell[1], 0)
-	l.DeniedBy[own] = max(l.Denied-l.DeniedBy[SourceStrict]-fell[0], 0)
-}
-
-// maxTop is the most keys that TopDenied knows of.
-const maxTop = 1024
-
-// A DeniedKey is a key of which much was refused.
+// A DeniedKey is an entry in the result of [Node.TopDenied].
 type DeniedKey struct {
-	Limit string // its name, or its text
-	Key   string // its first 128 bytes
-	// Events is about how many of it this node has refused within the last Within, and Error
-	// by how much that may be wrong: nothing while the node refuses fewer than 15,000 times a
-	// second and fewer than some hundred keys. A take of 5 that is refused counts as 5.
+	Limit string // the limit's name, or its text if it has none
+	Key   string // truncated to 128 bytes
+	// Events estimates the events (not takes) that this node denied in the last Within, and
+	// Error is its margin. The count is exact below 15,000 denials per second and a few
+	// hundred denied keys.
 	Events, Error int64
 	Within        time.Duration // one to two minutes, or the age of the node
 }
 
-// TopDenied is the n keys of which this node refuses most, the worst first, at most 1,024.
-// What it costs does not depend on how many keys there are, nor on how much is refused:
-// takes are sampled, and a sketch of fixed size counts the sample. With a million keys
-// refused, one with more than a thousandth of all refusals is among them, and Error says how
-// sure its number is: see docs/metrics.md.
+// TopDenied returns the keys that this node has denied most, in descending order. It returns
+// no more than most keys, and never more than 1,024.
+//
+// Denials are sampled into a fixed-size sketch, so the cost does not depend on traffic or on
+// the number of keys. The sketch retains any key with more than 1/500 of all denials.
 func (n *Node) TopDenied(most int) []DeniedKey {
 	if most <= 0 {
 		return nil
 	}
-	now, s := n.now(), &n.sampler
-	s.mu.Lock()
-	s.restLocked(now)
-	items := s.worst.Top(now, min(most, maxTop))
-	s.mu.Unlock()
-	names := n.limits.numbered()
-	within := time.Duration(min(now, now%heavy.Period+heavy.Period))
+	items, within := n.sampler.Top(n.now(), most)
+	names := n.limits.namesByNumber()
 	top := make([]DeniedKey, len(items))
 	for i, it := range items {
 		top[i] = DeniedKey{Limit: names[it.Limit], Key: it.Name, Events: it.Events, Error: it.Error, Within: within}
 	}
 	return top
 }
+
+// observe offers a decision to the sampler. Limiter.take inlines it by hand.
+func (l *Limiter) observe(hash uint64, key string, now, n int64, d *Decision) {
+	if l.node.sampler.Draws(hash, now, n, d.OK) {
+		recordSample(&l.node.sampler, l.state, key, now, n, d)
+	}
+}
+
+// recordSample records a decision that the sampler has selected.
+//
+//go:noinline
+func recordSample(sampler *sample.Sampler, s *limitState, key string, now, n int64, d *Decision) {
+	if !d.OK {
+		sampler.Denied(now, s.number, s.table.Hash(key), key, n)
+		return
+	}
+	weight := sampler.Allowed(now)
+	if capacity := s.current.Load().Burst; capacity > 0 { // a window's Burst equals its Events
+		i, _ := slices.BinarySearch(leftBounds[:], min(float64(d.Remaining)/float64(capacity), 1))
+		s.left[i].Add(weight)
+	}
+}
+
+var leftBounds = [...]float64{0, 0.05, 0.1, 0.25, 0.5, 0.75, 0.9, 1}

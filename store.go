@@ -2,119 +2,216 @@ package stint
 
 import (
 	"context"
+	"errors"
+	"sync"
 	"time"
+
+	"github.com/stint-go/stint/internal/strictmode"
 )
 
-// A Store decides on limits in mode [Strict], the same for all nodes that ask it. Package
-// strict has one on Redis. It is safe for concurrent use, and every error it returns is a
-// [StoreError], from which the node goes on as the limit's OnFailure says.
+// A Store holds the authoritative counts of [Strict] limits for all nodes. Package strict
+// implements it on Redis. A Store must be safe for concurrent use and report failures as
+// [*StoreError]; the node then applies [Limit.OnFailure].
 type Store interface {
-	// Decide makes all asks or none: if one is refused, the store has charged nothing. What
-	// each was answered goes into into, which is as long as asks; both are the caller's again
-	// when it returns without an error. Asks of one key are one
-	// step; of several they are made one by one, and given back exactly if a later one is
-	// refused or fails. What is owed is charged in any case.
+	// Decide allows all requests or none, and writes the response to asks[i] to into[i].
+	// Requests for one key are atomic. Different keys are decided in turn, and refunded if
+	// a later one is denied or fails. Pending writes (Owed) are applied in either case.
+	// The caller reuses both slices after Decide returns nil.
 	Decide(ctx context.Context, asks []StoreAsk, into []StoreAnswer) error
-	// Return gives n events of a key back, never more than it has used, and says how many;
-	// n = math.MaxInt64 is a reset. A mark other than zero, from the answer to a take, names
-	// what is given back: of a window only what was taken then.
+	// Return refunds up to n events, at most the key's usage, and returns how many.
+	// n = math.MaxInt64 resets the key. A nonzero mark, from [StoreAnswer], restricts the
+	// refund to the window of that take.
 	Return(ctx context.Context, l Limit, key string, n, mark int64) (given int64, err error)
-	// Settle ends a hold of any node: actual events were spent, the rest comes back, and
-	// more than was held is charged. It returns ErrNoHold for a hold that is not there.
+	// Settle ends any node's hold at its actual cost, refunding or consuming the
+	// difference. It returns [ErrNoHold] if the hold does not exist.
 	Settle(ctx context.Context, id HoldID, actual int64) error
-	// Ping says whether the store answers, as far as can be told without a take. A node
-	// that has given it up pings several times a second.
+	// Ping checks that the store is reachable. A node calls it several times per second
+	// while it is idle or its circuit breaker is open.
 	Ping(ctx context.Context) error
-	// Ban refuses all takes of a key for so long, from now on; zero lifts a ban.
+	// Ban denies all takes of key for d. A d of zero lifts the ban.
 	Ban(ctx context.Context, l Limit, key string, d time.Duration) error
 }
 
-// A StoreAsk is one question to a [Store].
+// A StoreAsk is one request to a [Store].
 type StoreAsk struct {
-	Limit Limit // with its defaults and a Name
+	Limit Limit // has a Name and its defaults applied
 	Key   string
 	N     int64 // events
 	Verb  StoreVerb
 
-	// Hold and TTL name a hold and say when it comes back by itself, for the verb StoreHold.
+	// Hold and TTL are the ID and lifetime of the hold, for StoreHold.
 	Hold HoldID
 	TTL  time.Duration
 
-	// Owed is events that the node with this Incarnation has admitted without asking. They
-	// are charged first, whether or not the key may have them, and once for a Sequence: the
-	// store remembers the highest of an incarnation beside the key and skips what is not
-	// above it. OwedAge is how long ago the last of them was taken.
+	// Owed is a pending write: events that the node with this Incarnation allowed without
+	// the store, the last of them OwedAge ago. The store applies them first, even beyond
+	// the limit. To apply them only once, it keeps the highest Sequence per key and
+	// incarnation and skips any that is not higher.
 	Owed        int64
 	OwedAge     time.Duration
 	Incarnation uint64
 	Sequence    uint64
 
-	// Seen is how many events the node believes the key has used, those owed included. A
-	// store that may have lost its data, and has none of this key, starts it there and skips
-	// what is owed. Zero says nothing.
+	// Seen, if not zero, is the key's usage as the node knows it, including Owed. A store
+	// that may have lost data and has no record of the key starts from Seen and skips Owed.
 	Seen int64
 }
 
-// A StoreVerb says what a [StoreAsk] wants. The zero value takes.
+// A StoreVerb is the operation of a [StoreAsk].
 type StoreVerb uint8
 
-// The verbs.
+// Store operations.
 const (
-	StoreTake    StoreVerb = iota // charge N if they fit
-	StorePeek                     // say what a take would be told, charge nothing of N
-	StoreReserve                  // like a take, but of a bucket ahead of time, as long as N fits its burst
-	StoreHold                     // like a take, remembered by its name until TTL is over
+	StoreTake    StoreVerb = iota // consume N events if they fit
+	StorePeek                     // decide like a take, but do not consume N
+	StoreReserve                  // take, borrowing a bucket's future events if N fits its burst
+	StoreHold                     // take, and refund after TTL unless settled
 )
 
-// A StoreAnswer is what a [Store] said to a [StoreAsk]. The first five fields are those of
-// a [Decision].
+// A StoreAnswer is the response to a [StoreAsk]. See [Decision] for the first five fields.
 type StoreAnswer struct {
 	OK         bool
 	Remaining  int64
 	RetryAfter time.Duration
 	ResetAfter time.Duration
 	Delay      time.Duration
-	Mark       int64 // of what was taken, for Store.Return
+	Mark       int64 // identifies the take for Store.Return
 }
 
-// A Cause is why a [Store] did not decide, told apart by what an operator would do.
+// A Cause classifies a [Store] failure by what an operator would do about it.
 type Cause uint8
 
-// The causes.
+// Causes of store failures.
 const (
 	CauseOther     Cause = iota
-	CauseRefused         // no connection: nobody listens, or it broke before the question was sent
-	CauseTimeout         // no answer within the budget
-	CauseLoading         // it reads its data from disk
+	CauseRefused         // the connection was refused, or broke before the request was sent
+	CauseTimeout         // no response within Config.StrictTimeout
+	CauseLoading         // the store is loading its data from disk
 	CauseDown            // CLUSTERDOWN, or no primary is known
-	CauseReadOnly        // it is a replica
-	CauseMoved           // MOVED, ASK or TRYAGAIN: the slot is on its way to another node
+	CauseReadOnly        // the server is a replica
+	CauseMoved           // MOVED, ASK or TRYAGAIN: the slot is migrating
 	CauseMemory          // OOM: maxmemory is reached, and nothing may be evicted
 	CauseForbidden       // NOPERM, NOAUTH or WRONGPASS
 	CauseScript          // the script failed, or is not allowed
-	CauseKey             // something that is not the store's stands where it counts the key; others are decided
+	CauseKey             // unrelated data occupies this key's record; other keys are unaffected
 )
 
-// causes is how many there are.
-const causes = int(CauseKey) + 1
+var causeNames = []string{"other", "refused", "timeout", "loading", "down", "readonly", "moved", "memory", "forbidden", "script", "key"}
 
-var causeWords = []string{"other", "refused", "timeout", "loading", "down", "readonly", "moved", "memory", "forbidden", "script", "key"}
+// String returns the name of c in logs and metrics, such as "timeout".
+func (c Cause) String() string { return wordOf("cause", causeNames, c) }
 
-// String returns the word for c in logs and metrics, such as timeout.
-func (c Cause) String() string { return wordOf("cause", causeWords, c) }
-
-// A StoreError is a [Store]'s failure to decide.
+// A StoreError is a failed call to a [Store].
 type StoreError struct {
 	Cause Cause
-	// Unknown says that the store may have done what it was asked all the same.
+	// Unknown reports that the store may have applied the operation anyway.
 	Unknown bool
 	Err     error
 }
 
-// Error says the cause and what was reported.
+// Error returns the cause and the underlying error's message.
 func (e *StoreError) Error() string {
 	return "strict store (" + e.Cause.String() + "): " + e.Err.Error()
 }
 
-// Unwrap returns what was reported.
+// Unwrap returns the underlying error.
 func (e *StoreError) Unwrap() error { return e.Err }
+
+func (n *Node) newCoordinator() *strictmode.Coordinator {
+	return strictmode.New(strictmode.Config{
+		Backend: &storeBackend{store: n.cfg.Strict, incarnation: n.incarnation},
+		Timeout: n.cfg.StrictTimeout, FlushInterval: n.cfg.SyncInterval,
+		Table: n.table, Now: n.now, Logger: n.cfg.Logger,
+		WithEngine: n.withEngine, RecordHold: n.engine.HoldNamed,
+		CauseName: func(c strictmode.Cause) string { return Cause(c).String() },
+	})
+}
+
+// strictPolicy converts a limit that has a name and its defaults applied.
+func strictPolicy(l Limit) strictmode.Policy {
+	return strictmode.Policy{
+		Burst: l.Burst, Near: l.Near, OnFailure: strictmode.Failure(l.OnFailure),
+		Strict: l.Mode == Strict, Sliding: l.Algorithm == SlidingWindow, Spec: l,
+	}
+}
+
+// storeBackend adapts a Store to package strictmode, which cannot import the public types.
+type storeBackend struct {
+	store       Store
+	incarnation uint64
+}
+
+// storeCall holds the buffers for one call of Store.Decide.
+type storeCall struct {
+	asks    []StoreAsk
+	answers []StoreAnswer
+}
+
+var storeCalls = sync.Pool{New: func() any { return new(storeCall) }}
+
+func (b *storeBackend) Decide(ctx context.Context, requests []strictmode.BackendRequest, into []strictmode.Response) error {
+	call := storeCalls.Get().(*storeCall)
+	call.asks, call.answers = call.asks[:0], call.answers[:0]
+	for i := range requests {
+		r := &requests[i]
+		call.asks = append(call.asks, StoreAsk{
+			Limit: r.Spec.(Limit), Key: r.Key, N: r.N, Verb: StoreVerb(r.Op),
+			Hold: HoldID{r.Hold.Maker, r.Hold.Number}, TTL: r.TTL,
+			Owed: r.Pending, OwedAge: r.PendingAge, Incarnation: b.incarnation, Sequence: r.Sequence, Seen: r.Seen,
+		})
+		call.answers = append(call.answers, StoreAnswer{})
+	}
+	if err := b.store.Decide(ctx, call.asks, call.answers); err != nil {
+		return backendError(err) // the store may still be using the buffers, so do not pool them
+	}
+	for i, answer := range call.answers {
+		into[i] = strictmode.Response(answer)
+	}
+	clear(call.asks) // release the keys
+	storeCalls.Put(call)
+	return nil
+}
+
+func (b *storeBackend) Return(ctx context.Context, spec any, key string, n, mark int64) (int64, error) {
+	refunded, err := b.store.Return(ctx, spec.(Limit), key, n, mark)
+	return refunded, backendError(err)
+}
+
+func (b *storeBackend) Settle(ctx context.Context, id strictmode.HoldID, actual int64) error {
+	return backendError(b.store.Settle(ctx, HoldID{id.Maker, id.Number}, actual))
+}
+
+func (b *storeBackend) Ping(ctx context.Context) error { return backendError(b.store.Ping(ctx)) }
+
+func (b *storeBackend) Ban(ctx context.Context, spec any, key string, d time.Duration) error {
+	return backendError(b.store.Ban(ctx, spec.(Limit), key, d))
+}
+
+// backendError classifies a Store's error. publicError recovers the *StoreError.
+func backendError(err error) error {
+	if err == nil || errors.Is(err, ErrNoHold) {
+		return err
+	}
+	e, ok := errors.AsType[*StoreError](err)
+	switch {
+	case !ok && errors.Is(err, context.DeadlineExceeded):
+		e = &StoreError{Cause: CauseTimeout, Unknown: true, Err: err}
+	case !ok:
+		e = &StoreError{Cause: CauseOther, Unknown: true, Err: err}
+	case int(e.Cause) >= strictmode.NumCauses:
+		e = &StoreError{Cause: CauseOther, Unknown: e.Unknown, Err: e}
+	}
+	return &strictmode.Error{Cause: strictmode.Cause(e.Cause), Unknown: e.Unknown, Detail: e.Err, Err: e}
+}
+
+// publicError converts an error from package strictmode for the application.
+func publicError(err error) error {
+	e, ok := errors.AsType[*strictmode.Error](err)
+	switch {
+	case !ok:
+		return err
+	case err == strictmode.ErrCircuitOpen:
+		return &StoreError{Cause: CauseRefused, Err: e.Err}
+	}
+	return e.Err
+}

@@ -10,9 +10,9 @@ import (
 	"github.com/stint-go/stint/gossip"
 )
 
-// loop is the node's own goroutine. It steps the engine when time has come, and when an
-// entry becomes urgent; frames of peers step it from the goroutines they arrive on.
-func (n *Node) loop() {
+// syncLoop steps the engine on a timer and whenever a delta becomes urgent. Incoming frames
+// step it from their own goroutines.
+func (n *Node) syncLoop() {
 	defer close(n.stopped)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -20,43 +20,43 @@ func (n *Node) loop() {
 		select {
 		case <-n.stop:
 			return
-		case <-n.wake:
+		case <-n.wakeup:
 		case <-timer.C:
 		}
 		n.mu.Lock()
 		n.stepLocked()
 		wait := n.wakeAt - n.now()
 		n.unlock()
-		n.sampler.rest(n.now())
+		n.sampler.Rest(n.now())
 		timer.Reset(time.Duration(wait))
 	}
 }
 
-// poke is the table saying that an entry has become urgent.
+// poke is called by the table when a delta becomes urgent. It must not lock.
 func (n *Node) poke() {
 	if n.engine.Poke() {
-		n.rouse()
+		n.wake()
 	}
 }
 
-func (n *Node) rouse() {
+func (n *Node) wake() {
 	select {
-	case n.wake <- struct{}{}:
+	case n.wakeup <- struct{}{}:
 	default:
 	}
 }
 
-// stepLocked does what is due and settles when the loop looks again. With n.mu held.
+// stepLocked runs the engine's due work and schedules the next step.
 func (n *Node) stepLocked() {
 	now := n.now()
-	if n.retired {
+	if n.finalFlushed {
 		n.wakeAt = n.engine.Serve(now)
 	} else {
 		n.wakeAt = n.engine.Step(now)
 	}
-	if n.quiet != nil && n.engine.Quiet() {
-		close(n.quiet)
-		n.quiet = nil
+	if n.acked != nil && n.engine.Quiet() {
+		close(n.acked)
+		n.acked = nil
 	}
 	select {
 	case <-n.ready:
@@ -67,57 +67,56 @@ func (n *Node) stepLocked() {
 	}
 }
 
-// unlock frees n.mu and then logs what the engine wanted to be known: a Logger may call
-// the node.
+// unlock releases n.mu and then logs the queued warnings. A log handler may call the node.
 func (n *Node) unlock() {
 	notes := n.notes
 	n.notes = nil
 	n.mu.Unlock()
 	for _, note := range notes {
-		var who []any
+		var attrs []any
 		if note.Peer != 0 {
-			who = []any{"peer", n.nameOf(note.Peer)}
+			attrs = []any{"peer", n.peerName(note.Peer)}
 		}
-		n.cfg.Logger.Warn(note.Text, who...)
+		n.cfg.Logger.Warn(note.Text, attrs...)
 	}
 }
 
-// note is the engine's word to the operator, with n.mu held.
+// note queues a warning from the engine, which calls it with n.mu held.
 func (n *Node) note(note gossip.Note) { n.notes = append(n.notes, note) }
 
-// act has the engine take something in, and the loop look again if it must sooner.
-func (n *Node) act(f func(now int64)) {
+// withEngine runs f under n.mu, steps the engine, and wakes the loop if work is due sooner.
+func (n *Node) withEngine(f func(now int64)) {
 	n.mu.Lock()
-	before, came := n.wakeAt, n.now()
-	f(came)
+	before, start := n.wakeAt, n.now()
+	f(start)
 	now := n.now()
-	n.engine.Took(now, now-came)
+	n.engine.Took(now, now-start)
 	n.stepLocked()
 	sooner := n.wakeAt < before
 	n.unlock()
 	if sooner {
-		n.rouse()
+		n.wake()
 	}
 }
 
-// receive is a frame of a peer, on the goroutine of its link.
+// receive handles a peer's frame, on the goroutine of its link.
 func (n *Node) receive(from uint64, frame []byte) {
 	var err error
-	n.act(func(now int64) { err = n.engine.Receive(now, from, frame) })
+	n.withEngine(func(now int64) { err = n.engine.Receive(now, from, frame) })
 	if err != nil {
 		n.malformed.Add(1)
-		if n.cfg.Logger.Enabled(context.Background(), slog.LevelDebug) { // who it was takes a look at all members
-			n.cfg.Logger.Debug("frame dropped", "peer", n.nameOf(from), "err", err)
+		if n.cfg.Logger.Enabled(context.Background(), slog.LevelDebug) { // peerName scans all members
+			n.cfg.Logger.Debug("frame dropped", "peer", n.peerName(from), "err", err)
 		}
 	}
 }
 
-// change is what has become of a member.
-func (n *Node) change(e cluster.Event) {
+// memberChanged passes a membership or link event to the engine.
+func (n *Node) memberChanged(e cluster.Event) {
 	if e.Member.Self {
 		return
 	}
-	n.act(func(now int64) {
+	n.withEngine(func(now int64) {
 		peer := e.Member.Incarnation
 		switch e.Kind {
 		case cluster.MemberUp:
@@ -132,14 +131,14 @@ func (n *Node) change(e cluster.Event) {
 	})
 }
 
-// send and redial are the engine's words to the cluster, with n.mu held. A frame that
-// finds no room on its link is sent again by the protocol.
+// send queues a frame. The engine calls it, and redial, with n.mu held. If the link's queue
+// is full, the frame is dropped and the protocol retransmits it.
 func (n *Node) send(f gossip.Frame) { n.cluster.Send(f.To, f.Data, f.Body) }
 
 func (n *Node) redial(to uint64) { n.cluster.Redial(to) }
 
-// nameOf is what people call a peer.
-func (n *Node) nameOf(incarnation uint64) string {
+// peerName returns a peer's name, or its incarnation in hexadecimal if it is unknown.
+func (n *Node) peerName(incarnation uint64) string {
 	if n.cluster != nil {
 		for _, m := range n.cluster.Members() {
 			if m.Incarnation == incarnation {

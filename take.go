@@ -5,107 +5,117 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
 )
 
-// A Take is one of the takes of TakeAll: N events of a key under a limit.
+// A Take is one request in [Node.TakeAll]: N events for a key under a limit.
 type Take struct {
 	Limit   Limit
-	Limiter *Limiter // instead of Limit, and quicker
+	Limiter *Limiter // if set, replaces Limit and saves a lookup
 	Key     string
 	N       int64 // 0 means 1
 }
 
-// A Taker decides on takes. A Node is one; middleware accepts any.
+// A Taker makes rate limit decisions. [Node] implements it, and the middleware accepts it.
 type Taker interface {
 	Take(ctx context.Context, key string, l Limit, n int64) (Decision, error)
 }
 
 var _ Taker = (*Node)(nil)
 
-// Allow takes one event of a key under a limit. Where the limit is always the same, a
-// Limiter is quicker.
+// Allow consumes one event for key if l permits it, and returns the decision. An invalid
+// limit denies; [Node.Take] returns the reason. For a fixed limit, a [Limiter] is faster.
+//
+// Allow and the other per-key methods of Node define l on first use. A Limit value that the
+// node has not seen replaces the definition with the same name. A value it has seen does
+// not, so a caller with an old value cannot undo [Node.SetLimit]. The node remembers at
+// least the last 2 × [Config.MaxLimits] values.
 func (n *Node) Allow(key string, l Limit) (d Decision) {
 	n.limits.limiter(l).take(key, 1, &d)
 	return d
 }
 
-// AllowN takes events of a key under a limit: see Limiter.AllowN.
+// AllowN consumes events for key under l. See [Limiter.AllowN].
 func (n *Node) AllowN(key string, l Limit, events int64) (d Decision) {
 	n.limits.limiter(l).take(key, events, &d)
 	return d
 }
 
-// Take takes events of a key under a limit: see Limiter.Take. A limit that is not in
-// force yet comes in force with the first take.
+// Take is [Node.AllowN] with a context and an error. See [Limiter.Take].
 func (n *Node) Take(ctx context.Context, key string, l Limit, events int64) (Decision, error) {
 	return n.limits.limiter(l).Take(ctx, key, events)
 }
 
-// Peek says what Allow would, and changes nothing but that it puts the limit in force.
+// Peek reports whether [Node.Allow] would allow an event. It consumes nothing, but defines l.
 func (n *Node) Peek(key string, l Limit) Decision { return n.limits.limiter(l).Peek(key) }
 
-// PeekN says what AllowN would: see Peek.
+// PeekN is [Node.Peek] for several events.
 func (n *Node) PeekN(key string, l Limit, events int64) Decision {
 	return n.limits.limiter(l).PeekN(key, events)
 }
 
-// few is how many takes TakeAll serves without allocating.
-const few = 8
+// stackTakes is the number of non-strict takes that TakeAll handles without allocating.
+const stackTakes = 8
 
-// TakeAll makes all of the takes or none, in one step: if one is refused, no key has
-// changed, on any node. It reports which, and puts the decision of each into into, which
-// must be as long as takes. Of refused takes RetryAfter says when that one would pass
-// together with those before it; wait for the longest. Takes of one key under one limit
-// add up. An error means that nothing was decided.
+// TakeAll performs all of the takes or none, and reports whether they were allowed. It
+// writes the decision for takes[i] to into[i]; into must be at least as long as takes. Takes
+// of the same key and limit add up. An error means that no decision was made, as in
+// [Limiter.Take].
+//
+// If ok is false, nothing was consumed, even where a decision is OK: that only means the take
+// would have fit together with those before it. Retry after the longest RetryAfter. Only
+// the takes that are not OK count as denied in [Stats].
+//
+// Strict takes go to the store in one call.
+// The call is skipped if all of them stay within their [Limit.Near].
 func (n *Node) TakeAll(ctx context.Context, takes []Take, into []Decision) (ok bool, err error) {
 	if len(into) < len(takes) {
-		return false, fmt.Errorf("room for %d decisions on %d takes: make into as long as takes", len(into), len(takes))
+		return false, fmt.Errorf("TakeAll: len(into) is %d, need at least len(takes) = %d", len(into), len(takes))
 	}
-	var asksFew [few]table.Ask
-	var resultsFew [few]table.Result
-	var limitersFew [few]*Limiter
-	asks, results, limiters := asksFew[:0], resultsFew[:], limitersFew[:0]
-	if len(takes) > few {
+	var askBuf [stackTakes]table.Ask
+	var resultBuf [stackTakes]table.Result
+	var limiterBuf [stackTakes]*Limiter
+	asks, results, limiters := askBuf[:0], resultBuf[:], limiterBuf[:0]
+	if len(takes) > stackTakes {
 		results = make([]table.Result, len(takes))
 	}
+	anyStrict := false
 	for i := range takes {
 		t := &takes[i]
 		l := t.Limiter
 		if l == nil {
 			l = n.limits.limiter(t.Limit)
 		}
-		if err := n.fits(l, t.N); err != nil {
+		if err := n.checkTake(l, t.N); err != nil {
 			return false, fmt.Errorf("take %d: %w", i, err)
 		}
-		handle := l.counted.table
-		if handle.Def().Strict {
-			decisions := make([]Decision, len(takes)) // or a caller's, kept there, would have to be on the heap
-			ok, err := n.takeAllStrictly(ctx, takes, decisions)
-			copy(into, decisions)
-			return ok, err
-		}
+		handle := l.state.table
+		anyStrict = anyStrict || handle.Def().Strict
 		limiters = append(limiters, l)
 		asks = append(asks, table.Ask{Limit: handle, Hash: handle.Hash(t.Key), N: orOne(t.N)})
+	}
+	if anyStrict {
+		return n.takeAllStrict(ctx, takes, limiters, asks, into)
 	}
 	now := n.now()
 	ok = n.table.TakeAll(asks, now, results[:len(asks)])
 	for i, l := range limiters {
 		into[i] = Decision{}
 		l.decide(&into[i], asks[i].N, results[i])
-		if ok || !results[i].OK { // else nobody refused it, and nothing was taken
-			l.notice(asks[i].Hash, takes[i].Key, now, asks[i].N, &into[i])
+		if ok || !results[i].OK { // otherwise this take was neither consumed nor denied
+			l.observe(asks[i].Hash, takes[i].Key, now, asks[i].N, &into[i])
 		}
 	}
 	return ok, nil
 }
 
-// fits says why a take cannot be decided on here.
-func (n *Node) fits(l *Limiter, events int64) error {
+// checkTake returns the reason this node cannot decide a take, or nil.
+func (n *Node) checkTake(l *Limiter, events int64) error {
 	if l.err == nil && l.node != n {
-		return fmt.Errorf("the limiter of %s belongs to another node", l.counted.name)
+		return fmt.Errorf("limiter for %s belongs to another node", l.state.name)
 	}
-	return l.fit(events)
+	return l.check(events)
 }
 
 func orOne(n int64) int64 {
@@ -115,40 +125,59 @@ func orOne(n int64) int64 {
 	return n
 }
 
-// The verbs of a Limiter, with the limit at each call. A limit that is not in force yet
-// comes in force.
+// takeAllStrict is TakeAll with at least one strict limit.
+func (n *Node) takeAllStrict(ctx context.Context, takes []Take, limiters []*Limiter, asks []table.Ask, into []Decision) (bool, error) {
+	batch := make([]strictmode.Take, len(takes))
+	for i, l := range limiters {
+		batch[i].Limit = l.state.strict
+		batch[i].Request = strictmode.Request{Key: takes[i].Key, Hash: asks[i].Hash, N: asks[i].N}
+	}
+	ok, err := n.strict.TakeAll(ctx, batch)
+	if err != nil {
+		clear(into[:len(takes)])
+		return false, err
+	}
+	for i, l := range limiters {
+		res := &batch[i].Result
+		into[i].fillStrict(l.state, res)
+		if ok || !res.OK {
+			l.observe(asks[i].Hash, takes[i].Key, res.At, asks[i].N, &into[i])
+		}
+	}
+	return ok, nil
+}
 
-// Wait waits for n events of a key: see Limiter.Wait.
+// Wait blocks until it can consume events for key under l. See [Limiter.Wait].
 func (n *Node) Wait(ctx context.Context, key string, l Limit, events int64) error {
 	return n.limits.limiter(l).Wait(ctx, key, events)
 }
 
-// Reserve takes events of a key so that they can be given back: see Limiter.Reserve.
+// Reserve makes a take that can be canceled. See [Limiter.Reserve].
 func (n *Node) Reserve(ctx context.Context, key string, l Limit, events int64) (*Reservation, error) {
 	return n.limits.limiter(l).Reserve(ctx, key, events)
 }
 
-// Hold takes events of a key until their number is known: see Limiter.Hold.
+// Hold consumes an estimate that is settled later. See [Limiter.Hold].
 func (n *Node) Hold(ctx context.Context, key string, l Limit, events int64, ttl time.Duration) (*Hold, error) {
 	return n.limits.limiter(l).Hold(ctx, key, events, ttl)
 }
 
-// Return gives events of a key back: see Limiter.Return.
+// Return refunds events to key under l. See [Limiter.Return].
 func (n *Node) Return(ctx context.Context, key string, l Limit, events int64) (int64, error) {
 	return n.limits.limiter(l).Return(ctx, key, events)
 }
 
-// Reset gives back all that a key has used: see Limiter.Reset.
+// Reset refunds all of key's usage under l. See [Limiter.Reset].
 func (n *Node) Reset(ctx context.Context, key string, l Limit) (int64, error) {
 	return n.limits.limiter(l).Reset(ctx, key)
 }
 
-// Ban refuses everything asked of a key: see Limiter.Ban.
+// Ban denies all requests for key under l for d. See [Limiter.Ban].
 func (n *Node) Ban(ctx context.Context, key string, l Limit, d time.Duration) error {
 	return n.limits.limiter(l).Ban(ctx, key, d)
 }
 
-// Unban lifts a ban: see Limiter.Unban.
+// Unban lifts a ban. See [Limiter.Unban].
 func (n *Node) Unban(ctx context.Context, key string, l Limit) error {
 	return n.limits.limiter(l).Unban(ctx, key)
 }

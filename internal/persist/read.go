@@ -1,0 +1,104 @@
+package persist
+
+import (
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/statefile"
+	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/window"
+)
+
+// reader restores the records of a state file into the table and the engine.
+type reader struct {
+	cfg          Config
+	loaded       map[*table.Limit]statefile.Limit
+	now          int64
+	savedAt      int64 // when the file was written, in node time
+	savedWall    int64 // the same in cluster time
+	limits       map[uint64]savedLimit
+	keys         int
+	inactiveBans int   // bans that are recorded but could not be applied
+	banErr       error // why the last of them failed
+}
+
+// savedLimit is a limit together with the definition that its rows were saved under.
+type savedLimit struct {
+	*table.Limit
+	def table.Def
+}
+
+// Header derives the downtime from the wall clock. If the clock went back, it is zero.
+func (r *reader) Header(h statefile.Header) error {
+	if downtime := r.cfg.Table.Wall(r.now) - h.Wall; downtime > 0 {
+		r.savedAt = r.now - downtime
+	}
+	r.savedWall = h.Wall
+	return nil
+}
+
+// Limit registers a saved limit. The node's own definition takes precedence.
+func (r *reader) Limit(l statefile.Limit) error {
+	def := r.cfg.Parse(l.Text)
+	if unknown := l.Name == "" && l.Text == ""; !unknown && (def.Kind == table.Unknown || l.ID != table.ID(l.Name)) {
+		return nil
+	}
+	limit, err := r.cfg.Table.Learn(l.ID, def)
+	if err != nil {
+		return nil // MaxLimits is reached: skip this limit's rows
+	}
+	r.limits[l.ID] = savedLimit{limit, def}
+	if def.Kind != table.Unknown {
+		r.loaded[limit] = l
+	}
+	if def.Shared {
+		r.cfg.Engine.Remember(gossip.Definition(l))
+	}
+	return nil
+}
+
+// Part restores the version vector that the following rows reflect.
+func (r *reader) Part(p *statefile.Part) error {
+	part := engine.Part{From: int(p.From), To: int(p.To)}
+	for _, n := range p.Vector {
+		part.Vector = append(part.Vector, gossip.Known(n))
+	}
+	r.cfg.Engine.Know(r.now, r.savedWall, part)
+	return nil
+}
+
+// Row restores one key's usage, unless its limit was skipped.
+func (r *reader) Row(row *statefile.Row) error {
+	limit := r.limits[row.Limit]
+	if limit.Limit == nil {
+		return nil
+	}
+	s := table.Saved{Hash: row.Hash, At: row.At, Rem: row.Rem, Counts: row.Counts}
+	if kind := limit.def.Kind; kind == table.Bucket || kind == table.Unknown && row.Rem == 0 {
+		s.At += r.savedAt
+	}
+	for _, e := range row.Log {
+		s.Log = append(s.Log, window.Event{At: e.At + r.savedAt, N: e.N})
+	}
+	if limit.def.Kind == table.Unknown {
+		r.cfg.Table.Merge(limit.Limit, r.now, table.Other{Saved: &s, As: &limit.def})
+	} else {
+		r.cfg.Table.Restore(limit.Limit, r.now, &s)
+	}
+	r.keys++
+	return nil
+}
+
+// Register restores a hold or a ban. A ban that does not fit does not invalidate the file.
+func (r *reader) Register(g *statefile.Register) error {
+	record := gossip.Record{
+		Kind: gossip.RecordKind(g.Kind), Limit: g.Limit, Hash: g.Hash, Maker: g.Maker, ID: g.ID, Version: g.Version, Writer: g.Writer,
+		Open: g.Open, N: g.N, Start: g.Start, Per: g.Per, Until: g.Until + r.savedAt, Label: g.Label,
+	}
+	if g.Per == 0 {
+		record.Start += r.savedAt
+	}
+	if err := r.cfg.Engine.Recall(r.now, record, g.Charged, g.Life+r.savedAt); err != nil {
+		r.inactiveBans, r.banErr = r.inactiveBans+1, err
+	}
+	return nil
+}

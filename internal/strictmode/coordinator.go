@@ -1,0 +1,199 @@
+// Package strictmode decides strict limits through a shared backend, and in memory when
+// the backend fails.
+//
+// A request takes one of three paths. Below the limit's near threshold it is decided in
+// memory. Otherwise it goes to the backend, behind a circuit breaker. If that fails, the
+// limit's failure policy decides. Every allowed event is also counted in the node's table,
+// so that a fallback starts from current usage. Events allowed without the backend become
+// pending writes, which the key's next request or the background flusher delivers.
+package strictmode
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/internal/table"
+)
+
+const (
+	// forever is the RetryAfter of a request that can never be allowed.
+	forever = time.Duration(math.MaxInt64)
+	// neverFailed is Coordinator.lastFailure before the first failure.
+	neverFailed = math.MinInt64
+	// logInterval limits the logging of intermittent failures, per cause.
+	logInterval = time.Minute
+)
+
+// Config connects a Coordinator to its node. All fields are required.
+type Config struct {
+	Backend       Backend
+	Timeout       time.Duration // for one backend call
+	FlushInterval time.Duration // for pending writes that are not urgent
+	Table         *table.Table
+	Now           func() int64 // node time in nanoseconds
+	Logger        *slog.Logger
+	CauseName     func(Cause) string
+
+	// WithEngine runs f with the replication engine locked.
+	WithEngine func(f func(now int64))
+	// RecordHold is Engine.HoldNamed. It is called only inside WithEngine.
+	RecordHold func(now int64, l *table.Limit, hash, id uint64, n int64, mark table.Row, until int64) error
+}
+
+// A Coordinator manages one node's use of the backend. It is safe for concurrent use.
+type Coordinator struct {
+	cfg    Config
+	wakeup chan struct{} // wakes Run
+	done   chan struct{} // closed when Run returns
+	ctx    context.Context
+	cancel context.CancelFunc // stops Run
+
+	published    atomic.Uint64 // breaker.state(), readable without mu
+	lastFailure  atomic.Int64  // the backend may have lost its data at this time
+	lastSuccess  atomic.Int64
+	lastPing     int64            // used only by Run
+	lastExpiry   atomic.Int64     // when expireHolds last scanned
+	sequence     atomic.Uint64    // the last number given to a pending write
+	pendingBytes atomic.Int64     // estimated
+	dropped      saturate.Counter // events that exceeded maxPendingBytes
+	failures     [NumCauses]atomic.Int64
+	latency      histogram
+
+	mu           sync.Mutex // a leaf lock
+	breaker      breaker
+	outageLogged bool
+	loggedAt     [NumCauses]int64 // 0 if not logged since the last recovery
+	limits       []*Limit         // append-only; those that have ever been strict
+	retries      []retry          // oldest first
+	holds        map[HoldID]trackedHold
+}
+
+// New returns a Coordinator. The caller must start Run and later call Close.
+func New(cfg Config) *Coordinator {
+	c := &Coordinator{
+		cfg: cfg, wakeup: make(chan struct{}, 1), done: make(chan struct{}),
+		holds: make(map[HoldID]trackedHold),
+	}
+	c.lastFailure.Store(neverFailed)
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	return c
+}
+
+// call runs one backend call under the timeout and the circuit breaker. It returns nil,
+// engine.ErrNoHold, the context's error or an *Error.
+func (c *Coordinator) call(ctx context.Context, f func(ctx context.Context) error) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	state := c.state()
+	if state.open() {
+		return ErrCircuitOpen
+	}
+	start := c.cfg.Now()
+	callCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
+	err := f(callCtx)
+	cancel()
+	now := c.cfg.Now()
+	switch {
+	case err == nil || errors.Is(err, engine.ErrNoHold):
+		c.lastSuccess.Store(now)
+		c.recordSuccess(state.epoch())
+		return err
+	case ctx.Err() != nil && time.Duration(now-start) < c.cfg.Timeout/2:
+		return ctx.Err() // the caller gave up too early to blame the backend
+	}
+	failure := classify(err)
+	c.recordFailure(state.epoch(), start, now, failure)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return failure
+}
+
+// classify converts any error of the backend to an *Error.
+func classify(err error) *Error {
+	if failure := asFailure(err); failure != nil {
+		return failure
+	}
+	return &Error{Unknown: true, Detail: err, Err: err}
+}
+
+func (c *Coordinator) state() breakerState { return breakerState(c.published.Load()) }
+
+// publishLocked must follow every change to the breaker.
+func (c *Coordinator) publishLocked() { c.published.Store(uint64(c.breaker.state())) }
+
+func (c *Coordinator) recordSuccess(epoch uint64) {
+	if !c.state().degraded() {
+		return // the common case avoids a lock that all takes share
+	}
+	c.mu.Lock()
+	recovered := c.breaker.succeed(epoch)
+	c.publishLocked()
+	c.mu.Unlock()
+	if recovered {
+		c.logRecovery()
+	}
+}
+
+func (c *Coordinator) logRecovery() {
+	c.mu.Lock()
+	logged := c.outageLogged
+	c.outageLogged, c.loggedAt = false, [NumCauses]int64{}
+	c.mu.Unlock()
+	if logged {
+		c.cfg.Logger.Info("strict store recovered: circuit breaker closed")
+	}
+}
+
+func (c *Coordinator) recordFailure(epoch uint64, started, now int64, failure *Error) {
+	c.mu.Lock()
+	shouldLog := c.countFailureLocked(failure.Cause, now)
+	opened := failure.Cause != CauseKey && c.breaker.fail(epoch, started, now)
+	newOutage := opened && !c.outageLogged
+	c.outageLogged = c.outageLogged || opened
+	c.publishLocked()
+	c.mu.Unlock()
+	switch {
+	case newOutage:
+		c.logFailure(slog.LevelError, "strict store unavailable: circuit breaker open, applying on_failure policies", failure)
+	case shouldLog:
+		c.logFailure(slog.LevelWarn, "strict store call failed", failure)
+	}
+	if opened {
+		c.wake()
+	}
+}
+
+// countFailureLocked counts a failure and reports whether to log it. Each cause is logged
+// once per outage, and once per logInterval between outages.
+func (c *Coordinator) countFailureLocked(cause Cause, now int64) (shouldLog bool) {
+	c.failures[cause].Add(1)
+	c.lastFailure.Store(now)
+	if at := c.loggedAt[cause]; at != 0 && (c.outageLogged || now-at < int64(logInterval)) {
+		return false
+	}
+	c.loggedAt[cause] = max(now, 1)
+	return true
+}
+
+func (c *Coordinator) logFailure(level slog.Level, msg string, failure *Error) {
+	c.cfg.Logger.Log(context.Background(), level, msg, "cause", c.cfg.CauseName(failure.Cause), "err", failure.Detail)
+}
+
+// retryAfter returns the earliest that the backend could be usable again.
+func (c *Coordinator) retryAfter(now int64) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.breaker.open {
+		return c.cfg.Timeout
+	}
+	return max(time.Duration(c.breaker.at-now), c.cfg.Timeout)
+}

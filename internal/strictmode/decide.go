@@ -1,0 +1,173 @@
+package strictmode
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/stint-go/stint/internal/table"
+)
+
+// A Source identifies what made a decision.
+type Source uint8
+
+// The values equal those of stint.Source.
+const (
+	SourceLocal Source = iota
+	SourceShared
+	SourceStrict
+	SourceFallback
+)
+
+// A Result is the decision on a Request. It is also the receipt that Undo needs.
+type Result struct {
+	Response
+	Source Source
+	At     int64 // node time of the decision; saves the caller a clock read
+
+	row     table.Row // where the table counted the events
+	pending bool      // decided without the backend
+}
+
+// setFromTable fills res from the table's decision on n events.
+func (res *Result) setFromTable(def *table.Def, n int64, r table.Result) {
+	res.OK, res.Remaining = r.OK, r.Remaining
+	res.RetryAfter, res.ResetAfter = time.Duration(r.RetryAfter), time.Duration(r.ResetAfter)
+	res.Delay, res.Source = 0, SourceLocal
+	if def.Shared {
+		res.Source = SourceShared
+	}
+	if def.Queue && r.OK {
+		res.Delay = time.Duration(max(r.ResetAfter-def.Bucket.Interval(n), 0))
+	}
+}
+
+// Decide decides req and fills res, which must be zero. The only possible error is the
+// context's. For OpHold, use Hold.
+func (l *Limit) Decide(ctx context.Context, req *Request, res *Result) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	c, p := l.c, l.policy.Load()
+	res.At = c.cfg.Now()
+	near := c.nearEnabled(p) && l.decideNear(p, req, res)
+	if !near && !c.state().open() {
+		if err := l.decideInBackend(ctx, p, req, res); asFailure(err) == nil {
+			return err
+		}
+		res.At = c.cfg.Now()
+	}
+	res.pending = true
+	if req.Op == OpReserve {
+		res.row = l.mark(res.At)
+	}
+	if !near && req.Op != OpHold { // Hold runs the fallback under the engine lock
+		l.fallback(p, req, res.At, res)
+	}
+	return nil
+}
+
+// singleCall holds the buffers for a backend call with one request.
+type singleCall struct {
+	requests  [1]BackendRequest
+	responses [1]Response
+}
+
+var singleCalls = sync.Pool{New: func() any { return new(singleCall) }}
+
+// decideInBackend sends req to the backend, unless this node knows that the key is banned.
+func (l *Limit) decideInBackend(ctx context.Context, p *Policy, req *Request, res *Result) error {
+	used, banned := l.usage(req.Hash, res.At)
+	if banned {
+		res.setFromTable(l.handle.Def(), req.N, l.c.cfg.Table.Peek(l.handle, req.Hash, res.At, req.N))
+		if !res.OK {
+			l.deniedByPeek.Add(req.consumes())
+		}
+		return nil
+	}
+	call := singleCalls.Get().(*singleCall)
+	defer func() {
+		*call = singleCall{}
+		singleCalls.Put(call)
+	}()
+	call.requests[0] = l.backendRequest(p, req, used)
+	if err := l.c.send(ctx, call.requests[:], call.responses[:]); err != nil {
+		return err
+	}
+	res.Response, res.Source = call.responses[0], SourceStrict
+	l.byBackend.add(res.OK, req.consumes())
+	if res.OK && req.consumes() > 0 && req.Op != OpHold {
+		res.row = l.mirror(req)
+	}
+	return nil
+}
+
+// backendRequest attaches the key's oldest pending write to req. used is the key's usage
+// in the table. The caller must pass the result to send if it has a Sequence.
+func (l *Limit) backendRequest(p *Policy, req *Request, used int64) BackendRequest {
+	now := l.c.cfg.Now()
+	w := l.beginWrite(req.Hash, now, p.Burst)
+	return BackendRequest{
+		Request: *req, Spec: p.Spec, limit: l,
+		Pending: w.n, PendingAge: time.Duration(w.age), Sequence: w.sequence,
+		Seen: max(l.usageToRestore(p, used, now)-w.remaining, 0),
+	}
+}
+
+// send calls Backend.Decide and records the outcome of the attached pending writes.
+func (c *Coordinator) send(ctx context.Context, requests []BackendRequest, into []Response) error {
+	start := c.cfg.Now()
+	err := c.call(ctx, func(ctx context.Context) error { return c.cfg.Backend.Decide(ctx, requests, into) })
+	if err == nil {
+		c.latency.add(time.Duration(c.cfg.Now() - start))
+	}
+	more := false
+	for i := range requests {
+		if r := &requests[i]; err == nil {
+			more = r.limit.ackWrite(r.Hash, r.Sequence) || more
+		} else {
+			r.limit.failWrite(r.Hash, r.Sequence, asFailure(err) == nil || outcomeUnknown(err))
+		}
+	}
+	if more {
+		c.wake()
+	}
+	return err
+}
+
+// mirror counts in memory what the backend has allowed, and returns the table's mark.
+func (l *Limit) mirror(req *Request) table.Row {
+	now := l.c.cfg.Now()
+	mark := l.mark(now)
+	l.c.cfg.Table.Spend(l.handle, req.Hash, now, req.N, true)
+	l.consumeLocal(req.Key, now, req.N)
+	return mark
+}
+
+// usageToRestore returns the usage from which the backend should restart a key if it lost
+// its data in the last failure. It is 0 once events from before that failure no longer
+// count, and just before a window ends, since the backend's clock may be in the next one.
+func (l *Limit) usageToRestore(p *Policy, used, now int64) int64 {
+	t, failedAt := l.c.cfg.Table, l.c.lastFailure.Load()
+	if used <= 0 || failedAt == neverFailed {
+		return 0
+	}
+	relevant := false
+	switch def := l.handle.Def(); def.Kind {
+	case table.Bucket:
+		relevant = now-failedAt < def.Bucket.DebtStale()
+	case table.Log:
+		relevant = now-failedAt < def.Log.Per()
+	case table.Window:
+		w := l.mark(now)
+		since := w.Start
+		if def.Window.Memory() > w.Per && p.Sliding {
+			since -= w.Per
+		}
+		relevant = t.Wall(failedAt) >= since && w.Start+w.Per-t.Wall(now) > min(w.Per/64, int64(time.Second))
+	}
+	if !relevant {
+		return 0
+	}
+	return min(used, p.Burst)
+}

@@ -1,0 +1,106 @@
+package strictmode
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/internal/table"
+)
+
+// A Failure is the policy that decides while the backend is unavailable.
+type Failure uint8
+
+// The values equal those of stint.Failure.
+const (
+	FailPeers Failure = iota
+	FailLocal
+	FailOpen
+	FailClosed
+
+	NumFailures = int(iota)
+)
+
+// A Policy is the part of a limit's definition that strict mode uses.
+type Policy struct {
+	Burst     int64
+	Near      float64
+	OnFailure Failure
+	Strict    bool
+	Sliding   bool // the algorithm is a sliding window
+	Spec      any  // the full definition, passed to the Backend
+}
+
+// A Limit is the strict-mode state of one named limit. It outlives changes of the
+// definition, including changes of mode. It is safe for concurrent use.
+type Limit struct {
+	c       *Coordinator
+	handle  *table.Limit                // counts the cluster's usage
+	local   atomic.Pointer[table.Limit] // counts this node's usage; nil until a policy has FailLocal
+	policy  atomic.Pointer[Policy]
+	pending pendingSet
+	listed  bool // in c.limits; guarded by c.mu
+
+	byBackend    outcomes
+	byFallback   [NumFailures]outcomes
+	deniedByPeek saturate.Counter // denied on a peek, which the table does not count
+}
+
+// Bind returns new state for a limit of the table. Call SetPolicy before using it.
+func (c *Coordinator) Bind(handle *table.Limit) *Limit { return &Limit{c: c, handle: handle} }
+
+// SetPolicy applies a new definition. For FailLocal, local is an unreplicated limit with
+// the same rate; otherwise it is nil.
+func (l *Limit) SetPolicy(p Policy, local *table.Limit) {
+	if local != nil {
+		l.local.Store(local)
+	}
+	l.policy.Store(&p)
+	l.c.mu.Lock()
+	defer l.c.mu.Unlock()
+	if p.Strict && !l.listed {
+		l.listed = true
+		l.c.limits = append(l.c.limits, l)
+	}
+}
+
+func (c *Coordinator) strictLimits() []*Limit {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.limits
+}
+
+// Ban bans key in the backend for d, or lifts its ban if d is 0. A failure to ban is not
+// an error, because the nodes enforce the replicated ban themselves.
+func (l *Limit) Ban(ctx context.Context, key string, d time.Duration) error {
+	spec := l.policy.Load().Spec
+	err := l.c.call(ctx, func(ctx context.Context) error { return l.c.cfg.Backend.Ban(ctx, spec, key, d) })
+	if d > 0 {
+		return nil
+	}
+	return err
+}
+
+// usage returns a key's usage as this node knows it, and whether the key is banned.
+func (l *Limit) usage(hash uint64, now int64) (used int64, banned bool) {
+	used, ban := l.c.cfg.Table.Used(l.handle, hash, now)
+	return used, ban > 0
+}
+
+// mark identifies the window or instant in which events consumed at now are counted.
+func (l *Limit) mark(now int64) table.Row { return l.c.cfg.Table.Mark(l.handle, now) }
+
+// consumeLocal adds n events to the FailLocal count, if the limit has one.
+func (l *Limit) consumeLocal(key string, now, n int64) {
+	if local := l.local.Load(); local != nil {
+		l.c.cfg.Table.Spend(local, local.Hash(key), now, n, false)
+	}
+}
+
+// refundLocal reverses consumeLocal.
+func (l *Limit) refundLocal(key string, n int64, mark table.Row) {
+	if local := l.local.Load(); local != nil {
+		l.c.cfg.Table.Refund(local, local.Hash(key), l.c.cfg.Now(), n, mark)
+	}
+}
