@@ -181,7 +181,6 @@ func (m *multiTake) decideNear() (ok, decided bool) {
 	return !crossed, !crossed
 }
 
-
 // decideInBackend sends the strict takes to the backend and then consumes the others.
 func (m *multiTake) decideInBackend(ctx context.Context) (ok bool, err error) {
 	var requests []BackendRequest
