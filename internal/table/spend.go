@@ -14,16 +14,6 @@ func (t *Table) Spend(l *Limit, hash uint64, now, n int64, replicate bool) Resul
 	return t.grantLocked(s, l, hash, now, n, replicate)
 }
 
-// Admit is like [Table.Spend], except that it denies a banned key.
-func (t *Table) Admit(l *Limit, hash uint64, now, n int64, replicate bool) Result {
-	s := t.shard(hash)
-	s.mu.Lock()
-	if t.banLeft(s, l, hash, now) > 0 {
-		return t.takeLocked(s, l, hash, now, n, replicate)
-	}
-	return t.grantLocked(s, l, hash, now, n, replicate)
-}
-
 // grantLocked implements Spend. It unlocks the shard.
 func (t *Table) grantLocked(s *shard, l *Limit, hash uint64, now, n int64, replicate bool) Result {
 	v := l.current.Load()

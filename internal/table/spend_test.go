@@ -39,25 +39,25 @@ func TestSpendIsNeverRefused(t *testing.T) {
 	}
 }
 
-// Admit is Spend until the key is banned.
-func TestAdmit(t *testing.T) {
+// A fail-open fallback spends beyond the limit and relies on Used to report a ban.
+func TestSpendThenBan(t *testing.T) {
 	for name, d := range kinds(10, 10*second) {
 		tab := New(Config{Record: true})
 		l := define(t, tab, name, d)
 		now := 100 * second
 		for range 2 {
-			if r := tab.Admit(l, 7, now, 8, true); !r.OK || r.RetryAfter != 0 {
+			if r := tab.Spend(l, 7, now, 8, true); !r.OK || r.RetryAfter != 0 {
 				t.Errorf("%s: got %+v, want 8 events", name, r)
 			}
 		}
 		if err := tab.Ban(l, 7, now, now+second); err != nil {
 			t.Fatal(err)
 		}
-		if r := tab.Admit(l, 7, now, 1, true); r.OK || r.RetryAfter < second {
+		if r := tab.Take(l, 7, now, 1); r.OK || r.RetryAfter < second {
 			t.Errorf("%s: got %+v of a banned key, want a refusal", name, r)
 		}
-		if used, _ := tab.Used(l, 7, now); used != 16 {
-			t.Errorf("%s: %d used, want 16", name, used)
+		if used, ban := tab.Used(l, 7, now); used != 16 || ban != second {
+			t.Errorf("%s: %d used, banned for %d, want 16 and a second", name, used, ban)
 		}
 		if allowed, denied := l.Counts(); allowed != 16 || denied != 1 {
 			t.Errorf("%s: counted %d, %d, want 16 allowed and 1 denied", name, allowed, denied)
