@@ -13,13 +13,13 @@ import (
 func TestEveryAlgorithmHoldsOneLimit(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		nodes := r.Cluster(3)
-		var passed int64
+		var allowed int64
 		for i := range 300 {
-			passed += nodetest.CountAllowed(nodes[i%3], "ann", l, 1)
+			allowed += nodetest.CountAllowed(nodes[i%3], "ann", l, 1)
 			time.Sleep(5 * time.Millisecond)
 		}
-		if passed < 100 || passed > 103 {
-			r.Errorf("%d admitted, want 100 to 103", passed)
+		if allowed < 100 || allowed > 103 {
+			r.Errorf("%d allowed, want 100 to 103", allowed)
 		}
 		time.Sleep(time.Second)
 		r.CheckRemaining(0, "ann", l, nodes...)
@@ -31,18 +31,18 @@ func TestMoreThanTheLimitEver(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		nodes := r.Cluster(2)
 		if d := nodes[0].AllowN("ann", l, 101); d.OK || d.RetryAfter != stint.Never {
-			r.Errorf("got %+v, want refused for ever", d)
+			r.Errorf("got %+v, want a permanent denial", d)
 		}
 		r.Sync()
 		r.CheckRemaining(100, "ann", l, nodes...)
 		if d := nodes[1].Allow("ann", l); !d.OK {
-			r.Errorf("got %+v, want it admitted", d)
+			r.Errorf("got %+v, want it allowed", d)
 		}
 	})
 }
 
-// case 17: waiting exactly RetryAfter is enough, and a nanosecond less is not; case 9:
-// asking meanwhile does not make it longer.
+// Case 17: waiting exactly RetryAfter is enough, and a nanosecond less is not. Case 9:
+// retrying early does not extend the wait.
 func TestRetryAfterIsTrue(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		n := r.Standalone()
@@ -56,7 +56,7 @@ func TestRetryAfterIsTrue(t *testing.T) {
 			}
 			time.Sleep(d.RetryAfter - 1)
 			if n.AllowN("ann", l, events).OK {
-				r.Errorf("%d events: admitted before RetryAfter was over", events)
+				r.Errorf("%d events: allowed before RetryAfter was over", events)
 			}
 			time.Sleep(time.Nanosecond)
 			if d := n.AllowN("ann", l, events); !d.OK {
@@ -66,33 +66,34 @@ func TestRetryAfterIsTrue(t *testing.T) {
 	})
 }
 
-// case 10: the narrow limit refuses under load, and the broad one counts what was
-// admitted, everywhere.
+// Case 10: while the narrow limit denies, the broad limit counts only the allowed takes, on
+// every node.
 func TestTakeAllOfEveryAlgorithm(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, narrow stint.Limit) {
 		nodes := r.Cluster(3)
 		narrow = narrow.WithName("narrow")
 		broad := stint.PerDay(1000).WithAlgorithm(stint.FixedWindow).WithName("broad")
 		into := make([]stint.Decision, 2)
-		var passed int64
+		var allowed int64
 		for i := range 300 {
 			ok, err := nodes[i%3].TakeAll(context.Background(), []stint.Take{{Limit: broad, Key: "ann"}, {Limit: narrow, Key: "ann"}}, into)
 			if err != nil {
 				r.Fatal(err)
 			}
 			if ok {
-				passed++
+				allowed++
 			} else if !into[0].OK || into[1].OK || into[1].Limit != "narrow" || into[1].RetryAfter <= 0 {
-				r.Fatalf("refused with %+v", into)
+				r.Fatalf("denied with %+v", into)
 			}
 			time.Sleep(5 * time.Millisecond)
 		}
 		r.Sync()
-		r.CheckRemaining(1000-passed, "ann", broad, nodes...)
+		r.CheckRemaining(1000-allowed, "ann", broad, nodes...)
 	})
 }
 
-// cases 20, 21: from 100 to 50 with 70 used, and to 200, on all nodes or on some.
+// Cases 20, 21: with 70 used, the limit changes from 100 to 50 and 200, on some nodes or
+// all.
 func TestSetLimitWhileInUse(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		nodes := r.Cluster(3)
@@ -142,12 +143,12 @@ func mustLimit(r *nodetest.Rig, n *stint.Node) stint.Limit {
 	r.Helper()
 	l, ok := n.Limit("api")
 	if !ok {
-		r.Fatal("no limit in force")
+		r.Fatal("limit api is not defined")
 	}
 	return l
 }
 
-// A change of the algorithm carries over what is used.
+// Changing the algorithm preserves usage.
 func TestSetAlgorithmWhileInUse(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		for _, to := range nodetest.Algorithms {
@@ -175,7 +176,7 @@ func TestSetAlgorithmWhileInUse(t *testing.T) {
 	})
 }
 
-// A leaky bucket's decision says after how long the take may go.
+// A leaky bucket reports how long the caller must delay each request.
 func TestLeakyBucketDelays(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n := r.Standalone()
@@ -186,12 +187,12 @@ func TestLeakyBucketDelays(t *testing.T) {
 			}
 		}
 		if d := n.Allow("ann", l); d.OK || d.Delay != 0 || d.RetryAfter != 100*time.Millisecond {
-			r.Errorf("got %+v of a full queue", d)
+			r.Errorf("full queue: got %+v, want a denial for 100ms", d)
 		}
 	})
 }
 
-// case 12, at a node: one reset at local midnight, the 25-hour day too.
+// Case 12: a calendar day resets once, at local midnight, even when it has 23 or 25 hours.
 func TestCalendarDay(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		l := stint.PerDay(10).WithCalendar(stint.CalendarDay, "Europe/Paris").WithName("daily")
@@ -205,7 +206,7 @@ func TestCalendarDay(t *testing.T) {
 			time.Sleep(time.Until(day))
 			n := r.Open(stint.Config{MaxKeys: nodetest.MaxKeys, SyncInterval: 2 * time.Second})
 			if got := nodetest.CountAllowed(n, "ann", l, 20); got != 10 {
-				r.Errorf("%v: %d admitted at midnight, want 10", day, got)
+				r.Errorf("%v: %d allowed at midnight, want 10", day, got)
 			}
 			next := day.AddDate(0, 0, 1)
 			if d := n.Allow("ann", l); d.RetryAfter.Round(time.Millisecond) != next.Sub(day) {
@@ -213,11 +214,11 @@ func TestCalendarDay(t *testing.T) {
 			}
 			time.Sleep(time.Until(next) - time.Second)
 			if n.Allow("ann", l).OK {
-				r.Errorf("%v: admitted before the day was over", day)
+				r.Errorf("%v: allowed before the day was over", day)
 			}
 			time.Sleep(time.Second)
 			if got := nodetest.CountAllowed(n, "ann", l, 20); got != 10 {
-				r.Errorf("%v: %d admitted a day later, want 10", day, got)
+				r.Errorf("%v: %d allowed a day later, want 10", day, got)
 			}
 			n.Close(bg)
 		}

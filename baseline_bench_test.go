@@ -14,25 +14,24 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// The floor of a take is what it cannot do without on this machine: one reading of the
-// clock, one hash of the key, one lock with its unlock, and the cache line of the key's
-// entry. The benchmarks here measure each alone and the whole take by turns of a fraction
-// of a millisecond, so that all see the same machine, and report the medians in ns and the
-// median of whole ÷ sum of the parts, by turns. docs/performance.md reads them.
+// The baseline ("floor" in the results) is the unavoidable cost of a take: a clock read, a
+// hash, a lock and unlock, and the entry's cache line. These benchmarks interleave each part
+// with the whole take in sub-millisecond rounds. They report the median times and the median
+// ratio of the take to the sum of the parts.
 
-// part is something a take consists of; it does it n times.
+// A part is one step of a take; run repeats it n times.
 type part struct {
 	name string
 	run  func(n int)
 }
 
-// floor is how many of a benchmark's parts make up the floor: the first four.
-const floor = 4
+// baselineParts is the number of leading parts that make up the baseline.
+const baselineParts = 4
 
 var sink uint64
 
-// dissect times the parts by turns; the last is the whole take.
-func dissect(b *testing.B, parts []part) {
+// measureParts times the parts in interleaved rounds. The last part is the whole take.
+func measureParts(b *testing.B, parts []part) {
 	b.Helper()
 	b.ReportAllocs()
 	const turn = 2000
@@ -44,7 +43,7 @@ func dissect(b *testing.B, parts []part) {
 			start := time.Now()
 			p.run(turn)
 			took := float64(time.Since(start)) / turn
-			if times[i] = append(times[i], took); i < floor {
+			if times[i] = append(times[i], took); i < baselineParts {
 				sum += took
 			}
 		}
@@ -52,18 +51,18 @@ func dissect(b *testing.B, parts []part) {
 	}
 	sum := 0.0
 	for i, p := range parts {
-		ns := middle(times[i])
-		if b.ReportMetric(ns, p.name+"-ns"); i < floor {
+		ns := median(times[i])
+		if b.ReportMetric(ns, p.name+"-ns"); i < baselineParts {
 			sum += ns
 		}
 	}
 	b.ReportMetric(sum, "floor-ns")
-	b.ReportMetric(middle(ratios), "take/floor")
+	b.ReportMetric(median(ratios), "take/floor")
 	b.ReportMetric(0, "ns/op")
 }
 
-// middle is the median of some numbers, which it sorts.
-func middle(x []float64) float64 {
+// median sorts x and returns its median.
+func median(x []float64) float64 {
 	slices.Sort(x)
 	return x[len(x)/2]
 }
@@ -77,8 +76,8 @@ func clock(n int) {
 
 var began = time.Now()
 
-// handle is a limit of a table of its own, for its hash.
-func handle(b *testing.B) (*table.Table, *table.Limit) {
+// benchTable returns a new table with one limit.
+func benchTable(b *testing.B) (*table.Table, *table.Limit) {
 	t := table.New(table.Config{Record: true})
 	l, err := t.Define("plenty", table.Def{Kind: table.Bucket, Bucket: bucket.New(1e9, 1e9, 1e9), Shared: true})
 	if err != nil {
@@ -88,29 +87,29 @@ func handle(b *testing.B) (*table.Table, *table.Limit) {
 	return t, l
 }
 
-// line is a cache line.
-type line struct {
+// cacheLine is a counter padded to 64 bytes.
+type cacheLine struct {
 	n uint64
 	_ [56]byte
 }
 
-// guarded is a lock beside which nothing lies.
-type guarded struct {
+// paddedMutex is a mutex padded to 64 bytes.
+type paddedMutex struct {
 	sync.Mutex
 	_ [56]byte
 }
 
-// BenchmarkFloor is a take of one hot key: everything is in the nearest cache. Beside the
-// floor it has what the bucket's arithmetic costs, and the table's part of the take.
+// BenchmarkFloor measures a hot key, whose data stays in the L1 cache. It also reports the
+// cost of the bucket arithmetic and of the table.
 func BenchmarkFloor(b *testing.B) {
-	t, l := handle(b)
-	var mu guarded
-	var lines [1]line
+	t, l := benchTable(b)
+	var mu paddedMutex
+	var lines [1]cacheLine
 	key, limit := "user:12345", bucket.New(1e9, 1e9, 1e9)
 	var state bucket.State
 	var run bucket.Run
 	now := int64(time.Second)
-	dissect(b, []part{
+	measureParts(b, []part{
 		{"clock", clock},
 		{"hash", func(n int) {
 			for range n {
@@ -130,7 +129,7 @@ func BenchmarkFloor(b *testing.B) {
 				lines[0].n++
 			}
 		}},
-		{"together", func(n int) { // the four in one, as a take has them
+		{"together", func(n int) { // all four parts, as a take runs them
 			for range n {
 				h, at := l.Hash(key), time.Since(began)
 				if !mu.TryLock() {
@@ -158,17 +157,17 @@ func BenchmarkFloor(b *testing.B) {
 	})
 }
 
-// BenchmarkFloorRefused is a refused take of one hot key.
+// BenchmarkFloorRefused measures a denied take on a hot key.
 func BenchmarkFloorRefused(b *testing.B) {
-	t, l := handle(b)
-	var mu guarded
-	var lines [1]line
-	refusing := benchPair(b).Limiter(stint.PerDay(1).WithName("one"))
-	refusing.Allow("user:12345")
+	t, l := benchTable(b)
+	var mu paddedMutex
+	var lines [1]cacheLine
+	exhausted := benchPair(b).Limiter(stint.PerDay(1).WithName("one"))
+	exhausted.Allow("user:12345")
 	key := "user:12345"
 	now := int64(time.Second)
 	t.Take(l, 12345, now, 1e9)
-	dissect(b, []part{
+	measureParts(b, []part{
 		{"clock", clock},
 		{"hash", func(n int) {
 			for range n {
@@ -193,27 +192,27 @@ func BenchmarkFloorRefused(b *testing.B) {
 				t.Take(l, 12345, now, 1)
 			}
 		}},
-		{"take", nodetest.HotKey(refusing)},
+		{"take", nodetest.HotKey(exhausted)},
 	})
 }
 
-// BenchmarkFloorMillionKeys is a take of one of a million keys, chosen at random: the
-// line of the entry comes from memory, the lock and the heads of its shard from a farther
-// cache. The hash includes making the key, as the take does.
+// BenchmarkFloorMillionKeys measures uniform access to a million keys: the entry comes from
+// main memory and its shard from an outer cache. Both the hash and the take include building
+// the key.
 func BenchmarkFloorMillionKeys(b *testing.B) {
 	n, err := stint.Open(stint.Config{Bind: ":7946", Transport: memnet.New(1).Host(nodetest.IP(0))})
 	if err != nil {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { n.Close(nodetest.Canceled()) })
-	_, l := handle(b)
-	locks, lines := make([]guarded, 1024), make([]line, nodetest.LiveKeys)
+	_, l := benchTable(b)
+	locks, lines := make([]paddedMutex, 1024), make([]cacheLine, nodetest.LiveKeys)
 	buf, rnd := []byte("user:...."), uint64(1)
 	random := func() uint64 {
 		rnd = rnd*6364136223846793005 + 1442695040888963407
 		return rnd >> 32
 	}
-	dissect(b, []part{
+	measureParts(b, []part{
 		{"clock", clock},
 		{"hash", func(n int) {
 			for range n {
@@ -235,7 +234,7 @@ func BenchmarkFloorMillionKeys(b *testing.B) {
 				lines[random()*nodetest.LiveKeys>>32].n++
 			}
 		}},
-		{"together", func(n int) { // so that the line waits for the lock, and the next lock for it
+		{"together", func(n int) { // the lock serializes the cache misses
 			for range n {
 				binary.LittleEndian.PutUint32(buf[5:], uint32(random()*nodetest.LiveKeys>>32))
 				h, at := l.Hash(string(buf)), time.Since(began)

@@ -18,12 +18,11 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// The benchmarks here set a take beside the bare Allow of one limiter of x/time/rate,
-// the cheapest thing that a Go program could do instead. What counts is the ratio of
-// stint to xtimerate within one run; make bench-go takes several. Where nothing else is
-// said the node has a peer in the same process: takes are recorded, told, acknowledged.
+// These benchmarks compare a take with Allow on a single x/time/rate limiter. Read the
+// stint/xtimerate ratio within one run; make bench-go does several runs. Unless stated
+// otherwise, the node replicates to a peer in the same process.
 
-// benchPair opens two nodes on a network in memory and waits until they have met.
+// benchPair opens two connected nodes on an in-memory network and returns the first.
 func benchPair(b *testing.B) *stint.Node {
 	b.Helper()
 	net := memnet.New(1)
@@ -42,9 +41,8 @@ func benchPair(b *testing.B) *stint.Node {
 	return first
 }
 
-// compare benchmarks two ways to take n events each, both at once on so many
-// goroutines: each by itself, and in turns of some milliseconds, of which it reports the
-// median ratio; that one is hardly touched by what else the machine does.
+// compare benchmarks two functions that each take n events. It runs each alone, then
+// interleaves them and reports the median ratio, which is insensitive to other load.
 func compare(b *testing.B, goroutines int, stint, bare func(n int)) {
 	run := func(take func(n int), n int) {
 		var all sync.WaitGroup
@@ -77,7 +75,7 @@ func compare(b *testing.B, goroutines int, stint, bare func(n int)) {
 	})
 }
 
-// bareAllow is Allow of one x/time/rate limiter.
+// bareAllow returns a function that calls Allow n times on an x/time/rate limiter.
 func bareAllow(r rate.Limit, burst int) func(n int) {
 	l := rate.NewLimiter(r, burst)
 	return func(n int) {
@@ -92,7 +90,7 @@ func BenchmarkHotKey(b *testing.B) {
 	compare(b, 1, nodetest.HotKey(benchPair(b).Limiter(nodetest.HighLimit)), bareAllow(1e9, 1e9))
 }
 
-// The same with the limit at each call.
+// One hot key, passing the Limit on every call.
 func BenchmarkHotKeyByLimit(b *testing.B) {
 	n := benchPair(b)
 	compare(b, 1, func(times int) {
@@ -107,15 +105,15 @@ func BenchmarkHotKeyParallel(b *testing.B) {
 	compare(b, runtime.GOMAXPROCS(0), nodetest.HotKey(benchPair(b).Limiter(nodetest.HighLimit)), bareAllow(1e9, 1e9))
 }
 
-// One key at its limit, on all cores: an attack.
+// One exhausted key, on all cores.
 func BenchmarkRefusedParallel(b *testing.B) {
 	l := benchPair(b).Limiter(stint.PerDay(1).WithName("one"))
 	l.Allow("user:12345")
 	compare(b, runtime.GOMAXPROCS(0), nodetest.HotKey(l), bareAllow(1e-9, 1))
 }
 
-// A million live keys, chosen at random, one goroutine. Takes are recorded and drained
-// into the log, for peers of which there is none at the moment.
+// Uniform access to a million keys from one goroutine. Takes are flushed to the replication
+// log, but there is no peer.
 func BenchmarkMillionKeys(b *testing.B) {
 	n, err := stint.Open(stint.Config{Bind: ":7946", Transport: memnet.New(1).Host(nodetest.IP(0))})
 	if err != nil {
@@ -125,14 +123,14 @@ func BenchmarkMillionKeys(b *testing.B) {
 	compare(b, 1, millionKeys(b, n), bareAllow(1e9, 1e9))
 }
 
-// The same with a peer in the same process, on the same cores, that takes in all of it:
-// some millions of entries a second.
+// Like BenchmarkMillionKeys, with a peer on the same cores that applies millions of entries
+// per second.
 func BenchmarkMillionKeysTold(b *testing.B) {
 	compare(b, 1, millionKeys(b, benchPair(b)), bareAllow(1e9, 1e9))
 }
 
-// millionKeys takes one event of a key chosen at random, all of which are in use. The key
-// is made on the spot: to fetch one of a million strings would cost as much as the take.
+// millionKeys fills the table and returns a function that takes from random keys. It builds
+// each key in place, because loading one of a million strings costs as much as the take.
 func millionKeys(b *testing.B, n *stint.Node) func(n int) {
 	l := n.Limiter(stint.PerDay(1_000_000).WithName("user"))
 	buf := []byte("user:....")

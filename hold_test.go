@@ -15,7 +15,7 @@ import (
 
 var bg = context.Background()
 
-// cases 11, 23: what is cancelled comes back exactly, once, everywhere.
+// Cases 11, 23: a cancelled reservation is refunded exactly once on every node.
 func TestReserveAndCancel(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		nodes := r.Cluster(2)
@@ -39,17 +39,17 @@ func TestReserveAndCancel(t *testing.T) {
 	})
 }
 
-func TestReserveRefusedInShared(t *testing.T) {
+func TestReserveDeniedInShared(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		n := r.Standalone()
 		n.AllowN("ann", l, 100)
 		res, err := n.Reserve(bg, "ann", l, 1)
 		if err != nil || res.OK || res.RetryAfter <= 0 {
-			r.Errorf("got %+v, %v, want a refusal", res.Decision, err)
+			r.Errorf("got %+v, %v, want a denial", res.Decision, err)
 		}
 		res.Cancel()
 		if d := n.Peek("ann", l); d.Remaining != 0 {
-			r.Errorf("%d remain after a refused reservation was cancelled", d.Remaining)
+			r.Errorf("%d remain after a denied reservation was cancelled", d.Remaining)
 		}
 	})
 }
@@ -90,24 +90,24 @@ func TestReturnAndReset(t *testing.T) {
 		r.Sync()
 		r.CheckRemaining(60, "ann", l, nodes...)
 		if got, err := nodes[2].Return(bg, "ann", l, 1000); got != 40 || err != nil {
-			r.Errorf("gave %d back of 40, %v", got, err)
+			r.Errorf("Return = %d, %v, want 40", got, err)
 		}
 		r.Sync()
 		r.CheckRemaining(100, "ann", l, nodes...)
 		nodes[0].AllowN("ann", l, 70)
 		r.Sync()
 		if got, err := nodes[1].Reset(bg, "ann", l); got != 70 || err != nil {
-			r.Errorf("reset gave %d back of 70, %v", got, err)
+			r.Errorf("Reset = %d, %v, want 70", got, err)
 		}
 		r.Sync()
 		r.CheckRemaining(100, "ann", l, nodes...)
 		if _, err := nodes[0].Return(bg, "ann", l, -1); err == nil {
-			r.Error("took a negative return")
+			r.Error("Return accepted a negative count")
 		}
 	})
 }
 
-// case 11: an estimate is settled, a holder dies.
+// Case 11: one hold is settled, and another expires after its node crashes.
 func TestHoldSettleExpire(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		nodes := r.Cluster(3)
@@ -126,7 +126,7 @@ func TestHoldSettleExpire(t *testing.T) {
 		r.Sync()
 		r.CheckRemaining(63, "ann", l, nodes...)
 		if err := h.Release(bg); !errors.Is(err, stint.ErrNoHold) {
-			r.Errorf("got %v for a second end", err)
+			r.Errorf("Release after Settle = %v, want ErrNoHold", err)
 		}
 
 		dying, err := nodes[2].Hold(bg, "ann", l, 50, 10*time.Second)
@@ -140,7 +140,7 @@ func TestHoldSettleExpire(t *testing.T) {
 		r.Sync()
 		r.CheckRemaining(63, "ann", l, nodes[:2]...)
 		if err := nodes[1].Settle(bg, dying.ID(), 20); err != nil {
-			r.Errorf("settling after the end: %v", err)
+			r.Errorf("Settle after expiry: %v", err)
 		}
 		r.Sync()
 		r.CheckRemaining(43, "ann", l, nodes[:2]...)
@@ -167,19 +167,20 @@ func TestHoldSettledByName(t *testing.T) {
 		r.CheckRemaining(45, "ann", l, nodes...)
 		for _, bad := range []string{"", "zz", id.String() + "00"} {
 			if _, err := stint.ParseHoldID(bad); err == nil {
-				r.Errorf("took %q for a hold", bad)
+				r.Errorf("ParseHoldID(%q) succeeded", bad)
 			}
 		}
 		if _, err := nodes[0].Hold(bg, "ann", l, 1, 0); err == nil {
-			r.Error("took a hold of no time")
+			r.Error("Hold accepted a zero TTL")
 		}
 		if err := nodes[0].Settle(bg, stint.HoldID{}, 1); !errors.Is(err, stint.ErrNoHold) {
-			r.Errorf("got %v for no hold", err)
+			r.Errorf("Settle with a zero ID = %v, want ErrNoHold", err)
 		}
 	})
 }
 
-// A node that was away while a hold was made and settled hears the truth, once.
+// A node that was partitioned while a hold was created and settled applies the settled
+// amount once.
 func TestHoldThroughAPartition(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		nodes := r.Cluster(3)
@@ -200,7 +201,7 @@ func TestHoldThroughAPartition(t *testing.T) {
 		r.CheckRemaining(75, "ann", l, nodes[:2]...)
 		r.CheckRemaining(90, "ann", l, nodes[2])
 		r.Net.Heal()
-		r.Eventually(time.Minute, "the third has heard", func() bool { return nodes[2].Peek("ann", l).Remaining != 90 })
+		r.Eventually(time.Minute, "n2 has caught up", func() bool { return nodes[2].Peek("ann", l).Remaining != 90 })
 		r.Sync()
 		r.CheckRemaining(75, "ann", l, nodes...)
 	})
@@ -215,10 +216,10 @@ func TestBan(t *testing.T) {
 		r.Sync()
 		for _, n := range nodes {
 			if d := n.Allow("eve", l); d.OK || d.Remaining != 0 || d.RetryAfter <= 59*time.Second || d.RetryAfter > time.Minute {
-				r.Errorf("%s: got %+v of a banned key", n.Name(), d)
+				r.Errorf("%s: got %+v for a banned key", n.Name(), d)
 			}
 			if !n.Allow("ann", l).OK {
-				r.Errorf("%s: another key is refused", n.Name())
+				r.Errorf("%s: another key is denied", n.Name())
 			}
 			bans := n.Bans()
 			if len(bans) != 1 || bans[0].Limit != "api" || bans[0].Key != "eve" || bans[0].For <= 59*time.Second {
@@ -255,21 +256,21 @@ func TestBanErrors(t *testing.T) {
 			err  error
 			want string
 		}{
-			{"no time", n.Ban(bg, "eve", l, 0), "positive"},
-			{"for ages", n.Ban(bg, "eve", l, stint.Never), "at most"},
-			{"a limit that cannot be had", n.Ban(bg, "eve", stint.PerHour(-1), time.Minute), "Events"},
+			{"zero duration", n.Ban(bg, "eve", l, 0), "positive"},
+			{"too long", n.Ban(bg, "eve", l, stint.Never), "at most"},
+			{"invalid limit", n.Ban(bg, "eve", stint.PerHour(-1), time.Minute), "Events"},
 			{"unlimited", n.Ban(bg, "eve", stint.Unlimited(), time.Minute), "unlimited"},
 			{"blocked", n.Ban(bg, "eve", stint.Blocked(), time.Minute), "blocked"},
 		}
 		for _, tt := range tests {
 			if tt.err == nil || !strings.Contains(tt.err.Error(), tt.want) {
-				r.Errorf("%s: got %v, want a word of %q", tt.name, tt.err, tt.want)
+				r.Errorf("%s: got %v, want an error containing %q", tt.name, tt.err, tt.want)
 			}
 		}
 	})
 }
 
-// A ban keeps no more of its key than it shows. *It kept the whole text.*
+// A ban retains only the key prefix that Bans reports.
 func TestBansOfLongKeys(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n, l := r.Standalone(), stint.PerHour(10).WithName("api")

@@ -15,7 +15,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-func TestConfigFaults(t *testing.T) {
+func TestConfigValidation(t *testing.T) {
 	bad := stint.Config{
 		Name: strings.Repeat("n", 129), Bind: "7946", Join: []string{"a:1", "b", ":1"}, JoinTimeout: -1,
 		HashSeed: []byte("short"), SyncInterval: time.Millisecond, StrictTimeout: 1, PartitionMemory: time.Millisecond,
@@ -31,15 +31,15 @@ func TestConfigFaults(t *testing.T) {
 	}
 	lines := strings.Split(err.Error(), "\n")
 	if len(lines) != len(want) {
-		t.Errorf("got %d faults, want %d:\n%v", len(lines), len(want), err)
+		t.Errorf("got %d errors, want %d:\n%v", len(lines), len(want), err)
 	}
 	for _, w := range want {
 		if !slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(l, "config: "+w) }) {
-			t.Errorf("got no fault that says %q:\n%v", w, err)
+			t.Errorf("no error starts with %q:\n%v", w, err)
 		}
 	}
 	for _, cfg := range []stint.Config{{Join: []string{"a:1"}}, {Advertise: "a:1"}} {
-		if n, err := stint.Open(cfg); n != nil || err == nil || !strings.Contains(err.Error(), "need Bind") {
+		if n, err := stint.Open(cfg); n != nil || err == nil || !strings.Contains(err.Error(), "Bind is required") {
 			t.Errorf("%+v: got %v, %v", cfg, n, err)
 		}
 	}
@@ -51,7 +51,7 @@ func TestConfigIsTheCallersOwn(t *testing.T) {
 		cfg := stint.Config{HashSeed: seed}
 		n := r.Open(cfg)
 		if cfg.Name != "" || cfg.MaxKeys != 0 || cfg.Logger != nil {
-			t.Errorf("Open wrote into it: %+v", cfg)
+			t.Errorf("Open modified the caller's Config: %+v", cfg)
 		}
 		ten := stint.PerHour(10).WithName("ten")
 		n.Allow("ann", ten)
@@ -69,7 +69,7 @@ func TestPortTaken(t *testing.T) {
 	})
 }
 
-func TestZeroConfigStandsAlone(t *testing.T) {
+func TestZeroConfigIsStandalone(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n := r.Open(stint.Config{})
 		if n.Addr() != "" || n.Name() == "" {
@@ -111,8 +111,8 @@ func TestNamesAndAddresses(t *testing.T) {
 	})
 }
 
-// case 13: a monotonic clock goes neither back nor forward with the wall's; and a
-// process that sleeps for years wakes with full buckets and no overflow (case 7).
+// Cases 7, 13: buckets follow the monotonic clock, and refill without overflow after years
+// of idleness.
 func TestYearsPass(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n := r.Open(stint.Config{SyncInterval: 2 * time.Second})
@@ -121,12 +121,12 @@ func TestYearsPass(t *testing.T) {
 		n.AllowN("ann", fast, 1<<62)
 		time.Sleep(24 * time.Hour)
 		if d := n.Allow("ann", slow); d.OK || d.RetryAfter != 2999*24*time.Hour {
-			t.Errorf("got %+v after a day of 3000", d)
+			t.Errorf("got %+v after 1 of 3000 days", d)
 		}
 		if d := n.AllowN("ann", fast, 1<<62); !d.OK {
 			t.Errorf("got %+v after a day", d)
 		}
-		n.Close(context.Background()) // nothing ticks any more
+		n.Close(context.Background()) // stops the timers
 		time.Sleep(10 * 365 * 24 * time.Hour)
 		if d := n.Allow("ann", slow); !d.OK {
 			t.Errorf("got %+v after ten years", d)
@@ -144,24 +144,24 @@ func TestLogs(t *testing.T) {
 		n := r.Open(cfg)
 		n.Limiter(stint.PerSecond(-1).WithName("bad"))
 		if text := log.String(); !strings.Contains(text, "limit=bad") || !strings.Contains(text, "Events is -1") {
-			t.Errorf("got the log %q of binding a bad limit", text)
+			t.Errorf("log = %q, want the invalid limit and its error", text)
 		}
 		log.Reset()
 		n.AllowN("a secret", stint.PerHour(5).WithName("five"), 6)
 		n.Allow("a secret", stint.PerSecond(-1).WithName("bad"))
 		n.Close(context.Background())
 		if log.Len() != 0 {
-			t.Errorf("got the log %q of refusals", log.String())
+			t.Errorf("log = %q, want denials not to be logged", log.String())
 		}
 	})
 }
 
-func TestErrorsAreTold(t *testing.T) {
+func TestErrorsAreDistinct(t *testing.T) {
 	all := []error{stint.ErrTooManyLimits, stint.ErrClosed, stint.ErrUnknownLimit, stint.ErrNoStore}
 	for i, a := range all {
 		for j, b := range all {
 			if errors.Is(a, b) != (i == j) {
-				t.Errorf("%v and %v", a, b)
+				t.Errorf("errors.Is(%v, %v) is wrong", a, b)
 			}
 		}
 	}
@@ -183,13 +183,13 @@ func TestCloseTwice(t *testing.T) {
 		}
 		for range 3 {
 			if err := <-done; err != nil {
-				t.Errorf("at once from three sides: %v", err)
+				t.Errorf("concurrent Close: %v", err)
 			}
 		}
 	})
 }
 
-// A server that drains goes on limiting.
+// A closed node keeps deciding, so that a server can drain.
 func TestTakesAfterClose(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(2)
@@ -203,14 +203,14 @@ func TestTakesAfterClose(t *testing.T) {
 				t.Fatalf("%s: %v", n.Name(), err)
 			}
 			if got := nodetest.CountAllowed(n, "ann", ten, 12); got != 10 {
-				t.Errorf("%s: got %d of 12 admitted after Close, want 10", n.Name(), got)
+				t.Errorf("%s: got %d of 12 allowed after Close, want 10", n.Name(), got)
 			}
 			into := make([]stint.Decision, 1)
 			if ok, err := n.TakeAll(context.Background(), []stint.Take{{Limit: ten, Key: "cid", N: 10}}, into); !ok || err != nil {
-				t.Errorf("%s: got %v, %v of TakeAll after Close", n.Name(), ok, err)
+				t.Errorf("%s: TakeAll after Close = %v, %v", n.Name(), ok, err)
 			}
 			if err := n.SetLimit(stint.PerHour(20).WithName("ten")); err != nil {
-				t.Errorf("%s: got %v of SetLimit after Close", n.Name(), err)
+				t.Errorf("%s: SetLimit after Close: %v", n.Name(), err)
 			}
 			if d := n.Allow("ann", ten); !d.OK || d.Remaining != 9 {
 				t.Errorf("%s: got %+v under the limit set after Close", n.Name(), d)
@@ -235,12 +235,12 @@ func TestCloseHandsTheLastTakesOver(t *testing.T) {
 			}
 			r.CheckRemaining(int64(999-i), "ann", api, nodes[i+1:]...)
 			want := 3 - i
-			r.Eventually(5*time.Second, "the goodbye is heard", func() bool { return nodes[3].Stats().Nodes == want })
+			r.Eventually(5*time.Second, "the leave is detected", func() bool { return nodes[3].Stats().Nodes == want })
 		}
 	})
 }
 
-// Who has said goodbye comes back as somebody else: nothing is kept for it.
+// A node that left returns as a new incarnation, so peers keep no backlog for it.
 func TestNothingIsKeptForThoseWhoLeft(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)
@@ -248,7 +248,7 @@ func TestNothingIsKeptForThoseWhoLeft(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.Kill(2, nodes[2])
-		r.Eventually(10*time.Second, "both are missed", func() bool { return nodes[0].Stats().Nodes == 1 })
+		r.Eventually(10*time.Second, "both peers are down", func() bool { return nodes[0].Stats().Nodes == 1 })
 		for i := range 20 {
 			nodes[0].Allow(string(rune('a'+i)), nodetest.NoRefill(100))
 		}
@@ -288,7 +288,7 @@ func TestCloseIsBoundedByItsContext(t *testing.T) {
 	})
 }
 
-// Without a deadline it ends as well, once the peer out of reach is declared dead.
+// Close without a deadline returns once the unreachable peer is declared dead.
 func TestCloseOutlivesADeadPeer(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)
@@ -297,7 +297,7 @@ func TestCloseOutlivesADeadPeer(t *testing.T) {
 		nodes[0].Allow("ann", api)
 		start := time.Now()
 		if err := nodes[0].Close(context.Background()); err != nil {
-			t.Errorf("got %v, want none: every living peer knows", err)
+			t.Errorf("Close = %v, want nil: every live peer has acknowledged", err)
 		}
 		if took := time.Since(start); took > 15*time.Second {
 			t.Errorf("took %v", took)
@@ -306,8 +306,7 @@ func TestCloseOutlivesADeadPeer(t *testing.T) {
 	})
 }
 
-// Close in the middle of everything. That nothing runs afterwards the bubble sees to:
-// it panics at its end if a goroutine is left.
+// Close stops every goroutine under load; synctest panics if one is left.
 func TestCloseUnderLoad(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)
@@ -336,7 +335,7 @@ func TestCloseUnderLoad(t *testing.T) {
 			if err := n.Close(context.Background()); err != nil {
 				t.Errorf("%s: %v", n.Name(), err)
 			}
-			// Definitions came so fast that not all were ever acknowledged.
+			// Definitions arrive so fast that some are always unacknowledged.
 			if took := time.Since(start); took > 5*time.Second {
 				t.Errorf("%s: took %v", n.Name(), took)
 			}
@@ -346,7 +345,7 @@ func TestCloseUnderLoad(t *testing.T) {
 	})
 }
 
-// A node that could not get its port leaves nothing behind, either.
+// Open leaks no goroutine when it cannot bind its port.
 func TestFailedOpenLeavesNothing(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		held, err := r.Net.Host(nodetest.IP(0)).Listen(":7946")

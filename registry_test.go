@@ -33,7 +33,7 @@ func TestTooManyLimits(t *testing.T) {
 			}
 		}
 		if d := n.Allow("ann", many); d.OK || d.RetryAfter != stint.Never {
-			t.Errorf("got %+v, want it refused for ever", d)
+			t.Errorf("got %+v, want a permanent denial", d)
 		}
 		for i := range 1000 {
 			n.Allow("ann", userLimit(i))
@@ -41,17 +41,17 @@ func TestTooManyLimits(t *testing.T) {
 		if got := len(n.Limits()); got != 3 {
 			t.Errorf("got %d limits, want the bound of 3", got)
 		}
-		// Those that are in force go on, and may change.
+		// Existing limits keep working and can be redefined.
 		if d := n.Allow("ann", userLimit(0)); !d.OK || d.Remaining != 3 {
-			t.Errorf("got %+v of a limit in force", d)
+			t.Errorf("existing limit: got %+v, want 3 remaining", d)
 		}
 		if err := n.SetLimit(stint.PerHour(9).WithName("user-1")); err != nil {
-			t.Errorf("got %v of changing a limit in force", err)
+			t.Errorf("redefining an existing limit: %v", err)
 		}
 	})
 }
 
-// The bound holds for what peers define as well, and what they spend goes on counting.
+// Limits defined by peers count towards MaxLimits. Replication continues when it is reached.
 func TestLimitsOfPeersCount(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		cfg := r.Config(1)
@@ -72,7 +72,7 @@ func TestLimitsOfPeersCount(t *testing.T) {
 	})
 }
 
-func TestLimitsInForce(t *testing.T) {
+func TestActiveLimits(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n := r.Standalone()
 		b := n.Limiter(stint.PerMinute(10).WithName("b"))
@@ -82,7 +82,7 @@ func TestLimitsInForce(t *testing.T) {
 			t.Fatal(err)
 		}
 		want := []stint.Limit{
-			stint.PerSecond(7).WithBurst(7), // goes by its text, 7/s
+			stint.PerSecond(7).WithBurst(7), // named after its text, 7/s
 			stint.Blocked().WithName("a"),
 			stint.PerMinute(10).WithBurst(10).WithName("b"),
 			stint.PerSecond(3).WithBurst(3).WithName("c"),
@@ -96,7 +96,7 @@ func TestLimitsInForce(t *testing.T) {
 			}
 		}
 		if got, ok := n.Limit("d"); ok || got != (stint.Limit{}) {
-			t.Errorf("got %+v, %v of a name that nobody defined", got, ok)
+			t.Errorf("undefined name: got %+v, %v", got, ok)
 		}
 		if got := b.Limit(); got != want[2] {
 			t.Errorf("got %+v bound, want %+v", got, want[2])
@@ -136,22 +136,22 @@ func TestRedefinition(t *testing.T) {
 		}
 		r.CheckRemaining(130, "ann", named(200), nodes...)
 		if d := lim.AllowN("ann", 131); d.OK || d.Remaining != 130 {
-			t.Errorf("got %+v of 131 from 130", d)
+			t.Errorf("AllowN(131) = %+v, want a denial with 130 remaining", d)
 		}
 		setLimit(r, nodes[0], stint.Unlimited().WithName("api"))
 		if d := lim.AllowN("ann", 1000); !d.OK {
-			t.Errorf("got %+v of an unlimited one", d)
+			t.Errorf("unlimited: got %+v", d)
 		}
 		setLimit(r, nodes[0], stint.Blocked().WithName("api"))
 		if d := lim.Allow("ann"); d.OK {
-			t.Errorf("got %+v of a blocked one", d)
+			t.Errorf("blocked: got %+v", d)
 		}
 		setLimit(r, nodes[0], named(200))
 		r.CheckRemaining(130, "ann", named(200), nodes...)
 	})
 }
 
-// Definitions reach the nodes of a service one after the other.
+// During a rollout, nodes have different definitions of the same limit.
 func TestNodesThatDisagree(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)
@@ -181,7 +181,7 @@ func TestNodesThatDisagree(t *testing.T) {
 	})
 }
 
-// A local limit is each node's own, whatever the others make of the name.
+// A local limit is not replicated, even if peers share a limit of the same name.
 func TestLocalLimitsStayApart(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(2)
@@ -205,9 +205,8 @@ func setLimit(r *nodetest.Rig, n *stint.Node, l stint.Limit) {
 	}
 }
 
-// Who looks a limit up by its name and takes a moment after SetLimit goes by the new definition.
-// The first such take put the old one back in force, for good: a take over HTTP that met a
-// reload undid it.
+// A take with a Limit that was looked up before SetLimit uses the new definition. Otherwise
+// a request that races with a reload would undo it.
 func TestLimitThatWasLookedUpUndoesNothing(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n := r.Open(stint.Config{})
@@ -223,7 +222,7 @@ func TestLimitThatWasLookedUpUndoesNothing(t *testing.T) {
 			t.Errorf("got %+v, want 2 of 3 left", d)
 		}
 		if now, _ := n.Limit("api"); now.Events != 3 {
-			t.Errorf("got %v in force, want 3/h", now)
+			t.Errorf("active limit = %v, want 3/h", now)
 		}
 	})
 }
@@ -250,19 +249,19 @@ func TestSetLimits(t *testing.T) {
 		bad := named(9, "b", "c", "a")
 		bad[2].Per = -1
 		if n, err := two.SetLimits(bad); n != 2 || err == nil {
-			t.Errorf("got %d, %v, want 2 and a fault", n, err)
+			t.Errorf("got %d, %v, want 2 and a validation error", n, err)
 		}
 		if n, err := two.SetLimits(named(7, "c", "d", "b", "e")); n != 3 || !errors.Is(err, stint.ErrTooManyLimits) {
 			t.Errorf("got %d, %v, want 3 and ErrTooManyLimits", n, err)
 		}
 		if got := len(two.Limits()); got != 2 {
-			t.Errorf("got %d limits in force, want 2 as before: all of a call, or none", got)
+			t.Errorf("got %d limits, want 2: SetLimits must be atomic", got)
 		}
 		if n, err := two.SetLimits(named(7, "c", "d")); n != 2 || err != nil {
-			t.Errorf("got %d, %v, want 2: what was refused took no room", n, err)
+			t.Errorf("got %d, %v, want 2: rejected limits must not use capacity", n, err)
 		}
 		if n, err := two.SetLimits(nil); n != 0 || err != nil {
-			t.Errorf("got %d, %v of none", n, err)
+			t.Errorf("SetLimits(nil) = %d, %v", n, err)
 		}
 		for i, want := range []int64{5, 5, 7, 7} {
 			name := string(rune('a' + i))
@@ -270,15 +269,14 @@ func TestSetLimits(t *testing.T) {
 				t.Errorf("%s is %v, want %d/h", name, l, want)
 			}
 		}
-		r.Sync() // the peer has heard of all four, and has no room for another
+		r.Sync() // the four definitions fill the peer's registry
 		if err := one.SetLimit(stint.PerHour(1).WithName("own")); !errors.Is(err, stint.ErrTooManyLimits) {
 			t.Errorf("got %v at the peer, want ErrTooManyLimits", err)
 		}
 	})
 }
 
-// So it is however often the limits change. *Twice Config.MaxLimits values were remembered, the
-// first, and a take by any other made it the limit in force.*
+// A stale Limit does not undo SetLimit even after more changes than the limit cache holds.
 func TestLimitThatWasLookedUpLateUndoesNothing(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n := r.Open(stint.Config{MaxLimits: 3})
@@ -292,7 +290,7 @@ func TestLimitThatWasLookedUpLateUndoesNothing(t *testing.T) {
 				n.Allow("ann", old)
 			}
 			if got, _ := n.Limit("api"); got.Events != l.Events {
-				t.Fatalf("change %d: %v is in force, want %v", i, got, l)
+				t.Fatalf("change %d: active limit = %v, want %v", i, got, l)
 			}
 		}
 	})

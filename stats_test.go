@@ -44,7 +44,7 @@ func TestCountersAddUp(t *testing.T) {
 			}
 		}
 		if allowed == 0 || denied == 0 {
-			t.Errorf("%d allowed and %d denied prove little", allowed, denied)
+			t.Errorf("%d allowed and %d denied, want some of each", allowed, denied)
 		}
 	})
 }
@@ -65,16 +65,16 @@ func TestStatsOfAQuietCluster(t *testing.T) {
 				t.Errorf("%s: got %+v", n.Name(), s)
 			}
 			if s.Evicted != 0 || s.Overflowed != 0 || s.Forgiven != 0 || s.Lost != 0 || s.Malformed != 0 {
-				t.Errorf("%s: got faults: %+v", n.Name(), s)
+				t.Errorf("%s: nonzero error counters: %+v", n.Name(), s)
 			}
 			if l := s.Limits; len(l) != 2 || l[0].Name != "api" || l[0].Limit != "100/s" || l[1].Limit != "100/s mode=local" {
 				t.Errorf("%s: got limits %+v", n.Name(), l)
 			} else if l[0].Bound <= 0 || l[0].Bound > 200 || l[1].Bound != 0 || l[0].Excess != 0 {
-				t.Errorf("%s: got bounds %v and %v, want some events and none; an excess of %d", n.Name(), l[0].Bound, l[1].Bound, l[0].Excess)
+				t.Errorf("%s: got bounds %v and %v and excess %d, want a positive bound, 0 and 0", n.Name(), l[0].Bound, l[1].Bound, l[0].Excess)
 			}
 			for _, m := range s.Peers {
 				if !m.InSession {
-					t.Errorf("%s: not in session with %s", n.Name(), m.Name)
+					t.Errorf("%s: no session with %s", n.Name(), m.Name)
 				}
 				if m.Self || m.State != "alive" || m.Backlog != 0 || m.Unacked != 0 || m.Reconnects != 0 {
 					t.Errorf("%s: got peer %+v", n.Name(), m)
@@ -87,7 +87,7 @@ func TestStatsOfAQuietCluster(t *testing.T) {
 	})
 }
 
-// Alone there is nobody whose news could be late.
+// A node without peers cannot overshoot.
 func TestBoundOfALoneNode(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		for _, n := range []*stint.Node{r.Standalone(), r.Open(r.Config(0))} {
@@ -99,8 +99,7 @@ func TestBoundOfALoneNode(t *testing.T) {
 	})
 }
 
-// A lag is an upper bound of the age that the news had, which a network that is slow
-// all of the time must not hide.
+// The reported lag is an upper bound, so it includes a constant network delay.
 func TestLagCoversTheDelay(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(2)
@@ -127,7 +126,7 @@ func TestBacklogComesAndGoes(t *testing.T) {
 		}
 		r.Sync()
 		if m := nodes[0].Stats().Peers[0]; m.Backlog != 20 || m.Unacked == 0 {
-			t.Errorf("got a backlog of %d and %d unacknowledged of a peer out of reach, want 20 and some", m.Backlog, m.Unacked)
+			t.Errorf("unreachable peer: backlog %d, %d unacknowledged, want 20 and at least 1", m.Backlog, m.Unacked)
 		}
 		time.Sleep(30 * time.Second)
 		if m := nodes[0].Stats().Peers[0]; m.State != "dead" || m.InSession || m.Backlog != 20 {
@@ -147,7 +146,7 @@ func TestStatesOfMembers(t *testing.T) {
 		nodes := r.Cluster(3)
 		nodes[1].Close(context.Background())
 		r.Kill(2, nodes[2])
-		r.Eventually(10*time.Second, "both are missed", func() bool { return nodes[0].Stats().Nodes == 1 })
+		r.Eventually(10*time.Second, "both peers are down", func() bool { return nodes[0].Stats().Nodes == 1 })
 		var got []string
 		for _, m := range nodes[0].Members() {
 			got = append(got, m.Name+" "+m.State)
@@ -158,8 +157,8 @@ func TestStatesOfMembers(t *testing.T) {
 	})
 }
 
-// Promise 3, as shown live: at every moment of an even flood the excess over any
-// interval that ends then is within the largest bound that a node shows.
+// Under steady overload, the overshoot over any interval is within the largest bound that a
+// node reports at its end.
 func TestShownBoundHolds(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		const rate, size, seconds = 1000, 4, 2
@@ -189,18 +188,17 @@ func TestShownBoundHolds(t *testing.T) {
 			worst, floor = max(worst, excess), min(floor, float64(total)-due)
 			time.Sleep(time.Millisecond)
 		}
-		if passed := float64(total) / (rate * (seconds + 1)); passed < 0.98 || passed > 1.02 {
-			t.Errorf("got %d admitted in %d s of %d/s with a burst of as many", total, seconds, rate)
+		if allowed := float64(total) / (rate * (seconds + 1)); allowed < 0.98 || allowed > 1.02 {
+			t.Errorf("%d allowed in %d s at %d/s, want rate plus burst within 2%%", total, seconds, rate)
 		}
 		if worst <= 0 {
-			t.Errorf("got an excess of at most %v, which proves little of the bound, %v", worst, bound)
+			t.Errorf("peak overshoot %v does not exercise the bound %v", worst, bound)
 		}
 	})
 }
 
-// A burst that strikes all nodes at one instant is inside the bound, which then is
-// large; it was shown as 37 when the rate over a second stood in for what a peer spent
-// unheard.
+// The reported bound covers a simultaneous burst on all nodes, which an average rate would
+// underestimate.
 func TestShownBoundCoversABurst(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(4)

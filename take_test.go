@@ -13,13 +13,13 @@ import (
 	"github.com/stint-go/stint/internal/testkit/takertest"
 )
 
-// A verb is one of the ways to take n events, which all must decide alike.
-type verb struct {
+// A takeMethod is one way to take events. All of them must return the same decision.
+type takeMethod struct {
 	name string
 	take func(n *stint.Node, key string, l stint.Limit, events int64) (stint.Decision, error)
 }
 
-var verbs = []verb{
+var takeMethods = []takeMethod{
 	{"Node.AllowN", func(n *stint.Node, key string, l stint.Limit, events int64) (stint.Decision, error) {
 		return n.AllowN(key, l, events), nil
 	}},
@@ -40,7 +40,7 @@ func TestTakeOnALoneNode(t *testing.T) {
 	tests := []struct {
 		name   string
 		limit  stint.Limit
-		before int64 // taken at once before
+		before int64 // events consumed beforehand
 		after  time.Duration
 		n      int64
 		want   stint.Decision
@@ -50,20 +50,20 @@ func TestTakeOnALoneNode(t *testing.T) {
 		{"the last", ten, 9, 0, 1, stint.Decision{OK: true, ResetAfter: time.Minute}},
 		{"one too many", ten, 10, 0, 1, stint.Decision{RetryAfter: 6 * time.Second, ResetAfter: time.Minute}},
 		{"two too many", ten, 9, 2 * time.Second, 3, stint.Decision{Remaining: 1, RetryAfter: 10 * time.Second, ResetAfter: 52 * time.Second}},
-		{"once it is back", ten, 10, 6 * time.Second, 1, stint.Decision{OK: true, ResetAfter: time.Minute}},
-		{"nothing, of a fresh key", ten, 0, 0, 0, stint.Decision{OK: true, Remaining: 10}},
-		{"nothing, of a key in use", ten, 4, 0, 0, stint.Decision{OK: true, Remaining: 6, ResetAfter: 24 * time.Second}},
-		{"nothing, of an empty key", ten, 10, 0, 0, stint.Decision{OK: true, ResetAfter: time.Minute}},
+		{"after refill", ten, 10, 6 * time.Second, 1, stint.Decision{OK: true, ResetAfter: time.Minute}},
+		{"zero events, new key", ten, 0, 0, 0, stint.Decision{OK: true, Remaining: 10}},
+		{"zero events, active key", ten, 4, 0, 0, stint.Decision{OK: true, Remaining: 6, ResetAfter: 24 * time.Second}},
+		{"zero events, exhausted key", ten, 10, 0, 0, stint.Decision{OK: true, ResetAfter: time.Minute}},
 		{"more than the burst", ten, 3, 0, 11, stint.Decision{Remaining: 7, RetryAfter: never, ResetAfter: 18 * time.Second}},
-		{"all there is", ten, 0, 0, math.MaxInt64, stint.Decision{Remaining: 10, RetryAfter: never}},
-		{"burst apart from the rate", ten.WithBurst(20), 15, 0, 5, stint.Decision{OK: true, ResetAfter: 2 * time.Minute}},
+		{"MaxInt64 events", ten, 0, 0, math.MaxInt64, stint.Decision{Remaining: 10, RetryAfter: never}},
+		{"custom burst", ten.WithBurst(20), 15, 0, 5, stint.Decision{OK: true, ResetAfter: 2 * time.Minute}},
 		{"local", ten.WithMode(stint.Local), 9, 0, 2, stint.Decision{Remaining: 1, RetryAfter: 6 * time.Second, ResetAfter: 54 * time.Second, Source: stint.SourceLocal}},
 		{"blocked", stint.Blocked().WithName("ten"), 0, 0, 1, stint.Decision{RetryAfter: never}},
-		{"blocked, nothing", stint.Blocked().WithName("ten"), 0, 0, 0, stint.Decision{RetryAfter: never}},
+		{"blocked, zero events", stint.Blocked().WithName("ten"), 0, 0, 0, stint.Decision{RetryAfter: never}},
 		{"unlimited", stint.Unlimited().WithName("ten"), 1 << 50, 0, math.MaxInt64, stint.Decision{OK: true, Remaining: math.MaxInt64}},
 		{"one in ten years", stint.Limit{Name: "ten", Events: 1, Per: 87648 * time.Hour}, 1, time.Second, 1, stint.Decision{RetryAfter: 87648*time.Hour - time.Second, ResetAfter: 87648*time.Hour - time.Second}},
 		{"one in three seconds", stint.Limit{Name: "ten", Events: 1, Per: 3 * time.Second}, 1, time.Second, 1, stint.Decision{RetryAfter: 2 * time.Second, ResetAfter: 2 * time.Second}},
-		{"the fastest", stint.PerSecond(math.MaxInt64).WithName("ten"), 0, 0, math.MaxInt64, stint.Decision{OK: true, ResetAfter: time.Second}},
+		{"maximum rate", stint.PerSecond(math.MaxInt64).WithName("ten"), 0, 0, math.MaxInt64, stint.Decision{OK: true, ResetAfter: time.Second}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -73,7 +73,7 @@ func TestTakeOnALoneNode(t *testing.T) {
 				if tt.limit.Mode == stint.Shared {
 					want.Source = stint.SourceShared
 				}
-				for _, v := range verbs {
+				for _, v := range takeMethods {
 					n := r.Standalone()
 					n.AllowN("ann", tt.limit, tt.before)
 					time.Sleep(tt.after)
@@ -89,7 +89,7 @@ func TestTakeOnALoneNode(t *testing.T) {
 func TestNegativeTake(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		ten := stint.PerMinute(10).WithName("ten")
-		for _, v := range verbs {
+		for _, v := range takeMethods {
 			n := r.Standalone()
 			n.AllowN("ann", ten, 4)
 			for _, events := range []int64{-1, math.MinInt64} {
@@ -99,7 +99,7 @@ func TestNegativeTake(t *testing.T) {
 						t.Errorf("%s: got %+v, %v, want an error", v.name, got, err)
 					}
 				} else if got.OK || got.RetryAfter != stint.Never || got.Limit != "ten" {
-					t.Errorf("%s: got %+v, want it refused for ever", v.name, got)
+					t.Errorf("%s: got %+v, want a permanent denial", v.name, got)
 				}
 			}
 			r.CheckRemaining(6, "ann", ten, n)
@@ -113,12 +113,12 @@ func TestFirstTakeAboveTheBurst(t *testing.T) {
 		nodes := r.Cluster(3)
 		five := stint.PerHour(5).WithName("five")
 		if d := nodes[0].AllowN("ann", five, 6); d.OK || d.RetryAfter != stint.Never || d.Remaining != 5 {
-			t.Errorf("got %+v of 6 from 5, want it refused for ever and 5 remaining", d)
+			t.Errorf("AllowN(6) = %+v, want a permanent denial with 5 remaining", d)
 		}
 		r.Sync()
 		r.CheckRemaining(5, "ann", five, nodes...)
 		if d := nodes[0].Allow("ann", five); !d.OK || d.Remaining != 4 {
-			t.Errorf("got %+v of 1 afterwards, want 4 remaining", d)
+			t.Errorf("Allow = %+v, want 4 remaining", d)
 		}
 	})
 }
@@ -135,18 +135,18 @@ func TestPeekChangesNothing(t *testing.T) {
 				t.Errorf("got %+v, want %+v", got, want)
 			}
 			if got := lim.Peek("ann"); got != want {
-				t.Errorf("got %+v of the limiter, want %+v", got, want)
+				t.Errorf("Limiter.Peek = %+v, want %+v", got, want)
 			}
 		}
 		n.Allow("ann", ten)
 		if got := n.Peek("ann", ten); got.OK || got.RetryAfter != 6*time.Second {
-			t.Errorf("got %+v of an empty key, want a wait of 6s", got)
+			t.Errorf("exhausted key: got %+v, want a wait of 6s", got)
 		}
 		if got := n.Stats().Keys; got != 1 {
-			t.Errorf("got %d keys, want 1: to look at one is not to keep it", got)
+			t.Errorf("got %d keys, want 1: Peek must not store a key", got)
 		}
 		if got := n.Peek("bob", ten); !got.OK || got.Remaining != 10 || n.Stats().Keys != 1 {
-			t.Errorf("got %+v and %d keys of a fresh one", got, n.Stats().Keys)
+			t.Errorf("new key: got %+v and %d keys", got, n.Stats().Keys)
 		}
 	})
 }
@@ -181,7 +181,7 @@ func TestTwoLimitsOneKey(t *testing.T) {
 		r.CheckRemaining(5, "ann", b, nodes...)
 		r.CheckRemaining(1, "ann", unnamed, nodes...)
 		r.CheckRemaining(6, "ann", other, nodes...)
-		// Nothing that follows from how name and key are put together, either.
+		// Names and keys with the same concatenation do not collide.
 		nodes[0].AllowN("bc", stint.PerHour(5).WithName("ab"), 5)
 		r.CheckRemaining(5, "c", stint.PerHour(5).WithName("abb"), nodes[0])
 		r.CheckRemaining(5, "bbc", a, nodes[0])
@@ -211,24 +211,24 @@ func TestTakeUnderABadLimit(t *testing.T) {
 				_, aerr := n.TakeAll(context.Background(), []stint.Take{{Limit: bad, Key: "ann"}}, make([]stint.Decision, 1))
 				for _, err := range []error{err, lerr, aerr, lim.Err(), n.SetLimit(bad)} {
 					if err == nil || !strings.Contains(err.Error(), tt.text) || !strings.Contains(err.Error(), "bad") || tt.want != nil && !errors.Is(err, tt.want) {
-						t.Errorf("got error %v, want one about bad that says %q", err, tt.text)
+						t.Errorf("got error %v, want the limit's name and %q", err, tt.text)
 					}
 				}
-				refusals := []stint.Decision{n.Allow("ann", bad), n.AllowN("ann", bad, 0), n.Peek("ann", bad), lim.Allow("ann"), lim.Peek("ann")}
-				for _, d := range refusals {
+				denials := []stint.Decision{n.Allow("ann", bad), n.AllowN("ann", bad, 0), n.Peek("ann", bad), lim.Allow("ann"), lim.Peek("ann")}
+				for _, d := range denials {
 					if d.OK || d.RetryAfter != stint.Never || d.Limit != "bad" {
-						t.Errorf("got %+v, want it refused for ever", d)
+						t.Errorf("got %+v, want a permanent denial", d)
 					}
 				}
 				if lim.Limit() != bad || len(n.Limits()) != 0 {
-					t.Errorf("got %v bound and %v in force", lim.Limit(), n.Limits())
+					t.Errorf("Limiter.Limit = %v, Node.Limits = %v", lim.Limit(), n.Limits())
 				}
 			})
 		})
 	}
 }
 
-// Promise 1: a take allocates nothing, recorded for peers or not, admitted or refused.
+// An in-memory take does not allocate, whether allowed or denied, with or without peers.
 func TestTakesAllocateNothing(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := map[string]*stint.Node{"alone": r.Standalone(), "with peers": r.Cluster(2)[0]}
@@ -237,41 +237,42 @@ func TestTakesAllocateNothing(t *testing.T) {
 			unnamed, local := stint.PerHour(1<<40), stint.PerHour(1<<40).WithName("local").WithMode(stint.Local)
 			lim, none := n.Limiter(many), n.Limiter(few)
 			takes := []stint.Take{{Limiter: lim, Key: "a"}, {Limit: many, Key: "b", N: 2}, {Limit: local, Key: "a"}}
-			refused := append(takes[:2:2], stint.Take{Limiter: none, Key: "a"})
+			denied := append(takes[:2:2], stint.Take{Limiter: none, Key: "a"})
 			eight := append(append(takes, takes...), takes[:2]...)
 			into := make([]stint.Decision, 8)
 			ctx := context.Background()
-			verbs := map[string]func(){
-				"Node.Allow":             func() { n.Allow("ann", many) },
-				"Node.Allow, unnamed":    func() { n.Allow("ann", unnamed) },
-				"Node.AllowN":            func() { n.AllowN("ann", many, 3) },
-				"Node.Allow, refused":    func() { n.Allow("ann", few) },
-				"Node.Take":              func() { n.Take(ctx, "ann", many, 1) },
-				"Node.Peek":              func() { n.Peek("ann", many) },
-				"Limiter.Allow":          func() { lim.Allow("ann") },
-				"Limiter.AllowN":         func() { lim.AllowN("ann", 3) },
-				"Limiter.Allow, refused": func() { none.Allow("ann") },
-				"Limiter.Allow, local":   func() { n.Allow("ann", local) },
-				"Limiter.Take":           func() { lim.Take(ctx, "ann", 1) },
-				"Limiter.Peek":           func() { lim.Peek("ann") },
-				"TakeAll of 3":           func() { n.TakeAll(ctx, takes, into) },
-				"TakeAll of 3, refused":  func() { n.TakeAll(ctx, refused, into) },
-				"TakeAll of 8":           func() { n.TakeAll(ctx, eight, into) },
+			methods := map[string]func(){
+				"Node.Allow":            func() { n.Allow("ann", many) },
+				"Node.Allow, unnamed":   func() { n.Allow("ann", unnamed) },
+				"Node.AllowN":           func() { n.AllowN("ann", many, 3) },
+				"Node.Allow, denied":    func() { n.Allow("ann", few) },
+				"Node.Take":             func() { n.Take(ctx, "ann", many, 1) },
+				"Node.Peek":             func() { n.Peek("ann", many) },
+				"Limiter.Allow":         func() { lim.Allow("ann") },
+				"Limiter.AllowN":        func() { lim.AllowN("ann", 3) },
+				"Limiter.Allow, denied": func() { none.Allow("ann") },
+				"Limiter.Allow, local":  func() { n.Allow("ann", local) },
+				"Limiter.Take":          func() { lim.Take(ctx, "ann", 1) },
+				"Limiter.Peek":          func() { lim.Peek("ann") },
+				"TakeAll of 3":          func() { n.TakeAll(ctx, takes, into) },
+				"TakeAll of 3, denied":  func() { n.TakeAll(ctx, denied, into) },
+				"TakeAll of 8":          func() { n.TakeAll(ctx, eight, into) },
 				"TakeAll, all on the stack": func() {
 					var decisions [1]stint.Decision
 					n.TakeAll(ctx, []stint.Take{{Limiter: lim, Key: "ann"}}, decisions[:])
 				},
 			}
-			for verb, f := range verbs {
+			for method, f := range methods {
 				if got := testing.AllocsPerRun(200, f); got != 0 {
-					t.Errorf("%s: %s: got %v allocations, want none", name, verb, got)
+					t.Errorf("%s: %s: got %v allocations, want none", name, method, got)
 				}
 			}
 		}
 	})
 }
 
-// The suite of all Takers, in memory: a node in each mode, and three that share.
+// TestTakers runs the conformance suite on a standalone node in shared and local mode, and
+// on a cluster.
 func TestTakers(t *testing.T) {
 	inMemory := func(mode stint.Mode, nodes int) takertest.Factory {
 		return func(t *testing.T, body func(*takertest.Rig)) {

@@ -23,13 +23,13 @@ func TestTakeAllLeavesTheFirstUntouched(t *testing.T) {
 			into := make([]stint.Decision, 2)
 			ok, err := n.TakeAll(context.Background(), []stint.Take{{Limit: user, Key: "ann", N: 3}, {Limit: total}}, into)
 			if ok || err != nil {
-				t.Fatalf("%s: got %v, %v, want it refused", n.Name(), ok, err)
+				t.Fatalf("%s: got %v, %v, want it denied", n.Name(), ok, err)
 			}
 			if d := into[0]; !d.OK || d.Remaining != 10 || d.Limit != "user" {
-				t.Errorf("%s: got %+v of the one that would have passed", n.Name(), d)
+				t.Errorf("%s: got %+v for the take within its limit", n.Name(), d)
 			}
 			if d := into[1]; d.OK || d.RetryAfter <= 0 || d.RetryAfter > 12*time.Minute || d.Limit != "total" {
-				t.Errorf("%s: got %+v of the one that refused", n.Name(), d)
+				t.Errorf("%s: got %+v for the denied take", n.Name(), d)
 			}
 		}
 		r.Sync()
@@ -70,7 +70,7 @@ func TestTakeAllDuplicatesAddUp(t *testing.T) {
 			var takes []stint.Take
 			for i, e := range events {
 				take := stint.Take{Limit: ten, Key: "ann", N: e}
-				if i%2 == 1 { // the same limit, however it is named
+				if i%2 == 1 { // a Limiter and a Limit refer to the same count
 					take = stint.Take{Limiter: n.Limiter(ten), Key: "ann", N: e}
 				}
 				takes = append(takes, take)
@@ -80,12 +80,12 @@ func TestTakeAllDuplicatesAddUp(t *testing.T) {
 		into := make([]stint.Decision, 3)
 		ok, err := n.TakeAll(context.Background(), same(4, 5, 2), into)
 		if ok || err != nil || !into[0].OK || !into[1].OK || into[2].OK {
-			t.Errorf("got %v, %v, %+v of 4+5+2 from 10", ok, err, into)
+			t.Errorf("TakeAll(4, 5, 2) = %v, %v, %+v, want the last denied", ok, err, into)
 		}
 		r.CheckRemaining(10, "ann", ten, n)
 		ok, err = n.TakeAll(context.Background(), same(4, 5, 0), into) // 0 means 1
 		if !ok || err != nil || into[0].Remaining != 6 || into[1].Remaining != 1 || into[2].Remaining != 0 {
-			t.Errorf("got %v, %v, %+v of 4+5+1 from 10", ok, err, into)
+			t.Errorf("TakeAll(4, 5, 1) = %v, %v, %+v, want all allowed", ok, err, into)
 		}
 		r.CheckRemaining(0, "ann", ten, n)
 	})
@@ -101,10 +101,10 @@ func TestTakeAllManyKeys(t *testing.T) {
 		}
 		into := make([]stint.Decision, 100)
 		if ok, err := nodes[0].TakeAll(context.Background(), takes, into); !ok || err != nil {
-			t.Fatalf("got %v, %v of a hundred", ok, err)
+			t.Fatalf("first TakeAll = %v, %v, want true", ok, err)
 		}
 		if ok, err := nodes[0].TakeAll(context.Background(), takes, into); ok || err != nil {
-			t.Fatalf("got %v, %v of a hundred once more", ok, err)
+			t.Fatalf("second TakeAll = %v, %v, want false", ok, err)
 		}
 		r.Sync()
 		for i := range takes {
@@ -133,7 +133,7 @@ func TestTakeAllRetryAfterIsTrue(t *testing.T) {
 		}
 		time.Sleep(50*time.Second - time.Nanosecond)
 		if ok, _ := n.TakeAll(context.Background(), takes, into); ok {
-			t.Error("admitted a nanosecond early")
+			t.Error("allowed a nanosecond early")
 		}
 		time.Sleep(time.Nanosecond)
 		if ok, _ := n.TakeAll(context.Background(), takes, into); !ok {
@@ -144,29 +144,29 @@ func TestTakeAllRetryAfterIsTrue(t *testing.T) {
 
 func TestTakeAllErrors(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
-		n, stranger := r.Standalone(), r.Standalone()
+		n, other := r.Standalone(), r.Standalone()
 		ten := stint.PerHour(10).WithName("ten")
 		good := stint.Take{Limit: ten, Key: "ann"}
 		tests := []struct {
-			name  string
-			takes []stint.Take
-			room  int
-			want  string
+			name    string
+			takes   []stint.Take
+			results int
+			want    string
 		}{
-			{"no room", []stint.Take{good, good}, 1, "room for 1 decisions on 2 takes"},
-			{"negative", []stint.Take{good, {Limit: ten, Key: "ann", N: -2}}, 2, "take 1: a take of -2 events"},
-			{"another node's", []stint.Take{good, {Limiter: stranger.Limiter(ten)}}, 2, "take 1: the limiter of ten belongs to another node"},
+			{"short result slice", []stint.Take{good, good}, 1, "len(into) is 1, need at least len(takes) = 2"},
+			{"negative", []stint.Take{good, {Limit: ten, Key: "ann", N: -2}}, 2, "take 1: negative event count -2"},
+			{"another node's limiter", []stint.Take{good, {Limiter: other.Limiter(ten)}}, 2, "take 1: limiter for ten belongs to another node"},
 			{"no limit", []stint.Take{good, {Key: "ann"}}, 2, "take 1: limit: Events and Per are not set"},
 		}
 		for _, tt := range tests {
-			ok, err := n.TakeAll(context.Background(), tt.takes, make([]stint.Decision, tt.room))
+			ok, err := n.TakeAll(context.Background(), tt.takes, make([]stint.Decision, tt.results))
 			if ok || err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("%s: got %v, %v, want an error that says %q", tt.name, ok, err, tt.want)
 			}
 		}
 		r.CheckRemaining(10, "ann", ten, n)
 		if ok, err := n.TakeAll(context.Background(), nil, nil); !ok || err != nil {
-			t.Errorf("got %v, %v of no takes at all", ok, err)
+			t.Errorf("empty TakeAll = %v, %v, want true", ok, err)
 		}
 	})
 }

@@ -13,12 +13,12 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// Those who wait are served in the order of their calls, at the limit's rate.
+// Waiters are served in call order, at the limit's rate.
 func TestWaitIsFIFO(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		n := r.Standalone()
 		l = l.WithName("api")
-		l.Events, l.Burst = 1, 0 // so that no two get their turn at one instant
+		l.Events, l.Burst = 1, 0 // so that no two waiters wake at the same instant
 		n.Allow("ann", l)
 		start := time.Now()
 		var mu sync.Mutex
@@ -39,7 +39,7 @@ func TestWaitIsFIFO(t *testing.T) {
 		if !slices.IsSorted(order) || len(order) != 6 {
 			r.Errorf("served in the order %v", order)
 		}
-		// One an hour: the sixth gets its turn in the sixth, or, of sliding windows, in the twelfth.
+		// At one event per hour, six waiters need up to six hours, or twelve with a sliding window.
 		if took := time.Since(start); took < 5*time.Hour || took > 12*time.Hour {
 			r.Errorf("took %v", took)
 		}
@@ -58,15 +58,15 @@ func TestWaitDeadlineThatCannotBeMet(t *testing.T) {
 			r.Errorf("got %v", err)
 		}
 		if took := time.Since(start); took != 0 {
-			r.Errorf("waited %v to say so", took)
+			r.Errorf("Wait failed after %v, want immediately", took)
 		}
 		if err := n.Wait(bg, "ann", l, 101); !errors.Is(err, stint.ErrNever) {
-			r.Errorf("got %v for more than the limit ever holds", err)
+			r.Errorf("Wait above capacity = %v, want ErrNever", err)
 		}
 	})
 }
 
-// A deadline that others in the line make impossible fails at once too.
+// Wait fails immediately if earlier waiters make its deadline impossible.
 func TestWaitDeadlineBehindOthers(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n := r.Standalone()
@@ -87,14 +87,14 @@ func TestWaitDeadlineBehindOthers(t *testing.T) {
 		long, stop := context.WithTimeout(bg, 2200*time.Millisecond)
 		defer stop()
 		if err := n.Wait(long, "ann", l, 1); err != nil {
-			r.Errorf("got %v with time enough", err)
+			r.Errorf("Wait with a sufficient deadline: %v", err)
 		}
 		cancel()
 		done.Wait()
 	})
 }
 
-// Whoever gives up has taken nothing, and the next in line gets its turn.
+// A cancelled waiter consumes nothing and does not block the next one.
 func TestWaitCancelled(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		n := r.Standalone()
@@ -115,8 +115,7 @@ func TestWaitCancelled(t *testing.T) {
 	})
 }
 
-// A leaky bucket paces those who wait: never faster than its rate, and a cancelled place
-// in the queue comes back.
+// A leaky bucket paces waiters at its rate and refunds a cancelled wait.
 func TestWaitLeaky(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n := r.Standalone()
@@ -127,7 +126,7 @@ func TestWaitLeaky(t *testing.T) {
 				r.Fatal(err)
 			}
 			if at := time.Since(start); at != time.Duration(i)*100*time.Millisecond {
-				r.Errorf("call %d went after %v", i, at)
+				r.Errorf("call %d returned after %v", i, at)
 			}
 		}
 		n.AllowN("ann", l, 1)
@@ -157,22 +156,22 @@ func TestWaitOnManyNodes(t *testing.T) {
 		ctx, cancel := context.WithTimeout(bg, 20*time.Second)
 		defer cancel()
 		var mu sync.Mutex
-		passed := 0
+		allowed := 0
 		var done sync.WaitGroup
 		for _, n := range nodes {
 			for range 5 {
 				done.Go(func() {
 					for n.Wait(ctx, "ann", l, 1) == nil {
 						mu.Lock()
-						passed++
+						allowed++
 						mu.Unlock()
 					}
 				})
 			}
 		}
 		done.Wait()
-		if central := 10 + 20*10; passed > central+8 || passed < central*95/100 {
-			r.Errorf("%d passed, a central bucket would have let %d", passed, central)
+		if central := 10 + 20*10; allowed > central+8 || allowed < central*95/100 {
+			r.Errorf("%d allowed, want about %d as with a single bucket", allowed, central)
 		}
 	})
 }
@@ -194,22 +193,21 @@ func TestWaitQueueIsBounded(t *testing.T) {
 		cancel()
 		done.Wait()
 		if err := n.Wait(ctx, "ann", l, 1); !errors.Is(err, context.Canceled) {
-			r.Errorf("got %v of a context that has ended", err)
+			r.Errorf("got %v, want context.Canceled", err)
 		}
 	})
 }
 
-// A wait ends when its reason does, and so do those behind it. *The first slept on for as long as it
-// had been told, and nobody got what was there.*
+// All waiters wake when capacity becomes available earlier than predicted.
 func TestWaitEndsEarly(t *testing.T) {
 	l := stint.PerDay(10).WithName("api")
-	spend := func(n *stint.Node) error { n.AllowN("ann", l, 10); return nil }
+	consume := func(n *stint.Node) error { n.AllowN("ann", l, 10); return nil }
 	tests := []struct {
 		name       string
 		begin, end func(n *stint.Node) error
 	}{
-		{"events are given back", spend, func(n *stint.Node) error { _, err := n.Reset(bg, "ann", l); return err }},
-		{"the limit is raised", spend, func(n *stint.Node) error { return n.SetLimit(stint.PerDay(100).WithName("api")) }},
+		{"the key is reset", consume, func(n *stint.Node) error { _, err := n.Reset(bg, "ann", l); return err }},
+		{"the limit is raised", consume, func(n *stint.Node) error { return n.SetLimit(stint.PerDay(100).WithName("api")) }},
 		{"a ban is lifted",
 			func(n *stint.Node) error { return n.Ban(bg, "ann", l, 24*time.Hour) },
 			func(n *stint.Node) error { return n.Unban(bg, "ann", l) }},
@@ -243,9 +241,9 @@ func TestWaitEndsEarly(t *testing.T) {
 	}
 }
 
-// Who waits for a key for which the table has no room waits for what such keys share. *He never
-// slept: a look at the key found it unused, and each take was refused.*
-func TestWaitWithoutRoom(t *testing.T) {
+// When the table is full, Wait sleeps on the shared overflow count. It must not spin because
+// the key itself looks unused.
+func TestWaitWithFullTable(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n, l := r.Open(stint.Config{MaxKeys: 2}), stint.PerHour(1).WithName("api")
 		for _, key := range []string{"ann", "bob", "cid"} {

@@ -12,16 +12,15 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// sluggish is the network of a node that at times does not read what peers send it, or
-// slowly: real sockets, whose kernel buffers fill.
-type sluggish struct {
+// slowTransport throttles or blocks reads on real sockets, so that kernel buffers fill.
+type slowTransport struct {
 	mu      sync.Mutex
-	stalled chan struct{} // open while nothing is read; nil: it reads
-	most    int           // bytes a read; 0: any
+	stalled chan struct{} // reads block until it is closed; nil if not stalled
+	most    int           // bytes per read; 0 means unlimited
 }
 
-// stall has nothing read until the function that it returns is called.
-func (s *sluggish) stall() (resume func()) {
+// stall blocks reads until resume is called.
+func (s *slowTransport) stall() (resume func()) {
 	gate := make(chan struct{})
 	s.mu.Lock()
 	s.stalled = gate
@@ -34,49 +33,49 @@ func (s *sluggish) stall() (resume func()) {
 	})
 }
 
-// trickle has so many bytes read at a time, a millisecond apart; 0: as they come.
-func (s *sluggish) trickle(most int) {
+// throttle limits reads to most bytes per millisecond. Zero removes the limit.
+func (s *slowTransport) throttle(most int) {
 	s.mu.Lock()
 	s.most = most
 	s.mu.Unlock()
 }
 
-func (s *sluggish) ListenPacket(addr string) (net.PacketConn, error) {
+func (s *slowTransport) ListenPacket(addr string) (net.PacketConn, error) {
 	return net.ListenPacket("udp", addr)
 }
 
-func (s *sluggish) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (s *slowTransport) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", addr)
 }
 
-func (s *sluggish) Listen(addr string) (net.Listener, error) {
+func (s *slowTransport) Listen(addr string) (net.Listener, error) {
 	ln, err := net.Listen("tcp", addr)
-	return sluggishListener{ln, s}, err
+	return slowListener{ln, s}, err
 }
 
-type sluggishListener struct {
+type slowListener struct {
 	net.Listener
-	pace *sluggish
+	pace *slowTransport
 }
 
-func (l sluggishListener) Accept() (net.Conn, error) {
+func (l slowListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
-	return &sluggishConn{Conn: c, pace: l.pace, closed: make(chan struct{})}, err
+	return &slowConn{Conn: c, pace: l.pace, closed: make(chan struct{})}, err
 }
 
-type sluggishConn struct {
+type slowConn struct {
 	net.Conn
-	pace   *sluggish
+	pace   *slowTransport
 	once   sync.Once
 	closed chan struct{}
 }
 
-func (c *sluggishConn) Close() error {
+func (c *slowConn) Close() error {
 	c.once.Do(func() { close(c.closed) })
 	return c.Conn.Close()
 }
 
-func (c *sluggishConn) Read(b []byte) (int, error) {
+func (c *slowConn) Read(b []byte) (int, error) {
 	c.pace.mu.Lock()
 	gate, most := c.pace.stalled, c.pace.most
 	c.pace.mu.Unlock()
@@ -96,12 +95,11 @@ func (c *sluggishConn) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-// A peer that reads slowly, and then not at all with its sockets open, holds up neither
-// the others nor memory: what is kept for it is one entry a key, and one more for what it
-// may have had. When it reads again it has everything, to the event. Over real sockets.
+// A peer that reads slowly and then stops reading does not delay other peers. Its backlog is
+// one entry per key plus those in flight, and its counts are exact once it resumes.
 func TestPeerThatDoesNotRead(t *testing.T) {
 	const keys = 3000
-	slug := &sluggish{}
+	transport := &slowTransport{}
 	open := func(cfg stint.Config) *stint.Node {
 		cfg.Bind, cfg.MaxKeys, cfg.SyncInterval = "127.0.0.1:0", 4*keys, 20*time.Millisecond
 		n, err := stint.Open(cfg)
@@ -113,7 +111,7 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 	}
 	a := open(stint.Config{Name: "a"})
 	b := open(stint.Config{Name: "b", Join: []string{a.Addr()}})
-	c := open(stint.Config{Name: "c", Join: []string{a.Addr()}, Transport: slug})
+	c := open(stint.Config{Name: "c", Join: []string{a.Addr()}, Transport: transport})
 	wait := func(what string, done func() bool) {
 		t.Helper()
 		tick := time.NewTicker(5 * time.Millisecond)
@@ -126,10 +124,10 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 			}
 		}
 	}
-	wait("all have met", func() bool {
+	wait("the cluster has formed", func() bool {
 		return a.Stats().Nodes == 3 && b.Stats().Nodes == 3 && c.Stats().Nodes == 3 && nodetest.InSync(a) && nodetest.InSync(b) && nodetest.InSync(c)
 	})
-	daily := everyKind(1_000_000)[2].WithName("daily")
+	daily := hourlyLimits(1_000_000)[2].WithName("daily")
 	left := int64(1_000_000)
 	of := func(name string) stint.Member {
 		for _, m := range a.Members() {
@@ -139,44 +137,44 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 		}
 		return stint.Member{}
 	}
-	// round spends one event of each key, and waits until b knows.
+	// round consumes one event per key and waits until b has applied them.
 	round := func() {
 		for i := range keys {
 			a.Allow(fmt.Sprint("key", i), daily)
 		}
 		left--
-		wait("b has the news", func() bool { return b.Peek(fmt.Sprint("key", keys-1), daily).Remaining == left && of("b").Backlog == 0 })
+		wait("b has caught up", func() bool { return b.Peek(fmt.Sprint("key", keys-1), daily).Remaining == left && of("b").Backlog == 0 })
 	}
 	rounds := func(d time.Duration, check func()) {
 		for deadline := time.Now().Add(d); time.Now().Before(deadline); check() {
 			round()
 		}
 	}
-	slug.trickle(256)
+	transport.throttle(256)
 	rounds(500*time.Millisecond, func() {})
-	slug.trickle(0)
-	wait("c has all that trickled", func() bool { return of("c").Backlog == 0 })
+	transport.throttle(0)
+	wait("c has caught up", func() bool { return of("c").Backlog == 0 })
 
-	resume := slug.stall()
+	resume := transport.stall()
 	defer resume()
 	most, in := 0, of("b").Unacked
 	rounds(3*time.Second, func() {
 		m, s := of("c"), a.Stats()
 		most = max(most, s.LogEntries)
 		if in = max(in, m.Unacked); m.State == "alive" && m.Unacked > 256 {
-			t.Errorf("%d batches are under way to a peer that reads nothing", m.Unacked)
+			t.Errorf("%d batches in flight to a stalled peer, want at most 256", m.Unacked)
 		}
 		if s.LogBytes > 8<<20 {
 			t.Fatalf("the log has %d bytes for %d keys", s.LogBytes, keys)
 		}
 	})
-	// Drains that were under way as it fell silent may have come: each stays apart, up to
-	// the window's 16 frames, of 20 ms each.
+	// Records in flight at the stall may have arrived, so they cannot be merged. The send window
+	// holds 16 frames of 20 ms each.
 	if most > 20*keys || most < keys {
-		t.Errorf("got up to %d entries for a peer that reads nothing, of %d keys", most, keys)
+		t.Errorf("the log peaked at %d entries for %d keys", most, keys)
 	}
 	resume()
-	wait("c is in step again", func() bool { return of("c").State == "alive" && nodetest.InSync(a) && nodetest.InSync(c) })
+	wait("c is in sync again", func() bool { return of("c").State == "alive" && nodetest.InSync(a) && nodetest.InSync(c) })
 	for i := range keys {
 		if got := c.Peek(fmt.Sprint("key", i), daily).Remaining; got != left {
 			t.Fatalf("key %d: %d remain at c, want %d", i, got, left)
@@ -187,5 +185,5 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 			t.Errorf("%s: lost %d, malformed %d", s.Name, s.Lost, s.Malformed)
 		}
 	}
-	t.Logf("%d rounds, up to %d entries in the log, %d batches under way, c: %s", 1_000_000-left, most, in, nodetest.Summary(c))
+	t.Logf("%d rounds, up to %d log entries, %d batches in flight, c: %s", 1_000_000-left, most, in, nodetest.Summary(c))
 }

@@ -17,7 +17,7 @@ func TestCountsConverge(t *testing.T) {
 			want -= nodetest.CountAllowed(n, "ann", api, 10*(i+1))
 		}
 		if want != 900 {
-			t.Fatalf("%d of 100 far below the limit admitted", 1000-want)
+			t.Fatalf("%d allowed, want 100", 1000-want)
 		}
 		r.Sync()
 		r.CheckRemaining(want, "ann", api, nodes...)
@@ -31,20 +31,20 @@ func TestAlternatingNodesShareOneEvent(t *testing.T) {
 		nodes := r.Cluster(2)
 		one := stint.Limit{Name: "one", Events: 1, Per: 30 * time.Second}
 		const step = 700 * time.Millisecond
-		var passed []time.Duration
+		var allowed []time.Duration
 		start := time.Now()
 		for i := 0; time.Since(start) < 5*time.Minute; i++ {
 			if nodes[i%2].Allow("ann", one).OK {
-				passed = append(passed, time.Since(start))
+				allowed = append(allowed, time.Since(start))
 			}
 			time.Sleep(step)
 		}
-		if len(passed) != 10 {
-			t.Errorf("got %d admitted in 5 min, want one in each 30 s: %v", len(passed), passed)
+		if len(allowed) != 10 {
+			t.Errorf("got %d allowed in 5 min, want one in each 30 s: %v", len(allowed), allowed)
 		}
-		for i := 1; i < len(passed); i++ {
-			if gap := passed[i] - passed[i-1]; gap < 30*time.Second || gap > 30*time.Second+2*step {
-				t.Errorf("got two admitted %v apart, want 30s, or the next call after", gap)
+		for i := 1; i < len(allowed); i++ {
+			if gap := allowed[i] - allowed[i-1]; gap < 30*time.Second || gap > 30*time.Second+2*step {
+				t.Errorf("allowed takes are %v apart, want about 30s", gap)
 			}
 		}
 	})
@@ -55,13 +55,13 @@ func TestSlowLimitBelowNumberOfNodes(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(5)
 		three := stint.PerSecond(3).WithName("three")
-		passed := int64(0)
+		allowed := int64(0)
 		for i := range 600 {
-			passed += nodetest.CountAllowed(nodes[i%5], "ann", three, 1)
+			allowed += nodetest.CountAllowed(nodes[i%5], "ann", three, 1)
 			time.Sleep(100 * time.Millisecond)
 		}
-		if passed < 182 || passed > 188 {
-			t.Errorf("got %d admitted in a minute, want 182 to 188", passed)
+		if allowed < 182 || allowed > 188 {
+			t.Errorf("got %d allowed in a minute, want 182 to 188", allowed)
 		}
 	})
 }
@@ -72,12 +72,12 @@ func TestOneNodeMayTakeWhatTheClusterHas(t *testing.T) {
 		nodes := r.Cluster(10)
 		api := stint.PerHour(100).WithName("api")
 		if d := nodes[7].AllowN("ann", api, 60); !d.OK || d.Remaining != 40 {
-			t.Errorf("got %+v of 60 on an idle key, want it admitted and 40 remaining", d)
+			t.Errorf("AllowN(60) = %+v, want allowed with 40 remaining", d)
 		}
 		r.Sync()
 		r.CheckRemaining(40, "ann", api, nodes...)
 		if d := nodes[2].AllowN("ann", api, 41); d.OK {
-			t.Errorf("got 41 of 40 admitted")
+			t.Errorf("AllowN(41) allowed with 40 remaining")
 		}
 		if d := nodes[2].AllowN("ann", api, 40); !d.OK {
 			t.Errorf("got %+v, want the other 40", d)
@@ -97,22 +97,22 @@ func TestHammeringDoesNotExtendTheWait(t *testing.T) {
 			first := n.Allow(key, five)
 			end := time.Now().Add(first.RetryAfter)
 			if first.OK || first.RetryAfter <= 0 || first.RetryAfter > 12*time.Second {
-				t.Fatalf("%s: got %+v, want a refusal for at most 12s", n.Name(), first)
+				t.Fatalf("%s: got %+v, want a denial for at most 12s", n.Name(), first)
 			}
 			for time.Until(end) > 10*time.Millisecond {
 				for _, n := range nodes {
 					if n.Allow(key, five).OK {
-						t.Fatalf("admitted %v early", time.Until(end))
+						t.Fatalf("allowed %v early", time.Until(end))
 					}
 				}
 				if d := n.Allow(key, five); d.RetryAfter != time.Until(end) {
-					t.Fatalf("%s: got a wait of %v, want %v as told before", n.Name(), d.RetryAfter, time.Until(end))
+					t.Fatalf("%s: RetryAfter = %v, want %v", n.Name(), d.RetryAfter, time.Until(end))
 				}
 				time.Sleep(10 * time.Millisecond)
 			}
 			time.Sleep(time.Until(end))
 			if d := n.Allow(key, five); !d.OK {
-				t.Errorf("round %d: got %+v after the wait it asked for", i, d)
+				t.Errorf("round %d: got %+v after RetryAfter", i, d)
 			}
 			r.Sync()
 		}
@@ -127,19 +127,19 @@ func TestLimitDefinedLater(t *testing.T) {
 		nodes[0].AllowN("ann", api, 60)
 		r.Sync()
 		if got := nodes[1].Limits(); len(got) != 0 {
-			t.Fatalf("got the limits %v before any was asked for", got)
+			t.Fatalf("Limits = %v before first use, want none", got)
 		}
 		if d := nodes[1].Allow("ann", api); !d.OK || d.Remaining != 39 {
-			t.Errorf("got %+v, want 39 remaining of the first take under a limit that a peer had used", d)
+			t.Errorf("got %+v, want 39 remaining after the peer's usage", d)
 		}
 		r.Sync()
-		// The third knows the name by another rate: what is used counts all the same.
+		// Usage also counts on a node that defines the limit with another rate.
 		r.CheckRemaining(139, "ann", stint.PerHour(200).WithName("api"), nodes[2])
 	})
 }
 
-// News that matters does not wait for the sync interval, and other news no longer.
-func TestWhenPeersAreTold(t *testing.T) {
+// Urgent updates are sent immediately, and others within the sync interval.
+func TestReplicationTiming(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		first, second := r.Config(0), r.Config(1)
 		first.SyncInterval, second.SyncInterval = 2*time.Second, 2*time.Second
@@ -150,7 +150,7 @@ func TestWhenPeersAreTold(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		r.CheckRemaining(400, "ann", api, nodes[1])
 		nodes[0].AllowN("bob", api, 1)
-		r.Eventually(2*time.Second+10*time.Millisecond, "the interval is over", func() bool { return nodes[1].Peek("bob", api).Remaining == 999 })
+		r.Eventually(2*time.Second+10*time.Millisecond, "the update arrives", func() bool { return nodes[1].Peek("bob", api).Remaining == 999 })
 		nodes[0].AllowN("bob", api, 1)
 		time.Sleep(10 * time.Millisecond)
 		if got := nodes[1].Peek("bob", api).Remaining; got != 999 {
@@ -159,8 +159,8 @@ func TestWhenPeersAreTold(t *testing.T) {
 	})
 }
 
-// A definition travels with the amounts: who never asks about a limit himself still
-// knows when its keys are full again, and forgets them.
+// Definitions are replicated with usage, so a node can expire keys of a limit that it never
+// uses itself.
 func TestDefinitionsOfPeersAreKnown(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(2)

@@ -12,14 +12,13 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// Everything at once from many goroutines, on three nodes: nothing is lost, nothing
-// counted twice. The race detector has its say as well.
+// Concurrent operations on three nodes neither lose nor duplicate events.
 func TestTotalsUnderConcurrency(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		const takers, rounds, keys, burst = 4, 200, 7, 20_000
 		nodes := r.Cluster(3)
 		var taken [keys]atomic.Int64
-		var refused atomic.Int64
+		var denials atomic.Int64
 		var all sync.WaitGroup
 		for i, n := range nodes {
 			lim := n.Limiter(nodetest.NoRefill(burst))
@@ -30,16 +29,16 @@ func TestTotalsUnderConcurrency(t *testing.T) {
 						k, events := (round+j)%keys, int64(round%5+1)
 						key, next := fmt.Sprint("key-", k), fmt.Sprint("key-", (k+1)%keys)
 						if !n.AllowN(key, nodetest.NoRefill(burst), events).OK || !lim.Allow(key).OK {
-							t.Error("refused far from the limit")
+							t.Error("denied far from the limit")
 						}
 						ok, err := n.TakeAll(context.Background(), []stint.Take{{Limiter: lim, Key: next, N: events}, {Limit: nodetest.NoRefill(burst), Key: key}}, into)
 						if !ok || err != nil {
 							t.Errorf("got %v, %v", ok, err)
 						}
 						if ok, _ := n.TakeAll(context.Background(), []stint.Take{{Limiter: lim, Key: key}, {Limit: stint.Blocked()}}, into); ok {
-							t.Error("got a blocked take admitted")
+							t.Error("got a blocked take allowed")
 						}
-						refused.Add(1)
+						denials.Add(1)
 						taken[k].Add(events + 2)
 						taken[(k+1)%keys].Add(events)
 						if round%20 == i {
@@ -67,23 +66,22 @@ func TestTotalsUnderConcurrency(t *testing.T) {
 				denied += l.Denied
 			}
 		}
-		if allowed != total || denied != refused.Load() {
-			t.Errorf("got %d allowed and %d denied in the counters, want %d and %d", allowed, denied, total, refused.Load())
+		if allowed != total || denied != denials.Load() {
+			t.Errorf("got %d allowed and %d denied in the counters, want %d and %d", allowed, denied, total, denials.Load())
 		}
 	})
 }
 
-// One key at its limit, hammered from everywhere at one instant: no node gives more
-// than the burst, whatever the interleaving.
+// Concurrent takes of one key never exceed the burst on a node.
 func TestNoNodeExceedsTheBurst(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(2)
 		hundred := stint.PerDay(100).WithName("hundred")
 		for _, n := range nodes {
-			var passed atomic.Int64
+			var allowed atomic.Int64
 			var all sync.WaitGroup
 			for range 8 {
-				all.Go(func() { passed.Add(nodetest.CountAllowed(n, "ann", hundred, 50)) })
+				all.Go(func() { allowed.Add(nodetest.CountAllowed(n, "ann", hundred, 50)) })
 			}
 			all.Wait()
 			r.Sync()
@@ -91,8 +89,8 @@ func TestNoNodeExceedsTheBurst(t *testing.T) {
 			if n == nodes[1] {
 				want = 0
 			}
-			if got := passed.Load(); got != want {
-				t.Errorf("%s: got %d of 400 admitted, want %d", n.Name(), got, want)
+			if got := allowed.Load(); got != want {
+				t.Errorf("%s: got %d of 400 allowed, want %d", n.Name(), got, want)
 			}
 		}
 	})

@@ -24,7 +24,7 @@ func TestCrashAndReturnUnderTheSameName(t *testing.T) {
 		r.AwaitCluster(nodes[0], nodes[1], back)
 		r.CheckRemaining(935, "ann", nodetest.NoRefill(1000), nodes[:2]...)
 		if got := back.Peek("ann", nodetest.NoRefill(1000)).Remaining; got > 1000 || got < 935 {
-			t.Errorf("%d remain for the one that came back, want nothing twice", got)
+			t.Errorf("restarted node has %d remaining, want 935 to 1000", got)
 		}
 		before := back.Peek("ann", nodetest.NoRefill(1000)).Remaining
 		back.AllowN("ann", nodetest.NoRefill(1000), 100)
@@ -40,7 +40,7 @@ func TestCrashAndReturnUnderTheSameName(t *testing.T) {
 	})
 }
 
-// The others notice, go on, and do not wait for the dead.
+// Peers detect a crash and keep replicating.
 func TestCrashIsNoticed(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)
@@ -59,7 +59,7 @@ func TestCrashIsNoticed(t *testing.T) {
 	})
 }
 
-// Crash upon crash: each incarnation's takes count once, on all that lived.
+// Across repeated crashes, each incarnation's takes count exactly once on the survivors.
 func TestManyRestarts(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)

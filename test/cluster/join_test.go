@@ -12,8 +12,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// everyKind is a limit of each algorithm, of so many an hour.
-func everyKind(n int64) (limits []stint.Limit) {
+// hourlyLimits returns a limit of n per hour for each algorithm.
+func hourlyLimits(n int64) (limits []stint.Limit) {
 	for _, a := range []string{"", " algorithm=leaky-bucket", " algorithm=fixed-window", " algorithm=sliding-window", " algorithm=sliding-log"} {
 		l, err := stint.ParseLimit(fmt.Sprintf("%d/h%s", n, a))
 		if err != nil {
@@ -24,21 +24,21 @@ func everyKind(n int64) (limits []stint.Limit) {
 	return limits
 }
 
-// Promise 7: a newcomer knows every count when it is ready, of every algorithm, also what
-// nodes spent that are gone, and holds and bans.
-func TestNewcomerKnowsTheCounts(t *testing.T) {
+// Once ready, a joining node has all counts, holds and bans, including usage from nodes that
+// have since crashed.
+func TestJoinTransfersState(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)
 		for i, n := range nodes {
-			for _, l := range everyKind(100) {
+			for _, l := range hourlyLimits(100) {
 				nodetest.CountAllowed(n, "ann", l, 10+i)
 			}
 		}
-		held, err := nodes[0].Hold(context.Background(), "hal", everyKind(100)[0], 40, time.Hour)
+		held, err := nodes[0].Hold(context.Background(), "hal", hourlyLimits(100)[0], 40, time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := nodes[1].Ban(context.Background(), "bob", everyKind(100)[0], time.Hour); err != nil {
+		if err := nodes[1].Ban(context.Background(), "bob", hourlyLimits(100)[0], time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		r.Sync()
@@ -47,12 +47,12 @@ func TestNewcomerKnowsTheCounts(t *testing.T) {
 		if err := n.Ready(context.Background()); err != nil {
 			t.Fatal(err)
 		}
-		for _, l := range everyKind(100) {
+		for _, l := range hourlyLimits(100) {
 			r.CheckRemaining(100-10-11-12, "ann", l, n)
 		}
-		r.CheckRemaining(60, "hal", everyKind(100)[0], n)
-		if n.Allow("bob", everyKind(100)[0]).OK {
-			t.Error("the ban is not known")
+		r.CheckRemaining(60, "hal", hourlyLimits(100)[0], n)
+		if n.Allow("bob", hourlyLimits(100)[0]).OK {
+			t.Error("the ban was not transferred")
 		}
 		if s := n.Stats(); s.Joining || s.Missing > 0 || s.Lost > 0 {
 			t.Errorf("got %+v", s)
@@ -61,25 +61,24 @@ func TestNewcomerKnowsTheCounts(t *testing.T) {
 			t.Error(err)
 		}
 		r.Sync()
-		r.CheckRemaining(95, "hal", everyKind(100)[0], nodes[0], nodes[1], n)
+		r.CheckRemaining(95, "hal", hourlyLimits(100)[0], nodes[0], nodes[1], n)
 	})
 }
 
-// Case 5. Five nodes are replaced one after another, all the time under load: of the limit
-// no more is admitted than it has.
-func TestCase5(t *testing.T) {
+// Case 5: the limit holds while five nodes are replaced one by one under load.
+func TestRollingReplacementHoldsLimit(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		const all = 1000
-		limit := everyKind(all)[2] // a fixed window
+		limit := hourlyLimits(all)[2] // a fixed window
 		total := int64(0)
 		nodes := r.Cluster(5)
-		spend := func(each int) {
+		consume := func(each int) {
 			for _, n := range nodes {
 				total += nodetest.CountAllowed(n, "ann", limit, each)
 			}
 			r.Sync()
 		}
-		spend(30)
+		consume(30)
 		for i := range nodes {
 			cfg := r.Config(5 + i)
 			cfg.Join = []string{nodetest.Addr((i + 1) % 5), nodetest.Addr(5 + (i+4)%5)}
@@ -96,18 +95,18 @@ func TestCase5(t *testing.T) {
 			nodes[i] = n
 			r.Sync()
 			r.CheckRemaining(all-total, "ann", limit, nodes...)
-			spend(3)
+			consume(3)
 		}
 		for range 150 {
-			spend(1)
+			consume(1)
 		}
 		if total < all || total > all+4 {
-			t.Errorf("got %d admitted of %d", total, all)
+			t.Errorf("got %d allowed of %d", total, all)
 		}
 	})
 }
 
-// A node that crashed and comes back under its name has the count of before.
+// A node that restarts after a crash recovers its counts from its peers.
 func TestRestartKeepsTheCount(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)
@@ -126,7 +125,7 @@ func TestRestartKeepsTheCount(t *testing.T) {
 	})
 }
 
-// All start at once and know nothing but each other's addresses.
+// Nodes that start simultaneously, with each other as seeds, converge.
 func TestAllJoinAtOnce(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		var nodes []*stint.Node
@@ -143,12 +142,12 @@ func TestAllJoinAtOnce(t *testing.T) {
 	})
 }
 
-// A node that was ready by itself, and has spent something, meets a cluster later.
-func TestLoneNodeMeetsACluster(t *testing.T) {
+// A node that became ready alone merges its usage with a cluster that it discovers later.
+func TestLoneNodeJoinsCluster(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(2)
 		for _, n := range nodes {
-			nodetest.CountAllowed(n, "ann", everyKind(100)[2], 10)
+			nodetest.CountAllowed(n, "ann", hourlyLimits(100)[2], 10)
 		}
 		cfg := r.Config(7)
 		cfg.Join, cfg.JoinTimeout = []string{nodetest.Addr(8)}, 4*time.Second
@@ -156,7 +155,7 @@ func TestLoneNodeMeetsACluster(t *testing.T) {
 		if err := lone.Ready(context.Background()); err != nil {
 			t.Fatal(err)
 		}
-		nodetest.CountAllowed(lone, "ann", everyKind(100)[2], 5)
+		nodetest.CountAllowed(lone, "ann", hourlyLimits(100)[2], 5)
 		time.Sleep(time.Minute)
 		cfg = r.Config(8)
 		cfg.Join = []string{nodetest.Addr(0)}
@@ -169,11 +168,11 @@ func TestLoneNodeMeetsACluster(t *testing.T) {
 		r.AwaitCluster(nodes...)
 		time.Sleep(5 * time.Second)
 		r.AwaitCluster(nodes...)
-		r.CheckRemaining(75, "ann", everyKind(100)[2], nodes...)
+		r.CheckRemaining(75, "ann", hourlyLimits(100)[2], nodes...)
 	})
 }
 
-// Every donor is cut off: the newcomer starts with what there is, and says so.
+// A joining node gives up on state transfer when no donor is reachable.
 func TestJoinTimeout(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(2)
@@ -185,12 +184,12 @@ func TestJoinTimeout(t *testing.T) {
 		for i := range nodes {
 			r.Net.Cut(nodetest.IP(i), nodetest.IP(2))
 		}
-		r.Eventually(5*time.Second, "it gives up joining", func() bool { return !n.Stats().Joining })
-		_ = nodes
+		r.Eventually(5*time.Second, "the join times out", func() bool { return !n.Stats().Joining })
 	})
 }
 
-// TestJoinOfMany times a newcomer to many live keys: STINT_JOIN says how many.
+// TestJoinOfMany checks and times a large state transfer. STINT_JOIN sets the number of
+// keys.
 func TestJoinOfMany(t *testing.T) {
 	keys := 20_000
 	if s := os.Getenv("STINT_JOIN"); s != "" {

@@ -8,20 +8,20 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// Connected is not in sync. A peer whose stream is open but whose batches do not arrive
-// shows a lag that grows, and raises the bound to what it may be spending unheard.
+// If a peer's stream is open but no batches arrive, its lag grows and the overshoot bound
+// covers its unreplicated usage.
 func TestStalledStreamRaisesTheBound(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)
 		api := stint.PerSecond(100).WithName("api")
-		news := func(d time.Duration) {
+		load := func(d time.Duration) {
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 				for _, n := range nodes {
 					n.Allow("ann", api)
 				}
 			}
 		}
-		look := func() (of stint.Member, bound float64) {
+		peerStats := func() (of stint.Member, bound float64) {
 			s := nodes[0].Stats()
 			for _, m := range s.Peers {
 				if m.Name == "n1" {
@@ -30,17 +30,17 @@ func TestStalledStreamRaisesTheBound(t *testing.T) {
 			}
 			return of, s.Limits[0].Bound
 		}
-		news(2 * time.Second)
-		if m, bound := look(); m.Lag > 100*time.Millisecond || bound > 60 {
-			t.Fatalf("got a lag of %v and a bound of %v in step", m.Lag, bound)
+		load(2 * time.Second)
+		if m, bound := peerStats(); m.Lag > 100*time.Millisecond || bound > 60 {
+			t.Fatalf("got lag %v and bound %v before the stall", m.Lag, bound)
 		}
-		r.Net.Cut(nodetest.IP(1), nodetest.IP(0)) // the third still says that n1 lives
+		r.Net.Cut(nodetest.IP(1), nodetest.IP(0)) // indirect probes keep n1 alive
 		lag, bound := time.Duration(0), 0.0
 		for i := range 4 {
-			news(time.Second)
-			m, b := look()
+			load(time.Second)
+			m, b := peerStats()
 			if m.State != "alive" {
-				t.Fatalf("n1 is %s: no stall", m.State)
+				t.Fatalf("n1 is %s, want alive", m.State)
 			}
 			if i > 0 && (m.Lag < lag+900*time.Millisecond || m.LagMax < m.Lag) {
 				t.Errorf("after %d s: got lags %v and %v, after %v a second ago", i+1, m.Lag, m.LagMax, lag)
@@ -51,12 +51,12 @@ func TestStalledStreamRaisesTheBound(t *testing.T) {
 			lag, bound = m.Lag, b
 		}
 		r.Net.Heal()
-		news(5 * time.Second)
-		if m, _ := look(); m.Lag > 100*time.Millisecond {
+		load(5 * time.Second)
+		if m, _ := peerStats(); m.Lag > 100*time.Millisecond {
 			t.Errorf("got a lag of %v after the heal", m.Lag)
 		}
-		news(45 * time.Second) // the worst lag is kept for 20 s at most, and what was told in so long a stretch for 20 more
-		if m, b := look(); m.LagMax > time.Second || b > 60 {
+		load(45 * time.Second) // peak lag is kept for up to 20 s, and peak usage for 20 s more
+		if m, b := peerStats(); m.LagMax > time.Second || b > 60 {
 			t.Errorf("got a lag of %v and a bound of %v long after", m.LagMax, b)
 		}
 	})

@@ -12,24 +12,23 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// A node that leaves is not ready from then on, while it hands over as much as before.
-// Broken once: it said that it was until the last peer had acknowledged.
+// A node stops being ready when Close begins, before peers acknowledge.
 func TestNotReadyWhileLeaving(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(2)
 		r.Net.Split(nodetest.IP(1))
 		nodes[0].Allow("ann", nodetest.NoRefill(100))
 		n := nodes[0]
-		ctx, cancel := context.WithTimeout(context.Background(), 400*time.Millisecond) // less than a death takes
+		ctx, cancel := context.WithTimeout(context.Background(), 400*time.Millisecond) // shorter than failure detection
 		defer cancel()
 		done := make(chan error)
 		go func() { done <- n.Close(ctx) }()
 		time.Sleep(200 * time.Millisecond)
 		if err := n.Ready(context.Background()); !errors.Is(err, stint.ErrClosed) {
-			t.Errorf("got %v of Ready while Close hands over, want ErrClosed", err)
+			t.Errorf("Ready during Close = %v, want ErrClosed", err)
 		}
 		if err := <-done; !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v of Close, so it was over already", err)
+			t.Errorf("Close = %v, want DeadlineExceeded", err)
 		}
 		lost := r.Config(5)
 		lost.Join = []string{nodetest.Addr(9)}
@@ -38,13 +37,12 @@ func TestNotReadyWhileLeaving(t *testing.T) {
 		time.Sleep(time.Second)
 		n.Close(context.Background())
 		if err := <-done; !errors.Is(err, stint.ErrClosed) {
-			t.Errorf("got %v of a Ready that waited, want ErrClosed", err)
+			t.Errorf("blocked Ready = %v, want ErrClosed", err)
 		}
 	})
 }
 
-// A newcomer that leaves before it has joined: what it took is known, and nobody waits for
-// it.
+// A node that leaves while joining replicates its usage and blocks no peer.
 func TestLeaveWhileJoining(t *testing.T) {
 	for _, after := range []time.Duration{0, 20, 100, 200, 300, 400, 600, 900} {
 		t.Run(fmt.Sprint(after), func(t *testing.T) {
@@ -56,9 +54,9 @@ func TestLeaveWhileJoining(t *testing.T) {
 				n := r.Open(r.Config(3))
 				nodetest.CountAllowed(n, "ann", nodetest.NoRefill(100), 5)
 				time.Sleep(after * time.Millisecond)
-				met := n.Stats().Nodes == 4
+				joined := n.Stats().Nodes == 4
 				for _, m := range nodes {
-					met = met && m.Stats().Nodes == 4
+					joined = joined && m.Stats().Nodes == 4
 				}
 				start := time.Now()
 				if err := n.Close(context.Background()); err != nil {
@@ -68,7 +66,7 @@ func TestLeaveWhileJoining(t *testing.T) {
 					t.Errorf("took %v", took)
 				}
 				r.AwaitCluster(nodes...)
-				if met { // else there was nobody to tell
+				if joined { // otherwise it had no peers to send to
 					r.CheckRemaining(85, "ann", nodetest.NoRefill(100), nodes...)
 				}
 			})
@@ -76,22 +74,22 @@ func TestLeaveWhileJoining(t *testing.T) {
 	}
 }
 
-// Donors leave while a newcomer takes their table over, or just before: it has all counts
-// all the same, those that the leavers took last among them.
+// A joining node gets every count, including the donors' last takes, when donors leave
+// before or during state transfer.
 func TestDonorsLeave(t *testing.T) {
 	joining := 0
 	for after := range 12 {
 		t.Run(fmt.Sprint(after), func(t *testing.T) {
 			nodetest.Run(t, func(r *nodetest.Rig) {
 				nodes := r.Cluster(3)
-				hourly := everyKind(1000)[2]
+				hourly := hourlyLimits(1000)[2]
 				for i := range 1000 {
 					nodes[i%3].AllowN(fmt.Sprint("key", i), hourly, 7)
 				}
 				r.Sync()
 				r.Net.SetFaults(memnet.Faults{Delay: 60 * time.Millisecond})
 				n := r.Open(r.Config(3))
-				r.Eventually(10*time.Second, "the newcomer is seen", func() bool {
+				r.Eventually(10*time.Second, "the joining node is discovered", func() bool {
 					return n.Stats().Nodes == 4 && nodes[0].Stats().Nodes == 4 && nodes[1].Stats().Nodes == 4
 				})
 				time.Sleep(time.Duration(after) * 120 * time.Millisecond)
@@ -120,11 +118,11 @@ func TestDonorsLeave(t *testing.T) {
 		})
 	}
 	if joining < 3 {
-		t.Errorf("the newcomer was joining still in only %d of 12 runs", joining)
+		t.Errorf("only %d of 12 runs interrupted the join", joining)
 	}
 }
 
-// All leave at once: nobody is left to tell, and nobody waits for the others.
+// Nodes that leave simultaneously do not wait for each other.
 func TestAllLeaveAtOnce(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(5)
@@ -147,12 +145,12 @@ func TestAllLeaveAtOnce(t *testing.T) {
 	})
 }
 
-// A peer that lives and takes nothing is waited for as long as the context allows; all
-// others know by then.
+// Close waits for a stalled live peer until its context ends. The other peers still get the
+// update.
 func TestLeaveWithAStalledPeer(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(4)
-		r.Net.Cut(nodetest.IP(3), nodetest.IP(0)) // the others say that it lives
+		r.Net.Cut(nodetest.IP(3), nodetest.IP(0)) // indirect probes keep it alive
 		time.Sleep(3 * time.Second)
 		nodetest.CountAllowed(nodes[0], "ann", nodetest.NoRefill(100), 10)
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)

@@ -42,7 +42,7 @@ func TestAmountsAgreeWhateverTheNetworkDoes(t *testing.T) {
 			}
 			time.Sleep(time.Duration(rnd.IntN(20)) * time.Millisecond)
 		}
-		r.Eventually(60*time.Second, "all in touch and all told", func() bool {
+		r.Eventually(60*time.Second, "all nodes have reconnected", func() bool {
 			for _, n := range nodes {
 				if n.Stats().Nodes != len(nodes) || !nodetest.InSync(n) {
 					return false
@@ -51,7 +51,7 @@ func TestAmountsAgreeWhateverTheNetworkDoes(t *testing.T) {
 			return true
 		})
 		r.Sync()
-		r.Eventually(10*time.Second, "all told", func() bool {
+		r.Eventually(10*time.Second, "all updates are acknowledged", func() bool {
 			return nodetest.InSync(nodes[0]) && nodetest.InSync(nodes[1]) && nodetest.InSync(nodes[2]) && nodetest.InSync(nodes[3])
 		})
 		for key, n := range taken {
@@ -65,8 +65,8 @@ func TestAmountsAgreeWhateverTheNetworkDoes(t *testing.T) {
 	})
 }
 
-// Promise 4: what was spent apart is repaid, but no key is locked out for longer than
-// it takes to refill one burst and the take; what is cut off is counted.
+// Usage during a partition is repaid, but blocks a key for no longer than it takes to refill
+// one burst plus the take. The rest is counted in Stats.Forgiven.
 func TestHealLocksNobodyOut(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(4)
@@ -76,12 +76,12 @@ func TestHealLocksNobodyOut(t *testing.T) {
 		r.Net.Split(nodetest.IP(2))
 		for _, n := range nodes {
 			if got := nodetest.CountAllowed(n, "ann", ten, 20); got != 10 {
-				t.Errorf("%s: got %d admitted, cut off and idle before; want 10", n.Name(), got)
+				t.Errorf("%s: %d allowed while partitioned, want 10", n.Name(), got)
 			}
 		}
 		time.Sleep(8 * time.Second)
 		r.Net.Heal()
-		r.Eventually(20*time.Second, "the news is in", func() bool {
+		r.Eventually(20*time.Second, "all updates are applied", func() bool {
 			for _, n := range nodes {
 				if n.Stats().Nodes != 4 || !nodetest.InSync(n) || n.Stats().Forgiven == 0 {
 					return false
@@ -96,7 +96,7 @@ func TestHealLocksNobodyOut(t *testing.T) {
 			if d.OK || d.RetryAfter > 66*time.Second {
 				t.Errorf("%s: got %+v after the heal, want a wait of at most (10+1)/R = 66s", n.Name(), d)
 			}
-			// Of 40 spent, 20 are what one burst and its debt hold; a few came back.
+			// A burst and its debt cover 20 of the 40 events, and a few have refilled.
 			if got := n.Stats().Forgiven; got < 14 || got > 20 {
 				t.Errorf("%s: got %d forgiven, want 14 to 20", n.Name(), got)
 			}
@@ -104,23 +104,23 @@ func TestHealLocksNobodyOut(t *testing.T) {
 		time.Sleep(longest)
 		for _, n := range nodes[:1] {
 			if d := n.Allow("ann", ten); !d.OK {
-				t.Errorf("%s: got %+v after the wait it asked for", n.Name(), d)
+				t.Errorf("%s: got %+v after RetryAfter", n.Name(), d)
 			}
 		}
 	})
 }
 
-// The same news, fresh, is charged in full: overshoot in touch is repaid to the event.
-func TestOvershootInTouchIsRepaid(t *testing.T) {
+// Overshoot between connected nodes is repaid in full.
+func TestConnectedOvershootIsRepaid(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(4)
 		ten := stint.PerMinute(10).WithName("ten")
 		total := int64(0)
-		for _, n := range nodes { // all at one instant: nobody can know of the others
+		for _, n := range nodes { // at one instant, before any replication
 			total += nodetest.CountAllowed(n, "ann", ten, 20)
 		}
 		if total != 40 {
-			t.Errorf("got %d admitted at one instant, want a burst a node", total)
+			t.Errorf("%d allowed, want one burst per node", total)
 		}
 		time.Sleep(100 * time.Millisecond)
 		for _, n := range nodes {
@@ -134,8 +134,8 @@ func TestOvershootInTouchIsRepaid(t *testing.T) {
 	})
 }
 
-// A side that is cut off goes on with what it knows.
-func TestCutOffNodeGoesOn(t *testing.T) {
+// A partitioned node keeps deciding from its own counts.
+func TestPartitionedNodeKeepsDeciding(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)
 		nodes[0].AllowN("ann", nodetest.NoRefill(100), 30)
@@ -147,7 +147,7 @@ func TestCutOffNodeGoesOn(t *testing.T) {
 		r.CheckRemaining(60, "ann", nodetest.NoRefill(100), nodes[:2]...)
 		r.CheckRemaining(50, "ann", nodetest.NoRefill(100), nodes[2])
 		if got := nodes[2].Stats().Nodes; got != 1 {
-			t.Errorf("got %d nodes from the side of one, want 1", got)
+			t.Errorf("the isolated node sees %d nodes, want 1", got)
 		}
 		r.Net.Heal()
 		r.Eventually(20*time.Second, "the amounts agree", func() bool {

@@ -12,7 +12,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// readyAfter is how long a node just opened takes until Ready returns.
+// readyAfter returns how long Ready blocks.
 func readyAfter(r *nodetest.Rig, n *stint.Node) time.Duration {
 	r.Helper()
 	start := time.Now()
@@ -25,7 +25,7 @@ func readyAfter(r *nodetest.Rig, n *stint.Node) time.Duration {
 func TestReadyAlone(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		if got := readyAfter(r, r.Open(r.Config(0))); got != 0 {
-			t.Errorf("got ready after %v with nobody to join, want at once", got)
+			t.Errorf("ready after %v without seeds, want immediately", got)
 		}
 	})
 }
@@ -41,7 +41,7 @@ func TestReadyWithoutAnswer(t *testing.T) {
 			t.Errorf("got %v within a second, want the context's error", err)
 		}
 		if d := n.Allow("ann", stint.PerHour(10).WithName("ten")); !d.OK {
-			t.Errorf("got %+v before it is ready, want a decision all the same", d)
+			t.Errorf("got %+v before ready, want allowed", d)
 		}
 		if got := time.Second + readyAfter(r, n); got < cfg.JoinTimeout || got > cfg.JoinTimeout+time.Second {
 			t.Errorf("got ready after %v, want JoinTimeout, which is %v", got, cfg.JoinTimeout)
@@ -49,26 +49,26 @@ func TestReadyWithoutAnswer(t *testing.T) {
 	})
 }
 
-// Who is ready says so whatever the context, which is how to ask without waiting.
+// A ready node ignores the context, so a cancelled context polls readiness.
 func TestReadyOfAnEndedContext(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n := r.Open(r.Config(0))
 		cfg := r.Config(1)
 		cfg.Join = []string{nodetest.Addr(9)}
-		seeker := r.Open(cfg)
+		joining := r.Open(cfg)
 		synctest.Wait()
 		for range 100 {
 			if err := n.Ready(nodetest.Canceled()); err != nil {
-				t.Fatalf("got %v of a ready node", err)
+				t.Fatalf("ready node: got %v, want nil", err)
 			}
-			if err := seeker.Ready(nodetest.Canceled()); !errors.Is(err, context.Canceled) {
-				t.Fatalf("got %v of one that is not", err)
+			if err := joining.Ready(nodetest.Canceled()); !errors.Is(err, context.Canceled) {
+				t.Fatalf("joining node: got %v, want context.Canceled", err)
 			}
 		}
 	})
 }
 
-// A node that can reach its seed, but is not told the seed's log, is not ready.
+// A node is not ready until it has a replication session with its seed.
 func TestReadyOnlyInSession(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		old := r.Open(r.Config(0))
@@ -78,20 +78,20 @@ func TestReadyOnlyInSession(t *testing.T) {
 		start := time.Now()
 		for n.Ready(nodetest.Canceled()) != nil {
 			if time.Since(start) > 9*time.Second {
-				t.Fatal("not ready long before JoinTimeout")
+				t.Fatal("not ready after 9s")
 			}
 			time.Sleep(100 * time.Microsecond)
 		}
 		if got := n.Stats().Nodes; got != 2 {
-			t.Errorf("ready with %d nodes in sight, want 2", got)
+			t.Errorf("ready with %d nodes, want 2", got)
 		}
 		if m := n.Members()[0]; m.BytesIn == 0 {
-			t.Errorf("ready and has heard nothing of %+v", m)
+			t.Errorf("ready without receiving data from %+v", m)
 		}
 		old.AllowN("ann", ten, 3)
 		r.Sync()
 		if got := n.Peek("ann", ten).Remaining; got > 7 {
-			t.Errorf("%d remain, want at most 7: what was spent once it was ready counts", got)
+			t.Errorf("%d remaining, want at most 7", got)
 		}
 	})
 }
@@ -110,14 +110,14 @@ func TestReadyAfterClose(t *testing.T) {
 		synctest.Wait()
 		waiting.Close(nodetest.Canceled())
 		if err := <-got; !errors.Is(err, stint.ErrClosed) {
-			t.Errorf("got %v of waiting across a Close, want ErrClosed", err)
+			t.Errorf("Ready interrupted by Close = %v, want ErrClosed", err)
 		}
 	})
 }
 
-// A member that hashes keys with another seed, or speaks another protocol, keeps nobody from
-// being ready. *A node that met one never was: one wrong setting stopped each rollout after it.*
-func TestReadyBesideAStranger(t *testing.T) {
+// An incompatible member does not keep others from becoming ready. Otherwise one
+// misconfigured node would block every later rollout.
+func TestReadyWithIncompatiblePeer(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n := r.Open(r.Config(0))
 		readyAfter(r, n)
@@ -128,13 +128,13 @@ func TestReadyBesideAStranger(t *testing.T) {
 		l := stint.PerDay(100).WithName("api")
 		n.AllowN("ann", l, 30)
 		late := r.Open(r.Config(2))
-		r.Eventually(20*time.Second, "the newcomer is ready", func() bool { return late.Ready(nodetest.Canceled()) == nil })
+		r.Eventually(20*time.Second, "the joining node is ready", func() bool { return late.Ready(nodetest.Canceled()) == nil })
 		r.CheckRemaining(70, "ann", l, late)
 	})
 }
 
-// The node that has the wrong setting itself is not ready.
-func TestStrangerIsNotReady(t *testing.T) {
+// The misconfigured node itself does not become ready.
+func TestIncompatibleNodeIsNotReady(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		readyAfter(r, r.Open(r.Config(0)))
 		cfg := r.Config(1)
@@ -142,13 +142,13 @@ func TestStrangerIsNotReady(t *testing.T) {
 		n := r.Open(cfg)
 		time.Sleep(time.Minute)
 		if n.Ready(nodetest.Canceled()) == nil {
-			t.Error("a node is ready whose keys are hashed otherwise than all others'")
+			t.Error("a node with a different hash seed became ready")
 		}
 	})
 }
 
-// Nothing is kept for a member that will never hear it.
-func TestStrangersHaveNoBacklog(t *testing.T) {
+// No backlog is kept for an incompatible member.
+func TestIncompatiblePeerHasNoBacklog(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n := r.Cluster(2)[0]
 		cfg := r.Config(2)

@@ -10,15 +10,15 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// A file that has all that the peers have, and more, stays as it is, and nothing is lost.
+// A state file that is ahead of every peer is kept in full.
 func TestRestartWithAFileThatKnowsEverything(t *testing.T) {
-	eachFiled(t, func(r *filed) {
-		nodes := r.three()
-		r.spend(nodes[0], 30)
+	withStateFiles(t, func(r *restartRig) {
+		nodes := r.start()
+		r.consume(nodes[0], 30)
 		r.Sync()
 		r.Net.Split(nodetest.IP(1))
-		r.spend(nodes[1], 20)
-		file := r.saved(1)
+		r.consume(nodes[1], 20)
+		file := r.nextSave(1)
 		r.crash(1, nodes[1], file)
 		cfg := r.config(1)
 		cfg.Transport = r.Net.Host(nodetest.IP(11))
@@ -26,23 +26,23 @@ func TestRestartWithAFileThatKnowsEverything(t *testing.T) {
 		r.ready(n)
 		nodes[1] = n
 		r.AwaitCluster(nodes...)
-		r.used(50, n)
-		r.used(30, nodes[0], nodes[2])
-		r.noneLost(nodes...)
-		r.spend(nodes[0], 5)
+		r.checkUsed(50, n)
+		r.checkUsed(30, nodes[0], nodes[2])
+		r.checkNoLoss(nodes...)
+		r.consume(nodes[0], 5)
 		r.Sync()
-		r.used(55, n)
+		r.checkUsed(55, n)
 	})
 }
 
-// Limits that only peers define are in the file, too, and so are amounts of limits that
-// nobody has explained yet: who reads it states that it has them.
+// The state file includes limits that only peers define, and usage without a definition,
+// because a restarted node claims to have applied both.
 func TestStateFileHasLimitsOfPeers(t *testing.T) {
-	eachFiled(t, func(r *filed) {
-		nodes := r.three()
-		r.spend(nodes[0], 30) // n1 never asks for this limit
+	withStateFiles(t, func(r *restartRig) {
+		nodes := r.start()
+		r.consume(nodes[0], 30) // n1 never uses this limit
 		r.Sync()
-		file := r.saved(1)
+		file := r.nextSave(1)
 		for i, n := range nodes {
 			r.crash(i, n, file)
 		}
@@ -55,22 +55,22 @@ func TestStateFileHasLimitsOfPeers(t *testing.T) {
 			cfg.Join = []string{nodetest.Addr(1)}
 			m := r.Open(cfg)
 			r.ready(m)
-			r.used(30, m)
+			r.checkUsed(30, m)
 			r.Kill(5, m)
 			n.Close(context.Background())
 		}
 		cfg := r.config(1)
 		cfg.JoinTimeout = time.Second
-		r.used(30, r.Open(cfg))
+		r.checkUsed(30, r.Open(cfg))
 	})
 }
 
-// Holds and bans over a restart with a file that is older than what has become of them: by a
-// peer's table, and by its log alone.
+// Holds and bans from a stale state file catch up, through either a peer's snapshot or its
+// log.
 func TestHoldsOverARestartWithAFile(t *testing.T) {
 	for _, served := range []bool{false, true} {
-		eachFiled(t, func(r *filed) {
-			nodes := r.three()
+		withStateFiles(t, func(r *restartRig) {
+			nodes := r.start()
 			var ids []stint.HoldID
 			for _, ttl := range []time.Duration{time.Hour, time.Hour, time.Hour, 7 * time.Second, 50 * time.Millisecond} {
 				h, err := nodes[0].Hold(bg, "ann", r.Limit, 100, ttl)
@@ -93,7 +93,7 @@ func TestHoldsOverARestartWithAFile(t *testing.T) {
 			r.Sync()
 			settle(nodes[2], ids[0], 10)
 			r.Sync()
-			file := r.saved(1) // one settled, three open, and one over
+			file := r.nextSave(1) // one hold settled, three open, one expired
 			r.crash(1, nodes[1], file)
 			if served {
 				r.Net.Split(nodetest.IP(1), nodetest.IP(5))
@@ -105,7 +105,7 @@ func TestHoldsOverARestartWithAFile(t *testing.T) {
 			cfg := r.config(1)
 			cfg.JoinTimeout = 2 * time.Second
 			n := r.Open(cfg)
-			if served { // it has served a newcomer, and takes over no counts any more
+			if served { // a node that has been a donor accepts no snapshot
 				r.ready(n)
 				cfg = r.config(5)
 				cfg.Join = []string{nodetest.Addr(1)}
@@ -116,25 +116,26 @@ func TestHoldsOverARestartWithAFile(t *testing.T) {
 			}
 			nodes[1] = n
 			r.AwaitCluster(nodes...)
-			time.Sleep(8 * time.Second) // the last is over
-			r.used(10+20+100, nodes...)
+			time.Sleep(8 * time.Second) // the 7 s hold expires
+			r.checkUsed(10+20+100, nodes...)
 			settle(n, ids[2], 30)
 			r.Sync()
-			r.used(10+20+30, nodes...)
+			r.checkUsed(10+20+30, nodes...)
 			for _, n := range nodes {
 				if n.Allow("eve", r.Limit).OK || !n.Allow("mal", r.Limit).OK {
-					r.Errorf("%s: eve should be banned, and mal not", n.Name())
+					r.Errorf("%s: want eve banned and mal allowed", n.Name())
 				}
 			}
-			r.noneLost(nodes...)
+			r.checkNoLoss(nodes...)
 		})
 	}
 }
 
-// A node settles a hold and lifts a ban, tells nobody and dies: its file does.
-func TestFileTellsOfHoldsAndBans(t *testing.T) {
-	eachFiled(t, func(r *filed) {
-		nodes := r.three()
+// A settlement and an unban that were saved but not replicated before a crash reach peers
+// after the restart.
+func TestRestoredHoldsAndBansReplicate(t *testing.T) {
+	withStateFiles(t, func(r *restartRig) {
+		nodes := r.start()
 		h, err := nodes[0].Hold(bg, "ann", r.Limit, 100, time.Hour)
 		if err != nil {
 			r.Fatal(err)
@@ -150,36 +151,36 @@ func TestFileTellsOfHoldsAndBans(t *testing.T) {
 		if err := nodes[1].Unban(bg, "eve", r.Limit); err != nil {
 			r.Fatal(err)
 		}
-		file := r.saved(1)
+		file := r.nextSave(1)
 		r.crash(1, nodes[1], file)
 		cfg := r.config(1)
 		cfg.Transport = r.Net.Host(nodetest.IP(11))
 		nodes[1] = r.Open(cfg)
 		r.AwaitCluster(nodes...)
-		r.used(10, nodes...)
+		r.checkUsed(10, nodes...)
 		for _, n := range nodes {
 			if !n.Allow("eve", r.Limit).OK {
-				r.Errorf("%s: eve is banned still", n.Name())
+				r.Errorf("%s: eve is still banned", n.Name())
 			}
 		}
 	})
 }
 
-// A hold that ran out while nobody ran comes back at once.
+// A hold that expired while the node was down is refunded at startup.
 func TestHoldExpiresWhileNobodyRuns(t *testing.T) {
-	for _, away := range []time.Duration{time.Minute, time.Hour} { // remembered by now, and not
+	for _, downtime := range []time.Duration{time.Minute, time.Hour} { // within and beyond the retention of expired holds
 		nodetest.Run(t, func(r *nodetest.Rig) {
 			file := filepath.Join(t.TempDir(), "state")
-			l := everyKind(100)[2].WithName("api")
+			l := hourlyLimits(100)[2].WithName("api")
 			l.Per = 24 * time.Hour
-			n, _ := stateful(r, file)
+			n, _ := openWithState(r, file)
 			if _, err := n.Hold(bg, "ann", l, 40, 10*time.Second); err != nil {
 				t.Fatal(err)
 			}
 			n.AllowN("ann", l, 5)
 			n.Close(bg)
-			time.Sleep(away)
-			n, _ = stateful(r, file)
+			time.Sleep(downtime)
+			n, _ = openWithState(r, file)
 			time.Sleep(time.Second)
 			r.CheckRemaining(95, "ann", l, n)
 		})

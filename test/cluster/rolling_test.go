@@ -9,29 +9,28 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// Promise 7, case 5 for all that is counted: when each of five nodes has been replaced, one
-// by one and under load, every count of every algorithm is what it was, and what was held
-// and banned by nodes that are gone is held and banned.
+// Case 5: counts of every algorithm, holds and bans survive the replacement of all five
+// nodes under load.
 func TestRollingReplacement(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		const all = 1000
 		ctx := context.Background()
-		nodes, limits := r.Cluster(5), everyKind(all)
+		nodes, limits := r.Cluster(5), hourlyLimits(all)
 		start := time.Now()
 		want := int64(all)
-		spend := func() {
+		consume := func() {
 			for i, n := range nodes {
 				for _, l := range limits {
 					if d := n.AllowN("ann", l, int64(1+i)); !d.OK {
-						t.Fatalf("%s: got %+v of %v", n.Name(), d, l)
+						t.Fatalf("%s: got %+v for %v", n.Name(), d, l)
 					}
 				}
 				want -= int64(1 + i)
 			}
 		}
-		spend()
+		consume()
 		var open []*stint.Hold
-		for i, l := range limits[:4] { // of a log nothing can be held
+		for i, l := range limits[:4] { // all but the sliding log
 			h, err := nodes[i].Hold(ctx, "hal", l, 100, 2*time.Hour)
 			if err != nil {
 				t.Fatal(err)
@@ -49,25 +48,25 @@ func TestRollingReplacement(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range nodes {
-			n := r.Open(config2(r, 5+i, (i+1)%5, i, 5+(i+4)%5))
+			n := r.Open(configWithSeeds(r, 5+i, (i+1)%5, i, 5+(i+4)%5))
 			for n.Ready(nodetest.Canceled()) != nil {
-				spend()
+				consume()
 				time.Sleep(100 * time.Millisecond)
 			}
 			old := nodes[i]
 			nodes[i] = n
-			spend() // on the newcomer, too
+			consume() // includes the new node
 			bounded, cancel := context.WithTimeout(ctx, 5*time.Second)
 			if err := old.Close(bounded); err != nil {
 				t.Error(err)
 			}
 			cancel()
 			r.AwaitCluster(nodes...)
-			spend()
+			consume()
 			r.Sync()
 		}
 		r.Sync()
-		back := int64(time.Since(start).Hours()*all) + 1 // to buckets, at most
+		back := int64(time.Since(start).Hours()*all) + 1 // upper bound on bucket refill
 		for i, l := range limits {
 			for _, n := range nodes {
 				for key, least := range map[string]int64{"ann": want, "hal": all - 100, "sue": all - 37} {
@@ -86,7 +85,7 @@ func TestRollingReplacement(t *testing.T) {
 		}
 		for i, n := range nodes {
 			if n.Allow("bob", limits[0]).OK {
-				t.Errorf("%s: bob is banned no more", n.Name())
+				t.Errorf("%s: bob is no longer banned", n.Name())
 			}
 			if s := n.Stats(); s.Lost != 0 || s.Missing != 0 || s.Forgiven != 0 {
 				t.Errorf("%s: lost %d, missing %d, forgiven %d", s.Name, s.Lost, s.Missing, s.Forgiven)
@@ -104,8 +103,8 @@ func TestRollingReplacement(t *testing.T) {
 	})
 }
 
-// config2 is that of node i that joins some others.
-func config2(r *nodetest.Rig, i int, seeds ...int) stint.Config {
+// configWithSeeds returns the configuration of node i with the given nodes as seeds.
+func configWithSeeds(r *nodetest.Rig, i int, seeds ...int) stint.Config {
 	cfg := r.Config(i)
 	cfg.Join = nil
 	for _, s := range seeds {
@@ -114,8 +113,8 @@ func config2(r *nodetest.Rig, i int, seeds ...int) stint.Config {
 	return cfg
 }
 
-// Case 6. Three nodes become ten during a flood: over any interval no more is admitted than
-// burst, rate and what the nodes show as bound; and no less than the rate.
+// Case 6: while an overloaded cluster grows from three nodes to ten, it stays within the
+// reported overshoot bound and still allows the full rate.
 func TestThreeBecomeTenDuringAFlood(t *testing.T) {
 	nodetest.Run(t, flood)
 }
@@ -127,14 +126,14 @@ func flood(r *nodetest.Rig) {
 	start := time.Now()
 	var total int64
 	floor, worst, bound := 0.0, 0.0, 0.0
-	var after int64 // admitted when the cluster had grown
+	var after int64 // total allowed when the tenth node became ready
 	var grown time.Duration
 	for step := 0; time.Since(start) < length; step++ {
 		if size := len(nodes); size < 10 && time.Since(start) > time.Duration(size-2)*500*time.Millisecond {
-			nodes = append(nodes, r.Open(config2(r, size, 0, 1)))
+			nodes = append(nodes, r.Open(configWithSeeds(r, size, 0, 1)))
 		}
 		for _, n := range nodes {
-			if n.Ready(nodetest.Canceled()) == nil { // else it gets no requests
+			if n.Ready(nodetest.Canceled()) == nil { // only ready nodes get traffic
 				total += nodetest.CountAllowed(n, "ann", l, 1)
 			}
 			if step%20 != 0 {
@@ -155,14 +154,14 @@ func flood(r *nodetest.Rig) {
 		time.Sleep(4 * time.Millisecond)
 	}
 	sum := total - after
-	r.Logf("%d admitted, excess %.0f of a bound of %.0f; %d in the last %v", total, worst, bound, sum, length-grown)
+	r.Logf("%d allowed, excess %.0f of a bound of %.0f; %d in the last %v", total, worst, bound, sum, length-grown)
 	if grown == 0 || grown > 7*time.Second {
-		r.Fatalf("ten are ready after %v", grown)
+		r.Fatalf("ten nodes ready after %v, want within 7s", grown)
 	}
 	if worst > bound {
-		r.Errorf("got an excess of %.0f events over some interval, want the %.0f of the bound at most", worst, bound)
+		r.Errorf("overshoot of %.0f events exceeds the bound %.0f", worst, bound)
 	}
 	if got := float64(sum) / (rate * (length - grown).Seconds()); got < 0.97 || got > 1.03 {
-		r.Errorf("ten nodes admit %.3f of the rate", got)
+		r.Errorf("ten nodes allow %.3f of the rate", got)
 	}
 }

@@ -10,9 +10,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// unforgetting is a limit of each algorithm of which nothing comes back within an hour:
-// what is missing is, to the event, what was taken.
-func unforgetting(t *testing.T, events int64) (limits []stint.Limit) {
+// noRefillLimits returns a limit for each algorithm that refills nothing within an hour.
+func noRefillLimits(t *testing.T, events int64) (limits []stint.Limit) {
 	for _, form := range []string{
 		"1/h burst=%d", "1/h burst=%d algorithm=leaky-bucket", "%d/24h algorithm=fixed-window",
 		"%d/24h algorithm=sliding-window", "%d/24h algorithm=sliding-log",
@@ -26,29 +25,27 @@ func unforgetting(t *testing.T, events int64) (limits []stint.Limit) {
 	return limits
 }
 
-// Thirty nodes in one process are a stable cluster: while all spend on the same keys,
-// nobody is taken for dead and no link is redialled, and once all is quiet each count is
-// the same everywhere, to the event. STINT_SOAK makes it last longer, at most 50 minutes
-// of the bubble's time.
+// Thirty nodes that use the same keys stay connected and converge on exact counts.
+// STINT_SOAK extends the run, up to 50 minutes of fake time.
 func TestThirtyNodes(t *testing.T) {
-	spend := time.Second
+	duration := time.Second
 	if long, err := time.ParseDuration(os.Getenv("STINT_SOAK")); err == nil {
-		spend = min(max(spend, long), 50*time.Minute)
+		duration = min(max(duration, long), 50*time.Minute)
 	}
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		const size, events, keys = 30, 600_000, 4
-		limits := unforgetting(t, events)
+		limits := noRefillLimits(t, events)
 		nodes := r.Cluster(size)
 		type count struct {
 			limit stint.Limit
 			key   string
 		}
 		want := make(map[count]int64)
-		for start, step := time.Now(), 0; time.Since(start) < spend; step++ {
+		for start, step := time.Now(), 0; time.Since(start) < duration; step++ {
 			for i, n := range nodes {
 				c := count{limits[(step+i)%len(limits)], fmt.Sprint("key ", (step+i/7)%keys)}
 				if !n.Allow(c.key, c.limit).OK {
-					t.Fatalf("%s refused %q under %s: most of it should be left", n.Name(), c.key, c.limit)
+					t.Fatalf("%s denied %q under %s: most of it should be left", n.Name(), c.key, c.limit)
 				}
 				want[c]++
 			}

@@ -9,12 +9,12 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// A peer whose streams stand still, break all the time, or come back and fall silent again,
-// delays nobody else's news, and costs one entry a key beyond what was under way to it.
+// A peer that stalls, disconnects or flaps does not delay other peers. Its backlog is one
+// entry per key plus those in flight.
 func TestBadPeersDelayNobody(t *testing.T) {
 	const keys = 200
-	for name, trouble := range map[string]func(r *nodetest.Rig, step int){
-		"stalls": func(r *nodetest.Rig, step int) { // n3 still hears it, and says that it lives
+	for name, fault := range map[string]func(r *nodetest.Rig, step int){
+		"stalls": func(r *nodetest.Rig, step int) { // indirect probes through n3 keep it alive
 			if step == 0 {
 				r.Net.Cut(nodetest.IP(2), nodetest.IP(0))
 				r.Net.Cut(nodetest.IP(2), nodetest.IP(1))
@@ -36,22 +36,22 @@ func TestBadPeersDelayNobody(t *testing.T) {
 				api := stint.PerDay(1_000_000).WithName("api")
 				api.Algorithm = stint.FixedWindow
 				for step := range 100 {
-					trouble(r, step)
+					fault(r, step)
 					for i := range keys {
 						nodes[0].Allow(fmt.Sprint("key", i), api)
 					}
-					time.Sleep(105 * time.Millisecond) // a sync interval, and the way
+					time.Sleep(105 * time.Millisecond) // the sync interval plus network delay
 					want := int64(999_999 - step)
 					r.CheckRemaining(want, "key0", api, nodes[1], nodes[3])
 					r.CheckRemaining(want, fmt.Sprint("key", keys-1), api, nodes[1], nodes[3])
 					worst = max(worst, nodes[0].Members()[2].Backlog)
-					// A window of batches that it may have had, and all since.
+					// One send window in flight, plus the merged entries since.
 					if s := nodes[0].Stats(); s.LogEntries > 18*keys {
 						t.Fatalf("step %d: got %d entries in the log for %d keys", step, s.LogEntries, keys)
 					}
 				}
 				if worst < keys {
-					t.Errorf("got a backlog of at most %d for the bad peer, who was no trouble", worst)
+					t.Errorf("backlog peaked at %d: the injected fault had no effect", worst)
 				}
 				r.Net.Heal()
 				r.AwaitCluster(nodes...)
@@ -60,7 +60,7 @@ func TestBadPeersDelayNobody(t *testing.T) {
 				}
 				for _, n := range nodes {
 					if s := n.Stats(); s.Lost != 0 || s.LogEntries != 0 {
-						t.Errorf("%s: lost %d, %d entries kept for nobody", s.Name, s.Lost, s.LogEntries)
+						t.Errorf("%s: lost %d, %d log entries, want none", s.Name, s.Lost, s.LogEntries)
 					}
 				}
 			})

@@ -15,18 +15,18 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// stateful is a node alone with a state file, and what it logs.
-func stateful(r *nodetest.Rig, file string) (*stint.Node, *bytes.Buffer) {
+// openWithState opens a standalone node with a state file and returns it with its log.
+func openWithState(r *nodetest.Rig, file string) (*stint.Node, *bytes.Buffer) {
 	r.Helper()
 	log := new(bytes.Buffer)
 	return r.Open(stint.Config{MaxKeys: nodetest.MaxKeys, StateFile: file, Logger: slog.New(slog.NewTextHandler(log, nil))}), log
 }
 
-// A restart of the only node keeps what is used, less what came back meanwhile.
+// A standalone node keeps its usage across a restart, minus what refilled while it was down.
 func TestStateFileOutlivesTheNode(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		file := filepath.Join(r.TempDir(), "state")
-		n, _ := stateful(r, file)
+		n, _ := openWithState(r, file)
 		local := stint.PerHour(100).WithAlgorithm(l.Algorithm).WithMode(stint.Local).WithName("local")
 		n.AllowN("ann", l, 70)
 		n.AllowN("ann", local, 20)
@@ -40,7 +40,7 @@ func TestStateFileOutlivesTheNode(t *testing.T) {
 		}
 		n.Close(bg)
 
-		n, _ = stateful(r, file)
+		n, _ = openWithState(r, file)
 		r.CheckRemaining(10, "ann", l, n)
 		r.CheckRemaining(80, "ann", local, n)
 		r.CheckRemaining(0, "bob", l, n)
@@ -54,17 +54,17 @@ func TestStateFileOutlivesTheNode(t *testing.T) {
 		n.Close(bg)
 
 		time.Sleep(2 * time.Hour)
-		n, _ = stateful(r, file)
+		n, _ = openWithState(r, file)
 		r.CheckRemaining(100, "ann", l, n)
 		r.CheckRemaining(100, "eve", l, n)
 	})
 }
 
-// kill -9 loses what was spent since the file was last written.
+// A crash loses only the usage since the last periodic save.
 func TestStateFileIsWrittenMeanwhile(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		file := filepath.Join(r.TempDir(), "state")
-		n, _ := stateful(r, file)
+		n, _ := openWithState(r, file)
 		n.AllowN("ann", l, 50)
 		time.Sleep(6 * time.Second)
 		n.AllowN("ann", l, 50)
@@ -76,24 +76,24 @@ func TestStateFileIsWrittenMeanwhile(t *testing.T) {
 		if err := os.WriteFile(file, saved, 0o600); err != nil {
 			r.Fatal(err)
 		}
-		n, _ = stateful(r, file)
+		n, _ = openWithState(r, file)
 		if got := n.Peek("ann", l).Remaining; got != 50 {
 			r.Errorf("%d remain, want 50", got)
 		}
 	})
 }
 
-// A limit that nobody has asked for again yet is kept over a second restart.
-func TestStateFileKeepsWhatIsNotInForce(t *testing.T) {
+// A restored limit survives a second restart even if it is not used in between.
+func TestStateFileKeepsInactiveLimits(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		file := filepath.Join(r.TempDir(), "state")
 		l := stint.PerHour(100).WithName("api")
-		n, _ := stateful(r, file)
+		n, _ := openWithState(r, file)
 		n.AllowN("ann", l, 70)
 		n.Close(bg)
-		n, _ = stateful(r, file)
+		n, _ = openWithState(r, file)
 		n.Close(bg)
-		n, _ = stateful(r, file)
+		n, _ = openWithState(r, file)
 		r.CheckRemaining(30, "ann", l, n)
 	})
 }
@@ -103,7 +103,7 @@ func TestStateFileRefused(t *testing.T) {
 		dir := r.TempDir()
 		whole := filepath.Join(dir, "whole")
 		l := stint.PerHour(100).WithName("api")
-		n, _ := stateful(r, whole)
+		n, _ := openWithState(r, whole)
 		n.AllowN("ann", l, 70)
 		n.Close(bg)
 		data, err := os.ReadFile(whole)
@@ -113,7 +113,7 @@ func TestStateFileRefused(t *testing.T) {
 		tests := []struct {
 			name, want string
 			data       []byte
-			kept       string // where what was refused is then
+			kept       string // new name of the rejected file
 		}{
 			{"torn", "incomplete", data[:len(data)-3], "torn.refused"},
 		}
@@ -122,20 +122,20 @@ func TestStateFileRefused(t *testing.T) {
 			if err := os.WriteFile(file, tt.data, 0o600); err != nil {
 				r.Fatal(err)
 			}
-			n, log := stateful(r, file)
+			n, log := openWithState(r, file)
 			r.CheckRemaining(100, "ann", l, n)
 			n.Close(bg)
-			if !strings.Contains(log.String(), tt.want) || strings.Count(log.String(), "refused") == 0 {
+			if !strings.Contains(log.String(), tt.want) || !strings.Contains(log.String(), "state file rejected") {
 				r.Errorf("%s: logged %s", tt.name, log)
 			}
 			if got, err := os.ReadFile(filepath.Join(dir, tt.kept)); !bytes.Equal(got, tt.data) {
-				r.Errorf("%s: what was refused is lost: %v", tt.name, err)
+				r.Errorf("%s: the rejected file was not preserved: %v", tt.name, err)
 			}
 		}
 		other := r.Open(stint.Config{StateFile: whole, HashSeed: []byte("0123456789abcdef")})
 		r.CheckRemaining(100, "ann", l, other)
 		other.Close(bg)
-		n, _ = stateful(r, whole) // with the right seed again
+		n, _ = openWithState(r, whole) // with the right seed again
 		n.Close(bg)
 		if got, err := os.ReadFile(whole + ".refused"); !bytes.Equal(got, data) {
 			r.Errorf("the counts from before the wrong seed are lost: %v", err)
@@ -143,8 +143,8 @@ func TestStateFileRefused(t *testing.T) {
 	})
 }
 
-// What a link leads to is put aside there, and the new file takes its place. *The link was put
-// aside, and the next counts were where they do not last.*
+// If the state file is a symlink, its rejected target is renamed and replaced. The link
+// stays, so later saves reach the same volume.
 func TestStateFileRefusedBehindLink(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		dir := r.TempDir()
@@ -155,11 +155,11 @@ func TestStateFileRefusedBehindLink(t *testing.T) {
 		if err := os.Symlink(file, link); err != nil {
 			r.Fatal(err)
 		}
-		n, _ := stateful(r, link)
+		n, _ := openWithState(r, link)
 		n.Close(bg)
 		for _, name := range []string{file, file + ".refused"} {
 			if info, err := os.Lstat(name); err != nil || !info.Mode().IsRegular() {
-				r.Errorf("%s is no file: %v", name, err)
+				r.Errorf("%s is not a regular file: %v", name, err)
 			}
 		}
 		if to, err := os.Readlink(link); to != file {
@@ -168,25 +168,24 @@ func TestStateFileRefusedBehindLink(t *testing.T) {
 	})
 }
 
-// A file that can never be written is a fault of the configuration. *It was said when the
-// first counts were to be saved, and somebody else's file at that place was only logged.*
-func TestStateFileThatCanNeverBe(t *testing.T) {
+// Open rejects a StateFile that is unwritable or names an unrelated file.
+func TestStateFileInvalidPath(t *testing.T) {
 	dir := t.TempDir()
 	foreign := filepath.Join(dir, "passwd")
 	if err := os.WriteFile(foreign, []byte("root:x:0:0::/root:/bin/sh\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for file, want := range map[string]string{
-		filepath.Join(dir, "no such folder", "state"): "may write",
-		dir:     "give the name of another file",
-		foreign: "give the name of another file",
+		filepath.Join(dir, "no such folder", "state"): "writable",
+		dir:     "choose another path",
+		foreign: "choose another path",
 	} {
 		n, err := stint.Open(stint.Config{StateFile: file, MaxKeys: -1})
 		if err == nil {
 			n.Close(bg)
 		}
 		if got := fmt.Sprint(err); !strings.Contains(got, "config: StateFile") || !strings.Contains(got, want) || !strings.Contains(got, "MaxKeys") {
-			t.Errorf("%s: got %q, want a word on StateFile with %q, and one on MaxKeys", file, got, want)
+			t.Errorf("%s: got %q, want a StateFile error containing %q and a MaxKeys error", file, got, want)
 		}
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 1 {
@@ -194,18 +193,18 @@ func TestStateFileThatCanNeverBe(t *testing.T) {
 	}
 }
 
-// A file that cannot be written any more is said once, and Close says it.
+// Repeated write failures are logged once, and Close returns the error.
 func TestStateFileCannotBeWritten(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		dir := r.TempDir()
-		n, log := stateful(r, filepath.Join(dir, "state"))
+		n, log := openWithState(r, filepath.Join(dir, "state"))
 		if err := os.RemoveAll(dir); err != nil {
 			r.Fatal(err)
 		}
 		time.Sleep(31 * time.Second)
 		synctest.Wait() // nothing is being logged now
-		if got := strings.Count(log.String(), "state file not written"); got != 1 {
-			r.Errorf("said %d times: %s", got, log)
+		if got := strings.Count(log.String(), "state file write failed"); got != 1 {
+			r.Errorf("logged %d times, want once: %s", got, log)
 		}
 		if err := n.Close(bg); err == nil || !strings.Contains(err.Error(), "state file") {
 			r.Errorf("got %v", err)
@@ -213,13 +212,13 @@ func TestStateFileCannotBeWritten(t *testing.T) {
 	})
 }
 
-// Bans for which a table has no room any more cost neither the counts nor the file. A file with
-// one ban too many was put aside, as if it were damaged.
+// A state file with more bans than the table can hold is not corrupt: its counts load and
+// its bans are kept.
 func TestStateFileWithTooManyBans(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		file := filepath.Join(r.TempDir(), "state")
 		l := stint.PerHour(100).WithName("api")
-		n, _ := stateful(r, file)
+		n, _ := openWithState(r, file)
 		n.AllowN("ann", l, 70)
 		for i := range 10 {
 			if err := n.Ban(bg, fmt.Sprint("eve", i), l, time.Hour); err != nil {
@@ -232,31 +231,30 @@ func TestStateFileWithTooManyBans(t *testing.T) {
 		r.CheckRemaining(30, "ann", l, n)
 		n.Close(bg)
 		if _, err := os.Stat(file + ".refused"); err == nil {
-			r.Errorf("the file was put aside: %s", log)
+			r.Errorf("the file was rejected: %s", log)
 		}
 		if !strings.Contains(log.String(), "too many bans") {
-			r.Errorf("nothing was said of the bans: %s", log)
+			r.Errorf("the dropped bans were not logged: %s", log)
 		}
-		n, _ = stateful(r, file)
+		n, _ = openWithState(r, file)
 		if got := len(n.Bans()); got != 10 {
 			r.Errorf("%d bans are left, want 10", got)
 		}
 	})
 }
 
-// A ban of a limit that each node has for itself is lifted for good by Unban, also after a
-// restart. *The file had no word of limits of which nothing was counted: their bans were taken
-// for the cluster's, told to all, and came back with the next restart.*
+// A ban on a local limit without usage stays local across a restart, so Unban lifts it
+// permanently.
 func TestStateFileKeepsLocalBansLocal(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		file := filepath.Join(r.TempDir(), "state")
 		l := stint.PerHour(100).WithMode(stint.Local).WithName("api")
-		n, _ := stateful(r, file)
+		n, _ := openWithState(r, file)
 		if err := n.Ban(bg, "eve", l, time.Hour); err != nil {
 			r.Fatal(err)
 		}
 		n.Close(bg)
-		n, _ = stateful(r, file)
+		n, _ = openWithState(r, file)
 		if d := n.Allow("eve", l); d.OK {
 			r.Errorf("the ban is gone: %+v", d)
 		}
@@ -264,18 +262,18 @@ func TestStateFileKeepsLocalBansLocal(t *testing.T) {
 			r.Fatal(err)
 		}
 		if bans := n.Bans(); len(bans) > 0 {
-			r.Errorf("the ban was lifted, and there is %v", bans)
+			r.Errorf("Bans after Unban = %v, want none", bans)
 		}
 		n.Close(bg)
-		n, _ = stateful(r, file)
+		n, _ = openWithState(r, file)
 		if d := n.Allow("eve", l); !d.OK {
 			r.Errorf("the ban is back: %+v", d)
 		}
 	})
 }
 
-// Nor are peers told of such a ban, or of a hold whose key is at rest.
-func TestStateFileTellsPeersNothingLocal(t *testing.T) {
+// Restored bans and holds of an idle local limit are not replicated.
+func TestStateFileDoesNotReplicateLocalState(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		cfg := r.Config(0)
 		cfg.StateFile = filepath.Join(r.TempDir(), "state")
@@ -304,7 +302,7 @@ func TestStateFileKeepsBansOfUnlimited(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		file := filepath.Join(r.TempDir(), "state")
 		l := stint.PerHour(100).WithName("api")
-		n, _ := stateful(r, file)
+		n, _ := openWithState(r, file)
 		if err := n.Ban(bg, "eve", l, time.Hour); err != nil {
 			r.Fatal(err)
 		}
@@ -312,15 +310,14 @@ func TestStateFileKeepsBansOfUnlimited(t *testing.T) {
 			r.Fatal(err)
 		}
 		n.Close(bg)
-		n, _ = stateful(r, file)
+		n, _ = openWithState(r, file)
 		if d := n.Allow("eve", l); d.OK {
 			r.Errorf("the ban is gone: %+v", d)
 		}
 	})
 }
 
-// Names that are no longer in use are forgotten with a restart, as the error says. *The file kept
-// each that there had ever been, until there was no room for another.*
+// A restart drops unused limits, so old names do not exhaust MaxLimits.
 func TestStateFileForgetsOldLimits(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		file := filepath.Join(r.TempDir(), "state")
@@ -329,7 +326,7 @@ func TestStateFileForgetsOldLimits(t *testing.T) {
 			for i := range 2 {
 				l := stint.PerMinute(10).WithName(fmt.Sprintf("user-%d-%d", life, i))
 				if _, err := n.Take(bg, "ann", l, 1); err != nil {
-					r.Errorf("life %d: %v", life, err)
+					r.Errorf("restart %d: %v", life, err)
 				}
 			}
 			n.Close(bg)

@@ -15,32 +15,32 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// Every verb that refuses tells of whom; what is admitted, looked at or wrongly asked is no
-// refusal.
+// TopDenied counts denials from every operation, but not allowed takes, peeks or invalid
+// calls.
 func TestTopDenied(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		n := r.Standalone()
 		if got := n.TopDenied(10); len(got) != 0 {
-			r.Fatalf("of a new node: %v", got)
+			r.Fatalf("new node: got %v, want none", got)
 		}
 		lim := n.Limiter(l)
 		lim.AllowN("ann", 100)
 		n.AllowN("bob", l, 100)
-		free, shut := stint.Unlimited().WithName("free"), stint.PerSecond(0).WithName("shut")
+		free, blocked := stint.Unlimited().WithName("free"), stint.PerSecond(0).WithName("shut")
 		n.Allow("ann", free)
 		n.Peek("ann", l)
 		lim.AllowN("ann", 0)
 		lim.AllowN("ann", -1)
 		if got := n.TopDenied(10); len(got) != 0 {
-			r.Errorf("nothing refused yet: %v", got)
+			r.Errorf("before any denial: got %v, want none", got)
 		}
 		lim.Allow("ann")
 		n.AllowN("ann", l, 2)
 		lim.Take(bg, "ann", 3)
 		lim.Reserve(bg, "ann", 4)
 		lim.Hold(bg, "ann", 5, time.Minute)
-		n.TakeAll(bg, []stint.Take{{Limit: l, Key: "cid"}, {Limit: l, Key: "bob", N: 6}, {Limit: shut, Key: "cid", N: 2}}, make([]stint.Decision, 3))
-		n.Allow("", shut)
+		n.TakeAll(bg, []stint.Take{{Limit: l, Key: "cid"}, {Limit: l, Key: "bob", N: 6}, {Limit: blocked, Key: "cid", N: 2}}, make([]stint.Decision, 3))
+		n.Allow("", blocked)
 		want := []stint.DeniedKey{{Limit: l.Name, Key: "ann", Events: 15}, {Limit: l.Name, Key: "bob", Events: 6}, {Limit: "shut", Key: "cid", Events: 2}, {Limit: "shut", Key: "", Events: 1}}
 		got := n.TopDenied(10)
 		for i := range got {
@@ -50,15 +50,15 @@ func TestTopDenied(t *testing.T) {
 			r.Errorf("got %v, want %v", got, want)
 		}
 		if got := n.TopDenied(2); len(got) != 2 || n.TopDenied(0) != nil || n.TopDenied(-1) != nil {
-			r.Errorf("the top 2 are %v, top 0 %v", got, n.TopDenied(0))
+			r.Errorf("TopDenied(2) = %v, TopDenied(0) = %v", got, n.TopDenied(0))
 		}
 	})
 }
 
 func TestTopDeniedIsOfTheLastMinutes(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
-		n, shut := r.Standalone(), stint.PerSecond(0).WithName("shut")
-		n.Allow("ann", shut)
+		n, blocked := r.Standalone(), stint.PerSecond(0).WithName("shut")
+		n.Allow("ann", blocked)
 		for _, tt := range []struct {
 			wait, within time.Duration
 			events       int64
@@ -72,39 +72,39 @@ func TestTopDeniedIsOfTheLastMinutes(t *testing.T) {
 	})
 }
 
-// What a key is called is kept as its first 128 bytes, and no reference to it: case 26.
+// Case 26: TopDenied keeps only a copy of a key's first 128 bytes.
 func TestTopDeniedKeepsNoKey(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
-		n, shut := r.Standalone(), stint.PerSecond(0).WithName("shut")
+		n, blocked := r.Standalone(), stint.PerSecond(0).WithName("shut")
 		key := []byte(strings.Repeat("k", 10_000))
-		n.Allow(string(key), shut)
+		n.Allow(string(key), blocked)
 		if got := n.TopDenied(1); len(got) != 1 || got[0].Key != string(key[:128]) {
 			r.Errorf("got %v, want 128 bytes", got)
 		}
 	})
 }
 
-// A million keys are refused on all cores; the ten worst are named, and the numbers of all
-// that are named are right within what is said of them.
+// Among a million concurrently denied keys, TopDenied finds the top ten within the reported
+// error.
 func TestTopDeniedOfAMillionKeys(t *testing.T) {
 	n, err := stint.Open(stint.Config{MaxKeys: nodetest.MaxKeys})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer n.Close(context.Background())
-	shut := n.Limiter(stint.PerSecond(0).WithName("shut"))
+	blocked := n.Limiter(stint.PerSecond(0).WithName("shut"))
 	const workers, fresh, worst = 4, 250_000, 10
-	heavy := func(i int) int { return 4000 + 400*i } // of each worker: 1.6 % of all, and more
+	heavy := func(i int) int { return 4000 + 400*i } // per worker: at least 1.6 % of its distinct keys
 	var wg sync.WaitGroup
 	for w := range workers {
 		wg.Go(func() {
 			key := []byte("key:????????")
 			for i := range fresh {
 				binary.LittleEndian.PutUint64(key[4:], uint64(w*fresh+i)<<8|0x80)
-				shut.Allow(string(key))
+				blocked.Allow(string(key))
 				for h := range worst {
 					if k := heavy(h); i*k/fresh != (i+1)*k/fresh {
-						shut.Allow(fmt.Sprint("worst:", h))
+						blocked.Allow(fmt.Sprint("worst:", h))
 					}
 				}
 			}
@@ -116,7 +116,7 @@ func TestTopDeniedOfAMillionKeys(t *testing.T) {
 		want += int64(workers * heavy(h))
 	}
 	if all != want {
-		t.Errorf("%d refused, want %d", all, want)
+		t.Errorf("%d denied, want %d", all, want)
 	}
 	for i, k := range n.TopDenied(worst) {
 		var h int
@@ -125,10 +125,10 @@ func TestTopDeniedOfAMillionKeys(t *testing.T) {
 			continue
 		}
 		if truth := int64(workers * heavy(h)); k.Events-k.Error > truth || k.Events+k.Error < truth {
-			t.Errorf("%s: %d ± %d, is %d", k.Key, k.Events, k.Error, truth)
+			t.Errorf("%s: got %d ± %d, want %d", k.Key, k.Events, k.Error, truth)
 		}
 		if k.Limit != "shut" {
-			t.Errorf("%s is of %q", k.Key, k.Limit)
+			t.Errorf("%s: got limit %q", k.Key, k.Limit)
 		}
 	}
 	if got := len(n.TopDenied(math.MaxInt)); got > 1024 {
@@ -136,7 +136,8 @@ func TestTopDeniedOfAMillionKeys(t *testing.T) {
 	}
 }
 
-// Admitted takes are counted by what they left, whatever the algorithm and the verb.
+// LimitStats.Left counts allowed takes by remaining capacity, for every algorithm and
+// operation.
 func TestStatsLeft(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		n := r.Standalone()
@@ -146,8 +147,8 @@ func TestStatsLeft(t *testing.T) {
 		if res, err := n.Reserve(bg, "ann", l, 1); err != nil || !res.OK {
 			r.Fatal(res, err)
 		}
-		n.Allow("ann", l)                                                                                      // refused
-		n.TakeAll(bg, []stint.Take{{Limit: l, Key: "dan"}, {Limit: l, Key: "ann"}}, make([]stint.Decision, 2)) // dan could have
+		n.Allow("ann", l)                                                                                      // denied
+		n.TakeAll(bg, []stint.Take{{Limit: l, Key: "dan"}, {Limit: l, Key: "ann"}}, make([]stint.Decision, 2)) // denied, although dan has capacity
 		n.Peek("bob", l)
 		n.AllowN("bob", l, 0)
 		n.TakeAll(bg, []stint.Take{{Limit: l, Key: "bob", N: 50}, {Limit: l, Key: "cid"}}, make([]stint.Decision, 2))
@@ -165,13 +166,12 @@ func TestStatsLeft(t *testing.T) {
 			}
 		}
 		if got := len(stint.LeftBounds()); got != len(want) {
-			r.Errorf("%d bounds of %d counts", got, len(want))
+			r.Errorf("got %d bounds, want %d", got, len(want))
 		}
 	})
 }
 
-// However thin the sample, what it says of takes adds up to their number, also of takes of
-// many events.
+// The sampled histogram sums to about the number of takes, regardless of their event count.
 func TestStatsLeftOfASample(t *testing.T) {
 	n, err := stint.Open(stint.Config{MaxKeys: nodetest.MaxKeys})
 	if err != nil {
@@ -188,6 +188,6 @@ func TestStatsLeftOfASample(t *testing.T) {
 		sum += left
 	}
 	if math.Abs(float64(sum)/takes-1) > 0.2 {
-		t.Errorf("%d takes by the sample, were %d", sum, takes)
+		t.Errorf("estimated %d takes, want about %d", sum, takes)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// benchCluster opens so many nodes on the loopback and waits until all have met.
+// benchCluster opens size nodes on loopback and waits until they are connected.
 func benchCluster(b *testing.B, size int, change ...func(*stint.Config)) (nodes []*stint.Node) {
 	b.Helper()
 	for i := range size {
@@ -28,7 +28,7 @@ func benchCluster(b *testing.B, size int, change ...func(*stint.Config)) (nodes 
 		b.Cleanup(func() { n.Close(nodetest.Canceled()) })
 		nodes = append(nodes, n)
 	}
-	await(b, 20*time.Second, "all have met", func() bool {
+	await(b, 20*time.Second, "the cluster has formed", func() bool {
 		for _, n := range nodes {
 			if n.Stats().Nodes != size || n.Ready(nodetest.Canceled()) != nil || !nodetest.InSync(n) {
 				return false
@@ -53,11 +53,10 @@ func await(tb testing.TB, limit time.Duration, what string, cond func() bool) {
 	}
 }
 
-// BenchmarkColdKeys is three nodes over real sockets, each of which takes once from each of
-// 10,000 fresh keys a second, evenly, and tells the two others. The metrics are what one
-// node sends, frames of all kinds and their lengths, and the same by entry told. What one
-// take makes urgent (that leaves less than 12 of the burst) is told within 2 ms, in many
-// small batches; the rest once in a sync interval. An operation is 1 ms.
+// BenchmarkColdKeys measures replication traffic, per node and per entry and including
+// framing, when each of three loopback nodes takes from 10,000 new keys per second. A take
+// that leaves fewer than 12 events is urgent and sent within 2 ms, in small batches; others
+// wait for the sync interval. One operation is 1 ms.
 func BenchmarkColdKeys(b *testing.B) {
 	for _, text := range []string{"100/s", "10/min", "100/min algorithm=fixed-window", "10/min algorithm=sliding-log"} {
 		b.Run(strings.ReplaceAll(text, " ", ","), func(b *testing.B) { coldKeys(b, text) })
@@ -99,10 +98,10 @@ func coldKeys(b *testing.B, text string) {
 		take(int(time.Since(start).Seconds() * rate))
 	}
 	lasted := time.Since(start)
-	for range 150 { // the sync interval, and a half
+	for range 150 { // 1.5 sync intervals
 		<-tick.C
 	}
-	await(b, 10*time.Second, "all is told", func() bool {
+	await(b, 10*time.Second, "all writes are acknowledged", func() bool {
 		return nodetest.InSync(nodes[0]) && nodetest.InSync(nodes[1]) && nodetest.InSync(nodes[2])
 	})
 	bytes := float64(out() - before)

@@ -21,58 +21,58 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// fanOutPeers says to a process of this test that it is to be the peers of
-// BenchmarkFanOut, of the node at that address, and fanOutSealed that links are sealed.
+// These environment variables make the test binary run the peers of BenchmarkFanOut. They
+// give the sender's address and enable encryption.
 const (
-	fanOutPeers  = "STINT_FAN_OUT_PEERS_OF"
-	fanOutSealed = "STINT_FAN_OUT_SEALED"
+	fanOutPeers     = "STINT_FAN_OUT_PEERS_OF"
+	fanOutEncrypted = "STINT_FAN_OUT_ENCRYPTED"
 )
 
 const (
 	peersOfFanOut    = 9
 	intervalOfFanOut = 50 * time.Millisecond
-	youth            = 11 * time.Second // gossip.Config.Grace, and a little
+	gracePeriod      = 11 * time.Second // slightly more than gossip.Config.Grace
 )
 
 func TestMain(m *testing.M) {
 	if addr := os.Getenv(fanOutPeers); addr != "" {
-		bePeers(addr, os.Getenv(fanOutSealed) != "")
+		runPeers(addr, os.Getenv(fanOutEncrypted) != "")
 		return
 	}
-	if addr := os.Getenv(newcomerOf); addr != "" {
-		beNewcomer(addr)
+	if addr := os.Getenv(joinerEnv); addr != "" {
+		runJoiner(addr)
 		return
 	}
 	os.Exit(m.Run())
 }
 
-// BenchmarkFanOut is a node that spends on 10,000 keys in every 50 ms, out of 100,000,
-// and tells nine peers, over real sockets on the loopback; and one that does the same over
-// links that a cluster key seals with TLS, in turns of half a second. An operation is a
-// turn of each. The peers of each share a process of their own, so that the kernel's
-// accounts tell both sides apart. The metrics are CPU time as a share of one core: of the
-// sender, all it does but the takes; of one receiver, a ninth of all that its process does.
-// sealed/clear is the median of all pairs of turns. They mean something if the machine
-// kept up: an operation took little more than a second, and no link was redialled.
-// It begins when the senders are no longer young: till then a node keeps its log for those
-// who may come, which costs it half as much again.
+// BenchmarkFanOut measures the CPU cost of replicating 10,000 of 100,000 keys every 50 ms to
+// nine peers on loopback. One operation is half a second in plaintext and half a second with
+// TLS. The peers run in a child process so that their CPU time is separate.
+//
+// Results are percentages of one core: the sender without its takes, and a ninth of the
+// peers' process. The encrypted/plaintext ratios are medians. They are valid only if an
+// operation takes about a second and no link reconnects.
+//
+// Timing starts after the startup grace period, during which a node retains its log for late
+// joiners at about 50 % more CPU.
 func BenchmarkFanOut(b *testing.B) {
-	born := time.Now()
-	clear, sealed := openFanOut(b, false), openFanOut(b, true)
-	time.Sleep(time.Until(born.Add(youth)))
+	opened := time.Now()
+	plaintext, encrypted := openFanOut(b, false), openFanOut(b, true)
+	time.Sleep(time.Until(opened.Add(gracePeriod)))
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	var sending, receiving []float64
 	for b.Loop() {
-		sent, received := clear.turn(b)
-		sentSealed, receivedSealed := sealed.turn(b)
-		sending = append(sending, float64(sentSealed)/float64(sent))
-		receiving = append(receiving, float64(receivedSealed)/float64(received))
+		sent, received := plaintext.turn(b)
+		sentEncrypted, receivedEncrypted := encrypted.turn(b)
+		sending = append(sending, float64(sentEncrypted)/float64(sent))
+		receiving = append(receiving, float64(receivedEncrypted)/float64(received))
 	}
-	b.ReportMetric(median(sending), "sealed/clear-sender")
-	b.ReportMetric(median(receiving), "sealed/clear-receiver")
-	clear.report(b, "")
-	sealed.report(b, "-sealed")
+	b.ReportMetric(median(sending), "encrypted/plaintext-sender")
+	b.ReportMetric(median(receiving), "encrypted/plaintext-receiver")
+	plaintext.report(b, "")
+	encrypted.report(b, "-encrypted")
 }
 
 func median(of []float64) float64 {
@@ -80,7 +80,7 @@ func median(of []float64) float64 {
 	return of[len(of)/2]
 }
 
-// fanOut is one sender of BenchmarkFanOut, and its accounts.
+// fanOut holds one sender and its accumulated CPU times.
 type fanOut struct {
 	node                   *stint.Node
 	limiter                *stint.Limiter
@@ -90,9 +90,9 @@ type fanOut struct {
 	sent, received, taking time.Duration
 }
 
-func openFanOut(b *testing.B, sealed bool) *fanOut {
+func openFanOut(b *testing.B, encrypted bool) *fanOut {
 	const keys = 100_000
-	n, err := stint.Open(fanOutConfig("sender", sealed))
+	n, err := stint.Open(fanOutConfig("sender", encrypted))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -101,31 +101,31 @@ func openFanOut(b *testing.B, sealed bool) *fanOut {
 	for i := range f.keys {
 		f.keys[i] = fmt.Sprint("user:", i)
 	}
-	f.peers = startPeers(b, n.Addr(), sealed)
+	f.peers = startPeers(b, n.Addr(), encrypted)
 	f.peers()
 	return f
 }
 
-// turn spends for half a second and waits until all is acknowledged. It returns the CPU
-// time of sender and receivers.
+// turn takes for half a second, waits for acknowledgements, and returns the CPU time of the
+// sender and the receivers.
 func (f *fanOut) turn(b *testing.B) (sent, received time.Duration) {
 	const entries, turn = 10_000, 10
-	sent, received = used(syscall.RUSAGE_SELF), f.peers()
+	sent, received = cpuTime(syscall.RUSAGE_SELF), f.peers()
 	tick := time.NewTicker(intervalOfFanOut)
 	defer tick.Stop()
 	taking := time.Duration(0)
 	for range turn {
-		start := used(syscall.RUSAGE_THREAD)
+		start := cpuTime(syscall.RUSAGE_THREAD)
 		for range entries {
 			f.limiter.Allow(f.keys[f.next])
 			f.next = (f.next + 1) % len(f.keys)
 		}
-		taking += used(syscall.RUSAGE_THREAD) - start
+		taking += cpuTime(syscall.RUSAGE_THREAD) - start
 		<-tick.C
 	}
-	<-tick.C // what was taken last is drained by now
-	await(b, 10*time.Second, "all is told", func() bool { return nodetest.InSync(f.node) })
-	sent, received = used(syscall.RUSAGE_SELF)-sent-taking, f.peers()-received
+	<-tick.C // lets the last takes be flushed
+	await(b, 10*time.Second, "all writes are acknowledged", func() bool { return nodetest.InSync(f.node) })
+	sent, received = cpuTime(syscall.RUSAGE_SELF)-sent-taking, f.peers()-received
 	f.intervals += turn
 	f.sent, f.received, f.taking = f.sent+sent, f.received+received, f.taking+taking
 	return sent, received
@@ -145,22 +145,22 @@ func (f *fanOut) report(b *testing.B, kind string) {
 	b.ReportMetric(float64(redials), "redials"+kind)
 }
 
-func fanOutConfig(name string, sealed bool) stint.Config {
+func fanOutConfig(name string, encrypted bool) stint.Config {
 	cfg := stint.Config{Name: name, Bind: "127.0.0.1:0", SyncInterval: intervalOfFanOut}
-	if sealed {
+	if encrypted {
 		cfg.ClusterKeys = [][]byte{bytes.Repeat([]byte{7}, 32)}
 	}
 	return cfg
 }
 
-// startPeers runs the peers in a process and waits until all know each other. It
-// returns how to ask for the CPU time of that process.
-func startPeers(b *testing.B, addr string, sealed bool) func() time.Duration {
+// startPeers runs the peers in a child process. The returned function waits for the cluster
+// to form and returns that process's CPU time.
+func startPeers(b *testing.B, addr string, encrypted bool) func() time.Duration {
 	b.Helper()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), fanOutPeers+"="+addr)
-	if sealed {
-		cmd.Env = append(cmd.Env, fanOutSealed+"=1")
+	if encrypted {
+		cmd.Env = append(cmd.Env, fanOutEncrypted+"=1")
 	}
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
@@ -192,12 +192,12 @@ func startPeers(b *testing.B, addr string, sealed bool) func() time.Duration {
 	}
 }
 
-// bePeers is the process of the peers: it answers each line with the CPU time that it
-// has used, the first once all have met.
-func bePeers(addr string, sealed bool) {
+// runPeers is the child process. Once the cluster has formed, it answers each input line
+// with its CPU time.
+func runPeers(addr string, encrypted bool) {
 	var nodes []*stint.Node
 	for i := range peersOfFanOut {
-		cfg := fanOutConfig(fmt.Sprint("peer-", i), sealed)
+		cfg := fanOutConfig(fmt.Sprint("peer-", i), encrypted)
 		cfg.Join = []string{addr}
 		n, err := stint.Open(cfg)
 		if err != nil {
@@ -223,12 +223,12 @@ func bePeers(addr string, sealed bool) {
 				runtime.Gosched()
 			}
 		}
-		fmt.Println(used(syscall.RUSAGE_SELF))
+		fmt.Println(cpuTime(syscall.RUSAGE_SELF))
 	}
 }
 
-// used is CPU time, of this process or thread.
-func used(who int) time.Duration {
+// cpuTime returns the CPU time of this process or thread.
+func cpuTime(who int) time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(who, &u); err != nil {
 		panic(err)

@@ -19,17 +19,16 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// newcomerOf says to a process of this test that it is to be the newcomer of
-// BenchmarkNewcomer, to the node at that address.
-const newcomerOf = "STINT_NEWCOMER_OF"
+// joinerEnv makes the test binary join the node at the given address for BenchmarkNewcomer.
+const joinerEnv = "STINT_NEWCOMER_OF"
 
-// BenchmarkNewcomer is a process that joins a node with a million live keys, over real
-// sockets on the loopback, and how long takes at that node take meanwhile: 20,000 a second of
-// keys chosen at random, each timed. Baseline is the two seconds before. An operation is one
-// joining. It begins when the donor is no longer young, as BenchmarkFanOut does.
+// BenchmarkNewcomer measures how long a process takes to join a loopback node with a million
+// keys, and the donor's latency at 20,000 random takes per second. The baseline is the
+// preceding two seconds. One operation is one join. Timing starts after the grace period, as
+// in BenchmarkFanOut.
 func BenchmarkNewcomer(b *testing.B) {
-	born := time.Now()
-	n, err := stint.Open(newcomerConfig("donor"))
+	opened := time.Now()
+	n, err := stint.Open(joinConfig("donor"))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -61,7 +60,7 @@ func BenchmarkNewcomer(b *testing.B) {
 			}
 		}
 	}
-	time.Sleep(time.Until(born.Add(youth)))
+	time.Sleep(time.Until(opened.Add(gracePeriod)))
 	var ready, calm, busy, worst []float64
 	for b.Loop() {
 		before := timed(time.After(2 * time.Second))
@@ -69,7 +68,7 @@ func BenchmarkNewcomer(b *testing.B) {
 		lasted := make(chan time.Duration, 1)
 		go func() {
 			defer func() { done <- time.Time{} }()
-			lasted <- newcomer(b, n.Addr())
+			lasted <- timeJoin(b, n.Addr())
 		}()
 		meanwhile := timed(done)
 		ready = append(ready, (<-lasted).Seconds())
@@ -88,15 +87,14 @@ func micros(sorted []time.Duration, share float64) float64 {
 	return float64(sorted[int(share*float64(len(sorted)-1))]) / 1e3
 }
 
-func newcomerConfig(name string) stint.Config {
+func joinConfig(name string) stint.Config {
 	return stint.Config{Name: name, Bind: "127.0.0.1:0", MaxKeys: 2 * nodetest.LiveKeys}
 }
 
-// newcomer runs a process that joins, and returns how long it took from its Open until it
-// was ready, with all that there is.
-func newcomer(b *testing.B, addr string) (took time.Duration) {
+// timeJoin runs a joining process and returns its time from Open to Ready.
+func timeJoin(b *testing.B, addr string) (took time.Duration) {
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), newcomerOf+"="+addr)
+	cmd.Env = append(os.Environ(), joinerEnv+"="+addr)
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	if err != nil {
@@ -113,16 +111,16 @@ func newcomer(b *testing.B, addr string) (took time.Duration) {
 	}
 	keys, missing := 0, 0
 	if _, err := fmt.Fscan(bufio.NewReader(out), &took, &keys, &missing); err != nil || keys < nodetest.LiveKeys*99/100 || missing > 0 {
-		b.Errorf("the newcomer has %d keys and lacks %d parts of them, %v; want a million", keys, missing, err)
+		b.Errorf("the joining node has %d keys and %d missing parts, %v; want a million keys", keys, missing, err)
 	}
 	in.Close()
 	cmd.Wait()
 	return took
 }
 
-// beNewcomer is the process of the newcomer. It leaves when nobody listens any more.
-func beNewcomer(addr string) {
-	cfg := newcomerConfig("newcomer")
+// runJoiner is the child process. It leaves the cluster when its input closes.
+func runJoiner(addr string) {
+	cfg := joinConfig("newcomer")
 	cfg.Join = []string{addr}
 	start := time.Now()
 	n, err := stint.Open(cfg)

@@ -10,19 +10,18 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// BenchmarkNews is how long it takes from a take at one of five nodes until another has
-// charged it, over real sockets on the loopback: of a key at its limit, of which less than
-// 2·N events are left, so that each is told at once; and of a key far from it, which may
-// wait for the sync interval. An operation is one take, at a moment and between two nodes
-// chosen at random. The other is looked at every 50 µs or so, which is in the figures.
+// BenchmarkNews measures replication lag among five loopback nodes, for a key with fewer
+// than 2·N events left (sent immediately) and a key far from its limit (sent within the sync
+// interval). One operation is one take, at a random time and between random nodes. Results
+// include a polling delay of about 50 µs.
 func BenchmarkNews(b *testing.B) {
 	const size = 5
 	nodes := benchCluster(b, size)
 	for _, bc := range []struct {
 		name  string
 		limit stint.Limit
-		fresh int64 // events of the burst that are taken first
-		each  int   // takes of one key
+		fresh int64 // events consumed beforehand
+		each  int   // takes per key
 		pause time.Duration
 	}{
 		{"near", stint.Limit{Name: "near", Events: 1, Per: 24 * time.Hour, Burst: 1000}, 990, 9, 20 * time.Millisecond},
@@ -45,11 +44,11 @@ func BenchmarkNews(b *testing.B) {
 				time.Sleep(time.Duration(rnd.Int64N(int64(bc.pause))))
 				start := time.Now()
 				if !nodes[from].Allow(key, bc.limit).OK {
-					b.Fatal("refused, with events left")
+					b.Fatal("denied, with events left")
 				}
 				for left--; nodes[to].Peek(key, bc.limit).Remaining != left; time.Sleep(50 * time.Microsecond) {
 					if time.Since(start) > 10*time.Second {
-						b.Fatal("not heard of within 10 s")
+						b.Fatal("not replicated within 10 s")
 					}
 				}
 				took = append(took, time.Since(start))
@@ -59,7 +58,7 @@ func BenchmarkNews(b *testing.B) {
 	}
 }
 
-// reportTimes says how long things took: half of them, and 99 of a hundred, at most.
+// reportTimes reports the median, 99th percentile and maximum.
 func reportTimes(b *testing.B, took []time.Duration) {
 	slices.Sort(took)
 	at := func(share float64) float64 { return took[int(share*float64(len(took)-1))].Seconds() * 1e3 }

@@ -11,7 +11,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// closeAll closes nodes one after the other, each with time for a goodbye.
+// closeAll closes the nodes in order and checks that each leaves promptly.
 func closeAll(r *nodetest.Rig, nodes ...*stint.Node) {
 	r.Helper()
 	for _, n := range nodes {
@@ -27,11 +27,11 @@ func closeAll(r *nodetest.Rig, nodes ...*stint.Node) {
 	}
 }
 
-// Two live nodes of one name count like any others, also after one was cut off for a while
-// and given up; all are told of the name once, and both leave in good time.
+// Two live nodes with the same name count correctly, even across a partition. Each node logs
+// the conflict once, and both leave promptly.
 func TestTwoNodesOfOneName(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
-		var log events
+		var log logRecorder
 		var nodes []*stint.Node
 		for i, name := range []string{"a", "twin", "twin", "b"} {
 			cfg := r.Config(i)
@@ -40,27 +40,27 @@ func TestTwoNodesOfOneName(t *testing.T) {
 		}
 		r.AwaitCluster(nodes...)
 		l, left := nodetest.NoRefill(1000), int64(1000)
-		spend := func() {
+		consume := func() {
 			for i, n := range nodes {
 				if !n.AllowN("k", l, int64(i+1)).OK {
-					r.Errorf("%s refuses", n.Name())
+					r.Errorf("%s denied a take", n.Name())
 				}
 				left -= int64(i + 1)
 			}
 		}
-		spend()
+		consume()
 		time.Sleep(10 * time.Second)
 		r.CheckRemaining(left, "k", l, nodes...)
 		r.Net.Split(nodetest.IP(1))
-		r.Eventually(20*time.Second, "one is given up", func() bool { return nodes[0].Stats().Nodes == 3 && nodes[1].Stats().Nodes == 1 })
-		spend()
+		r.Eventually(20*time.Second, "the partition is detected", func() bool { return nodes[0].Stats().Nodes == 3 && nodes[1].Stats().Nodes == 1 })
+		consume()
 		time.Sleep(time.Minute)
 		r.Net.Heal()
 		r.AwaitCluster(nodes...)
-		spend()
+		consume()
 		r.Sync()
 		r.CheckRemaining(left, "k", l, nodes...)
-		if n := log.count(slog.LevelError, "one name", "name=twin"); n < 6 || n > 12 || n != log.count(slog.LevelError, "") {
+		if n := log.count(slog.LevelError, "duplicate node name", "name=twin"); n < 6 || n > 12 || n != log.count(slog.LevelError, "") {
 			r.Errorf("got %d lines about the name, of %d", n, log.count(slog.LevelError, ""))
 		}
 		closeAll(r, nodes[1], nodes[2])
@@ -70,20 +70,20 @@ func TestTwoNodesOfOneName(t *testing.T) {
 	})
 }
 
-// A node comes back under its name at another address: killed and noticed, killed and not
-// noticed yet, or after a goodbye. It takes over all counts, and nobody takes it for two.
+// A node returns under its name at a new address, after a crash or a graceful leave. It
+// recovers all counts and is not reported as a duplicate.
 func TestSameNameAtAnotherAddress(t *testing.T) {
 	for name, end := range map[string]func(r *nodetest.Rig, nodes []*stint.Node){
 		"noticed": func(r *nodetest.Rig, nodes []*stint.Node) {
 			r.Kill(2, nodes[2])
-			r.Eventually(20*time.Second, "its end is noticed", func() bool { return nodes[0].Stats().Nodes == 2 && nodes[1].Stats().Nodes == 2 })
+			r.Eventually(20*time.Second, "the crash is detected", func() bool { return nodes[0].Stats().Nodes == 2 && nodes[1].Stats().Nodes == 2 })
 		},
 		"not noticed": func(r *nodetest.Rig, nodes []*stint.Node) { r.Kill(2, nodes[2]) },
 		"left":        func(r *nodetest.Rig, nodes []*stint.Node) { closeAll(r, nodes[2]) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			nodetest.Run(t, func(r *nodetest.Rig) {
-				var log events
+				var log logRecorder
 				var nodes []*stint.Node
 				open := func(i int, name string) *stint.Node {
 					cfg := r.Config(i)
@@ -118,28 +118,27 @@ func TestSameNameAtAnotherAddress(t *testing.T) {
 	}
 }
 
-// Clusters that meet by mistake, because a seed of one is a node of the other, stay two:
-// with another label, another key, or one in clear. Each says why, once for each cause
-// and address however long it goes on, and both count on.
-func TestClustersThatMeetByMistake(t *testing.T) {
+// Clusters with different labels, keys or hash seeds keep separate counts when a wrong seed
+// address connects them. Each logs the reason once per cause and address.
+func TestMismatchedClustersStaySeparate(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		change func(cfg *stint.Config)
-		words  []string // of the log, on either side
+		words  []string // expected in either side's log
 	}{
-		{"another label", func(cfg *stint.Config) { cfg.Label = "other" }, []string{"another label", "its label"}},
-		{"another key", func(cfg *stint.Config) { cfg.ClusterKeys = [][]byte{clusterKey(9)} }, []string{"none of ours", "does not accept our cluster key"}},
-		{"no key", func(cfg *stint.Config) { cfg.ClusterKeys = nil }, []string{"it is in clear", "has a cluster key, and this node has none"}},
+		{"different cluster label", func(cfg *stint.Config) { cfg.Label = "other" }, []string{"different cluster label", "check that the label"}},
+		{"another key", func(cfg *stint.Config) { cfg.ClusterKeys = [][]byte{clusterKey(9)} }, []string{"unknown cluster key", "rejected this node's cluster key"}},
+		{"no key", func(cfg *stint.Config) { cfg.ClusterKeys = nil }, []string{"peer uses plaintext", "peer requires a cluster key"}},
 		{"another seed", func(cfg *stint.Config) { cfg.HashSeed = make([]byte, 16) }, []string{"seed"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			nodetest.Run(t, func(r *nodetest.Rig) {
-				var log events
+				var log logRecorder
 				clusters := make([][]*stint.Node, 2)
 				for i := range 4 {
 					cfg := r.Config(i)
 					cfg.ClusterKeys, cfg.Logger = [][]byte{clusterKey(1)}, slog.New(&log)
-					cfg.Join = []string{nodetest.Addr(i / 2 * 2), nodetest.Addr(3 - i)} // of its own, and a wrong one
+					cfg.Join = []string{nodetest.Addr(i / 2 * 2), nodetest.Addr(3 - i)} // one seed in each cluster
 					if i >= 2 {
 						tt.change(&cfg)
 					}
@@ -150,7 +149,7 @@ func TestClustersThatMeetByMistake(t *testing.T) {
 				for i, c := range clusters {
 					for _, n := range c {
 						if !n.AllowN("k", l, int64(i+1)).OK {
-							r.Errorf("%s refuses", n.Name())
+							r.Errorf("%s denied a take", n.Name())
 						}
 					}
 				}

@@ -11,7 +11,8 @@ import (
 
 func clusterKey(b byte) []byte { return bytes.Repeat([]byte{b}, 32) }
 
-// A key keeps strangers out, and is changed in three steps with nothing lost.
+// A cluster key excludes unauthenticated peers, and rotates in three steps without losing
+// counts.
 func TestClusterKeys(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		old, next := clusterKey(1), clusterKey(2)
@@ -43,7 +44,7 @@ func TestClusterKeys(t *testing.T) {
 		r.CheckRemaining(100-spent, "ann", l, nodes...)
 		for _, n := range nodes {
 			if got := n.Stats().Nodes; got != 3 {
-				r.Errorf("%s counts %d nodes, want no stranger among them", n.Name(), got)
+				r.Errorf("%s sees %d nodes, want 3", n.Name(), got)
 			}
 		}
 	})
@@ -61,7 +62,7 @@ func TestClusterKeysRefused(t *testing.T) {
 	}
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		if err := r.Standalone().SetClusterKeys([][]byte{clusterKey(1)}); err == nil {
-			r.Error("a node that stands alone took a key")
+			r.Error("SetClusterKeys succeeded on a standalone node")
 		}
 	})
 }

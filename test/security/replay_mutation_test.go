@@ -13,73 +13,74 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// attack tries all there is at node 0.
-func (v *victims) attack(node string) {
+// replayAll replays the capture to node 0 with every mutation.
+func (v *replayRig) replayAll(node string) {
 	streams, packets := v.tap.recordings()
 	longest := map[string][]byte{}
 	for _, s := range streams {
-		if k := kind(s.said); s.to == nodetest.Addr(0) && len(s.said) > len(longest[k]) {
-			longest[k] = s.said
+		if k := streamKind(s.sent); s.to == nodetest.Addr(0) && len(s.sent) > len(longest[k]) {
+			longest[k] = s.sent
 		}
 	}
 	for _, what := range []string{"link", "membership"} {
 		v.group(node, what, "whole", func(x *row) {
 			for _, s := range streams {
-				if kind(s.said) == what {
-					v.say(x, s.said)
+				if streamKind(s.sent) == what {
+					v.send(x, s.sent)
 				}
 			}
 		})
 		v.group(node, what, "doubled", func(x *row) {
 			for _, s := range streams {
-				if kind(s.said) == what && s.to == nodetest.Addr(0) {
-					v.say(x, s.said, s.said)
+				if streamKind(s.sent) == what && s.to == nodetest.Addr(0) {
+					v.send(x, s.sent, s.sent)
 				}
 			}
 		})
-		v.mangle(node, what, longest[what])
+		v.replayMutated(node, what, longest[what])
 	}
-	v.packets(node, packets)
+	v.replayPackets(node, packets)
 }
 
-// mangle tries one stream in all ways.
-func (v *victims) mangle(node, what string, said []byte) {
-	pieces := parts(said)
+// replayMutated replays mutations of one stream.
+func (v *replayRig) replayMutated(node, what string, sent []byte) {
+	pieces := splitStream(sent)
 	if pieces = pieces[:min(len(pieces), 24)]; !soaking() {
-		said = bytes.Join(pieces, nil) // the handshake, and some of the rest
+		sent = bytes.Join(pieces, nil) // the handshake and the first records
 	}
 	v.group(node, what, "without a part", func(x *row) {
 		for i := range pieces {
-			v.say(x, bytes.Join(pieces[:i], nil), bytes.Join(pieces[i+1:], nil))
+			v.send(x, bytes.Join(pieces[:i], nil), bytes.Join(pieces[i+1:], nil))
 		}
 	})
-	v.group(node, what, "in another order", func(x *row) {
-		dice := rand.New(rand.NewPCG(3, 4))
+	v.group(node, what, "reordered", func(x *row) {
+		rnd := rand.New(rand.NewPCG(3, 4))
 		for range pieces {
 			mixed := slices.Clone(pieces[1:])
-			dice.Shuffle(len(mixed), func(i, j int) { mixed[i], mixed[j] = mixed[j], mixed[i] })
-			v.say(x, pieces[0], bytes.Join(mixed, nil))
+			rnd.Shuffle(len(mixed), func(i, j int) { mixed[i], mixed[j] = mixed[j], mixed[i] })
+			v.send(x, pieces[0], bytes.Join(mixed, nil))
 		}
 	})
-	v.group(node, what, "cut", func(x *row) {
-		for _, at := range v.places(pieces) {
-			v.say(x, said[:at])
+	v.group(node, what, "truncated", func(x *row) {
+		for _, at := range v.offsets(pieces) {
+			v.send(x, sent[:at])
 		}
 	})
-	if !v.sealed {
-		return // who flips bits in clear is a member that lies
+	if !v.encrypted {
+		return // plaintext has no integrity check; see TestCompromisedMember
 	}
 	v.group(node, what, "a bit flipped", func(x *row) {
-		for _, at := range v.places(pieces) {
-			bad := bytes.Clone(said)
+		for _, at := range v.offsets(pieces) {
+			bad := bytes.Clone(sent)
 			bad[at] ^= 1 << (at % 8)
-			v.say(x, bad)
+			v.send(x, bad)
 		}
 	})
 }
 
-// places are every byte of the head of every part, and some of the rest; or every byte.
-func (v *victims) places(pieces [][]byte) (all []int) {
+// offsets returns the positions to mutate: every header byte and a sample of the rest, or
+// all bytes with STINT_SOAK.
+func (v *replayRig) offsets(pieces [][]byte) (all []int) {
 	at, step := 0, 97
 	if soaking() {
 		step = 1
@@ -95,26 +96,26 @@ func (v *victims) places(pieces [][]byte) (all []int) {
 	return all
 }
 
-// soaking says that time does not matter.
+// soaking reports whether STINT_SOAK requests the exhaustive tests.
 func soaking() bool { return os.Getenv("STINT_SOAK") != "" }
 
-// packets tries what was overheard of them.
-func (v *victims) packets(node string, packets []overheardPacket) {
-	stranger, err := v.Net.Host("10.9.9.9").ListenPacket(":0")
+// replayPackets replays captured packets and mutations of them.
+func (v *replayRig) replayPackets(node string, packets []recordedPacket) {
+	conn, err := v.Net.Host("10.9.9.9").ListenPacket(":0")
 	if err != nil {
 		v.Fatal(err)
 	}
-	defer stranger.Close()
+	defer conn.Close()
 	to := net.UDPAddrFromAddrPort(netip.MustParseAddrPort(nodetest.Addr(0)))
 	send := func(x *row, b []byte) {
 		x.tries++
 		x.bytes += len(b)
-		stranger.WriteTo(b, to)
+		conn.WriteTo(b, to)
 		if x.tries%8 == 0 {
 			time.Sleep(time.Millisecond) // the node's queue is short
 		}
 	}
-	dice := rand.New(rand.NewPCG(5, 6))
+	rnd := rand.New(rand.NewPCG(5, 6))
 	most := 1500
 	if soaking() {
 		most = 10_000
@@ -126,20 +127,20 @@ func (v *victims) packets(node string, packets []overheardPacket) {
 		}
 	})
 	v.group(node, "packet", "mixed and doubled", func(x *row) {
-		for _, i := range dice.Perm(len(kept)) {
+		for _, i := range rnd.Perm(len(kept)) {
 			send(x, kept[i].data)
 			send(x, kept[i].data)
 		}
 	})
 	some := kept[:min(10, len(kept))]
-	v.group(node, "packet", "cut", func(x *row) {
+	v.group(node, "packet", "truncated", func(x *row) {
 		for _, p := range some {
 			for n := range p.data {
 				send(x, p.data[:n])
 			}
 		}
 	})
-	if !v.sealed {
+	if !v.encrypted {
 		return
 	}
 	v.group(node, "packet", "a bit flipped", func(x *row) {
@@ -153,9 +154,8 @@ func (v *victims) packets(node string, packets []overheardPacket) {
 	})
 }
 
-// impostor takes the place of a node that has died, and answers those who look for it with
-// what it was heard to answer.
-func (v *victims) impostor() {
+// impersonate listens at a crashed node's address and replays its recorded responses.
+func (v *replayRig) impersonate() {
 	streams, _ := v.tap.recordings()
 	v.Kill(1, v.nodes[1])
 	v.Eventually(30*time.Second, "the loss is noticed", func() bool { return v.nodes[0].Stats().Nodes == 2 && v.nodes[2].Stats().Nodes == 2 })
@@ -178,8 +178,8 @@ func (v *victims) impostor() {
 			}
 			for try := len(streams); try > 0; try-- {
 				s := streams[x.tries%len(streams)]
-				if x.tries++; s.to == nodetest.Addr(1) && s.said[0] == first[0] {
-					n, _ := conn.Write(s.heard)
+				if x.tries++; s.to == nodetest.Addr(1) && s.sent[0] == first[0] {
+					n, _ := conn.Write(s.received)
 					x.bytes += n
 					break
 				}

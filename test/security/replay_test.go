@@ -15,58 +15,57 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// A capture of a whole cluster's traffic, said again to a node that lives and to one that
-// was restarted: whole, cut, doubled, in another order, with bits flipped. No count changes,
-// on no node, by one event; nothing crashes; the cluster goes on. With a key nothing is let
-// in at all. Without one whoever reaches the port is a member, but old sessions stay old.
+// Replaying a cluster's traffic to a running or restarted node changes no count, whether it
+// is intact, truncated, duplicated, reordered or corrupted. With a cluster key, all of it is
+// rejected. Without one, anyone can join, but old sessions cannot be resumed.
 //
-// With -v the test prints what was tried. With STINT_SOAK streams are cut, and bits flipped,
-// at every byte of the handshake and the first records.
+// With -v the test prints its attempts. With STINT_SOAK it mutates every byte of the
+// handshake and the first records.
 func TestReplayedCapture(t *testing.T) {
-	for _, mode := range []string{"sealed", "in clear"} {
+	for _, mode := range []string{"encrypted", "plaintext"} {
 		t.Run(mode, func(t *testing.T) {
 			nodetest.Run(t, func(r *nodetest.Rig) {
-				v := &victims{Rig: r, sealed: mode == "sealed", tap: &wiretap{}}
+				v := &replayRig{Rig: r, encrypted: mode == "encrypted", tap: &recorder{}}
 				v.capture()
-				v.attack("alive")
+				v.replayAll("alive")
 				v.restart(0)
-				v.attack("restarted")
-				if v.sealed {
-					v.impostor()
+				v.replayAll("restarted")
+				if v.encrypted {
+					v.impersonate()
 				}
-				v.goOn()
-				t.Logf("\n%s", printed(mode, v.rows))
+				v.checkReplication()
+				t.Logf("\n%s", formatRows(mode, v.rows))
 			})
 		})
 	}
 }
 
-// victims are nodes n0, n1, … whose traffic was overheard.
-type victims struct {
+// replayRig is a cluster whose traffic is recorded.
+type replayRig struct {
 	*nodetest.Rig
-	sealed bool
-	tap    *wiretap
-	log    events
-	nodes  []*stint.Node
-	keys   []string
-	rows   []row
+	encrypted bool
+	tap       *recorder
+	log       logRecorder
+	nodes     []*stint.Node
+	keys      []string
+	rows      []row
 }
 
-// row is one line of the table of what was tried.
+// row holds the results of one group of attempts.
 type row struct {
 	node, what, how           string
 	tries, bytes              int
 	answered                  int // bytes
-	ghosts                    int // times that a node took a dead member for alive
+	revived                   int // dead members that were considered alive
 	lost, broken, log, counts int // live members lost, links broken, lines at warn, counts changed
 }
 
-func printed(mode string, rows []row) string {
+func formatRows(mode string, rows []row) string {
 	var b strings.Builder
 	line := "%-9s %-10s %-11s %-17s %8v %10v %10v %7v %6v %6v %5v %7v\n"
-	fmt.Fprintf(&b, line, "", "node", "what", "how", "tries", "bytes", "answered", "ghosts", "lost", "links", "log", "counts")
+	fmt.Fprintf(&b, line, "", "node", "what", "how", "tries", "bytes", "answered", "revived", "lost", "links", "log", "counts")
 	for _, x := range rows {
-		fmt.Fprintf(&b, line, mode, x.node, x.what, x.how, x.tries, x.bytes, x.answered, x.ghosts, x.lost, x.broken, x.log, x.counts)
+		fmt.Fprintf(&b, line, mode, x.node, x.what, x.how, x.tries, x.bytes, x.answered, x.revived, x.lost, x.broken, x.log, x.counts)
 	}
 	return b.String()
 }
@@ -76,42 +75,41 @@ var (
 	replayLimits = []stint.Limit{nodetest.NoRefill(10_000), replayWindow}
 )
 
-func (v *victims) config(i int) stint.Config {
+func (v *replayRig) config(i int) stint.Config {
 	cfg := v.Rig.Config(i)
 	if i == 0 {
 		cfg.Join = []string{nodetest.Addr(1)}
 	}
-	if v.sealed {
+	if v.encrypted {
 		cfg.ClusterKeys = [][]byte{clusterKey(1)}
 	}
-	cfg.Transport = tapped{cfg.Transport, v.tap}
+	cfg.Transport = recordingTransport{cfg.Transport, v.tap}
 	cfg.Logger = slog.New(&v.log)
 	return cfg
 }
 
-// capture has a cluster do all that it does: spend, break links, lose and gain members, and
-// say goodbye.
-func (v *victims) capture() {
+// capture records takes, holds, bans, reconnects, a crash, a join and a graceful leave.
+func (v *replayRig) capture() {
 	for i := range 3 {
 		v.nodes = append(v.nodes, v.Open(v.config(i)))
 	}
 	v.AwaitCluster(v.nodes...)
-	dice := rand.New(rand.NewPCG(1, 2))
+	rnd := rand.New(rand.NewPCG(1, 2))
 	for i := range 20 {
 		v.keys = append(v.keys, fmt.Sprint("key-", i))
 	}
-	spend := func() {
+	consume := func() {
 		for range 50 {
-			n := v.nodes[dice.IntN(len(v.nodes))]
+			n := v.nodes[rnd.IntN(len(v.nodes))]
 			for _, l := range replayLimits {
-				if d := n.AllowN(v.keys[dice.IntN(20)], l, dice.Int64N(5)+1); !d.OK {
-					v.Fatalf("refused: %+v", d)
+				if d := n.AllowN(v.keys[rnd.IntN(20)], l, rnd.Int64N(5)+1); !d.OK {
+					v.Fatalf("denied: %+v", d)
 				}
 			}
-			time.Sleep(time.Duration(dice.IntN(20)) * time.Millisecond)
+			time.Sleep(time.Duration(rnd.IntN(20)) * time.Millisecond)
 		}
 	}
-	spend()
+	consume()
 	l := v.nodes[1].Limiter(replayWindow)
 	if _, err := l.Hold(v.Context(), "held", 7, 10*24*time.Hour); err != nil {
 		v.Fatal(err)
@@ -121,20 +119,20 @@ func (v *victims) capture() {
 	}
 	v.keys = append(v.keys, "held", "banned")
 	v.Net.BreakStreams(nodetest.IP(0), nodetest.IP(1))
-	spend()
+	consume()
 	v.restart(2)
-	spend()
+	consume()
 	left := v.Open(v.config(3))
 	v.settle(left)
 	left.AllowN(v.keys[0], replayLimits[0], 3)
 	left.Close(v.Context())
 	v.settle()
-	spend()
+	consume()
 	v.settle()
 }
 
 // restart kills a node and, once the others have noticed, starts it again.
-func (v *victims) restart(i int) {
+func (v *replayRig) restart(i int) {
 	v.Helper()
 	v.Kill(i, v.nodes[i])
 	v.Eventually(30*time.Second, "the loss is noticed", func() bool { return v.nodes[(i+1)%3].Stats().Nodes == 2 && v.nodes[(i+2)%3].Stats().Nodes == 2 })
@@ -142,15 +140,15 @@ func (v *victims) restart(i int) {
 	v.settle()
 }
 
-// settle waits until all are in touch again, then for as long as old news would be news.
-func (v *victims) settle(more ...*stint.Node) {
+// settle waits for the cluster to form and for recent updates to age.
+func (v *replayRig) settle(more ...*stint.Node) {
 	v.Helper()
 	v.AwaitCluster(append(slices.Clone(v.nodes), more...)...)
 	time.Sleep(2 * time.Second)
 }
 
-// counts is what every node counts, of every key.
-func (v *victims) counts() (all []int64) {
+// counts returns every node's count for every key.
+func (v *replayRig) counts() (all []int64) {
 	for _, n := range v.nodes {
 		for _, l := range replayLimits {
 			for _, k := range v.keys {
@@ -163,16 +161,16 @@ func (v *victims) counts() (all []int64) {
 	return all
 }
 
-// group runs tries and writes down, and checks, what came of them.
-func (v *victims) group(node, what, how string, f func(x *row)) {
+// group runs the attempts in f, then records and checks their effects.
+func (v *replayRig) group(node, what, how string, f func(x *row)) {
 	v.Helper()
 	v.rows = append(v.rows, row{node: node, what: what, how: how})
 	x := &v.rows[len(v.rows)-1]
-	counts, opened, lost, ghosts, warned := v.counts(), v.opened(), v.downs(true), v.downs(false), v.log.count(slog.LevelWarn, "")
+	counts, opened, lost, revived, warned := v.counts(), v.reconnects(), v.downs(true), v.downs(false), v.log.count(slog.LevelWarn, "")
 	f(x)
 	time.Sleep(10 * time.Second)
-	x.lost, x.ghosts, x.log = v.downs(true)-lost, v.downs(false)-ghosts, v.log.count(slog.LevelWarn, "")-warned
-	for link, n := range v.opened() {
+	x.lost, x.revived, x.log = v.downs(true)-lost, v.downs(false)-revived, v.log.count(slog.LevelWarn, "")-warned
+	for link, n := range v.reconnects() {
 		x.broken += int(n - opened[link])
 	}
 	for i, c := range v.counts() {
@@ -183,24 +181,24 @@ func (v *victims) group(node, what, how string, f func(x *row)) {
 	switch {
 	case x.counts > 0:
 		v.Errorf("%s: %s, %s: %d counts changed", node, what, how, x.counts)
-	case v.sealed && (x.broken > 0 || x.lost > 0 || x.log > 6):
-		v.Errorf("%s: %s, %s: the cluster felt it: %+v", node, what, how, *x)
+	case v.encrypted && (x.broken > 0 || x.lost > 0 || x.log > 6):
+		v.Errorf("%s: %s, %s: the cluster was disrupted: %+v", node, what, how, *x)
 	}
 }
 
-// say tries something on a stream: from a stranger's address, or one that a member had.
-func (v *victims) say(x *row, what ...[]byte) {
+// send makes one attempt, alternating between an unknown address and a former member's.
+func (v *replayRig) send(x *row, what ...[]byte) {
 	v.Helper()
 	x.tries++
 	for _, b := range what {
 		x.bytes += len(b)
 	}
 	from := []string{"10.9.9.9", nodetest.IP(3)}[x.tries%2]
-	x.answered += sayTo(v.Rig, v.Net.Host(from), nodetest.Addr(0), what...)
+	x.answered += sendStream(v.Rig, v.Net.Host(from), nodetest.Addr(0), what...)
 }
 
-// opened is how many streams the nodes had to open again, by the two ends.
-func (v *victims) opened() map[[2]uint64]int64 {
+// reconnects returns the reconnect count of each link.
+func (v *replayRig) reconnects() map[[2]uint64]int64 {
 	n := make(map[[2]uint64]int64)
 	for i, node := range v.nodes {
 		for _, m := range node.Members() {
@@ -210,9 +208,8 @@ func (v *victims) opened() map[[2]uint64]int64 {
 	return n
 }
 
-// downs is how many times a node gave up a member: one that lives, or one that is long dead
-// and was believed alive.
-func (v *victims) downs(living bool) (n int) {
+// downs counts the "member down" events for either live members or old incarnations.
+func (v *replayRig) downs(living bool) (n int) {
 	for _, node := range v.nodes {
 		for _, m := range node.Members() {
 			if m.Self {
@@ -226,8 +223,8 @@ func (v *victims) downs(living bool) (n int) {
 	return v.log.count(slog.LevelInfo, "member down") - n
 }
 
-// goOn checks that the cluster counts as ever.
-func (v *victims) goOn() {
+// checkReplication checks that takes still reach every node.
+func (v *replayRig) checkReplication() {
 	v.settle()
 	before := v.counts()
 	for _, n := range v.nodes {
@@ -242,17 +239,17 @@ func (v *victims) goOn() {
 	}
 }
 
-// events is a log that is counted.
-type events struct {
+// logRecorder is a slog.Handler that keeps its records.
+type logRecorder struct {
 	mu    sync.Mutex
 	lines []string // "level message attributes"
 }
 
-func (e *events) Enabled(context.Context, slog.Level) bool { return true }
-func (e *events) WithAttrs([]slog.Attr) slog.Handler       { return e }
-func (e *events) WithGroup(string) slog.Handler            { return e }
+func (e *logRecorder) Enabled(context.Context, slog.Level) bool { return true }
+func (e *logRecorder) WithAttrs([]slog.Attr) slog.Handler       { return e }
+func (e *logRecorder) WithGroup(string) slog.Handler            { return e }
 
-func (e *events) Handle(_ context.Context, rec slog.Record) error {
+func (e *logRecorder) Handle(_ context.Context, rec slog.Record) error {
 	if rec.Level < slog.LevelInfo {
 		return nil
 	}
@@ -264,8 +261,8 @@ func (e *events) Handle(_ context.Context, rec slog.Record) error {
 	return nil
 }
 
-// count tells how many lines of a level have all the words.
-func (e *events) count(l slog.Level, words ...string) (n int) {
+// count returns the number of lines at level l that contain all the words.
+func (e *logRecorder) count(l slog.Level, words ...string) (n int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, line := range e.lines {

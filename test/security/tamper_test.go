@@ -15,35 +15,35 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// meddler sits between nodes and meddles with what they say on their streams.
-type meddler struct {
+// tamperTransport corrupts the streams that it dials.
+type tamperTransport struct {
 	cluster.Transport
-	*meddling
+	*tamperState
 }
 
-type meddling struct {
+type tamperState struct {
 	mu     sync.Mutex
-	dice   *rand.Rand
+	rnd    *rand.Rand
 	off    bool
 	counts map[string]int
 }
 
-func (m meddler) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (m tamperTransport) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	conn, err := m.Transport.Dial(ctx, addr)
-	return &meddled{Conn: conn, m: m.meddling}, err
+	return &tamperConn{Conn: conn, m: m.tamperState}, err
 }
 
-// meddled is one stream of them.
-type meddled struct {
+// tamperConn is a stream with corrupted writes.
+type tamperConn struct {
 	net.Conn
-	m    *meddling
-	held []byte // to come after the next
+	m    *tamperState
+	held []byte // sent after the next write
 }
 
-// Write passes most of it on, but now and then twice, late, in part, changed or not at all.
-func (c *meddled) Write(b []byte) (int, error) {
+// Write occasionally duplicates, drops, delays, corrupts, truncates or prefixes b.
+func (c *tamperConn) Write(b []byte) (int, error) {
 	c.m.mu.Lock()
-	act, at, off := c.m.dice.IntN(60), c.m.dice.IntN(len(b)), c.m.off
+	act, at, off := c.m.rnd.IntN(60), c.m.rnd.IntN(len(b)), c.m.off
 	c.m.mu.Unlock()
 	if off {
 		act = 59
@@ -54,15 +54,15 @@ func (c *meddled) Write(b []byte) (int, error) {
 	case 0:
 		done, out = "doubled", append(out, b...)
 	case 1:
-		done, out = "left out", nil
+		done, out = "dropped", nil
 	case 2:
-		done, c.held, out = "held back", out, nil
+		done, c.held, out = "delayed", out, nil
 	case 3:
 		done, out[at] = "a bit flipped", out[at]^1<<(at%8)
 	case 4:
-		done, out = "cut short", out[:at]
+		done, out = "truncated", out[:at]
 	case 5:
-		done, out = "something put in", append(bytes.Repeat([]byte{0x17}, 1+at%40), out...)
+		done, out = "bytes inserted", append(bytes.Repeat([]byte{0x17}, 1+at%40), out...)
 	default:
 		out, c.held = append(out, c.held...), nil
 	}
@@ -77,17 +77,16 @@ func (c *meddled) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// One on the path of sealed streams doubles, drops, reorders, cuts and changes what is
-// said, all the time. Streams break; no count is off by one event, and none is once he has
-// gone.
+// Tampering with encrypted streams breaks connections but never overcounts, and counts are
+// exact once it stops.
 func TestTamperedStreams(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
-		m := &meddling{dice: rand.New(rand.NewPCG(7, 7)), counts: map[string]int{}}
+		m := &tamperState{rnd: rand.New(rand.NewPCG(7, 7)), counts: map[string]int{}}
 		var nodes []*stint.Node
 		for i := range 3 {
 			cfg := r.Config(i)
 			cfg.ClusterKeys = [][]byte{clusterKey(1)}
-			cfg.Transport = meddler{cfg.Transport, m}
+			cfg.Transport = tamperTransport{cfg.Transport, m}
 			nodes = append(nodes, r.Open(cfg))
 		}
 		const burst = 10_000
@@ -97,7 +96,7 @@ func TestTamperedStreams(t *testing.T) {
 			key := fmt.Sprint("key-", step%7)
 			events := int64(1 + step%4)
 			if !nodes[step%3].AllowN(key, l, events).OK {
-				t.Fatalf("step %d: refused", step)
+				t.Fatalf("step %d: denied", step)
 			}
 			taken[key] += events
 			time.Sleep(20 * time.Millisecond)
@@ -110,16 +109,16 @@ func TestTamperedStreams(t *testing.T) {
 		m.mu.Lock()
 		m.off = true
 		m.mu.Unlock()
-		r.Eventually(time.Minute, "all in touch", func() bool {
+		r.Eventually(time.Minute, "all nodes are in sync", func() bool {
 			return nodetest.InSync(nodes[0]) && nodetest.InSync(nodes[1]) && nodetest.InSync(nodes[2])
 		})
 		r.AwaitCluster(nodes...)
 		for key, n := range taken {
 			r.CheckRemaining(burst-n, key, l, nodes...)
 		}
-		m.mu.Lock() // streams end late
+		m.mu.Lock() // streams may still be writing
 		defer m.mu.Unlock()
-		for _, what := range []string{"doubled", "left out", "held back", "a bit flipped", "cut short", "something put in"} {
+		for _, what := range []string{"doubled", "dropped", "delayed", "a bit flipped", "truncated", "bytes inserted"} {
 			if m.counts[what] < 10 {
 				t.Errorf("%s: only %d times", what, m.counts[what])
 			}

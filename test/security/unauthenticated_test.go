@@ -16,21 +16,20 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// siege is a cluster on real sockets, and strangers who do to its first node what they can.
-type siege struct {
+// floodRig is a loopback cluster whose first node receives unauthenticated traffic.
+type floodRig struct {
 	*testing.T
-	log              events
+	log              logRecorder
 	nodes            []*stint.Node
 	streams, packets atomic.Int64
 	bytes            atomic.Int64
 }
 
-// Random bytes on the port of a node, in streams and packets, streams that are held open,
-// and whole nodes with a wrong key or none, for as long as they like: nothing crashes,
-// memory and goroutines stay flat, each cause is logged once and not each packet, and the
-// cluster counts on. For 30 s with STINT_SOAK.
-func TestStrangersAtThePort(t *testing.T) {
-	s := &siege{T: t}
+// A node receives random streams and packets, idle connections, and joins with a wrong or
+// missing key. Memory and goroutines stay flat, each cause is logged once, and replication
+// continues. With STINT_SOAK the test runs for 30 s.
+func TestUnauthenticatedTraffic(t *testing.T) {
+	s := &floodRig{T: t}
 	for i := range 3 {
 		cfg := stint.Config{
 			Bind: "127.0.0.1:0", MaxKeys: nodetest.MaxKeys, Logger: slog.New(&s.log),
@@ -41,15 +40,15 @@ func TestStrangersAtThePort(t *testing.T) {
 		}
 		s.nodes = append(s.nodes, s.open(cfg))
 	}
-	s.eventually("all have met", s.inStep)
+	s.eventually("the cluster has formed", s.inSync)
 	lasts := time.Second
 	if soaking() {
 		lasts = 30 * time.Second
 	}
-	s.attack(lasts / 4) // what is to grow once has grown
+	s.flood(lasts / 4) // warm-up
 	before, heap := s.quiet()
 	warned := s.log.count(slog.LevelWarn, "")
-	s.attack(lasts)
+	s.flood(lasts)
 	after, heapAfter := s.quiet()
 	t.Logf("%d streams, %d packets, %d bytes; goroutines %d, then %d; heap %d, then %d KiB; %d lines at warn",
 		s.streams.Load(), s.packets.Load(), s.bytes.Load(), before, after, heap>>10, heapAfter>>10, s.log.count(slog.LevelWarn, ""))
@@ -62,13 +61,13 @@ func TestStrangersAtThePort(t *testing.T) {
 	if n := s.log.count(slog.LevelWarn, ""); warned == 0 || n > 12 || n > warned+3 {
 		t.Errorf("%d warnings, %d of them in the first quarter:\n%q", n, warned, s.log.lines)
 	}
-	s.eventually("all are in touch", s.inStep)
+	s.eventually("all nodes are in sync", s.inSync)
 	if n := s.log.count(slog.LevelInfo, "member down"); n > 0 {
-		t.Logf("members were taken for dead %d times: this machine was too busy for probes of 100 ms", n)
+		t.Logf("members were declared dead %d times: the machine is too busy for 100 ms probes", n)
 	}
 }
 
-func (s *siege) inStep() bool {
+func (s *floodRig) inSync() bool {
 	for _, n := range s.nodes {
 		if n.Stats().Nodes != len(s.nodes) || !nodetest.InSync(n) {
 			return false
@@ -77,7 +76,7 @@ func (s *siege) inStep() bool {
 	return true
 }
 
-func (s *siege) open(cfg stint.Config) *stint.Node {
+func (s *floodRig) open(cfg stint.Config) *stint.Node {
 	s.Helper()
 	n, err := stint.Open(cfg)
 	if err != nil {
@@ -88,7 +87,7 @@ func (s *siege) open(cfg stint.Config) *stint.Node {
 }
 
 // eventually polls: real sockets have no event to wait for.
-func (s *siege) eventually(what string, cond func() bool) {
+func (s *floodRig) eventually(what string, cond func() bool) {
 	s.Helper()
 	tick, deadline := time.NewTicker(20*time.Millisecond), time.After(30*time.Second)
 	defer tick.Stop()
@@ -96,20 +95,21 @@ func (s *siege) eventually(what string, cond func() bool) {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			s.Fatalf("never: %s", what)
+			s.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
 
-// attack lasts so long. All the while takes go from node to node.
-func (s *siege) attack(lasts time.Duration) {
+// flood sends unauthenticated traffic for the given time while checking that takes
+// replicate.
+func (s *floodRig) flood(lasts time.Duration) {
 	ctx, cancel := context.WithTimeout(s.Context(), lasts)
 	defer cancel()
 	var wg sync.WaitGroup
 	for i := range 3 {
 		wg.Go(func() { s.dial(ctx, uint64(i)) })
 	}
-	wg.Go(func() { s.sprinkle(ctx) })
+	wg.Go(func() { s.sendPackets(ctx) })
 	wg.Go(func() { s.hold(ctx) })
 	for _, keys := range [][][]byte{{clusterKey(2)}, nil} {
 		wg.Go(func() {
@@ -120,7 +120,7 @@ func (s *siege) attack(lasts time.Duration) {
 			}
 			<-ctx.Done()
 			if n.Stats().Nodes != 1 {
-				s.Error("a stranger is a member")
+				s.Error("an unauthenticated node joined")
 			}
 			n.Close(nodetest.Canceled())
 		})
@@ -130,44 +130,44 @@ func (s *siege) attack(lasts time.Duration) {
 	for ctx.Err() == nil {
 		for i, n := range s.nodes {
 			if !n.Allow("k", l).OK {
-				s.Error("refused")
+				s.Error("denied")
 			}
 			left--
 			other := s.nodes[(i+1)%3]
-			s.eventually("the take is known", func() bool { return other.Peek("k", l).Remaining == left })
+			s.eventually("the take is replicated", func() bool { return other.Peek("k", l).Remaining == left })
 		}
 	}
 	wg.Wait()
 }
 
-// junk fills b at random, but for the first byte, which one who knows the protocol chose.
-func junk(dice *rand.Rand, b []byte) []byte {
+// junk fills b with random bytes, usually starting with a protocol marker.
+func junk(rnd *rand.Rand, b []byte) []byte {
 	for i := range b {
-		b[i] = byte(dice.Uint32())
+		b[i] = byte(rnd.Uint32())
 	}
 	firsts := []byte{0xD1, 0xD2, 0xD3, 244, 0, 1, 6, 10, 22, 'G', 0xff}
-	if i := dice.IntN(len(firsts) + 1); i < len(firsts) {
+	if i := rnd.IntN(len(firsts) + 1); i < len(firsts) {
 		b[0] = firsts[i]
 	}
 	return b
 }
 
-// dial opens streams one after the other and says something random.
-func (s *siege) dial(ctx context.Context, seed uint64) {
-	dice := rand.New(rand.NewPCG(seed, 1))
+// dial repeatedly opens a stream and writes random bytes.
+func (s *floodRig) dial(ctx context.Context, seed uint64) {
+	rnd := rand.New(rand.NewPCG(seed, 1))
 	for ctx.Err() == nil {
 		conn, err := net.Dial("tcp", s.nodes[0].Addr())
 		if err != nil {
 			continue
 		}
-		n, _ := conn.Write(junk(dice, make([]byte, 1+dice.IntN(4000))))
+		n, _ := conn.Write(junk(rnd, make([]byte, 1+rnd.IntN(4000))))
 		s.bytes.Add(int64(n))
 		conn.(*net.TCPConn).CloseWrite()
 		conn.SetReadDeadline(time.Now().Add(10 * time.Second))
 		if _, err := io.Copy(io.Discard, conn); isTimeout(err) {
-			s.Error("a stream is not hung up on")
+			s.Error("the node did not close an invalid stream")
 		}
-		conn.(*net.TCPConn).SetLinger(0) // else ports run out
+		conn.(*net.TCPConn).SetLinger(0) // avoids running out of ports
 		conn.Close()
 		s.streams.Add(1)
 	}
@@ -178,8 +178,8 @@ func isTimeout(err error) bool {
 	return ok && t.Timeout()
 }
 
-// hold opens streams and says nothing, or half of it, as many as it gets.
-func (s *siege) hold(ctx context.Context) {
+// hold opens streams and leaves their handshakes incomplete.
+func (s *floodRig) hold(ctx context.Context) {
 	var conns []net.Conn
 	for ctx.Err() == nil && len(conns) < 500 {
 		conn, err := net.Dial("tcp", s.nodes[0].Addr())
@@ -189,7 +189,7 @@ func (s *siege) hold(ctx context.Context) {
 		conn.Write([]byte("\xD2\x16\x03\x01\x40\x00")[:len(conns)%6])
 		conns = append(conns, conn)
 		s.streams.Add(1)
-		if len(conns)%64 == 0 { // let others have a turn at the door
+		if len(conns)%64 == 0 { // frees handshake slots for other connections
 			select {
 			case <-ctx.Done():
 			case <-time.After(50 * time.Millisecond):
@@ -205,9 +205,9 @@ func (s *siege) hold(ctx context.Context) {
 	}
 }
 
-// sprinkle sends packets at random, some thousands a second: to send more than a machine can
-// take is another attack, which no program can stop on its port.
-func (s *siege) sprinkle(ctx context.Context) {
+// sendPackets sends a few thousand random packets per second. Saturating the host is out of
+// scope.
+func (s *floodRig) sendPackets(ctx context.Context) {
 	conn, err := net.Dial("udp", s.nodes[0].Addr())
 	if err != nil {
 		s.Error(err)
@@ -216,10 +216,10 @@ func (s *siege) sprinkle(ctx context.Context) {
 	defer conn.Close()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	dice := rand.New(rand.NewPCG(2, 2))
+	rnd := rand.New(rand.NewPCG(2, 2))
 	b := make([]byte, 1400)
 	for ctx.Err() == nil {
-		n, _ := conn.Write(junk(dice, b[:1+dice.IntN(len(b)-1)]))
+		n, _ := conn.Write(junk(rnd, b[:1+rnd.IntN(len(b)-1)]))
 		s.bytes.Add(int64(n))
 		if s.packets.Add(1)%50 == 0 {
 			select {
@@ -230,11 +230,11 @@ func (s *siege) sprinkle(ctx context.Context) {
 	}
 }
 
-// quiet waits until the strangers' streams are gone, and returns goroutines and heap.
-func (s *siege) quiet() (goroutines int, heap uint64) {
+// quiet waits for the streams to close and returns the goroutine count and heap size.
+func (s *floodRig) quiet() (goroutines int, heap uint64) {
 	least := 1 << 30
 	same := 0
-	s.eventually("goroutines stand still", func() bool {
+	s.eventually("the goroutine count is stable", func() bool {
 		n := runtime.NumGoroutine()
 		if n < least {
 			least, same = n, 0

@@ -13,19 +13,19 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// deadStore is a store that nobody answers for.
+// deadStore is an unreachable store.
 type deadStore struct{ stint.Store }
 
-var errDead = &stint.StoreError{Cause: stint.CauseRefused, Err: errors.New("nobody listens")}
+var errDead = &stint.StoreError{Cause: stint.CauseRefused, Err: errors.New("connection refused")}
 
 func (deadStore) Decide(context.Context, []stint.StoreAsk, []stint.StoreAnswer) error { return errDead }
 func (deadStore) Ping(context.Context) error                                          { return errDead }
 
-// A take of a strict limit while the store is given up, beside a shared one: it must cost at
-// most twice as much, and allocate nothing.
+// BenchmarkStrictAway compares a strict take with a shared one while the circuit is open.
+// The target is at most twice the time and no allocation.
 func BenchmarkStrictAway(b *testing.B) {
-	for _, choice := range []stint.Failure{stint.FailPeers, stint.FailLocal, stint.FailOpen, stint.FailClosed} {
-		b.Run(choice.String(), func(b *testing.B) {
+	for _, policy := range []stint.Failure{stint.FailPeers, stint.FailLocal, stint.FailOpen, stint.FailClosed} {
+		b.Run(policy.String(), func(b *testing.B) {
 			net := memnet.New(1)
 			n, err := stint.Open(stint.Config{Bind: ":7946", Transport: net.Host(nodetest.IP(0)), Strict: deadStore{}})
 			if err != nil {
@@ -33,14 +33,14 @@ func BenchmarkStrictAway(b *testing.B) {
 			}
 			defer n.Close(nodetest.Canceled())
 			shared := n.Limiter(nodetest.HighLimit)
-			strict := n.Limiter(nodetest.HighLimit.WithName("strict").WithMode(stint.Strict).WithOnFailure(choice))
+			strict := n.Limiter(nodetest.HighLimit.WithName("strict").WithMode(stint.Strict).WithOnFailure(policy))
 			for range 10 {
 				strict.Allow("user:12345")
 			}
 			if !n.Stats().Strict.Away {
-				b.Fatal("the store is still asked")
+				b.Fatal("the circuit is still closed")
 			}
-			const turn = 500 // so short that few turns are interrupted, and the median is none of them
+			const turn = 500 // short enough that the median round is not preempted
 			var ratios []float64
 			b.ReportAllocs()
 			for b.Loop() {
@@ -57,11 +57,11 @@ func BenchmarkStrictAway(b *testing.B) {
 	}
 }
 
-// A take that the store decides, in the same process: what a node adds to a round trip.
+// BenchmarkStrictTake uses an in-process store to measure what a node adds to a round trip.
 func BenchmarkStrictTake(b *testing.B) {
 	for _, near := range []float64{0, 0.999} {
 		b.Run(fmt.Sprint("near=", near), func(b *testing.B) {
-			n, err := stint.Open(stint.Config{Strict: &door{fakeStore: newFakeStore()}})
+			n, err := stint.Open(stint.Config{Strict: &storeConn{fakeStore: newFakeStore()}})
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -14,19 +14,19 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// fakeStore is a store in memory that counts exactly, by the table's arithmetic. What is
-// asked of it goes through a door for each node.
+// fakeStore is an exact in-memory store built on a table. Each node reaches it through a
+// storeConn.
 type fakeStore struct {
 	base time.Time
 
-	mu     sync.Mutex
-	table  *table.Table
-	limits map[string]*table.Limit
-	told   map[fakeKey]uint64 // highest sequence taken in
-	marks  []table.Row
-	holds  map[stint.HoldID]fakeHold
-	takes  int64 // asked for, pushes not counted
-	pushes int64
+	mu      sync.Mutex
+	table   *table.Table
+	limits  map[string]*table.Limit
+	applied map[fakeKey]uint64 // highest applied sequence number
+	marks   []table.Row
+	holds   map[stint.HoldID]fakeHold
+	takes   int64 // requests other than flushes
+	flushes int64
 }
 
 type fakeKey struct {
@@ -54,13 +54,13 @@ func (s *fakeStore) wipe() {
 	defer s.mu.Unlock()
 	s.table = table.New(table.Config{MaxKeys: 10_000})
 	s.table.SetWall(time.Now().UnixNano() - s.now())
-	s.limits, s.told, s.marks = make(map[string]*table.Limit), make(map[fakeKey]uint64), make([]table.Row, 1)
+	s.limits, s.applied, s.marks = make(map[string]*table.Limit), make(map[fakeKey]uint64), make([]table.Row, 1)
 	s.holds = make(map[stint.HoldID]fakeHold)
 }
 
 func (s *fakeStore) now() int64 { return int64(time.Since(s.base)) }
 
-// limitLocked is the limit to count by.
+// limitLocked defines l in the table and returns its handle.
 func (s *fakeStore) limitLocked(l stint.Limit) *table.Limit {
 	if l.Name == "" || l.Mode != stint.Strict || l.Burst == 0 {
 		panic("a limit without its defaults or its name")
@@ -84,7 +84,7 @@ func (s *fakeStore) limitLocked(l stint.Limit) *table.Limit {
 	return handle
 }
 
-// decide is Decide, done.
+// decide implements Decide without injected faults.
 func (s *fakeStore) decide(asks []stint.StoreAsk, into []stint.StoreAnswer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -95,10 +95,10 @@ func (s *fakeStore) decide(asks []stint.StoreAsk, into []stint.StoreAnswer) {
 		a := &asks[i]
 		l := s.limitLocked(a.Limit)
 		takes[i] = table.Ask{Limit: l, Hash: l.Hash(a.Key), N: a.N}
-		s.owedLocked(now, l, a)
+		s.applyPendingLocked(now, l, a)
 		all = all && a.Verb == stint.StoreTake
 		if a.Owed > 0 && a.Verb == stint.StorePeek && a.N == 0 {
-			s.pushes++
+			s.flushes++
 		} else {
 			s.takes++
 		}
@@ -108,9 +108,9 @@ func (s *fakeStore) decide(asks []stint.StoreAsk, into []stint.StoreAnswer) {
 	case all:
 		s.table.TakeAll(takes, now, results)
 	case len(asks) == 1:
-		results[0] = s.verbLocked(now, &takes[0], &asks[0], &into[0])
+		results[0] = s.decideOneLocked(now, &takes[0], &asks[0], &into[0])
 	default:
-		panic("several asks with other verbs")
+		panic("a batch may contain only takes")
 	}
 	for i, r := range results {
 		delay := into[i].Delay
@@ -122,20 +122,20 @@ func (s *fakeStore) decide(asks []stint.StoreAsk, into []stint.StoreAnswer) {
 	}
 }
 
-// owedLocked takes in what a node has admitted without asking, and what it has seen.
-func (s *fakeStore) owedLocked(now int64, l *table.Limit, a *stint.StoreAsk) {
+// applyPendingLocked applies a request's pending writes and restores lost usage from Seen.
+func (s *fakeStore) applyPendingLocked(now int64, l *table.Limit, a *stint.StoreAsk) {
 	id := fakeKey{a.Limit.Name, a.Key, a.Incarnation}
 	if used, _ := s.table.Used(l, l.Hash(a.Key), now); used == 0 && a.Seen > 0 {
 		s.table.Spend(l, l.Hash(a.Key), now, a.Seen, false)
-		s.told[id] = max(s.told[id], a.Sequence)
+		s.applied[id] = max(s.applied[id], a.Sequence)
 	}
-	if a.Owed > 0 && a.Sequence > s.told[id] {
-		s.told[id] = a.Sequence
+	if a.Owed > 0 && a.Sequence > s.applied[id] {
+		s.applied[id] = a.Sequence
 		s.table.Charge(l, l.Hash(a.Key), now, table.Row{N: a.Owed, Start: now - int64(a.OwedAge)}, math.MaxInt64)
 	}
 }
 
-func (s *fakeStore) verbLocked(now int64, t *table.Ask, a *stint.StoreAsk, into *stint.StoreAnswer) table.Result {
+func (s *fakeStore) decideOneLocked(now int64, t *table.Ask, a *stint.StoreAsk, into *stint.StoreAnswer) table.Result {
 	switch a.Verb {
 	case stint.StorePeek:
 		return s.table.Peek(t.Limit, t.Hash, now, t.N)
@@ -164,22 +164,22 @@ func (s *fakeStore) expireLocked(now int64) {
 	}
 }
 
-// door is a node's way to the store: it can be shut, and be slow.
-type door struct {
+// storeConn is one node's connection to a fakeStore, with fault injection.
+type storeConn struct {
 	*fakeStore
-	cause atomic.Uint32 // shut: calls fail with it, less 1
-	pings atomic.Int64
-	calls atomic.Int64
-	well  atomic.Bool // pings pass all the same
-	blind atomic.Bool // what is asked is done, and then nobody answers
-	delay atomic.Int64
+	cause       atomic.Uint32 // 1 + the Cause that calls fail with; 0 if healthy
+	pings       atomic.Int64
+	calls       atomic.Int64
+	pingOK      atomic.Bool // pings succeed even while calls fail
+	dropReplies atomic.Bool // calls take effect but time out
+	delay       atomic.Int64
 }
 
-func (d *door) shut(c stint.Cause) { d.cause.Store(uint32(c) + 1) }
-func (d *door) open()              { d.cause.Store(0) }
+func (d *storeConn) fail(c stint.Cause) { d.cause.Store(uint32(c) + 1) }
+func (d *storeConn) restore()           { d.cause.Store(0) }
 
-// pass waits, and fails if it is to.
-func (d *door) pass(ctx context.Context) error {
+// beforeCall applies the injected delay and failure.
+func (d *storeConn) beforeCall(ctx context.Context) error {
 	if wait := time.Duration(d.delay.Load()); wait > 0 {
 		select {
 		case <-time.After(wait):
@@ -192,41 +192,41 @@ func (d *door) pass(ctx context.Context) error {
 			<-ctx.Done()
 			return &stint.StoreError{Cause: stint.CauseTimeout, Unknown: true, Err: ctx.Err()}
 		}
-		return &stint.StoreError{Cause: stint.Cause(c - 1), Err: errors.New("the door is shut")}
+		return &stint.StoreError{Cause: stint.Cause(c - 1), Err: errors.New("injected failure")}
 	}
 	return nil
 }
 
-// answer is the error of what has been done.
-func (d *door) answer(ctx context.Context) error {
-	if d.blind.Load() {
+// afterCall times out if replies are being dropped.
+func (d *storeConn) afterCall(ctx context.Context) error {
+	if d.dropReplies.Load() {
 		<-ctx.Done()
 		return &stint.StoreError{Cause: stint.CauseTimeout, Unknown: true, Err: ctx.Err()}
 	}
 	return nil
 }
 
-// asked is how many decisions the store was asked for.
-func (d *door) asked() int64 { return d.calls.Load() }
+// decideCalls returns the number of calls to Decide.
+func (d *storeConn) decideCalls() int64 { return d.calls.Load() }
 
-func (d *door) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.StoreAnswer) error {
+func (d *storeConn) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.StoreAnswer) error {
 	d.calls.Add(1)
-	if err := d.pass(ctx); err != nil {
+	if err := d.beforeCall(ctx); err != nil {
 		return err
 	}
 	d.decide(asks, into)
-	return d.answer(ctx)
+	return d.afterCall(ctx)
 }
 
-func (d *door) Return(ctx context.Context, l stint.Limit, key string, n, mark int64) (int64, error) {
-	if err := d.pass(ctx); err != nil {
+func (d *storeConn) Return(ctx context.Context, l stint.Limit, key string, n, mark int64) (int64, error) {
+	if err := d.beforeCall(ctx); err != nil {
 		return 0, err
 	}
-	return d.giveBack(l, key, n, mark), d.answer(ctx)
+	return d.refund(l, key, n, mark), d.afterCall(ctx)
 }
 
-// giveBack is Return, done.
-func (s *fakeStore) giveBack(l stint.Limit, key string, n, mark int64) int64 {
+// refund implements Return without injected faults.
+func (s *fakeStore) refund(l stint.Limit, key string, n, mark int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	handle, now := s.limitLocked(l), s.now()
@@ -240,8 +240,8 @@ func (s *fakeStore) giveBack(l stint.Limit, key string, n, mark int64) int64 {
 	return s.table.Refund(handle, handle.Hash(key), now, n, row)
 }
 
-func (d *door) Settle(ctx context.Context, id stint.HoldID, actual int64) error {
-	if err := d.pass(ctx); err != nil {
+func (d *storeConn) Settle(ctx context.Context, id stint.HoldID, actual int64) error {
+	if err := d.beforeCall(ctx); err != nil {
 		return err
 	}
 	d.mu.Lock()
@@ -261,8 +261,8 @@ func (d *door) Settle(ctx context.Context, id stint.HoldID, actual int64) error 
 	return nil
 }
 
-func (d *door) Ban(ctx context.Context, l stint.Limit, key string, length time.Duration) error {
-	if err := d.pass(ctx); err != nil {
+func (d *storeConn) Ban(ctx context.Context, l stint.Limit, key string, length time.Duration) error {
+	if err := d.beforeCall(ctx); err != nil {
 		return err
 	}
 	d.mu.Lock()
@@ -271,23 +271,23 @@ func (d *door) Ban(ctx context.Context, l stint.Limit, key string, length time.D
 	return d.table.Ban(handle, handle.Hash(key), now, now+int64(length))
 }
 
-func (d *door) Ping(ctx context.Context) error {
-	if d.pings.Add(1); d.well.Load() {
+func (d *storeConn) Ping(ctx context.Context) error {
+	if d.pings.Add(1); d.pingOK.Load() {
 		return nil
 	}
-	return d.pass(ctx)
+	return d.beforeCall(ctx)
 }
 
-var _ stint.Store = (*door)(nil)
+var _ stint.Store = (*storeConn)(nil)
 
-// had is how many questions the store has had, and how many pushes.
-func (s *fakeStore) had() (takes, pushes int64) {
+// requests returns the number of decisions and flushes that the store has handled.
+func (s *fakeStore) requests() (takes, flushes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.takes, s.pushes
+	return s.takes, s.flushes
 }
 
-// used is how many events of a key the store counts.
+// used returns the store's count for key.
 func (s *fakeStore) used(l stint.Limit, key string) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -44,7 +44,7 @@ func TestFallbackExpiresHolds(t *testing.T) {
 				r.Fatalf("Hold returned %+v, %v", h, err)
 			}
 			time.Sleep(3 * time.Second)
-			r.shut(stint.CauseRefused)
+			r.failStore(stint.CauseRefused)
 			want := l.OnFailure != stint.FailClosed
 			if d := take(10); d.OK != want || d.Source != stint.SourceFallback {
 				t.Errorf("got %+v, want a fallback decision with OK = %v", d, want)
@@ -60,7 +60,7 @@ func TestFallbackEnforcesBans(t *testing.T) {
 			if err := n.Ban(r.Context(), "ann", l, time.Hour); err != nil {
 				r.Fatal(err)
 			}
-			r.shut(stint.CauseRefused)
+			r.failStore(stint.CauseRefused)
 			time.Sleep(3 * time.Second)
 			if !n.Stats().Strict.Away {
 				r.Fatal("the circuit breaker is still closed")
@@ -78,7 +78,7 @@ func TestFallbackEnforcesBans(t *testing.T) {
 func TestFallbackCountsDenials(t *testing.T) {
 	eachFailurePolicy(t, func(t *testing.T, l stint.Limit) {
 		eachTakePath(t, l, func(t *testing.T, r *strictRig, take func(int64) stint.Decision) {
-			r.shut(stint.CauseRefused)
+			r.failStore(stint.CauseRefused)
 			if d := take(11); d.OK || d.RetryAfter != stint.Never {
 				t.Errorf("got %+v for more than the limit's capacity", d)
 			}

@@ -9,7 +9,7 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// A hold that has ended counts in the fall-back to local as what was spent.
+// Under FailLocal, a settled hold counts as its settled amount.
 func TestStrictHoldThenLocal(t *testing.T) {
 	withStore(t, 1, func(r *strictRig) {
 		ctx, n := context.Background(), r.nodes[0]
@@ -21,14 +21,14 @@ func TestStrictHoldThenLocal(t *testing.T) {
 		if err := h.Settle(ctx, 10); err != nil {
 			t.Fatal(err)
 		}
-		r.shut(stint.CauseRefused)
+		r.failStore(stint.CauseRefused)
 		if d := n.Peek("ann", l); d.Remaining != 90 {
 			t.Errorf("got %+v, want 90 left", d)
 		}
 	})
 }
 
-// What comes back of a hold comes back to the window that it was taken from.
+// A hold is refunded to the window that it was taken from.
 func TestStrictHoldOfAnotherWindowLocally(t *testing.T) {
 	withStore(t, 1, func(r *strictRig) {
 		ctx, n := context.Background(), r.nodes[0]
@@ -44,22 +44,22 @@ func TestStrictHoldOfAnotherWindowLocally(t *testing.T) {
 		if err := h.Release(ctx); err != nil {
 			t.Fatal(err)
 		}
-		r.shut(stint.CauseRefused)
+		r.failStore(stint.CauseRefused)
 		if d := n.Peek("ann", l); d.Remaining != 20 {
 			t.Errorf("got %+v, want 20 left of this hour", d)
 		}
 	})
 }
 
-// A hold that nobody has settled, or that another node has, counts in the fall-back to local
-// until it expires, and no longer: made with the store or without.
+// Under FailLocal, a hold that is open or was settled by another node counts until it
+// expires, whether or not the store granted it.
 func TestStrictHoldExpiresLocally(t *testing.T) {
-	for _, away := range []bool{false, true} {
+	for _, storeDown := range []bool{false, true} {
 		withStore(t, 2, func(r *strictRig) {
 			ctx, n := context.Background(), r.nodes[0]
 			l := stint.PerHour(100).WithName("api").WithMode(stint.Strict).WithOnFailure(stint.FailLocal).WithAlgorithm(stint.FixedWindow)
-			if away {
-				r.shut(stint.CauseRefused)
+			if storeDown {
+				r.failStore(stint.CauseRefused)
 			}
 			hold := func(events int64) stint.HoldID {
 				h, err := n.Hold(ctx, "ann", l, events, time.Minute)
@@ -74,24 +74,24 @@ func TestStrictHoldExpiresLocally(t *testing.T) {
 			if err := r.nodes[1].Settle(ctx, elsewhere, 0); err != nil {
 				t.Fatal(err)
 			}
-			r.shut(stint.CauseRefused)
+			r.failStore(stint.CauseRefused)
 			if d := n.Peek("ann", l); d.Remaining > 50 {
-				t.Errorf("away %v: got %+v, want the open hold to count", away, d)
+				t.Errorf("store down %v: got %+v, want the open hold to count", storeDown, d)
 			}
 			time.Sleep(2 * time.Minute)
 			if d := n.Peek("ann", l); d.Remaining != 100 {
-				t.Errorf("away %v: got %+v, want all left once holds have expired", away, d)
+				t.Errorf("store down %v: got %+v, want 100 remaining after the holds expire", storeDown, d)
 			}
 		})
 	}
 }
 
-// A hold too many takes nothing, also of what a node has for itself.
+// A hold rejected with ErrTooManyHolds consumes nothing from the local fallback.
 func TestStrictTooManyHolds(t *testing.T) {
 	withStore(t, 1, func(r *strictRig) {
 		n := r.nodes[0]
 		l := stint.PerHour(1_000_000).WithName("api").WithMode(stint.Strict).WithOnFailure(stint.FailLocal)
-		r.shut(stint.CauseRefused)
+		r.failStore(stint.CauseRefused)
 		var err error
 		held := int64(-1)
 		for ; err == nil; held++ {
@@ -103,52 +103,51 @@ func TestStrictTooManyHolds(t *testing.T) {
 	})
 }
 
-// What was admitted without the store comes back to the window that it was taken from, or not at
-// all. *It was given back of the window that ran by then, to whoever had used that up.*
-func TestStrictGivesBackToItsWindow(t *testing.T) {
+// Events allowed without the store are refunded to their own window, never to a later one.
+func TestStrictRefundsToItsWindow(t *testing.T) {
 	ctx := context.Background()
-	reserve := func(n *stint.Node, l stint.Limit) (back func(), err error) {
+	reserve := func(n *stint.Node, l stint.Limit) (refund func(), err error) {
 		res, err := n.Reserve(ctx, "ann", l, 50)
 		return func() { res.Cancel() }, err
 	}
-	hold := func(n *stint.Node, l stint.Limit) (back func(), err error) {
+	hold := func(n *stint.Node, l stint.Limit) (refund func(), err error) {
 		h, err := n.Hold(ctx, "ann", l, 50, 2*time.Hour)
 		return func() { _ = h.Release(ctx) }, err
 	}
 	l := stint.PerHour(100).WithName("api").WithMode(stint.Strict).WithAlgorithm(stint.FixedWindow)
 	tests := []struct {
-		name  string
-		limit stint.Limit
-		away  bool
-		take  func(n *stint.Node, l stint.Limit) (back func(), err error)
+		name      string
+		limit     stint.Limit
+		storeDown bool
+		take      func(n *stint.Node, l stint.Limit) (refund func(), err error)
 	}{
 		{"reserved near", l.WithNear(0.6), false, reserve},
 		{"reserved without the store", l, true, reserve},
 		{"held without the store", l, true, hold},
-		{"reserved, and then alone", l.WithOnFailure(stint.FailLocal), false, reserve},
+		{"reserved with local fallback", l.WithOnFailure(stint.FailLocal), false, reserve},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			withStore(t, 1, func(r *strictRig) {
 				n := r.nodes[0]
-				if tt.away {
-					r.shut(stint.CauseRefused)
+				if tt.storeDown {
+					r.failStore(stint.CauseRefused)
 				}
-				back, err := tt.take(n, tt.limit)
+				refund, err := tt.take(n, tt.limit)
 				if err != nil {
 					t.Fatal(err)
 				}
-				r.openDoors()
+				r.restoreStore()
 				time.Sleep(time.Hour)
 				if d := n.AllowN("ann", tt.limit, 80); !d.OK || d.Source != stint.SourceStrict {
 					t.Fatalf("got %+v", d)
 				}
-				back()
+				refund()
 				r.Sync()
 				if got := r.store.used(tt.limit, "ann"); got != 80 {
 					t.Errorf("the store counts %d, want the 80 of this hour", got)
 				}
-				r.shut(stint.CauseRefused)
+				r.failStore(stint.CauseRefused)
 				if d := n.Peek("ann", tt.limit); d.Remaining != 20 {
 					t.Errorf("got %+v without the store, want 20 left of this hour", d)
 				}

@@ -10,8 +10,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// Verbs on a strict limit do what they do on any, in the store and in memory.
-func TestStrictVerbs(t *testing.T) {
+// Every operation on a strict limit updates both the store and the in-memory count.
+func TestStrictOperations(t *testing.T) {
 	ctx := context.Background()
 	eachAlgorithm(t, func(t *testing.T, l stint.Limit) {
 		withStore(t, 2, func(r *strictRig) {
@@ -22,11 +22,11 @@ func TestStrictVerbs(t *testing.T) {
 					t.Errorf("%s: the store counts %d, want %d", what, got, used)
 				}
 				time.Sleep(time.Millisecond)
-				r.shut(stint.CauseRefused)
+				r.failStore(stint.CauseRefused)
 				d := n.Peek("ann", l)
-				r.openDoors()
+				r.restoreStore()
 				if 100-d.Remaining != used || d.Source != stint.SourceFallback {
-					t.Errorf("%s: memory says %+v, want %d used", what, d, used)
+					t.Errorf("%s: in-memory decision %+v, want %d used", what, d, used)
 				}
 			}
 			res, err := n.Reserve(ctx, "ann", l, 40)
@@ -43,7 +43,7 @@ func TestStrictVerbs(t *testing.T) {
 			}
 			check("returned", 20)
 
-			// case 11: 37 of 100 were used, settled by another node.
+			// Case 11: another node settles the hold at 37.
 			h, err := n.Hold(ctx, "ann", l, 70, time.Minute)
 			if err != nil || !h.OK || h.Source != stint.SourceStrict {
 				t.Fatalf("got %+v, %v", h, err)
@@ -55,9 +55,9 @@ func TestStrictVerbs(t *testing.T) {
 			}
 			r.Sync()
 			check("settled", 57)
-			for _, who := range r.nodes {
-				if err := who.Release(ctx, h.ID()); !errors.Is(err, stint.ErrNoHold) {
-					t.Errorf("the second time: %v", err)
+			for _, node := range r.nodes {
+				if err := node.Release(ctx, h.ID()); !errors.Is(err, stint.ErrNoHold) {
+					t.Errorf("ending a hold twice: got %v, want ErrNoHold", err)
 				}
 			}
 			if h, err := n.Hold(ctx, "ann", l, 44, time.Minute); err != nil || h.OK || h.ID() != (stint.HoldID{}) {
@@ -73,8 +73,8 @@ func TestStrictVerbs(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.Sync()
-			for _, who := range r.nodes {
-				if d := who.Allow("ann", l); d.OK || d.RetryAfter < 50*time.Second {
+			for _, node := range r.nodes {
+				if d := node.Allow("ann", l); d.OK || d.RetryAfter < 50*time.Second {
 					t.Errorf("banned: got %+v", d)
 				}
 			}
@@ -92,8 +92,8 @@ func TestStrictVerbs(t *testing.T) {
 	})
 }
 
-// Verbs while the store is away: what can be done is done, and comes right afterwards.
-func TestStrictVerbsWithoutTheStore(t *testing.T) {
+// While the store is down, operations succeed where possible and are reconciled on recovery.
+func TestStrictOperationsWithoutTheStore(t *testing.T) {
 	ctx := context.Background()
 	eachAlgorithm(t, func(t *testing.T, l stint.Limit) {
 		withStore(t, 1, func(r *strictRig) {
@@ -102,7 +102,7 @@ func TestStrictVerbsWithoutTheStore(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			r.shut(stint.CauseRefused)
+			r.failStore(stint.CauseRefused)
 			r.fallback(n, l, 10)
 			res, err := n.Reserve(ctx, "ann", l, 10)
 			if err != nil || !res.OK || res.Source != stint.SourceFallback {
@@ -110,10 +110,10 @@ func TestStrictVerbsWithoutTheStore(t *testing.T) {
 			}
 			res.Cancel()
 			if given, err := n.Return(ctx, "ann", l, 4); given != 4 || err != nil {
-				t.Errorf("returned %d, %v, want 4 of what was admitted meanwhile", given, err)
+				t.Errorf("Return = %d, %v, want 4", given, err)
 			}
 			if given, err := n.Return(ctx, "bob", l, 4); given != 0 || err == nil {
-				t.Errorf("returned %d, %v of a key that only the store knows", given, err)
+				t.Errorf("Return = %d, %v, want an error for a key without pending writes", given, err)
 			}
 			during, err := n.Hold(ctx, "ann", l, 30, 10*time.Minute)
 			if err != nil || !during.OK || during.Source != stint.SourceFallback {
@@ -126,10 +126,10 @@ func TestStrictVerbsWithoutTheStore(t *testing.T) {
 				t.Errorf("a ban without the store: %v", err)
 			}
 			if err := n.Unban(ctx, "eve", l); err == nil {
-				t.Error("lifted a ban that the store may hold, without a word")
+				t.Error("Unban succeeded without the store")
 			}
-			r.openDoors()
-			r.Eventually(2*time.Second, "all is told", func() bool { s := n.Stats().Strict; return !s.Away && s.Owed == 0 })
+			r.restoreStore()
+			r.Eventually(2*time.Second, "all writes are acknowledged", func() bool { s := n.Stats().Strict; return !s.Away && s.Owed == 0 })
 			time.Sleep(10 * time.Millisecond)
 			if got := r.store.used(l, "ann"); got != 5+6+30 && got != 5+6+30-1 {
 				t.Errorf("the store counts %d, want 41: 5 of the hold, 6 taken, 30 held", got)
@@ -141,13 +141,13 @@ func TestStrictVerbsWithoutTheStore(t *testing.T) {
 				t.Errorf("the store counts %d, want 21", got)
 			}
 			if err := during.Release(ctx); !errors.Is(err, stint.ErrNoHold) {
-				t.Errorf("the second time: %v", err)
+				t.Errorf("ending a hold twice: got %v, want ErrNoHold", err)
 			}
 		})
 	})
 }
 
-// Wait waits for the store's word.
+// Wait is paced by the store's decisions.
 func TestStrictWait(t *testing.T) {
 	withStore(t, 2, func(r *strictRig) {
 		ctx := context.Background()
@@ -176,8 +176,7 @@ func TestStrictWait(t *testing.T) {
 	})
 }
 
-// case 10: if one of several refuses, nothing is charged, in memory or in the store, on any
-// node, whichever it is.
+// Case 10: if any take is denied, nothing is consumed in the store or on any node.
 func TestStrictTakeAll(t *testing.T) {
 	ctx := context.Background()
 	eachAlgorithm(t, func(t *testing.T, l stint.Limit) {
@@ -202,43 +201,43 @@ func TestStrictTakeAll(t *testing.T) {
 					t.Errorf("%s: the store counts %d and %d, want 2 and 4", what, a, b)
 				}
 				r.Sync()
-				for _, who := range r.nodes {
-					if d := who.Peek("ann", shared); d.Remaining != 96 {
-						t.Errorf("%s: %s has %d left of the shared limit", what, who.Name(), d.Remaining)
+				for _, node := range r.nodes {
+					if d := node.Peek("ann", shared); d.Remaining != 96 {
+						t.Errorf("%s: %s has %d left of the shared limit", what, node.Name(), d.Remaining)
 					}
 				}
 			}
 			ok, err := n.TakeAll(ctx, takes, into)
 			if ok || err != nil || !into[0].OK || !into[1].OK || into[2].OK || into[2].RetryAfter <= 0 {
-				t.Errorf("the store refuses: got %v, %v, %+v", ok, err, into)
+				t.Errorf("the store denies: got %v, %v, %+v", ok, err, into)
 			}
-			check("the store refuses")
+			check("the store denies")
 			n.Allow("ann", one)
-			asked := r.doors[0].asked()
+			asked := r.conns[0].decideCalls()
 			ok, err = n.TakeAll(ctx, append(takes[:2:2], stint.Take{Limit: one, Key: "ann"}), into)
-			if ok || err != nil || !into[0].OK || into[2].OK || r.doors[0].asked() != asked {
-				t.Errorf("memory refuses: got %v, %v, %+v", ok, err, into)
+			if ok || err != nil || !into[0].OK || into[2].OK || r.conns[0].decideCalls() != asked {
+				t.Errorf("memory denies: got %v, %v, %+v", ok, err, into)
 			}
-			check("memory refuses")
+			check("memory denies")
 			if ok, err := n.TakeAll(nodetest.Canceled(), takes, into); ok || !errors.Is(err, context.Canceled) {
 				t.Errorf("got %v, %v", ok, err)
 			}
 			check("the context ends")
 
-			r.shut(stint.CauseDown)
+			r.failStore(stint.CauseDown)
 			if ok, err := n.TakeAll(ctx, takes, into); ok || err != nil || into[2].OK || into[2].Source != stint.SourceFallback {
 				t.Errorf("without the store: got %v, %v, %+v", ok, err, into)
 			}
 			closed := l.WithName("closed").WithOnFailure(stint.FailClosed)
 			if ok, err := n.TakeAll(ctx, append(takes[:2:2], stint.Take{Limit: closed, Key: "ann"}), into); ok || err != nil || into[2].OK || into[2].RetryAfter <= 0 {
-				t.Errorf("with one that is closed: got %v, %v, %+v", ok, err, into)
+				t.Errorf("with FailClosed: got %v, %v, %+v", ok, err, into)
 			}
 			open, local := l.WithName("open").WithOnFailure(stint.FailOpen), l.WithName("local").WithOnFailure(stint.FailLocal)
 			all := append(takes[:2:2], stint.Take{Limit: open, Key: "ann"}, stint.Take{Limit: local, Key: "ann", N: 3})
 			if ok, err := n.TakeAll(ctx, all, into); !ok || err != nil || into[2].Source != stint.SourceFallback || into[3].Remaining != 97 {
 				t.Errorf("without the store: got %v, %v, %+v", ok, err, into)
 			}
-			r.openDoors()
+			r.restoreStore()
 			time.Sleep(time.Second)
 			got := [4]int64{r.store.used(l, "ann"), r.store.used(small, "ann"), r.store.used(open, "ann"), r.store.used(local, "ann")}
 			if got != [4]int64{3, 4, 1, 3} {
@@ -248,12 +247,12 @@ func TestStrictTakeAll(t *testing.T) {
 	})
 }
 
-// If what is in memory goes while the store is asked, the store gives back what it charged.
-func TestStrictTakeAllGivesBack(t *testing.T) {
+// If an in-memory limit runs out during the store call, the strict takes are refunded.
+func TestStrictTakeAllRefunds(t *testing.T) {
 	withStore(t, 1, func(r *strictRig) {
 		n := r.nodes[0]
 		l, one := stint.PerHour(10).WithName("api").WithMode(stint.Strict), stint.PerHour(1).WithName("one")
-		r.doors[0].delay.Store(int64(10 * time.Millisecond))
+		r.conns[0].delay.Store(int64(10 * time.Millisecond))
 		go func() {
 			time.Sleep(5 * time.Millisecond)
 			n.Allow("ann", one)
@@ -261,25 +260,25 @@ func TestStrictTakeAllGivesBack(t *testing.T) {
 		into := make([]stint.Decision, 2)
 		ok, err := n.TakeAll(context.Background(), []stint.Take{{Limit: l, Key: "ann", N: 3}, {Limit: one, Key: "ann"}}, into)
 		if ok || err != nil || into[1].OK {
-			t.Errorf("got %v, %v, %+v, want a refusal in memory", ok, err, into)
+			t.Errorf("got %v, %v, %+v, want a denial in memory", ok, err, into)
 		}
 		if got := r.store.used(l, "ann"); got != 0 {
 			t.Errorf("the store counts %d", got)
 		}
-		r.shut(stint.CauseRefused)
+		r.failStore(stint.CauseRefused)
 		if d := n.Peek("ann", l); d.Remaining != 10 {
 			t.Errorf("got %+v", d)
 		}
 	})
 }
 
-// What may have been given back is not given back again: neither when the caller's context
-// ends meanwhile nor when the node is closed.
-func TestStrictGivesBackOnce(t *testing.T) {
+// A refund with an unknown outcome is not repeated, even if the context ends or the node
+// closes.
+func TestStrictRefundsOnce(t *testing.T) {
 	l, one := stint.PerHour(100).WithName("api").WithMode(stint.Strict), stint.PerHour(1).WithName("one")
 	t.Run("the context ends", func(t *testing.T) {
 		withStore(t, 1, func(r *strictRig) {
-			n, d := r.nodes[0], r.doors[0]
+			n, d := r.nodes[0], r.conns[0]
 			n.AllowN("ann", l, 50)
 			d.delay.Store(int64(10 * time.Millisecond))
 			ctx, cancel := context.WithCancel(context.Background())
@@ -287,14 +286,14 @@ func TestStrictGivesBackOnce(t *testing.T) {
 				time.Sleep(5 * time.Millisecond)
 				n.Allow("ann", one)
 				time.Sleep(10 * time.Millisecond)
-				d.blind.Store(true) // it gives back, and says nothing
+				d.dropReplies.Store(true) // the refund is applied but not acknowledged
 				time.Sleep(10 * time.Millisecond)
 				cancel()
-				d.blind.Store(false)
+				d.dropReplies.Store(false)
 			}()
 			into := make([]stint.Decision, 2)
 			if ok, err := n.TakeAll(ctx, []stint.Take{{Limit: l, Key: "ann", N: 20}, {Limit: one, Key: "ann"}}, into); ok || err != nil {
-				t.Errorf("got %v, %v, want a refusal in memory", ok, err)
+				t.Errorf("got %v, %v, want a denial in memory", ok, err)
 			}
 			time.Sleep(2 * time.Second)
 			if got := r.store.used(l, "ann"); got != 50 {
@@ -304,18 +303,18 @@ func TestStrictGivesBackOnce(t *testing.T) {
 	})
 	t.Run("the node closes", func(t *testing.T) {
 		withStore(t, 1, func(r *strictRig) {
-			n, d := r.nodes[0], r.doors[0]
+			n, d := r.nodes[0], r.conns[0]
 			n.AllowN("ann", l, 50)
 			res, err := n.Reserve(context.Background(), "ann", l, 20)
 			if err != nil || !res.OK {
 				t.Fatalf("got %+v, %v", res, err)
 			}
-			d.shut(stint.CauseRefused)
+			d.fail(stint.CauseRefused)
 			res.Cancel()
-			d.blind.Store(true)
-			d.open()
-			r.Eventually(2*time.Second, "it is given back", func() bool { return r.store.used(l, "ann") == 50 })
-			d.blind.Store(false)
+			d.dropReplies.Store(true)
+			d.restore()
+			r.Eventually(2*time.Second, "the refund is applied", func() bool { return r.store.used(l, "ann") == 50 })
+			d.dropReplies.Store(false)
 			if err := n.Close(context.Background()); err != nil {
 				t.Error(err)
 			}

@@ -9,15 +9,15 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// What a node has for itself of a strict limit outlives a restart, and counts in its own window.
+// The local fallback count survives a restart and expires with its window.
 func TestStateFileKeepsTheFallbackToLocal(t *testing.T) {
 	eachAlgorithm(t, func(t *testing.T, l stint.Limit) {
 		nodetest.Run(t, func(r *nodetest.Rig) {
 			l = l.WithOnFailure(stint.FailLocal)
 			store := newFakeStore()
 			file := filepath.Join(r.TempDir(), "state")
-			open := func() (*stint.Node, *door) {
-				d := &door{fakeStore: store}
+			open := func() (*stint.Node, *storeConn) {
+				d := &storeConn{fakeStore: store}
 				return r.Open(stint.Config{MaxKeys: nodetest.MaxKeys, StateFile: file, Strict: d}), d
 			}
 			n, _ := open()
@@ -27,11 +27,11 @@ func TestStateFileKeepsTheFallbackToLocal(t *testing.T) {
 			n.Close(bg)
 			for _, want := range []int64{40, 100} {
 				n, d := open()
-				d.shut(stint.CauseRefused)
+				d.fail(stint.CauseRefused)
 				if got := n.Peek("ann", l); got.Remaining != want {
 					t.Errorf("got %+v, want %d left", got, want)
 				}
-				d.open()
+				d.restore()
 				n.Close(bg)
 				time.Sleep(3 * time.Hour)
 			}

@@ -14,20 +14,21 @@ import (
 
 var bg = context.Background()
 
-// strictRig is nodes that share a store.
+// strictRig holds nodes that share a fake store.
 type strictRig struct {
 	*nodetest.Rig
 	store *fakeStore
-	doors []*door
+	conns []*storeConn
 	nodes []*stint.Node
 }
 
-// withStore opens so many nodes with a store in a bubble: one alone, or a cluster.
+// withStore runs f in fake time with size nodes that share a store. A single node is
+// standalone.
 func withStore(t *testing.T, size int, f func(r *strictRig), change ...func(cfg *stint.Config)) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		sr := &strictRig{Rig: r, store: newFakeStore()}
 		for i := range size {
-			d := &door{fakeStore: sr.store}
+			d := &storeConn{fakeStore: sr.store}
 			cfg := r.Config(i)
 			if size == 1 {
 				cfg = stint.Config{MaxKeys: nodetest.MaxKeys}
@@ -36,7 +37,7 @@ func withStore(t *testing.T, size int, f func(r *strictRig), change ...func(cfg 
 			for _, c := range change {
 				c(&cfg)
 			}
-			sr.doors = append(sr.doors, d)
+			sr.conns = append(sr.conns, d)
 			sr.nodes = append(sr.nodes, r.Open(cfg))
 		}
 		if size > 1 {
@@ -46,26 +47,21 @@ func withStore(t *testing.T, size int, f func(r *strictRig), change ...func(cfg 
 	})
 }
 
-func (r *strictRig) shut(c stint.Cause) {
-	for _, d := range r.doors {
-		d.shut(c)
+func (r *strictRig) failStore(c stint.Cause) {
+	for _, d := range r.conns {
+		d.fail(c)
 	}
 }
 
-func (r *strictRig) openDoors() {
-	for _, d := range r.doors {
-		d.open()
+func (r *strictRig) restoreStore() {
+	for _, d := range r.conns {
+		d.restore()
 	}
 }
 
-// strictAlgorithms are those that a strict limit can count by.
-var strictAlgorithms = []stint.Algorithm{
-	stint.TokenBucket, stint.LeakyBucket, stint.FixedWindow, stint.SlidingWindow, stint.SlidingLog,
-}
-
-// eachAlgorithm runs a test on a strict limit of 100 an hour, of each algorithm.
+// eachAlgorithm runs f with a strict limit of 100 per hour for each algorithm.
 func eachAlgorithm(t *testing.T, f func(t *testing.T, l stint.Limit)) {
-	for _, a := range strictAlgorithms {
+	for _, a := range nodetest.Algorithms {
 		t.Run(a.String(), func(t *testing.T) {
 			f(t, stint.PerHour(100).WithName("api").WithMode(stint.Strict).WithAlgorithm(a))
 		})
@@ -75,7 +71,7 @@ func eachAlgorithm(t *testing.T, f func(t *testing.T, l stint.Limit)) {
 func TestStrictIsExact(t *testing.T) {
 	eachAlgorithm(t, func(t *testing.T, l stint.Limit) {
 		withStore(t, 3, func(r *strictRig) {
-			passed := make([]int64, 3)
+			allowed := make([]int64, 3)
 			var all sync.WaitGroup
 			for i, n := range r.nodes {
 				all.Go(func() {
@@ -86,25 +82,25 @@ func TestStrictIsExact(t *testing.T) {
 							return
 						}
 						if d.OK {
-							passed[i]++
+							allowed[i]++
 						}
 					}
 				})
 			}
 			all.Wait()
-			if got := passed[0] + passed[1] + passed[2]; got != 100 {
-				t.Errorf("%v admitted, want 100 in all", passed)
+			if got := allowed[0] + allowed[1] + allowed[2]; got != 100 {
+				t.Errorf("%v allowed, want 100 in all", allowed)
 			}
 			d := r.nodes[0].Allow("ann", l)
 			if d.OK || d.RetryAfter <= 0 || d.Remaining != 0 {
 				t.Errorf("got %+v past the limit", d)
 			}
-			// Every node knows what was spent, for the day that the store is away.
+			// Strict usage is also replicated, for use during a store outage.
 			r.Sync()
-			r.shut(stint.CauseRefused)
+			r.failStore(stint.CauseRefused)
 			for _, n := range r.nodes {
 				if d := n.Allow("ann", l); d.OK || d.Source != stint.SourceFallback {
-					t.Errorf("%s: got %+v without the store, want a refusal", n.Name(), d)
+					t.Errorf("%s: got %+v without the store, want a denial", n.Name(), d)
 				}
 				s := n.Stats().Limits[0]
 				if s.AllowedBy[stint.SourceStrict] != s.Allowed || s.DeniedBy[stint.SourceFallback] != 1 || s.Denied != s.DeniedBy[stint.SourceStrict]+1 {
@@ -115,23 +111,23 @@ func TestStrictIsExact(t *testing.T) {
 	})
 }
 
-// A refusal by the store changes nothing in memory.
-func TestStrictRefusalCostsNothing(t *testing.T) {
+// A denial by the store consumes nothing in memory.
+func TestStrictDenialCostsNothing(t *testing.T) {
 	eachAlgorithm(t, func(t *testing.T, l stint.Limit) {
 		withStore(t, 1, func(r *strictRig) {
 			n := r.nodes[0]
 			if d := n.AllowN("ann", l, 60); !d.OK || d.Remaining != 40 {
 				t.Fatalf("got %+v", d)
 			}
-			for _, events := range []int64{41, 101} { // case 2: more than the limit ever holds
+			for _, events := range []int64{41, 101} { // case 2: 101 exceeds the capacity
 				if d := n.AllowN("ann", l, events); d.OK || d.Source != stint.SourceStrict || (d.RetryAfter == stint.Never) != (events > 100) {
-					t.Errorf("%d events: got %+v, want a refusal", events, d)
+					t.Errorf("%d events: got %+v, want a denial", events, d)
 				}
 			}
 			if d := n.Peek("ann", l); !d.OK || d.Remaining != 40 || d.Source != stint.SourceStrict {
 				t.Errorf("got %+v, want 40 left", d)
 			}
-			r.shut(stint.CauseDown)
+			r.failStore(stint.CauseDown)
 			if d := n.Peek("ann", l); !d.OK || d.Remaining != 40 || d.Source != stint.SourceFallback {
 				t.Errorf("got %+v in memory, want 40 left", d)
 			}
@@ -139,18 +135,18 @@ func TestStrictRefusalCostsNothing(t *testing.T) {
 	})
 }
 
-// The context's end is the caller's error, and none of the store's.
+// A context error is returned to the caller and does not trigger the fallback.
 func TestStrictContextEnds(t *testing.T) {
 	withStore(t, 1, func(r *strictRig) {
 		n, l := r.nodes[0], stint.PerHour(10).WithName("api").WithMode(stint.Strict)
 		if d, err := n.Take(nodetest.Canceled(), "ann", l, 1); !errors.Is(err, context.Canceled) || d.OK {
-			t.Errorf("got %+v, %v, want the context's end", d, err)
+			t.Errorf("got %+v, %v, want context.Canceled", d, err)
 		}
-		if got := r.doors[0].asked(); got != 0 {
-			t.Errorf("the store was asked %d times", got)
+		if got := r.conns[0].decideCalls(); got != 0 {
+			t.Errorf("got %d store calls, want 0", got)
 		}
-		r.doors[0].delay.Store(int64(20 * time.Millisecond))
-		for range 20 { // patience for a tenth of the budget says nothing about the store
+		r.conns[0].delay.Store(int64(20 * time.Millisecond))
+		for range 20 { // a deadline of a tenth of StrictTimeout is not a store failure
 			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Millisecond)
 			if _, err := n.Take(ctx, "ann", l, 1); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("got %v, want the deadline", err)
@@ -158,10 +154,11 @@ func TestStrictContextEnds(t *testing.T) {
 			cancel()
 		}
 		if d := n.Allow("ann", l); !d.OK || d.Source != stint.SourceStrict || d.Remaining != 9 {
-			t.Errorf("got %+v, want the store asked as before, and nothing charged", d)
+			t.Errorf("got %+v, want a strict decision with 9 remaining", d)
 		}
-		// Patience for most of it does: else callers with deadlines would wait for ever.
-		r.shut(stint.CauseTimeout)
+		// A deadline close to StrictTimeout counts as a failure, or such callers would never open
+		// the circuit.
+		r.failStore(stint.CauseTimeout)
 		for range 5 {
 			ctx, cancel := context.WithTimeout(context.Background(), 40*time.Millisecond)
 			if _, err := n.Take(ctx, "ann", l, 1); !errors.Is(err, context.DeadlineExceeded) {
@@ -174,30 +171,30 @@ func TestStrictContextEnds(t *testing.T) {
 			t.Errorf("got %+v, %v after %v, want no more waiting", d, err, time.Since(start))
 		}
 		if _, err := n.Take(nodetest.Canceled(), "ann", l, 1); !errors.Is(err, context.Canceled) {
-			t.Errorf("got %v, want the context's end also without the store", err)
+			t.Errorf("got %v with the circuit open, want context.Canceled", err)
 		}
 	})
 }
 
-// Other limits do not need the store, and a peer without one counts along.
+// Non-strict limits do not use the store, and a node without a store can join the cluster.
 func TestStrictBesideOthers(t *testing.T) {
 	withStore(t, 2, func(r *strictRig) {
 		strict := stint.PerHour(10).WithName("strict").WithMode(stint.Strict)
 		shared, local := stint.PerHour(10).WithName("shared"), stint.PerHour(10).WithName("local").WithMode(stint.Local)
-		r.shut(stint.CauseRefused)
+		r.failStore(stint.CauseRefused)
 		for _, l := range []stint.Limit{shared, local} {
 			if d := r.nodes[0].Allow("ann", l); !d.OK || d.Source.String() != l.Mode.String() {
 				t.Errorf("%s: got %+v", l.Name, d)
 			}
 		}
-		if got := r.doors[0].asked(); got != 0 {
-			t.Errorf("the store was asked %d times", got)
+		if got := r.conns[0].decideCalls(); got != 0 {
+			t.Errorf("got %d store calls, want 0", got)
 		}
 		free := stint.Unlimited().WithName("free").WithMode(stint.Strict)
-		if d := r.nodes[0].Allow("ann", free); !d.OK || r.doors[0].asked() != 0 {
-			t.Errorf("got %+v of a limit without a count", d)
+		if d := r.nodes[0].Allow("ann", free); !d.OK || r.conns[0].decideCalls() != 0 {
+			t.Errorf("unlimited: got %+v, want allowed without a store call", d)
 		}
-		r.openDoors()
+		r.restoreStore()
 		cfg := r.Config(2)
 		n := r.Open(cfg)
 		r.AwaitCluster(r.nodes[0], r.nodes[1], n)
@@ -208,25 +205,25 @@ func TestStrictBesideOthers(t *testing.T) {
 		r.Sync()
 		r.nodes[1].Peek("ann", strict)
 		r.Kill(0, r.nodes[0])
-		r.shut(stint.CauseRefused)
+		r.failStore(stint.CauseRefused)
 		if d := r.nodes[1].Peek("ann", strict); d.Remaining != 6 || d.Source != stint.SourceFallback {
 			t.Errorf("got %+v, want what a dead peer had taken", d)
 		}
 	})
 }
 
-// Every cause ends in the limit's own choice, and in one line of the log.
+// Each OnFailure policy allows the expected number of takes while the store is down.
 func TestStrictOnFailure(t *testing.T) {
 	type want struct {
-		first, all int64 // of 100: on a node that has taken 60, and on all three
+		first, all int64 // allowed on the node that had used 60 of 100, and on all three
 	}
 	wants := map[stint.Failure]want{
 		stint.FailPeers: {40, 40}, stint.FailLocal: {40, 40 + 100 + 100}, stint.FailOpen: {200, 600}, stint.FailClosed: {0, 0},
 	}
-	for choice, want := range wants {
+	for policy, want := range wants {
 		eachAlgorithm(t, func(t *testing.T, l stint.Limit) {
-			l = l.WithOnFailure(choice)
-			t.Run(choice.String(), func(t *testing.T) {
+			l = l.WithOnFailure(policy)
+			t.Run(policy.String(), func(t *testing.T) {
 				withStore(t, 3, func(r *strictRig) {
 					for _, n := range r.nodes {
 						n.Peek("ann", l)
@@ -235,7 +232,7 @@ func TestStrictOnFailure(t *testing.T) {
 						t.Fatalf("got %+v", d)
 					}
 					r.Sync()
-					r.shut(stint.CauseLoading)
+					r.failStore(stint.CauseLoading)
 					first := r.fallback(r.nodes[0], l, 200)
 					r.Sync()
 					all := first + r.fallback(r.nodes[1], l, 200)
@@ -246,10 +243,10 @@ func TestStrictOnFailure(t *testing.T) {
 					}
 					d := r.nodes[0].AllowN("ann", l, 101)
 					if d.OK || d.RetryAfter != stint.Never {
-						t.Errorf("got %+v of more than the limit ever holds", d)
+						t.Errorf("got %+v, want a permanent denial", d)
 					}
-					if got := r.nodes[0].Stats().Strict.Fallbacks[choice]; got != 200+101 {
-						t.Errorf("counted %d events decided so, want 301", got)
+					if got := r.nodes[0].Stats().Strict.Fallbacks[policy]; got != 200+101 {
+						t.Errorf("Fallbacks = %d, want 301", got)
 					}
 				})
 			})
@@ -257,42 +254,42 @@ func TestStrictOnFailure(t *testing.T) {
 	}
 }
 
-// A limit that falls back to open refuses nobody for want of memory: keys without room share
-// a count, which said no to them once it was full.
-func TestStrictOpenWithoutRoom(t *testing.T) {
+// FailOpen allows takes even when the table is full and the overflow count is exhausted.
+func TestStrictFailOpenWithFullTable(t *testing.T) {
 	withStore(t, 1, func(r *strictRig) {
-		r.shut(stint.CauseRefused)
+		r.failStore(stint.CauseRefused)
 		l := stint.PerHour(10).WithName("api").WithMode(stint.Strict).WithOnFailure(stint.FailOpen)
 		for _, key := range []string{"ann", "bob", "cid", "dan"} {
 			if d := r.nodes[0].AllowN(key, l, 10); !d.OK {
-				t.Errorf("%s: got %+v, want all that the limit ever holds", key, d)
+				t.Errorf("%s: got %+v, want allowed", key, d)
 			}
 		}
 	}, func(cfg *stint.Config) { cfg.MaxKeys = 1 })
 }
 
-// fallback takes n times while the store is away.
-func (r *strictRig) fallback(n *stint.Node, l stint.Limit, times int) (passed int64) {
+// fallback makes takes that must be decided by the fallback, and returns how many were
+// allowed.
+func (r *strictRig) fallback(n *stint.Node, l stint.Limit, times int) (allowed int64) {
 	for range times {
 		d, err := n.Take(context.Background(), "ann", l, 1)
 		if err != nil || d.Source != stint.SourceFallback || d.Limit != l.Name || d.OK != (d.RetryAfter == 0) || d.Remaining < 0 {
 			r.Fatalf("got %+v, %v", d, err)
 		}
 		if d.OK {
-			passed++
+			allowed++
 		}
 	}
-	return passed
+	return allowed
 }
 
-// Counters stop at the greatest number, whatever is asked for. *They wrapped around.*
+// Counters saturate instead of wrapping.
 func TestStrictCountersStop(t *testing.T) {
 	withStore(t, 1, func(r *strictRig) {
 		n, l := r.nodes[0], stint.PerHour(10).WithName("api").WithMode(stint.Strict)
 		for range 3 {
 			n.AllowN("ann", l, math.MaxInt64)
 		}
-		r.shut(stint.CauseRefused)
+		r.failStore(stint.CauseRefused)
 		for range 3 {
 			n.AllowN("ann", l, math.MaxInt64)
 		}
@@ -307,7 +304,7 @@ func TestStrictCountersStop(t *testing.T) {
 	})
 }
 
-// The same where a store decides, and where it does not answer.
+// TopDenied counts denials by the store and by the fallback.
 func TestTopDeniedOfStrictLimits(t *testing.T) {
 	eachAlgorithm(t, func(t *testing.T, l stint.Limit) {
 		withStore(t, 1, func(r *strictRig) {
@@ -322,15 +319,15 @@ func TestTopDeniedOfStrictLimits(t *testing.T) {
 				n.Peek("ann", l)
 			}
 			ask()
-			r.shut(stint.CauseLoading)
+			r.failStore(stint.CauseLoading)
 			ask()
-			refused, nothing := int64(20), int64(1)
+			denied, nothing := int64(20), int64(1)
 			if l.Algorithm == stint.TokenBucket || l.Algorithm == stint.LeakyBucket {
-				refused, nothing = 18, 2 // the store lets buckets be reserved ahead
+				denied, nothing = 18, 2 // the store lets buckets be reserved ahead
 			}
 			top := n.TopDenied(10)
-			if len(top) != 1 || top[0].Limit != l.Name || top[0].Key != "ann" || top[0].Events != refused {
-				r.Errorf("got %v, want %d events of ann", top, refused)
+			if len(top) != 1 || top[0].Limit != l.Name || top[0].Key != "ann" || top[0].Events != denied {
+				r.Errorf("got %v, want %d events of ann", top, denied)
 			}
 			if left := n.Stats().Limits[0].Left; left[0] != nothing {
 				r.Errorf("left %v, want %d takes that left nothing", left, nothing)

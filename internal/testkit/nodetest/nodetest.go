@@ -1,3 +1,4 @@
+// Package nodetest runs Stint nodes on an in-memory network in fake time.
 package nodetest
 
 import (
@@ -11,15 +12,15 @@ import (
 	"github.com/stint-go/stint/cluster/memnet"
 )
 
-// rig is a network in a bubble, with nodes on it that end with the test.
+// Rig is an in-memory network whose nodes are closed when the test ends.
 type Rig struct {
 	*testing.T
 	Net   *memnet.Network
 	Nodes []*stint.Node
 }
 
-// inBubble runs a test on a network with a delay of 1 ms. If anything of a node still
-// runs after its Close, the bubble fails the test.
+// Run calls f in a synctest bubble, on a network with a 1 ms delay. The test fails if a
+// goroutine outlives its node.
 func Run(t *testing.T, f func(r *Rig)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -34,22 +35,23 @@ func Run(t *testing.T, f func(r *Rig)) {
 	})
 }
 
-// gone is a context that has ended.
+// Canceled returns a context that is already canceled.
 func Canceled() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }
 
-// ip is the address of the host of node i, from 0 on.
+// IP returns the host address of node i, counting from 0.
 func IP(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
 
+// Addr returns the gossip address of node i.
 func Addr(i int) string { return IP(i) + ":7946" }
 
-// fewKeys keeps tables small, which makes opening and looking at many of them quick.
+// MaxKeys is a small table size that keeps test nodes cheap.
 const MaxKeys = 10_000
 
-// config is that of node i: it is called n0, n1, …, and joins the first.
+// Config returns the configuration of node i, which is named n0, n1, … and joins node 0.
 func (r *Rig) Config(i int) stint.Config {
 	cfg := stint.Config{Name: fmt.Sprintf("n%d", i), Bind: ":7946", Transport: r.Net.Host(IP(i)), MaxKeys: MaxKeys}
 	if i > 0 {
@@ -58,6 +60,7 @@ func (r *Rig) Config(i int) stint.Config {
 	return cfg
 }
 
+// Open opens a node that is closed when the test ends.
 func (r *Rig) Open(cfg stint.Config) *stint.Node {
 	r.Helper()
 	n, err := stint.Open(cfg)
@@ -68,13 +71,13 @@ func (r *Rig) Open(cfg stint.Config) *stint.Node {
 	return n
 }
 
-// alone opens a node without a cluster.
+// Standalone opens a node without a cluster.
 func (r *Rig) Standalone() *stint.Node {
 	r.Helper()
 	return r.Open(stint.Config{MaxKeys: MaxKeys})
 }
 
-// cluster opens so many nodes and waits until each is in session with all others.
+// Cluster opens size nodes and waits until they are connected.
 func (r *Rig) Cluster(size int) []*stint.Node {
 	r.Helper()
 	var nodes []*stint.Node
@@ -85,10 +88,10 @@ func (r *Rig) Cluster(size int) []*stint.Node {
 	return nodes
 }
 
-// met waits until every one of the nodes sees just these alive, hears them and is heard.
+// AwaitCluster waits until the nodes are ready, in sync, and see no other live member.
 func (r *Rig) AwaitCluster(nodes ...*stint.Node) {
 	r.Helper()
-	r.Eventually(20*time.Second, "all have met", func() bool {
+	r.Eventually(20*time.Second, "the cluster has formed", func() bool {
 		for _, n := range nodes {
 			if n.Stats().Nodes != len(nodes) || n.Ready(Canceled()) != nil || !InSync(n) {
 				return false
@@ -99,8 +102,8 @@ func (r *Rig) AwaitCluster(nodes ...*stint.Node) {
 	r.Sync()
 }
 
-// inStep reports whether n and every living peer hear each other, and all of n's news
-// is acknowledged.
+// InSync reports whether every live peer has a session with n and has acknowledged its
+// updates.
 func InSync(n *stint.Node) bool {
 	for _, m := range n.Members() {
 		if !m.Self && m.State == "alive" && !(m.InSession && m.Backlog == 0 && m.Unacked == 0) {
@@ -110,7 +113,7 @@ func InSync(n *stint.Node) bool {
 	return true
 }
 
-// within waits, in the bubble's time, until the condition holds.
+// Eventually polls cond and fails the test if it does not hold within limit.
 func (r *Rig) Eventually(limit time.Duration, what string, cond func() bool) {
 	r.Helper()
 	for start := time.Now(); !cond(); time.Sleep(5 * time.Millisecond) {
@@ -123,7 +126,7 @@ func (r *Rig) Eventually(limit time.Duration, what string, cond func() bool) {
 	}
 }
 
-// summary is what a failed test says of a node.
+// Summary describes a node and its peers for a failure message.
 func Summary(n *stint.Node) string {
 	text := fmt.Sprintf("%s: ready %v;", n.Name(), n.Ready(Canceled()))
 	for _, m := range n.Members() {
@@ -132,41 +135,41 @@ func Summary(n *stint.Node) string {
 	return text
 }
 
-// sync lets two sync intervals pass: what was spent before has arrived by then.
+// Sync sleeps for two sync intervals, long enough for earlier takes to replicate.
 func (r *Rig) Sync() { time.Sleep(200*time.Millisecond + 10*time.Millisecond) }
 
-// kill ends a node as kill -9 does.
+// Kill stops node i as a crash would, without notifying its peers.
 func (r *Rig) Kill(i int, n *stint.Node) {
 	r.Net.Host(IP(i)).Crash()
 	n.Close(Canceled())
 }
 
-// admitted takes n events one by one and counts those that passed.
-func CountAllowed(node *stint.Node, key string, l stint.Limit, n int) (passed int64) {
+// CountAllowed calls Allow n times and returns how many calls were allowed.
+func CountAllowed(node *stint.Node, key string, l stint.Limit, n int) (allowed int64) {
 	for range n {
 		if node.Allow(key, l).OK {
-			passed++
+			allowed++
 		}
 	}
-	return passed
+	return allowed
 }
 
-// checkRemaining fails unless each node sees so much left of a key.
+// CheckRemaining checks the remaining capacity of key on each node.
 func (r *Rig) CheckRemaining(want int64, key string, l stint.Limit, nodes ...*stint.Node) {
 	r.Helper()
 	for _, n := range nodes {
 		if got := n.Peek(key, l).Remaining; got != want {
-			r.Errorf("%s: %d remain of %q, want %d", n.Name(), got, key, want)
+			r.Errorf("%s: %d remaining for %q, want %d", n.Name(), got, key, want)
 		}
 	}
 }
 
-// metered is every algorithm that counts.
+// Algorithms lists every rate limiting algorithm.
 var Algorithms = []stint.Algorithm{
 	stint.TokenBucket, stint.LeakyBucket, stint.FixedWindow, stint.SlidingWindow, stint.SlidingLog,
 }
 
-// each runs a test for 100/h of every algorithm.
+// EachAlgorithm calls [Run] in a subtest for each algorithm, with a limit of 100 per hour.
 func EachAlgorithm(t *testing.T, f func(r *Rig, l stint.Limit)) {
 	for _, a := range Algorithms {
 		t.Run(a.String(), func(t *testing.T) {
@@ -175,16 +178,16 @@ func EachAlgorithm(t *testing.T, f func(r *Rig, l stint.Limit)) {
 	}
 }
 
-// slow is a limit of which nothing comes back within a test: what is missing from its
-// burst is, to the event, what was taken.
+// NoRefill returns a limit that refills one event per day, so a test can count usage
+// exactly.
 func NoRefill(burst int64) stint.Limit {
 	return stint.Limit{Name: "slow", Events: 1, Per: 24 * time.Hour, Burst: burst}
 }
 
-// plenty is a limit that a benchmark does not reach.
+// HighLimit is a limit that benchmarks do not reach.
 var HighLimit = stint.Limit{Name: "plenty", Events: 1e9, Per: time.Second, Burst: 1e9}
 
-// always takes one event of the same key.
+// HotKey returns a function that calls Allow n times for one key.
 func HotKey(l *stint.Limiter) func(n int) {
 	return func(n int) {
 		for range n {
@@ -193,5 +196,5 @@ func HotKey(l *stint.Limiter) func(n int) {
 	}
 }
 
-// live is how many keys are in use in BenchmarkMillionKeys.
+// LiveKeys is the number of keys in the large-table benchmarks.
 const LiveKeys = 1_000_000
