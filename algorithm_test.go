@@ -46,6 +46,7 @@ func TestMoreThanTheLimitEver(t *testing.T) {
 func TestRetryAfterIsTrue(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		n := r.Standalone()
+		l.Per = time.Minute
 		for _, events := range []int64{1, 7, 60} {
 			n.AllowN("ann", l, 33)
 			for n.AllowN("ann", l, events).OK {

@@ -292,5 +292,10 @@ func TestTakers(t *testing.T) {
 	}
 	t.Run("shared", func(t *testing.T) { takertest.Run(t, inMemory(stint.Shared, 1)) })
 	t.Run("local", func(t *testing.T) { takertest.Run(t, inMemory(stint.Local, 1)) })
-	t.Run("three", func(t *testing.T) { takertest.Run(t, inMemory(stint.Shared, 3)) })
+	t.Run("three", func(t *testing.T) {
+		if testing.Short() {
+			t.Skip("starts a cluster for every case")
+		}
+		takertest.Run(t, inMemory(stint.Shared, 3))
+	})
 }

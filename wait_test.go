@@ -17,7 +17,7 @@ import (
 func TestWaitIsFIFO(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		n := r.Standalone()
-		l = l.WithName("api")
+		l.Per = time.Minute
 		l.Events, l.Burst = 1, 0 // so that no two waiters wake at the same instant
 		n.Allow("ann", l)
 		start := time.Now()
@@ -39,8 +39,8 @@ func TestWaitIsFIFO(t *testing.T) {
 		if !slices.IsSorted(order) || len(order) != 6 {
 			r.Errorf("served in the order %v", order)
 		}
-		// At one event per hour, six waiters need up to six hours, or twelve with a sliding window.
-		if took := time.Since(start); took < 5*time.Hour || took > 12*time.Hour {
+		// At one event per period, six waiters need up to six periods, or twelve with a sliding window.
+		if took := time.Since(start); took < 5*l.Per || took > 12*l.Per {
 			r.Errorf("took %v", took)
 		}
 	})
@@ -98,6 +98,7 @@ func TestWaitDeadlineBehindOthers(t *testing.T) {
 func TestWaitCancelled(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		n := r.Standalone()
+		l.Per = time.Minute
 		n.AllowN("ann", l, 100)
 		ctx, cancel := context.WithCancel(bg)
 		gaveUp, served := make(chan error, 1), make(chan error, 1)

@@ -63,6 +63,7 @@ func (r *restartRig) nextSave(i int) []byte {
 	r.Helper()
 	before, _ := os.Stat(r.file(i))
 	r.Eventually(20*time.Second, "the file is written", func() bool {
+		time.Sleep(100 * time.Millisecond) // saves are seconds apart, and each poll is a system call
 		after, err := os.Stat(r.file(i))
 		return err == nil && (before == nil || !os.SameFile(before, after))
 	})

@@ -28,6 +28,9 @@ func noRefillLimits(t *testing.T, events int64) (limits []stint.Limit) {
 // Thirty nodes that use the same keys stay connected and converge on exact counts.
 // STINT_SOAK extends the run, up to 50 minutes of fake time.
 func TestThirtyNodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs thirty nodes")
+	}
 	duration := time.Second
 	if long, err := time.ParseDuration(os.Getenv("STINT_SOAK")); err == nil {
 		duration = min(max(duration, long), 50*time.Minute)

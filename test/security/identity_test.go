@@ -121,6 +121,9 @@ func TestSameNameAtAnotherAddress(t *testing.T) {
 // Clusters with different labels, keys or hash seeds keep separate counts when a wrong seed
 // address connects them. Each logs the reason once per cause and address.
 func TestMismatchedClustersStaySeparate(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates minutes of failed handshakes")
+	}
 	for _, tt := range []struct {
 		name   string
 		change func(cfg *stint.Config)

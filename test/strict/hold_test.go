@@ -32,12 +32,12 @@ func TestStrictHoldThenLocal(t *testing.T) {
 func TestStrictHoldOfAnotherWindowLocally(t *testing.T) {
 	withStore(t, 1, func(r *strictRig) {
 		ctx, n := context.Background(), r.nodes[0]
-		l := stint.PerHour(100).WithName("api").WithMode(stint.Strict).WithOnFailure(stint.FailLocal).WithAlgorithm(stint.FixedWindow)
-		h, err := n.Hold(ctx, "ann", l, 50, 2*time.Hour)
+		l := stint.PerMinute(100).WithName("api").WithMode(stint.Strict).WithOnFailure(stint.FailLocal).WithAlgorithm(stint.FixedWindow)
+		h, err := n.Hold(ctx, "ann", l, 50, 2*time.Minute)
 		if err != nil || !h.OK {
 			t.Fatalf("got %+v, %v", h, err)
 		}
-		time.Sleep(time.Hour)
+		time.Sleep(time.Minute)
 		if d, err := n.Take(ctx, "ann", l, 80); err != nil || !d.OK {
 			t.Fatalf("got %+v, %v", d, err)
 		}
@@ -46,7 +46,7 @@ func TestStrictHoldOfAnotherWindowLocally(t *testing.T) {
 		}
 		r.failStore(stint.CauseRefused)
 		if d := n.Peek("ann", l); d.Remaining != 20 {
-			t.Errorf("got %+v, want 20 left of this hour", d)
+			t.Errorf("got %+v, want 20 left of this window", d)
 		}
 	})
 }
@@ -111,10 +111,10 @@ func TestStrictRefundsToItsWindow(t *testing.T) {
 		return func() { res.Cancel() }, err
 	}
 	hold := func(n *stint.Node, l stint.Limit) (refund func(), err error) {
-		h, err := n.Hold(ctx, "ann", l, 50, 2*time.Hour)
+		h, err := n.Hold(ctx, "ann", l, 50, 2*time.Minute)
 		return func() { _ = h.Release(ctx) }, err
 	}
-	l := stint.PerHour(100).WithName("api").WithMode(stint.Strict).WithAlgorithm(stint.FixedWindow)
+	l := stint.PerMinute(100).WithName("api").WithMode(stint.Strict).WithAlgorithm(stint.FixedWindow)
 	tests := []struct {
 		name      string
 		limit     stint.Limit
@@ -138,18 +138,18 @@ func TestStrictRefundsToItsWindow(t *testing.T) {
 					t.Fatal(err)
 				}
 				r.restoreStore()
-				time.Sleep(time.Hour)
+				time.Sleep(time.Minute)
 				if d := n.AllowN("ann", tt.limit, 80); !d.OK || d.Source != stint.SourceStrict {
 					t.Fatalf("got %+v", d)
 				}
 				refund()
 				r.Sync()
 				if got := r.store.used(tt.limit, "ann"); got != 80 {
-					t.Errorf("the store counts %d, want the 80 of this hour", got)
+					t.Errorf("the store counts %d, want the 80 of this window", got)
 				}
 				r.failStore(stint.CauseRefused)
 				if d := n.Peek("ann", tt.limit); d.Remaining != 20 {
-					t.Errorf("got %+v without the store, want 20 left of this hour", d)
+					t.Errorf("got %+v without the store, want 20 left of this window", d)
 				}
 			})
 		})

@@ -269,8 +269,9 @@ func TestStrictResetClearsPendingWrites(t *testing.T) {
 	eachAlgorithm(t, func(t *testing.T, l stint.Limit) {
 		withStore(t, 1, func(r *strictRig) {
 			n, l := r.nodes[0], l.WithNear(0.9)
+			l.Per = time.Minute
 			n.AllowN("ann", l, 80)
-			time.Sleep(time.Hour)
+			time.Sleep(l.Per)
 			n.Allow("ann", l)
 			if _, err := n.Reset(context.Background(), "ann", l); err != nil {
 				t.Fatal(err)

@@ -1,4 +1,7 @@
 // Package nodetest runs Stint nodes on an in-memory network in fake time.
+//
+// Fake time is not free: an open node runs its timers through every simulated second.
+// Tests that wait for a window to end should use a short window.
 package nodetest
 
 import (
