@@ -130,7 +130,8 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 	wait("the cluster has formed", func() bool {
 		return a.Stats().Nodes == 3 && b.Stats().Nodes == 3 && c.Stats().Nodes == 3 && nodetest.InSync(a) && nodetest.InSync(b) && nodetest.InSync(c)
 	})
-	daily := hourlyLimits(1_000_000)[2].WithName("daily")
+	// This test uses the real clock, so the window must not end while it runs.
+	limit := stint.Limit{Name: "api", Events: 1_000_000, Per: 3652 * 24 * time.Hour, Algorithm: stint.FixedWindow}
 	left := int64(1_000_000)
 	of := func(name string) stint.Member {
 		for _, m := range a.Members() {
@@ -143,10 +144,10 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 	// round consumes one event per key and waits until b has applied them.
 	round := func() {
 		for i := range keys {
-			a.Allow(fmt.Sprint("key", i), daily)
+			a.Allow(fmt.Sprint("key", i), limit)
 		}
 		left--
-		wait("b has caught up", func() bool { return b.Peek(fmt.Sprint("key", keys-1), daily).Remaining == left && of("b").Backlog == 0 })
+		wait("b has caught up", func() bool { return b.Peek(fmt.Sprint("key", keys-1), limit).Remaining == left && of("b").Backlog == 0 })
 	}
 	rounds := func(d time.Duration, check func()) {
 		for deadline := time.Now().Add(d); time.Now().Before(deadline); check() {
@@ -179,7 +180,7 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 	resume()
 	wait("c is in sync again", func() bool { return of("c").State == "alive" && nodetest.InSync(a) && nodetest.InSync(c) })
 	for i := range keys {
-		if got := c.Peek(fmt.Sprint("key", i), daily).Remaining; got != left {
+		if got := c.Peek(fmt.Sprint("key", i), limit).Remaining; got != left {
 			t.Fatalf("key %d: %d remain at c, want %d", i, got, left)
 		}
 	}
