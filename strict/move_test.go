@@ -30,6 +30,10 @@ func TestMoveWithWhatIsBeside(t *testing.T) {
 		}
 		if err != nil {
 			t.Error(err)
+		} else if h.Source == stint.SourceFallback {
+			// No round trip paces a fallback hold. At full speed the loop would reach
+			// the cap of 100,000 hold records while the slot is migrating.
+			time.Sleep(time.Millisecond)
 		}
 	})
 	slot := c.Slot(key)
