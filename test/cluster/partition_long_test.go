@@ -34,6 +34,9 @@ func longLimits(t *testing.T) (limits []stint.Limit) {
 // After a partition that outlasts PartitionMemory and memberlist's record of dead nodes, the
 // sides reconnect and agree exactly on all usage that has not expired.
 func TestLongPartitionKeepsUsage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates a five-minute partition")
+	}
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		var nodes []*stint.Node
 		for i := range 4 {

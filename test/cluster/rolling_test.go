@@ -116,6 +116,9 @@ func configWithSeeds(r *nodetest.Rig, i int, seeds ...int) stint.Config {
 // Case 6: while an overloaded cluster grows from three nodes to ten, it stays within the
 // reported overshoot bound and still allows the full rate.
 func TestThreeBecomeTenDuringAFlood(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs ten nodes under load")
+	}
 	nodetest.Run(t, flood)
 }
 

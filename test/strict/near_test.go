@@ -82,6 +82,9 @@ func TestNearIsFlushed(t *testing.T) {
 // With demand at twice the limit on three nodes, store traffic and overshoot stay within the
 // documented bounds.
 func TestNearSparesTheStore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates minutes of load")
+	}
 	for _, a := range []stint.Algorithm{stint.FixedWindow, stint.SlidingLog} {
 		for _, near := range []float64{0.5, 0.8} {
 			t.Run(fmt.Sprint(a, near), func(t *testing.T) {
