@@ -1,0 +1,125 @@
+package compat_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// binaries returns the paths of the released and the current command, which .ci/compat builds.
+func binaries(t *testing.T) (released, current string) {
+	released, current = os.Getenv("STINT_RELEASED_BINARY"), os.Getenv("STINT_CURRENT_BINARY")
+	if released == "" || current == "" {
+		t.Skip("needs a build of the release: run make compat")
+	}
+	return released, current
+}
+
+// A daemon is a running "stint serve". The exported fields come from its "serving" log line.
+type daemon struct {
+	Msg, Name, HTTP, Gossip string
+
+	t   *testing.T
+	cmd *exec.Cmd
+}
+
+// serve starts a daemon on free ports and waits until it is ready.
+func serve(t *testing.T, binary string, args ...string) *daemon {
+	t.Helper()
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	check(t, err)
+	defer log.Close()
+	args = append([]string{"serve", "--log=json", "--http=127.0.0.1:0", "--gossip=127.0.0.1:0", "--max-keys=10000"}, args...)
+	d := &daemon{t: t, cmd: exec.CommandContext(t.Context(), binary, args...)}
+	d.cmd.Stderr = log
+	check(t, d.cmd.Start())
+	t.Cleanup(func() {
+		d.cmd.Wait()
+		if text, _ := os.ReadFile(log.Name()); t.Failed() {
+			t.Logf("%s:\n%s", binary, text)
+		}
+	})
+	eventually(t, "the daemon is ready", func() bool {
+		text, _ := os.ReadFile(log.Name())
+		for line := range bytes.Lines(text) {
+			if json.Unmarshal(line, d) == nil && d.Msg == "serving" {
+				status, _ := d.request("GET", "/readyz", "")
+				return status == http.StatusOK
+			}
+		}
+		return false
+	})
+	return d
+}
+
+func (d *daemon) stop() {
+	d.t.Helper()
+	check(d.t, d.cmd.Process.Signal(syscall.SIGTERM))
+	check(d.t, d.cmd.Wait())
+}
+
+func (d *daemon) request(method, path, body string) (status int, response []byte) {
+	d.t.Helper()
+	req, err := http.NewRequestWithContext(d.t.Context(), method, "http://"+d.HTTP+path, strings.NewReader(body))
+	check(d.t, err)
+	resp, err := http.DefaultClient.Do(req)
+	check(d.t, err)
+	defer resp.Body.Close()
+	response, err = io.ReadAll(resp.Body)
+	check(d.t, err)
+	return resp.StatusCode, response
+}
+
+// A reply has the response fields that the tests read.
+type reply struct {
+	Hold, Source                string
+	Remaining, Nodes, Malformed int
+}
+
+func (d *daemon) get(path string) (r reply) {
+	d.t.Helper()
+	status, body := d.request("GET", path, "")
+	if status != http.StatusOK && status != http.StatusTooManyRequests {
+		d.t.Fatalf("%s: GET %s: %d %s", d.Name, path, status, body)
+	}
+	check(d.t, json.Unmarshal(body, &r))
+	return r
+}
+
+func (d *daemon) post(path, format string, args ...any) (r reply) {
+	d.t.Helper()
+	status, body := d.request("POST", path, fmt.Sprintf(format, args...))
+	if status != http.StatusOK {
+		d.t.Fatalf("%s: POST %s %v: %d %s", d.Name, path, args, status, body)
+	}
+	check(d.t, json.Unmarshal(body, &r))
+	return r
+}
+
+// awaitRemaining waits until every daemon reports want events remaining.
+func awaitRemaining(t *testing.T, daemons []*daemon, limit, key string, want int) {
+	t.Helper()
+	for _, d := range daemons {
+		eventually(t, fmt.Sprintf("%s has %d remaining for %s under %s", d.Name, want, key, limit), func() bool {
+			return d.get("/v1/peek?limit="+limit+"&key="+key).Remaining == want
+		})
+	}
+}
+
+func eventually(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(30 * time.Second); !done(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting until %s", what)
+		}
+	}
+}

@@ -1,0 +1,107 @@
+// Package compat_test checks this tree against the released version.
+//
+// The files in testdata were written by the release. To record them again, run
+// ".ci/compat -record", which runs this package inside a checkout of the release. These
+// tests may therefore use only the API that the release has.
+package compat_test
+
+import (
+	"encoding/json"
+	"flag"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint"
+)
+
+var record = flag.Bool("record", false, "write the fixtures; use only through .ci/compat -record")
+
+var algorithms = []string{"token-bucket", "leaky-bucket", "fixed-window", "sliding-window", "sliding-log"}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// fixture returns the contents of a JSON file in testdata. With -record it first writes
+// the result of generate to that file.
+func fixture[T any](t *testing.T, name string, generate func() T) (value T) {
+	t.Helper()
+	path := filepath.Join("testdata", name)
+	if *record {
+		check(t, os.WriteFile(path, []byte(toJSON(t, generate())), 0o644))
+	}
+	data, err := os.ReadFile(path)
+	check(t, err)
+	check(t, json.Unmarshal(data, &value))
+	return value
+}
+
+func toJSON(t *testing.T, value any) string {
+	t.Helper()
+	data, err := json.MarshalIndent(value, "", "\t")
+	check(t, err)
+	return string(data) + "\n"
+}
+
+// limiters returns a limiter of 100 events a day for each algorithm and for a calendar.
+func limiters(t *testing.T, node *stint.Node, mode string) (all []*stint.Limiter) {
+	t.Helper()
+	options := []string{"name=calendar calendar=day zone=Europe/Paris"}
+	for _, algorithm := range algorithms {
+		options = append(options, "name="+algorithm+" algorithm="+algorithm)
+	}
+	for _, option := range options {
+		limit, err := stint.ParseLimit("100/day mode=" + mode + " " + option)
+		check(t, err)
+		all = append(all, node.Limiter(limit))
+	}
+	return all
+}
+
+// populate gives every limiter a used key, an open hold and a ban. It returns the holds by
+// limit name.
+func populate(t *testing.T, node *stint.Node, mode string) map[string]stint.HoldID {
+	t.Helper()
+	holds := map[string]stint.HoldID{}
+	for _, l := range limiters(t, node, mode) {
+		_, err := l.Take(t.Context(), "used {é}", 30)
+		check(t, err)
+		hold, err := l.Hold(t.Context(), "held", 40, time.Hour)
+		check(t, err)
+		holds[l.Limit().Name] = hold.ID()
+		check(t, l.Ban(t.Context(), "banned", time.Hour))
+	}
+	return holds
+}
+
+// checkPopulated checks that node sees everything that populate stored, and can change it.
+func checkPopulated(t *testing.T, node *stint.Node, mode string, holds map[string]stint.HoldID) {
+	t.Helper()
+	for _, l := range limiters(t, node, mode) {
+		name := l.Limit().Name
+		checkRemaining := func(key string, want int64) {
+			t.Helper()
+			if got := l.Peek(key).Remaining; got != want {
+				t.Errorf("%s: key %q has %d remaining, want %d", name, key, got, want)
+			}
+		}
+		checkRemaining("used {é}", 70)
+		l.Allow("used {é}")
+		checkRemaining("used {é}", 69)
+
+		checkRemaining("held", 60)
+		check(t, node.Settle(t.Context(), holds[name], 10))
+		checkRemaining("held", 90)
+
+		if l.Allow("banned").OK {
+			t.Errorf("%s: a banned key was allowed", name)
+		}
+		check(t, l.Unban(t.Context(), "banned"))
+		checkRemaining("banned", 100)
+	}
+}

@@ -1,0 +1,4 @@
+limits:
+  api: 100/s burst=200
+routes:
+  default: [api]

@@ -1,0 +1,127 @@
+package compat_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint/gossip"
+)
+
+// The recorded session: a donor transfers its state to a joining node, replicates an update
+// of every kind, and leaves.
+const (
+	donorID, joinerID = 1, 2
+
+	tick     = int64(10 * time.Millisecond)
+	updateAt = 200 * tick
+	leaveAt  = 400 * tick
+	hour     = int64(time.Hour)
+)
+
+type wireFixture struct {
+	Frames  map[int64][][]byte // from the donor, by time of arrival
+	Applied applied
+}
+
+// applied is what the joining node decoded from the frames.
+type applied struct {
+	Definitions []gossip.Definition
+	Rows        []gossip.Row
+	Holds       []gossip.Held
+	Charges     []gossip.Charge
+	Records     []gossip.Record
+}
+
+func TestReleasedWireFrames(t *testing.T) {
+	saved := fixture(t, "wire.json", func() wireFixture { return recordSession(t) })
+	got := runJoiner(t, func(now int64, _ []gossip.Frame) [][]byte { return saved.Frames[now] })
+	if len(got.Rows) != 4 || len(got.Holds) != 1 || len(got.Charges) != 3 || len(got.Records) != 2 {
+		t.Errorf("got %s\nwant 4 rows, 1 hold, 3 charges and 2 records", toJSON(t, got))
+	}
+	if got, want := toJSON(t, got), toJSON(t, saved.Applied); got != want {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+}
+
+func newLedger(self, peer uint64) *gossip.Ledger {
+	names := map[uint64]string{donorID: "donor", joinerID: "joiner"}
+	l := gossip.New(gossip.Config{
+		Incarnation: self, Name: names[self], Seed: 7, Joins: true, First: self == donorID,
+		Rand:    func() uint64 { return 100 + self },
+		Compose: func(a, b gossip.Entry) gossip.Entry { a.N += b.N; return a },
+	})
+	l.SetWall(hour)
+	l.Tick(1)
+	l.Up(1, peer, names[peer])
+	l.Open(1, peer)
+	return l
+}
+
+// runJoiner runs the joining node. At each tick, exchange gets its frames and returns the donor's.
+func runJoiner(t *testing.T, exchange func(now int64, sent []gossip.Frame) [][]byte) (a applied) {
+	joiner := newLedger(joinerID, donorID)
+	for now := tick; now <= leaveAt; now += tick {
+		joiner.Tick(now)
+		out := joiner.Output()
+		a.Definitions = append(a.Definitions, out.Definitions...)
+		a.Charges = append(a.Charges, out.Charges...)
+		for _, chunk := range out.Chunks {
+			a.Rows = append(a.Rows, chunk.Rows...)
+			a.Holds = append(a.Holds, chunk.Holds...)
+		}
+		for _, r := range out.Records {
+			a.Records = append(a.Records, r.New)
+		}
+		for _, frame := range exchange(now, out.Frames) {
+			check(t, joiner.Receive(now, donorID, frame))
+		}
+	}
+	if joiner.Joining() || joiner.Lost() != 0 {
+		t.Errorf("still joining: %t, lost log records: %d", joiner.Joining(), joiner.Lost())
+	}
+	return a
+}
+
+func recordSession(t *testing.T) wireFixture {
+	definitions := []gossip.Definition{{ID: 9, Name: "api", Text: "100/h"}}
+	hold := gossip.Record{Kind: gossip.RecordHold, Limit: 9, Hash: 1, Maker: donorID, ID: 1, Open: true, N: 40, Start: 1, Until: hour}
+	rows := []gossip.Row{
+		{Limit: 9, Hash: 1, Shape: 0, At: hour, Rem: 3},
+		{Limit: 10, Hash: 2, Shape: 1, At: hour, Counts: [3]int64{4, 5, 6}},
+		{Limit: 11, Hash: 3, Shape: 2, Moments: []gossip.Moment{{At: 1, N: 7}, {At: 2, N: 8}}},
+		{Limit: 12, Hash: 4, Shape: 3, At: 1, Counts: [3]int64{9}},
+	}
+	donor := newLedger(donorID, joinerID)
+	donor.Define(1, definitions...)
+	donor.Put(1, hold)
+	hold, _ = donor.Record(hold.Key())
+	holds := []gossip.Held{{Record: hold, Charged: 40}}
+
+	frames := map[int64][][]byte{}
+	return wireFixture{frames, runJoiner(t, func(now int64, sent []gossip.Frame) [][]byte {
+		for _, frame := range sent {
+			check(t, donor.Receive(now, joinerID, frame.Bytes()))
+		}
+		switch now {
+		case updateAt:
+			donor.Append(now, now, []gossip.Entry{
+				{Limit: 9, Hash: 1, N: 5, Start: now - tick},
+				{Limit: 9, Hash: 5, N: -2, Start: now + tick},
+				{Limit: 10, Hash: 2, N: 3, Start: hour, Per: hour},
+			})
+			donor.Put(now, gossip.Record{Kind: gossip.RecordBan, Limit: 9, Hash: 6, Open: true, Until: hour, Label: "banned"})
+		case leaveAt:
+			donor.Goodbye()
+		}
+		donor.Tick(now)
+		out := donor.Output()
+		for _, frame := range out.Frames {
+			frames[now] = append(frames[now], frame.Bytes())
+		}
+		for _, want := range out.Wants {
+			donor.Serve(now, now+hour, want, want.Chunk+want.Most, definitions, rows, holds)
+			rows, holds = nil, nil // they are all in the first chunk
+		}
+		return frames[now]
+	})}
+}
