@@ -15,7 +15,7 @@ const moduleRoot = "../.."
 var stint = architecture{
 	module: "github.com/stint-go/stint",
 	layers: map[string]int{
-		"internal/saturate": -1, "internal/validate": -1,
+		"internal/saturate": -1, "internal/validate": -1, "internal/expiry": -1, "internal/rolling": -1,
 
 		"bucket": 0, "window": 0, "gossip": 0, "internal/heavy": 0,
 
@@ -61,6 +61,7 @@ var stint = architecture{
 		"bytes", "cmp", "container/heap", "encoding/binary", "encoding/hex", "errors", "fmt", "hash/fnv", "io", "iter",
 		"maps", "math", "math/bits", "slices", "sort", "strconv", "strings", "unicode", "unicode/utf8",
 	},
+	atomics:   []string{"internal/saturate"},
 	calendars: []string{"window"},
 	clocks: []string{
 		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq",

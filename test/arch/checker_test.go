@@ -21,6 +21,7 @@ type architecture struct {
 	owners     map[string][]string // external module: the packages that may import it
 	testOnly   []string            // external modules that any test may import
 	pure       []string            // standard packages that layer 0 may import
+	atomics    []string            // packages up to layer 0 that may also import sync/atomic
 	calendars  []string            // packages of layer 0 that may also import time
 	clocks     []string            // names in package time that those packages must not use
 	goroutines []string            // packages that may start goroutines
@@ -154,6 +155,7 @@ func (c *checker) standard(spec *ast.ImportSpec, pkg, name string) {
 		if spec.Name != nil {
 			c.violation(spec.Pos(), "%s (layer 0) imports time as %s: import it without an alias", pkg, spec.Name)
 		}
+	case name == "sync/atomic" && slices.Contains(c.atomics, pkg):
 	case c.layers[pkg] <= 0 && !slices.Contains(c.pure, name):
 		c.violation(spec.Pos(), "%s (layer 0) imports %s: layer 0 has no clock, lock, goroutine, channel, network or randomness", pkg, name)
 	case c.layers[pkg] > 0 && name == "sync" && !slices.Contains(c.locks, pkg):

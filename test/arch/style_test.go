@@ -88,13 +88,12 @@ func onExported(f *ast.FuncDecl) bool {
 	if f.Recv == nil {
 		return true
 	}
-	exported := false
-	ast.Inspect(f.Recv.List[0].Type, func(n ast.Node) bool {
-		id, ok := n.(*ast.Ident)
-		exported = exported || ok && id.IsExported()
-		return !ok
-	})
-	return exported
+	for n := range ast.Preorder(f.Recv.List[0].Type) {
+		if id, ok := n.(*ast.Ident); ok {
+			return id.IsExported() // any later names are type parameters
+		}
+	}
+	return false
 }
 
 // TestStyleFaults shows that the rules can fail.
@@ -112,9 +111,9 @@ type T struct{}
 
 func (t *T) M() {}
 
-type u struct{}
+type u[K any] struct{}
 
-func (u) M() {}
+func (u[K]) M() {}
 
 const A, b = 1, 2
 
