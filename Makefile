@@ -1,4 +1,4 @@
-# Stint's chores. GNU make and Go are needed; gcc for the race detector.
+# Requires GNU make and Go. The race detector also needs a C compiler.
 
 GO         ?= go
 PKG        ?= ./...
@@ -8,8 +8,6 @@ COUNT      ?= 8
 SOAKTIME   ?= 10m
 BASE       ?= HEAD
 BENCHTIME  ?= 200ms
-LINT       := $(GO) tool -modfile=tools/go.mod staticcheck
-MODULES     = $(patsubst %/go.mod,%,$(filter-out tools/go.mod,$(wildcard */go.mod)))
 
 .DEFAULT_GOAL := help
 
@@ -19,55 +17,59 @@ help: ## list the targets
 	@echo 'Variables: PKG FUZZTIME BENCH COUNT BASE BENCHTIME SOAKTIME, as in: make fuzz PKG=./gossip FUZZTIME=1m'
 
 .PHONY: test
-test: cc net services check ## check, then all tests with the race detector
+test: cc net services check ## check, then test Stint and the examples with the race detector
 	@GO="$(GO)" .ci/race $(PKG)
-	$(GO) test -timeout 10m -run '^TestSeeds$$' ./internal/sim # of which the race detector leaves time for few
-	@set -e; for dir in $(MODULES); do \
-		echo "# module $$dir"; (cd $$dir && $(GO) vet ./... && GO="$(GO)" ../.ci/race ./...); \
-	done
+	$(GO) test -timeout 10m -run '^TestSeeds$$' ./internal/sim # runs more seeds without the race detector
+	@GO="$(GO)" .ci/lint examples
+	@cd examples && GO="$(GO)" ../.ci/race ./...
+
+.PHONY: test-bench
+test-bench: cc redis ## lint and test the bench module, which builds the other limiters
+	@GO="$(GO)" .ci/lint bench
+	@cd bench && GO="$(GO)" ../.ci/race ./...
+
+.PHONY: compat
+compat: redis ## check the API, stored data and a mixed cluster against the release
+	@GO="$(GO)" .ci/compat
 
 .PHONY: check
-check: ## gofmt, go vet, staticcheck, and the architecture
-	@unformatted=$$(gofmt -l .); if [ -n "$$unformatted" ]; then \
-		echo "not formatted, run gofmt -w on:"; echo "$$unformatted"; exit 1; \
-	fi
-	$(GO) vet ./...
-	$(LINT) ./...
+check: ## run gofmt, go vet, staticcheck and the architecture tests
+	@GO="$(GO)" .ci/lint .
 	$(GO) test -count 1 ./test/arch
 
 .PHONY: fuzz
-fuzz: ## each fuzz target for FUZZTIME
+fuzz: ## run each fuzz target for FUZZTIME
 	@GO="$(GO)" .ci/fuzz "$(FUZZTIME)" $(PKG)
 
 .PHONY: bench
-bench: redis ## Stint beside its peers, some ten minutes: tables and charts in bench/results and the README
+bench: redis ## compare Stint with other limiters and update the tables and charts (10 minutes)
 	@GO="$(GO)" .ci/bench
 
 .PHONY: bench-full
-bench-full: redis ## the same with more rounds and larger sizes: an hour
+bench-full: redis ## like bench, with more rounds and larger sizes (1 hour)
 	@GO="$(GO)" .ci/bench -full
 
 .PHONY: bench-report
-bench-report: ## the tables and charts anew, of what was measured before
+bench-report: ## regenerate the tables and charts from bench/results
 	cd bench && $(GO) run ./cmd/report
 
 .PHONY: bench-go
-bench-go: ## Go benchmarks of PKG, COUNT interleaved rounds, in the form benchstat reads
+bench-go: ## run the Go benchmarks of PKG for COUNT interleaved rounds, in benchstat's format
 	@for round in $$(seq $(COUNT)); do $(GO) test -run '^$$' -bench '$(BENCH)' -benchmem -count 1 $(PKG) || exit 1; done
 
 .PHONY: bench-compare
-bench-compare: ## benchmarks BENCH of PKG, at BASE and here, COUNT rounds of BENCHTIME by turns; then benchstat
+bench-compare: ## compare benchmarks BENCH of PKG with revision BASE, in COUNT interleaved rounds
 	@GO="$(GO)" .ci/compare "$(BASE)" '$(value BENCH)' "$(COUNT)" "$(BENCHTIME)" $(PKG)
 
 .PHONY: soak
-soak: net ## the simulator on fresh seeds for SOAKTIME, then processes under random faults for as long again
+soak: net ## run the simulator on new seeds, then processes under random faults, each for SOAKTIME
 	@for dir in ./internal/sim ./cmd/stint; do \
 		$(GO) test -list '^TestSoak$$' $$dir | grep -q '^TestSoak' || { echo "$$dir has no TestSoak"; exit 1; }; done
 	STINT_SOAK=$(SOAKTIME) $(GO) test -run '^TestSoak$$' -count 1 -timeout 0 -v ./internal/sim
 	STINT_SOAK=$(SOAKTIME) $(GO) test -run '^TestSoak$$' -count 1 -timeout 0 -v ./cmd/stint
 
 .PHONY: chaos
-chaos: net ## the tests with real processes in their long form: some five minutes
+chaos: net ## run the long form of the tests with real processes (5 minutes)
 	STINT_SOAK=1m $(GO) test -run '^TestChaos' -count 1 -parallel 1 -timeout 0 -v ./cmd/stint
 
 .PHONY: cc
@@ -75,11 +77,11 @@ cc: # the race detector is in C
 	@.ci/cc
 
 .PHONY: net
-net: # tests cut real networks
+net: # tests partition real networks
 	@.ci/packages ip=iproute2 tc=iproute2 nft=nftables
 
 .PHONY: redis
-redis: # a peer that is measured
+redis:
 	@.ci/packages redis-server
 
 .PHONY: services
