@@ -2,5 +2,5 @@ package proxytest
 
 import "syscall"
 
-// dieWithUs has a process stopped if this one ends first, as when a test times out.
-func dieWithUs() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM} }
+// procAttr returns attributes that stop the child if this process dies, as on a test timeout.
+func procAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM} }

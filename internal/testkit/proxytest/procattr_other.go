@@ -4,5 +4,5 @@ package proxytest
 
 import "syscall"
 
-// dieWithUs is nothing where the system has nothing for it.
-func dieWithUs() *syscall.SysProcAttr { return nil }
+// procAttr returns nil: the parent-death signal is used only on Linux.
+func procAttr() *syscall.SysProcAttr { return nil }

@@ -1,6 +1,5 @@
-// Package proxytest starts nginx and Caddy for tests of what stands behind them. Each is a
-// process of its own with its own configuration, at an address of its own of loopback, and is
-// gone at the end of the test.
+// Package proxytest starts nginx and Caddy as reverse proxies for tests. Each process has its
+// own configuration and loopback address, and stops when the test ends.
 package proxytest
 
 import (
@@ -20,16 +19,16 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// startWait and stopWait are how long a process may take to listen, and to end.
-const startWait, stopWait = 15 * time.Second, 5 * time.Second
+// startTimeout and stopTimeout bound how long a process may take to listen and to exit.
+const startTimeout, stopTimeout = 15 * time.Second, 5 * time.Second
 
-// Nginx starts nginx and returns its URL, without a slash at the end. blocks is what stands
-// in the configuration's http block, with ADDR for the address: server { listen ADDR; … }.
+// Nginx starts nginx and returns its URL without a trailing slash. blocks is the body of the
+// http block, with ADDR for the address: server { listen ADDR; … }.
 func Nginx(t testing.TB, blocks string) string {
 	t.Helper()
 	Have(t, "nginx")
 	dir, addr := t.TempDir(), freeAddr(t)
-	user := "" // of the processes that serve: of root, they would be nobody, who cannot use dir
+	user := "" // under root, workers default to the user "nobody", which cannot access dir
 	if os.Geteuid() == 0 && runtime.GOOS == "linux" {
 		user = "user root;"
 	}
@@ -37,7 +36,7 @@ func Nginx(t testing.TB, blocks string) string {
 	for _, kind := range []string{"client_body", "proxy", "fastcgi", "scgi", "uwsgi"} {
 		fmt.Fprintf(&temps, "%s_temp_path %s/%s;\n", kind, dir, kind)
 	}
-	conf := write(t, dir, "nginx.conf", fmt.Sprintf(`daemon off;
+	conf := writeFile(t, dir, "nginx.conf", fmt.Sprintf(`daemon off;
 %s
 worker_processes 1;
 pid %s/pid;
@@ -47,40 +46,39 @@ http {
 access_log off;
 %s%s
 }
-`, user, dir, temps.String(), place(blocks, addr)))
+`, user, dir, temps.String(), expandAddr(blocks, addr)))
 	start(t, addr, exec.CommandContext(t.Context(), "nginx", "-p", dir, "-e", "stderr", "-c", conf))
 	return "http://" + addr
 }
 
-// Caddy starts Caddy and returns its URL, without a slash at the end. sites is what stands in
-// the Caddyfile below its global options, with ADDR for the address: http://ADDR { … }.
+// Caddy starts Caddy and returns its URL without a trailing slash. sites is the Caddyfile after
+// the global options, with ADDR for the address: http://ADDR { … }.
 func Caddy(t testing.TB, sites string) string {
 	t.Helper()
 	Have(t, "caddy")
 	dir, addr := t.TempDir(), freeAddr(t)
 	host, _, _ := net.SplitHostPort(addr)
-	conf := write(t, dir, "Caddyfile", fmt.Sprintf(`{
+	conf := writeFile(t, dir, "Caddyfile", fmt.Sprintf(`{
 	admin off
 	auto_https off
 	default_bind %s
 }
 %s
-`, host, place(sites, addr)))
+`, host, expandAddr(sites, addr)))
 	cmd := exec.CommandContext(t.Context(), "caddy", "run", "--adapter", "caddyfile", "--config", conf)
 	cmd.Env = append(os.Environ(), "HOME="+dir, "XDG_DATA_HOME="+dir, "XDG_CONFIG_HOME="+dir)
 	start(t, addr, cmd)
 	return "http://" + addr
 }
 
-// Have skips the test where a program is not installed, but fails it where .ci/packages was to
-// install it: for root, on a Debian, with CI set.
+// Have calls [testkit.RequireProgram], which skips or fails the test if program is unavailable.
 func Have(t testing.TB, program string) {
 	t.Helper()
 	testkit.RequireProgram(t, program)
 }
 
-// freeAddr is an address that nobody listens at. Where all of 127.0.0.0/8 is this machine, it
-// is one that nobody else will come upon.
+// freeAddr returns an unused loopback address. On Linux it varies the host within 127.0.0.0/8 to
+// avoid collisions with other tests.
 func freeAddr(t testing.TB) string {
 	t.Helper()
 	host := "127.0.0.1"
@@ -96,9 +94,9 @@ func freeAddr(t testing.TB) string {
 	return ln.Addr().String()
 }
 
-func place(conf, addr string) string { return strings.ReplaceAll(conf, "ADDR", addr) }
+func expandAddr(conf, addr string) string { return strings.ReplaceAll(conf, "ADDR", addr) }
 
-func write(t testing.TB, dir, name, text string) string {
+func writeFile(t testing.TB, dir, name, text string) string {
 	t.Helper()
 	path := filepath.Join(dir, name)
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -110,11 +108,11 @@ func write(t testing.TB, dir, name, text string) string {
 // start runs a process until the test ends, and returns once it listens.
 func start(t testing.TB, addr string, cmd *exec.Cmd) {
 	t.Helper()
-	var out bytes.Buffer // the process's alone until it has been waited for
+	var out bytes.Buffer // not safe to read until cmd.Wait returns
 	cmd.Stdout, cmd.Stderr = &out, &out
-	cmd.SysProcAttr = dieWithUs()
+	cmd.SysProcAttr = procAttr()
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = stopWait
+	cmd.WaitDelay = stopTimeout
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -125,15 +123,15 @@ func start(t testing.TB, addr string, cmd *exec.Cmd) {
 			t.Logf("%s: %v\n%s", cmd.Path, err, &out)
 		}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), startWait)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
-	if listening = listens(ctx, addr); !listening {
-		t.Fatalf("%s does not listen at %s after %v", cmd.Path, addr, startWait)
+	if listening = waitForListener(ctx, addr); !listening {
+		t.Fatalf("%s is not listening on %s after %v", cmd.Path, addr, startTimeout)
 	}
 }
 
-// listens waits until somebody listens at addr.
-func listens(ctx context.Context, addr string) bool {
+// waitForListener reports whether addr accepts a connection before ctx ends.
+func waitForListener(ctx context.Context, addr string) bool {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Both start, serve what their configuration says, and are gone after the test.
+// TestStartAndStop checks that each proxy serves its configuration and stops with its test.
 func TestStartAndStop(t *testing.T) {
 	for name, start := range map[string]func(t *testing.T) string{
 		"nginx": func(t *testing.T) string {

@@ -7,19 +7,18 @@ import (
 	"testing"
 )
 
-// slots is how many there are in a Redis Cluster.
+// slots is the number of hash slots in a Redis Cluster.
 const slots = 16384
 
-// A Cluster is a Redis Cluster of three primaries, each perhaps with a replica. It takes a
-// primary for dead after a second without an answer.
+// A Cluster is a Redis Cluster of three primaries with optional replicas. Its node timeout is
+// one second.
 type Cluster struct {
 	Primaries []*Server
-	Replicas  []*Server // of the primary with the same index; none without
+	Replicas  []*Server // indexed like Primaries; empty without replicas
 	t         testing.TB
 }
 
-// StartCluster starts a Redis Cluster, with replicas or without, and returns when each of
-// its servers serves.
+// StartCluster starts a Redis Cluster and waits until every server is ready.
 func StartCluster(t testing.TB, replicas bool, args ...string) *Cluster {
 	t.Helper()
 	args = append([]string{"--cluster-enabled", "yes", "--cluster-config-file", "nodes.conf", "--cluster-node-timeout", "1000",
@@ -42,16 +41,16 @@ func StartCluster(t testing.TB, replicas bool, args ...string) *Cluster {
 	})
 	for i, s := range c.Replicas {
 		id := c.Primaries[i].ID()
-		s.within(patience, "the replica knows its primary", func() bool {
+		s.waitUntil(timeout, "the replica knows its primary", func() bool {
 			_, err := Ask(s.Addr(), "CLUSTER", "REPLICATE", id)
 			return err == nil
 		})
 	}
-	c.await("every server serves", func(s *Server) bool {
+	c.await("every server is ready", func(s *Server) bool {
 		return s.Info("cluster_state", "CLUSTER", "INFO") == "ok" && s.Info("cluster_slots_ok", "CLUSTER", "INFO") == strconv.Itoa(slots)
 	})
 	for _, s := range c.Replicas {
-		s.within(patience, "the replica is in step", func() bool { return s.Info("master_link_status", "INFO", "replication") == "up" })
+		s.waitUntil(timeout, "the replica is in sync", func() bool { return s.Info("master_link_status", "INFO", "replication") == "up" })
 	}
 	return c
 }
@@ -68,11 +67,11 @@ func (c *Cluster) servers() []*Server { return append(c.Primaries[:3:3], c.Repli
 func (c *Cluster) await(what string, cond func(*Server) bool) {
 	c.t.Helper()
 	for _, s := range c.servers() {
-		s.within(patience, what, func() bool { return cond(s) })
+		s.waitUntil(timeout, what, func() bool { return cond(s) })
 	}
 }
 
-// URL is what package strict opens.
+// URL returns the connection URL for package strict.
 func (c *Cluster) URL() string {
 	var hosts []string
 	for _, s := range c.Primaries {
@@ -81,18 +80,18 @@ func (c *Cluster) URL() string {
 	return "redis://" + strings.Join(hosts, ",") + "?cluster=true"
 }
 
-// primary reports whether the server is up and a primary.
-func (s *Server) primary() bool {
+// isPrimary reports whether the server is a running primary.
+func (s *Server) isPrimary() bool {
 	return s.Pid() != 0 && s.Info("role", "INFO", "replication") == "master"
 }
 
-// ID is the name of a server in its cluster.
+// ID returns the server's cluster node ID.
 func (s *Server) ID() string {
 	s.t.Helper()
 	return s.Ask("CLUSTER", "MYID")[0]
 }
 
-// Slot is the slot of a key.
+// Slot returns the hash slot of key.
 func (c *Cluster) Slot(key string) int {
 	c.t.Helper()
 	slot, err := strconv.Atoi(c.Primaries[0].Ask("CLUSTER", "KEYSLOT", key)[0])
@@ -102,9 +101,9 @@ func (c *Cluster) Slot(key string) int {
 	return slot
 }
 
-// Move moves a slot from one primary to another, while both serve, key by key, as redis-cli
-// does. At each stage, of which there are four, it calls between, if that is not nil: when the
-// slot is on its way and no key has gone, when one has, when all have, and when all know.
+// Move migrates a slot between live primaries key by key, as redis-cli does. It calls between,
+// if not nil, at four stages: before the first key moves (0), after it (1), after the last key
+// (2), and once every primary knows the new owner (3).
 func (c *Cluster) Move(slot int, from, to *Server, between func(stage int)) {
 	c.t.Helper()
 	number := strconv.Itoa(slot)
@@ -116,13 +115,13 @@ func (c *Cluster) Move(slot int, from, to *Server, between func(stage int)) {
 	to.Do("CLUSTER", "SETSLOT", number, "IMPORTING", from.ID())
 	from.Do("CLUSTER", "SETSLOT", number, "MIGRATING", to.ID())
 	call(0)
-	for gone := 0; ; gone++ {
+	for moved := 0; ; moved++ {
 		keys := from.Ask("CLUSTER", "GETKEYSINSLOT", number, "1")
 		if len(keys) == 0 {
 			break
 		}
 		from.Do("MIGRATE", "127.0.0.1", strconv.Itoa(to.Port()), keys[0], "0", "5000")
-		if gone == 0 {
+		if moved == 0 {
 			call(1)
 		}
 	}
@@ -131,14 +130,14 @@ func (c *Cluster) Move(slot int, from, to *Server, between func(stage int)) {
 		s.Do("CLUSTER", "SETSLOT", number, "NODE", to.ID())
 	}
 	for _, s := range c.servers() {
-		if s.primary() && s != to && s != from {
+		if s.isPrimary() && s != to && s != from {
 			s.Do("CLUSTER", "SETSLOT", number, "NODE", to.ID())
 		}
 	}
 	call(3)
 }
 
-// Failover has the replica of primary i take over, without a loss, and returns when it has.
+// Failover promotes the replica of primary i without data loss and waits for the promotion.
 func (c *Cluster) Failover(i int) {
 	c.t.Helper()
 	s := c.Replicas[i]
@@ -146,24 +145,24 @@ func (c *Cluster) Failover(i int) {
 	c.Promoted(i)
 }
 
-// Promoted waits until the replica of primary i is a primary and serves, as after a kill, and
-// every server knows.
+// Promoted waits until the replica of primary i is ready and every running server sees it as a
+// primary.
 func (c *Cluster) Promoted(i int) {
 	c.t.Helper()
 	s := c.Replicas[i]
-	s.within(patience, fmt.Sprintf("replica %d takes over", i), func() bool {
+	s.waitUntil(timeout, fmt.Sprintf("replica %d is promoted", i), func() bool {
 		return s.Info("role", "INFO", "replication") == "master" && s.Info("cluster_state", "CLUSTER", "INFO") == "ok"
 	})
 	id := s.ID()
 	for _, other := range c.servers() {
 		if other.Pid() != 0 {
-			other.within(patience, fmt.Sprintf("it is known that replica %d has taken over", i), func() bool { return other.takesForPrimary(id) })
+			other.waitUntil(timeout, fmt.Sprintf("every server sees replica %d as a primary", i), func() bool { return other.seesAsPrimary(id) })
 		}
 	}
 }
 
-// takesForPrimary reports whether the server takes the one with an id for a primary.
-func (s *Server) takesForPrimary(id string) bool {
+// seesAsPrimary reports whether the server considers node id a primary.
+func (s *Server) seesAsPrimary(id string) bool {
 	for line := range strings.Lines(s.Ask("CLUSTER", "NODES")[0]) {
 		if fields := strings.Fields(line); len(fields) > 2 && fields[0] == id {
 			return strings.Contains(fields[2], "master")
@@ -172,11 +171,11 @@ func (s *Server) takesForPrimary(id string) bool {
 	return false
 }
 
-// NoKeyWithoutTTL is Server.NoKeyWithoutTTL of every server that is up and a primary.
+// NoKeyWithoutTTL calls [Server.NoKeyWithoutTTL] on every running primary and returns the total.
 func (c *Cluster) NoKeyWithoutTTL() (keys int) {
 	c.t.Helper()
 	for _, s := range c.servers() {
-		if s.primary() {
+		if s.isPrimary() {
 			keys += s.NoKeyWithoutTTL()
 		}
 	}

@@ -6,23 +6,23 @@ import (
 	"testing"
 )
 
-// A cluster serves, moves a slot while it does, and survives its primaries.
+// TestCluster checks live slot migration and failover.
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	c := StartCluster(t, true)
 	if got, err := Do(c.Primaries[0].Addr(), "SET", "{x}1", "one"); err != nil || !strings.HasPrefix(got, "-MOVED") {
 		t.Errorf("got %q, %v for a key of slot %d", got, err, c.Slot("x"))
 	}
-	home := c.Primaries[c.Slot("x")*3/slots]
+	owner := c.Primaries[c.Slot("x")*3/slots]
 	for i := range 250 {
-		home.Do("SET", fmt.Sprint("{x}", i), "v")
+		owner.Do("SET", fmt.Sprint("{x}", i), "v")
 	}
 	next := c.Primaries[(c.Slot("x")*3/slots+1)%3]
 	var stages []int
-	c.Move(c.Slot("x"), home, next, func(stage int) {
+	c.Move(c.Slot("x"), owner, next, func(stage int) {
 		stages = append(stages, stage)
 		want := []string{"$1", "", "-ASK", "-MOVED"}[stage]
-		if got, err := Do(home.Addr(), "GET", "{x}7"); err != nil || !strings.HasPrefix(got, want) {
+		if got, err := Do(owner.Addr(), "GET", "{x}7"); err != nil || !strings.HasPrefix(got, want) {
 			t.Errorf("stage %d: got %q, %v, want %s", stage, got, err, want)
 		}
 	})
@@ -37,7 +37,7 @@ func TestCluster(t *testing.T) {
 	}
 }
 
-// The sentinels name another primary when theirs is dead.
+// TestSentinel checks that the replica is promoted when the primary is killed.
 func TestSentinel(t *testing.T) {
 	t.Parallel()
 	s := StartSentinel(t)
@@ -45,20 +45,20 @@ func TestSentinel(t *testing.T) {
 	s.Primary.Kill()
 	s.Promoted()
 	if got := s.Replica.Do("SET", "b", "2"); got != "+OK" {
-		t.Errorf("got %q of the new primary", got)
+		t.Errorf("got %q from the new primary, want +OK", got)
 	}
 }
 
-// The search for keys that never expire finds them.
+// TestNoKeyWithoutTTL checks that the scan finds keys that never expire.
 func TestNoKeyWithoutTTL(t *testing.T) {
 	t.Parallel()
 	s := Start(t)
 	s.Do("EVAL", "for i = 1, 3000 do redis.call('SET', 'k' .. i, 'v', 'EX', 100) end return 1", "0")
 	if got := s.NoKeyWithoutTTL(); got != 3000 {
-		t.Errorf("got %d keys of 3000", got)
+		t.Errorf("got %d keys, want 3000", got)
 	}
-	s.Do("SET", "for ever", "v")
-	if got := s.Ask("EVAL", lasting, "0"); len(got) != 2 || got[0] != "3001" || got[1] != "for ever" {
-		t.Errorf("got %q with a key that lasts", got)
+	s.Do("SET", "persistent", "v")
+	if got := s.Ask("EVAL", scanTTLScript, "0"); len(got) != 2 || got[0] != "3001" || got[1] != "persistent" {
+		t.Errorf("got %q, want 3001 keys and the one without a TTL", got)
 	}
 }

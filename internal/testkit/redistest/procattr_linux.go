@@ -2,5 +2,5 @@ package redistest
 
 import "syscall"
 
-// endWithTest has a server end when its test is killed.
-var endWithTest = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+// procAttr kills the server if the test process dies.
+var procAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

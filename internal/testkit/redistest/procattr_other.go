@@ -4,4 +4,4 @@ package redistest
 
 import "syscall"
 
-var endWithTest *syscall.SysProcAttr
+var procAttr *syscall.SysProcAttr

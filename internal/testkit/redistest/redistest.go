@@ -1,6 +1,5 @@
-// Package redistest starts real Redis servers for tests: processes of this machine's
-// redis-server on free ports of the loopback, each with a directory of its own, all of
-// them ended with the test.
+// Package redistest starts redis-server processes for tests. Each uses a free loopback port and
+// a temporary directory, and stops when the test ends.
 package redistest
 
 import (
@@ -17,23 +16,24 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// patience is how long a server may take to start, on a machine that does much else.
-const patience = 30 * time.Second
+// timeout bounds startup, commands and state changes. It allows for a heavily loaded machine.
+const timeout = 30 * time.Second
 
-// A Server is one process of redis-server, which saves nothing unless told to. It is not
-// safe for concurrent use.
+// A Server is a redis-server process, with persistence off by default. It is not safe for
+// concurrent use.
 type Server struct {
 	t    testing.TB
 	args []string
-	// config is the file of a sentinel, which reads no other arguments and writes to it.
+	// config is the path of a sentinel's configuration file, which the sentinel rewrites. If it is
+	// set, args is ignored.
 	config string
 	dir    string
 	port   int
 	cmd    *exec.Cmd // nil while it is down
 }
 
-// Start starts a server with further arguments, such as "--maxmemory", "2mb", and
-// returns when it answers. Where there is no redis-server the test is skipped, but not in CI.
+// Start starts a server with extra arguments, such as "--maxmemory", "2mb", and waits until it
+// responds. See [testkit.RequireProgram] for when the test is skipped.
 func Start(t testing.TB, args ...string) *Server {
 	t.Helper()
 	s := &Server{t: t, args: args, dir: t.TempDir(), port: FreePort(t)}
@@ -42,8 +42,8 @@ func Start(t testing.TB, args ...string) *Server {
 	return s
 }
 
-// FreePort is a port of the loopback that nobody listens on, low enough that the one
-// 10,000 above, which a cluster uses too, is a port.
+// FreePort returns an unused loopback port low enough that the cluster bus port, 10,000 higher,
+// is valid.
 func FreePort(t testing.TB) int {
 	t.Helper()
 	for range 1000 {
@@ -61,19 +61,19 @@ func FreePort(t testing.TB) int {
 	return 0
 }
 
-// Addr is where the server listens, host:port.
+// Addr returns the server's host:port.
 func (s *Server) Addr() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(s.port)) }
 
-// Port is the port of Addr.
+// Port returns the server's port.
 func (s *Server) Port() int { return s.port }
 
-// URL is what package strict opens.
+// URL returns the connection URL for package strict.
 func (s *Server) URL() string { return "redis://" + s.Addr() }
 
-// Dir is the server's working directory.
+// Dir returns the server's working directory.
 func (s *Server) Dir() string { return s.dir }
 
-// Pid is the id of its process, 0 while it is down.
+// Pid returns the process ID, or 0 if the server is down.
 func (s *Server) Pid() int {
 	if s.cmd == nil {
 		return 0
@@ -81,10 +81,10 @@ func (s *Server) Pid() int {
 	return s.cmd.Process.Pid
 }
 
-// Kill ends the server at once, if it is up: kill -9.
+// Kill sends SIGKILL to a running server and waits for it to exit.
 func (s *Server) Kill() { s.end(syscall.SIGKILL) }
 
-// Stop has the server end by itself, if it is up: SIGTERM.
+// Stop sends SIGTERM to a running server and waits for it to exit.
 func (s *Server) Stop() { s.end(syscall.SIGTERM) }
 
 func (s *Server) end(signal syscall.Signal) {
@@ -96,24 +96,24 @@ func (s *Server) end(signal syscall.Signal) {
 	s.cmd = nil
 }
 
-// Pause stops the server's process: it takes connections and answers nothing.
+// Pause suspends the process. Connections succeed but get no reply.
 func (s *Server) Pause() { _ = s.cmd.Process.Signal(syscall.SIGSTOP) }
 
-// Resume lets a paused server go on.
+// Resume continues a paused server.
 func (s *Server) Resume() { _ = s.cmd.Process.Signal(syscall.SIGCONT) }
 
-// Add gives the server further arguments, from its next start on.
+// Add appends arguments that apply from the next start.
 func (s *Server) Add(args ...string) { s.args = append(s.args, args...) }
 
-// Restart starts the server again, on the same port and in the same directory, killing
-// it first if it is up. It returns when it answers, be it with an error.
+// Restart kills the server if it is running and starts it with the same port and directory. It
+// waits for any reply, including an error.
 func (s *Server) Restart() {
 	s.t.Helper()
 	s.Launch()
 	s.await()
 }
 
-// Launch is Restart, but returns at once.
+// Launch is like [Server.Restart] but does not wait.
 func (s *Server) Launch() {
 	s.t.Helper()
 	testkit.RequireProgram(s.t, "redis-server")
@@ -124,62 +124,61 @@ func (s *Server) Launch() {
 		args = []string{s.config, "--sentinel"}
 	}
 	s.cmd = exec.Command("redis-server", args...)
-	s.cmd.SysProcAttr = endWithTest
+	s.cmd.SysProcAttr = procAttr
 	if err := s.cmd.Start(); err != nil {
 		s.cmd = nil
 		s.t.Fatal(err)
 	}
 }
 
-// await waits until the server answers anything.
+// await waits until the server responds.
 func (s *Server) await() {
 	s.t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); time.Now().Before(end); <-tick.C {
-		if answers(s.Addr()) {
+	for end := time.Now().Add(timeout); time.Now().Before(end); <-tick.C {
+		if responds(s.Addr()) {
 			return
 		}
 	}
 	log, _ := os.ReadFile(filepath.Join(s.dir, "redis.log"))
-	s.t.Fatalf("redis-server %v does not answer:\n%s", s.args, log)
+	s.t.Fatalf("redis-server %v did not respond:\n%s", s.args, log)
 }
 
-func answers(addr string) bool {
+func responds(addr string) bool {
 	_, err := Do(addr, "PING")
 	return err == nil
 }
 
-// Do sends one command in words and returns the first line of the answer, which may be
-// that of an error, with its first byte.
-func Do(addr string, words ...string) (string, error) {
+// Do sends a command and returns the first line of the reply, including its type byte. An error
+// reply is returned as text.
+func Do(addr string, args ...string) (string, error) {
 	c, err := net.DialTimeout("tcp", addr, time.Second)
 	if err != nil {
 		return "", err
 	}
 	defer c.Close()
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return "", err
 	}
-	if _, err := c.Write(command(words)); err != nil {
+	if _, err := c.Write(encodeCommand(args)); err != nil {
 		return "", err
 	}
-	answer := make([]byte, 4096)
-	n, err := c.Read(answer)
+	reply := make([]byte, 4096)
+	n, err := c.Read(reply)
 	if err != nil {
 		return "", err
 	}
-	line, _, _ := bytes.Cut(answer[:n], []byte("\r\n"))
+	line, _, _ := bytes.Cut(reply[:n], []byte("\r\n"))
 	return string(line), nil
 }
 
-// Do is Do of the server's address, and ends the test where there is no answer or it is
-// an error.
-func (s *Server) Do(words ...string) string {
+// Do calls [Do] and fails the test on a missing reply or an error reply.
+func (s *Server) Do(args ...string) string {
 	s.t.Helper()
-	got, err := Do(s.Addr(), words...)
+	got, err := Do(s.Addr(), args...)
 	if err != nil || got == "" || got[0] == '-' {
-		s.t.Fatalf("redis %q: %s %v", words, got, err)
+		s.t.Fatalf("redis %q: %s %v", args, got, err)
 	}
 	return got
 }

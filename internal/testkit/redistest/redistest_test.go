@@ -8,7 +8,7 @@ import (
 func TestServer(t *testing.T) {
 	s := Start(t, "--maxmemory", "9mb")
 	if got := s.Do("SET", "a", "1"); got != "+OK" {
-		t.Errorf("got %q of SET", got)
+		t.Errorf("SET = %q, want +OK", got)
 	}
 	pid := s.Pid()
 	s.Restart()
@@ -16,14 +16,14 @@ func TestServer(t *testing.T) {
 		t.Errorf("got process %d, was %d", s.Pid(), pid)
 	}
 	if got := s.Do("GET", "a"); got != "$-1" {
-		t.Errorf("got %q of GET after a restart without a file", got)
+		t.Errorf("GET after a restart without persistence = %q, want $-1", got)
 	}
 	s.Stop()
-	if answers(s.Addr()) || s.Pid() != 0 {
-		t.Error("it answers while it is down")
+	if responds(s.Addr()) || s.Pid() != 0 {
+		t.Error("server is still running after Stop")
 	}
 	s.Restart()
 	if got, err := Do(s.Addr(), "NONSENSE"); err != nil || !strings.HasPrefix(got, "-ERR") {
-		t.Errorf("got %q, %v of nonsense", got, err)
+		t.Errorf("got %q, %v for an unknown command, want -ERR", got, err)
 	}
 }

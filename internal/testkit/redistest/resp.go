@@ -11,35 +11,35 @@ import (
 	"time"
 )
 
-// Ask sends one command in words and returns the answer: the texts of all its parts, those
-// of nested lists in order. An error that the server answers is an error here.
-func Ask(addr string, words ...string) ([]string, error) {
+// Ask sends a command and returns the reply's values, with nested arrays flattened. An error
+// reply is returned as an error.
+func Ask(addr string, args ...string) ([]string, error) {
 	c, err := net.DialTimeout("tcp", addr, time.Second)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return nil, err
 	}
-	if _, err := c.Write(command(words)); err != nil {
+	if _, err := c.Write(encodeCommand(args)); err != nil {
 		return nil, err
 	}
-	return read(bufio.NewReader(c), nil)
+	return readReply(bufio.NewReader(c), nil)
 }
 
-// command is words as a server reads them.
-func command(words []string) []byte {
+// encodeCommand encodes a command as a RESP array.
+func encodeCommand(args []string) []byte {
 	var b strings.Builder
-	fmt.Fprintf(&b, "*%d\r\n", len(words))
-	for _, w := range words {
+	fmt.Fprintf(&b, "*%d\r\n", len(args))
+	for _, w := range args {
 		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(w), w)
 	}
 	return []byte(b.String())
 }
 
-// read adds the texts of one answer to texts.
-func read(r *bufio.Reader, texts []string) ([]string, error) {
+// readReply reads one reply and appends its elements to values.
+func readReply(r *bufio.Reader, values []string) ([]string, error) {
 	line, err := r.ReadString('\n')
 	if err != nil {
 		return nil, err
@@ -55,37 +55,36 @@ func read(r *bufio.Reader, texts []string) ([]string, error) {
 	case '$', '*':
 		n, err := strconv.Atoi(rest)
 		if err != nil || n < 0 {
-			return texts, err
+			return values, err
 		}
 		if kind == '$' {
 			text := make([]byte, n+2)
 			_, err := io.ReadFull(r, text)
-			return append(texts, string(text[:n])), err
+			return append(values, string(text[:n])), err
 		}
 		for range n {
-			if texts, err = read(r, texts); err != nil {
+			if values, err = readReply(r, values); err != nil {
 				return nil, err
 			}
 		}
-		return texts, nil
+		return values, nil
 	}
-	return append(texts, rest), nil
+	return append(values, rest), nil
 }
 
-// Ask is Ask of the server's address, and ends the test where there is no answer or it is
-// an error.
-func (s *Server) Ask(words ...string) []string {
+// Ask calls [Ask] and fails the test on any error.
+func (s *Server) Ask(args ...string) []string {
 	s.t.Helper()
-	got, err := Ask(s.Addr(), words...)
+	got, err := Ask(s.Addr(), args...)
 	if err != nil {
-		s.t.Fatalf("redis %s %.200q: %v", s.Addr(), words, err)
+		s.t.Fatalf("redis %s %.200q: %v", s.Addr(), args, err)
 	}
 	return got
 }
 
-// Info is one field of INFO, or of CLUSTER INFO, empty while there is none.
-func (s *Server) Info(field string, words ...string) string {
-	got, err := Ask(s.Addr(), words...)
+// Info runs an INFO or CLUSTER INFO command and returns one field, or "" if it is unavailable.
+func (s *Server) Info(field string, args ...string) string {
+	got, err := Ask(s.Addr(), args...)
 	if err != nil || len(got) == 0 {
 		return ""
 	}
@@ -97,14 +96,14 @@ func (s *Server) Info(field string, words ...string) string {
 	return ""
 }
 
-// within waits until the condition holds.
-func (s *Server) within(limit time.Duration, what string, cond func() bool) {
+// waitUntil polls until cond is true, and fails the test after limit.
+func (s *Server) waitUntil(limit time.Duration, what string, cond func() bool) {
 	s.t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for end := time.Now().Add(limit); !cond(); <-tick.C {
 		if time.Now().After(end) {
-			s.t.Fatalf("not within %v: %s", limit, what)
+			s.t.Fatalf("timed out after %v waiting until %s", limit, what)
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// A Sentinel is a primary, its replica, and three sentinels that watch them. They take the
-// primary for dead after half a second without an answer.
+// A Sentinel is a primary, its replica and three sentinels, which mark the primary down after
+// 500 ms without a reply.
 type Sentinel struct {
 	Primary   *Server
 	Replica   *Server
@@ -18,35 +18,36 @@ type Sentinel struct {
 	t         testing.TB
 }
 
-// SentinelName is what sentinels call their primary.
+// SentinelName is the name under which the sentinels monitor the primary.
 const SentinelName = "stint"
 
-// StartSentinel starts a set and returns when the sentinels know each other and the replica.
+// StartSentinel starts the servers and waits until the sentinels discover each other and the
+// replica.
 func StartSentinel(t testing.TB, args ...string) *Sentinel {
 	t.Helper()
 	args = append([]string{"--repl-diskless-sync-delay", "0"}, args...)
 	s := &Sentinel{t: t, Primary: Start(t, args...)}
 	s.Replica = Start(t, append(args, "--replicaof", fmt.Sprint("127.0.0.1 ", s.Primary.Port()))...)
-	s.Replica.within(patience, "the replica is in step", func() bool {
+	s.Replica.waitUntil(timeout, "the replica is in sync", func() bool {
 		return s.Replica.Info("master_link_status", "INFO", "replication") == "up"
 	})
 	for range 3 {
-		s.Sentinels = append(s.Sentinels, s.sentinel())
+		s.Sentinels = append(s.Sentinels, s.startSentinel())
 	}
-	for _, one := range s.Sentinels {
-		one.within(patience, "the sentinels know each other and the replica", func() bool {
-			got, err := Ask(one.Addr(), "SENTINEL", "MASTER", SentinelName)
-			return err == nil && after(got, "num-slaves") == "1" && after(got, "num-other-sentinels") == "2" && after(got, "flags") == "master"
+	for _, server := range s.Sentinels {
+		server.waitUntil(timeout, "the sentinels know each other and the replica", func() bool {
+			got, err := Ask(server.Addr(), "SENTINEL", "MASTER", SentinelName)
+			return err == nil && fieldValue(got, "num-slaves") == "1" && fieldValue(got, "num-other-sentinels") == "2" && fieldValue(got, "flags") == "master"
 		})
 	}
 	return s
 }
 
-// sentinel starts one.
-func (s *Sentinel) sentinel() *Server {
+// startSentinel starts one sentinel process.
+func (s *Sentinel) startSentinel() *Server {
 	s.t.Helper()
 	dir := s.t.TempDir()
-	one := &Server{t: s.t, dir: dir, port: FreePort(s.t), config: filepath.Join(dir, "sentinel.conf")}
+	server := &Server{t: s.t, dir: dir, port: FreePort(s.t), config: filepath.Join(dir, "sentinel.conf")}
 	text := fmt.Sprintf(`port %d
 bind 127.0.0.1
 dir %q
@@ -54,51 +55,51 @@ logfile %q
 sentinel monitor %[5]s 127.0.0.1 %[4]d 2
 sentinel down-after-milliseconds %[5]s 500
 sentinel failover-timeout %[5]s 3000
-`, one.port, dir, filepath.Join(dir, "redis.log"), s.Primary.Port(), SentinelName)
-	if err := os.WriteFile(one.config, []byte(text), 0o600); err != nil {
+`, server.port, dir, filepath.Join(dir, "redis.log"), s.Primary.Port(), SentinelName)
+	if err := os.WriteFile(server.config, []byte(text), 0o600); err != nil {
 		s.t.Fatal(err)
 	}
-	s.t.Cleanup(one.Kill)
-	one.Restart()
-	return one
+	s.t.Cleanup(server.Kill)
+	server.Restart()
+	return server
 }
 
-// after is the word that follows another.
-func after(words []string, word string) string {
-	for i, w := range words[:max(len(words)-1, 0)] {
-		if w == word {
-			return words[i+1]
+// fieldValue returns the element of reply that follows field, or "" if there is none.
+func fieldValue(reply []string, field string) string {
+	for i, w := range reply[:max(len(reply)-1, 0)] {
+		if w == field {
+			return reply[i+1]
 		}
 	}
 	return ""
 }
 
-// URL is what package strict opens.
+// URL returns the connection URL for package strict.
 func (s *Sentinel) URL() string {
 	var hosts []string
-	for _, one := range s.Sentinels {
-		hosts = append(hosts, one.Addr())
+	for _, server := range s.Sentinels {
+		hosts = append(hosts, server.Addr())
 	}
 	return "redis://" + strings.Join(hosts, ",") + "?sentinel=" + SentinelName
 }
 
-// Failover has the replica take over without a loss, and returns when it has.
+// Failover tells the sentinels to promote the replica and waits for the promotion.
 func (s *Sentinel) Failover() {
 	s.t.Helper()
-	s.Sentinels[0].within(patience, "the sentinels begin", func() bool {
+	s.Sentinels[0].waitUntil(timeout, "the failover starts", func() bool {
 		_, err := Ask(s.Sentinels[0].Addr(), "SENTINEL", "FAILOVER", SentinelName)
 		return err == nil
 	})
 	s.Promoted()
 }
 
-// Promoted waits until the replica is the primary, as after a kill, and all sentinels say so.
+// Promoted waits until the replica and all sentinels report that it is the primary.
 func (s *Sentinel) Promoted() {
 	s.t.Helper()
-	s.Replica.within(patience, "the replica takes over", func() bool { return s.Replica.Info("role", "INFO", "replication") == "master" })
-	for _, one := range s.Sentinels {
-		one.within(patience, "the sentinels name the new primary", func() bool {
-			got, err := Ask(one.Addr(), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", SentinelName)
+	s.Replica.waitUntil(timeout, "the replica is promoted", func() bool { return s.Replica.Info("role", "INFO", "replication") == "master" })
+	for _, server := range s.Sentinels {
+		server.waitUntil(timeout, "the sentinels report the new primary", func() bool {
+			got, err := Ask(server.Addr(), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", SentinelName)
 			return err == nil && len(got) == 2 && got[1] == strconv.Itoa(s.Replica.Port())
 		})
 	}

@@ -2,8 +2,8 @@ package redistest
 
 import "strconv"
 
-// lasting is a script that counts the keys and names some that have no TTL.
-const lasting = `
+// scanTTLScript returns the number of keys, followed by up to ten keys that have no TTL.
+const scanTTLScript = `
 local cursor, keys, bad = '0', 0, {}
 repeat
 	local page = redis.call('SCAN', cursor, 'COUNT', 1000)
@@ -20,7 +20,7 @@ return bad`
 // expires. It returns how many keys there are.
 func (s *Server) NoKeyWithoutTTL() (keys int) {
 	s.t.Helper()
-	got := s.Ask("EVAL", lasting, "0")
+	got := s.Ask("EVAL", scanTTLScript, "0")
 	for _, key := range got[1:] {
 		s.t.Errorf("the key %.200q has no TTL", key)
 	}

@@ -11,17 +11,17 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// OfNode makes a Taker of a node.
+// OfNode adapts a node to [Taker].
 func OfNode(n *stint.Node) Taker { return node{n} }
 
 type node struct{ *stint.Node }
 
-// Peek is PeekN, which has no errors.
+// Peek calls PeekN and never returns an error.
 func (n node) Peek(_ context.Context, key string, l stint.Limit, events int64) (stint.Decision, error) {
 	return n.PeekN(key, l, events), nil
 }
 
-// Reserve takes the reservation apart.
+// Reserve returns the reservation's decision and cancel function.
 func (n node) Reserve(ctx context.Context, key string, l stint.Limit, events int64) (stint.Decision, func(), error) {
 	r, err := n.Node.Reserve(ctx, key, l, events)
 	if err != nil {
@@ -30,7 +30,7 @@ func (n node) Reserve(ctx context.Context, key string, l stint.Limit, events int
 	return r.Decision, r.Cancel, nil
 }
 
-// Hold takes the hold apart.
+// Hold returns the hold's decision and ID.
 func (n node) Hold(ctx context.Context, key string, l stint.Limit, events int64, ttl time.Duration) (stint.Decision, stint.HoldID, error) {
 	h, err := n.Node.Hold(ctx, key, l, events, ttl)
 	if err != nil {
@@ -39,13 +39,13 @@ func (n node) Hold(ctx context.Context, key string, l stint.Limit, events int64,
 	return h.Decision, h.ID(), nil
 }
 
-// OfStore makes a Taker of a store alone, for a Rig that is Bare.
+// OfStore adapts a store to [Taker]. Use it with Rig.Bare set.
 func OfStore(s stint.Store) Taker { return store{s} }
 
 type store struct{ stint.Store }
 
-// ask puts one question.
-func (s store) ask(ctx context.Context, a stint.StoreAsk) (stint.Decision, int64, error) {
+// decideOne sends one request and returns its decision and refund mark.
+func (s store) decideOne(ctx context.Context, a stint.StoreAsk) (stint.Decision, int64, error) {
 	var into [1]stint.StoreAnswer
 	err := s.Decide(ctx, []stint.StoreAsk{a}, into[:])
 	return decision(a.Limit, &into[0]), into[0].Mark, err
@@ -58,39 +58,39 @@ func decision(l stint.Limit, a *stint.StoreAnswer) stint.Decision {
 	}
 }
 
-// Take is one ask.
+// Take sends one take request.
 func (s store) Take(ctx context.Context, key string, l stint.Limit, n int64) (stint.Decision, error) {
-	d, _, err := s.ask(ctx, stint.StoreAsk{Limit: l, Key: key, N: n})
+	d, _, err := s.decideOne(ctx, stint.StoreAsk{Limit: l, Key: key, N: n})
 	return d, err
 }
 
-// TakeAll is some asks.
+// TakeAll sends all takes in one batch.
 func (s store) TakeAll(ctx context.Context, takes []stint.Take, into []stint.Decision) (bool, error) {
-	asks, answers := make([]stint.StoreAsk, len(takes)), make([]stint.StoreAnswer, len(takes))
+	requests, responses := make([]stint.StoreAsk, len(takes)), make([]stint.StoreAnswer, len(takes))
 	for i, t := range takes {
-		asks[i] = stint.StoreAsk{Limit: t.Limit, Key: t.Key, N: t.N}
+		requests[i] = stint.StoreAsk{Limit: t.Limit, Key: t.Key, N: t.N}
 		if t.N == 0 {
-			asks[i].N = 1
+			requests[i].N = 1
 		}
 	}
-	err := s.Decide(ctx, asks, answers)
+	err := s.Decide(ctx, requests, responses)
 	ok := err == nil
-	for i := range answers {
-		into[i] = decision(takes[i].Limit, &answers[i])
+	for i := range responses {
+		into[i] = decision(takes[i].Limit, &responses[i])
 		ok = ok && into[i].OK
 	}
 	return ok, err
 }
 
-// Peek is one ask.
+// Peek sends one peek request.
 func (s store) Peek(ctx context.Context, key string, l stint.Limit, n int64) (stint.Decision, error) {
-	d, _, err := s.ask(ctx, stint.StoreAsk{Limit: l, Key: key, N: n, Verb: stint.StorePeek})
+	d, _, err := s.decideOne(ctx, stint.StoreAsk{Limit: l, Key: key, N: n, Verb: stint.StorePeek})
 	return d, err
 }
 
-// Reserve is one ask, and at most one return.
+// Reserve sends one reserve request. Its cancel function refunds at most once.
 func (s store) Reserve(ctx context.Context, key string, l stint.Limit, n int64) (stint.Decision, func(), error) {
-	d, mark, err := s.ask(ctx, stint.StoreAsk{Limit: l, Key: key, N: n, Verb: stint.StoreReserve})
+	d, mark, err := s.decideOne(ctx, stint.StoreAsk{Limit: l, Key: key, N: n, Verb: stint.StoreReserve})
 	done := !d.OK
 	return d, func() {
 		if !done {
@@ -100,7 +100,7 @@ func (s store) Reserve(ctx context.Context, key string, l stint.Limit, n int64) 
 	}, err
 }
 
-// Hold is one ask, under a name drawn by chance.
+// Hold sends one hold request with a random ID.
 func (s store) Hold(ctx context.Context, key string, l stint.Limit, n int64, ttl time.Duration) (stint.Decision, stint.HoldID, error) {
 	var b [16]byte
 	binary.BigEndian.PutUint64(b[:8], rand.Uint64()|1)
@@ -109,32 +109,32 @@ func (s store) Hold(ctx context.Context, key string, l stint.Limit, n int64, ttl
 	if err != nil {
 		return stint.Decision{}, id, err
 	}
-	d, _, err := s.ask(ctx, stint.StoreAsk{Limit: l, Key: key, N: n, Verb: stint.StoreHold, Hold: id, TTL: ttl})
+	d, _, err := s.decideOne(ctx, stint.StoreAsk{Limit: l, Key: key, N: n, Verb: stint.StoreHold, Hold: id, TTL: ttl})
 	if !d.OK || n == 0 {
 		id = stint.HoldID{}
 	}
 	return d, id, err
 }
 
-// Return gives back whatever was taken.
+// Return refunds up to n events, whenever they were consumed.
 func (s store) Return(ctx context.Context, key string, l stint.Limit, n int64) (int64, error) {
 	return s.Store.Return(ctx, l, key, n, 0)
 }
 
-// Reset gives back everything.
+// Reset refunds all usage.
 func (s store) Reset(ctx context.Context, key string, l stint.Limit) (int64, error) {
 	return s.Store.Return(ctx, l, key, math.MaxInt64, 0)
 }
 
-// Ban has another order.
+// Ban bans key for d.
 func (s store) Ban(ctx context.Context, key string, l stint.Limit, d time.Duration) error {
 	return s.Store.Ban(ctx, l, key, d)
 }
 
-// Unban is a ban for no time.
+// Unban lifts a ban by setting its duration to zero.
 func (s store) Unban(ctx context.Context, key string, l stint.Limit) error {
 	return s.Store.Ban(ctx, l, key, 0)
 }
 
-// SetLimit does nothing: a store goes by the limit that it is asked about.
+// SetLimit does nothing, because every store request carries its limit.
 func (s store) SetLimit(stint.Limit) error { return nil }

@@ -10,8 +10,8 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// set puts a definition in force with every Taker.
-func (r *Rig) set(l stint.Limit) {
+// setLimit activates a limit definition on every Taker.
+func (r *Rig) setLimit(l stint.Limit) {
 	r.Helper()
 	for _, taker := range r.Takers {
 		r.must(taker.SetLimit(l))
@@ -19,83 +19,85 @@ func (r *Rig) set(l stint.Limit) {
 	r.Sync()
 }
 
-// cases 20, 21: less than is used, and more again; what is used stays used.
+// redefined checks that usage survives lowering a limit below it and raising the limit again
+// (cases 20, 21).
 func redefined(r *Rig, l stint.Limit) {
 	r.take(r.key(), l, 70)
 	less, more := l, l
 	less.Events, more.Events = 50, 200
-	r.set(less)
+	r.setLimit(less)
 	if d := r.take(r.key(), less, 1); d.OK || d.Remaining != 0 {
 		r.Errorf("got %+v under %s, with 70 used", d, less)
 	}
 	if d := r.take(r.key(), less, 0); d.OK || d.Remaining != 0 {
-		r.Errorf("got %+v for a look under %s, in debt with 70 used", d, less)
+		r.Errorf("got %+v for a peek under %s, in debt with 70 used", d, less)
 	}
-	r.remain(0, r.key(), less)
-	r.set(more)
-	r.remain(130, r.key(), more)
+	r.checkRemaining(0, r.key(), less)
+	r.setLimit(more)
+	r.checkRemaining(130, r.key(), more)
 	if d := r.take(r.key(), more, 130); !d.OK || d.Remaining != 0 {
-		r.Errorf("got %+v of the rest under %s", d, more)
+		r.Errorf("got %+v taking the remainder under %s", d, more)
 	}
-	r.set(l)
-	r.remain(0, r.key(), l)
+	r.setLimit(l)
+	r.checkRemaining(0, r.key(), l)
 	if got, err := r.next().Reset(bg, r.key(), l); err != nil || got < 100 {
 		r.Errorf("got %d, %v for a reset", got, err)
 	}
 	r.Sync()
-	r.remain(100, r.key(), l)
+	r.checkRemaining(100, r.key(), l)
 }
 
-// At once from many sides, a limit admits what it holds: exactly, where nothing is ever on
-// its way.
-func atOnce(r *Rig, l stint.Limit) {
-	const sides, each = 20, 10
-	var admitted atomic.Int64
+// concurrentTakes checks that concurrent callers get the limit's capacity, and no more unless
+// there is replication lag.
+func concurrentTakes(r *Rig, l stint.Limit) {
+	const workers, perWorker = 20, 10
+	var allowed atomic.Int64
 	var failed atomic.Pointer[error]
 	done := make(chan struct{})
-	for i := range sides {
+	for i := range workers {
 		taker := r.Takers[i%len(r.Takers)]
 		go func() {
 			defer func() { done <- struct{}{} }()
-			for range each {
+			for range perWorker {
 				d, err := taker.Take(bg, r.key(), l, 1)
 				if err != nil {
 					failed.Store(&err)
 				}
-				admitted.Add(b2i(d.OK))
+				allowed.Add(b2i(d.OK))
 			}
 		}()
 	}
-	for range sides {
+	for range workers {
 		<-done
 	}
 	r.Sync()
 	if err := failed.Load(); err != nil {
 		r.Fatal(*err)
 	}
-	got, most := admitted.Load(), int64(100)
+	got, upper := allowed.Load(), int64(100)
 	if !r.exact() {
-		most = 100 * int64(len(r.Takers)) // each of what it has not heard
+		upper = 100 * int64(len(r.Takers)) // each Taker may allow the full limit before replication
 	}
-	if got < 100 || got > most {
-		r.Errorf("%d admitted of %d, want 100 to %d", got, sides*each, most)
+	if got < 100 || got > upper {
+		r.Errorf("allowed %d of %d, want 100 to %d", got, workers*perWorker, upper)
 	}
-	r.remain(0, r.key(), l)
+	r.checkRemaining(0, r.key(), l)
 }
 
-// A waiter waits, where there is a node to wait at.
+// A waiter is a Taker that supports Wait. Nodes do; stores do not.
 type waiter interface {
 	Wait(ctx context.Context, key string, l stint.Limit, n int64) error
 }
 
-// case 18: a wait that cannot end in time fails at once, and others end.
+// wait checks that Wait fails immediately if it cannot meet its deadline, and otherwise succeeds
+// (case 18).
 func wait(r *Rig, l stint.Limit) {
 	taker, ok := r.next().(waiter)
 	if !ok {
 		return
 	}
 	if err := taker.Wait(bg, r.key(), l, 101); !errors.Is(err, stint.ErrNever) {
-		r.Errorf("got %v for more than there ever is", err)
+		r.Errorf("Wait over capacity: got %v, want ErrNever", err)
 	}
 	r.must(taker.Wait(bg, r.key(), l, 100))
 	r.Sync()
@@ -106,14 +108,14 @@ func wait(r *Rig, l stint.Limit) {
 	if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 		r.Errorf("got %v after %v", err, time.Since(before))
 	}
-	r.remain(0, r.key(), l)
+	r.checkRemaining(0, r.key(), l)
 	l.Name, l.Events, l.Per = "quick", 5, 200*time.Millisecond
 	for range 3 {
 		r.must(taker.Wait(bg, r.key(), l, 4))
 	}
 }
 
-// alternating is case 1: one event in 30 s, of Takers that are asked in turn.
+// alternating checks a limit of one event per 30 s across Takers called in turn (case 1).
 func alternating(r *Rig) {
 	l := stint.Limit{Name: "slow", Events: 1, Per: 30 * time.Second, Mode: r.Mode}
 	since := time.Now()
@@ -125,23 +127,23 @@ func alternating(r *Rig) {
 		if d.OK && time.Since(since) < l.Per {
 			r.Errorf("got %+v within 30 s", d)
 		}
-		r.about("RetryAfter", d.RetryAfter, l.Per, since)
+		r.checkCountdown("RetryAfter", d.RetryAfter, l.Per, since)
 	}
 }
 
-// noLimit is limits that count nothing.
-func noLimit(r *Rig) {
+// unmetered checks the Unlimited and Blocked limits.
+func unmetered(r *Rig) {
 	if r.Bare {
-		return // a node decides on these by itself
+		return // these limits never reach a store
 	}
-	open, shut := stint.Unlimited().WithName("open").WithMode(r.Mode), stint.Blocked().WithName("shut").WithMode(r.Mode)
+	unlimited, blocked := stint.Unlimited().WithName("open").WithMode(r.Mode), stint.Blocked().WithName("shut").WithMode(r.Mode)
 	for range r.Takers {
-		d, err := r.next().Take(bg, r.key(), open, math.MaxInt64)
+		d, err := r.next().Take(bg, r.key(), unlimited, math.MaxInt64)
 		if err != nil || !d.OK || d.Remaining != math.MaxInt64 || d.RetryAfter != 0 {
 			r.Errorf("unlimited: got %+v, %v", d, err)
 		}
 		for _, n := range []int64{0, 1} {
-			d, err := r.next().Take(bg, r.key(), shut, n) // case 22
+			d, err := r.next().Take(bg, r.key(), blocked, n) // case 22
 			if err != nil || d.OK || d.RetryAfter != stint.Never || d.Remaining != 0 {
 				r.Errorf("blocked: got %+v, %v", d, err)
 			}
@@ -149,13 +151,14 @@ func noLimit(r *Rig) {
 	}
 }
 
-// faults is case 22: what is no question gets an error, and nothing is charged.
-func faults(r *Rig) {
+// invalidRequests checks that an invalid request returns an error and consumes nothing (case
+// 22).
+func invalidRequests(r *Rig) {
 	if r.Bare {
 		return
 	}
 	l := r.limit(stint.TokenBucket)
-	ask := func(what string, l stint.Limit, n int64) {
+	wantError := func(what string, l stint.Limit, n int64) {
 		r.Helper()
 		if d, err := r.next().Take(bg, r.key(), l, n); err == nil || d.OK {
 			r.Errorf("%s: got %+v, %v", what, d, err)
@@ -163,9 +166,9 @@ func faults(r *Rig) {
 	}
 	negative := l.WithName("negative")
 	negative.Events = -1
-	ask("absent", stint.Limit{}, 1)
-	ask("negative limit", negative, 1)
-	ask("negative events", l, -1)
+	wantError("absent", stint.Limit{}, 1)
+	wantError("negative limit", negative, 1)
+	wantError("negative events", l, -1)
 	taker := r.next()
 	_, _, rerr := taker.Reserve(bg, r.key(), l, -1)
 	_, _, herr := taker.Hold(bg, r.key(), l, -1, time.Minute)
@@ -173,9 +176,9 @@ func faults(r *Rig) {
 	_, gerr := taker.Return(bg, r.key(), l, -1)
 	for i, err := range []error{rerr, herr, terr, gerr, taker.Ban(bg, r.key(), l, -1), taker.Settle(bg, stint.HoldID{}, -1)} {
 		if err == nil {
-			r.Errorf("verb %d of a negative number, or for no time: no error", i)
+			r.Errorf("operation %d accepted an invalid count or duration", i)
 		}
 	}
 	r.Sync()
-	r.remain(100, r.key(), l)
+	r.checkRemaining(100, r.key(), l)
 }

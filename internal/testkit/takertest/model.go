@@ -11,16 +11,16 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// laws draws verbs and compares each answer with a model that only adds and subtracts.
-func laws(r *Rig, l stint.Limit) {
-	l.Per = 20 * calmPeriod(time.Now()) // an event takes minutes to come back
-	for untilNext(time.Now(), l.Per) < time.Hour {
+// matchesModel runs random operations and compares each result with a simple counter model.
+func matchesModel(r *Rig, l stint.Limit) {
+	l.Per = 20 * stablePeriod(time.Now()) // an event takes minutes to refill
+	for untilWindowEnd(time.Now(), l.Per) < time.Hour {
 		l.Per += time.Hour
 	}
 	runs := cmp.Or(r.Runs, 12)
 	for run := range runs {
 		seed := uint64(run)
-		if run >= runs/2 { // and fresh ones
+		if run >= runs/2 { // half the runs use random seeds
 			seed = rand.Uint64()
 		}
 		m := &model{Rig: r, rand: rand.New(rand.NewPCG(seed, 0))}
@@ -35,12 +35,12 @@ func laws(r *Rig, l stint.Limit) {
 			m.step()
 		}
 		if r.Failed() {
-			r.Fatalf("run of seed %d: %s", seed, strings.Join(m.told, "; "))
+			r.Fatalf("seed %d: %s", seed, strings.Join(m.history, "; "))
 		}
 	}
 }
 
-// A budget is what a key has used of a limit, by the model.
+// A budget is the model's state for one key and limit.
 type budget struct {
 	limit  stint.Limit
 	key    string
@@ -55,18 +55,18 @@ func (b *budget) left() int64 {
 	return max(b.limit.Events-b.used, 0)
 }
 
-func (b *budget) admits(n int64) bool { return !b.banned && b.used+n <= b.limit.Events }
+func (b *budget) allows(n int64) bool { return !b.banned && b.used+n <= b.limit.Events }
 
-// A model is some budgets, and what is held of them.
+// A model tracks the expected budgets and their open holds.
 type model struct {
 	*Rig
 	rand    *rand.Rand
 	budgets []*budget
-	holds   []held
-	told    []string // what was done
+	holds   []openHold
+	history []string // operations so far, for failure messages
 }
 
-type held struct {
+type openHold struct {
 	*budget
 	id stint.HoldID
 	n  int64
@@ -75,66 +75,66 @@ type held struct {
 func (m *model) step() {
 	b := m.budgets[m.rand.IntN(len(m.budgets))]
 	n := m.rand.Int64N(61)
-	verbs := []struct {
+	ops := []struct {
 		name string
 		do   func(*budget, int64)
 	}{
 		{"take", m.take}, {"take", m.take}, {"take all", m.takeAll}, {"hold", m.hold}, {"settle", m.settle},
-		{"return", m.giveBack}, {"reset", m.reset}, {"reserve", m.reserve}, {"ban", m.ban},
+		{"return", m.refund}, {"reset", m.reset}, {"reserve", m.reserve}, {"ban", m.ban},
 	}
-	verb := verbs[m.rand.IntN(len(verbs))]
-	m.told = append(m.told, fmt.Sprint(verb.name, " ", n, " of ", b.limit.Events, " ", b.key[len(b.key)-1:]))
-	verb.do(b, n)
+	op := ops[m.rand.IntN(len(ops))]
+	m.history = append(m.history, fmt.Sprint(op.name, " ", n, " of ", b.limit.Events, " ", b.key[len(b.key)-1:]))
+	op.do(b, n)
 	m.Sync()
 	for _, b := range m.budgets {
 		for i, taker := range m.Takers {
 			d, err := taker.Peek(bg, b.key, b.limit, 1)
-			if err != nil || d.Remaining != b.left() || d.OK != b.admits(1) {
-				m.Errorf("%s of %q: taker %d says %+v, %v, want %d left", b.limit, b.key, i, d, err, b.left())
+			if err != nil || d.Remaining != b.left() || d.OK != b.allows(1) {
+				m.Errorf("%s of %q: taker %d returned %+v, %v, want %d left", b.limit, b.key, i, d, err, b.left())
 			}
 		}
 	}
 }
 
-// said compares a decision with the model.
-func (m *model) said(verb string, d stint.Decision, err error, b *budget, n int64, ok bool) {
+// checkDecision compares a decision with the model.
+func (m *model) checkDecision(op string, d stint.Decision, err error, b *budget, n int64, ok bool) {
 	switch {
 	case err != nil:
 		m.Error(err)
 	case d.OK != ok:
-		m.Errorf("%s: %s of %d, used %d: got %+v", b.limit, verb, n, b.used, d)
+		m.Errorf("%s: %s of %d, used %d: got %+v", b.limit, op, n, b.used, d)
 	case d.OK == (d.RetryAfter != 0), !d.OK && n > b.limit.Events && !b.banned && d.RetryAfter != stint.Never:
-		m.Errorf("%s: %s of %d: got a wait of %v, OK %v", b.limit, verb, n, d.RetryAfter, d.OK)
+		m.Errorf("%s: %s of %d: got a wait of %v, OK %v", b.limit, op, n, d.RetryAfter, d.OK)
 	case d.Remaining < 0 || d.Remaining > b.limit.Events:
-		m.Errorf("%s: %s of %d: %d remain", b.limit, verb, n, d.Remaining)
+		m.Errorf("%s: %s of %d: %d remain", b.limit, op, n, d.Remaining)
 	}
 }
 
 func (m *model) take(b *budget, n int64) {
-	ok := b.admits(n)
+	ok := b.allows(n)
 	d, err := m.next().Take(bg, b.key, b.limit, n)
-	m.said("take", d, err, b, n, ok)
+	m.checkDecision("take", d, err, b, n, ok)
 	if ok {
 		b.used += n
 	}
 }
 
-// takeAll takes of all budgets.
+// takeAll takes from every budget.
 func (m *model) takeAll(_ *budget, n int64) {
 	takes := make([]stint.Take, len(m.budgets))
 	want := true
 	for i, b := range m.budgets {
 		takes[i] = stint.Take{Limit: b.limit, Key: b.key, N: 1 + n/10}
-		want = want && b.admits(takes[i].N)
+		want = want && b.allows(takes[i].N)
 	}
 	into := make([]stint.Decision, len(takes))
 	ok, err := m.next().TakeAll(bg, takes, into)
 	if ok != want || err != nil {
-		m.Errorf("take of all %d: got %v, %v, %+v", 1+n/10, ok, err, into)
+		m.Errorf("TakeAll of %d each: got %v, %v, %+v", 1+n/10, ok, err, into)
 		return
 	}
 	for i, b := range m.budgets {
-		m.said("one of all", into[i], err, b, takes[i].N, b.admits(takes[i].N))
+		m.checkDecision("TakeAll entry", into[i], err, b, takes[i].N, b.allows(takes[i].N))
 	}
 	if ok {
 		for _, b := range m.budgets {
@@ -144,18 +144,18 @@ func (m *model) takeAll(_ *budget, n int64) {
 }
 
 func (m *model) hold(b *budget, n int64) {
-	ok := b.admits(n)
+	ok := b.allows(n)
 	d, id, err := m.next().Hold(bg, b.key, b.limit, n, 24*time.Hour)
-	m.said("hold", d, err, b, n, ok)
+	m.checkDecision("hold", d, err, b, n, ok)
 	if ok && n > 0 {
 		b.used += n
-		m.holds = append(m.holds, held{b, id, n})
-		m.spread()
+		m.holds = append(m.holds, openHold{b, id, n})
+		m.replicate()
 	}
 }
 
-// settle ends the oldest hold. Into debt it goes by half a limit at most: of more, a bucket
-// forgives.
+// settle settles the oldest hold. It caps debt at half the limit, because a bucket may discard
+// more.
 func (m *model) settle(_ *budget, actual int64) {
 	if len(m.holds) == 0 {
 		return
@@ -169,41 +169,41 @@ func (m *model) settle(_ *budget, actual int64) {
 	h.used = max(h.used+actual-h.n, 0)
 }
 
-// held reports whether anything is held of b. What is given back then was perhaps held, and
-// comes back once more when the hold is settled.
-func (m *model) held(b *budget) bool {
-	return slices.ContainsFunc(m.holds, func(h held) bool { return h.budget == b })
+// hasHold reports whether b has an open hold. A refund could then include held events, which
+// settling would refund again.
+func (m *model) hasHold(b *budget) bool {
+	return slices.ContainsFunc(m.holds, func(h openHold) bool { return h.budget == b })
 }
 
-func (m *model) giveBack(b *budget, n int64) {
-	if m.held(b) {
+func (m *model) refund(b *budget, n int64) {
+	if m.hasHold(b) {
 		return
 	}
 	got, err := m.next().Return(bg, b.key, b.limit, n)
 	if want := min(n, b.used); got != want || err != nil {
-		m.Errorf("%s: a return of %d gave %d, %v, want %d", b.limit, n, got, err, want)
+		m.Errorf("%s: Return(%d) = %d, %v, want %d", b.limit, n, got, err, want)
 	}
 	b.used -= min(n, b.used)
 }
 
 func (m *model) reset(b *budget, _ int64) {
-	if m.held(b) {
+	if m.hasHold(b) {
 		return
 	}
 	got, err := m.next().Reset(bg, b.key, b.limit)
 	if got != b.used || err != nil {
-		m.Errorf("%s: a reset gave %d, %v, want %d", b.limit, got, err, b.used)
+		m.Errorf("%s: Reset() = %d, %v, want %d", b.limit, got, err, b.used)
 	}
 	b.used = 0
 }
 
-// reserve reserves what is there and cancels it at once.
+// reserve reserves n events if they are available, and cancels the reservation if n is even.
 func (m *model) reserve(b *budget, n int64) {
-	if !b.admits(n) {
+	if !b.allows(n) {
 		return
 	}
 	d, cancel, err := m.next().Reserve(bg, b.key, b.limit, n)
-	m.said("reservation", d, err, b, n, true)
+	m.checkDecision("reservation", d, err, b, n, true)
 	if err != nil {
 		return
 	}
@@ -214,7 +214,7 @@ func (m *model) reserve(b *budget, n int64) {
 	}
 }
 
-// ban bans, or lifts the ban that is.
+// ban toggles the ban on b.
 func (m *model) ban(b *budget, _ int64) {
 	var err error
 	if b.banned {
@@ -226,5 +226,5 @@ func (m *model) ban(b *budget, _ int64) {
 		m.Error(err)
 	}
 	b.banned = !b.banned
-	m.spread()
+	m.replicate()
 }

@@ -8,20 +8,20 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// case 2: more than the limit ever holds, of a fresh key.
-func moreThanEver(r *Rig, l stint.Limit) {
+// overCapacity checks that a fresh key cannot take more than the limit's capacity (case 2).
+func overCapacity(r *Rig, l stint.Limit) {
 	if d := r.take(r.key(), l, 101); d.OK || d.RetryAfter != stint.Never || d.Remaining != 100 {
-		r.Errorf("got %+v of 101, want refused for ever", d)
+		r.Errorf("take 101: got %+v, want a permanent denial", d)
 	}
-	r.remain(100, r.key(), l)
+	r.checkRemaining(100, r.key(), l)
 	if d := r.take(r.key(), l, 1); !d.OK || d.Remaining != 99 {
-		r.Errorf("got %+v of 1", d)
+		r.Errorf("take 1: got %+v, want allowed with 99 remaining", d)
 	}
-	r.remain(99, r.key(), l)
+	r.checkRemaining(99, r.key(), l)
 }
 
-// What a key's takes are answered, one after another.
-func answers(r *Rig, l stint.Limit) {
+// takeSequence checks the decisions for consecutive takes of one key.
+func takeSequence(r *Rig, l stint.Limit) {
 	steps := []struct {
 		n, remaining int64
 		ok           bool
@@ -31,18 +31,18 @@ func answers(r *Rig, l stint.Limit) {
 	}
 	for i, step := range steps {
 		if d := r.peek(r.key(), l, step.n); d.OK != step.ok {
-			r.Errorf("step %d: a look at %d says %+v", i, step.n, d)
+			r.Errorf("step %d: Peek(%d) = %+v", i, step.n, d)
 		}
 		d := r.take(r.key(), l, step.n)
 		if d.OK != step.ok || d.Remaining != step.remaining {
-			r.Errorf("step %d: got %+v of %d, want %v and %d left", i, d, step.n, step.ok, step.remaining)
+			r.Errorf("step %d: got %+v for n=%d, want %v and %d left", i, d, step.n, step.ok, step.remaining)
 		}
-		r.remain(step.remaining, r.key(), l)
+		r.checkRemaining(step.remaining, r.key(), l)
 	}
 }
 
-// case 9: refusals do not make a wait longer.
-func hammering(r *Rig, l stint.Limit) {
+// repeatedDenials checks that denials do not extend RetryAfter (case 9).
+func repeatedDenials(r *Rig, l stint.Limit) {
 	r.take(r.key(), l, 100)
 	since := time.Now()
 	first := r.take(r.key(), l, 1)
@@ -53,98 +53,99 @@ func hammering(r *Rig, l stint.Limit) {
 	if first.OK || last.OK {
 		r.Fatalf("got %+v, then %+v", first, last)
 	}
-	r.about("RetryAfter after 50 refusals", last.RetryAfter, first.RetryAfter, since)
-	r.remain(0, r.key(), l)
+	r.checkCountdown("RetryAfter after 50 denials", last.RetryAfter, first.RetryAfter, since)
+	r.checkRemaining(0, r.key(), l)
 }
 
-// case 17: to wait for RetryAfter is enough, and less is not.
-func retryAfterIsTrue(r *Rig, l stint.Limit) {
+// retryAfterAccuracy checks that waiting for RetryAfter is necessary and sufficient (case 17).
+func retryAfterAccuracy(r *Rig, l stint.Limit) {
 	l.Name, l.Events, l.Per = "retry", 5, 200*time.Millisecond
 	for _, n := range []int64{1, 3, 5} {
-		before, d := r.untilRefused(l, n)
+		before, d := r.takeUntilDenied(l, n)
 		if d.RetryAfter == stint.Never {
-			r.Fatalf("got %+v of %d", d, n)
+			r.Fatalf("got %+v for n=%d", d, n)
 		}
 		r.pause(d.RetryAfter / 2)
 		if early := r.take(r.key(), l, n); early.OK && time.Since(before) < d.RetryAfter-r.Grain {
-			r.Errorf("%d admitted %v after a refusal, to be tried again after %v", n, time.Since(before), d.RetryAfter)
+			r.Errorf("%d allowed %v after a denial with RetryAfter %v", n, time.Since(before), d.RetryAfter)
 		}
-		_, d = r.untilRefused(l, n)
+		_, d = r.takeUntilDenied(l, n)
 		r.pause(d.RetryAfter)
 		if late := r.take(r.key(), l, n); !late.OK {
-			r.Errorf("%d refused after a wait of RetryAfter, %v: %+v", n, d.RetryAfter, late)
+			r.Errorf("%d denied after waiting for RetryAfter, %v: %+v", n, d.RetryAfter, late)
 		}
 	}
 }
 
-// untilRefused takes until it is refused, and says when that was asked.
-func (r *Rig) untilRefused(l stint.Limit, n int64) (before time.Time, d stint.Decision) {
+// takeUntilDenied takes until a request is denied, and returns that request's start time and
+// decision.
+func (r *Rig) takeUntilDenied(l stint.Limit, n int64) (before time.Time, d stint.Decision) {
 	r.Helper()
 	for range 10_000 {
 		before = time.Now()
 		taker := r.Takers[0]
 		d, err := taker.Take(bg, r.key(), l, n)
 		r.must(err)
-		if r.sane(d, l, n); !d.OK {
+		if r.checkInvariants(d, l, n); !d.OK {
 			r.Sync()
 			return before, d
 		}
 	}
-	r.Fatalf("%d of %s are never refused", n, l)
+	r.Fatalf("%d of %s were never denied", n, l)
 	return before, d
 }
 
-// case 7: amounts and limits near the largest int64.
-func huge(r *Rig, l stint.Limit) {
-	const most = math.MaxInt64
-	if d := r.take(r.key(), l, most); d.OK || d.RetryAfter != stint.Never {
-		r.Errorf("got %+v of all there is", d)
+// largeValues checks counts and limits near the largest int64 (case 7).
+func largeValues(r *Rig, l stint.Limit) {
+	const upper = math.MaxInt64
+	if d := r.take(r.key(), l, upper); d.OK || d.RetryAfter != stint.Never {
+		r.Errorf("got %+v for MaxInt64 events, want a permanent denial", d)
 	}
-	r.remain(100, r.key(), l)
-	l.Name, l.Events, l.Per = "huge", most, 87_648*time.Hour
-	left, since := int64(most), time.Now()
+	r.checkRemaining(100, r.key(), l)
+	l.Name, l.Events, l.Per = "huge", upper, 87_648*time.Hour
+	left, since := int64(upper), time.Now()
 	for _, n := range []int64{1<<62 + 1, 1<<53 + 1, 1} {
 		left -= n
 		d := r.take(r.key(), l, n)
-		least, most := left, left+regained(l, time.Since(since))
-		if r.Grain > 0 { // 29 events a nanosecond: a rate is kept to a millionth
-			least -= left / 1_000_000
+		lower, upper := left, left+maxRefill(l, time.Since(since))
+		if r.Grain > 0 { // 29 events a nanosecond: the rate is accurate to one part per million
+			lower -= left / 1_000_000
 		}
-		if !d.OK || d.Remaining < least || d.Remaining > most {
-			r.Errorf("got %+v of %d, want %d to %d left", d, n, least, most)
+		if !d.OK || d.Remaining < lower || d.Remaining > upper {
+			r.Errorf("got %+v for n=%d, want %d to %d left", d, n, lower, upper)
 		}
 	}
-	if d := r.take(r.key(), l, most); d.OK || d.RetryAfter == stint.Never {
-		r.Errorf("got %+v of all that was there", d)
+	if d := r.take(r.key(), l, upper); d.OK || d.RetryAfter == stint.Never {
+		r.Errorf("got %+v for the full capacity, want a temporary denial", d)
 	}
 }
 
-// regained is at most how many events a bucket gets back in so much time.
-func regained(l stint.Limit, d time.Duration) int64 {
+// maxRefill returns an upper bound on the events that a bucket refills in d.
+func maxRefill(l stint.Limit, d time.Duration) int64 {
 	if l.Algorithm != stint.TokenBucket && l.Algorithm != stint.LeakyBucket {
 		return 0
 	}
 	return int64(float64(l.Events)*(float64(d)/float64(l.Per))*1.001) + 1
 }
 
-// case 24: names and keys that run into one another when they are joined.
-func names(r *Rig, l stint.Limit) {
+// nameCollisions checks limit names and keys that would collide if concatenated (case 24).
+func nameCollisions(r *Rig, l stint.Limit) {
 	pairs := [][2]string{
 		{"api", "x"}, {"other", "x"}, {"a", "b/c"}, {"a/b", "c"}, {"a", "b:c"}, {"a:b", "c"}, {"a}", "b"}, {"a", "}b"},
 		{"{a}", "b"}, {"a", ""}, {"a", "a"},
 	}
 	for i, p := range pairs {
 		if d := r.take(p[1]+r.key(), l.WithName(p[0]), int64(i)+1); !d.OK || d.Remaining != 99-int64(i) {
-			r.Errorf("limit %q, key %q: got %+v of a fresh key", p[0], p[1], d)
+			r.Errorf("limit %q, key %q: got %+v for a fresh key", p[0], p[1], d)
 		}
 	}
 	for i, p := range pairs {
-		r.remain(99-int64(i), p[1]+r.key(), l.WithName(p[0]))
+		r.checkRemaining(99-int64(i), p[1]+r.key(), l.WithName(p[0]))
 	}
 }
 
-// case 26: any bytes are a key.
-func keys(r *Rig, l stint.Limit) {
+// arbitraryKeys checks that any byte string is a valid key (case 26).
+func arbitraryKeys(r *Rig, l stint.Limit) {
 	long := strings.Repeat("k", 10_000)
 	odd := []string{
 		"", " ", "\n", "a\r\nb", "{}", "{", "}", "{a}b", "{a}c", "a{", "\x00", "\xff\xfe", "*1", long, long + "1", "日本", "%s%d", "ä",
@@ -156,6 +157,6 @@ func keys(r *Rig, l stint.Limit) {
 		}
 	}
 	for i, key := range odd {
-		r.remain(99-int64(i), key, l)
+		r.checkRemaining(99-int64(i), key, l)
 	}
 }

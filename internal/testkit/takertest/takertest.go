@@ -1,10 +1,9 @@
-// Package takertest is one suite for all that decide on takes: in memory, with peers, in a
-// strict store. They are asked the same and must answer the same.
+// Package takertest is a conformance suite for the local, shared and strict modes, which must
+// all return the same decisions for the same requests.
 //
-// It runs in a bubble of testing/synctest, whose clock stands still, and against real
-// servers, where time passes between two calls. So a duration is held against the time that
-// has passed since it began (exactly, in a bubble), periods are long where counts are
-// compared, and short where a wait is to be waited out.
+// The suite runs on the fake clock of testing/synctest and against real servers, where time
+// passes between calls. Duration checks therefore allow for elapsed time, and are exact under
+// synctest. Cases use long periods to compare counts and short periods to wait.
 package takertest
 
 import (
@@ -15,12 +14,12 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// A Taker is what is tested: the verbs of a node, which a store has too.
+// A Taker is the implementation under test: the operations common to nodes and stores.
 type Taker interface {
 	stint.Taker
 	TakeAll(ctx context.Context, takes []stint.Take, into []stint.Decision) (bool, error)
 	Peek(ctx context.Context, key string, l stint.Limit, n int64) (stint.Decision, error)
-	// Reserve also returns what cancels the reservation.
+	// Reserve also returns a function that cancels the reservation.
 	Reserve(ctx context.Context, key string, l stint.Limit, n int64) (stint.Decision, func(), error)
 	Hold(ctx context.Context, key string, l stint.Limit, n int64, ttl time.Duration) (stint.Decision, stint.HoldID, error)
 	Settle(ctx context.Context, id stint.HoldID, actual int64) error
@@ -28,169 +27,168 @@ type Taker interface {
 	Reset(ctx context.Context, key string, l stint.Limit) (int64, error)
 	Ban(ctx context.Context, key string, l stint.Limit, d time.Duration) error
 	Unban(ctx context.Context, key string, l stint.Limit) error
-	// SetLimit puts another definition in force under the limit's name.
+	// SetLimit replaces the active definition of the limit with the same name.
 	SetLimit(l stint.Limit) error
 }
 
-// A Rig is some Takers that hold each limit together. They are asked in turn.
+// A Rig is a set of Takers that enforce the same limits. Cases call them round-robin.
 type Rig struct {
 	*testing.T
 	Takers []Taker
-	Mode   stint.Mode // of every limit
-	// Sync returns when each Taker knows what any was asked before.
+	Mode   stint.Mode // applied to every limit
+	// Sync blocks until every earlier operation has reached every Taker.
 	Sync func()
-	// Spread is Sync after what a node tells the others though a store has it too: bans, holds
-	// and how they ended. Sync if nil.
+	// Spread is like Sync for bans, holds and settlements, which nodes replicate even in strict
+	// mode. It defaults to Sync.
 	Spread func()
-	// Grain is to what the Takers' durations are rounded up.
+	// Grain is the resolution to which the Takers round durations up.
 	Grain time.Duration
-	// Runs is how many runs the laws are given, 12 if zero.
+	// Runs is the number of random sequences in the model test. It defaults to 12.
 	Runs int
-	// Bare says that no node checks what is asked: nothing invalid is.
+	// Bare means that no node validates requests, so the suite sends only valid ones.
 	Bare bool
 
 	turn   int
-	banned bool // a node may know that a key is, and then asks no store
+	banned bool // the case bans keys, which a node may deny without calling the store
 }
 
-// A Factory runs one case with a new Rig, in a bubble or not.
+// A Factory runs one case with a new [Rig], optionally in a synctest bubble.
 type Factory func(t *testing.T, body func(*Rig))
 
 var bg = context.Background()
 
-// cases are run for each algorithm that counts.
-var cases = []struct {
+// algorithmCases run once per algorithm.
+var algorithmCases = []struct {
 	name string
 	body func(*Rig, stint.Limit)
 }{
-	{"more than ever", moreThanEver},
-	{"answers", answers},
-	{"hammering", hammering},
-	{"retry", retryAfterIsTrue},
-	{"huge", huge},
-	{"names", names},
-	{"keys", keys},
+	{"over capacity", overCapacity},
+	{"sequence", takeSequence},
+	{"repeated denials", repeatedDenials},
+	{"retry", retryAfterAccuracy},
+	{"huge", largeValues},
+	{"names", nameCollisions},
+	{"keys", arbitraryKeys},
 	{"all or none", allOrNone},
-	{"all of many", allOfMany},
+	{"many keys", takeAllManyKeys},
 	{"duplicates", duplicates},
 	{"cancel", cancel},
-	{"ahead", ahead},
+	{"reserve ahead", reserveAhead},
 	{"hold", hold},
 	{"hold expires", holdExpires},
-	{"give back", giveBack},
+	{"refund", refund},
 	{"ban", ban},
-	{"ban ends", banEnds},
+	{"ban ends", banExpires},
 	{"redefined", redefined},
-	{"at once", atOnce},
+	{"concurrent", concurrentTakes},
 	{"wait", wait},
-	{"laws", laws},
+	{"model", matchesModel},
 }
 
-// others are run once.
-var others = []struct {
+// standaloneCases define their own limits and run once.
+var standaloneCases = []struct {
 	name string
 	body func(*Rig)
 }{
-	{"table", table},
-	{"never rises", neverRises},
+	{"bucket decisions", bucketDecisions},
+	{"never rises", remainingNeverRises},
 	{"calendar", calendar},
-	{"fractions", fractions},
-	{"queue", queue},
+	{"fractions", fractionalRates},
+	{"queue", leakyBucketDelays},
 	{"alternating", alternating},
-	{"no limit", noLimit},
-	{"faults", faults},
+	{"no limit", unmetered},
+	{"invalid requests", invalidRequests},
 }
 
-// Algorithms is every algorithm that counts.
+// Algorithms lists every algorithm that counts events.
 var Algorithms = []stint.Algorithm{
 	stint.TokenBucket, stint.LeakyBucket, stint.FixedWindow, stint.SlidingWindow, stint.SlidingLog,
 }
 
-// Run runs every case with a Rig of its own, for some algorithms or for all.
+// Run runs each case with a new [Rig], for the given algorithms or, by default, for all.
 func Run(t *testing.T, f Factory, algorithms ...stint.Algorithm) {
 	if len(algorithms) == 0 {
 		algorithms = Algorithms
 	}
 	for _, a := range algorithms {
 		t.Run(a.String(), func(t *testing.T) {
-			for _, c := range cases {
+			for _, c := range algorithmCases {
 				t.Run(c.name, func(t *testing.T) {
 					f(t, func(r *Rig) { c.body(r, r.limit(a)) })
 				})
 			}
 		})
 	}
-	for _, c := range others {
+	for _, c := range standaloneCases {
 		t.Run(c.name, func(t *testing.T) { f(t, c.body) })
 	}
 }
 
-// limit is 100 an hour or so, called api.
+// limit returns a limit named "api" of 100 events per roughly one hour.
 func (r *Rig) limit(a stint.Algorithm) stint.Limit {
-	l := stint.Limit{Name: "api", Events: 100, Per: calmPeriod(time.Now()), Algorithm: a, Mode: r.Mode}
+	l := stint.Limit{Name: "api", Events: 100, Per: stablePeriod(time.Now()), Algorithm: a, Mode: r.Mode}
 	return l
 }
 
-// calmPeriod is a period close to an hour of which no window ends soon, so that a case is
-// not cut in two.
-func calmPeriod(now time.Time) time.Duration {
+// stablePeriod returns a period of about an hour whose current window will outlast a case.
+func stablePeriod(now time.Time) time.Duration {
 	per := time.Hour
-	for untilNext(now, per) < 10*time.Minute {
+	for untilWindowEnd(now, per) < 10*time.Minute {
 		per += time.Minute
 	}
 	return per
 }
 
-// untilNext is how long the window lasts that runs now, windows being cut from the epoch.
-func untilNext(now time.Time, per time.Duration) time.Duration {
+// untilWindowEnd returns the time left in the current epoch-aligned window.
+func untilWindowEnd(now time.Time, per time.Duration) time.Duration {
 	return per - time.Duration(now.UnixNano()%int64(per))
 }
 
-// key is one that no other case uses.
+// key returns a key unique to the current case.
 func (r *Rig) key() string { return r.Name() }
 
-// next is whose turn it is.
+// next returns the next Taker in round-robin order.
 func (r *Rig) next() Taker {
 	r.turn++
 	return r.Takers[r.turn%len(r.Takers)]
 }
 
-// exact reports whether nothing is ever on its way between the Takers.
+// exact reports whether the Takers decide without replication lag.
 func (r *Rig) exact() bool { return r.Mode != stint.Shared || len(r.Takers) == 1 }
 
-// take asks whose turn it is, and tells the others.
+// take calls Take on the next Taker, checks the decision and syncs.
 func (r *Rig) take(key string, l stint.Limit, n int64) stint.Decision {
 	r.Helper()
 	d, err := r.next().Take(bg, key, l, n)
 	if err != nil {
 		r.Fatal(err)
 	}
-	r.sane(d, l, n)
+	r.checkInvariants(d, l, n)
 	r.Sync()
 	return d
 }
 
-// peek asks whose turn it is.
+// peek calls Peek on the next Taker and checks the decision.
 func (r *Rig) peek(key string, l stint.Limit, n int64) stint.Decision {
 	r.Helper()
 	d, err := r.next().Peek(bg, key, l, n)
 	if err != nil {
 		r.Fatal(err)
 	}
-	r.sane(d, l, n)
+	r.checkInvariants(d, l, n)
 	return d
 }
 
-// sane checks what holds of every decision.
-func (r *Rig) sane(d stint.Decision, l stint.Limit, n int64) {
+// checkInvariants checks the properties that every decision must have.
+func (r *Rig) checkInvariants(d stint.Decision, l stint.Limit, n int64) {
 	r.Helper()
-	most := max(l.Burst, l.Events)
+	upper := max(l.Burst, l.Events)
 	sources := map[stint.Mode]stint.Source{
 		stint.Shared: stint.SourceShared, stint.Local: stint.SourceLocal, stint.Strict: stint.SourceStrict,
 	}
 	switch {
-	case d.Remaining < 0 || d.Remaining > most && l.Algorithm != stint.Unmetered:
-		r.Errorf("%d of %s: %d remain of %d", n, l, d.Remaining, most)
+	case d.Remaining < 0 || d.Remaining > upper && l.Algorithm != stint.Unmetered:
+		r.Errorf("%d of %s: %d remain of %d", n, l, d.Remaining, upper)
 	case d.OK && d.RetryAfter != 0, !d.OK && d.RetryAfter <= 0: // case 17
 		r.Errorf("%d of %s: OK is %v, RetryAfter %v", n, l, d.OK, d.RetryAfter)
 	case d.ResetAfter < 0 || d.Delay < 0:
@@ -202,34 +200,34 @@ func (r *Rig) sane(d stint.Decision, l stint.Limit, n int64) {
 	}
 }
 
-// remain checks that each Taker sees so much left of a key.
-func (r *Rig) remain(want int64, key string, l stint.Limit) {
+// checkRemaining checks that every Taker reports want events remaining for key.
+func (r *Rig) checkRemaining(want int64, key string, l stint.Limit) {
 	r.Helper()
 	for i, taker := range r.Takers {
 		d, err := taker.Peek(bg, key, l, 1)
 		if err != nil {
 			r.Fatal(err)
 		}
-		r.sane(d, l, 1)
+		r.checkInvariants(d, l, 1)
 		if d.Remaining != want {
-			r.Errorf("%s: taker %d sees %d remain, want %d", l.Algorithm, i, d.Remaining, want)
+			r.Errorf("%s: taker %d reports %d remaining, want %d", l.Algorithm, i, d.Remaining, want)
 		}
 	}
 }
 
-// about checks a duration that was want when it began, at or after since.
-func (r *Rig) about(what string, got, want time.Duration, since time.Time) {
+// checkCountdown checks a duration that started counting down from want at or after since.
+func (r *Rig) checkCountdown(what string, got, want time.Duration, since time.Time) {
 	r.Helper()
-	if least := want - time.Since(since); got < least || got > want+r.Grain {
-		r.Errorf("%s: got %v, want %v to %v", what, got, least, want)
+	if lower := want - time.Since(since); got < lower || got > want+r.Grain {
+		r.Errorf("%s: got %v, want %v to %v", what, got, lower, want)
 	}
 }
 
-// pause lets time pass.
+// pause blocks for d.
 func (r *Rig) pause(d time.Duration) { <-time.After(d) }
 
-// spread is Spread, or Sync.
-func (r *Rig) spread() {
+// replicate calls Spread, or Sync if Spread is nil.
+func (r *Rig) replicate() {
 	if r.Spread != nil {
 		r.Spread()
 	} else {
@@ -237,7 +235,7 @@ func (r *Rig) spread() {
 	}
 }
 
-// must ends the case on an error.
+// must fails the case immediately if err is not nil.
 func (r *Rig) must(err error) {
 	r.Helper()
 	if err != nil {
