@@ -13,7 +13,7 @@ var marked = regexp.MustCompile(`(?s)(<!-- bench:([a-z-]+) -->\n)(.*?)(<!-- /ben
 func fill(text string, say func(name string) (string, error)) (string, error) {
 	found := marked.FindAllStringSubmatch(text, -1)
 	if len(found) != strings.Count(text, "<!-- bench:") || len(found) != strings.Count(text, "<!-- /bench -->") {
-		return "", errors.New("a section has no end, or an end no section")
+		return "", errors.New("unmatched marker: pair each <!-- bench:NAME --> with <!-- /bench -->")
 	}
 	var errs []error
 	text = marked.ReplaceAllStringFunc(text, func(section string) string {

@@ -1,11 +1,10 @@
-// Command report makes charts and tables of what the suites of this module measured. It reads
-// every CSV file of a folder, draws its charts there, and writes its tables into Markdown
-// files, between the marks <!-- bench:NAME --> and <!-- /bench -->:
+// Command report generates charts and tables from benchmark results. It reads every CSV file in
+// a directory, writes the charts there, and writes the tables into Markdown files between the
+// markers <!-- bench:NAME --> and <!-- /bench -->. Run it in the bench directory. The default is:
 //
-//	go run ./cmd/report -results results README.md ../README.md ../docs/scale.md
+//	go run ./cmd/report -results results README.md ../README.md ../docs/performance.md
 //
-// does it from the module's folder, and is what it does without arguments. So no figure is typed
-// by hand. A chart or table of which nothing was measured stays as it was.
+// A chart or section with no results is left unchanged.
 package main
 
 import (
@@ -21,11 +20,11 @@ import (
 	"github.com/stint-go/stint/bench/internal/result"
 )
 
-// pages are those of this repository that have figures of the results.
-var pages = []string{"README.md", "../README.md", "../docs/scale.md"}
+// pages are the Markdown files that contain generated tables.
+var pages = []string{"README.md", "../README.md", "../docs/performance.md"}
 
 func main() {
-	results := flag.String("results", "results", "folder of the CSV files, and for the charts")
+	results := flag.String("results", "results", "directory to read CSV files from and write charts to")
 	flag.Parse()
 	if flag.NArg() > 0 {
 		pages = flag.Args()
@@ -45,7 +44,7 @@ func report(results string, files []string, progress io.Writer) error {
 	for _, name := range slices.Sorted(maps.Keys(charts)) {
 		p := charts[name].draw(rows)
 		if p == nil {
-			fmt.Fprintf(progress, "nothing was measured for the chart %s\n", name)
+			fmt.Fprintf(progress, "skipping chart %s: no results\n", name)
 			continue
 		}
 		if err := os.WriteFile(filepath.Join(results, name+".svg"), p.svg(), 0o644); err != nil {
@@ -75,7 +74,7 @@ func section(name, results string, rows result.Rows) (string, error) {
 	}
 	tables, ok := sections[name]
 	if !ok {
-		return "", fmt.Errorf("there is no section %q", name)
+		return "", fmt.Errorf("unknown section %q", name)
 	}
 	var texts []string
 	for _, t := range tables {

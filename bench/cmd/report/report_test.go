@@ -26,9 +26,9 @@ func TestReport(t *testing.T) {
 		}
 	}
 	for name, labels := range map[string][]string{
-		"accuracy":  {"Stint, embedded", "alone, R each", "3× the limit, evenly", "% of one central bucket", ">100<", ">500<"},
-		"inprocess": {"sethvargo/go-limiter", "hot key", "ns a take"},
-		"nodes":     {"sent by a node, kB/s", "the model", "simulated", "nodes"},
+		"accuracy":  {"Stint, embedded", "independent, full limit", "3× load, uniform", "% of one central bucket", ">100<", ">500<"},
+		"inprocess": {"sethvargo/go-limiter", "hot key", "ns/take"},
+		"nodes":     {"traffic sent per node, kB/s", "model", "simulated", "nodes"},
 	} {
 		text := read(t, filepath.Join(dir, name+".svg"))
 		checkXML(t, name, text)

@@ -2,62 +2,64 @@ package main
 
 import "slices"
 
-// sections are the tables that may stand between marks in a Markdown file, one after another.
+// sections maps each marker name to its tables. Only "headline" repeats results from other sections.
 var sections = map[string][]table{
-	"speed": {{"ns a take", "inprocess", limiters, []pick{
-		{label: "hot key", scenario: "hot/one", metric: "time"}, {label: "hot key, all cores", scenario: "hot/all", metric: "time"},
-		{label: "refused, all cores", scenario: "refused/all", metric: "time"}, {label: "many keys", scenario: "zipf/one", metric: "time"},
-		{label: "many keys, all cores", scenario: "zipf/all", metric: "time"}, {label: "a new key", scenario: "insert/one", metric: "time"},
-		{label: "heap, bytes a key", scenario: "insert/one", metric: "heap"},
+	"headline": {{"one goroutine", "inprocess", headliners, []pick{
+		{label: "hot key, ns", scenario: "hot/one", metric: "time"},
+		{label: "1M keys, uniform, ns", scenario: "uniform/one", metric: "time"},
+		{label: "1M keys, Zipf, ns", scenario: "zipf/one", metric: "time"},
+		{label: "heap, bytes/key", scenario: "insert/one", metric: "heap"},
 	}}},
-	"costs": {{"3 nodes", "cost", clusters, slices.Concat(
-		each(costs[:2], ", one caller", pick{scenario: "one/n=3"}), each(costs[2:], ", 64 callers", pick{scenario: "many/n=3"}),
-	)}},
 
-	"inprocess": {
-		{"one goroutine, ns a take", "inprocess", limiters, each(works, "", pick{scenario: "/one", metric: "time"})},
-		{"the same, a fence after each", "inprocess", limiters, each(works, "", pick{scenario: "/fenced", metric: "time"})},
-		{"a goroutine on each core, ns a take of all together", "inprocess", limiters, each(works, "", pick{scenario: "/all", metric: "time"})},
-		{"bytes allocated by a take", "inprocess", limiters, each(works, "", pick{scenario: "/one", metric: "bytes"})},
+	"speed": {
+		{"ns/take, one goroutine", "inprocess", limiters, each(works, "", pick{scenario: "/one", metric: "time"})},
 		{"new keys", "inprocess", limiters, []pick{
-			{label: "inserting one, ns of all cores", scenario: "insert/one", metric: "cpu"},
-			{label: "heap of a million, bytes a key", scenario: "insert/one", metric: "heap"},
-			{label: "a collection with a million takes longer by, ms", scenario: "insert/one", metric: "collection"},
+			{label: "CPU ns per insert", scenario: "insert/one", metric: "cpu"},
+			{label: "heap at 1M keys, bytes/key", scenario: "insert/one", metric: "heap"},
+			{label: "added GC time at 1M keys, ms", scenario: "insert/one", metric: "collection"},
 		}},
 	},
-	"ratios": {
-		{"Stint ÷ the other, one goroutine", "inprocess", limiters, each(works, "", pick{scenario: "/one", metric: "ratio"})},
-		{"the same, a fence after each", "inprocess", limiters, each(works, "", pick{scenario: "/fenced", metric: "ratio"})},
-		{"the same, on each core", "inprocess", limiters, each(works, "", pick{scenario: "/all", metric: "ratio"})},
-		{"Stint, gossiping ÷ the other, one goroutine", "inprocess", limiters, each(works, "", pick{scenario: "/one", metric: "gossip-ratio"})},
-	},
-	"algorithms": {{"ns a take", "inprocess", algorithms, []pick{
-		{label: "admitted", scenario: "algorithms/one", metric: "time"}, {label: "admitted, all cores", scenario: "algorithms/all", metric: "time"},
-		{label: "refused", scenario: "algorithms-refused/one", metric: "time"}, {label: "refused, all cores", scenario: "algorithms-refused/all", metric: "time"},
-	}}},
-	"accuracy": {
-		{"admitted, % of one central bucket", "accuracy", clustered, each(clusters, "", pick{metric: "admitted"})},
-		{"refused though the central bucket admitted it, %", "accuracy", clustered, each(clusters, "", pick{metric: "refused"})},
-		{"most events too many in any interval", "accuracy", clustered, each(clusters, "", pick{metric: "excess"})},
-	},
-	"cost": {
+	"costs": {
 		{"one caller", "cost", clusters, each(costs, "", pick{scenario: "one/n=3"})},
 		{"64 callers", "cost", clusters, each(costs, "", pick{scenario: "many/n=3"})},
-		{"2,000 a second", "cost", clusters, each(costs, "", pick{scenario: "paced/n=3"})},
-		{"ms until all nodes know of a take", "cost", clusters, []pick{
+	},
+
+	"inprocess": {
+		{"ns/take, fenced", "inprocess", limiters, each(works, "", pick{scenario: "/fenced", metric: "time"})},
+		{"ns/take, all cores", "inprocess", limiters, each(works, "", pick{scenario: "/all", metric: "time"})},
+		{"bytes allocated per take", "inprocess", limiters, each(works, "", pick{scenario: "/one", metric: "bytes"})},
+	},
+	"ratios": {
+		{"Stint ÷ other, one goroutine", "inprocess", limiters, each(works, "", pick{scenario: "/one", metric: "ratio"})},
+		{"Stint ÷ other, fenced", "inprocess", limiters, each(works, "", pick{scenario: "/fenced", metric: "ratio"})},
+		{"Stint ÷ other, all cores", "inprocess", limiters, each(works, "", pick{scenario: "/all", metric: "ratio"})},
+		{"Stint, gossiping ÷ other, one goroutine", "inprocess", limiters, each(works, "", pick{scenario: "/one", metric: "gossip-ratio"})},
+	},
+	"algorithms": {{"ns/take", "inprocess", algorithms, []pick{
+		{label: "allowed", scenario: "algorithms/one", metric: "time"}, {label: "allowed, all cores", scenario: "algorithms/all", metric: "time"},
+		{label: "denied", scenario: "algorithms-refused/one", metric: "time"}, {label: "denied, all cores", scenario: "algorithms-refused/all", metric: "time"},
+	}}},
+	"accuracy": {
+		{"allowed, % of one central bucket", "accuracy", clustered, each(clusters, "", pick{metric: "admitted"})},
+		{"wrongly denied, %", "accuracy", clustered, each(clusters, "", pick{metric: "refused"})},
+		{"peak overshoot, events", "accuracy", clustered, each(clusters, "", pick{metric: "excess"})},
+	},
+	"cost": {
+		{"2,000 requests/s", "cost", clusters, each(costs, "", pick{scenario: "paced/n=3"})},
+		{"time for a take to reach all nodes, ms", "cost", clusters, []pick{
 			{label: "near the limit", scenario: "news-scarce/n=3", metric: "convergence"},
-			{label: "far from it", scenario: "news-plenty/n=3", metric: "convergence"},
+			{label: "far from the limit", scenario: "news-plenty/n=3", metric: "convergence"},
 		}},
 	},
 
-	"nodes":  {{"N", "scale", sizes("nodes/n=", 2, 3, 5, 10, 20, 30, 50, 100, 300, 1000), growth}},
-	"limits": {{"events/s", "scale", sizes("limit/r=", 10, 100, 1000, 10000), growth}},
+	"nodes":  {{"nodes", "scale", sizes("nodes/n=", 2, 3, 5, 10, 20, 30, 50, 100, 300, 1000), growth}},
+	"limits": {{"events/s", "scale", sizes("limit/r=", 10, 1000, 10000), growth}},
 	"intervals": {{"interval, ms", "scale", sizes("interval/ms=", 10, 20, 50, 100, 200, 500, 1000), []pick{
-		{label: "kB/s", peer: "memnet", metric: "sent"}, {label: "core, %", peer: "memnet", metric: "cpu"}, {label: "excess", peer: "memnet", metric: "excess"},
+		{label: "kB/s", peer: "memnet", metric: "sent"}, {label: "CPU, % of a core", peer: "memnet", metric: "cpu"}, {label: "overshoot", peer: "memnet", metric: "excess"},
 	}}},
 	"keys": {{"keys", "scale", sizes("keys/k=", "1e3", "1e4", "1e5", "1e6", "1e7"), each([]pick{
-		{label: "heap, bytes a key", metric: "heap"}, {label: "a take, ns", metric: "time"},
-		{label: "an insertion, ns", metric: "insert"}, {label: "a forced collection, ms", metric: "collection"},
+		{label: "heap, bytes/key", metric: "heap"}, {label: "ns/take", metric: "time"},
+		{label: "ns/insert", metric: "insert"}, {label: "forced GC, ms", metric: "collection"},
 	}, "", pick{peer: "embedded"})}},
 }
 
@@ -68,22 +70,22 @@ var clustered = slices.Concat(
 // charts are drawn as NAME.svg.
 var charts = map[string]chart{
 	"accuracy": &dots{
-		title: "What five nodes admit, in % of what one bucket for all admits of the same takes",
-		unit:  "admitted, % of one central bucket; log scale", should: 100,
-		table: table{"", "accuracy", append(each(loads[:7], "", pick{scenario: "/n=5"}), pick{label: "from 3 nodes to 5", scenario: "scale-out/n=3"}), each(clusters, "", pick{metric: "admitted"})},
+		title: "Requests allowed by five nodes, relative to one central bucket",
+		unit:  "allowed, % of one central bucket (log scale)", should: 100,
+		table: table{"", "accuracy", append(each(loads[:7], "", pick{scenario: "/n=5"}), pick{label: "scale from 3 to 5 nodes", scenario: "scale-out/n=3"}), each(clusters, "", pick{metric: "admitted"})},
 	},
 	"inprocess": &dots{
-		title: "What a take costs within a program", unit: "ns a take of all together; log scale",
+		title: "Time per take, in process", unit: "ns/take (log scale)",
 		table: table{"", "inprocess", []pick{
-			{label: "hot key", scenario: "hot/one"}, {label: "many keys, by Zipf", scenario: "zipf/one"}, {label: "new keys", scenario: "insert/one"},
-			{label: "hot key, all cores", scenario: "hot/all"}, {label: "refused, all cores", scenario: "refused/all"},
+			{label: "hot key", scenario: "hot/one"}, {label: "1M keys, Zipf", scenario: "zipf/one"}, {label: "new keys", scenario: "insert/one"},
+			{label: "hot key, all cores", scenario: "hot/all"}, {label: "denied, all cores", scenario: "refused/all"},
 		}, each(limiters, "", pick{metric: "time"})},
 	},
-	"nodes": &lines{"How a cluster grows; log scales", "scale", "nodes/n=", "nodes", []pick{
-		{label: "sent by a node, kB/s", metric: "sent"}, {label: "used by a node, % of a core", metric: "cpu"},
-		{label: "mean age of news, ms", metric: "lag"}, {label: "most events above a limit of 100/s", metric: "excess"},
+	"nodes": &lines{"Scaling with cluster size (log scales)", "scale", "nodes/n=", "nodes", []pick{
+		{label: "traffic sent per node, kB/s", metric: "sent"}, {label: "CPU per node, % of a core", metric: "cpu"},
+		{label: "mean replication lag, ms", metric: "lag"}, {label: "peak overshoot at 100/s, events", metric: "excess"},
 	}, growing},
-	"keys": &lines{"How one node grows; log scales", "scale", "keys/k=", "keys", []pick{
-		{label: "a take, ns", metric: "time"}, {label: "heap, bytes a key", metric: "heap"},
+	"keys": &lines{"Scaling with key count (log scales)", "scale", "keys/k=", "keys", []pick{
+		{label: "ns/take", metric: "time"}, {label: "heap, bytes/key", metric: "heap"},
 	}, growing},
 }
