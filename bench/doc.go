@@ -1,9 +1,8 @@
-// Package bench has the benchmarks that Go runs by itself: strict limits beside others that ask
-// Redis on each take, and middleware. The suites that make the tables and charts are commands, in
-// cmd; README.md says how to run and to read them. All is a module of its own, so that no peer is
-// ever linked into a user's build.
+// Package bench contains Go benchmarks that compare strict mode and the HTTP middleware with other
+// limiters. The suites behind the tables and charts are commands in cmd; see README.md. This is a
+// separate module so that the other limiters are never linked into a user's build.
 //
-// A benchmark gives each peer a slice of time in turn, as many rounds as -benchtime says (such
-// as 8x), and reports the median of each and of the ratios within a round, so that a machine that
-// slows down slows all of them.
+// Each benchmark runs the limiters in turn for the number of rounds set by -benchtime (such as 8x).
+// It reports each limiter's median and the median of the per-round ratios, so changes in machine
+// speed affect all limiters alike.
 package bench

@@ -37,7 +37,7 @@ func measure(tb testing.TB, take Take, callers int, d time.Duration) speed {
 				}
 				ok, err := take(ctx, keys[i%len(keys)])
 				if err != nil || !ok {
-					errs[c] = fmt.Errorf("take %d: admitted %v, %v", i, ok, err)
+					errs[c] = fmt.Errorf("take %d: allowed %v, %v", i, ok, err)
 					return
 				}
 				times[c] = append(times[c], int64(time.Since(before)))

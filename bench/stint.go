@@ -15,7 +15,7 @@ import (
 // patience is how long Redis may take on a busy machine before it is done without.
 const patience = 10 * time.Second
 
-var errNotStrict = errors.New("Redis was not asked: this measures nothing")
+var errNotStrict = errors.New("invalid measurement: the decision did not come from Redis")
 
 // stintStrict is a node's strict limit: what an application calls, fall-back and all.
 var stintStrict = Peer{Name: "stint", Open: func(tb testing.TB, addr string, _ int, perHour int64) Take {

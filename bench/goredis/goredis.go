@@ -1,6 +1,5 @@
-// Package goredis lets a strict store use a client of go-redis that the application has
-// already. It is here, and not in Stint's own module, so that nobody else links go-redis;
-// it may be copied.
+// Package goredis adapts an existing go-redis client for use by a strict store. It is outside
+// Stint's main module to avoid a dependency on go-redis. You can copy it into your application.
 package goredis
 
 import (
@@ -12,7 +11,7 @@ import (
 )
 
 // errRetries is what a client must not do: a take that it sends again may be made twice.
-var errRetries = errors.New("goredis: the client repeats commands by itself: set MaxRetries to -1")
+var errRetries = errors.New("goredis: the client has automatic retries enabled: set MaxRetries to -1")
 
 // New makes a strict.Client of a *redis.Client, a sentinel's or not, or of a
 // *redis.ClusterClient. Its options must say MaxRetries: -1. They should say

@@ -44,7 +44,7 @@ func know(ctx context.Context, c cluster, node int, l *stint.Limit, key string) 
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("node %d knows nothing after %v", node, process.Patience)
+			return fmt.Errorf("node %d has not received the update after %v", node, process.Patience)
 		case <-time.After(200 * time.Microsecond):
 		}
 	}

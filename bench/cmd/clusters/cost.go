@@ -77,7 +77,7 @@ func callers(n int) func(context.Context, cluster, int, time.Duration) ([]int64,
 				for i := j; i == j || before < lasts; i++ {
 					ok, err := c.take(ctx, i%nodes, &wide, keys[i%len(keys)])
 					if err == nil && !ok {
-						err = errors.New("refused, though there was room")
+						err = errors.New("take denied below the limit")
 					}
 					if err != nil {
 						errs[j] = err

@@ -74,7 +74,7 @@ func (c *daemons) grow(ctx context.Context, size int) error {
 			if i := slices.IndexFunc(all, (*daemon).silent); i >= 0 {
 				d = all[i] // perhaps it has ended, and says why
 			}
-			return fmt.Errorf("%w: stint serve says: %s", err, &d.Said)
+			return fmt.Errorf("%w: stint serve output: %s", err, &d.Said)
 		}
 	}
 	return nil

@@ -121,7 +121,7 @@ func (n *gubernatorNode) meet(ctx context.Context, size int) error {
 		return sick == nil && int(health.PeerCount) == size
 	})
 	if err != nil {
-		return fmt.Errorf("%w: gubernator has %d of %d peers, %v, and says: %s", err, health.GetPeerCount(), size, sick, &n.Said)
+		return fmt.Errorf("%w: gubernator has %d of %d peers, %v; output: %s", err, health.GetPeerCount(), size, sick, &n.Said)
 	}
 	return nil
 }

@@ -1,26 +1,26 @@
-// Command clusters holds clusters of Stint against what else one would pick to limit on several
-// nodes, with real processes and sockets on loopback: Gubernator, Redis asked through
-// redis_rate, and limiters that know nothing of each other. It takes some five minutes; -quick
-// is a smoke of seconds. It needs redis-server, and Linux for bytes and processor time.
+// Command clusters compares Stint clusters with Gubernator, redis_rate and independent limiters,
+// using real processes and loopback sockets. It takes about five minutes, or seconds with -quick.
+// It needs redis-server, and Linux to measure traffic and CPU time.
 //
-// accuracy.csv says what each admits, all on the same arrivals, which do not wait for answers:
+// accuracy.csv records what each cluster allows under the same open-loop load:
 //
-//	admitted    in % of what one bucket in the middle admits
-//	refused     in % of that, what was refused though such a bucket still had room
-//	excess      most events over burst + rate·t, in any interval; of windows over any count
-//	bound       what Stint promises at that instant, and beyond: by how much it broke that
-//	unanswered  in % of the takes; they count as refused
-//	p99         from when a take was due to its answer: who is far behind did not keep up
+//	admitted    takes allowed, as a percentage of those that one central bucket allows
+//	refused     takes denied while that bucket had capacity, on the same scale
+//	excess      peak overshoot: events above burst + rate·t in any interval, or above a window's limit
+//	bound       Stint's overshoot bound at that instant
+//	beyond      events by which Stint exceeded the bound
+//	unanswered  percentage of takes with no response; they count as denied
+//	p99         latency from a take's scheduled time; a high value means the cluster fell behind
 //
-// cost.csv says what a decision costs, where all are admitted: to one caller, to 64, and at
-// 2000 a second. Processor time is that of all processes, the generator's too. Bytes are all
-// that pass over loopback, headers too, and the heartbeats of the clusters that wait for their
-// turn: nothing else should use it, as under
+// cost.csv records the cost of an allowed decision with one caller, with 64 callers and at 2,000
+// requests per second. CPU time covers all processes, including the load generator. Bytes cover
+// all loopback traffic, including headers and the heartbeats of idle clusters. To exclude other
+// programs' traffic, use a network namespace:
 //
 //	unshare -n sh -c 'ip link set lo up; go run ./cmd/clusters'
 //
-// The news scenarios there are the time from a take at one node until all others know, of a key
-// with plenty left and of one that is nearly used up.
+// The news-plenty and news-scarce scenarios measure the time for a take to reach all other nodes,
+// for a key far from its limit and a key near it.
 package main
 
 import (

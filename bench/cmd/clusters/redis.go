@@ -57,7 +57,7 @@ func (c *redisRate) grow(ctx context.Context, size int) error {
 		all = append(all, redis.NewClient(&redis.Options{Addr: c.addr}))
 	}
 	if err := process.Await(ctx, func() bool { return all[0].Ping(ctx).Err() == nil }); err != nil {
-		return fmt.Errorf("%w: redis-server says: %s", err, &c.server.Said)
+		return fmt.Errorf("%w: redis-server output: %s", err, &c.server.Said)
 	}
 	return nil
 }

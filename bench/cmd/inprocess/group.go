@@ -169,7 +169,7 @@ func (g *group) prepare(l Limiter) error {
 				return nil
 			}
 		}
-		return fmt.Errorf("%d of %d events were admitted", g.limit.Events+1, g.limit.Events)
+		return fmt.Errorf("allowed %d events with a limit of %d", g.limit.Events+1, g.limit.Events)
 	}
 	var all sync.WaitGroup
 	for first := 0; first < g.limit.Keys; first += 10_000 * cores() { // so that not all are in hand at once

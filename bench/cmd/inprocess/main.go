@@ -1,17 +1,9 @@
-// Command inprocess holds Stint against the limiters that a Go program could have in its own
-// memory instead: each does the same work, by turns, in one run. It writes inprocess.csv and
-// inprocess.txt, takes less than four minutes and three gigabytes; -quick is a smoke of seconds.
+// Command inprocess compares Stint with other in-memory Go limiters on the same workloads, in
+// interleaved rounds. It writes inprocess.csv and inprocess.txt, and needs under four minutes
+// and 3 GB of memory. With -quick it runs a smoke test in seconds.
 //
-// A [Peer] is a file of its own that says how it is set up, as its documentation recommends,
-// and what is unfair to whom. Some things are unfair in every scenario:
-//
-//   - To all but Stint: it has been built with this benchmark at hand.
-//   - To Stint: the others say little more than yes or no, while its decision has what remains,
-//     when to come back and when the budget is whole; and it counts what it decides.
-//   - To Stint: the garbage collector rests while takes are timed, so that the many objects of
-//     some do not slow all. Who allocates on each take does not pay for the collection.
-//   - To "stint-gossip": its peer, which is told of every take, lives in the same process on
-//     the same cores.
+// Each [Peer] is configured as its documentation recommends. Its file describes the setup and any
+// bias. See bench/README.md for the caveats that apply to every scenario.
 package main
 
 import (

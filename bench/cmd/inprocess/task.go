@@ -132,7 +132,7 @@ func (shown turn) check(refusing bool) error {
 		want = 0
 	}
 	if shown.admitted != want {
-		return fmt.Errorf("%d of %d takes were admitted, not %d", shown.admitted, shown.takes, want)
+		return fmt.Errorf("allowed %d of %d takes, want %d", shown.admitted, shown.takes, want)
 	}
 	return nil
 }

@@ -1,8 +1,7 @@
-// Command scale measures how Stint grows, with the number of nodes, of keys, and with the
-// sync interval, and writes scale.csv and scale.txt: what the simulation showed over the real
-// ledger, what nodes of this process showed on a network in memory, what processes showed on
-// loopback, and what the model of docs/scale.md says. It takes some three minutes; -quick is a
-// smoke of seconds.
+// Command scale measures how Stint scales with node count, key count and sync interval. It writes
+// scale.csv and scale.txt, with results from a simulation over the real replication log, nodes on
+// an in-memory network, processes on loopback, and the model in docs/performance.md. It takes
+// about three minutes, or seconds with -quick.
 package main
 
 import (
@@ -60,7 +59,7 @@ func (p plan) measure(log *result.Log, progress io.Writer) {
 		for _, n := range p.keys {
 			manyKeys(log, n)
 		}
-		say("nodes of one process")
+		say("in-process nodes")
 		for _, n := range p.memnet {
 			l := load{nodes: n, every: time.Millisecond, lasts: p.lasts}
 			l.on(log, fmt.Sprint("nodes/n=", n), "memnet", openEmbedded(n, 100*time.Millisecond))

@@ -125,7 +125,7 @@ func (c *processes) look() (v view, err error) {
 		v.cpu += process.CPUTime(n.PID())
 		s, err := c.stats(n)
 		if err != nil {
-			return v, fmt.Errorf("%w: stint serve says: %s", err, &n.Said)
+			return v, fmt.Errorf("%w: stint serve output: %s", err, &n.Said)
 		}
 		for _, p := range s.Peers {
 			v.sent += p.BytesOut

@@ -9,7 +9,7 @@ import (
 // Patience is how long a busy machine has for what a quiet one does at once.
 const Patience = time.Minute
 
-var errLate = fmt.Errorf("not within %v", Patience)
+var errLate = fmt.Errorf("timed out after %v", Patience)
 
 // Await asks again and again whether something is so, with [Patience].
 func Await(ctx context.Context, so func() bool) error {

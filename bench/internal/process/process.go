@@ -1,4 +1,4 @@
-// Package process runs the programs that benchmarks ask over loopback, and says what they use.
+// Package process runs the servers under test and reports their resource usage.
 package process
 
 import (
@@ -88,7 +88,7 @@ func FreeAddrs(host string, n int) (addrs []string, err error) {
 		l.Close()
 		addrs = append(addrs, addr)
 	}
-	return nil, fmt.Errorf("no port is free: %w", err)
+	return nil, fmt.Errorf("finding a free port: %w", err)
 }
 
 // Tool is the path of a program that go.mod names as a tool, built if it was not.

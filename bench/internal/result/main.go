@@ -12,9 +12,9 @@ import (
 // Main is what the command of a suite does: it measures by the plan that the flags ask for, and
 // saves the logs. Those of a smoke, which says no speeds, it prints, lest they replace others.
 func Main[Plan any](quick, usual, full Plan, measure func(p Plan, progress io.Writer) []*Log) {
-	out := flag.String("out", "", "folder for the CSV and text files (default results; -quick prints instead)")
-	isQuick := flag.Bool("quick", false, "a smoke of seconds: small sizes, one round")
-	isFull := flag.Bool("full", false, "more rounds, longer and larger")
+	out := flag.String("out", "", "output directory for the CSV and text files (default results; -quick prints instead)")
+	isQuick := flag.Bool("quick", false, "run a short smoke test: small sizes, one round")
+	isFull := flag.Bool("full", false, "run more and longer rounds with larger sizes")
 	flag.Parse()
 	p, dir := usual, "results"
 	switch {

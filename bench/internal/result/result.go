@@ -1,8 +1,8 @@
-// Package result is what every benchmark of this module hands over: one row for each thing
-// measured, in CSV, and each round by itself in the text form that benchstat reads.
+// Package result reads and writes benchmark results: one CSV row per measurement, and every round
+// in benchstat's text format.
 //
-// A benchmark notes what each round showed in a [Log] and saves it; tables, charts and the
-// README are made of the files alone.
+// A benchmark records its rounds in a [Log] and saves it. Tables and charts are generated from
+// the saved files.
 package result
 
 import (
@@ -51,7 +51,7 @@ func Read(r io.Reader) ([]Row, error) {
 		return nil, err
 	}
 	if len(lines) == 0 || !slices.Equal(lines[0], columns) {
-		return nil, fmt.Errorf("the first line is not %q", columns)
+		return nil, fmt.Errorf("invalid CSV header: want %q", columns)
 	}
 	rows := make([]Row, 0, len(lines)-1)
 	for i, f := range lines[1:] {

@@ -1,6 +1,6 @@
-// Command gubernator is a daemon of Gubernator, set up by its environment as its own command
-// is. That one names nodes by their host, so that no two on one host find each other; and it
-// sends traces, which costs time.
+// Command gubernator runs a Gubernator daemon, configured by the usual environment variables.
+// It replaces the upstream command, which names nodes by host, so that nodes on one host cannot
+// discover each other, and which spends time exporting traces.
 package main
 
 import (
