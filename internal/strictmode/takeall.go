@@ -2,6 +2,7 @@ package strictmode
 
 import (
 	"context"
+	"math"
 
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/table"
@@ -46,7 +47,7 @@ func (c *Coordinator) TakeAll(ctx context.Context, takes []Take) (ok bool, err e
 	}
 	if ok, err = m.decide(ctx); !ok && m.taken {
 		for t := range m.nonStrict {
-			m.refund(t)
+			c.cfg.Table.Refund(t.Limit.handle, t.Request.Hash, c.cfg.Now(), t.Request.N, t.Result.row)
 		}
 	}
 	return ok, err
@@ -121,7 +122,15 @@ func (m *multiTake) peek() (fits, anyBanned bool) {
 // takeFromTable atomically consumes the non-strict takes, unless that has been done, and
 // the strict takes that have a count set. It reports whether all were allowed.
 func (m *multiTake) takeFromTable() bool {
+	ok, _ := m.tryTable(false)
+	return ok
+}
+
+// tryTable is takeFromTable. If near is set and a strict take would cross its threshold,
+// it consumes nothing and decided is false.
+func (m *multiTake) tryTable(near bool) (ok, decided bool) {
 	var asks []table.Ask
+	var maxUsed []int64
 	for i := range m.takes {
 		t := &m.takes[i]
 		if t.policy == nil && !m.taken {
@@ -129,56 +138,59 @@ func (m *multiTake) takeFromTable() bool {
 		}
 		if t.count != nil {
 			asks = append(asks, table.Ask{Limit: t.count, Hash: t.hash, N: t.Request.N})
+			if near {
+				maxUsed = append(maxUsed, t.maxUsed())
+			}
 		}
 	}
 	if len(asks) == 0 {
-		return true
+		return true, true
 	}
 	results := make([]table.Result, len(asks))
-	ok := m.c.cfg.Table.TakeAll(asks, m.now, results)
+	if near {
+		ok, decided = m.c.cfg.Table.TakeAllBelow(asks, maxUsed, m.now, results)
+	} else {
+		ok, decided = m.c.cfg.Table.TakeAll(asks, m.now, results), true
+	}
 	for i := range m.takes {
 		if t := &m.takes[i]; t.count != nil {
-			t.Result.setFromTable(t.Limit.handle.Def(), t.Request.N, results[0])
+			if decided {
+				t.Result.setFromTable(t.Limit.handle.Def(), t.Request.N, results[0])
+			}
 			t.count, results = nil, results[1:]
 		}
 	}
 	m.taken = m.taken || ok
-	return ok
+	return ok, decided
 }
 
-// refund reverses takeFromTable for one take.
-func (m *multiTake) refund(t *Take) {
-	m.c.cfg.Table.Refund(t.Limit.handle, t.Request.Hash, m.c.cfg.Now(), t.Request.N, t.Result.row)
+// maxUsed returns the highest usage of t's key at which t does not need the backend.
+func (t *Take) maxUsed() int64 {
+	if t.policy == nil {
+		return math.MaxInt64
+	}
+	return t.policy.nearThreshold() - t.total
 }
 
 // decideNear decides in memory if every strict take stays within its near threshold.
 // Otherwise a backend call is needed anyway, and it decides them all.
 func (m *multiTake) decideNear() (ok, decided bool) {
 	for t := range m.strict {
-		if !m.c.nearEnabled(t.policy) || saturate.Add(t.used, t.total) > t.policy.nearThreshold() {
+		if !m.c.nearEnabled(t.policy) || t.used > t.maxUsed() {
 			return false, false
 		}
 	}
 	for t := range m.strict {
 		t.count, t.hash = t.Limit.handle, t.Request.Hash
 	}
-	if !m.takeFromTable() {
-		return false, true
-	}
-	// The table checks limits, not thresholds. A concurrent take may have used the headroom.
-	crossed := false
-	for t := range m.strict {
-		t.used, _ = t.Limit.usage(t.Request.Hash, m.now)
-		crossed = crossed || t.used > t.policy.nearThreshold()
-	}
-	for t := range m.strict {
-		if crossed {
-			m.refund(t)
-		} else {
-			t.Limit.recordNear(t.policy, &t.Request, m.now, t.used)
+	// The table checks again under its locks: a concurrent take may have used the headroom.
+	if ok, decided = m.tryTable(true); ok {
+		for t := range m.strict {
+			used, _ := t.Limit.usage(t.Request.Hash, m.now)
+			t.Limit.recordNear(t.policy, &t.Request, m.now, used)
 		}
 	}
-	return !crossed, !crossed
+	return ok, decided
 }
 
 // decideInBackend sends the strict takes to the backend and then consumes the others.

@@ -44,10 +44,14 @@ func (t *Table) TakeAll(asks []Ask, now int64, into []Result) bool {
 	if len(asks) <= maxFastTakes && t.takeAllFast(asks, now, into) {
 		return true
 	}
-	return t.takeAllSlow(asks, now, into)
+	ok, _ := t.TakeAllBelow(asks, nil, now, into)
+	return ok
 }
 
-func (t *Table) takeAllSlow(asks []Ask, now int64, into []Result) bool {
+// TakeAllBelow is [Table.TakeAll] on the condition that the key of each asks[i] has used at
+// most maxUsed[i] events beforehand. Otherwise decided is false, and nothing is consumed,
+// counted or written to into. A nil maxUsed sets no condition.
+func (t *Table) TakeAllBelow(asks []Ask, maxUsed []int64, now int64, into []Result) (ok, decided bool) {
 	var batch [maxStackTakes]takeOp
 	ops := batch[:0]
 	if len(asks) > maxStackTakes {
@@ -60,6 +64,10 @@ func (t *Table) takeAllSlow(asks []Ask, now int64, into []Result) bool {
 	for {
 		sortOps(ops)
 		t.lockAll(ops)
+		if maxUsed != nil && t.anyAboveLocked(ops, maxUsed, now) {
+			t.unlockAll(ops)
+			return false, false
+		}
 		ok, poke := t.tryLocked(ops, now), false
 		inserted := !ok || t.insertAllLocked(ops, now)
 		switch {
@@ -73,10 +81,21 @@ func (t *Table) takeAllSlow(asks []Ask, now int64, into []Result) bool {
 			t.poke()
 		}
 		if inserted {
-			return ok
+			return ok, true
 		}
 		t.redirect(ops)
 	}
+}
+
+// anyAboveLocked reports whether the key of any op has used more than its maxUsed.
+func (t *Table) anyAboveLocked(ops []takeOp, maxUsed []int64, now int64) bool {
+	for i := range ops {
+		p := &ops[i]
+		if used, _ := t.inUseLocked(t.shard(p.hash), p.limit, p.hash, now); used > maxUsed[p.index] {
+			return true
+		}
+	}
+	return false
 }
 
 // sortOps sorts ops into lock order. Ops of one key end up adjacent, in the caller's
@@ -271,9 +290,9 @@ type fastOp struct {
 
 // takeAllFast is the optimistic path of TakeAll. It handles distinct, unbanned keys that
 // have up-to-date bucket or window entries. It makes the takes in turn; if one is
-// ineligible or denied, it rolls back and reports false, and the caller uses takeAllSlow.
+// ineligible or denied, it rolls back and reports false, and the caller uses TakeAllBelow.
 //
-// It uses 35 to 40 % less CPU time than takeAllSlow for the workloads of
+// It uses 35 to 40 % less CPU time than TakeAllBelow for the workloads of
 // BenchmarkTakeAllOfThree (medians of interleaved runs, including hashing and the clock).
 func (t *Table) takeAllFast(asks []Ask, now int64, into []Result) bool {
 	var batch [maxFastTakes]fastOp

@@ -121,6 +121,9 @@ func TestNearTakeAllStopsAtThreshold(t *testing.T) {
 		if got := 300 - n.Stats().Limits[1].AllowedBy[stint.SourceStrict]; got == 0 || got > 100 {
 			t.Errorf("%d events were allowed in memory, want 1 to 100", got)
 		}
+		if got := n.Stats().Limits[1].Allowed; got != 300 {
+			t.Errorf("Allowed = %d, want 300", got)
+		}
 		if used, left := r.store.used(l, "ann"), n.Peek("ann", shared).Remaining; used != 300 || left != 900 {
 			t.Errorf("the store counts %d and the shared limit has %d left, want 300 and 900", used, left)
 		}
