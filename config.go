@@ -85,7 +85,7 @@ type Config struct {
 	// one overflow bucket per limit. Default: 1,000,000.
 	MaxKeys int
 	// MaxLimits is the maximum number of limits, including those learned from peers.
-	// Limits are never removed. Default: 10,000.
+	// A [FailLocal] limit counts as two. Limits are never removed. Default: 10,000.
 	MaxLimits int
 	// MaxLogBytes is the maximum size of the replication log, which holds updates
 	// until peers acknowledge them. Default: 128 bytes times MaxKeys (enough for one

@@ -58,7 +58,10 @@
 //   - Overshoot is usage above the limit, allowed because other nodes' usage had
 //     not been replicated yet.
 //   - Debt is a negative balance, for example after overshoot. The key is denied
-//     until its bucket has refilled.
+//     until refill has repaid the debt.
+//   - A limit's capacity is its burst or, for windows and logs, its events per
+//     period.
+//   - The table is a node's in-memory map from keys to their usage.
 //   - An incarnation is a random number that identifies one run of a node.
 //
 // # Limits

@@ -25,7 +25,8 @@ type Member struct {
 	// InSession reports that replication is established in both directions.
 	InSession bool
 	// Lag is the replication lag of the member's latest update, measured from when the
-	// update became urgent. LagMax is the maximum over the last 10 to 20 seconds, so it
+	// update became urgent (too large, for the key's remaining budget, to wait for
+	// [Config.SyncInterval]). LagMax is the maximum over the last 10 to 20 seconds, so it
 	// stays high that long after a partition heals. Both grow while an update or heartbeat
 	// is overdue, even on an open connection. They include a round trip, so they are upper
 	// bounds.

@@ -22,7 +22,7 @@ func (deadStore) Decide(context.Context, []stint.StoreAsk, []stint.StoreAnswer) 
 func (deadStore) Ping(context.Context) error                                          { return errDead }
 
 // BenchmarkStrictAway compares a strict take with a shared one while the circuit is open.
-// The target is at most twice the time and no allocation.
+// It reports the median ratio of their times for each failure policy.
 func BenchmarkStrictAway(b *testing.B) {
 	for _, policy := range []stint.Failure{stint.FailPeers, stint.FailLocal, stint.FailOpen, stint.FailClosed} {
 		b.Run(policy.String(), func(b *testing.B) {
