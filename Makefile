@@ -87,3 +87,4 @@ redis:
 .PHONY: services
 services: # tests start real servers
 	@.ci/packages redis-server nginx caddy prometheus promtool=prometheus curl python3
+	@.ci/conda redis-server=6.2 valkey-server traefik

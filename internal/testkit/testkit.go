@@ -4,6 +4,8 @@ package testkit
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -22,4 +24,26 @@ func RequireProgram(t testing.TB, program string) {
 		t.Fatalf("%s is not installed: run make services", program)
 	}
 	t.Skipf("%s is not installed", program)
+}
+
+// CondaProgram returns the path of the program that .ci/conda installed for spec, such as
+// "traefik" or "redis-server=6.2". A spec without a version may also be found on the PATH. It
+// skips the test in short mode, or if the program is missing.
+func CondaProgram(t testing.TB, spec string) string {
+	t.Helper()
+	if testing.Short() {
+		t.Skipf("short mode: this test runs %s", spec)
+	}
+	if cache, err := os.UserCacheDir(); err == nil {
+		program, _, _ := strings.Cut(spec, "=")
+		prefix := filepath.Join(cache, "stint", "conda", strings.Replace(spec, "=", "-", 1))
+		if path, err := exec.LookPath(filepath.Join(prefix, "bin", program)); err == nil {
+			return path
+		}
+	}
+	path, err := exec.LookPath(spec)
+	if err != nil {
+		t.Skipf("%s is not installed: install micromamba and run make services", spec)
+	}
+	return path
 }

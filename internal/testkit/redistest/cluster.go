@@ -27,7 +27,11 @@ func StartCluster(t testing.TB, replicas bool, args ...string) *Cluster {
 	for i := range 3 {
 		s := Start(t, args...)
 		s.Do("CLUSTER", "SET-CONFIG-EPOCH", strconv.Itoa(i+1))
-		s.Do("CLUSTER", "ADDSLOTSRANGE", strconv.Itoa(i*slots/3), strconv.Itoa((i+1)*slots/3-1))
+		add := []string{"CLUSTER", "ADDSLOTS"} // Redis 6.2 has no ADDSLOTSRANGE
+		for slot := i * slots / 3; slot < (i+1)*slots/3; slot++ {
+			add = append(add, strconv.Itoa(slot))
+		}
+		s.Do(add...)
 		c.Primaries = append(c.Primaries, s)
 	}
 	for range 3 * b2i(replicas) {

@@ -12,8 +12,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/stint-go/stint/internal/testkit"
 )
 
 // timeout bounds startup, commands and state changes. It allows for a heavily loaded machine.
@@ -22,8 +20,9 @@ const timeout = 30 * time.Second
 // A Server is a redis-server process, with persistence off by default. It is not safe for
 // concurrent use.
 type Server struct {
-	t    testing.TB
-	args []string
+	t       testing.TB
+	program string
+	args    []string
 	// config is the path of a sentinel's configuration file, which the sentinel rewrites. If it is
 	// set, args is ignored.
 	config string
@@ -36,7 +35,13 @@ type Server struct {
 // responds. See [testkit.RequireProgram] for when the test is skipped.
 func Start(t testing.TB, args ...string) *Server {
 	t.Helper()
-	s := &Server{t: t, args: args, dir: t.TempDir(), port: FreePort(t)}
+	return defaultVersion().Start(t, args...)
+}
+
+// Start is like the function [Start], for this version.
+func (v Version) Start(t testing.TB, args ...string) *Server {
+	t.Helper()
+	s := &Server{t: t, program: v.program(t), args: args, dir: t.TempDir(), port: FreePort(t)}
 	t.Cleanup(s.Kill)
 	s.Restart()
 	return s
@@ -96,12 +101,6 @@ func (s *Server) end(signal syscall.Signal) {
 	s.cmd = nil
 }
 
-// Pause suspends the process. Connections succeed but get no reply.
-func (s *Server) Pause() { _ = s.cmd.Process.Signal(syscall.SIGSTOP) }
-
-// Resume continues a paused server.
-func (s *Server) Resume() { _ = s.cmd.Process.Signal(syscall.SIGCONT) }
-
 // Add appends arguments that apply from the next start.
 func (s *Server) Add(args ...string) { s.args = append(s.args, args...) }
 
@@ -116,14 +115,13 @@ func (s *Server) Restart() {
 // Launch is like [Server.Restart] but does not wait.
 func (s *Server) Launch() {
 	s.t.Helper()
-	testkit.RequireProgram(s.t, "redis-server")
 	s.Kill()
 	args := append([]string{"--bind", "127.0.0.1", "--port", strconv.Itoa(s.port), "--dir", s.dir, "--save", "", "--appendonly", "no",
 		"--logfile", filepath.Join(s.dir, "redis.log"), "--daemonize", "no"}, s.args...)
 	if s.config != "" {
 		args = []string{s.config, "--sentinel"}
 	}
-	s.cmd = exec.Command("redis-server", args...)
+	s.cmd = exec.Command(s.program, args...)
 	s.cmd.SysProcAttr = procAttr
 	if err := s.cmd.Start(); err != nil {
 		s.cmd = nil

@@ -27,7 +27,7 @@ func StartSentinel(t testing.TB, args ...string) *Sentinel {
 	t.Helper()
 	args = append([]string{"--repl-diskless-sync-delay", "0"}, args...)
 	s := &Sentinel{t: t, Primary: Start(t, args...)}
-	s.Replica = Start(t, append(args, "--replicaof", fmt.Sprint("127.0.0.1 ", s.Primary.Port()))...)
+	s.Replica = Start(t, append(args, "--replicaof", "127.0.0.1", strconv.Itoa(s.Primary.Port()))...)
 	s.Replica.waitUntil(timeout, "the replica is in sync", func() bool {
 		return s.Replica.Info("master_link_status", "INFO", "replication") == "up"
 	})
@@ -47,7 +47,7 @@ func StartSentinel(t testing.TB, args ...string) *Sentinel {
 func (s *Sentinel) startSentinel() *Server {
 	s.t.Helper()
 	dir := s.t.TempDir()
-	server := &Server{t: s.t, dir: dir, port: FreePort(s.t), config: filepath.Join(dir, "sentinel.conf")}
+	server := &Server{t: s.t, program: s.Primary.program, dir: dir, port: FreePort(s.t), config: filepath.Join(dir, "sentinel.conf")}
 	text := fmt.Sprintf(`port %d
 bind 127.0.0.1
 dir %q

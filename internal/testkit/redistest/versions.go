@@ -1,0 +1,33 @@
+package redistest
+
+import (
+	"cmp"
+	"os"
+	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
+)
+
+// A Version selects the server program: the system's, or a spec for [testkit.CondaProgram].
+type Version string
+
+const system Version = "redis-server"
+
+// defaultVersion lets STINT_TEST_REDIS run a whole suite on another server.
+func defaultVersion() Version { return cmp.Or(Version(os.Getenv("STINT_TEST_REDIS")), system) }
+
+// EachVersion runs f as a subtest for the system's Redis, the oldest supported Redis, and Valkey.
+func EachVersion(t *testing.T, f func(t *testing.T, v Version)) {
+	for _, v := range []Version{system, "redis-server=6.2", "valkey-server"} {
+		t.Run(string(v), func(t *testing.T) { f(t, v) })
+	}
+}
+
+func (v Version) program(t testing.TB) string {
+	t.Helper()
+	if v != system {
+		return testkit.CondaProgram(t, string(v))
+	}
+	testkit.RequireProgram(t, string(v))
+	return string(v)
+}
