@@ -73,7 +73,7 @@ func Open(cfg Config) (*Node, error) {
 	n.incarnation = randomID()
 	n.table = table.New(table.Config{
 		MaxKeys: cfg.MaxKeys, MaxLimits: cfg.MaxLimits, Seed: [16]byte(cfg.HashSeed),
-		Record: cfg.Bind != "", Poke: n.poke,
+		Record: cfg.Bind != "", Poke: n.poke, Now: n.now,
 	})
 	n.limits.init(n)
 	n.sampler.Init()

@@ -7,25 +7,61 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// refreshLocked converts the entry in slot i to the active definition v, which must have
-// per-key state, if it was written under an older one. Usage is preserved. An unsent delta
-// is replicated in its original form, so it is spilled if the algorithm or the window
-// boundaries changed.
+// refreshLocked brings the entry in slot i up to date with the active definition v. It replays
+// each change at the time when it was made, so the result does not depend on when the key is
+// next used. Definitions without per-key state leave the entry as it is.
 func (t *Table) refreshLocked(s *shard, i int, l *Limit, v *version, now int64) {
 	e := &s.entries[i]
-	old := l.at(e.gen)
 	switch {
-	case old == v:
+	case e.gen == v.gen:
 	case e.flags&unknown != 0:
 		t.resolveUnknown(s, e, v, now)
-	case old.Kind != v.Kind:
+	case t.now == nil:
+		t.convert(s, e, l, v, now)
+	default:
+		for gen := e.gen; gen < v.gen; gen++ {
+			if next := l.at(gen + 1); next.Kind.stateful() {
+				at := min(next.since, now)
+				t.dropExpired(s, e, l.at(e.gen), at)
+				t.convert(s, e, l, next, at)
+			}
+		}
+	}
+}
+
+// dropExpired removes usage that no longer counts under v, which a definition that looks
+// further back would otherwise count again.
+func (t *Table) dropExpired(s *shard, e *entry, v *version, now int64) {
+	switch {
+	case v.Kind == Log && s.logOf(e) != nil:
+		v.Log.Take(s.logOf(e), now, 0)
+	case v.fixed:
+		w := e.window()
+		f, _ := t.rollLocked(w, v, now)
+		clear(w.state.Counts[w.currentIndex(f)+1:])
+	}
+}
+
+// convert converts an entry to v and preserves its usage. An unsent delta is replicated in its
+// original form, so it is spilled if the algorithm or the window boundaries changed.
+func (t *Table) convert(s *shard, e *entry, l *Limit, v *version, now int64) {
+	switch old := l.at(e.gen); {
+	case old.Kind != v.Kind, v.Kind == Window && !old.Window.SameCut(&v.Window):
 		t.convertKind(s, e, l, old, v, now)
 	case v.Kind == Bucket:
 		e.convertRate(old, v, now)
-	case v.Kind == Window && !old.Window.SameCut(&v.Window):
-		t.convertKind(s, e, l, old, v, now)
 	}
 	e.gen = v.gen
+}
+
+// applyChangesLocked applies dated changes to slot i. It must precede a test for idleness,
+// because a key that is idle under its old definition may not be under the new one.
+func (t *Table) applyChangesLocked(s *shard, i int, now int64) {
+	e := &s.entries[i]
+	l := t.limit(e.limit)
+	if v := l.current.Load(); e.gen != v.gen && e.flags&(unknown|pinned) == 0 && t.now != nil {
+		t.refreshLocked(s, i, l, v, now)
+	}
 }
 
 // convertRate converts a bucket to a new rate or burst.

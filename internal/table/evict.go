@@ -83,6 +83,7 @@ func (t *Table) victimLocked(s *shard, now int64) int {
 			if e.flags&overflow != 0 {
 				continue
 			}
+			t.applyChangesLocked(s, i, now)
 			if t.idleAt(s, e, now) {
 				return i
 			}
@@ -182,6 +183,7 @@ func (t *Table) cleanLocked(s *shard, now int64) {
 			if e.flags&unknown != 0 {
 				t.resolveIfDefined(s, slot, now)
 			}
+			t.applyChangesLocked(s, slot, now)
 			if !t.idleAt(s, e, at) {
 				continue
 			}

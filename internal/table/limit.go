@@ -70,6 +70,7 @@ type version struct {
 	Def
 	capacity int64 // the largest take that can be allowed
 	fixed    bool  // a Window that does not slide
+	since    int64 // when it was defined, if Config.Now is set
 	frames   atomic.Pointer[frames]
 }
 
@@ -93,6 +94,12 @@ func (l *Limit) ID() uint64 { return l.id }
 // Def returns the active definition. The caller must not modify it.
 func (l *Limit) Def() *Def { return &l.current.Load().Def }
 
+// Changed returns when the active definition was set, and whether it replaced another.
+func (l *Limit) Changed() (at int64, ok bool) {
+	v := l.current.Load()
+	return v.since, v.gen > 0 && l.at(v.gen-1).Kind != Unknown
+}
+
 // Defined reports whether the limit was defined locally, not only learned from peers.
 func (l *Limit) Defined() bool { return l.defined.Load() }
 
@@ -115,6 +122,9 @@ func (l *Limit) setLocked(d Def) error {
 		return ErrTooManyChanges
 	}
 	v := newVersion(d, len(versions), d.Shared && l.table.record)
+	if now := l.table.now; now != nil {
+		v.since = now()
+	}
 	if d.Kind == Bucket {
 		v.fastHeader = header{limit: l.index, gen: v.gen}
 	}

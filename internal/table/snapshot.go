@@ -72,6 +72,7 @@ func (d *dump) copyLocked(s *shard, from int) int {
 		g := &s.groups[at]
 		for m := g.occupied(); m != 0; m &= m - 1 {
 			i := at*groupSlots + bits.TrailingZeros8(m)
+			d.t.applyChangesLocked(s, i, d.now)
 			if g.dirty&slotBit(i) == 0 && d.t.idleAt(s, &s.entries[i], d.now) {
 				continue
 			}

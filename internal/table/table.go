@@ -41,6 +41,10 @@ type Config struct {
 	// urgent since the last Drain began. It runs on the caller's goroutine with no lock
 	// held, and must not block.
 	Poke func()
+
+	// Now, if not nil, dates changes of a definition, so that they apply to all keys from
+	// that moment. Without it, a change applies to each key when the key is next used.
+	Now func() int64
 }
 
 // Table is a bounded map from (limit, key hash) to the key's state. Create one with [New].
@@ -54,6 +58,7 @@ type Table struct {
 	maxShard int // maximum entries per shard; only skewed hashes reach it
 	record   bool
 	pokeFunc func()
+	now      func() int64
 
 	wall  atomic.Int64 // cluster time − now
 	twoN  atomic.Int64 // 2 × nodes; see isUrgent
@@ -87,6 +92,7 @@ func New(cfg Config) *Table {
 		maxShard: max(2*keysPerShard, 2*(cfg.MaxKeys/n)),
 		record:   cfg.Record,
 		pokeFunc: cfg.Poke,
+		now:      cfg.Now,
 	}
 	t.registry.init(cfg.MaxLimits, cfg.Seed)
 	for i := range t.shards {
