@@ -82,7 +82,9 @@ func (l *Limiter) PeekN(key string, n int64) (d Decision) {
 		d, _ = l.peekStrict(context.Background(), key, handle.Hash(key), n)
 		return d
 	}
-	l.decide(&d, 0, l.node.table.Peek(handle, handle.Hash(key), l.node.now(), n))
+	hash, now := handle.Hash(key), l.node.now()
+	l.decide(&d, 0, l.node.table.Peek(handle, hash, now, n))
+	l.markBanned(&d, hash, now)
 	return d
 }
 
@@ -113,7 +115,9 @@ func (l *Limiter) take(key string, n int64, d *Decision) {
 	hash, now := s.table.Hash(key), l.node.now()
 	r := l.node.table.Take(s.table, hash, now, n)
 	d.fill(s, def, r)
-	if def.Queue && r.OK {
+	if !r.OK {
+		d.Banned = l.node.table.Banned(s.table, hash, now)
+	} else if def.Queue {
 		d.setDelay(def, n, r)
 	}
 	if sampler := &l.node.sampler; sampler.Draws(hash, now, n, r.OK) {
@@ -142,12 +146,18 @@ func (l *Limiter) peekStrict(ctx context.Context, key string, hash uint64, n int
 	var res strictmode.Result
 	err = l.state.strict.Decide(ctx, &strictmode.Request{Key: key, Hash: hash, N: n, Op: strictmode.OpPeek}, &res)
 	d.fillStrict(l.state, &res)
+	l.markBanned(&d, hash, res.At)
 	return d, err
 }
 
 func (d *Decision) fillStrict(s *limitState, res *strictmode.Result) {
 	d.OK, d.Limit, d.Remaining, d.Source = res.OK, s.name, res.Remaining, Source(res.Source)
-	d.RetryAfter, d.ResetAfter, d.Delay = res.RetryAfter, res.ResetAfter, res.Delay
+	d.RetryAfter, d.ResetAfter, d.Delay, d.Banned = res.RetryAfter, res.ResetAfter, res.Delay, res.Banned
+}
+
+// markBanned sets d.Banned if d is a denial and this node knows of a ban on the key.
+func (l *Limiter) markBanned(d *Decision, hash uint64, now int64) {
+	d.Banned = d.Banned || !d.OK && l.node.table.Banned(l.state.table, hash, now)
 }
 
 // decide fills d from the table's result for n events.
@@ -211,6 +221,8 @@ const Never = time.Duration(math.MaxInt64)
 type Decision struct {
 	// OK reports whether the events are allowed. A denial consumes nothing.
 	OK bool
+	// Banned reports whether the take was denied because the key is banned.
+	Banned bool
 	// Limit is the name of the limit that decided, or its text if it has no
 	// name.
 	Limit string

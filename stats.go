@@ -70,7 +70,7 @@ type LimitStats struct {
 	Name    string
 	Limit   string // as formatted by Limit.String
 	Allowed int64  // events
-	Denied  int64  // events
+	Denied  int64  // events; one request counts as at most 2³²
 	Mode    Mode
 	Number  int // order of definition on this node, from 1
 	// Left is a histogram of the budget remaining after allowed takes. Left[i] counts takes
@@ -273,8 +273,9 @@ func (n *Node) TopDenied(most int) []DeniedKey {
 	return top
 }
 
-// observe offers a decision to the sampler. Limiter.take inlines it by hand.
+// observe completes a decision and offers it to the sampler. Limiter.take inlines it by hand.
 func (l *Limiter) observe(hash uint64, key string, now, n int64, d *Decision) {
+	l.markBanned(d, hash, now)
 	if l.node.sampler.Draws(hash, now, n, d.OK) {
 		recordSample(&l.node.sampler, l.state, key, now, n, d)
 	}

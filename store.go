@@ -76,6 +76,7 @@ type StoreAnswer struct {
 	ResetAfter time.Duration
 	Delay      time.Duration
 	Mark       int64 // identifies the take for Store.Return
+	Banned     bool  // the key is banned
 }
 
 // A Cause classifies a [Store] failure by what an operator would do about it.

@@ -3,6 +3,8 @@ package metrics
 import (
 	"maps"
 	"sync/atomic"
+
+	"github.com/stint-go/stint/internal/saturate"
 )
 
 // A Tally counts events by limit, for [Options.WouldDeny]. The zero value is ready to use. It is
@@ -23,7 +25,7 @@ func (t *Tally) Add(limit string, n int64) {
 			counts = *old
 		}
 		if c := counts[limit]; c != nil {
-			c.Add(n)
+			c.Add(saturate.Request(n))
 			return
 		}
 		if len(counts) >= maxTally && limit != "" {

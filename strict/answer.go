@@ -152,7 +152,7 @@ func (p *plan) answer(r *reply, q question, charged bool) stint.StoreAnswer {
 	}
 	if r.banned > 0 {
 		left := time.Duration(r.banned) * time.Microsecond
-		a.OK, a.Remaining, a.Delay = false, 0, 0
+		a.OK, a.Banned, a.Remaining, a.Delay = false, true, 0, 0
 		a.RetryAfter, a.ResetAfter = max(a.RetryAfter, left), max(a.ResetAfter, left)
 	}
 	return a

@@ -18,7 +18,7 @@ func (s *Store) Take(ctx context.Context, key string, l stint.Limit, n int64) (d
 	a := &into[0]
 	return stint.Decision{
 		OK: a.OK, Limit: called(l), Remaining: a.Remaining, RetryAfter: a.RetryAfter, ResetAfter: a.ResetAfter,
-		Delay: a.Delay, Source: stint.SourceStrict,
+		Delay: a.Delay, Banned: a.Banned, Source: stint.SourceStrict,
 	}, nil
 }
 

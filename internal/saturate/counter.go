@@ -21,3 +21,10 @@ func (c *Counter) Load() int64 { return c.n.Load() }
 
 // Swap sets the counter to n and returns the previous value.
 func (c *Counter) Swap(n int64) int64 { return c.n.Swap(n) }
+
+// Request caps the size of one request for use in statistics. Where no limit bounds that size,
+// as in a denial, a single request could otherwise saturate a counter and hide all later ones.
+func Request(n int64) int64 { return min(n, 1<<32) }
+
+// AddRequest adds [Request](n) to the counter.
+func (c *Counter) AddRequest(n int64) { c.Add(Request(n)) }

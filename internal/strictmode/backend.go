@@ -70,6 +70,7 @@ type Response struct {
 	ResetAfter time.Duration
 	Delay      time.Duration
 	Mark       int64 // identifies the consumed events for Backend.Return
+	Banned     bool
 }
 
 // A Cause classifies a backend failure. The values are those of stint.Cause.

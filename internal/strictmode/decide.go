@@ -81,7 +81,7 @@ func (l *Limit) decideInBackend(ctx context.Context, p *Policy, req *Request, re
 	if banned {
 		res.setFromTable(l.handle.Def(), req.N, l.c.cfg.Table.Peek(l.handle, req.Hash, res.At, req.N))
 		if !res.OK {
-			l.deniedByPeek.Add(req.consumes())
+			l.deniedByPeek.AddRequest(req.consumes())
 		}
 		return nil
 	}

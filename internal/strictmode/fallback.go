@@ -59,7 +59,7 @@ func (l *Limit) commitFallback(p *Policy, req *Request, now int64, allowed bool,
 	t, n := l.c.cfg.Table, req.consumes()
 	switch {
 	case !res.OK:
-		l.byFallback[p.OnFailure].denied.Add(n)
+		l.byFallback[p.OnFailure].denied.AddRequest(n)
 	case allowed && n > 0:
 		if p.OnFailure != FailPeers { // FailPeers has already taken from this count
 			r := t.Spend(l.handle, req.Hash, now, n, req.Op != OpHold)

@@ -81,7 +81,7 @@ func (o *outcomes) add(allowed bool, n int64) {
 	if allowed {
 		o.allowed.Add(n)
 	} else {
-		o.denied.Add(n)
+		o.denied.AddRequest(n)
 	}
 }
 

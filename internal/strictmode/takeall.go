@@ -112,7 +112,7 @@ func (m *multiTake) peek() (fits, anyBanned bool) {
 		}
 		var banned bool
 		if t.used, banned = l.usage(req.Hash, m.now); banned {
-			l.deniedByPeek.Add(req.N)
+			l.deniedByPeek.AddRequest(req.N)
 			anyBanned = true
 		}
 	}
@@ -209,7 +209,7 @@ func (m *multiTake) decideInBackend(ctx context.Context) (ok bool, err error) {
 		t.Result.Response, t.Result.Source = responses[0], SourceStrict
 		responses = responses[1:]
 		if !t.Result.OK {
-			t.Limit.byBackend.denied.Add(t.Request.N)
+			t.Limit.byBackend.denied.AddRequest(t.Request.N)
 			ok = false
 		}
 	}
@@ -241,7 +241,7 @@ func (m *multiTake) fallback() bool {
 		if t.count != nil { // another take's policy denied before the table was asked
 			t.Result.setFromTable(t.Limit.handle.Def(), t.Request.N, m.c.cfg.Table.Peek(t.count, t.hash, m.now, t.total))
 			if !t.Result.OK && t.policy.OnFailure == FailPeers {
-				t.Limit.deniedByPeek.Add(t.Request.N)
+				t.Limit.deniedByPeek.AddRequest(t.Request.N)
 			}
 		}
 		t.Limit.commitFallback(t.policy, &t.Request, m.now, ok, &t.Result)

@@ -71,6 +71,22 @@ func (t *Table) unbanLocked(s *shard, id banID) {
 	}
 }
 
+// Banned reports whether a key is banned. It is not part of [Result] because the compiler
+// keeps a struct in registers only up to four fields.
+func (t *Table) Banned(l *Limit, hash uint64, now int64) bool {
+	return t.bans.Load() != 0 && t.findBan(l, hash, now)
+}
+
+func (t *Table) findBan(l *Limit, hash uint64, now int64) bool {
+	s := t.shard(hash)
+	if s.mu.seq.Load()&1 != 0 && s.cache.hash.Load() == hash && s.cache.version.Load() == l.current.Load().id(l) {
+		return false // the deny cache never holds a banned key
+	}
+	s.mu.Mutex.Lock() // nothing changes, so the deny cache stays valid
+	defer s.mu.Unlock()
+	return s.side != nil && s.side.bans[banID{hash, l.index}] > now
+}
+
 // banLeft returns the nanoseconds left on a key's ban, or 0 if it is not banned. It
 // removes an expired ban.
 func (t *Table) banLeft(s *shard, l *Limit, hash uint64, now int64) int64 {

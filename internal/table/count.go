@@ -29,7 +29,7 @@ func (c *shardCounts) switchTo(l *Limit) {
 }
 
 func (c *shardCounts) addAllowed(n int64) { c.allowed = saturate.Add(c.allowed, n) }
-func (c *shardCounts) addDenied(n int64)  { c.denied = saturate.Add(c.denied, n) }
+func (c *shardCounts) addDenied(n int64)  { c.denied = saturate.Add(c.denied, saturate.Request(n)) }
 
 func (c *shardCounts) flushLocked() {
 	if l := c.last.Load(); l != nil {
@@ -42,9 +42,9 @@ func (c *shardCounts) flushLocked() {
 // count records a decision that needed no shard.
 func (l *Limit) count(n int64, ok bool) {
 	if ok {
-		l.allowed.Add(n)
+		l.allowed.AddRequest(n)
 	} else {
-		l.denied.Add(n)
+		l.denied.AddRequest(n)
 	}
 }
 

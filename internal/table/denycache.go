@@ -125,7 +125,7 @@ type stripedCounter [8]struct {
 func (s *stripedCounter) add(n int64) {
 	var here byte
 	at := uint64(uintptr(unsafe.Pointer(&here))) >> 11 // stacks are at least 2 KiB
-	s[at*0x9e3779b97f4a7c15>>61].Add(n)
+	s[at*0x9e3779b97f4a7c15>>61].AddRequest(n)
 }
 
 func (s *stripedCounter) load() (sum int64) {

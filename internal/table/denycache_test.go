@@ -42,8 +42,8 @@ func TestRefusedWithoutTheLock(t *testing.T) {
 		}
 	}
 	s.mu.Mutex.Unlock()
-	if _, denied := l.Counts(); denied != math.MaxInt64 {
-		t.Errorf("%d refused, want as many as there are", denied)
+	if _, denied := l.Counts(); denied != 26+1<<32 {
+		t.Errorf("%d denied, want 2^32 more for the oversized request", denied)
 	}
 	if r := tab.Take(l, hash, hour/10, 1); !r.OK {
 		t.Errorf("got %+v when an event is back", r)

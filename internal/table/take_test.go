@@ -166,11 +166,11 @@ func TestCounts(t *testing.T) {
 	tab.Take(b, 1, 0, math.MaxInt64)
 	tab.Take(a, 1, 0, math.MaxInt64)
 	tab.Take(a, 1, 0, math.MaxInt64)
-	tab.EachLimit(func(l *Limit, allowed, denied int64) {
-		if denied != math.MaxInt64 {
-			t.Errorf("%d denied of %#x, want the greatest number", denied, l.ID())
+	for l, before := range map[*Limit]int64{a: 1200, b: 200} {
+		if _, denied := l.Counts(); denied != before+2<<32 {
+			t.Errorf("limit %#x: %d denied, want 2^32 more for each oversized request", l.ID(), denied)
 		}
-	})
+	}
 }
 
 func TestHotPathAllocatesNothing(t *testing.T) {

@@ -53,7 +53,7 @@ func (s store) decideOne(ctx context.Context, a stint.StoreAsk) (stint.Decision,
 
 func decision(l stint.Limit, a *stint.StoreAnswer) stint.Decision {
 	return stint.Decision{
-		OK: a.OK, Limit: l.Name, Remaining: a.Remaining, RetryAfter: a.RetryAfter, ResetAfter: a.ResetAfter, Delay: a.Delay,
+		OK: a.OK, Banned: a.Banned, Limit: l.Name, Remaining: a.Remaining, RetryAfter: a.RetryAfter, ResetAfter: a.ResetAfter, Delay: a.Delay,
 		Source: stint.SourceStrict,
 	}
 }

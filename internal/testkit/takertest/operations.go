@@ -176,13 +176,13 @@ func ban(r *Rig, l stint.Limit) {
 	r.ban(r.key(), l, time.Minute)
 	for range 2 * len(r.Takers) {
 		d := r.take(r.key(), l, 1)
-		if d.OK || d.Remaining != 0 {
+		if d.OK || !d.Banned || d.Remaining != 0 || !r.peek(r.key(), l, 1).Banned {
 			r.Errorf("got %+v for a banned key", d)
 		}
 		r.checkCountdown("RetryAfter of a banned key", d.RetryAfter, time.Minute, since)
 		into := make([]stint.Decision, 2)
 		ok, err := r.next().TakeAll(bg, []stint.Take{{Limit: l, Key: r.key() + "2"}, {Limit: l, Key: r.key()}}, into)
-		if ok || err != nil || into[1].OK {
+		if ok || err != nil || into[1].OK || !into[1].Banned || into[0].Banned {
 			r.Errorf("got %v, %+v, %v with a banned key", ok, into, err)
 		}
 	}
@@ -191,6 +191,10 @@ func ban(r *Rig, l stint.Limit) {
 	r.checkRemaining(90, r.key(), l)
 	if d := r.take(r.key(), l, 90); !d.OK {
 		r.Errorf("got %+v after the ban was lifted", d)
+	}
+	r.ban(r.key()+"2", l, time.Minute)
+	if d := r.take(r.key(), l, 1); d.OK || d.Banned {
+		r.Errorf("got %+v for an exhausted key that is not banned", d)
 	}
 }
 
