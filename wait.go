@@ -37,8 +37,8 @@ func (e *WaitError) Error() string {
 func (e *WaitError) Unwrap() error { return context.DeadlineExceeded }
 
 // Wait blocks until it can consume n events for key, and then for a leaky bucket's Delay.
-// Waiters for one key on one node are served in order. Nothing is consumed in advance, so
-// queues on many nodes cannot add up to more than the limit. Wait notices a refund, a
+// Waiters for one key on one node are served in order. In [Shared] mode, nodes take turns,
+// which can add a few milliseconds per node when events are scarce. Wait notices a refund, a
 // changed limit or a lifted ban within a second.
 //
 // If the wait is certain to outlast ctx's deadline, Wait returns a [*WaitError] at once. For
@@ -103,7 +103,11 @@ func (l *Limiter) takeInTurn(ctx context.Context, req *waitRequest) (delay time.
 	}
 	for {
 		var d Decision
-		if err := l.tryTake(ctx, req, &d); err != nil {
+		err := l.awaitNodeTurn(ctx, req, &d)
+		if err == nil && !d.OK {
+			err = l.tryTake(ctx, req, &d)
+		}
+		if err != nil {
 			return 0, err
 		}
 		if d.OK {
@@ -117,6 +121,72 @@ func (l *Limiter) takeInTurn(ctx context.Context, req *waitRequest) (delay time.
 			return 0, err
 		}
 	}
+}
+
+// awaitNodeTurn keeps waiters on different nodes from taking the same events. Each node acts
+// in its own time slot, by which it has received the takes of the nodes before it. A bucket's
+// slots end when the events are due, so that no refill is wasted; the events are then
+// borrowed and d is OK. Otherwise the caller must take them.
+func (l *Limiter) awaitNodeTurn(ctx context.Context, req *waitRequest, d *Decision) error {
+	t, handle := l.node.table, l.state.table
+	blocked, yielded := false, false
+	for def := handle.Def(); def.Shared && !def.Strict && t.Nodes() > 1; def = handle.Def() {
+		limit := l.Limit()
+		peek := t.Peek(handle, req.hash, l.node.now(), req.n)
+		if limit.Events <= 0 || peek.OK && !blocked && limit.Burst/req.n >= int64(t.Nodes()) {
+			return nil
+		}
+		l.node.mu.Lock()
+		turn := l.node.engine.Turn(l.node.now(), handle.ID(), req.hash)
+		l.node.mu.Unlock()
+		slot := min(turn.Slot, roundTime(req.n, limit)/int64(turn.Nodes+1))
+		if slot <= max(turn.Delay, minSlot) {
+			return nil // events are due faster than nodes can take turns
+		}
+		wait := time.Duration(peek.RetryAfter)
+		if peek.OK {
+			wait = time.Duration(slot * int64(turn.Rank))
+			deadline, ok := ctx.Deadline()
+			alone := !blocked && turn.Known && !turn.Contended
+			if yielded || alone || ok && time.Until(deadline) <= 2*wait {
+				l.tookTurn(req)
+				return nil
+			}
+		} else if err := l.checkDeadline(ctx, req, 0); err != nil {
+			return err
+		} else if turn.Known && def.Kind == table.Bucket {
+			if lead := time.Duration(slot * int64(turn.Nodes-turn.Rank)); wait > lead {
+				wait -= lead
+			} else if req.mark = t.Mark(handle, l.node.now()); l.borrow(d, req.hash, l.node.now(), req.n) {
+				l.tookTurn(req)
+				return nil
+			}
+		}
+		blocked, yielded = blocked || !peek.OK, peek.OK
+		if err := sleep(ctx, min(wait, pollInterval)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *Limiter) tookTurn(req *waitRequest) {
+	l.node.mu.Lock()
+	defer l.node.mu.Unlock()
+	l.node.engine.TookTurn(l.state.table.ID(), req.hash)
+}
+
+const (
+	minSlot  = int64(250 * time.Microsecond) // timers cannot keep shorter slots apart
+	maxRound = int64(500 * time.Millisecond)
+)
+
+// roundTime returns the time available for all nodes' slots, for takes of n events.
+func roundTime(n int64, l Limit) int64 {
+	if l.Algorithm == FixedWindow || l.Algorithm == SlidingLog {
+		return min(int64(l.Per)/4, maxRound)
+	}
+	return min(refillTime(n, l), maxRound)
 }
 
 // pollInterval is how often the first waiter checks whether it can proceed early.
@@ -261,16 +331,25 @@ func (l *Limiter) Reserve(ctx context.Context, key string, n int64) (*Reservatio
 	r := &Reservation{limiter: l, hash: handle.Hash(key), n: n, mark: l.node.table.Mark(handle, now)}
 	l.decide(&r.Decision, n, l.node.table.Take(handle, r.hash, now, n))
 	if !r.OK && !handle.Def().Shared {
-		if wait, ok := l.node.table.Borrow(handle, r.hash, now, n); ok {
-			if def := handle.Def(); def.Queue { // wait until the events ahead have drained, not just until n fit
-				wait += def.Bucket.Interval(def.Bucket.Burst()) - def.Bucket.Interval(n)
-			}
-			l.decide(&r.Decision, 0, l.node.table.Peek(handle, r.hash, now, 0))
-			r.OK, r.RetryAfter, r.Delay = true, 0, time.Duration(wait)
-		}
+		l.borrow(&r.Decision, r.hash, now, n)
 	}
 	l.observe(r.hash, key, now, n, &r.Decision)
 	return r, nil
+}
+
+// borrow consumes n future events from a bucket. If it reports true, it has filled in d.
+func (l *Limiter) borrow(d *Decision, hash uint64, now, n int64) bool {
+	handle := l.state.table
+	wait, ok := l.node.table.Borrow(handle, hash, now, n)
+	if !ok {
+		return false
+	}
+	if def := handle.Def(); def.Queue { // wait until the events ahead have drained, not just until n fit
+		wait += def.Bucket.Interval(def.Bucket.Burst()) - def.Bucket.Interval(n)
+	}
+	l.decide(d, 0, l.node.table.Peek(handle, hash, now, 0))
+	d.OK, d.RetryAfter, d.Delay = true, 0, time.Duration(wait)
+	return true
 }
 
 func (l *Limiter) reserveStrict(ctx context.Context, key string, n int64) (*Reservation, error) {

@@ -102,6 +102,8 @@ type Engine struct {
 	dropped   int64                   // remote events dropped because there are too many limits
 	warned    map[string]bool         // causes that warnOnce has logged
 
+	turns turns
+
 	mismatchAt int64 // when warnMismatch last logged; 0 if never
 }
 
@@ -199,6 +201,7 @@ func (e *Engine) Step(now int64) (next int64) {
 		e.Drain(now)
 		e.table.Sweep(now, sweepShards)
 		e.updateLag(now)
+		e.updateTurns(now)
 	case e.poked.Load() && now >= e.pace.Due(e.ledger.Gap()):
 		e.flush(now, true)
 	}
@@ -318,6 +321,7 @@ func (e *Engine) applyDelta(now int64, c *gossip.Charge) {
 		return // a local limit ignores peers
 	}
 	e.recordUsage(now, c)
+	e.turns.observe(c)
 	e.table.Charge(l, c.Hash, now, table.Row{N: c.N, Start: c.Start, Per: c.Per}, e.maxDebt(now, def, c.Start, c.Per))
 	e.recordExcess(now, l)
 }

@@ -1,0 +1,70 @@
+package cluster_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+)
+
+func TestWaitersTakeTurns(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		limit          string
+		nodes, waiting int
+		delay, spacing time.Duration
+		atLeast        int
+	}{
+		{"10/s burst=1", 5, 5, ms / 2, 99 * ms, 59},
+		{"10/s burst=1", 5, 2, ms / 2, 99 * ms, 59},
+		{"10/s burst=1", 5, 1, ms / 2, 99 * ms, 59},
+		{"10/s burst=1", 3, 3, 10 * ms, 89 * ms, 59},
+		{"100/s burst=1", 5, 5, ms / 2, 9 * ms, 595},
+		{"10/s burst=1 algorithm=leaky-bucket", 5, 5, ms / 2, 99 * ms, 59},
+		{"1/100ms algorithm=sliding-log", 5, 5, ms / 2, 99 * ms, 58},
+		{"1/100ms algorithm=fixed-window", 5, 5, ms / 2, ms, 59},
+		{"1/100ms algorithm=sliding-window", 5, 5, ms / 2, 99 * ms, 29},
+	} {
+		t.Run(fmt.Sprintf("%s on %d of %d", c.limit, c.waiting, c.nodes), func(t *testing.T) {
+			nodetest.Run(t, func(r *nodetest.Rig) {
+				limit, err := stint.ParseLimit(c.limit)
+				if err != nil {
+					r.Fatal(err)
+				}
+				r.Net.SetFaults(memnet.Faults{Delay: c.delay})
+				nodes := r.Cluster(c.nodes)
+				ctx, cancel := context.WithTimeout(context.Background(), 6*time.Second)
+				defer cancel()
+				var mu sync.Mutex
+				var wg sync.WaitGroup
+				var times []time.Time
+				shares := make([]int, c.waiting)
+				for i := range 4 * c.waiting {
+					wg.Go(func() {
+						for nodes[i/4].Wait(ctx, "k", limit, 1) == nil {
+							mu.Lock()
+							times = append(times, time.Now())
+							shares[i/4]++
+							mu.Unlock()
+						}
+					})
+				}
+				wg.Wait()
+				if len(times) < c.atLeast || slices.Max(shares)-slices.Min(shares) > 2 {
+					r.Errorf("shares are %v, want equal shares of at least %d", shares, c.atLeast)
+				}
+				for i := 1; i < len(times); i++ {
+					if gap := times[i].Sub(times[i-1]); gap < c.spacing {
+						r.Fatalf("waiter %d proceeded %v after the previous one, want at least %v", i, gap, c.spacing)
+					}
+				}
+			})
+		})
+	}
+}
