@@ -258,7 +258,10 @@ func (n *Node) now() int64 { return int64(time.Since(n.base)) }
 
 // wall returns the offset from node time to Unix time, in nanoseconds. The engine derives
 // cluster time from it, to which windows are aligned.
-func (n *Node) wall() int64 { return time.Now().UnixNano() - n.now() }
+func (n *Node) wall() int64 {
+	t := time.Now() // one reading: a stall between two would look like a clock step
+	return t.UnixNano() - int64(t.Sub(n.base))
+}
 
 // SetClusterKeys replaces [Config.ClusterKeys]. Links to peers reconnect, but no member is
 // reported down and no usage is lost.

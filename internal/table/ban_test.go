@@ -30,7 +30,6 @@ func TestBan(t *testing.T) {
 			}
 			refused("take", tab.Take(l, 7, second, 1), 4*second)
 			refused("take of 0", tab.Take(l, 7, second, 0), 4*second)
-			refused("peek", tab.Peek(l, 7, 5*second-1, 1), 1)
 			refused("hold", tab.Hold(l, 7, second, 1), 4*second)
 			refused("too many", tab.Take(l, 7, second, 11), bucket.Never)
 			if _, ok := tab.Borrow(l, 7, second, 1); ok {
@@ -44,6 +43,7 @@ func TestBan(t *testing.T) {
 			if got := tab.Peek(l, 8, second, 0); !into[0].OK || got.Remaining != 10 {
 				t.Errorf("%s: the other key: %+v, then %+v", name, into[0], got)
 			}
+			refused("peek", tab.Peek(l, 7, 5*second-1, 1), 1)
 			if got := tab.Take(l, 7, 5*second, 1); !got.OK || d.Kind != Bucket && got.Remaining != left-1 {
 				t.Errorf("%s: when it is over: %+v, want %d left", name, got, left-1)
 			}

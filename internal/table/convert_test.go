@@ -57,13 +57,14 @@ func TestLowered(t *testing.T) {
 				t.Errorf("%s lowered: %+v, want a refusal", name, r)
 			}
 		}
-		retry := tab.Peek(l, 7, 100*second, 1).RetryAfter
-		if got := tab.Peek(l, 7, 100*second+retry, 1); !got.OK {
-			t.Errorf("%s lowered: after the wait %+v", name, got)
-		}
 		define(t, tab, name, kinds(200, 100*second)[name])
 		if got := tab.Peek(l, 7, 100*second, 0).Remaining; got != 130 {
 			t.Errorf("%s raised: %d remain, want 130", name, got)
+		}
+		define(t, tab, name, kinds(50, 100*second)[name])
+		retry := tab.Peek(l, 7, 100*second, 1).RetryAfter
+		if got := tab.Peek(l, 7, 100*second+retry, 1); !got.OK {
+			t.Errorf("%s lowered: after the wait %+v", name, got)
 		}
 		check(t, tab)
 	}

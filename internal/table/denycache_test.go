@@ -190,9 +190,8 @@ func TestDenyCacheIsPerDefinition(t *testing.T) {
 	}
 }
 
-// If the clock goes backwards, the locked path resets the key and the cached state is
-// discarded.
-func TestDenyCacheWithClockGoingBack(t *testing.T) {
+// A very old clock reading bypasses the cache and leaves the key unchanged.
+func TestDenyCacheWithStalledCaller(t *testing.T) {
 	const later = 1 << 60
 	tab := New(Config{})
 	l := define(t, tab, "x", def(1, second, 10))
@@ -206,7 +205,7 @@ func TestDenyCacheWithClockGoingBack(t *testing.T) {
 	if r := tab.Take(l, 7, 0, 1); r.OK || r.RetryAfter != second {
 		t.Errorf("got %+v, want a wait of a second", r)
 	}
-	if r := tab.Take(l, 7, second, 1); !r.OK {
+	if r := tab.Take(l, 7, later+second, 1); !r.OK || r.Remaining != 0 {
 		t.Errorf("a second later: got %+v", r)
 	}
 }

@@ -11,10 +11,10 @@ func TestDrain(t *testing.T) {
 	l := define(t, tab, "x", def(1, second, 100))
 	local := define(t, tab, "local", Def{Kind: Bucket, Bucket: l.Def().Bucket})
 	tab.Take(l, 7, 3*second, 1)
-	tab.Take(l, 7, 5*second, 2)
 	tab.Take(l, 8, 4*second, 1)
 	tab.Take(l, 8, 4*second, 100) // refused
 	tab.Take(local, 9, 4*second, 1)
+	tab.Take(l, 7, 5*second, 2)
 	all, since, any := drain(tab, false)
 	want := []news{{l, 7, 3, 4 * second}, {l, 8, 1, 4 * second}} // 7 was full again at 4 s
 	if !any || since != math.MaxInt64 || len(all) != 2 || all[0] != want[0] && all[1] != want[0] || all[0] != want[1] && all[1] != want[1] {

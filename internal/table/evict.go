@@ -159,6 +159,7 @@ func (t *Table) Sweep(now int64, shards int) {
 	for range min(shards, len(t.shards)) {
 		s := &t.shards[int(t.swept.Add(1)-1)%len(t.shards)]
 		s.mu.Lock()
+		now = s.advance(now)
 		t.sweepBansLocked(s, now)
 		if s.capacity > 0 {
 			t.cleanLocked(s, now)

@@ -28,6 +28,8 @@ func exactTotals(t *testing.T, d Def) {
 		hashes[i] = l.Hash(string(rune('a' + i)))
 	}
 
+	tab.Sweep(2*grace, len(tab.shards)) // every operation runs at this time
+
 	var got [keys]atomic.Int64
 	var told [keys]int64
 	var wg, work sync.WaitGroup

@@ -31,6 +31,7 @@ func (t *Table) refundWith(l *Limit, hash uint64, now int64, r Row, f func(*Tabl
 	}
 	s := t.shard(hash)
 	s.mu.Lock()
+	now = s.advance(now)
 	v := l.current.Load()
 	if !v.Kind.stateful() {
 		s.mu.Unlock()
@@ -75,6 +76,7 @@ func (t *Table) resetLocked(s *shard, i int, l *Limit, v *version, now int64, al
 	case Window:
 		return t.resetWindow(s, e, l, v, now)
 	}
+	all.Start = now
 	return t.refundLog(s, e, l, v, now, all)
 }
 
@@ -179,6 +181,7 @@ func (b *logBody) cancel(n, at int64) int64 {
 func (t *Table) Borrow(l *Limit, hash uint64, now, n int64) (wait int64, ok bool) {
 	s := t.shard(hash)
 	s.mu.Lock()
+	now = s.advance(now)
 	v := l.current.Load()
 	if v.Kind != Bucket || n < 1 || n > v.capacity || t.banLeft(s, l, hash, now) > 0 {
 		s.mu.Unlock()

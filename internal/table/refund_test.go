@@ -275,7 +275,7 @@ func TestLogsGoWithTheirEntries(t *testing.T) {
 	for i := range 10 {
 		tab.Take(l, mix(i), 20*second, 1)
 	}
-	tab.Sweep(21*second, 1)
+	tab.Sweep(20*second, 1)
 	if got := len(tab.shards[0].side.logs.logs); got != 10 {
 		t.Errorf("%d places for logs, want 10", got)
 	}

@@ -23,6 +23,7 @@ func (t *Table) Restore(l *Limit, now int64, saved *Saved) {
 func (t *Table) restore(l *Limit, hash uint64, now int64, saved *Saved) {
 	s := t.shard(hash)
 	s.mu.Lock()
+	now = s.advance(now)
 	v := l.current.Load()
 	if !v.Kind.stateful() || t.savedIdle(v, idleCutoff(now), saved) {
 		s.mu.Unlock()
@@ -162,6 +163,7 @@ func (t *Table) Merge(l *Limit, now int64, o Other) { t.merge(l, o.Hash, now, o)
 func (t *Table) merge(l *Limit, hash uint64, now int64, o Other) {
 	s := t.shard(hash)
 	s.mu.Lock()
+	now = s.advance(now)
 	v := l.current.Load()
 	i := s.find(hash, l.index)
 	if !t.mergeable(v, now, &o, i >= 0) {

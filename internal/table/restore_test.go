@@ -30,12 +30,14 @@ func TestDumpAndRestore(t *testing.T) {
 	for name, d := range kinds(10, 10*second) {
 		l := define(t, tab, name, d)
 		limits[l] = define(t, other, name, d)
-		for i := range 1000 {
-			for at := int64(0); at < 3; at++ {
+		tab.Take(l, mix(2000), 5*second, 3) // long over
+	}
+	for at := range int64(3) {
+		for l := range limits {
+			for i := range 1000 {
 				tab.Take(l, mix(i), (995+at*5)*second, rnd.Int64N(4))
 			}
 		}
-		tab.Take(l, mix(2000), 5*second, 3) // long over
 	}
 	unlimited := define(t, tab, "unlimited", Def{Kind: Unlimited})
 	tab.Take(unlimited, 1, now, 1)

@@ -11,6 +11,7 @@ import "github.com/stint-go/stint/internal/saturate"
 func (t *Table) Spend(l *Limit, hash uint64, now, n int64, replicate bool) Result {
 	s := t.shard(hash)
 	s.mu.Lock()
+	now = s.advance(now)
 	return t.grantLocked(s, l, hash, now, n, replicate)
 }
 
@@ -85,6 +86,7 @@ func (t *Table) forceLocked(s *shard, l *Limit, i int, v *version, now, n int64,
 func (t *Table) TakeBelow(l *Limit, hash uint64, now, n, upTo int64) (r Result, used int64, ok bool) {
 	s := t.shard(hash)
 	s.mu.Lock()
+	now = s.advance(now)
 	used, ban := t.inUseLocked(s, l, hash, now)
 	if ban == 0 && saturate.Add(used, n) > upTo {
 		s.mu.Unlock()
@@ -98,6 +100,7 @@ func (t *Table) TakeBelow(l *Limit, hash uint64, now, n, upTo int64) (r Result, 
 func (t *Table) Used(l *Limit, hash uint64, now int64) (used, ban int64) {
 	s := t.shard(hash)
 	s.mu.Lock()
+	now = s.advance(now)
 	defer s.mu.Unlock()
 	return t.inUseLocked(s, l, hash, now)
 }

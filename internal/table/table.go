@@ -1,6 +1,7 @@
 package table
 
 import (
+	"math"
 	"math/bits"
 	"sync/atomic"
 	"unsafe"
@@ -158,19 +159,21 @@ type shard struct {
 	mu shardMutex
 	slots
 	shardCounts
-	urgentSince int64     // when the oldest urgent entry became urgent
+	latest      int64     // the latest time of any operation; see advance
 	dirtyCount  int32     // dirty entries
 	urgentCount int32     // dirty entries that are urgent
 	side        *sideData // nil until needed
 
-	cache denyCache
-	index int32 // in Table.shards
-	_     [12]byte
+	cache       denyCache
+	urgentSince int64 // when the oldest urgent entry became urgent
+	index       int32 // in Table.shards
+	_           [4]byte
 }
 
 func (s *shard) init(index int) {
 	s.index = int32(index)
 	s.slots = emptySlots
+	s.latest = math.MinInt64
 }
 
 // lockContended is mu.Lock for a caller whose TryLock failed.

@@ -31,6 +31,7 @@ func (t *Table) Take(l *Limit, hash uint64, now, n int64) Result {
 	}
 	// Fast path: one allowed event, from a bucket in its home group. Every other case
 	// returns the result of a call directly, so no value has to be saved on the stack.
+	now = s.advance(now)
 	at, slot := homeGroup(hash, len(s.groups)), homeSlot(hash)
 	g := &s.groups[at]
 	if tag := tagOf(hash); g.tags>>(slot*8)&0xff != tag {
@@ -80,7 +81,7 @@ func (t *Table) takeGeneral(s *shard, l *Limit, v *version, hash uint64, now, n 
 	if !s.mu.Mutex.TryLock() {
 		s.spinLock()
 	}
-	return t.takeSlow(s, l, v, hash, now, n)
+	return t.takeSlow(s, l, v, hash, s.advance(now), n)
 }
 
 // takeSlow takes n ≥ 1 events with the shard locked, and unlocks it. A bucket's denial
@@ -121,6 +122,7 @@ func (t *Table) Hold(l *Limit, hash uint64, now, n int64) Result {
 	}
 	s := t.shard(hash)
 	s.mu.Lock()
+	now = s.advance(now)
 	return t.takeLocked(s, l, hash, now, n, false)
 }
 
@@ -171,6 +173,7 @@ func (t *Table) decideLocked(s *shard, l *Limit, v *version, i int, now, n int64
 func (t *Table) overflowTake(l *Limit, now, n int64, replicate bool) Result {
 	s := t.shard(l.overflow)
 	s.mu.Lock()
+	now = s.advance(now)
 	return t.takeLocked(s, l, l.overflow, now, n, replicate)
 }
 
@@ -188,6 +191,7 @@ func (t *Table) lookupLocked(s *shard, l *Limit, v *version, hash uint64, now in
 func (t *Table) Peek(l *Limit, hash uint64, now, n int64) Result {
 	s := t.shard(hash)
 	s.mu.Lock()
+	now = s.advance(now)
 	defer s.mu.Unlock()
 	v := l.current.Load()
 	if !v.Kind.stateful() {

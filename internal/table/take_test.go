@@ -128,20 +128,6 @@ func TestSameKeyOfTwoLimits(t *testing.T) {
 	}
 }
 
-// TestClockBack: a step back of hours mints nothing and locks nobody out.
-func TestClockBack(t *testing.T) {
-	tab := New(Config{})
-	l := define(t, tab, "x", def(1, second, 10))
-	late := 9 * hour * 1000
-	tab.Take(l, 1, late, 10)
-	if got := tab.Take(l, 1, hour, 1); got.OK {
-		t.Errorf("admitted after the clock went back: %+v", got)
-	}
-	if got := tab.Take(l, 1, hour+second, 1); !got.OK {
-		t.Errorf("still refused a second later: %+v", got)
-	}
-}
-
 func TestCounts(t *testing.T) {
 	tab := New(Config{})
 	a, b := define(t, tab, "a", def(1, hour, 5)), define(t, tab, "b", Def{Kind: Blocked})

@@ -63,7 +63,7 @@ func (t *Table) TakeAllBelow(asks []Ask, maxUsed []int64, now int64, into []Resu
 	}
 	for {
 		sortOps(ops)
-		t.lockAll(ops)
+		now = t.lockAll(ops, now)
 		if maxUsed != nil && t.anyAboveLocked(ops, maxUsed, now) {
 			t.unlockAll(ops)
 			return false, false
@@ -122,14 +122,20 @@ func compareOps(a, b *takeOp) int {
 	return cmp.Compare(a.index, b.index)
 }
 
-func (t *Table) lockAll(ops []takeOp) {
+// lockAll locks the shards of ops and advances them to one time, which it returns.
+func (t *Table) lockAll(ops []takeOp, now int64) int64 {
 	for i := range ops {
 		if i == 0 || t.shardIndex(ops[i].hash) != t.shardIndex(ops[i-1].hash) {
 			if s := t.shard(ops[i].hash); !s.mu.TryLock() {
 				s.lockContended()
 			}
+			now = t.shard(ops[i].hash).advance(now)
 		}
 	}
+	for i := range ops {
+		t.shard(ops[i].hash).advance(now)
+	}
+	return now
 }
 
 func (t *Table) unlockAll(ops []takeOp) {
@@ -314,6 +320,7 @@ func (t *Table) takeAllFast(asks []Ask, now int64, into []Result) bool {
 			if !q.s.mu.TryLock() {
 				q.s.lockContended()
 			}
+			now = q.s.advance(now)
 		}
 		last := n+1 == len(ops) // the last take never needs a rollback
 		ok = (n == 0 || q.hash != ops[n-1].hash) && t.consumeFast(q, &asks[q.index], now, last, &into[q.index])

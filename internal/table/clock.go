@@ -1,0 +1,79 @@
+package table
+
+import (
+	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/window"
+)
+
+// advance returns the time at which an operation runs: now, unless the shard has seen a later
+// time. Callers read the clock before they lock and can stall in between, and an old reading
+// would move usage into the past, where it expires. The shard must be locked.
+func (s *shard) advance(now int64) int64 {
+	if now < s.latest {
+		return s.latest
+	}
+	s.latest = now
+	return now
+}
+
+// StepWall is [Table.SetWall] for a jump of cluster time. No key gains events: usage that would
+// stop counting is carried into the new current window. Every node does this for itself, so
+// the carried usage is not replicated. Takes wait until their shard is done.
+func (t *Table) StepWall(now, offset int64) {
+	for i := range t.shards {
+		t.shards[i].mu.Lock()
+	}
+	old := t.wall.Swap(offset)
+	for i := range t.shards {
+		s := &t.shards[i]
+		now = s.advance(now)
+		for j := range s.entries {
+			if e := &s.entries[j]; e.flags&windowed != 0 {
+				e.window().carry(t.limit(e.limit).at(e.gen), saturate.Add(now, old), saturate.Add(now, offset))
+			}
+		}
+		s.mu.Unlock()
+	}
+}
+
+// MinStep is the smallest jump of cluster time that needs [Table.StepWall], in nanoseconds.
+// Clocks of healthy nodes can differ by less, and carrying usage over a boundary that was about
+// to pass anyway would cost a key a whole window.
+const MinStep = 250_000_000
+
+// carry moves an entry from one cluster time to another without lowering its usage.
+func (w *windowBody) carry(v *version, from, to int64) {
+	before, after := v.frameAt(from), v.frameAt(to)
+	w.roll(v, before)
+	used, i := v.Window.Used(w.state, before, from), w.currentIndex(before)
+	unsent := w.unsent[i]
+	w.unsent[i] = 0
+	if w.state.From >= after.After { // Roll would also count windows that have ended
+		w.state.Counts = [3]int64{}
+	}
+	w.roll(v, after)
+	i = w.currentIndex(after)
+	w.add(i, unsent)
+	if lost := used - v.Window.Used(w.state, after, to); lost > 0 {
+		w.state.Counts[i] = saturate.Add(max(w.state.Counts[i], 0), lost)
+	}
+}
+
+// roll advances the counts and the unsent deltas to f.
+func (w *windowBody) roll(v *version, f window.Frame) {
+	from := w.state.From
+	v.Window.Roll(&w.state, f)
+	w.rollUnsent(from, f)
+}
+
+// Realign checks a peer's window delta, which was consumed between the monotonic times first and
+// last. If its window was not open then, the peer's cluster time differs from this node's, and
+// Realign dates the delta at last so that it still counts. A late refund stays in its window.
+func (t *Table) Realign(r Row, first, last int64) Row {
+	late := saturate.Sub(t.Wall(first), saturate.Add(r.Start, r.Per))
+	early := saturate.Sub(r.Start, t.Wall(last))
+	if r.Per != 0 && (late > MinStep && r.N > 0 || early > MinStep) {
+		return Row{N: r.N, Start: last}
+	}
+	return r
+}

@@ -1,0 +1,61 @@
+package table
+
+import "testing"
+
+// An operation with an old clock reading acts exactly as it would with a current one.
+func TestStalledCaller(t *testing.T) {
+	const now = 100*hour + second/4
+	ops := map[string]func(tab *Table, l *Limit, at int64){
+		"Take":      func(tab *Table, l *Limit, at int64) { tab.Take(l, 7, at, 1) },
+		"TakeN":     func(tab *Table, l *Limit, at int64) { tab.Take(l, 7, at, 2) },
+		"TakeAll":   func(tab *Table, l *Limit, at int64) { tab.TakeAll([]Ask{{l, 7, 1}}, at, make([]Result, 1)) },
+		"TakeBelow": func(tab *Table, l *Limit, at int64) { tab.TakeBelow(l, 7, at, 1, 100) },
+		"Peek":      func(tab *Table, l *Limit, at int64) { tab.Peek(l, 7, at, 1) },
+		"Hold":      func(tab *Table, l *Limit, at int64) { tab.Hold(l, 7, at, 1) },
+		"Spend":     func(tab *Table, l *Limit, at int64) { tab.Spend(l, 7, at, 1, true) },
+		"Borrow":    func(tab *Table, l *Limit, at int64) { tab.Borrow(l, 7, at, 1) },
+		"Refund":    func(tab *Table, l *Limit, at int64) { tab.Refund(l, 7, at, 1, tab.Mark(l, now)) },
+		"Reset":     func(tab *Table, l *Limit, at int64) { tab.Reset(l, 7, at) },
+		"Charge":    func(tab *Table, l *Limit, at int64) { tab.Charge(l, 7, at, Row{N: 1, Start: now}, second) },
+	}
+	for kind, d := range kinds(10, second) {
+		for name, op := range ops {
+			after := func(used, stall int64) Result {
+				tab := New(Config{MaxKeys: 10})
+				l := define(t, tab, kind, d)
+				tab.Take(l, 7, now, used)
+				op(tab, l, now-stall)
+				return tab.Peek(l, 7, now, 1)
+			}
+			for _, used := range []int64{5, 10} {
+				for _, stall := range []int64{second / 2, 3 * second / 2, 9 * hour} {
+					if got, want := after(used, stall), after(used, 0); got != want {
+						t.Errorf("%s, %d used, %s stalled for %d ns: got %+v, want %+v", kind, used, name, stall, got, want)
+					}
+				}
+			}
+		}
+	}
+}
+
+// A jump of cluster time keeps a key's balance and its unsent usage, and locks nobody out.
+func TestStepWall(t *testing.T) {
+	const day, start = 24 * hour, 2401 * hour
+	for kind, d := range kinds(10, day) {
+		for _, by := range []int64{-72 * hour, -8 * hour, -11 * second, 11 * second, 30 * hour, 72 * hour} {
+			tab := New(Config{MaxKeys: 10, Record: true})
+			l := define(t, tab, kind, d)
+			tab.SetWall(start)
+			tab.Take(l, 7, 0, 6)
+			tab.StepWall(0, start+by)
+			unsent := int64(0)
+			tab.Drain(false, func(_ *Limit, _ uint64, r Row) { unsent += r.N })
+			if got := tab.Peek(l, 7, 0, 0).Remaining; got != 4 || unsent != 6 {
+				t.Errorf("%s, step of %d s: %d left and %d unsent, want 4 and 6", kind, by/second, got, unsent)
+			}
+			if got := tab.Peek(l, 7, 3*day, 0).Remaining; got != 10 {
+				t.Errorf("%s, step of %d s: %d left three days later, want 10", kind, by/second, got)
+			}
+		}
+	}
+}
