@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"github.com/stint-go/stint/internal/rolling"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
@@ -15,7 +16,27 @@ type wallOffset struct {
 // SetWall sets this node's wall clock minus its monotonic clock, in nanoseconds.
 // [LinkStats.Wall] is unknown until the first call. Call it periodically to track changes to
 // the wall clock.
-func (g *Ledger) SetWall(raw int64) { g.wall = wallOffset{raw, true} }
+func (g *Ledger) SetWall(raw int64) {
+	if g.wall.Known && saturate.Sub(raw, g.wall.Raw) > minPause {
+		for _, l := range g.links {
+			l.wallJumped = true
+		}
+	}
+	g.wall = wallOffset{raw, true}
+}
+
+// minPause is the shortest stop of a monotonic clock that can be told from drift, in nanoseconds.
+const minPause = 100_000_000
+
+// observeDelay records the delay of a frame. If the minimum delay would date the frame before
+// something that preceded it, the origin's clock has been stopped and the minimum is obsolete.
+func (s *source) observeDelay(now, sent int64) {
+	if s.sentAfter != 0 && saturate.Add(sent, s.delay.Value()) < s.sentAfter-minPause {
+		s.delay = rolling.Min{}
+	}
+	s.sentAfter = 0
+	s.delay.Observe(now, now-sent)
+}
 
 // wallSkew returns how far a peer's wall clock is ahead of ours. A frame's receive time minus
 // its send time is the offset between the monotonic clocks plus the network delay. The delay is
@@ -28,11 +49,20 @@ func (g *Ledger) wallSkew(l *link, s *source) (ahead int64, known bool) {
 	return saturate.Add(clock, saturate.Sub(s.wall.Raw, g.wall.Raw)), true
 }
 
-// setPeerWall stores the wall clock offset that a peer reported.
-func (g *Ledger) setPeerWall(peer uint64, w wallOffset) {
-	if s := g.sources[peer]; s != nil && w.Known {
-		s.wall = w
+// setPeerWall stores the wall clock offset that a peer reported. It treats a jump forwards as
+// a suspend, which stops the monotonic clock and so adds to every later delay. If the wall clock
+// was set instead, the next frame lowers the minimum delay again.
+func (g *Ledger) setPeerWall(now int64, peer uint64, w wallOffset) {
+	s := g.sources[peer]
+	if s == nil || !w.Known {
+		return
 	}
+	if pause := saturate.Sub(w.Raw, s.wall.Raw); s.wall.Known && pause > minPause && !s.delay.Empty() {
+		delay := saturate.Add(s.delay.Value(), pause)
+		s.delay = rolling.Min{}
+		s.delay.Observe(now, delay)
+	}
+	s.wall = w
 }
 
 func (e *encoder) wall(w wallOffset) {

@@ -13,11 +13,11 @@ func (g *Ledger) apply(now int64, origin uint64, s *source, bodies [][]byte) err
 	charges, defs, first := len(g.out.Charges), len(g.out.Definitions), int64(math.MaxInt64)
 	shift := s.delay.Value()
 	decoded := make([]body, len(bodies))
-	yield := func(e Entry) { g.out.Charges = append(g.out.Charges, Charge{origin, e}) }
+	yield := func(e Entry) { g.out.Charges = append(g.out.Charges, Charge{Origin: origin, Entry: e}) }
 	if s.applied.each != nil {
 		yield = func(e Entry) {
 			if s.applied.accepts(ChunkOf(e.Hash), s.cursor) {
-				g.out.Charges = append(g.out.Charges, Charge{origin, e})
+				g.out.Charges = append(g.out.Charges, Charge{Origin: origin, Entry: e})
 			}
 		}
 	}
@@ -29,8 +29,10 @@ func (g *Ledger) apply(now int64, origin uint64, s *source, bodies [][]byte) err
 			return err
 		}
 		for base := min(saturate.Add(b.last, shift), now); of < len(g.out.Charges); of++ {
-			if e := &g.out.Charges[of].Entry; e.Per == 0 {
+			if e := &g.out.Charges[of]; e.Per == 0 {
 				e.Start = translateTime(e.Start, b.last, base)
+			} else {
+				e.First, e.Last = min(saturate.Add(b.first, shift), base), base
 			}
 		}
 		g.out.Definitions = append(g.out.Definitions, b.defs...)

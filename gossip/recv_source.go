@@ -28,6 +28,7 @@ type source struct {
 	caughtUpAt int64       // when we last had everything the origin had sent; 0 if never
 	wall       wallOffset  // as last reported by the origin
 	delay      rolling.Min // receive time minus send time, including the clock offset
+	sentAfter  int64       // the origin's next frame is sent after this local time; 0 if unknown
 	lag        int64       // replication lag of the last batch
 	maxLag     rolling.Max
 	lost       uint64 // log records skipped
@@ -120,14 +121,17 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 		return nil
 	}
 	s.receivedAt = now
-	s.delay.Observe(now, now-f.sent)
+	if h.kind == kindPing {
+		g.setPeerWall(now, h.origin, f.ping.Wall)
+	}
+	s.observeDelay(now, f.sent)
 	switch h.kind {
 	case kindStart:
 		g.handleStart(now, h, s, f)
 	case kindBatch:
 		return g.handleBatch(now, h, s, f)
 	case kindPing:
-		if g.setPeerWall(h.origin, f.ping.Wall); s.started { // a ping means that nothing else was in flight
+		if s.started { // a ping means that nothing else was in flight
 			s.caughtUpAt = now
 			g.sendAck(h, s, f.sent, false)
 		}
@@ -174,8 +178,9 @@ func (g *Ledger) handleHello(now int64, h header, m *hello) {
 		s.close()
 	}
 	s.receivedAt = now
-	s.delay.Observe(now, now-m.Sent)
-	g.setPeerWall(h.origin, m.Wall)
+	g.setPeerWall(now, h.origin, m.Wall)
+	s.observeDelay(now, m.Sent)
+	s.sentAfter = now // START answers our WELCOME
 	g.sendWelcome(h.origin, s, m.Sent)
 }
 

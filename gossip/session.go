@@ -38,7 +38,7 @@ func (g *Ledger) handleWelcome(now int64, l *link, h header, w *welcome) {
 		return
 	}
 	g.markAnswered(now, l, w.Echo)
-	g.setPeerWall(l.peer, w.Wall)
+	g.setPeerWall(now, l.peer, w.Wall)
 	l.nonce, l.activeAt, l.ready, l.written = h.nonce, now, !w.Joining, w.Written
 	if w.Joining {
 		if w.Written > g.written { // the peer's state file is newer
@@ -92,7 +92,7 @@ func (g *Ledger) handleAck(now int64, l *link, h header, a *ack) {
 	multipart := l.state == linkStartSent && len(l.start.parts) > 1 // the peer drops batches during a multi-part START
 	l.state, l.acked, l.activeAt, l.start = linkEstablished, true, now, nil
 	g.markAnswered(now, l, a.Echo)
-	g.setPeerWall(l.peer, a.Wall)
+	g.setPeerWall(now, l.peer, a.Wall)
 	if l.advance(a.Number, a.Parts) {
 		l.progressAt = now
 		g.compactLog()
@@ -113,6 +113,9 @@ func (g *Ledger) markAnswered(now int64, l *link, echo int64) {
 	l.unanswered = 0
 	if echo > 0 && echo <= now {
 		l.roundTrip.Observe(now, now-echo)
+		if s := g.sources[l.peer]; s != nil {
+			s.sentAfter = max(s.sentAfter, echo)
+		}
 	}
 }
 
@@ -133,7 +136,8 @@ func (g *Ledger) tickLink(now int64, l *link) (next int64) {
 		next = g.retryHandshake(now, l)
 	case linkEstablished:
 		next = max(l.sentAt+g.cfg.Keepalive, now+1)
-		if now-l.sentAt >= g.cfg.Keepalive {
+		if now-l.sentAt >= g.cfg.Keepalive || l.wallJumped {
+			l.wallJumped = false
 			g.sendPing(now, l)
 			next = now + g.cfg.Keepalive
 		}

@@ -28,6 +28,10 @@ type Entry struct {
 type Charge struct {
 	Origin uint64
 	Entry
+
+	// First and Last bound the local time at which the origin flushed a window's entry. They do
+	// not depend on any wall clock. Both are 0 if Per is 0.
+	First, Last int64
 }
 
 // Definition announces a limit, which entries refer to by ID. Text is the limit's text form. A

@@ -10,8 +10,10 @@ const (
 	// slewShare is the part of the time gone by that cluster time is moved by at most: a
 	// twentieth, 50 ms a second.
 	slewShare = 20
-	// aloneStep is how far off, in ns, a lone clock steps instead.
+	// aloneStep is how far ahead, in ns, a lone clock steps back instead.
 	aloneStep = 600_000_000_000
+	// resumeStep is how far behind, in ns, a lone clock steps forwards, as after a suspend.
+	resumeStep = 30_000_000_000
 	// meetStep is how far off, in ns, a clock steps that meets further peers.
 	meetStep = 1_000_000_000
 	// calm is how far off, in ns, a clock that is not slewed is left alone: what is measured
@@ -52,12 +54,13 @@ func NewClock(raw int64) *Clock { return &Clock{offset: raw, raw: raw} }
 // node's, in nanoseconds; Step does not modify it.
 //
 // Once cluster time is more than 5 ms from the median, Step slews it by up to 5 % of the
-// elapsed time until they match. It jumps to the median when the first peer appears, or
-// when the number of peers grows and the error exceeds 1 s.
+// elapsed time until they match. It jumps to the median when the first peer appears,
+// when the number of peers grows and the error exceeds 1 s, or when most wall clocks are
+// more than 1 s ahead of it, as after a suspend.
 //
 // A node that loses its peers keeps its last offset from its own wall clock, so that a
 // partition does not open a new window on a node whose clock is wrong. Without peers,
-// cluster time jumps only if the error exceeds 10 minutes, as when the wall clock is set.
+// cluster time jumps only if it is more than 30 s behind or 10 minutes ahead.
 func (c *Clock) Step(now, raw int64, peers []int64) {
 	elapsed := max(saturate.Sub(now, c.now), 0)
 	if !c.begun {
@@ -71,7 +74,8 @@ func (c *Clock) Step(now, raw int64, peers []int64) {
 	switch {
 	case first,
 		met && beyond(off, meetStep),
-		len(peers) == 0 && beyond(off, aloneStep):
+		len(peers) > 0 && c.behindMajority(raw),
+		len(peers) == 0 && (off > resumeStep || off < -aloneStep):
 		c.offset, c.slewed = target, false
 	case c.slewed, beyond(off, calm):
 		most := elapsed / slewShare
@@ -110,6 +114,12 @@ func (c *Clock) median(peers []int64) int64 {
 	}
 	a, b := c.around[half-1], c.around[half]
 	return a&b + (a^b)>>1 // (a+b)/2, rounded down, of any two
+}
+
+// behindMajority reports whether most of the clocks that median last sorted are more than
+// meetStep ahead of cluster time.
+func (c *Clock) behindMajority(raw int64) bool {
+	return saturate.Sub(saturate.Add(raw, c.around[(len(c.around)-1)/2]), c.offset) > meetStep
 }
 
 // beyond reports whether n is further from 0 than most.

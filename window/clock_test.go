@@ -73,7 +73,11 @@ func TestClockAlone(t *testing.T) {
 	if run(&now, tick, m); m.Offset() != m.raw || m.Skew() != 0 {
 		t.Errorf("back by 8 h: %d off", m.Offset()-m.raw)
 	}
-	m.raw += 10 * minute
+	m.raw += 9 * minute
+	if run(&now, tick, m); m.Skew() != 0 {
+		t.Errorf("suspended for 9 minutes: %d off", m.Skew())
+	}
+	m.raw -= 10 * minute
 	if got := run(&now, tick, m); got != 5*ms {
 		t.Errorf("10 minutes: moved by %d in a tick, want a slew", got)
 	}
