@@ -404,7 +404,8 @@ func (l *Limiter) Return(ctx context.Context, key string, n int64) (int64, error
 }
 
 // Reset refunds all of key's known usage on every node, and returns the amount. Usage that
-// has not yet reached this node stays consumed. Errors are as for [Limiter.Return].
+// has not yet reached this node stays consumed. Events that several nodes reset
+// concurrently are refunded once. Errors are as for [Limiter.Return].
 func (l *Limiter) Reset(ctx context.Context, key string) (int64, error) {
 	if l.err != nil {
 		return 0, l.err
@@ -413,5 +414,17 @@ func (l *Limiter) Reset(ctx context.Context, key string) (int64, error) {
 	if handle.Def().Strict {
 		return l.Return(ctx, key, math.MaxInt64)
 	}
-	return l.node.table.Reset(handle, handle.Hash(key), l.node.now()), nil
+	node, hash := l.node, handle.Hash(key)
+	if node.cluster == nil || !handle.Def().Shared {
+		return node.table.Reset(handle, hash, node.now()), nil
+	}
+	var refunded int64
+	node.withEngine(func(now int64) {
+		if node.finalFlushed {
+			refunded = node.table.Reset(handle, hash, now)
+		} else {
+			refunded = node.engine.Reset(now, handle, hash)
+		}
+	})
+	return refunded, nil
 }

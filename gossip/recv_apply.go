@@ -42,6 +42,12 @@ func (g *Ledger) apply(now int64, origin uint64, s *source, bodies [][]byte) err
 		decoded[i] = b
 	}
 	for i := range decoded {
+		for _, r := range decoded[i].resets {
+			if s.applied.each == nil || s.applied.accepts(ChunkOf(r.Hash), s.cursor) {
+				r.Origin = origin
+				g.out.Resets = append(g.out.Resets, r)
+			}
+		}
 		g.mergeRecords(now, origin, s, decoded[i].last, decoded[i].records)
 	}
 	if first < math.MaxInt64 {

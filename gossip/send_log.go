@@ -13,6 +13,7 @@ type segment struct {
 	first     int64 // when its oldest update became urgent or was flushed; MaxInt64 if only definitions
 	last      int64 // time of its latest flush
 	entries   []Entry
+	resets    resetList
 	defs      []Definition
 	records   []RecordKey
 	index     map[entryKey]int32     // positions of non-window entries; nil until the first merge
@@ -190,6 +191,8 @@ func (lg *log) merge(a, b *segment) *segment {
 	lg.mergeEntries(into, from, swap)
 	into.mergeRecords(from)
 	into.first, into.last = min(a.first, b.first), max(a.last, b.last)
+	a.resets.add(b.resets.all...)
+	into.resets = a.resets
 	into.defs = mergeDefs(a.defs, b.defs)
 	into.from, into.to, into.parts = a.from, b.to, nil
 	if len(into.entries) >= 2*max(into.pruned, 16) {
@@ -330,5 +333,5 @@ func (s *segment) size() int {
 	for _, p := range s.parts {
 		n += len(p)
 	}
-	return n
+	return n + s.resets.bytes
 }

@@ -47,6 +47,7 @@ type Definition struct {
 type Output struct {
 	Definitions []Definition // limits announced by peers
 	Chunks      []Chunk      // donor state to merge
+	Resets      []*Reset     // describe refunds in Charges
 	Charges     []Charge
 	Records     []RecordNews
 	Frames      []Frame

@@ -7,17 +7,20 @@ package gossip
 
 // encodeBodies encodes s and the records it refers to as bodies of at most max bytes each.
 func encodeBodies(s *segment, records []*Record, max int) (bodies [][]byte) {
+	resets := s.resets.all
 	for rest, defs := sortByGroup(s.entries, s.last), s.defs; ; {
 		d, room := fitDefinitions(defs, max)
+		k, room := fitResets(resets, room)
 		r, room := fitRecords(records, room)
 		n := fitEntries(rest, s.last, room)
-		if d == 0 && r == 0 && n == 0 { // make progress even if max is too small
+		if d == 0 && k == 0 && r == 0 && n == 0 { // make progress even if max is too small
 			r = min(1, len(records))
 			n = min(1-r, len(rest))
 		}
-		bodies = append(bodies, encodeBody(s, rest[:n], defs[:d], records[:r]))
+		bodies = append(bodies, encodeBody(s, rest[:n], defs[:d], records[:r], resets[:k]...))
+		resets = resets[k:]
 		rest, defs, records = rest[n:], defs[d:], records[r:]
-		if len(rest) == 0 && len(defs) == 0 && len(records) == 0 {
+		if len(rest) == 0 && len(defs) == 0 && len(records) == 0 && len(resets) == 0 {
 			return bodies
 		}
 	}
@@ -60,7 +63,7 @@ func fitEntries(entries []Entry, last int64, room int) (n int) {
 	return n
 }
 
-func encodeBody(s *segment, entries []Entry, defs []Definition, records []*Record) []byte {
+func encodeBody(s *segment, entries []Entry, defs []Definition, records []*Record, resets ...*Reset) []byte {
 	e := newEncoder(header{})
 	e.buf.Grow(64 + 14*len(entries) + maxRecordBytes*len(records))
 	e.array(5)
@@ -68,7 +71,10 @@ func encodeBody(s *segment, entries []Entry, defs []Definition, records []*Recor
 	e.int(min(s.first, s.last))
 	e.definitions(defs)
 	groups := groups(entries, s.last)
-	e.array(len(groups))
+	e.array(len(resets) + len(groups))
+	for _, r := range resets {
+		e.reset(r)
+	}
 	for _, g := range groups {
 		e.group(s.last, g)
 	}
@@ -81,6 +87,7 @@ type body struct {
 	last, first int64
 	defs        []Definition
 	records     []*Record
+	resets      []*Reset
 }
 
 // decodeBody decodes a body and passes each entry to yield, in the origin's time.
@@ -89,7 +96,9 @@ func decodeBody(data []byte, yield func(Entry)) (body, error) {
 	fields := d.array(1)
 	b := body{last: d.int(), first: d.int(), defs: d.definitions()}
 	for groups := d.array(1); groups > 0 && d.err == nil; groups-- {
-		d.group(b.last, yield)
+		if r := d.group(b.last, yield); r != nil {
+			b.resets = append(b.resets, r)
+		}
 	}
 	b.records = d.records(b.last)
 	d.skip(fields - 5)

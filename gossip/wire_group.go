@@ -21,6 +21,7 @@ import (
 const (
 	groupAmounts = 0
 	groupWindow  = 1
+	groupReset   = 2 // see Reset
 )
 
 // Maximum encoded sizes of an entry and a group header.
@@ -110,17 +111,21 @@ func (e *encoder) group(last int64, entries []Entry) {
 	e.bin(column)
 }
 
-// group decodes a group and passes each entry to yield, in the origin's time.
-func (d *decoder) group(last int64, yield func(Entry)) {
+// group decodes a group and passes each entry to yield, in the origin's time. It returns nil
+// unless the group is a reset.
+func (d *decoder) group(last int64, yield func(Entry)) *Reset {
 	fields := d.array(1)
 	switch d.uint() {
 	case groupAmounts:
 		d.amounts(fields, last, yield)
 	case groupWindow:
 		d.window(fields, yield)
+	case groupReset:
+		return d.reset(fields)
 	default:
 		d.skip(fields - 1)
 	}
+	return nil
 }
 
 func (d *decoder) amounts(fields int, last int64, yield func(Entry)) {

@@ -30,6 +30,7 @@ type Table interface {
 	Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r table.Row)) (since int64, any bool)
 	Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64)
 	Ban(l *table.Limit, hash uint64, now, until int64) error
+	Clear(l *table.Limit, hash uint64, now int64) table.Cleared
 	SetNodes(n int)
 	SetWall(offset int64)
 	Wall(now int64) int64
@@ -102,7 +103,8 @@ type Engine struct {
 	dropped   int64                   // remote events dropped because there are too many limits
 	warned    map[string]bool         // causes that warnOnce has logged
 
-	turns turns
+	turns  turns
+	resets resetHistory
 
 	mismatchAt int64 // when warnMismatch last logged; 0 if never
 }
@@ -251,6 +253,7 @@ func (e *Engine) processOutput(now int64) {
 	for i := range out.Chunks {
 		e.merge(now, &out.Chunks[i])
 	}
+	out.Charges = e.dropDuplicateRefunds(now, out.Resets, out.Charges)
 	for i := range out.Charges {
 		e.applyDelta(now, &out.Charges[i])
 	}

@@ -1,0 +1,38 @@
+package gossip
+
+import (
+	"reflect"
+	"testing"
+)
+
+func TestResetsRoundTripAcrossBodies(t *testing.T) {
+	s := &segment{entries: []Entry{{Limit: 1, Hash: 2, N: -3}}}
+	for i := range uint64(20) {
+		s.resets.add(&Reset{
+			Limit: 1, Hash: i, Start: -4, Per: 5, N: 3, At: 6, Expires: 7,
+			seq: 8, applied: []wordPair{{9, 10}, {11, 12}}, unacked: []wordPair{{13, 14}},
+		})
+	}
+	var got []*Reset
+	entries := 0
+	for _, data := range encodeBodies(s, nil, 500) {
+		b, err := decodeBody(data, func(Entry) { entries++ })
+		if err != nil || len(data) > 500 {
+			t.Fatalf("body of %d bytes: %v", len(data), err)
+		}
+		got = append(got, b.resets...)
+	}
+	if entries != 1 || !reflect.DeepEqual(got, s.resets.all) {
+		t.Errorf("decoded %d entries and resets %v, want 1 and %v", entries, got, s.resets.all)
+	}
+}
+
+func TestInvalidResetIsRejected(t *testing.T) {
+	for _, r := range []*Reset{{N: 0}, {N: -1}, {N: 1, Per: -1}, {N: 1, unacked: make([]wordPair, maxUnacked+1)}} {
+		s := &segment{}
+		s.resets.add(r)
+		if _, err := decodeBody(encodeBodies(s, nil, 4096)[0], func(Entry) {}); err == nil {
+			t.Errorf("decoded %+v", r)
+		}
+	}
+}

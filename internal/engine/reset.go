@@ -1,0 +1,184 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/internal/table"
+)
+
+// Reset refunds all of a key's known usage and returns the amount. It logs the refund with a
+// [gossip.Reset], so that events which another node resets concurrently are refunded once.
+func (e *Engine) Reset(now int64, l *table.Limit, hash uint64) int64 {
+	pace := e.pace
+	e.flush(now, false)
+	e.pace = pace // or a series of resets would postpone urgent flushes
+	cleared := e.table.Clear(l, hash, now)
+	if len(cleared.Rows) == 0 {
+		return cleared.Used
+	}
+	var refunds, others []gossip.Entry
+	since, _ := e.table.Drain(false, func(of *table.Limit, h uint64, r table.Row) {
+		if of == l && h == hash {
+			refunds = append(refunds, entryOf(now, of, h, r))
+		} else {
+			others = append(others, entryOf(now, of, h, r))
+		}
+	})
+	e.ledger.Append(now, since, others)
+	var resets []*gossip.Reset
+	for _, r := range cleared.Rows {
+		resets = append(resets, &gossip.Reset{
+			Limit: l.ID(), Hash: hash, Start: r.Start, Per: r.Per, N: r.N,
+			At: e.table.Wall(now), Expires: e.table.Wall(cleared.Expires),
+		})
+	}
+	e.ledger.AppendResets(now, refunds, resets)
+	for _, r := range resets {
+		e.resets.add(r, e.nodes)
+	}
+	return cleared.Used
+}
+
+// dropDuplicateRefunds returns one batch's deltas without the part of its resets that other
+// resets have already refunded. Charging that part afterwards would be wrong, because buckets
+// and logs discard a refund that exceeds their usage.
+func (e *Engine) dropDuplicateRefunds(now int64, resets []*gossip.Reset, deltas []gossip.Charge) []gossip.Charge {
+	if len(resets) == 0 {
+		return deltas
+	}
+	duplicates := make(map[resetKey]int64)
+	for _, r := range resets {
+		if n := e.resets.add(r, e.nodes); n != 0 {
+			duplicates[keyOfReset(r)] = saturate.Add(duplicates[keyOfReset(r)], n)
+		}
+	}
+	for i := 0; i < len(deltas) && len(duplicates) > 0; i++ {
+		c := &deltas[i]
+		key := resetKey{keyID: keyID{c.Limit, c.Hash}}
+		if c.Per != 0 {
+			key.start, key.per = c.Start, c.Per
+		}
+		n, ok := duplicates[key]
+		if !ok {
+			continue
+		}
+		delete(duplicates, key)
+		n = saturate.Add(c.N, n)
+		if l := e.table.Lookup(c.Limit); l != nil && c.Per == 0 {
+			if def := l.Def(); def.Kind == table.Bucket { // keep the run's effect on a full bucket
+				run := def.Bucket.RunFrom(c.N, c.Start)
+				run.N = n
+				c.Start = def.Bucket.Start(run)
+			}
+		}
+		c.N = n
+	}
+	for _, r := range resets { // later takes canceled the refund, so there is no delta
+		if n := duplicates[keyOfReset(r)]; n != 0 {
+			delete(duplicates, keyOfReset(r))
+			entry := gossip.Entry{Limit: r.Limit, Hash: r.Hash, N: n, Start: r.Start, Per: r.Per}
+			if r.Per == 0 {
+				entry.Start = now
+			}
+			deltas = append(deltas, gossip.Charge{Origin: r.Origin, Entry: entry})
+		}
+	}
+	return deltas
+}
+
+// resetKey identifies a key, or one of its windows.
+type resetKey struct {
+	keyID
+	start, per int64
+}
+
+func keyOfReset(r *gossip.Reset) resetKey { return resetKey{keyID{r.Limit, r.Hash}, r.Start, r.Per} }
+
+const (
+	resetsPerKey   = 32      // remembered in addition to one for each node
+	generationSize = 4 << 20 // bytes
+)
+
+// resetHistory remembers the most recent resets in two generations. Each key's resets are in
+// causal order.
+type resetHistory struct {
+	newer, older map[resetKey][]*gossip.Reset
+	bytes        int // of newer
+}
+
+// add remembers r and returns how many of its events must not be refunded again.
+func (h *resetHistory) add(r *gossip.Reset, nodes int) (duplicate int64) {
+	if h.newer == nil || h.bytes > generationSize {
+		h.newer, h.older, h.bytes = make(map[resetKey][]*gossip.Reset), h.newer, 0
+	}
+	key := keyOfReset(r)
+	before, ok := h.newer[key]
+	if h.bytes -= sizeOfResets(before); !ok {
+		before = h.older[key]
+	}
+	before = before[max(len(before)-resetsPerKey-nodes, 0):]
+	i := slices.IndexFunc(before, func(o *gossip.Reset) bool { return o.Follows(r) && !r.Follows(o) })
+	if i < 0 {
+		i = len(before)
+	}
+	after := slices.Insert(slices.Clone(before), i, r)
+	h.newer[key] = after
+	h.bytes += sizeOfResets(after)
+	if !slices.ContainsFunc(before, func(o *gossip.Reset) bool { return concurrent(r, o) }) {
+		return 0
+	}
+	refund := distinctEvents(after) - distinctEvents(before)
+	if slices.ContainsFunc(before, func(o *gossip.Reset) bool { return o.At >= r.Expires && concurrent(r, o) }) {
+		// r may be larger than that reset only by events that expired in between.
+		refund = min(refund, exclusiveEvents(after, i))
+	}
+	return saturate.Sub(r.N, refund)
+}
+
+func sizeOfResets(resets []*gossip.Reset) (bytes int) {
+	for _, r := range resets {
+		bytes += r.Size()
+	}
+	return bytes
+}
+
+func concurrent(a, b *gossip.Reset) bool { return !a.Follows(b) && !b.Follows(a) }
+
+// distinctEvents returns a lower bound on the number of different events that resets refunded:
+// those exclusive to one reset, plus the most others along any chain of successive resets. It
+// does not depend on the order of arrival, so nodes agree on it.
+func distinctEvents(resets []*gossip.Reset) int64 {
+	var exclusive, longest int64
+	chains := make([]int64, len(resets))
+	for i, r := range resets {
+		for j, o := range resets[:i] {
+			if chains[j] > chains[i] && r.Follows(o) {
+				chains[i] = chains[j]
+			}
+		}
+		n := exclusiveEvents(resets, i)
+		chains[i] = saturate.Add(chains[i], r.N-n)
+		exclusive, longest = saturate.Add(exclusive, n), max(longest, chains[i])
+	}
+	return saturate.Add(exclusive, longest)
+}
+
+// exclusiveEvents returns how many events of resets[i] no concurrent reset can have refunded:
+// those that its origin consumed since its previous reset and that had not reached the others.
+func exclusiveEvents(resets []*gossip.Reset, i int) int64 {
+	r, previous := resets[i], &gossip.Reset{}
+	for _, o := range resets[:i] {
+		if o.Origin == r.Origin {
+			previous = o
+		}
+	}
+	n := r.N
+	for _, o := range resets {
+		if n > 0 && concurrent(r, o) {
+			n = min(n, r.UnseenBy(o)-previous.UnseenBy(o))
+		}
+	}
+	return max(n, 0)
+}

@@ -1,0 +1,50 @@
+package table
+
+import (
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// Cleared describes what a reset refunded.
+type Cleared struct {
+	Used    int64 // the result of Table.Reset
+	Rows    []Row // the events of each window, or a single row with only N
+	Expires int64 // when the first event would have left a bucket or log; bucket.Never for windows
+}
+
+// Clear is [Table.Reset] with a detailed result.
+func (t *Table) Clear(l *Limit, hash uint64, now int64) Cleared {
+	c := Cleared{Expires: bucket.Never}
+	c.Used = t.refundWith(l, hash, now, Row{N: bucket.Never, Start: now}, c.resetLocked)
+	return c
+}
+
+func (c *Cleared) resetLocked(t *Table, s *shard, i int, l *Limit, v *version, now int64, all Row) int64 {
+	e := &s.entries[i]
+	if v.Kind == Window {
+		w := e.window()
+		f, _ := t.rollLocked(w, v, now)
+		before, current := w.state.Counts, w.currentIndex(f)
+		used := t.resetLocked(s, i, l, v, now, all)
+		for j, r := range []Row{{0, f.From, f.To - f.From}, {0, f.Before, f.From - f.Before}} {
+			if r.N = before[current+j] - w.state.Counts[current+j]; r.N > 0 {
+				c.Rows = append(c.Rows, r)
+			}
+		}
+		return used
+	}
+	if v.Kind == Bucket {
+		c.Expires = saturate.Sub(e.state.At, v.Bucket.Interval(max(v.Bucket.Used(e.state, now)-1, 0)))
+	} else {
+		for _, event := range s.events(e) {
+			if c.Expires = saturate.Add(event.At, v.Log.Per()); c.Expires > now {
+				break
+			}
+		}
+	}
+	used := t.resetLocked(s, i, l, v, now, all)
+	if used > 0 {
+		c.Rows = []Row{{N: used}}
+	}
+	return used
+}
