@@ -4,6 +4,8 @@ import (
 	"math"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/internal/table"
 )
 
 const (
@@ -26,8 +28,28 @@ func (e *Engine) updateClock(now int64) {
 		e.clock.Step(now, raw, e.walls)
 		e.adopted = never
 	}
-	e.table.SetWall(e.clock.Offset())
+	e.setWall(now, e.clock.Offset())
 	e.clockAt = now
+}
+
+// setWall sets the table's cluster time. A change beyond the clock's slew of 5 % is a jump.
+func (e *Engine) setWall(now, offset int64) {
+	by, most := saturate.Sub(offset, e.table.Wall(0)), max(table.MinStep, (now-e.clockAt)/20)
+	if by > most || by < -most {
+		e.table.StepWall(now, offset)
+	} else {
+		e.table.SetWall(offset)
+	}
+}
+
+// alignedRow returns a remote delta, redated if the peer's windows are not aligned with ours.
+// Usage can precede its flush by one sync interval.
+func (e *Engine) alignedRow(c *gossip.Charge) table.Row {
+	r := table.Row{N: c.N, Start: c.Start, Per: c.Per}
+	if r.Per == 0 {
+		return r
+	}
+	return e.table.Realign(r, saturate.Sub(c.First, e.cfg.Sync), c.Last)
 }
 
 // Skew returns this node's wall clock minus cluster time, in nanoseconds.

@@ -33,6 +33,8 @@ type Table interface {
 	Clear(l *table.Limit, hash uint64, now int64) table.Cleared
 	SetNodes(n int)
 	SetWall(offset int64)
+	StepWall(now, offset int64)
+	Realign(r table.Row, first, last int64) table.Row
 	Wall(now int64) int64
 	Sweep(now int64, shards int)
 	Cut(now int64, first, last uint64, flushed func(l *table.Limit, hash uint64, r table.Row), emit func(l *table.Limit, s *table.Saved))
@@ -196,6 +198,7 @@ func (e *Engine) Receive(now int64, from uint64, frame []byte) error {
 // Step flushes all usage once per sync interval, flushes urgent entries as pacing allows, and
 // runs the ledger's timers. Call it again by the returned time, or after [Engine.Poke].
 func (e *Engine) Step(now int64) (next int64) {
+	e.ledger.SetWall(e.cfg.Wall()) // peers must learn of a suspend before the next batch
 	switch {
 	case now-e.synced >= e.cfg.Sync:
 		e.updateClock(now)
@@ -325,7 +328,7 @@ func (e *Engine) applyDelta(now int64, c *gossip.Charge) {
 	}
 	e.recordUsage(now, c)
 	e.turns.observe(c)
-	e.table.Charge(l, c.Hash, now, table.Row{N: c.N, Start: c.Start, Per: c.Per}, e.maxDebt(now, def, c.Start, c.Per))
+	e.table.Charge(l, c.Hash, now, e.alignedRow(c), e.maxDebt(now, def, c.Start, c.Per))
 	e.recordExcess(now, l)
 }
 

@@ -177,7 +177,7 @@ func (e *Engine) adopt(now, wall int64) {
 	if e.adopted == never {
 		e.adopted = now
 		e.clock.Adopt(now, wall)
-		e.table.SetWall(wall)
+		e.setWall(now, wall)
 	}
 }
 

@@ -51,6 +51,10 @@ func (e *Engine) Remember(d gossip.Definition) { e.definitions[d.ID] = d }
 // Know declares how much of each log the restored chunks include. Call it before the first
 // [Engine.Up]. See [gossip.Ledger.Know].
 func (e *Engine) Know(now, written int64, p Part) {
+	if written-e.table.Wall(now) > table.MinStep {
+		// The clock went back. Restore rows at the file's time; the next sync carries them over.
+		e.table.StepWall(now, written-now)
+	}
 	e.ledger.Know(now, written, p.From, p.To, p.Vector)
 }
 

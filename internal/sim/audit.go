@@ -8,6 +8,8 @@ import (
 type audited struct {
 	*table.Table
 	n *Node
+
+	sent table.Row // what the origin flushed, if Realign has redated the next charge
 }
 
 // Charge is the table's; what is charged is booked, and counted, until the call that is
@@ -16,6 +18,10 @@ func (t *audited) Charge(l *table.Limit, hash uint64, now int64, r table.Row, de
 	n, k := t.n, t.n.w.keyOf(l, hash)
 	n.takesRest()
 	at := n.w.spotOf(k, r.Start, r.Per)
+	if t.sent.Per != 0 {
+		at = n.w.spotOf(k, t.sent.Start, t.sent.Per)
+		n.w.foreign[at], t.sent = true, table.Row{}
+	}
 	n.book.charged = append(n.book.charged, amount{at, r.N})
 	n.book.known.add(at, r.N)
 	n.beforeCharge(k)

@@ -84,7 +84,7 @@ func (w *World) engineConfig(n *Node) engine.Config {
 	cfg.Ledger.Incarnation, cfg.Ledger.Seed, cfg.Ledger.Rand = n.id, 1, w.rand.Uint64
 	cfg.Ledger.Name, cfg.Ledger.Joins, cfg.Ledger.First = n.name, w.opts.Joins, w.opts.Alone && len(w.byID) == 0
 	cfg.Ledger.Compose = w.opts.Mutant.Compose
-	cfg.Table = &audited{n.table, n}
+	cfg.Table = &audited{Table: n.table, n: n}
 	if w.opts.Mutant.Table != nil {
 		cfg.Table = w.opts.Mutant.Table(n, cfg.Table)
 	}

@@ -1,5 +1,7 @@
 package sim
 
+import "github.com/stint-go/stint/internal/table"
+
 // wall is what the node's wall clock shows, less its monotonic clock.
 func (n *Node) wall() int64 { return n.w.truth() + n.w.skews[n.place] - n.now() }
 
@@ -27,12 +29,29 @@ func (n *Node) jumped(offset int64) int64 {
 	return by
 }
 
-// SetWall is the table's. Where it makes cluster time jump, it is seen to mint nothing.
-func (t *audited) SetWall(offset int64) {
+// Realign remembers the original of a redated delta for the audit.
+func (t *audited) Realign(r table.Row, first, last int64) table.Row {
+	aligned := t.Table.Realign(r, first, last)
+	if aligned != r {
+		t.sent = r
+	}
+	return aligned
+}
+
+// SetWall audits the table's SetWall.
+func (t *audited) SetWall(offset int64) { t.moveWall(offset, func() { t.Table.SetWall(offset) }) }
+
+// StepWall audits the table's StepWall.
+func (t *audited) StepWall(now, offset int64) {
+	t.moveWall(offset, func() { t.Table.StepWall(now, offset) })
+}
+
+// moveWall checks that a jump of cluster time, in either direction, gives no key more events.
+func (t *audited) moveWall(offset int64, move func()) {
 	n := t.n
 	by := n.jumped(offset)
 	if by == 0 || n.limits == nil {
-		t.Table.SetWall(offset)
+		move()
 		return
 	}
 	n.w.tracef("%v's cluster time jumps by %d ms", n, by/Millisecond)
@@ -41,16 +60,16 @@ func (t *audited) SetWall(offset int64) {
 		before[i] = n.peek(k).Remaining
 	}
 	was := n.cluster()
-	t.Table.SetWall(offset)
+	move()
 	for i, k := range n.w.keys {
 		if n.limits[k.limit] == nil || !n.limit(k).windows() {
 			continue
 		}
-		r, per := n.glance(k), n.limit(k).Per
-		if by < -2*per && r.Remaining > before[i] {
-			n.w.failf("%v has %d left of key %d after its clock went back, and had %d: minted", n, r.Remaining, i, before[i])
+		r, large := n.glance(k), max(by, -by) > table.MinStep
+		if large && r.Remaining > before[i] {
+			n.w.failf("%v has %d left of key %d after its clock jumped, and had %d: minted", n, r.Remaining, i, before[i])
 		}
-		if l := n.limit(k); l.cut(was) != l.cut(n.cluster()) {
+		if l := n.limit(k); large || l.cut(was) != l.cut(n.cluster()) {
 			n.tallies[i].blur(n, k)
 		}
 	}
