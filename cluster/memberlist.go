@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/stint-go/stint/internal/escape"
 )
 
 const maxProbeScale = 4 // by how much an overloaded node slows its probes
@@ -151,6 +153,6 @@ func (w *logWriter) Write(b []byte) (int, error) {
 			return len(b), nil
 		}
 	}
-	w.logger.Debug(line, "from", "memberlist")
+	w.logger.Debug(escape.Line(line), "from", "memberlist")
 	return len(b), nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/escape"
 )
 
 func banCommand() *cobra.Command {
@@ -73,7 +74,7 @@ and quoted if they contain whitespace or unprintable characters.`,
 				w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 				fmt.Fprintln(w, "LIMIT\tKEY\tEXPIRES IN")
 				for _, b := range body.Bans {
-					fmt.Fprintf(w, "%s\t%s\t%s\n", b.Limit, shown(b.Key), when("", b.For))
+					fmt.Fprintf(w, "%s\t%s\t%s\n", escape.Line(b.Limit), shown(b.Key), when("", b.For))
 				}
 				return w.Flush()
 			})

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/escape"
 )
 
 const defaultServer = "127.0.0.1:8080"
@@ -61,12 +62,12 @@ func (r *remote) call(cmd *cobra.Command, method, path string, body, into any, r
 	case err != nil && cmd.Context().Err() != nil:
 		return context.Cause(cmd.Context()) // interrupted
 	case errors.As(err, new(*api.Error)):
-		return fmt.Errorf("%s: %w", daemon.BaseURL, err)
+		return fmt.Errorf("%s: %s", daemon.BaseURL, escape.Line(err.Error()))
 	case err != nil:
 		return fmt.Errorf("stint server unavailable: %w; check --server", err)
 	}
 	if r.json {
-		_, err = cmd.OutOrStdout().Write(resp.Body)
+		_, err = escape.Writer(cmd.OutOrStdout()).Write(resp.Body)
 	} else {
 		err = render(cmd.OutOrStdout())
 	}

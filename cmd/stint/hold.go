@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/escape"
 )
 
 func holdCommand() *cobra.Command {
@@ -41,7 +42,7 @@ Exit codes: 0 held, 1 denied, 2 error.`,
 				if !h.OK {
 					return printDecision(cmd.ErrOrStderr(), &h.Decision, "", "denied")
 				}
-				_, err := fmt.Fprintln(out, h.Hold)
+				_, err := fmt.Fprintln(out, escape.Line(h.Hold))
 				return err
 			})
 		},

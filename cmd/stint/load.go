@@ -10,6 +10,7 @@ import (
 
 	"github.com/stint-go/stint/cmd/stint/internal/load"
 	"github.com/stint-go/stint/internal/arrivals"
+	"github.com/stint-go/stint/internal/escape"
 )
 
 func loadCommand() *cobra.Command {
@@ -62,7 +63,7 @@ Exit codes: 0 success, 1 bound exceeded, 2 error.`,
 				return err
 			}
 			if asJSON {
-				out := json.NewEncoder(cmd.OutOrStdout())
+				out := json.NewEncoder(escape.Writer(cmd.OutOrStdout()))
 				out.SetIndent("", "  ")
 				err = out.Encode(r)
 			} else {

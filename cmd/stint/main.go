@@ -12,6 +12,8 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stint-go/stint/internal/escape"
 )
 
 func main() { os.Exit(run()) }
@@ -40,7 +42,7 @@ func run() int {
 	case errors.Is(err, errNo):
 		return exitNo
 	}
-	fmt.Fprintln(os.Stderr, "stint:", err)
+	fmt.Fprintln(escape.Writer(os.Stderr), "stint:", err)
 	return exitError
 }
 

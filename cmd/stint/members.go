@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/escape"
 )
 
 func membersCommand() *cobra.Command {
@@ -52,6 +53,7 @@ func printMembers(out io.Writer, all []api.Member) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "NAME\tADDRESS\tSTATE\tLAG\tMAX LAG\tBACKLOG\tUNACKED\tOUT\tIN\tRECONNECTS")
 	for _, m := range all {
+		m.Name, m.Addr, m.State = escape.Line(m.Name), escape.Line(m.Addr), escape.Line(m.State)
 		if m.Self {
 			fmt.Fprintf(w, "%s\t%s\t%s\t\t\t\t\t\t\t\n", m.Name, m.Addr, memberState(&m))
 			continue
@@ -80,7 +82,7 @@ func printOvershoot(out io.Writer, limits []api.Overshoot) error {
 	head := "\nLIMIT\tBOUND\tEXCESS\n"
 	for _, l := range limits {
 		if l.Bound > 0 || l.Excess > 0 {
-			fmt.Fprintf(w, "%s%s\t%.0f\t%d\n", head, l.Name, l.Bound, l.Excess)
+			fmt.Fprintf(w, "%s%s\t%.0f\t%d\n", head, escape.Line(l.Name), l.Bound, l.Excess)
 			head = ""
 		}
 	}

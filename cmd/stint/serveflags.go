@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/escape"
 	"github.com/stint-go/stint/rules"
 )
 
@@ -126,9 +127,9 @@ func parseNamed(text string) (stint.Limit, error) {
 func (f *serveFlags) logger() (*slog.Logger, error) {
 	switch f.log {
 	case "text":
-		return slog.New(slog.NewTextHandler(os.Stderr, nil)), nil
+		return slog.New(slog.NewTextHandler(escape.Writer(os.Stderr), nil)), nil
 	case "json":
-		return slog.New(slog.NewJSONHandler(os.Stderr, nil)), nil
+		return slog.New(slog.NewJSONHandler(escape.Writer(os.Stderr), nil)), nil
 	}
 	return nil, flagError("log", fmt.Errorf("%q: use text or json", f.log))
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/escape"
 )
 
 func topCommand() *cobra.Command {
@@ -110,7 +111,7 @@ func topTable(d *api.TopResponse, fit bool) string {
 		if runes := []rune(key); fit && len(runes) > liveKey {
 			key = string(runes[:liveKey-1]) + "…"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%d\t%d\n", k.Limit, key, k.Events, k.Error)
+		fmt.Fprintf(w, "%s\t%s\t%d\t%d\n", escape.Line(k.Limit), key, k.Events, k.Error)
 	}
 	w.Flush()
 	return b.String()

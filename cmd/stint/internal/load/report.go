@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/internal/arrivals"
+
+	"github.com/stint-go/stint/internal/escape"
 )
 
 // Print writes the result as a table for people.
@@ -25,7 +27,7 @@ func (r *Report) Print(out io.Writer) {
 		fmt.Fprintf(w, name+"\t"+format+"\n", args...)
 	}
 	fmt.Fprintln(out)
-	row("limit", "%s, pattern %s, keys %d, %.8g requests/s for %.1f s", r.Limit, r.Pattern, r.Keys, r.Rate, r.Seconds)
+	row("limit", "%s, pattern %s, keys %d, %.8g requests/s for %.1f s", escape.Line(r.Limit), r.Pattern, r.Keys, r.Rate, r.Seconds)
 	row("allowed", "%d (%.1f/s)", r.Admitted, float64(r.Admitted)/r.Seconds)
 	if r.Rule.Bucket() {
 		row("central bucket", "%d of the same requests; allowed ÷ central = %.4f", r.Central, r.Ratio)
@@ -40,7 +42,7 @@ func (r *Report) Print(out io.Writer) {
 	row("latency", "p50 %.2f ms, p90 %.2f ms, p99 %.2f ms, max %.2f ms", r.Latency.P50, r.Latency.P90, r.Latency.P99, r.Latency.Max)
 	w.Flush()
 	for _, note := range r.Notes {
-		fmt.Fprintln(out, note)
+		fmt.Fprintln(out, escape.Line(note))
 	}
 }
 

@@ -1,0 +1,16 @@
+package escape
+
+import "testing"
+
+func TestLine(t *testing.T) {
+	for text, want := range map[string]string{
+		`nœud 東京 "a\b"`:          `nœud 東京 "a\b"`,
+		"\x1b[2J\t\n":            `\u001b[2J\u0009\u000a`,
+		"\x7f\u009b\u202e\u2028": `\u007f\u009b\u202e\u2028`,
+		"\x9b2J":                 "\ufffd2J",
+	} {
+		if got := Line(text); got != want {
+			t.Errorf("Line(%q) = %q, want %q", text, got, want)
+		}
+	}
+}
