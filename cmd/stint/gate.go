@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"net/http"
 	"sync"
 	"time"
@@ -29,8 +30,36 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Write([]byte(`{"error":"shutting down: retry on another node"}` + "\n")) // an error here is a client that has gone
 		return
 	}
-	defer g.leave()
-	g.next.ServeHTTP(w, r)
+	body := &gatedBody{ReadCloser: r.Body, gate: g, inside: true}
+	defer body.leave()
+	gated := *r // the server inspects the original body
+	gated.Body = body
+	g.next.ServeHTTP(w, &gated)
+}
+
+// gatedBody keeps a request outside the gate while it waits for its body, so that a stalled
+// client cannot delay shutdown. Handlers change no count until they have read the whole body.
+type gatedBody struct {
+	io.ReadCloser
+	gate   *gate
+	inside bool
+}
+
+// Read returns [http.ErrServerClosed] if the gate has shut in the meantime.
+func (b *gatedBody) Read(p []byte) (int, error) {
+	b.leave()
+	n, err := b.ReadCloser.Read(p)
+	if b.inside = b.gate.enter(); !b.inside {
+		return 0, http.ErrServerClosed
+	}
+	return n, err
+}
+
+func (b *gatedBody) leave() {
+	if b.inside {
+		b.inside = false
+		b.gate.leave()
+	}
 }
 
 func (g *gate) enter() bool {

@@ -1,12 +1,41 @@
 package main
 
 import (
+	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/cmd/stint/internal/daemon"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
+
+func TestGateRejectsLateBody(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		node, limit := r.Standalone(), stint.PerDay(10).WithName("api")
+		node.Allow("ann", limit)
+		d := daemon.New(node, slog.New(slog.DiscardHandler))
+		g := &gate{next: d.Handler(), looks: d.Looks}
+		body, client := io.Pipe()
+		w := httptest.NewRecorder()
+		go g.ServeHTTP(w, httptest.NewRequest("POST", "/v1/take", body))
+		io.WriteString(client, `{"limit":"api","key":"ann"}`)
+		synctest.Wait()
+		if !g.shut(time.Millisecond) {
+			r.Error("the gate waited for a stalled body")
+		}
+		client.Close()
+		synctest.Wait()
+		if w.Code != http.StatusServiceUnavailable {
+			r.Errorf("got %d %s, want 503", w.Code, w.Body)
+		}
+		r.CheckRemaining(9, "ann", limit, node)
+	})
+}
 
 // A gate that shuts waits for who is inside, for so long; from then on it lets in only who
 // wants to look.

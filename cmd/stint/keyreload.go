@@ -15,19 +15,16 @@ import (
 // the whole file is in order.
 type keyReload struct {
 	file  string
-	asked chan os.Signal // gets nothing where there is nothing to read again
-	keys  [][]byte       // in force
-	seed  []byte         // of the whole life of the process
+	asked chan os.Signal
+	keys  [][]byte // in force
+	seed  []byte   // of the whole life of the process
 }
 
 // newKeyReload begins to catch SIGHUP, before the file is read for the first time: a signal
-// that comes early is not lost, and does not end the process. Without a file, and without
-// others that are read again, SIGHUP does what it does to any program.
-func newKeyReload(file string, others ...string) *keyReload {
+// that comes early is not lost, and does not end the process.
+func newKeyReload(file string) *keyReload {
 	k := &keyReload{file: file, asked: make(chan os.Signal, 1)}
-	if file != "" || slices.ContainsFunc(others, func(other string) bool { return other != "" }) {
-		signal.Notify(k.asked, syscall.SIGHUP)
-	}
+	signal.Notify(k.asked, syscall.SIGHUP)
 	return k
 }
 

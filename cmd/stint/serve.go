@@ -41,7 +41,8 @@ Limits:
 
 Clustering:
   Without --gossip the node is standalone. With it, the node joins a cluster through any
-  reachable --join address, and serves requests while it is joining.
+  reachable --join address, and serves requests while it is joining. Give every node the
+  same --join list; it may include the node itself.
 
 Strict mode:
   With --redis URL, a limit with mode=strict is exact: Redis decides every take. While
@@ -77,13 +78,12 @@ Endpoints:
 		Example: `  stint serve --limit api=100/s
   stint serve --limit 'daily=1000/day calendar=day zone=Europe/Paris' --state stint.state
   stint serve --config rules.yaml
-  stint serve --http :8081 --gossip 127.0.0.1:7001 --limit api=100/s
-  stint serve --http :8082 --gossip 127.0.0.1:7002 --join 127.0.0.1:7001 --limit api=100/s
+  stint serve --gossip :7946 --join 10.0.0.1:7946 --join 10.0.0.2:7946 --limit api=100/s
   stint serve --redis redis://10.0.0.9:6379 --limit 'bill=1000/day mode=strict'
   stint serve --gossip 10.0.0.1:7946 --key-file stint.keys --join dns+stint:7946 --limit api=100/s`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			keys := newKeyReload(f.keyFile, f.rules)
+			keys := newKeyReload(f.keyFile)
 			defer keys.stop()
 			defer f.strict.close()
 			cfg, limits, err := f.config()
@@ -149,6 +149,8 @@ func serve(ctx context.Context, f *serveFlags, cfg stint.Config, limits []stint.
 		case <-keys.asked:
 			if keys.file != "" {
 				keys.reload(node.SetClusterKeys, log)
+			} else if f.rules == "" {
+				log.Info("SIGHUP ignored: nothing to reload without --config or --key-file")
 			}
 			follow.reload()
 		}

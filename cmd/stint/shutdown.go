@@ -17,6 +17,9 @@ const (
 	goodbyeWait = 5 * time.Second
 )
 
+// flushWait is how long clients get to read their responses once every decision is made.
+const flushWait = 2 * time.Second
+
 // stopping is a daemon that goes away.
 type stopping struct {
 	daemon *daemon.Daemon
@@ -38,14 +41,16 @@ func (s *stopping) stop() (err error) {
 	return errors.Join(err, goodbye(s.node), shutdown(s.server))
 }
 
-// shutdown lets answers under way finish, in good time.
+// shutdown closes the server. Connections that are still busy after flushWait belong to stalled
+// clients, so closing them is not an error.
 func shutdown(server *http.Server) error {
-	ctx, cancel := context.WithTimeout(context.Background(), drainWait)
+	ctx, cancel := context.WithTimeout(context.Background(), flushWait)
 	defer cancel()
-	if err := server.Shutdown(ctx); err != nil {
-		return errors.Join(fmt.Errorf("responses still in flight after %v: %w", drainWait, err), server.Close())
+	if err := server.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		return err
 	}
-	return nil
+	server.ErrorLog.Print("closing the connections of stalled clients")
+	return server.Close()
 }
 
 func goodbye(node *stint.Node) error {

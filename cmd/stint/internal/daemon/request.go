@@ -52,6 +52,9 @@ func decode(w http.ResponseWriter, r *http.Request, into any) (status int, err e
 			err = errors.New("extra data follows the JSON object")
 		}
 	}
+	if errors.Is(err, http.ErrServerClosed) {
+		return http.StatusServiceUnavailable, errors.New("shutting down: retry on another node")
+	}
 	if tooLong := (*http.MaxBytesError)(nil); errors.As(err, &tooLong) {
 		return http.StatusRequestEntityTooLarge, fmt.Errorf("request body exceeds %d bytes: split the request", maxBody)
 	}

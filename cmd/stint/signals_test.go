@@ -1,0 +1,42 @@
+//go:build unix
+
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"net/http"
+	"syscall"
+	"testing"
+	"time"
+)
+
+func TestHangupWithNothingToReload(t *testing.T) {
+	p := serveProcess(t, "one", "--limit", daily())
+	p.cmd.Process.Signal(syscall.SIGHUP)
+	eventually(t, 10*time.Second, "the signal is logged", func() bool { return p.said("nothing to reload") == 1 })
+	p.terminate(t)
+}
+
+func TestShutdownWithStalledClients(t *testing.T) {
+	t.Parallel()
+	p := serveProcess(t, "one", "--limit", daily())
+	send := func(text string) net.Conn {
+		conn, err := net.Dial("tcp", p.http)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { conn.Close() })
+		fmt.Fprint(conn, text)
+		return conn
+	}
+	send("")
+	send("POST /v1/take HTTP/1.1\r\nHo")
+	send("GET /healthz HTTP/1.1\r\nHost: stint\r\nContent-Length: 9\r\n\r\n")
+	conn := send("POST /v1/take HTTP/1.1\r\nHost: stint\r\nContent-Length: 9\r\nExpect: 100-continue\r\n\r\n")
+	if resp, err := http.ReadResponse(bufio.NewReader(conn), nil); err != nil || resp.StatusCode != http.StatusContinue {
+		t.Fatalf("got %v, %v; want the handler to wait for the body", resp, err)
+	}
+	p.terminate(t)
+}
