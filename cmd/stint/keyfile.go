@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"unicode/utf16"
 )
 
 const (
@@ -19,7 +20,7 @@ const (
 )
 
 // keyFile is what serve reads from --key-file: lines "key HEX", the first of which seals,
-// and one line "seed HEX". Empty lines and those that start with # say nothing.
+// and one line "seed HEX". Empty lines are ignored, and # starts a comment.
 type keyFile struct {
 	keys [][]byte
 	seed []byte
@@ -53,8 +54,9 @@ func parseKeyFile(text string) (*keyFile, error) {
 	f := &keyFile{}
 	var errs []error
 	number := 0
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(plainText(text)) {
 		number++
+		line, _, _ = strings.Cut(line, "#")
 		if err := f.line(number, strings.Fields(line)); err != nil {
 			errs = append(errs, fmt.Errorf("line %d: %w", number, err))
 		}
@@ -68,8 +70,23 @@ func parseKeyFile(text string) (*keyFile, error) {
 	return f, nil
 }
 
+// plainText removes a byte order mark, converts line endings, and decodes UTF-16, which
+// Windows PowerShell writes for "stint keygen > FILE".
+func plainText(text string) string {
+	for high, mark := range []string{"\xfe\xff", "\xff\xfe"} { // high is the index of the high byte
+		if strings.HasPrefix(text, mark) {
+			units := make([]uint16, len(text)/2)
+			for i := range units {
+				units[i] = uint16(text[2*i+high])<<8 | uint16(text[2*i+1-high])
+			}
+			text = string(utf16.Decode(units))
+		}
+	}
+	return strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)
+}
+
 func (f *keyFile) line(number int, words []string) error {
-	if len(words) == 0 || strings.HasPrefix(words[0], "#") {
+	if len(words) == 0 {
 		return nil
 	}
 	if len(words) != 2 {

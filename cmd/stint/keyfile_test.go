@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -52,6 +53,23 @@ func TestParseKeyFile(t *testing.T) {
 				t.Errorf("the error tells a secret: %v", err)
 			}
 		})
+	}
+}
+
+func TestKeyFileEncodings(t *testing.T) {
+	text := newKeyFile()
+	want, _ := parseKeyFile(text)
+	wide := strings.Join(strings.Split(text, ""), "\x00")
+	for name, variant := range map[string]string{
+		"BOM":      "\ufeff" + text,
+		"CR":       strings.ReplaceAll(text, "\n", "\r"),
+		"comments": strings.ReplaceAll(text, "\n", " # since May\n"),
+		"UTF-16LE": "\xff\xfe" + wide + "\x00",
+		"UTF-16BE": "\xfe\xff\x00" + wide,
+	} {
+		if got, err := parseKeyFile(variant); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %v, %v, want %v", name, got, err, want)
+		}
 	}
 }
 
