@@ -17,6 +17,8 @@ import (
 type Cluster struct {
 	cfg      Config // with defaults
 	self     Member
+	bound    netip.AddrPort
+	machine  machine
 	wire     *wire
 	list     *memberlist.Memberlist
 	delegate *delegate
@@ -50,9 +52,10 @@ func Open(cfg Config) (*Cluster, error) {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
 	bound, err := addrPortOf(ln.Addr())
+	host := thisMachine()
 	var addr netip.AddrPort
 	if err == nil {
-		addr, err = advertised(cfg.Resolver, cfg.Advertise, bound)
+		addr, err = advertised(cfg.Resolver, cfg.Advertise, bound, func() netip.Addr { return host.defaultAddress(cfg.Resolver, cfg.Join) })
 	}
 	var keys *ring
 	if err == nil && len(cfg.Keys) > 0 {
@@ -64,6 +67,8 @@ func Open(cfg Config) (*Cluster, error) {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
 	c := assemble(cfg, newWire(cfg.Transport, ln, pc, addr), time.Now())
+	c.bound, c.machine = bound, host
+	c.checkAdvertise()
 	c.setUpEncryption(keys)
 	c.list, err = memberlist.Create(memberlistConfig(&c.cfg, c.wire, c.delegate, c.keyring))
 	if err != nil {
@@ -93,6 +98,7 @@ func assemble(cfg Config, w *wire, now time.Time) *Cluster {
 	w.onLink, w.peerLog = c.receive, c.peerLog
 	c.delegate = &delegate{id: me.id(), meta: me.encode(), post: c.post, known: make(map[string]struct{})}
 	c.delegate.seen = func(s sighting) {
+		c.checkAddress(s)
 		c.update(func(now time.Time) []Event { return c.roster.seen(s, now) })
 	}
 	c.delegate.lost = func(incarnation uint64) {
@@ -162,6 +168,7 @@ func (c *Cluster) handleEvent(e Event) {
 	if e.Kind == MemberDown {
 		c.cfg.Logger.Info(e.Kind.String(), append(args, "state", m.State.String())...)
 		c.cfg.Change(e)
+		c.seeker.memberDown(time.Now())
 		if m.State == Dead {
 			c.seeker.hurry()
 		}

@@ -53,7 +53,8 @@ type Config struct {
 
 	// Advertise is the host or host:port at which peers reach this node. A name is
 	// resolved once, in [Open]. Default: the bound address or, if that is unspecified,
-	// an address of this machine, preferably a private one.
+	// the address from which this machine reaches a seed. Failing that, it is another
+	// address of this machine, preferably a private one that is not a container bridge's.
 	Advertise string
 
 	// Join lists the seeds. One reachable seed is enough. Seeds are retried
@@ -86,6 +87,10 @@ type Config struct {
 	// Change is called with each event, in order and one at a time. It must
 	// not block, and must not call Close.
 	Change func(Event)
+
+	// SelfSeeded is called at most once, if every seed resolves to this node alone, so that
+	// there is no peer to wait for. The rules for Change apply.
+	SelfSeeded func()
 
 	// ProbeInterval is the time between failure-detection probes. Each probes one
 	// member, which has half the interval to respond, so use at least twice the

@@ -12,7 +12,7 @@
 // A process that restarts with the same name and address is a new member.
 //
 // memberlist does not recover from a partition by itself, so a Cluster retries its
-// seeds and dead members every few seconds.
+// seeds and dead members about once a second.
 //
 // # Links
 //

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -13,11 +14,13 @@ import (
 )
 
 const (
-	seekEvery    = 2 * time.Second        // plus up to 150% jitter
+	seekEvery    = 600 * time.Millisecond // plus up to 150% jitter
 	seekEager    = 400 * time.Millisecond // at startup, until a peer is found
 	eagerFor     = 30 * time.Second
 	seedCooldown = 30 * time.Second // pause for a seed that responded but is not a member's address
-	maxAttempts  = 8                // concurrent join attempts
+	leaveTime    = 5 * time.Second  // for which a member that has left may still respond
+	maxParallel  = 32               // seeds tried at once, and addresses of each seed
+	maxAttempts  = maxParallel + 8  // leaves room for hints and dead members
 	tryLimit     = 10 * time.Second // after which no more addresses of a seed are tried
 )
 
@@ -32,6 +35,10 @@ type seeker struct {
 	rest   map[string]time.Time // earliest next attempt
 	busy   map[string]bool
 	hinted []string // to be tried next, at most maxAttempts
+
+	downAt  time.Time           // when a member last went down
+	reached map[string][]string // by seed: its current addresses that have ever responded
+	others  []string            // seeds not known to be this node
 }
 
 func newSeeker(seeds []string, now time.Time) *seeker {
@@ -41,6 +48,9 @@ func newSeeker(seeds []string, now time.Time) *seeker {
 		tried: make(map[string]time.Time),
 		rest:  make(map[string]time.Time),
 		busy:  make(map[string]bool),
+
+		reached: make(map[string][]string),
+		others:  slices.Clone(seeds),
 	}
 }
 
@@ -63,7 +73,7 @@ func (s *seeker) hint(addr string) {
 }
 
 // choose returns the addresses to try now and marks them busy until done: all hints,
-// one seed and one dead member.
+// the seeds that are due and one dead member.
 func (s *seeker) choose(now time.Time, alive map[string]bool, lost []string) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,7 +89,9 @@ func (s *seeker) choose(now time.Time, alive map[string]bool, lost []string) []s
 		take(addr)
 	}
 	s.hinted = nil
-	take(s.stalestLocked(now, s.seeds, alive))
+	for range min(len(s.seeds), maxParallel-len(s.busy)) {
+		take(s.stalestLocked(now, s.seeds, alive))
+	}
 	take(s.stalestLocked(now, lost, alive))
 	for addr := range s.tried {
 		if !s.busy[addr] && !slices.Contains(s.seeds, addr) && !slices.Contains(lost, addr) {
@@ -109,9 +121,44 @@ func (s *seeker) done(addr string, now time.Time, answered bool) {
 	defer s.mu.Unlock()
 	delete(s.busy, addr)
 	delete(s.rest, addr)
-	if answered && slices.Contains(s.seeds, addr) {
+	if answered && slices.Contains(s.seeds, addr) && s.tried[addr].After(s.downAt.Add(leaveTime)) {
 		s.rest[addr] = now.Add(seedCooldown)
 	}
+}
+
+// memberDown ends every cooldown. The member may be a seed without seeds of its own, which
+// after a restart serves with empty counts until a peer contacts it.
+func (s *seeker) memberDown(now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.downAt = now
+	clear(s.rest)
+}
+
+// track records which of a seed's addresses responded, and reports whether one has stopped
+// responding. errs has an element for each target.
+func (s *seeker) track(seed string, targets []string, errs []error) (lost bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var reached []string
+	for i, target := range targets {
+		if errs[i] == nil || slices.Contains(s.reached[seed], target) {
+			reached, lost = append(reached, target), lost || errs[i] != nil
+		}
+	}
+	if slices.Contains(s.seeds, seed) {
+		s.reached[seed] = reached
+	}
+	return lost
+}
+
+// markSelf records that a seed is this node. It returns true once, when all seeds are.
+func (s *seeker) markSelf(seed string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := len(s.others)
+	s.others = slices.DeleteFunc(s.others, func(other string) bool { return other == seed })
+	return before > 0 && len(s.others) == 0
 }
 
 // pause returns the delay before the next round.
@@ -125,6 +172,7 @@ func (s *seeker) pause(now time.Time, met bool) time.Duration {
 
 // seek is the discovery loop. It runs until shutdown.
 func (c *Cluster) seek() {
+	c.seedIsSelf(c.self.Addr) // choose skips it as a live member
 	for {
 		alive, lost := c.survey()
 		for _, addr := range c.seeker.choose(time.Now(), alive, lost) {
@@ -181,26 +229,59 @@ func (c *Cluster) try(addr string, alive map[string]bool) {
 		c.tryFailed(addr, "cannot resolve seed; will retry", err)
 		return
 	}
-	start := time.Now()
-	for _, t := range targets {
+	errs := c.joinAll(targets, func(t string) bool { return c.isSelf(t) || t != addr && alive[t] })
+	var self, peer bool
+	var remoteErr error
+	for i, t := range targets {
 		switch {
-		case t == c.self.Addr:
-			continue
-		case t != addr && alive[t]:
-			answered = true
-			continue
-		case c.ctx.Err() != nil || time.Since(start) > tryLimit:
-			return
+		case c.isSelf(t):
+			self = true
+		case errs[i] == nil:
+			peer = true
+		case !c.isOwnPort(t): // localhost is this node even if it listens only on IPv4
+			remoteErr = errs[i]
 		}
-		if e := c.join(t); e != nil {
-			err = e
-			continue
-		}
-		answered = true
 	}
-	if err != nil && !answered {
+	switch {
+	case peer:
+	case self && remoteErr == nil:
+		c.seedIsSelf(addr)
+	default:
+		err = cmp.Or(errs...)
 		c.tryFailed(addr, "cannot join seed"+joinHint(err)+"; will retry", err)
 	}
+	// Without a peer, the response may have been this node's own, through a load balancer.
+	answered = !c.seeker.track(addr, targets, errs) && err == nil && c.delegate.met.Load()
+}
+
+func (c *Cluster) seedIsSelf(seed string) {
+	if c.seeker.markSelf(seed) && c.cfg.SelfSeeded != nil {
+		c.post(c.cfg.SelfSeeded)
+	}
+}
+
+// joinAll joins the targets concurrently, because each silent one takes seconds to fail. It
+// returns an error for each target, which is nil if it responded or was skipped.
+func (c *Cluster) joinAll(targets []string, skip func(string) bool) []error {
+	ctx, cancel := context.WithTimeout(c.ctx, tryLimit)
+	defer cancel()
+	errs := make([]error, len(targets))
+	slots := make(chan struct{}, maxParallel)
+	var wg sync.WaitGroup
+	for i, t := range targets {
+		if skip(t) {
+			continue
+		}
+		slots <- struct{}{}
+		wg.Go(func() {
+			if errs[i] = ctx.Err(); errs[i] == nil {
+				errs[i] = c.join(t)
+			}
+			<-slots
+		})
+	}
+	wg.Wait()
+	return errs
 }
 
 // join joins the cluster through the node at addr. memberlist flattens errors to

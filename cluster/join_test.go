@@ -18,9 +18,9 @@ func TestChoose(t *testing.T) {
 		want  []string
 		done  []string // of those, that answered
 	}{
-		{"one seed and one lost", 0, none, []string{"l1", "l2"}, "", []string{"s1", "l1"}, nil},
-		{"then the others", 3, none, []string{"l1", "l2"}, "", []string{"s2", "l2"}, nil},
-		{"then again", 6, none, []string{"l1", "l2"}, "", []string{"s1", "l1"}, nil},
+		{"all seeds and one lost", 0, none, []string{"l1", "l2"}, "", []string{"s1", "s2", "l1"}, nil},
+		{"then the other lost", 3, none, []string{"l1", "l2"}, "", []string{"s1", "s2", "l2"}, nil},
+		{"then again", 6, none, []string{"l1", "l2"}, "", []string{"s1", "s2", "l1"}, nil},
 		{"not who is alive", 9, map[string]bool{"s2": true}, nil, "", []string{"s1"}, nil},
 		{"hints first", 12, map[string]bool{"s2": true}, []string{"l1"}, "h", []string{"h", "s1", "l1"}, []string{"s1"}},
 		{"an answering seed rests", 15, map[string]bool{"s2": true}, nil, "", nil, nil},

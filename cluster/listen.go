@@ -44,8 +44,8 @@ func listen(t Transport, bind string) (net.Listener, net.PacketConn, error) {
 }
 
 // advertised returns the address to announce to peers: the configured one, or else the
-// bound one. The result always has a specific IP address.
-func advertised(names Resolver, configured string, bound netip.AddrPort) (netip.AddrPort, error) {
+// bound one, or else the one that pick returns. The result is never unspecified.
+func advertised(names Resolver, configured string, bound netip.AddrPort, pick func() netip.Addr) (netip.AddrPort, error) {
 	host, port := "", bound.Port()
 	if configured != "" {
 		host = strings.Trim(configured, "[]")
@@ -71,7 +71,7 @@ func advertised(names Resolver, configured string, bound netip.AddrPort) (netip.
 		}
 		ip = ips[0]
 	case bound.Addr().IsUnspecified():
-		ip = ownAddress()
+		ip = pick()
 	default:
 		ip = bound.Addr()
 	}
@@ -79,35 +79,6 @@ func advertised(names Resolver, configured string, bound netip.AddrPort) (netip.
 		return netip.AddrPort{}, validate.Field("Advertise", "%s is not reachable by peers: use a specific address of this machine", ip)
 	}
 	return netip.AddrPortFrom(ip, port), nil
-}
-
-// ownAddress picks the address of an interface: a private one if there is,
-// else a global one, IPv4 before IPv6, else the loopback.
-func ownAddress() netip.Addr {
-	best, rank := netip.AddrFrom4([4]byte{127, 0, 0, 1}), 0
-	addrs, _ := net.InterfaceAddrs()
-	for _, a := range addrs {
-		n, ok := a.(*net.IPNet)
-		if !ok {
-			continue
-		}
-		ip, ok := netip.AddrFromSlice(n.IP)
-		ip = ip.Unmap()
-		if !ok || !ip.IsGlobalUnicast() {
-			continue
-		}
-		r := 1
-		if ip.IsPrivate() {
-			r += 2
-		}
-		if ip.Is4() {
-			r++
-		}
-		if r > rank {
-			best, rank = ip, r
-		}
-	}
-	return best
 }
 
 func addrPortOf(a net.Addr) (netip.AddrPort, error) {

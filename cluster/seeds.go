@@ -50,6 +50,10 @@ func CheckSeed(seed string) error {
 func (c *Cluster) lookUp(seed string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, lookupLimit)
 	defer cancel()
+	return resolveSeed(ctx, c.cfg.Resolver, seed)
+}
+
+func resolveSeed(ctx context.Context, names Resolver, seed string) ([]string, error) {
 	look, most := hosts, maxSome
 	name, ok := strings.CutPrefix(seed, srvPrefix)
 	if ok {
@@ -57,7 +61,7 @@ func (c *Cluster) lookUp(seed string) ([]string, error) {
 	} else if name, ok = strings.CutPrefix(seed, dnsPrefix); ok {
 		most = maxTargets
 	}
-	found, err := look(ctx, c.cfg.Resolver, name)
+	found, err := look(ctx, names, name)
 	rand.Shuffle(len(found), func(i, j int) { found[i], found[j] = found[j], found[i] })
 	return found[:min(len(found), most)], err
 }
@@ -88,7 +92,11 @@ func services(ctx context.Context, names Resolver, name string) (found []string,
 	}
 	rand.Shuffle(len(records), func(i, j int) { records[i], records[j] = records[j], records[i] })
 	for _, r := range records[:min(len(records), maxHosts)] {
-		more, e := hosts(ctx, names, net.JoinHostPort(strings.TrimSuffix(r.Target, "."), strconv.Itoa(int(r.Port))))
+		host := r.Target // the final dot keeps the resolver from applying its search list
+		if ip, err := netip.ParseAddr(strings.TrimSuffix(host, ".")); err == nil {
+			host = ip.String()
+		}
+		more, e := hosts(ctx, names, net.JoinHostPort(host, strconv.Itoa(int(r.Port))))
 		found, err = append(found, more...), e
 	}
 	if len(found) > 0 {

@@ -54,6 +54,9 @@ func (z *zone) set(host string, ips ...string) {
 func (z *zone) LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error) {
 	z.mu.Lock()
 	z.asked++
+	if z.hosts[host] == nil {
+		host = strings.TrimSuffix(host, ".")
+	}
 	ips, ok, stuck := slices.Clone(z.hosts[host]), z.hosts[host] != nil, z.stuck
 	z.mu.Unlock()
 	if stuck {
@@ -77,9 +80,12 @@ func (z *zone) LookupSRV(ctx context.Context, service, proto, name string) (stri
 
 func TestLookUp(t *testing.T) {
 	z := &zone{srv: map[string][]*net.SRV{
-		"svc":   {{Target: "b.", Port: 1}, {Target: "many.", Port: 2}, {Target: "gone.", Port: 3}, {Target: "10.0.0.9", Port: 4}, {Target: "b.", Port: 1}},
-		"ghost": {{Target: "gone.", Port: 1}},
+		"svc":    {{Target: "b.", Port: 1}, {Target: "many.", Port: 2}, {Target: "gone.", Port: 3}, {Target: "10.0.0.9.", Port: 4}, {Target: "b.", Port: 1}},
+		"rooted": {{Target: "c.", Port: 1}},
+		"ghost":  {{Target: "gone.", Port: 1}},
 	}}
+	z.set("c.", "10.0.0.7")
+	z.set("c", "10.0.0.8") // found through the search list
 	z.set("b", "10.0.0.2")
 	z.set("many", "10.0.0.3", "fd00::4", "::ffff:10.0.0.5", "10.0.0.6")
 	c := &Cluster{cfg: Config{Resolver: z}, ctx: t.Context()}
@@ -92,6 +98,7 @@ func TestLookUp(t *testing.T) {
 		{"b:7946", "10.0.0.2:7946"},
 		{"dns+many:7946", "10.0.0.3:7946 10.0.0.5:7946 10.0.0.6:7946 [fd00::4]:7946"},
 		{"dnssrv+svc", "10.0.0.2:1 10.0.0.3:2 10.0.0.5:2 10.0.0.6:2 10.0.0.9:4 [fd00::4]:2"},
+		{"dnssrv+rooted", "10.0.0.7:1"},
 		{"gone:7946", "error: no such host"},
 		{"b:no-such-port", "error: unknown port"},
 		{"dnssrv+ghost", "error: no such host"},

@@ -1,0 +1,133 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+)
+
+// routeLookupLimit bounds how long Open resolves seeds to choose an address.
+const routeLookupLimit = time.Second
+
+// bridgePrefixes start the names of the interfaces that container runtimes and hypervisors
+// create. Their addresses are often the same on every machine.
+var bridgePrefixes = []string{"docker", "br-", "podman", "cni", "virbr", "lxcbr", "lxdbr", "incusbr", "kube-"}
+
+// machine is the network configuration of the host.
+type machine struct {
+	addrs  []interfaceAddr                // of the interfaces that are up
+	source func(target string) netip.Addr // of the route to ip:port; zero if there is none
+}
+
+type interfaceAddr struct {
+	name string
+	ip   netip.Addr
+}
+
+// thisMachine reads the host's interfaces. It skips those that it cannot read.
+func thisMachine() machine {
+	m := machine{source: routeSource}
+	interfaces, _ := net.Interfaces()
+	for _, in := range interfaces {
+		if in.Flags&net.FlagUp == 0 {
+			continue
+		}
+		addrs, _ := in.Addrs()
+		for _, a := range addrs {
+			if p, err := netip.ParsePrefix(a.String()); err == nil {
+				m.addrs = append(m.addrs, interfaceAddr{in.Name, p.Addr().Unmap()})
+			}
+		}
+	}
+	return m
+}
+
+// routeSource consults the routing table. Connecting a UDP socket sends nothing.
+func routeSource(target string) netip.Addr {
+	conn, err := net.Dial("udp", target)
+	if err != nil {
+		return netip.Addr{}
+	}
+	defer conn.Close()
+	local, _ := addrPortOf(conn.LocalAddr())
+	return local.Addr()
+}
+
+// has reports whether ip leads to this machine.
+func (m machine) has(ip netip.Addr) bool {
+	return ip.IsLoopback() || ip.IsUnspecified() || slices.ContainsFunc(m.addrs, func(a interfaceAddr) bool { return a.ip == ip })
+}
+
+// defaultAddress returns the address to advertise when the node listens on all of them: the
+// source address of the route to the first seed that has one, or else the best of any interface.
+func (m machine) defaultAddress(names Resolver, seeds []string) netip.Addr {
+	ctx, cancel := context.WithTimeout(context.Background(), routeLookupLimit)
+	defer cancel()
+	for _, seed := range seeds {
+		targets, _ := resolveSeed(ctx, names, seed) // the discovery loop logs failures
+		slices.Sort(targets)                        // for a stable choice, with IPv4 first
+		for _, target := range targets {
+			if ip := m.source(target); ip.IsGlobalUnicast() {
+				return ip
+			}
+		}
+	}
+	best := interfaceAddr{ip: netip.AddrFrom4([4]byte{127, 0, 0, 1})}
+	for _, a := range m.addrs {
+		if a.rank() > best.rank() {
+			best = a
+		}
+	}
+	return best.ip
+}
+
+// rank is higher for addresses that peers are more likely to use, and 0 for unreachable ones.
+func (a interfaceAddr) rank() int {
+	if !a.ip.IsGlobalUnicast() {
+		return 0
+	}
+	rank := 1
+	if !slices.ContainsFunc(bridgePrefixes, func(p string) bool { return strings.HasPrefix(a.name, p) }) {
+		rank += 4
+	}
+	if a.ip.IsPrivate() {
+		rank += 2
+	}
+	if a.ip.Is4() {
+		rank++
+	}
+	return rank
+}
+
+// isSelf reports whether this node listens at target, which is ip:port.
+func (c *Cluster) isSelf(target string) bool {
+	return target == c.self.Addr || target == c.bound.String() || c.bound.Addr().IsUnspecified() && c.isOwnPort(target)
+}
+
+// isOwnPort reports whether target is this node's port on any address of this machine.
+func (c *Cluster) isOwnPort(target string) bool {
+	at, err := netip.ParseAddrPort(target)
+	return err == nil && at.Port() == c.bound.Port() && c.machine.has(at.Addr())
+}
+
+// checkAdvertise warns about "$IP:7946" with an IPv6 address, which is another valid address.
+func (c *Cluster) checkAdvertise() {
+	text := c.cfg.Advertise
+	ip, err := netip.ParseAddr(text)
+	if err == nil && !c.machine.has(ip) && (strings.HasSuffix(text, ":7946") || strings.HasSuffix(text, fmt.Sprint(":", c.bound.Port()))) {
+		c.cfg.Logger.Warn("advertised IPv6 address seems to include a port: put the address in brackets or omit the port", "addr", c.self.Addr)
+	}
+}
+
+// checkAddress logs a peer that advertises this node's address. One that started earlier may be
+// this node's previous run, so of two live nodes the older one logs.
+func (c *Cluster) checkAddress(s sighting) {
+	const msg = "peer advertises this node's address and is ignored: give each node its own advertise address"
+	if s.addr == c.self.Addr && s.start > c.roster.start && c.peerLog.first(s.name, msg) {
+		c.cfg.Logger.Error(msg, "peer", s.name, "addr", s.addr)
+	}
+}

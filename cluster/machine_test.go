@@ -1,0 +1,60 @@
+package cluster
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+)
+
+// fakeMachine has the interfaces "name=ip …" and routes to three targets.
+func fakeMachine(interfaces string) machine {
+	routes := map[string]string{"192.0.2.9:1": "192.0.2.1", "[fd00::9]:1": "fd00::1", "127.0.0.1:1": "127.0.0.1"}
+	m := machine{source: func(target string) netip.Addr {
+		ip, _ := netip.ParseAddr(routes[target])
+		return ip
+	}}
+	for field := range strings.FieldsSeq(interfaces) {
+		name, ip, _ := strings.Cut(field, "=")
+		m.addrs = append(m.addrs, interfaceAddr{name, netip.MustParseAddr(ip)})
+	}
+	return m
+}
+
+func TestDefaultAddress(t *testing.T) {
+	z := &zone{}
+	z.set("dual", "fd00::9", "192.0.2.9")
+	const all = "docker0=172.17.0.1 eth0=192.0.2.1 eth1=fd00::1 eth1=10.0.0.1"
+	for _, tt := range []struct{ interfaces, seeds, want string }{
+		{all, "192.0.2.9:1", "192.0.2.1"},
+		{all, "dns+dual:1", "192.0.2.1"},
+		{all, "unknown:1 127.0.0.1:1 198.51.100.1:1 [fd00::9]:1", "fd00::1"},
+		{all, "unknown:1", "10.0.0.1"},
+		{"docker0=172.17.0.1 eth0=192.0.2.1", "", "192.0.2.1"},
+		{"docker0=172.17.0.1", "", "172.17.0.1"},
+		{"eth0=fe80::1", "", "127.0.0.1"},
+	} {
+		if got := fakeMachine(tt.interfaces).defaultAddress(z, strings.Fields(tt.seeds)); got.String() != tt.want {
+			t.Errorf("%+v: got %v", tt, got)
+		}
+	}
+}
+
+func TestIsSelf(t *testing.T) {
+	for _, tt := range []struct {
+		bound, target string
+		want          bool
+	}{
+		{"[::]:1", "192.0.2.1:5", true},
+		{"[::]:1", "127.0.0.1:1", true},
+		{"[::]:1", "10.0.0.1:1", true},
+		{"[::]:1", "10.0.0.1:2", false},
+		{"[::]:1", "10.0.0.2:1", false},
+		{"127.0.0.1:1", "127.0.0.1:1", true},
+		{"127.0.0.1:1", "127.0.0.2:1", false},
+	} {
+		c := Cluster{self: Member{Addr: "192.0.2.1:5"}, bound: netip.MustParseAddrPort(tt.bound), machine: fakeMachine("eth0=10.0.0.1")}
+		if got := c.isSelf(tt.target); got != tt.want {
+			t.Errorf("%+v: got %v", tt, got)
+		}
+	}
+}
