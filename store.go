@@ -3,6 +3,7 @@ package stint
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -12,6 +13,9 @@ import (
 // A Store holds the authoritative counts of [Strict] limits for all nodes. Package strict
 // implements it on Redis. A Store must be safe for concurrent use and report failures as
 // [*StoreError]; the node then applies [Limit.OnFailure].
+//
+// If a Store also has the method Attach(time.Duration, *slog.Logger), [Open] calls it with the
+// node's StrictTimeout and logger.
 type Store interface {
 	// Decide allows all requests or none, and writes the response to asks[i] to into[i].
 	// Requests for one key are atomic. Different keys are decided in turn, and refunded if
@@ -108,6 +112,9 @@ type StoreError struct {
 	// Unknown reports that the store may have applied the operation anyway.
 	Unknown bool
 	Err     error
+	// Partial reports that only part of the store failed, such as one shard of a cluster. The
+	// failure does not count towards opening the node's circuit breaker.
+	Partial bool
 }
 
 // Error returns the cause and the underlying error's message.
@@ -119,6 +126,11 @@ func (e *StoreError) Error() string {
 func (e *StoreError) Unwrap() error { return e.Err }
 
 func (n *Node) newCoordinator() *strictmode.Coordinator {
+	if s, ok := n.cfg.Strict.(interface {
+		Attach(time.Duration, *slog.Logger)
+	}); ok {
+		s.Attach(n.cfg.StrictTimeout, n.cfg.Logger)
+	}
 	return strictmode.New(strictmode.Config{
 		Backend: &storeBackend{store: n.cfg.Strict, incarnation: n.incarnation},
 		Timeout: n.cfg.StrictTimeout, FlushInterval: n.cfg.SyncInterval,
@@ -200,9 +212,9 @@ func backendError(err error) error {
 	case !ok:
 		e = &StoreError{Cause: CauseOther, Unknown: true, Err: err}
 	case int(e.Cause) >= strictmode.NumCauses:
-		e = &StoreError{Cause: CauseOther, Unknown: e.Unknown, Err: e}
+		e = &StoreError{Cause: CauseOther, Unknown: e.Unknown, Partial: e.Partial, Err: e}
 	}
-	return &strictmode.Error{Cause: strictmode.Cause(e.Cause), Unknown: e.Unknown, Detail: e.Err, Err: e}
+	return &strictmode.Error{Cause: strictmode.Cause(e.Cause), Unknown: e.Unknown, Partial: e.Partial, Detail: e.Err, Err: e}
 }
 
 // publicError converts an error from package strictmode for the application.

@@ -87,6 +87,7 @@ const (
 type Error struct {
 	Cause   Cause
 	Unknown bool  // the backend may have applied the operation
+	Partial bool  // the rest of the backend works; does not open the breaker
 	Detail  error // for the log
 	Err     error // for the application
 }
@@ -110,6 +111,12 @@ func asFailure(err error) *Error {
 func outcomeUnknown(err error) bool {
 	failure := asFailure(err)
 	return failure != nil && failure.Unknown
+}
+
+// partial reports whether only part of the backend failed.
+func partial(err error) bool {
+	failure := asFailure(err)
+	return failure != nil && failure.Partial
 }
 
 // keyUnusable reports whether the backend has unrelated data in place of the key.

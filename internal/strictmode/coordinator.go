@@ -59,6 +59,7 @@ type Coordinator struct {
 	lastFailure  atomic.Int64  // the backend may have lost its data at this time
 	lastSuccess  atomic.Int64
 	lastPing     int64            // used only by Run
+	failedPings  int              // consecutive; used only by Run
 	lastExpiry   atomic.Int64     // when expireHolds last scanned
 	sequence     atomic.Uint64    // the last number given to a pending write
 	pendingBytes atomic.Int64     // estimated
@@ -72,6 +73,7 @@ type Coordinator struct {
 	loggedAt     [NumCauses]int64 // 0 if not logged since the last recovery
 	limits       []*Limit         // append-only; those that have ever been strict
 	retries      []retry          // oldest first
+	postponed    []retry          // those that met a partial failure
 	holds        map[HoldID]trackedHold
 }
 
@@ -156,7 +158,7 @@ func (c *Coordinator) logRecovery() {
 func (c *Coordinator) recordFailure(epoch uint64, started, now int64, failure *Error) {
 	c.mu.Lock()
 	shouldLog := c.countFailureLocked(failure.Cause, now)
-	opened := failure.Cause != CauseKey && c.breaker.fail(epoch, started, now)
+	opened := failure.Cause != CauseKey && !failure.Partial && c.breaker.fail(epoch, started, now)
 	newOutage := opened && !c.outageLogged
 	c.outageLogged = c.outageLogged || opened
 	c.publishLocked()

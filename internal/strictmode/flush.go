@@ -13,6 +13,8 @@ const (
 	flushConcurrency = 16
 	// minFlushGap is the minimum time between two flushes.
 	minFlushGap = 2 * time.Millisecond
+	// resumeInterval is how often writes to a failed part of the backend are tried again.
+	resumeInterval = time.Second
 )
 
 // Run is the background flusher. Until Close is called, it monitors the backend and
@@ -22,6 +24,7 @@ func (c *Coordinator) Run() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	nextFlush := c.cfg.Now()
+	nextResume := nextFlush
 	for {
 		select {
 		case <-c.ctx.Done():
@@ -32,6 +35,10 @@ func (c *Coordinator) Run() {
 		c.probe(c.ctx)
 		c.pingIfIdle(c.ctx)
 		now := c.cfg.Now()
+		if now >= nextResume {
+			c.resume()
+			nextResume = now + int64(resumeInterval)
+		}
 		all := now >= nextFlush
 		if !c.state().open() {
 			c.flush(c.ctx, all)
@@ -43,6 +50,16 @@ func (c *Coordinator) Run() {
 		}
 		c.pause()
 		timer.Reset(time.Duration(c.next(nextFlush) - c.cfg.Now()))
+	}
+}
+
+// resume makes postponed retries and pending writes due again.
+func (c *Coordinator) resume() {
+	c.mu.Lock()
+	c.retries, c.postponed = append(c.retries, c.postponed...), nil
+	c.mu.Unlock()
+	for _, l := range c.strictLimits() {
+		l.pending.resume()
 	}
 }
 
@@ -98,7 +115,7 @@ func (c *Coordinator) probe(ctx context.Context) {
 }
 
 // pingIfIdle lets a node without traffic notice an outage, in which the backend may have
-// lost data. A successful ping does not count as a success: decisions may still fail.
+// lost data. A successful ping cancels only the failures of pings: decisions may still fail.
 func (c *Coordinator) pingIfIdle(ctx context.Context) {
 	state, now := c.state(), c.cfg.Now()
 	if state.open() || now-max(c.lastSuccess.Load(), c.lastPing) < int64(probeInterval) {
@@ -107,8 +124,17 @@ func (c *Coordinator) pingIfIdle(ctx context.Context) {
 	callCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	err := c.cfg.Backend.Ping(callCtx)
 	cancel()
-	if c.lastPing = c.cfg.Now(); err != nil && ctx.Err() == nil {
+	c.lastPing = c.cfg.Now()
+	switch {
+	case err != nil && ctx.Err() == nil:
+		c.failedPings++
 		c.recordFailure(state.epoch(), now, c.lastPing, classify(err))
+	case err == nil && c.failedPings > 0:
+		c.mu.Lock()
+		c.breaker.failures = max(c.breaker.failures-c.failedPings, 0)
+		c.publishLocked()
+		c.mu.Unlock()
+		c.failedPings = 0
 	}
 }
 
@@ -149,7 +175,13 @@ func (l *Limit) flushKey(ctx context.Context, hash uint64) {
 		}
 		used, _ := l.usage(hash, l.c.cfg.Now())
 		req := l.backendRequest(p, &Request{Key: key, Hash: hash, Op: OpPeek}, used)
-		if req.Sequence == 0 || l.c.send(ctx, []BackendRequest{req}, make([]Response, 1)) != nil {
+		if req.Sequence == 0 {
+			return
+		}
+		if err := l.c.send(ctx, []BackendRequest{req}, make([]Response, 1)); err != nil {
+			if partial(err) {
+				l.pending.postpone(hash)
+			}
 			return
 		}
 	}
@@ -173,11 +205,12 @@ func (c *Coordinator) Close(ctx context.Context) error {
 		c.publishLocked()
 		c.mu.Unlock()
 	}
+	c.resume()
 	c.flush(ctx, true)
 	events, keys := c.pendingTotal()
 	c.pendingBytes.Add(maxPendingBytes)
 	c.mu.Lock()
-	keys += len(c.retries)
+	keys += len(c.retries) + len(c.postponed)
 	c.mu.Unlock()
 	if keys == 0 {
 		return nil

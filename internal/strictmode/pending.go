@@ -2,6 +2,7 @@ package strictmode
 
 import (
 	"math"
+	"slices"
 	"strings"
 	"sync"
 
@@ -22,9 +23,10 @@ const (
 
 // pendingSet holds the pending writes of one limit. Its lock is a leaf.
 type pendingSet struct {
-	mu     sync.Mutex
-	keys   map[uint64]*pendingKey // by hash, as in the table
-	urgent []uint64               // keys to flush before the next interval
+	mu        sync.Mutex
+	keys      map[uint64]*pendingKey // by hash, as in the table
+	urgent    []uint64               // keys to flush before the next interval
+	postponed map[uint64]bool        // keys that the flusher skips after a partial failure
 }
 
 // pendingKey holds a key's pending writes, oldest first; there is at least one. Only the
@@ -215,7 +217,23 @@ func (set *pendingSet) due(all bool) (hashes []uint64) {
 			hashes = append(hashes, hash)
 		}
 	}
-	return hashes
+	return slices.DeleteFunc(hashes, func(hash uint64) bool { return set.postponed[hash] })
+}
+
+// postpone excludes a key from due until resume is called.
+func (set *pendingSet) postpone(hash uint64) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if set.postponed == nil {
+		set.postponed = make(map[uint64]bool)
+	}
+	set.postponed[hash] = true
+}
+
+func (set *pendingSet) resume() {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	set.postponed = nil
 }
 
 // key returns the text of a key that has pending writes.

@@ -28,14 +28,15 @@ var errRetryQueueFull = fmt.Errorf("cannot queue the settlement for the strict s
 func (c *Coordinator) queueRetry(r retry) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.retries) >= maxRetries {
+	if len(c.retries)+len(c.postponed) >= maxRetries {
 		return errRetryQueueFull
 	}
 	c.retries = append(c.retries, r)
 	return nil
 }
 
-// flushRetries sends the retries in order until one fails. Only the flusher calls it.
+// flushRetries sends the retries in order until one fails. A partial failure only postpones
+// that retry. Only the flusher calls it.
 func (c *Coordinator) flushRetries(ctx context.Context) error {
 	for {
 		c.mu.Lock()
@@ -46,11 +47,15 @@ func (c *Coordinator) flushRetries(ctx context.Context) error {
 		}
 		r := c.retries[0]
 		c.mu.Unlock()
-		if err := c.sendRetry(ctx, &r); err != nil {
+		err := c.sendRetry(ctx, &r)
+		if err != nil && !partial(err) {
 			return err
 		}
 		c.mu.Lock()
 		c.retries = c.retries[1:]
+		if err != nil {
+			c.postponed = append(c.postponed, r)
+		}
 		c.mu.Unlock()
 	}
 }
