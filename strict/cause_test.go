@@ -126,7 +126,7 @@ func TestCauseLoading(t *testing.T) {
 // case 16
 func TestCauseReadOnly(t *testing.T) {
 	primary := redistest.Start(t)
-	replica := redistest.Start(t, "--replicaof", "127.0.0.1 "+strconv.Itoa(primary.Port()))
+	replica := redistest.Start(t, "--replicaof", "127.0.0.1", strconv.Itoa(primary.Port()))
 	wantCause(t, failing(t, open(t, replica, nil), time.Second), stint.CauseReadOnly, false)
 }
 

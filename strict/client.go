@@ -29,100 +29,53 @@ type Client interface {
 }
 
 const (
-	reconnectEvery   = 100 * time.Millisecond // time between reconnection attempts
-	reconnectTimeout = 2 * time.Second        // timeout of one attempt
-	maxDirect        = 512                    // concurrent direct calls; rueidis blocks once its queue of 1024 is full
-	maxAsync         = 64                     // concurrent calls through a goroutine
+	maxDirect = 512 // concurrent direct calls; rueidis blocks once its queue of 1024 is full
+	maxAsync  = 64  // concurrent calls through a goroutine
 )
 
 // link is the Client that Open creates. While it is healthy, callers use rueidis directly. After
 // a failure or under heavy load, rueidis may block past the caller's deadline on a dial or a
 // full queue, so a bounded number of goroutines make the calls instead. One further goroutine
-// reconnects.
+// monitors the connection.
 type link struct {
-	option  rueidis.ClientOption
-	client  atomic.Pointer[rueidis.Client]
-	healthy atomic.Bool
-	direct  atomic.Int64  // direct calls in progress
-	async   chan struct{} // semaphore for calls through a goroutine
+	option     rueidis.ClientOption
+	prefix     string
+	client     atomic.Pointer[rueidis.Client]
+	connectErr atomic.Pointer[error]    // why client is nil
+	topology   atomic.Pointer[topology] // nil except in a cluster
+	server     *shard                   // for commands that topology does not cover
+	answered   atomic.Bool              // Redis has replied at least once
+	redial     atomic.Bool              // monitor should replace client
+	wakeup     chan struct{}            // wakes monitor
 
 	ctx     context.Context // until Close
 	cancel  context.CancelFunc
 	closing sync.Once
 
-	mu           sync.Mutex // guards what follows; nothing is called while it is held
-	reconnecting bool
-	closed       bool
-	why          error // the last connection error
-	done         sync.WaitGroup
+	mu      sync.Mutex    // a leaf lock that guards what follows
+	timeout time.Duration // see replyTimeout
+	closed  bool
+	done    sync.WaitGroup
 }
 
-func openLink(o rueidis.ClientOption) *link {
-	l := &link{option: o, async: make(chan struct{}, maxAsync)}
+func openLink(o rueidis.ClientOption, prefix string, timeout time.Duration) *link {
+	l := &link{option: o, prefix: prefix, timeout: max(timeout, hungAfter), server: newShard(), wakeup: make(chan struct{}, 1)}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	if l.connect() != nil {
-		l.reconnect()
-	} else {
-		l.healthy.Store(true)
+		l.wake()
 	}
+	l.spawn(l.monitor)
 	return l
 }
 
-// connect creates the client. For a single server, rueidis returns one even if dialing fails.
-func (l *link) connect() error {
-	c, err := rueidis.NewClient(l.option)
-	if c != nil {
-		l.client.Store(&c)
-	}
-	l.mu.Lock()
-	l.why = err
-	l.mu.Unlock()
-	return err
-}
-
-// reconnect starts the reconnection loop unless it is running.
-func (l *link) reconnect() {
+// spawn runs f in a goroutine that Close waits for. It returns false if the link is closed.
+func (l *link) spawn(f func()) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.reconnecting || l.closed {
-		return
+	if !l.closed {
+		l.done.Go(f)
 	}
-	l.reconnecting = true
-	l.done.Add(1)
-	go l.reconnectLoop()
-}
-
-func (l *link) reconnectLoop() {
-	defer l.done.Done()
-	tick := time.NewTicker(reconnectEvery)
-	defer tick.Stop()
-	for !l.tryReconnect() {
-		select {
-		case <-tick.C:
-		case <-l.ctx.Done():
-			return
-		}
-	}
-}
-
-func (l *link) tryReconnect() bool {
-	c := l.client.Load()
-	if c == nil {
-		if l.connect() != nil {
-			return false
-		}
-		c = l.client.Load()
-	}
-	ctx, cancel := context.WithTimeout(l.ctx, reconnectTimeout)
-	defer cancel()
-	if err := (*c).Do(ctx, (*c).B().Ping().Build()).NonRedisError(); err != nil {
-		return false
-	}
-	l.mu.Lock()
-	l.reconnecting = false
-	l.mu.Unlock()
-	l.healthy.Store(true)
-	return true
+	return !l.closed
 }
 
 // Close ends all connections, and waits for the goroutines.
@@ -133,12 +86,13 @@ func (l *link) end() {
 	l.closed = true
 	l.mu.Unlock()
 	l.cancel()
-	l.done.Wait()
-	if c := l.client.Load(); c != nil {
-		(*c).Close()
+	c := l.client.Load()
+	if c != nil {
+		(*c).Close() // ends calls in progress
 	}
-	for range maxAsync { // wait for calls in progress
-		l.async <- struct{}{}
+	l.done.Wait()
+	if last := l.client.Load(); last != c {
+		(*last).Close()
 	}
 }
 
@@ -163,9 +117,17 @@ func (l *link) Eval(ctx context.Context, text string, keys, args []string) (stri
 // Ping implements Client.
 func (l *link) Ping(ctx context.Context) error {
 	c, err := l.ready(ctx)
-	if err == nil {
-		_, err = l.do(ctx, c, c.B().Ping().Build())
+	if err != nil {
+		return err
 	}
+	if t := l.topology.Load(); t != nil {
+		_, err = l.doInCluster(ctx, c, t, t.pick().probeCommand(c))
+		if err != nil && code(classify(ctx, err).Err) == "NOPERM" {
+			return nil
+		}
+		return err
+	}
+	_, err = l.send(ctx, c, l.server, c.B().Ping().Build())
 	return err
 }
 
@@ -189,65 +151,66 @@ func (l *link) ready(ctx context.Context) (rueidis.Client, error) {
 	return *c, nil
 }
 
-// do sends a command.
+// do sends a command that has a key.
 func (l *link) do(ctx context.Context, c rueidis.Client, command rueidis.Completed) (string, error) {
-	if l.direct.Add(1) <= maxDirect && l.healthy.Load() {
-		defer l.direct.Add(-1) // after a failure has cleared healthy: the queue slot may still be in use
-		return l.sent(ctx, c.Do(ctx, command))
+	if t := l.topology.Load(); t != nil {
+		return l.doInCluster(ctx, c, t, command)
 	}
-	l.direct.Add(-1)
-	return l.doAsync(ctx, c, command)
+	return l.send(ctx, c, l.server, command)
+}
+
+// send sends a command that rueidis will route to s.
+func (l *link) send(ctx context.Context, c rueidis.Client, s *shard, command rueidis.Completed) (string, error) {
+	if s.direct.Add(1) <= maxDirect && s.healthy.Load() {
+		defer s.direct.Add(-1) // after a failure has cleared healthy: the queue slot may still be in use
+		return l.observe(c, s, c.Do(ctx, command))
+	}
+	s.direct.Add(-1)
+	return l.sendAsync(ctx, c, s, command)
 }
 
 // absent returns the error for a cluster or sentinels that have not been reached yet.
 func (l *link) absent() error {
-	l.mu.Lock()
-	err := l.why
-	l.mu.Unlock()
-	l.reconnect()
-	return &stint.StoreError{Cause: causeOfAbsence(err), Err: err}
+	e := classify(context.Background(), l.explain(*l.connectErr.Load()))
+	if e.Unknown = false; e.Cause == stint.CauseOther {
+		e.Cause = stint.CauseDown
+	}
+	return e
 }
 
-func causeOfAbsence(err error) stint.Cause {
-	var e *stint.StoreError
-	if errors.As(known(err), &e) {
-		return e.Cause
-	}
-	if c, _ := replyCause(err); c != stint.CauseOther {
-		return c
-	}
-	if c, _ := networkCause(context.Background(), err); c != stint.CauseOther {
-		return c
-	}
-	return stint.CauseDown
-}
-
-// sent updates the link's health. Any reply from Redis, even an error, counts as healthy.
-func (l *link) sent(ctx context.Context, r rueidis.RedisResult) (string, error) {
+// observe updates the health of s from a result, and decodes it.
+func (l *link) observe(c rueidis.Client, s *shard, r rueidis.RedisResult) (string, error) {
 	text, err := r.ToString()
-	if r.NonRedisError() == nil {
-		if !l.healthy.Load() {
-			l.healthy.Store(true)
-		}
-		if err != nil && l.option.ForceSingleClient && code(err) == "MOVED" {
-			err = fmt.Errorf("%w (the server is part of a Redis Cluster: add ?cluster=true to the URL)", err)
-		}
+	replied := r.NonRedisError() == nil
+	if replied && !s.healthy.Load() {
+		s.healthy.Store(true)
+		l.answered.Store(true)
+	}
+	if err == nil || errors.Is(err, context.Canceled) {
 		return text, err
 	}
-	if !errors.Is(err, context.Canceled) {
-		l.healthy.Store(false)
-		l.reconnect()
+	// A demoted primary keeps its connections, although its address may now lead to the new one.
+	cause := replyCause(err)
+	demoted := cause == stint.CauseReadOnly || cause == stint.CauseDown || cause == stint.CauseLoading
+	if (demoted && c.Mode() == rueidis.ClientModeStandalone || l.userMayBePassword(err)) && c == *l.client.Load() {
+		l.redial.Store(true)
 	}
-	return text, known(err)
+	if !replied {
+		s.healthy.Store(false)
+	}
+	if !replied || demoted {
+		l.wake()
+	}
+	return "", l.explain(err)
 }
 
-// known classifies the errors that rueidis itself defines.
-func known(err error) error {
+// explain adds advice to errors that suggest a wrong URL.
+func (l *link) explain(err error) error {
 	switch {
-	case errors.Is(err, rueidis.ErrNoSlot), errors.Is(err, rueidis.ErrNoAddr):
-		return &stint.StoreError{Cause: stint.CauseDown, Err: err}
-	case errors.Is(err, rueidis.ErrClosing): // before or during the call
-		return &stint.StoreError{Cause: stint.CauseRefused, Unknown: true, Err: err}
+	case l.option.ForceSingleClient && code(err) == "MOVED":
+		return fmt.Errorf("%w (the server is part of a Redis Cluster: add ?cluster=true to the URL)", err)
+	case !l.answered.Load() && disconnected(err):
+		return fmt.Errorf("%w (the server closed the connection without replying: use rediss if it requires TLS; a proxy must reply to HELLO)", err)
 	}
 	return err
 }
@@ -258,21 +221,25 @@ type result struct {
 	err  error
 }
 
-// doAsync sends a command from a goroutine, so that it can return as soon as ctx ends.
-func (l *link) doAsync(ctx context.Context, c rueidis.Client, command rueidis.Completed) (string, error) {
+// sendAsync sends a command from a goroutine, so that it can return as soon as ctx ends.
+func (l *link) sendAsync(ctx context.Context, c rueidis.Client, s *shard, command rueidis.Completed) (string, error) {
 	select {
-	case l.async <- struct{}{}:
+	case s.async <- struct{}{}:
 	case <-l.ctx.Done():
 		return "", &stint.StoreError{Cause: stint.CauseOther, Err: errClosed}
 	case <-ctx.Done():
 		return "", &stint.StoreError{Cause: stint.CauseTimeout, Err: errors.Join(errNoReply, ctx.Err())}
 	}
 	answered := make(chan result, 1)
-	go func() { // exits on a reply or when the connection is dropped
-		text, err := l.sent(ctx, c.Do(ctx, command))
+	started := l.spawn(func() { // exits on a reply or when the connection is dropped
+		text, err := l.observe(c, s, c.Do(ctx, command))
 		answered <- result{text, err}
-		<-l.async
-	}()
+		<-s.async
+	})
+	if !started {
+		<-s.async
+		return "", &stint.StoreError{Cause: stint.CauseOther, Err: errClosed}
+	}
 	select {
 	case r := <-answered:
 		return r.text, r.err

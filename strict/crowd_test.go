@@ -19,8 +19,8 @@ func TestCrowdAtAHungServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.Dialer.Timeout, o.ConnWriteTimeout = time.Hour, time.Hour // never
-	l := openLink(o)
+	o.Dialer.Timeout = time.Hour // never
+	l := openLink(o, defaultPrefix, time.Hour)
 	s.client = l
 	defer l.Close()
 	crowd := func(callers int, budget time.Duration) {

@@ -2,13 +2,16 @@ package strict
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 
+	"github.com/redis/rueidis"
 	"github.com/stint-go/stint"
 )
 
@@ -27,13 +30,13 @@ var codes = []struct {
 	cause stint.Cause
 }{
 	{"LOADING", stint.CauseLoading},
-	{"CLUSTERDOWN", stint.CauseDown}, {"MASTERDOWN", stint.CauseDown},
-	{"READONLY", stint.CauseReadOnly},
+	{"CLUSTERDOWN", stint.CauseDown}, {"MASTERDOWN", stint.CauseDown}, {"NOREPLICAS", stint.CauseDown},
+	{"READONLY", stint.CauseReadOnly}, {"MISCONF", stint.CauseReadOnly},
 	{"MOVED", stint.CauseMoved}, {"ASK", stint.CauseMoved}, {"TRYAGAIN", stint.CauseMoved},
 	{"OOM", stint.CauseMemory},
 	{"NOPERM", stint.CauseForbidden}, {"NOAUTH", stint.CauseForbidden}, {"WRONGPASS", stint.CauseForbidden},
 	{"BUSY", stint.CauseScript}, {"NOSCRIPT", stint.CauseScript}, {"WRONGTYPE", stint.CauseKey},
-	{"UNKILLABLE", stint.CauseScript},
+	{"UNKILLABLE", stint.CauseScript}, {"DENIED", stint.CauseForbidden},
 }
 
 // code returns the uppercase prefix of a Redis error, or "".
@@ -47,38 +50,65 @@ func code(err error) string {
 	return word
 }
 
-// failure classifies a client error. After an error reply, Redis has applied nothing. Without a
-// reply, the command may have run.
-func failure(ctx context.Context, err error) error {
-	var known *stint.StoreError
-	if errors.As(err, &known) {
-		return err
+// failure returns a client's error as a StoreError.
+func failure(ctx context.Context, err error) error { return classify(ctx, err) }
+
+// classify finds the cause of a client's error. After an error reply, Redis has applied nothing.
+// Without a reply, the command may have run.
+func classify(ctx context.Context, err error) *stint.StoreError {
+	if e, ok := errors.AsType[*stint.StoreError](err); ok {
+		return e
 	}
-	e := &stint.StoreError{Err: err}
-	e.Cause, e.Unknown = replyCause(err)
-	if e.Cause == stint.CauseOther {
+	e := &stint.StoreError{Cause: replyCause(err), Err: err}
+	if !isReply(err) {
 		e.Cause, e.Unknown = networkCause(ctx, err)
+	}
+	if text, _, found := strings.Cut(err.Error(), echoedArguments); found {
+		e.Err = errors.New(text)
 	}
 	return e
 }
 
-// replyCause classifies an error reply from Redis.
-func replyCause(err error) (stint.Cause, bool) {
-	first, text := code(err), err.Error()
-	for _, c := range codes {
-		if c.code == first || first == "ERR" && strings.Contains(text, "-"+c.code+" ") {
-			return c.cause, false
+// echoedArguments precedes the arguments in the reply to an unknown command. They may include a
+// password.
+const echoedArguments = ", with args beginning with"
+
+// isReply reports whether err is an error reply from Redis. rueidis removes the prefix ERR, so
+// its replies are recognized by type, and those of other clients by their code.
+func isReply(err error) bool {
+	_, ok := errors.AsType[*rueidis.RedisError](err)
+	return ok || code(err) != "" && !disconnected(err)
+}
+
+// replyCause classifies an error reply from Redis. It returns CauseOther for any other error.
+func replyCause(err error) stint.Cause {
+	if !isReply(err) {
+		return stint.CauseOther
+	}
+	text, _, _ := strings.Cut(err.Error(), echoedArguments)
+	for word := range strings.FieldsSeq(text) {
+		for _, c := range codes {
+			if c.code == strings.TrimPrefix(word, "-") {
+				return c.cause
+			}
 		}
 	}
-	switch {
-	case strings.Contains(text, "user executing the script can't"):
-		return stint.CauseForbidden, false
-	case first == "ERR" && strings.Contains(text, "max number of clients"):
-		return stint.CauseRefused, false
-	case first == "ERR" && (strings.Contains(text, "script") || strings.Contains(text, "unknown command")):
-		return stint.CauseScript, false
+	mentions := func(phrases ...string) bool {
+		return slices.ContainsFunc(phrases, func(p string) bool { return strings.Contains(text, p) })
 	}
-	return stint.CauseOther, false
+	switch {
+	case mentions("user executing the script can't", "ACL failure", "no permissions", "AUTH"):
+		return stint.CauseForbidden
+	case mentions("max number of clients"):
+		return stint.CauseRefused
+	case mentions("non local key"):
+		return stint.CauseMoved
+	case mentions("cluster is down"):
+		return stint.CauseDown
+	case mentions("script", "unknown command"):
+		return stint.CauseScript
+	}
+	return stint.CauseOther
 }
 
 // networkCause classifies a failure without a reply.
@@ -86,22 +116,27 @@ func networkCause(ctx context.Context, err error) (c stint.Cause, unknown bool) 
 	var op *net.OpError
 	dialing := errors.As(err, &op) && op.Op == "dial"
 	var timeout net.Error
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case errors.Is(err, rueidis.ErrNoSlot), errors.Is(err, rueidis.ErrNoAddr):
+		return stint.CauseDown, false
+	case errors.Is(err, syscall.ECONNREFUSED), untrusted:
 		return stint.CauseRefused, false
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, os.ErrDeadlineExceeded),
 		errors.As(err, &timeout) && timeout.Timeout():
 		return stint.CauseTimeout, !dialing
 	case dialing:
 		return stint.CauseRefused, false
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE),
-		errors.Is(err, net.ErrClosed):
+	case disconnected(err), errors.Is(err, rueidis.ErrClosing), op != nil && op.Op == "remote error": // the last is a TLS alert
 		return stint.CauseRefused, true // it may have been read before the connection broke
 	case ctx.Err() != nil:
 		return stint.CauseTimeout, true
 	}
-	return stint.CauseOther, !refusal(err)
+	return stint.CauseOther, true
 }
 
-// refusal reports whether err is an error reply from Redis.
-func refusal(err error) bool { return code(err) != "" }
+// disconnected reports whether err means that an established connection ended.
+func disconnected(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) ||
+		errors.Is(err, syscall.EPIPE) || errors.Is(err, net.ErrClosed)
+}

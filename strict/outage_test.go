@@ -137,7 +137,7 @@ func forbidden(t *testing.T) *outage {
 
 // busy blocks the server with an endless script.
 func busy(t *testing.T) *outage {
-	s := redistest.Start(t, "--busy-reply-threshold", "20")
+	s := redistest.Start(t, "--lua-time-limit", "20")
 	ended := make(chan struct{})
 	return &outage{
 		cause: stint.CauseScript, others: []stint.Cause{stint.CauseTimeout}, server: s, lossy: true,

@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,11 +20,14 @@ type Options struct {
 	// Prefix starts every Redis key. Stores with different prefixes share no state. It must be
 	// at most 32 printable ASCII characters, without braces or spaces. The default is "stint".
 	Prefix string
-	// Timeout bounds a call whose context has no deadline. The default is one second.
+	// Timeout bounds a call whose context has no deadline. The default is one second. A connection
+	// that is silent for two seconds, Timeout or a node's StrictTimeout, whichever is longest, is
+	// dropped and its calls fail.
 	Timeout time.Duration
 	// TLS configures connections for a rediss URL, for example to trust a private CA. The
-	// default uses the system roots, TLS 1.2 or later, and the server name from the URL. Only
-	// [Open] uses it.
+	// default uses the system roots, TLS 1.2 or later, and the server name from the URL. Unless
+	// ServerName is set, a server announced by a cluster or sentinel may have a certificate for its
+	// own address or for a host in the URL. Only [Open] uses it.
 	TLS *tls.Config
 
 	now func() time.Time // for tests
@@ -55,9 +60,13 @@ var (
 //	redis://:password@localhost                         the default user
 //	redis://a,b:6379,c?cluster=true                     Redis Cluster seed nodes
 //	redis://a:26379,b:26379/0?sentinel=main             sentinels and the primary's name
+//	unix:///run/redis.sock?db=2                         a Unix socket
 //
 // The sentinel_user and sentinel_password parameters authenticate to sentinels. Percent-encode
-// special characters in user names and passwords.
+// special characters in user names and passwords. A single word before the @ is tried as a user
+// without a password, then as the default user's password. The schemes valkey and valkeys and the
+// parameters addr, client_name, db, dial_timeout, master_set and protocol are those of
+// [github.com/redis/rueidis.ParseURL].
 //
 // Open succeeds even if Redis is unreachable; calls then fail until it has connected in the
 // background. Call [Store.Close] to release the connections.
@@ -77,7 +86,7 @@ func Open(url string, opts *Options) (*Store, error) {
 		o.TLSConfig = opts.TLS
 		o.Sentinel.TLSConfig = opts.TLS
 	}
-	l := openLink(o)
+	l := openLink(o, s.prefix, s.timeout)
 	s.client, s.close = l, l.Close
 	return s, nil
 }
@@ -123,15 +132,37 @@ func newStore(opts *Options) (*Store, error) {
 
 func unfit(r rune) bool { return r <= ' ' || r >= 0x7f || r == '{' || r == '}' }
 
-// Ping checks that Redis responds. Any error is a [*stint.StoreError].
+// Attach is called by [stint.Open] with the node's StrictTimeout and logger. It lets calls wait
+// that long, and logs a warning once Redis is reachable if it may evict keys. It does nothing for
+// a Store created with [New].
+func (s *Store) Attach(timeout time.Duration, log *slog.Logger) {
+	l, ok := s.client.(*link)
+	if !ok {
+		return
+	}
+	l.raiseTimeout(timeout)
+	l.spawn(func() {
+		for !l.checkEviction(log) {
+			if !l.sleep(time.Second) {
+				return
+			}
+		}
+	})
+}
+
+// Ping checks that Redis responds; in a cluster, that one of the primaries does. A refusal to run
+// PING counts as a response. Any error is a [*stint.StoreError].
 func (s *Store) Ping(ctx context.Context) error {
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
-	if err := s.client.Ping(ctx); err != nil {
-		return failure(ctx, err)
+	err := s.client.Ping(ctx)
+	if err == nil || isReply(err) && pingRefused.MatchString(err.Error()) {
+		return nil
 	}
-	return nil
+	return failure(ctx, err)
 }
+
+var pingRefused = regexp.MustCompile(`(?i)(^NOPERM .* |unknown command ).ping\b`)
 
 // Close closes the connections made by [Open], after which calls fail. It does nothing for a
 // Store created with [New].

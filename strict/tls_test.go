@@ -1,16 +1,7 @@
 package strict
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
-	"math/big"
-	"net"
-	"os"
-	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
@@ -21,11 +12,9 @@ import (
 
 // TestTLS: over TLS, as an ACL user, in another database.
 func TestTLS(t *testing.T) {
-	dir := t.TempDir()
-	roots := certify(t, dir)
+	roots, args := redistest.Certify(t, t.TempDir(), "127.0.0.1")
 	port := strconv.Itoa(redistest.FreePort(t))
-	r := redistest.Start(t, "--tls-port", port, "--tls-auth-clients", "no",
-		"--tls-cert-file", filepath.Join(dir, "cert.pem"), "--tls-key-file", filepath.Join(dir, "key.pem"))
+	r := redistest.Start(t, append(args, "--tls-port", port, "--tls-auth-clients", "no")...)
 	r.Do("ACL", "SETUSER", "ann", "on", ">secret", "~*", "+@all")
 	url := "rediss://ann:secret@127.0.0.1:" + port + "/3"
 	s, err := Open(url, &Options{TLS: &tls.Config{RootCAs: roots}})
@@ -47,43 +36,37 @@ func TestTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer strange.Close()
-	if err := strange.Ping(ctx); err == nil {
-		t.Error("an unknown certificate was accepted")
-	}
+	wantCause(t, failing(t, strange, 20*time.Second), stint.CauseRefused, false)
 	if _, err := Open(r.URL(), &Options{TLS: &tls.Config{RootCAs: roots}}); err == nil {
 		t.Error("TLS options with a redis URL")
 	}
 }
 
-// certify writes a certificate and key for 127.0.0.1, and returns the roots that trust it.
-func certify(t *testing.T, dir string) *x509.CertPool {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageDigitalSignature,
-	}
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	der, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, block := range map[string]*pem.Block{"cert.pem": {Type: "CERTIFICATE", Bytes: cert}, "key.pem": {Type: "PRIVATE KEY", Bytes: der}} {
-		if err := os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(block), 0o600); err != nil {
+// A cluster announces IP addresses. Its certificate may name those or the URL's host.
+func TestClusterTLS(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		certified, host string
+		ok              bool
+	}{
+		{"localhost", "localhost", true},
+		{"127.0.0.1", "127.0.0.1", true},
+		{"other.example", "localhost", false},
+	} {
+		roots, args := redistest.Certify(t, t.TempDir(), tt.certified)
+		port := strconv.Itoa(redistest.FreePort(t))
+		r := redistest.Start(t, append(args, "--tls-port", port, "--tls-auth-clients", "no", "--tls-cluster", "yes",
+			"--cluster-enabled", "yes", "--cluster-announce-ip", "127.0.0.1", "--cluster-require-full-coverage", "no")...)
+		r.Do("CLUSTER", "ADDSLOTS", r.Ask("CLUSTER", "KEYSLOT", "ann")[0])
+		s, err := Open("rediss://"+tt.host+":"+port+"?cluster=true", &Options{TLS: &tls.Config{RootCAs: roots}})
+		if err != nil {
 			t.Fatal(err)
 		}
+		defer s.Close()
+		if tt.ok {
+			comesBack(t, s)
+		} else {
+			wantCause(t, failing(t, s, 20*time.Second), stint.CauseRefused, false)
+		}
 	}
-	roots := x509.NewCertPool()
-	parsed, err := x509.ParseCertificate(cert)
-	if err != nil {
-		t.Fatal(err)
-	}
-	roots.AddCert(parsed)
-	return roots
 }

@@ -1,7 +1,7 @@
 package strict
 
 import (
-	"crypto/tls"
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -17,65 +17,93 @@ import (
 // Connection defaults.
 const (
 	dialTimeout = time.Second
-	hungAfter   = 2 * time.Second // drop a connection that is unresponsive for this long
+	hungAfter   = 2 * time.Second // drop a connection that is unresponsive for this long, unless calls may take longer
 	checkEvery  = time.Second     // keepalive interval
 )
 
 const useURL = "use redis://[user:password@]host[:port][,host:port…][/db][?cluster=true or ?sentinel=NAME]"
 
-// parseURL converts a URL to client options. Errors quote only the invalid part, never the whole
-// URL or the password.
+var (
+	schemes    = []string{"redis", "rediss", "valkey", "valkeys", "unix"}
+	parameters = []string{"cluster", "sentinel", "sentinel_user", "sentinel_password", "master_set", "addr", "db", "protocol", "client_name", "dial_timeout"}
+)
+
+// A partError describes an invalid part of a URL. Its message omits the part's text.
+type partError struct{ problem, text, fix string }
+
+func (e *partError) Error() string { return "URL: " + e.problem + ": " + e.fix }
+
+// parseURL converts a URL to client options. Errors never include a password.
 func parseURL(text string) (o rueidis.ClientOption, err error) {
 	scheme, rest, ok := strings.Cut(text, "://")
-	if !ok {
+	if !ok || strings.ContainsAny(scheme, ":@=") {
 		return o, errors.New("URL has no scheme: " + useURL)
 	}
-	switch scheme {
-	case "redis":
-	case "rediss":
-		o.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12}
-	default:
-		return o, fmt.Errorf("URL: unsupported scheme %.20q: use redis, or rediss for TLS", scheme)
+	if scheme = strings.ToLower(scheme); !slices.Contains(schemes, scheme) {
+		return o, fmt.Errorf("URL: unsupported scheme %.20q: use redis, rediss for TLS, or unix", scheme)
 	}
-	end := strings.IndexAny(rest, "/?#")
-	if end < 0 {
-		end = len(rest)
+	// net/url rejects host lists and many characters in passwords, so the authority is split here.
+	end := strings.IndexAny(rest+"/", "/?#")
+	at := strings.LastIndexByte(rest[:end], '@')
+	if o, err = parseLocation(scheme, rest[at+1:end], rest[end:]); err == nil {
+		o.Username, o.Password, err = credentials(rest[:max(at, 0)])
+		return withDefaults(o), err
 	}
-	authority, rest := rest[:end], rest[end:]
-	defer func() {
-		// An unescaped delimiter in a password ends the authority early, so the
-		// part that an error quotes may belong to the password.
-		if err != nil && strings.Contains(rest, "@") {
-			err = errors.New("URL is invalid: percent-encode / ? # and @ in users and passwords (%2F %3F %23 %40)")
-		}
-	}()
-	if at := strings.LastIndexByte(authority, '@'); at >= 0 {
-		if o.Username, o.Password, err = credentials(authority[:at]); err != nil {
-			return o, err
-		}
-		authority = authority[at+1:]
+	if strings.Contains(rest[end:], "@") {
+		return o, errors.New("URL is invalid: percent-encode / ? # and @ in users and passwords (%2F %3F %23 %40)")
 	}
-	path, query, _ := strings.Cut(rest, "?")
-	if strings.Contains(path+query, "#") {
+	// Quote the invalid part only if the password is known to be elsewhere.
+	if e, ok := errors.AsType[*partError](err); ok && at >= 0 && !strings.Contains(strings.ToLower(rest[at:]), "pass") {
+		return o, fmt.Errorf("URL: %s %.80q: %s", e.problem, e.text, e.fix)
+	}
+	return o, err
+}
+
+// parseLocation parses a URL without its credentials. It adds host lists and the cluster and
+// sentinel parameters to [rueidis.ParseURL], and rejects what that would ignore.
+func parseLocation(scheme, hostList, rest string) (o rueidis.ClientOption, err error) {
+	if strings.Contains(rest, "#") {
 		return o, errors.New("URL: unexpected #: write %23 in a user or password")
 	}
-	port := "6379"
-	if err = parseQuery(&o, query); err != nil {
+	path, query, _ := strings.Cut(rest, "?")
+	values, err := parseQuery(query)
+	if err != nil {
 		return o, err
 	}
+	if db := strings.Trim(path, "/"); scheme != "unix" {
+		if path = ""; db != "" {
+			values.Add("db", db)
+		}
+	}
+	for _, db := range values["db"] {
+		if n, err := strconv.Atoi(db); err != nil || n < 0 {
+			return o, &partError{"invalid database", db, "use a number, such as /0"}
+		} else if db != values.Get("db") {
+			return o, errors.New("URL names two databases: remove one")
+		}
+	}
+	if o, err = rueidis.ParseURL(scheme + "://" + path + "?" + values.Encode()); err != nil || o.Dialer.Timeout < 0 {
+		return o, errors.New("URL: invalid dial_timeout or socket path: use a duration such as 2s, and write %25 for a percent sign")
+	}
+	cluster, err := strconv.ParseBool(values.Get("cluster"))
+	if err != nil && values.Has("cluster") {
+		return o, &partError{"invalid cluster value", values.Get("cluster"), "use true or false"}
+	}
+	o.ForceSingleClient = !cluster
+	o.Sentinel.MasterSet = cmp.Or(values.Get("sentinel"), o.Sentinel.MasterSet)
+	o.Sentinel.Username, o.Sentinel.Password = values.Get("sentinel_user"), values.Get("sentinel_password")
+	port := "6379"
 	if o.Sentinel.MasterSet != "" {
 		port = "26379"
 	}
-	if o.InitAddress, err = hosts(authority, port); err != nil {
+	if scheme == "unix" {
+		if hostList != "" || path == "" || cluster || o.Sentinel.MasterSet != "" {
+			return o, errors.New("URL: a socket needs an absolute path and no host, cluster or sentinel: use unix:///path/to/redis.sock")
+		}
+	} else if o.InitAddress, err = hosts(append(strings.Split(hostList, ","), values["addr"]...), port); err != nil {
 		return o, err
 	}
-	if o.SelectDB, err = database(path); err != nil {
-		return o, err
-	}
-	if err = check(o); err != nil {
-		return o, err
-	}
-	return withDefaults(o), nil
+	return o, check(o)
 }
 
 func credentials(info string) (user, password string, err error) {
@@ -89,12 +117,16 @@ func credentials(info string) (user, password string, err error) {
 	return user, password, nil
 }
 
-func hosts(list, port string) (addresses []string, err error) {
-	for host := range strings.SplitSeq(list, ",") {
+func hosts(list []string, port string) (addresses []string, err error) {
+	for _, host := range list {
+		invalid := &partError{"invalid host", host, "use host:port with a port from 1 to 65535"}
+		if strings.ContainsAny(host, "=&; ") {
+			return nil, invalid
+		}
 		if strings.Contains(host, ":") && !strings.HasSuffix(host, "]") {
 			name, number, err := net.SplitHostPort(host)
 			if n, bad := strconv.Atoi(number); err != nil || bad != nil || n < 1 || n > 65535 {
-				return nil, fmt.Errorf("URL: invalid host %.80q: use host:port with a port from 1 to 65535", host)
+				return nil, invalid
 			}
 			host = net.JoinHostPort(name, number)
 		} else {
@@ -108,42 +140,21 @@ func hosts(list, port string) (addresses []string, err error) {
 	return addresses, nil
 }
 
-func database(path string) (int, error) {
-	text := strings.Trim(path, "/")
-	if text == "" {
-		return 0, nil
-	}
-	n, err := strconv.Atoi(text)
-	if err != nil || n < 0 {
-		return 0, fmt.Errorf("URL: invalid database %.20q: use a number, such as /0", text)
-	}
-	return n, nil
-}
-
-// parameters lists the valid query parameters.
-var parameters = []string{"cluster", "sentinel", "sentinel_user", "sentinel_password"}
-
-func parseQuery(o *rueidis.ClientOption, query string) error {
-	values, err := url.ParseQuery(query)
+// parseQuery keeps a + as it is, as in the rest of a URL, because passwords often contain one.
+func parseQuery(query string) (url.Values, error) {
+	values, err := url.ParseQuery(strings.ReplaceAll(query, "+", "%2B"))
 	if err != nil {
-		return errors.New("URL: invalid query: use name=value pairs separated by &")
+		return nil, errors.New("URL: invalid query: use name=value pairs separated by &")
 	}
 	for name := range values {
 		if !slices.Contains(parameters, name) {
-			return fmt.Errorf("URL: unknown parameter %.40q: use one of %s", name, strings.Join(parameters, ", "))
+			return nil, &partError{"unknown parameter", name, "use one of " + strings.Join(parameters, ", ")}
 		}
 	}
-	o.ForceSingleClient = true
-	if values.Has("cluster") {
-		on, err := strconv.ParseBool(values.Get("cluster"))
-		if err != nil {
-			return fmt.Errorf("URL: cluster is %.20q: use true or false", values.Get("cluster"))
-		}
-		o.ForceSingleClient = !on
+	if p := values.Get("protocol"); p != "" && p != "2" && p != "3" {
+		return nil, &partError{"invalid protocol", p, "use 2 or 3"}
 	}
-	o.Sentinel.MasterSet = values.Get("sentinel")
-	o.Sentinel.Username, o.Sentinel.Password = values.Get("sentinel_user"), values.Get("sentinel_password")
-	return nil
+	return values, nil
 }
 
 // check rejects conflicting options.
@@ -166,7 +177,10 @@ func check(o rueidis.ClientOption) error {
 // twice.
 func withDefaults(o rueidis.ClientOption) rueidis.ClientOption {
 	o.DisableRetry, o.DisableCache = true, true
-	o.Dialer.Timeout, o.Dialer.KeepAlive, o.ConnWriteTimeout = dialTimeout, checkEvery, hungAfter
+	o.Dialer.Timeout, o.Dialer.KeepAlive = cmp.Or(o.Dialer.Timeout, dialTimeout), checkEvery
+	if o.TLSConfig != nil {
+		o.TLSConfig.ServerName, o.DialCtxFn = "", dialTLS(o.InitAddress) // each host has its own name
+	}
 	o.ReadBufferEachConn, o.WriteBufferEachConn = 1<<16, 1<<16
 	o.PipelineMultiplex = -1 // one pipelined connection per server
 	o.ClusterOption.MaxMovedRedirections = 5

@@ -1,0 +1,194 @@
+package strict
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redis/rueidis"
+)
+
+const (
+	reconnectEvery = 200 * time.Millisecond // minimum time between two checks of the connection
+	topologyEvery  = 5 * time.Second        // time between checks of a healthy cluster
+	retireAfter    = time.Second            // how long a replaced client stays open for calls in progress
+)
+
+// connect creates a client and retires the previous one. For a single server, rueidis returns a
+// client even if dialing fails.
+func (l *link) connect() error {
+	o := l.option
+	o.InitAddress, o.ConnWriteTimeout = slices.Clone(o.InitAddress), l.replyTimeout()
+	c, err := rueidis.NewClient(o)
+	if l.userMayBePassword(err) {
+		if c != nil {
+			c.Close()
+		}
+		o.Username, o.Password = "", o.Username
+		c, err = rueidis.NewClient(o)
+	}
+	if err == nil {
+		l.answered.Store(true)
+	}
+	if c == nil {
+		l.connectErr.Store(&err)
+		return err
+	}
+	if c.Mode() == rueidis.ClientModeCluster {
+		l.loadTopology(c)
+	}
+	l.server.healthy.Store(err == nil)
+	if old := l.client.Swap(&c); old != nil {
+		retire := func() {
+			l.sleep(retireAfter)
+			(*old).Close()
+		}
+		if !l.spawn(retire) {
+			retire()
+		}
+	}
+	if o.ConnWriteTimeout < l.replyTimeout() { // raised in the meantime
+		l.redial.Store(true)
+		l.wake()
+	}
+	return err
+}
+
+// userMayBePassword reports whether Redis rejected the word in redis://word@host as a user
+// without a password. redis-cli reads that word as the default user's password.
+func (l *link) userMayBePassword(err error) bool {
+	return err != nil && code(err) == "WRONGPASS" && l.option.Username != "" && l.option.Password == ""
+}
+
+// replyTimeout returns how long a connection may be silent before rueidis drops it.
+func (l *link) replyTimeout() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.timeout
+}
+
+// raiseTimeout lets calls wait for d. It takes a new client, because rueidis's options are fixed.
+func (l *link) raiseTimeout(d time.Duration) {
+	l.mu.Lock()
+	raised := d > l.timeout && !l.closed
+	if raised {
+		l.timeout = d
+		l.done.Add(1) // Close must wait for the new client
+		defer l.done.Done()
+	}
+	l.mu.Unlock()
+	if raised && l.connect() != nil {
+		l.redial.Store(true)
+		l.wake()
+	}
+}
+
+// wake makes monitor check the connection.
+func (l *link) wake() {
+	select {
+	case l.wakeup <- struct{}{}:
+	default:
+	}
+}
+
+// monitor checks the connection after each failure until it works again.
+func (l *link) monitor() {
+	for {
+		var periodic <-chan time.Time
+		if c := l.client.Load(); c != nil && (*c).Mode() == rueidis.ClientModeCluster {
+			periodic = time.After(topologyEvery)
+		}
+		select {
+		case <-l.wakeup:
+		case <-periodic:
+		case <-l.ctx.Done():
+			return
+		}
+		if !l.check() {
+			l.wake()
+		}
+		if !l.sleep(reconnectEvery) {
+			return
+		}
+	}
+}
+
+// check connects if necessary and reports whether every server replies.
+func (l *link) check() bool {
+	if (l.redial.Swap(false) || l.client.Load() == nil) && l.connect() != nil {
+		l.redial.Store(true)
+		return false
+	}
+	c := *l.client.Load()
+	if c.Mode() == rueidis.ClientModeCluster {
+		defer l.loadTopology(c) // from a shard that has just replied
+	}
+	ctx, cancel := context.WithTimeout(l.ctx, l.replyTimeout())
+	defer cancel()
+	if t := l.topology.Load(); t != nil {
+		return t.probe(ctx, c)
+	}
+	r := c.Do(ctx, c.B().Ping().Build())
+	_, _ = l.observe(c, l.server, r)
+	return r.NonRedisError() == nil
+}
+
+// sleep waits for d and reports whether the link is still open.
+func (l *link) sleep(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-l.ctx.Done():
+	}
+	return l.ctx.Err() == nil
+}
+
+// checkEviction warns if a server may evict keys. It reports whether any server replied; one that
+// forbids INFO is not asked again.
+func (l *link) checkEviction(log *slog.Logger) (replied bool) {
+	c := l.client.Load()
+	if c == nil {
+		return false
+	}
+	for addr, node := range (*c).Nodes() {
+		ctx, cancel := context.WithTimeout(l.ctx, l.replyTimeout())
+		r := node.Do(ctx, node.B().Info().Section("memory").Build())
+		cancel()
+		replied = replied || r.NonRedisError() == nil
+		info, _ := r.ToString()
+		_, policy, found := strings.Cut(info, "\nmaxmemory_policy:")
+		policy, _, _ = strings.Cut(policy, "\r")
+		if found && policy != "noeviction" && !strings.Contains(info, "\nmaxmemory:0\r") {
+			log.Warn("Redis may evict keys, which resets strict limits: set maxmemory-policy to noeviction", "server", addr, "policy", policy)
+			break
+		}
+	}
+	return replied
+}
+
+// dialTLS returns a dial function for the servers at seeds and those that they announce. Clusters
+// and sentinels usually announce IP addresses, so an announced server's certificate may name
+// either its own address or a seed.
+func dialTLS(seeds []string) func(context.Context, string, *net.Dialer, *tls.Config) (net.Conn, error) {
+	return func(ctx context.Context, addr string, dialer *net.Dialer, config *tls.Config) (net.Conn, error) {
+		d := tls.Dialer{NetDialer: dialer, Config: config}
+		conn, err := d.DialContext(ctx, "tcp", addr)
+		mismatch, ok := errors.AsType[x509.HostnameError](err)
+		if !ok || config.ServerName != "" || slices.Contains(seeds, addr) {
+			return conn, err
+		}
+		for _, seed := range seeds {
+			if host, _, _ := net.SplitHostPort(seed); mismatch.Certificate.VerifyHostname(host) == nil {
+				d.Config = config.Clone()
+				d.Config.ServerName = host
+				return d.DialContext(ctx, "tcp", addr)
+			}
+		}
+		return nil, err
+	}
+}

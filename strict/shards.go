@@ -1,0 +1,157 @@
+package strict
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+
+	"github.com/redis/rueidis"
+	"github.com/stint-go/stint"
+)
+
+const clusterSlots = 16384
+
+// A shard is a primary of a Redis Cluster, or the only server of any other deployment.
+type shard struct {
+	healthy atomic.Bool   // the last call got a reply
+	direct  atomic.Int64  // direct calls in progress
+	async   chan struct{} // semaphore for calls through a goroutine
+
+	// In a cluster only:
+	addr     string
+	probeKey string                           // a key in one of its slots; never written
+	down     atomic.Pointer[stint.StoreError] // why the last probe failed; calls then fail at once
+}
+
+func newShard() *shard { return &shard{async: make(chan struct{}, maxAsync)} }
+
+// A topology groups a cluster's slots by primary, so that they can fail separately. It is
+// immutable. Routing is left to rueidis, which does not expose its own map.
+type topology struct {
+	shards []*shard             // not empty
+	bySlot [clusterSlots]*shard // nil if unassigned
+}
+
+// pick returns a random shard, one that is up if there is any.
+func (t *topology) pick() *shard {
+	start := rand.IntN(len(t.shards))
+	for i := range t.shards {
+		if s := t.shards[(start+i)%len(t.shards)]; s.down.Load() == nil {
+			return s
+		}
+	}
+	return t.shards[start]
+}
+
+// doInCluster sends a command that has a key. A failure is partial while another shard is up.
+func (l *link) doInCluster(ctx context.Context, c rueidis.Client, t *topology, command rueidis.Completed) (string, error) {
+	s := t.bySlot[command.Slot()%clusterSlots]
+	if s == nil {
+		s = l.server
+	}
+	cause := s.down.Load()
+	if cause == nil {
+		text, err := l.send(ctx, c, s, command)
+		if err == nil || code(err) == "NOSCRIPT" {
+			return text, err
+		}
+		cause = classify(ctx, err)
+	}
+	e := *cause
+	e.Partial = e.Cause != stint.CauseForbidden &&
+		slices.ContainsFunc(t.shards, func(other *shard) bool { return other != s && other.down.Load() == nil })
+	return "", &e
+}
+
+// probeCommand replaces PING in a cluster, where PING may go to a replica and succeeds while the
+// cluster is down.
+func (s *shard) probeCommand(c rueidis.Client) rueidis.Completed {
+	return c.B().Eval().Script("return 'PONG'").Numkeys(1).Key(s.probeKey).Build()
+}
+
+// probe updates the state of every shard and reports whether all are up.
+func (t *topology) probe(ctx context.Context, c rueidis.Client) bool {
+	var probes sync.WaitGroup
+	for _, s := range t.shards {
+		probes.Go(func() {
+			err := c.Do(ctx, s.probeCommand(c)).Error()
+			if err != nil && ctx.Err() == nil { // the first attempt may only have found a stale connection
+				err = c.Do(ctx, s.probeCommand(c)).Error()
+			}
+			up := err == nil || code(err) == "NOPERM" // an ACL may exclude the probe key
+			s.healthy.Store(up)
+			if up {
+				s.down.Store(nil)
+				return
+			}
+			e := classify(ctx, err)
+			s.down.Store(&stint.StoreError{Cause: e.Cause, Err: fmt.Errorf("shard %s: %w", s.addr, e.Err)})
+		})
+	}
+	probes.Wait()
+	return !slices.ContainsFunc(t.shards, func(s *shard) bool { return s.down.Load() != nil })
+}
+
+// loadTopology reads the slot map. It keeps the previous one if that fails.
+func (l *link) loadTopology(c rueidis.Client) {
+	ctx, cancel := context.WithTimeout(l.ctx, hungAfter)
+	defer cancel()
+	command := c.B().ClusterSlots().Build()
+	var previous []*shard
+	if old := l.topology.Load(); old != nil {
+		command, previous = command.SetSlot(old.pick().probeKey), old.shards
+	}
+	ranges, _ := c.Do(ctx, command).ToArray()
+	var owners [clusterSlots]string
+	byAddr := make(map[string]*shard)
+	for _, r := range ranges {
+		first, last, addr := slotRange(r)
+		for slot := max(first, 0); slot <= min(last, clusterSlots-1); slot++ {
+			owners[slot], byAddr[addr] = addr, nil
+		}
+	}
+	t := new(topology)
+	// Try numbered keys until every primary owns one.
+	for i := 0; len(t.shards) < len(byAddr) && i < 32*clusterSlots; i++ {
+		key := l.prefix + ":probe:" + strconv.Itoa(i)
+		keyed := rueidis.Completed{}.SetSlot(key)
+		addr := owners[keyed.Slot()%clusterSlots]
+		if addr == "" || byAddr[addr] != nil {
+			continue
+		}
+		s := newShard()
+		s.addr, s.probeKey = addr, key
+		if at := slices.IndexFunc(previous, func(p *shard) bool { return p.addr == addr && p.probeKey == key }); at >= 0 {
+			s = previous[at]
+		}
+		byAddr[addr], t.shards = s, append(t.shards, s)
+	}
+	for slot, addr := range &owners {
+		t.bySlot[slot] = byAddr[addr]
+	}
+	if len(t.shards) > 0 {
+		l.topology.Store(t)
+	}
+}
+
+// slotRange decodes one element of a CLUSTER SLOTS reply. A malformed one is an empty range.
+func slotRange(m rueidis.RedisMessage) (first, last int64, addr string) {
+	fields, _ := m.ToArray()
+	if len(fields) < 3 {
+		return 0, -1, ""
+	}
+	primary, _ := fields[2].ToArray()
+	if len(primary) < 2 {
+		return 0, -1, ""
+	}
+	first, _ = fields[0].AsInt64()
+	last, _ = fields[1].AsInt64()
+	host, _ := primary[0].ToString()
+	port, _ := primary[1].AsInt64()
+	return first, last, net.JoinHostPort(host, strconv.FormatInt(port, 10))
+}
