@@ -1,6 +1,10 @@
 package main
 
 import (
+	"crypto/tls"
+	"crypto/x509"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,34 +16,102 @@ import (
 // strictFlags are the flags of serve that say where limits with mode=strict are counted.
 type strictFlags struct {
 	redis   string
+	urlFile string
+	tls     redisTLSFlags
 	timeout time.Duration
 	store   *strict.Store
 }
 
 func (f *strictFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.StringVar(&f.redis, "redis", "", "Redis `URL` for limits with mode=strict, such as redis://localhost")
+	fs.StringVar(&f.redis, "redis", "", "Redis `URL` for limits with mode=strict, such as redis://localhost (default $STINT_REDIS)")
+	fs.StringVar(&f.urlFile, "redis-file", "", "read the Redis URL from `FILE`, to keep its password out of the process list")
+	fs.StringVar(&f.tls.ca, "redis-ca", "", "PEM `FILE` of CA certificates to trust for a rediss URL (default the system's)")
+	fs.StringVar(&f.tls.serverName, "redis-server-name", "", "`NAME` that Redis's certificate must have (default the URL's host)")
+	fs.StringVar(&f.tls.cert, "redis-cert", "", "PEM `FILE` with a client certificate for Redis")
+	fs.StringVar(&f.tls.key, "redis-key", "", "PEM `FILE` with the private key of --redis-cert")
 	fs.DurationVar(&f.timeout, "strict-timeout", 0, "how long a take waits for Redis before the limit's on_failure policy applies (default 50ms)")
 }
 
 // config opens the store, which waits for nobody.
 func (f *strictFlags) config(cfg *stint.Config, bad func(flag, format string, args ...any)) {
+	url, flag, origin := f.url(bad)
+	tlsConfig := f.tls.config(url, bad)
 	switch {
 	case f.timeout == 0:
-	case f.redis == "":
+	case url == "":
 		bad("strict-timeout", "requires --redis URL")
 	case f.timeout < time.Millisecond || f.timeout > time.Minute:
 		bad("strict-timeout", "%v: use 1ms to 1m", f.timeout)
 	}
-	if cfg.StrictTimeout = f.timeout; f.redis == "" {
+	if cfg.StrictTimeout = f.timeout; url == "" {
 		return
 	}
-	store, err := strict.Open(f.redis, nil)
+	store, err := strict.Open(url, &strict.Options{TLS: tlsConfig})
 	if err != nil {
-		bad("redis", "%w", err)
+		bad(flag, "%s%w", origin, err)
 		return
 	}
 	f.store, cfg.Strict = store, store
+}
+
+// url returns the Redis URL, and the flag and prefix under which to report errors in it.
+func (f *strictFlags) url(bad func(flag, format string, args ...any)) (url, flag, origin string) {
+	switch {
+	case f.redis != "":
+		if f.urlFile != "" {
+			bad("redis-file", "conflicts with --redis: use one of them")
+		}
+		return f.redis, "redis", ""
+	case f.urlFile == "":
+		return strings.TrimSpace(os.Getenv("STINT_REDIS")), "redis", "from STINT_REDIS: "
+	}
+	data, err := os.ReadFile(f.urlFile)
+	url = strings.TrimSpace(string(data))
+	switch {
+	case err != nil && strings.Contains(f.urlFile, "://"): // err would show the password
+		bad("redis-file", "got a URL: give the name of a file that contains it")
+	case err != nil:
+		bad("redis-file", "%w", err)
+	case url == "" || strings.Contains(url, "\n"):
+		bad("redis-file", "%q must contain one line, the URL", f.urlFile)
+		url = ""
+	}
+	return url, "redis-file", ""
+}
+
+type redisTLSFlags struct{ ca, serverName, cert, key string }
+
+// config returns nil if no flag is set or url does not use TLS.
+func (f redisTLSFlags) config(url string, bad func(flag, format string, args ...any)) *tls.Config {
+	if f == (redisTLSFlags{}) {
+		return nil
+	}
+	if scheme, _, _ := strings.Cut(strings.ToLower(url), "://"); scheme != "rediss" && scheme != "valkeys" {
+		bad("redis", "--redis-ca, --redis-server-name, --redis-cert and --redis-key require a rediss:// URL")
+		return nil
+	}
+	config := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: f.serverName}
+	if f.ca != "" {
+		config.RootCAs = x509.NewCertPool()
+		if data, err := os.ReadFile(f.ca); err != nil {
+			bad("redis-ca", "%w", err)
+		} else if !config.RootCAs.AppendCertsFromPEM(data) {
+			bad("redis-ca", "%q contains no PEM certificate", f.ca)
+		}
+	}
+	switch {
+	case (f.cert == "") != (f.key == ""):
+		bad("redis-cert", "must be used together with --redis-key")
+	case f.cert != "":
+		pair, err := tls.LoadX509KeyPair(f.cert, f.key)
+		if err != nil {
+			bad("redis-cert", "%w", err)
+			break
+		}
+		config.Certificates = []tls.Certificate{pair}
+	}
+	return config
 }
 
 // close ends the connections to the store, once nothing can be asked any more.

@@ -1,0 +1,57 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/redistest"
+)
+
+func TestRedisFlags(t *testing.T) {
+	dir, port := t.TempDir(), strconv.Itoa(redistest.FreePort(t))
+	_, args := redistest.Certify(t, dir, "redis.example")
+	redistest.Start(t, append(args, "--tls-port", port, "--requirepass", "secret")...) // requires a client certificate
+	t.Chdir(dir)
+	url := "rediss://:secret@127.0.0.1:" + port
+	if err := os.WriteFile("url", []byte(url+"\r\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const tls = " --redis-ca cert.pem --redis-server-name redis.example --redis-cert cert.pem --redis-key key.pem"
+	for _, tt := range []struct{ env, flags, want string }{
+		{url, tls, ""},
+		{"unused", "--redis-file url" + tls, ""},
+		{"unused", "--redis " + url + tls, ""},
+		{"redis://:secret", "", "STINT_REDIS"},
+		{"", "--redis-file " + url, "got a URL"},
+		{"", "--redis-file key.pem", "one line"},
+		{"", "--redis-file missing", "open missing"},
+		{"", "--redis-file url --redis " + url, "conflicts"},
+		{"", tls, "require a rediss"},
+		{url, "--redis-ca url", "no PEM certificate"},
+		{url, "--redis-key key.pem", "together"},
+		{url, "--redis-cert url --redis-key key.pem", "PEM"},
+	} {
+		t.Setenv("STINT_REDIS", tt.env)
+		var f strictFlags
+		var cmd cobra.Command
+		f.register(&cmd)
+		if err := cmd.ParseFlags(strings.Fields(tt.flags)); err != nil {
+			t.Fatal(err)
+		}
+		got := ""
+		f.config(new(stint.Config), func(_, format string, args ...any) { got += fmt.Errorf(format, args...).Error() })
+		if !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") || strings.Contains(got, "secret") {
+			t.Errorf("%s: got error %q, want %q and no password", tt.flags, got, tt.want)
+		} else if got == "" {
+			eventually(t, 20*time.Second, "Redis responds", func() bool { return f.store.Ping(t.Context()) == nil })
+		}
+		f.close()
+	}
+}
