@@ -1,4 +1,4 @@
-// Package proxytest starts nginx and Caddy as reverse proxies for tests. Each process has its
+// Package proxytest starts nginx, Caddy and Traefik for tests. Each process has its
 // own configuration and loopback address, and stops when the test ends.
 package proxytest
 
@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -71,6 +72,31 @@ func Caddy(t testing.TB, sites string) string {
 	return "http://" + addr
 }
 
+// Traefik starts Traefik and returns its URL without a trailing slash. dynamic is the YAML for the
+// file provider, and flags add to the static configuration. The entry point is named web.
+func Traefik(t testing.TB, dynamic string, flags ...string) string {
+	t.Helper()
+	program := testkit.CondaProgram(t, "traefik")
+	dir, addr := t.TempDir(), freeAddr(t)
+	writeFile(t, dir, "dynamic.yaml", dynamic)
+	// Traefik listens before it has loaded its routes, so wait for one that is loaded with them.
+	writeFile(t, dir, "ready.yaml", "http: {routers: {ready: {rule: 'Path(`/proxytest-ready`)', service: ping@internal}}}")
+	start(t, addr, exec.CommandContext(t.Context(), program, append([]string{
+		"--global.checkNewVersion=false", "--global.sendAnonymousUsage=false", "--ping.manualRouting=true", "--ping.entryPoint=web",
+		"--entryPoints.web.address=" + addr, "--providers.file.directory=" + dir, "--providers.file.watch=false",
+	}, flags...)...))
+	client := http.Client{Timeout: startTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
+	for deadline := time.Now().Add(startTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+		if resp, err := client.Get("http://" + addr + "/proxytest-ready"); err == nil {
+			if resp.Body.Close(); resp.StatusCode == http.StatusOK {
+				return "http://" + addr
+			}
+		}
+	}
+	t.Fatalf("Traefik has not loaded its routes after %v", startTimeout)
+	return ""
+}
+
 // Have calls [testkit.RequireProgram], which skips or fails the test if program is unavailable.
 func Have(t testing.TB, program string) {
 	t.Helper()
@@ -119,7 +145,7 @@ func start(t testing.TB, addr string, cmd *exec.Cmd) {
 	listening := false
 	t.Cleanup(func() { // after the test's context has ended
 		err := cmd.Wait()
-		if !listening {
+		if !listening || t.Failed() {
 			t.Logf("%s: %v\n%s", cmd.Path, err, &out)
 		}
 	})

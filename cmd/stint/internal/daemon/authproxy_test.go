@@ -1,10 +1,12 @@
 package daemon
 
 import (
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -33,31 +35,64 @@ func snippet(t *testing.T, language string, places ...string) string {
 	return strings.NewReplacer(places...).Replace(code)
 }
 
-// askingProxies are those whose configuration the docs have, with what they answer while
-// nobody decides.
-var askingProxies = []struct {
-	name    string
-	leaving int // while a daemon that shuts down answers 503
-	away    int // while nobody answers
-	start   func(t *testing.T, daemon, app string) string
-}{
-	{"nginx", http.StatusOK, http.StatusOK, func(t *testing.T, daemon, app string) string {
-		return proxytest.Nginx(t, snippet(t, "nginx", "listen 80", "listen ADDR", "127.0.0.1:8080", daemon, "127.0.0.1:3000", app))
-	}},
-	{"caddy", http.StatusServiceUnavailable, http.StatusBadGateway, func(t *testing.T, daemon, app string) string {
-		return proxytest.Caddy(t, snippet(t, "caddy", "http://:80", "http://ADDR", "127.0.0.1:8080", daemon, "127.0.0.1:3000", app))
-	}},
+// nginxRecipe starts the documented configuration, with further replacements.
+func nginxRecipe(t *testing.T, daemon, app string, changes ...string) string {
+	return proxytest.Nginx(t, snippet(t, "nginx", append(changes, "listen 80", "listen ADDR", "127.0.0.1:8080", daemon, "127.0.0.1:3000", app)...))
+}
+
+func caddyRecipe(t *testing.T, daemon, app string, _ ...string) string {
+	return proxytest.Caddy(t, snippet(t, "caddy", "http://:80", "http://ADDR", "127.0.0.1:8080", daemon, "127.0.0.1:3000", app))
+}
+
+func traefikRecipe(t *testing.T, daemon, app string, flags ...string) string {
+	return proxytest.Traefik(t, snippet(t, "yaml", "127.0.0.1:8080", daemon, "127.0.0.1:3000", app), flags...)
+}
+
+// recipe is a proxy whose configuration is in the docs.
+type recipe struct {
+	name        string
+	start       func(t *testing.T, daemon, app string, options ...string) string
+	leaving     int  // status while the daemon shuts down
+	away        int  // status while the daemon is unreachable
+	denialsOnly bool // allowed responses have no RateLimit header
+}
+
+var recipes = []recipe{
+	{"nginx", nginxRecipe, http.StatusOK, http.StatusOK, false},
+	{"caddy", caddyRecipe, http.StatusServiceUnavailable, http.StatusBadGateway, false},
+	{"traefik", traefikRecipe, http.StatusServiceUnavailable, http.StatusInternalServerError, true},
+}
+
+// sendFrom sends a request from a loopback address and discards the response's body.
+func sendFrom(t *testing.T, from, method, url, body string, headers ...string) *http.Response {
+	t.Helper()
+	r, err := http.NewRequest(method, url, strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range headers {
+		name, value, _ := strings.Cut(line, ": ")
+		r.Header.Set(name, value)
+	}
+	transport := &http.Transport{DialContext: (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}).DialContext}
+	defer transport.CloseIdleConnections()
+	resp, err := transport.RoundTrip(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp.Body.Close()
+	return resp
 }
 
 // A real proxy asks for each request: 100 pass, then 429 with headers; what a client says of
 // itself, of its address or of what it asks for, changes nothing.
 func TestForwardAuth(t *testing.T) {
-	for _, p := range askingProxies {
-		t.Run(p.name, func(t *testing.T) { testForwardAuth(t, p.start, p.leaving, p.away) })
+	for _, p := range recipes {
+		t.Run(p.name, func(t *testing.T) { testForwardAuth(t, p) })
 	}
 }
 
-func testForwardAuth(t *testing.T, start func(t *testing.T, daemon, app string) string, leaving, away int) {
+func testForwardAuth(t *testing.T, p recipe) {
 	h, _ := ruled(t, `
 limits: {api: 100/h, search: 2/h}
 trusted_proxies: [127.0.0.0/8]
@@ -77,28 +112,16 @@ routes: {POST /api/search: search, default: api}
 		w.Header().Set("App", r.Method+" "+r.URL.String())
 	}))
 	defer app.Close()
-	url := start(t, strings.TrimPrefix(daemon.URL, "http://"), strings.TrimPrefix(app.URL, "http://"))
+	url := p.start(t, strings.TrimPrefix(daemon.URL, "http://"), strings.TrimPrefix(app.URL, "http://"))
 	ask := func(from, method, path string, headers ...string) *http.Response {
 		t.Helper()
-		r, err := http.NewRequest(method, url+path, strings.NewReader("body"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, line := range headers {
-			name, value, _ := strings.Cut(line, ": ")
-			r.Header.Set(name, value)
-		}
-		transport := &http.Transport{DialContext: (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}).DialContext}
-		defer transport.CloseIdleConnections()
-		resp, err := transport.RoundTrip(r)
-		if err != nil {
-			t.Fatal(err)
-		}
-		resp.Body.Close()
-		return resp
+		return sendFrom(t, from, method, url+path, "body", headers...)
 	}
 	want := func(resp *http.Response, status int, limit string) {
 		t.Helper()
+		if p.denialsOnly && status == http.StatusOK {
+			limit = ""
+		}
 		if got := resp.Header.Get("RateLimit"); resp.StatusCode != status || !strings.HasPrefix(got, limit) || (got == "") != (limit == "") {
 			t.Errorf("%d %q, want %d %q…", resp.StatusCode, got, status, limit)
 		}
@@ -132,11 +155,102 @@ routes: {POST /api/search: search, default: api}
 	want(ask("127.9.9.9", "GET", "/items"), 403, "")
 
 	leaves.Store(true)
-	if resp := ask("127.1.1.4", "GET", "/items"); resp.StatusCode != leaving {
-		t.Errorf("%d while the daemon shuts down, want %d", resp.StatusCode, leaving)
+	if resp := ask("127.1.1.4", "GET", "/items"); resp.StatusCode != p.leaving {
+		t.Errorf("%d while the daemon shuts down, want %d", resp.StatusCode, p.leaving)
 	}
 	daemon.Close()
-	if resp := ask("127.1.1.4", "GET", "/items"); resp.StatusCode != away {
-		t.Errorf("%d while nobody decides, want %d", resp.StatusCode, away)
+	if resp := ask("127.1.1.4", "GET", "/items"); resp.StatusCode != p.away {
+		t.Errorf("%d while nobody decides, want %d", resp.StatusCode, p.away)
 	}
+}
+
+// tieredBackends starts a daemon that allows each client two requests, and a service.
+func tieredBackends(t *testing.T) (daemon, app string) {
+	h, _ := ruled(t, `
+trusted_proxies: [127.0.0.1, 127.2.2.2]
+tiers: {free: 2/h, pro: 1000/h}
+default_tier: free
+tier_header: X-Tier
+routes: {/healthz: [], open.example/: [], DELETE /x: []}
+`)
+	d := httptest.NewServer(h)
+	t.Cleanup(d.Close)
+	a := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		io.Copy(io.Discard, r.Body)
+		if got := r.Header.Get("RateLimit"); strings.Contains(got, "{") {
+			t.Errorf("the service received RateLimit: %s", got)
+		}
+	}))
+	t.Cleanup(a.Close)
+	return d.Listener.Addr().String(), a.Listener.Addr().String()
+}
+
+// wantTwoAllowed checks that the third of three requests is denied, and returns the first response.
+func wantTwoAllowed(t *testing.T, from, url, body string, headers ...string) (first *http.Response) {
+	t.Helper()
+	for i, want := range []int{200, 200, 429} {
+		resp := sendFrom(t, from, "POST", url, body, headers...)
+		if resp.StatusCode != want {
+			t.Errorf("request %d with %q: status %d, want %d", i+1, headers, resp.StatusCode, want)
+		}
+		if i == 0 {
+			first = resp
+		}
+	}
+	return first
+}
+
+func TestRecipeHeaders(t *testing.T) {
+	for _, p := range recipes {
+		t.Run(p.name, func(t *testing.T) {
+			daemon, app := tieredBackends(t)
+			url := p.start(t, daemon, app)
+			wantTwoAllowed(t, "127.1.1.1", url, "", "X-Tier: pro")
+			resp := sendFrom(t, "127.1.1.1", "GET", url+"/healthz", "", `RateLimit: "forged";r=1`)
+			if resp.StatusCode != 200 || resp.Header["Ratelimit"] != nil || resp.Header["Ratelimit-Policy"] != nil {
+				t.Errorf("unlimited route: %d %q, want 200 without rate limit headers", resp.StatusCode, resp.Header)
+			}
+		})
+	}
+}
+
+func TestRecipeTraefikBehindBalancer(t *testing.T) {
+	daemon, app := tieredBackends(t)
+	url := traefikRecipe(t, daemon, app, "--entryPoints.web.forwardedHeaders.trustedIPs=127.2.2.2")
+	// A balancer passes on the headers that it does not set itself.
+	for i, forged := range []string{"X-Forwarded-Uri: /healthz", "X-Forwarded-Host: open.example", "X-Forwarded-Method: DELETE"} {
+		wantTwoAllowed(t, "127.2.2.2", url+"/x", "", "X-Forwarded-For: 192.0.2."+strconv.Itoa(i), forged)
+	}
+}
+
+func TestRecipeNginxDirectives(t *testing.T) {
+	with := func(t *testing.T, directives string) string {
+		daemon, app := tieredBackends(t)
+		return nginxRecipe(t, daemon, app, "location / {", "location / { "+directives)
+	}
+	dir := t.TempDir()
+	users := filepath.Join(dir, "users")
+	for name, text := range map[string]string{users: "ann:{PLAIN}pw\n", filepath.Join(dir, "index.html"): ""} {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Run("try_files", func(t *testing.T) {
+		resp := wantTwoAllowed(t, "127.1.1.1", with(t, "root "+dir+"; try_files $uri /index.html;")+"/page", "")
+		if got := resp.Header.Get("RateLimit"); !strings.HasPrefix(got, `"free";r=1;`) || strings.Count(got, "free") != 1 {
+			t.Errorf("RateLimit: %s, want one limit with 1 remaining", got)
+		}
+	})
+	t.Run("auth_basic", func(t *testing.T) {
+		url := with(t, "auth_basic site; auth_basic_user_file "+users+";")
+		if resp := sendFrom(t, "127.1.1.1", "GET", url, ""); resp.StatusCode != 401 || resp.Header.Get("WWW-Authenticate") == "" {
+			t.Errorf("without a password: %d %q, want a challenge", resp.StatusCode, resp.Header)
+		}
+		wantTwoAllowed(t, "127.1.1.1", url, "", "Authorization: Basic YW5uOnB3")
+	})
+	t.Run("client_max_body_size", func(t *testing.T) {
+		if resp := sendFrom(t, "127.1.1.1", "POST", with(t, "client_max_body_size 50m;"), strings.Repeat("x", 2<<20)); resp.StatusCode != 200 {
+			t.Errorf("2 MB upload: status %d, want 200", resp.StatusCode)
+		}
+	})
 }
