@@ -3,7 +3,7 @@
 // [stint.Config.Strict] to serve every limit in mode [stint.Strict], or use it without a node as
 // a [stint.Taker].
 //
-// The package is tested with Redis 7.0 and uses no feature newer than 6.2.
+// The package is tested with Redis 6.2, Redis 7.0 and Valkey.
 //
 // # Scripts
 //
