@@ -33,9 +33,11 @@ const forwardedFor, forwarded = "X-Forwarded-For", "Forwarded"
 // The client is the connection's remote address. If that is a trusted proxy, the client is the
 // rightmost untrusted address in the forwarding header. Entries further left can be forged and
 // are never read. If an entry is invalid or obfuscated ("unknown", "_hidden"), the proxy that
-// wrote it counts as the client.
+// wrote it counts as the client. That includes a Forwarded element with an escaped quote, which
+// cannot be told from one that the client injected. A load balancer that appends its own public
+// address, as Google Cloud's does, must have that address in Trusted.
 //
-// IPv4-mapped IPv6 addresses count as IPv4. Ports and zones are ignored. A connection with no IP
+// IPv4-mapped and NAT64 addresses count as IPv4. Ports and zones are ignored. A connection with no IP
 // address, such as one on a Unix socket, is keyed by its RemoteAddr.
 func Address(o AddressOptions) (Key, error) {
 	a, err := o.compile()
@@ -151,6 +153,11 @@ func (a *addressed) parse(entry string) netip.Addr {
 	if a.header == forwarded {
 		return forwardedAddress(entry)
 	}
+	// CloudFront always appends a port, without brackets. A short port would pass for the last
+	// group of an IPv6 address.
+	if i := strings.LastIndexByte(entry, ':'); i >= 0 && a.header == "Cloudfront-Viewer-Address" {
+		entry = entry[:i]
+	}
 	return hostAddress(entry)
 }
 
@@ -174,5 +181,16 @@ func peer(remote string) netip.Addr {
 	return hostAddress(remote)
 }
 
-// plain removes the zone and unmaps an IPv4-mapped address.
-func plain(addr netip.Addr) netip.Addr { return addr.Unmap().WithZone("") }
+// nat64 lists the well-known prefixes under which translators embed IPv4 addresses (RFC 6052
+// and RFC 8215).
+var nat64 = [...]netip.Prefix{netip.MustParsePrefix("64:ff9b::/96"), netip.MustParsePrefix("64:ff9b:1::/96")}
+
+// plain removes the zone and extracts a mapped or translated IPv4 address.
+func plain(addr netip.Addr) netip.Addr {
+	addr = addr.Unmap().WithZone("")
+	if nat64[0].Contains(addr) || nat64[1].Contains(addr) {
+		b := addr.As16()
+		return netip.AddrFrom4([4]byte(b[12:]))
+	}
+	return addr
+}

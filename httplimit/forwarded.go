@@ -21,7 +21,7 @@ func hostAddress(text string) netip.Addr {
 		if !strings.Contains(host, ":") {
 			return netip.Addr{} // brackets are for IPv6
 		}
-	} else if i := strings.IndexByte(text, ':'); i >= 0 {
+	} else if i := strings.LastIndexByte(text, ':'); i >= 0 {
 		host, port = text[:i], text[i:]
 	}
 	if !portLike(port) {

@@ -3,6 +3,7 @@ package httplimit
 import (
 	"net/http"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/stint-go/stint/internal/validate"
@@ -117,22 +118,14 @@ func (d dialects) set(header http.Header, v *Verdict, now func() time.Time) {
 		f.add(limitField, true, b)
 	}
 	if d.draft06 {
-		b = appendPair(b, &f, &names06, binding)
-		if known {
-			b = appendNumber(b, "", ceil(after, time.Second))
-			f.add(names06[2], false, b)
-		}
+		b = appendSingle(b, &f, header, &names06, binding, ResetDelta, time.Time{})
 		if !d.draft11 {
 			b = appendPolicies(b, v, true)
 			f.add(policyField, true, b)
 		}
 	}
 	if d.x {
-		b = appendPair(b, &f, &namesX, binding)
-		if known {
-			b = appendReset(b, d.reset, after, now())
-			f.add(namesX[2], false, b)
-		}
+		b = appendSingle(b, &f, header, &namesX, binding, d.reset, now())
 	}
 	if !binding.OK && known {
 		wait := max(ceil(after, time.Second), 1)
@@ -146,12 +139,32 @@ func (d dialects) set(header http.Header, v *Verdict, now func() time.Time) {
 	f.flush(header, b)
 }
 
-// appendPair appends the Limit and Remaining headers.
-func appendPair(b []byte, f *fields, names *[3]string, r *Ruling) []byte {
+// appendSingle appends the Limit, Remaining and Reset headers of a format that describes only one
+// limit, unless an outer middleware has already reported a tighter one.
+func appendSingle(b []byte, f *fields, header http.Header, names *[3]string, r *Ruling, form Reset, now time.Time) []byte {
+	var buf [32]byte
+	reset := buf[:0]
+	if after, known := r.more(); known {
+		reset = appendReset(reset, form, after, now)
+	}
+	if outer := header[names[1]]; len(outer) > 0 {
+		remaining, err := strconv.ParseInt(outer[0], 10, 64)
+		outerReset := header.Get(names[2])
+		// In every format of Reset, a later time is longer or sorts later.
+		later := len(outerReset) > len(reset) || len(outerReset) == len(reset) && outerReset > string(reset)
+		if r.OK && err == nil && (remaining < r.Remaining || remaining == r.Remaining && later) {
+			return b
+		}
+		delete(header, names[2])
+	}
 	b = appendNumber(b, "", quantity(&r.Policy))
 	f.add(names[0], false, b)
 	b = appendNumber(b, "", r.Remaining)
 	f.add(names[1], false, b)
+	if len(reset) > 0 {
+		b = append(b, reset...)
+		f.add(names[2], false, b)
+	}
 	return b
 }
 

@@ -16,7 +16,7 @@ const longest = 3652 * 24 * time.Hour
 // false if the response has no usable header.
 //
 // It first tries Retry-After, in seconds or as a date (RFC 9110, section 10.2.3); then RateLimit
-// items with nothing remaining (draft revisions 08 to 11); then RateLimit-Reset if
+// items with nothing remaining (draft revisions 07 to 11); then RateLimit-Reset if
 // RateLimit-Remaining is 0 (up to revision 06). It ignores X-RateLimit-Reset, whose format
 // varies between servers.
 func RetryAfter(resp *http.Response) (wait time.Duration, said bool) {
@@ -69,7 +69,7 @@ func seconds(text string) (time.Duration, bool) {
 func rateLimit(values []string) (wait time.Duration, said bool) {
 	list, err := httpsfv.UnmarshalList(values)
 	if err != nil {
-		return 0, false
+		return rateLimit07(values)
 	}
 	for _, member := range list {
 		item, ok := member.(httpsfv.Item)
@@ -81,11 +81,33 @@ func rateLimit(values []string) (wait time.Duration, said bool) {
 		}
 		left, hasLeft := integer(item, "r")
 		t, hasTime := integer(item, "t")
+		if !hasLeft { // names proposed for a later revision
+			left, hasLeft = integer(item, "a")
+			t, hasTime = integer(item, "w")
+		}
 		if hasLeft && hasTime && left == 0 && t >= 0 {
 			wait, said = max(wait, time.Duration(min(t, int64(longest/time.Second)))*time.Second), true
 		}
 	}
 	return wait, said
+}
+
+// rateLimit07 reads the form of revision 07: limit=10, remaining=0, reset=7.
+func rateLimit07(values []string) (time.Duration, bool) {
+	dict, err := httpsfv.UnmarshalDictionary(values)
+	if err != nil {
+		return 0, false
+	}
+	value := func(name string) any {
+		member, _ := dict.Get(name)
+		item, _ := member.(httpsfv.Item)
+		return item.Value
+	}
+	reset, ok := value("reset").(int64)
+	if !ok || value("remaining") != int64(0) {
+		return 0, false
+	}
+	return seconds(strconv.FormatInt(reset, 10))
 }
 
 func integer(item httpsfv.Item, name string) (int64, bool) {

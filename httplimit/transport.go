@@ -9,11 +9,9 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"time"
-
-	"github.com/stint-go/stint"
 )
 
-// A Waiter blocks until a limit allows n events. [*stint.Limiter] implements it.
+// A Waiter blocks until a limit allows n events. A *stint.Limiter implements it.
 type Waiter interface {
 	Wait(ctx context.Context, key string, n int64) error
 }
@@ -23,9 +21,8 @@ type Waiter interface {
 // Before each retry it waits for the time that [RetryAfter] returns, plus exponential backoff
 // with full jitter so that clients do not retry together.
 //
-// If a wait would pass the context's deadline or [http.Client.Timeout], the request fails
-// immediately with an error that matches [context.DeadlineExceeded]. After the last attempt, or
-// if the server asks for more than MaxWait, the response is returned unchanged.
+// The response is returned unchanged after the last attempt, if the server asks for more than
+// MaxWait, or if the wait would pass the context's deadline or [http.Client.Timeout].
 //
 // A request with a body is retried only if it has GetBody, which [http.NewRequest] sets for a
 // bytes.Buffer, bytes.Reader or strings.Reader. The zero Transport is ready to use. It is safe
@@ -77,13 +74,10 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 			return resp, err
 		}
 		wait, ok := t.wait(resp, try)
-		if !ok {
+		if deadline, set := r.Context().Deadline(); !ok || set && time.Until(deadline) <= wait {
 			return resp, nil
 		}
 		drain(resp)
-		if err := inTime(r.Context(), wait); err != nil {
-			return nil, err
-		}
 		if err := pause(r.Context(), wait); err != nil {
 			return nil, err
 		}
@@ -154,14 +148,6 @@ func again(r *http.Request) (*http.Request, error) {
 		next.Body = body
 	}
 	return next, nil
-}
-
-// inTime returns an error if wait would pass the context's deadline.
-func inTime(ctx context.Context, wait time.Duration) error {
-	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < wait {
-		return fmt.Errorf("retrying a request that the server denied: %w", &stint.WaitError{Wait: wait})
-	}
-	return nil
 }
 
 // closing closes the body of an unsent request, as a RoundTripper must.

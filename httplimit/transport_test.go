@@ -16,7 +16,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/testkit/proxytest"
 )
 
@@ -207,16 +206,16 @@ func TestTransportBodies(t *testing.T) {
 	})
 }
 
-// A deadline that cannot be met fails at once; one that ends the wait by itself ends it.
+// If the wait would pass the deadline, the response is returned at once. Cancellation ends a wait.
 func TestTransportDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		c := &http.Client{Transport: &Transport{Base: &script{answers: []string{"429 Retry-After: 3"}}}, Timeout: 2 * time.Second}
-		_, err := c.Get("http://example.com/")
-		var late *stint.WaitError
-		if !errors.Is(err, context.DeadlineExceeded) || !errors.As(err, &late) || late.Wait < 3*time.Second || time.Since(start) != 0 {
-			t.Errorf("%v after %v, want it at once", err, time.Since(start))
+		resp, err := c.Get("http://example.com/")
+		if err != nil || resp.StatusCode != http.StatusTooManyRequests || time.Since(start) != 0 {
+			t.Fatalf("%v after %v, want the 429 at once", err, time.Since(start))
 		}
+		resp.Body.Close()
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
 		req, _ := http.NewRequestWithContext(ctx, "GET", "http://example.com/", nil)
@@ -303,10 +302,11 @@ func TestTransportAgainstTheMiddleware(t *testing.T) {
 		c.Timeout = 500 * time.Millisecond
 		swarm(c, "http://example.com/", 300) // uses up what there is
 		start = time.Now()
-		_, err := c.Get("http://example.com/")
-		if took := time.Since(start); !errors.Is(err, context.DeadlineExceeded) || took != 0 {
-			t.Errorf("with half a second: %v after %v", err, took)
+		resp, err := c.Get("http://example.com/")
+		if took := time.Since(start); err != nil || resp.StatusCode != http.StatusTooManyRequests || took != 0 {
+			t.Fatalf("with half a second: %v after %v", err, took)
 		}
+		resp.Body.Close()
 	})
 }
 
