@@ -260,7 +260,7 @@ func (l Limit) checkStrict(errs *validate.Errors) {
 func nearText(near float64) string { return strconv.FormatFloat(near, 'g', -1, 64) }
 
 func (l *Limit) parseNear(text string, errs *validate.Errors) {
-	near, err := strconv.ParseFloat(text, 64)
+	near, err := strconv.ParseFloat(strings.Replace(text, "%", "e-2", 1), 64)
 	if err != nil || near == 0 {
 		errs.Add("near is %s: use a number between 0 and 1, such as 0.8, or omit it to query the store on every take", quote(text))
 		return
@@ -285,9 +285,12 @@ func marshalWord[E ~uint8](kind string, words []string, v E) ([]byte, error) {
 	return []byte(words[v]), nil
 }
 
+var dropSeparators = strings.NewReplacer("-", "", "_", "")
+
+// parseWord ignores case, hyphens and underscores.
 func parseWord[E ~uint8](kind string, words []string, text string) (E, error) {
 	for i, word := range words {
-		if word == text {
+		if strings.EqualFold(dropSeparators.Replace(word), dropSeparators.Replace(text)) {
 			return E(i), nil
 		}
 	}

@@ -243,11 +243,11 @@ func ExampleParseLimit() {
 
 // ParseLimit reports all errors at once, each with a fix.
 func ExampleParseLimit_errors() {
-	_, err := stint.ParseLimit("0.5/s burts=3")
+	_, err := stint.ParseLimit("5/M burts=3")
 	fmt.Println(err)
 	// Output:
-	// limit "0.5/s burts=3": events "0.5" is not a whole number: write 1/2s
-	// limit "0.5/s burts=3": unknown option "burts": use one of burst, algorithm, calendar, zone, mode, on_failure, near, name
+	// limit "5/M burts=3": period "M" is ambiguous: write 1m for minutes or 30d for 30-day months
+	// limit "5/M burts=3": unknown option "burts": use one of burst, algorithm, calendar, zone, mode, on_failure, near, name
 }
 
 func ExamplePerSecond() {

@@ -279,7 +279,7 @@ func (l Limit) checkName(errs *validate.Errors) {
 		errs.Add(`Name has a space, a quote, '\', '=' or an unprintable character: remove it`)
 	}
 	// An unnamed limit is identified by its text, which no name may collide with.
-	if _, bad := parseRate(l.Name); len(bad) == 0 {
+	if reservedName.MatchString(l.Name) {
 		errs.Add("Name looks like a rate, and such names are reserved for unnamed limits: choose another")
 	}
 }

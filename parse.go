@@ -1,18 +1,19 @@
 package stint
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
 	"math/big"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 	_ "time/tzdata" // for machines without a time zone database
 
+	"github.com/stint-go/stint/internal/quantity"
 	"github.com/stint-go/stint/internal/validate"
 )
 
@@ -27,14 +28,17 @@ const wordMonth = "month"
 
 const options = "burst, algorithm, calendar, zone, mode, on_failure, near, name"
 
+var optionNames = strings.Split(options, ", ")
+
 // ParseLimit parses the text form of a limit:
 //
 //	RATE [name=value …]
 //
-// RATE is events/period, "unlimited" or "blocked". Events is a whole number; 0
-// denies everything. The period is a Go duration such as 10m or 1h30m, or one of
-// s, sec, second, m, min, minute, h, hour, d, day, w, week and month. A month
-// requires calendar=month. Each option may appear once, in any order:
+// RATE is events/period, "unlimited" or "blocked". Zero events deny everything.
+// The period is anything that [ParseDuration] accepts, or month, which requires
+// calendar=month. Other unambiguous spellings work too, such as "100 per minute",
+// 10r/s, 500rpm, 1,000/hour, 10k/day and 10MB/s. A bucket's rate may be fractional;
+// its default burst is then rounded up. Each option may appear once, in any order:
 //
 //	burst=N          default: the event count; buckets only
 //	algorithm=A      token-bucket (default), leaky-bucket, fixed-window,
@@ -62,16 +66,23 @@ func ParseLimit(text string) (Limit, error) {
 	if len(text) > validate.MaxText {
 		return Limit{}, fmt.Errorf("limit %s: too long: use at most %d bytes", quote(text), validate.MaxText)
 	}
-	words := strings.Fields(text)
-	if len(words) == 0 {
+	text = strings.TrimSpace(text)
+	if text == "" {
 		return Limit{}, errors.New("limit is empty: write a rate such as 100/min, unlimited or blocked")
 	}
-	l, errs := parseRate(words[0])
-	seen := map[string]bool{}
-	for _, word := range words[1:] {
-		l.parseOption(word, seen, &errs)
+	rate, words := splitLimit(text)
+	var l Limit
+	var errs, optionErrs validate.Errors
+	if strings.EqualFold(rate, wordUnlimited) {
+		l = Unlimited()
 	}
-	l.checkConflicts(words, seen, &errs)
+	seen := map[string]bool{}
+	for _, word := range words {
+		l.parseOption(word, seen, &optionErrs)
+	}
+	l.parseRate(rate, &errs)
+	errs = append(errs, optionErrs...)
+	l.checkConflicts(seen, &errs)
 	if len(errs) == 0 {
 		errs = l.check()
 	}
@@ -81,17 +92,47 @@ func ParseLimit(text string) (Limit, error) {
 	return l.canonical(), nil
 }
 
+// ParseDuration is like [time.ParseDuration], but also accepts days (24 hours), weeks,
+// units as words, ISO 8601 and clock notation: 1d, 15min, "2 hours", PT90S, 01:30:00. A
+// unit alone means one of it. For ambiguous text, such as 1M or a number without a unit,
+// the error names both readings.
+func ParseDuration(text string) (time.Duration, error) { return parseDuration("duration", text) }
+
+func parseDuration(what, text string) (time.Duration, error) {
+	d, err := quantity.Duration(text)
+	switch {
+	case errors.Is(err, quantity.ErrSyntax):
+		return 0, fmt.Errorf("unknown %s %s: use s, min, h, day, week or a duration such as 10m or 1h30m", what, quote(text))
+	case err != nil:
+		return 0, fmt.Errorf("%s %s %w", what, quote(text), err)
+	}
+	return d, nil
+}
+
+// optionStart matches an option's name and its punctuation: " burst=", ", burst: ", " burst ".
+// The value of a limit's name is matched too, because it may contain such punctuation.
+var optionStart = regexp.MustCompile(`(?i)[ ,;]+(?:(name)=(\S*)|(` +
+	strings.NewReplacer(", ", "|", "_", "[_-]?").Replace(options) + `)(?: ?[=:] ?| ))`)
+
+// splitLimit splits a limit's text into its rate and its options, each as name=value.
+func splitLimit(text string) (rate string, opts []string) {
+	text = strings.Join(strings.Fields(text), " ")
+	words := strings.Fields(optionStart.ReplaceAllString(text, " $1$3=$2"))
+	for i := 1; i < len(words); i++ {
+		if strings.Contains(words[i], "=") || slices.Contains(optionNames, words[i]) {
+			return strings.Join(words[:i], " "), words[i:]
+		}
+	}
+	return text, nil
+}
+
 // checkConflicts reports conflicts that are visible only in the text. A Limit cannot
-// distinguish an explicit algorithm=token-bucket or on_failure=peers from the zero
-// value, or a month from 720h.
-func (l Limit) checkConflicts(words []string, seen map[string]bool, errs *validate.Errors) {
+// distinguish an explicit algorithm=token-bucket or on_failure=peers from the zero value.
+func (l Limit) checkConflicts(seen map[string]bool, errs *validate.Errors) {
 	if seen["on_failure"] && l.OnFailure == FailPeers && l.Mode != Strict { // checkStrict covers the other policies
 		errs.Add("on_failure %s needs mode=%s: add it, or leave on_failure out", l.OnFailure, Strict)
 	}
-	if strings.HasSuffix(words[0], "/"+wordMonth) && l.Calendar != CalendarMonth {
-		errs.Add("%s needs calendar=month: add it, or write 720h for a 30-day period", quote(words[0]))
-	}
-	if l.Calendar != NoCalendar && slices.Contains(words, "algorithm="+TokenBucket.String()) {
+	if l.Calendar != NoCalendar && seen["algorithm"] && l.Algorithm == TokenBucket {
 		errs.Add("algorithm %s has no calendar: leave one of them out, or use %s", TokenBucket, FixedWindow)
 	}
 }
@@ -108,89 +149,82 @@ func (l Limit) canonical() Limit {
 	return l
 }
 
-func parseRate(text string) (l Limit, errs validate.Errors) {
-	switch text {
-	case wordUnlimited:
-		return Unlimited(), nil
-	case wordBlocked:
-		return Blocked(), nil
+// parseRate sets the events and period of l, whose options are already set.
+func (l *Limit) parseRate(text string, errs *validate.Errors) {
+	if strings.EqualFold(text, wordUnlimited) {
+		return
 	}
-	number, period, ok := strings.Cut(text, "/")
+	if strings.EqualFold(text, wordBlocked) {
+		l.Per = Blocked().Per
+		return
+	}
+	count, period, ok := quantity.SplitRate(text)
 	if !ok {
 		errs.Add("%s is not a rate: write events/period such as 100/min, unlimited or blocked", quote(text))
-		return l, errs
+		return
 	}
-	l.Per = parsePeriod(period, &errs)
-	advice := "use a positive number, or 0 to block"
-	if whole := wholeRate(number, l.Per); whole != "" && period != wordMonth {
-		advice = "write " + whole
+	var err error
+	if period == wordMonth {
+		if l.Per = month; l.Calendar != CalendarMonth {
+			errs.Add("%s needs calendar=month: add it, or write 720h for a 30-day period", quote(text))
+		}
+	} else if l.Per, err = parseDuration("period", period); err != nil {
+		errs.Add("%w", err)
+	} else if l.Per <= 0 {
+		errs.Add("period %s is not positive: use one such as s or 10m", quote(period))
 	}
-	l.Events = parseNumber("events", number, advice, &errs)
-	return l, errs
+	l.parseEvents(count, errs)
 }
 
-func parsePeriod(text string, errs *validate.Errors) time.Duration {
-	switch text {
-	case "s", "sec", "second":
-		return time.Second
-	case "m", "min", "minute":
-		return time.Minute
-	case "h", "hour":
-		return time.Hour
-	case "d", "day":
-		return day
-	case "w", "week":
-		return week
-	case wordMonth:
-		return month
+// parseEvents sets l.Events. A fractional count lengthens the period: 2.5/s is 5/2s with a
+// burst of 3. That would change what a window allows, so a window only gets it as advice.
+func (l *Limit) parseEvents(text string, errs *validate.Errors) {
+	advice := "use a positive number, or 0 to block"
+	n, err := quantity.Count(text)
+	fractional := err == nil && !n.IsInt() && n.Sign() > 0 && n.Num().IsInt64()
+	if fractional && l.Calendar == NoCalendar && l.Per > 0 && n.Denom().Cmp(big.NewInt(int64(maxPer/l.Per))) <= 0 {
+		events, periods := n.Num().Int64(), n.Denom().Int64()
+		per := l.Per * time.Duration(periods)
+		if l.Algorithm == TokenBucket || l.Algorithm == LeakyBucket {
+			l.Events, l.Per, l.Burst = events, per, cmp.Or(l.Burst, events/periods+1)
+			return
+		}
+		advice = fmt.Sprintf("write %d/%s", events, periodText(per))
 	}
-	d, err := time.ParseDuration(text)
-	switch {
-	case err != nil:
-		errs.Add("unknown period %s: use s, min, h, day, week or a duration such as 10m or 1h30m", quote(text))
-	case d <= 0:
-		errs.Add("period %s is not positive: use one such as s or 10m", quote(text))
-	}
-	return d
+	l.Events = parseNumber("events", text, advice, errs)
 }
 
 func parseNumber(what, text, advice string, errs *validate.Errors) int64 {
-	n, err := strconv.ParseInt(text, 10, 64)
+	n, err := quantity.Count(text)
 	switch {
-	case errors.Is(err, strconv.ErrRange):
-		errs.Add("%s %s is out of range: use at most %d", what, quote(text), int64(math.MaxInt64))
-	case err != nil:
+	case errors.Is(err, quantity.ErrSyntax), err == nil && !n.IsInt():
 		errs.Add("%s %s is not a whole number: %s", what, quote(text), advice)
-	case n < 0:
+	case err != nil:
+		errs.Add("%s %s %w", what, quote(text), err)
+	case n.Sign() < 0:
 		errs.Add("%s %s is negative: %s", what, quote(text), advice)
+	case !n.Num().IsInt64():
+		errs.Add("%s %s is out of range: use at most %d", what, quote(text), int64(math.MaxInt64))
+	default:
+		return n.Num().Int64()
 	}
-	return n
+	return 0
 }
 
-// wholeRate rewrites a fractional rate in whole numbers: 0.5/s becomes 1/2s. It
-// returns "" if that is not possible.
-func wholeRate(number string, per time.Duration) string {
-	if len(number) > 12 || strings.Trim(number, "0123456789.") != "" || strings.Count(number, ".") != 1 {
-		return ""
-	}
-	ratio, ok := new(big.Rat).SetString(number)
-	if !ok || ratio.Sign() == 0 || per <= 0 {
-		return ""
-	}
-	periods := time.Duration(ratio.Denom().Int64()) // at most 10^11
-	if periods > maxPer/per {
-		return ""
-	}
-	return fmt.Sprintf("%s/%s", ratio.Num(), periodText(per*periods))
-}
+// reservedName matches the canonical text of a limit without options. It does not match
+// other spellings of a rate, which are valid names.
+var reservedName = regexp.MustCompile(`^(unlimited|blocked|\d+/(s|min|h|day|week|month|(\d+(\.\d+)?(h|m|s|ms|µs|ns))+))$`)
 
-// parseOption applies one name=value option to l, whose rate is already set. seen
-// holds the names of the preceding options.
+// parseOption applies one name=value option to l. seen holds the names of the
+// preceding options.
 func (l *Limit) parseOption(word string, seen map[string]bool, errs *validate.Errors) {
 	name, value, ok := strings.Cut(word, "=")
 	if !ok {
 		errs.Add("%s is not an option: write name=value, with one of %s", quote(word), options)
 		return
+	}
+	if i, err := parseWord[uint8]("option", optionNames, name); err == nil {
+		name = optionNames[i]
 	}
 	var err error
 	switch name {

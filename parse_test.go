@@ -103,7 +103,6 @@ func TestParseLimitErrors(t *testing.T) {
 		{" \n", []string{"limit is empty"}},
 		{"100", []string{`"100" is not a rate`, "events/period"}},
 		{"none", []string{`"none" is not a rate`}},
-		{"100 / min", []string{`"100" is not a rate`, `"/" is not an option`, `"min" is not an option`}},
 		{"100/", []string{`unknown period ""`}},
 		{"/s", []string{`events "" is not a whole number`}},
 		{"100/fortnight", []string{`unknown period "fortnight"`, "min, h, day, week"}},
@@ -121,21 +120,16 @@ func TestParseLimitErrors(t *testing.T) {
 		{"100/day calendar=day zone=Europe/Pariss", []string{`Zone "Europe/Pariss" is unknown`, "IANA"}},
 		{"unlimited calendar=day", []string{"Calendar is day on an unlimited limit"}},
 		{"100/999us algorithm=sliding-window", []string{"use at least 1ms with sliding-window"}},
-		{"100/MIN", []string{`unknown period "MIN"`}},
 		{"100/0s", []string{`period "0s" is not positive`}},
 		{"100/-3s", []string{`period "-3s" is not positive`}},
 		{"100/s/s", []string{`unknown period "s/s"`}},
-		{"100/99999999h", []string{`unknown period`}},
+		{"100/99999999h", []string{`is too long`}},
 		{"1/90000h", []string{"Per is 90000h", "ten years"}},
 		{"-1/s", []string{`events "-1" is negative`, "0 to block"}},
 		{"ten/s", []string{`events "ten" is not a whole number`}},
 		{"0x10/s", []string{`events "0x10" is not a whole number`}},
-		{"1_000/s", []string{`events "1_000" is not a whole number`}},
 		{"9223372036854775808/s", []string{`out of range`, "9223372036854775807"}},
-		{"0.5/s", []string{`events "0.5" is not a whole number: write 1/2s`}},
-		{"0.0055/s", []string{"write 11/33m20s"}},
-		{"2.50/min", []string{"write 5/2m"}},
-		{"0.0/s", []string{"0 to block"}},
+		{"2.50/min algorithm=fixed-window", []string{"not a whole number", "write 5/2m"}},
 		{"0.00000000001/h", []string{"is not a whole number: use"}},
 		{"x/y burst=z", []string{`events "x"`, `period "y"`, `burst "z"`}},
 		{"1/s burst", []string{`"burst" is not an option`, "burst, algorithm, calendar, zone, mode, on_failure, near, name"}},
@@ -148,7 +142,6 @@ func TestParseLimitErrors(t *testing.T) {
 		{"1/s mode=strict near=-0.5", []string{"Near is -0.5: use a number"}},
 		{"1/s mode=strict near=NaN", []string{"Near is NaN: use a number"}},
 		{"1/s mode=strict near=0", []string{`near is "0": use a number between 0 and 1`}},
-		{"1/s mode=strict near=80%", []string{`near is "80%": use a number`}},
 		{"1/s mode=strict near=0.5 near=0.5", []string{"option near is given twice"}},
 		{"1/s burst=", []string{`burst "" is not a whole number`}},
 		{"1/s burst=0", []string{"burst 0 would deny everything"}},
@@ -188,6 +181,64 @@ func TestParseLimitErrors(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestParseLimitSpellings(t *testing.T) {
+	for want, spellings := range map[string]string{
+		"100/day":        "100/1d|100/Day|100 a day|100 daily|100/daily|100/24 hours|100/P1D|100 RPD|100-D|100 calls per day",
+		"5/15m":          "5/15min|5 per 15 minutes|5 attempts every 15 mins|5/PT15M|5/00:15:00|5 in 0.25 hr",
+		"100/min":        "100/Minute|100/MIN|100 / min|100 per minute|100\u00a0per\u00a0min.|100rpm|100 RPM|100r/m|100.0/min|0100/min|+100/min|1e2/min",
+		"10/s":           "10r/s|10 req/sec|10 QPS|10/s algorithm=token_bucket|10/s Algorithm=TokenBucket|10/s mode=Shared",
+		"1000/h":         "1,000/hour|1_000/h|1 000/h|1'000/hr|1k/h|1K requests an hour",
+		"1500000/week":   "1.5M/7d|1,5M/wk|1.500.000/w|15,00,000/w|1.5 million tokens per week",
+		"10000000/s":     "10MB/s|10 MBps",
+		"1024/s":         "1KiB/s|1024 bytes/s",
+		"1/1h30m":        "1/1H30M|1/1h 30min|1 per 1 hour and 30 minutes",
+		"1/2s":           "0.5/s|.5/s|0,5/s|0.500/s",
+		"5/2m burst=3":   "2.50/min",
+		"5/2m burst=9":   "2.5/min burst=9",
+		"blocked":        "Blocked|0.0/s",
+		"unlimited":      "UNLIMITED",
+		"1/s burst=2000": "1/s burst=2k|1/s, burst=2,000|1/s,burst=2000|1 per second burst = 2000|1/s burst: 2000|1/s burst 2000|1/s burst=2k; mode=shared",
+
+		"1/s mode=strict on_failure=open near=0.8":      "1/s mode=STRICT on-failure=open near=80%",
+		"5/month algorithm=fixed-window calendar=month": "5/mo calendar=month|5 per 1 Month calendar=Month|5 monthly calendar=month",
+	} {
+		for text := range strings.SplitSeq(spellings, "|") {
+			if got, err := ParseLimit(text); err != nil || got.String() != want {
+				t.Errorf("%q: got %v, %v, want %s", text, got, err, want)
+			}
+		}
+	}
+}
+
+func TestParseLimitAmbiguous(t *testing.T) {
+	for text, readings := range map[string][2]string{
+		"100/M":         {"1m for minutes", "30d"},
+		"100/60":        {"60s", "60m"},
+		"100/1:30":      {"1h30m", "1m30s"},
+		"1.000/h":       {"1000 if", "1.0000 if"},
+		"5m/s":          {"5M", "0.005"},
+		"8 Mbps":        {"8MB", "1000000"},
+		"2B/day":        {"bytes", "2G"},
+		"100 per month": {"calendar=month", "720h"},
+		"100/3 months":  {"90d", "93d"},
+		"100/year":      {"365d", "366d"},
+	} {
+		_, err := ParseLimit(text)
+		if got := fmt.Sprint(err); strings.Contains(got, "\n") || !strings.Contains(got, readings[0]) || !strings.Contains(got, readings[1]) {
+			t.Errorf("%q: got %q, want one line with %q", text, got, readings)
+		}
+	}
+}
+
+// Accepting more spellings must not reserve or alter names.
+func TestNamesThatResembleLimits(t *testing.T) {
+	for _, name := range []string{"10k/day", "100rpm", "5/15min", "Unlimited", "burst", "a,", "a,burst:5", ":a", "A-b"} {
+		if got, err := ParseLimit("1/s name=" + name + " burst=2"); err != nil || got.Name != name {
+			t.Errorf("%q: got name %q, %v", name, got.Name, err)
+		}
 	}
 }
 

@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
+
+	"github.com/stint-go/stint/internal/quantity"
 )
 
 // tierWord refers to the caller's tier in a route's list of limits.
@@ -79,11 +80,11 @@ func (p *parser) meant(text string, ofRoute bool) string {
 	return oneOf(text, words)
 }
 
-// isRate reports whether text is an inline limit rather than a name. Names cannot contain spaces
-// or look like rates.
+// isRate reports whether text, which is not a defined name, is meant as an inline limit.
 func isRate(text string) bool {
-	first, _, several := strings.Cut(text, " ")
-	number, _, slash := strings.Cut(first, "/")
-	return several || first == "unlimited" || first == "blocked" ||
-		slash && strings.ContainsFunc(number, unicode.IsDigit) && !strings.ContainsFunc(number, unicode.IsLetter)
+	if strings.Contains(text, " ") || strings.EqualFold(text, "unlimited") || strings.EqualFold(text, "blocked") {
+		return true
+	}
+	_, _, ok := quantity.SplitRate(text)
+	return ok && strings.ContainsAny(text[:1], "0123456789.+-")
 }

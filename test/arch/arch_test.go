@@ -20,7 +20,7 @@ var stint = architecture{
 		"bucket": 0, "window": 0, "gossip": 0, "internal/heavy": 0,
 
 		"cluster": 1, "internal/table": 1, "internal/statefile": 1, "internal/sample": 1, "internal/waitq": 1,
-		"docs/picture": 1, "internal/testkit": 1,
+		"internal/quantity": 1, "docs/picture": 1, "internal/testkit": 1,
 
 		"cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
 

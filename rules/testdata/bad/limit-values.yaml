@@ -7,7 +7,7 @@ limits:
   negative_burst: 5/min burst=-1
   zero_burst: 5/min burst=0
   number: 100
-  fraction: 0.5/s
+  fraction: 0.5/s algorithm=fixed-window
   period: 5/fortnight
   list: [1/s]
   two_faults: -1/s mode=nowhere

@@ -1,0 +1,41 @@
+package quantity
+
+import (
+	"regexp"
+	"strings"
+)
+
+// ratePatterns capture the count and the period of a rate.
+var ratePatterns = []*regexp.Regexp{
+	regexp.MustCompile(`^(.*?) ?/ ?(.*)$`),                                   // 100/min
+	regexp.MustCompile(`(?i)^(.+?)[ _-](?:per|every|each|in|an?)[ _-](.+)$`), // 100 per minute
+	regexp.MustCompile(`(?i)^(.+?) (hourly|daily|weekly|monthly|yearly)$`),   // 100 daily
+	regexp.MustCompile(`(?i)^([\d.].*?) ?[rqt]p(?P<abbreviation>[smhd])$`),   // 100 RPM
+	regexp.MustCompile(`(?i)^([\d.].*?b)p(s)$`),                              // 10MBps
+	regexp.MustCompile(`(?i)^(\d+)-([smhd])$`),                               // 100-H
+}
+
+var adverbs = map[string]string{"hourly": "hour", "daily": "day", "weekly": "week", "monthly": "month", "yearly": "year"}
+
+// SplitRate splits a rate into the texts for [Count] and [Duration]. Words must be separated
+// by single spaces. Every spelling of a period of one month is returned as "month".
+func SplitRate(text string) (count, period string, ok bool) {
+	for _, pattern := range ratePatterns {
+		m := pattern.FindStringSubmatch(text)
+		if m == nil {
+			continue
+		}
+		count, period = m[1], m[2]
+		lower := strings.ToLower(period)
+		switch {
+		case pattern.SubexpIndex("abbreviation") >= 0: // the M of RPM is a minute
+			period = lower
+		case adverbs[lower] != "":
+			period = adverbs[lower]
+		case lower == "p1m" || monthUnit.MatchString(strings.TrimSpace(strings.TrimPrefix(period, "1"))):
+			period = "month"
+		}
+		return count, period, true
+	}
+	return "", "", false
+}
