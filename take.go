@@ -181,3 +181,13 @@ func (n *Node) Ban(ctx context.Context, key string, l Limit, d time.Duration) er
 func (n *Node) Unban(ctx context.Context, key string, l Limit) error {
 	return n.limits.limiter(l).Unban(ctx, key)
 }
+
+// Banned reports whether this node knows of an active ban of key under the limit with l's name.
+// It neither defines the limit nor contacts a strict store.
+func (n *Node) Banned(key string, l Limit) bool {
+	if l.Name == "" {
+		l.Name = l.String()
+	}
+	s := n.limits.named(l.Name)
+	return s != nil && n.table.Banned(s.table, s.table.Hash(key), n.now())
+}

@@ -34,10 +34,7 @@ func (s *Set) query(r *http.Request, who Caller) query {
 	}
 	for _, part := range s.caller {
 		if value, ok := part.value(r); ok && value != "" {
-			q.name = escapeKey(value)
-			if q.key = q.name; part.kind == bySecret {
-				q.key = digest(value)
-			}
+			q.name, q.key = part.identify(value)
 			return q
 		}
 		if part.kind == byAddress {

@@ -14,7 +14,7 @@ type Outcome uint8
 const (
 	// Limited requests pass if every enforced limit in [Verdict.Asks] allows them.
 	Limited Outcome = iota
-	// Allowed requests are on the allow list. They pass and are not counted.
+	// Allowed requests are on the allow list or exempt preflights. They pass and are not counted.
 	Allowed
 	// Blocked requests are on the block list. They are denied and not counted.
 	Blocked
@@ -30,6 +30,11 @@ type Verdict struct {
 	Asks    []httplimit.Ask // the limits to consume from; may be empty
 	// DryBlocked reports that the request would be Blocked if a global dry run were not on.
 	DryBlocked bool
+	// OtherRoutes lists the routes that other readings of the path match, such as /login for
+	// /a/%2e%2e/login. Asks includes their limits.
+	OtherRoutes []string
+	// Preflight reports that the request is Allowed because of skip_preflight.
+	Preflight bool
 }
 
 // A Decider selects the limits for a request. [*Set] and [*Live] implement it.
@@ -44,10 +49,10 @@ type Decider interface {
 // "/" pattern matches every request and leaves none for the default route. A route's key applies
 // only to its own limits; tier limits are always keyed by caller. The allow and block lists
 // match the full client address, regardless of ipv6_prefix.
-func (s *Set) Decide(r *http.Request, who Caller) Verdict { return s.decide(r, who, nil) }
+func (s *Set) Decide(r *http.Request, who Caller) Verdict { return s.decide(r, who, nil, nil) }
 
-// decide implements Decide. limiters is nil or parallel to s.limits.
-func (s *Set) decide(r *http.Request, who Caller, limiters []*stint.Limiter) Verdict {
+// decide implements Decide. node, if set, is checked for bans. limiters is nil or parallel to s.limits.
+func (s *Set) decide(r *http.Request, who Caller, node *stint.Node, limiters []*stint.Limiter) Verdict {
 	q := s.query(r, who)
 	v := Verdict{Caller: q.key}
 	if allowed, listed := s.lists.find(q.name, q.addr); listed {
@@ -61,26 +66,20 @@ func (s *Set) decide(r *http.Request, who Caller, limiters []*stint.Limiter) Ver
 		}
 		v.DryBlocked = true
 	}
+	if s.skipPreflight && httplimit.IsPreflight(r) {
+		v.Outcome, v.Preflight = Allowed, true
+		return v
+	}
 	v.Tier = s.tierOf(r, &q)
-	route := s.match(r)
-	if route == nil {
-		route = &unrouted
-	} else {
-		v.Route = route.pattern
-	}
-	b := builder{s: s, q: &q, v: &v, route: route, limiters: limiters, dry: s.dry || route.dry}
-	ofRoute := q.key
-	if route.key != nil {
-		ofRoute = s.keyOf(r, &q, route)
-	}
-	for _, i := range route.limits {
-		if i != ofTier {
-			b.add(i, ofRoute)
-			continue
+	var few [2]*route
+	for i, route := range s.matchAll(r, few[:0]) {
+		if i == 0 {
+			v.Route = route.pattern
+		} else if route != &unrouted {
+			v.OtherRoutes = append(v.OtherRoutes, route.pattern)
 		}
-		for _, j := range s.tiers[v.Tier] {
-			b.add(j, q.key)
-		}
+		b := builder{s: s, q: &q, v: &v, route: route, node: node, limiters: limiters}
+		b.addRoute(r)
 	}
 	return v
 }
@@ -112,24 +111,41 @@ type builder struct {
 	v        *Verdict
 	route    *route
 	limiters []*stint.Limiter
-	dry      bool
+	node     *stint.Node
 }
 
-// add appends a take from limit i, or from the caller's override of it, unless it is already
-// present.
+// addRoute appends the takes of b.route.
+func (b *builder) addRoute(r *http.Request) {
+	key := b.q.key
+	if b.route.key != nil {
+		key = b.s.keyOf(r, b.q, b.route)
+	}
+	for _, i := range b.route.limits {
+		if i != ofTier {
+			b.add(i, key)
+			continue
+		}
+		for _, j := range b.s.tiers[b.v.Tier] {
+			b.add(j, b.q.key)
+		}
+	}
+}
+
+// add appends a take from limit i, or from the caller's override of it. A budget that is listed
+// twice, by a route and a tier or by two routes, is consumed once, at the highest enforced cost.
 func (b *builder) add(i int, key string) {
-	rule := &b.s.limits[i]
-	dry := b.dry || rule.dry
-	if j, ok := rule.overrides[b.q.name]; ok {
-		i = j
-		rule = &b.s.limits[i]
-	}
-	if slices.ContainsFunc(b.v.Asks, func(a httplimit.Ask) bool { return a.Key == key && a.Limit == rule.limit }) {
-		return // listed by both the route and the tier: consume only once
-	}
-	ask := httplimit.Ask{Limit: rule.limit, Key: key, N: b.route.cost, DryRun: dry}
+	t := b.s.target(i, b.q.name, key)
+	ask := httplimit.Ask{Limit: t.Deciding(b.node), Key: key, N: b.route.cost, DryRun: t.DryRun || b.route.dry}
 	if b.limiters != nil {
-		ask.Limiter = b.limiters[i]
+		ask.Limiter = b.limiters[b.s.index.byName[ask.Limit.Name]]
 	}
-	b.v.Asks = append(b.v.Asks, ask)
+	asks := b.v.Asks
+	switch j := slices.IndexFunc(asks, func(a httplimit.Ask) bool { return a.Key == key && a.Limit == ask.Limit }); {
+	case j < 0:
+		b.v.Asks = append(asks, ask)
+	case asks[j].DryRun == ask.DryRun:
+		asks[j].N = max(asks[j].N, ask.N)
+	case asks[j].DryRun:
+		asks[j] = ask
+	}
 }

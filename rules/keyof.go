@@ -15,7 +15,7 @@ func (p keyPart) value(r *http.Request) (string, bool) {
 		return user, ok
 	case byHeader, bySecret:
 		if p.header == "Host" { // net/http removes Host from the header map
-			return plainHost(r.Host), true
+			return r.Host, true
 		}
 		values := r.Header[p.header]
 		if len(values) == 0 {
@@ -24,6 +24,28 @@ func (p keyPart) value(r *http.Request) (string, bool) {
 		return values[0], true
 	}
 	return "", false
+}
+
+// fromClient reports whether p's value is text that a client chooses.
+func (p keyPart) fromClient() bool {
+	return p.kind == byUser || p.kind == byHeader || p.kind == bySecret || p.kind == byHost
+}
+
+// identify returns the name to look up in the file, and the rate limit key, for a value of p.
+func (p keyPart) identify(value string) (name, key string) {
+	if p.kind == byHost || p.header == "Host" {
+		value = plainHost(value)
+	}
+	mark := ""
+	if p.fold {
+		mark, value = foldedMark, foldCase(value)
+	}
+	key = escapeKey(value)
+	name = mark + key
+	if p.kind == bySecret {
+		key = digest(value)
+	}
+	return name, key
 }
 
 // keyOf returns the key for a route's own limits. Different lists of parts never collide:
@@ -53,12 +75,10 @@ func (s *Set) part(r *http.Request, q *query, route *route, part keyPart) string
 		return escapeKey(plainHost(r.Host))
 	case byEveryone:
 		return ""
-	case bySecret:
-		value, _ := part.value(r)
-		return digest(value)
 	}
 	value, _ := part.value(r)
-	return escapeKey(value)
+	_, key := part.identify(value)
+	return key
 }
 
 // plainHost normalizes a host: lowercase, with no port or trailing dot.

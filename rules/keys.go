@@ -32,6 +32,7 @@ var keyWords = []string{"caller", "address", "user", "route", "method", "host", 
 type keyPart struct {
 	kind   keyKind
 	header string // canonical
+	fold   bool   // ignore case
 }
 
 // keyParts reads a key: one part, or several that make a key together.
@@ -52,19 +53,25 @@ func (p *parser) keyParts(e entry, words []string) (parts []keyPart) {
 		}
 		word, rest, _ := strings.Cut(text, " ")
 		kind := keyKind(slices.Index(keyWords, word))
+		rest, fold := strings.CutSuffix(rest, " "+ignoreCase)
+		if rest == ignoreCase && kind != byHeader && kind != bySecret {
+			rest, fold = "", true
+		}
 		switch takes := kind == byHeader || kind == bySecret; {
 		case !slices.Contains(words, word):
 			p.fault(n, field, "unknown key part %s: %s", quote(word), oneOf(word, words))
+		case fold && !takes && kind != byUser:
+			p.fault(n, field, "%s cannot follow %s: put it after user, header NAME or secret NAME", ignoreCase, word)
 		case !takes && rest != "":
 			p.fault(n, field, "unexpected %s after %s: remove it", quote(rest), word)
 		case takes:
 			name := *n
 			name.Value = strings.TrimSpace(rest)
 			if h := p.header(&name, field); h != "" {
-				parts = append(parts, keyPart{kind, h})
+				parts = append(parts, keyPart{kind, h, fold})
 			}
 		default:
-			parts = append(parts, keyPart{kind: kind})
+			parts = append(parts, keyPart{kind: kind, fold: fold})
 		}
 	}
 	return parts
@@ -105,6 +112,8 @@ func (p *parser) ipv6Prefix(e entry) {
 }
 
 func (p *parser) dryRun(e entry) { p.set.dry = p.boolean(e.value, e.field) }
+
+func (p *parser) skipPreflight(e entry) { p.set.skipPreflight = p.boolean(e.value, e.field) }
 
 // callerKey returns the key for a caller named in the file. Addresses are normalized as they are
 // for requests.
@@ -157,7 +166,10 @@ func escapeKey(value string) string {
 	return value
 }
 
-const digestMark = "sha256:"
+const (
+	digestMark   = "sha256:"
+	digestLength = len(digestMark) + 32
+)
 
 // digest returns the key for a value that must not appear in logs.
 func digest(value string) string {

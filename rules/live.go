@@ -89,7 +89,7 @@ func (l *Live) Stats() Stats { return *l.stats.Load() }
 // [Open].
 func (l *Live) Decide(r *http.Request, who Caller) Verdict {
 	now := l.current.Load()
-	return now.set.decide(r, who, now.limiters)
+	return now.set.decide(r, who, l.node, now.limiters)
 }
 
 // Reload reads the file again and reports whether it changed. On an error, which is as for

@@ -34,6 +34,11 @@ func Middleware(taker stint.Taker, rules Decider, identify Identify, options htt
 	if err != nil {
 		return nil, err
 	}
+	decide := rules.Decide
+	if set, ok := rules.(*Set); ok { // unlike a Live, a Set has no node to check for bans
+		node, _ := taker.(*stint.Node)
+		decide = func(r *http.Request, who Caller) Verdict { return set.decide(r, who, node, nil) }
+	}
 	blocked := options.Denied
 	if blocked == nil {
 		blocked = http.HandlerFunc(deny)
@@ -49,7 +54,7 @@ func Middleware(taker stint.Taker, rules Decider, identify Identify, options htt
 			if identify != nil {
 				who = identify(r)
 			}
-			v := rules.Decide(r, who)
+			v := decide(r, who)
 			if v.Outcome == Blocked && options.DryRun {
 				v.Outcome, v.DryBlocked = Limited, true
 			}

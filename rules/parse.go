@@ -58,6 +58,8 @@ func Parse(name string, text []byte) (*Set, error) {
 	if err := p.faults.err(); err != nil {
 		return nil, err
 	}
+	p.set.foldCallers()
+	p.set.indexLimits(p.names)
 	return p.set, nil
 }
 
@@ -90,6 +92,8 @@ var fields = []struct {
 	{"block", (*parser).block},
 	{"dry_run", (*parser).dryRun},
 	{"routes", (*parser).routes},
+	{"path_ignore", (*parser).pathIgnore},
+	{"skip_preflight", (*parser).skipPreflight},
 }
 
 func (p *parser) top(n *yaml.Node) {

@@ -19,6 +19,7 @@ import (
 type Set struct {
 	file   string
 	limits []rule
+	index  limitIndex
 
 	tiers       map[string][]int
 	defaultTier string
@@ -38,6 +39,9 @@ type Set struct {
 	routes   map[string]*route
 	fallback *route
 	dry      bool
+
+	paths         pathOptions
+	skipPreflight bool
 }
 
 // Limits returns every limit in the file, including overrides and limits written inline in tiers

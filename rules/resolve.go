@@ -1,0 +1,174 @@
+package rules
+
+import (
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/stint-go/stint"
+)
+
+// A Target is the budget that a limit name and a key stand for under the rules.
+type Target struct {
+	Limit  stint.Limit // the caller's override, or Base if it has none
+	Base   stint.Limit // the limit that overrides replace; its bans apply to them too
+	Key    string      // the key that requests are counted under
+	Secret bool        // Key is the digest of the key that was given
+	DryRun bool        // takes are counted but must not be denied
+	// Unmatched explains why no request that the rules match can have Key. It is usually empty.
+	Unmatched string
+}
+
+// Deciding returns the limit to take from: t.Limit, or t.Base while only that bans the key.
+// An override therefore never lifts a ban. If node is nil, bans are not checked.
+func (t *Target) Deciding(node *stint.Node) stint.Limit {
+	banned := func(l stint.Limit) bool { // unlimited and blocked limits ignore bans
+		return l.Algorithm != stint.Unmetered && l.Events > 0 && node.Banned(t.Key, l)
+	}
+	if node != nil && t.Limit.Name != t.Base.Name && banned(t.Base) && !banned(t.Limit) {
+		return t.Base
+	}
+	return t.Limit
+}
+
+// target applies overrides and dry runs to limit i. Both Decide and Resolve go through it.
+func (s *Set) target(i int, caller, key string) Target {
+	r := &s.limits[i]
+	t := Target{Limit: r.limit, Base: s.limits[s.index.base[i]].limit, Key: key, DryRun: s.dry || r.dry}
+	if j, ok := r.overrides[caller]; ok {
+		t.Limit = s.limits[j].limit
+	}
+	return t
+}
+
+// Resolve returns the budget that [Set.Decide] would use for a request that presents key to the
+// named limit, or nil if the file has no such limit. key is a value as a client sends it, such as
+// an API key or an address, or a key from a [Verdict].
+//
+// If the limit has several key sources that read key differently, there is one Target for each,
+// in order of precedence. A key in double quotes is never read as a secret.
+func (s *Set) Resolve(limit, key string) []Target {
+	i, ok := s.index.byName[limit]
+	if !ok {
+		return nil
+	}
+	use := &s.index.uses[s.index.base[i]]
+	name, verbatim := key, false
+	network, isNetwork := parseNetwork(key)
+	isClient := isNetwork && network.Bits() >= s.clientBits(network.Addr())
+	quoted := len(key) > 1 && key[0] == '"' && key[len(key)-1] == '"'
+	var all []Target
+	switch {
+	case isClient:
+		if name = s.addressKey(network.Addr()); use.has(byAddress) {
+			all = append(all, s.target(i, name, name))
+		}
+	case strings.HasPrefix(key, digestMark) && len(key) == digestLength:
+		verbatim = true
+		if caller, ok := s.index.byDigest[key]; ok {
+			name = caller
+		}
+	case quoted:
+		plain, err := strconv.Unquote(key)
+		if verbatim = err != nil || !use.has(bySecret); !verbatim {
+			name, key = plain, plain
+		}
+	}
+	for _, part := range use.sources {
+		if verbatim || !part.fromClient() || part.kind == bySecret && (quoted || isNetwork && use.has(byAddress)) {
+			continue
+		}
+		caller, stored := part.identify(key)
+		if !slices.ContainsFunc(all, func(t Target) bool { return t.Key == stored }) {
+			t := s.target(i, caller, stored)
+			t.Secret = part.kind == bySecret
+			all = append(all, t)
+		}
+	}
+	if len(all) == 0 {
+		all = append(all, s.target(i, name, key))
+	}
+	if !quoted && !(isClient && use.has(byAddress)) {
+		all[0].Unmatched = use.unmatched(key, network)
+	}
+	return all
+}
+
+// keyUse describes how routes and tiers key one limit.
+type keyUse struct {
+	sources  []keyPart // of keys with one part, in order of precedence
+	combined bool      // some key has several parts
+}
+
+func (u *keyUse) has(kind keyKind) bool {
+	return slices.ContainsFunc(u.sources, func(p keyPart) bool { return p.kind == kind })
+}
+
+func (u *keyUse) add(parts []keyPart) {
+	for _, part := range parts {
+		if !slices.Contains(u.sources, part) {
+			u.sources = append(u.sources, part)
+		}
+	}
+}
+
+// unmatched returns [Target.Unmatched] for a key with one part that is not a client's address.
+func (u *keyUse) unmatched(key string, network netip.Prefix) string {
+	switch {
+	case network.IsValid() && u.has(byAddress):
+		return "the key covers more than one client address: list networks under block in the rules file"
+	case u.combined && len(u.sources) == 0:
+		return "routes key this limit by several parts: use the key that stint explain prints"
+	case key != "" && len(u.sources) == 1 && u.has(byEveryone):
+		return "routes count everyone under the empty key: list the caller under block in the rules file"
+	}
+	return ""
+}
+
+// limitIndex finds limits and callers without a request.
+type limitIndex struct {
+	byName   map[string]int    // limit name to index in Set.limits
+	base     []int             // for each limit, the one that it overrides, or itself
+	uses     []keyUse          // for each base limit
+	byDigest map[string]string // digest of a secret to the caller's name in overrides
+}
+
+// indexLimits builds the index of a valid file.
+func (s *Set) indexLimits(names map[string]int) {
+	x := &s.index
+	*x = limitIndex{names, make([]int, len(s.limits)), make([]keyUse, len(s.limits)), map[string]string{}}
+	for i, r := range slices.Backward(s.limits) { // overrides follow their base
+		x.base[i] = i
+		for caller, j := range r.overrides {
+			x.base[j] = i
+			x.byDigest[digest(strings.TrimPrefix(caller, foldedMark))] = caller
+		}
+	}
+	caller := append(slices.Clone(s.caller), keyPart{kind: byAddress})
+	caller = caller[:slices.Index(caller, keyPart{kind: byAddress})+1]
+	for _, limits := range s.tiers {
+		for _, i := range limits {
+			x.uses[x.base[i]].add(caller)
+		}
+	}
+	note := func(r *route) {
+		for _, i := range r.limits {
+			switch {
+			case i == ofTier:
+			case len(r.key) > 1:
+				x.uses[x.base[i]].combined = true
+			case len(r.key) == 0 || r.key[0].kind == byCaller:
+				x.uses[x.base[i]].add(caller)
+			default:
+				x.uses[x.base[i]].add(r.key)
+			}
+		}
+	}
+	if s.fallback != nil {
+		note(s.fallback)
+	}
+	for _, pattern := range sorted(keysOf(s.routes)) {
+		note(s.routes[pattern])
+	}
+}
