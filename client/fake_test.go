@@ -90,9 +90,9 @@ func (f *fake) decide(r *http.Request, asks []api.Take) (*http.Response, error) 
 			results[i] = map[string]any{"error": "limit " + a.Limit, "status": 404}
 			continue
 		}
-		takes[i] = stint.Take{Limit: l, Key: *a.Key, N: *a.N}
+		takes[i] = stint.Take{Limit: l, Key: *a.Key, N: a.Events()}
 		if r.URL.Path == "/v1/batch" {
-			into[i] = f.node.AllowN(*a.Key, l, *a.N)
+			into[i] = f.node.AllowN(*a.Key, l, a.Events())
 		}
 	}
 	if r.URL.Path == "/v1/take" {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -26,6 +27,7 @@ type problem struct {
 	ResetAt       string   `json:"reset_at,omitempty"`
 	Documentation string   `json:"documentation_url,omitempty"`
 	Upgrade       string   `json:"upgrade_url,omitempty"`
+	Banned        bool     `json:"banned,omitempty"`
 }
 
 // plainBody is application/json. RetryAfter is null if the request can never be allowed.
@@ -38,6 +40,7 @@ type plainBody struct {
 	ResetAt       string `json:"reset_at"`
 	Documentation string `json:"documentation_url,omitempty"`
 	Upgrade       string `json:"upgrade_url,omitempty"`
+	Banned        bool   `json:"banned,omitempty"`
 }
 
 // deny responds with 429 in the format selected by the options and the Accept header.
@@ -47,7 +50,8 @@ func (m *limiter) deny(w http.ResponseWriter, r *http.Request) {
 	if ruling == nil { // only if the taker returned inconsistent results
 		ruling = &v.Rulings[0]
 	}
-	message := sentence(ruling)
+	banned := slices.ContainsFunc(v.Rulings, func(r Ruling) bool { return r.Banned && !r.DryRun })
+	message := sentence(ruling, banned)
 	if prefersText(r) {
 		text := message + "\n"
 		if m.DocumentationURL != "" {
@@ -64,13 +68,13 @@ func (m *limiter) deny(w http.ResponseWriter, r *http.Request) {
 	}
 	if m.Body == BodyJSON {
 		respondJSON(w, http.StatusTooManyRequests, "application/json", plainBody{
-			"rate_limit_exceeded", message, ruling.Policy.Events, brief(period(&ruling.Policy)), retry, resets, m.DocumentationURL, m.UpgradeURL,
+			"rate_limit_exceeded", message, ruling.Policy.Events, brief(period(&ruling.Policy)), retry, resets, m.DocumentationURL, m.UpgradeURL, banned,
 		})
 		return
 	}
 	respondJSON(w, http.StatusTooManyRequests, "application/problem+json", problem{
 		quotaExceeded, "Too many requests", http.StatusTooManyRequests, message,
-		violated(v), &limit, &ruling.Remaining, retry, resets, m.DocumentationURL, m.UpgradeURL,
+		violated(v), &limit, &ruling.Remaining, retry, resets, m.DocumentationURL, m.UpgradeURL, banned,
 	})
 }
 
@@ -106,8 +110,12 @@ func (m *limiter) unavailable(w http.ResponseWriter, r *http.Request, wait time.
 }
 
 // sentence returns the human-readable reason for a denial.
-func sentence(r *Ruling) string {
+func sentence(r *Ruling, banned bool) string {
 	switch {
+	case banned && r.RetryAfter == stint.Never:
+		return "This caller is banned."
+	case banned:
+		return fmt.Sprintf("This caller is banned: try again in %d s.", max(ceil(r.RetryAfter, time.Second), 1))
 	case r.Policy.Events == 0:
 		return "Requests are blocked."
 	case r.RetryAfter == stint.Never:

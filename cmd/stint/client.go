@@ -87,7 +87,11 @@ func (r *remote) post(cmd *cobra.Command, path string, body, into any, render fu
 
 // execute runs an operation that has no result, and prints message if it succeeds.
 func (r *remote) execute(cmd *cobra.Command, path string, body any, message string) error {
-	return r.post(cmd, path, body, new(api.OKResponse), func(out io.Writer) error {
+	var result api.OKResponse
+	return r.post(cmd, path, body, &result, func(out io.Writer) error {
+		if result.Warning != "" {
+			cmd.PrintErrln("warning:", escape.Line(result.Warning))
+		}
 		_, err := fmt.Fprintln(out, message)
 		return err
 	})

@@ -71,7 +71,7 @@ Usage above the held amount is also counted. Ending a hold twice is an error.`,
 			if n < 0 {
 				return flagError("n", fmt.Errorf("%d: must not be negative", n))
 			}
-			body := api.SettleRequest{ReleaseRequest: api.ReleaseRequest{Hold: hold}, N: &n}
+			body := api.SettleRequest{ReleaseRequest: api.ReleaseRequest{Hold: hold}, N: new(api.Count(n))}
 			return r.execute(cmd, "/v1/settle", body, fmt.Sprintf("settled: %d", n))
 		},
 	}

@@ -82,6 +82,10 @@ stint take --n 0 is not equivalent: it succeeds even when no events remain.`,
 
 func printDecision(out io.Writer, d *api.Decision, yes, no string) (err error) {
 	switch {
+	case d.Banned:
+		_, err = fmt.Fprintf(out, "%s: key is banned%s\n", no, when(", try again in ", d.RetryAfter))
+	case d.WouldDeny:
+		_, err = fmt.Fprintf(out, "%s: %d left; only a dry run prevents a denial\n", yes, d.Remaining)
 	case d.OK && d.Remaining == math.MaxInt64:
 		_, err = fmt.Fprintf(out, "%s: unlimited\n", yes)
 	case d.OK:

@@ -28,8 +28,8 @@ type Target struct {
 	Key   *string `json:"key"` // a pointer, because the empty key is valid
 }
 
-// LimitName returns t.Limit.
-func (t *Target) LimitName() string { return t.Limit }
+// Subject returns t, for the requests that embed it.
+func (t *Target) Subject() *Target { return t }
 
 // Validate reports the first missing field. The error starts with the field's name.
 func (t *Target) Validate() error {
@@ -45,18 +45,18 @@ func (t *Target) Validate() error {
 // A Take is a number of events for a key. It is also the body of POST /v1/return.
 type Take struct {
 	Target
-	N *int64 `json:"n,omitempty"`
+	N *Count `json:"n,omitempty"`
 }
 
 // NewTake returns a Take of n events.
-func NewTake(limit, key string, n int64) Take { return Take{Target{limit, &key}, &n} }
+func NewTake(limit, key string, n int64) Take { return Take{Target{limit, &key}, new(Count(n))} }
 
 // Events returns N, or 1 if it is absent.
 func (t *Take) Events() int64 {
 	if t.N == nil {
 		return 1
 	}
-	return *t.N
+	return int64(*t.N)
 }
 
 // Validate reports the first invalid field. The error starts with the field's name.
@@ -158,7 +158,7 @@ func (r *ReleaseRequest) HoldID() (stint.HoldID, error) {
 // SettleRequest is the body of POST /v1/settle.
 type SettleRequest struct {
 	ReleaseRequest
-	N *int64 `json:"n"` // required: actual usage has no safe default
+	N *Count `json:"n"` // required: actual usage has no safe default
 }
 
 // A Timeout is the number of seconds after which a wait, hold or ban ends.

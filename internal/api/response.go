@@ -20,7 +20,8 @@ func (e *Error) complete() bool { return e != nil && e.Message != "" }
 
 // OKResponse is the response of an operation that has no result.
 type OKResponse struct {
-	OK bool `json:"ok"`
+	OK      bool   `json:"ok"`
+	Warning string `json:"warning,omitempty"` // why the operation may not have the intended effect
 }
 
 func (r *OKResponse) complete() bool { return r.OK }
@@ -35,12 +36,15 @@ type Decision struct {
 	ResetAfter float64      `json:"reset_after"`
 	Delay      float64      `json:"delay,omitempty"` // leaky bucket: how long to wait before proceeding
 	Source     stint.Source `json:"source"`
+	Banned     bool         `json:"banned,omitempty"`     // denied because the key is banned
+	DryRun     bool         `json:"dry_run,omitempty"`    // the limit is not enforced, so OK is true
+	WouldDeny  bool         `json:"would_deny,omitempty"` // allowed only because of DryRun
 }
 
 // NewDecision converts d to its JSON form.
 func NewDecision(d *stint.Decision) Decision {
 	return Decision{
-		OK: d.OK, Limit: d.Limit, Remaining: d.Remaining, Source: d.Source,
+		OK: d.OK, Limit: d.Limit, Remaining: d.Remaining, Source: d.Source, Banned: d.Banned,
 		RetryAfter: Seconds(d.RetryAfter), ResetAfter: Seconds(d.ResetAfter), Delay: Seconds(d.Delay),
 	}
 }
@@ -48,7 +52,7 @@ func NewDecision(d *stint.Decision) Decision {
 // Decode is the inverse of [NewDecision].
 func (d *Decision) Decode() stint.Decision {
 	return stint.Decision{
-		OK: d.OK, Limit: d.Limit, Remaining: d.Remaining, Source: d.Source,
+		OK: d.OK, Limit: d.Limit, Remaining: d.Remaining, Source: d.Source, Banned: d.Banned,
 		RetryAfter: Duration(d.RetryAfter), ResetAfter: Duration(d.ResetAfter), Delay: Duration(d.Delay),
 	}
 }

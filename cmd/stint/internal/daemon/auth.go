@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -47,7 +48,7 @@ func (d *Daemon) auth(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(asked.Context(), patience)
 	defer cancel()
 	if status != http.StatusTooManyRequests {
-		w = &refusing{w, status}
+		w = &refusing{ResponseWriter: w, status: status}
 	}
 	d.decide.ServeHTTP(w, asked.WithContext(ctx))
 }
@@ -83,7 +84,7 @@ func original(r *http.Request, headers [3][]string) (*http.Request, error) {
 			case len(all) == 0 || all[0] == "":
 			case values[i] == "":
 				values[i] = all[0]
-			case originalURL(all[0]).RequestURI() != originalURL(values[i]).RequestURI(): // one is the client's
+			case OriginalURL(all[0]).RequestURI() != OriginalURL(values[i]).RequestURI(): // one is the client's
 				return nil, fmt.Errorf("headers %s conflict: configure the proxy to overwrite the client's value", strings.Join(names, " and "))
 			}
 		}
@@ -94,7 +95,7 @@ func original(r *http.Request, headers [3][]string) (*http.Request, error) {
 		}
 	}
 	asked := r.WithContext(r.Context())
-	asked.Method, asked.URL, asked.RequestURI, asked.Pattern = values[0], originalURL(values[1]), values[1], ""
+	asked.Method, asked.URL, asked.RequestURI, asked.Pattern = values[0], OriginalURL(values[1]), values[1], ""
 	if values[2] != "" {
 		asked.Host = values[2]
 	}
@@ -104,10 +105,10 @@ func original(r *http.Request, headers [3][]string) (*http.Request, error) {
 	return asked, nil
 }
 
-// originalURL reads a URI, or a URL, whose host is whatever a client wrote there and ends with the
+// OriginalURL reads a URI, or a URL, whose host is whatever a client wrote there and ends with the
 // first slash. Of what is no URI, which a proxy may let through, the path is what stands before the
 // question mark.
-func originalURL(uri string) *url.URL {
+func OriginalURL(uri string) *url.URL {
 	host := ""
 	if scheme, rest, ok := strings.Cut(uri, "://"); ok && !strings.ContainsAny(scheme, "/?") {
 		host, uri, _ = strings.Cut(rest, "/")
@@ -119,22 +120,42 @@ func originalURL(uri string) *url.URL {
 		if !strings.HasPrefix(path, "/") {
 			path = "/" + path
 		}
-		u = &url.URL{Path: path, RawQuery: query}
+		// An invalid escape must not stop the valid ones from being decoded.
+		raw := percent.ReplaceAllStringFunc(path, func(escape string) string {
+			if escape == "%" {
+				return "%25"
+			}
+			return escape
+		})
+		path, _ = url.PathUnescape(raw) // every escape is now valid
+		u = &url.URL{Path: path, RawPath: raw, RawQuery: query}
 	}
 	u.Host = host
 	return u
 }
 
+var percent = regexp.MustCompile(`%([[:xdigit:]]{2})?`)
+
 // refusing answers with a status that the proxy takes for a refusal, in place of 429, and of 503
 // for a turn that does not come in time.
 type refusing struct {
 	http.ResponseWriter
-	status int
+	status   int
+	replaced bool
 }
 
 func (w *refusing) WriteHeader(status int) {
 	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable {
-		status = w.status
+		status, w.replaced = w.status, true
+		w.Header().Del("Content-Type")
 	}
 	w.ResponseWriter.WriteHeader(status)
+}
+
+// Write drops the body of a replaced status, because the body names the original one.
+func (w *refusing) Write(body []byte) (int, error) {
+	if w.replaced {
+		return len(body), nil
+	}
+	return w.ResponseWriter.Write(body)
 }

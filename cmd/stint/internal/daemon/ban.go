@@ -1,45 +1,73 @@
 package daemon
 
 import (
+	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/rules"
 )
 
 func (d *Daemon) ban(w http.ResponseWriter, r *http.Request) {
 	var req api.BanRequest
-	limit, ok := d.read(w, r, &req)
-	if !ok || !banning(w, req.Limit, limit) {
+	targets, ok := d.read(w, r, &req)
+	if !ok {
 		return
 	}
-	if err := d.node.Ban(r.Context(), *req.Key, limit, req.For.Duration()); err != nil {
-		d.failed(w, "ban", err)
+	// Bans are listed, replicated and saved with their keys, so banning both could publish a secret.
+	if i := slices.IndexFunc(targets, func(t rules.Target) bool { return t.Secret }); i >= 0 &&
+		slices.ContainsFunc(targets, func(t rules.Target) bool { return !t.Secret }) {
+		fail(w, http.StatusBadRequest, "limit %q has both secret and plain keys: use the key %s if this one is a secret, or enclose it in double quotes if not",
+			req.Limit, targets[i].Key)
 		return
 	}
-	reply(w, http.StatusOK, api.OKResponse{OK: true})
+	body := api.OKResponse{OK: true, Warning: targets[0].Unmatched}
+	if targets[0].DryRun {
+		body.Warning = "the limit is a dry run: the ban denies nothing until dry_run is removed"
+	}
+	d.changeBans(w, "ban", targets, body, func(key string, l stint.Limit) error {
+		return d.node.Ban(r.Context(), key, l, req.For.Duration())
+	})
 }
 
 func (d *Daemon) unban(w http.ResponseWriter, r *http.Request) {
 	var req api.Target
-	limit, ok := d.read(w, r, &req)
-	if !ok || !banning(w, req.Limit, limit) {
+	targets, ok := d.read(w, r, &req)
+	if !ok {
 		return
 	}
-	if err := d.node.Unban(r.Context(), *req.Key, limit); err != nil {
-		d.failed(w, "unban", err)
-		return
+	// A ban set under other rules, or by a Go program, can be on the key exactly as given.
+	if t := targets[0]; t.Key != *req.Key && (d.node.Banned(*req.Key, t.Base) || d.node.Banned(*req.Key, t.Limit)) {
+		t.Key = *req.Key
+		targets = append(targets, t)
 	}
-	reply(w, http.StatusOK, api.OKResponse{OK: true})
+	d.changeBans(w, "unban", targets, api.OKResponse{OK: true}, func(key string, l stint.Limit) error {
+		return d.node.Unban(r.Context(), key, l)
+	})
 }
 
-// banning says whether a limit has keys that can be banned. If not, it has answered.
-func banning(w http.ResponseWriter, name string, l stint.Limit) bool {
-	if l.Algorithm == stint.Unmetered || l.Events == 0 {
-		fail(w, http.StatusBadRequest, "limit %q is %s and does not track keys: use a limit with a rate", name, l)
-		return false
+// changeBans calls change for each target and responds. It covers the base limit, whose ban
+// outlasts changes to overrides, and the override, which is all that a strict store checks.
+func (d *Daemon) changeBans(w http.ResponseWriter, op string, targets []rules.Target, body api.OKResponse, change func(string, stint.Limit) error) {
+	var results []error
+	for _, t := range targets {
+		for _, l := range slices.Compact([]stint.Limit{t.Base, t.Limit}) {
+			if l.Algorithm != stint.Unmetered && l.Events > 0 {
+				results = append(results, change(t.Key, l))
+			}
+		}
 	}
-	return true
+	switch err := errors.Join(results...); {
+	case len(results) == 0:
+		l := targets[0].Limit
+		fail(w, http.StatusBadRequest, "limit %q is %s and does not track keys: use a limit with a rate", l.Name, l)
+	case err != nil:
+		d.failed(w, op, err)
+	default:
+		reply(w, http.StatusOK, body)
+	}
 }
 
 func (d *Daemon) bans(w http.ResponseWriter, _ *http.Request) {

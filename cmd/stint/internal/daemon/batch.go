@@ -30,15 +30,14 @@ func (d *Daemon) one(r *http.Request, a *api.Take) api.Result {
 	if err := a.Validate(); err != nil {
 		return errorResult(err, http.StatusBadRequest)
 	}
-	limit, ok := d.node.Limit(a.Limit)
-	if !ok {
-		return errorResult(unknown(a.Limit), http.StatusNotFound)
+	targets, err := d.resolve(&a.Target)
+	if err != nil {
+		return errorResult(err, http.StatusNotFound)
 	}
-	dec, err := d.node.Take(r.Context(), *a.Key, limit, a.Events())
+	body, err := d.takeFrom(r.Context(), &targets[0], a.Events())
 	if err != nil {
 		return errorResult(err, d.status("take", err))
 	}
-	body := api.NewDecision(&dec)
 	return api.Result{Decision: &body}
 }
 

@@ -5,25 +5,33 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
 )
 
+// dryRunHold is the ID of every hold that only a dry run allowed. Like a denied hold it consumes
+// nothing, but the caller must be able to end it as usual. It ends with "dry-run" in hexadecimal.
+const dryRunHold = "0000000000000000006472792d72756e"
+
 func (d *Daemon) hold(w http.ResponseWriter, r *http.Request) {
 	var req api.HoldRequest
-	limit, ok := d.read(w, r, &req)
+	targets, ok := d.read(w, r, &req)
 	if !ok {
 		return
 	}
-	h, err := d.node.Hold(r.Context(), *req.Key, limit, req.Events(), req.TTL.Duration())
+	t := &targets[0]
+	h, err := d.node.Hold(r.Context(), t.Key, t.Deciding(d.node), req.Events(), req.TTL.Duration())
 	if err != nil {
 		d.failed(w, "hold", err)
 		return
 	}
-	body := api.HoldResponse{Decision: api.NewDecision(&h.Decision)}
+	body := api.HoldResponse{Decision: d.decision(t, h.Decision, req.Events())}
 	if h.OK {
 		body.Hold = h.ID().String()
+	} else if t.DryRun {
+		body.Hold = dryRunHold
 	}
-	answer(w, &h.Decision, body)
+	answer(w, &body.Decision, body)
 }
 
 func (d *Daemon) settle(w http.ResponseWriter, r *http.Request) {
@@ -44,7 +52,7 @@ func (d *Daemon) settle(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, "%v", err)
 		return
 	}
-	d.end(w, d.node.Settle(r.Context(), id, *req.N))
+	d.end(w, r, id, int64(*req.N))
 }
 
 func (d *Daemon) release(w http.ResponseWriter, r *http.Request) {
@@ -58,14 +66,16 @@ func (d *Daemon) release(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, "%v", err)
 		return
 	}
-	d.end(w, d.node.Release(r.Context(), id))
+	d.end(w, r, id, 0)
 }
 
-// end answers for a hold that has ended, or could not.
-func (d *Daemon) end(w http.ResponseWriter, err error) {
-	if err != nil {
-		d.failed(w, "settle", err)
-		return
+// end settles a hold at n events and responds.
+func (d *Daemon) end(w http.ResponseWriter, r *http.Request, id stint.HoldID, n int64) {
+	if id.String() != dryRunHold {
+		if err := d.node.Settle(r.Context(), id, n); err != nil {
+			d.failed(w, "settle", err)
+			return
+		}
 	}
 	reply(w, http.StatusOK, api.OKResponse{OK: true})
 }

@@ -25,12 +25,11 @@ func (d *Daemon) peek(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	req := api.Target{Limit: query.Get("limit"), Key: only(query["key"])}
-	limit, ok := d.find(w, &req)
+	targets, ok := d.find(w, &req)
 	if !ok {
 		return
 	}
-	dec := d.node.Peek(*req.Key, limit)
-	reply(w, http.StatusOK, api.NewDecision(&dec))
+	reply(w, http.StatusOK, d.peekAt(&targets[0], 1))
 }
 
 func only(values []string) *string {

@@ -4,16 +4,17 @@ import (
 	"net/http"
 
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/saturate"
 )
 
 // giveBack gives events back that were taken and not used.
 func (d *Daemon) giveBack(w http.ResponseWriter, r *http.Request) {
 	var req api.Take
-	limit, ok := d.read(w, r, &req)
+	targets, ok := d.read(w, r, &req)
 	if !ok {
 		return
 	}
-	n, err := d.node.Return(r.Context(), *req.Key, limit, req.Events())
+	n, err := d.node.Return(r.Context(), targets[0].Key, targets[0].Limit, req.Events())
 	if err != nil {
 		d.failed(w, "return", err)
 		return
@@ -24,14 +25,18 @@ func (d *Daemon) giveBack(w http.ResponseWriter, r *http.Request) {
 // reset gives back all that a key has used.
 func (d *Daemon) reset(w http.ResponseWriter, r *http.Request) {
 	var req api.Target
-	limit, ok := d.read(w, r, &req)
+	targets, ok := d.read(w, r, &req)
 	if !ok {
 		return
 	}
-	n, err := d.node.Reset(r.Context(), *req.Key, limit)
-	if err != nil {
-		d.failed(w, "reset", err)
-		return
+	var total int64
+	for _, t := range targets {
+		n, err := d.node.Reset(r.Context(), t.Key, t.Limit)
+		if err != nil {
+			d.failed(w, "reset", err)
+			return
+		}
+		total = saturate.Add(total, n)
 	}
-	reply(w, http.StatusOK, api.RefundResponse{Returned: n})
+	reply(w, http.StatusOK, api.RefundResponse{Returned: total})
 }

@@ -1,56 +1,58 @@
 package daemon
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"reflect"
+	"regexp"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/rules"
 )
 
 // keyRequest is a request that concerns one key.
 type keyRequest interface {
-	LimitName() string
+	Subject() *api.Target
 	Validate() error
 }
 
-// read decodes the body of a request about one key, and finds its limit: see find.
-func (d *Daemon) read(w http.ResponseWriter, r *http.Request, into keyRequest) (l stint.Limit, ok bool) {
+// read decodes the body of a request about one key, and resolves it: see find.
+func (d *Daemon) read(w http.ResponseWriter, r *http.Request, into keyRequest) ([]rules.Target, bool) {
 	if status, err := decode(w, r, into); err != nil {
 		fail(w, status, "%v", err)
-		return l, false
+		return nil, false
 	}
 	return d.find(w, into)
 }
 
-// find is the limit of a request that is in order. If it returns false, it has answered
-// what is wrong.
-func (d *Daemon) find(w http.ResponseWriter, req keyRequest) (l stint.Limit, ok bool) {
+// find validates and resolves a request. If it returns false, it has sent an error response.
+func (d *Daemon) find(w http.ResponseWriter, req keyRequest) ([]rules.Target, bool) {
 	if err := req.Validate(); err != nil {
 		fail(w, http.StatusBadRequest, "%v", err)
-		return l, false
+		return nil, false
 	}
-	if l, ok = d.node.Limit(req.LimitName()); !ok {
-		fail(w, http.StatusNotFound, "%v", unknown(req.LimitName()))
+	targets, err := d.resolve(req.Subject())
+	if err != nil {
+		fail(w, http.StatusNotFound, "%v", err)
 	}
-	return l, ok
+	return targets, err == nil
 }
 
 // decode reads a JSON body. An unknown field is an error, because it is probably a typo.
 func decode(w http.ResponseWriter, r *http.Request, into any) (status int, err error) {
-	in := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody))
-	in.DisallowUnknownFields()
-	err = in.Decode(into)
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
 	if err == nil {
-		if _, err = in.Token(); err == io.EOF {
-			return 0, nil
-		} else if err == nil {
-			err = errors.New("extra data follows the JSON object")
-		}
+		err = unmarshal(body, into)
+	}
+	if err == nil {
+		return 0, nil
 	}
 	if errors.Is(err, http.ErrServerClosed) {
 		return http.StatusServiceUnavailable, errors.New("shutting down: retry on another node")
@@ -65,6 +67,31 @@ func decode(w http.ResponseWriter, r *http.Request, into any) (status int, err e
 		return http.StatusBadRequest, errors.New("request body is empty: send a JSON object")
 	}
 	return http.StatusBadRequest, fmt.Errorf("invalid request body: %w", err)
+}
+
+// jsonEscape matches a surrogate pair, an unpaired surrogate (captured), or any other escape.
+var jsonEscape = regexp.MustCompile(`(?i)\\ud[89ab]..\\ud[c-f]..|(\\ud[89a-f][0-9a-f]{2})|\\.`)
+
+// unmarshal decodes one JSON value. It rejects invalid Unicode, which package json would replace
+// with U+FFFD, so that distinct keys would share a budget.
+func unmarshal(body []byte, into any) error {
+	if !utf8.Valid(body) {
+		return errors.New("not UTF-8: encode the JSON as UTF-8")
+	}
+	if bytes.Contains(body, []byte(`\ud`)) || bytes.Contains(body, []byte(`\uD`)) {
+		if unpaired := jsonEscape.ReplaceAll(body, []byte("$1")); bytes.Contains(unpaired, []byte(`\u`)) {
+			return errors.New("a string has an unpaired surrogate escape: send valid Unicode")
+		}
+	}
+	in := json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(body, []byte("\ufeff"))))
+	in.DisallowUnknownFields()
+	if err := in.Decode(into); err != nil {
+		return err
+	}
+	if _, err := in.Token(); err != io.EOF {
+		return errors.New("extra data follows the JSON object")
+	}
+	return nil
 }
 
 // mistyped says in the words of JSON what package json says in those of Go.

@@ -19,22 +19,23 @@ func (d *Daemon) take(w http.ResponseWriter, r *http.Request) {
 		d.takeAll(w, r, &req)
 		return
 	}
-	limit, ok := d.find(w, &req)
+	targets, ok := d.find(w, &req)
 	if !ok {
 		return
 	}
-	if req.Waits() {
-		d.takeInTurn(w, r, &req, limit)
+	t := &targets[0]
+	if req.Waits() && !t.DryRun {
+		d.takeInTurn(w, r, &req, t)
 		return
 	}
 	from := time.Now()
-	dec, err := d.node.Take(r.Context(), *req.Key, limit, req.Events())
+	dec, err := d.takeFrom(r.Context(), t, req.Events())
 	stamp(w, from)
 	if err != nil {
 		d.failed(w, "take", err)
 		return
 	}
-	answer(w, &dec, api.NewDecision(&dec))
+	answer(w, &dec, dec)
 }
 
 // stamp notes when the decision was made: after from, and before now. stint load orders takes

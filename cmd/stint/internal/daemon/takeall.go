@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -8,36 +9,62 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/rules"
 )
 
 func (d *Daemon) takeAll(w http.ResponseWriter, r *http.Request, req *api.TakeRequest) {
-	takes, status, err := d.takes(req)
+	targets, status, err := d.takes(req)
 	if err != nil {
 		fail(w, status, "%v", err)
 		return
 	}
-	into := make([]stint.Decision, len(takes))
 	from := time.Now()
-	_, err = d.node.TakeAll(r.Context(), takes, into)
+	results, err := d.takeTogether(r.Context(), req.Takes, targets)
 	stamp(w, from)
 	if err != nil {
 		d.failed(w, "take", err)
 		return
 	}
-	tight := tightest(into)
-	results := make([]api.Decision, len(into))
-	for i := range into {
-		results[i] = api.NewDecision(&into[i])
-	}
-	all := api.NewDecision(tight)
+	all := *tightest(results)
 	for _, one := range results { // what was taken together goes together
 		all.Delay = max(all.Delay, one.Delay)
+		all.Banned = all.Banned || one.Banned
 	}
-	answer(w, tight, api.TakeAllResponse{Decision: all, Results: results})
+	answer(w, &all, api.TakeAllResponse{Decision: all, Results: results})
+}
+
+// takeTogether takes from all the enforced limits or none. As in the middleware, dry runs count
+// only what those allow, and their failure does not fail the request.
+func (d *Daemon) takeTogether(ctx context.Context, takes []api.Take, targets []rules.Target) ([]api.Decision, error) {
+	var enforced []stint.Take
+	for i := range targets {
+		if t := &targets[i]; !t.DryRun {
+			enforced = append(enforced, stint.Take{Limit: t.Deciding(d.node), Key: t.Key, N: takes[i].Events()})
+		}
+	}
+	into := make([]stint.Decision, len(enforced))
+	ok, err := d.node.TakeAll(ctx, enforced, into)
+	if err != nil {
+		return nil, err
+	}
+	results := make([]api.Decision, len(targets))
+	for i := range targets {
+		switch t, n := &targets[i], takes[i].Events(); {
+		case !t.DryRun:
+			results[i], into = api.NewDecision(&into[0]), into[1:]
+		case !ok:
+			results[i] = d.peekAt(t, n)
+		default:
+			if results[i], err = d.takeFrom(ctx, t, n); err != nil {
+				results[i] = api.Decision{OK: true, DryRun: true, Limit: t.Limit.Name, Source: stint.SourceFallback}
+			}
+		}
+	}
+	return results, nil
 }
 
 // takes checks the takes of a request and names their limits.
-func (d *Daemon) takes(req *api.TakeRequest) ([]stint.Take, int, error) {
+func (d *Daemon) takes(req *api.TakeRequest) ([]rules.Target, int, error) {
 	bad := http.StatusBadRequest
 	switch {
 	case req.Take != api.Take{}:
@@ -48,7 +75,7 @@ func (d *Daemon) takes(req *api.TakeRequest) ([]stint.Take, int, error) {
 	if err := (api.BatchRequest{Takes: req.Takes}).Validate(); err != nil {
 		return nil, bad, err
 	}
-	takes := make([]stint.Take, len(req.Takes))
+	takes := make([]rules.Target, len(req.Takes))
 	for i := range req.Takes {
 		a, name := &req.Takes[i], fmt.Sprintf("takes[%d].", i)
 		if err := a.Validate(); err != nil {
@@ -57,27 +84,31 @@ func (d *Daemon) takes(req *api.TakeRequest) ([]stint.Take, int, error) {
 		if a.Events() == 0 {
 			return nil, bad, fmt.Errorf("%sn is 0: each entry must take at least 1 event; remove this entry", name)
 		}
-		limit, ok := d.node.Limit(a.Limit)
-		if !ok {
-			return nil, http.StatusNotFound, unknown(a.Limit)
+		targets, err := d.resolve(&a.Target)
+		if err != nil {
+			return nil, http.StatusNotFound, err
 		}
-		takes[i] = stint.Take{Limit: limit, Key: *a.Key, N: a.Events()}
+		takes[i] = targets[0]
 	}
 	return takes, 0, nil
 }
 
 // tightest is the decision that speaks for all: the refusal with the longest wait, or if
-// there is none the admission with the least left.
-func tightest(all []stint.Decision) *stint.Decision {
+// there is none the admission with the least left. Enforced limits come before dry runs.
+func tightest(all []api.Decision) *api.Decision {
 	best := &all[0]
 	for i := range all {
 		d := &all[i]
 		switch {
+		case d.DryRun != best.DryRun:
+			if !d.DryRun {
+				best = d
+			}
 		case d.OK != best.OK:
 			if !d.OK {
 				best = d
 			}
-		case !d.OK && d.RetryAfter > best.RetryAfter, d.OK && d.Remaining < best.Remaining:
+		case !d.OK && api.Duration(d.RetryAfter) > api.Duration(best.RetryAfter), d.OK && d.Remaining < best.Remaining:
 			best = d
 		}
 	}

@@ -8,30 +8,31 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/rules"
 )
 
 // takeInTurn takes once it can be admitted and those who waited before it have been. If
 // that is not in time, it answers so at once. A client that goes away takes nothing.
-func (d *Daemon) takeInTurn(w http.ResponseWriter, r *http.Request, req *api.TakeRequest, limit stint.Limit) {
+func (d *Daemon) takeInTurn(w http.ResponseWriter, r *http.Request, req *api.TakeRequest, t *rules.Target) {
 	wait := req.Wait.Duration()
 	// Without a deadline there is nothing to put off. That of reading is over with the body.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(wait + timeout))
 	ctx, cancel := context.WithTimeout(r.Context(), wait)
 	defer cancel()
 	defer context.AfterFunc(d.waiting, cancel)()
-	err := d.node.Wait(ctx, *req.Key, limit, req.Events())
+	err := d.node.Wait(ctx, t.Key, t.Deciding(d.node), req.Events())
 	var late *stint.WaitError
 	switch {
 	case err == nil:
-		dec := d.node.Peek(*req.Key, limit)
-		dec.OK, dec.RetryAfter, dec.Delay = true, 0, 0
-		answer(w, &dec, api.NewDecision(&dec))
+		dec := d.peekAt(t, 1)
+		dec.OK, dec.Banned, dec.RetryAfter, dec.Delay = true, false, 0, 0
+		answer(w, &dec, dec)
 	case r.Context().Err() != nil, d.waiting.Err() != nil: // if it is the client that has gone, nobody reads this
 		fail(w, http.StatusServiceUnavailable, "shutting down: no events were consumed; retry on another node")
 	case errors.As(err, &late):
-		d.refuseWait(w, req, limit, late.Wait)
+		d.refuseWait(w, req, t, late.Wait)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, stint.ErrNever), errors.Is(err, stint.ErrQueueFull):
-		d.refuseWait(w, req, limit, time.Second)
+		d.refuseWait(w, req, t, time.Second)
 	default:
 		d.failed(w, "take", err)
 	}
@@ -39,10 +40,10 @@ func (d *Daemon) takeInTurn(w http.ResponseWriter, r *http.Request, req *api.Tak
 
 // refuseWait answers a take that could not be had in time: not before a certain time if
 // nothing but the line stands in its way.
-func (d *Daemon) refuseWait(w http.ResponseWriter, req *api.TakeRequest, limit stint.Limit, line time.Duration) {
-	dec := d.node.PeekN(*req.Key, limit, req.Events())
+func (d *Daemon) refuseWait(w http.ResponseWriter, req *api.TakeRequest, t *rules.Target, line time.Duration) {
+	dec := d.peekAt(t, req.Events())
 	if dec.OK {
-		dec.OK, dec.RetryAfter, dec.Delay = false, line, 0
+		dec.OK, dec.RetryAfter, dec.Delay = false, api.Seconds(line), 0
 	}
-	answer(w, &dec, api.NewDecision(&dec))
+	answer(w, &dec, dec)
 }

@@ -1,0 +1,56 @@
+package daemon
+
+import (
+	"context"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/rules"
+)
+
+// resolve returns the budgets that a validated limit and key stand for; see [rules.Set.Resolve].
+// Every call that names a limit and a key goes through it. Takes use the first result.
+func (d *Daemon) resolve(req *api.Target) ([]rules.Target, error) {
+	if d.rules != nil {
+		if all := d.rules.Set().Resolve(req.Limit, *req.Key); all != nil {
+			for i := range all { // taking with a definition that a reload has replaced could restore it
+				t := &all[i]
+				t.Limit, _ = d.node.Limit(t.Limit.Name)
+				t.Base, _ = d.node.Limit(t.Base.Name)
+			}
+			return all, nil
+		}
+	}
+	limit, ok := d.node.Limit(req.Limit)
+	if !ok {
+		return nil, unknown(req.Limit)
+	}
+	return []rules.Target{{Limit: limit, Base: limit, Key: *req.Key}}, nil
+}
+
+// takeFrom takes n events from t without waiting.
+func (d *Daemon) takeFrom(ctx context.Context, t *rules.Target, n int64) (api.Decision, error) {
+	dec, err := d.node.Take(ctx, t.Key, t.Deciding(d.node), n)
+	if err != nil {
+		return api.Decision{}, err
+	}
+	return d.decision(t, dec, n), nil
+}
+
+// peekAt returns the decision that a take of n events from t would get.
+func (d *Daemon) peekAt(t *rules.Target, n int64) api.Decision {
+	return d.decision(t, d.node.PeekN(t.Key, t.Deciding(d.node), n), 0)
+}
+
+// decision returns the response to a take of n events. A dry run neither denies nor delays.
+func (d *Daemon) decision(t *rules.Target, dec stint.Decision, n int64) api.Decision {
+	body := api.NewDecision(&dec)
+	if t.DryRun {
+		body.DryRun, body.WouldDeny = true, !dec.OK
+		body.OK, body.Banned, body.RetryAfter, body.Delay = true, false, 0, 0
+		if !dec.OK && n > 0 {
+			d.dry.Add(dec.Limit, n)
+		}
+	}
+	return body
+}
