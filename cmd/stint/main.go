@@ -73,7 +73,8 @@ Exit codes:
 	})
 	cmd.AddCommand(serveCommand(), takeCommand(), peekCommand(), returnCommand(), resetCommand(),
 		holdCommand(), settleCommand(), releaseCommand(), banCommand(), unbanCommand(), bansCommand(),
-		membersCommand(), topCommand(), loadCommand(), demoCommand(), keygenCommand(), checkConfigCommand(), versionCommand())
+		membersCommand(), topCommand(), loadCommand(), demoCommand(), keygenCommand(), checkConfigCommand(), explainCommand(),
+		versionCommand())
 	return cmd
 }
 
