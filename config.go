@@ -28,8 +28,9 @@ type Config struct {
 	// standalone.
 	Bind string
 	// Advertise is the host or host:port at which peers reach the node. Default: the
-	// Bind address or, if that has no specific host, an address of this machine,
-	// preferably a private one.
+	// Bind address or, if that has no specific host, the address from which this machine
+	// reaches a seed; [Open] spends up to a second resolving seeds to find it. Failing
+	// that, a private address is preferred, and container bridges come last.
 	Advertise string
 	// Join lists seeds: addresses through which the node discovers the cluster. One
 	// reachable seed is enough, and the list may include the node itself. "host:port"
@@ -44,8 +45,12 @@ type Config struct {
 	// JoinTimeout bounds each of the two waits in [Node.Ready]: for the first peer, if
 	// Join is set, and then for the state transfer from a ready peer. After a timeout
 	// the node becomes ready with the counts it has, logs the fact and reports it in
-	// [Stats.Missing]. Default: 10s, or PartitionMemory if that is shorter.
+	// [Stats.Alone] or [Stats.Missing]. Default: 10s, or PartitionMemory if shorter.
 	JoinTimeout time.Duration
+	// ProbeInterval is the time between failure-detection probes. A peer has half of it
+	// to respond, so use at least twice the slowest round trip. Detecting a failure takes
+	// three to nine intervals. Range: 10ms to 10s. Default: 200ms.
+	ProbeInterval time.Duration
 	// Label names the cluster. Nodes with a different label are rejected. The label is
 	// sent in plaintext and only guards against misconfiguration.
 	Label string
@@ -99,7 +104,8 @@ type Config struct {
 	// or late.
 	//
 	// If the file is corrupt, the node renames it, logs the fact and starts empty.
-	// Open fails if the path is not writable or holds some other kind of file.
+	// Open fails if the file cannot be replaced, is some other kind of file, or is in
+	// use by another node, which it detects by locking StateFile + ".lock".
 	// Default: no state file.
 	StateFile string
 
@@ -199,6 +205,9 @@ func (c *Config) checkCluster(errs *validate.Errors) {
 func (c *Config) checkBounds(errs *validate.Errors) {
 	if c.JoinTimeout < 0 {
 		errs.AddField("JoinTimeout", "is %v: use a positive duration, or 0 for 10s", c.JoinTimeout)
+	}
+	if c.ProbeInterval != 0 && (c.ProbeInterval < 10*time.Millisecond || c.ProbeInterval > 10*time.Second) {
+		errs.AddField("ProbeInterval", "is %v: use 10ms to 10s, or 0 for 200ms", c.ProbeInterval)
 	}
 	if c.SyncInterval != 0 && (c.SyncInterval < 10*time.Millisecond || c.SyncInterval > 2*time.Second) {
 		errs.AddField("SyncInterval", "is %v: use 10ms to 2s, or 0 for 100ms", c.SyncInterval)

@@ -18,6 +18,7 @@ import (
 	"github.com/stint-go/stint/internal/sample"
 	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/validate"
 	"github.com/stint-go/stint/internal/waitq"
 )
 
@@ -55,6 +56,9 @@ type Node struct {
 	finalFlushed bool          // Close has flushed the last deltas
 	acked        chan struct{} // closed when peers have acknowledged them; nil before Close
 	notes        []gossip.Note // logged after mu is released
+	readyPending bool          // the node has become ready, which is also logged then
+	expectsPeers bool          // it has seeds other than itself
+	alone        bool          // see Stats.Alone
 }
 
 // Open starts a node. It does not wait for peers; see [Node.Ready]. It returns an error
@@ -71,6 +75,7 @@ func Open(cfg Config) (*Node, error) {
 		stop: make(chan struct{}), stopped: make(chan struct{}),
 	}
 	n.incarnation = randomID()
+	n.expectsPeers = len(cfg.Join) > 0
 	n.table = table.New(table.Config{
 		MaxKeys: cfg.MaxKeys, MaxLimits: cfg.MaxLimits, Seed: [16]byte(cfg.HashSeed),
 		Record: cfg.Bind != "", Poke: n.poke, Now: n.now,
@@ -91,9 +96,14 @@ func Open(cfg Config) (*Node, error) {
 		n.strict = n.newCoordinator()
 	}
 	if cfg.StateFile != "" {
-		n.saver = n.loadState()
+		if n.saver, err = n.loadState(); err != nil {
+			return nil, fmt.Errorf("config: %w", validate.Field("StateFile", "%s: %w", cfg.StateFile, err))
+		}
 	}
 	if err := n.openCluster(); err != nil {
+		if n.saver != nil {
+			n.saver.Release()
+		}
 		return nil, err
 	}
 	go n.syncLoop()
@@ -106,7 +116,7 @@ func Open(cfg Config) (*Node, error) {
 	return n, nil
 }
 
-func (n *Node) loadState() *persist.Saver {
+func (n *Node) loadState() (*persist.Saver, error) {
 	return persist.Load(persist.Config{
 		Path: n.cfg.StateFile, Seed: fingerprint(n.cfg.HashSeed),
 		Table: n.table, Engine: n.engine, EngineMu: &n.mu, Now: n.now, Logger: n.cfg.Logger,
@@ -124,8 +134,8 @@ func (n *Node) openCluster() (err error) {
 	n.cluster, err = cluster.Open(cluster.Config{
 		Name: n.cfg.Name, Incarnation: n.incarnation, Label: n.cfg.Label,
 		Bind: n.cfg.Bind, Advertise: n.cfg.Advertise, Join: n.cfg.Join, Keys: n.cfg.ClusterKeys, TLS: n.cfg.TLS,
-		Transport: n.cfg.Transport, Logger: n.cfg.Logger,
-		Frame: n.receive, Change: n.memberChanged,
+		ProbeInterval: n.cfg.ProbeInterval, Transport: n.cfg.Transport, Logger: n.cfg.Logger,
+		Frame: n.receive, Change: n.memberChanged, SelfSeeded: n.selfSeeded,
 	})
 	return err
 }
@@ -144,8 +154,8 @@ func (n *Node) Addr() string {
 // Ready blocks until the node has caught up with its cluster: it has copied the current
 // counts from a peer and has a session with every member it knows. Members that are
 // unreachable, or use another protocol version or [Config.HashSeed], are skipped unless
-// there are no others. A node without [Config.Join] is ready at once, and a ready node
-// stays ready until it is closed.
+// there are no others. A node with no seed other than itself is ready at once, and a ready
+// node stays ready until it is closed.
 //
 // After [Config.JoinTimeout], a node that has found no peer, or received only some of the
 // counts, becomes ready with what it has. A node whose peers all use another hash seed

@@ -63,6 +63,14 @@ type Stats struct {
 	Strict     *StrictStats  // nil without Config.Strict
 	Limits     []LimitStats
 	Peers      []Member // all other members
+
+	// Alone reports that the node gave up joining after [Config.JoinTimeout] and has found no
+	// peer since.
+	Alone bool
+	// StateFile is [Config.StateFile]. StateSaved is when this run of the node last wrote it,
+	// or the zero time.
+	StateFile  string
+	StateSaved time.Time
 }
 
 // LimitStats holds one limit's statistics on this node.
@@ -145,7 +153,7 @@ func (n *Node) Stats() Stats {
 	n.mu.Lock()
 	now := n.now()
 	s.Nodes, s.Gap = n.engine.Nodes(), time.Duration(n.engine.Gap())
-	s.Joining, s.Missing = n.engine.Joining(), n.engine.Missing()
+	s.Joining, s.Missing, s.Alone = n.engine.Joining(), n.engine.Missing(), n.alone
 	s.Lost, s.Dropped, s.Skew = n.engine.Lost(), n.engine.Dropped(), time.Duration(n.engine.Skew())
 	s.Unheld = n.engine.RecordsDropped()
 	s.Forgiven = saturate.Add(s.Forgiven, n.engine.Forgiven())
@@ -169,6 +177,9 @@ func (n *Node) Stats() Stats {
 			s.Limits[i].splitBySource(all[i])
 		}
 	})
+	if n.saver != nil {
+		s.StateFile, s.StateSaved = n.cfg.StateFile, n.saver.Saved()
+	}
 	if n.strict != nil {
 		s.Strict = strictStats(n.strict.Stats())
 	}

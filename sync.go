@@ -8,6 +8,7 @@ import (
 
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/escape"
 )
 
 // syncLoop steps the engine on a timer and whenever a delta becomes urgent. Incoming frames
@@ -62,23 +63,31 @@ func (n *Node) stepLocked() {
 	case <-n.ready:
 	default:
 		if !n.engine.Joining() && n.engine.Heard(now) {
+			n.readyPending, n.alone = n.cluster != nil, n.expectsPeers && n.engine.Nodes() == 1
 			close(n.ready)
 		}
 	}
 }
 
-// unlock releases n.mu and then logs the queued warnings. A log handler may call the node.
+// unlock releases n.mu and then logs the queued messages. A log handler may call the node.
 func (n *Node) unlock() {
-	notes := n.notes
-	n.notes = nil
+	notes, ready, alone, nodes := n.notes, n.readyPending, n.alone, n.engine.Nodes()
+	n.notes, n.readyPending = nil, false
 	n.mu.Unlock()
 	for _, note := range notes {
 		var attrs []any
 		if note.Peer != 0 {
 			attrs = []any{"peer", n.peerName(note.Peer)}
 		}
-		n.cfg.Logger.Warn(note.Text, attrs...)
+		n.cfg.Logger.Warn(escape.Line(note.Text), attrs...) // it may quote a peer
 	}
+	if !ready {
+		return
+	}
+	if alone {
+		n.cfg.Logger.Warn("no peer found: running alone and allowing the full limits until a seed responds", "seeds", n.cfg.Join)
+	}
+	n.cfg.Logger.Info("node ready", "nodes", nodes, "after", time.Duration(n.now()).Round(time.Millisecond).String())
 }
 
 // note queues a warning from the engine, which calls it with n.mu held.
@@ -120,6 +129,7 @@ func (n *Node) memberChanged(e cluster.Event) {
 		peer := e.Member.Incarnation
 		switch e.Kind {
 		case cluster.MemberUp:
+			n.alone = false
 			n.engine.Up(now, peer, e.Member.Name)
 		case cluster.MemberDown:
 			n.engine.Down(now, peer)
@@ -128,6 +138,14 @@ func (n *Node) memberChanged(e cluster.Event) {
 		case cluster.LinkDown:
 			n.engine.Closed(peer)
 		}
+	})
+}
+
+// selfSeeded stops waiting for peers, because every seed is this node.
+func (n *Node) selfSeeded() {
+	n.withEngine(func(now int64) {
+		n.expectsPeers, n.alone = false, false
+		n.engine.Bootstrap(now)
 	})
 }
 

@@ -22,7 +22,7 @@ type serveFlags struct {
 	name, label, keyFile    string
 	rules                   string
 	state                   string
-	sync                    time.Duration
+	sync, probe             time.Duration
 	maxKeys                 int
 	linger                  time.Duration
 	log                     string
@@ -42,6 +42,7 @@ func (f *serveFlags) register(cmd *cobra.Command) {
 	fs.StringVar(&f.keyFile, "key-file", "", "`FILE` from stint keygen that encrypts cluster traffic; the same on every node")
 	fs.StringVar(&f.label, "label", "", "cluster `NAME`; only nodes with the same label connect")
 	fs.DurationVar(&f.sync, "sync-interval", 0, "maximum delay before non-urgent updates are sent to peers (default 100ms)")
+	fs.DurationVar(&f.probe, "probe-interval", 0, "time between failure-detection probes; use at least twice the slowest round trip (default 200ms)")
 	fs.IntVar(&f.maxKeys, "max-keys", 0, "maximum number of keys in memory (default 1000000)")
 	fs.DurationVar(&f.linger, "linger", 0, "how long to keep serving after SIGTERM while /readyz returns 503 (default 0s)")
 	f.strict.register(cmd)
@@ -52,7 +53,7 @@ func (f *serveFlags) register(cmd *cobra.Command) {
 func (f *serveFlags) config() (cfg stint.Config, limits []stint.Limit, err error) {
 	cfg = stint.Config{
 		Name: f.name, Bind: f.gossip, Advertise: f.advertise, Join: f.join,
-		Label: f.label, StateFile: f.state, SyncInterval: f.sync, MaxKeys: f.maxKeys,
+		Label: f.label, StateFile: f.state, SyncInterval: f.sync, ProbeInterval: f.probe, MaxKeys: f.maxKeys,
 	}
 	if f.rules != "" {
 		cfg.MaxLimits = 2 * rules.MaxLimits // limits of earlier files count as well
@@ -103,7 +104,7 @@ func (f *serveFlags) config() (cfg stint.Config, limits []stint.Limit, err error
 
 // configFlags maps fields of [stint.Config] to the flags that set them.
 var configFlags = map[string]string{
-	"Name": "--name", "Bind": "--gossip", "Join": "--join",
+	"Name": "--name", "Bind": "--gossip", "Join": "--join", "ProbeInterval": "--probe-interval",
 	"StateFile": "--state", "SyncInterval": "--sync-interval", "MaxKeys": "--max-keys",
 }
 

@@ -55,6 +55,8 @@ type Stats struct {
 	Nodes      int          `json:"nodes"`
 	Joining    bool         `json:"joining"`
 	Missing    int          `json:"missing"`
+	Alone      bool         `json:"alone"`
+	StateSaved time.Time    `json:"state_saved,omitzero"`
 	Keys       int          `json:"keys"`
 	MaxKeys    int          `json:"max_keys"`
 	TableBytes int64        `json:"table_bytes"`

@@ -26,11 +26,15 @@ func BenchmarkStateFile(b *testing.B) {
 		b.Fatal(err)
 	}
 	path := filepath.Join(b.TempDir(), "state")
-	saver := Load(Config{
+	saver, err := Load(Config{
 		Path: path, Table: tab, EngineMu: new(sync.Mutex), Now: now, Wake: func() {},
 		Engine:   engine.New(now(), engine.Config{Table: tab, Sync: int64(time.Second), Ledger: gossip.Config{Incarnation: 1}}),
 		Describe: func(*table.Limit) (string, string, bool) { return "user", "1000000/day mode=local", true },
 	})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer saver.Release()
 	key := []byte("user:....")
 	take := func(i uint32, events int64) {
 		binary.LittleEndian.PutUint32(key[5:], i)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stint-go/stint/internal/engine"
@@ -46,15 +47,23 @@ type Saver struct {
 	stop    chan struct{}
 	done    chan struct{} // closed when Run returns
 	lastErr string        // the last error logged; empty after a successful save
+	release func()        // unlocks the file
+	saved   atomic.Value  // time.Time of the last successful save
 
 	loaded map[*table.Limit]statefile.Limit // from the file; the node may not have defined them yet
 }
 
-// Load restores the state file, if it exists, and returns its Saver. An unusable file is
+// Load locks and restores the state file, and returns its Saver. An unusable file is
 // renamed and the node starts empty. Call Load before other goroutines use the engine.
-func Load(cfg Config) *Saver {
+func Load(cfg Config) (*Saver, error) {
+	release, err := statefile.Acquire(cfg.Path, func(err error) {
+		cfg.Logger.Warn("cannot lock the state file: make sure that no other node uses it", "file", cfg.Path, "err", err)
+	})
+	if err != nil {
+		return nil, err
+	}
 	s := &Saver{
-		cfg: cfg, stop: make(chan struct{}), done: make(chan struct{}),
+		cfg: cfg, release: release, stop: make(chan struct{}), done: make(chan struct{}),
 		loaded: make(map[*table.Limit]statefile.Limit),
 	}
 	now := cfg.Now()
@@ -68,7 +77,24 @@ func Load(cfg Config) *Saver {
 	case !errors.Is(err, fs.ErrNotExist):
 		cfg.Logger.Error("state file rejected: starting with empty counts", "file", cfg.Path, "err", err, "kept", moveAside(cfg.Path))
 	}
-	return s
+	return s, nil
+}
+
+// Release unlocks the file without saving. Use it instead of Close if Run was never started.
+func (s *Saver) Release() { s.release() }
+
+// Saved returns when Run or Close last wrote the file, or the zero time.
+func (s *Saver) Saved() time.Time {
+	t, _ := s.saved.Load().(time.Time)
+	return t
+}
+
+func (s *Saver) saveAndRecord() error {
+	err := s.Save()
+	if err == nil {
+		s.saved.Store(time.Now())
+	}
+	return err
 }
 
 // moveAside renames a rejected file so that it is not overwritten, and returns the new
@@ -103,16 +129,17 @@ func (s *Saver) Run() {
 		case <-timer.C:
 		}
 		start := s.cfg.Now()
-		s.logChange(s.Save())
+		s.logChange(s.saveAndRecord())
 		timer.Reset(max(saveInterval, 20*time.Duration(s.cfg.Now()-start)))
 	}
 }
 
-// Close stops Run, waits for it to return and saves once more.
+// Close stops Run, waits for it to return, saves once more and unlocks the file.
 func (s *Saver) Close() error {
+	defer s.release()
 	close(s.stop)
 	<-s.done
-	if err := s.Save(); err != nil {
+	if err := s.saveAndRecord(); err != nil {
 		return fmt.Errorf("writing the state file: %w", err)
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 	"syscall"
 )
 
-var errShared = errors.New("another process is writing this state file: give each node its own file")
+var errShared = errors.New("another node is using this state file: give each node its own file")
 
 // Write replaces the file at path, readable by its owner alone, by what fill gives the
 // Writer. Whatever happens, power cuts included, the file at path is either the old one
@@ -25,7 +25,13 @@ var errShared = errors.New("another process is writing this state file: give eac
 func Write(path string, h Header, fill func(*Writer) error) error {
 	at, err := target(path)
 	if err == nil {
-		err = replace(at, h, fill)
+		err = replace(at, func(f *os.File) error {
+			w := newWriter(f, h)
+			if err := fill(w); err != nil {
+				return err
+			}
+			return w.finish()
+		})
 	}
 	if err != nil {
 		return fmt.Errorf("write state file %s: %w", path, err)
@@ -108,7 +114,7 @@ func open(path string) (*os.File, int64, error) {
 	return f, info.Size(), err
 }
 
-func replace(path string, h Header, fill func(*Writer) error) error {
+func replace(path string, write func(*os.File) error) error {
 	temp := path + ".tmp"
 	if err := os.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -127,11 +133,7 @@ func replace(path string, h Header, fill func(*Writer) error) error {
 	if err != nil {
 		return err
 	}
-	w := newWriter(f, h)
-	if err := fill(w); err != nil {
-		return err
-	}
-	if err := w.finish(); err != nil {
+	if err := write(f); err != nil {
 		return err
 	}
 	if err := f.Sync(); err != nil {

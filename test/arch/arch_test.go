@@ -15,7 +15,7 @@ const moduleRoot = "../.."
 var stint = architecture{
 	module: "github.com/stint-go/stint",
 	layers: map[string]int{
-		"internal/saturate": -1, "internal/validate": -1, "internal/expiry": -1, "internal/rolling": -1,
+		"internal/saturate": -1, "internal/validate": -1, "internal/expiry": -1, "internal/rolling": -1, "internal/escape": -1,
 
 		"bucket": 0, "window": 0, "gossip": 0, "internal/heavy": 0,
 
@@ -52,6 +52,7 @@ var stint = architecture{
 		"github.com/dunglas/httpsfv":          {"httplimit"},
 		"go.yaml.in/yaml":                     {"rules", "deploy"},
 		"github.com/fsnotify/fsnotify":        {"rules"},
+		"github.com/gofrs/flock":              {"internal/statefile"},
 		"github.com/redis/rueidis":            {"strict"},
 	},
 	testOnly: []string{

@@ -92,7 +92,7 @@ func (d *Daemon) stats(w http.ResponseWriter, _ *http.Request) {
 		Overflowed: s.Overflowed, Forgiven: s.Forgiven, Lost: s.Lost,
 		Dropped: s.Dropped, Unheld: s.Unheld, Malformed: s.Malformed,
 		LogEntries: s.LogEntries, LogBytes: s.LogBytes, Gap: millis(s.Gap),
-		Holds: s.Holds, Bans: s.Bans, Skew: millis(s.Skew),
+		Holds: s.Holds, Bans: s.Bans, Skew: millis(s.Skew), Alone: s.Alone, StateSaved: s.StateSaved,
 		Limits: []api.LimitStats{}, Peers: memberBodies(s.Peers),
 		Strict: strictStats(s.Strict), Rules: d.rulesStats(),
 	}
