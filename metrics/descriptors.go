@@ -32,6 +32,7 @@ func seconds(d time.Duration) float64 { return d.Seconds() }
 var nodeMetrics = []nodeMetric{
 	gauge("nodes", "Live nodes known to this node, including itself.", func(s *stint.Stats) float64 { return float64(s.Nodes) }),
 	gauge("joining", "1 while the node waits for state transfer from its peers.", func(s *stint.Stats) float64 { return number(s.Joining) }),
+	gauge("alone", "1 if the node gave up joining its cluster and has found no peer since.", func(s *stint.Stats) float64 { return number(s.Alone) }),
 	gauge("missing_parts", "Parts of the key space, out of 64, that no peer could transfer when the node joined.",
 		func(s *stint.Stats) float64 { return float64(s.Missing) }),
 
@@ -63,6 +64,7 @@ var (
 	excess    = desc("overshoot_excess_events", "Largest number of events by which a key exceeded the limit in the last 10 to 20 s.", "limit")
 
 	peers      = desc("peers", "Other nodes by state; in_step counts live peers with a replication session in both directions.", "state")
+	inSession  = desc("peers_in_session", "Live peers with a replication session in both directions.")
 	peerLag    = desc("peer_lag_seconds", "Replication lag of the peer's latest update, or how long the next one is overdue.", "peer")
 	peerWorst  = desc("peer_lag_worst_seconds", "Highest replication lag of the peer in the last 10 to 20 s.", "peer")
 	peerLog    = desc("peer_backlog_entries", "Replication log entries that the peer has not acknowledged.", "peer")
@@ -78,6 +80,8 @@ var (
 	storeOwedKeys = desc("strict_owed_keys", "Keys with pending writes to the strict store.")
 	storeUnpaid   = desc("strict_unpaid_events_total", "Events never written to the strict store because the pending write queue was full.")
 
+	stateSaved = desc("state_saved_timestamp_seconds", "Unix time of the last successful write of the state file, or 0 before the first.")
+
 	reloads      = desc("reloads_total", "Rules reloads, by result.", "result")
 	reloadFailed = desc("reload_failed", "1 if the last rules reload failed and the previous rules are still active.")
 	wouldDeny    = desc("would_deny_total", "Events that a dry run would have denied.", "limit")
@@ -85,7 +89,7 @@ var (
 
 var labelled = []*prometheus.Desc{
 	takes, remaining, bound, excess,
-	peers, peerLag, peerWorst, peerLog, peerOut, peerIn, peerRedial,
+	peers, inSession, peerLag, peerWorst, peerLog, peerOut, peerIn, peerRedial,
 	storeErrors, storeAway, storeTime, storeFell, storeOwed, storeOwedKeys, storeUnpaid,
-	reloads, reloadFailed, wouldDeny,
+	stateSaved, reloads, reloadFailed, wouldDeny,
 }

@@ -33,7 +33,8 @@ func (c *collector) peers(ch chan<- prometheus.Metric, all []stint.Member) {
 	for _, state := range states {
 		ch <- prometheus.MustNewConstMetric(peers, prometheus.GaugeValue, float64(number[state]), state)
 	}
-	ch <- prometheus.MustNewConstMetric(peers, prometheus.GaugeValue, float64(inStep), "in_step")
+	ch <- prometheus.MustNewConstMetric(peers, prometheus.GaugeValue, float64(inStep), "in_step") // overlaps alive; kept for compatibility
+	ch <- prometheus.MustNewConstMetric(inSession, prometheus.GaugeValue, float64(inStep))
 	for i, m := range byName(living) {
 		if i == c.opts.MaxPeers {
 			break
