@@ -5,7 +5,7 @@
 name: stint
 
 x-node: &node
-  image: stint
+  # No image name: concurrent builds of one name can fail. The nodes share the build cache.
   build:
     context: ..
     dockerfile: deploy/docker/Dockerfile
@@ -18,15 +18,15 @@ x-node: &node
 services:
   n1:
     <<: *node
-    command: [serve, --name, n1, --http, "0.0.0.0:8080", --gossip, "0.0.0.0:7946", --join, "n2:7946", --join, "n3:7946", --limit, api=100/s, --linger, 2s, --log, json]
+    command: [serve, --name, n1, --http, "0.0.0.0:8080", --gossip, "0.0.0.0:7946", --join, "n1:7946", --join, "n2:7946", --join, "n3:7946", --limit, api=100/s, --linger, 2s, --log, json]
     ports: ["127.0.0.1:8081:8080"]
   n2:
     <<: *node
-    command: [serve, --name, n2, --http, "0.0.0.0:8080", --gossip, "0.0.0.0:7946", --join, "n1:7946", --join, "n3:7946", --limit, api=100/s, --linger, 2s, --log, json]
+    command: [serve, --name, n2, --http, "0.0.0.0:8080", --gossip, "0.0.0.0:7946", --join, "n1:7946", --join, "n2:7946", --join, "n3:7946", --limit, api=100/s, --linger, 2s, --log, json]
     ports: ["127.0.0.1:8082:8080"]
   n3:
     <<: *node
-    command: [serve, --name, n3, --http, "0.0.0.0:8080", --gossip, "0.0.0.0:7946", --join, "n1:7946", --join, "n2:7946", --limit, api=100/s, --linger, 2s, --log, json]
+    command: [serve, --name, n3, --http, "0.0.0.0:8080", --gossip, "0.0.0.0:7946", --join, "n1:7946", --join, "n2:7946", --join, "n3:7946", --limit, api=100/s, --linger, 2s, --log, json]
     ports: ["127.0.0.1:8083:8080"]
 
   prometheus:

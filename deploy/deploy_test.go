@@ -155,7 +155,7 @@ func commands(t *testing.T) map[string][]string {
 	all["systemd/stint.service"] = strings.Fields(exe[1])
 	all["kubernetes/statefulset.yaml"] = get[[]string](t, container(t), "args")
 	for name, service := range get[map[string]any](t, documents(t, "compose.yaml")[0], "services") {
-		if s := service.(map[string]any); s["image"] == "stint" {
+		if s := service.(map[string]any); s["build"] != nil {
 			all["compose.yaml: "+name] = get[[]string](t, s, "command")
 		}
 	}

@@ -57,6 +57,15 @@ func TestKubernetes(t *testing.T) {
 		}
 	}
 	args := strings.Join(get[[]string](t, c, "args"), " ")
+	if strings.Contains(args, "$(POD_IP):") {
+		t.Error("a port after $(POD_IP) becomes part of an IPv6 address")
+	}
+	if image := get[string](t, c, "image"); !strings.Contains(image, ":") || !strings.Contains(read(t, "docker/Dockerfile"), "-t "+image) {
+		t.Errorf("image %s needs the Dockerfile's tag, or Kubernetes ignores a local build", image)
+	}
+	if !strings.Contains(read(t, "kubernetes/rules.yaml"), "trusted_proxies:") {
+		t.Error("without trusted_proxies, /v1/auth rejects every proxy")
+	}
 	for _, m := range get[[]map[string]any](t, c, "volumeMounts") {
 		if path := m["mountPath"].(string); !strings.Contains(args, "="+path+"/") || m["subPath"] != nil {
 			t.Errorf("nobody reads %s, or it never changes: %v", path, m)
@@ -66,6 +75,20 @@ func TestKubernetes(t *testing.T) {
 		path := get[map[string]any](t, get[map[string]any](t, c, probe), "httpGet")["path"]
 		if want := map[string]string{"livenessProbe": "/healthz", "readinessProbe": "/readyz"}[probe]; path != want {
 			t.Errorf("%s asks %v, want %s", probe, path, want)
+		}
+	}
+}
+
+func TestCompose(t *testing.T) {
+	for name, service := range get[map[string]map[string]any](t, documents(t, "compose.yaml")[0], "services") {
+		if service["build"] == nil {
+			continue
+		}
+		if service["image"] != nil {
+			t.Errorf("%s names its image: concurrent builds of one name can fail", name)
+		}
+		if args := strings.Join(get[[]string](t, service, "command"), " "); !strings.Contains(args, "--join n1:7946 --join n2:7946 --join n3:7946") {
+			t.Errorf("%s does not list every seed: %s", name, args)
 		}
 	}
 }

@@ -1,5 +1,5 @@
 # A static binary with embedded time zone data. The image has no shell or libc.
-#   docker build -f deploy/docker/Dockerfile -t stint .
+#   docker build -f deploy/docker/Dockerfile -t stint:local .
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./

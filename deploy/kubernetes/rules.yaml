@@ -8,5 +8,8 @@ data:
   rules.yaml: |
     limits:
       api: 100/s burst=200
+    # The proxies that may call /v1/auth. Narrow this to their network: a client within these
+    # ranges can choose the address that it is limited by.
+    trusted_proxies: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10, "fc00::/7"]
     routes:
       default: [api]

@@ -35,13 +35,13 @@ spec:
             matchLabels: {app.kubernetes.io/name: stint}
       containers:
         - name: stint
-          image: stint # see deploy/docker
+          image: stint:local # see deploy/docker
           args:
             - serve
             - --name=$(POD_NAME)
             - --http=0.0.0.0:8080
             - --gossip=0.0.0.0:7946
-            - --advertise=$(POD_IP):7946
+            - --advertise=$(POD_IP)
             - --join=dns+stint-gossip:7946
             - --key-file=/etc/stint/keys/stint.keys
             - --config=/etc/stint/rules/rules.yaml

@@ -25,7 +25,11 @@ tests:
       - {series: 'stint_dropped_events_total{job="stint", instance="a"}', values: '9x30'}
       - {series: 'stint_reload_failed{job="stint", instance="a"}', values: '0x30'}
       - {series: 'stint_clock_skew_seconds{job="stint", instance="a"}', values: '-0.2x30'}
+      - {series: 'stint_alone{job="stint", instance="a"}', values: '0x30'}
+      - {series: 'stint_state_saved_timestamp_seconds{job="stint", instance="a"}', values: '0+60x30'}
     alert_rule_test: &quiet
+      - {eval_time: 30m, alertname: StintAlone}
+      - {eval_time: 30m, alertname: StintStateFileStale}
       - {eval_time: 30m, alertname: StintDown}
       - {eval_time: 30m, alertname: StintRejectsMuch}
       - {eval_time: 30m, alertname: StintRedisErrors}
@@ -56,7 +60,41 @@ tests:
           - exp_labels: {severity: critical, job: stint, instance: a}
             exp_annotations:
               summary: Stint on a is down
-              description: The other nodes keep running. Usage that this node had not replicated is lost unless it restarts with its state file.
+              description: &down The other nodes keep running. Usage that this node had not replicated is lost unless it restarts with its state file.
+
+  - name: a node in a job with another name is down
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kubernetes-pods", instance="a"}', values: '1 1 0x30'}
+      - {series: 'up{job="kubernetes-pods", instance="other"}', values: '1 1 0x30'}
+      - {series: 'stint_nodes{job="kubernetes-pods", instance="a"}', values: '1 1 stale'}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: StintDown
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kubernetes-pods, instance: a}
+            exp_annotations: {summary: Stint on a is down, description: *down}
+
+  - name: a node finds no peer and cannot write its state file
+    interval: 1m
+    input_series:
+      - {series: 'stint_alone{job="stint", instance="a"}', values: '1x10'}
+      - {series: 'stint_state_saved_timestamp_seconds{job="stint", instance="a"}', values: '0x10'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: StintAlone
+        exp_alerts:
+          - exp_labels: {severity: critical, job: stint, instance: a}
+            exp_annotations:
+              summary: a could not join its cluster
+              description: The node allows the full limits by itself. Its log says why each seed failed.
+      - eval_time: 10m
+        alertname: StintStateFileStale
+        exp_alerts:
+          - exp_labels: {severity: warning, job: stint, instance: a}
+            exp_annotations:
+              summary: a is not saving its state file
+              description: A restart would lose the usage that no peer has. Check the node's log and its disk.
 
   - name: high denial rate across both nodes
     interval: 1m

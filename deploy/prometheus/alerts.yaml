@@ -4,7 +4,11 @@ groups:
   - name: stint
     rules:
       - alert: StintDown
-        expr: up{job=~".*stint.*"} == 0
+        # A target counts as Stint by its job, its pod label, or the metrics that it used to serve.
+        expr: |
+          up{job=~".*stint.*"} == 0
+          or up{app_kubernetes_io_name="stint"} == 0
+          or (up == 0 and max_over_time(stint_nodes[1d]))
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -55,6 +59,22 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not connected to all nodes"
           description: Each side of a partition allows the full limit. Run stint members to check each node's connections.
+
+      - alert: StintAlone
+        expr: stint_alone == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} could not join its cluster"
+          description: The node allows the full limits by itself. Its log says why each seed failed.
+
+      - alert: StintStateFileStale
+        expr: time() - stint_state_saved_timestamp_seconds > 300
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not saving its state file"
+          description: A restart would lose the usage that no peer has. Check the node's log and its disk.
 
       - alert: StintTableFull
         expr: |
