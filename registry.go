@@ -163,6 +163,9 @@ func (r *registry) install(l Limit, name string, def table.Def) (_ *limitState, 
 		r.byHandle[local] = s
 	}
 	s.current.Store(&l)
+	if store, ok := r.node.cfg.Strict.(interface{ ObserveLimit(Limit) }); ok && l.Mode == Strict {
+		store.ObserveLimit(l.WithName(name))
+	}
 	if s.strict != nil {
 		s.strict.SetPolicy(strictPolicy(l.WithName(name)), local)
 	}

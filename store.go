@@ -16,6 +16,9 @@ import (
 //
 // If a Store also has the method Attach(time.Duration, *slog.Logger), [Open] calls it with the
 // node's StrictTimeout and logger.
+//
+// If a Store has a method ObserveLimit(Limit), the node calls it whenever it defines a strict
+// limit. The method must not block or call the node.
 type Store interface {
 	// Decide allows all requests or none, and writes the response to asks[i] to into[i].
 	// Requests for one key are atomic. Different keys are decided in turn, and refunded if

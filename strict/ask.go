@@ -49,6 +49,12 @@ type ask struct {
 	seen   int64
 	swap   *swap
 	window bounds // of a calendar
+	aside  bool   // the script asked for the "aside" hash
+
+	history   history // nil unless the limit has changed
+	changeAge int64   // µs since the last change
+	stored    string  // a record from before that change
+	converted []byte  // its replacement, if it is still stored
 }
 
 // bounds are those of a window, in µs.
@@ -83,6 +89,12 @@ func (a *ask) encode(b []byte) []byte {
 	b = a.extras(b)
 	if w := a.swap; w != nil {
 		b = doubles(b, w.was, w.f, w.w, w.tf, w.base, w.newAt, w.newF)
+	}
+	if a.history != nil {
+		b = doubles(b, uint64(a.changeAge))
+		if a.converted != nil {
+			b = append(append(doubles(b, uint64(len(a.stored))), a.stored...), a.converted...)
+		}
 	}
 	return b
 }

@@ -3,10 +3,11 @@ package strict
 import (
 	"context"
 	"errors"
+	"strings"
 )
 
-// rounds bounds the attempts of a call that finds an ended window or a changed limit. One retry
-// is enough unless clients keep using different limits under one name.
+// rounds bounds the attempts of a call that finds an ended window, an expired hold or a changed
+// limit. One retry for each is enough unless clients keep using different limits.
 const rounds = 8
 
 var errRounds = errors.New("conflicting definitions of the limit are in use: give every node the same definition")
@@ -32,11 +33,12 @@ func (s *Store) call(ctx context.Context, g *group) error {
 			if a.plan.calendar {
 				a.window = s.current(a.plan)
 			}
+			s.dateChange(a)
 			g.text = a.encode(g.text[:0])
 			g.keys, g.args = append(g.keys, a.key), append(g.args, string(g.text))
 		}
 		for i := range g.asks {
-			if a := &g.asks[i]; a.owed != nil || a.verb == verbHold || a.verb == verbSettle {
+			if a := &g.asks[i]; a.aside || a.owed != nil || a.verb == verbHold || a.verb == verbSettle {
 				g.keys = append(g.keys, a.key+" aside")
 			}
 		}
@@ -58,6 +60,9 @@ func (s *Store) call(ctx context.Context, g *group) error {
 // read decodes a reply. If a request needs correcting, it prepares the retry and returns false;
 // the script changed nothing in that case.
 func (s *Store) read(asks []ask, replies []reply, text string) (done bool, err error) {
+	if needs, ok := strings.CutPrefix(text, interrupted); ok {
+		return false, resume(asks, needs)
+	}
 	done = true
 	for i := range asks {
 		a := &asks[i]

@@ -175,7 +175,7 @@ func (s *Store) refund(ctx context.Context, g *group) error {
 			mark := a.plan.answer(&g.replies[i], question{n: a.n, sum: a.n, total: a.n}, true).Mark
 			a.verb, a.mark = verbGive, mark
 		}
-		a.owed, a.seen, a.swap = nil, 0, nil
+		a.owed, a.seen, a.swap, a.converted = nil, 0, nil, nil
 		back.asks = append(back.asks, a)
 	}
 	if len(back.asks) == 0 {

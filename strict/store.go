@@ -46,6 +46,9 @@ type Store struct {
 	offset  atomic.Int64 // estimate of Redis's clock minus the local clock, in µs
 	plans   sync.Map     // stint.Limit → *plan
 	planned atomic.Int64 // approximate size of plans
+
+	observing sync.Mutex // serializes writes to histories
+	histories sync.Map   // plan.name → history
 }
 
 var (

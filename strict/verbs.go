@@ -113,5 +113,8 @@ func (s *Store) pointed(text string) (ask, bool) {
 	if err != nil {
 		return ask{}, false
 	}
+	if h := s.history(p); h != nil {
+		p = h.active().plan
+	}
 	return ask{plan: p, key: key}, true
 }

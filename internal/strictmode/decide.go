@@ -144,27 +144,44 @@ func (l *Limit) mirror(req *Request) table.Row {
 	return mark
 }
 
-// usageToRestore returns the usage from which the backend should restart a key if it lost
-// its data in the last failure. It is 0 once events from before that failure no longer
+// restoreAfterChange recreates a record that expired under the limit's previous definition. It
+// precedes the backend calls that cannot carry Seen, and leaves it to them to report a failure.
+func (l *Limit) restoreAfterChange(ctx context.Context, key string) {
+	if _, changed := l.handle.Changed(); !changed {
+		return
+	}
+	p, hash, now := l.policy.Load(), l.handle.Hash(key), l.c.cfg.Now()
+	if used, _ := l.usage(hash, now); l.usageToRestore(p, used, now) > 0 {
+		req := l.backendRequest(p, &Request{Key: key, Hash: hash, Op: OpPeek}, used)
+		_ = l.c.send(ctx, []BackendRequest{req}, make([]Response, 1))
+	}
+}
+
+// usageToRestore returns the usage from which the backend should restart a key if it has no
+// record: it may have lost its data in the last failure, or let the record expire under the
+// limit's previous definition. The result is 0 once events from before then no longer
 // count, and just before a window ends, since the backend's clock may be in the next one.
 func (l *Limit) usageToRestore(p *Policy, used, now int64) int64 {
-	t, failedAt := l.c.cfg.Table, l.c.lastFailure.Load()
-	if used <= 0 || failedAt == neverFailed {
+	t, lostAt := l.c.cfg.Table, l.c.lastFailure.Load()
+	if at, ok := l.handle.Changed(); ok {
+		lostAt = max(lostAt, at)
+	}
+	if used <= 0 || lostAt == neverFailed {
 		return 0
 	}
 	relevant := false
 	switch def := l.handle.Def(); def.Kind {
 	case table.Bucket:
-		relevant = now-failedAt < def.Bucket.DebtStale()
+		relevant = now-lostAt < def.Bucket.DebtStale()
 	case table.Log:
-		relevant = now-failedAt < def.Log.Per()
+		relevant = now-lostAt < def.Log.Per()
 	case table.Window:
 		w := l.mark(now)
 		since := w.Start
 		if def.Window.Memory() > w.Per && p.Sliding {
 			since -= w.Per
 		}
-		relevant = t.Wall(failedAt) >= since && w.Start+w.Per-t.Wall(now) > min(w.Per/64, int64(time.Second))
+		relevant = t.Wall(lostAt) >= since && w.Start+w.Per-t.Wall(now) > min(w.Per/64, int64(time.Second))
 	}
 	if !relevant {
 		return 0

@@ -74,6 +74,7 @@ func (c *Coordinator) strictLimits() []*Limit {
 // Ban bans key in the backend for d, or lifts its ban if d is 0. A failure to ban is not
 // an error, because the nodes enforce the replicated ban themselves.
 func (l *Limit) Ban(ctx context.Context, key string, d time.Duration) error {
+	l.restoreAfterChange(ctx, key)
 	spec := l.policy.Load().Spec
 	err := l.c.call(ctx, func(ctx context.Context) error { return l.c.cfg.Backend.Ban(ctx, spec, key, d) })
 	if d > 0 {

@@ -24,6 +24,7 @@ func (l *Limit) Return(ctx context.Context, key string, n int64) (refunded int64
 	if err := ctx.Err(); err != nil || n == 0 {
 		return 0, err
 	}
+	l.restoreAfterChange(ctx, key)
 	if n == math.MaxInt64 {
 		return l.reset(ctx, key)
 	}

@@ -1,8 +1,24 @@
--- The "aside" hash of a key stores its holds and the last pending write applied from each
--- incarnation. A script that writes it must declare it in KEYS. Redis then rejects the call
+-- The "aside" hash of a key stores its holds (fields h…), the events that they have refunded to
+-- a bucket (r), and the last pending write applied from each incarnation (q…).
+-- A script that uses it must declare it in KEYS. Redis then rejects the call
 -- while a slot migration has moved only one of the two keys, which would duplicate the hash.
 local function beside(q)
   return q.key .. ' aside'
+end
+
+local function declared(q)
+  for i = #ARGV + 1, #KEYS do
+    if KEYS[i] == beside(q) then
+      return true
+    end
+  end
+  return false
+end
+
+-- checkMemory fails if Redis is full. Redis enforces maxmemory only on a script's first write,
+-- and exempts HDEL and PEXPIRE, so this SET that changes nothing must precede them.
+local function checkMemory(q)
+  call('SET', q.key, '', 'PX', 1, q.exists and 'NX' or 'XX')
 end
 
 -- remember sets a field and extends the hash's TTL to a given time. It also tries the TTL
@@ -11,6 +27,7 @@ local function remember(q, field, value, till)
   local name, ms = beside(q), math.ceil((till - now) / 1000) + SLACK
   local left = call('PTTL', name)
   if left < ms then
+    checkMemory(q)
     call('PEXPIRE', name, ms)
   else
     ms = left
@@ -19,31 +36,74 @@ local function remember(q, field, value, till)
   call('PEXPIRE', name, ms)
 end
 
--- held returns a hold's amount under the current limit. It is zero if the algorithm changed,
--- since that reset the key. For algorithms without T, t identifies the algorithm.
-local function held(alg, q, x, y, t, base)
-  local mine = alg.t(q)
-  if t ~= mine and (t <= 0 or mine <= 0) then
-    return 0, 0
-  end
-  return alg.held(q, x, y, t, base)
+-- A hold has a deadline (till), a time (at), the mark of its take and an amount x, y in the units
+-- t and base. For algorithms without T, t identifies the algorithm. Expiry sets x, y to zero and
+-- leaves what was not refunded in kx, ky. For ahead, see refund. The first release stores only
+-- the first six fields.
+local function packHold(alg, q, h)
+  return pack('<dddddddddd', h.till, h.mark, h.x, h.y, alg.t(q), q.base, h.at, h.ahead, h.kx, h.ky)
 end
 
--- lapse refunds expired holds and records when the next one expires.
-local function lapse(alg, q, s)
-  local name, due = beside(q), 0
-  local all = redis.pcall('HGETALL', name)
-  if all.err or #all == 0 then -- the hash is migrating to or from this server
-    s.due, s.dirty = now + 1000000, true
-    return
+-- unpackHold returns a hold under the current limit, with the amount that counts in kx, ky.
+local function unpackHold(alg, q, text)
+  local till, mark, x, y, t, base = unpack('<dddddd', text)
+  local h = { till = till, mark = mark, at = mark, ahead = 0, x = 0, y = 0, kx = x, ky = y }
+  if #text > 48 then
+    h.at, h.ahead, h.kx, h.ky = unpack('<dddd', text, 49)
+    h.mark = alg.mark(q, h.at)
   end
+  local mine = alg.t(q)
+  if t ~= mine and (t <= 0 or mine <= 0) and not q.changed then
+    h.kx, h.ky = 0, 0 -- an unobserved change of algorithm reset the key
+  elseif (t ~= mine or base ~= q.base) and (t > 0 or mine > 0) then
+    local n = t > 0 and math.floor((h.kx + h.ky / base) / t + 0.5) or h.kx * WORD + h.ky
+    if mine > 0 then
+      h.kx, h.ky = alg.amount(q, n)
+    else
+      h.kx, h.ky = math.floor(n / WORD), n % WORD
+    end
+  end
+  return h
+end
+
+local function refunded(q)
+  local total = call('HGET', beside(q), 'r')
+  return total and unpack('<d', total) or 0
+end
+
+-- refund lowers a hold to x, y as of a given time. A bucket refills its oldest usage first, and
+-- what has refilled cannot come back again. The usage ahead of a hold is what the bucket had
+-- when the hold began, less what holds have refunded since.
+local function refund(alg, q, s, h, x, y, at)
+  if alg.events then
+    local total = refunded(q)
+    local refilled = math.floor(alg.events(q, at - h.at, 0)) - math.max(h.ahead - total, 0)
+    local gx, gy = alg.amount(q, math.max(refilled, 0))
+    if less(x, y, gx, gy) then
+      x, y = gx, gy
+    end
+    if not less(x, y, h.kx, h.ky) then
+      return
+    end
+    local n = math.floor(alg.events(q, sub(h.kx, h.ky, x, y, q.base)) + 0.5)
+    call('HSET', beside(q), 'r', pack('<d', total + n))
+  end
+  local nx, ny = sub(h.kx, h.ky, x, y, q.base)
+  alg.give(q, s, nx, ny, h.mark)
+  h.kx, h.ky = x, y
+end
+
+-- lapse refunds expired holds, in order, and records when the next one expires.
+local function lapse(alg, q, s)
+  local name, due, expired = beside(q), 0, {}
+  local all = call('HGETALL', name)
+  checkMemory(q)
   for i = 1, #all, 2 do
     if all[i]:byte(1) == 104 then -- h
-      local till, mark, x, y, t, base = unpack('<dddddd', all[i + 1])
+      local till, _, x, y = unpack('<dddd', all[i + 1])
       if till <= now and (x > 0 or y > 0) then
-        x, y = held(alg, q, x, y, t, base)
-        alg.give(q, s, x, y, mark)
-        call('HSET', name, all[i], pack('<dddddd', till, mark, 0, 0, t, base))
+        local h = unpackHold(alg, q, all[i + 1])
+        h.field, expired[#expired + 1] = all[i], h
       elseif till + GRACE <= now then
         call('HDEL', name, all[i])
       elseif till > now and (due == 0 or till < due) then
@@ -51,41 +111,48 @@ local function lapse(alg, q, s)
       end
     end
   end
+  table.sort(expired, function(a, b) return a.till < b.till end)
+  for _, h in ipairs(expired) do
+    refund(alg, q, s, h, 0, 0, h.till)
+    call('HSET', name, h.field, packHold(alg, q, h))
+  end
   s.due, s.dirty = due, true
 end
 
+-- hold records a hold. It must precede the take.
 local function hold(alg, q, s)
-  local till = now + q.ttl
-  remember(q, 'h' .. q.id, pack('<dddddd', till, alg.mark(q), q.x, q.y, alg.t(q), q.base), till + GRACE)
-  if s.due == 0 or till < s.due then
-    s.due = till
+  local h = { till = now + q.ttl, mark = alg.mark(q, now), at = now, ahead = 0, x = q.x, y = q.y, kx = q.x, ky = q.y }
+  if alg.events then
+    h.ahead = math.ceil(alg.events(q, s.ux, s.uy)) + refunded(q)
+  end
+  remember(q, 'h' .. q.id, packHold(alg, q, h), h.till + GRACE)
+  if s.due == 0 or h.till < s.due then
+    s.due = h.till
   end
 end
 
--- settle replaces a hold's amount with the actual usage x, y.
+-- settle replaces a hold's amount with the actual usage x, y. Any excess is consumed now.
 local function settle(alg, q, s)
   local name = beside(q)
-  local h = call('HGET', name, 'h' .. q.id)
-  if not h then
+  local text = call('HGET', name, 'h' .. q.id)
+  local h = text and unpackHold(alg, q, text)
+  if not h or h.till + GRACE <= now then
     return NOHOLD
   end
-  local till, mark, x, y, t, base = unpack('<dddddd', h)
-  if till + GRACE <= now then
-    return NOHOLD
+  checkMemory(q)
+  if not s.foreign then
+    if less(h.kx, h.ky, q.x, q.y) then
+      local x, y = sub(q.x, q.y, h.kx, h.ky, q.base)
+      alg.charge(q, s, x, y, now, q.most)
+    elseif h.till > now then
+      refund(alg, q, s, h, q.x, q.y, now)
+    end
+    s.dirty = true
   end
   call('HDEL', name, 'h' .. q.id)
-  if s.foreign then
-    return PASSED -- the hold is not part of the current usage
+  if call('HLEN', name) == 1 then
+    call('HDEL', name, 'r')
   end
-  x, y = held(alg, q, x, y, t, base)
-  if less(x, y, q.x, q.y) then
-    x, y = sub(q.x, q.y, x, y, q.base)
-    alg.charge(q, s, x, y, now)
-  else
-    x, y = sub(x, y, q.x, q.y, q.base)
-    alg.give(q, s, x, y, mark)
-  end
-  s.dirty = true
   return PASSED
 end
 
@@ -95,6 +162,7 @@ local function forget(q)
   if call('HLEN', name) < 64 then
     return
   end
+  checkMemory(q)
   local all = call('HGETALL', name)
   for i = 1, #all, 2 do
     if all[i]:byte(1) == 113 and unpack('<d', all[i + 1], 9) + MEMORY < now then -- q

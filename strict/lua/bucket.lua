@@ -14,7 +14,7 @@ function bucket.read(a, flags)
   if has(flags, MANY) then
     q.x, q.y, p = unpack('<dd', a, p)
   end
-  -- Reservations reach no further ahead than this.
+  -- Reservations and settled holds reach no further ahead than this.
   q.most = math.min(q.mw + 1023 * (q.mw + 5000001), 4000000000000000)
   return q, p
 end
@@ -71,14 +71,17 @@ function bucket.take(q, s, nx, ny)
   used(s, add(s.ux, s.uy, nx, ny, q.base))
 end
 
--- charge computes max(full time, at) + n, capped at one burst of debt.
-function bucket.charge(q, s, nx, ny, at)
+-- charge computes max(full time, at) + n, capped at most, or else at one burst of debt.
+function bucket.charge(q, s, nx, ny, at, most)
   local x, y = s.rx, s.ry
   if less(x, y, at - now, 0) then
     x, y = at - now, 0
   end
   x, y = add(x, y, nx, ny, q.base)
   local ex, ey = add(q.mw, q.mf, q.mw, q.mf, q.base)
+  if most then
+    ex, ey = most, 0
+  end
   if less(ex, ey, s.rx, s.ry) then
     ex, ey = s.rx, s.ry
   end
@@ -88,24 +91,23 @@ function bucket.charge(q, s, nx, ny, at)
   used(s, x, y)
 end
 
-function bucket.give(q, s, nx, ny)
+function bucket.give(q, s, nx, ny, _, reset)
   local x, y = sub(s.ux, s.uy, nx, ny, q.base)
-  if x < 0 or q.reset then
+  if x < 0 or reset then
     x, y = 0, 0
   end
   used(s, x, y)
   return 0, 0
 end
 
--- held converts an amount that was taken with a different T.
-function bucket.held(q, x, y, t, base)
-  local mine = q.tw + q.tf / q.base
-  if t == mine and base == q.base then
-    return x, y
-  end
-  local v = (x + y / base) * (mine / t)
-  x = math.floor(v)
-  return x, math.floor((v - x) * q.base)
+-- events converts a time to events, and amount converts back. Both are exact below 2^53.
+function bucket.events(q, x, y)
+  return (x * q.base + y) / (q.tw * q.base + q.tf)
+end
+
+function bucket.amount(q, n)
+  local y = math.fmod(n * q.tf, q.base)
+  return n * q.tw + math.floor((n * q.tf - y) / q.base + 0.5), y
 end
 
 function bucket.t(q)
@@ -116,8 +118,8 @@ function bucket.rest(q, s)
   return now + s.ux + 1
 end
 
-function bucket.mark()
-  return now
+function bucket.mark(q, at)
+  return at
 end
 
 function bucket.pack(q, s)

@@ -11,7 +11,7 @@ if #KEYS == 1 then
       y = tf
     end
     if flags >= 8 then
-      x, y = unpack('<dd', a, p)
+      x, y, p = unpack('<dd', a, p)
     end
     local raw, ux, uy, plain = call('GET', key), 0, 0, true
     if raw then
@@ -23,6 +23,7 @@ if #KEYS == 1 then
         kind, tail, when, ux, uy, rw, rf, rbase = unpack('<BBdddddd', raw)
       end
       plain = kind == 1 and tail == 0 and when <= now and rw == tw and rf == tf and rbase == base
+        and (p > #a or now - when < unpack('<d', a, p)) -- written since the limit's last change
       ux = ux - now
       if ux < 0 then
         ux, uy = 0, 0

@@ -1,5 +1,5 @@
--- Fixed window. A record stores the latest window with usage, and its count. For calendar
--- limits, the client sends the bounds of the current window.
+-- Fixed window. A record stores the latest window with usage, its count and the time of the
+-- write. For calendar limits, the client sends the bounds of the current window.
 local fixed = {}
 
 function fixed.read(a, flags)
@@ -23,7 +23,7 @@ function fixed.open(q, raw, at)
     local from, to, y, x = unpack('<ddI4I4', raw, at)
     -- Aligned differently, or ahead because the clock went back: count it in this window.
     if from == q.from or now < to then
-      s.cx, s.cy, s.dirty = x, y, from > now
+      s.cx, s.cy, s.dirty = x, y, from ~= q.from or to ~= q.to
     end
   end
   return s
@@ -53,10 +53,6 @@ function fixed.give(q, s, nx, ny, mark)
   return gx, gy
 end
 
-function fixed.held(q, x, y)
-  return x, y
-end
-
 function fixed.t()
   return 0
 end
@@ -65,12 +61,12 @@ function fixed.rest(q)
   return q.to
 end
 
-function fixed.mark(q)
-  return q.from
+function fixed.mark(q, at)
+  return math.min(at, q.from)
 end
 
 function fixed.pack(q, s)
-  return pack('<ddI4I4', q.from, q.to, s.cy, s.cx)
+  return pack('<ddI4I4d', q.from, q.to, s.cy, s.cx, now)
 end
 
 function fixed.answer(q, s)

@@ -1,10 +1,11 @@
 -- Fast path for a take or peek of one key; see bucket_quick.lua.
 if #KEYS == 1 then
   local a, key = ARGV[1], KEYS[1]
-  local _, verb, flags, ny, nx, my, mx, from, to = unpack('<BBBI4I4I4I4d', a)
+  local _, verb, flags, ny, nx, my, mx, from, p = unpack('<BBBI4I4I4I4d', a)
   if verb < 2 and flags % 32 == 0 and flags < 64 then
+    local to
     if flags == 32 then
-      to = unpack('<d', a, 28)
+      to, p = unpack('<d', a, 28)
     else
       to = from -- the period
       from = now - math.fmod(now, to)
@@ -12,11 +13,12 @@ if #KEYS == 1 then
     end
     local raw, cx, cy, plain = call('GET', key), 0, 0, now >= from and now < to
     if raw and plain then
-      local kind, tail, rf, rt, ry, rx
-      if #raw == 26 then
-        kind, tail, rf, rt, ry, rx = unpack('<BBddI4I4', raw)
+      local kind, tail, rf, rt, ry, rx, when
+      if #raw == 34 then
+        kind, tail, rf, rt, ry, rx, when = unpack('<BBddI4I4d', raw)
       end
-      plain = kind == 2 and tail == 0 and (rf == from or rt <= now)
+      plain = kind == 2 and tail == 0 and (rf == from and rt == to or rt <= from)
+        and (p > #a or now - when < unpack('<d', a, p))
       if rf == from then
         cx, cy = rx, ry
       end
@@ -30,7 +32,7 @@ if #KEYS == 1 then
         status = 0
       end
       if status == 1 and verb == 0 and (nx > 0 or ny > 0) then
-        call('SET', key, pack('<BBddI4I4', 2, 0, from, to, y, x), 'PX', math.ceil((to - now) / 1000) + 1000)
+        call('SET', key, pack('<BBddI4I4d', 2, 0, from, to, y, x, now), 'PX', math.ceil((to - now) / 1000) + 1000)
       elseif raw and call('PTTL', key) == -1 then
         call('PEXPIRE', key, math.ceil((to - now) / 1000) + 1000)
       end

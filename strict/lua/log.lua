@@ -154,10 +154,6 @@ function log.give(q, s, nx, ny, mark)
   return gx, gy
 end
 
-function log.held(q, x, y)
-  return x, y
-end
-
 function log.t()
   return -2
 end
@@ -174,8 +170,8 @@ function log.rest(q, s)
   return now + lasts(q, s)
 end
 
-function log.mark()
-  return now
+function log.mark(q, at)
+  return at
 end
 
 -- wait returns the time until n events fit, or -1 if they never will.
@@ -198,8 +194,14 @@ local function wait(q, s)
   return 0
 end
 
+-- A log is dated by its newest event. If that precedes the limit's last change, pack prepends
+-- an empty event at -now, which every version of open drops as expired.
 function log.pack(q, s)
-  return pack('<I4d', s.cy, s.cx) .. s.text
+  local head = pack('<I4d', s.cy, s.cx)
+  if q.changed and (#s.text == 0 or record(s.text, #s.text - 15) <= q.changed) then
+    head = head .. pack('<dI4I4', -now, 0, 0)
+  end
+  return head .. s.text
 end
 
 function log.answer(q, s)

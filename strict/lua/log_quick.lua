@@ -2,7 +2,7 @@
 -- bucket_quick.lua.
 if #KEYS == 1 then
   local a, key = ARGV[1], KEYS[1]
-  local _, verb, flags, ny, nx, my, mx, per = unpack('<BBBI4I4I4I4d', a)
+  local _, verb, flags, ny, nx, my, mx, per, p = unpack('<BBBI4I4I4I4d', a)
   if verb == 0 and flags == 0 and (nx > 0 or ny > 0) then
     local raw, cx, cy, last, plain = call('GET', key), 0, 0, now - per, true
     if raw then
@@ -12,6 +12,7 @@ if #KEYS == 1 then
         last = unpack('<d', raw, #raw - 15)
       end
       plain = kind == 4 and tail == 0 and now - first < per and last < now
+        and (p > #a or now - last < unpack('<d', a, p))
       cx, cy = rx, ry
     end
     if plain then

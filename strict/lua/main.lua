@@ -1,6 +1,20 @@
 -- The end of every script: read the requests, decide, and apply all or none. KEYS lists the
 -- requests' keys, then the "aside" hashes that they need.
-local asks, pass = {}, true
+local asks, pass, needs = {}, true, ''
+
+-- written returns when a record of any algorithm was last written. Its body starts at offset at.
+local function written(kind, raw, at)
+  local size = #raw - at + 1
+  if kind == 1 then
+    return (unpack('<d', raw, at))
+  elseif kind == 2 and size == 32 or kind == 3 and size == 40 then
+    return (unpack('<d', raw, #raw - 7))
+  elseif kind == 4 and size >= 28 then
+    return math.max(-unpack('<d', raw, at + 12), (unpack('<d', raw, #raw - 15)))
+  end
+  return math.huge -- the first release does not date windows
+end
+
 for i = 1, #ARGV do
   local a = ARGV[i]
   local kind, verb, flags = a:byte(1, 3)
@@ -26,24 +40,47 @@ for i = 1, #ARGV do
   end
   if has(flags, SWAP) then
     q.swap = { unpack('<ddddddd', a, p) }
+    p = p + 56
+  end
+  if p <= #a then
+    q.changed, p = now - unpack('<d', a, p), p + 8
   end
 
   local raw, ban, due, at, known = call('GET', KEYS[i]), 0, 0, 3, false
+  local converted = false
   if raw then
     local was, tail = raw:byte(1, 2)
     if tail == 1 then
       ban, due, at = unpack('<dd', raw, 3)
     end
     known = was == kind
+    if due > 0 and due <= now and not declared(q) then
+      needs = needs .. pack('<dd', i - 1, NEEDS_ASIDE)
+    end
+    -- The client converts a record from before a change. If another call has written the
+    -- record in the meantime, open converts it as of now.
+    if q.changed and written(was, raw, at) <= q.changed then
+      local body = raw:sub(at)
+      if p > #a then
+        needs = needs .. pack('<dddddd', i - 1, NEEDS_CONVERSION, was, written(was, raw, at), q.changed, #body) .. body
+      elseif a:sub(p, p + 7 + #body) == pack('<d', #body) .. body then
+        raw, at, known, converted = a:sub(p + 8 + #body), 1, true, true
+      end
+    end
   end
+  q.exists, q.known = raw, known
   local s, other = alg.open(q, known and raw, at)
   asks[i] = { alg, q, s, other, raw, kind }
   if s then
-    s.ban, s.due = ban, due
+    s.ban, s.due, s.dirty = ban, due, s.dirty or converted
     s.foreign = verb == SETTLE and raw and not known -- the hold predates a change of algorithm
   else
     pass = nil
   end
+end
+
+if needs ~= '' then
+  return '\255' .. needs
 end
 
 local out = {}
@@ -63,12 +100,12 @@ for _, w in ipairs(asks) do
   if s.due > 0 and s.due <= now and not s.foreign then
     lapse(alg, q, s)
   end
-  if q.seenx and not w[5] then
+  if q.seenx and not q.known then
     alg.charge(q, s, q.seenx, q.seeny, now)
     s.dirty = true
   end
   if q.owed then
-    owe(alg, q, s, w[5] or not q.seenx)
+    owe(alg, q, s, q.known or not q.seenx)
   end
   w.fits = alg.fits(q, s) and s.ban <= now
   if q.verb ~= PEEK and q.verb < GIVE and not w.fits then
@@ -80,35 +117,41 @@ for _, w in ipairs(asks) do
   local alg, q, s, raw, kind = w[1], w[2], w[3], w[5], w[6]
   local told, status, more = alg.answer(q, s), w.fits and PASSED or REFUSED, ''
   if q.verb == GIVE then
-    local x, y = alg.give(q, s, q.x, q.y, q.mark)
+    local x, y = alg.give(q, s, q.x, q.y, q.mark, q.reset)
     status, more, s.dirty = PASSED, pack('<I4I4', y, x), s.dirty or raw
   elseif q.verb == SETTLE then
     status = settle(alg, q, s)
   elseif q.verb == BAN then
     s.ban, s.dirty = q.ban > 0 and now + q.ban or 0, true
   elseif q.verb ~= PEEK and pass and (q.x > 0 or q.y > 0) then
-    alg.take(q, s, q.x, q.y)
-    s.dirty = true
     if q.verb == HOLD then
       hold(alg, q, s)
     end
+    alg.take(q, s, q.x, q.y)
+    s.dirty = true
   end
   local banned = s.ban > now
   if s.dirty or raw then
-    local ms = math.ceil((math.max(alg.rest(q, s), s.ban) - now) / 1000) + SLACK
+    local ms = math.ceil((math.max(alg.rest(q, s), s.ban, s.due + GRACE) - now) / 1000) + SLACK
     if s.dirty then
       local head = string.char(kind, 0)
       if banned or s.due > 0 then
         head = string.char(kind, 1) .. pack('<dd', s.ban, s.due)
       end
       call('SET', q.key, head .. alg.pack(q, s), 'PX', ms)
-    elseif call('PTTL', q.key) == -1 then
-      call('PEXPIRE', q.key, ms) -- restore a removed TTL
+    elseif call('PTTL', q.key) < ms - SLACK then
+      w.ttl = ms -- the TTL was removed, or a log's period grew
     end
   end
   if banned then
     status, more = status + 16, more .. pack('<d', s.ban - now)
   end
   answer(string.char(status) .. told .. more)
+end
+
+for _, w in ipairs(asks) do -- after all other writes; see checkMemory
+  if w.ttl then
+    call('PEXPIRE', w[2].key, w.ttl)
+  end
 end
 return table.concat(out)

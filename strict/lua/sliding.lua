@@ -59,6 +59,7 @@ function sliding.open(q, raw, at)
   end
   local from, per, cy, cx, by, bx = unpack('<ddI4I4I4I4', raw, at)
   local to = from + per
+  s.dirty = per ~= q.per
   if per == q.per and from == q.from then
     s.cx, s.cy, s.bx, s.by = cx, cy, bx, by
   elseif per == q.per and to == q.from then
@@ -102,9 +103,9 @@ function sliding.charge(q, s, nx, ny, at)
   end
 end
 
-function sliding.give(q, s, nx, ny, mark)
+function sliding.give(q, s, nx, ny, mark, reset)
   local gx, gy = 0, 0
-  if q.reset then
+  if reset then
     s.bx, s.by = 0, 0
   end
   if mark == 0 or mark == q.from then
@@ -115,10 +116,6 @@ function sliding.give(q, s, nx, ny, mark)
   return gx, gy
 end
 
-function sliding.held(q, x, y)
-  return x, y
-end
-
 function sliding.t()
   return -1
 end
@@ -127,12 +124,12 @@ function sliding.rest(q)
   return q.from + 2 * q.per
 end
 
-function sliding.mark(q)
-  return q.from
+function sliding.mark(q, at)
+  return at - math.fmod(at, q.per)
 end
 
 function sliding.pack(q, s)
-  return pack('<ddI4I4I4I4', q.from, q.per, s.cy, s.cx, s.by, s.bx)
+  return pack('<ddI4I4I4I4d', q.from, q.per, s.cy, s.cx, s.by, s.bx, now)
 end
 
 function sliding.answer(q, s)

@@ -1,16 +1,17 @@
 -- Fast path for a take or peek of one key; see bucket_quick.lua.
 if #KEYS == 1 then
   local a, key = ARGV[1], KEYS[1]
-  local _, verb, flags, ny, nx, my, mx, per = unpack('<BBBI4I4I4I4d', a)
+  local _, verb, flags, ny, nx, my, mx, per, p = unpack('<BBBI4I4I4I4d', a)
   if verb < 2 and flags == 0 then
     local from = now - math.fmod(now, per)
     local raw, cx, cy, bx, by, plain = call('GET', key), 0, 0, 0, 0, true
     if raw then
-      local kind, tail, rf, rper, ry, rx, py, px
-      if #raw == 34 then
-        kind, tail, rf, rper, ry, rx, py, px = unpack('<BBddI4I4I4I4', raw)
+      local kind, tail, rf, rper, ry, rx, py, px, when
+      if #raw == 42 then
+        kind, tail, rf, rper, ry, rx, py, px, when = unpack('<BBddI4I4I4I4d', raw)
       end
       plain = kind == 3 and tail == 0 and rper == per and rf <= now
+        and (p > #a or now - when < unpack('<d', a, p))
       if rf == from then
         cx, cy, bx, by = rx, ry, px, py
       elseif plain and rf + per == from then
@@ -35,7 +36,7 @@ if #KEYS == 1 then
     if plain then
       local ms = math.ceil((from + 2 * per - now) / 1000) + 1000
       if status == 1 and verb == 0 and (nx > 0 or ny > 0) then
-        call('SET', key, pack('<BBddI4I4I4I4', 3, 0, from, per, y, x, by, bx), 'PX', ms)
+        call('SET', key, pack('<BBddI4I4I4I4d', 3, 0, from, per, y, x, by, bx, now), 'PX', ms)
       elseif raw and call('PTTL', key) == -1 then
         call('PEXPIRE', key, ms)
       end

@@ -1,0 +1,101 @@
+package strict
+
+import (
+	"slices"
+	"time"
+
+	"github.com/stint-go/stint"
+)
+
+// maxHistory is the number of definitions kept per limit. A key that stays idle through more
+// changes skips the oldest ones.
+const maxHistory = 32
+
+// A definition is a limit and the local time at which it became active.
+type definition struct {
+	plan  *plan
+	since time.Time
+}
+
+// A history lists a limit's definitions, oldest first. It is immutable and never empty.
+type history []definition
+
+func (h history) active() definition { return h[len(h)-1] }
+
+// ObserveLimit records that l is now the active definition of its name. A [stint.Node] calls it
+// for every strict limit. The Store then converts each key as of this moment rather than when
+// the key is next used, keeps usage across a change of algorithm, and settles earlier holds
+// under l. It does not call Redis, and ignores invalid, unlimited and blocked limits.
+func (s *Store) ObserveLimit(l stint.Limit) {
+	p, err := s.plan(l)
+	if err != nil || p.kind == 0 {
+		return
+	}
+	s.observing.Lock()
+	defer s.observing.Unlock()
+	h := s.history(p)
+	if h == nil || h.active().plan.limit != p.limit {
+		s.histories.Store(p.name, slices.Concat(h[max(len(h)+1-maxHistory, 0):], history{{p, s.now()}}))
+	}
+}
+
+// history returns the observed definitions of p's name, or nil.
+func (s *Store) history(p *plan) history {
+	v, _ := s.histories.Load(p.name)
+	h, _ := v.(history)
+	return h
+}
+
+// dateChange tells a request how long ago its limit changed, if it did. Only ages are sent,
+// because the local clock may differ from Redis's.
+func (s *Store) dateChange(a *ask) {
+	a.history = nil
+	if h := s.history(a.plan); len(h) > 1 && h.active().plan.limit == a.plan.limit {
+		a.history, a.changeAge = h, max(s.now().Sub(h.active().since).Microseconds(), 0)
+	}
+}
+
+// replay applies the changes made since r was written, each at its own time. The last was made
+// at changed. Times are µs on Redis's clock.
+func (h history) replay(r record, written, changed int64) record {
+	for i := 1; i < len(h); i++ {
+		if at := changed - h.active().since.Sub(h[i].since).Microseconds(); at >= written {
+			r = r.convert(h[i-1].plan, h[i].plan, at)
+		}
+	}
+	return r
+}
+
+// Reasons for which a script interrupts a call; see lua/main.lua.
+const (
+	interrupted     = "\xff" // starts the reply; no request's part is this long
+	needsAside      = 0      // a hold may have expired, and the "aside" hash is not declared
+	needsConversion = 1      // the record is older than the limit's last change
+)
+
+// resume prepares the retry of an interrupted call. The script changed nothing.
+func resume(asks []ask, text string) error {
+	for in := (&reader{text: text}); in.text != ""; {
+		i, need := in.whole(), in.whole()
+		if in.short || i < 0 || i >= int64(len(asks)) {
+			return errReply
+		}
+		a := &asks[i]
+		if need == needsAside {
+			a.aside = true
+			continue
+		}
+		k, written, changed, size := kind(in.whole()), in.whole(), in.whole(), in.whole()
+		if need != needsConversion || in.short || size < 0 || size > int64(len(in.text)) {
+			return errReply
+		}
+		a.stored, in.text = in.text[:size], in.text[size:]
+		r, ok := decodeRecord(k, a.stored)
+		if !ok {
+			return errReply
+		}
+		r = a.history.replay(r, written, changed)
+		a.converted = r.encode(changed)
+	}
+	return nil
+}

@@ -1,0 +1,141 @@
+package strict
+
+import (
+	"encoding/binary"
+	"math"
+	"slices"
+
+	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/window"
+)
+
+// A record is a key's usage as the scripts store it, without the header. The client handles
+// records only to convert them to a changed limit. Times are µs on Redis's clock.
+type record struct {
+	kind kind
+
+	full span // when a bucket is full again
+	rate rate
+
+	bounds    // of a window
+	cur, prev int64
+
+	events []window.Event // of a log
+}
+
+// decodeRecord parses the result of an algorithm's pack function.
+func decodeRecord(k kind, body string) (r record, ok bool) {
+	in := &reader{text: body}
+	switch r.kind = k; k {
+	case kindBucket:
+		next := func() uint64 { return uint64(in.whole()) }
+		next() // the time of the write
+		if r.full.w = next(); len(in.text) == 8 {
+			r.rate = rate{num: next(), base: 1}
+		} else {
+			f, tw, tf, base := next(), next(), next(), next()
+			r.full.f, r.rate = f, rate{num: tw*base + tf, base: base}
+		}
+		ok = r.rate.num > 0 && r.rate.base > 0
+	case kindFixed, kindSliding:
+		r.from, r.to, r.cur = in.whole(), in.whole(), in.count()
+		if k == kindSliding { // stores its period instead of its end
+			r.to, r.prev = r.from+r.to, in.count()
+		}
+		ok = r.from < r.to
+	case kindLog:
+		const total = 12 // bytes
+		for in.text = body[min(total, len(body)):]; in.text != ""; {
+			if e := (window.Event{At: in.whole(), N: in.count()}); e.N > 0 {
+				r.events = append(r.events, e)
+			}
+		}
+		ok = true
+	}
+	return r, ok && !in.short
+}
+
+// encode is the inverse of decodeRecord.
+func (r *record) encode(written int64) []byte {
+	count := func(b []byte, n int64) []byte { return binary.LittleEndian.AppendUint64(b, uint64(n)) }
+	switch r.kind {
+	case kindBucket:
+		t := r.rate.span(1)
+		return doubles(nil, uint64(written), r.full.w, r.full.f, t.w, t.f, r.rate.base)
+	case kindFixed:
+		return count(doubles(nil, uint64(r.from), uint64(r.to)), r.cur)
+	case kindSliding:
+		return count(count(doubles(nil, uint64(r.from), uint64(r.to-r.from)), r.cur), r.prev)
+	}
+	var events []byte
+	var hi, lo uint64
+	for _, e := range r.events {
+		hi, lo = hi+uint64(e.N)>>32, lo+uint64(e.N)&math.MaxUint32
+		events = count(doubles(events, uint64(e.At)), e.N)
+	}
+	return append(doubles(binary.LittleEndian.AppendUint32(nil, uint32(lo)), hi+lo>>32), events...)
+}
+
+// convert returns r after its limit changed at the given time, by the same rules as in memory.
+func (r record) convert(from, to *plan, at int64) record {
+	if from.kind == kindLog { // a log is the only record that does not store its period
+		r.events = slices.DeleteFunc(r.events, func(e window.Event) bool { return at-e.At >= from.per })
+	}
+	next := record{kind: to.kind, rate: to.rate}
+	switch to.kind {
+	case kindBucket:
+		if r.kind == kindBucket {
+			next.full = to.rate.scaled(r.untilFull(at), r.rate)
+		} else {
+			next.full = to.rate.span(r.used(at))
+		}
+		next.full.w += uint64(at)
+	case kindLog:
+		if r.kind == kindLog {
+			return r
+		}
+		if n := r.used(at); n > 0 {
+			next.events = []window.Event{{At: at, N: n}}
+		}
+	default:
+		if r.kind == kindSliding && !to.calendar && r.to-r.from == to.per {
+			r.kind = to.kind
+			return r
+		}
+		f := to.window.Frame(at * 1000)
+		next.bounds, next.cur = bounds{f.From / 1000, f.To / 1000}, r.used(at)
+	}
+	return next
+}
+
+func (r *record) untilFull(at int64) span {
+	if r.full.w < uint64(at) {
+		return span{}
+	}
+	return span{r.full.w - uint64(at), r.full.f}
+}
+
+// used returns the usage at the given time, rounded up to whole events.
+func (r *record) used(at int64) (n int64) {
+	switch r.kind {
+	case kindBucket:
+		const base = 1 << 32 // one event is 1/base µs, so a span holds any count
+		s := rate{num: 1, base: base}.scaled(r.untilFull(at), r.rate)
+		if s.w > math.MaxInt32 {
+			return math.MaxInt64
+		}
+		return int64(s.w*base + s.f)
+	case kindFixed:
+		if at < r.to {
+			return r.cur
+		}
+	case kindSliding:
+		l := window.NewSliding(math.MaxInt64, r.to-r.from)
+		return l.Used(window.State{From: r.from, Counts: [3]int64{r.cur, r.prev}}, l.Frame(at), at)
+	case kindLog:
+		for _, e := range r.events {
+			n = saturate.Add(n, e.N)
+		}
+	}
+	return n
+}
