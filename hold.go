@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,9 +21,8 @@ import (
 var (
 	// ErrNoHold is returned for a hold that is unknown or already settled or released.
 	ErrNoHold = engine.ErrNoHold
-	// ErrTooManyHolds is returned when a node has 100,000 records of holds and bans. An
-	// ended hold is kept for 2 × [Config.PartitionMemory]. By default that allows about 80
-	// new holds per second across the cluster; a shorter PartitionMemory allows more.
+	// ErrTooManyHolds is returned when the cluster has 100,000 unsettled holds, or a node has
+	// that many in [Local] mode. An expired hold counts for as long as it can be settled.
 	ErrTooManyHolds = engine.ErrTooManyHolds
 )
 
@@ -57,10 +57,12 @@ func (l *Limiter) Hold(ctx context.Context, key string, n int64, ttl time.Durati
 	if handle.Def().Strict {
 		return l.holdStrict(ctx, key, n, ttl)
 	}
-	h, now := &Hold{node: node}, node.now()
-	hash, mark := handle.Hash(key), node.table.Mark(handle, now)
+	h, hash := &Hold{node: node}, handle.Hash(key)
+	var at int64
 	var err error
-	node.withEngine(func(int64) { // a snapshot must see both the usage and the record, or neither
+	node.withEngine(func(now int64) { // a snapshot must see both the usage and the record, or neither
+		at = now
+		mark := node.table.Mark(handle, now)
 		l.decide(&h.Decision, n, node.table.Hold(handle, hash, now, n))
 		if h.OK && n > 0 {
 			h.id.maker, h.id.number, err = node.engine.Hold(now, handle, hash, n, mark, now+int64(ttl))
@@ -69,13 +71,17 @@ func (l *Limiter) Hold(ctx context.Context, key string, n int64, ttl time.Durati
 	if err != nil {
 		return nil, err
 	}
-	l.observe(hash, key, now, n, &h.Decision)
+	l.observe(hash, key, at, n, &h.Decision)
 	return h, nil
 }
 
 func (l *Limiter) holdStrict(ctx context.Context, key string, n int64, ttl time.Duration) (*Hold, error) {
-	id, hash := strictmode.HoldID{Maker: l.node.incarnation, Number: randomID()}, l.state.table.Hash(key)
+	id, hash := strictmode.HoldID{Maker: l.node.incarnation}, l.state.table.Hash(key)
+	l.node.withEngine(func(int64) { id.Number = l.node.engine.NewHoldID(l.state.table) })
 	res, err := l.state.strict.Hold(ctx, strictmode.Request{Key: key, Hash: hash, N: n, Op: strictmode.OpHold, Hold: id, TTL: ttl})
+	if err != nil || !res.OK || n == 0 {
+		l.node.withEngine(func(int64) { l.node.engine.FreeHoldID(id.Number) })
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -94,8 +100,9 @@ const maxHold = maxPer
 // ID returns the ID by which any node can settle the hold. It is zero if nothing was held.
 func (h *Hold) ID() HoldID { return h.id }
 
-// Settle ends the hold at its actual cost and refunds the rest on every node. A cost above
-// the estimate is consumed too, and can put the key into debt. A second call returns
+// Settle ends the hold at its actual cost and refunds the rest on every node, except for events
+// that a bucket has already refilled or whose window has ended. A cost above the estimate is
+// consumed now, and can put a bucket up to 1,000 bursts into debt. A second call returns
 // [ErrNoHold].
 //
 // An expired hold can still be settled for 2 × [Config.PartitionMemory]. A node that stays
@@ -107,21 +114,71 @@ func (h *Hold) Settle(ctx context.Context, actual int64) error {
 // Release ends the hold and refunds all of it.
 func (h *Hold) Release(ctx context.Context) error { return h.node.Settle(ctx, h.id, 0) }
 
-// Settle is [Hold.Settle] for a hold created on any node. It can return [ErrNoHold] until
-// the hold has been replicated to this node.
-func (n *Node) Settle(ctx context.Context, id HoldID, actual int64) (err error) {
+// Settle is [Hold.Settle] for a hold created on any node, or on this one in [Local] mode. The
+// cost counts once, even if concurrent calls on several nodes all succeed.
+//
+// If the hold has not been replicated to this node yet, Settle waits for up to 1.5 seconds, or
+// until ctx ends. If the node that created it is unreachable, Settle returns nil and applies the
+// cost when the hold arrives.
+func (n *Node) Settle(ctx context.Context, id HoldID, actual int64) error {
 	if actual < 0 {
 		return fmt.Errorf("cannot settle a hold with %d events: use 0 or more", actual)
 	}
-	var limit uint64
-	n.withEngine(func(now int64) {
-		limit = n.engine.HeldBy(id.maker, id.number)
-		err = n.engine.Settle(now, id.maker, id.number, actual)
-	})
-	if n.strict != nil {
-		return publicError(n.strict.Settle(ctx, strictmode.HoldID{Maker: id.maker, Number: id.number}, actual, limit, err))
+	since := n.now()
+	limit, arrival, err := n.settleInMemory(id, actual, since)
+	if n.strict == nil {
+		if arrival == engine.NotExpected {
+			return err
+		}
+		_, err = n.awaitAndSettle(ctx, id, actual, since)
+		return err
+	}
+	strictID := strictmode.HoldID{Maker: id.maker, Number: id.number}
+	storeErr := publicError(n.strict.Settle(ctx, strictID, actual, limit, err))
+	if arrival == engine.NotExpected {
+		return storeErr
+	}
+	if storeErr == nil { // the store has the cost; at worst the copy in memory expires
+		n.withEngine(func(now int64) { _ = n.engine.SettleOnArrival(now, id.maker, id.number, actual) })
+		return nil
+	}
+	if limit, err = n.awaitAndSettle(ctx, id, actual, since); limit != 0 {
+		return publicError(n.strict.Settle(ctx, strictID, actual, limit, err))
+	}
+	if !errors.Is(storeErr, ErrNoHold) {
+		return storeErr
 	}
 	return err
+}
+
+// settleInMemory makes one attempt to settle a hold. limit is 0 if the hold is unknown.
+func (n *Node) settleInMemory(id HoldID, actual, since int64) (limit uint64, arrival engine.Arrival, err error) {
+	n.withEngine(func(now int64) {
+		limit, arrival = n.engine.HeldBy(id.maker, id.number), n.engine.Arrival(now, since, id.maker, id.number)
+		err = n.engine.Settle(now, id.maker, id.number, actual)
+	})
+	return limit, arrival, err
+}
+
+// awaitAndSettle repeats settleInMemory while the hold is expected to arrive. After that it
+// leaves the cost with the engine, since even an overdue hold may only be behind a backlog.
+func (n *Node) awaitAndSettle(ctx context.Context, id HoldID, actual, since int64) (limit uint64, err error) {
+	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
+		limit, arrival, err := n.settleInMemory(id, actual, since)
+		switch arrival {
+		case engine.NotExpected:
+			return limit, err
+		case engine.Overdue, engine.Unreachable:
+			n.withEngine(func(now int64) { err = n.engine.SettleOnArrival(now, id.maker, id.number, actual) })
+			if arrival == engine.Overdue {
+				err = ErrNoHold
+			}
+			return 0, err
+		}
+		if err := sleep(ctx, pause); err != nil {
+			return 0, err
+		}
+	}
 }
 
 // Release ends the hold with the given ID and refunds all of it. See [Node.Settle].
@@ -154,7 +211,8 @@ func (id *HoldID) UnmarshalText(text []byte) (err error) {
 }
 
 // ErrTooManyBans is returned when the number of bans would exceed a quarter of
-// [Config.MaxKeys]. Expired bans count for up to half a minute more.
+// [Config.MaxKeys]. Expired bans count for up to half a minute more. Shared limits also allow
+// at most 100,000 bans, including those that ended within 2 × [Config.PartitionMemory].
 var ErrTooManyBans = table.ErrTooManyBans
 
 // A Ban describes a key for which a limit denies all requests.

@@ -114,6 +114,9 @@ func TestSavedHoldsAreOfTheirRows(t *testing.T) {
 		var used, charged int64
 		n.mu.Lock()
 		p := n.engine.Save(n.now(), 0, func(_ *table.Limit, s *table.Saved) { used += s.Counts[0] + s.Counts[1] })
+		for _, r := range n.engine.Ledger().RetiredRanges() {
+			charged += r.N + 1 // each was settled as 1
+		}
 		n.mu.Unlock()
 		for _, h := range p.Holds {
 			charged += h.Charged

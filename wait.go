@@ -312,6 +312,7 @@ type Reservation struct {
 	n        int64
 	mark     table.Row
 	strict   *strictReceipt // nil unless the limit was strict
+	actAt    int64          // when Delay ends
 	canceled atomic.Bool
 }
 
@@ -333,6 +334,7 @@ func (l *Limiter) Reserve(ctx context.Context, key string, n int64) (*Reservatio
 	if !r.OK && !handle.Def().Shared {
 		l.borrow(&r.Decision, r.hash, now, n)
 	}
+	r.actAt = now + int64(r.Delay)
 	l.observe(r.hash, key, now, n, &r.Decision)
 	return r, nil
 }
@@ -360,23 +362,32 @@ func (l *Limiter) reserveStrict(ctx context.Context, key string, n int64) (*Rese
 	if err := l.state.strict.Decide(ctx, &s.req, &s.res); err != nil {
 		return nil, err
 	}
-	r := &Reservation{limiter: l, strict: s}
+	r := &Reservation{limiter: l, n: n, strict: s}
 	r.fillStrict(l.state, &s.res)
+	r.actAt = l.node.now() + int64(r.Delay)
 	l.observe(s.req.Hash, key, l.node.now(), n, &r.Decision)
 	return r, nil
 }
 
 // Cancel refunds the reserved events on every node. It does nothing if the reservation was
 // denied or already canceled. Events return to the window they came from, so canceling
-// does not add to a later window.
+// does not add to a later window. A bucket refunds only what it cannot have refilled since
+// Delay ended.
 func (r *Reservation) Cancel() {
 	if !r.OK || r.canceled.Swap(true) {
 		return
 	}
+	n := r.n
+	if def := r.limiter.state.table.Def(); def.Kind == table.Bucket {
+		if n -= def.Bucket.Refilled(r.limiter.node.now() - r.actAt); n <= 0 {
+			return
+		}
+	}
 	if r.strict != nil {
+		r.strict.req.N = n
 		r.limiter.state.strict.Undo(context.Background(), &r.strict.req, &r.strict.res)
 	} else {
-		r.limiter.refund(r.hash, r.n, r.mark)
+		r.limiter.refund(r.hash, n, r.mark)
 	}
 }
 

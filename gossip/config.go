@@ -49,7 +49,8 @@ type Config struct {
 	MaxMemory       int64 // maximum time to keep it (see Memory); default 32 days
 	Window          int   // batch frames in flight per link, raised for long round trips; default 16
 	MaxBytes        int   // maximum size of the log; default 64 MiB
-	MaxRecords      int   // maximum number of holds and bans, including ended ones; default 100,000
+	MaxRecords      int   // maximum number of records of each kind, not counting settled holds; default 100,000
+	KeepSettled     int   // number of settled holds that Ledger.Retire keeps; default 256
 	MaxGathered     int   // maximum bytes of partly received batches from all peers; default 256 MiB
 	MaxFrame        int   // maximum frame size; default 512 KiB
 }
@@ -83,6 +84,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.MaxRecords <= 0 {
 		c.MaxRecords = 100_000
+	}
+	if c.KeepSettled <= 0 {
+		c.KeepSettled = 256
 	}
 	if c.MaxGathered <= 0 {
 		c.MaxGathered = 256 << 20

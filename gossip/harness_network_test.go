@@ -142,8 +142,19 @@ func (n *node) verify() {
 	if bytes != n.log.bytes {
 		fail("the log counts %d bytes and has %d", n.log.bytes, bytes)
 	}
-	if len(n.register.known) != n.register.expiries.Len() || len(n.register.known) > n.cfg.MaxRecords {
+	if len(n.register.known) != n.register.expiries.Len() {
 		fail("%d records are known, %d ends", len(n.register.known), n.register.expiries.Len())
+	}
+	for _, kind := range []RecordKind{RecordHold, RecordBan} {
+		count := 0
+		for _, r := range n.register.known {
+			if r.class() == (recordClass{kind: kind}) {
+				count++
+			}
+		}
+		if counted := n.register.counts[recordClass{kind: kind}]; count != counted || count > n.cfg.MaxRecords {
+			fail("%d records of kind %d are known, %d counted", count, kind, counted)
+		}
 	}
 	for k := range n.register.senders {
 		if n.register.known[k] == nil {

@@ -110,18 +110,27 @@ func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
 	if slices.ContainsFunc(out.Rows, func(r Row) bool { return r.Hash < first || r.Hash > last }) {
 		return errMalformed
 	}
+	included := v.seqOf(g.cfg.Incarnation)
+	own, gap := g.ownSince(included, first, last)
+	out.Own = own
+	out.Holds = slices.DeleteFunc(out.Holds, func(h Held) bool { // already in rows that stay
+		r := &h.Record
+		return r.Kind == RecordHold && g.Retired(r.Maker, r.ID) && g.chooseMerge(ChunkOf(r.Hash), v.Numbers, gap == included) == mergeSkip
+	})
 	records := make([]*Record, len(out.Holds))
 	for i := range out.Holds {
 		r := out.Holds[i].Record
 		records[i] = &r
 	}
 	g.mergeRecords(now, donor, s, v.SnapshotAt, records)
-	for i := range out.Holds {
-		out.Holds[i].Record = *records[i]
+	var ranges []serialRange
+	for i, r := range records {
+		if out.Holds[i].Record = *r; r.Kind == RecordRetired {
+			ranges = append(ranges, rangeOf(r))
+		}
 	}
-	included := v.seqOf(g.cfg.Incarnation)
-	own, gap := g.ownSince(included, first, last)
-	out.Own = own
+	out.Holds = slices.DeleteFunc(out.Holds, func(h Held) bool { return h.Record.Kind != RecordHold })
+	retired := serialSet(nil).union(ranges)
 	for c := v.From; c < v.To; {
 		from, mode := c, g.chooseMerge(c, v.Numbers, gap == included)
 		for ; c < v.To && g.chooseMerge(c, v.Numbers, gap == included) == mode; c++ {
@@ -135,6 +144,7 @@ func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
 		j.addMissed(g.cfg.Incarnation, included, gap)
 		part := out.slice(from, c)
 		part.Exact = mode == mergeReplace
+		g.adoptRetired(now, &part, retired)
 		g.out.Chunks = append(g.out.Chunks, part)
 	}
 	return nil

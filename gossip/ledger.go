@@ -42,7 +42,7 @@ type Ledger struct {
 // New returns a Ledger with an empty log and no peers.
 func New(cfg Config) *Ledger {
 	g := &Ledger{cfg: cfg.withDefaults(), sources: make(map[uint64]*source)}
-	g.register = register{known: make(map[RecordKey]*Record), senders: make(map[RecordKey]uint64), ttl: 2 * g.cfg.PartitionMemory}
+	g.register = newRegister(2 * g.cfg.PartitionMemory)
 	g.log.compose, g.log.expired, g.log.stale = cfg.Compose, cfg.Expired, cfg.Stale
 	g.inGrace, g.logComplete, g.standalone = cfg.Joins, cfg.Joins, cfg.Joins
 	if cfg.Joins && !cfg.First {

@@ -9,6 +9,10 @@ type RecordKind uint8
 const (
 	RecordHold RecordKind = 1 // events reserved until the actual usage is known
 	RecordBan  RecordKind = 2 // a key whose takes are all denied
+
+	// RecordRetired stands for the retired holds of Maker with the serial numbers ID to ID+N.
+	// It occurs only in snapshots.
+	RecordRetired RecordKind = 16
 )
 
 // Record is a hold or a ban, replicated to every node. Unlike deltas, records are idempotent:
@@ -49,6 +53,11 @@ type RecordKey struct {
 // Key returns the key that identifies r.
 func (r *Record) Key() RecordKey { return RecordKey{r.Kind, r.Limit, r.Hash, r.Maker, r.ID} }
 
+// ExcessKey returns the key of the record that carries a hold's cost above its estimate.
+func (r *Record) ExcessKey() RecordKey { return RecordKey{r.Kind, r.Limit, r.Hash, r.Maker, r.ID ^ 1} }
+
+func (r *Record) settled() bool { return r.Kind == RecordHold && !r.Open }
+
 // RecordNews is an update to a record, received from a peer.
 type RecordNews struct {
 	Old   Record // the replaced version
@@ -56,13 +65,15 @@ type RecordNews struct {
 	New   Record
 }
 
-// valid reports whether r is a well-formed hold or ban.
+// valid reports whether r is well formed.
 func (r *Record) valid() bool {
 	switch {
 	case r.N < 0, r.Per < 0, len(r.Label) > MaxLabel:
 		return false
 	case r.Kind == RecordBan:
 		return r.Maker == 0 && r.ID == 0
+	case r.Kind == RecordRetired:
+		return r.ID <= maxSerial && r.N <= maxSerial
 	}
 	return r.Kind == RecordHold
 }

@@ -11,40 +11,99 @@ import (
 // register stores the newest known version of every hold and ban.
 type register struct {
 	known      map[RecordKey]*Record  // the records are immutable
-	expiries   expiry.Heap[RecordKey] // one item per known record
+	expiries   expiry.Heap[RecordKey] // at least one item per known record
 	senders    map[RecordKey]uint64   // the peer each record came from, until we replicate it ourselves
 	newest     uint64                 // highest version of any record
 	ttl        int64                  // how long a record is kept after its life ends
 	dropped    uint64                 // peers' records dropped at MaxRecords
 	fullLogged bool                   // reaching MaxRecords has been logged
+
+	counts map[recordClass]int
+	holds  map[RecordKey]holdProgress // one per known hold
+	retirement
 }
 
-// maxVersion is beyond what correct nodes reach. Higher versions do not advance newest, so they
+func newRegister(ttl int64) register {
+	return register{
+		known: make(map[RecordKey]*Record), senders: make(map[RecordKey]uint64), ttl: ttl,
+		counts: make(map[recordClass]int), holds: make(map[RecordKey]holdProgress),
+	}
+}
+
+// recordClass is a set of records with its own bound, so that none crowds out another.
+type recordClass struct {
+	kind    RecordKind
+	settled bool
+}
+
+func (r *Record) class() recordClass { return recordClass{r.Kind, r.settled()} }
+
+// capacity returns the bound of a class. Settled holds are retired early at half of theirs.
+func (g *Ledger) capacity(c recordClass) int {
+	if c.settled {
+		return 2 * g.cfg.MaxRecords
+	}
+	return g.cfg.MaxRecords
+}
+
+// holdProgress is what decides when a hold can be retired.
+type holdProgress struct {
+	seenAt, settledAt int64
+	seq               uint64 // the log record in which we replicated this version; 0 if none
+}
+
+// maxVersion is beyond what counting reaches. Versions from it on do not advance newest, so they
 // affect only their own record.
 const maxVersion = 1 << 48
 
-func (g *register) set(r *Record) {
+func (g *register) set(now int64, r *Record) {
 	key := r.Key()
-	if g.known[key] == nil {
+	old, progress := g.known[key], g.holds[key]
+	if old == nil {
 		g.expiries.Push(r.life, key)
+		progress.seenAt = now
+	} else {
+		g.counts[old.class()]--
 	}
+	if r.settled() && (old == nil || old.Open) {
+		g.recent, progress.settledAt = append(g.recent, key), now
+	}
+	if old != nil && r.NewerThan(old) {
+		progress.seq = 0
+	}
+	if r.Kind == RecordHold {
+		g.holds[key] = progress
+	}
+	g.counts[r.class()]++
 	g.known[key] = r
 	if r.Version < maxVersion {
 		g.newest = max(g.newest, r.Version)
 	}
 }
 
+func (g *register) remove(key RecordKey) {
+	g.counts[g.known[key].class()]--
+	delete(g.known, key)
+	delete(g.senders, key)
+	delete(g.holds, key)
+}
+
 // expire drops records whose life ended more than ttl ago and reports whether there were any.
 func (g *register) expire(now int64) (found bool) {
 	for g.expiries.Len() > 0 && saturate.Sub(now, g.expiries.Next()) > g.ttl {
 		at, key := g.expiries.Next(), g.expiries.Pop()
+		if g.known[key] == nil {
+			continue // retired
+		}
 		if life := g.known[key].life; life > at {
 			g.expiries.Push(life, key)
 			continue
 		}
-		delete(g.known, key)
-		delete(g.senders, key)
+		g.remove(key)
 		found = true
+	}
+	if found && len(g.recent) > 2*len(g.known) {
+		g.recent = slices.DeleteFunc(g.recent, func(k RecordKey) bool { return g.known[k] == nil })
 	}
 	return found
 }
@@ -67,17 +126,27 @@ func (g *register) sorted(match func(*Record) bool) (records []*Record) {
 // Peers accept the record until [Config.PartitionMemory] after its [Record.Life], even if a
 // later version shortens Until. A node partitioned for longer misses the update, which
 // [Ledger.Lost] does not count. Records are kept for twice that time and count towards
-// [Config.MaxRecords] until then.
+// [Config.MaxRecords] until then, except for settled holds; see [Ledger.Retire].
 //
 // Put returns false and changes nothing if r is invalid (unknown Kind, negative N or Per, or a
 // ban with a Maker or ID), or if it is new and MaxRecords has been reached.
 func (g *Ledger) Put(now int64, r Record) (accepted bool) {
+	if !g.stamp(now, &r) {
+		return false
+	}
+	g.storeRecord(now, &r)
+	g.replicateRecord(now, r.Key())
+	return true
+}
+
+// stamp makes r this node's next version of its record, and reports whether it can be stored.
+func (g *Ledger) stamp(now int64, r *Record) bool {
 	r.Label = r.Label[:min(len(r.Label), MaxLabel)]
-	if !r.valid() {
+	if !r.valid() || r.Kind == RecordRetired {
 		return false
 	}
 	old := g.register.known[r.Key()]
-	if old == nil && !g.hasRecordCapacity(now) {
+	if old == nil && !g.hasRecordCapacity(now, r) {
 		return false
 	}
 	r.Version, r.Writer, r.life = g.register.newest+1, g.cfg.Incarnation, max(r.Until, now)
@@ -87,16 +156,53 @@ func (g *Ledger) Put(now int64, r Record) (accepted bool) {
 	if old != nil && old.Version == math.MaxUint64 {
 		return false // the version would overflow
 	}
-	g.storeRecord(&r)
 	delete(g.register.senders, r.Key())
-	g.replicateRecord(now, r.Key())
 	return true
+}
+
+// Settle is like [Ledger.Put] for the settled version r of an open hold. It returns the records
+// that it wrote, or none if the hold is not open.
+//
+// excess is the cost above r.N, if any. It belongs to a later time or window, so it gets a second
+// record, under [Record.ExcessKey]. Both have a fixed, high version, so that the same writer wins
+// both if several nodes settle the hold at once.
+func (g *Ledger) Settle(now int64, r Record, excess Entry) []Record {
+	old := g.register.known[r.Key()]
+	if old == nil || !old.Open || !r.settled() || !g.stamp(now, &r) {
+		return nil
+	}
+	if excess.N <= 0 {
+		g.storeRecord(now, &r)
+		g.replicateRecord(now, r.Key())
+		return []Record{r}
+	}
+	r.Version = max(r.Version, maxVersion)
+	extra := r
+	extra.ID, extra.N, extra.Start, extra.Per = r.ExcessKey().ID, excess.N, excess.Start, excess.Per
+	g.storeRecord(now, &r)
+	g.storeRecord(now, &extra)
+	g.register.holds[extra.Key()] = g.register.holds[r.Key()]
+	g.replicateRecord(now, r.Key(), extra.Key())
+	return []Record{r, extra}
+}
+
+// CaughtUp returns when this node last had everything that peer had sent, or 0, and whether peer
+// is a member, dead or alive.
+func (g *Ledger) CaughtUp(peer uint64) (at int64, member bool) {
+	if s := g.sources[peer]; s != nil {
+		at = s.caughtUpAt
+	}
+	return at, g.link(peer) != nil
 }
 
 // Restore merges a record from a state file, keeping its Version and Writer, and reports
 // whether it was accepted as the newest version. Peers receive it when their next session
 // starts.
 func (g *Ledger) Restore(now int64, r Record) (accepted bool) {
+	if r.Kind == RecordRetired && r.valid() {
+		g.register.retired = g.register.retired.union(serialSet{rangeOf(&r)})
+		return true
+	}
 	n := len(g.out.Records)
 	g.mergeRecord(now, 0, &r)
 	accepted = len(g.out.Records) > n
@@ -113,10 +219,14 @@ func (g *Ledger) mergeRecord(now int64, origin uint64, r *Record) {
 	}
 	old := g.register.known[r.Key()]
 	switch {
+	case r.Kind == RecordRetired:
+		return
+	case old == nil && r.Kind == RecordHold && g.join == nil && g.Retired(r.Maker, r.ID):
+		return // a joining node accepts it, because the donor's rows replace its own
 	case old != nil && !r.NewerThan(old):
 		g.extendLife(now, old, r)
 		return
-	case old == nil && !g.hasRecordCapacity(now):
+	case old == nil && !g.hasRecordCapacity(now, r):
 		if g.register.dropped++; !g.register.fullLogged {
 			g.register.fullLogged = true
 			g.note(origin, "too many holds and bans (%d): dropping new ones from peers", len(g.register.known))
@@ -127,7 +237,7 @@ func (g *Ledger) mergeRecord(now int64, origin uint64, r *Record) {
 	if old != nil {
 		update.Old = *old
 	}
-	g.storeRecord(r)
+	g.storeRecord(now, r)
 	g.register.senders[r.Key()] = origin
 	g.out.Records = append(g.out.Records, update)
 }
@@ -141,28 +251,41 @@ func (g *Ledger) extendLife(now int64, known, older *Record) {
 	}
 	longer := *known
 	longer.life = older.life
-	g.storeRecord(&longer)
+	g.storeRecord(now, &longer)
 	if saturate.Sub(now, known.life) > g.cfg.PartitionMemory {
 		g.replicateRecord(now, known.Key())
 	}
 }
 
-// replicateRecord appends a reference to a record to the log.
-func (g *Ledger) replicateRecord(now int64, key RecordKey) {
-	g.log.append(now, &segment{first: now, records: []RecordKey{key}})
+// replicateRecord appends references to records to the log.
+func (g *Ledger) replicateRecord(now int64, keys ...RecordKey) {
+	for _, key := range keys {
+		if progress, ok := g.register.holds[key]; ok {
+			progress.seq = g.log.head + 1
+			g.register.holds[key] = progress
+		}
+	}
+	g.log.append(now, &segment{first: now, records: keys})
 	g.compactLog()
 }
 
-// hasRecordCapacity reports whether another record fits, expiring old ones if necessary.
-func (g *Ledger) hasRecordCapacity(now int64) bool {
-	if len(g.register.known) >= g.cfg.MaxRecords {
+// hasRecordCapacity reports whether r fits as a new record, expiring old ones if necessary.
+func (g *Ledger) hasRecordCapacity(now int64, r *Record) bool {
+	c := r.class()
+	if g.register.counts[c] >= g.capacity(c) {
 		g.expireRecords(now)
 	}
-	return len(g.register.known) < g.cfg.MaxRecords
+	return g.register.counts[c] < g.capacity(c)
 }
 
-func (g *Ledger) storeRecord(r *Record) {
-	g.register.set(r)
+func (g *Ledger) storeRecord(now int64, r *Record) {
+	g.register.set(now, r)
+	g.startCache = nil
+}
+
+func (g *Ledger) removeRecord(key RecordKey) {
+	g.register.remove(key)
+	g.register.expiries.Prune(len(g.register.known), func(k RecordKey) bool { return g.register.known[k] != nil })
 	g.startCache = nil
 }
 
@@ -210,19 +333,18 @@ func (g *Ledger) segmentRecords(s *segment) (records []*Record) {
 // reached only some nodes. Records from live peers are left to their senders. However many
 // nodes die, a record known to any survivor is therefore sent by some survivor.
 func (g *Ledger) relayRecords(now int64, peer uint64, records []*Record) {
-	s := &segment{first: now}
+	var keys []RecordKey
 	for _, r := range records {
 		if g.register.senders[r.Key()] != peer {
 			continue
 		}
 		delete(g.register.senders, r.Key())
 		if saturate.Sub(now, r.life) <= g.cfg.PartitionMemory {
-			s.records = append(s.records, r.Key())
+			keys = append(keys, r.Key())
 		}
 	}
-	if len(s.records) > 0 {
-		g.log.append(now, s)
-		g.compactLog()
+	if len(keys) > 0 {
+		g.replicateRecord(now, keys...)
 	}
 }
 

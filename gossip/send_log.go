@@ -185,7 +185,7 @@ func order(a, b uint64) int {
 // merge combines a with its successor b, reusing the larger of the two.
 func (lg *log) merge(a, b *segment) *segment {
 	into, from, swap := a, b, false
-	if len(a.entries) < len(b.entries) {
+	if len(a.entries)+len(a.records) < len(b.entries)+len(b.records) {
 		into, from, swap = b, a, true
 	}
 	lg.mergeEntries(into, from, swap)

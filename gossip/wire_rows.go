@@ -49,6 +49,7 @@ type Chunk struct {
 	Definitions []Definition
 	Rows        []Row
 	Holds       []Held
+	Retired     []RecordKey // local holds to forget: Rows include their settled cost
 	Own         []Entry
 	Wall        int64 // the donor's cluster time minus local monotonic time
 	Exact       bool

@@ -14,7 +14,6 @@ import (
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/expiry"
 	"github.com/stint-go/stint/internal/rolling"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/table"
@@ -31,6 +30,8 @@ type Table interface {
 	Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64)
 	Ban(l *table.Limit, hash uint64, now, until int64) error
 	Clear(l *table.Limit, hash uint64, now int64) table.Cleared
+	Mark(l *table.Limit, now int64) table.Row
+	Used(l *table.Limit, hash uint64, now int64) (used, ban int64)
 	SetNodes(n int)
 	SetWall(offset int64)
 	StepWall(now, offset int64)
@@ -44,7 +45,7 @@ type Table interface {
 	Stats() table.Stats
 }
 
-// Config configures an [Engine]. Send, Redial and Note are called synchronously and must not
+// Config configures an [Engine]. Its functions are called synchronously and must not
 // call back into the engine.
 type Config struct {
 	Table  Table
@@ -66,6 +67,9 @@ type Config struct {
 	Send   func(gossip.Frame)
 	Redial func(to uint64)
 	Note   func(gossip.Note)
+
+	// Settled, if not nil, reports that a peer has settled one of this node's holds.
+	Settled func(id uint64, actual int64)
 }
 
 // Engine replicates one node's table.
@@ -91,13 +95,10 @@ type Engine struct {
 
 	adopted int64 // when the donor's cluster time was adopted, or never
 
-	holds         map[holdID]*holdState
-	localHolds    int // number of holds on unshared limits
-	expiries      expiry.Heap[holdID]
-	holdRetention int64                              // ns for which a hold is kept after it expires
-	localBans     map[gossip.RecordKey]gossip.Record // bans on unshared limits
-	activeBans    int                                // len(localBans) after the last cleanup
-	definitions   map[uint64]gossip.Definition       // local definitions take precedence over peers'
+	holdSet
+	localBans   map[gossip.RecordKey]gossip.Record // bans on unshared limits
+	activeBans  int                                // len(localBans) after the last cleanup
+	definitions map[uint64]gossip.Definition       // local definitions take precedence over peers'
 
 	lastLimit *table.Limit // lookup cache; deltas arrive grouped by limit
 	usage     map[uint64]*peerUsage
@@ -127,7 +128,7 @@ func New(now int64, cfg Config) *Engine {
 	}
 	e := &Engine{
 		cfg: cfg, table: cfg.Table, nodes: 1, alive: make(map[uint64]bool), usage: make(map[uint64]*peerUsage),
-		clock: window.NewClock(cfg.Wall()), holds: make(map[holdID]*holdState), localBans: make(map[gossip.RecordKey]gossip.Record),
+		clock: window.NewClock(cfg.Wall()), localBans: make(map[gossip.RecordKey]gossip.Record),
 		definitions: make(map[uint64]gossip.Definition), excess: make(map[uint64]*rolling.Max), adopted: never, warned: make(map[string]bool),
 	}
 	cfg.Ledger.Born = now
@@ -137,7 +138,7 @@ func New(now int64, cfg Config) *Engine {
 	cfg.Ledger.Expired, cfg.Ledger.Stale = e.windowExpired, e.stale
 	cfg.Ledger.Memory = func() int64 { return e.maxRetention }
 	e.ledger = gossip.New(cfg.Ledger)
-	e.holdRetention = 2 * e.ledger.PartitionMemory()
+	e.holdSet = newHoldSet(2 * e.ledger.PartitionMemory())
 	e.synced = now
 	e.updateClock(now)
 	return e
@@ -210,6 +211,7 @@ func (e *Engine) Step(now int64) (next int64) {
 	case e.poked.Load() && now >= e.pace.Due(e.ledger.Gap()):
 		e.flush(now, true)
 	}
+	e.forgetRetired(e.ledger.Retire(now))
 	next = min(e.ledger.Tick(now), e.synced+e.cfg.Sync)
 	if e.poked.Load() {
 		next = min(next, e.pace.Due(e.ledger.Gap()))

@@ -185,6 +185,7 @@ func (e *Engine) adopt(now, wall int64) {
 // differently, the difference is added to the donor's row, unless the chunk is exact and the
 // donor's version is newer.
 func (e *Engine) addHolds(c *gossip.Chunk, m *merger) {
+	e.forgetRetired(c.Retired)
 	counted := make(map[holdID]int64, len(c.Holds))
 	for i := range c.Holds {
 		r, n := &c.Holds[i].Record, c.Holds[i].Charged

@@ -21,13 +21,13 @@ func (e *Engine) Save(now int64, from int, emit func(l *table.Limit, s *table.Sa
 }
 
 // SavedBans returns the bans to persist, in no particular order. It includes lifted bans,
-// because peers may not have received that update.
+// because peers may not have received that update, and ends with the ranges of retired holds.
 func (e *Engine) SavedBans() []gossip.Record {
 	bans := e.ledger.Records(gossip.RecordBan)
 	for _, r := range e.localBans {
 		bans = append(bans, r)
 	}
-	return bans
+	return append(bans, e.ledger.RetiredRanges()...)
 }
 
 // Life returns the [gossip.Record.Life] of the newest known version of r.
@@ -61,6 +61,10 @@ func (e *Engine) Know(now, written int64, p Part) {
 // Recall restores a hold or ban from a state file. charged is how many of a hold's events the
 // restored row includes. A hold that has since expired is refunded at the next sync.
 func (e *Engine) Recall(now int64, r gossip.Record, charged, life int64) error {
+	if r.Kind == gossip.RecordRetired {
+		e.ledger.Restore(now, r)
+		return nil
+	}
 	l := e.limitOf(r.Limit)
 	if l == nil {
 		return nil
@@ -74,6 +78,9 @@ func (e *Engine) Recall(now int64, r gossip.Record, charged, life int64) error {
 			e.storeLocalBan(now, r)
 		}
 		return e.table.Ban(l, r.Hash, now, r.Until)
+	}
+	if !shared && !r.Open {
+		return nil
 	}
 	h := &holdState{record: r, charged: charged, shared: shared}
 	if shared && !e.ledger.Recall(now, r, life) {

@@ -1,7 +1,10 @@
 // Package expiry provides a min-heap of keys ordered by deadline.
 package expiry
 
-import "container/heap"
+import (
+	"container/heap"
+	"slices"
+)
 
 // Heap is a min-heap of keys ordered by deadline. The zero value is empty. It is not safe
 // for concurrent use.
@@ -18,6 +21,15 @@ func (h *Heap[K]) Next() int64 { return h.items[0].at }
 
 // Pop removes and returns the key with the earliest deadline. The heap must not be empty.
 func (h *Heap[K]) Pop() K { return heap.Pop(&h.items).(item[K]).key }
+
+// Prune removes the keys that keep rejects, once the heap has more than twice the live number
+// of keys. Calling it whenever a key becomes obsolete takes amortized constant time.
+func (h *Heap[K]) Prune(live int, keep func(K) bool) {
+	if len(h.items) > 2*live+64 {
+		h.items = slices.Clone(slices.DeleteFunc(h.items, func(i item[K]) bool { return !keep(i.key) }))
+		heap.Init(&h.items)
+	}
+}
 
 type item[K any] struct {
 	at  int64

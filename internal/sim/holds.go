@@ -41,6 +41,27 @@ func (w *World) begin(n *Node, k *key, r gossip.Record, until int64) *holding {
 	return h
 }
 
+// bookExcess books the cost above the estimate, if any, of a hold that n has just settled as r.
+func (w *World) bookExcess(n *Node, h *holding, r gossip.Record, actual int64) {
+	if r.N >= actual {
+		if r.N > actual && (!h.key.bucket() || float64(r.N) > h.key.rate(w.now-h.made)+1) && !h.key.changed {
+			w.failf("%v settled %d as %d", n, actual, r.N)
+		}
+		return
+	}
+	extra, _ := n.engine.Ledger().Record(r.ExcessKey())
+	if mark := n.table.Mark(n.limits[h.key.limit], n.now()); r.N+extra.N != actual || extra.Start != mark.Start {
+		w.failf("%v settled %d at %d as %d and %+v", n, actual, mark.Start, r.N, extra)
+	}
+	at := w.spotOf(h.key.index, extra.Start, extra.Per)
+	x := w.holds[extra.Key()]
+	if x == nil {
+		x = &holding{key: h.key, spot: at, made: w.now, ends: h.ends}
+		w.holds[extra.Key()], w.made = x, append(w.made, x)
+	}
+	w.newer(x, extra)
+}
+
 // newer takes in what somebody says of a hold, if it is the last word.
 func (w *World) newer(h *holding, r gossip.Record) {
 	if r.Version > h.Version || r.Version == h.Version && r.Writer > h.Writer {

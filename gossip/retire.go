@@ -1,0 +1,218 @@
+package gossip
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// A settled hold's record delivers its cost and stops an older version from counting again.
+// Retiring it keeps only its serial number, which does the second job. Each maker numbers its
+// holds consecutively, so retired holds collapse into a few ranges.
+const (
+	// SerialShift is the position of the serial number in a hold's ID. The lower bits are random.
+	SerialShift = 24
+
+	maxSerial      = 1<<(64-SerialShift) - 1
+	retireInterval = 100_000_000 // ns
+
+	// foldAfter × Config.KeepSettled undelivered records are kept before any becomes a delta. By
+	// then the other nodes have retired it, so a returning peer does not receive both forms.
+	foldAfter = 32
+)
+
+// retirement holds the keys of settled holds in three successive queues, oldest first.
+type retirement struct {
+	recent      []RecordKey
+	undelivered []RecordKey // in our log, and not acknowledged by every peer
+	pinned      []RecordKey // likewise, and such a peer may have an earlier version
+	retired     serialSet
+	ranAt       int64
+}
+
+// Retire forgets settled holds, except the latest [Config.KeepSettled] and those that peers may
+// still need. It returns their keys. Records of these holds are ignored from then on.
+func (g *Ledger) Retire(now int64) (keys []RecordKey) {
+	q := &g.register.retirement
+	crowded := len(q.recent) > g.cfg.MaxRecords
+	if !crowded && (now-q.ranAt < retireInterval || g.transferring()) {
+		return nil
+	}
+	q.ranAt = now
+	var serials serialSet
+	// drain pops all but keep records while step accepts them.
+	drain := func(queue *[]RecordKey, keep int, step func(r *Record) bool) {
+		for ; len(*queue) > keep; *queue = (*queue)[1:] {
+			if r := g.register.known[(*queue)[0]]; r != nil && !step(r) {
+				break
+			}
+		}
+	}
+	retire := func(r *Record) {
+		serial := r.ID >> SerialShift
+		keys, serials = append(keys, r.Key()), append(serials, serialRange{r.Maker, serial, serial, r.life})
+		g.removeRecord(r.Key())
+	}
+	retireDelivered := func(r *Record) bool {
+		delivered := g.register.holds[r.Key()].seq <= g.log.base()
+		if delivered {
+			retire(r)
+		}
+		return delivered
+	}
+	drain(&q.recent, g.cfg.KeepSettled, func(r *Record) bool {
+		if !crowded && g.alive > 0 && now-g.register.holds[r.Key()].settledAt < g.cfg.Timeout {
+			return false // a concurrent settle may still replace it
+		}
+		if !retireDelivered(r) {
+			q.undelivered = append(q.undelivered, r.Key())
+		}
+		return true
+	})
+	drain(&q.pinned, 0, retireDelivered)
+	drain(&q.undelivered, 0, retireDelivered)
+	drain(&q.undelivered, foldAfter*g.cfg.KeepSettled, func(r *Record) bool {
+		if g.fold(r) {
+			retire(r)
+		} else {
+			q.pinned = append(q.pinned, r.Key())
+		}
+		return true
+	})
+	g.addRetired(now, serials)
+	if len(keys) > 0 {
+		g.pruneRecordKeys()
+	}
+	return keys
+}
+
+// transferring reports whether this node or a peer is joining. Chunks are copied at different
+// times, so a hold retired in between could be missing from the rows and yet be ignored.
+func (g *Ledger) transferring() bool {
+	return g.join != nil || slices.ContainsFunc(g.links, func(l *link) bool { return l.retain })
+}
+
+// fold replaces a settled hold in the log with a delta, which coalesces with the key's other
+// usage. It reports false if a peer that still needs the hold may have a version of it.
+func (g *Ledger) fold(r *Record) bool {
+	h := g.register.holds[r.Key()]
+	if h.seq <= g.log.base() || r.Writer != g.cfg.Incarnation {
+		return true // only the writer's log may carry the cost
+	}
+	for _, l := range g.links {
+		if l.cursor < h.seq && (l.sent >= h.seq || h.seenAt-l.activeAt <= g.cfg.Keepalive+g.cfg.Timeout) {
+			return false
+		}
+	}
+	s := g.log.segments[g.log.find(h.seq)-1]
+	g.log.bytes -= s.size()
+	if s.parts = nil; r.N > 0 {
+		delta := Entry{Limit: r.Limit, Hash: r.Hash, N: r.N, Start: r.Start, Per: r.Per}
+		g.log.mergeEntries(s, &segment{entries: []Entry{delta}}, false)
+	}
+	g.log.bytes += s.size()
+	return true
+}
+
+// pruneRecordKeys drops the log's references to forgotten records where they are the majority.
+func (g *Ledger) pruneRecordKeys() {
+	for _, s := range g.log.segments {
+		if len(s.records) > 2*len(g.register.known) {
+			g.log.bytes -= s.size()
+			s.records = slices.DeleteFunc(s.records, func(k RecordKey) bool { return g.register.known[k] == nil })
+			s.recordSet = nil
+			g.log.bytes += s.size()
+		}
+	}
+}
+
+// Retired reports whether a hold was settled and has been forgotten.
+func (g *Ledger) Retired(maker, id uint64) bool { return g.register.retired.contains(maker, id) }
+
+// RetiredRanges returns the retired holds as records of kind [RecordRetired], to be saved after
+// the table and passed to [Ledger.Restore] after all holds.
+func (g *Ledger) RetiredRanges() []Record {
+	records := make([]Record, len(g.register.retired))
+	for i, s := range g.register.retired {
+		records[i] = Record{Kind: RecordRetired, Maker: s.maker, ID: s.first, N: int64(s.last - s.first), Until: s.life, life: s.life}
+	}
+	return records
+}
+
+// adoptRetired takes over the holds that a donor has retired, whose cost is in its rows. It
+// forgets those that this node has in the chunk c, and lists them in c.Retired.
+func (g *Ledger) adoptRetired(now int64, c *Chunk, retired serialSet) {
+	if len(retired) == 0 {
+		return
+	}
+	given := make(map[RecordKey]bool, len(c.Holds))
+	for i := range c.Holds {
+		given[c.Holds[i].Record.Key()] = true
+	}
+	first, last := Range(c.From, c.To)
+	for key := range g.register.holds {
+		if key.Hash >= first && key.Hash <= last && !given[key] && retired.contains(key.Maker, key.ID) {
+			c.Retired = append(c.Retired, key)
+			g.removeRecord(key)
+		}
+	}
+	g.addRetired(now, retired)
+}
+
+// addRetired adds to the retired holds, and drops the ranges whose records no node accepts any
+// more. Ranges are separated by unsettled holds, so correct peers rarely reach the bound.
+func (g *Ledger) addRetired(now int64, more serialSet) {
+	set := g.register.retired.union(more)
+	set = slices.DeleteFunc(set, func(s serialRange) bool { return saturate.Sub(now, s.life) > g.register.ttl })
+	if len(set) > 2*g.cfg.MaxRecords {
+		slices.SortStableFunc(set, func(a, b serialRange) int { return cmp.Compare(b.life, a.life) })
+		set = serialSet(nil).union(set[:g.cfg.MaxRecords])
+	}
+	g.register.retired = set
+}
+
+// serialRange is the holds of one maker with the serial numbers [first, last].
+type serialRange struct {
+	maker, first, last uint64
+	life               int64 // the latest of their lives
+}
+
+func rangeOf(r *Record) serialRange { return serialRange{r.Maker, r.ID, r.ID + uint64(r.N), r.Until} }
+
+func (s serialRange) compare(t serialRange) int {
+	return cmp.Or(order(s.maker, t.maker), order(s.first, t.first))
+}
+
+// serialSet is a sorted list of ranges that neither overlap nor touch.
+type serialSet []serialRange
+
+func (s serialSet) contains(maker, id uint64) bool {
+	serial := id >> SerialShift
+	i, found := slices.BinarySearchFunc(s, serialRange{maker: maker, first: serial}, serialRange.compare)
+	return found || i > 0 && s[i-1].maker == maker && serial <= s[i-1].last
+}
+
+// union returns s with the given ranges added. It reuses s and sorts more.
+func (s serialSet) union(more []serialRange) serialSet {
+	if len(more) == 0 {
+		return s
+	}
+	slices.SortFunc(more, serialRange.compare)
+	i, _ := slices.BinarySearchFunc(s, more[0], serialRange.compare)
+	s, rest := s[:i], slices.Clone(s[i:])
+	for len(rest)+len(more) > 0 {
+		var next serialRange
+		if len(more) == 0 || len(rest) > 0 && rest[0].compare(more[0]) < 0 {
+			next, rest = rest[0], rest[1:]
+		} else {
+			next, more = more[0], more[1:]
+		}
+		if n := len(s) - 1; n >= 0 && s[n].maker == next.maker && next.first <= s[n].last+1 {
+			s[n].last, s[n].life = max(s[n].last, next.last), max(s[n].life, next.life)
+		} else {
+			s = append(s, next)
+		}
+	}
+	return s
+}

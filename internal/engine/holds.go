@@ -1,0 +1,275 @@
+package engine
+
+import (
+	"errors"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/expiry"
+	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/internal/table"
+)
+
+var (
+	// ErrNoHold means that a hold is unknown, already settled or no longer retained.
+	ErrNoHold = errors.New("no such hold: already settled or released, or expired too long ago")
+	// ErrTooManyHolds means that the maximum number of unsettled holds has been reached.
+	ErrTooManyHolds = errors.New("too many holds: settle or release every hold")
+)
+
+// maxLocal limits the holds on unshared limits. maxHolds limits the total during a state
+// transfer, and is more than a correct donor sends.
+const (
+	maxLocal = 100_000
+	maxHolds = 4 * maxLocal
+)
+
+// localID is set in the ID of a hold on an unshared limit, so that no peer waits for its record.
+const localID = 0xffff << 48
+
+// holdID identifies a hold across the cluster.
+type holdID struct{ maker, id uint64 }
+
+// holdSet is the engine's state for holds.
+type holdSet struct {
+	holds         map[holdID]*holdState
+	localHolds    int // number of holds on unshared limits
+	expiries      expiry.Heap[holdID]
+	holdRetention int64 // ns for which an unsettled hold is kept after it expires
+	heldKeys      map[keyID]heldKey
+	serial        uint64   // the highest serial number issued
+	freeSerials   []uint64 // issued but unused; a gap would split the range of retired holds
+
+	deferred         map[holdID]int64 // actual costs of holds that have not arrived
+	deferredExpiries expiry.Heap[holdID]
+}
+
+func newHoldSet(retention int64) holdSet {
+	return holdSet{
+		holds: make(map[holdID]*holdState), heldKeys: make(map[keyID]heldKey), deferred: make(map[holdID]int64),
+		holdRetention: retention,
+	}
+}
+
+// heldKey is shared by the holds on one key.
+type heldKey struct {
+	holds    int
+	refunded int64 // running total of their refunds; may wrap
+}
+
+// holdState is a hold as applied to the table. An open hold counts in full until it expires,
+// and then as zero, except for what a bucket had refilled by then.
+type holdState struct {
+	record   gossip.Record
+	charged  int64 // events charged to the table and not refunded
+	ahead    int64 // the bucket's usage before the hold; 0 if unknown
+	refunded int64 // heldKey.refunded at that time, plus the hold's own refunds
+	shared   bool
+}
+
+func (h *holdState) key() keyID { return keyID{h.record.Limit, h.record.Hash} }
+
+// NewHoldID returns an ID for a hold on l. Pass it to [Engine.HoldNamed], and to
+// [Engine.FreeHoldID] if no hold results.
+func (e *Engine) NewHoldID(l *table.Limit) uint64 {
+	random := e.cfg.Ledger.Rand()
+	if !l.Def().Shared {
+		return random | localID
+	}
+	if len(e.freeSerials) == 0 {
+		e.serial++
+		e.freeSerials = append(e.freeSerials, e.serial)
+	}
+	last := len(e.freeSerials) - 1
+	serial := e.freeSerials[last]
+	e.freeSerials = e.freeSerials[:last]
+	return serial<<gossip.SerialShift | random&(1<<gossip.SerialShift-1)
+}
+
+// FreeHoldID makes the serial number of an unused ID available again.
+func (e *Engine) FreeHoldID(id uint64) {
+	if id < localID {
+		e.freeSerials = append(e.freeSerials, id>>gossip.SerialShift)
+	}
+}
+
+// Hold registers a hold of n events that expires at until. The caller has already consumed them
+// with table.Hold, which returned mark. On error the events are refunded.
+func (e *Engine) Hold(now int64, l *table.Limit, hash uint64, n int64, mark table.Row, until int64) (maker, id uint64, err error) {
+	id = e.NewHoldID(l)
+	if err := e.HoldNamed(now, l, hash, id, n, mark, until); err != nil {
+		e.FreeHoldID(id)
+		return 0, 0, err
+	}
+	return e.cfg.Ledger.Incarnation, id, nil
+}
+
+// HoldNamed is like [Engine.Hold] with an id from [Engine.NewHoldID].
+func (e *Engine) HoldNamed(now int64, l *table.Limit, hash, id uint64, n int64, mark table.Row, until int64) error {
+	self := e.cfg.Ledger.Incarnation
+	r := gossip.Record{
+		Kind: gossip.RecordHold, Limit: l.ID(), Hash: hash, Maker: self, ID: id, Writer: self,
+		Open: true, N: n, Start: mark.Start, Per: mark.Per, Until: until,
+	}
+	shared := l.Def().Shared
+	if shared && !e.ledger.Put(now, r) || !shared && e.localHolds >= maxLocal {
+		mark.N = -n
+		e.table.Charge(l, hash, now, mark, 0)
+		return ErrTooManyHolds
+	}
+	if shared {
+		r, _ = e.ledger.Record(r.Key())
+	}
+	e.trackHold(&holdState{record: r, charged: n, ahead: max(e.bucketUsage(now, l, hash)-n, 0), shared: shared})
+	e.processOutput(now)
+	return nil
+}
+
+// bucketUsage returns a key's usage if l is a bucket, and 0 otherwise.
+func (e *Engine) bucketUsage(now int64, l *table.Limit, hash uint64) (used int64) {
+	if l.Def().Kind == table.Bucket {
+		used, _ = e.table.Used(l, hash, now)
+	}
+	return used
+}
+
+// HeldBy returns the ID of the limit of an open or recently settled hold, or 0 if the hold is
+// unknown.
+func (e *Engine) HeldBy(maker, id uint64) (limit uint64) {
+	if h := e.holds[holdID{maker, id}]; h != nil {
+		return h.record.Limit
+	}
+	return 0
+}
+
+// Holds returns the open holds in no particular order.
+func (e *Engine) Holds(now int64) (open []gossip.Record) {
+	for _, h := range e.holds {
+		if h.record.Open && h.record.Until > now {
+			open = append(open, h.record)
+		}
+	}
+	return open
+}
+
+// applyHold applies the newest version of a replicated hold.
+func (e *Engine) applyHold(now int64, l *table.Limit, r gossip.Record) {
+	name := holdID{r.Maker, r.ID}
+	h := e.holds[name]
+	if h == nil {
+		h = &holdState{shared: true, record: r, ahead: e.bucketUsage(now, l, r.Hash)}
+		e.trackHold(h)
+	}
+	if h.record.Key() != r.Key() {
+		return // only a faulty peer uses one ID for two keys
+	}
+	h.record = r
+	e.reconcileHold(now, h)
+	if self := e.cfg.Ledger.Incarnation; !r.Open && r.Maker == self && r.Writer != self && e.cfg.Settled != nil {
+		excess, _ := e.ledger.Record(r.ExcessKey())
+		e.cfg.Settled(r.ID, saturate.Add(r.N, excess.N))
+	}
+	if actual, ok := e.deferred[name]; ok {
+		delete(e.deferred, name)
+		_ = e.settle(now, h, actual) // fails if another node was first
+	}
+}
+
+// reconcileHold adjusts the table to h's record.
+func (e *Engine) reconcileHold(now int64, h *holdState) {
+	r := &h.record
+	l := e.limitOf(r.Limit)
+	if l == nil {
+		return
+	}
+	due, at := r.N, now
+	if r.Open && now >= r.Until {
+		due, at = 0, max(r.Until, now-e.cfg.Sync) // expiry is noticed up to one sync interval late
+	}
+	delta := max(due-h.charged, -e.refundable(at, l, h))
+	if delta == 0 {
+		return
+	}
+	h.charged += delta
+	if k, ok := e.heldKeys[h.key()]; ok && delta < 0 {
+		k.refunded -= delta
+		h.refunded -= delta
+		e.heldKeys[h.key()] = k
+	}
+	e.table.Charge(l, r.Hash, now, table.Row{N: delta, Start: r.Start, Per: r.Per}, e.holdDebt(now, l.Def(), r))
+	e.recordExcess(now, l)
+	if r.Writer != e.cfg.Ledger.Incarnation {
+		e.recordUsage(now, &gossip.Charge{Origin: r.Writer, Entry: gossip.Entry{Limit: r.Limit, Hash: r.Hash, N: delta}})
+	}
+}
+
+// refundable returns how many of h's events can be refunded at the given time. A bucket refills
+// its oldest usage first, and what it has refilled must not come back a second time. Refunds of
+// other holds may have removed usage that was ahead of h.
+func (e *Engine) refundable(at int64, l *table.Limit, h *holdState) int64 {
+	def := l.Def()
+	if def.Kind != table.Bucket || h.record.Per != 0 {
+		return h.charged
+	}
+	others := max(e.heldKeys[h.key()].refunded-h.refunded, 0)
+	refilled := def.Bucket.Refilled(saturate.Sub(at, h.record.Start)) - max(h.ahead-others, 0)
+	return max(h.charged-max(refilled, 0), 0)
+}
+
+// trackHold stores a hold and schedules its expiry.
+func (e *Engine) trackHold(h *holdState) {
+	name := holdID{h.record.Maker, h.record.ID}
+	e.holds[name] = h
+	if !h.shared {
+		e.localHolds++
+	}
+	k := e.heldKeys[h.key()]
+	k.holds++
+	e.heldKeys[h.key()], h.refunded = k, k.refunded
+	e.expiries.Push(h.record.Until, name)
+}
+
+// forgetHold deletes a hold, if it is known, and leaves its usage in the table.
+func (e *Engine) forgetHold(name holdID) {
+	h := e.holds[name]
+	if h == nil {
+		return
+	}
+	delete(e.holds, name)
+	if !h.shared {
+		e.localHolds--
+	}
+	if k := e.heldKeys[h.key()]; k.holds > 1 {
+		k.holds--
+		e.heldKeys[h.key()] = k
+	} else {
+		delete(e.heldKeys, h.key())
+	}
+	e.expiries.Prune(len(e.holds), func(name holdID) bool { return e.holds[name] != nil })
+}
+
+// forgetRetired deletes holds that the ledger has retired.
+func (e *Engine) forgetRetired(keys []gossip.RecordKey) {
+	for _, key := range keys {
+		e.forgetHold(holdID{key.Maker, key.ID})
+	}
+}
+
+// expire refunds expired holds and deletes those past their retention.
+func (e *Engine) expire(now int64) {
+	for e.expiries.Len() > 0 && e.expiries.Next() <= now {
+		name := e.expiries.Pop()
+		h := e.holds[name]
+		if h == nil {
+			continue
+		}
+		e.reconcileHold(now, h)
+		if forget := saturate.Add(h.record.Life(), e.holdRetention); forget > now {
+			e.expiries.Push(forget, name)
+		} else {
+			e.forgetHold(name)
+		}
+	}
+	for e.deferredExpiries.Len() > 0 && e.deferredExpiries.Next() <= now {
+		delete(e.deferred, e.deferredExpiries.Pop())
+	}
+}

@@ -1,0 +1,103 @@
+package engine
+
+import (
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/table"
+)
+
+// Settle ends a hold with its actual usage. Usage above what the hold counts is charged at now.
+// An expired hold can still be settled for twice PartitionMemory.
+func (e *Engine) Settle(now int64, maker, id uint64, actual int64) error {
+	err := e.settle(now, e.holds[holdID{maker, id}], actual)
+	e.processOutput(now)
+	return err
+}
+
+func (e *Engine) settle(now int64, h *holdState, actual int64) error {
+	if h == nil || !h.record.Open {
+		return ErrNoHold
+	}
+	r := h.record
+	l := e.limitOf(r.Limit)
+	if l == nil {
+		return ErrNoHold
+	}
+	e.reconcileHold(now, h) // it may have expired since the last sync
+	r.Open, r.N = false, max(min(actual, h.charged), h.charged-e.refundable(now, l, h))
+	excess := e.table.Mark(l, now)
+	excess.N = max(actual-h.charged, 0)
+	if !h.shared {
+		h.record = r
+		e.reconcileHold(now, h)
+		e.table.Charge(l, r.Hash, now, excess, l.Def().Bucket.MaxDebt())
+		e.forgetHold(holdID{r.Maker, r.ID})
+		return nil
+	}
+	written := e.ledger.Settle(now, r, entryOf(now, l, r.Hash, excess))
+	if len(written) == 0 {
+		return ErrNoHold
+	}
+	for _, r := range written {
+		e.applyHold(now, l, r)
+	}
+	return nil
+}
+
+// holdDebt is like maxDebt for a hold. No limit was checked for the cost of a settled hold, so
+// it can be far above what a peer could have allowed.
+func (e *Engine) holdDebt(now int64, def *table.Def, r *gossip.Record) int64 {
+	if !r.Open && now-r.Start < bucket.FreshFor {
+		return def.Bucket.MaxDebt()
+	}
+	return e.maxDebt(now, def, r.Start, r.Per)
+}
+
+// Arrival says whether the record of a hold may still reach this node.
+type Arrival int
+
+// Results of [Engine.Arrival].
+const (
+	NotExpected Arrival = iota // the hold is known or settled, or no peer can have it
+	Expected                   // worth waiting for
+	Overdue                    // its maker is reachable and has not sent it
+	Unreachable                // its maker is not reachable
+)
+
+const (
+	arrivalMargin  = 400_000_000   // ns; covers a retransmission
+	arrivalTimeout = 1_500_000_000 // ns; also covers an idle link's ping
+)
+
+// Arrival reports whether to wait for a hold that a caller has been trying to settle since the
+// given time.
+func (e *Engine) Arrival(now, since int64, maker, id uint64) Arrival {
+	name := holdID{maker, id}
+	if _, ok := e.deferred[name]; ok || e.holds[name] != nil || id >= localID || e.ledger.Retired(maker, id) {
+		return NotExpected
+	}
+	switch at, member := e.ledger.CaughtUp(maker); {
+	case at > since+arrivalMargin:
+		return Overdue
+	case now-since < arrivalTimeout && (e.alive[maker] || e.Joining()):
+		return Expected
+	case member:
+		return Unreachable
+	}
+	return NotExpected
+}
+
+// SettleOnArrival settles a hold now or, if it is still expected, when it arrives within twice
+// PartitionMemory.
+func (e *Engine) SettleOnArrival(now int64, maker, id uint64, actual int64) error {
+	if e.Arrival(now, now, maker, id) == NotExpected {
+		return e.Settle(now, maker, id, actual)
+	}
+	if len(e.deferred) >= maxLocal {
+		return ErrTooManyHolds
+	}
+	e.deferredExpiries.Prune(len(e.deferred), func(name holdID) bool { _, ok := e.deferred[name]; return ok })
+	e.deferred[holdID{maker, id}] = actual
+	e.deferredExpiries.Push(now+e.holdRetention, holdID{maker, id})
+	return nil
+}
