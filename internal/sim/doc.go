@@ -31,6 +31,9 @@
 //   - A clock jump creates no capacity (walls.go), and changing a limit preserves usage
 //     (change.go).
 //
+// Each seed also runs a cluster of one to four nodes with stalled callers, clock steps, suspends
+// and restarts with a wrong clock. An exhausted key must stay exhausted (clockfaults_test.go).
+//
 // A delta whose window has ended counts nowhere. When a node's cluster time jumps or it
 // realigns its windows, the current window is not compared.
 //

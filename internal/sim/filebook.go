@@ -26,7 +26,7 @@ func (n *Node) readsKey(f *file, k *key, g *given, off int64) {
 	b.vague[k.index], b.fullAt[k.index], b.off[k.index] = g.vague, g.fullAt, g.off+off
 	n.tallies[k.index] = g.tally.clone()
 	t := &n.tallies[k.index]
-	t.loose = t.loose || l.Per < 60*Second
+	t.loose = t.loose || l.Per < 60*Second || off > Second // a wrong clock misjudges the downtime
 	for i := range t.moments {
 		t.moments[i].at = n.clock.read(f.by.clock.when(t.moments[i].at))
 	}

@@ -20,7 +20,7 @@ func TestSoak(t *testing.T) {
 	seed, runs := uint64(began.UnixNano()), 0
 	var sum Stats
 	for ; time.Since(began) < d && !t.Failed(); seed++ {
-		w, err := runSeed(seed, nil, Mutant{})
+		w, err := checkSeed(seed, nil)
 		if err != nil {
 			complain(t, seed, err)
 		}

@@ -25,6 +25,15 @@ func runSeed(seed uint64, trace io.Writer, mutant Mutant) (*World, error) {
 	return w, w.Quiet(10 * Second)
 }
 
+// checkSeed runs a seed's network faults and then its clock faults.
+func checkSeed(seed uint64, trace io.Writer) (*World, error) {
+	w, err := runSeed(seed, trace, Mutant{})
+	if err != nil {
+		return w, err
+	}
+	return w, runClockSeed(seed, trace)
+}
+
 func complain(t *testing.T, seed uint64, err error) {
 	t.Helper()
 	t.Errorf("%v\nreplay it by: go test ./internal/sim -run TestSeeds -sim.seed=%d -sim.trace", err, seed)
@@ -35,7 +44,7 @@ func complain(t *testing.T, seed uint64, err error) {
 func sweep(t *testing.T, first, seeds uint64) (sum Stats) {
 	failed := 0
 	for seed := first; seed < first+seeds && failed < 3; seed++ {
-		w, err := runSeed(seed, nil, Mutant{})
+		w, err := checkSeed(seed, nil)
 		if err != nil {
 			complain(t, seed, err)
 			failed++
@@ -91,7 +100,7 @@ func replay(t *testing.T, seed uint64) {
 	if *showTrace {
 		trace = os.Stdout
 	}
-	w, err := runSeed(seed, trace, Mutant{})
+	w, err := checkSeed(seed, trace)
 	if err != nil {
 		complain(t, seed, err)
 	}
