@@ -15,7 +15,9 @@ const maxLinks = 40
 // pathWatcher watches the directories of a file and of every symlink in its path, because only a
 // directory reports that an entry was replaced.
 type pathWatcher struct {
-	watcher *fsnotify.Watcher
+	watcher *fsnotify.Watcher // nil, like its channels, until refresh creates it
+	events  <-chan fsnotify.Event
+	errors  <-chan error
 	path    string
 	names   map[string]bool // the file and the links
 	folders map[string]bool
@@ -24,6 +26,13 @@ type pathWatcher struct {
 // refresh resolves the path again, since a symlink may have changed. On an error it still
 // watches what it can.
 func (f *pathWatcher) refresh() error {
+	if f.watcher == nil {
+		w, err := fsnotify.NewWatcher()
+		if err != nil {
+			return err
+		}
+		f.watcher, f.events, f.errors = w, w.Events, w.Errors
+	}
 	names, err := resolve(f.path)
 	f.names = map[string]bool{}
 	folders := map[string]bool{}
@@ -45,10 +54,16 @@ func (f *pathWatcher) refresh() error {
 	return err
 }
 
+func (f *pathWatcher) close() {
+	if f.watcher != nil {
+		f.watcher.Close()
+	}
+}
+
 // concerns reports whether e affects the file, one of its symlinks or a watched directory.
 func (f *pathWatcher) concerns(e fsnotify.Event) bool {
 	name := filepath.Clean(e.Name)
-	return (f.names[name] || f.folders[name]) && e.Op != fsnotify.Chmod
+	return f.names[name] || f.folders[name]
 }
 
 // resolve returns every symlink in path, followed by the file. On an error it returns those

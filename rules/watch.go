@@ -3,9 +3,8 @@ package rules
 import (
 	"context"
 	"fmt"
+	"os"
 	"time"
-
-	"github.com/fsnotify/fsnotify"
 )
 
 const (
@@ -14,23 +13,28 @@ const (
 	settle = 100 * time.Millisecond
 	// patience is the longest that repeated changes can delay a reload.
 	patience = time.Second
+	// pollInterval is how often the file is read to find changes that cause no event.
+	pollInterval = 2 * time.Second
 )
 
 // Watch reloads the file whenever it is written or replaced, or a symlink in its path changes,
 // as in a Kubernetes ConfigMap update. It also picks up changes made since the last load. It
-// blocks until ctx ends and then returns nil, or returns an error if it cannot start watching.
+// blocks until ctx ends and then returns nil, or returns an error if the file does not exist.
 //
-// Network file systems often do not report changes; call [Live.Reload] for those.
+// Watch also reads the file every two seconds, because bind mounts, network file systems and
+// renamed parent directories cause no events.
 func (l *Live) Watch(ctx context.Context) error {
-	w, err := fsnotify.NewWatcher()
+	info, err := os.Stat(l.path)
 	if err != nil {
 		return fmt.Errorf("rules: watching %s: %w", l.path, err)
 	}
-	defer w.Close()
-	f := pathWatcher{watcher: w, path: l.path}
-	if err := f.refresh(); err != nil {
-		return fmt.Errorf("rules: watching %s: %w", l.path, err)
+	if !info.Mode().IsRegular() { // reading a pipe again could block forever
+		return fmt.Errorf("rules: watching %s: not a regular file", l.path)
 	}
+	f := pathWatcher{path: l.path}
+	defer f.close()
+	poll := time.NewTicker(pollInterval)
+	defer poll.Stop()
 	quiet := time.NewTimer(settle)
 	defer quiet.Stop()
 	var first time.Time // time of the oldest unhandled event
@@ -39,23 +43,25 @@ func (l *Live) Watch(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case event, ok := <-w.Events:
+		case <-poll.C:
+			if !gone && !l.differs() {
+				continue
+			}
+		case event, ok := <-f.events:
 			if !ok {
 				return nil
 			}
 			if !f.concerns(event) {
 				continue
 			}
-		case err, ok := <-w.Errors:
+		case err, ok := <-f.errors:
 			if !ok {
 				return nil
 			}
 			l.log.Warn("rules watcher failed: checking the file for missed changes", "err", err)
 		case <-quiet.C:
 			first = time.Time{}
-			if gone = !l.look(&f, gone); gone {
-				quiet.Reset(patience) // poll: no event announces that a directory is back
-			}
+			gone = !l.look(&f, gone)
 			continue
 		}
 		now := time.Now()
@@ -71,7 +77,7 @@ func (l *Live) Watch(ctx context.Context) error {
 func (l *Live) look(f *pathWatcher, gone bool) bool {
 	err := f.refresh()
 	if err != nil && !gone {
-		l.log.Warn("cannot watch rules file: retrying", "file", l.path, "err", err)
+		l.log.Warn("cannot watch rules file: polling it instead", "file", l.path, "err", err)
 	}
 	if l.differs() {
 		l.Reload()

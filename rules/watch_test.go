@@ -2,6 +2,7 @@ package rules
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -210,5 +211,42 @@ func TestLinksThatGoRound(t *testing.T) {
 	}
 	if names, err := resolve(a); err == nil || len(names) > maxLinks+1 {
 		t.Errorf("%d names, %v", len(names), err)
+	}
+}
+
+// These changes cause no event in the file's directory.
+func TestWatchUnreportedChanges(t *testing.T) {
+	for name, change := range map[string]func(root, path string) error{
+		"written through another directory": func(root, path string) error { // like a bind mount
+			other := filepath.Join(root, "other.yaml")
+			return errors.Join(os.Link(path, other), os.WriteFile(other, []byte(rate(80)), 0o600))
+		},
+		"grandparent replaced": func(root, path string) error {
+			return errors.Join(os.Rename(filepath.Join(root, "app"), filepath.Join(root, "old")),
+				os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(rate(80)), 0o600))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			root := t.TempDir()
+			path := filepath.Join(root, "app", "conf", "rules.yaml")
+			if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+				t.Fatal(err)
+			}
+			write(t, path, rate(100))
+			l, err := Open(alone(t, stint.Config{}), path, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			replace(t, path, rate(90))
+			watch(t, l)
+			soon(t, "watching has started", func() bool { return events(l) == 90 })
+			if err := change(root, path); err != nil {
+				t.Fatal(err)
+			}
+			soon(t, "the change is loaded", func() bool { return events(l) == 80 })
+			replace(t, path, rate(70))
+			soon(t, "a later change is loaded", func() bool { return events(l) == 70 })
+		})
 	}
 }
