@@ -4,13 +4,19 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/stint-go/stint/internal/escape"
 )
 
 // maxFaults is the number of errors that Faults.Error lists.
 const maxFaults = 100
 
-// A Fault is one validation error in a rules file.
+// maxCollected bounds the memory for the errors or warnings of one file.
+const maxCollected = 10_000
+
+// A Fault is one validation error or warning for a rules file.
 type Fault struct {
 	File      string
 	Line, Col int    // 1-based
@@ -21,12 +27,12 @@ type Fault struct {
 // Error returns "file:line:col: field: text".
 func (f Fault) Error() string {
 	if f.Field == "" {
-		return fmt.Sprintf("%s:%d:%d: %s", f.File, f.Line, f.Col, f.Text)
+		return fmt.Sprintf("%s:%d:%d: %s", escape.Line(f.File), f.Line, f.Col, f.Text)
 	}
-	return fmt.Sprintf("%s:%d:%d: %s: %s", f.File, f.Line, f.Col, f.Field, f.Text)
+	return fmt.Sprintf("%s:%d:%d: %s: %s", escape.Line(f.File), f.Line, f.Col, f.Field, f.Text)
 }
 
-// Faults lists all validation errors in a file, in order of position.
+// Faults lists the validation errors or warnings for a file, up to 10,000, in order of position.
 type Faults []Fault
 
 // Error returns one line for each of the first 100 errors, then a count of the rest.
@@ -34,7 +40,7 @@ func (f Faults) Error() string {
 	lines := make([]string, 0, len(f))
 	for i, fault := range f {
 		if i == maxFaults {
-			lines = append(lines, fmt.Sprintf("%s: and %d more errors", fault.File, len(f)-i))
+			lines = append(lines, fmt.Sprintf("%s: and %d more errors", escape.Line(fault.File), len(f)-i))
 			break
 		}
 		lines = append(lines, fault.Error())
@@ -47,18 +53,25 @@ func (f Faults) err() error {
 	if len(f) == 0 {
 		return nil
 	}
+	f.sort()
+	return f
+}
+
+func (f Faults) sort() {
 	slices.SortStableFunc(f, func(a, b Fault) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Col, b.Col))
 	})
-	return f
 }
+
+func unprintable(c rune) bool { return !strconv.IsPrint(c) }
 
 // oneOf returns a hint for an unknown word: the closest match, or a list of valid words.
 func oneOf(word string, words []string) string {
 	const most = 16 // keeps the message short
+	word = strings.ToLower(word)
 	best, least := "", max(1, (len(word)+1)/3)+1
 	for _, w := range words {
-		if d := distance(word, w, least); d < least {
+		if d := distance(word, strings.ToLower(w), least); d < least {
 			best, least = w, d
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"unicode"
 )
 
 // Any input either parses into usable rules or yields errors with positions inside the file.
@@ -41,7 +42,7 @@ func FuzzParse(f *testing.F) {
 			if lines := strings.Count(string(text), "\n") + 2; fault.Line < 1 || fault.Line > lines || fault.Col < 1 || fault.Text == "" {
 				t.Errorf("%v of a file of %d lines", fault, lines)
 			}
-			if strings.ContainsAny(fault.Error(), "\n\r\x00") {
+			if strings.ContainsFunc(fault.Error(), unicode.IsControl) {
 				t.Errorf("%q is no line", fault.Error())
 			}
 		}

@@ -4,11 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/stint-go/stint/internal/escape"
 )
 
 // reader walks the YAML nodes of a file and collects validation errors.
@@ -18,8 +21,15 @@ type reader struct {
 }
 
 func (r *reader) fault(at node, field, format string, args ...any) {
+	if len(r.faults) > maxCollected {
+		return
+	}
+	text := fmt.Sprintf(format, args...)
+	if len(r.faults) == maxCollected {
+		text = fmt.Sprintf("more than %d problems: fix these to see the rest", maxCollected)
+	}
 	r.faults = append(r.faults, Fault{
-		File: r.file, Line: max(at.Line, 1), Col: max(at.Column, 1), Field: field, Text: fmt.Sprintf(format, args...),
+		File: r.file, Line: max(at.Line, 1), Col: max(at.Column, 1), Field: escape.Line(field), Text: escape.Line(text),
 	})
 }
 
@@ -34,6 +44,11 @@ func (r *reader) document(text string) node {
 		r.fault(broken(text), "", "invalid UTF-8: save the file as UTF-8")
 		return nil
 	}
+	text = strings.TrimPrefix(text, "\ufeff")
+	if i := excessNode(text, maxNodes); i >= 0 {
+		r.fault(positionAfter(text[:i]), "", "more than %d keys and values: use networks, and limits keyed by caller, instead of long lists", maxNodes)
+		return nil
+	}
 	in := yaml.NewDecoder(strings.NewReader(text))
 	var doc, more yaml.Node
 	switch err := in.Decode(&doc); {
@@ -41,7 +56,7 @@ func (r *reader) document(text string) node {
 		r.fault(top, "", "the file is empty: define at least one limit")
 		return nil
 	case err != nil:
-		r.syntax(err)
+		r.syntax(text, err)
 		return nil
 	}
 	switch err := in.Decode(&more); {
@@ -49,7 +64,7 @@ func (r *reader) document(text string) node {
 		r.fault(&more, "", "multiple YAML documents: merge them and remove the --- line")
 		return nil
 	case !errors.Is(err, io.EOF):
-		r.syntax(err)
+		r.syntax(text, err)
 		return nil
 	}
 	if r.plain(doc.Content[0]); len(r.faults) > 0 {
@@ -74,10 +89,36 @@ func broken(text string) node {
 	return at
 }
 
-func (r *reader) syntax(err error) {
+// positionAfter returns the position of the character that follows text.
+func positionAfter(text string) node {
+	line := text[strings.LastIndexByte(text, '\n')+1:]
+	return &yaml.Node{Line: 1 + strings.Count(text, "\n"), Column: 1 + utf8.RuneCountInString(line)}
+}
+
+// syntaxCauses lists typing and pasting mistakes that the YAML library's errors do not name. The
+// group of each expression marks the position.
+var syntaxCauses = []struct {
+	match *regexp.Regexp
+	text  string
+}{
+	{regexp.MustCompile("(?m)^(```)"), "Markdown code fence: remove the ``` lines"},
+	{regexp.MustCompile(`(?m)^ *(\t)[ \t]*[^\s#]`), "tab in the indentation: indent with spaces"},
+	{regexp.MustCompile(`(?m)^(?:[^#\n]*[:-])? *(\x{a0})`), "no-break space (U+00A0): replace it with an ordinary space"},
+	{regexp.MustCompile(`(?m)^[ -]*(\*)`), "* starts an alias and is not a wildcard: use default for all routes, or omit the method or host"},
+}
+
+func (r *reader) syntax(source string, err error) {
 	at, text := &yaml.Node{}, err.Error()
 	if load := (*yaml.LoadError)(nil); errors.As(err, &load) {
 		at.Line, at.Column, text = load.Mark.Line, load.Mark.Column, load.Message
+	}
+	for _, cause := range syntaxCauses {
+		if m := cause.match.FindStringSubmatchIndex(source); m != nil {
+			if found := positionAfter(source[:m[2]]); found.Line == at.Line || found.Line == at.Line-1 {
+				r.fault(found, "", "invalid YAML: %s", cause.text)
+				return
+			}
+		}
 	}
 	r.fault(at, "", "invalid YAML: %s: check this line and the one before; indent with spaces, and quote text that contains \": \" or \" #\"", text)
 }
@@ -197,7 +238,7 @@ func quote(text string) string {
 
 // join is the path of a field below another.
 func join(field, name string) string {
-	if name == "" || strings.ContainsAny(name, " .[]\"\\") || !strconv.CanBackquote(name) || len(name) > 80 {
+	if name == "" || strings.ContainsAny(name, " .[]\"\\") || strings.ContainsFunc(name, unprintable) || len(name) > 80 {
 		return field + "[" + quote(name) + "]"
 	}
 	if field == "" {

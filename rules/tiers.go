@@ -26,7 +26,11 @@ func (p *parser) tier(e entry) (string, bool) {
 		return "", false
 	}
 	if _, ok := p.set.tiers[name]; !ok {
-		p.fault(e.value, e.field, "unknown tier %s: %s", quote(name), oneOf(name, sorted(keysOf(p.set.tiers))))
+		hint := "define it under tiers"
+		if len(p.faults) < maxFaults { // the search scans every tier
+			hint = oneOf(name, sorted(keysOf(p.set.tiers)))
+		}
+		p.fault(e.value, e.field, "unknown tier %s: %s", quote(name), hint)
 		return "", false
 	}
 	return name, true
