@@ -93,12 +93,7 @@ func (s *Set) match(r *http.Request) *route {
 	if len(s.routes) == 0 {
 		return s.fallback
 	}
-	if s.hosted { // net/http compares hosts exactly, but proxies do not
-		r = r.WithContext(r.Context())
-		r.Host = plainHost(r.Host)
-	}
-	_, pattern := s.mux.Handler(r)
-	if found := s.routes[pattern]; found != nil { // for CONNECT, pattern can be a path
+	if found := s.routes[s.router.find(r)]; found != nil {
 		return found
 	}
 	return s.fallback

@@ -2,7 +2,6 @@ package rules
 
 import (
 	"fmt"
-	"net/http"
 	"os"
 
 	"go.yaml.in/yaml/v4"
@@ -49,7 +48,7 @@ func readBounded(path string) ([]byte, error) {
 func Parse(name string, text []byte) (*Set, error) {
 	p := &parser{reader: reader{file: name}, names: map[string]int{}, broken: map[string]bool{}}
 	p.set = &Set{
-		file: name, callers: map[string]string{}, routes: map[string]*route{}, mux: http.NewServeMux(),
+		file: name, callers: map[string]string{}, routes: map[string]*route{},
 		forwarded: "X-Forwarded-For", ipv6: 64,
 	}
 	if top := p.document(string(text)); top != nil {

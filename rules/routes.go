@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"maps"
 	"math"
-	"net/http"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -101,9 +101,9 @@ func (p *parser) affordable(at entry, r *route) {
 
 // conflict matches the net/http panic for overlapping patterns. The source locations in it point
 // to this package, so they are dropped.
-var conflict = regexp.MustCompile(`conflicts with pattern "((?:[^"\\]|\\.)*)" \(registered at [^)]*\):\n?((?s).*)`)
+var conflict = regexp.MustCompile(`conflicts with pattern ("(?:[^"\\]|\\.)*") \(registered at [^)]*\):\n?((?s).*)`)
 
-// register adds a pattern to the mux and converts a panic into an error message.
+// register adds a pattern to the router and converts a panic into an error message.
 func (p *parser) register(pattern string, lines map[string]int) (why string) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -117,20 +117,20 @@ func (p *parser) register(pattern string, lines map[string]int) (why string) {
 	if method, rest, ok := strings.Cut(pattern, " "); ok && method != strings.ToUpper(method) {
 		return "the method must be uppercase: use " + strings.ToUpper(method) + " " + strings.TrimSpace(rest)
 	}
-	host, _, _ := strings.Cut(strings.TrimSpace(pattern[strings.IndexAny(pattern, " \t")+1:]), "/")
+	_, host, _ := splitPattern(pattern)
 	if plain := plainHost(host); host != plain {
 		return "the host must be lowercase, without a port or trailing dot: use " + quote(plain) + " instead of " + quote(host)
 	}
-	p.set.hosted = p.set.hosted || host != ""
-	p.set.mux.Handle(pattern, http.NotFoundHandler())
+	p.set.router.add(pattern)
 	return ""
 }
 
 func patternFault(pattern, text string, lines map[string]int) string {
 	const remedy = "use a net/http pattern (METHOD /path, HOST/path or /path) or default"
 	if m := conflict.FindStringSubmatch(text); m != nil {
+		other, _ := strconv.Unquote(m[1])
 		why := strings.ReplaceAll(strings.TrimSpace(m[2]), ".\n", "\n")
-		return "conflicts with " + quote(m[1]) + " on line " + itoa(lines[m[1]]) + ": " +
+		return "conflicts with " + quote(other) + " on line " + itoa(lines[other]) + ": " +
 			strings.ReplaceAll(strings.TrimSuffix(why, "."), "\n", "; ") + ": make one of them more specific"
 	}
 	_, after, found := strings.Cut(text, "parsing ")

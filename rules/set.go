@@ -34,8 +34,7 @@ type Set struct {
 	ipv6      int // bits of a client
 	lists     lists
 
-	mux      *http.ServeMux // finds patterns; its handlers are never called
-	hosted   bool           // some pattern has a host
+	router   router
 	routes   map[string]*route
 	fallback *route
 	dry      bool
