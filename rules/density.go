@@ -8,6 +8,9 @@ import "strings"
 // 700,000.
 const maxNodes = 750_000
 
+// maxDepth is the nesting at which the YAML library stops with its own error.
+const maxDepth = 10_000
+
 // excessNode estimates the YAML nodes in text from its punctuation, without building them. It
 // returns the offset at which they exceed most, or -1.
 func excessNode(text string, most int) int {
@@ -56,6 +59,9 @@ func excessNode(text string, most int) int {
 		}
 		if plain = false; nodes > most {
 			return i
+		}
+		if len(open) > maxDepth {
+			break
 		}
 	}
 	return -1

@@ -156,7 +156,7 @@ func (t *router) checkOverlaps(b *branch, path, pattern string) {
 }
 
 // find returns the pattern for r, or "" if none matches. Where ServeMux would redirect, it
-// returns the pattern of the target.
+// returns the pattern of the target, or for CONNECT its path.
 func (t *router) find(r *http.Request) string {
 	host, escaped := plainHost(r.Host), r.URL.EscapedPath()
 	if r.Method != http.MethodConnect {
@@ -165,6 +165,9 @@ func (t *router) find(r *http.Request) string {
 	pattern, whole := t.lookup(host, r.Method, escaped)
 	if !whole && escaped != "" && !strings.HasSuffix(escaped, "/") {
 		if target, whole := t.lookup(host, r.Method, escaped+"/"); whole {
+			if r.Method == http.MethodConnect {
+				return canonicalPath(r.URL.Path) + "/"
+			}
 			return target
 		}
 	}
