@@ -19,7 +19,8 @@ type Options struct {
 	// Reserved lists the names of limits that the program defines itself. A file that defines
 	// one is rejected.
 	Reserved []string
-	// Logger receives the result of every reload. By default nothing is logged.
+	// Logger receives the result of every reload, and the file's [Set.Warnings]. By default
+	// nothing is logged.
 	Logger *slog.Logger
 }
 
@@ -131,12 +132,30 @@ func (l *Live) loadLocked() (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	l.logWarnings(set)
 	l.text = text
 	l.current.Store(&activeSet{set, limiters})
 	s := *l.stats.Load()
 	s.Changed = time.Now()
 	l.stats.Store(&s)
 	return true, nil
+}
+
+// logWarnings logs the probable mistakes in a set that is about to become active.
+func (l *Live) logWarnings(set *Set) {
+	for i, warning := range set.warnings {
+		if i == maxFaults {
+			l.log.Warn("rules file has more warnings: run stint check-config", "file", l.path, "count", len(set.warnings)-i)
+			break
+		}
+		l.log.Warn("rule may not work as intended", "warning", warning.Error())
+	}
+	if old := l.current.Load(); old != nil {
+		_, _, before := old.set.Size()
+		if _, _, after := set.Size(); before > 0 && after == 0 {
+			l.log.Warn("rules reload removed every route: check that the file is complete", "file", l.path, "previous_routes", before)
+		}
+	}
 }
 
 // applyLocked defines the limits that differ from the previous file. They change one at a time,

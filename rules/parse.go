@@ -51,7 +51,8 @@ func Parse(name string, text []byte) (*Set, error) {
 		file: name, callers: map[string]string{}, routes: map[string]*route{},
 		forwarded: "X-Forwarded-For", ipv6: 64,
 	}
-	if top := p.document(string(text)); top != nil {
+	top := p.document(string(text))
+	if top != nil {
 		p.top(top)
 	}
 	if err := p.faults.err(); err != nil {
@@ -59,6 +60,7 @@ func Parse(name string, text []byte) (*Set, error) {
 	}
 	p.set.foldCallers()
 	p.set.indexLimits(p.names)
+	p.set.warnings = lint(p.set, top)
 	return p.set, nil
 }
 

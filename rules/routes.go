@@ -37,7 +37,7 @@ func (p *parser) routes(e entry) {
 		}
 		lines[r.name] = r.at.Line
 		if why := p.register(r.name, lines); why != "" {
-			p.fault(r.at, r.field, "%s", why)
+			p.fault(r.at, r.field, "%s", cmp.Or(patternAdvice(r.name), why))
 			continue
 		}
 		p.set.routes[r.name] = one

@@ -17,9 +17,10 @@ import (
 
 // A Set is a parsed rules file. It is immutable and safe for concurrent use.
 type Set struct {
-	file   string
-	limits []rule
-	index  limitIndex
+	file     string
+	warnings Faults
+	limits   []rule
+	index    limitIndex
 
 	tiers       map[string][]int
 	defaultTier string

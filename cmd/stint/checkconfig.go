@@ -6,16 +6,18 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-go/stint/internal/escape"
 	"github.com/stint-go/stint/rules"
 )
 
 func checkConfigCommand() *cobra.Command {
-	schema := false
+	var schema, failOnWarnings bool
 	cmd := &cobra.Command{
 		Use:   "check-config FILE...",
 		Short: "Validate rules files",
 		Long: `Validate rules files for stint serve --config. Each error is printed on its own line,
-as FILE:LINE:COLUMN: FIELD: message.
+as FILE:LINE:COLUMN: FIELD: message. Rules that are valid but probably do not match what you
+meant, such as /users/:id, get a warning that says what to write instead.
 
 Exit codes: 0 valid, 1 invalid, 2 a file cannot be read.
 
@@ -48,14 +50,15 @@ An example file (see docs/rules.md for the reference):
 				_, err := cmd.OutOrStdout().Write(rules.Schema())
 				return err
 			}
-			return checkConfig(cmd, files)
+			return checkConfig(cmd, files, failOnWarnings)
 		},
 	}
 	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON Schema for rules files, for editors")
+	cmd.Flags().BoolVar(&failOnWarnings, "fail-on-warnings", false, "exit with 1 if there are warnings")
 	return cmd
 }
 
-func checkConfig(cmd *cobra.Command, files []string) (result error) {
+func checkConfig(cmd *cobra.Command, files []string, failOnWarnings bool) (result error) {
 	out := cmd.OutOrStdout()
 	for _, file := range files {
 		set, err := rules.Load(file)
@@ -67,8 +70,16 @@ func checkConfig(cmd *cobra.Command, files []string) (result error) {
 		case err != nil:
 			return err
 		default:
+			status := "ok"
+			for _, w := range set.Warnings() {
+				w.Field, status = "warning: "+w.Field, "ok, with warnings"
+				fmt.Fprintln(out, w)
+				if failOnWarnings {
+					result = errNo
+				}
+			}
 			limits, tiers, routes := set.Size()
-			fmt.Fprintf(out, "%s: ok: %d limits, %d tiers, %d routes\n", file, limits, tiers, routes)
+			fmt.Fprintf(out, "%s: %s: %d limits, %d tiers, %d routes\n", escape.Line(file), status, limits, tiers, routes)
 		}
 	}
 	return result

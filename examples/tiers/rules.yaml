@@ -5,6 +5,7 @@ tiers:
   pro: [50/min, 1000/day]
 default_tier: free
 
+trusted_proxies: [] # clients connect directly
 caller: [header X-Api-Key, address]
 callers:
   key-of-acme: pro

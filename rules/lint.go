@@ -1,0 +1,186 @@
+package rules
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// Warnings returns the rules that are valid but probably do not match what their author meant, in
+// order of position. Each says what to write instead. Warnings never quote a caller's name, which
+// may be a secret.
+func (s *Set) Warnings() Faults { return slices.Clone(s.warnings) }
+
+// linter collects the warnings for a valid file.
+type linter struct {
+	reader
+	set *Set
+	top map[string]entry
+}
+
+func lint(set *Set, top node) Faults {
+	l := &linter{reader: reader{file: set.file}, set: set, top: map[string]entry{}}
+	for _, e := range l.fields(entry{value: top}) {
+		l.top[e.name] = e
+	}
+	l.routes()
+	l.proxies()
+	l.sources()
+	l.callers()
+	l.faults.sort()
+	return l.faults
+}
+
+// warn records text, unless it is empty.
+func (l *linter) warn(at node, field, text string) {
+	if text != "" {
+		l.fault(at, field, "%s", text)
+	}
+}
+
+// dropUnprintable is a [strings.Map] function that leaves what an editor shows.
+func dropUnprintable(c rune) rune {
+	switch {
+	case unicode.IsSpace(c):
+		return ' '
+	case unprintable(c):
+		return -1
+	}
+	return c
+}
+
+// fields returns the fields of e, if it is a mapping.
+func (l *linter) fields(e entry) []entry {
+	if e.value == nil || e.value.Kind != mapping {
+		return nil
+	}
+	return l.entries(e.value, e.field, "")
+}
+
+// elements returns the elements of a list, or the keys of a mapping.
+func (l *linter) elements(e entry) (all []node) {
+	if e.value != nil && e.value.Kind != mapping {
+		return l.items(e.value, e.field, "")
+	}
+	for _, sub := range l.fields(e) {
+		all = append(all, sub.at)
+	}
+	return all
+}
+
+func (l *linter) routes() {
+	var fallback, catchAll entry
+	tiersUsed := false
+	capacity := l.tierCapacity()
+	for _, e := range l.fields(l.top["routes"]) {
+		r := l.set.routes[e.name]
+		if e.name == defaultRoute {
+			r, fallback = l.set.fallback, e
+		} else {
+			l.warn(e.at, e.field, patternAdvice(e.name))
+		}
+		if method, host, path := splitPattern(e.name); method == "" && host == "" && matchesAll(path) {
+			catchAll = e
+		}
+		tiered := slices.Contains(r.limits, ofTier)
+		tiersUsed = tiersUsed || tiered
+		for _, sub := range l.fields(e) {
+			switch {
+			case sub.name == "key" && tiered && len(r.limits) == 1 && (len(r.key) > 1 || r.key[0].kind != byCaller):
+				l.warn(sub.at, sub.field, "has no effect, because tiers always count by caller: add a name or a rate to the route's limits")
+			case sub.name == "key":
+				l.headers(sub, r.key)
+			case sub.name == "cost" && tiered && r.cost > capacity:
+				l.warn(sub.value, sub.field, "exceeds the capacity of every tier, so every request is denied: lower the cost or raise a burst")
+			}
+		}
+	}
+	if fallback.at != nil && catchAll.at != nil {
+		l.fault(fallback.at, fallback.field, "never applies, because %s on line %d matches every path: use /{$} there for the root alone, or remove one",
+			catchAll.name, catchAll.at.Line)
+	}
+	if e := l.top["tiers"]; len(l.set.tiers) > 0 && !tiersUsed && cmp.Or(fallback.at, catchAll.at) != nil {
+		l.warn(e.at, e.field, "no route uses the tiers: add tier to a route's limits, as in default: [tier]")
+	}
+}
+
+// tierCapacity returns a cost above which no tier allows a request.
+func (l *linter) tierCapacity() (most int64) {
+	for _, tier := range l.set.tiers {
+		least := int64(1<<63 - 1)
+		for _, i := range tier {
+			r := &l.set.limits[i]
+			if capacity := cmp.Or(r.limit.Burst, r.limit.Events); capacity > 0 && !r.dry && len(r.overrides) == 0 {
+				least = min(least, capacity)
+			}
+		}
+		most = max(most, least)
+	}
+	return most
+}
+
+// addressHeaders are the usual headers for a client's address, in canonical form.
+var addressHeaders = []string{"X-Forwarded-For", "Forwarded", "X-Real-Ip", "Cf-Connecting-Ip", "True-Client-Ip"}
+
+func (l *linter) proxies() {
+	trusted := l.top["trusted_proxies"]
+	if e := cmp.Or(l.top["routes"], l.top["tiers"], l.top["block"], l.top["allow"]); e.at != nil && trusted.at == nil {
+		l.warn(e.at, e.field, "trusted_proxies is missing, so /v1/auth returns 403 to every proxy: "+
+			"add your proxies, as in trusted_proxies: [127.0.0.1], or trusted_proxies: [] if there are none")
+	}
+	for _, n := range l.elements(trusted) {
+		l.warn(n, trusted.field, hostBitsAdvice(n.Value))
+		if network, _ := parseNetwork(n.Value); network.Bits() == 0 {
+			l.fault(n, trusted.field, "%s lets every client forge its address: list only your proxies' networks", network)
+		}
+	}
+	for _, name := range []string{"tier_header", "forwarded_header"} {
+		switch e := l.top[name]; {
+		case e.at == nil:
+		case name == "tier_header" && len(l.set.tiers) == 0:
+			l.warn(e.at, e.field, "has no effect without tiers: add tiers, or remove it")
+		case len(l.set.trusted) == 0:
+			l.warn(e.at, e.field, "is read only from trusted proxies, and there are none: add yours to trusted_proxies")
+		default:
+			l.warn(e.value, e.field, headerAdvice(e.value.Value))
+		}
+	}
+}
+
+// sources checks the caller field.
+func (l *linter) sources() {
+	e := l.top["caller"]
+	l.headers(e, l.set.caller)
+	i := slices.IndexFunc(l.set.caller, func(part keyPart) bool { return part.kind == byAddress })
+	if nodes := l.elements(e); i >= 0 && i+1 < len(nodes) {
+		l.warn(nodes[i+1], e.field, "never applies, because every request has an address: put address last")
+	}
+}
+
+// headers checks the header names in a key.
+func (l *linter) headers(e entry, parts []keyPart) {
+	for i, n := range l.elements(e) {
+		if name := parts[i].header; slices.Contains(addressHeaders, name) {
+			l.fault(n, e.field, "%s is read as text, which clients can choose: use address, with trusted_proxies and forwarded_header: %[1]s", name)
+		} else {
+			l.warn(n, e.field, headerAdvice(name))
+		}
+	}
+}
+
+// headerAdvice detects a header written as a CGI or nginx variable, and misspelled standard ones.
+func headerAdvice(name string) string {
+	name = strings.ToLower(name)
+	if strings.Contains(name, "_") {
+		return "many proxies drop headers with underscores: use " + strings.ReplaceAll(strings.TrimPrefix(name, "http_"), "_", "-")
+	}
+	for _, known := range []string{"X-Forwarded-For", "X-Real-IP", "Authorization", "User-Agent"} {
+		most := len(known) / 5
+		if d := distance(name, strings.ToLower(known), most+1); d > 0 && d <= min(most, 2) && name != "x-"+strings.ToLower(known) && name != "x-forwarded-port" {
+			return fmt.Sprintf("%s is not a standard header: did you mean %s?", name, known)
+		}
+	}
+	return ""
+}

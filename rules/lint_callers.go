@@ -1,0 +1,184 @@
+package rules
+
+import (
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// callers checks every place that names a caller or a network.
+func (l *linter) callers() {
+	for _, name := range []string{"allow", "block", "callers"} {
+		l.names(l.top[name])
+	}
+	for _, limit := range l.fields(l.top["limits"]) {
+		for _, e := range l.fields(limit) {
+			if e.name == "overrides" {
+				l.names(e)
+			}
+		}
+	}
+}
+
+// names checks the elements of allow or block, or the keys of callers or overrides.
+func (l *linter) names(e entry) {
+	isList := e.name == "allow" || e.name == "block"
+	lines := map[string]int{} // by the key of an address
+	// Without routes or tiers, overrides serve only API calls, which name their own keys.
+	checkIdentity := isList || l.top["routes"].at != nil || len(l.set.tiers) > 0
+	for _, n := range l.elements(e) {
+		network, isNetwork := parseNetwork(n.Value)
+		if allowed, _ := l.set.lists.find(n.Value, network.Addr()); allowed && !isList {
+			l.warn(n, e.field, "this caller is also under allow, so routes never limit it: remove one")
+		}
+		switch {
+		case isNetwork && isList:
+			l.warn(n, e.field, hostBitsAdvice(n.Value))
+		case isNetwork:
+			key := l.set.addressKey(network.Addr())
+			if line, twice := lines[key]; twice {
+				l.fault(n, e.field, "replaces the entry on line %d, because both are the caller %s: remove one, or raise ipv6_prefix", line, key)
+			}
+			lines[key] = n.Line
+		default:
+			advice := nameAdvice(n.Value, isList)
+			if advice == "" && checkIdentity {
+				advice = l.identityAdvice(n.Value)
+				checkIdentity = advice == "" // once is enough
+			}
+			l.warn(n, e.field, advice)
+		}
+	}
+}
+
+// identityAdvice detects a name that the file's caller field cannot produce.
+func (l *linter) identityAdvice(name string) string {
+	sources := slices.DeleteFunc(slices.Clone(l.set.caller), func(part keyPart) bool { return part.kind == byAddress })
+	switch {
+	case len(sources) == 0:
+		return "callers are identified by address, so this name matches no request at /v1/auth: " +
+			"use an address, or add a source such as caller: [header X-Api-Key] (a Go program can set Caller.Key instead)"
+	case len(sources) == 1 && sources[0].header == "Authorization" && !strings.Contains(name, " "):
+		return `callers are identified by the whole Authorization header: include the scheme, as in "Bearer TOKEN"`
+	}
+	return ""
+}
+
+var (
+	ipv4Like      = regexp.MustCompile(`^\W?\d{1,3}\.(\d{1,3}\.([\d*xX]|$)|[*xX](\.|$))`)
+	ipv6Like      = regexp.MustCompile(`(?i)^\[?(([\da-f]{1,4}(:[\da-f]{1,4})*)?::([\da-f]{0,4}(\W|$))|[23f][\da-f]{3}:[\da-f]{1,4}:)`)
+	ipv4Partial   = regexp.MustCompile(`^(\d+(?:\.\d+){0,2})(?:\.[*xX])*\.?$`)
+	ipv6Partial   = regexp.MustCompile(`(?i)^([\da-f]+(?::[\da-f]+)*):?(?::\*)+$`)
+	leadingZeros  = regexp.MustCompile(`\b0+(\d)`)
+	addressRange  = regexp.MustCompile(`^(\S+?)\s*(?:-|–|\.\.| to )\s*(\S+)$`)
+	listSeparator = regexp.MustCompile(`[\s,;]+`)
+)
+
+// nameAdvice detects text that is read as a caller's name but was meant as something else.
+func nameAdvice(name string, isList bool) string {
+	if networks := meantNetworks(name); len(networks) > 0 || ipv4Like.MatchString(name) || ipv6Like.MatchString(name) {
+		const problem = "this is read as a caller's name and matches no address: "
+		meant := strings.Join(networks, ", ")
+		switch {
+		case !isList && (meant == "" || strings.Contains(meant, "/")):
+			return problem + "use a single address; networks work only under allow and block"
+		case meant == "" || len(networks) > maxItems:
+			return problem + "use an address, or a network such as 10.0.0.0/8 or 2001:db8::/32"
+		case len(networks) > 1:
+			return problem + "use one entry for each address or network: " + meant
+		case strings.Contains(meant, "/"):
+			return problem + "use the network " + meant
+		}
+		return problem + "use " + meant
+	}
+	switch {
+	case strings.HasPrefix(name, digestMark):
+		return "requests are matched by the secret itself, not its digest: use the header's value"
+	case name == "*" && isList:
+		return `* is not a wildcard: use the networks 0.0.0.0/0 and "::/0" for everyone`
+	case strings.Contains(name, "*") || strings.HasPrefix(name, "^"):
+		return "names are compared exactly, without wildcards or regular expressions: list each caller"
+	case name != strings.TrimSpace(name) || strings.ContainsFunc(name, unprintable):
+		return "this name has surrounding spaces or an invisible character: remove them"
+	case strings.ContainsAny(name, "“”‘"):
+		return `typographic quotes are part of the name: use " instead`
+	case strings.Contains(name, ",") && !strings.ContainsAny(name, "(="): // not a user agent or an X.509 name
+		return "this is read as one name: use one entry for each caller"
+	}
+	return ""
+}
+
+// meantNetworks translates other notations for addresses. It returns nil if it knows none that fits.
+func meantNetworks(text string) []string {
+	text = strings.Trim(strings.Map(dropUnprintable, text), " ,;“”‘’")
+	text = leadingZeros.ReplaceAllString(text, "$1")
+	if text == "localhost" {
+		return []string{"127.0.0.1", "::1"}
+	}
+	if !strings.ContainsAny(text, ".:") {
+		return nil
+	}
+	if m := addressRange.FindStringSubmatch(text); m != nil {
+		if !strings.ContainsAny(m[2], ".:") { // 10.0.0.1-20
+			m[2] = m[1][:strings.LastIndexAny(m[1], ".:")+1] + m[2]
+		}
+		return rangeNetworks(m[1], m[2])
+	}
+	if m := ipv4Partial.FindStringSubmatch(text); m != nil && ipv4Like.MatchString(text) {
+		n := strings.Count(m[1], ".") + 1
+		text = m[1] + strings.Repeat(".0", 4-n) + "/" + itoa(8*n)
+	} else if m := ipv6Partial.FindStringSubmatch(text); m != nil && ipv6Like.MatchString(text) {
+		text = m[1] + "::/" + itoa(16*(strings.Count(m[1], ":")+1))
+	}
+	var all []string
+	for _, word := range listSeparator.Split(text, -1) {
+		if withPort, err := netip.ParseAddrPort(word); err == nil {
+			word = withPort.Addr().String()
+		}
+		word, _, _ = strings.Cut(strings.Trim(word, "[]."), "%")
+		network, ok := parseNetwork(word)
+		if !ok || strings.HasPrefix(word, "255.") { // a netmask, not a second address
+			return nil
+		}
+		all = append(all, networkText(network))
+	}
+	return all
+}
+
+// rangeNetworks returns the fewest networks that cover exactly the addresses from first to last.
+func rangeNetworks(first, last string) (all []string) {
+	from, _ := netip.ParseAddr(first)
+	to, _ := netip.ParseAddr(last)
+	if !from.IsValid() || from.BitLen() != to.BitLen() || from.Zone()+to.Zone() != "" {
+		return nil
+	}
+	// Work backwards: the address before a network is easier to find than the one after it.
+	for to.IsValid() && !to.Less(from) {
+		for bits := 0; ; bits++ {
+			if network, _ := to.Prefix(bits); !network.Addr().Less(from) && !network.Contains(to.Next()) {
+				all, to = append(all, networkText(network)), network.Addr().Prev()
+				break
+			}
+		}
+	}
+	slices.Reverse(all)
+	return all
+}
+
+func networkText(network netip.Prefix) string {
+	if network.IsSingleIP() {
+		return network.Addr().String()
+	}
+	return network.String()
+}
+
+// hostBitsAdvice detects a network that is wider than its address suggests, such as 10.1.2.0/2.
+func hostBitsAdvice(text string) string {
+	network, err := netip.ParsePrefix(text)
+	if err != nil || network == network.Masked() {
+		return ""
+	}
+	return fmt.Sprintf("%s covers all of %s: use that network, a longer prefix, or %s for one address", network, network.Masked(), network.Addr())
+}
