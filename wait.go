@@ -146,9 +146,8 @@ func (l *Limiter) awaitNodeTurn(ctx context.Context, req *waitRequest, d *Decisi
 		wait := time.Duration(peek.RetryAfter)
 		if peek.OK {
 			wait = time.Duration(slot * int64(turn.Rank))
-			deadline, ok := ctx.Deadline()
 			alone := !blocked && turn.Known && !turn.Contended
-			if yielded || alone || ok && time.Until(deadline) <= 2*wait {
+			if yielded || alone || endsWithin(ctx, 2*wait) {
 				l.tookTurn(req)
 				return nil
 			}
@@ -246,10 +245,16 @@ func (l *Limiter) checkDeadline(ctx context.Context, req *waitRequest, ahead int
 	case wait == Never:
 		return fmt.Errorf("waiting for %d events under limit %s: %w", req.n, l.Limit(), ErrNever)
 	}
-	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < wait {
+	if endsWithin(ctx, wait) {
 		return &WaitError{wait}
 	}
 	return nil
+}
+
+// endsWithin reports whether ctx's deadline is less than d away.
+func endsWithin(ctx context.Context, d time.Duration) bool {
+	deadline, ok := ctx.Deadline()
+	return ok && time.Until(deadline) < d
 }
 
 // estimateWait returns a lower bound on req's wait behind ahead events.
