@@ -123,3 +123,19 @@ func BenchmarkClient(b *testing.B) {
 		})
 	}
 }
+
+func TestClientReportsBans(t *testing.T) {
+	d, c := asking(t, client.Config{})
+	l, _ := d.node.Limit("api")
+	if err := d.node.Ban(t.Context(), "u", l, time.Hour); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := c.Take(t.Context(), "u", l, 1); err != nil || !got.Banned {
+		t.Errorf("Take: %+v, %v", got, err)
+	}
+	into := make([]stint.Decision, 2)
+	_, err := c.TakeAll(t.Context(), []stint.Take{{Limit: l, Key: "u"}, {Limit: l, Key: "v", N: 101}}, into)
+	if err != nil || !into[0].Banned || into[1].Banned {
+		t.Errorf("TakeAll: %+v, %v", into, err)
+	}
+}
