@@ -82,7 +82,7 @@ func (e *Engine) dropDuplicateRefunds(now int64, resets []*gossip.Reset, deltas 
 			if r.Per == 0 {
 				entry.Start = now
 			}
-			deltas = append(deltas, gossip.Charge{Origin: r.Origin, Entry: entry})
+			deltas = append(deltas, gossip.Charge{Origin: r.Origin, Entry: entry, Last: now})
 		}
 	}
 	return deltas

@@ -45,6 +45,7 @@ func isolateFirst(r *nodetest.Rig, f func()) {
 func TestConcurrentResets(t *testing.T) {
 	cases := []struct{ before, during string }{ // each leaves 30 events used
 		{"a100", "a! b! a30"},
+		{"a30", "a! b! a30"},
 		{"a100", "a! a30 . b!"},
 		{"b100", "*! a10 b20"},
 		{"a100", "a! b! a20 a! b40 b! b30"},
