@@ -178,7 +178,10 @@ func (n *Node) Stats() Stats {
 		}
 	})
 	if n.saver != nil {
-		s.StateFile, s.StateSaved = n.cfg.StateFile, n.saver.Saved()
+		s.StateFile = n.cfg.StateFile
+		if at := n.saver.Saved(); at != 0 {
+			s.StateSaved = time.Unix(0, at+n.wall())
+		}
 	}
 	if n.strict != nil {
 		s.Strict = strictStats(n.strict.Stats())

@@ -48,7 +48,7 @@ type Saver struct {
 	done    chan struct{} // closed when Run returns
 	lastErr string        // the last error logged; empty after a successful save
 	release func()        // unlocks the file
-	saved   atomic.Value  // time.Time of the last successful save
+	saved   atomic.Int64  // node time of the last successful save
 
 	loaded map[*table.Limit]statefile.Limit // from the file; the node may not have defined them yet
 }
@@ -83,16 +83,13 @@ func Load(cfg Config) (*Saver, error) {
 // Release unlocks the file without saving. Use it instead of Close if Run was never started.
 func (s *Saver) Release() { s.release() }
 
-// Saved returns when Run or Close last wrote the file, or the zero time.
-func (s *Saver) Saved() time.Time {
-	t, _ := s.saved.Load().(time.Time)
-	return t
-}
+// Saved returns the node time at which Run or Close last wrote the file, or 0.
+func (s *Saver) Saved() int64 { return s.saved.Load() }
 
 func (s *Saver) saveAndRecord() error {
 	err := s.Save()
 	if err == nil {
-		s.saved.Store(time.Now())
+		s.saved.Store(max(s.cfg.Now(), 1))
 	}
 	return err
 }
