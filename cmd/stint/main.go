@@ -75,6 +75,7 @@ Exit codes:
 		holdCommand(), settleCommand(), releaseCommand(), banCommand(), unbanCommand(), bansCommand(),
 		membersCommand(), topCommand(), loadCommand(), demoCommand(), keygenCommand(), checkConfigCommand(), explainCommand(),
 		versionCommand())
+	extendDurationFlags(cmd)
 	return cmd
 }
 
