@@ -46,7 +46,8 @@ func (r *reader) document(text string) node {
 	}
 	text = strings.TrimPrefix(text, "\ufeff")
 	if i := excessNode(text, maxNodes); i >= 0 {
-		r.fault(positionAfter(text[:i]), "", "more than %d keys and values: use networks, and limits keyed by caller, instead of long lists", maxNodes)
+		r.fault(positionAfter(text[:i]), "", "more than %d entries in one field, or %d keys and values in all: "+
+			"use networks, and limits keyed by caller, instead of long lists", maxEntries, maxNodes)
 		return nil
 	}
 	in := yaml.NewDecoder(strings.NewReader(text))

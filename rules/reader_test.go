@@ -46,6 +46,7 @@ func TestErrorsNameTheCause(t *testing.T) {
 func TestDenseFilesAreRejectedCheaply(t *testing.T) {
 	for _, c := range [][3]string{
 		{"block: [", "a,", "a]"}, {"block:\n", "- a\n", ""}, {"block:\n", "-\n", ""}, {"callers: {", "a,", "a}"},
+		{"block: [", "10.0.0.1, ", "]"}, {"block:\n", "- 10.0.0.1\n", ""}, {"routes:\n", "  /abcdefgh:\n  - api\n", ""},
 		{"", "a: b\n", ""}, {`{"block":[`, `"a",`, `"a"]}`}, {"it's: &x [", "[],", "]"}, {"\ufeff[", "a,", "]"},
 	} {
 		text := []byte(c[0] + strings.Repeat(c[1], 4_000_000/len(c[1])) + c[2])
@@ -56,6 +57,16 @@ func TestDenseFilesAreRejectedCheaply(t *testing.T) {
 		if used := after.TotalAlloc - before.TotalAlloc; err == nil || used > 4*maxBytes {
 			t.Fatalf("%q: allocated %d MB; error: %.100v", c, used>>20, err)
 		}
+	}
+}
+
+func TestLargestFileIsNotTooDense(t *testing.T) {
+	list := strings.Repeat("  - a\n", maxItems)
+	text := "limits:\n" + strings.Repeat(" a: {limit: 1/s, dry_run: true, overrides: {}}\n", MaxLimits) +
+		"callers:\n" + strings.Repeat(" a: b\n", MaxListed) +
+		"routes:\n" + strings.Repeat(" /a:\n  cost: 1\n  dry_run: true\n  limits:\n"+list+"  key:\n"+list, MaxRoutes)
+	if i := excessNode(text, maxNodes); i >= 0 {
+		t.Errorf("rejected at byte %d of %d", i, len(text))
 	}
 }
 
