@@ -274,9 +274,10 @@ func swarm(c *http.Client, url string, n int) (failed int64) {
 			resp, err := c.Get(url)
 			if err != nil || resp.StatusCode != 200 {
 				bad.Add(1)
-				return
 			}
-			drain(resp)
+			if err == nil {
+				drain(resp)
+			}
 		})
 	}
 	wg.Wait()
