@@ -108,9 +108,9 @@ func TestCauseLoading(t *testing.T) {
 	for i := range 20 {
 		r.Do("EVAL", "for i = 1, 1000 do redis.call('SET', 'some:'..ARGV[1]..':'..i, i, 'PX', 600000) end", "0", strconv.Itoa(i))
 	}
+	r.SlowLoading(time.Millisecond)
 	r.Do("SAVE")
 	r.Kill()
-	r.Add("--key-load-delay", "1000", "--loading-process-events-interval-bytes", "1024")
 	r.Launch()
 	var e *stint.StoreError
 	tick := time.NewTicker(5 * time.Millisecond)

@@ -54,7 +54,7 @@ func hangs(t *testing.T) *outage {
 func loading(t *testing.T) *outage {
 	s := redistest.Start(t)
 	s.Do("EVAL", "for i = 1, 3000 do redis.call('SET', 'some:' .. i, i, 'PX', 6000000) end", "0")
-	s.Add("--key-load-delay", "500", "--loading-process-events-interval-bytes", "1024")
+	s.SlowLoading(500 * time.Microsecond)
 	return &outage{
 		cause: stint.CauseLoading, others: []stint.Cause{stint.CauseRefused}, server: s, lossy: true,
 		begin: func() {

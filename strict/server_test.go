@@ -43,12 +43,14 @@ func TestErrorReplies(t *testing.T) {
 	})
 }
 
+const scriptCommands = "+eval +evalsha +time +get +set +del +pttl +pexpire +hset +hget +hgetall +hdel +hlen"
+
 // The documented ACL is enough, even without PING.
 func TestMinimalACL(t *testing.T) {
 	t.Parallel()
 	redistest.EachVersion(t, func(t *testing.T, v redistest.Version) {
 		r := v.Start(t)
-		r.Do(strings.Fields("ACL SETUSER u on >p ~stint:* +eval +evalsha +time +get +set +del +pttl +pexpire +hset +hget +hgetall +hdel +hlen")...)
+		r.Do(strings.Fields("ACL SETUSER u on >p ~stint:* " + scriptCommands)...)
 		s := openStore(t, "redis://u:p@"+r.Addr(), "")
 		ask := stint.StoreAsk{Limit: daily, Key: key, N: 1, Verb: stint.StoreHold, TTL: time.Minute, Owed: 1, Incarnation: 1, Sequence: 1}
 		if err := ask.Hold.UnmarshalText([]byte(strings.Repeat("1", 32))); err != nil {
@@ -107,4 +109,20 @@ func TestEvictionWarning(t *testing.T) {
 	openNode(t, stint.Config{Strict: openStore(t, r.URL(), ""), Logger: slog.New(slog.NewTextHandler(log, nil))})
 	r.Restart()
 	await(t, "the policy is logged", func() bool { return strings.Contains(log.text(), "policy=volatile-lru") })
+}
+
+// A cluster user needs no access to the keys that probes name.
+func TestClusterACL(t *testing.T) {
+	t.Parallel()
+	c := redistest.StartCluster(t, false)
+	for _, p := range c.Primaries {
+		p.Do(strings.Fields("ACL SETUSER u on >p ~stint:{* +cluster|slots +cluster|shards +asking " + scriptCommands)...)
+	}
+	s := openStore(t, strings.Replace(c.URL(), "//", "//u:p@", 1), "")
+	if _, err := s.Take(bg, key, daily, 1); err != nil {
+		t.Error(err)
+	}
+	if err := s.Ping(bg); err != nil {
+		t.Error(err)
+	}
 }

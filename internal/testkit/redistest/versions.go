@@ -3,7 +3,9 @@ package redistest
 import (
 	"cmp"
 	"os"
+	"strconv"
 	"testing"
+	"time"
 
 	"github.com/stint-go/stint/internal/testkit"
 )
@@ -30,4 +32,19 @@ func (v Version) program(t testing.TB) string {
 	}
 	testkit.RequireProgram(t, string(v))
 	return string(v)
+}
+
+// SlowLoading makes the next start after a SAVE take perKey to load each key, and reply with
+// LOADING meanwhile.
+func (s *Server) SlowLoading(perKey time.Duration) {
+	s.t.Helper()
+	s.Add("--key-load-delay", strconv.FormatInt(perKey.Microseconds(), 10))
+	const interval = "loading-process-events-interval-bytes"
+	if len(s.Ask("CONFIG", "GET", interval)) > 0 {
+		s.Add("--"+interval, "1024")
+		return
+	}
+	// Redis 6.2 serves clients only after every 2 MB that it loads.
+	s.Do("CONFIG", "SET", "rdbcompression", "no")
+	s.Do("EVAL", "local v = ('x'):rep(100000) for i = 1, 1000 do redis.call('SET', 'pad:' .. i, v, 'EX', 6000) end", "0")
 }
