@@ -31,7 +31,7 @@ type Charge struct {
 
 	// First and Last bound the local time at which the origin flushed a window's entry. They do
 	// not depend on any wall clock. Both are 0 if Per is 0.
-	First, Last int64
+	First, Last int64 `json:"-"`
 }
 
 // Definition announces a limit, which entries refer to by ID. Text is the limit's text form. A
