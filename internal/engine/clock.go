@@ -52,6 +52,17 @@ func (e *Engine) alignedRow(c *gossip.Charge) table.Row {
 	return e.table.Realign(r, saturate.Sub(c.First, e.cfg.Sync), c.Last)
 }
 
+// ownRow returns local usage to add to a donor's state. If adopting the donor's time jumped out
+// of the usage's window, the usage is dated at the adoption.
+func (e *Engine) ownRow(now int64, o *gossip.Entry) table.Row {
+	from, to := e.table.Wall(e.adopted), e.table.Wall(now)
+	end := saturate.Add(o.Start, o.Per)
+	if o.Start <= e.ownWall && e.ownWall < end && (from-end > table.MinStep || o.Start-to > table.MinStep) {
+		return table.Row{N: o.N, Start: e.adopted}
+	}
+	return table.Row{N: o.N, Start: o.Start, Per: o.Per}
+}
+
 // Skew returns this node's wall clock minus cluster time, in nanoseconds.
 func (e *Engine) Skew() int64 { return e.clock.Skew() }
 

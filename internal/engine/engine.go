@@ -94,6 +94,7 @@ type Engine struct {
 	maxRetention int64 // longest retention of any limit
 
 	adopted int64 // when the donor's cluster time was adopted, or never
+	ownWall int64 // this node's cluster time just before that
 
 	holdSet
 	localBans   map[gossip.RecordKey]gossip.Record // bans on unshared limits

@@ -103,7 +103,7 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 	m := merger{donorLacks: make(map[keyID][]table.Row), localLacks: make(map[keyID][]table.Row)}
 	for i := range c.Own {
 		o := &c.Own[i]
-		m.donorLacks.add(o.Limit, o.Hash, table.Row{N: o.N, Start: o.Start, Per: o.Per})
+		m.donorLacks.add(o.Limit, o.Hash, e.ownRow(now, o))
 	}
 	e.addHolds(c, &m)
 	if c.Exact {
@@ -175,7 +175,7 @@ var kinds = [...]table.Kind{gossip.RowBucket: table.Bucket, gossip.RowWindow: ta
 // adopt switches to the donor's cluster time when the first chunk arrives.
 func (e *Engine) adopt(now, wall int64) {
 	if e.adopted == never {
-		e.adopted = now
+		e.adopted, e.ownWall = now, e.table.Wall(now)
 		e.clock.Adopt(now, wall)
 		e.setWall(now, wall)
 	}

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"io"
+	"testing"
 
 	"github.com/stint-go/stint/internal/table"
 )
@@ -147,4 +148,22 @@ func (n *Node) resumeStalled(k *key, d int64) {
 func (n *Node) suspend(d int64) {
 	n.stall(d)
 	n.w.After(d-1, func() { n.clock.offset -= d - 1 })
+}
+
+// Usage from before a node adopts the cluster's time still counts afterwards, on every node.
+func TestUsageBeforeJoiningWithWrongClock(t *testing.T) {
+	for _, by := range []int64{-480 * minute, -60 * minute, 60 * minute, 480 * minute} {
+		for _, l := range kinds(clockBudget) {
+			w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l}, Joins: true, Alone: true, Skews: []int64{0, 0, by}})
+			w.exhaust(2, 0, 0)
+			w.Meet(Millisecond)
+			_ = w.Run(5 * Second)
+			for _, n := range w.nodes {
+				w.checkExhausted("joining", n, 0, 0)
+			}
+			if w.err != nil {
+				t.Errorf("clock off by %d min: %v", by/minute, w.err)
+			}
+		}
+	}
 }

@@ -36,6 +36,7 @@ func (t *Table) Dump(now int64, emit func(l *Limit, s *Saved)) {
 		s := &t.shards[i]
 		for from, groups := 0, -1; from >= 0; {
 			s.mu.Lock()
+			d.now = s.advance(d.now)
 			if groups != len(s.groups) { // a resize moved the entries: start again
 				from, groups = 0, len(s.groups)
 			}
@@ -121,6 +122,7 @@ func (t *Table) Cut(now int64, first, last uint64, flush func(l *Limit, hash uin
 		s := &t.shards[i]
 		for from, groups := 0, -1; from >= 0; {
 			s.mu.Lock()
+			d.now = s.advance(d.now)
 			if groups != len(s.groups) { // a resize moved the entries: start again
 				from, groups = 0, len(s.groups)
 			}
