@@ -5,6 +5,7 @@ import (
 	"io"
 	"testing"
 
+	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/table"
 )
 
@@ -154,12 +155,20 @@ func (n *Node) suspend(d int64) {
 func TestUsageBeforeJoiningWithWrongClock(t *testing.T) {
 	for _, by := range []int64{-480 * minute, -60 * minute, 60 * minute, 480 * minute} {
 		for _, l := range kinds(clockBudget) {
-			w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l}, Joins: true, Alone: true, Skews: []int64{0, 0, by}})
-			w.exhaust(2, 0, 0)
+			l.Keys = 100
+			w := New(Options{Seed: 1, Nodes: 3, Ledger: gossip.Config{Settle: 20 * Millisecond},
+				Limits: []Limit{l}, Joins: true, Alone: true, Skews: []int64{0, 0, by}})
 			w.Meet(Millisecond)
+			keys := 0
+			for ; w.nodes[2].engine.Joining() && keys < l.Keys; keys++ {
+				w.Take(2, Ask{0, keys, clockBudget})
+				_ = w.Run(Millisecond)
+			}
 			_ = w.Run(5 * Second)
 			for _, n := range w.nodes {
-				w.checkExhausted("joining", n, 0, 0)
+				for k := range keys {
+					w.checkExhausted("joining", n, 0, k)
+				}
 			}
 			if w.err != nil {
 				t.Errorf("clock off by %d min: %v", by/minute, w.err)
