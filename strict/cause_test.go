@@ -105,10 +105,7 @@ func TestCauseLoading(t *testing.T) {
 	r := redistest.Start(t)
 	s := open(t, r, nil)
 	comesBack(t, s)
-	for i := range 20 {
-		r.Do("EVAL", "for i = 1, 1000 do redis.call('SET', 'some:'..ARGV[1]..':'..i, i, 'PX', 600000) end", "0", strconv.Itoa(i))
-	}
-	r.SlowLoading(time.Millisecond)
+	r.SlowLoading(5 * time.Second)
 	r.Do("SAVE")
 	r.Kill()
 	r.Launch()

@@ -53,12 +53,12 @@ func hangs(t *testing.T) *outage {
 // loading is a server that was killed and reads a file for a second or two.
 func loading(t *testing.T) *outage {
 	s := redistest.Start(t)
-	s.Do("EVAL", "for i = 1, 3000 do redis.call('SET', 'some:' .. i, i, 'PX', 6000000) end", "0")
-	s.SlowLoading(500 * time.Microsecond)
+	s.SlowLoading(2 * time.Second)
 	return &outage{
 		cause: stint.CauseLoading, others: []stint.Cause{stint.CauseRefused}, server: s, lossy: true,
 		begin: func() {
-			s.Do("SAVE")
+			s.Do("BGSAVE") // SAVE could block the node's pings
+			await(t, "it has saved", func() bool { return s.Info("rdb_bgsave_in_progress", "INFO", "persistence") == "0" })
 			s.Restart() // returns while it loads
 		},
 		end: func() {

@@ -73,7 +73,7 @@ var stint = architecture{
 		".", "client", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "cmd/stint/internal/daemon", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 	},
 	locks: []string{
-		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq",
+		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq", "internal/testkit/redistest",
 		".", "client", "cluster", "cluster/memnet", "internal/table", "rules", "strict", "cmd/stint", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 	},
 }

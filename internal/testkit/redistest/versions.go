@@ -34,17 +34,17 @@ func (v Version) program(t testing.TB) string {
 	return string(v)
 }
 
-// SlowLoading makes the next start after a SAVE take perKey to load each key, and reply with
-// LOADING meanwhile.
-func (s *Server) SlowLoading(perKey time.Duration) {
+// SlowLoading adds keys so that, once they are saved, the next start replies with LOADING for at
+// least d.
+func (s *Server) SlowLoading(d time.Duration) {
 	s.t.Helper()
-	s.Add("--key-load-delay", strconv.FormatInt(perKey.Microseconds(), 10))
+	s.Add("--key-load-delay", strconv.FormatInt(d.Microseconds()/1000, 10))
 	const interval = "loading-process-events-interval-bytes"
+	size := "100000" // Redis 6.2 lacks that setting, and serves clients after every 2 MB
 	if len(s.Ask("CONFIG", "GET", interval)) > 0 {
 		s.Add("--"+interval, "1024")
-		return
+		size = "1000"
 	}
-	// Redis 6.2 serves clients only after every 2 MB that it loads.
 	s.Do("CONFIG", "SET", "rdbcompression", "no")
-	s.Do("EVAL", "local v = ('x'):rep(100000) for i = 1, 1000 do redis.call('SET', 'pad:' .. i, v, 'EX', 6000) end", "0")
+	s.Do("EVAL", "local v = ('x'):rep(ARGV[1]) for i = 1, 1000 do redis.call('SET', 'pad:' .. i, v, 'EX', 6000) end", "0", size)
 }
