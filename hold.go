@@ -181,6 +181,13 @@ func (n *Node) awaitAndSettle(ctx context.Context, id HoldID, actual, since int6
 	}
 }
 
+// settledByPeer is called by the engine, with n.mu held.
+func (n *Node) settledByPeer(id uint64, actual int64) {
+	if n.strict != nil {
+		n.strict.SettledByPeer(strictmode.HoldID{Maker: n.incarnation, Number: id}, actual)
+	}
+}
+
 // Release ends the hold with the given ID and refunds all of it. See [Node.Settle].
 func (n *Node) Release(ctx context.Context, id HoldID) error { return n.Settle(ctx, id, 0) }
 

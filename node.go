@@ -90,7 +90,7 @@ func Open(cfg Config) (*Node, error) {
 			Joins: cfg.Bind != "", First: len(cfg.Join) == 0, JoinTimeout: int64(cfg.JoinTimeout),
 			PartitionMemory: int64(cfg.PartitionMemory), MaxBytes: cfg.MaxLogBytes,
 		},
-		Send: n.send, Redial: n.redial, Note: n.note,
+		Send: n.send, Redial: n.redial, Note: n.note, Settled: n.settledByPeer,
 	})
 	if cfg.Strict != nil {
 		n.strict = n.newCoordinator()

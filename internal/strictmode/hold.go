@@ -88,6 +88,23 @@ func (c *Coordinator) Settle(ctx context.Context, id HoldID, actual int64, limit
 	return nil // another node created the hold without the backend
 }
 
+// SettledByPeer ends the tracking of a hold that another node has settled. It does not call the
+// backend, so it can run inside WithEngine.
+func (c *Coordinator) SettledByPeer(id HoldID, actual int64) {
+	h, ok := c.untrack(id)
+	if !ok {
+		return
+	}
+	h.settleLocal(actual)
+	switch l := h.limit; {
+	case !h.pending:
+	case actual > h.n:
+		l.addPending(h.key, h.hash, c.cfg.Now(), actual-h.n, neverUrgent)
+	case l.isCurrent(h.mark):
+		l.cancelPending(h.hash, h.refundable(h.n, actual)) // what has been written stays consumed
+	}
+}
+
 func (c *Coordinator) settleInBackend(ctx context.Context, id HoldID, actual int64) error {
 	return c.call(ctx, func(ctx context.Context) error { return c.cfg.Backend.Settle(ctx, id, actual) })
 }
@@ -100,12 +117,21 @@ func (c *Coordinator) settleOrRetry(ctx context.Context, id HoldID, actual int64
 	return err
 }
 
+// refundable returns how many of the charged events come back if actual were used. Events that
+// a bucket may have refilled since the hold do not.
+func (h *trackedHold) refundable(charged, actual int64) int64 {
+	if def := h.limit.handle.Def(); def.Kind == table.Bucket && h.mark.Per == 0 {
+		actual = max(actual, def.Bucket.Refilled(h.limit.c.cfg.Now()-h.mark.Start))
+	}
+	return max(charged-actual, 0)
+}
+
 // settlePending adjusts the hold's pending write to actual events.
 func (h *trackedHold) settlePending(ctx context.Context, actual int64) {
 	if l := h.limit; actual > h.n {
 		l.addPending(h.key, h.hash, l.c.cfg.Now(), actual-h.n, neverUrgent)
 	} else {
-		l.refundPending(ctx, h.key, h.hash, h.n-actual, h.mark)
+		l.refundPending(ctx, h.key, h.hash, h.refundable(h.n, actual), h.mark)
 	}
 }
 
@@ -115,7 +141,7 @@ func (h *trackedHold) settleLocal(actual int64) {
 	case actual > h.local:
 		l.consumeLocal(h.key, l.c.cfg.Now(), actual-h.local)
 	case actual < h.local:
-		l.refundLocal(h.key, h.local-actual, h.mark)
+		l.refundLocal(h.key, h.refundable(h.local, actual), h.mark)
 	}
 }
 
@@ -129,8 +155,8 @@ func (c *Coordinator) track(id HoldID, h trackedHold) {
 	}
 }
 
-// expireHolds refunds expired holds to their FailLocal counts, including holds that another
-// node has settled. It scans every tracked hold, so it runs at most once per second.
+// expireHolds refunds expired holds to their FailLocal counts. It scans every tracked hold,
+// so it runs at most once per second.
 func (c *Coordinator) expireHolds(now int64) {
 	last := c.lastExpiry.Load()
 	if now-last < int64(time.Second) || !c.lastExpiry.CompareAndSwap(last, now) {
@@ -143,9 +169,9 @@ func (c *Coordinator) expireHolds(now int64) {
 		if h.until > now {
 			continue
 		}
-		if h.local > 0 {
+		if h.refundable(h.local, 0) > 0 {
 			expired = append(expired, h)
-			h.local = 0
+			h.local -= h.refundable(h.local, 0)
 			c.holds[id] = h // it can still be settled
 		}
 		if full {

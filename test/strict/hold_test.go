@@ -51,7 +51,7 @@ func TestStrictHoldOfAnotherWindowLocally(t *testing.T) {
 	})
 }
 
-// Under FailLocal, a hold that is open or was settled by another node counts until it
+// Under FailLocal, an open hold counts until it
 // expires, whether or not the store granted it.
 func TestStrictHoldExpiresLocally(t *testing.T) {
 	for _, storeDown := range []bool{false, true} {
@@ -84,6 +84,46 @@ func TestStrictHoldExpiresLocally(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A hold that another node settles at once counts as its cost in the store and in each fallback.
+func TestStrictHoldSettledAtOnceElsewhere(t *testing.T) {
+	for _, policy := range []string{"peers", "local"} {
+		withStore(t, 2, func(r *strictRig) {
+			l, err := stint.ParseLimit("100/h mode=strict algorithm=fixed-window on_failure=" + policy)
+			if err != nil {
+				r.Fatal(err)
+			}
+			h, err := r.nodes[0].Hold(r.Context(), "ann", l, 10, time.Hour)
+			if err != nil {
+				r.Fatal(err)
+			}
+			if err := r.nodes[1].Settle(r.Context(), h.ID(), 30); err != nil {
+				r.Fatal(err)
+			}
+			r.Sync()
+			r.CheckRemaining(70, "ann", l, r.nodes...)
+			r.failStore(stint.CauseRefused)
+			r.CheckRemaining(70, "ann", l, r.nodes[0])
+		})
+	}
+}
+
+func TestStrictLateReleaseLocally(t *testing.T) {
+	withStore(t, 1, func(r *strictRig) {
+		n, l := r.nodes[0], stint.PerSecond(100).WithName("api").WithMode(stint.Strict).WithOnFailure(stint.FailLocal)
+		r.failStore(stint.CauseRefused)
+		h, err := n.Hold(r.Context(), "ann", l, 100, time.Hour)
+		if err != nil {
+			r.Fatal(err)
+		}
+		time.Sleep(2 * time.Second)
+		n.AllowN("ann", l, 100)
+		if err := h.Release(r.Context()); err != nil {
+			r.Fatal(err)
+		}
+		r.CheckRemaining(0, "ann", l, n)
+	})
 }
 
 // A hold rejected with ErrTooManyHolds consumes nothing from the local fallback.
