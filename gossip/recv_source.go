@@ -19,6 +19,7 @@ type source struct {
 	nonce      uint64     // our nonce for that session
 	started    bool       // START has been received
 	rejected   bool       // the origin is incompatible, and that has been logged
+	keepsHolds bool       // the origin does not retire settled holds
 	left       bool       // GOODBYE has been received
 	parts      reassembly // incomplete START or BATCH
 	pendingAck pendingAck
@@ -170,6 +171,7 @@ func (g *Ledger) handleHello(now int64, h header, m *hello) {
 	if h.session < s.session || h.session == s.session && s.started {
 		return
 	}
+	s.keepsHolds = !m.Retires
 	if !m.Joining {
 		g.maybeRejoin(now)
 	}

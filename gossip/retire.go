@@ -36,10 +36,12 @@ type retirement struct {
 func (g *Ledger) Retire(now int64) (keys []RecordKey) {
 	q := &g.register.retirement
 	crowded := len(q.recent) > g.cfg.MaxRecords
-	if !crowded && (now-q.ranAt < retireInterval || g.transferring()) {
+	if !crowded && now-q.ranAt < retireInterval {
 		return nil
 	}
-	q.ranAt = now
+	if q.ranAt = now; !crowded && (g.transferring() || g.peerKeepsHolds()) {
+		return nil
+	}
 	var serials serialSet
 	// drain pops all but keep records while step accepts them.
 	drain := func(queue *[]RecordKey, keep int, step func(r *Record) bool) {
@@ -91,6 +93,15 @@ func (g *Ledger) Retire(now int64) (keys []RecordKey) {
 // times, so a hold retired in between could be missing from the rows and yet be ignored.
 func (g *Ledger) transferring() bool {
 	return g.join != nil || slices.ContainsFunc(g.links, func(l *link) bool { return l.retain })
+}
+
+// peerKeepsHolds reports whether a peer runs a version that does not retire holds. It would send
+// them to a joining node of that version, which would add them to the rows from this node.
+func (g *Ledger) peerKeepsHolds() bool {
+	return slices.ContainsFunc(g.links, func(l *link) bool {
+		s := g.sources[l.peer]
+		return s != nil && s.keepsHolds && !l.longDead
+	})
 }
 
 // fold replaces a settled hold in the log with a delta, which coalesces with the key's other

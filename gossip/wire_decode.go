@@ -54,6 +54,8 @@ func (d *decoder) message(f *frame, own int) {
 	case kind == kindHello && own >= 6:
 		f.hello = &hello{Version: d.small(), Oldest: d.small(), Seed: d.uint(), Sent: d.int(), Wall: d.wall(), Joining: d.bool()}
 		f.sent = f.hello.Sent
+		code, _ := d.dec.PeekCode()
+		f.hello.Retires = own >= 7 && code == msgpcode.True
 	case kind == kindWelcome && own >= 5:
 		f.welcome = &welcome{Joining: d.bool(), Numbers: d.seqNums(), Echo: d.int(), Wall: d.wall(), Written: d.int()}
 	case kind == kindStart && own >= 6:

@@ -42,6 +42,7 @@ type hello struct {
 	Sent            int64
 	Wall            wallOffset
 	Joining         bool // the origin is joining
+	Retires         bool // the origin understands RecordRetired; omitted if false
 }
 
 type welcome struct {
@@ -88,11 +89,18 @@ type held struct {
 type message interface{ encode(e *encoder) }
 
 func (m *hello) encode(e *encoder) {
-	e.fields(6)
+	if m.Retires {
+		e.fields(7)
+	} else {
+		e.fields(6)
+	}
 	e.uint(uint64(m.Version), uint64(m.Oldest), m.Seed)
 	e.int(m.Sent)
 	e.wall(m.Wall)
 	e.bool(m.Joining)
+	if m.Retires {
+		e.bool(true)
+	}
 }
 
 func (m *welcome) encode(e *encoder) {
