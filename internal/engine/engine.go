@@ -30,6 +30,7 @@ type Table interface {
 	Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64)
 	Ban(l *table.Limit, hash uint64, now, until int64) error
 	Clear(l *table.Limit, hash uint64, now int64) table.Cleared
+	ClearCredit(l *table.Limit, hash uint64, now int64)
 	Mark(l *table.Limit, now int64) table.Row
 	Used(l *table.Limit, hash uint64, now int64) (used, ban int64)
 	SetNodes(n int)

@@ -63,6 +63,8 @@ type holdState struct {
 	charged  int64 // events charged to the table and not refunded
 	ahead    int64 // the bucket's usage before the hold; 0 if unknown
 	refunded int64 // heldKey.refunded at that time, plus the hold's own refunds
+	seen     int64 // when this node made or received the hold; 0 if it was restored
+	expired  bool  // the refund for its expiry has been made
 	shared   bool
 }
 
@@ -119,7 +121,7 @@ func (e *Engine) HoldNamed(now int64, l *table.Limit, hash, id uint64, n int64, 
 	if shared {
 		r, _ = e.ledger.Record(r.Key())
 	}
-	e.trackHold(&holdState{record: r, charged: n, ahead: max(e.bucketUsage(now, l, hash)-n, 0), shared: shared})
+	e.trackHold(&holdState{record: r, charged: n, seen: now, ahead: max(e.bucketUsage(now, l, hash)-n, 0), shared: shared})
 	e.processOutput(now)
 	return nil
 }
@@ -156,7 +158,7 @@ func (e *Engine) applyHold(now int64, l *table.Limit, r gossip.Record) {
 	name := holdID{r.Maker, r.ID}
 	h := e.holds[name]
 	if h == nil {
-		h = &holdState{shared: true, record: r, ahead: e.bucketUsage(now, l, r.Hash)}
+		h = &holdState{shared: true, record: r, seen: now, ahead: e.bucketUsage(now, l, r.Hash)}
 		e.trackHold(h)
 	}
 	if h.record.Key() != r.Key() {
@@ -186,32 +188,52 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 		due, at = 0, max(r.Until, now-e.cfg.Sync) // expiry is noticed up to one sync interval late
 	}
 	delta := max(due-h.charged, -e.refundable(at, l, h))
+	h.expired = r.Open && now >= r.Until
 	if delta == 0 {
 		return
 	}
 	h.charged += delta
-	if k, ok := e.heldKeys[h.key()]; ok && delta < 0 {
+	if k, ok := e.heldKeys[h.key()]; ok && delta < 0 && l.Def().Kind == table.Bucket {
 		k.refunded -= delta
 		h.refunded -= delta
 		e.heldKeys[h.key()] = k
 	}
-	e.table.Charge(l, r.Hash, now, table.Row{N: delta, Start: r.Start, Per: r.Per}, e.holdDebt(now, l.Def(), r))
+	row := e.holdMark(l, h)
+	row.N = delta
+	e.table.Charge(l, r.Hash, now, row, e.holdDebt(now, l.Def(), r))
 	e.recordExcess(now, l)
 	if r.Writer != e.cfg.Ledger.Incarnation {
 		e.recordUsage(now, &gossip.Charge{Origin: r.Writer, Entry: gossip.Entry{Limit: r.Limit, Hash: r.Hash, N: delta}})
 	}
 }
 
+// holdMark returns the time or window of a hold under the active definition. After a change from
+// days to seconds, the recorded window would match every second for the rest of the day.
+func (e *Engine) holdMark(l *table.Limit, h *holdState) table.Row {
+	r := &h.record
+	if at, changed := l.Changed(); !changed || at < h.seen {
+		return table.Row{Start: r.Start, Per: r.Per}
+	}
+	if r.Per == 0 {
+		return e.table.Mark(l, r.Start)
+	}
+	start := saturate.Sub(r.Start, e.table.Wall(0))
+	return e.table.Mark(l, min(max(h.seen, start), saturate.Add(start, r.Per-1)))
+}
+
 // refundable returns how many of h's events can be refunded at the given time. A bucket refills
 // its oldest usage first, and what it has refilled must not come back a second time. Refunds of
 // other holds may have removed usage that was ahead of h.
 func (e *Engine) refundable(at int64, l *table.Limit, h *holdState) int64 {
-	def := l.Def()
-	if def.Kind != table.Bucket || h.record.Per != 0 {
+	if h.expired {
+		return 0
+	}
+	def, mark := l.Def(), e.holdMark(l, h)
+	if def.Kind != table.Bucket || mark.Per != 0 {
 		return h.charged
 	}
 	others := max(e.heldKeys[h.key()].refunded-h.refunded, 0)
-	refilled := def.Bucket.Refilled(saturate.Sub(at, h.record.Start)) - max(h.ahead-others, 0)
+	refilled := def.Bucket.Refilled(saturate.Sub(at, mark.Start)) - max(h.ahead-others, 0)
 	return max(h.charged-max(refilled, 0), 0)
 }
 

@@ -27,6 +27,9 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 	r.Open, r.N = false, max(min(actual, h.charged), h.charged-e.refundable(now, l, h))
 	excess := e.table.Mark(l, now)
 	excess.N = max(actual-h.charged, 0)
+	if excess.N > 0 && excess.Per != 0 {
+		e.table.ClearCredit(l, r.Hash, now)
+	}
 	if !h.shared {
 		h.record = r
 		e.reconcileHold(now, h)

@@ -95,9 +95,10 @@ func (l *Limit) ID() uint64 { return l.id }
 func (l *Limit) Def() *Def { return &l.current.Load().Def }
 
 // Changed returns when the active definition was set, and whether it replaced another.
+// Without Config.Now it reports false.
 func (l *Limit) Changed() (at int64, ok bool) {
 	v := l.current.Load()
-	return v.since, v.gen > 0 && l.at(v.gen-1).Kind != Unknown
+	return v.since, l.table.now != nil && v.gen > 0 && l.at(v.gen-1).Kind != Unknown
 }
 
 // Defined reports whether the limit was defined locally, not only learned from peers.
