@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/stint-go/stint/internal/expiry"
 	"github.com/stint-go/stint/internal/saturate"
 )
 
@@ -28,6 +29,7 @@ type retirement struct {
 	undelivered []RecordKey // in our log, and not acknowledged by every peer
 	pinned      []RecordKey // likewise, and such a peer may have an earlier version
 	retired     serialSet
+	churn       expiry.Churn
 	ranAt       int64
 }
 
@@ -64,7 +66,7 @@ func (g *Ledger) Retire(now int64) (keys []RecordKey) {
 		return delivered
 	}
 	drain(&q.recent, g.cfg.KeepSettled, func(r *Record) bool {
-		if !crowded && g.alive > 0 && now-g.register.holds[r.Key()].settledAt < g.cfg.Timeout {
+		if !crowded && g.alive > 0 && now-g.register.holds[r.Key()].settledAt < g.cfg.Timeout/3 {
 			return false // a concurrent settle may still replace it
 		}
 		if !retireDelivered(r) {
@@ -85,6 +87,10 @@ func (g *Ledger) Retire(now int64) (keys []RecordKey) {
 	g.addRetired(now, serials)
 	if len(keys) > 0 {
 		g.pruneRecordKeys()
+	}
+	if r := &g.register; q.churn.Due(len(keys), len(r.known)) {
+		r.known, r.senders, r.holds = expiry.Rebuild(r.known), expiry.Rebuild(r.senders), expiry.Rebuild(r.holds)
+		q.recent = slices.Clone(q.recent)
 	}
 	return keys
 }

@@ -35,6 +35,7 @@ type holdSet struct {
 	localHolds    int // number of holds on unshared limits
 	expiries      expiry.Heap[holdID]
 	holdRetention int64 // ns for which an unsettled hold is kept after it expires
+	churn         expiry.Churn
 	heldKeys      map[keyID]heldKey
 	serial        uint64   // the highest serial number issued
 	freeSerials   []uint64 // issued but unused; a gap would split the range of retired holds
@@ -265,6 +266,9 @@ func (e *Engine) forgetHold(name holdID) {
 		e.heldKeys[h.key()] = k
 	} else {
 		delete(e.heldKeys, h.key())
+	}
+	if e.churn.Due(1, len(e.holds)) {
+		e.holds, e.heldKeys = expiry.Rebuild(e.holds), expiry.Rebuild(e.heldKeys)
 	}
 	e.expiries.Prune(len(e.holds), func(name holdID) bool { return e.holds[name] != nil })
 }
