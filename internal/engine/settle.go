@@ -47,6 +47,14 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 	return nil
 }
 
+// Charged returns how many of a known hold's events have been charged and not refunded.
+func (e *Engine) Charged(maker, id uint64) (n int64, known bool) {
+	if h := e.holds[holdID{maker, id}]; h != nil {
+		return h.charged, true
+	}
+	return 0, false
+}
+
 // holdDebt is like maxDebt for a hold. No limit was checked for the cost of a settled hold, so
 // it can be far above what a peer could have allowed.
 func (e *Engine) holdDebt(now int64, def *table.Def, r *gossip.Record) int64 {

@@ -55,6 +55,9 @@ func Chaos(seed uint64) Options {
 	if w.chance(0.6) {
 		o.CutKeys = int(w.between(1, 20))
 	}
+	if seed%4 >= 2 {
+		o.Ledger.KeepSettled = 1
+	}
 	o.Files = o.Joins && w.chance(0.4)
 	if w.chance(0.3) {
 		o.Ledger.MaxFrame = 150 // five entries

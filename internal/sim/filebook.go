@@ -24,6 +24,13 @@ func (n *Node) readsKey(f *file, k *key, g *given, off int64) {
 		n.replaces(k, origin, g.of[origin], exactly)
 	}
 	b.vague[k.index], b.fullAt[k.index], b.off[k.index] = g.vague, g.fullAt, g.off+off
+	for id, s := range g.holds {
+		if s.retired {
+			b.holds[id] = &s
+			b.held[k.index] += s.counts
+			b.known.add(n.w.spotOf(k.index, s.Start, s.Per), s.counts)
+		}
+	}
 	n.tallies[k.index] = g.tally.clone()
 	t := &n.tallies[k.index]
 	t.loose = t.loose || l.Per < 60*Second || off > Second // a wrong clock misjudges the downtime
@@ -46,7 +53,7 @@ func (n *Node) recalled(r fileRecord) {
 		}
 		return
 	}
-	s := &stake{r.Record, r.charged}
+	s := &stake{Record: r.Record, counts: r.charged}
 	b.held[h.key.index] += r.charged
 	b.known.add(h.spot, r.charged)
 	if ok {

@@ -11,12 +11,20 @@ type holding struct {
 	ends  int64 // virtual, about
 	over  bool
 	total int64 // what it has been counted as
+
+	settles *int // successful ones; shared with the record of its excess
 }
 
 // stake is a hold as one node has heard of it.
 type stake struct {
 	gossip.Record
-	counts int64 // events of it that the node has charged
+	counts  int64 // events of it that the node has charged
+	retired bool  // it came in a snapshot's rows, without a record
+}
+
+// countsAs reports whether the node counts a hold as due events, or as those that have refilled.
+func (n *Node) countsAs(k *key, s *stake, due int64) bool {
+	return s.counts >= due && s.counts <= max(due, n.refilled(k, s))
 }
 
 // due is what a hold that one has heard of counts as at the node now.
@@ -29,10 +37,10 @@ func (n *Node) due(r *gossip.Record) int64 {
 
 // begin books a hold that a node has made.
 func (w *World) begin(n *Node, k *key, r gossip.Record, until int64) *holding {
-	h := &holding{Record: r, key: k, spot: w.spotOf(k.index, r.Start, r.Per), made: w.now, ends: until, total: r.N}
+	h := &holding{Record: r, key: k, spot: w.spotOf(k.index, r.Start, r.Per), made: w.now, ends: until, total: r.N, settles: new(int)}
 	w.holds[r.Key()] = h
 	w.made = append(w.made, h)
-	n.book.holds[r.Key()] = &stake{r, r.N}
+	n.book.holds[r.Key()] = &stake{Record: r, counts: r.N}
 	n.book.held[k.index] += r.N
 	n.book.known.add(h.spot, r.N)
 	w.total.add(h.spot, r.N)
@@ -44,7 +52,7 @@ func (w *World) begin(n *Node, k *key, r gossip.Record, until int64) *holding {
 // bookExcess books the cost above the estimate, if any, of a hold that n has just settled as r.
 func (w *World) bookExcess(n *Node, h *holding, r gossip.Record, actual int64) {
 	if r.N >= actual {
-		if r.N > actual && (!h.key.bucket() || float64(r.N) > h.key.rate(w.now-h.made)+1) && !h.key.changed {
+		if r.N > max(actual, n.refilled(h.key, &stake{Record: r, counts: r.N})) {
 			w.failf("%v settled %d as %d", n, actual, r.N)
 		}
 		return
@@ -56,7 +64,7 @@ func (w *World) bookExcess(n *Node, h *holding, r gossip.Record, actual int64) {
 	at := w.spotOf(h.key.index, extra.Start, extra.Per)
 	x := w.holds[extra.Key()]
 	if x == nil {
-		x = &holding{key: h.key, spot: at, made: w.now, ends: h.ends}
+		x = &holding{key: h.key, spot: at, made: w.now, ends: h.ends, settles: h.settles}
 		w.holds[extra.Key()], w.made = x, append(w.made, x)
 	}
 	w.newer(x, extra)
@@ -133,8 +141,32 @@ func (n *Node) heeds(by uint64) {
 	}
 }
 
+// refilled returns the most events of a hold that a bucket can have refilled. They need not be
+// refunded.
+func (n *Node) refilled(k *key, s *stake) int64 {
+	switch {
+	case s.Per != 0 || !k.changed && !k.bucket():
+		return 0
+	case k.changed:
+		return s.counts
+	}
+	return int64(k.rate(n.w.now - n.w.holds[s.Key()].made + n.book.off[k.index] + near))
+}
+
 // attribute takes out of what was charged what a hold has come to.
 func (n *Node) attribute(k *key, s *stake, due int64) {
+	if most := min(n.refilled(k, s), s.counts); most > due {
+		kept, known := n.engine.Charged(s.Maker, s.ID)
+		if !known { // its refund is what no other hold accounts for
+			kept = s.counts
+			for _, c := range n.book.charged {
+				if c.spot == n.w.spotOf(k.index, s.Start, s.Per) {
+					kept += c.n
+				}
+			}
+		}
+		due = min(max(kept, due), most)
+	}
 	if delta := due - s.counts; delta != 0 {
 		n.book.held[k.index] += delta
 		n.book.charged = append(n.book.charged, amount{n.w.spotOf(k.index, s.Start, s.Per), -delta})
@@ -147,9 +179,11 @@ func (n *Node) expires() {
 	if len(n.book.charged) == 0 {
 		return
 	}
-	for _, h := range n.w.made {
-		if s := n.book.holds[h.Key()]; s != nil && s.Open && s.Until <= n.now() {
-			n.attribute(h.key, s, 0)
+	for _, forgotten := range []bool{false, true} {
+		for _, h := range n.w.made {
+			if s := n.book.holds[h.Key()]; s != nil && s.Open && s.Until <= n.now() && forgotten == (n.engine.HeldBy(h.Maker, h.ID) == 0) {
+				n.attribute(h.key, s, 0)
+			}
 		}
 	}
 	n.balanced("holds that are over")

@@ -76,7 +76,7 @@ func (n *Node) given(k *key) *given {
 	g.of[n.id] = part{coverage{[]stretch{{0, uint64(len(n.book.drains))}}}, n.w.amountsOf(k, own)}
 	for id, s := range n.book.holds {
 		if n.w.holds[id].key == k {
-			g.holds[id] = *s
+			g.holds[id] = stake{s.Record, s.counts, n.retired(id)}
 		}
 	}
 	return g
@@ -102,13 +102,23 @@ func (t *tally) clone() tally {
 // a later word of where the donor's count takes the place of this node's.
 func (n *Node) inheritsHolds(k *key, g *given, how manner) {
 	b := &n.book
+	for id, own := range b.holds {
+		if _, ok := g.holds[id]; !ok && own.retired && how == exactly && n.w.holds[id].key == k {
+			b.held[k.index] -= own.counts // it was only in the row that is being replaced
+			b.known.add(n.w.spotOf(k.index, own.Start, own.Per), -own.counts)
+			delete(b.holds, id)
+		}
+	}
 	for id, s := range g.holds {
 		own := b.holds[id]
 		if own == nil {
 			own = &stake{} // which heeds is to hear of
 			b.holds[id] = own
-		} else if how != exactly || !s.NewerThan(&own.Record) {
+		} else if !s.retired && !own.retired && (how != exactly || !s.NewerThan(&own.Record)) {
 			continue
+		}
+		if own.retired = s.retired; s.retired {
+			own.Record = s.Record
 		}
 		more := s.counts - own.counts
 		own.counts = s.counts

@@ -40,6 +40,7 @@ const (
 	EarlyRefunds             // refunds that came before what they give back
 	Settled                  // holds
 	LateSettles              // holds that had expired where they were settled
+	HoldsRetired             // settled and forgotten
 	HoldsAlike               // the same record on all nodes
 	BansReplaced             // bans that took the place of one that was heard before
 	BansAlike                // in force on all nodes
@@ -74,7 +75,8 @@ var markNames = [marks]string{
 	Untold: "amount dropped by its origin as stale", Ahead: "amount of the window ahead", FarAhead: "amount of one further ahead",
 	Merged: "two windows of a key in one batch", Swallows: "jump of the clock with something unsent",
 	Refunds: "refund", EarlyRefunds: "refund before its take", Settled: "hold settled",
-	LateSettles: "hold that expired before its settlement came", HoldsAlike: "hold alike on all nodes",
+	HoldsRetired: "hold retired",
+	LateSettles:  "hold that expired before its settlement came", HoldsAlike: "hold alike on all nodes",
 	BansReplaced: "ban that replaced another", BansAlike: "ban in force on all nodes", Resent: "record that a START brought",
 	TakenOver: "answer of a donor", Behind: "answer behind what is held", ByMaximum: "answer merged by maximum",
 	Vague: "two donors of which each had more", Refusals: "refused chunk", Waived: "waived hold",

@@ -1,6 +1,10 @@
 package sim
 
-import "github.com/stint-go/stint/gossip"
+import (
+	"slices"
+
+	"github.com/stint-go/stint/gossip"
+)
 
 // near is how far apart nodes may see the end of a hold or a ban: the worst delay of a
 // frame that a cut has held.
@@ -35,10 +39,14 @@ type banning struct {
 // same record, which is the last word if who said it lives, and does what it says.
 func (w *World) checkRecords() {
 	for _, h := range w.made {
-		w.checkRecord(h.Record, h.ends, h.key)
+		if slices.ContainsFunc(w.nodes, func(n *Node) bool { return n.retired(h.Key()) }) {
+			w.checkRetired(h)
+		} else {
+			w.checkRecord(h.Record, h.ends, h.key)
+		}
 		for _, n := range w.nodes {
 			s := n.book.holds[h.Key()]
-			if s != nil && s.counts != n.due(&s.Record) {
+			if s != nil && !n.countsAs(h.key, s, n.due(&s.Record)) {
 				w.failf("%v counts a hold of %v as %d events, due are %d: %+v", n, w.spots[h.spot], s.counts, n.due(&s.Record), s.Record)
 			}
 		}
@@ -48,6 +56,30 @@ func (w *World) checkRecords() {
 	}
 	for _, n := range w.nodes {
 		n.checkOpen()
+	}
+}
+
+// retired reports whether the node has reduced a hold to its serial number.
+func (n *Node) retired(id gossip.RecordKey) bool {
+	_, known := n.engine.Ledger().Record(id)
+	return !known && n.engine.Ledger().Retired(id.Maker, id.ID)
+}
+
+// checkRetired checks a hold that some node has retired. It must have been settled and, like a
+// delta, count on every node if its writer is alive and new nodes copy the counts. Nodes may keep
+// different concurrent settles.
+func (w *World) checkRetired(h *holding) {
+	w.reach(HoldsRetired)
+	if h.Open {
+		w.failf("an open hold was retired: %+v", h.Record)
+	}
+	if w.byID[h.Writer].gone || w.opts.Lossy || !w.opts.Joins || *h.settles > 1 {
+		return
+	}
+	for _, n := range w.nodes {
+		if s := n.book.holds[h.Key()]; !n.book.vague[h.key.index] && (s == nil || s.Open || !n.countsAs(h.key, s, h.N)) {
+			w.failf("%v counts a hold as %+v, but it was settled as %+v", n, s, h.Record)
+		}
 	}
 }
 

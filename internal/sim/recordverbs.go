@@ -64,6 +64,7 @@ func (w *World) Settle(place int, h *holding, actual int64) {
 		}
 		record, _ := n.engine.Ledger().Record(h.Key())
 		h.key.refunded += max(h.total, actual)
+		*h.settles++
 		w.newer(h, record)
 		w.bookExcess(n, h, record, actual)
 		n.heeds(batch)

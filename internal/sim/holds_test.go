@@ -1,0 +1,38 @@
+package sim
+
+import (
+	"os"
+	"testing"
+)
+
+// Many holds under every fault, on a bucket that refills while they are open, with nodes that
+// retire settled holds as early as they can.
+func TestHoldsUnderFaults(t *testing.T) {
+	seeds := uint64(10)
+	if os.Getenv("STINT_SOAK") != "" {
+		seeds = 200
+	}
+	var sum Stats
+	for seed := uint64(1); seed <= seeds; seed++ {
+		o := Chaos(seed)
+		o.Ledger.KeepSettled = 1
+		o.Ledger.PartitionMemory, o.Ledger.MaxMemory, o.Severed = 0, 0, false // the oracle never forgets an open hold
+		o.Limits[0] = Limit{Name: "refilling", Events: 10, Per: Second, Burst: 200, Keys: 2, Verbs: true}
+		o.Limits[1] = Limit{Name: "lasting", Events: 2000, Per: 3600 * Second, Keys: 2, Algorithm: FixedWindow, Verbs: true}
+		w := New(o)
+		for i := range 30 {
+			w.After(int64(i)*40*Millisecond, func() { w.someHold(i%o.Nodes, i%2, i/2%2) })
+		}
+		err := w.Torment(3 * Second)
+		if err == nil {
+			err = w.Quiet(10 * Second)
+		}
+		if err != nil {
+			t.Error(err)
+		}
+		sum.Add(&w.Stats)
+	}
+	if sum.Reached[HoldsRetired] == 0 {
+		t.Error("no hold was retired")
+	}
+}
