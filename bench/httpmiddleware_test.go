@@ -41,6 +41,7 @@ func middlewares(b *testing.B) (names []string, handlers []http.Handler) {
 	}
 	add("stint", limit(next))
 
+	//lint:ignore SA1019 the benchmark has no proxy, and every limiter keys by the peer address
 	add("httprate", httprate.LimitBy(1_000_000_000, time.Second, httprate.KeyByIP)(next))
 
 	tb := tollbooth.NewLimiter(1e9, nil)
