@@ -19,7 +19,7 @@ type Reset struct {
 	At          int64 // cluster time of the reset
 	Expires     int64 // cluster time at which the first of the events would have stopped counting
 
-	seq     uint64   // its log record
+	seq     uint64     // its log record
 	applied []wordPair // Origin's applied number of each peer, sorted by incarnation
 	unacked []wordPair // Origin's usage of the key in each retained segment, by the segment's from
 }
