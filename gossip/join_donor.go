@@ -98,7 +98,7 @@ func (g *Ledger) Serve(now, wall int64, w Want, to int, defs []Definition, rows 
 	}
 	s := &outgoingTransfer{chunk: chunk{Request: w.Ask, From: w.Chunk, To: to, SnapshotAt: now, Wall: wall, Numbers: g.vector(now, w.Chunk)}}
 	holds = slices.Clip(holds)
-	for _, r := range g.RetiredRanges() { // last, so that older nodes can skip them and their charges
+	for _, r := range rangeRecords(g.retiredIn(w.Chunk, to)) { // last, so that older nodes can skip them and their charges
 		holds = append(holds, Held{Record: r})
 	}
 	s.bodies = encodeRows(now, defs, rows, holds, g.cfg.MaxFrame)

@@ -115,7 +115,7 @@ func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
 	out.Own = own
 	out.Holds = slices.DeleteFunc(out.Holds, func(h Held) bool { // already in rows that stay
 		r := &h.Record
-		return r.Kind == RecordHold && g.Retired(r.Maker, r.ID) && g.chooseMerge(ChunkOf(r.Hash), v.Numbers, gap == included) == mergeSkip
+		return g.alreadyCounted(r) && g.chooseMerge(ChunkOf(r.Hash), v.Numbers, gap == included) == mergeSkip
 	})
 	records := make([]*Record, len(out.Holds))
 	for i := range out.Holds {

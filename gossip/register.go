@@ -221,7 +221,7 @@ func (g *Ledger) mergeRecord(now int64, origin uint64, r *Record) {
 	switch {
 	case r.Kind == RecordRetired:
 		return
-	case old == nil && r.Kind == RecordHold && g.join == nil && g.Retired(r.Maker, r.ID):
+	case old == nil && g.join == nil && g.alreadyCounted(r):
 		return // a joining node accepts it, because the donor's rows replace its own
 	case old != nil && !r.NewerThan(old):
 		g.extendLife(now, old, r)

@@ -31,6 +31,11 @@ type retirement struct {
 	retired     serialSet
 	churn       expiry.Churn
 	ranAt       int64
+
+	// adopted has the retired holds in each chunk as it was copied, because a hold that one donor
+	// has retired may not have reached another. It joins retired after PartitionMemory.
+	adopted   []serialSet
+	adoptedAt int64
 }
 
 // Retire forgets settled holds, except the latest [Config.KeepSettled] and those that peers may
@@ -55,7 +60,12 @@ func (g *Ledger) Retire(now int64) (keys []RecordKey) {
 	}
 	retire := func(r *Record) {
 		serial := r.ID >> SerialShift
-		keys, serials = append(keys, r.Key()), append(serials, serialRange{r.Maker, serial, serial, r.life})
+		serials = append(serials, serialRange{r.Maker, serial, serial, r.life})
+		if other := g.otherHalf(r); other != nil {
+			keys = append(keys, other.Key())
+			g.removeRecord(other.Key())
+		}
+		keys = append(keys, r.Key())
 		g.removeRecord(r.Key())
 	}
 	retireDelivered := func(r *Record) bool {
@@ -68,6 +78,9 @@ func (g *Ledger) Retire(now int64) (keys []RecordKey) {
 	drain(&q.recent, g.cfg.KeepSettled, func(r *Record) bool {
 		if !crowded && g.alive > 0 && now-g.register.holds[r.Key()].settledAt < g.cfg.Timeout/3 {
 			return false // a concurrent settle may still replace it
+		}
+		if r.Version == maxVersion && g.otherHalf(r) == nil {
+			return true // retired with the other half, when that arrives
 		}
 		if !retireDelivered(r) {
 			q.undelivered = append(q.undelivered, r.Key())
@@ -84,6 +97,9 @@ func (g *Ledger) Retire(now int64) (keys []RecordKey) {
 		}
 		return true
 	})
+	if q.adopted != nil && now-q.adoptedAt > g.cfg.PartitionMemory {
+		q.retired, q.adopted = g.retiredIn(0, Chunks), nil
+	}
 	g.addRetired(now, serials)
 	if len(keys) > 0 {
 		g.pruneRecordKeys()
@@ -93,6 +109,15 @@ func (g *Ledger) Retire(now int64) (keys []RecordKey) {
 		q.recent = slices.Clone(q.recent)
 	}
 	return keys
+}
+
+// otherHalf returns the other settled record of a hold that cost more than its estimate, or nil.
+// The two share a serial number, so they are retired together.
+func (g *Ledger) otherHalf(r *Record) *Record {
+	if other := g.register.known[r.ExcessKey()]; other != nil && !other.Open {
+		return other
+	}
+	return nil
 }
 
 // transferring reports whether this node or a peer is joining. Chunks are copied at different
@@ -124,7 +149,11 @@ func (g *Ledger) fold(r *Record) bool {
 	}
 	s := g.log.segments[g.log.find(h.seq)-1]
 	g.log.bytes -= s.size()
-	if s.parts = nil; r.N > 0 {
+	s.parts = nil
+	for _, r := range []*Record{r, g.otherHalf(r)} {
+		if r == nil || r.N == 0 {
+			continue
+		}
 		delta := Entry{Limit: r.Limit, Hash: r.Hash, N: r.N, Start: r.Start, Per: r.Per}
 		g.log.mergeEntries(s, &segment{entries: []Entry{delta}}, false)
 	}
@@ -145,13 +174,34 @@ func (g *Ledger) pruneRecordKeys() {
 }
 
 // Retired reports whether a hold was settled and has been forgotten.
-func (g *Ledger) Retired(maker, id uint64) bool { return g.register.retired.contains(maker, id) }
+func (g *Ledger) Retired(maker, id uint64) bool {
+	has := func(s serialSet) bool { return s.contains(maker, id) }
+	return has(g.register.retired) || slices.ContainsFunc(g.register.adopted, has)
+}
+
+// alreadyCounted reports whether r is a retired hold whose cost is in the table.
+func (g *Ledger) alreadyCounted(r *Record) bool {
+	q := &g.register.retirement
+	return r.Kind == RecordHold &&
+		(q.retired.contains(r.Maker, r.ID) || q.adopted != nil && q.adopted[ChunkOf(r.Hash)].contains(r.Maker, r.ID))
+}
+
+// retiredIn returns a new set of the holds that count as retired in the chunks [from, to).
+func (g *Ledger) retiredIn(from, to int) serialSet {
+	set := slices.Clone(g.register.retired)
+	for c := from; c < min(to, len(g.register.adopted)); c++ {
+		set = set.union(g.register.adopted[c])
+	}
+	return set
+}
 
 // RetiredRanges returns the retired holds as records of kind [RecordRetired], to be saved after
 // the table and passed to [Ledger.Restore] after all holds.
-func (g *Ledger) RetiredRanges() []Record {
-	records := make([]Record, len(g.register.retired))
-	for i, s := range g.register.retired {
+func (g *Ledger) RetiredRanges() []Record { return rangeRecords(g.retiredIn(0, Chunks)) }
+
+func rangeRecords(set serialSet) []Record {
+	records := make([]Record, len(set))
+	for i, s := range set {
 		records[i] = Record{Kind: RecordRetired, Maker: s.maker, ID: s.first, N: int64(s.last - s.first), Until: s.life, life: s.life}
 	}
 	return records
@@ -160,6 +210,18 @@ func (g *Ledger) RetiredRanges() []Record {
 // adoptRetired takes over the holds that a donor has retired, whose cost is in its rows. It
 // forgets those that this node has in the chunk c, and lists them in c.Retired.
 func (g *Ledger) adoptRetired(now int64, c *Chunk, retired serialSet) {
+	q := &g.register.retirement
+	if q.adoptedAt = now; q.adopted == nil {
+		q.adopted, q.retired = slices.Repeat([]serialSet{q.retired}, Chunks), nil
+	}
+	retired = g.boundRanges(retired)
+	for i := c.From; i < c.To; i++ {
+		if c.Exact {
+			q.adopted[i] = retired
+		} else {
+			q.adopted[i] = slices.Clone(q.adopted[i]).union(retired)
+		}
+	}
 	if len(retired) == 0 {
 		return
 	}
@@ -174,19 +236,25 @@ func (g *Ledger) adoptRetired(now int64, c *Chunk, retired serialSet) {
 			g.removeRecord(key)
 		}
 	}
-	g.addRetired(now, retired)
 }
 
 // addRetired adds to the retired holds, and drops the ranges whose records no node accepts any
-// more. Ranges are separated by unsettled holds, so correct peers rarely reach the bound.
+// more.
 func (g *Ledger) addRetired(now int64, more serialSet) {
 	set := g.register.retired.union(more)
 	set = slices.DeleteFunc(set, func(s serialRange) bool { return saturate.Sub(now, s.life) > g.register.ttl })
+	g.register.retired = g.boundRanges(set)
+}
+
+// boundRanges drops the oldest ranges of an oversized set. Ranges are separated by unsettled
+// holds, so correct peers rarely cause that.
+func (g *Ledger) boundRanges(set serialSet) serialSet {
 	if len(set) > 2*g.cfg.MaxRecords {
+		set = slices.Clone(set)
 		slices.SortStableFunc(set, func(a, b serialRange) int { return cmp.Compare(b.life, a.life) })
 		set = serialSet(nil).union(set[:g.cfg.MaxRecords])
 	}
-	g.register.retired = set
+	return set
 }
 
 // serialRange is the holds of one maker with the serial numbers [first, last].

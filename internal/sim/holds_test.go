@@ -8,12 +8,12 @@ import (
 // Many holds under every fault, on a bucket that refills while they are open, with nodes that
 // retire settled holds as early as they can.
 func TestHoldsUnderFaults(t *testing.T) {
-	seeds := uint64(10)
+	first, last := uint64(180), uint64(190)
 	if os.Getenv("STINT_SOAK") != "" {
-		seeds = 200
+		first, last = 1, 600
 	}
 	var sum Stats
-	for seed := uint64(1); seed <= seeds; seed++ {
+	for seed := first; seed <= last; seed++ {
 		o := Chaos(seed)
 		o.Ledger.KeepSettled = 1
 		o.Ledger.PartitionMemory, o.Ledger.MaxMemory, o.Severed = 0, 0, false // the oracle never forgets an open hold
