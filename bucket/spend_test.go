@@ -10,16 +10,16 @@ import (
 // Spend is Take, Extend and Remaining, by the quick way and the other.
 func TestSpendIsTakeExtendRemaining(t *testing.T) {
 	quick := 0
-	rapid.Check(t, func(t *rapid.T) {
+	check := func(t *rapid.T, maxEvents int64, counts *rapid.Generator[int64]) {
 		number := rapid.OneOf(rapid.Int64Range(0, 2_000), rapid.Int64Range(0, 1<<40), rapid.Int64())
-		l := New(rapid.Int64Range(1, 1000).Draw(t, "events"), number.Draw(t, "per"), number.Draw(t, "burst"))
+		l := New(rapid.Int64Range(1, maxEvents).Draw(t, "events"), number.Draw(t, "per"), number.Draw(t, "burst"))
 		now := number.Draw(t, "now")
 		s := State{At: number.Draw(t, "at")}
 		if l.den > 1 {
 			s.Rem = rapid.Uint64Range(0, l.den-1).Draw(t, "rem")
 		}
 		r := Run{rapid.OneOf(number, rapid.Just(int64(math.MaxInt64))).Draw(t, "run n"), number.Draw(t, "run m")}
-		n := rapid.OneOf(rapid.Just(int64(1)), rapid.Int64Range(0, 100)).Draw(t, "n")
+		n := counts.Draw(t, "n")
 		if n == 1 && l.den == 1 {
 			quick++
 		}
@@ -43,7 +43,10 @@ func TestSpendIsTakeExtendRemaining(t *testing.T) {
 		if s != wantS && (s.At > now || wantS.At > now) { // what is full is full, whenever it became so
 			t.Fatalf("got state %v, want %v", s, wantS)
 		}
-	})
+	}
+	one := rapid.Just(int64(1))
+	rapid.Check(t, func(t *rapid.T) { check(t, 1000, rapid.OneOf(one, rapid.Int64Range(0, 100))) })
+	rapid.Check(t, func(t *rapid.T) { check(t, 1, one) }) // the inputs of the fast path
 	if quick == 0 {
 		t.Error("no take went the quick way")
 	}
