@@ -40,7 +40,7 @@ var stint = architecture{
 		"cmd/stint": 9,
 
 		"deploy": 10, "test/arch": 10, "test/cluster": 10, "test/compat": 10, "test/perf": 10,
-		"test/security": 10, "test/strict": 10,
+		"test/owner": 10, "test/security": 10, "test/strict": 10,
 	},
 	owners: map[string][]string{
 		"github.com/hashicorp/memberlist":     {"cluster"},
