@@ -41,6 +41,9 @@ type Config struct {
 	HoldTimeout  int64 // how long a donor waits for all members to retain their logs; default 3 s
 	Grace        int64 // how long after Born the whole log is retained; default 10 s
 
+	// Notices announces that the caller handles [Output.Notices] and [Output.Handshakes].
+	Notices bool
+
 	Gap             int64 // average batch interval (see Pace); default 2 ms; raised to 0.5 ms per node
 	Resend          int64 // retransmit after this long without an acknowledgement; default 300 ms
 	Timeout         int64 // redial after this long without an acknowledgement; default 1.5 s

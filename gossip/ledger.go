@@ -37,6 +37,8 @@ type Ledger struct {
 	register   register
 	startCache *startPayload // cleared when a definition or record changes
 	wall       wallOffset
+
+	noticeSerial uint64 // of the latest notice to any peer
 }
 
 // New returns a Ledger with an empty log and no peers.

@@ -25,6 +25,10 @@ type source struct {
 	pendingAck pendingAck
 	ackedAt    int64 // when a batch was last acknowledged
 
+	notices bool   // the origin exchanges notices
+	notice  notice // waits for the log records before it
+	noticed uint64 // serial number of the last notice output
+
 	receivedAt int64       // when the last frame arrived
 	caughtUpAt int64       // when we last had everything the origin had sent; 0 if never
 	wall       wallOffset  // as last reported by the origin
@@ -83,7 +87,7 @@ func (g *Ledger) Receive(now int64, from uint64, frame []byte) error {
 	}
 	h := f.header
 	switch h.kind {
-	case kindWelcome, kindAck, kindHeld, kindWant: // about our log or table
+	case kindWelcome, kindAck, kindHeld, kindWant, kindNoticed: // about our log or table
 		l := g.link(from)
 		if h.peer != from || h.origin != g.cfg.Incarnation || l == nil {
 			return nil
@@ -91,12 +95,17 @@ func (g *Ledger) Receive(now int64, from uint64, frame []byte) error {
 		switch h.kind {
 		case kindWelcome:
 			g.handleWelcome(now, l, h, f.welcome)
+			g.reportHandshake(from)
 		case kindAck:
 			g.handleAck(now, l, h, f.ack)
 		case kindHeld:
 			g.handleHeld(now, l, h, f.held)
 		case kindWant:
 			g.handleWant(now, l, h, f.want)
+		case kindNoticed:
+			if f.noticed.Serial == l.notice.Serial {
+				l.notice = notice{}
+			}
 		}
 		return nil
 	}
@@ -112,6 +121,7 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 	s := g.sources[h.origin]
 	if h.kind == kindHello {
 		g.handleHello(now, h, f.hello)
+		g.reportHandshake(h.origin)
 		return nil
 	}
 	if h.kind == kindGoodbye {
@@ -126,7 +136,12 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 		g.setPeerWall(now, h.origin, f.ping.Wall)
 	}
 	s.observeDelay(now, f.sent)
+	defer g.deliverNotice(h, s)
 	switch h.kind {
+	case kindNotice:
+		if g.cfg.Notices && f.notice.Serial > s.notice.Serial {
+			s.notice = *f.notice
+		}
 	case kindStart:
 		g.handleStart(now, h, s, f)
 	case kindBatch:
@@ -171,7 +186,7 @@ func (g *Ledger) handleHello(now int64, h header, m *hello) {
 	if h.session < s.session || h.session == s.session && s.started {
 		return
 	}
-	s.keepsHolds = !m.Retires
+	s.keepsHolds, s.notices = !m.Retires, m.Notices
 	if !m.Joining {
 		g.maybeRejoin(now)
 	}

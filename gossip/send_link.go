@@ -31,6 +31,9 @@ type link struct {
 
 	failedAt int64 // when the peer last failed as our donor; 0 if never
 
+	notice        notice // zero once acknowledged
+	noticeSession uint64 // the session in which it was last sent
+
 	state       linkState
 	session     uint64   // increases with each stream
 	nonce       uint64   // the peer's nonce for this session

@@ -16,7 +16,7 @@ func (g *Ledger) sendHello(now int64, l *link) {
 	l.handshakeAt = now
 	g.markSent(now, l)
 	h := header{kind: kindHello, origin: g.cfg.Incarnation, peer: l.peer, session: l.session}
-	g.send(l.peer, encodeFrame(h, &hello{Version: Version, Oldest: Oldest, Seed: g.cfg.Seed, Sent: now, Wall: g.wall, Joining: g.join != nil, Retires: true}))
+	g.send(l.peer, encodeFrame(h, &hello{Version: Version, Oldest: Oldest, Seed: g.cfg.Seed, Sent: now, Wall: g.wall, Joining: g.join != nil, Retires: true, Notices: g.cfg.Notices}))
 }
 
 // markSent notes that a frame requiring a response was sent.
@@ -143,7 +143,7 @@ func (g *Ledger) tickLink(now int64, l *link) (next int64) {
 		}
 	}
 	if l.state >= linkStartSent {
-		next = min(next, g.sendBatches(now, l))
+		next = min(next, g.sendBatches(now, l), g.sendNotice(now, l))
 	}
 	if l.unanswered != 0 {
 		next = min(next, l.unanswered+g.cfg.Timeout)

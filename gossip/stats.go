@@ -62,11 +62,11 @@ func (g *Ledger) Links(now int64) []LinkStats {
 	return stats
 }
 
-// Quiet reports whether every live peer has acknowledged the whole log. It ignores peers with
-// an incompatible hash seed or protocol version, which never will.
+// Quiet reports whether every live peer has acknowledged the whole log and its notice. It
+// ignores peers with an incompatible hash seed or protocol version, which never will.
 func (g *Ledger) Quiet() bool {
 	for _, l := range g.links {
-		if l.deadAt == 0 && (l.state != linkEstablished || l.cursor != g.log.head) && !g.incompatible(l) {
+		if l.deadAt == 0 && (l.state != linkEstablished || l.cursor != g.log.head || g.noticePending(l)) && !g.incompatible(l) {
 			return false
 		}
 	}

@@ -50,6 +50,8 @@ type Output struct {
 	Resets      []*Reset     // describe refunds in Charges
 	Charges     []Charge
 	Records     []RecordNews
+	Handshakes  []Handshake
+	Notices     []Notice
 	Frames      []Frame
 	Wants       []Want   // requests to answer with Ledger.Serve
 	Redial      []uint64 // incarnations whose streams must be closed and redialled

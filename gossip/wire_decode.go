@@ -29,6 +29,8 @@ type frame struct {
 	want    *want
 	chunk   *chunk
 	refused *refused
+	notice  *notice
+	noticed *noticed
 }
 
 // decodeFrame decodes untrusted input. Every count is checked against the remaining bytes, so
@@ -54,8 +56,8 @@ func (d *decoder) message(f *frame, own int) {
 	case kind == kindHello && own >= 6:
 		f.hello = &hello{Version: d.small(), Oldest: d.small(), Seed: d.uint(), Sent: d.int(), Wall: d.wall(), Joining: d.bool()}
 		f.sent = f.hello.Sent
-		code, _ := d.dec.PeekCode()
-		f.hello.Retires = own >= 7 && code == msgpcode.True
+		f.hello.Retires = own >= 7 && d.addedFlag()
+		f.hello.Notices = own >= 8 && d.addedFlag()
 	case kind == kindWelcome && own >= 5:
 		f.welcome = &welcome{Joining: d.bool(), Numbers: d.seqNums(), Echo: d.int(), Wall: d.wall(), Written: d.int()}
 	case kind == kindStart && own >= 6:
@@ -95,7 +97,15 @@ func (d *decoder) message(f *frame, own int) {
 	case kind == kindRefused && own >= 4:
 		f.refused = &refused{Request: d.uint(), Joining: d.bool(), Missing: d.uints(), Sent: d.int()}
 		f.sent = f.refused.Sent
-	case kind >= kindHello && kind <= kindRefused && kind != kindGoodbye:
+	case kind == kindNotice && own >= 4:
+		f.notice = &notice{Serial: d.uint(), After: d.uint(), Sent: d.int(), Data: bytes.Clone(d.bin())}
+		f.sent = f.notice.Sent
+		if len(f.notice.Data) > maxNoticeBytes {
+			d.fail("notice length")
+		}
+	case kind == kindNoticed && own >= 1:
+		f.noticed = &noticed{Serial: d.uint()}
+	case kind >= kindHello && kind <= kindNoticed && kind != kindGoodbye:
 		d.fail("fields")
 	}
 }
@@ -177,6 +187,13 @@ func (d *decoder) bool() (v bool) {
 		d.check("flag", err)
 	}
 	return v
+}
+
+// addedFlag reads a flag that the first release ignores. A value of another type is left unread
+// and counts as false.
+func (d *decoder) addedFlag() bool {
+	code, _ := d.dec.PeekCode()
+	return (code == msgpcode.True || code == msgpcode.False) && d.bool()
 }
 
 // bin reads a byte string. The result aliases the input.

@@ -32,6 +32,8 @@ const (
 	kindWant    = 10 // joining node → donor: requests chunks
 	kindChunk   = 11 // donor → joining node: snapshot of some chunks
 	kindRefused = 12 // donor → joining node: retry later
+	kindNotice  = 13 // origin → peer: a message that follows a log record
+	kindNoticed = 14 // peer → origin: the notice has taken effect
 )
 
 const headerFields = 5
@@ -43,6 +45,7 @@ type hello struct {
 	Wall            wallOffset
 	Joining         bool // the origin is joining
 	Retires         bool // the origin understands RecordRetired; omitted if false
+	Notices         bool // the origin exchanges notices; omitted if false
 }
 
 type welcome struct {
@@ -89,17 +92,17 @@ type held struct {
 type message interface{ encode(e *encoder) }
 
 func (m *hello) encode(e *encoder) {
-	if m.Retires {
-		e.fields(7)
-	} else {
-		e.fields(6)
+	flags := []bool{m.Retires, m.Notices}
+	for len(flags) > 0 && !flags[len(flags)-1] {
+		flags = flags[:len(flags)-1]
 	}
+	e.fields(6 + len(flags))
 	e.uint(uint64(m.Version), uint64(m.Oldest), m.Seed)
 	e.int(m.Sent)
 	e.wall(m.Wall)
 	e.bool(m.Joining)
-	if m.Retires {
-		e.bool(true)
+	for _, flag := range flags {
+		e.bool(flag)
 	}
 }
 

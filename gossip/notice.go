@@ -1,0 +1,106 @@
+package gossip
+
+import "math"
+
+// A notice is a message to one peer that takes effect at a position in the sender's log. It is
+// not a log record, because a peer skips those after a state transfer or a log overflow.
+
+// A Notice is a peer's message from [Ledger.Notify].
+type Notice struct {
+	From uint64
+	Data []byte
+}
+
+// A Handshake reports what is known about a peer after its HELLO or WELCOME.
+type Handshake struct {
+	Peer        uint64
+	Supported   bool // it exchanges notices
+	Unsupported bool // it does not, or is incompatible; neither is set before its HELLO
+	Joining     bool // it has answered our HELLO and is still joining
+}
+
+type notice struct {
+	Serial uint64 // increases with each of the origin's notices; 0 if there is none
+	After  uint64 // the log record that it follows
+	Sent   int64
+	Data   []byte
+}
+
+type noticed struct{ Serial uint64 }
+
+func (m *notice) encode(e *encoder) {
+	e.fields(4)
+	e.uint(m.Serial, m.After)
+	e.int(m.Sent)
+	e.bin(m.Data)
+}
+
+func (m *noticed) encode(e *encoder) {
+	e.fields(1)
+	e.uint(m.Serial)
+}
+
+const maxNoticeBytes = 64 << 10
+
+// Notify sends data, of 1 byte to 64 KiB, to a peer that has set [Config.Notices]. The peer
+// outputs it once, when the log records up to after are applied or lost. It replaces any
+// earlier notice that the peer has not output yet.
+func (g *Ledger) Notify(now int64, peer, after uint64, data []byte) {
+	if l := g.link(peer); l != nil {
+		g.noticeSerial++
+		l.notice, l.noticeSession = notice{Serial: g.noticeSerial, After: after, Data: data}, 0
+		g.sendNotice(now, l)
+	}
+}
+
+// noticePending reports whether l's peer has yet to acknowledge a notice that it can read.
+func (g *Ledger) noticePending(l *link) bool {
+	if l.notice.Serial == 0 {
+		return false
+	}
+	s := g.sources[l.peer]
+	return s != nil && s.notices
+}
+
+// sendNotice sends or retransmits l's notice if that is due, and returns the next deadline.
+func (g *Ledger) sendNotice(now int64, l *link) (next int64) {
+	if l.state < linkStartSent || !g.noticePending(l) {
+		return math.MaxInt64
+	}
+	if l.noticeSession != l.session || now-l.notice.Sent >= g.cfg.Resend {
+		l.noticeSession, l.notice.Sent = l.session, now
+		h := header{kind: kindNotice, origin: g.cfg.Incarnation, peer: l.peer, session: l.session, nonce: l.nonce}
+		g.send(l.peer, encodeFrame(h, &l.notice))
+	}
+	return l.notice.Sent + g.cfg.Resend
+}
+
+// deliverNotice outputs and acknowledges the origin's notice if its log has been applied far
+// enough. A retransmission is only acknowledged.
+func (g *Ledger) deliverNotice(h header, s *source) {
+	if s.notice.Serial == 0 || !s.started || s.cursor < s.notice.After {
+		return
+	}
+	if s.notice.Serial > s.noticed {
+		s.noticed = s.notice.Serial
+		g.out.Notices = append(g.out.Notices, Notice{h.origin, s.notice.Data})
+	}
+	s.notice, h.kind = notice{}, kindNoticed
+	g.reply(h, &noticed{s.noticed})
+}
+
+func (g *Ledger) reportHandshake(peer uint64) {
+	if !g.cfg.Notices {
+		return
+	}
+	h := Handshake{Peer: peer}
+	if s := g.sources[peer]; s != nil {
+		h.Supported, h.Unsupported = s.notices, !s.notices && (s.rejected || s.session != 0)
+	} else if g.link(peer) == nil {
+		return
+	}
+	if l := g.link(peer); l != nil {
+		h.Joining = l.state == linkPeerJoining
+	}
+	g.out.Handshakes = append(g.out.Handshakes, h)
+}
