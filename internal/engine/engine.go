@@ -1,19 +1,21 @@
 // Package engine connects a node's table to its replication log. It flushes local usage from
 // the table to a [gossip.Ledger], applies remote deltas to the table, and manages holds, bans,
-// state transfer and cluster time.
+// state transfer, key ownership and cluster time.
 //
 // It starts no goroutines and reads no clock, so the same code runs in a Node and in the
 // simulator. Times are the caller's monotonic nanoseconds.
 //
-// Only [Engine.Poke] and the underlying table are safe for concurrent use.
+// Only [Engine.Poke], [Engine.Owners] and the underlying table are safe for concurrent use.
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"sync/atomic"
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/ownership"
 	"github.com/stint-go/stint/internal/rolling"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/table"
@@ -50,7 +52,7 @@ type Table interface {
 // call back into the engine.
 type Config struct {
 	Table  Table
-	Ledger gossip.Config // New sets Born, Expired, Stale, Memory and, if nil, Compose
+	Ledger gossip.Config // New sets Born, Expired, Stale, Memory, Notices and, if nil, Compose
 	Sync   int64         // interval between full flushes, ns; default 100 ms
 
 	// CutKeys is the approximate number of keys in one snapshot step. A step delays this node's
@@ -71,6 +73,11 @@ type Config struct {
 
 	// Settled, if not nil, reports that a peer has settled one of this node's holds.
 	Settled func(id uint64, actual int64)
+
+	// For the simulator: handover rules to break, and whether to act as a version without
+	// mode owner.
+	SkipRules ownership.Rule
+	NeverOwns bool
 }
 
 // Engine replicates one node's table.
@@ -108,6 +115,10 @@ type Engine struct {
 	dropped   int64                   // remote events dropped because there are too many limits
 	warned    map[string]bool         // causes that warnOnce has logged
 
+	owners    *ownership.Machine
+	gate      *ownership.Gate
+	noticeErr error // set if the frame being received delivered a malformed notice
+
 	turns  turns
 	resets resetHistory
 
@@ -133,7 +144,7 @@ func New(now int64, cfg Config) *Engine {
 		clock: window.NewClock(cfg.Wall()), localBans: make(map[gossip.RecordKey]gossip.Record),
 		definitions: make(map[uint64]gossip.Definition), excess: make(map[uint64]*rolling.Max), adopted: never, warned: make(map[string]bool),
 	}
-	cfg.Ledger.Born = now
+	cfg.Ledger.Born, cfg.Ledger.Notices = now, !cfg.NeverOwns
 	if cfg.Ledger.Compose == nil {
 		cfg.Ledger.Compose = e.compose
 	}
@@ -143,6 +154,11 @@ func New(now int64, cfg Config) *Engine {
 	e.holdSet = newHoldSet(2 * e.ledger.PartitionMemory())
 	e.synced = now
 	e.updateClock(now)
+	e.owners, e.gate = ownership.New(cfg.Ledger.Incarnation, cfg.SkipRules), new(ownership.Gate)
+	if cfg.NeverOwns {
+		e.owners.Close()
+	}
+	e.updateOwners(now, &gossip.Output{})
 	return e
 }
 
@@ -164,6 +180,7 @@ func (e *Engine) Define(now int64, defs ...gossip.Definition) {
 func (e *Engine) Up(now int64, peer uint64, name string) {
 	e.alive[peer] = true
 	e.ledger.Up(now, peer, name)
+	e.owners.Up(now, peer)
 	e.countNodes(now)
 }
 
@@ -172,6 +189,7 @@ func (e *Engine) Down(now int64, peer uint64) {
 	delete(e.alive, peer)
 	delete(e.usage, peer)
 	e.ledger.Down(now, peer)
+	e.owners.Down(now, peer)
 	e.countNodes(now)
 }
 
@@ -194,8 +212,9 @@ func (e *Engine) countNodes(now int64) {
 // Receive processes a frame from a peer. It returns an error if the frame is malformed.
 func (e *Engine) Receive(now int64, from uint64, frame []byte) error {
 	err := e.ledger.Receive(now, from, frame)
+	e.noticeErr = nil
 	e.processOutput(now)
-	return err
+	return cmp.Or(err, e.noticeErr)
 }
 
 // Step flushes all usage once per sync interval, flushes urgent entries as pacing allows, and
@@ -210,6 +229,7 @@ func (e *Engine) Step(now int64) (next int64) {
 		e.table.Sweep(now, sweepShards)
 		e.updateLag(now)
 		e.updateTurns(now)
+		e.owners.Expire(now)
 	case e.poked.Load() && now >= e.pace.Due(e.ledger.Gap()):
 		e.flush(now, true)
 	}
@@ -267,6 +287,7 @@ func (e *Engine) processOutput(now int64) {
 	for i := range out.Records {
 		e.applyRecord(now, out.Records[i].New)
 	}
+	notified := e.updateOwners(now, &out)
 	for _, f := range out.Frames {
 		e.cfg.Send(f)
 	}
@@ -276,7 +297,7 @@ func (e *Engine) processOutput(now int64) {
 	for _, n := range out.Notes {
 		e.cfg.Note(n)
 	}
-	if len(out.Wants) > 0 {
+	if len(out.Wants) > 0 || notified {
 		for _, w := range out.Wants {
 			e.serve(now, w)
 		}

@@ -176,5 +176,6 @@ func (e *Engine) Ledger() *gossip.Ledger { return e.ledger }
 // to it.
 func (e *Engine) Goodbye(now int64) {
 	e.ledger.Goodbye()
+	e.owners.Close()
 	e.processOutput(now)
 }

@@ -1,0 +1,51 @@
+package engine
+
+import (
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/ownership"
+)
+
+// Owners returns the gate that routes keys in mode owner. Its view changes only during calls to
+// the engine. It is safe for concurrent use.
+func (e *Engine) Owners() *ownership.Gate { return e.gate }
+
+// Retire hands this node's keys to its peers and flushes all unsent usage. [Engine.Quiet]
+// reports when they have taken over.
+func (e *Engine) Retire(now int64) {
+	e.owners.Retire()
+	e.processOutput(now)
+	e.Drain(now)
+}
+
+// updateOwners passes the ledger's output to the ownership machine and carries out its
+// response. It reports whether the ledger may have more output.
+func (e *Engine) updateOwners(now int64, in *gossip.Output) bool {
+	for _, h := range in.Handshakes {
+		e.owners.SetSession(now, h.Peer, ownership.Session{Supported: h.Supported, Unsupported: h.Unsupported, Joining: h.Joining})
+	}
+	for _, raw := range in.Notices {
+		if n, err := ownership.Decode(raw.Data); err != nil {
+			e.noticeErr = err
+		} else {
+			e.owners.Receive(now, raw.From, n)
+		}
+	}
+	e.owners.SetReady(!e.ledger.Joining())
+	out := e.owners.Step(now)
+	if out.View != nil {
+		e.gate.Publish(out.View)
+	}
+	if out.Flush {
+		pace := e.pace
+		e.flush(now, false)
+		e.pace = pace // a handover must not postpone urgent flushes
+	}
+	for _, m := range out.Messages {
+		var after uint64
+		if m.Ordered {
+			after = e.ledger.Head()
+		}
+		e.ledger.Notify(now, m.To, after, m.Encode())
+	}
+	return len(out.Messages) > 0
+}

@@ -1,0 +1,76 @@
+package ownership
+
+import (
+	"sync"
+	"sync/atomic"
+	"unsafe"
+)
+
+const stripeBits = 5
+
+// A Gate holds the current [View] and orders decisions against changes to it: once
+// [Gate.Publish] returns, every decision made under an earlier view is in the table. It is safe
+// for concurrent use after the first Publish.
+type Gate struct {
+	view    atomic.Pointer[View]
+	_       [56]byte
+	stripes [1 << stripeBits]Pass
+}
+
+// A Pass delays handovers until [Pass.Leave]. Its holder must not block, use the engine or
+// acquire another Pass.
+type Pass struct {
+	mu sync.RWMutex
+	_  [40]byte // fills the cache line
+}
+
+// Leave releases p.
+func (p *Pass) Leave() { p.mu.RUnlock() }
+
+// View returns the current view. It may be replaced at any time, unless the caller holds the
+// engine's lock.
+func (g *Gate) View() *View { return g.view.Load() }
+
+// Enter returns a Pass if this node decides the key with the given hash, and nil otherwise.
+func (g *Gate) Enter(hash uint64) *Pass {
+	for {
+		v := g.view.Load()
+		if r, _ := v.Route(hash); r != Local {
+			return nil
+		}
+		p := g.stripe()
+		p.mu.RLock()
+		if g.view.Load() == v {
+			return p
+		}
+		p.Leave()
+	}
+}
+
+// Pin returns a Pass that covers all [Local] keys of the returned view.
+func (g *Gate) Pin() (*Pass, *View) {
+	p := g.stripe()
+	p.mu.RLock()
+	return p, g.view.Load()
+}
+
+// stripe selects by stack address, so that goroutines on one hot key rarely share a stripe.
+func (g *Gate) stripe() *Pass {
+	var here byte
+	at := uint64(uintptr(unsafe.Pointer(&here))) >> 11 // stacks are at least 2 KiB
+	return &g.stripes[at*0x9e3779b97f4a7c15>>(64-stripeBits)]
+}
+
+// Publish replaces the view, after waiting for every Pass to be released.
+func (g *Gate) Publish(v *View) {
+	for i := range g.stripes {
+		g.stripes[i].mu.Lock()
+	}
+	old := g.view.Swap(v)
+	for i := range g.stripes {
+		g.stripes[i].mu.Unlock()
+	}
+	if old != nil {
+		close(old.changed)
+	}
+}

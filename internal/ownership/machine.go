@@ -1,0 +1,290 @@
+// Package ownership determines which node decides for each key in mode owner.
+//
+// [Machine] is a pure state machine: membership events and peers' notices go in, and a [View]
+// and notices for peers come out. [Gate] publishes views to concurrent takes. The rules are
+// explained in docs/internals/design.md.
+package ownership
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A Rule is a set of handover rules. Tests disable each one to show that it is needed.
+type Rule uint8
+
+// The handover rules.
+const (
+	CedeAfterFlush     Rule = 1 << iota // a cede follows the sender's decisions in its log
+	AwaitCedes                          // a node decides only after every member has ceded or retired
+	CedeListsMembers                    // a cede names the other members to wait for
+	RetireAfterFlush                    // a retirement follows the sender's decisions in its log
+	RetireListsMembers                  // a retirement names the other members to wait for
+)
+
+const (
+	listedFor = 10_000_000_000 // ns to wait for a listed member that membership does not report
+	deadFor   = 60_000_000_000 // ns for which lists cannot revive a dead member
+)
+
+type liveness uint8
+
+const (
+	listed liveness = iota // known only from notices
+	alive
+	dead
+)
+
+// member is what this node knows about a peer.
+type member struct {
+	id       uint64
+	liveness liveness
+	since    int64 // when liveness last changed
+	session  Session
+
+	epoch    uint64 // renewed whenever the peer's earlier cedes become void
+	received Notice // zero if none since it was last declared dead
+	sent     Notice
+	sentAt   int64
+	relist   bool // sent names a member that has since died
+}
+
+func (p *member) claims() bool { return p.liveness == alive && p.received.Phase == Claiming }
+
+func (p *member) ceded() bool { return p.received.Cede && p.received.Echo == p.epoch }
+
+// Session is what the replication handshakes have shown about a peer.
+type Session struct {
+	Supported   bool // it takes part in ownership
+	Unsupported bool // it never will: an older version, or another hash seed
+	Joining     bool // it knows this node and has not finished its state transfer
+}
+
+// Machine is one node's ownership state. Times are monotonic nanoseconds. It is not safe for
+// concurrent use.
+type Machine struct {
+	self    uint64
+	skip    Rule
+	members []*member // sorted by id
+	epoch   uint64    // the latest issued
+
+	phase    Phase
+	ready    bool // the state transfer is complete
+	admitted bool // every member has ceded, so any later claimant must ask this node
+	closed   bool
+
+	view  *View
+	dirty bool // there has been input since the last Step
+}
+
+// New returns the Machine of the node with incarnation self. skip is zero outside tests.
+func New(self uint64, skip Rule) *Machine {
+	return &Machine{self: self, skip: skip, dirty: true}
+}
+
+func (m *Machine) find(id uint64) (int, bool) {
+	return slices.BinarySearchFunc(m.members, id, func(p *member, id uint64) int { return cmp.Compare(p.id, id) })
+}
+
+// update returns the member to which an input applies, adding it if necessary.
+func (m *Machine) update(now int64, id uint64) *member {
+	m.dirty = true
+	i, ok := m.find(id)
+	if !ok {
+		m.members = slices.Insert(m.members, i, &member{id: id, since: now})
+	}
+	return m.members[i]
+}
+
+func (m *Machine) renewEpoch(p *member) {
+	m.epoch++
+	p.epoch = m.epoch
+}
+
+// Up marks a member as alive.
+func (m *Machine) Up(now int64, id uint64) {
+	if id == m.self || id == 0 {
+		return
+	}
+	if p := m.update(now, id); p.liveness != alive {
+		p.liveness, p.since = alive, now
+		m.renewEpoch(p)
+	}
+}
+
+// Down marks a member as dead, which counts as retired. If it returns, both sides cede again.
+func (m *Machine) Down(now int64, id uint64) {
+	p := m.update(now, id)
+	p.liveness, p.since, p.session.Joining = dead, now, false
+	p.received, p.sent = Notice{Members: p.received.Members}, Notice{}
+	for _, q := range m.members {
+		mayWait := q.received.Phase == Standby || now-q.sentAt < listedFor
+		q.relist = q.relist || mayWait && slices.Contains(q.sent.Members, id)
+	}
+}
+
+// SetSession records the result of a handshake with a member.
+func (m *Machine) SetSession(now int64, id uint64, s Session) { m.update(now, id).session = s }
+
+// Receive processes a peer's notice. The caller must have applied the log that precedes it.
+func (m *Machine) Receive(now int64, from uint64, n Notice) {
+	if m.admitted {
+		n.Members = nil
+	}
+	m.update(now, from).received = n
+	for _, id := range n.Members {
+		if id != m.self && len(m.members) < maxMembers {
+			m.update(now, id)
+		}
+	}
+}
+
+// SetReady records whether this node has its peers' counts. A node that starts another state
+// transfer withdraws its claim.
+func (m *Machine) SetReady(ready bool) {
+	if ready == m.ready {
+		return
+	}
+	m.ready, m.dirty = ready, true
+	if !ready && m.phase == Claiming {
+		m.phase, m.admitted = Standby, false
+		for _, p := range m.members {
+			m.renewEpoch(p)
+		}
+	}
+}
+
+// Retire gives up this node's keys for good.
+func (m *Machine) Retire() { m.phase, m.dirty = Retired, true }
+
+// Close retires this node and stops routing keys to its peers.
+func (m *Machine) Close() {
+	m.Retire()
+	m.closed = true
+}
+
+// Expire gives up on listed members that never came up, and forgets dead ones. Call it
+// periodically.
+func (m *Machine) Expire(now int64) {
+	for _, p := range m.members {
+		if p.liveness == listed && now-p.since >= listedFor {
+			m.Down(now, p.id)
+		}
+	}
+	m.members = slices.DeleteFunc(m.members, func(p *member) bool { return p.liveness == dead && now-p.since >= deadFor })
+}
+
+// Output is the result of [Machine.Step]. The caller must process the fields in order.
+type Output struct {
+	View     *View // to publish; nil if unchanged
+	Flush    bool  // flush all decisions to the log
+	Messages []Message
+}
+
+// A Message is a notice for one peer. It supersedes earlier ones, which need not be delivered.
+type Message struct {
+	To uint64
+	Notice
+	Ordered bool // deliver it only after everything now in the log
+}
+
+// Step returns the effects of the input since the last call.
+func (m *Machine) Step(now int64) (out Output) {
+	if !m.dirty {
+		return out
+	}
+	m.dirty = false
+	// A claim leaves keys without an owner until everyone has ceded, so first check that
+	// everyone responds.
+	if m.phase == Standby && m.ready && m.everyone(func(p *member) bool { return p.received.Epoch != 0 }) {
+		m.phase = Claiming
+	}
+	if m.phase == Claiming && !m.admitted {
+		m.admitted = m.everyone((*member).ceded)
+	}
+	order, list := CedeAfterFlush, CedeListsMembers
+	if m.phase == Retired {
+		order, list = RetireAfterFlush, RetireListsMembers
+	}
+	if owners, own := m.owners(), m.ownRoute(); m.view == nil || own != m.view.own || !slices.Equal(owners, m.view.owners) {
+		out.Flush = m.view != nil && m.view.own == Local && m.follows(order)
+		m.view = newView(m.self, owners, own)
+		out.View = m.view
+	}
+	var members []uint64
+	for _, p := range m.members {
+		n := Notice{Phase: m.phase, Epoch: p.epoch, Echo: p.received.Epoch, Cede: p.claims()}
+		if m.closed || p.liveness != alive || p.session.Unsupported || n.sameState(p.sent) && !p.relist {
+			continue
+		}
+		if members == nil && m.follows(list) {
+			members = m.list()
+		}
+		n.Members = members
+		p.sent, p.sentAt, p.relist = n, now, false
+		out.Messages = append(out.Messages, Message{To: p.id, Notice: n, Ordered: m.follows(order)})
+	}
+	return out
+}
+
+func (m *Machine) follows(r Rule) bool { return m.skip&r == 0 }
+
+// everyone reports whether ok holds for every member that may be deciding. A joining member is
+// not, and will wait for this node's cede.
+func (m *Machine) everyone(ok func(*member) bool) bool {
+	return !m.follows(AwaitCedes) || !slices.ContainsFunc(m.members, func(p *member) bool {
+		idle := p.received.Phase == Retired || p.session.Joining && !p.claims()
+		return !idle && !ok(p) && m.participates(p)
+	})
+}
+
+// participates reports whether p may own keys, now or later.
+func (m *Machine) participates(p *member) bool {
+	if p.liveness == dead || p.session.Unsupported {
+		return false
+	}
+	return p.liveness == alive || p.session.Supported ||
+		slices.ContainsFunc(m.members, func(q *member) bool { return slices.Contains(q.received.Members, p.id) })
+}
+
+// list returns the members that a new claimant must wait for. An admitted node omits those on
+// standby: they still need its cede, which will name that claimant.
+func (m *Machine) list() (ids []uint64) {
+	for _, p := range m.members {
+		omit := m.admitted && m.phase == Claiming && p.received.Phase == Standby
+		if !omit && m.participates(p) && len(ids) < maxMembers {
+			ids = append(ids, p.id)
+		}
+	}
+	return ids
+}
+
+// owners returns the nodes among which keys are divided. A node receives no notices during its
+// state transfer, so it assumes that ready peers are owners. They reject requests if not.
+func (m *Machine) owners() (ids []uint64) {
+	if m.closed {
+		return nil
+	}
+	for _, p := range m.members {
+		assumed := m.phase == Standby && p.liveness == alive && p.received.Epoch == 0 && p.session.Supported && !p.session.Joining
+		if p.claims() || assumed {
+			ids = append(ids, p.id)
+		}
+	}
+	if m.phase == Claiming {
+		ids = append(ids, m.self)
+	}
+	return ids
+}
+
+// ownRoute returns the route of the keys that no peer owns. Even an admitted node waits for a
+// claimant that has not ceded, which may have been deciding across a partition.
+func (m *Machine) ownRoute() Route {
+	switch {
+	case m.phase == Retired:
+		return Nobody
+	case m.admitted && m.everyone(func(p *member) bool { return !p.claims() || p.ceded() }):
+		return Local
+	}
+	return Wait
+}

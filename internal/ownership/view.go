@@ -1,0 +1,76 @@
+package ownership
+
+import "sync/atomic"
+
+// A Route says where a key is decided.
+type Route uint8
+
+// Results of [View.Route].
+const (
+	Wait   Route = iota // nowhere yet; see View.Changed
+	Local               // on this node
+	Remote              // on a peer
+	Nobody              // this node has retired and can reach no successor
+)
+
+// slotBits is how many high bits of a key's hash select its slot, the unit of ownership. It is
+// part of the protocol, as is rank.
+const slotBits = 12
+
+// A View is a fixed assignment of keys to nodes. It is safe for concurrent use.
+type View struct {
+	self    uint64
+	owners  []uint64
+	own     Route // of the keys that no peer owns
+	changed chan struct{}
+	slots   atomic.Pointer[slotCache] // nil until a key is routed
+}
+
+// slotCache holds each slot's owner, or 0 if it has not been computed.
+type slotCache [1 << slotBits]atomic.Uint64
+
+func newView(self uint64, owners []uint64, own Route) *View {
+	return &View{self: self, owners: owners, own: own, changed: make(chan struct{})}
+}
+
+// Route returns where the key with the given hash is decided and, for [Remote], the owner's
+// incarnation.
+func (v *View) Route(hash uint64) (r Route, peer uint64) {
+	slot := hash >> (64 - slotBits)
+	if slots := v.slots.Load(); slots != nil {
+		peer = slots[slot].Load()
+	}
+	if peer == 0 {
+		peer = v.computeOwner(slot)
+	}
+	if peer == v.self {
+		return v.own, 0
+	}
+	return Remote, peer
+}
+
+// computeOwner caches and returns the node with the highest rank, or this one if there is none.
+func (v *View) computeOwner(slot uint64) uint64 {
+	owner, best := v.self, uint64(0)
+	for _, id := range v.owners {
+		if r := rank(id, slot); r >= best {
+			owner, best = id, r
+		}
+	}
+	if v.slots.Load() == nil {
+		v.slots.CompareAndSwap(nil, new(slotCache))
+	}
+	v.slots.Load()[slot].Store(owner)
+	return owner
+}
+
+// rank is the rendezvous hash, SplitMix64. It is a bijection of id, so nodes never tie.
+func rank(id, slot uint64) uint64 {
+	x := id + slot*0x9e3779b97f4a7c15
+	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
+	x = (x ^ x>>27) * 0x94d049bb133111eb
+	return x ^ x>>31
+}
+
+// Changed returns a channel that is closed when a [Gate] replaces v.
+func (v *View) Changed() <-chan struct{} { return v.changed }
