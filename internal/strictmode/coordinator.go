@@ -17,7 +17,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stint-go/stint/internal/breaker"
 	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/latency"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/table"
 )
@@ -55,7 +57,7 @@ type Coordinator struct {
 	ctx    context.Context
 	cancel context.CancelFunc // stops Run
 
-	published    atomic.Uint64 // breaker.state(), readable without mu
+	published    atomic.Uint64 // breaker.State(), readable without mu
 	lastFailure  atomic.Int64  // the backend may have lost its data at this time
 	lastSuccess  atomic.Int64
 	lastPing     int64            // used only by Run
@@ -65,10 +67,10 @@ type Coordinator struct {
 	pendingBytes atomic.Int64     // estimated
 	dropped      saturate.Counter // events that exceeded maxPendingBytes
 	failures     [NumCauses]atomic.Int64
-	latency      histogram
+	latency      latency.Histogram
 
 	mu           sync.Mutex // a leaf lock
-	breaker      breaker
+	breaker      breaker.Breaker
 	outageLogged bool
 	loggedAt     [NumCauses]int64 // 0 if not logged since the last recovery
 	limits       []*Limit         // append-only; those that have ever been strict
@@ -95,7 +97,7 @@ func (c *Coordinator) call(ctx context.Context, f func(ctx context.Context) erro
 		return err
 	}
 	state := c.state()
-	if state.open() {
+	if state.Open() {
 		return ErrCircuitOpen
 	}
 	start := c.cfg.Now()
@@ -106,13 +108,13 @@ func (c *Coordinator) call(ctx context.Context, f func(ctx context.Context) erro
 	switch {
 	case err == nil || errors.Is(err, engine.ErrNoHold):
 		c.lastSuccess.Store(now)
-		c.recordSuccess(state.epoch())
+		c.recordSuccess(state.Epoch())
 		return err
 	case ctx.Err() != nil && time.Duration(now-start) < c.cfg.Timeout/2:
 		return ctx.Err() // the caller gave up too early to blame the backend
 	}
 	failure := classify(err)
-	c.recordFailure(state.epoch(), start, now, failure)
+	c.recordFailure(state.Epoch(), start, now, failure)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -127,17 +129,17 @@ func classify(err error) *Error {
 	return &Error{Unknown: true, Detail: err, Err: err}
 }
 
-func (c *Coordinator) state() breakerState { return breakerState(c.published.Load()) }
+func (c *Coordinator) state() breaker.State { return breaker.State(c.published.Load()) }
 
 // publishLocked must follow every change to the breaker.
-func (c *Coordinator) publishLocked() { c.published.Store(uint64(c.breaker.state())) }
+func (c *Coordinator) publishLocked() { c.published.Store(uint64(c.breaker.State())) }
 
 func (c *Coordinator) recordSuccess(epoch uint64) {
-	if !c.state().degraded() {
+	if !c.state().Degraded() {
 		return // the common case avoids a lock that all takes share
 	}
 	c.mu.Lock()
-	recovered := c.breaker.succeed(epoch)
+	recovered := c.breaker.Succeed(epoch)
 	c.publishLocked()
 	c.mu.Unlock()
 	if recovered {
@@ -158,7 +160,7 @@ func (c *Coordinator) logRecovery() {
 func (c *Coordinator) recordFailure(epoch uint64, started, now int64, failure *Error) {
 	c.mu.Lock()
 	shouldLog := c.countFailureLocked(failure.Cause, now)
-	opened := failure.Cause != CauseKey && !failure.Partial && c.breaker.fail(epoch, started, now)
+	opened := failure.Cause != CauseKey && !failure.Partial && c.breaker.Fail(epoch, started, now)
 	newOutage := opened && !c.outageLogged
 	c.outageLogged = c.outageLogged || opened
 	c.publishLocked()
@@ -194,8 +196,8 @@ func (c *Coordinator) logFailure(level slog.Level, msg string, failure *Error) {
 func (c *Coordinator) retryAfter(now int64) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.breaker.open {
+	if !c.breaker.State().Open() {
 		return c.cfg.Timeout
 	}
-	return max(time.Duration(c.breaker.at-now), c.cfg.Timeout)
+	return max(time.Duration(c.breaker.ProbeAt()-now), c.cfg.Timeout)
 }

@@ -51,7 +51,7 @@ func (l *Limit) Decide(ctx context.Context, req *Request, res *Result) error {
 	c, p := l.c, l.policy.Load()
 	res.At = c.cfg.Now()
 	near := c.nearEnabled(p) && l.decideNear(p, req, res)
-	if !near && !c.state().open() {
+	if !near && !c.state().Open() {
 		if err := l.decideInBackend(ctx, p, req, res); asFailure(err) == nil {
 			return err
 		}
@@ -119,7 +119,7 @@ func (c *Coordinator) send(ctx context.Context, requests []BackendRequest, into 
 	start := c.cfg.Now()
 	err := c.call(ctx, func(ctx context.Context) error { return c.cfg.Backend.Decide(ctx, requests, into) })
 	if err == nil {
-		c.latency.add(time.Duration(c.cfg.Now() - start))
+		c.latency.Add(time.Duration(c.cfg.Now() - start))
 	}
 	more := false
 	for i := range requests {

@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/stint-go/stint/internal/breaker"
 )
 
 const (
@@ -40,7 +42,7 @@ func (c *Coordinator) Run() {
 			nextResume = now + int64(resumeInterval)
 		}
 		all := now >= nextFlush
-		if !c.state().open() {
+		if !c.state().Open() {
 			c.flush(c.ctx, all)
 			if all {
 				nextFlush = c.cfg.Now() + int64(c.cfg.FlushInterval)
@@ -77,16 +79,16 @@ func (c *Coordinator) pause() {
 func (c *Coordinator) next(nextFlush int64) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.breaker.open {
-		return c.breaker.next()
+	if c.breaker.State().Open() {
+		return c.breaker.Next()
 	}
-	return min(nextFlush, c.breaker.next(), max(c.lastSuccess.Load(), c.lastPing)+int64(probeInterval))
+	return min(nextFlush, c.breaker.Next(), max(c.lastSuccess.Load(), c.lastPing)+int64(breaker.ProbeInterval))
 }
 
 // probe pings the backend if the open breaker is due for it, and closes an idle half-open one.
 func (c *Coordinator) probe(ctx context.Context) {
 	c.mu.Lock()
-	due, recovered := c.breaker.startProbe(c.cfg.Now()), c.breaker.closeIfIdle(c.cfg.Now())
+	due, recovered := c.breaker.StartProbe(c.cfg.Now()), c.breaker.CloseIfIdle(c.cfg.Now())
 	c.publishLocked()
 	c.mu.Unlock()
 	if recovered {
@@ -95,7 +97,7 @@ func (c *Coordinator) probe(ctx context.Context) {
 	if !due {
 		return
 	}
-	callCtx, cancel := context.WithTimeout(ctx, probeTimeout)
+	callCtx, cancel := context.WithTimeout(ctx, breaker.ProbeTimeout)
 	err := c.cfg.Backend.Ping(callCtx)
 	cancel()
 	now := c.cfg.Now()
@@ -106,7 +108,7 @@ func (c *Coordinator) probe(ctx context.Context) {
 		failure = classify(err)
 		shouldLog = c.countFailureLocked(failure.Cause, now)
 	}
-	c.breaker.finishProbe(now, err == nil)
+	c.breaker.FinishProbe(now, err == nil)
 	c.publishLocked()
 	c.mu.Unlock()
 	if shouldLog {
@@ -118,7 +120,7 @@ func (c *Coordinator) probe(ctx context.Context) {
 // lost data. A successful ping cancels only the failures of pings: decisions may still fail.
 func (c *Coordinator) pingIfIdle(ctx context.Context) {
 	state, now := c.state(), c.cfg.Now()
-	if state.open() || now-max(c.lastSuccess.Load(), c.lastPing) < int64(probeInterval) {
+	if state.Open() || now-max(c.lastSuccess.Load(), c.lastPing) < int64(breaker.ProbeInterval) {
 		return
 	}
 	callCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
@@ -128,10 +130,10 @@ func (c *Coordinator) pingIfIdle(ctx context.Context) {
 	switch {
 	case err != nil && ctx.Err() == nil:
 		c.failedPings++
-		c.recordFailure(state.epoch(), now, c.lastPing, classify(err))
+		c.recordFailure(state.Epoch(), now, c.lastPing, classify(err))
 	case err == nil && c.failedPings > 0:
 		c.mu.Lock()
-		c.breaker.failures = max(c.breaker.failures-c.failedPings, 0)
+		c.breaker.Discount(c.failedPings)
 		c.publishLocked()
 		c.mu.Unlock()
 		c.failedPings = 0
@@ -147,7 +149,7 @@ func (c *Coordinator) flush(ctx context.Context, all bool) {
 	slots := make(chan struct{}, flushConcurrency)
 	for _, l := range c.strictLimits() {
 		for _, hash := range l.pending.due(all) {
-			if c.state().open() || ctx.Err() != nil {
+			if c.state().Open() || ctx.Err() != nil {
 				break
 			}
 			slots <- struct{}{}
@@ -199,9 +201,9 @@ func (c *Coordinator) wake() {
 func (c *Coordinator) Close(ctx context.Context) error {
 	c.cancel()
 	<-c.done
-	if c.state().open() && c.cfg.Backend.Ping(ctx) == nil {
+	if c.state().Open() && c.cfg.Backend.Ping(ctx) == nil {
 		c.mu.Lock()
-		c.breaker.finishProbe(c.cfg.Now(), true)
+		c.breaker.FinishProbe(c.cfg.Now(), true)
 		c.publishLocked()
 		c.mu.Unlock()
 	}

@@ -1,9 +1,9 @@
 package strictmode
 
 import (
-	"sync/atomic"
 	"time"
 
+	"github.com/stint-go/stint/internal/latency"
 	"github.com/stint-go/stint/internal/saturate"
 )
 
@@ -15,15 +15,15 @@ type Stats struct {
 	Pending     int64
 	PendingKeys int
 	Dropped     int64
-	Latency     []LatencyBucket
+	Latency     []latency.Bucket
 	LatencySum  time.Duration
 }
 
 // Stats returns the current counters.
 func (c *Coordinator) Stats() Stats {
 	s := Stats{
-		CircuitOpen: c.state().open(), Dropped: c.dropped.Load(),
-		Latency: c.latency.buckets(), LatencySum: time.Duration(c.latency.sum.Load()),
+		CircuitOpen: c.state().Open(), Dropped: c.dropped.Load(),
+		Latency: c.latency.Buckets(), LatencySum: c.latency.Sum(),
 	}
 	s.Pending, s.PendingKeys = c.pendingTotal()
 	for i := range c.failures {
@@ -60,7 +60,7 @@ func (l *Limit) Stats() LimitStats {
 	p := l.policy.Load()
 	s := LimitStats{
 		BackendAllowed: l.byBackend.allowed.Load(), BackendDenied: l.byBackend.denied.Load(),
-		Exact: p.Strict && p.Near == 0 && !l.c.state().open(),
+		Exact: p.Strict && p.Near == 0 && !l.c.state().Open(),
 	}
 	s.ExtraDenied = saturate.Add(s.BackendDenied, l.deniedByPeek.Load())
 	for i := range l.byFallback {
@@ -83,47 +83,4 @@ func (o *outcomes) add(allowed bool, n int64) {
 	} else {
 		o.denied.AddRequest(n)
 	}
-}
-
-// A LatencyBucket counts the calls that took at most UpTo.
-type LatencyBucket struct {
-	UpTo  time.Duration
-	Count int64
-}
-
-// latencyBounds are the histogram's upper bounds. A final bucket is unbounded.
-var latencyBounds = [...]time.Duration{
-	100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
-	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond,
-	10 * time.Millisecond, 25 * time.Millisecond, 50 * time.Millisecond,
-	100 * time.Millisecond, 250 * time.Millisecond, time.Second,
-}
-
-// histogram records call latencies.
-type histogram struct {
-	counts [len(latencyBounds) + 1]atomic.Int64
-	sum    atomic.Int64
-}
-
-func (h *histogram) add(d time.Duration) {
-	i := 0
-	for i < len(latencyBounds) && d > latencyBounds[i] {
-		i++
-	}
-	h.counts[i].Add(1)
-	h.sum.Add(int64(d))
-}
-
-// buckets returns the cumulative counts.
-func (h *histogram) buckets() []LatencyBucket {
-	buckets := make([]LatencyBucket, len(h.counts))
-	count := int64(0)
-	for i := range h.counts {
-		count += h.counts[i].Load()
-		buckets[i] = LatencyBucket{forever, count}
-		if i < len(latencyBounds) {
-			buckets[i].UpTo = latencyBounds[i]
-		}
-	}
-	return buckets
 }

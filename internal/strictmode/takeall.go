@@ -57,7 +57,7 @@ func (m *multiTake) decide(ctx context.Context) (bool, error) {
 	if ok, decided := m.decideNear(); decided {
 		return ok, nil
 	}
-	if !m.c.state().open() {
+	if !m.c.state().Open() {
 		if ok, err := m.decideInBackend(ctx); asFailure(err) == nil {
 			return ok, err
 		}

@@ -1,0 +1,132 @@
+// Package breaker is the circuit breaker for calls to the strict store and to peers.
+package breaker
+
+import (
+	"math"
+	"time"
+)
+
+const (
+	// failureThreshold is the number of consecutive failures that opens the breaker.
+	failureThreshold = 5
+	// ProbeInterval and ProbeTimeout add up to well under two seconds, the time within
+	// which a recovered backend must be in use again.
+	ProbeInterval = 250 * time.Millisecond
+	ProbeTimeout  = time.Second
+	// halfOpenTimeout is how long the breaker stays half-open without calls.
+	halfOpenTimeout = time.Second
+)
+
+// Breaker is a circuit breaker. It opens after failureThreshold consecutive failures.
+// Overlapping calls count as one failure, because one broken connection fails every call
+// in flight. While it is open, one probe runs at a time. A successful probe makes it
+// half-open; then the first failure opens it and the first success closes it.
+//
+// It is a pure state machine: the caller supplies the time and the locking. The zero value
+// is closed.
+type Breaker struct {
+	open        bool
+	halfOpen    bool
+	probing     bool   // a probe is in flight
+	failures    int    // consecutive; below failureThreshold
+	lastFailure int64  // when the last counted call failed
+	epoch       uint64 // advances on entering or leaving open; calls from older epochs are ignored
+	at          int64  // open: when the next probe is due; half-open: since when
+}
+
+// Fail records a failed call and reports whether it opened the breaker. epoch is the
+// breaker's epoch when the call started.
+func (b *Breaker) Fail(epoch uint64, started, now int64) bool {
+	if b.open || epoch != b.epoch || b.failures > 0 && started < b.lastFailure {
+		return false
+	}
+	if b.failures, b.lastFailure = b.failures+1, now; b.failures < failureThreshold && !b.halfOpen {
+		return false
+	}
+	*b = Breaker{open: true, epoch: b.epoch + 1, at: now + int64(ProbeInterval)}
+	return true
+}
+
+// Succeed records a successful call and reports whether it closed a half-open breaker.
+func (b *Breaker) Succeed(epoch uint64) bool {
+	if b.open || epoch != b.epoch {
+		return false
+	}
+	recovered := b.halfOpen
+	b.failures, b.halfOpen = 0, false
+	return recovered
+}
+
+// StartProbe reports whether a probe is due. If so, the caller must call FinishProbe.
+func (b *Breaker) StartProbe(now int64) bool {
+	if !b.open || b.probing || now < b.at {
+		return false
+	}
+	b.probing = true
+	return true
+}
+
+// FinishProbe records the outcome of a probe.
+func (b *Breaker) FinishProbe(now int64, ok bool) {
+	b.probing, b.at = false, now+int64(ProbeInterval)
+	if ok && b.open {
+		*b = Breaker{halfOpen: true, epoch: b.epoch + 1, at: now}
+	}
+}
+
+// CloseIfIdle closes a half-open breaker after halfOpenTimeout and reports whether it did.
+func (b *Breaker) CloseIfIdle(now int64) bool {
+	if !b.halfOpen || now-b.at < int64(halfOpenTimeout) {
+		return false
+	}
+	b.halfOpen = false
+	return true
+}
+
+// Next returns when StartProbe or CloseIfIdle is next due, or math.MaxInt64 if neither is.
+func (b *Breaker) Next() int64 {
+	switch {
+	case b.open && !b.probing:
+		return b.at
+	case b.halfOpen:
+		return b.at + int64(halfOpenTimeout)
+	}
+	return math.MaxInt64
+}
+
+// ProbeAt returns when the next or current probe of an open breaker is due.
+func (b *Breaker) ProbeAt() int64 { return b.at }
+
+// Discount removes up to n failures from the count of consecutive ones.
+func (b *Breaker) Discount(n int) { b.failures = max(b.failures-n, 0) }
+
+// State packs what callers need into one word, so that a breaker's owner can
+// publish it atomically and healthy calls need no lock.
+type State uint64
+
+const (
+	stateOpen     State = 1 << iota
+	stateDegraded       // not open, and a success would change the breaker
+	stateEpoch          // the unit of the epoch, which fills the remaining bits
+)
+
+// State returns the current state.
+func (b *Breaker) State() State {
+	state := State(b.epoch) * stateEpoch
+	switch {
+	case b.open:
+		state |= stateOpen
+	case b.halfOpen || b.failures > 0:
+		state |= stateDegraded
+	}
+	return state
+}
+
+// Open reports whether calls must be rejected.
+func (s State) Open() bool { return s&stateOpen != 0 }
+
+// Degraded reports whether a success would change the breaker.
+func (s State) Degraded() bool { return s&stateDegraded != 0 }
+
+// Epoch returns the value to pass to [Breaker.Fail] or [Breaker.Succeed].
+func (s State) Epoch() uint64 { return uint64(s / stateEpoch) }
