@@ -37,7 +37,8 @@ type Cluster struct {
 	mu      sync.RWMutex // also serializes writes to ring and keyring
 	roster  *roster      // changed by the control goroutine alone
 	peers   map[uint64]*peer
-	closing bool // no new links either way
+	streams map[*Stream]struct{} // in both directions
+	closing bool                 // no new links either way
 }
 
 // Open starts listening and joins the seeds in the background. It returns an error if
@@ -92,6 +93,7 @@ func assemble(cfg Config, w *wire, now time.Time) *Cluster {
 		ring:    new(atomic.Pointer[ring]),
 		closed:  make(chan struct{}),
 		roster:  newRoster(self, me.start),
+		streams: make(map[*Stream]struct{}),
 		peers:   make(map[uint64]*peer),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())

@@ -84,6 +84,11 @@ type Config struct {
 	// blocks, it delays only that sender and [Cluster.Close].
 	Frame func(from uint64, frame []byte)
 
+	// Stream is called, on a goroutine of its own, with each stream that a peer opens with
+	// [Cluster.Dial]. It must return when a read fails; the stream is then closed.
+	// Default: such streams are rejected.
+	Stream func(from uint64, conn net.Conn)
+
 	// Change is called with each event, in order and one at a time. It must
 	// not block, and must not call Close.
 	Change func(Event)

@@ -161,6 +161,7 @@ func (c *Cluster) SetKeys(keys [][]byte) error {
 	for _, in := range revoked {
 		in.conn.Close()
 	}
+	c.checkStreamKeys()
 	return nil
 }
 

@@ -31,10 +31,14 @@ const (
 // All big-endian; what follows in the rest belongs to a later protocol and is
 // ignored. The answer is one byte, an answer below; after answerWelcome frames
 // follow, and nothing goes the other way but for answerTaken at the end.
+//
+// For a [Stream], the receiver's incarnation follows the name and its usual field is zero.
+// A node that predates such streams thus rejects one instead of replacing its link.
 type preamble struct {
 	from, to uint64
 	label    string
 	name     string
+	duplex   bool // opens a Stream instead of a link
 }
 
 const maxPreamble = 1024
@@ -83,6 +87,11 @@ func (r refused) Error() string { return "link refused: " + r.answer.String() }
 
 func (p preamble) encode() []byte {
 	rest := 8 + 8 + 1 + len(p.label) + 1 + len(p.name)
+	var tail []byte
+	if p.duplex {
+		tail, p.to = binary.BigEndian.AppendUint64(nil, p.to), 0
+		rest += len(tail)
+	}
 	b := make([]byte, 0, 4+rest)
 	b = append(b, linkByte, protocol)
 	b = binary.BigEndian.AppendUint16(b, uint16(rest))
@@ -91,7 +100,8 @@ func (p preamble) encode() []byte {
 	b = append(b, byte(len(p.label)))
 	b = append(b, p.label...)
 	b = append(b, byte(len(p.name)))
-	return append(b, p.name...)
+	b = append(b, p.name...)
+	return append(b, tail...)
 }
 
 // readPreamble reads what follows linkByte. It returns a refused error for invalid
@@ -118,11 +128,14 @@ func readPreamble(r io.Reader) (preamble, error) {
 func decodePreamble(b []byte) (preamble, error) {
 	p := preamble{from: binary.BigEndian.Uint64(b), to: binary.BigEndian.Uint64(b[8:])}
 	label, b, ok1 := cutString(b[16:])
-	name, _, ok2 := cutString(b)
+	name, tail, ok2 := cutString(b)
 	if !ok1 || !ok2 || name == "" || len(name) > validate.MaxName || p.from == 0 {
 		return preamble{}, refused{answerMalformed}
 	}
 	p.label, p.name = label, name
+	if p.to == 0 && len(tail) >= 8 {
+		p.to, p.duplex = binary.BigEndian.Uint64(tail), true
+	}
 	return p, nil
 }
 

@@ -34,6 +34,10 @@ func (c *Cluster) receive(conn net.Conn) {
 		}
 		return
 	}
+	if p.duplex {
+		c.serveStream(p.from, conn)
+		return
+	}
 	in := &inbound{conn: conn, drop: make(chan struct{})}
 	peer, ok := c.admit(p.from, in)
 	if !ok {
