@@ -1,0 +1,76 @@
+package forward
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"net"
+	"time"
+)
+
+// Serve answers the requests on a stream until it breaks or the Forwarder is closed. Use it as
+// cluster.Config.Stream.
+func (f *Forwarder) Serve(from uint64, conn net.Conn) {
+	f.mu.Lock()
+	if f.ctx.Err() == nil {
+		f.wg.Add(1)
+		defer f.wg.Done()
+	}
+	f.mu.Unlock()
+
+	interrupted := make(chan struct{})
+	stop := context.AfterFunc(f.ctx, func() {
+		conn.SetReadDeadline(time.Now())
+		conn.SetWriteDeadline(time.Now().Add(f.linger()))
+		close(interrupted)
+	})
+	defer stop()
+	if !f.answer(from, conn) || f.ctx.Err() == nil {
+		return
+	}
+	<-interrupted
+	if _, err := conn.Write(appendFrame(nil, kindClosing, nil)); err == nil {
+		// Closing a socket with unread input could discard that frame.
+		conn.SetReadDeadline(time.Now().Add(f.linger()))
+		io.Copy(io.Discard, conn)
+	}
+}
+
+// linger is how long Close waits for a peer.
+func (f *Forwarder) linger() time.Duration { return min(f.cfg.Timeout, 250*time.Millisecond) }
+
+// answer executes requests, and writes the replies whenever it runs out of input. When it
+// stops, it reports whether every executed request has been answered.
+func (f *Forwarder) answer(from uint64, conn io.ReadWriter) bool {
+	r := bufio.NewReaderSize(conn, bufferSize)
+	var out, response []byte
+	for len(out) > 0 || f.ctx.Err() == nil {
+		kind, request, err := readFrame(r)
+		if err != nil {
+			if err == errMalformed {
+				f.malformed.Add(1)
+			}
+			break
+		}
+		if kind == kindRequest {
+			response, err = f.cfg.Handle(from, request, reuse(response))
+		}
+		switch {
+		case kind != kindRequest || err != nil:
+			f.malformed.Add(1)
+			out = appendFrame(out, kindRejected, nil)
+		case len(response) > MaxPayload:
+			return false
+		default:
+			f.served.Add(1)
+			out = appendFrame(out, kindResponse, response)
+		}
+		if len(out) >= bufferSize || !hasFrame(r) {
+			if _, err := conn.Write(out); err != nil {
+				return false
+			}
+			out = reuse(out)
+		}
+	}
+	return len(out) == 0
+}
