@@ -226,11 +226,11 @@ func (n *Node) shutdown(ctx context.Context) (err error) {
 	return err
 }
 
-// leave flushes the last deltas, waits for live peers to acknowledge them and signs off.
+// leave hands over its keys and last deltas, waits for live peers to acknowledge them and signs off.
 func (n *Node) leave(ctx context.Context) error {
 	n.mu.Lock()
 	acked := make(chan struct{})
-	n.engine.Drain(n.now())
+	n.engine.Retire(n.now())
 	n.acked, n.finalFlushed = acked, true
 	n.stepLocked()
 	n.unlock()

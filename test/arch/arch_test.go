@@ -20,7 +20,7 @@ var stint = architecture{
 		"bucket": 0, "window": 0, "gossip": 0, "internal/heavy": 0,
 
 		"cluster": 1, "internal/table": 1, "internal/statefile": 1, "internal/sample": 1, "internal/waitq": 1,
-		"internal/quantity": 1, "docs/picture": 1, "internal/testkit": 1,
+		"internal/quantity": 1, "internal/ownership": 1, "docs/picture": 1, "internal/testkit": 1,
 
 		"cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
 
@@ -73,7 +73,7 @@ var stint = architecture{
 		".", "client", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "cmd/stint/internal/daemon", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 	},
 	locks: []string{
-		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq", "internal/testkit/redistest",
+		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq", "internal/testkit/redistest", "internal/ownership",
 		".", "client", "cluster", "cluster/memnet", "internal/table", "rules", "strict", "cmd/stint", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 	},
 }
