@@ -135,7 +135,7 @@ func handshake(t testing.TB, keys *ring, sayNo, hearNo int) (l *line, dialled, a
 	}()
 	l = &line{Conn: near, tape: &tape{sayNo: sayNo, hearNo: hearNo}}
 	out := &link{preamble: preamble{from: 2, to: 1, name: "b"}.encode(), encrypter: w.links}
-	_, dialled = out.greet(l)
+	_, dialled = out.greet(l, out.preamble)
 	near.Close()
 	return l, dialled, <-in
 }
