@@ -21,8 +21,9 @@ var stint = architecture{
 
 		"cluster": 1, "internal/table": 1, "internal/statefile": 1, "internal/sample": 1, "internal/waitq": 1,
 		"internal/quantity": 1, "internal/ownership": 1, "docs/picture": 1, "internal/testkit": 1,
+		"internal/breaker": 1, "internal/latency": 1,
 
-		"cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
+		"internal/forward": 2, "cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
 
 		"internal/strictmode": 3, "internal/persist": 3,
 
@@ -69,10 +70,11 @@ var stint = architecture{
 		"After", "AfterFunc", "LoadLocation", "Local", "NewTicker", "NewTimer", "Now", "Since", "Sleep", "Tick", "Until",
 	},
 	goroutines: []string{
-		"internal/strictmode",
+		"internal/forward", "internal/strictmode",
 		".", "client", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "cmd/stint/internal/daemon", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 	},
 	locks: []string{
+		"internal/forward", "internal/latency",
 		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq", "internal/testkit/redistest", "internal/ownership",
 		".", "client", "cluster", "cluster/memnet", "internal/table", "rules", "strict", "cmd/stint", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 	},
