@@ -53,6 +53,7 @@ type node struct {
 	most    int              // chunks that it gives at a time; 0: as many as are asked for
 	defs    []Definition
 	notes   []Note
+	notices []Notice
 	redials []uint64
 	news    []RecordNews
 	knows   map[RecordKey]Record // the newest it had of each
@@ -160,6 +161,7 @@ func (n *node) collect() {
 	n.charges = append(n.charges, out.Charges...)
 	n.defs = append(n.defs, out.Definitions...)
 	n.notes = append(n.notes, out.Notes...)
+	n.notices = append(n.notices, out.Notices...)
 	for _, news := range out.Records {
 		n.news = append(n.news, news)
 		n.auditNews(news)

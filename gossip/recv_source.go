@@ -139,7 +139,7 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 	defer g.deliverNotice(h, s)
 	switch h.kind {
 	case kindNotice:
-		if g.cfg.Notices && f.notice.Serial > s.notice.Serial {
+		if g.cfg.Notices && g.link(h.origin) != nil && f.notice.Serial > s.notice.Serial {
 			s.notice = *f.notice
 		}
 	case kindStart:

@@ -14,7 +14,7 @@ func samples() [][]byte {
 	defs := []Definition{{1, "api", "10/s"}, {1 << 63, "", "5/m burst=7"}}
 	s := &segment{to: 3, first: 1000, last: 9000, entries: mixed(9000), defs: defs}
 	data := [][]byte{
-		encodeFrame(of(kindHello), &hello{Version, Oldest, 7, 5, wallOffset{9, true}, true, false}),
+		encodeFrame(of(kindHello), &hello{Version, Oldest, 7, 5, wallOffset{9, true}, true, false, false}),
 		encodeFrame(of(kindWelcome), &welcome{false, []seqNum{{seqKnown, 3}}, 5, wallOffset{-9, true}, 1 << 60}),
 		encodeFrame(of(kindStart), &start{[]uint64{0}, 0, 1, 5, defs, someRecords()}),
 		encodeBatch(of(kindBatch), &batch{0, 3, 0, 1, 5}, encodeBodies(s, someRecords(), 1<<20)[0]),
@@ -25,6 +25,9 @@ func samples() [][]byte {
 		encodeFrame(of(99), &ping{5, wallOffset{-1 << 62, true}}),
 		encodeBodies(s, someRecords(), 1<<20)[0],
 		{},
+		encodeFrame(of(kindHello), &hello{Version: Version, Retires: true, Notices: true}),
+		encodeFrame(of(kindNotice), &notice{1, 3, 5, []byte("data")}),
+		encodeFrame(of(kindNoticed), &noticed{1}),
 	}
 	data = append(data, joinSamples()...)
 	for _, bomb := range bombs() {
@@ -82,6 +85,10 @@ func FuzzFrame(f *testing.F) {
 			again = encodeFrame(got.header, got.hello)
 		case got.welcome != nil:
 			again = encodeFrame(got.header, got.welcome)
+		case got.notice != nil:
+			again = encodeFrame(got.header, got.notice)
+		case got.noticed != nil:
+			again = encodeFrame(got.header, got.noticed)
 		case got.start != nil:
 			again = encodeFrame(got.header, got.start)
 		case got.batch != nil:

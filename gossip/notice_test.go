@@ -1,0 +1,53 @@
+package gossip
+
+import "testing"
+
+func withNotices(c *Config) { c.Notices = true }
+
+func (n *node) notify(m *node, text string) {
+	n.Notify(n.time(), m.id, n.Head(), []byte(text))
+	n.collect()
+}
+
+func TestNoticeFollowsTheLogAndArrivesOnce(t *testing.T) {
+	for name, fault := range map[string]func(w *world, a, b *node){
+		"none":          func(*world, *node, *node) {},
+		"notice lost":   func(w *world, a, b *node) { a.notify(b, "second"); w.takeAll(); b.sources[a.id].notice = notice{} },
+		"ack lost":      func(w *world, a, b *node) { a.tick(); w.handAll(w.takeAll()); w.takeAll() },
+		"stream broken": func(w *world, a, b *node) { a.closed(b); a.open(b) },
+		"log overflow":  func(w *world, a, b *node) { a.cfg.MaxBytes = 1; a.spend(1); a.open(b) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, a, b := pair(t, withNotices)
+			b.open(a)
+			w.settle()
+			a.spend(3)
+			a.notify(b, "first")
+			first := w.takeAll()
+			a.notify(b, "second")
+			w.handAll(append(w.takeAll(), first...))
+			if len(b.notices) != 0 {
+				t.Fatal("the notice overtook the log")
+			}
+			fault(w, a, b)
+			if a.Quiet() {
+				t.Error("quiet before the acknowledgement")
+			}
+			w.pass(1000 * ms)
+			w.handAll(first)
+			if len(b.notices) != 1 || string(b.notices[0].Data) != "second" || !a.Quiet() {
+				t.Errorf("got notices %v and quiet %t, want only the second, acknowledged", b.notices, a.Quiet())
+			}
+		})
+	}
+}
+
+func TestOlderPeerIsNeitherNotifiedNorAwaited(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.born("a", withNotices), w.born("b")
+	w.meet()
+	w.settle()
+	if a.notify(b, "text"); len(w.wire) != 0 || !a.Quiet() {
+		t.Errorf("sent %d frames, quiet is %t", len(w.wire), a.Quiet())
+	}
+}
