@@ -207,9 +207,9 @@ func (m *Machine) Step(now int64) (out Output) {
 		order, list = RetireAfterFlush, RetireListsMembers
 	}
 	if owners, own := m.owners(), m.ownRoute(); m.view == nil || own != m.view.own || !slices.Equal(owners, m.view.owners) {
-		out.Flush = m.view != nil && m.view.own == Local && m.follows(order)
-		m.view = newView(m.self, owners, own)
-		out.View = m.view
+		out.View = newView(m.self, owners, own)
+		out.Flush = m.view != nil && m.view.losesKeys(out.View) && m.follows(order)
+		m.view = out.View
 	}
 	var members []uint64
 	for _, p := range m.members {

@@ -1,6 +1,9 @@
 package ownership
 
-import "sync/atomic"
+import (
+	"slices"
+	"sync/atomic"
+)
 
 // A Route says where a key is decided.
 type Route uint8
@@ -41,7 +44,7 @@ func (v *View) Route(hash uint64) (r Route, peer uint64) {
 		peer = slots[slot].Load()
 	}
 	if peer == 0 {
-		peer = v.computeOwner(slot)
+		peer = v.cacheOwner(slot)
 	}
 	if peer == v.self {
 		return v.own, 0
@@ -49,14 +52,19 @@ func (v *View) Route(hash uint64) (r Route, peer uint64) {
 	return Remote, peer
 }
 
-// computeOwner caches and returns the node with the highest rank, or this one if there is none.
-func (v *View) computeOwner(slot uint64) uint64 {
+// highest returns the node with the highest rank, or this one if there is none.
+func (v *View) highest(slot uint64) uint64 {
 	owner, best := v.self, uint64(0)
 	for _, id := range v.owners {
 		if r := rank(id, slot); r >= best {
 			owner, best = id, r
 		}
 	}
+	return owner
+}
+
+func (v *View) cacheOwner(slot uint64) uint64 {
+	owner := v.highest(slot)
 	if v.slots.Load() == nil {
 		v.slots.CompareAndSwap(nil, new(slotCache))
 	}
@@ -70,6 +78,12 @@ func rank(id, slot uint64) uint64 {
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31
+}
+
+// losesKeys reports whether a key may be Local in v but not in next.
+func (v *View) losesKeys(next *View) bool {
+	isNew := func(id uint64) bool { return !slices.Contains(v.owners, id) }
+	return v.own == Local && (next.own != Local || slices.ContainsFunc(next.owners, isNew))
 }
 
 // Changed returns a channel that is closed when a [Gate] replaces v.
