@@ -49,7 +49,9 @@ func (e *Engine) Turn(now int64, limit, hash uint64) Turn {
 			t.Rank++
 		}
 	}
-	for t.Slot > 0 && t.Slot < e.turns.roundTrip { // coarse steps, so that nodes agree
+	// A node dates a peer's take one delay late, and its own delta needs another. The round trip is
+	// a minimum, so the slot needs a margin. Its steps are coarse so that nodes agree.
+	for t.Slot > 0 && t.Slot < e.turns.roundTrip+t.Delay {
 		t.Slot *= 2
 	}
 	return t

@@ -25,6 +25,9 @@ func TestWaitersTakeTurns(t *testing.T) {
 		{"10/s burst=1", 5, 2, ms / 2, 99 * ms, 59},
 		{"10/s burst=1", 5, 1, ms / 2, 99 * ms, 59},
 		{"10/s burst=1", 3, 3, 10 * ms, 89 * ms, 59},
+		{"10/s burst=1", 2, 2, ms, 98 * ms, 59}, // the round trip equals the batch interval
+		{"10/s burst=1", 4, 4, 2 * ms, 97 * ms, 59},
+		{"1/100ms algorithm=sliding-log", 2, 2, ms, 99 * ms, 58},
 		{"100/s burst=1", 5, 5, ms / 2, 9 * ms, 595},
 		{"10/s burst=1 algorithm=leaky-bucket", 5, 5, ms / 2, 99 * ms, 59},
 		{"1/100ms algorithm=sliding-log", 5, 5, ms / 2, 99 * ms, 58},
