@@ -35,6 +35,8 @@ var (
 	termPattern = regexp.MustCompile(`^([\d.][\d.,_]*)?[ -]?(\pL+)(\.$|,? and |,? |)`)
 	isoPattern  = regexp.MustCompile(`(?i)^P((?:[\d.]+[YMWD])*)(?:T((?:[\d.]+[HMS])+))?$`)
 	clockTime   = regexp.MustCompile(`^(\d+):([0-5]\d)(?::([0-5]\d))?$`)
+	afterHours  = regexp.MustCompile(`(?i)\d ?h`)
+	onlySeconds = regexp.MustCompile(`(?i)^[\d.]+ ?s$`)
 	monthUnit   = regexp.MustCompile(`(?i)^(mo|mon|mth|month)s?$`)
 	yearUnit    = regexp.MustCompile(`(?i)^(y|yr|year)s?$`)
 )
@@ -69,16 +71,18 @@ func sumTerms(text string) (time.Duration, error) {
 		if m == nil || m[1] == "" && m[0] != text {
 			return 0, ErrSyntax
 		}
+		before := text[:len(text)-len(rest)]
 		rest = rest[len(m[0]):]
+		with := func(term string) string { return before + term + m[3] + rest }
 		digits, name := cmp.Or(m[1], "1"), m[2]
 		n, ok := number(digits)
-		days := func(each int64) string { return new(big.Rat).Mul(n, big.NewRat(each, 1)).FloatString(0) + "d" }
+		days := func(each int64) string { return with(exact(n, each, 1) + "d") }
 		unit := units[strings.ToLower(name)]
 		switch {
 		case !ok:
 			return 0, ErrSyntax
-		case name == "M" && !strings.ContainsAny(text, "HS"): // 1H30M is clear
-			return 0, ambiguous(digits+"m for minutes", days(30)+" for 30-day months")
+		case name == "M" && !afterHours.MatchString(before) && !onlySeconds.MatchString(rest): // 1H30M and 1M30S are clear
+			return 0, ambiguous(with(digits+"m")+" for minutes", days(30)+" for 30-day months")
 		case monthUnit.MatchString(name):
 			return 0, fmt.Errorf("%w, as months differ in length", ambiguous(days(30), days(31)))
 		case yearUnit.MatchString(name):

@@ -7,15 +7,18 @@ import (
 
 // ratePatterns capture the count and the period of a rate.
 var ratePatterns = []*regexp.Regexp{
-	regexp.MustCompile(`^(.*?) ?/ ?(.*)$`),                                   // 100/min
-	regexp.MustCompile(`(?i)^(.+?)[ _-](?:per|every|each|in|an?)[ _-](.+)$`), // 100 per minute
-	regexp.MustCompile(`(?i)^(.+?) (hourly|daily|weekly|monthly|yearly)$`),   // 100 daily
-	regexp.MustCompile(`(?i)^([\d.].*?) ?[rqt]p(?P<abbreviation>[smhd])$`),   // 100 RPM
-	regexp.MustCompile(`(?i)^([\d.].*?b)p(s)$`),                              // 10MBps
-	regexp.MustCompile(`(?i)^(\d+)-([smhd])$`),                               // 100-H
+	regexp.MustCompile(`^(.*?) ?/ ?(?:per )?(.*)$`),                                 // 100/min
+	regexp.MustCompile(`(?i)^(.+?)[ _-](?:per|every|each|in|an?)[ _-](.+)$`),        // 100 per minute
+	regexp.MustCompile(`(?i)^(.+?) (minutely|hourly|daily|weekly|monthly|yearly)$`), // 100 daily
+	regexp.MustCompile(`(?i)^([\d.].*?) ?[rqt]p(?P<abbreviation>[smhd])$`),          // 100 RPM
+	regexp.MustCompile(`(?i)^([\d.].*?b)p(s)$`),                                     // 10MBps
+	regexp.MustCompile(`(?i)^(\d+)-([smhd])$`),                                      // 100-H
+	regexp.MustCompile(`(?i)^([\d.].*?) ?(hz)$`),                                    // 10 Hz
 }
 
-var adverbs = map[string]string{"hourly": "hour", "daily": "day", "weekly": "week", "monthly": "month", "yearly": "year"}
+var adverbs = map[string]string{
+	"hz": "s", "minutely": "min", "hourly": "hour", "daily": "day", "weekly": "week", "monthly": "month", "yearly": "year",
+}
 
 // SplitRate splits a rate into the texts for [Count] and [Duration]. Words must be separated
 // by single spaces. Every spelling of a period of one month is returned as "month".
