@@ -84,9 +84,15 @@ var (
 // reading will be served, so a request is subject to the routes of all of them.
 func (s *Set) matchAll(r *http.Request, into []*route) []*route {
 	into = append(into, cmp.Or(s.match(r), &unrouted))
+	if upper := strings.ToUpper(r.Method); upper != r.Method { // some frameworks serve post as POST
+		r = &http.Request{Method: upper, Host: r.Host, URL: r.URL}
+		if found := cmp.Or(s.match(r), &unrouted); found != into[0] {
+			into = append(into, found)
+		}
+	}
 	o := &s.paths
 	lenient := o.literals != nil || o.trailingSlash || o.extension
-	if len(s.routes) == 0 || !lenient && r.URL.RawPath == "" && !strings.ContainsAny(r.URL.Path, `\;`) {
+	if len(s.routes) == 0 || !lenient && r.URL.RawPath == "" && !strings.ContainsAny(r.URL.Path, `\;`) && !strings.Contains(r.URL.Path, "/..") {
 		return into
 	}
 	for _, reading := range o.readings(r.URL) {
@@ -122,7 +128,27 @@ func (o *pathOptions) readings(u *url.URL) []string {
 	for _, r := range []*strings.Replacer{decodeDots, decodeSlashes, backslashes} {
 		all = expand(all, r.Replace)
 	}
-	return all
+	return expand(all, resolveDots)
+}
+
+// resolveDots removes dot segments as RFC 3986 does. Unlike [path.Clean] it counts empty
+// segments, so /a//../b is /a/b.
+func resolveDots(p string) string {
+	if !strings.Contains(p, "//") || !strings.Contains(p, "/..") {
+		return p
+	}
+	var kept []string
+	for text := range strings.SplitSeq(strings.TrimPrefix(p, "/"), "/") {
+		if text == ".." {
+			kept = kept[:max(len(kept)-1, 0)]
+		} else if text != "." {
+			kept = append(kept, text)
+		}
+	}
+	if strings.HasSuffix(p, "/.") || strings.HasSuffix(p, "/..") {
+		kept = append(kept, "")
+	}
+	return "/" + strings.Join(kept, "/")
 }
 
 // variants returns the other paths that path_ignore makes equivalent to an escaped path.
