@@ -44,6 +44,12 @@ Clustering:
   reachable --join address, and serves requests while it is joining. Give every node the
   same --join list; it may include the node itself.
 
+Owner mode:
+  A limit with mode=owner is exact without Redis: one node decides for each key. While
+  that node is unreachable, on_failure applies as in strict mode.
+
+  login='5/15m mode=owner'
+
 Strict mode:
   With --redis URL, a limit with mode=strict is exact: Redis decides every take. While
   Redis is unavailable, the limit's on_failure policy applies: peers (default), local,

@@ -30,18 +30,14 @@ func (f *strictFlags) register(cmd *cobra.Command) {
 	fs.StringVar(&f.tls.serverName, "redis-server-name", "", "`NAME` that Redis's certificate must have (default the URL's host)")
 	fs.StringVar(&f.tls.cert, "redis-cert", "", "PEM `FILE` with a client certificate for Redis")
 	fs.StringVar(&f.tls.key, "redis-key", "", "PEM `FILE` with the private key of --redis-cert")
-	fs.DurationVar(&f.timeout, "strict-timeout", 0, "how long a take waits for Redis before the limit's on_failure policy applies (default 50ms)")
+	fs.DurationVar(&f.timeout, "strict-timeout", 0, "how long a take waits for Redis or a key's owner before the limit's on_failure policy applies (default 50ms)")
 }
 
 // config opens the store, which waits for nobody.
 func (f *strictFlags) config(cfg *stint.Config, bad func(flag, format string, args ...any)) {
 	url, flag, origin := f.url(bad)
 	tlsConfig := f.tls.config(url, bad)
-	switch {
-	case f.timeout == 0:
-	case url == "":
-		bad("strict-timeout", "requires --redis URL")
-	case f.timeout < time.Millisecond || f.timeout > time.Minute:
+	if f.timeout != 0 && (f.timeout < time.Millisecond || f.timeout > time.Minute) {
 		bad("strict-timeout", "%v: use 1ms to 1m", f.timeout)
 	}
 	if cfg.StrictTimeout = f.timeout; url == "" {

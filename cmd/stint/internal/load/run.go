@@ -111,7 +111,7 @@ func (w *watcher) news(r *Report, mode stint.Mode) *arrivals.News {
 	r.Age, r.Gap = n.Age.Seconds()*1e3, w.gap.Seconds()*1e3
 	switch {
 	case mode != stint.Shared:
-		r.note(fmt.Sprintf("No bound: a limit in mode %s is not shared.", mode))
+		r.note(fmt.Sprintf("No bound: the overshoot bound applies to mode shared, and this limit has mode %s.", mode))
 		return nil
 	case w.nodes == 0:
 		r.note("No bound: no server reported its replication lag.")
