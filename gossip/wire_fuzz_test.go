@@ -125,6 +125,10 @@ func FuzzFrame(f *testing.F) {
 func equalFrames(a, b frame) bool {
 	encode := func(f frame) []byte {
 		switch {
+		case f.notice != nil:
+			return encodeFrame(f.header, f.notice)
+		case f.noticed != nil:
+			return encodeFrame(f.header, f.noticed)
 		case f.start != nil:
 			return encodeFrame(f.header, f.start)
 		case f.batch != nil:
