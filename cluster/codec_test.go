@@ -49,7 +49,7 @@ func FuzzMeta(f *testing.F) {
 }
 
 func FuzzPreamble(f *testing.F) {
-	f.Add(preamble{1, 2, "label", "name"}.encode()[1:])
+	f.Add(preamble{from: 1, to: 2, label: "label", name: "name"}.encode()[1:])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		p, err := readPreamble(bytes.NewReader(b))
 		if err != nil {

@@ -117,7 +117,7 @@ func FuzzStranger(f *testing.F) {
 	f.Add(l.said.Bytes())
 	f.Add(l.said.Bytes()[:200])
 	f.Add([]byte("\xD3\x16\x03\x01\x00\x05hello"))
-	f.Add(preamble{1, 2, "label", "name"}.encode())
+	f.Add(preamble{from: 1, to: 2, label: "label", name: "name"}.encode())
 	f.Add([]byte("\x06\xF4"))
 	f.Fuzz(func(t *testing.T, said []byte) {
 		w := &wire{
