@@ -87,11 +87,16 @@ const (
 	Local
 	// Strict decides every take in a store that all nodes share; see [Config.Strict].
 	Strict
+	// Owner enforces one exact limit across the cluster without a store. One node decides
+	// for each key. The others forward takes to it, unless their replica of its count
+	// already denies them. A standalone node owns every key. If the owner does not respond
+	// within [Config.StrictTimeout], [Limit.OnFailure] decides.
+	Owner
 )
 
-var modeWords = []string{"shared", "local", "strict"}
+var modeWords = []string{"shared", "local", "strict", "owner"}
 
-// ParseMode returns the mode with the given name: shared, local or strict.
+// ParseMode returns the mode with the given name: shared, local, strict or owner.
 func ParseMode(text string) (Mode, error) { return parseWord[Mode]("mode", modeWords, text) }
 
 // String returns the name of m in a limit's text, such as local.
@@ -107,6 +112,9 @@ func (m *Mode) UnmarshalText(text []byte) (err error) {
 }
 
 func (m Mode) known() bool { return int(m) < len(modeWords) }
+
+// canFail reports whether decisions depend on another process, so that OnFailure applies.
+func (m Mode) canFail() bool { return m == Strict || m == Owner }
 
 // Calendar aligns the windows of a [FixedWindow] limit to days, weeks or months in
 // [Limit.Zone]. Windows then vary in length: a 25-hour day is one window, and so is a
@@ -201,12 +209,12 @@ func (l Limit) checkWindows(errs *validate.Errors) {
 	}
 }
 
-// Failure is the policy that decides takes of a [Strict] limit while the store is
-// unavailable. The zero value is [FailPeers].
+// Failure is the policy that decides takes of a [Strict] or [Owner] limit while the
+// store or the key's owner is unavailable. The zero value is [FailPeers].
 type Failure uint8
 
 const (
-	// FailPeers falls back to [Shared] mode. Strict takes are always replicated to
+	// FailPeers falls back to [Shared] mode. Takes are always replicated to
 	// peers, so usage from before the outage still counts.
 	FailPeers Failure = iota
 	// FailLocal gives each node the whole limit. Everything that the node itself
@@ -240,13 +248,13 @@ func (f *Failure) UnmarshalText(text []byte) (err error) {
 
 func (f Failure) known() bool { return int(f) < len(failureWords) }
 
-// checkStrict validates the fields that require Strict mode.
+// checkStrict validates the fields that require Strict or Owner mode.
 func (l Limit) checkStrict(errs *validate.Errors) {
 	switch {
 	case !l.OnFailure.known():
 		errs.Add("OnFailure is %d: use FailPeers, FailLocal, FailOpen or FailClosed", l.OnFailure)
-	case l.OnFailure != FailPeers && l.Mode != Strict && l.Mode.known():
-		errs.Add("OnFailure is %s, but mode %s does not use a store: remove it, or use mode=%s", l.OnFailure, l.Mode, Strict)
+	case l.OnFailure != FailPeers && !l.Mode.canFail() && l.Mode.known():
+		errs.Add("OnFailure is %s, but mode %s does not use a store: remove it, or use mode=%s or mode=%s", l.OnFailure, l.Mode, Strict, Owner)
 	}
 	switch {
 	case l.Near == 0:

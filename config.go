@@ -114,7 +114,7 @@ type Config struct {
 	// the store after the last take. Default: none; strict limits fail with
 	// [ErrNoStore].
 	Strict Store
-	// StrictTimeout is how long a strict take waits for the store before
+	// StrictTimeout is how long a take waits for the store or the key's owner before
 	// [Limit.OnFailure] decides it. Range: 1ms to 1m. Default: 50ms.
 	StrictTimeout time.Duration
 

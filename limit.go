@@ -50,8 +50,8 @@ type Limit struct {
 	Zone string
 	// Mode selects where takes are decided. The zero value is [Shared].
 	Mode Mode
-	// OnFailure selects how takes are decided while the store is unavailable. The zero
-	// value is [FailPeers]. It requires [Strict] mode.
+	// OnFailure selects how takes are decided while the store or the key's owner is
+	// unavailable. The zero value is [FailPeers]. It requires [Strict] or [Owner] mode.
 	OnFailure Failure
 	// Near is the fraction of the limit, between 0 and 1, up to which nodes decide as
 	// in [Shared] mode and update the store in the background. With 0.8, only the last

@@ -253,13 +253,16 @@ const (
 	SourceShared
 	// SourceStrict is the strict store.
 	SourceStrict
-	// SourceFallback is the [Limit.OnFailure] policy, applied because the store failed.
+	// SourceFallback is the [Limit.OnFailure] policy, applied because the store or the key's
+	// owner failed.
 	SourceFallback
+	// SourceOwner is the count of the key's owner or, for a denial, this node's replica of it.
+	SourceOwner
 )
 
-var sourceNames = [...]string{"local", "shared", "strict", "fallback"}
+var sourceNames = [...]string{"local", "shared", "strict", "fallback", "owner"}
 
-// String returns "local", "shared", "strict" or "fallback".
+// String returns "local", "shared", "strict", "fallback" or "owner".
 func (s Source) String() string { return wordOf("source", sourceNames[:], s) }
 
 // MarshalText returns the name of s, or an error if s is not a defined Source.

@@ -47,8 +47,8 @@ var optionNames = strings.Split(options, ", ")
 //	                 start at midnight; default: none
 //	zone=ZONE        an IANA name such as Europe/Paris, for the calendar;
 //	                 default: UTC
-//	mode=M           shared (default), local or strict
-//	on_failure=F     peers (default), local, open or closed; needs mode=strict
+//	mode=M           shared (default), local, strict or owner
+//	on_failure=F     peers (default), local, open or closed; needs mode strict or owner
 //	near=X           between 0 and 1, such as 0.8; needs mode=strict
 //	name=NAME        default: none
 //
@@ -129,8 +129,8 @@ func splitLimit(text string) (rate string, opts []string) {
 // checkConflicts reports conflicts that are visible only in the text. A Limit cannot
 // distinguish an explicit algorithm=token-bucket or on_failure=peers from the zero value.
 func (l Limit) checkConflicts(seen map[string]bool, errs *validate.Errors) {
-	if seen["on_failure"] && l.OnFailure == FailPeers && l.Mode != Strict { // checkStrict covers the other policies
-		errs.Add("on_failure %s needs mode=%s: add it, or leave on_failure out", l.OnFailure, Strict)
+	if seen["on_failure"] && l.OnFailure == FailPeers && !l.Mode.canFail() { // checkStrict covers the other policies
+		errs.Add("on_failure %s needs mode=%s or mode=%s: add one, or leave on_failure out", l.OnFailure, Strict, Owner)
 	}
 	if l.Calendar != NoCalendar && seen["algorithm"] && l.Algorithm == TokenBucket {
 		errs.Add("algorithm %s has no calendar: leave one of them out, or use %s", TokenBucket, FixedWindow)

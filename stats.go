@@ -61,6 +61,7 @@ type Stats struct {
 	Bans       int           // active bans
 	Skew       time.Duration // this node's wall clock minus cluster time, to which windows are aligned
 	Strict     *StrictStats  // nil without Config.Strict
+	Owner      *OwnerStats   // nil until the node defines an Owner limit or serves a peer's request
 	Limits     []LimitStats
 	Peers      []Member // all other members
 
@@ -85,18 +86,32 @@ type LimitStats struct {
 	// that left a fraction of at most LeftBounds()[i] and more than the previous bound.
 	// Above 15,000 takes per second it is an unbiased estimate from a sample.
 	Left []int64
-	// AllowedBy and DeniedBy split Allowed and Denied by [Source]. Only strict limits have
-	// more than one source.
-	AllowedBy, DeniedBy [len(sourceNames)]int64
+	// AllowedBy and DeniedBy split Allowed and Denied by [Source]. They have no element for
+	// [SourceOwner]; [LimitStats.BySource] covers every source.
+	AllowedBy, DeniedBy [SourceFallback + 1]int64
+	// AllowedByOwner and DeniedByOwner are the events with [SourceOwner]. A forwarded take
+	// counts on the caller's node.
+	AllowedByOwner, DeniedByOwner int64
 	// Bound estimates the overshoot bound: how many events one key could get beyond
 	// burst + rate × time because reachable peers' usage has not arrived yet. It uses the lag
 	// and usage of the last 10 to 20 seconds, so a simultaneous burst appears only after it
 	// is replicated. An overdue peer counts with all it could be consuming. Bound is zero
-	// while a store decides every take. See docs/guarantees.md.
+	// while a store or an owner decides every take. See docs/guarantees.md.
 	Bound float64
 	// Excess is the observed overshoot: the most events by which any key exceeded the limit
 	// in the last 10 to 20 seconds, as far as this node knows. Buckets repay it as debt.
 	Excess int64
+}
+
+// BySource returns the events that were allowed and denied with the given source.
+func (l LimitStats) BySource(s Source) (allowed, denied int64) {
+	switch {
+	case s == SourceOwner:
+		return l.AllowedByOwner, l.DeniedByOwner
+	case int(s) < len(l.AllowedBy):
+		return l.AllowedBy[s], l.DeniedBy[s]
+	}
+	return 0, 0
 }
 
 // LeftBounds returns the upper bounds of [LimitStats.Left], as fractions of the limit's
@@ -210,6 +225,22 @@ type StrictStats struct {
 	OwedKeys int
 	Unpaid   int64
 	// Latency is a cumulative histogram of successful [Store.Decide] calls, and LatencySum
+	// their total duration.
+	Latency    []LatencyBucket
+	LatencySum time.Duration
+}
+
+// OwnerStats describes a node's decisions in [Owner] mode.
+type OwnerStats struct {
+	Forwarded    int64 // requests sent to owners
+	Served       int64 // requests received from peers
+	Failures     int64 // requests that got no response
+	LocalDenials int64 // events denied from this node's replica, without a request
+	Pending      int   // requests awaiting a response
+	OpenCircuits int   // peers whose circuit breaker is open
+	// Fallbacks counts the events allowed or denied by each failure policy.
+	Fallbacks map[Failure]int64
+	// Latency is a cumulative histogram of the requests that got a response, and LatencySum
 	// their total duration.
 	Latency    []LatencyBucket
 	LatencySum time.Duration
