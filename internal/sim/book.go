@@ -22,6 +22,7 @@ type key struct {
 	refunded int64                 // given back, by whatever verb; holds that may be
 	verbs    bool                  // there was one
 	changed  bool                  // its limit is not what it was on some node
+	resets   []logPosition         // made through an engine
 
 	asked   central // a bucket that decides on all asks itself, but those for two limits
 	granted int64   // what it admits

@@ -5,6 +5,7 @@ import "github.com/stint-go/stint/internal/table"
 // Drain is the table's; what it emits is booked.
 func (t *audited) Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r table.Row)) (int64, bool) {
 	b := &t.n.book
+	t.n.seal() // the same call may already have logged registers
 	b.all = b.all || !urgentOnly
 	return t.Table.Drain(urgentOnly, func(l *table.Limit, hash uint64, r table.Row) {
 		b.drained = append(b.drained, amount{t.n.w.spotOf(t.n.w.keyOf(l, hash), r.Start, r.Per), r.N})

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"strings"
+
+	"github.com/stint-go/stint/internal/ownership"
 )
 
 // Kinds of frames, as in docs/internals/protocol.md.
@@ -20,9 +22,11 @@ const (
 	wants   = 10
 	gives   = 11
 	refuses = 12
+	notice  = 13
+	noticed = 14
 )
 
-var kindNames = [...]string{"?", "HELLO", "WELCOME", "START", "BATCH", "ACK", "PING", "GOODBYE", "HELD", "HOLDING", "WANT", "CHUNK", "REFUSED"}
+var kindNames = [...]string{"?", "HELLO", "WELCOME", "START", "BATCH", "ACK", "PING", "GOODBYE", "HELD", "HOLDING", "WANT", "CHUNK", "REFUSED", "NOTICE", "NOTICED"}
 
 // maxNumbers is as many as the simulator reads of a frame.
 const maxNumbers = 12
@@ -116,6 +120,13 @@ func (f frame) String() string {
 		s += fmt.Sprintf(" ask %d: chunks %d to %d, part %d of %d", f.own[0], f.own[1], f.own[2], f.own[3], f.own[4])
 	case refuses:
 		s += fmt.Sprintf(" ask %d", f.own[0])
+	case notice:
+		s += fmt.Sprintf(" %d after %d", f.own[0], f.own[1])
+		if n, err := ownership.Decode(f.rest[min(2, len(f.rest)):]); err == nil { // skip the bin 8 header
+			s += fmt.Sprintf(": phase %d, cede %v, epoch %d, echo %d, members %x", n.Phase, n.Cede, n.Epoch, n.Echo, n.Members)
+		}
+	case noticed:
+		s += fmt.Sprintf(" %d", f.own[0])
 	case start:
 		return s + fmt.Sprintf(" at %d part %d of %d", f.own[0], f.own[1], f.own[2])
 	case batch:

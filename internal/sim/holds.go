@@ -1,6 +1,10 @@
 package sim
 
-import "github.com/stint-go/stint/gossip"
+import (
+	"slices"
+
+	"github.com/stint-go/stint/gossip"
+)
 
 // holding is a hold as it stands in truth: by the newest word of anyone.
 type holding struct {
@@ -145,10 +149,10 @@ func (n *Node) heeds(by uint64) {
 // refunded.
 func (n *Node) refilled(k *key, s *stake) int64 {
 	switch {
-	case s.Per != 0 || !k.changed && !k.bucket():
-		return 0
 	case k.changed:
 		return s.counts
+	case s.Per != 0 || !k.bucket():
+		return 0
 	}
 	return int64(k.rate(n.w.now - n.w.holds[s.Key()].made + n.book.off[k.index] + near))
 }
@@ -160,7 +164,7 @@ func (n *Node) attribute(k *key, s *stake, due int64) {
 		if !known { // its refund is what no other hold accounts for
 			kept = s.counts
 			for _, c := range n.book.charged {
-				if c.spot == n.w.spotOf(k.index, s.Start, s.Per) {
+				if n.w.spots[c.spot].key == k.index {
 					kept += c.n
 				}
 			}
@@ -169,9 +173,29 @@ func (n *Node) attribute(k *key, s *stake, due int64) {
 	}
 	if delta := due - s.counts; delta != 0 {
 		n.book.held[k.index] += delta
-		n.book.charged = append(n.book.charged, amount{n.w.spotOf(k.index, s.Start, s.Per), -delta})
+		n.book.charged = append(n.book.charged, amount{n.chargedAt(k, s, delta), -delta})
 		s.counts = due
 	}
+}
+
+// chargedAt returns the spot in which a hold's count changed by delta. After a change of the
+// limit, the engine moves the hold to a window of the new definition.
+func (n *Node) chargedAt(k *key, s *stake, delta int64) int {
+	at := n.w.spotOf(k.index, s.Start, s.Per)
+	if !k.changed {
+		return at
+	}
+	unmatched := make(map[amount]int)
+	for _, c := range slices.Backward(n.book.charged) { // records are applied after deltas
+		unmatched[amount{c.spot, -c.n}]--
+		if unmatched[c]++; unmatched[c] > 0 && c.n == delta && n.w.spots[c.spot].key == k.index {
+			if c.spot != at {
+				n.w.foreign[at], n.w.foreign[c.spot] = true, true
+			}
+			return c.spot
+		}
+	}
+	return at
 }
 
 // expires finds in what was just charged the holds that are over.

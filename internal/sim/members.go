@@ -82,7 +82,7 @@ func (w *World) leave(place int, patience int64) {
 		return
 	}
 	w.tracef("%v leaves", n)
-	n.act(func(now int64) { n.engine.Drain(now) })
+	n.act(func(now int64) { n.engine.Retire(now) })
 	n.leaving = true
 	deadline := w.now + patience
 	var look func()

@@ -56,7 +56,7 @@ func (w *World) birth(place int, offset int64, f *file) *Node {
 	if w.opts.PPM > 0 {
 		n.clock.ppb = 1000 * w.between(-w.opts.PPM, w.opts.PPM)
 	}
-	n.table = table.New(table.Config{MaxKeys: 1024, Seed: [16]byte{1}, Record: true, Poke: n.poke})
+	n.table = table.New(table.Config{MaxKeys: 1024, Seed: [16]byte{1}, Record: true, Poke: n.poke, Now: n.now})
 	n.engine = engine.New(n.now(), w.engineConfig(n))
 	w.byID[n.id] = n
 	w.tracef("%v is born as %x", n, n.id)
@@ -84,12 +84,15 @@ func (w *World) engineConfig(n *Node) engine.Config {
 	cfg.Ledger.Incarnation, cfg.Ledger.Seed, cfg.Ledger.Rand = n.id, 1, w.rand.Uint64
 	cfg.Ledger.Name, cfg.Ledger.Joins, cfg.Ledger.First = n.name, w.opts.Joins, w.opts.Alone && len(w.byID) == 0
 	cfg.Ledger.Compose = w.opts.Mutant.Compose
+	cfg.SkipRules, cfg.NeverOwns = w.opts.Mutant.Skip, n.released()
 	cfg.Table = &audited{Table: n.table, n: n}
 	if w.opts.Mutant.Table != nil {
 		cfg.Table = w.opts.Mutant.Table(n, cfg.Table)
 	}
 	return cfg
 }
+
+func (n *Node) released() bool { return slices.Contains(n.w.opts.Released, n.place) }
 
 // define puts a limit in force at the node and announces it.
 func (n *Node) define(i int) {
@@ -150,6 +153,9 @@ func (n *Node) step() {
 	}
 	n.expires()
 	n.seal()
+	if n.w.stepped != nil {
+		n.w.stepped(n)
+	}
 	n.wake(min(max(n.clock.when(next), n.w.now+1), never))
 }
 

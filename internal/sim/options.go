@@ -6,6 +6,7 @@ import (
 
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/ownership"
 )
 
 // Options describes a world. All lengths of time are nanoseconds of virtual time.
@@ -23,6 +24,7 @@ type Options struct {
 	Joins    bool          // who is born takes over the counts of those who are there
 	Alone    bool          // the first to be born was told of nobody: it is ready at once
 	Files    bool          // nodes write state files, and read them when they start again
+	Released []int         // places whose nodes never own keys, as in the first release
 	Severed  bool          // torment ends with two sides cut off for so long that old news is dropped
 	Lossy    bool          // drains may be lost, if they are counted
 	InTouch  bool          // promise 3 holds: constant delay, nothing lost, clocks of one speed
@@ -47,8 +49,9 @@ type Mutant struct {
 	Compose func(a, b gossip.Entry) gossip.Entry        // instead of the engine's
 	Send    func(w *World, from, to *Node, data []byte) // sees each frame as it is sent
 	Deliver func(w *World, from, to *Node, data []byte) []byte
-	File    func(*file) // sees each file before it is read
-	Told    bool        // what a hold takes is told as an amount as well
+	File    func(*file)    // sees each file before it is read
+	Skip    ownership.Rule // handover rules that engines ignore
+	Told    bool           // what a hold takes is told as an amount as well
 }
 
 func (o Options) withDefaults() Options {

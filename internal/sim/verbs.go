@@ -1,6 +1,11 @@
 package sim
 
-import "github.com/stint-go/stint/internal/table"
+import (
+	"slices"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/table"
+)
 
 // grant is a take that can be cancelled where it was made.
 type grant struct {
@@ -100,7 +105,7 @@ func (w *World) Reset(place, limit, kth int) {
 	}
 	k.verbs = true
 	n.peek(k)
-	given := n.table.Reset(n.limits[limit], n.limits[limit].Hash(k.name), n.now())
+	given := n.reset(k)
 	w.tracef("%v resets %s %s: %d", n, k.Name, k.name, given)
 	l := n.limit(k)
 	if !l.windows() {
@@ -112,9 +117,33 @@ func (w *World) Reset(place, limit, kth int) {
 			n.clear(k, l, start-l.Per)
 		}
 	}
+	n.seal()
+	n.wake(w.now)
 	if r := n.peek(k); n.banned(k) <= 0 && r.Remaining != l.most() {
 		w.failf("%v reset key %d and has %d left of it", n, k.index, r.Remaining)
 	}
+}
+
+// logPosition identifies a record in a node's log.
+type logPosition struct{ origin, seq uint64 }
+
+// reset resets k through the engine. The oracle does not model how concurrent resets share a
+// refund, so a reset that would be concurrent is a plain refund, as in the first release.
+func (n *Node) reset(k *key) int64 {
+	l, ledger := n.limits[k.limit], n.engine.Ledger()
+	links := ledger.Links(n.now())
+	for _, r := range k.resets {
+		applied, _ := ledger.NumberOf(r.origin, k.chunk)
+		linked := slices.ContainsFunc(links, func(l gossip.LinkStats) bool { return l.Peer == r.origin })
+		if r.origin != n.id && (!linked || applied < r.seq) {
+			return n.table.Reset(l, l.Hash(k.name), n.now())
+		}
+	}
+	n.engine.Drain(n.now())
+	n.seal()
+	given := n.engine.Reset(n.now(), l, l.Hash(k.name))
+	k.resets = append(k.resets, logPosition{n.id, ledger.Head()})
+	return given
 }
 
 // clear books that a node has given back all of a window.

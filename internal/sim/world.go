@@ -25,6 +25,8 @@ type World struct {
 	cuts  map[[2]int]*cut  // by places: from, to
 	calm  bool             // no more faults
 
+	stepped func(*Node) // optional; called after each step of an engine
+
 	mended map[[2]int]bool // nothing has come since
 	files  []*file         // by place
 
