@@ -80,6 +80,15 @@ var (
 	storeOwedKeys = desc("strict_owed_keys", "Keys with pending writes to the strict store.")
 	storeUnpaid   = desc("strict_unpaid_events_total", "Events never written to the strict store because the pending write queue was full.")
 
+	ownerForwarded    = desc("owner_forwarded_total", "Requests sent to the owners of keys.")
+	ownerServed       = desc("owner_served_total", "Requests that peers sent to this node as the owner of a key.")
+	ownerErrors       = desc("owner_errors_total", "Requests to owners that got no response.")
+	ownerTime         = desc("owner_duration_seconds", "Latency of requests to owners that got a response.")
+	ownerLocalDenials = desc("owner_local_denied_events_total", "Events denied from replicated usage, without a request to the owner.")
+	ownerFallbacks    = desc("owner_fallback_events_total", "Events decided without the key's owner, by on_failure policy.", "choice")
+	ownerPending      = desc("owner_pending_requests", "Requests to owners that await a response.")
+	ownerOpenCircuits = desc("owner_open_circuits", "Peers whose circuit breaker is open after consecutive failures.")
+
 	stateSaved = desc("state_saved_timestamp_seconds", "Unix time of the last successful write of the state file, or 0 before the first.")
 
 	reloads      = desc("reloads_total", "Rules reloads, by result.", "result")
@@ -91,5 +100,6 @@ var labelled = []*prometheus.Desc{
 	takes, remaining, bound, excess,
 	peers, inSession, peerLag, peerWorst, peerLog, peerOut, peerIn, peerRedial,
 	storeErrors, storeAway, storeTime, storeFell, storeOwed, storeOwedKeys, storeUnpaid,
+	ownerForwarded, ownerServed, ownerErrors, ownerTime, ownerLocalDenials, ownerFallbacks, ownerPending, ownerOpenCircuits,
 	stateSaved, reloads, reloadFailed, wouldDeny,
 }

@@ -40,10 +40,10 @@ func (c *collector) limits(ch chan<- prometheus.Metric, all []stint.LimitStats) 
 
 func seriesOf(l *stint.LimitStats) *series {
 	s := &series{takes: map[decided]int64{}, left: l.Left, bound: l.Bound, excess: float64(l.Excess)}
-	for i := range l.AllowedBy {
-		if source := stint.Source(i); l.AllowedBy[i] > 0 || l.DeniedBy[i] > 0 || expected(l.Mode, source) {
-			s.takes[decided{"allowed", source.String()}] = l.AllowedBy[i]
-			s.takes[decided{"denied", source.String()}] = l.DeniedBy[i]
+	for source := range stint.SourceOwner + 1 {
+		if allowed, denied := l.BySource(source); allowed > 0 || denied > 0 || expected(l.Mode, source) {
+			s.takes[decided{"allowed", source.String()}] = allowed
+			s.takes[decided{"denied", source.String()}] = denied
 		}
 	}
 	return s
@@ -55,6 +55,8 @@ func expected(m stint.Mode, s stint.Source) bool {
 	switch m {
 	case stint.Local:
 		return s == stint.SourceLocal
+	case stint.Owner:
+		return s == stint.SourceOwner || s == stint.SourceFallback
 	case stint.Strict:
 		return s == stint.SourceStrict || s == stint.SourceFallback
 	}

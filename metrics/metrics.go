@@ -93,6 +93,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	if s.Strict != nil {
 		store(ch, s.Strict)
 	}
+	if s.Owner != nil {
+		owner(ch, s.Owner)
+	}
 	if s.StateFile != "" {
 		ch <- prometheus.MustNewConstMetric(stateSaved, prometheus.GaugeValue, float64(max(s.StateSaved.Unix(), 0)))
 	}

@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/stint-go/stint"
@@ -8,31 +10,32 @@ import (
 
 // store collects the strict store's metrics.
 func store(ch chan<- prometheus.Metric, s *stint.StrictStats) {
-	count := func(d *prometheus.Desc, n int64, label ...string) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(n), label...)
-	}
 	gauge := func(d *prometheus.Desc, v float64) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v)
 	}
 	for cause, n := range s.Failures {
-		count(storeErrors, n, cause.String())
+		ch <- counter(storeErrors, n, cause.String())
 	}
 	for choice, n := range s.Fallbacks {
-		count(storeFell, n, choice.String())
+		ch <- counter(storeFell, n, choice.String())
 	}
-	count(storeUnpaid, s.Unpaid)
+	ch <- counter(storeUnpaid, s.Unpaid)
 	gauge(storeAway, number(s.Away))
 	gauge(storeOwed, float64(s.Owed))
 	gauge(storeOwedKeys, float64(s.OwedKeys))
-	ch <- latency(s)
+	ch <- latency(storeTime, s.Latency, s.LatencySum)
 }
 
-func latency(s *stint.StrictStats) prometheus.Metric {
+func counter(d *prometheus.Desc, n int64, labels ...string) prometheus.Metric {
+	return prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(n), labels...)
+}
+
+func latency(d *prometheus.Desc, cumulative []stint.LatencyBucket, sum time.Duration) prometheus.Metric {
 	buckets, total := map[float64]uint64{}, uint64(0)
-	for _, b := range s.Latency {
+	for _, b := range cumulative {
 		if total = uint64(b.Count); b.UpTo != stint.Never {
 			buckets[seconds(b.UpTo)] = total
 		}
 	}
-	return prometheus.MustNewConstHistogram(storeTime, total, seconds(s.LatencySum), buckets)
+	return prometheus.MustNewConstHistogram(d, total, seconds(sum), buckets)
 }

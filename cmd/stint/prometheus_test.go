@@ -27,7 +27,7 @@ import (
 func TestPrometheus(t *testing.T) {
 	testkit.RequireProgram(t, "prometheus")
 	t.Parallel() // it waits most of the time
-	a := startFleet(t, nil, 3, "--limit", "api=20/s", "--limit", "shut=blocked")
+	a := startFleet(t, nil, 3, "--limit", "login=5/15m mode=owner", "--limit", "api=20/s", "--limit", "shut=blocked")
 	for i, n := range a.Nodes() {
 		for k := range 30 {
 			for _, limit := range []string{"api", "shut"} {

@@ -34,6 +34,7 @@ tests:
       - {eval_time: 30m, alertname: StintRejectsMuch}
       - {eval_time: 30m, alertname: StintRedisErrors}
       - {eval_time: 30m, alertname: StintRedisAway}
+      - {eval_time: 30m, alertname: StintOwnerFallbacks}
       - {eval_time: 30m, alertname: StintPeerLag}
       - {eval_time: 30m, alertname: StintClusterSplit}
       - {eval_time: 30m, alertname: StintTableFull}
@@ -134,6 +135,20 @@ tests:
             exp_annotations:
               summary: a has opened the strict store's circuit breaker
               description: Too many consecutive calls failed, so on_failure policies apply. The node probes the store several times a second and resumes when it responds.
+
+  - name: lasting owner fallbacks alert, those of one crash do not
+    interval: 1m
+    input_series:
+      - {series: 'stint_owner_fallback_events_total{job="stint", instance="a", choice="peers"}', values: '0+5x30'}
+      - {series: 'stint_owner_fallback_events_total{job="stint", instance="b", choice="peers"}', values: '0x16 900x13'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: StintOwnerFallbacks
+        exp_alerts:
+          - exp_labels: {severity: warning, job: stint, instance: a}
+            exp_annotations:
+              summary: a keeps failing to reach the owners of keys
+              description: Its owner mode limits are not exact, because on_failure policies apply. Check stint members, and that --strict-timeout covers several round trips.
 
   - name: high replication lag
     interval: 1m

@@ -42,6 +42,14 @@ groups:
           summary: "{{ $labels.instance }} has opened the strict store's circuit breaker"
           description: Too many consecutive calls failed, so on_failure policies apply. The node probes the store several times a second and resumes when it responds.
 
+      - alert: StintOwnerFallbacks
+        expr: sum by (job, instance) (rate(stint_owner_fallback_events_total[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps failing to reach the owners of keys"
+          description: Its owner mode limits are not exact, because on_failure policies apply. Check stint members, and that --strict-timeout covers several round trips.
+
       - alert: StintPeerLag
         expr: stint_peer_lag_worst_seconds > 2
         for: 2m

@@ -1,0 +1,21 @@
+package metrics
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/stint-go/stint"
+)
+
+// owner collects the metrics of owner mode.
+func owner(ch chan<- prometheus.Metric, s *stint.OwnerStats) {
+	ch <- counter(ownerForwarded, s.Forwarded)
+	ch <- counter(ownerServed, s.Served)
+	ch <- counter(ownerErrors, s.Failures)
+	ch <- counter(ownerLocalDenials, s.LocalDenials)
+	for policy, n := range s.Fallbacks {
+		ch <- counter(ownerFallbacks, n, policy.String())
+	}
+	ch <- prometheus.MustNewConstMetric(ownerPending, prometheus.GaugeValue, float64(s.Pending))
+	ch <- prometheus.MustNewConstMetric(ownerOpenCircuits, prometheus.GaugeValue, float64(s.OpenCircuits))
+	ch <- latency(ownerTime, s.Latency, s.LatencySum)
+}
