@@ -36,25 +36,35 @@ type Decision struct {
 	ResetAfter float64      `json:"reset_after"`
 	Delay      float64      `json:"delay,omitempty"` // leaky bucket: how long to wait before proceeding
 	Source     stint.Source `json:"source"`
+	Owner      bool         `json:"owner,omitempty"`      // the exact count came from the key's owner, not from a store
 	Banned     bool         `json:"banned,omitempty"`     // denied because the key is banned
 	DryRun     bool         `json:"dry_run,omitempty"`    // the limit is not enforced, so OK is true
 	WouldDeny  bool         `json:"would_deny,omitempty"` // allowed only because of DryRun
 }
 
-// NewDecision converts d to its JSON form.
+// NewDecision converts d to its JSON form. [stint.SourceOwner] is sent as "strict" with Owner
+// set, because a released client that reads an unknown source treats the daemon as unavailable.
 func NewDecision(d *stint.Decision) Decision {
-	return Decision{
+	out := Decision{
 		OK: d.OK, Limit: d.Limit, Remaining: d.Remaining, Source: d.Source, Banned: d.Banned,
 		RetryAfter: Seconds(d.RetryAfter), ResetAfter: Seconds(d.ResetAfter), Delay: Seconds(d.Delay),
 	}
+	if d.Source == stint.SourceOwner {
+		out.Source, out.Owner = stint.SourceStrict, true
+	}
+	return out
 }
 
 // Decode is the inverse of [NewDecision].
 func (d *Decision) Decode() stint.Decision {
-	return stint.Decision{
+	out := stint.Decision{
 		OK: d.OK, Limit: d.Limit, Remaining: d.Remaining, Source: d.Source, Banned: d.Banned,
 		RetryAfter: Duration(d.RetryAfter), ResetAfter: Duration(d.ResetAfter), Delay: Duration(d.Delay),
 	}
+	if d.Owner {
+		out.Source = stint.SourceOwner
+	}
+	return out
 }
 
 func (d *Decision) complete() bool { return d.Limit != "" }

@@ -76,6 +76,7 @@ type Stats struct {
 	Limits     []LimitStats `json:"limits"`
 	Peers      []Member     `json:"peers"`
 	Strict     *StrictStats `json:"strict,omitempty"`
+	Owner      *OwnerStats  `json:"owner,omitempty"`
 	Rules      *RulesStats  `json:"rules,omitempty"`
 }
 
@@ -97,6 +98,17 @@ type StrictStats struct {
 	Owed      int64                   `json:"owed"`
 	OwedKeys  int                     `json:"owed_keys"`
 	Unpaid    int64                   `json:"unpaid"`
+}
+
+// OwnerStats is the JSON form of [stint.OwnerStats].
+type OwnerStats struct {
+	Forwarded    int64                   `json:"forwarded"`
+	Served       int64                   `json:"served"`
+	Failures     int64                   `json:"failures"`
+	LocalDenials int64                   `json:"local_denials"`
+	Pending      int                     `json:"pending"`
+	OpenCircuits int                     `json:"open_circuits"`
+	Fallbacks    map[stint.Failure]int64 `json:"fallbacks"` // events, by on_failure
 }
 
 // RulesStats counts the reloads of the rules file.

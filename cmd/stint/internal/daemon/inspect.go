@@ -85,6 +85,17 @@ func strictStats(s *stint.StrictStats) *api.StrictStats {
 	}
 }
 
+// ownerStats returns nil for a node that has not used owner mode.
+func ownerStats(s *stint.OwnerStats) *api.OwnerStats {
+	if s == nil {
+		return nil
+	}
+	return &api.OwnerStats{
+		Forwarded: s.Forwarded, Served: s.Served, Failures: s.Failures, LocalDenials: s.LocalDenials,
+		Pending: s.Pending, OpenCircuits: s.OpenCircuits, Fallbacks: s.Fallbacks,
+	}
+}
+
 func (d *Daemon) stats(w http.ResponseWriter, _ *http.Request) {
 	s := d.node.Stats()
 	body := api.Stats{
@@ -94,7 +105,7 @@ func (d *Daemon) stats(w http.ResponseWriter, _ *http.Request) {
 		LogEntries: s.LogEntries, LogBytes: s.LogBytes, Gap: millis(s.Gap),
 		Holds: s.Holds, Bans: s.Bans, Skew: millis(s.Skew), Alone: s.Alone, StateSaved: s.StateSaved,
 		Limits: []api.LimitStats{}, Peers: memberBodies(s.Peers),
-		Strict: strictStats(s.Strict), Rules: d.rulesStats(),
+		Strict: strictStats(s.Strict), Owner: ownerStats(s.Owner), Rules: d.rulesStats(),
 	}
 	for _, l := range s.Limits {
 		body.Limits = append(body.Limits, api.LimitStats{
