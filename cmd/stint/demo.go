@@ -38,6 +38,9 @@ demo calculates this overshoot bound from the measured replication lag.
 Nodes do not get equal shares: each token goes to the first request after it refills,
 and with evenly spaced requests that is often on the same node.
 
+Finally, send a burst to all nodes at once. In mode shared each node can allow it in
+full. In mode owner one node decides for the key, so the limit is exact.
+
 Exit codes: 0 within the bound, 1 bound exceeded, 2 error.`,
 		Example: `  stint demo
   stint demo --nodes 5 --limit '1000/s burst=200' --for 5s`,
@@ -87,7 +90,7 @@ func newDemo(nodes int, limitText string, lasts time.Duration) (*demo, error) {
 		return nil, flagError("limit", fmt.Errorf("%s: the demo supports only token buckets", limit))
 	}
 	if limit.Mode != stint.Shared {
-		return nil, flagError("limit", fmt.Errorf("mode %s: the demo supports only mode shared", limit.Mode))
+		return nil, flagError("limit", fmt.Errorf("mode %s: the overload run supports only mode shared", limit.Mode))
 	}
 	if nodes < 1 || nodes > 100 {
 		return nil, flagError("nodes", fmt.Errorf("%d: use 1 to 100", nodes))
@@ -123,7 +126,11 @@ func (d *demo) run(ctx context.Context, out io.Writer) error {
 	lasted := time.Since(start)
 	stopWatching()
 	side.Wait()
-	if d.compare(out, n, lasted, lag.worst()) {
+	exceeded := d.compare(out, n, lasted, lag.worst())
+	if ctx.Err() == nil {
+		d.compareBursts(out)
+	}
+	if exceeded {
 		return errNo
 	}
 	return nil
@@ -135,7 +142,8 @@ func (d *demo) start(ctx context.Context) error {
 	for i := range d.nodes {
 		node, err := stint.Open(stint.Config{
 			Name: fmt.Sprintf("node-%d", i+1), Bind: "127.0.0.1:0", Join: seeds,
-			Logger: slog.New(slog.DiscardHandler),
+			Logger:        slog.New(slog.DiscardHandler),
+			StrictTimeout: 5 * time.Second, // the nodes compete for one machine
 		})
 		if err != nil {
 			return fmt.Errorf("starting node %d: %w", i+1, err)
