@@ -1,0 +1,75 @@
+package compat_test
+
+import (
+	"fmt"
+	"net/http"
+	"os/exec"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+)
+
+// Released nodes own no keys and keep sharing the other limits, while current nodes join
+// through them, hand keys over and leave.
+func TestOwnerModeWithReleasedNodes(t *testing.T) {
+	released, current := binaries(t)
+	var cluster, owners []*daemon
+	add := func(binary string, args ...string) *daemon {
+		for _, algorithm := range algorithms {
+			args = append(args, fmt.Sprintf("--limit=%s=100/8760h algorithm=%[1]s", algorithm))
+		}
+		if len(cluster) > 0 {
+			args = append(args, "--join", cluster[0].Gossip)
+		}
+		cluster = append(cluster, serve(t, binary, args...))
+		for _, d := range cluster {
+			eventually(t, d.Name+" sees all members", func() bool { return d.get("/v1/stats").Nodes == len(cluster) })
+		}
+		return cluster[len(cluster)-1]
+	}
+	addOwner := func() {
+		owners = append(owners, add(current, "--limit=login=5/24h mode=owner", "--strict-timeout=10s"))
+	}
+	bursts := func(prefix string, want int64) {
+		t.Helper()
+		for key := range 20 {
+			var allowed atomic.Int64
+			var wg sync.WaitGroup
+			for i := range 5 * len(owners) {
+				wg.Go(func() {
+					status, body := owners[i%len(owners)].request("POST", "/v1/take", fmt.Sprintf(`{"limit":"login","key":"%s%d"}`, prefix, key))
+					if status == http.StatusOK {
+						allowed.Add(1)
+					}
+					// The released package client rejects any source that it does not know.
+					if !strings.Contains(string(body), `"source":"strict"`) {
+						t.Errorf("got %d %s", status, body)
+					}
+				})
+			}
+			if wg.Wait(); allowed.Load() != want || t.Failed() {
+				t.Fatalf("key %s%d: allowed %d, want %d", prefix, key, allowed.Load(), want)
+			}
+		}
+		http.DefaultClient.CloseIdleConnections()
+	}
+
+	add(released)
+	addOwner()
+	addOwner()
+	bursts("a", 5)
+	add(released)
+	addOwner()
+	bursts("a", 0)
+	bursts("b", 5)
+	owners[0].stop()
+	owners, cluster = owners[1:], append(cluster[:1], cluster[2:]...)
+	bursts("b", 0)
+	bursts("c", 5)
+	exercise(t, cluster, 100)
+
+	if out, err := exec.Command(released, "take", "--server", owners[0].HTTP, "--limit=login", "--key=cli").CombinedOutput(); err != nil {
+		t.Errorf("the released CLI failed: %v\n%s", err, out)
+	}
+}
