@@ -42,6 +42,20 @@
 // its own usage (arrival.go, join.go). If a merge has to take the maximum of two counts, the
 // key's balance is not checked until a later transfer replaces it.
 //
+// # Mode owner
+//
+// TestOwnerSeeds offers each take to every node that would decide it (owner.go). After each step
+// of an engine, the oracle checks the keys that it owns (owneroracle.go):
+//
+//   - With joins and leaves, no key has two owners, and the owner has the central count.
+//   - With crashes, the owner lacks only usage that a crashed node had not sent to it.
+//   - With partitions, false failure reports and log overflow, each side has at least the last
+//     common count.
+//   - Once membership has converged, all nodes on a side agree on one owner for each key.
+//
+// In some seeds the donor gives up waiting for membership. State transfer may then lose usage,
+// so only the last common count is required.
+//
 // # Replaying a failure
 //
 // This prints every frame, take, flush and fault of one seed:
