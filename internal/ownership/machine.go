@@ -23,8 +23,9 @@ const (
 )
 
 const (
-	listedFor = 10_000_000_000 // ns to wait for a listed member that membership does not report
-	deadFor   = 60_000_000_000 // ns for which lists cannot revive a dead member
+	listedFor  = 10_000_000_000 // ns to wait for a listed member that membership does not report
+	stalledFor = 2_000_000_000  // the same, if keys have no owner meanwhile
+	deadFor    = 60_000_000_000 // ns for which lists cannot revive a dead member
 )
 
 type liveness uint8
@@ -32,7 +33,8 @@ type liveness uint8
 const (
 	listed liveness = iota // known only from notices
 	alive
-	dead
+	dead         // according to membership
+	presumedDead // a listed member, according to a peer or after a timeout
 )
 
 // member is what this node knows about a peer.
@@ -45,11 +47,13 @@ type member struct {
 	epoch    uint64 // renewed whenever the peer's earlier cedes become void
 	received Notice // zero if none since it was last declared dead
 	sent     Notice
-	sentAt   int64
-	relist   bool // sent names a member that has since died
+	sentAt   int64 // when its state last changed
+	relist   bool  // a member has died since then
 }
 
 func (p *member) claims() bool { return p.liveness == alive && p.received.Phase == Claiming }
+
+func (p *member) gone() bool { return p.liveness >= dead }
 
 func (p *member) ceded() bool { return p.received.Cede && p.received.Echo == p.epoch }
 
@@ -113,13 +117,16 @@ func (m *Machine) Up(now int64, id uint64) {
 }
 
 // Down marks a member as dead, which counts as retired. If it returns, both sides cede again.
-func (m *Machine) Down(now int64, id uint64) {
-	p := m.update(now, id)
-	p.liveness, p.since, p.session.Joining = dead, now, false
+func (m *Machine) Down(now int64, id uint64) { m.remove(now, m.update(now, id), dead) }
+
+// remove stops waiting for p, and updates the peers that may still be waiting for it.
+func (m *Machine) remove(now int64, p *member, as liveness) {
+	m.dirty = true
+	p.liveness, p.since, p.session.Joining = as, now, false
 	p.received, p.sent = Notice{Members: p.received.Members}, Notice{}
 	for _, q := range m.members {
 		mayWait := q.received.Phase == Standby || now-q.sentAt < listedFor
-		q.relist = q.relist || mayWait && slices.Contains(q.sent.Members, id)
+		q.relist = q.relist || mayWait && (as == dead || slices.Contains(q.sent.Members, p.id))
 	}
 }
 
@@ -129,12 +136,15 @@ func (m *Machine) SetSession(now int64, id uint64, s Session) { m.update(now, id
 // Receive processes a peer's notice. The caller must have applied the log that precedes it.
 func (m *Machine) Receive(now int64, from uint64, n Notice) {
 	if m.admitted {
-		n.Members = nil
+		n.Members, n.Dead = nil, nil
 	}
 	m.update(now, from).received = n
-	for _, id := range n.Members {
-		if id != m.self && len(m.members) < maxMembers {
-			m.update(now, id)
+	for i, id := range slices.Concat(n.Members, n.Dead) {
+		if _, known := m.find(id); id == m.self || !known && len(m.members) >= maxMembers {
+			continue
+		}
+		if p := m.update(now, id); i >= len(n.Members) && p.liveness == listed {
+			m.remove(now, p, presumedDead)
 		}
 	}
 }
@@ -166,12 +176,16 @@ func (m *Machine) Close() {
 // Expire gives up on listed members that never came up, and forgets dead ones. Call it
 // periodically.
 func (m *Machine) Expire(now int64) {
+	timeout := int64(listedFor)
+	if m.phase == Claiming || !slices.ContainsFunc(m.members, (*member).claims) {
+		timeout = stalledFor
+	}
 	for _, p := range m.members {
-		if p.liveness == listed && now-p.since >= listedFor {
-			m.Down(now, p.id)
+		if p.liveness == listed && now-p.since >= timeout {
+			m.remove(now, p, presumedDead)
 		}
 	}
-	m.members = slices.DeleteFunc(m.members, func(p *member) bool { return p.liveness == dead && now-p.since >= deadFor })
+	m.members = slices.DeleteFunc(m.members, func(p *member) bool { return p.gone() && now-p.since >= deadFor })
 }
 
 // Output is the result of [Machine.Step]. The caller must process the fields in order.
@@ -211,17 +225,20 @@ func (m *Machine) Step(now int64) (out Output) {
 		out.Flush = m.view != nil && m.view.losesKeys(out.View) && m.follows(order)
 		m.view = out.View
 	}
-	var members []uint64
+	var members, died []uint64
 	for _, p := range m.members {
 		n := Notice{Phase: m.phase, Epoch: p.epoch, Echo: p.received.Epoch, Cede: p.claims()}
 		if m.closed || p.liveness != alive || p.session.Unsupported || n.sameState(p.sent) && !p.relist {
 			continue
 		}
-		if members == nil && m.follows(list) {
-			members = m.list()
+		if len(out.Messages) == 0 && m.follows(list) {
+			members, died = m.list(), m.died()
 		}
-		n.Members = members
-		p.sent, p.sentAt, p.relist = n, now, false
+		n.Members, n.Dead = members, died
+		if !n.sameState(p.sent) {
+			p.sentAt = now
+		}
+		p.sent, p.relist = n, false
 		out.Messages = append(out.Messages, Message{To: p.id, Notice: n, Ordered: m.follows(order)})
 	}
 	return out
@@ -240,7 +257,7 @@ func (m *Machine) everyone(ok func(*member) bool) bool {
 
 // participates reports whether p may own keys, now or later.
 func (m *Machine) participates(p *member) bool {
-	if p.liveness == dead || p.session.Unsupported {
+	if p.gone() || p.session.Unsupported {
 		return false
 	}
 	return p.liveness == alive || p.session.Supported ||
@@ -253,6 +270,17 @@ func (m *Machine) list() (ids []uint64) {
 	for _, p := range m.members {
 		omit := m.admitted && m.phase == Claiming && p.received.Phase == Standby
 		if !omit && m.participates(p) && len(ids) < maxMembers {
+			ids = append(ids, p.id)
+		}
+	}
+	return ids
+}
+
+// died returns the members that membership has recently reported dead. A node that joined
+// later gets no such report, but may find them in an older list.
+func (m *Machine) died() (ids []uint64) {
+	for _, p := range m.members {
+		if p.liveness == dead && len(ids) < maxDead {
 			ids = append(ids, p.id)
 		}
 	}

@@ -210,7 +210,13 @@ func TestSilentMemberDelaysAClaimUnlessItCannotDecide(t *testing.T) {
 func TestListedMemberThatCrashedIsNotAwaitedForever(t *testing.T) {
 	for name, release := range map[string]func(*model){
 		"declared dead by the lister": func(c *model) { c.nodes[1].Down(0, 2) },
-		"timeout":                     func(c *model) { c.nodes[3].Expire(listedFor) },
+		"also listed by a node that left": func(c *model) {
+			c.nodes[3].Receive(0, 4, Notice{Phase: Retired, Epoch: 1, Members: []uint64{2}})
+			c.nodes[3].Down(0, 4)
+			c.nodes[1].Down(0, 2)
+		},
+		"no owner left": func(c *model) { c.nodes[1].Retire(); c.connect(1, 3); c.nodes[3].Expire(stalledFor) },
+		"timeout":       func(c *model) { c.nodes[3].Expire(listedFor) },
 	} {
 		c := connectedPair(t)
 		m := c.start(3, 0, 1)

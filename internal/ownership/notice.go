@@ -22,6 +22,7 @@ type Notice struct {
 	Epoch   uint64   // nonzero; a cede to the sender is valid only if it echoes this
 	Echo    uint64   // the peer's latest Epoch, or 0
 	Members []uint64 // other nodes that may be deciding
+	Dead    []uint64 // nodes not to wait for, even if another notice lists them
 }
 
 func (n Notice) sameState(o Notice) bool {
@@ -30,22 +31,27 @@ func (n Notice) sameState(o Notice) bool {
 
 const (
 	maxMembers  = 4096 // as in package cluster
-	headerBytes = 20
+	maxDead     = 1024
+	headerBytes = 18
 )
 
 var errMalformed = errors.New("malformed ownership notice")
 
 // Encode returns the wire form of n.
 func (n Notice) Encode() []byte {
-	b := make([]byte, 2, headerBytes+8*len(n.Members))
+	b := make([]byte, 2, headerBytes+4+8*(len(n.Members)+len(n.Dead)))
 	b[0] = byte(n.Phase)
 	if n.Cede {
 		b[1] = 1
 	}
 	b = binary.LittleEndian.AppendUint64(b, n.Epoch)
 	b = binary.LittleEndian.AppendUint64(b, n.Echo)
-	b = binary.LittleEndian.AppendUint16(b, uint16(len(n.Members)))
-	for _, id := range n.Members {
+	return appendIDs(appendIDs(b, n.Members), n.Dead)
+}
+
+func appendIDs(b []byte, ids []uint64) []byte {
+	b = binary.LittleEndian.AppendUint16(b, uint16(len(ids)))
+	for _, id := range ids {
 		b = binary.LittleEndian.AppendUint64(b, id)
 	}
 	return b
@@ -57,13 +63,27 @@ func Decode(b []byte) (Notice, error) {
 		return Notice{}, errMalformed
 	}
 	n := Notice{Phase: Phase(b[0]), Cede: b[1] == 1, Epoch: binary.LittleEndian.Uint64(b[2:]), Echo: binary.LittleEndian.Uint64(b[10:])}
-	count := int(binary.LittleEndian.Uint16(b[18:]))
-	if n.Phase > Retired || b[1] > 1 || n.Epoch == 0 || count > maxMembers || len(b) < headerBytes+8*count {
+	members, rest, membersOK := cutIDs(b[headerBytes:], maxMembers)
+	died, _, diedOK := cutIDs(rest, maxDead)
+	if n.Phase > Retired || b[1] > 1 || n.Epoch == 0 || !membersOK || !diedOK {
 		return Notice{}, errMalformed
 	}
-	n.Members = make([]uint64, count)
-	for i := range n.Members {
-		n.Members[i] = binary.LittleEndian.Uint64(b[headerBytes+8*i:])
-	}
+	n.Members, n.Dead = members, died
 	return n, nil
+}
+
+// cutIDs decodes a list of up to limit incarnations from the start of b.
+func cutIDs(b []byte, limit int) (ids []uint64, rest []byte, ok bool) {
+	if len(b) < 2 {
+		return nil, nil, false
+	}
+	count, b := int(binary.LittleEndian.Uint16(b)), b[2:]
+	if count > limit || len(b) < 8*count {
+		return nil, nil, false
+	}
+	ids = make([]uint64, count)
+	for i := range ids {
+		ids[i] = binary.LittleEndian.Uint64(b[8*i:])
+	}
+	return ids, b[8*count:], true
 }

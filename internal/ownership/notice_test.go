@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-var sample = Notice{Phase: Retired, Cede: true, Epoch: 3, Echo: 4, Members: []uint64{5, 1 << 63}}
+var sample = Notice{Phase: Retired, Cede: true, Epoch: 3, Echo: 4, Members: []uint64{5, 1 << 63}, Dead: []uint64{6}}
 
 func TestDecode(t *testing.T) {
 	data := sample.Encode()
