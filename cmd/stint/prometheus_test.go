@@ -61,7 +61,12 @@ func TestPrometheus(t *testing.T) {
 			return len(got) == 1 && got[0] == "30"
 		})
 	}
-	eventually(t, 30*time.Second, "all alerts evaluated", func() bool { return p.rulesAre(t, "ok", 11) })
+	alerts, err := os.ReadFile("../../deploy/prometheus/alerts.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := bytes.Count(alerts, []byte("- alert:"))
+	eventually(t, 30*time.Second, "all alerts evaluated", func() bool { return p.rulesAre(t, "ok", want) })
 }
 
 // postTake takes one event.
