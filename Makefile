@@ -9,6 +9,9 @@ SOAKTIME   ?= 10m
 BASE       ?= HEAD
 BENCHTIME  ?= 200ms
 
+# These packages start no goroutines, so the race detector would only slow their tests down.
+SEQUENTIAL := bucket window gossip internal/sim
+
 .DEFAULT_GOAL := help
 
 .PHONY: help
@@ -18,8 +21,8 @@ help: ## list the targets
 
 .PHONY: test
 test: cc net services check ## check, then test Stint and the examples with the race detector
-	@GO="$(GO)" .ci/race $(PKG)
-	$(GO) test -timeout 10m -run '^TestSeeds$$' ./internal/sim # runs more seeds without the race detector
+	$(GO) test $(addprefix ./,$(SEQUENTIAL))
+	@GO="$(GO)" .ci/race $$($(GO) list ./... | grep -v $(patsubst %,-e '/stint/%$$',$(SEQUENTIAL)))
 	@GO="$(GO)" .ci/lint examples
 	@cd examples && GO="$(GO)" ../.ci/race ./...
 
