@@ -144,6 +144,14 @@ func (e *Engine) HeldBy(maker, id uint64) (limit uint64) {
 	return 0
 }
 
+// HeldKey is like [Engine.HeldBy], but returns the hash of the hold's key.
+func (e *Engine) HeldKey(maker, id uint64) (hash uint64) {
+	if h := e.holds[holdID{maker, id}]; h != nil {
+		return h.record.Hash
+	}
+	return 0
+}
+
 // Holds returns the open holds in no particular order.
 func (e *Engine) Holds(now int64) (open []gossip.Record) {
 	for _, h := range e.holds {

@@ -86,5 +86,8 @@ func (v *View) losesKeys(next *View) bool {
 	return v.own == Local && (next.own != Local || slices.ContainsFunc(next.owners, isNew))
 }
 
+// Owners returns the nodes among which keys are divided. The caller must not modify the result.
+func (v *View) Owners() []uint64 { return v.owners }
+
 // Changed returns a channel that is closed when a [Gate] replaces v.
 func (v *View) Changed() <-chan struct{} { return v.changed }

@@ -33,7 +33,8 @@ const (
 	logInterval = time.Minute
 )
 
-// Config connects a Coordinator to its node. All fields are required.
+// Config connects a Coordinator to its node. Without a Backend, the failure policies decide
+// everything, nothing is pending, and Run and Close are not needed.
 type Config struct {
 	Backend       Backend
 	Timeout       time.Duration // for one backend call
@@ -97,7 +98,7 @@ func (c *Coordinator) call(ctx context.Context, f func(ctx context.Context) erro
 		return err
 	}
 	state := c.state()
-	if state.Open() {
+	if state.Open() || c.cfg.Backend == nil {
 		return ErrCircuitOpen
 	}
 	start := c.cfg.Now()
@@ -130,6 +131,9 @@ func classify(err error) *Error {
 }
 
 func (c *Coordinator) state() breaker.State { return breaker.State(c.published.Load()) }
+
+// available reports whether to try the backend.
+func (c *Coordinator) available() bool { return c.cfg.Backend != nil && !c.state().Open() }
 
 // publishLocked must follow every change to the breaker.
 func (c *Coordinator) publishLocked() { c.published.Store(uint64(c.breaker.State())) }

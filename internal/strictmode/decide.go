@@ -51,7 +51,7 @@ func (l *Limit) Decide(ctx context.Context, req *Request, res *Result) error {
 	c, p := l.c, l.policy.Load()
 	res.At = c.cfg.Now()
 	near := c.nearEnabled(p) && l.decideNear(p, req, res)
-	if !near && !c.state().Open() {
+	if !near && c.available() {
 		if err := l.decideInBackend(ctx, p, req, res); asFailure(err) == nil {
 			return err
 		}

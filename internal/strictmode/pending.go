@@ -48,6 +48,9 @@ type attachment struct {
 // The key becomes urgent when its newest write reaches urgentAt events. addPending reports
 // whether the flusher should be woken.
 func (l *Limit) addPending(key string, hash uint64, now, n, urgentAt int64) (wake bool) {
+	if l.c.cfg.Backend == nil {
+		return
+	}
 	def, row := l.handle.Def(), l.mark(now)
 	set := &l.pending
 	set.mu.Lock()

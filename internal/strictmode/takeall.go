@@ -57,7 +57,7 @@ func (m *multiTake) decide(ctx context.Context) (bool, error) {
 	if ok, decided := m.decideNear(); decided {
 		return ok, nil
 	}
-	if !m.c.state().Open() {
+	if m.c.available() {
 		if ok, err := m.decideInBackend(ctx); asFailure(err) == nil {
 			return ok, err
 		}
@@ -86,7 +86,7 @@ func (m *multiTake) nonStrict(yield func(*Take) bool) {
 func (m *multiTake) prepare() {
 	for i := range m.takes {
 		t := &m.takes[i]
-		if t.Limit.handle.Def().Strict {
+		if t.Limit.handle.Def().Strict || m.c.cfg.Backend == nil {
 			t.policy = t.Limit.policy.Load()
 		}
 		t.Result = Result{At: m.now, row: t.Limit.mark(m.now)}

@@ -49,7 +49,7 @@ func (l *Limit) count(n int64, ok bool) {
 }
 
 func (l *Limit) totalDenied() int64 {
-	return saturate.Add(l.denied.Load(), l.cachedDenials.Load().load())
+	return saturate.Add(l.denied.Load(), saturate.Add(l.cachedDenials.Load().load(), l.ReplicaDenials()))
 }
 
 // EachLimit calls visit for every limit, with the number of events that this node has

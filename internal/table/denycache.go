@@ -90,7 +90,7 @@ func (s *shard) publishLocked(l *Limit, v *version, e *entry) {
 
 // denyFromCache tries to deny a take of n ≥ 1 events without locking. seq is the odd
 // sequence number that the caller read. If ok is false, the caller must use the locked
-// path.
+// path. The caller counts the denial.
 func (s *shard) denyFromCache(seq uint32, l *Limit, v *version, hash uint64, now, n int64) (r Result, ok bool) {
 	p := &s.cache
 	if p.hash.Load() != hash || p.version.Load() != v.id(l) {
@@ -111,7 +111,6 @@ func (s *shard) denyFromCache(seq uint32, l *Limit, v *version, hash uint64, now
 		}
 	}
 	r.ResetAfter = untilFull(state, now)
-	l.cachedDenials.Load().add(n)
 	return r, true
 }
 

@@ -59,6 +59,7 @@ type Limit struct {
 	_               [64]byte // keeps the counters off the read-mostly cache lines above
 	allowed, denied saturate.Counter
 	cachedDenials   atomic.Pointer[stripedCounter] // denials served by the deny cache
+	replicaDenials  atomic.Pointer[stripedCounter] // see CountReplicaDenial
 	overshoot       atomic.Int64                   // largest overshoot since the last call to Exceeded
 }
 

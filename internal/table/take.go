@@ -75,6 +75,7 @@ func (t *Table) takeGeneral(s *shard, l *Limit, v *version, hash uint64, now, n 
 	}
 	if seq := s.mu.seq.Load(); seq&1 != 0 {
 		if r, ok := s.denyFromCache(seq, l, v, hash, now, n); ok {
+			l.cachedDenials.Load().add(n)
 			return r
 		}
 	}

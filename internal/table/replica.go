@@ -1,0 +1,51 @@
+package table
+
+// This file supports owner limits, for which the table may hold only a replica of a key's count.
+
+// A Hasher hashes keys independently of any limit. Tables with the same seed agree on it.
+type Hasher struct{ key hashKey }
+
+// Hasher returns the table's Hasher.
+func (t *Table) Hasher() Hasher {
+	key, _ := derive(t.seed, 0) // no limit has ID 0
+	return Hasher{key}
+}
+
+// Hash returns the keyed hash of key.
+func (h *Hasher) Hash(key string) uint64 { return h.key.sum(key) }
+
+// PeekCached is [Table.Peek] for n ≥ 1 that uses and fills the deny cache, as a take does.
+func (t *Table) PeekCached(l *Limit, hash uint64, now, n int64) Result {
+	s := t.shard(hash)
+	if seq := s.mu.seq.Load(); seq&1 != 0 {
+		if r, ok := s.denyFromCache(seq, l, l.current.Load(), hash, now, n); ok {
+			return r
+		}
+	}
+	s.mu.Lock()
+	v, i := l.current.Load(), s.find(hash, l.index)
+	if i < 0 || s.entries[i].gen != v.gen || s.entries[i].flags&banned != 0 || !v.Kind.stateful() {
+		s.mu.Unlock()
+		return t.Peek(l, hash, now, n)
+	}
+	r := t.peekLocked(s, i, v, s.advance(now), n)
+	if !r.OK && v.Kind == Bucket {
+		s.noteDenialLocked(l, v, &s.entries[i])
+	}
+	s.mu.Unlock()
+	return r
+}
+
+// CountDenial counts n events that the caller denied after a peek.
+func (l *Limit) CountDenial(n int64) { l.count(n, false) }
+
+// CountReplicaDenial is [Limit.CountDenial] for a key that another node owns.
+func (l *Limit) CountReplicaDenial(n int64) {
+	if l.replicaDenials.Load() == nil {
+		l.replicaDenials.CompareAndSwap(nil, new(stripedCounter))
+	}
+	l.replicaDenials.Load().add(n)
+}
+
+// ReplicaDenials returns the total passed to [Limit.CountReplicaDenial].
+func (l *Limit) ReplicaDenials() int64 { return l.replicaDenials.Load().load() }
