@@ -106,6 +106,11 @@
 //
 // In [Local] mode, each node has the whole limit to itself.
 //
+// In [Owner] mode, one node decides for each key, so there is no overshoot while
+// all nodes are reachable. Other nodes forward takes to it, but deny an exhausted
+// key from their own replica. If the owner fails, [Limit.OnFailure] decides until
+// another node has taken over.
+//
 // In [Strict] mode, a shared store decides every take, so there is no overshoot.
 // Set [Config.Strict] to the Redis store from package
 // [github.com/stint-go/stint/strict]. While the store is unavailable, a circuit
@@ -122,7 +127,8 @@
 // # Concurrency and shutdown
 //
 // Nodes and limiters are safe for concurrent use. In Shared and Local mode,
-// [Limiter.Allow] does not allocate or use the network. Strict takes do both.
+// [Limiter.Allow] does not allocate or use the network. Strict takes do both. An
+// Owner take uses the network if another node owns the key and may allow it.
 //
 // [Node.Close] sends remaining usage to the peers, leaves the cluster and stops
 // all background work. A closed node still decides from its own counts, so a

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/ownermode"
 	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
 )
@@ -56,6 +57,9 @@ func (l *Limiter) Hold(ctx context.Context, key string, n int64, ttl time.Durati
 	node, handle := l.node, l.state.table
 	if handle.Def().Strict {
 		return l.holdStrict(ctx, key, n, ttl)
+	}
+	if o := l.state.owner.Load(); o != nil {
+		return l.holdOwner(ctx, o, key, n, ttl)
 	}
 	h, hash := &Hold{node: node}, handle.Hash(key)
 	var at int64
@@ -124,6 +128,19 @@ func (n *Node) Settle(ctx context.Context, id HoldID, actual int64) error {
 	if actual < 0 {
 		return fmt.Errorf("cannot settle a hold with %d events: use 0 or more", actual)
 	}
+	ownerID := strictmode.HoldID{Maker: id.maker, Number: id.number}
+	done, err := n.settleAtOwner(ctx, ownerID, actual)
+	if !done {
+		err = n.settleHere(ctx, id, actual)
+	}
+	if err == nil {
+		n.owner.Settled(ownerID, actual)
+	}
+	return err
+}
+
+// settleHere settles a hold in this node's log, and in the store if there is one.
+func (n *Node) settleHere(ctx context.Context, id HoldID, actual int64) error {
 	since := n.now()
 	limit, arrival, err := n.settleInMemory(id, actual, since)
 	if n.strict == nil {
@@ -183,6 +200,7 @@ func (n *Node) awaitAndSettle(ctx context.Context, id HoldID, actual, since int6
 
 // settledByPeer is called by the engine, with n.mu held.
 func (n *Node) settledByPeer(id uint64, actual int64) {
+	n.owner.Settled(strictmode.HoldID{Maker: n.incarnation, Number: id}, actual)
 	if n.strict != nil {
 		n.strict.SettledByPeer(strictmode.HoldID{Maker: n.incarnation, Number: id}, actual)
 	}
@@ -253,6 +271,10 @@ func (l *Limiter) ban(ctx context.Context, key string, d time.Duration) (err err
 	l.node.withEngine(func(now int64) {
 		err = l.node.engine.Ban(now, handle, handle.Hash(key), banLabel(key), now+int64(d))
 	})
+	if o := l.state.owner.Load(); err == nil && o != nil {
+		// The request only overtakes the log, which delivers the ban in any case.
+		_ = o.Do(ctx, &ownermode.Call{Op: ownermode.OpBan, Key: key, Hash: handle.Hash(key), Label: banLabel(key), Duration: int64(d)})
+	}
 	if err == nil && handle.Def().Strict {
 		return publicError(l.state.strict.Ban(ctx, key, d))
 	}

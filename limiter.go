@@ -54,14 +54,20 @@ func (l *Limiter) AllowN(key string, n int64) (d Decision) {
 // Take is [Limiter.AllowN] with a context and an error. A denial is not an error. An error
 // means that no decision was made: the limit is unavailable, n is negative, or ctx ended.
 //
-// Only [Strict] limits use ctx; the other modes never block. If the store fails,
-// [Limit.OnFailure] decides and Take returns no error.
+// Only [Strict] and [Owner] limits use ctx; the other modes never block. If the store or the
+// owner fails, [Limit.OnFailure] decides and Take returns no error.
 func (l *Limiter) Take(ctx context.Context, key string, n int64) (d Decision, err error) {
 	if err := l.check(n); err != nil {
 		return d, err
 	}
 	if l.state.table.Def().Strict {
 		err = l.takeStrict(ctx, key, n, &d)
+		return d, err
+	}
+	if o := l.state.owner.Load(); o != nil {
+		if err = ctx.Err(); err == nil {
+			err = l.takeOwner(ctx, o, key, n, &d)
+		}
 		return d, err
 	}
 	l.take(key, n, &d)
@@ -80,6 +86,10 @@ func (l *Limiter) PeekN(key string, n int64) (d Decision) {
 	handle := l.state.table
 	if handle.Def().Strict {
 		d, _ = l.peekStrict(context.Background(), key, handle.Hash(key), n)
+		return d
+	}
+	if o := l.state.owner.Load(); o != nil {
+		d, _ = l.peekOwner(context.Background(), o, key, n)
 		return d
 	}
 	hash, now := handle.Hash(key), l.node.now()
@@ -110,6 +120,10 @@ func (l *Limiter) take(key string, n int64, d *Decision) {
 	def := s.table.Def() // loaded before the shard lock, so that the load does not wait for it
 	if def.Strict {
 		_ = l.takeStrict(context.Background(), key, n, d)
+		return
+	}
+	if o := s.owner.Load(); o != nil {
+		_ = l.takeOwner(context.Background(), o, key, n, d)
 		return
 	}
 	hash, now := s.table.Hash(key), l.node.now()

@@ -14,6 +14,8 @@ import (
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/forward"
+	"github.com/stint-go/stint/internal/ownermode"
 	"github.com/stint-go/stint/internal/persist"
 	"github.com/stint-go/stint/internal/sample"
 	"github.com/stint-go/stint/internal/strictmode"
@@ -37,6 +39,9 @@ type Node struct {
 	saver   *persist.Saver          // nil without Config.StateFile
 	strict  *strictmode.Coordinator // nil without Config.Strict
 	cluster *cluster.Cluster        // nil if standalone
+
+	owner     *ownermode.Coordinator
+	forwarder *forward.Forwarder
 
 	incarnation uint64 // identifies this run of the node
 
@@ -92,6 +97,7 @@ func Open(cfg Config) (*Node, error) {
 		},
 		Send: n.send, Redial: n.redial, Note: n.note, Settled: n.settledByPeer,
 	})
+	n.openOwnerMode()
 	if cfg.Strict != nil {
 		n.strict = n.newCoordinator()
 	}
@@ -135,7 +141,7 @@ func (n *Node) openCluster() (err error) {
 		Name: n.cfg.Name, Incarnation: n.incarnation, Label: n.cfg.Label,
 		Bind: n.cfg.Bind, Advertise: n.cfg.Advertise, Join: n.cfg.Join, Keys: n.cfg.ClusterKeys, TLS: n.cfg.TLS,
 		ProbeInterval: n.cfg.ProbeInterval, Transport: n.cfg.Transport, Logger: n.cfg.Logger,
-		Frame: n.receive, Change: n.memberChanged, SelfSeeded: n.selfSeeded,
+		Frame: n.receive, Stream: n.forwarder.Serve, Change: n.memberChanged, SelfSeeded: n.selfSeeded,
 	})
 	return err
 }
@@ -207,6 +213,7 @@ func (n *Node) shutdown(ctx context.Context) (err error) {
 	}
 	if n.cluster != nil {
 		err = n.leave(ctx)
+		n.forwarder.Close()
 		if cerr := n.cluster.Close(ctx); err == nil {
 			err = cerr
 		}

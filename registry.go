@@ -10,6 +10,7 @@ import (
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/ownermode"
 	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
 	"github.com/stint-go/stint/window"
@@ -33,6 +34,9 @@ type limitState struct {
 	table   *table.Limit
 	current atomic.Pointer[Limit]
 	strict  *strictmode.Limit // set in every mode if the node has a store
+
+	owner     atomic.Pointer[ownermode.Limit] // nil unless the mode is Owner
+	lastOwner atomic.Pointer[ownermode.Limit] // keeps the counters after a change of mode
 
 	left [len(leftBounds)]atomic.Int64 // see LimitStats.Left
 }
@@ -162,6 +166,12 @@ func (r *registry) install(l Limit, name string, def table.Def) (_ *limitState, 
 	if local != nil {
 		r.byHandle[local] = s
 	}
+	var owner *ownermode.Limit
+	if l.Mode == Owner {
+		owner = r.node.owner.Define(s.lastOwner.Load(), handle, l.replicatedText(), strictPolicy(l), local)
+		s.lastOwner.Store(owner)
+	}
+	s.owner.Store(owner)
 	s.current.Store(&l)
 	if store, ok := r.node.cfg.Strict.(interface{ ObserveLimit(Limit) }); ok && l.Mode == Strict {
 		store.ObserveLimit(l.WithName(name))
@@ -174,9 +184,7 @@ func (r *registry) install(l Limit, name string, def table.Def) (_ *limitState, 
 
 // describe returns the name and text under which a table limit is saved in the state file.
 func (r *registry) describe(handle *table.Limit) (name, text string, ok bool) {
-	r.mu.RLock()
-	s := r.byHandle[handle]
-	r.mu.RUnlock()
+	s := r.withHandle(handle)
 	if s == nil {
 		return "", "", false
 	}
@@ -185,7 +193,7 @@ func (r *registry) describe(handle *table.Limit) (name, text string, ok bool) {
 		name += localSuffix
 		l.Mode, l.OnFailure, l.Near = Local, 0, 0
 	}
-	return name, l.String(), true
+	return name, l.replicatedText(), true
 }
 
 // localSuffix names a limit's FailLocal count. No valid name contains a space. The suffix
@@ -205,7 +213,7 @@ func (n *Node) announce(all ...*limitState) {
 		defs := make([]gossip.Definition, 0, len(all))
 		for _, s := range all {
 			if l := s.current.Load(); l.Mode != Local {
-				defs = append(defs, gossip.Definition{ID: s.table.ID(), Name: s.name, Text: l.String()})
+				defs = append(defs, gossip.Definition{ID: s.table.ID(), Name: s.name, Text: l.replicatedText()})
 			}
 		}
 		n.engine.Define(now, defs...)
@@ -237,6 +245,12 @@ func (r *registry) named(name string) *limitState {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.byName[name]
+}
+
+func (r *registry) withHandle(handle *table.Limit) *limitState {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.byHandle[handle]
 }
 
 // definition converts a valid limit, with defaults applied, to the table's form.
@@ -282,7 +296,8 @@ func parseDefinition(text string) table.Def {
 
 // SetLimit defines a limit, or replaces the one with the same name, from the next take on.
 // Keys keep their usage. It affects only this node: while nodes disagree, as during a
-// rollout, each applies its own definition to the whole cluster's usage.
+// rollout, each applies its own definition to the whole cluster's usage. In [Owner] mode, a
+// take must fit the definitions of both the caller's node and the key's owner.
 //
 // Limits are never removed, and each can change 65,535 times. SetLimit returns
 // [ErrTooManyLimits], [ErrNoStore] or the error of [Limit.Validate].

@@ -90,13 +90,13 @@ type LimitStats struct {
 	// [SourceOwner]; [LimitStats.BySource] covers every source.
 	AllowedBy, DeniedBy [SourceFallback + 1]int64
 	// AllowedByOwner and DeniedByOwner are the events with [SourceOwner]. A forwarded take
-	// counts on the caller's node.
+	// counts on the owner, which decided it.
 	AllowedByOwner, DeniedByOwner int64
 	// Bound estimates the overshoot bound: how many events one key could get beyond
 	// burst + rate × time because reachable peers' usage has not arrived yet. It uses the lag
 	// and usage of the last 10 to 20 seconds, so a simultaneous burst appears only after it
 	// is replicated. An overdue peer counts with all it could be consuming. Bound is zero
-	// while a store or an owner decides every take. See docs/guarantees.md.
+	// in [Owner] mode and while a store decides every take. See docs/guarantees.md.
 	Bound float64
 	// Excess is the observed overshoot: the most events by which any key exceeded the limit
 	// in the last 10 to 20 seconds, as far as this node knows. Buckets repay it as debt.
@@ -201,6 +201,7 @@ func (n *Node) Stats() Stats {
 	if n.strict != nil {
 		s.Strict = strictStats(n.strict.Stats())
 	}
+	n.addOwnerStats(&s, all)
 	for _, m := range n.Members() {
 		if !m.Self {
 			s.Peers = append(s.Peers, m)
@@ -269,11 +270,17 @@ func strictStats(s strictmode.Stats) *StrictStats {
 	return out
 }
 
-// splitBySource combines the table's totals, already in l, with strict mode's counters.
+// splitBySource combines the table's totals, already in l, with those of the other modes.
 func (l *LimitStats) splitBySource(state *limitState) {
 	var s strictmode.LimitStats
 	if state.strict != nil {
 		s = state.strict.Stats()
+	}
+	if o := state.lastOwner.Load(); o != nil {
+		f := o.FallbackStats()
+		s.FallbackAllowed = saturate.Add(s.FallbackAllowed, f.FallbackAllowed)
+		s.FallbackDenied = saturate.Add(s.FallbackDenied, f.FallbackDenied)
+		s.ExtraDenied = saturate.Add(s.ExtraDenied, f.ExtraDenied)
 	}
 	if s.Exact {
 		l.Bound = 0
@@ -287,6 +294,10 @@ func (l *LimitStats) splitBySource(state *limitState) {
 	l.AllowedBy[SourceFallback], l.DeniedBy[SourceFallback] = s.FallbackAllowed, s.FallbackDenied
 	l.AllowedBy[memory] = max(l.Allowed-s.BackendAllowed-s.FallbackAllowed, 0)
 	l.DeniedBy[memory] = max(l.Denied-s.BackendDenied-s.FallbackDenied, 0)
+	if l.Mode == Owner {
+		l.AllowedByOwner, l.DeniedByOwner = l.AllowedBy[memory], l.DeniedBy[memory]
+		l.AllowedBy[memory], l.DeniedBy[memory], l.Bound = 0, 0, 0
+	}
 }
 
 // A DeniedKey is an entry in the result of [Node.TopDenied].

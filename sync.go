@@ -55,6 +55,7 @@ func (n *Node) stepLocked() {
 	} else {
 		n.wakeAt = n.engine.Step(now)
 	}
+	n.owner.Connect()
 	if n.acked != nil && n.engine.Quiet() {
 		close(n.acked)
 		n.acked = nil
@@ -133,6 +134,7 @@ func (n *Node) memberChanged(e cluster.Event) {
 			n.engine.Up(now, peer, e.Member.Name)
 		case cluster.MemberDown:
 			n.engine.Down(now, peer)
+			n.forwarder.Drop(peer)
 		case cluster.LinkUp:
 			n.engine.Open(now, peer)
 		case cluster.LinkDown:

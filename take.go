@@ -69,6 +69,9 @@ const stackTakes = 8
 //
 // Strict takes go to the store in one call.
 // The call is skipped if all of them stay within their [Limit.Near].
+//
+// [Owner] takes of one key are atomic and need one request. Different owners, and then the other
+// modes, decide in turn, and a denial refunds the takes before it.
 func (n *Node) TakeAll(ctx context.Context, takes []Take, into []Decision) (ok bool, err error) {
 	if len(into) < len(takes) {
 		return false, fmt.Errorf("TakeAll: len(into) is %d, need at least len(takes) = %d", len(into), len(takes))
@@ -80,7 +83,7 @@ func (n *Node) TakeAll(ctx context.Context, takes []Take, into []Decision) (ok b
 	if len(takes) > stackTakes {
 		results = make([]table.Result, len(takes))
 	}
-	anyStrict := false
+	anyStrict, anyOwner := false, false
 	for i := range takes {
 		t := &takes[i]
 		l := t.Limiter
@@ -92,8 +95,12 @@ func (n *Node) TakeAll(ctx context.Context, takes []Take, into []Decision) (ok b
 		}
 		handle := l.state.table
 		anyStrict = anyStrict || handle.Def().Strict
+		anyOwner = anyOwner || l.state.owner.Load() != nil
 		limiters = append(limiters, l)
 		asks = append(asks, table.Ask{Limit: handle, Hash: handle.Hash(t.Key), N: orOne(t.N)})
+	}
+	if anyOwner {
+		return n.takeAllOwner(ctx, takes, limiters, asks, into)
 	}
 	if anyStrict {
 		return n.takeAllStrict(ctx, takes, limiters, asks, into)

@@ -271,8 +271,7 @@ func TestTakesAllocateNothing(t *testing.T) {
 	})
 }
 
-// TestTakers runs the conformance suite on a standalone node in shared and local mode, and
-// on a cluster.
+// TestTakers runs the conformance suite on a standalone node and on a cluster.
 func TestTakers(t *testing.T) {
 	inMemory := func(mode stint.Mode, nodes int) takertest.Factory {
 		return func(t *testing.T, body func(*takertest.Rig)) {
@@ -291,11 +290,14 @@ func TestTakers(t *testing.T) {
 		}
 	}
 	t.Run("shared", func(t *testing.T) { takertest.Run(t, inMemory(stint.Shared, 1)) })
+	t.Run("owner", func(t *testing.T) { takertest.Run(t, inMemory(stint.Owner, 1)) })
 	t.Run("local", func(t *testing.T) { takertest.Run(t, inMemory(stint.Local, 1)) })
-	t.Run("three", func(t *testing.T) {
-		if testing.Short() {
-			t.Skip("starts a cluster for every case")
-		}
-		takertest.Run(t, inMemory(stint.Shared, 3))
-	})
+	for _, mode := range []stint.Mode{stint.Shared, stint.Owner} {
+		t.Run("three "+mode.String(), func(t *testing.T) {
+			if testing.Short() {
+				t.Skip("starts a cluster for every case")
+			}
+			takertest.Run(t, inMemory(mode, 3))
+		})
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stint-go/stint/internal/ownermode"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
@@ -38,13 +39,14 @@ func (e *WaitError) Unwrap() error { return context.DeadlineExceeded }
 
 // Wait blocks until it can consume n events for key, and then for a leaky bucket's Delay.
 // Waiters for one key on one node are served in order. In [Shared] mode, nodes take turns,
-// which can add a few milliseconds per node when events are scarce. Wait notices a refund, a
-// changed limit or a lifted ban within a second.
+// which can add a few milliseconds per node when events are scarce. In [Owner] mode, the key's
+// owner serves nodes in turn. Wait notices a refund, a changed limit or a lifted ban within a
+// second.
 //
 // If the wait is certain to outlast ctx's deadline, Wait returns a [*WaitError] at once. For
 // windows, the estimate can be up to one window short. Wait also returns [ErrNever],
 // [ErrQueueFull], the context's error and the errors of [Limiter.Take]. After an error
-// nothing is consumed, except possibly in a strict store if ctx ended during a call to it.
+// nothing is consumed, except possibly if ctx ended during a call to a store or an owner.
 func (l *Limiter) Wait(ctx context.Context, key string, n int64) error {
 	if err := l.check(n); err != nil || n == 0 {
 		return err
@@ -55,7 +57,9 @@ func (l *Limiter) Wait(ctx context.Context, key string, n int64) error {
 		return err
 	}
 	if err := sleep(ctx, delay); err != nil {
-		if req.strict.res.OK {
+		if req.owner.OK {
+			req.owner.Undo(ctx, n)
+		} else if req.strict.res.OK {
 			l.state.strict.Undo(context.WithoutCancel(ctx), &req.strict.req, &req.strict.res)
 		} else {
 			l.refund(req.hash, n, req.mark)
@@ -74,6 +78,7 @@ type waitRequest struct {
 	// Once the take is allowed, one of these identifies it for a refund.
 	mark   table.Row
 	strict strictReceipt
+	owner  ownermode.Call
 }
 
 // strictReceipt is what undoing a strict take requires.
@@ -130,7 +135,7 @@ func (l *Limiter) takeInTurn(ctx context.Context, req *waitRequest) (delay time.
 func (l *Limiter) awaitNodeTurn(ctx context.Context, req *waitRequest, d *Decision) error {
 	t, handle := l.node.table, l.state.table
 	blocked, yielded := false, false
-	for def := handle.Def(); def.Shared && !def.Strict && t.Nodes() > 1; def = handle.Def() {
+	for def := handle.Def(); def.Shared && !def.Strict && l.state.owner.Load() == nil && t.Nodes() > 1; def = handle.Def() {
 		limit := l.Limit()
 		peek := t.Peek(handle, req.hash, l.node.now(), req.n)
 		if limit.Events <= 0 || peek.OK && !blocked && limit.Burst/req.n >= int64(t.Nodes()) {
@@ -217,6 +222,10 @@ func (l *Limiter) tryTake(ctx context.Context, req *waitRequest, d *Decision) er
 		d.fillStrict(l.state, &req.strict.res)
 		return err
 	}
+	if o := l.state.owner.Load(); o != nil {
+		req.owner = ownermode.Call{Op: ownermode.OpWait, Key: req.key, Hash: req.hash, N: req.n}
+		return l.callOwner(ctx, o, &req.owner, d)
+	}
 	now := l.node.now()
 	if peek := t.Peek(handle, req.hash, now, req.n); !peek.OK {
 		l.decide(d, req.n, peek)
@@ -231,6 +240,9 @@ func (l *Limiter) tryTake(ctx context.Context, req *waitRequest, d *Decision) er
 func (l *Limiter) peek(ctx context.Context, req *waitRequest, n int64) (d Decision, err error) {
 	if !l.state.table.Def().Strict {
 		l.decide(&d, n, l.node.table.Peek(l.state.table, req.hash, l.node.now(), n))
+		if o := l.state.owner.Load(); o != nil && !d.OK { // an estimate may be short, but not long
+			return l.peekOwner(ctx, o, req.key, n)
+		}
 		return d, nil
 	}
 	return l.peekStrict(ctx, req.key, req.hash, n)
@@ -316,14 +328,15 @@ type Reservation struct {
 	hash     uint64
 	n        int64
 	mark     table.Row
-	strict   *strictReceipt // nil unless the limit was strict
-	actAt    int64          // when Delay ends
+	strict   *strictReceipt  // nil unless the limit was strict
+	owner    *ownermode.Call // nil unless its mode was Owner
+	actAt    int64           // when Delay ends
 	canceled atomic.Bool
 }
 
 // Reserve is [Limiter.Take] with the option to cancel, and returns the same errors.
 //
-// In [Local] mode, and in a strict store, a bucket lends future events: if n fits the burst,
+// In [Local], [Strict] and [Owner] mode, a bucket lends future events: if n fits the burst,
 // the reservation is OK and Delay says when to act. In [Shared] mode it is OK only if Take
 // would be, because loans on many nodes could not be replicated in time.
 func (l *Limiter) Reserve(ctx context.Context, key string, n int64) (*Reservation, error) {
@@ -333,6 +346,9 @@ func (l *Limiter) Reserve(ctx context.Context, key string, n int64) (*Reservatio
 	handle, now := l.state.table, l.node.now()
 	if handle.Def().Strict {
 		return l.reserveStrict(ctx, key, n)
+	}
+	if o := l.state.owner.Load(); o != nil {
+		return l.reserveOwner(ctx, o, key, n)
 	}
 	r := &Reservation{limiter: l, hash: handle.Hash(key), n: n, mark: l.node.table.Mark(handle, now)}
 	l.decide(&r.Decision, n, l.node.table.Take(handle, r.hash, now, n))
@@ -388,7 +404,9 @@ func (r *Reservation) Cancel() {
 			return
 		}
 	}
-	if r.strict != nil {
+	if r.owner != nil {
+		r.owner.Undo(context.Background(), n)
+	} else if r.strict != nil {
 		r.strict.req.N = n
 		r.limiter.state.strict.Undo(context.Background(), &r.strict.req, &r.strict.res)
 	} else {
@@ -406,7 +424,9 @@ func (l *Limiter) refund(hash uint64, n int64, mark table.Row) int64 {
 // Takes that overflowed a full table (see [Stats.Overflowed]) cannot be refunded. To refund
 // one specific take, use [Limiter.Reserve].
 //
-// It returns the errors of [Limiter.Take], or a [*StoreError] if a strict store fails.
+// It returns the errors of [Limiter.Take], or a [*StoreError] if a strict store fails. If a key's
+// [Owner] is unreachable, the refund is made as in [Shared] mode. If it may have received the
+// request, Return returns an error rather than refund twice.
 func (l *Limiter) Return(ctx context.Context, key string, n int64) (int64, error) {
 	if err := l.check(n); err != nil {
 		return 0, err
@@ -415,6 +435,9 @@ func (l *Limiter) Return(ctx context.Context, key string, n int64) (int64, error
 	if handle.Def().Strict {
 		refunded, err := l.state.strict.Return(ctx, key, n)
 		return refunded, publicError(err)
+	}
+	if o := l.state.owner.Load(); o != nil {
+		return l.refundOwner(ctx, o, ownermode.OpReturn, key, n)
 	}
 	return l.refund(handle.Hash(key), n, l.node.table.Mark(handle, l.node.now())), nil
 }
@@ -430,17 +453,22 @@ func (l *Limiter) Reset(ctx context.Context, key string) (int64, error) {
 	if handle.Def().Strict {
 		return l.Return(ctx, key, math.MaxInt64)
 	}
+	if o := l.state.owner.Load(); o != nil {
+		return l.refundOwner(ctx, o, ownermode.OpReset, key, 0)
+	}
 	node, hash := l.node, handle.Hash(key)
 	if node.cluster == nil || !handle.Def().Shared {
 		return node.table.Reset(handle, hash, node.now()), nil
 	}
 	var refunded int64
-	node.withEngine(func(now int64) {
-		if node.finalFlushed {
-			refunded = node.table.Reset(handle, hash, now)
-		} else {
-			refunded = node.engine.Reset(now, handle, hash)
-		}
-	})
+	node.withEngine(func(now int64) { refunded = node.resetLocked(now, handle, hash) })
 	return refunded, nil
+}
+
+// resetLocked resets a key of a replicated limit.
+func (n *Node) resetLocked(now int64, handle *table.Limit, hash uint64) int64 {
+	if n.cluster == nil || n.finalFlushed {
+		return n.table.Reset(handle, hash, now)
+	}
+	return n.engine.Reset(now, handle, hash)
 }

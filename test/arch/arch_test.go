@@ -27,21 +27,23 @@ var stint = architecture{
 
 		"internal/strictmode": 3, "internal/persist": 3,
 
-		".": 4, "internal/sim": 4,
+		"internal/ownermode": 4,
 
-		"internal/api": 5,
+		".": 5, "internal/sim": 5,
 
-		"httplimit": 6, "client": 6, "strict": 6, "metrics": 6, "internal/arrivals": 6,
-		"internal/testkit/takertest": 6, "internal/testkit/nodetest": 6,
+		"internal/api": 6,
 
-		"rules": 7,
+		"httplimit": 7, "client": 7, "strict": 7, "metrics": 7, "internal/arrivals": 7,
+		"internal/testkit/takertest": 7, "internal/testkit/nodetest": 7,
 
-		"cmd/stint/internal/daemon": 8, "cmd/stint/internal/load": 8, "cmd/stint/internal/fleet": 8,
+		"rules": 8,
 
-		"cmd/stint": 9,
+		"cmd/stint/internal/daemon": 9, "cmd/stint/internal/load": 9, "cmd/stint/internal/fleet": 9,
 
-		"deploy": 10, "test/arch": 10, "test/cluster": 10, "test/compat": 10, "test/perf": 10,
-		"test/owner": 10, "test/security": 10, "test/strict": 10,
+		"cmd/stint": 10,
+
+		"deploy": 11, "test/arch": 11, "test/cluster": 11, "test/compat": 11, "test/perf": 11,
+		"test/owner": 11, "test/security": 11, "test/strict": 11,
 	},
 	owners: map[string][]string{
 		"github.com/hashicorp/memberlist":     {"cluster"},
@@ -74,7 +76,7 @@ var stint = architecture{
 		".", "client", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "cmd/stint/internal/daemon", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 	},
 	locks: []string{
-		"internal/forward", "internal/latency",
+		"internal/forward", "internal/latency", "internal/ownermode",
 		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq", "internal/testkit/redistest", "internal/ownership",
 		".", "client", "cluster", "cluster/memnet", "internal/table", "rules", "strict", "cmd/stint", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 	},

@@ -1,4 +1,4 @@
-// Package takertest is a conformance suite for the local, shared and strict modes, which must
+// Package takertest is a conformance suite for the modes of a limit, which must
 // all return the same decisions for the same requests.
 //
 // The suite runs on the fake clock of testing/synctest and against real servers, where time
@@ -185,6 +185,7 @@ func (r *Rig) checkInvariants(d stint.Decision, l stint.Limit, n int64) {
 	upper := max(l.Burst, l.Events)
 	sources := map[stint.Mode]stint.Source{
 		stint.Shared: stint.SourceShared, stint.Local: stint.SourceLocal, stint.Strict: stint.SourceStrict,
+		stint.Owner: stint.SourceOwner,
 	}
 	switch {
 	case d.Remaining < 0 || d.Remaining > upper && l.Algorithm != stint.Unmetered:
