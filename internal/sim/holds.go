@@ -161,7 +161,7 @@ func (n *Node) refilled(k *key, s *stake) int64 {
 func (n *Node) attribute(k *key, s *stake, due int64) {
 	if most := min(n.refilled(k, s), s.counts); most > due {
 		kept, known := n.engine.Charged(s.Maker, s.ID)
-		if !known { // its refund is what no other hold accounts for
+		if !known && n.redated(k, due-s.counts) < 0 { // its refund is what no other hold accounts for
 			kept = s.counts
 			for _, c := range n.book.charged {
 				if n.w.spots[c.spot].key == k.index {
@@ -173,29 +173,28 @@ func (n *Node) attribute(k *key, s *stake, due int64) {
 	}
 	if delta := due - s.counts; delta != 0 {
 		n.book.held[k.index] += delta
-		n.book.charged = append(n.book.charged, amount{n.chargedAt(k, s, delta), -delta})
+		at := n.w.spotOf(k.index, s.Start, s.Per)
+		if i := n.redated(k, delta); i < 0 {
+			n.book.charged = append(n.book.charged, amount{at, -delta})
+		} else {
+			if to := n.book.charged[i].spot; to != at {
+				n.w.foreign[at], n.w.foreign[to] = true, true
+			}
+			n.book.charged = slices.Delete(n.book.charged, i, i+1)
+		}
 		s.counts = due
 	}
 }
 
-// chargedAt returns the spot in which a hold's count changed by delta. After a change of the
-// limit, the engine moves the hold to a window of the new definition.
-func (n *Node) chargedAt(k *key, s *stake, delta int64) int {
-	at := n.w.spotOf(k.index, s.Start, s.Per)
-	if !k.changed {
-		return at
-	}
-	unmatched := make(map[amount]int)
-	for _, c := range slices.Backward(n.book.charged) { // records are applied after deltas
-		unmatched[amount{c.spot, -c.n}]--
-		if unmatched[c]++; unmatched[c] > 0 && c.n == delta && n.w.spots[c.spot].key == k.index {
-			if c.spot != at {
-				n.w.foreign[at], n.w.foreign[c.spot] = true, true
-			}
-			return c.spot
+// redated returns the index of the charge that changed a hold's count by delta, or -1. It applies
+// after a change of the limit, when the engine moves holds to the windows of the new definition.
+func (n *Node) redated(k *key, delta int64) int {
+	for i, c := range slices.Backward(n.book.charged) { // records are applied after deltas
+		if k.changed && c.n == delta && n.w.spots[c.spot].key == k.index {
+			return i
 		}
 	}
-	return at
+	return -1
 }
 
 // expires finds in what was just charged the holds that are over.

@@ -103,7 +103,7 @@ func (t *tally) clone() tally {
 func (n *Node) inheritsHolds(k *key, g *given, how manner) {
 	b := &n.book
 	for id, own := range b.holds {
-		if _, ok := g.holds[id]; !ok && own.retired && how == exactly && n.w.holds[id].key == k {
+		if _, ok := g.holds[id]; !ok && (own.retired || n.retired(id)) && how == exactly && n.w.holds[id].key == k {
 			b.held[k.index] -= own.counts // it was only in the row that is being replaced
 			b.known.add(n.w.spotOf(k.index, own.Start, own.Per), -own.counts)
 			delete(b.holds, id)

@@ -15,7 +15,8 @@ const near = 1200 * Millisecond
 func (w *World) ending() bool {
 	soon := func(at int64) bool { return at > w.now-near && at < w.now+near }
 	for _, h := range w.made {
-		if h.Open && soon(h.ends) {
+		missedSettle := func(n *Node) bool { s := n.book.holds[h.Key()]; return s != nil && s.Open }
+		if soon(h.ends) && (h.Open || slices.ContainsFunc(w.nodes, missedSettle)) {
 			return true
 		}
 	}
