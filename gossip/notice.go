@@ -14,9 +14,10 @@ type Notice struct {
 // A Handshake reports what is known about a peer after its HELLO or WELCOME.
 type Handshake struct {
 	Peer        uint64
-	Supported   bool // it exchanges notices
-	Unsupported bool // it does not, or is incompatible; neither is set before its HELLO
-	Joining     bool // it has answered our HELLO and is still joining
+	Supported   bool  // it exchanges notices
+	Unsupported bool  // it does not, or is incompatible; neither is set before its HELLO
+	Joining     bool  // it has answered our HELLO and is still joining
+	AskedAt     int64 // if Joining, when that HELLO was sent; 0 if unknown
 }
 
 type notice struct {
@@ -100,7 +101,7 @@ func (g *Ledger) reportHandshake(peer uint64) {
 		return
 	}
 	if l := g.link(peer); l != nil {
-		h.Joining = l.state == linkPeerJoining
+		h.Joining, h.AskedAt = l.state == linkPeerJoining, l.askedAt
 	}
 	g.out.Handshakes = append(g.out.Handshakes, h)
 }

@@ -25,6 +25,7 @@ type link struct {
 	ready       bool   // the peer reports that it has finished joining
 	written     int64  // cluster time of the peer's state file; 0 if none
 	retain      bool   // the peer is joining: keep the log unmerged from cursor on
+	askedAt     int64  // send time of the last HELLO that it answered while joining
 	firstWantAt int64  // when the peer first requested a chunk; 0 if never
 	request     uint64 // ID of its latest request
 	transfer    *outgoingTransfer

@@ -44,7 +44,7 @@ func (g *Ledger) handleWelcome(now int64, l *link, h header, w *welcome) {
 		if w.Written > g.written { // the peer's state file is newer
 			g.maybeRejoin(now)
 		}
-		l.state, l.acked = linkPeerJoining, false
+		l.state, l.acked, l.askedAt = linkPeerJoining, false, w.Echo
 		g.retainLogFor(now, l)
 		return
 	}

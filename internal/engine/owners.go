@@ -21,7 +21,7 @@ func (e *Engine) Retire(now int64) {
 // response. It reports whether the ledger may have more output.
 func (e *Engine) updateOwners(now int64, in *gossip.Output) bool {
 	for _, h := range in.Handshakes {
-		e.owners.SetSession(now, h.Peer, ownership.Session{Supported: h.Supported, Unsupported: h.Unsupported, Joining: h.Joining})
+		e.owners.SetSession(now, h.Peer, ownership.Session{Supported: h.Supported, Unsupported: h.Unsupported, Joining: h.Joining, AskedAt: h.AskedAt})
 	}
 	for _, raw := range in.Notices {
 		if n, err := ownership.Decode(raw.Data); err != nil {
@@ -30,7 +30,7 @@ func (e *Engine) updateOwners(now int64, in *gossip.Output) bool {
 			e.owners.Receive(now, raw.From, n)
 		}
 	}
-	e.owners.SetReady(!e.ledger.Joining())
+	e.owners.SetReady(now, !e.ledger.Joining())
 	out := e.owners.Step(now)
 	if out.View != nil {
 		e.gate.Publish(out.View)

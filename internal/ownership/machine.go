@@ -59,9 +59,10 @@ func (p *member) ceded() bool { return p.received.Cede && p.received.Echo == p.e
 
 // Session is what the replication handshakes have shown about a peer.
 type Session struct {
-	Supported   bool // it takes part in ownership
-	Unsupported bool // it never will: an older version, or another hash seed
-	Joining     bool // it knows this node and has not finished its state transfer
+	Supported   bool  // it takes part in ownership
+	Unsupported bool  // it never will: an older version, or another hash seed
+	Joining     bool  // it knows this node and has not finished its state transfer
+	AskedAt     int64 // Joining was true at some time after this
 }
 
 // Machine is one node's ownership state. Times are monotonic nanoseconds. It is not safe for
@@ -73,8 +74,9 @@ type Machine struct {
 	epoch   uint64    // the latest issued
 
 	phase    Phase
-	ready    bool // the state transfer is complete
-	admitted bool // every member has ceded, so any later claimant must ask this node
+	ready    bool  // the state transfer is complete
+	readyAt  int64 // when ready last changed
+	admitted bool  // every member has ceded, so any later claimant must ask this node
 	closed   bool
 
 	view  *View
@@ -151,11 +153,11 @@ func (m *Machine) Receive(now int64, from uint64, n Notice) {
 
 // SetReady records whether this node has its peers' counts. A node that starts another state
 // transfer withdraws its claim.
-func (m *Machine) SetReady(ready bool) {
+func (m *Machine) SetReady(now int64, ready bool) {
 	if ready == m.ready {
 		return
 	}
-	m.ready, m.dirty = ready, true
+	m.ready, m.readyAt, m.dirty = ready, now, true
 	if !ready && m.phase == Claiming {
 		m.phase, m.admitted = Standby, false
 		for _, p := range m.members {
@@ -246,11 +248,12 @@ func (m *Machine) Step(now int64) (out Output) {
 
 func (m *Machine) follows(r Rule) bool { return m.skip&r == 0 }
 
-// everyone reports whether ok holds for every member that may be deciding. A joining member is
-// not, and will wait for this node's cede.
+// everyone reports whether ok holds for every member that may be deciding. A member that was
+// still joining after this node became ready is not, and will wait for this node's cede. An
+// earlier report proves nothing: two nodes could each have one about the other.
 func (m *Machine) everyone(ok func(*member) bool) bool {
 	return !m.follows(AwaitCedes) || !slices.ContainsFunc(m.members, func(p *member) bool {
-		idle := p.received.Phase == Retired || p.session.Joining && !p.claims()
+		idle := p.received.Phase == Retired || p.session.Joining && p.session.AskedAt > m.readyAt && !p.claims()
 		return !idle && !ok(p) && m.participates(p)
 	})
 }

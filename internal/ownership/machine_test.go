@@ -36,7 +36,7 @@ func (c *model) start(id uint64, skip Rule, knows ...uint64) *Machine {
 	for _, peer := range knows {
 		m.Up(c.now, peer)
 	}
-	m.SetReady(true)
+	m.SetReady(0, true)
 	c.step(id)
 	return m
 }
@@ -188,7 +188,7 @@ func TestBothSidesCedeAfterAFalseDeath(t *testing.T) {
 func TestSilentMemberDelaysAClaimUnlessItCannotDecide(t *testing.T) {
 	for name, release := range map[string]func(*Machine){
 		"older version": func(m *Machine) { m.SetSession(0, 3, Session{Unsupported: true}) },
-		"joining":       func(m *Machine) { m.SetSession(0, 3, Session{Supported: true, Joining: true}) },
+		"joining":       func(m *Machine) { m.SetSession(0, 3, Session{Supported: true, Joining: true, AskedAt: 1}) },
 		"dead":          func(m *Machine) { m.Down(0, 3) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -204,6 +204,16 @@ func TestSilentMemberDelaysAClaimUnlessItCannotDecide(t *testing.T) {
 				t.Errorf("owners are %v, want 1 and 2", m.view.owners)
 			}
 		})
+	}
+}
+
+func TestNodesThatJoinedTogetherDoNotSkipEachOther(t *testing.T) {
+	m := New(1, 0)
+	m.Up(0, 2)
+	m.SetReady(2, true)
+	m.SetSession(3, 2, Session{Supported: true, Joining: true, AskedAt: 1})
+	if m.Step(3).View.own != Wait {
+		t.Error("the node decides, although its peer may have become ready first")
 	}
 }
 
@@ -232,10 +242,10 @@ func TestListedMemberThatCrashedIsNotAwaitedForever(t *testing.T) {
 
 func TestSecondStateTransferWithdrawsTheClaim(t *testing.T) {
 	c := connectedPair(t)
-	c.nodes[2].SetReady(false)
+	c.nodes[2].SetReady(0, false)
 	c.connect(1, 2)
 	c.wantOwners(t, 1)
-	c.nodes[2].SetReady(true)
+	c.nodes[2].SetReady(0, true)
 	c.wantOwners(t, 1, 2)
 	c.connect(1, 2)
 	c.wantOwners(t, 1, 2)

@@ -37,7 +37,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		m := New(1, 0)
 		m.Up(0, 2)
-		m.SetReady(true)
+		m.SetReady(0, true)
 		m.Receive(0, 2, n)
 		for _, reply := range m.Step(0).Messages {
 			if _, err := Decode(reply.Encode()); err != nil || reply.To != 2 {
