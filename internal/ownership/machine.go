@@ -55,7 +55,9 @@ func (p *member) claims() bool { return p.liveness == alive && p.received.Phase 
 
 func (p *member) gone() bool { return p.liveness >= dead }
 
-func (p *member) ceded() bool { return p.received.Cede && p.received.Echo == p.epoch }
+func (p *member) answered() bool { return p.liveness == alive && p.received.Echo == p.epoch }
+
+func (p *member) ceded() bool { return p.received.Cede && p.answered() }
 
 // Session is what the replication handshakes have shown about a peer.
 type Session struct {
@@ -211,8 +213,8 @@ func (m *Machine) Step(now int64) (out Output) {
 	}
 	m.dirty = false
 	// A claim leaves keys without an owner until everyone has ceded, so first check that
-	// everyone responds.
-	if m.phase == Standby && m.ready && m.everyone(func(p *member) bool { return p.received.Epoch != 0 }) {
+	// notices get through in both directions.
+	if m.phase == Standby && m.ready && m.everyone((*member).answered) {
 		m.phase = Claiming
 	}
 	if m.phase == Claiming && !m.admitted {
