@@ -156,9 +156,9 @@ func TestWords(t *testing.T) {
 		NoCalendar: "none", CalendarDay: "day", CalendarWeek: "week", CalendarMonth: "month",
 	})
 	testWords(t, Failure(4), map[Failure]string{FailPeers: "peers", FailLocal: "local", FailOpen: "open", FailClosed: "closed"})
-	testWords(t, Mode(3), map[Mode]string{Shared: "shared", Local: "local", Strict: "strict"})
-	testWords(t, Source(4), map[Source]string{
-		SourceLocal: "local", SourceShared: "shared", SourceStrict: "strict", SourceFallback: "fallback",
+	testWords(t, Mode(4), map[Mode]string{Shared: "shared", Local: "local", Strict: "strict", Owner: "owner"})
+	testWords(t, Source(5), map[Source]string{
+		SourceLocal: "local", SourceShared: "shared", SourceStrict: "strict", SourceFallback: "fallback", SourceOwner: "owner",
 	})
 	if got, want := Source(9).String(), "source(9)"; got != want {
 		t.Errorf("got %q, want %q", got, want)

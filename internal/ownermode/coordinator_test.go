@@ -1,0 +1,110 @@
+package ownermode
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/forward"
+	"github.com/stint-go/stint/internal/strictmode"
+	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/window"
+)
+
+var definitions = map[string]table.Def{
+	"bucket": {Shared: true, Queue: true, Kind: table.Bucket, Bucket: bucket.New(5, 1e9, 5)},
+	"window": {Shared: true, Kind: table.Window, Window: window.NewSliding(5, 1e9)},
+	"log":    {Shared: true, Kind: table.Log, Log: window.NewLog(5, 1e9)},
+}
+
+// standalone returns a Coordinator that owns every key.
+func standalone(transport Transport) *Coordinator {
+	const now = 1e9
+	t := table.New(table.Config{MaxKeys: 64})
+	e := engine.New(now, engine.Config{Table: t, Ledger: gossip.Config{Incarnation: 1, Rand: func() uint64 { return 7 }}})
+	return New(Config{
+		Self: 1, Table: t, Engine: e, Transport: transport, Timeout: time.Second, Reset: e.Reset,
+		Now:        func() int64 { return now },
+		Parse:      func(text string) table.Def { return definitions[text] },
+		WithEngine: func(f func(int64)) { f(now) },
+	})
+}
+
+type transportFunc func(request []byte) ([]byte, error)
+
+func (transportFunc) Connect(uint64) {}
+
+func (f transportFunc) Call(_ context.Context, _ uint64, request, _ []byte) ([]byte, error) {
+	return f(request)
+}
+
+func TestOwnerLearnsLimitFromRequest(t *testing.T) {
+	owner := standalone(nil)
+	c := standalone(transportFunc(func(request []byte) ([]byte, error) { return owner.Handle(2, request, nil) }))
+	handle, _ := c.cfg.Table.Define("api", definitions["log"])
+	calls := []Call{{Limit: c.Define(nil, handle, "log", strictmode.Policy{}, nil), N: 2}}
+	calls[0].prepare(0)
+	if err := c.send(t.Context(), 1, calls, 0); err != errRetry {
+		t.Fatalf("first attempt: got %v, want a retry", err)
+	}
+	if err := c.send(t.Context(), 1, calls, 0); err != nil || !calls[0].OK || calls[0].Remaining != 3 {
+		t.Fatalf("second attempt: got %+v, %v", calls[0].Result, err)
+	}
+	owner.cfg.Engine.Retire(1e9)
+	if err := c.send(t.Context(), 1, calls, 0); err != errRetry {
+		t.Errorf("retired owner: got %v, want a retry", err)
+	}
+}
+
+func TestOnlyUnsentRequestsAreRetried(t *testing.T) {
+	for cause, want := range map[error]error{
+		forward.ErrNotSent: errRetry, forward.ErrCircuitOpen: errUnavailable, forward.ErrOverloaded: errUnavailable,
+		forward.ErrUnknown: errUnknown, nil: errUnknown, // an empty response is malformed
+	} {
+		c := standalone(transportFunc(func([]byte) ([]byte, error) { return nil, cause }))
+		if err := c.send(t.Context(), 2, make([]Call, 1), 0); !errors.Is(err, want) {
+			t.Errorf("%v: got %v, want %v", cause, err, want)
+		}
+	}
+}
+
+// FuzzWire checks that no input panics either side, that requests survive a round trip, and that
+// every response to a valid request is valid.
+func FuzzWire(f *testing.F) {
+	for text := range definitions {
+		for op := range numOps {
+			for _, n := range []int64{0, 2, math.MaxInt64} {
+				k := Call{Op: op, limitID: 9, Hash: 3, N: n, Duration: min(n, maxDuration), text: text}
+				k.receipt.mark = table.Row{Start: -n, Per: n}
+				f.Add(appendRequest(nil, []Call{k}))
+				f.Add(appendRequest(nil, []Call{k, k}))
+			}
+		}
+	}
+	f.Add(appendResponse(nil, statusOK, make([]Call, 1)))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		_, _ = decodeResponse(data, make([]Call, 1))
+		calls, err := decodeRequest(data, nil)
+		if err != nil {
+			return
+		}
+		if again, err := decodeRequest(appendRequest(nil, calls), nil); err != nil || !slices.Equal(calls, again) {
+			t.Fatalf("%+v became %+v, %v", calls, again, err)
+		}
+		c, take := standalone(nil), calls[0]
+		take.Op, take.N = OpTake, 1
+		for from, request := range [][]byte{appendRequest(nil, []Call{take}), data, data} {
+			sent, _ := decodeRequest(request, nil)
+			response, err := c.Handle(uint64(from), request, nil)
+			if _, derr := decodeResponse(response, sent); err != nil || derr != nil {
+				t.Fatalf("%+v: %v, %v", sent, err, derr)
+			}
+		}
+	})
+}
