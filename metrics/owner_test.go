@@ -1,9 +1,11 @@
 package metrics_test
 
 import (
+	"fmt"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
@@ -14,8 +16,13 @@ func TestOwner(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes, login := r.Cluster(2), stint.PerHour(2).WithName("login").WithMode(stint.Owner)
 		caller, owner := nodes[0], nodes[1]
+		caller.Limiter(login)
+		owner.Limiter(login)
+		r.Sync()
+		start := time.Now()
 		caller.Allow("ann", login)
 		owner.Allow("ann", login)
+		forwarding := time.Since(start)
 		if caller.Stats().Owner.Forwarded == 0 {
 			caller, owner = owner, caller
 		}
@@ -27,19 +34,19 @@ func TestOwner(t *testing.T) {
 		for node, lines := range map[*stint.Node][]string{
 			owner: {
 				`stint_owner_served_total 1`,
-				`stint_takes_total{limit="login",result="allowed",source="owner"} 1`,
+				`stint_takes_total{limit="login",result="allowed",source="owner"} 2`,
 				`stint_takes_total{limit="login",result="allowed",source="fallback"} 0`,
 				`stint_owner_fallback_events_total{choice="peers"} 0`,
 			},
 			caller: {
-				`stint_takes_total{limit="login",result="allowed",source="owner"} 1`,
+				`stint_takes_total{limit="login",result="allowed",source="owner"} 0`,
 				`stint_takes_total{limit="login",result="denied",source="owner"} 3`,
 				`stint_takes_total{limit="reset",result="allowed",source="fallback"} 2`,
 				`stint_owner_forwarded_total 2`,
 				`stint_owner_errors_total 1`,
 				`stint_owner_local_denied_events_total 3`,
 				`stint_owner_fallback_events_total{choice="peers"} 2`,
-				`stint_owner_duration_seconds_sum 0.002`,
+				fmt.Sprint(`stint_owner_duration_seconds_sum `, forwarding.Seconds()),
 				`stint_owner_duration_seconds_count 1`,
 			},
 		} {

@@ -17,10 +17,10 @@ func TestOwnerModeMiddleware(t *testing.T) {
 	const file = `
 limits:
   login: 5/15m mode=owner on_failure=closed
-  site: {limit: 1000/24h mode=owner, key: everyone}
+  site: 1000/24h mode=owner
   api: 100/24h
 routes:
-  POST /login: [site, api, login]
+  POST /login: [{limit: site, key: everyone}, api, login]
 `
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		var served atomic.Int64

@@ -65,6 +65,14 @@ func ownedKeys(r *nodetest.Rig, node *stint.Node, count int) (keys []string) {
 	return keys
 }
 
+// define declares l and lets the nodes connect, so that a later take costs one round trip.
+func define(r *nodetest.Rig, nodes []*stint.Node, l stint.Limit) {
+	for _, n := range nodes {
+		n.Limiter(l)
+	}
+	r.Sync()
+}
+
 func TestSimultaneousBurst(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(10)

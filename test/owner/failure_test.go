@@ -53,6 +53,7 @@ func TestFrozenPeer(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)
 		healthy, frozen := ownedKeys(r, nodes[1], 20), ownedKeys(r, nodes[2], 20)
+		define(r, nodes, login)
 		r.Net.Split(nodetest.IP(2))
 		delayed := 0
 		for i := range frozen {

@@ -25,6 +25,7 @@ func TestSteadyOverload(t *testing.T) {
 				nodetest.Run(t, func(r *nodetest.Rig) {
 					nodes, central := r.Cluster(5), r.Standalone().Limiter(l)
 					key, random := ownedKeys(r, nodes[0], 1)[0], rand.New(rand.NewPCG(1, 2))
+					define(r, nodes, l.WithMode(stint.Owner))
 					var got, want atomic.Int64
 					var wg sync.WaitGroup
 					for range 4000 {

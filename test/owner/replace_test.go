@@ -2,6 +2,7 @@ package owner_test
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -20,7 +21,10 @@ func TestRollingReplacement(t *testing.T) {
 }
 
 func replaceAll(r *nodetest.Rig, order string) {
-	const size = 10
+	size := 4
+	if os.Getenv("STINT_SOAK") != "" {
+		size = 10
+	}
 	serving, limits := r.Cluster(size), logins()
 	keys := 0
 
