@@ -61,11 +61,7 @@ func TestPrometheus(t *testing.T) {
 			return len(got) == 1 && got[0] == "30"
 		})
 	}
-	alerts, err := os.ReadFile("../../deploy/prometheus/alerts.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := bytes.Count(alerts, []byte("- alert:"))
+	want := strings.Count(readFile(t, deployed+"prometheus/alerts.yaml"), "- alert:")
 	eventually(t, 30*time.Second, "all alerts evaluated", func() bool { return p.rulesAre(t, "ok", want) })
 }
 
