@@ -19,8 +19,10 @@ limits:
   login: 5/15m mode=owner on_failure=closed
   site: 1000/24h mode=owner
   api: 100/24h
+tiers: {free: [api, login]}
+default_tier: free
 routes:
-  POST /login: [{limit: site, key: everyone}, api, login]
+  POST /login: {limits: [site, tier], key: everyone}
 `
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		var served atomic.Int64

@@ -119,7 +119,9 @@ func TestOwnerKilled(t *testing.T) {
 	f.settle(20 * time.Second)
 	killed := time.Now()
 	f.Kill(f.Nodes()[0])
-	f.checkExhausted(sample)
+	var outage sync.WaitGroup
+	defer outage.Wait()
+	outage.Go(func() { f.checkExhausted(sample) })
 
 	var recovery time.Duration
 	for exact := 0; exact < sample; f.keys++ {
