@@ -138,7 +138,7 @@ func (n *Node) newCoordinator() *strictmode.Coordinator {
 		Backend: &storeBackend{store: n.cfg.Strict, incarnation: n.incarnation},
 		Timeout: n.cfg.StrictTimeout, FlushInterval: n.cfg.SyncInterval,
 		Table: n.table, Now: n.now, Logger: n.cfg.Logger,
-		WithEngine: n.withEngine, RecordHold: n.engine.HoldNamed,
+		WithEngine: n.withEngine, RecordHold: n.engine.HoldNamed, Reset: n.resetLocked,
 		CauseName: func(c strictmode.Cause) string { return Cause(c).String() },
 	})
 }

@@ -56,7 +56,11 @@ func (l *Limiter) Wait(ctx context.Context, key string, n int64) error {
 	if err != nil || delay == 0 {
 		return err
 	}
+	resets := l.state.table.Resets()
 	if err := sleep(ctx, delay); err != nil {
+		if l.state.table.ResetSince(req.hash, resets) {
+			return err
+		}
 		if req.owner.OK {
 			req.owner.Undo(ctx, n)
 		} else if req.strict.res.OK {
@@ -331,6 +335,7 @@ type Reservation struct {
 	strict   *strictReceipt  // nil unless the limit was strict
 	owner    *ownermode.Call // nil unless its mode was Owner
 	actAt    int64           // when Delay ends
+	resets   uint64          // Limit.Resets before the take
 	canceled atomic.Bool
 }
 
@@ -343,6 +348,15 @@ func (l *Limiter) Reserve(ctx context.Context, key string, n int64) (*Reservatio
 	if err := l.check(n); err != nil {
 		return nil, err
 	}
+	hash, resets := l.state.table.Hash(key), l.state.table.Resets()
+	r, err := l.reserve(ctx, key, hash, n)
+	if err == nil {
+		r.hash, r.resets = hash, resets
+	}
+	return r, err
+}
+
+func (l *Limiter) reserve(ctx context.Context, key string, hash uint64, n int64) (*Reservation, error) {
 	handle, now := l.state.table, l.node.now()
 	if handle.Def().Strict {
 		return l.reserveStrict(ctx, key, n)
@@ -350,7 +364,7 @@ func (l *Limiter) Reserve(ctx context.Context, key string, n int64) (*Reservatio
 	if o := l.state.owner.Load(); o != nil {
 		return l.reserveOwner(ctx, o, key, n)
 	}
-	r := &Reservation{limiter: l, hash: handle.Hash(key), n: n, mark: l.node.table.Mark(handle, now)}
+	r := &Reservation{limiter: l, hash: hash, n: n, mark: l.node.table.Mark(handle, now)}
 	l.decide(&r.Decision, n, l.node.table.Take(handle, r.hash, now, n))
 	if !r.OK && !handle.Def().Shared {
 		l.borrow(&r.Decision, r.hash, now, n)
@@ -393,16 +407,15 @@ func (l *Limiter) reserveStrict(ctx context.Context, key string, n int64) (*Rese
 // Cancel refunds the reserved events on every node. It does nothing if the reservation was
 // denied or already canceled. Events return to the window they came from, so canceling
 // does not add to a later window. A bucket refunds only what it cannot have refilled since
-// Delay ended.
+// Delay ended. Nothing is refunded once a [Limiter.Reset] of the key has reached this node.
 func (r *Reservation) Cancel() {
 	if !r.OK || r.canceled.Swap(true) {
 		return
 	}
-	n := r.n
-	if def := r.limiter.state.table.Def(); def.Kind == table.Bucket {
-		if n -= def.Bucket.Refilled(r.limiter.node.now() - r.actAt); n <= 0 {
-			return
-		}
+	handle := r.limiter.state.table
+	n := r.n - handle.Regained(r.actAt, r.limiter.node.now(), 0)
+	if n <= 0 || handle.ResetSince(r.hash, r.resets) {
+		return
 	}
 	if r.owner != nil {
 		r.owner.Undo(context.Background(), n)
@@ -454,12 +467,10 @@ func (l *Limiter) Reset(ctx context.Context, key string) (int64, error) {
 		return l.Return(ctx, key, math.MaxInt64)
 	}
 	if o := l.state.owner.Load(); o != nil {
+		handle.NoteReset(handle.Hash(key)) // the owner's update may arrive after a Cancel
 		return l.refundOwner(ctx, o, ownermode.OpReset, key, 0)
 	}
 	node, hash := l.node, handle.Hash(key)
-	if node.cluster == nil || !handle.Def().Shared {
-		return node.table.Reset(handle, hash, node.now()), nil
-	}
 	var refunded int64
 	node.withEngine(func(now int64) { refunded = node.resetLocked(now, handle, hash) })
 	return refunded, nil
@@ -467,7 +478,8 @@ func (l *Limiter) Reset(ctx context.Context, key string) (int64, error) {
 
 // resetLocked resets a key of a replicated limit.
 func (n *Node) resetLocked(now int64, handle *table.Limit, hash uint64) int64 {
-	if n.cluster == nil || n.finalFlushed {
+	if n.cluster == nil || n.finalFlushed || !handle.Def().Shared {
+		n.engine.ClearHolds(now, handle, hash)
 		return n.table.Reset(handle, hash, now)
 	}
 	return n.engine.Reset(now, handle, hash)

@@ -34,7 +34,7 @@ type Record struct {
 	Start int64  // time or window that a hold counts against, as in Entry
 	Per   int64  // as in Entry
 	Until int64  // when an open hold expires or a ban ends
-	Label string // readable form of a banned key, at most MaxLabel bytes; may be empty
+	Label string // readable form of a banned key, at most MaxLabel bytes; for holds, see Cleared
 
 	life int64 // see Life
 }
@@ -78,10 +78,19 @@ func (r *Record) valid() bool {
 	return r.Kind == RecordHold
 }
 
+// ClearedLabel is the label of a hold whose events a reset has refunded.
+const ClearedLabel = "reset"
+
+// Cleared reports whether r is a hold whose events a reset has refunded.
+func (r *Record) Cleared() bool { return r.Kind == RecordHold && r.Label == ClearedLabel }
+
 // NewerThan reports whether r supersedes old.
 func (r *Record) NewerThan(old *Record) bool {
 	if r.Version != old.Version {
 		return r.Version > old.Version
+	}
+	if r.Writer == old.Writer {
+		return r.Cleared() && !old.Cleared()
 	}
 	return r.Writer > old.Writer
 }

@@ -81,6 +81,23 @@ func (g *Ledger) AppendResets(now int64, entries []Entry, resets []*Reset) {
 	g.compactLog()
 }
 
+// ClearHolds marks open holds as [Record.Cleared] and replicates them. They keep their Version
+// and Writer, so a concurrent settlement still supersedes them.
+func (g *Ledger) ClearHolds(now int64, keys []RecordKey) {
+	var changed []RecordKey
+	for _, key := range keys {
+		if r, ok := g.Record(key); ok && r.Kind == RecordHold && r.Open {
+			r.Label = ClearedLabel
+			g.storeRecord(now, &r)
+			changed = append(changed, key)
+		}
+	}
+	if len(changed) > 0 {
+		slices.SortFunc(changed, RecordKey.compare)
+		g.replicateRecord(now, changed...)
+	}
+}
+
 // usageBefore returns the usage of r's key in the newest segments, without the refunds of
 // earlier resets.
 func (lg *log) usageBefore(r *Reset) (usage []wordPair) {

@@ -31,6 +31,7 @@ const (
 	flagSwap
 	flagCalendar
 	flagReset
+	flagPast
 )
 
 // ask is the request for one Redis key in a script call.
@@ -53,6 +54,7 @@ type ask struct {
 
 	history   history // nil unless the limit has changed
 	changeAge int64   // µs since the last change
+	past      []byte  // the earlier definitions, if a hold may be refunded
 	stored    string  // a record from before that change
 	converted []byte  // its replacement, if it is still stored
 }
@@ -84,12 +86,14 @@ func (a *ask) encode(b []byte) []byte {
 	set(a.swap != nil, flagSwap)
 	set(p.calendar, flagCalendar)
 	set(a.reset, flagReset)
+	set(a.past != nil, flagPast)
 	b = append(b, byte(p.kind), byte(a.verb), flags)
 	b = a.body(b)
 	b = a.extras(b)
 	if w := a.swap; w != nil {
 		b = doubles(b, w.was, w.f, w.w, w.tf, w.base, w.newAt, w.newF)
 	}
+	b = append(b, a.past...)
 	if a.history != nil {
 		b = doubles(b, uint64(a.changeAge))
 		if a.converted != nil {

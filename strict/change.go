@@ -49,10 +49,38 @@ func (s *Store) history(p *plan) history {
 // dateChange tells a request how long ago its limit changed, if it did. Only ages are sent,
 // because the local clock may differ from Redis's.
 func (s *Store) dateChange(a *ask) {
-	a.history = nil
+	a.history, a.past = nil, nil
 	if h := s.history(a.plan); len(h) > 1 && h.active().plan.limit == a.plan.limit {
 		a.history, a.changeAge = h, max(s.now().Sub(h.active().since).Microseconds(), 0)
+		if a.aside || a.owed != nil || a.verb == verbHold || a.verb == verbSettle {
+			a.past = h.encodePast(s.offset.Load())
+		}
 	}
+}
+
+// encodePast encodes the replaced definitions, oldest first, for regained in lua/aside.lua.
+// offset is Redis's clock minus the local one, in µs.
+func (h history) encodePast(offset int64) []byte {
+	b := []byte{byte(len(h) - 1)}
+	for i, next := range h[1:] {
+		var align, back int64
+		p := h[i].plan
+		switch {
+		case p.kind == kindBucket:
+		case p.kind == kindLog:
+			back = p.per - 1
+		case p.calendar:
+			end := next.since.UnixMicro() + offset
+			back = end - p.window.Frame(end*1000).From/1000
+		case p.kind == kindSliding && next.plan.kind != kindLog && next.plan.per == p.per:
+			align, back = p.per, p.per
+		default:
+			align = p.per
+		}
+		age := max(h.active().since.Sub(next.since).Microseconds(), 0)
+		b = doubles(b, uint64(age), p.rate.num, p.rate.base, uint64(align), uint64(back))
+	}
+	return b
 }
 
 // replay applies the changes made since r was written, each at its own time. The last was made

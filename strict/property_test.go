@@ -105,6 +105,9 @@ func (a *agreement) step() {
 	case 12:
 		a.each("reset", m.used(), func(s *subject) (any, error) { return s.limiter.Reset(bg, key) })
 		m.level, m.events = 0, nil
+		for _, h := range m.holds {
+			h.gone = true
+		}
 	default:
 		a.take(n)
 	}
@@ -194,7 +197,11 @@ type naive struct {
 // a change never rounds.
 const parts = 10_000
 
-type naiveHold struct{ at, until, charged, ahead int64 }
+type naiveHold struct {
+	at, until, charged, ahead int64
+	refilled                  int64 // by buckets since the hold, in parts
+	gone                      bool  // reset, or expired at a change
+}
 
 func ceilDiv(a, b int64) int64 { return (a + b - 1) / b }
 
@@ -233,6 +240,9 @@ func (m *naive) advance(to int64) {
 	for m.now < to {
 		m.tick()
 		for _, h := range m.holds {
+			if m.isBucket() {
+				h.refilled += m.limit.Events * parts / m.per()
+			}
 			if h.until == m.now {
 				m.lower(h, 0)
 			}
@@ -288,11 +298,22 @@ func (m *naive) refund(n, at int64) (removed int64) {
 
 func (m *naive) change(l stint.Limit) {
 	old := *m
-	m.limit = l
+	if m.limit = l; l == old.limit {
+		return
+	}
+	sameWindows := old.isWindow() && m.isWindow() && old.per() == m.per()
+	for _, h := range m.holds {
+		h.refilled -= h.refilled % parts
+		if !m.isBucket() {
+			h.ahead = 0
+		}
+		ended := old.isWindow() && !sameWindows && h.at/old.per() < m.now/old.per()
+		h.gone = h.gone || ended || !old.isBucket() && old.weight(h.at) == 0
+	}
 	switch {
 	case old.isBucket() && m.isBucket():
 	case old.is(stint.SlidingLog) && m.is(stint.SlidingLog):
-	case old.isWindow() && m.isWindow() && old.per() == m.per():
+	case sameWindows:
 	default:
 		m.level, m.events = 0, nil
 		m.consume(old.used())
@@ -310,10 +331,10 @@ func (m *naive) hold(n, ttl int64) outcome {
 
 // lower reduces a hold to actual events, except for those that a bucket has refilled.
 func (m *naive) lower(h *naiveHold, actual int64) {
-	refilled := int64(0)
-	if m.isBucket() {
-		refilled = (m.now-h.at)*m.limit.Events/m.per() - h.ahead
+	if h.gone {
+		return
 	}
+	refilled := h.refilled/parts - h.ahead
 	n := max(h.charged-max(actual, refilled), 0)
 	h.charged -= n
 	m.refund(n, h.at)

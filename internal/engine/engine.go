@@ -280,12 +280,20 @@ func (e *Engine) processOutput(now int64) {
 	for i := range out.Chunks {
 		e.merge(now, &out.Chunks[i])
 	}
+	// A cleared hold precedes its reset, because buckets and logs discard a refund above their usage.
+	for i := range out.Records {
+		if r := &out.Records[i].New; e.cleared(r) {
+			e.applyRecord(now, *r)
+		}
+	}
 	out.Charges = e.dropDuplicateRefunds(now, out.Resets, out.Charges)
 	for i := range out.Charges {
 		e.applyDelta(now, &out.Charges[i])
 	}
 	for i := range out.Records {
-		e.applyRecord(now, out.Records[i].New)
+		if r := &out.Records[i].New; !e.cleared(r) {
+			e.applyRecord(now, *r)
+		}
 	}
 	notified := e.updateOwners(now, &out)
 	for _, f := range out.Frames {

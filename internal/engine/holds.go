@@ -58,7 +58,8 @@ type heldKey struct {
 }
 
 // holdState is a hold as applied to the table. An open hold counts in full until it expires,
-// and then as zero, except for what a bucket had refilled by then.
+// and then as zero, except for what a bucket had refilled by then. A cleared hold keeps
+// counting, to offset the refund of its reset.
 type holdState struct {
 	record   gossip.Record
 	charged  int64 // events charged to the table and not refunded
@@ -193,11 +194,12 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 		return
 	}
 	due, at := r.N, now
-	if r.Open && now >= r.Until {
+	expired := r.Open && now >= r.Until && !r.Cleared()
+	if expired {
 		due, at = 0, max(r.Until, now-e.cfg.Sync) // expiry is noticed up to one sync interval late
 	}
 	delta := max(due-h.charged, -e.refundable(at, l, h))
-	h.expired = r.Open && now >= r.Until
+	h.expired = expired
 	if delta == 0 {
 		return
 	}
@@ -223,11 +225,17 @@ func (e *Engine) holdMark(l *table.Limit, h *holdState) table.Row {
 	if at, changed := l.Changed(); !changed || at < h.seen {
 		return table.Row{Start: r.Start, Per: r.Per}
 	}
+	return e.table.Mark(l, e.madeAt(h))
+}
+
+// madeAt returns when a hold was made. A window's record has no time, so it is estimated.
+func (e *Engine) madeAt(h *holdState) int64 {
+	r := &h.record
 	if r.Per == 0 {
-		return e.table.Mark(l, r.Start)
+		return r.Start
 	}
 	start := saturate.Sub(r.Start, e.table.Wall(0))
-	return e.table.Mark(l, min(max(h.seen, start), saturate.Add(start, r.Per-1)))
+	return min(max(h.seen, start), saturate.Add(start, r.Per-1))
 }
 
 // refundable returns how many of h's events can be refunded at the given time. A bucket refills
@@ -237,13 +245,11 @@ func (e *Engine) refundable(at int64, l *table.Limit, h *holdState) int64 {
 	if h.expired {
 		return 0
 	}
-	def, mark := l.Def(), e.holdMark(l, h)
-	if def.Kind != table.Bucket || mark.Per != 0 {
-		return h.charged
+	if l.Def().Kind == table.Bucket && e.holdMark(l, h).Per != 0 {
+		return h.charged // a peer's window, whose events have no time
 	}
 	others := max(e.heldKeys[h.key()].refunded-h.refunded, 0)
-	refilled := def.Bucket.Refilled(saturate.Sub(at, mark.Start)) - max(h.ahead-others, 0)
-	return max(h.charged-max(refilled, 0), 0)
+	return max(h.charged-l.Regained(e.madeAt(h), at, max(h.ahead-others, 0)), 0)
 }
 
 // trackHold stores a hold and schedules its expiry.

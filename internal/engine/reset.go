@@ -14,6 +14,7 @@ func (e *Engine) Reset(now int64, l *table.Limit, hash uint64) int64 {
 	pace := e.pace
 	e.flush(now, false)
 	e.pace = pace // or a series of resets would postpone urgent flushes
+	e.ClearHolds(now, l, hash)
 	cleared := e.table.Clear(l, hash, now)
 	if len(cleared.Rows) == 0 {
 		return cleared.Used
@@ -41,6 +42,29 @@ func (e *Engine) Reset(now int64, l *table.Limit, hash uint64) int64 {
 	return cleared.Used
 }
 
+// ClearHolds records that a reset refunds the key's open holds, so that no node refunds them
+// again. [Engine.Reset] calls it; call it before resetting the table directly.
+func (e *Engine) ClearHolds(now int64, l *table.Limit, hash uint64) {
+	key := keyID{l.ID(), hash}
+	if e.heldKeys[key].holds == 0 {
+		return
+	}
+	var keys []gossip.RecordKey
+	for _, h := range e.holds {
+		if r := &h.record; h.key() == key && r.Open && !r.Cleared() && !h.expired && h.charged == r.N {
+			r.Label = gossip.ClearedLabel
+			keys = append(keys, r.Key())
+		}
+	}
+	e.ledger.ClearHolds(now, keys)
+}
+
+// cleared reports whether the newest version of r is a cleared hold.
+func (e *Engine) cleared(r *gossip.Record) bool {
+	newest, _ := e.ledger.Record(r.Key())
+	return newest.Cleared()
+}
+
 // dropDuplicateRefunds returns one batch's deltas without the part of its resets that other
 // resets have already refunded. Charging that part afterwards would be wrong, because buckets
 // and logs discard a refund that exceeds their usage.
@@ -50,6 +74,9 @@ func (e *Engine) dropDuplicateRefunds(now int64, resets []*gossip.Reset, deltas 
 	}
 	duplicates := make(map[resetKey]int64)
 	for _, r := range resets {
+		if l := e.table.Lookup(r.Limit); l != nil && l.Def().Shared {
+			l.NoteReset(r.Hash)
+		}
 		if n := e.resets.add(r, e.nodes); n != 0 {
 			duplicates[keyOfReset(r)] = saturate.Add(duplicates[keyOfReset(r)], n)
 		}

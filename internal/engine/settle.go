@@ -25,6 +25,9 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 	}
 	e.reconcileHold(now, h) // it may have expired since the last sync
 	r.Open, r.N = false, max(min(actual, h.charged), h.charged-e.refundable(now, l, h))
+	if r.Cleared() {
+		r.N = h.charged
+	}
 	excess := e.table.Mark(l, now)
 	excess.N = max(actual-h.charged, 0)
 	if excess.N > 0 && excess.Per != 0 {

@@ -33,7 +33,7 @@ func (n *Node) countsAs(k *key, s *stake, due int64) bool {
 
 // due is what a hold that one has heard of counts as at the node now.
 func (n *Node) due(r *gossip.Record) int64 {
-	if r.Open && n.now() >= r.Until {
+	if r.Open && n.now() >= r.Until && !r.Cleared() {
 		return 0
 	}
 	return r.N
@@ -56,7 +56,7 @@ func (w *World) begin(n *Node, k *key, r gossip.Record, until int64) *holding {
 // bookExcess books the cost above the estimate, if any, of a hold that n has just settled as r.
 func (w *World) bookExcess(n *Node, h *holding, r gossip.Record, actual int64) {
 	if r.N >= actual {
-		if r.N > max(actual, n.refilled(h.key, &stake{Record: r, counts: r.N})) {
+		if !r.Cleared() && r.N > max(actual, n.refilled(h.key, &stake{Record: r, counts: r.N})) {
 			w.failf("%v settled %d as %d", n, actual, r.N)
 		}
 		return
@@ -74,9 +74,26 @@ func (w *World) bookExcess(n *Node, h *holding, r gossip.Record, actual int64) {
 	w.newer(x, extra)
 }
 
+// bookCleared books the holds on k that n has just cleared by a reset.
+func (n *Node) bookCleared(k *key) {
+	for _, h := range n.w.made {
+		s := n.book.holds[h.Key()]
+		r, ok := n.engine.Ledger().Record(h.Key())
+		if h.key != k || s == nil || !ok || !r.Open {
+			continue
+		}
+		if r.Cleared() {
+			s.Record = r
+			n.w.newer(h, r)
+		} else if r.Until > n.now() && s.counts == r.N {
+			n.w.failf("%v reset key %d and did not clear its hold of %d", n, k.index, r.N)
+		}
+	}
+}
+
 // newer takes in what somebody says of a hold, if it is the last word.
 func (w *World) newer(h *holding, r gossip.Record) {
-	if r.Version > h.Version || r.Version == h.Version && r.Writer > h.Writer {
+	if r.NewerThan(&h.Record) {
 		h.Record = r
 		w.weigh(h)
 	}
@@ -85,7 +102,7 @@ func (w *World) newer(h *holding, r gossip.Record) {
 // weigh has the judge of the whole cluster count a hold as what it is due.
 func (w *World) weigh(h *holding) {
 	due := h.N
-	if h.Open && h.over {
+	if h.Open && h.over && !h.Cleared() {
 		due = 0
 	}
 	delta := due - h.total
@@ -122,7 +139,7 @@ func (n *Node) heeds(by uint64) {
 		case s == nil:
 			s = &stake{}
 			b.holds[h.Key()] = s
-		case s.Version == r.Version && s.Writer == r.Writer:
+		case s.Version == r.Version && s.Writer == r.Writer && s.Cleared() == r.Cleared():
 			continue
 		case s.Open && s.counts == 0:
 			w.reach(LateSettles)
@@ -204,7 +221,7 @@ func (n *Node) expires() {
 	}
 	for _, forgotten := range []bool{false, true} {
 		for _, h := range n.w.made {
-			if s := n.book.holds[h.Key()]; s != nil && s.Open && s.Until <= n.now() && forgotten == (n.engine.HeldBy(h.Maker, h.ID) == 0) {
+			if s := n.book.holds[h.Key()]; s != nil && s.Open && !s.Cleared() && s.Until <= n.now() && forgotten == (n.engine.HeldBy(h.Maker, h.ID) == 0) {
 				n.attribute(h.key, s, 0)
 			}
 		}

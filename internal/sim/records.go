@@ -89,7 +89,7 @@ func (w *World) checkRecord(last gossip.Record, ends int64, k *key) {
 	first, known := w.nodes[0].engine.Ledger().Record(last.Key())
 	for _, n := range w.nodes {
 		r, ok := n.engine.Ledger().Record(last.Key())
-		if ok != known || r.Open != first.Open || r.Version != first.Version || r.Writer != first.Writer || r.N != first.N {
+		if ok != known || r.Open != first.Open || r.Version != first.Version || r.Writer != first.Writer || r.N != first.N || r.Cleared() != first.Cleared() {
 			w.failf("%v and %v disagree on key %d: %+v, %+v", n, w.nodes[0], k.index, r, first)
 		}
 	}

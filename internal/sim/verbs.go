@@ -131,6 +131,8 @@ type logPosition struct{ origin, seq uint64 }
 // refund, so a reset that would be concurrent is a plain refund, as in the first release.
 func (n *Node) reset(k *key) int64 {
 	l, ledger := n.limits[k.limit], n.engine.Ledger()
+	n.engine.ClearHolds(n.now(), l, l.Hash(k.name))
+	n.bookCleared(k)
 	links := ledger.Links(n.now())
 	for _, r := range k.resets {
 		applied, _ := ledger.NumberOf(r.origin, k.chunk)

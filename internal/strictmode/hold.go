@@ -18,6 +18,8 @@ type trackedHold struct {
 	key     string
 	hash    uint64
 	n       int64
+	at      int64
+	resets  uint64 // Limit.Resets at that time
 	until   int64
 	mark    table.Row
 	pending bool  // created without the backend
@@ -34,6 +36,7 @@ func (l *Limit) Hold(ctx context.Context, req Request) (res Result, err error) {
 	h := trackedHold{limit: l, key: req.Key, hash: req.Hash, n: req.N, pending: res.pending}
 	c.cfg.WithEngine(func(now int64) { // a snapshot must see both the usage and the record, or neither
 		res.At, h.until, h.mark = now, now+int64(req.TTL), l.mark(now)
+		h.at, h.resets = now, l.handle.Resets()
 		if h.pending {
 			l.fallback(l.policy.Load(), &req, now, &res)
 		} else if res.OK && h.n > 0 {
@@ -118,11 +121,12 @@ func (c *Coordinator) settleOrRetry(ctx context.Context, id HoldID, actual int64
 }
 
 // refundable returns how many of the charged events come back if actual were used. Events that
-// a bucket may have refilled since the hold do not.
+// may have refilled or been reset since the hold do not.
 func (h *trackedHold) refundable(charged, actual int64) int64 {
-	if def := h.limit.handle.Def(); def.Kind == table.Bucket && h.mark.Per == 0 {
-		actual = max(actual, def.Bucket.Refilled(h.limit.c.cfg.Now()-h.mark.Start))
+	if h.limit.handle.ResetSince(h.hash, h.resets) {
+		return 0
 	}
+	actual = max(actual, h.limit.handle.Regained(h.at, h.limit.c.cfg.Now(), 0))
 	return max(charged-actual, 0)
 }
 

@@ -48,7 +48,9 @@ func (l *Limit) reset(ctx context.Context, key string) (int64, error) {
 		return canceled, err
 	}
 	for _, count := range []*table.Limit{l.handle, l.local.Load()} {
-		if count != nil {
+		if count == l.handle && l.c.cfg.Reset != nil {
+			l.c.cfg.WithEngine(func(now int64) { l.c.cfg.Reset(now, count, hash) })
+		} else if count != nil {
 			l.c.cfg.Table.Reset(count, count.Hash(key), l.c.cfg.Now())
 		}
 	}

@@ -1,6 +1,9 @@
 package table
 
 import (
+	"sync"
+	"sync/atomic"
+
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/saturate"
 )
@@ -14,6 +17,7 @@ type Cleared struct {
 
 // Clear is [Table.Reset] with a detailed result.
 func (t *Table) Clear(l *Limit, hash uint64, now int64) Cleared {
+	l.NoteReset(hash)
 	c := Cleared{Expires: bucket.Never}
 	c.Used = t.refundWith(l, hash, now, Row{N: bucket.Never, Start: now}, c.resetLocked)
 	return c
@@ -47,4 +51,43 @@ func (c *Cleared) resetLocked(t *Table, s *shard, i int, l *Limit, v *version, n
 		c.Rows = []Row{{N: used}}
 	}
 	return used
+}
+
+const resetsPerGeneration = 1 << 15
+
+// recentResets numbers resets and remembers each key's latest, in two generations.
+type recentResets struct {
+	count atomic.Uint64
+
+	mu           sync.Mutex
+	newer, older map[[2]uint64]uint64 // by limit ID and hash
+	rotated      uint64               // count when newer was started
+	forgotten    uint64               // count when older was started
+}
+
+// NoteReset records a reset of a key for [Limit.ResetSince]. The table notes its own resets.
+func (l *Limit) NoteReset(hash uint64) {
+	r := &l.table.resets
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.newer == nil || len(r.newer) >= resetsPerGeneration {
+		r.newer, r.older = make(map[[2]uint64]uint64), r.newer
+		r.rotated, r.forgotten = r.count.Load(), r.rotated
+	}
+	r.newer[[2]uint64{l.id, hash}] = r.count.Add(1)
+}
+
+// Resets returns the number of resets noted in the whole table.
+func (l *Limit) Resets() uint64 { return l.table.resets.count.Load() }
+
+// ResetSince reports whether a key was reset after [Limit.Resets] returned count. It assumes so if
+// resets since then have been forgotten.
+func (l *Limit) ResetSince(hash, count uint64) bool {
+	if l.Resets() == count {
+		return false
+	}
+	r, key := &l.table.resets, [2]uint64{l.id, hash}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return max(r.newer[key], r.older[key], r.forgotten) > count
 }

@@ -73,6 +73,7 @@ type Table struct {
 	bans       atomic.Int64
 
 	registry
+	resets recentResets
 }
 
 // New returns an empty table.

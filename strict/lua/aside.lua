@@ -37,9 +37,9 @@ local function remember(q, field, value, till)
 end
 
 -- A hold has a deadline (till), a time (at), the mark of its take and an amount x, y in the units
--- t and base. For algorithms without T, t identifies the algorithm. Expiry sets x, y to zero and
--- leaves what was not refunded in kx, ky. For ahead, see refund. The first release stores only
--- the first six fields.
+-- t and base. For algorithms without T, t identifies the algorithm. Expiry and reset set x, y to
+-- zero and leave what is already paid for in kx, ky. For ahead, see refund. The first release
+-- stores only the first six fields.
 local function packHold(alg, q, h)
   return pack('<dddddddddd', h.till, h.mark, h.x, h.y, alg.t(q), q.base, h.at, h.ahead, h.kx, h.ky)
 end
@@ -48,6 +48,7 @@ end
 local function unpackHold(alg, q, text)
   local till, mark, x, y, t, base = unpack('<dddddd', text)
   local h = { till = till, mark = mark, at = mark, ahead = 0, x = 0, y = 0, kx = x, ky = y }
+  h.t, h.open = t, x > 0 or y > 0
   if #text > 48 then
     h.at, h.ahead, h.kx, h.ky = unpack('<dddd', text, 49)
     h.mark = alg.mark(q, h.at)
@@ -71,20 +72,54 @@ local function refunded(q)
   return total and unpack('<d', total) or 0
 end
 
+-- regained returns how many of a hold's events had refilled by a given time, under each definition
+-- in turn, or nil if they expired under an earlier one. An entry of q.past ended age before the
+-- last change. It is a bucket with T = num/base, or else it kept the events since its end, rounded
+-- down to align, less back.
+local function regained(alg, q, h, at, ahead)
+  local n, from = 0, h.at
+  for p = 1, #(q.past or ''), 40 do
+    local age, num, base, align, back = unpack('<ddddd', q.past, p)
+    local to = q.changed - age
+    if to > h.at then
+      if num > 0 then
+        n = n + math.floor(math.max(math.min(to, at) - from, 0) * base / num)
+      elseif h.at < to - (align > 0 and math.fmod(to, align) or 0) - back then
+        return nil
+      else
+        ahead = 0
+      end
+      from = to
+    end
+  end
+  if not alg.events then
+    return n
+  elseif not q.past and h.t > 0 and h.t < alg.t(q) then -- an undated change: assume the faster rate
+    return math.max(math.floor((at - from) / h.t) - ahead, 0)
+  end
+  return math.max(n + math.floor(alg.events(q, math.max(at - from, 0), 0)) - ahead, 0)
+end
+
 -- refund lowers a hold to x, y as of a given time. A bucket refills its oldest usage first, and
 -- what has refilled cannot come back again. The usage ahead of a hold is what the bucket had
 -- when the hold began, less what holds have refunded since.
 local function refund(alg, q, s, h, x, y, at)
+  local total = alg.events and refunded(q) or 0
+  local gone = regained(alg, q, h, at, math.max(h.ahead - total, 0))
+  if not gone then
+    return
+  end
+  local gx, gy = math.floor(gone / WORD), gone % WORD
   if alg.events then
-    local total = refunded(q)
-    local refilled = math.floor(alg.events(q, at - h.at, 0)) - math.max(h.ahead - total, 0)
-    local gx, gy = alg.amount(q, math.max(refilled, 0))
-    if less(x, y, gx, gy) then
-      x, y = gx, gy
-    end
-    if not less(x, y, h.kx, h.ky) then
-      return
-    end
+    gx, gy = alg.amount(q, gone)
+  end
+  if less(x, y, gx, gy) then
+    x, y = gx, gy
+  end
+  if not less(x, y, h.kx, h.ky) then
+    return
+  end
+  if alg.events then
     local n = math.floor(alg.events(q, sub(h.kx, h.ky, x, y, q.base)) + 0.5)
     call('HSET', beside(q), 'r', pack('<d', total + n))
   end
@@ -119,6 +154,16 @@ local function lapse(alg, q, s)
   s.due, s.dirty = due, true
 end
 
+-- clearHolds keeps a key's holds from refunding what a reset refunds. They can still be settled.
+local function clearHolds(alg, q)
+  local all = call('HGETALL', beside(q))
+  for i = 1, #all, 2 do
+    if all[i]:byte(1) == 104 then -- h
+      call('HSET', beside(q), all[i], packHold(alg, q, unpackHold(alg, q, all[i + 1])))
+    end
+  end
+end
+
 -- hold records a hold. It must precede the take.
 local function hold(alg, q, s)
   local h = { till = now + q.ttl, mark = alg.mark(q, now), at = now, ahead = 0, x = q.x, y = q.y, kx = q.x, ky = q.y }
@@ -144,7 +189,7 @@ local function settle(alg, q, s)
     if less(h.kx, h.ky, q.x, q.y) then
       local x, y = sub(q.x, q.y, h.kx, h.ky, q.base)
       alg.charge(q, s, x, y, now, q.most)
-    elseif h.till > now then
+    elseif h.open and h.till > now then
       refund(alg, q, s, h, q.x, q.y, now)
     end
     s.dirty = true

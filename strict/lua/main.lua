@@ -42,6 +42,10 @@ for i = 1, #ARGV do
     q.swap = { unpack('<ddddddd', a, p) }
     p = p + 56
   end
+  if has(flags, PAST) then
+    q.past = a:sub(p + 1, p + 40 * a:byte(p))
+    p = p + 1 + #q.past
+  end
   if p <= #a then
     q.changed, p = now - unpack('<d', a, p), p + 8
   end
@@ -54,7 +58,7 @@ for i = 1, #ARGV do
       ban, due, at = unpack('<dd', raw, 3)
     end
     known = was == kind
-    if due > 0 and due <= now and not declared(q) then
+    if due > 0 and (due <= now or q.reset) and not declared(q) then
       needs = needs .. pack('<dd', i - 1, NEEDS_ASIDE)
     end
     -- The client converts a record from before a change. If another call has written the
@@ -117,6 +121,9 @@ for _, w in ipairs(asks) do
   local alg, q, s, raw, kind = w[1], w[2], w[3], w[5], w[6]
   local told, status, more = alg.answer(q, s), w.fits and PASSED or REFUSED, ''
   if q.verb == GIVE then
+    if q.reset and s.due > 0 then
+      clearHolds(alg, q)
+    end
     local x, y = alg.give(q, s, q.x, q.y, q.mark, q.reset)
     status, more, s.dirty = PASSED, pack('<I4I4', y, x), s.dirty or raw
   elseif q.verb == SETTLE then
