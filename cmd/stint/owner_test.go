@@ -71,15 +71,6 @@ func (f *ownerFleet) exhaustNext(nodes []*fleet.Node, perNode int) {
 	f.keys++
 }
 
-// checkExhausted checks that every node denies the first count keys.
-func (f *ownerFleet) checkExhausted(count int) {
-	for key := range count {
-		if allowed, _ := f.burst(f.Nodes(), key, 1); allowed != 0 {
-			f.t.Errorf("exhausted key %d allowed %d", key, allowed)
-		}
-	}
-}
-
 func TestOwnerRollingReplacement(t *testing.T) {
 	// The long timeouts keep a busy machine from looking like a failed node.
 	f := startOwnerFleet(t, "--strict-timeout=5s", "--probe-interval=1s")
@@ -105,35 +96,56 @@ func TestOwnerRollingReplacement(t *testing.T) {
 		}
 		f.must(<-replaced)
 	}
-	f.checkExhausted(f.keys)
+	for key := range f.keys {
+		if allowed, _ := f.burst(f.Nodes(), key, 1); allowed != 0 {
+			t.Errorf("exhausted key %d allowed %d", key, allowed)
+		}
+	}
 	t.Logf("checked %d keys", f.keys)
+}
+
+// ownedKeys returns keys that node decides without forwarding. Each has one event used.
+func (f *ownerFleet) ownedKeys(node *fleet.Node, count int) (keys []int) {
+	for forwarded := int64(0); len(keys) < count; f.keys++ {
+		f.burst([]*fleet.Node{node}, f.keys, 1)
+		s, err := node.Stats()
+		if err != nil || f.keys > 200*count {
+			f.t.Fatalf("%s owns %d of %d keys; error %v", node.Name, len(keys), f.keys, err)
+		}
+		if s.Owner.Forwarded == forwarded {
+			keys = append(keys, f.keys)
+		}
+		forwarded = s.Owner.Forwarded
+	}
+	return keys
 }
 
 // The recovery time depends on the machine's load, so test/owner asserts it in fake time.
 func TestOwnerKilled(t *testing.T) {
-	const sample = 100 // enough keys for every node to own some
-	f := startOwnerFleet(t, "--strict-timeout=1s")
-	for range sample {
-		f.exhaustNext(f.Nodes(), 1)
+	f := startOwnerFleet(t, "--strict-timeout=5s")
+	owner := f.Nodes()[0]
+	keys := f.ownedKeys(owner, 21)
+	exhausted, partlyUsed, during := keys[:10], keys[10:20], keys[20]
+	check := func(keys []int, want int) {
+		t.Helper()
+		for _, key := range keys {
+			if allowed, fallbacks := f.burst(f.Nodes(), key, 1); allowed != want || fallbacks != 0 {
+				t.Errorf("key %d: got %d allowed and %d fallbacks, want %d and 0", key, allowed, fallbacks, want)
+			}
+		}
 	}
+	check(exhausted, 4)
 	f.settle(20 * time.Second)
-	killed := time.Now()
-	f.Kill(f.Nodes()[0])
-	var outage sync.WaitGroup
-	defer outage.Wait()
-	outage.Go(func() { f.checkExhausted(sample) })
 
-	var recovery time.Duration
-	for exact := 0; exact < sample; f.keys++ {
-		exact++
-		if allowed, fallbacks := f.burst(f.Nodes(), f.keys, 1); allowed != 5 || fallbacks != 0 {
-			exact, recovery = 0, time.Since(killed)
-		}
-		if recovery > 20*time.Second {
-			t.Fatalf("still inexact %v after the crash", recovery)
-		}
-		time.Sleep(5 * time.Millisecond)
+	killed := time.Now()
+	f.Kill(owner)
+	allowed, fallbacks := f.burst(f.Nodes(), during, 1)
+	if t.Logf("during the outage: %d allowed, %d fallbacks", allowed, fallbacks); allowed < 4 {
+		t.Error("want at least 4 allowed")
 	}
-	t.Logf("exact again after %v", recovery)
-	f.checkExhausted(sample)
+	check(exhausted, 0)
+	f.settle(20 * time.Second)
+	t.Logf("every node had dropped the owner after %v", time.Since(killed))
+	check(partlyUsed, 4)
+	check(keys, 0)
 }

@@ -104,3 +104,31 @@ func replaceAll(r *nodetest.Rig, order string) {
 	}
 	r.Logf("%d keys were exact", keys)
 }
+
+// All old nodes leave together as soon as their only successor is ready.
+func TestScaleDownToNewNode(t *testing.T) {
+	for _, size := range []int{1, 5} {
+		nodetest.Run(t, func(r *nodetest.Rig) {
+			old := r.Cluster(size)
+			added := r.Open(r.Config(size))
+			if err := added.Ready(r.Context()); err != nil {
+				r.Fatal(err)
+			}
+			var wg sync.WaitGroup
+			for key := range 50 {
+				wg.Go(func() { burst(r, old[:1], fmt.Sprint(key), login, 2) })
+			}
+			wg.Wait()
+			for _, n := range old {
+				wg.Go(func() { n.Close(r.Context()) })
+			}
+			for key := range 50 {
+				if got := burst(r, []*stint.Node{added}, fmt.Sprint(key), login, 5); got != (outcome{allowed: 3}) {
+					r.Errorf("%d old nodes, key %d: got %+v, want 3 allowed without fallback", size, key, got)
+				}
+				time.Sleep(time.Millisecond)
+			}
+			wg.Wait()
+		})
+	}
+}
