@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/bench/internal/result"
 	"github.com/stint-go/stint/internal/arrivals"
 )
@@ -47,7 +48,7 @@ func (s *scenario) play(ctx context.Context, c cluster, key string) (takes []arr
 		}
 	}
 	send := func(i int) { work.Go(func() { take(i) }) }
-	if _, here := c.(*embedded); here { // nothing to wait for
+	if e, here := c.(*embedded); here && e.mode == stint.Shared { // nothing to wait for
 		send = take
 	}
 	arrivals.Drive(ctx, len(s.asks), func(i int) time.Duration { return s.asks[i].at }, send, func() {})

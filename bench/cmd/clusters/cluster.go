@@ -38,6 +38,7 @@ type contestant struct {
 
 var contestants = []contestant{
 	{"stint", openEmbedded},
+	{ownerName, func() (cluster, error) { return &embedded{mode: stint.Owner}, nil }},
 	{"stint-daemon", openDaemons},
 	{"gubernator-global", func() (cluster, error) { return openGubernator(true) }},
 	{"gubernator", func() (cluster, error) { return openGubernator(false) }},

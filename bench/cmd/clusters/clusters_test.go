@@ -29,6 +29,13 @@ func TestClustersSmoke(t *testing.T) {
 			}
 		}
 	}
+	for _, want := range [][3]string{
+		{"one/n=3", "stint-forwarded", "p50"}, {"at-owner", ownerName, "ratio"}, {"denied-elsewhere", ownerName, "ratio"},
+	} {
+		if r, _ := rows.Find("cost", want[0], want[1], want[2]); r.Value <= 0 {
+			t.Errorf("%v is %v", want, r.Value)
+		}
+	}
 	for _, log := range []*result.Log{m.accuracy, m.cost} {
 		if err := log.Save(t.TempDir()); err != nil {
 			t.Error(err)

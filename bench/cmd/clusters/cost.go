@@ -23,7 +23,7 @@ type demand struct {
 // not to that of the next contestant.
 const afterwards = 250 * time.Millisecond
 
-var demands = []demand{{"one", callers(1)}, {"many", callers(64)}, {"paced", paced}}
+var demands = []demand{{"one", callers(1, userKeys)}, {"many", callers(64, userKeys)}, {"paced", paced}}
 
 // cost notes what decisions cost where none is refused, of a thousand keys.
 func (d demand) cost(ctx context.Context, log *result.Log, peer string, c cluster, nodes int, lasts time.Duration) {
@@ -61,12 +61,16 @@ func paced(ctx context.Context, c cluster, nodes int, lasts time.Duration) ([]in
 	return waits, err
 }
 
-// callers ask again as soon as they are answered.
-func callers(n int) func(context.Context, cluster, int, time.Duration) ([]int64, error) {
+var userKeys = func() []string {
 	keys := make([]string, 1000)
 	for i := range keys {
 		keys[i] = fmt.Sprint("user-", i)
 	}
+	return keys
+}()
+
+// callers ask again as soon as they are answered.
+func callers(n int, keys []string) func(context.Context, cluster, int, time.Duration) ([]int64, error) {
 	return func(ctx context.Context, c cluster, nodes int, lasts time.Duration) ([]int64, error) {
 		waits, errs := make([][]int64, n), make([]error, n)
 		var all sync.WaitGroup

@@ -18,6 +18,7 @@ import (
 type daemons struct {
 	roster[*daemon]
 	program string
+	limits  []*stint.Limit
 	seed    string // where others join
 }
 
@@ -29,7 +30,7 @@ type daemon struct {
 
 func openDaemons() (cluster, error) {
 	program, err := process.Tool("stint")
-	return &daemons{program: program}, err
+	return &daemons{program: program, limits: limits}, err
 }
 
 func (c *daemons) take(ctx context.Context, node int, l *stint.Limit, key string) (bool, error) {
@@ -56,7 +57,7 @@ func (c *daemons) grow(ctx context.Context, size int) error {
 		} else {
 			args = append(args, "--join", c.seed)
 		}
-		for _, l := range limits {
+		for _, l := range c.limits {
 			args = append(args, "--limit", l.Name+"="+l.WithName("").String())
 		}
 		s, err := process.Start(nil, c.program, args...)

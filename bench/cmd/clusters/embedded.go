@@ -12,7 +12,10 @@ import (
 )
 
 // embedded is nodes of this process, as in services that import Stint.
-type embedded struct{ roster[*embeddedNode] }
+type embedded struct {
+	roster[*embeddedNode]
+	mode stint.Mode // of every limit
+}
 
 type embeddedNode struct {
 	*stint.Node
@@ -43,7 +46,7 @@ func (c *embedded) grow(ctx context.Context, size int) error {
 		}
 		n := &embeddedNode{node, map[*stint.Limit]*stint.Limiter{}}
 		for _, l := range limits {
-			n.limiters[l] = node.Limiter(*l)
+			n.limiters[l] = node.Limiter(l.WithMode(c.mode))
 		}
 		all = append(all, n)
 	}

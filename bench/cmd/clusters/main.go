@@ -1,5 +1,6 @@
 // Command clusters compares Stint clusters with Gubernator, redis_rate and independent limiters,
 // using real processes and loopback sockets. It takes about five minutes, or seconds with -quick.
+// With -cost it measures only the cost, in about a minute.
 // It needs redis-server, and Linux to measure traffic and CPU time.
 //
 // accuracy.csv records what each cluster allows under the same open-loop load:
@@ -25,23 +26,32 @@ package main
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"io"
 	"os"
 	"os/signal"
 	"time"
 
+	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/bench/internal/result"
 )
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
+	costOnly := flag.Bool("cost", false, "measure only the cost, and keep the saved accuracy results")
 	result.Main(smoke, usual, large, func(p plan, progress io.Writer) []*result.Log {
 		m := newMeasurement(progress)
+		if p.costOnly = *costOnly; p.costOnly {
+			p.sizes = p.sizes[:1]
+		}
 		p.measure(ctx, m)
 		if ctx.Err() != nil {
 			os.Exit(1) // half a round says nothing
+		}
+		if p.costOnly {
+			return []*result.Log{m.cost}
 		}
 		return []*result.Log{m.accuracy, m.cost}
 	})
@@ -54,12 +64,15 @@ type plan struct {
 	lasts  time.Duration // each steady scenario
 	slice  time.Duration // each demand
 	news   int           // takes that others must hear of
+	keys   int           // for the heap measurement
+
+	costOnly bool
 }
 
 var (
-	smoke = plan{rounds: 1, sizes: []int{3}, lasts: 200 * time.Millisecond, slice: 50 * time.Millisecond, news: 1}
-	usual = plan{rounds: 2, sizes: []int{3, 5, 10}, lasts: time.Second, slice: 750 * time.Millisecond, news: 5}
-	large = plan{rounds: 8, sizes: []int{3, 5, 10}, lasts: 2 * time.Second, slice: time.Second, news: 10}
+	smoke = plan{rounds: 1, sizes: []int{3}, lasts: 200 * time.Millisecond, slice: 50 * time.Millisecond, news: 1, keys: 1000}
+	usual = plan{rounds: 2, sizes: []int{3, 5, 10}, lasts: time.Second, slice: 750 * time.Millisecond, news: 5, keys: 100_000}
+	large = plan{rounds: 8, sizes: []int{3, 5, 10}, lasts: 2 * time.Second, slice: time.Second, news: 10, keys: 100_000}
 )
 
 type measurement struct {
@@ -73,6 +86,8 @@ func newMeasurement(progress io.Writer) *measurement {
 
 // measure notes everything; what fails is noted as well, and the rest goes on.
 func (p plan) measure(ctx context.Context, m *measurement) {
+	heapPerKey(ctx, m.cost, "stint", stint.Shared, p.sizes[0], p.keys)
+	heapPerKey(ctx, m.cost, ownerName, stint.Owner, p.sizes[0], p.keys)
 	for round := range p.rounds {
 		for _, size := range p.sizes {
 			fmt.Fprintf(m.progress, "round %d of %d, %d nodes\n", round+1, p.rounds, size)
@@ -120,6 +135,9 @@ func (p plan) round(ctx context.Context, m *measurement, round, size int) {
 	if size == p.sizes[0] {
 		p.costs(ctx, m, size, byTurns)
 	}
+	if p.costOnly {
+		return
+	}
 	for _, s := range scenarios(size, p.lasts) {
 		if s.only == "" {
 			s.judge(m.accuracy, "local-R/N", s.alone(1/float64(size)), nil)
@@ -144,8 +162,25 @@ func (p plan) fail(m *measurement, size int, name string, err error) {
 }
 
 func (p plan) costs(ctx context.Context, m *measurement, size int, byTurns func(func(runner))) {
+	owner, err := startOwnerProcesses(ctx, size)
 	for _, d := range demands {
-		byTurns(func(r runner) { d.cost(ctx, m.cost, r.name, r.cluster, size, p.slice) })
+		byTurns(func(r runner) {
+			switch {
+			case r.name != ownerName:
+				d.cost(ctx, m.cost, r.name, r.cluster, size, p.slice)
+			case err != nil:
+				m.cost.Fail(fmt.Sprint(d.name, "/n=", size), r.name, err)
+			default:
+				d.cost(ctx, m.cost, r.name, owner, size, p.slice)
+				if d.name == "one" {
+					demand{d.name, callers(1, owner.remote)}.cost(ctx, m.cost, "stint-forwarded", owner, size, p.slice)
+				}
+			}
+		})
+	}
+	if err == nil {
+		owner.localCosts(m.cost, p.slice/4)
+		owner.close()
 	}
 	for i := range p.news {
 		key := fmt.Sprint("news ", i)

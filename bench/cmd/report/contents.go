@@ -25,6 +25,7 @@ var (
 	}
 	clusters = []pick{
 		{label: "Stint, embedded", peer: "stint"}, {label: "Stint, daemons", peer: "stint-daemon"},
+		{label: "Stint, owner", peer: "stint-owner"}, {label: "Stint, owner, forwarded only", peer: "stint-forwarded"},
 		{label: "Gubernator, GLOBAL", peer: "gubernator-global"}, {label: "Gubernator", peer: "gubernator"},
 		{label: "redis_rate", peer: "redis_rate"},
 		{label: "independent, split limit", peer: "local-R/N"}, {label: "independent, full limit", peer: "local-R"},

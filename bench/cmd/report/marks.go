@@ -24,7 +24,8 @@ var (
 // blue and round.
 var marks = map[string]draw.GlyphStyle{
 	"stint": {Color: blue, Shape: disc}, "stint-gossip": {Color: sky, Shape: disc}, "stint-daemon": {Color: sky, Shape: disc},
-	"gubernator": {Color: amber, Shape: peak}, "gubernator-global": {Color: red, Shape: peak},
+	"stint-owner": {Color: purple, Shape: disc},
+	"gubernator":  {Color: amber, Shape: peak}, "gubernator-global": {Color: red, Shape: peak},
 	"redis_rate": {Color: green, Shape: square},
 	"local-R/N":  {Color: silver, Shape: square}, "local-R": {Color: ink, Shape: square},
 

@@ -51,6 +51,17 @@ var sections = map[string][]table{
 			{label: "far from the limit", scenario: "news-plenty/n=3", metric: "convergence"},
 		}},
 	},
+	"owner": {
+		{"one caller", "cost", []pick{
+			{label: "allowed at the owner", scenario: "at-owner"}, {label: "denied at the owner", scenario: "denied-at-owner"},
+			{label: "denied at another node", scenario: "denied-elsewhere"},
+		}, []pick{
+			{label: "shared, ns", peer: "stint", metric: "time"}, {label: "owner, ns", peer: "stint-owner", metric: "time"},
+			{label: "owner ÷ shared", peer: "stint-owner", metric: "ratio"},
+			{label: "allocations/take", peer: "stint-owner", metric: "allocs"}, {label: "requests sent", peer: "stint-owner", metric: "requests"},
+		}},
+		{"100,000 keys", "cost", clusters, []pick{{label: "heap per node, bytes/key", scenario: "memory", metric: "heap"}}},
+	},
 
 	"nodes":  {{"nodes", "scale", sizes("nodes/n=", 2, 3, 5, 10, 20, 30, 50, 100, 300, 1000), growth}},
 	"limits": {{"events/s", "scale", sizes("limit/r=", 10, 1000, 10000), growth}},
