@@ -23,7 +23,7 @@ func TestNearWithConcurrentTake(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tab := table.New(table.Config{MaxKeys: 10_000, MaxLimits: 2})
-			c := New(Config{Table: tab, Now: func() int64 { return 0 }})
+			c := New(Config{Backend: struct{ Backend }{}, Table: tab, Now: func() int64 { return 0 }})
 			define := func(name string, p Policy) *Limit {
 				def := table.Def{Kind: table.Bucket, Bucket: bucket.New(100, int64(time.Hour), 100), Shared: true, Strict: p.Strict}
 				handle, err := tab.Define(name, def)
