@@ -12,7 +12,7 @@ const (
 	// ProbeInterval and ProbeTimeout add up to well under two seconds, the time within
 	// which a recovered backend must be in use again.
 	ProbeInterval = 250 * time.Millisecond
-	ProbeTimeout  = time.Second
+	ProbeTimeout  = time.Second // bounds one probe
 	// halfOpenTimeout is how long the breaker stays half-open without calls.
 	halfOpenTimeout = time.Second
 )
