@@ -32,8 +32,17 @@ var (
 type Hold struct {
 	Decision
 	id   HoldID
-	node *Node
+	node Settler
 }
+
+// A Settler ends holds by ID. [*Node] and the client of a daemon implement it.
+type Settler interface {
+	Settle(ctx context.Context, id HoldID, actual int64) error
+}
+
+// NewHold returns a Hold that s settles. It consumes nothing: it lets another [Taker], such as
+// the client of a daemon, offer a method like [Node.Hold].
+func NewHold(d Decision, id HoldID, s Settler) *Hold { return &Hold{Decision: d, id: id, node: s} }
 
 // A HoldID identifies a hold across the cluster. The zero HoldID matches no hold.
 type HoldID struct{ maker, number uint64 }

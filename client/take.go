@@ -88,7 +88,7 @@ func (c *Client) send() {
 		for i, p := range batch {
 			encoded[i] = p.take
 		}
-		results, err := c.batch(encoded)
+		results, err := c.post(context.Background(), "/v1/batch", encoded)
 		if err != nil {
 			settle(batch, err)
 			continue
@@ -143,16 +143,7 @@ func (c *Client) TakeAll(ctx context.Context, takes []stint.Take, into []stint.D
 		}
 		encoded[i] = newTake(takes[i].Key, limitOf(&takes[i]), max(takes[i].N, 1))
 	}
-	c.mu.Lock()
-	if err = c.mayAskLocked(); err == nil {
-		c.wg.Add(1)
-	}
-	c.mu.Unlock()
-	if err == nil {
-		err = c.together(ctx, encoded, into)
-		c.wg.Done()
-	}
-	if err != nil {
+	if err := c.together(ctx, encoded, into); err != nil {
 		return c.allInstead(ctx, takes, into, err)
 	}
 	return !slices.ContainsFunc(into[:len(takes)], func(d stint.Decision) bool { return !d.OK }), nil

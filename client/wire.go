@@ -47,6 +47,8 @@ func (e *daemonError) Unwrap() error { return e.sentinel }
 // convertError maps an error response to an error that callers can test with [errors.Is].
 func convertError(e *api.Error) error {
 	switch {
+	case e.Sentinel() != nil:
+		return &daemonError{e.Message, e.Sentinel()}
 	case e.Status == http.StatusNotFound:
 		return &daemonError{e.Message, stint.ErrUnknownLimit}
 	case e.Status == http.StatusNotImplemented:
@@ -57,22 +59,26 @@ func convertError(e *api.Error) error {
 	return e
 }
 
-// batch makes one request of independent takes.
-func (c *Client) batch(takes []api.Take) ([]api.Result, error) {
-	ctx, cancel := context.WithTimeout(c.ctx, c.cfg.Timeout)
-	defer cancel()
-	return c.post(ctx, "/v1/batch", takes)
+// post sends takes in one request and returns a result for each.
+func (c *Client) post(ctx context.Context, path string, takes []api.Take) ([]api.Result, error) {
+	var body api.BatchResponse
+	err := c.attempt(ctx, c.cfg.Timeout, func(ctx context.Context) error {
+		err := c.exchange(ctx, http.MethodPost, path, api.BatchRequest{Takes: takes}, &body)
+		if err == nil && len(body.Results) != len(takes) {
+			return fmt.Errorf("%w: %s returned %d results for %d takes",
+				ErrUnavailable, api.RedactURL(c.daemon.BaseURL), len(body.Results), len(takes))
+		}
+		return err
+	})
+	return body.Results, err
 }
 
 // together makes one request of takes that are had all or not at all.
-func (c *Client) together(parent context.Context, takes []api.Take, into []stint.Decision) error {
-	ctx, cancel := context.WithTimeout(c.ctx, c.cfg.Timeout)
-	defer cancel()
-	defer context.AfterFunc(parent, cancel)()
-	results, err := c.post(ctx, "/v1/take", takes)
-	if parent.Err() != nil {
-		return parent.Err()
+func (c *Client) together(ctx context.Context, takes []api.Take, into []stint.Decision) error {
+	if err := c.mayAsk(); err != nil {
+		return err
 	}
+	results, err := c.post(ctx, "/v1/take", takes)
 	for i := range results {
 		if err == nil {
 			into[i], err = decodeResult(results[i])
@@ -81,39 +87,65 @@ func (c *Client) together(parent context.Context, takes []api.Take, into []stint
 	return err
 }
 
-// post makes one request and returns a result for each take. It notes whether the daemon
-// answers.
-func (c *Client) post(ctx context.Context, path string, takes []api.Take) ([]api.Result, error) {
+// call sends one request, unless the client is backing off.
+func (c *Client) call(ctx context.Context, method, path string, body, into any) error {
+	if err := c.mayAsk(); err != nil {
+		return err
+	}
+	return c.attempt(ctx, c.cfg.Timeout, func(ctx context.Context) error { return c.exchange(ctx, method, path, body, into) })
+}
+
+// attempt runs a request until it times out, parent ends or the client closes, and records
+// whether the daemon responded.
+func (c *Client) attempt(parent context.Context, timeout time.Duration, request func(context.Context) error) error {
+	if err := parent.Err(); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	if c.closed {
+		c.mu.Unlock()
+		return stint.ErrClosed
+	}
+	c.wg.Add(1)
+	c.mu.Unlock()
+	defer c.wg.Done()
+
+	ctx, cancel := context.WithTimeout(c.ctx, timeout)
+	defer cancel()
+	defer context.AfterFunc(parent, cancel)()
 	start := time.Now()
-	results, err := c.exchange(ctx, path, takes)
+	err := request(ctx)
 	switch {
 	case c.ctx.Err() != nil:
-		return nil, stint.ErrClosed
-	case errors.Is(err, context.Canceled): // we hung up, and know nothing
+		return stint.ErrClosed
+	case errors.Is(err, context.Canceled): // by the caller, which says nothing about the daemon
+		return cmp.Or(parent.Err(), err)
 	case errors.Is(err, ErrUnavailable):
 		c.fail(start, err)
 	default:
 		c.succeed()
 	}
-	return results, err
+	return err
 }
 
-// exchange sends one request and returns one result per take. The error wraps [ErrUnavailable]
-// if the daemon is unreachable or failing.
-func (c *Client) exchange(ctx context.Context, path string, takes []api.Take) ([]api.Result, error) {
-	var body api.BatchResponse
-	_, err := c.daemon.Do(ctx, http.MethodPost, path, api.BatchRequest{Takes: takes}, &body)
+// exchange sends one request. The error wraps [ErrUnavailable] if the daemon is unreachable or
+// failing.
+func (c *Client) exchange(ctx context.Context, method, path string, body, into any) error {
+	_, err := c.daemon.Do(ctx, method, path, body, into)
 	var reported *api.Error
 	switch {
 	case errors.As(err, &reported):
-		return nil, convertError(reported)
+		return convertError(reported)
 	case err != nil:
-		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
-	case len(body.Results) != len(takes):
-		return nil, fmt.Errorf("%w: %s returned %d results for %d takes",
-			ErrUnavailable, api.RedactURL(c.daemon.BaseURL), len(body.Results), len(takes))
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
-	return body.Results, nil
+	return nil
+}
+
+func (c *Client) mayAsk() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mayAskLocked()
 }
 
 // mayAskLocked says why a daemon should not be asked now. After a failure one take tries again

@@ -7,17 +7,6 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// An Error is the body of an error response, or the result of a failed take in a batch.
-type Error struct {
-	Message string `json:"error"`
-	Status  int    `json:"status,omitempty"` // HTTP status; the daemon sends it only in a batch
-}
-
-// Error returns e.Message.
-func (e *Error) Error() string { return e.Message }
-
-func (e *Error) complete() bool { return e != nil && e.Message != "" }
-
 // OKResponse is the response of an operation that has no result.
 type OKResponse struct {
 	OK      bool   `json:"ok"`

@@ -43,5 +43,5 @@ func (d *Daemon) one(r *http.Request, a *api.Take) api.Result {
 
 // errorResult reports a failed take with the status it would have had as a request of its own.
 func errorResult(err error, status int) api.Result {
-	return api.Result{Error: &api.Error{Message: err.Error(), Status: status}}
+	return api.Result{Error: api.NewError(err, status)}
 }

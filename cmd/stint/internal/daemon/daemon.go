@@ -190,7 +190,7 @@ func fail(w http.ResponseWriter, status int, format string, args ...any) {
 
 // failed tells why a verb could not do what it was asked.
 func (d *Daemon) failed(w http.ResponseWriter, verb string, err error) {
-	fail(w, d.status(verb, err), "%v", err)
+	reply(w, d.status(verb, err), api.NewError(err, 0))
 }
 
 // status is what an error of a verb is answered with. One that should not be is logged.

@@ -1,0 +1,92 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
+)
+
+// Hold consumes an estimate of n events, or n slots of a concurrency limit, until the hold is
+// settled, is released or expires; see [stint.Limiter.Hold]. If ctx ends first, the daemon may
+// still keep the hold until it expires.
+//
+// A hold that [Config.Failure] allowed is unknown to the daemon. End it with its own methods, not
+// by ID. [FailLocal] requires [Config.Local] to have a Hold method, as a node does.
+func (c *Client) Hold(ctx context.Context, key string, l stint.Limit, n int64, ttl time.Duration) (*stint.Hold, error) {
+	req := api.HoldRequest{Take: newTake(key, l, max(n, 1)), TTL: api.NewTimeout(ttl)}
+	if err := req.Validate(); err != nil {
+		return nil, fmt.Errorf("invalid hold: %w", err)
+	}
+	if n <= 0 { // a peek or an error
+		d, err := c.Take(ctx, key, l, n)
+		if err != nil {
+			return nil, err
+		}
+		return stint.NewHold(d, stint.HoldID{}, c), nil
+	}
+	var resp api.HoldResponse
+	if err := c.call(ctx, http.MethodPost, "/v1/hold", req, &resp); err != nil {
+		return c.holdInstead(ctx, key, l, n, ttl, err)
+	}
+	id, err := stint.ParseHoldID(resp.Hold)
+	if resp.OK && err != nil {
+		return nil, fmt.Errorf("unexpected response to a hold: %w", err)
+	}
+	return stint.NewHold(resp.Decode(), id, c), nil
+}
+
+// holdInstead applies the failure policy to a hold that failed with err.
+func (c *Client) holdInstead(ctx context.Context, key string, l stint.Limit, n int64, ttl time.Duration, err error) (*stint.Hold, error) {
+	if c.cfg.Failure != FailLocal {
+		d, err := c.instead(ctx, key, l, n, err)
+		if err != nil {
+			return nil, err
+		}
+		return stint.NewHold(d, stint.HoldID{}, uncounted{}), nil
+	}
+	local, ok := c.cfg.Local.(interface {
+		Hold(context.Context, string, stint.Limit, int64, time.Duration) (*stint.Hold, error)
+	})
+	if !ok || !failed(ctx, err) {
+		return nil, err
+	}
+	h, err := local.Hold(ctx, key, l, n, ttl)
+	if err == nil {
+		h.Source = stint.SourceFallback
+	}
+	return h, err
+}
+
+// uncounted settles the holds of [FailOpen] and [FailClosed], which consumed nothing.
+type uncounted struct{}
+
+// Settle has nothing to refund.
+func (uncounted) Settle(context.Context, stint.HoldID, int64) error { return nil }
+
+// holdArrival covers the time for which a daemon waits for a hold from another node.
+const holdArrival = 2 * time.Second
+
+// Settle ends a hold from any node of the cluster at its actual cost; see [stint.Node.Settle].
+// It tries even during a backoff, waits two seconds longer than [Config.Timeout], and returns
+// failures under every policy. Retrying is safe: the cost counts once.
+func (c *Client) Settle(ctx context.Context, id stint.HoldID, actual int64) error {
+	if id == (stint.HoldID{}) {
+		return stint.ErrNoHold
+	}
+	req := api.SettleRequest{ReleaseRequest: api.ReleaseRequest{Hold: id.String()}, N: new(api.Count(actual))}
+	err := c.attempt(ctx, max(c.cfg.Timeout+holdArrival, c.cfg.Timeout), func(ctx context.Context) error {
+		return c.exchange(ctx, http.MethodPost, "/v1/settle", req, new(api.OKResponse))
+	})
+	if errors.Is(err, stint.ErrUnknownLimit) { // status 404, and this request names no limit
+		return &daemonError{err.Error(), stint.ErrNoHold}
+	}
+	return err
+}
+
+// Release ends the hold with the given ID and refunds all of it. See [Client.Settle].
+func (c *Client) Release(ctx context.Context, id stint.HoldID) error { return c.Settle(ctx, id, 0) }
