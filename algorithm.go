@@ -129,7 +129,8 @@ const (
 	CalendarDay
 	// CalendarWeek starts a window at 00:00 each Monday.
 	CalendarWeek
-	// CalendarMonth starts a window at 00:00 on the first day of each month.
+	// CalendarMonth starts a window at 00:00 on the first day of each month, or on
+	// [Limit.Anchor].
 	CalendarMonth
 )
 
@@ -195,6 +196,17 @@ func (l Limit) checkCalendar(errs *validate.Errors) {
 		if _, err := zone(l.Zone); err != nil {
 			errs.Add("Zone %w", err)
 		}
+	}
+}
+
+const maxAnchor = 31
+
+func (l Limit) checkAnchor(errs *validate.Errors) {
+	switch {
+	case l.Anchor < 0 || l.Anchor > maxAnchor:
+		errs.Add("Anchor is %d: use a day of the month, from 1 to %d", l.Anchor, maxAnchor)
+	case l.Anchor != 0 && l.Calendar != CalendarMonth && (l.Events > 0 || l.Algorithm == Unmetered):
+		errs.Add("Anchor is %d, but Calendar is %s: use calendar=month, or leave Anchor out", l.Anchor, l.Calendar)
 	}
 }
 

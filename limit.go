@@ -48,6 +48,10 @@ type Limit struct {
 	// Zone is an IANA time zone name, such as Europe/Paris. Empty means UTC. It
 	// requires a Calendar.
 	Zone string
+	// Anchor is the day of the month, from 1 to 31, on which a [CalendarMonth] limit
+	// renews. A shorter month renews on its last day. Zero means the first, or in an
+	// override the base limit's anchor.
+	Anchor int
 	// Mode selects where takes are decided. The zero value is [Shared].
 	Mode Mode
 	// OnFailure selects how takes are decided while the store or the key's owner is
@@ -92,6 +96,9 @@ func (l Limit) WithCalendar(c Calendar, zone string) Limit {
 	l.Calendar, l.Zone = c, zone
 	return l
 }
+
+// WithAnchor returns a copy of l with the given Anchor.
+func (l Limit) WithAnchor(day int) Limit { l.Anchor = day; return l }
 
 // WithMode returns a copy of l with the given Mode.
 func (l Limit) WithMode(m Mode) Limit { l.Mode = m; return l }
@@ -161,6 +168,9 @@ func (l Limit) String() string {
 		if l.Zone != defaultZone {
 			fmt.Fprintf(&b, " zone=%s", l.Zone)
 		}
+	}
+	if l.Anchor != 0 {
+		fmt.Fprintf(&b, " anchor=%d", l.Anchor)
 	}
 	if l.Mode != Shared {
 		fmt.Fprintf(&b, " mode=%s", l.Mode)
@@ -258,6 +268,7 @@ func (l Limit) check() validate.Errors {
 	l.checkRate(&errs)
 	l.checkBurst(&errs)
 	l.checkCalendar(&errs)
+	l.checkAnchor(&errs)
 	if !l.Algorithm.known() {
 		errs.Add("Algorithm is %d: use one of %s", l.Algorithm, strings.Join(algorithmWords, ", "))
 	}

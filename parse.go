@@ -8,6 +8,7 @@ import (
 	"math/big"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -26,7 +27,7 @@ const (
 // wordMonth is the only period without a fixed length.
 const wordMonth = "month"
 
-const options = "burst, algorithm, calendar, zone, mode, on_failure, near, name"
+const options = "burst, algorithm, calendar, zone, anchor, mode, on_failure, near, name"
 
 var optionNames = strings.Split(options, ", ")
 
@@ -47,6 +48,8 @@ var optionNames = strings.Split(options, ", ")
 //	                 start at midnight; default: none
 //	zone=ZONE        an IANA name such as Europe/Paris, for the calendar;
 //	                 default: UTC
+//	anchor=DAY       1 (default) to 31: the day on which calendar=month renews,
+//	                 or the last day of a shorter month
 //	mode=M           shared (default), local, strict or owner
 //	on_failure=F     peers (default), local, open or closed; needs mode strict or owner
 //	near=X           between 0 and 1, such as 0.8; needs mode=strict
@@ -241,6 +244,10 @@ func (l *Limit) parseOption(word string, seen map[string]bool, errs *validate.Er
 	case "zone":
 		if l.Zone = value; value == "" {
 			errs.Add("zone is empty: set a value, or omit the option for UTC")
+		}
+	case "anchor":
+		if l.Anchor, err = strconv.Atoi(value); err != nil || l.Anchor < 1 || l.Anchor > maxAnchor {
+			err = fmt.Errorf("anchor %s is not a day of the month: use 1 to %d", quote(value), maxAnchor)
 		}
 	case "mode":
 		l.Mode, err = ParseMode(value)

@@ -282,7 +282,7 @@ func calendarWindow(l Limit) window.Limit {
 	if err != nil {
 		location = time.UTC
 	}
-	return window.NewCalendar(l.Events, window.Calendar(l.Calendar), location)
+	return window.NewCalendar(l.Events, window.Calendar(l.Calendar), location).WithAnchor(l.Anchor)
 }
 
 // parseDefinition converts a limit's text. Text this version cannot parse is table.Unknown.

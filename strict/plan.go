@@ -50,7 +50,7 @@ func newPlan(l stint.Limit) (*plan, error) {
 			return nil, fmt.Errorf("limit %s: zone: %w", l.Name, err)
 		}
 		p.kind, p.calendar = kindFixed, true
-		p.window = window.NewCalendar(l.Events, window.Calendar(l.Calendar), zone)
+		p.window = window.NewCalendar(l.Events, window.Calendar(l.Calendar), zone).WithAnchor(l.Anchor)
 	case l.Algorithm == stint.FixedWindow:
 		p.kind, p.per = kindFixed, micros(l.Per)
 		p.window = window.NewFixed(l.Events, p.per*1000)

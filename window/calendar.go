@@ -34,7 +34,7 @@ const skips = 2
 type date struct {
 	year  int
 	month time.Month
-	day   int
+	day   int // for Month, the anchor, which a short month may lack
 	unit  Calendar
 	zone  *time.Location
 }
@@ -46,9 +46,17 @@ func (l *Limit) first(t time.Time) date {
 	case Week:
 		day -= (int(t.Weekday()) + 6) % 7 // days since Monday
 	case Month:
-		day = 1
+		anchor := int(l.shift) + 1
+		if day < min(anchor, daysIn(year, month)) {
+			month--
+		}
+		day = anchor
 	}
 	return date{year, month, day, l.unit, l.zone}
+}
+
+func daysIn(year int, month time.Month) int {
+	return time.Date(year, month+1, 0, 0, 0, 0, 0, time.UTC).Day()
 }
 
 // next is the window n further on.
@@ -76,6 +84,9 @@ func (d date) ahead(from int64) (int64, date) {
 
 // start is when the date begins: see [Limit.dates].
 func (d date) start() time.Time {
+	if d.unit == Month {
+		d.day = min(d.day, daysIn(d.year, d.month))
+	}
 	t := time.Date(d.year, d.month, d.day, 0, 0, 0, 0, d.zone)
 	midnight := time.Date(d.year, d.month, d.day, 0, 0, 0, 0, time.UTC).Unix() // what clocks would show
 	from, to := t.ZoneBounds()

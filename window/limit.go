@@ -41,7 +41,7 @@ const (
 	None  Calendar = iota // no calendar: windows of equal length
 	Day                   // starts at midnight; 23 to 25 hours with daylight saving time
 	Week                  // starts on Monday
-	Month                 // starts on the first day of the month
+	Month                 // starts on the first day of the month; see [Limit.WithAnchor]
 )
 
 // Limit allows a number of events per window. It is immutable, comparable and safe for
@@ -52,6 +52,7 @@ type Limit struct {
 	per     int64 // ns, 1 … maxPer; 0 if and only if a calendar cuts
 	sliding bool  // never with a calendar
 	unit    Calendar
+	shift   uint8          // the anchor minus one; 0 unless unit is Month
 	zone    *time.Location // of the calendar; else nil
 }
 
@@ -85,13 +86,23 @@ func NewCalendar(events int64, unit Calendar, zone *time.Location) Limit {
 	return Limit{events: max(events, 1), unit: unit, zone: zone}
 }
 
+// WithAnchor returns a copy of a [Month] limit whose windows start on the given day of the
+// month, or on the last day of a shorter month. The day is clamped to the range 1 to 31.
+// Other limits are returned unchanged.
+func (l Limit) WithAnchor(day int) Limit {
+	if l.unit == Month {
+		l.shift = uint8(min(max(day, 1), 31) - 1)
+	}
+	return l
+}
+
 // Events returns the number of events allowed per window.
 func (l *Limit) Events() int64 { return l.events }
 
 // SameCut reports whether l and m have the same window boundaries, so that a [State] of
 // one is valid for the other.
 func (l *Limit) SameCut(m *Limit) bool {
-	return l.per == m.per && l.unit == m.unit && l.zone == m.zone
+	return l.per == m.per && l.unit == m.unit && l.shift == m.shift && l.zone == m.zone
 }
 
 // Memory returns the longest time for which an event can affect decisions, in nanoseconds.

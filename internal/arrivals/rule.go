@@ -18,6 +18,7 @@ type Rule struct {
 	Algorithm stint.Algorithm
 	Calendar  stint.Calendar // of a fixed window
 	Zone      *time.Location // of the calendar
+	Anchor    int            // of a calendar month
 }
 
 // Bucket says whether Burst + rate·t is what the limit promises.
@@ -56,7 +57,7 @@ func RuleOf(l stint.Limit) (Rule, error) {
 	if l.Algorithm == stint.Unmetered || l.Events < 1 {
 		return Rule{}, fmt.Errorf("limit %s: only a limit with a rate can be measured", l)
 	}
-	r := Rule{Events: l.Events, Per: l.Per, Burst: l.Burst, Algorithm: l.Algorithm, Calendar: l.Calendar}
+	r := Rule{Events: l.Events, Per: l.Per, Burst: l.Burst, Algorithm: l.Algorithm, Calendar: l.Calendar, Anchor: l.Anchor}
 	if r.Per == 0 {
 		r.Per = time.Second
 	}

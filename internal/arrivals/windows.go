@@ -25,7 +25,7 @@ func (r Rule) windows() *window.Limit {
 		units := map[stint.Calendar]window.Calendar{
 			stint.CalendarDay: window.Day, stint.CalendarWeek: window.Week, stint.CalendarMonth: window.Month,
 		}
-		l = window.NewCalendar(r.Events, units[r.Calendar], r.Zone)
+		l = window.NewCalendar(r.Events, units[r.Calendar], r.Zone).WithAnchor(r.Anchor)
 	default:
 		l = window.NewFixed(r.Events, int64(r.Per))
 	}

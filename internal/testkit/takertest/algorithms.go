@@ -1,6 +1,7 @@
 package takertest
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/stint-go/stint"
@@ -76,23 +77,31 @@ func remainingNeverRises(r *Rig) {
 	}
 }
 
-// calendar checks that days, weeks and months end at local midnight (case 12).
+// calendar checks that days, weeks, months and billing periods end at local midnight (case 12).
 func calendar(r *Rig) {
 	for _, zone := range []string{"", "Europe/Paris", "America/New_York", "Asia/Kathmandu"} {
 		loc, err := time.LoadLocation(zone)
 		r.must(err)
 		y, m, d := time.Now().In(loc).Date()
 		today := time.Date(y, m, d, 0, 0, 0, 0, loc)
-		ends := map[stint.Calendar]time.Time{
-			stint.CalendarDay:   today.AddDate(0, 0, 1),
-			stint.CalendarWeek:  today.AddDate(0, 0, 7-(int(today.Weekday())+6)%7),
-			stint.CalendarMonth: time.Date(y, m+1, 1, 0, 0, 0, 0, loc),
+		ends := map[stint.Limit]time.Time{
+			{Calendar: stint.CalendarDay}:   today.AddDate(0, 0, 1),
+			{Calendar: stint.CalendarWeek}:  today.AddDate(0, 0, 7-(int(today.Weekday())+6)%7),
+			{Calendar: stint.CalendarMonth}: time.Date(y, m+1, 1, 0, 0, 0, 0, loc),
 		}
-		for c, end := range ends {
-			l := stint.Limit{Name: c.String() + zone, Events: 100, Mode: r.Mode}.WithCalendar(c, zone)
+		for _, anchor := range []int{17, 31} {
+			end := today.AddDate(0, 0, 1)
+			for end.Day() != anchor && (end.Day() > anchor || end.AddDate(0, 0, 1).Day() != 1) {
+				end = end.AddDate(0, 0, 1)
+			}
+			ends[stint.Limit{Calendar: stint.CalendarMonth, Anchor: anchor}] = end
+		}
+		for l, end := range ends {
+			l.Events, l.Zone, l.Mode = 100, zone, r.Mode
+			l.Name = fmt.Sprintf("%s%d%s", l.Calendar, l.Anchor, zone)
 			since := time.Now()
 			if left := time.Until(end); left < time.Minute {
-				r.Logf("%s in %s ends in %v: skipping", c, zone, left)
+				r.Logf("%s ends in %v: skipping", l, left)
 				continue
 			}
 			r.take(r.key(), l, 100)
