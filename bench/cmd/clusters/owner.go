@@ -177,6 +177,7 @@ func heapPerKey(ctx context.Context, log *result.Log, peer string, mode stint.Mo
 		})
 	}
 	all.Wait()
+	time.Sleep(10 * time.Second) // a new node keeps its whole replication log for this long
 	grown, held := heap()-before, 0.0
 	for _, n := range c.all() {
 		held += float64(n.Stats().Keys)
