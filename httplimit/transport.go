@@ -6,14 +6,23 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"math/rand/v2"
 	"net/http"
 	"time"
+
+	"github.com/stint-go/stint"
 )
 
 // A Waiter blocks until a limit allows n events. A *stint.Limiter implements it.
 type Waiter interface {
 	Wait(ctx context.Context, key string, n int64) error
+}
+
+// banner is the part of a *stint.Limiter that ShareRetryAfter needs.
+type banner interface {
+	PeekN(key string, n int64) stint.Decision
+	Ban(ctx context.Context, key string, d time.Duration) error
 }
 
 // Transport is an [http.RoundTripper] that respects servers' rate limits. It retries after a
@@ -43,6 +52,14 @@ type Transport struct {
 	// host.
 	Limit Waiter
 	Key   func(r *http.Request) string
+
+	// ShareRetryAfter pauses all nodes when a 429 or 503 says how long to wait. It bans the key
+	// under Limit for that time, at most MaxWait, unless this node knows of a longer ban. Limit
+	// must be a [*stint.Limiter], or have its PeekN and Ban methods.
+	ShareRetryAfter bool
+	// Logger receives a warning if that ban fails, as it does on an unlimited limit. The request
+	// is not affected. By default nothing is logged.
+	Logger *slog.Logger
 }
 
 var _ http.RoundTripper = (*Transport)(nil)
@@ -65,11 +82,19 @@ func (t *Transport) CloseIdleConnections() {
 // RoundTrip sends r, retrying as described for [Transport].
 func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	base, tries := t.base(), cmp.Or(t.Tries, 5)
+	bans, canBan := t.Limit.(banner)
+	if t.ShareRetryAfter && !canBan {
+		return nil, closing(r, errors.New("cannot share Retry-After: set Transport.Limit to a *stint.Limiter"))
+	}
 	for try := 1; ; try++ {
-		if err := t.turn(r); err != nil {
+		key, err := t.turn(r)
+		if err != nil {
 			return nil, closing(r, err)
 		}
 		resp, err := base.RoundTrip(r)
+		if err == nil && t.ShareRetryAfter {
+			t.share(r.Context(), bans, key, resp)
+		}
 		if err != nil || try >= tries || !retryableStatus(resp, r) || !repeatable(r) {
 			return resp, err
 		}
@@ -87,25 +112,45 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// turn waits on t.Limit.
-func (t *Transport) turn(r *http.Request) error {
+// turn waits on t.Limit and returns the request's key.
+func (t *Transport) turn(r *http.Request) (string, error) {
 	if t.Limit == nil {
-		return nil
+		return "", nil
 	}
 	key := r.URL.Host
 	if t.Key != nil {
 		key = t.Key(r)
 	}
 	if err := t.Limit.Wait(r.Context(), key, 1); err != nil {
-		return fmt.Errorf("waiting for the rate limit on %q: %w", key, err)
+		return "", fmt.Errorf("waiting for the rate limit on %q: %w", key, err)
 	}
-	return nil
+	return key, nil
 }
+
+// share bans key for as long as resp asks. If concurrent bans leave the shorter one in place, the
+// server's next response extends it.
+func (t *Transport) share(ctx context.Context, bans banner, key string, resp *http.Response) {
+	if resp.StatusCode != http.StatusTooManyRequests && resp.StatusCode != http.StatusServiceUnavailable {
+		return
+	}
+	wait, _ := RetryAfter(resp)
+	if wait = min(wait, t.maxWait()); wait <= 0 {
+		return
+	}
+	if d := bans.PeekN(key, 0); d.Banned && d.RetryAfter >= wait {
+		return
+	}
+	if err := bans.Ban(ctx, key, wait); err != nil && t.Logger != nil {
+		t.Logger.WarnContext(ctx, "cannot share Retry-After with the cluster", "wait", wait, "err", err)
+	}
+}
+
+func (t *Transport) maxWait() time.Duration { return min(cmp.Or(t.MaxWait, time.Minute), longest) }
 
 // wait returns the delay after the given attempt, or false if the server asks for more than
 // MaxWait.
 func (t *Transport) wait(resp *http.Response, try int) (time.Duration, bool) {
-	most := min(cmp.Or(t.MaxWait, time.Minute), longest)
+	most := t.maxWait()
 	told, _ := RetryAfter(resp)
 	if told > most {
 		return 0, false
