@@ -42,6 +42,7 @@
 // cluster key, anyone who can reach the port can join the cluster.
 //
 // Package [github.com/stint-go/stint/httplimit] provides net/http middleware.
+// Package [github.com/stint-go/stint/xrate] adapts code written for golang.org/x/time/rate.
 //
 // # Terms
 //

@@ -33,7 +33,7 @@ var stint = architecture{
 
 		"internal/api": 6,
 
-		"httplimit": 7, "client": 7, "strict": 7, "metrics": 7, "internal/arrivals": 7,
+		"httplimit": 7, "xrate": 7, "client": 7, "strict": 7, "metrics": 7, "internal/arrivals": 7,
 		"internal/testkit/takertest": 7, "internal/testkit/nodetest": 7,
 
 		"rules": 8,
@@ -47,7 +47,7 @@ var stint = architecture{
 	},
 	owners: map[string][]string{
 		"github.com/hashicorp/memberlist":     {"cluster"},
-		"golang.org/x/time":                   {}, // tests only
+		"golang.org/x/time":                   {"xrate", "httplimit", "internal/engine", "internal/strictmode", "cmd/stint/internal/daemon", "cmd/stint/internal/load"},
 		"github.com/vmihailenco/msgpack":      {"gossip"},
 		"github.com/spf13/cobra":              {"cmd/stint"},
 		"github.com/spf13/pflag":              {"cmd/stint"},
