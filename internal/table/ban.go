@@ -24,9 +24,10 @@ type banID struct {
 //
 // Bans need no entry, so they work in a full table. Ban returns [ErrTooManyBans] beyond
 // Config.MaxKeys/4 bans, counting expired ones that have not been swept. It returns
-// [ErrNoKeys] for an Unlimited or Blocked limit. Keys of an Unknown limit can be banned.
+// [ErrNoKeys] for an Unlimited or Blocked limit, unless the key has an override.
+// Keys of an Unknown limit can be banned.
 func (t *Table) Ban(l *Limit, hash uint64, now, until int64) error {
-	if k := l.current.Load().Kind; k == Unlimited || k == Blocked {
+	if k := l.current.Load().Kind; (k == Unlimited || k == Blocked) && l.overrideAt(hash, now).active == nil {
 		return ErrNoKeys
 	}
 	s := t.shard(hash)
@@ -103,6 +104,18 @@ func (t *Table) banLeft(s *shard, l *Limit, hash uint64, now int64) int64 {
 		return 0
 	}
 	return saturate.Sub(until, now)
+}
+
+// constantLocked returns the decision of a definition without per-key state. A ban outranks an
+// override.
+func (t *Table) constantLocked(s *shard, l *Limit, v *version, hash uint64, now int64) Result {
+	r := constantResult(v.Kind)
+	if v.gen == overrideGen {
+		if left := t.banLeft(s, l, hash, now); left > 0 {
+			r.ban(left)
+		}
+	}
+	return r
 }
 
 // ban turns r into the denial for a ban that ends in left nanoseconds.

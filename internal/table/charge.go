@@ -21,7 +21,7 @@ func (t *Table) Charge(l *Limit, hash uint64, now int64, r Row, debt int64) {
 	s := t.shard(hash)
 	s.mu.Lock()
 	now = s.advance(now)
-	v := l.current.Load()
+	v := t.usageVersionLocked(s, l, hash, now)
 	if r.N == 0 || v.Kind == Unlimited || v.Kind == Blocked {
 		s.mu.Unlock()
 		return

@@ -29,7 +29,7 @@ func (t *Table) StepWall(now, offset int64) {
 		now = s.advance(now)
 		for j := range s.entries {
 			if e := &s.entries[j]; e.flags&windowed != 0 {
-				e.window().carry(t.limit(e.limit).at(e.gen), saturate.Add(now, old), saturate.Add(now, offset))
+				e.window().carry(s.versionOf(t.limit(e.limit), e), saturate.Add(now, old), saturate.Add(now, offset))
 			}
 		}
 		s.mu.Unlock()

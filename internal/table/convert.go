@@ -14,6 +14,13 @@ func (t *Table) refreshLocked(s *shard, i int, l *Limit, v *version, now int64) 
 	e := &s.entries[i]
 	switch {
 	case e.gen == v.gen:
+	case e.gen == overrideGen:
+		if o := s.override(l, e.hash); o.active == nil { // it ended while the base had no per-key state
+			if t.now != nil {
+				now = min(max(v.since, o.since), now)
+			}
+			t.switchLocked(s, l, e.hash, v, now)
+		}
 	case e.flags&unknown != 0:
 		t.resolveUnknown(s, e, v, now)
 	case t.now == nil:
@@ -45,7 +52,7 @@ func (t *Table) dropExpired(s *shard, e *entry, v *version, now int64) {
 // convert converts an entry to v and preserves its usage. An unsent delta is replicated in its
 // original form, so it is spilled if the algorithm or the window boundaries changed.
 func (t *Table) convert(s *shard, e *entry, l *Limit, v *version, now int64) {
-	switch old := l.at(e.gen); {
+	switch old := s.versionOf(l, e); {
 	case old.Kind != v.Kind, v.Kind == Window && !old.Window.SameCut(&v.Window):
 		t.convertKind(s, e, l, old, v, now)
 	case v.Kind == Bucket:
@@ -59,10 +66,17 @@ func (t *Table) convert(s *shard, e *entry, l *Limit, v *version, now int64) {
 func (t *Table) applyChangesLocked(s *shard, i int, now int64) {
 	e := &s.entries[i]
 	l := t.limit(e.limit)
-	if v := l.current.Load(); e.gen != v.gen && e.flags&(unknown|pinned) == 0 && t.now != nil {
+	v := l.current.Load()
+	if e.gen == overrideGen && e.flags&pinned == 0 {
+		v = t.versionLocked(s, l, e.hash, now)
+	}
+	if e.gen != v.gen && t.replayable(e) {
 		t.refreshLocked(s, i, l, v, now)
 	}
 }
+
+// replayable reports whether e can be refreshed even to a definition without per-key state.
+func (t *Table) replayable(e *entry) bool { return e.flags&(unknown|pinned) == 0 && t.now != nil }
 
 // convertRate converts a bucket to a new rate or burst.
 func (e *entry) convertRate(old, v *version, now int64) {

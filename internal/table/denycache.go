@@ -13,7 +13,7 @@ import (
 // denials of one token bucket, the shard publishes a copy of its state under a seqlock.
 // Every lock holder invalidates the copy before it changes anything, except for a denied
 // take. A valid copy therefore equals the entry, and yields the same denial as the locked
-// path. Windows and logs are always denied under the lock.
+// path. Windows, logs and keys with overrides are always denied under the lock.
 
 // shardMutex is a shard's lock together with the sequence number of its deny cache.
 type shardMutex struct {

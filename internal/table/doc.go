@@ -4,7 +4,7 @@
 // Each operation locks one of many small shards and works on one entry, found by a keyed
 // hash of the key. The table never stores the key itself. An entry is 64 bytes with no
 // pointers, so it occupies one cache line and the garbage collector does not scan it.
-// Sliding logs, bans and deltas that do not fit in an entry live in the shard's side data.
+// Sliding logs, bans, overrides and deltas that do not fit in an entry live in side data.
 // The number of entries is bounded; [Table.Take] describes eviction.
 //
 // # Terms

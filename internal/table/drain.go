@@ -183,7 +183,7 @@ func (t *Table) fetchLocked(s *shard, buf []row, from int, urgentOnly bool) (n, 
 		for ; m != 0; m &= m - 1 {
 			e := &s.entries[at*groupSlots+bits.TrailingZeros8(m)]
 			l := limits[e.limit-1]
-			for _, r := range e.rows(l.at(e.gen)) {
+			for _, r := range e.rows(s.versionOf(l, e)) {
 				if r.N != 0 {
 					buf[n] = row{l, e.hash, r}
 					n++

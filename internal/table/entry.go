@@ -31,8 +31,8 @@ const (
 	// windowed and logged: the body is a windowBody or a logBody.
 	windowed
 	logged
-	// overflow: the entry is shared by keys that did not fit in the table. It is never
-	// evicted and does not count towards MaxKeys.
+	// overflow: the entry is shared by keys that did not fit in the table, or belongs to an
+	// overridden key that did not. It is never evicted and does not count towards MaxKeys.
 	overflow
 	// pinned: TakeAll is using the entry, so it must not be removed.
 	pinned

@@ -23,10 +23,18 @@ func (t *Table) insertLocked(s *shard, l *Limit, v *version, hash uint64, now in
 			e.flags |= banned
 		}
 	}
+	if o := s.override(l, hash); o != nil && o.active != nil {
+		if e.gen = overrideGen; !o.active.Kind.stateful() {
+			o.prev = v
+		}
+	}
 	if hash == l.overflow {
 		e.flags |= overflow
 	} else if !t.reserveLocked(s, now) {
-		return -1
+		if e.gen != overrideGen {
+			return -1
+		}
+		e.flags |= overflow // the shared entry would apply the wrong definition
 	}
 	if s.available() == 0 {
 		t.growLocked(s, now)
@@ -107,7 +115,7 @@ func (t *Table) victimLocked(s *shard, now int64) int {
 func (t *Table) evictionCost(s *shard, i int, now int64) (span int64, limited bool) {
 	e := &s.entries[i]
 	l := t.limit(e.limit)
-	v := l.current.Load()
+	v := t.usageVersionLocked(s, l, e.hash, now)
 	if !v.Kind.stateful() {
 		return 0, false
 	}
@@ -168,6 +176,7 @@ func (t *Table) Sweep(now int64, shards int) {
 				s.resize(n)
 			}
 		}
+		t.sweepOverridesLocked(s, now)
 		s.mu.Unlock()
 	}
 }
@@ -181,10 +190,10 @@ func (t *Table) cleanLocked(s *shard, now int64) {
 		for m := g.occupied() &^ g.dirty; m != 0; m &= m - 1 {
 			slot := i*groupSlots + bits.TrailingZeros8(m)
 			e := &s.entries[slot]
+			t.applyChangesLocked(s, slot, now)
 			if e.flags&unknown != 0 {
 				t.resolveIfDefined(s, slot, now)
 			}
-			t.applyChangesLocked(s, slot, now)
 			if !t.idleAt(s, e, at) {
 				continue
 			}
@@ -211,7 +220,7 @@ func (t *Table) idleAtSlow(s *shard, e *entry, now int64) bool {
 	if e.flags&(unknown|pinned) != 0 {
 		return false
 	}
-	v := t.limit(e.limit).at(e.gen)
+	v := s.versionOf(t.limit(e.limit), e)
 	switch state := &e.window().state; {
 	case e.flags&logged != 0:
 		return v.Log.AtRest(s.events(e), now)
@@ -241,7 +250,7 @@ func fixedIdle(s *window.State, f window.Frame) bool {
 func (t *Table) resolveIfDefined(s *shard, i int, now int64) {
 	e := &s.entries[i]
 	l := t.limit(e.limit)
-	switch v := l.current.Load(); {
+	switch v := t.usageVersionLocked(s, l, e.hash, now); {
 	case v.Kind == Unknown:
 	case v.Kind.stateful():
 		t.refreshLocked(s, i, l, v, now)

@@ -17,6 +17,7 @@ type plain struct {
 	window window.State
 	log    window.Log
 	ban    int64
+	until  int64         // when def, an override, ends; 0 without one
 	news   map[Row]int64 // by where it lies; of buckets and logs only how much
 }
 
@@ -32,10 +33,24 @@ func (m *plains) key(l *Limit, hash uint64, now int64) *plain {
 		k = &plain{def: *l.Def(), bucket: full, news: map[Row]int64{}}
 		m.keys[modelID{l, hash}] = k
 	}
-	if k.def != *l.Def() {
+	if k.until != 0 && k.until <= now {
+		m.override(k, *l.Def(), k.until, 0)
+	}
+	if k.until != 0 {
+		k.def.Shared = l.Def().Shared
+	} else if k.def != *l.Def() {
 		m.convert(k, *l.Def(), now)
 	}
 	return k
+}
+
+// override starts or ends an override. Events that have left a log stay out.
+func (m *plains) override(k *plain, to Def, now, until int64) {
+	if k.def.Kind == Log {
+		k.def.Log.Take(&k.log, now, 0)
+	}
+	m.convert(k, to, now)
+	k.until = until
 }
 
 // convert is the rule for a change: what is used stays used.
@@ -206,7 +221,7 @@ func (m *plains) helped(before, after *plain, now int64) bool {
 }
 
 func TestKindsAgainstModel(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range uint64(16) {
 		rnd := rand.New(rand.NewPCG(seed, 17))
 		tab := New(Config{Record: true, MaxKeys: 3000})
 		tab.SetWall(1_000_000 * second)
@@ -224,6 +239,12 @@ func TestKindsAgainstModel(t *testing.T) {
 		marks := map[modelID][]Row{}
 		now := int64(0)
 		pick := func() (*Limit, uint64) { return limits[rnd.IntN(4)], mix(rnd.IntN(12)) }
+		expire := func() { // before an undated change, so that both convert under the same conditions
+			for id := range m.keys {
+				m.key(id.l, id.hash, now)
+				id.l.DefFor(id.hash, now)
+			}
+		}
 		for step := range 8_000 {
 			now += rnd.Int64N(second / 10)
 			l, hash := pick()
@@ -233,12 +254,19 @@ func TestKindsAgainstModel(t *testing.T) {
 				t.Fatalf("seed %d step %d, %v: %s of %d: %+v, want %+v", seed, step, k.def.Kind, what, n, got, want)
 			}
 			switch op := rnd.IntN(1000); {
+			case op < 40 && seed >= 8:
+				d, until := defs[rnd.IntN(len(defs))], now+1+rnd.Int64N(60*second)
+				tab.SetOverride(l, hash, now, d, until)
+				m.override(k, d, now, until)
+			case op < 60 && k.until != 0:
+				tab.RemoveOverride(l, hash, now)
+				m.override(k, *l.Def(), now, 0)
 			case op < 400:
 				want := m.take(k, now, n, true)
 				if got := tab.Take(l, hash, now, n); got != want {
 					fail("take", got, want)
 				}
-				if mark := tab.Mark(l, now); want.OK && len(marks[id]) < 20 {
+				if mark := l.MarkFor(hash, now); want.OK && len(marks[id]) < 20 {
 					mark.N = n
 					marks[id] = append(marks[id], mark)
 				}
@@ -282,6 +310,7 @@ func TestKindsAgainstModel(t *testing.T) {
 			case op < 900:
 				m.takeAll(t, pick, rnd, now)
 			case op < 910:
+				expire()
 				define(t, tab, l.name, defs[rnd.IntN(len(defs))])
 				for hash := range 12 {
 					m.key(l, mix(hash), now)
@@ -294,6 +323,7 @@ func TestKindsAgainstModel(t *testing.T) {
 			case op < 990:
 				tab.SetNodes(1 + rnd.IntN(9))
 			default:
+				expire()
 				tab.SetWall(tab.Wall(0) + rnd.Int64N(second/10) - second/20)
 			}
 		}

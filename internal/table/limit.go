@@ -39,6 +39,7 @@ type Def struct {
 	Shared bool            // takes are recorded for replication, if Config.Record is set
 	Strict bool            // a store decides; for the caller only, the table ignores it
 	Queue  bool            // the Bucket acts as a queue; for the caller only, the table ignores it
+	Slots  bool            // open holds count against the Window's events; for the caller only
 }
 
 // Limit is a handle to a limit. It stays valid for the life of the table, across
@@ -48,6 +49,8 @@ type Limit struct {
 	key     hashKey
 	index   uint32
 	defined atomic.Bool
+
+	overrides atomic.Int64 // in all shards, including ended ones
 
 	table    *Table
 	id       uint64
@@ -68,9 +71,11 @@ type version struct {
 	fastHeader header // of entries eligible for Take's fast path; matches none unless Kind is Bucket
 	gen        uint16
 	record     bool
+	limit      uint32 // index of the limit
 	Def
 	capacity int64 // the largest take that can be allowed
 	fixed    bool  // a Window that does not slide
+	refs     int32 // overrides that use it; guarded by versionPool.mu
 	since    int64 // when it was defined, if Config.Now is set
 	frames   atomic.Pointer[frames]
 }
@@ -124,6 +129,7 @@ func (l *Limit) setLocked(d Def) error {
 		return ErrTooManyChanges
 	}
 	v := newVersion(d, len(versions), d.Shared && l.table.record)
+	v.limit = l.index
 	if now := l.table.now; now != nil {
 		v.since = now()
 	}

@@ -127,10 +127,10 @@ func TestUnsentOutlivesADefinition(t *testing.T) {
 
 func TestTooManyChanges(t *testing.T) {
 	tab := New(Config{})
-	l := define(t, tab, "x", def(1, second, 10))
+	l := define(t, tab, "x", def(1, second, 9))
 	tab.Take(l, 7, 0, 4)
 	for i := range maxGeneration {
-		define(t, tab, "x", def(1, second, 11-int64(i%2)))
+		define(t, tab, "x", def(1, second, 11-int64(maxGeneration-1-i)%2))
 	}
 	if _, err := tab.Define("x", def(1, second, 12)); !errors.Is(err, ErrTooManyChanges) {
 		t.Errorf("change %d: %v, want %v", maxGeneration+1, err, ErrTooManyChanges)

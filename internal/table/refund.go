@@ -35,7 +35,7 @@ func (l *Limit) Regained(from, to, ahead int64) (n int64) {
 		switch {
 		case v.Kind == Bucket:
 			n = saturate.Add(n, v.Bucket.Refilled(saturate.Sub(min(end, to), start)))
-		case next != nil && l.table.expiredAtChange(v, next, from):
+		case next != nil && l.table.expiredAtChange(v, next, from, next.since):
 			return bucket.Never
 		default:
 			ahead = 0
@@ -50,11 +50,11 @@ func (l *Limit) Regained(from, to, ahead int64) (n int64) {
 
 // expiredAtChange reports whether an event at the given time had begun to leave the window or log
 // v when next replaced it. The previous sliding window is kept if the boundaries stay the same.
-func (t *Table) expiredAtChange(v, next *version, at int64) bool {
+func (t *Table) expiredAtChange(v, next *version, at, changed int64) bool {
 	if v.Kind == Log {
-		return saturate.Sub(next.since, at) >= v.Log.Per()
+		return saturate.Sub(changed, at) >= v.Log.Per()
 	}
-	f := v.Window.Frame(t.Wall(next.since))
+	f := v.Window.Frame(t.Wall(changed))
 	if !v.fixed && next.Kind == Window && v.Window.SameCut(&next.Window) {
 		return t.Wall(at) < f.Before
 	}
@@ -99,7 +99,7 @@ func (t *Table) refundWith(l *Limit, hash uint64, now int64, r Row, f func(*Tabl
 	s := t.shard(hash)
 	s.mu.Lock()
 	now = s.advance(now)
-	v := l.current.Load()
+	v := t.usageVersionLocked(s, l, hash, now)
 	if !v.Kind.stateful() {
 		s.mu.Unlock()
 		return 0
@@ -249,7 +249,7 @@ func (t *Table) Borrow(l *Limit, hash uint64, now, n int64) (wait int64, ok bool
 	s := t.shard(hash)
 	s.mu.Lock()
 	now = s.advance(now)
-	v := l.current.Load()
+	v := t.versionLocked(s, l, hash, now)
 	if v.Kind != Bucket || n < 1 || n > v.capacity || t.banLeft(s, l, hash, now) > 0 {
 		s.mu.Unlock()
 		return 0, false

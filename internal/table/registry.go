@@ -9,13 +9,13 @@ import (
 	"sync/atomic"
 )
 
-// maxGeneration is the largest generation that fits in an entry's header.
-const maxGeneration = 1<<16 - 1
+// maxGeneration is the largest generation of a base definition.
+const maxGeneration = overrideGen - 1
 
 var (
 	// ErrTooManyLimits means that Config.MaxLimits is reached.
 	ErrTooManyLimits = errors.New("too many limits (unused names count too): use one limit with many keys, raise MaxLimits, or restart to drop unused names")
-	// ErrTooManyChanges means that a limit's definition has changed 65,535 times.
+	// ErrTooManyChanges means that a limit's definition has changed 65,534 times.
 	ErrTooManyChanges = errors.New("redefined too many times: restart the node or rename the limit")
 	// ErrNameTaken means that two limit names have the same ID.
 	ErrNameTaken = errors.New("name has the same hash as another limit: rename the limit")

@@ -17,6 +17,10 @@ import (
 // Restore skips limits without per-key state and keys that have been idle for the grace
 // period. If the key cannot be inserted, it restores into the overflow entry.
 func (t *Table) Restore(l *Limit, now int64, saved *Saved) {
+	if saved.Def != nil {
+		t.Merge(l, now, Other{Saved: saved, As: saved.Def})
+		return
+	}
 	t.restore(l, saved.Hash, now, saved)
 }
 
@@ -24,7 +28,7 @@ func (t *Table) restore(l *Limit, hash uint64, now int64, saved *Saved) {
 	s := t.shard(hash)
 	s.mu.Lock()
 	now = s.advance(now)
-	v := l.current.Load()
+	v := t.usageVersionLocked(s, l, hash, now)
 	if !v.Kind.stateful() || t.savedIdle(v, idleCutoff(now), saved) {
 		s.mu.Unlock()
 		return
@@ -144,7 +148,7 @@ type Other struct {
 
 // Nothing returns the state of a key on a node that has no usage for it.
 func (t *Table) Nothing(l *Limit, hash uint64, now int64) Other {
-	def := l.Def()
+	def := l.UsageDef(hash, now)
 	o := Other{Saved: &Saved{Hash: hash, At: t.Wall(now)}, As: def}
 	switch def.Kind {
 	case Bucket:
@@ -164,7 +168,7 @@ func (t *Table) merge(l *Limit, hash uint64, now int64, o Other) {
 	s := t.shard(hash)
 	s.mu.Lock()
 	now = s.advance(now)
-	v := l.current.Load()
+	v := t.usageVersionLocked(s, l, hash, now)
 	i := s.find(hash, l.index)
 	if !t.mergeable(v, now, &o, i >= 0) {
 		s.mu.Unlock()
@@ -282,7 +286,7 @@ func (t *Table) convertSaved(v *version, now int64, saved *Saved, as *Def) (*Sav
 		rows := u.rows()
 		return blank, rows[:]
 	case Bucket:
-		r.N = as.Bucket.Burst() - as.Bucket.Remaining(bucketSaved(&as.Bucket, saved), now)
+		r.N = as.Bucket.Used(bucketSaved(&as.Bucket, saved), now)
 	case Window:
 		wall := t.Wall(now)
 		r.N = as.Window.Used(t.windowSaved(old, saved), as.Window.Frame(wall), wall)

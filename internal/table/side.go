@@ -4,9 +4,10 @@ import "github.com/stint-go/stint/window"
 
 // sideData is the shard state that is stored outside the entries.
 type sideData struct {
-	bans    map[banID]int64 // expiry, on the monotonic clock
-	spilled []row           // unsent deltas that their entries can no longer hold
-	logs    slab
+	bans      map[banID]int64 // expiry, on the monotonic clock
+	spilled   []row           // unsent deltas that their entries can no longer hold
+	logs      slab
+	overrides overrideSet
 }
 
 // ensureSide returns the shard's side data, allocating it on first use.

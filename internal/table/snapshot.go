@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/window"
 )
 
@@ -15,6 +16,7 @@ type Saved struct {
 	Rem    uint64         // bucket: the fractional part of At; see bucket.State
 	Counts [3]int64       // window: counts, newest first; see window.State
 	Log    []window.Event // log: its events
+	Def    *Def           // the key's override, if the state is under it; nil for the base definition
 }
 
 // A snapshot unlocks the shard after copying dumpKeys keys or dumpEvents log records.
@@ -78,14 +80,36 @@ func (d *dump) copyLocked(s *shard, from int) int {
 				continue
 			}
 			l := limits[s.entries[i].limit-1]
-			if v := l.current.Load(); v.Kind.stateful() {
+			if v := d.t.usageVersionLocked(s, l, s.entries[i].hash, d.now); v.Kind.stateful() {
 				d.t.refreshLocked(s, i, l, v, d.now)
-				d.saved[len(d.limits)] = d.save(s, &s.entries[i])
-				d.limits = append(d.limits, l)
+				d.add(s, l, v, &s.entries[i])
 			}
 		}
 	}
 	return -1
+}
+
+// add appends an entry that is up to date with v. The reader cannot know the definition that a key
+// had before an override made it Unlimited or Blocked, so that usage is converted to the base.
+func (d *dump) add(s *shard, l *Limit, v *version, e *entry) {
+	k := &d.saved[len(d.limits)]
+	*k = d.save(s, e)
+	switch base := l.current.Load(); {
+	case e.gen != overrideGen:
+	case s.override(l, e.hash).active == v:
+		k.Def = &v.Def
+	case !base.Kind.stateful():
+		return
+	default:
+		converted, rows := d.t.convertSaved(base, d.now, k, &v.Def)
+		if *k = *converted; len(rows) > 0 {
+			scratch, copied := new(shard), entry{hash: e.hash}
+			copied.reset(base)
+			d.t.chargeEntry(scratch, &copied, base, d.now, rows[0], bucket.Never)
+			*k = d.save(scratch, &copied)
+		}
+	}
+	d.limits = append(d.limits, l)
 }
 
 func (d *dump) save(s *shard, e *entry) Saved {
@@ -170,7 +194,8 @@ func (c *snapshot) copyLocked(s *shard, from int) int {
 }
 
 func (c *snapshot) entryLocked(s *shard, i int, l *Limit) {
-	t, e, v := c.t, &s.entries[i], l.current.Load()
+	t, e := c.t, &s.entries[i]
+	v := t.usageVersionLocked(s, l, e.hash, c.now)
 	if v.Kind.stateful() {
 		t.refreshLocked(s, i, l, v, c.now)
 	}
@@ -179,12 +204,10 @@ func (c *snapshot) entryLocked(s *shard, i int, l *Limit) {
 	case v.Kind == Unknown:
 		u := e.unknown()
 		c.saved[len(c.limits)] = Saved{Hash: e.hash, At: u.start, Rem: uint64(u.per), Counts: [3]int64{u.n, u.prevN, u.prevStart}}
-	case !v.Kind.stateful() || t.idleAt(s, e, idleCutoff(c.now)):
-		return
-	default:
-		c.saved[len(c.limits)] = c.save(s, e)
+		c.limits = append(c.limits, l)
+	case v.Kind.stateful() && !t.idleAt(s, e, idleCutoff(c.now)):
+		c.add(s, l, v, e)
 	}
-	c.limits = append(c.limits, l)
 }
 
 // drainEntryLocked flushes the unsent deltas of slot i, including spilled ones.
@@ -197,7 +220,7 @@ func (c *snapshot) drainEntryLocked(s *shard, i int, l *Limit) {
 		}
 		g.dirty &^= bit
 		g.urgent &^= bit
-		for _, r := range e.rows(l.at(e.gen)) {
+		for _, r := range e.rows(s.versionOf(l, e)) {
 			if r.N != 0 {
 				c.flushed = append(c.flushed, row{l, e.hash, r})
 			}

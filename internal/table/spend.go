@@ -17,7 +17,7 @@ func (t *Table) Spend(l *Limit, hash uint64, now, n int64, replicate bool) Resul
 
 // grantLocked implements Spend. It unlocks the shard.
 func (t *Table) grantLocked(s *shard, l *Limit, hash uint64, now, n int64, replicate bool) Result {
-	v := l.current.Load()
+	v := t.versionLocked(s, l, hash, now)
 	if !v.Kind.stateful() {
 		s.mu.Unlock()
 		l.count(n, true)
@@ -106,9 +106,12 @@ func (t *Table) Used(l *Limit, hash uint64, now int64) (used, ban int64) {
 }
 
 func (t *Table) inUseLocked(s *shard, l *Limit, hash uint64, now int64) (used, ban int64) {
-	v := l.current.Load()
+	v := t.versionLocked(s, l, hash, now)
 	if !v.Kind.stateful() {
-		return 0, 0
+		if v.gen == overrideGen {
+			ban = t.banLeft(s, l, hash, now)
+		}
+		return 0, ban
 	}
 	if i := t.lookupLocked(s, l, v, hash, now); i >= 0 {
 		used = t.usedLocked(s, &s.entries[i], v, now)

@@ -74,6 +74,7 @@ type Table struct {
 
 	registry
 	resets recentResets
+	pool   versionPool
 }
 
 // New returns an empty table.
@@ -268,7 +269,7 @@ func (t *Table) mark(v *version, now int64) Row {
 // Bytes estimates the memory used by shards, slots and side data. It locks each shard in
 // turn.
 func (t *Table) Bytes() int64 {
-	bytes := len(t.shards) * int(unsafe.Sizeof(shard{}))
+	bytes := len(t.shards)*int(unsafe.Sizeof(shard{})) + t.pool.len()*int(unsafe.Sizeof(version{}))
 	for i := range t.shards {
 		s := &t.shards[i]
 		s.mu.Lock()
@@ -289,5 +290,5 @@ func (a *sideData) bytes() int {
 	for _, log := range a.logs.logs {
 		bytes += header + cap(log)*int(unsafe.Sizeof(window.Event{}))
 	}
-	return bytes + cap(a.logs.free)*4
+	return bytes + cap(a.logs.free)*4 + len(a.overrides.slots)*int(unsafe.Sizeof(override{}))
 }

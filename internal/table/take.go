@@ -22,7 +22,7 @@ type Result struct {
 // used of a small sample. Entries that are dirty, at their limit or in debt are never
 // evicted. If nothing can be evicted, the take uses the limit's overflow entry, whose
 // budget all such keys share. Peers apply that usage to their own overflow entry, not to
-// the key.
+// the key. A key with an override gets an entry beyond Config.MaxKeys instead.
 func (t *Table) Take(l *Limit, hash uint64, now, n int64) Result {
 	v := l.current.Load()
 	s := t.shard(hash)
@@ -129,10 +129,10 @@ func (t *Table) Hold(l *Limit, hash uint64, now, n int64) Result {
 
 // takeLocked takes n ≥ 1 events under any kind of limit. It unlocks the shard.
 func (t *Table) takeLocked(s *shard, l *Limit, hash uint64, now, n int64, replicate bool) (r Result) {
-	v := l.current.Load() // loaded under the lock, so no entry of the shard is newer
+	v := t.versionLocked(s, l, hash, now) // loaded under the lock, so no entry of the shard is newer
 	if !v.Kind.stateful() {
+		r = t.constantLocked(s, l, v, hash, now)
 		s.mu.Unlock()
-		r = constantResult(v.Kind)
 		l.count(n, r.OK)
 		return r
 	}
@@ -194,9 +194,9 @@ func (t *Table) Peek(l *Limit, hash uint64, now, n int64) Result {
 	s.mu.Lock()
 	now = s.advance(now)
 	defer s.mu.Unlock()
-	v := l.current.Load()
+	v := t.versionLocked(s, l, hash, now)
 	if !v.Kind.stateful() {
-		return constantResult(v.Kind)
+		return t.constantLocked(s, l, v, hash, now)
 	}
 	r := t.peekLocked(s, t.lookupLocked(s, l, v, hash, now), v, now, max(n, 0))
 	if left := t.banLeft(s, l, hash, now); left > 0 {

@@ -158,14 +158,14 @@ func (t *Table) tryLocked(ops []takeOp, now int64) bool {
 			q.last = false
 			p.v, p.sum, p.slot = q.v, saturate.Add(q.sum, p.n), q.slot
 		} else {
-			p.v, p.sum, p.slot = p.limit.current.Load(), p.n, -1
+			p.v, p.sum, p.slot = t.versionLocked(s, p.limit, p.hash, now), p.n, -1
 			if p.v.Kind.stateful() {
 				p.slot = int32(t.lookupLocked(s, p.limit, p.v, p.hash, now))
 			}
 		}
 		switch {
 		case !p.v.Kind.stateful():
-			p.ok = p.v.Kind == Unlimited
+			p.ok = t.constantLocked(s, p.limit, p.v, p.hash, now).OK
 		case t.banLeft(s, p.limit, p.hash, now) > 0:
 			p.ok = false
 		default:
@@ -263,7 +263,7 @@ func (t *Table) denyLocked(ops []takeOp, now int64, into []Result) {
 			s.countsFor(p.limit).addDenied(p.n)
 		}
 		if !p.v.Kind.stateful() {
-			*r = constantResult(p.v.Kind)
+			*r = t.constantLocked(s, p.limit, p.v, p.hash, now)
 			continue
 		}
 		*r = t.peekLocked(s, int(p.slot), p.v, now, p.sum)
@@ -351,6 +351,9 @@ func (t *Table) consumeFast(q *fastOp, a *Ask, now int64, last bool, r *Result) 
 		return false
 	}
 	e := &q.s.entries[q.slot]
+	if e.gen == overrideGen {
+		v = t.versionLocked(q.s, a.Limit, a.Hash, now)
+	}
 	if e.gen != v.gen || e.flags&banned != 0 || v.Kind != Bucket && v.Kind != Window {
 		return false
 	}

@@ -1,0 +1,297 @@
+package table
+
+import (
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// overrideGen is the generation of every override's version, and of entries whose definition is
+// found through the key's override. No base definition has it, so fast paths skip these entries.
+const overrideGen = 1<<16 - 1
+
+// override gives one key a definition in place of its limit's base definition.
+type override struct {
+	hash   uint64
+	until  int64
+	active *version // nil once it has been removed or has expired
+
+	// prev is the definition that the key's entry had before the last change, at since, or nil if
+	// there was no entry. It dates refunds, and keeps the usage of an Unlimited or Blocked key.
+	prev  *version
+	since int64
+}
+
+func (o *override) empty() bool { return o.active == nil && o.prev == nil }
+
+func (o *override) limit() uint32 {
+	if o.active != nil {
+		return o.active.limit
+	}
+	return o.prev.limit
+}
+
+// written returns the definition of the key's entry, if its generation is overrideGen.
+func (o *override) written() *version {
+	if o.active != nil && o.active.Kind.stateful() {
+		return o.active
+	}
+	return o.prev
+}
+
+// under returns d with the settings that an override takes from the base definition.
+func (d Def) under(base *version) Def {
+	d.Shared, d.Strict, d.Queue, d.Slots = base.Shared, base.Strict, base.Queue, base.Slots
+	return d
+}
+
+// SetOverride gives a key its own definition until the given time, which may be [bucket.Never].
+// Shared, Strict, Queue and Slots follow the base definition. The key keeps its usage, now and
+// when the override ends. If until is not after now or d is Unknown, it removes the override.
+//
+// Overrides need no entry and are never evicted; the caller bounds their number.
+func (t *Table) SetOverride(l *Limit, hash uint64, now int64, d Def, until int64) {
+	s := t.shard(hash)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now = s.advance(now)
+	v := t.versionLocked(s, l, hash, now)
+	if i := s.find(hash, l.index); i >= 0 && v.gen != overrideGen && (v.Kind.stateful() || t.replayable(&s.entries[i])) {
+		t.refreshLocked(s, i, l, v, now)
+	}
+	base, o := l.current.Load(), s.override(l, hash)
+	switch d = d.under(base); {
+	case until <= now || d.Kind == Unknown:
+		if v.gen == overrideGen {
+			t.endOverrideLocked(s, l, o, base, now)
+		}
+	case v.gen == overrideGen && v.Def == d:
+		o.until = until
+	default:
+		next := override{hash: hash, until: until, active: t.pool.acquire(l, d), since: now}
+		next.prev = t.switchLocked(s, l, hash, next.active, now)
+		if o != nil {
+			t.pool.release(o.active)
+			*o = next
+		} else {
+			s.ensureSide().overrides.add(next)
+			l.overrides.Add(1)
+		}
+	}
+}
+
+// RemoveOverride returns a key to the base definition. The key keeps its usage.
+func (t *Table) RemoveOverride(l *Limit, hash uint64, now int64) {
+	t.SetOverride(l, hash, now, Def{}, now)
+}
+
+// Override returns a key's own definition and when it ends, or nil. The caller must not modify it.
+func (t *Table) Override(l *Limit, hash uint64, now int64) (d *Def, until int64) {
+	if o := l.overrideAt(hash, now); o.active != nil {
+		return &o.active.Def, o.until
+	}
+	return nil, 0
+}
+
+// HasOverrides reports whether any key has an override or recently had one.
+func (l *Limit) HasOverrides() bool { return l.overrides.Load() != 0 }
+
+// DefFor returns the definition that decides a key's takes. The caller must not modify it.
+func (l *Limit) DefFor(hash uint64, now int64) *Def {
+	if d, _ := l.table.Override(l, hash, now); d != nil {
+		return d
+	}
+	return l.Def()
+}
+
+// UsageDef returns the definition under which a key's usage is kept. It differs from
+// [Limit.DefFor] only if an override makes the key Unlimited or Blocked.
+func (l *Limit) UsageDef(hash uint64, now int64) *Def {
+	o := l.overrideAt(hash, now)
+	return &o.usageVersion(l).Def
+}
+
+// MarkFor is [Table.Mark] for a key that may have an override.
+func (l *Limit) MarkFor(hash uint64, now int64) Row {
+	o := l.overrideAt(hash, now)
+	return l.table.mark(o.usageVersion(l), now)
+}
+
+// ChangedFor is [Limit.Changed] for a key that may have an override.
+func (l *Limit) ChangedFor(hash uint64, now int64) (at int64, ok bool) {
+	o := l.overrideAt(hash, now)
+	if at, ok = l.Changed(); o.active != nil || o.prev != nil && (!ok || o.since > at) {
+		return o.since, o.prev != nil && o.prev.Kind != Unknown
+	}
+	return at, ok
+}
+
+// RegainedFor is [Limit.Regained] for a key that may have an override. Only the last change of
+// the override is known; the definition before it is assumed to reach back to from.
+func (l *Limit) RegainedFor(hash uint64, from, to, ahead int64) int64 {
+	o := l.overrideAt(hash, to)
+	v, split := o.usageVersion(l), from
+	var before int64
+	if o.prev != nil && o.prev != v && o.prev.Kind.stateful() && from < o.since {
+		if o.prev.Kind != Bucket && l.table.expiredAtChange(o.prev, v, from, o.since) {
+			return bucket.Never
+		}
+		split = min(o.since, to)
+		before, ahead = o.prev.regained(from, split, ahead)
+	}
+	after, _ := v.regained(split, to, ahead)
+	if o.active == nil {
+		after = l.Regained(split, to, ahead)
+	}
+	return saturate.Add(before, after)
+}
+
+// regained returns what v refills between two times beyond the usage ahead, and the rest of that.
+func (v *version) regained(from, to, ahead int64) (n, stillAhead int64) {
+	if v.Kind != Bucket {
+		return 0, 0
+	}
+	n = v.Bucket.Refilled(saturate.Sub(to, from))
+	return max(n-ahead, 0), max(ahead-n, 0)
+}
+
+func (o *override) usageVersion(l *Limit) *version {
+	if v := o.written(); o.active != nil && v != nil && v.Kind.stateful() {
+		return v
+	}
+	return l.current.Load()
+}
+
+// overrideAt returns a copy of a key's override, which is empty if there is none.
+func (l *Limit) overrideAt(hash uint64, now int64) (copied override) {
+	if !l.HasOverrides() {
+		return copied
+	}
+	s := l.table.shard(hash)
+	s.spinLock() // only an overridden entry can change, and the deny cache never holds one
+	defer s.mu.Unlock()
+	l.table.versionLocked(s, l, hash, s.advance(now))
+	if o := s.override(l, hash); o != nil {
+		copied = *o
+	}
+	return copied
+}
+
+// override returns a key's override, which may have ended, or nil. The shard must be locked.
+func (s *shard) override(l *Limit, hash uint64) *override {
+	if s.side == nil || !l.HasOverrides() {
+		return nil
+	}
+	return s.side.overrides.find(hash, l.index)
+}
+
+// versionOf returns the definition that an entry of l was written under.
+func (s *shard) versionOf(l *Limit, e *entry) *version {
+	if e.gen == overrideGen {
+		return s.override(l, e.hash).written()
+	}
+	return l.at(e.gen)
+}
+
+// versionLocked returns the definition that decides a key's takes. It ends an expired override.
+func (t *Table) versionLocked(s *shard, l *Limit, hash uint64, now int64) *version {
+	base := l.current.Load()
+	if !l.HasOverrides() {
+		return base
+	}
+	o := s.override(l, hash)
+	if o == nil || o.active == nil {
+		return base
+	}
+	if o.until <= now {
+		t.endOverrideLocked(s, l, o, base, o.until)
+		return base
+	}
+	if v := o.active; v.Shared != base.Shared || v.Strict != base.Strict || v.Queue != base.Queue || v.Slots != base.Slots {
+		o.active = t.pool.acquire(l, v.under(base))
+		t.pool.release(v)
+	}
+	return o.active
+}
+
+// usageVersionLocked is versionLocked for deltas, refunds and snapshots, which still apply while
+// an override makes a key Unlimited or Blocked.
+func (t *Table) usageVersionLocked(s *shard, l *Limit, hash uint64, now int64) *version {
+	v := t.versionLocked(s, l, hash, now)
+	if v.gen != overrideGen || v.Kind.stateful() {
+		return v
+	}
+	o := s.override(l, hash)
+	if v = o.usageVersion(l); v != o.prev && v.Kind.stateful() {
+		if i := s.find(hash, l.index); i >= 0 { // the limit was Unknown
+			t.resolveUnknown(s, &s.entries[i], v, now)
+			s.entries[i].gen, o.prev = overrideGen, v
+		}
+	}
+	return v
+}
+
+// switchLocked converts a key's entry to v at the given time. It returns the definition that the
+// entry had, or nil if there is no entry. The caller must store that in override.prev.
+func (t *Table) switchLocked(s *shard, l *Limit, hash uint64, v *version, at int64) (old *version) {
+	i := s.find(hash, l.index)
+	if i < 0 {
+		return nil
+	}
+	e := &s.entries[i]
+	switch old = s.versionOf(l, e); {
+	case v.Kind == Unlimited || v.Kind == Blocked:
+		e.gen = overrideGen
+	case old.Kind == Unknown:
+		t.resolveUnknown(s, e, v, at)
+	default:
+		t.dropExpired(s, e, old, at)
+		t.convert(s, e, l, v, at)
+	}
+	return old
+}
+
+// endOverrideLocked returns a key to the base definition that was active at the given time.
+func (t *Table) endOverrideLocked(s *shard, l *Limit, o *override, base *version, at int64) {
+	for t.now != nil && base.gen > 0 && base.since > at && l.at(base.gen-1).Kind.stateful() {
+		base = l.at(base.gen - 1)
+	}
+	o.prev, o.since = t.switchLocked(s, l, o.hash, base, at), at
+	t.pool.release(o.active)
+	o.active = nil
+	s.removeIfEmpty(l, o)
+}
+
+func (s *shard) removeIfEmpty(l *Limit, o *override) {
+	if o.empty() {
+		s.side.overrides.remove(o)
+		l.overrides.Add(-1)
+	}
+}
+
+const (
+	overridesPerSweep = 2 * keysPerShard // slots that one sweep examines in each shard
+	prevRetention     = 3600e9           // ns for which override.prev dates refunds
+)
+
+// sweepOverridesLocked ends expired overrides and frees definitions that are no longer needed.
+func (t *Table) sweepOverridesLocked(s *shard, now int64) {
+	if s.side == nil {
+		return
+	}
+	m := &s.side.overrides
+	for n := min(len(m.slots), overridesPerSweep); n > 0 && m.used > 0; n-- {
+		o := &m.slots[m.hand]
+		m.hand = m.next(m.hand)
+		switch {
+		case o.active != nil && o.until <= now:
+			t.versionLocked(s, t.limit(o.limit()), o.hash, now)
+		case o.prev != nil:
+			l := t.limit(o.limit())
+			i := s.find(o.hash, l.index)
+			if i < 0 || now-o.since > prevRetention && (s.entries[i].gen != overrideGen || o.written() == o.active) {
+				o.prev = nil
+				s.removeIfEmpty(l, o)
+			}
+		}
+	}
+}
