@@ -13,6 +13,8 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"golang.org/x/time/rate"
+
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/ownership"
@@ -122,7 +124,7 @@ type Engine struct {
 	turns  turns
 	resets resetHistory
 
-	mismatchAt int64 // when warnMismatch last logged; 0 if never
+	mismatchLogs *rate.Limiter
 }
 
 // sweepShards is how many shards of the table are swept in each sync interval.
@@ -143,6 +145,7 @@ func New(now int64, cfg Config) *Engine {
 		cfg: cfg, table: cfg.Table, nodes: 1, alive: make(map[uint64]bool), usage: make(map[uint64]*peerUsage),
 		clock: window.NewClock(cfg.Wall()), localBans: make(map[gossip.RecordKey]gossip.Record),
 		definitions: make(map[uint64]gossip.Definition), excess: make(map[uint64]*rolling.Max), adopted: never, warned: make(map[string]bool),
+		mismatchLogs: rate.NewLimiter(rate.Every(mismatchLogInterval), 1),
 	}
 	cfg.Ledger.Born, cfg.Ledger.Notices = now, !cfg.NeverOwns
 	if cfg.Ledger.Compose == nil {

@@ -2,14 +2,15 @@ package engine
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/table"
 )
 
-// mismatchLogInterval is the minimum time in ns between mismatch warnings, of which a rollout
+// mismatchLogInterval is the minimum time between mismatch warnings, of which a rollout
 // can cause many.
-const mismatchLogInterval = 60_000_000_000
+const mismatchLogInterval = time.Minute
 
 // warnMismatch logs that a peer defines a limit differently. That is expected only during a
 // rollout.
@@ -19,9 +20,8 @@ func (e *Engine) warnMismatch(now int64, d gossip.Definition, def table.Def) {
 		return
 	}
 	own := e.definitions[d.ID].Text
-	if d.Text == own || def == *l.Def() || e.mismatchAt != 0 && now-e.mismatchAt < mismatchLogInterval {
+	if d.Text == own || def == *l.Def() || !e.mismatchLogs.AllowN(time.Unix(0, now), 1) {
 		return
 	}
-	e.mismatchAt = now
 	e.cfg.Note(gossip.Note{Text: fmt.Sprintf("limit %s is %s here and %s at a peer: each node enforces its own definition", d.Name, own, d.Text)})
 }

@@ -17,6 +17,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/stint-go/stint/internal/breaker"
 	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/latency"
@@ -76,10 +78,10 @@ type Coordinator struct {
 	mu           sync.Mutex // a leaf lock
 	breaker      breaker.Breaker
 	outageLogged bool
-	loggedAt     [NumCauses]int64 // 0 if not logged since the last recovery
-	limits       []*Limit         // append-only; those that have ever been strict
-	retries      []retry          // oldest first
-	postponed    []retry          // those that met a partial failure
+	logs         [NumCauses]*rate.Limiter // nil if not logged since the last recovery
+	limits       []*Limit                 // append-only; those that have ever been strict
+	retries      []retry                  // oldest first
+	postponed    []retry                  // those that met a partial failure
 	holds        map[HoldID]trackedHold
 }
 
@@ -157,7 +159,7 @@ func (c *Coordinator) recordSuccess(epoch uint64) {
 func (c *Coordinator) logRecovery() {
 	c.mu.Lock()
 	logged := c.outageLogged
-	c.outageLogged, c.loggedAt = false, [NumCauses]int64{}
+	c.outageLogged, c.logs = false, [NumCauses]*rate.Limiter{}
 	c.mu.Unlock()
 	if logged {
 		c.cfg.Logger.Info("strict store recovered: circuit breaker closed")
@@ -188,11 +190,12 @@ func (c *Coordinator) recordFailure(epoch uint64, started, now int64, failure *E
 func (c *Coordinator) countFailureLocked(cause Cause, now int64) (shouldLog bool) {
 	c.failures[cause].Add(1)
 	c.lastFailure.Store(now)
-	if at := c.loggedAt[cause]; at != 0 && (c.outageLogged || now-at < int64(logInterval)) {
+	if c.logs[cause] == nil {
+		c.logs[cause] = rate.NewLimiter(rate.Every(logInterval), 1)
+	} else if c.outageLogged {
 		return false
 	}
-	c.loggedAt[cause] = max(now, 1)
-	return true
+	return c.logs[cause].AllowN(time.Unix(0, now), 1)
 }
 
 func (c *Coordinator) logFailure(level slog.Level, msg string, failure *Error) {

@@ -34,7 +34,7 @@ func (d *Daemon) auth(w http.ResponseWriter, r *http.Request) {
 	}
 	if !d.rules.Set().Trusts(r) {
 		// Once a minute, or anybody could fill the log.
-		if now, last := time.Now().Unix(), d.warned.Load(); now-last >= 60 && d.warned.CompareAndSwap(last, now) {
+		if d.proxyWarnings.Allow() {
 			d.log.Warn("forward auth request from an untrusted address", "peer", r.RemoteAddr, "file", d.rules.Path())
 		}
 		fail(w, http.StatusForbidden, "%s is not a trusted proxy: add it to trusted_proxies in the rules file", r.RemoteAddr)

@@ -23,6 +23,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/metrics"
@@ -44,10 +46,10 @@ type Daemon struct {
 	routes   *http.ServeMux // of the last Handler
 	draining atomic.Bool
 
-	rules  *rules.Live  // nil: none
-	decide http.Handler // by rules, for proxies
-	dry    metrics.Tally
-	warned atomic.Int64 // when last of a proxy that is not trusted, in Unix seconds
+	rules         *rules.Live  // nil: none
+	decide        http.Handler // by rules, for proxies
+	dry           metrics.Tally
+	proxyWarnings *rate.Limiter // about untrusted proxies
 
 	waiting context.Context // of takes that wait, until Drain
 	drain   context.CancelFunc
@@ -55,7 +57,7 @@ type Daemon struct {
 
 // New makes the daemon of a node, which stays the caller's to close.
 func New(node *stint.Node, log *slog.Logger) *Daemon {
-	d := &Daemon{node: node, log: log}
+	d := &Daemon{node: node, log: log, proxyWarnings: rate.NewLimiter(rate.Every(time.Minute), 1)}
 	d.waiting, d.drain = context.WithCancel(context.Background())
 	return d
 }

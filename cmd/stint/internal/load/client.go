@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/stint-go/stint/internal/arrivals"
 )
 
@@ -83,11 +85,13 @@ func (c *client) settle(id int32, o arrivals.Outcome) {
 // run writes the lots until there are no more of them, and then waits for the answers. A
 // lot that finds no connection is not kept for later: an open loop does not catch up.
 func (c *client) run(ctx context.Context) {
-	l, dialled := c.dial(ctx), time.Now()
+	l, redials := c.dial(ctx), rate.NewLimiter(rate.Every(redialWait), 1)
+	redials.Allow()
 	for lot := range c.lots {
-		if l.broken() && time.Since(dialled) > redialWait {
+		if l.broken() && redials.Tokens() >= 1 {
 			l.close()
-			l, dialled = c.dial(ctx), time.Now()
+			l = c.dial(ctx)
+			redials.Allow() // afterwards, so that a slow dial is followed by a pause too
 		}
 		if l.broken() {
 			for _, id := range lot.ids {
