@@ -75,8 +75,8 @@ func (l *Limiter) Hold(ctx context.Context, key string, n int64, ttl time.Durati
 	var err error
 	node.withEngine(func(now int64) { // a snapshot must see both the usage and the record, or neither
 		at = now
-		mark := node.table.Mark(handle, now)
-		l.decide(&h.Decision, n, node.table.Hold(handle, hash, now, n))
+		mark := handle.MarkFor(hash, now)
+		l.decide(&h.Decision, hash, n, node.table.Hold(handle, hash, now, n))
 		if h.OK && n > 0 {
 			h.id.maker, h.id.number, err = node.engine.Hold(now, handle, hash, n, mark, now+int64(ttl))
 		}

@@ -93,7 +93,7 @@ func (l *Limiter) PeekN(key string, n int64) (d Decision) {
 		return d
 	}
 	hash, now := handle.Hash(key), l.node.now()
-	l.decide(&d, 0, l.node.table.Peek(handle, hash, now, n))
+	l.decide(&d, hash, 0, l.node.table.Peek(handle, hash, now, n))
 	l.markBanned(&d, hash, now)
 	return d
 }
@@ -132,7 +132,7 @@ func (l *Limiter) take(key string, n int64, d *Decision) {
 	if !r.OK {
 		d.Banned = l.node.table.Banned(s.table, hash, now)
 	} else if def.Queue {
-		d.setDelay(def, n, r)
+		l.setDelay(d, hash, n, r)
 	}
 	if sampler := &l.node.sampler; sampler.Draws(hash, now, n, r.OK) {
 		recordSample(sampler, s, key, now, n, d)
@@ -175,11 +175,11 @@ func (l *Limiter) markBanned(d *Decision, hash uint64, now int64) {
 }
 
 // decide fills d from the table's result for n events.
-func (l *Limiter) decide(d *Decision, n int64, r table.Result) {
+func (l *Limiter) decide(d *Decision, hash uint64, n int64, r table.Result) {
 	def := l.state.table.Def()
 	d.fill(l.state, def, r)
 	if def.Queue && r.OK {
-		d.setDelay(def, n, r)
+		l.setDelay(d, hash, n, r)
 	}
 }
 
@@ -199,8 +199,11 @@ func (d *Decision) fill(s *limitState, def *table.Def, r table.Result) {
 // setDelay sets the time until the events ahead in a leaky bucket have drained.
 //
 //go:noinline
-func (d *Decision) setDelay(def *table.Def, n int64, r table.Result) {
-	d.Delay = time.Duration(max(r.ResetAfter-def.Bucket.Interval(n), 0))
+func (l *Limiter) setDelay(d *Decision, hash uint64, n int64, r table.Result) {
+	// At time 0, an override that decided the take has not expired in the meantime.
+	if def := l.state.table.DefFor(hash, 0); def.Queue {
+		d.Delay = time.Duration(max(r.ResetAfter-def.Bucket.Interval(n), 0))
+	}
 }
 
 // denyInvalid denies a request with an unavailable limit or a negative count.

@@ -46,7 +46,7 @@ func (l *Limiter) takeOwner(ctx context.Context, o *ownermode.Limit, key string,
 		if !r.OK {
 			d.Banned = l.node.table.Banned(s.table, hash, now)
 		} else if def.Queue {
-			d.setDelay(def, n, r)
+			l.setDelay(d, hash, n, r)
 		}
 	} else if err := l.callOwner(ctx, o, &ownermode.Call{Op: ownermode.OpTake, Key: key, Hash: hash, N: n}, d); err != nil {
 		return err
@@ -180,7 +180,7 @@ func (n *Node) peekAll(takes []Take, limiters []*Limiter, asks []table.Ask, now 
 		}
 		r := n.table.PeekCached(ask.Limit, ask.Hash, now, total)
 		*d = Decision{}
-		l.decide(d, ask.N, r)
+		l.decide(d, ask.Hash, ask.N, r)
 		if o := l.state.owner.Load(); o != nil {
 			d.OK, d.Source = !o.Denies(takes[i].Key, ask.Hash, now, ask.N, r), SourceOwner
 		} else if d.OK = r.OK || ask.Limit.Def().Strict; !d.OK {

@@ -299,7 +299,7 @@ func parseDefinition(text string) table.Def {
 // rollout, each applies its own definition to the whole cluster's usage. In [Owner] mode, a
 // take must fit the definitions of both the caller's node and the key's owner.
 //
-// Limits are never removed, and each can change 65,535 times. SetLimit returns
+// Limits are never removed, and each can change 65,534 times. SetLimit returns
 // [ErrTooManyLimits], [ErrNoStore] or the error of [Limit.Validate].
 func (n *Node) SetLimit(l Limit) error {
 	_, err := n.limits.define(l)

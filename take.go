@@ -109,7 +109,7 @@ func (n *Node) TakeAll(ctx context.Context, takes []Take, into []Decision) (ok b
 	ok = n.table.TakeAll(asks, now, results[:len(asks)])
 	for i, l := range limiters {
 		into[i] = Decision{}
-		l.decide(&into[i], asks[i].N, results[i])
+		l.decide(&into[i], asks[i].Hash, asks[i].N, results[i])
 		if ok || !results[i].OK { // otherwise this take was neither consumed nor denied
 			l.observe(asks[i].Hash, takes[i].Key, now, asks[i].N, &into[i])
 		}

@@ -162,10 +162,10 @@ func (l *Limiter) awaitNodeTurn(ctx context.Context, req *waitRequest, d *Decisi
 			}
 		} else if err := l.checkDeadline(ctx, req, 0); err != nil {
 			return err
-		} else if turn.Known && def.Kind == table.Bucket {
+		} else if turn.Known && handle.DefFor(req.hash, l.node.now()).Kind == table.Bucket {
 			if lead := time.Duration(slot * int64(turn.Nodes-turn.Rank)); wait > lead {
 				wait -= lead
-			} else if req.mark = t.Mark(handle, l.node.now()); l.borrow(d, req.hash, l.node.now(), req.n) {
+			} else if req.mark = handle.MarkFor(req.hash, l.node.now()); l.borrow(d, req.hash, l.node.now(), req.n) {
 				l.tookTurn(req)
 				return nil
 			}
@@ -232,18 +232,18 @@ func (l *Limiter) tryTake(ctx context.Context, req *waitRequest, d *Decision) er
 	}
 	now := l.node.now()
 	if peek := t.Peek(handle, req.hash, now, req.n); !peek.OK {
-		l.decide(d, req.n, peek)
+		l.decide(d, req.hash, req.n, peek)
 		return nil
 	}
-	req.mark = t.Mark(handle, now)
-	l.decide(d, req.n, t.Take(handle, req.hash, now, req.n))
+	req.mark = handle.MarkFor(req.hash, now)
+	l.decide(d, req.hash, req.n, t.Take(handle, req.hash, now, req.n))
 	return nil
 }
 
 // peek returns the decision that a take of n events would get.
 func (l *Limiter) peek(ctx context.Context, req *waitRequest, n int64) (d Decision, err error) {
 	if !l.state.table.Def().Strict {
-		l.decide(&d, n, l.node.table.Peek(l.state.table, req.hash, l.node.now(), n))
+		l.decide(&d, req.hash, n, l.node.table.Peek(l.state.table, req.hash, l.node.now(), n))
 		if o := l.state.owner.Load(); o != nil && !d.OK { // an estimate may be short, but not long
 			return l.peekOwner(ctx, o, req.key, n)
 		}
@@ -364,8 +364,8 @@ func (l *Limiter) reserve(ctx context.Context, key string, hash uint64, n int64)
 	if o := l.state.owner.Load(); o != nil {
 		return l.reserveOwner(ctx, o, key, n)
 	}
-	r := &Reservation{limiter: l, hash: hash, n: n, mark: l.node.table.Mark(handle, now)}
-	l.decide(&r.Decision, n, l.node.table.Take(handle, r.hash, now, n))
+	r := &Reservation{limiter: l, hash: hash, n: n, mark: handle.MarkFor(hash, now)}
+	l.decide(&r.Decision, hash, n, l.node.table.Take(handle, r.hash, now, n))
 	if !r.OK && !handle.Def().Shared {
 		l.borrow(&r.Decision, r.hash, now, n)
 	}
@@ -381,10 +381,10 @@ func (l *Limiter) borrow(d *Decision, hash uint64, now, n int64) bool {
 	if !ok {
 		return false
 	}
-	if def := handle.Def(); def.Queue { // wait until the events ahead have drained, not just until n fit
+	if def := handle.DefFor(hash, now); def.Queue { // wait until the events ahead have drained, not just until n fit
 		wait += def.Bucket.Interval(def.Bucket.Burst()) - def.Bucket.Interval(n)
 	}
-	l.decide(d, 0, l.node.table.Peek(handle, hash, now, 0))
+	l.decide(d, hash, 0, l.node.table.Peek(handle, hash, now, 0))
 	d.OK, d.RetryAfter, d.Delay = true, 0, time.Duration(wait)
 	return true
 }
@@ -413,7 +413,7 @@ func (r *Reservation) Cancel() {
 		return
 	}
 	handle := r.limiter.state.table
-	n := r.n - handle.Regained(r.actAt, r.limiter.node.now(), 0)
+	n := r.n - handle.RegainedFor(r.hash, r.actAt, r.limiter.node.now(), 0)
 	if n <= 0 || handle.ResetSince(r.hash, r.resets) {
 		return
 	}
@@ -452,7 +452,8 @@ func (l *Limiter) Return(ctx context.Context, key string, n int64) (int64, error
 	if o := l.state.owner.Load(); o != nil {
 		return l.refundOwner(ctx, o, ownermode.OpReturn, key, n)
 	}
-	return l.refund(handle.Hash(key), n, l.node.table.Mark(handle, l.node.now())), nil
+	hash := handle.Hash(key)
+	return l.refund(hash, n, handle.MarkFor(hash, l.node.now())), nil
 }
 
 // Reset refunds all of key's known usage on every node, and returns the amount. Usage that

@@ -358,8 +358,8 @@ func (e *Engine) applyDelta(now int64, c *gossip.Charge) {
 		e.dropped = saturate.Add(e.dropped, max(c.N, 0))
 		return
 	}
-	def := l.Def()
-	if l.Defined() && !def.Shared {
+	def := l.UsageDef(c.Hash, now)
+	if l.Defined() && !l.Def().Shared {
 		return // a local limit ignores peers
 	}
 	e.recordUsage(now, c)
@@ -408,11 +408,13 @@ func (e *Engine) activeNodes(now int64) int {
 
 // compose combines two entries for the same key, where a precedes b.
 func (e *Engine) compose(a, b gossip.Entry) gossip.Entry {
-	if l := e.table.Lookup(a.Limit); l != nil && l.Def().Kind == table.Bucket {
-		rate := &l.Def().Bucket
-		run := rate.Compose(rate.RunFrom(a.N, a.Start), rate.RunFrom(b.N, b.Start))
-		a.N, a.Start = run.N, rate.Start(run)
-		return a
+	if l := e.table.Lookup(a.Limit); l != nil {
+		if def := l.UsageDef(a.Hash, e.clockAt); def.Kind == table.Bucket {
+			rate := &def.Bucket
+			run := rate.Compose(rate.RunFrom(a.N, a.Start), rate.RunFrom(b.N, b.Start))
+			a.N, a.Start = run.N, rate.Start(run)
+			return a
+		}
 	}
 	a.N, a.Start = saturate.Add(a.N, b.N), max(a.Start, b.Start)
 	return a

@@ -67,6 +67,7 @@ type holdState struct {
 	refunded int64 // heldKey.refunded at that time, plus the hold's own refunds
 	seen     int64 // when this node made or received the hold; 0 if it was restored
 	expired  bool  // the refund for its expiry has been made
+	exempt   bool  // the key was exempt when it was seen, so the table does not count the hold
 	shared   bool
 }
 
@@ -123,14 +124,14 @@ func (e *Engine) HoldNamed(now int64, l *table.Limit, hash, id uint64, n int64, 
 	if shared {
 		r, _ = e.ledger.Record(r.Key())
 	}
-	e.trackHold(&holdState{record: r, charged: n, seen: now, ahead: max(e.bucketUsage(now, l, hash)-n, 0), shared: shared})
+	e.trackHold(&holdState{record: r, charged: n, seen: now, exempt: l.Exempt(hash, now), ahead: max(e.bucketUsage(now, l, hash)-n, 0), shared: shared})
 	e.processOutput(now)
 	return nil
 }
 
 // bucketUsage returns a key's usage if l is a bucket, and 0 otherwise.
 func (e *Engine) bucketUsage(now int64, l *table.Limit, hash uint64) (used int64) {
-	if l.Def().Kind == table.Bucket {
+	if l.UsageDef(hash, now).Kind == table.Bucket {
 		used, _ = e.table.Used(l, hash, now)
 	}
 	return used
@@ -168,7 +169,7 @@ func (e *Engine) applyHold(now int64, l *table.Limit, r gossip.Record) {
 	name := holdID{r.Maker, r.ID}
 	h := e.holds[name]
 	if h == nil {
-		h = &holdState{shared: true, record: r, seen: now, ahead: e.bucketUsage(now, l, r.Hash)}
+		h = &holdState{shared: true, record: r, seen: now, exempt: l.Exempt(r.Hash, now), ahead: e.bucketUsage(now, l, r.Hash)}
 		e.trackHold(h)
 	}
 	if h.record.Key() != r.Key() {
@@ -204,14 +205,18 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 		return
 	}
 	h.charged += delta
-	if k, ok := e.heldKeys[h.key()]; ok && delta < 0 && l.Def().Kind == table.Bucket {
+	if h.exempt {
+		return
+	}
+	def := l.UsageDef(r.Hash, now)
+	if k, ok := e.heldKeys[h.key()]; ok && delta < 0 && def.Kind == table.Bucket {
 		k.refunded -= delta
 		h.refunded -= delta
 		e.heldKeys[h.key()] = k
 	}
-	row := e.holdMark(l, h)
+	row := e.holdMark(now, l, h)
 	row.N = delta
-	e.table.Charge(l, r.Hash, now, row, e.holdDebt(now, l.Def(), r))
+	e.table.Charge(l, r.Hash, now, row, e.holdDebt(now, def, r))
 	e.recordExcess(now, l)
 	if r.Writer != e.cfg.Ledger.Incarnation {
 		e.recordUsage(now, &gossip.Charge{Origin: r.Writer, Entry: gossip.Entry{Limit: r.Limit, Hash: r.Hash, N: delta}})
@@ -220,12 +225,12 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 
 // holdMark returns the time or window of a hold under the active definition. After a change from
 // days to seconds, the recorded window would match every second for the rest of the day.
-func (e *Engine) holdMark(l *table.Limit, h *holdState) table.Row {
+func (e *Engine) holdMark(now int64, l *table.Limit, h *holdState) table.Row {
 	r := &h.record
-	if at, changed := l.Changed(); !changed || at < h.seen {
+	if at, changed := l.ChangedFor(r.Hash, now); !changed || at < h.seen {
 		return table.Row{Start: r.Start, Per: r.Per}
 	}
-	return e.table.Mark(l, e.madeAt(h))
+	return l.MarkFor(r.Hash, min(e.madeAt(h), now))
 }
 
 // madeAt returns when a hold was made. A window's record has no time, so it is estimated.
@@ -245,11 +250,11 @@ func (e *Engine) refundable(at int64, l *table.Limit, h *holdState) int64 {
 	if h.expired {
 		return 0
 	}
-	if l.Def().Kind == table.Bucket && e.holdMark(l, h).Per != 0 {
+	if l.UsageDef(h.record.Hash, at).Kind == table.Bucket && e.holdMark(at, l, h).Per != 0 {
 		return h.charged // a peer's window, whose events have no time
 	}
 	others := max(e.heldKeys[h.key()].refunded-h.refunded, 0)
-	return max(h.charged-l.Regained(e.madeAt(h), at, max(h.ahead-others, 0)), 0)
+	return max(h.charged-l.RegainedFor(h.record.Hash, e.madeAt(h), at, max(h.ahead-others, 0)), 0)
 }
 
 // trackHold stores a hold and schedules its expiry.

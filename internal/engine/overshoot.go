@@ -75,7 +75,7 @@ func (e *Engine) updateLag(now int64) {
 // peer contributes the cap. A simultaneous burst on all nodes is included only once it has been
 // replicated.
 func (e *Engine) Bound(now int64, l *table.Limit) float64 {
-	burst, rate := e.capacity(now, l.Def())
+	burst, rate := l.MaxCapacity(now)
 	if burst == 0 || !l.Def().Shared {
 		return 0
 	}
@@ -119,20 +119,6 @@ func (e *Engine) Excess(now int64, l *table.Limit) int64 {
 		return p.Value(now)
 	}
 	return 0
-}
-
-// capacity returns a limit's burst and rate per second, or zeros if it does not count events.
-func (e *Engine) capacity(now int64, d *table.Def) (burst, rate float64) {
-	switch d.Kind {
-	case table.Bucket:
-		return float64(d.Bucket.Burst()), d.Bucket.PerSecond()
-	case table.Window:
-		f := d.Window.Frame(e.table.Wall(now))
-		return float64(d.Window.Events()), float64(d.Window.Events()) * second / float64(f.To-f.From)
-	case table.Log:
-		return float64(d.Log.Events()), float64(d.Log.Events()) * second / float64(d.Log.Per())
-	}
-	return 0, 0
 }
 
 // Links returns replication statistics for each peer.

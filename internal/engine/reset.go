@@ -94,7 +94,7 @@ func (e *Engine) dropDuplicateRefunds(now int64, resets []*gossip.Reset, deltas 
 		delete(duplicates, key)
 		n = saturate.Add(c.N, n)
 		if l := e.table.Lookup(c.Limit); l != nil && c.Per == 0 {
-			if def := l.Def(); def.Kind == table.Bucket { // keep the run's effect on a full bucket
+			if def := l.UsageDef(c.Hash, e.clockAt); def.Kind == table.Bucket { // keep the run's effect on a full bucket
 				run := def.Bucket.RunFrom(c.N, c.Start)
 				run.N = n
 				c.Start = def.Bucket.Start(run)

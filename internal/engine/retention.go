@@ -37,13 +37,13 @@ func (e *Engine) stale(a gossip.Entry) bool {
 	if l == nil || a.Per != 0 {
 		return false
 	}
-	last := a.Start
-	switch d := l.Def(); d.Kind {
+	last, d := a.Start, l.UsageDef(a.Hash, e.clockAt)
+	switch d.Kind {
 	case table.Bucket:
 		last = d.Bucket.RunFrom(a.N, a.Start).M
 	case table.Log:
 	default:
 		return false
 	}
-	return e.clockAt-last > retention(l.Def())
+	return e.clockAt-last > retention(d)
 }

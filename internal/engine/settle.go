@@ -28,7 +28,7 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 	if r.Cleared() {
 		r.N = h.charged
 	}
-	excess := e.table.Mark(l, now)
+	excess := l.MarkFor(r.Hash, now)
 	excess.N = max(actual-h.charged, 0)
 	if excess.N > 0 && excess.Per != 0 {
 		e.table.ClearCredit(l, r.Hash, now)
@@ -36,7 +36,9 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 	if !h.shared {
 		h.record = r
 		e.reconcileHold(now, h)
-		e.table.Charge(l, r.Hash, now, excess, l.Def().Bucket.MaxDebt())
+		if !l.Exempt(r.Hash, now) {
+			e.table.Charge(l, r.Hash, now, excess, l.UsageDef(r.Hash, now).Bucket.MaxDebt())
+		}
 		e.forgetHold(holdID{r.Maker, r.ID})
 		return nil
 	}

@@ -57,6 +57,8 @@ type Limit struct {
 	overflow uint64                     // hash of the overflow entry
 	versions atomic.Pointer[[]*version] // by generation; entries convert lazily
 
+	peakBurst, peakRate float64 // see MaxCapacity; guarded by versionPool.mu
+
 	name string // set by Define; guarded by registry.mu
 
 	_               [64]byte // keeps the counters off the read-mostly cache lines above

@@ -40,7 +40,7 @@ func (o *override) written() *version {
 
 // under returns d with the settings that an override takes from the base definition.
 func (d Def) under(base *version) Def {
-	d.Shared, d.Strict, d.Queue, d.Slots = base.Shared, base.Strict, base.Queue, base.Slots
+	d.Shared, d.Strict, d.Queue, d.Slots = base.Shared, base.Strict, base.Queue && d.Kind == Bucket, base.Slots
 	return d
 }
 
@@ -67,7 +67,7 @@ func (t *Table) SetOverride(l *Limit, hash uint64, now int64, d Def, until int64
 	case v.gen == overrideGen && v.Def == d:
 		o.until = until
 	default:
-		next := override{hash: hash, until: until, active: t.pool.acquire(l, d), since: now}
+		next := override{hash: hash, until: until, active: t.pool.acquire(l, d, now), since: now}
 		next.prev = t.switchLocked(s, l, hash, next.active, now)
 		if o != nil {
 			t.pool.release(o.active)
@@ -101,6 +101,35 @@ func (l *Limit) DefFor(hash uint64, now int64) *Def {
 		return d
 	}
 	return l.Def()
+}
+
+// Exempt reports whether an override makes a key Unlimited, so that its takes are not counted.
+func (l *Limit) Exempt(hash uint64, now int64) bool {
+	d, _ := l.table.Override(l, hash, now)
+	return d != nil && d.Kind == Unlimited
+}
+
+// MaxCapacity returns upper bounds on the burst and the rate per second of any counted key. While
+// the limit has overrides, the bounds cover past ones too.
+func (l *Limit) MaxCapacity(now int64) (burst, rate float64) {
+	burst, rate = l.table.capacity(l.current.Load(), now)
+	if !l.HasOverrides() {
+		return burst, rate
+	}
+	l.table.pool.mu.Lock()
+	defer l.table.pool.mu.Unlock()
+	return max(burst, l.peakBurst), max(rate, l.peakRate)
+}
+
+// capacity returns v's burst and rate per second, or zeros if it does not count events.
+func (t *Table) capacity(v *version, now int64) (burst, rate float64) {
+	switch burst = float64(v.capacity); v.Kind {
+	case Bucket:
+		rate = v.Bucket.PerSecond()
+	case Window, Log:
+		rate = burst * 1e9 / float64(t.period(v, now))
+	}
+	return burst, rate
 }
 
 // UsageDef returns the definition under which a key's usage is kept. It differs from
@@ -206,8 +235,8 @@ func (t *Table) versionLocked(s *shard, l *Limit, hash uint64, now int64) *versi
 		t.endOverrideLocked(s, l, o, base, o.until)
 		return base
 	}
-	if v := o.active; v.Shared != base.Shared || v.Strict != base.Strict || v.Queue != base.Queue || v.Slots != base.Slots {
-		o.active = t.pool.acquire(l, v.under(base))
+	if v := o.active; v.Shared != base.Shared || v.Strict != base.Strict || v.Queue != (base.Queue && v.Kind == Bucket) || v.Slots != base.Slots {
+		o.active = t.pool.acquire(l, v.under(base), now)
 		t.pool.release(v)
 	}
 	return o.active

@@ -91,7 +91,7 @@ var poolSeed = maphash.MakeSeed()
 
 func poolKey(limit uint32, d *Def) uint64 { return maphash.Comparable(poolSeed, *d) + uint64(limit) }
 
-func (p *versionPool) acquire(l *Limit, d Def) *version {
+func (p *versionPool) acquire(l *Limit, d Def, now int64) *version {
 	key := poolKey(l.index, &d)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -99,6 +99,8 @@ func (p *versionPool) acquire(l *Limit, d Def) *version {
 	if v == nil || v.limit != l.index || v.Def != d {
 		v = newVersion(d, overrideGen, d.Shared && l.table.record)
 		v.limit = l.index
+		burst, rate := l.table.capacity(v, now)
+		l.peakBurst, l.peakRate = max(l.peakBurst, burst), max(l.peakRate, rate)
 		if p.byHash == nil {
 			p.byHash = make(map[uint64]*version)
 		}

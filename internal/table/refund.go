@@ -12,8 +12,11 @@ import (
 // A refund never exceeds the key's usage. A window refunds only within the window of the
 // take, a log removes the events at the time of the take first, and a bucket may already
 // have refilled. A key without an entry, including one that was decided on the overflow
-// entry, gets nothing back.
+// entry, gets nothing back, and neither does an exempt key.
 func (t *Table) Refund(l *Limit, hash uint64, now, n int64, mark Row) int64 {
+	if l.Exempt(hash, now) {
+		return 0
+	}
 	mark.N = n
 	return t.refundWith(l, hash, now, mark, (*Table).refundLocked)
 }

@@ -89,6 +89,9 @@ func (t *Table) takeGeneral(s *shard, l *Limit, v *version, hash uint64, now, n 
 // leaves the deny cache valid.
 func (t *Table) takeSlow(s *shard, l *Limit, v *version, hash uint64, now, n int64) Result {
 	i := s.find(hash, l.index)
+	if i >= 0 && s.entries[i].gen == overrideGen {
+		v = t.versionLocked(s, l, hash, now)
+	}
 	if i < 0 || s.entries[i].gen != v.gen || s.entries[i].flags&banned != 0 || !v.Kind.stateful() {
 		s.mu.invalidate()
 		return t.takeLocked(s, l, hash, now, n, true)
@@ -101,7 +104,9 @@ func (t *Table) takeSlow(s *shard, l *Limit, v *version, hash uint64, now, n int
 	left, retry := v.Bucket.Spend(&e.state, e.run(v, &unrecorded), now, n)
 	if reset := untilFull(e.state, now); retry > 0 {
 		s.countsFor(l).addDenied(n)
-		s.noteDenialLocked(l, v, e)
+		if v.gen != overrideGen {
+			s.noteDenialLocked(l, v, e)
+		}
 		s.mu.Unlock()
 		return Result{false, left, retry, reset}
 	}
