@@ -38,14 +38,16 @@ const (
 	// Unmetered allows everything. It is the algorithm of [Unlimited]; no numeric
 	// value in a Limit means "no limit".
 	Unmetered
+	// Concurrency allows each key Events slots in open holds at a time. See [Concurrent].
+	Concurrency
 )
 
 var algorithmWords = []string{
-	"token-bucket", "leaky-bucket", "fixed-window", "sliding-window", "sliding-log", "unlimited",
+	"token-bucket", "leaky-bucket", "fixed-window", "sliding-window", "sliding-log", "unlimited", "concurrency",
 }
 
 // ParseAlgorithm returns the algorithm with the given name: token-bucket,
-// leaky-bucket, fixed-window, sliding-window, sliding-log or unlimited.
+// leaky-bucket, fixed-window, sliding-window, sliding-log, unlimited or concurrency.
 func ParseAlgorithm(text string) (Algorithm, error) {
 	return parseWord[Algorithm]("algorithm", algorithmWords, text)
 }

@@ -21,6 +21,9 @@ var (
 	// ErrUnknownLimit is returned when no limit has the requested name.
 	ErrUnknownLimit = errors.New("unknown limit: define it first, with SetLimit or --limit NAME=SPEC")
 
+	// ErrHoldRequired is returned when a [Concurrency] limit is used without a hold.
+	ErrHoldRequired = errors.New("a concurrency limit needs a hold, so that its slot can be released: use Hold (POST /v1/hold) or the middleware")
+
 	// ErrNoStore is returned for a [Strict] limit when [Config.Strict] is nil.
 	ErrNoStore = errors.New("mode strict needs a store: set Config.Strict (stint serve --redis URL), or use mode shared or local")
 )

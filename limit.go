@@ -76,6 +76,11 @@ func PerHour(n int64) Limit { return Limit{Events: n, Per: time.Hour} }
 // PerDay returns a limit of n events per 24 hours, with a burst of n.
 func PerDay(n int64) Limit { return Limit{Events: n, Per: day} }
 
+// Concurrent returns a limit of n slots per key. [Limiter.Hold] occupies slots until the hold
+// is released, is settled at any cost or expires. Operations that could never release a slot
+// return [ErrHoldRequired], and [Limiter.Allow] logs that error and denies.
+func Concurrent(n int64) Limit { return Limit{Events: n, Per: time.Second, Algorithm: Concurrency} }
+
 // Unlimited returns a limit that allows everything.
 func Unlimited() Limit { return Limit{Algorithm: Unmetered} }
 
@@ -156,7 +161,10 @@ func (l Limit) String() string {
 		return wordBlocked
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d/%s", l.Events, l.periodText())
+	fmt.Fprint(&b, l.Events)
+	if l.Algorithm != Concurrency {
+		b.WriteString("/" + l.periodText())
+	}
 	if l.Burst != l.Events {
 		fmt.Fprintf(&b, " burst=%d", l.Burst)
 	}
@@ -267,6 +275,7 @@ func (l Limit) check() validate.Errors {
 	l.checkName(&errs)
 	l.checkRate(&errs)
 	l.checkBurst(&errs)
+	l.checkConcurrency(&errs)
 	l.checkCalendar(&errs)
 	l.checkAnchor(&errs)
 	if !l.Algorithm.known() {
@@ -315,6 +324,24 @@ func (l Limit) checkRate(errs *validate.Errors) {
 		errs.Add("Per is %v: use at most %v, which is ten years", l.Per, maxPer)
 	case l.Per > 0 && l.Per < minWindow && l.Events > 0 && l.algorithm().hasWindow():
 		errs.Add("Per is %v: use at least %v with %s, or switch to %s", l.Per, minWindow, l.algorithm(), TokenBucket)
+	}
+}
+
+// maxSlots keeps sums of slots exact in Redis scripts.
+const maxSlots = 1_000_000_000_000_000
+
+func (l Limit) checkConcurrency(errs *validate.Errors) {
+	if l.Algorithm != Concurrency {
+		return
+	}
+	if l.Events > maxSlots {
+		errs.Add("Events is %d: use at most %d with %s", l.Events, int64(maxSlots), Concurrency)
+	}
+	if l.Events > 0 && l.Per > 0 && l.Per != time.Second {
+		errs.Add("Per is %v, but %s has no period: use Concurrent(%d)", l.Per, Concurrency, l.Events)
+	}
+	if l.Near != 0 {
+		errs.Add("Near is %s, but %s does not support it: remove it", nearText(l.Near), Concurrency)
 	}
 }
 

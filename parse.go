@@ -43,7 +43,8 @@ var optionNames = strings.Split(options, ", ")
 //
 //	burst=N          default: the event count; buckets only
 //	algorithm=A      token-bucket (default), leaky-bucket, fixed-window,
-//	                 sliding-window or sliding-log
+//	                 sliding-window, sliding-log, or concurrency, whose
+//	                 RATE is a number of slots without a period
 //	calendar=C       day, week (from Monday) or month: fixed windows that
 //	                 start at midnight; default: none
 //	zone=ZONE        an IANA name such as Europe/Paris, for the calendar;
@@ -162,6 +163,14 @@ func (l *Limit) parseRate(text string, errs *validate.Errors) {
 		return
 	}
 	count, period, ok := quantity.SplitRate(text)
+	if l.Algorithm == Concurrency {
+		if l.Per = time.Second; ok {
+			errs.Add("%s is a rate, but %s has no period: write only the number of slots", quote(text), Concurrency)
+		} else {
+			l.Events = parseNumber("slots", text, "use a positive number, or 0 to block", errs)
+		}
+		return
+	}
 	if !ok {
 		errs.Add("%s is not a rate: write events/period such as 100/min, unlimited or blocked", quote(text))
 		return
