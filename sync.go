@@ -56,7 +56,7 @@ func (n *Node) stepLocked() {
 		n.wakeAt = n.engine.Step(now)
 	}
 	n.owner.Connect()
-	if n.acked != nil && n.engine.Quiet() {
+	if n.acked != nil && n.mayLeaveLocked() {
 		close(n.acked)
 		n.acked = nil
 	}
@@ -68,6 +68,15 @@ func (n *Node) stepLocked() {
 			close(n.ready)
 		}
 	}
+}
+
+// mayLeaveLocked reports whether peers have all that they need from this node. The handover of its
+// keys matters only if some node has an owner limit, and such a node connects to every owner.
+func (n *Node) mayLeaveLocked() bool {
+	if n.owner.Active() || n.forwarder.Accepted() {
+		return n.engine.Quiet()
+	}
+	return n.engine.Delivered()
 }
 
 // unlock releases n.mu and then logs the queued messages. A log handler may call the node.

@@ -64,9 +64,14 @@ func (g *Ledger) Links(now int64) []LinkStats {
 
 // Quiet reports whether every live peer has acknowledged the whole log and its notice. It
 // ignores peers with an incompatible hash seed or protocol version, which never will.
-func (g *Ledger) Quiet() bool {
+func (g *Ledger) Quiet() bool { return g.acknowledged(true) }
+
+// Delivered is like [Ledger.Quiet], but ignores notices.
+func (g *Ledger) Delivered() bool { return g.acknowledged(false) }
+
+func (g *Ledger) acknowledged(notices bool) bool {
 	for _, l := range g.links {
-		if l.deadAt == 0 && (l.state != linkEstablished || l.cursor != g.log.head || g.noticePending(l)) && !g.incompatible(l) {
+		if l.deadAt == 0 && (l.state != linkEstablished || l.cursor != g.log.head || notices && g.noticePending(l)) && !g.incompatible(l) {
 			return false
 		}
 	}

@@ -17,6 +17,9 @@ func (e *Engine) Retire(now int64) {
 	e.Drain(now)
 }
 
+// Delivered is like [Engine.Quiet], but does not wait for a handover.
+func (e *Engine) Delivered() bool { return e.ledger.Delivered() }
+
 // updateOwners passes the ledger's output to the ownership machine and carries out its
 // response. It reports whether the ledger may have more output.
 func (e *Engine) updateOwners(now int64, in *gossip.Output) bool {

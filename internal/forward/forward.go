@@ -58,6 +58,7 @@ type Forwarder struct {
 
 	sent, served, failures, malformed atomic.Int64
 	latency                           latency.Histogram
+	accepted                          atomic.Bool
 
 	mu    sync.RWMutex // taken before peer.mu
 	peers map[uint64]*peer

@@ -11,6 +11,7 @@ import (
 // Serve answers the requests on a stream until it breaks or the Forwarder is closed. Use it as
 // cluster.Config.Stream.
 func (f *Forwarder) Serve(from uint64, conn net.Conn) {
+	f.accepted.Store(true)
 	f.mu.Lock()
 	if f.ctx.Err() == nil {
 		f.wg.Add(1)
@@ -35,6 +36,9 @@ func (f *Forwarder) Serve(from uint64, conn net.Conn) {
 		io.Copy(io.Discard, conn)
 	}
 }
+
+// Accepted reports whether a peer has ever opened a stream to this node.
+func (f *Forwarder) Accepted() bool { return f.accepted.Load() }
 
 // linger is how long Close waits for a peer.
 func (f *Forwarder) linger() time.Duration { return min(f.cfg.Timeout, 250*time.Millisecond) }
