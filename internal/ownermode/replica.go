@@ -65,7 +65,8 @@ func (l *Limit) denialStands(route ownership.Route, peer, hash uint64, now, retr
 func (l *Limit) TryTake(key string, hash uint64, now, n int64) (r table.Result, decided bool) {
 	c := l.c
 	keyHash := c.hasher.Hash(key)
-	if pass := c.gate.Enter(keyHash); pass != nil {
+	pass, route, peer := c.gate.Enter(keyHash)
+	if pass != nil {
 		r = c.cfg.Table.Take(l.handle, hash, now, n)
 		pass.Leave()
 		if l.onFailure == strictmode.FailLocal && r.OK && n > 0 {
@@ -79,7 +80,6 @@ func (l *Limit) TryTake(key string, hash uint64, now, n int64) (r table.Result, 
 	if r = c.cfg.Table.PeekCached(l.handle, hash, now, n); r.OK {
 		return r, false
 	}
-	route, peer := c.gate.View().Route(keyHash)
 	if decided = l.denialStands(route, peer, hash, now, r.RetryAfter); decided {
 		l.handle.CountReplicaDenial(n)
 	}

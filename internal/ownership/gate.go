@@ -31,17 +31,17 @@ func (p *Pass) Leave() { p.mu.RUnlock() }
 // engine's lock.
 func (g *Gate) View() *View { return g.view.Load() }
 
-// Enter returns a Pass if this node decides the key with the given hash, and nil otherwise.
-func (g *Gate) Enter(hash uint64) *Pass {
+// Enter is [View.Route] on the current view. The Pass is nil unless the route is [Local].
+func (g *Gate) Enter(hash uint64) (*Pass, Route, uint64) {
 	for {
 		v := g.view.Load()
-		if r, _ := v.Route(hash); r != Local {
-			return nil
+		if r, peer := v.Route(hash); r != Local {
+			return nil, r, peer
 		}
 		p := g.stripe()
 		p.mu.RLock()
 		if g.view.Load() == v {
-			return p
+			return p, Local, 0
 		}
 		p.Leave()
 	}

@@ -15,7 +15,7 @@ func TestNoDecisionOutlastsItsView(t *testing.T) {
 		g.Publish(old)
 		var entered, done sync.WaitGroup
 		entered.Add(2)
-		for _, enter := range []func() *Pass{func() *Pass { return g.Enter(0) }, func() *Pass { p, _ := g.Pin(); return p }} {
+		for _, enter := range []func() *Pass{func() *Pass { p, _, _ := g.Enter(0); return p }, func() *Pass { p, _ := g.Pin(); return p }} {
 			done.Go(func() {
 				pass := enter()
 				inside.Add(1)
@@ -27,7 +27,7 @@ func TestNoDecisionOutlastsItsView(t *testing.T) {
 		}
 		entered.Wait()
 		g.Publish(newView(1, []uint64{2}, Nobody))
-		if inside.Load() != 0 || g.Enter(0) != nil {
+		if p, _, _ := g.Enter(0); inside.Load() != 0 || p != nil {
 			t.Fatal("a decision is in progress after the key was given up")
 		}
 		<-old.Changed()
@@ -60,6 +60,7 @@ func BenchmarkEnter(b *testing.B) {
 	g.Publish(newView(1, []uint64{1}, Local))
 	b.ReportAllocs()
 	for hash := uint64(0); b.Loop(); hash += 0x9e3779b97f4a7c15 {
-		g.Enter(hash).Leave()
+		p, _, _ := g.Enter(hash)
+		p.Leave()
 	}
 }
