@@ -277,12 +277,18 @@ func (l *Limiter) ban(ctx context.Context, key string, d time.Duration) (err err
 		return l.err
 	}
 	handle := l.state.table
+	call := ownermode.Call{Op: ownermode.OpBan, Key: key, Hash: handle.Hash(key), Label: banLabel(key), Duration: int64(d)}
 	l.node.withEngine(func(now int64) {
-		err = l.node.engine.Ban(now, handle, handle.Hash(key), banLabel(key), now+int64(d))
+		e := l.node.engine
+		before := e.BanVersion(handle, call.Hash)
+		err = e.Ban(now, handle, call.Hash, call.Label, now+int64(d))
+		if version := e.BanVersion(handle, call.Hash); version != before {
+			call.N = int64(version)
+		}
 	})
 	if o := l.state.owner.Load(); err == nil && o != nil {
 		// The request only overtakes the log, which delivers the ban in any case.
-		_ = o.Do(ctx, &ownermode.Call{Op: ownermode.OpBan, Key: key, Hash: handle.Hash(key), Label: banLabel(key), Duration: int64(d)})
+		_ = o.Do(ctx, &call)
 	}
 	if err == nil && handle.Def().Strict {
 		return publicError(l.state.strict.Ban(ctx, key, d))

@@ -32,6 +32,33 @@ func (e *Engine) Ban(now int64, l *table.Limit, hash uint64, label string, until
 	return nil
 }
 
+// BanVersion returns the version of a key's replicated ban, or 0 if there is none.
+func (e *Engine) BanVersion(l *table.Limit, hash uint64) uint64 {
+	r, _ := e.ledger.Record(gossip.RecordKey{Kind: gossip.RecordBan, Limit: l.ID(), Hash: hash})
+	return r.Version
+}
+
+// AdoptBan applies writer's call of [Engine.Ban] ahead of its log. It keeps the version that the
+// call wrote, because a new one could supersede the writer's later calls. Version 0 means that
+// the writer knew of no ban to lift, so only another node's ban can precede the call.
+func (e *Engine) AdoptBan(now int64, l *table.Limit, hash uint64, label string, until int64, writer, version uint64) error {
+	r := gossip.Record{
+		Kind: gossip.RecordBan, Limit: l.ID(), Hash: hash, Open: until > now, Until: until, Label: label,
+		Writer: writer, Version: version,
+	}
+	old, known := e.ledger.Record(r.Key())
+	if known && !r.Open {
+		r.Until = old.Until
+	}
+	switch {
+	case version == 0 && old.Writer != writer:
+		return e.Ban(now, l, hash, label, until)
+	case version != 0 && e.ledger.Restore(now, r):
+		return e.table.Ban(l, hash, now, until)
+	}
+	return nil
+}
+
 // storeLocalBan stores a ban on an unshared limit for [Engine.Bans]. Expired bans are removed
 // whenever the map has doubled.
 func (e *Engine) storeLocalBan(now int64, r gossip.Record) {
