@@ -100,6 +100,7 @@ type LimitStats struct {
 	Bound float64
 	// Excess is the observed overshoot: the most events by which any key exceeded the limit
 	// in the last 10 to 20 seconds, as far as this node knows. Buckets repay it as debt.
+	// It includes future events that a peer has lent to [Limiter.Reserve] or [Limiter.Wait].
 	Excess int64
 }
 
