@@ -53,7 +53,7 @@ func (e *Engine) AdoptBan(now int64, l *table.Limit, hash uint64, label string, 
 	switch {
 	case version == 0 && old.Writer != writer:
 		return e.Ban(now, l, hash, label, until)
-	case version != 0 && e.ledger.Restore(now, r):
+	case version != 0 && e.ledger.Recall(now, r, old.Life()):
 		return e.table.Ban(l, hash, now, until)
 	}
 	return nil
