@@ -2,6 +2,8 @@ package table
 
 import (
 	"encoding/binary"
+	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"testing"
@@ -127,8 +129,23 @@ func BenchmarkMillionKeysOf(b *testing.B) {
 	}
 }
 
+// BenchmarkMillionOverrides compares a million keys that all have overrides with a million
+// that have none.
+func BenchmarkMillionOverrides(b *testing.B) {
+	for _, rates := range []int64{10, 100_000} {
+		var own []Def
+		for i := range rates {
+			own = append(own, def(1001+i, 1000*hour, 1001+i))
+		}
+		base := def(1000, 1000*hour, 1000)
+		ours, plain := million(b, base, own...), million(b, base)
+		b.Run(fmt.Sprint("rates=", rates), func(b *testing.B) { against(b, "×plain", ours, plain) })
+	}
+}
+
 // million makes takes of a million keys, each of which was taken of before.
-func million(b *testing.B, d Def) func(n int) {
+// The keys get the overrides in turn.
+func million(b *testing.B, d Def, overrides ...Def) func(n int) {
 	const keys = 1_000_000
 	tab := New(Config{Record: true})
 	tab.SetNodes(3)
@@ -140,6 +157,9 @@ func million(b *testing.B, d Def) func(n int) {
 		return l.Hash(string(buf))
 	}
 	for i := range uint64(keys) {
+		if len(overrides) > 0 {
+			tab.SetOverride(l, hash(i), 0, overrides[int(i)%len(overrides)], math.MaxInt64)
+		}
 		tab.Take(l, hash(i), int64(time.Since(epoch)), 1)
 	}
 	tab.Drain(false, noNews)

@@ -254,6 +254,10 @@ func (t *Table) resolveIfDefined(s *shard, i int, now int64) {
 	case v.Kind == Unknown:
 	case v.Kind.stateful():
 		t.refreshLocked(s, i, l, v, now)
+	case l.at(1).Kind.stateful(): // the first definition counted the deltas, so they are kept
+		if e.gen != overrideGen {
+			t.refreshLocked(s, i, l, l.at(1), now)
+		}
 	default: // the limit has no per-key state: make the entry idle
 		e.bucketBody, e.flags = bucketBody{state: full}, e.flags&^bodyMask
 	}
