@@ -62,6 +62,10 @@ type StoreAsk struct {
 	// Seen, if not zero, is the key's usage as the node knows it, including Owed. A store
 	// that may have lost data and has no record of the key starts from Seen and skips Owed.
 	Seen int64
+
+	// Charge reports that Owed includes events from [Limiter.Charge], or a hold's cost above its
+	// estimate. A store that caps the debt of pending writes should allow 1,000 bursts for it.
+	Charge bool
 }
 
 // A StoreVerb is the operation of a [StoreAsk].
@@ -138,7 +142,7 @@ func (n *Node) newCoordinator() *strictmode.Coordinator {
 		Backend: &storeBackend{store: n.cfg.Strict, incarnation: n.incarnation},
 		Timeout: n.cfg.StrictTimeout, FlushInterval: n.cfg.SyncInterval,
 		Table: n.table, Now: n.now, Logger: n.cfg.Logger,
-		WithEngine: n.withEngine, RecordHold: n.engine.HoldNamed, Reset: n.resetLocked,
+		WithEngine: n.withEngine, RecordHold: n.engine.HoldNamed, ChargeDebt: n.engine.ChargeDebt, Reset: n.resetLocked,
 		CauseName: func(c strictmode.Cause) string { return Cause(c).String() },
 	})
 }
@@ -174,6 +178,7 @@ func (b *storeBackend) Decide(ctx context.Context, requests []strictmode.Backend
 			Limit: r.Spec.(Limit), Key: r.Key, N: r.N, Verb: StoreVerb(r.Op),
 			Hold: HoldID{r.Hold.Maker, r.Hold.Number}, TTL: r.TTL,
 			Owed: r.Pending, OwedAge: r.PendingAge, Incarnation: b.incarnation, Sequence: r.Sequence, Seen: r.Seen,
+			Charge: r.Charge,
 		})
 		call.answers = append(call.answers, StoreAnswer{})
 	}

@@ -141,7 +141,11 @@ func (a *ask) extras(b []byte) []byte {
 		b = binary.LittleEndian.AppendUint64(b, o.Incarnation)
 		b = binary.LittleEndian.AppendUint64(b, o.Sequence)
 		b = doubles(b, uint64(micros(max(o.OwedAge, 0))))
-		b = a.amount(b, o.Owed)
+		var charge byte
+		if o.Charge {
+			charge = 1
+		}
+		b = append(a.amount(b, o.Owed), charge)
 	}
 	if a.seen > 0 {
 		b = a.amount(b, a.seen)

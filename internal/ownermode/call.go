@@ -35,7 +35,7 @@ func (k *Call) prepare(now int64) {
 }
 
 func (k *Call) consumes() int64 {
-	if k.Op == OpPeek {
+	if k.Op == OpPeek || k.Op == OpCharge { // the decision on a charge is a peek
 		return 0
 	}
 	return k.N
@@ -83,6 +83,8 @@ func (l *Limit) record(k *Call) {
 	case OpReturn, opUndo:
 		l.fallback.NoteRefund(k.Key, k.Refunded, c.cfg.Table.Mark(l.handle, k.at-k.Duration))
 		c.expectRefund(k.Hash)
+	case OpCharge:
+		l.fallback.NoteCharge(k.Key, k.at, k.N)
 	case OpReset:
 		l.fallback.NoteReset(k.Key, k.at)
 		c.expectRefund(k.Hash)

@@ -49,7 +49,7 @@ func (c *Coordinator) resolve(id uint64, text string) (*table.Limit, status) {
 // their keys. No handover can come between that check and the operation.
 func (c *Coordinator) execute(from uint64, calls []Call) (s status) {
 	switch calls[0].Op {
-	case OpHold, OpReset, OpBan, opSettle:
+	case OpHold, OpCharge, OpReset, OpBan, opSettle:
 		k, locked := calls[0], statusNotMine // a copy, so that calls can stay on the stack
 		c.cfg.WithEngine(func(now int64) {
 			if c.owns(c.gate.View(), &k) {
@@ -111,6 +111,11 @@ func (c *Coordinator) apply(from uint64, k *Call, now int64) status {
 			return statusNoHold
 		}
 		c.Settled(id, k.N)
+	case OpCharge:
+		if k.N > 0 && !t.Record(l, k.Hash, now, k.N) {
+			e.ChargeDebt(now, l, k.Hash, k.N)
+		}
+		c.setResult(k, now, t.Peek(l, k.Hash, now, 1))
 	case OpReturn:
 		k.Refunded = t.Refund(l, k.Hash, now, k.N, t.Mark(l, now))
 	case opUndo:

@@ -29,6 +29,11 @@ func (l *Limit) fallBack(ctx context.Context, k *Call, cause error) error {
 		return nil
 	case OpHold:
 		return l.fallBackHold(ctx, k, req)
+	case OpCharge:
+		var res strictmode.Result
+		err := l.fallback.Charge(ctx, k.Key, k.Hash, k.N, &res)
+		k.setFallback(&res)
+		return err
 	case OpPeek:
 		req.Op = strictmode.OpPeek
 	}

@@ -25,6 +25,7 @@ const (
 	OpBan               // ban for Duration, or lift the ban if it is 0
 	opUndo              // refund up to N events of the take, Duration ago, that has the receipt
 	opSettle            // end the receipt's hold at a cost of N
+	OpCharge            // consume N ≥ 1 events unconditionally, then peek at one more
 	numOps
 )
 

@@ -58,6 +58,7 @@ type BackendRequest struct {
 	PendingAge time.Duration
 	Sequence   uint64 // of the pending write; 0 if there is none
 	Seen       int64
+	Charge     bool // the pending write includes a charge
 
 	limit *Limit
 }

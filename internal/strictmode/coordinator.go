@@ -51,6 +51,8 @@ type Config struct {
 	// Reset, if not nil, replaces Table.Reset so that holds and peers learn of a reset. It is called
 	// only inside WithEngine.
 	Reset func(now int64, l *table.Limit, hash uint64) int64
+	// ChargeDebt is Engine.ChargeDebt. It is called only inside WithEngine.
+	ChargeDebt func(now int64, l *table.Limit, hash uint64, n int64)
 	// RecordHold is Engine.HoldNamed. It is called only inside WithEngine.
 	RecordHold func(now int64, l *table.Limit, hash, id uint64, n int64, mark table.Row, until int64) error
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/table"
 )
 
@@ -107,10 +108,16 @@ func (l *Limit) decideInBackend(ctx context.Context, p *Policy, req *Request, re
 func (l *Limit) backendRequest(p *Policy, req *Request, used int64) BackendRequest {
 	now := l.c.cfg.Now()
 	w := l.beginWrite(req.Hash, now, p.Burst)
+	seen := max(l.usageToRestore(p, used, now)-w.remaining, 0)
+	if w.charge { // the cap of one burst applies only to the other usage
+		if seen = l.usageToRestore(p, used-saturate.Add(w.n, w.remaining), now); seen > 0 {
+			seen += w.n
+		}
+	}
 	return BackendRequest{
 		Request: *req, Spec: p.Spec, limit: l,
 		Pending: w.n, PendingAge: time.Duration(w.age), Sequence: w.sequence,
-		Seen: max(l.usageToRestore(p, used, now)-w.remaining, 0),
+		Seen: seen, Charge: w.charge,
 	}
 }
 

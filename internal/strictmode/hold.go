@@ -102,7 +102,7 @@ func (c *Coordinator) SettledByPeer(id HoldID, actual int64) {
 	switch l := h.limit; {
 	case !h.pending:
 	case actual > h.n:
-		l.addPending(h.key, h.hash, c.cfg.Now(), actual-h.n, neverUrgent)
+		l.queueWrite(h.key, h.hash, c.cfg.Now(), actual-h.n, actual-h.n, neverUrgent)
 	case l.isCurrent(h.mark):
 		l.cancelPending(h.hash, h.refundable(h.n, actual)) // what has been written stays consumed
 	}
@@ -133,7 +133,7 @@ func (h *trackedHold) refundable(charged, actual int64) int64 {
 // settlePending adjusts the hold's pending write to actual events.
 func (h *trackedHold) settlePending(ctx context.Context, actual int64) {
 	if l := h.limit; actual > h.n {
-		l.addPending(h.key, h.hash, l.c.cfg.Now(), actual-h.n, neverUrgent)
+		l.queueWrite(h.key, h.hash, l.c.cfg.Now(), actual-h.n, actual-h.n, neverUrgent)
 	} else {
 		l.refundPending(ctx, h.key, h.hash, h.refundable(h.n, actual), h.mark)
 	}
@@ -143,7 +143,7 @@ func (h *trackedHold) settlePending(ctx context.Context, actual int64) {
 func (h *trackedHold) settleLocal(actual int64) {
 	switch l := h.limit; {
 	case actual > h.local:
-		l.consumeLocal(h.key, l.c.cfg.Now(), actual-h.local)
+		l.NoteCharge(h.key, l.c.cfg.Now(), actual-h.local)
 	case actual < h.local:
 		l.refundLocal(h.key, h.refundable(h.local, actual), h.mark)
 	}

@@ -42,14 +42,22 @@ type attachment struct {
 	n, age    int64
 	sequence  uint64
 	remaining int64 // events in the key's later writes
+	charge    bool
 }
 
 // addPending queues n events for the backend, or counts them as dropped if memory is full.
 // The key becomes urgent when its newest write reaches urgentAt events. addPending reports
 // whether the flusher should be woken.
 func (l *Limit) addPending(key string, hash uint64, now, n, urgentAt int64) (wake bool) {
+	_, wake = l.queueWrite(key, hash, now, n, 0, urgentAt)
+	return wake
+}
+
+// queueWrite is addPending for n events of which charged come from charges. It also returns the
+// number of writes that the key has.
+func (l *Limit) queueWrite(key string, hash uint64, now, n, charged, urgentAt int64) (writes int, wake bool) {
 	if l.c.cfg.Backend == nil {
-		return
+		return 0, false
 	}
 	def, row := l.handle.Def(), l.mark(now)
 	set := &l.pending
@@ -60,7 +68,7 @@ func (l *Limit) addPending(key string, hash uint64, now, n, urgentAt int64) (wak
 		if l.c.pendingBytes.Add(pendingKeyBytes+int64(len(key))) > maxPendingBytes {
 			l.c.pendingBytes.Add(-pendingKeyBytes - int64(len(key)))
 			l.c.dropped.Add(n)
-			return false
+			return 0, false
 		}
 		k = &pendingKey{key: strings.Clone(key)}
 		if set.keys == nil {
@@ -75,12 +83,14 @@ func (l *Limit) addPending(key string, hash uint64, now, n, urgentAt int64) (wak
 		k.dropExpired(def, now, l.c.cfg.Table.Wall(now))
 		k.writes = append(k.writes, newPendingWrite(def, row, now, n))
 	}
-	if k.urgent || k.writes[len(k.writes)-1].n < urgentAt {
-		return false
+	w := &k.writes[len(k.writes)-1]
+	w.charged = saturate.Add(w.charged, charged)
+	if k.urgent || w.n < urgentAt {
+		return len(k.writes), false
 	}
 	k.urgent = true
 	set.urgent = append(set.urgent, hash)
-	return len(set.urgent) == 1
+	return len(k.writes), len(set.urgent) == 1
 }
 
 // dropExpired removes the writes that no longer count.
@@ -115,7 +125,7 @@ func (l *Limit) beginWrite(hash uint64, now, burst int64) (a attachment) {
 		w.sequence = l.c.sequence.Add(1)
 	}
 	w.inFlight++
-	a.sequence = w.sequence
+	a.sequence, a.charge = w.sequence, w.charged > 0
 	a.n, a.age = w.amount(def, burst, now)
 	for i := range k.writes[1:] {
 		a.remaining = saturate.Add(a.remaining, k.writes[1+i].n)

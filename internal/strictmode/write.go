@@ -11,6 +11,7 @@ import (
 // acknowledges it or is known not to have received it.
 type pendingWrite struct {
 	n            int64
+	charged      int64 // of n, the events that no limit was checked for
 	at           int64 // time of the last event
 	from         int64 // bucket: Run.M; window: its start in cluster time; log: time of the first event
 	per          int64 // window length; 0 for other algorithms
@@ -59,10 +60,14 @@ func (w *pendingWrite) sub(def *table.Def, n int64) int64 {
 	return n
 }
 
-// amount returns what to send to the backend. It is capped at burst, so that a write cannot
-// lock a key out for longer than one refill.
+// amount returns what to send to the backend. Takes are capped at burst, so that they cannot
+// lock a key out for longer than one refill. Charges count unless they have already refilled.
 func (w *pendingWrite) amount(def *table.Def, burst, now int64) (n, age int64) {
-	n = min(w.n, burst)
+	charged := w.charged
+	if def.Kind == table.Bucket {
+		charged = min(charged, def.Bucket.Refilled(w.from-now))
+	}
+	n = min(w.n, saturate.Add(burst, charged))
 	if def.Kind == table.Bucket {
 		return n, max(now-def.Bucket.Start(bucket.Run{N: n, M: w.from}), 0)
 	}

@@ -230,7 +230,7 @@ local function owe(alg, q, s, known)
     forget(q)
   end
   if known then
-    alg.charge(q, s, o.x, o.y, now - o.age)
+    alg.charge(q, s, o.x, o.y, now - o.age, q.cap)
   end
   s.dirty = true
   remember(q, field, pack('<I4I4d', o.sy, o.sx, now), math.max(alg.rest(q, s), now) + MEMORY)

@@ -32,8 +32,8 @@ for i = 1, #ARGV do
   end
   if has(flags, OWED) then
     local o = {}
-    o.incarnation, o.sy, o.sx, o.age, o.x, o.y, p = unpack('<c8I4I4ddd', a, p)
-    q.owed = o
+    o.incarnation, o.sy, o.sx, o.age, o.x, o.y, o.charge, p = unpack('<c8I4I4dddB', a, p)
+    q.owed, q.cap = o, o.charge == 1 and q.most
   end
   if has(flags, SEEN) then
     q.seenx, q.seeny, p = unpack('<dd', a, p)
@@ -105,7 +105,7 @@ for _, w in ipairs(asks) do
     lapse(alg, q, s)
   end
   if q.seenx and not q.known then
-    alg.charge(q, s, q.seenx, q.seeny, now)
+    alg.charge(q, s, q.seenx, q.seeny, now, q.cap)
     s.dirty = true
   end
   if q.owed then
