@@ -1,7 +1,10 @@
 package httplimit
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"log/slog"
 
 	"github.com/stint-go/stint"
 )
@@ -26,34 +29,75 @@ func (m *limiter) decide(ctx context.Context, rulings []Ruling) (ok bool, err er
 	return ok, err
 }
 
-// enforce takes from the limits that are not dry runs.
+// enforce decides the limits that are not dry runs. Holds come first, because a later denial can
+// release them.
 func (m *limiter) enforce(ctx context.Context, rulings []Ruling) (ok bool, err error) {
-	several := 0
+	takes := 0
 	for i := range rulings {
-		if !rulings[i].DryRun {
-			several++
+		if r := &rulings[i]; !r.DryRun && r.lease == nil {
+			takes++
 		}
 	}
-	if several > 1 && m.all != nil {
-		return m.together(ctx, rulings, several)
+	ok, holdErr := m.inTurn(ctx, rulings, true)
+	if !ok {
+		return false, holdErr
 	}
+	batch := takes > 1 && m.all != nil
+	if batch {
+		ok, err = m.together(ctx, rulings, takes)
+	}
+	if !batch || m.skips(ctx, err) {
+		ok, err = m.inTurn(ctx, rulings, false)
+	}
+	if ok && err == nil {
+		err = holdErr
+	}
+	return ok, err
+}
+
+// inTurn decides the enforced holds, or the enforced takes, up to the first denial or failure. It
+// returns true with an error if it only skipped a limit.
+func (m *limiter) inTurn(ctx context.Context, rulings []Ruling, holds bool) (ok bool, skipped error) {
 	for i := range rulings {
 		r := &rulings[i]
-		if r.DryRun {
+		if r.DryRun || holds != (r.lease != nil) {
 			continue
 		}
-		if err := m.take(ctx, r); err != nil || !r.OK {
+		if err := m.take(ctx, r); m.skips(ctx, err) {
+			skipped = err
+		} else if err != nil || !r.OK {
 			return false, err
 		}
 	}
-	return true, nil
+	return true, skipped
+}
+
+// skips reports whether err concerns only one limit of a request that may fail open, so that the
+// other limits must still be checked. It logs that the node has run out of limit names.
+func (m *limiter) skips(ctx context.Context, err error) bool {
+	switch {
+	case err == nil:
+		return false
+	case errors.Is(err, stint.ErrTooManyLimits):
+		m.exhausted.Do(func() {
+			cmp.Or(m.exhaustedLog, slog.Default()).ErrorContext(ctx,
+				"out of limit names: new limits are not enforced; give keys their own rates with Limiter.SetOverride",
+				"failed", cmp.Or(m.Failed, FailOpen), "err", err)
+		})
+	case !errors.Is(err, stint.ErrTooManyHolds) && !errors.Is(err, errNoHolder):
+		return false
+	}
+	return m.Failed != FailClosed
 }
 
 // take fills in the decision of one ruling.
 func (m *limiter) take(ctx context.Context, r *Ruling) (err error) {
-	if r.limiter != nil {
+	switch {
+	case r.lease != nil:
+		err = m.hold(ctx, r)
+	case r.limiter != nil:
 		r.Decision, err = r.limiter.Take(ctx, r.Key, r.N)
-	} else {
+	default:
 		r.Decision, err = m.taker.Take(ctx, r.Key, r.Policy, r.N)
 	}
 	r.asked = err == nil
@@ -64,7 +108,7 @@ func (m *limiter) take(ctx context.Context, r *Ruling) (err error) {
 func (m *limiter) together(ctx context.Context, rulings []Ruling, several int) (ok bool, err error) {
 	takes, into := make([]stint.Take, 0, several), make([]stint.Decision, several)
 	for i := range rulings {
-		if r := &rulings[i]; !r.DryRun {
+		if r := &rulings[i]; !r.DryRun && r.lease == nil {
 			takes = append(takes, stint.Take{Limit: r.Policy, Limiter: r.limiter, Key: r.Key, N: r.N})
 		}
 	}
@@ -72,7 +116,7 @@ func (m *limiter) together(ctx context.Context, rulings []Ruling, several int) (
 		return false, err
 	}
 	for i := range rulings {
-		if r := &rulings[i]; !r.DryRun {
+		if r := &rulings[i]; !r.DryRun && r.lease == nil {
 			r.Decision, into = into[0], into[1:]
 			r.asked = true
 		}
@@ -86,7 +130,7 @@ func (m *limiter) refund(ctx context.Context, rulings []Ruling) {
 	for i := range rulings {
 		var err error
 		switch r := &rulings[i]; {
-		case !r.asked || !r.OK:
+		case !r.asked || !r.OK || r.lease != nil:
 		case r.limiter != nil:
 			_, err = r.limiter.Return(ctx, r.Key, r.N)
 		case m.node != nil:

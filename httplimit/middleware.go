@@ -5,8 +5,9 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"sync/atomic"
 	"time"
+
+	timerate "golang.org/x/time/rate"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/validate"
@@ -42,7 +43,12 @@ type limiter struct {
 	node  *stint.Node // nil if taker is not a node
 	rules []rule
 
-	warned atomic.Int64 // time of the last warning, in Unix nanoseconds
+	holder holder // nil if taker has no Hold and Charge
+
+	exhaustedLog *slog.Logger // Options.Logger as given, so possibly nil
+	exhausted    timerate.Sometimes
+
+	warnings timerate.Sometimes
 }
 
 // rule is a Rule bound to its limiter.
@@ -62,7 +68,13 @@ func (m *limiter) prepare() error {
 	}
 	m.all, _ = m.taker.(allTaker)
 	m.node, _ = m.taker.(*stint.Node)
+	m.warnings.Interval = time.Second
+	m.holder, _ = m.taker.(holder)
+	m.exhaustedLog, m.exhausted.Interval = m.Logger, time.Minute
 	for i, r := range m.Rules {
+		if r.Outcome != nil && m.holder == nil {
+			errs.Add("Rules[%d]: %w", i, errNoHolder)
+		}
 		ready := rule{Rule: r}
 		if m.node != nil {
 			if ready.limiter = m.node.Limiter(r.Limit); ready.limiter.Err() != nil {
@@ -114,6 +126,9 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.next.ServeHTTP(w, r)
 		return
 	}
+	if startLeases(rulings) {
+		defer h.endLeases(r.Context(), rulings)
+	}
 	ok, err := h.decide(r.Context(), rulings)
 	v := Verdict{OK: ok, Rulings: rulings} // including err would make rulings escape to the heap
 	h.dialects.set(w.Header(), &v, time.Now)
@@ -132,7 +147,7 @@ func (h *handler) admit(w http.ResponseWriter, r *http.Request, v *Verdict) {
 		h.unavailable(w, r, delay, "The request would time out in the rate limit queue: try again.")
 		return
 	}
-	h.next.ServeHTTP(w, r)
+	h.serve(w, r, v.Rulings)
 }
 
 // carry attaches the verdict to the request and calls the appropriate handler.
@@ -168,7 +183,7 @@ func (m *limiter) ask(r *http.Request, into []Ruling) []Ruling {
 			}
 		}
 		key, _ := rule.Key.in(r)
-		one := Ruling{Key: key, N: n, secret: rule.Key.secret, DryRun: rule.DryRun || m.DryRun, limiter: rule.limiter}
+		one := Ruling{Key: key, N: n, secret: rule.Key.secret, DryRun: rule.DryRun || m.DryRun, limiter: rule.limiter, outcome: rule.Outcome}
 		if rule.limiter != nil {
 			one.Policy = rule.limiter.Limit() // which SetLimit may have changed
 		} else {
@@ -185,7 +200,7 @@ func (m *limiter) chosen(asks []Ask, into []Ruling) []Ruling {
 		if a.N < 0 {
 			continue
 		}
-		one := Ruling{Policy: a.Limit, Key: a.Key, N: max(a.N, 1), secret: a.Secret, DryRun: a.DryRun || m.DryRun, limiter: a.Limiter}
+		one := Ruling{Policy: a.Limit, Key: a.Key, N: max(a.N, 1), secret: a.Secret, DryRun: a.DryRun || m.DryRun, limiter: a.Limiter, outcome: a.Outcome}
 		if a.Limiter != nil {
 			one.Policy = a.Limiter.Limit()
 		}
@@ -211,10 +226,7 @@ func (m *limiter) report(r *http.Request, v *Verdict) {
 
 // warn logs at most one warning per second.
 func (m *limiter) warn(ctx context.Context, text string, v *Verdict) {
-	last, now := m.warned.Load(), time.Now().UnixNano()
-	if now-last >= int64(time.Second) && m.warned.CompareAndSwap(last, now) {
-		m.Logger.WarnContext(ctx, text, "verdict", v)
-	}
+	m.warnings.Do(func() { m.Logger.WarnContext(ctx, text, "verdict", v) })
 }
 
 // delay returns how long an allowed request must wait.

@@ -48,7 +48,7 @@ type Options struct {
 	// metrics. It blocks the request and must not retain v.
 	Observe func(r *http.Request, v *Verdict)
 	// Logger receives denials at debug level, and at most one error per second at warn level. By
-	// default nothing is logged.
+	// default only [stint.ErrTooManyLimits] is logged, to [slog.Default] and once per minute.
 	Logger *slog.Logger
 }
 
@@ -66,6 +66,9 @@ type Rule struct {
 	// DryRun evaluates the rule without denying requests or sending its headers; see
 	// [Verdict.WouldRefuse]. It counts only requests that the other rules allow.
 	DryRun bool
+	// Outcome, if set, makes Cost an estimate that is corrected after the handler returns. See
+	// [CountStatus], [CountIf] and [ReportedCost].
+	Outcome *Outcome
 }
 
 // An Ask is a request to consume N events for Key from one limit. See [Options.Choose].
@@ -76,6 +79,7 @@ type Ask struct {
 	Secret  bool  // logs show a hash of the key
 	N       int64 // 0 means 1; if negative, the Ask is ignored
 	DryRun  bool
+	Outcome *Outcome // see Rule.Outcome
 }
 
 // Failed is the policy for requests whose rate limit check returns an error.

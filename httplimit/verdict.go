@@ -38,6 +38,8 @@ type Ruling struct {
 
 	asked, secret bool
 	limiter       *stint.Limiter
+	outcome       *Outcome
+	lease         *lease // nil unless the ruling is held
 }
 
 // From returns the verdict stored in a request's context, or nil. Skipped requests have none.

@@ -1,0 +1,121 @@
+package httplimit
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/stint-go/stint"
+)
+
+// A holder supports the rules that end after the handler, as *stint.Node does.
+type holder interface {
+	Hold(ctx context.Context, key string, l stint.Limit, n int64, ttl time.Duration) (*stint.Hold, error)
+	Charge(ctx context.Context, key string, l stint.Limit, n int64) (stint.Decision, error)
+}
+
+var errNoHolder = errors.New("the taker has no Hold and Charge methods: pass a *stint.Node or a client")
+
+// estimateTTL is how long an estimate stays consumed if its process dies.
+const estimateTTL = 10 * time.Minute
+
+// A lease is the part of a ruling that lasts until the request ends. Copies of the ruling share it.
+type lease struct {
+	hold    *stint.Hold // nil unless the ruling was allowed
+	expires time.Time
+	result  *result // nil unless the handler was called
+}
+
+// held reports whether r uses a hold instead of a take.
+func (r *Ruling) held() bool { return r.outcome != nil }
+
+// startLeases gives each held ruling a lease, and reports whether there are any.
+func startLeases(rulings []Ruling) (found bool) {
+	for i := range rulings {
+		if r := &rulings[i]; r.held() {
+			r.lease, found = new(lease), true
+		}
+	}
+	return found
+}
+
+// hold fills in the decision of a held ruling.
+func (m *limiter) hold(ctx context.Context, r *Ruling) (err error) {
+	var h *stint.Hold
+	r.lease.expires = time.Now().Add(estimateTTL)
+	switch {
+	case r.limiter != nil:
+		h, err = r.limiter.Hold(ctx, r.Key, r.N, estimateTTL)
+	case m.holder != nil:
+		h, err = m.holder.Hold(ctx, r.Key, r.Policy, r.N, estimateTTL)
+	default:
+		err = errNoHolder
+	}
+	if err != nil {
+		return err
+	}
+	if r.Decision = h.Decision; h.OK {
+		r.lease.hold = h
+	}
+	return nil
+}
+
+// serve calls the handler, and records its result for the rulings that need it.
+func (h *handler) serve(w http.ResponseWriter, r *http.Request, rulings []Ruling) {
+	var res *result
+	needsStatus := false
+	for i := range rulings {
+		if o := rulings[i].outcome; o != nil {
+			if res == nil {
+				res = new(result)
+			}
+			rulings[i].lease.result = res
+			needsStatus = needsStatus || o.counts != nil
+		}
+	}
+	if res == nil {
+		h.next.ServeHTTP(w, r)
+		return
+	}
+	if needsStatus {
+		w = statusWriter{w, res}
+	}
+	res.outer, _ = r.Context().Value(resultKey{}).(*result)
+	h.next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), resultKey{}, res)))
+	res.setStatus(http.StatusOK)
+	res.returned = true
+}
+
+// endLeases settles a request's holds, whether it was served, was denied or panicked.
+func (m *limiter) endLeases(ctx context.Context, rulings []Ruling) {
+	ctx = context.WithoutCancel(ctx) // disconnecting must not avoid the cost
+	for i := range rulings {
+		if r := &rulings[i]; r.lease != nil {
+			if err := m.settle(ctx, r); err != nil {
+				m.warn(ctx, "recording the cost of a request failed", &Verdict{OK: true, Err: err})
+			}
+		}
+	}
+}
+
+// settle ends r's hold. It charges the cost if the check had failed or the hold is long expired.
+func (m *limiter) settle(ctx context.Context, r *Ruling) (err error) {
+	var cost int64
+	if res := r.lease.result; res != nil {
+		cost = r.outcome.cost(res, r.N)
+	}
+	if h := r.lease.hold; h != nil {
+		if err := h.Settle(ctx, cost); !errors.Is(err, stint.ErrNoHold) || time.Now().Before(r.lease.expires) {
+			return err
+		}
+	}
+	switch {
+	case cost == 0, r.asked && !r.OK: // a dry run does not count what it would have denied
+	case r.limiter != nil:
+		_, err = r.limiter.Charge(ctx, r.Key, cost)
+	case m.holder != nil:
+		_, err = m.holder.Charge(ctx, r.Key, r.Policy, cost)
+	}
+	return err
+}
