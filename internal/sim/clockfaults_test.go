@@ -64,11 +64,18 @@ func (w *World) checkExhausted(fault string, n *Node, limit, k int) {
 	}
 }
 
-// checkShort checks that peers count a node's usage of a per-second limit.
+// checkShort checks that peers count a node's usage of a per-second limit. Near a window's
+// boundary the usage may rightly expire. Cluster time can jump while the take replicates, so a node
+// must be in the middle of a window both with and without that jump.
 func (w *World) checkShort(fault string, place, k int) {
-	w.exhaust(place, 1, k)
+	midWindow := func(at int64) bool { return at%Second > 400*Millisecond && at%Second < 700*Millisecond }
+	var offsets []int64
 	for _, n := range w.nodes {
-		if in := n.cluster() % Second; !w.opts.Limits[1].windows() || in > 400*Millisecond && in < 700*Millisecond {
+		offsets = append(offsets, n.table.Wall(0))
+	}
+	w.exhaust(place, 1, k)
+	for i, n := range w.nodes {
+		if !w.opts.Limits[1].windows() || midWindow(n.cluster()) && midWindow(n.now()+offsets[i]) {
 			w.checkExhausted(fault, n, 1, k)
 		}
 	}
