@@ -127,7 +127,7 @@ func (c *Coordinator) apply(from uint64, k *Call, now int64) status {
 	case OpReset:
 		k.Refunded = c.cfg.Reset(now, l, k.Hash)
 	case OpBan:
-		if e.Ban(now, l, k.Hash, k.Label, now+k.Duration) != nil {
+		if e.AdoptBan(now, l, k.Hash, k.Label, now+k.Duration, from, uint64(k.N)) != nil {
 			return statusRefused
 		}
 	}
