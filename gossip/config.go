@@ -44,6 +44,12 @@ type Config struct {
 	// Notices announces that the caller handles [Output.Notices] and [Output.Handshakes].
 	Notices bool
 
+	// MaxOverrides is the number of active overrides at which [Ledger.PutOverride] refuses new
+	// ones. Zero disables overrides.
+	MaxOverrides int
+	// ParseRate computes [Rate.Parsed]. Optional.
+	ParseRate func(text string) any
+
 	Gap             int64 // average batch interval (see Pace); default 2 ms; raised to 0.5 ms per node
 	Resend          int64 // retransmit after this long without an acknowledgement; default 300 ms
 	Timeout         int64 // redial after this long without an acknowledgement; default 1.5 s

@@ -102,6 +102,9 @@ func (g *Ledger) Serve(now, wall int64, w Want, to int, defs []Definition, rows 
 		holds = append(holds, Held{Record: r})
 	}
 	s.bodies = encodeRows(now, defs, rows, holds, g.cfg.MaxFrame)
+	if l.keepsOverrides {
+		s.bodies = appendOverrideBodies(s.bodies, encodeRowBody(now, nil, nil, nil), slices.Collect(g.Overrides(Range(w.Chunk, to))), g.cfg.MaxFrame)
+	}
 	s.Parts = len(s.bodies)
 	g.log.sent = g.log.head
 	g.standalone = false

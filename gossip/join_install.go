@@ -110,6 +110,8 @@ func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
 	if slices.ContainsFunc(out.Rows, func(r Row) bool { return r.Hash < first || r.Hash > last }) {
 		return errMalformed
 	}
+	out.Overrides, out.packed = g.unpackOverrides(out.packed...), nil
+	g.mergeOverrides(now, donor, s, out.Overrides)
 	included := v.seqOf(g.cfg.Incarnation)
 	own, gap := g.ownSince(included, first, last)
 	out.Own = own

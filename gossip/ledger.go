@@ -38,6 +38,10 @@ type Ledger struct {
 	startCache *startPayload // cleared when a definition or record changes
 	wall       wallOffset
 
+	overrides           overrideStore
+	sweptRange          int // the last range that ExpireOverrides examined
+	overridesFullLogged bool
+
 	noticeSerial uint64 // of the latest notice to any peer
 }
 
@@ -111,8 +115,8 @@ func (g *Ledger) Up(now int64, peer uint64, name string) {
 // [Config.PartitionMemory], or longer if [Config.Memory] requires it. That costs one entry per
 // key until the cursor expires or the node restarts under the same name.
 //
-// Holds and bans received from the member are relayed to the other peers, which may have missed
-// them.
+// Holds, bans and overrides received from the member are relayed to the other peers, which may
+// have missed them.
 func (g *Ledger) Down(now int64, peer uint64) {
 	if l := g.link(peer); l != nil && l.deadAt == 0 {
 		l.deadAt = max(now, 1)
@@ -123,6 +127,7 @@ func (g *Ledger) Down(now int64, peer uint64) {
 		}
 	}
 	g.relayRecords(now, peer, g.register.sorted(func(r *Record) bool { return g.register.senders[r.Key()] == peer }))
+	g.relayOverrides(now, g.sources[peer])
 }
 
 // Open starts a session on a newly opened stream to peer.

@@ -25,6 +25,8 @@ type source struct {
 	pendingAck pendingAck
 	ackedAt    int64 // when a batch was last acknowledged
 
+	sentOverrides bool // some overrides came from the origin and have not been relayed
+
 	notices bool   // the origin exchanges notices
 	notice  notice // waits for the log records before it
 	noticed uint64 // serial number of the last notice output
@@ -203,7 +205,7 @@ func (g *Ledger) handleHello(now int64, h header, m *hello) {
 
 // sendWelcome reports our applied sequence numbers to an origin, and whether we are joining.
 func (g *Ledger) sendWelcome(origin uint64, s *source, echo int64) {
-	m := &welcome{Numbers: s.applied.list(), Echo: echo, Wall: g.wall}
+	m := &welcome{Numbers: s.applied.list(), Echo: echo, Wall: g.wall, Digests: g.encodeDigests()}
 	if g.join != nil {
 		m.Joining, m.Written = true, g.written
 	}
@@ -240,6 +242,7 @@ func (g *Ledger) handleStart(now int64, h header, s *source, f *frame) {
 		s.parts.bodies = append(s.parts.bodies, nil) // applied immediately, so only counted
 		g.out.Definitions = append(g.out.Definitions, m.Defs...)
 		g.mergeRecords(now, h.origin, s, m.Sent, m.Records)
+		g.mergeOverrides(now, h.origin, s, g.unpackOverrides(m.Overrides))
 	}
 	if !s.parts.complete() {
 		h.kind = kindHeld

@@ -20,7 +20,8 @@ type link struct {
 	welcomedAt int64 // when the peer last reported its sequence numbers; 0 if never
 	activeAt   int64 // when the peer was discovered or last responded
 
-	unpinned bool // log merging no longer waits for the peer's sequence numbers
+	keepsOverrides bool // the peer supports overrides
+	unpinned       bool // log merging no longer waits for the peer's sequence numbers
 
 	ready       bool   // the peer reports that it has finished joining
 	written     int64  // cluster time of the peer's state file; 0 if none
@@ -258,7 +259,7 @@ func (g *Ledger) sendNew(now int64, l *link) {
 				return
 			}
 			parts := g.encoded(s)
-			f = l.addBatch(inflightBatch{from: s.from, to: s.to, parts: len(parts), weight: weight(parts[0]), firstAt: now})
+			f = l.addBatch(inflightBatch{from: s.from, to: s.to, parts: len(parts), weight: weight(slices.MaxFunc(parts, byLength)), firstAt: now})
 			g.log.sent = max(g.log.sent, s.to)
 		}
 		g.sendPart(now, l, f, f.sent)
@@ -276,6 +277,8 @@ func (g *Ledger) window(l *link) int {
 	trip := l.roundTrip.Value() / g.batchInterval()
 	return max(g.cfg.Window, int(min(trip+min(trip, ackDelayIntervals)+2+paceCredit, most)))
 }
+
+func byLength(a, b []byte) int { return len(a) - len(b) }
 
 // weight returns how many send window slots a frame takes. Large frames take several because
 // the link's queue is limited in bytes.
@@ -310,6 +313,9 @@ func (g *Ledger) encoded(s *segment) [][]byte {
 		g.log.bytes -= s.size()
 		g.log.pruneSegment(s)
 		s.parts = encodeBodies(s, g.segmentRecords(s), g.cfg.MaxFrame)
+		if overrides := g.segmentOverrides(s); len(overrides) > 0 {
+			s.parts = appendOverrideBodies(s.parts, encodeBody(s, nil, nil, nil), overrides, g.cfg.MaxFrame)
+		}
 		g.log.bytes += s.size()
 	}
 	return s.parts

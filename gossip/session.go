@@ -40,6 +40,7 @@ func (g *Ledger) handleWelcome(now int64, l *link, h header, w *welcome) {
 	g.markAnswered(now, l, w.Echo)
 	g.setPeerWall(now, l.peer, w.Wall)
 	l.nonce, l.activeAt, l.ready, l.written = h.nonce, now, !w.Joining, w.Written
+	l.keepsOverrides = w.Digests != nil
 	if w.Joining {
 		if w.Written > g.written { // the peer's state file is newer
 			g.maybeRejoin(now)
@@ -58,7 +59,7 @@ func (g *Ledger) handleWelcome(now int64, l *link, h header, w *welcome) {
 	l.state, l.firstWantAt, l.transfer = linkStartSent, 0, nil
 	g.compactLog()
 	g.removeLinks(func(m *link) bool { return m.replacedBy(l) })
-	l.start, l.startAcked = g.currentStart(now), 0
+	l.start, l.startAcked = g.withOverrides(g.currentStart(now), w.Digests), 0
 	g.sendStart(now, l)
 }
 
@@ -173,8 +174,9 @@ func (g *Ledger) sendPing(now int64, l *link) {
 type startPayload struct{ parts []startPart }
 
 type startPart struct {
-	defs    []Definition
-	records []*Record
+	defs      []Definition
+	records   []*Record
+	overrides []*Override
 }
 
 func splitStart(defs []Definition, records []*Record, max int) *startPayload {
@@ -185,7 +187,7 @@ func splitStart(defs []Definition, records []*Record, max int) *startPayload {
 		if d == 0 && r == 0 {
 			r = min(1, len(records)) // make progress even if max is too small
 		}
-		o.parts = append(o.parts, startPart{defs[:d], records[:r]})
+		o.parts = append(o.parts, startPart{defs: defs[:d], records: records[:r]})
 		if defs, records = defs[d:], records[r:]; len(defs) == 0 && len(records) == 0 {
 			return o
 		}
@@ -216,7 +218,7 @@ func (g *Ledger) sendStartParts(now int64, l *link) {
 	pieces, room := l.start.parts, max(g.window(l)/(1+g.cfg.MaxFrame>>17), 1)
 	for ; l.startSent < min(l.startAcked+room, len(pieces)); l.startSent++ {
 		p := &pieces[l.startSent]
-		g.send(l.peer, encodeFrame(h, &start{Numbers: l.starts, Part: l.startSent, Parts: len(pieces), Sent: now, Defs: p.defs, Records: p.records}))
+		g.send(l.peer, encodeFrame(h, &start{Numbers: l.starts, Part: l.startSent, Parts: len(pieces), Sent: now, Defs: p.defs, Records: p.records, Overrides: packOverrides(p.overrides)}))
 	}
 }
 

@@ -46,6 +46,7 @@ type Definition struct {
 // the fields in order, because Frames acknowledges the updates before it as applied.
 type Output struct {
 	Definitions []Definition // limits announced by peers
+	Overrides   []*Override  // new versions, including this node's
 	Chunks      []Chunk      // donor state to merge
 	Resets      []*Reset     // describe refunds in Charges
 	Charges     []Charge

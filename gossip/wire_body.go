@@ -88,6 +88,7 @@ type body struct {
 	defs        []Definition
 	records     []*Record
 	resets      []*Reset
+	overrides   packedOverrides
 }
 
 // decodeBody decodes a body and passes each entry to yield, in the origin's time.
@@ -101,6 +102,7 @@ func decodeBody(data []byte, yield func(Entry)) (body, error) {
 		}
 	}
 	b.records = d.records(b.last)
-	d.skip(fields - 5)
+	b.overrides, fields = d.overrides(fields - 5)
+	d.skip(fields)
 	return b, d.err
 }

@@ -53,14 +53,14 @@ var messages = map[string]func(t *rapid.T) (want frame, data []byte){
 		numbers := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) seqNum {
 			return seqNum{rapid.Uint8().Draw(t, "kind"), rapid.Uint64().Draw(t, "n")}
 		}), 0, 4).Draw(t, "numbers")
-		m := welcome{rapid.Bool().Draw(t, "joining"), numbers, rapid.Int64().Draw(t, "echo"), walls.Draw(t, "wall"), rapid.Int64().Draw(t, "written")}
+		m := welcome{rapid.Bool().Draw(t, "joining"), numbers, rapid.Int64().Draw(t, "echo"), walls.Draw(t, "wall"), rapid.Int64().Draw(t, "written"), nil}
 		h := drawHeader(t, kindWelcome)
 		return frame{header: h, welcome: &m}, encodeFrame(h, &m)
 	},
 	"start": func(t *rapid.T) (frame, []byte) {
 		parts := rapid.IntRange(1, 1<<20).Draw(t, "parts")
 		m := start{rapid.SliceOfN(rapid.Uint64(), 0, 4).Draw(t, "numbers"), rapid.IntRange(0, parts-1).Draw(t, "part"), parts,
-			rapid.Int64().Draw(t, "sent"), definitions.Draw(t, "definitions"), records.Draw(t, "records")}
+			rapid.Int64().Draw(t, "sent"), definitions.Draw(t, "definitions"), records.Draw(t, "records"), nil}
 		h := drawHeader(t, kindStart)
 		return frame{header: h, start: &m, sent: m.Sent}, encodeFrame(h, &m)
 	},

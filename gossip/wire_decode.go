@@ -60,10 +60,12 @@ func (d *decoder) message(f *frame, own int) {
 		f.hello.Notices = own >= 8 && d.addedFlag()
 	case kind == kindWelcome && own >= 5:
 		f.welcome = &welcome{Joining: d.bool(), Numbers: d.seqNums(), Echo: d.int(), Wall: d.wall(), Written: d.int()}
+		f.welcome.Digests, _ = d.addedBin(own - 5)
 	case kind == kindStart && own >= 6:
 		f.start = &start{Numbers: d.uints(), Part: d.small(), Parts: d.small(), Sent: d.int(), Defs: d.definitions()}
 		f.sent = f.start.Sent
 		f.start.Records = d.records(f.sent)
+		f.start.Overrides, _ = d.overrides(own - 6)
 		if f.start.Part >= f.start.Parts {
 			d.fail("range")
 		}

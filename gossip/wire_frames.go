@@ -53,7 +53,8 @@ type welcome struct {
 	Numbers []seqNum // one, or one for each chunk
 	Echo    int64    // the hello's Sent
 	Wall    wallOffset
-	Written int64 // cluster time of the peer's state file; 0 if none
+	Written int64  // cluster time of the peer's state file; 0 if none
+	Digests []byte // of the peer's overrides; omitted if it does not support them
 }
 
 type start struct {
@@ -62,6 +63,7 @@ type start struct {
 	Sent        int64
 	Defs        []Definition
 	Records     []*Record
+	Overrides   packedOverrides // omitted if empty
 }
 
 type batch struct {
@@ -107,7 +109,11 @@ func (m *hello) encode(e *encoder) {
 }
 
 func (m *welcome) encode(e *encoder) {
-	e.fields(5)
+	fields := 5
+	if m.Digests != nil {
+		fields++
+	}
+	e.fields(fields)
 	e.bool(m.Joining)
 	e.array(len(m.Numbers))
 	for _, n := range m.Numbers {
@@ -117,16 +123,22 @@ func (m *welcome) encode(e *encoder) {
 	e.int(m.Echo)
 	e.wall(m.Wall)
 	e.int(m.Written)
+	if m.Digests != nil {
+		e.bin(m.Digests)
+	}
 }
 
 func (m *start) encode(e *encoder) {
-	e.fields(6)
+	e.fields(6 + min(len(m.Overrides), 1))
 	e.array(len(m.Numbers))
 	e.uint(m.Numbers...)
 	e.uint(uint64(m.Part), uint64(m.Parts))
 	e.int(m.Sent)
 	e.definitions(m.Defs)
 	e.records(m.Sent, m.Records)
+	if len(m.Overrides) > 0 {
+		e.bin(m.Overrides)
+	}
 }
 
 func (m *batch) encode(e *encoder) {

@@ -15,8 +15,8 @@ func samples() [][]byte {
 	s := &segment{to: 3, first: 1000, last: 9000, entries: mixed(9000), defs: defs}
 	data := [][]byte{
 		encodeFrame(of(kindHello), &hello{Version, Oldest, 7, 5, wallOffset{9, true}, true, false, false}),
-		encodeFrame(of(kindWelcome), &welcome{false, []seqNum{{seqKnown, 3}}, 5, wallOffset{-9, true}, 1 << 60}),
-		encodeFrame(of(kindStart), &start{[]uint64{0}, 0, 1, 5, defs, someRecords()}),
+		encodeFrame(of(kindWelcome), &welcome{false, []seqNum{{seqKnown, 3}}, 5, wallOffset{-9, true}, 1 << 60, nil}),
+		encodeFrame(of(kindStart), &start{[]uint64{0}, 0, 1, 5, defs, someRecords(), nil}),
 		encodeBatch(of(kindBatch), &batch{0, 3, 0, 1, 5}, encodeBodies(s, someRecords(), 1<<20)[0]),
 		encodeFrame(of(kindAck), &ack{3, 0, true, 5, wallOffset{}}),
 		encodeFrame(of(kindPing), &ping{5, wallOffset{-1 << 62, true}}),

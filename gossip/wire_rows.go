@@ -53,6 +53,9 @@ type Chunk struct {
 	Own         []Entry
 	Wall        int64 // the donor's cluster time minus local monotonic time
 	Exact       bool
+
+	Overrides []*Override `json:"-"` // the donor's, sorted; see Chunk.Override
+	packed    []packedOverrides
 }
 
 // translate converts the row's times to our clock, given that the donor's time base corresponds
@@ -219,7 +222,10 @@ func decodeRows(data []byte, base int64, into *Chunk) error {
 	}
 	records := d.records(base)
 	charges := d.bin()
-	d.skip(fields - 4)
+	overrides, fields := d.overrides(fields - 4)
+	if d.skip(fields); overrides != nil {
+		into.packed = append(into.packed, overrides)
+	}
 	for _, r := range records {
 		n, i := binary.Varint(charges)
 		if i <= 0 {

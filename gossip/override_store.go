@@ -1,0 +1,153 @@
+package gossip
+
+import (
+	"iter"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+)
+
+// Overrides are grouped into ranges by the top bits of their key's hash.
+const (
+	overrideRangeBits = 10
+	overrideRanges    = 1 << overrideRangeBits
+)
+
+func overrideRangeOf(hash uint64) int { return int(hash >> (64 - overrideRangeBits)) }
+
+// overrideStore holds the newest version of every override, sorted by hash and limit. It is
+// separate from register, whose indexes cost several hundred bytes per record.
+type overrideStore struct {
+	ranges atomic.Pointer[[overrideRanges]overrideRange] // nil until the first override
+	rates  map[string]*Rate                              // those in use, by text
+
+	active, removed int
+}
+
+type overrideRange struct {
+	mu     sync.Mutex // held to change slots, and by readers on other goroutines
+	slots  []overrideSlot
+	digest uint64 // XOR of the fingerprints
+	due    int64  // cluster time before which nothing here expires
+}
+
+type overrideSlot struct {
+	hash uint64 // a copy, so that searching follows no pointers
+	*Override
+}
+
+// search returns the position of an override, or where it belongs.
+func (r *overrideRange) search(limit, hash uint64) (i int, found bool) {
+	if n := len(r.slots); n == 0 || r.slots[n-1].hash < hash { // bulk transfers arrive in order
+		return n, false
+	}
+	return slices.BinarySearchFunc(r.slots, hash, func(s overrideSlot, hash uint64) int {
+		if s.hash != hash {
+			return order(s.hash, hash)
+		}
+		return order(s.Limit, limit)
+	})
+}
+
+func (s *overrideStore) all() []overrideRange {
+	if p := s.ranges.Load(); p != nil {
+		return p[:]
+	}
+	return nil
+}
+
+// get is safe for concurrent use.
+func (s *overrideStore) get(limit, hash uint64) *Override {
+	all := s.all()
+	if all == nil {
+		return nil
+	}
+	r := &all[overrideRangeOf(hash)]
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if i, found := r.search(limit, hash); found {
+		return r.slots[i].Override
+	}
+	return nil
+}
+
+// between is safe for concurrent use, and yields with no lock held.
+func (s *overrideStore) between(first, last uint64) iter.Seq[*Override] {
+	return func(yield func(*Override) bool) {
+		var slots []overrideSlot
+		for all, i := s.all(), overrideRangeOf(first); all != nil && i <= overrideRangeOf(last); i++ {
+			all[i].mu.Lock()
+			slots = append(slots[:0], all[i].slots...)
+			all[i].mu.Unlock()
+			for _, slot := range slots {
+				if slot.hash >= first && slot.hash <= last && !yield(slot.Override) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// set stores o, which next needs attention at due, in place of any other version.
+func (s *overrideStore) set(o *Override, due int64) {
+	if s.all() == nil {
+		s.rates = make(map[string]*Rate)
+		s.ranges.Store(new([overrideRanges]overrideRange))
+	}
+	if o.Rate != nil && o.Rate.users == 0 {
+		if shared := s.rates[o.Rate.Text]; shared != nil {
+			o.Rate = shared
+		}
+		s.rates[o.Rate.Text] = o.Rate
+	}
+	r := &s.all()[overrideRangeOf(o.Hash)]
+	s.count(r, o, 1)
+	r.due = min(r.due, due)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	i, found := r.search(o.Limit, o.Hash)
+	if found {
+		s.count(r, r.slots[i].Override, -1)
+		r.slots[i].Override = o
+		return
+	}
+	r.slots = slices.Insert(r.slots, i, overrideSlot{o.Hash, o})
+}
+
+// count adds o to the totals, or with a negative n takes it out.
+func (s *overrideStore) count(r *overrideRange, o *Override, n int) {
+	r.digest ^= o.fingerprint()
+	if o.Rate == nil {
+		s.removed += n
+		return
+	}
+	s.active += n
+	if o.Rate.users += n; o.Rate.users == 0 {
+		delete(s.rates, o.Rate.Text)
+	}
+}
+
+// forget drops the removals in r that happened at or before the given time.
+func (s *overrideStore) forget(r *overrideRange, through int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.slots = slices.DeleteFunc(r.slots, func(o overrideSlot) bool {
+		old := o.Rate == nil && o.Until <= through
+		if old {
+			s.count(r, o.Override, -1)
+		}
+		return old
+	})
+}
+
+// oldestRemoval returns the time of the oldest removal in r, or math.MaxInt64.
+func (r *overrideRange) oldestRemoval() int64 {
+	oldest := int64(math.MaxInt64)
+	for _, o := range r.slots {
+		if o.Rate == nil {
+			oldest = min(oldest, o.Until)
+		}
+	}
+	return oldest
+}

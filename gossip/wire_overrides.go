@@ -1,0 +1,145 @@
+package gossip
+
+import (
+	"encoding/binary"
+
+	"github.com/vmihailenco/msgpack/v5/msgpcode"
+)
+
+// Overrides travel in a trailing byte string of a START, a batch body or a chunk body, which
+// older nodes ignore. Numbers are little-endian, with these widths in bytes:
+//
+//	limit, hash, version, writer, until (8 each), key length (1), rate length (2), key, rate
+const overrideHeader = 43
+
+// packedOverrides is a well-formed sequence of encoded overrides.
+type packedOverrides []byte
+
+// Text returns the text of the override's rate, or "" if it has ended.
+func (o *Override) Text() string {
+	if o.Rate == nil {
+		return ""
+	}
+	return o.Rate.Text
+}
+
+func (o *Override) size() int { return overrideHeader + len(o.Key) + len(o.Text()) }
+
+// splitOverrides divides overrides into parts of at most max bytes, or of a single override.
+func splitOverrides(overrides []*Override, max int) (parts [][]*Override) {
+	for len(overrides) > 0 {
+		n, size := 1, overrides[0].size()
+		for ; n < len(overrides) && size+overrides[n].size() <= max; n++ {
+			size += overrides[n].size()
+		}
+		parts, overrides = append(parts, overrides[:n]), overrides[n:]
+	}
+	return parts
+}
+
+func packOverrides(overrides []*Override) packedOverrides {
+	size := 0
+	for _, o := range overrides {
+		size += o.size()
+	}
+	data := make([]byte, 0, size)
+	for _, o := range overrides {
+		for _, v := range [...]uint64{o.Limit, o.Hash, o.Version, o.Writer, uint64(o.Until)} {
+			data = binary.LittleEndian.AppendUint64(data, v)
+		}
+		data = binary.LittleEndian.AppendUint16(append(data, byte(len(o.Key))), uint16(len(o.Text())))
+		data = append(append(data, o.Key...), o.Text()...)
+	}
+	return data
+}
+
+// appendOverrideBodies appends bodies that carry only overrides. empty is an encoded body with
+// no content: a short array, whose first byte includes its length.
+func appendOverrideBodies(bodies [][]byte, empty []byte, overrides []*Override, max int) [][]byte {
+	for _, part := range splitOverrides(overrides, max) {
+		e := newEncoder(header{})
+		e.array(int(empty[0]&msgpcode.FixedArrayMask) + 1)
+		e.buf.Write(empty[1:])
+		e.bin(packOverrides(part))
+		bodies = append(bodies, e.bytes())
+	}
+	return bodies
+}
+
+// ends returns where the key and the rate of the first override end.
+func (p packedOverrides) ends() (key, rate int) {
+	key = overrideHeader + int(p[40])
+	return key, key + int(binary.LittleEndian.Uint16(p[41:]))
+}
+
+// addedBin reads a byte string that the first release ignores, if one of the left fields is
+// next. It returns how many are left then.
+func (d *decoder) addedBin(left int) ([]byte, int) {
+	if left > 0 {
+		if code, _ := d.dec.PeekCode(); msgpcode.IsBin(code) {
+			return d.bin(), left - 1
+		}
+	}
+	return nil, left
+}
+
+// overrides is addedBin for overrides, which it validates.
+func (d *decoder) overrides(left int) (packedOverrides, int) {
+	data, left := d.addedBin(left)
+	rest := packedOverrides(data)
+	for len(rest) >= overrideHeader {
+		key, end := rest.ends()
+		if end > len(rest) || key > overrideHeader+MaxLabel || end-key > maxRateText {
+			break
+		}
+		rest = rest[end:]
+	}
+	if len(rest) > 0 {
+		d.fail("overrides")
+		return nil, left
+	}
+	return data, left
+}
+
+const maxRateText = 1024
+
+func (g *Ledger) unpackOverrides(parts ...packedOverrides) (overrides []*Override) {
+	fresh := make(map[string]*Rate) // rates that are not stored yet
+	for _, p := range parts {
+		for len(p) > 0 {
+			key, end := p.ends()
+			word := func(i int) uint64 { return binary.LittleEndian.Uint64(p[8*i:]) }
+			o := &Override{Limit: word(0), Hash: word(1), Version: word(2), Writer: word(3), Until: int64(word(4)), Key: string(p[overrideHeader:key])}
+			if o.Rate = g.overrides.rates[string(p[key:end])]; o.Rate == nil && end > key {
+				if o.Rate = fresh[string(p[key:end])]; o.Rate == nil {
+					o.Rate = g.Rate(string(p[key:end]))
+					fresh[o.Rate.Text] = o.Rate
+				}
+			}
+			overrides, p = append(overrides, o), p[end:]
+		}
+	}
+	return overrides
+}
+
+// encodeDigests returns the index (2 bytes) and digest (8) of each range that has overrides. It
+// returns nil only if overrides are disabled.
+func (g *Ledger) encodeDigests() []byte {
+	if g.cfg.MaxOverrides == 0 {
+		return nil
+	}
+	data, all := []byte{}, g.overrides.all()
+	for i := 0; i < len(all) && g.join == nil; i++ {
+		if all[i].digest != 0 {
+			data = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint16(data, uint16(i)), all[i].digest)
+		}
+	}
+	return data
+}
+
+func decodeDigests(data []byte) (digests [overrideRanges]uint64) {
+	for ; len(data) >= 10; data = data[10:] {
+		digests[binary.LittleEndian.Uint16(data)%overrideRanges] = binary.LittleEndian.Uint64(data[2:])
+	}
+	return digests
+}
