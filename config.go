@@ -92,6 +92,10 @@ type Config struct {
 	// MaxLimits is the maximum number of limits, including those learned from peers.
 	// A [FailLocal] limit counts as two. Limits are never removed. Default: 10,000.
 	MaxLimits int
+	// MaxOverrides is the number of active overrides, over all limits, at which
+	// [Limiter.SetOverride] refuses new ones. A node accepts twice as many from peers and
+	// its state file. Use the same value on all nodes. Default: 1,000,000.
+	MaxOverrides int
 	// MaxLogBytes is the maximum size of the replication log, which holds updates
 	// until peers acknowledge them. Default: 128 bytes times MaxKeys (enough for one
 	// update per key), but at least 64 MiB and at most 1 GiB.
@@ -151,6 +155,7 @@ func (c Config) withDefaults() (Config, error) {
 	fill(&c.PartitionMemory, 10*time.Minute)
 	fill(&c.StrictTimeout, 50*time.Millisecond)
 	fill(&c.MaxKeys, 1_000_000)
+	fill(&c.MaxOverrides, 1_000_000)
 	fill(&c.MaxLimits, 10_000)
 	fill(&c.MaxLogBytes, 128*min(max(c.MaxKeys, 1<<19), 1<<23))
 	if c.HashSeed == nil {
@@ -221,7 +226,7 @@ func (c *Config) checkBounds(errs *validate.Errors) {
 	bounds := []struct {
 		name   string
 		n, max int
-	}{{"MaxKeys", c.MaxKeys, 1 << 28}, {"MaxLimits", c.MaxLimits, 1 << 24}, {"MaxLogBytes", c.MaxLogBytes, 1 << 30}}
+	}{{"MaxKeys", c.MaxKeys, 1 << 28}, {"MaxLimits", c.MaxLimits, 1 << 24}, {"MaxOverrides", c.MaxOverrides, 1 << 26}, {"MaxLogBytes", c.MaxLogBytes, 1 << 30}}
 	for _, b := range bounds {
 		if b.n < 0 || b.n > b.max {
 			errs.AddField(b.name, "is %d: use 1 to %d, or 0 for the default", b.n, b.max)

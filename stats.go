@@ -46,13 +46,14 @@ type Stats struct {
 	Missing    int  // key ranges, out of 64, not received within JoinTimeout
 	Keys       int  // keys in the table
 	MaxKeys    int
+	Overrides  int           // active overrides; see [Limiter.SetOverride]
 	TableBytes int64         // approximate memory used by the table
 	Evicted    int64         // keys with usage that were evicted from a full table
 	Overflowed int64         // takes decided on their limit's shared overflow count because the table was full
 	Forgiven   int64         // events discarded because they arrived late or a peer was unreachable too long
 	Lost       int64         // peers' log records (not events) that may have been missed; an upper bound
 	Dropped    int64         // peers' events dropped because their limit did not fit in MaxLimits
-	Unheld     int64         // peers' holds and bans dropped for lack of capacity
+	Unheld     int64         // peers' holds, bans and overrides dropped for lack of capacity
 	Malformed  int64         // frames that failed to decode
 	LogEntries int           // replication log entries awaiting acknowledgment
 	LogBytes   int           // their approximate memory, at most MaxLogBytes
@@ -171,7 +172,7 @@ func (n *Node) Stats() Stats {
 	s.Nodes, s.Gap = n.engine.Nodes(), time.Duration(n.engine.Gap())
 	s.Joining, s.Missing, s.Alone = n.engine.Joining(), n.engine.Missing(), n.alone
 	s.Lost, s.Dropped, s.Skew = n.engine.Lost(), n.engine.Dropped(), time.Duration(n.engine.Skew())
-	s.Unheld = n.engine.RecordsDropped()
+	s.Unheld, s.Overrides = n.engine.RecordsDropped(), n.engine.OverrideCount()
 	s.Forgiven = saturate.Add(s.Forgiven, n.engine.Forgiven())
 	s.LogEntries, s.LogBytes = n.engine.LogSize()
 	s.Holds, s.Bans = len(n.engine.Holds(now)), len(n.engine.Bans(now))

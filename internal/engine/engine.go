@@ -5,7 +5,8 @@
 // It starts no goroutines and reads no clock, so the same code runs in a Node and in the
 // simulator. Times are the caller's monotonic nanoseconds.
 //
-// Only [Engine.Poke], [Engine.Owners] and the underlying table are safe for concurrent use.
+// Only [Engine.Poke], [Engine.Owners], [Engine.Override], [Engine.Overrides] and the underlying
+// table are safe for concurrent use.
 package engine
 
 import (
@@ -33,6 +34,9 @@ type Table interface {
 	Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r table.Row)) (since int64, any bool)
 	Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64)
 	Ban(l *table.Limit, hash uint64, now, until int64) error
+	SetOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64)
+	RemoveOverride(l *table.Limit, hash uint64, now int64)
+	Override(l *table.Limit, hash uint64, now int64) (d *table.Def, until int64)
 	Clear(l *table.Limit, hash uint64, now int64) table.Cleared
 	ClearCredit(l *table.Limit, hash uint64, now int64)
 	Mark(l *table.Limit, now int64) table.Row
@@ -101,7 +105,8 @@ type Engine struct {
 	clockAt int64   // when updateClock last ran
 	walls   []int64 // scratch space for the peers' clock skews
 
-	maxRetention int64 // longest retention of any limit
+	overrideOffset int64 // cluster time offset when the overrides' deadlines were last converted
+	maxRetention   int64 // longest retention of any limit
 
 	adopted int64 // when the donor's cluster time was adopted, or never
 	ownWall int64 // this node's cluster time just before that
@@ -157,6 +162,7 @@ func New(now int64, cfg Config) *Engine {
 	e.holdSet = newHoldSet(2 * e.ledger.PartitionMemory())
 	e.synced = now
 	e.updateClock(now)
+	e.overrideOffset = e.table.Wall(0)
 	e.owners, e.gate = ownership.New(cfg.Ledger.Incarnation, cfg.SkipRules), new(ownership.Gate)
 	if cfg.NeverOwns {
 		e.owners.Close()
@@ -227,6 +233,7 @@ func (e *Engine) Step(now int64) (next int64) {
 	switch {
 	case now-e.synced >= e.cfg.Sync:
 		e.updateClock(now)
+		e.expireOverrides(now)
 		e.expire(now)
 		e.Drain(now)
 		e.table.Sweep(now, sweepShards)
@@ -279,6 +286,12 @@ func (e *Engine) processOutput(now int64) {
 	out := e.ledger.Output()
 	for _, d := range out.Definitions {
 		e.warnMismatch(now, d, e.learnDefinition(d))
+	}
+	if len(out.Chunks) > 0 {
+		e.adopt(now, out.Chunks[0].Wall)
+	}
+	for _, o := range out.Overrides {
+		e.applyOverride(now, o)
 	}
 	for i := range out.Chunks {
 		e.merge(now, &out.Chunks[i])

@@ -13,13 +13,19 @@ import (
 // snapshot emits up to most chunks starting at from, stopping at about Config.CutKeys keys, and
 // flushes their unsent usage to the log.
 func (e *Engine) snapshot(now int64, from, most int, emit func(l *table.Limit, s *table.Saved)) (to int, first, last uint64) {
-	keys := e.table.Stats().Keys
+	active, removed := e.ledger.OverrideCount()
+	keys := max(e.table.Stats().Keys, active+removed)
 	to = from + min(max(e.cfg.CutKeys*gossip.Chunks/max(keys, 1), 1), most)
 	first, last = gossip.Range(from, to)
 	var entries []gossip.Entry
 	e.table.Cut(now, first, last, func(l *table.Limit, hash uint64, r table.Row) {
 		entries = append(entries, entryOf(now, l, hash, r))
-	}, emit)
+	}, func(l *table.Limit, s *table.Saved) {
+		if s.Def == nil && active > 0 {
+			e.endLapsed(now, l, s.Hash)
+		}
+		emit(l, s)
+	})
 	if len(entries) > 0 {
 		e.ledger.Append(now, now, entries)
 	}
@@ -70,7 +76,7 @@ func entryOf(now int64, l *table.Limit, hash uint64, r table.Row) gossip.Entry {
 
 func rowOf(l *table.Limit, s *table.Saved) gossip.Row {
 	r := gossip.Row{Limit: l.ID(), Hash: s.Hash, At: s.At, Rem: s.Rem, Counts: s.Counts}
-	switch l.Def().Kind {
+	switch cmp.Or(s.Def, l.Def()).Kind {
 	case table.Bucket:
 		r.Shape = gossip.RowBucket
 	case table.Window:
@@ -95,7 +101,6 @@ func (k keyID) compare(o keyID) int {
 
 // merge installs a donor's chunk, adding to each row the local usage that the donor lacked.
 func (e *Engine) merge(now int64, c *gossip.Chunk) {
-	e.adopt(now, c.Wall)
 	defs := make(map[uint64]table.Def, len(c.Definitions))
 	for _, d := range c.Definitions {
 		defs[d.ID] = e.learnDefinition(d)
@@ -118,7 +123,9 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 		}
 		as := table.Def{}
 		if r.Shape != gossip.RowUnknown {
-			if as = defs[r.Limit]; as.Kind == table.Unknown {
+			if own, ok := RowDef(c.Override(r)); ok {
+				as = own
+			} else if as = defs[r.Limit]; as.Kind == table.Unknown {
 				as = *l.Def() // assume that the donor's definition matches ours
 			}
 			if as.Kind != kinds[r.Shape] {

@@ -1,23 +1,26 @@
 package engine
 
 import (
+	"slices"
+
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/table"
 )
 
 // Part describes a range of chunks in a state file: how much of each log they include, and the
-// holds on their keys.
+// holds and overrides on their keys.
 type Part struct {
-	From, To int // chunks [From, To)
-	Vector   []gossip.Known
-	Holds    []gossip.Held // includes ended holds and those on unshared limits
+	From, To  int // chunks [From, To)
+	Vector    []gossip.Known
+	Overrides []*gossip.Override // includes ended ones
+	Holds     []gossip.Held      // includes ended holds and those on unshared limits
 }
 
 // Save snapshots as many chunks as fit in one step, starting at from. It flushes their unsent
 // usage in the same step, ahead of the next sync. emit must not retain s.
 func (e *Engine) Save(now int64, from int, emit func(l *table.Limit, s *table.Saved)) Part {
 	to, first, last := e.snapshot(now, from, e.ledger.Alike(from), emit)
-	return Part{From: from, To: to, Vector: e.ledger.Vector(now, from), Holds: e.holdsIn(first, last, true)}
+	return Part{From: from, To: to, Vector: e.ledger.Vector(now, from), Holds: e.holdsIn(first, last, true), Overrides: slices.Collect(e.Overrides(first, last))}
 }
 
 // SavedBans returns the bans to persist, in no particular order. It includes lifted bans,

@@ -1,6 +1,9 @@
 package persist
 
 import (
+	"errors"
+	"strings"
+
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/statefile"
@@ -16,10 +19,13 @@ type reader struct {
 	savedAt      int64 // when the file was written, in node time
 	savedWall    int64 // the same in cluster time
 	limits       map[uint64]savedLimit
+	overrides    map[keyID]*gossip.Override // of the current part
 	keys         int
 	inactiveBans int   // bans that are recorded but could not be applied
 	banErr       error // why the last of them failed
 }
+
+type keyID struct{ limit, hash uint64 }
 
 // savedLimit is a limit together with the definition that its rows were saved under.
 type savedLimit struct {
@@ -58,6 +64,7 @@ func (r *reader) Limit(l statefile.Limit) error {
 
 // Part restores the version vector that the following rows reflect.
 func (r *reader) Part(p *statefile.Part) error {
+	clear(r.overrides)
 	part := engine.Part{From: int(p.From), To: int(p.To)}
 	for _, n := range p.Vector {
 		part.Vector = append(part.Vector, gossip.Known(n))
@@ -73,13 +80,17 @@ func (r *reader) Row(row *statefile.Row) error {
 		return nil
 	}
 	s := table.Saved{Hash: row.Hash, At: row.At, Rem: row.Rem, Counts: row.Counts}
+	own, overridden := engine.RowDef(r.overrides[keyID{row.Limit, row.Hash}])
+	if overridden {
+		limit.def = own
+	}
 	if kind := limit.def.Kind; kind == table.Bucket || kind == table.Unknown && row.Rem == 0 {
 		s.At += r.savedAt
 	}
 	for _, e := range row.Log {
 		s.Log = append(s.Log, window.Event{At: e.At + r.savedAt, N: e.N})
 	}
-	if limit.def.Kind == table.Unknown {
+	if overridden || limit.def.Kind == table.Unknown {
 		r.cfg.Table.Merge(limit.Limit, r.now, table.Other{Saved: &s, As: &limit.def})
 	} else {
 		r.cfg.Table.Restore(limit.Limit, r.now, &s)
@@ -88,8 +99,24 @@ func (r *reader) Row(row *statefile.Row) error {
 	return nil
 }
 
-// Register restores a hold or a ban. A ban that does not fit does not invalidate the file.
+// override restores what overrideRegister stored.
+func (r *reader) override(g *statefile.Register) error {
+	if g.ID > uint64(min(len(g.Label), gossip.MaxLabel)) {
+		return errors.New("an override has an invalid key length")
+	}
+	if r.overrides == nil {
+		r.overrides = make(map[keyID]*gossip.Override)
+	}
+	o := gossip.Override{Limit: g.Limit, Hash: g.Hash, Version: g.Version, Writer: g.Writer, Until: g.Start, Key: strings.Clone(g.Label[:g.ID])}
+	r.overrides[keyID{g.Limit, g.Hash}] = r.cfg.Engine.RecallOverride(r.now, o, g.Label[g.ID:])
+	return nil
+}
+
+// Register restores a hold, ban or override. One that does not fit does not invalidate the file.
 func (r *reader) Register(g *statefile.Register) error {
+	if gossip.RecordKind(g.Kind) == gossip.RecordOverride {
+		return r.override(g)
+	}
 	record := gossip.Record{
 		Kind: gossip.RecordKind(g.Kind), Limit: g.Limit, Hash: g.Hash, Maker: g.Maker, ID: g.ID, Version: g.Version, Writer: g.Writer,
 		Open: g.Open, N: g.N, Start: g.Start, Per: g.Per, Until: g.Until + r.savedAt, Label: g.Label,

@@ -61,6 +61,10 @@ func (s *Saver) writePart(w *statefile.Writer, snap *snapshot, from int, savedAt
 	for _, l := range texts {
 		w.Limit(l)
 	}
+	for _, o := range p.Overrides {
+		r := overrideRegister(o)
+		w.Register(&r)
+	}
 	for i := range snap.rows {
 		row := rowOf(snap.rows[i].limit, &snap.rows[i].Saved, savedAt)
 		w.Row(&row)
@@ -151,13 +155,22 @@ func partOf(p *engine.Part) statefile.Part {
 
 func rowOf(l *table.Limit, s *table.Saved, now int64) statefile.Row {
 	row := statefile.Row{Limit: l.ID(), Hash: s.Hash, At: s.At, Rem: s.Rem, Counts: s.Counts}
-	if kind := l.Def().Kind; kind == table.Bucket || kind == table.Unknown && s.Rem == 0 {
+	if kind := cmp.Or(s.Def, l.Def()).Kind; kind == table.Bucket || kind == table.Unknown && s.Rem == 0 {
 		row.At -= now
 	}
 	for _, e := range s.Log {
 		row.Log = append(row.Log, statefile.Event{At: e.At - now, N: e.N})
 	}
 	return row
+}
+
+// overrideRegister stores an override as a closed register with no events, which older versions
+// ignore. Start is its end in cluster time, and Label is its key, of ID bytes, followed by its rate.
+func overrideRegister(o *gossip.Override) statefile.Register {
+	return statefile.Register{
+		Kind: uint8(gossip.RecordOverride), Limit: o.Limit, Hash: o.Hash, Version: o.Version, Writer: o.Writer,
+		Start: o.Until, ID: uint64(len(o.Key)), Label: o.Key + o.Text(),
+	}
 }
 
 func registerOf(r *gossip.Record, life, now int64) statefile.Register {

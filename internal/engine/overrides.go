@@ -1,0 +1,128 @@
+package engine
+
+import (
+	"errors"
+	"iter"
+	"math"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/internal/table"
+)
+
+// ErrTooManyOverrides means that gossip.Config.MaxOverrides is reached.
+var ErrTooManyOverrides = errors.New("too many overrides: remove some, or raise MaxOverrides")
+
+var errUnsupportedRate = errors.New("its rate is not supported: upgrade this node")
+
+// A Rate is what gossip.Config.ParseRate must return for a text that it supports.
+type Rate interface{ Def() table.Def }
+
+// overrideDef returns the definition that o gives its key, and whether there is one.
+func overrideDef(o *gossip.Override) (table.Def, bool) {
+	if o != nil && o.Rate != nil {
+		if r, ok := o.Rate.Parsed.(Rate); ok {
+			return r.Def(), true
+		}
+	}
+	return table.Def{}, false
+}
+
+// RowDef returns the definition of a snapshot's row that comes with o, unless it is the limit's.
+func RowDef(o *gossip.Override) (table.Def, bool) {
+	def, ok := overrideDef(o)
+	return def, ok && def.Kind != table.Unlimited && def.Kind != table.Blocked
+}
+
+// SetOverride gives a key the rate with the given text on every node, until a cluster time.
+func (e *Engine) SetOverride(now int64, l *table.Limit, hash uint64, label, rate string, until int64) error {
+	o := gossip.Override{Limit: l.ID(), Hash: hash, Key: label, Rate: e.ledger.Rate(rate), Until: until}
+	if old := e.Override(l, hash); old != nil && old.Rate == o.Rate && old.Until == until {
+		return nil
+	}
+	if !e.ledger.PutOverride(now, e.table.Wall(now), o) {
+		return ErrTooManyOverrides
+	}
+	e.processOutput(now)
+	return nil
+}
+
+// RemoveOverride returns a key to its limit's rate on every node. If this node knows of no
+// override, it does nothing, unless one may yet arrive in its state transfer.
+func (e *Engine) RemoveOverride(now int64, l *table.Limit, hash uint64) {
+	if old := e.Override(l, hash); old == nil && e.Joining() || old != nil && old.Rate != nil {
+		wall := e.table.Wall(now)
+		e.ledger.PutOverride(now, wall, gossip.Override{Limit: l.ID(), Hash: hash, Until: wall})
+		e.processOutput(now)
+	}
+}
+
+// Override is [gossip.Ledger.Override]. It is safe for concurrent use.
+func (e *Engine) Override(l *table.Limit, hash uint64) *gossip.Override {
+	return e.ledger.Override(l.ID(), hash)
+}
+
+// Overrides is [gossip.Ledger.Overrides]. It is safe for concurrent use.
+func (e *Engine) Overrides(first, last uint64) iter.Seq[*gossip.Override] {
+	return e.ledger.Overrides(first, last)
+}
+
+// OverrideCount returns the number of active overrides.
+func (e *Engine) OverrideCount() int {
+	active, _ := e.ledger.OverrideCount()
+	return active
+}
+
+// RecallOverride restores an override from a state file, ahead of its key's row, and returns it.
+func (e *Engine) RecallOverride(now int64, o gossip.Override, rate string) *gossip.Override {
+	o.Rate = e.ledger.Rate(rate)
+	e.ledger.RestoreOverride(o)
+	e.processOutput(now)
+	return &o
+}
+
+// applyOverride makes the table follow an override.
+func (e *Engine) applyOverride(now int64, o *gossip.Override) {
+	l := e.limitOf(o.Limit)
+	if l == nil {
+		return
+	}
+	def, ok := overrideDef(o)
+	if !ok && o.Rate != nil {
+		e.warnOnce(o.Writer, "ignoring an override", errUnsupportedRate)
+	}
+	until := o.Until
+	if until != gossip.Permanent {
+		until = saturate.Sub(until, e.table.Wall(0))
+	}
+	if !ok || until <= now {
+		e.table.RemoveOverride(l, o.Hash, now)
+		return
+	}
+	e.table.SetOverride(l, o.Hash, now, def, until)
+	e.maxRetention = max(e.maxRetention, retention(&def))
+}
+
+// expireOverrides ends expired overrides. The table keeps their deadlines in monotonic time, so
+// it is updated whenever cluster time has moved by a second against that.
+func (e *Engine) expireOverrides(now int64) {
+	if by := saturate.Sub(e.table.Wall(0), e.overrideOffset); by > second || by < -second {
+		e.overrideOffset = e.table.Wall(0)
+		for o := range e.Overrides(0, math.MaxUint64) {
+			if o.Rate != nil && o.Until != gossip.Permanent {
+				e.applyOverride(now, o)
+			}
+		}
+	}
+	e.ledger.ExpireOverrides(e.table.Wall(now))
+}
+
+// endLapsed ends the override of a key that a snapshot has under its limit's own rate, because
+// the reader interprets the row by the override that accompanies it.
+func (e *Engine) endLapsed(now int64, l *table.Limit, hash uint64) {
+	if o := e.Override(l, hash); o != nil && o.Rate != nil && o.Rate.Parsed != nil && o.Until != gossip.Permanent {
+		if def, _ := e.table.Override(l, hash, now); def == nil {
+			e.ledger.EndOverride(o)
+		}
+	}
+}

@@ -1,0 +1,269 @@
+package stint
+
+import (
+	"cmp"
+	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/table"
+)
+
+// ErrTooManyOverrides is returned when a new override would exceed [Config.MaxOverrides].
+var ErrTooManyOverrides = engine.ErrTooManyOverrides
+
+// ErrInvalidOverride is wrapped by the errors for an invalid rate, end, page size or cursor.
+var ErrInvalidOverride = errors.New("invalid override")
+
+// An Override is one key's own rate under a limit.
+type Override struct {
+	Key   string    // truncated to 128 bytes
+	Limit Limit     // as returned by [Limiter.LimitFor]
+	Until time.Time // zero if the override is permanent
+}
+
+// SetOverride gives key its own rate on every node, in every mode, until the given time or,
+// if that is zero, permanently. The key keeps its usage. If nodes set different overrides,
+// the latest wins. Repeating the active override sends and allocates nothing, so a service
+// can call SetOverride on every request.
+//
+// rate supplies Events, Per and Burst, and may supply a Calendar, Zone and Anchor. It may also
+// be [Unlimited] or [Blocked]. The rest is copied from the limit, and rate's Name is ignored.
+//
+// SetOverride changes nothing and returns an error if rate is invalid or contradicts the
+// limit, if until has passed, or beyond [Config.MaxOverrides] ([ErrTooManyOverrides]).
+func (l *Limiter) SetOverride(ctx context.Context, key string, rate Limit, until time.Time) error {
+	if l.err != nil {
+		return l.err
+	}
+	base, hash, end := l.state.current.Load(), l.state.table.Hash(key), int64(gossip.Permanent)
+	rate, err := base.overridden(rate)
+	if err != nil {
+		return fmt.Errorf("%w of %s: %w", ErrInvalidOverride, base.title(), err)
+	}
+	if !until.IsZero() && until.Before(time.Unix(0, end)) {
+		if end = until.UnixNano(); !until.After(time.Unix(0, l.node.table.Wall(l.node.now()))) {
+			return fmt.Errorf("%w of %s: its end, %s, has passed: use a later time, or none", ErrInvalidOverride, base.title(), until.Format(time.RFC3339))
+		}
+	}
+	o := l.node.engine.Override(l.state.table, hash)
+	// withDefaults would hide the errors of a rate without events.
+	plain := rate.Events > 0 && rate.Algorithm != Unmetered || rate == Unlimited() || rate == Blocked()
+	if old := l.node.activeRate(o); old != nil && plain && Limit(*old) == rate.withDefaults() && o.Until == end {
+		return nil
+	}
+	return l.setOverride(ctx, key, hash, rate, end)
+}
+
+func (l *Limiter) setOverride(_ context.Context, key string, hash uint64, rate Limit, until int64) (err error) {
+	title := l.Limit().title()
+	if err := rate.check().Err(title); err != nil {
+		return fmt.Errorf("%w of %w", ErrInvalidOverride, err)
+	}
+	label, text := banLabel(key), rate.String()
+	l.node.withEngine(func(now int64) { err = l.node.engine.SetOverride(now, l.state.table, hash, label, text, until) })
+	if err != nil {
+		return fmt.Errorf("%s: %w", title, err)
+	}
+	return nil
+}
+
+// RemoveOverride returns key to the limit's rate on every node. The key keeps its usage. If a
+// ready node knows of no override for key, RemoveOverride sends nothing.
+func (l *Limiter) RemoveOverride(ctx context.Context, key string) error {
+	if l.err != nil {
+		return l.err
+	}
+	handle := l.state.table
+	hash := handle.Hash(key)
+	select {
+	case <-l.node.ready:
+		if o := l.node.engine.Override(handle, hash); o == nil || o.Rate == nil {
+			return nil
+		}
+	default:
+	}
+	l.node.withEngine(func(now int64) { l.node.engine.RemoveOverride(now, handle, hash) })
+	return nil
+}
+
+// LimitFor returns the limit that applies to key: [Limiter.Limit], with the rate of the key's
+// override if it has one. Use the result for display. Passing it to a [Node] method would
+// redefine the limit for all keys.
+func (l *Limiter) LimitFor(key string) Limit {
+	if own, ok := l.node.override(l.state, key); ok {
+		return own
+	}
+	return l.Limit()
+}
+
+// Override returns the limit that key's override gives it under l's name, and reports whether
+// it has one. It does not define l.
+func (n *Node) Override(key string, l Limit) (Limit, bool) {
+	name := l.Name
+	if name == "" {
+		name = l.String()
+	}
+	return n.override(n.limits.named(name), key)
+}
+
+// override takes no lock but that of the overrides, under which nothing else is locked.
+func (n *Node) override(s *limitState, key string) (Limit, bool) {
+	if s != nil && s.table.HasOverrides() {
+		if rate := n.activeRate(n.engine.Override(s.table, s.table.Hash(key))); rate != nil {
+			return rate.under(s.current.Load()), true
+		}
+	}
+	return Limit{}, false
+}
+
+// Overrides returns up to n of the limit's active overrides, in no meaningful order. Pass an
+// empty cursor for the first page, then next until it is empty. A cursor works on every node.
+// An override that exists throughout the listing appears exactly once.
+func (l *Limiter) Overrides(cursor string, n int) (page []Override, next string, err error) {
+	if l.err != nil {
+		return nil, "", l.err
+	}
+	if n <= 0 {
+		return nil, "", fmt.Errorf("%w page size %d: use 1 or more", ErrInvalidOverride, n)
+	}
+	first, err := l.decodeCursor(cursor)
+	if err != nil {
+		return nil, "", err
+	}
+	for o := range l.node.engine.Overrides(first, math.MaxUint64) {
+		if o.Limit != l.state.table.ID() {
+			continue
+		}
+		rate := l.node.activeRate(o)
+		if rate == nil {
+			continue
+		}
+		if len(page) == n {
+			return page, l.encodeCursor(o.Hash), nil
+		}
+		item := Override{Key: o.Key, Limit: rate.under(l.state.current.Load())}
+		if o.Until != gossip.Permanent {
+			item.Until = time.Unix(0, o.Until)
+		}
+		page = append(page, item)
+	}
+	return page, "", nil
+}
+
+// SetOverride is [Limiter.SetOverride] for the limit l.
+func (n *Node) SetOverride(ctx context.Context, key string, l, rate Limit, until time.Time) error {
+	return n.limits.limiter(l).SetOverride(ctx, key, rate, until)
+}
+
+// RemoveOverride is [Limiter.RemoveOverride] for the limit l.
+func (n *Node) RemoveOverride(ctx context.Context, key string, l Limit) error {
+	return n.limits.limiter(l).RemoveOverride(ctx, key)
+}
+
+// LimitFor is [Limiter.LimitFor] for the limit l.
+func (n *Node) LimitFor(key string, l Limit) Limit { return n.limits.limiter(l).LimitFor(key) }
+
+// Overrides is [Limiter.Overrides] for the limit l.
+func (n *Node) Overrides(l Limit, cursor string, size int) (page []Override, next string, err error) {
+	return n.limits.limiter(l).Overrides(cursor, size)
+}
+
+// overridden completes rate from l. The result has no name or mode, and is not validated.
+func (l *Limit) overridden(rate Limit) (Limit, error) {
+	if cmp.Or(rate.Mode, l.Mode) != l.Mode || cmp.Or(rate.OnFailure, l.OnFailure) != l.OnFailure || cmp.Or(rate.Near, l.Near) != l.Near {
+		return rate, errOverrideMode
+	}
+	rate.Name, rate.Mode, rate.OnFailure, rate.Near = "", 0, 0, 0
+	if rate.Events == 0 || rate.Algorithm == Unmetered || l.Events == 0 && rate.Algorithm != Concurrency {
+		return rate, nil
+	}
+	if a := rate.algorithm(); a != TokenBucket && a != l.Algorithm {
+		return rate, fmt.Errorf("the rate has algorithm %s, but the limit has %s: use the same, or another limit", a, l.Algorithm)
+	}
+	rate.Algorithm = l.Algorithm
+	if l.Calendar == NoCalendar {
+		return rate, nil
+	}
+	for _, c := range [...]Calendar{CalendarDay, CalendarWeek, CalendarMonth} {
+		if rate.Calendar == NoCalendar && rate.Per == c.nominal() {
+			rate.Calendar = c
+		}
+	}
+	rate.Calendar, rate.Zone = cmp.Or(rate.Calendar, l.Calendar), cmp.Or(rate.Zone, l.Zone)
+	if rate.Calendar == l.Calendar {
+		rate.Anchor = cmp.Or(rate.Anchor, l.Anchor)
+	}
+	return rate, nil
+}
+
+var errOverrideMode = errors.New("mode, on_failure and near belong to the limit: remove them from the rate")
+
+// overrideRate is the parsed rate of an override, with its defaults applied.
+type overrideRate Limit
+
+// parseOverrideRate returns an *overrideRate, or nil if this version cannot parse text.
+func parseOverrideRate(text string) any {
+	l, err := ParseLimit(text)
+	if err != nil {
+		return nil
+	}
+	rate := overrideRate(l.withDefaults())
+	return &rate
+}
+
+// Def implements [engine.Rate].
+func (r *overrideRate) Def() table.Def { return definition(Limit(*r)) }
+
+// under returns r with the name and mode of base.
+func (r *overrideRate) under(base *Limit) Limit {
+	l := Limit(*r).WithName(base.Name)
+	if l.Events > 0 {
+		l.Mode, l.OnFailure, l.Near = base.Mode, base.OnFailure, base.Near
+	}
+	return l
+}
+
+// activeRate returns the rate of o, or nil if o is nil or has ended.
+func (n *Node) activeRate(o *gossip.Override) *overrideRate {
+	if o == nil || o.Rate == nil || o.Until != gossip.Permanent && o.Until <= n.table.Wall(n.now()) {
+		return nil
+	}
+	rate, _ := o.Rate.Parsed.(*overrideRate)
+	return rate
+}
+
+// cursorCipher encrypts cursors, which are a key's hash and the limit's ID. Clients could
+// construct colliding keys if they saw hashes.
+func (l *Limiter) cursorCipher() cipher.Block {
+	key := sha256.Sum256(append([]byte("stint: override cursor "), l.node.cfg.HashSeed...))
+	block, _ := aes.NewCipher(key[:]) // the key size is valid
+	return block
+}
+
+func (l *Limiter) encodeCursor(hash uint64) string {
+	b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, hash), l.state.table.ID())
+	l.cursorCipher().Encrypt(b, b)
+	return hex.EncodeToString(b)
+}
+
+func (l *Limiter) decodeCursor(cursor string) (hash uint64, err error) {
+	if cursor == "" {
+		return 0, nil
+	}
+	if b, err := hex.DecodeString(cursor); err == nil && len(b) == aes.BlockSize {
+		if l.cursorCipher().Decrypt(b, b); binary.BigEndian.Uint64(b[8:]) == l.state.table.ID() {
+			return binary.BigEndian.Uint64(b), nil
+		}
+	}
+	return 0, fmt.Errorf("%w cursor %s: use the one from this limit's previous page, or none", ErrInvalidOverride, quote(cursor))
+}
