@@ -51,17 +51,19 @@ type HoldID struct{ maker, number uint64 }
 // as a language model's tokens. Call [Hold.Settle] with the actual cost. A hold that is not
 // settled or released within ttl, for example because its process died, is refunded.
 //
+// Under a [Concurrency] limit, the hold occupies n slots until it ends; see [Node.Renew].
+//
 // A hold of 0 events is only a peek and cannot be settled, so hold at least 1. Holds of a
 // strict limit go to the store regardless of [Limit.Near].
 //
 // Hold returns the errors of [Limiter.Take], [ErrTooManyHolds], or an error if ttl is not
 // positive or exceeds ten years.
 func (l *Limiter) Hold(ctx context.Context, key string, n int64, ttl time.Duration) (*Hold, error) {
-	if err := l.check(n); err != nil {
+	if err := l.checkHold(n); err != nil {
 		return nil, err
 	}
-	if ttl <= 0 || ttl > maxHold {
-		return nil, fmt.Errorf("invalid hold TTL %v: use a positive duration of at most %v", ttl, maxHold)
+	if err := checkTTL(ttl); err != nil {
+		return nil, err
 	}
 	node, handle := l.node, l.state.table
 	if handle.Def().Strict {
@@ -69,6 +71,9 @@ func (l *Limiter) Hold(ctx context.Context, key string, n int64, ttl time.Durati
 	}
 	if o := l.state.owner.Load(); o != nil {
 		return l.holdOwner(ctx, o, key, n, ttl)
+	}
+	if handle.Def().Slots {
+		return l.holdSlots(key, n, ttl)
 	}
 	h, hash := &Hold{node: node}, handle.Hash(key)
 	var at int64
@@ -105,6 +110,13 @@ func (l *Limiter) holdStrict(ctx context.Context, key string, n int64, ttl time.
 	}
 	l.observe(hash, key, res.At, n, &h.Decision)
 	return h, nil
+}
+
+func checkTTL(ttl time.Duration) error {
+	if ttl <= 0 || ttl > maxHold {
+		return fmt.Errorf("invalid hold TTL %v: use a positive duration of at most %v", ttl, maxHold)
+	}
+	return nil
 }
 
 // maxHold is the longest duration of a hold or a ban.

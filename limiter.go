@@ -52,7 +52,8 @@ func (l *Limiter) AllowN(key string, n int64) (d Decision) {
 }
 
 // Take is [Limiter.AllowN] with a context and an error. A denial is not an error. An error
-// means that no decision was made: the limit is unavailable, n is negative, or ctx ended.
+// means that no decision was made: the limit is unavailable, n is negative, ctx ended, or
+// [ErrHoldRequired].
 //
 // Only [Strict] and [Owner] limits use ctx; the other modes never block. If the store or the
 // owner fails, [Limit.OnFailure] decides and Take returns no error.
@@ -93,6 +94,9 @@ func (l *Limiter) PeekN(key string, n int64) (d Decision) {
 		return d
 	}
 	hash, now := handle.Hash(key), l.node.now()
+	if handle.Def().Slots {
+		return l.peekSlots(hash, n)
+	}
 	l.decide(&d, hash, 0, l.node.table.Peek(handle, hash, now, n))
 	l.markBanned(&d, hash, now)
 	return d
@@ -118,6 +122,10 @@ func (l *Limiter) take(key string, n int64, d *Decision) {
 	}
 	s := l.state
 	def := s.table.Def() // loaded before the shard lock, so that the load does not wait for it
+	if def.Slots {
+		l.denyWithoutHold(d)
+		return
+	}
 	if def.Strict {
 		_ = l.takeStrict(context.Background(), key, n, d)
 		return
@@ -217,6 +225,14 @@ func (l *Limiter) denyInvalid(d *Decision) {
 
 // check returns the reason a request for n events cannot be decided, or nil.
 func (l *Limiter) check(n int64) error {
+	if l.err == nil && l.state.table.Def().Slots {
+		return l.errHoldRequired()
+	}
+	return l.checkHold(n)
+}
+
+// checkHold is check for a hold, which every algorithm supports.
+func (l *Limiter) checkHold(n int64) error {
 	if l.err != nil {
 		return l.err
 	}

@@ -38,6 +38,8 @@ type limitState struct {
 	owner     atomic.Pointer[ownermode.Limit] // nil unless the mode is Owner
 	lastOwner atomic.Pointer[ownermode.Limit] // keeps the counters after a change of mode
 
+	misused atomic.Bool // see denyWithoutHold
+
 	left [len(leftBounds)]atomic.Int64 // see LimitStats.Left
 }
 
@@ -97,6 +99,9 @@ func (r *registry) check(l Limit) (Limit, error) {
 	l = l.withDefaults()
 	if l.Mode == Strict && r.node.cfg.Strict == nil {
 		return l, fmt.Errorf("%s: %w", l.title(), ErrNoStore)
+	}
+	if _, ok := r.node.cfg.Strict.(slotStore); !ok && l.Mode == Strict && l.Algorithm == Concurrency {
+		return l, fmt.Errorf("%s: the store does not support %s: use package strict, or mode %s", l.title(), Concurrency, Owner)
 	}
 	return l, nil
 }
@@ -263,6 +268,8 @@ func definition(l Limit) table.Def {
 		d.Kind = table.Blocked
 	case l.Calendar != NoCalendar:
 		d.Kind, d.Window = table.Window, calendarWindow(l)
+	case l.Algorithm == Concurrency: // the window only carries the capacity and bans
+		d.Kind, d.Window, d.Slots = table.Window, window.NewFixed(l.Events, int64(minWindow)), true
 	case l.Algorithm == FixedWindow:
 		d.Kind, d.Window = table.Window, window.NewFixed(l.Events, int64(l.Per))
 	case l.Algorithm == SlidingWindow:

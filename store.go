@@ -19,6 +19,8 @@ import (
 //
 // If a Store has a method ObserveLimit(Limit), the node calls it whenever it defines a strict
 // limit. The method must not block or call the node.
+//
+// A Store supports [Concurrency] limits only if it has a method like [Node.Renew].
 type Store interface {
 	// Decide allows all requests or none, and writes the response to asks[i] to into[i].
 	// Requests for one key are atomic. Different keys are decided in turn, and refunded if
@@ -142,7 +144,7 @@ func (n *Node) newCoordinator() *strictmode.Coordinator {
 		Backend: &storeBackend{store: n.cfg.Strict, incarnation: n.incarnation},
 		Timeout: n.cfg.StrictTimeout, FlushInterval: n.cfg.SyncInterval,
 		Table: n.table, Now: n.now, Logger: n.cfg.Logger,
-		WithEngine: n.withEngine, RecordHold: n.engine.HoldNamed, ChargeDebt: n.engine.ChargeDebt, Reset: n.resetLocked,
+		WithEngine: n.withEngine, Engine: n.engine, RecordHold: n.engine.HoldNamed, ChargeDebt: n.engine.ChargeDebt, Reset: n.resetLocked,
 		CauseName: func(c strictmode.Cause) string { return Cause(c).String() },
 	})
 }

@@ -464,6 +464,9 @@ func (l *Limiter) Reset(ctx context.Context, key string) (int64, error) {
 		return 0, l.err
 	}
 	handle := l.state.table
+	if handle.Def().Slots {
+		return l.resetSlots(ctx, key)
+	}
 	if handle.Def().Strict {
 		return l.Return(ctx, key, math.MaxInt64)
 	}

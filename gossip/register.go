@@ -172,6 +172,9 @@ func (g *Ledger) Settle(now int64, r Record, excess Entry) []Record {
 		return nil
 	}
 	if excess.N <= 0 {
+		if r.Slots() > 0 { // a release must win against a concurrent renewal
+			r.Version = max(r.Version, maxVersion+1)
+		}
 		g.storeRecord(now, &r)
 		g.replicateRecord(now, r.Key())
 		return []Record{r}

@@ -19,6 +19,9 @@ func (s *Store) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.
 		if err == nil {
 			err = fits(&asks[i])
 		}
+		if err == nil && p.slots() {
+			err = checkSlots(&asks[i], len(asks))
+		}
 		if err != nil {
 			return failed(err, false)
 		}
@@ -35,6 +38,13 @@ func (s *Store) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.
 	}
 	for i := range f.places {
 		at := &f.places[i]
+		if at.plan.slots() {
+			var err error
+			if into[i], err = s.decideSlots(ctx, at.plan, &asks[i]); err != nil {
+				return err
+			}
+			continue
+		}
 		if at.group < 0 {
 			into[i] = at.plan.flat()
 			continue

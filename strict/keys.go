@@ -10,6 +10,7 @@ import (
 //
 //	prefix:{key}:limit         usage
 //	prefix:{key}:limit aside   holds, and sequence numbers of applied pending writes
+//	prefix:{key}:limit slots   open holds and the ban of a concurrency limit
 //	prefix:hold:{id}           the limit and key of a hold
 //
 // To keep names distinct, %, #, {, }, space and bytes outside printable ASCII are written as

@@ -14,7 +14,7 @@ import (
 type plan struct {
 	limit stint.Limit // with its defaults and a name
 	name  string      // encoded for Redis keys
-	kind  kind        // 0 if no Redis call is needed
+	kind  kind        // 0 if unlimited, blocked or a concurrency limit
 
 	rate   rate // of buckets
 	all    span // of the whole burst
@@ -43,7 +43,7 @@ func newPlan(l stint.Limit) (*plan, error) {
 	p := &plan{limit: l, name: limitKey(l.Name)}
 	l.Per = cmp.Or(l.Per, time.Second)
 	switch {
-	case l.Algorithm == stint.Unmetered, l.Events == 0:
+	case l.Algorithm == stint.Unmetered, l.Events == 0, p.slots():
 	case l.Calendar != stint.NoCalendar:
 		zone, err := time.LoadLocation(cmp.Or(l.Zone, "UTC"))
 		if err != nil {

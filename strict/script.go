@@ -42,6 +42,8 @@ var (
 	luaMain string
 	//go:embed lua/index.lua
 	luaIndex string
+	//go:embed lua/slots.lua
+	luaSlots string
 )
 
 // kind identifies an algorithm to the scripts.
@@ -68,6 +70,7 @@ type scripts struct {
 	of    [kindLog + 1]*script // one algorithm
 	all   *script              // several
 	index *script              // where holds are
+	slots *script              // concurrency limits
 }
 
 // newScripts makes them around a head, which tests replace to set the time.
@@ -75,6 +78,7 @@ func newScripts(head string) *scripts {
 	s := &scripts{
 		all:   newScript(head, luaCommon, luaCounts, luaBucket, luaFixed, luaSliding, luaLog, luaAside, luaMain),
 		index: newScript(luaIndex),
+		slots: newScript(head, luaSlots),
 	}
 	s.of[kindBucket] = newScript(head, luaBucketQuick, luaCommon, luaBucket, luaAside, luaMain)
 	s.of[kindFixed] = newScript(head, luaFixedQuick, luaCommon, luaCounts, luaFixed, luaAside, luaMain)

@@ -48,6 +48,9 @@ func (s *Store) Ban(ctx context.Context, l stint.Limit, key string, d time.Durat
 	switch {
 	case err != nil:
 		return failed(err, false)
+	case p.slots():
+		_, err = s.callSlots(ctx, "ban", &ask{plan: p, key: s.key(p, key), ttl: max(d, 0)})
+		return err
 	case p.kind == 0:
 		return failed(errors.New("an unlimited or blocked limit has no keys to ban"), false)
 	}
@@ -69,6 +72,12 @@ func (s *Store) Settle(ctx context.Context, id stint.HoldID, actual int64) error
 		return stint.ErrNoHold
 	}
 	a.verb, a.n, a.hold = verbSettle, actual, id
+	if a.plan.slots() {
+		if _, err = s.callSlots(ctx, "release", &a); err == nil {
+			s.dropIndex(ctx, id)
+		}
+		return err
+	}
 	g := group{asks: []ask{a}}
 	if err := s.call(ctx, &g); err != nil {
 		return err
@@ -76,8 +85,7 @@ func (s *Store) Settle(ctx context.Context, id stint.HoldID, actual int64) error
 	if g.replies[0].status == statusNoHold {
 		return stint.ErrNoHold
 	}
-	// Best effort: the stale index entry is harmless and has a TTL.
-	_, _ = s.run(ctx, s.scripts.index, []string{where}, []string{"del"})
+	s.dropIndex(ctx, id)
 	return nil
 }
 
@@ -113,7 +121,7 @@ func (s *Store) pointed(text string) (ask, bool) {
 	if err != nil {
 		return ask{}, false
 	}
-	if h := s.history(p); h != nil {
+	if h := s.history(p); !p.slots() && h != nil {
 		p = h.active().plan
 	}
 	return ask{plan: p, key: key}, true

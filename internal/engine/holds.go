@@ -37,6 +37,7 @@ type holdSet struct {
 	holdRetention int64 // ns for which an unsettled hold is kept after it expires
 	churn         expiry.Churn
 	heldKeys      map[keyID]heldKey
+	slots         map[keyID]*keySlots
 	serial        uint64   // the highest serial number issued
 	freeSerials   []uint64 // issued but unused; a gap would split the range of retired holds
 
@@ -47,7 +48,7 @@ type holdSet struct {
 func newHoldSet(retention int64) holdSet {
 	return holdSet{
 		holds: make(map[holdID]*holdState), heldKeys: make(map[keyID]heldKey), deferred: make(map[holdID]int64),
-		holdRetention: retention,
+		slots: make(map[keyID]*keySlots), holdRetention: retention,
 	}
 }
 
@@ -176,6 +177,7 @@ func (e *Engine) applyHold(now int64, l *table.Limit, r gossip.Record) {
 		return // only a faulty peer uses one ID for two keys
 	}
 	h.record = r
+	e.indexSlots(h, r.Open)
 	e.reconcileHold(now, h)
 	if self := e.cfg.Ledger.Incarnation; !r.Open && r.Maker == self && r.Writer != self && e.cfg.Settled != nil {
 		excess, _ := e.ledger.Record(r.ExcessKey())
@@ -260,7 +262,11 @@ func (e *Engine) refundable(at int64, l *table.Limit, h *holdState) int64 {
 // trackHold stores a hold and schedules its expiry.
 func (e *Engine) trackHold(h *holdState) {
 	name := holdID{h.record.Maker, h.record.ID}
+	if old := e.holds[name]; old != nil {
+		e.indexSlots(old, false)
+	}
 	e.holds[name] = h
+	e.indexSlots(h, h.record.Open)
 	if !h.shared {
 		e.localHolds++
 	}
@@ -277,6 +283,7 @@ func (e *Engine) forgetHold(name holdID) {
 		return
 	}
 	delete(e.holds, name)
+	e.indexSlots(h, false)
 	if !h.shared {
 		e.localHolds--
 	}
@@ -288,6 +295,7 @@ func (e *Engine) forgetHold(name holdID) {
 	}
 	if e.churn.Due(1, len(e.holds)) {
 		e.holds, e.heldKeys = expiry.Rebuild(e.holds), expiry.Rebuild(e.heldKeys)
+		e.slots = expiry.Rebuild(e.slots)
 	}
 	e.expiries.Prune(len(e.holds), func(name holdID) bool { return e.holds[name] != nil })
 }

@@ -23,6 +23,9 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 	if l == nil {
 		return ErrNoHold
 	}
+	if r.Slots() > 0 {
+		actual = 0 // slots have no cost
+	}
 	e.reconcileHold(now, h) // it may have expired since the last sync
 	r.Open, r.N = false, max(min(actual, h.charged), h.charged-e.refundable(now, l, h))
 	if r.Cleared() {

@@ -50,7 +50,9 @@ func (l *Limit) Do(ctx context.Context, k *Call) error {
 	c := l.c
 	k.Limit = l
 	k.prepare(c.cfg.Now())
-	if k.Op == OpPeek || k.Op == OpHold || k.Op == OpReserve && l.handle.Def().Kind != table.Bucket { // TryTake covers OpTake
+	if l.handle.Def().Slots { // the replica cannot deny: a slot may just have been released
+		ctx = context.WithoutCancel(ctx) // an abandoned call would occupy a slot until its TTL
+	} else if k.Op == OpPeek || k.Op == OpHold || k.Op == OpReserve && l.handle.Def().Kind != table.Bucket { // TryTake covers OpTake
 		if r := c.cfg.Table.Peek(l.handle, k.Hash, k.at, k.N); l.Denies(k.Key, k.Hash, k.at, k.consumes(), r) {
 			c.setResult(k, k.at, r)
 			return nil
@@ -77,7 +79,7 @@ func (l *Limit) record(k *Call) {
 			l.fallback.NoteTake(k.Key, k.at, k.N)
 		}
 	case OpHold:
-		if k.OK && k.N > 0 {
+		if k.OK && k.N > 0 && !l.handle.Def().Slots {
 			l.fallback.NoteHold(k.HoldID(), k.Key, k.at, k.N, k.at+k.Duration)
 		}
 	case OpReturn, opUndo:

@@ -65,7 +65,7 @@ func New(cfg Config) *Coordinator {
 		cfg: cfg, gate: cfg.Engine.Owners(), hasher: cfg.Table.Hasher(),
 		fallback: strictmode.New(strictmode.Config{
 			Timeout: cfg.Timeout, Table: cfg.Table, Now: cfg.Now, Logger: cfg.Logger,
-			WithEngine: cfg.WithEngine, RecordHold: cfg.Engine.HoldNamed, ChargeDebt: cfg.Engine.ChargeDebt,
+			WithEngine: cfg.WithEngine, Engine: cfg.Engine, RecordHold: cfg.Engine.HoldNamed, ChargeDebt: cfg.Engine.ChargeDebt,
 		}),
 	}
 }

@@ -48,6 +48,10 @@ func (c *Coordinator) resolve(id uint64, text string) (*table.Limit, status) {
 // execute performs calls for the node from, which may be this one, if this node owns all of
 // their keys. No handover can come between that check and the operation.
 func (c *Coordinator) execute(from uint64, calls []Call) (s status) {
+	if op := calls[0].Op; (op == OpHold || op == OpPeek) && calls[0].handle.Def().Slots {
+		calls[0].Result, s = c.executeSlots(calls[0])
+		return s
+	}
 	switch calls[0].Op {
 	case OpHold, OpCharge, OpReset, OpBan, opSettle:
 		k, locked := calls[0], statusNotMine // a copy, so that calls can stay on the stack
@@ -71,6 +75,26 @@ func (c *Coordinator) execute(from uint64, calls []Call) (s status) {
 	}
 	c.takeBatch(calls, c.cfg.Now())
 	return statusOK
+}
+
+// executeSlots is execute for a hold or a peek of a concurrency limit.
+func (c *Coordinator) executeSlots(k Call) (Result, status) {
+	e, s := c.cfg.Engine, statusOK
+	c.cfg.WithEngine(func(now int64) {
+		switch {
+		case !c.owns(c.gate.View(), &k):
+			s = statusNotMine
+		case k.Op == OpPeek:
+			c.setResult(&k, now, e.PeekSlots(now, k.handle, k.Hash, k.N))
+		default:
+			r, id, err := e.HoldSlots(now, k.handle, k.Hash, k.N, now+k.Duration)
+			c.setResult(&k, now, r)
+			if k.receipt.hold = id; err != nil {
+				s = statusTooManyHolds
+			}
+		}
+	})
+	return k.Result, s
 }
 
 func (c *Coordinator) owns(v *ownership.View, k *Call) bool {

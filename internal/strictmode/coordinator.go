@@ -53,6 +53,8 @@ type Config struct {
 	Reset func(now int64, l *table.Limit, hash uint64) int64
 	// ChargeDebt is Engine.ChargeDebt. It is called only inside WithEngine.
 	ChargeDebt func(now int64, l *table.Limit, hash uint64, n int64)
+	// Engine counts the slots of concurrency limits. It is used only inside WithEngine.
+	Engine *engine.Engine
 	// RecordHold is Engine.HoldNamed. It is called only inside WithEngine.
 	RecordHold func(now int64, l *table.Limit, hash, id uint64, n int64, mark table.Row, until int64) error
 }

@@ -50,6 +50,10 @@ func (l *Limit) Decide(ctx context.Context, req *Request, res *Result) error {
 		return err
 	}
 	c, p := l.c, l.policy.Load()
+	if req.Op == OpPeek && l.handle.Def().Slots {
+		*res, _ = l.decideSlots(context.WithoutCancel(ctx), *req) // cannot fail
+		return nil
+	}
 	res.At = c.cfg.Now()
 	near := c.nearEnabled(p) && l.decideNear(p, req, res)
 	if !near && c.available() {

@@ -29,6 +29,9 @@ type trackedHold struct {
 // Hold is Decide for OpHold. It also records an allowed hold in the engine, and returns
 // the engine's error if that fails.
 func (l *Limit) Hold(ctx context.Context, req Request) (res Result, err error) {
+	if l.handle.Def().Slots {
+		return l.decideSlots(ctx, req)
+	}
 	if err := l.Decide(ctx, &req, &res); err != nil {
 		return res, err
 	}

@@ -48,6 +48,9 @@ func (l *Limit) count(n int64, ok bool) {
 	}
 }
 
+// CountAllowed counts n events that the caller allowed without the table.
+func (l *Limit) CountAllowed(n int64) { l.count(n, true) }
+
 func (l *Limit) totalDenied() int64 {
 	return saturate.Add(l.denied.Load(), saturate.Add(l.cachedDenials.Load().load(), l.ReplicaDenials()))
 }

@@ -6,5 +6,7 @@ if ARGV[1] == 'set' then
 elseif ARGV[1] == 'del' then
   redis.call('DEL', KEYS[1])
   return ''
+elseif ARGV[1] == 'extend' and redis.call('PTTL', KEYS[1]) < tonumber(ARGV[2]) then
+  redis.call('PEXPIRE', KEYS[1], ARGV[2])
 end
 return redis.call('GET', KEYS[1]) or ''

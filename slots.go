@@ -1,0 +1,119 @@
+package stint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// ErrNotRenewable is returned by [Node.Renew] for a hold of a rate limit.
+var ErrNotRenewable = engine.ErrNotRenewable
+
+// holdSlots is Hold for a local or shared concurrency limit.
+func (l *Limiter) holdSlots(key string, n int64, ttl time.Duration) (_ *Hold, err error) {
+	node, handle := l.node, l.state.table
+	h, hash := &Hold{node: node}, handle.Hash(key)
+	node.withEngine(func(now int64) {
+		r, number, holdErr := node.engine.HoldSlots(now, handle, hash, n, now+int64(ttl))
+		h.fill(l.state, handle.Def(), r)
+		if err = holdErr; number != 0 {
+			h.id = HoldID{node.incarnation, number}
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	l.observe(hash, key, node.now(), n, &h.Decision)
+	return h, nil
+}
+
+// peekSlots is PeekN for a local or shared concurrency limit.
+func (l *Limiter) peekSlots(hash uint64, n int64) (d Decision) {
+	l.node.mu.Lock()
+	defer l.node.mu.Unlock()
+	handle, now := l.state.table, l.node.now()
+	d.fill(l.state, handle.Def(), l.node.engine.PeekSlots(now, handle, hash, n))
+	l.markBanned(&d, hash, now)
+	return d
+}
+
+// resetSlots releases the holds on key that this node knows.
+func (l *Limiter) resetSlots(ctx context.Context, key string) (released int64, err error) {
+	var holds []gossip.Record
+	l.node.withEngine(func(now int64) { holds = l.node.engine.SlotHolds(now, l.state.table, l.state.table.Hash(key)) })
+	for _, r := range holds {
+		switch err := l.node.Release(ctx, HoldID{r.Maker, r.ID}); {
+		case err == nil:
+			released = saturate.Add(released, r.Slots())
+		case !errors.Is(err, ErrNoHold):
+			return released, err
+		}
+	}
+	return released, nil
+}
+
+// denyWithoutHold is Allow for a concurrency limit. It logs the error that Allow cannot return.
+func (l *Limiter) denyWithoutHold(d *Decision) {
+	l.denyInvalid(d)
+	if !l.state.misused.Swap(true) {
+		l.node.cfg.Logger.Error("Allow called on a concurrency limit: denying", "limit", l.state.name, "err", ErrHoldRequired)
+	}
+}
+
+func (l *Limiter) errHoldRequired() error {
+	return fmt.Errorf("limit %s: %w", quote(l.state.name), ErrHoldRequired)
+}
+
+// Renew keeps the slots of a [Concurrency] hold for at least ttl from now, so that long work can
+// use a short TTL. Renew well before the hold expires, since the renewal must reach the other
+// nodes by then. Like [Node.Settle], it works on any node and waits briefly for a new hold.
+//
+// It returns [ErrNoHold] if the hold has ended or expired, [ErrNotRenewable], or an error if ttl
+// is not positive or exceeds ten years.
+func (n *Node) Renew(ctx context.Context, id HoldID, ttl time.Duration) error {
+	if err := checkTTL(ttl); err != nil {
+		return err
+	}
+	limit, err := n.renewInMemory(ctx, id, ttl)
+	l := n.table.Lookup(limit)
+	if n.strict == nil || l != nil && (err != nil || !l.Def().Strict) {
+		return err
+	}
+	store, ok := n.cfg.Strict.(slotStore)
+	if !ok {
+		return err
+	}
+	storeErr := n.strict.Renew(ctx, func(ctx context.Context) error { return backendError(store.Renew(ctx, id, ttl)) })
+	if err == nil && storeErr != nil {
+		return ctx.Err() // the nodes count a hold that a failed store lacks
+	}
+	return publicError(storeErr)
+}
+
+// A slotStore is a [Store] that supports concurrency limits.
+type slotStore interface {
+	Renew(ctx context.Context, id HoldID, ttl time.Duration) error
+}
+
+// renewInMemory renews a hold, waiting while it is expected to arrive. limit is 0 if it is unknown.
+func (n *Node) renewInMemory(ctx context.Context, id HoldID, ttl time.Duration) (limit uint64, err error) {
+	since := n.now()
+	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
+		var arrival engine.Arrival
+		n.withEngine(func(now int64) {
+			limit, arrival = n.engine.HeldBy(id.maker, id.number), n.engine.Arrival(now, since, id.maker, id.number)
+			err = n.engine.Renew(now, id.maker, id.number, now+int64(ttl))
+		})
+		if arrival != engine.Expected {
+			return limit, err
+		}
+		if err := sleep(ctx, pause); err != nil {
+			return 0, err
+		}
+	}
+}

@@ -1,0 +1,95 @@
+package strict
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/stint-go/stint"
+)
+
+// slots reports whether p is a concurrency limit, which has its own script and Redis key.
+func (p *plan) slots() bool { return p.limit.Algorithm == stint.Concurrency && p.limit.Events > 0 }
+
+// callSlots performs one operation of lua/slots.lua.
+func (s *Store) callSlots(ctx context.Context, op string, a *ask) (answer stint.StoreAnswer, err error) {
+	capacity := a.plan.limit.Events
+	text, err := s.run(ctx, s.scripts.slots, []string{a.key + " slots"}, []string{
+		op, a.hold.String(), strconv.FormatInt(a.n, 10), strconv.FormatInt(capacity, 10), strconv.FormatInt(micros(a.ttl), 10),
+	})
+	if err != nil {
+		return answer, err
+	}
+	var used, ban int64
+	if _, err := fmt.Sscan(text, &answer.OK, &used, &ban); err != nil {
+		return stint.StoreAnswer{}, failed(fmt.Errorf("malformed reply %q: %w", text, err), true)
+	}
+	if answer.Banned = ban > 0; !answer.Banned {
+		answer.Remaining = max(capacity-used, 0)
+	}
+	switch {
+	case answer.OK:
+	case a.n > capacity:
+		answer.RetryAfter = stint.Never
+	case answer.Banned:
+		answer.RetryAfter = time.Duration(ban) * time.Microsecond
+	default:
+		answer.RetryAfter = time.Second // a hint, as in the other modes
+	}
+	return answer, nil
+}
+
+// checkSlots validates a request for a concurrency limit that is one of count in its call.
+func checkSlots(a *stint.StoreAsk, count int) error {
+	if a.Verb == stint.StorePeek || a.Verb == stint.StoreHold && count == 1 {
+		return nil
+	}
+	return stint.ErrHoldRequired
+}
+
+// decideSlots performs a hold or a peek.
+func (s *Store) decideSlots(ctx context.Context, p *plan, req *stint.StoreAsk) (stint.StoreAnswer, error) {
+	a := ask{plan: p, key: s.key(p, req.Key), n: req.N}
+	if req.Verb == stint.StorePeek || req.N == 0 {
+		return s.callSlots(ctx, "peek", &a)
+	}
+	// The index entry comes first, so that the hold can be released even if its reply is lost.
+	a.verb, a.hold, a.ttl = verbHold, req.Hold, req.TTL
+	if err := s.point(ctx, &group{asks: []ask{a}}); err != nil {
+		return stint.StoreAnswer{}, err
+	}
+	answer, err := s.callSlots(ctx, "hold", &a)
+	if err == nil && !answer.OK {
+		s.dropIndex(ctx, a.hold)
+	}
+	return answer, err
+}
+
+// dropIndex deletes a hold's index entry. A failure is harmless, because the entry has a TTL.
+func (s *Store) dropIndex(ctx context.Context, id stint.HoldID) {
+	_, _ = s.run(ctx, s.scripts.index, []string{s.holdKey(id.String())}, []string{"del"})
+}
+
+// Renew keeps an open hold of a concurrency limit for at least ttl from now. It returns
+// [stint.ErrNoHold] if there is no such hold. [stint.Node.Renew] calls it.
+func (s *Store) Renew(ctx context.Context, id stint.HoldID, ttl time.Duration) error {
+	if err := fits(&stint.StoreAsk{Verb: stint.StoreHold, TTL: ttl}); err != nil {
+		return failed(err, false)
+	}
+	text, err := s.run(ctx, s.scripts.index, []string{s.holdKey(id.String())},
+		[]string{"extend", strconv.FormatInt((ttl + grace).Milliseconds(), 10)})
+	if err != nil {
+		return err
+	}
+	a, ok := s.pointed(text)
+	if !ok || !a.plan.slots() {
+		return stint.ErrNoHold
+	}
+	a.hold, a.ttl = id, ttl
+	answer, err := s.callSlots(ctx, "renew", &a)
+	if err == nil && !answer.OK {
+		return stint.ErrNoHold
+	}
+	return err
+}
