@@ -19,7 +19,7 @@ type wallOffset struct {
 func (g *Ledger) SetWall(raw int64) {
 	if g.wall.Known && saturate.Sub(raw, g.wall.Raw) > minPause {
 		for _, l := range g.links {
-			l.wallJumped = true
+			l.pingDue = true
 		}
 	}
 	g.wall = wallOffset{raw, true}
@@ -34,8 +34,23 @@ func (s *source) observeDelay(now, sent int64) {
 	if s.sentAfter != 0 && saturate.Add(sent, s.delay.Value()) < s.sentAfter-minPause {
 		s.delay = rolling.Min{}
 	}
+	if !s.delay.Empty() && saturate.Sub(s.delay.Value(), now-sent) > minPause {
+		s.delayFell = true
+	}
 	s.sentAfter = 0
 	s.delay.Observe(now, now-sent)
+}
+
+// revealPause follows an ACK with a PING if this node's clock may have been stopped. The peer
+// detects a pause only from a frame that follows an answer by less than the pause's length.
+func (g *Ledger) revealPause(peer uint64, s *source) {
+	if !s.delayFell {
+		return
+	}
+	s.delayFell = false
+	if l := g.link(peer); l != nil {
+		l.pingDue = true
+	}
 }
 
 // wallSkew returns how far a peer's wall clock is ahead of ours. A frame's receive time minus

@@ -35,6 +35,7 @@ type source struct {
 	caughtUpAt int64       // when we last had everything the origin had sent; 0 if never
 	wall       wallOffset  // as last reported by the origin
 	delay      rolling.Min // receive time minus send time, including the clock offset
+	delayFell  bool        // by more than minPause since the last ACK
 	sentAfter  int64       // the origin's next frame is sent after this local time; 0 if unknown
 	lag        int64       // replication lag of the last batch
 	maxLag     rolling.Max
@@ -335,6 +336,7 @@ func (g *Ledger) canBufferPart(s *source, size int) bool {
 func (g *Ledger) sendAck(h header, s *source, echo int64, gap bool) {
 	h.kind = kindAck
 	g.reply(h, &ack{Number: s.cursor, Parts: len(s.parts.bodies), Gap: gap, Echo: echo, Wall: g.wall})
+	g.revealPause(h.origin, s)
 }
 
 // reply sends a frame about the origin's log back to it.

@@ -137,8 +137,8 @@ func (g *Ledger) tickLink(now int64, l *link) (next int64) {
 		next = g.retryHandshake(now, l)
 	case linkEstablished:
 		next = max(l.sentAt+g.cfg.Keepalive, now+1)
-		if now-l.sentAt >= g.cfg.Keepalive || l.wallJumped {
-			l.wallJumped = false
+		if now-l.sentAt >= g.cfg.Keepalive || l.pingDue {
+			l.pingDue = false
 			g.sendPing(now, l)
 			next = now + g.cfg.Keepalive
 		}
