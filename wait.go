@@ -140,7 +140,7 @@ func (l *Limiter) awaitNodeTurn(ctx context.Context, req *waitRequest, d *Decisi
 	t, handle := l.node.table, l.state.table
 	blocked, yielded := false, false
 	for def := handle.Def(); def.Shared && !def.Strict && l.state.owner.Load() == nil && t.Nodes() > 1; def = handle.Def() {
-		limit := l.Limit()
+		limit := l.LimitFor(req.key)
 		peek := t.Peek(handle, req.hash, l.node.now(), req.n)
 		if limit.Events <= 0 || peek.OK && !blocked && limit.Burst/req.n >= int64(t.Nodes()) {
 			return nil
@@ -259,7 +259,7 @@ func (l *Limiter) checkDeadline(ctx context.Context, req *waitRequest, ahead int
 	case err != nil:
 		return err
 	case wait == Never:
-		return fmt.Errorf("waiting for %d events under limit %s: %w", req.n, l.Limit(), ErrNever)
+		return fmt.Errorf("waiting for %d events under limit %s: %w", req.n, l.LimitFor(req.key), ErrNever)
 	}
 	if endsWithin(ctx, wait) {
 		return &WaitError{wait}
@@ -275,7 +275,7 @@ func endsWithin(ctx context.Context, d time.Duration) bool {
 
 // estimateWait returns a lower bound on req's wait behind ahead events.
 func (l *Limiter) estimateWait(ctx context.Context, req *waitRequest, ahead int64) (time.Duration, error) {
-	limit := l.Limit()
+	limit := l.LimitFor(req.key)
 	capacity, total := limit.Burst, saturate.Add(ahead, req.n)
 	peek, err := l.peek(ctx, req, max(req.n, min(total, capacity)))
 	if err != nil {
