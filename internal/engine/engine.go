@@ -39,7 +39,6 @@ type Table interface {
 	Override(l *table.Limit, hash uint64, now int64) (d *table.Def, until int64)
 	Clear(l *table.Limit, hash uint64, now int64) table.Cleared
 	ClearCredit(l *table.Limit, hash uint64, now int64)
-	Mark(l *table.Limit, now int64) table.Row
 	Used(l *table.Limit, hash uint64, now int64) (used, ban int64)
 	SetNodes(n int)
 	SetWall(offset int64)
