@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/stint-go/stint/gossip"
@@ -67,6 +68,7 @@ type holdState struct {
 	ahead    int64 // the bucket's usage before the hold; 0 if unknown
 	refunded int64 // heldKey.refunded at that time, plus the hold's own refunds
 	seen     int64 // when this node made or received the hold; 0 if it was restored
+	wall     int64 // cluster time minus monotonic time when it was seen; 0 if unknown
 	expired  bool  // the refund for its expiry has been made
 	exempt   bool  // the key was exempt when it was seen, so the table does not count the hold
 	shared   bool
@@ -241,7 +243,7 @@ func (e *Engine) madeAt(h *holdState) int64 {
 	if r.Per == 0 {
 		return r.Start
 	}
-	start := saturate.Sub(r.Start, e.table.Wall(0))
+	start := saturate.Sub(r.Start, cmp.Or(h.wall, e.table.Wall(0)))
 	return min(max(h.seen, start), saturate.Add(start, r.Per-1))
 }
 
@@ -266,6 +268,10 @@ func (e *Engine) trackHold(h *holdState) {
 		e.indexSlots(old, false)
 	}
 	e.holds[name] = h
+	// A joining node does not have its peers' cluster time yet.
+	if h.seen != 0 && (name.maker == e.cfg.Ledger.Incarnation || !e.Joining()) {
+		h.wall = e.table.Wall(0)
+	}
 	e.indexSlots(h, h.record.Open)
 	if !h.shared {
 		e.localHolds++
@@ -315,7 +321,9 @@ func (e *Engine) expire(now int64) {
 		if h == nil {
 			continue
 		}
-		e.reconcileHold(now, h)
+		if h.record.Open { // the refund of a settled hold is final
+			e.reconcileHold(now, h)
+		}
 		if forget := saturate.Add(h.record.Life(), e.holdRetention); forget > now {
 			e.expiries.Push(forget, name)
 		} else {
