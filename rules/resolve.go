@@ -20,16 +20,19 @@ type Target struct {
 	Unmatched string
 }
 
-// Deciding returns the limit to take from: t.Limit, or t.Base while only that bans the key.
-// An override therefore never lifts a ban. If node is nil, bans are not checked.
+// Deciding returns the limit to take from: [Target.Counting], or t.Base while only that bans the
+// key. An override therefore never lifts a ban. If node is nil, it returns t.Limit.
 func (t *Target) Deciding(node *stint.Node) stint.Limit {
 	banned := func(l stint.Limit) bool { // unlimited and blocked limits ignore bans
-		return l.Algorithm != stint.Unmetered && l.Events > 0 && node.Banned(t.Key, l)
+		return metered(l) && node.Banned(t.Key, l)
 	}
-	if node != nil && t.Limit.Name != t.Base.Name && banned(t.Base) && !banned(t.Limit) {
+	switch {
+	case node == nil || t.Limit.Name == t.Base.Name || banned(t.Limit):
+		return t.Limit
+	case banned(t.Base):
 		return t.Base
 	}
-	return t.Limit
+	return t.Counting(node)
 }
 
 // target applies overrides and dry runs to limit i. Both Decide and Resolve go through it.

@@ -1,0 +1,54 @@
+package rules
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/stint-go/stint"
+)
+
+// Counting returns the limit that counts the key's usage: t.Limit, or t.Base while only that has
+// a run-time override for the key. If node is nil, run-time overrides are not checked.
+func (t *Target) Counting(node *stint.Node) stint.Limit {
+	if node != nil && t.Limit.Name != t.Base.Name && t.overridden(node, t.Base) && !t.overridden(node, t.Limit) {
+		return t.Base
+	}
+	return t.Limit
+}
+
+func (t *Target) overridden(node *stint.Node, l stint.Limit) bool {
+	_, ok := node.Override(t.Key, l)
+	return ok
+}
+
+// SetOverride is [stint.Node.SetOverride] for a key that may also have an override in the rules
+// file. The run-time override takes precedence and keeps the usage counted under the file's.
+func (t *Target) SetOverride(ctx context.Context, node *stint.Node, rate stint.Limit, until time.Time) error {
+	l := t.Counting(node)
+	if l.Name == t.Base.Name || !metered(l) {
+		return node.SetOverride(ctx, t.Key, t.Base, rate, until)
+	}
+	existed := t.overridden(node, l)
+	if err := node.SetOverride(ctx, t.Key, l, rate, until); err != nil {
+		return err
+	}
+	// A copy on the base limit is listed there, and outlasts the file's override.
+	err := node.SetOverride(ctx, t.Key, t.Base, rate, until)
+	switch {
+	case errors.Is(err, stint.ErrInvalidOverride): // the rate suits only the file's override
+		return node.RemoveOverride(ctx, t.Key, t.Base)
+	case errors.Is(err, stint.ErrTooManyOverrides) && !existed:
+		return errors.Join(err, node.RemoveOverride(ctx, t.Key, l))
+	}
+	return err
+}
+
+// RemoveOverride returns the key to its rate in the rules file.
+func (t *Target) RemoveOverride(ctx context.Context, node *stint.Node) error {
+	// The base goes first, or takes in between would be counted there.
+	return errors.Join(node.RemoveOverride(ctx, t.Key, t.Base), node.RemoveOverride(ctx, t.Key, t.Limit))
+}
+
+// metered reports whether l is neither unlimited nor blocked.
+func metered(l stint.Limit) bool { return l.Algorithm != stint.Unmetered && l.Events > 0 }
