@@ -99,6 +99,27 @@ func releaseCommand() *cobra.Command {
 	return cmd
 }
 
+func renewCommand() *cobra.Command {
+	var r remote
+	var hold string
+	var ttl time.Duration
+	cmd := &cobra.Command{
+		Use:     "renew --hold ID --ttl TIME",
+		Short:   "Extend a hold of a concurrency limit",
+		Example: `  stint renew --hold "$id" --ttl 30s`,
+		Args:    noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			body := api.RenewRequest{ReleaseRequest: api.ReleaseRequest{Hold: hold}, TTL: api.NewTimeout(ttl)}
+			return r.execute(cmd, "/v1/renew", body, "renewed")
+		},
+	}
+	r.flags(cmd)
+	holdFlag(cmd, &hold)
+	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time from now until the hold expires (required)")
+	cmd.MarkFlagRequired("ttl")
+	return cmd
+}
+
 func holdFlag(cmd *cobra.Command, id *string) {
 	cmd.Flags().StringVar(id, "hold", "", "`ID` printed by stint hold (required)")
 	cmd.MarkFlagRequired("hold")

@@ -72,7 +72,8 @@ Exit codes:
 		return fmt.Errorf("%w; see %s --help", err, c.CommandPath())
 	})
 	cmd.AddCommand(serveCommand(), takeCommand(), peekCommand(), returnCommand(), resetCommand(),
-		holdCommand(), settleCommand(), releaseCommand(), banCommand(), unbanCommand(), bansCommand(),
+		holdCommand(), settleCommand(), releaseCommand(), renewCommand(), banCommand(), unbanCommand(), bansCommand(),
+		overrideCommand(), overridesCommand(), chargeCommand(),
 		membersCommand(), topCommand(), loadCommand(), demoCommand(), keygenCommand(), checkConfigCommand(), explainCommand(),
 		versionCommand())
 	extendDurationFlags(cmd)

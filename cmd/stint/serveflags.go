@@ -23,7 +23,7 @@ type serveFlags struct {
 	rules                   string
 	state                   string
 	sync, probe             time.Duration
-	maxKeys                 int
+	maxKeys, maxOverrides   int
 	linger                  time.Duration
 	log                     string
 	strict                  strictFlags
@@ -44,6 +44,7 @@ func (f *serveFlags) register(cmd *cobra.Command) {
 	fs.DurationVar(&f.sync, "sync-interval", 0, "maximum delay before non-urgent updates are sent to peers (default 100ms)")
 	fs.DurationVar(&f.probe, "probe-interval", 0, "time between failure-detection probes; use at least twice the slowest round trip (default 200ms)")
 	fs.IntVar(&f.maxKeys, "max-keys", 0, "maximum number of keys in memory (default 1000000)")
+	fs.IntVar(&f.maxOverrides, "max-overrides", 0, "maximum number of run-time overrides; the same on every node (default 1000000)")
 	fs.DurationVar(&f.linger, "linger", 0, "how long to keep serving after SIGTERM while /readyz returns 503 (default 0s)")
 	f.strict.register(cmd)
 	fs.StringVar(&f.log, "log", "text", "format of the log on standard error: text or json")
@@ -54,6 +55,7 @@ func (f *serveFlags) config() (cfg stint.Config, limits []stint.Limit, err error
 	cfg = stint.Config{
 		Name: f.name, Bind: f.gossip, Advertise: f.advertise, Join: f.join,
 		Label: f.label, StateFile: f.state, SyncInterval: f.sync, ProbeInterval: f.probe, MaxKeys: f.maxKeys,
+		MaxOverrides: f.maxOverrides,
 	}
 	if f.rules != "" {
 		cfg.MaxLimits = 2 * rules.MaxLimits // limits of earlier files count as well
@@ -105,7 +107,7 @@ func (f *serveFlags) config() (cfg stint.Config, limits []stint.Limit, err error
 // configFlags maps fields of [stint.Config] to the flags that set them.
 var configFlags = map[string]string{
 	"Name": "--name", "Bind": "--gossip", "Join": "--join", "ProbeInterval": "--probe-interval",
-	"StateFile": "--state", "SyncInterval": "--sync-interval", "MaxKeys": "--max-keys",
+	"StateFile": "--state", "SyncInterval": "--sync-interval", "MaxKeys": "--max-keys", "MaxOverrides": "--max-overrides",
 }
 
 // parseNamed reads NAME=SPEC.

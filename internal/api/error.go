@@ -15,7 +15,11 @@ type Error struct {
 
 // sentinels maps each value of [Error.Code] to its error.
 var sentinels = map[string]error{
-	"too_many_holds": stint.ErrTooManyHolds,
+	"hold_required":      stint.ErrHoldRequired,
+	"invalid_override":   stint.ErrInvalidOverride,
+	"not_renewable":      stint.ErrNotRenewable,
+	"too_many_overrides": stint.ErrTooManyOverrides,
+	"too_many_holds":     stint.ErrTooManyHolds,
 }
 
 // NewError converts err to its JSON form.

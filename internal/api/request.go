@@ -42,7 +42,7 @@ func (t *Target) Validate() error {
 	return nil
 }
 
-// A Take is a number of events for a key. It is also the body of POST /v1/return.
+// A Take is a number of events for a key. It is also the body of POST /v1/return and /v1/charge.
 type Take struct {
 	Target
 	N *Count `json:"n,omitempty"`
@@ -160,6 +160,15 @@ type SettleRequest struct {
 	ReleaseRequest
 	N *Count `json:"n"` // required: actual usage has no safe default
 }
+
+// RenewRequest is the body of POST /v1/renew.
+type RenewRequest struct {
+	ReleaseRequest
+	TTL *Timeout `json:"ttl"`
+}
+
+// Validate checks r.TTL.
+func (r *RenewRequest) Validate() error { return r.TTL.validate("ttl", maxTTL) }
 
 // A Timeout is the number of seconds after which a wait, hold or ban ends.
 type Timeout float64

@@ -25,6 +25,7 @@ type Decision struct {
 	ResetAfter float64      `json:"reset_after"`
 	Delay      float64      `json:"delay,omitempty"` // leaky bucket: how long to wait before proceeding
 	Source     stint.Source `json:"source"`
+	Rate       string       `json:"rate,omitempty"`       // the key's own rate, if it has an override
 	Owner      bool         `json:"owner,omitempty"`      // the exact count came from the key's owner, not from a store
 	Banned     bool         `json:"banned,omitempty"`     // denied because the key is banned
 	DryRun     bool         `json:"dry_run,omitempty"`    // the limit is not enforced, so OK is true

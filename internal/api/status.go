@@ -72,6 +72,7 @@ type Stats struct {
 	Gap        float64      `json:"gap_ms"`
 	Holds      int          `json:"holds"`
 	Bans       int          `json:"bans"`
+	Overrides  int          `json:"overrides"`
 	Skew       float64      `json:"skew_ms"`
 	Limits     []LimitStats `json:"limits"`
 	Peers      []Member     `json:"peers"`

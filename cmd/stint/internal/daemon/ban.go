@@ -16,11 +16,7 @@ func (d *Daemon) ban(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	// Bans are listed, replicated and saved with their keys, so banning both could publish a secret.
-	if i := slices.IndexFunc(targets, func(t rules.Target) bool { return t.Secret }); i >= 0 &&
-		slices.ContainsFunc(targets, func(t rules.Target) bool { return !t.Secret }) {
-		fail(w, http.StatusBadRequest, "limit %q has both secret and plain keys: use the key %s if this one is a secret, or enclose it in double quotes if not",
-			req.Limit, targets[i].Key)
+	if !keepsSecrets(w, req.Limit, targets) {
 		return
 	}
 	body := api.OKResponse{OK: true, Warning: targets[0].Unmatched}

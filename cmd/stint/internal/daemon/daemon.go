@@ -9,7 +9,7 @@
 //	413  body over 1 MiB
 //	422  invalid rules file
 //	501  strict limit without a store
-//	503  joining (/readyz), shutting down, too many holds or bans, or strict store unavailable
+//	503  joining (/readyz), shutting down, too many holds, bans or overrides, or strict store unavailable
 package daemon
 
 import (
@@ -50,6 +50,7 @@ type Daemon struct {
 	decide        http.Handler // by rules, for proxies
 	dry           metrics.Tally
 	proxyWarnings *rate.Limiter // about untrusted proxies
+	slotErrors    rate.Sometimes
 
 	waiting context.Context // of takes that wait, until Drain
 	drain   context.CancelFunc
@@ -100,9 +101,13 @@ func (d *Daemon) Handler() http.Handler {
 	route("POST", "/v1/ban", d.ban)
 	route("POST", "/v1/unban", d.unban)
 	route("GET", "/v1/bans", d.bans)
+	route("POST", "/v1/override", d.override)
+	route("GET", "/v1/overrides", d.overrides)
+	route("POST", "/v1/charge", d.charge)
 	route("POST", "/v1/hold", d.hold)
 	route("POST", "/v1/settle", d.settle)
 	route("POST", "/v1/release", d.release)
+	route("POST", "/v1/renew", d.renew)
 	route("POST", "/v1/reload", d.reload)
 	mux.HandleFunc("/v1/auth", d.auth)
 	mux.HandleFunc("/v1/auth/{options...}", d.auth) // some proxies ask with the method that they were asked with
@@ -201,9 +206,12 @@ func (d *Daemon) status(verb string, err error) int {
 	switch {
 	case errors.Is(err, stint.ErrUnknownLimit), errors.Is(err, stint.ErrNoHold):
 		return http.StatusNotFound
+	case errors.Is(err, stint.ErrInvalidOverride), errors.Is(err, stint.ErrHoldRequired), errors.Is(err, stint.ErrNotRenewable):
+		return http.StatusBadRequest
 	case errors.Is(err, stint.ErrNoStore):
 		return http.StatusNotImplemented
-	case errors.Is(err, stint.ErrClosed), errors.Is(err, stint.ErrTooManyHolds), errors.Is(err, stint.ErrTooManyBans):
+	case errors.Is(err, stint.ErrClosed), errors.Is(err, stint.ErrTooManyHolds), errors.Is(err, stint.ErrTooManyBans),
+		errors.Is(err, stint.ErrTooManyOverrides):
 		return http.StatusServiceUnavailable
 	case errors.Is(err, context.Canceled): // by a client that has gone
 		return http.StatusServiceUnavailable

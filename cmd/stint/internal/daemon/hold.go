@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -67,6 +68,26 @@ func (d *Daemon) release(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	d.end(w, r, id, 0)
+}
+
+func (d *Daemon) renew(w http.ResponseWriter, r *http.Request) {
+	var req api.RenewRequest
+	if status, err := decode(w, r, &req); err != nil {
+		fail(w, status, "%v", err)
+		return
+	}
+	id, err := req.HoldID()
+	if err = cmp.Or(err, req.Validate()); err != nil {
+		fail(w, http.StatusBadRequest, "%v", err)
+		return
+	}
+	if id.String() != dryRunHold {
+		if err := d.node.Renew(r.Context(), id, req.TTL.Duration()); err != nil {
+			d.failed(w, "renew", err)
+			return
+		}
+	}
+	reply(w, http.StatusOK, api.OKResponse{OK: true})
 }
 
 // end settles a hold at n events and responds.

@@ -3,7 +3,6 @@ package daemon
 import (
 	"fmt"
 	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/stint-go/stint"
@@ -13,16 +12,9 @@ import (
 // peek returns the decision that a take of one event would get. The status is always 200,
 // whereas a take of 0 events gets 429 if the key is in debt.
 func (d *Daemon) peek(w http.ResponseWriter, r *http.Request) {
-	query, err := url.ParseQuery(r.URL.RawQuery)
-	if err != nil {
-		fail(w, http.StatusBadRequest, "malformed query: %v", err)
+	query, ok := readQuery(w, r, "limit", "key")
+	if !ok {
 		return
-	}
-	for name, values := range query {
-		if name != "limit" && name != "key" || len(values) != 1 {
-			fail(w, http.StatusBadRequest, "unknown or repeated parameter %q: use limit and key, once each", name)
-			return
-		}
 	}
 	req := api.Target{Limit: query.Get("limit"), Key: only(query["key"])}
 	targets, ok := d.find(w, &req)
@@ -103,7 +95,7 @@ func (d *Daemon) stats(w http.ResponseWriter, _ *http.Request) {
 		Overflowed: s.Overflowed, Forgiven: s.Forgiven, Lost: s.Lost,
 		Dropped: s.Dropped, Unheld: s.Unheld, Malformed: s.Malformed,
 		LogEntries: s.LogEntries, LogBytes: s.LogBytes, Gap: millis(s.Gap),
-		Holds: s.Holds, Bans: s.Bans, Skew: millis(s.Skew), Alone: s.Alone, StateSaved: s.StateSaved,
+		Holds: s.Holds, Bans: s.Bans, Overrides: s.Overrides, Skew: millis(s.Skew), Alone: s.Alone, StateSaved: s.StateSaved,
 		Limits: []api.LimitStats{}, Peers: memberBodies(s.Peers),
 		Strict: strictStats(s.Strict), Owner: ownerStats(s.Owner), Rules: d.rulesStats(),
 	}

@@ -14,7 +14,7 @@ func (d *Daemon) giveBack(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	n, err := d.node.Return(r.Context(), targets[0].Key, targets[0].Limit, req.Events())
+	n, err := d.node.Return(r.Context(), targets[0].Key, targets[0].Counting(d.node), req.Events())
 	if err != nil {
 		d.failed(w, "return", err)
 		return
@@ -31,7 +31,7 @@ func (d *Daemon) reset(w http.ResponseWriter, r *http.Request) {
 	}
 	var total int64
 	for _, t := range targets {
-		n, err := d.node.Reset(r.Context(), t.Key, t.Limit)
+		n, err := d.node.Reset(r.Context(), t.Key, t.Counting(d.node))
 		if err != nil {
 			d.failed(w, "reset", err)
 			return

@@ -108,6 +108,8 @@ func mistyped(odd *json.UnmarshalTypeError) error {
 		want = "an integer"
 	case reflect.Float64:
 		want = "a number"
+	case reflect.Bool:
+		want = "true or false"
 	case reflect.Slice:
 		want = "an array"
 	}

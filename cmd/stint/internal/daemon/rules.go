@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
+	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
 	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/metrics"
@@ -14,11 +16,12 @@ import (
 // UseRules has the daemon decide by rules for proxies, and reload them when asked. It is to be
 // called before the daemon serves; the rules must be in force at its node.
 func (d *Daemon) UseRules(live *rules.Live) error {
-	limit, err := rules.Middleware(d.node, live, nil, httplimit.Options{Logger: d.log, Observe: d.observe})
+	limit, err := rules.Middleware(d.node, withoutSlots{live}, nil, httplimit.Options{Logger: d.log, Observe: d.observe})
 	if err != nil {
 		return err
 	}
-	d.rules, d.decide = live, limit(http.HandlerFunc(pass))
+	d.slotErrors.Interval = time.Minute
+	d.rules, d.decide = live, limit(http.HandlerFunc(d.pass))
 	return nil
 }
 
@@ -42,9 +45,35 @@ func (d *Daemon) figures() *metrics.Options {
 	}}
 }
 
-// pass answers what no limit refuses.
-func pass(w http.ResponseWriter, _ *http.Request) {
+// withoutSlots keeps the middleware from holding the slots of concurrency limits, which would
+// be released before the proxy has even forwarded the request.
+type withoutSlots struct{ rules.Decider }
+
+// Decide implements [rules.Decider].
+func (s withoutSlots) Decide(r *http.Request, who rules.Caller) rules.Verdict {
+	v := s.Decider.Decide(r, who)
+	for i := range v.Asks {
+		if v.Asks[i].Limit.Algorithm == stint.Concurrency {
+			v.Asks[i].N = -1
+		}
+	}
+	return v
+}
+
+// pass responds to a forward auth request that no rate limit denies.
+func (d *Daemon) pass(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
+	for _, ask := range rules.From(r.Context()).Asks {
+		if ask.Limit.Algorithm != stint.Concurrency {
+			continue
+		}
+		const problem = "forward auth cannot release the slots of a concurrency limit: use the middleware or POST /v1/hold"
+		d.slotErrors.Do(func() { d.log.Error(problem, "limit", ask.Limit.Name) })
+		if !ask.DryRun {
+			fail(w, http.StatusInternalServerError, "limit %q: %s", ask.Limit.Name, problem)
+			return
+		}
+	}
 	w.WriteHeader(http.StatusOK)
 }
 

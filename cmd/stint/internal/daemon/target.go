@@ -2,6 +2,8 @@ package daemon
 
 import (
 	"context"
+	"net/http"
+	"slices"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
@@ -28,6 +30,18 @@ func (d *Daemon) resolve(req *api.Target) ([]rules.Target, error) {
 	return []rules.Target{{Limit: limit, Base: limit, Key: *req.Key}}, nil
 }
 
+// keepsSecrets rejects a key that is read both as a secret and as plain text. Bans and overrides
+// are listed, replicated and saved with their keys, so setting both could publish a secret.
+func keepsSecrets(w http.ResponseWriter, limit string, targets []rules.Target) bool {
+	i := slices.IndexFunc(targets, func(t rules.Target) bool { return t.Secret })
+	if i < 0 || !slices.ContainsFunc(targets, func(t rules.Target) bool { return !t.Secret }) {
+		return true
+	}
+	fail(w, http.StatusBadRequest, "limit %q has both secret and plain keys: use the key %s if this one is a secret, or enclose it in double quotes if not",
+		limit, targets[i].Key)
+	return false
+}
+
 // takeFrom takes n events from t without waiting.
 func (d *Daemon) takeFrom(ctx context.Context, t *rules.Target, n int64) (api.Decision, error) {
 	dec, err := d.node.Take(ctx, t.Key, t.Deciding(d.node), n)
@@ -45,6 +59,12 @@ func (d *Daemon) peekAt(t *rules.Target, n int64) api.Decision {
 // decision returns the response to a take of n events. A dry run neither denies nor delays.
 func (d *Daemon) decision(t *rules.Target, dec stint.Decision, n int64) api.Decision {
 	body := api.NewDecision(&dec)
+	l := t.Counting(d.node)
+	if own, ok := d.node.Override(t.Key, l); ok {
+		body.Rate = own.String()
+	} else if l.Name != t.Base.Name {
+		body.Rate = l.String()
+	}
 	if t.DryRun {
 		body.DryRun, body.WouldDeny = true, !dec.OK
 		body.OK, body.Banned, body.RetryAfter, body.Delay = true, false, 0, 0

@@ -1,0 +1,152 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/client"
+	"github.com/stint-go/stint/httplimit"
+)
+
+// acme returns a request body for the key acme under the limit api.
+func acme(fields string) string { return `{"limit":"api","key":"acme",` + fields + "}" }
+
+func TestOverrideBeatsRulesFileAndKeepsUsage(t *testing.T) {
+	for _, tt := range []struct{ name, caller, limit string }{
+		{"base limit", "header X-Key", "10/day"},
+		{"secret", "secret X-Key", "10/day"},
+		{"file override", "header X-Key", "{limit: 1/day, overrides: {acme: 10/day}}"},
+		{"secret file override", "secret X-Key", "{limit: 1/day, overrides: {acme: 10/day}}"},
+		{"file override of blocked", "header X-Key", "{limit: blocked, overrides: {acme: 10/day}}"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h, _ := ruled(t, trustProxy+fmt.Sprintf("caller: %s\nlimits: {api: %s}\nroutes: {default: api}", tt.caller, tt.limit))
+				expectPost(t, h, "take", acme(`"n":6`), "remaining:4")
+				expectPost(t, h, "override", acme(`"rate":"100/day"`), "status:200")
+				expectPost(t, h, "charge", acme(`"n":1`), "remaining:93", "rate:100/day")
+				resp := question(h, "/v1/auth", "192.0.2.1:5", "X-Key: acme", "X-Forwarded-Method: GET", "X-Forwarded-Uri: /")
+				if got := fmt.Sprint(resp.Header); !strings.Contains(got, "q=100;") || !strings.Contains(got, "r=92;") {
+					t.Errorf("forward auth: got %s, want 92 of 100", got)
+				}
+				if _, list := call(t, h, "GET", "/v1/overrides?limit=api", ""); tt.caller == "secret X-Key" && !strings.Contains(fmt.Sprint(list), "[map[key:sha256:") {
+					t.Errorf("got %v, want the secret's digest", list)
+				}
+				expectPost(t, h, "override", acme(`"remove":true`), "status:200")
+				expectPost(t, h, "take", acme(`"n":0`), "remaining:2 ")
+			})
+		})
+	}
+}
+
+func TestOverrideOutlastsReloads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, path := ruled(t, "limits: {api: 10/day}")
+		expectPost(t, h, "take", acme(`"n":7`), "remaining:3")
+		expectPost(t, h, "override", acme(`"rate":"100/day"`), "status:200")
+		for _, rate := range []string{"20/day", "unlimited", "blocked"} {
+			writeRules(t, path, "limits: {api: {limit: 10/day, overrides: {acme: "+rate+"}}}")
+			expectPost(t, h, "reload", "", "changed:true")
+			expectPost(t, h, "take", acme(`"n":1`), "remaining:92")
+			expectPost(t, h, "override", acme(`"rate":"100/day","for":2`), "status:200")
+			expectPost(t, h, "return", acme(`"n":1`), "returned:1")
+		}
+		time.Sleep(5 * time.Second)
+		expectPost(t, h, "take", acme(`"n":1`), "status:429", "rate:blocked")
+	})
+}
+
+func TestInvalidOverrides(t *testing.T) {
+	_, h := alone(t)
+	expectPost(t, h, "override", acme(`"rate":"7/day"`), "status:200")
+	for _, fields := range []string{
+		`"rate":""`, `"rate":null`, `"rate":5`, `"rate":"fast"`, `"rate":"5/s algorithm=sliding-log"`, `"remove":"yes"`,
+		`"rate":"5/s","remove":true`, `"rate":"5/s","for":0`, `"rate":"5/s","until":"soon"`, `"rate":"5/s","until":5`,
+		`"rate":"5/s","for":1,"until":"2099-01-01T00:00:00Z"`,
+	} {
+		expectPost(t, h, "override", acme(fields), "status:400")
+	}
+	expectPost(t, h, "take", acme(`"n":0`), "rate:7/day")
+	for query, want := range map[string]int{"": 400, "limit=nix": 404, "limit=api&n=0": 400, "limit=api&cursor=x": 400, "limit=api&key=a": 400} {
+		if resp, body := call(t, h, "GET", "/v1/overrides?"+query, ""); resp.StatusCode != want {
+			t.Errorf("%q: got %d %v, want %d", query, resp.StatusCode, body, want)
+		}
+	}
+}
+
+func TestClientListsOverridesUpToTheBound(t *testing.T) {
+	node, err := stint.Open(stint.Config{MaxOverrides: 5})
+	must(t, err)
+	defer node.Close(t.Context())
+	ctx, l, until := t.Context(), stint.PerDay(10).WithName("api"), time.Now().Add(time.Hour).Truncate(time.Second)
+	must(t, node.SetLimit(l))
+	h := New(node, slog.New(slog.DiscardHandler)).Handler()
+	server := httptest.NewServer(h)
+	defer server.Close()
+	c, err := client.New(client.Config{URL: server.URL, Timeout: time.Minute, Backoff: time.Hour})
+	must(t, err)
+	defer c.Close()
+
+	for i := range int64(5) {
+		must(t, c.SetOverride(ctx, fmt.Sprint(100+i), l, stint.PerDay(100+i), until))
+	}
+	if err := c.SetOverride(ctx, "sixth", l, stint.PerDay(100), until); !errors.Is(err, stint.ErrTooManyOverrides) {
+		t.Errorf("past the bound: got %v", err)
+	}
+	if d, err := c.Take(ctx, "sixth", l, 1); err != nil || d.Remaining != 9 {
+		t.Errorf("got %+v, %v, want the base limit and no backoff", d, err)
+	}
+	must(t, c.RemoveOverride(ctx, "100", l))
+	var all []stint.Override
+	for cursor, more := "", true; more; more = cursor != "" {
+		page, next, err := c.Overrides(ctx, l, cursor, 3)
+		must(t, err)
+		all, cursor = append(all, page...), next
+	}
+	for _, o := range all {
+		if o.Limit.String() != o.Key+"/day" || o.Until.Sub(until).Abs() > time.Second {
+			t.Errorf("listed %+v", o)
+		}
+	}
+	if _, stats := call(t, h, "GET", "/v1/stats", ""); len(all) != 4 || stats["overrides"] != 4.0 {
+		t.Errorf("listed %d and counted %v overrides, want 4", len(all), stats["overrides"])
+	}
+}
+
+func TestHeadersShowTheKeysRate(t *testing.T) {
+	d, c := asking(t, client.Config{})
+	web, _ := d.node.Limit("web")
+	other, _ := d.node.Limit("api")
+	must(t, c.SetOverride(t.Context(), "acme", web, stint.PerDay(70), time.Time{}))
+	for _, taker := range []stint.Taker{d.node, c} {
+		for name, asks := range map[string][]httplimit.Ask{
+			"take":     {{Limit: web, Key: "acme"}},
+			"take all": {{Limit: other, Key: "acme"}, {Limit: web, Key: "acme"}},
+			"hold":     {{Limit: web, Key: "acme", Outcome: httplimit.ReportedCost()}},
+			"denial":   {{Limit: web, Key: "acme", N: 71}},
+		} {
+			limit, err := httplimit.New(taker, httplimit.Options{Choose: func(*http.Request, []httplimit.Ask) []httplimit.Ask { return asks }})
+			must(t, err)
+			w := httptest.NewRecorder()
+			limit(http.NotFoundHandler()).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+			if got := w.Header().Get("RateLimit-Policy"); !strings.Contains(got, `"web";q=70;w=86400`) || strings.Contains(got, `"api";q=70`) {
+				t.Errorf("%T, %s: policy %s", taker, name, got)
+			}
+		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

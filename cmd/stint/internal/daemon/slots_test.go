@@ -1,0 +1,50 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/client"
+)
+
+func TestConcurrencyOverHTTP(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, _ := ruled(t, trustProxy+"limits: {api: 1 algorithm=concurrency}\nroutes: {default: api}")
+		expectPost(t, h, "override", acme(`"rate":"2 algorithm=concurrency"`), "status:200")
+		id := expectPost(t, h, "hold", acme(`"ttl":2`), "remaining:1")["hold"]
+		expectPost(t, h, "hold", acme(`"ttl":2`), "status:200")
+		expectPost(t, h, "hold", acme(`"ttl":2`), "status:429")
+		expectPost(t, h, "renew", fmt.Sprintf(`{"hold":%q,"ttl":60}`, id), "status:200")
+		time.Sleep(5 * time.Second)
+		expectPost(t, h, "hold", acme(`"ttl":2`), "status:200", "remaining:0")
+
+		for _, op := range []string{"take", "charge", "return"} {
+			expectPost(t, h, op, acme(`"n":1`), "status:400", "code:hold_required")
+		}
+		expectPost(t, h, "take", acme(`"wait":1`), "status:400")
+		if status, body := forward(h, "GET /"); status != 500 || !strings.Contains(body, "cannot release") {
+			t.Errorf("forward auth: got %d %s", status, body)
+		}
+	})
+}
+
+func TestClientSlots(t *testing.T) {
+	d, c := asking(t, client.Config{Failure: client.FailOpen})
+	ctx, l := t.Context(), stint.Concurrent(1).WithName("jobs")
+	must(t, d.node.SetLimit(l))
+	if _, err := c.Take(ctx, "u", l, 1); !errors.Is(err, stint.ErrHoldRequired) {
+		t.Errorf("Take: got %v", err)
+	}
+	h, err := c.Hold(ctx, "u", l, 1, time.Minute)
+	must(t, err)
+	must(t, c.Renew(ctx, h.ID(), time.Hour))
+	must(t, c.Release(ctx, h.ID()))
+	if err := c.Renew(ctx, h.ID(), time.Hour); !errors.Is(err, stint.ErrNoHold) {
+		t.Errorf("Renew after Release: got %v", err)
+	}
+}

@@ -1,0 +1,101 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/escape"
+)
+
+func overrideCommand() *cobra.Command {
+	var r remote
+	var k keyed
+	var req api.OverrideRequest
+	var until string
+	var duration time.Duration
+	cmd := &cobra.Command{
+		Use:   "override --limit NAME --key KEY {--rate RATE | --remove}",
+		Short: "Give a key its own rate, or remove it",
+		Long: `Give a key its own rate on every node. Its usage so far still counts. The override
+replaces any earlier one, and takes precedence over the rules file.`,
+		Example: `  stint override --limit api --key acme --rate 100/day
+  stint override --limit api --key trial --rate '50/s burst=200' --for 14d
+  stint override --limit api --key acme --remove`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			req.Target = k.target()
+			if req.Remove {
+				return r.execute(cmd, "/v1/override", req, "override removed")
+			}
+			if cmd.Flags().Changed("for") {
+				if duration <= 0 {
+					return flagError("for", fmt.Errorf("%v: use a positive duration, such as 14d", duration))
+				}
+				req.For = api.NewTimeout(duration)
+			}
+			if cmd.Flags().Changed("until") && req.Until.UnmarshalText([]byte(until)) != nil {
+				return flagError("until", fmt.Errorf("%q: use an RFC 3339 time, such as 2030-01-31T00:00:00Z", until))
+			}
+			return r.execute(cmd, "/v1/override", req, "override set")
+		},
+	}
+	r.flags(cmd)
+	k.flags(cmd)
+	cmd.Flags().StringVar(&req.Rate, "rate", "", "the key's `RATE`, such as 100/day, unlimited or blocked")
+	cmd.Flags().StringVar(&until, "until", "", "RFC 3339 `TIME` at which the override ends (default: never)")
+	cmd.Flags().DurationVar(&duration, "for", 0, "duration of the override, such as 14d")
+	cmd.Flags().BoolVar(&req.Remove, "remove", false, "remove the key's override, if it has one")
+	cmd.MarkFlagsOneRequired("rate", "remove")
+	cmd.MarkFlagsMutuallyExclusive("rate", "remove")
+	cmd.MarkFlagsMutuallyExclusive("until", "for", "remove")
+	return cmd
+}
+
+func overridesCommand() *cobra.Command {
+	var r remote
+	var limit string
+	cmd := &cobra.Command{
+		Use:   "overrides --limit NAME",
+		Short: "List the keys that have their own rate",
+		Long: `List all of a limit's run-time overrides, in no particular order. Keys are truncated to
+128 bytes. With --json, each page is printed on its own line.`,
+		Example: `  stint overrides --limit api
+  stint overrides --limit api --json | jq '.overrides[].key'`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			for cursor := ""; ; {
+				var page api.OverridesResponse
+				err := r.get(cmd, api.OverridesPath(limit, cursor, api.MaxPage), &page, func(out io.Writer) error {
+					return printOverrides(out, page.Overrides, cursor == "")
+				})
+				if cursor = page.Next; err != nil || cursor == "" {
+					return err
+				}
+			}
+		},
+	}
+	r.flags(cmd)
+	cmd.Flags().StringVar(&limit, "limit", "", "`NAME` of the limit (required)")
+	cmd.MarkFlagRequired("limit")
+	return cmd
+}
+
+func printOverrides(out io.Writer, page []api.Override, heading bool) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	if heading {
+		fmt.Fprintln(w, "KEY\tRATE\tEXPIRES")
+	}
+	for _, o := range page {
+		expires := "never"
+		if !o.Until.IsZero() {
+			expires = o.Until.Format(time.RFC3339)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\n", shown(o.Key), escape.Line(o.Rate), expires)
+	}
+	return w.Flush()
+}

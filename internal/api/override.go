@@ -1,0 +1,60 @@
+package api
+
+import (
+	"errors"
+	"net/url"
+	"strconv"
+	"time"
+)
+
+// Page sizes of GET /v1/overrides.
+const (
+	DefaultPage = 1000
+	MaxPage     = 10_000
+)
+
+// OverrideRequest is the body of POST /v1/override. It has either Rate or Remove.
+type OverrideRequest struct {
+	Target
+	Rate   string    `json:"rate,omitempty"`
+	Until  time.Time `json:"until,omitzero"`
+	For    *Timeout  `json:"for,omitempty"`
+	Remove bool      `json:"remove,omitempty"`
+}
+
+// Validate reports the first invalid field. It does not parse Rate.
+func (r *OverrideRequest) Validate() error {
+	switch err := r.Target.Validate(); {
+	case err != nil:
+		return err
+	case r.Remove && (r.Rate != "" || r.For != nil || !r.Until.IsZero()):
+		return errors.New("remove cannot be combined with rate, until or for: send one or the other")
+	case !r.Remove && r.Rate == "":
+		return errors.New("rate is missing: set it to a rate such as 100/day, or set remove to true")
+	case r.For == nil:
+		return nil
+	case !r.Until.IsZero():
+		return errors.New("until cannot be combined with for: keep one")
+	}
+	return r.For.validate("for", maxTTL)
+}
+
+// OverridesPath returns the path and query of GET /v1/overrides.
+func OverridesPath(limit, cursor string, n int) string {
+	return "/v1/overrides?" + url.Values{"limit": {limit}, "cursor": {cursor}, "n": {strconv.Itoa(n)}}.Encode()
+}
+
+// OverridesResponse is the response of GET /v1/overrides.
+type OverridesResponse struct {
+	Overrides []Override `json:"overrides"`
+	Next      string     `json:"next,omitempty"` // the cursor of the next page; empty on the last
+}
+
+func (r *OverridesResponse) complete() bool { return r.Overrides != nil }
+
+// An Override is a key's own rate.
+type Override struct {
+	Key   string    `json:"key"`
+	Rate  string    `json:"rate"`
+	Until time.Time `json:"until,omitzero"`
+}
