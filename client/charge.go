@@ -22,7 +22,7 @@ func (c *Client) Charge(ctx context.Context, key string, l stint.Limit, n int64)
 	var resp api.Decision
 	err := c.call(ctx, http.MethodPost, "/v1/charge", req, &resp)
 	if err == nil {
-		return resp.Decode(), nil
+		return decode(ctx, key, l, &resp), nil
 	}
 	local, ok := c.cfg.Local.(interface {
 		Charge(context.Context, string, stint.Limit, int64) (stint.Decision, error)

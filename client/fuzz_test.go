@@ -31,7 +31,7 @@ func FuzzAnswer(f *testing.F) {
 			}
 			return
 		}
-		d, err := decodeResult(results[0])
+		d, err := decodeResult(t.Context(), "k", stint.Limit{}, results[0])
 		if err == nil && (d.RetryAfter < 0 || d.ResetAfter < 0 || d.Delay < 0 || d.Source > stint.SourceFallback) {
 			t.Errorf("got %+v", d)
 		}

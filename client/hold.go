@@ -37,7 +37,7 @@ func (c *Client) Hold(ctx context.Context, key string, l stint.Limit, n int64, t
 	if resp.OK && err != nil {
 		return nil, fmt.Errorf("unexpected response to a hold: %w", err)
 	}
-	return stint.NewHold(resp.Decode(), id, c), nil
+	return stint.NewHold(decode(ctx, key, l, &resp.Decision), id, c), nil
 }
 
 // holdInstead applies the failure policy to a hold that failed with err.
@@ -75,12 +75,30 @@ const holdArrival = 2 * time.Second
 // It tries even during a backoff, waits two seconds longer than [Config.Timeout], and returns
 // failures under every policy. Retrying is safe: the cost counts once.
 func (c *Client) Settle(ctx context.Context, id stint.HoldID, actual int64) error {
+	req := api.SettleRequest{ReleaseRequest: api.ReleaseRequest{Hold: id.String()}, N: new(api.Count(actual))}
+	return c.updateHold(ctx, "/v1/settle", id, req)
+}
+
+// Renew keeps the slots of a concurrency limit's hold for ttl from now; see [stint.Node.Renew].
+// It handles failures like [Client.Settle], and also finds the holds of [FailLocal].
+func (c *Client) Renew(ctx context.Context, id stint.HoldID, ttl time.Duration) error {
+	req := api.RenewRequest{ReleaseRequest: api.ReleaseRequest{Hold: id.String()}, TTL: api.NewTimeout(ttl)}
+	err := c.updateHold(ctx, "/v1/renew", id, req)
+	local, ok := c.cfg.Local.(interface {
+		Renew(context.Context, stint.HoldID, time.Duration) error
+	})
+	if err != nil && ok && local.Renew(ctx, id, ttl) == nil {
+		return nil
+	}
+	return err
+}
+
+func (c *Client) updateHold(ctx context.Context, path string, id stint.HoldID, req any) error {
 	if id == (stint.HoldID{}) {
 		return stint.ErrNoHold
 	}
-	req := api.SettleRequest{ReleaseRequest: api.ReleaseRequest{Hold: id.String()}, N: new(api.Count(actual))}
 	err := c.attempt(ctx, max(c.cfg.Timeout+holdArrival, c.cfg.Timeout), func(ctx context.Context) error {
-		return c.exchange(ctx, http.MethodPost, "/v1/settle", req, new(api.OKResponse))
+		return c.exchange(ctx, http.MethodPost, path, req, new(api.OKResponse))
 	})
 	if errors.Is(err, stint.ErrUnknownLimit) { // status 404, and this request names no limit
 		return &daemonError{err.Error(), stint.ErrNoHold}

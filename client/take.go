@@ -13,10 +13,10 @@ import (
 
 // pending is a take on its way.
 type pending struct {
-	take api.Take
-	done chan struct{} // closed once what follows is there
-	d    stint.Decision
-	err  error
+	take   api.Take
+	done   chan struct{} // closed once what follows is there
+	result api.Result
+	err    error
 }
 
 // settle tells several takes that they failed.
@@ -50,7 +50,11 @@ func (c *Client) Take(ctx context.Context, key string, l stint.Limit, n int64) (
 	if p.err != nil {
 		return c.instead(ctx, key, l, n, p.err)
 	}
-	return p.d, nil
+	d, err := decodeResult(ctx, key, l, p.result)
+	if err != nil {
+		return c.instead(ctx, key, l, n, err)
+	}
+	return d, nil
 }
 
 // enqueue has a take sent, or says why not.
@@ -94,7 +98,7 @@ func (c *Client) send() {
 			continue
 		}
 		for i, p := range batch {
-			p.d, p.err = decodeResult(results[i])
+			p.result = results[i]
 			close(p.done)
 		}
 	}
@@ -143,7 +147,7 @@ func (c *Client) TakeAll(ctx context.Context, takes []stint.Take, into []stint.D
 		}
 		encoded[i] = newTake(takes[i].Key, limitOf(&takes[i]), max(takes[i].N, 1))
 	}
-	if err := c.together(ctx, encoded, into); err != nil {
+	if err := c.together(ctx, takes, encoded, into); err != nil {
 		return c.allInstead(ctx, takes, into, err)
 	}
 	return !slices.ContainsFunc(into[:len(takes)], func(d stint.Decision) bool { return !d.OK }), nil

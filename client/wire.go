@@ -13,6 +13,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/keyrate"
 )
 
 // newTake returns the JSON form of a take. JSON encoding replaces invalid UTF-8, which would
@@ -28,11 +29,19 @@ func newTake(key string, l stint.Limit, n int64) api.Take {
 func called(l stint.Limit) string { return cmp.Or(l.Name, l.String()) }
 
 // decodeResult returns the decision or the error that r holds.
-func decodeResult(r api.Result) (stint.Decision, error) {
+func decodeResult(ctx context.Context, key string, l stint.Limit, r api.Result) (stint.Decision, error) {
 	if r.Failed() {
 		return stint.Decision{}, convertError(r.Error)
 	}
-	return r.Decode(), nil
+	return decode(ctx, key, l, r.Decision), nil
+}
+
+// decode converts a decision, and passes the key's own rate on to the middleware.
+func decode(ctx context.Context, key string, l stint.Limit, d *api.Decision) stint.Decision {
+	if d.Rate != "" {
+		keyrate.Record(ctx, called(l), key, d.Rate)
+	}
+	return d.Decode()
 }
 
 // daemonError has the daemon's message and wraps the matching error of package stint.
@@ -74,14 +83,14 @@ func (c *Client) post(ctx context.Context, path string, takes []api.Take) ([]api
 }
 
 // together makes one request of takes that are had all or not at all.
-func (c *Client) together(ctx context.Context, takes []api.Take, into []stint.Decision) error {
+func (c *Client) together(ctx context.Context, takes []stint.Take, encoded []api.Take, into []stint.Decision) error {
 	if err := c.mayAsk(); err != nil {
 		return err
 	}
-	results, err := c.post(ctx, "/v1/take", takes)
+	results, err := c.post(ctx, "/v1/take", encoded)
 	for i := range results {
 		if err == nil {
-			into[i], err = decodeResult(results[i])
+			into[i], err = decodeResult(ctx, takes[i].Key, limitOf(&takes[i]), results[i])
 		}
 	}
 	return err

@@ -21,7 +21,7 @@ var stint = architecture{
 
 		"cluster": 1, "internal/table": 1, "internal/statefile": 1, "internal/sample": 1, "internal/waitq": 1,
 		"internal/quantity": 1, "internal/ownership": 1, "docs/picture": 1, "internal/testkit": 1,
-		"internal/breaker": 1, "internal/latency": 1,
+		"internal/breaker": 1, "internal/latency": 1, "internal/keyrate": 1,
 
 		"internal/forward": 2, "cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
 
@@ -76,7 +76,7 @@ var stint = architecture{
 		".", "client", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "cmd/stint/internal/daemon", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 	},
 	locks: []string{
-		"internal/forward", "internal/latency", "internal/ownermode",
+		"internal/forward", "internal/latency", "internal/ownermode", "internal/keyrate",
 		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq", "internal/testkit/redistest", "internal/ownership",
 		".", "client", "cluster", "cluster/memnet", "internal/table", "rules", "strict", "cmd/stint", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 	},
