@@ -134,7 +134,7 @@ func (m *limiter) refund(ctx context.Context, rulings []Ruling) {
 		case r.limiter != nil:
 			_, err = r.limiter.Return(ctx, r.Key, r.N)
 		case m.node != nil:
-			_, err = m.node.Return(ctx, r.Key, r.Policy, r.N)
+			_, err = m.node.Return(ctx, r.Key, r.base, r.N)
 		}
 		if err != nil {
 			m.warn(ctx, "refund for an unserved request failed", &Verdict{Err: err})

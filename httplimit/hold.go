@@ -115,7 +115,7 @@ func (m *limiter) settle(ctx context.Context, r *Ruling) (err error) {
 	case r.limiter != nil:
 		_, err = r.limiter.Charge(ctx, r.Key, cost)
 	case m.holder != nil:
-		_, err = m.holder.Charge(ctx, r.Key, r.Policy, cost)
+		_, err = m.holder.Charge(ctx, r.Key, r.base, cost)
 	}
 	return err
 }

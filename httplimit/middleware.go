@@ -129,7 +129,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if startLeases(rulings) {
 		defer h.endLeases(r.Context(), rulings)
 	}
-	ok, err := h.decide(r.Context(), rulings)
+	ok, err := h.decideWithOverrides(r.Context(), rulings)
 	v := Verdict{OK: ok, Rulings: rulings} // including err would make rulings escape to the heap
 	h.dialects.set(w.Header(), &v, time.Now)
 	if h.Verdicts || h.Observe != nil || !ok || err != nil || v.WouldRefuse() != nil {

@@ -26,7 +26,8 @@ type Verdict struct {
 // A Ruling is the result of one rule.
 type Ruling struct {
 	stint.Decision
-	// Policy is the limit that was applied.
+	// Policy is the limit that was applied, with the key's own rate if it has an override. Use it
+	// only for display, like the result of [stint.Limiter.LimitFor].
 	Policy stint.Limit
 	// Key and N are the key and the number of events requested. Key may be a secret; log
 	// [Ruling.KeyText] instead.
@@ -37,6 +38,7 @@ type Ruling struct {
 	DryRun bool
 
 	asked, secret bool
+	base          stint.Limit // Policy without the override; set after the decision
 	limiter       *stint.Limiter
 	outcome       *Outcome
 	lease         *lease // nil unless the ruling is held
