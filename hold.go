@@ -163,7 +163,7 @@ func (n *Node) Settle(ctx context.Context, id HoldID, actual int64) error {
 // settleHere settles a hold in this node's log, and in the store if there is one.
 func (n *Node) settleHere(ctx context.Context, id HoldID, actual int64) error {
 	since := n.now()
-	limit, arrival, err := n.settleInMemory(id, actual, since)
+	held, arrival, err := n.settleInMemory(id, actual, since)
 	if n.strict == nil {
 		if arrival == engine.NotExpected {
 			return err
@@ -172,7 +172,7 @@ func (n *Node) settleHere(ctx context.Context, id HoldID, actual int64) error {
 		return err
 	}
 	strictID := strictmode.HoldID{Maker: id.maker, Number: id.number}
-	storeErr := publicError(n.strict.Settle(ctx, strictID, actual, limit, err))
+	storeErr := publicError(n.strict.Settle(ctx, strictID, actual, held, err))
 	if arrival == engine.NotExpected {
 		return storeErr
 	}
@@ -180,8 +180,8 @@ func (n *Node) settleHere(ctx context.Context, id HoldID, actual int64) error {
 		n.withEngine(func(now int64) { _ = n.engine.SettleOnArrival(now, id.maker, id.number, actual) })
 		return nil
 	}
-	if limit, err = n.awaitAndSettle(ctx, id, actual, since); limit != 0 {
-		return publicError(n.strict.Settle(ctx, strictID, actual, limit, err))
+	if held, err = n.awaitAndSettle(ctx, id, actual, since); held.Limit != 0 {
+		return publicError(n.strict.Settle(ctx, strictID, actual, held, err))
 	}
 	if !errors.Is(storeErr, ErrNoHold) {
 		return storeErr
@@ -189,32 +189,33 @@ func (n *Node) settleHere(ctx context.Context, id HoldID, actual int64) error {
 	return err
 }
 
-// settleInMemory makes one attempt to settle a hold. limit is 0 if the hold is unknown.
-func (n *Node) settleInMemory(id HoldID, actual, since int64) (limit uint64, arrival engine.Arrival, err error) {
+// settleInMemory makes one attempt to settle a hold.
+func (n *Node) settleInMemory(id HoldID, actual, since int64) (held strictmode.HeldKey, arrival engine.Arrival, err error) {
 	n.withEngine(func(now int64) {
-		limit, arrival = n.engine.HeldBy(id.maker, id.number), n.engine.Arrival(now, since, id.maker, id.number)
+		held.Limit, held.Hash = n.engine.HeldBy(id.maker, id.number), n.engine.HeldKey(id.maker, id.number)
+		arrival = n.engine.Arrival(now, since, id.maker, id.number)
 		err = n.engine.Settle(now, id.maker, id.number, actual)
 	})
-	return limit, arrival, err
+	return held, arrival, err
 }
 
 // awaitAndSettle repeats settleInMemory while the hold is expected to arrive. After that it
 // leaves the cost with the engine, since even an overdue hold may only be behind a backlog.
-func (n *Node) awaitAndSettle(ctx context.Context, id HoldID, actual, since int64) (limit uint64, err error) {
+func (n *Node) awaitAndSettle(ctx context.Context, id HoldID, actual, since int64) (held strictmode.HeldKey, err error) {
 	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
-		limit, arrival, err := n.settleInMemory(id, actual, since)
+		held, arrival, err := n.settleInMemory(id, actual, since)
 		switch arrival {
 		case engine.NotExpected:
-			return limit, err
+			return held, err
 		case engine.Overdue, engine.Unreachable:
 			n.withEngine(func(now int64) { err = n.engine.SettleOnArrival(now, id.maker, id.number, actual) })
 			if arrival == engine.Overdue {
 				err = ErrNoHold
 			}
-			return 0, err
+			return held, err
 		}
 		if err := sleep(ctx, pause); err != nil {
-			return 0, err
+			return held, err
 		}
 	}
 }

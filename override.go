@@ -34,7 +34,8 @@ type Override struct {
 // SetOverride gives key its own rate on every node, in every mode, until the given time or,
 // if that is zero, permanently. The key keeps its usage. If nodes set different overrides,
 // the latest wins. Repeating the active override sends and allocates nothing, so a service
-// can call SetOverride on every request.
+// can call SetOverride on every request. A change waits up to [Config.StrictTimeout] for the
+// store or the key's owner, and succeeds even if they fail.
 //
 // rate supplies Events, Per and Burst, and may supply a Calendar, Zone and Anchor. It may also
 // be [Unlimited] or [Blocked]. The rest is copied from the limit, and rate's Name is ignored.
@@ -64,7 +65,7 @@ func (l *Limiter) SetOverride(ctx context.Context, key string, rate Limit, until
 	return l.setOverride(ctx, key, hash, rate, end)
 }
 
-func (l *Limiter) setOverride(_ context.Context, key string, hash uint64, rate Limit, until int64) (err error) {
+func (l *Limiter) setOverride(ctx context.Context, key string, hash uint64, rate Limit, until int64) (err error) {
 	title := l.Limit().title()
 	if err := rate.check().Err(title); err != nil {
 		return fmt.Errorf("%w of %w", ErrInvalidOverride, err)
@@ -74,7 +75,17 @@ func (l *Limiter) setOverride(_ context.Context, key string, hash uint64, rate L
 	if err != nil {
 		return fmt.Errorf("%s: %w", title, err)
 	}
+	l.overrideChanged(ctx, key, hash)
 	return nil
+}
+
+// overrideChanged informs the key's owner or the store. If that fails, they catch up later.
+func (l *Limiter) overrideChanged(ctx context.Context, key string, hash uint64) {
+	if o := l.state.owner.Load(); o != nil {
+		o.OverrideChanged(ctx, key, hash)
+	} else if l.state.table.Def().Strict {
+		l.state.strict.OverrideChanged(ctx, key, hash)
+	}
 }
 
 // RemoveOverride returns key to the limit's rate on every node. The key keeps its usage. If a
@@ -93,6 +104,7 @@ func (l *Limiter) RemoveOverride(ctx context.Context, key string) error {
 	default:
 	}
 	l.node.withEngine(func(now int64) { l.node.engine.RemoveOverride(now, handle, hash) })
+	l.overrideChanged(ctx, key, hash)
 	return nil
 }
 

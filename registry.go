@@ -182,7 +182,9 @@ func (r *registry) install(l Limit, name string, def table.Def) (_ *limitState, 
 		store.ObserveLimit(l.WithName(name))
 	}
 	if s.strict != nil {
-		s.strict.SetPolicy(strictPolicy(l.WithName(name)), local)
+		p := strictPolicy(l.WithName(name))
+		p.KeySpec = func(hash uint64) any { return r.node.storeLimit(s, hash, l.WithName(name)) }
+		s.strict.SetPolicy(p, local)
 	}
 	return s, nil
 }

@@ -20,6 +20,9 @@ import (
 // If a Store has a method ObserveLimit(Limit), the node calls it whenever it defines a strict
 // limit. The method must not block or call the node.
 //
+// A key with an override is passed with its own rate under the limit's name. If a Store has a
+// method SettleUnder, as in package strict, the node calls it in place of Settle.
+//
 // A Store supports [Concurrency] limits only if it has a method like [Node.Renew].
 type Store interface {
 	// Decide allows all requests or none, and writes the response to asks[i] to into[i].
@@ -141,7 +144,7 @@ func (n *Node) newCoordinator() *strictmode.Coordinator {
 		s.Attach(n.cfg.StrictTimeout, n.cfg.Logger)
 	}
 	return strictmode.New(strictmode.Config{
-		Backend: &storeBackend{store: n.cfg.Strict, incarnation: n.incarnation},
+		Backend: &storeBackend{node: n, store: n.cfg.Strict, incarnation: n.incarnation},
 		Timeout: n.cfg.StrictTimeout, FlushInterval: n.cfg.SyncInterval,
 		Table: n.table, Now: n.now, Logger: n.cfg.Logger,
 		WithEngine: n.withEngine, Engine: n.engine, RecordHold: n.engine.HoldNamed, ChargeDebt: n.engine.ChargeDebt, Reset: n.resetLocked,
@@ -157,8 +160,22 @@ func strictPolicy(l Limit) strictmode.Policy {
 	}
 }
 
+// storeLimit returns the limit under which a store counts a key. If the key is unlimited or
+// blocked, it returns otherwise, so that bans, refunds and pending writes still reach its record.
+func (n *Node) storeLimit(s *limitState, hash uint64, otherwise Limit) Limit {
+	l := *s.current.Load()
+	if rate := n.activeRate(n.engine.Override(s.table, hash)); rate != nil {
+		l = rate.under(&l)
+	}
+	if l.Events == 0 {
+		return otherwise
+	}
+	return l.WithName(s.name)
+}
+
 // storeBackend adapts a Store to package strictmode, which cannot import the public types.
 type storeBackend struct {
+	node        *Node
 	store       Store
 	incarnation uint64
 }
@@ -200,7 +217,21 @@ func (b *storeBackend) Return(ctx context.Context, spec any, key string, n, mark
 	return refunded, backendError(err)
 }
 
-func (b *storeBackend) Settle(ctx context.Context, id strictmode.HoldID, actual int64) error {
+func (b *storeBackend) Settle(ctx context.Context, id strictmode.HoldID, hash uint64, actual int64) error {
+	if store, ok := b.store.(interface {
+		SettleUnder(context.Context, HoldID, int64, func(Limit) (Limit, bool)) error
+	}); ok {
+		return backendError(store.SettleUnder(ctx, HoldID{id.Maker, id.Number}, actual, func(held Limit) (Limit, bool) {
+			s := b.node.limits.named(held.Name)
+			switch {
+			case s == nil || !s.table.HasOverrides():
+				return held, false
+			case hash == 0:
+				return held, true
+			}
+			return b.node.storeLimit(s, hash, held), true
+		}))
+	}
 	return backendError(b.store.Settle(ctx, HoldID{id.Maker, id.Number}, actual))
 }
 

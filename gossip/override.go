@@ -110,6 +110,14 @@ func (g *Ledger) PutOverride(now, wall int64, o Override) (accepted bool) {
 // RestoreOverride merges an override from a state file, and outputs it if it is the newest.
 func (g *Ledger) RestoreOverride(o Override) { g.mergeOverride(0, &o) }
 
+// AdoptOverride merges an override that origin has sent ahead of its log. Like one from the log,
+// it is relayed if origin departs. It is ignored if origin has had no session.
+func (g *Ledger) AdoptOverride(now int64, origin uint64, o Override) {
+	if s := g.sources[origin]; s != nil {
+		g.mergeOverrides(now, origin, s, []*Override{&o})
+	}
+}
+
 func (g *Ledger) overrideFits(old, o *Override, most int) bool {
 	return o.Rate == nil || old != nil && old.Rate != nil || g.overrides.active < most
 }

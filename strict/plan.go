@@ -3,6 +3,7 @@ package strict
 import (
 	"cmp"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/stint-go/stint"
@@ -45,7 +46,7 @@ func newPlan(l stint.Limit) (*plan, error) {
 	switch {
 	case l.Algorithm == stint.Unmetered, l.Events == 0, p.slots():
 	case l.Calendar != stint.NoCalendar:
-		zone, err := time.LoadLocation(cmp.Or(l.Zone, "UTC"))
+		zone, err := loadZone(cmp.Or(l.Zone, "UTC"))
 		if err != nil {
 			return nil, fmt.Errorf("limit %s: zone: %w", l.Name, err)
 		}
@@ -69,10 +70,24 @@ func newPlan(l stint.Limit) (*plan, error) {
 	return p, nil
 }
 
+// zones caches time zones by name. Validation bounds their number.
+var zones sync.Map
+
+func loadZone(name string) (*time.Location, error) {
+	if zone, ok := zones.Load(name); ok {
+		return zone.(*time.Location), nil
+	}
+	zone, err := time.LoadLocation(name)
+	if err == nil {
+		zones.Store(name, zone)
+	}
+	return zone, err
+}
+
 // micros is a duration in whole microseconds, rounded up.
 func micros(d time.Duration) int64 { return up(int64(d)) / 1000 }
 
-// maxPlans bounds the plan cache. Further limits are planned on every call.
+// maxPlans bounds the plan cache. A full cache is emptied, so that it follows the limits in use.
 const maxPlans = 10_000
 
 // plan returns the plan for l, cached from its first use.
@@ -84,9 +99,10 @@ func (s *Store) plan(l stint.Limit) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.planned.Load() < maxPlans {
-		s.planned.Add(1)
-		s.plans.Store(l, p)
+	if s.planned.Add(1) > maxPlans {
+		s.planned.Store(1)
+		s.plans.Clear()
 	}
+	s.plans.Store(l, p)
 	return p, nil
 }

@@ -59,6 +59,12 @@ func (s *Store) Ban(ctx context.Context, l stint.Limit, key string, d time.Durat
 
 // Settle implements [stint.Store].
 func (s *Store) Settle(ctx context.Context, id stint.HoldID, actual int64) error {
+	return s.SettleUnder(ctx, id, actual, nil)
+}
+
+// SettleUnder is Settle for a key that may have an override. current receives the limit under
+// which the hold was made. If it reports true, the hold is settled under the limit that it returns.
+func (s *Store) SettleUnder(ctx context.Context, id stint.HoldID, actual int64, current func(held stint.Limit) (stint.Limit, bool)) error {
 	if actual < 0 {
 		return failed(fmt.Errorf("cannot settle a hold with %d events: use 0 or more", actual), false)
 	}
@@ -78,6 +84,9 @@ func (s *Store) Settle(ctx context.Context, id stint.HoldID, actual int64) error
 		}
 		return err
 	}
+	if a.plan, err = s.currentPlan(a.plan, current); err != nil {
+		return failed(err, false)
+	}
 	g := group{asks: []ask{a}}
 	if err := s.call(ctx, &g); err != nil {
 		return err
@@ -87,6 +96,23 @@ func (s *Store) Settle(ctx context.Context, id stint.HoldID, actual int64) error
 	}
 	s.dropIndex(ctx, id)
 	return nil
+}
+
+// currentPlan returns the plan under which to settle a hold that was made under held.
+func (s *Store) currentPlan(held *plan, current func(stint.Limit) (stint.Limit, bool)) (*plan, error) {
+	if current != nil {
+		if l, ok := current(held.limit); ok {
+			p, err := s.plan(l)
+			if err == nil && p.kind == 0 { // the record is still the one that the hold left
+				return held, nil
+			}
+			return p, err
+		}
+	}
+	if h := s.history(held); h != nil {
+		return h.active().plan, nil
+	}
+	return held, nil
 }
 
 // grace is how long a hold can still be settled after it expires.
@@ -120,9 +146,6 @@ func (s *Store) pointed(text string) (ask, bool) {
 	p, err := s.plan(l.WithName(name))
 	if err != nil {
 		return ask{}, false
-	}
-	if h := s.history(p); !p.slots() && h != nil {
-		p = h.active().plan
 	}
 	return ask{plan: p, key: key}, true
 }

@@ -81,6 +81,13 @@ func (e *Engine) RecallOverride(now int64, o gossip.Override, rate string) *goss
 	return &o
 }
 
+// AdoptOverride merges an override that a peer has sent ahead of its log.
+func (e *Engine) AdoptOverride(now int64, from uint64, o gossip.Override, rate string) {
+	o.Rate = e.ledger.Rate(rate)
+	e.ledger.AdoptOverride(now, from, o)
+	e.processOutput(now)
+}
+
 // applyOverride makes the table follow an override.
 func (e *Engine) applyOverride(now int64, o *gossip.Override) {
 	l := e.limitOf(o.Limit)

@@ -27,6 +27,8 @@ type Call struct {
 	keyHash uint64 // selects the owner
 	text    string // the limit's definition, if the owner has asked for it
 	at      int64  // when the call began
+
+	override *overrideRecord // for opOverride
 }
 
 func (k *Call) prepare(now int64) {
@@ -52,7 +54,7 @@ func (l *Limit) Do(ctx context.Context, k *Call) error {
 	k.prepare(c.cfg.Now())
 	if l.handle.Def().Slots { // the replica cannot deny: a slot may just have been released
 		ctx = context.WithoutCancel(ctx) // an abandoned call would occupy a slot until its TTL
-	} else if k.Op == OpPeek || k.Op == OpHold || k.Op == OpReserve && l.handle.Def().Kind != table.Bucket { // TryTake covers OpTake
+	} else if k.Op == OpPeek || k.Op == OpHold || k.Op == OpReserve && l.handle.DefFor(k.Hash, k.at).Kind != table.Bucket { // TryTake covers OpTake
 		if r := c.cfg.Table.Peek(l.handle, k.Hash, k.at, k.N); l.Denies(k.Key, k.Hash, k.at, k.consumes(), r) {
 			c.setResult(k, k.at, r)
 			return nil
@@ -83,7 +85,7 @@ func (l *Limit) record(k *Call) {
 			l.fallback.NoteHold(k.HoldID(), k.Key, k.at, k.N, k.at+k.Duration)
 		}
 	case OpReturn, opUndo:
-		l.fallback.NoteRefund(k.Key, k.Refunded, c.cfg.Table.Mark(l.handle, k.at-k.Duration))
+		l.fallback.NoteRefund(k.Key, k.Refunded, l.handle.MarkFor(k.Hash, k.at-k.Duration))
 		c.expectRefund(k.Hash)
 	case OpCharge:
 		l.fallback.NoteCharge(k.Key, k.at, k.N)

@@ -53,7 +53,7 @@ func (c *Coordinator) execute(from uint64, calls []Call) (s status) {
 		return s
 	}
 	switch calls[0].Op {
-	case OpHold, OpCharge, OpReset, OpBan, opSettle:
+	case OpHold, OpCharge, OpReset, OpBan, opOverride, opSettle:
 		k, locked := calls[0], statusNotMine // a copy, so that calls can stay on the stack
 		c.cfg.WithEngine(func(now int64) {
 			if c.owns(c.gate.View(), &k) {
@@ -141,7 +141,7 @@ func (c *Coordinator) apply(from uint64, k *Call, now int64) status {
 		}
 		c.setResult(k, now, t.Peek(l, k.Hash, now, 1))
 	case OpReturn:
-		k.Refunded = t.Refund(l, k.Hash, now, k.N, t.Mark(l, now))
+		k.Refunded = t.Refund(l, k.Hash, now, k.N, l.MarkFor(k.Hash, now))
 	case opUndo:
 		mark := k.receipt.mark
 		if mark.Per == 0 && k.receipt.node != c.cfg.Self { // the time is on another node's clock
@@ -150,6 +150,8 @@ func (c *Coordinator) apply(from uint64, k *Call, now int64) status {
 		k.Refunded = t.Refund(l, k.Hash, now, k.N, mark)
 	case OpReset:
 		k.Refunded = c.cfg.Reset(now, l, k.Hash)
+	case opOverride:
+		e.AdoptOverride(now, from, k.override.Override, k.override.rate)
 	case OpBan:
 		if e.AdoptBan(now, l, k.Hash, k.Label, now+k.Duration, from, uint64(k.N)) != nil {
 			return statusRefused
@@ -165,8 +167,8 @@ func (c *Coordinator) setResult(k *Call, now int64, r table.Result) {
 		k.Banned = c.cfg.Table.Banned(k.handle, k.Hash, now)
 		return
 	}
-	k.receipt = receipt{node: c.cfg.Self, mark: c.cfg.Table.Mark(k.handle, now)}
-	if def := k.handle.Def(); def.Queue {
+	k.receipt = receipt{node: c.cfg.Self, mark: k.handle.MarkFor(k.Hash, now)}
+	if def := k.handle.DefFor(k.Hash, now); def.Queue {
 		k.Delay = max(r.ResetAfter-def.Bucket.Interval(k.consumes()), 0)
 	}
 }

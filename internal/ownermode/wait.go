@@ -82,7 +82,7 @@ func (w *waitLines) storeLocked(key lineKey, l line, now int64) {
 func (c *Coordinator) takeInTurn(from uint64, k *Call, now int64) {
 	c.lines.mu.Lock()
 	defer c.lines.mu.Unlock()
-	t, def, key := c.cfg.Table, k.handle.Def(), lineKey{k.limitID, k.Hash}
+	t, def, key := c.cfg.Table, k.handle.DefFor(k.Hash, now), lineKey{k.limitID, k.Hash}
 	peek := t.Peek(k.handle, k.Hash, now, k.N)
 	if c.setResult(k, now, peek); peek.RetryAfter == bucket.Never || k.Banned {
 		return

@@ -15,17 +15,18 @@ type Op uint8
 
 // Operations.
 const (
-	OpTake    Op = iota // consume N events; the only operation that can be batched
-	OpPeek              // decide like a take, but consume nothing
-	OpReserve           // take, borrowing a bucket's future events
-	OpWait              // take in turn with other nodes; a denial's RetryAfter is when to ask again
-	OpHold              // take, and refund after Duration unless settled
-	OpReturn            // refund up to N events
-	OpReset             // refund everything
-	OpBan               // ban for Duration, or lift the ban if it is 0
-	opUndo              // refund up to N events of the take, Duration ago, that has the receipt
-	opSettle            // end the receipt's hold at a cost of N
-	OpCharge            // consume N ≥ 1 events unconditionally, then peek at one more
+	OpTake     Op = iota // consume N events; the only operation that can be batched
+	OpPeek               // decide like a take, but consume nothing
+	OpReserve            // take, borrowing a bucket's future events
+	OpWait               // take in turn with other nodes; a denial's RetryAfter is when to ask again
+	OpHold               // take, and refund after Duration unless settled
+	OpReturn             // refund up to N events
+	OpReset              // refund everything
+	OpBan                // ban for Duration, or lift the ban if it is 0
+	opUndo               // refund up to N events of the take, Duration ago, that has the receipt
+	opSettle             // end the receipt's hold at a cost of N
+	OpCharge             // consume N ≥ 1 events unconditionally, then peek at one more
+	opOverride           // merge a version of the key's override
 	numOps
 )
 
@@ -81,6 +82,9 @@ func appendRequest(b []byte, calls []Call) []byte {
 		switch k.Op {
 		case OpBan:
 			b = appendText(b, k.Label)
+		case opOverride:
+			o := k.override
+			b = appendText(appendText(appendInts(appendWords(b, o.Version, o.Writer), o.Until), o.Key), o.rate)
 		case opUndo, opSettle:
 			b = appendReceipt(b, k.receipt)
 		}
@@ -102,6 +106,9 @@ func decodeRequest(b []byte, calls []Call) ([]Call, error) {
 		switch op {
 		case OpBan:
 			k.Label = r.text(gossip.MaxLabel)
+		case opOverride:
+			o := gossip.Override{Limit: k.limitID, Hash: k.Hash, Version: r.word(), Writer: r.word(), Until: r.int(), Key: r.text(gossip.MaxLabel)}
+			k.override = &overrideRecord{o, r.text(validate.MaxText)}
 		case opUndo, opSettle:
 			k.receipt = r.receipt()
 		}

@@ -12,7 +12,8 @@ type Backend interface {
 	// Decide must not retain its slices, even after a failure.
 	Decide(ctx context.Context, requests []BackendRequest, into []Response) error
 	Return(ctx context.Context, spec any, key string, n, mark int64) (refunded int64, err error)
-	Settle(ctx context.Context, id HoldID, actual int64) error
+	// Settle receives the hash of the hold's key, or 0 if it is unknown.
+	Settle(ctx context.Context, id HoldID, hash uint64, actual int64) error
 	Ping(ctx context.Context) error
 	Ban(ctx context.Context, spec any, key string, d time.Duration) error
 }

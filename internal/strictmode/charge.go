@@ -5,9 +5,13 @@ import "context"
 // Charge records n ≥ 1 events that have already happened, and fills res from a peek at one more.
 // The events become a pending write, so the backend applies them once even if it is failing now.
 func (l *Limit) Charge(ctx context.Context, key string, hash uint64, n int64, res *Result) error {
-	c, p, now := l.c, l.policy.Load(), l.c.cfg.Now()
+	c, now := l.c, l.c.cfg.Now()
+	p := l.policyFor(hash, now)
+	if p.constant {
+		return l.Decide(ctx, &Request{Key: key, Hash: hash, N: 1, Op: OpPeek}, res)
+	}
 	// The write is queued first, so that no other request restores a lost key with these events too.
-	writes, wake := l.queueWrite(key, hash, now, n, n, l.chargeUrgentAt(p, hash, now))
+	writes, wake := l.queueWrite(key, hash, now, n, n, l.chargeUrgentAt(&p, hash, now))
 	if !c.cfg.Table.Record(l.handle, hash, now, n) {
 		c.cfg.WithEngine(func(now int64) { c.cfg.ChargeDebt(now, l.handle, hash, n) })
 	}
@@ -44,7 +48,7 @@ func (l *Limit) chargeUrgentAt(p *Policy, hash uint64, now int64) int64 {
 
 // NoteCharge adds a charge to the FailLocal count, if the limit has one.
 func (l *Limit) NoteCharge(key string, now, n int64) {
-	if local := l.local.Load(); local != nil {
-		l.c.cfg.Table.Record(local, local.Hash(key), now, n)
+	if local, hash := l.localCount(key, now); local != nil && !l.exempt(key, now) {
+		l.c.cfg.Table.Record(local, hash, now, n)
 	}
 }

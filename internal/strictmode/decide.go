@@ -26,8 +26,9 @@ type Result struct {
 	Source Source
 	At     int64 // node time of the decision; saves the caller a clock read
 
-	row     table.Row // where the table counted the events
-	pending bool      // decided without the backend
+	row       table.Row // where the table counted the events
+	pending   bool      // decided without the backend
+	uncounted bool      // decided by an unlimited or blocked override
 }
 
 // setFromTable fills res from the table's decision on n events.
@@ -49,12 +50,19 @@ func (l *Limit) Decide(ctx context.Context, req *Request, res *Result) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	c, p := l.c, l.policy.Load()
+	c := l.c
 	if req.Op == OpPeek && l.handle.Def().Slots {
 		*res, _ = l.decideSlots(context.WithoutCancel(ctx), *req) // cannot fail
 		return nil
 	}
 	res.At = c.cfg.Now()
+	policy := l.policyFor(req.Hash, res.At)
+	p := &policy
+	if p.constant {
+		res.uncounted = true
+		res.setFromTable(p.def, 0, l.decideInTable(l.handle, req.Hash, req, res.At))
+		return nil
+	}
 	near := c.nearEnabled(p) && l.decideNear(p, req, res)
 	if !near && c.available() {
 		if err := l.decideInBackend(ctx, p, req, res); asFailure(err) == nil {
@@ -64,7 +72,7 @@ func (l *Limit) Decide(ctx context.Context, req *Request, res *Result) error {
 	}
 	res.pending = true
 	if req.Op == OpReserve {
-		res.row = l.mark(res.At)
+		res.row = l.handle.MarkFor(req.Hash, res.At)
 	}
 	if !near && req.Op != OpHold { // Hold runs the fallback under the engine lock
 		l.fallback(p, req, res.At, res)
@@ -84,7 +92,7 @@ var singleCalls = sync.Pool{New: func() any { return new(singleCall) }}
 func (l *Limit) decideInBackend(ctx context.Context, p *Policy, req *Request, res *Result) error {
 	used, banned := l.usage(req.Hash, res.At)
 	if banned {
-		res.setFromTable(l.handle.Def(), req.N, l.c.cfg.Table.Peek(l.handle, req.Hash, res.At, req.N))
+		res.setFromTable(p.def, req.N, l.c.cfg.Table.Peek(l.handle, req.Hash, res.At, req.N))
 		if !res.OK {
 			l.deniedByPeek.AddRequest(req.consumes())
 		}
@@ -111,15 +119,16 @@ func (l *Limit) decideInBackend(ctx context.Context, p *Policy, req *Request, re
 // in the table. The caller must pass the result to send if it has a Sequence.
 func (l *Limit) backendRequest(p *Policy, req *Request, used int64) BackendRequest {
 	now := l.c.cfg.Now()
+	l.conversions.schedule(req.Key, req.Hash, p.until)
 	w := l.beginWrite(req.Hash, now, p.Burst)
-	seen := max(l.usageToRestore(p, used, now)-w.remaining, 0)
+	seen := max(l.usageToRestore(p, req.Hash, used, now)-w.remaining, 0)
 	if w.charge { // the cap of one burst applies only to the other usage
-		if seen = l.usageToRestore(p, used-saturate.Add(w.n, w.remaining), now); seen > 0 {
+		if seen = l.usageToRestore(p, req.Hash, used-saturate.Add(w.n, w.remaining), now); seen > 0 {
 			seen += w.n
 		}
 	}
 	return BackendRequest{
-		Request: *req, Spec: p.Spec, limit: l,
+		Request: *req, Spec: l.specFor(p, req.Hash), limit: l,
 		Pending: w.n, PendingAge: time.Duration(w.age), Sequence: w.sequence,
 		Seen: seen, Charge: w.charge,
 	}
@@ -149,7 +158,7 @@ func (c *Coordinator) send(ctx context.Context, requests []BackendRequest, into 
 // mirror counts in memory what the backend has allowed, and returns the table's mark.
 func (l *Limit) mirror(req *Request) table.Row {
 	now := l.c.cfg.Now()
-	mark := l.mark(now)
+	mark := l.handle.MarkFor(req.Hash, now)
 	l.c.cfg.Table.Spend(l.handle, req.Hash, now, req.N, true)
 	l.consumeLocal(req.Key, now, req.N)
 	return mark
@@ -158,12 +167,13 @@ func (l *Limit) mirror(req *Request) table.Row {
 // restoreAfterChange recreates a record that expired under the limit's previous definition. It
 // precedes the backend calls that cannot carry Seen, and leaves it to them to report a failure.
 func (l *Limit) restoreAfterChange(ctx context.Context, key string) {
-	if _, changed := l.handle.Changed(); !changed {
+	hash, now := l.handle.Hash(key), l.c.cfg.Now()
+	if _, changed := l.handle.ChangedFor(hash, now); !changed {
 		return
 	}
-	p, hash, now := l.policy.Load(), l.handle.Hash(key), l.c.cfg.Now()
-	if used, _ := l.usage(hash, now); l.usageToRestore(p, used, now) > 0 {
-		req := l.backendRequest(p, &Request{Key: key, Hash: hash, Op: OpPeek}, used)
+	p := l.policyFor(hash, now)
+	if used, _ := l.usage(hash, now); l.usageToRestore(&p, hash, used, now) > 0 {
+		req := l.backendRequest(&p, &Request{Key: key, Hash: hash, Op: OpPeek}, used)
 		_ = l.c.send(ctx, []BackendRequest{req}, make([]Response, 1))
 	}
 }
@@ -172,22 +182,22 @@ func (l *Limit) restoreAfterChange(ctx context.Context, key string) {
 // record: it may have lost its data in the last failure, or let the record expire under the
 // limit's previous definition. The result is 0 once events from before then no longer
 // count, and just before a window ends, since the backend's clock may be in the next one.
-func (l *Limit) usageToRestore(p *Policy, used, now int64) int64 {
+func (l *Limit) usageToRestore(p *Policy, hash uint64, used, now int64) int64 {
 	t, lostAt := l.c.cfg.Table, l.c.lastFailure.Load()
-	if at, ok := l.handle.Changed(); ok {
+	if at, ok := l.handle.ChangedFor(hash, now); ok {
 		lostAt = max(lostAt, at)
 	}
 	if used <= 0 || lostAt == neverFailed {
 		return 0
 	}
 	relevant := false
-	switch def := l.handle.Def(); def.Kind {
+	switch def := p.def; def.Kind {
 	case table.Bucket:
 		relevant = now-lostAt < def.Bucket.DebtStale()
 	case table.Log:
 		relevant = now-lostAt < def.Log.Per()
 	case table.Window:
-		w := l.mark(now)
+		w := l.handle.MarkFor(hash, now)
 		since := w.Start
 		if def.Window.Memory() > w.Per && p.Sliding {
 			since -= w.Per

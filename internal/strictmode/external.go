@@ -20,8 +20,9 @@ func (l *Limit) NoteReset(key string, now int64) {
 
 // NoteHold records an allowed hold. [Coordinator.SettledByPeer] ends it.
 func (l *Limit) NoteHold(id HoldID, key string, now, n, until int64) {
-	if l.local.Load() != nil {
+	if l.local.Load() != nil && !l.exempt(key, now) {
+		hash := l.handle.Hash(key)
 		l.consumeLocal(key, now, n)
-		l.c.track(id, trackedHold{limit: l, key: key, n: n, local: n, until: until, mark: l.mark(now)})
+		l.c.track(id, trackedHold{limit: l, key: key, hash: hash, at: now, resets: l.handle.Resets(), n: n, local: n, until: until, mark: l.handle.MarkFor(hash, now)})
 	}
 }

@@ -10,18 +10,21 @@ import "github.com/stint-go/stint/internal/table"
 // write.
 func (l *Limit) fallback(p *Policy, req *Request, now int64, res *Result) {
 	if count, hash := l.planFallback(p, req, req.N, now, res); count != nil {
-		var r table.Result
-		switch t := l.c.cfg.Table; req.Op {
-		case OpPeek:
-			r = t.Peek(count, hash, now, req.N)
-		case OpHold:
-			r = t.Hold(count, hash, now, req.N)
-		default:
-			r = t.Take(count, hash, now, req.N)
-		}
-		res.setFromTable(l.handle.Def(), req.consumes(), r)
+		r := l.decideInTable(count, hash, req, now)
+		res.setFromTable(p.def, req.consumes(), r)
 	}
 	l.commitFallback(p, req, now, res.OK, res)
+}
+
+func (l *Limit) decideInTable(count *table.Limit, hash uint64, req *Request, now int64) table.Result {
+	switch t := l.c.cfg.Table; req.Op {
+	case OpPeek:
+		return t.Peek(count, hash, now, req.N)
+	case OpHold:
+		return t.Hold(count, hash, now, req.N)
+	default:
+		return t.Take(count, hash, now, req.N)
+	}
 }
 
 // planFallback returns the count that decides req, and the key's hash in it. If the policy
@@ -42,11 +45,10 @@ func (l *Limit) planFallback(p *Policy, req *Request, total, now int64, res *Res
 	t := l.c.cfg.Table
 	switch _, banned := l.usage(req.Hash, now); {
 	case banned, p.OnFailure == FailOpen && total > p.Burst:
-		res.setFromTable(l.handle.Def(), 0, t.Peek(l.handle, req.Hash, now, total))
+		res.setFromTable(p.def, 0, t.Peek(l.handle, req.Hash, now, total))
 	case p.OnFailure == FailLocal:
 		l.c.expireHolds(now)
-		local := l.local.Load()
-		return local, local.Hash(req.Key)
+		return l.localCount(req.Key, now)
 	default: // FailOpen; commitFallback fills in the rest
 		res.OK = true
 	}
@@ -64,7 +66,7 @@ func (l *Limit) commitFallback(p *Policy, req *Request, now int64, allowed bool,
 		if p.OnFailure != FailPeers { // FailPeers has already taken from this count
 			r := t.Spend(l.handle, req.Hash, now, n, req.Op != OpHold)
 			if p.OnFailure == FailOpen {
-				res.setFromTable(l.handle.Def(), n, r)
+				res.setFromTable(p.def, n, r)
 			}
 		}
 		l.byFallback[p.OnFailure].allowed.Add(n)
@@ -72,7 +74,7 @@ func (l *Limit) commitFallback(p *Policy, req *Request, now int64, allowed bool,
 	case p.OnFailure == FailOpen:
 		r := t.Peek(l.handle, req.Hash, now, 0)
 		r.OK, r.RetryAfter = true, 0
-		res.setFromTable(l.handle.Def(), 0, r)
+		res.setFromTable(p.def, 0, r)
 	}
 	res.Source = SourceFallback
 }

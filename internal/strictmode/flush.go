@@ -39,6 +39,7 @@ func (c *Coordinator) Run() {
 		now := c.cfg.Now()
 		if now >= nextResume {
 			c.resume()
+			c.convertDue(c.ctx)
 			nextResume = now + int64(resumeInterval)
 		}
 		all := now >= nextFlush
@@ -170,13 +171,13 @@ func (l *Limit) flushKey(ctx context.Context, hash uint64) {
 		if !ok {
 			return
 		}
-		p := l.policy.Load()
+		p := l.policyFor(hash, l.c.cfg.Now())
 		if !p.Strict {
 			l.discardPending(hash)
 			return
 		}
 		used, _ := l.usage(hash, l.c.cfg.Now())
-		req := l.backendRequest(p, &Request{Key: key, Hash: hash, Op: OpPeek}, used)
+		req := l.backendRequest(&p, &Request{Key: key, Hash: hash, Op: OpPeek}, used)
 		if req.Sequence == 0 {
 			return
 		}

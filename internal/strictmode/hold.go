@@ -38,18 +38,19 @@ func (l *Limit) Hold(ctx context.Context, req Request) (res Result, err error) {
 	c := l.c
 	h := trackedHold{limit: l, key: req.Key, hash: req.Hash, n: req.N, pending: res.pending}
 	c.cfg.WithEngine(func(now int64) { // a snapshot must see both the usage and the record, or neither
-		res.At, h.until, h.mark = now, now+int64(req.TTL), l.mark(now)
+		res.At, h.until, h.mark = now, now+int64(req.TTL), l.handle.MarkFor(h.hash, now)
 		h.at, h.resets = now, l.handle.Resets()
 		if h.pending {
-			l.fallback(l.policy.Load(), &req, now, &res)
-		} else if res.OK && h.n > 0 {
+			p := l.policyFor(h.hash, now)
+			l.fallback(&p, &req, now, &res)
+		} else if res.OK && h.n > 0 && !res.uncounted {
 			c.cfg.Table.Spend(l.handle, h.hash, now, h.n, false)
 		}
 		if res.OK && h.n > 0 {
 			err = c.cfg.RecordHold(now, l.handle, h.hash, req.Hold.Number, h.n, h.mark, h.until)
 		}
 	})
-	if l.local.Load() != nil {
+	if l.local.Load() != nil && !res.uncounted {
 		h.local = h.n
 	}
 	switch {
@@ -57,7 +58,7 @@ func (l *Limit) Hold(ctx context.Context, req Request) (res Result, err error) {
 		l.cancelPending(h.hash, h.n)
 		l.refundLocal(h.key, h.n, h.mark)
 	case err != nil:
-		_ = c.settleOrRetry(ctx, req.Hold, 0) // on failure the hold expires in the backend
+		_ = c.settleOrRetry(ctx, req.Hold, req.Hash, 0) // on failure the hold expires in the backend
 	case !res.OK || h.n == 0:
 	case h.pending:
 		c.track(req.Hold, h)
@@ -68,10 +69,12 @@ func (l *Limit) Hold(ctx context.Context, req Request) (res Result, err error) {
 	return res, err
 }
 
+// A HeldKey is the limit ID and key hash of a hold. It is zero if the engine does not know the hold.
+type HeldKey struct{ Limit, Hash uint64 }
+
 // Settle settles a hold in the backend and returns the overall outcome. The caller has
-// already tried the engine, which returned engineErr. limitID is the hold's limit, or 0 if
-// the engine does not know the hold.
-func (c *Coordinator) Settle(ctx context.Context, id HoldID, actual int64, limitID uint64, engineErr error) error {
+// already tried the engine, which returned engineErr.
+func (c *Coordinator) Settle(ctx context.Context, id HoldID, actual int64, key HeldKey, engineErr error) error {
 	if h, ok := c.untrack(id); ok {
 		h.settleLocal(actual)
 		if h.pending {
@@ -79,16 +82,16 @@ func (c *Coordinator) Settle(ctx context.Context, id HoldID, actual int64, limit
 			return engineErr
 		}
 	}
-	if limitID == 0 {
-		if err := c.settleInBackend(ctx, id, actual); err != ErrCircuitOpen {
+	if key.Limit == 0 {
+		if err := c.settleInBackend(ctx, id, key.Hash, actual); err != ErrCircuitOpen {
 			return err
 		}
 		return engineErr
 	}
-	if l := c.cfg.Table.Lookup(limitID); engineErr != nil || l == nil || !l.Def().Strict {
+	if l := c.cfg.Table.Lookup(key.Limit); engineErr != nil || l == nil || !l.Def().Strict {
 		return engineErr
 	}
-	if err := c.settleOrRetry(ctx, id, actual); !errors.Is(err, engine.ErrNoHold) {
+	if err := c.settleOrRetry(ctx, id, key.Hash, actual); !errors.Is(err, engine.ErrNoHold) {
 		return err
 	}
 	return nil // another node created the hold without the backend
@@ -106,19 +109,19 @@ func (c *Coordinator) SettledByPeer(id HoldID, actual int64) {
 	case !h.pending:
 	case actual > h.n:
 		l.queueWrite(h.key, h.hash, c.cfg.Now(), actual-h.n, actual-h.n, neverUrgent)
-	case l.isCurrent(h.mark):
+	case l.isCurrent(h.hash, h.mark):
 		l.cancelPending(h.hash, h.refundable(h.n, actual)) // what has been written stays consumed
 	}
 }
 
-func (c *Coordinator) settleInBackend(ctx context.Context, id HoldID, actual int64) error {
-	return c.call(ctx, func(ctx context.Context) error { return c.cfg.Backend.Settle(ctx, id, actual) })
+func (c *Coordinator) settleInBackend(ctx context.Context, id HoldID, hash uint64, actual int64) error {
+	return c.call(ctx, func(ctx context.Context) error { return c.cfg.Backend.Settle(ctx, id, hash, actual) })
 }
 
-func (c *Coordinator) settleOrRetry(ctx context.Context, id HoldID, actual int64) error {
-	err := c.settleInBackend(ctx, id, actual)
+func (c *Coordinator) settleOrRetry(ctx context.Context, id HoldID, hash uint64, actual int64) error {
+	err := c.settleInBackend(ctx, id, hash, actual)
 	if err != nil && !errors.Is(err, engine.ErrNoHold) {
-		return c.queueRetry(retry{id: id, n: actual})
+		return c.queueRetry(retry{id: id, hash: hash, n: actual})
 	}
 	return err
 }
@@ -129,7 +132,7 @@ func (h *trackedHold) refundable(charged, actual int64) int64 {
 	if h.limit.handle.ResetSince(h.hash, h.resets) {
 		return 0
 	}
-	actual = max(actual, h.limit.handle.Regained(h.at, h.limit.c.cfg.Now(), 0))
+	actual = max(actual, h.limit.handle.RegainedFor(h.hash, h.at, h.limit.c.cfg.Now(), 0))
 	return max(charged-actual, 0)
 }
 

@@ -30,6 +30,14 @@ type Policy struct {
 	Strict    bool
 	Sliding   bool // the algorithm is a sliding window
 	Spec      any  // the full definition, passed to the Backend
+
+	// KeySpec, if not nil, returns the Spec of a key that may have an override.
+	KeySpec func(hash uint64) any
+
+	// Set by policyFor.
+	def      *table.Def
+	until    int64 // when def ends
+	constant bool  // an override allows or denies everything, so the table decides
 }
 
 // A Limit is the strict-mode state of one named limit. It outlives changes of the
@@ -41,6 +49,8 @@ type Limit struct {
 	policy  atomic.Pointer[Policy]
 	pending pendingSet
 	listed  bool // in c.limits; guarded by c.mu
+
+	conversions conversionSet
 
 	byBackend    outcomes
 	byFallback   [NumFailures]outcomes
@@ -75,7 +85,7 @@ func (c *Coordinator) strictLimits() []*Limit {
 // an error, because the nodes enforce the replicated ban themselves.
 func (l *Limit) Ban(ctx context.Context, key string, d time.Duration) error {
 	l.restoreAfterChange(ctx, key)
-	spec := l.policy.Load().Spec
+	spec := l.specFor(l.policy.Load(), l.handle.Hash(key))
 	err := l.c.call(ctx, func(ctx context.Context) error { return l.c.cfg.Backend.Ban(ctx, spec, key, d) })
 	if d > 0 {
 		return nil
@@ -89,19 +99,22 @@ func (l *Limit) usage(hash uint64, now int64) (used int64, banned bool) {
 	return used, ban > 0
 }
 
-// mark identifies the window or instant in which events consumed at now are counted.
-func (l *Limit) mark(now int64) table.Row { return l.c.cfg.Table.Mark(l.handle, now) }
-
 // consumeLocal adds n events to the FailLocal count, if the limit has one.
 func (l *Limit) consumeLocal(key string, now, n int64) {
-	if local := l.local.Load(); local != nil {
-		l.c.cfg.Table.Spend(local, local.Hash(key), now, n, false)
+	if local, hash := l.localCount(key, now); local != nil && !l.exempt(key, now) {
+		l.c.cfg.Table.Spend(local, hash, now, n, false)
 	}
+}
+
+// exempt reports whether an override keeps the key's takes from being counted.
+func (l *Limit) exempt(key string, now int64) bool {
+	return l.handle.HasOverrides() && l.handle.Exempt(l.handle.Hash(key), now)
 }
 
 // refundLocal reverses consumeLocal.
 func (l *Limit) refundLocal(key string, n int64, mark table.Row) {
-	if local := l.local.Load(); local != nil {
-		l.c.cfg.Table.Refund(local, local.Hash(key), l.c.cfg.Now(), n, mark)
+	now := l.c.cfg.Now()
+	if local, hash := l.localCount(key, now); local != nil {
+		l.c.cfg.Table.Refund(local, hash, now, n, mark)
 	}
 }

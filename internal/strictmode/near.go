@@ -24,7 +24,7 @@ func (l *Limit) decideNear(p *Policy, req *Request, res *Result) bool {
 		if used, _ := l.usage(req.Hash, now); saturate.Add(used, req.N) > p.nearThreshold() {
 			return false
 		}
-		res.setFromTable(l.handle.Def(), 0, t.Peek(l.handle, req.Hash, now, req.N))
+		res.setFromTable(p.def, 0, t.Peek(l.handle, req.Hash, now, req.N))
 		return true
 	}
 	if req.Op == OpHold || req.N == 0 {
@@ -34,7 +34,7 @@ func (l *Limit) decideNear(p *Policy, req *Request, res *Result) bool {
 	if !decided {
 		return false
 	}
-	res.setFromTable(l.handle.Def(), req.N, r)
+	res.setFromTable(p.def, req.N, r)
 	if r.OK {
 		l.recordNear(p, req, now, used+req.N)
 	}

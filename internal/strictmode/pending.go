@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/table"
 )
@@ -34,7 +35,8 @@ type pendingSet struct {
 type pendingKey struct {
 	key    string
 	writes []pendingWrite
-	urgent bool // listed in pendingSet.urgent
+	def    *table.Def // under which writes are kept
+	urgent bool       // listed in pendingSet.urgent
 }
 
 // attachment is the pending write that a request carries, or zero if there is none.
@@ -59,7 +61,7 @@ func (l *Limit) queueWrite(key string, hash uint64, now, n, charged, urgentAt in
 	if l.c.cfg.Backend == nil {
 		return 0, false
 	}
-	def, row := l.handle.Def(), l.mark(now)
+	def, row := l.handle.UsageDef(hash, now), l.handle.MarkFor(hash, now)
 	set := &l.pending
 	set.mu.Lock()
 	defer set.mu.Unlock()
@@ -76,6 +78,7 @@ func (l *Limit) queueWrite(key string, hash uint64, now, n, charged, urgentAt in
 		}
 		set.keys[hash] = k
 	}
+	k.convert(def, row, now)
 	last := len(k.writes) - 1
 	if last >= 0 && (k.writes[last].canMerge(def, row) || len(k.writes) == maxWritesPerKey) {
 		k.writes[last].add(def, now, n)
@@ -93,6 +96,24 @@ func (l *Limit) queueWrite(key string, hash uint64, now, n, charged, urgentAt in
 	return len(k.writes), len(set.urgent) == 1
 }
 
+// convert moves the writes to def, whose current mark is row. A bucket's run is a time at its
+// rate, so another rate would misread it.
+func (k *pendingKey) convert(def *table.Def, row table.Row, now int64) {
+	old := k.def
+	if k.def = def; old == nil || old == def {
+		return
+	}
+	for i := range k.writes {
+		switch w := &k.writes[i]; {
+		case old.Kind == table.Bucket && def.Kind == table.Bucket && old.Bucket != def.Bucket:
+			left := min(w.n, old.Bucket.Used(bucket.State{At: w.from}, now))
+			w.from = def.Bucket.RunFrom(left, now).M
+		case def.Kind == table.Window && w.per != 0 && w.per < row.Per && w.from >= row.Start:
+			w.from, w.per = row.Start, row.Per
+		}
+	}
+}
+
 // dropExpired removes the writes that no longer count.
 func (k *pendingKey) dropExpired(def *table.Def, now, wall int64) {
 	i := 0
@@ -108,7 +129,7 @@ func (l *Limit) beginWrite(hash uint64, now, burst int64) (a attachment) {
 	if l.c.pendingBytes.Load() == 0 {
 		return a // no limit has pending writes
 	}
-	def := l.handle.Def()
+	def, row := l.handle.UsageDef(hash, now), l.handle.MarkFor(hash, now)
 	set := &l.pending
 	set.mu.Lock()
 	defer set.mu.Unlock()
@@ -116,6 +137,7 @@ func (l *Limit) beginWrite(hash uint64, now, burst int64) (a attachment) {
 	if k == nil {
 		return a
 	}
+	k.convert(def, row, now)
 	if k.dropExpired(def, now, l.c.cfg.Table.Wall(now)); len(k.writes) == 0 {
 		l.removeLocked(hash, k)
 		return a
@@ -179,7 +201,6 @@ func (l *Limit) ackWrite(hash, sequence uint64) (more bool) {
 // cancelPending removes up to n refunded events from a key's unsent writes, newest first,
 // and returns how many it removed.
 func (l *Limit) cancelPending(hash uint64, n int64) (canceled int64) {
-	def := l.handle.Def()
 	set := &l.pending
 	set.mu.Lock()
 	defer set.mu.Unlock()
@@ -188,7 +209,7 @@ func (l *Limit) cancelPending(hash uint64, n int64) (canceled int64) {
 		return 0
 	}
 	for i := len(k.writes) - 1; i >= 0 && canceled < n; i-- {
-		canceled += k.writes[i].sub(def, n-canceled)
+		canceled += k.writes[i].sub(k.def, n-canceled)
 		if k.writes[i].n == 0 {
 			k.writes = k.writes[:i]
 		}

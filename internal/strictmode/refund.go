@@ -10,6 +10,9 @@ import (
 
 // Undo refunds exactly what an allowed request consumed. res is the result of its Decide.
 func (l *Limit) Undo(ctx context.Context, req *Request, res *Result) {
+	if res.uncounted {
+		return
+	}
 	l.refundInMemory(req.Key, req.Hash, req.N, res.row)
 	if res.pending {
 		l.refundPending(ctx, req.Key, req.Hash, req.N, res.row)
@@ -28,7 +31,8 @@ func (l *Limit) Return(ctx context.Context, key string, n int64) (refunded int64
 	if n == math.MaxInt64 {
 		return l.reset(ctx, key)
 	}
-	hash, mark := l.handle.Hash(key), l.mark(l.c.cfg.Now())
+	hash := l.handle.Hash(key)
+	mark := l.handle.MarkFor(hash, l.c.cfg.Now())
 	refunded = l.cancelPending(hash, n)
 	if refunded < n {
 		var more int64
@@ -44,7 +48,7 @@ func (l *Limit) reset(ctx context.Context, key string) (int64, error) {
 	canceled := l.cancelPending(hash, math.MaxInt64)
 	refunded, err := l.refundInBackend(ctx, key, math.MaxInt64, 0)
 	if err != nil {
-		l.refundInMemory(key, hash, canceled, l.mark(l.c.cfg.Now()))
+		l.refundInMemory(key, hash, canceled, l.handle.MarkFor(hash, l.c.cfg.Now()))
 		return canceled, err
 	}
 	for _, count := range []*table.Limit{l.handle, l.local.Load()} {
@@ -63,7 +67,7 @@ func (l *Limit) refundInMemory(key string, hash uint64, n int64, mark table.Row)
 }
 
 func (l *Limit) refundInBackend(ctx context.Context, key string, n, mark int64) (refunded int64, err error) {
-	spec := l.policy.Load().Spec
+	spec := l.specFor(l.policy.Load(), l.handle.Hash(key))
 	err = l.c.call(ctx, func(ctx context.Context) (err error) {
 		refunded, err = l.c.cfg.Backend.Return(ctx, spec, key, n, mark)
 		return err
@@ -82,7 +86,7 @@ func (l *Limit) refundOrRetry(ctx context.Context, key string, n, mark int64) {
 // writes first, then in the backend. Both refund to the current window, so events of an
 // earlier window are not refunded.
 func (l *Limit) refundPending(ctx context.Context, key string, hash uint64, n int64, mark table.Row) {
-	if !l.isCurrent(mark) {
+	if !l.isCurrent(hash, mark) {
 		return
 	}
 	if flushed := n - l.cancelPending(hash, n); flushed > 0 {
@@ -91,10 +95,10 @@ func (l *Limit) refundPending(ctx context.Context, key string, hash uint64, n in
 }
 
 // isCurrent reports whether mark is in the current window, or still counts in a sliding log.
-func (l *Limit) isCurrent(mark table.Row) bool {
+func (l *Limit) isCurrent(hash uint64, mark table.Row) bool {
 	now := l.c.cfg.Now()
-	if def := l.handle.Def(); def.Kind == table.Log {
+	if def := l.handle.UsageDef(hash, now); def.Kind == table.Log {
 		return now-mark.Start < def.Log.Per()
 	}
-	return mark.Per == 0 || mark.Start == l.mark(now).Start
+	return mark.Per == 0 || mark.Start == l.handle.MarkFor(hash, now).Start
 }

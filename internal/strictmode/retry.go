@@ -13,8 +13,9 @@ const maxRetries = 100_000
 
 // A retry is a failed refund of n events or, if limit is nil, a failed settlement of hold id.
 type retry struct {
-	id HoldID
-	n  int64
+	id   HoldID
+	hash uint64
+	n    int64
 
 	limit *Limit
 	key   string
@@ -64,7 +65,7 @@ func (c *Coordinator) flushRetries(ctx context.Context) error {
 // been applied, and on a retry that can never succeed and would block the queue.
 func (c *Coordinator) sendRetry(ctx context.Context, r *retry) error {
 	if r.limit == nil {
-		if err := c.settleInBackend(ctx, r.id, r.n); !errors.Is(err, engine.ErrNoHold) && !keyUnusable(err) {
+		if err := c.settleInBackend(ctx, r.id, r.hash, r.n); !errors.Is(err, engine.ErrNoHold) && !keyUnusable(err) {
 			return err
 		}
 		return nil

@@ -21,17 +21,21 @@ func (l *Limit) decideSlots(ctx context.Context, req Request) (res Result, err e
 	if err := ctx.Err(); err != nil {
 		return res, err
 	}
-	c, e, p := l.c, l.c.cfg.Engine, l.policy.Load()
+	c, e, p := l.c, l.c.cfg.Engine, l.policyFor(req.Hash, l.c.cfg.Now())
 	ctx = context.WithoutCancel(ctx) // an abandoned call would occupy a slot until its TTL
 	failure := ErrCircuitOpen
-	if res.At = c.cfg.Now(); c.available() {
-		failure = l.decideInBackend(ctx, p, &req, &res)
+	if res.At = c.cfg.Now(); c.available() && !p.constant {
+		failure = l.decideInBackend(ctx, &p, &req, &res)
 	}
 	n := req.consumes()
 	stored := n > 0 && (res.OK || outcomeUnknown(failure))
 	c.cfg.WithEngine(func(now int64) {
-		if failure != nil {
-			l.fallbackSlots(p, &req, now, &res)
+		if p.constant {
+			if res.setFromTable(p.def, n, e.PeekSlots(now, l.handle, req.Hash, req.N)); !res.OK {
+				l.handle.CountDenial(n)
+			}
+		} else if failure != nil {
+			l.fallbackSlots(&p, &req, now, &res)
 		} else if at := c.lastFailure.Load(); res.OK && at != neverFailed && e.SlotsHeldSince(now, l.handle, req.Hash, at+recoveryMargin) {
 			r := e.PeekSlots(now, l.handle, req.Hash, req.N)
 			if res.Remaining = min(res.Remaining, r.Remaining-n); !r.OK {
@@ -48,7 +52,7 @@ func (l *Limit) decideSlots(ctx context.Context, req Request) (res Result, err e
 	case failure != nil:
 		_ = c.queueRetry(retry{id: req.Hold})
 	default:
-		_ = c.settleOrRetry(ctx, req.Hold, 0)
+		_ = c.settleOrRetry(ctx, req.Hold, req.Hash, 0)
 	}
 	return res, err
 }

@@ -14,7 +14,7 @@ type Take struct {
 	Request Request // with OpTake
 	Result  Result  // set by TakeAll
 
-	policy *Policy      // nil if the limit is not strict
+	policy Policy       // Strict is false if the table alone decides
 	total  int64        // Request.N plus the earlier takes of the same limit and key
 	used   int64        // the key's usage in the table, if the limit is strict
 	count  *table.Limit // what the next takeFromTable consumes from, if not nil
@@ -68,7 +68,7 @@ func (m *multiTake) decide(ctx context.Context) (bool, error) {
 // strict iterates over the takes of strict limits.
 func (m *multiTake) strict(yield func(*Take) bool) {
 	for i := range m.takes {
-		if t := &m.takes[i]; t.policy != nil && !yield(t) {
+		if t := &m.takes[i]; t.policy.Strict && !yield(t) {
 			return
 		}
 	}
@@ -77,7 +77,7 @@ func (m *multiTake) strict(yield func(*Take) bool) {
 // nonStrict iterates over the other takes.
 func (m *multiTake) nonStrict(yield func(*Take) bool) {
 	for i := range m.takes {
-		if t := &m.takes[i]; t.policy == nil && !yield(t) {
+		if t := &m.takes[i]; !t.policy.Strict && !yield(t) {
 			return
 		}
 	}
@@ -86,10 +86,9 @@ func (m *multiTake) nonStrict(yield func(*Take) bool) {
 func (m *multiTake) prepare() {
 	for i := range m.takes {
 		t := &m.takes[i]
-		if t.Limit.handle.Def().Strict || m.c.cfg.Backend == nil {
-			t.policy = t.Limit.policy.Load()
-		}
-		t.Result = Result{At: m.now, row: t.Limit.mark(m.now)}
+		t.policy = t.Limit.policyFor(t.Request.Hash, m.now)
+		t.policy.Strict = !t.policy.constant && (t.policy.def.Strict || m.c.cfg.Backend == nil)
+		t.Result = Result{At: m.now, row: t.Limit.handle.MarkFor(t.Request.Hash, m.now)}
 		for j := range i + 1 {
 			if other := &m.takes[j]; other.Limit == t.Limit && other.Request.Hash == t.Request.Hash {
 				t.total = saturate.Add(t.total, other.Request.N)
@@ -105,8 +104,8 @@ func (m *multiTake) peek() (fits, anyBanned bool) {
 	for i := range m.takes {
 		t := &m.takes[i]
 		l, req := t.Limit, &t.Request
-		t.Result.setFromTable(l.handle.Def(), req.N, m.c.cfg.Table.Peek(l.handle, req.Hash, m.now, t.total))
-		if t.policy == nil {
+		t.Result.setFromTable(t.policy.def, req.N, m.c.cfg.Table.Peek(l.handle, req.Hash, m.now, t.total))
+		if !t.policy.Strict {
 			fits = fits && t.Result.OK
 			continue
 		}
@@ -133,7 +132,7 @@ func (m *multiTake) tryTable(near bool) (ok, decided bool) {
 	var maxUsed []int64
 	for i := range m.takes {
 		t := &m.takes[i]
-		if t.policy == nil && !m.taken {
+		if !t.policy.Strict && !m.taken {
 			t.count, t.hash = t.Limit.handle, t.Request.Hash
 		}
 		if t.count != nil {
@@ -155,7 +154,7 @@ func (m *multiTake) tryTable(near bool) (ok, decided bool) {
 	for i := range m.takes {
 		if t := &m.takes[i]; t.count != nil {
 			if decided {
-				t.Result.setFromTable(t.Limit.handle.Def(), t.Request.N, results[0])
+				t.Result.setFromTable(t.policy.def, t.Request.N, results[0])
 			}
 			t.count, results = nil, results[1:]
 		}
@@ -166,7 +165,7 @@ func (m *multiTake) tryTable(near bool) (ok, decided bool) {
 
 // maxUsed returns the highest usage of t's key at which t does not need the backend.
 func (t *Take) maxUsed() int64 {
-	if t.policy == nil {
+	if !t.policy.Strict {
 		return math.MaxInt64
 	}
 	return t.policy.nearThreshold() - t.total
@@ -176,7 +175,7 @@ func (t *Take) maxUsed() int64 {
 // Otherwise a backend call is needed anyway, and it decides them all.
 func (m *multiTake) decideNear() (ok, decided bool) {
 	for t := range m.strict {
-		if !m.c.nearEnabled(t.policy) || t.used > t.maxUsed() {
+		if !m.c.nearEnabled(&t.policy) || t.used > t.maxUsed() {
 			return false, false
 		}
 	}
@@ -187,7 +186,7 @@ func (m *multiTake) decideNear() (ok, decided bool) {
 	if ok, decided = m.tryTable(true); ok {
 		for t := range m.strict {
 			used, _ := t.Limit.usage(t.Request.Hash, m.now)
-			t.Limit.recordNear(t.policy, &t.Request, m.now, used)
+			t.Limit.recordNear(&t.policy, &t.Request, m.now, used)
 		}
 	}
 	return ok, decided
@@ -198,7 +197,7 @@ func (m *multiTake) decideInBackend(ctx context.Context) (ok bool, err error) {
 	var requests []BackendRequest
 	for t := range m.strict {
 		used, _ := t.Limit.usage(t.Request.Hash, m.now)
-		requests = append(requests, t.Limit.backendRequest(t.policy, &t.Request, used))
+		requests = append(requests, t.Limit.backendRequest(&t.policy, &t.Request, used))
 	}
 	responses := make([]Response, len(requests))
 	if err := m.c.send(ctx, requests, responses); err != nil {
@@ -233,18 +232,18 @@ func (m *multiTake) fallback() bool {
 	m.now = m.c.cfg.Now()
 	ok := true
 	for t := range m.strict {
-		t.count, t.hash = t.Limit.planFallback(t.policy, &t.Request, t.total, m.now, &t.Result)
+		t.count, t.hash = t.Limit.planFallback(&t.policy, &t.Request, t.total, m.now, &t.Result)
 		ok = ok && (t.count != nil || t.Result.OK)
 	}
 	ok = ok && m.takeFromTable()
 	for t := range m.strict {
 		if t.count != nil { // another take's policy denied before the table was asked
-			t.Result.setFromTable(t.Limit.handle.Def(), t.Request.N, m.c.cfg.Table.Peek(t.count, t.hash, m.now, t.total))
+			t.Result.setFromTable(t.policy.def, t.Request.N, m.c.cfg.Table.Peek(t.count, t.hash, m.now, t.total))
 			if !t.Result.OK && t.policy.OnFailure == FailPeers {
 				t.Limit.deniedByPeek.AddRequest(t.Request.N)
 			}
 		}
-		t.Limit.commitFallback(t.policy, &t.Request, m.now, ok, &t.Result)
+		t.Limit.commitFallback(&t.policy, &t.Request, m.now, ok, &t.Result)
 	}
 	return ok
 }

@@ -1,0 +1,171 @@
+package strictmode
+
+import (
+	"context"
+	"math"
+	"strings"
+	"sync"
+
+	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/internal/table"
+)
+
+// policyFor returns the policy with the key's own definition and burst.
+func (l *Limit) policyFor(hash uint64, now int64) Policy {
+	p := *l.policy.Load()
+	if p.def, p.until = l.c.cfg.Table.Override(l.handle, hash, now); p.def == nil {
+		p.def, p.until = l.handle.Def(), math.MaxInt64
+	} else if burst, _ := extent(p.def); burst > 0 {
+		p.Burst = burst
+	} else {
+		p.constant = true
+	}
+	return p
+}
+
+// extent returns the capacity of def and how long that much usage counts. Both are 0 if def is
+// unlimited or blocked.
+func extent(def *table.Def) (events, nanos int64) {
+	switch def.Kind {
+	case table.Bucket:
+		return def.Bucket.Burst(), def.Bucket.DebtStale()
+	case table.Window:
+		return def.Window.Events(), def.Window.Memory()
+	case table.Log:
+		return def.Log.Events(), def.Log.Per()
+	}
+	return 0, 0
+}
+
+// specFor returns the definition that the backend applies to a key.
+func (l *Limit) specFor(p *Policy, hash uint64) any {
+	if p.KeySpec != nil && l.handle.HasOverrides() {
+		return p.KeySpec(hash)
+	}
+	return p.Spec
+}
+
+// localCount returns the FailLocal count, or nil, and the key's hash in it. An override arrives
+// with only its hash in the cluster's count, so it is copied here on use. The copy outlives the
+// usage and then expires, since nothing else would remove that of an idle key.
+func (l *Limit) localCount(key string, now int64) (local *table.Limit, hash uint64) {
+	if local = l.local.Load(); local == nil {
+		return nil, 0
+	}
+	hash = local.Hash(key)
+	if t := l.c.cfg.Table; l.handle.HasOverrides() || local.HasOverrides() {
+		if def, until := t.Override(l.handle, l.handle.Hash(key), now); def == nil {
+			t.RemoveOverride(local, hash, now)
+		} else if _, memory := extent(def); memory > 0 {
+			keep := saturate.Add(t.Peek(local, hash, now, 0).ResetAfter, saturate.Add(memory, memory))
+			t.SetOverride(local, hash, now, *def, min(until, saturate.Add(now, keep)))
+		}
+	}
+	return local, hash
+}
+
+// OverrideChanged converts a key's usage after this node has set or removed its override. A
+// backend converts a record only when it is used, so an idle one would keep its old rate and TTL.
+// If the backend fails, the flusher tries again.
+func (l *Limit) OverrideChanged(ctx context.Context, key string, hash uint64) {
+	now := l.c.cfg.Now()
+	l.localCount(key, now)
+	p := l.policyFor(hash, now)
+	if l.c.cfg.Backend == nil || !p.Strict || p.def.Slots {
+		return
+	}
+	if p.constant {
+		l.conversions.schedule(key, hash, p.until)
+		return
+	}
+	used, _ := l.usage(hash, now)
+	req := l.backendRequest(&p, &Request{Key: key, Hash: hash, Op: OpPeek}, used)
+	if err := l.c.send(ctx, []BackendRequest{req}, make([]Response, 1)); err != nil && !keyUnusable(err) {
+		l.conversions.schedule(key, hash, now)
+	}
+}
+
+const (
+	// maxConversionBytes bounds a conversionSet. Further keys are converted at their next use.
+	maxConversionBytes = 8 << 20
+	// conversionBytes is the size of a conversion, excluding the key's text.
+	conversionBytes = 64
+	// conversionsPerPass keeps many simultaneous expiries from delaying pending writes.
+	conversionsPerPass = 4096
+)
+
+// A conversionSet lists the keys of a limit that need OverrideChanged later: when their override
+// expires, or after a failure. Its lock is a leaf.
+type conversionSet struct {
+	mu    sync.Mutex
+	keys  map[uint64]conversion
+	bytes int
+	next  int64 // nothing is due before this
+}
+
+type conversion struct {
+	key  string
+	hash uint64
+	due  int64
+}
+
+// schedule keeps the earliest time for each key. A due of math.MaxInt64 means never.
+func (s *conversionSet) schedule(key string, hash uint64, due int64) {
+	if due == math.MaxInt64 {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c, ok := s.keys[hash]
+	if !ok {
+		if s.bytes+conversionBytes+len(key) > maxConversionBytes {
+			return
+		}
+		if s.keys == nil {
+			s.keys = make(map[uint64]conversion)
+		}
+		s.bytes += conversionBytes + len(key)
+		c = conversion{strings.Clone(key), hash, due}
+	}
+	c.due = min(c.due, due)
+	s.keys[hash], s.next = c, min(s.next, due)
+}
+
+// takeDue removes and returns conversions that are due.
+func (s *conversionSet) takeDue(now int64) (due []conversion) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now < s.next {
+		return nil
+	}
+	s.next = math.MaxInt64
+	for hash, c := range s.keys {
+		if c.due > now || len(due) == conversionsPerPass {
+			s.next = min(s.next, c.due)
+			continue
+		}
+		due = append(due, c)
+		delete(s.keys, hash)
+		s.bytes -= conversionBytes + len(c.key)
+	}
+	return due
+}
+
+// convertDue performs the conversions that are due. Only the flusher calls it.
+func (c *Coordinator) convertDue(ctx context.Context) {
+	if !c.available() {
+		return
+	}
+	var workers sync.WaitGroup
+	slots := make(chan struct{}, flushConcurrency)
+	for _, l := range c.strictLimits() {
+		for _, k := range l.conversions.takeDue(c.cfg.Now()) {
+			slots <- struct{}{}
+			workers.Go(func() {
+				l.OverrideChanged(ctx, k.key, k.hash)
+				<-slots
+			})
+		}
+	}
+	workers.Wait()
+}
