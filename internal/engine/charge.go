@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/table"
 )
 
@@ -27,4 +29,28 @@ func (e *Engine) ChargeDebt(now int64, l *table.Limit, hash uint64, n int64) {
 		e.ledger.Append(now, now, []gossip.Entry{entryOf(now, l, hash, row)})
 	}
 	e.processOutput(now)
+}
+
+// holdDebt is like keyDebt for a change of n events in a hold. No limit was checked for a charge or
+// a settled cost, so it can be far above what a peer could have allowed. holdDebt notes such debt.
+func (e *Engine) holdDebt(now int64, def *table.Def, r *gossip.Record, n int64) int64 {
+	key := keyID{r.Limit, r.Hash}
+	if def.Kind != table.Bucket || r.Open || now-r.Start >= bucket.FreshFor && r.Label != chargeLabel {
+		return e.keyDebt(now, def, key, r.Start, r.Per)
+	}
+	if k, ok := e.heldKeys[key]; ok && n > 0 {
+		k.repaidAt = def.Bucket.RunFrom(n, max(k.repaidAt, now)).M
+		e.heldKeys[key] = k
+	}
+	return def.Bucket.MaxDebt()
+}
+
+// keyDebt is maxDebt plus the debt of the key's charges. Otherwise a node would discard the
+// concurrent updates that arrive after a charge, and keep those that arrive before it.
+func (e *Engine) keyDebt(now int64, def *table.Def, key keyID, start, per int64) int64 {
+	debt := e.maxDebt(now, def, start, per)
+	if until := e.heldKeys[key].repaidAt; until > now && def.Kind == table.Bucket {
+		return min(saturate.Add(debt, until-now), def.Bucket.MaxDebt())
+	}
+	return debt
 }

@@ -376,7 +376,7 @@ func (e *Engine) applyDelta(now int64, c *gossip.Charge) {
 	}
 	e.recordUsage(now, c)
 	e.turns.observe(c)
-	e.table.Charge(l, c.Hash, now, e.alignedRow(c), e.maxDebt(now, def, c.Start, c.Per))
+	e.table.Charge(l, c.Hash, now, e.alignedRow(c), e.keyDebt(now, def, keyID{c.Limit, c.Hash}, c.Start, c.Per))
 	e.recordExcess(now, l)
 }
 

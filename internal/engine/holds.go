@@ -57,6 +57,7 @@ func newHoldSet(retention int64) holdSet {
 type heldKey struct {
 	holds    int
 	refunded int64 // running total of their refunds; may wrap
+	repaidAt int64 // when a bucket has refilled the key's charges and settled costs
 }
 
 // holdState is a hold as applied to the table. An open hold counts in full until it expires,
@@ -220,7 +221,7 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 	}
 	row := e.holdMark(now, l, h)
 	row.N = delta
-	e.table.Charge(l, r.Hash, now, row, e.holdDebt(now, def, r))
+	e.table.Charge(l, r.Hash, now, row, e.holdDebt(now, def, r, delta))
 	e.recordExcess(now, l)
 	if r.Writer != e.cfg.Ledger.Incarnation {
 		e.recordUsage(now, &gossip.Charge{Origin: r.Writer, Entry: gossip.Entry{Limit: r.Limit, Hash: r.Hash, N: delta}})

@@ -1,11 +1,5 @@
 package engine
 
-import (
-	"github.com/stint-go/stint/bucket"
-	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/table"
-)
-
 // Settle ends a hold with its actual usage. Usage above what the hold counts is charged at now.
 // An expired hold can still be settled for twice PartitionMemory.
 func (e *Engine) Settle(now int64, maker, id uint64, actual int64) error {
@@ -61,15 +55,6 @@ func (e *Engine) Charged(maker, id uint64) (n int64, known bool) {
 		return h.charged, true
 	}
 	return 0, false
-}
-
-// holdDebt is like maxDebt for a hold. No limit was checked for the cost of a settled hold, so
-// it can be far above what a peer could have allowed.
-func (e *Engine) holdDebt(now int64, def *table.Def, r *gossip.Record) int64 {
-	if !r.Open && now-r.Start < bucket.FreshFor {
-		return def.Bucket.MaxDebt()
-	}
-	return e.maxDebt(now, def, r.Start, r.Per)
 }
 
 // Arrival says whether the record of a hold may still reach this node.

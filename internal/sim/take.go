@@ -107,22 +107,31 @@ func (n *Node) judge(k *key, events int64, before, r table.Result) {
 
 // admit books an admission, and holds it against the judge of the whole cluster.
 func (w *World) admit(n *Node, k *key, events int64, mark table.Row) {
+	w.admitted(n, k, events, w.bookDelta(n, k, events, mark))
+}
+
+// bookDelta books events that n must replicate as a delta, and returns their spot.
+func (w *World) bookDelta(n *Node, k *key, events int64, mark table.Row) int {
 	at := w.spotOf(k.index, mark.Start, mark.Per)
 	news := n.tallies[k.index].take(n, k, events)
 	n.tell(at, news)
 	b := &n.book
 	b.pending[k.index] = append(b.pending[k.index], len(w.takes))
 	w.takes = append(w.takes, take{w.now, n, k.index, events, 0})
-	w.admitted(n, k, events, at)
+	return at
 }
 
 func (w *World) admitted(n *Node, k *key, events int64, at int) {
 	w.Stats.Takes++
+	w.consumed(n, k, events, at)
+	w.checkExcess(n, k, at)
+	n.peek(k)
+}
+
+func (w *World) consumed(n *Node, k *key, events int64, at int) {
 	n.unsure(k, at)
 	w.spend(k, events, w.spots[at].start)
 	n.remember(k.index)
-	w.checkExcess(n, k, at)
-	n.peek(k)
 }
 
 // foundFull notes that a bucket is full: news that is under way then may find refill

@@ -1,0 +1,49 @@
+package sim
+
+import (
+	"os"
+	"testing"
+)
+
+func TestConcurrentChargesAgree(t *testing.T) {
+	for _, l := range kinds(100) {
+		w := three(l)
+		w.Charge(0, Ask{0, 0, 5000})
+		w.Charge(1, Ask{0, 0, 20})
+		w.Take(2, Ask{0, 0, 3})
+		w.Hold(2, Ask{0, 0, 4}, 60*Second)
+		if err := w.Run(Second); err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range w.nodes {
+			if used, _ := n.table.Used(n.limits[0], n.limits[0].Hash(w.key(0, 0).name), n.now()); used != 5027 {
+				t.Errorf("algorithm %v: %v counts %d, want 5027", l.Algorithm, n, used)
+			}
+		}
+	}
+}
+
+func TestChargesUnderFaults(t *testing.T) {
+	seeds := uint64(10)
+	if os.Getenv("STINT_SOAK") != "" {
+		seeds = 100
+	}
+	for seed := range seeds {
+		o := Chaos(seed + 1)
+		o.Ledger.KeepSettled = 1
+		o.Ledger.PartitionMemory, o.Ledger.MaxMemory, o.Severed = 0, 0, false // the oracle never forgets an open hold
+		o.Limits[0] = Limit{Name: "refilling", Events: 100, Per: Second, Burst: 50, Keys: 2, Verbs: true}
+		o.Limits[1] = Limit{Name: "lasting", Events: 200, Per: 3600 * Second, Keys: 2, Algorithm: FixedWindow, Verbs: true}
+		w := New(o)
+		for i := range 30 {
+			w.After(int64(i)*80*Millisecond, func() { w.Charge(i%o.Nodes, Ask{i % 2, i / 2 % 2, w.between(1, int64(1+i*i))}) })
+		}
+		err := w.Torment(3 * Second)
+		if err == nil {
+			err = w.Quiet(10 * Second)
+		}
+		if err != nil {
+			t.Error(err)
+		}
+	}
+}
