@@ -2,6 +2,7 @@ package stint
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -18,7 +19,8 @@ import (
 
 // registry holds the limits defined on a node.
 type registry struct {
-	node *Node
+	node     *Node
+	rejected atomic.Int64 // see Stats.LimitsRejected
 
 	mu       sync.RWMutex
 	byValue  map[Limit]*Limiter // cache of the values seen
@@ -63,6 +65,9 @@ func (r *registry) limiter(l Limit) *Limiter {
 		return lim
 	}
 	s, err := r.define(l)
+	if errors.Is(err, ErrTooManyLimits) {
+		r.rejected.Add(1)
+	}
 	if err != nil {
 		return &Limiter{node: r.node, err: err, requested: l}
 	}

@@ -66,6 +66,8 @@ type Stats struct {
 	Limits     []LimitStats
 	Peers      []Member // all other members
 
+	// LimitsRejected counts the attempts to use a limit that failed with [ErrTooManyLimits].
+	LimitsRejected int64
 	// Alone reports that the node gave up joining after [Config.JoinTimeout] and has found no
 	// peer since.
 	Alone bool
@@ -101,6 +103,7 @@ type LimitStats struct {
 	Bound float64
 	// Excess is the observed overshoot: the most events by which any key exceeded the limit
 	// in the last 10 to 20 seconds, as far as this node knows. Buckets repay it as debt.
+	// It includes charges and settled costs beyond the limit.
 	// It includes future events that a peer has lent to [Limiter.Reserve] or [Limiter.Wait].
 	Excess int64
 }
@@ -164,7 +167,7 @@ func (n *Node) Stats() Stats {
 	s := Stats{
 		Name: n.cfg.Name, Keys: t.Keys, MaxKeys: t.MaxKeys, TableBytes: n.table.Bytes(),
 		Evicted: t.Evicted, Overflowed: t.Overflowed, Forgiven: t.Forgiven,
-		Malformed: n.malformed.Load(),
+		Malformed: n.malformed.Load(), LimitsRejected: n.limits.rejected.Load(),
 	}
 	all := n.limits.all()
 	n.mu.Lock()

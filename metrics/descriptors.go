@@ -53,6 +53,7 @@ var nodeMetrics = []nodeMetric{
 	count("lost_drains_total", "Records of peers' replication logs that this node missed and cannot recover.", func(s *stint.Stats) int64 { return s.Lost }),
 	count("dropped_events_total", "Events from peers dropped because this node had no capacity for their limits.", func(s *stint.Stats) int64 { return s.Dropped }),
 	count("dropped_records_total", "Holds and bans from peers dropped because this node was at capacity.", func(s *stint.Stats) int64 { return s.Unheld }),
+	count("limits_rejected_total", "Attempts to use a new limit that failed because this node is out of limit names.", func(s *stint.Stats) int64 { return s.LimitsRejected }),
 	count("malformed_frames_total", "Frames from peers that could not be decoded.", func(s *stint.Stats) int64 { return s.Malformed }),
 }
 
