@@ -1,0 +1,48 @@
+package sim
+
+import "testing"
+
+// A paused virtual machine stops both of its clocks. Its peer must notice wherever the pause
+// falls between their pings, or it dates later usage early and refills it.
+func TestUsageAfterPause(t *testing.T) {
+	for pause := int64(250 * Millisecond); pause < 1300*Millisecond; pause += 200 * Millisecond {
+		for phase := int64(0); phase < Second; phase += 100 * Millisecond {
+			l := Limit{Name: "short", Events: clockBudget, Burst: clockBudget, Per: Second, Keys: 2}
+			w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{l}})
+			w.Meet(Millisecond)
+			_ = w.Run(2*Second + phase)
+			w.exhaust(0, 0, 0)
+			w.nodes[0].suspend(pause)
+			w.SetWall(0, -pause)
+			_ = w.Run(pause + 2500*Millisecond)
+			w.exhaust(0, 0, 1)
+			if w.checkExhausted("a pause", w.nodes[1], 0, 1); w.err != nil {
+				t.Errorf("paused for %d ms at phase %d ms: %v", pause/Millisecond, phase/Millisecond, w.err)
+			}
+		}
+	}
+}
+
+// A jump of cluster time does not change a hold's age, which decides its refund once the limit
+// has changed.
+func TestHoldKeepsItsAgeAcrossClockJump(t *testing.T) {
+	hourly := Limit{Name: "a", Events: 10, Per: 60 * minute, Keys: 1, Algorithm: FixedWindow, Verbs: true}
+	for _, by := range []int64{0, -120 * minute, 120 * minute} {
+		for per, want := range map[int64]int64{Second: 0, 60 * minute: 6} { // refilled, not refilled
+			w := New(Options{Seed: 1, Nodes: 1, Limits: []Limit{hourly}})
+			_ = w.Run(Second)
+			h := w.Hold(0, Ask{0, 0, 6}, minute)
+			w.SetWall(0, by)
+			_ = w.Run(Second)
+			bucket := hourly
+			bucket.Algorithm, bucket.Burst, bucket.Per = TokenBucket, 10, per
+			w.ChangeAll(0, bucket)
+			_ = w.Run(2 * Second)
+			w.Take(0, Ask{0, 0, w.Peek(0, 0, 0)})
+			w.Settle(0, h, 0)
+			if got := w.Peek(0, 0, 0); got != want || w.err != nil {
+				t.Errorf("jump of %d min, 10 per %d s: refunded %d, want %d; error: %v", by/minute, per/Second, got, want, w.err)
+			}
+		}
+	}
+}
