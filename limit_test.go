@@ -148,7 +148,8 @@ func testWords[E word, P interface {
 }
 
 func TestWords(t *testing.T) {
-	testWords(t, Algorithm(6), map[Algorithm]string{
+	testWords(t, Algorithm(7), map[Algorithm]string{
+		Concurrency: "concurrency",
 		TokenBucket: "token-bucket", LeakyBucket: "leaky-bucket", FixedWindow: "fixed-window",
 		SlidingWindow: "sliding-window", SlidingLog: "sliding-log", Unmetered: "unlimited",
 	})

@@ -69,6 +69,14 @@ func (l *Limiter) errHoldRequired() error {
 	return fmt.Errorf("limit %s: %w", quote(l.state.name), ErrHoldRequired)
 }
 
+// Renew is [Node.Renew] for h.
+func (h *Hold) Renew(ctx context.Context, ttl time.Duration) error {
+	if r, ok := h.node.(slotStore); ok {
+		return r.Renew(ctx, h.id, ttl)
+	}
+	return ErrNotRenewable
+}
+
 // Renew keeps the slots of a [Concurrency] hold for at least ttl from now, so that long work can
 // use a short TTL. Renew well before the hold expires, since the renewal must reach the other
 // nodes by then. Like [Node.Settle], it works on any node and waits briefly for a new hold.
@@ -95,7 +103,7 @@ func (n *Node) Renew(ctx context.Context, id HoldID, ttl time.Duration) error {
 	return publicError(storeErr)
 }
 
-// A slotStore is a [Store] that supports concurrency limits.
+// A slotStore is a [Store] or a [Settler] that supports concurrency limits.
 type slotStore interface {
 	Renew(ctx context.Context, id HoldID, ttl time.Duration) error
 }

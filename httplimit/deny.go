@@ -35,9 +35,9 @@ type plainBody struct {
 	Error         string `json:"error"`
 	Message       string `json:"message"`
 	Limit         int64  `json:"limit"`
-	Window        string `json:"window"` // a duration, such as 1m
+	Window        string `json:"window,omitempty"` // a duration, such as 1m
 	RetryAfter    *int64 `json:"retry_after_seconds"`
-	ResetAt       string `json:"reset_at"`
+	ResetAt       string `json:"reset_at,omitempty"`
 	Documentation string `json:"documentation_url,omitempty"`
 	Upgrade       string `json:"upgrade_url,omitempty"`
 	Banned        bool   `json:"banned,omitempty"`
@@ -61,6 +61,10 @@ func (m *limiter) deny(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	limit, resets := quantity(&ruling.Policy), at(time.Now(), ruling.ResetAfter).Format(time.RFC3339)
+	window := brief(period(&ruling.Policy))
+	if concurrent(&ruling.Policy) {
+		window, resets = "", ""
+	}
 	var retry *int64
 	if ruling.RetryAfter != stint.Never {
 		seconds := max(ceil(ruling.RetryAfter, time.Second), 1)
@@ -68,7 +72,7 @@ func (m *limiter) deny(w http.ResponseWriter, r *http.Request) {
 	}
 	if m.Body == BodyJSON {
 		respondJSON(w, http.StatusTooManyRequests, "application/json", plainBody{
-			"rate_limit_exceeded", message, ruling.Policy.Events, brief(period(&ruling.Policy)), retry, resets, m.DocumentationURL, m.UpgradeURL, banned,
+			"rate_limit_exceeded", message, ruling.Policy.Events, window, retry, resets, m.DocumentationURL, m.UpgradeURL, banned,
 		})
 		return
 	}
@@ -120,6 +124,8 @@ func sentence(r *Ruling, banned bool) string {
 		return "Requests are blocked."
 	case r.RetryAfter == stint.Never:
 		return fmt.Sprintf("The request costs more than the limit of %s can ever allow.", r.Policy)
+	case concurrent(&r.Policy):
+		return fmt.Sprintf("Too many concurrent requests: the limit is %d. Try again when one has finished.", r.Policy.Events)
 	}
 	return fmt.Sprintf("The limit of %s is used up: try again in %d s.", r.Policy, max(ceil(r.RetryAfter, time.Second), 1))
 }

@@ -68,6 +68,9 @@ func appendPolicy11(b []byte, l *stint.Limit) []byte {
 	b = appendName(b, called(*l))
 	quota, window := rate(l)
 	b = appendNumber(b, ";q=", quota)
+	if concurrent(l) {
+		return append(b, `;qu="concurrent-requests"`...)
+	}
 	if l.Events > 0 {
 		b = appendNumber(b, ";w=", window)
 	}
@@ -78,7 +81,7 @@ func appendPolicy11(b []byte, l *stint.Limit) []byte {
 func appendPolicy06(b []byte, l *stint.Limit) []byte {
 	quota, window := rate(l)
 	b = appendNumber(b, "", quota)
-	if l.Events > 0 {
+	if l.Events > 0 && !concurrent(l) {
 		b = appendNumber(b, ";w=", window)
 	}
 	return appendBurst(b, ";burst=", l)

@@ -25,16 +25,19 @@ type lease struct {
 	hold    *stint.Hold // nil unless the ruling was allowed
 	expires time.Time
 	result  *result // nil unless the handler was called
+
+	slots        bool   // the limit is a concurrency limit
+	stopRenewing func() // nil unless slots are held
 }
 
 // held reports whether r uses a hold instead of a take.
-func (r *Ruling) held() bool { return r.outcome != nil }
+func (r *Ruling) held() bool { return r.outcome != nil || concurrent(&r.Policy) }
 
 // startLeases gives each held ruling a lease, and reports whether there are any.
 func startLeases(rulings []Ruling) (found bool) {
 	for i := range rulings {
 		if r := &rulings[i]; r.held() {
-			r.lease, found = new(lease), true
+			r.lease, found = &lease{slots: concurrent(&r.Policy)}, true
 		}
 	}
 	return found
@@ -43,12 +46,16 @@ func startLeases(rulings []Ruling) (found bool) {
 // hold fills in the decision of a held ruling.
 func (m *limiter) hold(ctx context.Context, r *Ruling) (err error) {
 	var h *stint.Hold
-	r.lease.expires = time.Now().Add(estimateTTL)
+	ttl := estimateTTL
+	if r.lease.slots { // an abandoned call to a daemon would occupy a slot until its TTL
+		ctx, ttl = context.WithoutCancel(ctx), slotTTL
+	}
+	r.lease.expires = time.Now().Add(ttl)
 	switch {
 	case r.limiter != nil:
-		h, err = r.limiter.Hold(ctx, r.Key, r.N, estimateTTL)
+		h, err = r.limiter.Hold(ctx, r.Key, r.N, ttl)
 	case m.holder != nil:
-		h, err = m.holder.Hold(ctx, r.Key, r.Policy, r.N, estimateTTL)
+		h, err = m.holder.Hold(ctx, r.Key, r.Policy, r.N, ttl)
 	default:
 		err = errNoHolder
 	}
@@ -57,6 +64,9 @@ func (m *limiter) hold(ctx context.Context, r *Ruling) (err error) {
 	}
 	if r.Decision = h.Decision; h.OK {
 		r.lease.hold = h
+		if r.lease.slots && h.ID() != (stint.HoldID{}) { // a client that fails open holds nothing
+			r.lease.stopRenewing = m.keepSlots(ctx, h)
+		}
 	}
 	return nil
 }
@@ -93,7 +103,7 @@ func (m *limiter) endLeases(ctx context.Context, rulings []Ruling) {
 	for i := range rulings {
 		if r := &rulings[i]; r.lease != nil {
 			if err := m.settle(ctx, r); err != nil {
-				m.warn(ctx, "recording the cost of a request failed", &Verdict{OK: true, Err: err})
+				m.warn(ctx, "settling a request's hold failed", &Verdict{OK: true, Err: err})
 			}
 		}
 	}
@@ -101,8 +111,11 @@ func (m *limiter) endLeases(ctx context.Context, rulings []Ruling) {
 
 // settle ends r's hold. It charges the cost if the check had failed or the hold is long expired.
 func (m *limiter) settle(ctx context.Context, r *Ruling) (err error) {
+	if stop := r.lease.stopRenewing; stop != nil {
+		stop()
+	}
 	var cost int64
-	if res := r.lease.result; res != nil {
+	if res := r.lease.result; res != nil && !r.lease.slots {
 		cost = r.outcome.cost(res, r.N)
 	}
 	if h := r.lease.hold; h != nil {

@@ -23,6 +23,8 @@ type allTaker interface {
 // [stint.Node.TakeAll], a request consumes from all its limits or none; the package
 // documentation describes the behavior otherwise.
 //
+// Under a [stint.Concurrency] limit, a request occupies its slots until the handler returns.
+//
 // A request allowed by a leaky bucket waits for [stint.Decision.Delay] before it proceeds. If
 // its context ends first, or has a deadline that would, the response is 503 and a Node refunds
 // the events. [http.Server.WriteTimeout] does not set a context deadline, so keep it longer than
@@ -72,7 +74,7 @@ func (m *limiter) prepare() error {
 	m.holder, _ = m.taker.(holder)
 	m.exhaustedLog, m.exhausted.Interval = m.Logger, time.Minute
 	for i, r := range m.Rules {
-		if r.Outcome != nil && m.holder == nil {
+		if (r.Outcome != nil || concurrent(&r.Limit)) && m.holder == nil {
 			errs.Add("Rules[%d]: %w", i, errNoHolder)
 		}
 		ready := rule{Rule: r}

@@ -134,12 +134,15 @@ func called(l stint.Limit) string {
 // more returns the reset delay for the headers. For a denial it is RetryAfter. Otherwise it is
 // the time until the budget is full, so a client that spreads the remainder over that time stays
 // within the limit; for an empty bucket it is the time until the next event. known is false if
-// the request can never be allowed.
+// the request can never be allowed, or was allowed by a concurrency limit.
 func (r *Ruling) more() (after time.Duration, known bool) {
 	if !r.OK {
 		return r.RetryAfter, r.RetryAfter != stint.Never
 	}
 	l := &r.Policy
+	if concurrent(l) {
+		return 0, false
+	}
 	if r.Remaining > 0 || !bucketed(l) || l.Events <= 0 {
 		return r.ResetAfter, true
 	}

@@ -38,6 +38,8 @@ Limits:
                   a rolling period, estimated from two counters; exact for even traffic
   sliding-log     pay='5/10m algorithm=sliding-log'
                   an exact rolling period, from the time of each event
+  concurrency     jobs='2 algorithm=concurrency'
+                  open holds at a time; see stint hold
 
 Clustering:
   Without --gossip the node is standalone. With it, the node joins a cluster through any

@@ -54,7 +54,7 @@ func byKey(takes []Take) [][]Take {
 
 // RuleOf is the rule of a limit; one without a rate cannot be judged.
 func RuleOf(l stint.Limit) (Rule, error) {
-	if l.Algorithm == stint.Unmetered || l.Events < 1 {
+	if l.Algorithm == stint.Unmetered || l.Algorithm == stint.Concurrency || l.Events < 1 {
 		return Rule{}, fmt.Errorf("limit %s: only a limit with a rate can be measured", l)
 	}
 	r := Rule{Events: l.Events, Per: l.Per, Burst: l.Burst, Algorithm: l.Algorithm, Calendar: l.Calendar, Anchor: l.Anchor}

@@ -120,7 +120,7 @@ func (n *Node) checkOpen() {
 			bans++
 		}
 	}
-	if got := len(n.engine.Holds(n.now())); got != open {
+	if got := len(slices.DeleteFunc(n.engine.Holds(n.now()), func(r gossip.Record) bool { return r.Slots() > 0 })); got != open {
 		n.w.failf("%v shows %d open holds, want %d", n, got, open)
 	}
 	if got := len(n.engine.Bans(n.now())); got != bans {
