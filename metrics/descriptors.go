@@ -41,6 +41,7 @@ var nodeMetrics = []nodeMetric{
 	gauge("keys_max", "Maximum number of keys tracked in memory.", func(s *stint.Stats) float64 { return float64(s.MaxKeys) }),
 	gauge("table_bytes", "Approximate memory used by the key table.", func(s *stint.Stats) float64 { return float64(s.TableBytes) }),
 	gauge("holds", "Open holds.", func(s *stint.Stats) float64 { return float64(s.Holds) }),
+	gauge("overrides", "Active run-time overrides.", func(s *stint.Stats) float64 { return float64(s.Overrides) }),
 	gauge("bans", "Active bans.", func(s *stint.Stats) float64 { return float64(s.Bans) }),
 	count("evicted_keys_total", "Keys evicted from a full table while they still had usage.", func(s *stint.Stats) int64 { return s.Evicted }),
 	count("overflowed_takes_total", "Takes decided on a limit's shared overflow bucket because the table was full.", func(s *stint.Stats) int64 { return s.Overflowed }),
