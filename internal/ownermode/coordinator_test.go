@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
-	"slices"
+	"reflect"
 	"testing"
 	"time"
 
@@ -82,6 +82,8 @@ func FuzzWire(f *testing.F) {
 			for _, n := range []int64{0, 2, math.MaxInt64} {
 				k := Call{Op: op, limitID: 9, Hash: 3, N: n, Duration: min(n, maxDuration), text: text}
 				k.receipt.mark = table.Row{Start: -n, Per: n}
+				k.override = &overrideRecord{rate: text}
+				k.override.Version, k.override.Until = uint64(n), n
 				f.Add(appendRequest(nil, []Call{k}))
 				f.Add(appendRequest(nil, []Call{k, k}))
 			}
@@ -94,7 +96,7 @@ func FuzzWire(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if again, err := decodeRequest(appendRequest(nil, calls), nil); err != nil || !slices.Equal(calls, again) {
+		if again, err := decodeRequest(appendRequest(nil, calls), nil); err != nil || !reflect.DeepEqual(calls, again) {
 			t.Fatalf("%+v became %+v, %v", calls, again, err)
 		}
 		c, take := standalone(nil), calls[0]
