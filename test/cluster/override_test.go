@@ -1,0 +1,244 @@
+package cluster_test
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+)
+
+var plan = stint.PerDay(10).WithName("plan")
+
+// setOverride sets an override that lasts for d, or permanently if d is 0.
+func setOverride(r *nodetest.Rig, n *stint.Node, key string, l, rate stint.Limit, d time.Duration) {
+	r.Helper()
+	var until time.Time
+	if d > 0 {
+		until = time.Now().Add(d)
+	}
+	if err := n.SetOverride(r.T.Context(), key, l, rate, until); err != nil {
+		r.Fatal(err)
+	}
+}
+
+func removeOverride(r *nodetest.Rig, n *stint.Node, key string, l stint.Limit) {
+	r.Helper()
+	if err := n.RemoveOverride(r.T.Context(), key, l); err != nil {
+		r.Fatal(err)
+	}
+}
+
+func TestOverrideReachesEveryNode(t *testing.T) {
+	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
+		l = plan.WithAlgorithm(l.Algorithm)
+		nodes := r.Cluster(3)
+		nodetest.CountAllowed(nodes[0], "k", l, 7)
+		setOverride(r, nodes[1], "k", l, stint.PerDay(100), 0)
+		setOverride(r, nodes[1], "idle", l, stint.PerDay(5), 0)
+		r.Sync()
+		r.CheckRemaining(93, "k", l, nodes...)
+		time.Sleep(11 * time.Second) // the logs are gone
+		late := r.Open(r.Config(3))
+		if err := late.Ready(r.T.Context()); err != nil {
+			r.Fatal(err)
+		}
+		r.CheckRemaining(93, "k", l, late)
+		r.CheckRemaining(5, "idle", l, late)
+		r.CheckRemaining(10, "other", l, late)
+		removeOverride(r, late, "k", l)
+		time.Sleep(time.Second)
+		r.CheckRemaining(3, "k", l, append(nodes, late)...)
+	})
+}
+
+func TestOverridesConvergeAfterPartition(t *testing.T) {
+	for _, length := range []time.Duration{0, 10 * time.Second} {
+		nodetest.Run(t, func(r *nodetest.Rig) {
+			nodes := r.Cluster(3)
+			setOverride(r, nodes[0], "removed", plan, stint.PerDay(50), 0)
+			setOverride(r, nodes[0], "expired", plan, stint.PerDay(50), 0)
+			r.Sync()
+			isolateFirst(r, func() {
+				time.Sleep(length)
+				for i := range int64(5) { // more writes do not beat a later one
+					setOverride(r, nodes[1], "k", plan, stint.PerDay(20+i), 0)
+				}
+				removeOverride(r, nodes[1], "removed", plan)
+				setOverride(r, nodes[1], "expired", plan, stint.PerDay(70), time.Millisecond)
+				setOverride(r, nodes[1], "used", plan, stint.PerDay(500), 0)
+				r.Sync()
+				nodetest.CountAllowed(nodes[2], "used", plan, 400)
+				setOverride(r, nodes[0], "k", plan, stint.PerDay(100), 0)
+				time.Sleep(length)
+			})
+			r.Sync()
+			for key, want := range map[string]int64{"k": 100, "removed": 10, "expired": 10, "used": 100} {
+				r.CheckRemaining(want, key, plan, nodes...)
+			}
+		})
+	}
+}
+
+func TestOverridesSurviveRestart(t *testing.T) {
+	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
+		for _, mode := range []stint.Mode{stint.Shared, stint.Local} {
+			l = plan.WithAlgorithm(l.Algorithm).WithMode(mode)
+			cfg := stint.Config{StateFile: filepath.Join(r.TempDir(), "state")}
+			n := r.Open(cfg)
+			for key, d := range map[string]time.Duration{"permanent": 0, "blocked": 0, "short": time.Second, "long": 4 * time.Second} {
+				setOverride(r, n, key, l, stint.PerDay(100), d)
+				nodetest.CountAllowed(n, key, l, 7)
+			}
+			setOverride(r, n, "blocked", l, stint.Blocked(), 4*time.Second)
+			if err := n.Close(r.T.Context()); err != nil {
+				r.Fatal(err)
+			}
+			time.Sleep(2 * time.Second)
+			n = r.Open(cfg)
+			for key, want := range map[string]int64{"permanent": 93, "blocked": 0, "short": 3, "long": 93} {
+				r.CheckRemaining(want, key, l, n)
+			}
+			time.Sleep(3 * time.Second)
+			r.CheckRemaining(3, "long", l, n)
+			r.CheckRemaining(3, "blocked", l, n)
+			if page, _, _ := n.Overrides(l, "", 9); len(page) != 1 || page[0].Key != "permanent" || n.Stats().Overrides != 1 {
+				r.Errorf("listed %v and counted %d, want only the permanent override", page, n.Stats().Overrides)
+			}
+		}
+	})
+}
+
+func TestOldStateFileDoesNotRestoreRemovedOverride(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		first, second := r.Config(0), r.Config(1)
+		first.StateFile, second.StateFile = filepath.Join(r.TempDir(), "a"), filepath.Join(r.TempDir(), "b")
+		a, b := r.Open(first), r.Open(second)
+		r.AwaitCluster(a, b)
+		setOverride(r, b, "k", plan, stint.PerDay(100), 0)
+		b.Close(r.T.Context())
+		r.CheckRemaining(100, "k", plan, a)
+		removeOverride(r, a, "k", plan)
+		a.Close(r.T.Context())
+		time.Sleep(30 * 24 * time.Hour)
+		a = r.Open(first)
+		r.Sync()
+		b = r.Open(second)
+		r.AwaitCluster(a, b)
+		r.CheckRemaining(10, "k", plan, a, b)
+	})
+}
+
+func TestUnchangedOverrideSendsNothing(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		n := r.Cluster(2)[0]
+		l, ctx, until := n.Limiter(plan), r.T.Context(), time.Now().Add(time.Hour)
+		repeat := func() {
+			err := errors.Join(l.SetOverride(ctx, "k", stint.PerDay(100), until), l.SetOverride(ctx, "free", stint.Unlimited(), time.Time{}), l.RemoveOverride(ctx, "none"))
+			if err != nil || l.LimitFor("k").Events != 100 {
+				r.Fatal(err, l.LimitFor("k"))
+			}
+		}
+		repeat()
+		time.Sleep(11 * time.Second)
+		r.Net.Split(nodetest.IP(0)) // anything sent would stay in the log
+		if allocs := testing.AllocsPerRun(1000, repeat); allocs != 0 || n.Stats().LogBytes != 0 {
+			r.Errorf("%v allocations and %d bytes of log, want none", allocs, n.Stats().LogBytes)
+		}
+		r.Net.Heal()
+	})
+}
+
+func TestMaxOverrides(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		n := r.Open(stint.Config{MaxOverrides: 2})
+		setOverride(r, n, "a", plan, stint.PerDay(20), 0)
+		setOverride(r, n, "b", plan, stint.PerDay(20), time.Second)
+		if err := n.SetOverride(r.T.Context(), "c", plan, stint.PerDay(20), time.Time{}); !errors.Is(err, stint.ErrTooManyOverrides) {
+			r.Errorf("third override: %v", err)
+		}
+		r.CheckRemaining(10, "c", plan, n)
+		setOverride(r, n, "a", plan, stint.PerDay(30), 0)
+		removeOverride(r, n, "a", plan)
+		setOverride(r, n, "c", plan, stint.PerDay(20), 0)
+		time.Sleep(2 * time.Second)
+		setOverride(r, n, "d", plan, stint.PerDay(20), 0)
+	})
+}
+
+func TestOverridePages(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes, other := r.Cluster(2), plan.WithName("other")
+		setOverride(r, nodes[0], "x", other, stint.PerDay(1), 0)
+		for i := range 500 {
+			setOverride(r, nodes[0], strconv.Itoa(i+1), plan, stint.PerDay(int64(i+1)), 0)
+		}
+		r.Sync()
+		seen := make(map[string]bool)
+		for i, cursor := 0, ""; i == 0 || cursor != ""; i++ {
+			page, next, err := nodes[i%2].Overrides(plan, cursor, 50)
+			if err != nil || len(page) != 50 {
+				r.Fatalf("page %d has %d overrides, %v", i, len(page), err)
+			}
+			for _, o := range page {
+				if seen[o.Key] || o.Key != fmt.Sprint(o.Limit.Events) || o.Limit.Name != plan.Name || !o.Until.IsZero() {
+					r.Errorf("repeated or wrong: %+v", o)
+				}
+				seen[o.Key] = true
+			}
+			removeOverride(r, nodes[i%2], page[0].Key, plan)
+			if _, _, err := nodes[0].Overrides(other, next, 1); next != "" && !errors.Is(err, stint.ErrInvalidOverride) {
+				r.Errorf("another limit's cursor: %v", err)
+			}
+			cursor = next
+		}
+		if len(seen) != 500 {
+			r.Errorf("listed %d of 500", len(seen))
+		}
+	})
+}
+
+func TestOverrideRates(t *testing.T) {
+	const monthly = "10/month calendar=month zone=Asia/Tokyo"
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		n := r.Standalone()
+		parse := func(text string) stint.Limit {
+			l, err := stint.ParseLimit(text)
+			if err != nil {
+				r.Fatal(err)
+			}
+			return l
+		}
+		for i, c := range []struct{ base, rate, want string }{ // an empty want means an error
+			{"10/s burst=50 mode=local", "20/min", "20/min mode=local"},
+			{"blocked", "20/min burst=3", "20/min burst=3"},
+			{"10/s", "unlimited", "unlimited"},
+			{monthly + " anchor=5", "10/month calendar=month anchor=17", monthly + " anchor=17"},
+			{monthly + " anchor=5", "10/month calendar=month", monthly + " anchor=5"},
+			{monthly + " anchor=5", "7/day", "7/day calendar=day zone=Asia/Tokyo"},
+			{"2 algorithm=concurrency", "5 algorithm=concurrency", "5 algorithm=concurrency"},
+			{monthly, "7/h", ""},
+			{monthly, "7/day burst=2", ""},
+			{"10/s", "5/s mode=local", ""},
+			{"10/s", "5 algorithm=concurrency", ""},
+			{"unlimited", "5 algorithm=concurrency", ""},
+		} {
+			l := parse(c.base).WithName(fmt.Sprint("l", i))
+			err := n.SetOverride(r.T.Context(), "k", l, parse(c.rate), time.Time{})
+			got, ok := n.Override("k", l)
+			if c.want == "" && (ok || !errors.Is(err, stint.ErrInvalidOverride)) || c.want != "" && got.String() != parse(c.want).String() {
+				r.Errorf("%q under %q = %v, %v; want %q", c.rate, c.base, got, err, c.want)
+			}
+		}
+		setOverride(r, n, "k", plan, stint.Blocked(), 0)
+		for rate, until := range map[stint.Limit]time.Time{{}: {}, stint.PerDay(-1): {}, stint.PerDay(1): time.Now()} {
+			if err := n.SetOverride(r.T.Context(), "k", plan, rate, until); !errors.Is(err, stint.ErrInvalidOverride) {
+				r.Errorf("%v until %v: %v", rate, until, err)
+			}
+		}
+	})
+}

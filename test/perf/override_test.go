@@ -1,0 +1,89 @@
+//go:build linux
+
+package perf_test
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+)
+
+// BenchmarkOverrides measures a million overrides with 16-byte keys on three loopback nodes: the
+// heap per override and node, and the time for a process to join. One operation is two joins,
+// to this cluster and to one with the same usage but no overrides.
+func BenchmarkOverrides(b *testing.B) {
+	limit := stint.PerDay(1_000_000).WithName("user")
+	key := func(i int) string { return fmt.Sprintf("customer%08d", i) }
+	opened := time.Now()
+	plain, overridden := openThree(b), openThree(b)
+	for _, nodes := range [][]*stint.Node{plain, overridden} {
+		l := nodes[0].Limiter(limit)
+		for i := range nodetest.LiveKeys {
+			l.AllowN(key(i), 500_000)
+		}
+	}
+	time.Sleep(time.Until(opened.Add(gracePeriod)))
+	all := slices.Concat(plain, overridden)
+	before := heapWhenIdle(all)
+	for _, rates := range []int{100, 100_000} {
+		b.Run(fmt.Sprint("rates=", rates), func(b *testing.B) {
+			l := overridden[0].Limiter(limit)
+			for i := range nodetest.LiveKeys {
+				if err := l.SetOverride(b.Context(), key(i), stint.PerDay(int64(2_000_000+i%rates)), time.Time{}); err != nil {
+					b.Fatal(err)
+				}
+			}
+			bytes := (heapWhenIdle(all) - before) / 3 / nodetest.LiveKeys
+			for _, n := range overridden {
+				if got := n.Stats().Overrides; got != nodetest.LiveKeys {
+					b.Fatalf("%s has %d overrides", n.Name(), got)
+				}
+			}
+			var ratios, seconds []float64
+			for b.Loop() {
+				without, with := timeJoin(b, plain[0].Addr()).Seconds(), timeJoin(b, overridden[0].Addr()).Seconds()
+				ratios, seconds = append(ratios, with/without), append(seconds, with)
+			}
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(bytes, "B/override")
+			b.ReportMetric(median(seconds), "join-s")
+			b.ReportMetric(median(ratios), "join-ratio")
+		})
+	}
+}
+
+func openThree(b *testing.B) (nodes []*stint.Node) {
+	for i := range 3 {
+		cfg := joinConfig(fmt.Sprint("n", i))
+		if cfg.ProbeInterval = 2 * time.Second; i > 0 {
+			cfg.Join = []string{nodes[0].Addr()}
+		}
+		n, err := stint.Open(cfg)
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.Cleanup(func() { n.Close(nodetest.Canceled()) })
+		if err := n.Ready(b.Context()); err != nil {
+			b.Fatal(err)
+		}
+		nodes = append(nodes, n)
+	}
+	return nodes
+}
+
+// heapWhenIdle returns the live heap in bytes once the nodes have replicated everything.
+func heapWhenIdle(nodes []*stint.Node) float64 {
+	for busy := true; busy; {
+		time.Sleep(500 * time.Millisecond)
+		busy = slices.ContainsFunc(nodes, func(n *stint.Node) bool { return n.Stats().LogBytes > 0 })
+	}
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return float64(m.HeapAlloc)
+}
