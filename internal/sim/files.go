@@ -110,6 +110,9 @@ func (n *Node) read(f *file) {
 		p := &f.parts[i]
 		limits := n.learn(f, p)
 		n.engine.Know(now, f.wall, p.Part)
+		for _, o := range p.Overrides {
+			n.engine.RecallOverride(now, *o, o.Text())
+		}
 		for j := range p.rows {
 			if l := limits[p.rows[j].limit]; l != nil {
 				n.table.Restore(l, now, p.rows[j].at(l, was-f.moment))

@@ -20,8 +20,9 @@ type Node struct {
 	table   *table.Table
 	engine  *engine.Engine
 	limits  []*table.Limit
-	defs    []Limit // as the node has them
-	tallies []tally // by key
+	defs    []Limit          // as the node has them
+	own     map[int]ownLimit // overrides, by key
+	tallies []tally          // by key
 
 	offset, offsetAt int64 // of cluster time, when it was last told
 	furthest         int64 // that cluster time has ever been
@@ -51,6 +52,7 @@ func (w *World) birth(place int, offset int64, f *file) *Node {
 		w: w, place: place, name: fmt.Sprintf("n%d", place), id: w.rand.Uint64() | 1, wakeAt: never,
 		knows: make(map[uint64]bool), links: make(map[uint64]*link), book: newBook(len(w.keys)),
 	}
+	n.own = make(map[int]ownLimit)
 	n.tallies = make([]tally, len(w.keys))
 	n.clock.offset = offset + Second
 	if w.opts.PPM > 0 {
@@ -85,6 +87,9 @@ func (w *World) engineConfig(n *Node) engine.Config {
 	cfg.Ledger.Name, cfg.Ledger.Joins, cfg.Ledger.First = n.name, w.opts.Joins, w.opts.Alone && len(w.byID) == 0
 	cfg.Ledger.Compose = w.opts.Mutant.Compose
 	cfg.SkipRules, cfg.NeverOwns = w.opts.Mutant.Skip, n.released()
+	if !n.released() {
+		cfg.Ledger.MaxOverrides, cfg.Ledger.ParseRate = 1024, parseRate
+	}
 	cfg.Table = &audited{Table: n.table, n: n}
 	if w.opts.Mutant.Table != nil {
 		cfg.Table = w.opts.Mutant.Table(n, cfg.Table)
@@ -119,7 +124,12 @@ func (w *World) Define(place, limit int) {
 }
 
 // limit is the definition of a key's limit that the node has.
-func (n *Node) limit(k *key) Limit { return n.defs[k.limit] }
+func (n *Node) limit(k *key) Limit {
+	if own, ok := n.own[k.index]; ok && own.until > n.now() {
+		return own.Limit
+	}
+	return n.defs[k.limit]
+}
 
 func (n *Node) now() int64 { return n.clock.read(n.w.now) }
 

@@ -11,26 +11,27 @@ import (
 
 // Options describes a world. All lengths of time are nanoseconds of virtual time.
 type Options struct {
-	Seed     uint64
-	Nodes    int // default 5
-	Limits   []Limit
-	Net      Net
-	Sync     int64         // of the engines; default theirs
-	Ledger   gossip.Config // times and bounds; the rest is filled in
-	PPM      int64         // clocks are up to so much fast or slow
-	Epoch    int64         // what a right wall clock shows at virtual time 0; default some day in 2023
-	Skews    []int64       // by place, how far wall clocks are ahead; none: all are right
-	CutKeys  int           // of the engines; default theirs
-	Joins    bool          // who is born takes over the counts of those who are there
-	Alone    bool          // the first to be born was told of nobody: it is ready at once
-	Files    bool          // nodes write state files, and read them when they start again
-	Released []int         // places whose nodes never own keys, as in the first release
-	Severed  bool          // torment ends with two sides cut off for so long that old news is dropped
-	Lossy    bool          // drains may be lost, if they are counted
-	InTouch  bool          // promise 3 holds: constant delay, nothing lost, clocks of one speed
-	RateOnly bool          // promise 3 is not judged, so that promise 4 can be seen to fail
-	Trace    io.Writer     // gets a line for all that happens; nil: none
-	Mutant   Mutant
+	Seed      uint64
+	Nodes     int // default 5
+	Limits    []Limit
+	Net       Net
+	Sync      int64         // of the engines; default theirs
+	Ledger    gossip.Config // times and bounds; the rest is filled in
+	PPM       int64         // clocks are up to so much fast or slow
+	Epoch     int64         // what a right wall clock shows at virtual time 0; default some day in 2023
+	Skews     []int64       // by place, how far wall clocks are ahead; none: all are right
+	CutKeys   int           // of the engines; default theirs
+	Joins     bool          // who is born takes over the counts of those who are there
+	Alone     bool          // the first to be born was told of nobody: it is ready at once
+	Files     bool          // nodes write state files, and read them when they start again
+	Released  []int         // places whose nodes never own keys, as in the first release
+	Overrides int           // number of override changes that Torment makes, in place of changing a limit
+	Severed   bool          // torment ends with two sides cut off for so long that old news is dropped
+	Lossy     bool          // drains may be lost, if they are counted
+	InTouch   bool          // promise 3 holds: constant delay, nothing lost, clocks of one speed
+	RateOnly  bool          // promise 3 is not judged, so that promise 4 can be seen to fail
+	Trace     io.Writer     // gets a line for all that happens; nil: none
+	Mutant    Mutant
 }
 
 // Net is how frames travel while nothing is cut or broken.

@@ -12,7 +12,10 @@ func (w *World) Torment(last int64) error {
 	if w.chance(0.3) {
 		w.After(w.between(0, last), func() { w.Burst(1, 0, 100) })
 	}
-	if w.chance(0.4) {
+	for range w.opts.Overrides {
+		w.After(w.between(0, last), w.someOverride)
+	}
+	if w.opts.Overrides == 0 && w.chance(0.4) {
 		limit := w.rand.IntN(len(w.opts.Limits))
 		for tries := 0; tries < 3 && !w.opts.Limits[limit].windows(); tries++ {
 			limit = w.rand.IntN(len(w.opts.Limits))

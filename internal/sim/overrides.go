@@ -1,0 +1,114 @@
+package sim
+
+import (
+	"math"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/table"
+)
+
+// parsedRate implements engine.Rate.
+type parsedRate table.Def
+
+// Def returns the rate's definition.
+func (r parsedRate) Def() table.Def { return table.Def(r) }
+
+func parseRate(text string) any { return parsedRate(parse(text)) }
+
+// ownLimit is an override as a node's table has it.
+type ownLimit struct {
+	Limit
+	until int64
+}
+
+// plans returns the overrides that a key of l can get.
+func (l Limit) plans() (plans []Limit) {
+	for _, halves := range []int64{1, 4, 20} {
+		p := l
+		p.Events, p.Burst = 1+l.Events*halves/2, 1+l.Burst*halves/2
+		plans = append(plans, p)
+	}
+	return plans
+}
+
+// SetOverride tells the oracle the key's rate, and checks that its usage is kept.
+func (t *audited) SetOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64) {
+	n, k := t.n, t.n.w.keys[t.n.w.keyOf(l, hash)]
+	before, _ := t.Used(l, hash, now)
+	t.Table.SetOverride(l, hash, now, d, until)
+	if after, _ := t.Used(l, hash, now); after < before || after > before+1 {
+		n.w.failf("%v: an override changed the usage of key %d from %d to %d", n, k.index, before, after)
+	}
+	delete(n.own, k.index)
+	for _, p := range k.plans() {
+		if p.def() == d {
+			n.own[k.index] = ownLimit{p, until}
+		}
+	}
+}
+
+// RemoveOverride is checked like SetOverride.
+func (t *audited) RemoveOverride(l *table.Limit, hash uint64, now int64) {
+	t.SetOverride(l, hash, now, table.Def{}, now)
+}
+
+// someOverride sets or removes a random override at a random node.
+func (w *World) someOverride() {
+	limit := w.rand.IntN(len(w.opts.Limits))
+	n, k := w.nodes[w.rand.IntN(len(w.nodes))], w.key(limit, w.rand.IntN(min(w.opts.Limits[limit].Keys, 2)))
+	if n.gone || n.leaving {
+		return
+	}
+	k.changed = true
+	l, plan, until := n.limits[limit], k.plans()[w.rand.IntN(3)], int64(gossip.Permanent)
+	if w.chance(0.3) {
+		until = n.cluster() + w.someLife()
+	}
+	n.act(func(now int64) {
+		if w.chance(0.25) {
+			n.engine.RemoveOverride(now, l, l.Hash(k.name))
+		} else if err := n.engine.SetOverride(now, l, l.Hash(k.name), k.name, plan.text(), until); err != nil {
+			w.failf("%v cannot set an override: %v", n, err)
+		}
+		o := n.override(k)
+		w.tracef("%v overrides key %d with %q, version %d", n, k.index, o.Text(), o.Version)
+	})
+}
+
+// override returns the node's record for a key, which is empty if there is none.
+func (n *Node) override(k *key) *gossip.Override {
+	l := n.limits[k.limit]
+	if o := n.engine.Override(l, l.Hash(k.name)); o != nil {
+		return o
+	}
+	return &gossip.Override{}
+}
+
+// checkOverrides checks a quiet cluster: all nodes have the same overrides, enforce them and
+// have kept the usage of buckets. The tallies check that of windows and logs.
+func (w *World) checkOverrides() error {
+	for _, k := range w.keys {
+		want := w.nodes[0].override(k)
+		for _, n := range w.nodes {
+			o, l, def := n.override(k), n.limits[k.limit], k.def
+			if o.Version != want.Version || o.Writer != want.Writer || o.Until != want.Until || o.Until == gossip.Permanent && o.Text() != want.Text() {
+				w.failf("%v has override %+v of key %d, and %v has %+v", n, o, k.index, w.nodes[0], want)
+			}
+			if o.Rate != nil {
+				def = parse(o.Text())
+			}
+			if (o.Rate == nil || o.Until > n.cluster()+near) && *l.DefFor(l.Hash(k.name), n.now()) != def {
+				w.failf("%v does not enforce override %q of key %d", n, o.Text(), k.index)
+			}
+			if !k.bucket() || k.verbs || k.rate(w.now) > 0.5 || n.book.vague[k.index] || n.unheard(k) != 0 || w.forgiven(n) > 0 {
+				continue
+			}
+			used, _ := n.table.Used(l, l.Hash(k.name), n.now())
+			refilled := 11 * k.rate(w.now) // under the fastest plan
+			if central := k.central.used(w.now, k.interval()); math.Abs(float64(used)-central) > 2+refilled {
+				w.failf("%v counts %d events of key %d, a central bucket %.1f", n, used, k.index, central)
+			}
+		}
+	}
+	return w.err
+}
