@@ -5,7 +5,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/table"
 	"github.com/stint-go/stint/window"
 )
@@ -35,8 +37,12 @@ func (e *Engine) snapshot(now int64, from, most int, emit func(l *table.Limit, s
 // serve responds to a joining node's request with a snapshot.
 func (e *Engine) serve(now int64, w gossip.Want) {
 	var rows []gossip.Row
+	keepsOverrides := e.ledger.KeepsOverrides(w.Peer)
 	var defs []gossip.Definition
 	to, first, last := e.snapshot(now, w.Chunk, w.Most, func(l *table.Limit, s *table.Saved) {
+		if s.Def != nil && !keepsOverrides && !e.toBase(now, l.Def(), s) {
+			return
+		}
 		if def := l.Def(); def.Shared || def.Kind == table.Unknown {
 			rows = append(rows, rowOf(l, s))
 		}
@@ -51,6 +57,22 @@ func (e *Engine) serve(now int64, w gossip.Want) {
 	}
 	slices.SortFunc(defs, func(a, b gossip.Definition) int { return cmp.Compare(a.ID, b.ID) })
 	e.ledger.Serve(now, e.table.Wall(now), w, to, defs, rows, e.holdsIn(first, last, false))
+}
+
+// toBase converts the state of an overridden key to its limit's definition, for a node that does
+// not support overrides. It reports false if their kinds differ.
+func (e *Engine) toBase(now int64, base *table.Def, s *table.Saved) bool {
+	switch own, wall := s.Def, e.table.Wall(now); {
+	case own.Kind != base.Kind:
+		return false
+	case own.Kind == table.Bucket:
+		used := own.Bucket.Used(bucket.State{At: s.At, Rem: s.Rem}, now)
+		s.At, s.Rem = saturate.Add(now, min(base.Bucket.Interval(used), 2*base.Bucket.DebtStale())), 0
+	case own.Kind == table.Window && own.Window.Frame(wall) != base.Window.Frame(wall):
+		used := own.Window.Used(window.State{From: s.At, Counts: s.Counts}, own.Window.Frame(wall), wall)
+		s.At, s.Counts = base.Window.Frame(wall).From, [3]int64{used}
+	}
+	return true
 }
 
 // holdsIn returns the holds on the hashes [first, last], including ended ones, sorted by ID. It
