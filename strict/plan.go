@@ -34,8 +34,11 @@ func (p *plan) unlimited() bool { return p.limit.Algorithm == stint.Unmetered }
 // newPlan validates l and returns its plan.
 func newPlan(l stint.Limit) (*plan, error) {
 	bare := l
-	if text := l.String(); l.Name == text { // the default name of an unnamed limit
-		bare.Name = ""
+	// An unnamed limit is named by its text, which an override of its rate keeps.
+	if bare.Validate() != nil {
+		if base, err := stint.ParseLimit(l.Name); err == nil && base.String() == l.Name {
+			bare.Name = ""
+		}
 	}
 	if err := bare.Validate(); err != nil {
 		return nil, err
