@@ -105,7 +105,7 @@ func (r *registry) check(l Limit) (Limit, error) {
 	if l.Mode == Strict && r.node.cfg.Strict == nil {
 		return l, fmt.Errorf("%s: %w", l.title(), ErrNoStore)
 	}
-	if _, ok := r.node.cfg.Strict.(slotStore); !ok && l.Mode == Strict && l.Algorithm == Concurrency {
+	if _, ok := r.node.cfg.Strict.(renewer); !ok && l.Mode == Strict && l.Algorithm == Concurrency {
 		return l, fmt.Errorf("%s: the store does not support %s: use package strict, or mode %s", l.title(), Concurrency, Owner)
 	}
 	return l, nil

@@ -71,7 +71,7 @@ func (l *Limiter) errHoldRequired() error {
 
 // Renew is [Node.Renew] for h.
 func (h *Hold) Renew(ctx context.Context, ttl time.Duration) error {
-	if r, ok := h.node.(slotStore); ok {
+	if r, ok := h.node.(renewer); ok {
 		return r.Renew(ctx, h.id, ttl)
 	}
 	return ErrNotRenewable
@@ -92,7 +92,7 @@ func (n *Node) Renew(ctx context.Context, id HoldID, ttl time.Duration) error {
 	if n.strict == nil || l != nil && (err != nil || !l.Def().Strict) {
 		return err
 	}
-	store, ok := n.cfg.Strict.(slotStore)
+	store, ok := n.cfg.Strict.(renewer)
 	if !ok {
 		return err
 	}
@@ -103,8 +103,8 @@ func (n *Node) Renew(ctx context.Context, id HoldID, ttl time.Duration) error {
 	return publicError(storeErr)
 }
 
-// A slotStore is a [Store] or a [Settler] that supports concurrency limits.
-type slotStore interface {
+// A renewer is a [Store] or a [Settler] that supports concurrency limits.
+type renewer interface {
 	Renew(ctx context.Context, id HoldID, ttl time.Duration) error
 }
 
