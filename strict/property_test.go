@@ -91,7 +91,7 @@ func (a *agreement) step() {
 	synctest.Wait()
 	m.advance(m.now + ms)
 	n := 1 + a.rand.Int64N(m.limit.Events*2/3)
-	switch a.rand.IntN(20) {
+	switch a.rand.IntN(22) {
 	case 0, 1:
 		a.change(m.limit.Algorithm)
 	case 2:
@@ -108,6 +108,8 @@ func (a *agreement) step() {
 		for _, h := range m.holds {
 			h.gone = true
 		}
+	case 20, 21:
+		a.charge(pick(a.rand, 1, n, 5*n))
 	default:
 		a.take(n)
 	}
@@ -154,6 +156,17 @@ func (a *agreement) take(n int64) {
 			{Limit: stint.PerSecond(1000).WithMode(s.mode), Key: key, N: 1}, {Limit: s.limiter.Limit(), Key: key, N: n},
 		}, into)
 		return outcomeOf(into[1]), err
+	})
+}
+
+func (a *agreement) charge(n int64) {
+	m := &a.model
+	m.consume(n)
+	retry := m.wait(1)
+	want := outcome{retry == 0, max(m.limit.Events-m.used(), 0), retry, m.wait(m.limit.Events)}
+	a.each(fmt.Sprint("charge ", n), want, func(s *subject) (any, error) {
+		d, err := s.limiter.Charge(bg, key, n)
+		return outcomeOf(d), err
 	})
 }
 

@@ -23,6 +23,7 @@ type Taker interface {
 	Reserve(ctx context.Context, key string, l stint.Limit, n int64) (stint.Decision, func(), error)
 	Hold(ctx context.Context, key string, l stint.Limit, n int64, ttl time.Duration) (stint.Decision, stint.HoldID, error)
 	Settle(ctx context.Context, id stint.HoldID, actual int64) error
+	Charge(ctx context.Context, key string, l stint.Limit, n int64) (stint.Decision, error)
 	Return(ctx context.Context, key string, l stint.Limit, n int64) (int64, error)
 	Reset(ctx context.Context, key string, l stint.Limit) (int64, error)
 	Ban(ctx context.Context, key string, l stint.Limit, d time.Duration) error
@@ -76,6 +77,7 @@ var algorithmCases = []struct {
 	{"reserve ahead", reserveAhead},
 	{"hold", hold},
 	{"hold expires", holdExpires},
+	{"charge", charges},
 	{"refund", refund},
 	{"ban", ban},
 	{"ban ends", banExpires},
@@ -93,6 +95,7 @@ var standaloneCases = []struct {
 	{"bucket decisions", bucketDecisions},
 	{"never rises", remainingNeverRises},
 	{"calendar", calendar},
+	{"charge debt", chargeDebt},
 	{"fractions", fractionalRates},
 	{"queue", leakyBucketDelays},
 	{"alternating", alternating},
