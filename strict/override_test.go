@@ -92,6 +92,8 @@ func TestOverrides(t *testing.T) {
 	each("extends the TTL", stint.PerSecond(10), func(r *overrideRig) {
 		r.take(7, true, redis)
 		r.set(stint.PerDay(100))
+		time.Sleep(10 * time.Second)
+		r.stored(93)
 		noError(r.T, r.l.Unban(bg, key))
 		time.Sleep(10 * time.Second)
 		r.stored(93)

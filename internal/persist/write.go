@@ -28,6 +28,10 @@ func (s *Saver) Save() error {
 		for i := range bans {
 			snap.addBanLimit(s.cfg.Table.Lookup(bans[i].Limit))
 		}
+		// A FailLocal count has copies of overrides but no records, so its rows would be misread.
+		snap.rows = slices.DeleteFunc(snap.rows, func(r snapshotRow) bool {
+			return r.Def != nil && s.cfg.Engine.Override(r.limit, r.Hash) == nil
+		})
 		texts := s.describeLocked(snap.limits)
 		s.cfg.EngineMu.Unlock()
 		for _, l := range texts {
@@ -52,6 +56,10 @@ func (s *Saver) writePart(w *statefile.Writer, snap *snapshot, from int, savedAt
 		lives[i] = s.cfg.Engine.Life(&p.Holds[i].Record)
 		snap.addLimit(s.cfg.Table.Lookup(p.Holds[i].Record.Limit))
 	}
+	// A FailLocal count has copies of overrides but no records, so its rows would be misread.
+	snap.rows = slices.DeleteFunc(snap.rows, func(r snapshotRow) bool {
+		return r.Def != nil && s.cfg.Engine.Override(r.limit, r.Hash) == nil
+	})
 	texts := s.describeLocked(snap.limits)
 	s.cfg.EngineMu.Unlock()
 	s.cfg.Wake()

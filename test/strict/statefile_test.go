@@ -38,3 +38,22 @@ func TestStateFileKeepsTheFallbackToLocal(t *testing.T) {
 		})
 	})
 }
+
+// The file has no rate for the local count of an overridden key. At the base rate, its time until
+// full would be far more events than were used.
+func TestStateFileDoesNotInflateAnOverriddenLocalCount(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		l := stint.PerMinute(1000).WithName("api").WithMode(stint.Strict).WithOnFailure(stint.FailLocal)
+		store := &storeConn{fakeStore: newFakeStore()}
+		cfg := stint.Config{MaxKeys: nodetest.MaxKeys, StateFile: filepath.Join(r.TempDir(), "state"), Strict: store}
+		n := r.Open(cfg)
+		if err := n.SetOverride(bg, "ann", l, stint.PerDay(100), time.Time{}); err != nil || !n.Allow("ann", l).OK {
+			r.Fatalf("the override or the take failed: %v", err)
+		}
+		n.Close(bg)
+		store.fail(stint.CauseRefused)
+		if d := r.Open(cfg).AllowN("ann", l, 99); !d.OK || d.Remaining > 1 {
+			r.Errorf("got %+v, want 99 of 100 allowed", d)
+		}
+	})
+}
