@@ -23,8 +23,8 @@ type Target struct {
 // Deciding returns the limit to take from: [Target.Counting], or t.Base while only that bans the
 // key. An override therefore never lifts a ban. If node is nil, it returns t.Limit.
 func (t *Target) Deciding(node *stint.Node) stint.Limit {
-	banned := func(l stint.Limit) bool { // unlimited and blocked limits ignore bans
-		return metered(l) && node.Banned(t.Key, l)
+	banned := func(l stint.Limit) bool { // unlimited and blocked limits ignore the bans of keys without an override
+		return (metered(l) || t.overridden(node, l)) && node.Banned(t.Key, l)
 	}
 	switch {
 	case node == nil || t.Limit.Name == t.Base.Name || banned(t.Limit):

@@ -50,7 +50,7 @@ func (d *Daemon) changeBans(w http.ResponseWriter, op string, targets []rules.Ta
 	var results []error
 	for _, t := range targets {
 		for _, l := range slices.Compact([]stint.Limit{t.Base, t.Limit}) {
-			if l.Algorithm != stint.Unmetered && l.Events > 0 {
+			if _, overridden := d.node.Override(t.Key, l); overridden || l.Algorithm != stint.Unmetered && l.Events > 0 {
 				results = append(results, change(t.Key, l))
 			}
 		}

@@ -64,6 +64,17 @@ func TestOverrideOutlastsReloads(t *testing.T) {
 	})
 }
 
+func TestBanOutranksOverride(t *testing.T) {
+	for _, limit := range []string{"10/day", "blocked", "unlimited", "{limit: blocked, overrides: {acme: unlimited}}"} {
+		h, _ := ruled(t, "limits: {api: "+limit+"}")
+		expectPost(t, h, "override", acme(`"rate":"100/day"`), "status:200")
+		expectPost(t, h, "ban", acme(`"for":3600`), "status:200")
+		expectPost(t, h, "take", acme(`"n":1`), "status:429", "banned:true")
+		expectPost(t, h, "unban", `{"limit":"api","key":"acme"}`, "status:200")
+		expectPost(t, h, "take", acme(`"n":1`), "remaining:99")
+	}
+}
+
 func TestInvalidOverrides(t *testing.T) {
 	_, h := alone(t)
 	expectPost(t, h, "override", acme(`"rate":"7/day"`), "status:200")
