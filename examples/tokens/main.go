@@ -1,79 +1,74 @@
-// Command tokens enforces a per-user token budget for a language model. The cost of a response
-// is known only afterwards, so it holds (reserves) an estimate and then settles the hold with
-// the actual cost. Unused tokens are refunded on every node.
+// Command tokens is a gateway to a language model. Each customer's plan sets a monthly token
+// budget and a cap on parallel requests, which all gateways enforce together.
 //
-//	go run ./tokens
+//	go run ./tokens -http 127.0.0.1:8081 -gossip 127.0.0.1:7001 &
+//	go run ./tokens -http 127.0.0.1:8082 -gossip 127.0.0.1:7002 -join 127.0.0.1:7001 &
+//	curl -i 127.0.0.1:8082 -H 'Authorization: Bearer free-key' -d 'say it again'
 package main
 
 import (
 	"context"
 	"errors"
-	"fmt"
+	"flag"
+	"log/slog"
+	"net/http"
 	"os"
+	"os/signal"
 	"time"
 
 	"github.com/stint-go/stint"
 )
 
-// errBudget reports that the user has too few tokens for the request.
-var errBudget = errors.New("token budget exceeded")
-
-// A model answers a prompt within maxTokens and returns the number of tokens it used.
-type model func(ctx context.Context, prompt string, maxTokens int64) (answer string, used int64, err error)
-
-// budget wraps a model with a token limit.
-type budget struct {
-	tokens *stint.Limiter
-	model  model
-}
-
-// ask answers the prompt if the user's budget allows it.
-func (b *budget) ask(ctx context.Context, user, prompt string, maxTokens int64) (string, error) {
-	estimate := int64(len(prompt))/4 + maxTokens
-	// If this process crashes before settling, the hold expires after two minutes.
-	hold, err := b.tokens.Hold(ctx, user, estimate, 2*time.Minute)
-	if err != nil {
-		return "", err
-	}
-	if !hold.OK {
-		return "", fmt.Errorf("%w: %d left, try again in %v", errBudget, hold.Remaining, hold.RetryAfter.Round(time.Second))
-	}
-	answer, used, err := b.model(ctx, prompt, maxTokens)
-	if err != nil {
-		return "", errors.Join(err, hold.Release(context.WithoutCancel(ctx)))
-	}
-	return answer, hold.Settle(context.WithoutCancel(ctx), used)
-}
-
 func main() {
-	if err := run(context.Background()); err != nil {
-		fmt.Fprintln(os.Stderr, "tokens:", err)
+	var cfg stint.Config
+	addr := flag.String("http", "127.0.0.1:8080", "HTTP listen address")
+	flag.StringVar(&cfg.Bind, "gossip", "", "listen address for other gateways (default: standalone)")
+	flag.StringVar(&cfg.StateFile, "state", "", "file that keeps usage across restarts")
+	flag.Func("join", "gossip address of another gateway (repeatable)", func(seed string) error {
+		cfg.Join = append(cfg.Join, seed)
+		return nil
+	})
+	flag.Parse()
+	if err := run(*addr, cfg); err != nil {
+		slog.Error("tokens", "err", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context) error {
-	node, err := stint.Open(stint.Config{})
+func run(addr string, cfg stint.Config) (err error) {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	node, err := stint.Open(cfg)
 	if err != nil {
 		return err
 	}
-	defer node.Close(ctx)
-	b := &budget{tokens: node.Limiter(stint.PerDay(1000).WithName("tokens")), model: parrot}
-	for range 4 {
-		answer, err := b.ask(ctx, "ann", "say it again, please", 400)
-		if errors.Is(err, errBudget) {
-			fmt.Println("ann is denied:", err)
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		fmt.Printf("ann gets %q and has %d tokens left\n", answer, b.tokens.Peek("ann").Remaining)
+	defer func() { err = errors.Join(err, node.Close(context.Background())) }()
+	handler, err := gateway(node, findCustomer, parrot)
+	if err != nil {
+		return err
+	}
+	if err := node.Ready(ctx); err != nil {
+		return err
+	}
+	server := &http.Server{Addr: addr, Handler: handler, ReadTimeout: 10 * time.Second}
+	context.AfterFunc(ctx, func() { server.Close() })
+	slog.Info("serving", "http", addr)
+	if err := server.ListenAndServe(); !errors.Is(err, http.ErrServerClosed) {
+		return err
 	}
 	return nil
 }
 
-// parrot stands in for a model.
-func parrot(_ context.Context, prompt string, maxTokens int64) (string, int64, error) {
-	return prompt, min(300, maxTokens), nil
+// findCustomer stands in for a database query.
+func findCustomer(apiKey string) (customer, bool) {
+	c, ok := map[string]customer{
+		"free-key": {id: "hobby", plan: free, billingDay: 1},
+		"pro-key":  {id: "acme", plan: pro, billingDay: 17},
+	}[apiKey]
+	return c, ok
+}
+
+// parrot stands in for a model. It uses one token per byte.
+func parrot(_ context.Context, prompt string) (string, int64, error) {
+	return prompt, int64(len(prompt)), nil
 }
