@@ -34,16 +34,22 @@ type Rate struct {
 	users int
 }
 
+// newerThan reports whether o supersedes old. Of one version, the active copy wins, because a
+// wrong clock may have ended the other. If not, it expires again.
 func (o *Override) newerThan(old *Override) bool {
-	return cmp.Or(order(o.Version, old.Version), order(o.Writer, old.Writer)) > 0
+	c := cmp.Or(order(o.Version, old.Version), order(o.Writer, old.Writer))
+	return c > 0 || c == 0 && o.Rate != nil && old.Rate == nil
 }
 
 func (o *Override) compare(p *Override) int {
 	return cmp.Or(order(o.Hash, p.Hash), order(o.Limit, p.Limit))
 }
 
-// fingerprint identifies a version. It is part of the protocol.
+// fingerprint identifies a version and whether it has ended. It is part of the protocol.
 func (o *Override) fingerprint() (h uint64) {
+	if o.Rate == nil {
+		h = 1
+	}
 	for _, v := range [...]uint64{o.Limit, o.Hash, o.Version, o.Writer} {
 		h = (h ^ v) * 0x9e3779b97f4a7c15
 		h ^= h >> 32

@@ -100,6 +100,7 @@ func (e *Engine) applyOverride(now int64, o *gossip.Override) {
 	}
 	until := o.Until
 	if until != gossip.Permanent {
+		e.followClusterTime(now)
 		until = saturate.Sub(until, e.table.Wall(0))
 	}
 	if !ok || until <= now {
@@ -110,9 +111,14 @@ func (e *Engine) applyOverride(now int64, o *gossip.Override) {
 	e.maxRetention = max(e.maxRetention, retention(&def))
 }
 
-// expireOverrides ends expired overrides. The table keeps their deadlines in monotonic time, so
-// it is updated whenever cluster time has moved by a second against that.
 func (e *Engine) expireOverrides(now int64) {
+	e.followClusterTime(now)
+	e.ledger.ExpireOverrides(e.table.Wall(now))
+}
+
+// followClusterTime updates the overrides' deadlines, which the table keeps in monotonic time,
+// once cluster time has moved by a second against that.
+func (e *Engine) followClusterTime(now int64) {
 	if by := saturate.Sub(e.table.Wall(0), e.overrideOffset); by > second || by < -second {
 		e.overrideOffset = e.table.Wall(0)
 		for o := range e.Overrides(0, math.MaxUint64) {
@@ -121,7 +127,6 @@ func (e *Engine) expireOverrides(now int64) {
 			}
 		}
 	}
-	e.ledger.ExpireOverrides(e.table.Wall(now))
 }
 
 // endLapsed ends the override of a key that a snapshot has under its limit's own rate, because

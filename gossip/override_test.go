@@ -1,0 +1,73 @@
+package gossip
+
+import (
+	"slices"
+	"testing"
+)
+
+func withOverrides(c *Config) { c.MaxOverrides = 5000 }
+
+func (n *node) override(hash uint64, rate string, until int64) {
+	n.PutOverride(n.time(), 1, Override{Limit: 1, Hash: hash, Key: "k", Rate: n.Rate(rate), Until: until})
+	n.collect()
+}
+
+func TestStartCarriesOnlyDifferingOverrides(t *testing.T) {
+	w, a, b := pair(t, withOverrides)
+	for i := range uint64(2 * overrideRanges) {
+		a.override(i<<(63-overrideRangeBits), "1/s", Permanent)
+	}
+	w.settle()
+	carried := func(digests []byte) (n int) {
+		for _, p := range a.withOverrides(&startPayload{}, digests).parts {
+			n += len(p.overrides)
+		}
+		return n
+	}
+	same := carried(b.encodeDigests())
+	a.override(0, "", 1)
+	if differing, older := carried(b.encodeDigests()), carried(nil); same != 0 || differing != 2 || older != 0 {
+		t.Errorf("%d overrides for an equal peer, %d after one change, %d for an older peer; want 0, 2, 0", same, differing, older)
+	}
+}
+
+func TestOverrideEndedByWrongClockReturns(t *testing.T) {
+	w, a, b := pair(t, withOverrides)
+	a.override(7, "1/s", 1000)
+	w.settle()
+	if b.ExpireOverrides(2000); b.Override(1, 7).Rate != nil {
+		t.Fatal("the override did not expire")
+	}
+	a.open(b)
+	if w.settle(); b.Override(1, 7).Text() != "1/s" {
+		t.Error("a new session did not restore the override")
+	}
+}
+
+func TestRemovedOverridesAreBounded(t *testing.T) {
+	g := New(Config{Incarnation: 1, MaxOverrides: 1})
+	for i := range int64(minRemovals + 5000) {
+		o := Override{Hash: uint64(i) * 0x9e3779b97f4a7c15, Until: i}
+		g.PutOverride(1, i, o)
+	}
+	if _, removed := g.OverrideCount(); removed != minRemovals {
+		t.Errorf("%d removals are remembered, want %d", removed, minRemovals)
+	}
+	for range 10 {
+		g.ExpireOverrides(2 * g.cfg.MaxMemory)
+	}
+	if _, removed := g.OverrideCount(); removed != 0 || len(g.encodeDigests()) != 0 {
+		t.Errorf("%d removals are left", removed)
+	}
+}
+
+func TestMalformedOverridesAreRejected(t *testing.T) {
+	whole := packOverrides([]*Override{{Key: "key", Rate: &Rate{Text: "1/s"}}})
+	for size := 1; size <= len(whole)+1; size++ {
+		data := append(slices.Clone(whole), 0)[:size]
+		_, err := decodeFrame(encodeFrame(header{kind: kindStart}, &start{Parts: 1, Overrides: data}))
+		if (err == nil) != (size == len(whole)) {
+			t.Errorf("%d of %d bytes: %v", size, len(whole), err)
+		}
+	}
+}
