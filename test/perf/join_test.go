@@ -88,7 +88,7 @@ func micros(sorted []time.Duration, share float64) float64 {
 }
 
 func joinConfig(name string) stint.Config {
-	return stint.Config{Name: name, Bind: "127.0.0.1:0", MaxKeys: 2 * nodetest.LiveKeys}
+	return stint.Config{Name: name, Bind: "127.0.0.1:0", MaxKeys: 2 * nodetest.LiveKeys, JoinTimeout: time.Minute}
 }
 
 // timeJoin runs a joining process and returns its time from Open to Ready.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -44,17 +45,38 @@ func BenchmarkOverrides(b *testing.B) {
 					b.Fatalf("%s has %d overrides", n.Name(), got)
 				}
 			}
-			var ratios, seconds []float64
+			var ratios, cpuRatios, seconds []float64
 			for b.Loop() {
-				without, with := timeJoin(b, plain[0].Addr()).Seconds(), timeJoin(b, overridden[0].Addr()).Seconds()
+				without, cpuWithout := joinCost(b, plain[0])
+				with, cpuWith := joinCost(b, overridden[0])
+				cpuRatios = append(cpuRatios, cpuWith/cpuWithout)
 				ratios, seconds = append(ratios, with/without), append(seconds, with)
 			}
 			b.ReportMetric(0, "ns/op")
 			b.ReportMetric(bytes, "B/override")
 			b.ReportMetric(median(seconds), "join-s")
 			b.ReportMetric(median(ratios), "join-ratio")
+			b.ReportMetric(median(cpuRatios), "join-cpu-ratio")
 		})
 	}
+}
+
+// joinCost returns the seconds that a join takes, and the processor time of all nodes for it.
+func joinCost(b *testing.B, seed *stint.Node) (seconds, cpu float64) {
+	used := func() (ns int64) {
+		for _, who := range []int{syscall.RUSAGE_SELF, syscall.RUSAGE_CHILDREN} {
+			var u syscall.Rusage
+			if err := syscall.Getrusage(who, &u); err != nil {
+				b.Fatal(err)
+			}
+			ns += u.Utime.Nano() + u.Stime.Nano()
+		}
+		return ns
+	}
+	runtime.GC()
+	before := used()
+	seconds = timeJoin(b, seed.Addr()).Seconds()
+	return seconds, float64(used() - before)
 }
 
 func openThree(b *testing.B) (nodes []*stint.Node) {
