@@ -31,6 +31,9 @@
 //	log       count, then count times: signed at, signed n; each at is relative to the
 //	          previous one, and the first to the row's
 //
+// An override is a closed register of kind 3 that precedes its key's row, which is counted under
+// it. Its start is its end in cluster time, and its label is id bytes of key, then the rate.
+//
 // The only supported format is 1.
 //
 // The sum is the SHA-256 of everything before it. Later formats will keep the magic and the sum
