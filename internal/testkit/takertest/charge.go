@@ -61,7 +61,7 @@ func charges(r *Rig, l stint.Limit) {
 
 // chargeDebt checks that every Taker reports the wait that a charge causes.
 func chargeDebt(r *Rig) {
-	l, since := stint.PerMinute(50).WithName("api").WithMode(r.Mode), time.Now()
+	l, since := stint.PerMinute(50).WithName("debt").WithMode(r.Mode), time.Now()
 	r.take(r.key(), l, 50)
 	r.checkCountdown("RetryAfter of a charge of 30", r.charge(l, 30).RetryAfter, 37200*time.Millisecond, since)
 	r.charge(l, 5000)
