@@ -48,7 +48,7 @@ func (n *Node) recalled(r fileRecord) {
 	known, ok := n.engine.Ledger().Record(id)
 	h := n.w.holds[id]
 	if h == nil {
-		if ok {
+		if ok && r.Slots() == 0 {
 			b.bans[id] = known
 		}
 		return

@@ -11,7 +11,7 @@ import (
 	"github.com/stint-go/stint/internal/ownership"
 )
 
-var ownerSeeds = flag.Uint64("sim.seeds", 0, "number of seeds for TestOwnerSeeds")
+var ownerSeeds = flag.Uint64("sim.seeds", 0, "number of seeds for TestOwnerSeeds and TestSlotSeeds")
 
 func checkOwnerSeed(t *testing.T, seed uint64, trace io.Writer) *ownerWorld {
 	t.Helper()

@@ -3,6 +3,8 @@ package daemon
 import (
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,6 +12,8 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/client"
+	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/rules"
 )
 
 func TestConcurrencyOverHTTP(t *testing.T) {
@@ -31,6 +35,28 @@ func TestConcurrencyOverHTTP(t *testing.T) {
 			t.Errorf("forward auth: got %d %s", status, body)
 		}
 	})
+}
+
+func TestRulesMiddlewareHoldsSlots(t *testing.T) {
+	d, c := asking(t, client.Config{})
+	must(t, d.node.SetLimit(stint.Concurrent(1).WithName("jobs")))
+	set, err := rules.Parse("rules.yaml", []byte("limits: {jobs: 1 algorithm=concurrency}\nroutes: {default: jobs}"))
+	must(t, err)
+	for _, taker := range []stint.Taker{d.node, c} {
+		limit, err := rules.Middleware(taker, set, nil, httplimit.Options{})
+		must(t, err)
+		status := func(handler func()) int {
+			w := httptest.NewRecorder()
+			limit(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { handler() })).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+			return w.Code
+		}
+		for range 2 {
+			inner := 0
+			if outer := status(func() { inner = status(func() {}) }); outer != 200 || inner != 429 {
+				t.Errorf("%T: got %d, and %d meanwhile; want 200 and 429", taker, outer, inner)
+			}
+		}
+	}
 }
 
 func TestClientSlots(t *testing.T) {
