@@ -68,6 +68,9 @@ type uncounted struct{}
 // Settle has nothing to refund.
 func (uncounted) Settle(context.Context, stint.HoldID, int64) error { return nil }
 
+// Renew has nothing to extend.
+func (uncounted) Renew(context.Context, stint.HoldID, time.Duration) error { return nil }
+
 // holdArrival covers the time for which a daemon waits for a hold from another node.
 const holdArrival = 2 * time.Second
 
@@ -80,17 +83,10 @@ func (c *Client) Settle(ctx context.Context, id stint.HoldID, actual int64) erro
 }
 
 // Renew keeps the slots of a concurrency limit's hold for ttl from now; see [stint.Node.Renew].
-// It handles failures like [Client.Settle], and also finds the holds of [FailLocal].
+// It handles failures like [Client.Settle].
 func (c *Client) Renew(ctx context.Context, id stint.HoldID, ttl time.Duration) error {
 	req := api.RenewRequest{ReleaseRequest: api.ReleaseRequest{Hold: id.String()}, TTL: api.NewTimeout(ttl)}
-	err := c.updateHold(ctx, "/v1/renew", id, req)
-	local, ok := c.cfg.Local.(interface {
-		Renew(context.Context, stint.HoldID, time.Duration) error
-	})
-	if err != nil && ok && local.Renew(ctx, id, ttl) == nil {
-		return nil
-	}
-	return err
+	return c.updateHold(ctx, "/v1/renew", id, req)
 }
 
 func (c *Client) updateHold(ctx context.Context, path string, id stint.HoldID, req any) error {

@@ -29,6 +29,11 @@ func TestHoldAndChargeWithoutDaemon(t *testing.T) {
 		case err != nil || h.OK != allowed || h.Source != stint.SourceFallback || allowed && h.Settle(ctx, 2) != nil:
 			t.Errorf("%s: hold %+v, %v", policy, h, err)
 		}
+		if allowed {
+			if h, err := c.Hold(ctx, "u", stint.Concurrent(1), 1, time.Minute); err != nil || h.Renew(ctx, time.Hour) != nil {
+				t.Errorf("%s: cannot renew %+v, %v", policy, h, err)
+			}
+		}
 		d, err := c.Charge(ctx, "u", l, 1)
 		if local := policy == FailLocal; errors.Is(err, ErrUnavailable) == local || local && d.Remaining != 7 {
 			t.Errorf("%s: charge %+v, %v", policy, d, err)
