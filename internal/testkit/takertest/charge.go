@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"math/rand/v2"
-	"sync"
 	"time"
 
 	"github.com/stint-go/stint"
@@ -36,16 +35,19 @@ func charges(r *Rig, l stint.Limit) {
 		}
 	}
 	r.checkRemaining(70, r.key(), l)
-	var wg sync.WaitGroup
-	for _, n := range []int64{5000, 10, 20, 3000, 1, 9} {
+	costs, done := []int64{5000, 10, 20, 3000, 1, 9}, make(chan struct{})
+	for _, n := range costs {
 		taker := r.next()
-		wg.Go(func() {
+		go func() {
 			if d, err := taker.Charge(bg, r.key(), l, n); err != nil || n > 70 && d.OK {
 				r.Errorf("Charge(%d): got %+v, %v", n, d, err)
 			}
-		})
+			done <- struct{}{}
+		}()
 	}
-	wg.Wait()
+	for range costs {
+		<-done
+	}
 	r.Sync()
 	r.checkRemaining(0, r.key(), l)
 	_, err := r.next().Return(bg, r.key(), l, 8000)
