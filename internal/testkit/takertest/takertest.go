@@ -82,6 +82,7 @@ var algorithmCases = []struct {
 	{"ban", ban},
 	{"ban ends", banExpires},
 	{"redefined", redefined},
+	{"overridden", overridden},
 	{"concurrent", concurrentTakes},
 	{"wait", wait},
 	{"model", matchesModel},
