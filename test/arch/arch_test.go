@@ -73,7 +73,7 @@ var stint = architecture{
 	},
 	goroutines: []string{
 		"internal/forward", "internal/strictmode",
-		".", "client", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "cmd/stint/internal/daemon", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
+		".", "client", "httplimit", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "cmd/stint/internal/daemon", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 	},
 	locks: []string{
 		"internal/forward", "internal/latency", "internal/ownermode", "internal/keyrate",
