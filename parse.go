@@ -121,6 +121,9 @@ var optionStart = regexp.MustCompile(`(?i)[ ,;]+(?:(name)=(\S*)|(` +
 // splitLimit splits a limit's text into its rate and its options, each as name=value.
 func splitLimit(text string) (rate string, opts []string) {
 	text = strings.Join(strings.Fields(text), " ")
+	if !strings.ContainsAny(text, " ,;") {
+		return text, nil
+	}
 	words := strings.Fields(optionStart.ReplaceAllString(text, " $1$3=$2"))
 	for i := 1; i < len(words); i++ {
 		if strings.Contains(words[i], "=") || slices.Contains(optionNames, words[i]) {

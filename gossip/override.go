@@ -85,9 +85,8 @@ func (g *Ledger) OverrideCount() (active, removed int) {
 
 // Override returns the override under which the donor counted a row, or nil.
 func (c *Chunk) Override(r *Row) *Override {
-	i, found := slices.BinarySearchFunc(c.Overrides, r, func(o *Override, r *Row) int {
-		return cmp.Or(order(o.Hash, r.Hash), order(o.Limit, r.Limit))
-	})
+	first, last := Range(c.From, c.To)
+	i, found := searchOverrides(c.Overrides, first, last, r.Limit, r.Hash)
 	if !found {
 		return nil
 	}
@@ -147,6 +146,7 @@ func (g *Ledger) mergeOverride(origin uint64, o *Override) (stored bool) {
 }
 
 func (g *Ledger) mergeOverrides(now int64, origin uint64, s *source, overrides []*Override) {
+	g.out.Overrides = slices.Grow(g.out.Overrides, len(overrides))
 	for _, o := range overrides {
 		s.sentOverrides = g.mergeOverride(origin, o) || s.sentOverrides
 	}
@@ -215,9 +215,9 @@ func (g *Ledger) ExpireOverrides(wall int64) {
 		r.due = math.MaxInt64
 		for _, o := range slices.Clone(r.slots) {
 			if o.Rate != nil && o.Until <= wall {
-				g.EndOverride(o.Override)
+				g.EndOverride(o)
 			} else {
-				r.due = min(r.due, g.overrideDue(o.Override))
+				r.due = min(r.due, g.overrideDue(o))
 			}
 		}
 	}
@@ -252,9 +252,7 @@ func (g *Ledger) withOverrides(p *startPayload, digests []byte) *startPayload {
 	var differing []*Override
 	for i, digest := range decodeDigests(digests) {
 		if all[i].digest != digest {
-			for _, o := range all[i].slots {
-				differing = append(differing, o.Override)
-			}
+			differing = append(differing, all[i].slots...)
 		}
 	}
 	var parts []startPart

@@ -26,28 +26,38 @@ type overrideStore struct {
 }
 
 type overrideRange struct {
-	mu     sync.Mutex // held to change slots, and by readers on other goroutines
-	slots  []overrideSlot
-	digest uint64 // XOR of the fingerprints
-	due    int64  // cluster time before which nothing here expires
+	mu      sync.Mutex // held to change slots, and by readers on other goroutines
+	slots   []*Override
+	highest uint64 // no slot has a higher hash
+	digest  uint64 // XOR of the fingerprints
+	due     int64  // cluster time before which nothing here expires
 }
 
-type overrideSlot struct {
-	hash uint64 // a copy, so that searching follows no pointers
-	*Override
-}
-
-// search returns the position of an override, or where it belongs.
-func (r *overrideRange) search(limit, hash uint64) (i int, found bool) {
-	if n := len(r.slots); n == 0 || r.slots[n-1].hash < hash { // bulk transfers arrive in order
-		return n, false
-	}
-	return slices.BinarySearchFunc(r.slots, hash, func(s overrideSlot, hash uint64) int {
-		if s.hash != hash {
-			return order(s.hash, hash)
+// searchOverrides returns the position of an override in a sorted slice, or where it belongs.
+// Each probe is a cache miss, and hashes are uniform in [first, last], so the first few interpolate.
+func searchOverrides(sorted []*Override, first, last, limit, hash uint64) (i int, found bool) {
+	lo, hi := 0, len(sorted)
+	for probes := 0; lo < hi; probes++ {
+		if i = (lo + hi) / 2; probes < 6 && first <= hash && hash < last {
+			i = min(lo+int(float64(hash-first)/float64(last-first)*float64(hi-lo)), hi-1)
 		}
-		return order(s.Limit, limit)
-	})
+		switch o := sorted[i]; {
+		case o.Hash == hash && o.Limit == limit:
+			return i, true
+		case o.Hash < hash || o.Hash == hash && o.Limit < limit:
+			lo, first = i+1, o.Hash
+		default:
+			hi, last = i, o.Hash
+		}
+	}
+	return lo, false
+}
+
+func (r *overrideRange) search(limit, hash uint64) (i int, found bool) {
+	if hash > r.highest { // bulk transfers arrive in order
+		return len(r.slots), false
+	}
+	return searchOverrides(r.slots, hash&^(math.MaxUint64>>overrideRangeBits), r.highest, limit, hash)
 }
 
 func (s *overrideStore) all() []overrideRange {
@@ -67,7 +77,7 @@ func (s *overrideStore) get(limit, hash uint64) *Override {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if i, found := r.search(limit, hash); found {
-		return r.slots[i].Override
+		return r.slots[i]
 	}
 	return nil
 }
@@ -75,13 +85,13 @@ func (s *overrideStore) get(limit, hash uint64) *Override {
 // between is safe for concurrent use, and yields with no lock held.
 func (s *overrideStore) between(first, last uint64) iter.Seq[*Override] {
 	return func(yield func(*Override) bool) {
-		var slots []overrideSlot
+		var slots []*Override
 		for all, i := s.all(), overrideRangeOf(first); all != nil && i <= overrideRangeOf(last); i++ {
 			all[i].mu.Lock()
 			slots = append(slots[:0], all[i].slots...)
 			all[i].mu.Unlock()
 			for _, slot := range slots {
-				if slot.hash >= first && slot.hash <= last && !yield(slot.Override) {
+				if slot.Hash >= first && slot.Hash <= last && !yield(slot) {
 					return
 				}
 			}
@@ -108,11 +118,11 @@ func (s *overrideStore) set(o *Override, due int64) {
 	defer r.mu.Unlock()
 	i, found := r.search(o.Limit, o.Hash)
 	if found {
-		s.count(r, r.slots[i].Override, -1)
-		r.slots[i].Override = o
+		s.count(r, r.slots[i], -1)
+		r.slots[i] = o
 		return
 	}
-	r.slots = slices.Insert(r.slots, i, overrideSlot{o.Hash, o})
+	r.slots, r.highest = slices.Insert(r.slots, i, o), max(r.highest, o.Hash)
 }
 
 // count adds o to the totals, or with a negative n takes it out.
@@ -132,10 +142,10 @@ func (s *overrideStore) count(r *overrideRange, o *Override, n int) {
 func (s *overrideStore) forget(r *overrideRange, through int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.slots = slices.DeleteFunc(r.slots, func(o overrideSlot) bool {
+	r.slots = slices.DeleteFunc(r.slots, func(o *Override) bool {
 		old := o.Rate == nil && o.Until <= through
 		if old {
-			s.count(r, o.Override, -1)
+			s.count(r, o, -1)
 		}
 		return old
 	})

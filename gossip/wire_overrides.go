@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
@@ -37,12 +38,18 @@ func splitOverrides(overrides []*Override, max int) (parts [][]*Override) {
 	return parts
 }
 
-func packOverrides(overrides []*Override) packedOverrides {
-	size := 0
+func packedSize(overrides []*Override) (size int) {
 	for _, o := range overrides {
 		size += o.size()
 	}
-	data := make([]byte, 0, size)
+	return size
+}
+
+func packOverrides(overrides []*Override) packedOverrides {
+	return appendOverrides(make([]byte, 0, packedSize(overrides)), overrides)
+}
+
+func appendOverrides(data []byte, overrides []*Override) []byte {
 	for _, o := range overrides {
 		for _, v := range [...]uint64{o.Limit, o.Hash, o.Version, o.Writer, uint64(o.Until)} {
 			data = binary.LittleEndian.AppendUint64(data, v)
@@ -60,8 +67,9 @@ func appendOverrideBodies(bodies [][]byte, empty []byte, overrides []*Override, 
 		e := newEncoder(header{})
 		e.array(int(empty[0]&msgpcode.FixedArrayMask) + 1)
 		e.buf.Write(empty[1:])
-		e.bin(packOverrides(part))
-		bodies = append(bodies, e.bytes())
+		size := packedSize(part)
+		e.check(e.enc.EncodeBytesLen(size))
+		bodies = append(bodies, appendOverrides(slices.Grow(e.bytes(), size), part))
 	}
 	return bodies
 }
@@ -106,6 +114,7 @@ const maxRateText = 1024
 func (g *Ledger) unpackOverrides(parts ...packedOverrides) (overrides []*Override) {
 	fresh := make(map[string]*Rate) // rates that are not stored yet
 	for _, p := range parts {
+		overrides = slices.Grow(overrides, len(p)/overrideHeader)
 		for len(p) > 0 {
 			key, end := p.ends()
 			word := func(i int) uint64 { return binary.LittleEndian.Uint64(p[8*i:]) }

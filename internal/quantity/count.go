@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/big"
 	"regexp"
+	"strconv"
 	"strings"
 )
 
@@ -45,6 +46,9 @@ var countWords = map[string]int64{"once": 1, "twice": 2}
 // Count parses a number of events, such as 100, 1,000, 1.5k, 10MB or "20 requests". The
 // result may be fractional or negative.
 func Count(text string) (*big.Rat, error) {
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil { // a joining node parses every override's rate
+		return new(big.Rat).SetInt64(n), nil
+	}
 	if n, ok := countWords[strings.ToLower(text)]; ok {
 		return big.NewRat(n, 1), nil
 	}

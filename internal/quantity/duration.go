@@ -44,6 +44,9 @@ var (
 // Duration parses a Go duration, or a spelling such as 1d, 15min, "1 hour 30 minutes", PT1H
 // or 01:30:00. A unit alone means one of it.
 func Duration(text string) (time.Duration, error) {
+	if unit, ok := units[text]; ok {
+		return unit, nil
+	}
 	text = strings.Join(strings.Fields(text), " ")
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
