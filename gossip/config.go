@@ -49,6 +49,8 @@ type Config struct {
 	MaxOverrides int
 	// ParseRate computes [Rate.Parsed]. Optional.
 	ParseRate func(text string) any
+	// OverrideLock lets other goroutines call [Ledger.Override] and [Ledger.Overrides]. Optional.
+	OverrideLock RWLocker
 
 	Gap             int64 // average batch interval (see Pace); default 2 ms; raised to 0.5 ms per node
 	Resend          int64 // retransmit after this long without an acknowledgement; default 300 ms

@@ -69,11 +69,17 @@ func (g *Ledger) Rate(text string) *Rate {
 }
 
 // Override returns the newest version of a key's override, even if it has ended, or nil. It is
-// safe for concurrent use.
-func (g *Ledger) Override(limit, hash uint64) *Override { return g.overrides.get(limit, hash) }
+// safe for concurrent use with a [Config.OverrideLock].
+func (g *Ledger) Override(limit, hash uint64) *Override {
+	if mu := g.overrides.mu; mu != nil {
+		mu.RLock()
+		defer mu.RUnlock()
+	}
+	return g.overrides.get(limit, hash)
+}
 
 // Overrides yields the overrides on the hashes [first, last] in order, including ended ones. It
-// is safe for concurrent use.
+// is safe for concurrent use with a [Config.OverrideLock].
 func (g *Ledger) Overrides(first, last uint64) iter.Seq[*Override] {
 	return g.overrides.between(first, last)
 }
@@ -98,7 +104,7 @@ func (c *Chunk) Override(r *Row) *Override {
 // [Config.MaxOverrides].
 func (g *Ledger) PutOverride(now, wall int64, o Override) (accepted bool) {
 	o.Version, o.Writer, o.Key = uint64(max(wall, 1)), g.cfg.Incarnation, o.Key[:min(len(o.Key), MaxLabel)]
-	old := g.Override(o.Limit, o.Hash)
+	old := g.overrides.get(o.Limit, o.Hash)
 	if old != nil {
 		o.Version = max(o.Version, old.Version+1)
 	}
@@ -130,7 +136,7 @@ func (g *Ledger) overrideFits(old, o *Override, most int) bool {
 // mergeOverride stores o if it is newer than ours. It admits twice MaxOverrides, so that two
 // sides of a partition converge even if both are full.
 func (g *Ledger) mergeOverride(origin uint64, o *Override) (stored bool) {
-	old := g.Override(o.Limit, o.Hash)
+	old := g.overrides.get(o.Limit, o.Hash)
 	if g.cfg.MaxOverrides == 0 || old != nil && !o.newerThan(old) {
 		return false
 	}
@@ -175,7 +181,7 @@ const minRemovals = 64 * overrideRanges
 func (g *Ledger) storeOverride(o *Override) {
 	s := &g.overrides
 	if o.Rate == nil && s.removed >= max(g.cfg.MaxOverrides, minRemovals) {
-		r := &s.all()[overrideRangeOf(o.Hash)]
+		r := &s.ranges[overrideRangeOf(o.Hash)]
 		s.forget(r, r.oldestRemoval())
 	}
 	s.set(o, g.overrideDue(o))
@@ -203,7 +209,7 @@ const overridesPerSweep = 16_384
 // ExpireOverrides ends some of the overrides that have expired by the cluster time wall, and
 // forgets those that ended [Config.MaxMemory] before it. Call it regularly.
 func (g *Ledger) ExpireOverrides(wall int64) {
-	all := g.overrides.all()
+	all := g.overrides.ranges
 	for i, seen := 0, 0; i < len(all) && seen < overridesPerSweep; i++ {
 		g.sweptRange = (g.sweptRange + 1) % len(all)
 		r := &all[g.sweptRange]
@@ -235,7 +241,7 @@ func (g *Ledger) segmentOverrides(s *segment) (overrides []*Override) {
 		if k.Kind != RecordOverride {
 			continue
 		}
-		if o := g.Override(k.Limit, k.Hash); o != nil {
+		if o := g.overrides.get(k.Limit, k.Hash); o != nil {
 			overrides = append(overrides, o)
 		}
 	}
@@ -245,7 +251,7 @@ func (g *Ledger) segmentOverrides(s *segment) (overrides []*Override) {
 
 // withOverrides extends a START by the ranges whose digests differ from the peer's.
 func (g *Ledger) withOverrides(p *startPayload, digests []byte) *startPayload {
-	all := g.overrides.all()
+	all := g.overrides.ranges
 	if all == nil || digests == nil {
 		return p
 	}

@@ -4,8 +4,6 @@ import (
 	"iter"
 	"math"
 	"slices"
-	"sync"
-	"sync/atomic"
 )
 
 // Overrides are grouped into ranges by the top bits of their key's hash.
@@ -19,14 +17,14 @@ func overrideRangeOf(hash uint64) int { return int(hash >> (64 - overrideRangeBi
 // overrideStore holds the newest version of every override, sorted by hash and limit. It is
 // separate from register, whose indexes cost several hundred bytes per record.
 type overrideStore struct {
-	ranges atomic.Pointer[[overrideRanges]overrideRange] // nil until the first override
-	rates  map[string]*Rate                              // those in use, by text
+	mu     RWLocker         // held to change ranges and their slots, and by readers on other goroutines
+	ranges []overrideRange  // nil until the first override
+	rates  map[string]*Rate // those in use, by text
 
 	active, removed int
 }
 
 type overrideRange struct {
-	mu      sync.Mutex // held to change slots, and by readers on other goroutines
 	slots   []*Override
 	highest uint64 // no slot has a higher hash
 	digest  uint64 // XOR of the fingerprints
@@ -60,22 +58,19 @@ func (r *overrideRange) search(limit, hash uint64) (i int, found bool) {
 	return searchOverrides(r.slots, hash&^(math.MaxUint64>>overrideRangeBits), r.highest, limit, hash)
 }
 
-func (s *overrideStore) all() []overrideRange {
-	if p := s.ranges.Load(); p != nil {
-		return p[:]
-	}
-	return nil
+// RWLocker is a reader/writer lock, such as a *sync.RWMutex.
+type RWLocker interface {
+	Lock()
+	Unlock()
+	RLock()
+	RUnlock()
 }
 
-// get is safe for concurrent use.
 func (s *overrideStore) get(limit, hash uint64) *Override {
-	all := s.all()
-	if all == nil {
+	if s.ranges == nil {
 		return nil
 	}
-	r := &all[overrideRangeOf(hash)]
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	r := &s.ranges[overrideRangeOf(hash)]
 	if i, found := r.search(limit, hash); found {
 		return r.slots[i]
 	}
@@ -85,12 +80,8 @@ func (s *overrideStore) get(limit, hash uint64) *Override {
 // between is safe for concurrent use, and yields with no lock held.
 func (s *overrideStore) between(first, last uint64) iter.Seq[*Override] {
 	return func(yield func(*Override) bool) {
-		var slots []*Override
-		for all, i := s.all(), overrideRangeOf(first); all != nil && i <= overrideRangeOf(last); i++ {
-			all[i].mu.Lock()
-			slots = append(slots[:0], all[i].slots...)
-			all[i].mu.Unlock()
-			for _, slot := range slots {
+		for i := overrideRangeOf(first); i <= overrideRangeOf(last); i++ {
+			for _, slot := range s.copyRange(i) {
 				if slot.Hash >= first && slot.Hash <= last && !yield(slot) {
 					return
 				}
@@ -99,11 +90,26 @@ func (s *overrideStore) between(first, last uint64) iter.Seq[*Override] {
 	}
 }
 
+func (s *overrideStore) copyRange(i int) []*Override {
+	if s.mu != nil {
+		s.mu.RLock()
+		defer s.mu.RUnlock()
+	}
+	if s.ranges == nil {
+		return nil
+	}
+	return slices.Clone(s.ranges[i].slots)
+}
+
 // set stores o, which next needs attention at due, in place of any other version.
 func (s *overrideStore) set(o *Override, due int64) {
-	if s.all() == nil {
+	if s.mu != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+	}
+	if s.ranges == nil {
 		s.rates = make(map[string]*Rate)
-		s.ranges.Store(new([overrideRanges]overrideRange))
+		s.ranges = make([]overrideRange, overrideRanges)
 	}
 	if o.Rate != nil && o.Rate.users == 0 {
 		if shared := s.rates[o.Rate.Text]; shared != nil {
@@ -111,11 +117,9 @@ func (s *overrideStore) set(o *Override, due int64) {
 		}
 		s.rates[o.Rate.Text] = o.Rate
 	}
-	r := &s.all()[overrideRangeOf(o.Hash)]
+	r := &s.ranges[overrideRangeOf(o.Hash)]
 	s.count(r, o, 1)
 	r.due = min(r.due, due)
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	i, found := r.search(o.Limit, o.Hash)
 	if found {
 		s.count(r, r.slots[i], -1)
@@ -140,8 +144,10 @@ func (s *overrideStore) count(r *overrideRange, o *Override, n int) {
 
 // forget drops the removals in r that happened at or before the given time.
 func (s *overrideStore) forget(r *overrideRange, through int64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	if s.mu != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+	}
 	r.slots = slices.DeleteFunc(r.slots, func(o *Override) bool {
 		old := o.Rate == nil && o.Until <= through
 		if old {

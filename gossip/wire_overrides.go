@@ -137,7 +137,7 @@ func (g *Ledger) encodeDigests() []byte {
 	if g.cfg.MaxOverrides == 0 {
 		return nil
 	}
-	data, all := []byte{}, g.overrides.all()
+	data, all := []byte{}, g.overrides.ranges
 	for i := 0; i < len(all) && g.join == nil; i++ {
 		if all[i].digest != 0 {
 			data = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint16(data, uint16(i)), all[i].digest)
