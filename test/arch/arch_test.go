@@ -11,6 +11,8 @@ import (
 
 const moduleRoot = "../.."
 
+var grpcUsers = []string{"grpclimit", "envoy", "cmd/stint"}
+
 // stint is the architecture of this module. Add every new package and dependency here.
 var stint = architecture{
 	module: "github.com/stint-go/stint",
@@ -36,7 +38,7 @@ var stint = architecture{
 		"httplimit": 7, "xrate": 7, "client": 7, "strict": 7, "metrics": 7, "internal/arrivals": 7,
 		"internal/testkit/takertest": 7, "internal/testkit/nodetest": 7,
 
-		"rules": 8,
+		"rules": 8, "grpclimit": 8, "envoy": 8,
 
 		"cmd/stint/internal/daemon": 9, "cmd/stint/internal/load": 9, "cmd/stint/internal/fleet": 9,
 
@@ -47,16 +49,21 @@ var stint = architecture{
 	},
 	owners: map[string][]string{
 		"github.com/hashicorp/memberlist":     {"cluster"},
-		"golang.org/x/time":                   {"xrate", "httplimit", "internal/engine", "internal/strictmode", "cmd/stint/internal/daemon", "cmd/stint/internal/load"},
+		"golang.org/x/time":                   {"xrate", "envoy", "httplimit", "internal/engine", "internal/strictmode", "cmd/stint/internal/daemon", "cmd/stint/internal/load"},
 		"github.com/vmihailenco/msgpack":      {"gossip"},
 		"github.com/spf13/cobra":              {"cmd/stint"},
 		"github.com/spf13/pflag":              {"cmd/stint"},
 		"github.com/prometheus/client_golang": {"metrics"},
 		"github.com/dunglas/httpsfv":          {"httplimit"},
-		"go.yaml.in/yaml":                     {"rules", "deploy"},
-		"github.com/fsnotify/fsnotify":        {"rules"},
+		"go.yaml.in/yaml":                     {"rules", "envoy", "deploy"},
+		"github.com/fsnotify/fsnotify":        {"rules", "envoy"},
 		"github.com/gofrs/flock":              {"internal/statefile"},
 		"github.com/redis/rueidis":            {"strict"},
+
+		"google.golang.org/grpc":                    grpcUsers,
+		"google.golang.org/protobuf":                grpcUsers,
+		"google.golang.org/genproto/googleapis/rpc": grpcUsers,
+		"github.com/envoyproxy/go-control-plane":    {"envoy", "cmd/stint"},
 	},
 	testOnly: []string{
 		"golang.org/x/time", "pgregory.net/rapid", "github.com/rogpeppe/go-internal", "github.com/santhosh-tekuri/jsonschema",
@@ -73,12 +80,12 @@ var stint = architecture{
 	},
 	goroutines: []string{
 		"internal/forward", "internal/strictmode",
-		".", "client", "httplimit", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "cmd/stint/internal/daemon", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
+		".", "client", "envoy", "httplimit", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "cmd/stint/internal/daemon", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 	},
 	locks: []string{
 		"internal/forward", "internal/latency", "internal/ownermode", "internal/keyrate",
 		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq", "internal/testkit/redistest", "internal/ownership",
-		".", "client", "cluster", "cluster/memnet", "internal/table", "rules", "strict", "cmd/stint", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
+		".", "client", "envoy", "cluster", "cluster/memnet", "internal/table", "rules", "strict", "cmd/stint", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 	},
 }
 
@@ -88,8 +95,8 @@ func TestArchitecture(t *testing.T) {
 	}
 }
 
-// unwanted lists the dependencies that importing the root package must never link.
-var unwanted = []string{"redis", "grpc", "prometheus", "yaml"}
+// unwanted lists the dependencies that importing stint or httplimit must never link.
+var unwanted = []string{"redis", "grpc", "protobuf", "envoy", "prometheus", "yaml"}
 
 func unwantedIn(packages []string) []string {
 	return slices.DeleteFunc(slices.Clone(packages), func(path string) bool {
@@ -97,17 +104,17 @@ func unwantedIn(packages []string) []string {
 	})
 }
 
-func TestRootLinksNothingUnwanted(t *testing.T) {
-	out, err := exec.Command("go", "list", "-deps", moduleRoot).Output()
+func TestLibraryLinksNothingUnwanted(t *testing.T) {
+	out, err := exec.Command("go", "list", "-deps", moduleRoot, moduleRoot+"/httplimit").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
 	packages := strings.Fields(string(out))
-	if !slices.Contains(packages, stint.module) {
-		t.Fatalf("got %d packages without the root package", len(packages))
+	if !slices.Contains(packages, stint.module) || !slices.Contains(packages, stint.module+"/httplimit") {
+		t.Fatalf("got %d packages without stint or httplimit", len(packages))
 	}
 	for _, path := range unwantedIn(packages) {
-		t.Errorf("the root package links %s: import it only in a higher layer", path)
+		t.Errorf("stint or httplimit links %s: import it only in a higher layer", path)
 	}
 	bad := []string{"github.com/redis/go-redis/v9", "google.golang.org/grpc/codes", "go.yaml.in/yaml/v3"}
 	if got := unwantedIn(append(packages, bad...)); !slices.Equal(got, bad) {
