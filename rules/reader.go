@@ -1,17 +1,24 @@
 package rules
 
 import (
-	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
 
 	"github.com/stint-go/stint/internal/escape"
+	"github.com/stint-go/stint/internal/yamlfile"
+)
+
+// Short names for the helpers that most checks use.
+var (
+	isNull   = yamlfile.IsNull
+	form     = yamlfile.Describe
+	quote    = yamlfile.Quote
+	oneOf    = yamlfile.OneOf
+	distance = yamlfile.Distance
 )
 
 // reader walks the YAML nodes of a file and collects validation errors.
@@ -33,6 +40,11 @@ func (r *reader) fault(at node, field, format string, args ...any) {
 	})
 }
 
+var wildcardRoute = yamlfile.Cause{
+	Match: regexp.MustCompile(`(?m)^[ -]*(\*)`),
+	Text:  "* starts an alias and is not a wildcard: use default for all routes, or omit the method or host",
+}
+
 // document returns the only YAML document in text, or nil after reporting an error.
 func (r *reader) document(text string) node {
 	top := &yaml.Node{Line: 1, Column: 1}
@@ -40,88 +52,22 @@ func (r *reader) document(text string) node {
 		r.fault(top, "", "the file has %d bytes: use at most %d", len(text), maxBytes)
 		return nil
 	}
-	if !utf8.ValidString(text) {
-		r.fault(broken(text), "", "invalid UTF-8: save the file as UTF-8")
+	doc, second, err := yamlfile.Decode(text, wildcardRoute)
+	switch {
+	case err != nil:
+		r.fault(err.At, "", "%s", err.Text)
 		return nil
-	}
-	text = strings.TrimPrefix(text, "\ufeff")
-	if i := excessNode(text, maxNodes); i >= 0 {
-		r.fault(positionAfter(text[:i]), "", "more than %d entries in one field, or %d keys and values in all: "+
-			"use networks, and limits keyed by caller, instead of long lists", maxEntries, maxNodes)
-		return nil
-	}
-	in := yaml.NewDecoder(strings.NewReader(text))
-	var doc, more yaml.Node
-	switch err := in.Decode(&doc); {
-	case errors.Is(err, io.EOF) || err == nil && (len(doc.Content) == 0 || isNull(doc.Content[0])):
+	case doc == nil:
 		r.fault(top, "", "the file is empty: define at least one limit")
 		return nil
-	case err != nil:
-		r.syntax(text, err)
+	case second != nil:
+		r.fault(second, "", "multiple YAML documents: merge them and remove the --- line")
 		return nil
 	}
-	switch err := in.Decode(&more); {
-	case err == nil:
-		r.fault(&more, "", "multiple YAML documents: merge them and remove the --- line")
-		return nil
-	case !errors.Is(err, io.EOF):
-		r.syntax(text, err)
-		return nil
-	}
-	if r.plain(doc.Content[0]); len(r.faults) > 0 {
+	if r.plain(doc); len(r.faults) > 0 {
 		return nil // the rest cannot be interpreted reliably
 	}
-	return doc.Content[0]
-}
-
-// broken returns the position of the first invalid UTF-8 byte.
-func broken(text string) node {
-	at := &yaml.Node{Line: 1}
-	for len(text) > 0 {
-		c, size := utf8.DecodeRuneInString(text)
-		if at.Column++; c == utf8.RuneError && size == 1 {
-			break
-		}
-		if c == '\n' {
-			at.Line, at.Column = at.Line+1, 0
-		}
-		text = text[size:]
-	}
-	return at
-}
-
-// positionAfter returns the position of the character that follows text.
-func positionAfter(text string) node {
-	line := text[strings.LastIndexByte(text, '\n')+1:]
-	return &yaml.Node{Line: 1 + strings.Count(text, "\n"), Column: 1 + utf8.RuneCountInString(line)}
-}
-
-// syntaxCauses lists typing and pasting mistakes that the YAML library's errors do not name. The
-// group of each expression marks the position.
-var syntaxCauses = []struct {
-	match *regexp.Regexp
-	text  string
-}{
-	{regexp.MustCompile("(?m)^(```)"), "Markdown code fence: remove the ``` lines"},
-	{regexp.MustCompile(`(?m)^ *(\t)[ \t]*[^\s#]`), "tab in the indentation: indent with spaces"},
-	{regexp.MustCompile(`(?m)^(?:[^#\n]*[:-])? *(\x{a0})`), "no-break space (U+00A0): replace it with an ordinary space"},
-	{regexp.MustCompile(`(?m)^[ -]*(\*)`), "* starts an alias and is not a wildcard: use default for all routes, or omit the method or host"},
-}
-
-func (r *reader) syntax(source string, err error) {
-	at, text := &yaml.Node{}, err.Error()
-	if load := (*yaml.LoadError)(nil); errors.As(err, &load) {
-		at.Line, at.Column, text = load.Mark.Line, load.Mark.Column, load.Message
-	}
-	for _, cause := range syntaxCauses {
-		if m := cause.match.FindStringSubmatchIndex(source); m != nil {
-			if found := positionAfter(source[:m[2]]); found.Line == at.Line || found.Line == at.Line-1 {
-				r.fault(found, "", "invalid YAML: %s", cause.text)
-				return
-			}
-		}
-	}
-	r.fault(at, "", "invalid YAML: %s: check this line and the one before; indent with spaces, and quote text that contains \": \" or \" #\"", text)
+	return doc
 }
 
 // plain rejects tags, anchors and aliases. Aliases could expand a small file into a huge one.
@@ -209,32 +155,6 @@ func (r *reader) integer(n node, field string, least, most int64) (int64, bool) 
 		return 0, false
 	}
 	return v, true
-}
-
-func isNull(n node) bool { return n.Kind == yaml.ScalarNode && n.Tag == "!!null" }
-
-// form describes an unexpected node for an error message.
-func form(n node) string {
-	switch {
-	case n.Kind == yaml.MappingNode:
-		return "a mapping"
-	case n.Kind == yaml.SequenceNode:
-		return "a list"
-	case n.Kind == yaml.AliasNode:
-		return "an alias"
-	case isNull(n), n.Value == "":
-		return "no value"
-	}
-	return quote(n.Value)
-}
-
-// quote quotes and truncates text for an error message.
-func quote(text string) string {
-	const most = 80
-	if len(text) > most {
-		return fmt.Sprintf("%q (%d bytes)", strings.ToValidUTF8(text[:most], "")+"…", len(text))
-	}
-	return strconv.Quote(text)
 }
 
 // join is the path of a field below another.

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/stint-go/stint/internal/yamlfile"
 )
 
 func TestErrorsArePrintable(t *testing.T) {
@@ -65,14 +67,14 @@ func TestLargestFileIsNotTooDense(t *testing.T) {
 	text := "limits:\n" + strings.Repeat(" a: {limit: 1/s, dry_run: true, overrides: {}}\n", MaxLimits) +
 		"callers:\n" + strings.Repeat(" a: b\n", MaxListed) +
 		"routes:\n" + strings.Repeat(" /a:\n  cost: 1\n  dry_run: true\n  limits:\n"+list+"  key:\n"+list, MaxRoutes)
-	if i := excessNode(text, maxNodes); i >= 0 {
+	if i := yamlfile.ExcessNode(text, yamlfile.MaxNodes); i >= 0 {
 		t.Errorf("rejected at byte %d of %d", i, len(text))
 	}
 }
 
 func TestPunctuationInTextIsNotCounted(t *testing.T) {
 	const text = "# [a, b: c]\na: [\"x\\\", y\", 'it''s, [', z] # - , :\nGET /{b},c: {d: e}\nf:\n- g, h - i\n"
-	if excessNode(text, 12) >= 0 || excessNode(text, 11) < 0 {
+	if yamlfile.ExcessNode(text, 12) >= 0 || yamlfile.ExcessNode(text, 11) < 0 {
 		t.Error("the estimate is not 12 nodes")
 	}
 }

@@ -1,4 +1,4 @@
-package rules
+package filewatch
 
 import (
 	"errors"
@@ -40,6 +40,9 @@ func (f *pathWatcher) refresh() error {
 		f.names[name] = true
 		folders[filepath.Dir(name)] = true
 	}
+	if info, e := os.Stat(f.path); e == nil && err == nil && info.IsDir() {
+		folders[names[len(names)-1]] = true
+	}
 	for folder := range folders {
 		if e := f.watcher.Add(folder); e != nil && err == nil { // always add: the directory may have been replaced
 			err = e
@@ -60,10 +63,11 @@ func (f *pathWatcher) close() {
 	}
 }
 
-// concerns reports whether e affects the file, one of its symlinks or a watched directory.
+// concerns reports whether e affects the path, an entry in it, one of its symlinks or a watched
+// directory.
 func (f *pathWatcher) concerns(e fsnotify.Event) bool {
 	name := filepath.Clean(e.Name)
-	return f.names[name] || f.folders[name]
+	return f.names[name] || f.folders[name] || f.names[filepath.Dir(name)]
 }
 
 // resolve returns every symlink in path, followed by the file. On an error it returns those

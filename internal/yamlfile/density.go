@@ -1,14 +1,13 @@
-package rules
+package yamlfile
 
 import "strings"
 
-// maxNodes is the maximum number of YAML keys and values. The YAML library builds its whole tree
-// before any other limit can be checked, at about 200 bytes per node, and maxBytes can hold four
-// million nodes. A file that reaches MaxLimits, MaxRoutes, MaxListed and maxItems at once has
-// 700,000.
-const maxNodes = 750_000
+// MaxNodes is the maximum number of YAML keys and values. The YAML library builds its whole tree
+// before any other limit can be checked, at about 200 bytes per node, and 4 MiB can hold four
+// million nodes. A file that reaches every size limit of package rules has 700,000.
+const MaxNodes = 750_000
 
-// maxEntries is the maximum length of one list or mapping. It exceeds MaxListed so that a list that
+// maxEntries is the maximum length of one list or mapping. It exceeds rules.MaxListed so that a list that
 // is slightly too long gets the more specific error.
 const maxEntries = 120_000
 
@@ -22,9 +21,9 @@ type collection struct {
 	level   int // in block style, twice the indentation, plus one for a list
 }
 
-// excessNode estimates the YAML nodes in text from its punctuation, without building them. It
+// ExcessNode estimates the YAML nodes in text from its punctuation, without building them. It
 // returns the offset at which they exceed most or a collection exceeds maxEntries, or -1.
-func excessNode(text string, most int) int {
+func ExcessNode(text string, most int) int {
 	blank := func(i int) bool { return i < 0 || i >= len(text) || text[i] <= ' ' }
 	var open, blocks []collection // in flow and block style
 	indent, entries := 0, 0       // of the current line and collection
