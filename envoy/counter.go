@@ -1,0 +1,166 @@
+package envoy
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"sync"
+
+	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/rules"
+)
+
+const (
+	// totalCapacity is never reached by allowed hits, and is exact in Redis scripts.
+	totalCapacity = 1_000_000_000_000_000
+	// maxExactGates is the number of limits beyond which the gates of rules are rounded too.
+	maxExactGates = 1000
+	// maxOwnLimits is the number of rules in Stint's syntax that a Config may have before those
+	// with equal limits share a name.
+	maxOwnLimits = 1000
+)
+
+// A counter enforces one rate with the node's limits.
+//
+// Envoy's model has one count per descriptor and unit, which each request may compare with a
+// different rate. A node's limit has one rate, and its name is never freed. So hits are counted
+// twice, in one atomic take:
+//
+//   - total is one limit per unit, too high to deny anything. It holds the descriptor's count
+//     across reloads and limits sent in requests. The service compares it with capacity.
+//   - gate is shared by all rules with this rate. It lets the node deny atomically, replicate
+//     urgently near the limit and protect exhausted keys from eviction. It sees a subset of the
+//     total's hits, so it denies nothing that the total would allow, and may be rounded up.
+//
+// A rule in Stint's syntax has only a gate. The zero counter counts nothing.
+type counter struct {
+	total, gate *stint.Limiter
+	capacity    int64
+	rounding    int64 // by which the gate exceeds capacity
+}
+
+// counters defines limits on a node. Names depend on rates and rules, never on their order, so
+// that nodes agree.
+type counters struct {
+	node *stint.Node
+	mode stint.Mode
+
+	mu      sync.RWMutex
+	windows map[windowRate]*stint.Limiter
+}
+
+type windowRate struct {
+	events int64
+	unit   rlsv3.RateLimitResponse_RateLimit_Unit
+}
+
+func newCounters(node *stint.Node, mode stint.Mode) *counters {
+	return &counters{node: node, mode: mode, windows: make(map[windowRate]*stint.Limiter)}
+}
+
+// bind returns the counters of a Config's rules. On error, no existing limit has changed.
+func (cs *counters) bind(c *Config) (map[*rule]counter, error) {
+	bound := make(map[*rule]counter, len(c.limited))
+	var custom []*rule
+	for _, r := range c.limited {
+		switch {
+		case r.policy.unlimited:
+		case r.policy.custom:
+			custom = append(custom, r)
+		default:
+			var err error
+			if bound[r], err = cs.forRule(r.policy); err != nil {
+				return nil, rules.Faults{r.at.fault("rate_limit", "%v", err)}
+			}
+		}
+	}
+	limits := make([]stint.Limit, len(custom))
+	for i, r := range custom {
+		limits[i] = cs.customLimit(r, len(custom) <= maxOwnLimits)
+	}
+	if fit, err := cs.node.SetLimits(limits); err != nil {
+		return nil, rules.Faults{custom[fit].at.fault("limit", "%v", err)}
+	}
+	for i, r := range custom {
+		gate := cs.node.Limiter(limits[i])
+		bound[r] = counter{gate: gate, capacity: gate.Limit().Burst}
+	}
+	return bound, nil
+}
+
+// customLimit names a limit in Stint's syntax. A name of the rule's own keeps the counts when the
+// limit is edited.
+func (cs *counters) customLimit(r *rule, own bool) stint.Limit {
+	l := r.policy.limit
+	if !r.policy.hasMode {
+		l.Mode = cs.mode
+	}
+	label, identity := l.String(), []byte(l.String())
+	if own {
+		label, identity = r.path, appendField(nil, r.domain)
+		for ; r.parent != nil; r = r.parent {
+			identity = appendField(appendField(identity, r.key), r.value)
+		}
+	}
+	label = strings.Map(func(c rune) rune {
+		if c <= ' ' || c > '~' || strings.ContainsRune("\"'`\\=", c) {
+			return '_'
+		}
+		return c
+	}, label)
+	return l.WithName(fmt.Sprintf("envoy:%.100s:%.8x", label, sha256.Sum256(identity)))
+}
+
+func (cs *counters) forRule(p *policy) (counter, error) {
+	rate := windowRate{int64(p.requests), p.unit}
+	cs.mu.RLock()
+	exact := cs.windows[rate] != nil || len(cs.windows) < maxExactGates
+	cs.mu.RUnlock()
+	if !exact {
+		return cs.forRequest(p.requests, p.unit)
+	}
+	return cs.withGate(rate.events, rate)
+}
+
+// forRequest rounds the gate up to one significant digit, which leaves 86 gates per unit.
+func (cs *counters) forRequest(requests uint32, unit rlsv3.RateLimitResponse_RateLimit_Unit) (counter, error) {
+	n, step := int64(requests), int64(1)
+	for n > 10*step {
+		step *= 10
+	}
+	return cs.withGate(n, windowRate{(n + step - 1) / step * step, unit})
+}
+
+func (cs *counters) withGate(capacity int64, gate windowRate) (c counter, err error) {
+	c = counter{capacity: capacity, rounding: gate.events - capacity}
+	c.total, err = cs.window(windowRate{totalCapacity, gate.unit})
+	if err == nil && capacity > 0 {
+		c.gate, _ = cs.window(gate) // if the node is out of names, the total enforces the rate alone
+	}
+	return c, err
+}
+
+// window returns the fixed window with the given rate. Peers and state files rely on its name.
+func (cs *counters) window(rate windowRate) (*stint.Limiter, error) {
+	cs.mu.RLock()
+	limiter := cs.windows[rate]
+	cs.mu.RUnlock()
+	if limiter != nil {
+		return limiter, nil
+	}
+	name := "envoy:" + strings.ToLower(rate.unit.String())
+	if rate.events != totalCapacity {
+		name = fmt.Sprintf("%s:%d", name, rate.events)
+	}
+	l := stint.Limit{Name: name, Events: rate.events, Per: unitPeriods[rate.unit], Algorithm: stint.FixedWindow, Mode: cs.mode}
+	if err := cs.node.SetLimit(l); err != nil {
+		return nil, err
+	}
+	limiter = cs.node.Limiter(l)
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	cs.windows[rate] = limiter
+	return limiter, nil
+}

@@ -1,0 +1,54 @@
+package envoy
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/stint-go/stint/internal/escape"
+)
+
+// ServeHTTP is [Service.ShouldRateLimit] in proto3 JSON, for any method and path. It responds with
+// 200 or 429 for a decision, 400 for an invalid request, 413 for a body above [MaxRequestBytes],
+// and 503 if it cannot decide.
+func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, MaxRequestBytes))
+	if errors.As(err, new(*http.MaxBytesError)) {
+		http.Error(w, fmt.Sprintf("the request is too large: send at most %d bytes", MaxRequestBytes), http.StatusRequestEntityTooLarge)
+		return
+	}
+	req := new(rlsv3.RateLimitRequest)
+	if err == nil {
+		err = protojson.Unmarshal(body, req)
+	}
+	if err != nil {
+		http.Error(w, "invalid request: "+escape.Line(truncate(err.Error())), http.StatusBadRequest)
+		return
+	}
+	res, err := s.ShouldRateLimit(r.Context(), req)
+	if err != nil {
+		code := http.StatusServiceUnavailable
+		switch status.Code(err) {
+		case codes.Unknown, codes.InvalidArgument, codes.ResourceExhausted:
+			code = http.StatusBadRequest
+		}
+		http.Error(w, status.Convert(err).Message(), code)
+		return
+	}
+	if body, err = protojson.Marshal(res); err != nil {
+		http.Error(w, "encoding the response: "+err.Error(), http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	if res.OverallCode == rlsv3.RateLimitResponse_OVER_LIMIT {
+		w.WriteHeader(http.StatusTooManyRequests)
+	}
+	w.Write(body)
+}

@@ -1,0 +1,103 @@
+package envoy
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
+	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+const (
+	// maxCost exceeds every requests_per_unit, and keeps sums of costs far from overflow.
+	maxCost = 1 << 40
+	// maxKeyBytes bounds the keys that are sent to owners and stores. Longer ones are hashed.
+	maxKeyBytes = 256
+)
+
+// resolve appends one check for each descriptor to checks, which must be empty.
+func (s *Service) resolve(active *activeConfig, req *rlsv3.RateLimitRequest, checks []check) ([]check, error) {
+	checks = slices.Grow(checks, len(req.Descriptors))[:len(req.Descriptors)]
+	root := active.domains[req.Domain]
+	if root == nil {
+		s.reportUnknownDomain(req.Domain)
+		return checks, nil
+	}
+	replaced := make(map[string]bool)
+	for i, d := range req.Descriptors {
+		c, r := &checks[i], root.match(d.GetEntries())
+		switch {
+		case d.GetLimit() != nil:
+			// The two enums number their units alike.
+			c.policy = &policy{requests: d.Limit.RequestsPerUnit, unit: rlsv3.RateLimitResponse_RateLimit_Unit(d.Limit.Unit)}
+			if unitPeriods[c.policy.unit] == 0 {
+				return nil, status.Errorf(codes.InvalidArgument, "the limit of descriptor %d has the unit %s: use one such as MINUTE", i, d.Limit.Unit)
+			}
+			var err error
+			if c.counter, err = s.counters.forRequest(c.policy.requests, c.policy.unit); err != nil {
+				return nil, status.Error(codes.Unavailable, err.Error())
+			}
+		case r != nil && r.policy != nil:
+			c.counter, c.policy, c.rule = active.counters[r], r.policy, r
+			c.shadow, c.quota = r.shadowMode, r.quotaMode
+			for _, name := range r.policy.replaces {
+				replaced[name] = true
+			}
+		default:
+			continue
+		}
+		c.quota = c.quota || s.opts.QuotaMode
+		c.key = counterKey(req.Domain, d.Entries, c.rule)
+		c.stats = active.stats.lookup(req.Domain, d.Entries, r)
+		c.cost, c.refund = int64(max(req.HitsAddend, 1)), d.IsNegativeHits
+		if d.HitsAddend != nil {
+			c.cost, c.ownCost = int64(min(d.HitsAddend.Value, maxCost)), true
+		}
+	}
+	for i := range checks {
+		if c := &checks[i]; c.limited() && replaced[c.policy.name] {
+			*c = check{}
+		}
+	}
+	return checks, nil
+}
+
+// counterKey identifies a descriptor's count. r is the rule that the entries matched, or nil.
+// Peers, state files and stores rely on the format.
+func counterKey(domain string, entries []*commonv3.RateLimitDescriptor_Entry, r *rule) string {
+	var buf [maxKeyBytes]byte
+	key := appendField(buf[:0], domain)
+	for i, e := range entries {
+		value := e.GetValue()
+		if level := r.ancestor(len(entries) - 1 - i); level != nil && level.shareThreshold {
+			value = level.value
+		}
+		key = appendField(appendField(key, e.GetKey()), value)
+	}
+	if len(key) > maxKeyBytes {
+		return fmt.Sprintf("%x", sha256.Sum256(key))
+	}
+	return string(key)
+}
+
+// appendField appends text and a terminator, escaped so that different lists never look alike.
+func appendField(b []byte, text string) []byte {
+	for i := range len(text) {
+		if text[i] == '|' || text[i] == '\\' {
+			b = append(b, '\\')
+		}
+		b = append(b, text[i])
+	}
+	return append(b, '|')
+}
+
+// ancestor returns the rule that is the given number of levels above r. The receiver may be nil.
+func (r *rule) ancestor(levels int) *rule {
+	for ; levels > 0 && r != nil; levels-- {
+		r = r.parent
+	}
+	return r
+}

@@ -1,0 +1,133 @@
+package envoy
+
+import (
+	"maps"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/structpb"
+
+	"github.com/stint-go/stint"
+)
+
+func (s *Service) respond(req *rlsv3.RateLimitRequest, checks []check) *rlsv3.RateLimitResponse {
+	res := &rlsv3.RateLimitResponse{
+		OverallCode: responseCode(s.denies(checks)),
+		Statuses:    make([]*rlsv3.RateLimitResponse_DescriptorStatus, len(checks)),
+	}
+	now := time.Now().Unix()
+	for i := range checks {
+		res.Statuses[i] = checks[i].status(now)
+	}
+	if s.opts.Headers {
+		res.ResponseHeadersToAdd = s.headers(checks, res.Statuses)
+	}
+	if s.opts.DynamicMetadata {
+		res.DynamicMetadata = dynamicMetadata(req, checks)
+	}
+	return res
+}
+
+func responseCode(over bool) rlsv3.RateLimitResponse_Code {
+	if over {
+		return rlsv3.RateLimitResponse_OVER_LIMIT
+	}
+	return rlsv3.RateLimitResponse_OK
+}
+
+func (c *check) status(now int64) *rlsv3.RateLimitResponse_DescriptorStatus {
+	st := &rlsv3.RateLimitResponse_DescriptorStatus{Code: responseCode(c.overLimit())}
+	switch p := c.policy; {
+	case c.limited():
+		st.CurrentLimit = &rlsv3.RateLimitResponse_RateLimit{Name: p.name, RequestsPerUnit: p.requests, Unit: p.unit}
+		st.DurationUntilReset = &durationpb.Duration{Seconds: c.secondsUntilReset(now)}
+		if !c.over {
+			st.LimitRemaining = uint32(min(max(c.remaining, 0), math.MaxUint32))
+		}
+	case p != nil: // unlimited
+		st.LimitRemaining = math.MaxUint32
+	}
+	return st
+}
+
+func (c *check) secondsUntilReset(now int64) int64 {
+	if !c.policy.custom {
+		period := int64(unitPeriods[c.policy.unit] / time.Second)
+		return period - now%period
+	}
+	reset := c.reset
+	if reset == stint.Never {
+		reset = c.gate.Limit().Per
+	}
+	return int64((reset-1)/time.Second) + 1
+}
+
+// headers describes the last plain limit that is over, or else the first with least remaining.
+func (s *Service) headers(checks []check, statuses []*rlsv3.RateLimitResponse_DescriptorStatus) []*corev3.HeaderValue {
+	var tightest *rlsv3.RateLimitResponse_DescriptorStatus
+	for i, st := range statuses {
+		c := &checks[i]
+		if c.limited() && (tightest == nil || st.LimitRemaining < tightest.LimitRemaining || c.overLimit() && !c.quota) {
+			tightest = st
+		}
+	}
+	if tightest == nil {
+		return nil
+	}
+	return []*corev3.HeaderValue{
+		{Key: s.opts.LimitHeader, Value: strconv.FormatInt(int64(tightest.CurrentLimit.RequestsPerUnit), 10)},
+		{Key: s.opts.RemainingHeader, Value: strconv.FormatInt(int64(tightest.LimitRemaining), 10)},
+		{Key: s.opts.ResetHeader, Value: strconv.FormatInt(tightest.DurationUntilReset.Seconds, 10)},
+	}
+}
+
+type structFields = map[string]*structpb.Value
+
+// dynamicMetadata echoes the request and adds the metadata of the rules that passed.
+func dynamicMetadata(req *rlsv3.RateLimitRequest, checks []check) *structpb.Struct {
+	descriptors, passed := new(structpb.ListValue), new(structpb.Struct)
+	for i, d := range req.Descriptors {
+		entries := new(structpb.ListValue)
+		for _, e := range d.GetEntries() {
+			entries.Values = append(entries.Values, structpb.NewStringValue(e.GetKey()+"="+e.GetValue()))
+		}
+		echo := structFields{"entries": structpb.NewListValue(entries)}
+		if d.GetLimit() != nil {
+			echo["limit"] = structpb.NewStringValue(strings.Join(strings.Fields(d.Limit.String()), " ")) // String varies its spacing
+		}
+		if d.GetHitsAddend() != nil {
+			echo["hitsAddend"] = structpb.NewNumberValue(float64(d.HitsAddend.Value))
+		}
+		descriptors.Values = append(descriptors.Values, structpb.NewStructValue(&structpb.Struct{Fields: echo}))
+		if c := &checks[i]; c.limited() && !c.overLimit() && c.rule != nil && c.rule.metadata != nil {
+			passed = mergeStructs(passed, c.rule.metadata)
+		}
+	}
+	all := structFields{"domain": structpb.NewStringValue(req.Domain), "descriptors": structpb.NewListValue(descriptors)}
+	if req.HitsAddend != 0 {
+		all["hitsAddend"] = structpb.NewNumberValue(float64(req.HitsAddend))
+	}
+	if len(passed.Fields) > 0 {
+		all["metadata"] = structpb.NewStructValue(proto.CloneOf(passed)) // the caller may modify it
+	}
+	return &structpb.Struct{Fields: all}
+}
+
+// mergeStructs returns the recursive union of two structs, and modifies neither. first wins conflicts.
+func mergeStructs(first, second *structpb.Struct) *structpb.Struct {
+	union := make(structFields)
+	maps.Copy(union, second.Fields)
+	for name, value := range first.Fields {
+		if a, b := value.GetStructValue(), union[name].GetStructValue(); a != nil && b != nil {
+			value = structpb.NewStructValue(mergeStructs(a, b))
+		}
+		union[name] = value
+	}
+	return &structpb.Struct{Fields: union}
+}
