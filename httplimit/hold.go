@@ -71,10 +71,8 @@ func (m *limiter) hold(ctx context.Context, r *Ruling) (err error) {
 	return nil
 }
 
-// serve calls the handler, and records its result for the rulings that need it.
-func (h *handler) serve(w http.ResponseWriter, r *http.Request, rulings []Ruling) {
-	var res *result
-	needsStatus := false
+// startResult gives the rulings that have an Outcome one shared result. It is nil if none has.
+func startResult(rulings []Ruling) (res *result, needsStatus bool) {
 	for i := range rulings {
 		if o := rulings[i].outcome; o != nil {
 			if res == nil {
@@ -84,6 +82,18 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, rulings []Ruling
 			needsStatus = needsStatus || o.counts != nil
 		}
 	}
+	return res, needsStatus
+}
+
+// attach returns a context in which SetCost finds res.
+func (res *result) attach(ctx context.Context) context.Context {
+	res.outer, _ = ctx.Value(resultKey{}).(*result)
+	return context.WithValue(ctx, resultKey{}, res)
+}
+
+// serve calls the handler, and records its result for the rulings that need it.
+func (h *handler) serve(w http.ResponseWriter, r *http.Request, rulings []Ruling) {
+	res, needsStatus := startResult(rulings)
 	if res == nil {
 		h.next.ServeHTTP(w, r)
 		return
@@ -91,8 +101,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, rulings []Ruling
 	if needsStatus {
 		w = statusWriter{w, res}
 	}
-	res.outer, _ = r.Context().Value(resultKey{}).(*result)
-	h.next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), resultKey{}, res)))
+	h.next.ServeHTTP(w, r.WithContext(res.attach(r.Context())))
 	res.setStatus(http.StatusOK)
 	res.returned = true
 }

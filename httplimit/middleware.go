@@ -2,7 +2,6 @@ package httplimit
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"time"
@@ -10,6 +9,7 @@ import (
 	timerate "golang.org/x/time/rate"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/backoff"
 	"github.com/stint-go/stint/internal/validate"
 )
 
@@ -31,7 +31,11 @@ type allTaker interface {
 // the longest delay.
 func New(taker stint.Taker, options Options) (func(http.Handler) http.Handler, error) {
 	m := &limiter{taker: taker, Options: options, dialects: options.Headers.compile()}
-	if err := m.prepare(); err != nil {
+	var errs validate.Errors
+	if len(options.Rules) == 0 && options.Choose == nil {
+		errs.Add("no Rules: add at least one rule or set Choose")
+	}
+	if err := m.prepare(errs).Err("httplimit"); err != nil {
 		return nil, err
 	}
 	return func(next http.Handler) http.Handler { return &handler{m, next} }, nil
@@ -59,14 +63,14 @@ type rule struct {
 	limiter *stint.Limiter // nil if the taker is not a node
 }
 
-func (m *limiter) prepare() error {
-	var errs validate.Errors
+// prepare binds the rules and applies defaults. It returns errs with any validation errors added.
+func (m *limiter) prepare(errs validate.Errors) validate.Errors {
 	if m.taker == nil {
 		errs.Add("taker is nil: pass a *stint.Node or a client")
 	}
 	m.check(&errs)
-	if err := errs.Err("httplimit"); err != nil {
-		return err
+	if len(errs) > 0 {
+		return errs
 	}
 	m.all, _ = m.taker.(allTaker)
 	m.node, _ = m.taker.(*stint.Node)
@@ -91,7 +95,7 @@ func (m *limiter) prepare() error {
 	if m.Logger == nil {
 		m.Logger = slog.New(slog.DiscardHandler)
 	}
-	return errs.Err("httplimit")
+	return errs
 }
 
 // handler is the middleware in front of one handler.
@@ -144,7 +148,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // admit serves a request after its delay, or refunds it if the context ends first.
 func (h *handler) admit(w http.ResponseWriter, r *http.Request, v *Verdict) {
 	delay := v.delay()
-	if pause(r.Context(), delay) != nil {
+	if backoff.Sleep(r.Context(), delay) != nil {
 		h.refund(r.Context(), v.Rulings)
 		h.unavailable(w, r, delay, "The request would time out in the rate limit queue: try again.")
 		return
@@ -216,7 +220,10 @@ func (m *limiter) report(r *http.Request, v *Verdict) {
 	if m.Observe != nil {
 		m.Observe(r, v)
 	}
-	ctx := r.Context()
+	m.log(r.Context(), v)
+}
+
+func (m *limiter) log(ctx context.Context, v *Verdict) {
 	if v.Err != nil {
 		m.warn(ctx, "rate limit check failed", v)
 	} else if !v.OK && m.Logger.Enabled(ctx, slog.LevelDebug) {
@@ -239,22 +246,4 @@ func (v *Verdict) delay() (d time.Duration) {
 		}
 	}
 	return d
-}
-
-// pause waits for d. It fails immediately if the context's deadline is sooner.
-func pause(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return nil
-	}
-	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < d {
-		return fmt.Errorf("waiting for %v: %w", d, context.DeadlineExceeded)
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("waiting for %v: %w", d, context.Cause(ctx))
-	}
 }

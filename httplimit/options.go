@@ -107,10 +107,7 @@ const (
 
 // check adds every validation error to errs.
 func (o *Options) check(errs *validate.Errors) {
-	switch {
-	case len(o.Rules) == 0 && o.Choose == nil:
-		errs.Add("no Rules: add at least one rule or set Choose")
-	case len(o.Rules) > 0 && o.Choose != nil:
+	if len(o.Rules) > 0 && o.Choose != nil {
 		errs.Add("Rules and Choose are both set: use only one")
 	}
 	for i := range o.Rules {

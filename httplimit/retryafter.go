@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/dunglas/httpsfv"
+
+	"github.com/stint-go/stint/internal/backoff"
 )
 
 // longest caps the wait that a server can request at ten years.
-const longest = 3652 * 24 * time.Hour
+const longest = backoff.Longest
 
 // RetryAfter returns how long resp asks the client to wait before its next request. said is
 // false if the response has no usable header.

@@ -7,22 +7,15 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"net/http"
 	"time"
 
-	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/backoff"
 )
 
 // A Waiter blocks until a limit allows n events. A *stint.Limiter implements it.
 type Waiter interface {
 	Wait(ctx context.Context, key string, n int64) error
-}
-
-// banner is the part of a *stint.Limiter that ShareRetryAfter needs.
-type banner interface {
-	PeekN(key string, n int64) stint.Decision
-	Ban(ctx context.Context, key string, d time.Duration) error
 }
 
 // Transport is an [http.RoundTripper] that respects servers' rate limits. It retries after a
@@ -81,8 +74,8 @@ func (t *Transport) CloseIdleConnections() {
 
 // RoundTrip sends r, retrying as described for [Transport].
 func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	base, tries := t.base(), cmp.Or(t.Tries, 5)
-	bans, canBan := t.Limit.(banner)
+	base, tries := t.base(), cmp.Or(t.Tries, backoff.DefaultTries)
+	bans, canBan := t.Limit.(backoff.Banner)
 	if t.ShareRetryAfter && !canBan {
 		return nil, closing(r, errors.New("cannot share Retry-After: set Transport.Limit to a *stint.Limiter"))
 	}
@@ -103,7 +96,7 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 			return resp, nil
 		}
 		drain(resp)
-		if err := pause(r.Context(), wait); err != nil {
+		if err := backoff.Sleep(r.Context(), wait); err != nil {
 			return nil, err
 		}
 		if r, err = again(r); err != nil {
@@ -127,39 +120,22 @@ func (t *Transport) turn(r *http.Request) (string, error) {
 	return key, nil
 }
 
-// share bans key for as long as resp asks. If concurrent bans leave the shorter one in place, the
-// server's next response extends it.
-func (t *Transport) share(ctx context.Context, bans banner, key string, resp *http.Response) {
+// share bans key for as long as resp asks.
+func (t *Transport) share(ctx context.Context, bans backoff.Banner, key string, resp *http.Response) {
 	if resp.StatusCode != http.StatusTooManyRequests && resp.StatusCode != http.StatusServiceUnavailable {
 		return
 	}
 	wait, _ := RetryAfter(resp)
-	if wait = min(wait, t.maxWait()); wait <= 0 {
-		return
-	}
-	if d := bans.PeekN(key, 0); d.Banned && d.RetryAfter >= wait {
-		return
-	}
-	if err := bans.Ban(ctx, key, wait); err != nil && t.Logger != nil {
+	if err := backoff.Share(ctx, bans, key, wait, t.MaxWait); err != nil && t.Logger != nil {
 		t.Logger.WarnContext(ctx, "cannot share Retry-After with the cluster", "wait", wait, "err", err)
 	}
 }
 
-func (t *Transport) maxWait() time.Duration { return min(cmp.Or(t.MaxWait, time.Minute), longest) }
-
 // wait returns the delay after the given attempt, or false if the server asks for more than
 // MaxWait.
 func (t *Transport) wait(resp *http.Response, try int) (time.Duration, bool) {
-	most := t.maxWait()
 	told, _ := RetryAfter(resp)
-	if told > most {
-		return 0, false
-	}
-	bound := max(cmp.Or(t.Backoff, 200*time.Millisecond), 0)
-	for ; try > 1 && bound < most; try-- {
-		bound *= 2
-	}
-	return min(told+rand.N(min(bound, most)+1), most), true
+	return backoff.Delay(told, try, t.Backoff, t.MaxWait)
 }
 
 // retryableStatus reports whether the response's status permits a retry. After a 503 the request

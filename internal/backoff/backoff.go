@@ -1,0 +1,73 @@
+// Package backoff computes and shares the retry delays of the HTTP and gRPC clients.
+package backoff
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/stint-go/stint"
+)
+
+const (
+	// DefaultTries is the default number of attempts, including the first.
+	DefaultTries = 5
+	// Longest caps every delay, so that sums cannot overflow.
+	Longest = 3652 * 24 * time.Hour
+)
+
+// ceiling applies the default and the cap to a client's MaxWait.
+func ceiling(maxWait time.Duration) time.Duration { return min(cmp.Or(maxWait, time.Minute), Longest) }
+
+// Delay returns the wait after the given attempt: what the server requested, plus full jitter that
+// doubles with each attempt. It returns false if the server requested more than maxWait. Zero
+// selects the default for jitter and maxWait.
+func Delay(requested time.Duration, try int, jitter, maxWait time.Duration) (time.Duration, bool) {
+	most := ceiling(maxWait)
+	if requested > most {
+		return 0, false
+	}
+	bound := max(cmp.Or(jitter, 200*time.Millisecond), 0)
+	for ; try > 1 && bound < most; try-- {
+		bound *= 2
+	}
+	return min(requested+rand.N(min(bound, most)+1), most), true
+}
+
+// A Banner is the part of a [*stint.Limiter] that [Share] needs.
+type Banner interface {
+	PeekN(key string, n int64) stint.Decision
+	Ban(ctx context.Context, key string, d time.Duration) error
+}
+
+// Share bans key for wait, at most maxWait, unless a longer ban is known. If concurrent bans leave
+// the shorter one in place, the server's next response extends it.
+func Share(ctx context.Context, bans Banner, key string, wait, maxWait time.Duration) error {
+	if wait = min(wait, ceiling(maxWait)); wait <= 0 {
+		return nil
+	}
+	if d := bans.PeekN(key, 0); d.Banned && d.RetryAfter >= wait {
+		return nil
+	}
+	return bans.Ban(ctx, key, wait)
+}
+
+// Sleep waits for d. It fails immediately if the context's deadline is sooner.
+func Sleep(ctx context.Context, d time.Duration) error {
+	if d <= 0 {
+		return nil
+	}
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < d {
+		return fmt.Errorf("waiting for %v: %w", d, context.DeadlineExceeded)
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("waiting for %v: %w", d, context.Cause(ctx))
+	}
+}
