@@ -1,0 +1,147 @@
+package grpclimit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/backoff"
+)
+
+// A Client provides client interceptors that respect rate limits. The zero Client is ready to
+// use. It is safe for concurrent use as long as its fields are not modified.
+type Client struct {
+	// Tries is the maximum number of attempts of a unary call, including the first. The default is 5.
+	Tries int
+	// MaxWait is the longest wait between attempts. The default is 1 minute.
+	MaxWait time.Duration
+	// Backoff is the maximum jitter before the first retry. It doubles with each retry, up to
+	// MaxWait. The default is 200 ms.
+	Backoff time.Duration
+
+	// Limit, if set, is waited on before each attempt and each new stream. If the wait fails, the
+	// error has a gRPC status and wraps the error of [stint.Limiter.Wait].
+	Limit httplimit.Waiter
+	// Key returns the key to count by. The default is the connection's target.
+	Key func(ctx context.Context, c Call) string
+
+	// ShareRetryAfter pauses all nodes when a call or stream fails with a RetryInfo and the code
+	// RESOURCE_EXHAUSTED or UNAVAILABLE. It bans the key under Limit for that time, at most
+	// MaxWait. Limit must be a [*stint.Limiter], or have its PeekN and Ban methods.
+	ShareRetryAfter bool
+	// Logger receives a warning if that ban fails. By default nothing is logged.
+	Logger *slog.Logger
+}
+
+// Unary is a [grpc.UnaryClientInterceptor]. It retries a call that fails with RESOURCE_EXHAUSTED
+// and a RetryInfo, after that delay plus jitter. Other failures are not retried, because the
+// server may have processed the call.
+//
+// The server's error is returned unchanged after the last attempt, if it asks for more than
+// MaxWait, or if the delay would pass the context's deadline.
+func (c *Client) Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	for try := 1; ; try++ {
+		key, err := c.wait(ctx, Call{method, req}, cc)
+		if err != nil {
+			return err
+		}
+		err = invoke(ctx, method, req, reply, cc, opts...)
+		c.share(ctx, key, err)
+		requested, ok := RetryAfter(err)
+		if !ok || status.Code(err) != codes.ResourceExhausted || try >= cmp.Or(c.Tries, backoff.DefaultTries) {
+			return err
+		}
+		delay, ok := backoff.Delay(requested, try, c.Backoff, c.MaxWait)
+		if !ok {
+			return err
+		}
+		if backoff.Sleep(ctx, delay) != nil {
+			return cmp.Or(status.FromContextError(ctx.Err()).Err(), err)
+		}
+	}
+}
+
+// Stream is a [grpc.StreamClientInterceptor]. It never retries, because the server may have
+// processed some messages. With ShareRetryAfter, the next stream waits for the RetryInfo's delay.
+func (c *Client) Stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	key, err := c.wait(ctx, Call{Method: method}, cc)
+	if err != nil {
+		return nil, err
+	}
+	stream, err := open(ctx, desc, cc, method, opts...)
+	if err != nil {
+		c.share(ctx, key, err)
+		return nil, err
+	}
+	return &clientStream{stream, func(err error) { c.share(ctx, key, err) }}, nil
+}
+
+// clientStream reports a stream's final status once.
+type clientStream struct {
+	grpc.ClientStream
+	ended func(error)
+}
+
+func (s *clientStream) RecvMsg(m any) error {
+	err := s.ClientStream.RecvMsg(m)
+	if err != nil && s.ended != nil {
+		s.ended(err)
+		s.ended = nil
+	}
+	return err
+}
+
+// wait waits on c.Limit and returns the call's key.
+func (c *Client) wait(ctx context.Context, call Call, cc *grpc.ClientConn) (string, error) {
+	if _, canBan := c.Limit.(backoff.Banner); c.ShareRetryAfter && !canBan {
+		return "", status.Error(codes.Internal, "cannot share RetryInfo: set Client.Limit to a *stint.Limiter")
+	}
+	if c.Limit == nil {
+		return "", nil
+	}
+	var key string
+	if c.Key != nil {
+		key = c.Key(ctx, call)
+	} else {
+		key = cc.Target()
+	}
+	if err := c.Limit.Wait(ctx, key, 1); err != nil {
+		return "", waitError{err}
+	}
+	return key, nil
+}
+
+// share bans key for as long as the server's error asks.
+func (c *Client) share(ctx context.Context, key string, err error) {
+	if code := status.Code(err); !c.ShareRetryAfter || code != codes.ResourceExhausted && code != codes.Unavailable {
+		return
+	}
+	wait, _ := RetryAfter(err)
+	if err := backoff.Share(ctx, c.Limit.(backoff.Banner), key, wait, c.MaxWait); err != nil && c.Logger != nil {
+		c.Logger.WarnContext(ctx, "cannot share RetryInfo with the cluster", "wait", wait, "err", err)
+	}
+}
+
+// waitError gives the error of a Waiter a gRPC status.
+type waitError struct{ err error }
+
+func (e waitError) Error() string { return "waiting for the rate limit: " + e.err.Error() }
+func (e waitError) Unwrap() error { return e.err }
+
+func (e waitError) GRPCStatus() *status.Status {
+	code := status.FromContextError(e.err).Code()
+	if errors.Is(e.err, stint.ErrNever) || errors.Is(e.err, stint.ErrQueueFull) {
+		code = codes.ResourceExhausted
+	} else if code == codes.Unknown {
+		code = codes.Unavailable
+	}
+	return status.New(code, e.Error())
+}

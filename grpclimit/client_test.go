@@ -1,0 +1,80 @@
+package grpclimit
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+)
+
+func TestClientRetries(t *testing.T) {
+	for name, tt := range map[string]struct {
+		client  Client
+		limit   stint.Limit
+		request string
+		want    codes.Code
+		tries   int32
+		wait    time.Duration
+	}{
+		"RetryInfo":           {Client{}, stint.PerMinute(6), "a", allowed, 2, 10 * time.Second},
+		"last attempt":        {Client{Tries: 1}, stint.PerMinute(6), "a", denied, 1, 0},
+		"beyond MaxWait":      {Client{MaxWait: time.Second}, stint.PerMinute(6), "a", denied, 1, 0},
+		"beyond the deadline": {Client{}, stint.PerMinute(1), "a", denied, 1, 0},
+		"no RetryInfo":        {Client{}, stint.PerMinute(6), "too long", denied, 1, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var calls atomic.Int32
+				o := rules(Rule{Limit: tt.limit.WithBurst(1), Cost: length})
+				o.Observe = func(context.Context, Call, *Verdict) { calls.Add(1) }
+				c, start := serve(t, open(t), o, &tt.client), time.Now()
+				c.call(allowed, "a")
+				c.call(tt.want, tt.request)
+				equal(t, "attempts", calls.Load()-1, tt.tries)
+				equal(t, "wait without jitter", time.Since(start).Truncate(time.Second), tt.wait)
+			})
+		})
+	}
+}
+
+func TestClientWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := rules(Rule{Limit: stint.PerMinute(1)})
+		c, start := serve(t, open(t), o, &Client{Limit: open(t).Limiter(stint.PerMinute(1))}), time.Now()
+		c.call(allowed, "")
+		_, wraps := errors.AsType[*stint.WaitError](c.call(codes.DeadlineExceeded, ""))
+		equal(t, "wraps a WaitError", wraps, true)
+		c.stream(t.Context(), allowed)
+		equal(t, "elapsed", time.Since(start).Round(time.Second), time.Minute)
+
+		serve(t, open(t), o, &Client{ShareRetryAfter: true}).call(codes.Internal, "")
+	})
+}
+
+func TestClientSharesRetryInfo(t *testing.T) {
+	for _, stream := range []bool{false, true} {
+		nodetest.Run(t, func(r *nodetest.Rig) {
+			upstream := r.Standalone()
+			var conns []conn
+			for _, node := range r.Cluster(2) {
+				client := &Client{Tries: 1, Limit: node.Limiter(stint.PerSecond(100)), ShareRetryAfter: true}
+				conns = append(conns, serve(r.T, upstream, rules(Rule{Limit: stint.PerMinute(6).WithBurst(1)}), client))
+			}
+			conns[0].call(allowed, "")
+			if stream {
+				conns[0].stream(r.T.Context(), denied)
+			} else {
+				conns[0].call(denied, "")
+			}
+			r.Sync()
+			conns[1].call(allowed, "") // its only attempt waits for the ban
+		})
+	}
+}

@@ -1,0 +1,65 @@
+package grpclimit
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/protoadapt"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/stint-go/stint"
+)
+
+// RetryAfter returns the delay in the RetryInfo of a gRPC error, and whether it has a valid one.
+func RetryAfter(err error) (time.Duration, bool) {
+	for _, detail := range status.Convert(err).Details() {
+		if info, ok := detail.(*errdetails.RetryInfo); ok && info.GetRetryDelay().IsValid() {
+			if wait := info.GetRetryDelay().AsDuration(); wait >= 0 {
+				return wait, true
+			}
+		}
+	}
+	return 0, false
+}
+
+// exhausted returns the error for a denial.
+func exhausted(v *Verdict) error {
+	binding := v.Refused()
+	if binding == nil { // only if the taker returned inconsistent results
+		return status.Error(codes.ResourceExhausted, "Too many requests.")
+	}
+	quota := new(errdetails.QuotaFailure)
+	for i := range v.Rulings {
+		r := &v.Rulings[i]
+		if reason := r.Reason(); reason != "" {
+			name := strings.ToValidUTF8(r.Limit, "\uFFFD") // protobuf rejects other strings
+			quota.Violations = append(quota.Violations, &errdetails.QuotaFailure_Violation{
+				Subject: name, Description: reason, QuotaId: name, QuotaValue: r.Policy.Events,
+			})
+		}
+	}
+	return statusError(codes.ResourceExhausted, binding.Reason(), binding.RetryAfter, quota)
+}
+
+// unavailable returns the error for a call that was neither denied nor served.
+func unavailable(ctx context.Context, wait time.Duration, message string) error {
+	if err := ctx.Err(); err != nil {
+		return status.FromContextError(err).Err()
+	}
+	return statusError(codes.Unavailable, message, wait)
+}
+
+func statusError(code codes.Code, message string, wait time.Duration, details ...protoadapt.MessageV1) error {
+	if wait != stint.Never {
+		details = append(details, &errdetails.RetryInfo{RetryDelay: durationpb.New(wait)})
+	}
+	st := status.New(code, message)
+	if detailed, err := st.WithDetails(details...); err == nil {
+		st = detailed
+	}
+	return st.Err()
+}
