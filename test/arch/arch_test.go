@@ -23,7 +23,7 @@ var stint = architecture{
 
 		"cluster": 1, "internal/table": 1, "internal/statefile": 1, "internal/sample": 1, "internal/waitq": 1,
 		"internal/quantity": 1, "internal/ownership": 1, "docs/picture": 1, "internal/testkit": 1,
-		"internal/breaker": 1, "internal/latency": 1, "internal/keyrate": 1,
+		"internal/breaker": 1, "internal/latency": 1, "internal/keyrate": 1, "internal/filewatch": 1, "internal/yamlfile": 1,
 
 		"internal/forward": 2, "cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
 
@@ -38,14 +38,16 @@ var stint = architecture{
 		"httplimit": 7, "xrate": 7, "client": 7, "strict": 7, "metrics": 7, "internal/arrivals": 7,
 		"internal/testkit/takertest": 7, "internal/testkit/nodetest": 7,
 
-		"rules": 8, "grpclimit": 8, "envoy": 8,
+		"rules": 8, "grpclimit": 8,
 
-		"cmd/stint/internal/daemon": 9, "cmd/stint/internal/load": 9, "cmd/stint/internal/fleet": 9,
+		"envoy": 9,
 
-		"cmd/stint": 10,
+		"cmd/stint/internal/daemon": 10, "cmd/stint/internal/load": 10, "cmd/stint/internal/fleet": 10,
 
-		"deploy": 11, "test/arch": 11, "test/cluster": 11, "test/compat": 11, "test/perf": 11,
-		"test/owner": 11, "test/security": 11, "test/strict": 11,
+		"cmd/stint": 11,
+
+		"deploy": 12, "test/arch": 12, "test/cluster": 12, "test/compat": 12, "test/perf": 12,
+		"test/owner": 12, "test/security": 12, "test/strict": 12,
 	},
 	owners: map[string][]string{
 		"github.com/hashicorp/memberlist":     {"cluster"},
@@ -55,8 +57,8 @@ var stint = architecture{
 		"github.com/spf13/pflag":              {"cmd/stint"},
 		"github.com/prometheus/client_golang": {"metrics"},
 		"github.com/dunglas/httpsfv":          {"httplimit"},
-		"go.yaml.in/yaml":                     {"rules", "envoy", "deploy"},
-		"github.com/fsnotify/fsnotify":        {"rules", "envoy"},
+		"go.yaml.in/yaml":                     {"rules", "envoy", "internal/yamlfile", "deploy"},
+		"github.com/fsnotify/fsnotify":        {"internal/filewatch"},
 		"github.com/gofrs/flock":              {"internal/statefile"},
 		"github.com/redis/rueidis":            {"strict"},
 
