@@ -33,6 +33,7 @@ const (
 //   - gate is shared by all rules with this rate. It lets the node deny atomically, replicate
 //     urgently near the limit and protect exhausted keys from eviction. It sees a subset of the
 //     total's hits, so it denies nothing that the total would allow, and may be rounded up.
+//     The exception is a refund, which reaches only the gates of its request and its rule.
 //
 // A rule in Stint's syntax has only a gate. The zero counter counts nothing.
 type counter struct {

@@ -21,6 +21,8 @@ type check struct {
 	cost   int64
 	// earlier is the cost of the request's previous descriptors with the same count.
 	earlier int64
+	// ruleGate is the gate of the rule that the request's limit overrides. It gets refunds too.
+	ruleGate *stint.Limiter
 
 	shadow, quota bool
 	ownCost       bool // the descriptor has a hits_addend
@@ -114,7 +116,11 @@ func (s *Service) prepare(ctx context.Context, c *check, previous []check) error
 	}
 	switch need := c.earlier + c.cost; {
 	case c.refund:
-		if err := c.undo(ctx); err != nil {
+		err := c.undo(ctx)
+		if err == nil && c.ruleGate != nil {
+			_, err = c.ruleGate.Return(ctx, c.key, c.cost)
+		}
+		if err != nil {
 			return err
 		}
 		c.peek(0)
