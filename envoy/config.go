@@ -67,7 +67,7 @@ type position struct {
 func (p position) fault(field, format string, args ...any) rules.Fault {
 	return rules.Fault{
 		File: p.file, Line: max(p.line, 1), Col: max(p.col, 1),
-		Field: escape.Line(field), Text: escape.Line(fmt.Sprintf(format, args...)),
+		Field: escape.Line(fmt.Sprintf("%.80s", field)), Text: escape.Line(fmt.Sprintf(format, args...)),
 	}
 }
 
