@@ -1,0 +1,108 @@
+package envoy
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// watchInBackground runs watch, which must end with t.Context, and returns the outcome of each
+// update: its domains and dump, or its error. Apply rejects the domain "unwanted".
+func watchInBackground(t *testing.T, watch func(WatchOptions)) <-chan string {
+	outcomes := make(chan string, 100)
+	var wg sync.WaitGroup
+	t.Cleanup(wg.Wait)
+	wg.Go(func() {
+		watch(WatchOptions{
+			Logger:  slog.New(slog.DiscardHandler),
+			OnError: func(err error) { outcomes <- "error: " + err.Error() },
+			Apply: func(c *Config) error {
+				if c.domains["unwanted"] != nil {
+					return errors.New("not applied")
+				}
+				outcomes <- "[" + strings.Join(c.Domains(), " ") + "] " + c.Dump()
+				return nil
+			},
+		})
+	})
+	return outcomes
+}
+
+func receiveSoon[T any](t *testing.T, c <-chan T) (v T) {
+	t.Helper()
+	select {
+	case v = <-c:
+	case <-time.After(time.Minute):
+		t.Fatal("timed out")
+	}
+	return v
+}
+
+func expectOutcome(t *testing.T, outcomes <-chan string, want string) {
+	t.Helper()
+	if got := receiveSoon(t, outcomes); !strings.Contains(got, want) {
+		t.Fatalf("got %q, want %q", got, want)
+	}
+}
+
+func TestWatchConfigMap(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	publish := func(version, text string) {
+		putFile(t, dir, version+"/sub/a.yaml", text)
+		noError(t, os.Symlink(version, dir+"/..data_tmp"))
+		noError(t, os.Rename(dir+"/..data_tmp", dir+"/..data"))
+	}
+	publish("..1", "domain: one")
+	noError(t, os.Symlink("..data/sub", dir+"/sub"))
+	c, err := Load(dir, LoadOptions{})
+	noError(t, err)
+	publish("..2", "domain: two") // before Watch starts
+	outcomes := watchInBackground(t, func(o WatchOptions) { Watch(t.Context(), dir, c, o) })
+	expectOutcome(t, outcomes, "[two]")
+	publish("..3", "domain: two\ntypo: 1")
+	expectOutcome(t, outcomes, "a.yaml:2:1: unknown field")
+	publish("..4", "domain: unwanted")
+	expectOutcome(t, outcomes, "error: not applied")
+	publish("..5", "domain: two")
+	expectOutcome(t, outcomes, "[two]")
+	putFile(t, dir, "..5/b.yaml", "domain: added")
+	noError(t, os.Symlink("..data/b.yaml", dir+"/b.yaml"))
+	expectOutcome(t, outcomes, "[added two]")
+	noError(t, os.Remove(dir+"/sub"))
+	expectOutcome(t, outcomes, "[added]")
+}
+
+func TestWatchRootSymlink(t *testing.T) {
+	t.Parallel()
+	root := t.TempDir()
+	outcomes := watchInBackground(t, func(o WatchOptions) { Watch(t.Context(), root+"/current/config", nil, o) })
+	expectOutcome(t, outcomes, "error: ")
+	for _, version := range []string{"one", "two"} {
+		putFile(t, root, version+"/config/a.yaml", "domain: "+version)
+		noError(t, os.Symlink(version, root+"/next"))
+		noError(t, os.Rename(root+"/next", root+"/current"))
+		expectOutcome(t, outcomes, "["+version+"]")
+	}
+}
+
+func TestLoadDirectoryBounds(t *testing.T) {
+	dir := t.TempDir()
+	putFile(t, dir, "a.yaml", "domain: d")
+	noError(t, os.Symlink(".", filepath.Join(dir, "loop")))
+	c, err := Load(dir, LoadOptions{})
+	noError(t, err)
+	if !slices.Equal(c.Domains(), []string{"d"}) {
+		t.Errorf("domains %q", c.Domains())
+	}
+	noError(t, os.Truncate(filepath.Join(dir, "a.yaml"), maxConfigBytes+1))
+	if _, err := Load(dir, LoadOptions{}); err == nil || !strings.Contains(err.Error(), "more than 16 MiB") {
+		t.Errorf("oversized file: %v", err)
+	}
+}
