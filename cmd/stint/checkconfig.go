@@ -3,21 +3,28 @@ package main
 import (
 	"errors"
 	"fmt"
+	"os"
+	"slices"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
+	"github.com/stint-go/stint/envoy"
 	"github.com/stint-go/stint/internal/escape"
 	"github.com/stint-go/stint/rules"
 )
 
 func checkConfigCommand() *cobra.Command {
 	var schema, failOnWarnings bool
+	var opts envoy.LoadOptions
 	cmd := &cobra.Command{
-		Use:   "check-config FILE...",
+		Use:   "check-config FILE|DIR...",
 		Short: "Validate rules files",
 		Long: `Validate rules files for stint serve --config. Each error is printed on its own line,
 as FILE:LINE:COLUMN: FIELD: message. Rules that are valid but probably do not match what you
 meant, such as /users/:id, get a warning that says what to write instead.
+
+A directory is checked as the configuration of stint ratelimit (see docs/envoy.md).
 
 Exit codes: 0 valid, 1 invalid, 2 a file cannot be read.
 
@@ -38,6 +45,7 @@ An example file (see docs/rules.md for the reference):
     POST /api/search: {limits: [tier, search], cost: 5}
     default: [tier]`,
 		Example: `  stint check-config rules.yaml
+  stint check-config /data/ratelimit/config
   stint check-config --schema > rules.schema.json`,
 		Args: func(_ *cobra.Command, files []string) error {
 			if (len(files) == 0) != schema {
@@ -50,37 +58,58 @@ An example file (see docs/rules.md for the reference):
 				_, err := cmd.OutOrStdout().Write(rules.Schema())
 				return err
 			}
-			return checkConfig(cmd, files, failOnWarnings)
+			return checkConfig(cmd, files, opts, failOnWarnings)
 		},
 	}
 	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON Schema for rules files, for editors")
 	cmd.Flags().BoolVar(&failOnWarnings, "fail-on-warnings", false, "exit with 1 if there are warnings")
+	merge, _ := strconv.ParseBool(os.Getenv("MERGE_DOMAIN_CONFIG"))
+	cmd.Flags().BoolVar(&opts.MergeDomains, "merge-domains", merge, "let the files of a directory share a domain (also MERGE_DOMAIN_CONFIG=true)")
 	return cmd
 }
 
-func checkConfig(cmd *cobra.Command, files []string, failOnWarnings bool) (result error) {
+func checkConfig(cmd *cobra.Command, files []string, opts envoy.LoadOptions, failOnWarnings bool) (result error) {
 	out := cmd.OutOrStdout()
 	for _, file := range files {
-		set, err := rules.Load(file)
+		summary, warnings, err := checkPath(file, opts)
 		var faults rules.Faults
 		switch {
 		case errors.As(err, &faults):
 			fmt.Fprintln(out, faults)
+			if slices.ContainsFunc(faults, func(f rules.Fault) bool { return f.File == file && f.Field == "descriptors" }) {
+				fmt.Fprintf(out, "%s: if this file is for stint ratelimit, check its directory instead\n", escape.Line(file))
+			}
 			result = errNo
 		case err != nil:
 			return err
 		default:
 			status := "ok"
-			for _, w := range set.Warnings() {
+			for _, w := range warnings {
 				w.Field, status = "warning: "+w.Field, "ok, with warnings"
 				fmt.Fprintln(out, w)
 				if failOnWarnings {
 					result = errNo
 				}
 			}
-			limits, tiers, routes := set.Size()
-			fmt.Fprintf(out, "%s: %s: %d limits, %d tiers, %d routes\n", escape.Line(file), status, limits, tiers, routes)
+			fmt.Fprintf(out, "%s: %s: %s\n", escape.Line(file), status, summary)
 		}
 	}
 	return result
+}
+
+// checkPath loads a rules file, or a directory for stint ratelimit.
+func checkPath(path string, opts envoy.LoadOptions) (summary string, warnings rules.Faults, err error) {
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		config, err := envoy.Load(path, opts)
+		if err != nil {
+			return "", nil, err
+		}
+		return fmt.Sprintf("%d domains, %d limits", len(config.Domains()), config.Limits()), config.Warnings(), nil
+	}
+	set, err := rules.Load(path)
+	if err != nil {
+		return "", nil, err
+	}
+	limits, tiers, routes := set.Size()
+	return fmt.Sprintf("%d limits, %d tiers, %d routes", limits, tiers, routes), set.Warnings(), nil
 }
