@@ -18,7 +18,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/structpb"
 )
 
 const xdsTypeURL = "type.googleapis.com/ratelimit.config.ratelimit.v3.RateLimitConfig"
@@ -128,7 +130,7 @@ func (p *xdsParser) parseRules(parent *rule, descriptors []*confv3.RateLimitDesc
 	for _, d := range descriptors {
 		p.at.line++
 		r := &rule{at: p.at, key: d.Key, value: d.Value, shadowMode: d.ShadowMode, detailedMetric: d.DetailedMetric}
-		p.parseNewerFields(r, d.ProtoReflect().GetUnknown())
+		p.parseNewerFields(r, d)
 		if l := d.RateLimit; l != nil {
 			r.policy = &policy{name: l.Name, unlimited: l.Unlimited, requests: l.RequestsPerUnit}
 			for _, other := range l.Replaces {
@@ -148,9 +150,16 @@ func (p *xdsParser) parseRules(parent *rule, descriptors []*confv3.RateLimitDesc
 }
 
 // parseNewerFields reads the descriptor fields that the released generated types lack.
-// Unmarshaling has already checked the framing of raw.
-func (p *xdsParser) parseNewerFields(r *rule, raw []byte) {
-	const quotaModeField = 7
+func (p *xdsParser) parseNewerFields(r *rule, d proto.Message) {
+	// A program that imports this package may be built with types that have them.
+	if d, ok := d.(interface{ GetQuotaMode() bool }); ok {
+		r.quotaMode = d.GetQuotaMode()
+	}
+	if d, ok := d.(interface{ GetMetadata() *structpb.Struct }); ok {
+		r.metadata = d.GetMetadata()
+	}
+	const quotaModeField, metadataField = 7, 8
+	raw := d.ProtoReflect().GetUnknown() // unmarshaling has checked the framing
 	for len(raw) > 0 {
 		number, kind, n := protowire.ConsumeTag(raw)
 		raw = raw[n:]
@@ -158,6 +167,12 @@ func (p *xdsParser) parseNewerFields(r *rule, raw []byte) {
 		case number == quotaModeField && kind == protowire.VarintType:
 			v, _ := protowire.ConsumeVarint(raw)
 			r.quotaMode = v != 0
+		case number == metadataField && kind == protowire.BytesType:
+			v, _ := protowire.ConsumeBytes(raw)
+			r.metadata = new(structpb.Struct)
+			if err := proto.Unmarshal(v, r.metadata); err != nil {
+				p.fail(p.at, "metadata", "%v", err)
+			}
 		default:
 			p.warn(p.at, "descriptors", "unknown field number %d is ignored", number)
 		}

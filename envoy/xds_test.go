@@ -19,6 +19,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/structpb"
 )
 
 // A controlPlane is go-control-plane's xDS server on an in-memory listener.
@@ -108,4 +112,26 @@ func TestWatchXDS(t *testing.T) {
 		expectOutcome(t, outcomes, "[restarted]")
 		p.expectReply(t, "4", "")
 	})
+}
+
+func TestXDSMergeOrderAndMetadata(t *testing.T) {
+	metadata := &structpb.Struct{Fields: map[string]*structpb.Value{"plan": structpb.NewStringValue("pro")}}
+	encoded, err := proto.Marshal(metadata)
+	noError(t, err)
+	var resources []*anypb.Any
+	for _, name := range []string{"ab", "a"} {
+		d := &confv3.RateLimitDescriptor{Key: "k", Value: name + "*"}
+		d.ProtoReflect().SetUnknown(protowire.AppendBytes(protowire.AppendTag(nil, 8, protowire.BytesType), encoded))
+		r, err := anypb.New(&confv3.RateLimitConfig{Name: name, Domain: "d", Descriptors: []*confv3.RateLimitDescriptor{d}})
+		noError(t, err)
+		resources = append(resources, r)
+	}
+	if _, err := parseResources(resources, LoadOptions{}); err == nil {
+		t.Error("a domain was accepted twice without MergeDomains")
+	}
+	c, err := parseResources(resources, LoadOptions{MergeDomains: true})
+	noError(t, err)
+	if r := c.domains["d"].child("k", "abc"); r.value != "a*" || !proto.Equal(r.metadata, metadata) {
+		t.Errorf("matched %s with metadata %v", r.path, r.metadata)
+	}
 }
