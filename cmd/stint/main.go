@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -35,7 +36,11 @@ func run() int {
 	defer stop()
 	context.AfterFunc(ctx, stop)
 
-	err := root().ExecuteContext(ctx)
+	cmd := root()
+	if filepath.Base(os.Args[0]) == "ratelimit" { // the image's /bin/ratelimit
+		cmd.SetArgs(append([]string{"ratelimit"}, os.Args[1:]...))
+	}
+	err := cmd.ExecuteContext(ctx)
 	switch {
 	case err == nil:
 		return exitOK
@@ -71,7 +76,7 @@ Exit codes:
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return fmt.Errorf("%w; see %s --help", err, c.CommandPath())
 	})
-	cmd.AddCommand(serveCommand(), takeCommand(), peekCommand(), returnCommand(), resetCommand(),
+	cmd.AddCommand(serveCommand(), ratelimitCommand(), takeCommand(), peekCommand(), returnCommand(), resetCommand(),
 		holdCommand(), settleCommand(), releaseCommand(), renewCommand(), banCommand(), unbanCommand(), bansCommand(),
 		overrideCommand(), overridesCommand(), chargeCommand(),
 		membersCommand(), topCommand(), loadCommand(), demoCommand(), keygenCommand(), checkConfigCommand(), explainCommand(),

@@ -26,6 +26,8 @@ type process struct {
 	gossip string
 	exited chan error
 
+	serving string // the log line with its addresses
+
 	mu  sync.Mutex
 	log []string // lines so far
 }
@@ -47,7 +49,13 @@ func (p *process) said(words ...string) (n int) {
 func serveProcess(t testing.TB, name string, flags ...string) *process {
 	t.Helper()
 	args := append([]string{"serve", "--http", "127.0.0.1:0", "--name", name, "--log", "json"}, flags...)
-	p := &process{name: name, cmd: exec.Command("stint", args...), exited: make(chan error, 1)}
+	return startProcess(t, name, exec.Command("stint", args...))
+}
+
+// startProcess runs a daemon that logs JSON, and waits until it is serving.
+func startProcess(t testing.TB, name string, cmd *exec.Cmd) *process {
+	t.Helper()
+	p := &process{name: name, cmd: cmd, exited: make(chan error, 1)}
 	stderr, err := p.cmd.StderrPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -68,6 +76,7 @@ func serveProcess(t testing.TB, name string, flags ...string) *process {
 			json.Unmarshal(lines.Bytes(), &line) // what is no JSON is not the line we look for
 			if line.Msg == "serving" {
 				p.http, p.gossip = line.HTTP, line.Gossip
+				p.serving = lines.Text()
 				close(serving)
 			}
 			p.mu.Lock()

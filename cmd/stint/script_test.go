@@ -23,7 +23,7 @@ import (
 // of TestCluster.
 func TestMain(m *testing.M) {
 	os.Setenv("GORACE", raceExit)
-	testscript.Main(m, map[string]func(){"stint": main})
+	testscript.Main(m, map[string]func(){"stint": main, "ratelimit": main})
 }
 
 // raceExit has the race detector, if it is on, hold up the end of each process for less than

@@ -91,33 +91,48 @@ Endpoints:
   stint serve --gossip 10.0.0.1:7946 --key-file stint.keys --join dns+stint:7946 --limit api=100/s`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			keys := newKeyReload(f.keyFile)
-			defer keys.stop()
-			defer f.strict.close()
-			cfg, limits, err := f.config()
+			log, err := f.logger(slog.LevelInfo)
 			if err != nil {
 				return err
 			}
-			log, err := f.logger()
-			if err != nil {
-				return err
-			}
-			cfg.Logger = log
-			keys.keys, keys.seed = cfg.ClusterKeys, cfg.HashSeed
-			return serve(cmd.Context(), &f, cfg, limits, keys, log)
+			return serve(cmd.Context(), &f, log, nil)
 		},
 	}
-	f.register(cmd)
+	f.register(cmd, defaultServer)
 	return cmd
 }
 
-// serve runs until the context ends, and then stops in order.
-func serve(ctx context.Context, f *serveFlags, cfg stint.Config, limits []stint.Limit, keys *keyReload, log *slog.Logger) error {
-	listener, err := net.Listen("tcp", f.http)
+// frontend serves a second protocol from the node, beside the HTTP API.
+type frontend interface {
+	// Start begins to serve and returns its addresses as log attributes. It passes later
+	// listener errors to fail.
+	Start(node *stint.Node, fail func(error)) (attrs []any, err error)
+	// Drain makes health checks fail. Requests are served as before.
+	Drain()
+	// Stop finishes requests in flight, until ctx ends, and accepts no more.
+	Stop(ctx context.Context)
+}
+
+// serve runs a node until ctx ends, and then shuts it down. With a frontend, which may be nil,
+// the HTTP API is optional.
+func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front frontend) error {
+	keys := newKeyReload(f.keyFile)
+	defer keys.stop()
+	defer f.strict.close()
+	cfg, limits, err := f.config()
 	if err != nil {
-		return flagError("http", fmt.Errorf("%w: use a free local HOST:PORT, such as :8080, or port 0 to pick one", err))
+		return err
 	}
-	defer listener.Close()
+	cfg.Logger = log
+	keys.keys, keys.seed = cfg.ClusterKeys, cfg.HashSeed
+
+	var listener net.Listener
+	if front == nil || f.http != "" {
+		if listener, err = net.Listen("tcp", f.http); err != nil {
+			return flagError("http", fmt.Errorf("%w: use a free local HOST:PORT, such as :8080, or port 0 to pick one", err))
+		}
+		defer listener.Close()
+	}
 	node, err := stint.Open(cfg)
 	if err != nil {
 		return validate.Rename(err, configFlags)
@@ -137,23 +152,36 @@ func serve(ctx context.Context, f *serveFlags, cfg stint.Config, limits []stint.
 	g := &gate{next: server.Handler, looks: d.Looks}
 	server.Handler = g
 	broken := make(chan error, 1)
-	go func() { broken <- server.Serve(listener) }()
-	log.Info("serving", "http", listener.Addr().String(), "gossip", node.Addr(), "name", node.Name(),
-		"limits", len(node.Limits()), "pid", os.Getpid(), "version", version())
-	if len(node.Limits()) == 0 {
+	fail := func(err error) {
+		select {
+		case broken <- err:
+		default:
+		}
+	}
+	var attrs []any
+	if front != nil {
+		if attrs, err = front.Start(node, fail); err != nil {
+			follow.stop()
+			return errors.Join(err, goodbye(node))
+		}
+	}
+	if listener != nil {
+		go func() { fail(fmt.Errorf("serving HTTP: %w", server.Serve(listener))) }()
+		attrs = append(attrs, "http", listener.Addr().String())
+	}
+	log.Info("serving", append(attrs, "gossip", node.Addr(), "name", node.Name(),
+		"limits", len(node.Limits()), "pid", os.Getpid(), "version", version())...)
+	if front == nil && len(node.Limits()) == 0 {
 		log.Warn("no limits configured: takes will return 404; set --limit NAME=SPEC or --config FILE")
 	}
 
+	s := &stopping{d, server, g, front, node, f.linger}
 	for running := true; running; {
 		select {
 		case err = <-broken:
-			follow.stop()
-			err, running = errors.Join(fmt.Errorf("serving HTTP: %w", err), goodbye(node)), false
+			s.linger, running = 0, false
 		case <-ctx.Done():
-			log.Info("stopping", "name", node.Name())
-			follow.stop()
-			s := &stopping{d, server, g, node, f.linger}
-			err, running = s.stop(), false
+			running = false
 		case <-keys.asked:
 			if keys.file != "" {
 				keys.reload(node.SetClusterKeys, log)
@@ -163,6 +191,9 @@ func serve(ctx context.Context, f *serveFlags, cfg stint.Config, limits []stint.
 			follow.reload()
 		}
 	}
+	log.Info("stopping", "name", node.Name())
+	follow.stop()
+	err = errors.Join(err, s.stop())
 	log.Info("stopped", "name", node.Name())
 	return err
 }

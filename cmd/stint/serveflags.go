@@ -15,7 +15,7 @@ import (
 	"github.com/stint-go/stint/rules"
 )
 
-// serveFlags are the flags of serve as they were given.
+// serveFlags are the flags of serve and ratelimit as they were given.
 type serveFlags struct {
 	http, gossip, advertise string
 	join, limits            []string
@@ -27,11 +27,12 @@ type serveFlags struct {
 	linger                  time.Duration
 	log                     string
 	strict                  strictFlags
+	defaultMode             stint.Mode // ratelimit only
 }
 
-func (f *serveFlags) register(cmd *cobra.Command) {
+func (f *serveFlags) register(cmd *cobra.Command, defaultHTTP string) {
 	fs := cmd.Flags()
-	fs.StringVar(&f.http, "http", defaultServer, "`HOST:PORT` for the HTTP API; port 0 picks a free port")
+	fs.StringVar(&f.http, "http", defaultHTTP, "`HOST:PORT` for the HTTP API; port 0 picks a free port")
 	fs.StringVar(&f.gossip, "gossip", "", "`HOST:PORT` for cluster traffic, TCP and UDP (default: standalone)")
 	fs.StringVar(&f.advertise, "advertise", "", "`HOST:PORT` that peers use to reach this node (default: the --gossip address)")
 	fs.StringArrayVar(&f.join, "join", nil, "`ADDRESS` of a cluster member: host:port, dns+host:port or dnssrv+name (repeatable)")
@@ -90,6 +91,9 @@ func (f *serveFlags) config() (cfg stint.Config, limits []stint.Limit, err error
 		}
 	}
 	f.strict.config(&cfg, bad)
+	if f.defaultMode == stint.Strict && cfg.Strict == nil {
+		bad("default-mode", "strict requires --redis URL")
+	}
 	seen := map[string]bool{}
 	for _, text := range f.limits {
 		l, err := parseNamed(text)
@@ -127,12 +131,13 @@ func parseNamed(text string) (stint.Limit, error) {
 	return l, l.Validate()
 }
 
-func (f *serveFlags) logger() (*slog.Logger, error) {
+func (f *serveFlags) logger(level slog.Level) (*slog.Logger, error) {
+	opts := &slog.HandlerOptions{Level: level}
 	switch f.log {
 	case "text":
-		return slog.New(slog.NewTextHandler(escape.Writer(os.Stderr), nil)), nil
+		return slog.New(slog.NewTextHandler(escape.Writer(os.Stderr), opts)), nil
 	case "json":
-		return slog.New(slog.NewJSONHandler(escape.Writer(os.Stderr), nil)), nil
+		return slog.New(slog.NewJSONHandler(escape.Writer(os.Stderr), opts)), nil
 	}
 	return nil, flagError("log", fmt.Errorf("%q: use text or json", f.log))
 }

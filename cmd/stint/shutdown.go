@@ -25,6 +25,7 @@ type stopping struct {
 	daemon *daemon.Daemon
 	server *http.Server
 	gate   *gate
+	front  frontend // may be nil
 	node   *stint.Node
 	linger time.Duration
 }
@@ -34,7 +35,15 @@ type stopping struct {
 // until all that is done: who asks is answered 503, and not refused a connection.
 func (s *stopping) stop() (err error) {
 	s.daemon.Drain()
+	if s.front != nil {
+		s.front.Drain()
+	}
 	<-time.After(s.linger)
+	if s.front != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), flushWait)
+		defer cancel()
+		s.front.Stop(ctx)
+	}
 	if !s.gate.shut(drainWait) {
 		err = fmt.Errorf("requests still in flight after %v", drainWait)
 	}

@@ -6,13 +6,16 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w" -o /stint ./cmd/stint
+RUN mkdir /links && ln -s /stint /links/ratelimit
 
 FROM scratch
 # CA certificates, for Redis over TLS.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /stint /stint
+# Manifests for envoyproxy/ratelimit run /bin/ratelimit, which acts as "stint ratelimit".
+COPY --from=build /links/ /bin/
 USER 65534:65534
-EXPOSE 8080/tcp 7946/tcp 7946/udp
+EXPOSE 8080/tcp 8081/tcp 7946/tcp 7946/udp
 HEALTHCHECK CMD ["/stint", "members", "--server", "127.0.0.1:8080"]
 ENTRYPOINT ["/stint"]
 CMD ["serve", "--http", "0.0.0.0:8080", "--log", "json"]

@@ -1,0 +1,68 @@
+package rlserver
+
+import (
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/pprof"
+	"time"
+
+	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
+)
+
+const (
+	ioTimeout   = 15 * time.Second
+	idleTimeout = 2 * time.Minute
+
+	// handshakeTimeout also bounds how long a silent gRPC client can delay shutdown.
+	handshakeTimeout = 5 * time.Second
+)
+
+// addHTTPServer returns a server that [Server.Stop] will shut down.
+func (s *Server) addHTTPServer(h http.Handler) *http.Server {
+	server := &http.Server{
+		Handler: h, ReadTimeout: ioTimeout, WriteTimeout: ioTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: 64 << 10,
+		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
+	}
+	s.http = append(s.http, server)
+	return server
+}
+
+func (s *Server) jsonHandler() http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/json", http.NewCrossOriginProtection().Handler(s.service))
+	mux.HandleFunc("/healthcheck", func(w http.ResponseWriter, r *http.Request) {
+		response, err := s.health.Check(r.Context(), &healthv1.HealthCheckRequest{})
+		if err != nil || response.Status != healthv1.HealthCheckResponse_SERVING {
+			http.Error(w, "not serving: joining the cluster, waiting for rules or shutting down", http.StatusInternalServerError)
+			return
+		}
+		io.WriteString(w, "OK")
+	})
+	return mux
+}
+
+func (s *Server) debugHandler() http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/{$}", plainText(func() string { return "/rlconfig\n/stats\n/debug/pprof/\n" }))
+	mux.Handle("/stats", plainText(s.metrics.dump))
+	mux.Handle("/rlconfig", plainText(func() string {
+		if config := s.service.Config(); config != nil {
+			return config.Dump()
+		}
+		return ""
+	}))
+	// pprof.Cmdline is left out: --redis may contain a password.
+	mux.HandleFunc("/debug/pprof/", pprof.Index)
+	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
+	return mux
+}
+
+func plainText(body func() string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		w.Header().Set("X-Content-Type-Options", "nosniff")
+		io.WriteString(w, body())
+	}
+}

@@ -1,0 +1,241 @@
+// Package rlserver runs an [envoy.Service] with the environment variables, ports, health checks
+// and metric names of envoyproxy/ratelimit.
+package rlserver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+
+	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/health"
+	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/envoy"
+)
+
+// streamWorkers is the number of goroutines that gRPC reuses, so that a call need not grow a new stack.
+const streamWorkers = 64
+
+// Server holds the listeners and the source of rules of stint ratelimit.
+type Server struct {
+	settings  *Settings
+	log       *slog.Logger
+	creds     credentials.TransportCredentials
+	initial   *envoy.Config    // nil with xDS
+	xds       *grpc.ClientConn // nil with files
+	listeners map[string]net.Listener
+
+	service *envoy.Service
+	metrics *collector
+	grpc    *grpc.Server
+	http    []*http.Server
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+
+	health *health.Server
+	mu     sync.Mutex // orders updates of health
+	joined bool       // guarded by mu
+}
+
+// New reads the rules and certificates and opens the listeners, so that a mistake is reported
+// before a node joins the cluster. The caller must call [Server.Close].
+func New(settings *Settings, log *slog.Logger) (_ *Server, err error) {
+	for _, name := range slices.Sorted(maps.Keys(settings.ignored)) {
+		log.Warn("environment variable ignored: "+settings.ignored[name], "variable", name)
+	}
+	s := &Server{
+		settings: settings, log: log, creds: insecure.NewCredentials(),
+		listeners: map[string]net.Listener{}, health: health.NewServer(),
+	}
+	if settings.tls != nil {
+		config, err := settings.tls.Server(log)
+		if err != nil {
+			return nil, fmt.Errorf("GRPC_SERVER_USE_TLS: %w", err)
+		}
+		s.creds = credentials.NewTLS(config)
+	}
+	if settings.xds != nil {
+		s.xds, err = settings.xds.client(log)
+	} else {
+		s.initial, err = loadFiles(settings, log)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for name, a := range settings.addresses {
+		listener, err := a.listen()
+		if err != nil {
+			s.Close()
+			return nil, fmt.Errorf("%s: %w", a.variables, err)
+		}
+		s.listeners[name] = listener
+	}
+	return s, nil
+}
+
+func loadFiles(settings *Settings, log *slog.Logger) (*envoy.Config, error) {
+	config, err := envoy.Load(settings.dir, settings.load)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("%w: check RUNTIME_ROOT, RUNTIME_SUBDIRECTORY and RUNTIME_APPDIRECTORY", err)
+	} else if err != nil {
+		return nil, err
+	}
+	for _, warning := range config.Warnings() {
+		log.Warn("rules warning", "warning", warning.Error())
+	}
+	if len(config.Domains()) == 0 {
+		log.Warn("no rules found: every request is allowed", "dir", settings.dir)
+	}
+	return config, nil
+}
+
+// listen replaces a Unix socket that a killed process has left behind.
+func (a address) listen() (net.Listener, error) {
+	listener, err := net.Listen(a.network, a.addr)
+	if err != nil && a.network == "unix" && staleSocket(a.addr) && os.Remove(a.addr) == nil {
+		return net.Listen(a.network, a.addr)
+	}
+	return listener, err
+}
+
+func staleSocket(path string) bool {
+	if info, err := os.Lstat(path); err != nil || info.Mode().Type() != os.ModeSocket {
+		return false
+	}
+	conn, err := net.Dial("unix", path)
+	if err == nil {
+		conn.Close()
+	}
+	return errors.Is(err, syscall.ECONNREFUSED)
+}
+
+// Start serves node's decisions until [Server.Stop], and returns the addresses as log
+// attributes. It calls fail if a listener breaks.
+func (s *Server) Start(node *stint.Node, fail func(error)) (attrs []any, err error) {
+	options := s.settings.Service
+	options.Logger = s.log
+	if s.service, err = envoy.NewService(node, options); err != nil {
+		return nil, err
+	}
+	s.metrics = newCollector(s.service)
+	s.updateHealth(false)
+	if s.initial != nil {
+		if err := s.apply(s.initial); err != nil {
+			return nil, err
+		}
+	}
+
+	var ctx context.Context
+	ctx, s.cancel = context.WithCancel(context.Background())
+	s.running.Go(func() { s.updateHealth(node.Ready(ctx) == nil) })
+	s.running.Go(func() { s.watch(ctx) })
+
+	run := func(name string, serve func(net.Listener) error) {
+		attrs = append(attrs, name, s.listeners[name].Addr().String())
+		s.running.Go(func() {
+			if err := serve(s.listeners[name]); ctx.Err() == nil {
+				fail(fmt.Errorf("serving %s: %w", name, err))
+			}
+		})
+	}
+	s.grpc = s.grpcServer()
+	run(grpcListener, s.grpc.Serve)
+	run(jsonListener, s.addHTTPServer(s.jsonHandler()).Serve)
+	run(debugListener, s.addHTTPServer(s.debugHandler()).Serve)
+	if s.settings.metricsPath != "" {
+		run(metricsListener, s.addHTTPServer(s.metrics.handler(node, s.settings.metricsPath)).Serve)
+	}
+	return attrs, nil
+}
+
+func (s *Server) grpcServer() *grpc.Server {
+	server := grpc.NewServer(grpc.Creds(s.creds), grpc.KeepaliveParams(s.settings.keepalive),
+		grpc.MaxConcurrentStreams(uint32(s.settings.maxStreams)), grpc.MaxRecvMsgSize(envoy.MaxRequestBytes),
+		grpc.NumStreamWorkers(streamWorkers), grpc.ConnectionTimeout(handshakeTimeout))
+	var service rlsv3.RateLimitServiceServer = s.service
+	if s.settings.metricsPath != "" {
+		service = s.metrics
+	}
+	rlsv3.RegisterRateLimitServiceServer(server, service)
+	healthv1.RegisterHealthServer(server, s.health)
+	return server
+}
+
+func (s *Server) watch(ctx context.Context) {
+	options := envoy.WatchOptions{
+		LoadOptions: s.settings.load, Logger: s.log,
+		Apply: s.apply, OnError: func(error) { s.metrics.loadErrors.Add(1) },
+	}
+	if s.xds != nil {
+		s.settings.xds.watch(ctx, s.xds, options)
+	} else {
+		envoy.Watch(ctx, s.settings.dir, s.initial, options)
+	}
+}
+
+func (s *Server) apply(config *envoy.Config) error {
+	if err := s.service.SetConfig(config); err != nil {
+		return err
+	}
+	s.metrics.loads.Add(1)
+	s.updateHealth(false)
+	return nil
+}
+
+// updateHealth publishes the status after the rules have changed or the node has just joined.
+func (s *Server) updateHealth(justJoined bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.joined = s.joined || justJoined
+	config, status := s.service.Config(), healthv1.HealthCheckResponse_SERVING
+	switch {
+	case !s.joined,
+		s.settings.requireConfig && config == nil,
+		s.settings.requireDomain && (config == nil || len(config.Domains()) == 0):
+		status = healthv1.HealthCheckResponse_NOT_SERVING
+	}
+	s.health.SetServingStatus("", status)
+	s.health.SetServingStatus("ratelimit", status)
+}
+
+// Drain makes the health checks fail from now on. Requests are served as before.
+func (s *Server) Drain() { s.health.Shutdown() }
+
+// Stop rejects new calls and waits for open ones. When ctx ends, it closes the connections that
+// remain, such as those of health watches.
+func (s *Server) Stop(ctx context.Context) {
+	s.cancel()
+	for _, server := range s.http {
+		s.running.Go(func() {
+			if server.Shutdown(ctx) != nil {
+				server.Close()
+			}
+		})
+	}
+	defer context.AfterFunc(ctx, s.grpc.Stop)()
+	s.grpc.GracefulStop()
+	s.running.Wait()
+}
+
+// Close releases what [New] opened.
+func (s *Server) Close() {
+	for _, listener := range s.listeners {
+		listener.Close()
+	}
+	if s.xds != nil {
+		s.xds.Close()
+	}
+}
