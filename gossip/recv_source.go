@@ -250,23 +250,24 @@ func (g *Ledger) handleStart(now int64, h header, s *source, f *frame) {
 		g.reply(h, &held{Parts: len(s.parts.bodies), Echo: f.sent})
 		return
 	}
-	g.countLost(h.origin, s, s.applied.begin(m.Numbers, g.cfg.Joins))
+	g.countLost(now, h.origin, s, s.applied.begin(m.Numbers, g.cfg.Joins))
 	s.cursor, s.started, s.parts, s.caughtUpAt = s.applied.lowest(), true, reassembly{}, now
 	g.sendAck(h, s, f.sent, false)
 }
 
 // skipLost advances every chunk to at least to, and counts the skipped log records as lost.
-func (g *Ledger) skipLost(origin uint64, s *source, to uint64) {
-	g.countLost(origin, s, to-s.cursor)
+func (g *Ledger) skipLost(now int64, origin uint64, s *source, to uint64) {
+	g.countLost(now, origin, s, to-s.cursor)
 	s.applied.raise(to)
 	s.cursor, s.parts = to, reassembly{}
 }
 
 // countLost counts and logs n lost log records.
-func (g *Ledger) countLost(origin uint64, s *source, n uint64) {
+func (g *Ledger) countLost(now int64, origin uint64, s *source, n uint64) {
 	if n > 0 {
 		s.lost, g.lost = s.lost+n, g.lost+n
 		g.note(origin, "%d log records lost: no longer available in the peer's replication log", n)
+		g.recheckSlots(now, origin)
 	}
 }
 
@@ -286,7 +287,7 @@ func (g *Ledger) handleBatch(now int64, h header, s *source, f *frame) error {
 		g.sendAck(h, s, f.sent, true)
 		return nil
 	case b.From < s.cursor: // a correct peer never sends this; never apply half a batch
-		g.skipLost(h.origin, s, b.To)
+		g.skipLost(now, h.origin, s, b.To)
 		g.sendAck(h, s, f.sent, false)
 		return nil
 	}
@@ -306,7 +307,7 @@ func (g *Ledger) handleBatch(now int64, h header, s *source, f *frame) error {
 		if err := g.apply(now, h.origin, s, s.parts.bodies); err != nil {
 			return err
 		}
-		g.countLost(h.origin, s, s.applied.straddled(b.From, b.To))
+		g.countLost(now, h.origin, s, s.applied.straddled(b.From, b.To))
 		s.applied.raise(b.To)
 		s.cursor, s.parts, s.caughtUpAt = b.To, reassembly{}, now
 		if b.Parts == 1 && weight(f.body) == 1 {

@@ -225,6 +225,7 @@ func (g *Ledger) mergeRecord(now int64, origin uint64, r *Record) {
 	case r.Kind == RecordRetired:
 		return
 	case old == nil && g.join == nil && g.alreadyCounted(r):
+		g.repeatRelease(now, *r)
 		return // a joining node accepts it, because the donor's rows replace its own
 	case old != nil && !r.NewerThan(old):
 		g.extendLife(now, old, r)

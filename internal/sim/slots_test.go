@@ -74,7 +74,7 @@ func (w *slotWorld) hold(n *Node, now int64) {
 }
 
 // check compares every node with the model. Only an operation of a node that has stopped may be
-// lost, or a release on a node that reports lost log records. The TTL still frees that slot.
+// lost.
 func (w *slotWorld) check() {
 	alive := func(n *Node) bool { return !n.gone }
 	for _, n := range w.nodes {
@@ -82,7 +82,7 @@ func (w *slotWorld) check() {
 			holds := n.engine.SlotHolds(n.now(), n.limits[0], n.limits[0].Hash(h.key.name))
 			counts := slices.ContainsFunc(holds, func(r gossip.Record) bool { return r.Maker == h.maker && r.ID == h.id })
 			switch {
-			case counts && (len(h.extenders) == 0 || slices.ContainsFunc(h.releasers, alive) && n.engine.Ledger().Lost() == 0):
+			case counts && (len(h.extenders) == 0 || slices.ContainsFunc(h.releasers, alive)):
 				w.failf("%v leaks %+v", n, h)
 			case !counts && len(h.releasers) == 0 && slices.ContainsFunc(h.extenders, alive):
 				w.failf("%v has lost %+v", n, h)
@@ -132,11 +132,21 @@ func TestSlotSeeds(t *testing.T) {
 		last = *ownerSeeds
 	}
 	seen := map[string]int{"denials": 0, "renewals concurrent with a release": 0, "slots that outlive their node": 0}
+	var seeds []uint64
 	for seed := first; seed <= last; seed++ {
+		seeds = append(seeds, seed)
+	}
+	if *oneSeed == 0 {
+		seeds = append(seeds, 34, 139) // a node loses the log record of a release
+	}
+	for _, seed := range seeds {
 		o := Chaos(seed)
-		if o.Lossy || !o.Joins {
+		if !o.Joins {
 			continue
 		}
+		// A release is forgotten PartitionMemory after the hold's TTL, and a renewal behind a longer
+		// partition then wins. Lossy seeds still overflow their logs.
+		o.Ledger.PartitionMemory = 0
 		if *showTrace {
 			o.Trace = os.Stdout
 		}
