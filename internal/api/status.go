@@ -79,6 +79,8 @@ type Stats struct {
 	Strict     *StrictStats `json:"strict,omitempty"`
 	Owner      *OwnerStats  `json:"owner,omitempty"`
 	Rules      *RulesStats  `json:"rules,omitempty"`
+
+	LimitsRejected int64 `json:"limits_rejected"`
 }
 
 // LimitStats holds the counters of one limit.

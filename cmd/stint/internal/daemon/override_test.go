@@ -161,3 +161,16 @@ func must(t *testing.T, err error) {
 		t.Fatal(err)
 	}
 }
+
+func TestStatsCountRejectedLimits(t *testing.T) {
+	node, err := stint.Open(stint.Config{MaxLimits: 2})
+	must(t, err)
+	defer node.Close(t.Context())
+	for i := range int64(3) {
+		node.Allow("k", stint.PerDay(1+i))
+	}
+	_, stats := call(t, New(node, slog.New(slog.DiscardHandler)).Handler(), "GET", "/v1/stats", "")
+	if got := stats["limits_rejected"]; got != 1.0 {
+		t.Errorf("limits_rejected = %v, want 1", got)
+	}
+}
