@@ -352,6 +352,9 @@ func (l *Limiter) Reserve(ctx context.Context, key string, n int64) (*Reservatio
 	r, err := l.reserve(ctx, key, hash, n)
 	if err == nil {
 		r.hash, r.resets = hash, resets
+		if r.Remaining == math.MaxInt64 {
+			r.n = 0 // the key is unlimited, so there is nothing to refund
+		}
 	}
 	return r, err
 }

@@ -71,7 +71,6 @@ type holdState struct {
 	seen     int64 // when this node made or received the hold; 0 if it was restored
 	wall     int64 // cluster time minus monotonic time when it was seen; 0 if unknown
 	expired  bool  // the refund for its expiry has been made
-	exempt   bool  // the key was exempt when it was seen, so the table does not count the hold
 	shared   bool
 }
 
@@ -114,6 +113,9 @@ func (e *Engine) Hold(now int64, l *table.Limit, hash uint64, n int64, mark tabl
 
 // HoldNamed is like [Engine.Hold] with an id from [Engine.NewHoldID].
 func (e *Engine) HoldNamed(now int64, l *table.Limit, hash, id uint64, n int64, mark table.Row, until int64) error {
+	if l.DefFor(hash, now).Kind == table.Unlimited {
+		n = 0 // nothing was consumed, so no node may count or refund it
+	}
 	self := e.cfg.Ledger.Incarnation
 	r := gossip.Record{
 		Kind: gossip.RecordHold, Limit: l.ID(), Hash: hash, Maker: self, ID: id, Writer: self,
@@ -128,7 +130,7 @@ func (e *Engine) HoldNamed(now int64, l *table.Limit, hash, id uint64, n int64, 
 	if shared {
 		r, _ = e.ledger.Record(r.Key())
 	}
-	e.trackHold(&holdState{record: r, charged: n, seen: now, exempt: l.Exempt(hash, now), ahead: max(e.bucketUsage(now, l, hash)-n, 0), shared: shared})
+	e.trackHold(&holdState{record: r, charged: n, seen: now, ahead: max(e.bucketUsage(now, l, hash)-n, 0), shared: shared})
 	e.processOutput(now)
 	return nil
 }
@@ -173,7 +175,7 @@ func (e *Engine) applyHold(now int64, l *table.Limit, r gossip.Record) {
 	name := holdID{r.Maker, r.ID}
 	h := e.holds[name]
 	if h == nil {
-		h = &holdState{shared: true, record: r, seen: now, exempt: l.Exempt(r.Hash, now), ahead: e.bucketUsage(now, l, r.Hash)}
+		h = &holdState{shared: true, record: r, seen: now, ahead: e.bucketUsage(now, l, r.Hash)}
 		e.trackHold(h)
 	}
 	if h.record.Key() != r.Key() {
@@ -210,9 +212,6 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 		return
 	}
 	h.charged += delta
-	if h.exempt {
-		return
-	}
 	def := l.UsageDef(r.Hash, now)
 	if k, ok := e.heldKeys[h.key()]; ok && delta < 0 && def.Kind == table.Bucket {
 		k.refunded -= delta

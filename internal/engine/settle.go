@@ -17,8 +17,8 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 	if l == nil {
 		return ErrNoHold
 	}
-	if r.Slots() > 0 {
-		actual = 0 // slots have no cost
+	if r.N == 0 {
+		actual = 0 // slots, and holds made while the key was unlimited, have no cost
 	}
 	e.reconcileHold(now, h) // it may have expired since the last sync
 	r.Open, r.N = false, max(min(actual, h.charged), h.charged-e.refundable(now, l, h))
@@ -26,16 +26,16 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 		r.N = h.charged
 	}
 	excess := l.MarkFor(r.Hash, now)
-	excess.N = max(actual-h.charged, 0)
+	if !l.Exempt(r.Hash, now) {
+		excess.N = max(actual-h.charged, 0)
+	}
 	if excess.N > 0 && excess.Per != 0 {
 		e.table.ClearCredit(l, r.Hash, now)
 	}
 	if !h.shared {
 		h.record = r
 		e.reconcileHold(now, h)
-		if !l.Exempt(r.Hash, now) {
-			e.table.Charge(l, r.Hash, now, excess, l.UsageDef(r.Hash, now).Bucket.MaxDebt())
-		}
+		e.table.Charge(l, r.Hash, now, excess, l.UsageDef(r.Hash, now).Bucket.MaxDebt())
 		e.forgetHold(holdID{r.Maker, r.ID})
 		return nil
 	}
