@@ -1,13 +1,17 @@
 package strictmode
 
-import "context"
+import (
+	"context"
+
+	"github.com/stint-go/stint/internal/table"
+)
 
 // Charge records n ≥ 1 events that have already happened, and fills res from a peek at one more.
 // The events become a pending write, so the backend applies them once even if it is failing now.
 func (l *Limit) Charge(ctx context.Context, key string, hash uint64, n int64, res *Result) error {
 	c, now := l.c, l.c.cfg.Now()
 	p := l.policyFor(hash, now)
-	if p.constant {
+	if p.def.Kind == table.Unlimited {
 		return l.Decide(ctx, &Request{Key: key, Hash: hash, N: 1, Op: OpPeek}, res)
 	}
 	// The write is queued first, so that no other request restores a lost key with these events too.

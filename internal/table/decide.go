@@ -20,6 +20,9 @@ func (t *Table) consumeLocked(s *shard, i int, v *version, now, n int64, replica
 	replicate = replicate && v.record
 	switch v.Kind {
 	case Bucket:
+		if s.downgraded(e, v, now) {
+			return peekBucket(&v.Bucket, e.state, now, n, false), false
+		}
 		var unrecorded bucket.Run
 		run := &unrecorded
 		if replicate {
@@ -94,7 +97,7 @@ func (t *Table) peekLocked(s *shard, i int, v *version, now, n int64) (r Result)
 	switch v.Kind {
 	case Bucket:
 		after, ok := v.Bucket.Take(e.state, now, n)
-		if !ok {
+		if !ok && !s.downgraded(e, v, now) {
 			e.state = after // Take resets the state if the clock went backwards
 		}
 		return peekBucket(&v.Bucket, e.state, now, n, ok)
@@ -128,7 +131,7 @@ func (t *Table) fitsLocked(s *shard, i int, v *version, now, n int64) bool {
 	switch v.Kind {
 	case Bucket:
 		after, ok := v.Bucket.Take(e.state, now, n)
-		if !ok {
+		if !ok && !s.downgraded(e, v, now) {
 			e.state = after
 		}
 		return ok

@@ -259,6 +259,26 @@ func (t *Table) usageVersionLocked(s *shard, l *Limit, hash uint64, now int64) *
 	return v
 }
 
+// chargedVersionLocked is versionLocked for events that have already happened. They count while
+// an override blocks the key.
+func (t *Table) chargedVersionLocked(s *shard, l *Limit, hash uint64, now int64) *version {
+	if v := t.versionLocked(s, l, hash, now); v.Kind != Blocked {
+		return v
+	}
+	return t.usageVersionLocked(s, l, hash, now)
+}
+
+// downgraded reports whether a change of override has left a bucket with more than its maximum
+// debt. Such an entry must not reach [bucket.Limit.Take], which would discard the debt.
+func (s *shard) downgraded(e *entry, v *version, now int64) bool {
+	return s.side != nil && s.exceedsMaxDebt(e, v, now)
+}
+
+func (s *shard) exceedsMaxDebt(e *entry, v *version, now int64) bool {
+	used := saturate.Sub(e.state.At, now)
+	return v.Kind == Bucket && used > v.Bucket.DebtStale() && used > v.Bucket.MaxDebt() && s.side.overrides.find(e.hash, e.limit) != nil
+}
+
 // switchLocked converts a key's entry to v at the given time. It returns the definition that the
 // entry had, or nil if there is no entry. The caller must store that in override.prev.
 func (t *Table) switchLocked(s *shard, l *Limit, hash uint64, v *version, at int64) (old *version) {
@@ -317,6 +337,9 @@ func (t *Table) sweepOverridesLocked(s *shard, now int64) {
 		case o.prev != nil:
 			l := t.limit(o.limit())
 			i := s.find(o.hash, l.index)
+			if i >= 0 && o.active == nil && s.downgraded(&s.entries[i], s.versionOf(l, &s.entries[i]), now) {
+				continue
+			}
 			if i < 0 || now-o.since > prevRetention && (s.entries[i].gen != overrideGen || o.written() == o.active) {
 				o.prev = nil
 				s.removeIfEmpty(l, o)

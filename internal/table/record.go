@@ -1,7 +1,5 @@
 package table
 
-import "github.com/stint-go/stint/internal/saturate"
-
 // Record consumes n ≥ 1 events that have already happened, regardless of the budget and of bans,
 // and counts them as allowed. Peers cap the debt that a delta can cause, so if the events would
 // put a replicated bucket into debt, Record only counts them and reports false. The caller must
@@ -10,8 +8,8 @@ func (t *Table) Record(l *Limit, hash uint64, now, n int64) (applied bool) {
 	s := t.shard(hash)
 	s.mu.Lock()
 	now = s.advance(now)
-	v := t.versionLocked(s, l, hash, now)
-	if used, _ := t.inUseLocked(s, l, hash, now); v.Kind != Bucket || saturate.Add(used, n) <= v.capacity {
+	v := t.chargedVersionLocked(s, l, hash, now)
+	if v.Kind != Bucket || t.fitsLocked(s, t.lookupLocked(s, l, v, hash, now), v, now, n) {
 		t.grantLocked(s, l, hash, now, n, true)
 		return true
 	}

@@ -126,7 +126,7 @@ func (t *Table) refundLocked(s *shard, i int, l *Limit, v *version, now int64, r
 	e := &s.entries[i]
 	switch v.Kind {
 	case Bucket:
-		return e.refund(v, now, r.N)
+		return s.refundBucket(e, v, now, r.N)
 	case Window:
 		return t.refundWindow(s, e, l, v, now, r)
 	}
@@ -142,7 +142,7 @@ func (t *Table) resetLocked(s *shard, i int, l *Limit, v *version, now int64, al
 	e := &s.entries[i]
 	switch v.Kind {
 	case Bucket:
-		return e.refund(v, now, all.N)
+		return s.refundBucket(e, v, now, all.N)
 	case Window:
 		return t.resetWindow(s, e, l, v, now)
 	}
@@ -150,12 +150,12 @@ func (t *Table) resetLocked(s *shard, i int, l *Limit, v *version, now int64, al
 	return t.refundLog(s, e, l, v, now, all)
 }
 
-// refund returns up to n events to a bucket. A run whose takes and refunds cancel out is
+// refundBucket returns up to n events to a bucket. A run whose takes and refunds cancel out is
 // not replicated, even if its M shows that the bucket was briefly full in between. Peers
 // then refill for that much longer, which is less than one flush interval.
-func (e *entry) refund(v *version, now, n int64) int64 {
+func (s *shard) refundBucket(e *entry, v *version, now, n int64) int64 {
 	b := &v.Bucket
-	if after, ok := b.Take(e.state, now, 1); !ok {
+	if after, ok := b.Take(e.state, now, 1); !ok && !s.downgraded(e, v, now) {
 		e.state = after // Take resets the state if the clock went backwards
 	}
 	if n = min(n, b.Used(e.state, now)); n <= 0 {
@@ -278,6 +278,9 @@ func (t *Table) Borrow(l *Limit, hash uint64, now, n int64) (wait int64, ok bool
 
 func (t *Table) borrowLocked(s *shard, i int, v *version, now, n int64) (wait int64, poke, ok bool) {
 	e := &s.entries[i]
+	if s.downgraded(e, v, now) {
+		return 0, false, false
+	}
 	if e.state, wait, ok = v.Bucket.Borrow(e.state, now, n); !ok {
 		return 0, false, false
 	}

@@ -17,7 +17,7 @@ func (t *Table) Spend(l *Limit, hash uint64, now, n int64, replicate bool) Resul
 
 // grantLocked implements Spend. It unlocks the shard.
 func (t *Table) grantLocked(s *shard, l *Limit, hash uint64, now, n int64, replicate bool) Result {
-	v := t.versionLocked(s, l, hash, now)
+	v := t.chargedVersionLocked(s, l, hash, now)
 	if !v.Kind.stateful() {
 		s.mu.Unlock()
 		l.count(n, true)

@@ -96,7 +96,7 @@ func (t *Table) takeSlow(s *shard, l *Limit, v *version, hash uint64, now, n int
 		s.mu.invalidate()
 		return t.takeLocked(s, l, hash, now, n, true)
 	}
-	if v.Kind != Bucket {
+	if v.Kind != Bucket || s.downgraded(&s.entries[i], v, now) {
 		s.mu.invalidate()
 		return t.decideLocked(s, l, v, i, now, n, true)
 	}

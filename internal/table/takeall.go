@@ -354,7 +354,7 @@ func (t *Table) consumeFast(q *fastOp, a *Ask, now int64, last bool, r *Result) 
 	if e.gen == overrideGen {
 		v = t.versionLocked(q.s, a.Limit, a.Hash, now)
 	}
-	if e.gen != v.gen || e.flags&banned != 0 || v.Kind != Bucket && v.Kind != Window {
+	if e.gen != v.gen || e.flags&banned != 0 || v.Kind != Bucket && v.Kind != Window || q.s.downgraded(e, v, now) {
 		return false
 	}
 	if q.v = v; !last {

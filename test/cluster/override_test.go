@@ -242,3 +242,57 @@ func TestOverrideRates(t *testing.T) {
 		}
 	})
 }
+
+func TestJoinerDoesNotRefundHoldOfUnlimitedKey(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		ctx, nodes := r.T.Context(), r.Cluster(2)
+		nodetest.CountAllowed(nodes[0], "k", plan, 7)
+		setOverride(r, nodes[0], "k", plan, stint.Unlimited(), 0)
+		h, err := nodes[0].Limiter(plan).Hold(ctx, "k", 5, time.Hour)
+		if err != nil {
+			r.Fatal(err)
+		}
+		r.Sync()
+		removeOverride(r, nodes[0], "k", plan)
+		late := r.Open(r.Config(2))
+		if err := errors.Join(late.Ready(ctx), h.Release(ctx)); err != nil {
+			r.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		r.CheckRemaining(3, "k", plan, append(nodes, late)...)
+	})
+}
+
+// The downgrade leaves more debt than a bucket can otherwise have.
+func TestLargeDowngradeKeepsUsage(t *testing.T) {
+	large := stint.Limit{Events: 10, Per: 24 * time.Hour, Burst: 100_000}
+	for _, mode := range []stint.Mode{stint.Local, stint.Shared, stint.Owner} {
+		for _, remove := range []bool{false, true} {
+			nodetest.Run(t, func(r *nodetest.Rig) {
+				ctx, n, plan := r.T.Context(), r.Cluster(1)[0], plan.WithMode(mode)
+				l := n.Limiter(plan)
+				setOverride(r, n, "k", plan, large, 0)
+				_, takeErr := l.Take(ctx, "k", 50_000)
+				if remove {
+					removeOverride(r, n, "k", plan)
+				} else {
+					setOverride(r, n, "k", plan, stint.PerDay(5), 0)
+				}
+				for range 10 { // enough for the deny cache
+					if d := l.Allow("k"); d.OK || d.RetryAfter < 4000*24*time.Hour {
+						r.Fatalf("%v, remove %v: got %+v, want a wait for the whole debt", mode, remove, d)
+					}
+				}
+				h, holdErr := l.Hold(ctx, "k", 1, time.Hour)
+				res, reserveErr := l.Reserve(ctx, "k", 1)
+				ok, allErr := n.TakeAll(ctx, []stint.Take{{Limiter: l, Key: "k"}, {Limiter: l, Key: "other"}}, make([]stint.Decision, 2))
+				_, returnErr := l.Return(ctx, "k", 5)
+				if err := errors.Join(takeErr, holdErr, reserveErr, allErr, returnErr); err != nil || h.OK || res.OK || ok {
+					r.Fatalf("%v, remove %v: got %+v, %+v, %v, %v, want denials", mode, remove, h, res, ok, err)
+				}
+				setOverride(r, n, "k", plan, large, 0)
+				r.CheckRemaining(50_005, "k", plan, n)
+			})
+		}
+	}
+}

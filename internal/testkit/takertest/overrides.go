@@ -13,15 +13,26 @@ type overrider interface {
 	RemoveOverride(ctx context.Context, key string, l stint.Limit) error
 }
 
-// overridden checks that a key keeps its usage as its override changes.
-func overridden(r *Rig, l stint.Limit) {
-	if _, ok := r.Takers[0].(overrider); !ok {
+// override sets the key's override on the next Taker, or skips the case if it has none.
+func (r *Rig) override(l, rate stint.Limit) {
+	r.Helper()
+	o, ok := r.next().(overrider)
+	if !ok {
 		r.Skip("the Taker has no overrides")
 	}
-	set := func(events int64) {
-		r.must(r.next().(overrider).SetOverride(bg, r.key(), l, stint.Limit{Events: events, Per: l.Per}, time.Time{}))
-		r.replicate()
-	}
+	r.must(o.SetOverride(bg, r.key(), l, rate, time.Time{}))
+	r.replicate()
+}
+
+func (r *Rig) removeOverride(l stint.Limit) {
+	r.Helper()
+	r.must(r.next().(overrider).RemoveOverride(bg, r.key(), l))
+	r.replicate()
+}
+
+// overridden checks that a key keeps its usage as its override changes.
+func overridden(r *Rig, l stint.Limit) {
+	set := func(events int64) { r.override(l, stint.Limit{Events: events, Per: l.Per}) }
 	r.take(r.key(), l, 70)
 	set(50)
 	if d := r.take(r.key(), l, 1); d.OK {
@@ -33,7 +44,41 @@ func overridden(r *Rig, l stint.Limit) {
 	if d := r.take(r.key(), l, 20); !d.OK || d.Remaining != 70 {
 		r.Errorf("got %+v with 90 of 160 used", d)
 	}
-	r.must(r.next().(overrider).RemoveOverride(bg, r.key(), l))
-	r.replicate()
+	r.removeOverride(l)
 	r.checkRemaining(10, r.key(), l)
+}
+
+// unlimitedKey checks that what an unlimited key holds or reserves is neither counted nor refunded.
+func unlimitedKey(r *Rig, l stint.Limit) {
+	r.take(r.key(), l, 70)
+	r.override(l, stint.Unlimited())
+	taker := r.next()
+	_, cancel, err := taker.Reserve(bg, r.key(), l, 20)
+	r.must(err)
+	_, id, err := taker.Hold(bg, r.key(), l, 5, time.Hour)
+	r.must(err)
+	r.removeOverride(l)
+	cancel()
+	r.must(taker.Settle(bg, id, 8))
+	r.replicate()
+	r.checkRemaining(30, r.key(), l)
+}
+
+// blockedKey checks that work that ends after its key was blocked is still charged.
+func blockedKey(r *Rig, l stint.Limit) {
+	r.override(l, stint.Blocked())
+	for _, n := range []int64{40, 900} {
+		if d, err := r.next().Charge(bg, r.key(), l, n); err != nil || d.OK {
+			r.Errorf("Charge(%d): got %+v, %v, want a denial", n, d, err)
+		}
+		r.replicate()
+	}
+	r.removeOverride(l)
+	for range r.Takers {
+		r.peek(r.key(), l, 1) // delivers pending writes
+	}
+	_, err := r.next().Return(bg, r.key(), l, 870)
+	r.must(err)
+	r.replicate()
+	r.checkRemaining(30, r.key(), l)
 }

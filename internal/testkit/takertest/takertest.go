@@ -83,6 +83,8 @@ var algorithmCases = []struct {
 	{"ban ends", banExpires},
 	{"redefined", redefined},
 	{"overridden", overridden},
+	{"unlimited key", unlimitedKey},
+	{"blocked key", blockedKey},
 	{"concurrent", concurrentTakes},
 	{"wait", wait},
 	{"model", matchesModel},
