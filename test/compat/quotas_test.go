@@ -44,7 +44,7 @@ func TestQuotasWithReleasedNodes(t *testing.T) {
 	awaitRemaining(t, news, "api", "acme", 91)
 
 	// Either version can join, even through a released seed.
-	news[0].post("/v1/hold", `{"limit":"jobs","key":"acme","ttl":600}`)
+	slot := news[0].post("/v1/hold", `{"limit":"jobs","key":"acme","ttl":600}`).Hold
 	news[0].post("/v1/take", `{"limit":"bill","key":"acme"}`)
 	olds, news = append(olds, join(released)), append(news, join(current, jobs, bill))
 	awaitRemaining(t, olds, "api", "acme", 1)
@@ -59,6 +59,23 @@ func TestQuotasWithReleasedNodes(t *testing.T) {
 	awaitRemaining(t, cluster, "api", "late", 6)
 	news[1].post("/v1/charge", `{"limit":"api","key":"late","n":11}`)
 	awaitRemaining(t, cluster, "api", "late", 0)
+
+	// A released node that joins counts the debt once, and its copy of a slot does not outlive the release.
+	news[1].post("/v1/renew", `{"hold":%q,"ttl":900}`, slot)
+	join(released)
+	news[2].post("/v1/release", `{"hold":%q}`, slot)
+	awaitRemaining(t, news, "jobs", "acme", 2)
+	news[1].post("/v1/return", `{"limit":"api","key":"late","n":8}`)
+	awaitRemaining(t, cluster, "api", "late", 3)
+
+	// A released node can end the hold of a slot.
+	slot = news[0].post("/v1/hold", `{"limit":"jobs","key":"acme","n":2,"ttl":600}`).Hold
+	awaitRemaining(t, news, "jobs", "acme", 0)
+	eventually(t, "the released node ends the hold", func() bool {
+		status, _ := old.request("POST", "/v1/release", `{"hold":"`+slot+`"}`)
+		return status == http.StatusOK
+	})
+	awaitRemaining(t, news, "jobs", "acme", 2)
 
 	for _, d := range cluster {
 		if n := d.get("/v1/stats").Malformed; n != 0 {
