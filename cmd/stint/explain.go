@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stint-go/stint/cmd/stint/internal/daemon"
+	"github.com/stint-go/stint/internal/daemon"
 	"github.com/stint-go/stint/internal/escape"
 	"github.com/stint-go/stint/rules"
 )

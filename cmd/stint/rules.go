@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/cmd/stint/internal/daemon"
+	"github.com/stint-go/stint/internal/daemon"
 	"github.com/stint-go/stint/rules"
 )
 

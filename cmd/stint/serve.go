@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/cmd/stint/internal/daemon"
+	"github.com/stint-go/stint/internal/daemon"
 	"github.com/stint-go/stint/internal/validate"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/cmd/stint/internal/daemon"
+	"github.com/stint-go/stint/internal/daemon"
 )
 
 // How long a stopping daemon waits for answers under way, and for its goodbye.

@@ -43,7 +43,7 @@ var stint = architecture{
 
 		"envoy": 9,
 
-		"cmd/stint/internal/daemon": 10, "cmd/stint/internal/load": 10, "cmd/stint/internal/fleet": 10, "cmd/stint/internal/rlserver": 10,
+		"internal/daemon": 10, "cmd/stint/internal/load": 10, "cmd/stint/internal/fleet": 10, "cmd/stint/internal/rlserver": 10,
 
 		"cmd/stint": 11,
 
@@ -52,7 +52,7 @@ var stint = architecture{
 	},
 	owners: map[string][]string{
 		"github.com/hashicorp/memberlist":     {"cluster"},
-		"golang.org/x/time":                   {"xrate", "envoy", "httplimit", "internal/engine", "internal/strictmode", "cmd/stint/internal/daemon", "cmd/stint/internal/load"},
+		"golang.org/x/time":                   {"xrate", "envoy", "httplimit", "internal/engine", "internal/strictmode", "internal/daemon", "cmd/stint/internal/load"},
 		"github.com/vmihailenco/msgpack":      {"gossip"},
 		"github.com/spf13/cobra":              {"cmd/stint"},
 		"github.com/spf13/pflag":              {"cmd/stint"},
@@ -83,7 +83,7 @@ var stint = architecture{
 	},
 	goroutines: []string{
 		"internal/forward", "internal/strictmode",
-		".", "client", "envoy", "httplimit", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "cmd/stint/internal/daemon", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
+		".", "client", "envoy", "httplimit", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "internal/daemon", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 		"cmd/stint/internal/rlserver",
 	},
 	locks: []string{

@@ -18,7 +18,7 @@ import (
 // snippet is the code of a language in docs/http.md, with addresses of this test.
 func snippet(t *testing.T, language string, places ...string) string {
 	t.Helper()
-	doc, err := os.ReadFile("../../../../docs/http.md")
+	doc, err := os.ReadFile("../../docs/http.md")
 	if err != nil {
 		t.Fatal(err)
 	}
