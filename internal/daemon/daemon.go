@@ -3,7 +3,8 @@
 // An error response is {"error":"message"} with one of these statuses:
 //
 //	400  invalid request
-//	403  cross-origin browser request, or untrusted proxy
+//	401  missing or wrong token
+//	403  admin token required, browser request from another origin or for an unknown host, or untrusted proxy
 //	404  unknown limit, hold or path
 //	405  wrong method
 //	413  body over 1 MiB
@@ -43,13 +44,14 @@ const (
 type Daemon struct {
 	node     *stint.Node
 	log      *slog.Logger
-	routes   *http.ServeMux // of the last Handler
+	mux      *http.ServeMux // of the last Handler
 	draining atomic.Bool
+	access   Access
 
 	rules         *rules.Live  // nil: none
 	decide        http.Handler // by rules, for proxies
 	dry           metrics.Tally
-	proxyWarnings *rate.Limiter // about untrusted proxies
+	proxyWarnings *rate.Limiter // about untrusted or unauthenticated proxies
 	slotErrors    rate.Sometimes
 
 	waiting context.Context // of takes that wait, until Drain
@@ -82,52 +84,10 @@ func (d *Daemon) Server() *http.Server {
 	}
 }
 
-// Handler routes the calls.
-func (d *Daemon) Handler() http.Handler {
-	mux := http.NewServeMux()
-	d.routes = mux
-	route := func(method, path string, h http.HandlerFunc) {
-		mux.HandleFunc(method+" "+path, h)
-		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("Allow", method)
-			fail(w, http.StatusMethodNotAllowed, "%s requires %s, got %s", path, method, r.Method)
-		})
-	}
-	route("POST", "/v1/take", d.take)
-	route("POST", "/v1/batch", d.batch)
-	route("GET", "/v1/peek", d.peek)
-	route("POST", "/v1/return", d.giveBack)
-	route("POST", "/v1/reset", d.reset)
-	route("POST", "/v1/ban", d.ban)
-	route("POST", "/v1/unban", d.unban)
-	route("GET", "/v1/bans", d.bans)
-	route("POST", "/v1/override", d.override)
-	route("GET", "/v1/overrides", d.overrides)
-	route("POST", "/v1/charge", d.charge)
-	route("POST", "/v1/hold", d.hold)
-	route("POST", "/v1/settle", d.settle)
-	route("POST", "/v1/release", d.release)
-	route("POST", "/v1/renew", d.renew)
-	route("POST", "/v1/reload", d.reload)
-	mux.HandleFunc("/v1/auth", d.auth)
-	mux.HandleFunc("/v1/auth/{options...}", d.auth) // some proxies ask with the method that they were asked with
-	route("GET", "/v1/limits", d.limits)
-	route("GET", "/v1/members", d.members)
-	route("GET", "/v1/stats", d.stats)
-	route("GET", "/v1/top", d.top)
-	route("GET", "/metrics", metrics.Handler(d.node, d.figures()).ServeHTTP)
-	route("GET", "/healthz", d.healthz)
-	route("GET", "/readyz", d.readyz)
-	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		fail(w, http.StatusNotFound, "no such path: %s", r.URL.Path)
-	})
-	return timed(sameSite(mux))
-}
-
 // Looks reports whether a request to the Handler changes no count: it is for a call that takes
 // GET alone.
 func (d *Daemon) Looks(r *http.Request) bool {
-	_, pattern := d.routes.Handler(r)
+	_, pattern := d.mux.Handler(r)
 	return strings.HasPrefix(pattern, "GET ")
 }
 
@@ -140,18 +100,6 @@ func timed(h http.Handler) http.Handler {
 		}
 		h.ServeHTTP(w, r)
 	})
-}
-
-// sameSite refuses what a page of another site has the browser of somebody send who reaches the
-// daemon: nobody else is asked who he is. Proxies ask with the headers of their clients.
-func sameSite(h http.Handler) http.Handler {
-	p := http.NewCrossOriginProtection()
-	p.AddInsecureBypassPattern("/v1/auth")
-	p.AddInsecureBypassPattern("/v1/auth/")
-	p.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		fail(w, http.StatusForbidden, "cross-origin browser requests are not allowed")
-	}))
-	return p.Handler(h)
 }
 
 func (d *Daemon) healthz(w http.ResponseWriter, _ *http.Request) {

@@ -317,7 +317,7 @@ func TestPagesOfOtherSites(t *testing.T) {
 		{"POST", "/v1/auth", "cross-site", 200},
 		{"POST", "/v1/auth/401", "cross-site", 401},
 	} {
-		r := httptest.NewRequest(tt.method, tt.path, strings.NewReader(`{"limit":"api","key":"ann"}`))
+		r := httptest.NewRequest(tt.method, "http://localhost"+tt.path, strings.NewReader(`{"limit":"api","key":"ann"}`))
 		r.Header = http.Header{"Sec-Fetch-Site": {tt.site}, "X-Forwarded-Method": {"POST"}, "X-Forwarded-Uri": {"/"}}
 		w := httptest.NewRecorder()
 		if h.ServeHTTP(w, r); w.Code != tt.status {
