@@ -28,10 +28,6 @@ func (s *Saver) Save() error {
 		for i := range bans {
 			snap.addBanLimit(s.cfg.Table.Lookup(bans[i].Limit))
 		}
-		// A FailLocal count has copies of overrides but no records, so its rows would be misread.
-		snap.rows = slices.DeleteFunc(snap.rows, func(r snapshotRow) bool {
-			return r.Def != nil && s.cfg.Engine.Override(r.limit, r.Hash) == nil
-		})
 		texts := s.describeLocked(snap.limits)
 		s.cfg.EngineMu.Unlock()
 		for _, l := range texts {
