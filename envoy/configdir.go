@@ -49,6 +49,9 @@ func (o WatchOptions) apply(c *Config, err error) error {
 		return err
 	}
 	o.logger().Info("rules loaded", "domains", len(c.domains), "limits", c.Limits())
+	if len(c.domains) == 0 {
+		o.logger().Warn("no rules found: every request is allowed")
+	}
 	for _, w := range c.warnings {
 		o.logger().Warn("rules warning", "warning", w.Error())
 	}

@@ -92,6 +92,15 @@ func TestWatchRootSymlink(t *testing.T) {
 	}
 }
 
+func TestReloadWithoutRulesWarns(t *testing.T) {
+	var log strings.Builder
+	o := WatchOptions{Apply: func(*Config) error { return nil }, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+	noError(t, o.apply(Load(t.TempDir(), LoadOptions{})))
+	if !strings.Contains(log.String(), `WARN msg="no rules found`) {
+		t.Errorf("no warning in %q", &log)
+	}
+}
+
 func TestLoadDirectoryBounds(t *testing.T) {
 	dir := t.TempDir()
 	putFile(t, dir, "a.yaml", "domain: d")
