@@ -33,7 +33,7 @@ const (
 //   - gate is shared by all rules with this rate. It lets the node deny atomically, replicate
 //     urgently near the limit and protect exhausted keys from eviction. It sees a subset of the
 //     total's hits, so it denies nothing that the total would allow, and may be rounded up.
-//     The exception is a refund, which reaches only the gates of its request and its rule.
+//     The exception is a refund, which reaches only the gate of its request; see staleMark.
 //
 // A rule in Stint's syntax has only a gate. The zero counter counts nothing.
 type counter struct {
@@ -141,6 +141,14 @@ func (cs *counters) withGate(capacity int64, gate windowRate) (c counter, err er
 		c.gate, _ = cs.window(gate) // if the node is out of names, the total enforces the rate alone
 	}
 	return c, err
+}
+
+// staleMark returns a limit and key that are exhausted if, in this window, a refund for c may have
+// missed the gate of another rate. A gate that counts more than the total is then ignored.
+// Otherwise the gate is right, because the total can be evicted or replicated late.
+func (cs *counters) staleMark(c *check) (l *stint.Limiter, key string, err error) {
+	l, err = cs.window(windowRate{1, c.policy.unit})
+	return l, c.key + "stale", err
 }
 
 // window returns the fixed window with the given rate. Peers and state files rely on its name.

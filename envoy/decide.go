@@ -21,8 +21,6 @@ type check struct {
 	cost   int64
 	// earlier is the cost of the request's previous descriptors with the same count.
 	earlier int64
-	// ruleGate is the gate of the rule that the request's limit overrides. It gets refunds too.
-	ruleGate *stint.Limiter
 
 	shadow, quota bool
 	ownCost       bool // the descriptor has a hits_addend
@@ -30,7 +28,7 @@ type check struct {
 
 	over      bool
 	taken     bool          // cost has been consumed
-	remaining int64         // negative if the total exceeds the capacity
+	remaining int64         // may be negative; excludes the request's hits until deductTaken
 	reset     time.Duration // according to the gate
 }
 
@@ -39,6 +37,11 @@ func (c *check) limited() bool { return c.total != nil || c.gate != nil }
 // pending reports whether c's cost has been neither consumed nor denied.
 func (c *check) pending() bool {
 	return c.limited() && c.cost > 0 && !c.refund && !c.over && !c.taken
+}
+
+// sameCount reports whether the hits of p count against c, which must be limited.
+func (c *check) sameCount(p *check) bool {
+	return p.total == c.total && p.key == c.key && p.limited() && !p.refund
 }
 
 // overLimit reports whether c's status is OVER_LIMIT.
@@ -53,7 +56,7 @@ func exceeded(checks []check) bool {
 			return true
 		case c.overLimit():
 			quotaOver = true
-		case c.limited() && c.quota:
+		case c.limited() && c.quota && !c.refund:
 			quotaLeft = true
 		}
 	}
@@ -62,17 +65,22 @@ func exceeded(checks []check) bool {
 
 func (s *Service) denies(checks []check) bool { return !s.opts.ShadowMode && exceeded(checks) }
 
-// decide finds the checks that are over and consumes what the request costs.
+// decide applies refunds, finds the checks that are over and consumes what the request costs.
 func (s *Service) decide(ctx context.Context, checks []check) error {
 	for i := range checks {
-		if err := s.prepare(ctx, &checks[i], checks[:i]); err != nil {
-			return err
+		if c := &checks[i]; c.limited() && c.refund {
+			if err := s.refund(ctx, c); err != nil {
+				return err
+			}
 		}
+	}
+	for i := range checks {
+		s.prepare(&checks[i], checks[:i])
 	}
 	if s.denies(checks) {
 		for i := range checks {
 			if c := &checks[i]; c.pending() {
-				c.peek(c.earlier + c.cost)
+				s.peek(c, c.earlier+c.cost)
 			}
 		}
 	}
@@ -83,6 +91,13 @@ func (s *Service) decide(ctx context.Context, checks []check) error {
 			return err
 		}
 	}
+	err := s.settle(ctx, checks)
+	deductTaken(checks)
+	return err
+}
+
+// settle charges the costs that are due but were not taken, and refunds those that are not due.
+func (s *Service) settle(ctx context.Context, checks []check) error {
 	denied := s.denies(checks)
 	for i := range checks {
 		c := &checks[i]
@@ -96,38 +111,55 @@ func (s *Service) decide(ctx context.Context, checks []check) error {
 			}
 		case !due && c.taken:
 			// An error would make Envoy pass the request. A failed refund only overcounts.
-			if c.undo(context.WithoutCancel(ctx)) == nil {
-				c.taken, c.remaining = false, c.remaining+c.earlier+c.cost
-			}
+			c.taken = c.undo(context.WithoutCancel(ctx)) != nil
 		}
 	}
 	return nil
 }
 
-// prepare handles what needs no take: refunds, peeks, and denials that the gate would miss.
-func (s *Service) prepare(ctx context.Context, c *check, previous []check) error {
-	if !c.limited() {
-		return nil
+// deductTaken subtracts from what remains of each check the costs consumed up to and including it.
+func deductTaken(checks []check) {
+	for i := range checks {
+		c := &checks[i]
+		for j := i; j >= 0 && (j == i || c.earlier > 0); j-- {
+			if p := &checks[j]; p.taken && c.sameCount(p) {
+				c.remaining -= p.cost
+			}
+		}
+	}
+}
+
+// refund applies negative hits, which are never over the limit.
+func (s *Service) refund(ctx context.Context, c *check) error {
+	if c.total != nil && (c.gate == nil || c.left(c.total, c.total.Peek(c.key)) < c.left(c.gate, c.gate.Peek(c.key))) {
+		if mark, key, err := s.counters.staleMark(c); err == nil { // without it, gates only overcount
+			if _, err := mark.Charge(ctx, key, 1); err != nil {
+				return err
+			}
+		}
+	}
+	if err := c.undo(ctx); err != nil {
+		return err
+	}
+	s.peek(c, 0)
+	c.over = false
+	return nil
+}
+
+// prepare handles what needs no take: peeks, and denials that the gate would miss.
+func (s *Service) prepare(c *check, previous []check) {
+	if !c.limited() || c.refund {
+		return
 	}
 	for i := range previous {
-		if p := &previous[i]; p.total == c.total && p.key == c.key && p.limited() && !p.refund {
+		if p := &previous[i]; c.sameCount(p) {
 			c.earlier += p.cost
 		}
 	}
 	switch need := c.earlier + c.cost; {
-	case c.refund:
-		err := c.undo(ctx)
-		if err == nil && c.ruleGate != nil {
-			_, err = c.ruleGate.Return(ctx, c.key, c.cost)
-		}
-		if err != nil {
-			return err
-		}
-		c.peek(0)
-		c.over = false
 	case c.cost == 0:
-		c.peek(need + 1)
-		c.remaining -= c.earlier
+		// Denied hits are not counted, so a count may never exceed its limit. Ask for one more.
+		s.peek(c, need+1)
 	case c.capacity == 0:
 		c.over = true
 	case c.total != nil && (s.opts.Mode == stint.Shared || s.opts.Mode == stint.Local):
@@ -135,11 +167,10 @@ func (s *Service) prepare(ctx context.Context, c *check, previous []check) error
 		c.remaining = c.left(c.total, c.total.Peek(c.key))
 		c.over = c.remaining < need && (c.gate == nil || c.gate.PeekN(c.key, need).OK)
 	}
-	return nil
 }
 
 // takePending consumes the costs of all pending checks or of none, and marks those that are over.
-// If ok is false, it has marked at least one.
+// If ok is false, it has marked at least one, or dropped a stale gate.
 func (s *Service) takePending(ctx context.Context, checks []check) (ok bool, err error) {
 	takes := make([]stint.Take, 0, 2*stackChecks)
 	for i := range checks {
@@ -156,19 +187,22 @@ func (s *Service) takePending(ctx context.Context, checks []check) (ok bool, err
 	if ok, err = s.node.TakeAll(ctx, takes, decisions); err != nil {
 		return false, err
 	}
+	next := 0
 	for i := range checks {
 		c := &checks[i]
 		if !c.pending() {
 			continue
 		}
-		need := c.earlier + c.cost
-		if ok {
-			need = 0
-		}
 		c.taken, c.remaining = ok, c.capacity
 		for l := range c.limiters {
-			c.observe(l, decisions[0], need)
-			decisions = decisions[1:]
+			d := decisions[next]
+			for j := next; ok && j >= 0 && (j == next || c.earlier > 0); j-- {
+				if t := &takes[j]; t.Limiter == l && t.Key == c.key {
+					d.Remaining += t.N // as it was before the request
+				}
+			}
+			s.observe(c, l, d, c.earlier+c.cost)
+			next++
 		}
 	}
 	return ok, nil
@@ -190,33 +224,41 @@ func (c *counter) left(l *stint.Limiter, d stint.Decision) int64 {
 }
 
 // observe merges a decision of l into c, which is over unless need more hits fit.
-func (c *check) observe(l *stint.Limiter, d stint.Decision, need int64) {
-	c.remaining, c.reset = min(c.remaining, c.left(l, d)), d.ResetAfter
-	c.over = c.over || !d.OK || c.total != nil && c.remaining < need
-	if !d.OK {
-		c.reset = d.RetryAfter
+func (s *Service) observe(c *check, l *stint.Limiter, d stint.Decision, need int64) {
+	if l == c.gate && c.total != nil && c.left(l, d) < c.remaining {
+		if mark, key, err := s.counters.staleMark(c); err == nil && !mark.Peek(key).OK {
+			c.gate = nil
+			return
+		}
 	}
+	c.remaining, c.reset = min(c.remaining, c.left(l, d)), resetAfter(d)
+	c.over = c.over || !d.OK || c.total != nil && c.remaining < need
 }
 
-func (c *check) peek(need int64) {
+func resetAfter(d stint.Decision) time.Duration {
+	if d.OK {
+		return d.ResetAfter
+	}
+	return d.RetryAfter
+}
+
+func (s *Service) peek(c *check, need int64) {
 	c.remaining = c.capacity
 	for l := range c.limiters {
-		c.observe(l, l.PeekN(c.key, need), need)
+		s.observe(c, l, l.PeekN(c.key, need), need)
 	}
 }
 
-// charge consumes c's cost whether or not it fits, and leaves c.over unchanged.
+// charge consumes c's cost whether or not it fits.
 func (c *check) charge(ctx context.Context) error {
-	over := c.over
-	c.taken, c.remaining = true, c.capacity
+	c.taken = true
 	for l := range c.limiters {
 		d, err := l.Charge(ctx, c.key, c.cost)
 		if err != nil {
 			return err
 		}
-		c.observe(l, d, 0)
+		c.reset = resetAfter(d)
 	}
-	c.over = over
 	return nil
 }
 

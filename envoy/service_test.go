@@ -102,15 +102,19 @@ type serviceCluster struct {
 	turn     int
 }
 
+func newServiceCluster(r *nodetest.Rig, o envoy.Options, nodes ...*stint.Node) *serviceCluster {
+	c := &serviceCluster{Rig: r}
+	for _, node := range nodes {
+		c.services = append(c.services, startService(r.T, node, o, new(envoy.Config)))
+	}
+	return c
+}
+
 func inClusters(t *testing.T, f func(c *serviceCluster)) {
 	for _, mode := range []stint.Mode{stint.Shared, stint.Owner} {
 		t.Run(mode.String(), func(t *testing.T) {
 			nodetest.Run(t, func(r *nodetest.Rig) {
-				c := &serviceCluster{Rig: r}
-				for _, node := range r.Cluster(3) {
-					c.services = append(c.services, startService(r.T, node, envoy.Options{Mode: mode}, new(envoy.Config)))
-				}
-				f(c)
+				f(newServiceCluster(r, envoy.Options{Mode: mode}, r.Cluster(3)...))
 			})
 		})
 	}
@@ -162,6 +166,11 @@ func TestRefundUnderAnotherRate(t *testing.T) {
 		c.expect("0", costing(desc("a", "x"), 5))
 		c.expect("7", costing(limitedTo(desc("a", "x"), 10), -2))
 		c.expect("1", desc("a", "x"))
+		c.expect("0", costing(limitedTo(desc("a", "y"), 3), 3))
+		c.expect("4", costing(desc("a", "y"), -2))
+		for _, want := range []string{"1", "0", "over"} {
+			c.expect(want, limitedTo(desc("a", "y"), 3))
+		}
 	})
 }
 
