@@ -45,6 +45,9 @@ Stint's own HTTP API is served only with --http. --limit and --config apply to t
 			if err != nil {
 				return err
 			}
+			if settings.AllowedHosts, err = f.access.allowedHosts(); err != nil {
+				return err
+			}
 			settings.Service.Mode = f.defaultMode
 			server, err := rlserver.New(settings, log)
 			if err != nil {

@@ -20,7 +20,12 @@ func serveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a node with an HTTP API",
-		Long: `Run a node with an HTTP API. The API has no authentication.
+		Long: `Run a node with an HTTP API.
+
+Access:
+  The API is open until you set STINT_API_TOKEN, STINT_ADMIN_TOKEN or a token file. Then
+  every /v1 request needs "Authorization: Bearer TOKEN", or "Stint-Token: TOKEN" for
+  /v1/auth. To rotate, list several tokens, separated by commas or line breaks.
 
 Limits:
   Write a limit as NAME=RATE [option=value …], where RATE is a rate such as 100/min or
@@ -81,7 +86,7 @@ Endpoints:
   POST  /v1/take /v1/batch /v1/return /v1/reset /v1/hold /v1/settle /v1/release
         /v1/ban /v1/unban /v1/reload
   GET   /v1/peek?limit=&key= /v1/bans /v1/top?n= /v1/limits /v1/members /v1/stats
-        /healthz /readyz /metrics (Prometheus)
+        /healthz /readyz /metrics (Prometheus) /openapi.yaml
   any   /v1/auth`,
 		Example: `  stint serve --limit api=100/s
   stint serve --limit 'daily=1000/day calendar=day zone=Europe/Paris' --state stint.state
@@ -120,7 +125,8 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front frontend)
 	defer keys.stop()
 	defer f.strict.close()
 	cfg, limits, err := f.config()
-	if err != nil {
+	access, accessErr := f.access.load()
+	if err := errors.Join(err, accessErr); err != nil {
 		return err
 	}
 	cfg.Logger = log
@@ -144,6 +150,8 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front frontend)
 	}
 
 	d := daemon.New(node, log)
+	d.UseAccess(access)
+	defer f.access.watch(log)()
 	follow, err := followRules(node, d, f.rules, limits, log)
 	if err != nil {
 		return errors.Join(err, goodbye(node))
@@ -171,6 +179,7 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front frontend)
 	}
 	log.Info("serving", append(attrs, "gossip", node.Addr(), "name", node.Name(),
 		"limits", len(node.Limits()), "pid", os.Getpid(), "version", version())...)
+	f.access.warn(listener, log)
 	if front == nil && len(node.Limits()) == 0 {
 		log.Warn("no limits configured: takes will return 404; set --limit NAME=SPEC or --config FILE")
 	}

@@ -26,6 +26,7 @@ type serveFlags struct {
 	maxKeys, maxOverrides   int
 	linger                  time.Duration
 	log                     string
+	access                  accessFlags
 	strict                  strictFlags
 	defaultMode             stint.Mode // ratelimit only
 }
@@ -47,6 +48,7 @@ func (f *serveFlags) register(cmd *cobra.Command, defaultHTTP string) {
 	fs.IntVar(&f.maxKeys, "max-keys", 0, "maximum number of keys in memory (default 1000000)")
 	fs.IntVar(&f.maxOverrides, "max-overrides", 0, "maximum number of run-time overrides; the same on every node (default 1000000)")
 	fs.DurationVar(&f.linger, "linger", 0, "how long to keep serving after SIGTERM while /readyz returns 503 (default 0s)")
+	f.access.register(cmd)
 	f.strict.register(cmd)
 	fs.StringVar(&f.log, "log", "text", "format of the log on standard error: text or json")
 }

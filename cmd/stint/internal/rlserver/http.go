@@ -21,11 +21,22 @@ const (
 // addHTTPServer returns a server that [Server.Stop] will shut down.
 func (s *Server) addHTTPServer(h http.Handler) *http.Server {
 	server := &http.Server{
-		Handler: h, ReadTimeout: ioTimeout, WriteTimeout: ioTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: 64 << 10,
+		Handler: s.checkHost(h), ReadTimeout: ioTimeout, WriteTimeout: ioTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: 64 << 10,
 		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
 	}
 	s.http = append(s.http, server)
 	return server
+}
+
+// checkHost protects h from DNS rebinding.
+func (s *Server) checkHost(h http.Handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/healthcheck" && !s.settings.AllowedHosts.Allows(r) {
+			http.Error(w, "browser requests for this host are not allowed: use an IP address, or add the name to --allowed-hosts", http.StatusForbidden)
+			return
+		}
+		h.ServeHTTP(w, r)
+	}
 }
 
 func (s *Server) jsonHandler() http.Handler {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/stint-go/stint/envoy"
+	"github.com/stint-go/stint/internal/hostcheck"
 	"github.com/stint-go/stint/internal/tlsfiles"
 )
 
@@ -20,6 +21,8 @@ type Settings struct {
 	LogLevel  slog.Level
 	LogFormat string // text or json
 	Service   envoy.Options
+
+	AllowedHosts hostcheck.List // for browsers; from --allowed-hosts
 
 	addresses   map[string]address // by listener name
 	metricsPath string             // empty without Prometheus

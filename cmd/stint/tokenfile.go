@@ -1,0 +1,58 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+)
+
+const maxTokenFileSize = 64 << 10
+
+var (
+	validToken   = regexp.MustCompile(`^[A-Za-z0-9._~+/-]+=*$`) // RFC 6750
+	tokenComment = regexp.MustCompile(`(^|\s)#.*`)
+)
+
+// readTokenFile returns the tokens in a file; see parseTokens.
+func readTokenFile(name string) ([]string, error) {
+	f, err := os.Open(name)
+	if err != nil { // the name is left out, because it may be a token given by mistake
+		return nil, fmt.Errorf("%w: use the path of a file with one token per line", errors.Unwrap(err))
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, maxTokenFileSize+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(text) > maxTokenFileSize {
+		return nil, fmt.Errorf("%s: over %d bytes: use a file with one token per line", name, maxTokenFileSize)
+	}
+	tokens, err := parseTokens(string(text))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return tokens, nil
+}
+
+// parseTokens returns at least one token from text, where commas or line breaks separate tokens
+// and # starts a comment. Errors never quote the text.
+func parseTokens(text string) (tokens []string, err error) {
+	for i, line := range strings.Split(plainText(text), "\n") {
+		for token := range strings.SplitSeq(tokenComment.ReplaceAllString(line, ""), ",") {
+			if token = strings.TrimSpace(token); token == "" {
+				continue
+			}
+			if !validToken.MatchString(token) {
+				return nil, fmt.Errorf("line %d: invalid token: use only letters, digits, -._~+/ and final = signs, without quotes or spaces", i+1)
+			}
+			tokens = append(tokens, token)
+		}
+	}
+	if len(tokens) == 0 {
+		return nil, errors.New("contains no token: create one with openssl rand -hex 32")
+	}
+	return tokens, nil
+}
