@@ -110,6 +110,10 @@ func TestLoadDirectoryBounds(t *testing.T) {
 	if !slices.Equal(c.Domains(), []string{"d"}) {
 		t.Errorf("domains %q", c.Domains())
 	}
+	putFile(t, dir, "a.yaml", "descriptors:\n"+strings.Repeat("- key: a\n", 130_000))
+	if _, err := Load(dir, LoadOptions{}); err == nil || !strings.Contains(err.Error(), "use fewer rules") {
+		t.Errorf("dense file: %v", err)
+	}
 	noError(t, os.Truncate(filepath.Join(dir, "a.yaml"), maxConfigBytes+1))
 	if _, err := Load(dir, LoadOptions{}); err == nil || !strings.Contains(err.Error(), "more than 16 MiB") {
 		t.Errorf("oversized file: %v", err)

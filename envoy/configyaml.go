@@ -44,7 +44,7 @@ func (p *yamlParser) at(n *yaml.Node) position { return position{p.file, n.Line,
 
 func (p *yamlParser) parseFile(name, text string) {
 	p.file = name
-	top, second, err := yamlfile.Decode(text, unquotedWildcard)
+	top, second, err := yamlfile.Decode(text, unquotedWildcard, "use fewer rules in each file; one without a value limits each value separately")
 	switch {
 	case top == nil && err != nil:
 		p.fail(p.at(err.At), "", "%s", err.Text)

@@ -52,7 +52,7 @@ func (r *reader) document(text string) node {
 		r.fault(top, "", "the file has %d bytes: use at most %d", len(text), maxBytes)
 		return nil
 	}
-	doc, second, err := yamlfile.Decode(text, wildcardRoute)
+	doc, second, err := yamlfile.Decode(text, wildcardRoute, "use networks, and limits keyed by caller, instead of long lists")
 	switch {
 	case err != nil:
 		r.fault(err.At, "", "%s", err.Text)

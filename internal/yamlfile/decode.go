@@ -27,14 +27,15 @@ type Cause struct {
 
 // Decode returns the content of the first document, or nil if that is empty or invalid, and the
 // second document, if any. extra is a mistake that is typical of the caller's format.
-func Decode(text string, extra Cause) (top, second *yaml.Node, problem *Problem) {
+// sizeAdvice ends the message for a file with too many entries.
+func Decode(text string, extra Cause, sizeAdvice string) (top, second *yaml.Node, problem *Problem) {
 	if !utf8.ValidString(text) {
 		return nil, nil, &Problem{broken(text), "invalid UTF-8: save the file as UTF-8"}
 	}
 	text = strings.TrimPrefix(text, "\ufeff")
 	if i := ExcessNode(text, MaxNodes); i >= 0 {
-		return nil, nil, &Problem{positionAfter(text[:i]), fmt.Sprintf("more than %d entries in one field, or %d keys and values in all: "+
-			"use networks, and limits keyed by caller, instead of long lists", maxEntries, MaxNodes)}
+		return nil, nil, &Problem{positionAfter(text[:i]), fmt.Sprintf("more than %d entries in one field, or %d keys and values in all: %s",
+			maxEntries, MaxNodes, sizeAdvice)}
 	}
 	in := yaml.NewDecoder(strings.NewReader(text))
 	var doc, more yaml.Node
