@@ -90,8 +90,8 @@ func ParseLimit(text string) (Limit, error) {
 	if len(errs) == 0 {
 		errs = l.check()
 	}
-	if err := errs.Err("limit " + quote(text)); err != nil {
-		return Limit{}, err
+	if len(errs) > 0 {
+		return Limit{}, errs.Err("limit " + quote(text))
 	}
 	return l.canonical(), nil
 }

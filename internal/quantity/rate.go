@@ -23,6 +23,9 @@ var adverbs = map[string]string{
 // SplitRate splits a rate into the texts for [Count] and [Duration]. Words must be separated
 // by single spaces. Every spelling of a period of one month is returned as "month".
 func SplitRate(text string) (count, period string, ok bool) {
+	if count, period, _ = strings.Cut(text, "/"); units[period] != 0 && !strings.ContainsAny(count, " \n") {
+		return count, period, true // a joining node parses every override's rate
+	}
 	for _, pattern := range ratePatterns {
 		m := pattern.FindStringSubmatch(text)
 		if m == nil {
