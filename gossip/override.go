@@ -30,6 +30,7 @@ type Override struct {
 type Rate struct {
 	Text   string
 	Parsed any // the result of Config.ParseRate
+	Cache  any // for the goroutine that drives the ledger, which ignores it
 
 	users int
 }

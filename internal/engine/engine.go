@@ -34,7 +34,8 @@ type Table interface {
 	Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r table.Row)) (since int64, any bool)
 	Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64)
 	Ban(l *table.Limit, hash uint64, now, until int64) error
-	SetOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64)
+	SetPooledOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled
+	ReserveOverrides(hashes []uint64)
 	RemoveOverride(l *table.Limit, hash uint64, now int64)
 	Override(l *table.Limit, hash uint64, now int64) (d *table.Def, until int64)
 	Clear(l *table.Limit, hash uint64, now int64) table.Cleared
@@ -288,9 +289,10 @@ func (e *Engine) processOutput(now int64) {
 	}
 	if len(out.Chunks) > 0 {
 		e.adopt(now, out.Chunks[0].Wall)
+		e.reserveOverrides(out.Overrides)
 	}
-	for _, o := range out.Overrides {
-		e.applyOverride(now, o)
+	if len(out.Overrides) > 0 {
+		e.applyOverrides(now, out.Overrides)
 	}
 	for i := range out.Chunks {
 		e.merge(now, &out.Chunks[i])

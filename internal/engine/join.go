@@ -136,17 +136,21 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 	if c.Exact {
 		e.resetAbsent(now, c, &m)
 	}
-	saved := &table.Saved{}
+	overrides := make([]*gossip.Override, len(c.Rows))
 	for i := range c.Rows {
+		overrides[i] = c.Override(&c.Rows[i])
+	}
+	saved, as := &table.Saved{}, table.Def{}
+	for i, own := range overrideDefs(overrides) {
 		r := &c.Rows[i]
 		l := e.limitOf(r.Limit)
 		if l == nil || l.Defined() && !l.Def().Shared {
 			continue
 		}
-		as := table.Def{}
+		as = table.Def{}
 		if r.Shape != gossip.RowUnknown {
-			if own, ok := RowDef(c.Override(r)); ok {
-				as = own
+			if countsEvents(own) {
+				as = *own
 			} else if as = defs[r.Limit]; as.Kind == table.Unknown {
 				as = *l.Def() // assume that the donor's definition matches ours
 			}

@@ -28,10 +28,52 @@ func overrideDef(o *gossip.Override) (table.Def, bool) {
 	return table.Def{}, false
 }
 
+// pooledDef returns the definition that the table last used for o's rate, or nil. Its Shared,
+// Strict, Queue and Slots may be those of another limit.
+func pooledDef(o *gossip.Override) (p *table.Pooled) {
+	if o != nil && o.Rate != nil {
+		p, _ = o.Rate.Cache.(*table.Pooled)
+	}
+	return p
+}
+
+// overrideDefs yields the index and definition of each override, which is Unknown if it has none
+// and valid until the next. It resolves a block at a time in short loops, so that the cache
+// misses of many distinct rates overlap.
+func overrideDefs(overrides []*gossip.Override) iter.Seq2[int, *table.Def] {
+	return func(yield func(int, *table.Def) bool) {
+		var pooled [64]*table.Pooled
+		defs := make([]table.Def, min(len(overrides), len(pooled)))
+		for from := 0; from < len(overrides); from += len(pooled) {
+			block := overrides[from:min(from+len(pooled), len(overrides))]
+			for i, o := range block {
+				pooled[i] = pooledDef(o)
+			}
+			for i, o := range block {
+				if p := pooled[i]; p != nil {
+					defs[i] = p.Def
+				} else {
+					defs[i], _ = overrideDef(o)
+				}
+			}
+			for i := range block {
+				if !yield(from+i, &defs[i]) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// countsEvents reports whether rows can be kept under d.
+func countsEvents(d *table.Def) bool {
+	return d.Kind == table.Bucket || d.Kind == table.Window || d.Kind == table.Log
+}
+
 // RowDef returns the definition of a snapshot's row that comes with o, unless it is the limit's.
 func RowDef(o *gossip.Override) (table.Def, bool) {
 	def, ok := overrideDef(o)
-	return def, ok && def.Kind != table.Unlimited && def.Kind != table.Blocked
+	return def, ok && countsEvents(&def)
 }
 
 // SetOverride gives a key the rate with the given text on every node, until a cluster time.
@@ -88,13 +130,30 @@ func (e *Engine) AdoptOverride(now int64, from uint64, o gossip.Override, rate s
 	e.processOutput(now)
 }
 
-// applyOverride makes the table follow an override.
-func (e *Engine) applyOverride(now int64, o *gossip.Override) {
+// reserveOverrides prepares the table for the active overrides in a state transfer's chunks.
+func (e *Engine) reserveOverrides(overrides []*gossip.Override) {
+	hashes := make([]uint64, 0, len(overrides))
+	for _, o := range overrides {
+		if o.Rate != nil {
+			hashes = append(hashes, o.Hash)
+		}
+	}
+	e.table.ReserveOverrides(hashes)
+}
+
+// applyOverrides makes the table follow overrides.
+func (e *Engine) applyOverrides(now int64, overrides []*gossip.Override) {
+	for i, def := range overrideDefs(overrides) {
+		e.applyOverride(now, overrides[i], *def)
+	}
+}
+
+func (e *Engine) applyOverride(now int64, o *gossip.Override, def table.Def) {
 	l := e.limitOf(o.Limit)
 	if l == nil {
 		return
 	}
-	def, ok := overrideDef(o)
+	ok := def.Kind != table.Unknown
 	if !ok && o.Rate != nil {
 		e.warnOnce(o.Writer, "ignoring an override", errUnsupportedRate)
 	}
@@ -107,7 +166,7 @@ func (e *Engine) applyOverride(now int64, o *gossip.Override) {
 		e.table.RemoveOverride(l, o.Hash, now)
 		return
 	}
-	e.table.SetOverride(l, o.Hash, now, def, until)
+	o.Rate.Cache = e.table.SetPooledOverride(l, o.Hash, now, def, until, pooledDef(o))
 	e.maxRetention = max(e.maxRetention, retention(&def))
 }
 
@@ -123,7 +182,8 @@ func (e *Engine) followClusterTime(now int64) {
 		e.overrideOffset = e.table.Wall(0)
 		for o := range e.Overrides(0, math.MaxUint64) {
 			if o.Rate != nil && o.Until != gossip.Permanent {
-				e.applyOverride(now, o)
+				def, _ := overrideDef(o)
+				e.applyOverride(now, o, def)
 			}
 		}
 	}

@@ -31,25 +31,27 @@ func (l Limit) plans() (plans []Limit) {
 	return plans
 }
 
-// SetOverride tells the oracle the key's rate, and checks that its usage is kept.
-func (t *audited) SetOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64) {
+// SetPooledOverride tells the oracle the key's rate, and checks that its usage is kept.
+func (t *audited) SetPooledOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled {
 	n, k := t.n, t.n.w.keys[t.n.w.keyOf(l, hash)]
 	before, _ := t.Used(l, hash, now)
-	t.Table.SetOverride(l, hash, now, d, until)
+	pooled := t.Table.SetPooledOverride(l, hash, now, d, until, hint)
 	if after, _ := t.Used(l, hash, now); after < before || after > before+1 {
 		n.w.failf("%v: an override changed the usage of key %d from %d to %d", n, k.index, before, after)
 	}
 	delete(n.own, k.index)
 	for _, p := range k.plans() {
-		if p.def() == d {
+		// The flags of d do not matter: the table takes them from the limit.
+		if plan := p.def(); plan.Kind == d.Kind && plan.Bucket == d.Bucket && plan.Window == d.Window && plan.Log == d.Log {
 			n.own[k.index] = ownLimit{p, until}
 		}
 	}
+	return pooled
 }
 
-// RemoveOverride is checked like SetOverride.
+// RemoveOverride is checked like SetPooledOverride.
 func (t *audited) RemoveOverride(l *table.Limit, hash uint64, now int64) {
-	t.SetOverride(l, hash, now, table.Def{}, now)
+	t.SetPooledOverride(l, hash, now, table.Def{}, now, nil)
 }
 
 // someOverride sets or removes a random override at a random node.

@@ -50,6 +50,12 @@ func (d Def) under(base *version) Def {
 //
 // Overrides need no entry and are never evicted; the caller bounds their number.
 func (t *Table) SetOverride(l *Limit, hash uint64, now int64, d Def, until int64) {
+	t.SetPooledOverride(l, hash, now, d, until, nil)
+}
+
+// SetPooledOverride is [Table.SetOverride], and returns the key's definition, or nil if it has no
+// override. Passing that as the hint for another key saves a lookup. A wrong hint is ignored.
+func (t *Table) SetPooledOverride(l *Limit, hash uint64, now int64, d Def, until int64, hint *Pooled) *Pooled {
 	s := t.shard(hash)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -64,10 +70,12 @@ func (t *Table) SetOverride(l *Limit, hash uint64, now int64, d Def, until int64
 		if v.gen == overrideGen {
 			t.endOverrideLocked(s, l, o, base, now)
 		}
+		return nil
 	case v.gen == overrideGen && v.Def == d:
 		o.until = until
+		return (*Pooled)(v)
 	default:
-		next := override{hash: hash, until: until, active: t.pool.acquire(l, d, now), since: now}
+		next := override{hash: hash, until: until, active: t.pool.acquire(l, d, now, (*version)(hint)), since: now}
 		next.prev = t.switchLocked(s, l, hash, next.active, now)
 		if o != nil {
 			t.pool.release(o.active)
@@ -76,6 +84,22 @@ func (t *Table) SetOverride(l *Limit, hash uint64, now int64, d Def, until int64
 			s.ensureSide().overrides.add(next)
 			l.overrides.Add(1)
 		}
+		return (*Pooled)(next.active)
+	}
+}
+
+// ReserveOverrides makes room for overrides on the given sorted hashes, so that a state transfer
+// resizes each shard once.
+func (t *Table) ReserveOverrides(hashes []uint64) {
+	for len(hashes) > 0 {
+		s, n := t.shard(hashes[0]), 1
+		for n < len(hashes) && t.shard(hashes[n]) == s {
+			n++
+		}
+		s.mu.Lock()
+		s.ensureSide().overrides.reserve(n)
+		s.mu.Unlock()
+		hashes = hashes[n:]
 	}
 }
 
@@ -236,7 +260,7 @@ func (t *Table) versionLocked(s *shard, l *Limit, hash uint64, now int64) *versi
 		return base
 	}
 	if v := o.active; v.Shared != base.Shared || v.Strict != base.Strict || v.Queue != (base.Queue && v.Kind == Bucket) || v.Slots != base.Slots {
-		o.active = t.pool.acquire(l, v.under(base), now)
+		o.active = t.pool.acquire(l, v.under(base), now, nil)
 		t.pool.release(v)
 	}
 	return o.active

@@ -175,3 +175,23 @@ func TestManyOverridesAreFreed(t *testing.T) {
 		t.Errorf("%d overrides and %d definitions outlive their expiry", l.overrides.Load(), tab.pool.len())
 	}
 }
+
+func TestWrongOverrideHintsAreIgnored(t *testing.T) {
+	tab := New(Config{MaxKeys: 100})
+	x, y := define(t, tab, "x", def(1, hour, 1)), define(t, tab, "y", def(1, hour, 1))
+	set := func(l *Limit, key int, burst int64, hint *Pooled) *Pooled {
+		return tab.SetPooledOverride(l, mix(key), 0, def(burst, hour, burst), hour, hint)
+	}
+	hint := set(x, 1, 5, nil)
+	if set(x, 2, 5, hint) != hint || hint.refs != 2 {
+		t.Error("equal overrides do not share a definition")
+	}
+	if set(y, 3, 5, hint) == hint || set(x, 4, 6, hint) == hint {
+		t.Error("used the definition of another limit or rate")
+	}
+	tab.RemoveOverride(x, mix(1), 0)
+	tab.RemoveOverride(x, mix(2), 0)
+	if set(x, 1, 5, hint) != set(x, 2, 5, nil) {
+		t.Error("used a definition that had left the pool")
+	}
+}

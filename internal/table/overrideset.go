@@ -37,10 +37,16 @@ func (m *overrideSet) find(hash uint64, limit uint32) *override {
 
 // add inserts the override of a key that has none.
 func (m *overrideSet) add(o override) {
-	if m.used++; 5*m.used > 4*len(m.slots) {
-		m.resize()
-	}
+	m.used++
+	m.reserve(m.used)
 	m.place(o)
+}
+
+// reserve makes room for n overrides in total.
+func (m *overrideSet) reserve(n int) {
+	if 5*n > 4*len(m.slots) {
+		m.resize(max(m.used+m.used/2, n+n/3))
+	}
 }
 
 func (m *overrideSet) place(o override) {
@@ -51,9 +57,9 @@ func (m *overrideSet) place(o override) {
 	m.slots[i] = o
 }
 
-func (m *overrideSet) resize() {
+func (m *overrideSet) resize(slots int) {
 	old := m.slots
-	m.slots, m.hand = make([]override, m.used+m.used/2+2), 0
+	m.slots, m.hand = make([]override, slots+2), 0
 	for _, o := range old {
 		if !o.empty() {
 			m.place(o)
@@ -76,7 +82,7 @@ func (m *overrideSet) remove(o *override) {
 	if m.used--; m.used == 0 {
 		*m = overrideSet{}
 	} else if 4*m.used < n {
-		m.resize()
+		m.resize(m.used + m.used/2)
 	}
 }
 
@@ -87,14 +93,22 @@ type versionPool struct {
 	byHash map[uint64]*version // a Def as the key would double the memory per version
 }
 
+// Pooled is a definition that overrides share. Its Def must not be modified.
+type Pooled version
+
 var poolSeed = maphash.MakeSeed()
 
 func poolKey(limit uint32, d *Def) uint64 { return maphash.Comparable(poolSeed, *d) + uint64(limit) }
 
-func (p *versionPool) acquire(l *Limit, d Def, now int64) *version {
-	key := poolKey(l.index, &d)
+// acquire returns the version for d. It tries hint first, which may be nil.
+func (p *versionPool) acquire(l *Limit, d Def, now int64, hint *version) *version {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if hint != nil && hint.refs > 0 && hint.limit == l.index && hint.Def == d {
+		hint.refs++
+		return hint
+	}
+	key := poolKey(l.index, &d)
 	v := p.byHash[key]
 	if v == nil || v.limit != l.index || v.Def != d {
 		v = newVersion(d, overrideGen, d.Shared && l.table.record)
