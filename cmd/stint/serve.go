@@ -194,6 +194,8 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front frontend)
 		case <-keys.asked:
 			if keys.file != "" {
 				keys.reload(node.SetClusterKeys, log)
+			} else if f.rules == "" && front != nil {
+				log.Info("SIGHUP ignored: Envoy rules reload automatically when they change")
 			} else if f.rules == "" {
 				log.Info("SIGHUP ignored: nothing to reload without --config or --key-file")
 			}

@@ -19,6 +19,17 @@ func TestHangupWithNothingToReload(t *testing.T) {
 	p.terminate(t)
 }
 
+func TestRatelimitHangup(t *testing.T) {
+	t.Parallel()
+	p := newConfigMap(t, shopRules(5)).start(t)
+	p.cmd.Process.Signal(syscall.SIGHUP)
+	eventually(t, rlsWait, "the signal is logged", func() bool { return p.said("SIGHUP ignored") == 1 })
+	if p.said("Envoy rules reload automatically") != 1 {
+		t.Error("the log does not say how Envoy rules reload")
+	}
+	p.wantRemaining(t, 4, "a")
+}
+
 func TestShutdownWithStalledClients(t *testing.T) {
 	t.Parallel()
 	p := serveProcess(t, "one", "--limit", daily())
