@@ -27,22 +27,27 @@ func RequireProgram(t testing.TB, program string) {
 }
 
 // CondaProgram returns the path of the program that .ci/conda installed for spec, such as
-// "traefik" or "redis-server=6.2". A spec without a version may also be found on the PATH. It
-// skips the test in short mode, or if the program is missing.
+// "traefik", "redis-server=6.2" or, if package and program differ, "kubernetes-helm:helm". A spec
+// without a version may also be found on the PATH. It skips the test in short mode, or if the
+// program is missing.
 func CondaProgram(t testing.TB, spec string) string {
 	t.Helper()
 	if testing.Short() {
 		t.Skipf("short mode: this test runs %s", spec)
 	}
+	spec, program, _ := strings.Cut(spec, ":")
+	pkg, _, pinned := strings.Cut(spec, "=")
+	if program == "" {
+		program = pkg
+	}
 	if cache, err := os.UserCacheDir(); err == nil {
-		program, _, _ := strings.Cut(spec, "=")
 		prefix := filepath.Join(cache, "stint", "conda", strings.Replace(spec, "=", "-", 1))
 		if path, err := exec.LookPath(filepath.Join(prefix, "bin", program)); err == nil {
 			return path
 		}
 	}
-	path, err := exec.LookPath(spec)
-	if err != nil {
+	path, err := exec.LookPath(program)
+	if err != nil || pinned {
 		t.Skipf("%s is not installed: install micromamba and run make services", spec)
 	}
 	return path
