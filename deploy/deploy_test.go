@@ -1,7 +1,6 @@
 //go:build unix
 
-// Package deploy_test checks the files that Stint is deployed by, as far as that goes without
-// the systems that read them.
+// Package deploy_test checks the deployment files without a container runtime.
 package deploy_test
 
 import (
@@ -59,6 +58,7 @@ func TestCommand(t *testing.T) {
 	dir := build(t)
 	t.Run("static", func(t *testing.T) { static(t, dir) })
 	t.Run("flags", func(t *testing.T) { takesFlags(t, filepath.Join(dir, "stint")) })
+	t.Run("chart", func(t *testing.T) { runsChart(t, filepath.Join(dir, "stint")) })
 }
 
 // static runs the command where nothing else is; time zones are in it.

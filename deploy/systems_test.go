@@ -93,10 +93,10 @@ func TestCompose(t *testing.T) {
 	}
 }
 
-// TestSystems validates the files with systemd-analyze and kubectl, if they are installed.
+// TestSystems validates the unit with systemd-analyze, if it is installed.
 func TestSystems(t *testing.T) {
 	if testing.Short() {
-		t.Skip("needs systemd-analyze and kubectl")
+		t.Skip("needs systemd-analyze")
 	}
 	t.Run("systemd", func(t *testing.T) {
 		tool := need(t, "systemd-analyze")
@@ -111,12 +111,6 @@ func TestSystems(t *testing.T) {
 		}
 		if out, err := exec.Command(tool, "verify", "--man=no", unit).CombinedOutput(); err != nil || len(out) > 0 {
 			t.Errorf("%v\n%s", err, out)
-		}
-	})
-	t.Run("kustomize", func(t *testing.T) {
-		out, err := exec.Command(need(t, "kubectl"), "kustomize", "kubernetes").CombinedOutput()
-		if err != nil || strings.Count(string(out), "namespace: stint\n") != 6 {
-			t.Errorf("%v, want six objects in the namespace\n%s", err, out)
 		}
 	})
 }

@@ -1,5 +1,6 @@
-# Allows gossip only between Stint pods, and HTTP from this namespace and labelled namespaces.
-# The HTTP API has no authentication: any client can read, reset and ban keys.
+# Generated from deploy/helm/stint by make manifests. DO NOT EDIT.
+# Allows gossip only between Stint pods, and the other ports only from the listed clients.
+# Without tokens, any of these clients can read, reset and ban keys.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -19,6 +20,7 @@ spec:
     - from:
         - podSelector: {}
         - namespaceSelector:
-            matchLabels: {stint-client: "true"}
+            matchLabels:
+              stint-client: "true"
       ports:
         - {port: http}

@@ -1,3 +1,4 @@
+# Generated from deploy/helm/stint by make manifests. DO NOT EDIT.
 # Evict one pod at a time, so that its replacement can get the current usage from a peer.
 apiVersion: policy/v1
 kind: PodDisruptionBudget

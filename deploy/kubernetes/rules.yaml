@@ -1,3 +1,4 @@
+# Generated from deploy/helm/stint by make manifests. DO NOT EDIT.
 # Every node reloads these rules when they change. See docs/rules.md.
 apiVersion: v1
 kind: ConfigMap

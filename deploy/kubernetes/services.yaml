@@ -1,3 +1,4 @@
+# Generated from deploy/helm/stint by make manifests. DO NOT EDIT.
 # The HTTP API, for applications.
 apiVersion: v1
 kind: Service

@@ -1,3 +1,4 @@
+# Generated from deploy/helm/stint by make manifests. DO NOT EDIT.
 # A StatefulSet gives a restarted node the same name in metrics. No persistent volume is needed:
 # a node gets the current usage from its peers before it reports ready.
 apiVersion: apps/v1
@@ -13,12 +14,14 @@ spec:
     matchLabels: {app.kubernetes.io/name: stint}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: stint}
+      labels:
+        app.kubernetes.io/name: stint
       annotations:
-        prometheus.io/scrape: "true"
         prometheus.io/port: "8080"
+        prometheus.io/scrape: "true"
     spec:
       automountServiceAccountToken: false
+      enableServiceLinks: false
       # Must cover --linger, requests in flight (10 s) and leaving the cluster (5 s).
       terminationGracePeriodSeconds: 30
       securityContext:
@@ -35,12 +38,12 @@ spec:
             matchLabels: {app.kubernetes.io/name: stint}
       containers:
         - name: stint
-          image: stint:local # see deploy/docker
+          image: "stint:local"
           args:
             - serve
             - --name=$(POD_NAME)
-            - --http=0.0.0.0:8080
-            - --gossip=0.0.0.0:7946
+            - --http=:8080
+            - --gossip=:7946
             - --advertise=$(POD_IP)
             - --join=dns+stint-gossip:7946
             - --key-file=/etc/stint/keys/stint.keys
@@ -53,6 +56,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - name: GOMEMLIMIT
+              valueFrom: {resourceFieldRef: {resource: limits.memory, divisor: "1"}}
           ports:
             - {name: http, containerPort: 8080}
             - {name: gossip, containerPort: 7946}
@@ -66,8 +71,11 @@ spec:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 1
           resources:
-            requests: {cpu: 100m, memory: 128Mi}
-            limits: {memory: 512Mi} # a million keys take about 100 MB
+            limits:
+              memory: 512Mi
+            requests:
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -78,6 +86,6 @@ spec:
             - {name: rules, mountPath: /etc/stint/rules, readOnly: true}
       volumes:
         - name: keys
-          secret: {secretName: stint-keys, defaultMode: 0440}
+          secret: {secretName: "stint-keys", defaultMode: 0440}
         - name: rules
           configMap: {name: stint-rules}

@@ -1,0 +1,140 @@
+//go:build unix
+
+package deploy_test
+
+import (
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
+)
+
+var update = flag.Bool("update", false, "regenerate the plain manifests from the chart")
+
+const chart = "helm/stint"
+
+// variants are Helm arguments by release name.
+var variants = map[string][]string{
+	"serve":          nil,
+	"serve-full":     {"--values=testdata/full.yaml"},
+	"ratelimit":      {"--values=testdata/ratelimit.yaml"},
+	"ratelimit-full": {"--values=testdata/ratelimit.yaml", "--values=testdata/full.yaml"},
+}
+
+// TestManifests checks that the plain manifests are the chart with its default values.
+func TestManifests(t *testing.T) {
+	dir := t.TempDir()
+	output(t, helm(t, "template", "stint", chart, "--output-dir", dir))
+	files, _ := filepath.Glob(filepath.Join(dir, "stint/templates/*"))
+	if listed := get[[]string](t, documents(t, "kubernetes/kustomization.yaml")[0], "resources"); len(listed) != len(files) {
+		t.Errorf("kustomization.yaml lists %q, but the chart has %q", listed, files)
+	}
+	noise := regexp.MustCompile(`\A---\n|(?m)^(# Source: .*)?\n`) // varies with Helm's version
+	for _, file := range files {
+		want := "# Generated from deploy/helm/stint by make manifests. DO NOT EDIT.\n" + noise.ReplaceAllString(read(t, file), "")
+		plain := filepath.Join("kubernetes", filepath.Base(file))
+		if *update {
+			write(t, plain, want)
+		} else if read(t, plain) != want {
+			t.Errorf("%s differs from the chart: run make manifests", plain)
+		}
+	}
+}
+
+func TestChartRejectsValues(t *testing.T) {
+	for values, want := range map[string]string{
+		"command=demo":                                "command",
+		"secrets.token=misspelled":                    "token",
+		"goMemLimit=450Mi":                            "goMemLimit",
+		"secrets.clientCA=ca":                         "requires secrets.tls",
+		"ratelimit.rules.edge=text":                   "requires command",
+		"secrets.tls=tls,serviceMonitor.enabled=true": "serviceMonitor.tlsConfig",
+		"fullnameOverride=" + strings.Repeat("a", 53): "52 characters",
+	} {
+		out, err := helm(t, "template", chart, "--set", values).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), want) {
+			t.Errorf("%s: got %v, want an error about %q\n%s", values, err, want, out)
+		}
+	}
+}
+
+func TestChartWithoutClients(t *testing.T) {
+	policy := documents(t, render(t, "stint", "--set-json=networkPolicy.clients=[]", "--show-only=templates/networkpolicy.yaml"))[0]
+	if rules := get[[]any](t, get[map[string]any](t, policy, "spec"), "ingress"); len(rules) != 1 {
+		t.Errorf("got %v, want only the rule for gossip", rules)
+	}
+}
+
+// render returns the name of a file with the release's objects.
+func render(t *testing.T, release string, args ...string) string {
+	t.Helper()
+	text := output(t, helm(t, append([]string{"template", release, chart}, args...)...))
+	return write(t, filepath.Join(t.TempDir(), "objects.yaml"), text)
+}
+
+func helm(t *testing.T, args ...string) *exec.Cmd {
+	t.Helper()
+	return isolated(t, testkit.CondaProgram(t, "kubernetes-helm:helm"), args...)
+}
+
+// isolated returns a command that sees neither the user's environment nor their kubeconfig.
+func isolated(t *testing.T, program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Env = []string{"HOME=" + t.TempDir()}
+	return cmd
+}
+
+func output(t *testing.T, cmd *exec.Cmd) string {
+	t.Helper()
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s%s", cmd, err, out, &stderr)
+	}
+	return string(out)
+}
+
+// start runs a command from isolated until the test ends, and returns the name of its log.
+func start(t *testing.T, cmd *exec.Cmd) string {
+	t.Helper()
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	cmd.Stdout, cmd.Stderr = log, log
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := cmd.Wait(); t.Failed() {
+			text := read(t, log.Name())
+			t.Logf("%s: %v\n%s", cmd.Path, err, text[max(0, len(text)-2000):])
+		}
+	})
+	return log.Name()
+}
+
+func eventually(t *testing.T, timeout time.Duration, what string, ok func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(timeout); !ok(); time.Sleep(100 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}
+
+func write(t *testing.T, file, text string) string {
+	t.Helper()
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}

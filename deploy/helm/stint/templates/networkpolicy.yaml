@@ -1,0 +1,30 @@
+{{- if .Values.networkPolicy.enabled -}}
+# Allows gossip only between Stint pods, and the other ports only from the listed clients.
+# Without tokens, any of these clients can read, reset and ban keys.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "stint.name" . }}
+  labels: { {{- include "stint.label" . -}} }
+spec:
+  podSelector:
+    matchLabels: { {{- include "stint.label" . -}} }
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: { {{- include "stint.label" . -}} }
+      ports:
+        - {port: gossip}
+        - {port: gossip-udp, protocol: UDP}
+    {{- /* An empty list of sources would allow everyone. */}}
+    {{- if .Values.networkPolicy.clients }}
+    - from: {{- toYaml .Values.networkPolicy.clients | nindent 8 }}
+      ports:
+        - {port: http}
+        {{- if eq .Values.command "ratelimit" }}
+        - {port: grpc}
+        - {port: metrics}
+        {{- end }}
+    {{- end }}
+{{- end }}

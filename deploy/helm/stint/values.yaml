@@ -1,0 +1,86 @@
+# serve runs the HTTP API on port 8080. ratelimit adds Envoy's rate limit service on port 8081.
+command: serve
+replicas: 3
+# The name of the objects. Default: the release's name, plus "-stint" unless it contains "stint".
+fullnameOverride: ""
+
+# Build the image from deploy/docker.
+image:
+  repository: stint
+  tag: local
+  pullPolicy: ""
+imagePullSecrets: []
+
+# The rules file of the HTTP API, as text. See docs/rules.md.
+rules: |
+  limits:
+    api: 100/s burst=200
+  # The proxies that may call /v1/auth. Narrow this to their network: a client within these
+  # ranges can choose the address that it is limited by.
+  trusted_proxies: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10, "fc00::/7"]
+  routes:
+    default: [api]
+
+ratelimit:
+  # Envoy rules, as text. Each entry NAME becomes the file NAME.yaml. See docs/envoy.md.
+  rules: {}
+  defaultMode: shared
+
+# Names of existing Secrets. docs/install.md lists their keys.
+secrets:
+  clusterKey: "" # required; default: NAME-keys
+  tokens: ""
+  tls: ""
+  clientCA: "" # requires tls
+  redis: ""
+
+# Host names for --allowed-hosts. If there are any, the Service's names are added.
+allowedHosts: []
+clusterDomain: cluster.local
+
+# A volume per pod, which keeps usage when all pods stop at once.
+state:
+  enabled: false
+  size: 1Gi
+  storageClassName: ""
+
+resources:
+  requests: {cpu: 100m, memory: 128Mi}
+  limits: {memory: 512Mi} # see docs/performance.md for the memory per key
+# GOMEMLIMIT, such as 450MiB. Default: the container's memory limit.
+goMemLimit: ""
+
+# Pods listen on IPv4 and IPv6. The Service uses the cluster's primary family by default.
+service:
+  annotations: {}
+  ipFamilyPolicy: ""
+  ipFamilies: []
+
+podDisruptionBudget:
+  enabled: true
+
+networkPolicy:
+  enabled: true
+  # Who may connect, including Prometheus and proxies.
+  clients:
+    - podSelector: {}
+    - namespaceSelector:
+        matchLabels: {stint-client: "true"}
+
+# For the Prometheus Operator. It replaces the pods' prometheus.io annotations.
+serviceMonitor:
+  enabled: false
+  labels: {}
+  interval: 30s
+  tlsConfig: {} # with secrets.tls: ca and serverName; with secrets.clientCA: cert and keySecret too
+
+extraArgs: []
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+podAnnotations: {}
+podLabels: {}
+nodeSelector: {}
+tolerations: []
+affinity: {}
+priorityClassName: ""
