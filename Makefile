@@ -8,6 +8,7 @@ COUNT      ?= 8
 SOAKTIME   ?= 10m
 BASE       ?= HEAD
 BENCHTIME  ?= 200ms
+TARGETS    ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 
 # These packages start no goroutines, so the race detector would only slow their tests down.
 SEQUENTIAL := bucket window gossip internal/sim
@@ -17,7 +18,7 @@ SEQUENTIAL := bucket window gossip internal/sim
 .PHONY: help
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 15
-	@echo 'Variables: PKG FUZZTIME BENCH COUNT BASE BENCHTIME SOAKTIME, as in: make fuzz PKG=./gossip FUZZTIME=1m'
+	@echo 'Variables: PKG FUZZTIME BENCH COUNT BASE BENCHTIME SOAKTIME TARGETS, as in: make fuzz PKG=./gossip FUZZTIME=1m'
 
 .PHONY: test
 test: cc net services check ## check, then test Stint and the examples with the race detector
@@ -39,6 +40,15 @@ compat: redis ## check the API, stored data and a mixed cluster against the rele
 check: ## run gofmt, go vet, staticcheck and the architecture tests
 	@GO="$(GO)" .ci/lint .
 	$(GO) test -count 1 ./test/arch
+
+.PHONY: dist
+dist: ## build an archive in dist/ for each OS/ARCH in TARGETS
+	@GO="$(GO)" .ci/dist $(TARGETS)
+
+.PHONY: manifests
+manifests: ## regenerate deploy/kubernetes from the Helm chart
+	@.ci/conda kubernetes-helm:helm
+	$(GO) test ./deploy -run '^TestManifests$$' -v -update
 
 .PHONY: fuzz
 fuzz: ## run each fuzz target for FUZZTIME
@@ -91,3 +101,4 @@ redis:
 services: # tests start real servers
 	@.ci/packages redis-server nginx caddy prometheus promtool=prometheus curl python3
 	@.ci/conda redis-server=6.2 valkey-server traefik
+	@.ci/conda etcd kubernetes-helm:helm kubernetes-client:kubectl kubernetes-server:kube-apiserver
