@@ -34,7 +34,7 @@ var stint = architecture{
 
 		".": 5, "internal/sim": 5,
 
-		"internal/api": 6, "internal/backoff": 6,
+		"internal/api": 6, "internal/backoff": 6, "internal/webui": 6,
 
 		"httplimit": 7, "xrate": 7, "client": 7, "strict": 7, "metrics": 7, "internal/arrivals": 7,
 		"internal/testkit/takertest": 7, "internal/testkit/nodetest": 7,
@@ -45,7 +45,7 @@ var stint = architecture{
 
 		"internal/daemon": 10, "cmd/stint/internal/load": 10, "cmd/stint/internal/fleet": 10, "cmd/stint/internal/rlserver": 10,
 
-		"cmd/stint": 11,
+		"cmd/stint": 11, "statuspage": 11,
 
 		"deploy": 12, "test/arch": 12, "test/cluster": 12, "test/compat": 12, "test/perf": 12,
 		"test/owner": 12, "test/security": 12, "test/strict": 12,

@@ -1,0 +1,93 @@
+// Calls to the HTTP API. The types list the fields of package internal/api that the page reads.
+
+/**
+ * @typedef {{api: string, read_only: boolean}} Config
+ * @typedef {{limit: string, key: string}} Target
+ * @typedef {{name: string, limit: string, allowed: number, denied: number}} LimitStats
+ * @typedef {{name: string, addr: string, incarnation: string, state: string, joining: boolean,
+ *   in_session: boolean, lag_ms: number, lag_max_ms: number}} Member
+ * @typedef {{name: string, nodes: number, joining: boolean, alone: boolean, keys: number, bans: number,
+ *   overrides: number, limits: LimitStats[], peers: Member[], strict?: {away: boolean},
+ *   rules?: {last_error?: string}}} Stats
+ * @typedef {{top: (Target & {events: number, error: number})[], within: number}} Top
+ * @typedef {{ok: boolean, remaining: number, retry_after: number, rate?: string, banned?: boolean,
+ *   would_deny?: boolean}} Decision
+ * @typedef {{stats: Stats, top: Top, peek: Decision}} Responses
+ * @typedef {'reset' | 'ban' | 'unban' | 'override'} Operation
+ * @typedef {{for?: number, rate?: string, remove?: boolean}} Change
+ */
+
+const TIMEOUT_MS = 5000;
+const TOKEN_ITEM = `stint-token:${location.pathname}`;
+
+/** The daemon requires a token, or a stronger one. */
+export class TokenError extends Error {}
+
+/** @type {Config | undefined} */
+let config;
+export let token = '';
+
+try {
+  token = sessionStorage.getItem(TOKEN_ITEM) ?? '';
+} catch {
+  // The browser blocks storage.
+}
+
+/** @param {string} value */
+export function setToken(value) {
+  token = value;
+  try {
+    sessionStorage.setItem(TOKEN_ITEM, value);
+  } catch {
+    // Without storage, the token lasts until the page is reloaded.
+  }
+}
+
+/** @returns {Promise<Config>} */
+export async function loadConfig() {
+  config ??= /** @type {Config} */ (await request('config.json'));
+  return config;
+}
+
+/**
+ * @template {keyof Responses} Name
+ * @param {Name} name
+ * @param {Record<string, string>} [query]
+ * @returns {Promise<Responses[Name]>}
+ */
+export async function get(name, query) {
+  const { api } = await loadConfig();
+  return /** @type {Responses[Name]} */ (await request(`${api}${name}?${new URLSearchParams(query)}`));
+}
+
+/**
+ * @param {Operation} name
+ * @param {Target & Change} body
+ */
+export async function post(name, body) {
+  const { api } = await loadConfig();
+  return /** @type {{warning?: string}} */ (await request(api + name, JSON.stringify(body)));
+}
+
+/**
+ * @param {string} path relative to the page
+ * @param {string} [body]
+ * @returns {Promise<unknown>}
+ */
+async function request(path, body) {
+  const headers = new Headers();
+  if (token) headers.set('Authorization', `Bearer ${token}`);
+  if (body) headers.set('Content-Type', 'application/json');
+  // The page's own URL may contain credentials, which fetch rejects.
+  const url = new URL(path, location.origin + location.pathname);
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  const response = await fetch(url, { method: body ? 'POST' : 'GET', headers, body, signal }).catch(() => {
+    throw new Error('The node did not respond');
+  });
+  /** @type {{error?: string} | null} */
+  const result = await response.json().catch(() => null);
+  if (response.ok && result) return result;
+  const message = result?.error ?? `Unexpected response with status ${response.status}`;
+  const needsToken = response.headers.get('WWW-Authenticate')?.startsWith('Bearer realm="stint"');
+  throw needsToken ? new TokenError(message) : new Error(message);
+}

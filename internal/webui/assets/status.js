@@ -1,0 +1,81 @@
+// The node's health, its members and its most denied keys.
+
+import { lookUp } from './admin.js';
+import { find, formatDuration, formatNumber, printable, renderList, setText } from './dom.js';
+
+/**
+ * @import {Member, Stats, Top} from './api.js'
+ * @import {Label} from './dom.js'
+ */
+
+// The node truncates keys to 128 bytes, or up to three fewer at a character boundary.
+const MAX_WHOLE_KEY_BYTES = 124;
+
+/** @param {Stats} stats */
+export function renderHealth(stats) {
+  const { strict, rules } = stats;
+  document.title = `${printable(stats.name)} · Stint`;
+  setText(find('#node'), printable(stats.name));
+  for (const field of /** @type {const} */ (['nodes', 'keys', 'bans', 'overrides'])) {
+    setText(find(`#${field}`), formatNumber(stats[field]));
+  }
+
+  if (!strict) setText(find('#redis'), 'Not used', 'muted');
+  else if (strict.away) setText(find('#redis'), 'Unavailable', 'bad');
+  else setText(find('#redis'), 'Available', 'good');
+
+  if (!rules) setText(find('#rules'), 'No file', 'muted');
+  else if (rules.last_error) setText(find('#rules'), 'Reload failed', 'bad');
+  else setText(find('#rules'), 'Loaded', 'good');
+
+  const problems = [
+    stats.alone && 'This node found no peers and is enforcing limits on its own.',
+    strict?.away && 'Redis is unavailable. Strict limits follow their on_failure policies.',
+    rules?.last_error && `The rules reload failed, so the previous rules remain active:\n${rules.last_error}`,
+  ];
+  setText(find('#problems'), problems.filter(Boolean).join('\n\n'));
+}
+
+/** @param {Stats} stats */
+export function renderMembers({ name, joining, peers }) {
+  /** @type {Member} */
+  const self = { name, joining, addr: 'this node', incarnation: '', state: 'alive', in_session: true, lag_ms: 0, lag_max_ms: 0 };
+  renderList(find('#members'), '#member', [self, ...peers], (m) => m.incarnation, (row, member) => {
+    const hasLag = member !== self && member.state === 'alive';
+    setText(find('.name', row), printable(member.name));
+    setText(find('small', row), member.addr);
+    setText(find('.state', row), ...memberState(member));
+    setText(find('.lag', row), hasLag ? formatDuration(member.lag_ms / 1000) : '–');
+    setText(find('.peak', row), hasLag ? formatDuration(member.lag_max_ms / 1000) : '–');
+  });
+}
+
+/**
+ * @param {Member} member
+ * @returns {Label}
+ */
+function memberState(member) {
+  if (member.state === 'left') return ['Left', 'muted'];
+  if (member.state !== 'alive') return ['Down', 'bad'];
+  if (member.joining) return ['Joining', 'warn'];
+  return member.in_session ? ['Up', 'good'] : ['Connecting', 'warn'];
+}
+
+/**
+ * @param {Top} response
+ * @param {boolean} readOnly
+ */
+export function renderTop({ top, within }, readOnly) {
+  setText(find('#top-scope'), top.length ? `Last ${formatDuration(within)}, this node only` : 'This node only');
+  setText(find('#top-note'), top.length ? '' : 'Nothing was denied in the last minute.');
+  renderList(find('#top'), '#denied-key', top, (k) => `${k.limit} ${k.key}`, (row, denied) => {
+    // Looking up a key that was truncated, or was not UTF-8, would find a different key.
+    const truncated = new TextEncoder().encode(denied.key).length > MAX_WHOLE_KEY_BYTES;
+    const button = find('.key', row);
+    button.toggleAttribute('disabled', readOnly || truncated || denied.key.includes('\ufffd'));
+    button.onclick = () => lookUp(denied);
+    setText(button, printable(denied.key) + (truncated ? '…' : ''));
+    setText(find('.limit', row), printable(denied.limit));
+    setText(find('.events', row), formatNumber(denied.events) + (denied.error ? ` ±${formatNumber(denied.error)}` : ''));
+  });
+}

@@ -1,0 +1,47 @@
+// Package statuspage serves a node's status page from your own HTTP server. It is the page that
+// stint serve has at /ui/: live charts per limit, cluster members, the most denied keys, Redis
+// health and reload errors.
+//
+// The handler authenticates nobody, and the page shows keys and peer addresses. Mount it behind
+// your own authentication.
+package statuspage
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/daemon"
+	"github.com/stint-go/stint/rules"
+)
+
+// Options configures [Handler]. The zero value gives a read-only page.
+type Options struct {
+	// IsAdmin reports whether a request may look up, reset, ban and override keys. It is called
+	// for every request. If it is nil, nobody may. Cross-origin changes from browsers are
+	// rejected, so it can rely on a session cookie.
+	IsAdmin func(*http.Request) bool
+	// Rules is the node's rules file, if it has one. The page then reports failed reloads, and
+	// finds keys as [rules.Set.Resolve] does.
+	Rules *rules.Live
+	// Logger receives unexpected errors. The default is [slog.Default].
+	Logger *slog.Logger
+}
+
+// Handler returns the status page of node. Mount it at any path that ends in a slash, with or
+// without [http.StripPrefix].
+func Handler(node *stint.Node, opts Options) (http.Handler, error) {
+	if node == nil {
+		return nil, errors.New("statuspage: node is nil: pass the result of stint.Open")
+	}
+	d := daemon.New(node, cmp.Or(opts.Logger, slog.Default()))
+	if opts.Rules != nil {
+		if err := d.UseRules(opts.Rules); err != nil {
+			return nil, fmt.Errorf("statuspage: %w", err)
+		}
+	}
+	return d.EmbeddedPage(func(r *http.Request) bool { return opts.IsAdmin != nil && opts.IsAdmin(r) }), nil
+}
