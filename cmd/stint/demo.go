@@ -25,6 +25,7 @@ func demoCommand() *cobra.Command {
 	var nodes int
 	var limitText string
 	var lasts time.Duration
+	var ui bool
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Run a local cluster and overload a shared limit",
@@ -41,21 +42,33 @@ and with evenly spaced requests that is often on the same node.
 Finally, send a burst to all nodes at once. In mode shared each node can allow it in
 full. In mode owner one node decides for the key, so the limit is exact.
 
+With --ui, keep the cluster under changing load instead, and print the address of each
+node's status page. It runs until interrupted, unless --for is given.
+
 Exit codes: 0 within the bound, 1 bound exceeded, 2 error.`,
 		Example: `  stint demo
+  stint demo --ui
   stint demo --nodes 5 --limit '1000/s burst=200' --for 5s`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			d, err := newDemo(nodes, limitText, lasts)
-			if err != nil {
+			switch {
+			case err != nil:
 				return err
+			case !ui:
+				return d.run(cmd.Context(), cmd.OutOrStdout())
+			case !cmd.Flags().Changed("for"):
+				lasts = 0
+			case lasts <= 0:
+				return flagError("for", fmt.Errorf("%v: use a positive duration", lasts))
 			}
-			return d.run(cmd.Context(), cmd.OutOrStdout())
+			return d.runUI(cmd.Context(), cmd.OutOrStdout(), lasts)
 		},
 	}
 	cmd.Flags().IntVar(&nodes, "nodes", 3, "number of nodes")
 	cmd.Flags().StringVar(&limitText, "limit", "100/s", "shared limit, as `RATE [burst=N]`")
 	cmd.Flags().DurationVar(&lasts, "for", 10*time.Second, "duration of the run")
+	cmd.Flags().BoolVar(&ui, "ui", false, "keep running and serve the status page on loopback")
 	return cmd
 }
 
@@ -100,20 +113,23 @@ func newDemo(nodes int, limitText string, lasts time.Duration) (*demo, error) {
 		return nil, flagError("limit", fmt.Errorf("%s is too high for the demo: use at most %d/s", limit, demoFastest/demoTimes))
 	}
 	d.plan = arrivals.Plan{Rate: rate, For: lasts, Servers: nodes, Keys: 1}
-	if err := d.plan.Validate(); err != nil {
-		return nil, flagError("for", err)
-	}
 	d.nodes = make([]*demoNode, nodes)
-	d.shared, d.alone = make([]arrivals.Take, d.plan.Len()), make([]arrivals.Take, d.plan.Len())
 	return d, nil
 }
 
 func (d *demo) run(ctx context.Context, out io.Writer) error {
+	if err := d.plan.Validate(); err != nil {
+		return flagError("for", err)
+	}
+	d.shared, d.alone = make([]arrivals.Take, d.plan.Len()), make([]arrivals.Take, d.plan.Len())
 	fmt.Fprintf(out, "Nodes on loopback: %d. Limit: %s on one key. Load: %.6g requests/s.\n",
 		len(d.nodes), d.limit, d.plan.Rate)
 	defer d.stop()
 	if err := d.start(ctx); err != nil {
 		return err
+	}
+	for _, n := range d.nodes {
+		n.alone = n.node.Limiter(d.limit.WithName("alone").WithMode(stint.Local))
 	}
 	watching, stopWatching := context.WithCancel(context.Background())
 	var side sync.WaitGroup
@@ -149,11 +165,7 @@ func (d *demo) start(ctx context.Context) error {
 			return fmt.Errorf("starting node %d: %w", i+1, err)
 		}
 		seeds = []string{node.Addr()}
-		d.nodes[i] = &demoNode{
-			node:   node,
-			shared: node.Limiter(d.limit),
-			alone:  node.Limiter(d.limit.WithName("alone").WithMode(stint.Local)),
-		}
+		d.nodes[i] = &demoNode{node: node, shared: node.Limiter(d.limit)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, demoJoin)
 	defer cancel()
