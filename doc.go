@@ -2,7 +2,7 @@
 // Each process decides in its own memory and replicates its usage to the others
 // in the background. Together they enforce one limit per key, with no central
 // store and no network call on the request path. Limits that must be exact can
-// use Redis instead.
+// be decided by one node per key, or by Redis.
 //
 // # Getting started
 //
@@ -42,6 +42,7 @@
 // cluster key, anyone who can reach the port can join the cluster.
 //
 // Package [github.com/stint-go/stint/httplimit] provides net/http middleware.
+// Package [github.com/stint-go/stint/grpclimit] provides gRPC interceptors.
 // Package [github.com/stint-go/stint/xrate] adapts code written for golang.org/x/time/rate.
 //
 // # Terms
@@ -74,7 +75,8 @@
 //
 // [Node.Limiter] binds a limit to a node. Keeping that [Limiter] is faster than
 // calling [Node.Allow], which looks the limit up each time. [Node.SetLimit] changes
-// a limit at run time and preserves each key's usage.
+// a limit at run time and preserves each key's usage. [Limiter.SetOverride] gives
+// one key its own rate. A [Concurrent] limit caps open holds instead of a rate.
 //
 // # Decisions
 //
@@ -90,10 +92,11 @@
 //   - [Limiter.Wait] blocks until a take is allowed.
 //   - [Limiter.Reserve] makes a take that can be canceled.
 //   - [Limiter.Hold] makes a take whose cost is known only later.
+//   - [Limiter.Charge] records past usage, even beyond the limit.
 //   - [Limiter.Return] and [Limiter.Reset] refund events.
 //   - [Limiter.Ban] denies all of a key's takes for a given time.
 //
-// Refunds, holds and bans are replicated, as takes are.
+// Charges, refunds, holds and bans are replicated, as takes are.
 //
 // # Modes
 //
