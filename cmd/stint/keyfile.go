@@ -8,7 +8,8 @@ import (
 	"io"
 	"os"
 	"strings"
-	"unicode/utf16"
+
+	"github.com/stint-go/stint/internal/secretfile"
 )
 
 const (
@@ -54,7 +55,7 @@ func parseKeyFile(text string) (*keyFile, error) {
 	f := &keyFile{}
 	var errs []error
 	number := 0
-	for line := range strings.Lines(plainText(text)) {
+	for line := range strings.Lines(secretfile.PlainText(text)) {
 		number++
 		line, _, _ = strings.Cut(line, "#")
 		if err := f.line(number, strings.Fields(line)); err != nil {
@@ -68,21 +69,6 @@ func parseKeyFile(text string) (*keyFile, error) {
 		return nil, err
 	}
 	return f, nil
-}
-
-// plainText removes a byte order mark, converts line endings, and decodes UTF-16, which
-// Windows PowerShell writes for "stint keygen > FILE".
-func plainText(text string) string {
-	for high, mark := range []string{"\xfe\xff", "\xff\xfe"} { // high is the index of the high byte
-		if strings.HasPrefix(text, mark) {
-			units := make([]uint16, len(text)/2)
-			for i := range units {
-				units[i] = uint16(text[2*i+high])<<8 | uint16(text[2*i+1-high])
-			}
-			text = string(utf16.Decode(units))
-		}
-	}
-	return strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)
 }
 
 func (f *keyFile) line(number int, words []string) error {

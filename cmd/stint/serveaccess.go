@@ -15,6 +15,7 @@ import (
 	"github.com/stint-go/stint/internal/daemon"
 	"github.com/stint-go/stint/internal/filewatch"
 	"github.com/stint-go/stint/internal/hostcheck"
+	"github.com/stint-go/stint/internal/secretfile"
 )
 
 // weakTokenLength is the length below which a token causes a warning.
@@ -58,11 +59,11 @@ func (f *accessFlags) load() (daemon.Access, error) {
 func (s *tokenSource) load(flag, variable string) (err error) {
 	switch value, set := os.LookupEnv(variable); {
 	case s.file != "":
-		if s.initial, err = readTokenFile(s.file); err != nil {
+		if s.initial, err = secretfile.ReadTokens(s.file); err != nil {
 			return flagError(flag, err)
 		}
 	case set: // even if empty: a secret that failed to expand must not leave the API open
-		if s.initial, err = parseTokens(value); err != nil {
+		if s.initial, err = secretfile.ParseTokens(value); err != nil {
 			return fmt.Errorf("%s: %w", variable, err)
 		}
 	default:
@@ -116,12 +117,12 @@ func (f *accessFlags) watch(log *slog.Logger) (stop func()) {
 func (f *accessFlags) watchFile(ctx context.Context, s *tokenSource, log *slog.Logger) {
 	last := s.initial // nil while the file is invalid
 	changed := func() bool {
-		tokens, _ := readTokenFile(s.file) // the reload reports the error
+		tokens, _ := secretfile.ReadTokens(s.file) // the reload reports the error
 		return !slices.Equal(tokens, last)
 	}
 	filewatch.Run(ctx, s.file, log, changed, func() {
 		var err error
-		if last, err = readTokenFile(s.file); err != nil {
+		if last, err = secretfile.ReadTokens(s.file); err != nil {
 			log.Error("token file reload failed: keeping previous tokens", "file", s.file, "err", err)
 			return
 		}

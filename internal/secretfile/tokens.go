@@ -1,4 +1,4 @@
-package main
+package secretfile
 
 import (
 	"errors"
@@ -16,8 +16,8 @@ var (
 	tokenComment = regexp.MustCompile(`(^|\s)#.*`)
 )
 
-// readTokenFile returns the tokens in a file; see parseTokens.
-func readTokenFile(name string) ([]string, error) {
+// ReadTokens returns the tokens in a file; see ParseTokens.
+func ReadTokens(name string) ([]string, error) {
 	f, err := os.Open(name)
 	if err != nil { // the name is left out, because it may be a token given by mistake
 		return nil, fmt.Errorf("%w: use the path of a file with one token per line", errors.Unwrap(err))
@@ -30,17 +30,17 @@ func readTokenFile(name string) ([]string, error) {
 	if len(text) > maxTokenFileSize {
 		return nil, fmt.Errorf("%s: over %d bytes: use a file with one token per line", name, maxTokenFileSize)
 	}
-	tokens, err := parseTokens(string(text))
+	tokens, err := ParseTokens(string(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return tokens, nil
 }
 
-// parseTokens returns at least one token from text, where commas or line breaks separate tokens
+// ParseTokens returns at least one token from text, where commas or line breaks separate tokens
 // and # starts a comment. Errors never quote the text.
-func parseTokens(text string) (tokens []string, err error) {
-	for i, line := range strings.Split(plainText(text), "\n") {
+func ParseTokens(text string) (tokens []string, err error) {
+	for i, line := range strings.Split(PlainText(text), "\n") {
 		for token := range strings.SplitSeq(tokenComment.ReplaceAllString(line, ""), ",") {
 			if token = strings.TrimSpace(token); token == "" {
 				continue

@@ -1,0 +1,22 @@
+// Package secretfile reads files of tokens and keys. Its errors never quote their contents.
+package secretfile
+
+import (
+	"strings"
+	"unicode/utf16"
+)
+
+// PlainText removes a byte order mark, converts line endings, and decodes UTF-16, which
+// Windows PowerShell writes for "stint keygen > FILE".
+func PlainText(text string) string {
+	for high, mark := range []string{"\xfe\xff", "\xff\xfe"} { // high is the index of the high byte
+		if strings.HasPrefix(text, mark) {
+			units := make([]uint16, len(text)/2)
+			for i := range units {
+				units[i] = uint16(text[2*i+high])<<8 | uint16(text[2*i+1-high])
+			}
+			text = string(utf16.Decode(units))
+		}
+	}
+	return strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)
+}
