@@ -13,7 +13,6 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"syscall"
 
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/grpc"
@@ -23,6 +22,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/cmd/stint/internal/socket"
 	"github.com/stint-go/stint/envoy"
 )
 
@@ -76,7 +76,7 @@ func New(settings *Settings, log *slog.Logger) (_ *Server, err error) {
 		return nil, err
 	}
 	for name, a := range settings.addresses {
-		listener, err := a.listen()
+		listener, err := socket.Listen(a.network, a.addr)
 		if err != nil {
 			s.Close()
 			return nil, fmt.Errorf("%s: %w", a.variables, err)
@@ -100,26 +100,6 @@ func loadFiles(settings *Settings, log *slog.Logger) (*envoy.Config, error) {
 		log.Warn("no rules found: every request is allowed", "dir", settings.dir)
 	}
 	return config, nil
-}
-
-// listen replaces a Unix socket that a killed process has left behind.
-func (a address) listen() (net.Listener, error) {
-	listener, err := net.Listen(a.network, a.addr)
-	if err != nil && a.network == "unix" && staleSocket(a.addr) && os.Remove(a.addr) == nil {
-		return net.Listen(a.network, a.addr)
-	}
-	return listener, err
-}
-
-func staleSocket(path string) bool {
-	if info, err := os.Lstat(path); err != nil || info.Mode().Type() != os.ModeSocket {
-		return false
-	}
-	conn, err := net.Dial("unix", path)
-	if err == nil {
-		conn.Close()
-	}
-	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
 // Start serves node's decisions until [Server.Stop], and returns the addresses as log

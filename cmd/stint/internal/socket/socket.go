@@ -1,0 +1,29 @@
+// Package socket opens the daemon's listeners.
+package socket
+
+import (
+	"errors"
+	"net"
+	"os"
+	"syscall"
+)
+
+// Listen is like [net.Listen], but replaces a Unix socket that a killed process has left behind.
+func Listen(network, addr string) (net.Listener, error) {
+	listener, err := net.Listen(network, addr)
+	if err != nil && network == "unix" && stale(addr) && os.Remove(addr) == nil {
+		return net.Listen(network, addr)
+	}
+	return listener, err
+}
+
+func stale(path string) bool {
+	if info, err := os.Lstat(path); err != nil || info.Mode().Type() != os.ModeSocket {
+		return false
+	}
+	conn, err := net.Dial("unix", path)
+	if err == nil {
+		conn.Close()
+	}
+	return errors.Is(err, syscall.ECONNREFUSED)
+}
