@@ -24,17 +24,15 @@
 // the failure policy without sending requests; afterwards, one take probes the daemon. A failed
 // take may still have been counted by the daemon.
 //
-// An unknown limit returns [stint.ErrUnknownLimit] under every failure policy.
+// An unknown limit returns [stint.ErrUnknownLimit], and a rejected token [ErrUnauthorized],
+// under every failure policy.
 package client
 
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -58,12 +56,16 @@ const (
 // unreachable or failing, or the client is backing off.
 var ErrUnavailable = errors.New("stint server unavailable")
 
+// ErrUnauthorized is wrapped by the error of a call that the daemon rejects with 401 or 403,
+// usually because the token is missing, wrong or not an admin token.
+var ErrUnauthorized = errors.New("not authorized by the stint server")
+
 // Config configures a [Client]. Only URL is required.
 type Config struct {
-	// URL is the daemon's base URL, such as http://127.0.0.1:8080.
+	// URL is the daemon's base URL, such as http://127.0.0.1:8080, or unix:PATH.
 	URL string
 	// HTTP sends the requests. It needs no timeout of its own. The default keeps up to
-	// Requests idle connections.
+	// Requests idle connections. It must be nil with a Unix socket or the TLS fields below.
 	HTTP *http.Client
 	// Timeout is the time limit for each request. The default is 1 s.
 	Timeout time.Duration
@@ -82,6 +84,17 @@ type Config struct {
 	// consecutive failure up to MaxBackoff, and jitter shortens it by up to half. The defaults
 	// are 100 ms and 5 s.
 	Backoff, MaxBackoff time.Duration
+
+	// Token is the daemon's API or admin token. Alternatively, TokenFile names a file whose
+	// first token is sent. A change to the file takes effect within a second.
+	Token, TokenFile string
+	// CAFile replaces the system's certificate authorities. CertFile and KeyFile hold a client
+	// certificate. These PEM files are read for each new connection. If one of them or
+	// TokenFile becomes invalid, its last valid contents stay in use.
+	CAFile, CertFile, KeyFile string
+	// ServerName is the name that the daemon's certificate must have. The default is the URL's
+	// host, or localhost for a Unix socket, which uses TLS only if a TLS field is set.
+	ServerName string
 }
 
 // A Client sends takes to one daemon. It is safe for concurrent use.
@@ -106,11 +119,11 @@ var _ stint.Taker = (*Client)(nil)
 // New returns a Client, or an error that lists every invalid field of cfg. It does not
 // contact the daemon.
 func New(cfg Config) (*Client, error) {
-	cfg, base, err := cfg.withDefaults()
+	cfg, daemon, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{cfg: cfg, daemon: api.Client{BaseURL: base, HTTP: cfg.HTTP}}
+	c := &Client{cfg: cfg, daemon: daemon}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	return c, nil
 }
@@ -126,15 +139,11 @@ func (c *Client) Close() {
 	settle(queue, stint.ErrClosed)
 	c.stop()
 	c.wg.Wait()
-	c.cfg.HTTP.CloseIdleConnections()
+	c.daemon.HTTP.CloseIdleConnections()
 }
 
-func (c Config) withDefaults() (Config, string, error) {
+func (c Config) withDefaults() (Config, api.Client, error) {
 	var errs validate.Errors
-	base, err := baseURL(c.URL)
-	if err != nil {
-		errs.Add("%w", err)
-	}
 	if !slices.Contains([]Failure{FailError, FailOpen, FailClosed, FailLocal}, c.Failure) {
 		errs.Add("Failure is %q: use FailError, FailOpen, FailClosed or FailLocal", c.Failure)
 	}
@@ -165,19 +174,6 @@ func (c Config) withDefaults() (Config, string, error) {
 	if c.Backoff > c.MaxBackoff {
 		errs.Add("Backoff is %v: must not exceed MaxBackoff (%v)", c.Backoff, c.MaxBackoff)
 	}
-	if c.HTTP == nil {
-		c.HTTP = &http.Client{Transport: &http.Transport{
-			MaxIdleConnsPerHost: c.Requests, MaxConnsPerHost: 2 * c.Requests, IdleConnTimeout: time.Minute,
-		}}
-	}
-	return c, base, errs.Err("client")
-}
-
-// baseURL is a URL without a slash at the end.
-func baseURL(text string) (string, error) {
-	u, err := url.Parse(text)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.RawQuery != "" || u.Fragment != "" {
-		return "", fmt.Errorf("URL is %q: use the daemon's base URL, such as http://127.0.0.1:8080", api.RedactURL(text))
-	}
-	return strings.TrimSuffix(u.String(), "/"), nil
+	daemon := c.connection(&errs)
+	return c, daemon, errs.Err("client")
 }

@@ -58,6 +58,8 @@ func convertError(e *api.Error) error {
 	switch {
 	case e.Sentinel() != nil:
 		return &daemonError{e.Message, e.Sentinel()}
+	case e.Status == http.StatusUnauthorized, e.Status == http.StatusForbidden:
+		return &daemonError{e.Message, ErrUnauthorized}
 	case e.Status == http.StatusNotFound:
 		return &daemonError{e.Message, stint.ErrUnknownLimit}
 	case e.Status == http.StatusNotImplemented:

@@ -22,9 +22,10 @@ const maxResponse = 16 << 20
 type Client struct {
 	BaseURL string // without a trailing slash
 	HTTP    *http.Client
+	Token   *Token // may be nil
 }
 
-// A Response is the undecoded result of a successful request.
+// A Response is the undecoded result of a request that succeeded or returned an [*Error].
 type Response struct {
 	Denied bool // the status was 429
 	Body   []byte
@@ -42,6 +43,9 @@ func (c Client) Do(ctx context.Context, method, path string, body, into any) (Re
 	req, err := c.newRequest(ctx, method, path, body)
 	if err != nil {
 		return Response{}, err
+	}
+	if value := c.Token.Header(); value != "" {
+		req.Header.Set("Authorization", value)
 	}
 	resp, err := c.HTTP.Do(req)
 	if err != nil {
@@ -63,7 +67,10 @@ func (c Client) Do(ctx context.Context, method, path string, body, into any) (Re
 		}
 	} else if reported := new(Error); decode(data, reported) {
 		reported.Status = resp.StatusCode
-		return Response{}, reported
+		return Response{Body: data}, reported
+	}
+	if resp.StatusCode == http.StatusBadRequest && resp.TLS == nil && bytes.Contains(data, []byte("HTTPS")) {
+		return Response{}, fmt.Errorf("%s requires TLS: use https", RedactURL(c.BaseURL))
 	}
 	return Response{}, fmt.Errorf("%s returned status %d with an unexpected body", RedactURL(c.BaseURL), resp.StatusCode)
 }

@@ -130,6 +130,8 @@ type ReloadResponse struct {
 	Routes  int  `json:"routes"`
 }
 
+func (r *ReloadResponse) complete() bool { return r.OK }
+
 // ReloadFailure is the response of a failed POST /v1/reload.
 type ReloadFailure struct {
 	Error  string      `json:"error"`

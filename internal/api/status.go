@@ -11,6 +11,8 @@ type LimitsResponse struct {
 	Limits []Limit `json:"limits"`
 }
 
+func (r *LimitsResponse) complete() bool { return r.Limits != nil }
+
 // A Limit is a limit's name and text form.
 type Limit struct {
 	Name  string `json:"name"`

@@ -1,0 +1,67 @@
+package client
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/tlsfiles"
+	"github.com/stint-go/stint/internal/validate"
+)
+
+// connection returns the HTTP client that c describes, and adds invalid fields to errs.
+func (c Config) connection(errs *validate.Errors) api.Client {
+	e := api.Endpoint{Host: api.SocketHost, Token: c.token(errs)}
+	files := tlsfiles.Config{CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile, PeerName: c.ServerName}
+	customTLS := files != tlsfiles.Config{}
+	var base string
+	if e.Socket, _ = api.SocketPath(c.URL); e.Socket == "" {
+		u, err := url.Parse(c.URL)
+		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.RawQuery != "" || u.Fragment != "" {
+			errs.Add("URL is %q: use the daemon's base URL, such as http://127.0.0.1:8080, or unix:PATH", api.RedactURL(c.URL))
+			return api.Client{}
+		}
+		if customTLS && u.Scheme == "http" {
+			errs.Add("CAFile, CertFile, KeyFile and ServerName require an https or unix URL")
+		}
+		e.Host, base = u.Host, strings.TrimSuffix(u.String(), "/")
+	}
+	if c.HTTP != nil {
+		if customTLS || e.Socket != "" {
+			errs.Add("HTTP conflicts with a unix URL and the TLS fields: leave it nil, or configure its transport instead")
+		}
+		return api.Client{BaseURL: base, HTTP: c.HTTP, Token: e.Token}
+	}
+	if customTLS {
+		if err := e.UseTLS(files); err != nil {
+			errs.Add("CAFile, CertFile or KeyFile: %w", err)
+		}
+	}
+	daemon := e.Client(&http.Transport{
+		MaxIdleConnsPerHost: c.Requests, MaxConnsPerHost: 2 * c.Requests, IdleConnTimeout: time.Minute,
+		TLSHandshakeTimeout: max(c.Timeout, 10*time.Second), // a handshake outlives its request
+	})
+	if base != "" {
+		daemon.BaseURL = base
+	}
+	return daemon
+}
+
+func (c Config) token(errs *validate.Errors) (token *api.Token) {
+	var err error
+	switch {
+	case c.Token != "" && c.TokenFile != "":
+		errs.Add("Token conflicts with TokenFile: set one of them")
+	case c.Token != "":
+		if token, err = api.NewToken(c.Token); err != nil {
+			errs.Add("Token: %w", err)
+		}
+	case c.TokenFile != "":
+		if token, err = api.TokenFromFile(c.TokenFile); err != nil {
+			errs.Add("TokenFile: %w", err)
+		}
+	}
+	return token
+}
