@@ -74,6 +74,7 @@ func New(node *stint.Node, opts *Options) prometheus.Collector {
 
 // Describe implements prometheus.Collector.
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
+	ch <- buildInfo.Desc()
 	for _, f := range nodeMetrics {
 		ch <- f.desc
 	}
@@ -84,6 +85,7 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
+	ch <- buildInfo
 	s := c.node.Stats()
 	for _, f := range nodeMetrics {
 		ch <- prometheus.MustNewConstMetric(f.desc, f.kind, f.value(&s))
