@@ -5,10 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"net/url"
-	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -23,46 +20,74 @@ const defaultServer = "127.0.0.1:8080"
 // responseTimeout is how long a daemon may take to respond, in addition to --wait.
 const responseTimeout = 10 * time.Second
 
-// hostPort is the host:port of a --server; without a host it is this machine.
-func hostPort(server string) (string, error) {
-	u, err := url.Parse("http://" + strings.TrimPrefix(server, "http://"))
-	if err != nil || u.Port() == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
-		return "", flagError("server", fmt.Errorf("%q: use host:port, such as %s", server, defaultServer))
-	}
-	if u.Hostname() == "" {
-		return net.JoinHostPort("127.0.0.1", u.Port()), nil
-	}
-	return u.Host, nil
-}
-
 // remote holds the flags of a subcommand that sends requests to a daemon.
 type remote struct {
-	server string
-	json   bool
-	wait   time.Duration
+	server     string
+	json       bool
+	wait       time.Duration
+	connection connectionFlags
+
+	daemon api.Client // set by the first call
+	name   string     // of the daemon, for errors
 }
 
 func (r *remote) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&r.server, "server", defaultServer, "`HOST:PORT` of the daemon's HTTP API")
+	cmd.Flags().StringVar(&r.server, "server", defaultServer, serverUsage)
+	r.connection.register(cmd)
 	cmd.Flags().BoolVar(&r.json, "json", false, "print the response as JSON")
+}
+
+func (r *remote) connect() error {
+	if r.daemon.HTTP != nil {
+		return nil
+	}
+	endpoints, err := r.connection.endpoints(r.server)
+	if err != nil {
+		return err
+	}
+	e := endpoints[0]
+	r.daemon = e.Client(&http.Transport{Proxy: http.ProxyFromEnvironment, IdleConnTimeout: time.Minute})
+	if r.name = r.daemon.BaseURL; e.Socket != "" {
+		r.name = e.String()
+	}
+	return nil
+}
+
+// serverError is an error response of a daemon.
+type serverError struct {
+	server   string
+	reported *api.Error
+	body     []byte
+}
+
+func (e *serverError) Error() string {
+	return e.server + ": " + escape.Line(e.reported.Error()) + tokenAdvice(e.reported)
+}
+
+// tokenAdvice returns the text to append to err if the daemon requires a token.
+func tokenAdvice(err error) string {
+	var reported *api.Error
+	if errors.As(err, &reported) && reported.Status == http.StatusUnauthorized {
+		return "; check --token-file, STINT_ADMIN_TOKEN or STINT_API_TOKEN"
+	}
+	return ""
 }
 
 // call sends one request and decodes the response into the value that into points to. It
 // prints the raw response with --json, and calls render otherwise. A denial returns errNo.
 func (r *remote) call(cmd *cobra.Command, method, path string, body, into any, render func(io.Writer) error) error {
-	addr, err := hostPort(r.server)
-	if err != nil {
+	if err := r.connect(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), r.wait+responseTimeout)
 	defer cancel()
-	daemon := api.Client{BaseURL: "http://" + addr, HTTP: http.DefaultClient}
-	resp, err := daemon.Do(ctx, method, path, body, into)
+	resp, err := r.daemon.Do(ctx, method, path, body, into)
+	var reported *api.Error
 	switch {
 	case err != nil && cmd.Context().Err() != nil:
 		return context.Cause(cmd.Context()) // interrupted
-	case errors.As(err, new(*api.Error)):
-		return fmt.Errorf("%s: %s", daemon.BaseURL, escape.Line(err.Error()))
+	case errors.As(err, &reported):
+		return &serverError{r.name, reported, resp.Body}
 	case err != nil:
 		return fmt.Errorf("stint server unavailable: %w; check --server", err)
 	}

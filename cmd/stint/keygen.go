@@ -25,7 +25,7 @@ It contains two secrets:
              choose keys that collide. Never change it.
 
 To rotate the key, complete each step on every node before starting the next, and
-send the daemon SIGHUP after each edit:
+wait for the daemon to log "key file reloaded" after each edit:
 
   1. Add the new key after the old one.
   2. Move the new key to the top.

@@ -2,17 +2,21 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"os/signal"
 	"slices"
+	"sync"
 	"syscall"
+
+	"github.com/stint-go/stint/internal/filewatch"
 )
 
-// keyReload has a key file read again at every SIGHUP. What is in force changes only if
-// the whole file is in order.
+// keyReload reloads a key file when it changes and on SIGHUP. The active keys change only if
+// the whole file is valid.
 type keyReload struct {
 	file  string
 	asked chan os.Signal
@@ -29,6 +33,37 @@ func newKeyReload(file string) *keyReload {
 }
 
 func (k *keyReload) stop() { signal.Stop(k.asked) }
+
+// watch signals changes to the file until stop is called. Call it before the file is first
+// read, so that no change is missed. Pipes are not watched, because reading consumes them.
+func (k *keyReload) watch(log *slog.Logger) (changes <-chan struct{}, stop func()) {
+	last := k.contents()
+	if last == nil {
+		return nil, func() {}
+	}
+	changed := make(chan struct{}, 1)
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		filewatch.Run(ctx, k.file, log, func() bool { return !bytes.Equal(k.contents(), last) }, func() {
+			last = k.contents()
+			select {
+			case changed <- struct{}{}:
+			default:
+			}
+		})
+	})
+	return changed, func() { cancel(); running.Wait() }
+}
+
+// contents returns nil if the file cannot be reloaded. [keyReload.read] reports the reason.
+func (k *keyReload) contents() []byte {
+	if info, err := os.Stat(k.file); err != nil || !info.Mode().IsRegular() || info.Size() > maxKeyFileSize {
+		return nil
+	}
+	data, _ := os.ReadFile(k.file)
+	return data
+}
 
 // reload puts the keys of the file in force, and logs what became of it.
 func (k *keyReload) reload(set func(keys [][]byte) error, log *slog.Logger) {

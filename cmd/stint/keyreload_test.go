@@ -107,7 +107,7 @@ func TestKeyReload(t *testing.T) {
 	})
 }
 
-// Three processes change their key in the documented steps, by file and SIGHUP, under load:
+// Three processes change their key in the documented steps, by editing the file, under load:
 // at the end each has counted every event that a client was told it may. Files that will
 // not do change nothing. The old key is worth nothing afterwards.
 func TestRotationUnderLoad(t *testing.T) {
@@ -144,20 +144,19 @@ func TestRotationUnderLoad(t *testing.T) {
 		reports <- r
 	}()
 
-	hangUp := func(p *process, text string, words ...string) {
+	edit := func(p *process, text string, words ...string) {
 		t.Helper()
 		before := p.said(words...)
 		writeFile(t, file(p.name), text)
-		p.cmd.Process.Signal(syscall.SIGHUP)
 		eventually(t, 10*time.Second, p.name+" has read its file", func() bool { return p.said(words...) == before+1 })
 	}
 	for _, keys := range []string{"12", "21", "2"} {
 		<-second
 		for _, p := range all {
-			hangUp(p, lines(keys, "a"), `"msg":"key file reloaded"`, fmt.Sprintf(`"keys":%d`, len(keys)))
+			edit(p, lines(keys, "a"), `"msg":"key file reloaded"`, fmt.Sprintf(`"keys":%d`, len(keys)))
 		}
-		hangUp(one, lines(keys, "b"), `"level":"ERROR"`, "line", "the seed cannot change")
-		hangUp(one, lines(keys, "a")+"key", `"level":"ERROR"`, "one.keys: line", "expected key HEX")
+		edit(one, lines(keys, "b"), `"level":"ERROR"`, "line", "the seed cannot change")
+		edit(one, lines(keys, "a")+"key", `"level":"ERROR"`, "one.keys: line", "expected key HEX")
 		eventually(t, 10*time.Second, "all in session", func() bool { return inSession(all, 3) })
 	}
 	<-second

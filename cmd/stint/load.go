@@ -3,23 +3,24 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint/cmd/stint/internal/load"
+	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/arrivals"
 	"github.com/stint-go/stint/internal/escape"
 )
 
 func loadCommand() *cobra.Command {
 	var (
-		cfg     load.Config
-		servers []string
-		pattern string
-		asJSON  bool
-		quiet   bool
+		cfg        load.Config
+		servers    []string
+		connection connectionFlags
+		pattern    string
+		asJSON     bool
+		quiet      bool
 	)
 	cmd := &cobra.Command{
 		Use:   "load --server A --server B … --limit NAME",
@@ -34,6 +35,7 @@ not retried.
 
 For accurate results, use keys that are idle, because the central limiter starts with no
 usage. Run the command on the servers' machine, because it compares their timestamps.
+If the servers require tokens, use the admin token.
 
 Patterns:
   even       round-robin across the servers
@@ -49,7 +51,7 @@ Exit codes: 0 success, 1 bound exceeded, 2 error.`,
 			if cfg.Pattern, err = arrivals.ParsePattern(pattern); err != nil {
 				return flagError("pattern", err)
 			}
-			if cfg.Addrs, err = addresses(servers); err != nil {
+			if err = addServers(&cfg, &connection, servers); err != nil {
 				return err
 			}
 			if cfg.Keys < 1 {
@@ -60,7 +62,7 @@ Exit codes: 0 success, 1 bound exceeded, 2 error.`,
 			}
 			r, err := load.Run(cmd.Context(), cfg)
 			if err != nil {
-				return err
+				return fmt.Errorf("%w%s", err, tokenAdvice(err))
 			}
 			if asJSON {
 				out := json.NewEncoder(escape.Writer(cmd.OutOrStdout()))
@@ -76,7 +78,8 @@ Exit codes: 0 success, 1 bound exceeded, 2 error.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringArrayVar(&servers, "server", []string{defaultServer}, "`HOST:PORT` of a daemon's HTTP API (repeatable)")
+	f.StringArrayVar(&servers, "server", []string{defaultServer}, serverUsage+" (repeatable)")
+	connection.register(cmd)
 	f.StringVar(&cfg.Limit, "limit", "", "`NAME` of the limit (required)")
 	cfg.KeyName = "load"
 	f.Var((*keyText)(&cfg.KeyName), "key", "`KEY` to use, or the key prefix with --keys")
@@ -90,16 +93,18 @@ Exit codes: 0 success, 1 bound exceeded, 2 error.`,
 	return cmd
 }
 
-func addresses(servers []string) (addrs []string, err error) {
-	for _, server := range servers {
-		addr, err := hostPort(server)
-		if err != nil {
-			return nil, err
-		}
-		if slices.Contains(addrs, addr) {
-			return nil, flagError("server", fmt.Errorf("%s is given twice: keep one", addr))
-		}
-		addrs = append(addrs, addr)
+func addServers(cfg *load.Config, connection *connectionFlags, servers []string) error {
+	endpoints, err := connection.endpoints(servers...)
+	if err != nil {
+		return err
 	}
-	return addrs, nil
+	cfg.Endpoints = map[string]api.Endpoint{}
+	for _, e := range endpoints {
+		addr := e.String()
+		if _, ok := cfg.Endpoints[addr]; ok {
+			return flagError("server", fmt.Errorf("%s is given twice: keep one", addr))
+		}
+		cfg.Addrs, cfg.Endpoints[addr] = append(cfg.Addrs, addr), e
+	}
+	return nil
 }

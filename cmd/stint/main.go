@@ -61,10 +61,13 @@ decides in memory and replicates its usage to the others.
 A limit, such as 100/s, counts events per key: a user, an IP address or any other
 string. A take consumes events if the limit allows them.
 
+Flags can also be set in the environment, such as STINT_KEY_FILE for --key-file.
+Separate repeated values with commas. The command line takes precedence.
+
 Exit codes:
   0  success
   1  denied (take, hold), overshoot bound exceeded (load, demo), or invalid rules
-     (check-config)
+     (check-config, reload)
   2  error`,
 		Example: `  stint demo
   stint serve --limit api=100/s
@@ -72,13 +75,15 @@ Exit codes:
 		Version:       version(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
+
+		PersistentPreRunE: applyEnvironment,
 	}
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return fmt.Errorf("%w; see %s --help", err, c.CommandPath())
 	})
 	cmd.AddCommand(serveCommand(), ratelimitCommand(), takeCommand(), peekCommand(), returnCommand(), resetCommand(),
 		holdCommand(), settleCommand(), releaseCommand(), renewCommand(), banCommand(), unbanCommand(), bansCommand(),
-		overrideCommand(), overridesCommand(), chargeCommand(),
+		overrideCommand(), overridesCommand(), chargeCommand(), limitsCommand(), reloadCommand(),
 		membersCommand(), topCommand(), loadCommand(), demoCommand(), keygenCommand(), checkConfigCommand(), explainCommand(),
 		versionCommand())
 	extendDurationFlags(cmd)

@@ -28,7 +28,8 @@ and its Redis. It reads that service's files and environment variables. The main
 
 docs/envoy.md lists them all. Each unsupported variable gets a warning at start.
 
-Replicas share their counts only with --gossip and --join; see stint serve --help.
+Replicas share their counts only with --gossip and --join, or STINT_GOSSIP and
+STINT_JOIN; see stint serve --help.
 Stint's own HTTP API is served only with --http. --limit and --config apply to that API.`,
 		Example: `  RUNTIME_ROOT=/data RUNTIME_SUBDIRECTORY=ratelimit stint ratelimit
   stint ratelimit --gossip :7946 --join dns+ratelimit-gossip:7946 --default-mode owner`,
@@ -41,7 +42,10 @@ Stint's own HTTP API is served only with --http. --limit and --config apply to t
 			if !cmd.Flags().Changed("log") {
 				f.log = settings.LogFormat
 			}
-			log, err := f.logger(settings.LogLevel)
+			if !cmd.Flags().Changed("log-level") {
+				f.logLevel = settings.LogLevel
+			}
+			log, err := f.logger()
 			if err != nil {
 				return err
 			}

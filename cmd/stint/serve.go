@@ -72,10 +72,14 @@ Files:
   is reloaded when it changes, on SIGHUP and on POST /v1/reload. A reload is atomic and
   keeps current usage. See stint check-config --help.
 
-  --key-file FILE is reloaded on SIGHUP. Its seed must not change. Changing the keys
-  reopens peer connections without losing updates. See stint keygen --help.
+  --key-file FILE is reloaded when it changes and on SIGHUP. Its seed must not change.
+  New keys reopen peer connections without losing updates. See stint keygen --help.
 
   If a reload fails, the node logs the reason and keeps the previous rules or keys.
+
+Environment:
+  Every flag has a variable, such as STINT_KEY_FILE for --key-file. Separate repeated
+  values with commas. The command line takes precedence.
 
 Shutdown:
   On SIGTERM or SIGINT, /readyz and waiting takes return 503, and the node keeps serving
@@ -96,7 +100,7 @@ Endpoints:
   stint serve --gossip 10.0.0.1:7946 --key-file stint.keys --join dns+stint:7946 --limit api=100/s`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			log, err := f.logger(slog.LevelInfo)
+			log, err := f.logger()
 			if err != nil {
 				return err
 			}
@@ -123,6 +127,8 @@ type frontend interface {
 func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front frontend) error {
 	keys := newKeyReload(f.keyFile)
 	defer keys.stop()
+	keysChanged, stopWatching := keys.watch(log)
+	defer stopWatching()
 	defer f.strict.close()
 	cfg, limits, err := f.config()
 	access, accessErr := f.access.load()
@@ -134,8 +140,8 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front frontend)
 
 	var listener net.Listener
 	if front == nil || f.http != "" {
-		if listener, err = net.Listen("tcp", f.http); err != nil {
-			return flagError("http", fmt.Errorf("%w: use a free local HOST:PORT, such as :8080, or port 0 to pick one", err))
+		if listener, err = f.listen(log); err != nil {
+			return err
 		}
 		defer listener.Close()
 	}
@@ -158,7 +164,7 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front frontend)
 	}
 	server := d.Server()
 	g := &gate{next: server.Handler, looks: d.Looks}
-	server.Handler = g
+	server.Handler = f.requireClientCert(g)
 	broken := make(chan error, 1)
 	fail := func(err error) {
 		select {
@@ -191,6 +197,8 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front frontend)
 			s.linger, running = 0, false
 		case <-ctx.Done():
 			running = false
+		case <-keysChanged:
+			keys.reload(node.SetClusterKeys, log)
 		case <-keys.asked:
 			if keys.file != "" {
 				keys.reload(node.SetClusterKeys, log)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/escape"
+	"github.com/stint-go/stint/internal/tlsfiles"
 	"github.com/stint-go/stint/rules"
 )
 
@@ -27,16 +28,21 @@ type serveFlags struct {
 	linger                  time.Duration
 	log                     string
 	access                  accessFlags
+	logLevel                slog.Level
+	tls                     tlsfiles.Config
 	strict                  strictFlags
 	defaultMode             stint.Mode // ratelimit only
 }
 
 func (f *serveFlags) register(cmd *cobra.Command, defaultHTTP string) {
 	fs := cmd.Flags()
-	fs.StringVar(&f.http, "http", defaultHTTP, "`HOST:PORT` for the HTTP API; port 0 picks a free port")
+	fs.StringVar(&f.http, "http", defaultHTTP, "`HOST:PORT` or unix:PATH for the HTTP API; port 0 picks a free port")
+	fs.StringVar(&f.tls.Cert, "tls-cert", "", "PEM `FILE` with the certificate chain of the HTTP API; reloaded when it changes")
+	fs.StringVar(&f.tls.Key, "tls-key", "", "PEM `FILE` with the private key of --tls-cert")
+	fs.StringVar(&f.tls.CA, "tls-client-ca", "", "require client certificates signed by a CA in this PEM `FILE`")
 	fs.StringVar(&f.gossip, "gossip", "", "`HOST:PORT` for cluster traffic, TCP and UDP (default: standalone)")
 	fs.StringVar(&f.advertise, "advertise", "", "`HOST:PORT` that peers use to reach this node (default: the --gossip address)")
-	fs.StringArrayVar(&f.join, "join", nil, "`ADDRESS` of a cluster member: host:port, dns+host:port or dnssrv+name (repeatable)")
+	fs.StringArrayVar(&f.join, "join", nil, "`ADDRESS` of a cluster member: host:port, dns+host:port or dnssrv+name (repeatable or comma-separated)")
 	fs.StringVar(&f.name, "name", "", "`NAME` of this node, unique in the cluster (default: host name and a random suffix)")
 	fs.StringArrayVar(&f.limits, "limit", nil, "`NAME=SPEC` of a limit, such as api=100/s or 'web=100/min algorithm=sliding-window' (repeatable)")
 	fs.StringVar(&f.rules, "config", "", "rules `FILE` with limits, tiers and routes; reloaded when it changes")
@@ -51,12 +57,13 @@ func (f *serveFlags) register(cmd *cobra.Command, defaultHTTP string) {
 	f.access.register(cmd)
 	f.strict.register(cmd)
 	fs.StringVar(&f.log, "log", "text", "format of the log on standard error: text or json")
+	fs.TextVar(&f.logLevel, "log-level", slog.LevelInfo, "lowest `LEVEL` to log: debug, info, warn or error")
 }
 
 // config checks the flags, and reports everything that is wrong with them at once.
 func (f *serveFlags) config() (cfg stint.Config, limits []stint.Limit, err error) {
 	cfg = stint.Config{
-		Name: f.name, Bind: f.gossip, Advertise: f.advertise, Join: f.join,
+		Name: f.name, Bind: f.gossip, Advertise: f.advertise, Join: splitItems(strings.Join(f.join, ","), ","),
 		Label: f.label, StateFile: f.state, SyncInterval: f.sync, ProbeInterval: f.probe, MaxKeys: f.maxKeys,
 		MaxOverrides: f.maxOverrides,
 	}
@@ -69,11 +76,17 @@ func (f *serveFlags) config() (cfg stint.Config, limits []stint.Limit, err error
 	}
 	if f.gossip == "" {
 		if len(f.join) > 0 {
-			bad("join", "requires --gossip HOST:PORT")
+			bad("join", "requires --gossip HOST:PORT or STINT_GOSSIP")
 		}
 		if f.advertise != "" {
 			bad("advertise", "requires --gossip HOST:PORT")
 		}
+	}
+	if len(f.join) > 0 && len(cfg.Join) == 0 {
+		bad("join", "has no address: use host:port")
+	}
+	if f.http == "" && f.tls != (tlsfiles.Config{}) {
+		bad("http", "is required by --tls-cert, --tls-key and --tls-client-ca; for gRPC, set GRPC_SERVER_USE_TLS")
 	}
 	if f.sync < 0 {
 		bad("sync-interval", "%v: use a positive duration", f.sync)
@@ -133,8 +146,8 @@ func parseNamed(text string) (stint.Limit, error) {
 	return l, l.Validate()
 }
 
-func (f *serveFlags) logger(level slog.Level) (*slog.Logger, error) {
-	opts := &slog.HandlerOptions{Level: level}
+func (f *serveFlags) logger() (*slog.Logger, error) {
+	opts := &slog.HandlerOptions{Level: f.logLevel}
 	switch f.log {
 	case "text":
 		return slog.New(slog.NewTextHandler(escape.Writer(os.Stderr), opts)), nil

@@ -1,4 +1,4 @@
-// Package filewatch detects changes to a rules file or directory.
+// Package filewatch detects changes to a file or directory.
 package filewatch
 
 import (
@@ -47,12 +47,12 @@ func Run(ctx context.Context, path string, log *slog.Logger, changed func() bool
 			if !ok {
 				return
 			}
-			log.Warn("rules watcher failed: checking the file for missed changes", "err", err)
+			log.Warn("file watcher failed: checking the file for missed changes", "err", err)
 		case <-quiet.C:
 			first = time.Time{}
 			err := f.refresh()
 			if err != nil && !gone {
-				log.Warn("cannot watch rules file: polling it instead", "file", path, "err", err)
+				log.Warn("cannot watch file: polling it instead", "file", path, "err", err)
 			}
 			gone = err != nil
 			if changed() {

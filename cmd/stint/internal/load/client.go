@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/arrivals"
 )
 
@@ -35,9 +36,9 @@ const (
 // add and flush belong to the driving goroutine, run and read are goroutines of their own.
 // A take's record is written by whoever holds its index.
 type client struct {
-	addr  string
-	takes []arrivals.Take
-	tally *tally
+	endpoint api.Endpoint
+	takes    []arrivals.Take
+	tally    *tally
 
 	waiting atomic.Int64 // added, and not yet settled
 	body    []byte       // being added to
@@ -59,7 +60,11 @@ func (c *client) add(id int32, body []byte) {
 		return
 	}
 	c.body = append(c.body, "POST /v1/take HTTP/1.1\r\nHost: "...)
-	c.body = append(c.body, c.addr...)
+	c.body = append(c.body, c.endpoint.Host...)
+	if value := c.endpoint.Token.Header(); value != "" {
+		c.body = append(c.body, "\r\nAuthorization: "...)
+		c.body = append(c.body, value...)
+	}
 	c.body = append(c.body, "\r\nContent-Type: application/json\r\nContent-Length: "...)
 	c.body = strconv.AppendInt(c.body, int64(len(body)), 10)
 	c.body = append(c.body, "\r\n\r\n"...)
@@ -133,8 +138,9 @@ func (l *line) close() {
 }
 
 func (c *client) dial(ctx context.Context) *line {
-	d := net.Dialer{Timeout: dialWait}
-	conn, err := d.DialContext(ctx, "tcp", c.addr)
+	ctx, cancel := context.WithTimeout(ctx, dialWait)
+	defer cancel()
+	conn, err := c.endpoint.Dial(ctx)
 	if err != nil {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,6 +24,13 @@ type Config struct {
 	Limit         string    // its name at the daemons
 	KeyName       string    // the key, or with Keys above 1 the beginning of each
 	Progress      io.Writer // a line a second; nil: none
+
+	// Endpoints has the Addrs that need TLS, a token or a Unix socket.
+	Endpoints map[string]api.Endpoint
+}
+
+func (cfg *Config) endpoint(addr string) api.Endpoint {
+	return cmp.Or(cfg.Endpoints[addr], api.Endpoint{Host: addr})
 }
 
 // Report is a run and its result.
@@ -49,8 +57,12 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	asker := &http.Client{Timeout: 2 * time.Second, Transport: &http.Transport{}} // without a proxy, as takes go
-	defer asker.CloseIdleConnections()
+	asker := daemons{}
+	for _, addr := range cfg.Addrs {
+		asker[addr] = cfg.endpoint(addr).Client(&http.Transport{}) // without a proxy, as takes go
+		asker[addr].HTTP.Timeout = 2 * time.Second
+		defer asker[addr].HTTP.CloseIdleConnections()
+	}
 	limit, err := agreed(asker, cfg)
 	if err != nil {
 		return nil, err
@@ -80,7 +92,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 func (r *Report) note(text string) { r.Notes = append(r.Notes, text) }
 
 // agreed is the limit of that name, which all daemons must have alike.
-func agreed(c *http.Client, cfg Config) (limit stint.Limit, err error) {
+func agreed(c daemons, cfg Config) (limit stint.Limit, err error) {
 	for i, addr := range cfg.Addrs {
 		all, err := limits(c, addr)
 		if err != nil {
@@ -133,7 +145,7 @@ func (cfg *Config) drive(ctx context.Context, w *watcher) ([]arrivals.Take, time
 	clients := make([]*client, len(cfg.Addrs))
 	var work, side sync.WaitGroup
 	for j, addr := range cfg.Addrs {
-		c := &client{addr: addr, takes: takes, tally: tally, lots: make(chan lot, mostWaiting)}
+		c := &client{endpoint: cfg.endpoint(addr), takes: takes, tally: tally, lots: make(chan lot, mostWaiting)}
 		clients[j] = c
 		work.Go(func() { c.run(ctx) })
 	}

@@ -3,7 +3,6 @@ package load
 import (
 	"context"
 	"math"
-	"net/http"
 	"sync"
 	"time"
 
@@ -13,9 +12,12 @@ import (
 // watchEvery is how often servers are asked how old their news is.
 const watchEvery = 500 * time.Millisecond
 
+// daemons has a client for each address.
+type daemons map[string]api.Client
+
 // watcher asks the servers what they know of each other, and keeps the worst.
 type watcher struct {
-	client *http.Client
+	client daemons
 	addrs  []string
 
 	mu    sync.Mutex
@@ -78,7 +80,7 @@ func (w *watcher) ask(addr string) {
 }
 
 // limits returns the limits that a server has, name to text.
-func limits(c *http.Client, addr string) (map[string]string, error) {
+func limits(c daemons, addr string) (map[string]string, error) {
 	var body api.LimitsResponse
 	if err := getJSON(c, addr, "/v1/limits", &body); err != nil {
 		return nil, err
@@ -91,13 +93,13 @@ func limits(c *http.Client, addr string) (map[string]string, error) {
 }
 
 // used says whether anything of a key is in use at a server.
-func used(c *http.Client, addr, limit, key string) (bool, error) {
+func used(c daemons, addr, limit, key string) (bool, error) {
 	var peek api.Decision
 	err := getJSON(c, addr, api.PeekPath(limit, key), &peek)
 	return peek.ResetAfter > 0, err
 }
 
-func getJSON(c *http.Client, addr, path string, into any) error {
-	_, err := api.Client{BaseURL: "http://" + addr, HTTP: c}.Get(context.Background(), path, into)
+func getJSON(c daemons, addr, path string, into any) error {
+	_, err := c[addr].Get(context.Background(), path, into)
 	return err
 }

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/escape"
+)
+
+func limitsCommand() *cobra.Command {
+	var r remote
+	cmd := &cobra.Command{
+		Use:   "limits",
+		Short: "List a server's limits",
+		Example: `  stint limits
+  stint limits --json | jq -r '.limits[].name'`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var body api.LimitsResponse
+			return r.get(cmd, "/v1/limits", &body, func(out io.Writer) error {
+				if len(body.Limits) == 0 {
+					_, err := fmt.Fprintln(out, "no limits")
+					return err
+				}
+				w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+				fmt.Fprintln(w, "NAME\tLIMIT")
+				for _, l := range body.Limits {
+					fmt.Fprintf(w, "%s\t%s\n", escape.Line(l.Name), escape.Line(l.Limit))
+				}
+				return w.Flush()
+			})
+		},
+	}
+	r.flags(cmd)
+	return cmd
+}
+
+func reloadCommand() *cobra.Command {
+	var r remote
+	cmd := &cobra.Command{
+		Use:   "reload",
+		Short: "Reload a server's rules file",
+		Long: `Make one server read its --config file now, and print the result. If the file is invalid,
+the server keeps its previous rules.
+
+Exit codes: 0 success, 1 invalid rules, 2 error.`,
+		Example: `  stint reload --server 10.0.0.7:8080`,
+		Args:    noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var body api.ReloadResponse
+			err := r.post(cmd, "/v1/reload", nil, &body, func(out io.Writer) error {
+				result := "unchanged"
+				if body.Changed {
+					result = "reloaded"
+				}
+				_, err := fmt.Fprintf(out, "rules %s: limits %d, tiers %d, routes %d\n", result, body.Limits, body.Tiers, body.Routes)
+				return err
+			})
+			var failure *serverError
+			if !errors.As(err, &failure) || failure.reported.Status != http.StatusUnprocessableEntity {
+				return err
+			}
+			if r.json {
+				escape.Writer(cmd.OutOrStdout()).Write(failure.body)
+			} else {
+				fmt.Fprintln(escape.Writer(cmd.ErrOrStderr()), failure.reported.Message)
+			}
+			return errNo
+		},
+	}
+	r.flags(cmd)
+	return cmd
+}

@@ -1,0 +1,69 @@
+package main
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/stint-go/stint/cmd/stint/internal/socket"
+	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/tlsfiles"
+)
+
+// listen opens the listener of the HTTP API.
+func (f *serveFlags) listen(log *slog.Logger) (_ net.Listener, err error) {
+	var config *tls.Config
+	if f.tls != (tlsfiles.Config{}) {
+		if config, err = f.tls.Server(log); err != nil {
+			return nil, fmt.Errorf("%w; check --tls-cert, --tls-key and --tls-client-ca", err)
+		}
+	}
+	if f.tls.CA != "" { // requireClientCert handles clients without a certificate
+		verify := config.VerifyConnection
+		config.ClientAuth = tls.RequestClientCert
+		config.VerifyConnection = func(state tls.ConnectionState) error {
+			if len(state.PeerCertificates) == 0 {
+				return nil
+			}
+			return verify(state)
+		}
+	}
+	network, addr, advice := "tcp", f.http, "use a free local HOST:PORT, such as :8080, or port 0 to pick one"
+	if path, ok := api.SocketPath(f.http); ok {
+		network, addr, advice = "unix", path, "use unix:PATH with an unused path, under 100 bytes, in a writable directory"
+		if path == "" {
+			return nil, flagError("http", errors.New(advice))
+		}
+	}
+	listener, err := socket.Listen(network, addr)
+	if err != nil {
+		return nil, flagError("http", fmt.Errorf("%w: %s", err, advice))
+	}
+	if config != nil {
+		listener = tls.NewListener(listener, config)
+	}
+	return listener, nil
+}
+
+// requireClientCert enforces --tls-client-ca. Health checks are exempt, because the kubelet and
+// most load balancers cannot present a certificate.
+func (f *serveFlags) requireClientCert(next http.Handler) http.Handler {
+	if f.tls.CA == "" {
+		return next
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if len(r.TLS.PeerCertificates) > 0 || r.URL.Path == "/healthz" || r.URL.Path == "/readyz" {
+			next.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("Connection", "close")
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(flushWait)) // for discarding the body
+		w.WriteHeader(http.StatusForbidden)
+		fmt.Fprintln(w, `{"error":"a client certificate is required"}`)
+	})
+}
