@@ -56,6 +56,7 @@ func (d *Daemon) routes() []route {
 		{"GET", "/metrics", roleMetrics, metrics.Handler(d.node, d.figures()).ServeHTTP},
 		{"GET", "/healthz", rolePublic, d.healthz},
 		{"GET", "/readyz", rolePublic, d.readyz},
+		{"GET", "/openapi.yaml", rolePublic, serveOpenAPI},
 		{"GET", "/ui/", rolePublic, statusPage.ServeHTTP},
 	}
 }

@@ -1,0 +1,801 @@
+openapi: 3.1.0
+info:
+  title: Stint HTTP API
+  version: "1"
+  description: |
+    The API of `stint serve`. Tokens are required only if the node is configured with one.
+    Durations are seconds, unless the field's name ends in `_ms`. Unknown request fields are
+    rejected. Clients must ignore unknown response fields.
+servers:
+  - url: /
+paths:
+  /v1/take:
+    post:
+      operationId: take
+      summary: Take events from one key, or from several keys together
+      security: [{apiToken: []}, {adminToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/TakeRequest"}}}
+      responses:
+        "200":
+          description: Allowed.
+          content: {application/json: {schema: {$ref: "#/components/schemas/TakeResult"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "429":
+          description: Denied. Nothing was consumed.
+          headers: {Retry-After: {$ref: "#/components/headers/RetryAfter"}}
+          content: {application/json: {schema: {$ref: "#/components/schemas/TakeResult"}}}
+        "501": {$ref: "#/components/responses/NoStore"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/batch:
+    post:
+      operationId: batch
+      summary: Make independent takes in order
+      security: [{apiToken: []}, {adminToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Takes"}}}
+      responses:
+        "200":
+          description: One result per take.
+          content: {application/json: {schema: {$ref: "#/components/schemas/BatchResult"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/peek:
+    get:
+      operationId: peek
+      summary: Read a key without consuming anything
+      security: [{apiToken: []}, {adminToken: []}]
+      parameters:
+        - {name: limit, in: query, required: true, schema: {type: string}}
+        - {name: key, in: query, required: true, schema: {type: string}}
+      responses:
+        "200":
+          description: The decision that a take of one event would get.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Decision"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+  /v1/return:
+    post:
+      operationId: refund
+      summary: Refund unused events
+      security: [{apiToken: []}, {adminToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Take"}}}
+      responses:
+        "200":
+          description: Refunded.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Refund"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "501": {$ref: "#/components/responses/NoStore"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/charge:
+    post:
+      operationId: charge
+      summary: Record past usage, even beyond the limit
+      security: [{apiToken: []}, {adminToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Take"}}}
+      responses:
+        "200":
+          description: Recorded. The decision is the one that the next take would get.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Decision"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "501": {$ref: "#/components/responses/NoStore"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/hold:
+    post:
+      operationId: hold
+      summary: Hold an estimate or a concurrency slot
+      security: [{apiToken: []}, {adminToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/HoldRequest"}}}
+      responses:
+        "200":
+          description: Held.
+          content: {application/json: {schema: {$ref: "#/components/schemas/HoldResult"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "429":
+          description: Denied. Nothing was consumed.
+          headers: {Retry-After: {$ref: "#/components/headers/RetryAfter"}}
+          content: {application/json: {schema: {$ref: "#/components/schemas/HoldResult"}}}
+        "501": {$ref: "#/components/responses/NoStore"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/settle:
+    post:
+      operationId: settle
+      summary: End a hold at its actual cost
+      security: [{apiToken: []}, {adminToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/SettleRequest"}}}
+      responses:
+        "200":
+          description: Settled.
+          content: {application/json: {schema: {$ref: "#/components/schemas/OK"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "501": {$ref: "#/components/responses/NoStore"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/release:
+    post:
+      operationId: release
+      summary: End a hold and refund it
+      security: [{apiToken: []}, {adminToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/ReleaseRequest"}}}
+      responses:
+        "200":
+          description: Released.
+          content: {application/json: {schema: {$ref: "#/components/schemas/OK"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "501": {$ref: "#/components/responses/NoStore"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/renew:
+    post:
+      operationId: renew
+      summary: Extend a hold of a concurrency limit
+      security: [{apiToken: []}, {adminToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/RenewRequest"}}}
+      responses:
+        "200":
+          description: Renewed.
+          content: {application/json: {schema: {$ref: "#/components/schemas/OK"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "501": {$ref: "#/components/responses/NoStore"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/auth:
+    get:
+      operationId: forwardAuth
+      summary: Apply the rules file to a request that a proxy received
+      description: Accepts any method.
+      security: [{proxyToken: []}]
+      parameters:
+        - {name: X-Forwarded-Method, in: header, required: true, schema: {type: string}}
+        - {name: X-Forwarded-Uri, in: header, required: true, schema: {type: string}}
+        - {name: X-Forwarded-Host, in: header, schema: {type: string}}
+        - {name: X-Forwarded-For, in: header, schema: {type: string}}
+      responses:
+        "200": {$ref: "#/components/responses/ProxyAllowed"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/ProxyDenied"}
+        "403": {$ref: "#/components/responses/ProxyDenied"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "429": {$ref: "#/components/responses/ProxyDenied"}
+        "500": {$ref: "#/components/responses/ProxyDenied"}
+        "503": {$ref: "#/components/responses/ProxyDenied"}
+  /v1/auth/{options}:
+    get:
+      operationId: forwardAuthWithOptions
+      summary: Forward auth with another denial status or other headers
+      description: Accepts any method. A status replaces 429 and 503, and `original` selects the X-Original headers.
+      security: [{proxyToken: []}]
+      parameters:
+        - {name: options, in: path, required: true, schema: {type: string, enum: ["401", "403", original, original/401, original/403]}}
+        - {name: X-Forwarded-Method, in: header, schema: {type: string}}
+        - {name: X-Forwarded-Uri, in: header, schema: {type: string}}
+        - {name: X-Forwarded-Host, in: header, schema: {type: string}}
+        - {name: X-Forwarded-For, in: header, schema: {type: string}}
+        - {name: X-Original-Method, in: header, schema: {type: string}}
+        - {name: X-Original-Uri, in: header, schema: {type: string}}
+        - {name: X-Original-Host, in: header, schema: {type: string}}
+        - {name: X-Original-Url, in: header, schema: {type: string}}
+      responses:
+        "200": {$ref: "#/components/responses/ProxyAllowed"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/ProxyDenied"}
+        "403": {$ref: "#/components/responses/ProxyDenied"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "429": {$ref: "#/components/responses/ProxyDenied"}
+        "500": {$ref: "#/components/responses/ProxyDenied"}
+        "503": {$ref: "#/components/responses/ProxyDenied"}
+  /v1/reset:
+    post:
+      operationId: reset
+      summary: Refund all of a key's usage
+      security: [{adminToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Target"}}}
+      responses:
+        "200":
+          description: Reset.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Refund"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "501": {$ref: "#/components/responses/NoStore"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/ban:
+    post:
+      operationId: ban
+      summary: Ban a key
+      security: [{adminToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/BanRequest"}}}
+      responses:
+        "200":
+          description: Banned.
+          content: {application/json: {schema: {$ref: "#/components/schemas/OK"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "501": {$ref: "#/components/responses/NoStore"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/unban:
+    post:
+      operationId: unban
+      summary: Lift a ban
+      security: [{adminToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Target"}}}
+      responses:
+        "200":
+          description: The key is not banned.
+          content: {application/json: {schema: {$ref: "#/components/schemas/OK"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "501": {$ref: "#/components/responses/NoStore"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/bans:
+    get:
+      operationId: listBans
+      summary: List bans
+      security: [{adminToken: []}]
+      responses:
+        "200":
+          description: The active bans.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Bans"}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+  /v1/override:
+    post:
+      operationId: override
+      summary: Set or remove a key's own rate
+      security: [{adminToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/OverrideRequest"}}}
+      responses:
+        "200":
+          description: Applied.
+          content: {application/json: {schema: {$ref: "#/components/schemas/OK"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "501": {$ref: "#/components/responses/NoStore"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/overrides:
+    get:
+      operationId: listOverrides
+      summary: List a limit's run-time overrides
+      security: [{adminToken: []}]
+      parameters:
+        - {name: limit, in: query, required: true, schema: {type: string}}
+        - {name: cursor, in: query, schema: {type: string}}
+        - {name: "n", in: query, schema: {type: integer, minimum: 1, default: 1000}, description: A page has at most 10000 entries.}
+      responses:
+        "200":
+          description: One page.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Overrides"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "501": {$ref: "#/components/responses/NoStore"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/reload:
+    post:
+      operationId: reload
+      summary: Reload this node's rules file
+      security: [{adminToken: []}]
+      responses:
+        "200":
+          description: Reloaded.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Reload"}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "422":
+          description: The file is invalid. The previous rules stay active.
+          content: {application/json: {schema: {$ref: "#/components/schemas/ReloadFailure"}}}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/limits:
+    get:
+      operationId: listLimits
+      summary: List limits
+      security: [{adminToken: []}]
+      responses:
+        "200":
+          description: The limits that this node knows.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Limits"}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+  /v1/members:
+    get:
+      operationId: listMembers
+      summary: List cluster members
+      security: [{adminToken: []}]
+      responses:
+        "200":
+          description: This node's view of the cluster.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Members"}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+  /v1/stats:
+    get:
+      operationId: getStats
+      summary: Read statistics
+      security: [{adminToken: []}]
+      responses:
+        "200":
+          description: This node's counters.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Stats"}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+  /v1/top:
+    get:
+      operationId: listTopDenied
+      summary: List the most denied keys
+      security: [{adminToken: []}]
+      parameters:
+        - {name: "n", in: query, schema: {type: integer, minimum: 1, default: 10}}
+      responses:
+        "200":
+          description: Estimates, highest first.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Top"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+  /metrics:
+    get:
+      operationId: getMetrics
+      summary: Read Prometheus metrics
+      security: []
+      responses:
+        "200":
+          description: This node's metrics.
+          content: {text/plain: {schema: {type: string}}}
+        "403": {$ref: "#/components/responses/Forbidden"}
+  /healthz:
+    get:
+      operationId: checkHealth
+      summary: Check liveness
+      security: []
+      responses:
+        "200":
+          description: The process is running.
+          content: {application/json: {schema: {$ref: "#/components/schemas/OK"}}}
+  /readyz:
+    get:
+      operationId: checkReadiness
+      summary: Check readiness
+      security: []
+      responses:
+        "200":
+          description: The node is ready for traffic.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Ready"}}}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /openapi.yaml:
+    get:
+      operationId: getOpenAPI
+      summary: Read this document
+      security: []
+      responses:
+        "200":
+          description: This document.
+          content: {application/yaml: {schema: {type: string}}}
+  /ui/:
+    get:
+      operationId: getStatusPage
+      summary: Open the status page
+      security: []
+      responses:
+        "200":
+          description: A static page that calls this API.
+          content: {text/html: {schema: {type: string}}}
+components:
+  securitySchemes:
+    apiToken: {type: http, scheme: bearer, description: From STINT_API_TOKEN or --api-token-file.}
+    adminToken: {type: http, scheme: bearer, description: From STINT_ADMIN_TOKEN or --admin-token-file.}
+    proxyToken: {type: apiKey, in: header, name: Stint-Token, description: Either token. Authorization belongs to the end user.}
+  headers:
+    RetryAfter: {schema: {type: integer, minimum: 1}, description: Seconds to wait. Absent if waiting cannot help.}
+  responses:
+    Invalid:
+      description: The request is invalid.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
+    Unauthorized:
+      description: The token is missing or wrong.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
+    Forbidden:
+      description: The admin token is required, or a browser used another origin or a host name that is not allowed.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
+    NotFound:
+      description: The limit, hold or rules file does not exist.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
+    TooLarge:
+      description: The body exceeds 1 MiB.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
+    NoStore:
+      description: The limit is strict, and the node has no store.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
+    Unavailable:
+      description: The node is joining, shutting down or at capacity, or the strict store is unavailable.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
+    ProxyAllowed:
+      description: Allowed. The rules file selects the rate limit headers.
+    ProxyDenied:
+      description: |
+        Problem details mean that the request is limited (429), blocked (403) or cannot be decided in
+        time (503). A status chosen by the path has no body. An Error concerns the proxy or the node,
+        such as a wrong token (401), an untrusted proxy (403) or a concurrency limit (500).
+      headers: {Retry-After: {$ref: "#/components/headers/RetryAfter"}}
+      content:
+        application/problem+json: {schema: {type: object, additionalProperties: true}}
+        application/json: {schema: {$ref: "#/components/schemas/Error"}}
+  schemas:
+    Timeout: {type: number, format: double, exclusiveMinimum: 0, maximum: 315532800}
+    HoldID: {type: string, pattern: "^[0-9a-fA-F]{32}$"}
+    Target:
+      type: object
+      additionalProperties: false
+      required: [limit, key]
+      properties:
+        limit: {type: string, minLength: 1}
+        key: {type: string}
+    Take:
+      type: object
+      additionalProperties: false
+      required: [limit, key]
+      properties:
+        limit: {type: string, minLength: 1}
+        key: {type: string}
+        "n": {type: integer, format: int64, minimum: 0, default: 1}
+    TakeRequest:
+      oneOf: [{$ref: "#/components/schemas/SingleTake"}, {$ref: "#/components/schemas/Takes"}]
+    SingleTake:
+      type: object
+      additionalProperties: false
+      required: [limit, key]
+      properties:
+        limit: {type: string, minLength: 1}
+        key: {type: string}
+        "n": {type: integer, format: int64, minimum: 0, default: 1}
+        wait: {type: number, format: double, minimum: 0, maximum: 3600, description: How long to queue for capacity.}
+    Takes:
+      type: object
+      additionalProperties: false
+      required: [takes]
+      properties:
+        takes: {type: array, items: {$ref: "#/components/schemas/Take"}, minItems: 1, maxItems: 1000}
+    HoldRequest:
+      type: object
+      additionalProperties: false
+      required: [limit, key, ttl]
+      properties:
+        limit: {type: string, minLength: 1}
+        key: {type: string}
+        "n": {type: integer, format: int64, minimum: 1, default: 1}
+        ttl: {$ref: "#/components/schemas/Timeout"}
+    SettleRequest:
+      type: object
+      additionalProperties: false
+      required: [hold, "n"]
+      properties:
+        hold: {$ref: "#/components/schemas/HoldID"}
+        "n": {type: integer, format: int64, minimum: 0, description: Events actually used.}
+    ReleaseRequest:
+      type: object
+      additionalProperties: false
+      required: [hold]
+      properties:
+        hold: {$ref: "#/components/schemas/HoldID"}
+    RenewRequest:
+      type: object
+      additionalProperties: false
+      required: [hold, ttl]
+      properties:
+        hold: {$ref: "#/components/schemas/HoldID"}
+        ttl: {$ref: "#/components/schemas/Timeout"}
+    BanRequest:
+      type: object
+      additionalProperties: false
+      required: [limit, key, for]
+      properties:
+        limit: {type: string, minLength: 1}
+        key: {type: string}
+        for: {$ref: "#/components/schemas/Timeout"}
+    OverrideRequest:
+      type: object
+      additionalProperties: false
+      required: [limit, key]
+      properties:
+        limit: {type: string, minLength: 1}
+        key: {type: string}
+        rate: {type: string, description: Such as 100/day. Required unless remove is true.}
+        until: {type: string, format: date-time, description: Cannot be combined with for.}
+        for: {$ref: "#/components/schemas/Timeout"}
+        remove: {type: boolean, description: "Cannot be combined with rate, until or for."}
+    Error:
+      type: object
+      required: [error]
+      properties:
+        error: {type: string}
+        status: {type: integer, format: int64, description: The HTTP status. Only in a batch.}
+        code: {type: string, examples: [hold_required, invalid_override, not_renewable, too_many_holds, too_many_overrides]}
+    OK:
+      type: object
+      required: [ok]
+      properties:
+        ok: {type: boolean}
+        warning: {type: string, description: Why the operation may not have the intended effect.}
+    Ready:
+      type: object
+      required: [ready]
+      properties:
+        ready: {type: boolean}
+    Decision:
+      type: object
+      required: [ok, limit, remaining, retry_after, reset_after, source]
+      properties:
+        ok: {type: boolean}
+        limit: {type: string}
+        remaining: {type: integer, format: int64}
+        retry_after: {type: number, format: double, description: "0 if allowed, -1 if waiting cannot help."}
+        reset_after: {type: number, format: double}
+        delay: {type: number, format: double, description: How long to wait before proceeding under a leaky bucket.}
+        source: {type: string, enum: [local, shared, strict, fallback]}
+        rate: {type: string, description: "The key's own rate, if it has an override."}
+        owner: {type: boolean, description: The key's owner decided. The source is then strict.}
+        banned: {type: boolean}
+        dry_run: {type: boolean, description: The limit is not enforced.}
+        would_deny: {type: boolean, description: Allowed only because of dry_run.}
+    TakeResult:
+      type: object
+      allOf: [{$ref: "#/components/schemas/Decision"}]
+      properties:
+        results: {type: array, items: {$ref: "#/components/schemas/Decision"}, description: One per entry of takes.}
+    HoldResult:
+      type: object
+      allOf: [{$ref: "#/components/schemas/Decision"}]
+      properties:
+        hold: {$ref: "#/components/schemas/HoldID", description: Absent if denied.}
+    BatchResult:
+      type: object
+      required: [results]
+      properties:
+        results: {type: array, items: {$ref: "#/components/schemas/BatchEntry"}}
+    BatchEntry:
+      oneOf: [{$ref: "#/components/schemas/Decision"}, {$ref: "#/components/schemas/Error"}]
+    Refund:
+      type: object
+      required: [returned]
+      properties:
+        returned: {type: integer, format: int64}
+    Bans:
+      type: object
+      required: [bans]
+      properties:
+        bans: {type: array, items: {$ref: "#/components/schemas/Ban"}}
+    Ban:
+      type: object
+      required: [limit, key, for]
+      properties:
+        limit: {type: string}
+        key: {type: string}
+        for: {type: number, format: double, description: Time remaining.}
+    Overrides:
+      type: object
+      required: [overrides]
+      properties:
+        overrides: {type: array, items: {$ref: "#/components/schemas/Override"}}
+        next: {type: string, description: The cursor of the next page.}
+    Override:
+      type: object
+      required: [key, rate]
+      properties:
+        key: {type: string}
+        rate: {type: string}
+        until: {type: string, format: date-time}
+    Reload:
+      type: object
+      required: [ok, changed, limits, tiers, routes]
+      properties:
+        ok: {type: boolean}
+        changed: {type: boolean}
+        limits: {type: integer, format: int64}
+        tiers: {type: integer, format: int64}
+        routes: {type: integer, format: int64}
+    ReloadFailure:
+      type: object
+      required: [error, faults]
+      properties:
+        error: {type: string}
+        faults: {type: array, items: {$ref: "#/components/schemas/RuleError"}}
+    RuleError:
+      type: object
+      required: [file, line, col, error]
+      properties:
+        file: {type: string}
+        line: {type: integer, format: int64}
+        col: {type: integer, format: int64}
+        field: {type: string}
+        error: {type: string}
+    Limits:
+      type: object
+      required: [limits]
+      properties:
+        limits: {type: array, items: {$ref: "#/components/schemas/Limit"}}
+    Limit:
+      type: object
+      required: [name, limit]
+      properties:
+        name: {type: string}
+        limit: {type: string}
+    Members:
+      type: object
+      required: [members, limits]
+      properties:
+        members: {type: array, items: {$ref: "#/components/schemas/Member"}}
+        limits: {type: array, items: {$ref: "#/components/schemas/Overshoot"}}
+    Member:
+      type: object
+      required: [name, addr, state, incarnation, self, joining, in_session, lag_ms, lag_max_ms, backlog, unacked, bytes_out, bytes_in, reconnects]
+      properties:
+        name: {type: string}
+        addr: {type: string}
+        state: {type: string}
+        incarnation: {type: string}
+        self: {type: boolean}
+        joining: {type: boolean}
+        in_session: {type: boolean}
+        lag_ms: {type: number, format: double}
+        lag_max_ms: {type: number, format: double}
+        backlog: {type: integer, format: int64}
+        unacked: {type: integer, format: int64}
+        bytes_out: {type: integer, format: int64}
+        bytes_in: {type: integer, format: int64}
+        reconnects: {type: integer, format: int64}
+    Overshoot:
+      type: object
+      required: [name, bound, excess]
+      properties:
+        name: {type: string}
+        bound: {type: number, format: double, description: The overshoot bound in events.}
+        excess: {type: integer, format: int64, description: Recent overshoot in events.}
+    Stats:
+      type: object
+      required: [name, joining, alone, nodes, missing, keys, max_keys, table_bytes, evicted, overflowed, forgiven, unheld, lost, dropped, malformed, log_entries, log_bytes, holds, bans, overrides, limits_rejected, gap_ms, skew_ms, limits, peers]
+      properties:
+        name: {type: string}
+        joining: {type: boolean}
+        alone: {type: boolean}
+        state_saved: {type: string, format: date-time}
+        nodes: {type: integer, format: int64}
+        missing: {type: integer, format: int64}
+        keys: {type: integer, format: int64}
+        max_keys: {type: integer, format: int64}
+        table_bytes: {type: integer, format: int64}
+        evicted: {type: integer, format: int64}
+        overflowed: {type: integer, format: int64}
+        forgiven: {type: integer, format: int64, description: Discarded late usage.}
+        unheld: {type: integer, format: int64, description: Dropped holds and bans.}
+        lost: {type: integer, format: int64}
+        dropped: {type: integer, format: int64}
+        malformed: {type: integer, format: int64}
+        log_entries: {type: integer, format: int64}
+        log_bytes: {type: integer, format: int64}
+        holds: {type: integer, format: int64}
+        bans: {type: integer, format: int64}
+        overrides: {type: integer, format: int64}
+        limits_rejected: {type: integer, format: int64}
+        gap_ms: {type: number, format: double, description: The batch interval.}
+        skew_ms: {type: number, format: double}
+        limits: {type: array, items: {$ref: "#/components/schemas/LimitStats"}}
+        peers: {type: array, items: {$ref: "#/components/schemas/Member"}}
+        strict: {$ref: "#/components/schemas/StrictStats"}
+        owner: {$ref: "#/components/schemas/OwnerStats"}
+        rules: {$ref: "#/components/schemas/RulesStats"}
+    LimitStats:
+      type: object
+      allOf: [{$ref: "#/components/schemas/Overshoot"}]
+      required: [limit, allowed, denied]
+      properties:
+        limit: {type: string}
+        allowed: {type: integer, format: int64}
+        denied: {type: integer, format: int64}
+    StrictStats:
+      type: object
+      required: [away, failures, fallbacks, owed, owed_keys, unpaid]
+      properties:
+        away: {type: boolean, description: The circuit breaker is open.}
+        failures: {type: object, additionalProperties: {type: integer, format: int64}}
+        fallbacks: {type: object, additionalProperties: {type: integer, format: int64}}
+        owed: {type: integer, format: int64, description: Events in pending writes.}
+        owed_keys: {type: integer, format: int64}
+        unpaid: {type: integer, format: int64, description: Events in dropped writes.}
+    OwnerStats:
+      type: object
+      required: [forwarded, served, failures, local_denials, pending, open_circuits, fallbacks]
+      properties:
+        forwarded: {type: integer, format: int64}
+        served: {type: integer, format: int64}
+        failures: {type: integer, format: int64}
+        local_denials: {type: integer, format: int64}
+        pending: {type: integer, format: int64}
+        open_circuits: {type: integer, format: int64}
+        fallbacks: {type: object, additionalProperties: {type: integer, format: int64}}
+    RulesStats:
+      type: object
+      required: [file, changed, reloads, failed]
+      properties:
+        file: {type: string}
+        changed: {type: string, format: date-time}
+        reloads: {type: integer, format: int64}
+        failed: {type: integer, format: int64}
+        last_error: {type: string}
+    Top:
+      type: object
+      required: [top, within]
+      properties:
+        top: {type: array, items: {$ref: "#/components/schemas/DeniedKey"}}
+        within: {type: number, format: double, description: The period covered.}
+    DeniedKey:
+      type: object
+      required: [limit, key, events, error]
+      properties:
+        limit: {type: string}
+        key: {type: string}
+        events: {type: integer, format: int64}
+        error: {type: integer, format: int64, description: The margin of error of events.}
