@@ -37,7 +37,7 @@ func snippet(t *testing.T, language string, places ...string) string {
 
 // nginxRecipe starts the documented configuration, with further replacements.
 func nginxRecipe(t *testing.T, daemon, app string, changes ...string) string {
-	return proxytest.Nginx(t, snippet(t, "nginx", append(changes, "listen 80", "listen ADDR", "127.0.0.1:8080", daemon, "127.0.0.1:3000", app)...))
+	return proxytest.Nginx(t, snippet(t, "nginx", append(changes, "YOUR_API_TOKEN", apiToken, "listen 80", "listen ADDR", "127.0.0.1:8080", daemon, "127.0.0.1:3000", app)...))
 }
 
 func caddyRecipe(t *testing.T, daemon, app string, _ ...string) string {

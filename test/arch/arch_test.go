@@ -70,6 +70,7 @@ var stint = architecture{
 	},
 	testOnly: []string{
 		"golang.org/x/time", "pgregory.net/rapid", "github.com/rogpeppe/go-internal", "github.com/santhosh-tekuri/jsonschema",
+		"go.yaml.in/yaml",
 	},
 	pure: []string{
 		"bytes", "cmp", "container/heap", "encoding/binary", "encoding/hex", "errors", "fmt", "hash/fnv", "io", "iter",

@@ -1,0 +1,115 @@
+package main
+
+import (
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestTokensRotate(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "tokens")
+	write := func(text string) {
+		if err := os.WriteFile(file+".new", []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Rename(file+".new", file); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("s3cret-old")
+	t.Setenv("STINT_API_TOKEN", "s3cret-a,s3cret-b")
+	t.Setenv("STINT_ADMIN_TOKEN", "s3cret-unused")
+	p := serveProcess(t, "a", "--admin-token-file", file)
+	expect := func(path string, statuses map[string]int) {
+		t.Helper()
+		for token, want := range statuses {
+			r, _ := http.NewRequest("GET", "http://"+p.http+path, nil)
+			r.Header.Set("Authorization", "Bearer s3cret-"+token)
+			resp, err := http.DefaultClient.Do(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			body, _ := io.ReadAll(resp.Body)
+			resp.Body.Close()
+			if resp.StatusCode != want || strings.Contains(string(body), "s3cret") {
+				t.Errorf("%s with token %s: %d %s, want %d and no token", path, token, resp.StatusCode, body, want)
+			}
+		}
+	}
+	expect("/v1/stats", map[string]int{"old": 200, "new": 401, "unused": 401, "a": 403, "b": 403})
+	for i, step := range []struct {
+		text string
+		old  int
+	}{{"s3cret-new\ns3cret-old", 200}, {"s3cret invalid", 200}, {"s3cret-new", 401}, {"", 401}} {
+		write(step.text)
+		eventually(t, time.Minute, "a reload", func() bool { return p.said("token file reload") > i })
+		expect("/v1/stats", map[string]int{"old": step.old, "new": 200})
+	}
+	expect("/metrics", map[string]int{"wrong": 200})
+	p.terminate(t)
+	if p.said("s3cret") > 0 {
+		t.Error("a token was logged")
+	}
+}
+
+func TestTokensStayOutOfHelpAndErrors(t *testing.T) {
+	t.Setenv("STINT_API_TOKEN", "s3cret invalid")
+	t.Setenv("STINT_ADMIN_TOKEN", "")
+	t.Setenv("STINT_REDIS", "redis://:s3cret@127.0.0.1:port")
+	for args, want := range map[string]string{
+		"serve --help":             "--api-token-file",
+		"ratelimit --help":         "--api-token-file",
+		"take --help":              "--server",
+		"serve --http 127.0.0.1:0": "STINT_ADMIN_TOKEN: contains no token",
+		"serve --http 127.0.0.1:0 --api-token-file s3cret": "--api-token-file",
+	} {
+		out, _ := exec.Command("stint", strings.Fields(args)...).CombinedOutput()
+		if !strings.Contains(string(out), want) || strings.Contains(string(out), "s3cret") {
+			t.Errorf("stint %s: want %q and no secret in:\n%s", args, want, out)
+		}
+	}
+}
+
+// listenerAt has an address but no socket.
+type listenerAt struct {
+	net.Listener
+	ip net.IP
+}
+
+func (l listenerAt) Addr() net.Addr { return &net.TCPAddr{IP: l.ip} }
+
+func TestTokensWarnings(t *testing.T) {
+	strong := strings.Repeat("x", weakTokenLength)
+	for _, tt := range []struct {
+		listener         net.Listener
+		api, admin, want string
+	}{
+		{listenerAt{ip: net.IPv6loopback}, "", "", ""},
+		{listenerAt{ip: net.IPv4zero}, "", "", "beyond loopback"},
+		{listenerAt{ip: net.IPv4zero}, strong, strong + "y", ""},
+		{listenerAt{ip: net.IPv4zero}, "x", strong, "short"},
+		{listenerAt{ip: net.IPv4zero}, strong, strong, "also an admin token"},
+		{nil, strong, strong, "no effect"},
+	} {
+		var f accessFlags
+		if tt.api != "" {
+			t.Setenv("STINT_API_TOKEN", tt.api)
+			t.Setenv("STINT_ADMIN_TOKEN", tt.admin)
+			if _, err := f.load(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var log strings.Builder
+		f.warn(tt.listener, slog.New(slog.NewTextHandler(&log, nil)))
+		if got := log.String(); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
+			t.Errorf("%+v: logged %q", tt, got)
+		}
+	}
+}
