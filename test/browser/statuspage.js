@@ -1,0 +1,206 @@
+// Drives the status page in Chromium. TestStatusPage in cmd/stint starts the servers and runs
+// this file. The tests share one page and run in order.
+
+import assert from 'node:assert/strict';
+import { writeFile } from 'node:fs/promises';
+import { after, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { chromium } from 'playwright-core';
+
+/**
+ * @import {Decision} from '../../internal/webui/assets/api.js'
+ * @typedef {{url: string, pid: number}} Daemon
+ */
+
+/**
+ * @type {{browser: string, apiToken: string, adminToken: string, rules: string, redisPid: number,
+ *   embedded: string, one: Daemon, two: Daemon, three: Daemon}}
+ */
+const setup = JSON.parse(process.argv[2] ?? '');
+const { one, two, three } = setup;
+const TIMEOUT_MS = 45_000;
+const MARKUP = '<img src=x onerror="alert(1)">&amp;';
+
+const browser = await chromium.launch({ executablePath: setup.browser, args: ['--disable-gpu', '--disable-quic'] });
+after(() => browser.close());
+const page = await browser.newPage();
+page.setDefaultTimeout(TIMEOUT_MS);
+
+/** @type {string[]} */
+const errors = [];
+page.on('pageerror', (error) => errors.push(error.message));
+page.on('console', (message) => {
+  if (message.type() === 'error' && !message.text().startsWith('Failed to load resource')) errors.push(message.text());
+});
+
+/**
+ * @param {string} selector
+ * @param {string | RegExp} hasText
+ */
+function shows(selector, hasText) {
+  return page.locator(selector, { hasText }).waitFor();
+}
+
+/** @param {string} name */
+function press(name) {
+  return page.getByRole('button', { name, exact: true }).press('Enter');
+}
+
+/** @param {() => Promise<unknown>} condition */
+async function eventually(condition) {
+  for (const deadline = Date.now() + TIMEOUT_MS; !(await condition()); await sleep(100)) {
+    assert.ok(Date.now() < deadline, `timed out: ${condition}`);
+  }
+}
+
+/**
+ * @param {Daemon} daemon
+ * @param {string} path
+ * @param {object} [body]
+ * @returns {Promise<Decision>}
+ */
+async function call(daemon, path, body) {
+  const headers = { Authorization: `Bearer ${setup.apiToken}` };
+  const response = await fetch(daemon.url + path, { method: body ? 'POST' : 'GET', headers, body: JSON.stringify(body) });
+  return response.json();
+}
+
+/** @param {string} key */
+function take(key, limit = 'api', n = 1) {
+  return call(one, '/v1/take', { limit, key, n });
+}
+
+function peekAtTwo() {
+  return call(two, `/v1/peek?limit=api&key=${encodeURIComponent(MARKUP)}`);
+}
+
+/** @param {string} token */
+async function signIn(token) {
+  await page.getByLabel('Admin token').fill(token);
+  await page.keyboard.press('Enter');
+}
+
+test('only the admin token signs in', async () => {
+  await page.goto(`${one.url}/ui`);
+  await signIn('wrong');
+  await shows('#sign-in-error', 'not valid');
+  await signIn(setup.apiToken);
+  await shows('#sign-in-error', 'use the admin token');
+  await signIn(setup.adminToken);
+  await press('Sign out');
+  await signIn(setup.adminToken);
+  await page.reload();
+  await shows('#nodes', '3');
+  await shows('#members tr', /three.*Up[\d.]+ m?s/);
+});
+
+test('charts move', async () => {
+  const chart = page.locator('#charts [data-id=api]');
+  let keys = 0;
+  for (const outcome of ['allowed', 'denied']) {
+    await shows(`[data-id=api] .${outcome} b`, /^0$/);
+    const height = () => chart.locator(`path.${outcome}`).evaluate((path) => /** @type {SVGPathElement} */ (path).getBBox().height);
+    assert.equal(await height(), 0);
+    await eventually(async () => {
+      await take(outcome === 'allowed' ? `user-${keys++}` : MARKUP);
+      return (await height()) > 0;
+    });
+  }
+});
+
+test('a key with markup or control characters stays text', async () => {
+  await take('a\u202eb', 'api', 6);
+  await shows('#top .key', 'a\\u202eb');
+  await press(MARKUP);
+  await shows('#result-key', MARKUP);
+  await shows('#decision', 'Denied');
+  assert.equal(await page.locator('main img').count(), 0);
+});
+
+test('the focus stays on a key when its row moves', async () => {
+  await page.getByRole('button', { name: MARKUP }).focus();
+  await take('x'.repeat(200), 'api', 10_000);
+  await shows('#top tr:first-child .key:disabled', 'x…');
+  await shows('.key:focus', MARKUP);
+});
+
+test('reset, ban and override take effect on another node', async () => {
+  await page.getByLabel('Key', { exact: true }).fill('typed but not looked up');
+  await eventually(async () => !(await peekAtTwo()).ok);
+  page.once('dialog', (dialog) => dialog.accept());
+  await press('Reset usage');
+  await eventually(async () => (await peekAtTwo()).ok);
+
+  await press('Ban');
+  await shows('#decision', 'Banned');
+  await eventually(async () => (await peekAtTwo()).banned);
+  await press('Unban');
+  await eventually(async () => (await peekAtTwo()).ok);
+  await shows('#outcome', 'Ban lifted');
+
+  await page.getByLabel('Rate').fill('plenty');
+  await press('Set override');
+  await shows('#outcome[data-tone=bad]', 'plenty');
+  await page.getByLabel('Rate').fill('70/day');
+  await press('Set override');
+  await shows('#own-rate', '70/');
+  await eventually(async () => (await peekAtTwo()).rate?.startsWith('70/'));
+  await press('Remove override');
+  await eventually(async () => !(await peekAtTwo()).rate);
+});
+
+test('a killed node, a Redis outage and a reload error show', async () => {
+  await shows('#redis', /^Available/);
+  process.kill(three.pid, 'SIGKILL');
+  process.kill(setup.redisPid, 'SIGKILL');
+  await writeFile(setup.rules, 'limits: {api: <b>nonsense</b>}\n');
+  await eventually(async () => {
+    await take('key', 'exact');
+    return (await page.locator('#redis').textContent()) === 'Unavailable';
+  });
+  await shows('#members tr', /three.*Down/);
+  await shows('#problems', '<b>nonsense');
+});
+
+test('the page fits a desktop and a phone', async () => {
+  const directory = process.env.STINT_TEST_SCREENSHOTS;
+  for (const width of [1280, 360]) {
+    await page.setViewportSize({ width, height: 800 });
+    for (const colorScheme of /** @type {const} */ (['light', 'dark'])) {
+      await page.emulateMedia({ colorScheme });
+      if (directory) await page.screenshot({ path: `${directory}/${width}-${colorScheme}.png`, fullPage: true });
+      assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width);
+    }
+  }
+});
+
+test('an unknown limit is reported', async () => {
+  await page.locator('#limit').fill('missing');
+  await press('Look up');
+  await shows('#outcome[data-tone=bad]', 'missing');
+  assert.ok(await page.locator('#result').isHidden());
+});
+
+test('a lost connection shows, and recovers', async () => {
+  await page.context().setOffline(true);
+  await shows('#disconnected', 'Last update');
+  await page.context().setOffline(false);
+  await shows('#connection', 'Live');
+  process.kill(one.pid, 'SIGKILL');
+  await shows('#connection', 'Disconnected');
+});
+
+test('an embedded page is read-only, with no limits or many', async () => {
+  await page.goto(setup.embedded);
+  await shows('#charts-note', 'no limits yet');
+  await shows('#top-note', 'Nothing was denied');
+  assert.ok(await page.locator('#admin').isHidden());
+  for (let i = 0; i < 20; i++) await fetch(new URL(`/define?name=limit-${i}`, setup.embedded));
+  await shows('#charts-note', '12 of 20');
+  await page.getByLabel('Filter limits').fill('-19');
+  assert.deepEqual(await page.locator('#charts h3').allTextContents(), ['limit-19']);
+});
+
+test('no script failed or violated the content security policy', () => {
+  assert.deepEqual(errors, []);
+});
