@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/daemon"
 	"github.com/stint-go/stint/internal/validate"
 )
@@ -90,7 +91,7 @@ Endpoints:
   POST  /v1/take /v1/batch /v1/return /v1/reset /v1/hold /v1/settle /v1/release
         /v1/ban /v1/unban /v1/reload
   GET   /v1/peek?limit=&key= /v1/bans /v1/top?n= /v1/limits /v1/members /v1/stats
-        /healthz /readyz /metrics (Prometheus) /openapi.yaml
+        /healthz /readyz /metrics (Prometheus) /openapi.yaml /ui/ (status page)
   any   /v1/auth`,
 		Example: `  stint serve --limit api=100/s
   stint serve --limit 'daily=1000/day calendar=day zone=Europe/Paris' --state stint.state
@@ -116,6 +117,8 @@ type frontend interface {
 	// Start begins to serve and returns its addresses as log attributes. It passes later
 	// listener errors to fail.
 	Start(node *stint.Node, fail func(error)) (attrs []any, err error)
+	// RulesStats describes the reloads of its rules. It returns nil before the first load.
+	RulesStats() *api.RulesStats
 	// Drain makes health checks fail. Requests are served as before.
 	Drain()
 	// Stop finishes requests in flight, until ctx ends, and accepts no more.
@@ -174,6 +177,7 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front frontend)
 	}
 	var attrs []any
 	if front != nil {
+		d.ReportEnvoyRules(front.RulesStats)
 		if attrs, err = front.Start(node, fail); err != nil {
 			follow.stop()
 			return errors.Join(err, goodbye(node))

@@ -81,6 +81,7 @@ type Stats struct {
 	Strict     *StrictStats `json:"strict,omitempty"`
 	Owner      *OwnerStats  `json:"owner,omitempty"`
 	Rules      *RulesStats  `json:"rules,omitempty"`
+	EnvoyRules *RulesStats  `json:"envoy_rules,omitempty"`
 
 	LimitsRejected int64 `json:"limits_rejected"`
 }

@@ -48,6 +48,8 @@ type Daemon struct {
 	draining atomic.Bool
 	access   Access
 
+	envoyRules func() *api.RulesStats // nil except in stint ratelimit
+
 	rules         *rules.Live  // nil: none
 	decide        http.Handler // by rules, for proxies
 	dry           metrics.Tally

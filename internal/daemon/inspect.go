@@ -88,6 +88,9 @@ func ownerStats(s *stint.OwnerStats) *api.OwnerStats {
 	}
 }
 
+// ReportEnvoyRules adds the result of stats to /v1/stats. Call it before the daemon serves.
+func (d *Daemon) ReportEnvoyRules(stats func() *api.RulesStats) { d.envoyRules = stats }
+
 func (d *Daemon) stats(w http.ResponseWriter, _ *http.Request) {
 	s := d.node.Stats()
 	body := api.Stats{
@@ -98,6 +101,9 @@ func (d *Daemon) stats(w http.ResponseWriter, _ *http.Request) {
 		Holds: s.Holds, Bans: s.Bans, Overrides: s.Overrides, Skew: millis(s.Skew), Alone: s.Alone, StateSaved: s.StateSaved,
 		Limits: []api.LimitStats{}, Peers: memberBodies(s.Peers),
 		Strict: strictStats(s.Strict), Owner: ownerStats(s.Owner), Rules: d.rulesStats(),
+	}
+	if d.envoyRules != nil {
+		body.EnvoyRules = d.envoyRules()
 	}
 	for _, l := range s.Limits {
 		body.Limits = append(body.Limits, api.LimitStats{

@@ -747,6 +747,7 @@ components:
         strict: {$ref: "#/components/schemas/StrictStats"}
         owner: {$ref: "#/components/schemas/OwnerStats"}
         rules: {$ref: "#/components/schemas/RulesStats"}
+        envoy_rules: {$ref: "#/components/schemas/RulesStats"}
     LimitStats:
       type: object
       allOf: [{$ref: "#/components/schemas/Overshoot"}]

@@ -6,9 +6,10 @@
  * @typedef {{name: string, limit: string, allowed: number, denied: number}} LimitStats
  * @typedef {{name: string, addr: string, incarnation: string, state: string, joining: boolean,
  *   in_session: boolean, lag_ms: number, lag_max_ms: number}} Member
+ * @typedef {{last_error?: string}} RulesStats
  * @typedef {{name: string, nodes: number, joining: boolean, alone: boolean, keys: number, bans: number,
  *   overrides: number, limits: LimitStats[], peers: Member[], strict?: {away: boolean},
- *   rules?: {last_error?: string}}} Stats
+ *   rules?: RulesStats, envoy_rules?: RulesStats}} Stats
  * @typedef {{top: (Target & {events: number, error: number})[], within: number}} Top
  * @typedef {{ok: boolean, remaining: number, retry_after: number, rate?: string, banned?: boolean,
  *   would_deny?: boolean}} Decision

@@ -13,7 +13,9 @@ const MAX_WHOLE_KEY_BYTES = 124;
 
 /** @param {Stats} stats */
 export function renderHealth(stats) {
-  const { strict, rules } = stats;
+  const { strict } = stats;
+  const rules = [stats.rules, stats.envoy_rules].filter((r) => r !== undefined);
+  const reloadErrors = rules.flatMap((r) => r.last_error ?? []);
   document.title = `${printable(stats.name)} · Stint`;
   setText(find('#node'), printable(stats.name));
   for (const field of /** @type {const} */ (['nodes', 'keys', 'bans', 'overrides'])) {
@@ -24,14 +26,14 @@ export function renderHealth(stats) {
   else if (strict.away) setText(find('#redis'), 'Unavailable', 'bad');
   else setText(find('#redis'), 'Available', 'good');
 
-  if (!rules) setText(find('#rules'), 'No file', 'muted');
-  else if (rules.last_error) setText(find('#rules'), 'Reload failed', 'bad');
+  if (rules.length === 0) setText(find('#rules'), 'None', 'muted');
+  else if (reloadErrors.length > 0) setText(find('#rules'), 'Reload failed', 'bad');
   else setText(find('#rules'), 'Loaded', 'good');
 
   const problems = [
     stats.alone && 'This node found no peers and is enforcing limits on its own.',
     strict?.away && 'Redis is unavailable. Strict limits follow their on_failure policies.',
-    rules?.last_error && `The rules reload failed, so the previous rules remain active:\n${rules.last_error}`,
+    ...reloadErrors.map((error) => `The rules reload failed, so the previous rules remain active:\n${error}`),
   ];
   setText(find('#problems'), problems.filter(Boolean).join('\n\n'));
 }

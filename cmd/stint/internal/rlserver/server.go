@@ -13,6 +13,8 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/grpc"
@@ -24,6 +26,7 @@ import (
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cmd/stint/internal/socket"
 	"github.com/stint-go/stint/envoy"
+	"github.com/stint-go/stint/internal/api"
 )
 
 // streamWorkers is the number of goroutines that gRPC reuses, so that a call need not grow a new stack.
@@ -40,6 +43,7 @@ type Server struct {
 
 	service *envoy.Service
 	metrics *collector
+	rules   atomic.Pointer[api.RulesStats]
 	grpc    *grpc.Server
 	http    []*http.Server
 	cancel  context.CancelFunc
@@ -157,7 +161,7 @@ func (s *Server) grpcServer() *grpc.Server {
 func (s *Server) watch(ctx context.Context) {
 	options := envoy.WatchOptions{
 		LoadOptions: s.settings.load, Logger: s.log,
-		Apply: s.apply, OnError: func(error) { s.metrics.loadErrors.Add(1) },
+		Apply: s.apply, OnError: s.recordLoad,
 	}
 	if s.xds != nil {
 		s.settings.xds.watch(ctx, s.xds, options)
@@ -170,10 +174,29 @@ func (s *Server) apply(config *envoy.Config) error {
 	if err := s.service.SetConfig(config); err != nil {
 		return err
 	}
-	s.metrics.loads.Add(1)
+	s.recordLoad(nil)
 	s.updateHealth(false)
 	return nil
 }
+
+// recordLoad records the result of loading rules. Loads never overlap.
+func (s *Server) recordLoad(err error) {
+	stats := api.RulesStats{File: s.settings.dir}
+	if last := s.rules.Load(); last != nil {
+		stats = *last
+	} else if s.xds != nil {
+		stats.File = s.settings.xds.target
+	}
+	if err != nil {
+		stats.Failed, stats.LastError = int64(s.metrics.loadErrors.Add(1)), err.Error()
+	} else {
+		stats.Reloads, stats.LastError, stats.Changed = int64(s.metrics.loads.Add(1))-1, "", time.Now().UTC()
+	}
+	s.rules.Store(&stats)
+}
+
+// RulesStats describes the reloads of the rules. It returns nil before the first load.
+func (s *Server) RulesStats() *api.RulesStats { return s.rules.Load() }
 
 // updateHealth publishes the status after the rules have changed or the node has just joined.
 func (s *Server) updateHealth(justJoined bool) {
