@@ -83,7 +83,7 @@ Exit codes:
 	})
 	cmd.AddCommand(serveCommand(), ratelimitCommand(), takeCommand(), peekCommand(), returnCommand(), resetCommand(),
 		holdCommand(), settleCommand(), releaseCommand(), renewCommand(), banCommand(), unbanCommand(), bansCommand(),
-		overrideCommand(), overridesCommand(), chargeCommand(), limitsCommand(), reloadCommand(),
+		overrideCommand(), overridesCommand(), chargeCommand(), limitsCommand(), reloadCommand(), healthCommand(),
 		membersCommand(), topCommand(), loadCommand(), demoCommand(), keygenCommand(), checkConfigCommand(), explainCommand(),
 		versionCommand())
 	extendDurationFlags(cmd)

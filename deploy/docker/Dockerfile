@@ -16,6 +16,7 @@ COPY --from=build /stint /stint
 COPY --from=build /links/ /bin/
 USER 65534:65534
 EXPOSE 8080/tcp 8081/tcp 7946/tcp 7946/udp
-HEALTHCHECK CMD ["/stint", "members", "--server", "127.0.0.1:8080"]
+# With TLS or another --http address, set STINT_SERVER, and STINT_SERVER_CA and STINT_SERVER_NAME as needed.
+HEALTHCHECK CMD ["/stint", "health"]
 ENTRYPOINT ["/stint"]
 CMD ["serve", "--http", "0.0.0.0:8080", "--log", "json"]
