@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"net/http"
 	"os"
 	"strings"
 	"syscall"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/client"
+	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/testkit/tlstest"
 )
 
@@ -64,6 +66,7 @@ func TestTransports(t *testing.T) {
 			expectOutput(t, "top --once --token-file token", "admin token")
 			expectOutput(t, "load --limit api --rate 100 --for 50ms --quiet", "100/day")
 			expectOutput(t, "take --limit api --key load --token-file token", "94 left")
+			expectOutput(t, "health --json --token-file token --client-cert= --client-key=", `{"ok":true}`)
 			checkClient(t, cfg)
 			if tt.certName != "" {
 				expectOutput(t, "limits --client-cert= --client-key=", "client certificate is required")
@@ -107,6 +110,28 @@ func checkClient(t *testing.T, cfg client.Config) {
 		}
 		c.Close()
 		cfg.Token, cfg.TokenFile = "wrong", ""
+	}
+}
+
+func TestForwardAuthOverSocket(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writeFile(t, "rules.yaml", "trusted_proxies: [127.0.0.1]\nroutes: {default: [1/day]}")
+	serveProcess(t, "node", "--http", "unix:api.sock", "--config", "rules.yaml")
+	proxy := api.Endpoint{Host: api.SocketHost, Socket: "api.sock"}.Client(&http.Transport{DisableKeepAlives: true})
+	for _, tt := range []struct {
+		user string
+		want int
+	}{{"192.0.2.1", 200}, {"192.0.2.1", 429}, {"192.0.2.2", 200}} {
+		req, _ := http.NewRequest("GET", proxy.BaseURL+"/v1/auth", nil)
+		req.Header = http.Header{"X-Forwarded-Method": {"GET"}, "X-Forwarded-Uri": {"/"}, "X-Forwarded-For": {tt.user}}
+		resp, err := proxy.HTTP.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Body.Close()
+		if resp.StatusCode != tt.want {
+			t.Errorf("%s: got status %d, want %d", tt.user, resp.StatusCode, tt.want)
+		}
 	}
 }
 

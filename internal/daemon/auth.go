@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -31,6 +32,10 @@ func (d *Daemon) auth(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		fail(w, http.StatusNotFound, "%v", err)
 		return
+	}
+	if _, unix := r.Context().Value(http.LocalAddrContextKey).(*net.UnixAddr); unix {
+		r = r.WithContext(r.Context())
+		r.RemoteAddr = "127.0.0.1:0" // so that trusted_proxies can list the proxy
 	}
 	if !d.rules.Set().Trusts(r) {
 		// Once a minute, or anybody could fill the log.
