@@ -17,6 +17,6 @@ COPY --from=build /links/ /bin/
 USER 65534:65534
 EXPOSE 8080/tcp 8081/tcp 7946/tcp 7946/udp
 # With TLS or another --http address, set STINT_SERVER, and STINT_SERVER_CA and STINT_SERVER_NAME as needed.
-HEALTHCHECK CMD ["/stint", "health"]
+HEALTHCHECK CMD ["/stint", "health", "--json"]
 ENTRYPOINT ["/stint"]
 CMD ["serve", "--http", "0.0.0.0:8080", "--log", "json"]
