@@ -34,9 +34,8 @@ secrets:
   clientCA: "" # requires tls
   redis: ""
 
-# Host names for --allowed-hosts. If there are any, the Service's names are added.
+# Host names that browsers may use without a token, such as that of an Ingress.
 allowedHosts: []
-clusterDomain: cluster.local
 
 # A volume per pod, which keeps usage when all pods stop at once.
 state:

@@ -92,8 +92,7 @@ spec:
             - --state=/var/lib/stint/state
             {{- end }}
             {{- if .Values.allowedHosts }}
-            {{- $host := printf "%s.%s" $name .Release.Namespace }}
-            - --allowed-hosts={{ join "," .Values.allowedHosts }},{{ $name }},{{ $host }},{{ $host }}.svc,{{ $host }}.svc.{{ .Values.clusterDomain }}
+            - {{ printf "--allowed-hosts=%s" (join "," .Values.allowedHosts) | quote }}
             {{- end }}
             {{- with .Values.extraArgs }}
             {{- toYaml . | nindent 12 }}
