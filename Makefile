@@ -21,7 +21,7 @@ help: ## list the targets
 	@echo 'Variables: PKG FUZZTIME BENCH COUNT BASE BENCHTIME SOAKTIME TARGETS, as in: make fuzz PKG=./gossip FUZZTIME=1m'
 
 .PHONY: test
-test: cc net services check ## check, then test Stint and the examples with the race detector
+test: cc net services browser check ## check, then test Stint and the examples with the race detector
 	$(GO) test $(addprefix ./,$(SEQUENTIAL))
 	@GO="$(GO)" .ci/race $$($(GO) list ./... | grep -v $(patsubst %,-e '/stint/%$$',$(SEQUENTIAL)))
 	@GO="$(GO)" .ci/lint examples
@@ -49,6 +49,10 @@ dist: ## build an archive in dist/ for each OS/ARCH in TARGETS
 manifests: ## regenerate deploy/kubernetes from the Helm chart
 	@.ci/conda kubernetes-helm:helm
 	$(GO) test ./deploy -run '^TestManifests$$' -v -update
+
+.PHONY: browser
+browser: ## install the tools of the browser test and type-check the JavaScript
+	@.ci/browser
 
 .PHONY: fuzz
 fuzz: ## run each fuzz target for FUZZTIME

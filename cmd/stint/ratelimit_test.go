@@ -285,10 +285,15 @@ func TestRatelimitStartErrors(t *testing.T) {
 func TestRatelimitReload(t *testing.T) {
 	t.Parallel()
 	rules := newConfigMap(t, shopRules(5))
-	p := rules.start(t)
+	p := rules.start(t, "--http=127.0.0.1:0")
 	p.wantRemaining(t, 4, "a")
+	statsShowError := func() bool {
+		_, body := fetchText(t, p.http+"/v1/stats", "")
+		return strings.Contains(body, "shop.yaml:4:")
+	}
 
 	rules.swap(t, shopRules(-1))
+	eventually(t, rlsWait, "/v1/stats shows the error", statsShowError)
 	p.awaitStat(t, "config_load_error: 1")
 	eventually(t, rlsWait, "the log names file and line", func() bool { return p.said("shop.yaml:4:") == 1 })
 	p.awaitHealth(t, true)
@@ -297,6 +302,7 @@ func TestRatelimitReload(t *testing.T) {
 	rules.swap(t, shopRules(50))
 	p.awaitStat(t, "config_load_success: 2")
 	p.wantRemaining(t, 47, "a")
+	eventually(t, rlsWait, "/v1/stats drops the error", func() bool { return !statsShowError() })
 }
 
 func TestRatelimitPrometheus(t *testing.T) {
