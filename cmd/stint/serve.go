@@ -204,12 +204,17 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front frontend)
 		case <-keysChanged:
 			keys.reload(node.SetClusterKeys, log)
 		case <-keys.asked:
+			tokenFiles := f.access.reloadable()
+			for _, source := range tokenFiles {
+				f.access.reload(source, log)
+			}
+			idle := f.rules == "" && len(tokenFiles) == 0
 			if keys.file != "" {
 				keys.reload(node.SetClusterKeys, log)
-			} else if f.rules == "" && front != nil {
+			} else if idle && front != nil {
 				log.Info("SIGHUP ignored: Envoy rules reload automatically when they change")
-			} else if f.rules == "" {
-				log.Info("SIGHUP ignored: nothing to reload without --config or --key-file")
+			} else if idle {
+				log.Info("SIGHUP ignored: nothing to reload without --config, --key-file or a token file")
 			}
 			follow.reload()
 		}

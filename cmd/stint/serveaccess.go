@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/stint-go/stint/internal/daemon"
 	"github.com/stint-go/stint/internal/filewatch"
@@ -30,14 +31,19 @@ type accessFlags struct {
 // A tokenSource provides the tokens of one role from a file, or else from a variable.
 type tokenSource struct {
 	file     string
+	flag     *pflag.Flag // sets file
 	initial  []string
 	accepted *daemon.Tokens // nil if neither is set
+
+	mu   sync.Mutex // orders reloads, so that an older read cannot replace a newer one
+	last []string   // the latest read; nil while the file is invalid
 }
 
 func (f *accessFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVar(&f.api.file, "api-token-file", "", "`FILE` of tokens that permit takes, holds and forward auth; reloaded when it changes (default: $STINT_API_TOKEN)")
 	fs.StringVar(&f.admin.file, "admin-token-file", "", "`FILE` of tokens that permit every request; reloaded when it changes (default: $STINT_ADMIN_TOKEN)")
+	f.api.flag, f.admin.flag = fs.Lookup("api-token-file"), fs.Lookup("admin-token-file")
 	fs.StringSliceVar(&f.hosts, "allowed-hosts", nil, "host `NAMES` that browsers may use without a token, besides localhost and IP addresses")
 }
 
@@ -56,19 +62,23 @@ func (f *accessFlags) load() (daemon.Access, error) {
 	return daemon.Access{API: f.api.accepted, Admin: f.admin.accepted, Hosts: hosts}, err
 }
 
-func (s *tokenSource) load(flag, variable string) (err error) {
-	switch value, set := os.LookupEnv(variable); {
+func (s *tokenSource) load(flag, tokenVariable string) (err error) {
+	_, fileVariableSet := os.LookupEnv(variable(flag))
+	switch value, set := os.LookupEnv(tokenVariable); {
 	case s.file != "":
 		if s.initial, err = secretfile.ReadTokens(s.file); err != nil {
 			return flagError(flag, err)
 		}
 	case set: // even if empty: a secret that failed to expand must not leave the API open
 		if s.initial, err = secretfile.ParseTokens(value); err != nil {
-			return fmt.Errorf("%s: %w", variable, err)
+			return fmt.Errorf("%s: %w", tokenVariable, err)
 		}
+	case fileVariableSet, s.flag != nil && s.flag.Changed:
+		return fmt.Errorf("--%s or %s is empty: name a token file, or remove the setting", flag, variable(flag))
 	default:
 		return nil
 	}
+	s.last = s.initial
 	s.accepted = new(daemon.Tokens)
 	s.accepted.Set(s.initial...)
 	return nil
@@ -102,11 +112,8 @@ func (f *accessFlags) warnWeak(tokens []string, log *slog.Logger) {
 func (f *accessFlags) watch(log *slog.Logger) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var watchers sync.WaitGroup
-	for _, s := range []*tokenSource{&f.api, &f.admin} {
-		if info, err := os.Stat(s.file); s.file == "" || err == nil && !info.Mode().IsRegular() {
-			continue // a pipe can be read only once
-		}
-		watchers.Go(func() { f.watchFile(ctx, s, log) })
+	for _, s := range f.reloadable() {
+		watchers.Go(func() { filewatch.Run(ctx, s.file, log, s.changed, func() { f.reload(s, log) }) })
 	}
 	return func() {
 		cancel()
@@ -114,20 +121,30 @@ func (f *accessFlags) watch(log *slog.Logger) (stop func()) {
 	}
 }
 
-func (f *accessFlags) watchFile(ctx context.Context, s *tokenSource, log *slog.Logger) {
-	last := s.initial // nil while the file is invalid
-	changed := func() bool {
-		tokens, _ := secretfile.ReadTokens(s.file) // the reload reports the error
-		return !slices.Equal(tokens, last)
-	}
-	filewatch.Run(ctx, s.file, log, changed, func() {
-		var err error
-		if last, err = secretfile.ReadTokens(s.file); err != nil {
-			log.Error("token file reload failed: keeping previous tokens", "file", s.file, "err", err)
-			return
-		}
-		s.accepted.Set(last...)
-		log.Info("token file reloaded", "file", s.file, "tokens", len(last))
-		f.warnWeak(last, log)
+// reloadable returns the sources that have a file, except pipes, which can be read only once.
+func (f *accessFlags) reloadable() []*tokenSource {
+	return slices.DeleteFunc([]*tokenSource{&f.api, &f.admin}, func(s *tokenSource) bool {
+		info, err := os.Stat(s.file)
+		return s.file == "" || err == nil && !info.Mode().IsRegular()
 	})
+}
+
+func (s *tokenSource) changed() bool {
+	tokens, _ := secretfile.ReadTokens(s.file) // the reload reports the error
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !slices.Equal(tokens, s.last)
+}
+
+func (f *accessFlags) reload(s *tokenSource, log *slog.Logger) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var err error
+	if s.last, err = secretfile.ReadTokens(s.file); err != nil {
+		log.Error("token file reload failed: keeping previous tokens", "file", s.file, "err", err)
+		return
+	}
+	s.accepted.Set(s.last...)
+	log.Info("token file reloaded", "file", s.file, "tokens", len(s.last))
+	f.warnWeak(s.last, log)
 }

@@ -113,3 +113,17 @@ func TestTokensWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestTokensEmptyFileName(t *testing.T) {
+	for _, flag := range []string{"api-token-file", "admin-token-file"} {
+		// The invalid --linger ends the process even if the empty name is accepted.
+		byFlag := exec.Command("stint", "serve", "--linger=-1s", "--"+flag+"=")
+		byVariable := exec.Command("stint", "serve", "--linger=-1s")
+		byVariable.Env = append(os.Environ(), variable(flag)+"=")
+		for _, cmd := range []*exec.Cmd{byFlag, byVariable} {
+			if out, _ := cmd.CombinedOutput(); !strings.Contains(string(out), variable(flag)+" is empty") {
+				t.Errorf("%v accepted an empty %s:\n%s", cmd.Args, flag, out)
+			}
+		}
+	}
+}

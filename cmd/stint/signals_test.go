@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
@@ -17,6 +19,20 @@ func TestHangupWithNothingToReload(t *testing.T) {
 	p.cmd.Process.Signal(syscall.SIGHUP)
 	eventually(t, 10*time.Second, "the signal is logged", func() bool { return p.said("nothing to reload") == 1 })
 	p.terminate(t)
+}
+
+func TestHangupReloadsTokens(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "tokens")
+	if err := os.WriteFile(file, []byte("s3cret"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p := serveProcess(t, "one", "--api-token-file", file)
+	p.cmd.Process.Signal(syscall.SIGHUP)
+	eventually(t, time.Minute, "the signal is logged", func() bool { return p.said("token file reloaded")+p.said("SIGHUP ignored") > 0 })
+	p.terminate(t)
+	if p.said("SIGHUP ignored") > 0 {
+		t.Error("SIGHUP was ignored")
+	}
 }
 
 func TestRatelimitHangup(t *testing.T) {
