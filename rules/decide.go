@@ -111,26 +111,27 @@ type builder struct {
 
 // addRoute appends the takes of b.route.
 func (b *builder) addRoute(r *http.Request) {
-	key := b.q.key
+	callerSecret := b.s.hasCredential(r, b.s.caller)
+	key, secret := b.q.key, callerSecret
 	if b.route.key != nil {
-		key = b.s.keyOf(r, b.q, b.route)
+		key, secret = b.s.keyOf(r, b.q, b.route), b.s.hasCredential(r, b.route.key)
 	}
 	for _, i := range b.route.limits {
 		if i != ofTier {
-			b.add(i, key)
+			b.add(i, key, secret)
 			continue
 		}
 		for _, j := range b.s.tiers[b.v.Tier] {
-			b.add(j, b.q.key)
+			b.add(j, b.q.key, callerSecret)
 		}
 	}
 }
 
 // add appends a take from limit i, or from the caller's override of it. A budget that is listed
 // twice, by a route and a tier or by two routes, is consumed once, at the highest enforced cost.
-func (b *builder) add(i int, key string) {
+func (b *builder) add(i int, key string, secret bool) {
 	t := b.s.target(i, b.q.name, key)
-	ask := httplimit.Ask{Limit: t.Deciding(b.node), Key: key, N: b.route.cost, DryRun: t.DryRun || b.route.dry}
+	ask := httplimit.Ask{Limit: t.Deciding(b.node), Key: key, Secret: secret, N: b.route.cost, DryRun: t.DryRun || b.route.dry}
 	if b.limiters != nil {
 		ask.Limiter = b.limiters[b.s.index.byName[ask.Limit.Name]]
 	}
