@@ -33,7 +33,6 @@ import (
 	"os/signal"
 	"time"
 
-	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/bench/internal/result"
 )
 
@@ -86,8 +85,7 @@ func newMeasurement(progress io.Writer) *measurement {
 
 // measure notes everything; what fails is noted as well, and the rest goes on.
 func (p plan) measure(ctx context.Context, m *measurement) {
-	heapPerKey(ctx, m.cost, "stint", stint.Shared, p.sizes[0], p.keys)
-	heapPerKey(ctx, m.cost, ownerName, stint.Owner, p.sizes[0], p.keys)
+	compareHeap(ctx, m.cost, p.sizes[0], p.keys)
 	for round := range p.rounds {
 		for _, size := range p.sizes {
 			fmt.Fprintf(m.progress, "round %d of %d, %d nodes\n", round+1, p.rounds, size)

@@ -152,10 +152,18 @@ func memStats() (m runtime.MemStats) {
 	return m
 }
 
-// heapPerKey records how much each node of a new embedded cluster grows per key.
-func heapPerKey(ctx context.Context, log *result.Log, peer string, mode stint.Mode, size, keys int) {
-	c := &embedded{mode: mode}
-	defer c.close()
+// compareHeap measures both modes. The first cluster stays open meanwhile, because memory that it
+// freed late would be subtracted from the second's.
+func compareHeap(ctx context.Context, log *result.Log, size, keys int) {
+	shared, owner := &embedded{mode: stint.Shared}, &embedded{mode: stint.Owner}
+	defer shared.close()
+	defer owner.close()
+	heapPerKey(ctx, log, "stint", shared, size, keys)
+	heapPerKey(ctx, log, ownerName, owner, size, keys)
+}
+
+// heapPerKey records how much each node of the empty cluster c grows per key.
+func heapPerKey(ctx context.Context, log *result.Log, peer string, c *embedded, size, keys int) {
 	if err := c.grow(ctx, size); err != nil {
 		log.Fail("memory", peer, err)
 		return
