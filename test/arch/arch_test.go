@@ -79,7 +79,6 @@ var stint = architecture{
 	atomics:   []string{"internal/saturate"},
 	calendars: []string{"window"},
 	clocks: []string{
-		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq",
 		"After", "AfterFunc", "LoadLocation", "Local", "NewTicker", "NewTimer", "Now", "Since", "Sleep", "Tick", "Until",
 	},
 	goroutines: []string{
