@@ -22,6 +22,8 @@ var (
 	limitSeparator = regexp.MustCompile(`,\s*([^\s,=]+=|$)`)
 	// secretFile matches the flags that may be given a secret in place of its file's name.
 	secretFile = regexp.MustCompile(`-(file|key|cert|ca)$`)
+	// securityFlags reject an empty variable, which would otherwise turn a protection off.
+	securityFlags = []string{"key-file", "tls-cert", "tls-key", "tls-client-ca"}
 )
 
 // variable returns the name of a flag's environment variable.
@@ -57,10 +59,10 @@ func overridden(flags *pflag.FlagSet, f *pflag.Flag) bool {
 
 // appliesTo reports whether the flag's variable is set and meant for cmd.
 func appliesTo(cmd *cobra.Command, flag string) bool {
-	value := os.Getenv(variable(flag))
+	value, set := os.LookupEnv(variable(flag))
 	serve, _, _ := cmd.Root().Find([]string{"serve"})
 	switch {
-	case strings.TrimSpace(value) == "", flag == "help":
+	case !set, strings.TrimSpace(value) == "" && !slices.Contains(securityFlags, flag), flag == "help":
 		return false
 	case flag == "redis": // strictFlags reads it, unless there is a --redis-file
 		return false

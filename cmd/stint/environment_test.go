@@ -51,3 +51,15 @@ func TestNoFlagIsAServiceVariable(t *testing.T) {
 		})
 	}
 }
+
+func TestEmptySecurityVariables(t *testing.T) {
+	for _, flag := range []string{"key-file", "tls-cert", "tls-key", "tls-client-ca"} {
+		t.Run(flag, func(t *testing.T) {
+			t.Setenv(variable(flag), "")
+			cmd, _, _ := root().Find([]string{"serve"})
+			if err := applyEnvironment(cmd, nil); err == nil || !strings.Contains(err.Error(), variable(flag)) {
+				t.Errorf("got %v, want an error that names the variable", err)
+			}
+		})
+	}
+}

@@ -133,12 +133,11 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front frontend)
 	keysChanged, stopWatching := keys.watch(log)
 	defer stopWatching()
 	defer f.strict.close()
-	cfg, limits, err := f.config()
+	cfg, limits, err := f.config(log)
 	access, accessErr := f.access.load()
 	if err := errors.Join(err, accessErr); err != nil {
 		return err
 	}
-	cfg.Logger = log
 	keys.keys, keys.seed = cfg.ClusterKeys, cfg.HashSeed
 
 	var listener net.Listener

@@ -61,7 +61,7 @@ func (f *serveFlags) register(cmd *cobra.Command, defaultHTTP string) {
 }
 
 // config checks the flags, and reports everything that is wrong with them at once.
-func (f *serveFlags) config() (cfg stint.Config, limits []stint.Limit, err error) {
+func (f *serveFlags) config(log *slog.Logger) (cfg stint.Config, limits []stint.Limit, err error) {
 	cfg = stint.Config{
 		Name: f.name, Bind: f.gossip, Advertise: f.advertise, Join: splitItems(strings.Join(f.join, ","), ","),
 		Label: f.label, StateFile: f.state, SyncInterval: f.sync, ProbeInterval: f.probe, MaxKeys: f.maxKeys,
@@ -105,6 +105,7 @@ func (f *serveFlags) config() (cfg stint.Config, limits []stint.Limit, err error
 			cfg.HashSeed, cfg.ClusterKeys = keys.seed, keys.keys
 		}
 	}
+	cfg.Logger = log
 	f.strict.config(&cfg, bad)
 	if f.defaultMode == stint.Strict && cfg.Strict == nil {
 		bad("default-mode", "strict requires --redis URL")

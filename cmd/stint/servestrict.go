@@ -3,6 +3,7 @@ package main
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"log/slog"
 	"os"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/tlsfiles"
 	"github.com/stint-go/stint/strict"
 )
 
@@ -36,7 +38,7 @@ func (f *strictFlags) register(cmd *cobra.Command) {
 // config opens the store, which waits for nobody.
 func (f *strictFlags) config(cfg *stint.Config, bad func(flag, format string, args ...any)) {
 	url, flag, origin := f.url(bad)
-	tlsConfig := f.tls.config(url, bad)
+	tlsConfig := f.tls.config(url, cfg.Logger, bad)
 	if f.timeout != 0 && (f.timeout < time.Millisecond || f.timeout > time.Minute) {
 		bad("strict-timeout", "%v: use 1ms to 1m", f.timeout)
 	}
@@ -79,7 +81,7 @@ func (f *strictFlags) url(bad func(flag, format string, args ...any)) (url, flag
 type redisTLSFlags struct{ ca, serverName, cert, key string }
 
 // config returns nil if no flag is set or url does not use TLS.
-func (f redisTLSFlags) config(url string, bad func(flag, format string, args ...any)) *tls.Config {
+func (f redisTLSFlags) config(url string, log *slog.Logger, bad func(flag, format string, args ...any)) *tls.Config {
 	if f == (redisTLSFlags{}) {
 		return nil
 	}
@@ -100,12 +102,10 @@ func (f redisTLSFlags) config(url string, bad func(flag, format string, args ...
 	case (f.cert == "") != (f.key == ""):
 		bad("redis-cert", "must be used together with --redis-key")
 	case f.cert != "":
-		pair, err := tls.LoadX509KeyPair(f.cert, f.key)
-		if err != nil {
+		var err error
+		if config.GetClientCertificate, err = tlsfiles.ClientCertificate(log, f.cert, f.key); err != nil {
 			bad("redis-cert", "%w", err)
-			break
 		}
-		config.Certificates = []tls.Certificate{pair}
 	}
 	return config
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"log/slog"
 	"os"
 	"strconv"
 	"strings"
@@ -54,4 +55,29 @@ func TestRedisFlags(t *testing.T) {
 		}
 		f.close()
 	}
+}
+
+// The node starts with a client certificate that Redis rejects, and connects once it is replaced.
+func TestRedisClientCertificateReloads(t *testing.T) {
+	dir, own, port := t.TempDir(), t.TempDir(), strconv.Itoa(redistest.FreePort(t))
+	_, args := redistest.Certify(t, dir, "redis.example")
+	redistest.Certify(t, own, "untrusted.example")
+	redistest.Start(t, append(args, "--tls-port", port)...)
+	f := strictFlags{
+		redis: "rediss://127.0.0.1:" + port,
+		tls:   redisTLSFlags{ca: dir + "/cert.pem", serverName: "redis.example", cert: own + "/cert.pem", key: own + "/key.pem"},
+	}
+	f.config(&stint.Config{Logger: slog.New(slog.DiscardHandler)}, func(_, format string, args ...any) {
+		t.Fatal(fmt.Errorf(format, args...))
+	})
+	defer f.close()
+	if f.store.Ping(t.Context()) == nil {
+		t.Fatal("Redis accepted an untrusted certificate")
+	}
+	for _, name := range []string{"/cert.pem", "/key.pem"} {
+		if err := os.Rename(dir+name, own+name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	eventually(t, 20*time.Second, "Redis responds", func() bool { return f.store.Ping(t.Context()) == nil })
 }

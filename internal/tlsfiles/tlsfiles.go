@@ -73,13 +73,21 @@ func (c Config) Client(log *slog.Logger) (*tls.Config, error) {
 		config.ServerName = c.PeerName
 	}
 	if c.Cert != "" {
-		pair, err := follow(log, parsePair, c.Cert, c.Key)
-		if err != nil {
+		if config.GetClientCertificate, err = ClientCertificate(log, c.Cert, c.Key); err != nil {
 			return nil, err
 		}
-		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return pair(), nil }
 	}
 	return config, nil
+}
+
+// ClientCertificate returns a function for [tls.Config.GetClientCertificate], or an error if
+// the files are invalid.
+func ClientCertificate(log *slog.Logger, cert, key string) (func(*tls.CertificateRequestInfo) (*tls.Certificate, error), error) {
+	pair, err := follow(log, parsePair, cert, key)
+	if err != nil {
+		return nil, err
+	}
+	return func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return pair(), nil }, nil
 }
 
 // verifier returns a check of the peer's chain and name. It also runs on resumed sessions.
