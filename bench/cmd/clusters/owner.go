@@ -180,7 +180,7 @@ func heapPerKey(ctx context.Context, log *result.Log, peer string, c *embedded, 
 	for first := range callers {
 		all.Go(func() {
 			for i := first; i < keys; i += callers {
-				c.take(ctx, i%size, &plenty, fmt.Sprint("user-", i))
+				c.take(ctx, i%size, &scarce, fmt.Sprint("user-", i)) // refills slowly, so no key is swept
 			}
 		})
 	}
