@@ -53,7 +53,9 @@ func TestTransports(t *testing.T) {
 				"tls-cert": cert, "tls-key": key, "tls-client-ca": cfg.CAFile,
 				"client-cert": cfg.CertFile, "client-key": cfg.KeyFile, "server-ca": cfg.CAFile,
 			} {
-				t.Setenv(variable(flag), value)
+				if value != "" {
+					t.Setenv(variable(flag), value)
+				}
 			}
 			serveProcess(t, "killed", "--http", tt.listen).kill() // leaves its socket behind
 			p := serveProcess(t, "node", "--http", tt.listen)
