@@ -78,6 +78,7 @@ func TestRestartWithAFileThatKnowsMore(t *testing.T) {
 		r.crash(1, nodes[1], file)
 		r.consume(nodes[0], 5)
 		nodes[0].AllowN("bob", r.Limit, 4)
+		r.Sync() // a delta that arrives after the snapshot is added to the maximum instead
 		h, err := nodes[2].Hold(bg, "ann", r.Limit, 15, time.Hour)
 		if err != nil {
 			r.Fatal(err)
