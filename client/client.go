@@ -17,6 +17,12 @@
 // requests are already in flight. Further takes then queue, and are sent as one batch when a
 // request completes. A single caller sees no added delay, and many callers share few requests.
 //
+// # Several daemons
+//
+// To use a cluster of daemons, give the URL of a load balancer, such as a Kubernetes Service.
+// The client replaces its connections over time (see [Config.Reconnect]), so a daemon that was
+// added or restarted gets its share of them.
+//
 // # Failures
 //
 // If the daemon is unreachable, times out or returns a server error, [Config.Failure]
@@ -74,6 +80,9 @@ type Config struct {
 	Requests int
 	// Batch is the maximum number of takes per batch. The default is 100 and the maximum 1000.
 	Batch int
+	// Reconnect is the average interval at which the client closes one connection after a
+	// response, so that a load balancer can assign the next to another daemon. The default is 15 s.
+	Reconnect time.Duration
 
 	// Failure applies while the daemon is unavailable. The default is [FailError].
 	Failure Failure
@@ -97,7 +106,7 @@ type Config struct {
 	ServerName string
 }
 
-// A Client sends takes to one daemon. It is safe for concurrent use.
+// A Client sends takes to one URL. It is safe for concurrent use.
 type Client struct {
 	cfg    Config
 	daemon api.Client
@@ -112,6 +121,8 @@ type Client struct {
 	failedAt time.Time  // the last of them
 	until    time.Time  // if there are any: before then the daemon is left alone
 	closed   bool
+
+	reconnectAt time.Time // zero before the first request
 }
 
 var _ stint.Taker = (*Client)(nil)
@@ -169,6 +180,7 @@ func (c Config) withDefaults() (Config, api.Client, error) {
 	number("Requests", &c.Requests, 4, 1000)
 	number("Batch", &c.Batch, 100, api.MaxTakes)
 	duration("Timeout", &c.Timeout, time.Second)
+	duration("Reconnect", &c.Reconnect, 15*time.Second)
 	duration("Backoff", &c.Backoff, 100*time.Millisecond)
 	duration("MaxBackoff", &c.MaxBackoff, max(5*time.Second, c.Backoff))
 	if c.Backoff > c.MaxBackoff {

@@ -219,9 +219,9 @@ func TestOddKeys(t *testing.T) {
 
 func TestConfigFaults(t *testing.T) {
 	_, err := New(Config{
-		URL: "localhost", Failure: "ajar", Local: &Client{}, Requests: -1, Batch: 1001, Timeout: -1, Backoff: 2, MaxBackoff: 1,
+		URL: "localhost", Failure: "ajar", Local: &Client{}, Requests: -1, Batch: 1001, Timeout: -1, Backoff: 2, MaxBackoff: 1, Reconnect: -1,
 	})
-	for _, want := range []string{`URL is "localhost"`, `Failure is "ajar"`, "Local and Failure", "Requests is -1", "Batch is 1001", "Timeout is -1ns", "Backoff is 2ns"} {
+	for _, want := range []string{`URL is "localhost"`, `Failure is "ajar"`, "Local and Failure", "Requests is -1", "Batch is 1001", "Timeout is -1ns", "Backoff is 2ns", "Reconnect is -1ns"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want it to say %s", err, want)
 		}

@@ -142,7 +142,9 @@ func (c *Client) attempt(parent context.Context, timeout time.Duration, request 
 // exchange sends one request. The error wraps [ErrUnavailable] if the daemon is unreachable or
 // failing.
 func (c *Client) exchange(ctx context.Context, method, path string, body, into any) error {
-	_, err := c.daemon.Do(ctx, method, path, body, into)
+	daemon := c.daemon
+	daemon.Close = c.reconnectDue()
+	_, err := daemon.Do(ctx, method, path, body, into)
 	var reported *api.Error
 	switch {
 	case errors.As(err, &reported):
@@ -151,6 +153,20 @@ func (c *Client) exchange(ctx context.Context, method, path string, body, into a
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	return nil
+}
+
+// reconnectDue reports whether the next request should be the last on its connection. Jitter
+// keeps clients that started together from reconnecting together.
+func (c *Client) reconnectDue() bool {
+	now := time.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now.Before(c.reconnectAt) {
+		return false
+	}
+	first := c.reconnectAt.IsZero()
+	c.reconnectAt = now.Add(c.cfg.Reconnect / 2).Add(rand.N(c.cfg.Reconnect))
+	return !first
 }
 
 func (c *Client) mayAsk() error {

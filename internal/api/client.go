@@ -23,6 +23,7 @@ type Client struct {
 	BaseURL string // without a trailing slash
 	HTTP    *http.Client
 	Token   *Token // may be nil
+	Close   bool   // close the connection after each request
 }
 
 // A Response is the undecoded result of a request that succeeded or returned an [*Error].
@@ -47,6 +48,7 @@ func (c Client) Do(ctx context.Context, method, path string, body, into any) (Re
 	if value := c.Token.Header(); value != "" {
 		req.Header.Set("Authorization", value)
 	}
+	req.Close = c.Close
 	resp, err := c.HTTP.Do(req)
 	if err != nil {
 		return Response{}, err
