@@ -66,6 +66,9 @@ type Stats struct {
 	Limits     []LimitStats
 	Peers      []Member // all other members
 
+	// Applied counts the updates received from peers. An update is one peer's usage of one key
+	// since it last sent that key. docs/performance.md gives the rate that a node can sustain.
+	Applied int64
 	// LimitsRejected counts the attempts to use a limit that failed with [ErrTooManyLimits].
 	LimitsRejected int64
 	// Alone reports that the node gave up joining after [Config.JoinTimeout] and has found no
@@ -175,7 +178,7 @@ func (n *Node) Stats() Stats {
 	s.Nodes, s.Gap = n.engine.Nodes(), time.Duration(n.engine.Gap())
 	s.Joining, s.Missing, s.Alone = n.engine.Joining(), n.engine.Missing(), n.alone
 	s.Lost, s.Dropped, s.Skew = n.engine.Lost(), n.engine.Dropped(), time.Duration(n.engine.Skew())
-	s.Unheld, s.Overrides = n.engine.RecordsDropped(), n.engine.OverrideCount()
+	s.Applied, s.Unheld, s.Overrides = n.engine.Applied(), n.engine.RecordsDropped(), n.engine.OverrideCount()
 	s.Forgiven = saturate.Add(s.Forgiven, n.engine.Forgiven())
 	s.LogEntries, s.LogBytes = n.engine.LogSize()
 	s.Holds, s.Bans = len(n.engine.Holds(now)), len(n.engine.Bans(now))

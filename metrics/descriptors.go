@@ -50,6 +50,7 @@ var nodeMetrics = []nodeMetric{
 	gauge("log_bytes", "Approximate memory used by the replication log.", func(s *stint.Stats) float64 { return float64(s.LogBytes) }),
 	gauge("batch_gap_seconds", "Batch interval: the average time between batches to a peer at the maximum send rate.", func(s *stint.Stats) float64 { return seconds(s.Gap) }),
 	gauge("clock_skew_seconds", "This node's wall clock minus cluster time, to which windows are aligned.", func(s *stint.Stats) float64 { return seconds(s.Skew) }),
+	count("applied_updates_total", "Per-key updates from peers that this node has applied.", func(s *stint.Stats) int64 { return s.Applied }),
 	count("forgiven_events_total", "Events discarded because they arrived late or a peer was unreachable for too long.", func(s *stint.Stats) int64 { return s.Forgiven }),
 	count("lost_drains_total", "Records of peers' replication logs that this node missed and cannot recover.", func(s *stint.Stats) int64 { return s.Lost }),
 	count("dropped_events_total", "Events from peers dropped because this node had no capacity for their limits.", func(s *stint.Stats) int64 { return s.Dropped }),

@@ -84,6 +84,7 @@ type Stats struct {
 	EnvoyRules *RulesStats  `json:"envoy_rules,omitempty"`
 
 	LimitsRejected int64 `json:"limits_rejected"`
+	Applied        int64 `json:"applied"`
 }
 
 // LimitStats holds the counters of one limit.

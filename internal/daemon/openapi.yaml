@@ -716,7 +716,7 @@ components:
         excess: {type: integer, format: int64, description: Recent overshoot in events.}
     Stats:
       type: object
-      required: [name, joining, alone, nodes, missing, keys, max_keys, table_bytes, evicted, overflowed, forgiven, unheld, lost, dropped, malformed, log_entries, log_bytes, holds, bans, overrides, limits_rejected, gap_ms, skew_ms, limits, peers]
+      required: [name, joining, alone, nodes, missing, keys, max_keys, table_bytes, evicted, overflowed, forgiven, unheld, lost, dropped, malformed, log_entries, log_bytes, holds, bans, overrides, limits_rejected, applied, gap_ms, skew_ms, limits, peers]
       properties:
         name: {type: string}
         joining: {type: boolean}
@@ -740,6 +740,7 @@ components:
         bans: {type: integer, format: int64}
         overrides: {type: integer, format: int64}
         limits_rejected: {type: integer, format: int64}
+        applied: {type: integer, format: int64, description: Per-key updates received from peers.}
         gap_ms: {type: number, format: double, description: The batch interval.}
         skew_ms: {type: number, format: double}
         limits: {type: array, items: {$ref: "#/components/schemas/LimitStats"}}

@@ -119,6 +119,7 @@ type Engine struct {
 	lastLimit *table.Limit // lookup cache; deltas arrive grouped by limit
 	usage     map[uint64]*peerUsage
 	excess    map[uint64]*rolling.Max // by limit
+	applied   int64                   // remote deltas
 	dropped   int64                   // remote events dropped because there are too many limits
 	warned    map[string]bool         // causes that warnOnce has logged
 
@@ -304,6 +305,7 @@ func (e *Engine) processOutput(now int64) {
 		}
 	}
 	out.Charges = e.dropDuplicateRefunds(now, out.Resets, out.Charges)
+	e.applied += int64(len(out.Charges))
 	for i := range out.Charges {
 		e.applyDelta(now, &out.Charges[i])
 	}

@@ -124,6 +124,9 @@ func (e *Engine) Excess(now int64, l *table.Limit) int64 {
 // Links returns replication statistics for each peer.
 func (e *Engine) Links(now int64) []gossip.LinkStats { return e.ledger.Links(now) }
 
+// Applied returns how many remote deltas this node has processed.
+func (e *Engine) Applied() int64 { return e.applied }
+
 // Lost returns how many of its peers' log records this node missed. See [gossip.Ledger.Lost].
 func (e *Engine) Lost() int64 { return int64(e.ledger.Lost()) }
 
