@@ -12,28 +12,28 @@ import (
 	"github.com/stint-go/stint/bench/internal/result"
 )
 
-// A group is contestants that are open at once for the same limit, and their tasks.
+// A group is a set of limiters that are open together with the same limit, and their tasks.
 type group struct {
-	name     string
-	peers    []Peer
-	limit    Limit
-	refusing bool // every key has used up its limit
-	tasks    []task
+	name    string
+	peers   []Peer
+	limit   Limit
+	denying bool // every key has used up its limit
+	tasks   []task
 }
 
-// Events a day: plenty are more than any run takes; of few, one counts for hours.
+// Limits, in events per day. No run uses up plenty. With few, one take keeps a key active for
+// hours.
 const (
 	plenty = 1_000_000_000
 	few    = 10
 )
 
-// groups are all that limiters do with keys they know. Each has one scenario for one
-// goroutine, one for a goroutine on each core, and one with a fence after each take.
+// groups returns the scenarios on existing keys. Most have three variants: one goroutine, one
+// goroutine per core, and a fence after each take.
 func groups(keys int) []group {
 	r := rand.New(rand.NewPCG(1, 2))
 	hot := keysOf(0, 3)
-	refusers := slices.DeleteFunc(slices.Clone(Peers), func(p Peer) bool { return p.Waits })
-	keyed := slices.DeleteFunc(slices.Clone(Peers), func(p Peer) bool { return p.Bare })
+	deniers := slices.DeleteFunc(slices.Clone(Peers), func(p Peer) bool { return p.Waits })
 	with := func(peers []Peer) []Peer { return append(peers, nothing) }
 	all := keysOf(0, keys)
 	return []group{
@@ -41,11 +41,15 @@ func groups(keys int) []group {
 			name: "hot", peers: with(slices.Clone(Peers)), limit: Limit{plenty, 3},
 			tasks: append(tasks("hot", hot[:1], nil), task{"three/one", threes, feeds(1, hot, nil), true}, task{"three/all", threes, feeds(cores(), hot, nil), true}),
 		},
-		{name: "refused", peers: refusers, limit: Limit{few, 1}, refusing: true, tasks: tasks("refused", hot[:1], nil)},
+		{name: "refused", peers: deniers, limit: Limit{few, 1}, denying: true, tasks: tasks("refused", hot[:1], nil)},
 		{name: "algorithms", peers: Algorithms, limit: Limit{plenty, 1}, tasks: tasks("algorithms", hot[:1], nil)},
-		{name: "algorithms-refused", peers: Algorithms, limit: Limit{few, 1}, refusing: true, tasks: tasks("algorithms-refused", hot[:1], nil)},
+		{name: "algorithms-refused", peers: Algorithms, limit: Limit{few, 1}, denying: true, tasks: tasks("algorithms-refused", hot[:1], nil)},
 		{
-			name: "keys", peers: keyed, limit: Limit{plenty, keys},
+			name: "algorithms-gossip-refused", peers: algorithms(2), limit: Limit{few, 1}, denying: true,
+			tasks: []task{{scenario: "algorithms-gossip-refused/all", loop: plain, feeds: feeds(cores(), hot[:1], nil)}},
+		},
+		{
+			name: "keys", peers: keyedPeers(), limit: Limit{plenty, keys},
 			tasks: slices.Concat(tasks("uniform", all, uniform(keys, r)), tasks("zipf", all, zipf(keys, r))),
 		},
 	}
@@ -67,7 +71,7 @@ type contestant struct {
 	Limiter
 }
 
-// run has all do each task for a slice, in each of so many rounds.
+// run gives each limiter one slice per task and round, with garbage collection only between rounds.
 func (g *group) run(log *result.Log, rounds int, slice time.Duration) {
 	contestants := g.contestants(log)
 	defer func() {
@@ -84,8 +88,8 @@ func (g *group) run(log *result.Log, rounds int, slice time.Duration) {
 	}
 }
 
-// round has all whom a task suits do it in an order of chance: so nobody always has to follow
-// the same, who left the caches and the clock of the processor as he did.
+// round runs a task on the limiters in random order, so that none always inherits the caches and
+// CPU frequency from the same predecessor.
 func (g *group) round(log *result.Log, t *task, contestants []contestant, slice time.Duration) {
 	contestants = slices.DeleteFunc(slices.Clone(contestants), func(c contestant) bool { return !t.suits(c.Peer) })
 	turns := make([]turn, len(contestants))
@@ -93,45 +97,57 @@ func (g *group) round(log *result.Log, t *task, contestants []contestant, slice 
 		turns[i] = contestants[i].turn(t, slice)
 	}
 	times := map[string]float64{}
-	for i, shown := range turns {
+	for i, got := range turns {
 		name := contestants[i].Name
-		if err := shown.check(g.refusing); err != nil {
+		if err := got.check(g.denying); err != nil {
 			log.Fail(t.scenario, name, err)
 			continue
 		}
-		times[name] = shown.time
-		log.Note(t.scenario, name, "time", "ns/op", shown.time)
-		log.Note(t.scenario, name, "bytes", "B/op", shown.bytes)
-		log.Note(t.scenario, name, "allocs", "allocs/op", shown.allocs)
+		times[name] = got.time
+		log.Note(t.scenario, name, "time", "ns/op", got.time)
+		log.Note(t.scenario, name, "bytes", "B/op", got.bytes)
+		log.Note(t.scenario, name, "allocs", "allocs/op", got.allocs)
 	}
-	ratios(log, t.scenario, times)
+	gossipRatios(log, t.scenario, "gossip-ratio", times)
+	algorithmRatios(log, t.scenario, times)
 }
 
-// turn is a contestant's slice. One that tells a peer in the background has a whole interval,
-// for it does so once in each; it has done so when that begins, and is waited for when it is
-// over: so it bears that cost itself.
+// turn measures one slice. A gossiping limiter flushes once per sync interval, so it gets a whole
+// interval, after a warm-up that gives it updates to send. The turn then waits for replication,
+// which would otherwise slow the next limiter.
 func (c contestant) turn(t *task, slice time.Duration) turn {
-	if c.Copies > 1 {
-		slice = min(4*slice, syncInterval) // a smoke has less
-		t.do(c, slice)
-		defer settle(c.Limiter)
+	if c.Copies < 2 {
+		return t.do(c, slice)
 	}
-	return t.do(c, slice)
+	slice = min(4*slice, syncInterval) // shorter in the smoke test
+	warmup := t.do(c, slice)
+	got := t.do(c, slice)
+	got.warmup = warmup.takes
+	settle(c.Limiter)
+	return got
 }
 
-// ratios notes Stint's time over that of each other in the same round, for the machine may
-// be slower in the next.
-func ratios(log *result.Log, scenario string, times map[string]float64) {
+// gossipRatios records gossiping Stint's value divided by each other limiter's. The values come
+// from one round, because the machine's speed varies between rounds.
+func gossipRatios(log *result.Log, scenario, metric string, values map[string]float64) {
 	for _, p := range Peers[2:] {
-		for i, metric := range []string{"ratio", "gossip-ratio"} {
-			if stint, its := times[Peers[i].Name], times[p.Name]; stint > 0 && its > 0 {
-				log.Note(scenario, p.Name, metric, Peers[i].Name+"/peer", stint/its)
-			}
+		if stint, other := values[stintGossip.Name], values[p.Name]; stint > 0 && other > 0 {
+			log.Note(scenario, p.Name, metric, stintGossip.Name+"/peer", stint/other)
 		}
 	}
 }
 
-// contestants opens all limiters. One that fails is noted, and the rest goes on.
+// algorithmRatios records each algorithm's time in one round divided by the token bucket's.
+func algorithmRatios(log *result.Log, scenario string, times map[string]float64) {
+	bucket := Algorithms[0].Name
+	for _, p := range Algorithms[1:] {
+		if times[p.Name] > 0 && times[bucket] > 0 {
+			log.Note(scenario, p.Name, "ratio", "peer/"+bucket, times[p.Name]/times[bucket])
+		}
+	}
+}
+
+// contestants opens all limiters. It records and skips those that fail.
 func (g *group) contestants(log *result.Log) (all []contestant) {
 	for _, p := range g.peers {
 		l, err := g.open(p)
@@ -148,7 +164,7 @@ func (g *group) contestants(log *result.Log) (all []contestant) {
 	return all
 }
 
-// open opens a limiter and has it know its keys, or refuse them.
+// open opens a limiter and loads its keys or, in a denying group, uses up the limit.
 func (g *group) open(p Peer) (Limiter, error) {
 	l, err := p.Open(g.limit)
 	if err != nil {
@@ -162,7 +178,7 @@ func (g *group) open(p Peer) (Limiter, error) {
 }
 
 func (g *group) prepare(l Limiter) error {
-	if g.refusing {
+	if g.denying {
 		key := keysOf(0, 1)[0]
 		for range g.limit.Events + 1 {
 			if !l.Allow(key) {
@@ -172,12 +188,12 @@ func (g *group) prepare(l Limiter) error {
 		return fmt.Errorf("allowed %d events with a limit of %d", g.limit.Events+1, g.limit.Events)
 	}
 	var all sync.WaitGroup
-	for first := 0; first < g.limit.Keys; first += 10_000 * cores() { // so that not all are in hand at once
+	for first := 0; first < g.limit.Keys; first += 10_000 * cores() { // in batches, to bound memory
 		for core := range cores() {
 			from := first + 10_000*core
 			all.Go(func() {
 				for _, key := range keysOf(from, max(0, min(10_000, g.limit.Keys-from))) {
-					know(l, key)
+					preload(l, key)
 				}
 			})
 		}
@@ -186,8 +202,8 @@ func (g *group) prepare(l Limiter) error {
 	return nil
 }
 
-// know has a limiter know a key, and not forget it while others have their turns.
-func know(l Limiter, key string) {
+// preload inserts a key so that it stays in the limiter for the whole run.
+func preload(l Limiter, key string) {
 	if k, ok := l.(interface{ Keep(key string) }); ok {
 		k.Keep(key)
 		return

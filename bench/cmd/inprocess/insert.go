@@ -3,88 +3,135 @@ package main
 import (
 	"os"
 	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stint-go/stint/bench/internal/process"
 	"github.com/stint-go/stint/bench/internal/result"
 )
 
-// inserting is the scenario of those who begin with no keys, each by itself.
-const inserting = "insert/one"
+// insertOne is the scenario with one inserting goroutine. The heap results are stored under it too.
+const insertOne = "insert/one"
 
-// insert has every peer that keeps keys be asked for so many new ones, with the garbage
-// collector at work as usual.
-func insert(log *result.Log, rounds, keys int) {
+// An insertion is a scenario that fills an empty limiter, with garbage collection on.
+type insertion struct {
+	scenario string
+	// run takes once from each of a number of new keys. It returns the elapsed time of the takes,
+	// and the CPU time of the whole process, including replication that finishes after them.
+	run func(l Limiter, keys int) (took, cpu time.Duration, allowed int)
+}
+
+var insertions = []insertion{{insertOne, insertSerial}, {"insert/all", insertParallel}}
+
+// compare measures every keyed limiter in each round, starting with a different one each time.
+func (s insertion) compare(log *result.Log, rounds, keys int) {
+	peers := keyedPeers()
 	for round := range rounds {
-		times := map[string]float64{}
-		for i := range Peers {
-			p := Peers[(i+round)%len(Peers)]
-			if p.Bare {
-				continue
-			}
-			keys := p.part(keys)
-			runtime.GC()                       // what the one before left is not on this one's time
-			l, err := p.Open(Limit{few, keys}) // so that no key is at rest
+		times, cpus := map[string]float64{}, map[string]float64{}
+		for i := range peers {
+			p := peers[(i+round)%len(peers)]
+			ns, used, err := s.measure(p, keys)
 			if err != nil {
-				log.Fail(inserting, p.Name, err)
+				log.Fail(s.scenario, p.Name, err)
 				continue
 			}
-			took, cpu := fresh(l, keys)
-			closeLimiter(l)
-			times[p.Name] = float64(took) / float64(keys)
-			log.Note(inserting, p.Name, "time", "ns/op", times[p.Name])
-			log.Note(inserting, p.Name, "cpu", "ns", float64(cpu)/float64(keys))
+			times[p.Name], cpus[p.Name] = ns, used.cpu
+			log.Note(s.scenario, p.Name, "time", "ns/op", ns)
+			log.Note(s.scenario, p.Name, "cpu", "ns", used.cpu)
 		}
-		ratios(log, inserting, times)
+		gossipRatios(log, s.scenario, "gossip-ratio", times)
+		gossipRatios(log, s.scenario, "gossip-cpu-ratio", cpus)
 	}
 }
 
-// fresh takes one event of each of so many keys. It returns how long that took, and what it
-// used of all cores, the collector's part included, and that of telling a peer afterwards. Each
-// key is made shortly before, as if a request had brought it.
-func fresh(l Limiter, keys int) (took, cpu time.Duration) {
+// measure returns the elapsed time and the usage per key. The allocations include the keys.
+func (s insertion) measure(p Peer, keys int) (ns float64, used usage, err error) {
+	keys = p.part(keys)
+	runtime.GC()                       // collect the previous limiter before timing this one
+	l, err := p.Open(Limit{few, keys}) // a low limit, so that no key becomes idle
+	if err != nil {
+		return 0, usage{}, err
+	}
+	defer closeLimiter(l)
+	before := readUsage()
+	took, cpu, allowed := s.run(l, keys)
+	used = usageSince(before, keys)
+	used.cpu = float64(cpu) / float64(keys)
+	return float64(took) / float64(keys), used, turn{takes: keys, allowed: allowed}.check(false)
+}
+
+// insertSerial uses one goroutine. It creates each key shortly before its take, as a request would,
+// and stops both clocks meanwhile.
+func insertSerial(l Limiter, keys int) (took, cpu time.Duration, allowed int) {
 	const block = 4000
 	self := os.Getpid()
 	for first := 0; first < keys; first += block {
 		fresh := keysOf(first, min(block, keys-first))
 		used, start := process.CPUTime(self), time.Now()
-		plain(l, fresh)
+		_, n := plain(l, fresh)
 		took += time.Since(start)
 		cpu += process.CPUTime(self) - used
+		allowed += n
 	}
 	used := process.CPUTime(self)
 	settle(l)
-	return took, cpu + process.CPUTime(self) - used
+	return took, cpu + process.CPUTime(self) - used, allowed
 }
 
-// hold has every peer that keeps keys hold so many. What they take of the heap includes the
-// text of a key where a peer keeps it; and the time that a collection takes longer than without
-// them is what a service pays for its limiter each time.
-func hold(log *result.Log, keys int) {
-	for _, p := range Peers {
-		if p.Bare {
-			continue
-		}
-		keys := p.part(keys)
-		emptyHeap, emptyTime := collect()
-		l, err := (&group{limit: Limit{few, keys}}).open(p)
+// insertParallel uses one goroutine per core. It creates the keys in advance, so that the clock
+// never stops while replication runs.
+func insertParallel(l Limiter, keys int) (took, cpu time.Duration, allowed int) {
+	fresh, self := keysOf(0, keys), os.Getpid()
+	var total atomic.Int64
+	var all sync.WaitGroup
+	used, start := process.CPUTime(self), time.Now()
+	for share := range slices.Chunk(fresh, (keys+cores()-1)/cores()) {
+		all.Go(func() {
+			_, n := plain(l, share)
+			total.Add(int64(n))
+		})
+	}
+	all.Wait()
+	took = time.Since(start)
+	settle(l)
+	return took, process.CPUTime(self) - used, int(total.Load())
+}
+
+// compareHeap records the memory cost of every keyed limiter.
+func compareHeap(log *result.Log, keys int) {
+	for _, p := range keyedPeers() {
+		perKey, gc, err := measureHeap(p, keys)
 		if err != nil {
-			log.Fail(inserting, p.Name, err)
+			log.Fail(insertOne, p.Name, err)
 			continue
 		}
-		settle(l)
-		fullHeap, fullTime := collect()
-		closeLimiter(l)
-		againHeap, _ := collect()
-		emptyHeap = min(emptyHeap, againHeap) // something of the one before may have lingered
-		log.Note(inserting, p.Name, "heap", "B/key", float64(fullHeap-emptyHeap)/float64(keys*max(1, p.Copies)))
+		log.Note(insertOne, p.Name, "heap", "B/key", perKey)
 		if !p.Slow {
-			log.Note(inserting, p.Name, "collection", "ms", (fullTime-emptyTime).Seconds()*1e3)
+			log.Note(insertOne, p.Name, "collection", "ms", gc.Seconds()*1e3)
 		}
 	}
 }
 
-// part is how many of so many keys the peer is given.
+// measureHeap returns a limiter's live bytes per key and node, including the key's text if it is
+// stored, and the time that the limiter adds to each garbage collection.
+func measureHeap(p Peer, keys int) (perKey float64, gc time.Duration, err error) {
+	keys = p.part(keys)
+	emptyHeap, emptyTime := collect()
+	l, err := (&group{limit: Limit{few, keys}}).open(p)
+	if err != nil {
+		return 0, 0, err
+	}
+	settle(l)
+	fullHeap, fullTime := collect()
+	closeLimiter(l)
+	againHeap, _ := collect()
+	emptyHeap = min(emptyHeap, againHeap) // the first reading may include the previous limiter
+	return float64(fullHeap-emptyHeap) / float64(keys*max(1, p.Copies)), fullTime - emptyTime, nil
+}
+
+// part returns how many of the keys the peer inserts.
 func (p *Peer) part(keys int) int {
 	if p.Slow {
 		return keys / 10
@@ -92,10 +139,10 @@ func (p *Peer) part(keys int) int {
 	return keys
 }
 
-// collect returns how many bytes live, and how long a collection takes: the least of some,
-// for whatever else runs only adds.
+// collect returns the live heap and the time of a collection. It takes the fastest of five, because
+// noise only adds time.
 func collect() (live int64, took time.Duration) {
-	runtime.GC() // what has a finalizer goes with the next
+	runtime.GC() // objects with finalizers need a second collection
 	for i := range 5 {
 		start := time.Now()
 		runtime.GC()

@@ -1,34 +1,37 @@
 package main
 
-import "io"
+import (
+	"io"
+	"slices"
+)
 
-// A Limiter takes one event of a key and says whether it was had. It may also be an
-// [io.Closer] and a [Together].
+// A Limiter consumes one event for a key and reports whether it was allowed. It may also implement
+// [io.Closer] and [Together].
 type Limiter interface {
 	Allow(key string) bool
 }
 
-// Together is a limiter that decides on takes of three keys in one call, such as a user, an
-// address and a route. The others are asked once for each.
+// Together is a limiter that checks three keys in one call, such as a user, an address and a route.
+// Other limiters are called once per key.
 type Together interface {
 	AllowThree(keys *[3]string) bool
 }
 
-// A Limit is what a limiter is opened for. The period is a day, so that no window ends and
-// nothing is forgotten while it is measured.
+// A Limit configures a limiter. The period is a day, so that no window ends and no key expires
+// during a measurement.
 type Limit struct {
-	Events int // a day, all of which may come at once
-	Keys   int // that will be in use
+	Events int // per day, and the burst
+	Keys   int // number of keys in use
 }
 
-// A Peer is a limiter by name.
+// A Peer is one of the limiters being compared.
 type Peer struct {
 	Name string
 	Open func(l Limit) (Limiter, error)
 
-	// Bare peers have one count, whatever the key.
+	// Bare peers have one counter and ignore the key.
 	Bare bool
-	// Waits says that the peer delays takes instead of refusing them.
+	// Waits is set if the peer delays takes instead of denying them.
 	Waits bool
 	// Slow peers insert a tenth of the keys.
 	Slow bool
@@ -36,21 +39,26 @@ type Peer struct {
 	Copies int
 }
 
-// Peers are all that are compared; the first two are Stint, without and with gossip.
+// Peers lists the limiters. The first two are Stint, with and without gossip.
 var Peers = []Peer{
-	stintAlone, stintGossip,
+	stintGossip, stintAlone,
 	sethvargo, xtimeMap, throttledGCRA, ululeMemory, httprateCounter, tollboothBuckets, gubernatorV1,
 	xtimeBare, uberBare,
 }
 
-// nothing admits everything: what a call and its loop cost, which is in all figures.
+// keyedPeers returns the peers that count per key.
+func keyedPeers() []Peer {
+	return slices.DeleteFunc(slices.Clone(Peers), func(p Peer) bool { return p.Bare })
+}
+
+// nothing allows every take. It measures the loop and call overhead that all results include.
 var nothing = Peer{Name: "nothing", Bare: true, Open: func(Limit) (Limiter, error) { return allowAll{}, nil }}
 
 type allowAll struct{}
 
 func (allowAll) Allow(string) bool { return true }
 
-// settle returns when a limiter has told its peers of everything.
+// settle waits until a limiter has replicated all its updates.
 func settle(l Limiter) {
 	if s, ok := l.(interface{ Settle() }); ok {
 		s.Settle()

@@ -8,32 +8,37 @@ import (
 	"github.com/stint-go/stint/bench/internal/result"
 )
 
-// A plan says how much is measured.
+// A plan sets the size of a run.
 type plan struct {
 	rounds int
-	slice  time.Duration // that each peer has in a round of a scenario
-	keys   int           // where there are many
-	fresh  int           // keys that are inserted, in each round anew
-	held   int           // rounds in which everybody by himself holds all keys, which takes long
+	slice  time.Duration // per limiter, scenario and round
+	keys   int           // in the uniform, Zipf and heap scenarios
+	fresh  int           // new keys inserted per round
+	held   int           // rounds of the heap measurement, which is slow
+	paced  time.Duration // per round of the paced scenario
 }
 
 var (
-	// smoke shows that everything works, and no speeds.
-	smoke = plan{rounds: 1, slice: time.Millisecond, keys: 1000, fresh: 1000, held: 1}
-	// usual takes less than four minutes where nothing else runs.
-	usual = plan{rounds: 8, slice: 30 * time.Millisecond, keys: 1_000_000, fresh: 250_000, held: 1}
-	// large takes longer, for a machine that is not quiet.
-	large = plan{rounds: 16, slice: 60 * time.Millisecond, keys: 1_000_000, fresh: 250_000, held: 8}
+	// smoke checks that every scenario runs. Its results are not meaningful.
+	smoke = plan{rounds: 1, slice: time.Millisecond, keys: 1000, fresh: 1000, held: 1, paced: 10 * time.Millisecond}
+	// usual takes about five minutes on an idle machine.
+	usual = plan{rounds: 8, slice: 30 * time.Millisecond, keys: 1_000_000, fresh: 250_000, held: 1, paced: 3 * time.Second}
+	// large has more and longer rounds, for a noisy machine.
+	large = plan{rounds: 16, slice: 60 * time.Millisecond, keys: 1_000_000, fresh: 250_000, held: 8, paced: 10 * time.Second}
 )
 
-// measure notes everything; what fails is noted as well, and the rest goes on.
+// measure runs every scenario. It records failures and continues.
 func (p plan) measure(log *result.Log, progress io.Writer) {
-	fmt.Fprintln(progress, "insert")
-	insert(log, p.rounds, p.fresh)
-	fmt.Fprintln(progress, "hold")
-	for range p.held {
-		hold(log, p.keys)
+	for _, s := range insertions {
+		fmt.Fprintln(progress, s.scenario)
+		s.compare(log, p.rounds, p.fresh)
 	}
+	fmt.Fprintln(progress, "heap")
+	for range p.held {
+		compareHeap(log, p.keys)
+	}
+	fmt.Fprintln(progress, pacedScenario)
+	paced(log, p.keys, p.paced)
 	for _, g := range groups(p.keys) {
 		fmt.Fprintln(progress, g.name)
 		g.run(log, p.rounds, p.slice)

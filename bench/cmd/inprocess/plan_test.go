@@ -2,12 +2,15 @@ package main
 
 import (
 	"io"
+	"math"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stint-go/stint/bench/internal/result"
 )
 
-// Everybody does every task that suits him, and nobody fails.
+// Every limiter completes every scenario that applies to it.
 func TestSmoke(t *testing.T) {
 	log := &result.Log{Suite: "inprocess"}
 	smoke.measure(log, io.Discard)
@@ -26,7 +29,7 @@ func TestSmoke(t *testing.T) {
 		return n
 	}
 	for scenario, want := range map[string]int{
-		"insert/one": 9, "hot/one": 12, "hot/all": 12, "hot/fenced": 12, "three/one": 9, "three/all": 9,
+		"insert/one": 9, "insert/all": 9, "hot/one": 12, "hot/all": 12, "hot/fenced": 12, "three/one": 9, "three/all": 9,
 		"refused/one": 10, "refused/all": 10, "refused/fenced": 10, "algorithms/one": 5, "algorithms-refused/all": 5,
 		"uniform/one": 9, "uniform/all": 9, "uniform/fenced": 9, "zipf/one": 9, "zipf/all": 9, "zipf/fenced": 9,
 	} {
@@ -34,58 +37,60 @@ func TestSmoke(t *testing.T) {
 			t.Errorf("%s: got the times of %d peers, want %d", scenario, got, want)
 		}
 	}
+	want := [][3]string{
+		{"uniform/paced", "stint-gossip", "bytes"}, {"uniform/paced", "stint-gossip", "rate"},
+		{"hot/all", "sethvargo", "gossip-ratio"}, {"insert/all", "sethvargo", "gossip-ratio"},
+		{"algorithms-gossip-refused/all", "sliding-window", "ratio"}, {"insert/one", "stint-gossip", "heap"},
+	}
+	if readUsage().cpu > 0 {
+		want = append(want, [3]string{"insert/one", "sethvargo", "gossip-cpu-ratio"})
+	}
+	for _, w := range want {
+		if _, ok := rows.Find("inprocess", w[0], w[1], w[2]); !ok {
+			t.Errorf("no result for %v", w)
+		}
+	}
 	if err := log.Save(t.TempDir()); err != nil {
 		t.Error(err)
 	}
 }
 
-// A turn in which the limiter did something else than was to be measured is none.
+// A turn with an unexpected decision is invalid.
 func TestCheck(t *testing.T) {
 	for _, tc := range []struct {
-		admitted int
-		refusing bool
-		ok       bool
+		allowed int
+		denying bool
+		ok      bool
 	}{{10, false, true}, {9, false, false}, {0, true, true}, {1, true, false}} {
-		if err := (turn{takes: 10, admitted: tc.admitted}).check(tc.refusing); (err == nil) != tc.ok {
-			t.Errorf("%d of 10 admitted, refusing %v: got %v", tc.admitted, tc.refusing, err)
+		if err := (turn{takes: 10, allowed: tc.allowed}).check(tc.denying); (err == nil) != tc.ok {
+			t.Errorf("%d of 10 allowed, denying %v: got %v", tc.allowed, tc.denying, err)
 		}
 	}
 }
 
-// BenchmarkInProcess has each peer at each task by itself: medians of slices. The command
-// inprocess has them by turns, which is what counts where the machine is not quiet.
-func BenchmarkInProcess(b *testing.B) {
-	for _, g := range groups(usual.keys) {
-		for _, p := range g.peers {
-			var l Limiter // opened if any task is asked for
-			for i := range g.tasks {
-				if t := &g.tasks[i]; t.suits(p) {
-					b.Run(t.scenario+"/peer="+p.Name, func(b *testing.B) {
-						if l == nil {
-							var err error
-							if l, err = g.open(p); err != nil {
-								b.Fatal(err)
-							}
-						}
-						g.benchmark(b, t, contestant{p, l})
-					})
-				}
-			}
-			closeLimiter(l)
-		}
-	}
+// lateAllocator allocates 1 KiB per take, but only while it settles.
+type lateAllocator struct {
+	takes int
+	buf   []byte
 }
 
-func (g *group) benchmark(b *testing.B, t *task, c contestant) {
-	var times, bytes, allocs []float64
-	for b.Loop() {
-		shown := t.do(c, usual.slice)
-		if err := shown.check(g.refusing); err != nil {
-			b.Fatal(err)
+func (l *lateAllocator) Allow(string) bool { l.takes++; return true }
+
+func (l *lateAllocator) Settle() {
+	time.Sleep(time.Second)
+	l.buf = make([]byte, 1024*l.takes)
+}
+
+// Settling counts toward the bytes per take, but does not lower the rate.
+func TestPace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &lateAllocator{}
+		used, rate, err := pace(l, &feed{keys: keysOf(0, 1)}, 60*time.Millisecond)
+		if err != nil || l.takes != 12_000 || math.Round(rate) != pacedRate {
+			t.Errorf("got %d takes at %v/s, %v; want 12000 at %d/s", l.takes, rate, err, pacedRate)
 		}
-		times, bytes, allocs = append(times, shown.time), append(bytes, shown.bytes), append(allocs, shown.allocs)
-	}
-	b.ReportMetric(result.Median(times), "ns/op")
-	b.ReportMetric(result.Median(bytes), "B/op")
-	b.ReportMetric(result.Median(allocs), "allocs/op")
+		if used.bytes < 1024 || used.bytes >= 2048 {
+			t.Errorf("got %v bytes per take, want about 1024", used.bytes)
+		}
+	})
 }

@@ -10,21 +10,21 @@ import (
 	"github.com/stint-go/stint/cluster/memnet"
 )
 
-// stintAlone is a node that has no peers and tells nobody, which is all that the others do.
+// stintAlone is a standalone node. Like the other limiters, it replicates nothing.
 var stintAlone = Peer{Name: "stint", Open: func(l Limit) (Limiter, error) { return openStint(l, stint.TokenBucket, 1) }}
 
-// stintGossip is a node that has a peer, on a network in memory: each take is recorded, sent,
-// charged there and acknowledged.
+// stintGossip is a node with one peer in the same process, on an in-memory network. Every update is
+// logged, sent, applied and acknowledged.
 var stintGossip = Peer{Name: "stint-gossip", Copies: 2, Open: func(l Limit) (Limiter, error) { return openStint(l, stint.TokenBucket, 2) }}
 
-// Algorithms are Stint's, each on a node that stands alone.
-var Algorithms = []Peer{
-	algorithm(stint.TokenBucket), algorithm(stint.LeakyBucket),
-	algorithm(stint.FixedWindow), algorithm(stint.SlidingWindow), algorithm(stint.SlidingLog),
-}
+// Algorithms lists Stint's algorithms on a standalone node, starting with the token bucket.
+var Algorithms = algorithms(1)
 
-func algorithm(a stint.Algorithm) Peer {
-	return Peer{Name: a.String(), Open: func(l Limit) (Limiter, error) { return openStint(l, a, 1) }}
+func algorithms(nodes int) (peers []Peer) {
+	for _, a := range []stint.Algorithm{stint.TokenBucket, stint.LeakyBucket, stint.FixedWindow, stint.SlidingWindow, stint.SlidingLog} {
+		peers = append(peers, Peer{Name: a.String(), Copies: nodes, Open: func(l Limit) (Limiter, error) { return openStint(l, a, nodes) }})
+	}
+	return peers
 }
 
 type stintLimiter struct {
@@ -32,8 +32,8 @@ type stintLimiter struct {
 	nodes []*stint.Node // the first is the limiter's
 }
 
-// openStint has so many nodes meet. Each has room for a quarter more keys than there are:
-// which of them share a part of the table is chance.
+// openStint starts a cluster. Each node has 25 % spare capacity, because keys are not spread evenly
+// over the shards.
 func openStint(l Limit, a stint.Algorithm, nodes int) (Limiter, error) {
 	net := memnet.New(1)
 	s := &stintLimiter{}
@@ -60,9 +60,8 @@ func openStint(l Limit, a stint.Algorithm, nodes int) (Limiter, error) {
 
 func (s *stintLimiter) Allow(key string) bool { return s.Limiter.Allow(key).OK }
 
-// Keep has a key stay in use for hours: a tenth of a day's events are gone. Otherwise Stint
-// forgets it as soon as its bucket is full again, which flatters it where many keys are to
-// be known.
+// Keep consumes a tenth of the daily limit, so that the key stays active for hours. Otherwise Stint
+// would drop it once its bucket is full, and be measured with a smaller table.
 func (s *stintLimiter) Keep(key string) { s.AllowN(key, s.Limit().Events/10) }
 
 // AllowThree makes all of the takes or none, which only Stint can.
@@ -76,23 +75,22 @@ func (s *stintLimiter) AllowThree(keys *[3]string) bool {
 	return ok && err == nil
 }
 
-// Settle returns when the peer has been told of everything, so that the next limiter has the
-// machine to itself.
+// Settle waits until the peer has acknowledged all updates.
 func (s *stintLimiter) Settle() {
 	if len(s.nodes) == 1 {
 		return
 	}
 	time.Sleep(2 * syncInterval)
-	for late := time.Now().Add(time.Minute); s.owes() && time.Now().Before(late); {
+	for late := time.Now().Add(time.Minute); s.hasBacklog() && time.Now().Before(late); {
 		time.Sleep(syncInterval / 10)
 	}
 }
 
-// syncInterval is Stint's default: how long news may wait.
+// syncInterval is Stint's default: the longest that an update waits to be sent.
 const syncInterval = 100 * time.Millisecond
 
-// owes says whether the peer has something to acknowledge.
-func (s *stintLimiter) owes() bool {
+// hasBacklog reports whether any update is unsent or unacknowledged.
+func (s *stintLimiter) hasBacklog() bool {
 	for _, m := range s.nodes[0].Members() {
 		if m.Backlog > 0 || m.Unacked > 0 {
 			return true
@@ -103,9 +101,9 @@ func (s *stintLimiter) owes() bool {
 
 func (s *stintLimiter) Close() error {
 	gone, cancel := context.WithCancel(context.Background())
-	cancel() // nobody waits for goodbyes
+	cancel() // skip the graceful leave
 	for _, n := range s.nodes {
-		_ = n.Close(gone) // says only that it had no time
+		_ = n.Close(gone) // reports only the canceled context
 	}
 	return nil
 }

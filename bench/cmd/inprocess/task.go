@@ -8,63 +8,63 @@ import (
 	"time"
 )
 
-// A task is work that all contestants do, by turns.
+// A task is a workload that the limiters run in turn.
 type task struct {
 	scenario string
 	loop     loop
 	feeds    []*feed // one for each goroutine
-	keyed    bool    // makes no sense with one count for all keys
+	keyed    bool    // does not apply to bare limiters
 }
 
 func (t *task) suits(p Peer) bool { return !t.keyed || !p.Bare }
 
-// A loop has a limiter take from some keys. It returns how many takes that were, and how many
-// were admitted.
-type loop func(l Limiter, keys []string) (takes, admitted int)
+// A loop takes from the keys and returns how many takes it made and how many were allowed.
+type loop func(l Limiter, keys []string) (takes, allowed int)
 
-func plain(l Limiter, keys []string) (takes, admitted int) {
+func plain(l Limiter, keys []string) (takes, allowed int) {
 	for _, key := range keys {
 		if l.Allow(key) {
-			admitted++
+			allowed++
 		}
 	}
-	return len(keys), admitted
+	return len(keys), allowed
 }
 
-// fencedLoop lets no take begin before the one before it is done: a processor works on
-// several rounds of a short loop at once, but a program seldom takes twice in a row.
-func fencedLoop(l Limiter, keys []string) (takes, admitted int) {
+// fencedLoop prevents takes from overlapping. A CPU executes several iterations of a short loop at
+// once, but a real program rarely takes twice in a row.
+func fencedLoop(l Limiter, keys []string) (takes, allowed int) {
 	for _, key := range keys {
 		if l.Allow(key) {
-			admitted++
+			allowed++
 		}
 		fence()
 	}
-	return len(keys), admitted
+	return len(keys), allowed
 }
 
-// threes takes of three keys each time.
-func threes(l Limiter, keys []string) (takes, admitted int) {
+// threes takes from three keys at a time.
+func threes(l Limiter, keys []string) (takes, allowed int) {
 	t, ok := l.(Together)
 	for ; len(keys) >= 3; keys = keys[3:] {
 		if ok && t.AllowThree((*[3]string)(keys)) || !ok && l.Allow(keys[0]) && l.Allow(keys[1]) && l.Allow(keys[2]) {
-			admitted++
+			allowed++
 		}
 		takes++
 	}
-	return takes, admitted
+	return takes, allowed
 }
 
-// A turn is what a limiter showed in a slice of time.
+// A turn is a limiter's result for one time slice.
 type turn struct {
-	time            float64 // ns of a take
-	bytes, allocs   float64 // of a take
-	takes, admitted int
+	time           float64 // ns per take
+	bytes, allocs  float64 // per take
+	takes, allowed int
+	warmup         int // untimed takes before the slice
 }
 
-// do has a contestant at work on the task for so long. What disturbs one that works alone is
-// not its fault, and does not count; where goroutines wait for each other, that is the work.
-func (t *task) do(c contestant, slice time.Duration) (shown turn) {
+// do runs the task for one slice. With one goroutine and no gossip, outliers are noise and are
+// dropped. Otherwise they may be contention, so they count.
+func (t *task) do(c contestant, slice time.Duration) (got turn) {
 	lanes := make([]lane, len(t.feeds))
 	alone := len(lanes) == 1 && c.Copies < 2
 	var all sync.WaitGroup
@@ -86,19 +86,19 @@ func (t *task) do(c contestant, slice time.Duration) (shown turn) {
 			took += d
 		}
 		counted += len(blocks) * one.takes / len(one.blocks)
-		shown.takes += one.takes
-		shown.admitted += one.admitted
+		got.takes += one.takes
+		got.allowed += one.allowed
 	}
-	shown.time = float64(took) / float64(counted) / float64(len(lanes))
-	shown.bytes = float64((after.TotalAlloc - before.TotalAlloc) / uint64(shown.takes)) // whole, as Go's benchmarks
-	shown.allocs = float64((after.Mallocs - before.Mallocs) / uint64(shown.takes))
-	return shown
+	got.time = float64(took) / float64(counted) / float64(len(lanes))
+	got.bytes = float64((after.TotalAlloc - before.TotalAlloc) / uint64(got.takes)) // rounded down, as in Go's benchmarks
+	got.allocs = float64((after.Mallocs - before.Mallocs) / uint64(got.takes))
+	return got
 }
 
-// A lane is the part of one goroutine in a turn.
+// A lane is one goroutine's share of a turn.
 type lane struct {
-	blocks          []time.Duration // how long each block took
-	takes, admitted int
+	blocks         []time.Duration // how long each block took
+	takes, allowed int
 }
 
 func (n *lane) run(work loop, l Limiter, f *feed, slice time.Duration) {
@@ -106,18 +106,17 @@ func (n *lane) run(work loop, l Limiter, f *feed, slice time.Duration) {
 	for sum := time.Duration(0); sum < slice; {
 		keys := f.next()
 		start := time.Now()
-		takes, admitted := work(l, keys)
+		takes, allowed := work(l, keys)
 		took := time.Since(start)
 		n.blocks = append(n.blocks, took)
 		n.takes += takes
-		n.admitted += admitted
-		sum += min(took, slice/20) // or an interruption would be all that there is
+		n.allowed += allowed
+		sum += min(took, slice/20) // one interruption must not use up the slice
 	}
 	f.times = n.blocks
 }
 
-// undisturbed returns the blocks but for those that took ten times as long as is usual: the
-// machine did something else then. It sorts them.
+// undisturbed sorts the blocks and returns those that took at most ten times the median.
 func (n *lane) undisturbed() []time.Duration {
 	slices.Sort(n.blocks)
 	most := 10 * n.blocks[len(n.blocks)/2]
@@ -125,14 +124,14 @@ func (n *lane) undisturbed() []time.Duration {
 	return n.blocks[:end]
 }
 
-// check says whether the limiter did what was to be measured.
-func (shown turn) check(refusing bool) error {
-	want := shown.takes
-	if refusing {
+// check returns an error unless all takes were allowed or, if denying, all were denied.
+func (got turn) check(denying bool) error {
+	want := got.takes
+	if denying {
 		want = 0
 	}
-	if shown.admitted != want {
-		return fmt.Errorf("allowed %d of %d takes, want %d", shown.admitted, shown.takes, want)
+	if got.allowed != want {
+		return fmt.Errorf("allowed %d of %d takes, want %d", got.allowed, got.takes, want)
 	}
 	return nil
 }
