@@ -8,7 +8,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
-// Every contestant does everything, and admits something everywhere.
+// Every contestant completes every scenario and allows some takes.
 func TestClustersSmoke(t *testing.T) {
 	redistest.Start(t) // skips where there is no redis-server
 	m := newMeasurement(io.Discard)
@@ -22,7 +22,7 @@ func TestClustersSmoke(t *testing.T) {
 	for _, who := range contestants {
 		for _, want := range [][3]string{
 			{"accuracy", "steady-even/n=3", "admitted"}, {"accuracy", "scale-out/n=3", "admitted"},
-			{"cost", "one/n=3", "p50"}, {"cost", "many/n=3", "rate"}, {"cost", "news-scarce/n=3", "convergence"},
+			{"cost", "one/n=3", "p50"}, {"cost", "many/n=3", "rate"}, {"cost", "lag-near-limit/n=3", "convergence"},
 		} {
 			if r, _ := rows.Find(want[0], want[1], who.name, want[2]); r.Value <= 0 {
 				t.Errorf("%s of %s at %s is %v", want[2], who.name, want[1], r.Value)

@@ -20,8 +20,8 @@
 //
 //	unshare -n sh -c 'ip link set lo up; go run ./cmd/clusters'
 //
-// The news-plenty and news-scarce scenarios measure the time for a take to reach all other nodes,
-// for a key far from its limit and a key near it.
+// The lag-far-from-limit and lag-near-limit scenarios measure the time for a take to reach all
+// other nodes.
 package main
 
 import (
@@ -47,7 +47,7 @@ func main() {
 		}
 		p.measure(ctx, m)
 		if ctx.Err() != nil {
-			os.Exit(1) // half a round says nothing
+			os.Exit(1) // do not save a partial run
 		}
 		if p.costOnly {
 			return []*result.Log{m.cost}
@@ -56,22 +56,22 @@ func main() {
 	})
 }
 
-// plan is how much to measure.
+// A plan sets the size of a run.
 type plan struct {
 	rounds int
 	sizes  []int         // of clusters
 	lasts  time.Duration // each steady scenario
 	slice  time.Duration // each demand
-	news   int           // takes that others must hear of
+	probes int           // takes whose replication lag is measured
 	keys   int           // for the heap measurement
 
 	costOnly bool
 }
 
 var (
-	smoke = plan{rounds: 1, sizes: []int{3}, lasts: 200 * time.Millisecond, slice: 50 * time.Millisecond, news: 1, keys: 1000}
-	usual = plan{rounds: 2, sizes: []int{3, 5, 10}, lasts: time.Second, slice: 750 * time.Millisecond, news: 5, keys: 100_000}
-	large = plan{rounds: 8, sizes: []int{3, 5, 10}, lasts: 2 * time.Second, slice: time.Second, news: 10, keys: 100_000}
+	smoke = plan{rounds: 1, sizes: []int{3}, lasts: 200 * time.Millisecond, slice: 50 * time.Millisecond, probes: 1, keys: 1000}
+	usual = plan{rounds: 2, sizes: []int{3, 5, 10}, lasts: time.Second, slice: 750 * time.Millisecond, probes: 5, keys: 100_000}
+	large = plan{rounds: 8, sizes: []int{3, 5, 10}, lasts: 2 * time.Second, slice: time.Second, probes: 10, keys: 100_000}
 )
 
 type measurement struct {
@@ -83,7 +83,7 @@ func newMeasurement(progress io.Writer) *measurement {
 	return &measurement{&result.Log{Suite: "accuracy"}, &result.Log{Suite: "cost"}, progress}
 }
 
-// measure notes everything; what fails is noted as well, and the rest goes on.
+// measure runs every scenario. It records failures and continues.
 func (p plan) measure(ctx context.Context, m *measurement) {
 	compareHeap(ctx, m.cost, p.sizes[0], p.keys)
 	for round := range p.rounds {
@@ -100,7 +100,7 @@ type runner struct {
 	cluster
 }
 
-// round has every contestant do everything once, by turns; another begins each time.
+// round runs each scenario once on every contestant, starting with a different one each time.
 func (p plan) round(ctx context.Context, m *measurement, round, size int) {
 	var all []runner
 	defer func() {
@@ -122,7 +122,7 @@ func (p plan) round(ctx context.Context, m *measurement, round, size int) {
 		all = append(all, runner{who, c})
 	}
 	turn := 0
-	byTurns := func(do func(r runner)) {
+	inTurn := func(do func(r runner)) {
 		for i := range all {
 			if ctx.Err() == nil {
 				do(all[(i+turn+round)%len(all)])
@@ -131,7 +131,7 @@ func (p plan) round(ctx context.Context, m *measurement, round, size int) {
 		turn++
 	}
 	if size == p.sizes[0] {
-		p.costs(ctx, m, size, byTurns)
+		p.costs(ctx, m, size, inTurn)
 	}
 	if p.costOnly {
 		return
@@ -141,11 +141,11 @@ func (p plan) round(ctx context.Context, m *measurement, round, size int) {
 			s.judge(m.accuracy, "local-R/N", s.alone(1/float64(size)), nil)
 			s.judge(m.accuracy, "local-R", s.alone(1), nil)
 		}
-		byTurns(func(r runner) { s.run(ctx, m.accuracy, r, fmt.Sprint(s.name, " ", round)) })
+		inTurn(func(r runner) { s.run(ctx, m.accuracy, r, fmt.Sprint(s.name, " ", round)) })
 	}
 }
 
-// fail notes that a contestant did not start, wherever it had a part.
+// fail records a failure in every scenario of a contestant that did not start.
 func (p plan) fail(m *measurement, size int, name string, err error) {
 	for _, s := range scenarios(size, p.lasts) {
 		if s.suits(name) {
@@ -159,10 +159,10 @@ func (p plan) fail(m *measurement, size int, name string, err error) {
 	}
 }
 
-func (p plan) costs(ctx context.Context, m *measurement, size int, byTurns func(func(runner))) {
+func (p plan) costs(ctx context.Context, m *measurement, size int, inTurn func(func(runner))) {
 	owner, err := startOwnerProcesses(ctx, size)
 	for _, d := range demands {
-		byTurns(func(r runner) {
+		inTurn(func(r runner) {
 			switch {
 			case r.name != ownerName:
 				d.cost(ctx, m.cost, r.name, r.cluster, size, p.slice)
@@ -180,11 +180,11 @@ func (p plan) costs(ctx context.Context, m *measurement, size int, byTurns func(
 		owner.localCosts(m.cost, p.slice/4)
 		owner.close()
 	}
-	for i := range p.news {
-		key := fmt.Sprint("news ", i)
-		byTurns(func(r runner) {
-			converge(ctx, m.cost, fmt.Sprint("news-plenty/n=", size), r.name, r.cluster, size, &plenty, key)
-			converge(ctx, m.cost, fmt.Sprint("news-scarce/n=", size), r.name, r.cluster, size, &scarce, key)
+	for i := range p.probes {
+		key := fmt.Sprint("probe ", i)
+		inTurn(func(r runner) {
+			converge(ctx, m.cost, fmt.Sprint("lag-far-from-limit/n=", size), r.name, r.cluster, size, &plenty, key)
+			converge(ctx, m.cost, fmt.Sprint("lag-near-limit/n=", size), r.name, r.cluster, size, &scarce, key)
 		})
 	}
 }

@@ -47,8 +47,8 @@ var sections = map[string][]table{
 	"cost": {
 		{"2,000 requests/s", "cost", clusters, each(costs, "", pick{scenario: "paced/n=3"})},
 		{"time for a take to reach all nodes, ms", "cost", clusters, []pick{
-			{label: "near the limit", scenario: "news-scarce/n=3", metric: "convergence"},
-			{label: "far from the limit", scenario: "news-plenty/n=3", metric: "convergence"},
+			{label: "near the limit", scenario: "lag-near-limit/n=3", metric: "convergence"},
+			{label: "far from the limit", scenario: "lag-far-from-limit/n=3", metric: "convergence"},
 		}},
 	},
 	"owner": {
