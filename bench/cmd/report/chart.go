@@ -1,9 +1,10 @@
 package main
 
 import (
-	"bytes"
+	"fmt"
 	"image/color"
 	"math"
+	"strings"
 
 	"github.com/stint-go/stint/bench/internal/result"
 	"gonum.org/v1/plot"
@@ -14,17 +15,17 @@ import (
 	"gonum.org/v1/plot/vg/vgsvg"
 )
 
-// A chart draws what there is to see in some results; nil is nothing.
+// A chart draws its part of the results. It returns nil if there are none.
 type chart interface{ draw(result.Rows) *picture }
 
-// The ground is white, so that a chart looks the same on a page of any colour.
+// The background is always white, so these colors also work on a dark page.
 var (
 	ink   = color.RGBA{0x1f, 0x29, 0x37, 0xff}
 	soft  = color.RGBA{0x6b, 0x72, 0x80, 0xff}
 	faint = color.RGBA{0xe5, 0xe7, 0xeb, 0xff}
 )
 
-// A picture is plots in lines of so many columns, under a title and beside a legend.
+// A picture is a grid of plots with a title and a legend.
 type picture struct {
 	title         string
 	columns       int
@@ -50,7 +51,7 @@ func (p *picture) svg() []byte {
 	rows := (len(p.plots) + p.columns - 1) / p.columns
 	width := vg.Length(p.columns)*(p.width+margin) + margin + aside
 	height := vg.Length(rows)*(p.height+margin) + margin + head
-	canvas := vgsvg.New(width, height)
+	canvas := &svgCanvas{Canvas: vgsvg.New(width, height)}
 	all := draw.New(canvas)
 	all.FillPolygon(color.White, []vg.Point{{}, {X: width}, {X: width, Y: height}, {Y: height}})
 	title := p.legend.TextStyle
@@ -75,12 +76,33 @@ func (p *picture) svg() []byte {
 		}
 	}
 	p.legend.Draw(draw.Crop(all, width-aside, 0, 0, -margin-head))
-	var out bytes.Buffer
-	canvas.WriteTo(&out) // a buffer takes everything
-	return bytes.ReplaceAll(out.Bytes(), []byte("Liberation Sans"), []byte("Liberation Sans,Arial,Helvetica,sans-serif"))
+	return canvas.encode()
 }
 
-// newPlot has a title and axes that say what is measured, and in what.
+// svgCanvas fixes each text to the width that it had in the layout. Otherwise a viewer without
+// Liberation Sans or Arial may substitute a wider font, and the plot covers the ends of labels.
+type svgCanvas struct {
+	*vgsvg.Canvas
+	widths []vg.Length // of each text, in drawing order
+}
+
+func (c *svgCanvas) FillString(face font.Face, at vg.Point, text string) {
+	c.widths = append(c.widths, face.Width(text))
+	c.Canvas.FillString(face, at, text)
+}
+
+func (c *svgCanvas) encode() []byte {
+	var raw strings.Builder
+	c.WriteTo(&raw) // a Builder never fails
+	parts := strings.Split(strings.ReplaceAll(raw.String(), "Liberation Sans", "Liberation Sans,Arial,Helvetica,sans-serif"), "<text ")
+	out := []byte(parts[0])
+	for i, rest := range parts[1:] {
+		out = fmt.Appendf(out, `<text textLength="%.1f" lengthAdjust="spacingAndGlyphs" %s`, c.widths[i].Points(), rest)
+	}
+	return out
+}
+
+// newPlot returns an empty plot with a title and axis labels.
 func newPlot(title, x, y string) *plot.Plot {
 	p := plot.New()
 	p.BackgroundColor = nil
@@ -95,7 +117,7 @@ func newPlot(title, x, y string) *plot.Plot {
 	return p
 }
 
-// logarithmic gives an axis a scale of ratios, with a tick at 1, 2 and 5 of each ten.
+// logarithmic gives an axis a log scale, with ticks at 1, 2 and 5 in each decade.
 func logarithmic(a *plot.Axis) {
 	a.Scale = plot.LogScale{}
 	a.Tick.Marker = plot.TickerFunc(func(least, most float64) (ticks []plot.Tick) {

@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// Who was measured, in the order of tables and legends.
+// The limiters, in the order of tables and legends.
 var (
 	limiters = []pick{
-		{label: "Stint, standalone", peer: "stint"}, {label: "Stint, gossiping", peer: "stint-gossip"},
+		{label: "Stint, gossiping", peer: "stint-gossip"}, {label: "Stint, standalone", peer: "stint"},
 		{label: "sethvargo/go-limiter", peer: "sethvargo"}, {label: "x/time/rate in a map", peer: "xtime-map"},
 		{label: "throttled", peer: "throttled"}, {label: "ulule/limiter", peer: "ulule"},
 		{label: "go-chi/httprate", peer: "httprate"}, {label: "tollbooth", peer: "tollbooth"},
@@ -36,7 +36,7 @@ var (
 	}
 )
 
-// What they did.
+// The workloads and metrics.
 var (
 	works = []pick{
 		{label: "hot key", scenario: "hot"}, {label: "denied", scenario: "refused"},
@@ -64,7 +64,7 @@ var (
 	}
 )
 
-// each adds to the names of some picks.
+// each returns the picks with label and more appended to every one.
 func each(picks []pick, label string, more pick) (all []pick) {
 	for _, p := range picks {
 		q := p.and(more)
@@ -74,7 +74,7 @@ func each(picks []pick, label string, more pick) (all []pick) {
 	return all
 }
 
-// sizes are scenarios by the number in their names.
+// sizes returns a pick for each scenario named kind followed by a number.
 func sizes(kind string, numbers ...any) (all []pick) {
 	for _, n := range numbers {
 		all = append(all, pick{label: fmt.Sprint(n), scenario: fmt.Sprint(kind, n)})

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// A page is filled with what some files say, and all charts are drawn beside them.
+// The report fills a page from the results and writes the charts next to them.
 func TestReport(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS("testdata")); err != nil {
@@ -32,19 +32,22 @@ func TestReport(t *testing.T) {
 	} {
 		text := read(t, filepath.Join(dir, name+".svg"))
 		checkXML(t, name, text)
+		if all, fixed := strings.Count(text, "</text>"), strings.Count(text, " textLength="); fixed != all {
+			t.Errorf("%s.svg: %d of %d texts have a fixed width; the others can be clipped in a wider font", name, fixed, all)
+		}
 		for _, label := range labels {
 			if !strings.Contains(text, label) {
-				t.Errorf("%s.svg does not say %q", name, label)
+				t.Errorf("%s.svg does not contain %q", name, label)
 			}
 		}
 	}
 	if _, err := os.Stat(filepath.Join(dir, "keys.svg")); err == nil {
-		t.Error("a chart was drawn of nothing")
+		t.Error("keys.svg was drawn without results")
 	}
 }
 
-// What stands in the pages of this repository is what the files say, not what a hand wrote.
-func TestPagesAreOfTheResults(t *testing.T) {
+// The tables in the repository's pages match the saved results.
+func TestPagesMatchResults(t *testing.T) {
 	for _, page := range pages {
 		old := read(t, filepath.Join("../..", page))
 		copied := filepath.Join(t.TempDir(), "page.md")
@@ -59,7 +62,7 @@ func TestPagesAreOfTheResults(t *testing.T) {
 			t.Fatal(err)
 		}
 		if read(t, copied) != old {
-			t.Errorf("%s is not what bench/results says: run make bench-report", page)
+			t.Errorf("%s does not match bench/results: run make bench-report", page)
 		}
 	}
 }
@@ -85,7 +88,7 @@ func checkXML(t *testing.T, name, text string) {
 	}
 }
 
-func TestFillRefuses(t *testing.T) {
+func TestFillRejectsBadMarkers(t *testing.T) {
 	say := func(name string) (string, error) { return section(name, "", nil) }
 	for _, text := range []string{
 		"<!-- bench:speed -->\n", "<!-- /bench -->\n", "<!-- bench:nonesuch -->\n<!-- /bench -->\n",

@@ -28,16 +28,22 @@ var sections = map[string][]table{
 		{"ns/take, fenced", "inprocess", limiters, each(works, "", pick{scenario: "/fenced", metric: "time"})},
 		{"ns/take, all cores", "inprocess", limiters, each(works, "", pick{scenario: "/all", metric: "time"})},
 		{"bytes allocated per take", "inprocess", limiters, each(works, "", pick{scenario: "/one", metric: "bytes"})},
+		{"1M keys, uniform, paced", "inprocess", limiters, each([]pick{
+			{label: "takes/s", metric: "rate"}, {label: "bytes allocated per take", metric: "bytes"}, {label: "CPU ns per take", metric: "cpu"},
+		}, "", pick{scenario: "uniform/paced"})},
 	},
 	"ratios": {
-		{"Stint ÷ other, one goroutine", "inprocess", limiters, each(works, "", pick{scenario: "/one", metric: "ratio"})},
-		{"Stint ÷ other, fenced", "inprocess", limiters, each(works, "", pick{scenario: "/fenced", metric: "ratio"})},
-		{"Stint ÷ other, all cores", "inprocess", limiters, each(works, "", pick{scenario: "/all", metric: "ratio"})},
 		{"Stint, gossiping ÷ other, one goroutine", "inprocess", limiters, each(works, "", pick{scenario: "/one", metric: "gossip-ratio"})},
+		{"Stint, gossiping ÷ other, all cores", "inprocess", limiters, append(
+			each(works, "", pick{scenario: "/all", metric: "gossip-ratio"}),
+			pick{label: "CPU per insert", scenario: "insert/one", metric: "gossip-cpu-ratio"},
+		)},
 	},
 	"algorithms": {{"ns/take", "inprocess", algorithms, []pick{
 		{label: "allowed", scenario: "algorithms/one", metric: "time"}, {label: "allowed, all cores", scenario: "algorithms/all", metric: "time"},
 		{label: "denied", scenario: "algorithms-refused/one", metric: "time"}, {label: "denied, all cores", scenario: "algorithms-refused/all", metric: "time"},
+		{label: "denied, all cores, gossiping", scenario: "algorithms-gossip-refused/all", metric: "time"},
+		{label: "the same ÷ token bucket", scenario: "algorithms-gossip-refused/all", metric: "ratio"},
 	}}},
 	"accuracy": {
 		{"allowed, % of one central bucket", "accuracy", clustered, each(clusters, "", pick{metric: "admitted"})},
@@ -88,7 +94,8 @@ var charts = map[string]chart{
 	"inprocess": &dots{
 		title: "Time per take, in process", unit: "ns/take (log scale)",
 		table: table{"", "inprocess", []pick{
-			{label: "hot key", scenario: "hot/one"}, {label: "1M keys, Zipf", scenario: "zipf/one"}, {label: "new keys", scenario: "insert/one"},
+			{label: "hot key", scenario: "hot/one"}, {label: "1M keys, uniform", scenario: "uniform/one"},
+			{label: "1M keys, Zipf", scenario: "zipf/one"}, {label: "new keys", scenario: "insert/one"},
 			{label: "hot key, all cores", scenario: "hot/all"}, {label: "denied, all cores", scenario: "refused/all"},
 		}, each(limiters, "", pick{metric: "time"})},
 	},
