@@ -89,6 +89,9 @@ func (d *Daemon) Server() *http.Server {
 // Looks reports whether a request to the Handler changes no count: it is for a call that takes
 // GET alone.
 func (d *Daemon) Looks(r *http.Request) bool {
+	if r.Method == http.MethodPost { // saves routing every take twice
+		return false
+	}
 	_, pattern := d.mux.Handler(r)
 	return strings.HasPrefix(pattern, "GET ")
 }
@@ -127,6 +130,11 @@ func reply(w http.ResponseWriter, status int, body any) {
 	if err != nil {
 		status = http.StatusInternalServerError
 	}
+	send(w, status, text)
+}
+
+// send writes a response that is already encoded as JSON.
+func send(w http.ResponseWriter, status int, text []byte) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	w.Write(text) // an error here is a client that has gone

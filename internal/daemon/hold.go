@@ -32,7 +32,7 @@ func (d *Daemon) hold(w http.ResponseWriter, r *http.Request) {
 	} else if t.DryRun {
 		body.Hold = dryRunHold
 	}
-	answer(w, &body.Decision, body)
+	reply(w, decisionStatus(w, &body.Decision), body)
 }
 
 func (d *Daemon) settle(w http.ResponseWriter, r *http.Request) {

@@ -47,9 +47,12 @@ func (d *Daemon) find(w http.ResponseWriter, req keyRequest) ([]rules.Target, bo
 
 // decode reads a JSON body. An unknown field is an error, because it is probably a typo.
 func decode(w http.ResponseWriter, r *http.Request, into any) (status int, err error) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
-	if err == nil {
-		err = unmarshal(body, into)
+	body := getBuffer()
+	defer putBuffer(body)
+	if _, err = body.ReadFrom(http.MaxBytesReader(w, r.Body, maxBody)); err == nil {
+		if take, ok := into.(*api.TakeRequest); !ok || !take.DecodePlain(body.Bytes()) {
+			err = unmarshal(body.Bytes(), into)
+		}
 	}
 	if err == nil {
 		return 0, nil

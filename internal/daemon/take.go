@@ -35,7 +35,7 @@ func (d *Daemon) take(w http.ResponseWriter, r *http.Request) {
 		d.failed(w, "take", err)
 		return
 	}
-	answer(w, &dec, dec)
+	answer(w, &dec)
 }
 
 // stamp notes when the decision was made: after from, and before now. stint load orders takes

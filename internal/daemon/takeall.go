@@ -30,13 +30,13 @@ func (d *Daemon) takeAll(w http.ResponseWriter, r *http.Request, req *api.TakeRe
 		all.Delay = max(all.Delay, one.Delay)
 		all.Banned = all.Banned || one.Banned
 	}
-	answer(w, &all, api.TakeAllResponse{Decision: all, Results: results})
+	answer(w, &all, results...)
 }
 
 // takeTogether takes from all the enforced limits or none. As in the middleware, dry runs count
 // only what those allow, and their failure does not fail the request.
 func (d *Daemon) takeTogether(ctx context.Context, takes []api.Take, targets []rules.Target) ([]api.Decision, error) {
-	var enforced []stint.Take
+	enforced := make([]stint.Take, 0, len(targets))
 	for i := range targets {
 		if t := &targets[i]; !t.DryRun {
 			enforced = append(enforced, stint.Take{Limit: t.Deciding(d.node), Key: t.Key, N: takes[i].Events()})
@@ -77,12 +77,12 @@ func (d *Daemon) takes(req *api.TakeRequest) ([]rules.Target, int, error) {
 	}
 	takes := make([]rules.Target, len(req.Takes))
 	for i := range req.Takes {
-		a, name := &req.Takes[i], fmt.Sprintf("takes[%d].", i)
+		a := &req.Takes[i]
 		if err := a.Validate(); err != nil {
-			return nil, bad, fmt.Errorf("%s%w", name, err)
+			return nil, bad, fmt.Errorf("takes[%d].%w", i, err)
 		}
 		if a.Events() == 0 {
-			return nil, bad, fmt.Errorf("%sn is 0: each entry must take at least 1 event; remove this entry", name)
+			return nil, bad, fmt.Errorf("takes[%d].n is 0: each entry must take at least 1 event; remove this entry", i)
 		}
 		targets, err := d.resolve(&a.Target)
 		if err != nil {

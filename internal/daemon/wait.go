@@ -26,7 +26,7 @@ func (d *Daemon) takeInTurn(w http.ResponseWriter, r *http.Request, req *api.Tak
 	case err == nil:
 		dec := d.peekAt(t, 1)
 		dec.OK, dec.Banned, dec.RetryAfter, dec.Delay = true, false, 0, 0
-		answer(w, &dec, dec)
+		answer(w, &dec)
 	case r.Context().Err() != nil, d.waiting.Err() != nil: // if it is the client that has gone, nobody reads this
 		fail(w, http.StatusServiceUnavailable, "shutting down: no events were consumed; retry on another node")
 	case errors.As(err, &late):
@@ -45,5 +45,5 @@ func (d *Daemon) refuseWait(w http.ResponseWriter, req *api.TakeRequest, t *rule
 	if dec.OK {
 		dec.OK, dec.RetryAfter, dec.Delay = false, api.Seconds(line), 0
 	}
-	answer(w, &dec, dec)
+	answer(w, &dec)
 }
