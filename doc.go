@@ -102,7 +102,7 @@
 //
 // In [Shared] mode, the default, all nodes enforce one limit together. A node
 // replicates usage sooner as a key approaches its limit. Overshoot is bounded by
-// what the other nodes allow during the replication lag; [Node.Stats] reports the
+// what the other nodes allow during the replication lag; [Node.Stats] estimates the
 // current bound. A bucket repays overshoot as debt, so its long-run rate matches
 // the limit. In the worst case, requests reach all nodes at the same instant and
 // each node allows a full burst. During a network partition, each side enforces
@@ -131,8 +131,9 @@
 // # Concurrency and shutdown
 //
 // Nodes and limiters are safe for concurrent use. In Shared and Local mode,
-// [Limiter.Allow] does not allocate or use the network. Strict takes do both. An
-// Owner take uses the network if another node owns the key and may allow it.
+// [Limiter.Allow] does no I/O, and allocates only to grow the table or a sliding
+// log. Strict takes use the network, as do Owner takes if another node
+// owns the key and may allow them.
 //
 // [Node.Close] sends remaining usage to the peers, leaves the cluster and stops
 // all background work. A closed node still decides from its own counts, so a
