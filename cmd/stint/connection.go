@@ -25,7 +25,7 @@ type connectionFlags struct {
 
 func (f *connectionFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.StringVar(&f.tokenFile, "token-file", "", "`FILE` with a bearer token (default: $STINT_ADMIN_TOKEN, then $STINT_API_TOKEN)")
+	fs.StringVar(&f.tokenFile, "token-file", "", "`FILE` with a bearer token (default: $STINT_ADMIN_TOKEN[_FILE], then $STINT_API_TOKEN[_FILE])")
 	fs.StringVar(&f.tls.CA, "server-ca", "", "PEM `FILE` of CA certificates to trust (default: the system's)")
 	fs.StringVar(&f.tls.PeerName, "server-name", "", "`NAME` that the daemon's certificate must have (default: its host)")
 	fs.StringVar(&f.tls.Cert, "client-cert", "", "PEM `FILE` with a client certificate")

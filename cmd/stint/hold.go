@@ -20,8 +20,8 @@ func holdCommand() *cobra.Command {
 		Use:   "hold --limit NAME --key KEY --n N --ttl TIME",
 		Short: "Reserve events for work whose cost is known later",
 		Long: `Reserve an estimated number of events and print the hold's ID. End the hold with
-stint settle or stint release, on any node that it has been replicated to. A hold that
-is still open after --ttl is refunded in full.
+stint settle or stint release, on any node (with mode=local, on the same one). A hold that
+is still open after --ttl is released.
 
 If the hold is denied, the reason goes to standard error and standard output is empty.
 

@@ -41,7 +41,7 @@ func (f *serveFlags) register(cmd *cobra.Command, defaultHTTP string) {
 	fs.StringVar(&f.tls.Key, "tls-key", "", "PEM `FILE` with the private key of --tls-cert")
 	fs.StringVar(&f.tls.CA, "tls-client-ca", "", "require client certificates signed by a CA in this PEM `FILE`")
 	fs.StringVar(&f.gossip, "gossip", "", "`HOST:PORT` for cluster traffic, TCP and UDP (default: standalone)")
-	fs.StringVar(&f.advertise, "advertise", "", "`HOST:PORT` that peers use to reach this node (default: the --gossip address)")
+	fs.StringVar(&f.advertise, "advertise", "", "`HOST:PORT` that peers use to reach this node (default: the --gossip address or, if that is a wildcard, the one that routes to a seed)")
 	fs.StringArrayVar(&f.join, "join", nil, "`ADDRESS` of a cluster member: host:port, dns+host:port or dnssrv+name (repeatable or comma-separated)")
 	fs.StringVar(&f.name, "name", "", "`NAME` of this node, unique in the cluster (default: host name and a random suffix)")
 	fs.StringArrayVar(&f.limits, "limit", nil, "`NAME=SPEC` of a limit, such as api=100/s or 'web=100/min algorithm=sliding-window' (repeatable)")

@@ -28,9 +28,9 @@ func (f *strictFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVar(&f.redis, "redis", "", "Redis `URL` for limits with mode=strict, such as redis://localhost (default $STINT_REDIS)")
 	fs.StringVar(&f.urlFile, "redis-file", "", "read the Redis URL from `FILE`, to keep its password out of the process list")
-	fs.StringVar(&f.tls.ca, "redis-ca", "", "PEM `FILE` of CA certificates to trust for a rediss URL (default the system's)")
+	fs.StringVar(&f.tls.ca, "redis-ca", "", "PEM `FILE` of CA certificates to trust for a rediss URL; read only at startup (default the system's)")
 	fs.StringVar(&f.tls.serverName, "redis-server-name", "", "`NAME` that Redis's certificate must have (default the URL's host)")
-	fs.StringVar(&f.tls.cert, "redis-cert", "", "PEM `FILE` with a client certificate for Redis")
+	fs.StringVar(&f.tls.cert, "redis-cert", "", "PEM `FILE` with a client certificate for Redis; reloaded when it changes")
 	fs.StringVar(&f.tls.key, "redis-key", "", "PEM `FILE` with the private key of --redis-cert")
 	fs.DurationVar(&f.timeout, "strict-timeout", 0, "how long a take waits for Redis or a key's owner before the limit's on_failure policy applies (default 50ms)")
 }

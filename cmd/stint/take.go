@@ -64,7 +64,7 @@ func peekCommand() *cobra.Command {
 		Long: `Show a key's remaining events and whether a take of one event would be allowed.
 
 The exit code is 0 even if the take would be denied; in scripts, read "ok" from --json.
-stint take --n 0 is not equivalent: it succeeds even when no events remain.`,
+stint take --n 0 is not equivalent: it can succeed when no events remain.`,
 		Example: `  stint peek --limit api --key user1
   stint peek --limit api --key user1 --json | jq .remaining`,
 		Args: noArgs,
