@@ -7,6 +7,7 @@ import (
 
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/envoytotal"
 	"github.com/stint-go/stint/internal/sample"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/strictmode"
@@ -290,7 +291,7 @@ func (l *LimitStats) splitBySource(state *limitState) {
 		s.FallbackDenied = saturate.Add(s.FallbackDenied, f.FallbackDenied)
 		s.ExtraDenied = saturate.Add(s.ExtraDenied, f.ExtraDenied)
 	}
-	if s.Exact {
+	if s.Exact || envoytotal.Is(l.Name, state.current.Load().Events) {
 		l.Bound = 0
 	}
 	memory := SourceLocal

@@ -248,6 +248,24 @@ func TestNamesAndStatisticsAreBounded(t *testing.T) {
 	})
 }
 
+func TestTotalsHaveNoOvershootBound(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		node := r.Cluster(2)[0]
+		newServiceCluster(r, envoy.Options{}, node).load(hourly("a", 100))
+		noError(r.T, node.SetLimit(stint.PerHour(1e15).WithName("bytes")))
+		r.Sync()
+		bounds := map[string]float64{}
+		for _, l := range node.Stats().Limits {
+			bounds[l.Name] = l.Bound
+		}
+		for name, want := range map[string]float64{"envoy:hour": 0, "envoy:hour:100": 24, "bytes": 1e15/4 - 1} {
+			if got, ok := bounds[name]; !ok || got != want {
+				r.Errorf("%s: bound %v (listed: %t), want %v", name, got, ok, want)
+			}
+		}
+	})
+}
+
 func TestRuleStats(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		rules := []string{hourly("a", 10), hourly("b", 10) + ", shadow_mode: true, value_to_metric: true"}

@@ -1,0 +1,15 @@
+// Package envoytotal identifies the limits in which package envoy counts each descriptor's total.
+// They never deny, so a node reports no overshoot bound for them.
+package envoytotal
+
+import "strings"
+
+// Capacity is a total's events per window. Allowed hits never reach it, and it is exact in Redis
+// scripts.
+const Capacity = 1_000_000_000_000_000
+
+// Is reports whether the limit with this name and event count is a total.
+func Is(name string, events int64) bool {
+	unit, ok := strings.CutPrefix(name, "envoy:")
+	return ok && events == Capacity && !strings.Contains(unit, ":")
+}
