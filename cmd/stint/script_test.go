@@ -113,3 +113,17 @@ func TestServeHelp(t *testing.T) {
 		}
 	}
 }
+
+func TestServeHelpListsEveryRoute(t *testing.T) {
+	description, err := os.ReadFile("../../internal/daemon/openapi.yaml")
+	paths := regexp.MustCompile(`(?m)^  (/[\w/.]+):$`).FindAllStringSubmatch(string(description), -1)
+	if len(paths) == 0 {
+		t.Fatal("no paths in openapi.yaml:", err)
+	}
+	help := serveCommand().Long
+	for _, path := range paths {
+		if !regexp.MustCompile(path[1] + `([\s?]|$)`).MatchString(help) {
+			t.Errorf("stint serve --help omits %s", path[1])
+		}
+	}
+}
