@@ -14,7 +14,11 @@ func (r *run) spendSome() {
 		return
 	}
 	var entries []Entry
-	for i := range 1 + r.rand.IntN(12) {
+	keys := 1 + r.rand.IntN(12)
+	if keys == 12 {
+		keys = minPacked
+	}
+	for i := range keys {
 		e := Entry{Limit: 1, Hash: uint64(i), N: r.rand.Int64N(20) - 5, Start: n.time() - r.rand.Int64N(100*ms) + r.rand.Int64N(2)*30*ms}
 		entries = append(entries, e)
 		if per := []int64{0, 100 * ms, 500 * ms, 60_000 * ms}[r.rand.IntN(4)]; per != 0 {

@@ -82,6 +82,14 @@ func (w *world) born(name string, change ...func(*Config)) *node {
 // addUp composes as a counter does: amounts add, the later start stands.
 func addUp(a, b Entry) Entry { a.N, a.Start = a.N+b.N, max(a.Start, b.Start); return a }
 
+// windowKey identifies an entry. start and per are 0 unless it belongs to a window.
+type windowKey struct {
+	entryKey
+	start, per int64
+}
+
+type entryKey struct{ limit, hash uint64 }
+
 // about is what an entry of no window is about.
 func about(limit, hash uint64) windowKey { return windowKey{entryKey: entryKey{limit, hash}} }
 
@@ -90,7 +98,7 @@ func keyOf(e Entry) windowKey {
 	if e.Per == 0 {
 		return about(e.Limit, e.Hash)
 	}
-	return e.window()
+	return windowKey{entryKey{e.Limit, e.Hash}, e.Start, e.Per}
 }
 
 // pair is two nodes that know each other, a's link to b open.
@@ -210,9 +218,11 @@ func (w *world) hand(p packet) {
 		return
 	}
 	before, lost, joined := p.to.vectorOf(p.from), p.to.Lost(), p.to.Joining()
-	if err := p.to.Receive(p.to.time(), p.from.id, p.data); err != nil {
+	data := append([]byte(nil), p.data...)
+	if err := p.to.Receive(p.to.time(), p.from.id, data); err != nil {
 		w.t.Errorf("%v: %v", p, err)
 	}
+	clear(data) // Receive must not retain the frame
 	charges := len(p.to.charges)
 	p.to.collect()
 	if joined { // what it has lost by then is of no one log

@@ -223,11 +223,11 @@ func (g *Ledger) ownSince(seq, first, last uint64) (own []Entry, gap uint64) {
 	for _, s := range g.log.segments {
 		switch {
 		case s.from >= seq:
-			for _, e := range s.entries {
+			s.each(func(e Entry) {
 				if e.Hash >= first && e.Hash <= last {
 					own = append(own, e)
 				}
-			}
+			})
 		case s.to > seq:
 			gap = s.to
 		}

@@ -13,6 +13,7 @@ import (
 type Ledger struct {
 	cfg         Config
 	log         log
+	packer      packer
 	links       []*link            // send state per peer, sorted by incarnation
 	alive       int                // number of links to live peers
 	sources     map[uint64]*source // receive state per origin
@@ -51,6 +52,7 @@ func New(cfg Config) *Ledger {
 	g.overrides.mu = cfg.OverrideLock
 	g.register = newRegister(2 * g.cfg.PartitionMemory)
 	g.log.compose, g.log.expired, g.log.stale = cfg.Compose, cfg.Expired, cfg.Stale
+	g.log.maxDeferred = g.cfg.MaxBytes / 4
 	g.inGrace, g.logComplete, g.standalone = cfg.Joins, cfg.Joins, cfg.Joins
 	if cfg.Joins && !cfg.First {
 		g.join = newJoin(cfg.Born)
@@ -65,7 +67,7 @@ func New(cfg Config) *Ledger {
 func (g *Ledger) Append(now, since int64, entries []Entry) {
 	for len(entries) > 0 { // split so that each log record fits in a frame
 		n := min(len(entries), max(g.cfg.MaxFrame/maxEntryBytes, 1))
-		g.log.append(now, &segment{first: min(since, now), entries: slices.Clone(entries[:n])})
+		g.log.append(now, g.newSegment(now, since, entries[:n]))
 		entries = entries[n:]
 	}
 	g.compactLog()

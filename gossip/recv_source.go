@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"bytes"
 	"fmt"
 	"math"
 
@@ -65,11 +66,15 @@ func (p *reassembly) begin(from, to uint64, total int) {
 	}
 }
 
-// addPart buffers a body that arrived in a frame of size bytes.
+// addPart buffers a body that arrived in a frame of size bytes. It does not copy the last part,
+// which the caller must use and drop before Receive returns.
 func (g *Ledger) addPart(p *reassembly, body []byte, size int) error {
 	limit := max(maxReassemblyBytes, g.cfg.MaxBytes)
 	if p.bytes += size + 64; p.bytes > limit {
 		return fmt.Errorf("gossip: log records (%d, %d] exceed the reassembly limit of %d bytes", p.from, p.to, limit)
+	}
+	if len(p.bodies)+1 < p.total {
+		body = bytes.Clone(body)
 	}
 	p.bodies = append(p.bodies, body)
 	return nil
@@ -78,8 +83,8 @@ func (g *Ledger) addPart(p *reassembly, body []byte, size int) error {
 func (p *reassembly) complete() bool { return len(p.bodies) == p.total }
 
 // Receive processes a frame from the peer whose incarnation is from. It ignores late and
-// misaddressed frames. For a malformed frame it applies nothing and returns an error. It may
-// retain frame, which the caller must not modify afterwards.
+// misaddressed frames. For a malformed frame it applies nothing and returns an error. It does not
+// retain frame.
 //
 // A multi-part batch is acknowledged part by part but applied as a whole. A peer with another
 // hash seed or an incompatible protocol version is ignored and reported once in [Output.Notes].
@@ -303,8 +308,8 @@ func (g *Ledger) handleBatch(now int64, h header, s *source, f *frame) error {
 		return err
 	}
 	if s.parts.complete() {
-		// Malformed bodies stay buffered, since a retransmission would be identical.
 		if err := g.apply(now, h.origin, s, s.parts.bodies); err != nil {
+			clear(s.parts.bodies) // they still count as received: a retransmission would be identical
 			return err
 		}
 		g.countLost(now, h.origin, s, s.applied.straddled(b.From, b.To))

@@ -103,17 +103,7 @@ func (g *Ledger) ClearHolds(now int64, keys []RecordKey) {
 func (lg *log) usageBefore(r *Reset) (usage []wordPair) {
 	key := Entry{Limit: r.Limit, Hash: r.Hash, Start: r.Start, Per: r.Per}
 	for _, s := range lg.segments[max(len(lg.segments)-maxUnacked, 0):] {
-		entries, n := s.entries, int64(0)
-		if i, ok := s.find(&key); ok {
-			entries = entries[i : i+1]
-		} else if s.index != nil {
-			entries = nil
-		}
-		for _, e := range entries {
-			if e.key() == key.key() && e.Per == r.Per && (e.Per == 0 || e.Start == r.Start) {
-				n = saturate.Add(n, e.N)
-			}
-		}
+		n := s.usage(&key)
 		for _, o := range s.resets.all {
 			if o.Hash == r.Hash && o.Limit == r.Limit && o.Start == r.Start && o.Per == r.Per {
 				n = saturate.Add(n, o.N)

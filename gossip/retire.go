@@ -149,6 +149,7 @@ func (g *Ledger) fold(r *Record) bool {
 	}
 	s := g.log.segments[g.log.find(h.seq)-1]
 	g.log.bytes -= s.size()
+	s.unpack()
 	s.parts = nil
 	for _, r := range []*Record{r, g.otherHalf(r)} {
 		if r == nil || r.N == 0 {

@@ -10,48 +10,35 @@ import (
 // per key and window. It refers to holds and bans by key, so their latest version is sent.
 type segment struct {
 	from, to  uint64
-	first     int64 // when its oldest update became urgent or was flushed; MaxInt64 if only definitions
-	last      int64 // time of its latest flush
-	entries   []Entry
+	first     int64   // when its oldest update became urgent or was flushed; MaxInt64 if only definitions
+	last      int64   // time of its latest flush
+	entries   []Entry // empty while packed
+	packed    int     // if positive, the entries are only in parts[0] and this is their number
 	resets    resetList
 	defs      []Definition
 	records   []RecordKey
-	index     map[entryKey]int32     // positions of non-window entries; nil until the first merge
-	windows   map[windowKey]int32    // positions of window entries; nil until the first merge
+	index     entryIndex             // nil until the first merge
 	recordSet map[RecordKey]struct{} // index of records; nil until the first merge
 	pruned    int                    // len(entries) after the last pruning
 	parts     [][]byte               // cached encoding
 }
 
-// entryKey identifies a non-window entry and windowKey a window entry. They are separate
-// because the smaller key is faster to look up.
-type (
-	entryKey  struct{ limit, hash uint64 }
-	windowKey struct {
-		entryKey
-		start, per int64
-	}
-)
-
-func (e *Entry) key() entryKey { return entryKey{e.Limit, e.Hash} }
-
-func (e *Entry) window() windowKey { return windowKey{e.key(), e.Start, e.Per} }
-
 // log is this node's replication log, from the oldest log record that a peer may still need.
 // Each segment starts where the previous one ends.
 type log struct {
-	compose   func(a, b Entry) Entry
-	expired   func(e Entry) bool // may be nil
-	stale     func(e Entry) bool // may be nil
-	aged      uint64             // only long-dead peers lack the log records up to this
-	discarded int64              // events in entries dropped as stale
-	head      uint64             // sequence number of the newest log record
-	sent      uint64             // highest sequence number sent to any peer
-	flushedAt int64              // time of the latest append
-	prunedAt  int64              // when prune last ran
-	segments  []*segment
-	bytes     int
-	defs      []Definition // current definitions, sorted by ID
+	compose     func(a, b Entry) Entry
+	expired     func(e Entry) bool // may be nil
+	stale       func(e Entry) bool // may be nil
+	maxDeferred int                // bytes of packed segments left unmerged, for each reason; see deferral
+	aged        uint64             // only long-dead peers lack the log records up to this
+	discarded   int64              // events in entries dropped as stale
+	head        uint64             // sequence number of the newest log record
+	sent        uint64             // highest sequence number sent to any peer
+	flushedAt   int64              // time of the latest append
+	prunedAt    int64              // when prune last ran
+	segments    []*segment
+	bytes       int
+	defs        []Definition // current definitions, sorted by ID
 }
 
 // base returns the sequence number just before the oldest retained log record.
@@ -109,7 +96,7 @@ func (lg *log) boundary(n uint64) uint64 {
 
 func (lg *log) entriesAfter(cursor uint64) (n int) {
 	for _, s := range lg.segments[lg.find(cursor):] {
-		n += len(s.entries)
+		n += s.len()
 	}
 	return n
 }
@@ -126,10 +113,8 @@ const (
 // compact drops segments that every link has acknowledged and merges neighbours that no cursor
 // or unacknowledged batch separates. The end of such a batch stays a boundary because the peer
 // may have applied it; a larger batch overlapping it would then be lost or counted twice.
-//
-// Nothing is merged under retainUnmerged or while a link pins the log.
 func (lg *log) compact(links []*link, keep retention) {
-	least := lg.head
+	least, acked := lg.head, lg.head
 	if keep != retainNone {
 		least = lg.base()
 	}
@@ -137,7 +122,7 @@ func (lg *log) compact(links []*link, keep retention) {
 		lg.aged = lg.head
 	}
 	for _, l := range links {
-		if least = min(least, l.cursor); !l.longDead {
+		if least, acked = min(least, l.cursor), min(acked, l.cursor); !l.longDead {
 			lg.aged = min(lg.aged, l.cursor)
 		}
 	}
@@ -147,20 +132,28 @@ func (lg *log) compact(links []*link, keep retention) {
 		drop++
 	}
 	lg.segments = slices.Delete(lg.segments, 0, drop)
-	if keep == retainUnmerged || slices.ContainsFunc(links, (*link).pins) {
-		return
+	if canMerge(links, keep) {
+		lg.mergeNeighbours(links, deferral{acked, lg.flushedAt, lg.maxDeferred, lg.maxDeferred})
 	}
-	for i := 0; i+1 < len(lg.segments); {
-		if isBoundary(links, lg.segments[i].to) {
-			i++
+}
+
+func canMerge(links []*link, keep retention) bool {
+	return keep != retainUnmerged && !slices.ContainsFunc(links, (*link).pins)
+}
+
+func (lg *log) mergeNeighbours(links []*link, deferred deferral) {
+	n, open := 0, false // open: segments[n-1] may absorb its successor
+	for _, s := range lg.segments {
+		if kept := deferred.keeps(s); kept || !open || isBoundary(links, s.from) {
+			lg.segments[n] = s
+			n, open = n+1, !kept
 			continue
 		}
-		a, b := lg.segments[i], lg.segments[i+1]
-		lg.bytes -= a.size() + b.size()
-		lg.segments[i] = lg.merge(a, b)
-		lg.bytes += lg.segments[i].size()
-		lg.segments = slices.Delete(lg.segments, i+1, i+2)
+		lg.bytes -= lg.segments[n-1].size() + s.size()
+		lg.segments[n-1] = lg.merge(lg.segments[n-1], s)
+		lg.bytes += lg.segments[n-1].size()
 	}
+	lg.segments = slices.Delete(lg.segments, n, len(lg.segments))
 }
 
 func isBoundary(links []*link, n uint64) bool {
@@ -185,7 +178,7 @@ func order(a, b uint64) int {
 // merge combines a with its successor b, reusing the larger of the two.
 func (lg *log) merge(a, b *segment) *segment {
 	into, from, swap := a, b, false
-	if len(a.entries)+len(a.records) < len(b.entries)+len(b.records) {
+	if a.len()+len(a.records) < b.len()+len(b.records) {
 		into, from, swap = b, a, true
 	}
 	lg.mergeEntries(into, from, swap)
@@ -203,46 +196,42 @@ func (lg *log) merge(a, b *segment) *segment {
 
 // mergeEntries adds from's entries to into. earlier means that from precedes into in the log.
 func (lg *log) mergeEntries(into, from *segment, earlier bool) {
-	if into.index == nil && len(from.entries) > 0 {
-		into.index = make(map[entryKey]int32, len(into.entries)+len(from.entries))
-		into.windows = make(map[windowKey]int32)
-		for i := range into.entries {
-			into.setIndex(&into.entries[i], int32(i))
+	into.unpack()
+	from.each(func(e Entry) {
+		if len(into.index) <= 2*len(into.entries) {
+			into.index = newEntryIndex(into.entries, len(into.entries)+from.len())
 		}
-	}
-	for i := range from.entries {
-		e := &from.entries[i]
-		j, ok := into.find(e)
-		switch {
-		case !ok:
-			into.setIndex(e, int32(len(into.entries)))
-			into.entries = append(into.entries, *e)
+		slot := into.index.slot(into.entries, &e)
+		if *slot == 0 {
+			into.entries = append(into.entries, e)
+			*slot = int32(len(into.entries))
+			return
+		}
+		switch known := &into.entries[*slot-1]; {
 		case e.Per != 0:
-			into.entries[j].N = saturate.Add(into.entries[j].N, e.N)
+			known.N = saturate.Add(known.N, e.N)
 		case earlier:
-			into.entries[j] = lg.compose(*e, into.entries[j])
+			*known = lg.compose(e, *known)
 		default:
-			into.entries[j] = lg.compose(into.entries[j], *e)
+			*known = lg.compose(*known, e)
 		}
-	}
+	})
 }
 
-// find returns the index of the entry with the same key and window as e.
-func (s *segment) find(e *Entry) (i int32, ok bool) {
-	if e.Per == 0 {
-		i, ok = s.index[e.key()]
-	} else {
-		i, ok = s.windows[e.window()]
+// usage returns the events in s for the key and window of e.
+func (s *segment) usage(e *Entry) (n int64) {
+	if s.index != nil {
+		if i := *s.index.slot(s.entries, e); i > 0 {
+			n = s.entries[i-1].N
+		}
+	} else if s.mayContain(e.Hash) {
+		s.each(func(other Entry) {
+			if other.sameKey(e) {
+				n = saturate.Add(n, other.N)
+			}
+		})
 	}
-	return i, ok
-}
-
-func (s *segment) setIndex(e *Entry, i int32) {
-	if e.Per == 0 {
-		s.index[e.key()] = i
-	} else {
-		s.windows[e.window()] = i
-	}
+	return n
 }
 
 func (s *segment) mergeRecords(from *segment) {
@@ -302,15 +291,20 @@ func (lg *log) prune() {
 	}
 }
 
-// pruneSegment drops expired entries, window entries that sum to zero, and stale entries that
-// only long-dead peers lack. A bucket entry that sums to zero can still have an effect; see
-// bucket.Run. The cached encoding is left unchanged.
+// obsolete reports whether an entry has expired, or is a window entry that sums to zero. A bucket
+// entry that sums to zero can still have an effect; see bucket.Run.
+func (lg *log) obsolete(e Entry) bool {
+	return e.Per != 0 && e.N == 0 || lg.expired != nil && lg.expired(e)
+}
+
+// pruneSegment drops obsolete entries, and stale entries that only long-dead peers lack. The cached
+// encoding, and therefore a packed segment, is left unchanged.
 func (lg *log) pruneSegment(s *segment) {
 	n := len(s.entries)
 	stale := lg.stale != nil && s.to <= lg.aged
 	s.entries = slices.DeleteFunc(s.entries, func(e Entry) bool {
 		switch {
-		case e.Per != 0 && e.N == 0, lg.expired != nil && lg.expired(e):
+		case lg.obsolete(e):
 			return true
 		case stale && lg.stale(e):
 			lg.discarded = saturate.Add(lg.discarded, max(e.N, 0))
@@ -319,7 +313,7 @@ func (lg *log) pruneSegment(s *segment) {
 		return false
 	})
 	if len(s.entries) < n {
-		s.index, s.windows = nil, nil
+		s.index = nil
 		if len(s.entries) <= cap(s.entries)/2 {
 			s.entries = slices.Clone(s.entries)
 		}
@@ -329,7 +323,7 @@ func (lg *log) pruneSegment(s *segment) {
 
 // size estimates the segment's memory use in bytes.
 func (s *segment) size() int {
-	n := 160 + 40*cap(s.entries) + 24*len(s.index) + 40*len(s.windows) + 64*len(s.defs) + 40*cap(s.records) + 48*len(s.recordSet)
+	n := 160 + 40*cap(s.entries) + 4*len(s.index) + 64*len(s.defs) + 40*cap(s.records) + 48*len(s.recordSet)
 	for _, p := range s.parts {
 		n += len(p)
 	}

@@ -112,6 +112,7 @@ func (lg *log) pruneAged() {
 			return
 		}
 		lg.bytes -= s.size()
+		s.unpack()
 		lg.pruneSegment(s)
 		s.parts = nil // encoded for a session that has ended
 		lg.bytes += s.size()

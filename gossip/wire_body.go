@@ -8,7 +8,7 @@ package gossip
 // encodeBodies encodes s and the records it refers to as bodies of at most max bytes each.
 func encodeBodies(s *segment, records []*Record, max int) (bodies [][]byte) {
 	resets := s.resets.all
-	for rest, defs := sortByGroup(s.entries, s.last), s.defs; ; {
+	for rest, defs := sortByGroup(s.entries, s.last, new([]Entry)), s.defs; ; {
 		d, room := fitDefinitions(defs, max)
 		k, room := fitResets(resets, room)
 		r, room := fitRecords(records, room)
@@ -66,6 +66,11 @@ func fitEntries(entries []Entry, last int64, room int) (n int) {
 func encodeBody(s *segment, entries []Entry, defs []Definition, records []*Record, resets ...*Reset) []byte {
 	e := newEncoder(header{})
 	e.buf.Grow(64 + 14*len(entries) + maxRecordBytes*len(records))
+	e.body(s, entries, defs, records, resets)
+	return e.bytes()
+}
+
+func (e *encoder) body(s *segment, entries []Entry, defs []Definition, records []*Record, resets []*Reset) {
 	e.array(5)
 	e.int(s.last)
 	e.int(min(s.first, s.last))
@@ -79,7 +84,6 @@ func encodeBody(s *segment, entries []Entry, defs []Definition, records []*Recor
 		e.group(s.last, g)
 	}
 	e.records(s.last, records)
-	return e.bytes()
 }
 
 // body is a decoded body without its entries. Times are the origin's.

@@ -173,6 +173,7 @@ type encoder struct {
 	buf    bytes.Buffer
 	enc    *msgpack.Encoder
 	header header
+	column []byte // scratch space for a group
 	err    error
 }
 

@@ -82,7 +82,8 @@ func (e *encoder) group(last int64, entries []Entry) {
 		e.array(6)
 		e.uint(groupAmounts, g.limit, uint64(len(entries)))
 	}
-	column := make([]byte, 0, 8*len(entries))
+	e.column = slices.Grow(e.column[:0], 8*len(entries))
+	column := e.column
 	for i := range entries {
 		column = binary.LittleEndian.AppendUint64(column, entries[i].Hash)
 	}
@@ -188,9 +189,9 @@ func (d *decoder) hashes(count uint64) []byte {
 	return hashes
 }
 
-// sortByGroup returns entries ordered by group, copying them only if they are out of order. It
-// uses a counting sort because there are few groups and many entries.
-func sortByGroup(entries []Entry, last int64) []Entry {
+// sortByGroup returns entries ordered by group, copying them to *buf only if they are out of
+// order. It uses a counting sort because there are few groups and many entries.
+func sortByGroup(entries []Entry, last int64, buf *[]Entry) []Entry {
 	var h groupBins
 	sorted := true
 	for i, j := 0, 0; i < len(entries); i = j {
@@ -206,7 +207,8 @@ func sortByGroup(entries []Entry, last int64) []Entry {
 		return entries
 	}
 	h.assignOffsets()
-	grouped := make([]Entry, len(entries))
+	*buf = slices.Grow((*buf)[:0], len(entries))
+	grouped := (*buf)[:len(entries)]
 	for i := range entries {
 		k := h.indexOf(groupOf(&entries[i], last))
 		grouped[h.all[k].next] = entries[i]

@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"slices"
+
 	"github.com/stint-go/stint/internal/table"
 )
 
@@ -59,6 +61,8 @@ func (n *Node) receive(from *Node, data []byte) {
 	b.charged = b.charged[:0]
 	joining := n.engine.Joining()
 	n.expects(from, f)
+	data = slices.Clone(data)
+	defer clear(data) // a node reuses the memory of a frame
 	if err := n.engine.Receive(n.now(), from.id, data); err != nil {
 		w.failf("%v→%v: %v", from, n, err)
 	}

@@ -1,0 +1,113 @@
+package gossip
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+)
+
+// Most log records are sent once, acknowledged and dropped. A large one is therefore packed: stored
+// only as the body of its batch, at about 12 bytes per entry instead of 40. It is decoded again if
+// it has to be merged for a slow or absent peer.
+const (
+	minPacked = 64 // entries
+
+	// A packed segment of at least minDeferred entries is not merged within mergeDelay of its
+	// flush, because healthy peers acknowledge it by then. Smaller segments are cheap to merge,
+	// and would fill a slow link's send window with little data.
+	minDeferred = 1024
+	mergeDelay  = 150_000_000 // ns
+)
+
+// packer holds the buffers that packing reuses.
+type packer struct {
+	encoder *encoder
+	sorted  []Entry
+}
+
+// newSegment returns a segment with a copy of entries, flushed at now.
+func (g *Ledger) newSegment(now, since int64, entries []Entry) *segment {
+	s := &segment{first: min(since, now), last: now}
+	if g.shouldPack(entries) {
+		if body := g.packer.encode(s, entries); len(body) <= g.cfg.MaxFrame {
+			s.parts, s.packed = [][]byte{body}, len(entries)
+			return s
+		}
+	}
+	s.entries = slices.Clone(entries)
+	return s
+}
+
+// shouldPack reports whether entries are worth packing and can be sent as they are. A log that
+// cannot be merged is not packed, because unpacking all of it later could far exceed MaxBytes.
+func (g *Ledger) shouldPack(entries []Entry) bool {
+	return len(entries) >= minPacked && g.alive > 0 && canMerge(g.links, g.retention()) &&
+		!slices.ContainsFunc(entries, g.log.obsolete)
+}
+
+// encode returns a new body with the times of s and the given entries.
+func (p *packer) encode(s *segment, entries []Entry) []byte {
+	if p.encoder == nil {
+		p.encoder = newEncoder(header{})
+	}
+	p.encoder.buf.Reset()
+	p.encoder.body(s, sortByGroup(entries, s.last, &p.sorted), nil, nil, nil)
+	return bytes.Clone(p.encoder.bytes())
+}
+
+// len returns the number of entries.
+func (s *segment) len() int { return s.packed + len(s.entries) }
+
+// each calls visit for every entry. Packing has rounded starts up by less than a microsecond.
+func (s *segment) each(visit func(Entry)) {
+	for _, e := range s.entries {
+		visit(e)
+	}
+	if s.packed > 0 {
+		if _, err := decodeBody(s.parts[0], visit); err != nil {
+			panic(fmt.Sprintf("gossip: decoding a local log record failed: %v", err))
+		}
+	}
+}
+
+// mayContain reports false if s certainly has no entry with this hash. It is much faster than
+// decoding.
+func (s *segment) mayContain(hash uint64) bool {
+	var encoded [8]byte
+	binary.LittleEndian.PutUint64(encoded[:], hash)
+	return s.packed == 0 || bytes.Contains(s.parts[0], encoded[:])
+}
+
+// unpack fills s.entries. It must precede any change to the entries or to s.parts.
+func (s *segment) unpack() {
+	if s.packed > 0 {
+		entries := make([]Entry, 0, s.packed)
+		s.each(func(e Entry) { entries = append(entries, e) })
+		s.entries, s.packed = entries, 0
+	}
+}
+
+// deferral selects the packed segments that one compaction leaves unmerged: the recent ones, and
+// those that are retained only for peers that may yet be discovered.
+type deferral struct {
+	acked         uint64 // every known peer has the log up to this
+	flushedAt     int64
+	recentBytes   int // budget left for recent segments
+	retainedBytes int // budget left for acknowledged segments
+}
+
+// keeps reports whether s stays unmerged, and if so deducts it from a budget.
+func (d *deferral) keeps(s *segment) bool {
+	budget := &d.recentBytes
+	switch {
+	case s.packed < minDeferred:
+		return false
+	case s.to <= d.acked:
+		budget = &d.retainedBytes
+	case d.flushedAt-s.last > mergeDelay:
+		return false
+	}
+	*budget -= s.size()
+	return *budget >= 0
+}

@@ -1,0 +1,154 @@
+package gossip
+
+import (
+	"runtime"
+	"slices"
+	"testing"
+)
+
+// The harness checks after every frame that the receiver applied exactly what was appended.
+
+func TestLargeFlushIsStoredEncoded(t *testing.T) {
+	const keys = 5000
+	w, a, b := pair(t)
+	for range 3 {
+		a.append(typical(keys, w.now))
+	}
+	if entries, bytes := a.Size(); entries != 3*keys || bytes > 14*entries {
+		t.Errorf("the log has %d entries in %d bytes, want %d of at most 14 bytes each", entries, bytes, 3*keys)
+	}
+	w.pass(100 * ms)
+	if _, bytes := a.Size(); len(b.charges) != 3*keys || bytes != 0 {
+		t.Errorf("applied %d deltas and kept %d bytes, want %d and 0", len(b.charges), bytes, 3*keys)
+	}
+}
+
+func TestPackedSegmentsMergeForAbsentPeer(t *testing.T) {
+	const flushes = 20
+	for keys, most := range map[int]int{minPacked: minPacked, minDeferred: 3 * minDeferred} {
+		w, a, b := pair(t)
+		a.closed(b)
+		for range flushes {
+			w.now += 100 * ms
+			a.append(typical(keys, w.now))
+		}
+		if entries, _ := a.Size(); entries > most {
+			t.Errorf("%d keys: the log has %d entries, want at most %d", keys, entries, most)
+		}
+		a.open(b)
+		w.pass(100 * ms)
+		for _, e := range typical(keys, 0) {
+			if got := b.heard[a.id].sums[keyOf(e)]; got != flushes*e.N {
+				t.Fatalf("%d keys: applied %d events, want %d", keys, got, flushes*e.N)
+			}
+		}
+	}
+}
+
+// A peer that is discovered during the grace period receives what the others have acknowledged,
+// even if all those flushes together exceed MaxBytes.
+func TestLatePeerReceivesPackedLog(t *testing.T) {
+	const keys, flushes = 2000, 60
+	w, a, _ := pair(t, func(c *Config) { c.MaxBytes = 1 << 20 })
+	a.inGrace, a.logComplete = true, true
+	for i := range flushes {
+		a.append(typical(keys, w.now))
+		w.pass(100 * ms)
+		if entries, bytes := a.Size(); i == 3 && (entries != 4*keys || bytes > 14*entries) {
+			t.Errorf("the log retains %d entries in %d bytes, want %d packed", entries, bytes, 4*keys)
+		}
+	}
+	late := w.born("late")
+	meeting(a, late)
+	w.pass(100 * ms)
+	for _, e := range typical(keys, 0) {
+		if got := late.heard[a.id].sums[keyOf(e)]; got != flushes*e.N {
+			t.Fatalf("applied %d events, want %d", got, flushes*e.N)
+		}
+	}
+}
+
+func TestPackedEntriesCanBeRead(t *testing.T) {
+	w, a, _ := pair(t)
+	entries := typical(minPacked, w.now)
+	a.append(entries)
+	if a.log.segments[0].packed == 0 {
+		t.Fatal("the segment is not packed")
+	}
+	for _, e := range entries {
+		own, _ := a.ownSince(0, e.Hash, e.Hash)
+		if len(own) != 1 || own[0].N != e.N || own[0].Start < e.Start || own[0].Start >= e.Start+1000 {
+			t.Errorf("ownSince = %v, want %v less than 1 µs later", own, e)
+		}
+		usage := a.log.usageBefore(&Reset{Limit: e.Limit, Hash: e.Hash})
+		if want := []wordPair{{0, uint64(e.N)}}; !slices.Equal(usage, want) {
+			t.Errorf("usageBefore = %v, want %v", usage, want)
+		}
+	}
+}
+
+func TestStalePackedEntriesAreDropped(t *testing.T) {
+	w, a, b := pair(t, func(c *Config) {
+		c.PartitionMemory = 1000 * ms
+		c.Memory = func() int64 { return 100_000 * ms }
+		c.Stale = func(e Entry) bool { return e.Hash%2 == 0 }
+	})
+	a.spend(slices.Repeat([]int64{1}, minDeferred)...)
+	a.down(b)
+	w.pass(2000 * ms)
+	if entries, _ := a.Size(); entries != minDeferred/2 || a.Forgiven() != minDeferred/2 {
+		t.Errorf("kept %d entries and discarded %d events, want %d each", entries, a.Forgiven(), minDeferred/2)
+	}
+}
+
+// Each limit adds a group header, so these entries exceed one frame.
+func TestOversizedBodyIsNotPacked(t *testing.T) {
+	const maxFrame = minPacked * maxEntryBytes
+	w, a, b := pair(t, func(c *Config) { c.MaxFrame = maxFrame })
+	entries := typical(minPacked, w.now)
+	for i := range entries {
+		entries[i].Limit = 1<<63 + uint64(i)
+	}
+	a.append(entries)
+	a.tick()
+	for _, p := range w.wire {
+		if size := len(p.frame().body); size > maxFrame {
+			t.Errorf("sent a body of %d bytes, want at most %d", size, maxFrame)
+		}
+	}
+	if w.pass(100 * ms); len(b.charges) != minPacked {
+		t.Errorf("applied %d deltas, want %d", len(b.charges), minPacked)
+	}
+}
+
+func TestReplicationAllocatesOnlyTheBody(t *testing.T) {
+	const keys, rounds = 8000, 20
+	w, a, b := pair(t)
+	entries, applied := typical(keys, w.now), 0
+	var buf []byte
+	deliver := func(from, to *node) {
+		from.Tick(w.now)
+		out := from.Output()
+		applied += len(out.Charges)
+		for _, f := range out.Frames {
+			buf = append(append(buf[:0], f.Data...), f.Body...)
+			if err := to.Receive(w.now, from.id, buf); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	var before, after runtime.MemStats
+	for range 2 { // the first pass grows the buffers
+		runtime.ReadMemStats(&before)
+		for range rounds {
+			w.now += 10 * ms
+			a.Append(w.now, w.now, entries)
+			deliver(a, b)
+			deliver(b, a)
+		}
+		runtime.ReadMemStats(&after)
+	}
+	if got := (after.TotalAlloc - before.TotalAlloc) / (keys * rounds); got > 14 || applied != 2*keys*rounds {
+		t.Errorf("applied %d deltas and allocated %d bytes for each, want %d and at most 14", applied, got, 2*keys*rounds)
+	}
+}
