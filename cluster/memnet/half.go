@@ -1,13 +1,16 @@
 package memnet
 
-import "time"
+import (
+	"bytes"
+	"time"
+)
 
 // window is how many bytes of one direction may be unread, including those in flight.
 const window = 256 << 10
 
 // chunk is a piece of a stream, or its end if end is not nil.
 type chunk struct {
-	data []byte
+	size int // unread bytes
 	due  time.Time
 	end  error // io.EOF or ECONNRESET
 }
@@ -15,10 +18,10 @@ type chunk struct {
 // half is one direction of a stream. All of it is guarded by Network.mu.
 type half struct {
 	pair
-	chunks []chunk // in order; due never falls
-	size   int     // bytes in chunks, at most window
-	ended  bool    // the writer has closed
-	gone   bool    // the reader has closed
+	chunks []chunk      // in order; due never falls
+	data   bytes.Buffer // the bytes of all chunks, at most window
+	ended  bool         // the writer has closed
+	gone   bool         // the reader has closed
 	wake   chan struct{}
 }
 
@@ -40,12 +43,10 @@ func (h *half) takeLocked(b []byte) (int, error) {
 	if first.end != nil {
 		return 0, first.end // stays, for the next read
 	}
-	n := copy(b, first.data)
-	first.data = first.data[n:]
-	if len(first.data) == 0 {
+	n := copy(b, h.data.Next(min(len(b), first.size)))
+	if first.size -= n; first.size == 0 {
 		h.chunks = h.chunks[1:]
 	}
-	h.size -= n
 	h.wakeLocked()
 	return n, nil
 }
@@ -58,7 +59,6 @@ func (h *half) putLocked(n *Network, c chunk) {
 		}
 	}
 	h.chunks = append(h.chunks, c)
-	h.size += len(c.data)
 	h.wakeLocked()
 }
 

@@ -1,6 +1,7 @@
 package memnet
 
 import (
+	"bytes"
 	"io"
 	"net"
 	"net/netip"
@@ -70,10 +71,11 @@ func (c *conn) Write(b []byte) (int, error) {
 		if _, stalled := c.net.cutSinceLocked(c.out.pair); c.out.gone && !stalled {
 			return done, c.fail("write", syscall.ECONNRESET)
 		}
-		if room := window - c.out.size; room > 0 {
+		if room := window - c.out.data.Len(); room > 0 {
 			n := min(room, len(b)-done)
 			if n > 0 {
-				c.out.putLocked(c.net, chunk{data: append([]byte(nil), b[done:done+n]...)})
+				c.out.data.Write(b[done : done+n])
+				c.out.putLocked(c.net, chunk{size: n})
 			}
 			if done += n; done == len(b) {
 				return done, nil
@@ -161,7 +163,7 @@ func (c *conn) closeLocked() {
 	delete(c.host.conns, c)
 	c.out.endLocked(c.net, io.EOF)
 	c.in.gone = true
-	c.in.chunks, c.in.size = nil, 0
+	c.in.chunks, c.in.data = nil, bytes.Buffer{}
 	c.in.wakeLocked()
 }
 
