@@ -142,7 +142,7 @@ func (n *Node) openCluster() (err error) {
 		Name: n.cfg.Name, Incarnation: n.incarnation, Label: n.cfg.Label,
 		Bind: n.cfg.Bind, Advertise: n.cfg.Advertise, Join: n.cfg.Join, Keys: n.cfg.ClusterKeys, TLS: n.cfg.TLS,
 		ProbeInterval: n.cfg.ProbeInterval, Transport: n.cfg.Transport, Logger: n.cfg.Logger,
-		Frame: n.receive, Stream: n.forwarder.Serve, Change: n.memberChanged, SelfSeeded: n.selfSeeded,
+		Frame: n.receive, ReuseFrames: true, Stream: n.forwarder.Serve, Change: n.memberChanged, SelfSeeded: n.selfSeeded,
 	})
 	return err
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"io"
 	"net"
@@ -111,3 +112,28 @@ func TestFrameMemoryGrowsWithBytes(t *testing.T) {
 type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
+
+func TestFrameMemoryIsReusedOnRequest(t *testing.T) {
+	var stream []byte
+	sizes := []int{100, 10, 100, 3 * firstGrowth, 1, maxSpare + 1, 5}
+	for i, n := range sizes {
+		stream = append(binary.BigEndian.AppendUint32(stream, uint32(n)), bytes.Repeat([]byte{byte(i)}, n)...)
+	}
+	for _, reuse := range []bool{false, true} {
+		r := newFrameReader(still{Reader: bytes.NewReader(stream)})
+		var previous []byte
+		for i, n := range sizes {
+			frame, err := r.next()
+			if err != nil || !bytes.Equal(frame, bytes.Repeat([]byte{byte(i)}, n)) {
+				t.Fatalf("reuse %v: frame %d is wrong: %d bytes, error %v", reuse, i, len(frame), err)
+			}
+			want := reuse && n <= cap(previous) && cap(previous) <= maxSpare
+			if shared := i > 0 && &frame[0] == &previous[0]; shared != want {
+				t.Errorf("reuse %v: frame %d shares memory = %v, want %v", reuse, i, shared, want)
+			}
+			if previous = frame; reuse {
+				r.reuse(frame)
+			}
+		}
+	}
+}

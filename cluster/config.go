@@ -80,9 +80,12 @@ type Config struct {
 	Logger *slog.Logger
 
 	// Frame is called with each incoming frame and its sender's incarnation. Calls for
-	// one sender are sequential and in order. The callback may keep the frame. If it
-	// blocks, it delays only that sender and [Cluster.Close].
+	// one sender are sequential and in order. The callback may keep the frame unless
+	// ReuseFrames is set. If it blocks, it delays only that sender and [Cluster.Close].
 	Frame func(from uint64, frame []byte)
+
+	// ReuseFrames saves an allocation per frame. A frame is then valid only until Frame returns.
+	ReuseFrames bool
 
 	// Stream is called, on a goroutine of its own, with each stream that a peer opens with
 	// [Cluster.Dial]. It must return when a read fails; the stream is then closed.

@@ -30,7 +30,8 @@ const (
 	handover    = 1<<32 - 1
 
 	frameHead   = 4
-	firstGrowth = 16 << 10 // a frame's buffer before its bytes have come
+	firstGrowth = 16 << 10  // a frame's buffer before its bytes have come
+	maxSpare    = 256 << 10 // the largest buffer that a stream keeps between frames
 	readBuffer  = 16 << 10
 	bodyTimeout = 30 * time.Second // from a frame's length to its last byte
 )
@@ -49,8 +50,9 @@ func (e errFrameSize) Error() string {
 
 // frameReader reads the frames of one stream. The zero value is not usable.
 type frameReader struct {
-	conn net.Conn
-	r    *bufio.Reader
+	conn  net.Conn
+	r     *bufio.Reader
+	spare []byte // memory for the next frame; see reuse
 }
 
 func newFrameReader(conn net.Conn) *frameReader {
@@ -86,14 +88,22 @@ func (f *frameReader) next() ([]byte, error) {
 	return b, f.conn.SetReadDeadline(time.Time{})
 }
 
+// reuse lets the next frame overwrite one that the caller no longer needs.
+func (f *frameReader) reuse(frame []byte) {
+	if cap(frame) <= maxSpare {
+		f.spare = frame[:0]
+	}
+}
+
 func (f *frameReader) body(n int) ([]byte, error) {
-	b := make([]byte, 0, min(n, firstGrowth))
+	b := f.spare
+	f.spare = nil
 	for len(b) < n {
 		if len(b) == cap(b) {
-			b = append(make([]byte, 0, min(2*cap(b), n)), b...)
+			b = append(make([]byte, 0, min(max(2*cap(b), firstGrowth), n)), b...)
 		}
 		have := len(b)
-		b = b[:cap(b)]
+		b = b[:min(cap(b), n)]
 		if _, err := io.ReadFull(f.r, b[have:]); err != nil {
 			return nil, err
 		}
