@@ -266,18 +266,23 @@ func (e *Engine) Drain(now int64) {
 	e.synced = now
 }
 
+// flushEntries is the most entries in one log record. It bounds the buffers of sender and receiver,
+// which stay in the CPU cache, and the time for which a peer is busy with one batch.
+const flushEntries = 8192
+
 func (e *Engine) flush(now int64, urgentOnly bool) {
 	e.poked.Store(false)
 	e.pace.Mark(now, e.ledger.Gap())
 	e.entries = e.entries[:0]
 	since, _ := e.table.Drain(urgentOnly, func(l *table.Limit, hash uint64, r table.Row) {
+		if len(e.entries) == flushEntries {
+			e.ledger.Append(now, now, e.entries) // the last record arrives last, and reports the lag
+			e.entries = e.entries[:0]
+		}
 		e.entries = append(e.entries, entryOf(now, l, hash, r))
 	})
 	if len(e.entries) > 0 {
 		e.ledger.Append(now, since, e.entries)
-	}
-	if cap(e.entries) > 1<<16 {
-		e.entries = nil
 	}
 }
 
