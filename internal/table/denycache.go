@@ -16,6 +16,9 @@ import (
 // path. Windows, logs and keys with overrides are always denied under the lock.
 
 // shardMutex is a shard's lock together with the sequence number of its deny cache.
+//
+// Do not spin on TryLock: each attempt takes the cache line away from the holder, whereas
+// Lock pauses between attempts.
 type shardMutex struct {
 	sync.Mutex
 	seq atomic.Uint32 // odd while the cache is valid; incremented with the lock held
@@ -25,15 +28,6 @@ type shardMutex struct {
 func (m *shardMutex) Lock() {
 	m.Mutex.Lock()
 	m.invalidate()
-}
-
-// TryLock is like Lock, but returns false if m is already locked.
-func (m *shardMutex) TryLock() bool {
-	ok := m.Mutex.TryLock()
-	if ok {
-		m.invalidate()
-	}
-	return ok
 }
 
 // invalidate invalidates the deny cache. m must be locked.

@@ -50,21 +50,6 @@ func TestRefusedWithoutTheLock(t *testing.T) {
 	}
 }
 
-// A caller that had to wait for the lock, as TakeAll may, must still invalidate the cache.
-func TestContendedLockInvalidatesDenyCache(t *testing.T) {
-	_, _, _, s := deniedOften(t)
-	s.spinLock()
-	if s.mu.seq.Load()&1 == 0 {
-		t.Error("spinLock invalidated the cache")
-	}
-	s.mu.Mutex.Unlock()
-	s.lockContended()
-	if s.mu.seq.Load()&1 != 0 {
-		t.Error("lockContended left the cache valid")
-	}
-	s.mu.Unlock()
-}
-
 // With concurrent denials and refunds of one key, each refunded event is allowed once.
 func TestRefusalsBesideRefunds(t *testing.T) {
 	tab, l, hash, _ := deniedOften(t)

@@ -220,7 +220,7 @@ func (l *Limit) overrideAt(hash uint64, now int64) (copied override) {
 		return copied
 	}
 	s := l.table.shard(hash)
-	s.spinLock() // only an overridden entry can change, and the deny cache never holds one
+	s.mu.Mutex.Lock() // only an overridden entry can change, and the deny cache never holds one
 	defer s.mu.Unlock()
 	l.table.versionLocked(s, l, hash, s.advance(now))
 	if o := s.override(l, hash); o != nil {

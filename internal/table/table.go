@@ -151,47 +151,28 @@ func (t *Table) Stats() Stats {
 // Nodes returns the cluster size set by [Table.SetNodes].
 func (t *Table) Nodes() int { return int(t.twoN.Load() / 2) }
 
-// spins is the number of times that a take retries a shard's lock before it blocks. The
-// lock is held for much less time than blocking costs.
-const spins = 32
-
-// shard is a small hash table with its own lock. It occupies three cache lines, of which
-// most takes touch two.
+// shard is a small hash table with its own lock. It occupies three cache lines. An allowed
+// take writes to the first and only reads the second, so one line moves between cores.
 type shard struct {
-	mu shardMutex
-	slots
+	mu    shardMutex
+	index int32 // in Table.shards
 	shardCounts
 	latest      int64     // the latest time of any operation; see advance
 	dirtyCount  int32     // dirty entries
 	urgentCount int32     // dirty entries that are urgent
 	side        *sideData // nil until needed
 
+	slots
+
 	cache       denyCache
 	urgentSince int64 // when the oldest urgent entry became urgent
-	index       int32 // in Table.shards
-	_           [4]byte
+	_           [8]byte
 }
 
 func (s *shard) init(index int) {
 	s.index = int32(index)
 	s.slots = emptySlots
 	s.latest = math.MinInt64
-}
-
-// lockContended is mu.Lock for a caller whose TryLock failed.
-func (s *shard) lockContended() {
-	s.spinLock()
-	s.mu.invalidate()
-}
-
-// spinLock locks the shard without invalidating the deny cache.
-func (s *shard) spinLock() {
-	for range spins {
-		if s.mu.Mutex.TryLock() {
-			return
-		}
-	}
-	s.mu.Mutex.Lock()
 }
 
 // bitmap has one bit per shard, set if the shard may have deltas to flush. A spurious bit

@@ -26,9 +26,10 @@ type Result struct {
 func (t *Table) Take(l *Limit, hash uint64, now, n int64) Result {
 	v := l.current.Load()
 	s := t.shard(hash)
-	if n != 1 || s.mu.seq.Load()&1 != 0 || !s.mu.Mutex.TryLock() {
+	if n != 1 || s.mu.seq.Load()&1 != 0 {
 		return t.takeGeneral(s, l, v, hash, now, n)
 	}
+	s.mu.Mutex.Lock()
 	// Fast path: one allowed event, from a bucket in its home group. Every other case
 	// returns the result of a call directly, so no value has to be saved on the stack.
 	now = s.advance(now)
@@ -67,8 +68,7 @@ func (t *Table) finishTake(s *shard, i int, now, left int64) Result {
 	return Result{true, left, 0, reset}
 }
 
-// takeGeneral handles a take for which n is not 1, the deny cache is valid or the lock is
-// contended.
+// takeGeneral handles a take for which n is not 1 or the deny cache is valid.
 func (t *Table) takeGeneral(s *shard, l *Limit, v *version, hash uint64, now, n int64) Result {
 	if n <= 0 {
 		return t.Peek(l, hash, now, 0)
@@ -79,9 +79,7 @@ func (t *Table) takeGeneral(s *shard, l *Limit, v *version, hash uint64, now, n 
 			return r
 		}
 	}
-	if !s.mu.Mutex.TryLock() {
-		s.spinLock()
-	}
+	s.mu.Mutex.Lock()
 	return t.takeSlow(s, l, v, hash, s.advance(now), n)
 }
 

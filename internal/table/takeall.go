@@ -126,9 +126,7 @@ func compareOps(a, b *takeOp) int {
 func (t *Table) lockAll(ops []takeOp, now int64) int64 {
 	for i := range ops {
 		if i == 0 || t.shardIndex(ops[i].hash) != t.shardIndex(ops[i-1].hash) {
-			if s := t.shard(ops[i].hash); !s.mu.TryLock() {
-				s.lockContended()
-			}
+			t.shard(ops[i].hash).mu.Lock()
 			now = t.shard(ops[i].hash).advance(now)
 		}
 	}
@@ -317,9 +315,7 @@ func (t *Table) takeAllFast(asks []Ask, now int64, into []Result) bool {
 	for ; ok && n < len(ops); n++ {
 		q := &ops[n]
 		if q.s = t.shard(q.hash); n == 0 || q.s != ops[n-1].s {
-			if !q.s.mu.TryLock() {
-				q.s.lockContended()
-			}
+			q.s.mu.Lock()
 			now = q.s.advance(now)
 		}
 		last := n+1 == len(ops) // the last take never needs a rollback
