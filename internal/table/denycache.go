@@ -7,13 +7,14 @@ import (
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/window"
 )
 
 // The deny cache lets a shard deny a hot key without locking. After several consecutive
-// denials of one token bucket, the shard publishes a copy of its state under a seqlock.
+// denials of one bucket or window, the shard publishes a copy of its state under a seqlock.
 // Every lock holder invalidates the copy before it changes anything, except for a denied
 // take. A valid copy therefore equals the entry, and yields the same denial as the locked
-// path. Windows, logs and keys with overrides are always denied under the lock.
+// path. Logs and keys with overrides are always denied under the lock.
 
 // shardMutex is a shard's lock together with the sequence number of its deny cache.
 //
@@ -40,28 +41,38 @@ func (m *shardMutex) invalidate() {
 // denyStreak is the number of consecutive repeat denials after which a key is cached.
 const denyStreak = 4
 
-// denyCache is the published copy of one bucket. It is valid while shardMutex.seq is odd.
+// denyCache is the published copy of one key's state. It is valid while shardMutex.seq is odd.
 type denyCache struct {
 	hash    atomic.Uint64
-	version atomic.Uint64 // the definition that the state belongs to; see version.id
-	at      atomic.Int64
-	rem     atomic.Uint64
+	version atomic.Uint64   // the definition that the state belongs to; see version.id
+	time    atomic.Int64    // see entry.stateTime
+	counts  [2]atomic.Int64 // a window's two newest Counts, or a bucket's Rem in the first
+	reset   atomic.Int64    // a window's ResetAfter as of its From
 
-	last   uint64 // hash of the last denied key; guarded by the shard lock
+	last   uint32 // low bits of the last denied hash; guarded by the shard lock
 	streak uint32 // its consecutive repeat denials; < denyStreak
 }
 
 // id returns a number that identifies this definition of l within the table.
 func (v *version) id(l *Limit) uint64 { return uint64(l.index)<<16 | uint64(v.gen) }
 
-// noteDenialLocked records a bucket's denial and caches the bucket after a streak.
+// stateTime returns a bucket's At or a window's From. If a denial changes the state at all,
+// it changes this value.
+func (e *entry) stateTime() int64 {
+	if e.flags&windowed != 0 {
+		return e.window().state.From
+	}
+	return e.state.At
+}
+
+// noteDenialLocked records the denial of a bucket or window, and caches it after a streak.
 func (s *shard) noteDenialLocked(l *Limit, v *version, e *entry) {
 	p := &s.cache
-	if p.hash.Load() == e.hash && p.at.Load() != e.state.At {
-		s.mu.invalidate() // the clock went backwards and the denial reset the state
+	if p.hash.Load() == e.hash && p.time.Load() != e.stateTime() {
+		s.mu.invalidate() // a new window began, or the clock went backwards
 	}
-	if p.last != e.hash {
-		p.last, p.streak = e.hash, 0
+	if p.last != uint32(e.hash) {
+		p.last, p.streak = uint32(e.hash), 0
 	} else if p.streak++; p.streak >= denyStreak {
 		p.streak = 0
 		s.publishLocked(l, v, e)
@@ -74,8 +85,15 @@ func (s *shard) publishLocked(l *Limit, v *version, e *entry) {
 	p := &s.cache
 	p.hash.Store(e.hash)
 	p.version.Store(v.id(l))
-	p.at.Store(e.state.At)
-	p.rem.Store(e.state.Rem)
+	p.time.Store(e.stateTime())
+	if v.Kind == Window {
+		w := e.window().state
+		p.counts[0].Store(w.Counts[0])
+		p.counts[1].Store(w.Counts[1])
+		p.reset.Store(v.Window.ResetAfter(w, v.frameAt(w.From), w.From))
+	} else {
+		p.counts[0].Store(int64(e.state.Rem))
+	}
 	if l.cachedDenials.Load() == nil {
 		l.cachedDenials.CompareAndSwap(nil, new(stripedCounter))
 	}
@@ -90,7 +108,10 @@ func (s *shard) denyFromCache(seq uint32, l *Limit, v *version, hash uint64, now
 	if p.hash.Load() != hash || p.version.Load() != v.id(l) {
 		return r, false
 	}
-	state := bucket.State{At: p.at.Load(), Rem: p.rem.Load()}
+	if v.Kind == Window {
+		return s.denyWindowFromCache(seq, l, v, now, n)
+	}
+	state := bucket.State{At: p.time.Load(), Rem: uint64(p.counts[0].Load())}
 	if s.mu.seq.Load() != seq {
 		return r, false
 	}
@@ -106,6 +127,27 @@ func (s *shard) denyFromCache(seq uint32, l *Limit, v *version, hash uint64, now
 	}
 	r.ResetAfter = untilFull(state, now)
 	return r, true
+}
+
+// denyWindowFromCache is denyFromCache for the cached key of a window.
+func (s *shard) denyWindowFromCache(seq uint32, l *Limit, v *version, now, n int64) (r Result, ok bool) {
+	p := &s.cache
+	var state window.State
+	state.From = p.time.Load()
+	state.Counts[0], state.Counts[1] = p.counts[0].Load(), p.counts[1].Load()
+	reset := p.reset.Load()
+	wall := l.table.Wall(now) // under the seqlock, because StepWall changes it together with the state
+	if s.mu.seq.Load() != seq {
+		return r, false
+	}
+	f := v.frameAt(wall)
+	// Rolling the state, or a state that a peer has moved one window ahead, needs the lock.
+	if state.From != f.From || reset == window.Never {
+		return r, false
+	}
+	_, r.Remaining, r.RetryAfter = v.Window.Take(&state, f, wall, n)
+	r.ResetAfter = max(reset-(wall-f.From), 0)
+	return r, r.RetryAfter > 0
 }
 
 // stripedCounter spreads a counter over several cache lines to avoid contention. A

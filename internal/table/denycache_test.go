@@ -2,9 +2,13 @@ package table
 
 import (
 	"math"
+	"math/rand/v2"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/stint-go/stint/window"
 )
 
 // deniedOften returns a table with a key in the deny cache. Its bucket of 10 per hour is
@@ -198,9 +202,15 @@ func TestDenyCacheWithStalledCaller(t *testing.T) {
 // With concurrent takes, charges and refunds, no take exceeds the budget and each denial
 // is counted once.
 func TestDenyCacheConcurrent(t *testing.T) {
+	for name, d := range cachedKinds(10, 10*hour) {
+		t.Run(name, func(t *testing.T) { testDenyCacheConcurrent(t, d) })
+	}
+}
+
+func testDenyCacheConcurrent(t *testing.T, d Def) {
 	const takers, each = 4, 20_000
 	tab := New(Config{Record: true})
-	l := define(t, tab, "x", def(1, hour, 10))
+	l := define(t, tab, "x", d)
 	var all sync.WaitGroup
 	var admitted [takers]int64
 	for i := range takers {
@@ -230,5 +240,111 @@ func TestDenyCacheConcurrent(t *testing.T) {
 	}
 	if l.cachedDenials.Load().load() == 0 {
 		t.Error("nothing was refused without the lock")
+	}
+}
+
+// cachedKinds returns a limit of each kind that the deny cache holds.
+func cachedKinds(events, per int64) map[string]Def {
+	defs := kinds(events, per)
+	delete(defs, "log")
+	return defs
+}
+
+// Two tables run the same random operations, one of them without ever reading its deny cache.
+func TestDenyCacheAgainstLockedPath(t *testing.T) {
+	const day = 24 * hour
+	defs := []Def{
+		fixed(10, day), sliding(10, day), sliding(13, day), sliding(10, day/2), def(10, day, 10),
+		{Kind: Window, Window: window.NewCalendar(10, window.Day, nil), Shared: true},
+	}
+	for seed, base := range defs {
+		rnd := rand.New(rand.NewPCG(uint64(seed), 3))
+		cached := define(t, New(Config{Record: true, MaxKeys: 100}), "x", base)
+		locked := define(t, New(Config{Record: true, MaxKeys: 100}), "x", base)
+		var now, retry int64
+		const steps = 30_000
+		for step := range steps {
+			switch wall := cached.table.Wall(now); rnd.IntN(100) {
+			case 0: // around a window boundary
+				now += day - wall%day + rnd.Int64N(3) - 1
+			case 1: // around the end of the last denial
+				now += max(min(retry, day)-rnd.Int64N(2), 0)
+			case 2, 3, 4, 5:
+				now += rnd.Int64N(hour)
+			}
+			op, hash, n := rnd.IntN(400), uint64(7+rnd.IntN(20)/19), max(rnd.Int64N(24)-12, 1)
+			shift, other := rnd.Int64N(6*day)-3*day, defs[rnd.IntN(len(defs))]
+			apply := func(l *Limit) any {
+				switch tab := l.table; op {
+				case 0, 1: // a peer's delta or refund, in this window or a neighboring one
+					r := tab.Mark(l, now)
+					r.N, r.Start = 5-n, r.Start+shift%2*r.Per
+					tab.Charge(l, hash, now, r, day)
+				case 2:
+					return tab.Reset(l, hash, now)
+				case 3:
+					return tab.Ban(l, hash, now, now+shift/100)
+				case 4:
+					tab.SetOverride(l, hash, now, other, now+hour)
+				case 5:
+					define(t, tab, "x", other)
+				case 6, 7, 8:
+					define(t, tab, "x", base)
+				case 9, 10, 11, 12:
+					tab.SetWall(shift)
+				case 13:
+					tab.StepWall(now, shift)
+				case 14:
+					return told(tab)[modelID{l, hash}]
+				case 15, 16, 17, 18:
+					return tab.Banned(l, hash, now)
+				default:
+					if op < 60 {
+						return tab.PeekCached(l, hash, now, n)
+					}
+					r := tab.Take(l, hash, now, n)
+					retry = r.RetryAfter
+					return r
+				}
+				return nil
+			}
+			locked.table.shard(hash).invalidateCache()
+			if got, want := apply(cached), apply(locked); !reflect.DeepEqual(got, want) {
+				t.Fatalf("seed %d, step %d, operation %d of %d events: got %+v, want %+v", seed, step, op, n, got, want)
+			}
+		}
+		allowed, denied := cached.Counts()
+		if a, d := locked.Counts(); allowed != a || denied != d {
+			t.Errorf("seed %d: counted %d allowed and %d denied, want %d and %d", seed, allowed, denied, a, d)
+		}
+		if hits := cached.cachedDenials.Load().load(); hits < denied/4 {
+			t.Errorf("seed %d: the cache served only %d of %d denied events", seed, hits, denied)
+		}
+		check(t, cached.table)
+	}
+}
+
+// While cluster time jumps by whole windows, an exhausted key always gets the same denial.
+func TestDenyCacheDuringClockSteps(t *testing.T) {
+	for name, d := range cachedKinds(10, hour) {
+		tab := New(Config{MaxKeys: 100})
+		l := define(t, tab, "x", d)
+		tab.Take(l, 7, 0, 10)
+		want := tab.Peek(l, 7, 0, 1)
+		var all sync.WaitGroup
+		for range 4 {
+			all.Go(func() {
+				for i := range int64(10_000) {
+					if i%50 == 0 {
+						tab.StepWall(0, i*hour)
+					}
+					if got := tab.Take(l, 7, 0, 1); got != want {
+						t.Errorf("%s: got %+v, want %+v", name, got, want)
+						return
+					}
+				}
+			})
+		}
+		all.Wait()
 	}
 }

@@ -29,7 +29,7 @@ func (t *Table) PeekCached(l *Limit, hash uint64, now, n int64) Result {
 		return t.Peek(l, hash, now, n)
 	}
 	r := t.peekLocked(s, i, v, s.advance(now), n)
-	if !r.OK && v.Kind == Bucket {
+	if !r.OK && v.Kind != Log {
 		s.noteDenialLocked(l, v, &s.entries[i])
 	}
 	s.mu.Unlock()

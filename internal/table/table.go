@@ -166,7 +166,6 @@ type shard struct {
 
 	cache       denyCache
 	urgentSince int64 // when the oldest urgent entry became urgent
-	_           [8]byte
 }
 
 func (s *shard) init(index int) {

@@ -33,11 +33,9 @@ func (t *Table) Take(l *Limit, hash uint64, now, n int64) Result {
 	// Fast path: one allowed event, from a bucket in its home group. Every other case
 	// returns the result of a call directly, so no value has to be saved on the stack.
 	now = s.advance(now)
-	at, slot := homeGroup(hash, len(s.groups)), homeSlot(hash)
+	at := homeGroup(hash, len(s.groups))
 	g := &s.groups[at]
-	if tag := tagOf(hash); g.tags>>(slot*8)&0xff != tag {
-		slot = bits.TrailingZeros64(match(g.tags, tag)) >> 3 & (groupSlots - 1)
-	}
+	slot := g.likelySlot(hash)
 	e := &s.entries[at*groupSlots+slot]
 	if e.hash != hash || e.header != v.fastHeader || s.last.Load() != l || s.mu.seq.Load()&1 != 0 {
 		return t.takeSlow(s, l, v, hash, now, n)
@@ -54,6 +52,15 @@ func (t *Table) Take(l *Limit, hash uint64, now, n int64) Result {
 	}
 	s.mu.Unlock()
 	return Result{true, left, 0, reset}
+}
+
+// likelySlot returns the slot that probably holds a hash, if g is its home group.
+func (g *group) likelySlot(hash uint64) int {
+	slot, tag := homeSlot(hash), tagOf(hash)
+	if g.tags>>(slot*8)&0xff == tag {
+		return slot
+	}
+	return bits.TrailingZeros64(match(g.tags, tag)) >> 3 & (groupSlots - 1)
 }
 
 // finishTake marks slot i after an allowed take, unlocks the shard and returns the result.
@@ -83,8 +90,8 @@ func (t *Table) takeGeneral(s *shard, l *Limit, v *version, hash uint64, now, n 
 	return t.takeSlow(s, l, v, hash, s.advance(now), n)
 }
 
-// takeSlow takes n ≥ 1 events with the shard locked, and unlocks it. A bucket's denial
-// leaves the deny cache valid.
+// takeSlow takes n ≥ 1 events with the shard locked, and unlocks it. The denial of a
+// bucket or window leaves the deny cache valid.
 func (t *Table) takeSlow(s *shard, l *Limit, v *version, hash uint64, now, n int64) Result {
 	i := s.find(hash, l.index)
 	if i >= 0 && s.entries[i].gen == overrideGen {
@@ -93,6 +100,9 @@ func (t *Table) takeSlow(s *shard, l *Limit, v *version, hash uint64, now, n int
 	if i < 0 || s.entries[i].gen != v.gen || s.entries[i].flags&banned != 0 || !v.Kind.stateful() {
 		s.mu.invalidate()
 		return t.takeLocked(s, l, hash, now, n, true)
+	}
+	if v.Kind == Window {
+		return t.takeWindow(s, l, v, i, now, n)
 	}
 	if v.Kind != Bucket || s.downgraded(&s.entries[i], v, now) {
 		s.mu.invalidate()
@@ -116,6 +126,27 @@ func (t *Table) takeSlow(s *shard, l *Limit, v *version, hash uint64, now, n int
 	reset := untilFull(e.state, now)
 	s.mu.Unlock()
 	return Result{true, left, 0, reset}
+}
+
+// takeWindow is takeSlow for slot i, a window that is up to date with v.
+func (t *Table) takeWindow(s *shard, l *Limit, v *version, i int, now, n int64) Result {
+	e, poke := &s.entries[i], false
+	r := t.consumeWindow(e.window(), v, now, n, v.record)
+	if r.OK {
+		s.mu.invalidate()
+		s.countsFor(l).addAllowed(n)
+		poke = v.record && t.markChangedLocked(s, i, r.Remaining, now)
+	} else {
+		s.countsFor(l).addDenied(n)
+		if v.gen != overrideGen {
+			s.noteDenialLocked(l, v, e)
+		}
+	}
+	s.mu.Unlock()
+	if poke {
+		t.poke()
+	}
+	return r
 }
 
 // Hold is like [Table.Take], but adds nothing to the unsent delta, because the hold's own
