@@ -282,56 +282,50 @@ const maxFastTakes = 4
 
 // fastOp is the working state of one Ask in takeAllFast.
 type fastOp struct {
-	hash   uint64
-	index  int // in asks
-	s      *shard
-	slot   int
-	v      *version
-	unsent int64 // after the take
-	saved  bool
-	prev   bucketBody // if saved, the entry's previous body (of any type), for rollback
+	s    *shard
+	slot int
+	mark bool       // the slot lacks a dirty or urgent bit
+	prev bucketBody // the entry's previous body (of any type), for rollback
 }
 
-// takeAllFast is the optimistic path of TakeAll. It handles distinct, unbanned keys that
-// have up-to-date bucket or window entries. It makes the takes in turn; if one is
-// ineligible or denied, it rolls back and reports false, and the caller uses TakeAllBelow.
-//
-// It uses 35 to 40 % less CPU time than TakeAllBelow for the workloads of
-// BenchmarkTakeAllOfThree (medians of interleaved runs, including hashing and the clock).
+// takeAllFast is the optimistic path of TakeAll. It handles unbanned keys that have
+// up-to-date bucket or window entries. It makes the takes in turn; if one is ineligible or
+// denied, it rolls back and reports false, and the caller uses TakeAllBelow.
 func (t *Table) takeAllFast(asks []Ask, now int64, into []Result) bool {
-	var batch [maxFastTakes]fastOp
-	ops := batch[:len(asks)]
-	for i := range asks { // insertion sort into lock order
-		if asks[i].N <= 0 {
-			return false
+	var ops [maxFastTakes]fastOp
+	var order [maxFastTakes]uint64
+	for i := range asks { // insertion sort into lock order, without unpredictable branches
+		index := t.shardIndex(asks[i].Hash)
+		ops[i].s = &t.shards[index]
+		for j := range i {
+			order[j], index = min(order[j], index), max(order[j], index)
 		}
-		j := i
-		for ; j > 0 && ops[j-1].hash > asks[i].Hash; j-- {
-			ops[j].hash, ops[j].index = ops[j-1].hash, ops[j-1].index
-		}
-		ops[j].hash, ops[j].index = asks[i].Hash, i
+		order[i] = index
 	}
-	n, ok, poke := 0, true, false
-	for ; ok && n < len(ops); n++ {
-		q := &ops[n]
-		if q.s = t.shard(q.hash); n == 0 || q.s != ops[n-1].s {
-			q.s.mu.Lock()
-			now = q.s.advance(now)
+	for i, index := range order[:len(asks)] {
+		if i == 0 || index != order[i-1] {
+			t.shards[index].mu.Lock()
 		}
-		last := n+1 == len(ops) // the last take never needs a rollback
-		ok = (n == 0 || q.hash != ops[n-1].hash) && t.consumeFast(q, &asks[q.index], now, last, &into[q.index])
 	}
-	for i := range ops[:n] {
+	done := 0
+	for done < len(asks) && t.consumeFast(&ops[done], &asks[done], now, &into[done]) {
+		done++
+	}
+	ok, poke := done == len(asks), false
+	for i := done - 1; i >= 0; i-- { // backwards, because takes can share an entry
 		q := &ops[i]
-		switch {
-		case ok:
-			more := t.commitFast(q, &asks[q.index], now, into[q.index].Remaining)
-			poke = poke || more
-		case q.saved:
+		if !ok {
 			q.s.entries[q.slot].bucketBody = q.prev
+			continue
 		}
-		if i+1 == n || q.s != ops[i+1].s {
-			q.s.mu.Unlock()
+		q.s.countsFor(asks[i].Limit).addAllowed(asks[i].N)
+		if q.mark && t.markChangedLocked(q.s, q.slot, into[i].Remaining, q.s.latest) {
+			poke = true
+		}
+	}
+	for i, index := range order[:len(asks)] {
+		if i == 0 || index != order[i-1] {
+			t.shards[index].mu.Unlock()
 		}
 	}
 	if poke {
@@ -340,10 +334,36 @@ func (t *Table) takeAllFast(asks []Ask, now int64, into []Result) bool {
 	return ok
 }
 
-// consumeFast makes one take and reports whether it was eligible and allowed.
-func (t *Table) consumeFast(q *fastOp, a *Ask, now int64, last bool, r *Result) bool {
+// consumeFast makes one take and reports whether it was eligible and allowed. Like
+// [Table.Take], it makes no call for one event from a bucket in its home group.
+func (t *Table) consumeFast(q *fastOp, a *Ask, now int64, r *Result) bool {
+	s, v := q.s, a.Limit.current.Load()
+	at := homeGroup(a.Hash, len(s.groups))
+	g := &s.groups[at]
+	slot := g.likelySlot(a.Hash)
+	i := at*groupSlots + slot
+	e := &s.entries[i]
+	if a.N != 1 || e.hash != a.Hash || e.header != v.fastHeader {
+		return t.consumeGeneral(q, a, now, r)
+	}
+	now = s.advance(now)
+	q.slot, q.prev.state, q.prev.unsent = i, e.state, e.unsent
+	var unrecorded bucket.Run
+	reset := v.Bucket.SpendOne(&e.state, e.run(v, &unrecorded), now)
+	if reset < 0 {
+		return t.consumeGeneral(q, a, now, r)
+	}
+	left := v.Bucket.Left(reset)
+	q.mark = v.record && t.needsMark(g, 1<<slot, e.unsent.N, left)
+	r.OK, r.Remaining, r.RetryAfter, r.ResetAfter = true, left, 0, reset
+	return true
+}
+
+// consumeGeneral is consumeFast for all other takes.
+func (t *Table) consumeGeneral(q *fastOp, a *Ask, now int64, r *Result) bool {
 	v := a.Limit.current.Load()
-	if q.slot = q.s.find(a.Hash, a.Limit.index); q.slot < 0 {
+	now = q.s.advance(now)
+	if q.slot = q.s.find(a.Hash, a.Limit.index); q.slot < 0 || a.N <= 0 {
 		return false
 	}
 	e := &q.s.entries[q.slot]
@@ -353,25 +373,13 @@ func (t *Table) consumeFast(q *fastOp, a *Ask, now int64, last bool, r *Result) 
 	if e.gen != v.gen || e.flags&banned != 0 || v.Kind != Bucket && v.Kind != Window || q.s.downgraded(e, v, now) {
 		return false
 	}
-	if q.v = v; !last {
-		q.saved, q.prev = true, e.bucketBody
-	}
+	q.mark, q.prev = v.record, e.bucketBody
 	if v.Kind == Window {
 		*r = t.consumeWindow(e.window(), v, now, a.N, v.record)
-		q.unsent = e.pending()
 	} else {
 		var unrecorded bucket.Run
-		run := e.run(v, &unrecorded)
-		r.Remaining, r.RetryAfter = v.Bucket.Spend(&e.state, run, now, a.N)
-		r.ResetAfter = untilFull(e.state, now)
-		q.unsent = run.N
+		r.Remaining, r.RetryAfter = v.Bucket.Spend(&e.state, e.run(v, &unrecorded), now, a.N)
+		r.OK, r.ResetAfter = r.RetryAfter == 0, untilFull(e.state, now)
 	}
-	r.OK = r.RetryAfter == 0
 	return r.OK
-}
-
-// commitFast counts a take and marks its entry. It reports whether to call poke.
-func (t *Table) commitFast(q *fastOp, a *Ask, now, left int64) bool {
-	q.s.countsFor(a.Limit).addAllowed(a.N)
-	return q.v.record && t.markIfNeededLocked(q.s, q.slot, q.unsent, left, now)
 }
