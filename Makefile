@@ -28,7 +28,7 @@ test: cc net services browser check ## check, then test Stint and the examples w
 	@cd examples && GO="$(GO)" ../.ci/race ./...
 
 .PHONY: test-bench
-test-bench: cc redis ## lint and test the bench module, which builds the other limiters
+test-bench: cc redis wrk ## lint and test the bench module, which builds the other limiters
 	@GO="$(GO)" .ci/lint bench
 	@cd bench && GO="$(GO)" ../.ci/race ./...
 
@@ -59,11 +59,11 @@ fuzz: ## run each fuzz target for FUZZTIME
 	@GO="$(GO)" .ci/fuzz "$(FUZZTIME)" $(PKG)
 
 .PHONY: bench
-bench: redis ## compare Stint with other limiters and update the tables and charts (10 minutes)
+bench: redis wrk ## compare Stint with other limiters and update the tables and charts (10 minutes)
 	@GO="$(GO)" .ci/bench
 
 .PHONY: bench-full
-bench-full: redis ## like bench, with more rounds and larger sizes (1 hour)
+bench-full: redis wrk ## like bench, with more rounds and larger sizes (1 hour)
 	@GO="$(GO)" .ci/bench -full
 
 .PHONY: bench-report
@@ -100,6 +100,10 @@ net: # tests partition real networks
 .PHONY: redis
 redis:
 	@.ci/packages redis-server
+
+.PHONY: wrk
+wrk:
+	@.ci/packages wrk
 
 .PHONY: services
 services: # tests start real servers

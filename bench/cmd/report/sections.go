@@ -23,6 +23,12 @@ var sections = map[string][]table{
 		{"one caller", "cost", clusters, each(costs, "", pick{scenario: "one/n=3"})},
 		{"64 callers", "cost", clusters, each(costs, "", pick{scenario: "many/n=3"})},
 	},
+	"daemon": {{"request", "daemon", []pick{
+		{label: "one take", scenario: "one"}, {label: "one take with `wait`", scenario: "wait"}, {label: "two `takes`", scenario: "two"},
+	}, []pick{
+		{label: "Stint, requests/s", peer: "stint", metric: "rate"}, {label: "fixed response, requests/s", peer: "fixed", metric: "rate"},
+		{label: "Stint ÷ fixed", peer: "stint", metric: "ratio"},
+	}}},
 
 	"inprocess": {
 		{"ns/take, fenced", "inprocess", limiters, each(works, "", pick{scenario: "/fenced", metric: "time"})},
