@@ -30,6 +30,7 @@ func (t *Table) Drain(urgentOnly bool, emit func(l *Limit, hash uint64, r Row)) 
 		marks = t.urgent
 	}
 	since = math.MaxInt64
+	var buf [drainRows]row
 	for w := range marks {
 		if marks[w].Load() == 0 {
 			continue
@@ -37,31 +38,32 @@ func (t *Table) Drain(urgentOnly bool, emit func(l *Limit, hash uint64, r Row)) 
 		var batch [shardBatch]*shard
 		for m := marks[w].Swap(0); m != 0; {
 			n := 0
-			for ; m != 0 && n < shardBatch; m &= m - 1 {
+			for entries := 0; m != 0 && n < shardBatch && entries < batchEntries; m &= m - 1 {
 				batch[n] = &t.shards[w*64+bits.TrailingZeros64(m)]
+				batch[n].mu.Lock()
+				entries += batch[n].markedLocked(urgentOnly)
 				n++
 			}
-			at, some := t.drainShards(batch[:n], urgentOnly, emit)
+			at, some := t.drainShardsLocked(batch[:n], buf[:], urgentOnly, emit)
 			since, any = min(since, at), any || some
 		}
 	}
 	return since, any
 }
 
-// shardBatch is the number of shards that Drain locks at once. Cache misses dominate its
-// cost, and batching lets the CPU overlap them.
-const shardBatch = 8
+// Cache misses dominate the cost of Drain. To let the CPU overlap them, it locks up to shardBatch
+// shards at once, until they have batchEntries entries to flush. More would only delay takes.
+const (
+	shardBatch   = 8
+	batchEntries = 32
+)
 
-// drainShards flushes a batch of shards, given in lock order. Shards that do not fit in
-// the buffer are flushed individually afterwards.
-func (t *Table) drainShards(shards []*shard, urgentOnly bool, emit func(*Limit, uint64, Row)) (since int64, any bool) {
-	var buf [drainRows]row
+// drainShardsLocked flushes a batch of shards and unlocks them. Shards that do not fit in
+// buf are flushed individually afterwards.
+func (t *Table) drainShardsLocked(shards []*shard, buf []row, urgentOnly bool, emit func(*Limit, uint64, Row)) (since int64, any bool) {
 	var deferred [shardBatch]*shard
 	since = math.MaxInt64
 	n, later := 0, deferred[:0]
-	for _, s := range shards {
-		s.mu.Lock()
-	}
 	for _, s := range shards {
 		runtime.KeepAlive(s.prefetchLocked(urgentOnly))
 	}
@@ -84,7 +86,7 @@ func (t *Table) drainShards(shards []*shard, urgentOnly bool, emit func(*Limit, 
 	}
 	any = n > 0
 	for _, s := range later {
-		at, some := t.drainShard(s, urgentOnly, emit)
+		at, some := t.drainShard(s, buf, urgentOnly, emit)
 		since, any = min(since, at), any || some
 	}
 	return since, any
@@ -121,8 +123,7 @@ func (g *group) marked(urgentOnly bool) uint8 {
 func (r *row) emitTo(emit func(*Limit, uint64, Row)) { emit(r.limit, r.hash, r.Row) }
 
 // drainShard flushes one shard, up to drainRows rows at a time.
-func (t *Table) drainShard(s *shard, urgentOnly bool, emit func(*Limit, uint64, Row)) (since int64, any bool) {
-	var buf [drainRows]row
+func (t *Table) drainShard(s *shard, buf []row, urgentOnly bool, emit func(*Limit, uint64, Row)) (since int64, any bool) {
 	since = math.MaxInt64
 	if !urgentOnly {
 		any = s.drainSpilled(emit)
@@ -136,7 +137,7 @@ func (t *Table) drainShard(s *shard, urgentOnly bool, emit func(*Limit, uint64, 
 			since = min(since, s.urgentSince)
 		}
 		var n int
-		n, from = t.fetchLocked(s, buf[:], from, urgentOnly)
+		n, from = t.fetchLocked(s, buf, from, urgentOnly)
 		s.mu.Unlock()
 		for i := range buf[:n] {
 			buf[i].emitTo(emit)
