@@ -16,7 +16,6 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/ownership"
 	"github.com/stint-go/stint/internal/rolling"
@@ -32,6 +31,7 @@ type Table interface {
 	Lookup(id uint64) *table.Limit
 	Learn(id uint64, d table.Def) (*table.Limit, error)
 	Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r table.Row)) (since int64, any bool)
+	Prepare(now int64, hashes []uint64) int
 	Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64)
 	Ban(l *table.Limit, hash uint64, now, until int64) error
 	SetPooledOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled
@@ -117,6 +117,7 @@ type Engine struct {
 	definitions map[uint64]gossip.Definition       // local definitions take precedence over peers'
 
 	lastLimit *table.Limit // lookup cache; deltas arrive grouped by limit
+	hashes    []uint64     // scratch space for applyDeltas
 	usage     map[uint64]*peerUsage
 	excess    map[uint64]*rolling.Max // by limit
 	applied   int64                   // remote deltas
@@ -311,9 +312,7 @@ func (e *Engine) processOutput(now int64) {
 	}
 	out.Charges = e.dropDuplicateRefunds(now, out.Resets, out.Charges)
 	e.applied += int64(len(out.Charges))
-	for i := range out.Charges {
-		e.applyDelta(now, &out.Charges[i])
-	}
+	e.applyDeltas(now, out.Charges...)
 	for i := range out.Records {
 		if r := &out.Records[i].New; !e.cleared(r) {
 			e.applyRecord(now, *r)
@@ -370,61 +369,6 @@ func (e *Engine) learnDefinition(d gossip.Definition) (def table.Def) {
 	}
 	e.lastLimit = nil
 	return def
-}
-
-// applyDelta applies one remote delta to the table.
-func (e *Engine) applyDelta(now int64, c *gossip.Charge) {
-	l := e.limitOf(c.Limit)
-	if l == nil {
-		e.dropped = saturate.Add(e.dropped, max(c.N, 0))
-		return
-	}
-	def := l.UsageDef(c.Hash, now)
-	if l.Defined() && !l.Def().Shared {
-		return // a local limit ignores peers
-	}
-	e.recordUsage(now, c)
-	e.turns.observe(c)
-	e.table.Charge(l, c.Hash, now, e.alignedRow(c), e.keyDebt(now, def, keyID{c.Limit, c.Hash}, c.Start, c.Per))
-	e.recordExcess(now, l)
-}
-
-// maxDebt returns how far a delta may push a bucket below empty. Recent deltas count in full.
-// One older than bucket.FreshFor causes at most one burst of debt, even if the peer was only
-// slow.
-func (e *Engine) maxDebt(now int64, def *table.Def, start, per int64) int64 {
-	switch {
-	case def.Kind != table.Bucket:
-		return 0
-	case per != 0 || now-start < bucket.FreshFor:
-		return def.Bucket.Debt(e.activeNodes(now))
-	}
-	return def.Bucket.DebtStale()
-}
-
-// limitOf returns the limit with the given ID, registering it as unknown if necessary. It
-// returns nil if there are too many limits.
-func (e *Engine) limitOf(id uint64) *table.Limit {
-	if e.lastLimit == nil || e.lastLimit.ID() != id {
-		l := e.table.Lookup(id)
-		if l == nil {
-			var err error
-			if l, err = e.table.Learn(id, table.Def{}); err != nil {
-				return nil
-			}
-		}
-		e.lastLimit = l
-	}
-	return e.lastLimit
-}
-
-// activeNodes returns how many nodes, including this one, recent deltas may come from. It
-// includes nodes that just died, whose updates may be in flight, and at least one peer.
-func (e *Engine) activeNodes(now int64) int {
-	if now-e.shrankAt >= bucket.FreshFor {
-		e.recentNodes = e.nodes
-	}
-	return max(e.recentNodes, 2)
 }
 
 // compose combines two entries for the same key, where a precedes b.

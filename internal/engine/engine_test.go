@@ -137,7 +137,7 @@ func TestAgeOfNewsBoundsTheDebt(t *testing.T) {
 			slow := table.Def{Kind: table.Bucket, Bucket: bucket.New(1, hour*24*30, 100), Shared: true}
 			l := c.define(n, "api", slow, "")
 			n.table.Take(l, l.Hash("ann"), c.now, 100)
-			n.applyDelta(c.now, &gossip.Charge{Origin: 2, Entry: gossip.Entry{Limit: l.ID(), Hash: l.Hash("ann"), N: 300, Start: c.now - tt.age}})
+			n.applyDeltas(c.now, gossip.Charge{Origin: 2, Entry: gossip.Entry{Limit: l.ID(), Hash: l.Hash("ann"), N: 300, Start: c.now - tt.age}})
 			wait := n.table.Peek(l, l.Hash("ann"), c.now, 1).RetryAfter
 			if got := 1 - wait/(hour*24*30); got != tt.left {
 				t.Errorf("the key stands at %d events, want %d", got, tt.left)
@@ -156,7 +156,7 @@ func TestHugeCharge(t *testing.T) {
 	l := c.define(n, "api", perHour(100), "100/h")
 	for _, start := range []int64{math.MinInt64, -1, c.now, math.MaxInt64} {
 		for range 3 {
-			n.applyDelta(c.now, &gossip.Charge{Origin: 2, Entry: gossip.Entry{Limit: l.ID(), Hash: l.Hash("ann"), N: math.MaxInt64, Start: start}})
+			n.applyDeltas(c.now, gossip.Charge{Origin: 2, Entry: gossip.Entry{Limit: l.ID(), Hash: l.Hash("ann"), N: math.MaxInt64, Start: start}})
 		}
 		d := n.table.Peek(l, l.Hash("ann"), c.now, 1)
 		if d.OK || d.Remaining != 0 || d.RetryAfter > 3*hour+10*second {
@@ -245,8 +245,8 @@ func TestTooManyLimitsOfPeers(t *testing.T) {
 	if len(c.notes) != 1 || !strings.Contains(c.notes[0], "c") || !strings.Contains(c.notes[0], table.ErrTooManyLimits.Error()) {
 		t.Errorf("got notes %q, want one on c", c.notes)
 	}
-	n.applyDelta(c.now, &gossip.Charge{Origin: 2, Entry: gossip.Entry{Limit: table.ID("c"), N: 5}})
-	n.applyDelta(c.now, &gossip.Charge{Origin: 2, Entry: gossip.Entry{Limit: table.ID("c"), N: -2}})
+	n.applyDeltas(c.now, gossip.Charge{Origin: 2, Entry: gossip.Entry{Limit: table.ID("c"), N: 5}})
+	n.applyDeltas(c.now, gossip.Charge{Origin: 2, Entry: gossip.Entry{Limit: table.ID("c"), N: -2}})
 	if got := n.Dropped(); got != 5 {
 		t.Errorf("%d events counted as dropped, want 5", got)
 	}

@@ -223,7 +223,7 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 	e.table.Charge(l, r.Hash, now, row, e.holdDebt(now, def, r, delta))
 	e.recordExcess(now, l)
 	if r.Writer != e.cfg.Ledger.Incarnation {
-		e.recordUsage(now, &gossip.Charge{Origin: r.Writer, Entry: gossip.Entry{Limit: r.Limit, Hash: r.Hash, N: delta}})
+		e.recordUsage(now, r.Writer, r.Limit, delta)
 	}
 }
 

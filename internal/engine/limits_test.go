@@ -51,8 +51,8 @@ func TestSumsDoNotWrap(t *testing.T) {
 	c.define(n, "api", perHour(100), "100/h")
 	n.Up(c.now, 2, "b")
 	for range 2 {
-		n.applyDelta(c.now, &gossip.Charge{Origin: 2, Entry: gossip.Entry{Limit: 7, N: math.MaxInt64}})
-		n.applyDelta(c.now, &gossip.Charge{Origin: 2, Entry: gossip.Entry{Limit: table.ID("api"), N: math.MaxInt64, Start: c.now}})
+		n.applyDeltas(c.now, gossip.Charge{Origin: 2, Entry: gossip.Entry{Limit: 7, N: math.MaxInt64}})
+		n.applyDeltas(c.now, gossip.Charge{Origin: 2, Entry: gossip.Entry{Limit: table.ID("api"), N: math.MaxInt64, Start: c.now}})
 	}
 	if got := n.Dropped(); got != math.MaxInt64 {
 		t.Errorf("%d events dropped", got)

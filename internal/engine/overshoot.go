@@ -40,21 +40,21 @@ func (s *usagePeak) add(now, n, length int64) {
 	s.peak.Observe(now, saturate.Add(s.before, s.current))
 }
 
-func (e *Engine) recordUsage(now int64, c *gossip.Charge) {
-	if !e.alive[c.Origin] {
+func (e *Engine) recordUsage(now int64, origin, limit uint64, events int64) {
+	if !e.alive[origin] {
 		return // nothing would delete a dead peer's entry
 	}
-	h := e.usage[c.Origin]
+	h := e.usage[origin]
 	if h == nil {
 		h = &peerUsage{limits: make(map[uint64]*usagePeak)}
-		e.usage[c.Origin] = h
+		e.usage[origin] = h
 	}
-	s := h.limits[c.Limit]
+	s := h.limits[limit]
 	if s == nil {
 		s = &usagePeak{since: now}
-		h.limits[c.Limit] = s
+		h.limits[limit] = s
 	}
-	s.add(now, max(c.N, 0), max(h.lag, e.ledger.Gap()))
+	s.add(now, max(events, 0), max(h.lag, e.ledger.Gap()))
 }
 
 // updateLag refreshes each peer's replication lag.

@@ -1,6 +1,8 @@
 package table
 
 import (
+	"runtime"
+
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/window"
 )
@@ -40,6 +42,34 @@ func (t *Table) Charge(l *Limit, hash uint64, now int64, r Row, debt int64) {
 	if poke {
 		t.poke()
 	}
+}
+
+// Prepare speeds up charging the leading hashes that share a shard, and returns their number. It
+// loads their entries into the CPU cache together, so that the misses overlap, and grows the shard
+// once for all new keys. hashes must not be empty.
+func (t *Table) Prepare(now int64, hashes []uint64) int {
+	s, n := t.shard(hashes[0]), 1
+	for n < min(len(hashes), keysPerShard) && t.shard(hashes[n]) == s {
+		n++
+	}
+	if n == 1 {
+		return n
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	absent, sum := 0, uint64(0)
+	for _, hash := range hashes[:n] {
+		i, found := s.candidate(hash)
+		if sum += s.entries[i].hash; !found {
+			absent++
+		}
+	}
+	runtime.KeepAlive(sum)
+	absent = min(absent, t.maxShard-int(s.used), int(t.maxKeys-t.keys.Load())) // the rest would evict
+	if absent > s.available() {
+		t.growLocked(s, s.advance(now), absent)
+	}
+	return n
 }
 
 // isNoOp reports whether charging an absent key would leave it unchanged, or idle for so

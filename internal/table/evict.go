@@ -37,7 +37,7 @@ func (t *Table) insertLocked(s *shard, l *Limit, v *version, hash uint64, now in
 		e.flags |= overflow // the shared entry would apply the wrong definition
 	}
 	if s.available() == 0 {
-		t.growLocked(s, now)
+		t.growLocked(s, now, 1)
 	}
 	i := s.place(hash)
 	s.entries[i] = e
@@ -64,11 +64,12 @@ func (t *Table) reserveLocked(s *shard, now int64) bool {
 	return true
 }
 
-// growLocked frees slots by removing idle entries, and resizes the shard to fit the rest.
-func (t *Table) growLocked(s *shard, now int64) {
+// growLocked frees slots by removing idle entries, and resizes the shard to fit the rest
+// and more new ones.
+func (t *Table) growLocked(s *shard, now int64, more int) {
 	t.cleanLocked(s, now)
 	used := int(s.used)
-	if n := sizeFor(used + used/16 + 1); n*groupLoad != int(s.capacity) {
+	if n := sizeFor(used + used/16 + more); n*groupLoad != int(s.capacity) {
 		s.resize(n)
 	}
 }

@@ -159,6 +159,9 @@ func (t *Table) capacity(v *version, now int64) (burst, rate float64) {
 // UsageDef returns the definition under which a key's usage is kept. It differs from
 // [Limit.DefFor] only if an override makes the key Unlimited or Blocked.
 func (l *Limit) UsageDef(hash uint64, now int64) *Def {
+	if !l.HasOverrides() {
+		return l.Def()
+	}
 	o := l.overrideAt(hash, now)
 	return &o.usageVersion(l).Def
 }

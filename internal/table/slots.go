@@ -95,6 +95,25 @@ func (h *slots) search(hash uint64, limit uint32, at int, tags uint64) int {
 	return -1
 }
 
+// candidate returns the first slot whose tag matches hash, or else the home slot and false. It
+// reads no entry, so a match can be a false positive.
+func (h *slots) candidate(hash uint64) (i int, found bool) {
+	home := homeGroup(hash, len(h.groups))
+	at := home
+	for range h.groups {
+		if m := match(h.groups[at].tags, tagOf(hash)); m != 0 {
+			return at*groupSlots + bits.TrailingZeros64(m)>>3, true
+		}
+		if h.groups[at].passed == 0 {
+			break
+		}
+		if at++; at == len(h.groups) {
+			at = 0
+		}
+	}
+	return home*groupSlots + homeSlot(hash), false
+}
+
 // place claims a slot for a new entry. The table must not be full.
 func (h *slots) place(hash uint64) int {
 	h.used++

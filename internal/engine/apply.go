@@ -1,0 +1,82 @@
+package engine
+
+import (
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/internal/table"
+)
+
+// applyDeltas applies remote deltas to the table. They arrive grouped by origin and limit.
+func (e *Engine) applyDeltas(now int64, deltas ...gossip.Charge) {
+	for len(deltas) > 0 {
+		origin, limit := deltas[0].Origin, deltas[0].Limit
+		n, events := 0, int64(0)
+		e.hashes = e.hashes[:0]
+		for ; n < min(len(deltas), flushEntries) && deltas[n].Origin == origin && deltas[n].Limit == limit; n++ {
+			e.hashes = append(e.hashes, deltas[n].Hash)
+			events = saturate.Add(events, max(deltas[n].N, 0))
+		}
+		if l := e.limitOf(limit); l == nil {
+			e.dropped = saturate.Add(e.dropped, events)
+		} else if l.Def().Shared || !l.Defined() { // a local limit ignores peers
+			e.recordUsage(now, origin, limit, events)
+			e.applyToLimit(now, l, deltas[:n], e.hashes)
+		}
+		deltas = deltas[n:]
+	}
+}
+
+// applyToLimit applies the deltas of one limit, whose hashes are given. A peer flushes in hash
+// order, so they reach the table shard by shard.
+func (e *Engine) applyToLimit(now int64, l *table.Limit, deltas []gossip.Charge, hashes []uint64) {
+	prepared := 0
+	for i := range deltas {
+		if i == prepared {
+			prepared += e.table.Prepare(now, hashes[i:])
+		}
+		c := &deltas[i]
+		e.turns.observe(c)
+		debt := e.keyDebt(now, l.UsageDef(c.Hash, now), keyID{c.Limit, c.Hash}, c.Start, c.Per)
+		e.table.Charge(l, c.Hash, now, e.alignedRow(c), debt)
+	}
+	e.recordExcess(now, l)
+}
+
+// maxDebt returns how far a delta may push a bucket below empty. Recent deltas count in full.
+// One older than bucket.FreshFor causes at most one burst of debt, even if the peer was only
+// slow.
+func (e *Engine) maxDebt(now int64, def *table.Def, start, per int64) int64 {
+	switch {
+	case def.Kind != table.Bucket:
+		return 0
+	case per != 0 || now-start < bucket.FreshFor:
+		return def.Bucket.Debt(e.activeNodes(now))
+	}
+	return def.Bucket.DebtStale()
+}
+
+// limitOf returns the limit with the given ID, registering it as unknown if necessary. It
+// returns nil if there are too many limits.
+func (e *Engine) limitOf(id uint64) *table.Limit {
+	if e.lastLimit == nil || e.lastLimit.ID() != id {
+		l := e.table.Lookup(id)
+		if l == nil {
+			var err error
+			if l, err = e.table.Learn(id, table.Def{}); err != nil {
+				return nil
+			}
+		}
+		e.lastLimit = l
+	}
+	return e.lastLimit
+}
+
+// activeNodes returns how many nodes, including this one, recent deltas may come from. It
+// includes nodes that just died, whose updates may be in flight, and at least one peer.
+func (e *Engine) activeNodes(now int64) int {
+	if now-e.shrankAt >= bucket.FreshFor {
+		e.recentNodes = e.nodes
+	}
+	return max(e.recentNodes, 2)
+}
