@@ -34,6 +34,8 @@ type source struct {
 
 	receivedAt int64       // when the last frame arrived
 	caughtUpAt int64       // when we last had everything the origin had sent; 0 if never
+	currentAt  int64       // like caughtUpAt, but ignores repeated STARTs; see markStarted
+	restarted  bool        // currentAt is the time of a START
 	wall       wallOffset  // as last reported by the origin
 	delay      rolling.Min // receive time minus send time, including the clock offset
 	delayFell  bool        // by more than minPause since the last ACK
@@ -155,8 +157,10 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 	case kindBatch:
 		return g.handleBatch(now, h, s, f)
 	case kindPing:
-		if s.started { // a ping means that nothing else was in flight
-			s.caughtUpAt = now
+		if s.started {
+			if len(s.parts.bodies) == 0 { // no batch is in flight
+				s.markCaughtUp(now)
+			}
 			g.sendAck(h, s, f.sent, false)
 		}
 	case kindHolding:
@@ -256,7 +260,8 @@ func (g *Ledger) handleStart(now int64, h header, s *source, f *frame) {
 		return
 	}
 	g.countLost(now, h.origin, s, s.applied.begin(m.Numbers, g.cfg.Joins))
-	s.cursor, s.started, s.parts, s.caughtUpAt = s.applied.lowest(), true, reassembly{}, now
+	s.cursor, s.started, s.parts = s.applied.lowest(), true, reassembly{}
+	s.markStarted(now)
 	g.sendAck(h, s, f.sent, false)
 }
 
@@ -271,6 +276,9 @@ func (g *Ledger) skipLost(now int64, origin uint64, s *source, to uint64) {
 func (g *Ledger) countLost(now int64, origin uint64, s *source, n uint64) {
 	if n > 0 {
 		s.lost, g.lost = s.lost+n, g.lost+n
+		if s.currentAt != 0 { // no batch will report how long these records waited
+			s.maxLag.Observe(now, now-s.currentAt)
+		}
 		g.note(origin, "%d log records lost: no longer available in the peer's replication log", n)
 		g.recheckSlots(now, origin)
 	}
@@ -284,7 +292,7 @@ func (g *Ledger) handleBatch(now int64, h header, s *source, f *frame) error {
 		return nil // START was lost; both will be resent
 	case b.To <= s.cursor:
 		if b.To == s.cursor {
-			s.caughtUpAt = now
+			s.markCaughtUp(now)
 		}
 		g.sendAck(h, s, f.sent, false)
 		return nil
@@ -314,7 +322,8 @@ func (g *Ledger) handleBatch(now int64, h header, s *source, f *frame) error {
 		}
 		g.countLost(now, h.origin, s, s.applied.straddled(b.From, b.To))
 		s.applied.raise(b.To)
-		s.cursor, s.parts, s.caughtUpAt = b.To, reassembly{}, now
+		s.cursor, s.parts = b.To, reassembly{}
+		s.markCaughtUp(now)
 		if b.Parts == 1 && weight(f.body) == 1 {
 			g.scheduleAck(now, h, s, f.sent)
 			return nil

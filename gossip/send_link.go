@@ -55,6 +55,7 @@ type link struct {
 	sentAt     int64           // when the last frame of this session was sent
 	pace       Pace            // paces batches by their flush times
 	unanswered int64           // send time of the oldest unanswered frame; 0 if none
+	stalls     int             // sessions that timed out since the peer last kept up
 	redials    int64
 	roundTrip  rolling.Min
 }
@@ -238,7 +239,7 @@ func (g *Ledger) sendBatches(now int64, l *link) (next int64) {
 			g.sendNew(now, l)
 		}
 	}
-	if len(l.unacked) > 0 {
+	if len(l.unacked) > 0 && !l.congested() {
 		if now-l.resendBase() >= g.cfg.Resend {
 			g.resend(now, l)
 		}
@@ -268,11 +269,14 @@ func (g *Ledger) sendNew(now int64, l *link) {
 	}
 }
 
-// window returns the size of the send window, at least Config.Window. It covers one round trip
+// window returns the size of the send window. Unless l is congested, it covers one round trip
 // of batches plus the pacing credit and delayed ACKs. Otherwise updates to a distant peer would
 // wait longer than the batch interval that the overshoot bound assumes. Using the minimum round
 // trip keeps a slow receiver from enlarging its window.
 func (g *Ledger) window(l *link) int {
+	if l.congested() {
+		return 1
+	}
 	const most = 256
 	trip := l.roundTrip.Value() / g.batchInterval()
 	return max(g.cfg.Window, int(min(trip+min(trip, ackDelayIntervals)+2+paceCredit, most)))

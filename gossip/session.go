@@ -90,6 +90,9 @@ func (g *Ledger) handleAck(now int64, l *link, h header, a *ack) {
 	if a.Number != l.cursor && !l.sentTo(a.Number) {
 		return // outdated, or not the end of a batch we sent
 	}
+	if g.keepsUp(now, l, a) {
+		l.stalls = 0
+	}
 	multipart := l.state == linkStartSent && len(l.start.parts) > 1 // the peer drops batches during a multi-part START
 	l.state, l.acked, l.activeAt, l.start = linkEstablished, true, now, nil
 	g.markAnswered(now, l, a.Echo)
@@ -103,7 +106,7 @@ func (g *Ledger) handleAck(now int64, l *link, h header, a *ack) {
 	}
 	if len(l.unacked) > 0 {
 		l.unanswered = l.waitsSince()
-		if multipart || a.Gap && a.Echo >= l.resentAt { // an older gap has already been retransmitted
+		if multipart || l.overtaken(a) || a.Gap && a.Echo >= l.resentAt { // an older gap has already been retransmitted
 			g.resend(now, l)
 		}
 	}
@@ -128,7 +131,8 @@ func (g *Ledger) tickLink(now int64, l *link) (next int64) {
 	if l.state == linkClosed {
 		return math.MaxInt64
 	}
-	if l.unanswered != 0 && now-l.unanswered >= g.cfg.Timeout {
+	if l.unanswered != 0 && now-l.unanswered >= g.timeout(l) {
+		l.timedOut()
 		g.redial(l)
 		return math.MaxInt64
 	}
@@ -147,7 +151,7 @@ func (g *Ledger) tickLink(now int64, l *link) (next int64) {
 		next = min(next, g.sendBatches(now, l), g.sendNotice(now, l))
 	}
 	if l.unanswered != 0 {
-		next = min(next, l.unanswered+g.cfg.Timeout)
+		next = min(next, l.unanswered+g.timeout(l))
 	}
 	return next
 }

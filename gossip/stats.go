@@ -30,6 +30,18 @@ type LinkStats struct {
 	WallKnown  bool  // whether Wall is valid
 }
 
+// markCaughtUp records that this node has everything that the origin has sent.
+func (s *source) markCaughtUp(now int64) { s.caughtUpAt, s.currentAt, s.restarted = now, now, false }
+
+// markStarted records a START. Only the first in a row counts as progress for [LinkStats.Overdue].
+// Otherwise a link whose sessions all end before a batch completes would show no lag.
+func (s *source) markStarted(now int64) {
+	s.caughtUpAt = now
+	if !s.restarted {
+		s.currentAt, s.restarted = now, true
+	}
+}
+
 // Took records that a frame's deltas were applied d nanoseconds after the time passed to
 // [Ledger.Receive], for example because the goroutine was descheduled. The maximum over the
 // last 10 to 20 s is added to [LinkStats.LagMax].
@@ -50,8 +62,8 @@ func (g *Ledger) Links(now int64) []LinkStats {
 			s.SourceSeen, s.HeardAt, s.Lost = src.started, src.receivedAt, src.lost
 			s.Wall, s.WallKnown = g.wallSkew(l, src)
 			s.Lag, s.LagMax = src.lag, src.maxLag.Value(now)
-			if src.caughtUpAt != 0 {
-				current = src.caughtUpAt
+			if src.currentAt != 0 {
+				current = src.currentAt
 			}
 		}
 		s.Overdue = max(now-current-g.cfg.Keepalive, 0)

@@ -1,0 +1,129 @@
+package gossip
+
+import (
+	"slices"
+	"testing"
+)
+
+// slowStream delivers a's frames in order, taking perPart for each part of a batch. A redial
+// discards the queued frames. Responses arrive at once.
+type slowStream struct {
+	a       *node
+	perPart int64
+	queue   []packet
+	waited  int64 // for queue[0]
+}
+
+// second runs the stream for one second.
+func (s *slowStream) second() {
+	const step = 100 * ms
+	w := s.a.w
+	w.auto = true
+	for range 10 {
+		w.skip(step)
+		for _, n := range w.nodes() {
+			n.tick()
+		}
+		if len(s.a.redials) > 0 {
+			s.a.redials, s.queue, s.waited = nil, nil, 0
+		}
+		s.queue = append(s.queue, w.take(func(p packet) bool { return p.from == s.a })...)
+		for s.waited += step; len(s.queue) > 0; s.queue, s.waited = s.queue[1:], 0 {
+			if s.queue[0].frame().batch != nil && s.waited < s.perPart {
+				break
+			}
+			w.hand(s.queue[0])
+		}
+		if len(s.queue) == 0 {
+			s.waited = 0
+		}
+		w.handAll(w.takeAll())
+	}
+}
+
+// A backlog reaches a peer that needs longer than Config.Timeout for each frame, even if one is
+// lost. The link returns to normal when the peer does.
+func TestCongestedLinkMakesProgress(t *testing.T) {
+	_, a, b := pair(t, func(c *Config) { c.MaxFrame = 1024 })
+	s := &slowStream{a: a, perPart: 3500 * ms}
+	deliver := func(want int) {
+		t.Helper()
+		for i := 0; !a.Quiet(); i++ {
+			if s.second(); i > 180 {
+				t.Fatalf("applied %d of %d entries in three minutes", len(b.charges), want)
+			}
+		}
+		if len(b.charges) != want {
+			t.Fatalf("applied %d entries, want %d", len(b.charges), want)
+		}
+	}
+	a.spend(slices.Repeat([]int64{1}, 1000)...)
+	for i := 0; i < 16 || s.waited > 1000*ms; i++ { // until the link has adapted and a frame was just sent
+		s.second()
+	}
+	redials := a.links[0].redials
+	if s.queue = nil; a.links[0].inFlight() != 1 {
+		t.Fatalf("%d frames in flight, want 1", a.links[0].inFlight())
+	}
+	if deliver(1000); a.links[0].redials != redials {
+		t.Error("a lost frame was not retransmitted within its session")
+	}
+
+	s.perPart = 0
+	a.spend(1)
+	if deliver(1001); a.links[0].stalls != 0 {
+		t.Error("the link is still congested after a prompt acknowledgement")
+	}
+}
+
+// Lag grows while sessions start but no batch arrives.
+func TestLagGrowsAcrossSessions(t *testing.T) {
+	w, a, b := pair(t)
+	s := &slowStream{a: a, perPart: 3_600_000 * ms}
+	a.spend(1)
+	for range 60 {
+		s.second()
+	}
+	if got := b.Links(w.now)[0]; got.Lag < 55_000*ms || got.LagMax < got.Lag {
+		t.Errorf("got lag %d ms and worst lag %d ms, want nearly a minute", got.Lag/ms, got.LagMax/ms)
+	}
+}
+
+// A sustained overload shows as lag for longer than the minimum delay is remembered, and leaves
+// the sender's log, the stream and the receiver's buffer bounded. Only new keys cause loss.
+func TestOverloadIsBounded(t *testing.T) {
+	const maxBytes, perSecond = 128 << 10, 150
+	for name, newKeys := range map[string]bool{"fixed keys": false, "new keys": true} {
+		t.Run(name, func(t *testing.T) {
+			w, a, b := pair(t, func(c *Config) { c.MaxFrame, c.MaxBytes = 1024, maxBytes })
+			s := &slowStream{a: a, perPart: 1000 * ms}
+			buffered := 0
+			for second := range 120 {
+				entries := make([]Entry, perSecond)
+				for i := range entries {
+					if entries[i] = (Entry{Limit: 1, Hash: uint64(i), N: 1, Start: a.time()}); newKeys {
+						entries[i].Hash += uint64(second * perSecond)
+					}
+				}
+				a.append(entries)
+				s.second()
+				buffered = max(buffered, b.sources[a.id].parts.bytes)
+				if _, log := a.Size(); log > maxBytes || buffered > maxBytes || second > 30 && len(s.queue) > a.cfg.Window {
+					t.Fatalf("after %d s: %d bytes in the log, %d at the receiver, %d frames queued", second, log, buffered, len(s.queue))
+				}
+				if lag := b.Links(w.now)[0].LagMax; second > 10 && lag < 2000*ms {
+					t.Fatalf("after %d s: worst lag %d ms, want over 2 s", second, lag/ms)
+				}
+			}
+			if buffered == 0 || (b.Lost() > 0) != newKeys {
+				t.Errorf("buffered up to %d bytes and lost %d log records", buffered, b.Lost())
+			}
+			for range 150 {
+				s.second()
+			}
+			if !a.Quiet() || b.sources[a.id].parts.bytes != 0 {
+				t.Error("the backlog remains after the load has ended")
+			}
+		})
+	}
+}
