@@ -79,25 +79,40 @@ func (n *Node) TakeAll(ctx context.Context, takes []Take, into []Decision) (ok b
 	var askBuf [stackTakes]table.Ask
 	var resultBuf [stackTakes]table.Result
 	var limiterBuf [stackTakes]*Limiter
-	asks, results, limiters := askBuf[:0], resultBuf[:], limiterBuf[:0]
-	if len(takes) > stackTakes {
-		results = make([]table.Result, len(takes))
+	asks, results, limiters := askBuf[:], resultBuf[:], limiterBuf[:]
+	if size := len(takes); size > stackTakes {
+		asks, results, limiters = make([]table.Ask, size), make([]table.Result, size), make([]*Limiter, size)
 	}
-	anyStrict, anyOwner := false, false
+	asks, results, limiters = asks[:len(takes)], results[:len(takes)], limiters[:len(takes)]
+	// The loops are separate and make few calls, so that their variables stay in registers.
+	var anyStrict, anyOwner, anyQueue bool
 	for i := range takes {
 		t := &takes[i]
 		l := t.Limiter
 		if l == nil {
 			l = n.limits.limiter(t.Limit)
 		}
-		if err := n.checkTake(l, t.N); err != nil {
-			return false, fmt.Errorf("take %d: %w", i, err)
+		s := l.state
+		if l.err != nil || l.node != n || t.N < 0 {
+			return false, fmt.Errorf("take %d: %w", i, n.checkTake(l, t.N))
 		}
-		handle := l.state.table
-		anyStrict = anyStrict || handle.Def().Strict
-		anyOwner = anyOwner || l.state.owner.Load() != nil
-		limiters = append(limiters, l)
-		asks = append(asks, table.Ask{Limit: handle, Hash: handle.Hash(t.Key), N: orOne(t.N)})
+		def := s.table.Def()
+		if def.Slots {
+			return false, fmt.Errorf("take %d: %w", i, l.errHoldRequired())
+		}
+		if def.Strict {
+			anyStrict = true
+		}
+		if def.Queue {
+			anyQueue = true
+		}
+		if s.owner.Load() != nil {
+			anyOwner = true
+		}
+		limiters[i], asks[i].Limit, asks[i].N = l, s.table, orOne(t.N)
+	}
+	for i := range asks {
+		asks[i].Hash = asks[i].Limit.Hash(takes[i].Key)
 	}
 	if anyOwner {
 		return n.takeAllOwner(ctx, takes, limiters, asks, into)
@@ -106,12 +121,20 @@ func (n *Node) TakeAll(ctx context.Context, takes []Take, into []Decision) (ok b
 		return n.takeAllStrict(ctx, takes, limiters, asks, into)
 	}
 	now := n.now()
-	ok = n.table.TakeAll(asks, now, results[:len(asks)])
+	ok = n.table.TakeAll(asks, now, results)
 	for i, l := range limiters {
-		into[i] = Decision{}
-		l.decide(&into[i], asks[i].Hash, asks[i].N, results[i])
-		if ok || !results[i].OK { // otherwise this take was neither consumed nor denied
-			l.observe(asks[i].Hash, takes[i].Key, now, asks[i].N, &into[i])
+		d := &into[i]
+		d.fill(l.state, asks[i].Limit.Def(), results[i])
+		d.Banned, d.Delay = false, 0
+	}
+	for i := range asks {
+		a := &asks[i]
+		if anyQueue && results[i].OK && a.Limit.Def().Queue {
+			limiters[i].setDelay(&into[i], a.Hash, a.N, results[i])
+		}
+		// If ok is false, a take that is OK was neither consumed nor denied.
+		if !results[i].OK || ok && n.sampler.Draws(a.Hash, now, 1, true) {
+			limiters[i].observe(a.Hash, takes[i].Key, now, a.N, &into[i])
 		}
 	}
 	return ok, nil

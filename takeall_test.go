@@ -2,6 +2,7 @@ package stint_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -167,6 +168,28 @@ func TestTakeAllErrors(t *testing.T) {
 		r.CheckRemaining(10, "ann", ten, n)
 		if ok, err := n.TakeAll(context.Background(), nil, nil); !ok || err != nil {
 			t.Errorf("empty TakeAll = %v, %v, want true", ok, err)
+		}
+	})
+}
+
+// TakeAll sets every field of a reused Decision as Allow would.
+func TestTakeAllOverwritesDecisions(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		n, ctx := r.Standalone(), context.Background()
+		for _, a := range []stint.Algorithm{stint.TokenBucket, stint.LeakyBucket, stint.SlidingWindow} {
+			l := n.Limiter(stint.PerHour(3).WithAlgorithm(a))
+			for i := range 5 {
+				if i == 4 {
+					if err := errors.Join(l.Ban(ctx, "ann", time.Hour), l.Ban(ctx, "bob", time.Hour)); err != nil {
+						t.Fatal(err)
+					}
+				}
+				into := []stint.Decision{{Banned: i < 4, RetryAfter: 1, Delay: 1, Source: stint.SourceOwner}}
+				_, err := n.TakeAll(ctx, []stint.Take{{Limiter: l, Key: "ann"}}, into)
+				if want := l.Allow("bob"); err != nil || into[0] != want {
+					t.Errorf("%v, take %d: got %+v, %v, want %+v", a, i, into[0], err, want)
+				}
+			}
 		}
 	})
 }

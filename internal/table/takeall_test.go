@@ -159,3 +159,37 @@ func TestTakeAllIsTakes(t *testing.T) {
 		check(t, tab)
 	}
 }
+
+// The optimistic path gives the results and deltas of the general one, also when it rolls back
+// several takes of one key.
+func TestTakeAllFastAgainstGeneral(t *testing.T) {
+	for name, d := range kinds(40, 40*second) {
+		rnd := rand.New(rand.NewPCG(1, 2))
+		fast := define(t, New(Config{Record: true, MaxKeys: 4000}), "x", d)
+		general := define(t, New(Config{Record: true, MaxKeys: 4000}), "x", d)
+		now := int64(0)
+		for step := range 5000 {
+			now += rnd.Int64N(second)
+			var a, b []Ask
+			for range 1 + rnd.IntN(maxFastTakes) {
+				hash, n := mix(rnd.IntN(5)), max(rnd.Int64N(3), 1)
+				a, b = append(a, Ask{fast, hash, n}), append(b, Ask{general, hash, n})
+			}
+			var got, want [maxFastTakes]Result
+			fast.table.TakeAll(a, now, got[:])
+			general.table.TakeAllBelow(b, nil, now, want[:])
+			if got != want {
+				t.Fatalf("%s, step %d: got %v, want %v", name, step, got, want)
+			}
+			if rnd.IntN(10) == 0 {
+				urgentOnly := rnd.IntN(2) == 0
+				got, _, _ := drain(fast.table, urgentOnly)
+				want, _, _ := drain(general.table, urgentOnly)
+				if !slices.EqualFunc(got, want, func(a, b news) bool { return a.hash == b.hash && a.n == b.n && a.start == b.start }) {
+					t.Fatalf("%s, step %d: flushed %v, want %v", name, step, got, want)
+				}
+			}
+		}
+		check(t, fast.table)
+	}
+}
