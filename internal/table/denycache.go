@@ -17,9 +17,6 @@ import (
 // path. Logs and keys with overrides are always denied under the lock.
 
 // shardMutex is a shard's lock together with the sequence number of its deny cache.
-//
-// Do not spin on TryLock: each attempt takes the cache line away from the holder, whereas
-// Lock pauses between attempts.
 type shardMutex struct {
 	sync.Mutex
 	seq atomic.Uint32 // odd while the cache is valid; incremented with the lock held
@@ -27,8 +24,24 @@ type shardMutex struct {
 
 // Lock locks m and invalidates the deny cache.
 func (m *shardMutex) Lock() {
-	m.Mutex.Lock()
+	if !m.Mutex.TryLock() {
+		m.lockContended()
+	}
 	m.invalidate()
+}
+
+// backoffLoops is the length of lockContended's pause: two to three microseconds.
+const backoffLoops = 8000
+
+// lockContended locks m after a failed TryLock, without invalidating the deny cache. It first
+// pauses without touching memory. Moving a shard's cache lines to another core costs more than
+// a take, so a hot key is served faster if each core makes many takes in a row.
+//
+//go:noinline
+func (m *shardMutex) lockContended() {
+	for range backoffLoops {
+	}
+	m.Mutex.Lock()
 }
 
 // invalidate invalidates the deny cache. m must be locked.

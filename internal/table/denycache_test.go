@@ -348,3 +348,18 @@ func TestDenyCacheDuringClockSteps(t *testing.T) {
 		all.Wait()
 	}
 }
+
+// A denial that rolls a window's counts must not leave the old ones in the cache.
+func TestDenyCacheAfterDeniedRoll(t *testing.T) {
+	tab := New(Config{MaxKeys: 100})
+	l := define(t, tab, "x", sliding(10, hour))
+	for range 2 * denyStreak {
+		tab.Take(l, 7, 0, 10)
+	}
+	tab.SetWall(3 * hour)
+	tab.Take(l, 7, 0, 11)
+	tab.SetWall(0)
+	if got, want := tab.Take(l, 7, 0, 11), tab.Peek(l, 7, 0, 11); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
