@@ -134,7 +134,9 @@ func (l *Limiter) take(key string, n int64, d *Decision) {
 		_ = l.takeOwner(context.Background(), o, key, n, d)
 		return
 	}
-	hash, now := s.table.Hash(key), l.node.now()
+	hash := s.table.Hash(key)
+	l.node.table.Prefetch(hash)
+	now := l.node.now()
 	r := l.node.table.Take(s.table, hash, now, n)
 	d.fill(s, def, r)
 	if !r.OK {

@@ -70,7 +70,7 @@ func (t *Table) growLocked(s *shard, now int64, more int) {
 	t.cleanLocked(s, now)
 	used := int(s.used)
 	if n := sizeFor(used + used/16 + more); n*groupLoad != int(s.capacity) {
-		s.resize(n)
+		t.resizeLocked(s, n)
 	}
 }
 
@@ -174,7 +174,7 @@ func (t *Table) Sweep(now int64, shards int) {
 			t.cleanLocked(s, now)
 			s.compactLogs()
 			if n := sizeFor(int(s.used + s.used/8)); n < len(s.groups) {
-				s.resize(n)
+				t.resizeLocked(s, n)
 			}
 		}
 		t.sweepOverridesLocked(s, now)

@@ -24,7 +24,8 @@ type group struct {
 //
 // In a large table a lookup costs two cache misses, one for the group and one for the
 // entry. To overlap them, each hash has a home slot within its home group, which insertion
-// prefers and lookup checks first.
+// prefers and lookup checks first. The second choice is the other slot of its aligned pair,
+// which Table.Prefetch loads too.
 type slots struct {
 	groups   []group
 	entries  []entry // groupSlots per group
@@ -49,6 +50,10 @@ func homeSlot(hash uint64) int { return int(hash >> 32 & (groupSlots - 1)) }
 
 func tagOf(hash uint64) uint64 { return 0x80 | hash>>40&0x7f }
 
+// hasTag reports whether a slot has the tag of hash. Checking that before the entry saves a cache
+// miss for an absent key.
+func hasTag(tags uint64, slot int, hash uint64) bool { return tags>>(slot*8&63)&0xff == tagOf(hash) }
+
 // slotBit returns the bit of slot i in group.dirty and group.urgent.
 func slotBit(i int) uint8 { return 1 << (i % groupSlots) }
 
@@ -67,8 +72,8 @@ func (g *group) occupied() uint8 {
 // find returns the slot of an entry, or -1.
 func (h *slots) find(hash uint64, limit uint32) int {
 	at := homeGroup(hash, len(h.groups))
-	i, tags := at*groupSlots+homeSlot(hash), h.groups[at].tags // load the tags now, to overlap the misses
-	if e := &h.entries[i]; e.hash == hash && e.limit == limit {
+	i, tags := at*groupSlots+homeSlot(hash), h.groups[at].tags
+	if e := &h.entries[i]; hasTag(tags, homeSlot(hash), hash) && e.hash == hash && e.limit == limit {
 		return i
 	}
 	return h.search(hash, limit, at, tags)
@@ -120,6 +125,9 @@ func (h *slots) place(hash uint64) int {
 	at := homeGroup(hash, len(h.groups))
 	if h.claim(at, homeSlot(hash), hash) {
 		return at*groupSlots + homeSlot(hash)
+	}
+	if partner := homeSlot(hash) ^ 1; h.claim(at, partner, hash) {
+		return at*groupSlots + partner
 	}
 	for {
 		g := &h.groups[at]

@@ -51,7 +51,9 @@ type Config struct {
 // Table is a bounded map from (limit, key hash) to the key's state. Create one with [New].
 type Table struct {
 	shards []shard
-	shift  uint // a key's shard is hash >> 1 >> shift
+	hints  []slotsHint // one per shard
+	shift  uint        // a key's shard is hash >> 1 >> shift
+	large  atomic.Bool // some shard has reached minPrefetchGroups
 	dirty  bitmap
 	urgent bitmap
 
@@ -88,6 +90,7 @@ func New(cfg Config) *Table {
 	n := shardsFor(cfg.MaxKeys)
 	t := &Table{
 		shards:   make([]shard, n),
+		hints:    make([]slotsHint, n),
 		shift:    uint(63 - bits.TrailingZeros(uint(n))),
 		dirty:    newBitmap(n),
 		urgent:   newBitmap(n),
@@ -249,7 +252,7 @@ func (t *Table) mark(v *version, now int64) Row {
 // Bytes estimates the memory used by shards, slots and side data. It locks each shard in
 // turn.
 func (t *Table) Bytes() int64 {
-	bytes := len(t.shards)*int(unsafe.Sizeof(shard{})) + t.pool.len()*int(unsafe.Sizeof(version{}))
+	bytes := len(t.shards)*int(unsafe.Sizeof(shard{})+unsafe.Sizeof(slotsHint{})) + t.pool.len()*int(unsafe.Sizeof(version{}))
 	for i := range t.shards {
 		s := &t.shards[i]
 		s.mu.Lock()

@@ -37,7 +37,7 @@ func (t *Table) Take(l *Limit, hash uint64, now, n int64) Result {
 	g := &s.groups[at]
 	slot := g.likelySlot(hash)
 	e := &s.entries[at*groupSlots+slot]
-	if e.hash != hash || e.header != v.fastHeader || s.last.Load() != l || s.mu.seq.Load()&1 != 0 {
+	if !hasTag(g.tags, slot, hash) || e.hash != hash || e.header != v.fastHeader || s.last.Load() != l || s.mu.seq.Load()&1 != 0 {
 		return t.takeSlow(s, l, v, hash, now, n)
 	}
 	unrecorded := bucket.Run{}
@@ -56,11 +56,10 @@ func (t *Table) Take(l *Limit, hash uint64, now, n int64) Result {
 
 // likelySlot returns the slot that probably holds a hash, if g is its home group.
 func (g *group) likelySlot(hash uint64) int {
-	slot, tag := homeSlot(hash), tagOf(hash)
-	if g.tags>>(slot*8)&0xff == tag {
+	if slot := homeSlot(hash); hasTag(g.tags, slot, hash) {
 		return slot
 	}
-	return bits.TrailingZeros64(match(g.tags, tag)) >> 3 & (groupSlots - 1)
+	return bits.TrailingZeros64(match(g.tags, tagOf(hash))) >> 3 & (groupSlots - 1)
 }
 
 // finishTake marks slot i after an allowed take, unlocks the shard and returns the result.

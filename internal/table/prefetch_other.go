@@ -1,0 +1,7 @@
+//go:build !amd64 || !gc || purego
+
+package table
+
+const canPrefetch = false
+
+func prefetch(_, _ uintptr) {}

@@ -1,0 +1,69 @@
+package table
+
+import (
+	"slices"
+	"testing"
+	"unsafe"
+)
+
+func TestPrefetchFindsMostEntries(t *testing.T) {
+	const keys = 20_000
+	tab := New(Config{MaxKeys: keys})
+	l := define(t, tab, "x", def(1000, hour, 1000))
+	for i := range keys {
+		tab.Prefetch(mix(i))
+		tab.Take(l, mix(i), 0, int64(1+i%2*500))
+	}
+	for _, state := range []string{"grown", "shrunk"} {
+		hits := 0
+		for i := 1; i < keys; i += 2 {
+			s := tab.shard(mix(i))
+			home, pair := tab.hints[s.index].addresses(mix(i))
+			if home != uintptr(unsafe.Pointer(&s.groups[homeGroup(mix(i), len(s.groups))])) {
+				t.Fatalf("%s: key %d: wrong group address", state, i)
+			}
+			if at := uintptr(unsafe.Pointer(&s.entries[s.find(mix(i), l.index)])); at == pair || at == pair+64 {
+				hits++
+			}
+		}
+		if hits < keys/2*7/10 {
+			t.Errorf("%s: %d of %d entries are prefetched, want at least 70 %%", state, hits, keys/2)
+		}
+		tab.Sweep(60*second, len(tab.shards)) // removes the even keys
+	}
+}
+
+func TestPrepareGrowsOnlyForKeysThatFit(t *testing.T) {
+	const keys = 2000
+	tab := New(Config{MaxKeys: keys})
+	l := define(t, tab, "x", def(1000, hour, 1000))
+	apply := func(first int) {
+		var hashes []uint64
+		for i := range keys {
+			hashes = append(hashes, mix(first+i))
+		}
+		for slices.Sort(hashes); len(hashes) > 0; {
+			n := tab.Prepare(0, hashes)
+			for _, hash := range hashes[:n] {
+				if tab.shard(hash) != tab.shard(hashes[0]) {
+					t.Fatal("Prepare returned hashes of several shards")
+				}
+			}
+			size := tab.Bytes()
+			for _, hash := range hashes[:n] {
+				tab.Charge(l, hash, 0, Row{N: 1}, 0)
+			}
+			if tab.Bytes() != size {
+				t.Error("a shard grew after Prepare")
+			}
+			hashes = hashes[n:]
+		}
+	}
+	apply(0)
+	size := tab.Bytes()
+	apply(0)    // known keys
+	apply(keys) // new keys, which evict
+	if got := tab.Bytes(); got != size {
+		t.Errorf("the full table grew from %d to %d bytes", size, got)
+	}
+}
