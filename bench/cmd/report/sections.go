@@ -77,6 +77,19 @@ var sections = map[string][]table{
 
 	"nodes":  {{"nodes", "scale", sizes("nodes/n=", 2, 3, 5, 10, 20, 30, 50, 100, 300, 1000), growth}},
 	"limits": {{"events/s", "scale", sizes("limit/r=", 10, 1000, 10000), growth}},
+	"ceiling": {
+		{"receiver", "scale", []pick{{label: "one core", scenario: "ceiling/core"}, {label: "throttled", scenario: "ceiling/throttled"}}, each([]pick{
+			{label: "CPU, % of a core", metric: "share"}, {label: "ceiling, updates/s", metric: "rate"},
+		}, "", pick{peer: "processes"})},
+		{"load ÷ throttled ceiling", "scale", []pick{
+			{label: "0.25", scenario: "ceiling/quarter"}, {label: "0.5", scenario: "ceiling/half"}, {label: "0.75", scenario: "ceiling/near"},
+			{label: "2", scenario: "ceiling/beyond"}, {label: "1, new keys in a full table", scenario: "ceiling/new-keys"},
+		}, each([]pick{
+			{label: "offered/s", metric: "offered"}, {label: "applied/s", metric: "applied"}, {label: "peak lag, ms", metric: "lag"},
+			{label: "sender's log, MB", metric: "log"}, {label: "receiver's RSS, MB", metric: "resident"},
+			{label: "log records lost", metric: "lost"}, {label: "`StintPeerLag` condition", metric: "alert"},
+		}, "", pick{peer: "processes"})},
+	},
 	"intervals": {{"interval, ms", "scale", sizes("interval/ms=", 10, 20, 50, 100, 200, 500, 1000), []pick{
 		{label: "kB/s", peer: "memnet", metric: "sent"}, {label: "CPU, % of a core", peer: "memnet", metric: "cpu"}, {label: "overshoot", peer: "memnet", metric: "excess"},
 	}}},

@@ -72,6 +72,10 @@ func cell(rows result.Rows, suite string, at pick) string {
 func figure(x float64, unit string) string {
 	size, digits := math.Abs(x), 0
 	switch {
+	case unit == "bool" && x == 0:
+		return "no"
+	case unit == "bool":
+		return "yes"
 	case unit == "%":
 		digits = 1
 	case size > 0 && size < 100:

@@ -93,11 +93,13 @@ func (c *processes) take(node int, limit string, keys []string) {
 
 // stats are those of GET /v1/stats that are looked at here.
 type stats struct {
-	Nodes  int
-	Limits []struct{ Excess int64 }
-	Peers  []struct {
+	Nodes         int
+	Applied, Lost int64
+	Limits        []struct{ Excess int64 }
+	Peers         []struct {
 		InSession bool    `json:"in_session"`
 		Lag       float64 `json:"lag_ms"`
+		LagMax    float64 `json:"lag_max_ms"`
 		BytesOut  int64   `json:"bytes_out"`
 	}
 }

@@ -21,6 +21,7 @@ func TestScaleSmoke(t *testing.T) {
 	for _, want := range []string{
 		"nodes/n=2 simulated sent", "nodes/n=2 model sent", "nodes/n=3 simulated batches", "limit/r=50 simulated cpu",
 		"nodes/n=2 memnet sent", "nodes/n=2 processes cpu", "nodes/n=2 processes sent", "interval/ms=20 memnet cpu", "keys/k=1e3 embedded heap", "keys/k=1e3 embedded time",
+		"ceiling/core processes rate", "ceiling/beyond processes offered", "ceiling/new-keys processes resident",
 	} {
 		if rows[want] <= 0 {
 			t.Errorf("%s: %v", want, rows[want])

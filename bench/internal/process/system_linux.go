@@ -2,6 +2,7 @@ package process
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"syscall"
@@ -34,4 +35,33 @@ func Wire() (n int64) {
 		fmt.Sscan(string(counts), &n)
 	}
 	return n
+}
+
+// Resident returns the server's resident memory in bytes.
+func (s *Server) Resident() int64 {
+	var size, pages int64
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", s.PID()))
+	fmt.Sscan(string(text), &size, &pages)
+	return pages * int64(os.Getpagesize())
+}
+
+// Throttle limits the server to a share of one core until ctx ends. Like a container's CPU quota,
+// it stops the process whenever that has used its share of the last 100 ms.
+func (s *Server) Throttle(ctx context.Context, share float64) {
+	defer s.cmd.Process.Signal(syscall.SIGCONT)
+	quota := share * 0.1
+	credit, stopped := quota, false // in CPU seconds
+	for at, used := time.Now(), CPUTime(s.PID()); ctx.Err() == nil; time.Sleep(time.Millisecond) {
+		now, cpu := time.Now(), CPUTime(s.PID())
+		credit = min(credit+share*now.Sub(at).Seconds()-(cpu-used).Seconds(), quota)
+		at, used = now, cpu
+		switch {
+		case !stopped && credit < 0:
+			s.cmd.Process.Signal(syscall.SIGSTOP)
+			stopped = true
+		case stopped && credit > quota/2:
+			s.cmd.Process.Signal(syscall.SIGCONT)
+			stopped = false
+		}
+	}
 }

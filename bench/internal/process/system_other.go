@@ -3,6 +3,7 @@
 package process
 
 import (
+	"context"
 	"syscall"
 	"time"
 )
@@ -14,3 +15,9 @@ func CPUTime(...int) time.Duration { return 0 }
 
 // Wire is not known here.
 func Wire() int64 { return 0 }
+
+// Resident is not known here.
+func (*Server) Resident() int64 { return 0 }
+
+// Throttle does nothing, because it needs [CPUTime].
+func (*Server) Throttle(context.Context, float64) {}
