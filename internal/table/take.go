@@ -29,15 +29,20 @@ func (t *Table) Take(l *Limit, hash uint64, now, n int64) Result {
 	if n != 1 || s.mu.seq.Load()&1 != 0 {
 		return t.takeGeneral(s, l, v, hash, now, n)
 	}
-	s.mu.Mutex.Lock()
+	if !s.mu.Mutex.TryLock() {
+		return t.takeContended(s, l, v, hash, now)
+	}
 	// Fast path: one allowed event, from a bucket in its home group. Every other case
 	// returns the result of a call directly, so no value has to be saved on the stack.
 	now = s.advance(now)
 	at := homeGroup(hash, len(s.groups))
 	g := &s.groups[at]
 	slot := g.likelySlot(hash)
+	if slot == groupSlots {
+		return t.takeSlow(s, l, v, hash, now, n)
+	}
 	e := &s.entries[at*groupSlots+slot]
-	if !hasTag(g.tags, slot, hash) || e.hash != hash || e.header != v.fastHeader || s.last.Load() != l || s.mu.seq.Load()&1 != 0 {
+	if e.hash != hash || e.header != v.fastHeader || s.last.Load() != l || s.mu.seq.Load()&1 != 0 {
 		return t.takeSlow(s, l, v, hash, now, n)
 	}
 	unrecorded := bucket.Run{}
@@ -47,19 +52,20 @@ func (t *Table) Take(l *Limit, hash uint64, now, n int64) Result {
 	}
 	left := v.Bucket.Left(reset)
 	s.addAllowed(1)
-	if v.record && t.needsMark(g, 1<<slot, e.unsent.N, left) {
+	if v.record && t.needsMark(g, 1<<(slot&(groupSlots-1)), e.unsent.N, left) {
 		return t.finishTake(s, at*groupSlots+slot, now, left)
 	}
 	s.mu.Unlock()
 	return Result{true, left, 0, reset}
 }
 
-// likelySlot returns the slot that probably holds a hash, if g is its home group.
+// likelySlot returns the slot that probably holds a hash, if g is its home group. It
+// returns groupSlots if no tag matches.
 func (g *group) likelySlot(hash uint64) int {
 	if slot := homeSlot(hash); hasTag(g.tags, slot, hash) {
 		return slot
 	}
-	return bits.TrailingZeros64(match(g.tags, tagOf(hash))) >> 3 & (groupSlots - 1)
+	return bits.TrailingZeros64(match(g.tags, tagOf(hash))) >> 3
 }
 
 // finishTake marks slot i after an allowed take, unlocks the shard and returns the result.
@@ -74,6 +80,12 @@ func (t *Table) finishTake(s *shard, i int, now, left int64) Result {
 	return Result{true, left, 0, reset}
 }
 
+// takeContended handles a take of one event that found the shard locked.
+func (t *Table) takeContended(s *shard, l *Limit, v *version, hash uint64, now int64) Result {
+	s.mu.lockContended()
+	return t.takeSlow(s, l, v, hash, s.advance(now), 1)
+}
+
 // takeGeneral handles a take for which n is not 1 or the deny cache is valid.
 func (t *Table) takeGeneral(s *shard, l *Limit, v *version, hash uint64, now, n int64) Result {
 	if n <= 0 {
@@ -85,7 +97,9 @@ func (t *Table) takeGeneral(s *shard, l *Limit, v *version, hash uint64, now, n 
 			return r
 		}
 	}
-	s.mu.Mutex.Lock()
+	if !s.mu.Mutex.TryLock() {
+		s.mu.lockContended()
+	}
 	return t.takeSlow(s, l, v, hash, s.advance(now), n)
 }
 

@@ -340,7 +340,7 @@ func (t *Table) consumeFast(q *fastOp, a *Ask, now int64, r *Result) bool {
 	s, v := q.s, a.Limit.current.Load()
 	at := homeGroup(a.Hash, len(s.groups))
 	g := &s.groups[at]
-	slot := g.likelySlot(a.Hash)
+	slot := g.likelySlot(a.Hash) & (groupSlots - 1)
 	i := at*groupSlots + slot
 	e := &s.entries[i]
 	if a.N != 1 || e.hash != a.Hash || e.header != v.fastHeader {
