@@ -60,7 +60,7 @@ type denyCache struct {
 	version atomic.Uint64   // the definition that the state belongs to; see version.id
 	time    atomic.Int64    // see entry.stateTime
 	counts  [2]atomic.Int64 // a window's two newest Counts, or a bucket's Rem in the first
-	reset   atomic.Int64    // a window's ResetAfter as of its From
+	retry   atomic.Int64    // a window's RetryAfter for one event, as of its From
 
 	last   uint32 // low bits of the last denied hash; guarded by the shard lock
 	streak uint32 // its consecutive repeat denials; < denyStreak
@@ -103,7 +103,7 @@ func (s *shard) publishLocked(l *Limit, v *version, e *entry) {
 		w := e.window().state
 		p.counts[0].Store(w.Counts[0])
 		p.counts[1].Store(w.Counts[1])
-		p.reset.Store(v.Window.ResetAfter(w, v.frameAt(w.From), w.From))
+		p.retry.Store(v.Window.RetryAfter(w, v.frameAt(w.From), w.From, 1))
 	} else {
 		p.counts[0].Store(int64(e.state.Rem))
 	}
@@ -148,18 +148,22 @@ func (s *shard) denyWindowFromCache(seq uint32, l *Limit, v *version, now, n int
 	var state window.State
 	state.From = p.time.Load()
 	state.Counts[0], state.Counts[1] = p.counts[0].Load(), p.counts[1].Load()
-	reset := p.reset.Load()
+	retry := p.retry.Load()
 	wall := l.table.Wall(now) // under the seqlock, because StepWall changes it together with the state
 	if s.mu.seq.Load() != seq {
 		return r, false
 	}
 	f := v.frameAt(wall)
 	// Rolling the state, or a state that a peer has moved one window ahead, needs the lock.
-	if state.From != f.From || reset == window.Never {
+	if state.From != f.From {
 		return r, false
 	}
-	_, r.Remaining, r.RetryAfter = v.Window.Take(&state, f, wall, n)
-	r.ResetAfter = max(reset-(wall-f.From), 0)
+	r.ResetAfter = v.Window.ResetAfter(state, f, wall)
+	if n == 1 && retry != window.Never {
+		r.RetryAfter = retry - (wall - f.From)
+	} else {
+		_, r.Remaining, r.RetryAfter = v.Window.Take(&state, f, wall, n)
+	}
 	return r, r.RetryAfter > 0
 }
 
