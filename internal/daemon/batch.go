@@ -30,11 +30,11 @@ func (d *Daemon) one(r *http.Request, a *api.Take) api.Result {
 	if err := a.Validate(); err != nil {
 		return errorResult(err, http.StatusBadRequest)
 	}
-	targets, err := d.resolve(&a.Target)
+	target, err := d.resolveTake(&a.Target)
 	if err != nil {
 		return errorResult(err, http.StatusNotFound)
 	}
-	body, err := d.takeFrom(r.Context(), &targets[0], a.Events())
+	body, err := d.takeFrom(r.Context(), &target, a.Events())
 	if err != nil {
 		return errorResult(err, d.status("take", err))
 	}

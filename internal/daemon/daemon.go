@@ -130,11 +130,6 @@ func reply(w http.ResponseWriter, status int, body any) {
 	if err != nil {
 		status = http.StatusInternalServerError
 	}
-	send(w, status, text)
-}
-
-// send writes a response that is already encoded as JSON.
-func send(w http.ResponseWriter, status int, text []byte) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	w.Write(text) // an error here is a client that has gone

@@ -4,15 +4,20 @@ import (
 	"math"
 	"net/http"
 	"strconv"
+	"sync/atomic"
+	"time"
 
 	"github.com/stint-go/stint/internal/api"
 )
 
 // answer writes the decision of a take, or of a list of takes with their results.
 func answer(w http.ResponseWriter, d *api.Decision, results ...api.Decision) {
+	h := w.Header()
+	h["Content-Type"], h["Date"] = jsonType, date()
+	w.WriteHeader(decisionStatus(w, d))
 	buf := getBuffer()
 	defer putBuffer(buf)
-	send(w, decisionStatus(w, d), append(api.AppendDecision(buf.AvailableBuffer(), d, results...), '\n'))
+	w.Write(append(api.AppendDecision(buf.AvailableBuffer(), d, results...), '\n'))
 }
 
 // decisionStatus returns 200 or 429. For a denial it sets Retry-After in whole seconds, rounded
@@ -26,4 +31,25 @@ func decisionStatus(w http.ResponseWriter, d *api.Decision) int {
 		w.Header().Set("Retry-After", strconv.FormatInt(max(wait, 1), 10))
 	}
 	return http.StatusTooManyRequests
+}
+
+// Responses share these header values, which must not be modified.
+var (
+	jsonType = []string{"application/json"}
+	lastDate atomic.Pointer[formattedDate]
+)
+
+type formattedDate struct {
+	second int64
+	value  []string
+}
+
+// date returns the Date header that package http would otherwise format for every response.
+func date() []string {
+	now, last := time.Now(), lastDate.Load()
+	if last == nil || last.second != now.Unix() {
+		last = &formattedDate{now.Unix(), []string{now.UTC().Format(http.TimeFormat)}}
+		lastDate.Store(last)
+	}
+	return last.value
 }

@@ -19,17 +19,21 @@ func (d *Daemon) take(w http.ResponseWriter, r *http.Request) {
 		d.takeAll(w, r, &req)
 		return
 	}
-	targets, ok := d.find(w, &req)
-	if !ok {
+	if err := req.Validate(); err != nil {
+		fail(w, http.StatusBadRequest, "%v", err)
 		return
 	}
-	t := &targets[0]
+	t, err := d.resolveTake(&req.Target)
+	if err != nil {
+		fail(w, http.StatusNotFound, "%v", err)
+		return
+	}
 	if req.Waits() && !t.DryRun {
-		d.takeInTurn(w, r, &req, t)
+		d.takeInTurn(w, r, &req, &t)
 		return
 	}
 	from := time.Now()
-	dec, err := d.takeFrom(r.Context(), t, req.Events())
+	dec, err := d.takeFrom(r.Context(), &t, req.Events())
 	stamp(w, from)
 	if err != nil {
 		d.failed(w, "take", err)
@@ -44,5 +48,5 @@ func stamp(w http.ResponseWriter, from time.Time) {
 	b := strconv.AppendInt(make([]byte, 0, 40), from.UnixNano(), 10)
 	b = append(b, ' ')
 	b = strconv.AppendInt(b, from.Add(time.Since(from)).UnixNano(), 10)
-	w.Header().Set(arrivals.DecidedAt, string(b))
+	w.Header()[arrivals.DecidedAt] = []string{string(b)}
 }

@@ -84,11 +84,11 @@ func (d *Daemon) takes(req *api.TakeRequest) ([]rules.Target, int, error) {
 		if a.Events() == 0 {
 			return nil, bad, fmt.Errorf("takes[%d].n is 0: each entry must take at least 1 event; remove this entry", i)
 		}
-		targets, err := d.resolve(&a.Target)
+		target, err := d.resolveTake(&a.Target)
 		if err != nil {
 			return nil, http.StatusNotFound, err
 		}
-		takes[i] = targets[0]
+		takes[i] = target
 	}
 	return takes, 0, nil
 }

@@ -11,8 +11,20 @@ import (
 )
 
 // resolve returns the budgets that a validated limit and key stand for; see [rules.Set.Resolve].
-// Every call that names a limit and a key goes through it. Takes use the first result.
-func (d *Daemon) resolve(req *api.Target) ([]rules.Target, error) {
+// Every call that names a limit and a key goes through it or resolveTake.
+func (d *Daemon) resolve(req *api.Target) ([]rules.Target, error) { return d.resolveInto(nil, req) }
+
+// resolveTake returns the first result of resolve, which is the one that takes use.
+func (d *Daemon) resolveTake(req *api.Target) (rules.Target, error) {
+	all, err := d.resolveInto(make([]rules.Target, 0, 1), req) // on the stack
+	if err != nil {
+		return rules.Target{}, err
+	}
+	return all[0], nil
+}
+
+// resolveInto may use the empty slice buf for its result.
+func (d *Daemon) resolveInto(buf []rules.Target, req *api.Target) ([]rules.Target, error) {
 	if d.rules != nil {
 		if all := d.rules.Set().Resolve(req.Limit, *req.Key); all != nil {
 			for i := range all { // taking with a definition that a reload has replaced could restore it
@@ -27,7 +39,7 @@ func (d *Daemon) resolve(req *api.Target) ([]rules.Target, error) {
 	if !ok {
 		return nil, unknown(req.Limit)
 	}
-	return []rules.Target{{Limit: limit, Base: limit, Key: *req.Key}}, nil
+	return append(buf, rules.Target{Limit: limit, Base: limit, Key: *req.Key}), nil
 }
 
 // keepsSecrets rejects a key that is read both as a secret and as plain text. Bans and overrides

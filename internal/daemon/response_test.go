@@ -1,0 +1,23 @@
+package daemon
+
+import (
+	"net/http/httptest"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stint-go/stint/internal/api"
+)
+
+func TestDateFollowsTheClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, second := range []string{"00", "00", "01", "01", "02"} {
+			w := httptest.NewRecorder()
+			answer(w, &api.Decision{OK: true})
+			if got, want := w.Result().Header.Get("Date"), "Sat, 01 Jan 2000 00:00:"+second+" GMT"; got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+			time.Sleep(500 * time.Millisecond)
+		}
+	})
+}
