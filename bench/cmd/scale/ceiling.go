@@ -75,6 +75,13 @@ func (c ceiling) measure(log *result.Log) error {
 	log.Note("ceiling/throttled", "processes", "rate", "1/s", p.rate)
 	log.Note("ceiling/throttled", "processes", "share", "%", 100*share)
 
+	// A stall during the setup must not show as an alert in the first phases.
+	if err := process.Await(context.Background(), func() bool {
+		s, err := p.stats(p.nodes[0])
+		return err == nil && len(s.Peers) == 1 && s.Peers[0].LagMax < alertLag
+	}); err != nil {
+		return err
+	}
 	for _, ph := range phases {
 		if o, err = p.run(ph, share); err != nil {
 			return err
