@@ -240,8 +240,8 @@ func (g *Ledger) unpin(match func(*link) bool) (found bool) {
 }
 
 // shedLog removes one reason to retain an oversized log and reports whether it found one. It
-// abandons retention for undiscovered peers first, then pins, then one cursor (see shedBefore).
-// A live peer restarts at the head and counts the loss itself.
+// abandons retention for undiscovered peers first, then pins, then deferred merging, then one
+// cursor (see shedBefore). A live peer restarts at the head and counts the loss itself.
 func (g *Ledger) shedLog() bool {
 	if g.retention() != retainNone {
 		g.logComplete, g.standalone = false, false
@@ -249,6 +249,11 @@ func (g *Ledger) shedLog() bool {
 	}
 	if g.unpin(func(*link) bool { return true }) {
 		return true
+	}
+	if before := len(g.log.segments); canMerge(g.links, retainNone) {
+		if g.log.mergeNeighbours(g.links, deferral{}); len(g.log.segments) < before {
+			return true
+		}
 	}
 	var worst *link
 	for _, l := range g.links {

@@ -9,18 +9,19 @@ import (
 // segment is the log records (from, to] merged together. It has at most one entry per key, or
 // per key and window. It refers to holds and bans by key, so their latest version is sent.
 type segment struct {
-	from, to  uint64
-	first     int64   // when its oldest update became urgent or was flushed; MaxInt64 if only definitions
-	last      int64   // time of its latest flush
-	entries   []Entry // empty while packed
-	packed    int     // if positive, the entries are only in parts[0] and this is their number
-	resets    resetList
-	defs      []Definition
-	records   []RecordKey
-	index     entryIndex             // nil until the first merge
-	recordSet map[RecordKey]struct{} // index of records; nil until the first merge
-	pruned    int                    // len(entries) after the last pruning
-	parts     [][]byte               // cached encoding
+	from, to   uint64
+	first      int64   // when its oldest update became urgent or was flushed; MaxInt64 if only definitions
+	last       int64   // time of its latest flush
+	entries    []Entry // empty while packed
+	packed     int     // if positive, the entries are only in parts[0] and this is their number
+	deferrable bool    // packed, and may be left unmerged; see deferral
+	resets     resetList
+	defs       []Definition
+	records    []RecordKey
+	index      entryIndex             // nil until the first merge
+	recordSet  map[RecordKey]struct{} // index of records; nil until the first merge
+	pruned     int                    // len(entries) after the last pruning
+	parts      [][]byte               // cached encoding
 }
 
 // log is this node's replication log, from the oldest log record that a peer may still need.

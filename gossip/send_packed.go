@@ -15,9 +15,12 @@ const (
 
 	// A packed segment of at least minDeferred entries is not merged within mergeDelay of its
 	// flush, because healthy peers acknowledge it by then. Smaller segments are cheap to merge,
-	// and would fill a slow link's send window with little data.
+	// and would fill a slow link's send window with little data. A segment that repeats recent keys
+	// is not deferred either, because merging it saves a slow peer work.
 	minDeferred = 1024
 	mergeDelay  = 150_000_000 // ns
+
+	recentEntries = 8192 // how far back to look for repeated keys
 )
 
 // packer holds the buffers that packing reuses.
@@ -32,6 +35,7 @@ func (g *Ledger) newSegment(now, since int64, entries []Entry) *segment {
 	if g.shouldPack(entries) {
 		if body := g.packer.encode(s, entries); len(body) <= g.cfg.MaxFrame {
 			s.parts, s.packed = [][]byte{body}, len(entries)
+			s.deferrable = len(entries) >= minDeferred && !g.log.repeats(entries)
 			return s
 		}
 	}
@@ -44,6 +48,23 @@ func (g *Ledger) newSegment(now, since int64, entries []Entry) *segment {
 func (g *Ledger) shouldPack(entries []Entry) bool {
 	return len(entries) >= minPacked && g.alive > 0 && canMerge(g.links, g.retention()) &&
 		!slices.ContainsFunc(entries, g.log.obsolete)
+}
+
+// repeats estimates from three samples whether the end of the log has most keys of entries.
+func (lg *log) repeats(entries []Entry) bool {
+	n := len(entries)
+	return lg.hasRecent(&entries[n/4]) && lg.hasRecent(&entries[n/2]) && lg.hasRecent(&entries[3*n/4])
+}
+
+// hasRecent reports whether the newest segments have usage for the key and window of e.
+func (lg *log) hasRecent(e *Entry) bool {
+	for i, searched := len(lg.segments)-1, 0; i >= 0 && searched < recentEntries; i-- {
+		if lg.segments[i].usage(e) != 0 {
+			return true
+		}
+		searched += lg.segments[i].len()
+	}
+	return false
 }
 
 // encode returns a new body with the times of s and the given entries.
@@ -84,7 +105,7 @@ func (s *segment) unpack() {
 	if s.packed > 0 {
 		entries := make([]Entry, 0, s.packed)
 		s.each(func(e Entry) { entries = append(entries, e) })
-		s.entries, s.packed = entries, 0
+		s.entries, s.packed, s.deferrable = entries, 0, false
 	}
 }
 
@@ -101,7 +122,7 @@ type deferral struct {
 func (d *deferral) keeps(s *segment) bool {
 	budget := &d.recentBytes
 	switch {
-	case s.packed < minDeferred:
+	case !s.deferrable:
 		return false
 	case s.to <= d.acked:
 		budget = &d.retainedBytes

@@ -11,8 +11,8 @@ import (
 func TestLargeFlushIsStoredEncoded(t *testing.T) {
 	const keys = 5000
 	w, a, b := pair(t)
-	for range 3 {
-		a.append(typical(keys, w.now))
+	for entries := range slices.Chunk(typical(3*keys, w.now), keys) {
+		a.append(entries)
 	}
 	if entries, bytes := a.Size(); entries != 3*keys || bytes > 14*entries {
 		t.Errorf("the log has %d entries in %d bytes, want %d of at most 14 bytes each", entries, bytes, 3*keys)
@@ -25,15 +25,15 @@ func TestLargeFlushIsStoredEncoded(t *testing.T) {
 
 func TestPackedSegmentsMergeForAbsentPeer(t *testing.T) {
 	const flushes = 20
-	for keys, most := range map[int]int{minPacked: minPacked, minDeferred: 3 * minDeferred} {
+	for _, keys := range []int{minPacked, minDeferred} {
 		w, a, b := pair(t)
 		a.closed(b)
 		for range flushes {
 			w.now += 100 * ms
 			a.append(typical(keys, w.now))
 		}
-		if entries, _ := a.Size(); entries > most {
-			t.Errorf("%d keys: the log has %d entries, want at most %d", keys, entries, most)
+		if entries, _ := a.Size(); entries != keys {
+			t.Errorf("%d keys: the log has %d entries, want one per key", keys, entries)
 		}
 		a.open(b)
 		w.pass(100 * ms)
@@ -48,11 +48,11 @@ func TestPackedSegmentsMergeForAbsentPeer(t *testing.T) {
 // A peer that is discovered during the grace period receives what the others have acknowledged,
 // even if all those flushes together exceed MaxBytes.
 func TestLatePeerReceivesPackedLog(t *testing.T) {
-	const keys, flushes = 2000, 60
-	w, a, _ := pair(t, func(c *Config) { c.MaxBytes = 1 << 20 })
+	const keys, sets, flushes = 2000, 6, 60
+	w, a, _ := pair(t, func(c *Config) { c.MaxBytes = 1200 << 10 })
 	a.inGrace, a.logComplete = true, true
 	for i := range flushes {
-		a.append(typical(keys, w.now))
+		a.append(typical(sets*keys, w.now)[i%sets*keys:][:keys])
 		w.pass(100 * ms)
 		if entries, bytes := a.Size(); i == 3 && (entries != 4*keys || bytes > 14*entries) {
 			t.Errorf("the log retains %d entries in %d bytes, want %d packed", entries, bytes, 4*keys)
@@ -61,9 +61,9 @@ func TestLatePeerReceivesPackedLog(t *testing.T) {
 	late := w.born("late")
 	meeting(a, late)
 	w.pass(100 * ms)
-	for _, e := range typical(keys, 0) {
-		if got := late.heard[a.id].sums[keyOf(e)]; got != flushes*e.N {
-			t.Fatalf("applied %d events, want %d", got, flushes*e.N)
+	for _, e := range typical(sets*keys, 0) {
+		if got := late.heard[a.id].sums[keyOf(e)]; got != flushes/sets*e.N {
+			t.Fatalf("applied %d events, want %d", got, flushes/sets*e.N)
 		}
 	}
 }
