@@ -147,3 +147,16 @@ func BenchmarkCoalesce(b *testing.B) {
 		b.Fatalf("got %d entries", n)
 	}
 }
+
+// A coalesced backlog of a million entries, in many parts.
+func BenchmarkApplyBacklog(b *testing.B) {
+	const entries = 1_000_000
+	g := New(Config{Incarnation: 1})
+	bodies := encodeBodies(&segment{last: 1000 * ms, entries: typical(entries, 1000*ms)}, nil, g.cfg.MaxFrame)
+	b.ReportAllocs()
+	for b.Loop() {
+		if err := g.apply(1000*ms, 2, &source{}, bodies); err != nil || len(g.Output().Charges) != entries {
+			b.Fatalf("not all entries were applied: %v", err)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"math"
+	"slices"
 
 	"github.com/stint-go/stint/internal/saturate"
 )
@@ -40,6 +41,9 @@ func (g *Ledger) apply(now int64, origin uint64, s *source, bodies [][]byte) err
 			first = min(first, saturate.Add(b.first, shift))
 		}
 		decoded[i] = b
+		if i == 0 { // grow once for a backlog, assuming that its other parts are as dense
+			g.out.Charges = slices.Grow(g.out.Charges, estimateEntries(bodies[1:], of-charges, len(raw)))
+		}
 	}
 	for i := range decoded {
 		for _, r := range decoded[i].resets {
@@ -56,6 +60,15 @@ func (g *Ledger) apply(now int64, origin uint64, s *source, bodies [][]byte) err
 		s.maxLag.Observe(now, s.lag)
 	}
 	return nil
+}
+
+// estimateEntries returns a generous estimate of the entries in bodies, given a sample of n entries
+// in size bytes.
+func estimateEntries(bodies [][]byte, n, size int) (total int) {
+	for _, b := range bodies {
+		total += int(int64(len(b)) * int64(n) / int64(size))
+	}
+	return total + total/8
 }
 
 // mergeRecords converts records sent at the origin's time at to local time, and merges them.
