@@ -1,6 +1,9 @@
 package gossip
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 // A peer applies one batch for every two flushes of the same keys. Its lag is that of the send
 // window, because the flushes behind the window coalesce.
@@ -93,5 +96,23 @@ func TestHoldsFoldBesidePackedSegments(t *testing.T) {
 		if missing := w.counting(want); len(missing) > 0 {
 			t.Errorf("%d keys: events sent minus events received: %v", keys, missing)
 		}
+	}
+}
+
+// Merging all retained segments in one step would block the node for about a second.
+func TestLatePeerDoesNotUnpackRetainedLog(t *testing.T) {
+	const keys = 4 * minDeferred
+	w, a, _ := pair(t)
+	a.inGrace, a.logComplete = true, true
+	for entries := range slices.Chunk(typical(keys, w.now), minDeferred) {
+		a.append(entries)
+		w.pass(2 * mergeDelay)
+	}
+	_, before := a.Size()
+	late := w.born("late")
+	meeting(a, late)
+	w.pass(100 * ms)
+	if _, after := a.Size(); after != before || len(late.charges) != keys {
+		t.Errorf("the log has %d bytes and the peer applied %d deltas, want %d and %d", after, len(late.charges), before, keys)
 	}
 }

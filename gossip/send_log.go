@@ -32,6 +32,7 @@ type log struct {
 	stale       func(e Entry) bool // may be nil
 	maxDeferred int                // bytes of packed segments left unmerged, for each reason; see deferral
 	aged        uint64             // only long-dead peers lack the log records up to this
+	acked       uint64             // the most that all peers known at one time had acknowledged
 	discarded   int64              // events in entries dropped as stale
 	head        uint64             // sequence number of the newest log record
 	sent        uint64             // highest sequence number sent to any peer
@@ -127,6 +128,7 @@ func (lg *log) compact(links []*link, keep retention) {
 			lg.aged = min(lg.aged, l.cursor)
 		}
 	}
+	lg.acked = max(lg.acked, acked)
 	drop := 0
 	for drop < len(lg.segments) && lg.segments[drop].to <= least {
 		lg.bytes -= lg.segments[drop].size()
@@ -134,7 +136,7 @@ func (lg *log) compact(links []*link, keep retention) {
 	}
 	lg.segments = slices.Delete(lg.segments, 0, drop)
 	if canMerge(links, keep) {
-		lg.mergeNeighbours(links, deferral{acked, lg.flushedAt, lg.maxDeferred, lg.maxDeferred})
+		lg.mergeNeighbours(links, deferral{lg.acked, lg.flushedAt, lg.maxDeferred, lg.maxDeferred})
 	}
 }
 

@@ -110,9 +110,10 @@ func (s *segment) unpack() {
 }
 
 // deferral selects the packed segments that one compaction leaves unmerged: the recent ones, and
-// those that are retained only for peers that may yet be discovered.
+// those that were retained for undiscovered peers. Such a peer receives them as they are, because
+// merging them all at once would stall the node.
 type deferral struct {
-	acked         uint64 // every known peer has the log up to this
+	acked         uint64 // see log.acked
 	flushedAt     int64
 	recentBytes   int // budget left for recent segments
 	retainedBytes int // budget left for acknowledged segments
