@@ -60,12 +60,13 @@ func (t *Table) Take(l *Limit, hash uint64, now, n int64) Result {
 }
 
 // likelySlot returns the slot that probably holds a hash, if g is its home group. It
-// returns groupSlots if no tag matches.
+// returns groupSlots if no tag matches. It must stay small enough to inline.
 func (g *group) likelySlot(hash uint64) int {
-	if slot := homeSlot(hash); hasTag(g.tags, slot, hash) {
+	tag := tagOf(hash)
+	if slot := homeSlot(hash); g.tags>>(slot*8)&0xff == tag {
 		return slot
 	}
-	return bits.TrailingZeros64(match(g.tags, tagOf(hash))) >> 3
+	return bits.TrailingZeros64(match(g.tags, tag)) >> 3
 }
 
 // finishTake marks slot i after an allowed take, unlocks the shard and returns the result.
