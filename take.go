@@ -76,43 +76,78 @@ func (n *Node) TakeAll(ctx context.Context, takes []Take, into []Decision) (ok b
 	if len(into) < len(takes) {
 		return false, fmt.Errorf("TakeAll: len(into) is %d, need at least len(takes) = %d", len(into), len(takes))
 	}
+	if ok, decided := n.takeAllFast(takes, into); decided {
+		return ok, nil
+	}
+	return n.takeAllGeneral(ctx, takes, into)
+}
+
+// fastTakes is the number of takes that takeAllFast handles.
+const fastTakes = 4
+
+// takeAllFast is TakeAll for a few valid takes that have a Limiter and need only the table.
+// Otherwise decided is false and nothing is consumed. Its loops are separate so that
+// their variables stay in registers.
+func (n *Node) takeAllFast(takes []Take, into []Decision) (ok, decided bool) {
+	if len(takes) > fastTakes {
+		return false, false
+	}
+	var asks [fastTakes]table.Ask
+	var results [fastTakes]table.Result
+	for i := range takes {
+		l := takes[i].Limiter
+		if l == nil || l.err != nil || l.node != n || takes[i].N < 0 {
+			return false, false
+		}
+		s := l.state
+		if def := s.table.Def(); def.Slots || def.Strict || def.Queue || s.owner.Load() != nil {
+			return false, false
+		}
+		asks[i].Limit, asks[i].N = s.table, orOne(takes[i].N)
+	}
+	for i := range takes {
+		asks[i].Hash = asks[i].Limit.Hash(takes[i].Key)
+	}
+	now := n.now()
+	ok = n.table.TakeAll(asks[:len(takes)], now, results[:len(takes)])
+	for i := range takes {
+		d := &into[i]
+		d.fill(takes[i].Limiter.state, asks[i].Limit.Def(), results[i])
+		d.Banned, d.Delay = false, 0
+	}
+	for i := range takes {
+		// If ok is false, a take that is OK was neither consumed nor denied.
+		if a := &asks[i]; !results[i].OK || ok && n.sampler.Draws(a.Hash, now, 1, true) {
+			takes[i].Limiter.observe(a.Hash, takes[i].Key, now, a.N, &into[i])
+		}
+	}
+	return ok, true
+}
+
+// takeAllGeneral is TakeAll for any takes.
+func (n *Node) takeAllGeneral(ctx context.Context, takes []Take, into []Decision) (ok bool, err error) {
 	var askBuf [stackTakes]table.Ask
 	var resultBuf [stackTakes]table.Result
 	var limiterBuf [stackTakes]*Limiter
-	asks, results, limiters := askBuf[:], resultBuf[:], limiterBuf[:]
-	if size := len(takes); size > stackTakes {
-		asks, results, limiters = make([]table.Ask, size), make([]table.Result, size), make([]*Limiter, size)
+	asks, results, limiters := askBuf[:0], resultBuf[:], limiterBuf[:0]
+	if len(takes) > stackTakes {
+		results = make([]table.Result, len(takes))
 	}
-	asks, results, limiters = asks[:len(takes)], results[:len(takes)], limiters[:len(takes)]
-	// The loops are separate and make few calls, so that their variables stay in registers.
-	var anyStrict, anyOwner, anyQueue bool
+	anyStrict, anyOwner := false, false
 	for i := range takes {
 		t := &takes[i]
 		l := t.Limiter
 		if l == nil {
 			l = n.limits.limiter(t.Limit)
 		}
-		s := l.state
-		if l.err != nil || l.node != n || t.N < 0 {
-			return false, fmt.Errorf("take %d: %w", i, n.checkTake(l, t.N))
+		if err := n.checkTake(l, t.N); err != nil {
+			return false, fmt.Errorf("take %d: %w", i, err)
 		}
-		def := s.table.Def()
-		if def.Slots {
-			return false, fmt.Errorf("take %d: %w", i, l.errHoldRequired())
-		}
-		if def.Strict {
-			anyStrict = true
-		}
-		if def.Queue {
-			anyQueue = true
-		}
-		if s.owner.Load() != nil {
-			anyOwner = true
-		}
-		limiters[i], asks[i].Limit, asks[i].N = l, s.table, orOne(t.N)
-	}
-	for i := range asks {
-		asks[i].Hash = asks[i].Limit.Hash(takes[i].Key)
+		handle := l.state.table
+		anyStrict = anyStrict || handle.Def().Strict
+		anyOwner = anyOwner || l.state.owner.Load() != nil
+		limiters = append(limiters, l)
+		asks = append(asks, table.Ask{Limit: handle, Hash: handle.Hash(t.Key), N: orOne(t.N)})
 	}
 	if anyOwner {
 		return n.takeAllOwner(ctx, takes, limiters, asks, into)
@@ -121,20 +156,12 @@ func (n *Node) TakeAll(ctx context.Context, takes []Take, into []Decision) (ok b
 		return n.takeAllStrict(ctx, takes, limiters, asks, into)
 	}
 	now := n.now()
-	ok = n.table.TakeAll(asks, now, results)
+	ok = n.table.TakeAll(asks, now, results[:len(asks)])
 	for i, l := range limiters {
-		d := &into[i]
-		d.fill(l.state, asks[i].Limit.Def(), results[i])
-		d.Banned, d.Delay = false, 0
-	}
-	for i := range asks {
-		a := &asks[i]
-		if anyQueue && results[i].OK && a.Limit.Def().Queue {
-			limiters[i].setDelay(&into[i], a.Hash, a.N, results[i])
-		}
-		// If ok is false, a take that is OK was neither consumed nor denied.
-		if !results[i].OK || ok && n.sampler.Draws(a.Hash, now, 1, true) {
-			limiters[i].observe(a.Hash, takes[i].Key, now, a.N, &into[i])
+		into[i] = Decision{}
+		l.decide(&into[i], asks[i].Hash, asks[i].N, results[i])
+		if ok || !results[i].OK { // otherwise this take was neither consumed nor denied
+			l.observe(asks[i].Hash, takes[i].Key, now, asks[i].N, &into[i])
 		}
 	}
 	return ok, nil
