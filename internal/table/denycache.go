@@ -30,16 +30,24 @@ func (m *shardMutex) Lock() {
 	m.invalidate()
 }
 
-// backoffLoops is the length of lockContended's pause: two to three microseconds.
-const backoffLoops = 8000
+// The pauses of lockContended, in iterations of an empty loop.
+const (
+	shortPause = 200  // about as long as a take
+	longPause  = 8000 // two to three microseconds
+)
 
-// lockContended locks m after a failed TryLock, without invalidating the deny cache. It first
-// pauses without touching memory. Moving a shard's cache lines to another core costs more than
-// a take, so a hot key is served faster if each core makes many takes in a row.
+// lockContended locks m after a failed TryLock, without invalidating the deny cache. Its pauses
+// touch no memory. Moving a shard's cache lines to another core can cost more than a take, and
+// a hot key is then served faster if each core makes many takes in a row.
 //
 //go:noinline
 func (m *shardMutex) lockContended() {
-	for range backoffLoops {
+	for range shortPause {
+	}
+	if m.Mutex.TryLock() {
+		return
+	}
+	for range longPause {
 	}
 	m.Mutex.Lock()
 }
