@@ -7,11 +7,11 @@ import (
 
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/envoytotal"
 	"github.com/stint-go/stint/internal/sample"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/totals"
 )
 
 // A Member is one node of the cluster as this node sees it.
@@ -291,7 +291,7 @@ func (l *LimitStats) splitBySource(state *limitState) {
 		s.FallbackDenied = saturate.Add(s.FallbackDenied, f.FallbackDenied)
 		s.ExtraDenied = saturate.Add(s.ExtraDenied, f.ExtraDenied)
 	}
-	if s.Exact || envoytotal.Is(l.Name, state.current.Load().Events) {
+	if s.Exact || totals.Is(l.Name, state.current.Load().Events) {
 		l.Bound = 0
 	}
 	memory := SourceLocal

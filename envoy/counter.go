@@ -9,12 +9,12 @@ import (
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/envoytotal"
+	"github.com/stint-go/stint/internal/totals"
 	"github.com/stint-go/stint/rules"
 )
 
 const (
-	totalCapacity = envoytotal.Capacity
+	totalCapacity = totals.Capacity
 	// maxExactGates is the number of limits beyond which the gates of rules are rounded too.
 	maxExactGates = 1000
 	// maxOwnLimits is the number of rules in Stint's syntax that a Config may have before those

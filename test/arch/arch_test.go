@@ -24,7 +24,7 @@ var stint = architecture{
 		"cluster": 1, "internal/table": 1, "internal/statefile": 1, "internal/sample": 1, "internal/waitq": 1,
 		"internal/quantity": 1, "internal/ownership": 1, "docs/picture": 1, "internal/testkit": 1,
 		"internal/hostcheck": 1, "internal/tlsfiles": 1, "internal/secretfile": 1, "cmd/stint/internal/socket": 1, "internal/testkit/tlstest": 1,
-		"internal/breaker": 1, "internal/latency": 1, "internal/keyrate": 1, "internal/filewatch": 1, "internal/yamlfile": 1, "internal/envoytotal": 1,
+		"internal/breaker": 1, "internal/latency": 1, "internal/keyrate": 1, "internal/filewatch": 1, "internal/yamlfile": 1, "internal/totals": 1,
 
 		"internal/forward": 2, "cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
 
@@ -87,7 +87,7 @@ var stint = architecture{
 		"cmd/stint/internal/rlserver",
 	},
 	locks: []string{
-		"internal/forward", "internal/latency", "internal/ownermode", "internal/keyrate",
+		"internal/forward", "internal/latency", "internal/ownermode", "internal/keyrate", "internal/daemon",
 		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq", "internal/testkit/redistest", "internal/ownership",
 		".", "client", "envoy", "cluster", "cluster/memnet", "internal/table", "rules", "strict", "cmd/stint", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
 		"cmd/stint/internal/rlserver",

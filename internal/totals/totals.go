@@ -1,6 +1,6 @@
-// Package envoytotal identifies the limits in which package envoy counts each descriptor's total.
+// Package totals identifies the limits in which package envoy counts each descriptor's total.
 // They never deny, so a node reports no overshoot bound for them.
-package envoytotal
+package totals
 
 import "strings"
 
