@@ -50,7 +50,7 @@ func decode(w http.ResponseWriter, r *http.Request, into any) (status int, err e
 	body := getBuffer()
 	defer putBuffer(body)
 	if _, err = body.ReadFrom(http.MaxBytesReader(w, r.Body, maxBody)); err == nil {
-		if take, ok := into.(*api.TakeRequest); !ok || !take.DecodePlain(body.Bytes()) {
+		if take, ok := into.(*api.TakeRequest); !ok || !decodePlain(body.Bytes(), take) {
 			err = unmarshal(body.Bytes(), into)
 		}
 	}

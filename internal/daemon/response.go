@@ -12,12 +12,21 @@ import (
 
 // answer writes the decision of a take, or of a list of takes with their results.
 func answer(w http.ResponseWriter, d *api.Decision, results ...api.Decision) {
+	var body any = d
+	if len(results) > 0 {
+		body = &api.TakeAllResponse{Decision: *d, Results: results}
+	}
+	buf := getBuffer()
+	defer putBuffer(buf)
+	text, err := appendJSON(buf.AvailableBuffer(), body)
+	if err != nil {
+		fail(w, http.StatusInternalServerError, "encoding the response: %v", err)
+		return
+	}
 	h := w.Header()
 	h["Content-Type"], h["Date"] = jsonType, date()
 	w.WriteHeader(decisionStatus(w, d))
-	buf := getBuffer()
-	defer putBuffer(buf)
-	w.Write(append(api.AppendDecision(buf.AvailableBuffer(), d, results...), '\n'))
+	w.Write(append(text, '\n'))
 }
 
 // decisionStatus returns 200 or 429. For a denial it sets Retry-After in whole seconds, rounded

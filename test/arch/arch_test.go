@@ -58,6 +58,7 @@ var stint = architecture{
 		"github.com/spf13/pflag":              {"cmd/stint"},
 		"github.com/prometheus/client_golang": {"metrics", "cmd/stint/internal/rlserver"},
 		"github.com/dunglas/httpsfv":          {"httplimit"},
+		"github.com/segmentio/encoding":       {"internal/daemon"},
 		"go.yaml.in/yaml":                     {"rules", "envoy", "internal/yamlfile", "deploy"},
 		"github.com/fsnotify/fsnotify":        {"internal/filewatch"},
 		"github.com/gofrs/flock":              {"internal/statefile"},
