@@ -206,19 +206,22 @@ func (h *slots) moveFrom(old *slots, homeOnly bool) {
 }
 
 // sizeFor returns the smallest size, in groups, that holds the given number of entries.
-// Sizes double up to 64 groups, because growth is the largest cost of insertion after
-// cache misses. Most shards of a full table are larger, so further steps are at most 25 %,
-// in whole 8 KiB pages. Every size is a multiple of a cache line, so no entry straddles
-// two.
+// Growth is the largest cost of insertion after cache misses, so sizes roughly double up to
+// 80 groups, the least that the average shard of a full table needs. Further steps are at
+// most 25 %, in whole 8 KiB pages. Every size is a multiple of a cache line, so no entry
+// straddles two.
 func sizeFor(entries int) int {
 	if entries == 0 {
 		return 0
 	}
 	n := 1
 	for n*groupLoad < entries {
-		if n < 64 {
+		switch {
+		case n < 5:
+			n += (n + 1) / 2 // 1, 2, 3, 5
+		case n < 80:
 			n *= 2
-		} else {
+		default:
 			n = (n + n/8 + 15) &^ 15
 		}
 	}
