@@ -267,12 +267,6 @@ func (e *entry) run(v *version, scratch *bucket.Run) *bucket.Run {
 	return scratch
 }
 
-// markIfNeededLocked calls markLocked unless slot i already has the bits it needs. It
-// reports whether to call poke after unlocking.
-func (t *Table) markIfNeededLocked(s *shard, i int, unsent, left, now int64) bool {
-	return t.needsMark(&s.groups[i/groupSlots], slotBit(i), unsent, left) && t.markLocked(s, i, unsent, left, now)
-}
-
 // needsMark reports whether a slot lacks a dirty or urgent bit that it should have.
 func (t *Table) needsMark(g *group, bit uint8, unsent, left int64) bool {
 	return g.dirty&bit == 0 || g.urgent&bit == 0 && t.isUrgent(unsent, left)
