@@ -56,9 +56,6 @@ func TestRulesOfAProcess(t *testing.T) {
 	left(p, 130)
 	p.cmd.Process.Signal(syscall.SIGHUP)
 	eventually(t, 20*time.Second, "a bad file at SIGHUP", func() bool { return p.rulesStats(t).Failed == 2 })
-	if n := p.said(`"level":"ERROR"`, "rules reload failed: keeping previous rules", path+":1:15: limits.api: events"); n != 2 {
-		t.Errorf("said %d times what is wrong, want 2", n)
-	}
 	resp, err := http.Post("http://"+p.http+"/v1/reload", "", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -78,5 +75,8 @@ func TestRulesOfAProcess(t *testing.T) {
 	if s := p.rulesStats(t); reloaded.Changed || s.Reloads != 4 || s.Failed != 3 {
 		t.Errorf("changed %v, %+v, want the same once more", reloaded.Changed, s)
 	}
-	p.terminate(t)
+	p.terminate(t) // the log is complete only after the process exits
+	if n := p.said(`"level":"ERROR"`, "rules reload failed: keeping previous rules", path+":1:15: limits.api: events"); n != 3 {
+		t.Errorf("logged %d failed reloads, want 3", n)
+	}
 }
