@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 var hourly = stint.PerHour(10).WithName("api")
@@ -26,7 +27,7 @@ func daemon(t *testing.T) *fake {
 }
 
 func TestTake(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		f := daemon(t)
 		c := f.client(t, Config{})
 		ctx := t.Context()
@@ -55,7 +56,7 @@ func TestTake(t *testing.T) {
 
 // case 10, through a daemon: the second refuses, and the first is not charged.
 func TestTakeAll(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		f := daemon(t)
 		c := f.client(t, Config{})
 		into := make([]stint.Decision, 2)
@@ -75,7 +76,7 @@ func TestTakeAll(t *testing.T) {
 
 // While requests are under way, takes gather and go out together; one alone waits for nobody.
 func TestTakesAreBatched(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		f := daemon(t)
 		f.gate = make(chan struct{})
 		c := f.client(t, Config{Requests: 2, Batch: 40, Timeout: time.Hour})
@@ -107,7 +108,7 @@ func TestTakesAreBatched(t *testing.T) {
 
 // A caller that goes away before his take is sent takes nothing.
 func TestContextEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		f := daemon(t)
 		f.gate = make(chan struct{})
 		c := f.client(t, Config{Requests: 1, Failure: FailOpen, Timeout: time.Hour})
@@ -134,7 +135,7 @@ func TestContextEnds(t *testing.T) {
 }
 
 func TestClose(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		f := daemon(t)
 		f.gate = make(chan struct{})
 		c := f.client(t, Config{Requests: 1, Timeout: time.Hour})
@@ -161,7 +162,7 @@ func TestClose(t *testing.T) {
 
 // Close waits for a TakeAll under way, too.
 func TestCloseDuringTakeAll(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		ended := false
 		slow := transportFunc(func(r *http.Request) (*http.Response, error) {
 			<-r.Context().Done()

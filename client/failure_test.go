@@ -10,11 +10,12 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // What a take is told if the daemon cannot be asked, by each choice.
 func TestFailures(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		local := alone(t)
 		for _, down := range []func(*fake){
 			func(f *fake) { f.down = errors.New("connection refused") },
@@ -54,7 +55,7 @@ func TestFailures(t *testing.T) {
 
 // A local taker without TakeAll is asked until it refuses.
 func TestFailLocalOneByOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		node := alone(t)
 		f := daemon(t)
 		f.down = errors.New("connection refused")
@@ -76,7 +77,7 @@ func (f takerFunc) Take(ctx context.Context, key string, l stint.Limit, n int64)
 // A daemon that failed is left alone for a time that doubles; then one take asks again, and
 // once it answers it is asked by all.
 func TestBackoff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		f := daemon(t)
 		f.down = errors.New("connection refused")
 		c := f.client(t, Config{Backoff: 100 * time.Millisecond, MaxBackoff: time.Second})
@@ -117,7 +118,7 @@ func TestBackoff(t *testing.T) {
 // While one take tries whether the daemon is back, the others fail at once; and takes that
 // are queued when it fails need not each find out.
 func TestOneTries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		f := daemon(t)
 		f.gate = make(chan struct{}) // hangs
 		c := f.client(t, Config{Requests: 1, Batch: 1, Timeout: time.Second, Backoff: 100 * time.Millisecond})
@@ -150,7 +151,7 @@ func TestOneTries(t *testing.T) {
 
 // Several requests that fail together are one failure.
 func TestFailuresTogether(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		f := daemon(t)
 		f.gate = make(chan struct{})
 		f.down = errors.New("connection reset")

@@ -3,14 +3,15 @@ package cluster
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Unauthenticated peers cannot flood the log from many addresses, and later problems
 // are still logged.
 func TestFaultsOfManyAddresses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		log := &lines{}
 		f := newPeerLog(log.logger())
 		for i := range 10 * maxWarnings {

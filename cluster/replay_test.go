@@ -10,8 +10,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // tape is a Transport that records outgoing streams and can close one after a given
@@ -199,7 +200,7 @@ func TestKindsDoNotMix(t *testing.T) {
 
 // Close sends no TLS close_notify, which could block.
 func TestCloseOfSealedDoesNotWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		keys := linkEncrypter(mustRing(t, key(1)))
 		near, far := net.Pipe()
 		go keys.handshake(far, false)

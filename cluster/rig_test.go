@@ -10,10 +10,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // rig is a network in a bubble with nodes on it; all end with the test.
@@ -47,7 +47,7 @@ func skipIfShort(t *testing.T) {
 
 // inBubble runs a test on a network of its own, and closes its nodes.
 func inBubble(t *testing.T, f func(r *rig)) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		r := &rig{T: t, net: memnet.New(1)}
 		defer func() {
 			for _, n := range r.nodes {

@@ -23,6 +23,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/structpb"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // A controlPlane is go-control-plane's xDS server on an in-memory listener.
@@ -71,7 +73,7 @@ func (p *controlPlane) expectReply(t *testing.T, version, reason string) {
 }
 
 func TestWatchXDS(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		var current atomic.Pointer[controlPlane]
 		p := startControlPlane(t)
 		current.Store(p)

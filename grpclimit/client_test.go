@@ -5,12 +5,12 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -30,7 +30,7 @@ func TestClientRetries(t *testing.T) {
 		"no RetryInfo":        {Client{}, stint.PerMinute(6), "too long", denied, 1, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				var calls atomic.Int32
 				o := rules(Rule{Limit: tt.limit.WithBurst(1), Cost: length})
 				o.Observe = func(context.Context, Call, *Verdict) { calls.Add(1) }
@@ -45,7 +45,7 @@ func TestClientRetries(t *testing.T) {
 }
 
 func TestClientWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		o := rules(Rule{Limit: stint.PerMinute(1)})
 		c, start := serve(t, open(t), o, &Client{Limit: open(t).Limiter(stint.PerMinute(1))}), time.Now()
 		c.call(allowed, "")

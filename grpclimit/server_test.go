@@ -16,12 +16,13 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func length(_ context.Context, c Call) int64 { return int64(len(c.Message.(*text).Value)) }
 
 func TestDenial(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		node, wide := open(t), stint.PerHour(10)
 		c := serve(t, node, rules(Rule{Limit: wide, Key: Method()}, Rule{Limit: stint.PerSecond(1)}, Rule{Limit: stint.PerMinute(1).WithName("slow")}))
 		c.call(allowed, "")
@@ -41,7 +42,7 @@ func TestDenial(t *testing.T) {
 }
 
 func TestCostPerMessage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := serve(t, open(t), rules(Rule{Limit: stint.PerHour(5), Cost: length, PerMessage: true}))
 		_, retry := RetryAfter(c.call(denied, "too long"))
 		equal(t, "RetryInfo beyond the capacity", retry, false)
@@ -53,7 +54,7 @@ func TestCostPerMessage(t *testing.T) {
 }
 
 func TestOverrideAndSecretKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		node, l := open(t), stint.PerHour(1).WithName("plan")
 		if err := node.Limiter(l).SetOverride(t.Context(), "hunter2", stint.PerHour(2), time.Time{}); err != nil {
 			t.Fatal(err)
@@ -74,7 +75,7 @@ func TestOverrideAndSecretKey(t *testing.T) {
 }
 
 func TestDryRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		for _, all := range []bool{false, true} {
 			var would atomic.Bool
 			o := rules(Rule{Limit: stint.PerHour(1), DryRun: !all})
@@ -90,7 +91,7 @@ func TestDryRun(t *testing.T) {
 }
 
 func TestChooseSkipAndDenied(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		var skip atomic.Bool
 		c := serve(t, open(t), Options{
 			Choose: func(_ context.Context, c Call, into []Ask) []Ask {
@@ -121,7 +122,7 @@ func (brokenTaker) Take(context.Context, string, stint.Limit, int64) (stint.Deci
 }
 
 func TestFailurePolicy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		for policy, want := range map[Failed]codes.Code{"": allowed, FailClosed: codes.Unavailable} {
 			c := serve(t, brokenTaker{}, Options{Rules: []Rule{{Limit: stint.PerHour(1)}}, Failed: policy})
 			c.call(want, "")
@@ -131,7 +132,7 @@ func TestFailurePolicy(t *testing.T) {
 }
 
 func TestConcurrencyLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := serve(t, open(t), rules(Rule{Limit: stint.Concurrent(1)}))
 		ctx, cancel := context.WithCancel(t.Context())
 		c.stream(ctx, allowed)
@@ -158,7 +159,7 @@ func TestPanicReleasesSlot(t *testing.T) {
 }
 
 func TestOutcomes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := serve(t, open(t), rules(Rule{Limit: stint.PerHour(1), Outcome: CountCodes(codes.Unauthenticated)}))
 		c.call(allowed, "")
 		c.call(codes.Unauthenticated, "fail")
@@ -172,7 +173,7 @@ func TestOutcomes(t *testing.T) {
 }
 
 func TestLeakyBucket(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		l := stint.PerMinute(1).WithBurst(5)
 		l.Algorithm = stint.LeakyBucket
 		c, start := serve(t, open(t), rules(Rule{Limit: l, PerMessage: true})), time.Now()

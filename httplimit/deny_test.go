@@ -6,8 +6,9 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // refusedBody is the answer to a request under a limit that is used up, at midnight on
@@ -15,7 +16,7 @@ import (
 func refusedBody(t *testing.T, o Options, headers ...string) (*http.Response, string) {
 	var resp *http.Response
 	var text []byte
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		o.Rules = []Rule{{Limit: limit(t, "wide", "1000/day calendar=day")}, {Limit: limit(t, "api", "2/min")}}
 		h, _ := stand(t, alone(t), o)
 		for range 3 {

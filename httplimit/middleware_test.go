@@ -9,10 +9,10 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestAllowedThenRefused(t *testing.T) {
@@ -241,7 +241,7 @@ func TestDeniedHandlerAndLog(t *testing.T) {
 // not.
 func TestLeakyBucketDelays(t *testing.T) {
 	for _, verdicts := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			h, s := stand(t, alone(t), Options{
 				Rules: []Rule{{Limit: limit(t, "slow", "1/s burst=3 algorithm=leaky-bucket")}}, Verdicts: verdicts,
 			})
@@ -270,7 +270,7 @@ func TestLeakyBucketDelays(t *testing.T) {
 // A client that disconnects while waiting is refunded too.
 func TestLeakyBucketTooLate(t *testing.T) {
 	for _, verdicts := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			node, slow := alone(t), limit(t, "slow", "1/3s burst=3 algorithm=leaky-bucket")
 			h, s := stand(t, node, Options{Rules: []Rule{{Limit: slow}}, Verdicts: verdicts})
 			get(h)
@@ -298,7 +298,7 @@ func TestLeakyBucketTooLate(t *testing.T) {
 // case 17: a client that waits for Retry-After is allowed.
 func TestRetryAfterIsEnough(t *testing.T) {
 	for _, text := range []string{"1/3s", "7/s", "100/min", "5/10s algorithm=fixed-window", "5/10s algorithm=sliding-window", "5/10s algorithm=sliding-log"} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			h, _ := stand(t, alone(t), Options{Rules: []Rule{{Limit: limit(t, "api", text)}}, Headers: Headers{
 				Dialects: []Dialect{Draft11, XRateLimit}, Reset: ResetUnixMS, Backoff: true,
 			}})

@@ -7,10 +7,10 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // byOutcome puts one rule in front of next. Its key is "ann" and its estimate is 2.
@@ -59,7 +59,7 @@ func TestOutcome(t *testing.T) {
 		"outlasts the hold": {reported, 7, func(_ W, r R) { time.Sleep(time.Hour); SetCost(r.Context(), 7) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				node, l := alone(t), stint.PerDay(10)
 				defer func() {
 					if p := recover(); (p != nil) != strings.Contains(name, "panic") {
@@ -74,7 +74,7 @@ func TestOutcome(t *testing.T) {
 }
 
 func TestOutcomeLimitsParallelAttempts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		node, l, attempts := alone(t), stint.PerDay(10), make(chan bool, 50)
 		h := byOutcome(t, node, l, CountStatus(401), func(w http.ResponseWriter, _ *http.Request) {
 			attempts <- true

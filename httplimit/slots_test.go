@@ -7,10 +7,10 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // oneSlot puts a limit of one slot, and then more rules, in front of next.
@@ -23,7 +23,7 @@ func oneSlot(t *testing.T, next http.HandlerFunc, more ...Rule) http.Handler {
 }
 
 func TestSlotLastsAsLongAsTheHandler(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		h := oneSlot(t, func(http.ResponseWriter, *http.Request) { time.Sleep(5 * slotTTL) })
 		ctx, disconnect := context.WithTimeout(t.Context(), time.Second)
 		defer disconnect()

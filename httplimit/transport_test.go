@@ -13,9 +13,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/proxytest"
 )
 
@@ -94,7 +94,7 @@ func TestTransportWaits(t *testing.T) {
 			4 * time.Second, 7 * time.Second, 5, 429},
 		{"another fault", []string{"500 Retry-After: 1"}, 0, 0, 1, 500},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			s := &script{answers: tt.answers, start: time.Now()}
 			resp, err := (&http.Client{Transport: &Transport{Base: s}}).Get("http://example.com/")
 			if err != nil || resp.StatusCode != tt.status || len(s.at) != tt.tries {
@@ -112,7 +112,7 @@ func TestTransportWaits(t *testing.T) {
 
 // Jitter spreads clients that were denied together over the whole backoff interval.
 func TestTransportJitter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		var early, late, doubled int
 		for range 200 {
 			s := &script{answers: []string{"429", "429"}, start: time.Now()}
@@ -133,7 +133,7 @@ func TestTransportJitter(t *testing.T) {
 
 // No bound at all is a bound, and less than nothing is nothing.
 func TestTransportOddWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		for _, odd := range []Transport{{Backoff: math.MaxInt64, MaxWait: math.MaxInt64}, {Backoff: -1}, {MaxWait: math.MaxInt64, Tries: 100}} {
 			s := &script{answers: slices.Repeat([]string{"429"}, 45)}
 			odd.Base = s
@@ -170,7 +170,7 @@ func btoi(b bool) int {
 }
 
 func TestTransportBodies(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		for _, tt := range []struct {
 			name, method, status string
 			body                 io.Reader
@@ -208,7 +208,7 @@ func TestTransportBodies(t *testing.T) {
 
 // If the wait would pass the deadline, the response is returned at once. Cancellation ends a wait.
 func TestTransportDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		start := time.Now()
 		c := &http.Client{Transport: &Transport{Base: &script{answers: []string{"429 Retry-After: 3"}}}, Timeout: 2 * time.Second}
 		resp, err := c.Get("http://example.com/")
@@ -237,7 +237,7 @@ func (c *closed) Close() error { c.done = true; return nil }
 // An own limit is kept before anything is sent; if it cannot be had, nothing is, and the body
 // is closed.
 func TestTransportOwnLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		own := alone(t).Limiter(limit(t, "partner", "2/s burst=1"))
 		s := &script{start: time.Now(), answers: []string{"200", "429", "200"}}
 		c := &http.Client{Transport: &Transport{Base: s, Limit: own, Backoff: time.Nanosecond}}
@@ -286,7 +286,7 @@ func swarm(c *http.Client, url string, n int) (failed int64) {
 
 // 500 requests at a limit of 100 per second take about 4 s, and no denial reaches the caller.
 func TestTransportAgainstTheMiddleware(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		h, _ := stand(t, alone(t), Options{Rules: []Rule{{Limit: limit(t, "api", "100/s")}}})
 		var mu sync.Mutex // the handler counts
 		base := serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -2,10 +2,10 @@ package strict_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/internal/testkit/takertest"
 )
@@ -29,7 +29,7 @@ func TestPeriodChange(t *testing.T) {
 				short := stint.PerSecond(10).WithName("api").WithAlgorithm(a).WithMode(stint.Strict)
 				long := short
 				long.Per = 24 * time.Hour
-				synctest.Test(t, func(t *testing.T) { f(t, short, long) })
+				testkit.Bubble(t, func(t *testing.T) { f(t, short, long) })
 			})
 		}
 	}

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/internal/testkit/takertest"
 )
@@ -39,7 +39,7 @@ func TestChargeDuringOutageCountsOnce(t *testing.T) {
 		policy := []stint.Failure{stint.FailLocal, stint.FailClosed, stint.FailOpen, stint.FailPeers}[i%4]
 		l := stint.PerDay(10).WithName("api").WithAlgorithm(algorithm).WithMode(stint.Strict).WithOnFailure(policy)
 		for _, loses := range []string{"requests", "responses"} {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				store := &lossyStore{Store: client.store(t, algorithm.String()+loses)}
 				store.loses.Store(loses)
 				node := openNode(t, stint.Config{Strict: store})

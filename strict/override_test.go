@@ -5,10 +5,10 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/internal/testkit/takertest"
 	"github.com/stint-go/stint/strict"
@@ -57,7 +57,7 @@ func TestOverrides(t *testing.T) {
 	one := func(name string, base stint.Limit, f func(r *overrideRig)) {
 		t.Run(name, func(t *testing.T) {
 			server.Ask("FLUSHALL")
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				r := &overrideRig{T: t, virtualClient: virtualClient{server.Addr(), true}}
 				s, err := strict.New(r, nil)
 				noError(t, err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/internal/testkit/takertest"
 )
@@ -28,7 +29,7 @@ func TestAgreement(t *testing.T) {
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				a := &agreement{T: t, rand: rand.New(rand.NewPCG(uint64(seed), 0))}
 				for _, all := range []bool{false, true} {
 					a.subjects = append(a.subjects, &subject{node: openNode(t, stint.Config{}), mode: stint.Shared, all: all})

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"io"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Host implements cluster.Transport.
@@ -52,7 +52,7 @@ func Example() {
 // TestNodesFindEachOtherAgain shows nodes on a slow and lossy network inside a
 // bubble, where a ten-minute partition takes a moment.
 func TestNodesFindEachOtherAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		net := memnet.New(1)
 		net.SetFaults(memnet.Faults{Delay: 2 * time.Millisecond, Jitter: time.Millisecond, Loss: 0.01})
 

@@ -8,8 +8,9 @@ import (
 	"slices"
 	"strconv"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // ends opens port 1 for packets on two hosts.
@@ -62,7 +63,7 @@ func TestPacketFaults(t *testing.T) {
 		{"reordering", Faults{Reorder: 0.1}, sent, sent, false, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				n := New(7)
 				a, b := ends(t, n)
 				n.SetFaults(tt.faults)
@@ -84,7 +85,7 @@ func TestPacketFaults(t *testing.T) {
 }
 
 func TestPacketDelay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		n := New(1)
 		a, b := ends(t, n)
 		n.SetFaultsBetween("10.0.0.1", "10.0.0.2", Faults{Delay: 70 * time.Millisecond})
@@ -106,7 +107,7 @@ func TestPacketDelay(t *testing.T) {
 // The same seed gives the same fate, whatever others send in between.
 func TestSameSeedSameFate(t *testing.T) {
 	fate := func(seed uint64, noise bool) (got []int) {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			n := New(seed)
 			n.SetFaults(Faults{Loss: 0.3, Duplicate: 0.3, Reorder: 0.3, Delay: time.Millisecond, Jitter: 20 * time.Millisecond})
 			a, b := ends(t, n)
@@ -133,7 +134,7 @@ func TestSameSeedSameFate(t *testing.T) {
 }
 
 func TestPacketCuts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		n := New(1)
 		a, b := ends(t, n)
 		for _, tt := range []struct {
@@ -158,7 +159,7 @@ func TestPacketCuts(t *testing.T) {
 }
 
 func TestPacketErrors(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		n := New(1)
 		a, b := ends(t, n)
 		sendMany(a, b, maxUnread+10)

@@ -9,8 +9,9 @@ import (
 	"os"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // connect gives both ends of a stream from 10.0.0.1 to 10.0.0.2.
@@ -33,7 +34,7 @@ func connect(t *testing.T, n *Network) (near, far net.Conn) {
 }
 
 func TestStreamKeepsOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		n := New(3)
 		n.SetFaults(Faults{Loss: 0.1, Delay: 5 * time.Millisecond, Jitter: 50 * time.Millisecond})
 		near, far := connect(t, n)
@@ -55,7 +56,7 @@ func TestStreamKeepsOrder(t *testing.T) {
 }
 
 func TestStreamDelay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		n := New(1)
 		n.SetFaults(Faults{Delay: 30 * time.Millisecond})
 		start := time.Now()
@@ -82,7 +83,7 @@ func TestStreamAcrossACut(t *testing.T) {
 		{"back", func(n *Network) { n.Cut("10.0.0.2", "10.0.0.1") }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				n := New(1)
 				near, far := connect(t, n)
 				near.Write([]byte("before"))
@@ -112,7 +113,7 @@ func TestStreamAcrossACut(t *testing.T) {
 }
 
 func TestWriteBlocksWithoutReader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		n := New(1)
 		near, far := connect(t, n)
 		near.SetWriteDeadline(time.Now().Add(time.Second))
@@ -141,7 +142,7 @@ func TestStreamEnds(t *testing.T) {
 		{"crash", func(n *Network, far net.Conn) { n.Host("10.0.0.2").Crash() }, syscall.ECONNRESET, syscall.ECONNRESET},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				n := New(1)
 				near, far := connect(t, n)
 				time.AfterFunc(time.Second, func() { tt.end(n, far) })
@@ -169,7 +170,7 @@ func TestStreamEnds(t *testing.T) {
 }
 
 func TestHalfClose(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		near, far := connect(t, New(1))
 		near.Write([]byte("ask"))
 		near.(interface{ CloseWrite() error }).CloseWrite()
@@ -209,7 +210,7 @@ func TestDial(t *testing.T) {
 		}, "10.0.0.2:1", context.DeadlineExceeded, time.Minute},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				n := New(1)
 				n.SetFaults(Faults{Delay: time.Second})
 				n.Host("10.0.0.2").Listen("10.0.0.2:1")
@@ -249,7 +250,7 @@ func TestListenErrors(t *testing.T) {
 }
 
 func TestBacklogIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		n := New(1)
 		l, _ := n.Host("10.0.0.2").Listen(":1")
 		for i := range maxBacklog + 1 {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/daemon"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -41,7 +42,7 @@ func TestGateRejectsLateBody(t *testing.T) {
 // wants to look.
 func TestGate(t *testing.T) {
 	for _, stays := range []time.Duration{0, time.Second, time.Minute} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			asked := 0
 			g := &gate{next: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 				asked++

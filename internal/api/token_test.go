@@ -4,12 +4,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestTokenFollowsFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "token")
 		var token *Token
 		for _, step := range []struct{ text, want string }{

@@ -5,8 +5,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestParsePattern(t *testing.T) {
@@ -102,7 +103,7 @@ func TestPlanValidate(t *testing.T) {
 }
 
 func TestDriveIsOnTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		p := Plan{Rate: 1000, For: time.Second, Servers: 1, Pattern: Pattern{Burst: 10}}
 		start, rests := time.Now(), 0
 		n := p.Drive(t.Context(), func(i int) {
@@ -117,7 +118,7 @@ func TestDriveIsOnTime(t *testing.T) {
 }
 
 func TestDriveStops(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 99500*time.Microsecond)
 		defer cancel()
 		p := Plan{Rate: 1000, For: time.Second, Servers: 1}

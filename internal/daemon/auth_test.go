@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/rules"
 )
 
@@ -133,7 +133,7 @@ func TestAuth(t *testing.T) {
 // Under a leaky bucket a proxy is not kept waiting until it gives up, and some then let the request
 // pass: a turn that is far off is refused at once, and not charged.
 func TestAuthUnderALeakyBucket(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		h, _ := ruled(t, "{limits: {slow: 1/10s burst=5 algorithm=leaky-bucket}, routes: {default: slow}, trusted_proxies: [192.0.2.1]}")
 		start := time.Now()
 		for _, tt := range []struct {

@@ -3,15 +3,15 @@ package daemon
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/client"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestChargePastTheLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		h, _ := ruled(t, "limits: {api: 50/min}")
 		expectPost(t, h, "take", acme(`"n":50`), "status:200")
 		expectPost(t, h, "charge", acme(`"n":30`), "status:200", "ok:false", "retry_after:37.2 ")

@@ -8,12 +8,12 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/client"
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // acme returns a request body for the key acme under the limit api.
@@ -28,7 +28,7 @@ func TestOverrideBeatsRulesFileAndKeepsUsage(t *testing.T) {
 		{"file override of blocked", "header X-Key", "{limit: blocked, overrides: {acme: 10/day}}"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				h, _ := ruled(t, trustProxy+fmt.Sprintf("caller: %s\nlimits: {api: %s}\nroutes: {default: api}", tt.caller, tt.limit))
 				expectPost(t, h, "take", acme(`"n":6`), "remaining:4")
 				expectPost(t, h, "override", acme(`"rate":"100/day"`), "status:200")
@@ -48,7 +48,7 @@ func TestOverrideBeatsRulesFileAndKeepsUsage(t *testing.T) {
 }
 
 func TestOverrideOutlastsReloads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		h, path := ruled(t, "limits: {api: 10/day}")
 		expectPost(t, h, "take", acme(`"n":7`), "remaining:3")
 		expectPost(t, h, "override", acme(`"rate":"100/day"`), "status:200")

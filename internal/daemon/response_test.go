@@ -3,14 +3,14 @@ package daemon
 import (
 	"net/http/httptest"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestDateFollowsTheClock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		for _, second := range []string{"00", "00", "01", "01", "02"} {
 			w := httptest.NewRecorder()
 			answer(w, &api.Decision{OK: true})

@@ -7,17 +7,17 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/client"
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/rules"
 )
 
 func TestConcurrencyOverHTTP(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		h, _ := ruled(t, trustProxy+"limits: {api: 1 algorithm=concurrency}\nroutes: {default: api}")
 		expectPost(t, h, "override", acme(`"rate":"2 algorithm=concurrency"`), "status:200")
 		id := expectPost(t, h, "hold", acme(`"ttl":2`), "remaining:1")["hold"]

@@ -8,7 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"testing/synctest"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 const trustProxy = "trusted_proxies: [192.0.2.1]\n"
@@ -52,7 +53,7 @@ func TestAPIAndAuthShareBudgetsAndBans(t *testing.T) {
 		{"route case", "address", plain, "user ignore_case", "Authorization: Basic QU5OOng=", "Ann"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				h, _ := ruled(t, trustProxy+fmt.Sprintf("caller: %s\nlimits: {api: %s}\nroutes: {default: {limits: api, key: %s}}", tt.caller, tt.limit, tt.routeKey))
 				body := func(more string) string { return fmt.Sprintf(`{"limit":"api","key":%q%s}`, tt.key, more) }
 				forward(h, "GET /", tt.header)

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestLeakyBucket(t *testing.T) {
@@ -79,7 +81,7 @@ func post(t *testing.T, client *http.Client, body string) (int, map[string]any, 
 
 // A wait outlasts the time-outs of the server, and those who wait are served in turn.
 func TestWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		_, _, client := served(t)
 		for _, tt := range []struct {
 			name, body string
@@ -113,7 +115,7 @@ func TestWait(t *testing.T) {
 // Broken once: it was closed after 5 s, now and then just as a take went out on it, which then
 // had no answer.
 func TestUnusedConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		_, _, client := served(t)
 		transport := client.Transport.(*http.Transport)
 		dial := transport.DialContext
@@ -132,7 +134,7 @@ func TestUnusedConnection(t *testing.T) {
 
 // A client that goes away takes nothing, and those behind it move up.
 func TestWaitOfOneWhoLeaves(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		_, _, client := served(t)
 		post(t, client, `{"limit":"web","key":"u","n":5}`)
 		ctx, leave := context.WithCancel(t.Context())
@@ -160,7 +162,7 @@ func TestWaitOfOneWhoLeaves(t *testing.T) {
 
 // A daemon that goes away lets nobody wait.
 func TestWaitEndsWithDrain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		d, server, client := served(t)
 		post(t, client, `{"limit":"web","key":"u","n":5}`)
 		type result struct {

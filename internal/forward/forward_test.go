@@ -16,6 +16,7 @@ import (
 
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 const timeout = 50 * time.Millisecond
@@ -59,7 +60,7 @@ func (n *node) serve(from uint64, conn net.Conn) {
 
 // withNodes runs f with nodes 1, 2 and 3, which are a millisecond apart.
 func withNodes(t *testing.T, f func(t *testing.T, network *memnet.Network, a, b, c *node)) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		network := memnet.New(1)
 		network.SetFaults(memnet.Faults{Delay: time.Millisecond})
 		var nodes [3]node

@@ -5,11 +5,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 type stateFixture struct {
@@ -25,7 +25,7 @@ func TestReleasedStateFile(t *testing.T) {
 		{"local", "local", ":7946"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				path := filepath.Join(t.TempDir(), "state")
 				open := func() *stint.Node {
 					node, err := stint.Open(stint.Config{

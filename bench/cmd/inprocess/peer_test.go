@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Of 150 events of a key a hundred are admitted, and another key has a hundred of its own.
@@ -54,7 +55,7 @@ func TestWaitingPeersWait(t *testing.T) {
 		if !p.Waits {
 			continue
 		}
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			l, start := open(t, p, Limit{Events: 100}), time.Now()
 			if got := admit(l, "ann", 151); got != 151 {
 				t.Errorf("%s: got %d of 151 admitted", p.Name, got)

@@ -4,10 +4,10 @@ import (
 	"io"
 	"math"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint/bench/internal/result"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Every limiter completes every scenario that applies to it.
@@ -83,7 +83,7 @@ func (l *lateAllocator) Settle() {
 
 // Settling counts toward the bytes per take, but does not lower the rate.
 func TestPace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		l := &lateAllocator{}
 		used, rate, err := pace(l, &feed{keys: keysOf(0, 1)}, 60*time.Millisecond)
 		if err != nil || l.takes != 12_000 || math.Round(rate) != pacedRate {

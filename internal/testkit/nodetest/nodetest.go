@@ -8,11 +8,11 @@ import (
 	"context"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Rig is an in-memory network whose nodes are closed when the test ends.
@@ -26,7 +26,7 @@ type Rig struct {
 // goroutine outlives its node.
 func Run(t *testing.T, f func(r *Rig)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		r := &Rig{T: t, Net: memnet.New(7)}
 		r.Net.SetFaults(memnet.Faults{Delay: time.Millisecond})
 		defer func() {

@@ -7,10 +7,10 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/takertest"
 )
 
@@ -136,7 +136,7 @@ func (a *ignoredZone) Take(ctx context.Context, key string, l stint.Limit, n int
 // nodeFactory returns a Factory that runs each case on a wrapped in-memory node.
 func nodeFactory(wrap func(takertest.Taker) takertest.Taker) takertest.Factory {
 	return func(t *testing.T, body func(*takertest.Rig)) {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			n, err := stint.Open(stint.Config{MaxKeys: 10_000})
 			if err != nil {
 				t.Fatal(err)

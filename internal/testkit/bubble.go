@@ -1,0 +1,25 @@
+package testkit
+
+import (
+	"runtime"
+	"testing"
+	"testing/synctest"
+)
+
+// Bubble runs f in a [testing/synctest] bubble. Tests call it instead of [synctest.Test].
+//
+// Under the race detector, the bubble runs on one thread. Go 1.26 gives all timers of a bubble
+// one race context, and the detector crashes if two threads fire timers at once. It still finds
+// races on one thread, because it tracks synchronization and not timing.
+//
+// The thread limit applies to the whole process. To keep it from affecting other tests, Bubble
+// panics if t or one of its ancestors is parallel, with or without the detector.
+func Bubble(t *testing.T, f func(t *testing.T)) {
+	t.Helper()
+	t.Setenv("STINT_TEST_BUBBLE", t.Name()) // only for its check against t.Parallel
+	if raceEnabled {
+		previous := runtime.GOMAXPROCS(1)
+		defer runtime.GOMAXPROCS(previous)
+	}
+	synctest.Test(t, f)
+}
