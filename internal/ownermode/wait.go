@@ -1,6 +1,7 @@
 package ownermode
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -12,7 +13,7 @@ import (
 )
 
 const (
-	waitLead  = int64(20 * time.Millisecond)  // how early a bucket lends, so that round trips waste no refill
+	waitLead  = int64(20 * time.Millisecond)  // allowance for a round trip; a bucket lends this early
 	waitGrace = int64(100 * time.Millisecond) // how long an overdue node keeps its place
 	minPoll   = int64(2 * time.Millisecond)
 	maxPoll   = int64(time.Second)
@@ -29,14 +30,34 @@ type waitLines struct {
 
 type lineKey struct{ limit, hash uint64 }
 
-// A line has at most one waiter per node, in order of arrival.
+// A line has at most one waiter per node, in order of priority. Nodes join at the back.
 type line []waiter
 
 type waiter struct {
-	node   uint64
-	n      int64 // events wanted; 0 if it has been served and may ask again
-	served int64 // events since the key was last exhausted
-	due    int64 // when it was told to ask again
+	node     uint64
+	n        int64 // events in its last request
+	served   int64 // events since the key was last exhausted
+	due      int64 // when it was told to ask again
+	returnBy int64 // if its last request was allowed, when the next is expected; otherwise 0
+}
+
+// wants returns the events to leave for w's turn. A node that was served may never return, so its
+// claim on a later round lasts only for a round trip.
+func (w waiter) wants(now int64) int64 {
+	late := w.returnBy != 0 && now > w.returnBy
+	if late && w.served == 0 {
+		return 0
+	}
+	return w.n
+}
+
+// endRound moves the nodes that have had more to the back, once the key is exhausted. Nodes that
+// have had the same keep their order: the order of their requests would favor the nearest one.
+func (l line) endRound() {
+	slices.SortStableFunc(l, func(a, b waiter) int { return cmp.Compare(a.served, b.served) })
+	for i := range l {
+		l[i].served = 0
+	}
 }
 
 func (l line) withoutOverdue(now int64) line {
@@ -45,11 +66,11 @@ func (l line) withoutOverdue(now int64) line {
 
 // reserved returns how many events l[i] must leave for nodes that are ahead of it or have had
 // less, and when the first of them is due. It is 0 for at least one waiter.
-func (l line) reserved(i int) (events, due int64) {
+func (l line) reserved(i int, now int64) (events, due int64) {
 	for j, w := range l {
 		owed := l[i].served - w.served
 		if owed >= 0 && j < i {
-			owed = saturate.Add(owed, w.n)
+			owed = saturate.Add(owed, w.wants(now))
 		}
 		if owed > 0 {
 			if events == 0 {
@@ -89,15 +110,13 @@ func (c *Coordinator) takeInTurn(from uint64, k *Call, now int64) {
 	}
 	l := c.lines.byKey[key].withoutOverdue(now)
 	if !peek.OK {
-		for i := range l {
-			l[i].served = 0
-		}
+		l.endRound()
 	}
 	i := slices.IndexFunc(l, func(w waiter) bool { return w.node == from })
 	if i < 0 {
 		i, l = len(l), append(l, waiter{node: from})
 	}
-	reserved, due := l.reserved(i)
+	reserved, due := l.reserved(i, now)
 	wait, ready := peek.RetryAfter, t.Peek(k.handle, k.Hash, now, saturate.Add(reserved, k.N)).OK
 	if def.Kind == table.Bucket {
 		wait -= waitLead
@@ -111,16 +130,19 @@ func (c *Coordinator) takeInTurn(from uint64, k *Call, now int64) {
 		}
 		k.OK, k.RetryAfter = false, wait
 	}
-	if w := l[i]; !k.OK {
+	w := &l[i]
+	w.n, w.returnBy = k.N, 0
+	switch {
+	case !k.OK:
 		k.RetryAfter = min(k.RetryAfter, maxPoll)
-		l[i].n, l[i].due = k.N, now+k.RetryAfter
-	} else if l = slices.Delete(l, i, i+1); def.Kind != table.Bucket && len(l) > 0 {
+		w.due = now + k.RetryAfter
+	case def.Kind == table.Bucket || len(l) == 1:
+		l = slices.Delete(l, i, i+1)
+	default:
 		// A window frees many events at once, so the node keeps its share while it comes back.
-		w.n, w.served = 0, saturate.Add(w.served, k.N)
-		if w.due == 0 {
-			w.due = now
-		}
-		l = append(l, w)
+		w.served = saturate.Add(w.served, k.N)
+		w.due = cmp.Or(w.due, now)
+		w.returnBy = now + waitLead
 	}
 	c.lines.storeLocked(key, l, now)
 }
