@@ -21,5 +21,6 @@ func Bubble(t *testing.T, f func(t *testing.T)) {
 		previous := runtime.GOMAXPROCS(1)
 		defer runtime.GOMAXPROCS(previous)
 	}
+	defer logRepeat(t)
 	synctest.Test(t, f)
 }

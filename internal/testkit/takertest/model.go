@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // matchesModel runs random operations and compares each result with a simple counter model.
@@ -18,10 +19,11 @@ func matchesModel(r *Rig, l stint.Limit) {
 		l.Per += time.Hour
 	}
 	runs := cmp.Or(r.Runs, 12)
+	base := testkit.Seed(r.T)
 	for run := range runs {
 		seed := uint64(run)
 		if run >= runs/2 { // half the runs use random seeds
-			seed = rand.Uint64()
+			seed += base
 		}
 		m := &model{Rig: r, rand: rand.New(rand.NewPCG(seed, 0))}
 		for i := range 2 {
@@ -35,7 +37,7 @@ func matchesModel(r *Rig, l stint.Limit) {
 			m.step()
 		}
 		if r.Failed() {
-			r.Fatalf("seed %d: %s", seed, strings.Join(m.history, "; "))
+			r.Fatalf("run %d: %s", run, strings.Join(m.history, "; "))
 		}
 	}
 }
