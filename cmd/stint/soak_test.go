@@ -86,7 +86,7 @@ func TestSoak(t *testing.T) {
 	} else {
 		t.Logf("only processes are troubled, not their network: %v", err)
 	}
-	t.Logf("STINT_SEED=%d", seed)
+	t.Logf("to replay: STINT_SEED=%d STINT_SOAK=%v go test ./cmd/stint -run '^TestSoak$' -timeout 0", seed, lasts)
 	s := newSoak(t, net, lasts, seed)
 	defer s.watch.Stop()
 	defer s.load.Stop()

@@ -52,17 +52,27 @@ func boundSeed(seed uint64) (*World, error) {
 	return w, nil
 }
 
+func checkBoundSeed(t *testing.T, seed uint64) *World {
+	t.Helper()
+	w, err := boundSeed(seed)
+	if err != nil {
+		t.Errorf("%v\nreplay it by: go test ./internal/sim -run 'TestBound$' -sim.seed=%d", err, seed)
+	}
+	return w
+}
+
 func TestBound(t *testing.T) {
+	if *oneSeed != 0 {
+		checkBoundSeed(t, *oneSeed)
+		return
+	}
 	seeds := uint64(200)
 	if raceEnabled || testing.Short() {
 		seeds = 20
 	}
 	var sum Stats
 	for seed := uint64(1); seed <= seeds; seed++ {
-		w, err := boundSeed(seed)
-		if err != nil {
-			t.Error(err)
-		}
+		w := checkBoundSeed(t, seed)
 		sum.Add(&w.Stats)
 	}
 	t.Logf("%d seeds: largest excess ÷ bound %.2f", seeds, sum.Nearest)

@@ -45,7 +45,7 @@ func (w *World) anyJoins() bool {
 func (w *World) checkJoined(t *testing.T) {
 	t.Helper()
 	if err := w.Quiet(10 * Second); err != nil {
-		complain(t, w.opts.Seed, err)
+		t.Errorf("%v\nreplay it by: go test ./internal/sim -run '^%s$'", err, t.Name())
 	}
 	if w.Stats.Lost > 0 {
 		t.Errorf("seed %d: %d drains were lost", w.opts.Seed, w.Stats.Lost)

@@ -27,10 +27,7 @@ func TestSoak(t *testing.T) {
 		sum.Add(&w.Stats)
 		checkOwnerSeed(t, seed, nil)
 		if runs++; runs%20 == 0 {
-			w, err := boundSeed(seed)
-			if err != nil {
-				t.Error(err)
-			}
+			w := checkBoundSeed(t, seed)
 			sum.Add(&w.Stats)
 		}
 		if runs%1000 == 0 {

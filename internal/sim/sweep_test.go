@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	oneSeed   = flag.Uint64("sim.seed", 0, "TestSeeds and TestOwnerSeeds run this seed only")
+	oneSeed   = flag.Uint64("sim.seed", 0, "TestBound and the Test*Seeds tests run this seed only")
 	showTrace = flag.Bool("sim.trace", false, "with -sim.seed: print all that happens")
 )
 
