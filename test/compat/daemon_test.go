@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,12 +17,26 @@ import (
 )
 
 // binaries returns the paths of the released and the current command, which .ci/compat builds.
-func binaries(t *testing.T) (released, current string) {
-	released, current = os.Getenv("STINT_RELEASED_BINARY"), os.Getenv("STINT_CURRENT_BINARY")
-	if released == "" || current == "" {
+func binaries(t *testing.T, release string) (released, current string) {
+	dir := os.Getenv("STINT_COMPAT_BINARIES")
+	if dir == "" {
 		t.Skip("needs a build of the release: run make compat")
 	}
-	return released, current
+	avoidWindowEnd()
+	return filepath.Join(dir, release), filepath.Join(dir, "current")
+}
+
+// avoidWindowEnd waits until no window that these tests use is about to end. Daemons run on the
+// real clock, so their counts would otherwise reset during a test.
+func avoidWindowEnd() {
+	now := time.Now().UTC()
+	waits := []time.Duration{nextAnchor(now).Sub(now)}
+	for _, per := range []time.Duration{7000 * time.Hour, 8760 * time.Hour} {
+		waits = append(waits, per-time.Duration(now.UnixNano())%per)
+	}
+	if wait := slices.Min(waits); wait < 3*time.Minute {
+		time.Sleep(wait + time.Second)
+	}
 }
 
 // A daemon is a running "stint serve". The exported fields come from its "serving" log line.
@@ -81,18 +96,24 @@ func (d *daemon) request(method, path, body string) (status int, response []byte
 
 // A reply has the response fields that the tests read.
 type reply struct {
-	Hold, Source                string
+	Hold, Source, Rate          string
 	Remaining, Nodes, Malformed int
+	OK, Banned                  bool
 }
 
 func (d *daemon) get(path string) (r reply) {
+	d.t.Helper()
+	d.getInto(path, &r)
+	return r
+}
+
+func (d *daemon) getInto(path string, response any) {
 	d.t.Helper()
 	status, body := d.request("GET", path, "")
 	if status != http.StatusOK && status != http.StatusTooManyRequests {
 		d.t.Fatalf("%s: GET %s: %d %s", d.Name, path, status, body)
 	}
-	check(d.t, json.Unmarshal(body, &r))
-	return r
+	check(d.t, json.Unmarshal(body, response))
 }
 
 func (d *daemon) post(path, format string, args ...any) (r reply) {

@@ -1,8 +1,8 @@
-// Package compat_test checks this tree against the released version.
+// Package compat_test checks this tree against the released versions.
 //
-// The files in testdata were written by the release. To record them again, run
-// ".ci/compat -record", which runs this package inside a checkout of the release. These
-// tests may therefore use only the API that the release has.
+// Each release wrote the fixtures in its own directory of testdata, and they never change.
+// To add one, run ".ci/compat -record", which runs this package inside a checkout of the latest
+// release. These tests may therefore use only the API of that release.
 package compat_test
 
 import (
@@ -16,7 +16,19 @@ import (
 	"github.com/stint-go/stint"
 )
 
-var record = flag.Bool("record", false, "write the fixtures; use only through .ci/compat -record")
+// The released commits, which .ci/compat also lists.
+const (
+	firstRelease = "2cc1e8b"
+	quotaRelease = "08415dd" // adds overrides, slots, charges and owner mode
+)
+
+func forEachRelease(t *testing.T, test func(t *testing.T, release string)) {
+	for _, release := range []string{firstRelease, quotaRelease} {
+		t.Run(release, func(t *testing.T) { test(t, release) })
+	}
+}
+
+var record = flag.String("record", "", "write the missing fixtures of this `release`; use only through .ci/compat -record")
 
 var algorithms = []string{"token-bucket", "leaky-bucket", "fixed-window", "sliding-window", "sliding-log"}
 
@@ -27,12 +39,13 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// fixture returns the contents of a JSON file in testdata. With -record it first writes
-// the result of generate to that file.
-func fixture[T any](t *testing.T, name string, generate func() T) (value T) {
+// fixture returns the contents of a JSON file that release wrote. With -record, a missing file
+// is first created from the result of generate.
+func fixture[T any](t *testing.T, release, name string, generate func() T) (value T) {
 	t.Helper()
-	path := filepath.Join("testdata", name)
-	if *record {
+	path := filepath.Join("testdata", release, name)
+	if _, err := os.Stat(path); os.IsNotExist(err) && *record == release {
+		check(t, os.MkdirAll(filepath.Dir(path), 0o755))
 		check(t, os.WriteFile(path, []byte(toJSON(t, generate())), 0o644))
 	}
 	data, err := os.ReadFile(path)

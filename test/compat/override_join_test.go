@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-// A released node reads every row under the base limit, so its donor must convert the rows of
+// The first release reads every row under the base limit, so its donor must convert the rows of
 // overridden keys. The only possible donor here is a current node.
 func TestReleasedNodeJoinsClusterWithOverrides(t *testing.T) {
-	released, current := binaries(t)
+	released, current := binaries(t, firstRelease)
 	algorithms := []string{"token-bucket", "fixed-window", "sliding-window", "sliding-log"}
 	keys := []struct {
 		name, rate      string

@@ -10,10 +10,10 @@ import (
 	"testing"
 )
 
-// Released nodes own no keys and keep sharing the other limits, while current nodes join
-// through them, hand keys over and leave.
+// Nodes of the first release own no keys and keep sharing the other limits, while current nodes
+// join through them, hand keys over and leave.
 func TestOwnerModeWithReleasedNodes(t *testing.T) {
-	released, current := binaries(t)
+	released, current := binaries(t, firstRelease)
 	var cluster, owners []*daemon
 	add := func(binary string, args ...string) *daemon {
 		for _, algorithm := range algorithms {

@@ -9,7 +9,7 @@ import (
 
 // This checks the table of rolling upgrades in docs/quotas.md.
 func TestQuotasWithReleasedNodes(t *testing.T) {
-	released, current := binaries(t)
+	released, current := binaries(t, firstRelease)
 	const api, jobs = "--limit=api=10/8760h", "--limit=jobs=2 algorithm=concurrency"
 	const bill = "--limit=bill=1000/month calendar=month anchor=17"
 	for word, flag := range map[string]string{"concurrency": jobs, "anchor": bill} {

@@ -12,13 +12,15 @@ import (
 
 // The rules files of the release must give the same limit names, keys and costs. Otherwise
 // old and new nodes would count one caller separately.
-func TestReleasedRulesFiles(t *testing.T) {
+func TestReleasedRulesFiles(t *testing.T) { forEachRelease(t, testReleasedRulesFiles) }
+
+func testReleasedRulesFiles(t *testing.T, release string) {
 	for _, name := range []string{"example", "tiers", "kubernetes"} {
 		t.Run(name, func(t *testing.T) {
 			set, err := rules.Load("testdata/rules/" + name + ".yaml")
 			check(t, err)
 			got := describeRules(set)
-			want := fixture(t, "rules/"+name+".json", func() []string { return got })
+			want := fixture(t, release, "rules/"+name+".json", func() []string { return got })
 			if !slices.Equal(got, want) {
 				t.Errorf("got %s\nwant %s", toJSON(t, got), toJSON(t, want))
 			}

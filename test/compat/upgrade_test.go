@@ -13,9 +13,15 @@ import (
 
 // TestRollingUpgrade replaces three released daemons one by one, then adds a released one
 // again. At every stage each operation must reach all nodes, and no count may be lost.
-func TestRollingUpgrade(t *testing.T) {
-	released, current := binaries(t)
-	for _, setup := range []string{"plaintext", "encrypted", "strict"} {
+func TestRollingUpgrade(t *testing.T) { forEachRelease(t, testRollingUpgrade) }
+
+func testRollingUpgrade(t *testing.T, release string) {
+	released, current := binaries(t, release)
+	setups := []string{"plaintext", "encrypted", "strict"}
+	if release != firstRelease {
+		setups = append(setups, "owner")
+	}
+	for _, setup := range setups {
 		t.Run(setup, func(t *testing.T) {
 			t.Parallel()
 			dir, mode := t.TempDir(), "shared"
@@ -25,6 +31,8 @@ func TestRollingUpgrade(t *testing.T) {
 				keys := filepath.Join(dir, "keys")
 				check(t, exec.Command(released, "keygen", "--out", keys).Run())
 				args = []string{"--key-file", keys}
+			case "owner":
+				mode, args = "owner", []string{"--strict-timeout=10s"}
 			case "strict":
 				mode, args = "strict", []string{"--redis", redistest.Start(t).URL(), "--strict-timeout=10s"}
 			}
@@ -99,17 +107,20 @@ func exercise(t *testing.T, cluster []*daemon, remaining int) int {
 }
 
 // TestReleasedNames checks that the release's flags, JSON fields and metrics still exist.
-func TestReleasedNames(t *testing.T) {
-	released, current := binaries(t)
-	got := publicNames(t, current)
-	for _, name := range publicNames(t, released) {
+func TestReleasedNames(t *testing.T) { forEachRelease(t, testReleasedNames) }
+
+func testReleasedNames(t *testing.T, release string) {
+	released, current := binaries(t, release)
+	got := publicNames(t, release, current)
+	for _, name := range publicNames(t, release, released) {
 		if !slices.Contains(got, name) {
 			t.Errorf("%s is missing", name)
 		}
 	}
 }
 
-func publicNames(t *testing.T, binary string) (names []string) {
+// publicNames returns the names that binary uses in the commands and routes that release has.
+func publicNames(t *testing.T, release, binary string) (names []string) {
 	collect := func(where, pattern string, text []byte) {
 		matches := regexp.MustCompile(pattern).FindAllSubmatch(text, -1)
 		if len(matches) == 0 {
@@ -119,10 +130,14 @@ func publicNames(t *testing.T, binary string) (names []string) {
 			names = append(names, where+" "+string(m[1]))
 		}
 	}
-	for _, command := range []string{
+	commands := []string{
 		"ban", "bans", "check-config", "demo", "hold", "keygen", "load", "members", "peek", "release",
 		"reset", "return", "serve", "settle", "take", "top", "unban", "version",
-	} {
+	}
+	if release != firstRelease {
+		commands = append(commands, "charge", "override", "overrides", "renew")
+	}
+	for _, command := range commands {
 		help, err := exec.Command(binary, command, "--help").Output()
 		check(t, err)
 		collect(command, `(?m)^  (?:-\w,|   ) (--[a-z-]+)`, help)
@@ -151,6 +166,22 @@ func publicNames(t *testing.T, binary string) (names []string) {
 		collect(fmt.Sprint(r.path, " ", status), `"(\w+)":`, body)
 	}
 	_, metrics := d.request("GET", "/metrics", "")
+	collect("metric", `(?m)^# TYPE (stint_.*)`, metrics)
+	if release == firstRelease {
+		return names
+	}
+
+	d = serve(t, binary, "--limit=login=5/24h mode=owner")
+	for _, r := range []struct{ method, path, body string }{
+		{"POST", "/v1/override", `{"limit":"login","key":"k","rate":"9/24h","for":600}`},
+		{"POST", "/v1/charge", take},
+		{"GET", "/v1/overrides?limit=login", ""},
+		{"GET", "/v1/stats", ""},
+	} {
+		status, body := d.request(r.method, r.path, r.body)
+		collect(fmt.Sprint(r.path, " ", status), `"(\w+)":`, body)
+	}
+	_, metrics = d.request("GET", "/metrics", "")
 	collect("metric", `(?m)^# TYPE (stint_.*)`, metrics)
 	return names
 }

@@ -1,6 +1,8 @@
 package compat_test
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -30,10 +32,14 @@ type applied struct {
 	Holds       []gossip.Held
 	Charges     []gossip.Charge
 	Records     []gossip.Record
+	Overrides   []string
+	Notices     []gossip.Notice
 }
 
-func TestReleasedWireFrames(t *testing.T) {
-	saved := fixture(t, "wire.json", func() wireFixture { return recordSession(t) })
+func TestReleasedWireFrames(t *testing.T) { forEachRelease(t, testReleasedWireFrames) }
+
+func testReleasedWireFrames(t *testing.T, release string) {
+	saved := fixture(t, release, "wire.json", func() wireFixture { return recordSession(t, func(int64, *gossip.Ledger) {}) })
 	got := runJoiner(t, func(now int64, _ []gossip.Frame) [][]byte { return saved.Frames[now] })
 	if len(got.Rows) != 4 || len(got.Holds) != 1 || len(got.Charges) != 3 || len(got.Records) != 2 {
 		t.Errorf("got %s\nwant 4 rows, 1 hold, 3 charges and 2 records", toJSON(t, got))
@@ -43,10 +49,53 @@ func TestReleasedWireFrames(t *testing.T) {
 	}
 }
 
+func TestReleasedQuotaFrames(t *testing.T) {
+	saved := fixture(t, quotaRelease, "wire-quotas.json", func() wireFixture { return recordSession(t, sendQuotas) })
+	got := runJoiner(t, func(now int64, _ []gossip.Frame) [][]byte { return saved.Frames[now] })
+	want := []string{
+		"9/1 key=k rate=200/h until=9223372036854775807",
+		"9/7 key=k rate=blocked until=9223372036854775807",
+		"9/8 key=k rate=unlimited until=7200000000000",
+		"9/1 key=k rate= until=3600000000000",
+		"10/2 key=k rate=500/month calendar=month anchor=17 until=9223372036854775807",
+	}
+	if !slices.Equal(got.Overrides, want) {
+		t.Errorf("got overrides %q, want %q", got.Overrides, want)
+	}
+	hasSlots := slices.ContainsFunc(got.Records, func(r gossip.Record) bool { return r.Slots() == 2 })
+	hasCharge := slices.ContainsFunc(got.Records, func(r gossip.Record) bool { return r.Label == "charge" && r.N == 130 })
+	if !hasSlots || !hasCharge || len(got.Notices) != 1 {
+		t.Errorf("got %s\nwant 2 slots, a charge of 130 and 1 notice", toJSON(t, got))
+	}
+	if got, want := toJSON(t, got), toJSON(t, saved.Applied); got != want {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+}
+
+// sendQuotas adds overrides to the state transfer, and replicates what the first release lacks.
+func sendQuotas(now int64, donor *gossip.Ledger) {
+	override := func(limit, hash uint64, rate string, until int64) {
+		donor.PutOverride(now, now+hour, gossip.Override{Limit: limit, Hash: hash, Key: "k", Rate: donor.Rate(rate), Until: until})
+	}
+	switch now {
+	case tick:
+		override(9, 1, "200/h", gossip.Permanent)
+		override(9, 7, "blocked", gossip.Permanent)
+		override(9, 8, "unlimited", 2*hour)
+	case updateAt:
+		override(9, 1, "", hour)
+		override(10, 2, "500/month calendar=month anchor=17", gossip.Permanent)
+		donor.Put(now, gossip.Record{Kind: gossip.RecordHold, Limit: 13, Hash: 1, Maker: donorID, ID: 2 << 24, Open: true, Start: now, Until: hour, Label: gossip.SlotsLabel(2)})
+		donor.Put(now, gossip.Record{Kind: gossip.RecordHold, Limit: 9, Hash: 5, Maker: donorID, ID: 3 << 24, N: 130, Start: now, Until: hour, Label: "charge"})
+		donor.Notify(now, joinerID, 1, []byte("ownership"))
+	}
+}
+
 func newLedger(self, peer uint64) *gossip.Ledger {
 	names := map[uint64]string{donorID: "donor", joinerID: "joiner"}
 	l := gossip.New(gossip.Config{
 		Incarnation: self, Name: names[self], Seed: 7, Joins: true, First: self == donorID,
+		Notices: true, MaxOverrides: 100,
 		Rand:    func() uint64 { return 100 + self },
 		Compose: func(a, b gossip.Entry) gossip.Entry { a.N += b.N; return a },
 	})
@@ -65,6 +114,10 @@ func runJoiner(t *testing.T, exchange func(now int64, sent []gossip.Frame) [][]b
 		out := joiner.Output()
 		a.Definitions = append(a.Definitions, out.Definitions...)
 		a.Charges = append(a.Charges, out.Charges...)
+		a.Notices = append(a.Notices, out.Notices...)
+		for _, o := range out.Overrides {
+			a.Overrides = append(a.Overrides, fmt.Sprintf("%d/%d key=%s rate=%s until=%d", o.Limit, o.Hash, o.Key, o.Text(), o.Until))
+		}
 		for _, chunk := range out.Chunks {
 			a.Rows = append(a.Rows, chunk.Rows...)
 			a.Holds = append(a.Holds, chunk.Holds...)
@@ -82,7 +135,8 @@ func runJoiner(t *testing.T, exchange func(now int64, sent []gossip.Frame) [][]b
 	return a
 }
 
-func recordSession(t *testing.T) wireFixture {
+// recordSession calls extend at each tick, so that it can add to what the donor sends.
+func recordSession(t *testing.T, extend func(now int64, donor *gossip.Ledger)) wireFixture {
 	definitions := []gossip.Definition{{ID: 9, Name: "api", Text: "100/h"}}
 	hold := gossip.Record{Kind: gossip.RecordHold, Limit: 9, Hash: 1, Maker: donorID, ID: 1, Open: true, N: 40, Start: 1, Until: hour}
 	rows := []gossip.Row{
@@ -102,6 +156,7 @@ func recordSession(t *testing.T) wireFixture {
 		for _, frame := range sent {
 			check(t, donor.Receive(now, joinerID, frame.Bytes()))
 		}
+		extend(now, donor)
 		switch now {
 		case updateAt:
 			donor.Append(now, now, []gossip.Entry{
