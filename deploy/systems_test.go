@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // TestKubernetes: all objects are there, belong together, and name ports, secrets and files as
@@ -93,13 +95,11 @@ func TestCompose(t *testing.T) {
 	}
 }
 
-// TestSystems validates the unit with systemd-analyze, if it is installed.
+// TestSystems validates the unit with systemd-analyze.
 func TestSystems(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs systemd-analyze")
-	}
 	t.Run("systemd", func(t *testing.T) {
-		tool := need(t, "systemd-analyze")
+		const tool = "systemd-analyze"
+		testkit.RequireProgram(t, tool)
 		self, err := os.Executable() // ExecStart must be there
 		if err != nil {
 			t.Fatal(err)
@@ -113,13 +113,4 @@ func TestSystems(t *testing.T) {
 			t.Errorf("%v\n%s", err, out)
 		}
 	})
-}
-
-func need(t *testing.T, tool string) string {
-	t.Helper()
-	path, err := exec.LookPath(tool)
-	if err != nil {
-		t.Skipf("no %s here", tool)
-	}
-	return path
 }

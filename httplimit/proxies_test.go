@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/proxytest"
 )
 
@@ -57,6 +58,7 @@ func behind(t *testing.T, i int, o AddressOptions) (url string, from func(ip str
 	t.Cleanup(server.Close)
 	url = proxies[i].start(t, strings.TrimPrefix(server.URL, "http://"))
 	return url, func(ip string) *http.Client {
+		testkit.RequireLoopback(t, ip)
 		dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(ip)}}
 		transport := &http.Transport{DialContext: dialer.DialContext}
 		t.Cleanup(transport.CloseIdleConnections)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/metrics"
 )
 
@@ -154,20 +155,10 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-// promtool runs it, which .ci/packages sees to: elsewhere than there the test skips
-// without.
+// promtool runs promtool in the directory of the Prometheus configuration.
 func promtool(t *testing.T, args ...string) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs promtool")
-	}
-	if _, err := exec.LookPath("promtool"); err != nil {
-		_, debian := os.Stat("/etc/debian_version")
-		if os.Getenv("CI") != "" && os.Geteuid() == 0 && debian == nil {
-			t.Fatal("no promtool although this is CI: .ci/packages was to install it")
-		}
-		t.Skip("no promtool here: install it, on Debian by apt-get install prometheus")
-	}
+	testkit.RequireProgram(t, "promtool")
 	cmd := exec.Command("promtool", args...)
 	cmd.Dir = deploy + "prometheus"
 	if out, err := cmd.CombinedOutput(); err != nil {

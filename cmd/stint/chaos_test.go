@@ -12,6 +12,7 @@ import (
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cmd/stint/internal/fleet"
 	"github.com/stint-go/stint/internal/arrivals"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // The tests of chaos run daemons as a fleet, break things while clients take, and hold what
@@ -32,9 +33,7 @@ func long(long, short time.Duration) time.Duration {
 // needNet makes a net, or skips the test where there can be none.
 func needNet(t *testing.T, slots int) *fleet.Net {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs network namespaces")
-	}
+	testkit.RequireFullSuite(t, "network namespaces")
 	n, err := fleet.NewNet(slots)
 	if errors.Is(err, fleet.ErrImpossible) {
 		t.Skip(err)

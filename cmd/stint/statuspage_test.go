@@ -23,7 +23,7 @@ func TestStatusPage(t *testing.T) {
 	browser := cmp.Or(os.Getenv("STINT_TEST_BROWSER"), "chromium")
 	testkit.RequireProgram(t, browser)
 	if _, err := os.Stat(nodejs); err != nil {
-		t.Skip("Playwright is not installed: run make browser")
+		testkit.Missing(t, "Playwright", "run make browser")
 	}
 	if _, err := os.Stat(script); err != nil { // also makes Go's test cache depend on it
 		t.Fatal(err)

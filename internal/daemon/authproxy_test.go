@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/proxytest"
 )
 
@@ -74,6 +75,7 @@ func sendFrom(t *testing.T, from, method, url, body string, headers ...string) *
 		name, value, _ := strings.Cut(line, ": ")
 		r.Header.Set(name, value)
 	}
+	testkit.RequireLoopback(t, from)
 	transport := &http.Transport{DialContext: (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}).DialContext}
 	defer transport.CloseIdleConnections()
 	resp, err := transport.RoundTrip(r)

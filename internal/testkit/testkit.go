@@ -2,39 +2,84 @@
 package testkit
 
 import (
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 )
 
-// RequireProgram skips the test in short mode, or if program is not installed. Where
-// .ci/packages must have installed it (in CI, as root, on Debian), the test fails instead.
-func RequireProgram(t testing.TB, program string) {
+// RequireFullSuite marks a test that needs more than Go and Redis. It skips the test in short
+// mode, and if STINT_TEST_SUITE is "core", as under make test, regardless of what is installed.
+func RequireFullSuite(t testing.TB, need string) {
 	t.Helper()
-	if testing.Short() {
-		t.Skipf("short mode: this test runs %s", program)
+	skipIfShort(t, need)
+	if os.Getenv("STINT_TEST_SUITE") == "core" {
+		t.Skipf("this test needs %s: run make test-all", need)
 	}
-	if _, err := exec.LookPath(program); err == nil {
+}
+
+// requireSuiteFor skips the test unless the current suite may run the program that spec names.
+func requireSuiteFor(t testing.TB, spec string) {
+	t.Helper()
+	if spec == "redis-server" || spec == os.Getenv("STINT_TEST_REDIS") {
+		skipIfShort(t, spec)
 		return
 	}
-	_, err := os.Stat("/etc/debian_version")
-	if os.Getenv("CI") != "" && os.Geteuid() == 0 && err == nil {
-		t.Fatalf("%s is not installed: run make services", program)
+	RequireFullSuite(t, spec)
+}
+
+func skipIfShort(t testing.TB, need string) {
+	t.Helper()
+	if testing.Short() {
+		t.Skipf("short mode: this test needs %s", need)
 	}
-	t.Skipf("%s is not installed", program)
+}
+
+// Missing ends a test whose program is not installed. The test fails if the environment variable
+// CI is set, and is skipped otherwise.
+func Missing(t testing.TB, program, fix string) {
+	t.Helper()
+	if os.Getenv("CI") != "" {
+		t.Fatalf("%s is not installed: %s", program, fix)
+	}
+	t.Skipf("%s is not installed: %s", program, fix)
+}
+
+// RequireProgram calls [Missing] if program is not on the PATH. It skips the test in short mode
+// and, for any program except Redis, where [RequireFullSuite] does.
+func RequireProgram(t testing.TB, program string) {
+	t.Helper()
+	requireSuiteFor(t, program)
+	if _, err := exec.LookPath(program); err != nil {
+		Missing(t, program, "run make services browser wrk")
+	}
+}
+
+// RequireLoopback skips the test if it cannot bind the loopback address ip. By default, macOS has
+// only 127.0.0.1. Linux has all of 127.0.0.0/8, so there the test fails instead.
+func RequireLoopback(t testing.TB, ip string) {
+	t.Helper()
+	listener, err := net.Listen("tcp", net.JoinHostPort(ip, "0"))
+	switch {
+	case err == nil:
+		listener.Close()
+	case runtime.GOOS == "linux":
+		t.Fatal(err)
+	default:
+		t.Skipf("%v: add %s as an alias of the loopback interface", err, ip)
+	}
 }
 
 // CondaProgram returns the path of the program that .ci/conda installed for spec, such as
 // "traefik", "redis-server=6.2" or, if package and program differ, "kubernetes-helm:helm". A spec
-// without a version may also be found on the PATH. It skips the test in short mode, or if the
-// program is missing.
+// without a version may also be found on the PATH. It ends the test under the same conditions as
+// [RequireProgram].
 func CondaProgram(t testing.TB, spec string) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skipf("short mode: this test runs %s", spec)
-	}
+	requireSuiteFor(t, spec)
 	spec, program, _ := strings.Cut(spec, ":")
 	pkg, _, pinned := strings.Cut(spec, "=")
 	if program == "" {
@@ -48,7 +93,7 @@ func CondaProgram(t testing.TB, spec string) string {
 	}
 	path, err := exec.LookPath(program)
 	if err != nil || pinned {
-		t.Skipf("%s is not installed: install micromamba and run make services", spec)
+		Missing(t, spec, "install micromamba and run make services")
 	}
 	return path
 }

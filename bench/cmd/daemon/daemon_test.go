@@ -3,10 +3,11 @@ package main
 import (
 	"net/http"
 	"net/http/httptest"
-	"os/exec"
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestMain(m *testing.M) {
@@ -15,9 +16,8 @@ func TestMain(m *testing.M) {
 }
 
 func needWrk(t *testing.T) {
-	if _, err := exec.LookPath("wrk"); err != nil || testing.Short() {
-		t.Skip("needs wrk, and does not run with -short")
-	}
+	t.Helper()
+	testkit.RequireProgram(t, "wrk")
 }
 
 func TestSmoke(t *testing.T) {

@@ -11,6 +11,8 @@ import (
 	"os/exec"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // TestMain lets this test binary listen in a namespace.
@@ -38,6 +40,7 @@ func hear(addr string) {
 
 func needNet(t *testing.T, slots int) *Net {
 	t.Helper()
+	testkit.RequireFullSuite(t, "network namespaces")
 	n, err := NewNet(slots)
 	if errors.Is(err, ErrImpossible) {
 		t.Skip(err)
@@ -126,9 +129,6 @@ func must(t *testing.T, err error) {
 
 // Each fault does what it says, and no more, and can be mended.
 func TestFaults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs network namespaces")
-	}
 	t.Parallel()
 	n := needNet(t, 3)
 	one, two := listen(t, n, 1), listen(t, n, 2)
