@@ -21,10 +21,16 @@ help: ## list the targets
 	@echo 'Variables: PKG FUZZTIME BENCH COUNT BASE BENCHTIME SOAKTIME TARGETS, as in: make fuzz PKG=./gossip FUZZTIME=1m'
 
 .PHONY: test
-test: cc net services browser check ## check, then test Stint and the examples with the race detector
-	$(GO) test $(addprefix ./,$(SEQUENTIAL))
-	@GO="$(GO)" .ci/race $$($(GO) list ./... | grep -v $(patsubst %,-e '/stint/%$$',$(SEQUENTIAL)))
+test: redis check ## run the linters and every test that needs only Go and Redis
 	@GO="$(GO)" .ci/lint examples
+	@GO="$(GO)" .ci/test
+
+.PHONY: test-all
+test-all: test test-race test-bench compat ## run test, test-race, test-bench and compat
+
+.PHONY: test-race
+test-race: cc net services browser ## test with the race detector, proxies, browser, Kubernetes and namespaces
+	@GO="$(GO)" .ci/race $$($(GO) list ./... | grep -v $(patsubst %,-e '/stint/%$$',$(SEQUENTIAL)))
 	@cd examples && GO="$(GO)" ../.ci/race ./...
 
 .PHONY: test-bench
@@ -108,5 +114,6 @@ wrk:
 .PHONY: services
 services: # tests start real servers
 	@.ci/packages redis-server nginx caddy prometheus promtool=prometheus curl python3
+	@.ci/packages systemd-analyze=systemd unshare=util-linux
 	@.ci/conda redis-server=6.2 valkey-server traefik
 	@.ci/conda etcd kubernetes-helm:helm kubernetes-client:kubectl kubernetes-server:kube-apiserver

@@ -11,18 +11,27 @@ permissions:
 jobs:
   make:
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
-        target: [test, test-bench, compat]
+        target: [test, test-all]
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # make compat builds the released commit
+          fetch-depth: 0 # make compat builds the released commits
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
           cache-dependency-path: "**/go.sum"
+      - if: matrix.target == 'test-all'
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: ${{ runner.temp }}/bin/micromamba
+          init-shell: none
+      # GitHub sets CI, which makes a missing program a failure.
+      - if: matrix.target == 'test'
+        run: sudo make redis && make test
       # As root, make installs the servers that the tests start, and tests can create network namespaces.
-      - run: sudo --preserve-env env "PATH=$PATH" make ${{ matrix.target }}
+      - if: matrix.target == 'test-all'
+        run: sudo --preserve-env env "PATH=$RUNNER_TEMP/bin:$PATH" make test-all
