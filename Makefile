@@ -13,6 +13,10 @@ TARGETS    ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 # These packages start no goroutines, so the race detector would only slow their tests down.
 SEQUENTIAL := bucket window gossip internal/sim
 
+# One test runs the Dockerfile's build. With its flags throughout, each package is compiled once.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+test check compat soak: export CGO_ENABLED := 0
+
 .DEFAULT_GOAL := help
 
 .PHONY: help
@@ -39,7 +43,7 @@ test-bench: cc redis wrk ## lint and test the bench module, which builds the oth
 	@cd bench && GO="$(GO)" ../.ci/race ./...
 
 .PHONY: compat
-compat: redis ## check the API, stored data and a mixed cluster against the release
+compat: redis ## check the API, stored data and a mixed cluster against both releases
 	@GO="$(GO)" .ci/compat
 
 .PHONY: check
