@@ -87,17 +87,21 @@ func Open(cfg Config) (*Node, error) {
 	})
 	n.limits.init(n)
 	n.sampler.Init()
-	n.engine = engine.New(n.now(), engine.Config{
+	engineCfg := engine.Config{
 		Table: n.table, Sync: int64(cfg.SyncInterval), Parse: parseDefinition,
 		Wall: n.wall,
 		Ledger: gossip.Config{
 			Incarnation: n.incarnation, Name: cfg.Name, Seed: fingerprint(cfg.HashSeed), Rand: randomID,
 			Joins: cfg.Bind != "", First: len(cfg.Join) == 0, JoinTimeout: int64(cfg.JoinTimeout),
-			PartitionMemory: int64(cfg.PartitionMemory), MaxBytes: cfg.MaxLogBytes,
+			PartitionMemory: int64(cfg.PartitionMemory), MaxBytes: cfg.MaxLogBytes, Repairs: true,
 			MaxOverrides: cfg.MaxOverrides, ParseRate: parseOverrideRate, OverrideLock: new(sync.RWMutex),
 		},
 		Send: n.send, Redial: n.redial, Note: n.note, Settled: n.settledByPeer,
-	})
+	}
+	if c, ok := cfg.Transport.(engine.Configurer); ok {
+		c.ConfigureEngine(&engineCfg)
+	}
+	n.engine = engine.New(n.now(), engineCfg)
 	n.openOwnerMode()
 	if cfg.Strict != nil {
 		n.strict = n.newCoordinator()

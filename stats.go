@@ -39,6 +39,17 @@ type Member struct {
 	Reconnects  int64
 }
 
+// RepairStats counts the results of background repair, in which a node compares its usage, bans
+// and overrides with those of its peers. Without faults, only Comparisons grows.
+type RepairStats struct {
+	Comparisons int64 // completed comparisons of a range of keys
+	Recovered   int64 // keys, bans and overrides corrected after missed or late updates
+	Unexplained int64 // those corrected although no update was known to be missed or late
+	// Conflicts estimates the keys that may have lost usage or a refund. Two nodes each had updates
+	// that the other could not get, so they kept the higher count.
+	Conflicts int64
+}
+
 // Stats is a snapshot of a node's gauges and of its counters since [Open].
 type Stats struct {
 	Name       string
@@ -52,7 +63,7 @@ type Stats struct {
 	Evicted    int64         // keys with usage that were evicted from a full table
 	Overflowed int64         // takes decided on their limit's shared overflow count because the table was full
 	Forgiven   int64         // events discarded because they arrived late or a peer was unreachable too long
-	Lost       int64         // peers' log records (not events) that may have been missed; an upper bound
+	Lost       int64         // peers' log records (not events) that may have been missed, even if repaired since
 	Dropped    int64         // peers' events dropped because their limit did not fit in MaxLimits
 	Unheld     int64         // peers' holds, bans and overrides dropped for lack of capacity
 	Malformed  int64         // frames that failed to decode
@@ -70,6 +81,8 @@ type Stats struct {
 	// Applied counts the updates received from peers. An update is one peer's usage of one key
 	// since it last sent that key. docs/performance.md gives the rate that a node can sustain.
 	Applied int64
+	// Repair counts what comparisons with peers have corrected.
+	Repair RepairStats
 	// LimitsRejected counts the attempts to use a limit that failed with [ErrTooManyLimits].
 	LimitsRejected int64
 	// Alone reports that the node gave up joining after [Config.JoinTimeout] and has found no
@@ -178,6 +191,7 @@ func (n *Node) Stats() Stats {
 	now := n.now()
 	s.Nodes, s.Gap = n.engine.Nodes(), time.Duration(n.engine.Gap())
 	s.Joining, s.Missing, s.Alone = n.engine.Joining(), n.engine.Missing(), n.alone
+	s.Repair = RepairStats(n.engine.RepairStats())
 	s.Lost, s.Dropped, s.Skew = n.engine.Lost(), n.engine.Dropped(), time.Duration(n.engine.Skew())
 	s.Applied, s.Unheld, s.Overrides = n.engine.Applied(), n.engine.RecordsDropped(), n.engine.OverrideCount()
 	s.Forgiven = saturate.Add(s.Forgiven, n.engine.Forgiven())

@@ -44,6 +44,9 @@ type Config struct {
 	// Notices announces that the caller handles [Output.Notices] and [Output.Handshakes].
 	Notices bool
 
+	// Repairs announces that the caller calls [Ledger.Repair], and makes the ledger track what that needs.
+	Repairs bool
+
 	// MaxOverrides is the number of active overrides at which [Ledger.PutOverride] refuses new
 	// ones. Zero disables overrides.
 	MaxOverrides int

@@ -75,16 +75,17 @@ func (g *Ledger) notRetaining(l *link, holders []uint64) (missing []uint64) {
 }
 
 // sameVectorRun returns how many consecutive chunks, starting at chunk, have the same applied
-// sequence numbers.
+// sequence numbers and history.
 func (g *Ledger) sameVectorRun(chunk int) int {
-	for c := chunk + 1; c < Chunks; c++ {
-		for _, s := range g.sources {
+	end := Chunks
+	for _, s := range g.sources {
+		for c := chunk + 1; c < end && s.applied.each != nil; c++ {
 			if s.applied.at(c) != s.applied.at(chunk) {
-				return c - chunk
+				end = c
 			}
 		}
 	}
-	return Chunks - chunk
+	return g.sameHistoryRun(chunk, end-chunk)
 }
 
 // Serve responds to w with the chunks [w.Chunk, to). The caller must have appended all local
@@ -96,19 +97,36 @@ func (g *Ledger) Serve(now, wall int64, w Want, to int, defs []Definition, rows 
 	if l == nil || l.state != linkPeerJoining || l.request != w.Ask {
 		return
 	}
-	s := &outgoingTransfer{chunk: chunk{Request: w.Ask, From: w.Chunk, To: to, SnapshotAt: now, Wall: wall, Numbers: g.vector(now, w.Chunk)}}
-	holds = slices.Clip(holds)
-	for _, r := range rangeRecords(g.retiredIn(w.Chunk, to)) { // last, so that older nodes can skip them and their charges
-		holds = append(holds, Held{Record: r})
-	}
-	s.bodies = encodeRows(now, defs, rows, holds, g.cfg.MaxFrame)
+	c := &Chunk{Definitions: defs, Rows: rows, Holds: g.withRetired(holds, w.Chunk, to)}
 	if l.keepsOverrides {
-		s.bodies = appendOverrideBodies(s.bodies, encodeRowBody(now, nil, nil, nil), slices.Collect(g.Overrides(Range(w.Chunk, to))), g.cfg.MaxFrame)
+		c.Overrides = slices.Collect(g.Overrides(Range(w.Chunk, to)))
 	}
-	s.Parts = len(s.bodies)
 	g.log.sent = g.log.head
 	g.standalone = false
-	l.transfer = s
+	m := chunk{Request: w.Ask, From: w.Chunk, To: to, SnapshotAt: now, Wall: wall, Numbers: g.vector(now, w.Chunk)}
+	g.sendChunk(now, l, m, c, g.History(now, w.Chunk, to))
+}
+
+// withRetired returns holds followed by the retired holds of the chunks [from, to). They come
+// last, so that older nodes can skip them and their charges.
+func (g *Ledger) withRetired(holds []Held, from, to int) []Held {
+	holds = slices.Clip(holds)
+	for _, r := range rangeRecords(g.retiredIn(from, to)) {
+		holds = append(holds, Held{Record: r})
+	}
+	return holds
+}
+
+// sendChunk starts sending a snapshot, and its history if that is not nil.
+func (g *Ledger) sendChunk(now int64, l *link, m chunk, c *Chunk, history []byte) {
+	empty := encodeRowBody(now, nil, nil, nil)
+	bodies := encodeRows(now, c.Definitions, c.Rows, c.Holds, g.cfg.MaxFrame)
+	bodies = appendOverrideBodies(bodies, empty, c.Overrides, g.cfg.MaxFrame)
+	if history != nil {
+		bodies = appendHistoryBody(bodies, empty, history)
+	}
+	m.Parts = len(bodies)
+	l.transfer = &outgoingTransfer{chunk: m, bodies: bodies}
 	g.sendChunkParts(now, l, 0, false)
 }
 

@@ -31,11 +31,7 @@ func (g *Ledger) handleChunk(now int64, h header, s *source, f *frame) error {
 	}
 	j.progressAt = now
 	v := &j.transfer
-	switch {
-	case m.Part == 0 && v.total == 0:
-		v.chunk = *m
-		v.reassembly.begin(0, 1, m.Parts)
-	case m.Part != len(v.bodies), m.SnapshotAt != v.SnapshotAt, m.Parts != v.total:
+	if !v.expects(m) {
 		return nil // duplicate or out of order
 	}
 	if err := g.addPart(&v.reassembly, f.body, f.size); err != nil {
@@ -56,6 +52,15 @@ func (g *Ledger) handleChunk(now int64, h header, s *source, f *frame) error {
 	}
 	g.requestNextChunk(now)
 	return nil
+}
+
+// expects reports whether m is the next part. The first part begins the transfer.
+func (v *incomingTransfer) expects(m *chunk) bool {
+	if m.Part == 0 && v.total == 0 {
+		v.chunk = *m
+		v.reassembly.begin(0, 1, m.Parts)
+	}
+	return m.Part == len(v.bodies) && m.SnapshotAt == v.SnapshotAt && m.Parts == v.total
 }
 
 // seqOf returns the sequence number up to which the transfer includes origin's log.
@@ -92,14 +97,11 @@ func (g *Ledger) retainedFrom(origin uint64) (from uint64, ok bool) {
 	return s.retainedFrom, true
 }
 
-// installChunks outputs the received chunks in local time, together with the local usage that
-// they lack.
-func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
-	j := g.join
-	v := &j.transfer
-	out := Chunk{Donor: donor, From: v.From, To: v.To}
-	if err := decodeAllRows(v.bodies, v.SnapshotAt, &out); err != nil {
-		return err
+// decodeTransfer decodes a complete response into out, with its rows in local time.
+func (g *Ledger) decodeTransfer(now int64, donor uint64, s *source, v *incomingTransfer, out *Chunk) (*history, error) {
+	*out = Chunk{Donor: donor, From: v.From, To: v.To}
+	if err := decodeAllRows(v.bodies, v.SnapshotAt, out); err != nil {
+		return nil, err
 	}
 	local := min(saturate.Add(v.SnapshotAt, s.delay.Value()), now)
 	out.Wall = saturate.Sub(v.Wall, local)
@@ -108,35 +110,59 @@ func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
 	}
 	first, last := Range(v.From, v.To)
 	if slices.ContainsFunc(out.Rows, func(r Row) bool { return r.Hash < first || r.Hash > last }) {
-		return errMalformed
+		return nil, errMalformed
 	}
 	out.Overrides, out.packed = g.unpackOverrides(out.packed...), nil
-	g.mergeOverrides(now, donor, s, out.Overrides)
-	included := v.seqOf(g.cfg.Incarnation)
-	own, gap := g.ownSince(included, first, last)
-	out.Own = own
-	out.Holds = slices.DeleteFunc(out.Holds, func(h Held) bool { // already in rows that stay
-		r := &h.Record
-		return g.alreadyCounted(r) && g.chooseMerge(ChunkOf(r.Hash), v.Numbers, gap == included) == mergeSkip
-	})
-	records := make([]*Record, len(out.Holds))
-	for i := range out.Holds {
-		r := out.Holds[i].Record
+	return decodeHistory(out.history, v.Numbers, v.To-v.From, v.Wall)
+}
+
+// mergeHolds merges the records of a snapshot taken at the donor's time at. It leaves only the
+// holds in c, in local time, and returns those that the donor has retired.
+func (g *Ledger) mergeHolds(now int64, s *source, at int64, c *Chunk) serialSet {
+	records := make([]*Record, len(c.Holds))
+	for i := range c.Holds {
+		r := c.Holds[i].Record
 		records[i] = &r
 	}
-	g.mergeRecords(now, donor, s, v.SnapshotAt, records)
+	g.mergeRecords(now, c.Donor, s, at, records)
 	var ranges []serialRange
 	for i, r := range records {
-		if out.Holds[i].Record = *r; r.Kind == RecordRetired {
+		c.Holds[i].Record = *r
+		if r.Kind == RecordRetired {
 			ranges = append(ranges, rangeOf(r))
 		}
 	}
-	out.Holds = slices.DeleteFunc(out.Holds, func(h Held) bool { return h.Record.Kind != RecordHold })
-	retired := serialSet(nil).union(ranges)
+	c.Holds = slices.DeleteFunc(c.Holds, func(h Held) bool { return h.Record.Kind != RecordHold })
+	return serialSet(nil).union(ranges)
+}
+
+// installChunks outputs the received chunks in local time, together with the local usage that
+// they lack.
+func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
+	j := g.join
+	v := &j.transfer
+	var out Chunk
+	theirs, err := g.decodeTransfer(now, donor, s, v, &out)
+	if err != nil {
+		return err
+	}
+	g.mergeOverrides(now, donor, s, out.Overrides)
+	first, last := Range(v.From, v.To)
+	included := v.seqOf(g.cfg.Incarnation)
+	own, gap := g.ownSince(included, first, last)
+	out.Own = own
+	var modes [Chunks]mergeMode
+	for c := v.From; c < v.To; c++ {
+		modes[c] = g.planMerge(now, c, theirs, gap == included)
+	}
+	out.Holds = slices.DeleteFunc(out.Holds, func(h Held) bool { // already in rows that stay
+		return g.alreadyCounted(&h.Record) && modes[ChunkOf(h.Record.Hash)] == mergeSkip
+	})
+	retired := g.mergeHolds(now, s, v.SnapshotAt, &out)
 	for c := v.From; c < v.To; {
-		from, mode := c, g.chooseMerge(c, v.Numbers, gap == included)
-		for ; c < v.To && g.chooseMerge(c, v.Numbers, gap == included) == mode; c++ {
-			j.mergeVector(c, v.Numbers, mode)
+		from, mode := c, modes[c]
+		for ; c < v.To && modes[c] == mode; c++ {
+			g.mergeCoverage(now, c, theirs, mode)
 			j.loaded[c] = true
 		}
 		if mode == mergeSkip {
@@ -146,6 +172,9 @@ func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
 		j.addMissed(g.cfg.Incarnation, included, gap)
 		part := out.slice(from, c)
 		part.Exact = mode == mergeReplace
+		if !part.Exact && g.repair != nil {
+			g.repair.stats.Conflicts += int64(max(len(part.Rows), 1))
+		}
 		g.adoptRetired(now, &part, retired)
 		g.out.Chunks = append(g.out.Chunks, part)
 	}

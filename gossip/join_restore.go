@@ -57,8 +57,8 @@ func (g *Ledger) vector(now int64, chunk int) (seqs []originSeq) {
 // written is the cluster time at which the file was saved. When all nodes restart together, the
 // one with the newest file becomes ready first.
 //
-// Restored usage is not appended to the log, because peers may already have part of it. A
-// restarted node can therefore count more than its peers until that usage expires.
+// Restored usage is not appended to the log, because peers may already have part of it. The
+// rest reaches them through [Ledger.Repair].
 func (g *Ledger) Know(now, written int64, from, to int, vector []Known) {
 	seqs := make(map[uint64]originSeq, len(vector))
 	for _, k := range vector {
@@ -192,10 +192,10 @@ func (g *Ledger) Alike(chunk int) int {
 	same := func(a, b originSeq) bool { return a.seqNum == b.seqNum }
 	for c := chunk + 1; c < Chunks; c++ {
 		if !maps.EqualFunc(j.vectors[chunk], j.vectors[c], same) {
-			return c - chunk
+			return g.sameHistoryRun(chunk, c-chunk)
 		}
 	}
-	return Chunks - chunk
+	return g.sameHistoryRun(chunk, Chunks-chunk)
 }
 
 // Life returns the time until which any version of the record can have an effect. It is at

@@ -44,6 +44,8 @@ type Ledger struct {
 	overridesFullLogged bool
 
 	noticeSerial uint64 // of the latest notice to any peer
+
+	repair *repairState // nil without Config.Repairs
 }
 
 // New returns a Ledger with an empty log and no peers.
@@ -57,6 +59,13 @@ func New(cfg Config) *Ledger {
 	if cfg.Joins && !cfg.First {
 		g.join = newJoin(cfg.Born)
 	}
+	if cfg.Repairs {
+		g.repair = newRepairState(&g.cfg)
+	}
+	if cfg.Repairs && !cfg.Joins { // a standalone node logs no usage, but its state file has some
+		g.log.head = 1
+		g.noteUsage(cfg.Incarnation, math.MaxUint64)
+	}
 	return g
 }
 
@@ -65,9 +74,13 @@ func New(cfg Config) *Ledger {
 // urgent (due to be sent before the next periodic flush), or now. Replication lag is measured
 // from it.
 func (g *Ledger) Append(now, since int64, entries []Entry) {
+	if g.postpone(entries) {
+		return
+	}
 	for len(entries) > 0 { // split so that each log record fits in a frame
 		n := min(len(entries), max(g.cfg.MaxFrame/maxEntryBytes, 1))
 		g.log.append(now, g.newSegment(now, since, entries[:n]))
+		g.observeOwn(entries[:n])
 		entries = entries[n:]
 	}
 	g.compactLog()
@@ -155,6 +168,9 @@ func (g *Ledger) Closed(peer uint64) {
 // Goodbye announces a graceful leave, so that peers can drop their cursors for this node. Call
 // it after [Ledger.Quiet] returns true.
 func (g *Ledger) Goodbye() {
+	if g.repair != nil {
+		g.repair.left = true
+	}
 	for _, l := range g.links {
 		if l.deadAt == 0 {
 			g.send(l.peer, encodeFrame(header{kind: kindGoodbye, origin: g.cfg.Incarnation, peer: l.peer}, nil))

@@ -39,6 +39,9 @@ type Rate struct {
 // wrong clock may have ended the other. If not, it expires again.
 func (o *Override) newerThan(old *Override) bool {
 	c := cmp.Or(order(o.Version, old.Version), order(o.Writer, old.Writer))
+	if c == 0 && o.Rate != nil && old.Rate != nil { // only a corrupted copy differs, but nodes must agree
+		c = cmp.Or(cmp.Compare(o.Rate.Text, old.Rate.Text), cmp.Compare(o.Until, old.Until))
+	}
 	return c > 0 || c == 0 && o.Rate != nil && old.Rate == nil
 }
 
@@ -51,11 +54,7 @@ func (o *Override) fingerprint() (h uint64) {
 	if o.Rate == nil {
 		h = 1
 	}
-	for _, v := range [...]uint64{o.Limit, o.Hash, o.Version, o.Writer} {
-		h = (h ^ v) * 0x9e3779b97f4a7c15
-		h ^= h >> 32
-	}
-	return h
+	return mix(h, o.Limit, o.Hash, o.Version, o.Writer)
 }
 
 // Rate returns the Rate with the given text, or nil if the text is empty.

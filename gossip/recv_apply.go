@@ -12,7 +12,7 @@ import (
 // outputs nothing.
 func (g *Ledger) apply(now int64, origin uint64, s *source, bodies [][]byte) error {
 	charges, defs, first := len(g.out.Charges), len(g.out.Definitions), int64(math.MaxInt64)
-	shift := s.delay.Value()
+	shift, mark := s.delay.Value(), g.outputMark()
 	decoded := make([]body, len(bodies))
 	yield := func(e Entry) { g.out.Charges = append(g.out.Charges, Charge{Origin: origin, Entry: e}) }
 	if s.applied.each != nil {
@@ -59,6 +59,8 @@ func (g *Ledger) apply(now int64, origin uint64, s *source, bodies [][]byte) err
 		s.lag = saturate.Sub(now, min(first, now))
 		s.maxLag.Observe(now, s.lag)
 	}
+	late := slices.ContainsFunc(decoded, func(b body) bool { return saturate.Add(b.first, shift) < now-lateAfter })
+	g.observeBatch(now, origin, span{s.parts.from, s.parts.to}, decoded, mark, late)
 	return nil
 }
 

@@ -9,7 +9,7 @@ func TestOriginsAreBounded(t *testing.T) {
 	b := w.born("b")
 	say := func(from uint64) {
 		h := header{kindHello, from, b.id, 1, 0}
-		if err := b.Receive(w.now, from, encodeFrame(h, &hello{Version, Oldest, 7, w.now, wallOffset{}, false, false, false})); err != nil {
+		if err := b.Receive(w.now, from, encodeFrame(h, &hello{Version, Oldest, 7, w.now, wallOffset{}, false, false, false, false})); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -32,6 +32,9 @@ type source struct {
 	notice  notice // waits for the log records before it
 	noticed uint64 // serial number of the last notice output
 
+	repairs bool // the origin compares chunks
+	repair  peerRepair
+
 	receivedAt int64       // when the last frame arrived
 	caughtUpAt int64       // when we last had everything the origin had sent; 0 if never
 	currentAt  int64       // like caughtUpAt, but ignores repeated STARTs; see markStarted
@@ -97,7 +100,7 @@ func (g *Ledger) Receive(now int64, from uint64, frame []byte) error {
 	}
 	h := f.header
 	switch h.kind {
-	case kindWelcome, kindAck, kindHeld, kindWant, kindNoticed: // about our log or table
+	case kindWelcome, kindAck, kindHeld, kindWant, kindNoticed, kindCompare, kindBypass: // about our log or table
 		l := g.link(from)
 		if h.peer != from || h.origin != g.cfg.Incarnation || l == nil {
 			return nil
@@ -112,6 +115,10 @@ func (g *Ledger) Receive(now int64, from uint64, frame []byte) error {
 			g.handleHeld(now, l, h, f.held)
 		case kindWant:
 			g.handleWant(now, l, h, f.want)
+		case kindCompare:
+			g.handleCompare(now, l, h, f.compare)
+		case kindBypass:
+			g.handleBypass(l, h, f.bypass)
 		case kindNoticed:
 			if f.noticed.Serial == l.notice.Serial {
 				l.notice = notice{}
@@ -166,7 +173,12 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 	case kindHolding:
 		g.handleHolding(now, s, f.holding)
 	case kindChunk:
+		if g.join == nil && g.repair != nil {
+			return g.handleRepairChunk(now, h, s, f)
+		}
 		return g.handleChunk(now, h, s, f)
+	case kindInvite:
+		g.handleInvite(now, s, f.invite)
 	case kindRefused:
 		g.handleRefused(now, h, f.refused)
 	}
@@ -198,7 +210,7 @@ func (g *Ledger) handleHello(now int64, h header, m *hello) {
 	if h.session < s.session || h.session == s.session && s.started {
 		return
 	}
-	s.keepsHolds, s.notices = !m.Retires, m.Notices
+	s.keepsHolds, s.notices, s.repairs = !m.Retires, m.Notices, m.Repairs
 	if !m.Joining {
 		g.maybeRejoin(now)
 	}
@@ -251,14 +263,17 @@ func (g *Ledger) handleStart(now int64, h header, s *source, f *frame) {
 	if m.Part == len(s.parts.bodies) {
 		s.parts.bodies = append(s.parts.bodies, nil) // applied immediately, so only counted
 		g.out.Definitions = append(g.out.Definitions, m.Defs...)
+		mark := g.outputMark()
 		g.mergeRecords(now, h.origin, s, m.Sent, m.Records)
 		g.mergeOverrides(now, h.origin, s, g.unpackOverrides(m.Overrides))
+		g.observeStart(now, h.origin, mark)
 	}
 	if !s.parts.complete() {
 		h.kind = kindHeld
 		g.reply(h, &held{Parts: len(s.parts.bodies), Echo: f.sent})
 		return
 	}
+	g.noteSkipped(now, h.origin, s, 0, m.Numbers...)
 	g.countLost(now, h.origin, s, s.applied.begin(m.Numbers, g.cfg.Joins))
 	s.cursor, s.started, s.parts = s.applied.lowest(), true, reassembly{}
 	s.markStarted(now)
@@ -267,6 +282,7 @@ func (g *Ledger) handleStart(now int64, h header, s *source, f *frame) {
 
 // skipLost advances every chunk to at least to, and counts the skipped log records as lost.
 func (g *Ledger) skipLost(now int64, origin uint64, s *source, to uint64) {
+	g.noteSkipped(now, origin, s, 0, to)
 	g.countLost(now, origin, s, to-s.cursor)
 	s.applied.raise(to)
 	s.cursor, s.parts = to, reassembly{}
@@ -320,7 +336,10 @@ func (g *Ledger) handleBatch(now int64, h header, s *source, f *frame) error {
 			clear(s.parts.bodies) // they still count as received: a retransmission would be identical
 			return err
 		}
-		g.countLost(now, h.origin, s, s.applied.straddled(b.From, b.To))
+		if n := s.applied.straddled(b.From, b.To); n > 0 {
+			g.noteSkipped(now, h.origin, s, b.From+1, b.To)
+			g.countLost(now, h.origin, s, n)
+		}
 		s.applied.raise(b.To)
 		s.cursor, s.parts = b.To, reassembly{}
 		s.markCaughtUp(now)

@@ -267,6 +267,9 @@ func (g *Ledger) replicateRecord(now int64, keys ...RecordKey) {
 		if progress, ok := g.register.holds[key]; ok {
 			progress.seq = g.log.head + 1
 			g.register.holds[key] = progress
+			if r := g.register.known[key]; r.Writer == g.cfg.Incarnation && r.carriesUsage() {
+				g.noteUsage(r.Writer, progress.seq)
+			}
 		}
 	}
 	g.log.append(now, &segment{first: now, records: keys})
@@ -316,6 +319,17 @@ func (g *Ledger) Records(kind RecordKind) []Record {
 		records[i] = *r
 	}
 	return records
+}
+
+// Bans is like [Ledger.Records] for the bans on the hashes [first, last].
+func (g *Ledger) Bans(first, last uint64) (bans []Record) {
+	if g.register.counts[recordClass{kind: RecordBan}] == 0 {
+		return nil
+	}
+	for _, r := range g.register.sorted(func(r *Record) bool { return r.Kind == RecordBan && first <= r.Hash && r.Hash <= last }) {
+		bans = append(bans, *r)
+	}
+	return bans
 }
 
 // RecordsDropped returns how many records from peers were dropped because of

@@ -120,9 +120,12 @@ func (g *Ledger) otherHalf(r *Record) *Record {
 	return nil
 }
 
-// transferring reports whether this node or a peer is joining. Chunks are copied at different
+// transferring reports whether this node or a peer is copying chunks. They are copied at different
 // times, so a hold retired in between could be missing from the rows and yet be ignored.
 func (g *Ledger) transferring() bool {
+	if g.repair != nil && g.repair.exchange != nil && g.repair.exchange.request.Whole {
+		return true
+	}
 	return g.join != nil || slices.ContainsFunc(g.links, func(l *link) bool { return l.retain })
 }
 
@@ -211,6 +214,15 @@ func rangeRecords(set serialSet) []Record {
 // adoptRetired takes over the holds that a donor has retired, whose cost is in its rows. It
 // forgets those that this node has in the chunk c, and lists them in c.Retired.
 func (g *Ledger) adoptRetired(now int64, c *Chunk, retired serialSet) {
+	g.extendRetired(now, c, retired)
+	c.Retired = g.holdsAmong(retired, c)
+	for _, key := range c.Retired {
+		g.removeRecord(key)
+	}
+}
+
+// extendRetired makes a donor's retired holds count as retired in the chunk c.
+func (g *Ledger) extendRetired(now int64, c *Chunk, retired serialSet) {
 	q := &g.register.retirement
 	if q.adoptedAt = now; q.adopted == nil {
 		q.adopted, q.retired = slices.Repeat([]serialSet{q.retired}, Chunks), nil
@@ -223,8 +235,12 @@ func (g *Ledger) adoptRetired(now int64, c *Chunk, retired serialSet) {
 			q.adopted[i] = slices.Clone(q.adopted[i]).union(retired)
 		}
 	}
+}
+
+// holdsAmong returns the local holds in the chunk c that its donor has retired.
+func (g *Ledger) holdsAmong(retired serialSet, c *Chunk) (keys []RecordKey) {
 	if len(retired) == 0 {
-		return
+		return nil
 	}
 	given := make(map[RecordKey]bool, len(c.Holds))
 	for i := range c.Holds {
@@ -233,10 +249,10 @@ func (g *Ledger) adoptRetired(now int64, c *Chunk, retired serialSet) {
 	first, last := Range(c.From, c.To)
 	for key := range g.register.holds {
 		if key.Hash >= first && key.Hash <= last && !given[key] && retired.contains(key.Maker, key.ID) {
-			c.Retired = append(c.Retired, key)
-			g.removeRecord(key)
+			keys = append(keys, key)
 		}
 	}
+	return keys
 }
 
 // addRetired adds to the retired holds, and drops the ranges whose records no node accepts any

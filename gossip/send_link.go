@@ -30,6 +30,7 @@ type link struct {
 	firstWantAt int64  // when the peer first requested a chunk; 0 if never
 	request     uint64 // ID of its latest request
 	transfer    *outgoingTransfer
+	compare     *compare // a running peer's request that has not been served
 
 	failedAt int64 // when the peer last failed as our donor; 0 if never
 
@@ -41,6 +42,7 @@ type link struct {
 	nonce       uint64   // the peer's nonce for this session
 	starts      []uint64 // where the session started: one number, or one per chunk
 	boundaries  []uint64 // starts above cursor, sorted; the log is not merged across them
+	offers      *offers  // further boundaries until the next session; see bypass
 	handshakeAt int64    // when HELLO or START was last sent
 
 	start      *startPayload // nil once acknowledged
@@ -87,6 +89,7 @@ func byIncarnation(l *link, peer uint64) int { return order(l.peer, peer) }
 // close ends the session. The ends of unacknowledged batches remain log boundaries.
 func (l *link) close() {
 	l.state, l.unanswered, l.start, l.transfer, l.ready = linkClosed, 0, nil, nil, false
+	l.compare = nil
 }
 
 // replacedBy reports whether l is dead and successor is a live incarnation with the same name.
@@ -169,6 +172,7 @@ func (l *link) advance(n uint64, parts int) bool {
 // skipTo moves the cursor to n and abandons everything in flight.
 func (l *link) skipTo(n uint64) {
 	l.cursor, l.sent, l.unacked, l.boundaries, l.retain = n, n, l.unacked[:0], nil, false
+	l.offers = nil
 }
 
 // startAt moves the cursor to the lowest of starts. The others remain log boundaries until the

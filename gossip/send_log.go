@@ -161,7 +161,7 @@ func (lg *log) mergeNeighbours(links []*link, deferred deferral) {
 
 func isBoundary(links []*link, n uint64) bool {
 	for _, l := range links {
-		if l.cursor == n || l.sentTo(n) || slices.Contains(l.boundaries, n) {
+		if l.cursor == n || l.sentTo(n) || slices.Contains(l.boundaries, n) || l.offers.contains(n) {
 			return true
 		}
 	}

@@ -75,9 +75,8 @@ func (g *Ledger) expireOrigins(now int64) {
 	var silent []uint64
 	for inc, s := range g.sources {
 		switch quiet := now - s.receivedAt; {
-		case quiet > g.sourceTTL(), s.left && quiet > g.minSourceTTL()+g.cfg.Timeout:
-			delete(g.sources, inc)
-			g.sourceLimitLogged = false
+		case quiet > g.sourceTTL(), s.left && g.repair == nil && quiet > g.minSourceTTL()+g.cfg.Timeout:
+			g.forgetOrigin(inc)
 		case quiet > g.minSourceTTL()+g.cfg.Timeout:
 			silent = append(silent, inc)
 		}
@@ -89,9 +88,8 @@ func (g *Ledger) expireOrigins(now int64) {
 		return cmp.Or(cmp.Compare(g.sources[a].receivedAt, g.sources[b].receivedAt), order(a, b))
 	})
 	for _, inc := range silent[:len(silent)-maxSilent] {
-		delete(g.sources, inc)
+		g.forgetOrigin(inc)
 	}
-	g.sourceLimitLogged = false
 }
 
 // minSourceTTL returns the minimum time for which peers keep an origin's sequence number. An

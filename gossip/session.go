@@ -16,7 +16,7 @@ func (g *Ledger) sendHello(now int64, l *link) {
 	l.handshakeAt = now
 	g.markSent(now, l)
 	h := header{kind: kindHello, origin: g.cfg.Incarnation, peer: l.peer, session: l.session}
-	g.send(l.peer, encodeFrame(h, &hello{Version: Version, Oldest: Oldest, Seed: g.cfg.Seed, Sent: now, Wall: g.wall, Joining: g.join != nil, Retires: true, Notices: g.cfg.Notices}))
+	g.send(l.peer, encodeFrame(h, &hello{Version: Version, Oldest: Oldest, Seed: g.cfg.Seed, Sent: now, Wall: g.wall, Joining: g.join != nil, Retires: true, Notices: g.cfg.Notices, Repairs: g.cfg.Repairs}))
 }
 
 // markSent notes that a frame requiring a response was sent.

@@ -31,6 +31,9 @@ type frame struct {
 	refused *refused
 	notice  *notice
 	noticed *noticed
+	compare *compare
+	invite  *invite
+	bypass  *bypass
 }
 
 // decodeFrame decodes untrusted input. Every count is checked against the remaining bytes, so
@@ -58,6 +61,7 @@ func (d *decoder) message(f *frame, own int) {
 		f.sent = f.hello.Sent
 		f.hello.Retires = own >= 7 && d.addedFlag()
 		f.hello.Notices = own >= 8 && d.addedFlag()
+		f.hello.Repairs = own >= 9 && d.addedFlag()
 	case kind == kindWelcome && own >= 5:
 		f.welcome = &welcome{Joining: d.bool(), Numbers: d.seqNums(), Echo: d.int(), Wall: d.wall(), Written: d.int()}
 		f.welcome.Digests, _ = d.addedBin(own - 5)
@@ -107,7 +111,14 @@ func (d *decoder) message(f *frame, own int) {
 		}
 	case kind == kindNoticed && own >= 1:
 		f.noticed = &noticed{Serial: d.uint()}
-	case kind >= kindHello && kind <= kindNoticed && kind != kindGoodbye:
+	case kind == kindCompare && own >= 9:
+		f.compare = d.compare()
+	case kind == kindInvite && own >= 2:
+		f.invite = &invite{Chunks: chunkSet(d.uint()), Sent: d.int()}
+		f.sent = f.invite.Sent
+	case kind == kindBypass && own >= 4:
+		f.bypass = &bypass{Peer: d.uint(), Number: d.uint(), From: d.small(), To: d.small()}
+	case kind >= kindHello && kind <= kindBypass && kind != kindGoodbye:
 		d.fail("fields")
 	}
 }

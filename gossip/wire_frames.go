@@ -34,6 +34,9 @@ const (
 	kindRefused = 12 // donor → joining node: retry later
 	kindNotice  = 13 // origin → peer: a message that follows a log record
 	kindNoticed = 14 // peer → origin: the notice has taken effect
+	kindCompare = 15 // peer → origin: requests chunks for repair
+	kindInvite  = 16 // origin → peer: asks it to send COMPARE
+	kindBypass  = 17 // peer → origin: another peer has copied its log from this one
 )
 
 const headerFields = 5
@@ -46,6 +49,7 @@ type hello struct {
 	Joining         bool // the origin is joining
 	Retires         bool // the origin understands RecordRetired; omitted if false
 	Notices         bool // the origin exchanges notices; omitted if false
+	Repairs         bool // the origin responds to COMPARE; omitted if false
 }
 
 type welcome struct {
@@ -94,7 +98,7 @@ type held struct {
 type message interface{ encode(e *encoder) }
 
 func (m *hello) encode(e *encoder) {
-	flags := []bool{m.Retires, m.Notices}
+	flags := []bool{m.Retires, m.Notices, m.Repairs}
 	for len(flags) > 0 && !flags[len(flags)-1] {
 		flags = flags[:len(flags)-1]
 	}
@@ -289,14 +293,18 @@ func (m *chunk) encode(e *encoder) {
 	e.uint(m.Request, uint64(m.From), uint64(m.To), uint64(m.Part), uint64(m.Parts))
 	e.int(m.Sent)
 	e.int(m.SnapshotAt)
-	e.array(len(m.Numbers))
-	for _, n := range m.Numbers {
+	e.originSeqs(m.Numbers)
+	e.int(m.Wall)
+}
+
+func (e *encoder) originSeqs(seqs []originSeq) {
+	e.array(len(seqs))
+	for _, n := range seqs {
 		e.array(4)
 		e.uint(n.origin, n.N)
 		e.int(n.silent)
 		e.bool(n.Kind == seqUncertain)
 	}
-	e.int(m.Wall)
 }
 
 func (m *refused) encode(e *encoder) {

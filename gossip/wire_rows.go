@@ -56,6 +56,7 @@ type Chunk struct {
 
 	Overrides []*Override `json:"-"` // the donor's, sorted; see Chunk.Override
 	packed    []packedOverrides
+	history   []byte
 }
 
 // translate converts the row's times to our clock, given that the donor's time base corresponds
@@ -223,7 +224,12 @@ func decodeRows(data []byte, base int64, into *Chunk) error {
 	records := d.records(base)
 	charges := d.bin()
 	overrides, fields := d.overrides(fields - 4)
-	if d.skip(fields); overrides != nil {
+	history, fields := d.addedBin(fields)
+	d.skip(fields)
+	if len(history) > 0 {
+		into.history = history
+	}
+	if len(overrides) > 0 {
 		into.packed = append(into.packed, overrides)
 	}
 	for _, r := range records {

@@ -228,7 +228,7 @@ tests:
           - exp_labels: {severity: warning, job: stint, instance: a}
             exp_annotations:
               summary: a has lost usage data
-              description: &lost A partition outlasted the replication log, or the node had no capacity for a peer's limits, holds or bans, or for pending strict writes.
+              description: &lost A partition outlasted the replication log, repair found no node with all updates, or the node had no capacity for a peer's limits, holds or bans, or for pending strict writes.
           - exp_labels: {severity: warning, job: stint, instance: b}
             exp_annotations:
               summary: b has lost usage data

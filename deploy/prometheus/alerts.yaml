@@ -103,13 +103,14 @@ groups:
       - alert: StintCountsLost
         expr: |
           increase(stint_lost_drains_total[5m]) > 0
+          or increase(stint_repair_conflicts_total[5m]) > 0
           or increase(stint_dropped_events_total[5m]) > 0
           or increase(stint_dropped_records_total[5m]) > 0
           or increase(stint_strict_unpaid_events_total[5m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has lost usage data"
-          description: A partition outlasted the replication log, or the node had no capacity for a peer's limits, holds or bans, or for pending strict writes.
+          description: A partition outlasted the replication log, repair found no node with all updates, or the node had no capacity for a peer's limits, holds or bans, or for pending strict writes.
 
       - alert: StintReloadFailed
         expr: stint_reload_failed == 1

@@ -66,6 +66,7 @@ type Stats struct {
 	Overflowed int64        `json:"overflowed"`
 	Forgiven   int64        `json:"forgiven"`
 	Lost       int64        `json:"lost"`
+	Repair     Repair       `json:"repair"`
 	Dropped    int64        `json:"dropped"`
 	Unheld     int64        `json:"unheld"`
 	Malformed  int64        `json:"malformed"`
@@ -151,4 +152,12 @@ type DeniedKey struct {
 	Key    string `json:"key"`
 	Events int64  `json:"events"`
 	Error  int64  `json:"error"`
+}
+
+// Repair is the JSON form of stint.RepairStats.
+type Repair struct {
+	Comparisons int64 `json:"comparisons"`
+	Recovered   int64 `json:"recovered"`
+	Unexplained int64 `json:"unexplained"`
+	Conflicts   int64 `json:"conflicts"`
 }

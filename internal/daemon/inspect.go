@@ -95,7 +95,7 @@ func (d *Daemon) stats(w http.ResponseWriter, _ *http.Request) {
 	s := d.node.Stats()
 	body := api.Stats{
 		Name: s.Name, Nodes: s.Nodes, Joining: s.Joining, Missing: s.Missing, Keys: s.Keys, MaxKeys: s.MaxKeys, TableBytes: s.TableBytes, Evicted: s.Evicted,
-		Overflowed: s.Overflowed, Forgiven: s.Forgiven, Lost: s.Lost, Applied: s.Applied,
+		Overflowed: s.Overflowed, Forgiven: s.Forgiven, Lost: s.Lost, Applied: s.Applied, Repair: api.Repair(s.Repair),
 		Dropped: s.Dropped, Unheld: s.Unheld, Malformed: s.Malformed, LimitsRejected: s.LimitsRejected,
 		LogEntries: s.LogEntries, LogBytes: s.LogBytes, Gap: millis(s.Gap),
 		Holds: s.Holds, Bans: s.Bans, Overrides: s.Overrides, Skew: millis(s.Skew), Alone: s.Alone, StateSaved: s.StateSaved,

@@ -51,6 +51,8 @@ type Table interface {
 	Merge(l *table.Limit, now int64, o table.Other)
 	Nothing(l *table.Limit, hash uint64, now int64) table.Other
 	Keys(first, last uint64, emit func(l *table.Limit, hash uint64))
+	Measure(now int64, first, last uint64, tol table.Tolerance, emit func(l *table.Limit, d *table.Def, hash uint64, value uint32))
+	Compare(l *table.Limit, now int64, o table.Other, tol table.Tolerance) table.Difference
 	Stats() table.Stats
 }
 
@@ -84,7 +86,13 @@ type Config struct {
 	// mode owner.
 	SkipRules ownership.Rule
 	NeverOwns bool
+
+	// SkipRepair is for tests that show what repair corrects.
+	SkipRepair bool
 }
+
+// A Configurer is a node's transport that adjusts the node's engine. Only tests implement it.
+type Configurer interface{ ConfigureEngine(*Config) }
 
 // Engine replicates one node's table.
 type Engine struct {
@@ -128,8 +136,9 @@ type Engine struct {
 	gate      *ownership.Gate
 	noticeErr error // set if the frame being received delivered a malformed notice
 
-	turns  turns
-	resets resetHistory
+	turns   turns
+	resets  resetHistory
+	replica replica
 
 	mismatchLogs *rate.Limiter
 }
@@ -162,6 +171,7 @@ func New(now int64, cfg Config) *Engine {
 	cfg.Ledger.Memory = func() int64 { return e.maxRetention }
 	e.ledger = gossip.New(cfg.Ledger)
 	e.holdSet = newHoldSet(2 * e.ledger.PartitionMemory())
+	e.replica = replica{Engine: e, born: now, skipped: make(map[peerLimit]int64)}
 	e.synced = now
 	e.updateClock(now)
 	e.overrideOffset = e.table.Wall(0)
@@ -180,6 +190,7 @@ func (e *Engine) Poke() bool { return !e.poked.Swap(true) }
 // Define announces this node's limits to its peers.
 func (e *Engine) Define(now int64, defs ...gossip.Definition) {
 	e.ledger.Define(now, defs...)
+	clear(e.replica.skipped)
 	for _, d := range defs {
 		e.definitions[d.ID] = d
 		e.extendRetention(d.ID)
@@ -246,7 +257,11 @@ func (e *Engine) Step(now int64) (next int64) {
 		e.flush(now, true)
 	}
 	e.forgetRetired(e.ledger.Retire(now))
-	next = min(e.ledger.Tick(now), e.synced+e.cfg.Sync)
+	next = e.synced + e.cfg.Sync
+	if !e.cfg.SkipRepair {
+		next = min(next, e.ledger.Repair(now, &e.replica))
+	}
+	next = min(next, e.ledger.Tick(now))
 	if e.poked.Load() {
 		next = min(next, e.pace.Due(e.ledger.Gap()))
 	}
@@ -293,6 +308,7 @@ func (e *Engine) processOutput(now int64) {
 	out := e.ledger.Output()
 	for _, d := range out.Definitions {
 		e.warnMismatch(now, d, e.learnDefinition(d))
+		clear(e.replica.skipped)
 	}
 	if len(out.Chunks) > 0 {
 		e.adopt(now, out.Chunks[0].Wall)

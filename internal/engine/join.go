@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 
@@ -12,12 +13,20 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// snapshot emits up to most chunks starting at from, stopping at about Config.CutKeys keys, and
-// flushes their unsent usage to the log.
-func (e *Engine) snapshot(now int64, from, most int, emit func(l *table.Limit, s *table.Saved)) (to int, first, last uint64) {
+// size returns the number of keys or of overrides, whichever is higher.
+func (e *Engine) size() int {
 	active, removed := e.ledger.OverrideCount()
-	keys := max(e.table.Stats().Keys, active+removed)
-	to = from + min(max(e.cfg.CutKeys*gossip.Chunks/max(keys, 1), 1), most)
+	return max(e.table.Stats().Keys, active+removed)
+}
+
+// chunksPerStep returns how many chunks, from 1 to most, have about Config.CutKeys keys.
+func (e *Engine) chunksPerStep(most int) int {
+	return min(max(e.cfg.CutKeys*gossip.Chunks/max(e.size(), 1), 1), most)
+}
+
+// snapshot emits the chunks [from, to) and flushes their unsent usage to the log.
+func (e *Engine) snapshot(now int64, from, to int, emit func(l *table.Limit, s *table.Saved)) (first, last uint64) {
+	active, _ := e.ledger.OverrideCount()
 	first, last = gossip.Range(from, to)
 	var entries []gossip.Entry
 	e.table.Cut(now, first, last, func(l *table.Limit, hash uint64, r table.Row) {
@@ -31,15 +40,15 @@ func (e *Engine) snapshot(now int64, from, most int, emit func(l *table.Limit, s
 	if len(entries) > 0 {
 		e.ledger.Append(now, now, entries)
 	}
-	return to, first, last
+	return first, last
 }
 
 // serve responds to a joining node's request with a snapshot.
 func (e *Engine) serve(now int64, w gossip.Want) {
 	var rows []gossip.Row
 	keepsOverrides := e.ledger.KeepsOverrides(w.Peer)
-	var defs []gossip.Definition
-	to, first, last := e.snapshot(now, w.Chunk, w.Most, func(l *table.Limit, s *table.Saved) {
+	to := w.Chunk + e.chunksPerStep(w.Most)
+	first, last := e.snapshot(now, w.Chunk, to, func(l *table.Limit, s *table.Saved) {
 		if s.Def != nil && !keepsOverrides && !e.toBase(now, l.Def(), s) {
 			return
 		}
@@ -47,16 +56,27 @@ func (e *Engine) serve(now int64, w gossip.Want) {
 			rows = append(rows, rowOf(l, s))
 		}
 	})
+	e.ledger.Serve(now, e.table.Wall(now), w, to, e.definitionsOf(rows), rows, e.holdsIn(first, last, false))
+}
+
+// definitionsOf returns the known definitions of the rows' limits and of the given shared ones,
+// sorted by ID.
+func (e *Engine) definitionsOf(rows []gossip.Row, limits ...uint64) (defs []gossip.Definition) {
 	named := make(map[uint64]bool)
 	for i := range rows {
-		if id := rows[i].Limit; !named[id] {
-			if named[id] = true; e.definitions[id].ID == id {
-				defs = append(defs, e.definitions[id])
-			}
+		named[rows[i].Limit] = true
+	}
+	for _, id := range limits {
+		if l := e.table.Lookup(id); l != nil && l.Def().Shared {
+			named[id] = true
 		}
 	}
-	slices.SortFunc(defs, func(a, b gossip.Definition) int { return cmp.Compare(a.ID, b.ID) })
-	e.ledger.Serve(now, e.table.Wall(now), w, to, defs, rows, e.holdsIn(first, last, false))
+	for _, id := range slices.Sorted(maps.Keys(named)) {
+		if d, ok := e.definitions[id]; ok {
+			defs = append(defs, d)
+		}
+	}
+	return defs
 }
 
 // toBase converts the state of an overridden key to its limit's definition, for a node that does
@@ -123,10 +143,7 @@ func (k keyID) compare(o keyID) int {
 
 // merge installs a donor's chunk, adding to each row the local usage that the donor lacked.
 func (e *Engine) merge(now int64, c *gossip.Chunk) {
-	defs := make(map[uint64]table.Def, len(c.Definitions))
-	for _, d := range c.Definitions {
-		defs[d.ID] = e.learnDefinition(d)
-	}
+	defs := e.learnDefinitions(c.Definitions)
 	m := merger{donorLacks: make(map[keyID][]table.Row), localLacks: make(map[keyID][]table.Row)}
 	for i := range c.Own {
 		o := &c.Own[i]
@@ -136,35 +153,57 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 	if c.Exact {
 		e.resetAbsent(now, c, &m)
 	}
-	overrides := make([]*gossip.Override, len(c.Rows))
-	for i := range c.Rows {
-		overrides[i] = c.Override(&c.Rows[i])
+	for l, o := range e.donorRows(c, defs) {
+		id := keyID{l.ID(), o.Hash}
+		o.More, o.Lack, o.Exact = m.donorLacks[id], m.localLacks[id], c.Exact
+		e.table.Merge(l, now, o)
 	}
-	saved, as := &table.Saved{}, table.Def{}
-	for i, own := range overrideDefs(overrides) {
-		r := &c.Rows[i]
-		l := e.limitOf(r.Limit)
-		if l == nil || l.Defined() && !l.Def().Shared {
-			continue
+}
+
+// learnDefinitions is learnDefinition for a donor's definitions. It returns them by ID.
+func (e *Engine) learnDefinitions(all []gossip.Definition) map[uint64]table.Def {
+	defs := make(map[uint64]table.Def, len(all))
+	for _, d := range all {
+		defs[d.ID] = e.learnDefinition(d)
+	}
+	return defs
+}
+
+// donorRows yields the rows of c that this node can use, each valid until the next. defs has the
+// donor's definitions.
+func (e *Engine) donorRows(c *gossip.Chunk, defs map[uint64]table.Def) iter.Seq2[*table.Limit, table.Other] {
+	return func(yield func(*table.Limit, table.Other) bool) {
+		overrides := make([]*gossip.Override, len(c.Rows))
+		for i := range c.Rows {
+			overrides[i] = c.Override(&c.Rows[i])
 		}
-		as = table.Def{}
-		if r.Shape != gossip.RowUnknown {
-			if countsEvents(own) {
-				as = *own
-			} else if as = defs[r.Limit]; as.Kind == table.Unknown {
-				as = *l.Def() // assume that the donor's definition matches ours
-			}
-			if as.Kind != kinds[r.Shape] {
-				e.cfg.Note(gossip.Note{Peer: c.Donor, Text: "state transfer skipped a limit's counts: unsupported definition"})
+		saved, as := &table.Saved{}, table.Def{}
+		for i, own := range overrideDefs(overrides) {
+			r := &c.Rows[i]
+			l := e.limitOf(r.Limit)
+			if l == nil || l.Defined() && !l.Def().Shared {
 				continue
 			}
+			as = table.Def{}
+			if r.Shape != gossip.RowUnknown {
+				if countsEvents(own) {
+					as = *own
+				} else if as = defs[r.Limit]; as.Kind == table.Unknown {
+					as = *l.Def() // assume that the donor's definition matches ours
+				}
+				if as.Kind != kinds[r.Shape] {
+					e.cfg.Note(gossip.Note{Peer: c.Donor, Text: "state transfer skipped a limit's counts: unsupported definition"})
+					continue
+				}
+			}
+			*saved = table.Saved{Hash: r.Hash, At: r.At, Rem: r.Rem, Counts: r.Counts, Log: saved.Log[:0]}
+			for _, m := range r.Moments {
+				saved.Log = append(saved.Log, window.Event(m))
+			}
+			if !yield(l, table.Other{Saved: saved, As: &as}) {
+				return
+			}
 		}
-		*saved = table.Saved{Hash: r.Hash, At: r.At, Rem: r.Rem, Counts: r.Counts, Log: saved.Log[:0]}
-		for _, m := range r.Moments {
-			saved.Log = append(saved.Log, window.Event(m))
-		}
-		id := keyID{r.Limit, r.Hash}
-		e.table.Merge(l, now, table.Other{Saved: saved, As: &as, More: m.donorLacks[id], Lack: m.localLacks[id], Exact: c.Exact})
 	}
 }
 

@@ -9,14 +9,20 @@ import (
 // window ends, or until a bucket has refilled twice, once for the events and once for the debt
 // that late deltas can cause.
 func retention(d *table.Def) int64 {
-	switch {
-	case !d.Shared:
+	if !d.Shared {
 		return 0
-	case d.Kind == table.Bucket:
+	}
+	return memory(d)
+}
+
+// memory is retention for a definition that need not be shared.
+func memory(d *table.Def) int64 {
+	switch d.Kind {
+	case table.Bucket:
 		return 2 * d.Bucket.DebtStale() // cannot overflow: DebtStale is at most 2^61 ns
-	case d.Kind == table.Window:
+	case table.Window:
 		return d.Window.Memory()
-	case d.Kind == table.Log:
+	case table.Log:
 		return d.Log.Per()
 	}
 	return 0

@@ -12,6 +12,7 @@ import (
 type Part struct {
 	From, To  int // chunks [From, To)
 	Vector    []gossip.Known
+	History   []byte             // see gossip.Ledger.History
 	Overrides []*gossip.Override // includes ended ones
 	Holds     []gossip.Held      // includes ended holds and those on unshared limits
 }
@@ -19,8 +20,12 @@ type Part struct {
 // Save snapshots as many chunks as fit in one step, starting at from. It flushes their unsent
 // usage in the same step, ahead of the next sync. emit must not retain s.
 func (e *Engine) Save(now int64, from int, emit func(l *table.Limit, s *table.Saved)) Part {
-	to, first, last := e.snapshot(now, from, e.ledger.Alike(from), emit)
-	return Part{From: from, To: to, Vector: e.ledger.Vector(now, from), Holds: e.holdsIn(first, last, true), Overrides: slices.Collect(e.Overrides(first, last))}
+	to := from + e.chunksPerStep(e.ledger.Alike(from))
+	first, last := e.snapshot(now, from, to, emit)
+	return Part{
+		From: from, To: to, Vector: e.ledger.Vector(now, from), History: e.ledger.History(now, from, to),
+		Holds: e.holdsIn(first, last, true), Overrides: slices.Collect(e.Overrides(first, last)),
+	}
 }
 
 // SavedBans returns the bans to persist, in no particular order. It includes lifted bans,
@@ -59,6 +64,7 @@ func (e *Engine) Know(now, written int64, p Part) {
 		e.table.StepWall(now, written-now)
 	}
 	e.ledger.Know(now, written, p.From, p.To, p.Vector)
+	e.ledger.RestoreHistory(now, min(written-e.table.Wall(0), now), p.From, p.To, p.History)
 }
 
 // Recall restores a hold or ban from a state file. charged is how many of a hold's events the

@@ -2,6 +2,7 @@ package persist
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/stint-go/stint/gossip"
@@ -20,6 +21,7 @@ type reader struct {
 	savedWall    int64 // the same in cluster time
 	limits       map[uint64]savedLimit
 	overrides    map[keyID]*gossip.Override // of the current part
+	history      []byte                     // of the next part
 	keys         int
 	inactiveBans int   // bans that are recorded but could not be applied
 	banErr       error // why the last of them failed
@@ -65,12 +67,27 @@ func (r *reader) Limit(l statefile.Limit) error {
 // Part restores the version vector that the following rows reflect.
 func (r *reader) Part(p *statefile.Part) error {
 	clear(r.overrides)
-	part := engine.Part{From: int(p.From), To: int(p.To)}
+	part := engine.Part{From: int(p.From), To: int(p.To), History: r.history}
+	r.history = nil
 	for _, n := range p.Vector {
 		part.Vector = append(part.Vector, gossip.Known(n))
 	}
+	if part.History == nil {
+		markStandaloneUsage(part.Vector)
+	}
 	r.cfg.Engine.Know(r.now, r.savedWall, part)
 	return nil
+}
+
+// markStandaloneUsage gives the writer of an older file a log record, if the file has none at all.
+// A standalone node logged nothing, so any donor would seem to include its usage.
+func markStandaloneUsage(vector []gossip.Known) {
+	if slices.ContainsFunc(vector, func(k gossip.Known) bool { return k.Number > 0 }) {
+		return
+	}
+	if writer := slices.IndexFunc(vector, func(k gossip.Known) bool { return k.Silent == 0 }); writer >= 0 {
+		vector[writer].Number = 1
+	}
 }
 
 // Row restores one key's usage, unless its limit was skipped.
@@ -114,6 +131,10 @@ func (r *reader) override(g *statefile.Register) error {
 
 // Register restores a hold, ban or override. One that does not fit does not invalidate the file.
 func (r *reader) Register(g *statefile.Register) error {
+	if g.Kind == historyKind {
+		r.history = append(r.history, g.Label...)
+		return nil
+	}
 	if gossip.RecordKind(g.Kind) == gossip.RecordOverride {
 		return r.override(g)
 	}

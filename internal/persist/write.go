@@ -8,8 +8,12 @@ import (
 	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/statefile"
 	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/validate"
 	"github.com/stint-go/stint/window"
 )
+
+// historyKind marks the registers whose labels, joined, are the history of the next part.
+const historyKind = 17
 
 // Save writes the file in parts. Takes continue: a shard is locked only while some of its
 // entries are copied. Replication pauses while each part is copied, so that the part
@@ -60,6 +64,9 @@ func (s *Saver) writePart(w *statefile.Writer, snap *snapshot, from int, savedAt
 	s.cfg.EngineMu.Unlock()
 	s.cfg.Wake()
 
+	for piece := range slices.Chunk(p.History, validate.MaxText) {
+		w.Register(&statefile.Register{Kind: historyKind, Label: string(piece)})
+	}
 	part := partOf(&p)
 	w.Part(&part)
 	for _, l := range texts {

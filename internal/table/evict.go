@@ -32,6 +32,7 @@ func (t *Table) insertLocked(s *shard, l *Limit, v *version, hash uint64, now in
 		e.flags |= overflow
 	} else if !t.reserveLocked(s, now) {
 		if e.gen != overrideGen {
+			l.displacedAt.Store(max(now, 1))
 			return -1
 		}
 		e.flags |= overflow // the shared entry would apply the wrong definition
@@ -59,6 +60,7 @@ func (t *Table) reserveLocked(s *shard, now int64) bool {
 	}
 	if !t.idleAt(s, &s.entries[i], now) {
 		t.evicted.Add(1)
+		t.limit(s.entries[i].limit).displacedAt.Store(max(now, 1))
 	}
 	s.drop(i)
 	return true

@@ -66,6 +66,7 @@ type Limit struct {
 	cachedDenials   atomic.Pointer[stripedCounter] // denials served by the deny cache
 	replicaDenials  atomic.Pointer[stripedCounter] // see CountReplicaDenial
 	overshoot       atomic.Int64                   // largest overshoot since the last call to Exceeded
+	displacedAt     atomic.Int64                   // see Displaced
 }
 
 // version is one definition of a limit, past or present.

@@ -215,13 +215,29 @@ func (v *version) withDef(as *Def) *version {
 func (t *Table) mergeLocked(s *shard, l *Limit, v *version, i int, now int64, o Other) (poke bool) {
 	e := &s.entries[i]
 	t.refreshLocked(s, i, l, v, now)
-	rows := e.rows(v)
-	more := append(slices.Clone(o.More), rows[:]...)
+	t.mergeEntry(s, e, v, now, o, s.withUnsent(o.More, l, v, e))
+	return v.Kind != Unknown && t.markChangedLocked(s, i, t.remainingLocked(s, e, v, now), now)
+}
+
+// withUnsent returns a copy of deltas with the unsent ones of e added.
+func (s *shard) withUnsent(deltas []Row, l *Limit, v *version, e *entry) []Row {
+	more := slices.Clone(deltas)
+	for _, r := range e.rows(v) {
+		if r.N != 0 {
+			more = append(more, r)
+		}
+	}
 	for k := range s.spilledLocked() {
 		if r := &s.side.spilled[k]; r.limit == l && r.hash == e.hash {
 			more = append(more, r.Row)
 		}
 	}
+	return more
+}
+
+// mergeEntry merges o, with the deltas in more instead of o.More, into an entry that is up to date
+// with v.
+func (t *Table) mergeEntry(s *shard, e *entry, v *version, now int64, o Other, more []Row) {
 	if !o.Exact {
 		for _, r := range o.Lack {
 			t.chargeEntry(s, e, v, now, r, bucket.Never)
@@ -248,11 +264,9 @@ func (t *Table) mergeLocked(s *shard, l *Limit, v *version, i int, now int64, o 
 		t.mergeWindow(e.window(), v, now, t.windowSaved(v, saved), more, o.Exact)
 	case Unknown:
 		e.unknown().merge(saved, more, o.Exact)
-		return false
 	default:
 		t.mergeLog(s, e, v, now, saved, more, o.Exact)
 	}
-	return t.markChangedLocked(s, i, t.remainingLocked(s, e, v, now), now)
 }
 
 // convertSaved converts a key saved under as to the active definition v. It returns a base

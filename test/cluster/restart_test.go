@@ -64,7 +64,7 @@ func TestSeedRestartsWithAnOlderFile(t *testing.T) {
 	})
 }
 
-// Usage that was saved but not replicated before a crash stays on the restarted node, and
+// Usage that was saved but not replicated before a crash reaches every node, and
 // nothing counts twice. Usage after the restart counts everywhere.
 func TestRestartWithAFileThatKnowsMore(t *testing.T) {
 	withStateFiles(t, func(r *restartRig) {
@@ -78,7 +78,7 @@ func TestRestartWithAFileThatKnowsMore(t *testing.T) {
 		r.crash(1, nodes[1], file)
 		r.consume(nodes[0], 5)
 		nodes[0].AllowN("bob", r.Limit, 4)
-		r.Sync() // a delta that arrives after the snapshot is added to the maximum instead
+		r.Sync()
 		h, err := nodes[2].Hold(bg, "ann", r.Limit, 15, time.Hour)
 		if err != nil {
 			r.Fatal(err)
@@ -89,23 +89,20 @@ func TestRestartWithAFileThatKnowsMore(t *testing.T) {
 		r.ready(n)
 		nodes[1] = n
 		r.AwaitCluster(nodes...)
-		r.checkUsed(35+15, nodes[0], nodes[2])
-		r.checkUsed(50+15, n)
+		r.checkUsed(55+15, n)
+		time.Sleep(3 * time.Second)
+		r.checkUsed(55+15, nodes...)
 		if err := h.Release(bg); err != nil {
 			r.Fatal(err)
 		}
 		r.Sync()
-		r.checkUsed(35, nodes[0], nodes[2])
-		r.checkUsed(50, n)
+		r.checkUsed(55, nodes...)
 		r.CheckRemaining(1000-12, "bob", r.Limit, nodes...)
-		if n.Stats().Lost == 0 {
-			r.Error("Lost = 0 after merging diverged counts by maximum")
-		}
+		r.checkNoLoss(nodes...)
 		r.consume(nodes[2], 6)
 		r.consume(n, 1)
 		r.Sync()
-		r.checkUsed(42, nodes[0], nodes[2])
-		r.checkUsed(57, n)
+		r.checkUsed(62, nodes...)
 	})
 }
 

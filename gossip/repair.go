@@ -1,0 +1,266 @@
+package gossip
+
+import (
+	"math"
+	"math/bits"
+)
+
+// A Replica is the table that [Ledger.Repair] compares with those of peers. Its methods may call
+// the ledger, except for Repair.
+type Replica interface {
+	// Summarize describes between one and most chunks, starting at from, for the Snapshot method of
+	// peer. If whole is set, the summary requests all keys.
+	Summarize(now int64, peer uint64, from, most int, whole bool) (to int, summary []byte)
+
+	// Snapshot returns between one and most chunks, starting at from, under the conditions of
+	// [Ledger.Serve]. It may leave out keys that match the summary. Holds may include bans. detail
+	// is passed to the peer's Reconcile method.
+	Snapshot(now int64, from, most int, summary []byte) (c Chunk, detail []byte, err error)
+
+	// Reconcile processes the pending [Output], then compares the table with a peer's snapshot.
+	Reconcile(now int64, c *Comparison) (Outcome, error)
+}
+
+// Outcome is the result of [Replica.Reconcile].
+type Outcome struct {
+	Behind int // keys for which the peer's copy wins
+	Ahead  int // keys for which the local copy wins
+}
+
+// RepairStats counts the results of [Ledger.Repair].
+type RepairStats struct {
+	Comparisons int64 // completed comparisons of a range of keys
+	Recovered   int64 // keys corrected because updates were missed or applied late, and bans and overrides received
+	Unexplained int64 // keys corrected although both nodes had applied the same updates in time
+	Conflicts   int64 // differing keys merged by maximum, because each node had updates that the other lacked
+}
+
+// Durations in nanoseconds.
+const (
+	compareInterval = 2_000_000_000  // between routine comparisons
+	intervalPerPeer = 20_000_000     // raises it in large clusters, whose requests are larger
+	settleDelay     = 1_000_000_000  // lets sessions deliver their backlogs first
+	maxSettleDelay  = 10_000_000_000 // so that one unstable link does not stop all repair
+	lastResortDelay = 5_000_000_000  // lets an origin or a complete copy appear
+	exchangeTimeout = 5_000_000_000
+	inviteInterval  = 1_000_000_000
+	reportInterval  = 10_000_000_000
+
+	// A node pauses after a comparison, and a quarter as long after serving one.
+	minPauseAfter = 20_000_000
+	pausePerRow   = 6_000
+)
+
+// chunkSet has one bit per chunk.
+type chunkSet uint64
+
+const allChunks = chunkSet(math.MaxUint64)
+
+func chunksBetween(from, to int) chunkSet { return allChunks >> (Chunks - (to - from)) << from }
+
+// repairState is what a ledger tracks if [Config.Repairs] is set.
+type repairState struct {
+	lastUsage map[uint64]uint64 // by origin, including this node; see claim.lastUsage
+	chunks    [Chunks]chunkHistory
+	doubts    [Chunks]doubt
+	horizon   int64 // origins silent for longer are not compared
+
+	exchange  *exchange // the comparison in progress
+	request   uint64    // its ID
+	turn      int       // index of the link that is compared first
+	rounds    uint64    // routine comparisons so far, plus an offset that differs between nodes
+	nextChunk int       // of the next routine comparison
+	routineAt int64     // when that is due
+	resumeAt  int64     // no comparison starts before this
+	wakeAt    int64     // when startComparison next has work
+
+	unsettledSince, unsettledUntil int64 // the current series of session starts and late batches
+	blockedSince, blockedAt        int64 // the current series of comparisons that needed lastResortDelay
+
+	requesters []uint64 // peers that wait for a snapshot, oldest first
+	serveAt    int64    // no snapshot is served before this
+	inviteAt   int64    // no invitation is sent before this
+
+	left      bool    // GOODBYE has been sent
+	postponed []Entry // usage since then
+
+	stats, reported RepairStats
+	reportAt        int64
+}
+
+// peerRepair is the repair state for one peer.
+type peerRepair struct {
+	probe   bool     // compare any chunk, and all of them if its coverage differs
+	due     chunkSet // to compare
+	whole   chunkSet // to copy, because a sample differed
+	invite  chunkSet // that the peer should compare with ours
+	retryAt int64
+}
+
+func newRepairState(cfg *Config) *repairState {
+	return &repairState{
+		lastUsage: make(map[uint64]uint64), horizon: math.MaxInt64, rounds: cfg.Incarnation,
+		request:   1 << 32, // above the IDs of a join, whose responses have the same kind
+		routineAt: cfg.Born + compareInterval,
+	}
+}
+
+// Repair advances the comparison of r with the tables of peers, and serves their requests. It
+// returns the latest time at which it must be called again. Call it also after [Ledger.Receive],
+// once the [Output] has been processed. It does nothing unless [Config.Repairs] is set.
+func (g *Ledger) Repair(now int64, r Replica) (next int64) {
+	p := g.repair
+	if p == nil || g.join != nil || g.alive == 0 {
+		g.abandonExchange(now)
+		return math.MaxInt64
+	}
+	next = g.serveRequests(now, r)
+	if p.exchange != nil {
+		g.advanceExchange(now, r)
+	}
+	if p.exchange == nil && now >= p.wakeAt {
+		p.wakeAt = min(g.sendInvitations(now), g.startComparison(now, r))
+		g.reportRepairs(now)
+	}
+	if p.exchange != nil {
+		return min(next, p.exchange.retryAt)
+	}
+	return min(next, p.wakeAt)
+}
+
+// RepairStats returns the totals since the ledger was created.
+func (g *Ledger) RepairStats() RepairStats {
+	if g.repair == nil {
+		return RepairStats{}
+	}
+	return g.repair.stats
+}
+
+// compareSoon schedules a comparison with peer for when replication has settled.
+func (g *Ledger) compareSoon(now int64, peer uint64, chunks chunkSet) {
+	p := g.repair
+	if s := g.sources[peer]; s != nil {
+		s.repair.probe = true
+		s.repair.due |= chunks
+	}
+	if now >= p.unsettledUntil+lastResortDelay || p.unsettledUntil == 0 {
+		p.unsettledSince = now
+	}
+	p.unsettledUntil, p.wakeAt = now+settleDelay, now
+	if now-p.unsettledSince < maxSettleDelay {
+		g.abandonExchange(now)
+		p.resumeAt, p.blockedSince = p.unsettledUntil, now
+	}
+}
+
+// partner returns the receive state of l's peer if a comparison with it is possible, or nil.
+func (g *Ledger) partner(now int64, l *link) *source {
+	if l == nil || l.state != linkEstablished || !g.delivering(now, l.peer) || !g.sources[l.peer].repairs {
+		return nil
+	}
+	return g.sources[l.peer]
+}
+
+// startComparison starts the next comparison if it is due, and returns when to try again.
+func (g *Ledger) startComparison(now int64, r Replica) (next int64) {
+	p := g.repair
+	if now < p.resumeAt {
+		return p.resumeAt
+	}
+	if now >= p.routineAt {
+		p.routineAt = now + max(compareInterval, int64(g.alive)*intervalPerPeer)
+		g.setHorizon(now)
+		g.scheduleRoutine(now)
+	}
+	next, idle := p.routineAt, true
+	for range g.links {
+		p.turn %= len(g.links)
+		l := g.links[p.turn]
+		if s := g.partner(now, l); s != nil && (s.repair.probe || s.repair.due != 0) {
+			if now >= s.repair.retryAt {
+				g.startExchange(now, r, l.peer, s)
+				return now
+			}
+			next, idle = min(next, s.repair.retryAt), false
+		}
+		p.turn++
+	}
+	if idle {
+		p.expireDoubts(now)
+	}
+	return next
+}
+
+// scheduleRoutine schedules a comparison with the next peer in turn.
+func (g *Ledger) scheduleRoutine(now int64) {
+	for range g.links {
+		g.repair.rounds++
+		if s := g.partner(now, g.links[g.repair.rounds%uint64(len(g.links))]); s != nil {
+			s.repair.probe = true
+			return
+		}
+	}
+}
+
+// nextRange returns the chunks to compare with a peer, and whether to request all their keys.
+func (g *Ledger) nextRange(peer *peerRepair) (from, most int, whole bool) {
+	from, to := g.repair.nextChunk, Chunks
+	if peer.due != 0 {
+		from, to = bits.TrailingZeros64(uint64(peer.due)), bits.Len64(uint64(peer.due))
+	}
+	// A summary hides small differences, which are expected only for updates applied in time.
+	d := &g.repair.doubts[from]
+	whole = peer.whole&(1<<from) != 0 || len(d.late) > 0 && d.comparisons < maxDoubtCopies
+	return from, min(to-from, g.sameVectorRun(from)), whole
+}
+
+// inviteAll asks every peer to compare some chunks with ours.
+func (g *Ledger) inviteAll(now int64, chunks chunkSet) {
+	for _, l := range g.links {
+		if s := g.partner(now, l); s != nil {
+			s.repair.invite |= chunks
+		}
+	}
+}
+
+// sendInvitations sends the pending invitations, or returns when it can.
+func (g *Ledger) sendInvitations(now int64) (next int64) {
+	due := g.repair.inviteAt
+	for _, l := range g.links {
+		s := g.partner(now, l)
+		if s == nil || s.repair.invite == 0 {
+			continue
+		}
+		if now < due {
+			return due
+		}
+		h := header{kind: kindInvite, origin: g.cfg.Incarnation, peer: l.peer, session: l.session, nonce: l.nonce}
+		g.send(l.peer, encodeFrame(h, &invite{Chunks: s.repair.invite, Sent: now}))
+		s.repair.invite, g.repair.inviteAt = 0, now+inviteInterval
+	}
+	return math.MaxInt64
+}
+
+func (g *Ledger) handleInvite(now int64, s *source, m *invite) {
+	if g.repair != nil {
+		s.repair.due |= m.Chunks
+		g.repair.wakeAt = now
+	}
+}
+
+// reportRepairs logs the corrections since the last report.
+func (g *Ledger) reportRepairs(now int64) {
+	p := g.repair
+	p.reported.Comparisons = p.stats.Comparisons
+	if now < p.reportAt || p.stats == p.reported {
+		return
+	}
+	recovered, unexplained := p.stats.Recovered-p.reported.Recovered, p.stats.Unexplained-p.reported.Unexplained
+	if recovered+unexplained > 0 {
+		g.note(0, "repaired keys from peers: %d after missed or late updates, %d without a known cause", recovered, unexplained)
+	}
+	if n := p.stats.Conflicts - p.reported.Conflicts; n > 0 {
+		g.note(0, "possible loss of usage: kept the higher count of %d keys, because no reachable node has all updates", n)
+	}
+	p.reported, p.reportAt = p.stats, now+reportInterval
+}

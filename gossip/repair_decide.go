@@ -1,0 +1,277 @@
+package gossip
+
+import (
+	"errors"
+	"maps"
+	"math"
+	"slices"
+)
+
+// A Comparison is a peer's snapshot for [Replica.Reconcile]. Own lists the deltas of all origins
+// that the table includes and the snapshot lacks. Retired lists the local holds that the peer has
+// retired.
+type Comparison struct {
+	Chunk
+	Detail    []byte // from Replica.Snapshot
+	Whole     bool   // it has all keys; otherwise Reconcile only reports differences
+	RoundTrip int64  // to the peer, ns
+
+	relation     relation
+	ours, theirs []doubt // from chunk From on
+	unsure       map[uint64]bool
+	stats        *RepairStats
+}
+
+// A Resolution says which copy of a key wins if they differ.
+type Resolution uint8
+
+// Resolutions.
+const (
+	KeepLocal   Resolution = iota
+	TakePeer               // even if its usage is lower
+	TakeHigher             // neither is known to be right
+	ExpectEqual            // like TakeHigher, but both should be right, apart from clock differences
+)
+
+// relation is how a peer's chunk compares with ours.
+type relation uint8
+
+const (
+	relationEqual    relation = iota // both include the same usage
+	relationAhead                    // ours includes the peer's, and is better
+	relationBehind                   // the peer's includes ours, and is better
+	relationUnknown                  // we lack usage, and the coverage does not show whether the peer does
+	relationConflict                 // each lacks usage that the other includes
+)
+
+// Resolve returns the resolution for the key with the given hash, which must be in the chunk.
+func (c *Comparison) Resolve(hash uint64) Resolution {
+	i := ChunkOf(hash) - c.From
+	ours, theirs := c.ours[i].of(hash), c.theirs[i].of(hash)
+	switch {
+	case c.relation == relationBehind && !c.unsure[hash]:
+		return TakePeer
+	case c.relation != relationEqual:
+		return TakeHigher
+	case c.unsure[hash], ours < theirs:
+		return KeepLocal
+	case ours > theirs:
+		return TakePeer
+	case ours == doubtLate:
+		return TakeHigher
+	}
+	return ExpectEqual
+}
+
+// Lacking reports whether the snapshot includes updates that the table lacks.
+func (c *Comparison) Lacking() bool { return c.relation != relationEqual }
+
+// Corrected counts a key that was changed under the given resolution.
+func (c *Comparison) Corrected(r Resolution) {
+	if r == ExpectEqual {
+		c.stats.Unexplained++
+	} else {
+		c.stats.Recovered++
+	}
+}
+
+// relate compares two coverages. deliverable reports whether the difference includes usage that
+// its origin may still deliver.
+func (g *Ledger) relate(x *exchange, ours, theirs coverage) (r relation, deliverable bool) {
+	withJournal := coverage{claims: maps.Clone(theirs.claims)}
+	for origin := range ours.claims {
+		if k := theirs.claims[origin]; k.applied >= x.start.claims[origin].lastUsage {
+			k.applied = math.MaxUint64
+			withJournal.claims[origin] = k
+		}
+	}
+	// An origin that is about to be forgotten starts no repair, but still protects our usage.
+	behind, toUs := theirs.surplus(ours, min(g.repair.horizon, g.cfg.MaxMemory))
+	ahead, toPeer := ours.surplus(withJournal, g.repair.horizon)
+	sameImport := ours.importedAt == theirs.importedAt
+	switch {
+	case behind && ahead:
+		r = relationConflict
+	case ahead:
+		r = relationAhead
+	case behind && !sameImport:
+		r = relationUnknown
+	case behind, sameImport && theirs.merges < ours.merges:
+		r = relationBehind
+	case sameImport && ours.merges < theirs.merges:
+		r = relationAhead
+	}
+	return r, toUs || toPeer
+}
+
+// after returns the lineage of a chunk that was reconciled with theirs.
+func (l lineage) after(r relation, theirs lineage) lineage {
+	if r == relationBehind {
+		return theirs
+	}
+	l = lineage{max(l.merges, theirs.merges), max(l.importedAt, theirs.importedAt)}
+	if r == relationConflict {
+		l.merges++
+	}
+	return l
+}
+
+var errCoverageChanged = errors.New("gossip: the chunks' coverage changed during a comparison")
+
+// finishExchange acts on the complete response of the donor, whose receive state is s.
+func (g *Ledger) finishExchange(now int64, r Replica, s *source) error {
+	p, x := g.repair, g.repair.exchange
+	c := &Comparison{Whole: x.request.Whole, RoundTrip: g.link(x.peer).roundTrip.Value(), unsure: x.unsure, stats: &p.stats}
+	theirs, err := g.decodeTransfer(now, x.peer, s, &x.transfer, &c.Chunk)
+	if err != nil {
+		return err
+	}
+	if g.sameVectorRun(c.From) < c.To-c.From {
+		return errCoverageChanged
+	}
+	chunks := chunksBetween(c.From, c.To)
+	s.repair.due &^= chunks
+	s.repair.whole &^= chunks
+	if x.probe {
+		s.repair.probe, p.nextChunk = false, c.To%Chunks
+	}
+	p.resumeAt = now + pauseAfter(&c.Chunk)
+	p.stats.Comparisons++
+
+	retired := g.mergeRegisters(now, s, c)
+	ours, deliverable := g.coverage(now, c.From), false
+	if !theirs.abridged {
+		c.relation, deliverable = g.relate(x, ours, theirs.coverage)
+	}
+	affected := chunks
+	if x.probe { // a difference in coverage is rarely confined to one chunk
+		affected = allChunks
+	}
+	switch {
+	case c.relation == relationEqual:
+	case c.relation == relationAhead:
+		if !deliverable {
+			s.repair.invite |= affected
+		}
+		return nil
+	case c.relation == relationConflict && deliverable:
+		s.repair.due = 0 // a merge would lose usage that a link or another peer can still supply
+		return nil
+	case (c.relation == relationConflict || deliverable) && !g.lastResort(now):
+		s.repair.due |= affected
+		s.repair.retryAt = p.blockedSince + lastResortDelay
+		return nil
+	case !c.Whole:
+		s.repair.due |= affected
+		s.repair.whole |= chunks
+		return nil
+	default:
+		s.repair.due |= affected &^ chunks
+	}
+
+	c.Own, c.Detail, c.Retired = x.since(theirs.coverage, c.To), theirs.detail, g.holdsAmong(retired, &c.Chunk)
+	c.ours, c.theirs = p.doubts[c.From:c.To], theirs.doubts
+	outcome, err := r.Reconcile(now, c)
+	if err != nil {
+		return err
+	}
+	if !c.Whole && outcome != (Outcome{}) {
+		s.repair.due |= chunks
+		s.repair.whole |= chunks
+		return nil
+	}
+	if !theirs.abridged {
+		g.extendCoverage(now, c.From, c.To, ours, theirs.coverage, ours.after(c.relation, theirs.lineage))
+	}
+	g.updateDoubts(now, s, c)
+	if c.Whole {
+		g.finishCopy(now, c, retired, outcome)
+	}
+	return nil
+}
+
+// lastResort reports whether comparisons have waited long enough for a better source. When the
+// wait begins, it looks for one among all peers.
+func (g *Ledger) lastResort(now int64) bool {
+	p := g.repair
+	if p.blockedAt == 0 || now-p.blockedAt > 2*lastResortDelay {
+		p.blockedSince = now
+		for _, l := range g.links {
+			if s := g.partner(now, l); s != nil {
+				s.repair.probe = true
+			}
+		}
+	}
+	p.blockedAt = now
+	return now-p.blockedSince >= lastResortDelay
+}
+
+// mergeRegisters merges the holds, bans and overrides of a snapshot, which is safe whatever its
+// coverage. It returns the holds that the donor has retired.
+func (g *Ledger) mergeRegisters(now int64, s *source, c *Comparison) serialSet {
+	m, wall := g.outputMark(), now+c.Wall
+	expiring := func(o *Override) bool {
+		old := g.overrides.get(o.Limit, o.Hash)
+		return old != nil && old.Version == o.Version && o.Until <= wall+lateAfter
+	}
+	g.mergeOverrides(now, c.Donor, s, slices.DeleteFunc(slices.Clone(c.Overrides), expiring))
+	retired := g.mergeHolds(now, s, g.repair.exchange.transfer.SnapshotAt, &c.Chunk)
+	g.markOutputLate(m)
+
+	// An owner receives bans and overrides ahead of their writer's log, so recent ones are no repair.
+	for _, o := range g.out.Overrides[m.overrides:] {
+		if wall-int64(o.Version) > lateAfter {
+			c.stats.Recovered++
+		}
+	}
+	for _, update := range g.out.Records[m.records:] {
+		if !g.delivering(now, update.New.Writer) {
+			c.stats.Recovered++
+		}
+	}
+	return retired
+}
+
+// updateDoubts sets the doubts of the chunks that were compared.
+func (g *Ledger) updateDoubts(now int64, s *source, c *Comparison) {
+	var unresolved []uint64
+	for hash := range c.unsure {
+		if i := ChunkOf(hash) - c.From; 0 <= i && i < len(c.ours) && (c.Lacking() || c.ours[i].of(hash) > c.theirs[i].of(hash)) {
+			unresolved = append(unresolved, hash)
+		}
+	}
+	for i := range c.ours {
+		switch d := &c.ours[i]; {
+		case c.relation == relationBehind:
+			*d = c.theirs[i]
+		case c.relation != relationEqual:
+		case c.Whole || len(d.late) == 0 || d.comparisons >= maxDoubtCopies:
+			d.lower(now, &c.theirs[i])
+		default:
+			s.repair.due |= 1 << (c.From + i)
+		}
+	}
+	for _, hash := range unresolved {
+		if chunk := g.repair.markLate(hash); c.Lacking() {
+			s.repair.due |= chunk
+		}
+	}
+}
+
+// finishCopy follows the reconciliation of whole chunks.
+func (g *Ledger) finishCopy(now int64, c *Comparison, retired serialSet, outcome Outcome) {
+	g.standalone = false
+	g.extendRetired(now, &c.Chunk, retired)
+	for _, key := range c.Retired {
+		if r := g.register.known[key]; r != nil && r.Open { // a settled one may still be due to a third node
+			g.removeRecord(key)
+		}
+	}
+	if c.relation == relationConflict {
+		// Equal counts can hide a loss too, so a conflict never counts as nothing.
+		c.stats.Conflicts += int64(max(outcome.Behind+outcome.Ahead, 1))
+	}
+	if c.relation == relationConflict || c.relation != relationBehind && outcome != (Outcome{}) {
+		g.inviteAll(now, chunksBetween(c.From, c.To))
+	}
+}

@@ -1,0 +1,177 @@
+package gossip
+
+import "maps"
+
+// The result of applying updates depends on their order and on when they are applied. Of two
+// copies of a key that include the same updates, the one that applied them as they happened is
+// right. Each node therefore tracks the keys for which it did not.
+
+// doubtLevel ranks the copies of a key. The lower level wins.
+type doubtLevel uint8
+
+const (
+	doubtNone     doubtLevel = iota
+	doubtRestored            // read from a state file, so changes during the downtime applied late
+	doubtLate                // an update was applied late
+)
+
+const (
+	lateAfter       = 1_000_000_000 // ns; an older update counts as late
+	maxDoubtfulKeys = 512           // per chunk; beyond it, all of the chunk's keys count as late
+	doubtTTL        = 3_000_000_000 // ns after the first comparison; the copies have agreed by then
+	maxDoubtCopies  = 3             // comparisons of late keys that copy the whole chunk
+)
+
+// doubt holds the levels of one chunk's keys.
+type doubt struct {
+	level doubtLevel          // of the keys that are not in late
+	late  map[uint64]struct{} // by hash
+
+	comparisons int   // since the last key was added
+	comparedAt  int64 // time of the first of them
+}
+
+func (d *doubt) any() bool { return d.level != doubtNone || len(d.late) > 0 }
+
+func (d *doubt) of(hash uint64) doubtLevel {
+	if _, ok := d.late[hash]; ok {
+		return doubtLate
+	}
+	return d.level
+}
+
+func (d *doubt) add(hash uint64) {
+	d.comparisons = 0
+	switch {
+	case d.level == doubtLate:
+	case len(d.late) >= maxDoubtfulKeys:
+		d.level, d.late = doubtLate, nil
+	case d.late == nil:
+		d.late = map[uint64]struct{}{hash: {}}
+	default:
+		d.late[hash] = struct{}{}
+	}
+}
+
+// lower gives each key the lower of its levels here and in other, after the better copy has won.
+func (d *doubt) lower(now int64, other *doubt) {
+	if d.level == doubtLate {
+		d.late = other.late
+	} else {
+		maps.DeleteFunc(d.late, func(hash uint64, _ struct{}) bool { return other.of(hash) != doubtLate })
+	}
+	d.level = min(d.level, other.level)
+	if d.comparisons == 0 {
+		d.comparedAt = now
+	}
+	d.comparisons++
+}
+
+// markLate records that an update of a key was applied late, and returns the bit of its chunk.
+func (r *repairState) markLate(hash uint64) chunkSet {
+	r.doubts[ChunkOf(hash)].add(hash)
+	return 1 << ChunkOf(hash)
+}
+
+// outputMark is a position in the pending [Output].
+type outputMark struct{ charges, resets, records, overrides int }
+
+func (g *Ledger) outputMark() outputMark {
+	return outputMark{len(g.out.Charges), len(g.out.Resets), len(g.out.Records), len(g.out.Overrides)}
+}
+
+// markOutputLate marks the keys of the updates that were output after m, and returns their chunks.
+func (g *Ledger) markOutputLate(m outputMark) (chunks chunkSet) {
+	for i := m.charges; i < len(g.out.Charges); i++ {
+		chunks |= g.repair.markLate(g.out.Charges[i].Hash)
+	}
+	for _, r := range g.out.Resets[m.resets:] {
+		chunks |= g.repair.markLate(r.Hash)
+	}
+	for i := m.records; i < len(g.out.Records); i++ {
+		if r := &g.out.Records[i].New; r.carriesUsage() {
+			chunks |= g.repair.markLate(r.Hash)
+		}
+	}
+	for _, o := range g.out.Overrides[m.overrides:] {
+		chunks |= g.repair.markLate(o.Hash)
+	}
+	return chunks
+}
+
+// carriesUsage reports whether r counts in the table.
+func (r *Record) carriesUsage() bool { return r.Kind == RecordHold && r.Slots() == 0 }
+
+// observeBatch tracks a batch from origin, whose updates were output after m.
+func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []body, m outputMark, late bool) {
+	if g.repair == nil {
+		return
+	}
+	usage := m.charges < len(g.out.Charges) || m.resets < len(g.out.Resets)
+	for i := range bodies {
+		for _, r := range bodies[i].records {
+			usage = usage || r.Writer == origin && r.carriesUsage()
+		}
+	}
+	if usage {
+		g.noteUsage(origin, batch.to)
+	}
+	if x := g.repair.exchange; x != nil {
+		for i := m.charges; i < len(g.out.Charges); i++ {
+			x.record(origin, batch, g.out.Charges[i].Entry)
+		}
+		for _, r := range g.out.Resets[m.resets:] {
+			x.unsure[r.Hash] = true // the caller may apply only part of its refund
+		}
+	}
+	var chunks chunkSet
+	if late {
+		chunks = g.markOutputLate(m)
+	}
+	for i := m.records; i < len(g.out.Records); i++ {
+		r := &g.out.Records[i].New
+		if relayed := r.Writer != origin && !r.Cleared(); relayed && r.carriesUsage() {
+			chunks |= g.repair.markLate(r.Hash)
+		}
+	}
+	if chunks != 0 {
+		g.compareSoon(now, origin, chunks)
+	}
+}
+
+// observeStart tracks a part of a START from origin, whose updates were output after m.
+func (g *Ledger) observeStart(now int64, origin uint64, m outputMark) {
+	if g.repair == nil {
+		return
+	}
+	g.markOutputLate(m)
+	var chunks chunkSet
+	for c := range g.repair.doubts {
+		if g.repair.doubts[c].any() {
+			chunks |= 1 << c
+		}
+	}
+	g.compareSoon(now, origin, chunks)
+}
+
+// observeOwn tracks the entries of the newest local log record.
+func (g *Ledger) observeOwn(entries []Entry) {
+	if g.repair == nil {
+		return
+	}
+	g.noteUsage(g.cfg.Incarnation, g.log.head)
+	if x := g.repair.exchange; x != nil {
+		for _, e := range entries {
+			x.record(g.cfg.Incarnation, span{g.log.head - 1, g.log.head}, e)
+		}
+	}
+}
+
+// expireDoubts trusts the keys for which comparisons have found no better copy.
+func (r *repairState) expireDoubts(now int64) {
+	for c := range r.doubts {
+		if d := &r.doubts[c]; d.comparisons > 0 && now-d.comparedAt >= doubtTTL {
+			*d = doubt{}
+		}
+	}
+}

@@ -1,0 +1,230 @@
+package gossip
+
+import (
+	"maps"
+	"slices"
+)
+
+// Two running nodes compare chunks at a common position in every log, without pausing
+// replication. The requester sends its applied numbers and starts a journal of the deltas that it
+// applies. The donor takes its snapshot once it has reached those numbers. The requester waits
+// until it has reached the snapshot's numbers, and adds the later deltas from its journal.
+
+// exchange is this node's request for a peer's chunks.
+type exchange struct {
+	peer, session uint64
+	request       compare
+	probe         bool     // see peerRepair.probe
+	start         coverage // when the journal began
+	journal       []journalEntry
+	unsure        map[uint64]bool // hashes whose journal entries may not match the table
+	transfer      incomingTransfer
+
+	retryAt, progressAt int64
+}
+
+// journalEntry is a delta in local time, and the log records that it came from.
+type journalEntry struct {
+	origin uint64
+	batch  span
+	Entry
+}
+
+// maxJournal is the number of entries at which an exchange is abandoned.
+const maxJournal = 1 << 18
+
+func (x *exchange) record(origin uint64, batch span, e Entry) {
+	if c := ChunkOf(e.Hash); x.request.From <= c && c < x.request.To && len(x.journal) < maxJournal {
+		x.journal = append(x.journal, journalEntry{origin, batch, e})
+	}
+}
+
+// since returns the journal's deltas that a snapshot of the chunks before to lacks.
+func (x *exchange) since(theirs coverage, to int) (deltas []Entry) {
+	for _, e := range x.journal {
+		switch applied := theirs.claims[e.origin].applied; {
+		case ChunkOf(e.Hash) >= to:
+		case applied <= e.batch.from:
+			deltas = append(deltas, e.Entry)
+		case applied < e.batch.to: // the origin coalesced this batch differently for the donor
+			x.unsure[e.Hash] = true
+		}
+	}
+	return deltas
+}
+
+func (x *exchange) received() bool { return x.transfer.total > 0 && x.transfer.complete() }
+
+func (g *Ledger) startExchange(now int64, r Replica, peer uint64, s *source) {
+	p := g.repair
+	from, most, whole := g.nextRange(&s.repair)
+	to, summary := r.Summarize(now, peer, from, most, whole)
+	x := &exchange{
+		peer: peer, session: s.session, probe: s.repair.due == 0,
+		start: g.coverage(now, from), unsure: make(map[uint64]bool), progressAt: now,
+	}
+	p.request++
+	x.request = compare{
+		Request: p.request, From: from, To: to, Whole: whole,
+		Digest: g.digest(x.start), Numbers: x.start.liveOnly().numbers(), Summary: summary,
+	}
+	p.exchange = x
+	g.sendCompare(now, s, false)
+}
+
+// liveOnly returns c without the origins that are not delivering.
+func (c coverage) liveOnly() coverage {
+	c.claims = maps.Clone(c.claims)
+	maps.DeleteFunc(c.claims, func(_ uint64, k claim) bool { return !k.live })
+	return c
+}
+
+// numbers returns the applied numbers of c, sorted by origin.
+func (c coverage) numbers() (seqs []originSeq) {
+	for _, origin := range slices.Sorted(maps.Keys(c.claims)) {
+		k := c.claims[origin]
+		seqs = append(seqs, originSeq{origin, seqNum{seqKnown, k.applied}, k.silent})
+	}
+	return seqs
+}
+
+// sendCompare requests the missing parts of the response, like sendWant.
+func (g *Ledger) sendCompare(now int64, s *source, again bool) {
+	x := g.repair.exchange
+	x.retryAt = now + g.cfg.Resend
+	if l := g.link(x.peer); l != nil {
+		x.retryAt += l.roundTrip.Value()
+	}
+	m := x.request
+	m.Have, m.Again = len(x.transfer.bodies), again
+	if m.Have > 0 {
+		m.Numbers, m.Summary = nil, nil
+	}
+	g.reply(header{kind: kindCompare, origin: x.peer, peer: g.cfg.Incarnation, session: s.session, nonce: s.nonce}, &m)
+}
+
+// abandonExchange ends the comparison in progress, if any. Its chunks stay due.
+func (g *Ledger) abandonExchange(now int64) {
+	if p := g.repair; p != nil && p.exchange != nil {
+		if s := g.sources[p.exchange.peer]; s != nil {
+			s.repair.retryAt = now + settleDelay
+		}
+		p.exchange = nil
+	}
+}
+
+// handleRepairChunk buffers one part of the donor's response.
+func (g *Ledger) handleRepairChunk(now int64, h header, s *source, f *frame) error {
+	x, m := g.repair.exchange, f.chunk
+	if x == nil || h.origin != x.peer || m.Request != x.request.Request || m.From != x.request.From || m.To > x.request.To {
+		return nil
+	}
+	if !x.transfer.expects(m) {
+		return nil
+	}
+	if err := g.addPart(&x.transfer.reassembly, slices.Clone(f.body), f.size); err != nil {
+		g.abandonExchange(now)
+		return err
+	}
+	x.progressAt = now
+	if m.Parts > 1 {
+		g.sendCompare(now, s, false)
+	}
+	return nil
+}
+
+// advanceExchange finishes, repeats or abandons the request in progress.
+func (g *Ledger) advanceExchange(now int64, r Replica) {
+	x := g.repair.exchange
+	s := g.partner(now, g.link(x.peer))
+	switch {
+	case s == nil, s.session != x.session, len(x.journal) >= maxJournal, now-x.progressAt > exchangeTimeout:
+		g.abandonExchange(now)
+	case x.received() && g.reached(now, x.request.From, x.transfer.Numbers):
+		if err := g.finishExchange(now, r, s); err != nil {
+			s.repair = peerRepair{} // routine comparisons try again
+		}
+		g.repair.exchange = nil
+	case now < x.retryAt:
+	case x.received():
+		x.retryAt = now + g.cfg.Resend
+	default:
+		g.sendCompare(now, s, true)
+	}
+}
+
+// reached reports whether a chunk has the given numbers of all origins that deliver to this node.
+func (g *Ledger) reached(now int64, chunk int, numbers []originSeq) bool {
+	return !slices.ContainsFunc(numbers, func(n originSeq) bool {
+		s := g.sources[n.origin]
+		return s != nil && s.applied.at(chunk).N < n.N && g.delivering(now, n.origin)
+	})
+}
+
+// handleCompare queues a peer's request, or continues the response to it.
+func (g *Ledger) handleCompare(now int64, l *link, h header, m *compare) {
+	if g.repair == nil || l.state != linkEstablished || h.session != l.session || h.nonce != l.nonce {
+		return
+	}
+	switch t := l.transfer; {
+	case t != nil && t.Request == m.Request && m.Have >= t.Parts:
+		l.transfer = nil
+	case t != nil && t.Request == m.Request:
+		g.sendChunkParts(now, l, m.Have, m.Again)
+	case m.Have == 0:
+		l.compare, l.transfer = m, nil
+		if !slices.Contains(g.repair.requesters, l.peer) {
+			g.repair.requesters = append(g.repair.requesters, l.peer)
+		}
+	}
+}
+
+// serveRequests responds to the oldest request whose numbers this node has reached, and returns
+// when to try again.
+func (g *Ledger) serveRequests(now int64, r Replica) (next int64) {
+	p := g.repair
+	p.requesters = slices.DeleteFunc(p.requesters, func(peer uint64) bool {
+		l := g.link(peer)
+		if l == nil || l.compare == nil {
+			return true
+		}
+		if now >= p.serveAt && g.reached(now, l.compare.From, l.compare.Numbers) {
+			g.serveCompare(now, r, l)
+		}
+		return l.compare == nil
+	})
+	if len(p.requesters) > 0 && now < p.serveAt {
+		return p.serveAt
+	}
+	return now + compareInterval // a batch or the repeated request comes first
+}
+
+func (g *Ledger) serveCompare(now int64, r Replica, l *link) {
+	m := l.compare
+	l.compare = nil
+	c, detail, err := r.Snapshot(now, m.From, min(m.To-m.From, g.sameVectorRun(m.From)), m.Summary)
+	g.repair.serveAt = now + pauseAfter(&c)/4
+	if err != nil {
+		return
+	}
+	h := history{coverage: g.coverage(now, m.From), doubts: g.repair.doubts[c.From:c.To], detail: detail}
+	if !m.Whole && g.digest(h.coverage) == m.Digest {
+		h.coverage, h.abridged = h.liveOnly(), true
+	}
+	if m.Whole {
+		g.log.sent, g.standalone = g.log.head, false
+		c.Holds = g.withRetired(c.Holds, c.From, c.To)
+		g.announceBypass(now, l.peer, m, c.To)
+	}
+	if l.sent < g.log.head && !slices.Contains(l.boundaries, g.log.head) {
+		l.boundaries = append(l.boundaries, g.log.head) // so that the journal can be split there
+	}
+	g.sendChunk(now, l, chunk{Request: m.Request, From: c.From, To: c.To, SnapshotAt: now, Wall: now + c.Wall, Numbers: h.numbers()}, &c, h.encode())
+	if l.transfer.Parts == 1 {
+		l.transfer = nil // a repeated request gets a new snapshot
+	}
+}
+
+func pauseAfter(c *Chunk) int64 {
+	return minPauseAfter + pausePerRow*int64(len(c.Rows)+len(c.Holds)+len(c.Overrides))
+}

@@ -1,0 +1,164 @@
+package gossip
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+)
+
+// compare is a running node's request for the chunks [From, To). The response is a CHUNK.
+type compare struct {
+	Request  uint64
+	From, To int
+	Have     int  // as in want
+	Again    bool // as in want
+	Whole    bool // all keys and the whole coverage are requested
+	Digest   uint64
+	Numbers  []originSeq // for the donor to reach first
+	Summary  []byte      // from Replica.Summarize
+}
+
+// invite asks a peer to compare chunks with the origin's.
+type invite struct {
+	Chunks chunkSet
+	Sent   int64
+}
+
+func (m *compare) encode(e *encoder) {
+	e.fields(9)
+	e.uint(m.Request, uint64(m.From), uint64(m.To), uint64(m.Have))
+	e.bool(m.Again)
+	e.bool(m.Whole)
+	e.uint(m.Digest)
+	e.originSeqs(m.Numbers)
+	e.bin(append([]byte{}, m.Summary...))
+}
+
+func (d *decoder) compare() *compare {
+	m := &compare{
+		Request: d.uint(), From: d.small(), To: d.small(), Have: d.small(), Again: d.bool(), Whole: d.bool(),
+		Digest: d.uint(), Numbers: d.originSeqs(), Summary: bytes.Clone(d.bin()),
+	}
+	if m.From >= m.To || m.To > Chunks {
+		d.fail("range")
+	}
+	return m
+}
+
+func (m *invite) encode(e *encoder) {
+	e.fields(2)
+	e.uint(uint64(m.Chunks))
+	e.int(m.Sent)
+}
+
+// history accompanies the applied numbers of a snapshot, in a CHUNK or a state file.
+//
+//	[merges, importedAt, abridged, [[origin, lastUsage, live, [from, to…]]…], [[chunk, level, [hash…]]…], detail]
+type history struct {
+	coverage
+	abridged bool    // only live origins are listed, because the request's digest matched
+	doubts   []doubt // one for each chunk of the snapshot
+	detail   []byte  // from Replica.Snapshot or, in a state file, a batch body of postponed usage
+	imported bool    // the snapshot came from a version that writes no history
+}
+
+func (h *history) encode() []byte {
+	e := newEncoder(header{})
+	e.array(6)
+	e.uint(h.merges)
+	e.int(h.importedAt)
+	e.bool(h.abridged)
+	e.array(len(h.claims))
+	for _, origin := range slices.Sorted(maps.Keys(h.claims)) {
+		k := h.claims[origin]
+		e.array(4)
+		e.uint(origin, k.lastUsage)
+		e.bool(k.live)
+		e.array(2 * len(k.missing))
+		for _, gap := range k.missing {
+			e.uint(gap.from, gap.to)
+		}
+	}
+	var doubtful []int
+	for i := range h.doubts {
+		if h.doubts[i].any() {
+			doubtful = append(doubtful, i)
+		}
+	}
+	e.array(len(doubtful))
+	for _, i := range doubtful {
+		e.array(3)
+		e.uint(uint64(i), uint64(h.doubts[i].level))
+		e.array(len(h.doubts[i].late))
+		e.uint(slices.Sorted(maps.Keys(h.doubts[i].late))...)
+	}
+	e.bin(append([]byte{}, h.detail...))
+	return e.bytes()
+}
+
+// decodeHistory returns the history of a snapshot of the given number of chunks, taken at the
+// cluster time wall. Without data, every log record is assumed to be included and to have usage.
+func decodeHistory(data []byte, numbers []originSeq, chunks int, wall int64) (*history, error) {
+	h := &history{coverage: coverage{claims: make(map[uint64]claim, len(numbers))}, doubts: make([]doubt, chunks)}
+	for _, n := range numbers {
+		h.claims[n.origin] = claim{applied: n.N, lastUsage: n.N, silent: n.silent}
+	}
+	if len(data) == 0 {
+		h.imported, h.importedAt = true, max(wall, 1)
+		return h, nil
+	}
+	d := newDecoder(data)
+	if d.array(1) < 6 {
+		d.fail("history")
+	}
+	h.merges, h.importedAt, h.abridged = d.uint(), d.int(), d.bool()
+	for n := d.array(5); n > 0 && d.err == nil; n-- {
+		d.claim(h.claims)
+	}
+	for n := d.array(4); n > 0 && d.err == nil; n-- {
+		fields, i, level, hashes := d.array(1), d.small(), d.uint(), d.uints()
+		d.skip(fields - 3)
+		if i >= chunks {
+			d.fail("range")
+			break
+		}
+		h.doubts[i].level = doubtLevel(min(level, uint64(doubtLate)))
+		for _, hash := range hashes {
+			h.doubts[i].add(hash)
+		}
+	}
+	h.detail = d.bin()
+	return h, d.err
+}
+
+// claim completes one of claims.
+func (d *decoder) claim(claims map[uint64]claim) {
+	fields, origin, lastUsage, live, ends := d.array(1), d.uint(), d.uint(), d.bool(), d.uints()
+	d.skip(fields - 4)
+	k, listed := claims[origin]
+	if !listed {
+		return // a state file lists only the most recent origins
+	}
+	if len(ends)%2 != 0 || len(ends) > 2*maxMissing || !slices.IsSorted(append(ends, k.applied)) {
+		d.fail("gaps")
+		return
+	}
+	k.lastUsage, k.live, k.missing = min(lastUsage, k.applied), live, nil
+	for i := 0; i < len(ends); i += 2 {
+		k.missing = append(k.missing, span{ends[i], ends[i+1]})
+	}
+	claims[origin] = k
+}
+
+// appendHistoryBody adds a history to the bodies of a CHUNK. Older nodes skip the field.
+func appendHistoryBody(bodies [][]byte, empty, history []byte) [][]byte {
+	e := newEncoder(header{})
+	if len(bodies) == 1 && len(bodies[0])+len(history) < 1<<16 { // one frame for a routine comparison
+		bodies, empty = nil, bodies[0]
+	}
+	e.array(6)
+	e.buf.Write(empty[1:])
+	e.bin([]byte{}) // overrides
+	e.bin(history)
+	return append(bodies, e.bytes())
+}
