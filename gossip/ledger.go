@@ -18,6 +18,7 @@ type Ledger struct {
 	alive       int                // number of links to live peers
 	sources     map[uint64]*source // receive state per origin
 	pendingAcks []*source          // sources with a delayed acknowledgement
+	deferring   []*source          // sources that may have deferred batches
 	session     uint64             // latest session number; global because a peer may outlive its link
 	applyDelay  rolling.Max        // see Took
 	out         Output
@@ -183,7 +184,7 @@ func (g *Ledger) Goodbye() {
 func (g *Ledger) Tick(now int64) (next int64) {
 	g.expire(now)
 	g.expirePins(now)
-	next = min(g.tickJoin(now), g.flushAcks(now))
+	next = min(g.tickJoin(now), g.resumeBatches(now), g.flushAcks(now))
 	for _, l := range g.links {
 		next = min(next, g.tickLink(now, l))
 	}

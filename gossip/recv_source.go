@@ -32,8 +32,10 @@ type source struct {
 	notice  notice // waits for the log records before it
 	noticed uint64 // serial number of the last notice output
 
-	repairs bool // the origin compares chunks
-	repair  peerRepair
+	repairs  bool // the origin compares chunks
+	repair   peerRepair
+	usageAt  int64            // when a batch with usage was last applied
+	deferred *deferredBatches // nil if there are none
 
 	receivedAt int64       // when the last frame arrived
 	caughtUpAt int64       // when we last had everything the origin had sent; 0 if never
@@ -162,7 +164,7 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 	case kindStart:
 		g.handleStart(now, h, s, f)
 	case kindBatch:
-		return g.handleBatch(now, h, s, f)
+		return g.orderBatch(now, s, f)
 	case kindPing:
 		if s.started {
 			if len(s.parts.bodies) == 0 { // no batch is in flight
@@ -235,7 +237,9 @@ func (g *Ledger) sendWelcome(origin uint64, s *source, echo int64) {
 }
 
 // close resets the per-session state.
-func (s *source) close() { s.started, s.retaining, s.parts = false, false, reassembly{} }
+func (s *source) close() {
+	s.started, s.retaining, s.parts, s.deferred = false, false, reassembly{}, nil
+}
 
 // incompatibility returns why the sender of m must be rejected, or "" if it is compatible.
 func (g *Ledger) incompatibility(m *hello) string {

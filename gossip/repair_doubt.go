@@ -115,6 +115,7 @@ func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []bod
 	}
 	if usage {
 		g.noteUsage(origin, batch.to)
+		g.sources[origin].usageAt = now
 	}
 	if x := g.repair.exchange; x != nil {
 		for i := m.charges; i < len(g.out.Charges); i++ {

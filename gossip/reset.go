@@ -68,7 +68,7 @@ func (r *Reset) Size() int { return 144 + 16*(len(r.applied)+len(r.unacked)) }
 // AppendResets appends one log record with a key's resets and the entries that contain their
 // refunds, and sets each reset's Origin. The key's earlier usage must already be in the log.
 func (g *Ledger) AppendResets(now int64, entries []Entry, resets []*Reset) {
-	s := &segment{first: now, entries: slices.Clone(entries)}
+	s := &segment{first: now, entries: slices.Clone(entries), follows: g.predecessors(now, entries)}
 	for _, r := range resets {
 		r.Origin, r.seq, r.unacked = g.cfg.Incarnation, g.log.head+1, g.log.usageBefore(r)
 		for _, l := range g.links {
@@ -149,12 +149,16 @@ func (e *encoder) reset(r *Reset) {
 	e.uint(groupReset)
 	head := []wordPair{{r.Limit, r.Hash}, {uint64(r.Start), uint64(r.Per)}, {uint64(r.N), r.seq}, {uint64(r.At), uint64(r.Expires)}}
 	for _, pairs := range [][]wordPair{head, r.applied, r.unacked} {
-		data := make([]byte, 0, 16*len(pairs))
-		for _, c := range pairs {
-			data = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(data, c.key), c.value)
-		}
-		e.bin(data)
+		e.pairs(pairs)
 	}
+}
+
+func (e *encoder) pairs(pairs []wordPair) {
+	data := make([]byte, 0, 16*len(pairs))
+	for _, c := range pairs {
+		data = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(data, c.key), c.value)
+	}
+	e.bin(data)
 }
 
 // reset decodes a reset without its Origin. It returns nil if the reset is malformed.

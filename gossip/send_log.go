@@ -16,6 +16,7 @@ type segment struct {
 	packed     int     // if positive, the entries are only in parts[0] and this is their number
 	deferrable bool    // packed, and may be left unmerged; see deferral
 	resets     resetList
+	follows    []wordPair // see Ledger.predecessors
 	defs       []Definition
 	records    []RecordKey
 	index      entryIndex             // nil until the first merge
@@ -189,6 +190,7 @@ func (lg *log) merge(a, b *segment) *segment {
 	into.first, into.last = min(a.first, b.first), max(a.last, b.last)
 	a.resets.add(b.resets.all...)
 	into.resets = a.resets
+	into.follows = mergeFollows(a.follows, b.follows)
 	into.defs = mergeDefs(a.defs, b.defs)
 	into.from, into.to, into.parts = a.from, b.to, nil
 	if len(into.entries) >= 2*max(into.pruned, 16) {
@@ -330,5 +332,5 @@ func (s *segment) size() int {
 	for _, p := range s.parts {
 		n += len(p)
 	}
-	return n + s.resets.bytes
+	return n + s.resets.bytes + 16*len(s.follows)
 }

@@ -76,7 +76,12 @@ func (e *encoder) body(s *segment, entries []Entry, defs []Definition, records [
 	e.int(min(s.first, s.last))
 	e.definitions(defs)
 	groups := groups(entries, s.last)
-	e.array(len(resets) + len(groups))
+	e.array(min(len(s.follows), 1) + len(resets) + len(groups))
+	if len(s.follows) > 0 {
+		e.array(2)
+		e.uint(groupFollows)
+		e.pairs(s.follows)
+	}
 	for _, r := range resets {
 		e.reset(r)
 	}

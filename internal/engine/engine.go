@@ -60,7 +60,7 @@ type Table interface {
 // call back into the engine.
 type Config struct {
 	Table  Table
-	Ledger gossip.Config // New sets Born, Expired, Stale, Memory, Notices and, if nil, Compose
+	Ledger gossip.Config // New sets Born, Expired, Stale, Overdraws, Memory, Notices and, if nil, Compose
 	Sync   int64         // interval between full flushes, ns; default 100 ms
 
 	// CutKeys is the approximate number of keys in one snapshot step. A step delays this node's
@@ -167,7 +167,7 @@ func New(now int64, cfg Config) *Engine {
 	if cfg.Ledger.Compose == nil {
 		cfg.Ledger.Compose = e.compose
 	}
-	cfg.Ledger.Expired, cfg.Ledger.Stale = e.windowExpired, e.stale
+	cfg.Ledger.Expired, cfg.Ledger.Stale, cfg.Ledger.Overdraws = e.windowExpired, e.stale, e.overdraws
 	cfg.Ledger.Memory = func() int64 { return e.maxRetention }
 	e.ledger = gossip.New(cfg.Ledger)
 	e.holdSet = newHoldSet(2 * e.ledger.PartitionMemory())

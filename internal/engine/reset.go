@@ -59,6 +59,16 @@ func (e *Engine) ClearHolds(now int64, l *table.Limit, hash uint64) {
 	e.ledger.ClearHolds(now, keys)
 }
 
+// overdraws reports whether a remote refund exceeds the key's usage.
+func (e *Engine) overdraws(refund gossip.Entry) bool {
+	l := e.table.Lookup(refund.Limit)
+	if l == nil || !l.Def().Shared {
+		return false
+	}
+	used, _ := e.table.Used(l, refund.Hash, e.clockAt)
+	return used < -refund.N
+}
+
 // cleared reports whether the newest version of r is a cleared hold.
 func (e *Engine) cleared(r *gossip.Record) bool {
 	newest, _ := e.ledger.Record(r.Key())

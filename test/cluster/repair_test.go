@@ -384,3 +384,31 @@ func TestExpectedDifferencesAreNotRepaired(t *testing.T) {
 		})
 	}
 }
+
+// C joins without reaching B, which therefore does not retain its log for C.
+func TestUnconfirmedJoinEndsInAgreement(t *testing.T) {
+	withQuota(t, "5/day algorithm=fixed-window mode=owner on_failure=closed", func(c *trio) {
+		c.start(0, 1)
+		c.heal() // past the time for which new nodes retain their logs
+		c.Net.Cut(nodetest.IP(1), nodetest.IP(2))
+		c.Net.Cut(nodetest.IP(2), nodetest.IP(1))
+		c.start(2)
+		var allowed [150]int64
+		for range 2 {
+			for k := range allowed {
+				allowed[k] += nodetest.CountAllowed(c.nodes[k%2], fmt.Sprint(k), c.limit, 4)
+			}
+			c.Net.Heal()
+			c.AwaitCluster(c.nodes[:]...)
+		}
+		c.heal()
+		over := 0
+		for k, n := range allowed {
+			c.check(fmt.Sprint(k), 5-n)
+			if n > 5 {
+				over++
+			}
+		}
+		c.Logf("%d keys exceeded the limit", over)
+	})
+}
