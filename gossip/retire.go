@@ -166,11 +166,14 @@ func (g *Ledger) fold(r *Record) bool {
 }
 
 // pruneRecordKeys drops the log's references to forgotten records where they are the majority.
+// Overrides are referenced in the same way, but are not in the register.
 func (g *Ledger) pruneRecordKeys() {
+	forgotten := func(k RecordKey) bool { return k.Kind != RecordOverride && g.register.known[k] == nil }
+	current := len(g.register.known) + g.overrides.active + g.overrides.removed
 	for _, s := range g.log.segments {
-		if len(s.records) > 2*len(g.register.known) {
+		if len(s.records) > 2*current {
 			g.log.bytes -= s.size()
-			s.records = slices.DeleteFunc(s.records, func(k RecordKey) bool { return g.register.known[k] == nil })
+			s.records = slices.DeleteFunc(s.records, forgotten)
 			s.recordSet = nil
 			g.log.bytes += s.size()
 		}
