@@ -18,11 +18,11 @@ func TestStrangersAreRefused(t *testing.T) {
 		note  string
 	}{
 		"same":            {hello{Version, Oldest, 7, 0, wallOffset{}, false, false, false, false}, true, ""},
-		"newer, compat":   {hello{Version + 5, Version, 7, 0, wallOffset{}, false, false, false}, true, ""},
-		"newer":           {hello{Version + 5, Version + 1, 7, 0, wallOffset{}, false, false, false}, false, "protocol"},
+		"newer, compat":   {hello{Version + 5, Version, 7, 0, wallOffset{}, false, false, false, false}, true, ""},
+		"newer":           {hello{Version + 5, Version + 1, 7, 0, wallOffset{}, false, false, false, false}, false, "protocol"},
 		"older":           {hello{Oldest - 1, Oldest - 1, 7, 0, wallOffset{}, false, false, false, false}, false, "protocol"},
 		"another seed":    {hello{Version, Oldest, 8, 0, wallOffset{}, false, false, false, false}, false, "seed"},
-		"both are faulty": {hello{Version + 5, Version + 1, 8, 0, wallOffset{}, false, false, false}, false, "protocol"},
+		"both are faulty": {hello{Version + 5, Version + 1, 8, 0, wallOffset{}, false, false, false, false}, false, "protocol"},
 	} {
 		w := newWorld(t)
 		a, b := w.born("a"), w.born("b")

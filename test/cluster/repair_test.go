@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -52,19 +54,24 @@ func quota(r *nodetest.Rig, text string) stint.Limit {
 	return l.WithName("quota")
 }
 
-// start opens nodes with the running ones as seeds, and waits until each is ready.
+// open opens a node with the running ones as seeds.
+func (c *trio) open(i int) {
+	cfg := c.Config(i)
+	cfg.Join, cfg.StateFile = nil, c.files[i]
+	for j, n := range c.nodes {
+		if n != nil {
+			cfg.Join = append(cfg.Join, nodetest.Addr(j))
+		}
+	}
+	cfg.Transport = configuredTransport{cfg.Transport, func(e *engine.Config) { c.tables[i] = e.Table }}
+	c.opened[i], c.nodes[i] = time.Now(), c.Open(cfg)
+	c.must(c.nodes[i].SetLimit(c.limit))
+}
+
+// start opens nodes and waits until each is ready.
 func (c *trio) start(places ...int) {
 	for _, i := range places {
-		cfg := c.Config(i)
-		cfg.Join, cfg.StateFile = nil, c.files[i]
-		for j, n := range c.nodes {
-			if n != nil {
-				cfg.Join = append(cfg.Join, nodetest.Addr(j))
-			}
-		}
-		cfg.Transport = configuredTransport{cfg.Transport, func(e *engine.Config) { c.tables[i] = e.Table }}
-		c.opened[i], c.nodes[i] = time.Now(), c.Open(cfg)
-		c.must(c.nodes[i].SetLimit(c.limit))
+		c.open(i)
 		c.must(c.nodes[i].Ready(c.Context()))
 	}
 	time.Sleep(time.Second)
@@ -385,30 +392,39 @@ func TestExpectedDifferencesAreNotRepaired(t *testing.T) {
 	}
 }
 
-// C joins without reaching B, which therefore does not retain its log for C.
-func TestUnconfirmedJoinEndsInAgreement(t *testing.T) {
-	withQuota(t, "5/day algorithm=fixed-window mode=owner on_failure=closed", func(c *trio) {
-		c.start(0, 1)
-		c.heal() // past the time for which new nodes retain their logs
-		c.Net.Cut(nodetest.IP(1), nodetest.IP(2))
-		c.Net.Cut(nodetest.IP(2), nodetest.IP(1))
-		c.start(2)
-		var allowed [150]int64
-		for range 2 {
-			for k := range allowed {
-				allowed[k] += nodetest.CountAllowed(c.nodes[k%2], fmt.Sprint(k), c.limit, 4)
-			}
-			c.Net.Heal()
-			c.AwaitCluster(c.nodes[:]...)
-		}
-		c.heal()
-		over := 0
-		for k, n := range allowed {
-			c.check(fmt.Sprint(k), 5-n)
-			if n > 5 {
-				over++
-			}
-		}
-		c.Logf("%d keys exceeded the limit", over)
-	})
+// C joins without reaching B, which therefore does not retain its log for C. Each key is used
+// twice, so that some are used both before and after they move to C.
+func TestUnconfirmedJoinKeepsOwnerLimits(t *testing.T) {
+	const rounds, keys, apart = 40, 12, 6
+	for _, healAt := range []int{8, 14, 21, 24, 30} {
+		t.Run(fmt.Sprint(healAt), func(t *testing.T) {
+			withQuota(t, "5/day algorithm=fixed-window mode=owner on_failure=closed", func(c *trio) {
+				c.start(0, 1)
+				c.heal() // past the time for which new nodes retain their logs
+				c.Net.Cut(nodetest.IP(1), nodetest.IP(2))
+				c.Net.Cut(nodetest.IP(2), nodetest.IP(1))
+				c.open(2)
+				var allowed [(rounds + apart) * keys]int64
+				for round := range rounds {
+					if round == healAt {
+						c.Net.Heal()
+					}
+					var wg sync.WaitGroup
+					for i := range 2 * keys {
+						k := (round+i/keys*apart)*keys + i%keys
+						wg.Go(func() { allowed[k] += nodetest.CountAllowed(c.nodes[k%3], fmt.Sprint(k), c.limit, 4) })
+					}
+					time.Sleep(500 * time.Millisecond)
+					wg.Wait()
+				}
+				c.heal()
+				for k, n := range allowed {
+					c.check(fmt.Sprint(k), 5-n)
+				}
+				if n := slices.Max(allowed[:]); n != 5 {
+					c.Errorf("up to %d takes were allowed per key, want 5", n)
+				}
+			})
+		})
+	}
 }

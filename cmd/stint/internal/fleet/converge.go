@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -13,6 +14,9 @@ import (
 // and node, and how long that took. used turns what is left of a key into its count.
 func (h *History) Converge(ctx context.Context, nodes []*Node, within time.Duration, used func(k Key, left int64) int64) (counts [][]int64, took time.Duration, err error) {
 	want := h.Want()
+	if slices.ContainsFunc(want, func(w Want) bool { return w.Crashed > 0 }) {
+		within += 30 * time.Second // only repair spreads what a crashed node sent to some of its peers
+	}
 	var wrong error
 	took, err = Await(within, func() bool {
 		counts, wrong = h.counts(nodes, used)

@@ -70,8 +70,7 @@ func (h *History) Spends() []Spend {
 	return h.spends[:len(h.spends):len(h.spends)]
 }
 
-// A Want is what a key's count must be: Least ≤ count ≤ Most, and the same at every node if
-// nothing is Crashed.
+// A Want is what a key's count must be: Least ≤ count ≤ Most, and the same at every node.
 type Want struct {
 	Told        int64 // events that clients were told they have, less those that they gave back
 	Least, Most int64
@@ -88,7 +87,7 @@ func (w Want) Check(counts []int64) error {
 		if n < w.Least || n > w.Most {
 			return fmt.Errorf("counts %d, want %d to %d of %d told (%d unknown, %d crashed)", counts, w.Least, w.Most, w.Told, w.Unknown, w.Crashed)
 		}
-		if n != counts[0] && w.Crashed == 0 {
+		if n != counts[0] {
 			return fmt.Errorf("counts %d differ, of %d told (%d unknown)", counts, w.Told, w.Unknown)
 		}
 	}

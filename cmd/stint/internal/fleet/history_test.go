@@ -52,7 +52,7 @@ func TestWant(t *testing.T) {
 				t.Errorf("%s: counts %d pass, of %d to %d", name, wrong, w.Least, w.Most)
 			}
 		}
-		if err := w.Check([]int64{w.Least, w.Most}); (err == nil) != (w.Exact() || w.Crashed > 0) {
+		if err := w.Check([]int64{w.Least, w.Most}); (err == nil) != w.Exact() {
 			t.Errorf("%s: counts %d and %d that differ: %v", name, w.Least, w.Most, err)
 		}
 	}

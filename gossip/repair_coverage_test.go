@@ -1,0 +1,81 @@
+package gossip
+
+import (
+	"math/bits"
+	"reflect"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+// claimOf returns the claim to the log records whose bits are set, the lowest being record 1.
+func claimOf(set uint8, lastUsage uint64) claim {
+	c := claim{applied: uint64(bits.Len8(set))}
+	c.lastUsage = min(lastUsage, c.applied)
+	for i := range c.applied {
+		if set>>i&1 == 0 {
+			c.missing = withGap(c.missing, span{i, i + 1})
+		}
+	}
+	return c
+}
+
+func TestClaimsActAsSets(t *testing.T) {
+	for a := range 256 {
+		for b := range 256 {
+			for _, last := range []uint64{0, 3, 8} {
+				x, y := claimOf(uint8(a), last), claimOf(uint8(b), last)
+				if got, want := x.exceeds(y), a&^b&(1<<last-1) != 0; got != want {
+					t.Fatalf("%+v exceeds %+v: got %v", x, y, got)
+				}
+				if got, want := x.union(y), claimOf(uint8(a|b), last); !reflect.DeepEqual(got, want) {
+					t.Fatalf("union of %+v and %+v: got %+v, want %+v", x, y, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestManyGapsAreJoined(t *testing.T) {
+	var gaps []span
+	for i := range uint64(100) {
+		gaps = withGap(gaps, span{2 * i, 2*i + 1})
+	}
+	if len(gaps) != maxMissing || gaps[maxMissing-1] != (span{2 * (maxMissing - 1), 199}) {
+		t.Errorf("got %v, want %d gaps that cover all the skipped log records", gaps, maxMissing)
+	}
+}
+
+func TestHistoryRoundTrip(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		h := &history{coverage: coverage{claims: map[uint64]claim{}}, doubts: make([]doubt, 3), detail: []byte("detail")}
+		h.merges, h.importedAt, h.abridged = rapid.Uint64().Draw(t, "merges"), rapid.Int64().Draw(t, "imported"), rapid.Bool().Draw(t, "abridged")
+		for origin, set := range rapid.MapOf(rapid.Uint64(), rapid.Uint8()).Draw(t, "claims") {
+			h.claims[origin] = claimOf(set, origin%9)
+		}
+		h.doubts[2].level = doubtRestored
+		for _, hash := range rapid.SliceOf(rapid.Uint64()).Draw(t, "late") {
+			h.doubts[hash%3].add(hash)
+		}
+		got, err := decodeHistory(h.encode(), h.numbers(), len(h.doubts), 1)
+		if err != nil || !reflect.DeepEqual(got, h) {
+			t.Fatalf("got %+v, %v; want %+v", got, err, h)
+		}
+	})
+}
+
+func FuzzHistory(f *testing.F) {
+	h := &history{coverage: coverage{claims: map[uint64]claim{1: claimOf(0b1010_0110, 5)}}, doubts: make([]doubt, 2)}
+	h.doubts[1].add(7)
+	f.Add(h.encode())
+	f.Fuzz(func(t *testing.T, data []byte) {
+		got, err := decodeHistory(data, h.numbers(), len(h.doubts), 1)
+		if err != nil {
+			return
+		}
+		k := got.claims[1]
+		if both := k.union(h.claims[1]); k.exceeds(k) || both.applied != 8 || len(both.missing) > maxMissing {
+			t.Errorf("accepted the inconsistent claim %+v", k)
+		}
+	})
+}
