@@ -32,6 +32,11 @@
 // A joining node asks every peer to retain its log, copies the table of one ready peer, the
 // donor, and then receives each log from the point that the copy includes.
 //
+// # Repair
+//
+// With [Config.Repairs], running nodes compare their tables through [Ledger.Repair]. A node that
+// missed log records, or applied them late, copies the affected keys from one that did not.
+//
 // See docs/internals/protocol.md for the wire format and the session rules, and
 // docs/internals/design.md for the model behind them.
 package gossip

@@ -72,7 +72,7 @@ func (j *join) dropDonor() { j.donor, j.transfer, j.donorWaiting = 0, incomingTr
 // A node that became ready on its own may join later, when it discovers a ready peer or one
 // with a newer state file. It does not if it has already sent part of its log, or if it has
 // applied a peer's updates and has no state file. Two clusters that formed separately therefore
-// exchange only what their logs still contain.
+// exchange what their logs still contain, and the rest through [Ledger.Repair].
 func (g *Ledger) Joining() bool { return g.join != nil }
 
 // maybeRejoin is called on discovering a ready peer or one with a newer state file. If this
