@@ -197,7 +197,8 @@ func (n *Node) Ready(ctx context.Context) error {
 
 // Close sends the remaining usage to peers and to the strict store, leaves the cluster,
 // saves the state file and stops all goroutines. It waits for live peers, including those
-// still joining, but not for dead ones. Stopping membership can take up to a second more.
+// still joining, but not for dead ones. If they need its counts after a partition, that can
+// take up to 15 seconds. Stopping membership can take up to a second more.
 //
 // If ctx ends first, Close stops waiting and returns an error that says what was not
 // delivered. The node shuts down in either case. Later calls return the same result.
@@ -217,6 +218,7 @@ func (n *Node) shutdown(ctx context.Context) (err error) {
 		go func() { flushed <- n.strict.Close(ctx) }()
 	}
 	if n.cluster != nil {
+		n.awaitRepair(ctx)
 		err = n.leave(ctx)
 		n.forwarder.Close()
 		if cerr := n.cluster.Close(ctx); err == nil {
@@ -236,6 +238,28 @@ func (n *Node) shutdown(ctx context.Context) (err error) {
 		}
 	}
 	return err
+}
+
+// awaitRepair gives peers time to copy what only this node may have. It leaves at least half of
+// ctx's time for the rest of the shutdown.
+func (n *Node) awaitRepair(ctx context.Context) {
+	wait := 15 * time.Second
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	for ctx.Err() == nil {
+		var done bool
+		n.withEngine(func(now int64) { done = n.engine.HandOver(now) })
+		if done {
+			return
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(5 * time.Millisecond):
+		}
+	}
 }
 
 // leave hands over its keys and last deltas, waits for live peers to acknowledge them and signs off.

@@ -95,6 +95,9 @@ type peerRepair struct {
 	whole   chunkSet // to copy, because a sample differed
 	invite  chunkSet // that the peer should compare with ours
 	retryAt int64
+
+	confirmed bool  // the last comparison in this session found that it needs nothing from us
+	confirmAt int64 // when a leaving node may check that again
 }
 
 func newRepairState(cfg *Config) *repairState {

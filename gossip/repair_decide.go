@@ -143,6 +143,7 @@ func (g *Ledger) finishExchange(now int64, r Replica, s *source) error {
 	if !theirs.abridged {
 		c.relation, deliverable = g.relate(x, ours, theirs.coverage)
 	}
+	s.repair.confirmed, s.repair.confirmAt = !g.needsUs(ours, theirs), now+confirmInterval
 	affected := chunks
 	if x.probe { // a difference in coverage is rarely confined to one chunk
 		affected = allChunks

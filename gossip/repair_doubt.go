@@ -145,6 +145,7 @@ func (g *Ledger) observeStart(now int64, origin uint64, m outputMark) {
 	if g.repair == nil {
 		return
 	}
+	g.sources[origin].repair.confirmed = false
 	g.markOutputLate(m)
 	var chunks chunkSet
 	for c := range g.repair.doubts {

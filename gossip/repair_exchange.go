@@ -142,7 +142,7 @@ func (g *Ledger) advanceExchange(now int64, r Replica) {
 		g.abandonExchange(now)
 	case x.received() && g.reached(now, x.request.From, x.transfer.Numbers):
 		if err := g.finishExchange(now, r, s); err != nil {
-			s.repair = peerRepair{} // routine comparisons try again
+			s.repair = peerRepair{confirmed: true} // routine comparisons try again
 		}
 		g.repair.exchange = nil
 	case now < x.retryAt:
@@ -207,7 +207,7 @@ func (g *Ledger) serveCompare(now int64, r Replica, l *link) {
 	if err != nil {
 		return
 	}
-	h := history{coverage: g.coverage(now, m.From), doubts: g.repair.doubts[c.From:c.To], detail: detail}
+	h := history{coverage: g.coverage(now, m.From), doubts: g.repair.doubts[c.From:c.To], detail: detail, uniform: g.uniform()}
 	if !m.Whole && g.digest(h.coverage) == m.Digest {
 		h.coverage, h.abridged = h.liveOnly(), true
 	}

@@ -53,10 +53,11 @@ func (m *invite) encode(e *encoder) {
 
 // history accompanies the applied numbers of a snapshot, in a CHUNK or a state file.
 //
-//	[merges, importedAt, abridged, [[origin, lastUsage, live, [from, to…]]…], [[chunk, level, [hash…]]…], detail]
+//	[merges, importedAt, abridged, uniform, [[origin, lastUsage, live, [from, to…]]…], [[chunk, level, [hash…]]…], detail]
 type history struct {
 	coverage
 	abridged bool    // only live origins are listed, because the request's digest matched
+	uniform  bool    // see Ledger.uniform; only in response to COMPARE
 	doubts   []doubt // one for each chunk of the snapshot
 	detail   []byte  // from Replica.Snapshot or, in a state file, a batch body of postponed usage
 	imported bool    // the snapshot came from a version that writes no history
@@ -64,10 +65,11 @@ type history struct {
 
 func (h *history) encode() []byte {
 	e := newEncoder(header{})
-	e.array(6)
+	e.array(7)
 	e.uint(h.merges)
 	e.int(h.importedAt)
 	e.bool(h.abridged)
+	e.bool(h.uniform)
 	e.array(len(h.claims))
 	for _, origin := range slices.Sorted(maps.Keys(h.claims)) {
 		k := h.claims[origin]
@@ -108,10 +110,10 @@ func decodeHistory(data []byte, numbers []originSeq, chunks int, wall int64) (*h
 		return h, nil
 	}
 	d := newDecoder(data)
-	if d.array(1) < 6 {
+	if d.array(1) < 7 {
 		d.fail("history")
 	}
-	h.merges, h.importedAt, h.abridged = d.uint(), d.int(), d.bool()
+	h.merges, h.importedAt, h.abridged, h.uniform = d.uint(), d.int(), d.bool(), d.bool()
 	for n := d.array(5); n > 0 && d.err == nil; n-- {
 		d.claim(h.claims)
 	}

@@ -171,6 +171,20 @@ func TestUsageOfReplacedNodeArrives(t *testing.T) {
 	})
 }
 
+func TestLastCompleteCopyLeavesAfterHealing(t *testing.T) {
+	eachQuota(t, func(c *trio) {
+		c.start(0, 1, 2)
+		c.isolateC()
+		c.take(0, "k", 900)
+		c.stop(0)
+		c.Net.Heal()
+		c.AwaitCluster(c.nodes[1:]...)
+		c.stop(1)
+		c.start(0, 1)
+		c.check("k", 100)
+	})
+}
+
 func TestStaleStateFileKeepsReset(t *testing.T) {
 	withQuota(t, "1000/720h", func(c *trio) {
 		c.useFile(2)
