@@ -24,3 +24,6 @@ func Bubble(t *testing.T, f func(t *testing.T)) {
 	defer logRepeat(t)
 	synctest.Test(t, f)
 }
+
+// Race reports whether the race detector is enabled.
+func Race() bool { return raceEnabled }

@@ -48,7 +48,7 @@ var stint = architecture{
 		"cmd/stint": 11, "statuspage": 11,
 
 		"deploy": 12, "test/arch": 12, "test/cluster": 12, "test/compat": 12, "test/perf": 12,
-		"test/owner": 12, "test/security": 12, "test/strict": 12,
+		"test/differential": 12, "test/owner": 12, "test/security": 12, "test/strict": 12,
 	},
 	owners: map[string][]string{
 		"github.com/hashicorp/memberlist":     {"cluster"},

@@ -1,0 +1,196 @@
+package differential_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/stint-go/stint"
+)
+
+const (
+	patience = 30 * time.Second // for any condition, in virtual time
+
+	// How long repair takes. Equal counts do not show that it is done, because a paused key hides
+	// its usage and a hold its refund.
+	promptRepair     = 1500 * time.Millisecond
+	lastResortRepair = 8 * time.Second // around a broken link, or by maximum
+	routineRepair    = 4500 * time.Millisecond
+)
+
+// Kinds of failure.
+const (
+	wrongAnswer  = "wrong answer"
+	wrongReplica = "wrong replica"
+	disagreement = "nodes disagree"
+)
+
+// await polls until check passes.
+func (r *run) await(check func() *failure) {
+	began := time.Now()
+	for f := check(); f != nil; f = check() {
+		waited := time.Since(began)
+		if waited > patience {
+			r.require(f)
+		}
+		time.Sleep(min(10*time.Millisecond+waited/4, time.Second))
+	}
+}
+
+func (r *run) awaitSessions(group []*node) {
+	r.await(func() *failure {
+		for _, n := range group {
+			if f := r.checkSessions(n); f != nil {
+				return f
+			}
+		}
+		return nil
+	})
+}
+
+// admit checks a node that has just become ready. It has what all of its possible donors had.
+func (r *run) admit(n *node) {
+	group := r.group(n)
+	r.deliver(group...)
+	if donors := group[1:]; len(donors) > 0 && !r.noteConflicts(group) {
+		for u := range donors[0].knows {
+			if allExpect(donors, []*update{u}) {
+				n.knows.add(u)
+			}
+		}
+	}
+	r.converge(group)
+}
+
+// converge waits until a connected group agrees, with each other and with the reference.
+func (r *run) converge(group []*node) {
+	if len(group) == 0 {
+		return
+	}
+	r.deliver(group...)
+	r.awaitSessions(group)
+	conflict := r.noteConflicts(group)
+	behind := r.pool(group)
+	switch {
+	case conflict, behind && r.hasBrokenLink(group):
+		time.Sleep(lastResortRepair)
+	case behind:
+		time.Sleep(promptRepair)
+	}
+	r.await(func() *failure { return r.checkReplicas(group) })
+	for _, c := range r.counters {
+		r.checks++
+		if r.comparable(c, group[0]) {
+			r.exactChecks++
+		}
+	}
+}
+
+func (r *run) comparable(c *counter, n *node) bool {
+	return c.exempt == "" && n.knows.hasAll(c.updates)
+}
+
+// A view is one node's own copy of a counter.
+type view struct {
+	node  string
+	limit stint.Limit
+	used  int64
+	ban   time.Duration
+	peek  stint.Decision
+}
+
+func (n *node) view(c *counter) view {
+	limiter := n.limiters[c.limit]
+	v := view{node: n.Name(), limit: limiter.LimitFor(c.key).WithMode(stint.Shared).WithName("")}
+	l, now := n.table.Lookup(c.limitID), int64(time.Since(n.opened))
+	used, ban := n.table.Used(l, l.Hash(c.key), now)
+	v.used, v.ban = used, time.Duration(ban)
+	if limiter.Limit().Mode == stint.Shared {
+		v.peek = limiter.Peek(c.key)
+		v.peek.Delay, v.peek.Banned = 0, false
+	} else if c.limit != slotFamily { // slots are not in the table
+		p := n.table.Peek(l, l.Hash(c.key), now, 1)
+		v.peek = stint.Decision{Remaining: p.Remaining, RetryAfter: time.Duration(p.RetryAfter), ResetAfter: time.Duration(p.ResetAfter)}
+	}
+	return v
+}
+
+func (v view) String() string {
+	text := fmt.Sprintf("\n\t%s: used %d of %v, %s", v.node, v.used, v.limit, describe(v.peek))
+	if v.ban > 0 {
+		text += fmt.Sprint(", banned for ", v.ban.Round(time.Millisecond))
+	}
+	return text
+}
+
+func describe(d stint.Decision) string {
+	text := fmt.Sprint(d.Remaining, " left")
+	for i, wait := range []time.Duration{d.RetryAfter, d.ResetAfter, d.Delay} {
+		name := []string{"retry", "reset", "delay"}[i]
+		if wait == stint.Never {
+			text += fmt.Sprintf(", %s never", name)
+		} else if wait > 0 {
+			text += fmt.Sprintf(", %s %v", name, wait.Round(time.Millisecond))
+		}
+	}
+	if d.Banned {
+		text += ", banned"
+	}
+	return text
+}
+
+func (r *run) sameView(c *counter, a, b view) bool {
+	return a.limit == b.limit && within(a.used, b.used, r.tolerance(c)) && within(a.ban, b.ban, r.timeTolerance(c)) &&
+		r.sameDecision(c, a.limit, a.peek, b.peek)
+}
+
+func (r *run) checkReplicas(group []*node) *failure {
+	r.expireReference()
+	views := make([]view, len(group))
+	for _, c := range r.counters {
+		for i, n := range group {
+			views[i] = n.view(c)
+		}
+		differs := func(a view) bool {
+			return slices.ContainsFunc(views, func(b view) bool { return !r.sameView(c, a, b) })
+		}
+		if want := r.reference.view(c); r.comparable(c, group[0]) && differs(want) {
+			return failf(wrongReplica, "%v", append(views, want)).on(c)
+		}
+		if slices.ContainsFunc(views, differs) {
+			return failf(disagreement, "%v", views).on(c)
+		}
+	}
+	return nil
+}
+
+// checkAnswer compares the answers to s for c, which is its ith counter.
+func (r *run) checkAnswer(c *counter, i int, s step, got, want answer) *failure {
+	if s.action != renew && errors.Is(want.err, stint.ErrNoHold) && got.ok && r.faulty {
+		return nil // a node accepts the cost of an unknown hold whose maker is unreachable
+	}
+	same := got.ok == want.ok && (got.err == nil) == (want.err == nil) && within(got.refunded, want.refunded, r.tolerance(c))
+	if same && i < len(want.decisions) {
+		same = r.sameDecision(c, r.reference.limiters[c.limit].LimitFor(c.key), got.decisions[i], want.decisions[i])
+	}
+	if !same {
+		return failf(wrongAnswer, "%v: got %v, want %v", s, got, want).on(c)
+	}
+	return nil
+}
+
+// checkStats covers stopped nodes too.
+func (r *run) checkStats() *failure {
+	for _, n := range r.opened[1:] {
+		switch s := n.Stats(); {
+		case s.Malformed > 0:
+			return failf("malformed frames", "%s counts %d", s.Name, s.Malformed)
+		case !r.faulty && s.Repair != stint.RepairStats{Comparisons: s.Repair.Comparisons}:
+			return failf("repair without a fault", "%s counts %+v", s.Name, s.Repair)
+		case !r.diverged && s.Repair.Unexplained > 0:
+			return failf("unexplained repair", "%s counts %+v", s.Name, s.Repair)
+		}
+	}
+	return nil
+}

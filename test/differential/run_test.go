@@ -1,0 +1,296 @@
+package differential_test
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/cryptotest"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/testkit"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+	"github.com/stint-go/stint/internal/testkit/redistest"
+)
+
+// An environment is what the runs of one test share.
+type environment struct {
+	mode       stint.Mode
+	skipRepair bool
+	verbose    bool   // print the nodes' logs
+	dir        string // for state files
+	redis      *redistest.VirtualClient
+}
+
+// A run is one execution of a script.
+type run struct {
+	environment
+	script
+	syncInterval time.Duration
+	usesFiles    bool
+
+	net       *memnet.Network
+	hosts     [hostCount]host
+	reference *node
+	opened    []*node
+	timers    []*time.Timer
+	current   []stint.Limit
+	unpaused  []string // each limit's last rate that counts events
+	counters  []*counter
+	updates   []*update // of operations, except those that were lost
+
+	faulty   bool // a fault has been injected
+	diverged bool // more than one side has acted
+
+	trace               []traceLine
+	failure             *failure
+	checks, exactChecks int
+}
+
+type traceLine struct {
+	at    time.Time
+	parts []any
+}
+
+// A failure is formatted only if it is reported, since polling discards most.
+type failure struct {
+	kind    string // preserved by shrinking
+	counter *counter
+	format  string
+	args    []any
+}
+
+func failf(kind, format string, args ...any) *failure {
+	return &failure{kind: kind, format: format, args: args}
+}
+
+func (f *failure) on(c *counter) *failure {
+	f.counter = c
+	return f
+}
+
+func (f *failure) String() string {
+	text := fmt.Sprintf(f.format, f.args...)
+	if f.counter != nil {
+		return fmt.Sprintf("%s: %v: %s", f.kind, f.counter, text)
+	}
+	return f.kind + ": " + text
+}
+
+// require ends the run if f is not nil. It does not fail the test, so that shrinking can go on.
+func (r *run) require(f *failure) {
+	if f != nil {
+		r.failure = f
+		r.log(f)
+		panic(f)
+	}
+}
+
+func (r *run) must(err error) {
+	if err != nil {
+		r.require(failf("error", "%v", err))
+	}
+}
+
+func (r *run) log(parts ...any) { r.trace = append(r.trace, traceLine{time.Now(), parts}) }
+
+func (r *run) logger(host int) *slog.Logger {
+	if !r.verbose {
+		return nil
+	}
+	return slog.New(slog.NewTextHandler(os.Stdout, nil)).With("node", hostName(host))
+}
+
+// String returns the steps as they were executed, with their results.
+func (r *run) String() string {
+	var steps, b strings.Builder
+	for _, line := range r.trace {
+		fmt.Fprintf(&steps, "%s  %s\n", line.at.UTC().Format(time.StampMilli), fmt.Sprint(line.parts...))
+	}
+	fmt.Fprintf(&b, "nodes A, B, C; mode %v; SyncInterval %v; slow link A-C %v\n", r.mode, r.syncInterval, r.slowLink)
+	for i, rate := range r.limits {
+		if strings.Contains(steps.String(), limitName(i)) {
+			fmt.Fprintf(&b, "%s = %s\n", limitName(i), rate)
+		}
+	}
+	return b.String() + steps.String()
+}
+
+func (e environment) execute(t *testing.T, s script) *run {
+	r := &run{environment: e, script: s}
+	testkit.Bubble(t, func(t *testing.T) {
+		cryptotest.SetGlobalRandom(t, uint64(s.seed))
+		defer func() {
+			if p := recover(); p != nil && r.failure == nil {
+				panic(fmt.Sprintf("seed %d: %v\n%v", s.seed, p, r))
+			}
+			r.tearDown()
+		}()
+		r.setUp()
+		for _, s := range s.steps {
+			r.step(s)
+		}
+		r.finish()
+	})
+	return r
+}
+
+func (r *run) setUp() {
+	time.Sleep(time.Until(r.startsAt))
+	r.syncInterval = 50 * time.Millisecond
+	if r.defaults {
+		r.syncInterval = 100 * time.Millisecond
+	}
+	r.usesFiles = slices.ContainsFunc(r.steps, func(s step) bool { return s.action == restore || s.action == shutdown })
+	r.net = memnet.New(uint64(r.seed))
+	r.net.SetFaults(memnet.Faults{Delay: linkDelay})
+	if r.slowLink {
+		r.net.SetFaultsBetween(nodetest.IP(0), nodetest.IP(2), memnet.Faults{Delay: slowDelay})
+	}
+	if r.redis != nil {
+		r.must(r.redis.Flush())
+	}
+	r.unpaused = slices.Clone(r.limits)
+	for i, rate := range r.limits {
+		r.current = append(r.current, r.parse(rate).WithName(limitName(i)))
+		for range keyCount {
+			c := &counter{index: len(r.counters), limit: i, limitID: table.ID(limitName(i)), key: keyName(len(r.counters))}
+			c.countsUnder(r.current[i])
+			r.counters = append(r.counters, c)
+		}
+	}
+	r.reference = r.open(stint.Config{Name: "reference"}, r.referenceMode())
+	for i := range 3 {
+		r.start(i, false)
+	}
+	r.awaitSessions(r.running())
+}
+
+// referenceMode avoids the store, so that Redis is compared with memory.
+func (r *run) referenceMode() stint.Mode {
+	if r.mode == stint.Strict {
+		return stint.Owner
+	}
+	return r.mode
+}
+
+func (r *run) parse(rate string) stint.Limit {
+	l, err := stint.ParseLimit(rate)
+	r.must(err)
+	return l
+}
+
+func (r *run) tearDown() {
+	for _, t := range r.timers {
+		t.Stop()
+	}
+	var wg sync.WaitGroup
+	for _, n := range r.opened {
+		wg.Go(func() { _ = n.Close(nodetest.Canceled()) })
+	}
+	wg.Wait()
+}
+
+func (r *run) step(s step) {
+	switch s.action {
+	case setLimit:
+		r.setLimit(s)
+	case sleep:
+		r.log(s)
+		time.Sleep(s.duration)
+	case heal:
+		r.log(s)
+		r.heal()
+	case join, restore, leave, crash, shutdown, partition, breakLink:
+		r.fault(s)
+	default:
+		r.operate(s)
+	}
+}
+
+func (r *run) fault(s step) {
+	n := r.hosts[s.host].node
+	starts, stops := s.action == join || s.action == restore, s.action == leave || s.action == crash
+	if starts && n != nil || stops && n == nil {
+		return
+	}
+	abrupt := s.action == crash || s.action == partition || s.action == breakLink
+	if abrupt && !(s.hurried && r.bothSides) {
+		r.deliver(r.running()...)
+	}
+	if !r.faulty {
+		r.require(r.checkStats())
+	}
+	r.faulty = true
+	r.log(s)
+	switch s.action {
+	case join, restore:
+		r.admit(r.start(s.host, s.action == restore))
+	case leave:
+		r.leave(n)
+	case crash:
+		r.crash(n)
+	case partition:
+		r.partition(s.host, s.other)
+	case breakLink:
+		r.cutLink(s.host, s.other)
+	case shutdown:
+		for i := range hostCount {
+			if n := r.hosts[(s.host+i)%hostCount].node; n != nil {
+				r.leave(n)
+			}
+		}
+		// A closed standalone node still decides, and has no timers to run through the weeks.
+		r.must(r.reference.Close(nodetest.Canceled()))
+		time.Sleep(s.duration)
+	}
+	if abrupt {
+		r.dropIncoming()
+	}
+	if abrupt && !s.hurried {
+		r.awaitDetection()
+	}
+}
+
+// finish brings all copies together and compares them. It then uncovers the usage that paused
+// limits and keys hide, and the slots that an owner or the store answers for.
+func (r *run) finish() {
+	r.log("heal and compare")
+	r.heal()
+	for i, h := range r.hosts {
+		nodes := r.running()
+		if h.node == nil && (len(nodes) == 0 || len(h.file.without(nodes[0].knows)) > 0) {
+			r.step(step{action: restore, host: i})
+		}
+	}
+	for i, l := range r.current {
+		if paused(l) {
+			r.step(step{action: setLimit, counter: i * keyCount, rate: r.unpaused[i]})
+		}
+	}
+	for _, c := range r.counters {
+		if paused(r.running()[0].limiters[c.limit].LimitFor(c.key)) {
+			r.step(step{action: removeOverride, counter: c.index})
+		}
+	}
+	if r.lingers {
+		time.Sleep(routineRepair)
+	}
+	r.converge(r.running())
+	if r.mode != stint.Shared {
+		for _, c := range r.counters {
+			r.step(step{action: peek, host: c.index % hostCount, counter: c.index, n: 1})
+		}
+		for _, n := range append(r.running(), r.reference) {
+			r.must(n.SetLimit(r.current[slotFamily]))
+		}
+		r.await(func() *failure { return r.checkReplicas(r.running()) })
+	}
+	r.require(r.checkStats())
+}
