@@ -10,8 +10,6 @@ import (
 )
 
 const (
-	patience = 30 * time.Second // for any condition, in virtual time
-
 	// How long repair takes. Equal counts do not show that it is done, because a paused key hides
 	// its usage and a hold its refund.
 	promptRepair     = 1500 * time.Millisecond
@@ -31,7 +29,7 @@ func (r *run) await(check func() *failure) {
 	began := time.Now()
 	for f := check(); f != nil; f = check() {
 		waited := time.Since(began)
-		if waited > patience {
+		if waited > *patience {
 			r.require(f)
 		}
 		time.Sleep(min(10*time.Millisecond+waited/4, time.Second))

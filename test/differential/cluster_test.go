@@ -21,7 +21,8 @@ import (
 const (
 	linkDelay    = 250 * time.Microsecond
 	slowDelay    = 20 * time.Millisecond
-	ownerTimeout = 50 * time.Millisecond // the default
+	syncInterval = 100 * time.Millisecond // the default
+	ownerTimeout = 50 * time.Millisecond  // the default
 )
 
 // A host runs one node at a time and keeps its state file.
@@ -56,7 +57,7 @@ func (t transport) ConfigureEngine(cfg *engine.Config) { t.configure(cfg) }
 
 func (r *run) open(cfg stint.Config, mode stint.Mode) *node {
 	n := &node{opened: time.Now(), knows: knowledge{}, incoming: knowledge{}}
-	cfg.MaxKeys, cfg.MaxLimits, cfg.SyncInterval = 256, 32, r.syncInterval
+	cfg.MaxKeys, cfg.MaxLimits = 256, 32
 	cfg.Transport = transport{cfg.Transport, func(e *engine.Config) {
 		n.table, e.SkipRepair = e.Table.(*table.Table), r.skipRepair
 	}}
@@ -97,6 +98,9 @@ func (r *run) start(i int, fromFile bool) *node {
 	if r.usesFiles {
 		cfg.StateFile = r.statePath(i)
 	}
+	if !r.defaults && !slices.ContainsFunc(r.steps, func(s step) bool { return s.abrupt() && !s.hurried }) {
+		cfg.ProbeInterval = 500 * time.Millisecond // cheaper, if no step waits for failure detection
+	}
 	if r.slowLink {
 		cfg.StrictTimeout = 10 * slowDelay
 	}
@@ -111,7 +115,7 @@ func (r *run) start(i int, fromFile bool) *node {
 	n := r.open(cfg, r.mode)
 	n.host, n.unsure, h.node = i, h.unsure, n
 	maps.Copy(n.knows, h.file)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	r.must(n.Ready(ctx))
 	members := n.Members()
@@ -121,7 +125,7 @@ func (r *run) start(i int, fromFile bool) *node {
 
 func (r *run) leave(n *node) {
 	r.deliver(n)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	if len(r.neighbors(n)) == len(r.running()) {
 		r.must(n.Close(ctx))

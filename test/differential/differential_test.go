@@ -22,6 +22,7 @@ var (
 	seedCount = flag.Int("seeds", 0, "the number of seeds per mode, instead of the default")
 	onlySeed  = flag.Int("seed", 0, "run only this seed, and print its script even if it passes")
 	listAll   = flag.Bool("all", false, "list all failing seeds instead of shrinking the first")
+	patience  = flag.Duration("patience", 30*time.Second, "the virtual time in which nodes must agree; less shrinks faster")
 	nodeLogs  = flag.Bool("logs", false, "run the shrunk script again and print the nodes' logs")
 )
 

@@ -85,7 +85,7 @@ func (r *run) deliver(nodes ...*node) {
 			continue
 		}
 		last := slices.MaxFunc(slices.Collect(maps.Values(n.incoming)), time.Time.Compare)
-		time.Sleep(time.Until(last.Add(r.syncInterval + time.Millisecond)))
+		time.Sleep(time.Until(last.Add(syncInterval + time.Millisecond)))
 		r.await(func() *failure { return r.checkSessions(n) })
 		for u := range n.incoming {
 			n.knows.add(u)

@@ -295,7 +295,7 @@ func (r *run) noteChange(c *counter, s step, origins []*node, began time.Time) {
 	switch s.action {
 	case hold, renew:
 		c.deadlines = append(c.deadlines, end.Add(holdRetention))
-		for _, at := range []time.Time{end, end.Add(r.syncInterval)} {
+		for _, at := range []time.Time{end, end.Add(syncInterval)} {
 			r.timers = append(r.timers, time.AfterFunc(time.Until(at), r.expireReference))
 		}
 	case override:
@@ -305,7 +305,7 @@ func (r *run) noteChange(c *counter, s step, origins []*node, began time.Time) {
 	}
 }
 
-// expireReference makes the reference process expired holds, even if it is closed.
+// expireReference makes the reference process expired holds, which its sync loop no longer does.
 func (r *run) expireReference() { _ = r.reference.Release(context.Background(), stint.HoldID{}) }
 
 // setLimit changes a limit on all running nodes at once, as a reload of their rules does.

@@ -32,8 +32,7 @@ type environment struct {
 type run struct {
 	environment
 	script
-	syncInterval time.Duration
-	usesFiles    bool
+	usesFiles bool
 
 	net       *memnet.Network
 	hosts     [hostCount]host
@@ -113,7 +112,7 @@ func (r *run) String() string {
 	for _, line := range r.trace {
 		fmt.Fprintf(&steps, "%s  %s\n", line.at.UTC().Format(time.StampMilli), fmt.Sprint(line.parts...))
 	}
-	fmt.Fprintf(&b, "nodes A, B, C; mode %v; SyncInterval %v; slow link A-C %v\n", r.mode, r.syncInterval, r.slowLink)
+	fmt.Fprintf(&b, "nodes A, B, C; mode %v; default settings %v; slow link A-C %v\n", r.mode, r.defaults, r.slowLink)
 	for i, rate := range r.limits {
 		if strings.Contains(steps.String(), limitName(i)) {
 			fmt.Fprintf(&b, "%s = %s\n", limitName(i), rate)
@@ -143,10 +142,6 @@ func (e environment) execute(t *testing.T, s script) *run {
 
 func (r *run) setUp() {
 	time.Sleep(time.Until(r.startsAt))
-	r.syncInterval = 50 * time.Millisecond
-	if r.defaults {
-		r.syncInterval = 100 * time.Millisecond
-	}
 	r.usesFiles = slices.ContainsFunc(r.steps, func(s step) bool { return s.action == restore || s.action == shutdown })
 	r.net = memnet.New(uint64(r.seed))
 	r.net.SetFaults(memnet.Faults{Delay: linkDelay})
@@ -166,6 +161,8 @@ func (r *run) setUp() {
 		}
 	}
 	r.reference = r.open(stint.Config{Name: "reference"}, r.referenceMode())
+	// A closed standalone node still decides, and has no timers to run through weeks of downtime.
+	r.must(r.reference.Close(nodetest.Canceled()))
 	for i := range 3 {
 		r.start(i, false)
 	}
@@ -220,8 +217,7 @@ func (r *run) fault(s step) {
 	if starts && n != nil || stops && n == nil {
 		return
 	}
-	abrupt := s.action == crash || s.action == partition || s.action == breakLink
-	if abrupt && !(s.hurried && r.bothSides) {
+	if s.abrupt() && !(s.hurried && r.bothSides) {
 		r.deliver(r.running()...)
 	}
 	if !r.faulty {
@@ -246,14 +242,12 @@ func (r *run) fault(s step) {
 				r.leave(n)
 			}
 		}
-		// A closed standalone node still decides, and has no timers to run through the weeks.
-		r.must(r.reference.Close(nodetest.Canceled()))
 		time.Sleep(s.duration)
 	}
-	if abrupt {
+	if s.abrupt() {
 		r.dropIncoming()
 	}
-	if abrupt && !s.hurried {
+	if s.abrupt() && !s.hurried {
 		r.awaitDetection()
 	}
 }

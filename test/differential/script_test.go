@@ -83,6 +83,11 @@ func limitName(i int) string   { return fmt.Sprint("l", i) }
 func keyName(i int) string     { return fmt.Sprint("k", i%keyCount) }
 func counterName(i int) string { return limitName(i/keyCount) + "/" + keyName(i) }
 
+// abrupt reports whether s is a fault that peers have to detect.
+func (s step) abrupt() bool {
+	return s.action == crash || s.action == partition || s.action == breakLink
+}
+
 // affects reports whether s can affect the counters in [from, to).
 func (s step) affects(from, to int) bool {
 	switch s.action {

@@ -45,7 +45,7 @@ func (c *counter) countsUnder(l stint.Limit) {
 // lag returns how differently two nodes may date an event of c. A delta carries the time of its last
 // event, and the network delay is added to it on each hop.
 func (r *run) lag(c *counter) time.Duration {
-	lag := r.syncInterval + c.delay + 20*linkDelay
+	lag := syncInterval + c.delay + 20*linkDelay
 	if r.slowLink {
 		lag += 4 * slowDelay
 	}
@@ -85,7 +85,7 @@ func (r *run) nearBoundary(c *counter, since time.Time, margin time.Duration) bo
 // avoidBoundaries waits until the lag cannot decide on which side of a boundary an operation falls.
 func (r *run) avoidBoundaries(counters ...*counter) {
 	for slices.ContainsFunc(counters, func(c *counter) bool { return r.nearBoundary(c, time.Now(), r.lag(c)) }) {
-		time.Sleep(r.syncInterval / 2)
+		time.Sleep(syncInterval / 2)
 	}
 }
 
