@@ -114,6 +114,8 @@ func (e environment) runSeeds(t *testing.T, first int, more func(done int) bool)
 		case r.failure == nil && *onlySeed != 0:
 			t.Log(r)
 		case r.failure == nil:
+		case *listAll && r.failure.counter != nil:
+			t.Logf("seed %d: %s: %s", seed, r.failure.kind, r.history(r.failure.counter))
 		case *listAll:
 			t.Logf("seed %d: %v", seed, r.failure)
 		default:

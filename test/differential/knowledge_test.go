@@ -51,7 +51,7 @@ const (
 func (r *run) exempt(c *counter, why exemption) {
 	if c.exempt == "" {
 		c.exempt = why
-		r.log("  ", c, " may differ from now on: ", why)
+		r.log(c, " may differ from now on: ", why)
 	}
 }
 

@@ -107,9 +107,18 @@ func (r *run) logger(host int) *slog.Logger {
 }
 
 // String returns the steps as they were executed, with their results.
-func (r *run) String() string {
+func (r *run) String() string { return r.history(nil) }
+
+// history leaves out the steps that cannot affect c, unless c is nil.
+func (r *run) history(c *counter) string {
 	var steps, b strings.Builder
 	for _, line := range r.trace {
+		if s, ok := line.parts[0].(step); ok && c != nil && !s.affects(c.index, c.index+1) {
+			continue
+		}
+		if other, ok := line.parts[0].(*counter); ok && c != nil && other != c {
+			continue
+		}
 		fmt.Fprintf(&steps, "%s  %s\n", line.at.UTC().Format(time.StampMilli), fmt.Sprint(line.parts...))
 	}
 	fmt.Fprintf(&b, "nodes A, B, C; mode %v; default settings %v; slow link A-C %v\n", r.mode, r.defaults, r.slowLink)
