@@ -93,18 +93,24 @@ func (g *Ledger) sameVectorRun(chunk int) int {
 // rows' limits, and wall is the cluster time. Serve may reorder rows but does not retain its
 // arguments.
 func (g *Ledger) Serve(now, wall int64, w Want, to int, defs []Definition, rows []Row, holds []Held) {
-	l := g.link(w.Peer)
+	g.ServeChunk(now, wall, w, Chunk{To: to, Definitions: defs, Rows: rows, Holds: holds})
+}
+
+// ServeChunk is [Ledger.Serve] with the To, Definitions, Rows and Holds of c. With [Config.Repairs],
+// it also sends c.Basis.
+func (g *Ledger) ServeChunk(now, wall int64, w Want, c Chunk) {
+	l, to := g.link(w.Peer), c.To
 	if l == nil || l.state != linkPeerJoining || l.request != w.Ask {
 		return
 	}
-	c := &Chunk{Definitions: defs, Rows: rows, Holds: g.withRetired(holds, w.Chunk, to)}
+	c.Holds, c.Overrides = g.withRetired(c.Holds, w.Chunk, to), nil
 	if l.keepsOverrides {
 		c.Overrides = slices.Collect(g.Overrides(Range(w.Chunk, to)))
 	}
 	g.log.sent = g.log.head
 	g.standalone = false
 	m := chunk{Request: w.Ask, From: w.Chunk, To: to, SnapshotAt: now, Wall: wall, Numbers: g.vector(now, w.Chunk)}
-	g.sendChunk(now, l, m, c, g.History(now, w.Chunk, to))
+	g.sendChunk(now, l, m, &c, g.History(now, w.Chunk, to))
 }
 
 // withRetired returns holds followed by the retired holds of the chunks [from, to). They come
@@ -123,7 +129,7 @@ func (g *Ledger) sendChunk(now int64, l *link, m chunk, c *Chunk, history []byte
 	bodies := encodeRows(now, c.Definitions, c.Rows, c.Holds, g.cfg.MaxFrame)
 	bodies = appendOverrideBodies(bodies, empty, c.Overrides, g.cfg.MaxFrame)
 	if history != nil {
-		bodies = appendHistoryBody(bodies, empty, history)
+		bodies = appendHistoryBodies(bodies, empty, history, c.Basis, g.cfg.MaxFrame)
 	}
 	m.Parts = len(bodies)
 	l.transfer = &outgoingTransfer{chunk: m, bodies: bodies}

@@ -152,15 +152,23 @@ func (d *decoder) claim(claims map[uint64]claim) {
 	claims[origin] = k
 }
 
-// appendHistoryBody adds a history to the bodies of a CHUNK. Older nodes skip the field.
-func appendHistoryBody(bodies [][]byte, empty, history []byte) [][]byte {
-	e := newEncoder(header{})
-	if len(bodies) == 1 && len(bodies[0])+len(history) < 1<<16 { // one frame for a routine comparison
-		bodies, empty = nil, bodies[0]
+// appendHistoryBodies adds a history and a [Chunk.Basis] to the bodies of a CHUNK, with at most most
+// bytes of the basis in each. Older nodes skip the fields.
+func appendHistoryBodies(bodies [][]byte, empty, history, basis []byte, most int) [][]byte {
+	body := empty
+	if len(bodies) == 1 && len(bodies[0])+len(history)+len(basis) < 1<<16 { // one frame for a routine comparison
+		bodies, body = nil, bodies[0]
 	}
-	e.array(6)
-	e.buf.Write(empty[1:])
-	e.bin([]byte{}) // overrides
-	e.bin(history)
-	return append(bodies, e.bytes())
+	for len(history) > 0 || len(basis) > 0 {
+		n := min(len(basis), max(most-len(body)-len(history), 1))
+		e := newEncoder(header{})
+		e.array(7)
+		e.buf.Write(body[1:])
+		e.bin([]byte{}) // overrides
+		e.bin(history)
+		e.bin(append([]byte{}, basis[:n]...))
+		bodies = append(bodies, e.bytes())
+		body, history, basis = empty, []byte{}, basis[n:]
+	}
+	return bodies
 }

@@ -55,6 +55,7 @@ type Chunk struct {
 	Exact       bool
 
 	Overrides []*Override `json:"-"` // the donor's, sorted; see Chunk.Override
+	Basis     []byte      `json:"-"` // opaque data from the donor's caller; older nodes skip it
 	packed    []packedOverrides
 	history   []byte
 }
@@ -225,7 +226,9 @@ func decodeRows(data []byte, base int64, into *Chunk) error {
 	charges := d.bin()
 	overrides, fields := d.overrides(fields - 4)
 	history, fields := d.addedBin(fields)
+	basis, fields := d.addedBin(fields)
 	d.skip(fields)
+	into.Basis = append(into.Basis, basis...)
 	if len(history) > 0 {
 		into.history = history
 	}

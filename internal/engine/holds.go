@@ -68,7 +68,7 @@ type holdState struct {
 	charged  int64 // events charged to the table and not refunded
 	ahead    int64 // the bucket's usage before the hold; 0 if unknown
 	refunded int64 // heldKey.refunded at that time, plus the hold's own refunds
-	seen     int64 // when this node made or received the hold; 0 if it was restored
+	seen     int64 // when this node or its donor made or received the hold; 0 if unknown
 	wall     int64 // cluster time minus monotonic time when it was seen; 0 if unknown
 	expired  bool  // the refund for its expiry has been made
 	shared   bool
@@ -257,8 +257,12 @@ func (e *Engine) refundable(at int64, l *table.Limit, h *holdState) int64 {
 	if l.UsageDef(h.record.Hash, at).Kind == table.Bucket && e.holdMark(at, l, h).Per != 0 {
 		return h.charged // a peer's window, whose events have no time
 	}
+	return max(h.charged-l.RegainedFor(h.record.Hash, e.madeAt(h), at, e.usageAhead(h)), 0)
+}
+
+func (e *Engine) usageAhead(h *holdState) int64 {
 	others := max(e.heldKeys[h.key()].refunded-h.refunded, 0)
-	return max(h.charged-l.RegainedFor(h.record.Hash, e.madeAt(h), at, max(h.ahead-others, 0)), 0)
+	return max(h.ahead-others, 0)
 }
 
 // trackHold stores a hold and schedules its expiry.

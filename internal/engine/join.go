@@ -32,7 +32,7 @@ func (e *Engine) snapshot(now int64, from, to int, emit func(l *table.Limit, s *
 	e.table.Cut(now, first, last, func(l *table.Limit, hash uint64, r table.Row) {
 		entries = append(entries, entryOf(now, l, hash, r))
 	}, func(l *table.Limit, s *table.Saved) {
-		if s.Def == nil && active > 0 {
+		if (s.Def == nil || s.Paused) && active > 0 {
 			e.endLapsed(now, l, s.Hash)
 		}
 		emit(l, s)
@@ -46,17 +46,31 @@ func (e *Engine) snapshot(now int64, from, to int, emit func(l *table.Limit, s *
 // serve responds to a joining node's request with a snapshot.
 func (e *Engine) serve(now int64, w gossip.Want) {
 	var rows []gossip.Row
+	b := newBasis(now)
 	keepsOverrides := e.ledger.KeepsOverrides(w.Peer)
 	to := w.Chunk + e.chunksPerStep(w.Most)
 	first, last := e.snapshot(now, w.Chunk, to, func(l *table.Limit, s *table.Saved) {
-		if s.Def != nil && !keepsOverrides && !e.toBase(now, l.Def(), s) {
+		if !replicated(l, s.Def) || !b.addKey(l, s) {
 			return
 		}
-		if def := l.Def(); def.Shared || def.Kind == table.Unknown {
+		if s.Def == nil || keepsOverrides || e.toBase(now, l.Def(), s) {
 			rows = append(rows, rowOf(l, s))
 		}
 	})
-	e.ledger.Serve(now, e.table.Wall(now), w, to, e.definitionsOf(rows), rows, e.holdsIn(first, last, false))
+	c := gossip.Chunk{To: to, Rows: rows, Holds: e.holdsIn(first, last, false)}
+	e.addPositions(b, c.Holds)
+	e.addPausedLimits(b)
+	c.Definitions, c.Basis = e.definitionsOf(rows, b.Limits()...), b.Encode(e.table.Wall(0))
+	e.ledger.ServeChunk(now, e.table.Wall(now), w, c)
+}
+
+// replicated reports whether peers share the usage that l keeps under d, or under its own definition
+// if d is nil. A local limit stays local while it is paused.
+func replicated(l *table.Limit, d *table.Def) bool {
+	if d == nil || !l.Paused() {
+		d = l.Def()
+	}
+	return d.Shared || d.Kind == table.Unknown
 }
 
 // definitionsOf returns the known definitions of the rows' limits and of the given shared ones,
@@ -143,17 +157,19 @@ func (k keyID) compare(o keyID) int {
 
 // merge installs a donor's chunk, adding to each row the local usage that the donor lacked.
 func (e *Engine) merge(now int64, c *gossip.Chunk) {
-	defs := e.learnDefinitions(c.Definitions)
+	defs, b := e.learnDefinitions(c.Definitions), e.basisOf(now, c)
+	e.inheritLimits(b, c.Exact)
 	m := merger{donorLacks: make(map[keyID][]table.Row), localLacks: make(map[keyID][]table.Row)}
 	for i := range c.Own {
 		o := &c.Own[i]
 		m.donorLacks.add(o.Limit, o.Hash, e.ownRow(now, o))
 	}
-	e.addHolds(c, &m)
+	e.addHolds(c, b, &m)
 	if c.Exact {
-		e.resetAbsent(now, c, &m)
+		e.resetAbsent(now, c, b, &m)
 	}
-	for l, o := range e.donorRows(c, defs) {
+	for l, o := range e.donorRows(c, b, defs) {
+		e.inheritDonorKey(now, c, b, l, o.Hash)
 		id := keyID{l.ID(), o.Hash}
 		o.More, o.Lack, o.Exact = m.donorLacks[id], m.localLacks[id], c.Exact
 		e.table.Merge(l, now, o)
@@ -171,8 +187,14 @@ func (e *Engine) learnDefinitions(all []gossip.Definition) map[uint64]table.Def 
 
 // donorRows yields the rows of c that this node can use, each valid until the next. defs has the
 // donor's definitions.
-func (e *Engine) donorRows(c *gossip.Chunk, defs map[uint64]table.Def) iter.Seq2[*table.Limit, table.Other] {
+func (e *Engine) donorRows(c *gossip.Chunk, b *Basis, defs map[uint64]table.Def) iter.Seq2[*table.Limit, table.Other] {
 	return func(yield func(*table.Limit, table.Other) bool) {
+		for _, id := range slices.SortedFunc(maps.Keys(b.keys), keyID.compare) {
+			l, s := e.limitOf(id.limit), b.keys[id].usage
+			if l != nil && s != nil && replicated(l, nil) && !yield(l, table.Other{Saved: s, As: s.Def}) {
+				return
+			}
+		}
 		overrides := make([]*gossip.Override, len(c.Rows))
 		for i := range c.Rows {
 			overrides[i] = c.Override(&c.Rows[i])
@@ -181,7 +203,7 @@ func (e *Engine) donorRows(c *gossip.Chunk, defs map[uint64]table.Def) iter.Seq2
 		for i, own := range overrideDefs(overrides) {
 			r := &c.Rows[i]
 			l := e.limitOf(r.Limit)
-			if l == nil || l.Defined() && !l.Def().Shared {
+			if l == nil || l.Defined() && !l.Def().Shared || b.keys[keyID{r.Limit, r.Hash}].usage != nil {
 				continue
 			}
 			as = table.Def{}
@@ -219,7 +241,7 @@ func (m rows) add(limit, hash uint64, r table.Row) {
 
 // resetAbsent resets keys for which the donor has no row to just the local usage that it
 // lacked, which may be negative.
-func (e *Engine) resetAbsent(now int64, c *gossip.Chunk, m *merger) {
+func (e *Engine) resetAbsent(now int64, c *gossip.Chunk, b *Basis, m *merger) {
 	given := make(map[keyID]struct{}, len(c.Rows))
 	for i := range c.Rows {
 		given[keyID{c.Rows[i].Limit, c.Rows[i].Hash}] = struct{}{}
@@ -227,7 +249,10 @@ func (e *Engine) resetAbsent(now int64, c *gossip.Chunk, m *merger) {
 	first, last := gossip.Range(c.From, c.To)
 	clear := func(l *table.Limit, hash uint64) {
 		id := keyID{l.ID(), hash}
-		if _, ok := given[id]; !ok && (l.Def().Shared || l.Def().Kind == table.Unknown) {
+		if _, ok := given[id]; ok || b.keys[id].usage != nil || b.omits(now, l, hash) {
+			return
+		}
+		if replicated(l, l.UsageDef(hash, now)) {
 			given[id] = struct{}{}
 			o := e.table.Nothing(l, hash, now)
 			o.More, o.Exact = m.donorLacks[id], true
@@ -255,8 +280,8 @@ func (e *Engine) adopt(now, wall int64) {
 
 // addHolds adopts the donor's holds as its rows count them. Where this node counts a hold
 // differently, the difference is added to the donor's row, unless the chunk is exact and the
-// donor's version is newer.
-func (e *Engine) addHolds(c *gossip.Chunk, m *merger) {
+// donor's version is up to date.
+func (e *Engine) addHolds(c *gossip.Chunk, b *Basis, m *merger) {
 	e.forgetRetired(c.Retired)
 	counted := make(map[holdID]int64, len(c.Holds))
 	for i := range c.Holds {
@@ -265,11 +290,17 @@ func (e *Engine) addHolds(c *gossip.Chunk, m *merger) {
 		switch h := e.holds[name]; {
 		case h == nil:
 			if len(e.holds) < maxHolds {
-				e.trackHold(&holdState{record: *r, charged: n, shared: true})
+				h = &holdState{record: *r, shared: true}
+				e.trackHold(h)
+				e.adoptCharge(b, h, n)
+				e.adoptPosition(b, h)
 			}
 			m.localLacks.add(r.Limit, r.Hash, table.Row{N: n, Start: r.Start, Per: r.Per})
-		case c.Exact && r.NewerThan(&h.record):
-			h.charged = n
+		case c.Exact && (r.NewerThan(&h.record) || len(b.holds) > 0 && !h.record.NewerThan(r)):
+			e.adoptCharge(b, h, n)
+			e.adoptPosition(b, h)
+		case b.holds[name].seen < h.seen:
+			e.adoptPosition(b, h)
 		}
 		counted[name] = n
 	}

@@ -74,8 +74,9 @@ type reconciliation struct {
 	*gossip.Comparison
 	now       int64
 	defs      map[uint64]table.Def // the donor's, by limit
-	displaced []uint64             // limits of which the donor has lost keys
-	full      bool                 // a new key would evict another
+	basis     *Basis
+	displaced []uint64 // limits of which the donor has lost keys
+	full      bool     // a new key would evict another
 
 	donorLacks rows
 	unsettled  map[keyID]bool // the donor lacks a change to one of the key's holds
@@ -98,6 +99,8 @@ func (r *replica) Reconcile(now int64, c *gossip.Comparison) (gossip.Outcome, er
 		full:       stats.Keys >= stats.MaxKeys-stats.MaxKeys/100,
 		donorLacks: make(rows), unsettled: make(map[keyID]bool), replaced: make(map[keyID]bool),
 	}
+	x.basis = r.basisOf(now, &c.Chunk)
+	r.inheritLimits(x.basis, false)
 	r.processOutput(now)
 	for _, e := range c.Own {
 		x.donorLacks.add(e.Limit, e.Hash, table.Row{N: e.N, Start: e.Start, Per: e.Per})
@@ -106,7 +109,7 @@ func (r *replica) Reconcile(now int64, c *gossip.Comparison) (gossip.Outcome, er
 
 	seen := make(map[keyID]bool, len(c.Rows))
 	slices.Reverse(c.Rows) // a snapshot can repeat a key, and the last row is the valid one
-	for l, o := range r.donorRows(&c.Chunk, x.defs) {
+	for l, o := range r.donorRows(&c.Chunk, x.basis, x.defs) {
 		if id := (keyID{l.ID(), o.Hash}); !seen[id] {
 			seen[id] = true
 			x.reconcileKey(l, o)
@@ -172,8 +175,12 @@ func (x *reconciliation) adoptHolds() {
 	for i := range x.Chunk.Holds {
 		held := &x.Chunk.Holds[i]
 		h := x.holds[holdID{held.Record.Maker, held.Record.ID}]
-		if h != nil && x.replaced[h.key()] && x.sameStage(h, held) {
-			h.charged = held.Charged
+		if h == nil || !x.replaced[h.key()] {
+			continue
+		}
+		x.adoptPosition(x.basis, h)
+		if x.sameStage(h, held) {
+			x.adoptCharge(x.basis, h, held.Charged)
 		}
 	}
 	for _, key := range x.Retired {
@@ -192,16 +199,17 @@ func (x *reconciliation) resolve(l *table.Limit, o *table.Other) gossip.Resoluti
 		theirs = *l.Def()
 	}
 	mismatch := !theirs.Shared || !sameRate(&theirs, l.Def())
+	forgets := mismatch && retention(&theirs) < retention(l.Def()) || x.Whole && x.basis.omits(x.now, l, o.Hash)
 	_, displaced := slices.BinarySearch(x.displaced, l.ID())
 	switch {
-	case !l.Def().Shared, l.IsOverflow(o.Hash):
+	case !l.Def().Shared, !replicated(l, def), l.IsOverflow(o.Hash):
 		return gossip.KeepLocal
 	case !x.Whole && !x.request.checks(l.ID(), def):
 		return gossip.KeepLocal
 	case mismatch && !x.Lacking():
 		x.skip(l)
 		return gossip.KeepLocal
-	case res == gossip.TakePeer && (displaced || mismatch && retention(&theirs) < retention(l.Def())):
+	case res == gossip.TakePeer && (displaced || forgets):
 		return gossip.TakeHigher
 	case res == gossip.TakePeer, x.Lacking():
 	case x.unsettled[keyID{l.ID(), o.Hash}], !sameRate(o.As, def):
@@ -243,6 +251,7 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 		return
 	}
 	o.Exact = res == gossip.TakePeer || !d.Lower
+	x.inheritDonorKey(x.now, &x.Chunk, x.basis, l, o.Hash)
 	x.table.Merge(l, x.now, o)
 	if x.heldKeys[id].holds > 0 {
 		x.replaced[id] = true

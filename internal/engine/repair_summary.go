@@ -150,8 +150,10 @@ func (r *replica) Snapshot(now int64, from, most int, data []byte) (c gossip.Chu
 		cells := r.sample(now, &c, &s)
 		return c, appendLists(nil, nil, cells), nil
 	}
-	r.fill(now, &c, func(uint64) bool { return true }, func(*table.Limit, *table.Saved) bool { return true })
-	c.Definitions = r.definitionsOf(c.Rows, s.limits...)
+	b := r.fill(now, &c, func(uint64) bool { return true }, func(*table.Limit, *table.Saved) bool { return true })
+	r.addPositions(b, c.Holds)
+	r.addPausedLimits(b)
+	c.Definitions, c.Basis = r.definitionsOf(c.Rows, append(b.Limits(), s.limits...)...), b.Encode(c.Wall)
 	var displaced []uint64
 	for _, d := range c.Definitions {
 		if l := r.table.Lookup(d.ID); l.Displaced() != 0 && now-l.Displaced() < r.maxRetention {
@@ -162,9 +164,10 @@ func (r *replica) Snapshot(now int64, from, most int, data []byte) (c gossip.Chu
 }
 
 // fill adds the state of the selected hashes to c. It leaves out the rows that keep rejects.
-func (r *replica) fill(now int64, c *gossip.Chunk, selected func(hash uint64) bool, keep func(*table.Limit, *table.Saved) bool) {
+func (r *replica) fill(now int64, c *gossip.Chunk, selected func(hash uint64) bool, keep func(*table.Limit, *table.Saved) bool) *Basis {
+	b := newBasis(now)
 	first, last := r.snapshot(now, c.From, c.To, func(l *table.Limit, s *table.Saved) {
-		if l.Def().Shared && selected(s.Hash) && keep(l, s) {
+		if l.Def().Shared && replicated(l, s.Def) && selected(s.Hash) && keep(l, s) && b.addKey(l, s) {
 			c.Rows = append(c.Rows, rowOf(l, s))
 		}
 	})
@@ -174,6 +177,7 @@ func (r *replica) fill(now int64, c *gossip.Chunk, selected func(hash uint64) bo
 	}
 	c.Overrides = slices.Collect(r.Overrides(first, last))
 	keepOnly(c, selected)
+	return b
 }
 
 func keepOnly(c *gossip.Chunk, selected func(hash uint64) bool) {
@@ -195,7 +199,7 @@ func (r *replica) sample(now int64, c *gossip.Chunk, s *summary) (cells []uint32
 		return nil
 	}
 	selected := func(hash uint64) bool { return chosen[s.cell(c.From, hash)] }
-	r.fill(now, c, selected, func(l *table.Limit, k *table.Saved) bool { return s.checks(l.ID(), l.UsageDef(k.Hash, now)) })
+	b := r.fill(now, c, selected, func(l *table.Limit, k *table.Saved) bool { return s.checks(l.ID(), l.UsageDef(k.Hash, now)) })
 
 	sizes := make([]int, len(sums)) // approximate bytes on the wire
 	for i := range c.Rows {
@@ -207,6 +211,12 @@ func (r *replica) sample(now int64, c *gossip.Chunk, s *summary) (cells []uint32
 	for _, o := range c.Overrides {
 		sizes[s.cell(c.From, o.Hash)] += 43 + len(o.Key) + len(o.Text())
 	}
+	for id, k := range b.keys {
+		sizes[s.cell(c.From, id.hash)] += 45
+		if k.usage != nil {
+			sizes[s.cell(c.From, id.hash)] += 10 * len(k.usage.Log)
+		}
+	}
 	start, size := int(r.cfg.Ledger.Rand()%uint64(len(sums))), 0
 	for n := range sums {
 		i := (start + n) % len(sums)
@@ -216,7 +226,9 @@ func (r *replica) sample(now int64, c *gossip.Chunk, s *summary) (cells []uint32
 		}
 	}
 	keepOnly(c, selected)
-	c.Definitions = r.definitionsOf(c.Rows)
+	maps.DeleteFunc(b.keys, func(id keyID, k keyBasis) bool { return k.usage == nil || !selected(id.hash) })
+	clear(b.limits) // a sample is only compared
+	c.Definitions, c.Basis = r.definitionsOf(c.Rows), b.Encode(c.Wall)
 	slices.Sort(cells)
 	return cells
 }

@@ -15,16 +15,25 @@ type Part struct {
 	History   []byte             // see gossip.Ledger.History
 	Overrides []*gossip.Override // includes ended ones
 	Holds     []gossip.Held      // includes ended holds and those on unshared limits
+	Basis     *Basis
 }
 
 // Save snapshots as many chunks as fit in one step, starting at from. It flushes their unsent
 // usage in the same step, ahead of the next sync. emit must not retain s.
 func (e *Engine) Save(now int64, from int, emit func(l *table.Limit, s *table.Saved)) Part {
 	to := from + e.chunksPerStep(e.ledger.Alike(from))
-	first, last := e.snapshot(now, from, to, emit)
+	b := newBasis(now)
+	first, last := e.snapshot(now, from, to, func(l *table.Limit, s *table.Saved) {
+		if b.addKey(l, s) {
+			emit(l, s)
+		}
+	})
+	holds := e.holdsIn(first, last, true)
+	e.addPositions(b, holds)
+	e.addPausedLimits(b)
 	return Part{
 		From: from, To: to, Vector: e.ledger.Vector(now, from), History: e.ledger.History(now, from, to),
-		Holds: e.holdsIn(first, last, true), Overrides: slices.Collect(e.Overrides(first, last)),
+		Holds: holds, Basis: b, Overrides: slices.Collect(e.Overrides(first, last)),
 	}
 }
 
@@ -67,9 +76,61 @@ func (e *Engine) Know(now, written int64, p Part) {
 	e.ledger.RestoreHistory(now, min(written-e.table.Wall(0), now), p.From, p.To, p.History)
 }
 
+// A Restorer loads a state file as of the time when it was written, and then replays the downtime.
+type Restorer struct {
+	engine *Engine
+	now    int64
+	basis  *Basis   // of the current part
+	stale  []holdID // too old to be replicated
+}
+
+// NewRestorer returns a Restorer for a file written at savedAt. The table must be unused.
+func (e *Engine) NewRestorer(now, savedAt int64) *Restorer {
+	return &Restorer{engine: e, now: now, basis: newBasis(savedAt)}
+}
+
+// At returns the time as of which the current part's overrides and rows must be restored.
+func (x *Restorer) At() int64 { return min(x.basis.at, x.now) }
+
+// Basis restores the result of [Basis.Encode], between the part's overrides and its rows.
+func (x *Restorer) Basis(data []byte, wall int64) (err error) {
+	e := x.engine
+	x.basis, err = e.decodeBasis(x.At(), data, wall)
+	e.inheritLimits(x.basis, true)
+	for id, k := range x.basis.keys {
+		l := e.table.Lookup(id.limit)
+		if l == nil {
+			continue
+		}
+		e.inheritKey(x.At(), x.basis, l, id.hash)
+		if k.usage != nil {
+			e.table.Merge(l, x.At(), table.Other{Saved: k.usage, As: k.usage.Def})
+		}
+	}
+	return err
+}
+
+// Superseded reports whether a key's row is only for older versions.
+func (x *Restorer) Superseded(limit, hash uint64) bool {
+	return x.basis.keys[keyID{limit, hash}].usage != nil
+}
+
+// Finish refunds the holds that expired during the downtime, each as of its expiry. The table does
+// the same for overrides.
+func (x *Restorer) Finish() {
+	e := x.engine
+	for e.expiries.Len() > 0 && e.expiries.Next() <= x.now {
+		e.expire(e.expiries.Next())
+	}
+	for _, name := range x.stale {
+		e.forgetHold(name)
+	}
+}
+
 // Recall restores a hold or ban from a state file. charged is how many of a hold's events the
-// restored row includes. A hold that has since expired is refunded at the next sync.
-func (e *Engine) Recall(now int64, r gossip.Record, charged, life int64) error {
+// restored row includes.
+func (x *Restorer) Recall(r gossip.Record, charged, life int64) error {
+	e, now := x.engine, x.now
 	if r.Kind == gossip.RecordRetired {
 		e.ledger.Restore(now, r)
 		return nil
@@ -86,16 +147,28 @@ func (e *Engine) Recall(now int64, r gossip.Record, charged, life int64) error {
 		case !shared:
 			e.storeLocalBan(now, r)
 		}
-		return e.table.Ban(l, r.Hash, now, r.Until)
+		return l.ApplyBan(r.Hash, now, r.Until)
 	}
-	if !shared && !r.Open {
+	if r.Kind != gossip.RecordHold || !shared && !r.Open {
 		return nil
 	}
-	h := &holdState{record: r, charged: charged, shared: shared}
 	if shared && !e.ledger.Recall(now, r, life) {
-		e.reconcileHold(now, h) // too old to be replicated
-		return nil
+		x.stale = append(x.stale, holdID{r.Maker, r.ID})
 	}
+	h := &holdState{record: r, shared: shared}
 	e.trackHold(h)
+	e.adoptCharge(x.basis, h, charged)
+	e.adoptPosition(x.basis, h)
 	return nil
+}
+
+// Recall is [Restorer.Recall] for a single record whose row was restored as of now.
+func (e *Engine) Recall(now int64, r gossip.Record, charged, life int64) error {
+	x := e.NewRestorer(now, now)
+	err := x.Recall(r, charged, life)
+	for _, name := range x.stale {
+		e.reconcileHold(now, e.holds[name])
+		e.forgetHold(name)
+	}
+	return err
 }

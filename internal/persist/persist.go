@@ -70,6 +70,7 @@ func Load(cfg Config) (*Saver, error) {
 	r := &reader{cfg: cfg, loaded: s.loaded, now: now, savedAt: now, limits: make(map[uint64]savedLimit)}
 	switch err := statefile.Read(cfg.Path, cfg.Seed, r); {
 	case err == nil:
+		r.restorer.Finish()
 		cfg.Logger.Info("state file loaded", "file", cfg.Path, "keys", r.keys)
 		if r.inactiveBans > 0 {
 			cfg.Logger.Warn("some bans in the state file could not be applied", "bans", r.inactiveBans, "err", r.banErr)

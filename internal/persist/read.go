@@ -22,6 +22,8 @@ type reader struct {
 	limits       map[uint64]savedLimit
 	overrides    map[keyID]*gossip.Override // of the current part
 	history      []byte                     // of the next part
+	basis        []byte                     // of the current part, until it is complete
+	restorer     *engine.Restorer
 	keys         int
 	inactiveBans int   // bans that are recorded but could not be applied
 	banErr       error // why the last of them failed
@@ -41,6 +43,7 @@ func (r *reader) Header(h statefile.Header) error {
 		r.savedAt = r.now - downtime
 	}
 	r.savedWall = h.Wall
+	r.restorer = r.cfg.Engine.NewRestorer(r.now, r.savedAt)
 	return nil
 }
 
@@ -93,7 +96,7 @@ func markStandaloneUsage(vector []gossip.Known) {
 // Row restores one key's usage, unless its limit was skipped.
 func (r *reader) Row(row *statefile.Row) error {
 	limit := r.limits[row.Limit]
-	if limit.Limit == nil {
+	if limit.Limit == nil || r.restorer.Superseded(row.Limit, row.Hash) {
 		return nil
 	}
 	s := table.Saved{Hash: row.Hash, At: row.At, Rem: row.Rem, Counts: row.Counts}
@@ -108,9 +111,9 @@ func (r *reader) Row(row *statefile.Row) error {
 		s.Log = append(s.Log, window.Event{At: e.At + r.savedAt, N: e.N})
 	}
 	if overridden || limit.def.Kind == table.Unknown {
-		r.cfg.Table.Merge(limit.Limit, r.now, table.Other{Saved: &s, As: &limit.def})
+		r.cfg.Table.Merge(limit.Limit, r.restorer.At(), table.Other{Saved: &s, As: &limit.def})
 	} else {
-		r.cfg.Table.Restore(limit.Limit, r.now, &s)
+		r.cfg.Table.Restore(limit.Limit, r.restorer.At(), &s)
 	}
 	r.keys++
 	return nil
@@ -125,12 +128,28 @@ func (r *reader) override(g *statefile.Register) error {
 		r.overrides = make(map[keyID]*gossip.Override)
 	}
 	o := gossip.Override{Limit: g.Limit, Hash: g.Hash, Version: g.Version, Writer: g.Writer, Until: g.Start, Key: strings.Clone(g.Label[:g.ID])}
-	r.overrides[keyID{g.Limit, g.Hash}] = r.cfg.Engine.RecallOverride(r.now, o, g.Label[g.ID:])
+	r.overrides[keyID{g.Limit, g.Hash}] = r.cfg.Engine.RecallOverride(r.restorer.At(), o, g.Label[g.ID:])
 	return nil
+}
+
+// addBasis collects a piece of a basis, and restores the whole after the last one.
+func (r *reader) addBasis(piece string) {
+	r.basis = append(r.basis, piece...)
+	if piece != "" {
+		return
+	}
+	if err := r.restorer.Basis(r.basis, r.savedWall-r.savedAt); err != nil {
+		r.cfg.Logger.Warn("ignoring part of the state file", "file", r.cfg.Path, "err", err)
+	}
+	r.basis = nil
 }
 
 // Register restores a hold, ban or override. One that does not fit does not invalidate the file.
 func (r *reader) Register(g *statefile.Register) error {
+	if g.Kind == basisKind {
+		r.addBasis(g.Label)
+		return nil
+	}
 	if g.Kind == historyKind {
 		r.history = append(r.history, g.Label...)
 		return nil
@@ -145,7 +164,7 @@ func (r *reader) Register(g *statefile.Register) error {
 	if g.Per == 0 {
 		record.Start += r.savedAt
 	}
-	if err := r.cfg.Engine.Recall(r.now, record, g.Charged, g.Life+r.savedAt); err != nil {
+	if err := r.restorer.Recall(record, g.Charged, g.Life+r.savedAt); err != nil {
 		r.inactiveBans, r.banErr = r.inactiveBans+1, err
 	}
 	return nil

@@ -15,6 +15,10 @@ import (
 // historyKind marks the registers whose labels, joined, are the history of the next part.
 const historyKind = 17
 
+// basisKind marks the registers whose labels, joined, are the current part's [engine.Basis]. One with
+// an empty label ends it.
+const basisKind = 18
+
 // Save writes the file in parts. Takes continue: a shard is locked only while some of its
 // entries are copied. Replication pauses while each part is copied, so that the part
 // matches its version vector. Save must not be called while Run is active.
@@ -24,7 +28,7 @@ func (s *Saver) Save() error {
 	header := statefile.Header{Seed: s.cfg.Seed, Wall: s.cfg.Table.Wall(now)}
 	return statefile.Write(s.cfg.Path, header, func(w *statefile.Writer) error {
 		for from := 0; from < gossip.Chunks && w.Err() == nil; {
-			from = s.writePart(w, &snap, from, now)
+			from = s.writePart(w, &snap, from, now, header.Wall-now)
 		}
 		snap.reset()
 		s.cfg.EngineMu.Lock()
@@ -46,15 +50,17 @@ func (s *Saver) Save() error {
 }
 
 // writePart writes the hash ranges starting at from and returns the first one it left out.
-// Times are relative to savedAt.
-func (s *Saver) writePart(w *statefile.Writer, snap *snapshot, from int, savedAt int64) (next int) {
+// Times are relative to savedAt, and wall is the offset of cluster time then.
+func (s *Saver) writePart(w *statefile.Writer, snap *snapshot, from int, savedAt, wall int64) (next int) {
 	snap.reset()
 	s.cfg.EngineMu.Lock()
 	p := s.cfg.Engine.Save(s.cfg.Now(), from, snap.add)
 	lives := make([]int64, len(p.Holds))
 	for i := range p.Holds {
 		lives[i] = s.cfg.Engine.Life(&p.Holds[i].Record)
-		snap.addLimit(s.cfg.Table.Lookup(p.Holds[i].Record.Limit))
+	}
+	for _, id := range p.Basis.Limits() {
+		snap.addLimit(s.cfg.Table.Lookup(id))
 	}
 	// A FailLocal count has copies of overrides but no records, so its rows would be misread.
 	snap.rows = slices.DeleteFunc(snap.rows, func(r snapshotRow) bool {
@@ -76,6 +82,10 @@ func (s *Saver) writePart(w *statefile.Writer, snap *snapshot, from int, savedAt
 		r := overrideRegister(o)
 		w.Register(&r)
 	}
+	for piece := range slices.Chunk(p.Basis.Encode(wall), validate.MaxText) {
+		w.Register(&statefile.Register{Kind: basisKind, Label: string(piece)})
+	}
+	w.Register(&statefile.Register{Kind: basisKind})
 	for i := range snap.rows {
 		row := rowOf(snap.rows[i].limit, &snap.rows[i].Saved, savedAt)
 		w.Row(&row)
@@ -142,8 +152,8 @@ func (snap *snapshot) addLimit(l *table.Limit) {
 	}
 }
 
-// addBanLimit includes the limit of a ban, unless it is unlimited or blocked. Such a limit
-// cannot carry bans; leaving it undefined preserves the ban until the limit changes.
+// addBanLimit includes the limit of a ban, unless it is unlimited or blocked. Older versions
+// drop the bans of such a limit, but keep those of an undefined one.
 func (snap *snapshot) addBanLimit(l *table.Limit) {
 	if l != nil && l.Def().Kind != table.Unlimited && l.Def().Kind != table.Blocked {
 		snap.addLimit(l)

@@ -37,6 +37,9 @@
 // Closed registers of kind 17 precede a part. Their labels, joined, are the part's history, as
 // docs/internals/protocol.md defines it. A file need not have them, and older versions ignore them.
 //
+// Closed registers of kind 18 lie between a part's overrides and its rows. Their labels, joined up to
+// an empty one, are the part's basis, which the same page defines. They are optional too.
+//
 // The only supported format is 1.
 //
 // The sum is the SHA-256 of everything before it. Later formats will keep the magic and the sum

@@ -30,7 +30,13 @@ func (t *Table) Ban(l *Limit, hash uint64, now, until int64) error {
 	if k := l.current.Load().Kind; (k == Unlimited || k == Blocked) && l.overrideAt(hash, now).active == nil {
 		return ErrNoKeys
 	}
-	s := t.shard(hash)
+	return l.ApplyBan(hash, now, until)
+}
+
+// ApplyBan is [Table.Ban] for a ban from a peer or a state file. A paused limit keeps it for when it
+// resumes.
+func (l *Limit) ApplyBan(hash uint64, now, until int64) error {
+	t, s := l.table, l.table.shard(hash)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if until <= now {

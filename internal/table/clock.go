@@ -26,7 +26,9 @@ func (t *Table) StepWall(now, offset int64) {
 	old := t.wall.Swap(offset)
 	for i := range t.shards {
 		s := &t.shards[i]
-		now = s.advance(now)
+		if s.used > 0 { // an unused table can still be restored as of an earlier time
+			now = s.advance(now)
+		}
 		for j := range s.entries {
 			if e := &s.entries[j]; e.flags&windowed != 0 {
 				e.window().carry(s.versionOf(t.limit(e.limit), e), saturate.Add(now, old), saturate.Add(now, offset))

@@ -114,7 +114,8 @@ func (t *Table) Compare(l *Limit, now int64, o Other, tol Tolerance) (d Differen
 	defer s.mu.Unlock()
 	now = s.advance(now)
 	v := t.usageVersionLocked(s, l, o.Hash, now)
-	if !v.Kind.stateful() {
+	if !v.Kind.stateful() { // only the other node has a definition to keep usage under
+		d.Higher = v.Kind.constant() && o.As.Kind.stateful() && !t.savedIdle(v.withDef(o.As), now, o.Saved)
 		return d
 	}
 	ours := entry{hash: o.Hash}

@@ -30,6 +30,9 @@ const (
 // stateful reports whether limits of this kind decide from per-key state.
 func (k Kind) stateful() bool { return k == Bucket || k == Window || k == Log }
 
+// constant reports whether limits of this kind give every take the same decision.
+func (k Kind) constant() bool { return k == Unlimited || k == Blocked }
+
 // Def is the definition of a limit. It is comparable.
 type Def struct {
 	Kind   Kind
@@ -56,6 +59,9 @@ type Limit struct {
 	id       uint64
 	overflow uint64                     // hash of the overflow entry
 	versions atomic.Pointer[[]*version] // by generation; entries convert lazily
+
+	history     atomic.Pointer[[]*version] // dates refunds; like versions, but see Inherit
+	beforePause atomic.Pointer[version]    // see usageBase
 
 	peakBurst, peakRate float64 // see MaxCapacity; guarded by versionPool.mu
 
@@ -106,8 +112,8 @@ func (l *Limit) Def() *Def { return &l.current.Load().Def }
 // Changed returns when the active definition was set, and whether it replaced another.
 // Without Config.Now it reports false.
 func (l *Limit) Changed() (at int64, ok bool) {
-	v := l.current.Load()
-	return v.since, l.table.now != nil && v.gen > 0 && l.at(v.gen-1).Kind != Unknown
+	history := *l.history.Load()
+	return history[len(history)-1].since, l.table.now != nil && len(history) > 1
 }
 
 // Defined reports whether the limit was defined locally, not only learned from peers.
@@ -121,26 +127,43 @@ func (l *Limit) at(gen uint16) *version { return (*l.versions.Load())[gen] }
 
 // setLocked makes d the active definition. The registry must be locked.
 func (l *Limit) setLocked(d Def) error {
+	old := l.current.Load()
+	var history []*version
+	switch {
+	case old == nil:
+	case old.Def == d:
+		return nil
+	case old.gen >= maxGeneration:
+		return ErrTooManyChanges
+	case old.Kind != Unknown:
+		history = *l.history.Load()
+		if old.Kind.stateful() && d.Kind.constant() {
+			l.beforePause.Store(old)
+		}
+	}
+	var since int64
+	if now := l.table.now; now != nil {
+		since = now()
+	}
+	v := l.appendVersionLocked(d, since)
+	history = append(history, v)
+	l.history.Store(&history)
+	l.current.Store(v)
+	return nil
+}
+
+// appendVersionLocked adds a generation without activating it.
+func (l *Limit) appendVersionLocked(d Def, since int64) *version {
 	var versions []*version
 	if p := l.versions.Load(); p != nil {
 		versions = *p
-		if versions[len(versions)-1].Def == d {
-			return nil
-		}
-	}
-	if len(versions) > maxGeneration {
-		return ErrTooManyChanges
 	}
 	v := newVersion(d, len(versions), d.Shared && l.table.record)
-	v.limit = l.index
-	if now := l.table.now; now != nil {
-		v.since = now()
-	}
+	v.limit, v.since = l.index, since
 	if d.Kind == Bucket {
 		v.fastHeader = header{limit: l.index, gen: v.gen}
 	}
 	versions = append(versions, v) // safe: readers of the old slice stop at its length
 	l.versions.Store(&versions)
-	l.current.Store(v)
-	return nil
+	return v
 }

@@ -36,7 +36,7 @@ func (m *model) key(l *Limit, hash uint64, now int64) *modelKey {
 		k = &modelKey{def: *l.Def(), gen: l.current.Load().gen, state: full, latest: full.At}
 		m.keys[modelID{l, hash}] = k
 	}
-	if v := l.current.Load(); v.Kind == Bucket && k.gen != v.gen {
+	if v := l.usageBase(); v.Kind == Bucket && k.gen != v.gen {
 		d := v.Def
 		b := d.Bucket
 		switch k.def.Kind {
@@ -101,7 +101,7 @@ func (m *model) charge(l *Limit, hash uint64, now, n, start, debt int64) {
 		return
 	}
 	k := m.key(l, hash, now)
-	switch l.Def().Kind {
+	switch l.usageBase().Kind {
 	case Unknown:
 		if k.sum > 0 || n > 0 {
 			k.sum, k.latest = max(k.sum+n, 0), max(k.latest, start)

@@ -127,10 +127,14 @@ func (l *Limit) DefFor(hash uint64, now int64) *Def {
 	return l.Def()
 }
 
-// Exempt reports whether an override makes a key Unlimited, so that its takes are not counted.
+// Exempt reports whether a key's new events are not counted: an override makes it Unlimited, or it
+// follows a paused limit.
 func (l *Limit) Exempt(hash uint64, now int64) bool {
 	d, _ := l.table.Override(l, hash, now)
-	return d != nil && d.Kind == Unlimited
+	if d == nil {
+		return l.Paused()
+	}
+	return d.Kind == Unlimited
 }
 
 // MaxCapacity returns upper bounds on the burst and the rate per second of any counted key. While
@@ -157,19 +161,18 @@ func (t *Table) capacity(v *version, now int64) (burst, rate float64) {
 }
 
 // UsageDef returns the definition under which a key's usage is kept. It differs from
-// [Limit.DefFor] only if an override makes the key Unlimited or Blocked.
+// [Limit.DefFor] only if the key is Unlimited or Blocked.
 func (l *Limit) UsageDef(hash uint64, now int64) *Def {
 	if !l.HasOverrides() {
-		return l.Def()
+		return &l.usageBase().Def
 	}
-	o := l.overrideAt(hash, now)
-	return &o.usageVersion(l).Def
+	return &l.overrideAt(hash, now).usage.Def
 }
 
 // MarkFor is [Table.Mark] for a key that may have an override.
 func (l *Limit) MarkFor(hash uint64, now int64) Row {
 	o := l.overrideAt(hash, now)
-	return l.table.mark(o.usageVersion(l), now)
+	return l.table.mark(o.usage, now)
 }
 
 // ChangedFor is [Limit.Changed] for a key that may have an override.
@@ -181,11 +184,11 @@ func (l *Limit) ChangedFor(hash uint64, now int64) (at int64, ok bool) {
 	return at, ok
 }
 
-// RegainedFor is [Limit.Regained] for a key that may have an override. Only the last change of
+// RegainedFor is Limit.regained for a key that may have an override. Only the last change of
 // the override is known; the definition before it is assumed to reach back to from.
 func (l *Limit) RegainedFor(hash uint64, from, to, ahead int64) int64 {
 	o := l.overrideAt(hash, to)
-	v, split := o.usageVersion(l), from
+	v, split := o.usage, from
 	var before int64
 	if o.prev != nil && o.prev != v && o.prev.Kind.stateful() && from < o.since {
 		if o.prev.Kind != Bucket && l.table.expiredAtChange(o.prev, v, from, o.since) {
@@ -195,8 +198,8 @@ func (l *Limit) RegainedFor(hash uint64, from, to, ahead int64) int64 {
 		before, ahead = o.prev.regained(from, split, ahead)
 	}
 	after, _ := v.regained(split, to, ahead)
-	if o.active == nil {
-		after = l.Regained(split, to, ahead)
+	if o.active == nil && v.gen != overrideGen {
+		after = l.regained(split, to, ahead)
 	}
 	return saturate.Add(before, after)
 }
@@ -210,26 +213,24 @@ func (v *version) regained(from, to, ahead int64) (n, stillAhead int64) {
 	return max(n-ahead, 0), max(ahead-n, 0)
 }
 
-func (o *override) usageVersion(l *Limit) *version {
-	if v := o.written(); o.active != nil && v != nil && v.Kind.stateful() {
-		return v
-	}
-	return l.current.Load()
+// keyView is a copy of a key's override, which is empty if there is none.
+type keyView struct {
+	override
+	usage *version // see usageVersionLocked
 }
 
-// overrideAt returns a copy of a key's override, which is empty if there is none.
-func (l *Limit) overrideAt(hash uint64, now int64) (copied override) {
+func (l *Limit) overrideAt(hash uint64, now int64) (view keyView) {
 	if !l.HasOverrides() {
-		return copied
+		return keyView{usage: l.usageBase()}
 	}
 	s := l.table.shard(hash)
 	s.mu.Mutex.Lock() // only an overridden entry can change, and the deny cache never holds one
 	defer s.mu.Unlock()
-	l.table.versionLocked(s, l, hash, s.advance(now))
+	view.usage = l.table.usageVersionLocked(s, l, hash, s.advance(now))
 	if o := s.override(l, hash); o != nil {
-		copied = *o
+		view.override = *o
 	}
-	return copied
+	return view
 }
 
 // override returns a key's override, which may have ended, or nil. The shard must be locked.
@@ -270,26 +271,37 @@ func (t *Table) versionLocked(s *shard, l *Limit, hash uint64, now int64) *versi
 }
 
 // usageVersionLocked is versionLocked for deltas, refunds and snapshots, which still apply while
-// an override makes a key Unlimited or Blocked.
+// a key is Unlimited or Blocked.
 func (t *Table) usageVersionLocked(s *shard, l *Limit, hash uint64, now int64) *version {
 	v := t.versionLocked(s, l, hash, now)
-	if v.gen != overrideGen || v.Kind.stateful() {
+	if !v.Kind.constant() {
 		return v
 	}
-	o := s.override(l, hash)
-	if v = o.usageVersion(l); v != o.prev && v.Kind.stateful() {
-		if i := s.find(hash, l.index); i >= 0 { // the limit was Unknown
-			t.resolveUnknown(s, &s.entries[i], v, now)
-			s.entries[i].gen, o.prev = overrideGen, v
+	o, base := s.override(l, hash), l.usageBase()
+	if o == nil {
+		return base
+	}
+	i := s.find(hash, l.index)
+	detached := i >= 0 && s.entries[i].gen == overrideGen
+	if o.prev != nil && o.prev.Kind.stateful() && (o.active != nil || detached) {
+		if o.active == nil && o.prev.gen != overrideGen { // the entry must not replay later generations
+			o.prev = l.detachedVersion(o.prev.Def)
+		}
+		return o.prev
+	}
+	if detached && base.Kind.stateful() { // the limit was Unknown
+		t.resolveUnknown(s, &s.entries[i], base, now)
+		if o.active != nil {
+			s.entries[i].gen, o.prev = overrideGen, base
 		}
 	}
-	return v
+	return base
 }
 
 // chargedVersionLocked is versionLocked for events that have already happened. They count while
 // an override blocks the key.
 func (t *Table) chargedVersionLocked(s *shard, l *Limit, hash uint64, now int64) *version {
-	if v := t.versionLocked(s, l, hash, now); v.Kind != Blocked {
+	if v := t.versionLocked(s, l, hash, now); v.Kind != Blocked || v.gen != overrideGen {
 		return v
 	}
 	return t.usageVersionLocked(s, l, hash, now)

@@ -193,7 +193,7 @@ func TestRestoreAnything(t *testing.T) {
 		limits = append(limits, define(t, tab, name, d))
 	}
 	for range 20_000 {
-		k := Saved{mix(rnd.IntN(200)), number(), uint64(number()), [3]int64{number(), number(), number()}, nil, nil}
+		k := Saved{mix(rnd.IntN(200)), number(), uint64(number()), [3]int64{number(), number(), number()}, nil, nil, false, false}
 		for range rnd.IntN(4) {
 			k.Log = append(k.Log, window.Event{At: number(), N: number()})
 		}

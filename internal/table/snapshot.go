@@ -4,7 +4,6 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/window"
 )
 
@@ -17,6 +16,9 @@ type Saved struct {
 	Counts [3]int64       // window: counts, newest first; see window.State
 	Log    []window.Event // log: its events
 	Def    *Def           // the key's override, if the state is under it; nil for the base definition
+
+	Paused  bool // the key is Unlimited or Blocked, and Def is the definition that keeps its usage
+	Changed bool // its override has ended; see Limit.LastChange
 }
 
 // A snapshot unlocks the shard after copying dumpKeys keys or dumpEvents log records.
@@ -25,8 +27,8 @@ const (
 	dumpEvents = 4096
 )
 
-// Dump calls emit, with no lock held, for every key that is not idle and whose limit has
-// per-key state. It omits bans. Only tests and the simulator use it; nodes use
+// Dump calls emit, with no lock held, for every key that is not idle.
+// It omits bans. Only tests and the simulator use it; nodes use
 // [Table.Cut].
 //
 // Shards are locked for tens of microseconds at a time, so keys are read at different
@@ -89,27 +91,32 @@ func (d *dump) copyLocked(s *shard, from int) int {
 	return -1
 }
 
-// add appends an entry that is up to date with v. The reader cannot know the definition that a key
-// had before an override made it Unlimited or Blocked, so that usage is converted to the base.
+// add appends an entry that is up to date with v.
 func (d *dump) add(s *shard, l *Limit, v *version, e *entry) {
 	k := &d.saved[len(d.limits)]
 	*k = d.save(s, e)
-	switch base := l.current.Load(); {
-	case e.gen != overrideGen:
-	case s.override(l, e.hash).active == v:
-		k.Def = &v.Def
-	case !base.Kind.stateful():
-		return
-	default:
-		converted, rows := d.t.convertSaved(base, d.now, k, &v.Def)
-		if *k = *converted; len(rows) > 0 {
-			scratch, copied := new(shard), entry{hash: e.hash}
-			copied.reset(base)
-			d.t.chargeEntry(scratch, &copied, base, d.now, rows[0], bucket.Never)
-			*k = d.save(scratch, &copied)
-		}
+	o := s.override(l, e.hash)
+	k.Changed = o != nil && o.active == nil
+	if e.gen == overrideGen {
+		k.Def, k.Paused = &v.Def, o.active != v
+	} else if l.Paused() {
+		k.Def, k.Paused = &v.Def, true
 	}
 	d.limits = append(d.limits, l)
+}
+
+// ToBase converts a paused key to the base definition, for a reader that does not know k.Def. It
+// reports false if the base has no per-key state.
+func (l *Limit) ToBase(now int64, k *Saved) bool {
+	base := l.current.Load()
+	if !base.Kind.stateful() {
+		return false
+	}
+	scratch, e := new(shard), entry{hash: k.Hash}
+	e.reset(base)
+	l.table.mergeEntry(scratch, &e, base, now, Other{Saved: k, As: k.Def, Exact: true}, nil)
+	*k = new(dump).save(scratch, &e)
+	return true
 }
 
 func (d *dump) save(s *shard, e *entry) Saved {
