@@ -99,7 +99,7 @@ func (r *run) start(i int, fromFile bool) *node {
 		cfg.StateFile = r.statePath(i)
 	}
 	if !r.defaults && !slices.ContainsFunc(r.steps, func(s step) bool { return s.abrupt() && !s.hurried }) {
-		cfg.ProbeInterval = 500 * time.Millisecond // cheaper, if no step waits for failure detection
+		cfg.ProbeInterval = time.Second // cheaper, if no step waits for failure detection
 	}
 	if r.slowLink {
 		cfg.StrictTimeout = 10 * slowDelay

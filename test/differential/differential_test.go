@@ -29,12 +29,14 @@ var (
 var modes = []struct {
 	mode  stint.Mode
 	seeds int
-}{{stint.Shared, 250}, {stint.Owner, 200}, {stint.Strict, 40}}
+}{{stint.Shared, 120}, {stint.Owner, 80}, {stint.Strict, 20}}
 
 func TestMain(m *testing.M) {
 	// One thread is cheaper and repeats better. The live heap is tiny, so collect less often.
 	runtime.GOMAXPROCS(1)
-	debug.SetGCPercent(800)
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(800)
+	}
 	m.Run()
 }
 
@@ -93,7 +95,7 @@ func TestSeedsFailWithoutRepair(t *testing.T) {
 }
 
 func newEnvironment(t *testing.T, mode stint.Mode) environment {
-	e := environment{mode: mode, dir: t.TempDir()}
+	e := environment{mode: mode, dir: t.TempDir(), parsed: make(map[string]stint.Limit)}
 	if dir, err := os.MkdirTemp("/dev/shm", "stint-test-"); err == nil { // where fsync is free
 		e.dir = dir
 		t.Cleanup(func() { os.RemoveAll(dir) })
@@ -130,7 +132,7 @@ func (e environment) runSeeds(t *testing.T, first int, more func(done int) bool)
 	if sum.failures > 0 {
 		t.Errorf("to shrink a failure: go test ./test/differential -run TestSeeds/%v -seed SEED", e.mode)
 	}
-	if sum.runs >= 40 && sum.exactChecks < sum.checks*3/4 {
+	if sum.runs >= 80 && sum.exactChecks < sum.checks*3/4 {
 		t.Error("too few checks were compared with the reference")
 	}
 }

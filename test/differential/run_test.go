@@ -25,6 +25,7 @@ type environment struct {
 	skipRepair bool
 	verbose    bool   // print the nodes' logs
 	dir        string // for state files
+	parsed     map[string]stint.Limit
 	redis      *redistest.VirtualClient
 }
 
@@ -187,8 +188,11 @@ func (r *run) referenceMode() stint.Mode {
 }
 
 func (r *run) parse(rate string) stint.Limit {
-	l, err := stint.ParseLimit(rate)
-	r.must(err)
+	l, ok := r.parsed[rate]
+	if !ok {
+		r.must(l.UnmarshalText([]byte(rate)))
+		r.parsed[rate] = l
+	}
 	return l
 }
 

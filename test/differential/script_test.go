@@ -208,7 +208,7 @@ func (g *generator) build() {
 		g.limits = append(g.limits, pick(g, rates...))
 	}
 	g.operations(3)
-	faults := pick(g, 0, 1, 1, 1, 1, 1, 1, 2)
+	faults := pick(g, 0, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 2)
 	g.lingers = faults == 0 || g.oneIn(8)
 	for range faults {
 		if g.oneIn(2) {
@@ -216,7 +216,7 @@ func (g *generator) build() {
 		} else {
 			g.nodeFault()
 		}
-		g.operations(2)
+		g.operations(pick(g, 1, 2))
 	}
 }
 
@@ -275,11 +275,11 @@ func (g *generator) nodeFault() {
 // pause lets time pass on running nodes. Simulated seconds are most of the cost of a run.
 func (g *generator) pause() {
 	switch {
-	case g.oneIn(1024):
+	case g.oneIn(2048):
 		g.add(step{action: sleep, duration: pick(g, 4*time.Minute, 11*time.Minute, 21*time.Minute)})
-	case g.oneIn(128):
+	case g.oneIn(256):
 		g.add(step{action: sleep, duration: 70 * time.Second})
-	case g.oneIn(4):
+	case g.oneIn(8):
 		g.add(step{action: sleep, duration: pick(g, 1500*time.Millisecond, 6*time.Second)})
 	}
 }

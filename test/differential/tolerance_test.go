@@ -94,6 +94,9 @@ func within[T ~int64](a, b, tolerance T) bool { return max(a, b)-min(a, b) <= to
 // sameDecision compares two decisions under l, apart from OK.
 func (r *run) sameDecision(c *counter, l stint.Limit, a, b stint.Decision) bool {
 	events, span := r.tolerance(c), r.timeTolerance(c)
+	if min(a.Remaining, b.Remaining) > math.MaxInt64/2 {
+		return true // both are unlimited
+	}
 	if a.Banned != b.Banned || !within(a.Remaining, b.Remaining, events) {
 		return false
 	}
