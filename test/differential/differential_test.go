@@ -75,7 +75,7 @@ func TestSoak(t *testing.T) {
 	}
 }
 
-func TestSeedsFailWithoutRepair(t *testing.T) {
+func TestFailsWithoutRepair(t *testing.T) {
 	for _, m := range modes {
 		t.Run(m.mode.String(), func(t *testing.T) {
 			with := newEnvironment(t, m.mode)
@@ -83,6 +83,10 @@ func TestSeedsFailWithoutRepair(t *testing.T) {
 			without.skipRepair = true
 			for seed := 1; seed <= 200; seed++ {
 				s := generate(seed)
+				has := func(a action) bool { return slices.ContainsFunc(s.steps, func(s step) bool { return s.action == a }) }
+				if !has(partition) || !has(leave) {
+					continue // unlikely to need repair
+				}
 				f := without.execute(t, s).failure
 				if f != nil && f.kind == wrongReplica && with.execute(t, s).failure == nil {
 					t.Logf("seed %d: %v", seed, f)

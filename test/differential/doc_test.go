@@ -9,7 +9,7 @@
 // Operations use only the public API. Checks also read each node's table, because in owner and
 // strict mode one party answers for all nodes.
 //
-//	go test ./test/differential -run TestSeeds/owner -v -first 1000 -seeds 20000 -all
+//	go test ./test/differential -run TestSeeds/owner -v -timeout 0 -first 1000 -seeds 20000 -all
 //	go test ./test/differential -run TestSeeds/owner -v -seed 1234
 //
 // A seed fixes the script, the incarnations and the network. It does not fix the order of
