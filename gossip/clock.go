@@ -41,6 +41,15 @@ func (s *source) observeDelay(now, sent int64) {
 	s.delay.Observe(now, now-sent)
 }
 
+// keepDelay renews the minimum delay after a long silence within a session, allowing for drift.
+// Otherwise a frame that a partition held back would set the minimum and count as recent.
+func (s *source) keepDelay(now int64) {
+	const longSilence, driftShift = 20_000_000_000, 12 // 244 ppm
+	if silence := now - s.receivedAt; silence > longSilence && !s.delay.Empty() {
+		s.delay.Observe(now, saturate.Add(s.delay.Value(), silence>>driftShift))
+	}
+}
+
 // revealPause follows an ACK with a PING if this node's clock may have been stopped. The peer
 // detects a pause only from a frame that follows an answer by less than the pause's length.
 func (g *Ledger) revealPause(peer uint64, s *source) {

@@ -19,6 +19,10 @@ type Config struct {
 	// Compose combines two entries for the same key, where a precedes b. It is not called for
 	// window entries, which are summed.
 	Compose func(a, b Entry) Entry
+	// Separate reports whether b belongs to a later time slice than a, so that the two are not
+	// composed. Slices should double in length with each step of coarseness, which rises from 0 to 7
+	// as the log fills up. Optional.
+	Separate func(a, b Entry, coarseness int) bool
 	// Expired reports whether no node needs an entry any more, for example because its window
 	// has ended everywhere. Such entries are eventually dropped. Optional.
 	Expired func(e Entry) bool

@@ -55,6 +55,7 @@ func New(cfg Config) *Ledger {
 	g.overrides.mu = cfg.OverrideLock
 	g.register = newRegister(2 * g.cfg.PartitionMemory)
 	g.log.compose, g.log.expired, g.log.stale = cfg.Compose, cfg.Expired, cfg.Stale
+	g.log.separate, g.log.maxSliced = cfg.Separate, g.cfg.MaxBytes/4
 	g.log.maxDeferred = g.cfg.MaxBytes / 4
 	g.inGrace, g.logComplete, g.standalone = cfg.Joins, cfg.Joins, cfg.Joins
 	if cfg.Joins && !cfg.First {
@@ -257,8 +258,8 @@ func (g *Ledger) unpin(match func(*link) bool) (found bool) {
 }
 
 // shedLog removes one reason to retain an oversized log and reports whether it found one. It
-// abandons retention for undiscovered peers first, then pins, then deferred merging, then one
-// cursor (see shedBefore). A live peer restarts at the head and counts the loss itself.
+// abandons retention for undiscovered peers first, then pins, then deferred merging, then time
+// slices, then one cursor (see shedBefore). A live peer restarts at the head and counts the loss itself.
 func (g *Ledger) shedLog() bool {
 	if g.retention() != retainNone {
 		g.logComplete, g.standalone = false, false
@@ -271,6 +272,9 @@ func (g *Ledger) shedLog() bool {
 		if g.log.mergeNeighbours(g.links, deferral{}); len(g.log.segments) < before {
 			return true
 		}
+	}
+	if g.log.coarsenAll() {
+		return true
 	}
 	var worst *link
 	for _, l := range g.links {

@@ -58,6 +58,11 @@ func (g *Ledger) apply(now int64, origin uint64, s *source, bodies [][]byte) err
 	if first < math.MaxInt64 {
 		s.lag = saturate.Sub(now, min(first, now))
 		s.maxLag.Observe(now, s.lag)
+		if s.lag > lateAfter && g.cfg.Separate != nil {
+			for i := charges; i < len(g.out.Charges); i++ {
+				g.out.Charges[i].Lag = s.lag
+			}
+		}
 	}
 	late := slices.ContainsFunc(decoded, func(b body) bool { return saturate.Add(b.first, shift) < now-lateAfter })
 	g.observeBatch(now, origin, span{s.parts.from, s.parts.to}, decoded, mark, late)

@@ -150,6 +150,7 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 	if s == nil || s.rejected || h.session != s.session || h.nonce != s.nonce {
 		return nil
 	}
+	s.keepDelay(now)
 	s.receivedAt = now
 	if h.kind == kindPing {
 		g.setPeerWall(now, h.origin, f.ping.Wall)

@@ -15,6 +15,7 @@ type segment struct {
 	entries    []Entry // empty while packed
 	packed     int     // if positive, the entries are only in parts[0] and this is their number
 	deferrable bool    // packed, and may be left unmerged; see deferral
+	earlier    earlierSlices
 	resets     resetList
 	follows    []wordPair // see Ledger.predecessors
 	defs       []Definition
@@ -29,16 +30,18 @@ type segment struct {
 // Each segment starts where the previous one ends.
 type log struct {
 	compose     func(a, b Entry) Entry
-	expired     func(e Entry) bool // may be nil
-	stale       func(e Entry) bool // may be nil
-	maxDeferred int                // bytes of packed segments left unmerged, for each reason; see deferral
-	aged        uint64             // only long-dead peers lack the log records up to this
-	acked       uint64             // the most that all peers known at one time had acknowledged
-	discarded   int64              // events in entries dropped as stale
-	head        uint64             // sequence number of the newest log record
-	sent        uint64             // highest sequence number sent to any peer
-	flushedAt   int64              // time of the latest append
-	prunedAt    int64              // when prune last ran
+	separate    func(a, b Entry, coarseness int) bool // may be nil
+	maxSliced   int                                   // bytes of one segment's earlier slices
+	expired     func(e Entry) bool                    // may be nil
+	stale       func(e Entry) bool                    // may be nil
+	maxDeferred int                                   // bytes of packed segments left unmerged, for each reason; see deferral
+	aged        uint64                                // only long-dead peers lack the log records up to this
+	acked       uint64                                // the most that all peers known at one time had acknowledged
+	discarded   int64                                 // events in entries dropped as stale
+	head        uint64                                // sequence number of the newest log record
+	sent        uint64                                // highest sequence number sent to any peer
+	flushedAt   int64                                 // time of the latest append
+	prunedAt    int64                                 // when prune last ran
 	segments    []*segment
 	bytes       int
 	defs        []Definition // current definitions, sorted by ID
@@ -182,7 +185,7 @@ func order(a, b uint64) int {
 // merge combines a with its successor b, reusing the larger of the two.
 func (lg *log) merge(a, b *segment) *segment {
 	into, from, swap := a, b, false
-	if a.len()+len(a.records) < b.len()+len(b.records) {
+	if a.earlier.count == 0 && a.len()+len(a.records) < b.len()+len(b.records) {
 		into, from, swap = b, a, true
 	}
 	lg.mergeEntries(into, from, swap)
@@ -195,6 +198,9 @@ func (lg *log) merge(a, b *segment) *segment {
 	into.from, into.to, into.parts = a.from, b.to, nil
 	if len(into.entries) >= 2*max(into.pruned, 16) {
 		lg.pruneSegment(into)
+	}
+	for into.earlier.size() > lg.maxSliced {
+		lg.coarsen(into)
 	}
 	return into
 }
@@ -212,13 +218,13 @@ func (lg *log) mergeEntries(into, from *segment, earlier bool) {
 			*slot = int32(len(into.entries))
 			return
 		}
-		switch known := &into.entries[*slot-1]; {
+		switch i := int(*slot - 1); {
 		case e.Per != 0:
-			known.N = saturate.Add(known.N, e.N)
+			into.entries[i].N = saturate.Add(into.entries[i].N, e.N)
 		case earlier:
-			*known = lg.compose(e, *known)
+			lg.rebuild(into, i, timeSlice{e.N, e.Start}, into.earlier.of[i])
 		default:
-			*known = lg.compose(*known, e)
+			lg.extend(into, i, e)
 		}
 	})
 }
@@ -227,7 +233,7 @@ func (lg *log) mergeEntries(into, from *segment, earlier bool) {
 func (s *segment) usage(e *Entry) (n int64) {
 	if s.index != nil {
 		if i := *s.index.slot(s.entries, e); i > 0 {
-			n = s.entries[i-1].N
+			s.eachSlice(int(i-1), func(e Entry) { n = saturate.Add(n, e.N) })
 		}
 	} else if s.mayContain(e.Hash) {
 		s.each(func(other Entry) {
@@ -307,16 +313,27 @@ func (lg *log) obsolete(e Entry) bool {
 func (lg *log) pruneSegment(s *segment) {
 	n := len(s.entries)
 	stale := lg.stale != nil && s.to <= lg.aged
-	s.entries = slices.DeleteFunc(s.entries, func(e Entry) bool {
+	kept := 0
+	for i := range s.entries {
+		if earlier := s.earlier.of[i]; len(earlier) > 0 {
+			lg.rebuild(s, i, earlier[0], earlier[1:])
+		}
+		e, earlier := s.entries[i], s.earlier.of[i]
+		s.earlier.set(i, nil)
 		switch {
 		case lg.obsolete(e):
-			return true
-		case stale && lg.stale(e):
+		case stale && len(earlier) == 0 && lg.stale(e):
 			lg.discarded = saturate.Add(lg.discarded, max(e.N, 0))
-			return true
+		default:
+			s.entries[kept] = e
+			s.earlier.set(kept, earlier)
+			kept++
 		}
-		return false
-	})
+	}
+	s.entries = s.entries[:kept]
+	if s.earlier.count == 0 {
+		s.earlier.of = nil
+	}
 	if len(s.entries) < n {
 		s.index = nil
 		if len(s.entries) <= cap(s.entries)/2 {
@@ -332,5 +349,5 @@ func (s *segment) size() int {
 	for _, p := range s.parts {
 		n += len(p)
 	}
-	return n + s.resets.bytes + 16*len(s.follows)
+	return n + s.earlier.size() + s.resets.bytes + 16*len(s.follows)
 }

@@ -82,8 +82,8 @@ func (s *segment) len() int { return s.packed + len(s.entries) }
 
 // each calls visit for every entry. Packing has rounded starts up by less than a microsecond.
 func (s *segment) each(visit func(Entry)) {
-	for _, e := range s.entries {
-		visit(e)
+	for i := range s.entries {
+		s.eachSlice(i, visit)
 	}
 	if s.packed > 0 {
 		if _, err := decodeBody(s.parts[0], visit); err != nil {

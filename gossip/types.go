@@ -32,6 +32,10 @@ type Charge struct {
 	// First and Last bound the local time at which the origin flushed a window's entry. They do
 	// not depend on any wall clock. Both are 0 if Per is 0.
 	First, Last int64 `json:"-"`
+
+	// Lag is the age of the oldest update in the entry's batch, in nanoseconds, if that is over a
+	// second and [Config.Separate] is set. Otherwise it is 0.
+	Lag int64 `json:"-"`
 }
 
 // Definition announces a limit, which entries refer to by ID. Text is the limit's text form. A

@@ -8,7 +8,7 @@ package gossip
 // encodeBodies encodes s and the records it refers to as bodies of at most max bytes each.
 func encodeBodies(s *segment, records []*Record, max int) (bodies [][]byte) {
 	resets := s.resets.all
-	for rest, defs := sortByGroup(s.entries, s.last, new([]Entry)), s.defs; ; {
+	for rest, defs := sortByGroup(s.flattened(), s.last, new([]Entry)), s.defs; ; {
 		d, room := fitDefinitions(defs, max)
 		k, room := fitResets(resets, room)
 		r, room := fitRecords(records, room)

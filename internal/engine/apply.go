@@ -37,8 +37,13 @@ func (e *Engine) applyToLimit(now int64, l *table.Limit, deltas []gossip.Charge,
 		}
 		c := &deltas[i]
 		e.turns.observe(c)
-		debt := e.keyDebt(now, l.UsageDef(c.Hash, now), keyID{c.Limit, c.Hash}, c.Start, c.Per)
-		e.table.Charge(l, c.Hash, now, e.alignedRow(c), debt)
+		def := l.UsageDef(c.Hash, now)
+		debt := e.keyDebt(now, def, keyID{c.Limit, c.Hash}, min(c.Start, now-c.Lag), c.Per)
+		if c.Lag > 0 && def.Kind == table.Bucket {
+			e.chargeLate(now, l, def, c.Hash, e.alignedRow(c), debt, now-memory(def))
+		} else {
+			e.table.Charge(l, c.Hash, now, e.alignedRow(c), debt)
+		}
 	}
 	e.recordExcess(now, l)
 }

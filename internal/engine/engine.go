@@ -19,7 +19,6 @@ import (
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/ownership"
 	"github.com/stint-go/stint/internal/rolling"
-	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/table"
 	"github.com/stint-go/stint/internal/validate"
 	"github.com/stint-go/stint/window"
@@ -33,6 +32,7 @@ type Table interface {
 	Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r table.Row)) (since int64, any bool)
 	Prepare(now int64, hashes []uint64) int
 	Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64)
+	ChargeLate(l *table.Limit, hash uint64, now int64, r table.Row, debt, horizon int64, h *table.History)
 	Ban(l *table.Limit, hash uint64, now, until int64) error
 	SetPooledOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled
 	ReserveOverrides(hashes []uint64)
@@ -60,7 +60,7 @@ type Table interface {
 // call back into the engine.
 type Config struct {
 	Table  Table
-	Ledger gossip.Config // New sets Born, Expired, Stale, Overdraws, Memory, Notices and, if nil, Compose
+	Ledger gossip.Config // New sets Born, Expired, Stale, Overdraws, Memory, Notices and, if nil, Compose with Separate
 	Sync   int64         // interval between full flushes, ns; default 100 ms
 
 	// CutKeys is the approximate number of keys in one snapshot step. A step delays this node's
@@ -136,9 +136,10 @@ type Engine struct {
 	gate      *ownership.Gate
 	noticeErr error // set if the frame being received delivered a malformed notice
 
-	turns   turns
-	resets  resetHistory
-	replica replica
+	turns     turns
+	histories histories
+	resets    resetHistory
+	replica   replica
 
 	mismatchLogs *rate.Limiter
 }
@@ -165,7 +166,7 @@ func New(now int64, cfg Config) *Engine {
 	}
 	cfg.Ledger.Born, cfg.Ledger.Notices = now, !cfg.NeverOwns
 	if cfg.Ledger.Compose == nil {
-		cfg.Ledger.Compose = e.compose
+		cfg.Ledger.Compose, cfg.Ledger.Separate = e.compose, e.separate
 	}
 	cfg.Ledger.Expired, cfg.Ledger.Stale, cfg.Ledger.Overdraws = e.windowExpired, e.stale, e.overdraws
 	cfg.Ledger.Memory = func() int64 { return e.maxRetention }
@@ -252,6 +253,7 @@ func (e *Engine) Step(now int64) (next int64) {
 		e.table.Sweep(now, sweepShards)
 		e.updateLag(now)
 		e.updateTurns(now)
+		e.histories.expire(now)
 		e.owners.Expire(now)
 	case e.poked.Load() && now >= e.pace.Due(e.ledger.Gap()):
 		e.flush(now, true)
@@ -385,18 +387,4 @@ func (e *Engine) learnDefinition(d gossip.Definition) (def table.Def) {
 	}
 	e.lastLimit = nil
 	return def
-}
-
-// compose combines two entries for the same key, where a precedes b.
-func (e *Engine) compose(a, b gossip.Entry) gossip.Entry {
-	if l := e.table.Lookup(a.Limit); l != nil {
-		if def := l.UsageDef(a.Hash, e.clockAt); def.Kind == table.Bucket {
-			rate := &def.Bucket
-			run := rate.Compose(rate.RunFrom(a.N, a.Start), rate.RunFrom(b.N, b.Start))
-			a.N, a.Start = run.N, rate.Start(run)
-			return a
-		}
-	}
-	a.N, a.Start = saturate.Add(a.N, b.N), max(a.Start, b.Start)
-	return a
 }

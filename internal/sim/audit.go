@@ -17,6 +17,25 @@ type audited struct {
 // Charge is the table's; what is charged is booked, and counted, until the call that is
 // under way is over and [Node.matches] or [Node.expires] has found where it came from.
 func (t *audited) Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64) {
+	k := t.bookCharge(l, hash, r)
+	t.Table.Charge(l, hash, now, r, debt)
+	t.n.remember(k)
+}
+
+// ChargeLate is booked like Charge. The table may treat part of the delta as refilled, but no more
+// than could refill since its start.
+func (t *audited) ChargeLate(l *table.Limit, hash uint64, now int64, r table.Row, debt, horizon int64, h *table.History) {
+	k := t.bookCharge(l, hash, r)
+	key := t.n.w.keys[k]
+	before := t.n.glance(key).ResetAfter
+	t.Table.ChargeLate(l, hash, now, r, debt, horizon, h)
+	added := key.rate(t.n.glance(key).ResetAfter - before)
+	key.refilled += max(0, min(float64(r.N)-added, key.rate(now-r.Start)))
+	t.n.remember(k)
+}
+
+// bookCharge books a delta that is about to be charged, and returns its key.
+func (t *audited) bookCharge(l *table.Limit, hash uint64, r table.Row) int {
 	n, k := t.n, t.n.w.keyOf(l, hash)
 	n.takesRest()
 	at := n.w.spotOf(k, r.Start, r.Per)
@@ -28,8 +47,7 @@ func (t *audited) Charge(l *table.Limit, hash uint64, now int64, r table.Row, de
 	n.book.known.add(at, r.N)
 	n.beforeCharge(k)
 	n.tallies[k].charge(n, n.w.keys[k], r, l.Def().Kind)
-	t.Table.Charge(l, hash, now, r, debt)
-	n.remember(k)
+	return k
 }
 
 // ClearCredit is booked like a take of no events.

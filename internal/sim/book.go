@@ -20,6 +20,7 @@ type key struct {
 	trues    map[int64]*trueWindow // by start, of windows
 	moments  moments               // of a log
 	refunded int64                 // given back, by whatever verb; holds that may be
+	refilled float64               // events of late deltas that some node has treated as refilled
 	verbs    bool                  // there was one
 	changed  bool                  // its limit is not what it was on some node
 	resets   []logPosition         // made through an engine

@@ -34,6 +34,9 @@
 // Each seed also runs a cluster of one to four nodes with stalled callers, clock steps, suspends
 // and restarts with a wrong clock. An exhausted key must stay exhausted (clockfaults_test.go).
 //
+// A node does not know all of a bucket's past, so it may treat too much of a delta that is over a
+// second late as refilled. The bounds allow for that, as they do for discarded debt.
+//
 // A delta whose window has ended counts nowhere. When a node's cluster time jumps or it
 // realigns its windows, the current window is not compared.
 //

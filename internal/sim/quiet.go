@@ -98,7 +98,7 @@ func (w *World) checkBalance(n *Node, k *key) {
 		}
 	}
 	most := math.Max(0, float64(k.Burst)-c.used(w.now, k.interval()))
-	if got := float64(n.peek(k).Remaining); got > most+n.slack(k)+float64(w.forgiven(n)+k.refunded) {
+	if got := float64(n.peek(k).Remaining); got > most+k.refilled+n.slack(k)+float64(w.forgiven(n)+k.refunded) {
 		w.failf("%v has %.0f left of key %d, a central bucket %.3f", n, got, k.index, most)
 	}
 }

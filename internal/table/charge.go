@@ -99,9 +99,12 @@ func (t *Table) chargeLocked(s *shard, l *Limit, v *version, i int, now int64, r
 	} else {
 		t.chargeEntry(s, e, v, now, r, debt)
 	}
-	if v.Kind == Unknown {
-		return false
-	}
+	return v.Kind != Unknown && t.finishChargeLocked(s, l, v, i, now)
+}
+
+// finishChargeLocked updates the overshoot and urgency of slot i. It reports whether to call poke.
+func (t *Table) finishChargeLocked(s *shard, l *Limit, v *version, i int, now int64) bool {
+	e := &s.entries[i]
 	l.recordOvershoot(t.overshootLocked(s, e, v, now))
 	if s.groups[i/groupSlots].dirty&slotBit(i) == 0 {
 		return false
@@ -113,10 +116,7 @@ func (t *Table) chargeLocked(s *shard, l *Limit, v *version, i int, now int64, r
 func (t *Table) chargeEntry(s *shard, e *entry, v *version, now int64, r Row, debt int64) {
 	switch v.Kind {
 	case Bucket:
-		b := &v.Bucket
-		state, forgiven := b.Charge(e.state, now, b.RunFrom(r.N, t.startOf(r, now)), debt)
-		e.state = state
-		t.forgiven.Add(forgiven)
+		t.chargeBucket(e, &v.Bucket, now, v.Bucket.RunFrom(r.N, t.startOf(r, now)), debt)
 	case Window:
 		w, wall := e.window(), t.Wall(now)
 		f := v.frameAt(wall)

@@ -184,7 +184,11 @@ func (t *Table) fetchLocked(s *shard, buf []row, from int, urgentOnly bool) (n, 
 		for ; m != 0; m &= m - 1 {
 			e := &s.entries[at*groupSlots+bits.TrailingZeros8(m)]
 			l := limits[e.limit-1]
-			for _, r := range e.rows(s.versionOf(l, e)) {
+			v := s.versionOf(l, e)
+			if e.flags&bodyMask == 0 {
+				e.observeRun(&v.Bucket, e.unsent)
+			}
+			for _, r := range e.rows(v) {
 				if r.N != 0 {
 					buf[n] = row{l, e.hash, r}
 					n++

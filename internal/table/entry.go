@@ -47,7 +47,9 @@ const (
 type bucketBody struct {
 	state  bucket.State
 	unsent bucket.Run // not yet flushed; empty if N = 0
-	_      [2]uint64
+
+	busySince int64 // when the bucket was last full, or 0 if unknown; see observeRun
+	_         uint64
 }
 
 // windowBody is the entry body for a fixed or sliding window.

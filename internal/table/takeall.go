@@ -347,7 +347,7 @@ func (t *Table) consumeFast(q *fastOp, a *Ask, now int64, r *Result) bool {
 		return t.consumeGeneral(q, a, now, r)
 	}
 	now = s.advance(now)
-	q.slot, q.prev.state, q.prev.unsent = i, e.state, e.unsent
+	q.slot, q.prev = i, e.bucketBody
 	var unrecorded bucket.Run
 	reset := v.Bucket.SpendOne(&e.state, e.run(v, &unrecorded), now)
 	if reset < 0 {
