@@ -86,7 +86,8 @@ type Config struct {
 
 	// MaxKeys is the maximum number of keys tracked at once. Each has a 64-byte entry
 	// plus table overhead; docs/performance.md has measurements. When the table is
-	// full, keys with capacity left may be evicted. Keys that still do not fit share
+	// full, a new key evicts a partly used key of its own limit, or any key of a limit
+	// that has more than its share. Keys that still do not fit share
 	// one overflow bucket per limit. Default: 1,000,000.
 	MaxKeys int
 	// MaxLimits is the maximum number of limits, including those learned from peers.

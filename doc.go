@@ -126,7 +126,7 @@
 //
 // A node keeps one small entry for each active key, and drops it after the key has
 // regained its full capacity. [Config.MaxKeys] bounds the number of entries. A
-// flood of new keys cannot evict a key that has reached its limit.
+// flood of new keys evicts keys of its own limit, and never those that are exhausted.
 //
 // # Concurrency and shutdown
 //

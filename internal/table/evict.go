@@ -30,7 +30,7 @@ func (t *Table) insertLocked(s *shard, l *Limit, v *version, hash uint64, now in
 	}
 	if hash == l.overflow {
 		e.flags |= overflow
-	} else if !t.reserveLocked(s, now) {
+	} else if !t.reserveLocked(s, l, now) {
 		if e.gen != overrideGen {
 			l.displacedAt.Store(max(now, 1))
 			return -1
@@ -42,23 +42,34 @@ func (t *Table) insertLocked(s *shard, l *Limit, v *version, hash uint64, now in
 	}
 	i := s.place(hash)
 	s.entries[i] = e
+	s.countEntry(&e, 1)
 	return i
 }
 
-// reserveLocked reserves capacity for one entry, evicting from the shard if necessary. It
+// reserveLocked reserves capacity for an entry of l, evicting from the shard if necessary. It
 // reports whether it succeeded.
-func (t *Table) reserveLocked(s *shard, now int64) bool {
+func (t *Table) reserveLocked(s *shard, l *Limit, now int64) bool {
 	if int(s.used) < t.maxShard && t.keys.Load() < t.maxKeys {
 		if t.keys.Add(1) <= t.maxKeys {
 			return true
 		}
 		t.keys.Add(-1)
 	}
-	i := t.victimLocked(s, now)
+	i := -1
+	if other, excessive := t.yieldingLimitLocked(s, l, now); other != 0 {
+		i = t.victimLocked(s, other, excessive, now)
+	}
 	if i < 0 {
+		i = t.victimLocked(s, l.index, false, now)
+	}
+	if i < 0 {
+		t.noteDisplacedLocked(s, l, now)
 		return false
 	}
 	if !t.idleAt(s, &s.entries[i], now) {
+		if s.entries[i].limit == l.index {
+			t.noteDisplacedLocked(s, l, now)
+		}
 		t.evicted.Add(1)
 		t.limit(s.entries[i].limit).displacedAt.Store(max(now, 1))
 	}
@@ -76,13 +87,15 @@ func (t *Table) growLocked(s *shard, now int64, more int) {
 	}
 }
 
-// victimLocked returns the slot to evict, or -1 if no entry is evictable. As in the CLOCK
-// algorithm, each scan resumes where the previous one stopped.
-func (t *Table) victimLocked(s *shard, now int64) int {
+// victimLocked returns the slot of an idle entry or of one of the given limit, or -1 if none is
+// evictable. If force is set, an exhausted key is the last resort. As in the CLOCK algorithm,
+// each scan resumes where the previous one stopped.
+func (t *Table) victimLocked(s *shard, limit uint32, force bool, now int64) int {
 	if s.used == 0 {
 		return -1
 	}
 	best, least, seen := -1, int64(math.MaxInt64), 0
+	exhausted, leastExhausted := -1, int64(math.MaxInt64)
 	for range s.groups {
 		if s.hand++; int(s.hand) >= len(s.groups) {
 			s.hand = 0
@@ -98,17 +111,26 @@ func (t *Table) victimLocked(s *shard, now int64) int {
 			if t.idleAt(s, e, now) {
 				return i
 			}
+			if e.limit != limit {
+				continue
+			}
 			seen++
 			if e.flags&pinned != 0 || e.flags&bodyMask == 0 && e.state.At-now >= least {
 				continue
 			}
-			if cost, limited := t.evictionCost(s, i, now); cost < least && !limited {
+			switch cost, limited := t.evictionCost(s, i, now); {
+			case !limited && cost < least:
 				best, least = i, cost
+			case limited && force && cost < leastExhausted:
+				exhausted, leastExhausted = i, cost
 			}
 		}
 		if best >= 0 && seen >= evictionSample {
 			break
 		}
+	}
+	if best < 0 {
+		return exhausted
 	}
 	return best
 }
@@ -180,6 +202,9 @@ func (t *Table) Sweep(now int64, shards int) {
 			}
 		}
 		t.sweepOverridesLocked(s, now)
+		if s.side != nil && t.keys.Load() < t.maxKeys/2 {
+			s.side.shares = nil
+		}
 		s.mu.Unlock()
 	}
 }

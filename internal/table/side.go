@@ -8,6 +8,7 @@ type sideData struct {
 	spilled   []row           // unsent deltas that their entries can no longer hold
 	logs      slab
 	overrides overrideSet
+	shares    shares
 }
 
 // ensureSide returns the shard's side data, allocating it on first use.
@@ -37,6 +38,7 @@ func (s *shard) spilledLocked() int {
 // drop removes the entry in slot i, which must not be dirty, and frees its log.
 func (s *shard) drop(i int) {
 	s.freeLog(&s.entries[i])
+	s.countEntry(&s.entries[i], -1)
 	s.remove(i)
 }
 
