@@ -193,6 +193,7 @@ func (n *Node) settleHere(ctx context.Context, id HoldID, actual int64) error {
 func (n *Node) settleInMemory(id HoldID, actual, since int64) (held strictmode.HeldKey, arrival engine.Arrival, err error) {
 	n.withEngine(func(now int64) {
 		held.Limit, held.Hash = n.engine.HeldBy(id.maker, id.number), n.engine.HeldKey(id.maker, id.number)
+		held.Charged, _ = n.engine.Charged(id.maker, id.number)
 		arrival = n.engine.Arrival(now, since, id.maker, id.number)
 		err = n.engine.Settle(now, id.maker, id.number, actual)
 	})

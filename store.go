@@ -7,7 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/strictmode"
+	"github.com/stint-go/stint/internal/table"
 )
 
 // A Store holds the authoritative counts of [Strict] limits for all nodes. Package strict
@@ -71,6 +73,10 @@ type StoreAsk struct {
 	// Charge reports that Owed includes events from [Limiter.Charge], or a hold's cost above its
 	// estimate. A store that caps the debt of pending writes should allow 1,000 bursts for it.
 	Charge bool
+
+	// OverrideChanged, if not zero, is the local time at which an override of the key last began,
+	// changed or ended. Usage from before then must not put a smaller bucket into debt.
+	OverrideChanged time.Time
 }
 
 // A StoreVerb is the operation of a [StoreAsk].
@@ -168,9 +174,21 @@ func (n *Node) storeLimit(s *limitState, hash uint64, otherwise Limit) Limit {
 		l = rate.under(&l)
 	}
 	if l.Events == 0 {
-		return otherwise
+		return withBucket(otherwise, s.table.UsageDef(hash, n.now()))
 	}
 	return l.WithName(s.name)
+}
+
+// withBucket returns l at the rate of def if both are buckets. Any other rate would make the store
+// convert the key's record, which can discard usage.
+func withBucket(l Limit, def *table.Def) Limit {
+	isBucket := l.algorithm() == TokenBucket || l.algorithm() == LeakyBucket
+	if !isBucket || def.Kind != table.Bucket || def.Bucket == bucket.New(l.Events, int64(l.Per), l.Burst) {
+		return l
+	}
+	events, per := def.Bucket.Rate()
+	l.Events, l.Per, l.Burst = events, time.Duration(per), def.Bucket.Burst()
+	return l
 }
 
 // storeBackend adapts a Store to package strictmode, which cannot import the public types.
@@ -197,7 +215,7 @@ func (b *storeBackend) Decide(ctx context.Context, requests []strictmode.Backend
 			Limit: r.Spec.(Limit), Key: r.Key, N: r.N, Verb: StoreVerb(r.Op),
 			Hold: HoldID{r.Hold.Maker, r.Hold.Number}, TTL: r.TTL,
 			Owed: r.Pending, OwedAge: r.PendingAge, Incarnation: b.incarnation, Sequence: r.Sequence, Seen: r.Seen,
-			Charge: r.Charge,
+			Charge: r.Charge, OverrideChanged: r.OverrideChanged,
 		})
 		call.answers = append(call.answers, StoreAnswer{})
 	}

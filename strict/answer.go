@@ -81,6 +81,8 @@ func (a *ask) decode(text string) (r reply, looked bool, rest string, err error)
 		r.now = in.whole()
 		w := &r.swap
 		w.at, w.was, w.f, w.w, w.tf, w.base = uint64(in.whole()), uint64(in.whole()), uint64(in.whole()), uint64(in.whole()), uint64(in.whole()), uint64(in.whole())
+		w.written = in.whole()
+		w.burst = span{uint64(in.whole()), uint64(in.whole())}
 	default:
 		a.state(&r, in)
 		if a.verb == verbGive {

@@ -52,6 +52,8 @@ type ask struct {
 	window bounds // of a calendar
 	aside  bool   // the script asked for the "aside" hash
 
+	overridden time.Time // see stint.StoreAsk.OverrideChanged
+
 	history   history // nil unless the limit has changed
 	changeAge int64   // µs since the last change
 	past      []byte  // the earlier definitions, if a hold may be refunded
@@ -67,7 +69,10 @@ type swap struct {
 	at, f       uint64 // when the bucket is full again, on the current clock
 	was         uint64 // the stored value of at
 	w, tf, base uint64 // T
+	written     int64
+	burst       span // see record.burst
 	newAt, newF uint64
+	capped      uint64 // 1 if usage was discarded
 }
 
 // encode appends the request in the scripts' format: little-endian doubles and 64-bit counts.
@@ -91,7 +96,7 @@ func (a *ask) encode(b []byte) []byte {
 	b = a.body(b)
 	b = a.extras(b)
 	if w := a.swap; w != nil {
-		b = doubles(b, w.was, w.f, w.w, w.tf, w.base, w.newAt, w.newF)
+		b = doubles(b, w.was, w.f, w.w, w.tf, w.base, w.newAt, w.newF, w.capped)
 	}
 	b = append(b, a.past...)
 	if a.history != nil {

@@ -88,13 +88,21 @@ func (s *Store) read(asks []ask, replies []reply, text string) (done bool, err e
 	return done, nil
 }
 
-// change converts a bucket's state to its new limit.
+// change converts a bucket's state to its new limit when the time of the change is unknown. Other
+// clients may still use the old limit, and each cap would refill their bucket. The cap therefore
+// dates from the last write, and a denial or peek does not store it.
 func (a *ask) change(r *reply) *swap {
 	w := r.swap
-	used := span{w.at - uint64(r.now), w.f}
-	from := rate{num: w.w*w.base + w.tf, base: w.base}
-	now := a.plan.rate.scaled(used, from)
-	w.newAt, w.newF = uint64(r.now)+now.w, now.f
+	old := record{kind: kindBucket, full: span{w.at, w.f}, rate: rate{num: w.w*w.base + w.tf, base: w.base}, burst: w.burst}
+	full := a.plan.rate.scaled(old.untilFull(r.now), old.rate)
+	most := old.maxCarried(a.plan, w.written)
+	excessive := a.plan.rate.scaled(old.untilFull(w.written), old.rate).after(most)
+	full.w += uint64(r.now)
+	most.w += uint64(w.written)
+	if excessive && full.after(most) {
+		full, w.capped = most, 1
+	}
+	w.newAt, w.newF = full.w, full.f
 	return &w
 }
 

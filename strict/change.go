@@ -56,6 +56,11 @@ func (s *Store) dateChange(a *ask) {
 			a.past = h.encodePast(s.offset.Load())
 		}
 	}
+	if a.plan.kind == kindBucket && a.past == nil && !a.overridden.IsZero() {
+		// A bucket's record describes its own rate, so the previous plan is not needed.
+		a.history = history{{plan: a.plan}, {plan: a.plan}}
+		a.changeAge = max(time.Since(a.overridden).Microseconds(), 0)
+	}
 }
 
 // encodePast encodes the replaced definitions, oldest first, for regained in lua/aside.lua.

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/window"
 )
@@ -14,8 +15,9 @@ import (
 type record struct {
 	kind kind
 
-	full span // when a bucket is full again
-	rate rate
+	full  span // when a bucket is full again
+	rate  rate
+	burst span // may be zero if the bucket is not in debt
 
 	bounds    // of a window
 	cur, prev int64
@@ -35,6 +37,9 @@ func decodeRecord(k kind, body string) (r record, ok bool) {
 		} else {
 			f, tw, tf, base := next(), next(), next(), next()
 			r.full.f, r.rate = f, rate{num: tw*base + tf, base: base}
+			if in.text != "" {
+				r.burst = span{next(), next()}
+			}
 		}
 		ok = r.rate.num > 0 && r.rate.base > 0
 	case kindFixed, kindSliding:
@@ -81,13 +86,19 @@ func (r record) convert(from, to *plan, at int64) record {
 	if from.kind == kindLog { // a log is the only record that does not store its period
 		r.events = slices.DeleteFunc(r.events, func(e window.Event) bool { return at-e.At >= from.per })
 	}
-	next := record{kind: to.kind, rate: to.rate}
+	next := record{kind: to.kind, rate: to.rate, burst: to.all}
 	switch to.kind {
 	case kindBucket:
 		if r.kind == kindBucket {
 			next.full = to.rate.scaled(r.untilFull(at), r.rate)
 		} else {
 			next.full = to.rate.span(r.used(at))
+		}
+		if r.burst == (span{}) && from != to && r.rate.num == from.rate.num && r.rate.base == from.rate.base {
+			r.burst = from.all // earlier releases never store it
+		}
+		if most := r.maxCarried(to, at); next.full.after(most) {
+			next.full = most
 		}
 		next.full.w += uint64(at)
 	case kindLog:
@@ -106,6 +117,22 @@ func (r record) convert(from, to *plan, at int64) record {
 		next.bounds, next.cur = bounds{f.From / 1000, f.To / 1000}, r.used(at)
 	}
 	return next
+}
+
+// maxCarried returns the most usage that r can leave in the bucket to; see
+// [bucket.Limit.ConvertCapped].
+func (r *record) maxCarried(to *plan, at int64) span {
+	used := r.untilFull(at)
+	if r.burst == (span{}) || !used.after(r.burst) {
+		return to.all
+	}
+	if used.f < r.burst.f {
+		used = span{used.w - 1, used.f + r.rate.base}
+	}
+	debt := record{kind: kindBucket, rate: r.rate, full: span{used.w - r.burst.w, used.f - r.burst.f}}
+	repaid := bucket.State{At: int64(debt.full.w*1000 + (debt.full.f*1000+r.rate.base-1)/r.rate.base)}
+	events := min(debt.used(0), to.bucket.Used(repaid, 0))
+	return to.rate.span(saturate.Add(to.bucket.Burst(), events))
 }
 
 func (r *record) untilFull(at int64) span {

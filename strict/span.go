@@ -12,6 +12,8 @@ import (
 // Both are whole numbers below 2^53, which a double holds exactly.
 type span struct{ w, f uint64 }
 
+func (s span) after(t span) bool { return s.w > t.w || s.w == t.w && s.f > t.f }
+
 const (
 	maxBase  = 1 << 52 // the sum of two fractions stays below 2^53
 	maxWhole = 1 << 52 // µs, 142 years; so does that of two spans

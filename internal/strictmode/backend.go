@@ -61,6 +61,8 @@ type BackendRequest struct {
 	Seen       int64
 	Charge     bool // the pending write includes a charge
 
+	OverrideChanged time.Time
+
 	limit *Limit
 }
 

@@ -70,11 +70,18 @@ func (l *Limit) Hold(ctx context.Context, req Request) (res Result, err error) {
 }
 
 // A HeldKey is the limit ID and key hash of a hold. It is zero if the engine does not know the hold.
-type HeldKey struct{ Limit, Hash uint64 }
+type HeldKey struct {
+	Limit, Hash uint64
+	Charged     int64 // events that the hold counted before it was settled
+}
 
 // Settle settles a hold in the backend and returns the overall outcome. The caller has
 // already tried the engine, which returned engineErr.
 func (c *Coordinator) Settle(ctx context.Context, id HoldID, actual int64, key HeldKey, engineErr error) error {
+	l := c.cfg.Table.Lookup(key.Limit)
+	if l != nil && l.Exempt(key.Hash, c.cfg.Now()) {
+		actual = min(actual, key.Charged)
+	}
 	if h, ok := c.untrack(id); ok {
 		h.settleLocal(actual)
 		if h.pending {
@@ -88,7 +95,7 @@ func (c *Coordinator) Settle(ctx context.Context, id HoldID, actual int64, key H
 		}
 		return engineErr
 	}
-	if l := c.cfg.Table.Lookup(key.Limit); engineErr != nil || l == nil || !l.Def().Strict {
+	if engineErr != nil || l == nil || !l.Def().Strict {
 		return engineErr
 	}
 	if err := c.settleOrRetry(ctx, id, key.Hash, actual); !errors.Is(err, engine.ErrNoHold) {

@@ -5,6 +5,7 @@ import (
 	"math"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/table"
@@ -43,6 +44,19 @@ func (l *Limit) specFor(p *Policy, hash uint64) any {
 		return p.KeySpec(hash)
 	}
 	return p.Spec
+}
+
+// overrideChangedAt returns when a key's definition last changed, or zero unless its override
+// was the cause.
+func (l *Limit) overrideChangedAt(hash uint64, now int64) time.Time {
+	at, changed := l.handle.ChangedFor(hash, now)
+	if !changed || !l.handle.HasOverrides() {
+		return time.Time{}
+	}
+	if base, ok := l.handle.Changed(); ok && at == base && l.handle.DefFor(hash, now) == l.handle.Def() {
+		return time.Time{}
+	}
+	return time.Now().Add(time.Duration(at - now))
 }
 
 // localCount returns the FailLocal count, or nil, and the key's hash in it. An override arrives

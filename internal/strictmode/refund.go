@@ -10,7 +10,7 @@ import (
 
 // Undo refunds exactly what an allowed request consumed. res is the result of its Decide.
 func (l *Limit) Undo(ctx context.Context, req *Request, res *Result) {
-	if res.uncounted {
+	if res.uncounted || l.exempt(req.Key, l.c.cfg.Now()) {
 		return
 	}
 	l.refundInMemory(req.Key, req.Hash, req.N, res.row)
@@ -30,6 +30,9 @@ func (l *Limit) Return(ctx context.Context, key string, n int64) (refunded int64
 	l.restoreAfterChange(ctx, key)
 	if n == math.MaxInt64 {
 		return l.reset(ctx, key)
+	}
+	if l.exempt(key, l.c.cfg.Now()) {
+		return 0, nil
 	}
 	hash := l.handle.Hash(key)
 	mark := l.handle.MarkFor(hash, l.c.cfg.Now())

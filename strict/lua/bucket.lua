@@ -1,6 +1,7 @@
 -- Token and leaky bucket (GCRA). A record stores when the bucket is full again, T (the time to
 -- refill one event) and the time of the write. In a state, r is the time until the bucket is
--- full, negative if it already is, and u is max(r, 0).
+-- full, negative if it already is, and u is max(r, 0). A record in debt also stores the burst,
+-- so that a change of the limit can tell debt from permitted usage.
 local bucket = {}
 
 function bucket.read(a, flags)
@@ -39,9 +40,13 @@ function bucket.open(q, raw, at)
     -- The limit changed. The client has exact arithmetic and converts the state to the new T.
     local w = q.swap
     if not w or w[1] ~= was or w[2] ~= y or w[3] ~= tw or w[4] ~= tf or w[5] ~= base then
-      return nil, pack('<Bddddddd', CHANGED, now, x, was, y, tw, tf, base)
+      local mw, mf = 0, 0
+      if #raw - at >= 63 then
+        mw, mf = unpack('<dd', raw, at + 48)
+      end
+      return nil, pack('<Bdddddddddd', CHANGED, now, x, was, y, tw, tf, base, math.min(when, now), mw, mf)
     end
-    x, y, s.dirty = w[6], w[7], true
+    x, y, s.dirty = w[6], w[7], s.dirty or w[8] == 0
   elseif base ~= q.base then
     y = 0
   end
@@ -123,7 +128,9 @@ function bucket.mark(q, at)
 end
 
 function bucket.pack(q, s)
-  if q.fine then
+  if less(q.mw, q.mf, s.ux, s.uy) then
+    return pack('<dddddddd', now, now + s.rx, s.ry, q.tw, q.tf, q.base, q.mw, q.mf)
+  elseif q.fine then
     return pack('<dddddd', now, now + s.rx, s.ry, q.tw, q.tf, q.base)
   end
   return pack('<ddd', now, now + s.rx, q.tw)

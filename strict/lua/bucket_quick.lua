@@ -19,7 +19,7 @@ if #KEYS == 1 then
       if #raw == 26 then
         kind, tail, when, ux, rw = unpack('<BBddd', raw)
         rf, rbase = 0, 1
-      elseif #raw == 50 then
+      elseif #raw == 50 or #raw == 66 then
         kind, tail, when, ux, uy, rw, rf, rbase = unpack('<BBdddddd', raw)
       end
       plain = kind == 1 and tail == 0 and when <= now and rw == tw and rf == tf and rbase == base

@@ -39,8 +39,8 @@ for i = 1, #ARGV do
     q.seenx, q.seeny, p = unpack('<dd', a, p)
   end
   if has(flags, SWAP) then
-    q.swap = { unpack('<ddddddd', a, p) }
-    p = p + 56
+    q.swap = { unpack('<dddddddd', a, p) }
+    p = p + 64
   end
   if has(flags, PAST) then
     q.past = a:sub(p + 1, p + 40 * a:byte(p))
