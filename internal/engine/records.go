@@ -100,7 +100,7 @@ func (e *Engine) applyRecord(now int64, r gossip.Record) {
 		if !r.Open {
 			until = now
 		}
-		if err := e.table.Ban(l, r.Hash, now, until); err != nil {
+		if err := l.ApplyBan(r.Hash, now, until); err != nil {
 			e.warnOnce(r.Writer, "cannot apply a ban from a peer", err)
 		}
 	case gossip.RecordHold:

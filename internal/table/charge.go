@@ -18,7 +18,7 @@ import (
 //
 // An absent key is inserted as in [Table.Take], falling back to the overflow entry. Deltas
 // for an Unknown limit accumulate until it is defined, and can then cause at most one
-// burst of debt. Deltas for Unlimited and Blocked limits are dropped.
+// burst of debt. A paused limit counts deltas under its previous definition, if it had one.
 func (t *Table) Charge(l *Limit, hash uint64, now int64, r Row, debt int64) {
 	s := t.shard(hash)
 	s.mu.Lock()

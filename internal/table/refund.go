@@ -21,36 +21,6 @@ func (t *Table) Refund(l *Limit, hash uint64, now, n int64, mark Row) int64 {
 	return t.refundWith(l, hash, now, mark, (*Table).refundLocked)
 }
 
-// Regained returns how many events of a take at from must not be refunded at to: those that
-// buckets have refilled, each at its own rate, or [bucket.Never] if the take expired under an
-// earlier definition. ahead is older usage, which refills first if l was a bucket throughout.
-func (l *Limit) Regained(from, to, ahead int64) (n int64) {
-	var next *version
-	for gen, end := int(l.current.Load().gen), to; gen >= 0; gen-- {
-		v := l.at(uint16(gen))
-		if !v.Kind.stateful() {
-			continue
-		}
-		start := from
-		if l.table.now != nil && gen > 0 && l.at(v.gen-1).Kind != Unknown {
-			start = max(from, v.since)
-		}
-		switch {
-		case v.Kind == Bucket:
-			n = saturate.Add(n, v.Bucket.Refilled(saturate.Sub(min(end, to), start)))
-		case next != nil && l.table.expiredAtChange(v, next, from, next.since):
-			return bucket.Never
-		default:
-			ahead = 0
-		}
-		if start == from {
-			break
-		}
-		next, end = v, start
-	}
-	return max(n-ahead, 0)
-}
-
 // expiredAtChange reports whether an event at the given time had begun to leave the window or log
 // v when next replaced it. The previous sliding window is kept if the boundaries stay the same.
 func (t *Table) expiredAtChange(v, next *version, at, changed int64) bool {

@@ -168,6 +168,13 @@ var transferCases = map[string]func(w *twins){
 		w.move(time.Minute)
 		w.define("1000/24h")
 	},
+	"ban of a paused limit": func(w *twins) {
+		w.use(1, 1, time.Hour)
+		w.each(func(_ int, n *stint.Node) error { return n.Ban(w.Context(), "k", w.limit, time.Hour) })
+		w.define("unlimited")
+		w.move(0)
+		w.define("1000/24h")
+	},
 }
 
 func TestMovedStateGivesSameAnswers(t *testing.T) {
