@@ -209,6 +209,9 @@ const overridesPerSweep = 16_384
 // ExpireOverrides ends some of the overrides that have expired by the cluster time wall, and
 // forgets those that ended [Config.MaxMemory] before it. Call it regularly.
 func (g *Ledger) ExpireOverrides(wall int64) {
+	if wall < g.overrides.due {
+		return
+	}
 	all := g.overrides.ranges
 	for i, seen := 0, 0; i < len(all) && seen < overridesPerSweep; i++ {
 		g.sweptRange = (g.sweptRange + 1) % len(all)
@@ -226,6 +229,10 @@ func (g *Ledger) ExpireOverrides(wall int64) {
 				r.due = min(r.due, g.overrideDue(o))
 			}
 		}
+	}
+	g.overrides.due = math.MaxInt64
+	for i := range all {
+		g.overrides.due = min(g.overrides.due, all[i].due)
 	}
 }
 

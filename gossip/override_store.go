@@ -22,6 +22,7 @@ type overrideStore struct {
 	rates  map[string]*Rate // those in use, by text
 
 	active, removed int
+	due             int64 // no range is due before this
 }
 
 type overrideRange struct {
@@ -81,7 +82,9 @@ func (s *overrideStore) get(limit, hash uint64) *Override {
 func (s *overrideStore) between(first, last uint64) iter.Seq[*Override] {
 	return func(yield func(*Override) bool) {
 		for i := overrideRangeOf(first); i <= overrideRangeOf(last); i++ {
-			for _, slot := range s.copyRange(i) {
+			var slots []*Override
+			i, slots = s.copyNext(i, overrideRangeOf(last))
+			for _, slot := range slots {
 				if slot.Hash >= first && slot.Hash <= last && !yield(slot) {
 					return
 				}
@@ -90,15 +93,19 @@ func (s *overrideStore) between(first, last uint64) iter.Seq[*Override] {
 	}
 }
 
-func (s *overrideStore) copyRange(i int) []*Override {
+// copyNext returns the index and a copy of the first range in [i, last] that is not empty, if any.
+func (s *overrideStore) copyNext(i, last int) (int, []*Override) {
 	if s.mu != nil {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 	}
 	if s.ranges == nil {
-		return nil
+		return last, nil
 	}
-	return slices.Clone(s.ranges[i].slots)
+	for i < last && len(s.ranges[i].slots) == 0 {
+		i++
+	}
+	return i, slices.Clone(s.ranges[i].slots)
 }
 
 // set stores o, which next needs attention at due, in place of any other version.
@@ -119,7 +126,7 @@ func (s *overrideStore) set(o *Override, due int64) {
 	}
 	r := &s.ranges[overrideRangeOf(o.Hash)]
 	s.count(r, o, 1)
-	r.due = min(r.due, due)
+	r.due, s.due = min(r.due, due), min(s.due, due)
 	i, found := r.search(o.Limit, o.Hash)
 	if found {
 		s.count(r, r.slots[i], -1)
