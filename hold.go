@@ -130,8 +130,8 @@ func (h *Hold) ID() HoldID { return h.id }
 // consumed now, and can put a bucket up to 1,000 bursts into debt. A second call returns
 // [ErrNoHold].
 //
-// An expired hold can still be settled for 2 × [Config.PartitionMemory]. A node that stays
-// partitioned for longer than PartitionMemory after the hold ends does not count its cost.
+// An expired hold can still be settled for 2 × [Config.PartitionMemory]. A partitioned node counts
+// the cost when it returns, as it does a take.
 func (h *Hold) Settle(ctx context.Context, actual int64) error {
 	return h.node.Settle(ctx, h.id, actual)
 }

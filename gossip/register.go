@@ -18,8 +18,9 @@ type register struct {
 	dropped    uint64                 // peers' records dropped at MaxRecords
 	fullLogged bool                   // reaching MaxRecords has been logged
 
-	counts map[recordClass]int
-	holds  map[RecordKey]holdProgress // one per known hold
+	counts  map[recordClass]int
+	holds   map[RecordKey]holdProgress // one per known hold
+	archive banArchive                 // has no key that is known
 	retirement
 }
 
@@ -27,6 +28,7 @@ func newRegister(ttl int64) register {
 	return register{
 		known: make(map[RecordKey]*Record), senders: make(map[RecordKey]uint64), ttl: ttl,
 		counts: make(map[recordClass]int), holds: make(map[RecordKey]holdProgress),
+		archive: banArchive{bans: make(map[RecordKey]*Record)},
 	}
 }
 
@@ -62,6 +64,7 @@ func (g *register) set(now int64, r *Record) {
 	if old == nil {
 		g.expiries.Push(r.life, key)
 		progress.seenAt = now
+		delete(g.archive.bans, key)
 	} else {
 		g.counts[old.class()]--
 	}
@@ -88,18 +91,21 @@ func (g *register) remove(key RecordKey) {
 	delete(g.holds, key)
 }
 
-// expire drops records whose life ended more than ttl ago and reports whether there were any.
-func (g *register) expire(now int64) (found bool) {
+// expire drops records whose life ended more than ttl ago, passes each to dropped, and reports
+// whether there were any.
+func (g *register) expire(now int64, dropped func(*Record)) (found bool) {
 	for g.expiries.Len() > 0 && saturate.Sub(now, g.expiries.Next()) > g.ttl {
 		at, key := g.expiries.Next(), g.expiries.Pop()
-		if g.known[key] == nil {
-			continue // retired
+		r := g.known[key]
+		if r == nil {
+			continue // retired or archived
 		}
-		if life := g.known[key].life; life > at {
-			g.expiries.Push(life, key)
+		if r.life > at {
+			g.expiries.Push(r.life, key)
 			continue
 		}
 		g.remove(key)
+		dropped(r)
 		found = true
 	}
 	if found && len(g.recent) > 2*len(g.known) {
@@ -217,7 +223,8 @@ func (g *Ledger) Restore(now int64, r Record) (accepted bool) {
 // PartitionMemory after their life ends but kept for twice as long, so an expired record cannot
 // come back and be applied twice.
 func (g *Ledger) mergeRecord(now int64, origin uint64, r *Record) {
-	if r.life = max(r.life, r.Until); !r.valid() || saturate.Sub(now, r.life) > g.cfg.PartitionMemory {
+	r.life = r.Life()
+	if !r.valid() || r.Kind == RecordBan && !g.admitBan(now, r) || g.outlived(now, r) {
 		return
 	}
 	old := g.register.known[r.Key()]
@@ -246,17 +253,23 @@ func (g *Ledger) mergeRecord(now int64, origin uint64, r *Record) {
 	g.out.Records = append(g.out.Records, update)
 }
 
+// outlived reports whether r is too old to enter a register.
+func (g *Ledger) outlived(now int64, r *Record) bool {
+	return saturate.Sub(now, r.life) > g.cfg.PartitionMemory
+}
+
 // extendLife keeps known for as long as an older version from a peer can have an effect. If
-// known is too old to be included in a START, the peer may never have received it, so it is
+// known is archived or too old to be accepted, the peer may never have received it, so it is
 // replicated again.
 func (g *Ledger) extendLife(now int64, known, older *Record) {
 	if !known.NewerThan(older) || older.life <= known.life {
 		return
 	}
+	resend := g.outlived(now, known) || g.register.known[known.Key()] == nil
 	longer := *known
 	longer.life = older.life
 	g.storeRecord(now, &longer)
-	if saturate.Sub(now, known.life) > g.cfg.PartitionMemory {
+	if resend {
 		g.replicateRecord(now, known.Key())
 	}
 }
@@ -297,7 +310,15 @@ func (g *Ledger) removeRecord(key RecordKey) {
 }
 
 func (g *Ledger) expireRecords(now int64) {
-	if g.register.expire(now) {
+	g.trimArchive(now)
+	dropped := func(r *Record) {
+		if r.timed() {
+			g.archiveBan(now, r)
+		} else if r.Kind == RecordHold {
+			g.retireExpired(r)
+		}
+	}
+	if g.register.expire(now, dropped) {
 		g.startCache, g.register.fullLogged = nil, false
 	}
 }
@@ -314,6 +335,9 @@ func (g *Ledger) Record(key RecordKey) (r Record, ok bool) {
 // lifted ones.
 func (g *Ledger) Records(kind RecordKind) []Record {
 	known := g.register.sorted(func(r *Record) bool { return r.Kind == kind })
+	if kind == RecordBan {
+		known = g.withArchive(known)
+	}
 	records := make([]Record, len(known))
 	for i, r := range known {
 		records[i] = *r
@@ -321,7 +345,8 @@ func (g *Ledger) Records(kind RecordKind) []Record {
 	return records
 }
 
-// Bans is like [Ledger.Records] for the bans on the hashes [first, last].
+// Bans is like [Ledger.Records] for the bans on the hashes [first, last], without those that ended
+// long ago.
 func (g *Ledger) Bans(first, last uint64) (bans []Record) {
 	if g.register.counts[recordClass{kind: RecordBan}] == 0 {
 		return nil
@@ -357,7 +382,7 @@ func (g *Ledger) relayRecords(now int64, peer uint64, records []*Record) {
 			continue
 		}
 		delete(g.register.senders, r.Key())
-		if saturate.Sub(now, r.life) <= g.cfg.PartitionMemory {
+		if !g.outlived(now, r) {
 			keys = append(keys, r.Key())
 		}
 	}

@@ -29,6 +29,7 @@ type retirement struct {
 	undelivered []RecordKey // in our log, and not acknowledged by every peer
 	pinned      []RecordKey // likewise, and such a peer may have an earlier version
 	retired     serialSet
+	expired     []serialRange // to be added to retired
 	churn       expiry.Churn
 	ranAt       int64
 
@@ -49,7 +50,8 @@ func (g *Ledger) Retire(now int64) (keys []RecordKey) {
 	if q.ranAt = now; !crowded && (g.transferring() || g.peerKeepsHolds()) {
 		return nil
 	}
-	var serials serialSet
+	serials := q.expired
+	q.expired = nil
 	// drain pops all but keep records while step accepts them.
 	drain := func(queue *[]RecordKey, keep int, step func(r *Record) bool) {
 		for ; len(*queue) > keep; *queue = (*queue)[1:] {
@@ -59,8 +61,7 @@ func (g *Ledger) Retire(now int64) (keys []RecordKey) {
 		}
 	}
 	retire := func(r *Record) {
-		serial := r.ID >> SerialShift
-		serials = append(serials, serialRange{r.Maker, serial, serial, r.life})
+		serials = append(serials, r.serials())
 		if other := g.otherHalf(r); other != nil {
 			keys = append(keys, other.Key())
 			g.removeRecord(other.Key())
@@ -88,6 +89,13 @@ func (g *Ledger) Retire(now int64) (keys []RecordKey) {
 		return true
 	})
 	drain(&q.pinned, 0, retireDelivered)
+	drain(&q.pinned, foldAfter*g.cfg.KeepSettled, func(r *Record) bool { // crashed peers must not fill the register
+		old := now-g.register.holds[r.Key()].settledAt > g.register.ttl
+		if old {
+			retire(r)
+		}
+		return old
+	})
 	drain(&q.undelivered, 0, retireDelivered)
 	drain(&q.undelivered, foldAfter*g.cfg.KeepSettled, func(r *Record) bool {
 		if g.fold(r) {
@@ -136,6 +144,33 @@ func (g *Ledger) peerKeepsHolds() bool {
 		s := g.sources[l.peer]
 		return s != nil && s.keepsHolds && !l.longDead
 	})
+}
+
+// SettledUntil returns the Until for the settled version of the hold r, whose result matters for
+// memory more nanoseconds. Peers then accept it for as long as a delta. It returns r.Until if a
+// peer does not retire holds, because that peer's register would fill up.
+func (g *Ledger) SettledUntil(now int64, r *Record, memory int64) int64 {
+	if g.peerKeepsHolds() {
+		return r.Until
+	}
+	return max(r.Until, saturate.Add(now, min(memory, g.cfg.MaxMemory)))
+}
+
+// retireExpired retires a hold that has left the register by age, so that it does not split a
+// long-lived range. A partitioned peer may have settled or renewed an open one, so that is retired
+// only if there are many ranges, and never as slots of an unreachable writer.
+func (g *Ledger) retireExpired(r *Record) {
+	q := &g.register.retirement
+	ranges := len(q.retired)
+	if q.adopted != nil {
+		ranges += len(q.adopted[0])
+	}
+	if ranges == 0 || r.Open && (ranges <= g.cfg.KeepSettled || r.Slots() > 0 && g.gone(r.Writer)) {
+		return
+	}
+	if len(q.expired) < g.cfg.MaxRecords {
+		q.expired = append(q.expired, r.serials())
+	}
 }
 
 // fold replaces a settled hold in the log with a delta, which coalesces with the key's other
@@ -281,6 +316,12 @@ func (g *Ledger) boundRanges(set serialSet) serialSet {
 type serialRange struct {
 	maker, first, last uint64
 	life               int64 // the latest of their lives
+}
+
+// serials returns the range that has only the hold r.
+func (r *Record) serials() serialRange {
+	serial := r.ID >> SerialShift
+	return serialRange{r.Maker, serial, serial, r.life}
 }
 
 func rangeOf(r *Record) serialRange { return serialRange{r.Maker, r.ID, r.ID + uint64(r.N), r.Until} }

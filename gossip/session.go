@@ -3,8 +3,6 @@ package gossip
 import (
 	"math"
 	"slices"
-
-	"github.com/stint-go/stint/internal/saturate"
 )
 
 // A session opens with a three-way handshake. HELLO identifies both sides, WELCOME returns the
@@ -202,7 +200,7 @@ func splitStart(defs []Definition, records []*Record, max int) *startPayload {
 // accept.
 func (g *Ledger) currentStart(now int64) *startPayload {
 	if g.startCache == nil {
-		records := g.register.sorted(func(r *Record) bool { return saturate.Sub(now, r.life) <= g.cfg.PartitionMemory })
+		records := g.withArchive(g.register.sorted(func(r *Record) bool { return r.timed() || !g.outlived(now, r) }))
 		g.startCache = splitStart(slices.Clone(g.log.defs), records, g.cfg.MaxFrame)
 	}
 	return g.startCache

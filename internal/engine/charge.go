@@ -20,6 +20,7 @@ func (e *Engine) ChargeDebt(now int64, l *table.Limit, hash uint64, n int64) {
 		N: n, Start: row.Start, Per: row.Per, Label: chargeLabel,
 		Until: now + retention(def), // peers accept it for as long as a delta
 	}
+	r.Until = e.ledger.SettledUntil(now, &r, resultMemory(def, &r, n))
 	if e.ledger.Put(now, r) {
 		r, _ = e.ledger.Record(r.Key())
 		e.applyHold(now, l, r)
@@ -35,14 +36,26 @@ func (e *Engine) ChargeDebt(now int64, l *table.Limit, hash uint64, n int64) {
 // a settled cost, so it can be far above what a peer could have allowed. holdDebt notes such debt.
 func (e *Engine) holdDebt(now int64, def *table.Def, r *gossip.Record, n int64) int64 {
 	key := keyID{r.Limit, r.Hash}
-	if def.Kind != table.Bucket || r.Open || now-r.Start >= bucket.FreshFor && r.Label != chargeLabel {
+	if def.Kind != table.Bucket || r.Open {
 		return e.keyDebt(now, def, key, r.Start, r.Per)
 	}
-	if k, ok := e.heldKeys[key]; ok && n > 0 {
-		k.repaidAt = def.Bucket.RunFrom(n, max(k.repaidAt, now)).M
+	if now-r.Start < bucket.FreshFor || r.Label == chargeLabel {
+		e.noteDebt(now, key, def.Bucket.RunFrom(n, now))
+		return def.Bucket.MaxDebt()
+	}
+	// A late cost within its estimate passed the limit, so it is capped like a take.
+	if _, exceeded := e.ledger.Record(r.ExcessKey()); exceeded && r.Per == 0 {
+		e.noteDebt(now, key, def.Bucket.RunFrom(n, r.Start))
+	}
+	return e.keyDebt(now, def, key, r.Start, r.Per)
+}
+
+// noteDebt raises a key's debt cap by the part of run that a bucket has not refilled yet.
+func (e *Engine) noteDebt(now int64, key keyID, run bucket.Run) {
+	if k, ok := e.heldKeys[key]; ok && run.M > now {
+		k.repaidAt = saturate.Add(max(k.repaidAt, now), run.M-now)
 		e.heldKeys[key] = k
 	}
-	return def.Bucket.MaxDebt()
 }
 
 // keyDebt is maxDebt plus the debt of the key's charges. Otherwise a node would discard the

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"maps"
+	"math"
 
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/table"
@@ -18,13 +19,12 @@ func (e *Engine) Ban(now int64, l *table.Limit, hash uint64, label string, until
 		e.storeLocalBan(now, r)
 		return nil
 	}
-	if old, known := e.ledger.Record(r.Key()); !r.Open {
-		if !known || !old.Open {
-			return nil
-		}
+	// A removal is written even if no ban is known, because an unreachable peer may have one.
+	old, known := e.ledger.Record(r.Key())
+	if known && !r.Open {
 		r.Until, r.Label = old.Until, old.Label
 	}
-	if !e.ledger.Put(now, r) {
+	if !e.ledger.PutBan(now, e.table.Wall(now), r) && (r.Open || old.Open) {
 		_ = e.table.Ban(l, hash, now, now)
 		return table.ErrTooManyBans
 	}
@@ -51,9 +51,9 @@ func (e *Engine) AdoptBan(now int64, l *table.Limit, hash uint64, label string, 
 		r.Until = old.Until
 	}
 	switch {
-	case version == 0 && old.Writer != writer:
+	case version == 0 && old.Open && old.Writer != writer:
 		return e.Ban(now, l, hash, label, until)
-	case version != 0 && e.ledger.Recall(now, r, old.Life()):
+	case version != 0 && e.ledger.Recall(now, r, max(old.Life(), now)):
 		return e.table.Ban(l, hash, now, until)
 	}
 	return nil
@@ -73,7 +73,7 @@ func (e *Engine) storeLocalBan(now int64, r gossip.Record) {
 
 // Bans returns the active bans in no particular order.
 func (e *Engine) Bans(now int64) (bans []gossip.Record) {
-	for _, r := range e.ledger.Records(gossip.RecordBan) {
+	for _, r := range e.ledger.Bans(0, math.MaxUint64) {
 		if r.Open && r.Until > now {
 			bans = append(bans, r)
 		}

@@ -1,5 +1,13 @@
 package engine
 
+import (
+	"math"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/internal/table"
+)
+
 // Settle ends a hold with its actual usage. Usage above what the hold counts is charged at now.
 // An expired hold can still be settled for twice PartitionMemory.
 func (e *Engine) Settle(now int64, maker, id uint64, actual int64) error {
@@ -39,6 +47,7 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 		e.forgetHold(holdID{r.Maker, r.ID})
 		return nil
 	}
+	r.Until = e.ledger.SettledUntil(now, &r, resultMemory(l.UsageDef(r.Hash, now), &r, excess.N))
 	written := e.ledger.Settle(now, r, entryOf(now, l, r.Hash, excess))
 	if len(written) == 0 {
 		return ErrNoHold
@@ -47,6 +56,18 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 		e.applyHold(now, l, r)
 	}
 	return nil
+}
+
+// resultMemory returns how long the settled hold r matters to a peer that has not received it.
+// unchecked is the part of its cost that no limit was checked for.
+func resultMemory(def *table.Def, r *gossip.Record, unchecked int64) int64 {
+	switch {
+	case r.Slots() > 0:
+		return math.MaxInt64 // the peer may keep renewing it
+	case def.Kind == table.Bucket:
+		return saturate.Add(retention(def), min(def.Bucket.Interval(unchecked), def.Bucket.MaxDebt()))
+	}
+	return retention(def)
 }
 
 // Charged returns how many of a known hold's events have been charged and not refunded.

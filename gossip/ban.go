@@ -1,0 +1,102 @@
+package gossip
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/stint-go/stint/internal/expiry"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// banArchive keeps timed bans that have left the register, because a partitioned peer or a state
+// file may have an earlier ban that lasts longer. It is separate so that it cannot crowd out
+// active bans.
+type banArchive struct {
+	bans  map[RecordKey]*Record
+	lives expiry.Heap[RecordKey] // at least one item per ban
+}
+
+// archiveSize returns the number of ended bans that are remembered.
+func (g *Ledger) archiveSize() int { return max(g.cfg.MaxRecords/10, 1) }
+
+// timed reports whether r is a ban whose version is a cluster time. Earlier releases write a counter.
+func (r *Record) timed() bool { return r.Kind == RecordBan && r.Version >= maxVersion }
+
+// PutBan is like [Ledger.Put] for a ban or its removal. The version is at least the cluster time
+// wall, so the later of two writes wins even if neither writer saw the other's. Up to a tenth of
+// [Config.MaxRecords] ended bans are remembered for [Config.MaxMemory].
+func (g *Ledger) PutBan(now, wall int64, r Record) (accepted bool) {
+	key := r.Key()
+	if r.Kind != RecordBan || !g.stamp(now, &r) {
+		return false
+	}
+	r.Version = max(r.Version, uint64(max(wall, maxVersion)))
+	if ended := g.register.archive.bans[key]; ended != nil {
+		r.Version = max(r.Version, ended.Version+1)
+	}
+	if !r.Open && g.register.known[key] == nil && g.register.counts[r.class()] >= g.archiveSize() {
+		g.archiveBan(now, &r) // it probably lifts nothing, so it must not take the place of a ban
+		return true
+	}
+	g.storeRecord(now, &r)
+	g.replicateRecord(now, key)
+	return true
+}
+
+// admitBan compares a peer's ban with the ended versions that this node remembers, and reports
+// whether it should be merged into the register.
+func (g *Ledger) admitBan(now int64, r *Record) bool {
+	key := r.Key()
+	if old := g.register.known[key]; old != nil && old.timed() && g.outlived(now, old) {
+		g.removeRecord(key)
+		g.archiveBan(now, old)
+	}
+	// An ended ban cannot be ordered against a counter, whose writer may have forgotten it.
+	old, ended := g.register.known[key], g.register.archive.bans[key]
+	if !r.timed() || old != nil && !old.timed() && g.outlived(now, r) {
+		return true
+	}
+	if old != nil {
+		r.life = max(r.life, old.life)
+	}
+	switch {
+	case g.outlived(now, r):
+		g.archiveBan(now, r)
+		return false
+	case ended != nil && ended.NewerThan(r) && g.hasRecordCapacity(now, r):
+		g.extendLife(now, ended, r)
+		return false
+	}
+	return true
+}
+
+// archiveBan remembers r, which is not in the register, unless a newer version is archived.
+func (g *Ledger) archiveBan(now int64, r *Record) {
+	a, key := &g.register.archive, r.Key()
+	if old := a.bans[key]; old != nil && !r.NewerThan(old) {
+		return
+	}
+	ended := *r
+	ended.Label = ""
+	a.bans[key], g.startCache = &ended, nil
+	a.lives.Push(r.life, key)
+	g.trimArchive(now)
+}
+
+// trimArchive forgets the bans that ended first, while they are too many or too old.
+func (g *Ledger) trimArchive(now int64) {
+	a := &g.register.archive
+	for a.lives.Len() > g.archiveSize() || a.lives.Len() > 0 && saturate.Sub(now, a.lives.Next()) > g.cfg.MaxMemory {
+		life, key := a.lives.Next(), a.lives.Pop()
+		if r := a.bans[key]; r != nil && r.life <= life {
+			delete(a.bans, key)
+		}
+	}
+}
+
+// withArchive returns records and the archived bans in key order.
+func (g *Ledger) withArchive(records []*Record) []*Record {
+	records = slices.AppendSeq(records, maps.Values(g.register.archive.bans))
+	slices.SortFunc(records, func(a, b *Record) int { return a.Key().compare(b.Key()) })
+	return records
+}
