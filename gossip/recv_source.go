@@ -180,6 +180,8 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 			return g.handleRepairChunk(now, h, s, f)
 		}
 		return g.handleChunk(now, h, s, f)
+	case kindDemand:
+		g.out.Demands = append(g.out.Demands, f.demand.Keys...)
 	case kindInvite:
 		g.handleInvite(now, s, f.invite)
 	case kindRefused:

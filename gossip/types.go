@@ -57,6 +57,7 @@ type Output struct {
 	Records     []RecordNews
 	Handshakes  []Handshake
 	Notices     []Notice
+	Demands     []Demand `json:"-"`
 	Frames      []Frame
 	Wants       []Want   // requests to answer with Ledger.Serve
 	Redial      []uint64 // incarnations whose streams must be closed and redialled

@@ -34,6 +34,7 @@ type frame struct {
 	compare *compare
 	invite  *invite
 	bypass  *bypass
+	demand  *demand
 }
 
 // decodeFrame decodes untrusted input. Every count is checked against the remaining bytes, so
@@ -118,7 +119,10 @@ func (d *decoder) message(f *frame, own int) {
 		f.sent = f.invite.Sent
 	case kind == kindBypass && own >= 4:
 		f.bypass = &bypass{Peer: d.uint(), Number: d.uint(), From: d.small(), To: d.small()}
-	case kind >= kindHello && kind <= kindBypass && kind != kindGoodbye:
+	case kind == kindDemand && own >= 2:
+		f.demand = d.demand(f.header.origin)
+		f.sent = f.demand.Sent
+	case kind >= kindHello && kind <= kindDemand && kind != kindGoodbye:
 		d.fail("fields")
 	}
 }

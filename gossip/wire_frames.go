@@ -37,6 +37,7 @@ const (
 	kindCompare = 15 // peer → origin: requests chunks for repair
 	kindInvite  = 16 // origin → peer: asks it to send COMPARE
 	kindBypass  = 17 // peer → origin: another peer has copied its log from this one
+	kindDemand  = 18 // origin → peer: demand for contended buckets
 )
 
 const headerFields = 5

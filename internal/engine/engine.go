@@ -41,6 +41,8 @@ type Table interface {
 	Clear(l *table.Limit, hash uint64, now int64) table.Cleared
 	ClearCredit(l *table.Limit, hash uint64, now int64)
 	Used(l *table.Limit, hash uint64, now int64) (used, ban int64)
+	NextContended() (k table.Key, ok bool)
+	Watch(k table.Key, now int64, decide func(table.Contention) (yield int64, keep bool)) bool
 	SetNodes(n int)
 	SetWall(offset int64)
 	StepWall(now, offset int64)
@@ -138,6 +140,7 @@ type Engine struct {
 
 	turns     turns
 	histories histories
+	fairness  fairness
 	resets    resetHistory
 	replica   replica
 
@@ -259,7 +262,7 @@ func (e *Engine) Step(now int64) (next int64) {
 		e.flush(now, true)
 	}
 	e.forgetRetired(e.ledger.Retire(now))
-	next = e.synced + e.cfg.Sync
+	next = min(e.synced+e.cfg.Sync, e.balance(now))
 	if !e.cfg.SkipRepair {
 		next = min(next, e.ledger.Repair(now, &e.replica))
 	}
@@ -335,6 +338,9 @@ func (e *Engine) processOutput(now int64) {
 		if r := &out.Records[i].New; !e.cleared(r) {
 			e.applyRecord(now, *r)
 		}
+	}
+	for _, d := range out.Demands {
+		e.noteDemand(now, d)
 	}
 	notified := e.updateOwners(now, &out)
 	for _, f := range out.Frames {

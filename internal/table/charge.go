@@ -105,6 +105,9 @@ func (t *Table) chargeLocked(s *shard, l *Limit, v *version, i int, now int64, r
 // finishChargeLocked updates the overshoot and urgency of slot i. It reports whether to call poke.
 func (t *Table) finishChargeLocked(s *shard, l *Limit, v *version, i int, now int64) bool {
 	e := &s.entries[i]
+	if v.Kind == Bucket {
+		t.detectContention(e, l, v)
+	}
 	l.recordOvershoot(t.overshootLocked(s, e, v, now))
 	if s.groups[i/groupSlots].dirty&slotBit(i) == 0 {
 		return false
@@ -116,7 +119,7 @@ func (t *Table) finishChargeLocked(s *shard, l *Limit, v *version, i int, now in
 func (t *Table) chargeEntry(s *shard, e *entry, v *version, now int64, r Row, debt int64) {
 	switch v.Kind {
 	case Bucket:
-		t.chargeBucket(e, &v.Bucket, now, v.Bucket.RunFrom(r.N, t.startOf(r, now)), debt)
+		t.chargeBucket(s, e, &v.Bucket, now, v.Bucket.RunFrom(r.N, t.startOf(r, now)), debt)
 	case Window:
 		w, wall := e.window(), t.Wall(now)
 		f := v.frameAt(wall)

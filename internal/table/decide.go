@@ -30,7 +30,10 @@ func (t *Table) consumeLocked(s *shard, i int, v *version, now, n int64, replica
 		}
 		r.Remaining, r.RetryAfter = v.Bucket.Spend(&e.state, run, now, n)
 		r.ResetAfter = untilFull(e.state, now)
-		e.observeRun(&v.Bucket, unrecorded)
+		s.observeOwn(e, &v.Bucket, unrecorded)
+		if r.RetryAfter > 0 {
+			e.countDenied(n)
+		}
 	case Window:
 		r = t.consumeWindow(e.window(), v, now, n, replicate)
 	default:

@@ -186,7 +186,7 @@ func (t *Table) fetchLocked(s *shard, buf []row, from int, urgentOnly bool) (n, 
 			l := limits[e.limit-1]
 			v := s.versionOf(l, e)
 			if e.flags&bodyMask == 0 {
-				e.observeRun(&v.Bucket, e.unsent)
+				s.observeOwn(e, &v.Bucket, e.unsent)
 			}
 			for _, r := range e.rows(v) {
 				if r.N != 0 {

@@ -48,8 +48,9 @@ type bucketBody struct {
 	state  bucket.State
 	unsent bucket.Run // not yet flushed; empty if N = 0
 
-	busySince int64 // when the bucket was last full, or 0 if unknown; see observeRun
-	_         uint64
+	busySince int64  // when the bucket was last full, or 0 if unknown; see observeRun
+	denied    uint32 // events denied under the lock; see Contention
+	watched   uint32 // 1 if the shard has a watch for the key; a bool would leave padding in the union
 }
 
 // windowBody is the entry body for a fixed or sliding window.

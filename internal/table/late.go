@@ -59,25 +59,28 @@ func (h *History) pop() busyPeriod {
 
 // observeRun updates busySince for a run that is in the state. Takes leave that to the next flush
 // or charge.
-func (e *entry) observeRun(b *bucket.Limit, r bucket.Run) {
+func (s *shard) observeRun(e *entry, b *bucket.Limit, r bucket.Run) {
 	if r.N > 0 && r.M >= e.state.At {
 		e.busySince = b.Start(r)
+	}
+	if w := s.watchOf(e); w != nil && r.N > 0 { // without the yield, the bucket may have been full
+		w.yielded = min(w.yielded, max(saturate.Sub(e.state.At, r.M), 0))
 	}
 }
 
 // chargeBucket applies a run without checking the limit.
-func (t *Table) chargeBucket(e *entry, b *bucket.Limit, now int64, r bucket.Run, debt int64) {
-	e.observeRun(b, e.unsent)
+func (t *Table) chargeBucket(s *shard, e *entry, b *bucket.Limit, now int64, r bucket.Run, debt int64) {
+	s.observeRun(e, b, e.unsent)
 	state, forgiven := b.Charge(e.state, now, r, debt)
 	e.state = state
-	e.observeRun(b, r)
+	s.observeRun(e, b, r)
 	t.forgiven.Add(forgiven)
 }
 
 // latestPeriod returns the bucket's latest busy period. If its start is unknown, it is assumed to
 // be one burst long.
-func (e *entry) latestPeriod(b *bucket.Limit) busyPeriod {
-	e.observeRun(b, e.unsent)
+func (s *shard) latestPeriod(e *entry, b *bucket.Limit) busyPeriod {
+	s.observeRun(e, b, e.unsent)
 	if e.busySince == 0 {
 		return busyPeriod{saturate.Sub(e.state.At, b.DebtStale()), e.state.At}
 	}
@@ -105,7 +108,7 @@ func (t *Table) ChargeLate(l *Limit, hash uint64, now int64, r Row, debt, horizo
 	before := busyPeriod{idleCutoff(now), idleCutoff(now)}
 	i := t.lookupLocked(s, l, v, hash, now)
 	if i >= 0 {
-		before = s.entries[i].latestPeriod(b)
+		before = s.latestPeriod(&s.entries[i], b)
 	}
 	h.truncate(before.from)
 	h.insert(before)
@@ -126,7 +129,7 @@ func (t *Table) ChargeLate(l *Limit, hash uint64, now int64, r Row, debt, horizo
 	if r.Start < max(before.from, horizon) {
 		run = bucket.Run{N: b.Refilled(saturate.Sub(after.to, before.to)), M: after.to}
 	}
-	t.chargeBucket(&s.entries[i], b, now, run, debt)
+	t.chargeBucket(s, &s.entries[i], b, now, run, debt)
 	s.entries[i].busySince = after.from
 	poke := t.finishChargeLocked(s, l, v, i, now)
 	s.mu.Unlock()

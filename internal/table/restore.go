@@ -259,7 +259,7 @@ func (t *Table) mergeEntry(s *shard, e *entry, v *version, now int64, o Other, m
 		if !o.Exact {
 			state = v.Bucket.Later(e.state, state)
 		}
-		e.state = state
+		e.state, e.watched = state, 0 // a yield cannot be taken back from another node's state
 	case Window:
 		t.mergeWindow(e.window(), v, now, t.windowSaved(v, saved), more, o.Exact)
 	case Unknown:

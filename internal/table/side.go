@@ -7,6 +7,7 @@ type sideData struct {
 	bans      map[banID]int64 // expiry, on the monotonic clock
 	spilled   []row           // unsent deltas that their entries can no longer hold
 	logs      slab
+	watches   map[banID]*watch
 	overrides overrideSet
 	shares    shares
 }

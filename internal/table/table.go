@@ -74,6 +74,8 @@ type Table struct {
 	forgiven   saturate.Counter
 	bans       atomic.Int64
 
+	contended chan Key // see NextContended; never blocks
+
 	registry
 	resets recentResets
 	pool   versionPool
@@ -99,6 +101,9 @@ func New(cfg Config) *Table {
 		record:   cfg.Record,
 		pokeFunc: cfg.Poke,
 		now:      cfg.Now,
+	}
+	if cfg.Record {
+		t.contended = make(chan Key, contendedQueue)
 	}
 	t.registry.init(cfg.MaxLimits, cfg.Seed)
 	for i := range t.shards {

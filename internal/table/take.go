@@ -125,6 +125,9 @@ func (t *Table) takeSlow(s *shard, l *Limit, v *version, hash uint64, now, n int
 	e, unrecorded := &s.entries[i], bucket.Run{}
 	left, retry := v.Bucket.Spend(&e.state, e.run(v, &unrecorded), now, n)
 	if reset := untilFull(e.state, now); retry > 0 {
+		if retry != bucket.Never {
+			e.countDenied(n)
+		}
 		s.countsFor(l).addDenied(n)
 		if v.gen != overrideGen {
 			s.noteDenialLocked(l, v, e)

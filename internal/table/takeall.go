@@ -267,6 +267,8 @@ func (t *Table) denyLocked(ops []takeOp, now int64, into []Result) {
 		*r = t.peekLocked(s, int(p.slot), p.v, now, p.sum)
 		if left := t.banLeft(s, p.limit, p.hash, now); left > 0 {
 			r.ban(left)
+		} else if !p.ok && p.slot >= 0 && p.v.Kind == Bucket && p.sum <= p.v.capacity {
+			t.entryLocked(p).countDenied(p.n)
 		}
 	}
 }

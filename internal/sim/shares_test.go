@@ -1,0 +1,68 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+)
+
+// overload offers a limit five times its rate for 20 s. It returns the events that each node allows.
+func overload(o Options, even bool, prepare func(*World)) (*World, []int64, error) {
+	o.Net.Delay = 250 * Microsecond
+	w := New(o)
+	w.Meet(Millisecond)
+	if err := w.Run(2 * Second); err != nil {
+		return w, nil, err
+	}
+	prepare(w)
+	w.Drive(Load{PerSecond: 5 * float64(o.Limits[0].Events), Even: even}, 20*Second)
+	err := w.Run(20 * Second)
+	var allowed []int64
+	for _, n := range w.nodes {
+		allowed = append(allowed, n.book.admitted[0])
+	}
+	return w, allowed, err
+}
+
+func checkShares(t *testing.T, w *World, allowed []int64, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+	worst := float64(slices.Min(allowed)) * float64(len(allowed)) / float64(w.keys[0].total)
+	t.Logf("worst share %.2f; total %d, central %d", worst, w.keys[0].total, w.keys[0].granted)
+	if worst < 0.5 {
+		t.Errorf("a node has less than half of its share: %v", allowed)
+	}
+}
+
+func TestShares(t *testing.T) {
+	for _, rate := range []int64{100, 1000} {
+		for _, nodes := range []int{3, 5, 10} {
+			for _, even := range []bool{false, true} {
+				for _, ppm := range []int64{0, 100} {
+					if rate == 1000 && (ppm == 0 || raceEnabled || testing.Short()) { // these take seconds each
+						continue
+					}
+					t.Run(fmt.Sprintf("rate=%d,nodes=%d,even=%v,ppm=%d", rate, nodes, even, ppm), func(t *testing.T) {
+						o := Options{Nodes: nodes, Limits: []Limit{perSecond(rate, rate)}, PPM: ppm, InTouch: ppm == 0}
+						w, allowed, err := overload(o, even, func(*World) {})
+						checkShares(t, w, allowed, err)
+						if k := w.keys[0]; 100*max(k.total-k.granted, k.granted-k.total) > k.granted {
+							t.Errorf("allowed %d, want %d within 1%%", k.total, k.granted)
+						}
+					})
+				}
+			}
+		}
+	}
+}
+
+// A partition can leave replicas much further apart than network delay does.
+func TestSharesOfDistantReplicas(t *testing.T) {
+	w, allowed, err := overload(Options{Nodes: 3, Limits: []Limit{perSecond(100, 100)}}, false, func(w *World) {
+		n, l := w.nodes[0], w.nodes[0].limits[0]
+		n.table.Hold(l, l.Hash(w.keys[0].name), n.now(), 50)
+	})
+	checkShares(t, w, allowed, err)
+}

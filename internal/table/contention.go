@@ -1,0 +1,132 @@
+package table
+
+import (
+	"math"
+
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// A bucket is contended if this node denies takes while its peers allow some. To share it fairly,
+// a node can yield: treat its copy as emptier than it is. It never takes back more than it has
+// yielded, so the overshoot bound holds.
+
+const (
+	minDenied = 8 // events, before a bucket counts as contended
+
+	// maxContendedInterval is the longest refill time of one event, in nanoseconds. Copies of a
+	// slower bucket differ by a negligible part of an event.
+	maxContendedInterval = 1_000_000_000
+
+	contendedQueue = 256
+)
+
+// watch is the state of a bucket whose entry has watched set.
+type watch struct {
+	version *version
+	allowed int64 // events since the last call to Watch
+	yielded int64 // ns by which state.At is later than the usage explains
+}
+
+// A Key identifies a key of a limit.
+type Key struct {
+	Limit *Limit
+	Hash  uint64
+}
+
+// Contention describes a watched bucket. Durations are in nanoseconds.
+type Contention struct {
+	// Events since the previous call. Denied omits the deny cache's decisions, so it levels off at
+	// several times the bucket's rate.
+	Allowed, Denied int64
+
+	Interval int64 // to refill one event
+	Debt     int64 // refill below empty, without Yielded; negative if events remain
+	Yielded  int64
+}
+
+// countDenied counts n ≥ 0 denied events of a bucket.
+func (e *entry) countDenied(n int64) {
+	e.denied = uint32(min(uint64(e.denied)+uint64(n), math.MaxUint32))
+}
+
+func (s *shard) watchOf(e *entry) *watch {
+	if e.watched == 0 || s.side == nil {
+		return nil
+	}
+	return s.side.watches[banID{e.hash, e.limit}]
+}
+
+// observeOwn is observeRun for this node's takes, once for each.
+func (s *shard) observeOwn(e *entry, b *bucket.Limit, r bucket.Run) {
+	s.observeRun(e, b, r)
+	if w := s.watchOf(e); w != nil && r.N > 0 {
+		w.allowed = saturate.Add(w.allowed, r.N)
+	}
+}
+
+func (v *version) contendable() bool {
+	return v.Kind == Bucket && v.record && v.Bucket.Interval(1) <= maxContendedInterval
+}
+
+// detectContention queues a bucket that has just been charged, if it has also been denying.
+func (t *Table) detectContention(e *entry, l *Limit, v *version) {
+	if e.denied < minDenied || e.watched != 0 || !v.contendable() {
+		return
+	}
+	e.denied = 0
+	select {
+	case t.contended <- Key{l, e.hash}:
+	default:
+	}
+}
+
+// NextContended returns a bucket that has become contended, if there is one.
+func (t *Table) NextContended() (k Key, ok bool) {
+	select {
+	case k = <-t.contended:
+		return k, true
+	default:
+		return k, false
+	}
+}
+
+// Watch samples a bucket, then yields as many nanoseconds of refill in total as decide returns.
+// decide runs with the shard locked. The bucket is watched until decide returns false or the key is
+// no longer a shared bucket; Watch reports whether it still is.
+func (t *Table) Watch(k Key, now int64, decide func(Contention) (yield int64, keep bool)) bool {
+	s, id := t.shard(k.Hash), banID{k.Hash, k.Limit.index}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now = s.advance(now)
+	v, i, side := t.versionLocked(s, k.Limit, k.Hash, now), -1, s.ensureSide()
+	if v.contendable() {
+		i = t.lookupLocked(s, k.Limit, v, k.Hash, now)
+	}
+	if i < 0 {
+		if i = s.find(k.Hash, k.Limit.index); i >= 0 && s.entries[i].flags&bodyMask == 0 {
+			s.entries[i].watched = 0
+		}
+		delete(side.watches, id)
+		return false
+	}
+	e, b := &s.entries[i], &v.Bucket
+	w := s.watchOf(e)
+	if w == nil || w.version != v {
+		if side.watches == nil {
+			side.watches = make(map[banID]*watch)
+		}
+		w = &watch{version: v}
+		side.watches[id], e.denied = w, 0
+	}
+	s.observeRun(e, b, e.unsent)
+	at := saturate.Sub(e.state.At, w.yielded)
+	yield, keep := decide(Contention{w.allowed, int64(e.denied), b.Interval(1), max(at, now) - now - b.DebtStale(), w.yielded})
+	e.state.At, e.denied, e.watched = saturate.Add(at, yield), 0, 1
+	w.allowed, w.yielded = 0, yield
+	if !keep {
+		e.watched = 0
+		delete(side.watches, id)
+	}
+	return keep
+}
