@@ -114,5 +114,12 @@ func (s *scenario) judge(log *result.Log, peer string, takes []arrivals.Take, ne
 		log.Note(s.name, peer, "refused", "%", 100*max(0, float64(all.Missed-before.Missed))/central)
 	}
 	log.Note(s.name, peer, "excess", "events", all.Excess)
+	if s.even {
+		least := all.Admitted
+		for i := range s.nodes {
+			least = min(least, all.Servers[i].Admitted-before.Servers[i].Admitted)
+		}
+		log.Note(s.name, peer, "share", "%", 100*float64(least)*float64(s.nodes)/central)
+	}
 	return all
 }

@@ -17,6 +17,7 @@ type scenario struct {
 	keys  int // 0: one
 	asks  []ask
 	warm  time.Duration // what comes before does not count as admitted or refused
+	even  bool          // all nodes get the same load, so their shares are compared
 
 	only string // contestant; "": all
 	// meanwhile changes the cluster while it is asked; what it is to change to is in asks.
@@ -56,13 +57,13 @@ func scenarios(nodes int, lasts time.Duration) []scenario {
 	skewed := arrivals.Plan{Servers: nodes, Pattern: arrivals.Pattern{Skew: 0.9}}
 	nine := func(i int, _ time.Duration) int { return skewed.Server(i) }
 	all := []scenario{
-		{name: "steady-even", limit: &steady, asks: evenly(overload, warm+lasts, inTurn), warm: warm},
+		{name: "steady-even", even: true, limit: &steady, asks: evenly(overload, warm+lasts, inTurn), warm: warm},
 		{name: "steady-skew", limit: &steady, asks: evenly(overload, warm+lasts, nine), warm: warm},
 		{name: "burst", limit: &struck, asks: atOnce(nodes, int(struck.Events))},
 	}
 	for _, l := range []*stint.Limit{&fixed, &sliding} {
 		all = append(all,
-			scenario{name: "steady-even-" + l.Name, limit: l, asks: evenly(overload, warm+lasts, inTurn), warm: warm, only: "stint"},
+			scenario{name: "steady-even-" + l.Name, even: true, limit: l, asks: evenly(overload, warm+lasts, inTurn), warm: warm, only: "stint"},
 			scenario{name: "steady-skew-" + l.Name, limit: l, asks: evenly(overload, warm+lasts, nine), warm: warm, only: "stint"},
 		)
 	}

@@ -53,6 +53,7 @@ var sections = map[string][]table{
 	}}},
 	"accuracy": {
 		{"allowed, % of one central bucket", "accuracy", clustered, each(clusters, "", pick{metric: "admitted"})},
+		{"worst node, % of an equal share", "accuracy", clustered, each(clusters, "", pick{metric: "share"})},
 		{"wrongly denied, %", "accuracy", clustered, each(clusters, "", pick{metric: "refused"})},
 		{"peak overshoot, events", "accuracy", clustered, each(clusters, "", pick{metric: "excess"})},
 	},
