@@ -24,7 +24,7 @@ const (
 	yieldMargin = 50_000_000 // ns; how far a node may yield beyond the latest copy
 
 	reportRounds  = 3  // for which a report is valid
-	starvedRounds = 5  // in debt and without an event, after which a node asks for larger steps
+	starvedRounds = 5  // far in debt and without an event, after which a node asks for larger steps
 	idleRounds    = 20 // without a denial or a competitor, after which a bucket is not watched
 )
 
@@ -119,7 +119,7 @@ func (e *Engine) balance(now int64) (next int64) {
 // whether the bucket is still contended.
 func (s *share) age(c table.Contention, cutoff int64) bool {
 	s.reports = slices.DeleteFunc(s.reports, func(r demandReport) bool { return r.at < cutoff || r.Interval != c.Interval })
-	s.starved = streak(s.starved, c.Allowed == 0 && c.Debt > 0)
+	s.starved = streak(s.starved, c.Allowed == 0 && c.Debt > yieldMargin)
 	s.undenied = streak(s.undenied, c.Denied == 0)
 	s.alone = streak(s.alone, len(s.reports) == 0)
 	return max(s.undenied, s.alone) < idleRounds
