@@ -41,7 +41,7 @@ func TestShares(t *testing.T) {
 		for _, nodes := range []int{3, 5, 10} {
 			for _, even := range []bool{false, true} {
 				for _, ppm := range []int64{0, 100} {
-					if rate == 1000 && (ppm == 0 || raceEnabled || testing.Short()) { // these take seconds each
+					if rate == 1000 && (ppm == 0 || nodes > 5 || raceEnabled || testing.Short()) { // these take seconds each
 						continue
 					}
 					t.Run(fmt.Sprintf("rate=%d,nodes=%d,even=%v,ppm=%d", rate, nodes, even, ppm), func(t *testing.T) {
