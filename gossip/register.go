@@ -224,7 +224,7 @@ func (g *Ledger) Restore(now int64, r Record) (accepted bool) {
 // come back and be applied twice.
 func (g *Ledger) mergeRecord(now int64, origin uint64, r *Record) {
 	r.life = r.Life()
-	if !r.valid() || r.Kind == RecordBan && !g.admitBan(now, r) || g.outlived(now, r) {
+	if !r.valid() || r.Kind == RecordBan && !g.admitBan(now, r) || g.outlived(now, r) && !g.settleable(now, origin, r) {
 		return
 	}
 	old := g.register.known[r.Key()]
@@ -251,6 +251,14 @@ func (g *Ledger) mergeRecord(now int64, origin uint64, r *Record) {
 	g.storeRecord(now, r)
 	g.register.senders[r.Key()] = origin
 	g.out.Records = append(g.out.Records, update)
+}
+
+// settleable reports whether an outlived record is a hold that callers can still settle, and that
+// cannot count twice: it has expired, or it arrives with the row that includes it.
+func (g *Ledger) settleable(now int64, origin uint64, r *Record) bool {
+	withRow := origin == 0 || g.join != nil
+	retained := saturate.Sub(now, r.life) <= g.register.ttl
+	return g.repair != nil && r.Kind == RecordHold && r.Open && retained && (withRow || !r.Cleared())
 }
 
 // outlived reports whether r is too old to enter a register.

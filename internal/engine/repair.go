@@ -256,10 +256,22 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	if x.heldKeys[id].holds > 0 {
 		x.replaced[id] = true
 	}
-	if wins {
+	if wins && !x.roundedApart(l, o.Hash, d) {
 		x.Corrected(res)
 	}
 	if d.Lower {
 		l.NoteReset(o.Hash) // an open reservation's events may be gone
 	}
+}
+
+// roundedApart reports whether rounding explains a difference. Each node converts usage to a new
+// definition, and refunds an expired hold, in whole events and at a slightly different time.
+func (x *reconciliation) roundedApart(l *table.Limit, hash uint64, d table.Difference) bool {
+	_, converted := l.ChangedFor(hash, x.now)
+	held := x.heldKeys[keyID{l.ID(), hash}].holds > 0 && l.UsageDef(hash, x.now).Kind == table.Bucket
+	if x.Lacking() || !converted && !held {
+		return false
+	}
+	lag := float64(x.RoundTrip+x.cfg.Sync) / second
+	return d.Events <= 1.5+lag*l.PeakRate(x.now)
 }

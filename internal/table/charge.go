@@ -129,7 +129,7 @@ func (t *Table) chargeEntry(s *shard, e *entry, v *version, now int64, r Row, de
 		w.rollUnsent(at, f)
 	case Log:
 		if r.N > 0 || e.log().slab > 0 {
-			v.Log.Charge(s.ensureLog(e), now, t.startOf(r, now), r.N)
+			v.chargeLog(s.ensureLog(e), now, t.startOf(r, now), r.N)
 		}
 	case Unknown:
 		e.unknown().add(r)

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"math"
 	"math/bits"
 
 	"github.com/stint-go/stint/internal/saturate"
@@ -104,7 +105,8 @@ func logWeight(log window.Log, v *version, now int64) (weight, events float64) {
 // can be both higher and lower.
 type Difference struct {
 	Higher, Lower bool
-	Absent        bool // the key has no local entry
+	Absent        bool    // the key has no local entry
+	Events        float64 // the size of the difference
 }
 
 // Compare reports how an exact [Table.Merge] of o would change the key's usage, beyond tol.
@@ -134,13 +136,16 @@ func (t *Table) Compare(l *Limit, now int64, o Other, tol Tolerance) (d Differen
 	case Window:
 		a, b := t.activeCounts(*theirs.window(), v, now), t.activeCounts(*ours.window(), v, now)
 		d.Higher, d.Lower = a[0] > b[0] || a[1] > b[1], a[0] < b[0] || a[1] < b[1]
+		d.Events = float64(abs(a[0]-b[0])) + float64(abs(a[1]-b[1]))
 		return d
 	case Bucket:
 		by, slack = float64(max(theirs.state.At, now)-max(ours.state.At, now)), float64(tol.under(v))
+		d.Events = math.Abs(by) / 1e9 * v.Bucket.PerSecond()
 	case Log:
 		a, n := logWeight(scratch.events(&theirs), v, now)
 		b, m := logWeight(s.events(&ours), v, now)
 		by, slack = a-b, max(n, m)*float64(tol.under(v))
+		d.Events = max(math.Abs(n-m), math.Abs(by)/float64(v.Log.Per()))
 		if v.capacity >= window.MaxEvents && max(len(s.events(&ours)), len(o.Log)) > 1 && tol.Age > 0 {
 			slack += compactionSlack(scratch.events(&theirs), s.events(&ours), v, now)
 		}
@@ -159,6 +164,16 @@ func compactionSlack(a, b window.Log, v *version, now int64) float64 {
 		return 0
 	}
 	return float64(max(n, m)) * float64(shift)
+}
+
+// PeakRate returns the highest rate per second that any of the limit's keys is known to have had.
+func (l *Limit) PeakRate(now int64) float64 {
+	_, peak := l.MaxCapacity(now)
+	for _, v := range *l.history.Load() {
+		_, rate := l.table.capacity(v, now)
+		peak = max(peak, rate)
+	}
+	return peak
 }
 
 // IsOverflow reports whether hash is that of the limit's overflow entry.

@@ -30,6 +30,7 @@ func (t *Table) insertLocked(s *shard, l *Limit, v *version, hash uint64, now in
 	}
 	if hash == l.overflow {
 		e.flags |= overflow
+		l.overflowing.Store(true)
 	} else if !t.reserveLocked(s, l, now) {
 		if e.gen != overrideGen {
 			l.displacedAt.Store(max(now, 1))
@@ -227,6 +228,8 @@ func (t *Table) cleanLocked(s *shard, now int64) {
 			}
 			if e.flags&overflow == 0 {
 				gone++
+			} else if l := t.limit(e.limit); l.IsOverflow(e.hash) {
+				l.overflowing.Store(false)
 			}
 			s.drop(slot)
 		}

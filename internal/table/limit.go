@@ -73,6 +73,7 @@ type Limit struct {
 	replicaDenials  atomic.Pointer[stripedCounter] // see CountReplicaDenial
 	overshoot       atomic.Int64                   // largest overshoot since the last call to Exceeded
 	displacedAt     atomic.Int64                   // see Displaced
+	overflowing     atomic.Bool                    // it has an overflow entry, because its keys did not fit here or at a peer
 }
 
 // version is one definition of a limit, past or present.

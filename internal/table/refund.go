@@ -194,7 +194,7 @@ func (t *Table) refundLog(s *shard, e *entry, l *Limit, v *version, now int64, r
 	if n <= 0 {
 		return 0
 	}
-	v.Log.Charge(s.ensureLog(e), now, r.Start, -n)
+	v.chargeLog(s.ensureLog(e), now, r.Start, -n)
 	if v.record {
 		if flushed := n - e.log().cancel(n, r.Start); flushed > 0 {
 			t.spillLocked(s, row{l, e.hash, Row{N: -flushed, Start: r.Start}})
@@ -258,4 +258,21 @@ func (t *Table) borrowLocked(s *shard, i int, v *version, now, n int64) (wait in
 		e.unsent = v.Bucket.Extend(e.unsent, now, n)
 	}
 	return wait, v.record && t.markChangedLocked(s, i, v.Bucket.Remaining(e.state, now), now), true
+}
+
+// maxDatingError is how much later than its origin a node can have dated an event, in nanoseconds.
+const maxDatingError = 500_000_000
+
+// chargeLog is [window.LogLimit.Charge], except that a refund prefers slightly later events to much
+// older ones. In a long log, the refunded events would otherwise count for up to a period.
+func (v *version) chargeLog(log *window.Log, now, at, n int64) {
+	if n < 0 && v.Log.Per() >= 100*maxDatingError {
+		from, to, missing := saturate.Sub(at, maxDatingError), saturate.Add(at, maxDatingError), n
+		for _, e := range *log {
+			if from <= e.At && e.At <= to && missing < 0 {
+				at, missing = max(at, e.At), missing+e.N
+			}
+		}
+	}
+	v.Log.Charge(log, now, at, n)
 }

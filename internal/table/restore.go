@@ -334,7 +334,7 @@ func (t *Table) mergeLog(s *shard, e *entry, v *version, now int64, saved *Saved
 	}
 	for _, r := range more {
 		if r.N != 0 {
-			v.Log.Charge(&other, now, t.startOf(r, now), r.N)
+			v.chargeLog(&other, now, t.startOf(r, now), r.N)
 		}
 	}
 	log := s.ensureLog(e)

@@ -135,5 +135,6 @@ func (t *Table) exceedsShare(a, b *share, size int32, now int64) bool {
 	if memoryA > memoryB || memoryA == 0 { // a paused or undefined limit may be a quota
 		return larger && a.floods(b) && int64(a.keys)+a.displaced > int64(size)
 	}
-	return a.floods(b) || larger && memoryA < memoryB
+	crowds := larger || t.limit(a.limit).overflowing.Load() // peers send nothing for the keys that they deny
+	return a.floods(b) || crowds && memoryA < memoryB
 }
