@@ -19,6 +19,9 @@ type banArchive struct {
 // archiveSize returns the number of ended bans that are remembered.
 func (g *Ledger) archiveSize() int { return max(g.cfg.MaxRecords/10, 1) }
 
+// MinTimedVersion is the lowest version of a ban that is a cluster time; see [Ledger.PutBan].
+const MinTimedVersion = maxVersion
+
 // timed reports whether r is a ban whose version is a cluster time. Earlier releases write a counter.
 func (r *Record) timed() bool { return r.Kind == RecordBan && r.Version >= maxVersion }
 
@@ -86,7 +89,8 @@ func (g *Ledger) archiveBan(now int64, r *Record) {
 // trimArchive forgets the bans that ended first, while they are too many or too old.
 func (g *Ledger) trimArchive(now int64) {
 	a := &g.register.archive
-	for a.lives.Len() > g.archiveSize() || a.lives.Len() > 0 && saturate.Sub(now, a.lives.Next()) > g.cfg.MaxMemory {
+	running := now-g.cfg.Born > g.cfg.PartitionMemory // after a long shutdown, peers may have older files
+	for a.lives.Len() > g.archiveSize() || a.lives.Len() > 0 && running && saturate.Sub(now, a.lives.Next()) > g.cfg.MaxMemory {
 		life, key := a.lives.Next(), a.lives.Pop()
 		if r := a.bans[key]; r != nil && r.life <= life {
 			delete(a.bans, key)

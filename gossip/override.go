@@ -191,7 +191,7 @@ func (g *Ledger) storeOverride(o *Override) {
 // overrideDue returns when o expires or, if it has ended, when it can be forgotten.
 func (g *Ledger) overrideDue(o *Override) int64 {
 	if o.Rate == nil {
-		return saturate.Add(o.Until, g.cfg.MaxMemory)
+		return max(saturate.Add(o.Until, g.cfg.MaxMemory), g.overrides.keepUntil)
 	}
 	return o.Until
 }
@@ -209,6 +209,9 @@ const overridesPerSweep = 16_384
 // ExpireOverrides ends some of the overrides that have expired by the cluster time wall, and
 // forgets those that ended [Config.MaxMemory] before it. Call it regularly.
 func (g *Ledger) ExpireOverrides(wall int64) {
+	if g.repair != nil && g.overrides.keepUntil == 0 {
+		g.overrides.keepUntil = saturate.Add(wall, g.cfg.PartitionMemory)
+	}
 	if wall < g.overrides.due {
 		return
 	}
@@ -220,7 +223,9 @@ func (g *Ledger) ExpireOverrides(wall int64) {
 			continue
 		}
 		seen += len(r.slots)
-		g.overrides.forget(r, saturate.Sub(wall, g.cfg.MaxMemory))
+		if wall >= g.overrides.keepUntil {
+			g.overrides.forget(r, saturate.Sub(wall, g.cfg.MaxMemory))
+		}
 		r.due = math.MaxInt64
 		for _, o := range slices.Clone(r.slots) {
 			if o.Rate != nil && o.Until <= wall {

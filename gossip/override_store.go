@@ -23,6 +23,10 @@ type overrideStore struct {
 
 	active, removed int
 	due             int64 // no range is due before this
+
+	// No removal is forgotten by age before this cluster time. After a long shutdown, peers may
+	// start from older state files.
+	keepUntil int64
 }
 
 type overrideRange struct {

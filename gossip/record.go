@@ -36,6 +36,9 @@ type Record struct {
 	Until int64  // when an open hold expires or a ban ends
 	Label string // readable form of a banned key, at most MaxLabel bytes; for holds, see Cleared
 
+	// Position is that of a hold's first event in its maker's bucket, counted from 1, or 0 if unknown.
+	Position int64 `json:",omitempty"`
+
 	life int64 // see Life
 }
 
@@ -102,10 +105,12 @@ func (k RecordKey) compare(m RecordKey) int {
 // A record is encoded as an array. Until, and Start unless it is a window's, are nanoseconds
 // relative to the body's flush time or the frame's send time. life is relative to Until.
 //
-//	[kind, limit, hash, maker, id, version, writer, open, n, start, per, until, life, label]
+//	[kind, limit, hash, maker, id, version, writer, open, n, start, per, until, life, label, position]
+//
+// position is omitted if it is 0.
 const (
 	recordFields   = 14
-	maxRecordBytes = 108 // without the label
+	maxRecordBytes = 117 // without the label
 )
 
 // records encodes records with times relative to base. The subtractions wrap, so every value
@@ -117,7 +122,7 @@ func (e *encoder) records(base int64, records []*Record) {
 		if r.Per == 0 {
 			start -= base
 		}
-		e.array(recordFields)
+		e.array(recordFields + int(min(max(r.Position, 0), 1)))
 		e.uint(uint64(r.Kind), r.Limit, r.Hash, r.Maker, r.ID, r.Version, r.Writer)
 		e.bool(r.Open)
 		e.int(r.N)
@@ -126,6 +131,9 @@ func (e *encoder) records(base int64, records []*Record) {
 		e.int(r.Until - base)
 		e.int(r.life - r.Until)
 		e.string(r.Label)
+		if r.Position > 0 {
+			e.int(r.Position)
+		}
 	}
 }
 
@@ -142,7 +150,8 @@ func (d *decoder) records(base int64) (records []*Record) {
 		if r.Label = d.string(); r.Per == 0 {
 			r.Start += base
 		}
-		d.skip(fields - recordFields)
+		r.Position, fields = d.addedCount(fields - recordFields)
+		d.skip(fields)
 		if d.err == nil && r.valid() {
 			records = append(records, r)
 		}

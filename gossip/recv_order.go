@@ -118,7 +118,7 @@ func (g *Ledger) resumeBatches(now int64) (next int64) {
 		}
 		if waiting {
 			for _, hash := range d.refunds {
-				g.compareSoon(now, f.header.origin, g.repair.markLate(hash))
+				g.Doubt(now, f.header.origin, hash)
 			}
 		}
 		*d = deferredBatches{frames: d.frames[1:], bytes: d.bytes - f.size - frameOverhead}

@@ -1,6 +1,10 @@
 package gossip
 
-import "maps"
+import (
+	"maps"
+
+	"github.com/stint-go/stint/internal/saturate"
+)
 
 // The result of applying updates depends on their order and on when they are applied. Of two
 // copies of a key that include the same updates, the one that applied them as they happened is
@@ -73,6 +77,14 @@ func (r *repairState) markLate(hash uint64) chunkSet {
 	return 1 << ChunkOf(hash)
 }
 
+// Doubt reports that the caller may have applied origin's update of a key out of order, so that
+// [Ledger.Repair] prefers a peer's copy.
+func (g *Ledger) Doubt(now int64, origin, hash uint64) {
+	if g.repair != nil {
+		g.compareSoon(now, origin, g.repair.markLate(hash))
+	}
+}
+
 // outputMark is a position in the pending [Output].
 type outputMark struct{ charges, resets, records, overrides int }
 
@@ -108,7 +120,9 @@ func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []bod
 		return
 	}
 	usage := m.charges < len(g.out.Charges) || m.resets < len(g.out.Resets)
+	g.out.Origin, g.out.Logged = origin, now
 	for i := range bodies {
+		g.out.Logged = min(g.out.Logged, saturate.Add(bodies[i].first, g.sources[origin].delay.Value()))
 		for _, r := range bodies[i].records {
 			usage = usage || r.Writer == origin && r.carriesUsage()
 		}

@@ -216,9 +216,7 @@ func (g *Ledger) serveCompare(now int64, r Replica, l *link) {
 		c.Holds = g.withRetired(c.Holds, c.From, c.To)
 		g.announceBypass(now, l.peer, m, c.To)
 	}
-	if l.sent < g.log.head && !slices.Contains(l.boundaries, g.log.head) {
-		l.boundaries = append(l.boundaries, g.log.head) // so that the journal can be split there
-	}
+	l.endBatchAt(g.log.head) // so that the journal can be split there
 	g.sendChunk(now, l, chunk{Request: m.Request, From: c.From, To: c.To, SnapshotAt: now, Wall: now + c.Wall, Numbers: h.numbers()}, &c, h.encode())
 	if l.transfer.Parts == 1 {
 		l.transfer = nil // a repeated request gets a new snapshot

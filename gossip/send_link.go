@@ -189,6 +189,25 @@ func (l *link) startAt(starts []uint64) {
 	l.boundaries = slices.Compact(l.boundaries)
 }
 
+// EndBatch makes connected peers apply the log so far, with the current versions of its records,
+// before anything that is appended later. It has no effect on a peer that is a send window behind.
+func (g *Ledger) EndBatch() {
+	for _, l := range g.links {
+		if l.state == linkEstablished && len(l.boundaries) < g.cfg.Window && l.endBatchAt(g.log.head) {
+			g.encoded(g.log.segments[len(g.log.segments)-1])
+		}
+	}
+}
+
+// endBatchAt adds the boundary head, and reports whether that was necessary.
+func (l *link) endBatchAt(head uint64) bool {
+	if l.sent >= head || slices.Contains(l.boundaries, head) {
+		return false
+	}
+	l.boundaries = append(l.boundaries, head)
+	return true
+}
+
 // shedBefore reports whether l loses its cursor before m when the log is full. Joining peers go
 // first because they can start again, then the longest dead, then the furthest behind.
 func (l *link) shedBefore(m *link) bool {

@@ -62,6 +62,10 @@ type Output struct {
 	Wants       []Want   // requests to answer with Ledger.Serve
 	Redial      []uint64 // incarnations whose streams must be closed and redialled
 	Notes       []Note   // messages to log
+
+	// With [Config.Repairs], the sender of the latest batch, or 0, and when it logged the oldest update.
+	Origin uint64 `json:"-"`
+	Logged int64  `json:"-"`
 }
 
 // Frame is an encoded message for one peer: Data followed by Body. Several frames may share a

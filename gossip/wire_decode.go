@@ -300,3 +300,13 @@ func (d *decoder) skipValue(depth int) {
 		d.check("field", d.dec.Skip())
 	}
 }
+
+// addedCount is like addedBin for an unsigned number.
+func (d *decoder) addedCount(left int) (int64, int) {
+	if left > 0 {
+		if code, _ := d.dec.PeekCode(); code <= msgpcode.PosFixedNumHigh || msgpcode.Uint8 <= code && code <= msgpcode.Uint64 {
+			return d.int(), left - 1
+		}
+	}
+	return 0, left
+}

@@ -296,6 +296,9 @@ func (e *Engine) flush(now int64, urgentOnly bool) {
 	e.pace.Mark(now, e.ledger.Gap())
 	e.entries = e.entries[:0]
 	since, _ := e.table.Drain(urgentOnly, func(l *table.Limit, hash uint64, r table.Row) {
+		if r.N < 0 {
+			e.beforeRefund(l, hash)
+		}
 		if len(e.entries) == flushEntries {
 			e.ledger.Append(now, now, e.entries) // the last record arrives last, and reports the lag
 			e.entries = e.entries[:0]
@@ -342,6 +345,7 @@ func (e *Engine) processOutput(now int64) {
 	for _, d := range out.Demands {
 		e.noteDemand(now, d)
 	}
+	e.checkDelayed(now, &out)
 	notified := e.updateOwners(now, &out)
 	for _, f := range out.Frames {
 		e.cfg.Send(f)

@@ -121,6 +121,11 @@ func (e *Engine) HoldNamed(now int64, l *table.Limit, hash, id uint64, n int64, 
 		Kind: gossip.RecordHold, Limit: l.ID(), Hash: hash, Maker: self, ID: id, Writer: self,
 		Open: true, N: n, Start: mark.Start, Per: mark.Per, Until: until,
 	}
+	ahead := max(e.bucketUsage(now, l, hash)-n, 0)
+	if e.cfg.Ledger.Repairs && l.UsageDef(hash, now).Kind == table.Bucket {
+		r.Position = ahead + 1
+	}
+	e.beforeHold(now, l, hash)
 	shared := l.Def().Shared
 	if shared && !e.ledger.Put(now, r) || !shared && e.localHolds >= maxLocal {
 		mark.N = -n
@@ -130,7 +135,7 @@ func (e *Engine) HoldNamed(now int64, l *table.Limit, hash, id uint64, n int64, 
 	if shared {
 		r, _ = e.ledger.Record(r.Key())
 	}
-	e.trackHold(&holdState{record: r, charged: n, seen: now, ahead: max(e.bucketUsage(now, l, hash)-n, 0), shared: shared})
+	e.trackHold(&holdState{record: r, charged: n, seen: now, ahead: ahead, shared: shared})
 	e.processOutput(now)
 	return nil
 }
@@ -175,7 +180,10 @@ func (e *Engine) applyHold(now int64, l *table.Limit, r gossip.Record) {
 	name := holdID{r.Maker, r.ID}
 	h := e.holds[name]
 	if h == nil {
-		h = &holdState{shared: true, record: r, seen: now, ahead: e.bucketUsage(now, l, r.Hash)}
+		h = &holdState{shared: true, record: r, seen: now, ahead: r.Position - 1}
+		if r.Position <= 0 {
+			h.ahead = e.bucketUsage(now, l, r.Hash)
+		}
 		e.trackHold(h)
 	}
 	if h.record.Key() != r.Key() {

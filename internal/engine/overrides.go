@@ -82,6 +82,7 @@ func (e *Engine) SetOverride(now int64, l *table.Limit, hash uint64, label, rate
 	if old := e.Override(l, hash); old != nil && old.Rate == o.Rate && old.Until == until {
 		return nil
 	}
+	e.beforeOverride(now, l, hash)
 	if !e.ledger.PutOverride(now, e.table.Wall(now), o) {
 		return ErrTooManyOverrides
 	}
@@ -93,6 +94,7 @@ func (e *Engine) SetOverride(now int64, l *table.Limit, hash uint64, label, rate
 // override, it does nothing, unless one may yet arrive in its state transfer.
 func (e *Engine) RemoveOverride(now int64, l *table.Limit, hash uint64) {
 	if old := e.Override(l, hash); old == nil && e.Joining() || old != nil && old.Rate != nil {
+		e.beforeOverride(now, l, hash)
 		wall := e.table.Wall(now)
 		e.ledger.PutOverride(now, wall, gossip.Override{Limit: l.ID(), Hash: hash, Until: wall})
 		e.processOutput(now)

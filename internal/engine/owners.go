@@ -42,9 +42,7 @@ func (e *Engine) updateOwners(now int64, in *gossip.Output) bool {
 		e.gate.Publish(out.View)
 	}
 	if out.Flush {
-		pace := e.pace
-		e.flush(now, false)
-		e.pace = pace // a handover must not postpone urgent flushes
+		e.flushNow(now)
 	}
 	for _, m := range out.Messages {
 		var after uint64

@@ -42,6 +42,9 @@ func (e *Engine) BanVersion(l *table.Limit, hash uint64) uint64 {
 // call wrote, because a new one could supersede the writer's later calls. Version 0 means that
 // the writer knew of no ban to lift, so only another node's ban can precede the call.
 func (e *Engine) AdoptBan(now int64, l *table.Limit, hash uint64, label string, until int64, writer, version uint64) error {
+	if age := e.table.Wall(now) - int64(version); version >= gossip.MinTimedVersion && age > table.MinStep/2 {
+		until -= age // the request has only the ban's length, and was held up
+	}
 	r := gossip.Record{
 		Kind: gossip.RecordBan, Limit: l.ID(), Hash: hash, Open: until > now, Until: until, Label: label,
 		Writer: writer, Version: version,

@@ -11,9 +11,8 @@ import (
 // Reset refunds all of a key's known usage and returns the amount. It logs the refund with a
 // [gossip.Reset], so that events which another node resets concurrently are refunded once.
 func (e *Engine) Reset(now int64, l *table.Limit, hash uint64) int64 {
-	pace := e.pace
-	e.flush(now, false)
-	e.pace = pace // or a series of resets would postpone urgent flushes
+	e.flushNow(now)
+	e.beforeRefund(l, hash)
 	e.ClearHolds(now, l, hash)
 	cleared := e.table.Clear(l, hash, now)
 	if len(cleared.Rows) == 0 {
@@ -91,7 +90,7 @@ func (e *Engine) dropDuplicateRefunds(now int64, resets []*gossip.Reset, deltas 
 			duplicates[keyOfReset(r)] = saturate.Add(duplicates[keyOfReset(r)], n)
 		}
 	}
-	for i := 0; i < len(deltas) && len(duplicates) > 0; i++ {
+	for i := len(deltas) - 1; i >= 0 && len(duplicates) > 0; i-- { // earlier time slices may have expired
 		c := &deltas[i]
 		key := resetKey{keyID: keyID{c.Limit, c.Hash}}
 		if c.Per != 0 {

@@ -4,6 +4,7 @@ import (
 	"math"
 	"math/bits"
 	"runtime"
+	"slices"
 )
 
 // drainRows is the maximum number of rows that Drain copies before it unlocks. An entry
@@ -205,4 +206,21 @@ func (t *Table) fetchLocked(s *shard, buf []row, from int, urgentOnly bool) (n, 
 		t.urgent.set(s.index)
 	}
 	return n, -1
+}
+
+// Entry reports whether a key has an entry, and whether it may have an unsent delta.
+func (l *Limit) Entry(hash uint64) (exists, unsent bool) {
+	s := l.table.shard(hash)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i := s.find(hash, l.index)
+	return i >= 0, i >= 0 && (s.entries[i].pending() != 0 || s.spilledLocked() > 0)
+}
+
+// UnsentRefund reports whether a sliding log has a refund that is not flushed.
+func (l *Limit) UnsentRefund(hash uint64) bool {
+	s := l.table.shard(hash)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.side != nil && slices.ContainsFunc(s.side.spilled, func(r row) bool { return r.hash == hash && r.N < 0 })
 }

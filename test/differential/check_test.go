@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/table"
 )
 
 const (
@@ -185,9 +186,32 @@ func (r *run) checkStats() *failure {
 		case s.Malformed > 0:
 			return failf("malformed frames", "%s counts %d", s.Name, s.Malformed)
 		case !r.faulty && s.Repair != stint.RepairStats{Comparisons: s.Repair.Comparisons}:
-			return failf("repair without a fault", "%s counts %+v", s.Name, s.Repair)
+			return failf("repair without a fault", "%s counts %+v", s.Name, s.Repair).on(r.lastRepaired(n))
 		case !r.diverged && s.Repair.Unexplained > 0:
-			return failf("unexplained repair", "%s counts %+v", s.Name, s.Repair)
+			return failf("unexplained repair", "%s counts %+v", s.Name, s.Repair).on(r.lastRepaired(n))
+		}
+	}
+	return nil
+}
+
+// observedTable notes the last key in which a routine comparison found a peer's usage to be higher.
+type observedTable struct {
+	*table.Table
+	differed *uint64
+}
+
+func (t observedTable) Compare(l *table.Limit, now int64, o table.Other, tol table.Tolerance) table.Difference {
+	d := t.Table.Compare(l, now, o, tol)
+	if d.Higher && tol.Age > 0 && (d.Events > 1 || *t.differed == 0) {
+		*t.differed = o.Hash
+	}
+	return d
+}
+
+func (r *run) lastRepaired(n *node) *counter {
+	for _, c := range r.counters {
+		if n.table.Lookup(c.limitID).Hash(c.key) == n.differed {
+			return c
 		}
 	}
 	return nil

@@ -42,6 +42,7 @@ type node struct {
 	stopped     bool
 	table       *table.Table
 	limiters    []*stint.Limiter
+	differed    uint64 // see observedTable
 
 	knows    knowledge
 	incoming knowledge // on their way over working links
@@ -60,6 +61,7 @@ func (r *run) open(cfg stint.Config, mode stint.Mode) *node {
 	cfg.MaxKeys, cfg.MaxLimits = 256, 32
 	cfg.Transport = transport{cfg.Transport, func(e *engine.Config) {
 		n.table, e.SkipRepair = e.Table.(*table.Table), r.skipRepair
+		e.Table = observedTable{n.table, &n.differed}
 	}}
 	var err error
 	if mode == stint.Strict {

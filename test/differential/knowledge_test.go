@@ -44,6 +44,7 @@ const (
 	concurrent    exemption = "both sides changed the key"
 	noCopy        exemption = "no copy is certain to have survived"
 	mergedByMax   exemption = "a refund or conversion met a merge by maximum"
+	replayedLate  exemption = "both sides acted, and the only complete copy applied a refund or conversion late"
 	lostResponse  exemption = "the owner's response was lost"
 	closeDecision exemption = "rounding or delay changed a decision"
 )
@@ -147,7 +148,8 @@ func (r *run) pool(group []*node) (behind bool) {
 }
 
 // noteConflicts finds pairs of nodes that each have updates which no log can bring to the other.
-// They keep the higher usage of every key, which undoes whatever lowered it on one of them.
+// They keep the higher usage of every key, which undoes whatever lowered it on one of them. If only one
+// has such updates, its copy of every key wins.
 func (r *run) noteConflicts(group []*node) (found bool) {
 	unavailable := func(u *update) bool {
 		return slices.ContainsFunc(u.origins, func(n *node) bool { return !slices.Contains(group, n) })
@@ -155,13 +157,16 @@ func (r *run) noteConflicts(group []*node) (found bool) {
 	ahead := func(a, b *node) bool { return a.unsure || slices.ContainsFunc(a.knows.without(b.knows), unavailable) }
 	for _, a := range group {
 		for _, b := range group {
-			if a == b || !ahead(a, b) || !ahead(b, a) {
+			if a == b || !ahead(b, a) {
 				continue
 			}
-			found, r.diverged = true, true
+			why := replayedLate
+			if ahead(a, b) {
+				why, found, r.diverged = mergedByMax, true, true
+			}
 			for _, u := range a.knows.without(b.knows) {
 				if !u.adds {
-					r.exempt(u.counter, mergedByMax)
+					r.exempt(u.counter, why)
 				}
 			}
 		}

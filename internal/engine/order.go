@@ -1,0 +1,76 @@
+package engine
+
+import (
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/table"
+)
+
+// Takes commute, but conversions and refunds do not. A peer applies a batch by kind of update, so
+// this node ends a batch where the order matters. A receiver cannot order the updates of different
+// nodes, and has a key compared if they may have crossed.
+
+// flushNow flushes all unsent usage without postponing urgent flushes.
+func (e *Engine) flushNow(now int64) {
+	pace := e.pace
+	e.flush(now, false)
+	e.pace = pace
+}
+
+// beforeOverride makes peers apply a key's usage so far before the change of its override.
+func (e *Engine) beforeOverride(now int64, l *table.Limit, hash uint64) {
+	exists, unsent := l.Entry(hash)
+	if unsent {
+		e.flushNow(now)
+	}
+	if exists {
+		e.ledger.EndBatch()
+	}
+}
+
+// beforeHold logs a sliding log's refunds, which would otherwise remove the events of a later hold.
+func (e *Engine) beforeHold(now int64, l *table.Limit, hash uint64) {
+	if l.UsageDef(hash, now).Kind == table.Log && l.UnsentRefund(hash) {
+		e.flushNow(now)
+	}
+}
+
+// beforeRefund makes peers apply a key's holds before a refund that may include their events.
+func (e *Engine) beforeRefund(l *table.Limit, hash uint64) {
+	if e.heldKeys[keyID{l.ID(), hash}].holds > 0 {
+		e.ledger.EndBatch()
+	}
+}
+
+// normalDelay is how long after the batch interval a batch still counts as prompt, in nanoseconds.
+const normalDelay = 10_000_000
+
+// checkDelayed has keys compared with the origin of a batch that was held up, if their result may
+// depend on that. The ledger does so for all keys of a batch that is over a second late.
+func (e *Engine) checkDelayed(now int64, out *gossip.Output) {
+	if out.Origin == 0 || now-out.Logged <= e.ledger.Gap()+normalDelay {
+		return
+	}
+	check := func(limit, hash uint64, unordered bool) {
+		l := e.limitOf(limit)
+		if l == nil {
+			return
+		}
+		if at, changed := l.ChangedFor(hash, now); changed && at >= out.Logged-e.cfg.Sync || unordered && now-out.Logged > e.cfg.Sync/2 {
+			e.ledger.Doubt(now, out.Origin, hash)
+		}
+	}
+	for _, o := range out.Overrides {
+		check(o.Limit, o.Hash, true)
+	}
+	for _, r := range out.Resets {
+		check(r.Limit, r.Hash, true)
+	}
+	for i := range out.Charges {
+		check(out.Charges[i].Limit, out.Charges[i].Hash, out.Charges[i].N < 0)
+	}
+	for i := range out.Records {
+		if r := &out.Records[i].New; r.Kind == gossip.RecordHold && r.Slots() == 0 {
+			check(r.Limit, r.Hash, !r.Open || r.Until <= now)
+		}
+	}
+}
