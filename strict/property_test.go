@@ -325,12 +325,17 @@ func (m *naive) change(l stint.Limit) {
 		h.gone = h.gone || ended || !old.isBucket() && old.weight(h.at) == 0
 	}
 	switch {
+	case old.limit.Events == 0: // the first definition
 	case old.isBucket() && m.isBucket():
+		debt := max(old.level-old.limit.Events*parts, 0)
+		inSameTime := ceilDiv(debt*old.per()*l.Events, parts*old.limit.Events*m.per())
+		m.level = min(m.level, (l.Events+min(ceilDiv(debt, parts), inSameTime))*parts)
 	case old.is(stint.SlidingLog) && m.is(stint.SlidingLog):
 	case sameWindows:
 	default:
 		m.level, m.events = 0, nil
 		m.consume(old.used())
+		m.level = min(m.level, l.Events*parts)
 	}
 }
 

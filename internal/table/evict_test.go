@@ -123,40 +123,29 @@ func TestOverflowIsShared(t *testing.T) {
 	}
 }
 
-// TestLeastOfEachKind: among keys of several kinds, the one whose use comes back soonest
-// goes; one at its limit does not.
+// TestLeastOfEachKind: under every algorithm the least used key goes first. Exhausted keys and
+// those of another limit stay.
 func TestLeastOfEachKind(t *testing.T) {
-	tab := New(Config{MaxKeys: 7})
-	limits := []*Limit{}
-	for i, d := range []Def{def(10, 100*second, 10), fixed(10, 100*second), sliding(10, 100*second), logging(10, 100*second)} {
-		limits = append(limits, define(t, tab, string(rune('a'+i)), d))
-	}
 	const now = 5 * second
-	for i, l := range append(limits, limits[1:]...) {
-		n := int64(i + 2)
-		if i >= len(limits) {
-			n = 10
+	for name, d := range kinds(10, 100*second) {
+		tab := New(Config{MaxKeys: 7})
+		l, other := define(t, tab, name, d), define(t, tab, "other", d)
+		tab.Take(other, 50, now, 1)
+		for i, n := range []int64{2, 3, 4, 5, 10, 10} {
+			tab.Take(l, uint64(i+1), now, n)
 		}
-		tab.Take(l, uint64(i+1), now, n)
-	}
-	fresh := define(t, tab, "fresh", def(1, 1000*second, 1)) // takes all of its burst
-	for i := range uint64(4) {
-		if got := tab.Take(fresh, 100+i, now, 1); !got.OK || tab.Stats().Evicted != int64(i+1) {
-			t.Fatalf("fresh key %d: %+v, %+v", i, got, tab.Stats())
+		for i := range uint64(4) {
+			tab.Take(l, 100+i, now, 10)
+			if got := tab.Peek(l, i+1, now, 0).Remaining; got != 10 {
+				t.Errorf("%s: key %d was not the one to go: %d remain", name, i+1, got)
+			}
 		}
-		if got := tab.Peek(limits[i], i+1, now, 0).Remaining; got != 10 {
-			t.Errorf("key %d of kind %d was not the one to go: %d remain", i+1, limits[i].Def().Kind, got)
+		tab.Take(l, 200, now, 1)
+		if got := tab.Stats(); got.Evicted != 4 || got.Overflowed != 1 {
+			t.Errorf("%s: %+v, want 4 evicted and one overflowed", name, got)
 		}
+		check(t, tab)
 	}
-	for i, l := range limits[1:] {
-		if got := tab.Peek(l, uint64(i+5), now, 1); got.OK {
-			t.Errorf("a key at its limit, of kind %d, was forgotten", l.Def().Kind)
-		}
-	}
-	if tab.Take(fresh, 200, now, 1); tab.Stats().Overflowed != 1 {
-		t.Errorf("%+v, want one overflowed", tab.Stats())
-	}
-	check(t, tab)
 }
 
 // TestIdleKeysLeave: expired windows and idle logs go with the sweeps, as full buckets do,

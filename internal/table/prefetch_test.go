@@ -37,6 +37,9 @@ func TestPrepareGrowsOnlyForKeysThatFit(t *testing.T) {
 	const keys = 2000
 	tab := New(Config{MaxKeys: keys})
 	l := define(t, tab, "x", def(1000, hour, 1000))
+	for i := range tab.shards {
+		tab.shards[i].ensureSide() // the first eviction would allocate it
+	}
 	apply := func(first int) {
 		var hashes []uint64
 		for i := range keys {

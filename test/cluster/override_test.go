@@ -263,7 +263,7 @@ func TestJoinerDoesNotRefundHoldOfUnlimitedKey(t *testing.T) {
 	})
 }
 
-// The downgrade leaves more debt than a bucket can otherwise have.
+// A charge leaves 5,000 days of debt, which is more than the smaller bucket can otherwise have.
 func TestLargeDowngradeKeepsUsage(t *testing.T) {
 	large := stint.Limit{Events: 10, Per: 24 * time.Hour, Burst: 100_000}
 	for _, mode := range []stint.Mode{stint.Local, stint.Shared, stint.Owner} {
@@ -272,8 +272,10 @@ func TestLargeDowngradeKeepsUsage(t *testing.T) {
 				ctx, n, plan := r.T.Context(), r.Cluster(1)[0], plan.WithMode(mode)
 				l := n.Limiter(plan)
 				setOverride(r, n, "k", plan, large, 0)
-				_, takeErr := l.Take(ctx, "k", 50_000)
+				_, takeErr := l.Charge(ctx, "k", 150_000)
+				kept := int64(5 + 5*5000)
 				if remove {
+					kept = 10 + 10*5000
 					removeOverride(r, n, "k", plan)
 				} else {
 					setOverride(r, n, "k", plan, stint.PerDay(5), 0)
@@ -291,7 +293,7 @@ func TestLargeDowngradeKeepsUsage(t *testing.T) {
 					r.Fatalf("%v, remove %v: got %+v, %+v, %v, %v, want denials", mode, remove, h, res, ok, err)
 				}
 				setOverride(r, n, "k", plan, large, 0)
-				r.CheckRemaining(50_005, "k", plan, n)
+				r.CheckRemaining(100_005-kept, "k", plan, n)
 			})
 		}
 	}

@@ -38,14 +38,15 @@ func overridden(r *Rig, l stint.Limit) {
 	if d := r.take(r.key(), l, 1); d.OK {
 		r.Errorf("got %+v with 70 of 50 used", d)
 	}
-	set(160)
-	r.checkRemaining(90, r.key(), l)
+	set(150)
+	kept := keptUnder50(l)
+	r.checkRemaining(150-kept, r.key(), l)
 	r.checkRemaining(100, r.key()+" other", l)
-	if d := r.take(r.key(), l, 20); !d.OK || d.Remaining != 70 {
-		r.Errorf("got %+v with 90 of 160 used", d)
+	if d := r.take(r.key(), l, 20); !d.OK || d.Remaining != 130-kept {
+		r.Errorf("got %+v with %d of 150 used", d, kept+20)
 	}
 	r.removeOverride(l)
-	r.checkRemaining(10, r.key(), l)
+	r.checkRemaining(80-kept, r.key(), l)
 }
 
 // unlimitedKey checks that what an unlimited key holds or reserves is neither counted nor refunded.
