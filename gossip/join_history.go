@@ -88,7 +88,10 @@ func (g *Ledger) planMerge(now int64, chunk int, theirs *history, whole bool) me
 		return g.chooseMerge(chunk, g.join.transfer.Numbers, whole)
 	}
 	ours := g.coverage(now, chunk)
+	behind, _ := theirs.surplus(ours, g.cfg.MaxMemory)
 	switch ahead := g.irreplaceable(ours, theirs.coverage); {
+	case g.written > 0 && theirs.doubts[chunk-g.join.transfer.From].anyLate() && !behind:
+		return mergeSkip // repair compares the copies key by key
 	case !ahead && whole:
 		return mergeReplace
 	case ahead && !g.irreplaceable(theirs.coverage, ours):

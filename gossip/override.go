@@ -114,7 +114,10 @@ func (g *Ledger) PutOverride(now, wall int64, o Override) (accepted bool) {
 	g.storeOverride(&o)
 	if g.alive > 0 { // any other peer receives it in START
 		g.replicateRecord(now, RecordKey{Kind: RecordOverride, Limit: o.Limit, Hash: o.Hash})
+	} else if g.repair != nil && g.cfg.Joins {
+		g.replicateRecord(now)
 	}
+	g.noteUsage(o.Writer, g.log.head) // it converts the key's usage
 	return true
 }
 

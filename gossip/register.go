@@ -288,7 +288,7 @@ func (g *Ledger) replicateRecord(now int64, keys ...RecordKey) {
 		if progress, ok := g.register.holds[key]; ok {
 			progress.seq = g.log.head + 1
 			g.register.holds[key] = progress
-			if r := g.register.known[key]; r.Writer == g.cfg.Incarnation && r.carriesUsage() {
+			if r := g.register.known[key]; r.usageOf(g.cfg.Incarnation) {
 				g.noteUsage(r.Writer, progress.seq)
 			}
 		}

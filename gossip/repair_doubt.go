@@ -37,6 +37,8 @@ type doubt struct {
 
 func (d *doubt) any() bool { return d.level != doubtNone || len(d.late) > 0 }
 
+func (d doubt) anyLate() bool { return d.level == doubtLate || len(d.late) > 0 }
+
 func (d *doubt) of(hash uint64) doubtLevel {
 	if _, ok := d.late[hash]; ok {
 		return doubtLate
@@ -114,6 +116,12 @@ func (g *Ledger) markOutputLate(m outputMark) (chunks chunkSet) {
 // carriesUsage reports whether r counts in the table.
 func (r *Record) carriesUsage() bool { return r.Kind == RecordHold && r.Slots() == 0 }
 
+// usageOf reports whether r is a change of usage by origin, rather than one that it relays. Any node
+// can clear a hold, and its reset has the usage.
+func (r *Record) usageOf(origin uint64) bool {
+	return r.Writer == origin && r.carriesUsage() && !(r.Open && r.Cleared())
+}
+
 // observeBatch tracks a batch from origin, whose updates were output after m.
 func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []body, m outputMark, late bool) {
 	if g.repair == nil {
@@ -123,8 +131,9 @@ func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []bod
 	g.out.Origin, g.out.Logged = origin, now
 	for i := range bodies {
 		g.out.Logged = min(g.out.Logged, saturate.Add(bodies[i].first, g.sources[origin].delay.Value()))
+		usage = usage || len(bodies[i].overrides) > 0
 		for _, r := range bodies[i].records {
-			usage = usage || r.Writer == origin && r.carriesUsage()
+			usage = usage || r.usageOf(origin)
 		}
 	}
 	if usage {

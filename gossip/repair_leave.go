@@ -35,8 +35,7 @@ func (g *Ledger) HandOver(now int64) (done bool) {
 // uniform reports whether all chunks have the same coverage and no late keys, so that comparing
 // one of them speaks for all.
 func (g *Ledger) uniform() bool {
-	late := func(d doubt) bool { return d.level == doubtLate || len(d.late) > 0 }
-	return g.sameVectorRun(0) == Chunks && !slices.ContainsFunc(g.repair.doubts[:], late)
+	return g.sameVectorRun(0) == Chunks && !slices.ContainsFunc(g.repair.doubts[:], doubt.anyLate)
 }
 
 // needsUs reports whether a peer may lack something that no live origin can send it.

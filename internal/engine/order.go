@@ -19,7 +19,7 @@ func (e *Engine) flushNow(now int64) {
 // beforeOverride makes peers apply a key's usage so far before the change of its override.
 func (e *Engine) beforeOverride(now int64, l *table.Limit, hash uint64) {
 	exists, unsent := l.Entry(hash)
-	if unsent {
+	if unsent != 0 || l.Spilled(hash) {
 		e.flushNow(now)
 	}
 	if exists {
@@ -29,9 +29,25 @@ func (e *Engine) beforeOverride(now int64, l *table.Limit, hash uint64) {
 
 // beforeHold logs a sliding log's refunds, which would otherwise remove the events of a later hold.
 func (e *Engine) beforeHold(now int64, l *table.Limit, hash uint64) {
-	if l.UsageDef(hash, now).Kind == table.Log && l.UnsentRefund(hash) {
+	if l.UsageDef(hash, now).Kind == table.Log && l.Spilled(hash) {
 		e.flushNow(now)
 	}
+}
+
+// beforeSettle is beforeHold for a settlement that refunds n events. It reports whether a peer may
+// have less usage than that, in which case the order of the key's takes decides how much is refunded.
+func (e *Engine) beforeSettle(now int64, l *table.Limit, hash uint64, n int64) (ordered bool) {
+	e.beforeHold(now, l, hash)
+	if n <= 0 {
+		return false
+	}
+	used, _ := e.table.Used(l, hash, now)
+	_, unsent := l.Entry(hash)
+	ordered = used-max(unsent, 0) < n
+	if ordered && unsent != 0 {
+		e.flushNow(now)
+	}
+	return ordered
 }
 
 // beforeRefund makes peers apply a key's holds before a refund that may include their events.

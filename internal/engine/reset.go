@@ -50,7 +50,7 @@ func (e *Engine) ClearHolds(now int64, l *table.Limit, hash uint64) {
 	}
 	var keys []gossip.RecordKey
 	for _, h := range e.holds {
-		if r := &h.record; h.key() == key && r.Open && !r.Cleared() && !h.expired && h.charged == r.N {
+		if r := &h.record; h.key() == key && r.Open && r.Slots() == 0 && !r.Cleared() && !h.expired && h.charged == r.N {
 			r.Label = gossip.ClearedLabel
 			keys = append(keys, r.Key())
 		}

@@ -48,10 +48,13 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 		return nil
 	}
 	r.Until = e.ledger.SettledUntil(now, &r, resultMemory(l.UsageDef(r.Hash, now), &r, excess.N))
-	e.beforeHold(now, l, r.Hash)
+	ordered := e.beforeSettle(now, l, r.Hash, h.charged-r.N)
 	written := e.ledger.Settle(now, r, entryOf(now, l, r.Hash, excess))
 	if len(written) == 0 {
 		return ErrNoHold
+	}
+	if ordered {
+		e.ledger.EndBatch()
 	}
 	for _, r := range written {
 		e.applyHold(now, l, r)

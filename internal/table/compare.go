@@ -146,12 +146,36 @@ func (t *Table) Compare(l *Limit, now int64, o Other, tol Tolerance) (d Differen
 		b, m := logWeight(s.events(&ours), v, now)
 		by, slack = a-b, max(n, m)*float64(tol.under(v))
 		d.Events = max(math.Abs(n-m), math.Abs(by)/float64(v.Log.Per()))
+		if math.Abs(by) <= slack && tol.Age == 0 {
+			by, slack = float64(newestShift(scratch.events(&theirs), s.events(&ours), tol.Delay)), 0
+		}
 		if v.capacity >= window.MaxEvents && max(len(s.events(&ours)), len(o.Log)) > 1 && tol.Age > 0 {
 			slack += compactionSlack(scratch.events(&theirs), s.events(&ours), v, now)
 		}
 	}
 	d.Higher, d.Lower = by > slack, by < -slack
 	return d
+}
+
+// newestShift pairs the events of two logs from the newest on. It returns how much later a dates the
+// first one that differs by more than tolerance, or 0. A weight hides that among many other events.
+func newestShift(a, b window.Log, tolerance int64) int64 {
+	var paired int64 // events of a's newest record if positive, else of b's
+	for len(a) > 0 && len(b) > 0 {
+		x, y := a[len(a)-1], b[len(b)-1]
+		if shift := saturate.Sub(x.At, y.At); abs(shift) > uint64(tolerance) {
+			return shift
+		}
+		switch left := x.N - y.N - paired; {
+		case left > 0:
+			b, paired = b[:len(b)-1], x.N-left
+		case left < 0:
+			a, paired = a[:len(a)-1], -y.N-left
+		default:
+			a, b, paired = a[:len(a)-1], b[:len(b)-1], 0
+		}
+	}
+	return 0
 }
 
 // compactionSlack returns how far the weights of two logs with the same events can differ. Each

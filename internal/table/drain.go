@@ -208,19 +208,23 @@ func (t *Table) fetchLocked(s *shard, buf []row, from int, urgentOnly bool) (n, 
 	return n, -1
 }
 
-// Entry reports whether a key has an entry, and whether it may have an unsent delta.
-func (l *Limit) Entry(hash uint64) (exists, unsent bool) {
+// Entry reports whether a key has an entry, and the size of its unsent delta.
+func (l *Limit) Entry(hash uint64) (exists bool, unsent int64) {
 	s := l.table.shard(hash)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	i := s.find(hash, l.index)
-	return i >= 0, i >= 0 && (s.entries[i].pending() != 0 || s.spilledLocked() > 0)
+	if i < 0 {
+		return false, 0
+	}
+	return true, s.entries[i].pending()
 }
 
-// UnsentRefund reports whether a sliding log has a refund that is not flushed.
-func (l *Limit) UnsentRefund(hash uint64) bool {
+// Spilled reports whether a key has unsent deltas outside its entry: refunds of a sliding log, or
+// usage under an earlier definition.
+func (l *Limit) Spilled(hash uint64) bool {
 	s := l.table.shard(hash)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.side != nil && slices.ContainsFunc(s.side.spilled, func(r row) bool { return r.hash == hash && r.N < 0 })
+	return s.side != nil && slices.ContainsFunc(s.side.spilled, func(r row) bool { return r.hash == hash })
 }

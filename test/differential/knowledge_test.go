@@ -46,6 +46,7 @@ const (
 	mergedByMax   exemption = "a refund or conversion met a merge by maximum"
 	replayedLate  exemption = "both sides acted, and the only complete copy applied a refund or conversion late"
 	lostResponse  exemption = "the owner's response was lost"
+	noBorrowing   exemption = "a reservation fell back to shared mode, which does not borrow"
 	closeDecision exemption = "rounding or delay changed a decision"
 )
 

@@ -3,6 +3,7 @@ package differential_test
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -205,8 +206,10 @@ func (r *run) operate(s step) {
 	switch {
 	case !informed:
 		doubt = concurrent
-	case r.mayRepeat(n, s, took):
+	case r.mayRepeat(n, s, took, got):
 		doubt, changed = lostResponse, true
+	case r.faulty && s.action == reserve && got.err == nil && got.decisions[0].Source == stint.SourceFallback && want.ok && !got.ok:
+		doubt = noBorrowing
 	case got.ok != want.ok && marginal:
 		doubt = closeDecision
 	}
@@ -257,9 +260,10 @@ func (r *run) inform(nodes []*node, counters []*counter, hurried bool) bool {
 }
 
 // mayRepeat reports whether a request may have timed out, to be executed by its owner later.
-func (r *run) mayRepeat(n *node, s step, took time.Duration) bool {
+func (r *run) mayRepeat(n *node, s step, took time.Duration, got answer) bool {
 	idempotent := slices.Contains([]action{peek, ban, unban, override, removeOverride, renew}, s.action)
-	return r.mode == stint.Owner && !idempotent && took >= ownerTimeout && !r.linkedToAll(n, r.running())
+	unreachable := !r.linkedToAll(n, r.running()) || r.faulty && got.err != nil && !errors.Is(got.err, stint.ErrNoHold)
+	return r.mode == stint.Owner && !idempotent && took >= ownerTimeout && unreachable
 }
 
 // marginal reports whether usage within the tolerance could change the reference's decision on s.
