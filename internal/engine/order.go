@@ -66,12 +66,14 @@ func (e *Engine) checkDelayed(now int64, out *gossip.Output) {
 	if out.Origin == 0 || now-out.Logged <= e.ledger.Gap()+normalDelay {
 		return
 	}
+	delay := now - out.Logged
 	check := func(limit, hash uint64, unordered bool) {
 		l := e.limitOf(limit)
 		if l == nil {
 			return
 		}
-		if at, changed := l.ChangedFor(hash, now); changed && at >= out.Logged-e.cfg.Sync || unordered && now-out.Logged > e.cfg.Sync/2 {
+		redated := delay > e.cfg.Sync && l.UsageDef(hash, now).Kind == table.Log // by coalescing
+		if unordered && delay > e.cfg.Sync/2 || redated || e.changedSince(now, l, hash, out.Logged-e.cfg.Sync) {
 			e.ledger.Doubt(now, out.Origin, hash)
 		}
 	}
@@ -89,4 +91,16 @@ func (e *Engine) checkDelayed(now int64, out *gossip.Output) {
 			check(r.Limit, r.Hash, !r.Open || r.Until <= now)
 		}
 	}
+}
+
+// changedSince reports whether a key's definition has changed since the given time.
+func (e *Engine) changedSince(now int64, l *table.Limit, hash uint64, since int64) bool {
+	if at, changed := l.ChangedFor(hash, now); changed && at >= since {
+		return true
+	}
+	if active, removed := e.ledger.OverrideCount(); active+removed == 0 {
+		return false
+	}
+	o, wall := e.Override(l, hash), e.table.Wall(since) // the table notes no change for a key without usage
+	return o != nil && (int64(o.Version) >= wall || wall <= o.Until && o.Until <= e.table.Wall(now))
 }

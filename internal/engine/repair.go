@@ -265,13 +265,16 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 }
 
 // roundedApart reports whether rounding explains a difference. Each node converts usage to a new
-// definition, and refunds an expired hold, in whole events and at a slightly different time.
+// definition, and refunds to a bucket, in whole events and at a slightly different time.
 func (x *reconciliation) roundedApart(l *table.Limit, hash uint64, d table.Difference) bool {
 	_, converted := l.ChangedFor(hash, x.now)
-	held := x.heldKeys[keyID{l.ID(), hash}].holds > 0 && l.UsageDef(hash, x.now).Kind == table.Bucket
-	if x.Lacking() || !converted && !held {
+	isBucket := l.UsageDef(hash, x.now).Kind == table.Bucket
+	inLag := float64(x.RoundTrip+x.cfg.Sync) / second * l.PeakRate(x.now)
+	switch {
+	case x.Lacking():
 		return false
+	case converted, isBucket && x.heldKeys[keyID{l.ID(), hash}].holds > 0:
+		return d.Events <= 1.5+inLag
 	}
-	lag := float64(x.RoundTrip+x.cfg.Sync) / second
-	return d.Events <= 1.5+lag*l.PeakRate(x.now)
+	return isBucket && d.Events < 1-inLag/10
 }

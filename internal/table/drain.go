@@ -69,7 +69,7 @@ func (t *Table) drainShardsLocked(shards []*shard, buf []row, urgentOnly bool, e
 		runtime.KeepAlive(s.prefetchLocked(urgentOnly))
 	}
 	for _, s := range shards {
-		if n+2*s.markedLocked(urgentOnly) > len(buf) || !urgentOnly && s.spilledLocked() > 0 {
+		if n+2*s.markedLocked(urgentOnly) > len(buf) || s.spilledLocked() > 0 {
 			later = append(later, s)
 			continue
 		}
@@ -126,9 +126,7 @@ func (r *row) emitTo(emit func(*Limit, uint64, Row)) { emit(r.limit, r.hash, r.R
 // drainShard flushes one shard, up to drainRows rows at a time.
 func (t *Table) drainShard(s *shard, buf []row, urgentOnly bool, emit func(*Limit, uint64, Row)) (since int64, any bool) {
 	since = math.MaxInt64
-	if !urgentOnly {
-		any = s.drainSpilled(emit)
-	}
+	any = s.drainSpilled(emit) // first, because a log's refund must not follow a later take
 	for from, groups := 0, -1; from >= 0; {
 		s.mu.Lock()
 		if groups != len(s.groups) { // a resize moved the entries: start again

@@ -20,8 +20,8 @@ func (s *shard) ensureSide() *sideData {
 	return s.side
 }
 
-// spillLocked queues an unsent delta that its entry can no longer hold for the next full
-// flush.
+// spillLocked queues an unsent delta that its entry can no longer hold for the next flush
+// of its shard.
 func (t *Table) spillLocked(s *shard, r row) {
 	a := s.ensureSide()
 	a.spilled = append(a.spilled, r)

@@ -237,6 +237,8 @@ func (r *run) operate(s step) {
 		}
 	}
 	switch c := counters[0]; {
+	case s.action == reset && want.refunded == 0:
+		c.reservations = nil // their events were returned, and a caller must not refund those twice
 	case s.action == hold && got.ok:
 		c.holds = append(c.holds, &heldPair{got.hold, want.hold})
 	case s.action == reserve && got.ok && want.err == nil:
