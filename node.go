@@ -245,7 +245,7 @@ func (n *Node) shutdown(ctx context.Context) (err error) {
 func (n *Node) awaitRepair(ctx context.Context) {
 	wait := 15 * time.Second
 	if deadline, ok := ctx.Deadline(); ok {
-		wait = min(wait, time.Until(deadline)/2)
+		wait = min(wait, (deadline.Sub(n.base)-time.Duration(n.now()))/2)
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()

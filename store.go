@@ -74,9 +74,9 @@ type StoreAsk struct {
 	// estimate. A store that caps the debt of pending writes should allow 1,000 bursts for it.
 	Charge bool
 
-	// OverrideChanged, if not zero, is the local time at which an override of the key last began,
+	// OverrideAge, if positive, is the time since an override of the key last began,
 	// changed or ended. Usage from before then must not put a smaller bucket into debt.
-	OverrideChanged time.Time
+	OverrideAge time.Duration
 }
 
 // A StoreVerb is the operation of a [StoreAsk].
@@ -215,7 +215,7 @@ func (b *storeBackend) Decide(ctx context.Context, requests []strictmode.Backend
 			Limit: r.Spec.(Limit), Key: r.Key, N: r.N, Verb: StoreVerb(r.Op),
 			Hold: HoldID{r.Hold.Maker, r.Hold.Number}, TTL: r.TTL,
 			Owed: r.Pending, OwedAge: r.PendingAge, Incarnation: b.incarnation, Sequence: r.Sequence, Seen: r.Seen,
-			Charge: r.Charge, OverrideChanged: r.OverrideChanged,
+			Charge: r.Charge, OverrideAge: r.OverrideAge,
 		})
 		call.answers = append(call.answers, StoreAnswer{})
 	}

@@ -52,7 +52,7 @@ type ask struct {
 	window bounds // of a calendar
 	aside  bool   // the script asked for the "aside" hash
 
-	overridden time.Time // see stint.StoreAsk.OverrideChanged
+	overrideAge time.Duration // see stint.StoreAsk.OverrideAge
 
 	history   history // nil unless the limit has changed
 	changeAge int64   // µs since the last change

@@ -95,7 +95,7 @@ func (a *ask) change(r *reply) *swap {
 	w := r.swap
 	old := record{kind: kindBucket, full: span{w.at, w.f}, rate: rate{num: w.w*w.base + w.tf, base: w.base}, burst: w.burst}
 	full := a.plan.rate.scaled(old.untilFull(r.now), old.rate)
-	most := old.maxCarried(a.plan, w.written)
+	most := old.maxCarried(a.plan, w.written, a.overrideAge > 0)
 	excessive := a.plan.rate.scaled(old.untilFull(w.written), old.rate).after(most)
 	full.w += uint64(r.now)
 	most.w += uint64(w.written)

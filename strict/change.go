@@ -56,10 +56,10 @@ func (s *Store) dateChange(a *ask) {
 			a.past = h.encodePast(s.offset.Load())
 		}
 	}
-	if a.plan.kind == kindBucket && a.past == nil && !a.overridden.IsZero() {
+	if a.plan.kind == kindBucket && a.past == nil && a.overrideAge > 0 {
 		// A bucket's record describes its own rate, so the previous plan is not needed.
 		a.history = history{{plan: a.plan}, {plan: a.plan}}
-		a.changeAge = max(time.Since(a.overridden).Microseconds(), 0)
+		a.changeAge = a.overrideAge.Microseconds()
 	}
 }
 

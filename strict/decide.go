@@ -85,7 +85,7 @@ func (s *Store) arrange(f *frame, a *stint.StoreAsk, at *place) error {
 	at.ask = len(g.asks)
 	g.asks = append(g.asks, ask{
 		plan: at.plan, key: s.key(at.plan, a.Key), verb: verb(a.Verb), n: a.N,
-		hold: a.Hold, ttl: a.TTL, seen: max(a.Seen, 0), overridden: a.OverrideChanged,
+		hold: a.Hold, ttl: a.TTL, seen: max(a.Seen, 0), overrideAge: a.OverrideAge,
 	})
 	if a.Owed > 0 {
 		g.asks[at.ask].owed = a

@@ -83,7 +83,11 @@ func TestDowngradeAddsNoDebt(t *testing.T) {
 				time.Sleep(time.Second)
 				steps.end(r)
 				time.Sleep(time.Second)
-				r.wantWait(c.wait - time.Second)
+				want := c.wait
+				if way == "limit" { // keeps one burst of debt
+					want = 24*time.Hour + interval
+				}
+				r.wantWait(want - time.Second)
 			})
 		}
 	}
@@ -92,7 +96,7 @@ func TestDowngradeAddsNoDebt(t *testing.T) {
 		r.charge(80_000)
 		time.Sleep(time.Second)
 		r.redefine(base)
-		r.wantWait(interval)
+		r.wantWait(24*time.Hour + interval)
 	})
 	onPlan(t, server, "blocking is no downgrade", func(r planRig) {
 		r.override(trial)
@@ -118,9 +122,8 @@ func TestDowngradeRollout(t *testing.T) {
 		take(1000, 1000, true)
 		take(24, 1, false)
 		take(1000, 1, false)
-		time.Sleep(time.Hour)
+		time.Sleep(25 * time.Hour)
 		take(24, 1, true)
-		take(24, 1, false)
 	})
 }
 

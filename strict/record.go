@@ -97,7 +97,7 @@ func (r record) convert(from, to *plan, at int64) record {
 		if r.burst == (span{}) && from != to && r.rate.num == from.rate.num && r.rate.base == from.rate.base {
 			r.burst = from.all // earlier releases never store it
 		}
-		if most := r.maxCarried(to, at); next.full.after(most) {
+		if most := r.maxCarried(to, at, from == to); next.full.after(most) {
 			next.full = most
 		}
 		next.full.w += uint64(at)
@@ -120,11 +120,15 @@ func (r record) convert(from, to *plan, at int64) record {
 }
 
 // maxCarried returns the most usage that r can leave in the bucket to; see
-// [bucket.Limit.ConvertCapped].
-func (r *record) maxCarried(to *plan, at int64) span {
+// [bucket.Limit.ConvertCapped]. Unless an override caused the change, that includes a burst of debt.
+func (r *record) maxCarried(to *plan, at int64, byOverride bool) span {
+	allowance := to.bucket.Burst()
+	if byOverride {
+		allowance = 0
+	}
 	used := r.untilFull(at)
 	if r.burst == (span{}) || !used.after(r.burst) {
-		return to.all
+		return to.rate.span(saturate.Add(to.bucket.Burst(), allowance))
 	}
 	if used.f < r.burst.f {
 		used = span{used.w - 1, used.f + r.rate.base}
@@ -132,7 +136,7 @@ func (r *record) maxCarried(to *plan, at int64) span {
 	debt := record{kind: kindBucket, rate: r.rate, full: span{used.w - r.burst.w, used.f - r.burst.f}}
 	repaid := bucket.State{At: int64(debt.full.w*1000 + (debt.full.f*1000+r.rate.base-1)/r.rate.base)}
 	events := min(debt.used(0), to.bucket.Used(repaid, 0))
-	return to.rate.span(saturate.Add(to.bucket.Burst(), events))
+	return to.rate.span(saturate.Add(to.bucket.Burst(), max(events, allowance)))
 }
 
 func (r *record) untilFull(at int64) span {

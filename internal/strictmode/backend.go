@@ -61,7 +61,7 @@ type BackendRequest struct {
 	Seen       int64
 	Charge     bool // the pending write includes a charge
 
-	OverrideChanged time.Time
+	OverrideAge time.Duration
 
 	limit *Limit
 }

@@ -130,7 +130,7 @@ func (l *Limit) backendRequest(p *Policy, req *Request, used int64) BackendReque
 	return BackendRequest{
 		Request: *req, Spec: l.specFor(p, req.Hash), limit: l,
 		Pending: w.n, PendingAge: time.Duration(w.age), Sequence: w.sequence,
-		Seen: seen, Charge: w.charge, OverrideChanged: l.overrideChangedAt(req.Hash, now),
+		Seen: seen, Charge: w.charge, OverrideAge: l.overrideAge(req.Hash, now),
 	}
 }
 

@@ -46,17 +46,17 @@ func (l *Limit) specFor(p *Policy, hash uint64) any {
 	return p.Spec
 }
 
-// overrideChangedAt returns when a key's definition last changed, or zero unless its override
+// overrideAge returns the time since a key's definition last changed, or zero unless its override
 // was the cause.
-func (l *Limit) overrideChangedAt(hash uint64, now int64) time.Time {
+func (l *Limit) overrideAge(hash uint64, now int64) time.Duration {
 	at, changed := l.handle.ChangedFor(hash, now)
 	if !changed || !l.handle.HasOverrides() {
-		return time.Time{}
+		return 0
 	}
 	if base, ok := l.handle.Changed(); ok && at == base && l.handle.DefFor(hash, now) == l.handle.Def() {
-		return time.Time{}
+		return 0
 	}
-	return time.Now().Add(time.Duration(at - now))
+	return time.Duration(max(now-at, 1))
 }
 
 // localCount returns the FailLocal count, or nil, and the key's hash in it. An override arrives

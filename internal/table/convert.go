@@ -83,7 +83,7 @@ func (e *entry) convertRate(old, v *version, now int64) {
 	if e.state.At < now { // keep the time at which it filled up: late deltas depend on it
 		e.state = bucket.State{At: e.state.At}
 	} else {
-		e.state = old.Bucket.ConvertCapped(e.state, now, &v.Bucket)
+		e.state = old.Bucket.ConvertCapped(e.state, now, &v.Bucket, v.allowance(old))
 	}
 	if e.unsent.N != 0 {
 		e.unsent.M = v.Bucket.RunFrom(e.unsent.N, old.Bucket.Start(e.unsent)).M
@@ -105,15 +105,23 @@ func (t *Table) convertKind(s *shard, e *entry, l *Limit, old, v *version, now i
 		return
 	}
 	r := t.mark(v, now)
-	r.N = v.carried(used)
+	r.N = v.carried(old, used)
 	t.chargeEntry(s, e, v, now, r, bucket.Never)
 }
 
-// carried returns how much of another algorithm's usage counts under v. Windows and logs have no
-// debt, so they leave a bucket empty at worst.
-func (v *version) carried(used int64) int64 {
+// allowance returns the debt, in events, that usage permitted by old can cause in the bucket v. A
+// change of plan causes none. A change of the limit may be reverted, so it keeps one more burst.
+func (v *version) allowance(old *version) int64 {
+	if v.gen == overrideGen || old.gen == overrideGen {
+		return 0
+	}
+	return v.capacity
+}
+
+// carried returns how much of another algorithm's usage counts under v.
+func (v *version) carried(old *version, used int64) int64 {
 	if v.Kind == Bucket {
-		return min(used, v.capacity)
+		return min(used, saturate.Add(v.capacity, v.allowance(old)))
 	}
 	return used
 }

@@ -58,12 +58,8 @@ func TestLowered(t *testing.T) {
 			}
 		}
 		define(t, tab, name, kinds(200, 100*second)[name])
-		want := int64(130)
-		if d.Kind == Bucket {
-			want = 150 // the smaller bucket kept only its burst
-		}
-		if got := tab.Peek(l, 7, 100*second, 0).Remaining; got != want {
-			t.Errorf("%s raised: %d remain, want %d", name, got, want)
+		if got := tab.Peek(l, 7, 100*second, 0).Remaining; got != 130 {
+			t.Errorf("%s raised: %d remain, want 130", name, got)
 		}
 		define(t, tab, name, kinds(50, 100*second)[name])
 		retry := tab.Peek(l, 7, 100*second, 1).RetryAfter

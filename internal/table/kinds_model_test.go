@@ -59,7 +59,7 @@ func (m *plains) convert(k *plain, to Def, now int64) {
 	k.def = to
 	switch {
 	case from.Kind == Bucket && to.Kind == Bucket && k.bucket.At >= now:
-		k.bucket = from.Bucket.ConvertCapped(k.bucket, now, &to.Bucket)
+		k.bucket = from.Bucket.ConvertCapped(k.bucket, now, &to.Bucket, to.Bucket.Burst())
 		return
 	case from.Kind == Bucket && to.Kind == Bucket:
 		k.bucket.Rem = 0
@@ -70,7 +70,7 @@ func (m *plains) convert(k *plain, to Def, now int64) {
 	used := m.used(&plain{def: from, bucket: k.bucket, window: k.window, log: k.log}, now)
 	k.bucket, k.window, k.log = full, window.State{}, nil
 	if to.Kind == Bucket {
-		used = min(used, to.Bucket.Burst())
+		used = min(used, 2*to.Bucket.Burst())
 	}
 	if used > 0 {
 		m.apply(k, now, m.mark(k, now, used), bucket.Never)

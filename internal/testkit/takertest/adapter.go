@@ -136,10 +136,5 @@ func (s store) Unban(ctx context.Context, key string, l stint.Limit) error {
 	return s.Store.Ban(ctx, l, key, 0)
 }
 
-// SetLimit dates a change as a node does. Every store request also carries its limit.
-func (s store) SetLimit(l stint.Limit) error {
-	if observer, ok := s.Store.(interface{ ObserveLimit(stint.Limit) }); ok {
-		observer.ObserveLimit(l)
-	}
-	return nil
-}
+// SetLimit does nothing, because every store request carries its limit.
+func (s store) SetLimit(stint.Limit) error { return nil }

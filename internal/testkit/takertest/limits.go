@@ -19,19 +19,9 @@ func (r *Rig) setLimit(l stint.Limit) {
 	r.Sync()
 }
 
-// keptUnder50 returns how many of 70 events still count after l is lowered to 50. A bucket becomes
-// empty rather than going into debt.
-func keptUnder50(l stint.Limit) int64 {
-	if l.Algorithm == stint.TokenBucket || l.Algorithm == stint.LeakyBucket {
-		return 50
-	}
-	return 70
-}
-
 // redefined checks that usage survives lowering a limit below it and raising the limit again
 // (cases 20, 21).
 func redefined(r *Rig, l stint.Limit) {
-	r.setLimit(l)
 	r.take(r.key(), l, 70)
 	less, more := l, l
 	less.Events, more.Events = 50, 200
@@ -39,14 +29,13 @@ func redefined(r *Rig, l stint.Limit) {
 	if d := r.take(r.key(), less, 1); d.OK || d.Remaining != 0 {
 		r.Errorf("got %+v under %s, with 70 used", d, less)
 	}
-	kept := keptUnder50(l)
-	if d := r.take(r.key(), less, 0); d.OK != (kept == 50) || d.Remaining != 0 {
-		r.Errorf("got %+v for a peek under %s, with %d used", d, less, kept)
+	if d := r.take(r.key(), less, 0); d.OK || d.Remaining != 0 {
+		r.Errorf("got %+v for a peek under %s, in debt with 70 used", d, less)
 	}
 	r.checkRemaining(0, r.key(), less)
 	r.setLimit(more)
-	r.checkRemaining(200-kept, r.key(), more)
-	if d := r.take(r.key(), more, 200-kept); !d.OK || d.Remaining != 0 {
+	r.checkRemaining(130, r.key(), more)
+	if d := r.take(r.key(), more, 130); !d.OK || d.Remaining != 0 {
 		r.Errorf("got %+v taking the remainder under %s", d, more)
 	}
 	r.setLimit(l)

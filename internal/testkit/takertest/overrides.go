@@ -39,7 +39,10 @@ func overridden(r *Rig, l stint.Limit) {
 		r.Errorf("got %+v with 70 of 50 used", d)
 	}
 	set(150)
-	kept := keptUnder50(l)
+	kept := int64(70)
+	if l.Algorithm == stint.TokenBucket || l.Algorithm == stint.LeakyBucket {
+		kept = 50 // a smaller plan leaves a bucket empty, not in debt
+	}
 	r.checkRemaining(150-kept, r.key(), l)
 	r.checkRemaining(100, r.key()+" other", l)
 	if d := r.take(r.key(), l, 20); !d.OK || d.Remaining != 130-kept {
