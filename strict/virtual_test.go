@@ -20,25 +20,6 @@ type virtualClient struct {
 	expire bool // records expire by the bubble's time; otherwise never
 }
 
-const virtualPrelude = `local real, expire, clock = redis, table.remove(ARGV) == 'true', table.remove(ARGV) + 0
-local function checked(command, key, ...)
-	if command == 'TIME' then return {0, clock} end
-	local declared, args = false, {...}
-	for _, k in ipairs(KEYS) do declared = declared or k == key end
-	assert(declared, 'undeclared key ' .. key)
-	local left = (real.call('HGET', 'deadlines', key) or math.huge) - clock / 1000
-	if expire and left < 0 then real.call('DEL', key) real.call('HDEL', 'deadlines', key) end
-	local exists = real.call('EXISTS', key) == 1
-	if command == 'PTTL' and exists then return math.ceil(left) end
-	if command == 'SET' and #args == 3 or command == 'PEXPIRE' and exists then
-		real.call('HSET', 'deadlines', key, clock / 1000 + args[#args])
-		args[#args] = 3600000
-	end
-	return real.call(command, key, unpack(args))
-end
-local redis = {call = checked, pcall = checked}
-`
-
 func (virtualClient) Ping(context.Context) error { return nil }
 
 func (virtualClient) EvalSha(context.Context, string, []string, []string) (string, error) {
@@ -47,7 +28,7 @@ func (virtualClient) EvalSha(context.Context, string, []string, []string) (strin
 
 func (c virtualClient) Eval(_ context.Context, script string, keys, args []string) (string, error) {
 	reply, err := redistest.Ask(c.addr, slices.Concat(
-		[]string{"EVAL", virtualPrelude + script, strconv.Itoa(len(keys))}, keys, args,
+		[]string{"EVAL", redistest.VirtualPrelude + script, strconv.Itoa(len(keys))}, keys, args,
 		[]string{strconv.FormatInt(time.Now().UnixMicro(), 10), strconv.FormatBool(c.expire)})...)
 	if len(reply) == 0 {
 		return "", err
