@@ -24,7 +24,7 @@ func (l *Limiter) Charge(ctx context.Context, key string, n int64) (d Decision, 
 	hash := handle.Hash(key)
 	switch o := l.state.owner.Load(); {
 	case n == 0:
-	case handle.Def().Strict:
+	case l.usesStore():
 		var res strictmode.Result
 		err = l.state.strict.Charge(context.WithoutCancel(ctx), key, hash, n, &res)
 		d.fillStrict(l.state, &res)

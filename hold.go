@@ -66,7 +66,7 @@ func (l *Limiter) Hold(ctx context.Context, key string, n int64, ttl time.Durati
 		return nil, err
 	}
 	node, handle := l.node, l.state.table
-	if handle.Def().Strict {
+	if l.usesStore() {
 		return l.holdStrict(ctx, key, n, ttl)
 	}
 	if o := l.state.owner.Load(); o != nil {
@@ -304,7 +304,7 @@ func (l *Limiter) ban(ctx context.Context, key string, d time.Duration) (err err
 		// The request only overtakes the log, which delivers the ban in any case.
 		_ = o.Do(ctx, &call)
 	}
-	if err == nil && handle.Def().Strict {
+	if err == nil && l.usesStore() {
 		return publicError(l.state.strict.Ban(ctx, key, d))
 	}
 	return err

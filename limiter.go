@@ -61,7 +61,7 @@ func (l *Limiter) Take(ctx context.Context, key string, n int64) (d Decision, er
 	if err := l.check(n); err != nil {
 		return d, err
 	}
-	if l.state.table.Def().Strict {
+	if l.usesStore() {
 		err = l.takeStrict(ctx, key, n, &d)
 		return d, err
 	}
@@ -85,7 +85,7 @@ func (l *Limiter) PeekN(key string, n int64) (d Decision) {
 		return d
 	}
 	handle := l.state.table
-	if handle.Def().Strict {
+	if l.usesStore() {
 		d, _ = l.peekStrict(context.Background(), key, handle.Hash(key), n)
 		return d
 	}
@@ -126,7 +126,7 @@ func (l *Limiter) take(key string, n int64, d *Decision) {
 		l.denyWithoutHold(d)
 		return
 	}
-	if def.Strict {
+	if s.usesStore(def) {
 		_ = l.takeStrict(context.Background(), key, n, d)
 		return
 	}

@@ -34,8 +34,8 @@ type Override struct {
 // SetOverride gives key its own rate on every node, in every mode, until the given time or,
 // if that is zero, permanently. The key keeps its usage. If nodes set different overrides,
 // the latest wins. Repeating the active override sends and allocates nothing, so a service
-// can call SetOverride on every request. A change waits up to [Config.StrictTimeout] for the
-// store or the key's owner, and succeeds even if they fail.
+// can call SetOverride on every request. A change waits up to twice [Config.StrictTimeout] for
+// the store or the key's owner, and succeeds even if they fail.
 //
 // rate supplies Events, Per and Burst, and may supply a Calendar, Zone and Anchor. It may also
 // be [Unlimited] or [Blocked]. The rest is copied from the limit, and rate's Name is ignored.
@@ -70,6 +70,7 @@ func (l *Limiter) setOverride(ctx context.Context, key string, hash uint64, rate
 	if err := rate.check().Err(title); err != nil {
 		return fmt.Errorf("%w of %w", ErrInvalidOverride, err)
 	}
+	l.beforeOverride(ctx, key)
 	label, text := banLabel(key), rate.String()
 	l.node.withEngine(func(now int64) { err = l.node.engine.SetOverride(now, l.state.table, hash, label, text, until) })
 	if err != nil {
@@ -79,11 +80,19 @@ func (l *Limiter) setOverride(ctx context.Context, key string, hash uint64, rate
 	return nil
 }
 
+// beforeOverride lets the store apply earlier changes, which the key's history is about to lose.
+func (l *Limiter) beforeOverride(ctx context.Context, key string) {
+	hash := l.state.table.Hash(key)
+	if l.usesStore() && l.node.keyHistory(l.state, hash).Earlier != nil {
+		l.state.strict.OverrideChanged(ctx, key, hash)
+	}
+}
+
 // overrideChanged informs the key's owner or the store. If that fails, they catch up later.
 func (l *Limiter) overrideChanged(ctx context.Context, key string, hash uint64) {
 	if o := l.state.owner.Load(); o != nil {
 		o.OverrideChanged(ctx, key, hash)
-	} else if l.state.table.Def().Strict {
+	} else if l.usesStore() {
 		l.state.strict.OverrideChanged(ctx, key, hash)
 	}
 }
@@ -103,6 +112,7 @@ func (l *Limiter) RemoveOverride(ctx context.Context, key string) error {
 		}
 	default:
 	}
+	l.beforeOverride(ctx, key)
 	l.node.withEngine(func(now int64) { l.node.engine.RemoveOverride(now, handle, hash) })
 	l.overrideChanged(ctx, key, hash)
 	return nil

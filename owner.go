@@ -183,7 +183,7 @@ func (n *Node) peekAll(takes []Take, limiters []*Limiter, asks []table.Ask, now 
 		l.decide(d, ask.Hash, ask.N, r)
 		if o := l.state.owner.Load(); o != nil {
 			d.OK, d.Source = !o.Denies(takes[i].Key, ask.Hash, now, ask.N, r), SourceOwner
-		} else if d.OK = r.OK || ask.Limit.Def().Strict; !d.OK {
+		} else if d.OK = r.OK || l.usesStore(); !d.OK {
 			ask.Limit.CountDenial(ask.N)
 		}
 		if d.OK {

@@ -188,7 +188,7 @@ func (r *registry) install(l Limit, name string, def table.Def) (_ *limitState, 
 	}
 	if s.strict != nil {
 		p := strictPolicy(l.WithName(name))
-		p.KeySpec = func(hash uint64) any { return r.node.storeLimit(s, hash, l.WithName(name)) }
+		p.KeySpec = func(hash uint64) any { return r.node.storeLimit(s, hash) }
 		s.strict.SetPolicy(p, local)
 	}
 	return s, nil

@@ -89,7 +89,7 @@ func (n *Node) Renew(ctx context.Context, id HoldID, ttl time.Duration) error {
 	}
 	limit, err := n.renewInMemory(ctx, id, ttl)
 	l := n.table.Lookup(limit)
-	if n.strict == nil || l != nil && (err != nil || !l.Def().Strict) {
+	if n.strict == nil || l != nil && (err != nil || !l.UsageBase().Strict) {
 		return err
 	}
 	store, ok := n.cfg.Strict.(renewer)

@@ -7,9 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/strictmode"
-	"github.com/stint-go/stint/internal/table"
 )
 
 // A Store holds the authoritative counts of [Strict] limits for all nodes. Package strict
@@ -73,10 +71,6 @@ type StoreAsk struct {
 	// Charge reports that Owed includes events from [Limiter.Charge], or a hold's cost above its
 	// estimate. A store that caps the debt of pending writes should allow 1,000 bursts for it.
 	Charge bool
-
-	// OverrideAge, if positive, is the time since an override of the key last began,
-	// changed or ended. Usage from before then must not put a smaller bucket into debt.
-	OverrideAge time.Duration
 }
 
 // A StoreVerb is the operation of a [StoreAsk].
@@ -150,7 +144,7 @@ func (n *Node) newCoordinator() *strictmode.Coordinator {
 		s.Attach(n.cfg.StrictTimeout, n.cfg.Logger)
 	}
 	return strictmode.New(strictmode.Config{
-		Backend: &storeBackend{node: n, store: n.cfg.Strict, incarnation: n.incarnation},
+		Backend: &storeBackend{node: n, store: n.cfg.Strict, incarnation: n.incarnation, histories: n.historyByName},
 		Timeout: n.cfg.StrictTimeout, FlushInterval: n.cfg.SyncInterval,
 		Table: n.table, Now: n.now, Logger: n.cfg.Logger,
 		WithEngine: n.withEngine, Engine: n.engine, RecordHold: n.engine.HoldNamed, ChargeDebt: n.engine.ChargeDebt, Reset: n.resetLocked,
@@ -162,33 +156,8 @@ func (n *Node) newCoordinator() *strictmode.Coordinator {
 func strictPolicy(l Limit) strictmode.Policy {
 	return strictmode.Policy{
 		Burst: l.Burst, Near: l.Near, OnFailure: strictmode.Failure(l.OnFailure),
-		Strict: l.Mode == Strict, Sliding: l.Algorithm == SlidingWindow, Spec: l,
+		Strict: l.Mode == Strict, Spec: l,
 	}
-}
-
-// storeLimit returns the limit under which a store counts a key. If the key is unlimited or
-// blocked, it returns otherwise, so that bans, refunds and pending writes still reach its record.
-func (n *Node) storeLimit(s *limitState, hash uint64, otherwise Limit) Limit {
-	l := *s.current.Load()
-	if rate := n.activeRate(n.engine.Override(s.table, hash)); rate != nil {
-		l = rate.under(&l)
-	}
-	if l.Events == 0 {
-		return withBucket(otherwise, s.table.UsageDef(hash, n.now()))
-	}
-	return l.WithName(s.name)
-}
-
-// withBucket returns l at the rate of def if both are buckets. Any other rate would make the store
-// convert the key's record, which can discard usage.
-func withBucket(l Limit, def *table.Def) Limit {
-	isBucket := l.algorithm() == TokenBucket || l.algorithm() == LeakyBucket
-	if !isBucket || def.Kind != table.Bucket || def.Bucket == bucket.New(l.Events, int64(l.Per), l.Burst) {
-		return l
-	}
-	events, per := def.Bucket.Rate()
-	l.Events, l.Per, l.Burst = events, time.Duration(per), def.Bucket.Burst()
-	return l
 }
 
 // storeBackend adapts a Store to package strictmode, which cannot import the public types.
@@ -196,6 +165,7 @@ type storeBackend struct {
 	node        *Node
 	store       Store
 	incarnation uint64
+	histories   strictmode.Histories
 }
 
 // storeCall holds the buffers for one call of Store.Decide.
@@ -215,11 +185,11 @@ func (b *storeBackend) Decide(ctx context.Context, requests []strictmode.Backend
 			Limit: r.Spec.(Limit), Key: r.Key, N: r.N, Verb: StoreVerb(r.Op),
 			Hold: HoldID{r.Hold.Maker, r.Hold.Number}, TTL: r.TTL,
 			Owed: r.Pending, OwedAge: r.PendingAge, Incarnation: b.incarnation, Sequence: r.Sequence, Seen: r.Seen,
-			Charge: r.Charge, OverrideAge: r.OverrideAge,
+			Charge: r.Charge,
 		})
 		call.answers = append(call.answers, StoreAnswer{})
 	}
-	if err := b.store.Decide(ctx, call.asks, call.answers); err != nil {
+	if err := b.store.Decide(b.withHistories(ctx), call.asks, call.answers); err != nil {
 		return backendError(err) // the store may still be using the buffers, so do not pool them
 	}
 	for i, answer := range call.answers {
@@ -231,7 +201,7 @@ func (b *storeBackend) Decide(ctx context.Context, requests []strictmode.Backend
 }
 
 func (b *storeBackend) Return(ctx context.Context, spec any, key string, n, mark int64) (int64, error) {
-	refunded, err := b.store.Return(ctx, spec.(Limit), key, n, mark)
+	refunded, err := b.store.Return(b.withHistories(ctx), spec.(Limit), key, n, mark)
 	return refunded, backendError(err)
 }
 
@@ -239,15 +209,21 @@ func (b *storeBackend) Settle(ctx context.Context, id strictmode.HoldID, hash ui
 	if store, ok := b.store.(interface {
 		SettleUnder(context.Context, HoldID, int64, func(Limit) (Limit, bool)) error
 	}); ok {
+		ctx = strictmode.WithHistories(ctx, func(limit, _ string) (h strictmode.History) {
+			if s := b.node.limits.named(limit); s != nil && (hash != 0 || !s.table.HasOverrides()) {
+				h = b.node.keyHistory(s, hash)
+			}
+			return h
+		})
 		return backendError(store.SettleUnder(ctx, HoldID{id.Maker, id.Number}, actual, func(held Limit) (Limit, bool) {
 			s := b.node.limits.named(held.Name)
 			switch {
-			case s == nil || !s.table.HasOverrides():
+			case s == nil || !s.table.UsageBase().Strict:
 				return held, false
-			case hash == 0:
+			case hash == 0 && s.table.HasOverrides():
 				return held, true
 			}
-			return b.node.storeLimit(s, hash, held), true
+			return b.node.storeLimit(s, hash), true
 		}))
 	}
 	return backendError(b.store.Settle(ctx, HoldID{id.Maker, id.Number}, actual))
@@ -256,7 +232,7 @@ func (b *storeBackend) Settle(ctx context.Context, id strictmode.HoldID, hash ui
 func (b *storeBackend) Ping(ctx context.Context) error { return backendError(b.store.Ping(ctx)) }
 
 func (b *storeBackend) Ban(ctx context.Context, spec any, key string, d time.Duration) error {
-	return backendError(b.store.Ban(ctx, spec.(Limit), key, d))
+	return backendError(b.store.Ban(b.withHistories(ctx), spec.(Limit), key, d))
 }
 
 // backendError classifies a Store's error. publicError recovers the *StoreError.

@@ -100,7 +100,7 @@ func (n *Node) takeAllFast(takes []Take, into []Decision) (ok, decided bool) {
 			return false, false
 		}
 		s := l.state
-		if def := s.table.Def(); def.Slots || def.Strict || def.Queue || s.owner.Load() != nil {
+		if def := s.table.Def(); def.Slots || s.usesStore(def) || def.Queue || s.owner.Load() != nil {
 			return false, false
 		}
 		asks[i].Limit, asks[i].N = s.table, orOne(takes[i].N)
@@ -144,7 +144,7 @@ func (n *Node) takeAllGeneral(ctx context.Context, takes []Take, into []Decision
 			return false, fmt.Errorf("take %d: %w", i, err)
 		}
 		handle := l.state.table
-		anyStrict = anyStrict || handle.Def().Strict
+		anyStrict = anyStrict || l.usesStore()
 		anyOwner = anyOwner || l.state.owner.Load() != nil
 		limiters = append(limiters, l)
 		asks = append(asks, table.Ask{Limit: handle, Hash: handle.Hash(t.Key), N: orOne(t.N)})

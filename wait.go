@@ -139,7 +139,7 @@ func (l *Limiter) takeInTurn(ctx context.Context, req *waitRequest) (delay time.
 func (l *Limiter) awaitNodeTurn(ctx context.Context, req *waitRequest, d *Decision) error {
 	t, handle := l.node.table, l.state.table
 	blocked, yielded := false, false
-	for def := handle.Def(); def.Shared && !def.Strict && l.state.owner.Load() == nil && t.Nodes() > 1; def = handle.Def() {
+	for def := handle.Def(); def.Shared && !l.state.usesStore(def) && l.state.owner.Load() == nil && t.Nodes() > 1; def = handle.Def() {
 		limit := l.LimitFor(req.key)
 		peek := t.Peek(handle, req.hash, l.node.now(), req.n)
 		if limit.Events <= 0 || peek.OK && !blocked && limit.Burst/req.n >= int64(t.Nodes()) {
@@ -220,7 +220,7 @@ func (l *Limiter) sleepUntilRetry(ctx context.Context, req *waitRequest, wait ti
 // only if it loses a race or the table is full.
 func (l *Limiter) tryTake(ctx context.Context, req *waitRequest, d *Decision) error {
 	t, handle := l.node.table, l.state.table
-	if handle.Def().Strict {
+	if l.usesStore() {
 		req.strict = strictReceipt{req: strictmode.Request{Key: req.key, Hash: req.hash, N: req.n}}
 		err := l.state.strict.Decide(ctx, &req.strict.req, &req.strict.res)
 		d.fillStrict(l.state, &req.strict.res)
@@ -242,7 +242,7 @@ func (l *Limiter) tryTake(ctx context.Context, req *waitRequest, d *Decision) er
 
 // peek returns the decision that a take of n events would get.
 func (l *Limiter) peek(ctx context.Context, req *waitRequest, n int64) (d Decision, err error) {
-	if !l.state.table.Def().Strict {
+	if !l.usesStore() {
 		l.decide(&d, req.hash, n, l.node.table.Peek(l.state.table, req.hash, l.node.now(), n))
 		if o := l.state.owner.Load(); o != nil && !d.OK { // an estimate may be short, but not long
 			return l.peekOwner(ctx, o, req.key, n)
@@ -361,7 +361,7 @@ func (l *Limiter) Reserve(ctx context.Context, key string, n int64) (*Reservatio
 
 func (l *Limiter) reserve(ctx context.Context, key string, hash uint64, n int64) (*Reservation, error) {
 	handle, now := l.state.table, l.node.now()
-	if handle.Def().Strict {
+	if l.usesStore() {
 		return l.reserveStrict(ctx, key, n)
 	}
 	if o := l.state.owner.Load(); o != nil {
@@ -448,7 +448,7 @@ func (l *Limiter) Return(ctx context.Context, key string, n int64) (int64, error
 		return 0, err
 	}
 	handle := l.state.table
-	if handle.Def().Strict {
+	if l.usesStore() {
 		refunded, err := l.state.strict.Return(ctx, key, n)
 		return refunded, publicError(err)
 	}
@@ -470,7 +470,7 @@ func (l *Limiter) Reset(ctx context.Context, key string) (int64, error) {
 	if handle.Def().Slots {
 		return l.resetSlots(ctx, key)
 	}
-	if handle.Def().Strict {
+	if l.usesStore() {
 		return l.Return(ctx, key, math.MaxInt64)
 	}
 	if o := l.state.owner.Load(); o != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/strictmode"
 )
 
 // verb is a script operation. The first four equal the stint.StoreVerb values.
@@ -20,6 +21,7 @@ const (
 	verbGive    = verbHold + 1 // refund
 	verbSettle  = verbHold + 2
 	verbBan     = verbHold + 3
+	verbExpire  = verbHold + 4 // expire holds as of a past time
 )
 
 // Flags for the optional parts of a request.
@@ -52,13 +54,19 @@ type ask struct {
 	window bounds // of a calendar
 	aside  bool   // the script asked for the "aside" hash
 
-	overrideAge time.Duration // see stint.StoreAsk.OverrideAge
+	known   strictmode.History // replaces the Store's own history
+	expired bool               // expireBeforeChange has run
+	asOf    int64              // for verbExpire, on Redis's clock
 
 	history   history // nil unless the limit has changed
 	changeAge int64   // µs since the last change
 	past      []byte  // the earlier definitions, if a hold may be refunded
 	stored    string  // a record from before that change
 	converted []byte  // its replacement, if it is still stored
+}
+
+func (a *ask) needsAside() bool {
+	return a.aside || a.owed != nil || a.verb == verbHold || a.verb == verbSettle
 }
 
 // bounds are those of a window, in µs.
@@ -104,6 +112,9 @@ func (a *ask) encode(b []byte) []byte {
 		if a.converted != nil {
 			b = append(append(doubles(b, uint64(len(a.stored))), a.stored...), a.converted...)
 		}
+	}
+	if a.verb == verbExpire {
+		b = doubles(b, uint64(a.asOf))
 	}
 	return b
 }

@@ -1,6 +1,7 @@
 package strict
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -31,20 +32,29 @@ func (s *Store) call(ctx context.Context, g *group) error {
 		for i := range g.asks {
 			a := &g.asks[i]
 			if a.plan.calendar {
-				a.window = s.current(a.plan)
+				a.window = s.current(a)
 			}
 			s.dateChange(a)
 			g.text = a.encode(g.text[:0])
 			g.keys, g.args = append(g.keys, a.key), append(g.args, string(g.text))
 		}
 		for i := range g.asks {
-			if a := &g.asks[i]; a.aside || a.owed != nil || a.verb == verbHold || a.verb == verbSettle {
+			if a := &g.asks[i]; a.needsAside() {
 				g.keys = append(g.keys, a.key+" aside")
 			}
 		}
 		text, err := s.run(ctx, s.scriptOf(g.asks), g.keys, g.args)
 		if err != nil {
 			return err
+		}
+		if needs, ok := strings.CutPrefix(text, interrupted); ok {
+			if err := s.resume(ctx, g.asks, needs); err != nil {
+				return err
+			}
+			continue
+		}
+		if g.asks[0].verb == verbExpire {
+			return nil
 		}
 		done, err := s.read(g.asks, g.replies, text)
 		if err != nil {
@@ -60,9 +70,6 @@ func (s *Store) call(ctx context.Context, g *group) error {
 // read decodes a reply. If a request needs correcting, it prepares the retry and returns false;
 // the script changed nothing in that case.
 func (s *Store) read(asks []ask, replies []reply, text string) (done bool, err error) {
-	if needs, ok := strings.CutPrefix(text, interrupted); ok {
-		return false, resume(asks, needs)
-	}
 	done = true
 	for i := range asks {
 		a := &asks[i]
@@ -80,7 +87,7 @@ func (s *Store) read(asks []ask, replies []reply, text string) (done bool, err e
 			done = false
 			s.learn(r.now)
 		default:
-			if a.plan.calendar && looked {
+			if looked && r.now != 0 {
 				s.learn(r.now)
 			}
 		}
@@ -95,7 +102,7 @@ func (a *ask) change(r *reply) *swap {
 	w := r.swap
 	old := record{kind: kindBucket, full: span{w.at, w.f}, rate: rate{num: w.w*w.base + w.tf, base: w.base}, burst: w.burst}
 	full := a.plan.rate.scaled(old.untilFull(r.now), old.rate)
-	most := old.maxCarried(a.plan, w.written, a.overrideAge > 0)
+	most := old.maxCarried(a.plan, w.written, a.known.ByOverride)
 	excessive := a.plan.rate.scaled(old.untilFull(w.written), old.rate).after(most)
 	full.w += uint64(r.now)
 	most.w += uint64(w.written)
@@ -110,9 +117,9 @@ func (a *ask) change(r *reply) *swap {
 func (s *Store) learn(now int64) { s.offset.Store(now - s.now().UnixMicro()) }
 
 // current returns the current window by the best estimate of Redis's clock.
-func (s *Store) current(p *plan) bounds {
-	wall := s.now().UnixMicro() + s.offset.Load()
-	f := p.window.Frame(wall * 1000)
+func (s *Store) current(a *ask) bounds {
+	wall := cmp.Or(a.asOf, s.now().UnixMicro()+s.offset.Load())
+	f := a.plan.window.Frame(wall * 1000)
 	return bounds{f.From / 1000, f.To / 1000}
 }
 

@@ -1,6 +1,7 @@
 package strict
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -13,8 +14,9 @@ const maxHistory = 32
 
 // A definition is a limit and the local time at which it became active.
 type definition struct {
-	plan  *plan
-	since time.Time
+	plan       *plan
+	since      time.Time
+	byOverride bool
 }
 
 // A history lists a limit's definitions, oldest first. It is immutable and never empty.
@@ -35,7 +37,7 @@ func (s *Store) ObserveLimit(l stint.Limit) {
 	defer s.observing.Unlock()
 	h := s.history(p)
 	if h == nil || h.active().plan.limit != p.limit {
-		s.histories.Store(p.name, slices.Concat(h[max(len(h)+1-maxHistory, 0):], history{{p, s.now()}}))
+		s.histories.Store(p.name, slices.Concat(h[max(len(h)+1-maxHistory, 0):], history{{plan: p, since: s.now()}}))
 	}
 }
 
@@ -49,18 +51,62 @@ func (s *Store) history(p *plan) history {
 // dateChange tells a request how long ago its limit changed, if it did. Only ages are sent,
 // because the local clock may differ from Redis's.
 func (s *Store) dateChange(a *ask) {
-	a.history, a.past = nil, nil
-	if h := s.history(a.plan); len(h) > 1 && h.active().plan.limit == a.plan.limit {
+	switch h := s.history(a.plan); {
+	case a.verb == verbExpire:
+	case a.known.Earlier != nil:
+		if a.history == nil {
+			a.history = history{{plan: a.plan, since: s.now().Add(-a.known.Age)}}
+		}
+		a.changeAge = max(s.now().Sub(a.history.active().since).Microseconds(), 0)
+	case len(h) > 1 && h.active().plan.limit == a.plan.limit:
 		a.history, a.changeAge = h, max(s.now().Sub(h.active().since).Microseconds(), 0)
-		if a.aside || a.owed != nil || a.verb == verbHold || a.verb == verbSettle {
-			a.past = h.encodePast(s.offset.Load())
+	default:
+		a.history = nil
+	}
+	a.past = nil
+	if a.history != nil && a.needsAside() {
+		s.completeHistory(a)
+		a.past = a.history.encodePast(s.offset.Load())
+	}
+}
+
+// completeHistory adds the earlier definitions that the node knows. Most calls do not need them.
+func (s *Store) completeHistory(a *ask) {
+	if len(a.history) != 1 || a.known.Earlier == nil {
+		return
+	}
+	var h history
+	active := a.history.active()
+	for _, d := range a.known.Earlier() {
+		if p, err := s.plan(d.Spec.(stint.Limit)); err == nil && p.kind != 0 {
+			h = append(h, definition{plan: p, since: active.since.Add(a.known.Age - d.Age)})
 		}
 	}
-	if a.plan.kind == kindBucket && a.past == nil && a.overrideAge > 0 {
-		// A bucket's record describes its own rate, so the previous plan is not needed.
-		a.history = history{{plan: a.plan}, {plan: a.plan}}
-		a.changeAge = a.overrideAge.Microseconds()
+	if h == nil {
+		h = history{active}
 	}
+	h = append(h, active)
+	h[1].byOverride = a.known.ByOverride
+	a.history = h[max(len(h)-maxHistory, 0):]
+}
+
+// datingError is how much two calls can differ on the time of a change, in µs.
+const datingError = 50_000
+
+// expireBeforeChange refunds the holds that expired before a's last change, under the definition
+// of that time. After a conversion, their events could not be told from others. due is the first
+// expiry and changed the time of the change, on Redis's clock.
+func (s *Store) expireBeforeChange(ctx context.Context, a *ask, due, changed int64) error {
+	past := ask{key: a.key, verb: verbExpire, aside: true, asOf: max(due, changed-datingError)}
+	h, then := a.history, a.history.active().since.Add(time.Duration(past.asOf-changed)*time.Microsecond)
+	for len(h) > 1 && h.active().since.After(then) {
+		h = h[:len(h)-1]
+	}
+	past.plan = h.active().plan
+	if len(h) > 1 {
+		past.history, past.changeAge = h, then.Sub(h.active().since).Microseconds()
+	}
+	return s.call(ctx, &group{asks: []ask{past}})
 }
 
 // encodePast encodes the replaced definitions, oldest first, for regained in lua/aside.lua.
@@ -93,7 +139,7 @@ func (h history) encodePast(offset int64) []byte {
 func (h history) replay(r record, written, changed int64) record {
 	for i := 1; i < len(h); i++ {
 		if at := changed - h.active().since.Sub(h[i].since).Microseconds(); at >= written {
-			r = r.convert(h[i-1].plan, h[i].plan, at)
+			r = r.convert(h[i-1].plan, h[i].plan, at, h[i].byOverride)
 		}
 	}
 	return r
@@ -107,25 +153,33 @@ const (
 )
 
 // resume prepares the retry of an interrupted call. The script changed nothing.
-func resume(asks []ask, text string) error {
+func (s *Store) resume(ctx context.Context, asks []ask, text string) error {
 	for in := (&reader{text: text}); in.text != ""; {
 		i, need := in.whole(), in.whole()
 		if in.short || i < 0 || i >= int64(len(asks)) {
-			return errReply
+			return failed(errReply, true)
 		}
 		a := &asks[i]
 		if need == needsAside {
 			a.aside = true
 			continue
 		}
-		k, written, changed, size := kind(in.whole()), in.whole(), in.whole(), in.whole()
+		k, written, changed, due, size := kind(in.whole()), in.whole(), in.whole(), in.whole(), in.whole()
 		if need != needsConversion || in.short || size < 0 || size > int64(len(in.text)) {
-			return errReply
+			return failed(errReply, true)
 		}
 		a.stored, in.text = in.text[:size], in.text[size:]
 		r, ok := decodeRecord(k, a.stored)
 		if !ok {
-			return errReply
+			return failed(errReply, true)
+		}
+		s.completeHistory(a)
+		if written <= due && due < changed && !a.expired {
+			a.expired = true
+			if err := s.expireBeforeChange(ctx, a, due, changed); err != nil {
+				return err
+			}
+			continue
 		}
 		r = a.history.replay(r, written, changed)
 		a.converted = r.encode(changed)

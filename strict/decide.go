@@ -8,6 +8,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/internal/strictmode"
 )
 
 // Decide implements [stint.Store]. Requests for the same limit and key are added together, and
@@ -28,7 +29,7 @@ func (s *Store) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.
 		at := place{plan: p, group: -1, q: question{n: asks[i].N, sum: asks[i].N, verb: verb(asks[i].Verb)}}
 		if p.kind == 0 {
 			refused = refused || !p.unlimited() && asks[i].Verb != stint.StorePeek
-		} else if err = s.arrange(f, &asks[i], &at); err != nil {
+		} else if err = s.arrange(ctx, f, &asks[i], &at); err != nil {
 			return failed(err, false)
 		}
 		f.places = append(f.places, at)
@@ -73,7 +74,7 @@ func fits(a *stint.StoreAsk) error {
 var errTogether = errors.New("cannot combine a hold, reservation or different limit definition with another take of the same key and limit: use separate calls")
 
 // arrange assigns a request to its key's group.
-func (s *Store) arrange(f *frame, a *stint.StoreAsk, at *place) error {
+func (s *Store) arrange(ctx context.Context, f *frame, a *stint.StoreAsk, at *place) error {
 	at.group = f.group(a.Key)
 	g := &f.groups[at.group]
 	for i := range g.asks {
@@ -85,7 +86,7 @@ func (s *Store) arrange(f *frame, a *stint.StoreAsk, at *place) error {
 	at.ask = len(g.asks)
 	g.asks = append(g.asks, ask{
 		plan: at.plan, key: s.key(at.plan, a.Key), verb: verb(a.Verb), n: a.N,
-		hold: a.Hold, ttl: a.TTL, seen: max(a.Seen, 0), overrideAge: a.OverrideAge,
+		hold: a.Hold, ttl: a.TTL, seen: max(a.Seen, 0), known: strictmode.HistoryOf(ctx, a.Limit.Name, a.Key),
 	})
 	if a.Owed > 0 {
 		g.asks[at.ask].owed = a

@@ -82,7 +82,7 @@ func (r *record) encode(written int64) []byte {
 }
 
 // convert returns r after its limit changed at the given time, by the same rules as in memory.
-func (r record) convert(from, to *plan, at int64) record {
+func (r record) convert(from, to *plan, at int64, byOverride bool) record {
 	if from.kind == kindLog { // a log is the only record that does not store its period
 		r.events = slices.DeleteFunc(r.events, func(e window.Event) bool { return at-e.At >= from.per })
 	}
@@ -97,7 +97,7 @@ func (r record) convert(from, to *plan, at int64) record {
 		if r.burst == (span{}) && from != to && r.rate.num == from.rate.num && r.rate.base == from.rate.base {
 			r.burst = from.all // earlier releases never store it
 		}
-		if most := r.maxCarried(to, at, from == to); next.full.after(most) {
+		if most := r.maxCarried(to, at, byOverride); next.full.after(most) {
 			next.full = most
 		}
 		next.full.w += uint64(at)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/strictmode"
 )
 
 // Return implements [stint.Store].
@@ -22,11 +23,24 @@ func (s *Store) Return(ctx context.Context, l stint.Limit, key string, n, mark i
 		return 0, nil
 	}
 	a := ask{plan: p, key: s.key(p, key), verb: verbGive, n: n, mark: mark, reset: n == math.MaxInt64 && mark == 0}
+	a.known = strictmode.HistoryOf(ctx, l.Name, key)
+	if age, ok := strictmode.RefundAge(ctx); ok {
+		a.mark = s.markAt(p, age)
+	}
 	g := group{asks: []ask{a}}
 	if err := s.call(ctx, &g); err != nil {
 		return 0, err
 	}
 	return p.given(&g.replies[0], n, a.reset), nil
+}
+
+// markAt returns the mark that a take of the given age would have under p.
+func (s *Store) markAt(p *plan, age time.Duration) int64 {
+	at := s.now().Add(-age).UnixMicro() + s.offset.Load()
+	if p.kind == kindFixed || p.kind == kindSliding {
+		return p.window.Frame(at*1000).From / 1000
+	}
+	return at
 }
 
 // given returns how many of the n events were refunded.
@@ -54,7 +68,8 @@ func (s *Store) Ban(ctx context.Context, l stint.Limit, key string, d time.Durat
 	case p.kind == 0:
 		return failed(errors.New("an unlimited or blocked limit has no keys to ban"), false)
 	}
-	return s.call(ctx, &group{asks: []ask{{plan: p, key: s.key(p, key), verb: verbBan, ban: max(d, 0)}}})
+	a := ask{plan: p, key: s.key(p, key), verb: verbBan, ban: max(d, 0), known: strictmode.HistoryOf(ctx, l.Name, key)}
+	return s.call(ctx, &group{asks: []ask{a}})
 }
 
 // Settle implements [stint.Store].
@@ -87,6 +102,7 @@ func (s *Store) SettleUnder(ctx context.Context, id stint.HoldID, actual int64, 
 	if a.plan, err = s.currentPlan(a.plan, current); err != nil {
 		return failed(err, false)
 	}
+	a.known = strictmode.HistoryOf(ctx, a.plan.limit.Name, "") // the node knows the hold's key
 	g := group{asks: []ask{a}}
 	if err := s.call(ctx, &g); err != nil {
 		return err
@@ -115,8 +131,9 @@ func (s *Store) currentPlan(held *plan, current func(stint.Limit) (stint.Limit, 
 	return held, nil
 }
 
-// grace is how long a hold can still be settled after it expires.
-const grace = 5 * time.Minute
+// grace is how long a hold can still be settled after it expires, as on a node with the
+// default PartitionMemory.
+const grace = 20 * time.Minute
 
 // point writes an index entry for each hold in a group, so that it can be settled by ID.
 func (s *Store) point(ctx context.Context, g *group) error {

@@ -61,8 +61,6 @@ type BackendRequest struct {
 	Seen       int64
 	Charge     bool // the pending write includes a charge
 
-	OverrideAge time.Duration
-
 	limit *Limit
 }
 

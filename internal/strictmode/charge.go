@@ -1,25 +1,22 @@
 package strictmode
 
-import (
-	"context"
-
-	"github.com/stint-go/stint/internal/table"
-)
+import "context"
 
 // Charge records n ≥ 1 events that have already happened, and fills res from a peek at one more.
 // The events become a pending write, so the backend applies them once even if it is failing now.
 func (l *Limit) Charge(ctx context.Context, key string, hash uint64, n int64, res *Result) error {
 	c, now := l.c, l.c.cfg.Now()
 	p := l.policyFor(hash, now)
-	if p.def.Kind == table.Unlimited {
+	if l.handle.Exempt(hash, now) {
 		return l.Decide(ctx, &Request{Key: key, Hash: hash, N: 1, Op: OpPeek}, res)
 	}
 	// The write is queued first, so that no other request restores a lost key with these events too.
 	writes, wake := l.queueWrite(key, hash, now, n, n, l.chargeUrgentAt(&p, hash, now))
-	if !c.cfg.Table.Record(l.handle, hash, now, n) {
-		c.cfg.WithEngine(func(now int64) { c.cfg.ChargeDebt(now, l.handle, hash, n) })
-	}
+	l.record(hash, now, n)
 	l.NoteCharge(key, now, n)
+	if p.constant && c.available() { // a blocked key's peek does not reach the backend
+		l.flushKey(ctx, hash)
+	}
 	for range max(writes, 1) { // a request carries only the oldest write
 		*res = Result{}
 		if err := l.Decide(ctx, &Request{Key: key, Hash: hash, N: 1, Op: OpPeek}, res); err != nil {
@@ -39,6 +36,13 @@ func (l *Limit) Charge(ctx context.Context, key string, hash uint64, n int64, re
 		c.wake()
 	}
 	return nil
+}
+
+// record counts events in memory, even if they put a bucket deep into debt.
+func (l *Limit) record(hash uint64, now, n int64) {
+	if cfg := &l.c.cfg; !cfg.Table.Record(l.handle, hash, now, n) {
+		cfg.WithEngine(func(now int64) { cfg.ChargeDebt(now, l.handle, hash, n) })
+	}
 }
 
 // chargeUrgentAt returns the size at which the write of a charge below Near becomes urgent.

@@ -93,6 +93,9 @@ func (l *Limit) decideInBackend(ctx context.Context, p *Policy, req *Request, re
 	used, banned := l.usage(req.Hash, res.At)
 	if banned {
 		res.setFromTable(p.def, req.N, l.c.cfg.Table.Peek(l.handle, req.Hash, res.At, req.N))
+		if p.def.Slots {
+			res.ResetAfter = 0 // slots do not refill
+		}
 		if !res.OK {
 			l.deniedByPeek.AddRequest(req.consumes())
 		}
@@ -130,7 +133,7 @@ func (l *Limit) backendRequest(p *Policy, req *Request, used int64) BackendReque
 	return BackendRequest{
 		Request: *req, Spec: l.specFor(p, req.Hash), limit: l,
 		Pending: w.n, PendingAge: time.Duration(w.age), Sequence: w.sequence,
-		Seen: seen, Charge: w.charge, OverrideAge: l.overrideAge(req.Hash, now),
+		Seen: seen, Charge: w.charge,
 	}
 }
 
@@ -159,9 +162,20 @@ func (c *Coordinator) send(ctx context.Context, requests []BackendRequest, into 
 func (l *Limit) mirror(req *Request) table.Row {
 	now := l.c.cfg.Now()
 	mark := l.handle.MarkFor(req.Hash, now)
-	l.c.cfg.Table.Spend(l.handle, req.Hash, now, req.N, true)
+	if req.Op == OpReserve && l.exceedsDeltaDebt(req, now) {
+		l.record(req.Hash, now, req.N)
+	} else {
+		l.c.cfg.Table.Spend(l.handle, req.Hash, now, req.N, true)
+	}
 	l.consumeLocal(req.Key, now, req.N)
 	return mark
+}
+
+// exceedsDeltaDebt reports whether req leaves over a burst of debt, which a delta may not carry.
+func (l *Limit) exceedsDeltaDebt(req *Request, now int64) bool {
+	used, _ := l.usage(req.Hash, now)
+	burst, _ := extent(l.handle.UsageDef(req.Hash, now))
+	return used-burst > burst-req.N
 }
 
 // restoreAfterChange recreates a record that expired under the limit's previous definition. It
@@ -191,7 +205,8 @@ func (l *Limit) usageToRestore(p *Policy, hash uint64, used, now int64) int64 {
 		return 0
 	}
 	relevant := false
-	switch def := p.def; def.Kind {
+	def := l.handle.UsageDef(hash, now)
+	switch def.Kind {
 	case table.Bucket:
 		relevant = now-lostAt < def.Bucket.DebtStale()
 	case table.Log:
@@ -199,7 +214,7 @@ func (l *Limit) usageToRestore(p *Policy, hash uint64, used, now int64) int64 {
 	case table.Window:
 		w := l.handle.MarkFor(hash, now)
 		since := w.Start
-		if def.Window.Memory() > w.Per && p.Sliding {
+		if _, sliding := def.Window.Period(); sliding {
 			since -= w.Per
 		}
 		relevant = t.Wall(lostAt) >= since && w.Start+w.Per-t.Wall(now) > min(w.Per/64, int64(time.Second))

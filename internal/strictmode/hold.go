@@ -95,7 +95,7 @@ func (c *Coordinator) Settle(ctx context.Context, id HoldID, actual int64, key H
 		}
 		return engineErr
 	}
-	if engineErr != nil || l == nil || !l.Def().Strict {
+	if engineErr != nil || l == nil || !l.UsageBase().Strict {
 		return engineErr
 	}
 	if err := c.settleOrRetry(ctx, id, key.Hash, actual); !errors.Is(err, engine.ErrNoHold) {

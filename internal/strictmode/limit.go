@@ -28,8 +28,7 @@ type Policy struct {
 	Near      float64
 	OnFailure Failure
 	Strict    bool
-	Sliding   bool // the algorithm is a sliding window
-	Spec      any  // the full definition, passed to the Backend
+	Spec      any // the full definition, passed to the Backend
 
 	// KeySpec, if not nil, returns the Spec of a key that may have an override.
 	KeySpec func(hash uint64) any
@@ -37,7 +36,7 @@ type Policy struct {
 	// Set by policyFor.
 	def      *table.Def
 	until    int64 // when def ends
-	constant bool  // an override allows or denies everything, so the table decides
+	constant bool  // an override or a pause allows or denies everything, so the table decides
 }
 
 // A Limit is the strict-mode state of one named limit. It outlives changes of the
@@ -66,10 +65,13 @@ func (l *Limit) SetPolicy(p Policy, local *table.Limit) {
 	if local != nil {
 		l.local.Store(local)
 	}
+	if old := l.policy.Load(); old != nil && l.Paused() { // for keys with an override
+		p.Near, p.OnFailure = old.Near, old.OnFailure
+	}
 	l.policy.Store(&p)
 	l.c.mu.Lock()
 	defer l.c.mu.Unlock()
-	if p.Strict && !l.listed {
+	if (p.Strict || l.handle.Paused()) && !l.listed { // peers may yet report that it was strict
 		l.listed = true
 		l.c.limits = append(l.c.limits, l)
 	}
@@ -106,9 +108,9 @@ func (l *Limit) consumeLocal(key string, now, n int64) {
 	}
 }
 
-// exempt reports whether an override keeps the key's takes from being counted.
+// exempt reports whether an override or a pause keeps the key's takes from being counted.
 func (l *Limit) exempt(key string, now int64) bool {
-	return l.handle.HasOverrides() && l.handle.Exempt(l.handle.Hash(key), now)
+	return (l.handle.HasOverrides() || l.handle.Paused()) && l.handle.Exempt(l.handle.Hash(key), now)
 }
 
 // refundLocal reverses consumeLocal.

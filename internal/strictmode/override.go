@@ -5,7 +5,6 @@ import (
 	"math"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/table"
@@ -16,12 +15,22 @@ func (l *Limit) policyFor(hash uint64, now int64) Policy {
 	p := *l.policy.Load()
 	if p.def, p.until = l.c.cfg.Table.Override(l.handle, hash, now); p.def == nil {
 		p.def, p.until = l.handle.Def(), math.MaxInt64
-	} else if burst, _ := extent(p.def); burst > 0 {
-		p.Burst = burst
-	} else {
+		if !l.Paused() {
+			return p
+		}
+	}
+	p.Strict = p.Strict || l.Paused()
+	if p.Burst, _ = extent(p.def); p.Burst == 0 {
+		p.Burst, _ = extent(l.handle.UsageDef(hash, now))
 		p.constant = true
 	}
 	return p
+}
+
+// Paused reports whether a strict rate limit has become unlimited or blocked.
+func (l *Limit) Paused() bool {
+	def := l.handle.UsageBase()
+	return l.handle.Paused() && def.Strict && !def.Slots
 }
 
 // extent returns the capacity of def and how long that much usage counts. Both are 0 if def is
@@ -40,23 +49,10 @@ func extent(def *table.Def) (events, nanos int64) {
 
 // specFor returns the definition that the backend applies to a key.
 func (l *Limit) specFor(p *Policy, hash uint64) any {
-	if p.KeySpec != nil && l.handle.HasOverrides() {
+	if p.KeySpec != nil && (l.handle.HasOverrides() || l.Paused()) {
 		return p.KeySpec(hash)
 	}
 	return p.Spec
-}
-
-// overrideAge returns the time since a key's definition last changed, or zero unless its override
-// was the cause.
-func (l *Limit) overrideAge(hash uint64, now int64) time.Duration {
-	at, changed := l.handle.ChangedFor(hash, now)
-	if !changed || !l.handle.HasOverrides() {
-		return 0
-	}
-	if base, ok := l.handle.Changed(); ok && at == base && l.handle.DefFor(hash, now) == l.handle.Def() {
-		return 0
-	}
-	return time.Duration(max(now-at, 1))
 }
 
 // localCount returns the FailLocal count, or nil, and the key's hash in it. An override arrives
@@ -78,7 +74,7 @@ func (l *Limit) localCount(key string, now int64) (local *table.Limit, hash uint
 	return local, hash
 }
 
-// OverrideChanged converts a key's usage after this node has set or removed its override. A
+// OverrideChanged brings a key's record up to date with its definition, as after a change of override. A
 // backend converts a record only when it is used, so an idle one would keep its old rate and TTL.
 // If the backend fails, the flusher tries again.
 func (l *Limit) OverrideChanged(ctx context.Context, key string, hash uint64) {
@@ -86,10 +82,6 @@ func (l *Limit) OverrideChanged(ctx context.Context, key string, hash uint64) {
 	l.localCount(key, now)
 	p := l.policyFor(hash, now)
 	if l.c.cfg.Backend == nil || !p.Strict || p.def.Slots {
-		return
-	}
-	if p.constant {
-		l.conversions.schedule(key, hash, p.until)
 		return
 	}
 	used, _ := l.usage(hash, now)

@@ -3,6 +3,7 @@ package strictmode
 import (
 	"context"
 	"math"
+	"time"
 
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/table"
@@ -17,8 +18,22 @@ func (l *Limit) Undo(ctx context.Context, req *Request, res *Result) {
 	if res.pending {
 		l.refundPending(ctx, req.Key, req.Hash, req.N, res.row)
 	} else if req.N > 0 {
-		l.refundOrRetry(ctx, req.Key, req.N, res.Mark)
+		l.refundOrRetry(l.dateRefund(ctx, req.Hash, res), req.Key, req.N, res.Mark)
 	}
+}
+
+// dateRefund supplies [RefundAge] if the key's definition has changed since res. As in the table,
+// the events of a window count at its end, or now if that is earlier.
+func (l *Limit) dateRefund(ctx context.Context, hash uint64, res *Result) context.Context {
+	now := l.c.cfg.Now()
+	if at, changed := l.handle.ChangedFor(hash, now); !changed || at < res.At {
+		return ctx
+	}
+	age := now - res.row.Start
+	if res.row.Per != 0 {
+		age = max(l.c.cfg.Table.Wall(now)-(res.row.Start+res.row.Per-1), 0)
+	}
+	return context.WithValue(ctx, refundAgeKey{}, time.Duration(age))
 }
 
 // Return refunds up to n events of key and returns how many. n = math.MaxInt64 resets the

@@ -24,7 +24,7 @@ func (l *Limit) decideSlots(ctx context.Context, req Request) (res Result, err e
 	c, e, p := l.c, l.c.cfg.Engine, l.policyFor(req.Hash, l.c.cfg.Now())
 	ctx = context.WithoutCancel(ctx) // an abandoned call would occupy a slot until its TTL
 	failure := ErrCircuitOpen
-	if res.At = c.cfg.Now(); c.available() && !p.constant {
+	if res.At = c.cfg.Now(); c.available() && (!p.constant || p.def.Kind == table.Unlimited && req.consumes() > 0) {
 		failure = l.decideInBackend(ctx, &p, &req, &res)
 	}
 	n := req.consumes()

@@ -87,7 +87,7 @@ func (m *multiTake) prepare() {
 	for i := range m.takes {
 		t := &m.takes[i]
 		t.policy = t.Limit.policyFor(t.Request.Hash, m.now)
-		t.policy.Strict = !t.policy.constant && (t.policy.def.Strict || m.c.cfg.Backend == nil)
+		t.policy.Strict = !t.policy.constant && (t.policy.def.Strict || t.Limit.Paused() || m.c.cfg.Backend == nil)
 		t.Result = Result{At: m.now, row: t.Limit.handle.MarkFor(t.Request.Hash, m.now)}
 		for j := range i + 1 {
 			if other := &m.takes[j]; other.Limit == t.Limit && other.Request.Hash == t.Request.Hash {

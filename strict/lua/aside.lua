@@ -36,6 +36,15 @@ local function remember(q, field, value, till)
   call('PEXPIRE', name, ms)
 end
 
+-- keepHolds makes the hash outlive a record with the given TTL, since an expired hold is refunded
+-- only at the key's next use. Takes do not declare the hash, and can add a bucket's burst.
+local function keepHolds(q, ms)
+  ms = ms + math.ceil((q.mw or 0) / 1000)
+  if call('PTTL', beside(q)) < ms then
+    call('PEXPIRE', beside(q), ms)
+  end
+end
+
 -- A hold has a deadline (till), a time (at), the mark of its take and an amount x, y in the units
 -- t and base. For algorithms without T, t identifies the algorithm. Expiry and reset set x, y to
 -- zero and leave what is already paid for in kx, ky. For ahead, see refund. The first release

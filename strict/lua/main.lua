@@ -18,6 +18,9 @@ end
 for i = 1, #ARGV do
   local a = ARGV[i]
   local kind, verb, flags = a:byte(1, 3)
+  if verb == EXPIRE then -- the only request of its call, which runs as of a past time
+    now, a = unpack('<d', a, #a - 7), a:sub(1, -9)
+  end
   local alg = algs[kind]
   local q, p = alg.read(a, flags)
   q.key, q.verb, q.reset = KEYS[i], verb, has(flags, RESET)
@@ -58,19 +61,26 @@ for i = 1, #ARGV do
       ban, due, at = unpack('<dd', raw, 3)
     end
     known = was == kind
-    if due > 0 and (due <= now or q.reset) and not declared(q) then
+    if verb == EXPIRE and written(was, raw, at) > now then
+      return ''
+    end
+    local outdated = q.changed and written(was, raw, at) <= q.changed
+    if due > 0 and (due <= now or q.reset or outdated) and not declared(q) then
       needs = needs .. pack('<dd', i - 1, NEEDS_ASIDE)
     end
     -- The client converts a record from before a change. If another call has written the
     -- record in the meantime, open converts it as of now.
-    if q.changed and written(was, raw, at) <= q.changed then
+    if outdated then
       local body = raw:sub(at)
       if p > #a then
-        needs = needs .. pack('<dddddd', i - 1, NEEDS_CONVERSION, was, written(was, raw, at), q.changed, #body) .. body
+        needs = needs .. pack('<ddddddd', i - 1, NEEDS_CONVERSION, was, written(was, raw, at), q.changed, due, #body) .. body
       elseif a:sub(p, p + 7 + #body) == pack('<d', #body) .. body then
         raw, at, known, converted = a:sub(p + 8 + #body), 1, true, true
       end
     end
+  end
+  if verb == EXPIRE and not known and needs == '' then
+    return ''
   end
   q.exists, q.known = raw, known
   local s, other = alg.open(q, known and raw, at)
@@ -146,6 +156,9 @@ for _, w in ipairs(asks) do
         head = string.char(kind, 1) .. pack('<dd', s.ban, s.due)
       end
       call('SET', q.key, head .. alg.pack(q, s), 'PX', ms)
+      if s.due > 0 and declared(q) then
+        keepHolds(q, ms)
+      end
     elseif call('PTTL', q.key) < ms - SLACK then
       w.ttl = ms -- the TTL was removed, or a log's period grew
     end

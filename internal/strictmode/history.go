@@ -1,0 +1,49 @@
+package strictmode
+
+import (
+	"context"
+	"time"
+)
+
+// A History is what a node knows about the changes of a key's definition. Unlike a store's own
+// observations, it covers overrides and survives restarts. It travels in the context of a call,
+// because the public Store interface has no place for it.
+type History struct {
+	Age        time.Duration       // of the active definition
+	ByOverride bool                // an override caused the first change
+	Earlier    func() []Definition // oldest first; nil if nothing has changed
+}
+
+// A Definition is a Policy.Spec and how long ago it began to apply to a key.
+type Definition struct {
+	Spec any
+	Age  time.Duration
+}
+
+// Histories returns the history of a key under the limit with the given name.
+type Histories func(limit, key string) History
+
+type (
+	historiesKey struct{}
+	refundAgeKey struct{}
+)
+
+// WithHistories returns a context for [HistoryOf].
+func WithHistories(ctx context.Context, h Histories) context.Context {
+	return context.WithValue(ctx, historiesKey{}, h)
+}
+
+// HistoryOf returns a key's history, which is zero unless the caller supplied one.
+func HistoryOf(ctx context.Context, limit, key string) History {
+	if h, ok := ctx.Value(historiesKey{}).(Histories); ok {
+		return h(limit, key)
+	}
+	return History{}
+}
+
+// RefundAge returns how long ago the events of a refund were counted, if their mark is from an
+// earlier definition.
+func RefundAge(ctx context.Context) (age time.Duration, ok bool) {
+	age, ok = ctx.Value(refundAgeKey{}).(time.Duration)
+	return age, ok
+}

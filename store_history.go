@@ -1,0 +1,135 @@
+package stint
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/internal/strictmode"
+	"github.com/stint-go/stint/internal/table"
+)
+
+// usesStore reports whether operations go through package strictmode, given the active definition.
+// A paused limit has no mode, but its keys' usage stays in the store, and overrides still add to it.
+func (s *limitState) usesStore(def *table.Def) bool {
+	return def.Strict || def.Kind >= table.Unlimited && s.pausedInStore()
+}
+
+func (s *limitState) pausedInStore() bool {
+	return s.strict != nil && s.strict.Paused()
+}
+
+func (l *Limiter) usesStore() bool { return l.state.usesStore(l.state.table.Def()) }
+
+// storeLimit returns the limit under which a store counts a key. If the key is unlimited or
+// blocked, that is its previous rate: any other would make the store convert its record.
+func (n *Node) storeLimit(s *limitState, hash uint64) Limit {
+	l, def := *s.current.Load(), s.table.UsageDef(hash, n.now())
+	if def.Slots && s.table.Exempt(hash, n.now()) { // its holds occupy slots once the override ends
+		return Concurrent(maxSlots).WithMode(Strict).WithName(s.name)
+	}
+	if def == s.table.Def() {
+		return l.WithName(s.name)
+	}
+	if rate := n.activeRate(n.engine.Override(s.table, hash)); rate != nil && rate.Events > 0 {
+		l = rate.under(&l)
+	}
+	if definition(l) != *def {
+		l = limitOf(def)
+	}
+	return l.WithName(s.name)
+}
+
+// limitOf is the inverse of definition, for a strict limit.
+func limitOf(def *table.Def) Limit {
+	l := Limit{Mode: Strict}
+	switch per, sliding := def.Window.Period(); {
+	case def.Kind == table.Bucket:
+		events, per := def.Bucket.Rate() // in lowest terms
+		l.Events, l.Per, l.Burst = events, time.Duration(per), def.Bucket.Burst()
+		if def.Queue {
+			l.Algorithm = LeakyBucket
+		}
+	case def.Kind == table.Log:
+		l.Algorithm, l.Events, l.Per = SlidingLog, def.Log.Events(), time.Duration(def.Log.Per())
+	case def.Kind != table.Window:
+	case def.Slots:
+		l = Concurrent(def.Window.Events()).WithMode(Strict)
+	case sliding:
+		l.Algorithm, l.Events, l.Per = SlidingWindow, def.Window.Events(), time.Duration(per)
+	case per > 0:
+		l.Algorithm, l.Events, l.Per = FixedWindow, def.Window.Events(), time.Duration(per)
+	default:
+		unit, zone, anchor := def.Window.Calendar()
+		l.Events, l.Calendar, l.Zone = def.Window.Events(), Calendar(unit), zone.String()
+		if anchor > 1 {
+			l.Anchor = anchor
+		}
+	}
+	return l.withDefaults()
+}
+
+// withHistories lets a store look up the keys of a call.
+func (b *storeBackend) withHistories(ctx context.Context) context.Context {
+	return strictmode.WithHistories(ctx, b.histories)
+}
+
+func (n *Node) historyByName(limit, key string) strictmode.History {
+	s := n.limits.named(limit)
+	if s == nil {
+		return strictmode.History{}
+	}
+	return n.keyHistory(s, s.table.Hash(key))
+}
+
+func (n *Node) keyHistory(s *limitState, hash uint64) strictmode.History {
+	now := n.now()
+	changes, byOverride := n.keyChanges(s.table, hash, now)
+	if len(changes) < 2 {
+		return strictmode.History{}
+	}
+	earlier := changes[:len(changes)-1]
+	return strictmode.History{
+		Age:        time.Duration(now - changes[len(earlier)].At),
+		ByOverride: byOverride,
+		Earlier: func() (all []strictmode.Definition) {
+			for _, c := range earlier {
+				all = append(all, strictmode.Definition{Spec: limitOf(&c.Def).WithName(s.name), Age: time.Duration(now - c.At)})
+			}
+			return all
+		},
+	}
+}
+
+// keyChanges returns the definitions under which a key's usage has been kept, oldest first, back to
+// the one before the last change of its override.
+func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Change, byOverride bool) {
+	o := n.engine.Override(l, hash)
+	if _, changed := l.Changed(); !changed && o == nil {
+		return nil, false
+	}
+	paused := func(c table.Change) bool { return c.Def.Kind >= table.Unlimited }
+	base, last, rate := l.History(), l.LastChange(hash, now), n.activeRate(o)
+	usage := *l.UsageDef(hash, now)
+	if last.Def.Kind == table.Unknown { // the table forgets a change together with the key's usage
+		if o == nil || rate != nil && rate.Events == 0 {
+			return slices.DeleteFunc(base, paused), false
+		}
+		before, at := usage, o.Until
+		if rate != nil {
+			before, at = *l.UsageBase(), int64(o.Version)
+		}
+		last = table.Change{Def: before, At: min(saturate.Sub(at, n.table.Wall(0)), now)}
+	}
+	if rate == nil {
+		for len(base) > 1 && base[1].At <= last.At {
+			base = base[1:]
+		}
+		base[0].At = last.At
+		if base = slices.DeleteFunc(base, paused); len(base) > 0 {
+			return slices.Insert(base, 0, last), !l.ResumedBase(hash, now)
+		}
+	}
+	return []table.Change{last, {Def: usage, At: last.At}}, true
+}
