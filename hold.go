@@ -304,7 +304,7 @@ func (l *Limiter) ban(ctx context.Context, key string, d time.Duration) (err err
 		// The request only overtakes the log, which delivers the ban in any case.
 		_ = o.Do(ctx, &call)
 	}
-	if err == nil && l.usesStore() {
+	if err == nil && l.state.strict != nil && handle.UsageBase().Strict {
 		return publicError(l.state.strict.Ban(ctx, key, d))
 	}
 	return err

@@ -26,7 +26,8 @@ func (l *Limiter) usesStore() bool { return l.state.usesStore(l.state.table.Def(
 // blocked, that is its previous rate: any other would make the store convert its record.
 func (n *Node) storeLimit(s *limitState, hash uint64) Limit {
 	l, def := *s.current.Load(), s.table.UsageDef(hash, n.now())
-	if def.Slots && s.table.Exempt(hash, n.now()) { // its holds occupy slots once the override ends
+	if s.table.UsageBase().Slots && (s.table.Paused() || s.table.Exempt(hash, n.now())) {
+		// The store only keeps the key's holds and ban for later.
 		return Concurrent(maxSlots).WithMode(Strict).WithName(s.name)
 	}
 	if def == s.table.Def() {

@@ -89,6 +89,25 @@ func TestRedisAnswersLikeMemory(t *testing.T) {
 			r.hold(2, time.Hour)
 			noError(r.T, r.l.RemoveOverride(bg, key))
 		}},
+		"paused/unban slots": {slots, 5, func(r planRig) {
+			r.override(slots)
+			noError(r.T, r.l.Ban(bg, key, time.Hour))
+			r.whilePaused(func() { noError(r.T, r.l.Unban(bg, key)) })
+		}},
+		"excess outlives its record": {stint.PerMinute(100).WithAlgorithm(stint.FixedWindow), 20, func(r planRig) {
+			r.charge(180)
+			r.redefine(daily)
+			time.Sleep(2 * time.Minute)
+			_, err := r.l.Return(bg, key, 100)
+			noError(r.T, err)
+		}},
+		"hold of an earlier algorithm expires": {daily.WithAlgorithm(stint.SlidingLog), 100, func(r planRig) {
+			r.hold(20, 2*time.Second)
+			r.redefine(daily)
+			time.Sleep(time.Second)
+			noError(r.T, r.l.SetOverride(bg, key, stint.PerDay(200), time.Now().Add(2*time.Second)))
+			time.Sleep(4 * time.Second)
+		}},
 		"banned slots": {slots, 0, func(r planRig) {
 			noError(r.T, r.l.Ban(bg, key, time.Hour))
 			if d := r.l.Peek(key); d.ResetAfter != 0 {

@@ -182,7 +182,7 @@ func (l *Limit) exceedsDeltaDebt(req *Request, now int64) bool {
 // precedes the backend calls that cannot carry Seen, and leaves it to them to report a failure.
 func (l *Limit) restoreAfterChange(ctx context.Context, key string) {
 	hash, now := l.handle.Hash(key), l.c.cfg.Now()
-	if _, changed := l.handle.ChangedFor(hash, now); !changed {
+	if _, changed := l.changedAt(hash, now); !changed {
 		return
 	}
 	p := l.policyFor(hash, now)
@@ -198,7 +198,7 @@ func (l *Limit) restoreAfterChange(ctx context.Context, key string) {
 // count, and just before a window ends, since the backend's clock may be in the next one.
 func (l *Limit) usageToRestore(p *Policy, hash uint64, used, now int64) int64 {
 	t, lostAt := l.c.cfg.Table, l.c.lastFailure.Load()
-	if at, ok := l.handle.ChangedFor(hash, now); ok {
+	if at, ok := l.changedAt(hash, now); ok {
 		lostAt = max(lostAt, at)
 	}
 	if used <= 0 || lostAt == neverFailed {
@@ -222,5 +222,22 @@ func (l *Limit) usageToRestore(p *Policy, hash uint64, used, now int64) int64 {
 	if !relevant {
 		return 0
 	}
+	if l.c.lastFailure.Load() != lostAt && def.Kind != table.Bucket {
+		return used // the excess is not from an outage, and expires with the rest
+	}
 	return min(used, p.Burst)
+}
+
+// changedAt returns when a key's definition last changed. The engine remembers the end of an
+// override for longer than the table does.
+func (l *Limit) changedAt(hash uint64, now int64) (at int64, ok bool) {
+	at, ok = l.handle.ChangedFor(hash, now)
+	if e := l.c.cfg.Engine; e != nil {
+		if o := e.Override(l.handle, hash); o != nil && o.Rate == nil {
+			if end := saturate.Sub(o.Until, l.c.cfg.Table.Wall(0)); !ok || end > at {
+				return end, true
+			}
+		}
+	}
+	return at, ok
 }

@@ -49,7 +49,7 @@ func extent(def *table.Def) (events, nanos int64) {
 
 // specFor returns the definition that the backend applies to a key.
 func (l *Limit) specFor(p *Policy, hash uint64) any {
-	if p.KeySpec != nil && (l.handle.HasOverrides() || l.Paused()) {
+	if p.KeySpec != nil && (l.handle.HasOverrides() || l.handle.Paused()) {
 		return p.KeySpec(hash)
 	}
 	return p.Spec

@@ -63,7 +63,7 @@ local function unpackHold(alg, q, text)
     h.mark = alg.mark(q, h.at)
   end
   local mine = alg.t(q)
-  if t ~= mine and (t <= 0 or mine <= 0) and not q.changed then
+  if t ~= mine and (t <= 0 or mine <= 0) and not q.changed and q.verb ~= EXPIRE then
     h.kx, h.ky = 0, 0 -- an unobserved change of algorithm reset the key
   elseif (t ~= mine or base ~= q.base) and (t > 0 or mine > 0) then
     local n = t > 0 and math.floor((h.kx + h.ky / base) / t + 0.5) or h.kx * WORD + h.ky
