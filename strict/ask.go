@@ -54,9 +54,10 @@ type ask struct {
 	window bounds // of a calendar
 	aside  bool   // the script asked for the "aside" hash
 
-	known   strictmode.History // replaces the Store's own history
-	expired bool               // expireBeforeChange has run
-	asOf    int64              // for verbExpire, on Redis's clock
+	known     strictmode.History // replaces the Store's own history
+	expired   bool               // expireBeforeChange has run
+	ownWindow bool               // window is that of the record
+	asOf      int64              // for verbExpire, on Redis's clock
 
 	history   history // nil unless the limit has changed
 	changeAge int64   // µs since the last change

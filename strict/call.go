@@ -31,7 +31,7 @@ func (s *Store) call(ctx context.Context, g *group) error {
 		g.keys, g.args = g.keys[:0], g.args[:0]
 		for i := range g.asks {
 			a := &g.asks[i]
-			if a.plan.calendar {
+			if a.plan.calendar && !a.ownWindow {
 				a.window = s.current(a)
 			}
 			s.dateChange(a)

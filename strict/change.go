@@ -96,7 +96,7 @@ const datingError = 50_000
 // expireBeforeChange refunds the holds that expired before a's last change, under the definition
 // of that time. After a conversion, their events could not be told from others. due is the first
 // expiry and changed the time of the change, on Redis's clock.
-func (s *Store) expireBeforeChange(ctx context.Context, a *ask, due, changed int64) error {
+func (s *Store) expireBeforeChange(ctx context.Context, a *ask, r *record, due, changed int64) error {
 	past := ask{key: a.key, verb: verbExpire, aside: true, asOf: max(due, changed-datingError)}
 	h, then := a.history, a.history.active().since.Add(time.Duration(past.asOf-changed)*time.Microsecond)
 	for len(h) > 1 && h.active().since.After(then) {
@@ -105,6 +105,9 @@ func (s *Store) expireBeforeChange(ctx context.Context, a *ask, due, changed int
 	past.plan = h.active().plan
 	if len(h) > 1 {
 		past.history, past.changeAge = h, then.Sub(h.active().since).Microseconds()
+	} else if r.kind == kindFixed || r.kind == kindSliding { // the node may have forgotten this window
+		past.plan = &plan{kind: r.kind, limit: past.plan.limit, per: r.to - r.from, calendar: r.kind == kindFixed}
+		past.window, past.ownWindow = r.bounds, true
 	}
 	return s.call(ctx, &group{asks: []ask{past}})
 }
@@ -176,7 +179,7 @@ func (s *Store) resume(ctx context.Context, asks []ask, text string) error {
 		s.completeHistory(a)
 		if written <= due && due < changed && !a.expired {
 			a.expired = true
-			if err := s.expireBeforeChange(ctx, a, due, changed); err != nil {
+			if err := s.expireBeforeChange(ctx, a, &r, due, changed); err != nil {
 				return err
 			}
 			continue

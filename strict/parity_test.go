@@ -108,6 +108,14 @@ func TestRedisAnswersLikeMemory(t *testing.T) {
 			noError(r.T, r.l.SetOverride(bg, key, stint.PerDay(200), time.Now().Add(2*time.Second)))
 			time.Sleep(4 * time.Second)
 		}},
+		"paused/no loans": {stint.PerDay(100), 40, func(r planRig) {
+			r.override(stint.PerDay(50))
+			r.charge(10)
+			r.whilePaused(func() {
+				_, err := r.l.Reserve(bg, key, 50)
+				noError(r.T, err)
+			})
+		}},
 		"banned slots": {slots, 0, func(r planRig) {
 			noError(r.T, r.l.Ban(bg, key, time.Hour))
 			if d := r.l.Peek(key); d.ResetAfter != 0 {

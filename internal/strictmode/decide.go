@@ -26,9 +26,10 @@ type Result struct {
 	Source Source
 	At     int64 // node time of the decision; saves the caller a clock read
 
-	row       table.Row // where the table counted the events
-	pending   bool      // decided without the backend
-	uncounted bool      // decided by an unlimited or blocked override
+	row       table.Row  // where the table counted the events
+	def       *table.Def // under which the backend counted them
+	pending   bool       // decided without the backend
+	uncounted bool       // decided by an unlimited or blocked override
 }
 
 // setFromTable fills res from the table's decision on n events.
@@ -107,13 +108,16 @@ func (l *Limit) decideInBackend(ctx context.Context, p *Policy, req *Request, re
 		singleCalls.Put(call)
 	}()
 	call.requests[0] = l.backendRequest(p, req, used)
+	if req.Op == OpReserve && l.Paused() { // a paused limit does not lend in any mode
+		call.requests[0].Op = OpTake
+	}
 	if err := l.c.send(ctx, call.requests[:], call.responses[:]); err != nil {
 		return err
 	}
 	res.Response, res.Source = call.responses[0], SourceStrict
 	l.byBackend.add(res.OK, req.consumes())
 	if res.OK && req.consumes() > 0 && req.Op != OpHold {
-		res.row = l.mirror(req)
+		res.row, res.def = l.mirror(req), p.def
 	}
 	return nil
 }

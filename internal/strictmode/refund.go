@@ -26,7 +26,7 @@ func (l *Limit) Undo(ctx context.Context, req *Request, res *Result) {
 // the events of a window count at its end, or now if that is earlier.
 func (l *Limit) dateRefund(ctx context.Context, hash uint64, res *Result) context.Context {
 	now := l.c.cfg.Now()
-	if at, changed := l.handle.ChangedFor(hash, now); !changed || at < res.At {
+	if res.def == nil || *res.def == *l.handle.UsageDef(hash, now) {
 		return ctx
 	}
 	age := now - res.row.Start
