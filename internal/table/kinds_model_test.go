@@ -39,7 +39,7 @@ func (m *plains) key(l *Limit, hash uint64, now int64) *plain {
 	if k.until != 0 {
 		k.def.Shared = l.Def().Shared
 	} else if k.def != *l.Def() {
-		m.convert(k, *l.Def(), now)
+		m.convert(k, *l.Def(), now, 1)
 	}
 	return k
 }
@@ -49,17 +49,17 @@ func (m *plains) override(k *plain, to Def, now, until int64) {
 	if k.def.Kind == Log {
 		k.def.Log.Take(&k.log, now, 0)
 	}
-	m.convert(k, to, now)
+	m.convert(k, to, now, 0)
 	k.until = until
 }
 
-// convert is the rule for a change: what is used stays used.
-func (m *plains) convert(k *plain, to Def, now int64) {
+// convert is the rule for a change: what is used stays used, up to so many bursts of new debt.
+func (m *plains) convert(k *plain, to Def, now, bursts int64) {
 	from := k.def
 	k.def = to
 	switch {
 	case from.Kind == Bucket && to.Kind == Bucket && k.bucket.At >= now:
-		k.bucket = from.Bucket.ConvertCapped(k.bucket, now, &to.Bucket, to.Bucket.Burst())
+		k.bucket = from.Bucket.ConvertCapped(k.bucket, now, &to.Bucket, bursts*to.Bucket.Burst())
 		return
 	case from.Kind == Bucket && to.Kind == Bucket:
 		k.bucket.Rem = 0
@@ -70,7 +70,7 @@ func (m *plains) convert(k *plain, to Def, now int64) {
 	used := m.used(&plain{def: from, bucket: k.bucket, window: k.window, log: k.log}, now)
 	k.bucket, k.window, k.log = full, window.State{}, nil
 	if to.Kind == Bucket {
-		used = min(used, 2*to.Bucket.Burst())
+		used = min(used, (1+bursts)*to.Bucket.Burst())
 	}
 	if used > 0 {
 		m.apply(k, now, m.mark(k, now, used), bucket.Never)
