@@ -192,6 +192,7 @@ func (n *Node) inherits(k *key, g *given, how manner) {
 	if b.off[k.index] = max(b.off[k.index], g.off); how == exactly {
 		b.off[k.index] = g.off
 	}
+	b.refilled[k.index], b.copiedAt[k.index] = g.refilled, w.now
 	rest := n.ownRest(k, own.amounts)
 	if b.fullAt[k.index] = max(b.fullAt[k.index], g.fullAt); len(rest) == 0 {
 		b.fullAt[k.index] = g.fullAt

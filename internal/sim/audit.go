@@ -23,15 +23,30 @@ func (t *audited) Charge(l *table.Limit, hash uint64, now int64, r table.Row, de
 }
 
 // ChargeLate is booked like Charge. The table may treat part of the delta as refilled, but no more
-// than could refill since its start.
+// than could refill between its start and the time since which the node knows the bucket to be busy.
 func (t *audited) ChargeLate(l *table.Limit, hash uint64, now int64, r table.Row, debt, horizon int64, h *table.History) {
 	k := t.bookCharge(l, hash, r)
 	key := t.n.w.keys[k]
 	before := t.n.glance(key).ResetAfter
 	t.Table.ChargeLate(l, hash, now, r, debt, horizon, h)
 	added := key.rate(t.n.glance(key).ResetAfter - before)
-	key.refilled += max(0, min(float64(r.N)-added, key.rate(now-r.Start)))
+	b := &t.n.book
+	busySince := max(t.n.clock.read(max(b.fullAt[k], b.copiedAt[k])), horizon)
+	b.refilled[k] += max(0, min(float64(r.N)-added, key.rate(busySince-r.Start)))
 	t.n.remember(k)
+}
+
+// Watch books what the node yields.
+func (t *audited) Watch(key table.Key, now int64, decide func(table.Contention) (int64, bool)) bool {
+	k := t.n.w.keyOf(key.Limit, key.Hash)
+	delete(t.n.book.yielded, k)
+	return t.Table.Watch(key, now, func(c table.Contention) (int64, bool) {
+		yield, keep := decide(c)
+		if keep {
+			t.n.book.yielded[k] = yield
+		}
+		return yield, keep
+	})
 }
 
 // bookCharge books a delta that is about to be charged, and returns its key.

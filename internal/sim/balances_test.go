@@ -35,6 +35,13 @@ func TestBalancesAreAlike(t *testing.T) {
 			t.Error(err)
 		}
 		compared += w.Stats.Reached[Compared]
+		_ = w.Run(2200 * Millisecond)
+		for _, n := range w.nodes {
+			clear(n.book.yielded) // every node must have stopped yielding
+		}
+		if err := w.checkQuiet(); err != nil {
+			t.Error(err)
+		}
 	}
 	if compared != 2*int(seeds) {
 		t.Errorf("compared the balances of %d keys, want all %d", compared, 2*seeds)

@@ -20,7 +20,7 @@ type key struct {
 	trues    map[int64]*trueWindow // by start, of windows
 	moments  moments               // of a log
 	refunded int64                 // given back, by whatever verb; holds that may be
-	refilled float64               // events of late deltas that some node has treated as refilled
+	cappedAt int64                 // the smallest burst to which an override may have cut its usage; 0: none
 	verbs    bool                  // there was one
 	changed  bool                  // its limit is not what it was on some node
 	resets   []logPosition         // made through an engine
@@ -56,9 +56,12 @@ type book struct {
 	charged  []amount // by the call that is under way
 	accounts map[uint64]*account
 	seen     map[uint64]*seen
-	history  [][]past     // by key, where promise 3 is checked
-	fullAt   []int64      // by key: when its bucket was last found full, -1: not yet
-	moved    map[int]bool // keys whose windows a jump of the clock has moved since the last drain
+	history  [][]past        // by key, where promise 3 is checked
+	fullAt   []int64         // by key: when its bucket was last found full, -1: not yet
+	copiedAt map[int]int64   // by key: when it came from a donor or a file, without its past
+	refilled map[int]float64 // by key: events of late deltas that were treated as refilled
+	yielded  map[int]int64   // by key: ns of refill that it leaves to its peers
+	moved    map[int]bool    // keys whose windows a jump of the clock has moved since the last drain
 	holds    map[gossip.RecordKey]*stake
 	bans     map[gossip.RecordKey]gossip.Record
 	forgiven int64 // events of charges, of all keys
@@ -74,6 +77,7 @@ func newBook(keys int) book {
 		accounts: make(map[uint64]*account), seen: make(map[uint64]*seen),
 		fullAt: make([]int64, keys), off: make([]int64, keys), moved: make(map[int]bool),
 		holds: make(map[gossip.RecordKey]*stake), bans: make(map[gossip.RecordKey]gossip.Record),
+		copiedAt: make(map[int]int64), refilled: make(map[int]float64), yielded: make(map[int]int64),
 		served: make(map[serving]*served), vague: make(map[int]bool),
 	}
 	for k := range b.fullAt {

@@ -105,7 +105,7 @@ func (w *World) checkExcess(n *Node, k *key, at int) {
 	}
 	excess, unheard := w.excess(k), n.unheard(k)
 	w.Stats.Excess = math.Max(w.Stats.Excess, excess)
-	most := float64(unheard+w.forgiven(n)) + k.refilled + n.slack(k)
+	most := float64(unheard+w.forgiven(n)) + n.book.refilled[k.index] + n.slack(k)
 	if k.windows() {
 		most = n.unheardWindows(k, at)
 	}

@@ -24,6 +24,7 @@ func (n *Node) readsKey(f *file, k *key, g *given, off int64) {
 		n.replaces(k, origin, g.of[origin], exactly)
 	}
 	b.vague[k.index], b.fullAt[k.index], b.off[k.index] = g.vague, g.fullAt, g.off+off
+	b.refilled[k.index], b.copiedAt[k.index] = g.refilled, n.w.now
 	for id, s := range g.holds {
 		if s.retired {
 			b.holds[id] = &s

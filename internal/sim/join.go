@@ -16,14 +16,15 @@ type served map[int]*given
 
 // given is what a donor had of a key: of whom, which drains and how much of each spot.
 type given struct {
-	of     map[uint64]part
-	tally  tally
-	holds  map[gossip.RecordKey]stake
-	fullAt int64
-	limit  Limit
-	vague  bool
-	off    int64
-	vector []gossip.Known // of its chunk
+	of       map[uint64]part
+	tally    tally
+	holds    map[gossip.RecordKey]stake
+	fullAt   int64
+	refilled float64
+	limit    Limit
+	vague    bool
+	off      int64
+	vector   []gossip.Known // of its chunk
 }
 
 type part struct {
@@ -61,6 +62,7 @@ func (n *Node) hasServed(to *Node, f frame) {
 
 func (n *Node) given(k *key) *given {
 	g := &given{of: make(map[uint64]part), tally: n.tallies[k.index].clone(), holds: make(map[gossip.RecordKey]stake), fullAt: n.book.fullAt[k.index], limit: n.limit(k), vague: n.book.vague[k.index], off: n.book.off[k.index], vector: n.vector(k)}
+	g.refilled = n.book.refilled[k.index]
 	if l := g.limit; l.windows() { // what is over here is given to nobody
 		g.tally.exact = max(g.tally.exact, l.counted(n.cluster()))
 	}

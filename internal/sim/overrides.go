@@ -1,8 +1,10 @@
 package sim
 
 import (
+	"cmp"
 	"math"
 
+	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/table"
 )
@@ -35,8 +37,16 @@ func (l Limit) plans() (plans []Limit) {
 func (t *audited) SetPooledOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled {
 	n, k := t.n, t.n.w.keys[t.n.w.keyOf(l, hash)]
 	before, _ := t.Used(l, hash, now)
+	old := *l.UsageDef(hash, now)
 	pooled := t.Table.SetPooledOverride(l, hash, now, d, until, hint)
-	if after, _ := t.Used(l, hash, now); after < before || after > before+1 {
+	least, most := before, before
+	if def := l.UsageDef(hash, now); old.Kind == table.Bucket && def.Kind == table.Bucket {
+		least, most = keptUsage(before, &old.Bucket, &def.Bucket)
+		if least < before {
+			k.capAt(def.Bucket.Burst())
+		}
+	}
+	if after, _ := t.Used(l, hash, now); after < least || after > most+1 {
 		n.w.failf("%v: an override changed the usage of key %d from %d to %d", n, k.index, before, after)
 	}
 	delete(n.own, k.index)
@@ -48,6 +58,21 @@ func (t *audited) SetPooledOverride(l *table.Limit, hash uint64, now int64, d ta
 	}
 	return pooled
 }
+
+// keptUsage returns the range of a bucket's usage after a change of plan, given the usage before it,
+// rounded up. Debt grows neither in events nor in the time to repay it.
+func keptUsage(used int64, from, to *bucket.Limit) (least, most int64) {
+	debt := float64(max(used-from.Burst(), 0))
+	scale := min(float64(from.Interval(1))/float64(to.Interval(1)), 1)
+	least = to.Burst() + int64(max(debt-1, 0)*scale)
+	most = to.Burst() + int64(math.Ceil(debt*scale))
+	if to.Burst() >= from.Burst() && scale == 1 {
+		least = most
+	}
+	return min(used, least), min(used, most)
+}
+
+func (k *key) capAt(burst int64) { k.cappedAt = min(cmp.Or(k.cappedAt, burst), burst) }
 
 // RemoveOverride is checked like SetPooledOverride.
 func (t *audited) RemoveOverride(l *table.Limit, hash uint64, now int64) {
@@ -65,6 +90,9 @@ func (w *World) someOverride() {
 	l, plan, until := n.limits[limit], k.plans()[w.rand.IntN(3)], int64(gossip.Permanent)
 	if w.chance(0.3) {
 		until = n.cluster() + w.someLife()
+		if plan.Burst > k.Burst || plan.Events > k.Events { // the oracle does not see it expire
+			k.capAt(k.Burst)
+		}
 	}
 	n.act(func(now int64) {
 		if w.chance(0.25) {
@@ -107,7 +135,9 @@ func (w *World) checkOverrides() error {
 			}
 			used, _ := n.table.Used(l, l.Hash(k.name), n.now())
 			refilled := 11 * k.rate(w.now) // under the fastest plan
-			if central := k.central.used(w.now, k.interval()); math.Abs(float64(used)-central) > 2+refilled {
+			central := k.central.used(w.now, k.interval())
+			least := min(central, cmp.Or(float64(k.cappedAt), central))
+			if max(float64(used)-central, least-float64(used)) > 2+refilled {
 				w.failf("%v counts %d events of key %d, a central bucket %.1f", n, used, k.index, central)
 			}
 		}

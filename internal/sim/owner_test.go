@@ -2,7 +2,6 @@ package sim
 
 import (
 	"errors"
-	"flag"
 	"io"
 	"os"
 	"strings"
@@ -10,8 +9,6 @@ import (
 
 	"github.com/stint-go/stint/internal/ownership"
 )
-
-var ownerSeeds = flag.Uint64("sim.seeds", 0, "number of seeds for TestOwnerSeeds and TestSlotSeeds")
 
 func checkOwnerSeed(t *testing.T, seed uint64, trace io.Writer) *ownerWorld {
 	t.Helper()
@@ -32,8 +29,8 @@ func TestOwnerSeeds(t *testing.T) {
 		return
 	}
 	seeds := uint64(1000)
-	if *ownerSeeds != 0 {
-		seeds = *ownerSeeds
+	if *seedCount != 0 {
+		seeds = *seedCount
 	} else if raceEnabled || testing.Short() {
 		seeds = 120
 	}

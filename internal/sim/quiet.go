@@ -98,13 +98,13 @@ func (w *World) checkBalance(n *Node, k *key) {
 		}
 	}
 	most := math.Max(0, float64(k.Burst)-c.used(w.now, k.interval()))
-	if got := float64(n.peek(k).Remaining); got > most+k.refilled+n.slack(k)+float64(w.forgiven(n)+k.refunded) {
+	if got := float64(n.peek(k).Remaining); got > most+n.book.refilled[k.index]+n.slack(k)+float64(w.forgiven(n)+k.refunded) {
 		w.failf("%v has %.0f left of key %d, a central bucket %.3f", n, got, k.index, most)
 	}
 }
 
 // checkAlike is the second half of promise 2: all balances are equal, give or take one,
-// unless a bucket was full while news was under way.
+// unless a bucket was full while news was under way. A node has less by what it still yields.
 func (w *World) checkAlike(k *key) {
 	most := math.Max(0, float64(k.Burst)-k.central.used(w.now, k.interval()))
 	for _, n := range w.nodes {
@@ -113,7 +113,7 @@ func (w *World) checkAlike(k *key) {
 		}
 	}
 	for _, n := range w.nodes {
-		if got := float64(n.peek(k).Remaining); got < most-1-n.slack(k) {
+		if got := float64(n.peek(k).Remaining); got < most-1-math.Ceil(k.rate(n.book.yielded[k.index]))-n.slack(k) {
 			w.failf("%v has %.0f left of key %d, a central bucket %.3f", n, got, k.index, most)
 		}
 	}

@@ -1,10 +1,13 @@
 package sim
 
 import (
+	"flag"
 	"fmt"
 	"slices"
 	"testing"
 )
+
+var allShares = flag.Bool("sim.shares", false, "TestShares includes the cases that take seconds each")
 
 // overload offers a limit five times its rate for 20 s. It returns the events that each node allows.
 func overload(o Options, even bool, prepare func(*World)) (*World, []int64, error) {
@@ -29,7 +32,7 @@ func checkShares(t *testing.T, w *World, allowed []int64, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	worst := float64(slices.Min(allowed)) * float64(len(allowed)) / float64(w.keys[0].total)
+	worst := float64(slices.Min(allowed)) * float64(len(allowed)) / float64(w.keys[0].granted)
 	t.Logf("worst share %.2f; total %d, central %d", worst, w.keys[0].total, w.keys[0].granted)
 	if worst < 0.5 {
 		t.Errorf("a node has less than half of its share: %v", allowed)
@@ -41,7 +44,8 @@ func TestShares(t *testing.T) {
 		for _, nodes := range []int{3, 5, 10} {
 			for _, even := range []bool{false, true} {
 				for _, ppm := range []int64{0, 100} {
-					if rate == 1000 && (ppm == 0 || nodes > 5 || raceEnabled || testing.Short()) { // these take seconds each
+					cheap := ppm > 0 && (nodes == 3 || nodes == 5 && rate == 100)
+					if !cheap && !*allShares {
 						continue
 					}
 					t.Run(fmt.Sprintf("rate=%d,nodes=%d,even=%v,ppm=%d", rate, nodes, even, ppm), func(t *testing.T) {

@@ -128,8 +128,8 @@ func TestSlotSeeds(t *testing.T) {
 	first, last := uint64(1), uint64(24)
 	if *oneSeed != 0 {
 		first, last = *oneSeed, *oneSeed
-	} else if *ownerSeeds != 0 {
-		last = *ownerSeeds
+	} else if *seedCount != 0 {
+		last = *seedCount
 	}
 	seen := map[string]int{"denials": 0, "renewals concurrent with a release": 0, "slots that outlive their node": 0}
 	var seeds []uint64

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"flag"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 var (
 	oneSeed   = flag.Uint64("sim.seed", 0, "TestBound and the Test*Seeds tests run this seed only")
+	seedCount = flag.Uint64("sim.seeds", 0, "number of seeds for TestSeeds, TestOwnerSeeds and TestSlotSeeds")
 	showTrace = flag.Bool("sim.trace", false, "with -sim.seed: print all that happens")
 )
 
@@ -62,7 +64,7 @@ func TestSeeds(t *testing.T) {
 		return
 	}
 	const workers = 4
-	seeds := uint64(1000)
+	seeds := cmp.Or(*seedCount, 1000)
 	if raceEnabled || testing.Short() {
 		seeds = 80
 	}
