@@ -61,7 +61,7 @@ func (t *Table) measureEntry(s *shard, e *entry, v *version, now int64, tol Tole
 	step := max(tol.under(v)/MeasureSteps, 1)
 	switch v.Kind {
 	case Bucket:
-		at := e.state.At
+		at := s.usageAt(e, v)
 		if e.unsent.N != 0 {
 			at = v.Bucket.RunFrom(-e.unsent.N, at).M
 		}
@@ -139,7 +139,7 @@ func (t *Table) Compare(l *Limit, now int64, o Other, tol Tolerance) (d Differen
 		d.Events = float64(abs(a[0]-b[0])) + float64(abs(a[1]-b[1]))
 		return d
 	case Bucket:
-		by, slack = float64(max(theirs.state.At, now)-max(ours.state.At, now)), float64(tol.under(v))
+		by, slack = float64(max(theirs.state.At, now)-max(s.usageAt(&ours, v), now)), float64(tol.under(v))
 		d.Events = math.Abs(by) / 1e9 * v.Bucket.PerSecond()
 	case Log:
 		a, n := logWeight(scratch.events(&theirs), v, now)

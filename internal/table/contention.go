@@ -57,6 +57,16 @@ func (s *shard) watchOf(e *entry) *watch {
 	return s.side.watches[banID{e.hash, e.limit}]
 }
 
+// usageAt returns when a bucket would be full without this node's yield.
+func (s *shard) usageAt(e *entry, v *version) int64 {
+	w := s.watchOf(e)
+	if w == nil || w.version != v {
+		return e.state.At
+	}
+	s.observeRun(e, &v.Bucket, e.unsent)
+	return saturate.Sub(e.state.At, w.yielded)
+}
+
 // observeOwn is observeRun for this node's takes, once for each.
 func (s *shard) observeOwn(e *entry, b *bucket.Limit, r bucket.Run) {
 	s.observeRun(e, b, r)

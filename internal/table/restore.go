@@ -257,6 +257,7 @@ func (t *Table) mergeEntry(s *shard, e *entry, v *version, now int64, o Other, m
 			}
 		}
 		if !o.Exact {
+			e.state.At = s.usageAt(e, v)
 			state = v.Bucket.Later(e.state, state)
 		}
 		e.state, e.watched = state, 0 // a yield cannot be taken back from another node's state

@@ -95,6 +95,9 @@ func (d *dump) copyLocked(s *shard, from int) int {
 func (d *dump) add(s *shard, l *Limit, v *version, e *entry) {
 	k := &d.saved[len(d.limits)]
 	*k = d.save(s, e)
+	if v.Kind == Bucket {
+		k.At = s.usageAt(e, v)
+	}
 	o := s.override(l, e.hash)
 	k.Changed = o != nil && o.active == nil
 	if e.gen == overrideGen {
@@ -231,6 +234,9 @@ func (c *snapshot) drainEntryLocked(s *shard, i int, l *Limit) {
 			if r.N != 0 {
 				c.flushed = append(c.flushed, row{l, e.hash, r})
 			}
+		}
+		if e.flags&bodyMask == 0 {
+			s.observeOwn(e, &s.versionOf(l, e).Bucket, e.unsent)
 		}
 		e.clearUnsent()
 	}
