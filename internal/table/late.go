@@ -77,13 +77,18 @@ func (t *Table) chargeBucket(s *shard, e *entry, b *bucket.Limit, now int64, r b
 	t.forgiven.Add(forgiven)
 }
 
-// latestPeriod returns the bucket's latest busy period. If its start is unknown, it is assumed to
-// be one burst long.
-func (s *shard) latestPeriod(e *entry, b *bucket.Limit) busyPeriod {
-	s.observeRun(e, b, e.unsent)
+// assumeBusy dates a busy period whose start is unknown: it is one burst long, or began now if the
+// bucket is in debt. A copied state needs this at once, or later usage would move the start.
+func (e *entry) assumeBusy(b *bucket.Limit, now int64) {
 	if e.busySince == 0 {
-		return busyPeriod{saturate.Sub(e.state.At, b.DebtStale()), e.state.At}
+		e.busySince = min(saturate.Sub(e.state.At, b.DebtStale()), now)
 	}
+}
+
+// latestPeriod returns the bucket's latest busy period.
+func (s *shard) latestPeriod(e *entry, b *bucket.Limit, now int64) busyPeriod {
+	s.observeRun(e, b, e.unsent)
+	e.assumeBusy(b, now)
 	return busyPeriod{min(e.busySince, e.state.At), e.state.At}
 }
 
@@ -108,7 +113,7 @@ func (t *Table) ChargeLate(l *Limit, hash uint64, now int64, r Row, debt, horizo
 	before := busyPeriod{idleCutoff(now), idleCutoff(now)}
 	i := t.lookupLocked(s, l, v, hash, now)
 	if i >= 0 {
-		before = s.latestPeriod(&s.entries[i], b)
+		before = s.latestPeriod(&s.entries[i], b, now)
 	}
 	h.truncate(before.from)
 	h.insert(before)

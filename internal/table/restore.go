@@ -47,6 +47,7 @@ func (t *Table) restore(l *Limit, hash uint64, now int64, saved *Saved) {
 	switch v.Kind {
 	case Bucket:
 		e.state = v.Bucket.Later(e.state, bucketSaved(&v.Bucket, saved))
+		e.assumeBusy(&v.Bucket, now)
 	case Window:
 		t.restoreWindow(e.window(), v, now, saved, fresh)
 	default:
@@ -261,6 +262,7 @@ func (t *Table) mergeEntry(s *shard, e *entry, v *version, now int64, o Other, m
 			state = v.Bucket.Later(e.state, state)
 		}
 		e.state, e.watched = state, 0 // a yield cannot be taken back from another node's state
+		e.assumeBusy(&v.Bucket, now)
 	case Window:
 		t.mergeWindow(e.window(), v, now, t.windowSaved(v, saved), more, o.Exact)
 	case Unknown:
