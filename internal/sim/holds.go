@@ -178,7 +178,7 @@ func (n *Node) refilled(k *key, s *stake) int64 {
 func (n *Node) attribute(k *key, s *stake, due int64) {
 	if most := min(n.refilled(k, s), s.counts); most > due {
 		kept, known := n.engine.Charged(s.Maker, s.ID)
-		if !known && n.redated(k, due-s.counts) < 0 { // its refund is what no other hold accounts for
+		if !known && n.redated(k, s, due-s.counts) < 0 { // its refund is what no other hold accounts for
 			kept = s.counts
 			for _, c := range n.book.charged {
 				if n.w.spots[c.spot].key == k.index {
@@ -191,7 +191,7 @@ func (n *Node) attribute(k *key, s *stake, due int64) {
 	if delta := due - s.counts; delta != 0 {
 		n.book.held[k.index] += delta
 		at := n.w.spotOf(k.index, s.Start, s.Per)
-		if i := n.redated(k, delta); i < 0 {
+		if i := n.redated(k, s, delta); i < 0 {
 			n.book.charged = append(n.book.charged, amount{at, -delta})
 		} else {
 			if to := n.book.charged[i].spot; to != at {
@@ -205,8 +205,11 @@ func (n *Node) attribute(k *key, s *stake, due int64) {
 
 // redated returns the index of the charge that changed a hold's count by delta, or -1. It applies
 // after a change of the limit, when the engine moves holds to the windows of the new definition.
-func (n *Node) redated(k *key, delta int64) int {
-	for i, c := range slices.Backward(n.book.charged) { // records are applied after deltas
+func (n *Node) redated(k *key, s *stake, delta int64) int {
+	if i := slices.Index(n.book.charged, amount{n.w.spotOf(k.index, s.Start, s.Per), delta}); k.changed && i >= 0 {
+		return i
+	}
+	for i, c := range slices.Backward(n.book.charged) { // most records are applied after deltas
 		if k.changed && c.n == delta && n.w.spots[c.spot].key == k.index {
 			return i
 		}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
@@ -59,13 +60,13 @@ func noExpiry() Mutant {
 // lastToCome has of two versions of a ban the one stand that comes last: each that comes
 // is made newer than all before it.
 func lastToCome() Mutant {
-	version := byte(64)
+	var version uint64
 	return Mutant{Deliver: func(_ *World, _, _ *Node, data []byte) []byte {
 		for i := range data {
-			if at := i + 22; at < len(data) && isBan(data[i:]) && data[at] < 128 {
+			if at := i + 22; at+8 < len(data) && isBan(data[i:]) && data[at] == 0xcf {
 				data = slices.Clone(data)
-				version = max(64, (version+1)%128)
-				data[at] = version
+				version = max(version, binary.BigEndian.Uint64(data[at+1:])) + 1
+				binary.BigEndian.PutUint64(data[at+1:], version)
 			}
 		}
 		return data
