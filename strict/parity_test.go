@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
@@ -148,4 +149,22 @@ func TestRedisAnswersLikeMemory(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A node that has missed a refund must not take the emptied record for an expired one.
+func TestRefundIsNotRestored(t *testing.T) {
+	c := virtualClient{redistest.Start(t).Addr(), true}
+	testkit.Bubble(t, func(t *testing.T) {
+		var rigs [2]planRig
+		for i := range rigs {
+			node := c.node(t, "")
+			rigs[i] = planRig{t, node, node.Limiter(stint.PerDay(50).WithName("api").WithMode(stint.Strict))}
+			rigs[i].redefine(stint.PerDay(100))
+		}
+		rigs[0].charge(20)
+		_, err := rigs[1].l.Reset(bg, key)
+		noError(t, err)
+		time.Sleep(5 * time.Second)
+		rigs[0].wantRemaining(100)
+	})
 }

@@ -130,6 +130,8 @@ end
 for _, w in ipairs(asks) do
   local alg, q, s, raw, kind = w[1], w[2], w[3], w[5], w[6]
   local told, status, more = alg.answer(q, s), w.fits and PASSED or REFUSED, ''
+  -- After a change, a node that has missed a refund would restore a record that expired early.
+  local keep = q.changed and alg.rest(q, s) or 0
   if q.verb == GIVE then
     if q.reset and s.due > 0 then
       clearHolds(alg, q)
@@ -149,7 +151,7 @@ for _, w in ipairs(asks) do
   end
   local banned = s.ban > now
   if s.dirty or raw then
-    local ms = math.ceil((math.max(alg.rest(q, s), s.ban, s.due + GRACE) - now) / 1000) + SLACK
+    local ms = math.ceil((math.max(alg.rest(q, s), keep, s.ban, s.due + GRACE) - now) / 1000) + SLACK
     if s.dirty then
       local head = string.char(kind, 0)
       if banned or s.due > 0 then
