@@ -186,6 +186,7 @@ func (r *run) operate(s step) {
 	informed := r.inform(deciders, counters, s.hurried)
 	r.avoidBoundaries(counters...)
 	r.expireReference()
+	r.noteExpiredRecords(counters)
 	marginal := slices.ContainsFunc(counters, func(c *counter) bool { return r.marginal(c, s) })
 
 	began, done := time.Now(), make(chan answer, 1)
