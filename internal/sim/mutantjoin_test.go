@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"encoding/binary"
+	"testing"
 
 	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/table"
@@ -105,4 +106,32 @@ func fileWithoutHolds() Mutant {
 			}
 		}
 	}}
+}
+
+// discoveredLate has a node join under load, 300 ms before one of the members discovers it.
+func discoveredLate(seed uint64, m Mutant) error {
+	w := joiners(seed, 3, perSecond(1000, 1000))
+	w.Meet(Millisecond)
+	_ = w.Run(2 * Second)
+	w.crash(2)
+	w.nodes[0].down(w.nodes[2])
+	w.nodes[1].down(w.nodes[2])
+	w.opts.Mutant = m
+	w.Drive(Load{PerSecond: 300}, Second)
+	_ = w.Run(200 * Millisecond)
+	n := w.birth(2, Second-w.now, nil)
+	w.nodes[2] = n
+	for i, member := range w.nodes[:2] {
+		w.After(int64(i)*300*Millisecond, func() { n.meet(member); member.meet(n) })
+	}
+	_ = w.Run(Second)
+	return w.Quiet(10 * Second)
+}
+
+func TestJoinDiscoveredLate(t *testing.T) {
+	for seed := uint64(1); seed <= joinSeeds(); seed++ {
+		if err := discoveredLate(seed, Mutant{}); err != nil {
+			t.Error(err)
+		}
+	}
 }

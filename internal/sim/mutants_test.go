@@ -36,7 +36,7 @@ func TestMutants(t *testing.T) {
 		{"join: own drains go on top", ownLeftOut, tormented, "overspends|has counted|has left|left of key|taken|has applied"},
 		{"join: nothing in a chunk is unsent", unsentCut, tormented, "did not log it"},
 		{"join: none is not zero", noneIsZero, forgetful, "doubled"},
-		{"join: all hold their logs", everybodyHolds, tormented, "lost"},
+		{"join: all hold their logs", everybodyHolds, discoveredLate, "lost"},
 		{"join: the vector is of the same step", vectorBefore, tormented, "doubled|and has"},
 		{"file: the vector is of the same step", fileBefore, tormented, "doubled|and has"},
 		{"file: its rows count what is held", fileWithoutHolds, tormented, "counts a hold|charged|has left|has counted|left of key"},
