@@ -2,9 +2,13 @@ package main
 
 import (
 	"io"
+	"math"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/stint-go/stint/bench/internal/result"
+	"github.com/stint-go/stint/internal/arrivals"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
@@ -44,5 +48,23 @@ func TestClustersSmoke(t *testing.T) {
 	if t.Failed() {
 		m.accuracy.WriteText(t.Output())
 		m.cost.WriteText(t.Output())
+	}
+}
+
+func TestWorstShare(t *testing.T) {
+	s := scenarios(3, time.Second)[0]
+	fair := s.alone(1.0 / 3)
+	starved := slices.Clone(fair)
+	for i := range starved {
+		if starved[i].Server == 2 {
+			starved[i].Outcome = arrivals.Refused
+		}
+	}
+	for want, takes := range map[float64][]arrivals.Take{100: fair, 0: starved} {
+		log := &result.Log{Suite: "accuracy"}
+		s.judge(log, "peer", takes, nil)
+		if r, ok := result.Rows(log.Rows()).Find("accuracy", s.name, "peer", "share"); !ok || math.Abs(r.Value-want) > 1 {
+			t.Errorf("share = %v, %v, want %v", r.Value, ok, want)
+		}
 	}
 }

@@ -6,6 +6,7 @@
 // accuracy.csv records what each cluster allows under the same open-loop load:
 //
 //	admitted    takes allowed, as a percentage of those that one central bucket allows
+//	share       takes allowed by the worst node, as a percentage of an equal share of that bucket
 //	refused     takes denied while that bucket had capacity, on the same scale
 //	excess      peak overshoot: events above burst + rate·t in any interval, or above a window's limit
 //	bound       Stint's overshoot bound at that instant
