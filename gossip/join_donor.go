@@ -14,6 +14,7 @@ type outgoingTransfer struct {
 	chunk     // fields shared by all parts
 	bodies    [][]byte
 	sentParts int
+	sentAt    []int64 // by part
 }
 
 // retainLogFor retains all remaining log records for a joining node and sends it HOLDING.
@@ -125,14 +126,18 @@ func (g *Ledger) withRetired(holds []Held, from, to int) []Held {
 
 // sendChunk starts sending a snapshot, and its history if that is not nil.
 func (g *Ledger) sendChunk(now int64, l *link, m chunk, c *Chunk, history []byte) {
+	size := g.cfg.MaxFrame
+	if l.state == linkEstablished {
+		size = min(size, repairPartBytes*(1+l.repairWindow/32))
+	}
 	empty := encodeRowBody(now, nil, nil, nil)
-	bodies := encodeRows(now, c.Definitions, c.Rows, c.Holds, g.cfg.MaxFrame)
-	bodies = appendOverrideBodies(bodies, empty, c.Overrides, g.cfg.MaxFrame)
+	bodies := encodeRows(now, c.Definitions, c.Rows, c.Holds, size)
+	bodies = appendOverrideBodies(bodies, empty, c.Overrides, size)
 	if history != nil {
-		bodies = appendHistoryBodies(bodies, empty, history, c.Basis, g.cfg.MaxFrame)
+		bodies = appendHistoryBodies(bodies, empty, history, c.Basis, size)
 	}
 	m.Parts = len(bodies)
-	l.transfer = &outgoingTransfer{chunk: m, bodies: bodies}
+	l.transfer = &outgoingTransfer{chunk: m, bodies: bodies, sentAt: make([]int64, len(bodies))}
 	g.sendChunkParts(now, l, 0, false)
 }
 
@@ -144,9 +149,13 @@ func (g *Ledger) sendChunkParts(now int64, l *link, have int, again bool) {
 	}
 	h := header{kind: kindChunk, origin: g.cfg.Incarnation, peer: l.peer, session: l.session, nonce: l.nonce}
 	room := max(g.cfg.Window/(1+g.cfg.MaxFrame>>17), 1)
+	if l.state == linkEstablished {
+		room = max(l.repairWindow, 1)
+	}
 	for ; s.sentParts < min(have+room, len(s.bodies)); s.sentParts++ {
 		m := s.chunk
 		m.Part, m.Sent = s.sentParts, now
+		s.sentAt[m.Part] = now
 		if m.Part > 0 {
 			m.Numbers = nil
 		}

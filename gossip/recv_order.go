@@ -118,7 +118,7 @@ func (g *Ledger) resumeBatches(now int64) (next int64) {
 		}
 		if waiting {
 			for _, hash := range d.refunds {
-				g.Doubt(now, f.header.origin, hash)
+				g.Doubt(now, f.header.origin, hash, false)
 			}
 		}
 		*d = deferredBatches{frames: d.frames[1:], bytes: d.bytes - f.size - frameOverhead}

@@ -170,6 +170,9 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 		if s.started {
 			if len(s.parts.bodies) == 0 { // no batch is in flight
 				s.markCaughtUp(now)
+				if now-f.sent-s.delay.Value() <= lateAfter/4 {
+					s.repair.lateAt = 0
+				}
 			}
 			g.sendAck(h, s, f.sent, false)
 		}

@@ -3,6 +3,7 @@ package gossip
 import (
 	"math"
 	"math/bits"
+	"slices"
 )
 
 // A Replica is the table that [Ledger.Repair] compares with those of peers. Its methods may call
@@ -77,6 +78,8 @@ type repairState struct {
 	unsettledSince, unsettledUntil int64 // the current series of session starts and late batches
 	blockedSince, blockedAt        int64 // the current series of comparisons that needed lastResortDelay
 
+	lagging []uint64 // origins whose peerRepair.lateAt may be set
+
 	requesters []uint64 // peers that wait for a snapshot, oldest first
 	serveAt    int64    // no snapshot is served before this
 	inviteAt   int64    // no invitation is sent before this
@@ -96,6 +99,7 @@ type peerRepair struct {
 	invite  chunkSet // that the peer should compare with ours
 	retryAt int64
 
+	lateAt    int64 // when its last late batch arrived; 0 once it has caught up
 	confirmed bool  // the last comparison in this session found that it needs nothing from us
 	confirmAt int64 // when a leaving node may check that again
 }
@@ -116,6 +120,10 @@ func (g *Ledger) Repair(now int64, r Replica) (next int64) {
 	if p == nil || g.join != nil || g.alive == 0 {
 		g.abandonExchange(now)
 		return math.MaxInt64
+	}
+	if g.catchingUp(now) {
+		p.exchange = nil
+		return now + settleDelay
 	}
 	next = g.serveRequests(now, r)
 	if p.exchange != nil {
@@ -156,6 +164,29 @@ func (g *Ledger) compareSoon(now int64, peer uint64, chunks chunkSet) {
 	}
 }
 
+// setLagging records whether origin's latest batch was late.
+func (g *Ledger) setLagging(now int64, origin uint64, late bool) {
+	s := g.sources[origin]
+	s.repair.lateAt = 0
+	if !late {
+		return
+	}
+	s.repair.lateAt = now
+	if !slices.Contains(g.repair.lagging, origin) {
+		g.repair.lagging = append(g.repair.lagging, origin)
+	}
+}
+
+// catchingUp reports whether a backlog is still arriving. Repair would compete with it, and could
+// keep an overloaded node from ever recovering.
+func (g *Ledger) catchingUp(now int64) bool {
+	g.repair.lagging = slices.DeleteFunc(g.repair.lagging, func(origin uint64) bool {
+		s := g.sources[origin]
+		return s == nil || s.repair.lateAt == 0 || now-s.repair.lateAt > g.cfg.Timeout<<maxStalls || g.gone(origin)
+	})
+	return len(g.repair.lagging) > 0
+}
+
 // partner returns the receive state of l's peer if a comparison with it is possible, or nil.
 func (g *Ledger) partner(now int64, l *link) *source {
 	if l == nil || l.state != linkEstablished || !g.delivering(now, l.peer) || !g.sources[l.peer].repairs {
@@ -180,6 +211,10 @@ func (g *Ledger) startComparison(now int64, r Replica) (next int64) {
 		p.turn %= len(g.links)
 		l := g.links[p.turn]
 		if s := g.partner(now, l); s != nil && (s.repair.probe || s.repair.due != 0) {
+
+			if l.congested() || len(l.unacked) > 0 && now-l.unacked[0].firstAt > lateAfter {
+				s.repair.retryAt = now + settleDelay
+			}
 			if now >= s.repair.retryAt {
 				g.startExchange(now, r, l.peer, s)
 				return now
@@ -211,9 +246,7 @@ func (g *Ledger) nextRange(peer *peerRepair) (from, most int, whole bool) {
 	if peer.due != 0 {
 		from, to = bits.TrailingZeros64(uint64(peer.due)), bits.Len64(uint64(peer.due))
 	}
-	// A summary hides small differences, which are expected only for updates applied in time.
-	d := &g.repair.doubts[from]
-	whole = peer.whole&(1<<from) != 0 || len(d.late) > 0 && d.comparisons < maxDoubtCopies
+	whole = peer.whole&(1<<from) != 0 || g.repair.doubts[from].needsCopy()
 	return from, min(to-from, g.sameVectorRun(from)), whole
 }
 

@@ -164,7 +164,7 @@ func (g *Ledger) finishExchange(now int64, r Replica, s *source) error {
 		return nil
 	case !c.Whole:
 		s.repair.due |= affected
-		s.repair.whole |= chunks
+		s.repair.whole |= s.repair.due
 		return nil
 	default:
 		s.repair.due |= affected &^ chunks
@@ -246,7 +246,7 @@ func (g *Ledger) updateDoubts(now int64, s *source, c *Comparison) {
 		case c.relation == relationBehind:
 			*d = c.theirs[i]
 		case c.relation != relationEqual:
-		case c.Whole || len(d.late) == 0 || d.comparisons >= maxDoubtCopies:
+		case c.Whole || !d.needsCopy():
 			d.lower(now, &c.theirs[i])
 		default:
 			s.repair.due |= 1 << (c.From + i)

@@ -28,8 +28,9 @@ const (
 
 // doubt holds the levels of one chunk's keys.
 type doubt struct {
-	level doubtLevel          // of the keys that are not in late
-	late  map[uint64]struct{} // by hash
+	level  doubtLevel          // of the keys that are not in late
+	late   map[uint64]struct{} // by hash
+	slight bool                // for all of late, a sample is accurate enough
 
 	comparisons int   // since the last key was added
 	comparedAt  int64 // time of the first of them
@@ -39,6 +40,12 @@ func (d *doubt) any() bool { return d.level != doubtNone || len(d.late) > 0 }
 
 func (d doubt) anyLate() bool { return d.level == doubtLate || len(d.late) > 0 }
 
+// needsCopy reports whether a comparison should request all keys, because a summary hides small
+// differences.
+func (d *doubt) needsCopy() bool {
+	return len(d.late) > 0 && !d.slight && d.comparisons < maxDoubtCopies
+}
+
 func (d *doubt) of(hash uint64) doubtLevel {
 	if _, ok := d.late[hash]; ok {
 		return doubtLate
@@ -47,7 +54,7 @@ func (d *doubt) of(hash uint64) doubtLevel {
 }
 
 func (d *doubt) add(hash uint64) {
-	d.comparisons = 0
+	d.comparisons, d.slight = 0, false
 	switch {
 	case d.level == doubtLate:
 	case len(d.late) >= maxDoubtfulKeys:
@@ -80,11 +87,16 @@ func (r *repairState) markLate(hash uint64) chunkSet {
 }
 
 // Doubt reports that the caller may have applied origin's update of a key out of order, so that
-// [Ledger.Repair] prefers a peer's copy.
-func (g *Ledger) Doubt(now int64, origin, hash uint64) {
-	if g.repair != nil {
-		g.compareSoon(now, origin, g.repair.markLate(hash))
+// [Ledger.Repair] prefers a peer's copy. If slight is set, that is not worth copying the key's
+// chunk unless a routine comparison finds a difference.
+func (g *Ledger) Doubt(now int64, origin, hash uint64, slight bool) {
+	if g.repair == nil {
+		return
 	}
+	d := &g.repair.doubts[ChunkOf(hash)]
+	slight = slight && !d.needsCopy()
+	g.compareSoon(now, origin, g.repair.markLate(hash))
+	d.slight = slight
 }
 
 // outputMark is a position in the pending [Output].
@@ -152,6 +164,7 @@ func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []bod
 	if late {
 		chunks = g.markOutputLate(m)
 	}
+	g.setLagging(now, origin, late)
 	for i := m.records; i < len(g.out.Records); i++ {
 		r := &g.out.Records[i].New
 		if relayed := r.Writer != origin && !r.Cleared(); relayed && r.carriesUsage() {

@@ -170,13 +170,42 @@ func (g *Ledger) handleCompare(now int64, l *link, h header, m *compare) {
 	case t != nil && t.Request == m.Request && m.Have >= t.Parts:
 		l.transfer = nil
 	case t != nil && t.Request == m.Request:
-		g.sendChunkParts(now, l, m.Have, m.Again)
+		if l.adaptRepairWindow(now, m) {
+			g.sendChunkParts(now, l, m.Have, m.Again)
+		}
 	case m.Have == 0:
 		l.compare, l.transfer = m, nil
 		if !slices.Contains(g.repair.requesters, l.peer) {
 			g.repair.requesters = append(g.repair.requesters, l.peer)
 		}
 	}
+}
+
+// A response shares its stream with batches. Small parts, and a window that shrinks as soon as they
+// queue, keep it from delaying those on a slow link.
+const (
+	repairPartBytes   = 512 // with a small window
+	maxRepairWindow   = 256
+	maxRepairQueueing = 20_000_000 // ns
+)
+
+// adaptRepairWindow reports whether to send more parts now. If not, the peer repeats its request.
+func (l *link) adaptRepairWindow(now int64, m *compare) bool {
+	if m.Again || m.Have == 0 {
+		l.repairWindow /= 2
+		return true
+	}
+	queued := now - l.transfer.sentAt[m.Have-1] - l.roundTrip.Value()*5/4
+	switch {
+	case queued <= maxRepairQueueing/4, queued <= maxRepairQueueing && l.repairWindow >= 8:
+		l.repairWindow = min(l.repairWindow+1, maxRepairWindow)
+	case queued <= maxRepairQueueing:
+	case l.repairWindow > 0:
+		l.repairWindow--
+	default:
+		return queued <= 2*maxRepairQueueing
+	}
+	return true
 }
 
 // serveRequests responds to the oldest request whose numbers this node has reached, and returns

@@ -716,7 +716,7 @@ components:
         excess: {type: integer, format: int64, description: Recent overshoot in events.}
     Stats:
       type: object
-      required: [name, joining, alone, nodes, missing, keys, max_keys, table_bytes, evicted, overflowed, forgiven, unheld, lost, dropped, malformed, log_entries, log_bytes, holds, bans, overrides, limits_rejected, applied, gap_ms, skew_ms, limits, peers]
+      required: [name, joining, alone, nodes, missing, keys, max_keys, table_bytes, evicted, overflowed, forgiven, unheld, lost, repair, dropped, malformed, log_entries, log_bytes, holds, bans, overrides, limits_rejected, applied, gap_ms, skew_ms, limits, peers]
       properties:
         name: {type: string}
         joining: {type: boolean}
@@ -732,6 +732,15 @@ components:
         forgiven: {type: integer, format: int64, description: Discarded late usage.}
         unheld: {type: integer, format: int64, description: Dropped holds and bans.}
         lost: {type: integer, format: int64}
+        repair:
+          type: object
+          description: Results of comparing keys with peers.
+          required: [comparisons, recovered, unexplained, conflicts]
+          properties:
+            comparisons: {type: integer, format: int64}
+            recovered: {type: integer, format: int64, description: Corrections after missed or late updates.}
+            unexplained: {type: integer, format: int64, description: Corrections without a known cause.}
+            conflicts: {type: integer, format: int64, description: Keys that may have lost usage or a refund.}
         dropped: {type: integer, format: int64}
         malformed: {type: integer, format: int64}
         log_entries: {type: integer, format: int64}

@@ -165,9 +165,8 @@ func (x *reconciliation) compareHolds() {
 // sameStage reports whether the donor had reached our version of a hold, and either both nodes or
 // neither had processed its expiry.
 func (x *reconciliation) sameStage(h *holdState, held *gossip.Held) bool {
-	since := x.now - h.record.Until
-	expiring := h.record.Open && -second < since && since < 2*second+x.cfg.Sync
-	return !h.record.NewerThan(&held.Record) && !expiring
+	theirs := x.basis.holds[holdID{h.record.Maker, h.record.ID}]
+	return !h.record.NewerThan(&held.Record) && h.expired == theirs.expired
 }
 
 // adoptHolds makes the holds of replaced keys match the donor's rows.

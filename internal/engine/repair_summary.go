@@ -17,9 +17,10 @@ import (
 // for each. Sums, unlike hashes, stay close when buckets differ only by their clocks. The donor
 // responds with a sample: the keys of some cells whose sums differ.
 const (
-	keysPerCell = 16
-	maxCellBits = 16
-	sampleBytes = 8192
+	keysPerSummary = 512 // or one chunk, so that a pass takes at most 64 comparisons
+	keysPerCell    = 16
+	maxCellBits    = 16
+	sampleBytes    = 8192
 
 	minCheckedRetention = 60 * second // shorter-lived usage expires before a routine comparison reaches it
 )
@@ -88,6 +89,9 @@ func decodeLists(data []byte) (limits []uint64, values []uint32, err error) {
 
 // Summarize implements [gossip.Replica].
 func (r *replica) Summarize(now int64, peer uint64, from, most int, whole bool) (to int, data []byte) {
+	if !whole {
+		most = min(most, max(keysPerSummary*gossip.Chunks/max(r.size(), 1), 1))
+	}
 	to = from + r.chunksPerStep(most)
 	first, last := gossip.Range(from, to)
 	s := summary{age: now - r.born}

@@ -1,6 +1,8 @@
 package table
 
 import (
+	"sort"
+
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/window"
@@ -268,6 +270,11 @@ const maxDatingError = 500_000_000
 func (v *version) chargeLog(log *window.Log, now, at, n int64) {
 	if n < 0 && v.Log.Per() >= 100*maxDatingError {
 		from, to, missing := saturate.Sub(at, maxDatingError), saturate.Add(at, maxDatingError), n
+		if i := sort.Search(len(*log), func(i int) bool { return (*log)[i].At > at }); 0 < i && i < len(*log) {
+			if next := (*log)[i].At; next <= to && next-at < at-(*log)[i-1].At {
+				at = next
+			}
+		}
 		for _, e := range *log {
 			if from <= e.At && e.At <= to && missing < 0 {
 				at, missing = max(at, e.At), missing+e.N

@@ -50,9 +50,12 @@ func TestRetiringHoldsKeepsQueuedOverrides(t *testing.T) {
 			step()
 		}
 		c.Net.SetFaults(memnet.Faults{Delay: 150 * time.Millisecond})
+		for range 20 { // fills the send window
+			step()
+		}
 		for i := range overrides {
 			c.must(c.nodes[0].SetOverride(c.Context(), fmt.Sprint(i), c.limit, stint.Limit{Events: 7, Per: c.limit.Per}, time.Time{}))
-			if i%100 == 99 {
+			if i%500 == 499 {
 				step()
 			}
 		}
