@@ -253,12 +253,12 @@ func (g *Ledger) mergeRecord(now int64, origin uint64, r *Record) {
 	g.out.Records = append(g.out.Records, update)
 }
 
-// settleable reports whether an outlived record is a hold that callers can still settle, and that
-// cannot count twice: it has expired, or it arrives with the row that includes it.
+// settleable reports whether an outlived record is a hold that callers may still try to settle, and
+// that cannot count twice: it has expired, it is known, or it arrives with the row that includes it.
 func (g *Ledger) settleable(now int64, origin uint64, r *Record) bool {
 	withRow := origin == 0 || g.join != nil
 	retained := saturate.Sub(now, r.life) <= g.register.ttl
-	return g.repair != nil && r.Kind == RecordHold && r.Open && retained && (withRow || !r.Cleared())
+	return g.repair != nil && r.Kind == RecordHold && retained && (withRow || g.register.known[r.Key()] != nil || r.Open && !r.Cleared())
 }
 
 // outlived reports whether r is too old to enter a register.

@@ -75,8 +75,8 @@ func (c *Comparison) Corrected(r Resolution) {
 	}
 }
 
-// relate compares two coverages. deliverable reports whether the difference includes usage that
-// its origin may still deliver.
+// relate compares two coverages. deliverable reports whether an origin may still deliver some of
+// the usage that would be copied.
 func (g *Ledger) relate(x *exchange, ours, theirs coverage) (r relation, deliverable bool) {
 	withJournal := coverage{claims: maps.Clone(theirs.claims)}
 	for origin := range ours.claims {
@@ -101,7 +101,7 @@ func (g *Ledger) relate(x *exchange, ours, theirs coverage) (r relation, deliver
 	case sameImport && ours.merges < theirs.merges:
 		r = relationAhead
 	}
-	return r, toUs || toPeer
+	return r, toUs || toPeer && r == relationAhead
 }
 
 // after returns the lineage of a chunk that was reconciled with theirs.
@@ -156,7 +156,8 @@ func (g *Ledger) finishExchange(now int64, r Replica, s *source) error {
 		}
 		return nil
 	case c.relation == relationConflict && deliverable:
-		s.repair.due = 0 // a merge would lose usage that a link or another peer can still supply
+		s.repair.due = 0 // the peer can merge without skipping part of a live log
+
 		return nil
 	case (c.relation == relationConflict || deliverable) && !g.lastResort(now):
 		s.repair.due |= affected

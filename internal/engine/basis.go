@@ -60,7 +60,7 @@ func (b *Basis) Limits() []uint64 { return slices.Sorted(maps.Keys(b.limits)) }
 // addPausedLimits adds the limits that need their history to count a late delta.
 func (e *Engine) addPausedLimits(b *Basis) {
 	for id := range e.definitions {
-		if l := e.table.Lookup(id); l != nil && l.Paused() && len(l.History()) > 1 {
+		if l := e.table.Lookup(id); l != nil && (l.Paused() || l.Def().Strict) && len(l.History()) > 1 {
 			b.addLimit(l)
 		}
 	}

@@ -125,6 +125,7 @@ type Engine struct {
 	localBans   map[gossip.RecordKey]gossip.Record // bans on unshared limits
 	activeBans  int                                // len(localBans) after the last cleanup
 	definitions map[uint64]gossip.Definition       // local definitions take precedence over peers'
+	redefinedAt int64                              // when this node last changed one
 
 	lastLimit *table.Limit // lookup cache; deltas arrive grouped by limit
 	hashes    []uint64     // scratch space for applyDeltas
@@ -196,6 +197,9 @@ func (e *Engine) Define(now int64, defs ...gossip.Definition) {
 	e.ledger.Define(now, defs...)
 	clear(e.replica.skipped)
 	for _, d := range defs {
+		if old, ok := e.definitions[d.ID]; ok && old != d {
+			e.redefinedAt = now
+		}
 		e.definitions[d.ID] = d
 		e.extendRetention(d.ID)
 	}

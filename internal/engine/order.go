@@ -63,7 +63,8 @@ const normalDelay = 10_000_000
 // checkDelayed has keys compared with the origin of a batch that was held up, if their result may
 // depend on that. The ledger does so for all keys of a batch that is over a second late.
 func (e *Engine) checkDelayed(now int64, out *gossip.Output) {
-	if out.Origin == 0 || now-out.Logged <= e.ledger.Gap()+normalDelay {
+	prompt := now-out.Logged <= e.ledger.Gap()+normalDelay
+	if out.Origin == 0 || prompt && e.redefinedAt < out.Logged-e.cfg.Sync {
 		return
 	}
 	delay := now - out.Logged

@@ -240,6 +240,9 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 		x.skip(l)
 		return
 	}
+	if d.Higher && d.Lower && x.changedSince(x.now, l, o.Hash, x.now-memory(o.As)) {
+		d.Higher, d.Lower = d.HigherSum, !d.HigherSum // conversions can put the same events in different windows
+	}
 	wins := d.Higher || d.Lower && res == gossip.TakePeer
 	if wins {
 		x.outcome.Behind++
@@ -258,7 +261,7 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	if wins && !x.roundedApart(l, o.Hash, d) {
 		x.Corrected(res)
 	}
-	if d.Lower {
+	if d.Lower && x.Lacking() {
 		l.NoteReset(o.Hash) // an open reservation's events may be gone
 	}
 }

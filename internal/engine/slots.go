@@ -105,6 +105,9 @@ func (e *Engine) PeekOwnSlots(now int64, l *table.Limit, hash uint64, n int64) t
 func (e *Engine) fitSlots(now int64, l *table.Limit, hash uint64, n, used int64) table.Result {
 	def := l.DefFor(hash, now)
 	if def.Kind == table.Unlimited {
+		if _, ban := e.table.Used(l, hash, now); ban > 0 {
+			return table.Result{RetryAfter: ban}
+		}
 		return table.Result{OK: true, Remaining: math.MaxInt64}
 	}
 	capacity := def.Window.Events() // 0 if the key is blocked

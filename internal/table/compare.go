@@ -107,6 +107,7 @@ type Difference struct {
 	Higher, Lower bool
 	Absent        bool    // the key has no local entry
 	Events        float64 // the size of the difference
+	HigherSum     bool    // of a window's counts
 }
 
 // Compare reports how an exact [Table.Merge] of o would change the key's usage, beyond tol.
@@ -137,6 +138,7 @@ func (t *Table) Compare(l *Limit, now int64, o Other, tol Tolerance) (d Differen
 		a, b := t.activeCounts(*theirs.window(), v, now), t.activeCounts(*ours.window(), v, now)
 		d.Higher, d.Lower = a[0] > b[0] || a[1] > b[1], a[0] < b[0] || a[1] < b[1]
 		d.Events = float64(abs(a[0]-b[0])) + float64(abs(a[1]-b[1]))
+		d.HigherSum = a[0]-b[0] > b[1]-a[1] || a[0]-b[0] == b[1]-a[1] && a[0] > b[0]
 		return d
 	case Bucket:
 		by, slack = float64(max(theirs.state.At, now)-max(s.usageAt(&ours, v), now)), float64(tol.under(v))

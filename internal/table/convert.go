@@ -83,7 +83,7 @@ func (e *entry) convertRate(old, v *version, now int64) {
 	if e.state.At < now { // keep the time at which it filled up: late deltas depend on it
 		e.state = bucket.State{At: e.state.At}
 	} else {
-		e.state = old.Bucket.ConvertCapped(e.state, now, &v.Bucket, v.allowance(old))
+		e.state = old.Bucket.ConvertCapped(e.state, now, &v.Bucket, v.allowance(e.gen))
 	}
 	if e.unsent.N != 0 {
 		e.unsent.M = v.Bucket.RunFrom(e.unsent.N, old.Bucket.Start(e.unsent)).M
@@ -93,7 +93,7 @@ func (e *entry) convertRate(old, v *version, now int64) {
 // convertKind converts an entry to another algorithm or window alignment, by charging its
 // usage as a single delta at now.
 func (t *Table) convertKind(s *shard, e *entry, l *Limit, old, v *version, now int64) {
-	used := t.usedLocked(s, e, old, now)
+	used := v.carried(e.gen, t.usedLocked(s, e, old, now))
 	for _, r := range e.rows(old) {
 		if r.N != 0 {
 			t.spillLocked(s, row{l, e.hash, r})
@@ -105,23 +105,23 @@ func (t *Table) convertKind(s *shard, e *entry, l *Limit, old, v *version, now i
 		return
 	}
 	r := t.mark(v, now)
-	r.N = v.carried(old, used)
+	r.N = used
 	t.chargeEntry(s, e, v, now, r, bucket.Never)
 }
 
-// allowance returns the debt, in events, that usage permitted by old can cause in the bucket v. A
+// allowance returns the debt, in events, that permitted usage can cause in the bucket v. A
 // change of plan causes none. A change of the limit may be reverted, so it keeps one more burst.
-func (v *version) allowance(old *version) int64 {
-	if v.gen == overrideGen || old.gen == overrideGen {
+func (v *version) allowance(oldGen uint16) int64 {
+	if v.gen == overrideGen || oldGen == overrideGen {
 		return 0
 	}
 	return v.capacity
 }
 
 // carried returns how much of another algorithm's usage counts under v.
-func (v *version) carried(old *version, used int64) int64 {
+func (v *version) carried(oldGen uint16, used int64) int64 {
 	if v.Kind == Bucket {
-		return min(used, saturate.Add(v.capacity, v.allowance(old)))
+		return min(used, saturate.Add(v.capacity, v.allowance(oldGen)))
 	}
 	return used
 }

@@ -43,7 +43,7 @@ type exemption string
 const (
 	concurrent    exemption = "both sides changed the key"
 	noCopy        exemption = "no copy is certain to have survived"
-	mergedByMax   exemption = "a refund or conversion met a merge by maximum"
+	mergedByMax   exemption = "no node had all updates, and a merge by maximum could lose one"
 	replayedLate  exemption = "both sides acted, and the only complete copy applied a refund or conversion late"
 	lostResponse  exemption = "the owner's response was lost"
 	noBorrowing   exemption = "a reservation fell back to shared mode, which does not borrow"
@@ -166,7 +166,8 @@ func (r *run) noteConflicts(group []*node) (found bool) {
 				why, found, r.diverged = mergedByMax, true, true
 			}
 			for _, u := range a.knows.without(b.knows) {
-				if !u.adds {
+				split := why == mergedByMax && slices.ContainsFunc(b.knows.without(a.knows), func(v *update) bool { return v.counter == u.counter })
+				if !u.adds || split {
 					r.exempt(u.counter, why)
 				}
 			}

@@ -297,6 +297,10 @@ func (r *run) noteChange(c *counter, s step, origins []*node, began time.Time) {
 	}
 	end := began.Add(s.duration)
 	if s.duration > 0 {
+		near := func(t time.Time) bool { return t.Sub(end).Abs() <= r.lag(c) }
+		if s.action == hold && slices.ContainsFunc(c.overrideEnds, near) || s.action == override && slices.ContainsFunc(c.deadlines, near) {
+			r.exempt(c, closeDecision) // nodes notice a hold's expiry up to a sync interval late
+		}
 		c.deadlines = append(c.deadlines, end)
 	}
 	switch s.action {
@@ -306,7 +310,7 @@ func (r *run) noteChange(c *counter, s step, origins []*node, began time.Time) {
 			r.timers = append(r.timers, time.AfterFunc(time.Until(at), r.expireReference))
 		}
 	case override:
-		c.changes = append(c.changes, end)
+		c.changes, c.overrideEnds = append(c.changes, end), append(c.overrideEnds, end)
 		c.countsUnder(r.parse(s.rate))
 		c.countsUnder(r.reference.limiters[c.limit].LimitFor(c.key))
 	}

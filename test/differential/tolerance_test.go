@@ -18,12 +18,13 @@ type counter struct {
 	holds        []*heldPair
 	reservations []*reservedPair
 
-	refill     float64         // the highest rate, per second, at which its usage has decayed continuously
-	roundings  int64           // operations that have rounded such usage to whole events
-	delay      time.Duration   // the longest time by which the cluster acted after the reference
-	deadlines  []time.Time     // ends of holds, bans and overrides
-	changes    []time.Time     // when events may have entered a sliding log
-	logPeriods []time.Duration // after which they leave it
+	refill       float64       // the highest rate, per second, at which its usage has decayed continuously
+	roundings    int64         // operations that have rounded such usage to whole events
+	delay        time.Duration // the longest time by which the cluster acted after the reference
+	deadlines    []time.Time   // ends of holds, bans and overrides
+	overrideEnds []time.Time
+	changes      []time.Time     // when events may have entered a sliding log
+	logPeriods   []time.Duration // after which they leave it
 }
 
 func (c *counter) String() string { return counterName(c.index) }
