@@ -149,7 +149,14 @@ func (w *World) slack(k *key) float64 {
 
 // slack is that and what it is worth that a node may have taken a file to be older or
 // newer than it was.
-func (n *Node) slack(k *key) float64 { return n.w.slack(k) + k.rate(n.book.off[k.index]) }
+func (n *Node) slack(k *key) float64 {
+	off := n.book.off[k.index]
+	early := k.rate(off)
+	if from := n.w.now - k.Per; k.log() && off > 0 { // the events of one take expire together
+		early = max(early, float64(k.moments.since(from)-k.moments.since(from+off)))
+	}
+	return n.w.slack(k) + early
+}
 
 // forgiven is how many events of charges a node has cut off so far, or was not told of;
 // each time part of one may have gone with them.
