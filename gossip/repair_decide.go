@@ -136,6 +136,9 @@ func (g *Ledger) finishExchange(now int64, r Replica, s *source) error {
 		s.repair.probe, p.nextChunk = false, c.To%Chunks
 	}
 	p.resumeAt = now + pauseAfter(&c.Chunk)
+	if queued := now - x.startedAt - 2*c.RoundTrip; queued > maxRepairQueueing && !c.Whole {
+		p.resumeAt += min(8*queued, settleDelay/2) // back-to-back samples could fill a slow link
+	}
 	p.stats.Comparisons++
 
 	retired := g.mergeRegisters(now, s, c)

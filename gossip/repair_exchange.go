@@ -20,7 +20,7 @@ type exchange struct {
 	unsure        map[uint64]bool // hashes whose journal entries may not match the table
 	transfer      incomingTransfer
 
-	retryAt, progressAt int64
+	startedAt, retryAt, progressAt int64
 }
 
 // journalEntry is a delta in local time, and the log records that it came from.
@@ -61,7 +61,7 @@ func (g *Ledger) startExchange(now int64, r Replica, peer uint64, s *source) {
 	to, summary := r.Summarize(now, peer, from, most, whole)
 	x := &exchange{
 		peer: peer, session: s.session, probe: s.repair.due == 0,
-		start: g.coverage(now, from), unsure: make(map[uint64]bool), progressAt: now,
+		start: g.coverage(now, from), unsure: make(map[uint64]bool), startedAt: now, progressAt: now,
 	}
 	p.request++
 	x.request = compare{
