@@ -90,26 +90,25 @@ func (e *Engine) dropDuplicateRefunds(now int64, resets []*gossip.Reset, deltas 
 			duplicates[keyOfReset(r)] = saturate.Add(duplicates[keyOfReset(r)], n)
 		}
 	}
-	for i := len(deltas) - 1; i >= 0 && len(duplicates) > 0; i-- { // earlier time slices may have expired
-		c := &deltas[i]
-		key := resetKey{keyID: keyID{c.Limit, c.Hash}}
-		if c.Per != 0 {
-			key.start, key.per = c.Start, c.Per
-		}
-		n, ok := duplicates[key]
-		if !ok {
-			continue
-		}
-		delete(duplicates, key)
-		n = saturate.Add(c.N, n)
-		if l := e.table.Lookup(c.Limit); l != nil && c.Per == 0 {
-			if def := l.UsageDef(c.Hash, e.clockAt); def.Kind == table.Bucket { // keep the run's effect on a full bucket
-				run := def.Bucket.RunFrom(c.N, c.Start)
-				run.N = n
-				c.Start = def.Bucket.Start(run)
+	// A key can have several time slices. The duplicate cancels their refunds, and the newest
+	// slice, which cannot have expired, gets the rest.
+	for _, refundsOnly := range []bool{true, false} {
+		for i := len(deltas) - 1; i >= 0 && len(duplicates) > 0; i-- {
+			c := &deltas[i]
+			key := keyOfDelta(c)
+			n := duplicates[key]
+			if refundsOnly {
+				n = max(min(n, saturate.Sub(0, c.N)), 0)
+			}
+			if n == 0 {
+				continue
+			}
+			e.addToDelta(c, n)
+			duplicates[key] -= n
+			if duplicates[key] == 0 {
+				delete(duplicates, key)
 			}
 		}
-		c.N = n
 	}
 	for _, r := range resets { // later takes canceled the refund, so there is no delta
 		if n := duplicates[keyOfReset(r)]; n != 0 {
@@ -124,6 +123,19 @@ func (e *Engine) dropDuplicateRefunds(now int64, resets []*gossip.Reset, deltas 
 	return deltas
 }
 
+// addToDelta adds n events to c, and keeps a run's effect on a full bucket.
+func (e *Engine) addToDelta(c *gossip.Charge, n int64) {
+	n = saturate.Add(c.N, n)
+	if l := e.table.Lookup(c.Limit); l != nil && c.Per == 0 {
+		if def := l.UsageDef(c.Hash, e.clockAt); def.Kind == table.Bucket {
+			run := def.Bucket.RunFrom(c.N, c.Start)
+			run.N = n
+			c.Start = def.Bucket.Start(run)
+		}
+	}
+	c.N = n
+}
+
 // resetKey identifies a key, or one of its windows.
 type resetKey struct {
 	keyID
@@ -131,6 +143,13 @@ type resetKey struct {
 }
 
 func keyOfReset(r *gossip.Reset) resetKey { return resetKey{keyID{r.Limit, r.Hash}, r.Start, r.Per} }
+
+func keyOfDelta(c *gossip.Charge) resetKey {
+	if c.Per == 0 {
+		return resetKey{keyID: keyID{c.Limit, c.Hash}}
+	}
+	return resetKey{keyID{c.Limit, c.Hash}, c.Start, c.Per}
+}
 
 const (
 	resetsPerKey   = 32      // remembered in addition to one for each node
