@@ -22,7 +22,6 @@ type deferredBatches struct {
 	frames  []*frame
 	bytes   int
 	follows []wordPair // of the first frame
-	refunds []uint64   // hashes of its refunds that would be discarded
 	until   int64
 }
 
@@ -51,12 +50,18 @@ func mergeFollows(first, second []wordPair) []wordPair {
 	return second
 }
 
-// awaits reports whether any of the given log records is still on its way to this node.
-func (g *Ledger) awaits(now int64, follows []wordPair) bool {
-	return slices.ContainsFunc(follows, func(p wordPair) bool {
+// lacks reports whether any of the given log records has not been applied, and whether one of those
+// is on its way to this node.
+func (g *Ledger) lacks(now int64, follows []wordPair) (missing, expected bool) {
+	for _, p := range follows {
 		s := g.sources[p.key]
-		return s != nil && s.cursor < p.value && g.delivering(now, p.key)
-	})
+		if p.key == g.cfg.Incarnation || s != nil && s.applied.lowest() >= p.value {
+			continue
+		}
+		missing = true
+		expected = expected || g.delivering(now, p.key)
+	}
+	return missing, expected
 }
 
 // orderBatch passes a batch to handleBatch, now or once the usage that it refunds has arrived.
@@ -80,23 +85,35 @@ func (g *Ledger) orderBatch(now int64, s *source, f *frame) error {
 
 // waitFor returns what the batch f must wait for, or nil.
 func (g *Ledger) waitFor(now int64, s *source, f *frame) *deferredBatches {
-	if g.repair == nil || g.cfg.Overdraws == nil || !s.started || f.batch.From != s.cursor || f.batch.Parts != 1 {
+	if g.repair == nil || g.cfg.Overdraws == nil || !s.started || f.batch.From != s.cursor || f.batch.Part != 0 {
 		return nil
 	}
 	follows := decodeFollows(f.body)
-	if !g.awaits(now, follows) {
+	if _, expected := g.lacks(now, follows); !expected {
 		return nil
 	}
-	d := &deferredBatches{follows: follows, until: min(f.sent+s.delay.Value(), now) + maxDeferral}
-	_, err := decodeBody(f.body, func(e Entry) {
-		if e.orderedRefund() && g.cfg.Overdraws(e) {
-			d.refunds = append(d.refunds, e.Hash)
+	overdraws := false
+	_, err := decodeBody(f.body, func(e Entry) { overdraws = overdraws || e.orderedRefund() && g.cfg.Overdraws(e) })
+	if err != nil || !overdraws {
+		return nil
+	}
+	return &deferredBatches{follows: follows, until: min(f.sent+s.delay.Value(), now) + maxDeferral}
+}
+
+// doubtOvertaking marks the keys whose refunds are about to be applied before the usage that they
+// refund. body is one of their batch.
+func (g *Ledger) doubtOvertaking(now int64, origin uint64, body []byte, deltas []Charge) {
+	if g.repair == nil || g.cfg.Overdraws == nil {
+		return
+	}
+	if missing, _ := g.lacks(now, decodeFollows(body)); !missing {
+		return
+	}
+	for i := range deltas {
+		if e := deltas[i].Entry; e.orderedRefund() && g.cfg.Overdraws(e) {
+			g.raiseDoubt(now, origin, e.Hash, doubtLate, false)
 		}
-	})
-	if err != nil || len(d.refunds) == 0 {
-		return nil
 	}
-	return d
 }
 
 // resumeBatches applies a deferred batch whose wait is over, and returns the next deadline. It
@@ -106,20 +123,15 @@ func (g *Ledger) resumeBatches(now int64) (next int64) {
 	g.deferring = slices.DeleteFunc(g.deferring, func(s *source) bool { return s.deferred == nil })
 	for _, s := range g.deferring {
 		d := s.deferred
-		f, waiting := d.frames[0], g.awaits(now, d.follows)
+		f := d.frames[0]
 		if d.follows == nil {
 			if own := g.waitFor(now, s, f); own != nil {
-				d.follows, d.refunds, d.until, waiting = own.follows, own.refunds, own.until, true
+				d.follows, d.until = own.follows, own.until
 			}
 		}
-		if waiting && now < d.until {
+		if _, expected := g.lacks(now, d.follows); expected && now < d.until {
 			next = min(next, d.until)
 			continue
-		}
-		if waiting {
-			for _, hash := range d.refunds {
-				g.Doubt(now, f.header.origin, hash, false)
-			}
 		}
 		*d = deferredBatches{frames: d.frames[1:], bytes: d.bytes - f.size - frameOverhead}
 		if len(d.frames) == 0 {

@@ -57,7 +57,7 @@ func (c *Comparison) Resolve(hash uint64) Resolution {
 		return KeepLocal
 	case ours > theirs:
 		return TakePeer
-	case ours == doubtLate:
+	case ours != doubtNone && ours != doubtRestored:
 		return TakeHigher
 	}
 	return ExpectEqual

@@ -1,8 +1,6 @@
 package gossip
 
 import (
-	"maps"
-
 	"github.com/stint-go/stint/internal/saturate"
 )
 
@@ -15,8 +13,10 @@ type doubtLevel uint8
 
 const (
 	doubtNone     doubtLevel = iota
+	doubtCrossed             // a prompt update may have crossed a change of the key's definition
 	doubtRestored            // read from a state file, so changes during the downtime applied late
-	doubtLate                // an update was applied late
+	doubtDelayed             // an update whose order matters was held up
+	doubtLate                // an update was over lateAfter old, or overtook one that it depends on
 )
 
 const (
@@ -28,9 +28,9 @@ const (
 
 // doubt holds the levels of one chunk's keys.
 type doubt struct {
-	level  doubtLevel          // of the keys that are not in late
-	late   map[uint64]struct{} // by hash
-	slight bool                // for all of late, a sample is accurate enough
+	level  doubtLevel            // the lowest of any key
+	late   map[uint64]doubtLevel // by hash
+	slight bool                  // for all of late, a sample is accurate enough
 
 	comparisons int   // since the last key was added
 	comparedAt  int64 // time of the first of them
@@ -46,34 +46,34 @@ func (d *doubt) needsCopy() bool {
 	return len(d.late) > 0 && !d.slight && d.comparisons < maxDoubtCopies
 }
 
-func (d *doubt) of(hash uint64) doubtLevel {
-	if _, ok := d.late[hash]; ok {
-		return doubtLate
-	}
-	return d.level
-}
+func (d *doubt) of(hash uint64) doubtLevel { return max(d.level, d.late[hash]) }
 
-func (d *doubt) add(hash uint64) {
+// add raises a key's level.
+func (d *doubt) add(hash uint64, level doubtLevel) {
 	d.comparisons, d.slight = 0, false
 	switch {
 	case d.level == doubtLate:
 	case len(d.late) >= maxDoubtfulKeys:
 		d.level, d.late = doubtLate, nil
 	case d.late == nil:
-		d.late = map[uint64]struct{}{hash: {}}
+		d.late = map[uint64]doubtLevel{hash: level}
 	default:
-		d.late[hash] = struct{}{}
+		d.late[hash] = max(d.late[hash], level)
 	}
 }
 
 // lower gives each key the lower of its levels here and in other, after the better copy has won.
 func (d *doubt) lower(now int64, other *doubt) {
-	if d.level == doubtLate {
-		d.late = other.late
-	} else {
-		maps.DeleteFunc(d.late, func(hash uint64, _ struct{}) bool { return other.of(hash) != doubtLate })
+	late := make(map[uint64]doubtLevel)
+	floor := min(d.level, other.level)
+	for _, listed := range []map[uint64]doubtLevel{d.late, other.late} {
+		for hash := range listed {
+			if level := min(d.of(hash), other.of(hash)); level > floor {
+				late[hash] = level
+			}
+		}
 	}
-	d.level = min(d.level, other.level)
+	d.level, d.late = floor, late
 	if d.comparisons == 0 {
 		d.comparedAt = now
 	}
@@ -82,21 +82,31 @@ func (d *doubt) lower(now int64, other *doubt) {
 
 // markLate records that an update of a key was applied late, and returns the bit of its chunk.
 func (r *repairState) markLate(hash uint64) chunkSet {
-	r.doubts[ChunkOf(hash)].add(hash)
+	r.doubts[ChunkOf(hash)].add(hash, doubtLate)
 	return 1 << ChunkOf(hash)
 }
 
 // Doubt reports that the caller may have applied origin's update of a key out of order, so that
-// [Ledger.Repair] prefers a peer's copy. If slight is set, that is not worth copying the key's
-// chunk unless a routine comparison finds a difference.
-func (g *Ledger) Doubt(now int64, origin, hash uint64, slight bool) {
+// [Ledger.Repair] prefers a peer's copy. delayed says that the update was held up, which makes this
+// copy worse than one that received it promptly. If slight is set, the doubt is not worth copying
+// the key's chunk unless a routine comparison finds a difference.
+func (g *Ledger) Doubt(now int64, origin, hash uint64, delayed, slight bool) {
+	level := doubtCrossed
+	if delayed {
+		level = doubtDelayed
+	}
+	g.raiseDoubt(now, origin, hash, level, slight)
+}
+
+func (g *Ledger) raiseDoubt(now int64, origin, hash uint64, level doubtLevel, slight bool) {
 	if g.repair == nil {
 		return
 	}
 	d := &g.repair.doubts[ChunkOf(hash)]
 	slight = slight && !d.needsCopy()
-	g.compareSoon(now, origin, g.repair.markLate(hash))
+	d.add(hash, level)
 	d.slight = slight
+	g.compareSoon(now, origin, 1<<ChunkOf(hash))
 }
 
 // outputMark is a position in the pending [Output].

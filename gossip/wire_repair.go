@@ -53,7 +53,7 @@ func (m *invite) encode(e *encoder) {
 
 // history accompanies the applied numbers of a snapshot, in a CHUNK or a state file.
 //
-//	[merges, importedAt, abridged, uniform, [[origin, lastUsage, live, [from, to…]]…], [[chunk, level, [hash…]]…], detail]
+//	[merges, importedAt, abridged, uniform, [[origin, lastUsage, live, [from, to…]]…], [[chunk, level, [hash, level…]]…], detail]
 type history struct {
 	coverage
 	abridged bool    // only live origins are listed, because the request's digest matched
@@ -91,8 +91,11 @@ func (h *history) encode() []byte {
 	for _, i := range doubtful {
 		e.array(3)
 		e.uint(uint64(i), uint64(h.doubts[i].level))
-		e.array(len(h.doubts[i].late))
-		e.uint(slices.Sorted(maps.Keys(h.doubts[i].late))...)
+		late := h.doubts[i].late
+		e.array(2 * len(late))
+		for _, hash := range slices.Sorted(maps.Keys(late)) {
+			e.uint(hash, uint64(late[hash]))
+		}
 	}
 	e.bin(append([]byte{}, h.detail...))
 	return e.bytes()
@@ -118,15 +121,15 @@ func decodeHistory(data []byte, numbers []originSeq, chunks int, wall int64) (*h
 		d.claim(h.claims)
 	}
 	for n := d.array(4); n > 0 && d.err == nil; n-- {
-		fields, i, level, hashes := d.array(1), d.small(), d.uint(), d.uints()
+		fields, i, level, keys := d.array(1), d.small(), d.uint(), d.uints()
 		d.skip(fields - 3)
-		if i >= chunks {
+		if i >= chunks || len(keys)%2 != 0 {
 			d.fail("range")
 			break
 		}
 		h.doubts[i].level = doubtLevel(min(level, uint64(doubtLate)))
-		for _, hash := range hashes {
-			h.doubts[i].add(hash)
+		for key := range slices.Chunk(keys, 2) {
+			h.doubts[i].add(key[0], doubtLevel(min(key[1], uint64(doubtLate))))
 		}
 	}
 	h.detail = d.bin()

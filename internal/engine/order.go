@@ -75,7 +75,7 @@ func (e *Engine) checkDelayed(now int64, out *gossip.Output) {
 		}
 		redated := delay > e.cfg.Sync && l.UsageDef(hash, now).Kind == table.Log // by coalescing
 		if unordered && delay > e.cfg.Sync/2 || redated || e.changedSince(now, l, hash, out.Logged-e.cfg.Sync) {
-			e.ledger.Doubt(now, out.Origin, hash, e.size() > keysPerSummary)
+			e.ledger.Doubt(now, out.Origin, hash, !prompt, e.size() > keysPerSummary)
 		}
 	}
 	for _, o := range out.Overrides {

@@ -99,6 +99,7 @@ func (r *replica) Reconcile(now int64, c *gossip.Comparison) (gossip.Outcome, er
 		full:       stats.Keys >= stats.MaxKeys-stats.MaxKeys/100,
 		donorLacks: make(rows), unsettled: make(map[keyID]bool), replaced: make(map[keyID]bool),
 	}
+	r.expire(now) // as the donor did before its snapshot
 	x.basis = r.basisOf(now, &c.Chunk)
 	r.inheritLimits(x.basis, false)
 	r.processOutput(now)

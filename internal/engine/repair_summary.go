@@ -149,6 +149,7 @@ func (r *replica) Snapshot(now int64, from, most int, data []byte) (c gossip.Chu
 	if err != nil {
 		return c, nil, err
 	}
+	r.expire(now)
 	c = gossip.Chunk{From: from, To: from + r.chunksPerStep(most), Wall: r.table.Wall(0)}
 	if !s.whole() {
 		cells := r.sample(now, &c, &s)

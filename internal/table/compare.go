@@ -74,9 +74,11 @@ func (t *Table) measureEntry(s *shard, e *entry, v *version, now int64, tol Tole
 		counts := t.activeCounts(w, v, now)
 		return uint32((uint64(counts[0])*0x9e3779b97f4a7c15 + uint64(counts[1])*0xbf58476d1ce4e5b9) * (e.hash | 1) >> 32)
 	}
-	weight, _ := logWeight(s.events(e), v, now)
-	unsent, _ := logWeight(window.Log{{At: e.log().last, N: e.log().unsent}}, v, now)
-	return uint32(int64((weight - unsent) / float64(v.capacity) / float64(step)))
+	weight, events := logWeight(s.events(e), v, now)
+	unsentWeight, unsent := logWeight(window.Log{{At: e.log().last, N: e.log().unsent}}, v, now)
+	weight, events = weight-unsentWeight, events-unsent
+	// The first term follows the number of events, and the second their age even if they are few.
+	return uint32(int64((weight/float64(v.capacity) + weight/max(events, 1)) / float64(step)))
 }
 
 // activeCounts returns the counts of the current window and, if it slides, of the previous one.

@@ -122,7 +122,8 @@ func (r *run) history(c *counter) string {
 		}
 		fmt.Fprintf(&steps, "%s  %s\n", line.at.UTC().Format(time.StampMilli), fmt.Sprint(line.parts...))
 	}
-	fmt.Fprintf(&b, "nodes A, B, C; mode %v; default settings %v; slow link A-C %v\n", r.mode, r.defaults, r.slowLink)
+	fmt.Fprintf(&b, "nodes A, B, C; mode %v; default settings %v; slow link A-C %v; both sides act %v\n",
+		r.mode, r.defaults, r.slowLink, r.bothSides)
 	for i, rate := range r.limits {
 		if strings.Contains(steps.String(), limitName(i)) {
 			fmt.Fprintf(&b, "%s = %s\n", limitName(i), rate)
