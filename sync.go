@@ -55,7 +55,7 @@ func (n *Node) stepLocked() {
 	} else {
 		n.wakeAt = n.engine.Step(now)
 	}
-	n.owner.Connect()
+	n.owner.Connect(now)
 	if n.acked != nil && n.mayLeaveLocked() {
 		close(n.acked)
 		n.acked = nil

@@ -109,3 +109,13 @@ func (d *decoder) wall() (w wallOffset) {
 	w.Known = d.err == nil
 	return w
 }
+
+// ClockOffset returns what to add to a peer's monotonic time to get the local one. It errs late, by
+// the minimum network delay. ok is false unless the peer has [Config.Repairs].
+func (g *Ledger) ClockOffset(peer uint64) (offset int64, ok bool) {
+	s := g.sources[peer]
+	if s == nil || !s.repairs || s.delay.Empty() {
+		return 0, false
+	}
+	return s.delay.Value(), true
+}

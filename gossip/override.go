@@ -143,6 +143,9 @@ func (g *Ledger) mergeOverride(origin uint64, o *Override) (stored bool) {
 	if g.cfg.MaxOverrides == 0 || old != nil && !o.newerThan(old) {
 		return false
 	}
+	if old != nil && old.Version == o.Version && old.Writer == o.Writer && o.Until <= g.overrides.wall+lateAfter {
+		return false // it has expired here, and is about to at the sender
+	}
 	if !g.overrideFits(old, o, 2*g.cfg.MaxOverrides) {
 		if g.register.dropped++; !g.overridesFullLogged {
 			g.overridesFullLogged = true
@@ -212,6 +215,7 @@ const overridesPerSweep = 16_384
 // ExpireOverrides ends some of the overrides that have expired by the cluster time wall, and
 // forgets those that ended [Config.MaxMemory] before it. Call it regularly.
 func (g *Ledger) ExpireOverrides(wall int64) {
+	g.overrides.wall = wall
 	if g.repair != nil && g.overrides.keepUntil == 0 {
 		g.overrides.keepUntil = saturate.Add(wall, g.cfg.PartitionMemory)
 	}

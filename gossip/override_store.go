@@ -27,6 +27,7 @@ type overrideStore struct {
 	// No removal is forgotten by age before this cluster time. After a long shutdown, peers may
 	// start from older state files.
 	keepUntil int64
+	wall      int64 // cluster time of the last expiry
 }
 
 type overrideRange struct {
@@ -177,4 +178,10 @@ func (r *overrideRange) oldestRemoval() int64 {
 		}
 	}
 	return oldest
+}
+
+// supersedes reports whether the store has a later version than o.
+func (s *overrideStore) supersedes(o *Override) bool {
+	known := s.get(o.Limit, o.Hash)
+	return known != nil && known.Version > o.Version
 }

@@ -38,6 +38,7 @@ func TestOverrideEndedByWrongClockReturns(t *testing.T) {
 	if b.ExpireOverrides(2000); b.Override(1, 7).Rate != nil {
 		t.Fatal("the override did not expire")
 	}
+	b.ExpireOverrides(-2 * lateAfter) // the clock is corrected
 	a.open(b)
 	if w.settle(); b.Override(1, 7).Text() != "1/s" {
 		t.Error("a new session did not restore the override")

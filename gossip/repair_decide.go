@@ -4,7 +4,6 @@ import (
 	"errors"
 	"maps"
 	"math"
-	"slices"
 )
 
 // A Comparison is a peer's snapshot for [Replica.Reconcile]. Own lists the deltas of all origins
@@ -215,11 +214,7 @@ func (g *Ledger) lastResort(now int64) bool {
 // coverage. It returns the holds that the donor has retired.
 func (g *Ledger) mergeRegisters(now int64, s *source, c *Comparison) serialSet {
 	m, wall := g.outputMark(), now+c.Wall
-	expiring := func(o *Override) bool {
-		old := g.overrides.get(o.Limit, o.Hash)
-		return old != nil && old.Version == o.Version && o.Until <= wall+lateAfter
-	}
-	g.mergeOverrides(now, c.Donor, s, slices.DeleteFunc(slices.Clone(c.Overrides), expiring))
+	g.mergeOverrides(now, c.Donor, s, c.Overrides)
 	retired := g.mergeHolds(now, s, g.repair.exchange.transfer.SnapshotAt, &c.Chunk)
 	g.markOutputLate(m)
 

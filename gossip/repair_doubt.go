@@ -51,6 +51,9 @@ func (d *doubt) of(hash uint64) doubtLevel { return max(d.level, d.late[hash]) }
 // add raises a key's level.
 func (d *doubt) add(hash uint64, level doubtLevel) {
 	d.comparisons, d.slight = 0, false
+	if d.level == doubtRestored {
+		level = max(level, doubtDelayed) // or it would not differ from the other keys
+	}
 	switch {
 	case d.level == doubtLate:
 	case len(d.late) >= maxDoubtfulKeys:
@@ -87,12 +90,14 @@ func (r *repairState) markLate(hash uint64) chunkSet {
 }
 
 // Doubt reports that the caller may have applied origin's update of a key out of order, so that
-// [Ledger.Repair] prefers a peer's copy. delayed says that the update was held up, which makes this
-// copy worse than one that received it promptly. If slight is set, the doubt is not worth copying
-// the key's chunk unless a routine comparison finds a difference.
-func (g *Ledger) Doubt(now int64, origin, hash uint64, delayed, slight bool) {
+// [Ledger.Repair] prefers a copy that applied it sooner. heldUp is how much longer than normal the
+// update took, in nanoseconds. If slight is set, the doubt is not worth copying the key's chunk
+// unless a routine comparison finds a difference.
+func (g *Ledger) Doubt(now int64, origin, hash uint64, heldUp int64, slight bool) {
 	level := doubtCrossed
-	if delayed {
+	if heldUp > lateAfter {
+		level = doubtLate
+	} else if heldUp > 0 {
 		level = doubtDelayed
 	}
 	g.raiseDoubt(now, origin, hash, level, slight)
@@ -173,6 +178,13 @@ func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []bod
 	var chunks chunkSet
 	if late {
 		chunks = g.markOutputLate(m)
+		for i := range bodies {
+			for _, o := range g.unpackOverrides(bodies[i].overrides) { // includes superseded ones, whose conversions were skipped
+				if o.Writer == origin && g.overrides.supersedes(o) {
+					chunks |= g.repair.markLate(o.Hash)
+				}
+			}
+		}
 	}
 	g.setLagging(now, origin, late)
 	for i := m.records; i < len(g.out.Records); i++ {

@@ -48,6 +48,8 @@ func (e *Engine) separate(a, b gossip.Entry, coarseness int) bool {
 	switch {
 	case def.Kind == table.Log && a.N < 0 && b.N > 0 && coarseness == 0: // the sum would keep the old events
 		return true
+	case def.Kind == table.Log && a.N > 0 && b.N < 0 && b.Start < a.Start-e.cfg.Sync && coarseness == 0: // likewise
+		return true
 	case def.Kind != table.Bucket && def.Kind != table.Log, b.Start <= max(a.Start, horizon):
 		return false
 	case b.N < 0: // cancels the takes before it, unless they had expired

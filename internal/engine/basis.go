@@ -15,6 +15,7 @@ type Basis struct {
 	limits map[uint64][]table.Change
 	keys   map[keyID]keyBasis
 	holds  map[holdID]holdPosition
+	reset  map[keyID]bool // keys that may have been reset, which ends their reservations
 }
 
 type keyBasis struct {
@@ -30,7 +31,7 @@ type holdPosition struct {
 }
 
 func newBasis(now int64) *Basis {
-	return &Basis{now, make(map[uint64][]table.Change), make(map[keyID]keyBasis), make(map[holdID]holdPosition)}
+	return &Basis{now, make(map[uint64][]table.Change), make(map[keyID]keyBasis), make(map[holdID]holdPosition), make(map[keyID]bool)}
 }
 
 func (b *Basis) addLimit(l *table.Limit) {
@@ -42,6 +43,9 @@ func (b *Basis) addLimit(l *table.Limit) {
 // addKey adds a key of a snapshot. It reports whether the key also has a row, and leaves that in s.
 func (b *Basis) addKey(l *table.Limit, s *table.Saved) bool {
 	b.addLimit(l)
+	if l.WasReset(s.Hash) {
+		b.reset[keyID{l.ID(), s.Hash}] = true
+	}
 	if s.Paused {
 		usage := *s
 		usage.Log = slices.Clone(s.Log)
@@ -121,6 +125,26 @@ func (e *Engine) inheritLimits(b *Basis, force bool) {
 			e.maxRetention = max(e.maxRetention, retention(&changes[i].Def))
 		}
 	}
+}
+
+// inheritResets notes the resets in b, so that this node's snapshots report them too.
+func (e *Engine) inheritResets(b *Basis) {
+	for id := range b.reset {
+		if l := e.table.Lookup(id.limit); l != nil {
+			l.NoteReset(id.hash)
+		}
+	}
+}
+
+// keptUnder returns the definition under which the snapshot's source keeps the usage of a limit. It
+// differs from the active one while the limit is paused.
+func (b *Basis) keptUnder(limit uint64, active table.Def) table.Def {
+	for _, c := range slices.Backward(b.limits[limit]) {
+		if !countsEvents(&active) {
+			active = c.Def
+		}
+	}
+	return active
 }
 
 // inheritKey adopts the last change of a key's override. It precedes the merge of the key's usage.

@@ -42,6 +42,10 @@ func (b *Basis) Encode(wall int64) []byte {
 		w.optionalTime(p.seen)
 		w.optionalTime(p.repaidAt)
 	}
+	w.ints(int64(len(b.reset)))
+	for _, id := range slices.SortedFunc(maps.Keys(b.reset), keyID.compare) {
+		w.ints(int64(id.limit), int64(id.hash))
+	}
 	return w.data
 }
 
@@ -65,6 +69,9 @@ func (e *Engine) decodeBasis(now int64, data []byte, wall int64) (*Basis, error)
 	for n := r.int(); n > 0 && !r.bad; n-- {
 		name := holdID{uint64(r.int()), uint64(r.int())}
 		b.holds[name] = holdPosition{ahead: max(r.int(), 0), wallStep: r.int(), expired: r.bool(), seen: r.optionalTime(), repaidAt: r.optionalTime()}
+	}
+	for n := r.int(); n > 0 && !r.bad; n-- {
+		b.reset[keyID{uint64(r.int()), uint64(r.int())}] = true
 	}
 	if r.bad {
 		return newBasis(now), errMalformedBasis

@@ -127,6 +127,8 @@ type Engine struct {
 	definitions map[uint64]gossip.Definition       // local definitions take precedence over peers'
 	redefinedAt int64                              // when this node last changed one
 
+	promptOrigin uint64 // the sender of the batch being applied, unless that was held up
+
 	lastLimit *table.Limit // lookup cache; deltas arrive grouped by limit
 	hashes    []uint64     // scratch space for applyDeltas
 	usage     map[uint64]*peerUsage
@@ -332,6 +334,9 @@ func (e *Engine) processOutput(now int64) {
 	for i := range out.Chunks {
 		e.merge(now, &out.Chunks[i])
 	}
+	if e.heldUp(now-out.Logged) <= 0 {
+		e.promptOrigin = out.Origin
+	}
 	// A cleared hold precedes its reset, because buckets and logs discard a refund above their usage.
 	for i := range out.Records {
 		if r := &out.Records[i].New; e.cleared(r) {
@@ -346,6 +351,7 @@ func (e *Engine) processOutput(now int64) {
 			e.applyRecord(now, *r)
 		}
 	}
+	e.promptOrigin = 0
 	for _, d := range out.Demands {
 		e.noteDemand(now, d)
 	}

@@ -214,7 +214,10 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 	if expired {
 		due, at = 0, max(r.Until, now-e.cfg.Sync) // expiry is noticed up to one sync interval late
 	}
-	delta := max(due-h.charged, -e.refundable(at, l, h))
+	delta := due - h.charged
+	if r.Open || h.expired || r.Writer != e.promptOrigin { // otherwise the writer has just limited the refund
+		delta = max(delta, -e.refundable(at, l, h))
+	}
 	h.expired = expired
 	if delta == 0 {
 		return

@@ -159,6 +159,7 @@ func (k keyID) compare(o keyID) int {
 func (e *Engine) merge(now int64, c *gossip.Chunk) {
 	defs, b := e.learnDefinitions(c.Definitions), e.basisOf(now, c)
 	e.inheritLimits(b, c.Exact)
+	e.inheritResets(b)
 	m := merger{donorLacks: make(map[keyID][]table.Row), localLacks: make(map[keyID][]table.Row)}
 	for i := range c.Own {
 		o := &c.Own[i]

@@ -60,14 +60,21 @@ func (e *Engine) beforeRefund(l *table.Limit, hash uint64) {
 // normalDelay is how long after the batch interval a batch still counts as prompt, in nanoseconds.
 const normalDelay = 10_000_000
 
+// heldUp returns by how much an update's delay exceeds that of a prompt one.
+func (e *Engine) heldUp(delay int64) int64 { return delay - e.ledger.Gap() - normalDelay }
+
+// doubt has a key compared with origin, whose update of it arrived after the given delay.
+func (e *Engine) doubt(now int64, origin, hash uint64, delay int64) {
+	e.ledger.Doubt(now, origin, hash, e.heldUp(delay), e.size() > keysPerSummary)
+}
+
 // checkDelayed has keys compared with the origin of a batch that was held up, if their result may
 // depend on that. The ledger does so for all keys of a batch that is over a second late.
 func (e *Engine) checkDelayed(now int64, out *gossip.Output) {
-	prompt := now-out.Logged <= e.ledger.Gap()+normalDelay
-	if out.Origin == 0 || prompt && e.redefinedAt < out.Logged-e.cfg.Sync {
+	delay := now - out.Logged
+	if out.Origin == 0 || e.heldUp(delay) <= 0 && e.redefinedAt < out.Logged-e.cfg.Sync {
 		return
 	}
-	delay := now - out.Logged
 	check := func(limit, hash uint64, unordered bool) {
 		l := e.limitOf(limit)
 		if l == nil {
@@ -75,7 +82,7 @@ func (e *Engine) checkDelayed(now int64, out *gossip.Output) {
 		}
 		redated := delay > e.cfg.Sync && l.UsageDef(hash, now).Kind == table.Log // by coalescing
 		if unordered && delay > e.cfg.Sync/2 || redated || e.changedSince(now, l, hash, out.Logged-e.cfg.Sync) {
-			e.ledger.Doubt(now, out.Origin, hash, !prompt, e.size() > keysPerSummary)
+			e.doubt(now, out.Origin, hash, delay)
 		}
 	}
 	for _, o := range out.Overrides {

@@ -128,7 +128,12 @@ func (e *Engine) RecallOverride(now int64, o gossip.Override, rate string) *goss
 // AdoptOverride merges an override that a peer has sent ahead of its log.
 func (e *Engine) AdoptOverride(now int64, from uint64, o gossip.Override, rate string) {
 	o.Rate = e.ledger.Rate(rate)
+	old := e.ledger.Override(o.Limit, o.Hash)
 	e.ledger.AdoptOverride(now, from, o)
+	delay := saturate.Sub(e.table.Wall(now), int64(o.Version))
+	if delay > e.cfg.Sync/2 && e.ledger.Override(o.Limit, o.Hash) != old {
+		e.doubt(now, from, o.Hash, delay)
+	}
 	e.processOutput(now)
 }
 

@@ -53,3 +53,6 @@ func (e *Engine) updateOwners(now int64, in *gossip.Output) bool {
 	}
 	return len(out.Messages) > 0
 }
+
+// ClockOffset is [gossip.Ledger.ClockOffset].
+func (e *Engine) ClockOffset(peer uint64) (offset int64, ok bool) { return e.ledger.ClockOffset(peer) }

@@ -57,7 +57,7 @@ func (e *Engine) AdoptBan(now int64, l *table.Limit, hash uint64, label string, 
 	case version == 0 && old.Open && old.Writer != writer:
 		return e.Ban(now, l, hash, label, until)
 	case version != 0 && e.ledger.Recall(now, r, max(old.Life(), now)):
-		return e.table.Ban(l, hash, now, until)
+		return l.ApplyBan(hash, now, until)
 	}
 	return nil
 }

@@ -119,13 +119,21 @@ func (r *replica) Reconcile(now int64, c *gossip.Comparison) (gossip.Outcome, er
 	for i := range c.Rows { // includes rows that cannot be read
 		seen[keyID{c.Rows[i].Limit, c.Rows[i].Hash}] = true
 	}
-	first, last := gossip.Range(c.From, c.To)
-	r.table.Keys(first, last, func(l *table.Limit, hash uint64) {
+	absent := func(l *table.Limit, hash uint64) {
 		_, sampled := slices.BinarySearch(cells, r.request.cell(c.From, hash))
-		if (c.Whole || sampled) && !seen[keyID{l.ID(), hash}] {
+		if id := (keyID{l.ID(), hash}); (c.Whole || sampled) && !seen[id] {
+			seen[id] = true
 			x.reconcileKey(l, r.table.Nothing(l, hash, now))
 		}
-	})
+	}
+	first, last := gossip.Range(c.From, c.To)
+	r.table.Keys(first, last, absent)
+	for i := range c.Chunk.Holds { // an idle key's holds can still be settled
+		held := &c.Chunk.Holds[i].Record
+		if l := r.table.Lookup(held.Limit); l != nil && c.Whole && held.Kind == gossip.RecordHold && held.Slots() == 0 {
+			absent(l, held.Hash)
+		}
+	}
 	x.adoptHolds()
 	return x.outcome, nil
 }
@@ -199,7 +207,8 @@ func (x *reconciliation) resolve(l *table.Limit, o *table.Other) gossip.Resoluti
 		theirs = *l.Def()
 	}
 	mismatch := !theirs.Shared || !sameRate(&theirs, l.Def())
-	forgets := mismatch && retention(&theirs) < retention(l.Def()) || x.Whole && x.basis.omits(x.now, l, o.Hash)
+	kept := x.basis.keptUnder(l.ID(), theirs)
+	forgets := mismatch && retention(&kept) < retention(l.Def()) || x.Whole && x.basis.omits(x.now, l, o.Hash)
 	_, displaced := slices.BinarySearch(x.displaced, l.ID())
 	switch {
 	case !l.Def().Shared, !replicated(l, def), l.IsOverflow(o.Hash):
@@ -262,9 +271,15 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	if wins && !x.roundedApart(l, o.Hash, d) {
 		x.Corrected(res)
 	}
-	if d.Lower && x.Lacking() {
+	if d.Lower && x.Lacking() && x.mayBeReset(l, o.Hash) {
 		l.NoteReset(o.Hash) // an open reservation's events may be gone
 	}
+}
+
+// mayBeReset reports whether the donor's state of a key, which has replaced ours, may follow a reset.
+func (x *reconciliation) mayBeReset(l *table.Limit, hash uint64) bool {
+	used, _ := x.table.Used(l, hash, x.now)
+	return used == 0 || x.basis.reset[keyID{l.ID(), hash}]
 }
 
 // roundedApart reports whether rounding explains a difference. Each node converts usage to a new

@@ -233,6 +233,7 @@ func (r *replica) sample(now int64, c *gossip.Chunk, s *summary) (cells []uint32
 	keepOnly(c, selected)
 	maps.DeleteFunc(b.keys, func(id keyID, k keyBasis) bool { return k.usage == nil || !selected(id.hash) })
 	clear(b.limits) // a sample is only compared
+	clear(b.reset)
 	c.Definitions, c.Basis = r.definitionsOf(c.Rows), b.Encode(c.Wall)
 	slices.Sort(cells)
 	return cells

@@ -97,6 +97,7 @@ func (x *Restorer) Basis(data []byte, wall int64) (err error) {
 	e := x.engine
 	x.basis, err = e.decodeBasis(x.At(), data, wall)
 	e.inheritLimits(x.basis, true)
+	e.inheritResets(x.basis)
 	for id, k := range x.basis.keys {
 		l := e.table.Lookup(id.limit)
 		if l == nil {

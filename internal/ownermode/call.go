@@ -28,6 +28,8 @@ type Call struct {
 	text    string // the limit's definition, if the owner has asked for it
 	at      int64  // when the call began
 
+	deadline int64 // of the request that starts with this call, in its sender's node time; 0 if none
+
 	override *overrideRecord // for opOverride
 }
 

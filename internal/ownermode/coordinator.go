@@ -53,6 +53,8 @@ type Coordinator struct {
 
 	active    atomic.Bool                    // a limit has been defined
 	connected atomic.Pointer[ownership.View] // whose owners have been dialed
+	seen      *ownership.View                // by Connect; guarded by the engine's lock
+	clocks    atomic.Pointer[peerClocks]
 	stalled   atomic.Pointer[stall]
 	malformed atomic.Int64
 	trust     replicaTrust
@@ -61,13 +63,15 @@ type Coordinator struct {
 
 // New returns a Coordinator. Pass peers' requests to [Coordinator.Handle].
 func New(cfg Config) *Coordinator {
-	return &Coordinator{
+	c := &Coordinator{
 		cfg: cfg, gate: cfg.Engine.Owners(), hasher: cfg.Table.Hasher(),
 		fallback: strictmode.New(strictmode.Config{
 			Timeout: cfg.Timeout, Table: cfg.Table, Now: cfg.Now, Logger: cfg.Logger,
 			WithEngine: cfg.WithEngine, Engine: cfg.Engine, RecordHold: cfg.Engine.HoldNamed, ChargeDebt: cfg.Engine.ChargeDebt,
 		}),
 	}
+	c.clocks.Store(new(peerClocks))
+	return c
 }
 
 // Active reports whether this node has ever defined an owner limit.
@@ -75,12 +79,17 @@ func (c *Coordinator) Active() bool { return c.active.Load() }
 
 // Connect dials new owners in the background, so that no take has to. Call it with the engine
 // locked, whenever the view may have changed.
-func (c *Coordinator) Connect() {
-	if v := c.gate.View(); c.Active() && c.connected.Swap(v) != v {
-		for _, peer := range v.Owners() {
-			if peer != c.cfg.Self {
-				c.cfg.Transport.Connect(peer)
-			}
+func (c *Coordinator) Connect(now int64) {
+	v := c.gate.View()
+	changed := c.seen != v
+	c.seen = v
+	c.refreshClocks(now, changed)
+	if !c.Active() || c.connected.Swap(v) == v {
+		return
+	}
+	for _, peer := range v.Owners() {
+		if peer != c.cfg.Self {
+			c.cfg.Transport.Connect(peer)
 		}
 	}
 }

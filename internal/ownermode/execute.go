@@ -19,6 +19,9 @@ func (c *Coordinator) Handle(from uint64, request, response []byte) ([]byte, err
 		return response, err
 	}
 	s := statusOK
+	if c.expired(from, calls[0].deadline) {
+		s = statusRefused
+	}
 	for i := 0; i < len(calls) && s == statusOK && calls[i].Op != opSettle; i++ {
 		calls[i].handle, s = c.resolve(calls[i].limitID, calls[i].text)
 	}

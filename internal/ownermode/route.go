@@ -119,6 +119,7 @@ var bufferPool = sync.Pool{New: func() any { return new(buffers) }}
 func (c *Coordinator) send(ctx context.Context, peer uint64, calls []Call, now int64) (err error) {
 	b := bufferPool.Get().(*buffers)
 	defer bufferPool.Put(b)
+	calls[0].deadline = c.deadlineFor(peer, now)
 	b.request = appendRequest(b.request[:0], calls)
 	if b.response, err = c.cfg.Transport.Call(ctx, peer, b.request, b.response[:0]); err != nil {
 		c.trust.failingSlot(peer).Store(peer)

@@ -71,9 +71,16 @@ func (r *Result) HoldID() strictmode.HoldID {
 	return strictmode.HoldID{Maker: r.receipt.node, Number: r.receipt.hold}
 }
 
+// flagDeadline is set in a request's first byte if a deadline follows. Earlier releases reject that.
+const flagDeadline = 0x80
+
 // appendRequest encodes calls, which share one Op. docs/internals/protocol.md has the format.
 func appendRequest(b []byte, calls []Call) []byte {
-	b = append(b, byte(calls[0].Op))
+	if deadline := calls[0].deadline; deadline != 0 {
+		b = appendInts(append(b, byte(calls[0].Op)|flagDeadline), deadline)
+	} else {
+		b = append(b, byte(calls[0].Op))
+	}
 	for i := range calls {
 		k := &calls[i]
 		b = appendWords(b, k.limitID, k.Hash)
@@ -98,9 +105,12 @@ const maxBatch = 1024
 // decodeRequest appends at least one call to calls, or returns an error.
 func decodeRequest(b []byte, calls []Call) ([]Call, error) {
 	r := reader{rest: b}
-	op := Op(r.bytes(1)[0])
+	op, deadline := Op(r.bytes(1)[0]), int64(0)
+	if op&flagDeadline != 0 {
+		op, deadline = op&^flagDeadline, r.count()
+	}
 	for {
-		k := Call{Op: op, limitID: r.word(), Hash: r.word()}
+		k := Call{Op: op, limitID: r.word(), Hash: r.word(), deadline: deadline}
 		k.keyHash = uint64(binary.BigEndian.Uint16(r.bytes(2))) << 48
 		k.N, k.Duration, k.text = r.count(), r.count(), r.text(validate.MaxText)
 		switch op {

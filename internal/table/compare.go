@@ -151,7 +151,7 @@ func (t *Table) Compare(l *Limit, now int64, o Other, tol Tolerance) (d Differen
 		by, slack = a-b, max(n, m)*float64(tol.under(v))
 		d.Events = max(math.Abs(n-m), math.Abs(by)/float64(v.Log.Per()))
 		if math.Abs(by) <= slack && tol.Age == 0 {
-			by, slack = float64(newestShift(scratch.events(&theirs), s.events(&ours), tol.Delay)), 0
+			by, slack = float64(newestShift(scratch.events(&theirs), s.events(&ours), now-v.Log.Per(), tol.Delay)), 0
 		}
 		if v.capacity >= window.MaxEvents && max(len(s.events(&ours)), len(o.Log)) > 1 && tol.Age > 0 {
 			slack += compactionSlack(scratch.events(&theirs), s.events(&ours), v, now)
@@ -162,13 +162,23 @@ func (t *Table) Compare(l *Limit, now int64, o Other, tol Tolerance) (d Differen
 }
 
 // newestShift pairs the events of two logs from the newest on. It returns how much later a dates the
-// first one that differs by more than tolerance, or 0. A weight hides that among many other events.
-func newestShift(a, b window.Log, tolerance int64) int64 {
+// first one that differs by more than tolerance, or 0. An event without a partner is paired with the
+// time up to which events have expired. A weight hides such a difference among many other events.
+func newestShift(a, b window.Log, expired, tolerance int64) int64 {
+	newest := func(log window.Log) window.Event {
+		if len(log) == 0 || log[len(log)-1].At <= expired {
+			return window.Event{At: expired}
+		}
+		return log[len(log)-1]
+	}
 	var paired int64 // events of a's newest record if positive, else of b's
-	for len(a) > 0 && len(b) > 0 {
-		x, y := a[len(a)-1], b[len(b)-1]
-		if shift := saturate.Sub(x.At, y.At); abs(shift) > uint64(tolerance) {
+	for x, y := newest(a), newest(b); max(x.At, y.At) > expired; x, y = newest(a), newest(b) {
+		shift := saturate.Sub(x.At, y.At)
+		if abs(shift) > uint64(tolerance) {
 			return shift
+		}
+		if min(x.At, y.At) == expired {
+			break // the rest of the other log is about to expire
 		}
 		switch left := x.N - y.N - paired; {
 		case left > 0:

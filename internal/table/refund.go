@@ -196,10 +196,12 @@ func (t *Table) refundLog(s *shard, e *entry, l *Limit, v *version, now int64, r
 	if n <= 0 {
 		return 0
 	}
-	v.chargeLog(s.ensureLog(e), now, r.Start, -n)
+	// Peers get the time of the events, so that they spare later ones that arrive first.
+	at := v.refundTime(s.events(e), now, r.Start, n)
+	v.Log.Charge(s.ensureLog(e), now, at, -n)
 	if v.record {
 		if flushed := n - e.log().cancel(n, r.Start); flushed > 0 {
-			t.spillLocked(s, row{l, e.hash, Row{N: -flushed, Start: r.Start}})
+			t.spillLocked(s, row{l, e.hash, Row{N: -flushed, Start: at}})
 		}
 	}
 	return n
@@ -265,21 +267,34 @@ func (t *Table) borrowLocked(s *shard, i int, v *version, now, n int64) (wait in
 // maxDatingError is how much later than its origin a node can have dated an event, in nanoseconds.
 const maxDatingError = 500_000_000
 
-// chargeLog is [window.LogLimit.Charge], except that a refund prefers slightly later events to much
-// older ones. In a long log, the refunded events would otherwise count for up to a period.
+// chargeLog is [window.LogLimit.Charge], with a refund dated by refundTime.
 func (v *version) chargeLog(log *window.Log, now, at, n int64) {
-	if n < 0 && v.Log.Per() >= 100*maxDatingError {
-		from, to, missing := saturate.Sub(at, maxDatingError), saturate.Add(at, maxDatingError), n
-		if i := sort.Search(len(*log), func(i int) bool { return (*log)[i].At > at }); 0 < i && i < len(*log) {
-			if next := (*log)[i].At; next <= to && next-at < at-(*log)[i-1].At {
-				at = next
-			}
-		}
-		for _, e := range *log {
-			if from <= e.At && e.At <= to && missing < 0 {
-				at, missing = max(at, e.At), missing+e.N
-			}
-		}
+	if n < 0 {
+		at = v.refundTime(*log, now, at, saturate.Sub(0, n))
 	}
 	v.Log.Charge(log, now, at, n)
+}
+
+// refundTime returns the time of the newest event that a refund of n events at the given time
+// removes. It prefers slightly later events to much older ones. In a long log, the refunded events
+// would otherwise count for up to a period.
+func (v *version) refundTime(log window.Log, now, at, n int64) int64 {
+	i := sort.Search(len(log), func(i int) bool { return log[i].At > at })
+	if i == 0 || saturate.Sub(now, log[i-1].At) >= v.Log.Per() {
+		return at
+	}
+	newest := log[i-1].At
+	if v.Log.Per() < 100*maxDatingError {
+		return newest
+	}
+	from, to := saturate.Sub(at, maxDatingError), saturate.Add(at, maxDatingError)
+	if i < len(log) && log[i].At <= to && log[i].At-at < at-newest {
+		newest = log[i].At
+	}
+	for _, e := range log {
+		if from <= e.At && e.At <= to && n > 0 {
+			newest, n = max(newest, e.At), n-e.N
+		}
+	}
+	return newest
 }

@@ -91,3 +91,14 @@ func (l *Limit) ResetSince(hash, count uint64) bool {
 	defer r.mu.Unlock()
 	return max(r.newer[key], r.older[key], r.forgotten) > count
 }
+
+// WasReset reports whether a reset of the key is remembered.
+func (l *Limit) WasReset(hash uint64) bool {
+	if l.Resets() == 0 {
+		return false
+	}
+	r, key := &l.table.resets, [2]uint64{l.id, hash}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.newer[key] != 0 || r.older[key] != 0
+}

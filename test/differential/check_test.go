@@ -97,19 +97,24 @@ type view struct {
 	used  int64
 	ban   time.Duration
 	peek  stint.Decision
+	raw   uint32 // of a window without usage, whose count may be negative
 }
 
 func (n *node) view(c *counter) view {
 	limiter := n.limiters[c.limit]
 	v := view{node: n.Name(), limit: limiter.LimitFor(c.key).WithMode(stint.Shared).WithName("")}
 	l, now := n.table.Lookup(c.limitID), int64(time.Since(n.opened))
-	used, ban := n.table.Used(l, l.Hash(c.key), now)
+	hash := l.Hash(c.key)
+	used, ban := n.table.Used(l, hash, now)
 	v.used, v.ban = used, time.Duration(ban)
+	if used == 0 && l.UsageDef(hash, now).Kind == table.Window {
+		n.table.Measure(now, hash, hash, table.Tolerance{}, func(_ *table.Limit, _ *table.Def, _ uint64, value uint32) { v.raw = value })
+	}
 	if limiter.Limit().Mode == stint.Shared {
 		v.peek = limiter.Peek(c.key)
 		v.peek.Delay, v.peek.Banned = 0, false
 	} else if c.limit != slotFamily { // slots are not in the table
-		p := n.table.Peek(l, l.Hash(c.key), now, 1)
+		p := n.table.Peek(l, hash, now, 1)
 		v.peek = stint.Decision{Remaining: p.Remaining, RetryAfter: time.Duration(p.RetryAfter), ResetAfter: time.Duration(p.ResetAfter)}
 	}
 	return v
@@ -157,7 +162,8 @@ func (r *run) checkReplicas(group []*node) *failure {
 		if want := r.reference.view(c); r.comparable(c, group[0]) && differs(want) {
 			return failf(wrongReplica, "%v", append(views, want)).on(c)
 		}
-		if slices.ContainsFunc(views, differs) {
+		hidden := func(v view) bool { return v.used == 0 && views[0].used == 0 && v.raw != views[0].raw }
+		if slices.ContainsFunc(views, differs) || c.refill == 0 && slices.ContainsFunc(views, hidden) {
 			return failf(disagreement, "%v", views).on(c)
 		}
 	}

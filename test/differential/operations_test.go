@@ -265,7 +265,8 @@ func (r *run) inform(nodes []*node, counters []*counter, hurried bool) bool {
 // mayRepeat reports whether a request may have timed out, to be executed by its owner later.
 func (r *run) mayRepeat(n *node, s step, took time.Duration, got answer) bool {
 	idempotent := slices.Contains([]action{peek, ban, unban, override, removeOverride, renew}, s.action)
-	unreachable := !r.linkedToAll(n, r.running()) || r.faulty && got.err != nil && !errors.Is(got.err, stint.ErrNoHold)
+	failed := got.err != nil && !errors.Is(got.err, stint.ErrNoHold) || s.action == cancel // which reports no error
+	unreachable := !r.linkedToAll(n, r.running()) || r.faulty && failed
 	return r.mode == stint.Owner && !idempotent && took >= ownerTimeout && unreachable
 }
 

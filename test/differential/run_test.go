@@ -48,6 +48,8 @@ type run struct {
 	faulty   bool // a fault has been injected
 	diverged bool // more than one side has acted
 
+	drift time.Duration // that nodes allow for after a silence, at 244 ppm
+
 	trace               []traceLine
 	failure             *failure
 	checks, exactChecks int
@@ -215,6 +217,7 @@ func (r *run) step(s step) {
 	case sleep:
 		r.log(s)
 		time.Sleep(s.duration)
+		r.drift += s.duration >> 12
 	case heal:
 		r.log(s)
 		r.heal()

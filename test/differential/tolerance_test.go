@@ -46,7 +46,7 @@ func (c *counter) countsUnder(l stint.Limit) {
 // lag returns how differently two nodes may date an event of c. A delta carries the time of its last
 // event, and the network delay is added to it on each hop.
 func (r *run) lag(c *counter) time.Duration {
-	lag := syncInterval + c.delay + 20*linkDelay
+	lag := syncInterval + c.delay + 20*linkDelay + r.drift
 	if r.slowLink {
 		lag += 4 * slowDelay
 	}

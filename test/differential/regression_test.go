@@ -1,0 +1,48 @@
+package differential_test
+
+import (
+	"testing"
+
+	"github.com/stint-go/stint"
+)
+
+// TestRareScripts runs seeds whose mix of operations and faults is too rare for TestSeeds.
+func TestRareScripts(t *testing.T) {
+	for mode, seeds := range map[stint.Mode]map[string]int{
+		stint.Shared: {
+			"a prompt copy beats one that applied a refund late":     102838,
+			"a prompt copy beats one that converted late":            100260,
+			"a refund overtakes the take of an unconnected origin":   103491,
+			"a refund overtakes a take in a batch of several parts":  103912,
+			"a hold expires during a comparison":                     101136,
+			"a log's refund arrives after a later take":              111099,
+			"a log's refund and a later take share a batch":          113163,
+			"an expired override comes back from a late peer":        113481,
+			"a limit changes during a comparison":                    120539,
+			"an idle key's expired hold is settled after a restart":  120743,
+			"a settlement crosses a change on restored nodes":        120933,
+			"a reservation is canceled after repair brings a refund": 124252,
+		},
+		stint.Owner: {
+			"a partition holds back the request with an override":  210143,
+			"a ban's request reaches a paused limit":               210816,
+			"a partition holds back the request with a refund":     212713,
+			"nodes date a hold's position differently":             220770,
+			"a late batch has an override that is superseded":      222844,
+			"a reservation on a log is canceled at a second owner": 221935,
+		},
+		stint.Strict: {
+			"two logs differ in the time of their only event": 300160,
+			"two logs differ by one old event":                310580,
+		},
+	} {
+		t.Run(mode.String(), func(t *testing.T) {
+			e := newEnvironment(t, mode)
+			for name, seed := range seeds {
+				if r := e.execute(t, generate(seed)); r.failure != nil {
+					t.Errorf("%s (seed %d): %s", name, seed, r.history(r.failure.counter))
+				}
+			}
+		})
+	}
+}
