@@ -112,6 +112,7 @@ func (g *Ledger) PutOverride(now, wall int64, o Override) (accepted bool) {
 		return false
 	}
 	g.storeOverride(&o)
+	g.observeOverride(o.Hash)
 	if g.alive > 0 { // any other peer receives it in START
 		g.replicateRecord(now, RecordKey{Kind: RecordOverride, Limit: o.Limit, Hash: o.Hash})
 	} else if g.repair != nil && g.cfg.Joins {
@@ -129,6 +130,7 @@ func (g *Ledger) RestoreOverride(o Override) { g.mergeOverride(0, &o) }
 func (g *Ledger) AdoptOverride(now int64, origin uint64, o Override) {
 	if s := g.sources[origin]; s != nil {
 		g.mergeOverrides(now, origin, s, []*Override{&o})
+		g.observeOverride(o.Hash)
 	}
 }
 

@@ -174,6 +174,9 @@ func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []bod
 		for _, r := range g.out.Resets[m.resets:] {
 			x.unsure[r.Hash] = true // the caller may apply only part of its refund
 		}
+		for _, o := range g.out.Overrides[m.overrides:] {
+			g.observeOverride(o.Hash)
+		}
 	}
 	var chunks chunkSet
 	if late {
@@ -195,6 +198,13 @@ func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []bod
 	}
 	if chunks != 0 {
 		g.compareSoon(now, origin, chunks)
+	}
+}
+
+// observeOverride tracks a conversion of a key, which a journal of deltas cannot repeat.
+func (g *Ledger) observeOverride(hash uint64) {
+	if g.repair != nil && g.repair.exchange != nil {
+		g.repair.exchange.unsure[hash] = true
 	}
 }
 

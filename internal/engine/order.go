@@ -92,7 +92,9 @@ func (e *Engine) checkDelayed(now int64, out *gossip.Output) {
 		check(r.Limit, r.Hash, true)
 	}
 	for i := range out.Charges {
-		check(out.Charges[i].Limit, out.Charges[i].Hash, out.Charges[i].N < 0)
+		c := &out.Charges[i]
+		held := e.heldKeys[keyID{c.Limit, c.Hash}].holds > 0 // a hold's refund may have overtaken the take
+		check(c.Limit, c.Hash, c.N < 0 || held)
 	}
 	for i := range out.Records {
 		if r := &out.Records[i].New; r.Kind == gossip.RecordHold && r.Slots() == 0 {

@@ -28,6 +28,8 @@ func TestRareScripts(t *testing.T) {
 			"a ban's request reaches a paused limit":               210816,
 			"a partition holds back the request with a refund":     212713,
 			"nodes date a hold's position differently":             220770,
+			"a delayed take crosses a hold's expiry":               240335,
+			"an override changes during a comparison":              241490,
 			"a late batch has an override that is superseded":      222844,
 			"a reservation on a log is canceled at a second owner": 221935,
 		},
