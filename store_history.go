@@ -129,7 +129,7 @@ func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Cha
 		}
 		base[0].At = last.At
 		if base = slices.DeleteFunc(base, paused); len(base) > 0 {
-			return slices.Insert(base, 0, last), !l.ResumedBase(hash, now)
+			return slices.Insert(base, 0, last), true
 		}
 	}
 	return []table.Change{last, {Def: usage, At: last.At}}, true
