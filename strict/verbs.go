@@ -24,8 +24,8 @@ func (s *Store) Return(ctx context.Context, l stint.Limit, key string, n, mark i
 	}
 	a := ask{plan: p, key: s.key(p, key), verb: verbGive, n: n, mark: mark, reset: n == math.MaxInt64 && mark == 0}
 	a.known = strictmode.HistoryOf(ctx, l.Name, key)
-	if age, ok := strictmode.RefundAge(ctx); ok {
-		a.mark = s.markAt(p, age)
+	if date, ok := strictmode.RefundDateOf(ctx); ok {
+		a.mark = s.convertMark(p, mark, date)
 	}
 	g := group{asks: []ask{a}}
 	if err := s.call(ctx, &g); err != nil {
@@ -34,9 +34,13 @@ func (s *Store) Return(ctx context.Context, l stint.Limit, key string, n, mark i
 	return p.given(&g.replies[0], n, a.reset), nil
 }
 
-// markAt returns the mark that a take of the given age would have under p.
-func (s *Store) markAt(p *plan, age time.Duration) int64 {
-	at := s.now().Add(-age).UnixMicro() + s.offset.Load()
+// convertMark returns the mark that a take under an earlier definition would have under p. As in
+// memory, the events of a window count at its end, or now if that is earlier.
+func (s *Store) convertMark(p *plan, mark int64, date strictmode.RefundDate) int64 {
+	at := s.now().Add(-date.Age).UnixMicro() + s.offset.Load()
+	if date.Window > 0 {
+		at = min(at, mark+date.Window.Microseconds()-1)
+	}
 	if p.kind == kindFixed || p.kind == kindSliding {
 		return p.window.Frame(at*1000).From / 1000
 	}

@@ -24,8 +24,8 @@ type Definition struct {
 type Histories func(limit, key string) History
 
 type (
-	historiesKey struct{}
-	refundAgeKey struct{}
+	historiesKey  struct{}
+	refundDateKey struct{}
 )
 
 // WithHistories returns a context for [HistoryOf].
@@ -41,9 +41,14 @@ func HistoryOf(ctx context.Context, limit, key string) History {
 	return History{}
 }
 
-// RefundAge returns how long ago the events of a refund were counted, if their mark is from an
-// earlier definition.
-func RefundAge(ctx context.Context) (age time.Duration, ok bool) {
-	age, ok = ctx.Value(refundAgeKey{}).(time.Duration)
-	return age, ok
+// A RefundDate says when the events of a refund were counted. Only one field is set.
+type RefundDate struct {
+	Window time.Duration // the length of the window that starts at the refund's mark
+	Age    time.Duration // of events in a bucket or log
+}
+
+// RefundDateOf returns the date of a refund whose mark is from an earlier definition.
+func RefundDateOf(ctx context.Context) (d RefundDate, ok bool) {
+	d, ok = ctx.Value(refundDateKey{}).(RefundDate)
+	return d, ok
 }

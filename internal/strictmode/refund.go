@@ -22,18 +22,17 @@ func (l *Limit) Undo(ctx context.Context, req *Request, res *Result) {
 	}
 }
 
-// dateRefund supplies [RefundAge] if the key's definition has changed since res. As in the table,
-// the events of a window count at its end, or now if that is earlier.
+// dateRefund supplies a [RefundDate] if the key's definition has changed since res.
 func (l *Limit) dateRefund(ctx context.Context, hash uint64, res *Result) context.Context {
 	now := l.c.cfg.Now()
 	if res.def == nil || *res.def == *l.handle.UsageDef(hash, now) {
 		return ctx
 	}
-	age := now - res.row.Start
-	if res.row.Per != 0 {
-		age = max(l.c.cfg.Table.Wall(now)-(res.row.Start+res.row.Per-1), 0)
+	d := RefundDate{Window: time.Duration(res.row.Per)}
+	if d.Window == 0 {
+		d.Age = time.Duration(now - res.row.Start)
 	}
-	return context.WithValue(ctx, refundAgeKey{}, time.Duration(age))
+	return context.WithValue(ctx, refundDateKey{}, d)
 }
 
 // Return refunds up to n events of key and returns how many. n = math.MaxInt64 resets the
