@@ -97,14 +97,19 @@ func (s *Store) read(asks []ask, replies []reply, text string) (done bool, err e
 
 // change converts a bucket's state to its new limit when the time of the change is unknown. Other
 // clients may still use the old limit, and each cap would refill their bucket. The cap therefore
-// dates from the last write, and a denial or peek does not store it.
+// dates from the last write, and a denial or peek does not store it. If the change is known to
+// precede that write, the new rate applies from the write too.
 func (a *ask) change(r *reply) *swap {
 	w := r.swap
 	old := record{kind: kindBucket, full: span{w.at, w.f}, rate: rate{num: w.w*w.base + w.tf, base: w.base}, burst: w.burst}
-	full := a.plan.rate.scaled(old.untilFull(r.now), old.rate)
+	since := r.now
+	if a.history != nil {
+		since = w.written
+	}
+	full := a.plan.rate.scaled(old.untilFull(since), old.rate)
 	most := old.maxCarried(a.plan, w.written, a.known.ByOverride)
 	excessive := a.plan.rate.scaled(old.untilFull(w.written), old.rate).after(most)
-	full.w += uint64(r.now)
+	full.w += uint64(since)
 	most.w += uint64(w.written)
 	if excessive && full.after(most) {
 		full, w.capped = most, 1
