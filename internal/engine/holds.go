@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 
+	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/expiry"
 	"github.com/stint-go/stint/internal/saturate"
@@ -242,7 +243,11 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 // days to seconds, the recorded window would match every second for the rest of the day.
 func (e *Engine) holdMark(now int64, l *table.Limit, h *holdState) table.Row {
 	r := &h.record
-	if at, changed := l.ChangedFor(r.Hash, now); !changed || at < h.seen {
+	at, changed := l.ChangedFor(r.Hash, now)
+	if wall, ok := e.forgottenChange(now, l, r); ok {
+		at, changed = saturate.Sub(wall, e.table.Wall(0)), true
+	}
+	if !changed || at < h.seen {
 		return table.Row{Start: r.Start, Per: r.Per}
 	}
 	return l.MarkFor(r.Hash, min(e.madeAt(h), now))
@@ -265,10 +270,34 @@ func (e *Engine) refundable(at int64, l *table.Limit, h *holdState) int64 {
 	if h.expired {
 		return 0
 	}
-	if l.UsageDef(h.record.Hash, at).Kind == table.Bucket && e.holdMark(at, l, h).Per != 0 {
-		return h.charged // a peer's window, whose events have no time
+	return max(h.charged-e.regained(at, l, h), 0)
+}
+
+// regained is [table.Limit.RegainedFor] for a hold.
+func (e *Engine) regained(at int64, l *table.Limit, h *holdState) int64 {
+	r := &h.record
+	if wall, ok := e.forgottenChange(at, l, r); ok && saturate.Add(r.Start, r.Per) <= wall {
+		return bucket.Never
 	}
-	return max(h.charged-l.RegainedFor(h.record.Hash, e.madeAt(h), at, e.usageAhead(h)), 0)
+	if l.UsageDef(r.Hash, at).Kind == table.Bucket && e.holdMark(at, l, h).Per != 0 {
+		return 0 // a peer's window, whose events have no time
+	}
+	return l.RegainedFor(r.Hash, e.madeAt(h), at, e.usageAhead(h))
+}
+
+// forgottenChange returns the cluster time at which an override changed the length of a hold's
+// window, if the table does not know of that change because the key was idle.
+func (e *Engine) forgottenChange(now int64, l *table.Limit, r *gossip.Record) (wall int64, ok bool) {
+	o := e.Override(l, r.Hash)
+	if o == nil || r.Per == 0 || r.Per == l.MarkFor(r.Hash, now).Per {
+		return 0, false
+	}
+	wall = o.Until
+	if o.Rate != nil && e.table.Wall(now) < o.Until {
+		wall = int64(o.Version)
+	}
+	at, known := l.ChangedFor(r.Hash, now)
+	return wall, !known || e.table.Wall(at) < wall
 }
 
 func (e *Engine) usageAhead(h *holdState) int64 {
