@@ -112,6 +112,17 @@ func (s *Store) expireBeforeChange(ctx context.Context, a *ask, r *record, due, 
 	return s.call(ctx, &group{asks: []ask{past}})
 }
 
+// forever is longer than any hold, in µs, and exact as a double.
+const forever = 1 << 52
+
+// expiresLike reports whether two windows or logs differ only in their number of events.
+func (p *plan) expiresLike(next *plan) bool {
+	if p.kind == kindLog {
+		return next.kind == kindLog && next.per == p.per
+	}
+	return next.kind == p.kind && p.window.SameCut(&next.window)
+}
+
 // encodePast encodes the replaced definitions, oldest first, for regained in lua/aside.lua.
 // offset is Redis's clock minus the local one, in µs.
 func (h history) encodePast(offset int64) []byte {
@@ -121,6 +132,8 @@ func (h history) encodePast(offset int64) []byte {
 		p := h[i].plan
 		switch {
 		case p.kind == kindBucket:
+		case p.expiresLike(next.plan):
+			back = forever
 		case p.kind == kindLog:
 			back = p.per - 1
 		case p.calendar:
