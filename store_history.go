@@ -94,6 +94,7 @@ func (n *Node) keyHistory(s *limitState, hash uint64) strictmode.History {
 	return strictmode.History{
 		Age:        time.Duration(now - changes[len(earlier)].At),
 		ByOverride: byOverride,
+		Idle:       func() time.Duration { return n.logIdle(s.table, hash) },
 		Earlier: func() (all []strictmode.Definition) {
 			for _, c := range earlier {
 				all = append(all, strictmode.Definition{Spec: limitOf(&c.Def).WithName(s.name), Age: time.Duration(now - c.At)})
@@ -101,6 +102,16 @@ func (n *Node) keyHistory(s *limitState, hash uint64) strictmode.History {
 			return all
 		},
 	}
+}
+
+// logIdle returns the age of the newest event in a key's sliding log, or 0 if that is unknown.
+func (n *Node) logIdle(l *table.Limit, hash uint64) time.Duration {
+	now := n.now()
+	def, left := l.DefFor(hash, now), n.table.Peek(l, hash, now, 0).ResetAfter
+	if def.Kind != table.Log || left <= 0 {
+		return 0
+	}
+	return time.Duration(max(def.Log.Per()-left, 0))
 }
 
 // keyChanges returns the definitions under which a key's usage has been kept, oldest first, back to

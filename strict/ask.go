@@ -165,9 +165,17 @@ func (a *ask) extras(b []byte) []byte {
 		b = append(a.amount(b, o.Owed), charge)
 	}
 	if a.seen > 0 {
-		b = a.amount(b, a.seen)
+		b = doubles(a.amount(b, a.seen), uint64(a.seenAge().Microseconds()))
 	}
 	return b
+}
+
+// seenAge returns the age at which to restore a lost record's usage. Only a log needs it.
+func (a *ask) seenAge() time.Duration {
+	if a.plan.kind != kindLog || a.known.Idle == nil {
+		return 0
+	}
+	return a.known.Idle()
 }
 
 // amount appends n events as a pair of doubles.

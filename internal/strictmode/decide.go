@@ -226,8 +226,8 @@ func (l *Limit) usageToRestore(p *Policy, hash uint64, used, now int64) int64 {
 	if !relevant {
 		return 0
 	}
-	if l.c.lastFailure.Load() != lostAt && def.Kind != table.Bucket {
-		return used // the excess is not from an outage, and expires with the rest
+	if l.c.lastFailure.Load() != lostAt {
+		return used // the excess is not from an outage
 	}
 	return min(used, p.Burst)
 }

@@ -9,9 +9,10 @@ import (
 // observations, it covers overrides and survives restarts. It travels in the context of a call,
 // because the public Store interface has no place for it.
 type History struct {
-	Age        time.Duration       // of the active definition
-	ByOverride bool                // an override caused the first change
-	Earlier    func() []Definition // oldest first; nil if nothing has changed
+	Age        time.Duration        // of the active definition
+	ByOverride bool                 // an override caused the first change
+	Earlier    func() []Definition  // oldest first; nil if nothing has changed
+	Idle       func() time.Duration // returns the age of a log's newest event; may be nil
 }
 
 // A Definition is a Policy.Spec and how long ago it began to apply to a key.

@@ -1,5 +1,6 @@
 -- The "aside" hash of a key stores its holds (fields h…), the events that they have refunded to
--- a bucket (r), and the last pending write applied from each incarnation (q…).
+-- a bucket (r), the definitions that they have outlived (p), and the last pending write applied
+-- from each incarnation (q…).
 -- A script that uses it must declare it in KEYS. Redis then rejects the call
 -- while a slot migration has moved only one of the two keys, which would duplicate the hash.
 local function beside(q)
@@ -137,11 +138,27 @@ local function refund(alg, q, s, h, x, y, at)
   h.kx, h.ky = x, y
 end
 
+-- rememberPast stores the definitions before a conversion. A node knows only the last change of an
+-- override, but a hold may expire before the next one without the key being used.
+local function rememberPast(q, s)
+  remember(q, 'p', pack('<d', q.changed) .. q.past, s.due + GRACE)
+end
+
+local function recallPast(q)
+  local text = call('HGET', beside(q), 'p')
+  if text then
+    q.changed, q.past = unpack('<d', text), text:sub(9)
+  end
+end
+
 -- lapse refunds expired holds, in order, and records when the next one expires.
 local function lapse(alg, q, s)
   local name, due, expired = beside(q), 0, {}
   local all = call('HGETALL', name)
   checkMemory(q)
+  if q.verb == EXPIRE and not q.past then
+    recallPast(q)
+  end
   for i = 1, #all, 2 do
     if all[i]:byte(1) == 104 then -- h
       local till, _, x, y = unpack('<dddd', all[i + 1])
@@ -204,8 +221,8 @@ local function settle(alg, q, s)
     s.dirty = true
   end
   call('HDEL', name, 'h' .. q.id)
-  if call('HLEN', name) == 1 then
-    call('HDEL', name, 'r')
+  if call('HLEN', name) == (call('HGET', name, 'r') and 1 or 0) + (call('HGET', name, 'p') and 1 or 0) then
+    call('HDEL', name, 'r', 'p')
   end
   return PASSED
 end

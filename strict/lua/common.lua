@@ -8,6 +8,7 @@ local NEEDS_ASIDE, NEEDS_CONVERSION = 0, 1
 local SLACK = 1000         -- extra TTL in ms: Redis counts a TTL from slightly before now
 local GRACE = 1200000000   -- µs for which an expired hold can still be settled
 local MEMORY = 3600000000  -- minimum µs to keep an incarnation's last sequence number
+local DATING = 50000       -- µs by which two calls can differ on the time of a change
 local WORD = 4294967296    -- 2^32, the base of counts
 
 local function has(flags, bit)

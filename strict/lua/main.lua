@@ -15,6 +15,15 @@ local function written(kind, raw, at)
   return math.huge -- the first release does not date windows
 end
 
+-- misaligned reports whether a record has another algorithm or window length than a request.
+local function misaligned(kind, q, was, raw, at)
+  if was ~= kind or kind == 1 or kind == 4 then
+    return was ~= kind
+  end
+  local from, x = unpack('<dd', raw, at)
+  return kind == 2 and x - from ~= q.to - q.from or kind == 3 and x ~= q.per
+end
+
 for i = 1, #ARGV do
   local a = ARGV[i]
   local kind, verb, flags = a:byte(1, 3)
@@ -39,7 +48,7 @@ for i = 1, #ARGV do
     q.owed, q.cap = o, o.charge == 1 and q.most
   end
   if has(flags, SEEN) then
-    q.seenx, q.seeny, p = unpack('<dd', a, p)
+    q.seenx, q.seeny, q.seenage, p = unpack('<ddd', a, p)
   end
   if has(flags, SWAP) then
     q.swap = { unpack('<dddddddd', a, p) }
@@ -64,7 +73,11 @@ for i = 1, #ARGV do
     if verb == EXPIRE and written(was, raw, at) > now then
       return ''
     end
-    local outdated = q.changed and written(was, raw, at) <= q.changed
+    local late = q.changed and written(was, raw, at) - q.changed
+    if late and late > 0 and late <= DATING and misaligned(kind, q, was, raw, at) then
+      q.changed, late = q.changed + late, 0
+    end
+    local outdated = late and late <= 0
     if due > 0 and (due <= now or q.reset or outdated) and not declared(q) then
       needs = needs .. pack('<dd', i - 1, NEEDS_ASIDE)
     end
@@ -86,7 +99,7 @@ for i = 1, #ARGV do
   local s, other = alg.open(q, known and raw, at)
   asks[i] = { alg, q, s, other, raw, kind }
   if s then
-    s.ban, s.due, s.dirty = ban, due, s.dirty or converted
+    s.ban, s.due, s.dirty, s.converted = ban, due, s.dirty or converted, converted
     s.foreign = verb == SETTLE and raw and not known -- the hold predates a change of algorithm
   else
     pass = nil
@@ -114,8 +127,11 @@ for _, w in ipairs(asks) do
   if s.due > 0 and s.due <= now and not s.foreign then
     lapse(alg, q, s)
   end
+  if s.converted and s.due > 0 and q.past then
+    rememberPast(q, s)
+  end
   if q.seenx and not q.known then
-    alg.charge(q, s, q.seenx, q.seeny, now, q.cap)
+    alg.charge(q, s, q.seenx, q.seeny, now - q.seenage, q.cap)
     s.dirty = true
   end
   if q.owed then
