@@ -167,6 +167,11 @@ func TestRedisAnswersLikeMemory(t *testing.T) {
 			r.wantRemaining(80)
 			time.Sleep(31 * time.Minute)
 		}},
+		"paused/held log outlives its override": {daily.WithAlgorithm(stint.SlidingLog), 100, func(r planRig) {
+			r.overrideFor(sliding.WithAlgorithm(stint.SlidingLog), time.Second)
+			r.hold(20, time.Hour)
+			r.whilePaused(func() { time.Sleep(5 * time.Minute) })
+		}},
 		"paused/no loans": {stint.PerDay(100), 40, func(r planRig) {
 			r.override(stint.PerDay(50))
 			r.charge(10)

@@ -1,6 +1,7 @@
 package strict
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -23,6 +24,7 @@ type record struct {
 	cur, prev int64
 
 	events []window.Event // of a log
+	per    int64          // of a log; 0 unless the key has a hold or ban
 }
 
 // decodeRecord parses the result of an algorithm's pack function.
@@ -50,9 +52,12 @@ func decodeRecord(k kind, body string) (r record, ok bool) {
 		ok = r.from < r.to
 	case kindLog:
 		const total = 12 // bytes
-		for in.text = body[min(total, len(body)):]; in.text != ""; {
+		in.text = body[min(total, len(body)):]
+		for i := 0; in.text != ""; i++ {
 			if e := (window.Event{At: in.whole(), N: in.count()}); e.N > 0 {
 				r.events = append(r.events, e)
+			} else if i == 1 && e.At < 0 {
+				r.per = -e.At
 			}
 		}
 		ok = true
@@ -83,9 +88,10 @@ func (r *record) encode(written int64) []byte {
 
 // convert returns r after its limit changed at the given time, by the same rules as in memory.
 func (r record) convert(from, to *plan, at int64, byOverride bool) record {
-	if from.kind == kindLog { // a log is the only record that does not store its period
-		r.events = slices.DeleteFunc(r.events, func(e window.Event) bool { return at-e.At >= from.per })
+	if from.kind == kindLog { // a log is the only record that does not always store its period
+		r.per = cmp.Or(r.per, from.per)
 	}
+	r.events = slices.DeleteFunc(r.events, func(e window.Event) bool { return r.per > 0 && at-e.At >= r.per })
 	next := record{kind: to.kind, rate: to.rate, burst: to.all}
 	switch to.kind {
 	case kindBucket:
@@ -103,6 +109,7 @@ func (r record) convert(from, to *plan, at int64, byOverride bool) record {
 		next.full.w += uint64(at)
 	case kindLog:
 		if r.kind == kindLog {
+			r.per = to.per
 			return r
 		}
 		if n := r.used(at); n > 0 {
