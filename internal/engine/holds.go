@@ -215,6 +215,9 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 	if expired {
 		due, at = 0, max(r.Until, now-e.cfg.Sync) // expiry is noticed up to one sync interval late
 	}
+	if expired && !h.expired && isFixedWindow(l.UsageDef(r.Hash, now)) && e.regained(at, l, h) == bucket.Never {
+		h.charged = 0 // its window has ended, so a late settlement counts in full
+	}
 	delta := due - h.charged
 	if r.Open || h.expired || r.Writer != e.promptOrigin { // otherwise the writer has just limited the refund
 		delta = max(delta, -e.refundable(at, l, h))
@@ -237,6 +240,11 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 	if r.Writer != e.cfg.Ledger.Incarnation {
 		e.recordUsage(now, r.Writer, r.Limit, delta)
 	}
+}
+
+func isFixedWindow(def *table.Def) bool {
+	_, sliding := def.Window.Period()
+	return def.Kind == table.Window && !sliding
 }
 
 // holdMark returns the time or window of a hold under the active definition. After a change from
