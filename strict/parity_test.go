@@ -172,6 +172,13 @@ func TestRedisAnswersLikeMemory(t *testing.T) {
 			r.hold(20, time.Hour)
 			r.whilePaused(func() { time.Sleep(5 * time.Minute) })
 		}},
+		"late settlement in a longer window": {sliding.WithAlgorithm(stint.FixedWindow), 70, func(r planRig) {
+			h := r.hold(20, 70*time.Second)
+			time.Sleep(time.Minute)
+			r.redefine(daily)
+			time.Sleep(20 * time.Second)
+			noError(r.T, h.Settle(bg, 30))
+		}},
 		"paused/no loans": {stint.PerDay(100), 40, func(r planRig) {
 			r.override(stint.PerDay(50))
 			r.charge(10)
@@ -224,9 +231,13 @@ func TestRefundIsNotRestored(t *testing.T) {
 			rigs[i] = planRig{t, node, node.Limiter(stint.PerDay(50).WithName("api").WithMode(stint.Strict))}
 			rigs[i].redefine(stint.PerDay(100))
 		}
+		time.Sleep(time.Second)
+		noError(t, rigs[0].hold(20, time.Second).Settle(bg, 20))
 		rigs[0].charge(20)
 		_, err := rigs[1].l.Reset(bg, key)
 		noError(t, err)
+		time.Sleep(2 * time.Second)
+		rigs[1].wantRemaining(100)
 		time.Sleep(5 * time.Second)
 		rigs[0].wantRemaining(100)
 	})

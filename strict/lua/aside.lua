@@ -117,6 +117,9 @@ local function refund(alg, q, s, h, x, y, at)
   local total = alg.events and refunded(q) or 0
   local gone = regained(alg, q, h, at, math.max(h.ahead - total, 0))
   if not gone then
+    if h.till <= at and alg.t(q) == 0 then -- a fixed window charges a late settlement in full
+      h.kx, h.ky = 0, 0
+    end
     return
   end
   local gx, gy = math.floor(gone / WORD), gone % WORD
@@ -223,6 +226,7 @@ local function settle(alg, q, s)
   call('HDEL', name, 'h' .. q.id)
   if call('HLEN', name) == (call('HGET', name, 'r') and 1 or 0) + (call('HGET', name, 'p') and 1 or 0) then
     call('HDEL', name, 'r', 'p')
+    s.due = 0
   end
   return PASSED
 end
