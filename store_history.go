@@ -130,7 +130,11 @@ func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Cha
 		}
 		before, at := usage, o.Until
 		if rate != nil {
-			before, at = *l.UsageBase(), int64(o.Version)
+			at = int64(o.Version)
+			// The override may only have been extended, and the base period would then drop a log's events.
+			if usage.Kind != table.Log {
+				before = *l.UsageBase()
+			}
 		}
 		last = table.Change{Def: before, At: min(saturate.Sub(at, n.table.Wall(0)), now)}
 	}

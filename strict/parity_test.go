@@ -179,6 +179,13 @@ func TestRedisAnswersLikeMemory(t *testing.T) {
 			time.Sleep(20 * time.Second)
 			noError(r.T, h.Settle(bg, 30))
 		}},
+		"extended override of a log": {sliding.WithAlgorithm(stint.SlidingLog), 80, func(r planRig) {
+			r.overrideFor(daily.WithAlgorithm(stint.SlidingLog), time.Hour)
+			time.Sleep(time.Second)
+			r.charge(20)
+			time.Sleep(5 * time.Minute)
+			r.override(daily.WithAlgorithm(stint.SlidingLog))
+		}},
 		"paused/no loans": {stint.PerDay(100), 40, func(r planRig) {
 			r.override(stint.PerDay(50))
 			r.charge(10)
