@@ -93,11 +93,12 @@ type repairState struct {
 
 // peerRepair is the repair state for one peer.
 type peerRepair struct {
-	probe   bool     // compare any chunk, and all of them if its coverage differs
-	due     chunkSet // to compare
-	whole   chunkSet // to copy, because a sample differed
-	invite  chunkSet // that the peer should compare with ours
-	retryAt int64
+	probe    bool     // compare any chunk, and all of them if its coverage differs
+	due      chunkSet // to compare
+	whole    chunkSet // to copy, because a sample differed
+	invite   chunkSet // that the peer should compare with ours
+	retryAt  int64
+	repeated bool // the last snapshot waited too long to be used
 
 	lateAt    int64 // when its last late batch arrived; 0 once it has caught up
 	confirmed bool  // the last comparison in this session found that it needs nothing from us

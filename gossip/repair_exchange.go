@@ -141,7 +141,11 @@ func (g *Ledger) advanceExchange(now int64, r Replica) {
 	case s == nil, s.session != x.session, len(x.journal) >= maxJournal, now-x.progressAt > exchangeTimeout:
 		g.abandonExchange(now)
 	case x.received() && g.reached(now, x.request.From, x.transfer.Numbers):
-		if err := g.finishExchange(now, r, s); err != nil {
+		// Holds expire and overrides end while a snapshot waits. The second one is used in any case.
+		s.repair.repeated = now-x.progressAt > g.cfg.Resend && !s.repair.repeated
+		if s.repair.repeated {
+			g.repair.wakeAt = now
+		} else if err := g.finishExchange(now, r, s); err != nil {
 			s.repair = peerRepair{confirmed: true} // routine comparisons try again
 		}
 		g.repair.exchange = nil
