@@ -83,16 +83,6 @@ func (s *Sentinel) URL() string {
 	return "redis://" + strings.Join(hosts, ",") + "?sentinel=" + SentinelName
 }
 
-// Failover tells the sentinels to promote the replica and waits for the promotion.
-func (s *Sentinel) Failover() {
-	s.t.Helper()
-	s.Sentinels[0].waitUntil(timeout, "the failover starts", func() bool {
-		_, err := Ask(s.Sentinels[0].Addr(), "SENTINEL", "FAILOVER", SentinelName)
-		return err == nil
-	})
-	s.Promoted()
-}
-
 // Promoted waits until the replica and all sentinels report that it is the primary.
 func (s *Sentinel) Promoted() {
 	s.t.Helper()
