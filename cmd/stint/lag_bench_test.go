@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/cmd/stint/internal/load"
+	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/arrivals"
 )
 
@@ -110,7 +111,7 @@ func take(b *testing.B, addr, limit, key string, n int64) taken {
 	if err == nil {
 		err = json.Unmarshal(text, &d)
 	}
-	stamp, _, _ := strings.Cut(resp.Header.Get(arrivals.DecidedAt), " ")
+	stamp, _, _ := strings.Cut(resp.Header.Get(api.DecidedAt), " ")
 	at, err2 := strconv.ParseInt(stamp, 10, 64)
 	if err != nil || err2 != nil || resp.StatusCode != http.StatusOK {
 		b.Fatalf("%s: %s %s %v %v", addr, resp.Status, text, err, err2)

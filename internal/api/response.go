@@ -146,3 +146,8 @@ type RuleError struct {
 	Field string `json:"field,omitempty"`
 	Error string `json:"error"`
 }
+
+// DecidedAt is the response header with two wall-clock times in Unix nanoseconds, read just
+// before and just after the decision. They are comparable only if clients and servers share a
+// clock, that is, on one machine.
+const DecidedAt = "Stint-Decided-At"

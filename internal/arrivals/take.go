@@ -5,12 +5,7 @@ import (
 	"strings"
 )
 
-// DecidedAt is the header in which a decider stamps its answers: two wall-clock times in
-// Unix nanoseconds, read just before and just after it decided. It is of use where those who
-// ask and all deciders share a clock, that is on one machine.
-const DecidedAt = "Stint-Decided-At"
-
-// Stamps reads the two times.
+// Stamps parses the two times in a Stint-Decided-At header.
 func Stamps(header string) (from, to int64, ok bool) {
 	a, b, _ := strings.Cut(header, " ")
 	from, err1 := strconv.ParseInt(a, 10, 64)

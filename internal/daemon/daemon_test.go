@@ -15,7 +15,6 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
-	"github.com/stint-go/stint/internal/arrivals"
 )
 
 // limitsOfAlone are the limits of a daemon for tests.
@@ -87,13 +86,13 @@ func TestTake(t *testing.T) {
 			t.Errorf("%s: status %d, body %v, want %d, %v, remaining %v", step.name, resp.StatusCode, body, step.status, step.ok, step.remaining)
 		}
 		if from, to, ok := stampsOf(resp); !ok || from > to {
-			t.Errorf("%s: header %s: %q", step.name, arrivals.DecidedAt, resp.Header.Get(arrivals.DecidedAt))
+			t.Errorf("%s: header %s: %q", step.name, api.DecidedAt, resp.Header.Get(api.DecidedAt))
 		}
 	}
 }
 
 func stampsOf(resp *http.Response) (from, to string, ok bool) {
-	from, to, ok = strings.Cut(resp.Header.Get(arrivals.DecidedAt), " ")
+	from, to, ok = strings.Cut(resp.Header.Get(api.DecidedAt), " ")
 	return from, to, ok && len(from) == len(to)
 }
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/internal/api"
-	"github.com/stint-go/stint/internal/arrivals"
 )
 
 func (d *Daemon) take(w http.ResponseWriter, r *http.Request) {
@@ -48,5 +47,5 @@ func stamp(w http.ResponseWriter, from time.Time) {
 	b := strconv.AppendInt(make([]byte, 0, 40), from.UnixNano(), 10)
 	b = append(b, ' ')
 	b = strconv.AppendInt(b, from.Add(time.Since(from)).UnixNano(), 10)
-	w.Header()[arrivals.DecidedAt] = []string{string(b)}
+	w.Header()[api.DecidedAt] = []string{string(b)}
 }

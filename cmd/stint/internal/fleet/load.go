@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/arrivals"
 )
 
@@ -201,7 +202,7 @@ func (l *Load) post(n *Node, path string, body []byte, s *Spend, into any) {
 		s.Outcome, err = Unknown, fmt.Errorf("%s: status %s", path, resp.Status)
 	}
 	if s.Fault = err; err == nil {
-		if from, to, ok := arrivals.Stamps(resp.Header.Get(arrivals.DecidedAt)); ok {
+		if from, to, ok := arrivals.Stamps(resp.Header.Get(api.DecidedAt)); ok {
 			s.From, s.To = from, to
 		}
 	}

@@ -183,7 +183,7 @@ func answer(in *bufio.Reader, t *arrivals.Take) (arrivals.Outcome, error) {
 	}
 	t.Done = time.Now().UnixNano()
 	t.To = t.Done
-	if from, to, ok := arrivals.Stamps(resp.Header.Get(arrivals.DecidedAt)); ok {
+	if from, to, ok := arrivals.Stamps(resp.Header.Get(api.DecidedAt)); ok {
 		t.From, t.To = from, to
 	}
 	switch resp.StatusCode {

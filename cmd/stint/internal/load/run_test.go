@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/arrivals"
 )
 
@@ -59,7 +60,7 @@ func (f *fleet) handler(j int) http.Handler {
 		f.key[ask.Key] = s
 		f.mu.Unlock()
 		if f.stamped {
-			w.Header().Set(arrivals.DecidedAt, fmt.Sprint(now, " ", now+1000))
+			w.Header().Set(api.DecidedAt, fmt.Sprint(now, " ", now+1000))
 		}
 		if !ok {
 			w.WriteHeader(http.StatusTooManyRequests)
