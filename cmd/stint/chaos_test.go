@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/cmd/stint/internal/fleet"
 	"github.com/stint-go/stint/internal/arrivals"
 	"github.com/stint-go/stint/internal/testkit"
+	"github.com/stint-go/stint/internal/testkit/fleet"
 )
 
 // The tests of chaos run daemons as a fleet, break things while clients take, and hold what

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-go/stint/cmd/stint/internal/fleet"
+	"github.com/stint-go/stint/internal/testkit/fleet"
 )
 
 // A process that is stopped where it stands, under load, holds up nobody else and costs the

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-go/stint/cmd/stint/internal/fleet"
+	"github.com/stint-go/stint/internal/testkit/fleet"
 )
 
 // Five nodes are replaced one by one, under load, with keys near their limit of a thousand an

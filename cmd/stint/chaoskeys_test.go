@@ -10,7 +10,7 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/stint-go/stint/cmd/stint/internal/fleet"
+	"github.com/stint-go/stint/internal/testkit/fleet"
 )
 
 // Ten million different keys, or a hundred thousand in the short form, come to a daemon

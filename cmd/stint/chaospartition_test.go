@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-go/stint/cmd/stint/internal/fleet"
+	"github.com/stint-go/stint/internal/testkit/fleet"
 )
 
 // Three nodes, one of them cut off while clients spend at both sides. Healed, all three count

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-go/stint/cmd/stint/internal/load"
 	"github.com/stint-go/stint/internal/arrivals"
+	"github.com/stint-go/stint/internal/daemon/load"
 )
 
 // Three processes hold one limit, one of them dies and comes back, and all leave in order.

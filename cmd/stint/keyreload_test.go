@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-go/stint/cmd/stint/internal/load"
 	"github.com/stint-go/stint/internal/arrivals"
+	"github.com/stint-go/stint/internal/daemon/load"
 )
 
 func writeFile(t *testing.T, name, text string) {

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-go/stint/cmd/stint/internal/load"
 	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/arrivals"
+	"github.com/stint-go/stint/internal/daemon/load"
 )
 
 // BenchmarkNews is how long it takes from a take at one of five processes until another

@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/stint-go/stint/cmd/stint/internal/socket"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/daemon/socket"
 	"github.com/stint-go/stint/internal/tlsfiles"
 )
 

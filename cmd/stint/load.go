@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stint-go/stint/cmd/stint/internal/load"
 	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/arrivals"
+	"github.com/stint-go/stint/internal/daemon/load"
 	"github.com/stint-go/stint/internal/escape"
 )
 

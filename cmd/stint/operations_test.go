@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-go/stint/cmd/stint/internal/load"
 	"github.com/stint-go/stint/internal/arrivals"
+	"github.com/stint-go/stint/internal/daemon/load"
 )
 
 // algorithms have a limit of 100 each.

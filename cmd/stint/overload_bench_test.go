@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-go/stint/cmd/stint/internal/load"
 	"github.com/stint-go/stint/internal/arrivals"
+	"github.com/stint-go/stint/internal/daemon/load"
 )
 
 // BenchmarkSteadyOverload drives one key at 2 and 5 times its limit of 1000/s, evenly and

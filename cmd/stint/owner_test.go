@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/cmd/stint/internal/fleet"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/testkit/fleet"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 

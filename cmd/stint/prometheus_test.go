@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-go/stint/cmd/stint/internal/fleet"
 	"github.com/stint-go/stint/internal/testkit"
+	"github.com/stint-go/stint/internal/testkit/fleet"
 )
 
 // A real Prometheus, configured as deploy/prometheus says, scrapes three daemons: each

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/cmd/stint/internal/rlserver"
+	"github.com/stint-go/stint/internal/daemon/rlserver"
 )
 
 func ratelimitCommand() *cobra.Command {

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stint-go/stint/cmd/stint/internal/fleet"
+	"github.com/stint-go/stint/internal/testkit/fleet"
 )
 
 // undergo has the nodes undergo a round, under load, and returns when all is mended and all

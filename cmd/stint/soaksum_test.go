@@ -11,8 +11,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/stint-go/stint/cmd/stint/internal/fleet"
 	"github.com/stint-go/stint/internal/arrivals"
+	"github.com/stint-go/stint/internal/testkit/fleet"
 )
 
 // summary is what a soak amounts to.

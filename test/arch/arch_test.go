@@ -11,7 +11,7 @@ import (
 
 const moduleRoot = "../.."
 
-var grpcUsers = []string{"grpclimit", "envoy", "cmd/stint", "cmd/stint/internal/rlserver"}
+var grpcUsers = []string{"grpclimit", "envoy", "cmd/stint", "internal/daemon/rlserver"}
 
 // stint is the architecture of this module. Add every new package and dependency here.
 var stint = architecture{
@@ -23,7 +23,7 @@ var stint = architecture{
 
 		"cluster": 1, "internal/table": 1, "internal/statefile": 1, "internal/sample": 1, "internal/waitq": 1,
 		"internal/quantity": 1, "internal/ownership": 1, "docs/picture": 1, "internal/testkit": 1,
-		"internal/hostcheck": 1, "internal/tlsfiles": 1, "internal/secretfile": 1, "cmd/stint/internal/socket": 1, "internal/testkit/tlstest": 1,
+		"internal/hostcheck": 1, "internal/tlsfiles": 1, "internal/secretfile": 1, "internal/daemon/socket": 1, "internal/testkit/tlstest": 1,
 		"internal/breaker": 1, "internal/latency": 1, "internal/keyrate": 1, "internal/filewatch": 1, "internal/yamlfile": 1, "internal/totals": 1,
 
 		"internal/forward": 2, "cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
@@ -43,7 +43,7 @@ var stint = architecture{
 
 		"envoy": 9,
 
-		"internal/daemon": 10, "cmd/stint/internal/load": 10, "cmd/stint/internal/fleet": 10, "cmd/stint/internal/rlserver": 10,
+		"internal/daemon": 10, "internal/daemon/load": 10, "internal/testkit/fleet": 10, "internal/daemon/rlserver": 10,
 
 		"cmd/stint": 11, "statuspage": 11,
 
@@ -52,11 +52,11 @@ var stint = architecture{
 	},
 	owners: map[string][]string{
 		"github.com/hashicorp/memberlist":     {"cluster"},
-		"golang.org/x/time":                   {"xrate", "envoy", "httplimit", "internal/engine", "internal/strictmode", "internal/daemon", "cmd/stint/internal/load"},
+		"golang.org/x/time":                   {"xrate", "envoy", "httplimit", "internal/engine", "internal/strictmode", "internal/daemon", "internal/daemon/load"},
 		"github.com/vmihailenco/msgpack":      {"gossip"},
 		"github.com/spf13/cobra":              {"cmd/stint"},
 		"github.com/spf13/pflag":              {"cmd/stint"},
-		"github.com/prometheus/client_golang": {"metrics", "cmd/stint/internal/rlserver"},
+		"github.com/prometheus/client_golang": {"metrics", "internal/daemon/rlserver"},
 		"github.com/dunglas/httpsfv":          {"httplimit"},
 		"github.com/segmentio/encoding":       {"internal/daemon"},
 		"go.yaml.in/yaml":                     {"rules", "envoy", "internal/yamlfile", "deploy"},
@@ -67,7 +67,7 @@ var stint = architecture{
 		"google.golang.org/grpc":                    grpcUsers,
 		"google.golang.org/protobuf":                grpcUsers,
 		"google.golang.org/genproto/googleapis/rpc": grpcUsers,
-		"github.com/envoyproxy/go-control-plane":    {"envoy", "cmd/stint", "cmd/stint/internal/rlserver"},
+		"github.com/envoyproxy/go-control-plane":    {"envoy", "cmd/stint", "internal/daemon/rlserver"},
 	},
 	testOnly: []string{
 		"golang.org/x/time", "pgregory.net/rapid", "github.com/rogpeppe/go-internal", "github.com/santhosh-tekuri/jsonschema",
@@ -84,14 +84,14 @@ var stint = architecture{
 	},
 	goroutines: []string{
 		"internal/forward", "internal/strictmode",
-		".", "client", "envoy", "httplimit", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "internal/daemon", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
-		"cmd/stint/internal/rlserver",
+		".", "client", "envoy", "httplimit", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "internal/daemon", "internal/daemon/load", "internal/testkit/fleet",
+		"internal/daemon/rlserver",
 	},
 	locks: []string{
 		"internal/forward", "internal/latency", "internal/ownermode", "internal/keyrate", "internal/daemon",
 		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq", "internal/testkit/redistest", "internal/ownership",
-		".", "client", "envoy", "cluster", "cluster/memnet", "internal/table", "rules", "strict", "cmd/stint", "cmd/stint/internal/load", "cmd/stint/internal/fleet",
-		"cmd/stint/internal/rlserver",
+		".", "client", "envoy", "cluster", "cluster/memnet", "internal/table", "rules", "strict", "cmd/stint", "internal/daemon/load", "internal/testkit/fleet",
+		"internal/daemon/rlserver",
 	},
 }
 

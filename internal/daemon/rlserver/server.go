@@ -24,9 +24,9 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/cmd/stint/internal/socket"
 	"github.com/stint-go/stint/envoy"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/daemon/socket"
 )
 
 // streamWorkers is the number of goroutines that gRPC reuses, so that a call need not grow a new stack.
