@@ -3,12 +3,10 @@ package daemon
 import (
 	"net/http"
 	"path"
-
-	"github.com/stint-go/stint/internal/webui"
 )
 
 // statusPage is the page at /ui/. Its files hold no data, so they need no token.
-var statusPage = webui.Page{API: "../v1/"}
+var statusPage = pageConfig{API: "../v1/"}
 
 // EmbeddedPage returns the status page together with the part of the API that it calls, for
 // another server to mount under any prefix. Tokens do not apply: isAdmin replaces them.
@@ -31,7 +29,7 @@ func (d *Daemon) EmbeddedPage(isAdmin func(*http.Request) bool) http.Handler {
 		call, ok := calls[name]
 		admin := isAdmin(r)
 		if !ok || path.Base(dir) != "v1" {
-			call.method, call.adminOnly, call.serve = "GET", false, webui.Page{API: "v1/", ReadOnly: !admin}.ServeHTTP
+			call.method, call.adminOnly, call.serve = "GET", false, pageConfig{API: "v1/", ReadOnly: !admin}.ServeHTTP
 		}
 		w.Header().Set("Cache-Control", "no-store")
 		switch {

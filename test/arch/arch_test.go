@@ -34,7 +34,7 @@ var stint = architecture{
 
 		".": 5, "internal/sim": 5,
 
-		"internal/api": 6, "internal/backoff": 6, "internal/webui": 6,
+		"internal/api": 6, "internal/backoff": 6,
 
 		"httplimit": 7, "xrate": 7, "client": 7, "strict": 7, "metrics": 7, "internal/arrivals": 7,
 		"internal/testkit/takertest": 7, "internal/testkit/nodetest": 7,

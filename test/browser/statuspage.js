@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { chromium } from 'playwright-core';
 
 /**
- * @import {Decision} from '../../internal/webui/assets/api.js'
+ * @import {Decision} from '../../internal/daemon/assets/api.js'
  * @typedef {{url: string, pid: number}} Daemon
  */
 

@@ -1,5 +1,4 @@
-// Package webui serves the files of the status page. The page gets its data from the HTTP API.
-package webui
+package daemon
 
 import (
 	"embed"
@@ -24,14 +23,14 @@ var contentTypes = map[string]string{
 	".json": "application/json",
 }
 
-// A Page is the configuration that the status page loads as config.json.
-type Page struct {
+// A pageConfig serves the files of the status page, which loads it as config.json.
+type pageConfig struct {
 	API      string `json:"api"`       // URL of /v1/, relative to the page
 	ReadOnly bool   `json:"read_only"` // hide the admin controls
 }
 
 // ServeHTTP serves the file named by the last element of the path, so it works under any prefix.
-func (p Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (p pageConfig) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, name := path.Split(r.URL.Path)
 	if name == "" {
 		name = "index.html"
@@ -49,7 +48,7 @@ func (p Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Write(content) // fails only if the client has gone
 }
 
-func (p Page) file(name string) ([]byte, error) {
+func (p pageConfig) file(name string) ([]byte, error) {
 	if name == "config.json" {
 		return json.Marshal(p)
 	}
