@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/internal/api"
-	"github.com/stint-go/stint/internal/tlsfiles"
+	"github.com/stint-go/stint/internal/security"
 	"github.com/stint-go/stint/internal/validate"
 )
 
 // connection returns the HTTP client that c describes, and adds invalid fields to errs.
 func (c Config) connection(errs *validate.Errors) api.Client {
 	e := api.Endpoint{Host: api.SocketHost, Token: c.token(errs)}
-	files := tlsfiles.Config{CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile, PeerName: c.ServerName}
-	customTLS := files != tlsfiles.Config{}
+	files := security.TLSFiles{CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile, PeerName: c.ServerName}
+	customTLS := files != security.TLSFiles{}
 	var base string
 	if e.Socket, _ = api.SocketPath(c.URL); e.Socket == "" {
 		u, err := url.Parse(c.URL)

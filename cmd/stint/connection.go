@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint/internal/api"
-	"github.com/stint-go/stint/internal/tlsfiles"
+	"github.com/stint-go/stint/internal/security"
 )
 
 const serverUsage = "`ADDRESS` of the daemon: host:port, https://host:port or unix:PATH"
@@ -20,7 +20,7 @@ const serverUsage = "`ADDRESS` of the daemon: host:port, https://host:port or un
 // so that both can share an environment.
 type connectionFlags struct {
 	tokenFile string
-	tls       tlsfiles.Config
+	tls       security.TLSFiles
 }
 
 func (f *connectionFlags) register(cmd *cobra.Command) {
@@ -45,7 +45,7 @@ func (f *connectionFlags) endpoints(servers ...string) (all []api.Endpoint, err 
 				return nil, err
 			}
 		}
-		if strings.HasPrefix(server, "https://") || f.tls != (tlsfiles.Config{}) && !strings.HasPrefix(server, "http://") {
+		if strings.HasPrefix(server, "https://") || f.tls != (security.TLSFiles{}) && !strings.HasPrefix(server, "http://") {
 			if err := e.UseTLS(f.tls); err != nil {
 				return nil, fmt.Errorf("%w; check --server-ca, --client-cert and --client-key", err)
 			}

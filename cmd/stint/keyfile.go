@@ -9,7 +9,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/stint-go/stint/internal/secretfile"
+	"github.com/stint-go/stint/internal/security"
 )
 
 const (
@@ -55,7 +55,7 @@ func parseKeyFile(text string) (*keyFile, error) {
 	f := &keyFile{}
 	var errs []error
 	number := 0
-	for line := range strings.Lines(secretfile.PlainText(text)) {
+	for line := range strings.Lines(security.PlainText(text)) {
 		number++
 		line, _, _ = strings.Cut(line, "#")
 		if err := f.line(number, strings.Fields(line)); err != nil {

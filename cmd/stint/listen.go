@@ -11,13 +11,13 @@ import (
 
 	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/daemon/socket"
-	"github.com/stint-go/stint/internal/tlsfiles"
+	"github.com/stint-go/stint/internal/security"
 )
 
 // listen opens the listener of the HTTP API.
 func (f *serveFlags) listen(log *slog.Logger) (_ net.Listener, err error) {
 	var config *tls.Config
-	if f.tls != (tlsfiles.Config{}) {
+	if f.tls != (security.TLSFiles{}) {
 		if config, err = f.tls.Server(log); err != nil {
 			return nil, fmt.Errorf("%w; check --tls-cert, --tls-key and --tls-client-ca", err)
 		}

@@ -37,8 +37,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/stint-go/stint/internal/security"
 	"github.com/stint-go/stint/internal/testkit/tlstest"
-	"github.com/stint-go/stint/internal/tlsfiles"
 )
 
 const rlsWait = 30 * time.Second
@@ -362,7 +362,7 @@ func TestRatelimitMutualTLS(t *testing.T) {
 	}
 	call := func(issuer *tlstest.CA, name string, want codes.Code) {
 		t.Helper()
-		client := tlsfiles.Config{CA: ca.File, PeerName: "ratelimit"}
+		client := security.TLSFiles{CA: ca.File, PeerName: "ratelimit"}
 		if issuer != nil {
 			client.Cert, client.Key = issuer.Issue(t, name)
 		}
@@ -389,7 +389,7 @@ func TestRatelimitMutualTLS(t *testing.T) {
 func TestRatelimitXDS(t *testing.T) {
 	ca := tlstest.NewCA(t)
 	cert, key := ca.Issue(t, "gateway")
-	config, err := tlsfiles.Config{Cert: cert, Key: key, CA: ca.File}.Server(slog.Default())
+	config, err := security.TLSFiles{Cert: cert, Key: key, CA: ca.File}.Server(slog.Default())
 	noError(t, err)
 	snapshots := cache.NewSnapshotCache(false, cache.IDHash{}, nil)
 	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(config)))

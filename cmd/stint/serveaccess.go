@@ -15,8 +15,7 @@ import (
 
 	"github.com/stint-go/stint/internal/daemon"
 	"github.com/stint-go/stint/internal/filewatch"
-	"github.com/stint-go/stint/internal/hostcheck"
-	"github.com/stint-go/stint/internal/secretfile"
+	"github.com/stint-go/stint/internal/security"
 )
 
 // weakTokenLength is the length below which a token causes a warning.
@@ -47,8 +46,8 @@ func (f *accessFlags) register(cmd *cobra.Command) {
 	fs.StringSliceVar(&f.hosts, "allowed-hosts", nil, "host `NAMES` that browsers may use without a token, besides localhost and IP addresses")
 }
 
-func (f *accessFlags) allowedHosts() (hostcheck.List, error) {
-	hosts, err := hostcheck.Parse(f.hosts)
+func (f *accessFlags) allowedHosts() (security.HostList, error) {
+	hosts, err := security.ParseHosts(f.hosts)
 	if err != nil {
 		return nil, flagError("allowed-hosts", err)
 	}
@@ -66,11 +65,11 @@ func (s *tokenSource) load(flag, tokenVariable string) (err error) {
 	_, fileVariableSet := os.LookupEnv(variable(flag))
 	switch value, set := os.LookupEnv(tokenVariable); {
 	case s.file != "":
-		if s.initial, err = secretfile.ReadTokens(s.file); err != nil {
+		if s.initial, err = security.ReadTokens(s.file); err != nil {
 			return flagError(flag, err)
 		}
 	case set: // even if empty: a secret that failed to expand must not leave the API open
-		if s.initial, err = secretfile.ParseTokens(value); err != nil {
+		if s.initial, err = security.ParseTokens(value); err != nil {
 			return fmt.Errorf("%s: %w", tokenVariable, err)
 		}
 	case fileVariableSet, s.flag != nil && s.flag.Changed:
@@ -130,7 +129,7 @@ func (f *accessFlags) reloadable() []*tokenSource {
 }
 
 func (s *tokenSource) changed() bool {
-	tokens, _ := secretfile.ReadTokens(s.file) // the reload reports the error
+	tokens, _ := security.ReadTokens(s.file) // the reload reports the error
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !slices.Equal(tokens, s.last)
@@ -140,7 +139,7 @@ func (f *accessFlags) reload(s *tokenSource, log *slog.Logger) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var err error
-	if s.last, err = secretfile.ReadTokens(s.file); err != nil {
+	if s.last, err = security.ReadTokens(s.file); err != nil {
 		log.Error("token file reload failed: keeping previous tokens", "file", s.file, "err", err)
 		return
 	}

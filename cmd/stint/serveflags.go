@@ -12,7 +12,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/escape"
-	"github.com/stint-go/stint/internal/tlsfiles"
+	"github.com/stint-go/stint/internal/security"
 	"github.com/stint-go/stint/rules"
 )
 
@@ -29,7 +29,7 @@ type serveFlags struct {
 	log                     string
 	access                  accessFlags
 	logLevel                slog.Level
-	tls                     tlsfiles.Config
+	tls                     security.TLSFiles
 	strict                  strictFlags
 	defaultMode             stint.Mode // ratelimit only
 }
@@ -85,7 +85,7 @@ func (f *serveFlags) config(log *slog.Logger) (cfg stint.Config, limits []stint.
 	if len(f.join) > 0 && len(cfg.Join) == 0 {
 		bad("join", "has no address: use host:port")
 	}
-	if f.http == "" && f.tls != (tlsfiles.Config{}) {
+	if f.http == "" && f.tls != (security.TLSFiles{}) {
 		bad("http", "is required by --tls-cert, --tls-key and --tls-client-ca; for gRPC, set GRPC_SERVER_USE_TLS")
 	}
 	if f.sync < 0 {

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/tlsfiles"
+	"github.com/stint-go/stint/internal/security"
 	"github.com/stint-go/stint/strict"
 )
 
@@ -103,7 +103,7 @@ func (f redisTLSFlags) config(url string, log *slog.Logger, bad func(flag, forma
 		bad("redis-cert", "must be used together with --redis-key")
 	case f.cert != "":
 		var err error
-		if config.GetClientCertificate, err = tlsfiles.ClientCertificate(log, f.cert, f.key); err != nil {
+		if config.GetClientCertificate, err = security.ClientCertificate(log, f.cert, f.key); err != nil {
 			bad("redis-cert", "%w", err)
 		}
 	}

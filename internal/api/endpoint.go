@@ -10,7 +10,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/stint-go/stint/internal/tlsfiles"
+	"github.com/stint-go/stint/internal/security"
 )
 
 // SocketHost is the host name of requests over a Unix socket.
@@ -34,7 +34,7 @@ type Endpoint struct {
 }
 
 // UseTLS sets e.TLS. By default, the daemon's certificate must name e.Host.
-func (e *Endpoint) UseTLS(files tlsfiles.Config) (err error) {
+func (e *Endpoint) UseTLS(files security.TLSFiles) (err error) {
 	files.PeerName = cmp.Or(files.PeerName, (&url.URL{Host: e.Host}).Hostname())
 	e.TLS, err = files.Client(slog.New(slog.DiscardHandler))
 	return err

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/stint-go/stint/internal/secretfile"
+	"github.com/stint-go/stint/internal/security"
 )
 
 // tokenRefresh is how long a token is used before its file is read again.
@@ -22,10 +22,10 @@ type tokenVersion struct {
 	read   time.Time
 }
 
-// NewToken returns the first token in text; see [secretfile.ParseTokens].
+// NewToken returns the first token in text; see [security.ParseTokens].
 func NewToken(text string) (*Token, error) {
 	t := new(Token)
-	return t, t.update(secretfile.ParseTokens(text))
+	return t, t.update(security.ParseTokens(text))
 }
 
 // TokenFromFile returns the first token in a file. It follows changes to the file, and keeps
@@ -35,7 +35,7 @@ func TokenFromFile(name string) (*Token, error) {
 	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() { // a pipe can be read only once
 		t.file = name
 	}
-	return t, t.update(secretfile.ReadTokens(name))
+	return t, t.update(security.ReadTokens(name))
 }
 
 func (t *Token) update(tokens []string, err error) error {
@@ -53,7 +53,7 @@ func (t *Token) Header() string {
 	v := t.current.Load()
 	if t.file != "" && time.Since(v.read) >= tokenRefresh {
 		// Concurrent callers all read the file: after an idle period, v may long be revoked.
-		if t.update(secretfile.ReadTokens(t.file)) != nil {
+		if t.update(security.ReadTokens(t.file)) != nil {
 			t.current.CompareAndSwap(v, &tokenVersion{v.header, time.Now()})
 		}
 	}

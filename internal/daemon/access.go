@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/stint-go/stint/internal/hostcheck"
+	"github.com/stint-go/stint/internal/security"
 )
 
 // proxyTokenHeader carries the token of a forward auth request, whose Authorization header
@@ -17,7 +17,7 @@ const proxyTokenHeader = "Stint-Token"
 // Access says who may call the daemon. Tokens are required unless both sets are nil.
 type Access struct {
 	API, Admin *Tokens
-	Hosts      hostcheck.List // for browsers that have not presented a token
+	Hosts      security.HostList // for browsers that have not presented a token
 }
 
 // RequiresTokens reports whether callers must authenticate.

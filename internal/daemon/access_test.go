@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/hostcheck"
+	"github.com/stint-go/stint/internal/security"
 	"github.com/stint-go/stint/rules"
 )
 
@@ -148,7 +148,7 @@ func TestTokenForms(t *testing.T) {
 
 func TestDNSRebinding(t *testing.T) {
 	d, open := guarded(t, Access{})
-	_, listed := guarded(t, Access{Hosts: hostcheck.List{"example.com"}})
+	_, listed := guarded(t, Access{Hosts: security.HostList{"example.com"}})
 	_, withTokens := guarded(t, testAccess())
 	for _, rt := range d.routes() {
 		send := func(h http.Handler) int {

@@ -23,7 +23,7 @@ var stint = architecture{
 
 		"cluster": 1, "internal/table": 1, "internal/statefile": 1, "internal/sample": 1, "internal/waitq": 1,
 		"internal/quantity": 1, "internal/ownership": 1, "docs/picture": 1, "internal/testkit": 1,
-		"internal/hostcheck": 1, "internal/tlsfiles": 1, "internal/secretfile": 1, "internal/daemon/socket": 1, "internal/testkit/tlstest": 1,
+		"internal/security": 1, "internal/daemon/socket": 1, "internal/testkit/tlstest": 1,
 		"internal/breaker": 1, "internal/latency": 1, "internal/keyrate": 1, "internal/filewatch": 1, "internal/yamlfile": 1, "internal/totals": 1,
 
 		"internal/forward": 2, "cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,

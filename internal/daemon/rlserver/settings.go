@@ -12,8 +12,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/stint-go/stint/envoy"
-	"github.com/stint-go/stint/internal/hostcheck"
-	"github.com/stint-go/stint/internal/tlsfiles"
+	"github.com/stint-go/stint/internal/security"
 )
 
 // Settings holds the values of envoyproxy/ratelimit's environment variables.
@@ -22,13 +21,13 @@ type Settings struct {
 	LogFormat string // text or json
 	Service   envoy.Options
 
-	AllowedHosts hostcheck.List // for browsers; from --allowed-hosts
+	AllowedHosts security.HostList // for browsers; from --allowed-hosts
 
 	addresses   map[string]address // by listener name
 	metricsPath string             // empty without Prometheus
 	keepalive   keepalive.ServerParameters
 	maxStreams  int
-	tls         *tlsfiles.Config // nil for plaintext
+	tls         *security.TLSFiles // nil for plaintext
 
 	dir           string
 	load          envoy.LoadOptions
@@ -82,7 +81,7 @@ func ParseSettings(environ []string) (*Settings, error) {
 		e.check(strings.HasPrefix(s.metricsPath, "/"), "PROMETHEUS_PATH", "a path such as /metrics")
 	}
 	if e.enabled("GRPC_SERVER_USE_TLS") {
-		s.tls = &tlsfiles.Config{
+		s.tls = &security.TLSFiles{
 			Cert: e.text("GRPC_SERVER_TLS_CERT", ""), Key: e.text("GRPC_SERVER_TLS_KEY", ""),
 			CA: e.text("GRPC_CLIENT_TLS_CACERT", ""), PeerName: e.text("GRPC_CLIENT_TLS_SAN", ""),
 		}

@@ -19,13 +19,13 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/stint-go/stint/envoy"
-	"github.com/stint-go/stint/internal/tlsfiles"
+	"github.com/stint-go/stint/internal/security"
 )
 
 // xdsSettings describes the connection to the management server.
 type xdsSettings struct {
 	target     string
-	tls        *tlsfiles.Config // nil for plaintext
+	tls        *security.TLSFiles // nil for plaintext
 	headers    metadata.MD
 	maxMessage int
 	options    envoy.XDSOptions
@@ -58,7 +58,7 @@ func parseXDS(e *environment) *xdsSettings {
 		}
 	}
 	if e.enabled(prefix + "SERVER_USE_TLS") {
-		x.tls = &tlsfiles.Config{
+		x.tls = &security.TLSFiles{
 			Cert: e.text(prefix+"CLIENT_TLS_CERT", ""), Key: e.text(prefix+"CLIENT_TLS_KEY", ""),
 			CA: e.text(prefix+"SERVER_TLS_CACERT", ""), PeerName: e.text(prefix+"SERVER_TLS_SAN", targetHost(x.target)),
 		}

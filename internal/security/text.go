@@ -1,5 +1,4 @@
-// Package secretfile reads files of tokens and keys. Its errors never quote their contents.
-package secretfile
+package security
 
 import (
 	"strings"

@@ -1,6 +1,4 @@
-// Package hostcheck protects unauthenticated HTTP servers from DNS rebinding, in which a web page
-// points its own host name at a private address.
-package hostcheck
+package security
 
 import (
 	"fmt"
@@ -12,15 +10,18 @@ import (
 	"strings"
 )
 
-// A List holds the host names that browsers may use. IP addresses and localhost are always
+// A HostList holds the host names that browsers may use. IP addresses and localhost are always
 // allowed, because no page controls what they resolve to.
-type List []string
+//
+// The list protects an unauthenticated HTTP server from DNS rebinding, in which a web page points
+// its own host name at a private address.
+type HostList []string
 
 var validPattern = regexp.MustCompile(`^(\*|[a-z0-9_-]+)(\.[a-z0-9_-]+)*$`)
 
-// Parse returns a list of patterns: a name, *.domain, or * for any name. Ports are ignored.
-func Parse(patterns []string) (List, error) {
-	var list List
+// ParseHosts returns a list of patterns: a name, *.domain, or * for any name. Ports are ignored.
+func ParseHosts(patterns []string) (HostList, error) {
+	var list HostList
 	for _, pattern := range patterns {
 		name := hostname(strings.TrimSpace(pattern))
 		if name == "" || isAddress(name) || isAddress(pattern) {
@@ -36,7 +37,7 @@ func Parse(patterns []string) (List, error) {
 
 // Allows reports whether r may be served. Clients other than browsers may use any name. So may
 // browsers over TLS, where they have checked the name against the certificate.
-func (l List) Allows(r *http.Request) bool {
+func (l HostList) Allows(r *http.Request) bool {
 	if r.TLS != nil || !fromBrowser(r.Header) {
 		return true
 	}

@@ -1,4 +1,4 @@
-package hostcheck
+package security
 
 import (
 	"net/http/httptest"
@@ -7,7 +7,7 @@ import (
 )
 
 func TestNames(t *testing.T) {
-	list, err := Parse([]string{" Stint.Example:8080", "*.corp.example", "::1", ""})
+	list, err := ParseHosts([]string{" Stint.Example:8080", "*.corp.example", "::1", ""})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -18,14 +18,14 @@ func TestNames(t *testing.T) {
 		for url := range strings.FieldsSeq(urls) {
 			r := httptest.NewRequest("POST", url, nil)
 			r.Header.Set("Origin", url)
-			if list.Allows(r) != want || !(List{"*"}).Allows(r) {
+			if list.Allows(r) != want || !(HostList{"*"}).Allows(r) {
 				t.Errorf("%s: want allowed = %v, and true under *", url, want)
 			}
 		}
 	}
 	for _, bad := range []string{"http://a.example", "a b", "*a.example", "a.*"} {
-		if _, err := Parse([]string{bad}); err == nil {
-			t.Errorf("Parse accepted %q", bad)
+		if _, err := ParseHosts([]string{bad}); err == nil {
+			t.Errorf("ParseHosts accepted %q", bad)
 		}
 	}
 }
@@ -45,7 +45,7 @@ func TestClients(t *testing.T) {
 		r := httptest.NewRequest("GET", "http://other.example", nil)
 		name, value, _ := strings.Cut(header, ": ")
 		r.Header.Set(name, value)
-		if got := List(nil).Allows(r); got != want {
+		if got := HostList(nil).Allows(r); got != want {
 			t.Errorf("%s: allowed = %v, want %v", header, got, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package tlsfiles_test
+package security_test
 
 import (
 	"crypto/tls"
@@ -10,19 +10,19 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stint-go/stint/internal/security"
 	"github.com/stint-go/stint/internal/testkit/tlstest"
-	"github.com/stint-go/stint/internal/tlsfiles"
 )
 
 var quiet = slog.New(slog.DiscardHandler)
 
-func peer(t *testing.T, issuer *tlstest.CA, name string, trusted *tlstest.CA, peerName string) tlsfiles.Config {
+func peer(t *testing.T, issuer *tlstest.CA, name string, trusted *tlstest.CA, peerName string) security.TLSFiles {
 	cert, key := issuer.Issue(t, name)
-	return tlsfiles.Config{Cert: cert, Key: key, CA: trusted.File, PeerName: peerName}
+	return security.TLSFiles{Cert: cert, Key: key, CA: trusted.File, PeerName: peerName}
 }
 
 // connector returns a function that connects client to server and returns the errors of both.
-func connector(t *testing.T, server, client tlsfiles.Config, log *slog.Logger) func() error {
+func connector(t *testing.T, server, client security.TLSFiles, log *slog.Logger) func() error {
 	s, serverErr := server.Server(log)
 	c, clientErr := client.Client(quiet)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -54,14 +54,14 @@ func TestVerification(t *testing.T) {
 	ca, other := tlstest.NewCA(t), tlstest.NewCA(t)
 	server := peer(t, ca, "server", ca, "client")
 	for name, c := range map[string]struct {
-		server, client tlsfiles.Config
+		server, client security.TLSFiles
 		ok             bool
 	}{
 		"DNS names":          {server, peer(t, ca, "client", ca, "server"), true},
 		"IP address and URI": {peer(t, ca, "127.0.0.1", ca, "spiffe://mesh/a"), peer(t, ca, "spiffe://mesh/a", ca, "127.0.0.1"), true},
 		"any client name":    {peer(t, ca, "server", ca, ""), peer(t, ca, "x", ca, "server"), true},
-		"server only":        {tlsfiles.Config{Cert: server.Cert, Key: server.Key}, tlsfiles.Config{CA: ca.File, PeerName: "server"}, true},
-		"no client cert":     {server, tlsfiles.Config{CA: ca.File, PeerName: "server"}, false},
+		"server only":        {security.TLSFiles{Cert: server.Cert, Key: server.Key}, security.TLSFiles{CA: ca.File, PeerName: "server"}, true},
+		"no client cert":     {server, security.TLSFiles{CA: ca.File, PeerName: "server"}, false},
 		"wrong client name":  {server, peer(t, ca, "x", ca, "server"), false},
 		"wrong client URI":   {peer(t, ca, "server", ca, "spiffe://mesh/a"), peer(t, ca, "spiffe://mesh/b", ca, "server"), false},
 		"wrong server name":  {server, peer(t, ca, "client", ca, "127.0.0.1"), false},
@@ -107,7 +107,7 @@ func TestRotation(t *testing.T) {
 
 func TestInvalidConfig(t *testing.T) {
 	cert, key := tlstest.NewCA(t).Issue(t, "a")
-	for _, c := range []tlsfiles.Config{
+	for _, c := range []security.TLSFiles{
 		{},
 		{Cert: cert, PeerName: "a"},
 		{Cert: cert, Key: cert, CA: cert, PeerName: "a"},
@@ -119,7 +119,7 @@ func TestInvalidConfig(t *testing.T) {
 			t.Errorf("%+v: got %v and %v, want two errors", c, serverErr, clientErr)
 		}
 	}
-	if _, err := (tlsfiles.Config{Cert: cert, Key: key, PeerName: "a"}).Server(quiet); err == nil {
+	if _, err := (security.TLSFiles{Cert: cert, Key: key, PeerName: "a"}).Server(quiet); err == nil {
 		t.Error("a server accepted a client name that it cannot verify")
 	}
 }

@@ -1,9 +1,4 @@
-// Package tlsfiles builds TLS configurations from PEM files that may be replaced at run time.
-//
-// Each handshake reads the files and parses them if they have changed, so there is no watcher
-// to stop. Invalid files are logged once, and the last valid ones stay in use. Open
-// connections are not affected by a change.
-package tlsfiles
+package security
 
 import (
 	"crypto/tls"
@@ -17,8 +12,12 @@ import (
 	"sync/atomic"
 )
 
-// Config describes one end of a TLS connection.
-type Config struct {
+// TLSFiles describes one end of a TLS connection by PEM files that may be replaced at run time.
+//
+// Each handshake reads the files and parses them if they have changed, so there is no watcher
+// to stop. Invalid files are logged once, and the last valid ones stay in use. Open
+// connections are not affected by a change.
+type TLSFiles struct {
 	// Cert and Key are the files of this end's certificate chain and private key.
 	// A client may omit both.
 	Cert, Key string
@@ -31,14 +30,14 @@ type Config struct {
 }
 
 // Server returns the configuration of a server, or an error if the files are invalid.
-func (c Config) Server(log *slog.Logger) (*tls.Config, error) {
+func (c TLSFiles) Server(log *slog.Logger) (*tls.Config, error) {
 	if c.Cert == "" || c.Key == "" {
 		return nil, errors.New("a TLS server requires a certificate and a key")
 	}
 	if c.PeerName != "" && c.CA == "" {
 		return nil, errors.New("checking the client's name requires a CA file")
 	}
-	pair, err := follow(log, parsePair, c.Cert, c.Key)
+	pair, err := reloading(log, parsePair, c.Cert, c.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +55,7 @@ func (c Config) Server(log *slog.Logger) (*tls.Config, error) {
 }
 
 // Client returns the configuration of a client, or an error if the files are invalid.
-func (c Config) Client(log *slog.Logger) (*tls.Config, error) {
+func (c TLSFiles) Client(log *slog.Logger) (*tls.Config, error) {
 	if (c.Cert == "") != (c.Key == "") {
 		return nil, errors.New("a client certificate and its key must be given together")
 	}
@@ -83,7 +82,7 @@ func (c Config) Client(log *slog.Logger) (*tls.Config, error) {
 // ClientCertificate returns a function for [tls.Config.GetClientCertificate], or an error if
 // the files are invalid.
 func ClientCertificate(log *slog.Logger, cert, key string) (func(*tls.CertificateRequestInfo) (*tls.Certificate, error), error) {
-	pair, err := follow(log, parsePair, cert, key)
+	pair, err := reloading(log, parsePair, cert, key)
 	if err != nil {
 		return nil, err
 	}
@@ -91,10 +90,10 @@ func ClientCertificate(log *slog.Logger, cert, key string) (func(*tls.Certificat
 }
 
 // verifier returns a check of the peer's chain and name. It also runs on resumed sessions.
-func (c Config) verifier(log *slog.Logger, usage x509.ExtKeyUsage) (verify func(tls.ConnectionState) error, err error) {
+func (c TLSFiles) verifier(log *slog.Logger, usage x509.ExtKeyUsage) (verify func(tls.ConnectionState) error, err error) {
 	roots := func() *x509.CertPool { return nil } // the system's
 	if c.CA != "" {
-		if roots, err = follow(log, parsePool, c.CA); err != nil {
+		if roots, err = reloading(log, parsePool, c.CA); err != nil {
 			return nil, err
 		}
 	}
@@ -128,8 +127,8 @@ func parsePool(contents []string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// follow parses files, and returns a function that returns their latest valid value.
-func follow[T any](log *slog.Logger, parse func([]string) (T, error), files ...string) (func() T, error) {
+// reloading parses files, and returns a function that returns their latest valid value.
+func reloading[T any](log *slog.Logger, parse func([]string) (T, error), files ...string) (func() T, error) {
 	type version struct {
 		contents []string // as last read, valid or not
 		value    T
