@@ -139,12 +139,12 @@ func TestForwardAuthOverSocket(t *testing.T) {
 
 func TestReloadFiles(t *testing.T) {
 	t.Chdir(t.TempDir())
-	writeFile(t, "keys", lines("1", "a"))
+	writeFile(t, "keys", keyFileText("1", "a"))
 	writeFile(t, "rules.yaml", "limits: {api: 1/s}")
 	p := serveProcess(t, "node", "--gossip", "127.0.0.1:0", "--key-file", "keys", "--config", "rules.yaml")
 	t.Setenv("STINT_SERVER", p.http)
 
-	writeFile(t, "keys", lines("12", "a"))
+	writeFile(t, "keys", keyFileText("12", "a"))
 	eventually(t, 20*time.Second, "the change is noticed", func() bool { return p.said("key file reloaded", `"keys":2`) > 0 })
 	p.cmd.Process.Signal(syscall.SIGHUP)
 	eventually(t, 20*time.Second, "SIGHUP reloads", func() bool { return p.said("key file reloaded", `"changed":false`) > 0 })

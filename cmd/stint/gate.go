@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// gate stands before a handler. Shut, it lets nothing in that changes a count, so that the
-// last news of a node that leaves is the last: who asks is told so, and asks another node.
+// A gate wraps a handler. Once closed, it rejects requests that may change a count, so that a
+// leaving node's final update is complete. Clients get a 503 and retry on another node.
 type gate struct {
-	next  http.Handler
-	looks func(*http.Request) bool // says of a request that it changes no count
+	next     http.Handler
+	readOnly func(*http.Request) bool // reports whether a request changes no count
 
-	mu     sync.Mutex
-	inside int
-	empty  chan struct{} // closed when shut with nobody inside; nil: open
+	mu       sync.Mutex
+	inFlight int
+	drained  chan struct{} // nil while the gate is open; closed when the last request finishes
 }
 
 func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if g.looks(r) {
+	if g.readOnly(r) {
 		g.next.ServeHTTP(w, r)
 		return
 	}
@@ -27,7 +27,7 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Connection", "close")
 		w.WriteHeader(http.StatusServiceUnavailable)
-		w.Write([]byte(`{"error":"shutting down: retry on another node"}` + "\n")) // an error here is a client that has gone
+		w.Write([]byte(`{"error":"shutting down: retry on another node"}` + "\n")) // fails only if the client has gone
 		return
 	}
 	body := &gatedBody{ReadCloser: r.Body, gate: g, inside: true}
@@ -45,11 +45,12 @@ type gatedBody struct {
 	inside bool
 }
 
-// Read returns [http.ErrServerClosed] if the gate has shut in the meantime.
+// Read returns [http.ErrServerClosed] if the gate has closed in the meantime.
 func (b *gatedBody) Read(p []byte) (int, error) {
 	b.leave()
 	n, err := b.ReadCloser.Read(p)
-	if b.inside = b.gate.enter(); !b.inside {
+	b.inside = b.gate.enter()
+	if !b.inside {
 		return 0, http.ErrServerClosed
 	}
 	return n, err
@@ -65,36 +66,38 @@ func (b *gatedBody) leave() {
 func (g *gate) enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.empty != nil {
+	if g.drained != nil {
 		return false
 	}
-	g.inside++
+	g.inFlight++
 	return true
 }
 
 func (g *gate) leave() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.inside--; g.inside == 0 && g.empty != nil {
-		close(g.empty)
+	g.inFlight--
+	if g.inFlight == 0 && g.drained != nil {
+		close(g.drained)
 	}
 }
 
-// shut lets nobody in any more, and waits for those inside; it reports whether all have
-// left in time. Call it once.
-func (g *gate) shut(wait time.Duration) bool {
+// close rejects new requests and waits for those in flight. It reports whether they all finished
+// within timeout. Call it once.
+func (g *gate) close(timeout time.Duration) bool {
 	g.mu.Lock()
-	empty := make(chan struct{})
-	if g.empty = empty; g.inside == 0 {
-		close(empty)
+	drained := make(chan struct{})
+	g.drained = drained
+	if g.inFlight == 0 {
+		close(drained)
 	}
 	g.mu.Unlock()
-	late := time.NewTimer(wait)
-	defer late.Stop()
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
 	select {
-	case <-empty:
+	case <-drained:
 		return true
-	case <-late.C:
+	case <-timer.C:
 		return false
 	}
 }

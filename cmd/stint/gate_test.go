@@ -20,13 +20,13 @@ func TestGateRejectsLateBody(t *testing.T) {
 		node, limit := r.Standalone(), stint.PerDay(10).WithName("api")
 		node.Allow("ann", limit)
 		d := daemon.New(node, slog.New(slog.DiscardHandler))
-		g := &gate{next: d.Handler(), looks: d.Looks}
+		g := &gate{next: d.Handler(), readOnly: d.ReadOnly}
 		body, client := io.Pipe()
 		w := httptest.NewRecorder()
 		go g.ServeHTTP(w, httptest.NewRequest("POST", "/v1/take", body))
 		io.WriteString(client, `{"limit":"api","key":"ann"}`)
 		synctest.Wait()
-		if !g.shut(time.Millisecond) {
+		if !g.close(time.Millisecond) {
 			r.Error("the gate waited for a stalled body")
 		}
 		client.Close()
@@ -38,40 +38,40 @@ func TestGateRejectsLateBody(t *testing.T) {
 	})
 }
 
-// A gate that shuts waits for who is inside, for so long; from then on it lets in only who
-// wants to look.
+// Closing a gate waits for requests in flight, up to the timeout. Afterwards only read-only
+// requests pass.
 func TestGate(t *testing.T) {
-	for _, stays := range []time.Duration{0, time.Second, time.Minute} {
+	for _, duration := range []time.Duration{0, time.Second, time.Minute} {
 		testkit.Bubble(t, func(t *testing.T) {
-			asked := 0
+			served := 0
 			g := &gate{next: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-				asked++
-				time.Sleep(stays)
-			}), looks: func(r *http.Request) bool { return r.Method == "GET" && r.URL.Path == "/readyz" }}
-			ask := func(method, path string) *httptest.ResponseRecorder {
+				served++
+				time.Sleep(duration)
+			}), readOnly: func(r *http.Request) bool { return r.Method == "GET" && r.URL.Path == "/readyz" }}
+			send := func(method, path string) *httptest.ResponseRecorder {
 				w := httptest.NewRecorder()
 				g.ServeHTTP(w, httptest.NewRequest(method, path, nil))
 				return w
 			}
-			ask("POST", "/v1/take")
-			go ask("GET", "/a/path/that/may/take")
+			send("POST", "/v1/take")
+			go send("GET", "/a/path/that/may/take")
 			synctest.Wait()
 			began := time.Now()
-			if got, want := g.shut(10*time.Second), stays < 10*time.Second; got != want {
-				t.Errorf("%v: all have left: %v, want %v", stays, got, want)
+			if got, want := g.close(10*time.Second), duration < 10*time.Second; got != want {
+				t.Errorf("%v: drained: %v, want %v", duration, got, want)
 			}
-			if got, want := time.Since(began), min(stays, 10*time.Second); got != want {
-				t.Errorf("%v: waited %v, want %v", stays, got, want)
+			if got, want := time.Since(began), min(duration, 10*time.Second); got != want {
+				t.Errorf("%v: waited %v, want %v", duration, got, want)
 			}
 			for _, late := range [][2]string{{"POST", "/v1/take"}, {"POST", "/readyz"}, {"GET", "/a/path/that/may/take"}} {
-				if w := ask(late[0], late[1]); w.Code != http.StatusServiceUnavailable || w.Header().Get("Connection") != "close" || asked != 2 {
-					t.Errorf("%v: %s: got %d, %v, asked %d times", stays, late, w.Code, w.Header(), asked)
+				if w := send(late[0], late[1]); w.Code != http.StatusServiceUnavailable || w.Header().Get("Connection") != "close" || served != 2 {
+					t.Errorf("%v: %s: got %d, %v, served %d times", duration, late, w.Code, w.Header(), served)
 				}
 			}
-			if w := ask("GET", "/readyz"); w.Code != http.StatusOK || asked != 3 {
-				t.Errorf("%v: a look: got %d, asked %d times", stays, w.Code, asked)
+			if w := send("GET", "/readyz"); w.Code != http.StatusOK || served != 3 {
+				t.Errorf("%v: read-only request: got %d, served %d times", duration, w.Code, served)
 			}
-			time.Sleep(stays) // the late one leaves a gate that is shut
+			time.Sleep(duration) // let the slow request finish after the gate has closed
 		})
 	}
 }

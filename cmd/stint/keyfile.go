@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -16,21 +17,30 @@ const (
 	keyBytes  = 32
 	seedBytes = 16
 
-	maxFileKeys    = 16       // as many as a node takes
-	maxKeyFileSize = 64 << 10 // room for as many, and for much comment
+	maxFileKeys    = 16       // the most that a node accepts
+	maxKeyFileSize = 64 << 10 // enough for that many keys and long comments
 )
 
-// keyFile is what serve reads from --key-file: lines "key HEX", the first of which seals,
+// A KeyFile holds the contents of --key-file: lines "key HEX", the first of which encrypts,
 // and one line "seed HEX". Empty lines are ignored, and # starts a comment.
-type keyFile struct {
-	keys [][]byte
-	seed []byte
+type KeyFile struct {
+	Keys [][]byte
+	Seed []byte
 
-	at     []int // line of each key
-	seedAt int
+	keyLines []int // line of each key
+	seedLine int
 }
 
-func readKeyFile(name string) (*keyFile, error) {
+// GenerateKeyFile returns the text of a key file with a random key and seed.
+func GenerateKeyFile() string {
+	secret := make([]byte, keyBytes+seedBytes)
+	rand.Read(secret) // never fails
+	return fmt.Sprintf("# Stint key file. Keep it secret, and use the same file on every node.\nkey %x\nseed %x\n",
+		secret[:keyBytes], secret[keyBytes:])
+}
+
+// ReadKeyFile reads and validates a key file. Its errors never quote a secret.
+func ReadKeyFile(name string) (*KeyFile, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, fmt.Errorf("%w: create a key file with stint keygen", err)
@@ -50,19 +60,19 @@ func readKeyFile(name string) (*keyFile, error) {
 	return keys, nil
 }
 
-// parseKeyFile reports every faulty line, and never what is on it: it is secret.
-func parseKeyFile(text string) (*keyFile, error) {
-	f := &keyFile{}
+// parseKeyFile reports every invalid line by number only, because its contents are secret.
+func parseKeyFile(text string) (*KeyFile, error) {
+	f := &KeyFile{}
 	var errs []error
 	number := 0
 	for line := range strings.Lines(security.PlainText(text)) {
 		number++
 		line, _, _ = strings.Cut(line, "#")
-		if err := f.line(number, strings.Fields(line)); err != nil {
+		if err := f.parseLine(number, strings.Fields(line)); err != nil {
 			errs = append(errs, fmt.Errorf("line %d: %w", number, err))
 		}
 	}
-	if len(errs) == 0 && f.seed == nil && len(f.keys) == 0 {
+	if len(errs) == 0 && f.Seed == nil && len(f.Keys) == 0 {
 		errs = append(errs, errors.New("no key and no seed: create a key file with stint keygen"))
 	}
 	if err := errors.Join(errs...); err != nil {
@@ -71,15 +81,15 @@ func parseKeyFile(text string) (*keyFile, error) {
 	return f, nil
 }
 
-func (f *keyFile) line(number int, words []string) error {
-	if len(words) == 0 {
+func (f *KeyFile) parseLine(number int, fields []string) error {
+	if len(fields) == 0 {
 		return nil
 	}
-	if len(words) != 2 {
+	if len(fields) != 2 {
 		return errors.New("expected key HEX or seed HEX")
 	}
-	secret, err := hex.DecodeString(words[1])
-	switch words[0] {
+	secret, err := hex.DecodeString(fields[1])
+	switch fields[0] {
 	case "key":
 		if err != nil || len(secret) != keyBytes {
 			return fmt.Errorf("key must be %d hexadecimal digits", 2*keyBytes)
@@ -89,25 +99,25 @@ func (f *keyFile) line(number int, words []string) error {
 		if err != nil || len(secret) != seedBytes {
 			return fmt.Errorf("seed must be %d hexadecimal digits", 2*seedBytes)
 		}
-		if f.seed != nil {
-			return fmt.Errorf("seed is already set on line %d: keep only one", f.seedAt)
+		if f.Seed != nil {
+			return fmt.Errorf("seed is already set on line %d: keep only one", f.seedLine)
 		}
-		f.seed, f.seedAt = secret, number
+		f.Seed, f.seedLine = secret, number
 	default:
 		return errors.New("unknown keyword: expected key HEX or seed HEX")
 	}
 	return nil
 }
 
-func (f *keyFile) addKey(number int, key []byte) error {
-	for i, k := range f.keys {
+func (f *KeyFile) addKey(number int, key []byte) error {
+	for i, k := range f.Keys {
 		if bytes.Equal(k, key) {
-			return fmt.Errorf("duplicate of the key on line %d: remove it", f.at[i])
+			return fmt.Errorf("duplicate of the key on line %d: remove it", f.keyLines[i])
 		}
 	}
-	if len(f.keys) == maxFileKeys {
+	if len(f.Keys) == maxFileKeys {
 		return fmt.Errorf("more than %d keys: remove old ones", maxFileKeys)
 	}
-	f.keys, f.at = append(f.keys, key), append(f.at, number)
+	f.Keys, f.keyLines = append(f.Keys, key), append(f.keyLines, number)
 	return nil
 }

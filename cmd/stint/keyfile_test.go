@@ -12,7 +12,7 @@ import (
 	"github.com/stint-go/stint/cluster"
 )
 
-// manyKeys is a key file of so many, all different.
+// manyKeys returns a key file with n distinct keys.
 func manyKeys(n int) string {
 	var b strings.Builder
 	for i := range n {
@@ -25,10 +25,10 @@ func TestParseKeyFile(t *testing.T) {
 	key, seed := strings.Repeat("ab", keyBytes), strings.Repeat("cd", seedBytes)
 	next := strings.Repeat("ef", keyBytes)
 	f, err := parseKeyFile("# comment\n\nkey " + key + "\r\nkey " + strings.ToUpper(next) + "\n seed\t" + seed)
-	if err != nil || len(f.keys) != 2 || len(f.seed) != seedBytes {
-		t.Errorf("got %d keys and a seed of %d bytes, %v", len(f.keys), len(f.seed), err)
+	if err != nil || len(f.Keys) != 2 || len(f.Seed) != seedBytes {
+		t.Errorf("got %d keys and a seed of %d bytes, %v", len(f.Keys), len(f.Seed), err)
 	}
-	if f, err := parseKeyFile(newKeyFile()); err != nil || len(f.keys) != 1 || len(f.seed) != seedBytes {
+	if f, err := parseKeyFile(GenerateKeyFile()); err != nil || len(f.Keys) != 1 || len(f.Seed) != seedBytes {
 		t.Errorf("a new key file: %+v, %v", f, err)
 	}
 	for _, tt := range []struct{ name, text, want string }{
@@ -50,14 +50,14 @@ func TestParseKeyFile(t *testing.T) {
 				t.Fatalf("error %v, want one with %q", err, tt.want)
 			}
 			if strings.Contains(err.Error(), seed) || strings.Contains(err.Error(), key[2:]) {
-				t.Errorf("the error tells a secret: %v", err)
+				t.Errorf("the error reveals a secret: %v", err)
 			}
 		})
 	}
 }
 
 func TestKeyFileEncodings(t *testing.T) {
-	text := newKeyFile()
+	text := GenerateKeyFile()
 	want, _ := parseKeyFile(text)
 	wide := strings.Join(strings.Split(text, ""), "\x00")
 	for name, variant := range map[string]string{
@@ -73,23 +73,23 @@ func TestKeyFileEncodings(t *testing.T) {
 	}
 }
 
-// A file that is no key file is not read to its end.
+// An oversized file is rejected without being read to its end.
 func TestKeyFileIsShort(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "keys")
-	writeFile(t, name, "# "+strings.Repeat("x", maxKeyFileSize)+"\n"+newKeyFile())
-	if _, err := readKeyFile(name); err == nil || !strings.Contains(err.Error(), "over 65536 bytes") {
+	writeFile(t, name, "# "+strings.Repeat("x", maxKeyFileSize)+"\n"+GenerateKeyFile())
+	if _, err := ReadKeyFile(name); err == nil || !strings.Contains(err.Error(), "over 65536 bytes") {
 		t.Errorf("got %v", err)
 	}
 	if _, err := os.Stat(os.DevNull); err == nil {
-		if _, err := readKeyFile(os.DevNull); err == nil || !strings.Contains(err.Error(), "no key and no seed") {
+		if _, err := ReadKeyFile(os.DevNull); err == nil || !strings.Contains(err.Error(), "no key and no seed") {
 			t.Errorf("got %v", err)
 		}
 	}
 }
 
-// What is read from a file is in order, and no error tells a secret.
+// Parsed keys are valid, and no error reveals a secret.
 func FuzzKeyFile(f *testing.F) {
-	f.Add(newKeyFile())
+	f.Add(GenerateKeyFile())
 	f.Add(manyKeys(maxFileKeys))
 	f.Add("key\nseed 00\n#\n\x00key " + strings.Repeat("g", 64))
 	f.Fuzz(func(t *testing.T, text string) {
@@ -97,16 +97,16 @@ func FuzzKeyFile(f *testing.F) {
 		if err != nil {
 			for _, word := range strings.Fields(text) {
 				if secret, e := hex.DecodeString(word); e == nil && len(secret) >= seedBytes && strings.Contains(err.Error(), word) {
-					t.Errorf("the error tells a secret: %v", err)
+					t.Errorf("the error reveals a secret: %v", err)
 				}
 			}
 			return
 		}
-		if len(k.keys) == 0 && k.seed == nil || len(k.keys) != len(k.at) {
-			t.Errorf("got %d keys, %d lines, a seed of %d bytes", len(k.keys), len(k.at), len(k.seed))
+		if len(k.Keys) == 0 && k.Seed == nil || len(k.Keys) != len(k.keyLines) {
+			t.Errorf("got %d keys, %d lines, a seed of %d bytes", len(k.Keys), len(k.keyLines), len(k.Seed))
 		}
-		if err := cluster.CheckKeys(k.keys); err != nil {
-			t.Errorf("a node would not take them: %v", err)
+		if err := cluster.CheckKeys(k.Keys); err != nil {
+			t.Errorf("a node would reject the keys: %v", err)
 		}
 	})
 }

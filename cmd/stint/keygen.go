@@ -1,7 +1,6 @@
 package main
 
 import (
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -34,7 +33,7 @@ wait for the daemon to log "key file reloaded" after each edit:
   stint keygen | ssh node1 'umask 077; cat > stint.keys'`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			text := newKeyFile()
+			text := GenerateKeyFile()
 			if out == "" {
 				_, err := io.WriteString(cmd.OutOrStdout(), text)
 				return err
@@ -46,14 +45,7 @@ wait for the daemon to log "key file reloaded" after each edit:
 	return cmd
 }
 
-func newKeyFile() string {
-	secret := make([]byte, keyBytes+seedBytes)
-	rand.Read(secret) // never fails
-	return fmt.Sprintf("# Stint key file. Keep it secret, and use the same file on every node.\nkey %x\nseed %x\n",
-		secret[:keyBytes], secret[keyBytes:])
-}
-
-// writeSecret never overwrites: the old keys may be the only ones that open something.
+// writeSecret never overwrites: the old keys may be the only copy of keys still in use.
 func writeSecret(name, text string) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {

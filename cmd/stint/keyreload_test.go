@@ -2,19 +2,13 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
-
-	"github.com/stint-go/stint/internal/arrivals"
-	"github.com/stint-go/stint/internal/daemon/load"
 )
 
 func writeFile(t *testing.T, name, text string) {
@@ -24,8 +18,8 @@ func writeFile(t *testing.T, name, text string) {
 	}
 }
 
-// lines is a key file of these keys, each a digit, and of a seed.
-func lines(keys, seed string) string {
+// keyFileText returns a key file with one key for each digit in keys, and a seed unless it is empty.
+func keyFileText(keys, seed string) string {
 	var b strings.Builder
 	for _, k := range keys {
 		fmt.Fprintf(&b, "key %s\n", strings.Repeat(string(k), 2*keyBytes))
@@ -36,38 +30,37 @@ func lines(keys, seed string) string {
 	return b.String()
 }
 
-// A file that changed is taken as a whole or not at all; what is wrong with it is said once,
-// with the line and what to do.
+// A reload is atomic. A failure is logged once, with the line number and the fix.
 func TestKeyReload(t *testing.T) {
-	refuses := func([][]byte) error { return errors.New("not now") }
+	rejects := func([][]byte) error { return errors.New("not now") }
 	for _, tt := range []struct {
 		name, before, after string
 		set                 func([][]byte) error
-		keys                string // in force afterwards
+		keys                string // active afterwards
 		log                 []string
 	}{
-		{"the next key", lines("1", "a"), lines("12", "a"), nil, "12", []string{"level=INFO", "keys=2", "changed=true", "same primary key"}},
-		{"the next key first", lines("12", "a"), lines("21", "a"), nil, "21", []string{"level=INFO", "changed=true", "new primary key"}},
-		{"the same", lines("12", "a"), "# moved\n" + lines("12", "a"), refuses, "12", []string{"level=INFO", "changed=false"}},
-		{"no step between", lines("1", "a"), lines("2", "a"), nil, "2", []string{"level=WARN", "all cluster keys replaced"}},
-		{"a bad line", lines("1", "a"), lines("12", "a") + "key 12", nil, "1", []string{"level=ERROR", "keys: line 4: key must be 64", "keeping previous keys"}},
-		{"another seed", lines("1", "a"), lines("12", "b"), nil, "1", []string{"level=ERROR", "keys: line 3: the seed cannot change", "restore the seed", "keeping previous keys"}},
-		{"no seed any more", lines("1", "a"), lines("12", ""), nil, "1", []string{"level=ERROR", "keys: the seed cannot change"}},
-		{"a first seed", lines("1", ""), lines("12", "a"), nil, "1", []string{"level=ERROR", "keys: line 3: the seed"}},
-		{"a first key", lines("", "a"), lines("1", "a"), nil, "", []string{"level=ERROR", "keys: line 1: cannot enable encryption", "restart all nodes"}},
-		{"no key left", lines("1", "a"), lines("", "a"), nil, "1", []string{"level=ERROR", "keys: cannot disable encryption on reload: keep a key"}},
-		{"a seed alone", lines("", "a"), lines("", "a"), nil, "", []string{"level=INFO", "keys=0", "changed=false"}},
-		{"empty", lines("1", "a"), "", nil, "1", []string{"level=ERROR", "keys: no key and no seed", "stint keygen"}},
-		{"refused by the node", lines("1", "a"), lines("12", "a"), refuses, "1", []string{"level=ERROR", "not now"}},
+		{"the next key", keyFileText("1", "a"), keyFileText("12", "a"), nil, "12", []string{"level=INFO", "keys=2", "changed=true", "same primary key"}},
+		{"the next key first", keyFileText("12", "a"), keyFileText("21", "a"), nil, "21", []string{"level=INFO", "changed=true", "new primary key"}},
+		{"the same", keyFileText("12", "a"), "# moved\n" + keyFileText("12", "a"), rejects, "12", []string{"level=INFO", "changed=false"}},
+		{"no step between", keyFileText("1", "a"), keyFileText("2", "a"), nil, "2", []string{"level=WARN", "all cluster keys replaced"}},
+		{"a bad line", keyFileText("1", "a"), keyFileText("12", "a") + "key 12", nil, "1", []string{"level=ERROR", "keys: line 4: key must be 64", "keeping previous keys"}},
+		{"another seed", keyFileText("1", "a"), keyFileText("12", "b"), nil, "1", []string{"level=ERROR", "keys: line 3: the seed cannot change", "restore the seed", "keeping previous keys"}},
+		{"no seed any more", keyFileText("1", "a"), keyFileText("12", ""), nil, "1", []string{"level=ERROR", "keys: the seed cannot change"}},
+		{"a first seed", keyFileText("1", ""), keyFileText("12", "a"), nil, "1", []string{"level=ERROR", "keys: line 3: the seed"}},
+		{"a first key", keyFileText("", "a"), keyFileText("1", "a"), nil, "", []string{"level=ERROR", "keys: line 1: cannot enable encryption", "restart all nodes"}},
+		{"no key left", keyFileText("1", "a"), keyFileText("", "a"), nil, "1", []string{"level=ERROR", "keys: cannot disable encryption on reload: keep a key"}},
+		{"a seed alone", keyFileText("", "a"), keyFileText("", "a"), nil, "", []string{"level=INFO", "keys=0", "changed=false"}},
+		{"empty", keyFileText("1", "a"), "", nil, "1", []string{"level=ERROR", "keys: no key and no seed", "stint keygen"}},
+		{"rejected by the node", keyFileText("1", "a"), keyFileText("12", "a"), rejects, "1", []string{"level=ERROR", "not now"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			name := filepath.Join(t.TempDir(), "keys")
 			writeFile(t, name, tt.before)
-			f, err := readKeyFile(name)
+			f, err := ReadKeyFile(name)
 			if err != nil {
 				t.Fatal(err)
 			}
-			k := &keyReload{file: name, keys: f.keys, seed: f.seed}
+			k := &KeyWatcher{file: name, keys: f.Keys, seed: f.Seed}
 			set := tt.set
 			if set == nil {
 				set = func([][]byte) error { return nil }
@@ -89,7 +82,7 @@ func TestKeyReload(t *testing.T) {
 			}
 			for _, secret := range append(strings.Fields(tt.before), strings.Fields(tt.after)...) {
 				if len(secret) > 8 && strings.Contains(log.String(), secret) {
-					t.Errorf("the log tells a secret:\n%s", &log)
+					t.Errorf("the log reveals a secret:\n%s", &log)
 				}
 			}
 		})
@@ -98,104 +91,11 @@ func TestKeyReload(t *testing.T) {
 		dir := t.TempDir()
 		for name, word := range map[string]string{filepath.Join(dir, "gone"): "stint keygen", dir: "not a regular file"} {
 			var log bytes.Buffer
-			k := &keyReload{file: name}
-			k.reload(refuses, slog.New(slog.NewTextHandler(&log, nil)))
+			k := &KeyWatcher{file: name}
+			k.reload(rejects, slog.New(slog.NewTextHandler(&log, nil)))
 			if !strings.Contains(log.String(), "level=ERROR") || !strings.Contains(log.String(), word) {
 				t.Errorf("%s: got the log\n%s", name, &log)
 			}
 		}
 	})
-}
-
-// Three processes change their key in the documented steps, by editing the file, under load:
-// at the end each has counted every event that a client was told it may. Files that will
-// not do change nothing. The old key is worth nothing afterwards.
-func TestRotationUnderLoad(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a cluster of processes")
-	}
-	t.Parallel() // it waits most of the time
-	const quota = 1_000_000
-	dir := t.TempDir()
-	file := func(name string) string { return filepath.Join(dir, name+".keys") }
-	limit := []string{"--limit", fmt.Sprintf("quota=%d/%v algorithm=fixed-window", quota, period())}
-	start := func(name string, more ...string) *process {
-		writeFile(t, file(name), lines("1", "a"))
-		flags := append([]string{"--gossip", "127.0.0.1:0", "--key-file", file(name)}, limit...)
-		return serveProcess(t, name, append(flags, more...)...)
-	}
-	one := start("one")
-	all := []*process{one, start("two", "--join", one.gossip), start("three", "--join", one.gossip)}
-	eventually(t, 10*time.Second, "three in session", func() bool { return inSession(all, 3) })
-
-	progress, second := newSeconds()
-	reports := make(chan *load.Report, 1)
-	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
-	go func() {
-		defer close(reports)
-		r, err := load.Run(ctx, load.Config{
-			Plan:  arrivals.Plan{Rate: 600, For: 5 * time.Minute},
-			Addrs: []string{all[0].http, all[1].http, all[2].http}, Limit: "quota", KeyName: "k", Progress: progress,
-		})
-		if err != nil {
-			t.Error(err)
-		}
-		reports <- r
-	}()
-
-	edit := func(p *process, text string, words ...string) {
-		t.Helper()
-		before := p.said(words...)
-		writeFile(t, file(p.name), text)
-		eventually(t, 10*time.Second, p.name+" has read its file", func() bool { return p.said(words...) == before+1 })
-	}
-	for _, keys := range []string{"12", "21", "2"} {
-		<-second
-		for _, p := range all {
-			edit(p, lines(keys, "a"), `"msg":"key file reloaded"`, fmt.Sprintf(`"keys":%d`, len(keys)))
-		}
-		edit(one, lines(keys, "b"), `"level":"ERROR"`, "line", "the seed cannot change")
-		edit(one, lines(keys, "a")+"key", `"level":"ERROR"`, "one.keys: line", "expected key HEX")
-		eventually(t, 10*time.Second, "all in session", func() bool { return inSession(all, 3) })
-	}
-	<-second
-	stop()
-	r := <-reports
-	if r == nil {
-		return
-	}
-	if r.Failed+r.Refused > 0 || r.Admitted < 100 {
-		t.Errorf("of %d takes %d were admitted, %d refused, %d failed", r.Asked, r.Admitted, r.Refused, r.Failed)
-	}
-	agree(t, all, "quota", "k", quota-r.Admitted, quota-r.Admitted, 0)
-	for _, p := range all {
-		if n := p.said("member down"); n > 0 {
-			t.Errorf("%s saw %d members go", p.name, n)
-		}
-	}
-
-	late := start("late", "--join", one.gossip)
-	eventually(t, 20*time.Second, "the old key is refused, and both sides say so", func() bool {
-		return late.said(`"level":"WARN"`, "unknown cluster key") == 1 && one.said(`"level":"WARN"`, "rejected this node's cluster key") == 1
-	})
-	if !inSession(all, 3) || len(late.alive()) != 1 {
-		t.Errorf("one sees %v, late %v", one.alive(), late.alive())
-	}
-	for _, p := range append(all, late) {
-		p.cmd.Process.Signal(syscall.SIGTERM)
-	}
-	for _, p := range append(all, late) {
-		p.left(t)
-	}
-}
-
-// inSession says whether all are members at each, as many as there should be, and in session.
-func inSession(all []*process, size int) bool {
-	for _, p := range all {
-		if len(p.alive()) != size || !p.hears() {
-			return false
-		}
-	}
-	return true
 }

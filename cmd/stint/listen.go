@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"time"
@@ -15,14 +14,14 @@ import (
 )
 
 // listen opens the listener of the HTTP API.
-func (f *serveFlags) listen(log *slog.Logger) (_ net.Listener, err error) {
+func (c *Config) listen() (_ net.Listener, err error) {
 	var config *tls.Config
-	if f.tls != (security.TLSFiles{}) {
-		if config, err = f.tls.Server(log); err != nil {
+	if c.TLS != (security.TLSFiles{}) {
+		if config, err = c.TLS.Server(c.Logger); err != nil {
 			return nil, fmt.Errorf("%w; check --tls-cert, --tls-key and --tls-client-ca", err)
 		}
 	}
-	if f.tls.CA != "" { // requireClientCert handles clients without a certificate
+	if c.TLS.CA != "" { // requireClientCert handles clients without a certificate
 		verify := config.VerifyConnection
 		config.ClientAuth = tls.RequestClientCert
 		config.VerifyConnection = func(state tls.ConnectionState) error {
@@ -32,8 +31,8 @@ func (f *serveFlags) listen(log *slog.Logger) (_ net.Listener, err error) {
 			return verify(state)
 		}
 	}
-	network, addr, advice := "tcp", f.http, "use a free local HOST:PORT, such as :8080, or port 0 to pick one"
-	if path, ok := api.SocketPath(f.http); ok {
+	network, addr, advice := "tcp", c.HTTP, "use a free local HOST:PORT, such as :8080, or port 0 to pick one"
+	if path, ok := api.SocketPath(c.HTTP); ok {
 		network, addr, advice = "unix", path, "use unix:PATH with an unused path, under 100 bytes, in a writable directory"
 		if path == "" {
 			return nil, flagError("http", errors.New(advice))
@@ -51,8 +50,8 @@ func (f *serveFlags) listen(log *slog.Logger) (_ net.Listener, err error) {
 
 // requireClientCert enforces --tls-client-ca. Health checks are exempt, because the kubelet and
 // most load balancers cannot present a certificate.
-func (f *serveFlags) requireClientCert(next http.Handler) http.Handler {
-	if f.tls.CA == "" {
+func (c *Config) requireClientCert(next http.Handler) http.Handler {
+	if c.TLS.CA == "" {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -62,7 +61,7 @@ func (f *serveFlags) requireClientCert(next http.Handler) http.Handler {
 		}
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Connection", "close")
-		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(flushWait)) // for discarding the body
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(flushTimeout)) // for discarding the body
 		w.WriteHeader(http.StatusForbidden)
 		fmt.Fprintln(w, `{"error":"a client certificate is required"}`)
 	})

@@ -35,7 +35,7 @@ func TestTwoProcessesOfOneName(t *testing.T) {
 			if err != nil {
 				t.Errorf("%s: %v, want exit code 0", p.name, err)
 			}
-		case <-time.After(drainWait + goodbyeWait):
+		case <-time.After(DrainTimeout + LeaveTimeout):
 			t.Errorf("%s does not end", p.name)
 		}
 	}

@@ -9,20 +9,20 @@ import (
 	"github.com/stint-go/stint/rules"
 )
 
-// following is a file of rules that a daemon goes by, and what watches it.
-type following struct {
-	live *rules.Live // nil: there is none
-	end  context.CancelFunc
-	done chan struct{} // closed when nothing watches any more
+// A rulesWatcher reloads the rules file when it changes.
+type rulesWatcher struct {
+	live   *rules.Live // nil without a rules file
+	cancel context.CancelFunc
+	done   chan struct{} // closed when watching has ended
 }
 
-// followRules puts a file of rules in force, if one is named. Limits of flags are not the
-// file's to say.
-func followRules(node *stint.Node, d *daemon.Daemon, file string, limits []stint.Limit, log *slog.Logger) (*following, error) {
-	f := &following{end: func() {}, done: make(chan struct{})}
+// watchRules loads and watches the rules file, unless file is empty. The file cannot redefine
+// the given limits.
+func watchRules(node *stint.Node, d *daemon.Daemon, file string, limits []stint.Limit, log *slog.Logger) (*rulesWatcher, error) {
+	w := &rulesWatcher{cancel: func() {}, done: make(chan struct{})}
 	if file == "" {
-		close(f.done)
-		return f, nil
+		close(w.done)
+		return w, nil
 	}
 	opts := rules.Options{Logger: log}
 	for _, l := range limits {
@@ -36,26 +36,26 @@ func followRules(node *stint.Node, d *daemon.Daemon, file string, limits []stint
 		return nil, err
 	}
 	var ctx context.Context
-	ctx, f.end = context.WithCancel(context.Background())
-	f.live = live
+	ctx, w.cancel = context.WithCancel(context.Background())
+	w.live = live
 	go func() {
-		defer close(f.done)
+		defer close(w.done)
 		if err := live.Watch(ctx); err != nil {
 			log.Warn("cannot watch the rules file: reload it with SIGHUP or POST /v1/reload", "err", err)
 		}
 	}()
-	return f, nil
+	return w, nil
 }
 
-// reload reads the file again, which logs what becomes of it.
-func (f *following) reload() {
-	if f.live != nil {
-		_, _ = f.live.Reload()
+// reload reads the file again. [rules.Live.Reload] logs the result.
+func (w *rulesWatcher) reload() {
+	if w.live != nil {
+		_, _ = w.live.Reload()
 	}
 }
 
-// stop ends the watching, before the node closes, which would refuse what is new in the file.
-func (f *following) stop() {
-	f.end()
-	<-f.done
+// stop ends watching. Call it before closing the node, which would reject new limits.
+func (w *rulesWatcher) stop() {
+	w.cancel()
+	<-w.done
 }

@@ -3,17 +3,12 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"net"
 	"os"
+	"os/signal"
+	"syscall"
 
 	"github.com/spf13/cobra"
-
-	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/api"
-	"github.com/stint-go/stint/internal/daemon"
-	"github.com/stint-go/stint/internal/validate"
 )
 
 func serveCommand() *cobra.Command {
@@ -112,115 +107,35 @@ Endpoints:
 	return cmd
 }
 
-// frontend serves a second protocol from the node, beside the HTTP API.
-type frontend interface {
-	// Start begins to serve and returns its addresses as log attributes. It passes later
-	// listener errors to fail.
-	Start(node *stint.Node, fail func(error)) (attrs []any, err error)
-	// RulesStats describes the reloads of its rules. It returns nil before the first load.
-	RulesStats() *api.RulesStats
-	// Drain makes health checks fail. Requests are served as before.
-	Drain()
-	// Stop finishes requests in flight, until ctx ends, and accepts no more.
-	Stop(ctx context.Context)
-}
-
 // serve runs a node until ctx ends, and then shuts it down. With a frontend, which may be nil,
 // the HTTP API is optional.
-func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front frontend) error {
-	keys := newKeyReload(f.keyFile)
-	defer keys.stop()
-	keysChanged, stopWatching := keys.watch(log)
-	defer stopWatching()
+func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front Frontend) error {
+	// Catch SIGHUP before any file is read, so that an early signal neither is lost nor ends the process.
+	reload := make(chan os.Signal, 1)
+	signal.Notify(reload, syscall.SIGHUP)
+	defer signal.Stop(reload)
+	keys := WatchKeyFile(f.keyFile, log)
+	defer keys.Stop()
 	defer f.strict.close()
-	cfg, limits, err := f.config(log)
+
+	node, limits, err := f.config(log)
 	access, accessErr := f.access.load()
 	if err := errors.Join(err, accessErr); err != nil {
 		return err
 	}
-	keys.keys, keys.seed = cfg.ClusterKeys, cfg.HashSeed
-
-	var listener net.Listener
-	if front == nil || f.http != "" {
-		if listener, err = f.listen(log); err != nil {
-			return err
-		}
-		defer listener.Close()
-	}
-	node, err := stint.Open(cfg)
-	if err != nil {
-		return validate.Rename(err, configFlags)
-	}
-	for _, l := range limits {
-		if err := node.SetLimit(l); err != nil {
-			return errors.Join(flagError("limit", err), goodbye(node))
-		}
-	}
-
-	d := daemon.New(node, log)
-	d.UseAccess(access)
-	defer f.access.watch(log)()
-	follow, err := followRules(node, d, f.rules, limits, log)
-	if err != nil {
-		return errors.Join(err, goodbye(node))
-	}
-	server := d.Server()
-	g := &gate{next: server.Handler, looks: d.Looks}
-	server.Handler = f.requireClientCert(g)
-	broken := make(chan error, 1)
-	fail := func(err error) {
-		select {
-		case broken <- err:
-		default:
-		}
-	}
-	var attrs []any
-	if front != nil {
-		d.ReportEnvoyRules(front.RulesStats)
-		if attrs, err = front.Start(node, fail); err != nil {
-			follow.stop()
-			return errors.Join(err, goodbye(node))
-		}
-	}
-	if listener != nil {
-		go func() { fail(fmt.Errorf("serving HTTP: %w", server.Serve(listener))) }()
-		attrs = append(attrs, "http", listener.Addr().String())
-	}
-	log.Info("serving", append(attrs, "gossip", node.Addr(), "name", node.Name(),
-		"limits", len(node.Limits()), "pid", os.Getpid(), "version", version())...)
-	f.access.warn(listener, log)
-	if front == nil && len(node.Limits()) == 0 {
-		log.Warn("no limits configured: takes will return 404; set --limit NAME=SPEC or --config FILE")
-	}
-
-	s := &stopping{d, server, g, front, node, f.linger}
-	for running := true; running; {
-		select {
-		case err = <-broken:
-			s.linger, running = 0, false
-		case <-ctx.Done():
-			running = false
-		case <-keysChanged:
-			keys.reload(node.SetClusterKeys, log)
-		case <-keys.asked:
-			tokenFiles := f.access.reloadable()
-			for _, source := range tokenFiles {
-				f.access.reload(source, log)
-			}
-			idle := f.rules == "" && len(tokenFiles) == 0
-			if keys.file != "" {
-				keys.reload(node.SetClusterKeys, log)
-			} else if idle && front != nil {
-				log.Info("SIGHUP ignored: Envoy rules reload automatically when they change")
-			} else if idle {
-				log.Info("SIGHUP ignored: nothing to reload without --config, --key-file or a token file")
-			}
-			follow.reload()
-		}
-	}
-	log.Info("stopping", "name", node.Name())
-	follow.stop()
-	err = errors.Join(err, s.stop())
-	log.Info("stopped", "name", node.Name())
-	return err
+	return Run(ctx, Config{
+		Node:      node,
+		NodeFlags: configFlags,
+		Limits:    limits,
+		RulesFile: f.rules,
+		HTTP:      f.http,
+		TLS:       f.tls,
+		Access:    access,
+		Frontend:  front,
+		Keys:      keys,
+		Reload:    reload,
+		Linger:    f.linger,
+		Version:   version(),
+		Logger:    log,
+	})
 }

@@ -2,8 +2,6 @@ package main
 
 import (
 	"io"
-	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -73,43 +71,6 @@ func TestTokensStayOutOfHelpAndErrors(t *testing.T) {
 		out, _ := exec.Command("stint", strings.Fields(args)...).CombinedOutput()
 		if !strings.Contains(string(out), want) || strings.Contains(string(out), "s3cret") {
 			t.Errorf("stint %s: want %q and no secret in:\n%s", args, want, out)
-		}
-	}
-}
-
-// listenerAt has an address but no socket.
-type listenerAt struct {
-	net.Listener
-	ip net.IP
-}
-
-func (l listenerAt) Addr() net.Addr { return &net.TCPAddr{IP: l.ip} }
-
-func TestTokensWarnings(t *testing.T) {
-	strong := strings.Repeat("x", weakTokenLength)
-	for _, tt := range []struct {
-		listener         net.Listener
-		api, admin, want string
-	}{
-		{listenerAt{ip: net.IPv6loopback}, "", "", ""},
-		{listenerAt{ip: net.IPv4zero}, "", "", "beyond loopback"},
-		{listenerAt{ip: net.IPv4zero}, strong, strong + "y", ""},
-		{listenerAt{ip: net.IPv4zero}, "x", strong, "short"},
-		{listenerAt{ip: net.IPv4zero}, strong, strong, "also an admin token"},
-		{nil, strong, strong, "no effect"},
-	} {
-		var f accessFlags
-		if tt.api != "" {
-			t.Setenv("STINT_API_TOKEN", tt.api)
-			t.Setenv("STINT_ADMIN_TOKEN", tt.admin)
-			if _, err := f.load(); err != nil {
-				t.Fatal(err)
-			}
-		}
-		var log strings.Builder
-		f.warn(tt.listener, slog.New(slog.NewTextHandler(&log, nil)))
-		if got := log.String(); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
-			t.Errorf("%+v: logged %q", tt, got)
 		}
 	}
 }

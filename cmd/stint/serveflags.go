@@ -98,11 +98,11 @@ func (f *serveFlags) config(log *slog.Logger) (cfg stint.Config, limits []stint.
 		bad("max-keys", "%d: use a positive number", f.maxKeys)
 	}
 	if f.keyFile != "" {
-		keys, err := readKeyFile(f.keyFile)
+		keys, err := ReadKeyFile(f.keyFile)
 		if err != nil {
 			bad("key-file", "%w", err)
 		} else {
-			cfg.HashSeed, cfg.ClusterKeys = keys.seed, keys.keys
+			cfg.HashSeed, cfg.ClusterKeys = keys.Seed, keys.Keys
 		}
 	}
 	cfg.Logger = log

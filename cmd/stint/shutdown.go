@@ -8,52 +8,42 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/daemon"
 )
 
-// How long a stopping daemon waits for answers under way, and for its goodbye.
 const (
-	drainWait   = 10 * time.Second
-	goodbyeWait = 5 * time.Second
+	// DrainTimeout is how long shutdown waits for requests in flight.
+	DrainTimeout = 10 * time.Second
+	// LeaveTimeout is how long shutdown waits for the node to leave the cluster gracefully.
+	LeaveTimeout = 5 * time.Second
+
+	// flushTimeout is how long clients get to read their responses once every decision is made.
+	flushTimeout = 2 * time.Second
 )
 
-// flushWait is how long clients get to read their responses once every decision is made.
-const flushWait = 2 * time.Second
-
-// stopping is a daemon that goes away.
-type stopping struct {
-	daemon *daemon.Daemon
-	server *http.Server
-	gate   *gate
-	front  frontend // may be nil
-	node   *stint.Node
-	linger time.Duration
-}
-
-// stop has readyz say no, goes on deciding for linger, so that whoever watches readyz has
-// time to send its requests elsewhere, then decides no more and says goodbye. It listens
-// until all that is done: who asks is answered 503, and not refused a connection.
-func (s *stopping) stop() (err error) {
+// shutdown makes /readyz fail and keeps serving for linger, so that load balancers can route
+// requests elsewhere. It then stops deciding and leaves the cluster. The listener stays open until
+// the end, so that clients get a 503 instead of a refused connection.
+func (s *instance) shutdown(linger time.Duration) (err error) {
 	s.daemon.Drain()
-	if s.front != nil {
-		s.front.Drain()
+	if s.Frontend != nil {
+		s.Frontend.Drain()
 	}
-	<-time.After(s.linger)
-	if s.front != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), flushWait)
+	time.Sleep(linger)
+	if s.Frontend != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 		defer cancel()
-		s.front.Stop(ctx)
+		s.Frontend.Stop(ctx)
 	}
-	if !s.gate.shut(drainWait) {
-		err = fmt.Errorf("requests still in flight after %v", drainWait)
+	if !s.gate.close(DrainTimeout) {
+		err = fmt.Errorf("requests still in flight after %v", DrainTimeout)
 	}
-	return errors.Join(err, goodbye(s.node), shutdown(s.server))
+	return errors.Join(err, leaveCluster(s.node), closeHTTP(s.http))
 }
 
-// shutdown closes the server. Connections that are still busy after flushWait belong to stalled
+// closeHTTP closes the server. Connections that are still busy after flushTimeout belong to stalled
 // clients, so closing them is not an error.
-func shutdown(server *http.Server) error {
-	ctx, cancel := context.WithTimeout(context.Background(), flushWait)
+func closeHTTP(server *http.Server) error {
+	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 	defer cancel()
 	if err := server.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		return err
@@ -62,8 +52,8 @@ func shutdown(server *http.Server) error {
 	return server.Close()
 }
 
-func goodbye(node *stint.Node) error {
-	ctx, cancel := context.WithTimeout(context.Background(), goodbyeWait)
+func leaveCluster(node *stint.Node) error {
+	ctx, cancel := context.WithTimeout(context.Background(), LeaveTimeout)
 	defer cancel()
 	if err := node.Close(ctx); err != nil {
 		return fmt.Errorf("leaving the cluster: %w", err)

@@ -86,9 +86,9 @@ func (d *Daemon) Server() *http.Server {
 	}
 }
 
-// Looks reports whether a request to the Handler changes no count: it is for a call that takes
+// ReadOnly reports whether a request to the Handler changes no count: it is for a call that takes
 // GET alone.
-func (d *Daemon) Looks(r *http.Request) bool {
+func (d *Daemon) ReadOnly(r *http.Request) bool {
 	if r.Method == http.MethodPost { // saves routing every take twice
 		return false
 	}

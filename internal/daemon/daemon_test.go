@@ -342,14 +342,14 @@ func BenchmarkTake(b *testing.B) {
 }
 
 // What may still be asked of a node that leaves changes nothing: proxies take by GET, too.
-func TestLooks(t *testing.T) {
+func TestReadOnly(t *testing.T) {
 	d, _ := alone(t)
 	for ask, want := range map[[2]string]bool{
 		{"GET", "/v1/peek?limit=api&key=ann"}: true, {"HEAD", "/readyz"}: true, {"GET", "/metrics"}: true,
 		{"POST", "/readyz"}: false, {"POST", "/v1/take"}: false, {"GET", "/v1/take"}: false,
 		{"GET", "/v1/auth"}: false, {"GET", "/v1/auth/limit=api"}: false, {"GET", "/nowhere"}: false,
 	} {
-		if got := d.Looks(httptest.NewRequest(ask[0], ask[1], nil)); got != want {
+		if got := d.ReadOnly(httptest.NewRequest(ask[0], ask[1], nil)); got != want {
 			t.Errorf("%s: got %v, want %v", ask, got, want)
 		}
 	}
