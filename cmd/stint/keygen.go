@@ -8,6 +8,8 @@ import (
 	"os"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stint-go/stint/internal/daemon/server"
 )
 
 func keygenCommand() *cobra.Command {
@@ -33,7 +35,7 @@ wait for the daemon to log "key file reloaded" after each edit:
   stint keygen | ssh node1 'umask 077; cat > stint.keys'`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			text := GenerateKeyFile()
+			text := server.GenerateKeyFile()
 			if out == "" {
 				_, err := io.WriteString(cmd.OutOrStdout(), text)
 				return err

@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -11,6 +13,25 @@ import (
 	"github.com/stint-go/stint/internal/arrivals"
 	"github.com/stint-go/stint/internal/daemon/load"
 )
+
+func writeFile(t *testing.T, name, text string) {
+	t.Helper()
+	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// keyFileText returns a key file with one key for each digit in keys, and a seed unless it is empty.
+func keyFileText(keys, seed string) string {
+	var b strings.Builder
+	for _, k := range keys {
+		fmt.Fprintf(&b, "key %s\n", strings.Repeat(string(k), 64))
+	}
+	if seed != "" {
+		fmt.Fprintf(&b, "seed %s\n", strings.Repeat(seed, 32))
+	}
+	return b.String()
+}
 
 // Three processes rotate their key under load, in the documented steps. Each ends up counting
 // every allowed event. Invalid files change nothing, and the old key is rejected afterwards.

@@ -4,6 +4,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/daemon/server"
 )
 
 // Two processes of one name and a third hold one limit; each says what is wrong, once for
@@ -35,7 +37,7 @@ func TestTwoProcessesOfOneName(t *testing.T) {
 			if err != nil {
 				t.Errorf("%s: %v, want exit code 0", p.name, err)
 			}
-		case <-time.After(DrainTimeout + LeaveTimeout):
+		case <-time.After(server.DrainTimeout + server.LeaveTimeout):
 			t.Errorf("%s does not end", p.name)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stint-go/stint/internal/daemon/server"
 )
 
 func serveCommand() *cobra.Command {
@@ -109,12 +111,12 @@ Endpoints:
 
 // serve runs a node until ctx ends, and then shuts it down. With a frontend, which may be nil,
 // the HTTP API is optional.
-func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front Frontend) error {
+func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front server.Frontend) error {
 	// Catch SIGHUP before any file is read, so that an early signal neither is lost nor ends the process.
 	reload := make(chan os.Signal, 1)
 	signal.Notify(reload, syscall.SIGHUP)
 	defer signal.Stop(reload)
-	keys := WatchKeyFile(f.keyFile, log)
+	keys := server.WatchKeyFile(f.keyFile, log)
 	defer keys.Stop()
 	defer f.strict.close()
 
@@ -123,7 +125,7 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front Frontend)
 	if err := errors.Join(err, accessErr); err != nil {
 		return err
 	}
-	return Run(ctx, Config{
+	return server.Run(ctx, server.Config{
 		Node:      node,
 		NodeFlags: configFlags,
 		Limits:    limits,

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/stint-go/stint/internal/daemon/server"
 	"github.com/stint-go/stint/internal/security"
 )
 
@@ -40,13 +41,13 @@ func (f *accessFlags) allowedHosts() (security.HostList, error) {
 }
 
 // load reads the tokens and reports every error at once.
-func (f *accessFlags) load() (Access, error) {
+func (f *accessFlags) load() (server.Access, error) {
 	hosts, hostsErr := f.allowedHosts()
 	api, apiErr := f.api.load("api-token-file", "STINT_API_TOKEN")
 	admin, adminErr := f.admin.load("admin-token-file", "STINT_ADMIN_TOKEN")
-	access := Access{
-		API:   Tokens{Initial: api, File: f.api.file},
-		Admin: Tokens{Initial: admin, File: f.admin.file},
+	access := server.Access{
+		API:   server.Tokens{Initial: api, File: f.api.file},
+		Admin: server.Tokens{Initial: admin, File: f.admin.file},
 		Hosts: hosts,
 	}
 	return access, errors.Join(hostsErr, apiErr, adminErr)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/daemon/server"
 	"github.com/stint-go/stint/internal/escape"
 	"github.com/stint-go/stint/internal/security"
 	"github.com/stint-go/stint/rules"
@@ -98,7 +99,7 @@ func (f *serveFlags) config(log *slog.Logger) (cfg stint.Config, limits []stint.
 		bad("max-keys", "%d: use a positive number", f.maxKeys)
 	}
 	if f.keyFile != "" {
-		keys, err := ReadKeyFile(f.keyFile)
+		keys, err := server.ReadKeyFile(f.keyFile)
 		if err != nil {
 			bad("key-file", "%w", err)
 		} else {

@@ -45,10 +45,12 @@ var stint = architecture{
 
 		"internal/daemon": 10, "internal/daemon/load": 10, "internal/testkit/fleet": 10, "internal/daemon/rlserver": 10,
 
-		"cmd/stint": 11, "statuspage": 11,
+		"internal/daemon/server": 11, "statuspage": 11,
 
-		"deploy": 12, "test/arch": 12, "test/cluster": 12, "test/compat": 12, "test/perf": 12,
-		"test/differential": 12, "test/owner": 12, "test/security": 12, "test/strict": 12,
+		"cmd/stint": 12,
+
+		"deploy": 13, "test/arch": 13, "test/cluster": 13, "test/compat": 13, "test/perf": 13,
+		"test/differential": 13, "test/owner": 13, "test/security": 13, "test/strict": 13,
 	},
 	owners: map[string][]string{
 		"github.com/hashicorp/memberlist":     {"cluster"},
@@ -85,13 +87,13 @@ var stint = architecture{
 	goroutines: []string{
 		"internal/forward", "internal/strictmode",
 		".", "client", "envoy", "httplimit", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "internal/daemon", "internal/daemon/load", "internal/testkit/fleet",
-		"internal/daemon/rlserver",
+		"internal/daemon/rlserver", "internal/daemon/server",
 	},
 	locks: []string{
 		"internal/forward", "internal/latency", "internal/ownermode", "internal/keyrate", "internal/daemon",
 		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq", "internal/testkit/redistest", "internal/ownership",
 		".", "client", "envoy", "cluster", "cluster/memnet", "internal/table", "rules", "strict", "cmd/stint", "internal/daemon/load", "internal/testkit/fleet",
-		"internal/daemon/rlserver",
+		"internal/daemon/rlserver", "internal/daemon/server",
 	},
 }
 

@@ -1,4 +1,6 @@
-package main
+// Package server runs the daemon's lifecycle: it opens the node and its listener, reloads keys,
+// tokens and rules, and shuts down gracefully. The caller parses flags and catches signals.
+package server
 
 import (
 	"context"
@@ -183,3 +185,6 @@ func (s *instance) reloadAll() {
 	}
 	s.rules.reload()
 }
+
+// flagError attributes err to the flag that the operator must correct.
+func flagError(flag string, err error) error { return fmt.Errorf("--%s: %w", flag, err) }
