@@ -19,43 +19,41 @@ import (
 )
 
 const (
-	// mostWaiting is how many takes may wait for the answer of one server.
-	mostWaiting = 4096
+	// maxWaiting is how many takes may wait for a response from one server.
+	maxWaiting = 4096
 
-	dialWait   = time.Second            // for a connection
-	redialWait = 250 * time.Millisecond // between attempts
-	answerWait = 10 * time.Second       // for the next answer, before the connection is given up
+	dialWait        = time.Second            // for a connection
+	redialWait      = 250 * time.Millisecond // between attempts
+	responseTimeout = 10 * time.Second       // for the next response, before the connection is closed
 )
 
-// client sends takes to one server over one connection, pipelined: requests follow one
-// another without waiting for answers, which come in the same order. That costs
-// the generator half the processor time that net/http's client does, which on one
-// machine is time taken from the servers under test, and lets a take go out on time
-// whatever became of those before it.
+// client sends pipelined takes to one server over one connection; responses arrive in request
+// order. This uses half the CPU time of net/http's client, which matters when the servers share the
+// machine, and sends each take on time even if earlier ones are slow.
 //
 // add and flush belong to the driving goroutine, run and read are goroutines of their own.
-// A take's record is written by whoever holds its index.
+// Only the goroutine that holds a take's index writes its record.
 type client struct {
 	endpoint api.Endpoint
 	takes    []arrivals.Take
 	tally    *tally
 
 	waiting atomic.Int64 // added, and not yet settled
-	body    []byte       // being added to
+	body    []byte       // the batch being built
 	ids     []int32
-	lots    chan lot // never full: each holds a take that waits
+	batches chan batch // never full: each batch holds a waiting take
 }
 
-// lot is some requests to be written at once.
-type lot struct {
+// A batch is a group of requests that are written together.
+type batch struct {
 	body []byte
 	ids  []int32
 }
 
-// add puts a take in the next lot.
+// add appends a take to the next batch.
 func (c *client) add(id int32, body []byte) {
 	c.tally.asked.Add(1)
-	if c.waiting.Add(1) > mostWaiting {
+	if c.waiting.Add(1) > maxWaiting {
 		c.settle(id, arrivals.Unsent)
 		return
 	}
@@ -72,45 +70,45 @@ func (c *client) add(id int32, body []byte) {
 	c.ids = append(c.ids, id)
 }
 
-// flush sends the lot on its way.
+// flush queues the batch for sending.
 func (c *client) flush() {
 	if len(c.ids) > 0 {
-		c.lots <- lot{c.body, c.ids}
+		c.batches <- batch{c.body, c.ids}
 		c.body, c.ids = nil, nil
 	}
 }
 
-// settle records what became of a take.
+// settle records the outcome of a take.
 func (c *client) settle(id int32, o arrivals.Outcome) {
 	c.takes[id].Outcome = o
 	c.waiting.Add(-1)
 	c.tally.by[o].Add(1)
 }
 
-// run writes the lots until there are no more of them, and then waits for the answers. A
-// lot that finds no connection is not kept for later: an open loop does not catch up.
+// run writes batches until the channel closes, and then waits for the responses. Without a
+// connection a batch is dropped, because an open loop does not catch up.
 func (c *client) run(ctx context.Context) {
 	l, redials := c.dial(ctx), rate.NewLimiter(rate.Every(redialWait), 1)
 	redials.Allow()
-	for lot := range c.lots {
+	for batch := range c.batches {
 		if l.broken() && redials.Tokens() >= 1 {
 			l.close()
 			l = c.dial(ctx)
 			redials.Allow() // afterwards, so that a slow dial is followed by a pause too
 		}
 		if l.broken() {
-			for _, id := range lot.ids {
+			for _, id := range batch.ids {
 				c.settle(id, arrivals.Unsent)
 			}
 			continue
 		}
 		now := time.Now().UnixNano()
-		for _, id := range lot.ids {
+		for _, id := range batch.ids {
 			c.takes[id].From = now
 		}
-		l.sent <- lot.ids
-		l.conn.SetWriteDeadline(time.Now().Add(answerWait))
-		if _, err := l.conn.Write(lot.body); err != nil {
+		l.sent <- batch.ids
+		l.conn.SetWriteDeadline(time.Now().Add(responseTimeout))
+		if _, err := l.conn.Write(batch.body); err != nil {
 			l.conn.Close()
 		}
 	}
@@ -120,7 +118,7 @@ func (c *client) run(ctx context.Context) {
 // line is one connection and the goroutine that reads from it.
 type line struct {
 	conn net.Conn
-	sent chan []int32 // takes whose answers are to come; never full, as lots
+	sent chan []int32 // takes that await a response; never full, like batches
 	down atomic.Bool
 	read sync.WaitGroup
 }
@@ -144,13 +142,13 @@ func (c *client) dial(ctx context.Context) *line {
 	if err != nil {
 		return nil
 	}
-	l := &line{conn: conn, sent: make(chan []int32, mostWaiting)}
+	l := &line{conn: conn, sent: make(chan []int32, maxWaiting)}
 	l.read.Go(func() { c.read(l) })
 	return l
 }
 
-// read settles the takes sent on a line, in order, from the answers. After a fault, which
-// closes the connection, all others that went out on it have failed.
+// read settles the takes sent on a connection, in order. An error closes the connection and fails
+// the remaining takes.
 func (c *client) read(l *line) {
 	in := bufio.NewReader(l.conn)
 	for ids := range l.sent {
@@ -159,7 +157,7 @@ func (c *client) read(l *line) {
 				c.settle(id, arrivals.Failed)
 				continue
 			}
-			l.conn.SetReadDeadline(time.Now().Add(answerWait))
+			l.conn.SetReadDeadline(time.Now().Add(responseTimeout))
 			o, err := answer(in, &c.takes[id])
 			if err != nil {
 				l.down.Store(true)
@@ -170,7 +168,7 @@ func (c *client) read(l *line) {
 	}
 }
 
-// answer reads one answer into its take. An error means that no other will follow it.
+// readResponse reads one response into its take. After an error, no more responses follow.
 func answer(in *bufio.Reader, t *arrivals.Take) (arrivals.Outcome, error) {
 	resp, err := http.ReadResponse(in, nil)
 	if err != nil {
@@ -195,7 +193,7 @@ func answer(in *bufio.Reader, t *arrivals.Take) (arrivals.Outcome, error) {
 	return arrivals.Failed, err
 }
 
-// tally counts while a run goes on.
+// tally holds the running totals of a run.
 type tally struct {
 	asked atomic.Int64
 	by    [arrivals.Admitted + 1]atomic.Int64

@@ -17,7 +17,7 @@ import (
 	"github.com/stint-go/stint/internal/arrivals"
 )
 
-// Config says what to drive, and how.
+// Config describes the daemons and the load to send them.
 type Config struct {
 	arrivals.Plan           // its Servers is the number of Addrs
 	Addrs         []string  // host:port of each daemon
@@ -41,29 +41,29 @@ type Report struct {
 	Rate    float64       `json:"rate"`
 	Seconds float64       `json:"seconds"`
 	Keys    int           `json:"keys"`
-	Nodes   int           `json:"nodes"`       // fewest members any daemon knew of; 0: not known
-	Age     float64       `json:"news_age_ms"` // worst age of news, with the gap: what the bound reckons with
+	Nodes   int           `json:"nodes"`       // fewest members that any daemon reported; 0 if unknown
+	Age     float64       `json:"news_age_ms"` // worst replication lag plus the batch interval; input to the bound
 	Gap     float64       `json:"gap_ms"`
-	InTouch bool          `json:"in_touch"` // no daemon or member was away at any time
+	InTouch bool          `json:"in_touch"` // every daemon and member stayed reachable
 
 	arrivals.Result
-	Notes []string `json:"notes,omitempty"` // what a reader of the figures must know
+	Notes []string `json:"notes,omitempty"` // caveats about the results
 }
 
-// Run drives the daemons by the plan and judges what they admitted. When the context
-// ends early it judges what there is. An error means that there is nothing to judge.
+// Run sends the planned load and analyses the allowed takes. If ctx ends early, it analyses the
+// takes so far. An error means that there is no result.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
 	cfg.Servers, cfg.Keys = len(cfg.Addrs), max(cfg.Keys, 1)
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	asker := daemons{}
+	clients := daemons{}
 	for _, addr := range cfg.Addrs {
-		asker[addr] = cfg.endpoint(addr).Client(&http.Transport{}) // without a proxy, as takes go
-		asker[addr].HTTP.Timeout = 2 * time.Second
-		defer asker[addr].HTTP.CloseIdleConnections()
+		clients[addr] = cfg.endpoint(addr).Client(&http.Transport{}) // without a proxy, as takes go
+		clients[addr].HTTP.Timeout = 2 * time.Second
+		defer clients[addr].HTTP.CloseIdleConnections()
 	}
-	limit, err := agreed(asker, cfg)
+	limit, err := agreed(clients, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -74,14 +74,14 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	r := &Report{
 		Limit: limit.String(), Rule: rule, Pattern: cfg.Pattern.String(), Rate: cfg.Rate, Keys: cfg.Keys,
 	}
-	if inUse, err := used(asker, cfg.Addrs[0], cfg.Limit, cfg.key(0)); err == nil && inUse {
+	if inUse, err := used(clients, cfg.Addrs[0], cfg.Limit, cfg.key(0)); err == nil && inUse {
 		r.note("The key was in use before the run; the central limiter starts with no usage, so the ratio is inaccurate.")
 	}
 
-	w := &watcher{client: asker, addrs: cfg.Addrs}
+	w := &watcher{client: clients, addrs: cfg.Addrs}
 	takes, lasted := cfg.drive(ctx, w)
 	r.Seconds = lasted.Seconds()
-	news := w.news(r, limit.Mode)
+	news := w.replicationLag(r, limit.Mode)
 	r.Result = arrivals.Analyse(takes, rule, news, cfg.Addrs)
 	if r.Admitted+r.Refused == 0 {
 		return nil, errors.New("every request failed: check that the servers are running and have this limit")
@@ -91,7 +91,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 
 func (r *Report) note(text string) { r.Notes = append(r.Notes, text) }
 
-// agreed is the limit of that name, which all daemons must have alike.
+// agreed returns the named limit, which must be the same on every daemon.
 func agreed(c daemons, cfg Config) (limit stint.Limit, err error) {
 	for i, addr := range cfg.Addrs {
 		all, err := limits(c, addr)
@@ -114,8 +114,8 @@ func agreed(c daemons, cfg Config) (limit stint.Limit, err error) {
 	return limit, nil
 }
 
-// news is what the bound reckons with, and nil where none is promised.
-func (w *watcher) news(r *Report, mode stint.Mode) *arrivals.News {
+// replicationLag returns the replication lag for the overshoot bound, or nil if no bound applies.
+func (w *watcher) replicationLag(r *Report, mode stint.Mode) *arrivals.News {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n := &arrivals.News{Age: w.lag + w.gap, Nodes: w.nodes, Skew: w.skew}
@@ -145,7 +145,7 @@ func (cfg *Config) drive(ctx context.Context, w *watcher) ([]arrivals.Take, time
 	clients := make([]*client, len(cfg.Addrs))
 	var work, side sync.WaitGroup
 	for j, addr := range cfg.Addrs {
-		c := &client{endpoint: cfg.endpoint(addr), takes: takes, tally: tally, lots: make(chan lot, mostWaiting)}
+		c := &client{endpoint: cfg.endpoint(addr), takes: takes, tally: tally, batches: make(chan batch, maxWaiting)}
 		clients[j] = c
 		work.Go(func() { c.run(ctx) })
 	}
@@ -166,7 +166,7 @@ func (cfg *Config) drive(ctx context.Context, w *watcher) ([]arrivals.Take, time
 	})
 	lasted := time.Since(start)
 	for _, c := range clients {
-		close(c.lots)
+		close(c.batches)
 	}
 	work.Wait()
 	stop()

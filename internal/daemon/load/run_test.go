@@ -179,10 +179,10 @@ func TestRunBoundsWhatWaits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Unsent != 5000-mostWaiting || r.Admitted+r.Refused != mostWaiting {
-		t.Errorf("unsent %d, answered %d, want %d and %d", r.Unsent, r.Admitted+r.Refused, 5000-mostWaiting, mostWaiting)
+	if r.Unsent != 5000-maxWaiting || r.Admitted+r.Refused != maxWaiting {
+		t.Errorf("unsent %d, answered %d, want %d and %d", r.Unsent, r.Admitted+r.Refused, 5000-maxWaiting, maxWaiting)
 	}
-	if want := fmt.Sprintf("unsent %d", 5000-mostWaiting); !strings.Contains(out.text, want) {
+	if want := fmt.Sprintf("unsent %d", 5000-maxWaiting); !strings.Contains(out.text, want) {
 		t.Errorf("progress does not tell %q:\n%s", want, out.text)
 	}
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/stint-go/stint/internal/api"
 )
 
-// watchEvery is how often servers are asked how old their news is.
+// watchEvery is how often the servers' replication lag is polled.
 const watchEvery = 500 * time.Millisecond
 
 // daemons has a client for each address.
 type daemons map[string]api.Client
 
-// watcher asks the servers what they know of each other, and keeps the worst.
+// watcher polls the servers' view of the cluster and keeps the worst values.
 type watcher struct {
 	client daemons
 	addrs  []string
@@ -24,8 +24,8 @@ type watcher struct {
 	lag   time.Duration
 	gap   time.Duration
 	skew  time.Duration
-	nodes int  // fewest seen; 0: no answer yet
-	apart bool // some member was not alive, or some server did not answer
+	nodes int  // fewest seen; 0 before the first response
+	apart bool // some member was not alive, or some server did not respond
 }
 
 // watch samples until the context ends, and once more then.
@@ -92,7 +92,7 @@ func limits(c daemons, addr string) (map[string]string, error) {
 	return all, nil
 }
 
-// used says whether anything of a key is in use at a server.
+// used reports whether a key has any usage on a server.
 func used(c daemons, addr, limit, key string) (bool, error) {
 	var peek api.Decision
 	err := getJSON(c, addr, api.PeekPath(limit, key), &peek)
