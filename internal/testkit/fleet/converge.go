@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Converge waits until the counts of all keys at all nodes are right, and returns them, by key
-// and node, and how long that took. used turns what is left of a key into its count.
+// Converge waits until every node has the expected count for every key. It returns the counts, by
+// key and node, and the time taken. used converts a key's remaining events to its count.
 func (h *History) Converge(ctx context.Context, nodes []*Node, within time.Duration, used func(k Key, left int64) int64) (counts [][]int64, took time.Duration, err error) {
 	want := h.Want()
 	if slices.ContainsFunc(want, func(w Want) bool { return w.Crashed > 0 }) {

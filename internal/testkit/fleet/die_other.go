@@ -4,5 +4,5 @@ package fleet
 
 import "syscall"
 
-// DieWithUs is nothing where the system has nothing for it.
+// DieWithUs does nothing on this system.
 func DieWithUs() *syscall.SysProcAttr { return nil }

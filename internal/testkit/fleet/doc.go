@@ -1,15 +1,14 @@
 //go:build unix
 
-// Package fleet runs daemons of stint serve as a cluster, breaks things, and keeps a history of
-// what clients were told, so that the counts at the end can be held against it. It is for
-// tests.
+// Package fleet runs a test cluster of stint serve processes, injects faults, and records the
+// responses that clients receive, so that tests can check the final counts against them.
 //
-// A Fleet has Nodes, each a process: started, paused, killed, told to end, started again
-// under its name. On a Net each has a network namespace of its own, where its links to the
-// others can be cut, one way or both, made lossy or slow; clients reach it on another link,
-// which stays. Without a Net all are on loopback.
+// A Fleet has Nodes, each a process that can be paused, killed, terminated and restarted under the
+// same name. On a Net, each has its own network namespace, where its links to peers can be
+// partitioned in one or both directions, made lossy or slowed. Clients use a separate link, which
+// faults do not affect. Without a Net, all nodes use loopback.
 //
-// A Load takes from the nodes and writes a History. History.Want is, for each key, what must be
-// counted at the end by every node, give or take what no client can know: requests that
-// nothing came back from, and what a node that was killed had not told all others.
+// A Load sends takes and writes a History. [History.Want] returns the count that every node must
+// reach for each key, within a margin for requests without a response and for usage that a killed
+// node had not replicated.
 package fleet

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// The faults of a Net. Each befalls what a slot has to do with the other slots, never its
-// clients; it lasts until it is mended, and can be asked for again meanwhile.
+// The faults of a Net affect traffic between slots, never that of clients. A fault lasts until it
+// is removed, and injecting it again is harmless.
 
 // faults is what the bridge drops. Guarded by Net.mu.
 type faults struct {
@@ -16,13 +16,13 @@ type faults struct {
 	block map[[2]int]bool // from, to
 }
 
-// Cut drops all that comes from a slot or goes to it.
+// Cut partitions a slot from all others.
 func (n *Net) Cut(slot int) error { return n.change(func(f *faults) { f.cut[slot] = true }) }
 
 // Heal ends Cut.
 func (n *Net) Heal(slot int) error { return n.change(func(f *faults) { delete(f.cut, slot) }) }
 
-// Block drops what one slot sends to another, and not what comes from there.
+// Block drops packets from one slot to another, in that direction only.
 func (n *Net) Block(from, to int) error {
 	return n.change(func(f *faults) { f.block[[2]int{from, to}] = true })
 }
@@ -60,7 +60,7 @@ func (n *Net) Unplug(slot int) error {
 // Plug ends Unplug.
 func (n *Net) Plug(slot int) error { return ip(fmt.Sprintf("-n %s link set p%d up", n.space(0), slot)) }
 
-// Lose drops each packet that comes to a slot with this chance, in percent. 0 mends it.
+// Lose drops the given percentage of the packets sent to a slot. 0 removes the fault.
 func (n *Net) Lose(slot, percent int) error {
 	rules := chain("inet", "input")
 	if percent > 0 {
@@ -69,8 +69,8 @@ func (n *Net) Lose(slot, percent int) error {
 	return n.in(slot, "nft", rules)
 }
 
-// Slow lets a slot send so many kilobits a second; what is more waits for up to a second
-// and is lost beyond.
+// Slow limits a slot's outgoing kilobits per second. Excess packets queue for up to a second and
+// are then dropped.
 func (n *Net) Slow(slot, kilobits int) error {
 	return n.qdisc(slot, fmt.Sprintf("replace dev eth0 root tbf rate %dkbit burst 2kb latency 1s", kilobits))
 }

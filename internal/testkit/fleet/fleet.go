@@ -11,12 +11,12 @@ import (
 	"time"
 )
 
-// Config says what the nodes of a Fleet are.
+// Config describes the nodes of a Fleet.
 type Config struct {
 	Command []string          // what runs stint
-	Flags   []string          // of serve, but for addresses and the name
+	Flags   []string          // of serve, except addresses and the name
 	Net     *Net              // nil: all on loopback
-	Alone   bool              // nodes stand alone, on loopback
+	Alone   bool              // nodes are standalone, on loopback
 	Log     func(line string) // what nodes log, called by a goroutine of each; nil: nothing
 }
 
@@ -80,21 +80,21 @@ func (f *Fleet) command(slot int) []string {
 	return append(args, "serve", "--http", net.outer(slot)+":0", "--gossip", net.Inner(slot)+":7946")
 }
 
-// gone takes a node off the list. Who ends one calls it first, so that nobody is told to
-// join it.
+// gone removes a node from the list. Call it before stopping the node, so that new nodes do not try
+// to join it.
 func (f *Fleet) gone(n *Node) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.nodes = slices.DeleteFunc(f.nodes, func(m *Node) bool { return m == n })
 }
 
-// Kill ends a node without a chance to say goodbye.
+// Kill stops a node without a graceful leave.
 func (f *Fleet) Kill(n *Node) {
 	f.gone(n)
 	n.Kill()
 }
 
-// Terminate ends a node in order, and returns how it went.
+// Terminate stops a node gracefully and returns its exit error.
 func (f *Fleet) Terminate(n *Node) error {
 	f.gone(n)
 	return n.Terminate()
@@ -107,7 +107,7 @@ func (f *Fleet) Close() {
 	}
 }
 
-// ErrLate means that something did not come about in time.
+// ErrLate means that a condition did not hold in time.
 var ErrLate = errors.New("too late")
 
 // Await polls until ok, and returns how long that took, or ErrLate.
@@ -123,7 +123,7 @@ func Await(within time.Duration, ok func() bool) (time.Duration, error) {
 	return time.Since(began), nil
 }
 
-// Settled says whether all nodes are ready, in touch with all, and have told each other all.
+// Settled reports whether all nodes are ready, reach each other and have replicated every update.
 func (f *Fleet) Settled() bool {
 	nodes := f.Nodes()
 	for _, n := range nodes {

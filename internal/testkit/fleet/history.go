@@ -19,51 +19,52 @@ type Outcome uint8
 
 const (
 	Unsent   Outcome = iota // no node got it
-	Unknown                 // a node may have got it, and done it; nothing came back
-	Refused                 // told no
-	Admitted                // told yes, or that so many have come back
+	Unknown                 // a node may have applied it, but no response arrived
+	Refused                 // denied
+	Admitted                // allowed, or refunded
 )
 
-// A Spend is one take of a client, of N events; with N below 0 they were given back. Times are Unix nanoseconds of this machine.
+// A Spend is a client's take of N events, or a refund if N is negative. Times are local Unix
+// nanoseconds.
 type Spend struct {
 	Node     int32 // Node.ID
 	Key      int32 // index in History.Keys
 	N        int64
 	Outcome  Outcome
-	From, To int64 // the decision fell in here, as the node says, or between asking and answer
+	From, To int64 // bounds on the decision time: the node's stamps, or else request and response
 	Asked    int64
 	Answered int64
 	Fault    error // why it is Unknown or Unsent
 }
 
-// A History has what clients were told. Its methods may be called at any time.
+// A History records the responses that clients received. It is safe for concurrent use.
 type History struct {
 	Keys []Key
 
 	mu      sync.Mutex
 	spends  []Spend
-	crashed map[int32]int64 // by Node.ID: when all that it had admitted was known to all for certain
+	crashed map[int32]int64 // by Node.ID: the time up to which all its usage was certainly replicated
 }
 
-// NewHistory makes an empty one for those keys.
+// NewHistory returns an empty history for the keys.
 func NewHistory(keys ...Key) *History { return &History{Keys: keys, crashed: make(map[int32]int64)} }
 
-// Enter notes a take.
+// Enter records a take.
 func (h *History) Enter(s Spend) {
 	h.mu.Lock()
 	h.spends = append(h.spends, s)
 	h.mu.Unlock()
 }
 
-// Crashed notes that a node ended without a goodbye that all have heard. What it admitted
-// and told clients after the safe moment some of the others may know, or all, or none.
+// Crashed records that a node stopped without completing a graceful leave. Takes that it allowed
+// after the safe time may have reached any number of its peers.
 func (h *History) Crashed(n *Node, safe time.Time) {
 	h.mu.Lock()
 	h.crashed[n.ID] = safe.UnixNano()
 	h.mu.Unlock()
 }
 
-// Spends are all takes so far, in the order in which they were answered.
+// Spends returns all takes so far, in order of response.
 func (h *History) Spends() []Spend {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -72,16 +73,16 @@ func (h *History) Spends() []Spend {
 
 // A Want is what a key's count must be: Least ≤ count ≤ Most, and the same at every node.
 type Want struct {
-	Told        int64 // events that clients were told they have, less those that they gave back
+	Told        int64 // events allowed, minus those refunded
 	Least, Most int64
-	Unknown     int64 // events of requests without an answer, either way
-	Crashed     int64 // of what was told: what crashed nodes may have had to themselves, either way
+	Unknown     int64 // events of requests without a response, in either direction
+	Crashed     int64 // the part of Told that crashed nodes may not have replicated, in either direction
 }
 
-// Exact says whether there is only one count that is right.
+// Exact reports whether only one count is correct.
 func (w Want) Exact() bool { return w.Unknown == 0 && w.Crashed == 0 }
 
-// Check says what is wrong with the counts of a key, one of each node, or nothing.
+// Check compares a key's counts, one per node, with w and reports any mismatch.
 func (w Want) Check(counts []int64) error {
 	for _, n := range counts {
 		if n < w.Least || n > w.Most {
@@ -94,22 +95,22 @@ func (w Want) Check(counts []int64) error {
 	return nil
 }
 
-// enter reckons a spend in.
+// enter adds a take to the expected count.
 func (w *Want) enter(s *Spend, crashed bool) {
 	switch s.Outcome {
-	case Unknown: // it may stand, or not
+	case Unknown: // it may or may not have been applied
 		w.Unknown += max(s.N, -s.N)
 		w.Least, w.Most = w.Least+min(s.N, 0), w.Most+max(s.N, 0)
 	case Admitted:
 		w.Told, w.Least, w.Most = w.Told+s.N, w.Least+s.N, w.Most+s.N
-		if crashed { // it may have gone
+		if crashed { // it may have been lost
 			w.Crashed += max(s.N, -s.N)
 			w.Least, w.Most = w.Least-max(s.N, 0), w.Most-min(s.N, 0)
 		}
 	}
 }
 
-// Want reckons up, by index in Keys.
+// Want returns the expected counts, by index in Keys.
 func (h *History) Want() []Want {
 	spends := h.Spends()
 	h.mu.Lock()
@@ -123,7 +124,7 @@ func (h *History) Want() []Want {
 	return want
 }
 
-// Fault is that of the first take without an answer, or nil.
+// Fault returns the error of the first take without a response, or nil.
 func (h *History) Fault() error {
 	for _, s := range h.Spends() {
 		if s.Fault != nil {

@@ -18,44 +18,44 @@ import (
 	"github.com/stint-go/stint/internal/arrivals"
 )
 
-// answerLimit is how long clients wait for an answer: longer than anybody here pauses a node,
-// so that what a take came to is known.
-const answerLimit = 90 * time.Second
+// responseTimeout is how long clients wait for a response. It exceeds any pause that tests inject, so
+// that the outcome of a take is known.
+const responseTimeout = 90 * time.Second
 
-// A Load has clients at nodes, each of which takes one event of a key by chance, waits for
-// the answer, enters it in the history, and goes on when the time has come. Some of them may
-// give an event back instead, or hold two and settle for one.
+// A Load runs clients against nodes. Each client repeatedly takes one event of a random key, waits
+// for the response and records it in the history. Some requests may instead refund an event, or
+// hold two and settle for one.
 type Load struct {
 	History *History
 	Keys    []int   // indices in the history's
-	Rate    float64 // takes a second and node, answers permitting
+	Rate    float64 // takes per second and node, if responses keep up
 	Clients int     // at each node; 0: 1
-	Back    float64 // share of requests that give back; there must be something to be had
+	Back    float64 // share of requests that refund; there must be usage to refund
 	Hold    float64 // share that hold and settle
 	Seed    uint64
 
 	mu sync.Mutex
-	at map[*Node]*crowd
+	at map[*Node]*clientGroup
 }
 
-// crowd is the clients of one node.
-type crowd struct {
+// clientGroup is the clients of one node.
+type clientGroup struct {
 	stop chan struct{}
 	done sync.WaitGroup
 }
 
-// Attach starts clients at nodes, but for those that have them.
+// Attach starts clients for the nodes that have none.
 func (l *Load) Attach(nodes ...*Node) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.at == nil {
-		l.at = make(map[*Node]*crowd)
+		l.at = make(map[*Node]*clientGroup)
 	}
 	for _, n := range nodes {
 		if l.at[n] != nil {
 			continue
 		}
-		c := &crowd{stop: make(chan struct{})}
+		c := &clientGroup{stop: make(chan struct{})}
 		l.at[n] = c
 		clients := max(l.Clients, 1)
 		for i := range clients {
@@ -66,24 +66,24 @@ func (l *Load) Attach(nodes ...*Node) {
 	}
 }
 
-// Detach ends the clients of nodes, once they have their answers.
+// Detach stops the clients of nodes after their pending responses arrive.
 func (l *Load) Detach(nodes ...*Node) {
-	var crowds []*crowd
+	var clientGroups []*clientGroup
 	l.mu.Lock()
 	for _, n := range nodes {
 		if c := l.at[n]; c != nil {
-			crowds = append(crowds, c)
+			clientGroups = append(clientGroups, c)
 			delete(l.at, n)
 			close(c.stop)
 		}
 	}
 	l.mu.Unlock()
-	for _, c := range crowds {
+	for _, c := range clientGroups {
 		c.done.Wait()
 	}
 }
 
-// Stop ends all clients, once they have their answers.
+// Stop stops all clients after their pending responses arrive.
 func (l *Load) Stop() {
 	l.mu.Lock()
 	var nodes []*Node
@@ -123,16 +123,16 @@ func (l *Load) client(n *Node, stop <-chan struct{}, chance *rand.Rand, gap time
 func (l *Load) Take(n *Node, key int, events int64) Outcome {
 	s := l.spend(n, key, events)
 	var into struct{}
-	l.ask(n, "/v1/take", map[string]any{"n": events}, &s, &into)
+	l.request(n, "/v1/take", map[string]any{"n": events}, &s, &into)
 	l.History.Enter(s)
 	return s.Outcome
 }
 
-// GiveBack gives one event back and enters it.
+// GiveBack refunds one event and records it.
 func (l *Load) GiveBack(n *Node, key int) Outcome {
 	s := l.spend(n, key, -1)
 	var into struct{ Returned int64 }
-	l.ask(n, "/v1/return", map[string]any{"n": 1}, &s, &into)
+	l.request(n, "/v1/return", map[string]any{"n": 1}, &s, &into)
 	if s.Outcome == Admitted {
 		s.N = -into.Returned
 	}
@@ -147,7 +147,7 @@ const HoldTTL = 10 * time.Second
 func (l *Load) HoldAndSettle(n *Node, key int) Outcome {
 	s := l.spend(n, key, 1)
 	var into struct{ Hold string }
-	l.ask(n, "/v1/hold", map[string]any{"n": 2, "ttl": HoldTTL.Seconds()}, &s, &into)
+	l.request(n, "/v1/hold", map[string]any{"n": 2, "ttl": HoldTTL.Seconds()}, &s, &into)
 	switch s.Outcome {
 	case Admitted:
 		l.settle(n, into.Hold, &s)
@@ -168,15 +168,15 @@ func (l *Load) spend(n *Node, key int, events int64) Spend {
 	return Spend{Node: n.ID, Key: int32(key), N: events, Asked: time.Now().UnixNano()}
 }
 
-// ask makes a request about a key.
-func (l *Load) ask(n *Node, path string, body map[string]any, s *Spend, into any) {
+// request sends a request for a key.
+func (l *Load) request(n *Node, path string, body map[string]any, s *Spend, into any) {
 	k := l.History.Keys[s.Key]
 	body["limit"], body["key"] = k.Limit, k.Key
 	text, _ := json.Marshal(body) // always encodes
 	l.post(n, path, text, s, into)
 }
 
-// post makes a request, and notes what it came to.
+// post sends a request and records its outcome.
 func (l *Load) post(n *Node, path string, body []byte, s *Spend, into any) {
 	resp, err := n.client.Post("http://"+n.HTTP+path, "application/json", bytes.NewReader(body))
 	if err == nil {
@@ -201,7 +201,8 @@ func (l *Load) post(n *Node, path string, body []byte, s *Spend, into any) {
 	default:
 		s.Outcome, err = Unknown, fmt.Errorf("%s: status %s", path, resp.Status)
 	}
-	if s.Fault = err; err == nil {
+	s.Fault = err
+	if err == nil {
 		if from, to, ok := arrivals.Stamps(resp.Header.Get(api.DecidedAt)); ok {
 			s.From, s.To = from, to
 		}

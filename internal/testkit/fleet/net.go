@@ -15,7 +15,7 @@ import (
 
 // Net is a bridge, in a network namespace of its own, with a namespace at each of its ports:
 // 1 to Slots. This process has a port, too, on a second bridge that all namespaces are on.
-// Close takes everything away.
+// Close removes them all.
 type Net struct {
 	Slots  int
 	prefix string       // of the namespaces' names
@@ -45,7 +45,7 @@ const inner = "10.77.0." // of the first bridge, seen in the namespaces only
 // ErrImpossible means that this process can make no Net on this machine.
 var ErrImpossible = errors.New("no network namespaces")
 
-// NewNet makes one. Only an error that is ErrImpossible is a reason to do without.
+// NewNet creates a Net. Only ErrImpossible justifies testing without one.
 func NewNet(slots int) (*Net, error) {
 	if err := possible(); err != nil {
 		return nil, err
@@ -53,7 +53,8 @@ func NewNet(slots int) (*Net, error) {
 	return makeNet(slots)
 }
 
-// possible says once why there can be no Net. In CI on Linux, root lacks a tool by mistake.
+// possible checks once whether a Net can be created. In CI on Linux, a missing tool is a mistake if
+// the user is root.
 var possible = sync.OnceValue(func() error {
 	switch {
 	case runtime.GOOS != "linux":
@@ -92,7 +93,8 @@ func makeNet(slots int) (n *Net, err error) {
 			err = errors.Join(err, n.Close())
 		}
 	}()
-	if n.subnet, err = free(); err != nil {
+	n.subnet, err = free()
+	if err != nil {
 		return nil, err
 	}
 	bridge, here := n.space(0), n.here
@@ -130,7 +132,7 @@ func (n *Net) plug(slot int) error {
 	)
 }
 
-// Close takes the namespaces away, and with them all links. No process must be left in them.
+// Close removes the namespaces and their links. No process may be left in them.
 func (n *Net) Close() error {
 	var errs []error
 	for slot := range n.Slots + 1 {
@@ -143,8 +145,8 @@ func (n *Net) Close() error {
 
 func (n *Net) space(slot int) string { return fmt.Sprintf("%s%d", n.prefix, slot) }
 
-// Inner is the address of a slot among the others, which faults befall; outer the one where
-// this process reaches it.
+// Inner returns the address at which peers reach a slot, which faults affect. This process uses the
+// outer address.
 func (n *Net) Inner(slot int) string { return fmt.Sprintf("%s%d", inner, slot) }
 
 func (n *Net) outer(slot int) string {

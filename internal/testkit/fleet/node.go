@@ -25,8 +25,8 @@ import (
 type Node struct {
 	Name   string
 	Slot   int    // on the Net; from 1 on
-	HTTP   string // where it answers clients
-	Gossip string // where it answers others
+	HTTP   string // address for clients
+	Gossip string // address for peers
 	ID     int32  // of all Nodes of the Fleet there were, from 0 on
 
 	cmd    *exec.Cmd
@@ -35,18 +35,18 @@ type Node struct {
 	err    error
 }
 
-const startLimit = 30 * time.Second // for a process to say where it serves, on a busy machine
+const startLimit = 30 * time.Second // for a process to log its addresses, on a busy machine
 
-// start runs a command, and waits until it has said where it listens.
+// start runs a command and waits until it logs its addresses.
 func (n *Node) start(command []string, log func(line string)) error {
 	n.cmd = exec.Command(command[0], command[1:]...)
 	n.cmd.SysProcAttr = DieWithUs()
 	n.exited = make(chan struct{})
 	n.client = &http.Client{
-		// Clients come on a link without a proxy, and keep a connection each, for less long than
-		// the node does: else it may close one just as it is used.
+		// Clients use no proxy and keep one connection each. Their idle timeout is shorter than the node's,
+		// which could otherwise close a connection just as it is reused.
 		Transport: &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute},
-		Timeout:   answerLimit,
+		Timeout:   responseTimeout,
 	}
 	stderr, err := n.cmd.StderrPipe()
 	if err != nil {
@@ -56,7 +56,7 @@ func (n *Node) start(command []string, log func(line string)) error {
 		return err
 	}
 	serving := make(chan struct{})
-	go n.follow(bufio.NewScanner(stderr), serving, log)
+	go n.forwardLog(bufio.NewScanner(stderr), serving, log)
 	limit := time.NewTimer(startLimit)
 	defer limit.Stop()
 	select {
@@ -70,11 +70,11 @@ func (n *Node) start(command []string, log func(line string)) error {
 	}
 }
 
-// follow hands on what the process logs, until it ends.
-func (n *Node) follow(lines *bufio.Scanner, serving chan<- struct{}, log func(string)) {
+// forwardLog forwards the log of the process until it exits.
+func (n *Node) forwardLog(lines *bufio.Scanner, serving chan<- struct{}, log func(string)) {
 	for lines.Scan() {
 		var line struct{ Msg, HTTP, Gossip string }
-		json.Unmarshal(lines.Bytes(), &line) // what is no JSON is not the line we look for
+		json.Unmarshal(lines.Bytes(), &line) // the wanted line is JSON, so others can be ignored
 		if line.Msg == "serving" {
 			n.HTTP, n.Gossip = line.HTTP, line.Gossip
 			close(serving)
@@ -89,13 +89,13 @@ func (n *Node) follow(lines *bufio.Scanner, serving chan<- struct{}, log func(st
 // Pid is that of the process.
 func (n *Node) Pid() int { return n.cmd.Process.Pid }
 
-// Kill ends the process without a chance to say goodbye.
+// Kill stops the process without a graceful leave.
 func (n *Node) Kill() {
 	n.cmd.Process.Kill()
 	<-n.exited
 }
 
-// Terminate asks the process to end in order, waits for that, and returns how it went.
+// Terminate stops the process gracefully, waits for it and returns its exit error.
 func (n *Node) Terminate() error {
 	n.cmd.Process.Signal(syscall.SIGTERM)
 	<-n.exited
@@ -108,7 +108,7 @@ func (n *Node) Pause() { n.cmd.Process.Signal(syscall.SIGSTOP) }
 // Resume lets a process go on that was paused.
 func (n *Node) Resume() { n.cmd.Process.Signal(syscall.SIGCONT) }
 
-// Running says whether the process has not ended.
+// Running reports whether the process has not exited.
 func (n *Node) Running() bool {
 	select {
 	case <-n.exited:
@@ -139,14 +139,14 @@ func (n *Node) Remaining(limit, key string) (int64, error) {
 // Stats is the response of GET /v1/stats.
 type Stats api.Stats
 
-// Stats asks the node for them.
+// Stats fetches the node's statistics.
 func (n *Node) Stats() (s Stats, err error) {
 	err = n.get("/v1/stats", &s)
 	return s, err
 }
 
-// Settled says whether the node, in touch with so many others, has nothing that any of them
-// has not acknowledged.
+// Settled reports whether the node reaches the given number of peers and they have acknowledged all
+// its updates.
 func (s *Stats) Settled(others int) bool {
 	alive := 0
 	for _, p := range s.Peers {

@@ -9,12 +9,12 @@ import (
 
 const (
 	watchEvery = 200 * time.Millisecond
-	// undrained is how long a take may stay with its node before it is in the log, on a
-	// machine with little time for it. It is 100 ms at most if the node is let run.
-	undrained = time.Second
+	// maxFlushDelay is how long a take may wait to be flushed to the replication log on an overloaded
+	// machine. It is at most 100 ms if the node gets CPU time.
+	maxFlushDelay = time.Second
 )
 
-// A Watch asks the nodes of a Fleet how they are, over and over, until Stop.
+// A Watch polls the nodes of a Fleet until Stop is called.
 type Watch struct {
 	fleet *Fleet
 	stop  chan struct{}
@@ -26,7 +26,7 @@ type Watch struct {
 
 // Seen is what a Watch saw of a node.
 type Seen struct {
-	Safe      time.Time          // all that the node admitted before this, all others have acknowledged
+	Safe      time.Time          // all peers have acknowledged the takes allowed before this time
 	MaxMemory int64              // bytes
 	MaxBound  map[string]float64 // of Stats.Limits
 	MaxLag    time.Duration      // of any peer
@@ -54,7 +54,7 @@ func (w *Watch) run() {
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
 	var asking sync.WaitGroup
-	busy := make(chan *Node, 1<<10) // nodes that have answered
+	busy := make(chan *Node, 1<<10) // nodes that have responded
 	out := make(map[*Node]bool)     // that have not yet
 	for {
 		select {
@@ -70,14 +70,14 @@ func (w *Watch) run() {
 		for _, n := range nodes {
 			if !out[n] {
 				out[n] = true
-				asking.Go(func() { w.ask(n, len(nodes)-1); busy <- n })
+				asking.Go(func() { w.poll(n, len(nodes)-1); busy <- n })
 			}
 		}
 	}
 }
 
-// ask looks at a node, which may take as long as that is paused.
-func (w *Watch) ask(n *Node, others int) {
+// poll polls a node. It may block for as long as the node is paused.
+func (w *Watch) poll(n *Node, others int) {
 	asked := time.Now()
 	ready := n.Ready() // before that it knows little of the others
 	s, err := n.Stats()
@@ -85,7 +85,7 @@ func (w *Watch) ask(n *Node, others int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	seen := w.of(n)
-	if late := time.Since(asked); late > undrained/2 || err != nil {
+	if late := time.Since(asked); late > maxFlushDelay/2 || err != nil {
 		seen.resumed = time.Now()
 	}
 	seen.MaxMemory = max(seen.MaxMemory, memory)
@@ -93,8 +93,8 @@ func (w *Watch) ask(n *Node, others int) {
 		return
 	}
 	seen.enter(&s)
-	// What was taken just before a pause is drained only after it.
-	if safe := asked.Add(-undrained); s.Settled(others) && safe.After(seen.resumed) {
+	// Takes just before a pause are flushed only after it.
+	if safe := asked.Add(-maxFlushDelay); s.Settled(others) && safe.After(seen.resumed) {
 		seen.Safe = safe
 	}
 }
@@ -133,7 +133,7 @@ func (w *Watch) Seen(n *Node) Seen {
 	return *w.of(n)
 }
 
-// Worst is the worst of all nodes: ages, bounds, memory; Safe is of no use in it.
+// Worst returns the worst lag, bounds and memory of all nodes. Its Safe field is meaningless.
 func (w *Watch) Worst() Seen {
 	w.mu.Lock()
 	defer w.mu.Unlock()
