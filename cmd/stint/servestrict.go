@@ -42,7 +42,8 @@ func (f *strictFlags) config(cfg *stint.Config, bad func(flag, format string, ar
 	if f.timeout != 0 && (f.timeout < time.Millisecond || f.timeout > time.Minute) {
 		bad("strict-timeout", "%v: use 1ms to 1m", f.timeout)
 	}
-	if cfg.StrictTimeout = f.timeout; url == "" {
+	cfg.StrictTimeout = f.timeout
+	if url == "" {
 		return
 	}
 	store, err := strict.Open(url, &strict.Options{TLS: tlsConfig})
@@ -103,7 +104,8 @@ func (f redisTLSFlags) config(url string, log *slog.Logger, bad func(flag, forma
 		bad("redis-cert", "must be used together with --redis-key")
 	case f.cert != "":
 		var err error
-		if config.GetClientCertificate, err = security.ClientCertificate(log, f.cert, f.key); err != nil {
+		config.GetClientCertificate, err = security.ClientCertificate(log, f.cert, f.key)
+		if err != nil {
 			bad("redis-cert", "%w", err)
 		}
 	}

@@ -47,7 +47,8 @@ func (c TLSFiles) Server(log *slog.Logger) (*tls.Config, error) {
 	}
 	if c.CA != "" {
 		config.ClientAuth = tls.RequireAnyClientCert
-		if config.VerifyConnection, err = c.verifier(log, x509.ExtKeyUsageClientAuth); err != nil {
+		config.VerifyConnection, err = c.verifier(log, x509.ExtKeyUsageClientAuth)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -72,7 +73,8 @@ func (c TLSFiles) Client(log *slog.Logger) (*tls.Config, error) {
 		config.ServerName = c.PeerName
 	}
 	if c.Cert != "" {
-		if config.GetClientCertificate, err = ClientCertificate(log, c.Cert, c.Key); err != nil {
+		config.GetClientCertificate, err = ClientCertificate(log, c.Cert, c.Key)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -111,7 +111,8 @@ func loadFiles(settings *Settings, log *slog.Logger) (*envoy.Config, error) {
 func (s *Server) Start(node *stint.Node, fail func(error)) (attrs []any, err error) {
 	options := s.settings.Service
 	options.Logger = s.log
-	if s.service, err = envoy.NewService(node, options); err != nil {
+	s.service, err = envoy.NewService(node, options)
+	if err != nil {
 		return nil, err
 	}
 	s.metrics = newCollector(s.service)
