@@ -112,7 +112,7 @@ type Client struct {
 	daemon api.Client
 	ctx    context.Context // of all requests, until Close
 	stop   context.CancelFunc
-	wg     sync.WaitGroup // of requests, and of those who send them
+	wg     sync.WaitGroup // requests and the goroutines that send them
 
 	mu       sync.Mutex
 	queue    []*pending // not sent yet

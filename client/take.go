@@ -19,7 +19,7 @@ type pending struct {
 	err    error
 }
 
-// settle tells several takes that they failed.
+// settle fails several takes with err.
 func settle(all []*pending, err error) {
 	for _, p := range all {
 		p.err = err
@@ -57,7 +57,7 @@ func (c *Client) Take(ctx context.Context, key string, l stint.Limit, n int64) (
 	return d, nil
 }
 
-// enqueue has a take sent, or says why not.
+// enqueue queues a take for sending, or returns an error.
 func (c *Client) enqueue(p *pending) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,7 +104,7 @@ func (c *Client) send() {
 	}
 }
 
-// maxBytes is about how much one request says, well below what a daemon reads.
+// maxBytes is the approximate size limit of a request, well below the daemon's.
 const maxBytes = 256 << 10
 
 // next is what to send in one request; nil, and one sender less, if there is nothing.
@@ -160,7 +160,7 @@ func limitOf(t *stint.Take) stint.Limit {
 	return t.Limit
 }
 
-// instead is what a take is told that the daemon did not answer.
+// instead returns the fallback decision for a take that got no response.
 func (c *Client) instead(ctx context.Context, key string, l stint.Limit, n int64, err error) (stint.Decision, error) {
 	if !failed(ctx, err) {
 		return stint.Decision{}, err
@@ -182,8 +182,8 @@ func (c *Client) instead(ctx context.Context, key string, l stint.Limit, n int64
 	return d, nil
 }
 
-// allInstead is the same for several takes. A local taker without TakeAll is asked for one
-// after another until it refuses, and those before stay charged.
+// allInstead returns the fallback decisions for several takes. A local taker without TakeAll
+// decides them one by one until it denies; earlier takes stay consumed.
 func (c *Client) allInstead(ctx context.Context, takes []stint.Take, into []stint.Decision, err error) (ok bool, _ error) {
 	local, together := c.cfg.Local.(interface {
 		TakeAll(ctx context.Context, takes []stint.Take, into []stint.Decision) (bool, error)
@@ -205,12 +205,12 @@ func (c *Client) allInstead(ctx context.Context, takes []stint.Take, into []stin
 	return true, nil
 }
 
-// failed says whether the choice for failures applies to an error.
+// failed reports whether the failure policy applies to err.
 func failed(ctx context.Context, err error) bool {
 	return ctx.Err() == nil && (errors.Is(err, ErrUnavailable) || errors.Is(err, stint.ErrClosed))
 }
 
-// left is how long a take that is refused for want of a daemon should wait.
+// left returns the retry delay of a take that is denied because no daemon is available.
 func (c *Client) left() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -175,8 +175,8 @@ func (c *Client) mayAsk() error {
 	return c.mayAskLocked()
 }
 
-// mayAskLocked says why a daemon should not be asked now. After a failure one take tries again
-// when it is time, and the others wait for what comes of it.
+// mayAskLocked returns an error if no request should be sent now. After a failure, one take retries
+// when the delay has passed, and the others wait for its outcome.
 func (c *Client) mayAskLocked() error {
 	switch now := time.Now(); {
 	case c.closed:
@@ -197,8 +197,8 @@ func (c *Client) succeed() {
 	c.failures = 0
 }
 
-// fail notes that the daemon did not answer a request that was begun at start. What was begun
-// before the last failure was known is part of that failure. Who is queued is told at once.
+// fail records that a request begun at start got no response. Requests begun before the last
+// failure was detected count as part of that failure. Queued takes fail at once.
 func (c *Client) fail(start time.Time, err error) {
 	c.mu.Lock()
 	queue := c.queue
