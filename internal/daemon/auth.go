@@ -11,18 +11,18 @@ import (
 	"time"
 )
 
-// forwarded and originals are the headers by which proxies say what was asked of them: method,
-// URI, host. Only one kind is read: a client can send the other, and most proxies pass it on.
+// forwarded and originals are the headers in which proxies pass the original method, URI and host.
+// Only one set is read: a client can send the other, and most proxies pass it on.
 var (
 	forwarded = [3][]string{{"X-Forwarded-Method"}, {"X-Forwarded-Uri"}, {"X-Forwarded-Host"}}
 	originals = [3][]string{{"X-Original-Method"}, {"X-Original-Url", "X-Original-Uri"}, {"X-Original-Host"}}
 )
 
-// patience is how long a request waits here for its turn under a leaky bucket: less than proxies
-// wait for an answer, after which some let it pass.
+// patience is how long a request may queue under a leaky bucket. It is shorter than the proxies'
+// timeouts, after which some allow the request.
 const patience = time.Second
 
-// auth answers a proxy whether a request may pass: see docs/http.md.
+// auth decides whether a proxy may pass a request on; see docs/http.md.
 func (d *Daemon) auth(w http.ResponseWriter, r *http.Request) {
 	if d.rules == nil {
 		fail(w, http.StatusNotFound, "%v", errNoRules)
@@ -58,8 +58,8 @@ func (d *Daemon) auth(w http.ResponseWriter, r *http.Request) {
 	d.decide.ServeHTTP(w, asked.WithContext(ctx))
 }
 
-// authOptions reads what the proxy's configuration says, from the end of the path. A query would
-// not do: proxies append the client's.
+// authOptions parses the proxy's options from the end of the path. A query would not work, because
+// proxies append the client's.
 func authOptions(path string) (status int, headers [3][]string, err error) {
 	status, headers = http.StatusTooManyRequests, forwarded
 	for word := range strings.SplitSeq(path, "/") {
@@ -141,8 +141,8 @@ func OriginalURL(uri string) *url.URL {
 
 var percent = regexp.MustCompile(`%([[:xdigit:]]{2})?`)
 
-// refusing answers with a status that the proxy takes for a refusal, in place of 429, and of 503
-// for a turn that does not come in time.
+// refusing replaces 429, and the 503 of a queue timeout, with a status that the proxy treats as a
+// denial.
 type refusing struct {
 	http.ResponseWriter
 	status   int

@@ -6,8 +6,8 @@ import (
 	"github.com/stint-go/stint/internal/api"
 )
 
-// batch makes takes that have nothing to do with each other, in their order: one that is
-// refused, or makes no sense, is no matter to the others. It always answers 200.
+// batch runs independent takes in order. A denied or invalid take does not affect the others. It
+// always responds with 200.
 func (d *Daemon) batch(w http.ResponseWriter, r *http.Request) {
 	var req api.BatchRequest
 	if status, err := decode(w, r, &req); err != nil {

@@ -36,11 +36,11 @@ const (
 	maxBody   = 1 << 20
 	maxHeader = 64 << 10 // a key of 10 kB, escaped, fits in a query
 
-	timeout = 15 * time.Second // for a request and its answer, beside what a take may wait
+	timeout = 15 * time.Second // for a request and its response, excluding a take's wait
 	idle    = 2 * time.Minute  // for the next request of a connection, or its first; clients wait for less
 )
 
-// Daemon answers for a node. Make one with New.
+// A Daemon serves the HTTP API of a node. Create one with [New].
 type Daemon struct {
 	node     *stint.Node
 	log      *slog.Logger
@@ -78,7 +78,7 @@ func (d *Daemon) Drain() {
 func (d *Daemon) Server() *http.Server {
 	return &http.Server{
 		Handler:           d.Handler(),
-		ReadHeaderTimeout: idle, // it counts from the dial: who has dialled ahead may be about to ask
+		ReadHeaderTimeout: idle, // counts from the dial, and a client may dial long before its first request
 		WriteTimeout:      timeout,
 		IdleTimeout:       idle,
 		MaxHeaderBytes:    maxHeader,
@@ -96,8 +96,8 @@ func (d *Daemon) ReadOnly(r *http.Request) bool {
 	return strings.HasPrefix(pattern, "GET ")
 }
 
-// timed gives every body its time from when it is asked for. The server's own ReadTimeout
-// counts from the dial.
+// timed starts each body's timeout when the body is requested. The server's own ReadTimeout counts
+// from the dial.
 func timed(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength != 0 {
@@ -148,12 +148,12 @@ func fail(w http.ResponseWriter, status int, format string, args ...any) {
 	reply(w, status, api.Error{Message: fmt.Sprintf(format, args...)})
 }
 
-// failed tells why a verb could not do what it was asked.
+// failed writes the error response of an operation.
 func (d *Daemon) failed(w http.ResponseWriter, verb string, err error) {
 	reply(w, d.status(verb, err), api.NewError(err, 0))
 }
 
-// status is what an error of a verb is answered with. One that should not be is logged.
+// status returns the HTTP status for an operation's error, and logs unexpected errors.
 func (d *Daemon) status(verb string, err error) int {
 	var store *stint.StoreError
 	switch {

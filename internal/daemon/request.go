@@ -97,7 +97,7 @@ func unmarshal(body []byte, into any) error {
 	return nil
 }
 
-// mistyped says in the words of JSON what package json says in those of Go.
+// mistyped restates a type error of package json in terms of JSON types instead of Go types.
 func mistyped(odd *json.UnmarshalTypeError) error {
 	field := odd.Field[strings.LastIndexByte(odd.Field, '.')+1:]
 	if field == "" {

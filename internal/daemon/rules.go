@@ -13,8 +13,8 @@ import (
 	"github.com/stint-go/stint/rules"
 )
 
-// UseRules has the daemon decide by rules for proxies, and reload them when asked. It is to be
-// called before the daemon serves; the rules must be in force at its node.
+// UseRules sets the rules for forward auth and for reload requests. Call it before the daemon
+// serves. The rules must be active on its node.
 func (d *Daemon) UseRules(live *rules.Live) error {
 	limit, err := rules.Middleware(d.node, withoutSlots{live}, nil, httplimit.Options{Logger: d.log, Observe: d.observe})
 	if err != nil {
@@ -25,16 +25,16 @@ func (d *Daemon) UseRules(live *rules.Live) error {
 	return nil
 }
 
-// observe counts what dry runs would have refused.
+// observe counts the events that dry runs would have denied.
 func (d *Daemon) observe(_ *http.Request, v *httplimit.Verdict) {
 	for i := range v.Rulings {
-		if r := &v.Rulings[i]; r.DryRun && !r.OK && r.Limit != "" { // else it was not asked
+		if r := &v.Rulings[i]; r.DryRun && !r.OK && r.Limit != "" { // otherwise the limit was not evaluated
 			d.dry.Add(r.Limit, r.N)
 		}
 	}
 }
 
-// figures are what metrics show beside those of the node.
+// figures returns the metrics that the daemon adds to those of the node.
 func (d *Daemon) figures() *metrics.Options {
 	if d.rules == nil {
 		return nil

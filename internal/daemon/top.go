@@ -6,10 +6,10 @@ import (
 	"github.com/stint-go/stint/internal/api"
 )
 
-// topDefault is how many keys are named if nobody says.
+// topDefault is the default number of keys to list.
 const topDefault = 10
 
-// top names the keys that are refused most.
+// top lists the most denied keys.
 func (d *Daemon) top(w http.ResponseWriter, r *http.Request) {
 	query, ok := readQuery(w, r, "n")
 	if !ok {

@@ -11,8 +11,8 @@ import (
 	"github.com/stint-go/stint/rules"
 )
 
-// takeInTurn takes once it can be admitted and those who waited before it have been. If
-// that is not in time, it answers so at once. A client that goes away takes nothing.
+// takeInTurn waits until the take and all earlier waiters are allowed. If that would take too long,
+// it responds at once. A client that disconnects consumes nothing.
 func (d *Daemon) takeInTurn(w http.ResponseWriter, r *http.Request, req *api.TakeRequest, t *rules.Target) {
 	wait := req.Wait.Duration()
 	// Without a deadline there is nothing to put off. That of reading is over with the body.
@@ -27,7 +27,7 @@ func (d *Daemon) takeInTurn(w http.ResponseWriter, r *http.Request, req *api.Tak
 		dec := d.peekAt(t, 1)
 		dec.OK, dec.Banned, dec.RetryAfter, dec.Delay = true, false, 0, 0
 		answer(w, &dec)
-	case r.Context().Err() != nil, d.waiting.Err() != nil: // if it is the client that has gone, nobody reads this
+	case r.Context().Err() != nil, d.waiting.Err() != nil: // a disconnected client never reads this
 		fail(w, http.StatusServiceUnavailable, "shutting down: no events were consumed; retry on another node")
 	case errors.As(err, &late):
 		d.refuseWait(w, req, t, late.Wait)
