@@ -158,7 +158,7 @@ func (c *client) read(l *line) {
 				continue
 			}
 			l.conn.SetReadDeadline(time.Now().Add(responseTimeout))
-			o, err := answer(in, &c.takes[id])
+			o, err := readResponse(in, &c.takes[id])
 			if err != nil {
 				l.down.Store(true)
 				l.conn.Close()
@@ -169,7 +169,7 @@ func (c *client) read(l *line) {
 }
 
 // readResponse reads one response into its take. After an error, no more responses follow.
-func answer(in *bufio.Reader, t *arrivals.Take) (arrivals.Outcome, error) {
+func readResponse(in *bufio.Reader, t *arrivals.Take) (arrivals.Outcome, error) {
 	resp, err := http.ReadResponse(in, nil)
 	if err != nil {
 		return arrivals.Failed, err
