@@ -151,7 +151,7 @@ func (b *Basis) keptUnder(limit uint64, active table.Def) table.Def {
 func (e *Engine) inheritKey(now int64, b *Basis, l *table.Limit, hash uint64) {
 	k := b.keys[keyID{l.ID(), hash}]
 	if k.change.Def.Kind != table.Unknown || l.HasOverrides() {
-		l.SetLastChange(hash, now, k.change, k.usage != nil && *k.usage.Def == k.change.Def)
+		l.SetLastChange(hash, now, k.change, k.usage != nil && k.usage.Detached && *k.usage.Def == k.change.Def)
 		e.maxRetention = max(e.maxRetention, retention(&k.change.Def))
 	}
 }

@@ -143,6 +143,7 @@ func (w *basisWriter) usage(s *table.Saved) {
 		return
 	}
 	w.def(s.Def)
+	w.ints(bit(s.Detached))
 	switch s.Def.Kind {
 	case table.Bucket:
 		w.time(s.At)
@@ -231,6 +232,7 @@ func (r *basisReader) window() window.Limit {
 
 func (r *basisReader) usage(hash uint64) *table.Saved {
 	s := &table.Saved{Hash: hash, Def: r.def()}
+	s.Detached = s.Def.Kind != table.Unknown && r.bool()
 	switch s.Def.Kind {
 	case table.Bucket:
 		s.At, s.Rem = r.time(), uint64(r.int())

@@ -109,7 +109,7 @@ func (r *replica) Summarize(now int64, peer uint64, from, most int, whole bool) 
 	return to, s.encode()
 }
 
-// sumCells returns the sums of the usage, bans and overrides in the cells of the chunks [from, to).
+// sumCells returns the sums of the usage, slots, bans and overrides in the cells of the chunks [from, to).
 func (r *replica) sumCells(now int64, from, to int, s *summary) []uint32 {
 	first, last := gossip.Range(from, to)
 	sums := make([]uint32, (to-from)<<s.cellBits)
@@ -137,6 +137,16 @@ func (r *replica) sumCells(now int64, from, to int, s *summary) []uint32 {
 	for _, b := range r.ledger.Bans(first, last) {
 		if b.Open && b.Until > now {
 			add(b.Hash, "", b.Hash, b.Version, b.Writer)
+		}
+	}
+	for id, k := range r.slots {
+		if id.hash < first || id.hash > last {
+			continue
+		}
+		for h := range k.holds {
+			if held := &h.record; h.shared && held.Until > now && now-held.Start > second { // a newer one may be in flight
+				add(id.hash, "", held.Maker, held.ID)
+			}
 		}
 	}
 	return sums

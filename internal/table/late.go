@@ -61,7 +61,7 @@ func (h *History) pop() busyPeriod {
 // or charge.
 func (s *shard) observeRun(e *entry, b *bucket.Limit, r bucket.Run) {
 	if r.N > 0 && r.M >= e.state.At {
-		e.busySince = b.Start(r)
+		e.busySince = min(b.Start(r), s.latest) // a run that begins with a refund can start in the future
 	}
 	if w := s.watchOf(e); w != nil && r.N > 0 { // without the yield, the bucket may have been full
 		w.yielded = min(w.yielded, max(saturate.Sub(e.state.At, r.M), 0))

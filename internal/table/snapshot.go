@@ -17,8 +17,9 @@ type Saved struct {
 	Log    []window.Event // log: its events
 	Def    *Def           // the key's override, if the state is under it; nil for the base definition
 
-	Paused  bool // the key is Unlimited or Blocked, and Def is the definition that keeps its usage
-	Changed bool // its override has ended; see Limit.LastChange
+	Paused   bool // the key is Unlimited or Blocked, and Def is the definition that keeps its usage
+	Changed  bool // its override has ended; see Limit.LastChange
+	Detached bool // it is paused, and an override, not the limit, left its usage under Def
 }
 
 // A snapshot unlocks the shard after copying dumpKeys keys or dumpEvents log records.
@@ -102,6 +103,7 @@ func (d *dump) add(s *shard, l *Limit, v *version, e *entry) {
 	k.Changed = o != nil && o.active == nil
 	if e.gen == overrideGen {
 		k.Def, k.Paused = &v.Def, o.active != v
+		k.Detached = k.Paused
 	} else if l.Paused() {
 		k.Def, k.Paused = &v.Def, true
 	}

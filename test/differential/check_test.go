@@ -107,7 +107,7 @@ func (n *node) view(c *counter) view {
 	hash := l.Hash(c.key)
 	used, ban := n.table.Used(l, hash, now)
 	v.used, v.ban = used, time.Duration(ban)
-	if used == 0 && l.UsageDef(hash, now).Kind == table.Window {
+	if used == 0 && l.DefFor(hash, now).Kind == table.Window {
 		n.table.Measure(now, hash, hash, table.Tolerance{}, func(_ *table.Limit, _ *table.Def, _ uint64, value uint32) { v.raw = value })
 	}
 	if limiter.Limit().Mode == stint.Shared {

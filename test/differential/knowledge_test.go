@@ -152,10 +152,12 @@ func (r *run) pool(group []*node) (behind bool) {
 // They keep the higher usage of every key, which undoes whatever lowered it on one of them. If only one
 // has such updates, its copy of every key wins.
 func (r *run) noteConflicts(group []*node) (found bool) {
-	unavailable := func(u *update) bool {
-		return slices.ContainsFunc(u.origins, func(n *node) bool { return !slices.Contains(group, n) })
+	ahead := func(a, b *node) bool {
+		return a.unsure || slices.ContainsFunc(a.knows.without(b.knows), func(u *update) bool {
+			departed := slices.ContainsFunc(u.origins, func(n *node) bool { return !slices.Contains(group, n) })
+			return departed || r.bothSides && !r.linkedToAll(b, u.origins)
+		})
 	}
-	ahead := func(a, b *node) bool { return a.unsure || slices.ContainsFunc(a.knows.without(b.knows), unavailable) }
 	for _, a := range group {
 		for _, b := range group {
 			if a == b || !ahead(b, a) {
