@@ -91,14 +91,11 @@ func (g *Ledger) Append(now, since int64, entries []Entry) {
 // Define announces limits to peers, replacing earlier definitions with the same ID. One call
 // with many definitions is much cheaper than a call for each.
 func (g *Ledger) Define(now int64, defs ...Definition) {
-	changed, known := make([]Definition, 0, len(defs)), len(g.log.defs)
+	changed := make([]Definition, 0, len(defs))
 	for _, d := range defs {
 		if g.log.define(d) {
 			changed = append(changed, d)
 		}
-	}
-	if replaced := len(changed) > len(g.log.defs)-known; replaced {
-		g.abandonExchange(now) // the snapshot would be converted as of its arrival
 	}
 	if len(changed) > 0 {
 		g.log.append(now, &segment{first: math.MaxInt64, defs: changed}) // does not count towards lag

@@ -62,6 +62,10 @@ func (c *Comparison) Resolve(hash uint64) Resolution {
 	return ExpectEqual
 }
 
+// Outdate reports that the snapshot may be too old for a key. [Comparison.Resolve] then never lowers
+// its usage, and it is compared again if necessary.
+func (c *Comparison) Outdate(hash uint64) { c.unsure[hash] = true }
+
 // Lacking reports whether the snapshot includes updates that the table lacks.
 func (c *Comparison) Lacking() bool { return c.relation != relationEqual }
 

@@ -13,8 +13,9 @@ import (
 // replica compares the engine's table with those of its peers, for [gossip.Ledger.Repair].
 type replica struct {
 	*Engine
-	born    int64
-	request summary // the latest
+	born        int64
+	request     summary // the latest
+	requestedAt int64
 
 	// skipped has the limits that a peer defines differently, or whose keys do not fit in one of the
 	// two tables, and when to check them again. Routine comparisons could never make them agree.
@@ -201,6 +202,9 @@ func (x *reconciliation) adoptHolds() {
 
 // resolve returns which copy of a key wins, given what the donor can know about its limit.
 func (x *reconciliation) resolve(l *table.Limit, o *table.Other) gossip.Resolution {
+	if at, changed := l.Changed(); changed && at >= x.requestedAt { // the donor's state would be converted as of now
+		x.Outdate(o.Hash)
+	}
 	res, def := x.Resolve(o.Hash), l.UsageDef(o.Hash, x.now)
 	theirs, defined := x.defs[l.ID()]
 	if !x.Whole && !defined { // a sample has only the definitions of its rows

@@ -105,7 +105,7 @@ func (r *replica) Summarize(now int64, peer uint64, from, most int, whole bool) 
 		s.limits = r.skippedFor(now, peer)
 		s.sums = r.sumCells(now, from, to, &s)
 	}
-	r.request = s
+	r.request, r.requestedAt = s, now
 	return to, s.encode()
 }
 
