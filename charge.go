@@ -3,8 +3,7 @@ package stint
 import (
 	"context"
 
-	"github.com/stint-go/stint/internal/ownermode"
-	"github.com/stint-go/stint/internal/strictmode"
+	"github.com/stint-go/stint/internal/op"
 )
 
 // Charge records n events that have already happened, even if they exceed the limit or the key is
@@ -20,23 +19,12 @@ func (l *Limiter) Charge(ctx context.Context, key string, n int64) (d Decision, 
 	if err := l.check(n); err != nil {
 		return d, err
 	}
-	node, handle := l.node, l.state.table
-	hash := handle.Hash(key)
-	switch o := l.state.owner.Load(); {
-	case n == 0:
-	case l.usesStore():
-		var res strictmode.Result
-		err = l.state.strict.Charge(context.WithoutCancel(ctx), key, hash, n, &res)
-		d.fillStrict(l.state, &res)
-		l.markBanned(&d, hash, res.At)
-		return d, err
-	case o != nil:
-		err = l.callOwner(context.WithoutCancel(ctx), o, &ownermode.Call{Op: ownermode.OpCharge, Key: key, Hash: hash, N: n}, &d)
-		return d, err
-	case !node.table.Record(handle, hash, node.now(), n):
-		node.withEngine(func(now int64) { node.engine.ChargeDebt(now, handle, hash, n) })
+	req := l.request(op.Charge, key, n)
+	if n == 0 {
+		req = req.Peek(1)
 	}
-	return l.Peek(key), nil
+	err = l.decide(context.WithoutCancel(ctx), &req, new(op.Result), &d)
+	return d, err
 }
 
 // Charge records events that have already happened for key under l. See [Limiter.Charge].

@@ -1,21 +1,16 @@
 package stint
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
-	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine"
-	"github.com/stint-go/stint/internal/ownermode"
+	"github.com/stint-go/stint/internal/op"
 	"github.com/stint-go/stint/internal/strictmode"
-	"github.com/stint-go/stint/internal/table"
 )
 
 // Errors returned for holds.
@@ -47,6 +42,8 @@ func NewHold(d Decision, id HoldID, s Settler) *Hold { return &Hold{Decision: d,
 // A HoldID identifies a hold across the cluster. The zero HoldID matches no hold.
 type HoldID struct{ maker, number uint64 }
 
+func (id HoldID) internal() op.HoldID { return op.HoldID{Maker: id.maker, Number: id.number} }
+
 // Hold consumes an estimate of n events for work whose cost is known only afterwards, such
 // as a language model's tokens. Call [Hold.Settle] with the actual cost. A hold that is not
 // settled or released within ttl, for example because its process died, is refunded.
@@ -65,50 +62,16 @@ func (l *Limiter) Hold(ctx context.Context, key string, n int64, ttl time.Durati
 	if err := checkTTL(ttl); err != nil {
 		return nil, err
 	}
-	node, handle := l.node, l.state.table
-	if l.usesStore() {
-		return l.holdStrict(ctx, key, n, ttl)
-	}
-	if o := l.state.owner.Load(); o != nil {
-		return l.holdOwner(ctx, o, key, n, ttl)
-	}
-	if handle.Def().Slots {
-		return l.holdSlots(key, n, ttl)
-	}
-	h, hash := &Hold{node: node}, handle.Hash(key)
-	var at int64
-	var err error
-	node.withEngine(func(now int64) { // a snapshot must see both the usage and the record, or neither
-		at = now
-		mark := handle.MarkFor(hash, now)
-		l.decide(&h.Decision, hash, n, node.table.Hold(handle, hash, now, n))
-		if h.OK && n > 0 {
-			h.id.maker, h.id.number, err = node.engine.Hold(now, handle, hash, n, mark, now+int64(ttl))
-		}
-	})
-	if err != nil {
-		return nil, err
-	}
-	l.observe(hash, key, at, n, &h.Decision)
-	return h, nil
-}
-
-func (l *Limiter) holdStrict(ctx context.Context, key string, n int64, ttl time.Duration) (*Hold, error) {
-	id, hash := strictmode.HoldID{Maker: l.node.incarnation}, l.state.table.Hash(key)
-	l.node.withEngine(func(int64) { id.Number = l.node.engine.NewHoldID(l.state.table) })
-	res, err := l.state.strict.Hold(ctx, strictmode.Request{Key: key, Hash: hash, N: n, Op: strictmode.OpHold, Hold: id, TTL: ttl})
-	if err != nil || !res.OK || n == 0 {
-		l.node.withEngine(func(int64) { l.node.engine.FreeHoldID(id.Number) })
-	}
-	if err != nil {
-		return nil, err
-	}
+	req := l.request(op.Hold, key, n)
+	req.TTL = int64(ttl)
 	h := &Hold{node: l.node}
-	h.fillStrict(l.state, &res)
-	if h.OK && n > 0 {
-		h.id = HoldID{id.Maker, id.Number}
+	var res op.Result
+	if err := l.decide(ctx, &req, &res, &h.Decision); err != nil {
+		return nil, err
 	}
-	l.observe(hash, key, res.At, n, &h.Decision)
+	if h.OK && n > 0 {
+		h.id = HoldID{res.Receipt.Node, res.Receipt.Hold}
+	}
 	return h, nil
 }
 
@@ -149,13 +112,12 @@ func (n *Node) Settle(ctx context.Context, id HoldID, actual int64) error {
 	if actual < 0 {
 		return fmt.Errorf("cannot settle a hold with %d events: use 0 or more", actual)
 	}
-	ownerID := strictmode.HoldID{Maker: id.maker, Number: id.number}
-	done, err := n.settleAtOwner(ctx, ownerID, actual)
+	done, err := n.settleAtOwner(ctx, id.internal(), actual)
 	if !done {
 		err = n.settleHere(ctx, id, actual)
 	}
 	if err == nil {
-		n.owner.Settled(ownerID, actual)
+		n.ownHolds.Settled(id.internal(), actual)
 	}
 	return err
 }
@@ -171,8 +133,7 @@ func (n *Node) settleHere(ctx context.Context, id HoldID, actual int64) error {
 		_, err = n.awaitAndSettle(ctx, id, actual, since)
 		return err
 	}
-	strictID := strictmode.HoldID{Maker: id.maker, Number: id.number}
-	storeErr := publicError(n.strict.Settle(ctx, strictID, actual, held, err))
+	storeErr := publicError(n.strict.Settle(ctx, id.internal(), actual, held, err))
 	if arrival == engine.NotExpected {
 		return storeErr
 	}
@@ -181,7 +142,7 @@ func (n *Node) settleHere(ctx context.Context, id HoldID, actual int64) error {
 		return nil
 	}
 	if held, err = n.awaitAndSettle(ctx, id, actual, since); held.Limit != 0 {
-		return publicError(n.strict.Settle(ctx, strictID, actual, held, err))
+		return publicError(n.strict.Settle(ctx, id.internal(), actual, held, err))
 	}
 	if !errors.Is(storeErr, ErrNoHold) {
 		return storeErr
@@ -222,10 +183,11 @@ func (n *Node) awaitAndSettle(ctx context.Context, id HoldID, actual, since int6
 }
 
 // settledByPeer is called by the engine, with n.mu held.
-func (n *Node) settledByPeer(id uint64, actual int64) {
-	n.owner.Settled(strictmode.HoldID{Maker: n.incarnation, Number: id}, actual)
+func (n *Node) settledByPeer(number uint64, actual int64) {
+	id := op.HoldID{Maker: n.incarnation, Number: number}
+	n.ownHolds.Settled(id, actual)
 	if n.strict != nil {
-		n.strict.SettledByPeer(strictmode.HoldID{Maker: n.incarnation, Number: id}, actual)
+		n.strict.SettledByPeer(id, actual)
 	}
 }
 
@@ -256,77 +218,4 @@ func (id HoldID) MarshalText() ([]byte, error) { return []byte(id.String()), nil
 func (id *HoldID) UnmarshalText(text []byte) (err error) {
 	*id, err = ParseHoldID(string(text))
 	return err
-}
-
-// ErrTooManyBans is returned when the number of bans would exceed a quarter of
-// [Config.MaxKeys]. Expired bans count for up to half a minute more. Shared limits also allow
-// at most 100,000 bans, including those that ended within 2 × [Config.PartitionMemory].
-var ErrTooManyBans = table.ErrTooManyBans
-
-// A Ban describes a key for which a limit denies all requests.
-type Ban struct {
-	Limit string        // the limit's name; empty if this node has not defined it
-	Key   string        // truncated to 128 bytes
-	For   time.Duration // time remaining
-}
-
-// Ban denies all requests for key under this limit for d, on every node. It replaces any
-// existing ban, even a longer one. Stint never bans a key automatically.
-//
-// It returns [ErrTooManyBans], or an error if d is not positive or exceeds ten years, or if
-// the limit is unlimited or blocked. If a strict store fails, the nodes still enforce the ban.
-func (l *Limiter) Ban(ctx context.Context, key string, d time.Duration) error {
-	if d <= 0 || d > maxHold {
-		return fmt.Errorf("invalid ban duration %v: use a positive duration of at most %v", d, maxHold)
-	}
-	return l.ban(ctx, key, d)
-}
-
-// Unban lifts key's ban, if any, on every node. It returns a [*StoreError] if a strict store
-// fails, since the ban may remain there.
-func (l *Limiter) Unban(ctx context.Context, key string) error { return l.ban(ctx, key, 0) }
-
-func (l *Limiter) ban(ctx context.Context, key string, d time.Duration) (err error) {
-	if l.err != nil {
-		return l.err
-	}
-	handle := l.state.table
-	call := ownermode.Call{Op: ownermode.OpBan, Key: key, Hash: handle.Hash(key), Label: banLabel(key), Duration: int64(d)}
-	l.node.withEngine(func(now int64) {
-		e := l.node.engine
-		before := e.BanVersion(handle, call.Hash)
-		err = e.Ban(now, handle, call.Hash, call.Label, now+int64(d))
-		if version := e.BanVersion(handle, call.Hash); version != before {
-			call.N = int64(version)
-		}
-	})
-	if o := l.state.owner.Load(); err == nil && o != nil {
-		// The request only overtakes the log, which delivers the ban in any case.
-		_ = o.Do(ctx, &call)
-	}
-	if err == nil && l.state.strict != nil && handle.UsageBase().Strict {
-		return publicError(l.state.strict.Ban(ctx, key, d))
-	}
-	return err
-}
-
-// banLabel copies the prefix of key that a ban displays, so that the rest can be freed.
-func banLabel(key string) string { return strings.Clone(key[:min(len(key), gossip.MaxLabel)]) }
-
-// Bans returns the active bans, sorted by limit and key.
-func (n *Node) Bans() []Ban {
-	n.mu.Lock()
-	now := n.now()
-	records := n.engine.Bans(now)
-	n.mu.Unlock()
-	names := make(map[uint64]string)
-	for _, s := range n.limits.all() {
-		names[s.table.ID()] = s.name
-	}
-	bans := make([]Ban, len(records))
-	for i, r := range records {
-		bans[i] = Ban{Limit: names[r.Limit], Key: r.Label, For: time.Duration(r.Until - now)}
-	}
-	slices.SortFunc(bans, func(a, b Ban) int { return cmp.Or(cmp.Compare(a.Limit, b.Limit), cmp.Compare(a.Key, b.Key)) })
-	return bans
 }

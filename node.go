@@ -14,7 +14,10 @@ import (
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/fallback"
 	"github.com/stint-go/stint/internal/forward"
+	"github.com/stint-go/stint/internal/local"
+	"github.com/stint-go/stint/internal/op"
 	"github.com/stint-go/stint/internal/ownermode"
 	"github.com/stint-go/stint/internal/persist"
 	"github.com/stint-go/stint/internal/sample"
@@ -33,15 +36,19 @@ type Node struct {
 	cfg     Config
 	base    time.Time // the origin of node time, with a monotonic reading
 	table   *table.Table
+	local   local.Executor
 	limits  registry
 	sampler sample.Sampler
 	queues  waitq.Queues
 	saver   *persist.Saver          // nil without Config.StateFile
 	strict  *strictmode.Coordinator // nil without Config.Strict
+	store   *storeBackend           // likewise
 	cluster *cluster.Cluster        // nil if standalone
 
 	owner     *ownermode.Coordinator
 	forwarder *forward.Forwarder
+	ownHolds  fallback.Holds
+	fallbacks [op.Store + 1][fallback.NumPolicies]outcomes // by the route that failed
 
 	incarnation uint64 // identifies this run of the node
 
@@ -58,6 +65,7 @@ type Node struct {
 	mu           sync.Mutex // guards the fields below; acquired before any table or cluster lock
 	engine       *engine.Engine
 	wakeAt       int64         // when the sync loop's timer fires
+	lockedAt     int64         // by lockEngine
 	finalFlushed bool          // Close has flushed the last deltas
 	acked        chan struct{} // closed when peers have acknowledged them; nil before Close
 	notes        []gossip.Note // logged after mu is released
@@ -89,7 +97,7 @@ func Open(cfg Config) (*Node, error) {
 	n.sampler.Init()
 	engineCfg := engine.Config{
 		Table: n.table, Sync: int64(cfg.SyncInterval), Parse: parseDefinition,
-		Wall: n.wall,
+		Wall: n.wall, Standalone: cfg.Bind == "",
 		Ledger: gossip.Config{
 			Incarnation: n.incarnation, Name: cfg.Name, Seed: fingerprint(cfg.HashSeed), Rand: randomID,
 			Joins: cfg.Bind != "", First: len(cfg.Join) == 0, JoinTimeout: int64(cfg.JoinTimeout),
@@ -102,9 +110,10 @@ func Open(cfg Config) (*Node, error) {
 		c.ConfigureEngine(&engineCfg)
 	}
 	n.engine = engine.New(n.now(), engineCfg)
+	n.local = local.Executor{Host: engineHost{n}, Table: n.table, Engine: n.engine, Self: n.incarnation}
 	n.openOwnerMode()
 	if cfg.Strict != nil {
-		n.strict = n.newCoordinator()
+		n.openStore()
 	}
 	if cfg.StateFile != "" {
 		if n.saver, err = n.loadState(); err != nil {
@@ -132,6 +141,20 @@ func (n *Node) loadState() (*persist.Saver, error) {
 		Path: n.cfg.StateFile, Seed: fingerprint(n.cfg.HashSeed),
 		Table: n.table, Engine: n.engine, EngineMu: &n.mu, Now: n.now, Logger: n.cfg.Logger,
 		Wake: n.wake, Parse: parseDefinition, Describe: n.limits.describe,
+	})
+}
+
+// openOwnerMode runs on every node, because a node can own keys of limits that only its peers
+// define.
+func (n *Node) openOwnerMode() {
+	n.forwarder = forward.New(forward.Config{
+		Timeout: n.cfg.StrictTimeout, Logger: n.cfg.Logger,
+		Dial:   func(ctx context.Context, to uint64) (*cluster.Stream, error) { return n.cluster.Dial(ctx, to) },
+		Handle: func(from uint64, req, resp []byte) ([]byte, error) { return n.owner.Handle(from, req, resp) },
+	})
+	n.owner = ownermode.New(ownermode.Config{
+		Executor: &n.local, Holds: &n.ownHolds, Transport: n.forwarder,
+		Timeout: n.cfg.StrictTimeout, SyncInterval: n.cfg.SyncInterval, Parse: parseDefinition,
 	})
 }
 

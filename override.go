@@ -15,6 +15,7 @@ import (
 
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/local"
 	"github.com/stint-go/stint/internal/table"
 )
 
@@ -70,31 +71,14 @@ func (l *Limiter) setOverride(ctx context.Context, key string, hash uint64, rate
 	if err := rate.check().Err(title); err != nil {
 		return fmt.Errorf("%w of %w", ErrInvalidOverride, err)
 	}
-	l.beforeOverride(ctx, key)
-	label, text := banLabel(key), rate.String()
+	l.beforeOverride(ctx, key, hash)
+	label, text := local.Label(key), rate.String()
 	l.node.withEngine(func(now int64) { err = l.node.engine.SetOverride(now, l.state.table, hash, label, text, until) })
 	if err != nil {
 		return fmt.Errorf("%s: %w", title, err)
 	}
 	l.overrideChanged(ctx, key, hash)
 	return nil
-}
-
-// beforeOverride lets the store apply earlier changes, which the key's history is about to lose.
-func (l *Limiter) beforeOverride(ctx context.Context, key string) {
-	hash := l.state.table.Hash(key)
-	if l.usesStore() && l.node.keyHistory(l.state, hash).Earlier != nil {
-		l.state.strict.OverrideChanged(ctx, key, hash)
-	}
-}
-
-// overrideChanged informs the key's owner or the store. If that fails, they catch up later.
-func (l *Limiter) overrideChanged(ctx context.Context, key string, hash uint64) {
-	if o := l.state.owner.Load(); o != nil {
-		o.OverrideChanged(ctx, key, hash)
-	} else if l.usesStore() {
-		l.state.strict.OverrideChanged(ctx, key, hash)
-	}
 }
 
 // RemoveOverride returns key to the limit's rate on every node. The key keeps its usage. If a
@@ -112,7 +96,7 @@ func (l *Limiter) RemoveOverride(ctx context.Context, key string) error {
 		}
 	default:
 	}
-	l.beforeOverride(ctx, key)
+	l.beforeOverride(ctx, key, hash)
 	l.node.withEngine(func(now int64) { l.node.engine.RemoveOverride(now, handle, hash) })
 	l.overrideChanged(ctx, key, hash)
 	return nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/fallback"
 	"github.com/stint-go/stint/internal/ownermode"
 	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
@@ -31,14 +32,16 @@ type registry struct {
 
 // limitState is the active definition and the statistics of one limit name.
 type limitState struct {
-	name    string
-	number  uint32 // in order of definition, from 1
-	table   *table.Limit
-	current atomic.Pointer[Limit]
-	strict  *strictmode.Limit // set in every mode if the node has a store
+	name     string
+	number   uint32 // in order of definition, from 1
+	table    *table.Limit
+	current  atomic.Pointer[Limit]
+	fallback *fallback.Limit
+	strict   *strictmode.Limit               // set in every mode if the node has a store
+	owner    atomic.Pointer[ownermode.Limit] // the last definition in mode Owner, or nil
+	owned    atomic.Bool                     // the mode is Owner
 
-	owner     atomic.Pointer[ownermode.Limit] // nil unless the mode is Owner
-	lastOwner atomic.Pointer[ownermode.Limit] // keeps the counters after a change of mode
+	byStore, byFallback outcomes
 
 	misused atomic.Bool // see denyWithoutHold
 
@@ -105,7 +108,7 @@ func (r *registry) check(l Limit) (Limit, error) {
 	if l.Mode == Strict && r.node.cfg.Strict == nil {
 		return l, fmt.Errorf("%s: %w", l.title(), ErrNoStore)
 	}
-	if _, ok := r.node.cfg.Strict.(renewer); !ok && l.Mode == Strict && l.Algorithm == Concurrency {
+	if l.Mode == Strict && l.Algorithm == Concurrency && r.node.store.renewer == nil {
 		return l, fmt.Errorf("%s: the store does not support %s: use package strict, or mode %s", l.title(), Concurrency, Owner)
 	}
 	return l, nil
@@ -168,29 +171,16 @@ func (r *registry) install(l Limit, name string, def table.Def) (_ *limitState, 
 	s := r.byName[name]
 	if s == nil {
 		s = &limitState{name: name, number: uint32(len(r.byName) + 1), table: handle}
+		s.fallback = fallback.NewLimit(&r.node.local, &r.node.ownHolds, handle)
 		if r.node.strict != nil {
-			s.strict = r.node.strict.Bind(handle)
+			s.strict = r.node.strict.Bind(handle, s.fallback)
 		}
 		r.byName[name], r.byHandle[handle] = s, s
 	}
 	if local != nil {
 		r.byHandle[local] = s
 	}
-	var owner *ownermode.Limit
-	if l.Mode == Owner {
-		owner = r.node.owner.Define(s.lastOwner.Load(), handle, l.replicatedText(), strictPolicy(l), local)
-		s.lastOwner.Store(owner)
-	}
-	s.owner.Store(owner)
-	s.current.Store(&l)
-	if store, ok := r.node.cfg.Strict.(interface{ ObserveLimit(Limit) }); ok && l.Mode == Strict {
-		store.ObserveLimit(l.WithName(name))
-	}
-	if s.strict != nil {
-		p := strictPolicy(l.WithName(name))
-		p.KeySpec = func(hash uint64) any { return r.node.storeLimit(s, hash) }
-		s.strict.SetPolicy(p, local)
-	}
+	r.node.setRoute(s, l, local)
 	return s, nil
 }
 
@@ -206,6 +196,15 @@ func (r *registry) describe(handle *table.Limit) (name, text string, ok bool) {
 		l.Mode, l.OnFailure, l.Near = Local, 0, 0
 	}
 	return name, l.replicatedText(), true
+}
+
+// replicatedText returns the text of l for peers and state files. An Owner limit is described as
+// Shared, which counts in the same way and which every version can parse.
+func (l Limit) replicatedText() string {
+	if l.Mode == Owner {
+		l.Mode, l.OnFailure = Shared, FailPeers
+	}
+	return l.String()
 }
 
 // localSuffix names a limit's FailLocal count. No valid name contains a space. The suffix

@@ -14,34 +14,6 @@ import (
 // ErrNotRenewable is returned by [Node.Renew] for a hold of a rate limit.
 var ErrNotRenewable = engine.ErrNotRenewable
 
-// holdSlots is Hold for a local or shared concurrency limit.
-func (l *Limiter) holdSlots(key string, n int64, ttl time.Duration) (_ *Hold, err error) {
-	node, handle := l.node, l.state.table
-	h, hash := &Hold{node: node}, handle.Hash(key)
-	node.withEngine(func(now int64) {
-		r, number, holdErr := node.engine.HoldSlots(now, handle, hash, n, now+int64(ttl))
-		h.fill(l.state, handle.Def(), r)
-		if err = holdErr; number != 0 {
-			h.id = HoldID{node.incarnation, number}
-		}
-	})
-	if err != nil {
-		return nil, err
-	}
-	l.observe(hash, key, node.now(), n, &h.Decision)
-	return h, nil
-}
-
-// peekSlots is PeekN for a local or shared concurrency limit.
-func (l *Limiter) peekSlots(hash uint64, n int64) (d Decision) {
-	l.node.mu.Lock()
-	defer l.node.mu.Unlock()
-	handle, now := l.state.table, l.node.now()
-	d.fill(l.state, handle.Def(), l.node.engine.PeekSlots(now, handle, hash, n))
-	l.markBanned(&d, hash, now)
-	return d
-}
-
 // resetSlots releases the holds on key that this node knows.
 func (l *Limiter) resetSlots(ctx context.Context, key string) (released int64, err error) {
 	var holds []gossip.Record
@@ -92,8 +64,8 @@ func (n *Node) Renew(ctx context.Context, id HoldID, ttl time.Duration) error {
 	if n.strict == nil || l != nil && (err != nil || !l.UsageBase().Strict) {
 		return err
 	}
-	store, ok := n.cfg.Strict.(renewer)
-	if !ok {
+	store := n.store.renewer
+	if store == nil {
 		return err
 	}
 	storeErr := n.strict.Renew(ctx, func(ctx context.Context) error { return backendError(store.Renew(ctx, id, ttl)) })

@@ -7,9 +7,9 @@ import (
 
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/op"
 	"github.com/stint-go/stint/internal/sample"
 	"github.com/stint-go/stint/internal/saturate"
-	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
 	"github.com/stint-go/stint/internal/totals"
 )
@@ -222,7 +222,7 @@ func (n *Node) Stats() Stats {
 		}
 	}
 	if n.strict != nil {
-		s.Strict = strictStats(n.strict.Stats())
+		s.Strict = n.strictStats()
 	}
 	n.addOwnerStats(&s, all)
 	for _, m := range n.Members() {
@@ -276,16 +276,14 @@ type LatencyBucket struct {
 	Count int64
 }
 
-func strictStats(s strictmode.Stats) *StrictStats {
+func (n *Node) strictStats() *StrictStats {
+	s := n.strict.Stats()
 	out := &StrictStats{
 		Away: s.CircuitOpen, Owed: s.Pending, OwedKeys: s.PendingKeys, Unpaid: s.Dropped, LatencySum: s.LatencySum,
-		Failures: make(map[Cause]int64), Fallbacks: make(map[Failure]int64),
+		Failures: make(map[Cause]int64), Fallbacks: n.fallbacksOf(op.Store),
 	}
 	for cause, n := range s.Failures {
 		out.Failures[Cause(cause)] = n
-	}
-	for policy, n := range s.Fallbacks {
-		out.Fallbacks[Failure(policy)] = n
 	}
 	for _, b := range s.Latency {
 		out.Latency = append(out.Latency, LatencyBucket(b))
@@ -293,30 +291,59 @@ func strictStats(s strictmode.Stats) *StrictStats {
 	return out
 }
 
-// splitBySource combines the table's totals, already in l, with those of the other modes.
+// addOwnerStats sets s.Owner if the node takes part in mode Owner.
+func (n *Node) addOwnerStats(s *Stats, limits []*limitState) {
+	f := n.forwarder.Stats()
+	s.Malformed += f.Malformed + n.owner.Malformed()
+	if !n.owner.Active() && f.Served == 0 {
+		return
+	}
+	s.Owner = &OwnerStats{
+		Forwarded: f.Sent, Served: f.Served, Failures: f.Failures, Pending: f.Pending, OpenCircuits: f.OpenCircuits,
+		Fallbacks: n.fallbacksOf(op.Owner), LatencySum: f.LatencySum,
+	}
+	for _, b := range f.Latency {
+		s.Owner.Latency = append(s.Owner.Latency, LatencyBucket(b))
+	}
+	for _, l := range limits {
+		s.Owner.LocalDenials = saturate.Add(s.Owner.LocalDenials, l.table.ReplicaDenials())
+	}
+}
+
+// outcomes counts events by decision.
+type outcomes struct{ allowed, denied saturate.Counter }
+
+func (o *outcomes) add(allowed bool, n int64) {
+	if allowed {
+		o.allowed.Add(n)
+	} else {
+		o.denied.AddRequest(n)
+	}
+}
+
+// fallbacksOf returns the events that each failure policy has decided in place of route.
+func (n *Node) fallbacksOf(route op.Route) map[Failure]int64 {
+	events := make(map[Failure]int64)
+	for policy := range n.fallbacks[route] {
+		o := &n.fallbacks[route][policy]
+		events[Failure(policy)] = saturate.Add(o.allowed.Load(), o.denied.Load())
+	}
+	return events
+}
+
+// splitBySource divides the table's totals, already in l, among the sources.
 func (l *LimitStats) splitBySource(state *limitState) {
-	var s strictmode.LimitStats
-	if state.strict != nil {
-		s = state.strict.Stats()
-	}
-	if o := state.lastOwner.Load(); o != nil {
-		f := o.FallbackStats()
-		s.FallbackAllowed = saturate.Add(s.FallbackAllowed, f.FallbackAllowed)
-		s.FallbackDenied = saturate.Add(s.FallbackDenied, f.FallbackDenied)
-		s.ExtraDenied = saturate.Add(s.ExtraDenied, f.ExtraDenied)
-	}
-	if s.Exact || totals.Is(l.Name, state.current.Load().Events) {
+	if state.strict != nil && state.strict.Exact() || totals.Is(l.Name, state.current.Load().Events) {
 		l.Bound = 0
 	}
 	memory := SourceLocal
 	if state.table.Def().Shared {
 		memory = SourceShared
 	}
-	l.Denied = saturate.Add(l.Denied, s.ExtraDenied)
-	l.AllowedBy[SourceStrict], l.DeniedBy[SourceStrict] = s.BackendAllowed, s.BackendDenied
-	l.AllowedBy[SourceFallback], l.DeniedBy[SourceFallback] = s.FallbackAllowed, s.FallbackDenied
-	l.AllowedBy[memory] = max(l.Allowed-s.BackendAllowed-s.FallbackAllowed, 0)
-	l.DeniedBy[memory] = max(l.Denied-s.BackendDenied-s.FallbackDenied, 0)
+	l.AllowedBy[SourceStrict], l.DeniedBy[SourceStrict] = state.byStore.allowed.Load(), state.byStore.denied.Load()
+	l.AllowedBy[SourceFallback], l.DeniedBy[SourceFallback] = state.byFallback.allowed.Load(), state.byFallback.denied.Load()
+	l.AllowedBy[memory] = max(l.Allowed-l.AllowedBy[SourceStrict]-l.AllowedBy[SourceFallback], 0)
+	l.DeniedBy[memory] = max(l.Denied-l.DeniedBy[SourceStrict]-l.DeniedBy[SourceFallback], 0)
 	if l.Mode == Owner {
 		l.AllowedByOwner, l.DeniedByOwner = l.AllowedBy[memory], l.DeniedBy[memory]
 		l.AllowedBy[memory], l.DeniedBy[memory], l.Bound = 0, 0, 0
@@ -352,9 +379,8 @@ func (n *Node) TopDenied(most int) []DeniedKey {
 	return top
 }
 
-// observe completes a decision and offers it to the sampler. Limiter.take inlines it by hand.
-func (l *Limiter) observe(hash uint64, key string, now, n int64, d *Decision) {
-	l.markBanned(d, hash, now)
+// sample offers a decision on n events to the sampler. Limiter.take inlines it by hand.
+func (l *Limiter) sample(hash uint64, key string, now, n int64, d *Decision) {
 	if l.node.sampler.Draws(hash, now, n, d.OK) {
 		recordSample(&l.node.sampler, l.state, key, now, n, d)
 	}

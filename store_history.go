@@ -10,18 +10,6 @@ import (
 	"github.com/stint-go/stint/internal/table"
 )
 
-// usesStore reports whether operations go through package strictmode, given the active definition.
-// A paused limit has no mode, but its keys' usage stays in the store, and overrides still add to it.
-func (s *limitState) usesStore(def *table.Def) bool {
-	return def.Strict || def.Kind >= table.Unlimited && s.pausedInStore()
-}
-
-func (s *limitState) pausedInStore() bool {
-	return s.strict != nil && s.strict.Paused()
-}
-
-func (l *Limiter) usesStore() bool { return l.state.usesStore(l.state.table.Def()) }
-
 // storeLimit returns the limit under which a store counts a key. If the key is unlimited or
 // blocked, that is its previous rate: any other would make the store convert its record.
 func (n *Node) storeLimit(s *limitState, hash uint64) Limit {

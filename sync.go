@@ -103,13 +103,22 @@ func (n *Node) unlock() {
 // note queues a warning from the engine, which calls it with n.mu held.
 func (n *Node) note(note gossip.Note) { n.notes = append(n.notes, note) }
 
-// withEngine runs f under n.mu, steps the engine, and wakes the loop if work is due sooner.
+// withEngine runs f between lockEngine and unlockEngine.
 func (n *Node) withEngine(f func(now int64)) {
+	f(n.lockEngine())
+	n.unlockEngine()
+}
+
+func (n *Node) lockEngine() (now int64) {
 	n.mu.Lock()
-	before, start := n.wakeAt, n.now()
-	f(start)
-	now := n.now()
-	n.engine.Took(now, now-start)
+	n.lockedAt = n.now()
+	return n.lockedAt
+}
+
+// unlockEngine steps the engine, and wakes the loop if work is due sooner than before.
+func (n *Node) unlockEngine() {
+	before, now := n.wakeAt, n.now()
+	n.engine.Took(now, now-n.lockedAt)
 	n.stepLocked()
 	sooner := n.wakeAt < before
 	n.unlock()
@@ -117,6 +126,13 @@ func (n *Node) withEngine(f func(now int64)) {
 		n.wake()
 	}
 }
+
+// engineHost is a Node as a [local.Host], without adding to its exported methods.
+type engineHost struct{ n *Node }
+
+func (h engineHost) Now() int64        { return h.n.now() }
+func (h engineHost) LockEngine() int64 { return h.n.lockEngine() }
+func (h engineHost) UnlockEngine()     { h.n.unlockEngine() }
 
 // receive handles a peer's frame, on the goroutine of its link.
 func (n *Node) receive(from uint64, frame []byte) {

@@ -4,14 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"math/bits"
-	"sync/atomic"
 	"time"
 
-	"github.com/stint-go/stint/internal/ownermode"
+	"github.com/stint-go/stint/internal/op"
 	"github.com/stint-go/stint/internal/saturate"
-	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
 	"github.com/stint-go/stint/internal/waitq"
 )
@@ -51,83 +48,55 @@ func (l *Limiter) Wait(ctx context.Context, key string, n int64) error {
 	if err := l.check(n); err != nil || n == 0 {
 		return err
 	}
-	req := waitRequest{key: key, hash: l.state.table.Hash(key), n: n}
-	delay, err := l.takeInTurn(ctx, &req)
-	if err != nil || delay == 0 {
+	req := l.request(op.Wait, key, n)
+	var res op.Result
+	if err := l.takeInTurn(ctx, &req, &res); err != nil || res.Delay == 0 {
 		return err
 	}
-	resets := l.state.table.Resets()
-	if err := sleep(ctx, delay); err != nil {
-		if l.state.table.ResetSince(req.hash, resets) {
-			return err
-		}
-		if req.owner.OK {
-			req.owner.Undo(ctx, n)
-		} else if req.strict.res.OK {
-			l.state.strict.Undo(context.WithoutCancel(ctx), &req.strict.req, &req.strict.res)
-		} else {
-			l.refund(req.hash, n, req.mark)
-		}
-		return err
+	resets := req.Limit.Resets()
+	err := sleep(ctx, time.Duration(res.Delay))
+	if err != nil && !req.Limit.ResetSince(req.Hash, resets) {
+		l.undo(ctx, req, res.Receipt)
 	}
-	return nil
-}
-
-// waitRequest is one call of Wait.
-type waitRequest struct {
-	key  string
-	hash uint64
-	n    int64
-
-	// Once the take is allowed, one of these identifies it for a refund.
-	mark   table.Row
-	strict strictReceipt
-	owner  ownermode.Call
-}
-
-// strictReceipt is what undoing a strict take requires.
-type strictReceipt struct {
-	req strictmode.Request
-	res strictmode.Result
+	return err
 }
 
 // takeInTurn waits to reach the front of the queue, then until the take is allowed.
-func (l *Limiter) takeInTurn(ctx context.Context, req *waitRequest) (delay time.Duration, err error) {
+func (l *Limiter) takeInTurn(ctx context.Context, req *op.Request, res *op.Result) error {
 	if err := ctx.Err(); err != nil {
-		return 0, err
+		return err
 	}
-	queues, key := &l.node.queues, waitq.Key{Limit: l.state.table.ID(), Hash: req.hash}
-	w, ahead, ok := queues.Join(key, req.n)
+	queues, key := &l.node.queues, waitq.Key{Limit: req.Limit.ID(), Hash: req.Hash}
+	w, ahead, ok := queues.Join(key, req.N)
 	if !ok {
-		return 0, ErrQueueFull
+		return ErrQueueFull
 	}
 	defer queues.Leave(key, w)
 	if err := l.checkDeadline(ctx, req, ahead); err != nil {
-		return 0, err
+		return err
 	}
 	select {
 	case <-w.Front():
 	case <-ctx.Done():
-		return 0, ctx.Err()
+		return ctx.Err()
 	}
 	for {
-		var d Decision
-		err := l.awaitNodeTurn(ctx, req, &d)
-		if err == nil && !d.OK {
-			err = l.tryTake(ctx, req, &d)
+		err := l.awaitNodeTurn(ctx, req, res)
+		if err == nil && !res.OK {
+			err = l.do(ctx, req, res)
 		}
 		if err != nil {
-			return 0, err
+			return err
 		}
-		if d.OK {
-			l.observe(req.hash, req.key, l.node.now(), req.n, &d)
-			return d.Delay, nil
+		if res.OK {
+			l.sample(req.Hash, req.Key, res.At, req.N, &Decision{OK: true, Remaining: res.Remaining})
+			return nil
 		}
 		if err := l.checkDeadline(ctx, req, 0); err != nil {
-			return 0, err
+			return err
 		}
-		if err := l.sleepUntilRetry(ctx, req, d.RetryAfter); err != nil {
-			return 0, err
+		if err := l.sleepUntilRetry(ctx, req, time.Duration(res.RetryAfter)); err != nil {
+			return err
 		}
 	}
 }
@@ -135,20 +104,20 @@ func (l *Limiter) takeInTurn(ctx context.Context, req *waitRequest) (delay time.
 // awaitNodeTurn keeps waiters on different nodes from taking the same events. Each node acts
 // in its own time slot, by which it has received the takes of the nodes before it. A bucket's
 // slots end when the events are due, so that no refill is wasted; the events are then
-// borrowed and d is OK. Otherwise the caller must take them.
-func (l *Limiter) awaitNodeTurn(ctx context.Context, req *waitRequest, d *Decision) error {
-	t, handle := l.node.table, l.state.table
+// borrowed and res is OK. Otherwise the caller must take them.
+func (l *Limiter) awaitNodeTurn(ctx context.Context, req *op.Request, res *op.Result) error {
+	t, handle := l.node.table, req.Limit
 	blocked, yielded := false, false
-	for def := handle.Def(); def.Shared && !l.state.usesStore(def) && l.state.owner.Load() == nil && t.Nodes() > 1; def = handle.Def() {
-		limit := l.LimitFor(req.key)
-		peek := t.Peek(handle, req.hash, l.node.now(), req.n)
-		if limit.Events <= 0 || peek.OK && !blocked && limit.Burst/req.n >= int64(t.Nodes()) {
+	for l.takesTurns() {
+		limit := l.LimitFor(req.Key)
+		peek := t.Peek(handle, req.Hash, l.node.now(), req.N)
+		if limit.Events <= 0 || peek.OK && !blocked && limit.Burst/req.N >= int64(t.Nodes()) {
 			return nil
 		}
 		l.node.mu.Lock()
-		turn := l.node.engine.Turn(l.node.now(), handle.ID(), req.hash)
+		turn := l.node.engine.Turn(l.node.now(), handle.ID(), req.Hash)
 		l.node.mu.Unlock()
-		slot := min(turn.Slot, roundTime(req.n, limit)/int64(turn.Nodes+1))
+		slot := min(turn.Slot, roundTime(req.N, limit)/int64(turn.Nodes+1))
 		if slot <= max(turn.Delay, minSlot) {
 			return nil // events are due faster than nodes can take turns
 		}
@@ -162,10 +131,10 @@ func (l *Limiter) awaitNodeTurn(ctx context.Context, req *waitRequest, d *Decisi
 			}
 		} else if err := l.checkDeadline(ctx, req, 0); err != nil {
 			return err
-		} else if turn.Known && handle.DefFor(req.hash, l.node.now()).Kind == table.Bucket {
+		} else if turn.Known && handle.DefFor(req.Hash, l.node.now()).Kind == table.Bucket {
 			if lead := time.Duration(slot * int64(turn.Nodes-turn.Rank)); wait > lead {
 				wait -= lead
-			} else if req.mark = handle.MarkFor(req.hash, l.node.now()); l.borrow(d, req.hash, l.node.now(), req.n) {
+			} else if l.node.local.Borrow(l.node.now(), req, res) {
 				l.tookTurn(req)
 				return nil
 			}
@@ -178,10 +147,10 @@ func (l *Limiter) awaitNodeTurn(ctx context.Context, req *waitRequest, d *Decisi
 	return nil
 }
 
-func (l *Limiter) tookTurn(req *waitRequest) {
+func (l *Limiter) tookTurn(req *op.Request) {
 	l.node.mu.Lock()
 	defer l.node.mu.Unlock()
-	l.node.engine.TookTurn(l.state.table.ID(), req.hash)
+	l.node.engine.TookTurn(req.Limit.ID(), req.Hash)
 }
 
 const (
@@ -202,64 +171,28 @@ const pollInterval = time.Second
 
 // sleepUntilRetry sleeps for at most wait. It polls, because a refund, a changed limit or a
 // lifted ban can shorten the wait.
-func (l *Limiter) sleepUntilRetry(ctx context.Context, req *waitRequest, wait time.Duration) error {
+func (l *Limiter) sleepUntilRetry(ctx context.Context, req *op.Request, wait time.Duration) error {
 	for wait > pollInterval {
 		if err := sleep(ctx, pollInterval); err != nil {
 			return err
 		}
-		d, err := l.peek(ctx, req, req.n)
-		if err != nil || d.RetryAfter == Never { // the next attempt reports ErrNever
+		d, err := l.estimate(ctx, req, req.N)
+		if err != nil || d.RetryAfter == int64(Never) { // the next attempt reports ErrNever
 			return err
 		}
-		wait = min(wait-pollInterval, d.RetryAfter)
+		wait = min(wait-pollInterval, time.Duration(d.RetryAfter))
 	}
 	return sleep(ctx, wait)
 }
 
-// tryTake attempts the take. In memory it peeks first, so that waiting counts as a denial
-// only if it loses a race or the table is full.
-func (l *Limiter) tryTake(ctx context.Context, req *waitRequest, d *Decision) error {
-	t, handle := l.node.table, l.state.table
-	if l.usesStore() {
-		req.strict = strictReceipt{req: strictmode.Request{Key: req.key, Hash: req.hash, N: req.n}}
-		err := l.state.strict.Decide(ctx, &req.strict.req, &req.strict.res)
-		d.fillStrict(l.state, &req.strict.res)
-		return err
-	}
-	if o := l.state.owner.Load(); o != nil {
-		req.owner = ownermode.Call{Op: ownermode.OpWait, Key: req.key, Hash: req.hash, N: req.n}
-		return l.callOwner(ctx, o, &req.owner, d)
-	}
-	now := l.node.now()
-	if peek := t.Peek(handle, req.hash, now, req.n); !peek.OK {
-		l.decide(d, req.hash, req.n, peek)
-		return nil
-	}
-	req.mark = handle.MarkFor(req.hash, now)
-	l.decide(d, req.hash, req.n, t.Take(handle, req.hash, now, req.n))
-	return nil
-}
-
-// peek returns the decision that a take of n events would get.
-func (l *Limiter) peek(ctx context.Context, req *waitRequest, n int64) (d Decision, err error) {
-	if !l.usesStore() {
-		l.decide(&d, req.hash, n, l.node.table.Peek(l.state.table, req.hash, l.node.now(), n))
-		if o := l.state.owner.Load(); o != nil && !d.OK { // an estimate may be short, but not long
-			return l.peekOwner(ctx, o, req.key, n)
-		}
-		return d, nil
-	}
-	return l.peekStrict(ctx, req.key, req.hash, n)
-}
-
 // checkDeadline returns an error if req cannot be allowed in time behind ahead events.
-func (l *Limiter) checkDeadline(ctx context.Context, req *waitRequest, ahead int64) error {
+func (l *Limiter) checkDeadline(ctx context.Context, req *op.Request, ahead int64) error {
 	wait, err := l.estimateWait(ctx, req, ahead)
 	switch {
 	case err != nil:
 		return err
 	case wait == Never:
-		return fmt.Errorf("waiting for %d events under limit %s: %w", req.n, l.LimitFor(req.key), ErrNever)
+		return fmt.Errorf("waiting for %d events under limit %s: %w", req.N, l.LimitFor(req.Key), ErrNever)
 	}
 	if endsWithin(ctx, wait) {
 		return &WaitError{wait}
@@ -274,18 +207,18 @@ func endsWithin(ctx context.Context, d time.Duration) bool {
 }
 
 // estimateWait returns a lower bound on req's wait behind ahead events.
-func (l *Limiter) estimateWait(ctx context.Context, req *waitRequest, ahead int64) (time.Duration, error) {
-	limit := l.LimitFor(req.key)
-	capacity, total := limit.Burst, saturate.Add(ahead, req.n)
-	peek, err := l.peek(ctx, req, max(req.n, min(total, capacity)))
+func (l *Limiter) estimateWait(ctx context.Context, req *op.Request, ahead int64) (time.Duration, error) {
+	limit := l.LimitFor(req.Key)
+	capacity, total := limit.Burst, saturate.Add(ahead, req.N)
+	peek, err := l.estimate(ctx, req, max(req.N, min(total, capacity)))
 	if err != nil {
 		return 0, err
 	}
-	wait := int64(peek.RetryAfter)
+	wait := peek.RetryAfter
 	switch {
 	case wait == int64(Never) || limit.Events == 0 || capacity == 0:
 	case limit.Algorithm == LeakyBucket: // include the Delay
-		wait = max(wait, saturate.Add(int64(peek.ResetAfter), refillTime(ahead, limit)))
+		wait = max(wait, saturate.Add(peek.ResetAfter, refillTime(ahead, limit)))
 	case total > capacity && limit.Algorithm.hasBurst():
 		wait = saturate.Add(wait, refillTime(total-capacity, limit))
 	case total > capacity: // whole windows, the first of which may be about to end
@@ -323,171 +256,4 @@ func sleep(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-}
-
-// A Reservation is a take that can be canceled. If OK is true, the caller may act after Delay.
-type Reservation struct {
-	Decision
-	limiter  *Limiter
-	hash     uint64
-	n        int64
-	mark     table.Row
-	strict   *strictReceipt  // nil unless the limit was strict
-	owner    *ownermode.Call // nil unless its mode was Owner
-	actAt    int64           // when Delay ends
-	resets   uint64          // Limit.Resets before the take
-	canceled atomic.Bool
-}
-
-// Reserve is [Limiter.Take] with the option to cancel, and returns the same errors.
-//
-// In [Local], [Strict] and [Owner] mode, a bucket lends future events: if n fits the burst,
-// the reservation is OK and Delay says when to act. In [Shared] mode it is OK only if Take
-// would be, because loans on many nodes could not be replicated in time.
-func (l *Limiter) Reserve(ctx context.Context, key string, n int64) (*Reservation, error) {
-	if err := l.check(n); err != nil {
-		return nil, err
-	}
-	hash, resets := l.state.table.Hash(key), l.state.table.Resets()
-	r, err := l.reserve(ctx, key, hash, n)
-	if err == nil {
-		r.hash, r.resets = hash, resets
-		if r.Remaining == math.MaxInt64 {
-			r.n = 0 // the key is unlimited, so there is nothing to refund
-		}
-	}
-	return r, err
-}
-
-func (l *Limiter) reserve(ctx context.Context, key string, hash uint64, n int64) (*Reservation, error) {
-	handle, now := l.state.table, l.node.now()
-	if l.usesStore() {
-		return l.reserveStrict(ctx, key, n)
-	}
-	if o := l.state.owner.Load(); o != nil {
-		return l.reserveOwner(ctx, o, key, n)
-	}
-	r := &Reservation{limiter: l, hash: hash, n: n, mark: handle.MarkFor(hash, now)}
-	l.decide(&r.Decision, hash, n, l.node.table.Take(handle, r.hash, now, n))
-	if !r.OK && !handle.Def().Shared {
-		l.borrow(&r.Decision, r.hash, now, n)
-	}
-	r.actAt = now + int64(r.Delay)
-	l.observe(r.hash, key, now, n, &r.Decision)
-	return r, nil
-}
-
-// borrow consumes n future events from a bucket. If it reports true, it has filled in d.
-func (l *Limiter) borrow(d *Decision, hash uint64, now, n int64) bool {
-	handle := l.state.table
-	wait, ok := l.node.table.Borrow(handle, hash, now, n)
-	if !ok {
-		return false
-	}
-	if def := handle.DefFor(hash, now); def.Queue { // wait until the events ahead have drained, not just until n fit
-		wait += def.Bucket.Interval(def.Bucket.Burst()) - def.Bucket.Interval(n)
-	}
-	l.decide(d, hash, 0, l.node.table.Peek(handle, hash, now, 0))
-	d.OK, d.RetryAfter, d.Delay = true, 0, time.Duration(wait)
-	return true
-}
-
-func (l *Limiter) reserveStrict(ctx context.Context, key string, n int64) (*Reservation, error) {
-	s := &strictReceipt{req: strictmode.Request{Key: key, Hash: l.state.table.Hash(key), N: n, Op: strictmode.OpReserve}}
-	if n == 0 {
-		s.req.Op = strictmode.OpPeek
-	}
-	if err := l.state.strict.Decide(ctx, &s.req, &s.res); err != nil {
-		return nil, err
-	}
-	r := &Reservation{limiter: l, n: n, strict: s}
-	r.fillStrict(l.state, &s.res)
-	r.actAt = l.node.now() + int64(r.Delay)
-	l.observe(s.req.Hash, key, l.node.now(), n, &r.Decision)
-	return r, nil
-}
-
-// Cancel refunds the reserved events on every node. It does nothing if the reservation was
-// denied or already canceled. Events return to the window they came from, so canceling
-// does not add to a later window. A bucket refunds only what it cannot have refilled since
-// Delay ended. Nothing is refunded once a [Limiter.Reset] of the key has reached this node.
-func (r *Reservation) Cancel() {
-	if !r.OK || r.canceled.Swap(true) {
-		return
-	}
-	handle := r.limiter.state.table
-	n := r.n - handle.RegainedFor(r.hash, r.actAt, r.limiter.node.now(), 0)
-	if n <= 0 || handle.ResetSince(r.hash, r.resets) {
-		return
-	}
-	if r.owner != nil {
-		r.owner.Undo(context.Background(), n)
-	} else if r.strict != nil {
-		r.strict.req.N = n
-		r.limiter.state.strict.Undo(context.Background(), &r.strict.req, &r.strict.res)
-	} else {
-		r.limiter.refund(r.hash, n, r.mark)
-	}
-}
-
-// refund refunds up to n events counted at mark and returns how many.
-func (l *Limiter) refund(hash uint64, n int64, mark table.Row) int64 {
-	return l.node.table.Refund(l.state.table, hash, l.node.now(), n, mark)
-}
-
-// Return refunds up to n unused events to key on every node, and returns how many. It never
-// refunds more than the key's known usage, and for windows only usage in the current one.
-// Takes that overflowed a full table (see [Stats.Overflowed]) cannot be refunded. To refund
-// one specific take, use [Limiter.Reserve].
-//
-// It returns the errors of [Limiter.Take], or a [*StoreError] if a strict store fails. If a key's
-// [Owner] is unreachable, the refund is made as in [Shared] mode. If it may have received the
-// request, Return returns an error rather than refund twice.
-func (l *Limiter) Return(ctx context.Context, key string, n int64) (int64, error) {
-	if err := l.check(n); err != nil {
-		return 0, err
-	}
-	handle := l.state.table
-	if l.usesStore() {
-		refunded, err := l.state.strict.Return(ctx, key, n)
-		return refunded, publicError(err)
-	}
-	if o := l.state.owner.Load(); o != nil {
-		return l.refundOwner(ctx, o, ownermode.OpReturn, key, n)
-	}
-	hash := handle.Hash(key)
-	return l.refund(hash, n, handle.MarkFor(hash, l.node.now())), nil
-}
-
-// Reset refunds all of key's known usage on every node, and returns the amount. Usage that
-// has not yet reached this node stays consumed. Events that several nodes reset
-// concurrently are refunded once. Errors are as for [Limiter.Return].
-func (l *Limiter) Reset(ctx context.Context, key string) (int64, error) {
-	if l.err != nil {
-		return 0, l.err
-	}
-	handle := l.state.table
-	if handle.Def().Slots {
-		return l.resetSlots(ctx, key)
-	}
-	if l.usesStore() {
-		return l.Return(ctx, key, math.MaxInt64)
-	}
-	if o := l.state.owner.Load(); o != nil {
-		handle.NoteReset(handle.Hash(key)) // the owner's update may arrive after a Cancel
-		return l.refundOwner(ctx, o, ownermode.OpReset, key, 0)
-	}
-	node, hash := l.node, handle.Hash(key)
-	var refunded int64
-	node.withEngine(func(now int64) { refunded = node.resetLocked(now, handle, hash) })
-	return refunded, nil
-}
-
-// resetLocked resets a key of a replicated limit.
-func (n *Node) resetLocked(now int64, handle *table.Limit, hash uint64) int64 {
-	if n.cluster == nil || n.finalFlushed || !handle.Def().Shared {
-		n.engine.ClearHolds(now, handle, hash)
-		return n.table.Reset(handle, hash, now)
-	}
-	return n.engine.Reset(now, handle, hash)
 }

@@ -39,6 +39,7 @@ type Table interface {
 	RemoveOverride(l *table.Limit, hash uint64, now int64)
 	Override(l *table.Limit, hash uint64, now int64) (d *table.Def, until int64)
 	Clear(l *table.Limit, hash uint64, now int64) table.Cleared
+	Reset(l *table.Limit, hash uint64, now int64) int64
 	ClearCredit(l *table.Limit, hash uint64, now int64)
 	Used(l *table.Limit, hash uint64, now int64) (used, ban int64)
 	NextContended() (k table.Key, ok bool)
@@ -64,6 +65,9 @@ type Config struct {
 	Table  Table
 	Ledger gossip.Config // New sets Born, Expired, Stale, Overdraws, Memory, Notices and, if nil, Compose with Separate
 	Sync   int64         // interval between full flushes, ns; default 100 ms
+
+	// Standalone says that the node never has peers, so that its table records no deltas.
+	Standalone bool
 
 	// CutKeys is the approximate number of keys in one snapshot step. A step delays this node's
 	// replication but not its takes. The default is 16,384.
@@ -137,6 +141,7 @@ type Engine struct {
 	dropped   int64                   // remote events dropped because there are too many limits
 	warned    map[string]bool         // causes that warnOnce has logged
 
+	retired   bool // Retire has flushed the last deltas
 	owners    *ownership.Machine
 	gate      *ownership.Gate
 	noticeErr error // set if the frame being received delivered a malformed notice

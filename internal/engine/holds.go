@@ -77,7 +77,7 @@ type holdState struct {
 
 func (h *holdState) key() keyID { return keyID{h.record.Limit, h.record.Hash} }
 
-// NewHoldID returns an ID for a hold on l. Pass it to [Engine.HoldNamed], and to
+// NewHoldID returns an ID for a hold on l. Pass it to [Engine.RecordHold], and to
 // [Engine.FreeHoldID] if no hold results.
 func (e *Engine) NewHoldID(l *table.Limit) uint64 {
 	random := e.cfg.Ledger.Rand()
@@ -101,19 +101,9 @@ func (e *Engine) FreeHoldID(id uint64) {
 	}
 }
 
-// Hold registers a hold of n events that expires at until. The caller has already consumed them
-// with table.Hold, which returned mark. On error the events are refunded.
-func (e *Engine) Hold(now int64, l *table.Limit, hash uint64, n int64, mark table.Row, until int64) (maker, id uint64, err error) {
-	id = e.NewHoldID(l)
-	if err := e.HoldNamed(now, l, hash, id, n, mark, until); err != nil {
-		e.FreeHoldID(id)
-		return 0, 0, err
-	}
-	return e.cfg.Ledger.Incarnation, id, nil
-}
-
-// HoldNamed is like [Engine.Hold] with an id from [Engine.NewHoldID].
-func (e *Engine) HoldNamed(now int64, l *table.Limit, hash, id uint64, n int64, mark table.Row, until int64) error {
+// RecordHold registers a hold of n events that expires at until. The caller has already consumed
+// them at mark. id is from [Engine.NewHoldID]. On error the events are refunded.
+func (e *Engine) RecordHold(now int64, l *table.Limit, hash, id uint64, n int64, mark table.Row, until int64) error {
 	if l.DefFor(hash, now).Kind == table.Unlimited {
 		n = 0 // nothing was consumed, so no node may count or refund it
 	}

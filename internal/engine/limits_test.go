@@ -98,7 +98,7 @@ func TestLocalHoldsHaveTheirRoom(t *testing.T) {
 	def.Shared = false
 	l := c.define(n, "api", def, "100/h mode=local")
 	until := c.now + second
-	hold := func(id uint64) error { return n.HoldNamed(c.now, l, 0, id, 0, table.Row{}, until) }
+	hold := func(id uint64) error { return n.RecordHold(c.now, l, 0, id, 0, table.Row{}, until) }
 	for i := range uint64(maxLocal) {
 		if err := hold(i); err != nil {
 			t.Fatalf("after %d: %v", i, err)

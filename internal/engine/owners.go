@@ -12,6 +12,7 @@ func (e *Engine) Owners() *ownership.Gate { return e.gate }
 // Retire hands this node's keys to its peers and flushes all unsent usage. [Engine.Quiet]
 // reports when they have taken over.
 func (e *Engine) Retire(now int64) {
+	e.retired = true
 	e.owners.Retire()
 	e.processOutput(now)
 	e.Drain(now)

@@ -11,6 +11,10 @@ import (
 // Reset refunds all of a key's known usage and returns the amount. It logs the refund with a
 // [gossip.Reset], so that events which another node resets concurrently are refunded once.
 func (e *Engine) Reset(now int64, l *table.Limit, hash uint64) int64 {
+	if e.cfg.Standalone || e.retired || !l.Def().Shared {
+		e.ClearHolds(now, l, hash)
+		return e.table.Reset(l, hash, now)
+	}
 	e.flushNow(now)
 	e.beforeRefund(l, hash)
 	e.ClearHolds(now, l, hash)

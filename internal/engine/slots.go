@@ -129,22 +129,6 @@ func (e *Engine) fitSlots(now int64, l *table.Limit, hash uint64, n, used int64)
 	return r
 }
 
-// HoldSlots occupies n of a key's slots until the given time, if they are free. id is 0 if
-// nothing was held.
-func (e *Engine) HoldSlots(now int64, l *table.Limit, hash uint64, n, until int64) (r table.Result, id uint64, err error) {
-	if r = e.PeekSlots(now, l, hash, n); !r.OK || n == 0 {
-		l.CountDenial(n)
-		return r, 0, nil
-	}
-	id = e.NewHoldID(l)
-	if err := e.RecordSlots(now, l, hash, id, n, until); err != nil {
-		e.FreeHoldID(id)
-		return table.Result{}, 0, err
-	}
-	r.Remaining -= n
-	return r, id, nil
-}
-
 // RecordSlots occupies n slots even if they are not free. id is from [Engine.NewHoldID].
 func (e *Engine) RecordSlots(now int64, l *table.Limit, hash, id uint64, n, until int64) error {
 	self := e.cfg.Ledger.Incarnation

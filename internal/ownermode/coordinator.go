@@ -3,18 +3,17 @@
 // An operation takes one of four paths. The owner executes it in its table. Another node denies
 // it if its replica does, and otherwise forwards it. If the owner does not respond, the limit's
 // failure policy decides. Package ownership assigns the keys, package forward carries the
-// requests, and package strictmode implements the failure policies.
+// requests, and package fallback implements the failure policies.
 package ownermode
 
 import (
 	"context"
-	"log/slog"
 	"sync/atomic"
 	"time"
 
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/fallback"
+	"github.com/stint-go/stint/internal/local"
 	"github.com/stint-go/stint/internal/ownership"
-	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
 )
 
@@ -26,30 +25,23 @@ type Transport interface {
 
 // Config connects a Coordinator to its node. All fields are required.
 type Config struct {
-	Self         uint64 // this node's incarnation
-	Table        *table.Table
-	Engine       *engine.Engine
+	Executor     *local.Executor
+	Holds        *fallback.Holds // learns of the holds that this node settles for its peers
 	Transport    Transport
 	Timeout      time.Duration // for reaching an owner, including retries
 	SyncInterval time.Duration
-	Now          func() int64 // node time in nanoseconds
-	Logger       *slog.Logger
 
 	// Parse converts a limit's text to its definition, or to the zero Def if it is invalid.
 	Parse func(text string) table.Def
-	// WithEngine runs f with Engine locked.
-	WithEngine func(f func(now int64))
-	// Reset refunds all of a key's usage. It is called only inside WithEngine.
-	Reset func(now int64, l *table.Limit, hash uint64) int64
 }
 
 // A Coordinator routes one node's operations and serves those of its peers. It starts no
 // goroutines and is safe for concurrent use.
 type Coordinator struct {
-	cfg      Config
-	gate     *ownership.Gate
-	hasher   table.Hasher
-	fallback *strictmode.Coordinator // has no backend
+	cfg    Config
+	x      *local.Executor
+	gate   *ownership.Gate
+	hasher table.Hasher
 
 	active    atomic.Bool                    // a limit has been defined
 	connected atomic.Pointer[ownership.View] // whose owners have been dialed
@@ -63,13 +55,8 @@ type Coordinator struct {
 
 // New returns a Coordinator. Pass peers' requests to [Coordinator.Handle].
 func New(cfg Config) *Coordinator {
-	c := &Coordinator{
-		cfg: cfg, gate: cfg.Engine.Owners(), hasher: cfg.Table.Hasher(),
-		fallback: strictmode.New(strictmode.Config{
-			Timeout: cfg.Timeout, Table: cfg.Table, Now: cfg.Now, Logger: cfg.Logger,
-			WithEngine: cfg.WithEngine, Engine: cfg.Engine, RecordHold: cfg.Engine.HoldNamed, ChargeDebt: cfg.Engine.ChargeDebt,
-		}),
-	}
+	x := cfg.Executor
+	c := &Coordinator{cfg: cfg, x: x, gate: x.Engine.Owners(), hasher: x.Table.Hasher()}
 	c.clocks.Store(new(peerClocks))
 	return c
 }
@@ -88,38 +75,22 @@ func (c *Coordinator) Connect(now int64) {
 		return
 	}
 	for _, peer := range v.Owners() {
-		if peer != c.cfg.Self {
+		if peer != c.x.Self {
 			c.cfg.Transport.Connect(peer)
 		}
 	}
 }
 
-// Fallbacks returns the number of events that each failure policy has decided.
-func (c *Coordinator) Fallbacks() [strictmode.NumFailures]int64 { return c.fallback.Stats().Fallbacks }
-
 // A Limit is one definition of an owner limit. It is immutable.
 type Limit struct {
-	c         *Coordinator
-	handle    *table.Limit
-	text      string // for an owner that does not know the limit
-	onFailure strictmode.Failure
-	fallback  *strictmode.Limit // shared by all definitions of a name
+	c        *Coordinator
+	handle   *table.Limit
+	text     string // for an owner that does not know the limit
+	fallback *fallback.Limit
 }
 
-// Define returns a Limit that continues the counters of previous, which may be nil. For p and
-// local, see [strictmode.Limit.SetPolicy].
-func (c *Coordinator) Define(previous *Limit, handle *table.Limit, text string, p strictmode.Policy, local *table.Limit) *Limit {
-	l := &Limit{c: c, handle: handle, text: text, onFailure: p.OnFailure}
-	if previous != nil {
-		l.fallback = previous.fallback
-	} else {
-		l.fallback = c.fallback.Bind(handle)
-	}
-	p.Strict = true // the policy applies
-	l.fallback.SetPolicy(p, local)
+// Define returns the Limit for a definition with the given text.
+func (c *Coordinator) Define(handle *table.Limit, text string, f *fallback.Limit) *Limit {
 	c.active.Store(true)
-	return l
+	return &Limit{c: c, handle: handle, text: text, fallback: f}
 }
-
-// FallbackStats returns the counters of the limit's failure policies.
-func (l *Limit) FallbackStats() strictmode.LimitStats { return l.fallback.Stats() }

@@ -11,8 +11,10 @@ import (
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/fallback"
 	"github.com/stint-go/stint/internal/forward"
-	"github.com/stint-go/stint/internal/strictmode"
+	"github.com/stint-go/stint/internal/local"
+	"github.com/stint-go/stint/internal/op"
 	"github.com/stint-go/stint/internal/table"
 	"github.com/stint-go/stint/window"
 )
@@ -25,16 +27,21 @@ var definitions = map[string]table.Def{
 
 // standalone returns a Coordinator that owns every key.
 func standalone(transport Transport) *Coordinator {
-	const now = 1e9
 	t := table.New(table.Config{MaxKeys: 64})
-	e := engine.New(now, engine.Config{Table: t, Ledger: gossip.Config{Incarnation: 1, Rand: func() uint64 { return 7 }}})
+	e := engine.New(testNow, engine.Config{Table: t, Ledger: gossip.Config{Incarnation: 1, Rand: func() uint64 { return 7 }}})
 	return New(Config{
-		Self: 1, Table: t, Engine: e, Transport: transport, Timeout: time.Second, Reset: e.Reset,
-		Now:        func() int64 { return now },
-		Parse:      func(text string) table.Def { return definitions[text] },
-		WithEngine: func(f func(int64)) { f(now) },
+		Executor: &local.Executor{Host: stoppedClock{}, Table: t, Engine: e, Self: 1}, Holds: new(fallback.Holds),
+		Transport: transport, Timeout: time.Second, Parse: func(text string) table.Def { return definitions[text] },
 	})
 }
+
+const testNow = 1e9
+
+type stoppedClock struct{}
+
+func (stoppedClock) Now() int64        { return testNow }
+func (stoppedClock) LockEngine() int64 { return testNow }
+func (stoppedClock) UnlockEngine()     {}
 
 type transportFunc func(request []byte) ([]byte, error)
 
@@ -47,16 +54,15 @@ func (f transportFunc) Call(_ context.Context, _ uint64, request, _ []byte) ([]b
 func TestOwnerLearnsLimitFromRequest(t *testing.T) {
 	owner := standalone(nil)
 	c := standalone(transportFunc(func(request []byte) ([]byte, error) { return owner.Handle(2, request, nil) }))
-	handle, _ := c.cfg.Table.Define("api", definitions["log"])
-	calls := []Call{{Limit: c.Define(nil, handle, "log", strictmode.Policy{}, nil), N: 2}}
-	calls[0].prepare(0)
+	handle, _ := c.x.Table.Define("api", definitions["log"])
+	calls := []call{c.Define(handle, "log", nil).newCall(opTake, &op.Request{Limit: handle, N: 2})}
 	if err := c.send(t.Context(), 1, calls, 0); err != errRetry {
 		t.Fatalf("first attempt: got %v, want a retry", err)
 	}
-	if err := c.send(t.Context(), 1, calls, 0); err != nil || !calls[0].OK || calls[0].Remaining != 3 {
-		t.Fatalf("second attempt: got %+v, %v", calls[0].Result, err)
+	if err := c.send(t.Context(), 1, calls, 0); err != nil || !calls[0].res.OK || calls[0].res.Remaining != 3 {
+		t.Fatalf("second attempt: got %+v, %v", calls[0].res, err)
 	}
-	owner.cfg.Engine.Retire(1e9)
+	owner.x.Engine.Retire(1e9)
 	if err := c.send(t.Context(), 1, calls, 0); err != errRetry {
 		t.Errorf("retired owner: got %v, want a retry", err)
 	}
@@ -68,7 +74,7 @@ func TestOnlyUnsentRequestsAreRetried(t *testing.T) {
 		forward.ErrUnknown: errUnknown, nil: errUnknown, // an empty response is malformed
 	} {
 		c := standalone(transportFunc(func([]byte) ([]byte, error) { return nil, cause }))
-		if err := c.send(t.Context(), 2, make([]Call, 1), 0); !errors.Is(err, want) {
+		if err := c.send(t.Context(), 2, make([]call, 1), 0); !errors.Is(err, want) {
 			t.Errorf("%v: got %v, want %v", cause, err, want)
 		}
 	}
@@ -78,20 +84,20 @@ func TestOnlyUnsentRequestsAreRetried(t *testing.T) {
 // every response to a valid request is valid.
 func FuzzWire(f *testing.F) {
 	for text := range definitions {
-		for op := range numOps {
+		for code := range numOpcodes {
 			for _, n := range []int64{0, 2, math.MaxInt64} {
-				k := Call{Op: op, limitID: 9, Hash: 3, N: n, Duration: min(n, maxDuration), text: text}
-				k.receipt.mark = table.Row{Start: -n, Per: n}
+				k := call{code: code, limitID: 9, req: op.Request{Hash: 3, N: n, TTL: min(n, maxDuration)}, text: text, deadline: n}
+				k.receipt.Mark = table.Row{Start: -n, Per: n}
 				k.override = &overrideRecord{rate: text}
 				k.override.Version, k.override.Until = uint64(n), n
-				f.Add(appendRequest(nil, []Call{k}))
-				f.Add(appendRequest(nil, []Call{k, k}))
+				f.Add(appendRequest(nil, []call{k}))
+				f.Add(appendRequest(nil, []call{k, k}))
 			}
 		}
 	}
-	f.Add(appendResponse(nil, statusOK, make([]Call, 1)))
+	f.Add(appendResponse(nil, statusOK, make([]call, 1)))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		_, _ = decodeResponse(data, make([]Call, 1))
+		_, _ = decodeResponse(data, make([]call, 1))
 		calls, err := decodeRequest(data, nil)
 		if err != nil {
 			return
@@ -100,8 +106,8 @@ func FuzzWire(f *testing.F) {
 			t.Fatalf("%+v became %+v, %v", calls, again, err)
 		}
 		c, take := standalone(nil), calls[0]
-		take.Op, take.N = OpTake, 1
-		for from, request := range [][]byte{appendRequest(nil, []Call{take}), data, data} {
+		take.code, take.req.N = opTake, 1
+		for from, request := range [][]byte{appendRequest(nil, []call{take}), data, data} {
 			sent, _ := decodeRequest(request, nil)
 			response, err := c.Handle(uint64(from), request, nil)
 			if _, derr := decodeResponse(response, sent); err != nil || derr != nil {

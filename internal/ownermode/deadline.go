@@ -22,7 +22,7 @@ func (c *Coordinator) refreshClocks(now int64, force bool) {
 	}
 	offsets := make(map[uint64]int64)
 	for _, peer := range c.gate.View().Owners() {
-		if offset, ok := c.cfg.Engine.ClockOffset(peer); ok {
+		if offset, ok := c.x.Engine.ClockOffset(peer); ok {
 			offsets[peer] = offset
 		}
 	}
@@ -44,12 +44,9 @@ func (c *Coordinator) expired(peer uint64, deadline int64) bool {
 	}
 	offset, known := c.clocks.Load().offsets[peer]
 	if !known {
-		offset, known = c.currentOffset(peer)
+		c.x.LockEngine()
+		offset, known = c.x.Engine.ClockOffset(peer)
+		c.x.UnlockEngine()
 	}
-	return known && c.cfg.Now()-offset > deadline
-}
-
-func (c *Coordinator) currentOffset(peer uint64) (offset int64, ok bool) {
-	c.cfg.WithEngine(func(int64) { offset, ok = c.cfg.Engine.ClockOffset(peer) })
-	return offset, ok
+	return known && c.x.Now()-offset > deadline
 }

@@ -4,8 +4,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stint-go/stint/internal/fallback"
+	"github.com/stint-go/stint/internal/op"
 	"github.com/stint-go/stint/internal/ownership"
-	"github.com/stint-go/stint/internal/strictmode"
 	"github.com/stint-go/stint/internal/table"
 )
 
@@ -40,7 +41,7 @@ func (t *replicaTrust) responded(peer uint64, roundTrip int64) {
 
 // expectRefund sends a key's takes to its owner until a refund made there has been replicated.
 func (c *Coordinator) expectRefund(hash uint64) {
-	c.trust.staleSlot(hash).Store(c.cfg.Now() + 2*int64(c.cfg.SyncInterval) + c.trust.roundTrip.Load())
+	c.trust.staleSlot(hash).Store(c.x.Now() + 2*int64(c.cfg.SyncInterval) + c.trust.roundTrip.Load())
 }
 
 // denialStands reports whether the replica's denial is final. Replication dates events late, so
@@ -54,7 +55,7 @@ func (l *Limit) denialStands(route ownership.Route, peer, hash uint64, now, retr
 	if retryAfter <= margin || now < t.staleSlot(hash).Load() {
 		return false
 	}
-	if l.onFailure == strictmode.FailOpen || l.onFailure == strictmode.FailLocal { // these allow more than the replica
+	if p := l.fallback.Policy(); p == fallback.Open || p == fallback.Local { // these allow more than the replica
 		return route == ownership.Remote && t.failingSlot(peer).Load() != peer
 	}
 	return true
@@ -67,36 +68,38 @@ func (l *Limit) TryTake(key string, hash uint64, now, n int64) (r table.Result, 
 	keyHash := c.hasher.Hash(key)
 	pass, route, peer := c.gate.Enter(keyHash)
 	if pass != nil {
-		r = c.cfg.Table.Take(l.handle, hash, now, n)
+		r = c.x.Table.Take(l.handle, hash, now, n)
 		pass.Leave()
-		if l.onFailure == strictmode.FailLocal && r.OK && n > 0 {
-			l.fallback.NoteTake(key, now, n)
+		if l.fallback.Policy() == fallback.Local {
+			l.fallback.Observe(&op.Request{Limit: l.handle, Key: key, Hash: hash, N: n}, &op.Result{Result: r, At: now})
 		}
 		return r, true
 	}
 	if n == 0 {
 		return r, false
 	}
-	if r = c.cfg.Table.PeekCached(l.handle, hash, now, n); r.OK {
+	r = c.x.Table.PeekCached(l.handle, hash, now, n)
+	if r.OK {
 		return r, false
 	}
-	if decided = l.denialStands(route, peer, hash, now, r.RetryAfter); decided {
+	decided = l.denialStands(route, peer, hash, now, r.RetryAfter)
+	if decided {
 		l.handle.CountReplicaDenial(n)
 	}
 	return r, decided
 }
 
-// Denies reports whether peek, a result from this node's table, is a final denial. If so, it
-// counts n events as denied.
-func (l *Limit) Denies(key string, hash uint64, now, n int64, peek table.Result) bool {
+// Denies reports whether peek, a result from this node's table, is a final denial of req. If so, it
+// counts the denial.
+func (l *Limit) Denies(now int64, req *op.Request, peek table.Result) bool {
 	if peek.OK {
 		return false
 	}
-	switch route, peer := l.c.gate.View().Route(l.c.hasher.Hash(key)); {
+	switch route, peer := l.c.gate.View().Route(l.c.hasher.Hash(req.Key)); {
 	case route == ownership.Local:
-		l.handle.CountDenial(n)
-	case l.denialStands(route, peer, hash, now, peek.RetryAfter):
-		l.handle.CountReplicaDenial(n)
+		l.handle.CountDenial(req.Denies())
+	case l.denialStands(route, peer, req.Hash, now, peek.RetryAfter):
+		l.handle.CountReplicaDenial(req.Denies())
 	default:
 		return false
 	}

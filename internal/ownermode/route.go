@@ -54,8 +54,8 @@ const stallTimeouts = 4
 // dispatch executes calls[0] at its owner, in one batch with the other calls for that owner. It
 // moves the batch to the front and returns its size. Only a request that was certainly not
 // executed is repeated.
-func (c *Coordinator) dispatch(ctx context.Context, calls []Call) (int, error) {
-	start, view := c.cfg.Now(), c.gate.View()
+func (c *Coordinator) dispatch(ctx context.Context, calls []call) (int, error) {
+	start, view := c.x.Now(), c.gate.View()
 	n, err := c.attempt(ctx, view, calls, start)
 	if err == errRetry {
 		n, err = c.retry(ctx, view, calls, n, start)
@@ -66,8 +66,8 @@ func (c *Coordinator) dispatch(ctx context.Context, calls []Call) (int, error) {
 	return n, err
 }
 
-func (c *Coordinator) retry(caller context.Context, view *ownership.View, calls []Call, n int, start int64) (_ int, err error) {
-	ctx, cancel := context.WithTimeout(caller, c.cfg.Timeout-time.Duration(c.cfg.Now()-start))
+func (c *Coordinator) retry(caller context.Context, view *ownership.View, calls []call, n int, start int64) (_ int, err error) {
+	ctx, cancel := context.WithTimeout(caller, c.cfg.Timeout-time.Duration(c.x.Now()-start))
 	defer cancel()
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
 		select {
@@ -76,18 +76,18 @@ func (c *Coordinator) retry(caller context.Context, view *ownership.View, calls 
 		case <-ctx.Done():
 			route, _ := view.Route(calls[0].keyHash)
 			if s := c.stalled.Load(); route == ownership.Wait && caller.Err() == nil && (s == nil || s.view != view) {
-				c.stalled.Store(&stall{view, c.cfg.Now() + stallTimeouts*int64(c.cfg.Timeout)})
+				c.stalled.Store(&stall{view, c.x.Now() + stallTimeouts*int64(c.cfg.Timeout)})
 			}
 			return n, errUnavailable
 		}
 		view = c.gate.View()
-		if n, err = c.attempt(ctx, view, calls, c.cfg.Now()); err != errRetry {
+		if n, err = c.attempt(ctx, view, calls, c.x.Now()); err != errRetry {
 			return n, err
 		}
 	}
 }
 
-func (c *Coordinator) attempt(ctx context.Context, view *ownership.View, calls []Call, now int64) (n int, err error) {
+func (c *Coordinator) attempt(ctx context.Context, view *ownership.View, calls []call, now int64) (n int, err error) {
 	route, peer := view.Route(calls[0].keyHash)
 	n = 1
 	for i := 1; i < len(calls) && n < maxBatch; i++ {
@@ -100,7 +100,7 @@ func (c *Coordinator) attempt(ctx context.Context, view *ownership.View, calls [
 	}
 	switch route {
 	case ownership.Local:
-		return n, c.execute(c.cfg.Self, calls[:n]).err()
+		return n, c.execute(c.x.Self, calls[:n]).err()
 	case ownership.Remote:
 		return n, c.send(ctx, peer, calls[:n], now)
 	case ownership.Wait:
@@ -116,7 +116,7 @@ type buffers struct{ request, response []byte }
 var bufferPool = sync.Pool{New: func() any { return new(buffers) }}
 
 // send makes one request to peer.
-func (c *Coordinator) send(ctx context.Context, peer uint64, calls []Call, now int64) (err error) {
+func (c *Coordinator) send(ctx context.Context, peer uint64, calls []call, now int64) (err error) {
 	b := bufferPool.Get().(*buffers)
 	defer bufferPool.Put(b)
 	calls[0].deadline = c.deadlineFor(peer, now)
@@ -125,15 +125,15 @@ func (c *Coordinator) send(ctx context.Context, peer uint64, calls []Call, now i
 		c.trust.failingSlot(peer).Store(peer)
 		return classify(err)
 	}
-	c.trust.responded(peer, c.cfg.Now()-now)
+	c.trust.responded(peer, c.x.Now()-now)
 	s, err := decodeResponse(b.response, calls)
 	if err != nil {
 		c.malformed.Add(1)
 		return errUnknown
 	}
-	if s == statusUnknownLimit && calls[0].Op != opSettle {
+	if s == statusUnknownLimit && calls[0].code != opSettle {
 		for i := range calls {
-			calls[i].text = calls[i].Limit.text
+			calls[i].text = calls[i].limit.text
 		}
 		return errRetry
 	}

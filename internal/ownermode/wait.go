@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/op"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/table"
 )
@@ -99,13 +100,14 @@ func (w *waitLines) storeLocked(key lineKey, l line, now int64) {
 	}
 }
 
-// takeInTurn performs OpWait for the node from.
-func (c *Coordinator) takeInTurn(from uint64, k *Call, now int64) {
+// takeInTurn performs op.Wait for the node from.
+func (c *Coordinator) takeInTurn(from uint64, req *op.Request, res *op.Result, now int64) {
 	c.lines.mu.Lock()
 	defer c.lines.mu.Unlock()
-	t, def, key := c.cfg.Table, k.handle.DefFor(k.Hash, now), lineKey{k.limitID, k.Hash}
-	peek := t.Peek(k.handle, k.Hash, now, k.N)
-	if c.setResult(k, now, peek); peek.RetryAfter == bucket.Never || k.Banned {
+	t, def, key := c.x.Table, req.Limit.DefFor(req.Hash, now), lineKey{req.Limit.ID(), req.Hash}
+	peek := t.Peek(req.Limit, req.Hash, now, req.N)
+	c.x.Complete(now, req, peek, res)
+	if peek.RetryAfter == bucket.Never || res.Banned {
 		return
 	}
 	l := c.lines.byKey[key].withoutOverdue(now)
@@ -117,30 +119,32 @@ func (c *Coordinator) takeInTurn(from uint64, k *Call, now int64) {
 		i, l = len(l), append(l, waiter{node: from})
 	}
 	reserved, due := l.reserved(i, now)
-	wait, ready := peek.RetryAfter, t.Peek(k.handle, k.Hash, now, saturate.Add(reserved, k.N)).OK
+	wait, ready := peek.RetryAfter, t.Peek(req.Limit, req.Hash, now, saturate.Add(reserved, req.N)).OK
 	if def.Kind == table.Bucket {
 		wait -= waitLead
 		ready = ready || wait <= 0 && reserved <= def.Bucket.Refilled(-wait)
 	}
 	if ready {
-		c.reserve(k, now)
+		take := *req
+		take.Kind = op.Reserve
+		_ = c.x.Apply(now, &take, res) // only a hold or a ban can fail
 	} else {
 		if reserved > 0 {
 			wait = max(wait, max(due-now, 0)+minPoll)
 		}
-		k.OK, k.RetryAfter = false, wait
+		res.OK, res.RetryAfter = false, wait
 	}
 	w := &l[i]
-	w.n, w.returnBy = k.N, 0
+	w.n, w.returnBy = req.N, 0
 	switch {
-	case !k.OK:
-		k.RetryAfter = min(k.RetryAfter, maxPoll)
-		w.due = now + k.RetryAfter
+	case !res.OK:
+		res.RetryAfter = min(res.RetryAfter, maxPoll)
+		w.due = now + res.RetryAfter
 	case def.Kind == table.Bucket || len(l) == 1:
 		l = slices.Delete(l, i, i+1)
 	default:
 		// A window frees many events at once, so the node keeps its share while it comes back.
-		w.served = saturate.Add(w.served, k.N)
+		w.served = saturate.Add(w.served, req.N)
 		w.due = cmp.Or(w.due, now)
 		w.returnBy = now + waitLead
 	}

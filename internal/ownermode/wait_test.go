@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/op"
 	"github.com/stint-go/stint/internal/table"
 	"github.com/stint-go/stint/window"
 )
@@ -33,16 +34,16 @@ type waitingNode struct {
 // completes in the given number of periods.
 func simulateWaits(def table.Def, periods int64, nodes []waitingNode) []int {
 	c := standalone(nil)
-	handle, _ := c.cfg.Table.Define("api", def)
+	handle, _ := c.x.Table.Define("api", def)
 	const hash = 3
-	start := c.cfg.Now()
+	start := c.x.Now()
 	end := start + periods*waitPeriod + waitPeriod/2
-	c.cfg.Table.Take(handle, hash, start, c.cfg.Table.Peek(handle, hash, start, 0).Remaining)
+	c.x.Table.Take(handle, hash, start, c.x.Table.Peek(handle, hash, start, 0).Remaining)
 	counts, next := make([]int, len(nodes)), slices.Repeat([]int64{start}, len(nodes))
 	for now := start; now < end; now = slices.Min(next) {
 		i := slices.Index(next, now)
-		k := Call{Op: OpWait, handle: handle, limitID: handle.ID(), Hash: hash, N: nodes[i].n}
-		c.takeInTurn(uint64(i+1), &k, now)
+		var k op.Result
+		c.takeInTurn(uint64(i+1), &op.Request{Kind: op.Wait, Limit: handle, Hash: hash, N: nodes[i].n}, &k, now)
 		next[i] += int64(nodes[i].roundTrip)
 		if !k.OK {
 			next[i] += k.RetryAfter

@@ -3,32 +3,40 @@ package ownermode
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/strictmode"
+	"github.com/stint-go/stint/internal/op"
 	"github.com/stint-go/stint/internal/table"
 	"github.com/stint-go/stint/internal/validate"
 )
 
-// An Op is an operation on a key. The values are part of the protocol.
-type Op uint8
+// An opcode identifies an operation in a request. The values are part of the protocol.
+type opcode uint8
 
-// Operations.
 const (
-	OpTake     Op = iota // consume N events; the only operation that can be batched
-	OpPeek               // decide like a take, but consume nothing
-	OpReserve            // take, borrowing a bucket's future events
-	OpWait               // take in turn with other nodes; a denial's RetryAfter is when to ask again
-	OpHold               // take, and refund after Duration unless settled
-	OpReturn             // refund up to N events
-	OpReset              // refund everything
-	OpBan                // ban for Duration, or lift the ban if it is 0
-	opUndo               // refund up to N events of the take, Duration ago, that has the receipt
-	opSettle             // end the receipt's hold at a cost of N
-	OpCharge             // consume N ≥ 1 events unconditionally, then peek at one more
-	opOverride           // merge a version of the key's override
-	numOps
+	opTake opcode = iota // the only operation that can be batched
+	opPeek
+	opReserve
+	opWait // in turn with other nodes; a denial's RetryAfter is when to ask again
+	opHold
+	opReturn
+	opReset
+	opBan    // N is the version of the sender's record
+	opUndo   // TTL is the age of the take
+	opSettle // end the receipt's hold at a cost of N
+	opCharge
+	opOverride // merge a version of the key's override
+	numOpcodes
 )
+
+var opcodes = [...]opcode{
+	op.Take: opTake, op.Peek: opPeek, op.Reserve: opReserve, op.Wait: opWait, op.Hold: opHold,
+	op.Charge: opCharge, op.Return: opReturn, op.Reset: opReset, op.Undo: opUndo, op.Ban: opBan,
+}
+
+// kind is the inverse of opcodes. It returns op.Take for the opcodes that the executor does not serve.
+func (c opcode) kind() op.Kind { return op.Kind(max(slices.Index(opcodes[:], c), 0)) }
 
 // A status is the first byte of a response. Only statusOK means that anything was executed.
 type status uint8
@@ -48,52 +56,29 @@ const maxDuration = 1 << 61
 
 var errMalformed = errors.New("malformed owner request or response")
 
-// A receipt identifies an allowed take or hold.
-type receipt struct {
-	node uint64    // that decided it
-	hold uint64    // the hold's number
-	mark table.Row // on that node's clock
-}
-
-// A Result is the outcome of a [Call].
-type Result struct {
-	table.Result
-	Delay    int64
-	Refunded int64
-	Banned   bool
-	Fallback bool // the owner did not decide; not sent
-
-	receipt receipt
-}
-
-// HoldID returns the ID of an allowed hold.
-func (r *Result) HoldID() strictmode.HoldID {
-	return strictmode.HoldID{Maker: r.receipt.node, Number: r.receipt.hold}
-}
-
 // flagDeadline is set in a request's first byte if a deadline follows. Earlier releases reject that.
 const flagDeadline = 0x80
 
-// appendRequest encodes calls, which share one Op. docs/internals/protocol.md has the format.
-func appendRequest(b []byte, calls []Call) []byte {
+// appendRequest encodes calls, which share one opcode. docs/internals/protocol.md has the format.
+func appendRequest(b []byte, calls []call) []byte {
 	if deadline := calls[0].deadline; deadline != 0 {
-		b = appendInts(append(b, byte(calls[0].Op)|flagDeadline), deadline)
+		b = appendInts(append(b, byte(calls[0].code)|flagDeadline), deadline)
 	} else {
-		b = append(b, byte(calls[0].Op))
+		b = append(b, byte(calls[0].code))
 	}
 	for i := range calls {
 		k := &calls[i]
-		b = appendWords(b, k.limitID, k.Hash)
+		b = appendWords(b, k.limitID, k.req.Hash)
 		b = binary.BigEndian.AppendUint16(b, uint16(k.keyHash>>48))
-		b = appendText(appendInts(b, k.N, k.Duration), k.text)
-		switch k.Op {
-		case OpBan:
-			b = appendText(b, k.Label)
+		b = appendText(appendInts(b, k.req.N, k.req.TTL), k.text)
+		switch k.code {
+		case opBan:
+			b = appendText(b, k.label)
 		case opOverride:
 			o := k.override
 			b = appendText(appendText(appendInts(appendWords(b, o.Version, o.Writer), o.Until), o.Key), o.rate)
 		case opUndo, opSettle:
-			b = appendReceipt(b, k.receipt)
+			b = appendReceipt(b, &k.receipt)
 		}
 	}
 	return b
@@ -103,29 +88,32 @@ func appendRequest(b []byte, calls []Call) []byte {
 const maxBatch = 1024
 
 // decodeRequest appends at least one call to calls, or returns an error.
-func decodeRequest(b []byte, calls []Call) ([]Call, error) {
+func decodeRequest(b []byte, calls []call) ([]call, error) {
 	r := reader{rest: b}
-	op, deadline := Op(r.bytes(1)[0]), int64(0)
-	if op&flagDeadline != 0 {
-		op, deadline = op&^flagDeadline, r.count()
+	code, deadline := opcode(r.bytes(1)[0]), int64(0)
+	if code&flagDeadline != 0 {
+		code, deadline = code&^flagDeadline, r.count()
 	}
 	for {
-		k := Call{Op: op, limitID: r.word(), Hash: r.word(), deadline: deadline}
+		k := call{code: code, deadline: deadline, limitID: r.word()}
+		k.req.Kind, k.req.Hash = code.kind(), r.word()
 		k.keyHash = uint64(binary.BigEndian.Uint16(r.bytes(2))) << 48
-		k.N, k.Duration, k.text = r.count(), r.count(), r.text(validate.MaxText)
-		switch op {
-		case OpBan:
-			k.Label = r.text(gossip.MaxLabel)
+		k.req.N, k.req.TTL, k.text = r.count(), r.count(), r.text(validate.MaxText)
+		switch code {
+		case opBan:
+			k.label = r.text(gossip.MaxLabel)
 		case opOverride:
-			o := gossip.Override{Limit: k.limitID, Hash: k.Hash, Version: r.word(), Writer: r.word(), Until: r.int(), Key: r.text(gossip.MaxLabel)}
+			o := gossip.Override{Limit: k.limitID, Hash: k.req.Hash, Version: r.word(), Writer: r.word(), Until: r.int(), Key: r.text(gossip.MaxLabel)}
 			k.override = &overrideRecord{o, r.text(validate.MaxText)}
 		case opUndo, opSettle:
 			k.receipt = r.receipt()
 		}
-		if r.failed || op >= numOps || k.Duration > maxDuration || len(calls) == maxBatch || len(calls) > 0 && op != OpTake {
+		badBatch := len(calls) == maxBatch || len(calls) > 0 && code != opTake
+		if r.failed || code >= numOpcodes || k.req.TTL > maxDuration || badBatch {
 			return nil, errMalformed
 		}
-		if calls = append(calls, k); len(r.rest) == 0 {
+		calls = append(calls, k)
+		if len(r.rest) == 0 {
 			return calls, nil
 		}
 	}
@@ -136,37 +124,37 @@ const (
 	flagBanned
 )
 
-func appendResponse(b []byte, s status, calls []Call) []byte {
+func appendResponse(b []byte, s status, calls []call) []byte {
 	b = append(b, byte(s))
 	for i := 0; s == statusOK && i < len(calls); i++ {
-		k := &calls[i]
+		res := &calls[i].res
 		var flags byte
-		if k.OK {
+		if res.OK {
 			flags |= flagOK
 		}
-		if k.Banned {
+		if res.Banned {
 			flags |= flagBanned
 		}
-		b = appendInts(append(b, flags), k.Remaining, k.RetryAfter, k.ResetAfter, k.Delay, k.Refunded)
-		b = appendReceipt(b, k.receipt)
-		if k.Op == opSettle {
-			b = appendWords(b, k.Hash)
+		b = appendInts(append(b, flags), res.Remaining, res.RetryAfter, res.ResetAfter, res.Delay, res.Refunded)
+		b = appendReceipt(b, &res.Receipt)
+		if calls[i].code == opSettle {
+			b = appendWords(b, calls[i].req.Hash)
 		}
 	}
 	return b
 }
 
 // decodeResponse sets the results of calls if the status is statusOK.
-func decodeResponse(b []byte, calls []Call) (status, error) {
+func decodeResponse(b []byte, calls []call) (status, error) {
 	r := reader{rest: b}
 	s := status(r.bytes(1)[0])
 	for i := 0; s == statusOK && i < len(calls); i++ {
-		k, flags := &calls[i], r.bytes(1)[0]
-		k.OK, k.Banned = flags&flagOK != 0, flags&flagBanned != 0
-		k.Remaining, k.RetryAfter, k.ResetAfter, k.Delay, k.Refunded = r.count(), r.count(), r.count(), r.count(), r.count()
-		k.receipt = r.receipt()
-		if k.Op == opSettle {
-			k.Hash = r.word()
+		res, flags := &calls[i].res, r.bytes(1)[0]
+		res.OK, res.Banned = flags&flagOK != 0, flags&flagBanned != 0
+		res.Remaining, res.RetryAfter, res.ResetAfter, res.Delay, res.Refunded = r.count(), r.count(), r.count(), r.count(), r.count()
+		res.Receipt = r.receipt()
+		if calls[i].code == opSettle {
+			calls[i].req.Hash = r.word()
 		}
 	}
 	if r.failed || len(r.rest) > 0 || s >= numStatuses {
@@ -191,8 +179,8 @@ func appendInts(b []byte, ints ...int64) []byte {
 
 func appendText(b []byte, s string) []byte { return append(appendInts(b, int64(len(s))), s...) }
 
-func appendReceipt(b []byte, r receipt) []byte {
-	return appendInts(appendWords(b, r.node), int64(r.hold), r.mark.Start, r.mark.Per)
+func appendReceipt(b []byte, r *op.Receipt) []byte {
+	return appendInts(appendWords(b, r.Node), int64(r.Hold), r.Mark.Start, r.Mark.Per)
 }
 
 // reader decodes fields. A field that is invalid or missing reads as zero and sets failed.
@@ -233,6 +221,6 @@ func (r *reader) text(maxLen int64) string {
 	return string(r.bytes(int(n)))
 }
 
-func (r *reader) receipt() receipt {
-	return receipt{node: r.word(), hold: uint64(r.int()), mark: table.Row{Start: r.int(), Per: r.count()}}
+func (r *reader) receipt() op.Receipt {
+	return op.Receipt{Node: r.word(), Hold: uint64(r.int()), Mark: table.Row{Start: r.int(), Per: r.count()}}
 }

@@ -1,6 +1,9 @@
 package sim
 
-import "github.com/stint-go/stint/gossip"
+import (
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/op"
+)
 
 // Charge records events at a node regardless of the limit.
 func (w *World) Charge(place int, a Ask) {
@@ -9,18 +12,17 @@ func (w *World) Charge(place int, a Ask) {
 		return
 	}
 	k.verbs = true
-	l := n.limits[a.Limit]
-	hash, mark := l.Hash(k.name), n.table.Mark(l, n.now())
+	mark, head := n.table.Mark(n.limits[a.Limit], n.now()), n.engine.Ledger().Head()
 	w.tracef("%v charges %d of %s %s", n, a.N, k.Name, k.name)
 	n.foundFull(k.index, n.peek(k))
-	if n.table.Record(l, hash, n.now(), a.N) {
+	n.book.charged = n.book.charged[:0]
+	n.apply(n.request(op.Charge, k, a.N))
+	if n.engine.Ledger().Head() == head { // it caused no debt, so it travels as a delta
 		w.consumed(n, k, a.N, w.bookDelta(n, k, a.N, mark))
 		n.peek(k)
 		return
 	}
-	n.book.charged = n.book.charged[:0]
-	n.act(func(now int64) {
-		n.engine.ChargeDebt(now, l, hash, a.N)
+	n.act(func(int64) {
 		var booked int64
 		for _, r := range n.engine.Ledger().Records(gossip.RecordHold) {
 			if w.holds[r.Key()] == nil {

@@ -5,6 +5,8 @@ import (
 
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/op"
+	"github.com/stint-go/stint/internal/table"
 )
 
 // Hold takes events of a key at a node until they are settled, or for so long.
@@ -15,25 +17,20 @@ func (w *World) Hold(place int, a Ask, ttl int64) *holding {
 	}
 	k.verbs = true
 	l, before := n.limits[a.Limit], n.peek(k)
-	hash, now := l.Hash(k.name), n.now()
-	mark, take := n.table.Mark(l, now), n.table.Hold
-	if w.opts.Mutant.Told {
-		take = n.table.Take
+	req, now := n.request(op.Hold, k, a.N), n.now()
+	req.TTL = ttl
+	r := n.apply(req)
+	if r.OK && w.opts.Mutant.Told {
+		mark := r.Receipt.Mark
+		n.table.Charge(l, req.Hash, now, table.Row{N: -a.N, Start: mark.Start, Per: mark.Per}, 0)
+		n.table.Take(l, req.Hash, now, a.N)
 	}
-	r := take(l, hash, now, a.N)
-	n.judge(k, a.N, before, r)
+	n.judge(k, a.N, before, r.Result)
 	if !r.OK {
 		return nil
 	}
-	var id gossip.RecordKey
-	var err error
+	id := gossip.RecordKey{Kind: gossip.RecordHold, Limit: l.ID(), Hash: req.Hash, Maker: r.Receipt.Node, ID: r.Receipt.Hold}
 	n.act(func(int64) {
-		id = gossip.RecordKey{Kind: gossip.RecordHold, Limit: l.ID(), Hash: hash}
-		id.Maker, id.ID, err = n.engine.Hold(now, l, hash, a.N, mark, now+ttl)
-		if err != nil {
-			w.failf("%v cannot hold: %v", n, err)
-			return
-		}
 		record, _ := n.engine.Ledger().Record(id)
 		h := w.begin(n, k, record, n.clock.when(now+ttl))
 		if news := n.tallies[k.index].take(n, k, a.N) - a.N; news > 0 {
@@ -81,11 +78,11 @@ func (w *World) Ban(place, limit, kth int, d int64) {
 	}
 	k.verbs = true
 	l := n.limits[limit]
-	n.act(func(now int64) {
+	n.act(func(int64) {
 		w.tracef("%v bans %s %s for %d ms", n, k.Name, k.name, d/Millisecond)
-		if err := n.engine.Ban(now, l, l.Hash(k.name), k.name, now+d); err != nil {
-			w.failf("%v cannot ban: %v", n, err)
-		}
+		req := n.request(op.Ban, k, 0)
+		req.TTL = d
+		n.apply(req)
 		id := gossip.RecordKey{Kind: gossip.RecordBan, Limit: l.ID(), Hash: l.Hash(k.name)}
 		if r, ok := n.engine.Ledger().Record(id); ok {
 			w.ban(k, r, n.clock.when(r.Until))

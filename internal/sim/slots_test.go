@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/op"
 )
 
 // slotHold is the model of a hold on a concurrency limit. Its TTL either passes before the
@@ -61,11 +62,13 @@ func (w *slotWorld) hold(n *Node, now int64) {
 			used += r.Slots()
 		}
 	}
-	r, id, err := n.engine.HoldSlots(now, l, hash, h.n, now+ttl)
-	if err != nil || r.OK != (used+h.n <= slotCapacity) || r.OK && r.Remaining != slotCapacity-used-h.n {
-		w.failf("%v: hold of %d with %d slots in its records = %+v, %v", n, h.n, used, r, err)
+	req := n.request(op.Hold, h.key, h.n)
+	req.TTL = ttl
+	r := n.apply(req)
+	if r.OK != (used+h.n <= slotCapacity) || r.OK && r.Remaining != slotCapacity-used-h.n {
+		w.failf("%v: hold of %d with %d slots in its records = %+v", n, h.n, used, r)
 	}
-	if h.id = id; r.OK {
+	if h.id = r.Receipt.Hold; r.OK {
 		w.tracef("%v makes hold %d", n, h.id)
 		w.slots = append(w.slots, h)
 	} else {

@@ -1,6 +1,9 @@
 package sim
 
-import "github.com/stint-go/stint/internal/table"
+import (
+	"github.com/stint-go/stint/internal/op"
+	"github.com/stint-go/stint/internal/table"
+)
 
 // Ask is one take of a key under a limit, by their places in Options.
 type Ask struct {
@@ -17,18 +20,16 @@ func (w *World) Take(place int, a Ask) bool {
 	if n.gone || n.leaving {
 		return false
 	}
-	l := n.limits[a.Limit]
 	if k.bucket() && k.asked.take(w.now, a.N, k.Limit) {
 		k.granted += a.N
 	}
 	before := n.peek(k)
 	n.foundFull(k.index, before)
-	mark := n.table.Mark(l, n.now())
-	r := n.table.Take(l, l.Hash(k.name), n.now(), a.N)
-	n.judge(k, a.N, before, r)
+	r := n.apply(n.request(op.Take, k, a.N))
+	n.judge(k, a.N, before, r.Result)
 	if r.OK {
-		w.admit(n, k, a.N, mark)
-		w.grants = append(w.grants, grant{n, k, a.N, mark})
+		w.admit(n, k, a.N, r.Receipt.Mark)
+		w.grants = append(w.grants, grant{n, k, a.N, r.Receipt})
 	} else if before.OK && a.N <= before.Remaining {
 		w.failf("%v refuses %d of key %d and has %d left", n, a.N, k.index, before.Remaining)
 	}
@@ -41,22 +42,21 @@ func (w *World) TakeAll(place int, asks ...Ask) bool {
 	if n.gone || n.leaving {
 		return false
 	}
-	var all []table.Ask
+	var items []op.Item
 	var before []table.Result
 	for _, a := range asks {
 		k := w.key(a.Limit, a.Key)
-		all = append(all, table.Ask{Limit: n.limits[a.Limit], Hash: n.limits[a.Limit].Hash(k.name), N: a.N})
+		items = append(items, op.Item{Req: n.request(op.Take, k, a.N)})
 		before = append(before, n.peek(k))
 		n.foundFull(k.index, before[len(before)-1])
 	}
-	into := make([]table.Result, len(asks))
-	ok := n.table.TakeAll(all, n.now(), into)
+	ok := n.executor().TakeAll(n.now(), items)
 	for i, a := range asks {
 		k := w.key(a.Limit, a.Key)
-		into[i].OK = ok
-		n.judge(k, a.N, before[i], into[i])
+		items[i].Res.OK = ok
+		n.judge(k, a.N, before[i], items[i].Res.Result)
 		if ok {
-			w.admit(n, k, a.N, n.table.Mark(n.limits[a.Limit], n.now()))
+			w.admit(n, k, a.N, items[i].Res.Receipt.Mark)
 		}
 	}
 	return ok

@@ -4,15 +4,16 @@ import (
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/op"
 	"github.com/stint-go/stint/internal/table"
 )
 
 // grant is a take that can be cancelled where it was made.
 type grant struct {
-	by   *Node
-	key  *key
-	n    int64
-	mark table.Row
+	by      *Node
+	key     *key
+	n       int64
+	receipt op.Receipt
 }
 
 // Cancel gives back a take, to where it was taken. Case 23.
@@ -20,7 +21,9 @@ func (w *World) Cancel(g grant) int64 {
 	if g.by.gone || g.by.leaving {
 		return 0
 	}
-	return w.giveBack(g.by, g.key, g.n, g.mark)
+	req := g.by.request(op.Undo, g.key, g.n)
+	req.Receipt = &g.receipt
+	return w.refund(g.by, g.key, req, g.receipt.Mark)
 }
 
 // Return gives events back at a node that need not have taken them.
@@ -29,14 +32,15 @@ func (w *World) Return(place int, a Ask) int64 {
 	if n.gone || n.leaving {
 		return 0
 	}
-	return w.giveBack(n, k, a.N, n.table.Mark(n.limits[a.Limit], n.now()))
+	return w.refund(n, k, n.request(op.Return, k, a.N), n.table.Mark(n.limits[a.Limit], n.now()))
 }
 
-func (w *World) giveBack(n *Node, k *key, events int64, mark table.Row) int64 {
+// refund performs a return or an undo whose events were counted at mark.
+func (w *World) refund(n *Node, k *key, req op.Request, mark table.Row) int64 {
 	k.verbs = true
-	l, before := n.limits[k.limit], n.peek(k)
+	events, before := req.N, n.peek(k)
 	want, at := n.toGive(k, events, mark)
-	given := n.table.Refund(l, l.Hash(k.name), n.now(), events, mark)
+	given := n.apply(req).Refunded
 	w.tracef("%v gives back %d of %d of %s %s", n, given, events, k.Name, k.name)
 	if want >= 0 && given != want || given < 0 || given > events {
 		w.failf("%v gave back %d of %d events of key %d, want %d", n, given, events, k.index, want)
@@ -143,7 +147,7 @@ func (n *Node) reset(k *key) int64 {
 	}
 	n.engine.Drain(n.now())
 	n.seal()
-	given := n.engine.Reset(n.now(), l, l.Hash(k.name))
+	given := n.apply(n.request(op.Reset, k, 0)).Refunded
 	k.resets = append(k.resets, logPosition{n.id, ledger.Head()})
 	return given
 }

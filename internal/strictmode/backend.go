@@ -4,56 +4,27 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/stint-go/stint/internal/op"
 )
 
 // A Backend is the shared store. It has the contract of stint.Store, over this package's
 // types. Errors other than engine.ErrNoHold should be of type *Error.
 type Backend interface {
-	// Decide must not retain its slices, even after a failure.
-	Decide(ctx context.Context, requests []BackendRequest, into []Response) error
+	// Decide sets the decision and Receipt.StoreMark of each result. It must not retain its slices,
+	// even after a failure.
+	Decide(ctx context.Context, requests []BackendRequest, into []op.Result) error
 	Return(ctx context.Context, spec any, key string, n, mark int64) (refunded int64, err error)
 	// Settle receives the hash of the hold's key, or 0 if it is unknown.
-	Settle(ctx context.Context, id HoldID, hash uint64, actual int64) error
+	Settle(ctx context.Context, id op.HoldID, hash uint64, actual int64) error
 	Ping(ctx context.Context) error
 	Ban(ctx context.Context, spec any, key string, d time.Duration) error
 }
 
-// An Op is the operation that a request asks for.
-type Op uint8
-
-// The values equal those of stint.StoreVerb.
-const (
-	OpTake Op = iota
-	OpPeek
-	OpReserve
-	OpHold
-)
-
-// A HoldID identifies a hold by its creator's incarnation and a number.
-type HoldID struct{ Maker, Number uint64 }
-
-// A Request asks for N events of one key.
-type Request struct {
-	Key  string
-	Hash uint64 // of Key under the limit
-	N    int64
-	Op   Op
-	Hold HoldID        // OpHold only
-	TTL  time.Duration // OpHold only
-}
-
-// consumes returns the number of events that r consumes if it is allowed.
-func (r *Request) consumes() int64 {
-	if r.Op == OpPeek {
-		return 0
-	}
-	return r.N
-}
-
-// A BackendRequest is a Request together with the key's oldest pending write. See
+// A BackendRequest is a take, peek, reservation or hold, together with the key's oldest pending write. See
 // stint.StoreAsk.
 type BackendRequest struct {
-	Request
+	op.Request
 	Spec       any // Policy.Spec
 	Pending    int64
 	PendingAge time.Duration
@@ -62,17 +33,6 @@ type BackendRequest struct {
 	Charge     bool // the pending write includes a charge
 
 	limit *Limit
-}
-
-// A Response is the backend's decision on one request.
-type Response struct {
-	OK         bool
-	Remaining  int64
-	RetryAfter time.Duration
-	ResetAfter time.Duration
-	Delay      time.Duration
-	Mark       int64 // identifies the consumed events for Backend.Return
-	Banned     bool
 }
 
 // A Cause classifies a backend failure. The values are those of stint.Cause.

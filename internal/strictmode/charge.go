@@ -1,48 +1,40 @@
 package strictmode
 
-import "context"
+import (
+	"context"
 
-// Charge records n ≥ 1 events that have already happened, and fills res from a peek at one more.
-// The events become a pending write, so the backend applies them once even if it is failing now.
-func (l *Limit) Charge(ctx context.Context, key string, hash uint64, n int64, res *Result) error {
-	c, now := l.c, l.c.cfg.Now()
-	p := l.policyFor(hash, now)
-	if l.handle.Exempt(hash, now) {
-		return l.Decide(ctx, &Request{Key: key, Hash: hash, N: 1, Op: OpPeek}, res)
+	"github.com/stint-go/stint/internal/op"
+)
+
+// charge makes its events a pending write, so the backend applies them once even if it is failing
+// now. It then peeks at one more.
+func (l *Limit) charge(ctx context.Context, req *op.Request, res *op.Result) error {
+	c, now := l.c, l.c.x.Now()
+	p := l.policyFor(req.Hash, now)
+	writes := 0
+	if !l.handle.Exempt(req.Hash, now) {
+		// The write is queued first, so that no other request restores a lost key with these events too.
+		var wake bool
+		writes, wake = l.queueWrite(req.Key, req.Hash, now, req.N, req.N, l.chargeUrgentAt(&p, req.Hash, now))
+		if wake {
+			defer c.wake()
+		}
 	}
-	// The write is queued first, so that no other request restores a lost key with these events too.
-	writes, wake := l.queueWrite(key, hash, now, n, n, l.chargeUrgentAt(&p, hash, now))
-	l.record(hash, now, n)
-	l.NoteCharge(key, now, n)
+	c.x.Record(req)
 	if p.constant && c.available() { // a blocked key's peek does not reach the backend
-		l.flushKey(ctx, hash)
+		l.flushKey(ctx, req.Hash)
 	}
+	next := req.Peek(1)
 	for range max(writes, 1) { // a request carries only the oldest write
-		*res = Result{}
-		if err := l.Decide(ctx, &Request{Key: key, Hash: hash, N: 1, Op: OpPeek}, res); err != nil {
+		err := l.tryDecide(ctx, &next, res)
+		if asFailure(err) != nil {
+			return l.fallback.Decide(c.retryAfter(), req, res)
+		}
+		if err != nil || res.Source != op.SourceStrict {
 			return err
 		}
-		if res.Source != SourceStrict {
-			break
-		}
-	}
-	switch res.Source {
-	case SourceStrict:
-		l.byBackend.allowed.Add(n)
-	case SourceFallback:
-		l.byFallback[p.OnFailure].allowed.Add(n)
-	}
-	if wake {
-		c.wake()
 	}
 	return nil
-}
-
-// record counts events in memory, even if they put a bucket deep into debt.
-func (l *Limit) record(hash uint64, now, n int64) {
-	if cfg := &l.c.cfg; !cfg.Table.Record(l.handle, hash, now, n) {
-		cfg.WithEngine(func(now int64) { cfg.ChargeDebt(now, l.handle, hash, n) })
-	}
 }
 
 // chargeUrgentAt returns the size at which the write of a charge below Near becomes urgent.
@@ -51,12 +43,5 @@ func (l *Limit) chargeUrgentAt(p *Policy, hash uint64, now int64) int64 {
 		return neverUrgent
 	}
 	used, _ := l.usage(hash, now)
-	return max((p.nearThreshold()-used)/(2*int64(l.c.cfg.Table.Nodes())), 1)
-}
-
-// NoteCharge adds a charge to the FailLocal count, if the limit has one.
-func (l *Limit) NoteCharge(key string, now, n int64) {
-	if local, hash := l.localCount(key, now); local != nil && !l.exempt(key, now) {
-		l.c.cfg.Table.Record(local, hash, now, n)
-	}
+	return l.urgentAt(p, used)
 }

@@ -3,7 +3,7 @@
 //
 // A request takes one of three paths. Below the limit's near threshold it is decided in
 // memory. Otherwise it goes to the backend, behind a circuit breaker. If that fails, the
-// limit's failure policy decides. Every allowed event is also counted in the node's table,
+// limit's failure policy decides, in package fallback. Every allowed event is also counted in the node's table,
 // so that a fallback starts from current usage. Events allowed without the backend become
 // pending writes, which the key's next request or the background flusher delivers.
 package strictmode
@@ -22,46 +22,32 @@ import (
 	"github.com/stint-go/stint/internal/breaker"
 	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/latency"
+	"github.com/stint-go/stint/internal/local"
+	"github.com/stint-go/stint/internal/op"
 	"github.com/stint-go/stint/internal/saturate"
-	"github.com/stint-go/stint/internal/table"
 )
 
 const (
-	// forever is the RetryAfter of a request that can never be allowed.
-	forever = time.Duration(math.MaxInt64)
 	// neverFailed is Coordinator.lastFailure before the first failure.
 	neverFailed = math.MinInt64
 	// logInterval limits the logging of intermittent failures, per cause.
 	logInterval = time.Minute
 )
 
-// Config connects a Coordinator to its node. Without a Backend, the failure policies decide
-// everything, nothing is pending, and Run and Close are not needed.
+// Config connects a Coordinator to its node.
 type Config struct {
 	Backend       Backend
+	Executor      *local.Executor
 	Timeout       time.Duration // for one backend call
 	FlushInterval time.Duration // for pending writes that are not urgent
-	Table         *table.Table
-	Now           func() int64 // node time in nanoseconds
 	Logger        *slog.Logger
 	CauseName     func(Cause) string
-
-	// WithEngine runs f with the replication engine locked.
-	WithEngine func(f func(now int64))
-	// Reset, if not nil, replaces Table.Reset so that holds and peers learn of a reset. It is called
-	// only inside WithEngine.
-	Reset func(now int64, l *table.Limit, hash uint64) int64
-	// ChargeDebt is Engine.ChargeDebt. It is called only inside WithEngine.
-	ChargeDebt func(now int64, l *table.Limit, hash uint64, n int64)
-	// Engine counts the slots of concurrency limits. It is used only inside WithEngine.
-	Engine *engine.Engine
-	// RecordHold is Engine.HoldNamed. It is called only inside WithEngine.
-	RecordHold func(now int64, l *table.Limit, hash, id uint64, n int64, mark table.Row, until int64) error
 }
 
 // A Coordinator manages one node's use of the backend. It is safe for concurrent use.
 type Coordinator struct {
 	cfg    Config
+	x      *local.Executor
 	wakeup chan struct{} // wakes Run
 	done   chan struct{} // closed when Run returns
 	ctx    context.Context
@@ -72,7 +58,6 @@ type Coordinator struct {
 	lastSuccess  atomic.Int64
 	lastPing     int64            // used only by Run
 	failedPings  int              // consecutive; used only by Run
-	lastExpiry   atomic.Int64     // when expireHolds last scanned
 	sequence     atomic.Uint64    // the last number given to a pending write
 	pendingBytes atomic.Int64     // estimated
 	dropped      saturate.Counter // events that exceeded maxPendingBytes
@@ -86,14 +71,15 @@ type Coordinator struct {
 	limits       []*Limit                 // append-only; those that have ever been strict
 	retries      []retry                  // oldest first
 	postponed    []retry                  // those that met a partial failure
-	holds        map[HoldID]trackedHold
+	holds        map[op.HoldID]pendingHold
+	holdsSweptAt int64
 }
 
 // New returns a Coordinator. The caller must start Run and later call Close.
 func New(cfg Config) *Coordinator {
 	c := &Coordinator{
-		cfg: cfg, wakeup: make(chan struct{}, 1), done: make(chan struct{}),
-		holds: make(map[HoldID]trackedHold),
+		cfg: cfg, x: cfg.Executor, wakeup: make(chan struct{}, 1), done: make(chan struct{}),
+		holds: make(map[op.HoldID]pendingHold),
 	}
 	c.lastFailure.Store(neverFailed)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -107,14 +93,14 @@ func (c *Coordinator) call(ctx context.Context, f func(ctx context.Context) erro
 		return err
 	}
 	state := c.state()
-	if state.Open() || c.cfg.Backend == nil {
+	if state.Open() {
 		return ErrCircuitOpen
 	}
-	start := c.cfg.Now()
+	start := c.x.Now()
 	callCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	err := f(callCtx)
 	cancel()
-	now := c.cfg.Now()
+	now := c.x.Now()
 	switch {
 	case err == nil || errors.Is(err, engine.ErrNoHold):
 		c.lastSuccess.Store(now)
@@ -142,7 +128,7 @@ func classify(err error) *Error {
 func (c *Coordinator) state() breaker.State { return breaker.State(c.published.Load()) }
 
 // available reports whether to try the backend.
-func (c *Coordinator) available() bool { return c.cfg.Backend != nil && !c.state().Open() }
+func (c *Coordinator) available() bool { return !c.state().Open() }
 
 // publishLocked must follow every change to the breaker.
 func (c *Coordinator) publishLocked() { c.published.Store(uint64(c.breaker.State())) }
@@ -206,12 +192,13 @@ func (c *Coordinator) logFailure(level slog.Level, msg string, failure *Error) {
 	c.cfg.Logger.Log(context.Background(), level, msg, "cause", c.cfg.CauseName(failure.Cause), "err", failure.Detail)
 }
 
-// retryAfter returns the earliest that the backend could be usable again.
-func (c *Coordinator) retryAfter(now int64) time.Duration {
+// retryAfter returns the nanoseconds until the backend could be usable again.
+func (c *Coordinator) retryAfter() int64 {
+	now := c.x.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.breaker.State().Open() {
-		return c.cfg.Timeout
+		return int64(c.cfg.Timeout)
 	}
-	return max(time.Duration(c.breaker.ProbeAt()-now), c.cfg.Timeout)
+	return max(c.breaker.ProbeAt()-now, int64(c.cfg.Timeout))
 }

@@ -5,102 +5,84 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stint-go/stint/internal/op"
 	"github.com/stint-go/stint/internal/saturate"
-	"github.com/stint-go/stint/internal/table"
 )
 
-// A Source identifies what made a decision.
-type Source uint8
-
-// The values equal those of stint.Source.
-const (
-	SourceLocal Source = iota
-	SourceShared
-	SourceStrict
-	SourceFallback
-)
-
-// A Result is the decision on a Request. It is also the receipt that Undo needs.
-type Result struct {
-	Response
-	Source Source
-	At     int64 // node time of the decision; saves the caller a clock read
-
-	row       table.Row  // where the table counted the events
-	def       *table.Def // under which the backend counted them
-	pending   bool       // decided without the backend
-	uncounted bool       // decided by an unlimited or blocked override
+// Do performs req and fills res. It returns the context's error, an error of the executor or, for a
+// refund or an unban that has not reached the backend, an [*Error].
+func (l *Limit) Do(ctx context.Context, req *op.Request, res *op.Result) error {
+	switch req.Kind {
+	case op.Hold:
+		return l.hold(ctx, req, res)
+	case op.Charge:
+		return l.charge(ctx, req, res)
+	case op.Return, op.Reset:
+		return l.refund(ctx, req, res)
+	case op.Undo:
+		return l.undo(ctx, req, res)
+	case op.Ban:
+		return l.ban(ctx, req, res)
+	}
+	return l.decide(ctx, req, res)
 }
 
-// setFromTable fills res from the table's decision on n events.
-func (res *Result) setFromTable(def *table.Def, n int64, r table.Result) {
-	res.OK, res.Remaining = r.OK, r.Remaining
-	res.RetryAfter, res.ResetAfter = time.Duration(r.RetryAfter), time.Duration(r.ResetAfter)
-	res.Delay, res.Source = 0, SourceLocal
-	if def.Shared {
-		res.Source = SourceShared
-	}
-	if def.Queue && r.OK {
-		res.Delay = time.Duration(max(r.ResetAfter-def.Bucket.Interval(n), 0))
-	}
-}
-
-// Decide decides req and fills res, which must be zero. The only possible error is the
-// context's. For OpHold, use Hold.
-func (l *Limit) Decide(ctx context.Context, req *Request, res *Result) error {
+// decide decides a take, peek, reservation or hold.
+func (l *Limit) decide(ctx context.Context, req *op.Request, res *op.Result) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	if l.handle.Def().Slots {
+		return l.decideSlots(ctx, req, res)
+	}
+	if err := l.tryDecide(ctx, req, res); asFailure(err) == nil {
+		return err
+	}
+	err := l.fallback.Decide(l.c.retryAfter(), req, res)
+	if err == nil && res.OK && req.Consumes() > 0 {
+		l.recordPending(req, res, neverUrgent)
+	}
+	return err
+}
+
+// tryDecide is decide for a rate limit, but returns an *Error in place of falling back.
+func (l *Limit) tryDecide(ctx context.Context, req *op.Request, res *op.Result) error {
 	c := l.c
-	if req.Op == OpPeek && l.handle.Def().Slots {
-		*res, _ = l.decideSlots(context.WithoutCancel(ctx), *req) // cannot fail
+	now := c.x.Now()
+	p := l.policyFor(req.Hash, now)
+	switch {
+	case p.constant:
+		return c.x.Do(req, res)
+	case c.nearEnabled(&p) && l.decideNear(now, &p, req, res):
 		return nil
 	}
-	res.At = c.cfg.Now()
-	policy := l.policyFor(req.Hash, res.At)
-	p := &policy
-	if p.constant {
-		res.uncounted = true
-		res.setFromTable(p.def, 0, l.decideInTable(l.handle, req.Hash, req, res.At))
-		return nil
+	if err := l.decideInBackend(ctx, now, &p, req, res); err != nil || !res.OK || req.Consumes() == 0 {
+		return err
 	}
-	near := c.nearEnabled(p) && l.decideNear(p, req, res)
-	if !near && c.available() {
-		if err := l.decideInBackend(ctx, p, req, res); asFailure(err) == nil {
-			return err
-		}
-		res.At = c.cfg.Now()
-	}
-	res.pending = true
-	if req.Op == OpReserve {
-		res.row = l.handle.MarkFor(req.Hash, res.At)
-	}
-	if !near && req.Op != OpHold { // Hold runs the fallback under the engine lock
-		l.fallback(p, req, res.At, res)
-	}
-	return nil
+	return l.mirror(ctx, &p, req, res)
 }
 
 // singleCall holds the buffers for a backend call with one request.
 type singleCall struct {
-	requests  [1]BackendRequest
-	responses [1]Response
+	requests [1]BackendRequest
+	results  [1]op.Result
 }
 
 var singleCalls = sync.Pool{New: func() any { return new(singleCall) }}
 
 // decideInBackend sends req to the backend, unless this node knows that the key is banned.
-func (l *Limit) decideInBackend(ctx context.Context, p *Policy, req *Request, res *Result) error {
-	used, banned := l.usage(req.Hash, res.At)
+func (l *Limit) decideInBackend(ctx context.Context, now int64, p *Policy, req *op.Request, res *op.Result) error {
+	if !l.c.available() {
+		return ErrCircuitOpen
+	}
+	used, banned := l.usage(req.Hash, now)
 	if banned {
-		res.setFromTable(p.def, req.N, l.c.cfg.Table.Peek(l.handle, req.Hash, res.At, req.N))
-		if p.def.Slots {
-			res.ResetAfter = 0 // slots do not refill
-		}
+		peek := req.Peek(req.N)
+		_ = l.c.x.Do(&peek, res) // cannot fail
 		if !res.OK {
-			l.deniedByPeek.AddRequest(req.consumes())
+			l.handle.CountDenial(req.Denies())
+			return nil
 		}
-		return nil
 	}
 	call := singleCalls.Get().(*singleCall)
 	defer func() {
@@ -108,29 +90,68 @@ func (l *Limit) decideInBackend(ctx context.Context, p *Policy, req *Request, re
 		singleCalls.Put(call)
 	}()
 	call.requests[0] = l.backendRequest(p, req, used)
-	if req.Op == OpReserve && l.Paused() { // a paused limit does not lend in any mode
-		call.requests[0].Op = OpTake
+	if req.Kind == op.Reserve && l.Paused() { // a paused limit does not lend in any mode
+		call.requests[0].Kind = op.Take
 	}
-	if err := l.c.send(ctx, call.requests[:], call.responses[:]); err != nil {
+	if err := l.c.send(ctx, call.requests[:], call.results[:]); err != nil {
 		return err
 	}
-	res.Response, res.Source = call.responses[0], SourceStrict
-	l.byBackend.add(res.OK, req.consumes())
-	if res.OK && req.consumes() > 0 && req.Op != OpHold {
-		res.row, res.def = l.mirror(req), p.def
-	}
+	*res = call.results[0]
+	l.completeFromBackend(now, req, res)
 	return nil
+}
+
+// completeFromBackend completes the backend's decision on req, and counts a denial.
+func (l *Limit) completeFromBackend(now int64, req *op.Request, res *op.Result) {
+	res.At, res.Source = now, op.SourceStrict
+	if !res.OK {
+		res.Banned = res.Banned || l.c.x.Table.Banned(l.handle, req.Hash, now)
+		l.handle.CountDenial(req.Denies())
+	}
+}
+
+// mirror counts in memory what the backend has allowed, and completes the receipt. If a hold cannot
+// be recorded, it is released in the backend.
+func (l *Limit) mirror(ctx context.Context, p *Policy, req *op.Request, res *op.Result) error {
+	storeMark := res.Receipt.StoreMark
+	err := l.grant(req, res)
+	res.Receipt.Route, res.Receipt.Confirmed = op.Store, true
+	res.Receipt.StoreMark, res.Receipt.StoreDef = storeMark, p.def
+	if err != nil {
+		_ = l.c.settleOrRetry(ctx, l.holdID(req), req.Hash, 0) // on failure the hold expires in the backend
+	}
+	return err
+}
+
+func (l *Limit) grant(req *op.Request, res *op.Result) (err error) {
+	x := l.c.x
+	if req.Kind != op.Hold {
+		_, err = x.Grant(x.Now(), req, res)
+		return err
+	}
+	defer x.UnlockEngine()
+	_, err = x.Grant(x.LockEngine(), req, res)
+	return err
+}
+
+// recordPending queues the write for a request that was allowed without the backend.
+func (l *Limit) recordPending(req *op.Request, res *op.Result, urgentAt int64) {
+	res.Receipt.Route = op.Store
+	if _, wake := l.queueWrite(req.Key, req.Hash, res.At, req.N, 0, urgentAt); wake {
+		l.c.wake()
+	}
 }
 
 // backendRequest attaches the key's oldest pending write to req. used is the key's usage
 // in the table. The caller must pass the result to send if it has a Sequence.
-func (l *Limit) backendRequest(p *Policy, req *Request, used int64) BackendRequest {
-	now := l.c.cfg.Now()
+func (l *Limit) backendRequest(p *Policy, req *op.Request, used int64) BackendRequest {
+	now := l.c.x.Now()
 	l.conversions.schedule(req.Key, req.Hash, p.until)
 	w := l.beginWrite(req.Hash, now, p.Burst)
 	seen := max(l.usageToRestore(p, req.Hash, used, now)-w.remaining, 0)
 	if w.charge { // the cap of one burst applies only to the other usage
-		if seen = l.usageToRestore(p, req.Hash, used-saturate.Add(w.n, w.remaining), now); seen > 0 {
+		seen = l.usageToRestore(p, req.Hash, used-saturate.Add(w.n, w.remaining), now)
+		if seen > 0 {
 			seen += w.n
 		}
 	}
@@ -141,12 +162,22 @@ func (l *Limit) backendRequest(p *Policy, req *Request, used int64) BackendReque
 	}
 }
 
+// syncRequest returns a request that only brings a key's record up to date.
+func (l *Limit) syncRequest(p *Policy, key string, hash uint64) BackendRequest {
+	used, _ := l.usage(hash, l.c.x.Now())
+	return l.backendRequest(p, &op.Request{Kind: op.Peek, Limit: l.handle, Key: key, Hash: hash}, used)
+}
+
+func (c *Coordinator) sendOne(ctx context.Context, req BackendRequest) error {
+	return c.send(ctx, []BackendRequest{req}, make([]op.Result, 1))
+}
+
 // send calls Backend.Decide and records the outcome of the attached pending writes.
-func (c *Coordinator) send(ctx context.Context, requests []BackendRequest, into []Response) error {
-	start := c.cfg.Now()
+func (c *Coordinator) send(ctx context.Context, requests []BackendRequest, into []op.Result) error {
+	start := c.x.Now()
 	err := c.call(ctx, func(ctx context.Context) error { return c.cfg.Backend.Decide(ctx, requests, into) })
 	if err == nil {
-		c.latency.Add(time.Duration(c.cfg.Now() - start))
+		c.latency.Add(time.Duration(c.x.Now() - start))
 	}
 	more := false
 	for i := range requests {
@@ -160,88 +191,4 @@ func (c *Coordinator) send(ctx context.Context, requests []BackendRequest, into 
 		c.wake()
 	}
 	return err
-}
-
-// mirror counts in memory what the backend has allowed, and returns the table's mark.
-func (l *Limit) mirror(req *Request) table.Row {
-	now := l.c.cfg.Now()
-	mark := l.handle.MarkFor(req.Hash, now)
-	if req.Op == OpReserve && l.exceedsDeltaDebt(req, now) {
-		l.record(req.Hash, now, req.N)
-	} else {
-		l.c.cfg.Table.Spend(l.handle, req.Hash, now, req.N, true)
-	}
-	l.consumeLocal(req.Key, now, req.N)
-	return mark
-}
-
-// exceedsDeltaDebt reports whether req leaves over a burst of debt, which a delta may not carry.
-func (l *Limit) exceedsDeltaDebt(req *Request, now int64) bool {
-	used, _ := l.usage(req.Hash, now)
-	burst, _ := extent(l.handle.UsageDef(req.Hash, now))
-	return used-burst > burst-req.N
-}
-
-// restoreAfterChange recreates a record that expired under the limit's previous definition. It
-// precedes the backend calls that cannot carry Seen, and leaves it to them to report a failure.
-func (l *Limit) restoreAfterChange(ctx context.Context, key string) {
-	hash, now := l.handle.Hash(key), l.c.cfg.Now()
-	if _, changed := l.changedAt(hash, now); !changed {
-		return
-	}
-	p := l.policyFor(hash, now)
-	if used, _ := l.usage(hash, now); l.usageToRestore(&p, hash, used, now) > 0 {
-		req := l.backendRequest(&p, &Request{Key: key, Hash: hash, Op: OpPeek}, used)
-		_ = l.c.send(ctx, []BackendRequest{req}, make([]Response, 1))
-	}
-}
-
-// usageToRestore returns the usage from which the backend should restart a key if it has no
-// record: it may have lost its data in the last failure, or let the record expire under the
-// limit's previous definition. The result is 0 once events from before then no longer
-// count, and just before a window ends, since the backend's clock may be in the next one.
-func (l *Limit) usageToRestore(p *Policy, hash uint64, used, now int64) int64 {
-	t, lostAt := l.c.cfg.Table, l.c.lastFailure.Load()
-	if at, ok := l.changedAt(hash, now); ok {
-		lostAt = max(lostAt, at)
-	}
-	if used <= 0 || lostAt == neverFailed {
-		return 0
-	}
-	relevant := false
-	def := l.handle.UsageDef(hash, now)
-	switch def.Kind {
-	case table.Bucket:
-		relevant = now-lostAt < def.Bucket.DebtStale()
-	case table.Log:
-		relevant = now-lostAt < def.Log.Per()
-	case table.Window:
-		w := l.handle.MarkFor(hash, now)
-		since := w.Start
-		if _, sliding := def.Window.Period(); sliding {
-			since -= w.Per
-		}
-		relevant = t.Wall(lostAt) >= since && w.Start+w.Per-t.Wall(now) > min(w.Per/64, int64(time.Second))
-	}
-	if !relevant {
-		return 0
-	}
-	if l.c.lastFailure.Load() != lostAt {
-		return used // the excess is not from an outage
-	}
-	return min(used, p.Burst)
-}
-
-// changedAt returns when a key's definition last changed. The engine remembers the end of an
-// override for longer than the table does.
-func (l *Limit) changedAt(hash uint64, now int64) (at int64, ok bool) {
-	at, ok = l.handle.ChangedFor(hash, now)
-	if e := l.c.cfg.Engine; e != nil {
-		if o := e.Override(l.handle, hash); o != nil && o.Rate == nil {
-			if end := saturate.Sub(o.Until, l.c.cfg.Table.Wall(0)); !ok || end > at {
-				return end, true
-			}
-		}
-	}
-	return at, ok
 }

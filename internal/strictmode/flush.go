@@ -25,7 +25,7 @@ func (c *Coordinator) Run() {
 	defer close(c.done)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	nextFlush := c.cfg.Now()
+	nextFlush := c.x.Now()
 	nextResume := nextFlush
 	for {
 		select {
@@ -36,7 +36,7 @@ func (c *Coordinator) Run() {
 		}
 		c.probe(c.ctx)
 		c.pingIfIdle(c.ctx)
-		now := c.cfg.Now()
+		now := c.x.Now()
 		if now >= nextResume {
 			c.resume()
 			c.convertDue(c.ctx)
@@ -46,13 +46,13 @@ func (c *Coordinator) Run() {
 		if !c.state().Open() {
 			c.flush(c.ctx, all)
 			if all {
-				nextFlush = c.cfg.Now() + int64(c.cfg.FlushInterval)
+				nextFlush = c.x.Now() + int64(c.cfg.FlushInterval)
 			}
 		} else {
 			nextFlush = now // flush everything as soon as the backend recovers
 		}
 		c.pause()
-		timer.Reset(time.Duration(c.next(nextFlush) - c.cfg.Now()))
+		timer.Reset(time.Duration(c.next(nextFlush) - c.x.Now()))
 	}
 }
 
@@ -89,7 +89,7 @@ func (c *Coordinator) next(nextFlush int64) int64 {
 // probe pings the backend if the open breaker is due for it, and closes an idle half-open one.
 func (c *Coordinator) probe(ctx context.Context) {
 	c.mu.Lock()
-	due, recovered := c.breaker.StartProbe(c.cfg.Now()), c.breaker.CloseIfIdle(c.cfg.Now())
+	due, recovered := c.breaker.StartProbe(c.x.Now()), c.breaker.CloseIfIdle(c.x.Now())
 	c.publishLocked()
 	c.mu.Unlock()
 	if recovered {
@@ -101,7 +101,7 @@ func (c *Coordinator) probe(ctx context.Context) {
 	callCtx, cancel := context.WithTimeout(ctx, breaker.ProbeTimeout)
 	err := c.cfg.Backend.Ping(callCtx)
 	cancel()
-	now := c.cfg.Now()
+	now := c.x.Now()
 	var failure *Error
 	var shouldLog bool
 	c.mu.Lock()
@@ -120,14 +120,14 @@ func (c *Coordinator) probe(ctx context.Context) {
 // pingIfIdle lets a node without traffic notice an outage, in which the backend may have
 // lost data. A successful ping cancels only the failures of pings: decisions may still fail.
 func (c *Coordinator) pingIfIdle(ctx context.Context) {
-	state, now := c.state(), c.cfg.Now()
+	state, now := c.state(), c.x.Now()
 	if state.Open() || now-max(c.lastSuccess.Load(), c.lastPing) < int64(breaker.ProbeInterval) {
 		return
 	}
 	callCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	err := c.cfg.Backend.Ping(callCtx)
 	cancel()
-	c.lastPing = c.cfg.Now()
+	c.lastPing = c.x.Now()
 	switch {
 	case err != nil && ctx.Err() == nil:
 		c.failedPings++
@@ -171,17 +171,16 @@ func (l *Limit) flushKey(ctx context.Context, hash uint64) {
 		if !ok {
 			return
 		}
-		p := l.policyFor(hash, l.c.cfg.Now())
+		p := l.policyFor(hash, l.c.x.Now())
 		if !p.Strict {
 			l.discardPending(hash)
 			return
 		}
-		used, _ := l.usage(hash, l.c.cfg.Now())
-		req := l.backendRequest(&p, &Request{Key: key, Hash: hash, Op: OpPeek}, used)
+		req := l.syncRequest(&p, key, hash)
 		if req.Sequence == 0 {
 			return
 		}
-		if err := l.c.send(ctx, []BackendRequest{req}, make([]Response, 1)); err != nil {
+		if err := l.c.sendOne(ctx, req); err != nil {
 			if partial(err) {
 				l.pending.postpone(hash)
 			}
@@ -204,7 +203,7 @@ func (c *Coordinator) Close(ctx context.Context) error {
 	<-c.done
 	if c.state().Open() && c.cfg.Backend.Ping(ctx) == nil {
 		c.mu.Lock()
-		c.breaker.FinishProbe(c.cfg.Now(), true)
+		c.breaker.FinishProbe(c.x.Now(), true)
 		c.publishLocked()
 		c.mu.Unlock()
 	}

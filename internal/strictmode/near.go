@@ -1,6 +1,9 @@
 package strictmode
 
-import "github.com/stint-go/stint/internal/saturate"
+import (
+	"github.com/stint-go/stint/internal/op"
+	"github.com/stint-go/stint/internal/saturate"
+)
 
 // nearEnabled reports whether requests below p's threshold may skip the backend. The last
 // quarter of maxPendingBytes is reserved for fallback decisions, which have no alternative.
@@ -18,35 +21,31 @@ func (p *Policy) nearThreshold() int64 {
 
 // decideNear decides req in memory if the key stays within the threshold, and reports
 // whether it did. Holds always go to the backend, so that any node can settle them there.
-func (l *Limit) decideNear(p *Policy, req *Request, res *Result) bool {
-	t, now := l.c.cfg.Table, res.At
-	if req.Op == OpPeek {
+func (l *Limit) decideNear(now int64, p *Policy, req *op.Request, res *op.Result) bool {
+	x := l.c.x
+	switch {
+	case req.Kind == op.Hold, req.Kind == op.Wait && x.Table.Banned(l.handle, req.Hash, now):
+		return false
+	case req.Consumes() == 0:
 		if used, _ := l.usage(req.Hash, now); saturate.Add(used, req.N) > p.nearThreshold() {
 			return false
 		}
-		res.setFromTable(p.def, 0, t.Peek(l.handle, req.Hash, now, req.N))
+		x.Complete(now, req, x.Table.Peek(l.handle, req.Hash, now, req.N), res)
 		return true
 	}
-	if req.Op == OpHold || req.N == 0 {
-		return false
-	}
-	r, used, decided := t.TakeBelow(l.handle, req.Hash, now, req.N, p.nearThreshold())
+	r, used, decided := x.Table.TakeBelow(l.handle, req.Hash, now, req.N, p.nearThreshold())
 	if !decided {
 		return false
 	}
-	res.setFromTable(p.def, req.N, r)
+	x.Complete(now, req, r, res)
 	if r.OK {
-		l.recordNear(p, req, now, used+req.N)
+		l.recordPending(req, res, l.urgentAt(p, used+req.N))
 	}
 	return true
 }
 
-// recordNear queues the write for an allowed request that brought its key's usage to used.
-// As in gossip, the write becomes urgent sooner when less headroom is left.
-func (l *Limit) recordNear(p *Policy, req *Request, now, used int64) {
-	l.consumeLocal(req.Key, now, req.N)
-	urgentAt := max((p.nearThreshold()-used)/(2*int64(l.c.cfg.Table.Nodes())), 1)
-	if l.addPending(req.Key, req.Hash, now, req.N, urgentAt) {
-		l.c.wake()
-	}
+// urgentAt returns the size at which the pending write of a key with the given usage becomes urgent.
+// As in gossip, that is sooner when less headroom is left.
+func (l *Limit) urgentAt(p *Policy, used int64) int64 {
+	return max((p.nearThreshold()-used)/(2*int64(l.c.x.Table.Nodes())), 1)
 }

@@ -5,23 +5,22 @@ import (
 	"math"
 	"strings"
 	"sync"
-
-	"github.com/stint-go/stint/internal/saturate"
-	"github.com/stint-go/stint/internal/table"
 )
 
 // policyFor returns the policy with the key's own definition and burst.
 func (l *Limit) policyFor(hash uint64, now int64) Policy {
 	p := *l.policy.Load()
-	if p.def, p.until = l.c.cfg.Table.Override(l.handle, hash, now); p.def == nil {
+	p.def, p.until = l.c.x.Table.Override(l.handle, hash, now)
+	if p.def == nil {
 		p.def, p.until = l.handle.Def(), math.MaxInt64
 		if !l.Paused() {
 			return p
 		}
 	}
 	p.Strict = p.Strict || l.Paused()
-	if p.Burst, _ = extent(p.def); p.Burst == 0 {
-		p.Burst, _ = extent(l.handle.UsageDef(hash, now))
+	p.Burst, _ = p.def.Extent()
+	if p.Burst == 0 {
+		p.Burst, _ = l.handle.UsageDef(hash, now).Extent()
 		p.constant = true
 	}
 	return p
@@ -33,20 +32,6 @@ func (l *Limit) Paused() bool {
 	return l.handle.Paused() && def.Strict && !def.Slots
 }
 
-// extent returns the capacity of def and how long that much usage counts. Both are 0 if def is
-// unlimited or blocked.
-func extent(def *table.Def) (events, nanos int64) {
-	switch def.Kind {
-	case table.Bucket:
-		return def.Bucket.Burst(), def.Bucket.DebtStale()
-	case table.Window:
-		return def.Window.Events(), def.Window.Memory()
-	case table.Log:
-		return def.Log.Events(), def.Log.Per()
-	}
-	return 0, 0
-}
-
 // specFor returns the definition that the backend applies to a key.
 func (l *Limit) specFor(p *Policy, hash uint64) any {
 	if p.KeySpec != nil && (l.handle.HasOverrides() || l.handle.Paused()) {
@@ -55,38 +40,16 @@ func (l *Limit) specFor(p *Policy, hash uint64) any {
 	return p.Spec
 }
 
-// localCount returns the FailLocal count, or nil, and the key's hash in it. An override arrives
-// with only its hash in the cluster's count, so it is copied here on use. The copy outlives the
-// usage and then expires, since nothing else would remove that of an idle key.
-func (l *Limit) localCount(key string, now int64) (local *table.Limit, hash uint64) {
-	if local = l.local.Load(); local == nil {
-		return nil, 0
-	}
-	hash = local.Hash(key)
-	if t := l.c.cfg.Table; l.handle.HasOverrides() || local.HasOverrides() {
-		if def, until := t.Override(l.handle, l.handle.Hash(key), now); def == nil {
-			t.RemoveOverride(local, hash, now)
-		} else if _, memory := extent(def); memory > 0 {
-			keep := saturate.Add(t.Peek(local, hash, now, 0).ResetAfter, saturate.Add(memory, memory))
-			t.SetOverride(local, hash, now, *def, min(until, saturate.Add(now, keep)))
-		}
-	}
-	return local, hash
-}
-
 // OverrideChanged brings a key's record up to date with its definition, as after a change of override. A
 // backend converts a record only when it is used, so an idle one would keep its old rate and TTL.
 // If the backend fails, the flusher tries again.
 func (l *Limit) OverrideChanged(ctx context.Context, key string, hash uint64) {
-	now := l.c.cfg.Now()
-	l.localCount(key, now)
+	now := l.c.x.Now()
 	p := l.policyFor(hash, now)
-	if l.c.cfg.Backend == nil || !p.Strict || p.def.Slots {
+	if !p.Strict || p.def.Slots {
 		return
 	}
-	used, _ := l.usage(hash, now)
-	req := l.backendRequest(&p, &Request{Key: key, Hash: hash, Op: OpPeek}, used)
-	if err := l.c.send(ctx, []BackendRequest{req}, make([]Response, 1)); err != nil && !keyUnusable(err) {
+	if err := l.c.sendOne(ctx, l.syncRequest(&p, key, hash)); err != nil && !keyUnusable(err) {
 		l.conversions.schedule(key, hash, now)
 	}
 }
@@ -165,7 +128,7 @@ func (c *Coordinator) convertDue(ctx context.Context) {
 	var workers sync.WaitGroup
 	slots := make(chan struct{}, flushConcurrency)
 	for _, l := range c.strictLimits() {
-		for _, k := range l.conversions.takeDue(c.cfg.Now()) {
+		for _, k := range l.conversions.takeDue(c.x.Now()) {
 			slots <- struct{}{}
 			workers.Go(func() {
 				l.OverrideChanged(ctx, k.key, k.hash)

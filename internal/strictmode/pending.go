@@ -47,20 +47,10 @@ type attachment struct {
 	charge    bool
 }
 
-// addPending queues n events for the backend, or counts them as dropped if memory is full.
-// The key becomes urgent when its newest write reaches urgentAt events. addPending reports
-// whether the flusher should be woken.
-func (l *Limit) addPending(key string, hash uint64, now, n, urgentAt int64) (wake bool) {
-	_, wake = l.queueWrite(key, hash, now, n, 0, urgentAt)
-	return wake
-}
-
-// queueWrite is addPending for n events of which charged come from charges. It also returns the
-// number of writes that the key has.
+// queueWrite queues n events for the backend, of which charged come from charges, or counts them as
+// dropped if memory is full. The key becomes urgent when its newest write reaches urgentAt events. It
+// returns the number of writes that the key has, and whether the flusher should be woken.
 func (l *Limit) queueWrite(key string, hash uint64, now, n, charged, urgentAt int64) (writes int, wake bool) {
-	if l.c.cfg.Backend == nil {
-		return 0, false
-	}
 	def, row := l.handle.UsageDef(hash, now), l.handle.MarkFor(hash, now)
 	set := &l.pending
 	set.mu.Lock()
@@ -83,7 +73,7 @@ func (l *Limit) queueWrite(key string, hash uint64, now, n, charged, urgentAt in
 	if last >= 0 && (k.writes[last].canMerge(def, row) || len(k.writes) == maxWritesPerKey) {
 		k.writes[last].add(def, now, n)
 	} else {
-		k.dropExpired(def, now, l.c.cfg.Table.Wall(now))
+		k.dropExpired(def, now, l.c.x.Table.Wall(now))
 		k.writes = append(k.writes, newPendingWrite(def, row, now, n))
 	}
 	w := &k.writes[len(k.writes)-1]
@@ -138,7 +128,7 @@ func (l *Limit) beginWrite(hash uint64, now, burst int64) (a attachment) {
 		return a
 	}
 	k.convert(def, row, now)
-	if k.dropExpired(def, now, l.c.cfg.Table.Wall(now)); len(k.writes) == 0 {
+	if k.dropExpired(def, now, l.c.x.Table.Wall(now)); len(k.writes) == 0 {
 		l.removeLocked(hash, k)
 		return a
 	}

@@ -5,82 +5,72 @@ import (
 	"math"
 	"time"
 
+	"github.com/stint-go/stint/internal/op"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/table"
 )
 
-// Undo refunds exactly what an allowed request consumed. res is the result of its Decide.
-func (l *Limit) Undo(ctx context.Context, req *Request, res *Result) {
-	if res.uncounted || l.exempt(req.Key, l.c.cfg.Now()) {
-		return
+// undo refunds exactly what an allowed request consumed. If the backend fails, the events may stay
+// consumed there.
+func (l *Limit) undo(ctx context.Context, req *op.Request, res *op.Result) error {
+	if l.handle.Exempt(req.Hash, l.c.x.Now()) {
+		return nil
 	}
-	l.refundInMemory(req.Key, req.Hash, req.N, res.row)
-	if res.pending {
-		l.refundPending(ctx, req.Key, req.Hash, req.N, res.row)
-	} else if req.N > 0 {
-		l.refundOrRetry(l.dateRefund(ctx, req.Hash, res), req.Key, req.N, res.Mark)
+	err := l.c.x.Do(req, res)
+	if receipt := req.Receipt; receipt.Confirmed {
+		l.refundOrRetry(l.dateRefund(ctx, req.Hash, receipt), req.Key, req.N, receipt.StoreMark)
+	} else if written := l.refundPending(req.Hash, req.N, receipt.Mark); written > 0 {
+		_, _ = l.refundInBackend(ctx, req.Key, written, 0)
 	}
+	return err
 }
 
-// dateRefund supplies a [RefundDate] if the key's definition has changed since res.
-func (l *Limit) dateRefund(ctx context.Context, hash uint64, res *Result) context.Context {
-	now := l.c.cfg.Now()
-	if res.def == nil || *res.def == *l.handle.UsageDef(hash, now) {
+// dateRefund supplies a [RefundDate] if the key's definition has changed since the receipt.
+func (l *Limit) dateRefund(ctx context.Context, hash uint64, r *op.Receipt) context.Context {
+	now := l.c.x.Now()
+	if *r.StoreDef == *l.handle.UsageDef(hash, now) {
 		return ctx
 	}
-	d := RefundDate{Window: time.Duration(res.row.Per)}
+	d := RefundDate{Window: time.Duration(r.Mark.Per)}
 	if d.Window == 0 {
-		d.Age = time.Duration(now - res.row.Start)
+		d.Age = time.Duration(now - r.Mark.Start)
 	}
 	return context.WithValue(ctx, refundDateKey{}, d)
 }
 
-// Return refunds up to n events of key and returns how many. n = math.MaxInt64 resets the
-// key in all windows. Unsent events are refunded first, even if the backend then fails.
-func (l *Limit) Return(ctx context.Context, key string, n int64) (refunded int64, err error) {
+// resetAll is the amount that makes a backend reset a key in all windows, together with its holds.
+const resetAll = math.MaxInt64
+
+// refund performs a return or a reset. Unsent events are refunded first, even if the backend then
+// fails. req is then changed to the return that has been made.
+func (l *Limit) refund(ctx context.Context, req *op.Request, res *op.Result) error {
+	x, n := l.c.x, min(req.N, resetAll-1)
+	if req.Kind == op.Reset {
+		n = resetAll
+	}
 	if err := ctx.Err(); err != nil || n == 0 {
-		return 0, err
+		return err
 	}
-	l.restoreAfterChange(ctx, key)
-	if n == math.MaxInt64 {
-		return l.reset(ctx, key)
+	l.restoreAfterChange(ctx, req.Key, req.Hash)
+	if req.Kind == op.Return && l.handle.Exempt(req.Hash, x.Now()) {
+		return nil
 	}
-	if l.exempt(key, l.c.cfg.Now()) {
-		return 0, nil
+	refunded := l.cancelPending(req.Hash, n)
+	if req.Kind == op.Return {
+		n -= refunded
 	}
-	hash := l.handle.Hash(key)
-	mark := l.handle.MarkFor(hash, l.c.cfg.Now())
-	refunded = l.cancelPending(hash, n)
-	if refunded < n {
+	var err error
+	if n > 0 {
 		var more int64
-		more, err = l.refundInBackend(ctx, key, n-refunded, 0)
+		more, err = l.refundInBackend(ctx, req.Key, n, 0)
 		refunded = saturate.Add(refunded, more)
 	}
-	l.refundInMemory(key, hash, refunded, mark)
-	return refunded, err
-}
-
-func (l *Limit) reset(ctx context.Context, key string) (int64, error) {
-	hash := l.handle.Hash(key)
-	canceled := l.cancelPending(hash, math.MaxInt64)
-	refunded, err := l.refundInBackend(ctx, key, math.MaxInt64, 0)
-	if err != nil {
-		l.refundInMemory(key, hash, canceled, l.handle.MarkFor(hash, l.c.cfg.Now()))
-		return canceled, err
+	if err != nil || req.Kind == op.Return {
+		req.Kind, req.N = op.Return, refunded
 	}
-	for _, count := range []*table.Limit{l.handle, l.local.Load()} {
-		if count == l.handle && l.c.cfg.Reset != nil {
-			l.c.cfg.WithEngine(func(now int64) { l.c.cfg.Reset(now, count, hash) })
-		} else if count != nil {
-			l.c.cfg.Table.Reset(count, count.Hash(key), l.c.cfg.Now())
-		}
-	}
-	return saturate.Add(canceled, refunded), nil
-}
-
-func (l *Limit) refundInMemory(key string, hash uint64, n int64, mark table.Row) {
-	l.c.cfg.Table.Refund(l.handle, hash, l.c.cfg.Now(), n, mark)
-	l.refundLocal(key, n, mark)
+	_ = x.Do(req, res) // cannot fail
+	res.Refunded = refunded
+	return err
 }
 
 func (l *Limit) refundInBackend(ctx context.Context, key string, n, mark int64) (refunded int64, err error) {
@@ -99,21 +89,19 @@ func (l *Limit) refundOrRetry(ctx context.Context, key string, n, mark int64) {
 	}
 }
 
-// refundPending refunds events that were allowed without the backend: from the pending
-// writes first, then in the backend. Both refund to the current window, so events of an
+// refundPending removes n events that were allowed without the backend from the pending writes, and
+// returns how many had already been written. Both refund to the current window, so events of an
 // earlier window are not refunded.
-func (l *Limit) refundPending(ctx context.Context, key string, hash uint64, n int64, mark table.Row) {
+func (l *Limit) refundPending(hash uint64, n int64, mark table.Row) (written int64) {
 	if !l.isCurrent(hash, mark) {
-		return
+		return 0
 	}
-	if flushed := n - l.cancelPending(hash, n); flushed > 0 {
-		_, _ = l.refundInBackend(ctx, key, flushed, 0) // on failure the events stay consumed
-	}
+	return n - l.cancelPending(hash, n)
 }
 
 // isCurrent reports whether mark is in the current window, or still counts in a sliding log.
 func (l *Limit) isCurrent(hash uint64, mark table.Row) bool {
-	now := l.c.cfg.Now()
+	now := l.c.x.Now()
 	if def := l.handle.UsageDef(hash, now); def.Kind == table.Log {
 		return now-mark.Start < def.Log.Per()
 	}

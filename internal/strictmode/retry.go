@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/op"
 )
 
 // maxRetries bounds the retry queue.
@@ -13,7 +14,7 @@ const maxRetries = 100_000
 
 // A retry is a failed refund of n events or, if limit is nil, a failed settlement of hold id.
 type retry struct {
-	id   HoldID
+	id   op.HoldID
 	hash uint64
 	n    int64
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/op"
 	"github.com/stint-go/stint/internal/table"
 )
 
@@ -13,71 +14,56 @@ import (
 // holds without the backend.
 const recoveryMargin = int64(2 * time.Second)
 
-// decideSlots performs an OpHold or OpPeek of a concurrency limit.
+// decideSlots performs a hold or a peek of a concurrency limit.
 //
 // Slots have no pending writes, which could outlive their holds. Instead, while a key has a hold
 // that the backend may lack, a request must fit the engine's holds too.
-func (l *Limit) decideSlots(ctx context.Context, req Request) (res Result, err error) {
-	if err := ctx.Err(); err != nil {
-		return res, err
-	}
-	c, e, p := l.c, l.c.cfg.Engine, l.policyFor(req.Hash, l.c.cfg.Now())
+func (l *Limit) decideSlots(ctx context.Context, req *op.Request, res *op.Result) (err error) {
+	c, now := l.c, l.c.x.Now()
+	p, holds := l.policyFor(req.Hash, now), req.Consumes() > 0
 	ctx = context.WithoutCancel(ctx) // an abandoned call would occupy a slot until its TTL
+	*res = op.Result{}
 	failure := ErrCircuitOpen
-	if res.At = c.cfg.Now(); c.available() && (!p.constant || p.def.Kind == table.Unlimited && req.consumes() > 0) {
-		failure = l.decideInBackend(ctx, &p, &req, &res)
+	if !p.constant || p.def.Kind == table.Unlimited && holds { // the override may end before the hold
+		failure = l.decideInBackend(ctx, now, &p, req, res)
 	}
-	n := req.consumes()
-	stored := n > 0 && (res.OK || outcomeUnknown(failure))
-	c.cfg.WithEngine(func(now int64) {
-		if p.constant {
-			if res.setFromTable(p.def, n, e.PeekSlots(now, l.handle, req.Hash, req.N)); !res.OK {
-				l.handle.CountDenial(n)
-			}
-		} else if failure != nil {
-			l.fallbackSlots(&p, &req, now, &res)
-		} else if at := c.lastFailure.Load(); res.OK && at != neverFailed && e.SlotsHeldSince(now, l.handle, req.Hash, at+recoveryMargin) {
-			r := e.PeekSlots(now, l.handle, req.Hash, req.N)
-			if res.Remaining = min(res.Remaining, r.Remaining-n); !r.OK {
-				res.setFromTable(l.handle.Def(), n, r)
-				l.handle.CountDenial(n)
-			}
-		}
-		if res.OK && n > 0 {
-			err = e.RecordSlots(now, l.handle, req.Hash, req.Hold.Number, n, now+int64(req.TTL))
-		}
-	})
+	stored := holds && (failure == nil && res.OK || outcomeUnknown(failure))
+	switch {
+	case p.constant:
+		err = c.x.Do(req, res)
+	case failure != nil:
+		err = l.fallback.Decide(c.retryAfter(), req, res)
+	case res.OK:
+		err = l.confirmSlots(req, res)
+	}
 	switch { // if these fail, the hold expires in the backend
 	case !stored || res.OK && err == nil:
 	case failure != nil:
-		_ = c.queueRetry(retry{id: req.Hold})
+		_ = c.queueRetry(retry{id: l.holdID(req)})
 	default:
-		_ = c.settleOrRetry(ctx, req.Hold, req.Hash, 0)
+		_ = c.settleOrRetry(ctx, l.holdID(req), req.Hash, 0)
 	}
-	return res, err
+	return err
 }
 
-// fallbackSlots decides req by the failure policy. The engine must be locked.
-func (l *Limit) fallbackSlots(p *Policy, req *Request, now int64, res *Result) {
-	e, n := l.c.cfg.Engine, req.consumes()
-	r := e.PeekSlots(now, l.handle, req.Hash, req.N)
-	switch _, banned := l.usage(req.Hash, now); {
-	case banned, r.RetryAfter == int64(forever):
-	case p.OnFailure == FailLocal:
-		r = e.PeekOwnSlots(now, l.handle, req.Hash, req.N)
-	case p.OnFailure == FailOpen:
-		r.OK, r.RetryAfter = true, 0
-	case p.OnFailure == FailClosed:
-		r = table.Result{RetryAfter: int64(l.c.retryAfter(now))}
+// confirmSlots records what the backend has allowed, unless holds that it may lack leave no room.
+func (l *Limit) confirmSlots(req *op.Request, res *op.Result) (err error) {
+	x := l.c.x
+	now := x.LockEngine()
+	defer x.UnlockEngine()
+	failedAt := l.c.lastFailure.Load()
+	if failedAt != neverFailed && x.Engine.SlotsHeldSince(now, l.handle, req.Hash, failedAt+recoveryMargin) {
+		r := x.Peek(now, req, req.N)
+		if !r.OK {
+			x.Deny(now, req, r, res)
+			return nil
+		}
+		res.Remaining = min(res.Remaining, r.Remaining-req.Consumes())
 	}
-	if r.OK {
-		r.Remaining = max(r.Remaining-n, 0)
-	} else if p.OnFailure == FailPeers { // Stats adds the denials of the other policies
-		l.handle.CountDenial(n)
+	if req.Consumes() > 0 {
+		_, err = x.Grant(now, req, res)
 	}
-	l.byFallback[p.OnFailure].add(r.OK, n)
-	res.setFromTable(l.handle.Def(), n, r)
-	res.Source = SourceFallback
+	return err
 }
 
 // Renew calls renew, which renews a hold in the backend, through the circuit breaker. If the

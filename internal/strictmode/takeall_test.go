@@ -5,8 +5,14 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/local"
+	"github.com/stint-go/stint/internal/op"
 	"github.com/stint-go/stint/internal/table"
 )
+
+type stoppedClock struct{ local.Host }
+
+func (stoppedClock) Now() int64 { return 0 }
 
 // If another take uses the headroom after TakeAll has peeked, the backend must decide, and
 // until then nothing may be consumed or counted.
@@ -23,24 +29,23 @@ func TestNearWithConcurrentTake(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tab := table.New(table.Config{MaxKeys: 10_000, MaxLimits: 2})
-			c := New(Config{Backend: struct{ Backend }{}, Table: tab, Now: func() int64 { return 0 }})
+			c := New(Config{Backend: struct{ Backend }{}, Executor: &local.Executor{Host: stoppedClock{}, Table: tab}})
 			define := func(name string, p Policy) *Limit {
 				def := table.Def{Kind: table.Bucket, Bucket: bucket.New(100, int64(time.Hour), 100), Shared: true, Strict: p.Strict}
 				handle, err := tab.Define(name, def)
 				if err != nil {
 					t.Fatal(err)
 				}
-				l := c.Bind(handle)
-				l.SetPolicy(p, nil)
+				l := c.Bind(handle, nil)
+				l.SetPolicy(p)
 				return l
 			}
-			take := func(l *Limit, n int64) Take {
-				return Take{Limit: l, Request: Request{Key: "ann", Hash: l.handle.Hash("ann"), N: n}}
+			take := func(l *Limit, route op.Route, n, total int64) op.Item {
+				return op.Item{Req: op.Request{Limit: l.handle, Key: "ann", Hash: l.handle.Hash("ann"), N: n}, Route: route, Total: total}
 			}
 			strict, shared := define("strict", Policy{Strict: true, Burst: 100, Near: 0.5}), define("shared", Policy{})
-			m := multiTake{c: c, takes: []Take{take(strict, 1), take(shared, 1), take(strict, 2)}}
-			m.prepare()
-			m.peek()
+			items := []op.Item{take(strict, op.Store, 1, 1), take(shared, op.Memory, 1, 1), take(strict, op.Store, 2, 3)}
+			m := c.newMultiTake(items, func(int) *Limit { return strict })
 			tab.Take(strict.handle, strict.handle.Hash("ann"), 0, tc.concurrent)
 			if ok, decided := m.decideNear(); ok != tc.decided || decided != tc.decided {
 				t.Errorf("decideNear() = %v, %v, want both %v", ok, decided, tc.decided)

@@ -45,6 +45,20 @@ type Def struct {
 	Slots  bool            // open holds count against the Window's events; for the caller only
 }
 
+// Extent returns the capacity of d and how long that much usage counts, in nanoseconds. Both are 0
+// if d is unlimited or blocked.
+func (d *Def) Extent() (events, nanos int64) {
+	switch d.Kind {
+	case Bucket:
+		return d.Bucket.Burst(), d.Bucket.DebtStale()
+	case Window:
+		return d.Window.Events(), d.Window.Memory()
+	case Log:
+		return d.Log.Events(), d.Log.Per()
+	}
+	return 0, 0
+}
+
 // Limit is a handle to a limit. It stays valid for the life of the table, across
 // redefinitions.
 type Limit struct {

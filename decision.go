@@ -1,0 +1,90 @@
+package stint
+
+import (
+	"math"
+	"time"
+
+	"github.com/stint-go/stint/internal/op"
+	"github.com/stint-go/stint/internal/table"
+)
+
+// Never is the RetryAfter of a take that waiting cannot help, such as one that exceeds the
+// limit's capacity. It is the largest Duration, so adding to it overflows.
+const Never = time.Duration(math.MaxInt64)
+
+// A Decision is the result of a take. The zero Decision is a denial.
+type Decision struct {
+	// OK reports whether the events are allowed. A denial consumes nothing.
+	OK bool
+	// Banned reports whether the take was denied because the key is banned.
+	Banned bool
+	// Limit is the name of the limit that decided, or its text if it has no
+	// name.
+	Limit string
+	// Remaining is the number of events that could be taken now, from 0 to the burst.
+	// It can drop between takes as usage arrives from peers.
+	Remaining int64
+	// RetryAfter is zero if OK. Otherwise it is the positive time until the same take
+	// would be allowed, assuming no other takes, or [Never]. It includes repaying any
+	// debt. For windows it can be up to 5% short while node clocks converge.
+	RetryAfter time.Duration
+	// ResetAfter is the time until the full budget is available, assuming no other takes.
+	ResetAfter time.Duration
+	// Delay is how long the caller must wait before acting on an allowed take. Only
+	// leaky buckets and reservations set it.
+	Delay time.Duration
+	// Source identifies the count that the decision was based on.
+	Source Source
+}
+
+// set fills d from the result of an operation.
+func (d *Decision) set(s *limitState, res *op.Result) {
+	d.OK, d.Banned, d.Limit, d.Remaining, d.Source = res.OK, res.Banned, s.name, res.Remaining, Source(res.Source)
+	d.RetryAfter, d.ResetAfter, d.Delay = time.Duration(res.RetryAfter), time.Duration(res.ResetAfter), time.Duration(res.Delay)
+}
+
+// fill is set for the fast paths, which handle Banned and Delay themselves. It must stay small
+// enough to inline.
+func (d *Decision) fill(s *limitState, def *table.Def, r table.Result) {
+	d.OK = r.OK
+	d.Limit = s.name
+	d.Remaining = r.Remaining
+	d.RetryAfter = time.Duration(r.RetryAfter)
+	d.ResetAfter = time.Duration(r.ResetAfter)
+	d.Source = SourceLocal
+	if def.Shared {
+		d.Source = SourceShared
+	}
+}
+
+// A Source identifies the count that a [Decision] was based on.
+type Source uint8
+
+const (
+	// SourceLocal is this node's own count.
+	SourceLocal Source = iota
+	// SourceShared is this node's count plus the usage replicated from its peers, if any.
+	// A strict limit reports it below [Limit.Near] and for bans that the node knows.
+	SourceShared
+	// SourceStrict is the strict store.
+	SourceStrict
+	// SourceFallback is the [Limit.OnFailure] policy, applied because the store or the key's
+	// owner failed.
+	SourceFallback
+	// SourceOwner is the count of the key's owner or, for a denial, this node's replica of it.
+	SourceOwner
+)
+
+var sourceNames = [...]string{"local", "shared", "strict", "fallback", "owner"}
+
+// String returns "local", "shared", "strict", "fallback" or "owner".
+func (s Source) String() string { return wordOf("source", sourceNames[:], s) }
+
+// MarshalText returns the name of s, or an error if s is not a defined Source.
+func (s Source) MarshalText() ([]byte, error) { return marshalWord("source", sourceNames[:], s) }
+
+// UnmarshalText accepts the names that [Source.String] returns.
+func (s *Source) UnmarshalText(text []byte) (err error) {
+	*s, err = parseWord[Source]("source", sourceNames[:], string(text))
+	return err
+}

@@ -1,0 +1,97 @@
+package stint
+
+import (
+	"context"
+	"math"
+	"sync/atomic"
+
+	"github.com/stint-go/stint/internal/op"
+)
+
+// A Reservation is a take that can be canceled. If OK is true, the caller may act after Delay.
+type Reservation struct {
+	Decision
+	limiter  *Limiter
+	req      op.Request
+	receipt  op.Receipt
+	actAt    int64  // when Delay ends
+	resets   uint64 // Limit.Resets before the take
+	canceled atomic.Bool
+}
+
+// Reserve is [Limiter.Take] with the option to cancel, and returns the same errors.
+//
+// In [Local], [Strict] and [Owner] mode, a bucket lends future events: if n fits the burst,
+// the reservation is OK and Delay says when to act. In [Shared] mode it is OK only if Take
+// would be, because loans on many nodes could not be replicated in time.
+func (l *Limiter) Reserve(ctx context.Context, key string, n int64) (*Reservation, error) {
+	if err := l.check(n); err != nil {
+		return nil, err
+	}
+	r := &Reservation{limiter: l, req: l.request(op.Reserve, key, n), resets: l.state.table.Resets()}
+	var res op.Result
+	if err := l.decide(ctx, &r.req, &res, &r.Decision); err != nil {
+		return nil, err
+	}
+	r.receipt, r.actAt = res.Receipt, l.node.now()+res.Delay
+	if r.Remaining == math.MaxInt64 {
+		r.req.N = 0 // the key is unlimited, so there is nothing to refund
+	}
+	return r, nil
+}
+
+// Cancel refunds the reserved events on every node. It does nothing if the reservation was
+// denied or already canceled. Events return to the window they came from, so canceling
+// does not add to a later window. A bucket refunds only what it cannot have refilled since
+// Delay ended. Nothing is refunded once a [Limiter.Reset] of the key has reached this node.
+func (r *Reservation) Cancel() {
+	if !r.OK || r.canceled.Swap(true) {
+		return
+	}
+	req := r.req
+	req.N -= req.Limit.RegainedFor(req.Hash, r.actAt, r.limiter.node.now(), 0)
+	if req.N > 0 && !req.Limit.ResetSince(req.Hash, r.resets) {
+		r.limiter.undo(context.Background(), req, r.receipt)
+	}
+}
+
+// undo refunds the events of an allowed request, even if ctx has ended. If an owner or the store
+// fails, they may stay consumed.
+func (l *Limiter) undo(ctx context.Context, req op.Request, receipt op.Receipt) {
+	req.Kind, req.Receipt = op.Undo, &receipt
+	_ = l.do(context.WithoutCancel(ctx), &req, new(op.Result))
+}
+
+// Return refunds up to n unused events to key on every node, and returns how many. It never
+// refunds more than the key's known usage, and for windows only usage in the current one.
+// Takes that overflowed a full table (see [Stats.Overflowed]) cannot be refunded. To refund
+// one specific take, use [Limiter.Reserve].
+//
+// It returns the errors of [Limiter.Take], or a [*StoreError] if a strict store fails. If a key's
+// [Owner] is unreachable, the refund is made as in [Shared] mode. If it may have received the
+// request, Return returns an error rather than refund twice.
+func (l *Limiter) Return(ctx context.Context, key string, n int64) (int64, error) {
+	if err := l.check(n); err != nil {
+		return 0, err
+	}
+	return l.refund(ctx, l.request(op.Return, key, n))
+}
+
+// Reset refunds all of key's known usage on every node, and returns the amount. Usage that
+// has not yet reached this node stays consumed. Events that several nodes reset
+// concurrently are refunded once. Errors are as for [Limiter.Return].
+func (l *Limiter) Reset(ctx context.Context, key string) (int64, error) {
+	if l.err != nil {
+		return 0, l.err
+	}
+	if l.state.table.Def().Slots {
+		return l.resetSlots(ctx, key)
+	}
+	return l.refund(ctx, l.request(op.Reset, key, 0))
+}
+
+func (l *Limiter) refund(ctx context.Context, req op.Request) (int64, error) {
+	var res op.Result
+	err := l.do(ctx, &req, &res)
+	return res.Refunded, err
+}

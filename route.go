@@ -1,0 +1,199 @@
+package stint
+
+import (
+	"context"
+
+	"github.com/stint-go/stint/internal/fallback"
+	"github.com/stint-go/stint/internal/op"
+	"github.com/stint-go/stint/internal/ownermode"
+	"github.com/stint-go/stint/internal/strictmode"
+	"github.com/stint-go/stint/internal/table"
+)
+
+// A mode only chooses where an operation runs. Apart from the fast paths of Limiter.take and
+// Node.takeAllFast, only the functions in this file test it.
+
+// usesStore reports whether operations go through package strictmode, given the active definition.
+// A paused limit has no mode, but its keys' usage stays in the store, and overrides still add to it.
+func (s *limitState) usesStore(def *table.Def) bool {
+	return def.Strict || def.Kind >= table.Unlimited && s.pausedInStore()
+}
+
+func (s *limitState) pausedInStore() bool { return s.strict != nil && s.strict.Paused() }
+
+// route returns where the limit's operations run.
+func (s *limitState) route() op.Route {
+	switch {
+	case s.usesStore(s.table.Def()):
+		return op.Store
+	case s.owned.Load():
+		return op.Owner
+	}
+	return op.Memory
+}
+
+// request returns a request for n events of key.
+func (l *Limiter) request(kind op.Kind, key string, n int64) op.Request {
+	return op.Request{Kind: kind, Limit: l.state.table, Key: key, Hash: l.state.table.Hash(key), N: n}
+}
+
+// do performs req and fills res. It switches over concrete types, because pointers that are passed
+// through an interface escape to the heap.
+func (l *Limiter) do(ctx context.Context, req *op.Request, res *op.Result) (err error) {
+	s := l.state
+	route := s.route()
+	switch {
+	case req.Kind == op.Undo: // the mode may have changed
+		route = req.Receipt.Route
+	case req.Kind == op.Ban && s.strict != nil && s.table.UsageBase().Strict: // also while slots are paused
+		route = op.Store
+	case req.Kind == op.Reserve && route == op.Memory && s.table.Def().Shared: // loans on many nodes would add up
+		req.Kind = op.Take
+	}
+	switch route {
+	case op.Memory:
+		return l.node.local.Do(req, res)
+	case op.Owner:
+		err = s.owner.Load().Do(ctx, req, res)
+	case op.Store:
+		err = publicError(s.strict.Do(ctx, req, res))
+	}
+	if err == nil || res.Refunded > 0 {
+		l.account(route, req, res)
+	}
+	return err
+}
+
+// account adds an operation that did not run in memory alone to the statistics by source and to the
+// count of [FailLocal].
+func (l *Limiter) account(route op.Route, req *op.Request, res *op.Result) {
+	s := l.state
+	s.fallback.Observe(req, res)
+	allowed, n := res.OK, req.Consumes()
+	if req.Kind == op.Charge {
+		allowed, n = true, req.N
+	} else if !allowed {
+		n = req.Denies()
+	}
+	switch res.Source {
+	case op.SourceStrict:
+		s.byStore.add(allowed, n)
+	case op.SourceFallback:
+		s.byFallback.add(allowed, n)
+		l.node.fallbacks[route][s.fallback.Policy()].add(allowed, n)
+	}
+}
+
+// denies reports whether peek, a result from this node's table, is a final denial of req. If so, it
+// counts the denial.
+func (s *limitState) denies(route op.Route, now int64, req *op.Request, peek table.Result) bool {
+	switch {
+	case route == op.Owner:
+		return s.owner.Load().Denies(now, req, peek)
+	case route == op.Store:
+		return s.strict.Denies(now, req, peek)
+	case !peek.OK:
+		s.table.CountDenial(req.Denies())
+	}
+	return !peek.OK
+}
+
+// takeItems performs all items or none: first at the owners, and then in the store and in memory. If
+// it reports false, the caller must undo the items that are Taken.
+func (n *Node) takeItems(ctx context.Context, limiters []*Limiter, items []op.Item) (ok bool, err error) {
+	var uses [op.Store + 1]bool
+	for i := range items {
+		uses[items[i].Route] = true
+	}
+	if uses[op.Owner] || uses[op.Store] {
+		if err := ctx.Err(); err != nil || !n.peekItems(limiters, items) {
+			return false, err
+		}
+	}
+	if uses[op.Owner] {
+		ok, err = n.owner.TakeAll(ctx, items, func(i int) *ownermode.Limit { return limiters[i].state.owner.Load() })
+		if !ok {
+			return false, err
+		}
+	}
+	if uses[op.Store] {
+		return n.strict.TakeAll(ctx, items, func(i int) *strictmode.Limit { return limiters[i].state.strict })
+	}
+	return n.local.TakeAll(n.now(), items), nil
+}
+
+// estimate is a peek for a waiter, whose wait may be estimated too short but not too long. It spares
+// the request to an owner if this node's replica has room.
+func (l *Limiter) estimate(ctx context.Context, req *op.Request, n int64) (res op.Result, err error) {
+	peek := req.Peek(n)
+	if l.state.route() == op.Owner {
+		if err := l.node.local.Do(&peek, &res); err != nil || res.OK {
+			return res, err
+		}
+	}
+	err = l.do(ctx, &peek, &res)
+	return res, err
+}
+
+// takesTurns reports whether waiters on different nodes must coordinate by time slots, because no
+// owner or store orders them.
+func (l *Limiter) takesTurns() bool {
+	return l.state.route() == op.Memory && l.state.table.Def().Shared && l.node.table.Nodes() > 1
+}
+
+// beforeOverride lets the store apply earlier changes, which the key's history is about to lose.
+func (l *Limiter) beforeOverride(ctx context.Context, key string, hash uint64) {
+	if l.state.route() == op.Store && l.node.keyHistory(l.state, hash).Earlier != nil {
+		l.state.strict.OverrideChanged(ctx, key, hash)
+	}
+}
+
+// overrideChanged informs the key's owner or the store. If that fails, they catch up later.
+func (l *Limiter) overrideChanged(ctx context.Context, key string, hash uint64) {
+	s := l.state
+	s.fallback.OverrideChanged(key)
+	switch s.route() {
+	case op.Owner:
+		s.owner.Load().OverrideChanged(ctx, key, hash)
+	case op.Store:
+		s.strict.OverrideChanged(ctx, key, hash)
+	}
+}
+
+// settleAtOwner forwards a settlement, unless the hold is known to be of another mode.
+func (n *Node) settleAtOwner(ctx context.Context, id op.HoldID, actual int64) (done bool, err error) {
+	if !n.owner.Active() {
+		return false, nil
+	}
+	n.mu.Lock()
+	limit := n.engine.HeldBy(id.Maker, id.Number)
+	n.mu.Unlock()
+	if s := n.limits.withHandle(n.table.Lookup(limit)); s != nil && s.route() != op.Owner {
+		return false, nil
+	}
+	return n.owner.Settle(ctx, id, actual)
+}
+
+// setRoute directs the operations of s to the mode of l, which has its defaults applied. own is the
+// count of FailLocal, or nil.
+func (n *Node) setRoute(s *limitState, l Limit, own *table.Limit) {
+	if !s.table.Paused() { // keys with an override keep the policy of a paused limit
+		s.fallback.SetPolicy(fallback.Policy(l.OnFailure), own)
+	}
+	if l.Mode == Owner {
+		s.owner.Store(n.owner.Define(s.table, l.replicatedText(), s.fallback))
+	}
+	s.owned.Store(l.Mode == Owner)
+	s.current.Store(&l)
+	if n.store == nil {
+		return
+	}
+	l = l.WithName(s.name)
+	if n.store.observer != nil && l.Mode == Strict {
+		n.store.observer.ObserveLimit(l)
+	}
+	s.strict.SetPolicy(strictmode.Policy{
+		Burst: l.Burst, Near: l.Near, Strict: l.Mode == Strict, Spec: l,
+		KeySpec: func(hash uint64) any { return n.storeLimit(s, hash) },
+	})
+}
