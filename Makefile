@@ -11,7 +11,7 @@ BENCHTIME  ?= 200ms
 TARGETS    ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 
 # These packages start no goroutines, so the race detector would only slow their tests down.
-SEQUENTIAL := bucket window gossip internal/sim
+SEQUENTIAL := bucket window gossip internal/testkit/sim
 
 # One test runs the Dockerfile's build. With its flags throughout, each package is compiled once.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
@@ -90,9 +90,9 @@ bench-compare: ## compare benchmarks BENCH of PKG with revision BASE, in COUNT i
 
 .PHONY: soak
 soak: net redis ## run the simulator and the differential test on new seeds, then processes under random faults, each for SOAKTIME
-	@for dir in ./internal/sim ./test/differential ./cmd/stint; do \
+	@for dir in ./internal/testkit/sim ./test/differential ./cmd/stint; do \
 		$(GO) test -list '^TestSoak$$' $$dir | grep -q '^TestSoak' || { echo "$$dir has no TestSoak"; exit 1; }; done
-	STINT_SOAK=$(SOAKTIME) $(GO) test -run '^TestSoak$$' -count 1 -timeout 0 -v ./internal/sim
+	STINT_SOAK=$(SOAKTIME) $(GO) test -run '^TestSoak$$' -count 1 -timeout 0 -v ./internal/testkit/sim
 	STINT_SOAK=$(SOAKTIME) $(GO) test -run '^TestSoak$$' -count 1 -timeout 0 -v ./test/differential
 	STINT_SOAK=$(SOAKTIME) $(GO) test -run '^TestSoak$$' -count 1 -timeout 0 -v ./cmd/stint
 

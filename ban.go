@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stint-go/stint/internal/op"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // ErrTooManyBans is returned when the number of bans would exceed a quarter of

@@ -10,7 +10,7 @@ import (
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/cluster/memnet"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 

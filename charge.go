@@ -3,7 +3,7 @@ package stint
 import (
 	"context"
 
-	"github.com/stint-go/stint/internal/op"
+	"github.com/stint-go/stint/internal/engine/op"
 )
 
 // Charge records n events that have already happened, even if they exceed the limit or the key is

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/cluster"
-	"github.com/stint-go/stint/internal/statefile"
+	"github.com/stint-go/stint/internal/engine/persist/statefile"
 	"github.com/stint-go/stint/internal/validate"
 )
 

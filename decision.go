@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/stint-go/stint/internal/op"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // Never is the RetryAfter of a take that waiting cannot help, such as one that exceeds the

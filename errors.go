@@ -3,7 +3,7 @@ package stint
 import (
 	"errors"
 
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // Errors that callers can test for with [errors.Is]. A denied take is not an error: it

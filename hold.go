@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/internal/engine"
-	"github.com/stint-go/stint/internal/op"
-	"github.com/stint-go/stint/internal/strictmode"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/strictmode"
 )
 
 // Errors returned for holds.

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/fallback"
-	"github.com/stint-go/stint/internal/op"
-	"github.com/stint-go/stint/internal/strictmode"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/fallback"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/strictmode"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // case 13: node time is monotonic, so changing the wall clock does not affect it. The wall
@@ -38,8 +38,8 @@ func TestOnlyTheMonotonicClock(t *testing.T) {
 
 	reads := make(map[string]int)
 	for _, dir := range []string{
-		".", "bucket", "window", "gossip", "internal/table", "internal/engine",
-		"internal/local", "internal/fallback", "internal/ownermode", "internal/strictmode", "internal/persist", "internal/sample", "internal/waitq",
+		".", "bucket", "window", "gossip", "internal/engine/table", "internal/engine",
+		"internal/engine/local", "internal/engine/fallback", "internal/engine/ownermode", "internal/engine/strictmode", "internal/engine/persist", "internal/engine/sample", "internal/engine/waitq",
 	} {
 		files, err := os.ReadDir(dir)
 		if err != nil {

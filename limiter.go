@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/stint-go/stint/internal/local"
-	"github.com/stint-go/stint/internal/op"
+	"github.com/stint-go/stint/internal/engine/local"
+	"github.com/stint-go/stint/internal/engine/op"
 )
 
 // A Limiter is a limit bound to a node, which saves a lookup on every take. It follows the

@@ -15,8 +15,8 @@ import (
 
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine"
-	"github.com/stint-go/stint/internal/local"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/local"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // ErrTooManyOverrides is returned when a new override would exceed [Config.MaxOverrides].

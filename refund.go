@@ -5,7 +5,7 @@ import (
 	"math"
 	"sync/atomic"
 
-	"github.com/stint-go/stint/internal/op"
+	"github.com/stint-go/stint/internal/engine/op"
 )
 
 // A Reservation is a take that can be canceled. If OK is true, the caller may act after Delay.

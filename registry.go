@@ -11,10 +11,10 @@ import (
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/fallback"
-	"github.com/stint-go/stint/internal/ownermode"
-	"github.com/stint-go/stint/internal/strictmode"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/fallback"
+	"github.com/stint-go/stint/internal/engine/ownermode"
+	"github.com/stint-go/stint/internal/engine/strictmode"
+	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/window"
 )
 

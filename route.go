@@ -3,11 +3,11 @@ package stint
 import (
 	"context"
 
-	"github.com/stint-go/stint/internal/fallback"
-	"github.com/stint-go/stint/internal/op"
-	"github.com/stint-go/stint/internal/ownermode"
-	"github.com/stint-go/stint/internal/strictmode"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/fallback"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/ownermode"
+	"github.com/stint-go/stint/internal/engine/strictmode"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // A mode only chooses where an operation runs. Apart from the fast paths of Limiter.take and

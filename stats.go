@@ -7,10 +7,10 @@ import (
 
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/op"
-	"github.com/stint-go/stint/internal/sample"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/sample"
+	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
-	"github.com/stint-go/stint/internal/table"
 	"github.com/stint-go/stint/internal/totals"
 )
 

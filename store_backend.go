@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stint-go/stint/internal/op"
-	"github.com/stint-go/stint/internal/strictmode"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/strictmode"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // openStore connects the node to Config.Strict.

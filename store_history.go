@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stint-go/stint/internal/engine/strictmode"
+	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
-	"github.com/stint-go/stint/internal/strictmode"
-	"github.com/stint-go/stint/internal/table"
 )
 
 // storeLimit returns the limit under which a store counts a key. If the key is unlimited or

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/stint-go/stint/internal/local"
-	"github.com/stint-go/stint/internal/op"
+	"github.com/stint-go/stint/internal/engine/local"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
-	"github.com/stint-go/stint/internal/table"
 )
 
 // A Take is one request in [Node.TakeAll]: N events for a key under a limit.

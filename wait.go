@@ -7,10 +7,10 @@ import (
 	"math/bits"
 	"time"
 
-	"github.com/stint-go/stint/internal/op"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/engine/waitq"
 	"github.com/stint-go/stint/internal/saturate"
-	"github.com/stint-go/stint/internal/table"
-	"github.com/stint-go/stint/internal/waitq"
 )
 
 var (

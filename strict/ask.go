@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/strictmode"
+	"github.com/stint-go/stint/internal/engine/strictmode"
 )
 
 // verb is a script operation. The first four equal the stint.StoreVerb values.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/engine/strictmode"
 	"github.com/stint-go/stint/internal/saturate"
-	"github.com/stint-go/stint/internal/strictmode"
 )
 
 // Decide implements [stint.Store]. Requests for the same limit and key are added together, and

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/strictmode"
+	"github.com/stint-go/stint/internal/engine/strictmode"
 )
 
 // Return implements [stint.Store].

@@ -2,8 +2,8 @@ package engine
 
 import (
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
-	"github.com/stint-go/stint/internal/table"
 )
 
 // A backlog counts as of when it happened. Its origin keeps it in time slices, and the receiver

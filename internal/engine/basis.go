@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // Basis is what later decisions depend on besides a snapshot's rows, holds and overrides. Older

@@ -3,8 +3,8 @@ package engine
 import (
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
-	"github.com/stint-go/stint/internal/table"
 )
 
 // chargeLabel marks the record of a charge, whose debt counts in full however late it arrives.

@@ -17,9 +17,9 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/ownership"
+	"github.com/stint-go/stint/internal/engine/ownership"
+	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/rolling"
-	"github.com/stint-go/stint/internal/table"
 	"github.com/stint-go/stint/internal/validate"
 	"github.com/stint-go/stint/window"
 )

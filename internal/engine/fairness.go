@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
-	"github.com/stint-go/stint/internal/table"
 )
 
 // Copies of a bucket differ by network delay and clock drift until it is full again. Under overload

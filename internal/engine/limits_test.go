@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/validate"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // mismatchLogInterval is the minimum time between mismatch warnings, of which a rollout

@@ -2,7 +2,7 @@ package engine
 
 import (
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // Takes commute, but conversions and refunds do not. A peer applies a batch by kind of update, so

@@ -6,8 +6,8 @@ import (
 	"math"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
-	"github.com/stint-go/stint/internal/table"
 )
 
 // ErrTooManyOverrides means that gossip.Config.MaxOverrides is reached.

@@ -4,9 +4,9 @@ import (
 	"math"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/rolling"
 	"github.com/stint-go/stint/internal/saturate"
-	"github.com/stint-go/stint/internal/table"
 )
 
 // peerUsage tracks the deltas received from one peer.

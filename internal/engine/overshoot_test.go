@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint/bucket"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 func TestBoundCountsThePeersInTouch(t *testing.T) {

@@ -2,7 +2,7 @@ package engine
 
 import (
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/ownership"
+	"github.com/stint-go/stint/internal/engine/ownership"
 )
 
 // Owners returns the gate that routes keys in mode owner. Its view changes only during calls to

@@ -3,7 +3,7 @@ package engine
 import (
 	"testing"
 
-	"github.com/stint-go/stint/internal/ownership"
+	"github.com/stint-go/stint/internal/engine/ownership"
 )
 
 func (n *node) owns(hash uint64) bool {

@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // Ban denies all takes of a key until the given time, on every node if the limit is shared. A

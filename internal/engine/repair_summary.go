@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // A routine comparison divides its chunks into cells of about keysPerCell keys and sends one sum

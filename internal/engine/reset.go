@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
-	"github.com/stint-go/stint/internal/table"
 )
 
 // Reset refunds all of a key's known usage and returns the amount. It logs the refund with a

@@ -2,7 +2,7 @@ package engine
 
 import (
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // retention returns how long usage of a limit stays relevant to an unreachable peer: until its

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // Part describes a range of chunks in a state file: how much of each log they include, and the

@@ -19,42 +19,45 @@ var stint = architecture{
 	layers: map[string]int{
 		"internal/saturate": -1, "internal/validate": -1, "internal/expiry": -1, "internal/rolling": -1, "internal/escape": -1,
 
-		"bucket": 0, "window": 0, "gossip": 0, "internal/heavy": 0,
+		"bucket": 0, "window": 0, "gossip": 0,
 
-		"cluster": 1, "internal/table": 1, "internal/statefile": 1, "internal/sample": 1, "internal/waitq": 1,
-		"internal/quantity": 1, "internal/ownership": 1, "docs/picture": 1, "internal/testkit": 1,
+		"cluster": 1, "internal/engine/table": 1, "internal/engine/persist/statefile": 1, "internal/engine/sample": 1, "internal/engine/waitq": 1,
+		"internal/quantity": 1, "internal/engine/ownership": 1, "docs/picture": 1, "internal/testkit": 1,
 		"internal/security": 1, "internal/daemon/socket": 1, "internal/testkit/tlstest": 1,
-		"internal/breaker": 1, "internal/latency": 1, "internal/keyrate": 1, "internal/filewatch": 1, "internal/yamlfile": 1, "internal/totals": 1,
+		"internal/engine/breaker": 1, "internal/engine/latency": 1, "internal/keyrate": 1, "internal/filewatch": 1, "internal/yamlfile": 1, "internal/totals": 1,
 
-		"internal/forward": 2, "cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
+		"internal/engine/op": 2, "internal/engine/forward": 2, "cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
 
-		"internal/strictmode": 3, "internal/persist": 3,
+		"internal/engine/local": 3, "internal/engine/persist": 3,
 
-		"internal/ownermode": 4,
+		"internal/engine/fallback": 4,
 
-		".": 5, "internal/sim": 5,
+		// The modes share a layer, so neither can import the other.
+		"internal/engine/ownermode": 5, "internal/engine/strictmode": 5,
 
-		"internal/api": 6, "internal/backoff": 6,
+		".": 6, "internal/testkit/sim": 6,
 
-		"httplimit": 7, "xrate": 7, "client": 7, "strict": 7, "metrics": 7, "internal/arrivals": 7,
-		"internal/testkit/takertest": 7, "internal/testkit/nodetest": 7,
+		"internal/api": 7, "internal/backoff": 7,
 
-		"rules": 8, "grpclimit": 8,
+		"httplimit": 8, "xrate": 8, "client": 8, "strict": 8, "metrics": 8, "internal/arrivals": 8,
+		"internal/testkit/takertest": 8, "internal/testkit/nodetest": 8,
 
-		"envoy": 9,
+		"rules": 9, "grpclimit": 9,
 
-		"internal/daemon": 10, "internal/daemon/load": 10, "internal/testkit/fleet": 10, "internal/daemon/rlserver": 10,
+		"envoy": 10,
 
-		"internal/daemon/server": 11, "statuspage": 11,
+		"internal/daemon": 11, "internal/daemon/load": 11, "internal/testkit/fleet": 11, "internal/daemon/rlserver": 11,
 
-		"cmd/stint": 12,
+		"internal/daemon/server": 12, "statuspage": 12,
 
-		"deploy": 13, "test/arch": 13, "test/cluster": 13, "test/compat": 13, "test/perf": 13,
-		"test/differential": 13, "test/owner": 13, "test/security": 13, "test/strict": 13,
+		"cmd/stint": 13,
+
+		"deploy": 14, "test/arch": 14, "test/cluster": 14, "test/compat": 14, "test/perf": 14,
+		"test/differential": 14, "test/modes": 14, "test/owner": 14, "test/security": 14, "test/strict": 14,
 	},
 	owners: map[string][]string{
 		"github.com/hashicorp/memberlist":     {"cluster"},
-		"golang.org/x/time":                   {"xrate", "envoy", "httplimit", "internal/engine", "internal/strictmode", "internal/daemon", "internal/daemon/load"},
+		"golang.org/x/time":                   {"xrate", "envoy", "httplimit", "internal/engine", "internal/engine/strictmode", "internal/daemon", "internal/daemon/load"},
 		"github.com/vmihailenco/msgpack":      {"gossip"},
 		"github.com/spf13/cobra":              {"cmd/stint"},
 		"github.com/spf13/pflag":              {"cmd/stint"},
@@ -63,7 +66,7 @@ var stint = architecture{
 		"github.com/segmentio/encoding":       {"internal/daemon"},
 		"go.yaml.in/yaml":                     {"rules", "envoy", "internal/yamlfile", "deploy"},
 		"github.com/fsnotify/fsnotify":        {"internal/filewatch"},
-		"github.com/gofrs/flock":              {"internal/statefile"},
+		"github.com/gofrs/flock":              {"internal/engine/persist/statefile"},
 		"github.com/redis/rueidis":            {"strict"},
 
 		"google.golang.org/grpc":                    grpcUsers,
@@ -85,14 +88,14 @@ var stint = architecture{
 		"After", "AfterFunc", "LoadLocation", "Local", "NewTicker", "NewTimer", "Now", "Since", "Sleep", "Tick", "Until",
 	},
 	goroutines: []string{
-		"internal/forward", "internal/strictmode",
+		"internal/engine/forward", "internal/engine/strictmode",
 		".", "client", "envoy", "httplimit", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "internal/daemon", "internal/daemon/load", "internal/testkit/fleet",
 		"internal/daemon/rlserver", "internal/daemon/server",
 	},
 	locks: []string{
-		"internal/forward", "internal/latency", "internal/ownermode", "internal/keyrate", "internal/daemon",
-		"internal/strictmode", "internal/persist", "internal/sample", "internal/waitq", "internal/testkit/redistest", "internal/ownership",
-		".", "client", "envoy", "cluster", "cluster/memnet", "internal/table", "rules", "strict", "cmd/stint", "internal/daemon/load", "internal/testkit/fleet",
+		"internal/engine/forward", "internal/engine/latency", "internal/engine/ownermode", "internal/engine/fallback", "internal/keyrate", "internal/daemon",
+		"internal/engine/strictmode", "internal/engine/persist", "internal/engine/sample", "internal/engine/waitq", "internal/testkit/redistest", "internal/engine/ownership",
+		".", "client", "envoy", "cluster", "cluster/memnet", "internal/engine/table", "rules", "strict", "cmd/stint", "internal/daemon/load", "internal/testkit/fleet",
 		"internal/daemon/rlserver", "internal/daemon/server",
 	},
 }

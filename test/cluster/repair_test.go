@@ -12,7 +12,7 @@ import (
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/internal/engine"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 const (

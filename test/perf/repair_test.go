@@ -16,7 +16,7 @@ import (
 	"github.com/stint-go/stint/cluster/memnet"
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine"
-	"github.com/stint-go/stint/internal/table"
+	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/bench/internal/result"
-	"github.com/stint-go/stint/internal/sim"
+	"github.com/stint-go/stint/internal/testkit/sim"
 )
 
 // simulate has a hundred keys, each asked for twice what it has, on so many nodes in virtual

@@ -1,0 +1,204 @@
+package forward
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"runtime"
+	"time"
+
+	"github.com/stint-go/stint/cluster"
+	"github.com/stint-go/stint/internal/engine/breaker"
+)
+
+var errPeerClosing = errors.New("peer is shutting down")
+
+// run is the peer's goroutine. It dials at the start, when requests are waiting, and as the
+// probe of an open breaker: only a running process completes the handshake.
+func (p *peer) run() {
+	defer p.stop()
+	log := p.f.cfg.Logger.With("peer", fmt.Sprintf("%016x", p.id))
+	for open := false; ; {
+		started := p.f.now()
+		ctx, cancel := context.WithTimeout(p.ctx, max(breaker.ProbeTimeout, p.f.cfg.Timeout))
+		stream, err := p.f.cfg.Dial(ctx, p.id)
+		cancel()
+		if err == nil {
+			if open {
+				log.Info("owner reachable again: resuming forwarding")
+			}
+			open, err = false, p.use(stream)
+			started = p.f.now()
+		}
+		if p.ctx.Err() != nil || errors.Is(err, cluster.ErrNotMember) {
+			return
+		}
+		if err == nil {
+			continue
+		}
+		if p.failQueued(started, err) && !open {
+			open = true
+			log.Warn("owner unreachable: circuit breaker open, applying on_failure policies", "err", err)
+		}
+		if !p.awaitDial(open) {
+			return
+		}
+	}
+}
+
+// failQueued ends the unwritten requests and reports whether the breaker is open.
+func (p *peer) failQueued(started int64, cause error) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if cause != errPeerClosing {
+		p.failLocked(started)
+	}
+	p.removeLocked(0, len(p.pending), notSent(cause))
+	return p.breaker.State().Open()
+}
+
+// awaitDial waits for a reason to dial. It returns false if the peer is dropped first.
+func (p *peer) awaitDial(open bool) bool {
+	var probe <-chan time.Time
+	if open {
+		probe = time.After(breaker.ProbeInterval)
+	}
+	for {
+		select {
+		case <-p.ctx.Done():
+			return false
+		case <-probe:
+			return true
+		case <-p.wakeup:
+			if !open {
+				return true
+			}
+		}
+	}
+}
+
+func (p *peer) stop() {
+	p.cancel()
+	p.f.mu.Lock()
+	if p.f.peers[p.id] == p {
+		delete(p.f.peers, p.id)
+	}
+	p.f.mu.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stopped = true
+	p.timer.Stop()
+	p.removeLocked(0, len(p.pending), notSent(net.ErrClosed))
+}
+
+// use sends requests on a stream and closes it. It returns why the stream broke, or nil if it
+// was drained on purpose. No written request is pending afterwards.
+func (p *peer) use(stream *cluster.Stream) error {
+	p.mu.Lock()
+	p.conn, p.draining = stream, false
+	if p.breaker.State().Open() {
+		p.breaker.FinishProbe(p.f.now(), true)
+	}
+	p.mu.Unlock()
+	// Close must not wait for a frozen peer.
+	defer context.AfterFunc(p.f.ctx, func() { stream.SetDeadline(time.Now().Add(p.f.linger())) })()
+
+	var err error
+	broken := make(chan struct{})
+	go func() {
+		defer close(broken)
+		if err = p.readReplies(stream); err == errMalformed {
+			p.f.malformed.Add(1)
+		}
+		p.mu.Lock()
+		p.conn = nil
+		p.mu.Unlock()
+		stream.Close()
+	}()
+	drained := p.writeRequests(stream, broken) && p.drain(broken)
+	stream.Close()
+	<-broken
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err == errPeerClosing {
+		p.removeLocked(0, p.written, notSent(err))
+	} else {
+		p.removeLocked(0, p.written, unknown(err))
+	}
+	switch {
+	case p.breaker.State().Open():
+		return context.DeadlineExceeded // expire closed the stream
+	case drained:
+		return nil
+	}
+	return err
+}
+
+// writeRequests writes what callers have queued. It returns false when the stream breaks, and
+// true when it is no longer wanted.
+func (p *peer) writeRequests(stream *cluster.Stream, broken <-chan struct{}) bool {
+	for {
+		p.mu.Lock()
+		if p.writableLocked() {
+			p.writeLocked()
+		}
+		p.mu.Unlock()
+		select {
+		case <-p.wakeup:
+			runtime.Gosched() // let runnable callers add to this write
+		case <-broken:
+			return false
+		case <-stream.Outdated():
+			return true
+		case <-p.ctx.Done():
+			return true
+		}
+	}
+}
+
+// drain stops writing and reports whether all written requests were answered in time.
+func (p *peer) drain(broken <-chan struct{}) bool {
+	timeout := time.After(p.f.cfg.Timeout)
+	for {
+		p.mu.Lock()
+		p.draining = true
+		done := p.written == 0
+		p.mu.Unlock()
+		if done {
+			return true
+		}
+		select {
+		case <-p.wakeup:
+		case <-broken:
+			return false
+		case <-timeout:
+			return false
+		}
+	}
+}
+
+// readReplies delivers replies until the stream ends. After a malformed one, the position of
+// the rest is uncertain, so it stops there too.
+func (p *peer) readReplies(conn io.Reader) error {
+	r := bufio.NewReaderSize(conn, bufferSize)
+	for {
+		kind, payload, err := readFrame(r)
+		switch {
+		case err != nil:
+			return err
+		case kind == kindClosing:
+			return errPeerClosing
+		case kind == kindRejected:
+			err = ErrRejected
+		case kind != kindResponse:
+			return errMalformed
+		}
+		if !p.deliver(payload, err) {
+			return errMalformed
+		}
+	}
+}

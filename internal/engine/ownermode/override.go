@@ -1,0 +1,26 @@
+package ownermode
+
+import (
+	"context"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/op"
+)
+
+// An overrideRecord is an override with its rate as text, which is empty for a removal.
+type overrideRecord struct {
+	gossip.Override
+	rate string
+}
+
+// OverrideChanged sends a key's override to its owner, so that this node's next take is decided
+// under it. The request only overtakes the log, which delivers the override in any case.
+func (l *Limit) OverrideChanged(ctx context.Context, key string, hash uint64) {
+	o := l.c.x.Engine.Override(l.handle, hash)
+	if o == nil {
+		return
+	}
+	batch := [1]call{l.newCall(opOverride, &op.Request{Limit: l.handle, Key: key, Hash: hash})}
+	batch[0].override = &overrideRecord{*o, o.Text()}
+	_, _ = l.c.dispatch(ctx, batch[:])
+}

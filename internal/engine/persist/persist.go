@@ -1,0 +1,160 @@
+// Package persist restores a node's counts, holds and bans from its state file and saves
+// them periodically. Package statefile defines the format.
+package persist
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/persist/statefile"
+	"github.com/stint-go/stint/internal/engine/table"
+)
+
+// saveInterval is the minimum time between saves. Slow saves are spaced further apart, so
+// that saving takes at most 5% of the time.
+const saveInterval = 5 * time.Second
+
+// Config connects a Saver to its node. All fields are required.
+type Config struct {
+	Path     string
+	Seed     uint64 // fingerprint of the hash seed
+	Table    *table.Table
+	Engine   *engine.Engine
+	EngineMu sync.Locker
+	Now      func() int64 // node time in nanoseconds
+	Logger   *slog.Logger
+
+	// Wake wakes the sync loop, because saving flushes unsent deltas to the replication log.
+	Wake func()
+	// Parse converts a limit's text to its definition, or to the zero Def if it is invalid.
+	Parse func(text string) table.Def
+	// Describe returns the name and text of a limit defined on this node. It is called with
+	// EngineMu held.
+	Describe func(*table.Limit) (name, text string, ok bool)
+}
+
+// A Saver writes the state file.
+type Saver struct {
+	cfg     Config
+	stop    chan struct{}
+	done    chan struct{} // closed when Run returns
+	lastErr string        // the last error logged; empty after a successful save
+	release func()        // unlocks the file
+	saved   atomic.Int64  // node time of the last successful save
+
+	loaded map[*table.Limit]statefile.Limit // from the file; the node may not have defined them yet
+}
+
+// Load locks and restores the state file, and returns its Saver. An unusable file is
+// renamed and the node starts empty. Call Load before other goroutines use the engine.
+func Load(cfg Config) (*Saver, error) {
+	release, err := statefile.Acquire(cfg.Path, func(err error) {
+		cfg.Logger.Warn("cannot lock the state file: make sure that no other node uses it", "file", cfg.Path, "err", err)
+	})
+	if err != nil {
+		return nil, err
+	}
+	s := &Saver{
+		cfg: cfg, release: release, stop: make(chan struct{}), done: make(chan struct{}),
+		loaded: make(map[*table.Limit]statefile.Limit),
+	}
+	now := cfg.Now()
+	r := &reader{cfg: cfg, loaded: s.loaded, now: now, savedAt: now, limits: make(map[uint64]savedLimit)}
+	switch err := statefile.Read(cfg.Path, cfg.Seed, r); {
+	case err == nil:
+		r.restorer.Finish()
+		cfg.Logger.Info("state file loaded", "file", cfg.Path, "keys", r.keys)
+		if r.inactiveBans > 0 {
+			cfg.Logger.Warn("some bans in the state file could not be applied", "bans", r.inactiveBans, "err", r.banErr)
+		}
+	case !errors.Is(err, fs.ErrNotExist):
+		cfg.Logger.Error("state file rejected: starting with empty counts", "file", cfg.Path, "err", err, "kept", moveAside(cfg.Path))
+	}
+	return s, nil
+}
+
+// Release unlocks the file without saving. Use it instead of Close if Run was never started.
+func (s *Saver) Release() { s.release() }
+
+// Saved returns the node time at which Run or Close last wrote the file, or 0.
+func (s *Saver) Saved() int64 { return s.saved.Load() }
+
+func (s *Saver) saveAndRecord() error {
+	err := s.Save()
+	if err == nil {
+		s.saved.Store(max(s.cfg.Now(), 1))
+	}
+	return err
+}
+
+// moveAside renames a rejected file so that it is not overwritten, and returns the new
+// path or the failure, for the log. It keeps up to nine files, since the oldest may be the
+// one worth recovering.
+func moveAside(path string) string {
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		path = target // keep the link, so that the new file is written to the same place
+	}
+	backup := path + ".refused"
+	for i := 2; i < 10; i++ {
+		if _, err := os.Lstat(backup); err != nil {
+			break
+		}
+		backup = fmt.Sprintf("%s.refused-%d", path, i)
+	}
+	if err := os.Rename(path, backup); err != nil {
+		return fmt.Sprintf("not kept: %v", err)
+	}
+	return backup
+}
+
+// Run saves periodically until Close is called.
+func (s *Saver) Run() {
+	defer close(s.done)
+	timer := time.NewTimer(saveInterval)
+	defer timer.Stop()
+	for {
+		select {
+		case <-s.stop:
+			return
+		case <-timer.C:
+		}
+		start := s.cfg.Now()
+		s.logChange(s.saveAndRecord())
+		timer.Reset(max(saveInterval, 20*time.Duration(s.cfg.Now()-start)))
+	}
+}
+
+// Close stops Run, waits for it to return, saves once more and unlocks the file.
+func (s *Saver) Close() error {
+	defer s.release()
+	close(s.stop)
+	<-s.done
+	if err := s.saveAndRecord(); err != nil {
+		return fmt.Errorf("writing the state file: %w", err)
+	}
+	return nil
+}
+
+// logChange logs the outcome of a save if it differs from the previous one.
+func (s *Saver) logChange(err error) {
+	text := ""
+	if err != nil {
+		text = err.Error()
+	}
+	switch {
+	case text == s.lastErr:
+	case err != nil:
+		s.cfg.Logger.Error("state file write failed: a restart would lose counts", "file", s.cfg.Path, "err", err)
+	default:
+		s.cfg.Logger.Info("state file writes recovered", "file", s.cfg.Path)
+	}
+	s.lastErr = text
+}

@@ -1,0 +1,171 @@
+package persist
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/persist/statefile"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/window"
+)
+
+// reader restores the records of a state file into the table and the engine.
+type reader struct {
+	cfg          Config
+	loaded       map[*table.Limit]statefile.Limit
+	now          int64
+	savedAt      int64 // when the file was written, in node time
+	savedWall    int64 // the same in cluster time
+	limits       map[uint64]savedLimit
+	overrides    map[keyID]*gossip.Override // of the current part
+	history      []byte                     // of the next part
+	basis        []byte                     // of the current part, until it is complete
+	restorer     *engine.Restorer
+	keys         int
+	inactiveBans int   // bans that are recorded but could not be applied
+	banErr       error // why the last of them failed
+}
+
+type keyID struct{ limit, hash uint64 }
+
+// savedLimit is a limit together with the definition that its rows were saved under.
+type savedLimit struct {
+	*table.Limit
+	def table.Def
+}
+
+// Header derives the downtime from the wall clock. If the clock went back, it is zero.
+func (r *reader) Header(h statefile.Header) error {
+	if downtime := r.cfg.Table.Wall(r.now) - h.Wall; downtime > 0 {
+		r.savedAt = r.now - downtime
+	}
+	r.savedWall = h.Wall
+	r.restorer = r.cfg.Engine.NewRestorer(r.now, r.savedAt)
+	return nil
+}
+
+// Limit registers a saved limit. The node's own definition takes precedence.
+func (r *reader) Limit(l statefile.Limit) error {
+	def := r.cfg.Parse(l.Text)
+	if unknown := l.Name == "" && l.Text == ""; !unknown && (def.Kind == table.Unknown || l.ID != table.ID(l.Name)) {
+		return nil
+	}
+	limit, err := r.cfg.Table.Learn(l.ID, def)
+	if err != nil {
+		return nil // MaxLimits is reached: skip this limit's rows
+	}
+	r.limits[l.ID] = savedLimit{limit, def}
+	if def.Kind != table.Unknown {
+		r.loaded[limit] = l
+	}
+	if def.Shared {
+		r.cfg.Engine.Remember(gossip.Definition(l))
+	}
+	return nil
+}
+
+// Part restores the version vector that the following rows reflect.
+func (r *reader) Part(p *statefile.Part) error {
+	clear(r.overrides)
+	part := engine.Part{From: int(p.From), To: int(p.To), History: r.history}
+	r.history = nil
+	for _, n := range p.Vector {
+		part.Vector = append(part.Vector, gossip.Known(n))
+	}
+	if part.History == nil {
+		markStandaloneUsage(part.Vector)
+	}
+	r.cfg.Engine.Know(r.now, r.savedWall, part)
+	return nil
+}
+
+// markStandaloneUsage gives the writer of an older file a log record, if the file has none at all.
+// A standalone node logged nothing, so any donor would seem to include its usage.
+func markStandaloneUsage(vector []gossip.Known) {
+	if slices.ContainsFunc(vector, func(k gossip.Known) bool { return k.Number > 0 }) {
+		return
+	}
+	if writer := slices.IndexFunc(vector, func(k gossip.Known) bool { return k.Silent == 0 }); writer >= 0 {
+		vector[writer].Number = 1
+	}
+}
+
+// Row restores one key's usage, unless its limit was skipped.
+func (r *reader) Row(row *statefile.Row) error {
+	limit := r.limits[row.Limit]
+	if limit.Limit == nil || r.restorer.Superseded(row.Limit, row.Hash) {
+		return nil
+	}
+	s := table.Saved{Hash: row.Hash, At: row.At, Rem: row.Rem, Counts: row.Counts}
+	own, overridden := engine.RowDef(r.overrides[keyID{row.Limit, row.Hash}])
+	if overridden {
+		limit.def = own
+	}
+	if kind := limit.def.Kind; kind == table.Bucket || kind == table.Unknown && row.Rem == 0 {
+		s.At += r.savedAt
+	}
+	for _, e := range row.Log {
+		s.Log = append(s.Log, window.Event{At: e.At + r.savedAt, N: e.N})
+	}
+	if overridden || limit.def.Kind == table.Unknown {
+		r.cfg.Table.Merge(limit.Limit, r.restorer.At(), table.Other{Saved: &s, As: &limit.def})
+	} else {
+		r.cfg.Table.Restore(limit.Limit, r.restorer.At(), &s)
+	}
+	r.keys++
+	return nil
+}
+
+// override restores what overrideRegister stored.
+func (r *reader) override(g *statefile.Register) error {
+	if g.ID > uint64(min(len(g.Label), gossip.MaxLabel)) {
+		return errors.New("an override has an invalid key length")
+	}
+	if r.overrides == nil {
+		r.overrides = make(map[keyID]*gossip.Override)
+	}
+	o := gossip.Override{Limit: g.Limit, Hash: g.Hash, Version: g.Version, Writer: g.Writer, Until: g.Start, Key: strings.Clone(g.Label[:g.ID])}
+	r.overrides[keyID{g.Limit, g.Hash}] = r.cfg.Engine.RecallOverride(r.restorer.At(), o, g.Label[g.ID:])
+	return nil
+}
+
+// addBasis collects a piece of a basis, and restores the whole after the last one.
+func (r *reader) addBasis(piece string) {
+	r.basis = append(r.basis, piece...)
+	if piece != "" {
+		return
+	}
+	if err := r.restorer.Basis(r.basis, r.savedWall-r.savedAt); err != nil {
+		r.cfg.Logger.Warn("ignoring part of the state file", "file", r.cfg.Path, "err", err)
+	}
+	r.basis = nil
+}
+
+// Register restores a hold, ban or override. One that does not fit does not invalidate the file.
+func (r *reader) Register(g *statefile.Register) error {
+	if g.Kind == basisKind {
+		r.addBasis(g.Label)
+		return nil
+	}
+	if g.Kind == historyKind {
+		r.history = append(r.history, g.Label...)
+		return nil
+	}
+	if gossip.RecordKind(g.Kind) == gossip.RecordOverride {
+		return r.override(g)
+	}
+	record := gossip.Record{
+		Kind: gossip.RecordKind(g.Kind), Limit: g.Limit, Hash: g.Hash, Maker: g.Maker, ID: g.ID, Version: g.Version, Writer: g.Writer,
+		Open: g.Open, N: g.N, Start: g.Start, Per: g.Per, Until: g.Until + r.savedAt, Label: g.Label,
+	}
+	if g.Per == 0 {
+		record.Start += r.savedAt
+	}
+	if err := r.restorer.Recall(record, g.Charged, g.Life+r.savedAt); err != nil {
+		r.inactiveBans, r.banErr = r.inactiveBans+1, err
+	}
+	return nil
+}

@@ -1,0 +1,94 @@
+package strictmode
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/stint-go/stint/internal/engine/fallback"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/table"
+)
+
+// A Policy is the part of a limit's definition that strict mode uses.
+type Policy struct {
+	Burst  int64
+	Near   float64
+	Strict bool
+	Spec   any // the full definition, passed to the Backend
+
+	// KeySpec, if not nil, returns the Spec of a key that may have an override.
+	KeySpec func(hash uint64) any
+
+	// Set by policyFor.
+	def      *table.Def
+	until    int64 // when def ends
+	constant bool  // an override or a pause allows or denies everything, so the table decides
+}
+
+// A Limit is the strict-mode state of one named limit. It outlives changes of the
+// definition, including changes of mode. It is safe for concurrent use.
+type Limit struct {
+	c        *Coordinator
+	handle   *table.Limit // counts the cluster's usage
+	fallback *fallback.Limit
+	policy   atomic.Pointer[Policy]
+	pending  pendingSet
+	listed   bool // in c.limits; guarded by c.mu
+
+	conversions conversionSet
+}
+
+// Bind returns new state for a limit of the table. Call SetPolicy before using it.
+func (c *Coordinator) Bind(handle *table.Limit, f *fallback.Limit) *Limit {
+	return &Limit{c: c, handle: handle, fallback: f}
+}
+
+// SetPolicy applies a new definition.
+func (l *Limit) SetPolicy(p Policy) {
+	if old := l.policy.Load(); old != nil && l.Paused() { // for keys with an override
+		p.Near = old.Near
+	}
+	l.policy.Store(&p)
+	l.c.mu.Lock()
+	defer l.c.mu.Unlock()
+	if (p.Strict || l.handle.Paused()) && !l.listed { // peers may yet report that it was strict
+		l.listed = true
+		l.c.limits = append(l.c.limits, l)
+	}
+}
+
+func (c *Coordinator) strictLimits() []*Limit {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.limits
+}
+
+// Exact reports whether the backend currently decides every request.
+func (l *Limit) Exact() bool {
+	p := l.policy.Load()
+	return p.Strict && p.Near == 0 && l.c.available()
+}
+
+// ban records a ban in memory and then in the backend. A failure to ban there is not an error,
+// because the nodes enforce the replicated ban themselves.
+func (l *Limit) ban(ctx context.Context, req *op.Request, res *op.Result) error {
+	if err := l.c.x.Do(req, res); err != nil {
+		return err
+	}
+	l.restoreAfterChange(ctx, req.Key, req.Hash)
+	spec := l.specFor(l.policy.Load(), req.Hash)
+	err := l.c.call(ctx, func(ctx context.Context) error {
+		return l.c.cfg.Backend.Ban(ctx, spec, req.Key, time.Duration(req.TTL))
+	})
+	if req.TTL > 0 {
+		return nil
+	}
+	return err
+}
+
+// usage returns a key's usage as this node knows it, and whether the key is banned.
+func (l *Limit) usage(hash uint64, now int64) (used int64, banned bool) {
+	used, ban := l.c.x.Table.Used(l.handle, hash, now)
+	return used, ban > 0
+}

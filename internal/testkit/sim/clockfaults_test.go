@@ -1,0 +1,185 @@
+package sim
+
+import (
+	"fmt"
+	"io"
+	"testing"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
+)
+
+const (
+	clockRounds = 3
+	clockBudget = 10
+	minute      = 60 * Second
+)
+
+// wallSteps are a few seconds or multiples of 20 minutes. Runs start five minutes past the
+// hour, so neither a clock nor the mean of two comes near the end of an hour.
+var wallSteps = []int64{3 * Second, 11 * Second, 20 * minute, 60 * minute, 120 * minute, 480 * minute, 1500 * minute, 4320 * minute}
+
+// runClockSeed injects time faults into a cluster of one to four nodes with a reliable network.
+// Its oracle trusts no node's clock: a run lasts seconds, so an hourly or daily budget that was
+// used up must stay used up on every node.
+func runClockSeed(seed uint64, trace io.Writer) error {
+	long := Limit{Name: "long", Events: clockBudget, Burst: clockBudget, Keys: 2 * clockRounds, Algorithm: Algorithm(seed % 5)}
+	long.Per = []int64{60 * minute, 1440 * minute}[seed/20%2]
+	short := long
+	short.Name, short.Per = "short", Second
+	w := New(Options{Seed: seed, Nodes: 1 + int(seed/5%4), Limits: []Limit{long, short}, Trace: trace,
+		Joins: true, Alone: true, Epoch: 1_700_006_400*Second + 65*minute})
+	w.Meet(Millisecond)
+	_ = w.Run(3 * Second) // a World keeps its first error
+	for round := range clockRounds {
+		place := w.rand.IntN(len(w.nodes))
+		w.exhaust(place, 0, 2*round)
+		fault := w.clockFault(place, 2*round)
+		w.exhaust(place, 0, 2*round+1) // before the clocks agree again
+		w.checkShort(fault, place, 2*round+1)
+		for range 8 {
+			for k := range 2*round + 2 {
+				for _, n := range w.nodes {
+					w.checkExhausted(fault, n, 0, k)
+				}
+			}
+			_ = w.Run(300 * Millisecond)
+		}
+	}
+	return w.err
+}
+
+// exhaust uses up a fresh key and waits for replication.
+func (w *World) exhaust(place, limit, k int) {
+	if !w.Take(place, Ask{limit, k, clockBudget}) {
+		w.failf("n%d denies fresh key %d", place, k)
+	}
+	_ = w.Run(20 * Millisecond)
+}
+
+// checkExhausted tolerates one event, which a sliding window may release at any moment.
+func (w *World) checkExhausted(fault string, n *Node, limit, k int) {
+	if left := w.Peek(n.place, limit, k); left > 1 {
+		w.failf("after %s, %v has %d left of exhausted key %d of %+v", fault, n, left, k, w.opts.Limits[limit])
+	}
+}
+
+// checkShort checks that peers count a node's usage of a per-second limit. Near a window's
+// boundary the usage may rightly expire. Cluster time can jump while the take replicates, so a node
+// must be in the middle of a window both with and without that jump.
+func (w *World) checkShort(fault string, place, k int) {
+	midWindow := func(at int64) bool { return at%Second > 400*Millisecond && at%Second < 700*Millisecond }
+	var offsets []int64
+	for _, n := range w.nodes {
+		offsets = append(offsets, n.table.Wall(0))
+	}
+	w.exhaust(place, 1, k)
+	for i, n := range w.nodes {
+		if !w.opts.Limits[1].windows() || midWindow(n.cluster()) && midWindow(n.now()+offsets[i]) {
+			w.checkExhausted(fault, n, 1, k)
+		}
+	}
+}
+
+// clockFault injects a random fault and describes it. k is a fresh key of the short limit.
+func (w *World) clockFault(place, k int) string {
+	n, by := w.nodes[place], wallSteps[w.rand.IntN(len(wallSteps))]
+	if w.chance(0.5) {
+		by = -by
+	}
+	switch w.rand.IntN(6) {
+	case 0:
+		w.exhaust(place, 1, k)
+		n.resumeStalled(w.key(1, k), max(by, -by))
+		return "a stall"
+	case 1:
+		d := w.between(Second/2, 4*Second)
+		n.suspend(d)
+		if w.chance(0.3) { // a paused virtual machine: only a round trip reveals it
+			w.SetWall(place, -d)
+			_ = w.Run(2500 * Millisecond)
+		}
+		_ = w.Run(d + w.between(0, 200*Millisecond))
+		w.awaitSessions()
+		return fmt.Sprintf("n%d was suspended for %d ms", place, d/Millisecond)
+	case 2:
+		if len(w.nodes) == 1 { // on its own, a node cannot tell a fast clock from downtime
+			by = min(by, -by) - max(w.truth()+w.skews[place]-n.cluster(), 0)
+		}
+		if w.files[place] = nil; len(w.nodes) == 1 || w.chance(0.5) {
+			n.saveAtOnce()
+		}
+		n.depart()
+		_ = w.Run(Second)
+		w.SetWall(place, by)
+		w.nodes[place] = w.birth(place, -w.now, w.files[place])
+		w.Meet(Millisecond)
+		_ = w.Run(10 * Millisecond)
+		w.awaitSessions()
+		return fmt.Sprintf("n%d restarted with its clock set by %d s", place, by/Second)
+	case 3:
+		for p := range w.nodes {
+			w.SetWall(p, by)
+		}
+	default:
+		w.SetWall(place, by)
+	}
+	_ = w.Run(w.between(0, 1500*Millisecond))
+	return fmt.Sprintf("a step of %d s", by/Second)
+}
+
+// awaitSessions runs until every node is ready and connected.
+func (w *World) awaitSessions() {
+	for end := w.now + minute; w.err == nil && !w.settled(); _ = w.Run(10 * Millisecond) {
+		if w.now > end {
+			w.failf("%s", w.restless())
+		}
+	}
+}
+
+// resumeStalled runs each table operation with a clock reading that is d old. None consumes
+// anything, so none may change the key's balance.
+func (n *Node) resumeStalled(k *key, d int64) {
+	l, then, before := n.limits[k.limit], n.now()-d, n.glance(k)
+	hash, tooMany := l.Hash(k.name), before.Remaining+1
+	n.table.Peek(l, hash, then, 1)
+	n.table.Take(l, hash, then, tooMany)
+	n.table.Hold(l, hash, then, tooMany)
+	n.table.TakeBelow(l, hash, then, tooMany, never)
+	n.table.TakeAll([]table.Ask{{Limit: l, Hash: hash, N: tooMany}}, then, make([]table.Result, 1))
+	if after := n.glance(k); after != before {
+		n.w.failf("a caller stalled for %d ms changed key %d on %v from %+v to %+v", d/Millisecond, k.index, n, before, after)
+	}
+}
+
+// suspend stops the node and its monotonic clock for d. Its wall clock keeps running.
+func (n *Node) suspend(d int64) {
+	n.stall(d)
+	n.w.After(d-1, func() { n.clock.offset -= d - 1 })
+}
+
+// Usage from before a node adopts the cluster's time still counts afterwards, on every node.
+func TestUsageBeforeJoiningWithWrongClock(t *testing.T) {
+	for _, by := range []int64{-480 * minute, -60 * minute, 60 * minute, 480 * minute} {
+		for _, l := range kinds(clockBudget) {
+			l.Keys = 100
+			w := New(Options{Seed: 1, Nodes: 3, Ledger: gossip.Config{Settle: 20 * Millisecond},
+				Limits: []Limit{l}, Joins: true, Alone: true, Skews: []int64{0, 0, by}})
+			w.Meet(Millisecond)
+			keys := 0
+			for ; w.nodes[2].engine.Joining() && keys < l.Keys; keys++ {
+				w.Take(2, Ask{0, keys, clockBudget})
+				_ = w.Run(Millisecond)
+			}
+			_ = w.Run(5 * Second)
+			for _, n := range w.nodes {
+				for k := range keys {
+					w.checkExhausted("joining", n, 0, k)
+				}
+			}
+			if w.err != nil {
+				t.Errorf("clock off by %d min: %v", by/minute, w.err)
+			}
+		}
+	}
+}

@@ -1,0 +1,79 @@
+// Package sim is a deterministic cluster simulator. It runs real engines, tables and logs on
+// one goroutine in virtual time. The network drops, duplicates, reorders and delays frames, and
+// partitions. Members crash, are wrongly declared dead and return. An oracle checks every
+// event.
+//
+// A [World] has one event queue, ordered by time and sequence, and one random source, so a seed
+// always produces the same trace. As in package stint, an engine steps at its deadline, after
+// input and when its table has an urgent entry. Each node has its own monotonic clock, and each
+// host has a wall clock that may jump or be hours off.
+//
+// # Invariants
+//
+// The oracle checks the guarantees derived in docs/internals/design.md:
+//
+//   - Exactly-once delivery. A receiver applies exactly what the origin flushed in the log
+//     records that a frame covers, each delta in its window (audit.go). Once the cluster is
+//     idle, everything has been applied. No balance is then above that of the same takes in
+//     time order, nor more than one below it unless refill was discarded (quiet.go). Windows
+//     and sliding logs always match a naive model, and nodes agree on current windows
+//     (tally.go, counts.go).
+//   - The overshoot bound. No allowed take exceeds the cluster-wide limit by more than the
+//     usage that its node has not received (central.go). With reachable peers, constant delay τ
+//     and batch interval g, each peer adds at most θ − 1 unflushed events plus its usage in the
+//     last τ + g (bound.go).
+//   - Debt repayment. The long-run rate stays within the limit (central.go).
+//   - A denial changes nothing (take.go). Remaining is between 0 and the burst, a banned key
+//     has none, and no other key is denied what it has remaining (tally.go).
+//   - All nodes converge on the newest surviving version of each hold and ban, and apply it. A
+//     hold counts as its settled amount, or as zero after expiry (holds.go, records.go). A
+//     refund never overfills a key (verbs.go).
+//   - A clock jump creates no capacity (walls.go), and changing a limit preserves usage
+//     (change.go).
+//
+// Each seed also runs a cluster of one to four nodes with stalled callers, clock steps, suspends
+// and restarts with a wrong clock. An exhausted key must stay exhausted (clockfaults_test.go).
+//
+// A node does not know all of a bucket's past, so it may treat too much of a delta that is over a
+// second late as refilled. The bounds allow for that, as they do for discarded debt.
+//
+// A delta whose window has ended counts nowhere. When a node's cluster time jumps or it
+// realigns its windows, the current window is not compared.
+//
+// A node restarted from a state file is checked against the oracle's counts from when each part
+// was saved (files.go, filebook.go). A joining node is checked against its donor's counts plus
+// its own usage (arrival.go, join.go). If a merge has to take the maximum of two counts, the
+// key's balance is not checked until a later transfer replaces it.
+//
+// # Mode owner
+//
+// TestOwnerSeeds offers each take to every node that would decide it (owner.go). After each step
+// of an engine, the oracle checks the keys that it owns (owneroracle.go):
+//
+//   - With joins and leaves, no key has two owners, and the owner has the central count.
+//   - With crashes, the owner lacks only usage that a crashed node had not sent to it.
+//   - With partitions, false failure reports and log overflow, each side has at least the last
+//     common count.
+//   - Once membership has converged, all nodes on a side agree on one owner for each key.
+//
+// In some seeds the donor gives up waiting for membership. State transfer may then lose usage,
+// so only the last common count is required.
+//
+// # Replaying a failure
+//
+// This prints every frame, take, flush and fault of one seed:
+//
+//	go test ./internal/testkit/sim -run TestSeeds -sim.seed=42 -sim.trace
+//
+// The trace ends with a line that starts with BROKEN. Search upwards for the two nodes it
+// names. n1† is a crashed incarnation, s3 a session of the frame's origin, (5, 7] the log
+// records in a batch, and {3 2} two events on spot 3, where a spot is a key or one of its
+// windows.
+//
+// # Writing tests
+//
+// A directed test builds a [World] from [Options] and calls [World.Take], [World.Drive] and
+// [World.Run]. A [Mark] identifies a rare code path; the full sweep fails if no seed reaches
+// it. A [Mutant] breaks one protocol rule and must make some seed fail, which tests the oracle
+// itself.
+package sim

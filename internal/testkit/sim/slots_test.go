@@ -1,0 +1,166 @@
+package sim
+
+import (
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/op"
+)
+
+// slotHold is the model of a hold on a concurrency limit. Its TTL either passes before the
+// cluster is quiet, or is longSlotTTL.
+type slotHold struct {
+	maker, id uint64
+	key       *key
+	n         int64
+	extenders []*Node // gave it the long TTL
+	releasers []*Node
+}
+
+const (
+	slotCapacity = 12
+	longSlotTTL  = 12 * Second
+)
+
+// slotWorld holds, renews and releases slots at random nodes.
+type slotWorld struct {
+	*World
+	slots []*slotHold
+	seen  map[string]int
+}
+
+func (w *slotWorld) operate(n *Node, now int64) {
+	if len(w.slots) == 0 || w.chance(0.3) {
+		w.hold(n, now)
+		return
+	}
+	h := w.slots[max(len(w.slots)-1-w.rand.IntN(8), 0)]
+	if w.chance(0.6) {
+		if n.engine.Renew(now, h.maker, h.id, now+longSlotTTL) == nil {
+			w.tracef("%v renews hold %d", n, h.id)
+			h.extenders = append(h.extenders, n)
+			w.seen["renewals concurrent with a release"] += len(h.releasers)
+		}
+	} else if n.engine.Settle(now, h.maker, h.id, w.between(0, 5)) == nil {
+		w.tracef("%v releases hold %d", n, h.id)
+		h.releasers = append(h.releasers, n)
+	}
+}
+
+func (w *slotWorld) hold(n *Node, now int64) {
+	h := &slotHold{maker: n.id, key: w.keys[w.rand.IntN(len(w.keys))], n: w.between(1, 3)}
+	ttl := w.between(Millisecond, 300*Millisecond)
+	if w.chance(0.5) {
+		ttl, h.extenders = longSlotTTL, []*Node{n}
+	}
+	l, used := n.limits[0], int64(0)
+	hash := l.Hash(h.key.name)
+	for _, r := range n.engine.Ledger().Records(gossip.RecordHold) {
+		if r.Hash == hash && r.Open && r.Until > now {
+			used += r.Slots()
+		}
+	}
+	req := n.request(op.Hold, h.key, h.n)
+	req.TTL = ttl
+	r := n.apply(req)
+	if r.OK != (used+h.n <= slotCapacity) || r.OK && r.Remaining != slotCapacity-used-h.n {
+		w.failf("%v: hold of %d with %d slots in its records = %+v", n, h.n, used, r)
+	}
+	if h.id = r.Receipt.Hold; r.OK {
+		w.tracef("%v makes hold %d", n, h.id)
+		w.slots = append(w.slots, h)
+	} else {
+		w.seen["denials"]++
+	}
+}
+
+// check compares every node with the model. Only an operation of a node that has stopped may be
+// lost.
+func (w *slotWorld) check() {
+	alive := func(n *Node) bool { return !n.gone }
+	for _, n := range w.nodes {
+		for _, h := range w.slots {
+			holds := n.engine.SlotHolds(n.now(), n.limits[0], n.limits[0].Hash(h.key.name))
+			counts := slices.ContainsFunc(holds, func(r gossip.Record) bool { return r.Maker == h.maker && r.ID == h.id })
+			switch {
+			case counts && (len(h.extenders) == 0 || slices.ContainsFunc(h.releasers, alive)):
+				w.failf("%v leaks %+v", n, h)
+			case !counts && len(h.releasers) == 0 && slices.ContainsFunc(h.extenders, alive):
+				w.failf("%v has lost %+v", n, h)
+			case counts && w.byID[h.maker].gone:
+				w.seen["slots that outlive their node"]++
+			}
+		}
+	}
+}
+
+func (w *slotWorld) run() error {
+	const last = 2 * Second
+	w.Meet(100 * Millisecond)
+	for range 300 {
+		w.After(w.between(0, last), func() {
+			if n := w.nodes[w.rand.IntN(len(w.nodes))]; !n.gone && !n.leaving {
+				n.act(func(now int64) { w.operate(n, now) })
+			}
+		})
+	}
+	for range 10 {
+		w.someFault(w.between(0, last))
+	}
+	if w.opts.Files {
+		w.saveNowAndThen(last)
+	}
+	if w.Run(2*last) != nil || w.Quiet(7*Second) != nil {
+		return w.err
+	}
+	w.check()
+	_ = w.Run(last + longSlotTTL + 2*Second - w.now) // delays in transit extend a TTL
+	for _, n := range w.nodes {
+		for _, k := range w.keys {
+			if r := n.engine.PeekSlots(n.now(), n.limits[0], n.limits[0].Hash(k.name), slotCapacity); !r.OK {
+				w.failf("%v has %d free slots of %s after every TTL", n, r.Remaining, k.name)
+			}
+		}
+	}
+	return w.err
+}
+
+func TestSlotSeeds(t *testing.T) {
+	first, last := uint64(1), uint64(24)
+	if *oneSeed != 0 {
+		first, last = *oneSeed, *oneSeed
+	} else if *seedCount != 0 {
+		last = *seedCount
+	}
+	seen := map[string]int{"denials": 0, "renewals concurrent with a release": 0, "slots that outlive their node": 0}
+	var seeds []uint64
+	for seed := first; seed <= last; seed++ {
+		seeds = append(seeds, seed)
+	}
+	if *oneSeed == 0 {
+		seeds = append(seeds, 34, 139) // a node loses the log record of a release
+	}
+	for _, seed := range seeds {
+		o := Chaos(seed)
+		if !o.Joins {
+			continue
+		}
+		// A release is forgotten PartitionMemory after the hold's TTL, and a renewal behind a longer
+		// partition then wins. Lossy seeds still overflow their logs.
+		o.Ledger.PartitionMemory = 0
+		if *showTrace {
+			o.Trace = os.Stdout
+		}
+		o.Limits = []Limit{{Name: "slots", Events: slotCapacity, Per: 3600 * Second, Keys: 4, Algorithm: FixedWindow}}
+		if err := (&slotWorld{World: New(o), seen: seen}).run(); err != nil {
+			t.Errorf("%v\nreplay it by: go test ./internal/testkit/sim -run TestSlotSeeds -sim.seed=%d -sim.trace", err, seed)
+		}
+	}
+	for what, n := range seen {
+		if n == 0 && *oneSeed == 0 {
+			t.Errorf("no seed had %s", what)
+		}
+	}
+}
