@@ -153,7 +153,7 @@ func (l *Limiter) takeOwner(ctx context.Context, key string, n int64, d *Decisio
 //
 //go:noinline
 func (l *Limiter) takeRouted(ctx context.Context, key string, n int64, d *Decision) error {
-	req := l.request(op.Take, key, n)
+	req := op.Request{Limit: l.state.table, Key: key, Hash: l.state.table.Hash(key), N: n, NoReceipt: true}
 	return l.decide(ctx, &req, new(op.Result), d)
 }
 

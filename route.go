@@ -56,12 +56,15 @@ func (l *Limiter) do(ctx context.Context, req *op.Request, res *op.Result) (err 
 	case op.Owner:
 		err = s.owner.Load().Do(ctx, req, res)
 	case op.Store:
-		err = publicError(s.strict.Do(ctx, req, res))
+		err = s.strict.Do(ctx, req, res)
 	}
 	if err == nil || res.Refunded > 0 {
 		l.account(route, req, res)
 	}
-	return err
+	if err != nil {
+		return publicError(err)
+	}
+	return nil
 }
 
 // account adds an operation that did not run in memory alone to the statistics by source and to the

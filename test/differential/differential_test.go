@@ -36,6 +36,7 @@ func TestMain(m *testing.M) {
 	runtime.GOMAXPROCS(1)
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(800)
+		debug.SetMemoryLimit(512 << 20) // pools keep closed nodes for two cycles, so the target would grow
 	}
 	m.Run()
 }

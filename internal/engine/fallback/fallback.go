@@ -8,7 +8,6 @@ package fallback
 import (
 	"sync/atomic"
 
-	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/engine/local"
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/table"
@@ -57,25 +56,31 @@ func (l *Limit) Policy() Policy { return Policy(l.policy.Load()) }
 // again. A reservation does not borrow. The caller must have recorded the events of a charge in the
 // cluster's count. The only possible error is that of recording a hold.
 func (l *Limit) Decide(retryAfter int64, req *op.Request, res *op.Result) error {
-	x, take := l.x, *req
-	switch req.Kind {
-	case op.Reserve:
+	return l.DecideAt(l.x.Now(), retryAfter, req, res)
+}
+
+// DecideAt is [Limit.Decide] for a caller that has just read the clock.
+func (l *Limit) DecideAt(now, retryAfter int64, req *op.Request, res *op.Result) (err error) {
+	switch {
+	case req.Kind == op.Reserve:
+		take := *req
 		take.Kind = op.Take
-	case op.Charge:
-		l.chargeOwn(req.Key, x.Now(), req.N)
-		take = req.Peek(1)
+		err = l.apply(now, retryAfter, &take, res)
+	case req.Kind == op.Charge:
+		l.chargeOwn(req.Key, now, req.N)
+		next := req.Peek(1)
+		err = l.apply(now, retryAfter, &next, res)
+	case local.NeedsEngine(req):
+		err = l.apply(l.x.LockEngine(), retryAfter, req, res)
+		l.x.UnlockEngine()
+	default:
+		err = l.apply(now, retryAfter, req, res)
 	}
-	now := x.Now()
-	if local.NeedsEngine(&take) {
-		now = x.LockEngine()
-		defer x.UnlockEngine()
-	}
-	err := l.decideAt(now, retryAfter, &take, res)
 	res.Source = op.SourceFallback
 	return err
 }
 
-func (l *Limit) decideAt(now, retryAfter int64, req *op.Request, res *op.Result) error {
+func (l *Limit) apply(now, retryAfter int64, req *op.Request, res *op.Result) error {
 	policy := l.Policy()
 	if policy == Peers {
 		return l.x.Apply(now, req, res)
@@ -94,12 +99,17 @@ func (l *Limit) decideAt(now, retryAfter int64, req *op.Request, res *op.Result)
 // plan applies a policy other than Peers to total events of req's key. It returns either the
 // decision or, with a Limit in own, the count that decides. Nothing is consumed.
 func (l *Limit) plan(policy Policy, now, retryAfter int64, req *op.Request, total int64) (r table.Result, own table.Ask) {
-	r = l.x.Peek(now, req, total)
-	final := !r.OK && (r.RetryAfter == bucket.Never || l.x.Table.Banned(l.handle, req.Hash, now))
-	slots := local.NeedsEngine(req) && l.handle.Def().Slots
+	def := l.handle.DefFor(req.Hash, now)
+	capacity, _ := def.Extent()
+	final := total > capacity || capacity == 0 || l.x.Table.Banned(l.handle, req.Hash, now)
+	slots := def.Slots && local.NeedsEngine(req)
 	switch {
-	case final:
+	case final: // no policy changes the answer
+		r = l.x.Peek(now, req, total)
+	case policy == Open && req.Consumes() > 0 && req.NoReceipt: // a single take, which commit completes
+		r.OK = true
 	case policy == Open:
+		r = l.x.Peek(now, req, total)
 		r = local.Allowed(r)
 	case policy == Closed && slots:
 		r = table.Result{RetryAfter: retryAfter}
@@ -132,16 +142,17 @@ func (l *Limit) commit(policy Policy, now int64, req *op.Request, r table.Result
 		l.x.Deny(now, req, r, res)
 		return nil
 	}
-	var granted op.Result
-	var err error
-	if allowed && req.Consumes() > 0 {
-		var after table.Result
-		if after, err = l.x.Grant(now, req, &granted); policy == Open {
-			r = after
-		}
+	if !allowed || req.Consumes() == 0 {
+		l.x.Complete(now, req, r, res)
+		return nil
 	}
+	after, err := l.x.Grant(now, req, res)
+	if policy == Open {
+		r = after
+	}
+	number := res.Receipt.Hold
 	l.x.Complete(now, req, r, res)
-	res.Receipt = granted.Receipt
+	res.Receipt.Hold = number
 	return err
 }
 

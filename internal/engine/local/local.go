@@ -114,7 +114,8 @@ func (x *Executor) Peek(now int64, req *op.Request, n int64) table.Result {
 func (x *Executor) Complete(now int64, req *op.Request, r table.Result, res *op.Result) {
 	l, n := req.Limit, req.Consumes()
 	def := l.Def()
-	*res = op.Result{Result: r, At: now}
+	*res = op.Result{}
+	res.Result, res.At = r, now // not in the literal, which would be built on the stack and copied
 	if def.Shared {
 		res.Source = op.SourceShared
 	}
@@ -125,7 +126,7 @@ func (x *Executor) Complete(now int64, req *op.Request, r table.Result, res *op.
 	if def.Queue {
 		res.Delay = QueueDelay(l, req.Hash, n, r)
 	}
-	if n > 0 {
+	if n > 0 && !req.NoReceipt {
 		res.Receipt = op.Receipt{At: now, Node: x.Self, Mark: l.MarkFor(req.Hash, now)}
 	}
 }
@@ -178,7 +179,9 @@ func (x *Executor) Record(req *op.Request) {
 // is a hold.
 func (x *Executor) Grant(now int64, req *op.Request, res *op.Result) (r table.Result, err error) {
 	l := req.Limit
-	res.Receipt = op.Receipt{At: now, Node: x.Self, Mark: l.MarkFor(req.Hash, now)}
+	if !req.NoReceipt {
+		res.Receipt = op.Receipt{At: now, Node: x.Self, Mark: l.MarkFor(req.Hash, now)}
+	}
 	switch {
 	case req.Kind == op.Hold && l.Def().Slots:
 		err = x.recordHold(now, req, true, res)

@@ -32,6 +32,7 @@ type Request struct {
 	N     int64
 	TTL   int64
 
+	NoReceipt  bool     // the caller will not undo the request
 	HoldNumber uint64   // for Hold, if the caller has chosen one
 	Receipt    *Receipt // for Undo
 }

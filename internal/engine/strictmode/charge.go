@@ -26,7 +26,7 @@ func (l *Limit) charge(ctx context.Context, req *op.Request, res *op.Result) err
 	}
 	next := req.Peek(1)
 	for range max(writes, 1) { // a request carries only the oldest write
-		err := l.tryDecide(ctx, &next, res)
+		err := l.tryDecide(ctx, c.x.Now(), &next, res)
 		if asFailure(err) != nil {
 			return l.fallback.Decide(c.retryAfter(), req, res)
 		}

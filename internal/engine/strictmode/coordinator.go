@@ -193,8 +193,9 @@ func (c *Coordinator) logFailure(level slog.Level, msg string, failure *Error) {
 }
 
 // retryAfter returns the nanoseconds until the backend could be usable again.
-func (c *Coordinator) retryAfter() int64 {
-	now := c.x.Now()
+func (c *Coordinator) retryAfter() int64 { return c.retryAfterAt(c.x.Now()) }
+
+func (c *Coordinator) retryAfterAt(now int64) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.breaker.State().Open() {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stint-go/stint/internal/engine/fallback"
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/saturate"
 )
@@ -35,10 +36,19 @@ func (l *Limit) decide(ctx context.Context, req *op.Request, res *op.Result) err
 	if l.handle.Def().Slots {
 		return l.decideSlots(ctx, req, res)
 	}
-	if err := l.tryDecide(ctx, req, res); asFailure(err) == nil {
-		return err
+	now := l.c.x.Now()
+	err := l.tryDecide(ctx, now, req, res)
+	if err != ErrCircuitOpen {
+		if err == nil || asFailure(err) == nil {
+			return err
+		}
+		now = l.c.x.Now() // a call has taken its time
 	}
-	err := l.fallback.Decide(l.c.retryAfter(), req, res)
+	var retryAfter int64
+	if l.fallback.Policy() == fallback.Closed {
+		retryAfter = l.c.retryAfterAt(now)
+	}
+	err = l.fallback.DecideAt(now, retryAfter, req, res)
 	if err == nil && res.OK && req.Consumes() > 0 {
 		l.recordPending(req, res, neverUrgent)
 	}
@@ -46,15 +56,16 @@ func (l *Limit) decide(ctx context.Context, req *op.Request, res *op.Result) err
 }
 
 // tryDecide is decide for a rate limit, but returns an *Error in place of falling back.
-func (l *Limit) tryDecide(ctx context.Context, req *op.Request, res *op.Result) error {
+func (l *Limit) tryDecide(ctx context.Context, now int64, req *op.Request, res *op.Result) error {
 	c := l.c
-	now := c.x.Now()
 	p := l.policyFor(req.Hash, now)
 	switch {
 	case p.constant:
 		return c.x.Do(req, res)
 	case c.nearEnabled(&p) && l.decideNear(now, &p, req, res):
 		return nil
+	case !c.available():
+		return ErrCircuitOpen
 	}
 	if err := l.decideInBackend(ctx, now, &p, req, res); err != nil || !res.OK || req.Consumes() == 0 {
 		return err

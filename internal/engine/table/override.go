@@ -110,6 +110,9 @@ func (t *Table) RemoveOverride(l *Limit, hash uint64, now int64) {
 
 // Override returns a key's own definition and when it ends, or nil. The caller must not modify it.
 func (t *Table) Override(l *Limit, hash uint64, now int64) (d *Def, until int64) {
+	if !l.HasOverrides() {
+		return nil, 0
+	}
 	if o := l.overrideAt(hash, now); o.active != nil {
 		return &o.active.Def, o.until
 	}
@@ -171,8 +174,10 @@ func (l *Limit) UsageDef(hash uint64, now int64) *Def {
 
 // MarkFor is [Table.Mark] for a key that may have an override.
 func (l *Limit) MarkFor(hash uint64, now int64) Row {
-	o := l.overrideAt(hash, now)
-	return l.table.mark(o.usage, now)
+	if !l.HasOverrides() {
+		return l.table.mark(l.usageBase(), now)
+	}
+	return l.table.mark(l.overrideAt(hash, now).usage, now)
 }
 
 // ChangedFor is [Limit.Changed] for a key that may have an override.
