@@ -144,6 +144,24 @@ func (l *Limiter) takesTurns() bool {
 	return l.state.route() == op.Memory && l.state.table.Def().Shared && l.node.table.Nodes() > 1
 }
 
+// lendsToWaiters reports whether the count that denied a waiter's request can lend it events. An owner
+// decides that by itself.
+func (l *Limiter) lendsToWaiters(req *op.Request, denial *op.Result) bool {
+	byPolicy := denial.Source == op.SourceFallback
+	return !byPolicy && l.state.route() != op.Owner && req.Limit.DefFor(req.Hash, denial.At).Kind == table.Bucket
+}
+
+// borrow takes a waiter's events shortly before they are due. It leaves res a denial if it cannot.
+func (l *Limiter) borrow(ctx context.Context, req *op.Request, res *op.Result) error {
+	if l.state.route() == op.Memory { // also in shared mode, because the loan is short
+		l.node.local.Borrow(l.node.now(), req, res)
+		return nil
+	}
+	reserve := *req
+	reserve.Kind = op.Reserve
+	return l.do(ctx, &reserve, res)
+}
+
 // beforeOverride lets the store apply earlier changes, which the key's history is about to lose.
 func (l *Limiter) beforeOverride(ctx context.Context, key string, hash uint64) {
 	if l.state.route() == op.Store && l.node.keyHistory(l.state, hash).Earlier != nil {

@@ -42,60 +42,122 @@ func (e *WaitError) Unwrap() error { return context.DeadlineExceeded }
 //
 // If the wait is certain to outlast ctx's deadline, Wait returns a [*WaitError] at once. For
 // windows, the estimate can be up to one window short. Wait also returns [ErrNever],
-// [ErrQueueFull], the context's error and the errors of [Limiter.Take]. After an error
-// nothing is consumed, except possibly if ctx ended during a call to a store or an owner.
+// [ErrQueueFull], the context's error and the errors of [Limiter.Take]. Above 50 waiters per
+// second, it finishes the last 20 ms of a wait even if ctx is canceled.
+//
+// After an error nothing is consumed, with two exceptions: ctx ended during a call to a store or an
+// owner, or the caller had a place in a bucket that later takes follow and no other waiter wants.
 func (l *Limiter) Wait(ctx context.Context, key string, n int64) error {
 	if err := l.check(n); err != nil || n == 0 {
 		return err
 	}
-	req := l.request(op.Wait, key, n)
-	var res op.Result
-	if err := l.takeInTurn(ctx, &req, &res); err != nil || res.Delay == 0 {
+	if err := ctx.Err(); err != nil {
 		return err
 	}
-	resets := req.Limit.Resets()
-	err := sleep(ctx, time.Duration(res.Delay))
-	if err != nil && !req.Limit.ResetSince(req.Hash, resets) {
-		l.undo(ctx, req, res.Receipt)
+	req := l.request(op.Wait, key, n)
+	queues := &l.node.queues
+	w, ahead, ok := queues.Join(ctx, waitq.Key{Limit: req.Limit.ID(), Hash: req.Hash}, n)
+	if !ok {
+		return ErrQueueFull
+	}
+	actAt, err := l.waitInQueue(ctx, &req, w, ahead)
+	if unused := queues.Leave(w, err == nil); unused != nil {
+		l.cancelBooking(ctx, req, unused)
+	}
+	if left := actAt - l.node.now(); err == nil && left > 0 {
+		time.Sleep(time.Duration(left))
 	}
 	return err
 }
 
-// takeInTurn waits to reach the front of the queue, then until the take is allowed.
-func (l *Limiter) takeInTurn(ctx context.Context, req *op.Request, res *op.Result) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	queues, key := &l.node.queues, waitq.Key{Limit: req.Limit.ID(), Hash: req.Hash}
-	w, ahead, ok := queues.Join(key, req.N)
-	if !ok {
-		return ErrQueueFull
-	}
-	defer queues.Leave(key, w)
+// waitLead is how early a waiter takes its events from a bucket. A timer that fires late then wastes
+// no refill, however small the burst is.
+const waitLead = int64(20 * time.Millisecond)
+
+// waitInQueue waits to reach the front of the queue and takes req's events. It returns when the next
+// waiter must take its own, which is at most waitLead before actAt. Only the first waiter thus has a
+// place in a bucket, and can pass it on if it gives up.
+func (l *Limiter) waitInQueue(ctx context.Context, req *op.Request, w *waitq.Waiter, ahead int64) (actAt int64, err error) {
 	if err := l.checkDeadline(ctx, req, ahead); err != nil {
-		return err
+		return 0, err
 	}
 	select {
 	case <-w.Front():
 	case <-ctx.Done():
-		return ctx.Err()
+		return 0, ctx.Err()
 	}
+	b := l.node.queues.Booking(w)
+	if b == nil {
+		resets := req.Limit.Resets()
+		var res op.Result
+		if err := l.takeWhenDue(ctx, req, &res); err != nil || res.Delay == 0 {
+			return 0, err
+		}
+		now := l.node.now()
+		b = &waitq.Booking{Receipt: res.Receipt, ActAt: now + res.Delay, FullAt: now + res.ResetAfter, Resets: resets}
+		l.node.queues.Book(w, b)
+	}
+	left := b.ActAt - l.node.now()
+	if endsWithin(ctx, time.Duration(left)) {
+		return 0, &WaitError{time.Duration(left)}
+	}
+	if early := max(waitLead-l.interval(req), 0); left > early {
+		err = sleep(ctx, time.Duration(left-early))
+	}
+	return b.ActAt, err
+}
+
+// interval returns the time in which req's events refill, or 0 if its key has no bucket.
+func (l *Limiter) interval(req *op.Request) int64 {
+	if def := req.Limit.DefFor(req.Hash, l.node.now()); def.Kind == table.Bucket {
+		return def.Bucket.Interval(req.N)
+	}
+	return 0
+}
+
+// cancelBooking refunds events that no waiter uses, unless later takes follow them. A refund moves the
+// end of the queue, so the next take would be given the time of one of those.
+func (l *Limiter) cancelBooking(ctx context.Context, req op.Request, b *waitq.Booking) {
+	ctx = context.WithoutCancel(ctx)
+	peek := req.Peek(0)
+	var res op.Result
+	if req.Limit.ResetSince(req.Hash, b.Resets) || l.do(ctx, &peek, &res) != nil {
+		return
+	}
+	if later := res.At + res.ResetAfter - b.FullAt; res.Banned || later <= l.interval(&req)/req.N/2 {
+		l.undo(ctx, req, b.Receipt)
+	}
+}
+
+// takeWhenDue repeats req until it is allowed.
+func (l *Limiter) takeWhenDue(ctx context.Context, req *op.Request, res *op.Result) error {
 	for {
 		err := l.awaitNodeTurn(ctx, req, res)
 		if err == nil && !res.OK {
 			err = l.do(ctx, req, res)
 		}
+		lends := err == nil && !res.OK && !res.Banned && l.lendsToWaiters(req, res)
+		if lends && res.RetryAfter <= waitLead && !endsWithin(ctx, time.Duration(res.RetryAfter)) {
+			lends, err = false, l.borrow(ctx, req, res)
+		}
 		if err != nil {
 			return err
 		}
 		if res.OK {
+			if l.takesTurns() && req.Limit.Def().Queue { // so that no other node assigns the same time
+				l.node.table.Expedite(req.Limit, req.Hash, l.node.now())
+			}
 			l.sample(req.Hash, req.Key, res.At, req.N, &Decision{OK: true, Remaining: res.Remaining})
 			return nil
 		}
 		if err := l.checkDeadline(ctx, req, 0); err != nil {
 			return err
 		}
-		if err := l.sleepUntilRetry(ctx, req, time.Duration(res.RetryAfter)); err != nil {
+		wait := res.RetryAfter
+		if lends && wait > waitLead {
+			wait -= waitLead / 2
+		}
+		if err := l.sleepUntilRetry(ctx, req, time.Duration(wait)); err != nil {
 			return err
 		}
 	}
@@ -111,7 +173,8 @@ func (l *Limiter) awaitNodeTurn(ctx context.Context, req *op.Request, res *op.Re
 	for l.takesTurns() {
 		limit := l.LimitFor(req.Key)
 		peek := t.Peek(handle, req.Hash, l.node.now(), req.N)
-		if limit.Events <= 0 || peek.OK && !blocked && limit.Burst/req.N >= int64(t.Nodes()) {
+		plenty := limit.Algorithm != LeakyBucket && peek.Remaining/req.N >= int64(t.Nodes())
+		if limit.Events <= 0 || peek.OK && !blocked && plenty {
 			return nil
 		}
 		l.node.mu.Lock()

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/engine/waitq"
 )
 
 const (
@@ -61,16 +62,12 @@ func fraction(perSecond float64) (events int64, per time.Duration) {
 	return int64(n), timeFor(n)
 }
 
-// maxQueued is how many of a Limiter's waiters enter the node's bounded queue for the key. The
-// others wait to enter it, because callers of a rate.Limiter do not expect stint.ErrQueueFull.
-const maxQueued = 500
-
 // A Limiter is one key of a [stint.Limiter], with methods of [rate.Limiter]. It is safe for
-// concurrent use. Unlike there, waiters reserve nothing, so Allow can overtake them.
+// concurrent use. Unlike there, a waiter reserves its events only shortly before they are due, so
+// Allow can overtake it.
 type Limiter struct {
 	limiter *stint.Limiter
 	key     string
-	queued  chan struct{} // semaphore
 }
 
 // NewLimiter returns a Limiter for r and burst, as converted by [Limit]. Limiters with the same
@@ -83,7 +80,7 @@ func NewLimiter(node *stint.Node, name string, r rate.Limit, burst int) *Limiter
 // ForKey returns a Limiter for one key of l. Use it to choose a mode, or to replace a map of
 // limiters.
 func ForKey(l *stint.Limiter, key string) *Limiter {
-	return &Limiter{limiter: l, key: key, queued: make(chan struct{}, maxQueued)}
+	return &Limiter{limiter: l, key: key}
 }
 
 // Allow consumes one event if the limit permits it, and reports whether it did. It ignores a
@@ -99,11 +96,6 @@ func (l *Limiter) WaitN(ctx context.Context, n int) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	select {
-	case l.queued <- struct{}{}:
-		defer func() { <-l.queued }()
-		return l.limiter.Wait(ctx, l.key, int64(n))
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	// Callers of a rate.Limiter do not expect stint.ErrQueueFull.
+	return l.limiter.Wait(waitq.Unbounded(ctx), l.key, int64(n))
 }

@@ -127,3 +127,21 @@ func TestNodesShareOneBudget(t *testing.T) {
 		}
 	})
 }
+
+func TestHopelessDeadlineFailsAtOnce(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		l := xrate.NewLimiter(r.Standalone(), "slow", 1, 1)
+		others, cancel := context.WithCancel(r.Context())
+		defer cancel()
+		for range 1200 {
+			go l.Wait(others)
+		}
+		time.Sleep(time.Millisecond)
+		ctx, cancelLast := context.WithTimeout(r.Context(), 1100*time.Second)
+		defer cancelLast()
+		start := time.Now()
+		if err := l.Wait(ctx); err == nil || time.Since(start) != 0 {
+			t.Errorf("got %v after %v, want an error at once", err, time.Since(start))
+		}
+	})
+}

@@ -226,3 +226,19 @@ func (l *Limit) Spilled(hash uint64) bool {
 	defer s.mu.Unlock()
 	return s.side != nil && slices.ContainsFunc(s.side.spilled, func(r row) bool { return r.hash == hash })
 }
+
+// Expedite makes a key's unsent delta urgent, however much of its budget is left.
+func (t *Table) Expedite(l *Limit, hash uint64, now int64) {
+	s := t.shard(hash)
+	s.mu.Lock()
+	now = s.advance(now)
+	poke := false
+	if v := t.versionLocked(s, l, hash, now); v.record {
+		i := t.lookupLocked(s, l, v, hash, now)
+		poke = i >= 0 && t.markChangedLocked(s, i, 0, now)
+	}
+	s.mu.Unlock()
+	if poke {
+		t.poke()
+	}
+}

@@ -2,14 +2,24 @@
 package waitq
 
 import (
-	"slices"
+	"container/list"
+	"context"
+	"math"
 	"sync"
 
+	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/saturate"
 )
 
 // maxWaiters is the capacity of one key's queue.
 const maxWaiters = 1000
+
+type unboundedKey struct{}
+
+// Unbounded returns a context whose callers may join a full queue.
+func Unbounded(ctx context.Context) context.Context {
+	return context.WithValue(ctx, unboundedKey{}, true)
+}
 
 // A Key identifies a queue by limit ID and key hash.
 type Key struct{ Limit, Hash uint64 }
@@ -18,54 +28,107 @@ type Key struct{ Limit, Hash uint64 }
 // It is safe for concurrent use.
 type Queues struct {
 	mu    sync.Mutex
-	byKey map[Key][]*Waiter
+	byKey map[Key]*queue
+}
+
+type queue struct {
+	waiters list.List // of *Waiter
+	events  int64     // that they request and have not taken
 }
 
 // A Waiter is one caller's position in a queue.
 type Waiter struct {
-	n     int64
-	front chan struct{}
+	key     Key
+	n       int64
+	front   chan struct{}
+	element *list.Element
+	booking *Booking // guarded by Queues.mu
+}
+
+// A Booking is events that have been taken from a bucket for a later time. Times are node time.
+type Booking struct {
+	Receipt op.Receipt
+	ActAt   int64  // when the events may be used
+	FullAt  int64  // when the bucket is full again, unless more is taken
+	Resets  uint64 // table.Limit.Resets before the take
 }
 
 // Front returns a channel that is closed when w reaches the front of its queue.
 func (w *Waiter) Front() <-chan struct{} { return w.front }
 
-// Join appends a waiter for n events to key's queue. It also returns the number of events
-// requested by the waiters ahead. ok is false if the queue is full.
-func (q *Queues) Join(key Key, n int64) (w *Waiter, ahead int64, ok bool) {
+// Join appends a waiter for n events to key's queue. It also returns the number of events that the
+// waiters ahead have yet to take. ok is false if the queue is full.
+func (q *Queues) Join(ctx context.Context, key Key, n int64) (w *Waiter, ahead int64, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	queue := q.byKey[key]
-	if len(queue) >= maxWaiters {
+	line := q.byKey[key]
+	w = &Waiter{key: key, n: n, front: make(chan struct{})}
+	switch {
+	case line == nil:
+		if q.byKey == nil {
+			q.byKey = make(map[Key]*queue)
+		}
+		line = new(queue)
+		q.byKey[key] = line
+		close(w.front)
+	case line.waiters.Len() >= maxWaiters && ctx.Value(unboundedKey{}) == nil:
 		return nil, 0, false
 	}
-	for _, other := range queue {
-		ahead = saturate.Add(ahead, other.n)
-	}
-	w = &Waiter{n: n, front: make(chan struct{})}
-	if len(queue) == 0 {
-		close(w.front)
-	}
-	if q.byKey == nil {
-		q.byKey = make(map[Key][]*Waiter)
-	}
-	q.byKey[key] = append(queue, w)
+	ahead = line.events
+	line.events, w.element = saturate.Add(ahead, n), line.waiters.PushBack(w)
 	return w, ahead, true
 }
 
-// Leave removes w from any position in key's queue. Call it once per successful Join.
-func (q *Queues) Leave(key Key, w *Waiter) {
+// Book notes that w, which is at the front, has taken its events.
+func (q *Queues) Book(w *Waiter, b *Booking) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	queue := q.byKey[key]
-	i := slices.Index(queue, w)
-	queue = slices.Delete(queue, i, i+1)
-	if len(queue) == 0 {
-		delete(q.byKey, key)
+	q.byKey[w.key].book(w, b)
+}
+
+// Booking returns the events that w has taken or that an earlier waiter has left to it, or nil.
+func (q *Queues) Booking(w *Waiter) *Booking {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return w.booking
+}
+
+func (line *queue) book(w *Waiter, b *Booking) {
+	w.booking = b
+	if line.events < math.MaxInt64 {
+		line.events -= w.n
 		return
 	}
-	q.byKey[key] = queue
-	if i == 0 {
-		close(queue[0].front)
+	line.events = 0 // the sum has saturated: count again
+	for e := line.waiters.Front(); e != nil; e = e.Next() {
+		if other := e.Value.(*Waiter); other.booking == nil {
+			line.events = saturate.Add(line.events, other.n)
+		}
 	}
+}
+
+// Leave removes w from any position in its queue. Call it once per successful Join. Unless w has used
+// its booking, that goes to the next waiter if it wants as many events, and is returned otherwise.
+func (q *Queues) Leave(w *Waiter, used bool) (unused *Booking) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	line, wasFront := q.byKey[w.key], w.element.Prev() == nil
+	line.waiters.Remove(w.element)
+	if w.booking == nil {
+		line.book(w, nil)
+	} else if !used {
+		unused = w.booking
+	}
+	if line.waiters.Len() == 0 {
+		delete(q.byKey, w.key)
+		return unused
+	}
+	if next := line.waiters.Front().Value.(*Waiter); wasFront {
+		if unused != nil && next.n == w.n {
+			line.book(next, unused)
+			unused = nil
+		}
+		close(next.front)
+	}
+	return unused
 }
