@@ -1,0 +1,35 @@
+// Package deadline lets a caller ask for an on_failure decision in place of a timeout.
+package deadline
+
+import (
+	"context"
+	"time"
+)
+
+// maxMargin bounds the time that is set aside for the fallback and the response.
+const maxMargin = 10 * time.Millisecond
+
+type cutoffKey struct{}
+
+// WithFallback returns a context under which strict and owner operations stop waiting shortly before
+// the deadline of ctx and apply their limit's failure policy. They leave a quarter of the time that
+// remains now, at most 10 ms. The cutoff survives [context.WithoutCancel]. If ctx has no deadline,
+// WithFallback returns ctx.
+func WithFallback(ctx context.Context) context.Context {
+	at, ok := ctx.Deadline()
+	if !ok {
+		return ctx
+	}
+	margin := min(max(time.Until(at)/4, 0), maxMargin)
+	return context.WithValue(ctx, cutoffKey{}, at.Add(-margin))
+}
+
+// Budget returns how long an operation may wait for another process: timeout, or the time until the
+// cutoff of [WithFallback] if that is shorter. It returns 0 after the cutoff.
+func Budget(ctx context.Context, timeout time.Duration) time.Duration {
+	cutoff, ok := ctx.Value(cutoffKey{}).(time.Time)
+	if !ok {
+		return timeout
+	}
+	return min(max(time.Until(cutoff), 0), timeout)
+}
