@@ -45,7 +45,7 @@ end
 if used == 0 and ban <= now then
   call('DEL', key)
 elseif dirty or ok and op ~= 'peek' then
-  if hold then -- fails if Redis is full; see checkMemory in aside.lua
+  if hold or op == 'ban' and ban > now then -- fails if Redis is full; see checkMemory in aside.lua
     call('SET', key, '', 'PX', 1, state and 'NX' or 'XX')
   end
   local ms = math.max(call('PTTL', key), ok and math.ceil((till - now) / 1000) + 1000 or 1)
