@@ -15,10 +15,12 @@ var errRounds = errors.New("conflicting definitions of the limit are in use: giv
 
 // group holds the requests for one key, sent in one script call, and their replies.
 type group struct {
-	key     string // the caller's
-	asks    []ask
-	replies []reply
-	charged bool
+	key       string // the caller's
+	asks      []ask
+	replies   []reply
+	charged   bool
+	err       error
+	pipelined *result // the outcome of the command, if it has been sent already
 
 	keys, args []string // of the command
 	text       []byte
@@ -28,22 +30,7 @@ type group struct {
 func (s *Store) call(ctx context.Context, g *group) error {
 	g.replies = append(g.replies[:0], make([]reply, len(g.asks))...)
 	for range rounds {
-		g.keys, g.args = g.keys[:0], g.args[:0]
-		for i := range g.asks {
-			a := &g.asks[i]
-			if a.plan.calendar && !a.ownWindow {
-				a.window = s.current(a)
-			}
-			s.dateChange(a)
-			g.text = a.encode(g.text[:0])
-			g.keys, g.args = append(g.keys, a.key), append(g.args, string(g.text))
-		}
-		for i := range g.asks {
-			if a := &g.asks[i]; a.needsAside() {
-				g.keys = append(g.keys, a.key+" aside")
-			}
-		}
-		text, err := s.run(ctx, s.scriptOf(g.asks), g.keys, g.args)
+		text, err := s.exchange(ctx, g)
 		if err != nil {
 			return err
 		}
@@ -65,6 +52,39 @@ func (s *Store) call(ctx context.Context, g *group) error {
 		}
 	}
 	return failed(errRounds, false)
+}
+
+// exchange returns the reply to a group's requests.
+func (s *Store) exchange(ctx context.Context, g *group) (string, error) {
+	r := g.pipelined
+	g.pipelined = nil
+	switch {
+	case r == nil || r.err != nil && code(r.err) == "NOSCRIPT":
+		s.encode(g)
+		return s.run(ctx, s.scriptOf(g.asks), g.keys, g.args)
+	case r.err != nil:
+		return "", failure(ctx, r.err)
+	}
+	return r.text, nil
+}
+
+// encode sets the keys and arguments of a group's command.
+func (s *Store) encode(g *group) {
+	g.keys, g.args = g.keys[:0], g.args[:0]
+	for i := range g.asks {
+		a := &g.asks[i]
+		if a.plan.calendar && !a.ownWindow {
+			a.window = s.current(a)
+		}
+		s.dateChange(a)
+		g.text = a.encode(g.text[:0])
+		g.keys, g.args = append(g.keys, a.key), append(g.args, string(g.text))
+	}
+	for i := range g.asks {
+		if a := &g.asks[i]; a.needsAside() {
+			g.keys = append(g.keys, a.key+" aside")
+		}
+	}
 }
 
 // read decodes a reply. If a request needs correcting, it prepares the retry and returns false;

@@ -102,7 +102,11 @@ func (l *link) EvalSha(ctx context.Context, sha string, keys, args []string) (st
 	if err != nil {
 		return "", err
 	}
-	return l.do(ctx, c, c.B().Evalsha().Sha1(sha).Numkeys(int64(len(keys))).Key(keys...).Arg(args...).Build())
+	return l.do(ctx, c, evalSha(c, sha, keys, args))
+}
+
+func evalSha(c rueidis.Client, sha string, keys, args []string) rueidis.Completed {
+	return c.B().Evalsha().Sha1(sha).Numkeys(int64(len(keys))).Key(keys...).Arg(args...).Build()
 }
 
 // Eval implements Client.

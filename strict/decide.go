@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/engine/strictmode"
@@ -114,43 +113,6 @@ func (a *ask) join(other *stint.StoreAsk, at *place) error {
 	return nil
 }
 
-// ask sends the groups in order. After a denial it only peeks at the remaining groups and
-// refunds the earlier ones.
-func (s *Store) ask(ctx context.Context, groups []group, refused bool) (err error) {
-	done := 0
-	for done < len(groups) {
-		g := &groups[done]
-		if refused {
-			g.peek()
-		}
-		if err = s.call(ctx, g); err != nil {
-			break
-		}
-		done++
-		if g.charged = !refused && g.passed(); !g.charged {
-			refused = true
-			continue
-		}
-		if err = s.point(ctx, g); err != nil {
-			break
-		}
-	}
-	if !refused && err == nil {
-		return nil
-	}
-	for i := range groups[:done] {
-		g := &groups[i]
-		if !g.charged {
-			continue
-		}
-		g.charged = false
-		if back := s.refund(ctx, g); back != nil {
-			return failed(fmt.Errorf("refunding a partial take: %w", errors.Join(back, err)), true)
-		}
-	}
-	return err
-}
-
 func (g *group) peek() {
 	for i := range g.asks {
 		g.asks[i].verb = verbPeek
@@ -167,14 +129,8 @@ func (g *group) passed() bool {
 	return true
 }
 
-// refundTimeout bounds a refund, which may outlast the caller's context.
-const refundTimeout = time.Second
-
-// refund returns exactly what a group consumed.
-func (s *Store) refund(ctx context.Context, g *group) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), refundTimeout)
-	defer cancel()
-	back := group{asks: make([]ask, 0, len(g.asks))}
+// refund returns the requests that refund exactly what a group consumed.
+func (g *group) refund() (back group) {
 	for i := range g.asks {
 		a := g.asks[i]
 		switch a.verb {
@@ -189,8 +145,5 @@ func (s *Store) refund(ctx context.Context, g *group) error {
 		a.owed, a.seen, a.swap, a.converted = nil, 0, nil, nil
 		back.asks = append(back.asks, a)
 	}
-	if len(back.asks) == 0 {
-		return nil
-	}
-	return s.call(ctx, &back)
+	return back
 }

@@ -1,0 +1,154 @@
+package strict
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redis/rueidis"
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/deadline"
+)
+
+// ask decides the groups together. If one is denied or fails, it refunds the others. If refused is
+// set, it only peeks.
+func (s *Store) ask(ctx context.Context, groups []group, refused bool) error {
+	for i := 0; refused && i < len(groups); i++ {
+		groups[i].peek()
+	}
+	s.callAll(ctx, groups)
+	allowed := !refused
+	for i := range groups {
+		g := &groups[i]
+		g.charged = !refused && g.err == nil && g.passed()
+		allowed = allowed && g.charged
+	}
+	for i := 0; allowed && i < len(groups); i++ {
+		groups[i].err = s.point(ctx, &groups[i])
+		allowed = groups[i].err == nil
+	}
+	if allowed {
+		return nil
+	}
+	err := failureOf(groups)
+	if back := s.refund(ctx, groups); back != nil {
+		return failed(fmt.Errorf("refunding a partial take: %w", errors.Join(back, err)), true)
+	}
+	return err
+}
+
+// failureOf returns the first failure among the groups, or nil. Its outcome is unknown if any group's
+// is, or if another group has applied a pending write.
+func failureOf(groups []group) error {
+	var first *stint.StoreError
+	unknown := false
+	for i := range groups {
+		g := &groups[i]
+		if g.err == nil {
+			unknown = unknown || slices.ContainsFunc(g.asks, func(a ask) bool { return a.owed != nil })
+			continue
+		}
+		e := *classify(context.Background(), g.err)
+		unknown = unknown || e.Unknown
+		if first == nil {
+			first = &e
+		}
+	}
+	if first == nil {
+		return nil
+	}
+	first.Unknown = unknown
+	return first
+}
+
+// callAll calls the groups in one round trip, and sets the err of each.
+func (s *Store) callAll(ctx context.Context, groups []group) {
+	if len(groups) == 1 {
+		groups[0].err = s.call(ctx, &groups[0])
+		return
+	}
+	s.pipeline(ctx, groups)
+	var calls sync.WaitGroup
+	for first := range min(len(groups), maxAsync) {
+		calls.Go(func() {
+			for i := first; i < len(groups); i += maxAsync {
+				groups[i].err = s.call(ctx, &groups[i])
+			}
+		})
+	}
+	calls.Wait()
+}
+
+// pipeline sends the groups' commands in one write if there is a single, healthy server. Redis then
+// runs them back to back, so that two callers do not each take what the other needs. One script for
+// all keys would break behind a sharding proxy.
+func (s *Store) pipeline(ctx context.Context, groups []group) {
+	l, ok := s.client.(*link)
+	if !ok || len(groups) == 0 {
+		return
+	}
+	ctx, cancel := s.bound(ctx)
+	defer cancel()
+	c, err := l.ready(ctx)
+	if err != nil || c.Mode() == rueidis.ClientModeCluster {
+		return
+	}
+	defer l.server.direct.Add(-1)
+	if l.server.direct.Add(1) > maxDirect || !l.server.healthy.Load() {
+		return
+	}
+	commands := make([]rueidis.Completed, len(groups))
+	for i := range groups {
+		g := &groups[i]
+		s.encode(g)
+		commands[i] = evalSha(c, s.scriptOf(g.asks).sha, g.keys, g.args)
+	}
+	for i, r := range c.DoMulti(ctx, commands...) {
+		text, err := l.observe(c, l.server, r)
+		groups[i].pipelined = &result{text, err}
+	}
+}
+
+// refundTimeout bounds a refund, which may outlast the caller's context.
+const refundTimeout = time.Second
+
+// refund returns what the charged groups consumed. At the cutoff of deadline.WithFallback it returns
+// nil and finishes in the background.
+func (s *Store) refund(ctx context.Context, groups []group) error {
+	var refunds []group
+	for i := range groups {
+		if g := &groups[i]; g.charged {
+			g.charged = false
+			if back := g.refund(); len(back.asks) > 0 {
+				refunds = append(refunds, back)
+			}
+		}
+	}
+	if len(refunds) == 0 {
+		return nil
+	}
+	done := make(chan error, 1)
+	send := func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), refundTimeout)
+		defer cancel()
+		s.callAll(ctx, refunds)
+		done <- failureOf(refunds)
+	}
+	budget := deadline.Budget(ctx, refundTimeout)
+	if budget == refundTimeout {
+		send()
+		return <-done
+	}
+	if l, ok := s.client.(*link); !ok || !l.spawn(send) {
+		go send() // ends within refundTimeout
+	}
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(budget):
+		return nil
+	}
+}
