@@ -9,6 +9,10 @@ import (
 // maxMargin bounds the time that is set aside for the fallback and the response.
 const maxMargin = 10 * time.Millisecond
 
+// FairBudget is the shortest [Budget] whose timeout counts towards opening a circuit breaker. A
+// healthy process may need longer than anything less.
+const FairBudget = 2 * time.Millisecond
+
 type cutoffKey struct{}
 
 // WithFallback returns a context under which strict and owner operations stop waiting shortly before

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stint-go/stint/internal/deadline"
 	"github.com/stint-go/stint/internal/engine/breaker"
 )
 
@@ -84,12 +85,19 @@ func (p *peer) roundTrip(ctx context.Context, c *call, started int64) error {
 	if err := p.enqueue(c, started); err != nil {
 		return err
 	}
-	if canceled := ctx.Done(); canceled != nil {
+	var cutoff <-chan time.Time
+	budget := deadline.Budget(ctx, p.f.cfg.Timeout)
+	if budget < p.f.cfg.Timeout {
+		cutoff = time.After(budget)
+	}
+	if canceled := ctx.Done(); canceled != nil || cutoff != nil {
 		select {
 		case err := <-c.done:
 			return err
 		case <-canceled:
-			p.abandon(c, ctx.Err())
+			p.abandon(c, ctx.Err(), false)
+		case <-cutoff:
+			p.abandon(c, context.DeadlineExceeded, budget >= deadline.FairBudget)
 		}
 	}
 	return <-c.done
@@ -177,15 +185,25 @@ func (p *peer) removeLocked(from, to int, err error) {
 	p.pending = slices.Delete(p.pending, from, to)
 }
 
-// abandon ends a call whose context has ended, unless it already has an outcome.
-func (p *peer) abandon(c *call, cause error) {
+// abandon ends a call whose caller has stopped waiting, unless it already has an outcome. If
+// timedOut is set, the call counts as a failure of the peer.
+func (p *peer) abandon(c *call, cause error, timedOut bool) {
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch i := slices.IndexFunc(p.pending, func(s slot) bool { return s.call == c }); {
+	i := slices.IndexFunc(p.pending, func(s slot) bool { return s.call == c })
+	if timedOut && i >= 0 {
+		p.pending[i].expired = true
+		p.failLocked(p.pending[i].started)
+	}
+	switch {
 	case i >= p.written:
 		p.removeLocked(i, i+1, notSent(cause))
 	case i >= 0:
 		p.pending[i].finish(unknown(cause))
+	}
+	conn, open := p.conn, p.breaker.State().Open()
+	p.mu.Unlock()
+	if timedOut && open && conn != nil {
+		conn.Close()
 	}
 }
 

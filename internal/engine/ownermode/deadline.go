@@ -29,12 +29,12 @@ func (c *Coordinator) refreshClocks(now int64, force bool) {
 	c.clocks.Store(&peerClocks{offsets, now})
 }
 
-// deadlineFor returns the deadline of a request that is sent now, or 0 for none.
-func (c *Coordinator) deadlineFor(peer uint64, now int64) int64 {
+// deadlineFor returns the deadline of a request that is sent now and awaited for budget, or 0 for none.
+func (c *Coordinator) deadlineFor(peer uint64, now int64, budget time.Duration) int64 {
 	if _, understands := c.clocks.Load().offsets[peer]; !understands {
 		return 0
 	}
-	return now + int64(c.cfg.Timeout)
+	return now + int64(budget)
 }
 
 // expired reports whether a peer has stopped waiting for a request with the given deadline.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stint-go/stint/internal/deadline"
 	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/forward"
 	"github.com/stint-go/stint/internal/engine/ownership"
@@ -67,7 +68,7 @@ func (c *Coordinator) dispatch(ctx context.Context, calls []call) (int, error) {
 }
 
 func (c *Coordinator) retry(caller context.Context, view *ownership.View, calls []call, n int, start int64) (_ int, err error) {
-	ctx, cancel := context.WithTimeout(caller, c.cfg.Timeout-time.Duration(c.x.Now()-start))
+	ctx, cancel := context.WithTimeout(caller, deadline.Budget(caller, c.cfg.Timeout-time.Duration(c.x.Now()-start)))
 	defer cancel()
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
 		select {
@@ -117,9 +118,13 @@ var bufferPool = sync.Pool{New: func() any { return new(buffers) }}
 
 // send makes one request to peer.
 func (c *Coordinator) send(ctx context.Context, peer uint64, calls []call, now int64) (err error) {
+	budget := deadline.Budget(ctx, c.cfg.Timeout)
+	if budget == 0 {
+		return errUnavailable
+	}
 	b := bufferPool.Get().(*buffers)
 	defer bufferPool.Put(b)
-	calls[0].deadline = c.deadlineFor(peer, now)
+	calls[0].deadline = c.deadlineFor(peer, now, budget)
 	b.request = appendRequest(b.request[:0], calls)
 	if b.response, err = c.cfg.Transport.Call(ctx, peer, b.request, b.response[:0]); err != nil {
 		c.trust.failingSlot(peer).Store(peer)

@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/stint-go/stint/internal/deadline"
 	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/breaker"
 	"github.com/stint-go/stint/internal/engine/latency"
@@ -56,6 +57,7 @@ type Coordinator struct {
 	published    atomic.Uint64 // breaker.State(), readable without mu
 	lastFailure  atomic.Int64  // the backend may have lost its data at this time
 	lastSuccess  atomic.Int64
+	missedBudget atomic.Int64     // of the last failed call, if a caller's cutoff ended it; otherwise 0
 	lastPing     int64            // used only by Run
 	failedPings  int              // consecutive; used only by Run
 	sequence     atomic.Uint64    // the last number given to a pending write
@@ -96,25 +98,38 @@ func (c *Coordinator) call(ctx context.Context, f func(ctx context.Context) erro
 	if state.Open() {
 		return ErrCircuitOpen
 	}
+	budget := deadline.Budget(ctx, c.cfg.Timeout)
+	if budget == 0 {
+		return errNoTime
+	}
 	start := c.x.Now()
-	callCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
+	callCtx, cancel := context.WithTimeout(ctx, budget)
 	err := f(callCtx)
+	cutOff := budget < c.cfg.Timeout && callCtx.Err() != nil
 	cancel()
 	now := c.x.Now()
 	switch {
 	case err == nil || errors.Is(err, engine.ErrNoHold):
 		c.lastSuccess.Store(now)
-		c.recordSuccess(state.Epoch())
+		c.recordSuccess(state.Epoch(), now-start)
 		return err
-	case ctx.Err() != nil && time.Duration(now-start) < c.cfg.Timeout/2:
+	case ctx.Err() != nil && time.Duration(now-start) < budget/2:
 		return ctx.Err() // the caller gave up too early to blame the backend
 	}
-	failure := classify(err)
-	c.recordFailure(state.Epoch(), start, now, failure)
+	failure := *classify(err)
+	switch {
+	case !cutOff:
+		c.missedBudget.Store(0)
+	case budget < deadline.FairBudget:
+		failure.Partial = true // the backend may work for every other caller
+	default:
+		c.missedBudget.Store(int64(budget))
+	}
+	c.recordFailure(state.Epoch(), start, now, &failure)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return failure
+	return &failure
 }
 
 // classify converts any error of the backend to an *Error.
@@ -133,9 +148,12 @@ func (c *Coordinator) available() bool { return !c.state().Open() }
 // publishLocked must follow every change to the breaker.
 func (c *Coordinator) publishLocked() { c.published.Store(uint64(c.breaker.State())) }
 
-func (c *Coordinator) recordSuccess(epoch uint64) {
+func (c *Coordinator) recordSuccess(epoch uint64, took int64) {
 	if !c.state().Degraded() {
 		return // the common case avoids a lock that all takes share
+	}
+	if missed := c.missedBudget.Load(); missed > 0 && took > missed {
+		return // still too slow for the callers that are failing
 	}
 	c.mu.Lock()
 	recovered := c.breaker.Succeed(epoch)
