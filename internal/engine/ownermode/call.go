@@ -55,8 +55,8 @@ func (l *Limit) Do(ctx context.Context, req *op.Request, res *op.Result) error {
 	if l.replicaDenies(now, req, res) {
 		return nil
 	}
-	if l.handle.Def().Slots {
-		ctx = context.WithoutCancel(ctx) // an abandoned call would occupy a slot until its TTL
+	if req.Kind == op.Hold {
+		ctx = context.WithoutCancel(ctx) // nobody could release the hold of an abandoned call
 	}
 	batch := [1]call{l.newCall(opcodes[req.Kind], req)}
 	switch req.Kind {

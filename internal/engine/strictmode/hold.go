@@ -20,6 +20,10 @@ type pendingHold struct {
 
 // hold chooses the hold's number first, because the backend and the engine must agree on it.
 func (l *Limit) hold(ctx context.Context, req *op.Request, res *op.Result) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	ctx = context.WithoutCancel(ctx) // nobody could release the hold of an abandoned call
 	x := l.c.x
 	x.LockEngine()
 	req.HoldNumber = x.Engine.NewHoldID(l.handle)

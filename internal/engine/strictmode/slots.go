@@ -21,7 +21,7 @@ const recoveryMargin = int64(2 * time.Second)
 func (l *Limit) decideSlots(ctx context.Context, req *op.Request, res *op.Result) (err error) {
 	c, now := l.c, l.c.x.Now()
 	p, holds := l.policyFor(req.Hash, now), req.Consumes() > 0
-	ctx = context.WithoutCancel(ctx) // an abandoned call would occupy a slot until its TTL
+	ctx = context.WithoutCancel(ctx) // every error below must be a failure of the backend
 	*res = op.Result{}
 	failure := ErrCircuitOpen
 	if !p.constant || p.def.Kind == table.Unlimited && holds { // the override may end before the hold
