@@ -53,6 +53,9 @@ func (id HoldID) internal() op.HoldID { return op.HoldID{Maker: id.maker, Number
 // A hold of 0 events is only a peek and cannot be settled, so hold at least 1. Holds of a
 // strict limit go to the store regardless of [Limit.Near].
 //
+// Once a request to the store or the key's owner has begun, Hold waits for it even if ctx ends,
+// for at most [Config.StrictTimeout], so that the caller can release the hold.
+//
 // Hold returns the errors of [Limiter.Take], [ErrTooManyHolds], or an error if ttl is not
 // positive or exceeds ten years.
 func (l *Limiter) Hold(ctx context.Context, key string, n int64, ttl time.Duration) (*Hold, error) {
