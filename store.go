@@ -18,11 +18,15 @@ import (
 // A key with an override is passed with its own rate under the limit's name. If a Store has a
 // method SettleUnder, as in package strict, the node calls it in place of Settle.
 //
+// If a Store has a method Colocated(key string, id HoldID) bool, the node prefers hold IDs for
+// which it reports true. The method must not block.
+//
 // A Store supports [Concurrency] limits only if it has a method like [Node.Renew].
 type Store interface {
 	// Decide allows all requests or none, and writes the response to asks[i] to into[i].
-	// Requests for one key are atomic. Different keys are decided in turn, and refunded if
-	// a later one is denied or fails. Pending writes (Owed) are applied in either case.
+	// Requests for one key are atomic. Different keys may be decided separately, and are
+	// refunded if another is denied or fails; until then they can cause the denial of a
+	// concurrent call. Pending writes (Owed) are applied in either case.
 	// The caller reuses both slices after Decide returns nil.
 	Decide(ctx context.Context, asks []StoreAsk, into []StoreAnswer) error
 	// Return refunds up to n events, at most the key's usage, and returns how many.

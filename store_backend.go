@@ -22,6 +22,7 @@ func (n *Node) openStore() {
 	n.store.observer, _ = store.(limitObserver)
 	n.store.settler, _ = store.(overrideSettler)
 	n.store.renewer, _ = store.(renewer)
+	n.store.placer, _ = store.(holdPlacer)
 	n.strict = strictmode.New(strictmode.Config{
 		Backend: n.store, Executor: &n.local, Timeout: n.cfg.StrictTimeout, FlushInterval: n.cfg.SyncInterval,
 		Logger: n.cfg.Logger, CauseName: func(c strictmode.Cause) string { return Cause(c).String() },
@@ -34,6 +35,7 @@ type (
 		Attach(time.Duration, *slog.Logger)
 	}
 	limitObserver   interface{ ObserveLimit(Limit) }
+	holdPlacer      interface{ Colocated(string, HoldID) bool }
 	overrideSettler interface {
 		SettleUnder(context.Context, HoldID, int64, func(Limit) (Limit, bool)) error
 	}
@@ -49,6 +51,7 @@ type storeBackend struct {
 	observer limitObserver
 	settler  overrideSettler
 	renewer  renewer
+	placer   holdPlacer
 }
 
 // storeVerb returns the store's operation for a request that yields a decision.
@@ -126,6 +129,18 @@ func (b *storeBackend) Settle(ctx context.Context, id op.HoldID, hash uint64, ac
 		}
 		return b.node.storeLimit(s, hash), true
 	}))
+}
+
+// holdPlacements is how many IDs PlaceHold tries. It needs about one per shard.
+const holdPlacements = 1 << 12
+
+func (b *storeBackend) PlaceHold(key string, number uint64) uint64 {
+	for bits := uint64(0); b.placer != nil && bits < holdPlacements; bits++ {
+		if b.placer.Colocated(key, HoldID{b.node.incarnation, number ^ bits}) {
+			return number ^ bits
+		}
+	}
+	return number
 }
 
 func (b *storeBackend) Ping(ctx context.Context) error { return backendError(b.store.Ping(ctx)) }

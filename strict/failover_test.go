@@ -99,6 +99,8 @@ func TestFailedShard(t *testing.T) {
 					t.Fatalf("got %+v from a healthy shard:\n%s", d, log.text())
 				}
 			}
+			holdAndRelease(t, l, healthy)
+			holdAndRelease(t, n.Limiter(stint.Limit{Name: "slots", Algorithm: stint.Concurrency, Events: 1, Mode: stint.Strict}), healthy)
 			_, err := store.Take(bg, affected, daily, 1)
 			if e, ok := errors.AsType[*stint.StoreError](err); !ok || e.Unknown {
 				t.Errorf("got %v, want a failure without waiting for the shard", err)
@@ -112,6 +114,20 @@ func TestFailedShard(t *testing.T) {
 				t.Error(text)
 			}
 		})
+	}
+}
+
+// holdAndRelease makes enough holds for their IDs to cover every shard, and expects Redis to allow all.
+func holdAndRelease(t *testing.T, l *stint.Limiter, key string) {
+	t.Helper()
+	for range 20 {
+		h, err := l.Hold(bg, key, 1, time.Hour)
+		if err != nil || !h.OK || h.Source != stint.SourceStrict {
+			t.Fatalf("got %+v, %v from a healthy shard", h, err)
+		}
+		if err := h.Release(bg); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 

@@ -48,6 +48,24 @@ func (t *topology) pick() *shard {
 	return t.shards[start]
 }
 
+// shardOf returns the shard that has a Redis key.
+func (t *topology) shardOf(key string) *shard {
+	keyed := rueidis.Completed{}.SetSlot(key)
+	return t.bySlot[keyed.Slot()%clusterSlots]
+}
+
+// Colocated reports whether a hold of key with the given ID would be stored entirely on the key's
+// shard, so that no other shard's failure affects it. A node uses it to choose IDs. It reports true
+// unless [Open] has connected to a Redis Cluster.
+func (s *Store) Colocated(key string, id stint.HoldID) bool {
+	l, ok := s.client.(*link)
+	if !ok {
+		return true
+	}
+	t := l.topology.Load()
+	return t == nil || t.shardOf("{"+part(key)+"}") == t.shardOf(s.holdKey(id.String()))
+}
+
 // doInCluster sends a command that has a key. A failure is partial while another shard is up.
 func (l *link) doInCluster(ctx context.Context, c rueidis.Client, t *topology, command rueidis.Completed) (string, error) {
 	s := t.bySlot[command.Slot()%clusterSlots]

@@ -19,6 +19,8 @@ type Backend interface {
 	Settle(ctx context.Context, id op.HoldID, hash uint64, actual int64) error
 	Ping(ctx context.Context) error
 	Ban(ctx context.Context, spec any, key string, d time.Duration) error
+	// PlaceHold returns the number to use for a new hold of key. It changes only random bits.
+	PlaceHold(key string, number uint64) uint64
 }
 
 // A BackendRequest is a take, peek, reservation or hold, together with the key's oldest pending write. See

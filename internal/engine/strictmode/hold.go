@@ -28,6 +28,7 @@ func (l *Limit) hold(ctx context.Context, req *op.Request, res *op.Result) error
 	x.LockEngine()
 	req.HoldNumber = x.Engine.NewHoldID(l.handle)
 	x.UnlockEngine()
+	req.HoldNumber = l.c.cfg.Backend.PlaceHold(req.Key, req.HoldNumber)
 	err := l.decide(ctx, req, res)
 	if err != nil || !res.OK || req.N == 0 {
 		x.LockEngine()
