@@ -160,6 +160,7 @@ func (c *Coordinator) Settle(ctx context.Context, id op.HoldID, actual int64) (d
 	if id.Maker == c.x.Self || !slices.Contains(c.gate.View().Owners(), id.Maker) {
 		return false, nil
 	}
+	ctx = context.WithoutCancel(ctx) // the log may not have delivered the hold yet, so nothing else could settle it
 	batch := [1]call{{code: opSettle, req: op.Request{N: actual}, receipt: op.Receipt{Node: id.Maker, Hold: id.Number}}}
 	switch err := c.send(ctx, id.Maker, batch[:], c.x.Now()); err {
 	case nil:
