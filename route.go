@@ -209,12 +209,12 @@ func (n *Node) setRoute(s *limitState, l Limit, own *table.Limit) {
 	if n.store == nil {
 		return
 	}
-	l = l.WithName(s.name)
+	named := l.WithName(s.name) // l is published and must not change
 	if n.store.observer != nil && l.Mode == Strict {
-		n.store.observer.ObserveLimit(l)
+		n.store.observer.ObserveLimit(named)
 	}
 	s.strict.SetPolicy(strictmode.Policy{
-		Burst: l.Burst, Near: l.Near, Strict: l.Mode == Strict, Spec: l,
+		Burst: l.Burst, Near: l.Near, Strict: l.Mode == Strict, Spec: named,
 		KeySpec: func(hash uint64) any { return n.storeLimit(s, hash) },
 	})
 }
