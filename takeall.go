@@ -125,7 +125,7 @@ func (n *Node) takeAllGeneral(ctx context.Context, takes []Take, into []Decision
 }
 
 // peekItems decides the items from memory and reports whether they may fit, so that most denials need
-// no request or refund. An item that only an owner or the store can deny is OK.
+// no request or refund. An item that only its owner can deny is OK; a strict one keeps this node's view.
 func (n *Node) peekItems(limiters []*Limiter, items []op.Item) bool {
 	now, fits := n.now(), true
 	for i := range items {
@@ -138,7 +138,7 @@ func (n *Node) peekItems(limiters []*Limiter, items []op.Item) bool {
 		r := n.table.PeekCached(req.Limit, req.Hash, now, item.Total)
 		if limiters[i].state.denies(item.Route, now, req, r) {
 			fits = false
-		} else {
+		} else if item.Route != op.Store {
 			r = local.Allowed(r)
 		}
 		n.local.Complete(now, req, r, &item.Res)
