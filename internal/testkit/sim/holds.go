@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // holding is a hold as it stands in truth: by the newest word of anyone.
@@ -186,6 +187,9 @@ func (n *Node) attribute(k *key, s *stake, due int64) {
 				}
 			}
 		}
+		if expired := s.Open && due == 0; expired && known && kept == 0 && k.changed && n.redated(k, s, -s.counts) < 0 && n.hasFixedWindow(k) {
+			s.counts = 0 // its events stay in a window that has ended, and a late settlement counts in full
+		}
 		due = min(max(kept, due), most)
 	}
 	if delta := due - s.counts; delta != 0 {
@@ -201,6 +205,12 @@ func (n *Node) attribute(k *key, s *stake, due int64) {
 		}
 		s.counts = due
 	}
+}
+
+func (n *Node) hasFixedWindow(k *key) bool {
+	def := n.limits[k.limit].Def()
+	_, sliding := def.Window.Period()
+	return def.Kind == table.Window && !sliding
 }
 
 // redated returns the index of the charge that changed a hold's count by delta, or -1. It applies

@@ -18,6 +18,7 @@ const (
 	FixedWindow
 	SlidingWindow
 	SlidingLog
+	Concurrency
 )
 
 // Limit is a limit and its keys. Every node has it, but for the last so many.
@@ -53,6 +54,8 @@ func (l Limit) def() table.Def {
 	switch l.Algorithm {
 	case FixedWindow:
 		return table.Def{Kind: table.Window, Window: window.NewFixed(l.Events, l.Per), Shared: true}
+	case Concurrency:
+		return table.Def{Kind: table.Window, Window: window.NewFixed(l.Events, l.Per), Shared: true, Slots: true}
 	case SlidingWindow:
 		return table.Def{Kind: table.Window, Window: window.NewSliding(l.Events, l.Per), Shared: true}
 	case SlidingLog:

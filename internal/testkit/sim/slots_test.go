@@ -153,7 +153,7 @@ func TestSlotSeeds(t *testing.T) {
 		if *showTrace {
 			o.Trace = os.Stdout
 		}
-		o.Limits = []Limit{{Name: "slots", Events: slotCapacity, Per: 3600 * Second, Keys: 4, Algorithm: FixedWindow}}
+		o.Limits = []Limit{{Name: "slots", Events: slotCapacity, Per: 3600 * Second, Keys: 4, Algorithm: Concurrency}}
 		if err := (&slotWorld{World: New(o), seen: seen}).run(); err != nil {
 			t.Errorf("%v\nreplay it by: go test ./internal/testkit/sim -run TestSlotSeeds -sim.seed=%d -sim.trace", err, seed)
 		}
