@@ -46,6 +46,8 @@ type limitState struct {
 	misused atomic.Bool // see denyWithoutHold
 
 	left [len(leftBounds)]atomic.Int64 // see LimitStats.Left
+
+	hidden atomic.Bool // see Limiter.HideKeys
 }
 
 func (r *registry) init(n *Node) {

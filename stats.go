@@ -353,7 +353,7 @@ func (l *LimitStats) splitBySource(state *limitState) {
 // A DeniedKey is an entry in the result of [Node.TopDenied].
 type DeniedKey struct {
 	Limit string // the limit's name, or its text if it has none
-	Key   string // truncated to 128 bytes
+	Key   string // truncated to 128 bytes, or a digest after [Limiter.HideKeys]
 	// Events estimates the events (not takes) that this node denied in the last Within, and
 	// Error is its margin. The count is exact below 15,000 denials per second and a few
 	// hundred denied keys.
@@ -391,7 +391,7 @@ func (l *Limiter) sample(hash uint64, key string, now, n int64, d *Decision) {
 //go:noinline
 func recordSample(sampler *sample.Sampler, s *limitState, key string, now, n int64, d *Decision) {
 	if !d.OK {
-		sampler.Denied(now, s.number, s.table.Hash(key), key, n)
+		sampler.Denied(now, s.number, s.table.Hash(key), s.shown(key), n)
 		return
 	}
 	weight := sampler.Allowed(now)
