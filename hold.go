@@ -78,6 +78,19 @@ func (l *Limiter) Hold(ctx context.Context, key string, n int64, ttl time.Durati
 	return h, nil
 }
 
+// Held returns the events of key's open holds under the limit with l's name, on all nodes as far as
+// this one knows. Decisions count them as consumed, although settling may refund them.
+func (n *Node) Held(key string, l Limit) int64 {
+	s := n.limits.named(l.displayName())
+	if s == nil {
+		return 0
+	}
+	hash := s.table.Hash(key)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.engine.Held(s.table, hash)
+}
+
 func checkTTL(ttl time.Duration) error {
 	if ttl <= 0 || ttl > maxHold {
 		return fmt.Errorf("invalid hold TTL %v: use a positive duration of at most %v", ttl, maxHold)

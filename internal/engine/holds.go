@@ -57,6 +57,7 @@ func newHoldSet(retention int64) holdSet {
 // heldKey is shared by the holds on one key.
 type heldKey struct {
 	holds    int
+	open     int64 // the sum of their holdState.open
 	refunded int64 // running total of their refunds; may wrap
 	repaidAt int64 // when a bucket has refilled the key's charges and settled costs
 }
@@ -67,6 +68,7 @@ type heldKey struct {
 type holdState struct {
 	record   gossip.Record
 	charged  int64 // events charged to the table and not refunded
+	open     int64 // the events of an open hold until it expires, as counted in heldKey
 	ahead    int64 // the bucket's usage before the hold; 0 if unknown
 	refunded int64 // heldKey.refunded at that time, plus the hold's own refunds
 	seen     int64 // when this node or its donor made or received the hold; 0 if unknown
@@ -213,6 +215,7 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 		delta = max(delta, -e.refundable(at, l, h))
 	}
 	h.expired = expired
+	e.countOpen(h, !expired)
 	if delta == 0 {
 		return
 	}
@@ -308,6 +311,7 @@ func (e *Engine) trackHold(h *holdState) {
 	name := holdID{h.record.Maker, h.record.ID}
 	if old := e.holds[name]; old != nil {
 		e.indexSlots(old, false)
+		e.countOpen(old, false)
 	}
 	e.holds[name] = h
 	// A joining node does not have its peers' cluster time yet.
@@ -321,7 +325,25 @@ func (e *Engine) trackHold(h *holdState) {
 	k := e.heldKeys[h.key()]
 	k.holds++
 	e.heldKeys[h.key()], h.refunded = k, k.refunded
+	e.countOpen(h, !h.expired)
 	e.expiries.Push(h.record.Until, name)
+}
+
+// countOpen updates h's share of its key's open events.
+func (e *Engine) countOpen(h *holdState, active bool) {
+	var open int64
+	if active && h.record.Open && !h.record.Cleared() {
+		open = h.record.N
+	}
+	if k, ok := e.heldKeys[h.key()]; ok && open != h.open {
+		k.open += open - h.open
+		e.heldKeys[h.key()], h.open = k, open
+	}
+}
+
+// Held returns the events of a key's open holds.
+func (e *Engine) Held(l *table.Limit, hash uint64) int64 {
+	return max(e.heldKeys[keyID{l.ID(), hash}].open, 0)
 }
 
 // forgetHold deletes a hold, if it is known, and leaves its usage in the table.
@@ -332,6 +354,7 @@ func (e *Engine) forgetHold(name holdID) {
 	}
 	delete(e.holds, name)
 	e.indexSlots(h, false)
+	e.countOpen(h, false)
 	if !h.shared {
 		e.localHolds--
 	}
