@@ -24,12 +24,14 @@ type Client struct {
 	HTTP    *http.Client
 	Token   *Token // may be nil
 	Close   bool   // close the connection after each request
+	Limits  string // the value of LimitsHeader, if any
 }
 
 // A Response is the undecoded result of a request that succeeded or returned an [*Error].
 type Response struct {
 	Denied bool // the status was 429
 	Body   []byte
+	Limits string // the value of LimitsHeader
 }
 
 // Get requests path and decodes the response into the value that into points to. An error
@@ -48,6 +50,9 @@ func (c Client) Do(ctx context.Context, method, path string, body, into any) (Re
 	if value := c.Token.Header(); value != "" {
 		req.Header.Set("Authorization", value)
 	}
+	if c.Limits != "" {
+		req.Header.Set(LimitsHeader, c.Limits)
+	}
 	req.Close = c.Close
 	resp, err := c.HTTP.Do(req)
 	if err != nil {
@@ -65,7 +70,7 @@ func (c Client) Do(ctx context.Context, method, path string, body, into any) (Re
 	denied := method == http.MethodPost && resp.StatusCode == http.StatusTooManyRequests
 	if resp.StatusCode == http.StatusOK || denied {
 		if decode(data, into) {
-			return Response{Denied: denied, Body: data}, nil
+			return Response{Denied: denied, Body: data, Limits: resp.Header.Get(LimitsHeader)}, nil
 		}
 	} else if reported := new(Error); decode(data, reported) {
 		reported.Status = resp.StatusCode

@@ -27,12 +27,12 @@ type route struct {
 // routes returns every route of the daemon.
 func (d *Daemon) routes() []route {
 	return []route{
-		{"POST", "/v1/take", roleAPI, d.take},
-		{"POST", "/v1/batch", roleAPI, d.batch},
+		{"POST", "/v1/take", roleAPI, d.withLimitNotes(d.take)},
+		{"POST", "/v1/batch", roleAPI, d.withLimitNotes(d.batch)},
 		{"GET", "/v1/peek", roleAPI, d.peek},
 		{"POST", "/v1/return", roleAPI, d.giveBack},
 		{"POST", "/v1/charge", roleAPI, d.charge},
-		{"POST", "/v1/hold", roleAPI, d.hold},
+		{"POST", "/v1/hold", roleAPI, d.withLimitNotes(d.hold)},
 		{"POST", "/v1/settle", roleAPI, d.settle},
 		{"POST", "/v1/release", roleAPI, d.release},
 		{"POST", "/v1/renew", roleAPI, d.renew},

@@ -7,12 +7,19 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/redact"
 	"github.com/stint-go/stint/rules"
 )
 
 // resolve returns the budgets that a validated limit and key stand for; see [rules.Set.Resolve].
 // Every call that names a limit and a key goes through it or resolveTake.
-func (d *Daemon) resolve(req *api.Target) ([]rules.Target, error) { return d.resolveInto(nil, req) }
+func (d *Daemon) resolve(req *api.Target) ([]rules.Target, error) {
+	all, err := d.resolveInto(nil, req)
+	if err == nil && redact.IsLabel(*req.Key) {
+		all[0].Unmatched = "the key looks like a short digest from a log or the most denied keys, which matches no request: use the key itself"
+	}
+	return all, err
+}
 
 // resolveTake returns the first result of resolve, which is the one that takes use.
 func (d *Daemon) resolveTake(req *api.Target) (rules.Target, error) {

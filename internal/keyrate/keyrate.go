@@ -1,6 +1,7 @@
-// Package keyrate carries a key's own rate from package client to the middleware, which needs it
+// Package keyrate carries the rate that a daemon applied from package client to the middleware, which needs it
 // for response headers. It uses the context because a Decision is on the hot path and must stay
-// small, and because the context passes through any Taker that wraps the client.
+// small, and because the context passes through any Taker that wraps the client. In the other
+// direction it names the limits whose keys are secret.
 package keyrate
 
 import (
@@ -11,6 +12,8 @@ import (
 // A Recorder is a context that collects the rates that a daemon reports.
 type Recorder struct {
 	context.Context
+	Secret []string // limits with secret keys; set before the context is used
+
 	mu    sync.Mutex
 	rates map[target]string
 }
@@ -37,8 +40,8 @@ func (r *Recorder) Rate(limit, key string) string {
 
 // Record stores a rate in the [Recorder] of ctx, if there is one.
 func Record(ctx context.Context, limit, key, rate string) {
-	r, ok := ctx.Value(recorderKey{}).(*Recorder)
-	if !ok {
+	r := From(ctx)
+	if r == nil {
 		return
 	}
 	r.mu.Lock()
@@ -47,4 +50,10 @@ func Record(ctx context.Context, limit, key, rate string) {
 		r.rates = map[target]string{}
 	}
 	r.rates[target{limit, key}] = rate
+}
+
+// From returns the [Recorder] of ctx, or nil.
+func From(ctx context.Context) *Recorder {
+	r, _ := ctx.Value(recorderKey{}).(*Recorder)
+	return r
 }

@@ -1,0 +1,10 @@
+package api
+
+// LimitsHeader is a request and response header in the form of a URL query, with limit names as
+// its keys. In a request, the value [SecretKeys] declares that the limit's keys are secret. The
+// response gives the rate of each limit that the request named. It is a header because released
+// daemons reject unknown JSON fields.
+const LimitsHeader = "Stint-Limits"
+
+// SecretKeys is a value in a request's [LimitsHeader].
+const SecretKeys = "secret"
