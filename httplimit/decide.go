@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"log/slog"
 
 	"github.com/stint-go/stint"
 )
@@ -80,10 +79,11 @@ func (m *limiter) skips(ctx context.Context, err error) bool {
 		return false
 	case errors.Is(err, stint.ErrTooManyLimits):
 		m.exhausted.Do(func() {
-			cmp.Or(m.exhaustedLog, slog.Default()).ErrorContext(ctx,
+			m.problemLog().ErrorContext(ctx,
 				"out of limit names: new limits are not enforced; give keys their own rates with Limiter.SetOverride",
 				"failed", cmp.Or(m.Failed, FailOpen), "err", err)
 		})
+	case errors.Is(err, stint.ErrUnknownLimit), errors.Is(err, stint.ErrHoldRequired):
 	case !errors.Is(err, stint.ErrTooManyHolds) && !errors.Is(err, errNoHolder):
 		return false
 	}
@@ -124,7 +124,7 @@ func (m *limiter) together(ctx context.Context, rulings []Ruling, several int) (
 	return ok, nil
 }
 
-// refund returns the events of a request that was not served. Only a node supports refunds.
+// refund returns the events of a request that was not served. The taker needs a Return method.
 func (m *limiter) refund(ctx context.Context, rulings []Ruling) {
 	ctx = context.WithoutCancel(ctx) // cancellation may be the reason for the refund
 	for i := range rulings {
@@ -133,8 +133,10 @@ func (m *limiter) refund(ctx context.Context, rulings []Ruling) {
 		case !r.asked || !r.OK || r.lease != nil:
 		case r.limiter != nil:
 			_, err = r.limiter.Return(ctx, r.Key, r.N)
-		case m.node != nil:
-			_, err = m.node.Return(ctx, r.Key, r.base, r.N)
+		case m.refunder != nil:
+			if m.node != nil || r.Source != stint.SourceFallback { // a daemon never saw a client's fallback
+				_, err = m.refunder.Return(ctx, r.Key, r.base, r.N)
+			}
 		}
 		if err != nil {
 			m.warn(ctx, "refund for an unserved request failed", &Verdict{Err: err})

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/stint-go/stint"
@@ -119,15 +120,40 @@ func sentence(r *Ruling, banned bool) string {
 	case banned && r.RetryAfter == stint.Never:
 		return "This caller is banned."
 	case banned:
-		return fmt.Sprintf("This caller is banned: try again in %d s.", max(ceil(r.RetryAfter, time.Second), 1))
+		return fmt.Sprintf("This caller is banned: try again %s.", when(r.RetryAfter, false))
 	case r.Policy.Events == 0:
 		return "Requests are blocked."
 	case r.RetryAfter == stint.Never:
-		return fmt.Sprintf("The request costs more than the limit of %s can ever allow.", r.Policy)
+		return fmt.Sprintf("The request costs more than the limit of %s can ever allow.", rateText(&r.Policy))
 	case concurrent(&r.Policy):
 		return fmt.Sprintf("Too many concurrent requests: the limit is %d. Try again when one has finished.", r.Policy.Events)
+	case r.provisional:
+		return fmt.Sprintf("Too many requests are in progress: try again %s.", when(r.RetryAfter, false))
 	}
-	return fmt.Sprintf("The limit of %s is used up: try again in %d s.", r.Policy, max(ceil(r.RetryAfter, time.Second), 1))
+	boundary := r.Policy.Calendar != stint.NoCalendar && r.Source != stint.SourceFallback
+	return fmt.Sprintf("The limit of %s is used up: try again %s.", rateText(&r.Policy), when(r.RetryAfter, boundary))
+}
+
+// rateText describes l without the options that concern only its operator.
+func rateText(l *stint.Limit) string {
+	if l.Calendar != stint.NoCalendar {
+		return fmt.Sprintf("%d per %s", l.Events, l.Calendar)
+	}
+	text, _, _ := strings.Cut(l.String(), " ")
+	if bucketed(l) && l.Burst != 0 && l.Burst != l.Events {
+		text += fmt.Sprintf(" with a burst of %d", l.Burst)
+	}
+	return text
+}
+
+// when describes the end of a wait: as a date if it is over an hour away or a calendar boundary.
+func when(wait time.Duration, boundary bool) string {
+	if wait <= time.Hour && !boundary {
+		return fmt.Sprintf("in %d s", max(ceil(wait, time.Second), 1))
+	}
+	// Round up to a minute, but not for the moment that has passed since the decision.
+	end := time.Now().Add(wait).Add(time.Minute - 5*time.Second).Truncate(time.Minute)
+	return end.UTC().Format("on 2006-01-02 at 15:04 UTC")
 }
 
 // brief formats a duration without trailing zero units: 1m, 24h, 1m30s.

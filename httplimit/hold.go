@@ -26,6 +26,8 @@ type lease struct {
 	expires time.Time
 	result  *result // nil unless the handler was called
 
+	estimate estimate // zero for slots
+
 	slots        bool   // the limit is a concurrency limit
 	stopRenewing func() // nil unless slots are held
 }
@@ -43,12 +45,39 @@ func startLeases(rulings []Ruling) (found bool) {
 	return found
 }
 
-// hold fills in the decision of a held ruling.
-func (m *limiter) hold(ctx context.Context, r *Ruling) (err error) {
-	var h *stint.Hold
-	ttl := estimateTTL
-	if r.lease.slots { // an abandoned call to a daemon would occupy a slot until its TTL
-		ctx, ttl = context.WithoutCancel(ctx), slotTTL
+// hold fills in the decision of a held ruling. If ctx ends meanwhile, it returns ctx's error and
+// leaves the hold for endLeases to release.
+func (m *limiter) hold(ctx context.Context, r *Ruling) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	h, err := m.acquire(context.WithoutCancel(ctx), r) // an abandoned call would keep its hold until the TTL
+	if err != nil {
+		return err
+	}
+	r.Decision = h.Decision
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	shortens := !h.OK && !h.Banned && !r.lease.slots && !r.DryRun && h.RetryAfter > estimateRetry && h.RetryAfter != stint.Never
+	if shortens && m.heldByOthers(r, max(r.N-h.Remaining, 1)) {
+		r.RetryAfter, r.provisional = estimateRetry, true
+	}
+	return nil
+}
+
+// heldByOthers reports whether n events of r's budget are only estimates. A node knows its peers'
+// holds, but not those whose responses are in flight.
+func (m *limiter) heldByOthers(r *Ruling, n int64) bool {
+	return m.node != nil && m.node.Held(r.Key, r.Policy) >= n || r.lease.estimate.othersCover(n)
+}
+
+// acquire asks for r's hold, and records it in the lease if it is allowed.
+func (m *limiter) acquire(ctx context.Context, r *Ruling) (h *stint.Hold, err error) {
+	ttl, held := slotTTL, int64(0)
+	if !r.lease.slots {
+		ttl, r.lease.estimate = estimateTTL, m.beginEstimate(r)
+		defer func() { r.lease.estimate.decide(held) }()
 	}
 	r.lease.expires = time.Now().Add(ttl)
 	switch {
@@ -59,16 +88,14 @@ func (m *limiter) hold(ctx context.Context, r *Ruling) (err error) {
 	default:
 		err = errNoHolder
 	}
-	if err != nil {
-		return err
+	if err != nil || !h.OK {
+		return h, err
 	}
-	if r.Decision = h.Decision; h.OK {
-		r.lease.hold = h
-		if r.lease.slots && h.ID() != (stint.HoldID{}) { // a client that fails open holds nothing
-			r.lease.stopRenewing = m.keepSlots(ctx, h)
-		}
+	r.lease.hold, held = h, r.N
+	if r.lease.slots && h.ID() != (stint.HoldID{}) { // a client that fails open holds nothing
+		r.lease.stopRenewing = m.keepSlots(ctx, h)
 	}
-	return nil
+	return h, nil
 }
 
 // startResult gives the rulings that have an Outcome one shared result. It is nil if none has.
@@ -127,6 +154,7 @@ func (m *limiter) settle(ctx context.Context, r *Ruling) (err error) {
 	if res := r.lease.result; res != nil && !r.lease.slots {
 		cost = r.outcome.cost(res, r.N)
 	}
+	defer r.lease.estimate.end(cost)
 	if h := r.lease.hold; h != nil {
 		if err := h.Settle(ctx, cost); !errors.Is(err, stint.ErrNoHold) || time.Now().Before(r.lease.expires) {
 			return err

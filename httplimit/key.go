@@ -5,6 +5,9 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+
+	"github.com/stint-go/stint/internal/keyform"
+	"github.com/stint-go/stint/internal/redact"
 )
 
 // A Key extracts from a request the value that a rule counts by, such as an address, a user or a
@@ -16,17 +19,19 @@ import (
 type Key struct {
 	of     func(r *http.Request) (key string, found bool)
 	secret bool // logs show a hash
+	form   keyform.Form
 }
 
-// KeyFunc returns a [Key] that calls f. If secret is true, the middleware logs a hash instead of
-// the value.
+// KeyFunc returns a [Key] that calls f. If secret is true, logs and the most denied keys show a
+// hash instead of the value.
 func KeyFunc(secret bool, f func(r *http.Request) (key string, found bool)) Key {
-	return Key{f, secret}
+	return Key{of: f, secret: secret}
 }
 
 // Header returns a [Key] for the value of a header, such as X-API-Key. The value is treated as a
-// secret. Validate it before the middleware runs, because each value a client invents gets its
-// own budget.
+// secret: logs and the most denied keys show a hash. Bans and overrides list the keys that they are
+// given, so add [Key.Hashed] for a credential. Validate the value before the middleware runs,
+// because each value a client invents gets its own budget.
 func Header(name string) Key {
 	name = http.CanonicalHeaderKey(name)
 	return KeyFunc(true, func(r *http.Request) (string, bool) {
@@ -85,9 +90,11 @@ func Pattern(mux *http.ServeMux) Key {
 // values always produce different keys.
 func Join(parts ...Key) Key {
 	joined := Key{}
-	for _, part := range parts {
-		joined.secret = joined.secret || part.secret
+	forms := make([]keyform.Form, len(parts))
+	for i, part := range parts {
+		joined.secret, forms[i] = joined.secret || part.secret, part.form
 	}
+	joined.form = keyform.Join(forms)
 	joined.of = func(r *http.Request) (string, bool) {
 		var b strings.Builder
 		any := false
@@ -105,13 +112,34 @@ func Join(parts ...Key) Key {
 
 // Or returns a [Key] that uses k if the request has it and other if not: for example the user,
 // or the address of an anonymous client. Values of k never collide with values of other.
+//
+// The key is "1:" followed by k's value, or "2:" followed by other's. Bans and overrides must use
+// that key: "1:acme", not "acme". [Key.For] returns it.
 func (k Key) Or(other Key) Key {
-	return Key{secret: k.secret || other.secret, of: func(r *http.Request) (string, bool) {
+	return Key{secret: k.secret || other.secret, form: k.form.First(), of: func(r *http.Request) (string, bool) {
 		if value, found := k.in(r); found {
 			return "1:" + value, true
 		}
 		value, found := other.in(r)
 		return "2:" + value, found
+	}}
+}
+
+// For returns the key under which k counts the given value, for use in bans, overrides and
+// resets. For [Key.Or] it is a value of the first key. [Join] takes one value for each part.
+// Missing values are empty, and extra ones are ignored.
+func (k Key) For(values ...string) string { return k.form.Key(values) }
+
+// Hashed returns a [Key] that counts by a digest of k's value, like secret in a rules file. Use it
+// for credentials: bans, overrides, peers, state files, daemons and Redis then never have the
+// value. [Key.For] returns the digest. Adding Hashed to a rule restarts its counts.
+func (k Key) Hashed() Key {
+	return Key{form: k.form.Hashed(), of: func(r *http.Request) (string, bool) {
+		value, found := k.in(r)
+		if !found {
+			return "", false
+		}
+		return redact.Digest(value), true
 	}}
 }
 

@@ -1,7 +1,9 @@
 package httplimit
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 	"time"
@@ -18,6 +20,11 @@ type allTaker interface {
 	TakeAll(ctx context.Context, takes []stint.Take, into []stint.Decision) (ok bool, err error)
 }
 
+// A refunder returns unused events, as *stint.Node does.
+type refunder interface {
+	Return(ctx context.Context, key string, l stint.Limit, n int64) (int64, error)
+}
+
 // New returns rate limiting middleware, or an error that lists every invalid option. If taker is
 // a [*stint.Node], New defines the rules' limits on it. If taker has a method like
 // [stint.Node.TakeAll], a request consumes from all its limits or none; the package
@@ -26,8 +33,8 @@ type allTaker interface {
 // Under a [stint.Concurrency] limit, a request occupies its slots until the handler returns.
 //
 // A request allowed by a leaky bucket waits for [stint.Decision.Delay] before it proceeds. If
-// its context ends first, or has a deadline that would, the response is 503 and a Node refunds
-// the events. [http.Server.WriteTimeout] does not set a context deadline, so keep it longer than
+// its context ends first, or has a deadline that would, the response is 503 and the events are
+// refunded. [http.Server.WriteTimeout] does not set a context deadline, so keep it longer than
 // the longest delay.
 func New(taker stint.Taker, options Options) (func(http.Handler) http.Handler, error) {
 	m := &limiter{taker: taker, Options: options, dialects: options.Headers.compile()}
@@ -49,12 +56,12 @@ type limiter struct {
 	node  *stint.Node // nil if taker is not a node
 	rules []rule
 
-	holder holder // nil if taker has no Hold and Charge
+	holder   holder   // nil if taker has no Hold and Charge
+	refunder refunder // nil if taker has no Return
 
-	exhaustedLog *slog.Logger // Options.Logger as given, so possibly nil
-	exhausted    timerate.Sometimes
+	givenLog *slog.Logger // Options.Logger as given, so possibly nil
 
-	warnings timerate.Sometimes
+	exhausted, unprefixed, warnings timerate.Sometimes
 }
 
 // rule is a Rule bound to its limiter.
@@ -74,9 +81,10 @@ func (m *limiter) prepare(errs validate.Errors) validate.Errors {
 	}
 	m.all, _ = m.taker.(allTaker)
 	m.node, _ = m.taker.(*stint.Node)
-	m.warnings.Interval = time.Second
+	m.refunder, _ = m.taker.(refunder)
 	m.holder, _ = m.taker.(holder)
-	m.exhaustedLog, m.exhausted.Interval = m.Logger, time.Minute
+	m.givenLog = m.Logger
+	m.exhausted.Interval, m.unprefixed.Interval, m.warnings.Interval = time.Minute, time.Hour, time.Second
 	for i, r := range m.Rules {
 		if (r.Outcome != nil || concurrent(&r.Limit)) && m.holder == nil {
 			errs.Add("Rules[%d]: %w", i, errNoHolder)
@@ -93,7 +101,7 @@ func (m *limiter) prepare(errs validate.Errors) validate.Errors {
 		m.Denied = http.HandlerFunc(m.deny)
 	}
 	if m.Logger == nil {
-		m.Logger = slog.New(slog.DiscardHandler)
+		m.Logger, m.warnings.Interval = slog.New(slog.DiscardHandler), time.Minute
 	}
 	return errs
 }
@@ -233,9 +241,16 @@ func (m *limiter) log(ctx context.Context, v *Verdict) {
 	}
 }
 
-// warn logs at most one warning per second.
+// problemLog returns the logger for problems, which are logged even without Options.Logger.
+func (m *limiter) problemLog() *slog.Logger { return cmp.Or(m.givenLog, slog.Default()) }
+
+// warn logs a failure, unless one was logged recently. The default log omits clients that left,
+// and what skips has reported.
 func (m *limiter) warn(ctx context.Context, text string, v *Verdict) {
-	m.warnings.Do(func() { m.Logger.WarnContext(ctx, text, "verdict", v) })
+	if m.givenLog == nil && (ctx.Err() != nil || errors.Is(v.Err, stint.ErrTooManyLimits)) {
+		return
+	}
+	m.warnings.Do(func() { m.problemLog().WarnContext(ctx, text, "verdict", v) })
 }
 
 // delay returns how long an allowed request must wait.

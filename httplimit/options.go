@@ -48,7 +48,8 @@ type Options struct {
 	// metrics. It blocks the request and must not retain v.
 	Observe func(r *http.Request, v *Verdict)
 	// Logger receives denials at debug level, and at most one error per second at warn level. By
-	// default only [stint.ErrTooManyLimits] is logged, to [slog.Default] and once per minute.
+	// default only errors are logged, such as a limit or token that a daemon rejects, to
+	// [slog.Default] and once per minute.
 	Logger *slog.Logger
 }
 
@@ -76,7 +77,7 @@ type Ask struct {
 	Limit   stint.Limit
 	Limiter *stint.Limiter // a faster alternative to Limit; the taker must be its node
 	Key     string
-	Secret  bool  // logs show a hash of the key
+	Secret  bool  // logs and the most denied keys show a hash of the key
 	N       int64 // 0 means 1; if negative, the Ask is ignored
 	DryRun  bool
 	Outcome *Outcome // see Rule.Outcome

@@ -12,7 +12,10 @@ import (
 
 // An Outcome decides what a request costs after its handler returns. Until then the rule's Cost
 // is held, so parallel requests cannot all pass the same check. Response headers show the budget
-// with that estimate consumed. If the handler panics, the reported cost or else the estimate counts.
+// with that estimate consumed. If the handler panics, as a reverse proxy does when its client
+// leaves, the status or cost that it has reported decides; without one, the estimate counts.
+//
+// A request that is denied only by other requests' estimates gets a RetryAfter of one second.
 //
 // The taker needs methods like [stint.Node.Hold] and [stint.Node.Charge], as a client has.
 type Outcome struct {
@@ -58,7 +61,7 @@ func (o *Outcome) cost(res *result, estimate int64) int64 {
 	if n := res.reported.Load(); o.counts == nil && n != nil {
 		return *n
 	}
-	if o.counts != nil && res.returned && !o.counts(res.status) {
+	if o.counts != nil && (res.returned || res.status != 0) && !o.counts(res.status) {
 		return 0
 	}
 	return estimate

@@ -5,21 +5,26 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/keyrate"
+	"github.com/stint-go/stint/internal/redact"
 )
 
-// decideWithOverrides calls decide, and then sets each ruling's Policy to its key's own rate.
+// decideWithOverrides calls decide, and then sets each ruling's Policy to the rate that applied:
+// its key's own, or the daemon's.
 func (m *limiter) decideWithOverrides(ctx context.Context, rulings []Ruling) (ok bool, err error) {
 	var remote *keyrate.Recorder
 	if m.node == nil {
 		remote = &keyrate.Recorder{Context: ctx}
 		ctx = remote
 	}
+	m.hideSecrets(rulings, remote)
 	ok, err = m.decide(ctx, rulings)
 	for i := range rulings {
 		r := &rulings[i]
 		r.base = r.Policy
 		if own, found := m.override(r, remote); found {
 			r.Policy = own.WithName(called(r.base))
+		} else if m.node != nil {
+			m.checkPrefix(ctx, r)
 		}
 	}
 	return ok, err
@@ -40,4 +45,38 @@ func (m *limiter) override(r *Ruling, remote *keyrate.Recorder) (stint.Limit, bo
 	}
 	own, err := stint.ParseLimit(text) // a newer daemon may use options that this version lacks
 	return own, err == nil
+}
+
+// hideSecrets keeps secret keys out of the most denied keys of the node or the daemon.
+func (m *limiter) hideSecrets(rulings []Ruling, remote *keyrate.Recorder) {
+	for i := range rulings {
+		switch r := &rulings[i]; {
+		case !r.secret:
+		case r.limiter != nil:
+			r.limiter.HideKeys()
+		case m.node != nil:
+			m.node.HideKeys(r.Policy)
+		default:
+			remote.Secret = append(remote.Secret, called(r.Policy))
+		}
+	}
+}
+
+// checkPrefix warns of a ban or override that misses r because it lacks the prefix of [Key.Or].
+func (m *limiter) checkPrefix(ctx context.Context, r *Ruling) {
+	value, found := redact.CutAlternative(r.Key)
+	if !found || r.Banned || !r.asked {
+		return
+	}
+	l, found := m.node.Limit(r.Limit) // an older definition could replace the current one
+	if !found {
+		return
+	}
+	if _, overridden := m.node.Override(value, l); overridden || m.node.Banned(value, l) {
+		limit, key := r.Limit, r.KeyText()
+		m.unprefixed.Do(func() {
+			m.problemLog().WarnContext(ctx, "ban or override has no effect: Key.Or prefixes the key; set it on the result of Key.For",
+				"limit", limit, "key", key)
+		})
+	}
 }

@@ -3,12 +3,11 @@ package httplimit
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"log/slog"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/redact"
 )
 
 // A Verdict is the result of checking a request against all its limits.
@@ -38,6 +37,7 @@ type Ruling struct {
 	DryRun bool
 
 	asked, secret bool
+	provisional   bool        // denied only by the estimates of requests in progress
 	base          stint.Limit // Policy without the override; set after the decision
 	limiter       *stint.Limiter
 	outcome       *Outcome
@@ -119,8 +119,7 @@ func (r *Ruling) KeyText() string {
 	if !r.secret && len(r.Key) <= longKey {
 		return r.Key
 	}
-	sum := sha256.Sum256([]byte(r.Key))
-	return "sha256:" + hex.EncodeToString(sum[:8])
+	return redact.Label(r.Key)
 }
 
 // called returns the limit's name, or its text form if it has none.
