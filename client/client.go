@@ -9,7 +9,8 @@
 //	d, err := limits.Take(ctx, user, stint.Limit{Name: "api"}, 1)
 //
 // Only the limit's name is sent, and the daemon applies its own limit of that name. The other
-// fields matter only for the middleware's response headers and for [FailLocal].
+// fields matter only for [FailLocal], and for the middleware's response headers if the daemon
+// does not report its rate.
 //
 // # Batching
 //

@@ -12,8 +12,8 @@ import (
 )
 
 // Hold consumes an estimate of n events, or n slots of a concurrency limit, until the hold is
-// settled, is released or expires; see [stint.Limiter.Hold]. If ctx ends first, the daemon may
-// still keep the hold until it expires.
+// settled, is released or expires; see [stint.Limiter.Hold]. If ctx ends first, Hold returns its
+// error and releases the hold when the daemon's response arrives.
 //
 // A hold that [Config.Failure] allowed is unknown to the daemon. End it with its own methods, not
 // by ID. [FailLocal] requires [Config.Local] to have a Hold method, as a node does.
@@ -29,8 +29,8 @@ func (c *Client) Hold(ctx context.Context, key string, l stint.Limit, n int64, t
 		}
 		return stint.NewHold(d, stint.HoldID{}, c), nil
 	}
-	var resp api.HoldResponse
-	if err := c.call(ctx, http.MethodPost, "/v1/hold", req, &resp); err != nil {
+	resp, err := c.requestHold(ctx, req)
+	if err != nil {
 		return c.holdInstead(ctx, key, l, n, ttl, err)
 	}
 	id, err := stint.ParseHoldID(resp.Hold)
@@ -38,6 +38,38 @@ func (c *Client) Hold(ctx context.Context, key string, l stint.Limit, n int64, t
 		return nil, fmt.Errorf("unexpected response to a hold: %w", err)
 	}
 	return stint.NewHold(decode(ctx, key, l, &resp.Decision), id, c), nil
+}
+
+// requestHold sends req. The request outlives ctx, because only its response has the ID with
+// which to release a hold that the caller has abandoned.
+func (c *Client) requestHold(ctx context.Context, req api.HoldRequest) (*api.HoldResponse, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	var resp api.HoldResponse
+	done, detached := make(chan error), context.WithoutCancel(ctx)
+	c.mu.Lock()
+	if c.closed {
+		c.mu.Unlock()
+		return nil, stint.ErrClosed
+	}
+	c.wg.Go(func() {
+		err := c.call(detached, http.MethodPost, "/v1/hold", noted{req, notesFor(ctx, req.Take)}, &resp)
+		select {
+		case done <- err:
+		case <-ctx.Done():
+			if id, err := stint.ParseHoldID(resp.Hold); err == nil {
+				_ = c.Release(detached, id) // failing that, the hold expires
+			}
+		}
+	})
+	c.mu.Unlock()
+	select {
+	case err := <-done:
+		return &resp, err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 // holdInstead applies the failure policy to a hold that failed with err.

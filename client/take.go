@@ -9,12 +9,14 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/keyrate"
 )
 
 // pending is a take on its way.
 type pending struct {
 	take   api.Take
-	done   chan struct{} // closed once what follows is there
+	caller *keyrate.Recorder // nil unless the middleware takes
+	done   chan struct{}     // closed once what follows is there
 	result api.Result
 	err    error
 }
@@ -37,7 +39,7 @@ func (c *Client) Take(ctx context.Context, key string, l stint.Limit, n int64) (
 	if err := ctx.Err(); err != nil {
 		return stint.Decision{}, err
 	}
-	p := &pending{take: newTake(key, l, n), done: make(chan struct{})}
+	p := &pending{take: newTake(key, l, n), caller: keyrate.From(ctx), done: make(chan struct{})}
 	if err := c.enqueue(p); err != nil {
 		return c.instead(ctx, key, l, n, err)
 	}
@@ -92,7 +94,7 @@ func (c *Client) send() {
 		for i, p := range batch {
 			encoded[i] = p.take
 		}
-		results, err := c.post(context.Background(), "/v1/batch", encoded)
+		results, err := c.post(batchContext(batch), "/v1/batch", encoded)
 		if err != nil {
 			settle(batch, err)
 			continue

@@ -36,7 +36,7 @@ func decodeResult(ctx context.Context, key string, l stint.Limit, r api.Result) 
 	return decode(ctx, key, l, r.Decision), nil
 }
 
-// decode converts a decision, and passes the key's own rate on to the middleware.
+// decode converts a decision, and passes the rate that applied on to the middleware.
 func decode(ctx context.Context, key string, l stint.Limit, d *api.Decision) stint.Decision {
 	if d.Rate != "" {
 		keyrate.Record(ctx, called(l), key, d.Rate)
@@ -73,8 +73,9 @@ func convertError(e *api.Error) error {
 // post sends takes in one request and returns a result for each.
 func (c *Client) post(ctx context.Context, path string, takes []api.Take) ([]api.Result, error) {
 	var body api.BatchResponse
+	notes := notesFor(ctx, takes...)
 	err := c.attempt(ctx, c.cfg.Timeout, func(ctx context.Context) error {
-		err := c.exchange(ctx, http.MethodPost, path, api.BatchRequest{Takes: takes}, &body)
+		err := c.exchange(ctx, http.MethodPost, path, noted{api.BatchRequest{Takes: takes}, notes}, &body)
 		if err == nil && len(body.Results) != len(takes) {
 			return fmt.Errorf("%w: %s returned %d results for %d takes",
 				ErrUnavailable, api.RedactURL(c.daemon.BaseURL), len(body.Results), len(takes))
@@ -144,7 +145,10 @@ func (c *Client) attempt(parent context.Context, timeout time.Duration, request 
 func (c *Client) exchange(ctx context.Context, method, path string, body, into any) error {
 	daemon := c.daemon
 	daemon.Close = c.reconnectDue()
-	_, err := daemon.Do(ctx, method, path, body, into)
+	if n, ok := body.(noted); ok {
+		body, daemon.Limits = n.body, n.notes.Encode()
+	}
+	resp, err := daemon.Do(ctx, method, path, body, into)
 	var reported *api.Error
 	switch {
 	case errors.As(err, &reported):
@@ -152,6 +156,7 @@ func (c *Client) exchange(ctx context.Context, method, path string, body, into a
 	case err != nil:
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
+	fillRates(into, resp.Limits)
 	return nil
 }
 

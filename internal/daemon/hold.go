@@ -2,9 +2,11 @@ package daemon
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
@@ -21,10 +23,25 @@ func (d *Daemon) hold(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	t := &targets[0]
-	h, err := d.node.Hold(r.Context(), t.Key, t.Deciding(d.node), req.Events(), req.TTL.Duration())
+	ctx := context.WithoutCancel(r.Context()) // an abandoned call would keep its hold until the TTL
+	h, err := d.node.Hold(ctx, t.Key, t.Deciding(d.node), req.Events(), req.TTL.Duration())
 	if err != nil {
 		d.failed(w, "hold", err)
 		return
+	}
+	if h.OK && r.Context().Err() != nil { // nobody would learn the ID
+		if err := h.Release(ctx); err != nil {
+			d.failed(w, "release", err)
+			return
+		}
+		fail(w, http.StatusServiceUnavailable, "the connection was closed: nothing is held")
+		return
+	}
+	if r.Header[api.LimitsHeader] != nil { // the middleware's holds end with their requests
+		waits := !h.OK && !h.Banned && h.RetryAfter != stint.Never
+		if waits && d.node.Held(t.Key, t.Counting(d.node)) >= max(req.Events()-h.Remaining, 1) {
+			h.RetryAfter = min(h.RetryAfter, time.Second)
+		}
 	}
 	body := api.HoldResponse{Decision: d.decision(t, h.Decision, req.Events())}
 	if h.OK {

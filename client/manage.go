@@ -1,0 +1,67 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
+)
+
+// Peek returns the decision that a take of one event would get, without consuming it. Like the
+// other methods that inspect or manage a key, it returns failures under every policy.
+func (c *Client) Peek(ctx context.Context, key string, l stint.Limit) (stint.Decision, error) {
+	t := newTake(key, l, 1)
+	var resp api.Decision
+	err := c.call(ctx, http.MethodGet, api.PeekPath(t.Limit, *t.Key), nil, &resp)
+	if failure := (*url.Error)(nil); errors.As(err, &failure) { // its URL contains the key
+		err = fmt.Errorf("%w: peek: %w", ErrUnavailable, failure.Err)
+	}
+	if err != nil {
+		return stint.Decision{}, err
+	}
+	return resp.Decode(), nil
+}
+
+// Return refunds up to n events and returns how many it refunded; see [stint.Limiter.Return].
+func (c *Client) Return(ctx context.Context, key string, l stint.Limit, n int64) (int64, error) {
+	var resp api.RefundResponse
+	err := c.call(ctx, http.MethodPost, "/v1/return", newTake(key, l, n), &resp)
+	return resp.Returned, err
+}
+
+// Reset refunds all of key's usage and returns the number of events; see [stint.Limiter.Reset].
+// A daemon with tokens requires the admin token, as it does for bans and overrides.
+func (c *Client) Reset(ctx context.Context, key string, l stint.Limit) (int64, error) {
+	var resp api.RefundResponse
+	err := c.call(ctx, http.MethodPost, "/v1/reset", newTake(key, l, 0).Target, &resp)
+	return resp.Returned, err
+}
+
+// Ban denies all requests for key for d; see [stint.Limiter.Ban].
+func (c *Client) Ban(ctx context.Context, key string, l stint.Limit, d time.Duration) error {
+	req := api.BanRequest{Target: newTake(key, l, 0).Target, For: api.NewTimeout(d)}
+	return c.call(ctx, http.MethodPost, "/v1/ban", req, new(api.OKResponse))
+}
+
+// Unban lifts key's ban, if it has one.
+func (c *Client) Unban(ctx context.Context, key string, l stint.Limit) error {
+	return c.call(ctx, http.MethodPost, "/v1/unban", newTake(key, l, 0).Target, new(api.OKResponse))
+}
+
+// Bans returns the active bans, sorted by limit and key.
+func (c *Client) Bans(ctx context.Context) ([]stint.Ban, error) {
+	var resp api.BansResponse
+	if err := c.call(ctx, http.MethodGet, "/v1/bans", nil, &resp); err != nil {
+		return nil, err
+	}
+	bans := make([]stint.Ban, len(resp.Bans))
+	for i, b := range resp.Bans {
+		bans[i] = stint.Ban{Limit: b.Limit, Key: b.Key, For: api.Duration(b.For)}
+	}
+	return bans, nil
+}
