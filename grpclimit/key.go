@@ -11,6 +11,8 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/keyform"
+	"github.com/stint-go/stint/internal/redact"
 )
 
 // A Key extracts from a call the value that a rule counts by. Calls that lack the value all share
@@ -21,11 +23,12 @@ import (
 type Key struct {
 	of     func(ctx context.Context, c Call) (key string, found bool)
 	secret bool
+	form   keyform.Form
 }
 
 // KeyFunc returns a [Key] that calls f. If secret is true, logs show a hash instead of the value.
 func KeyFunc(secret bool, f func(ctx context.Context, c Call) (key string, found bool)) Key {
-	return Key{f, secret}
+	return Key{of: f, secret: secret}
 }
 
 // Method returns a [Key] for the full method name.
@@ -34,8 +37,8 @@ func Method() Key {
 }
 
 // Metadata returns a [Key] for the first value of a metadata entry, such as x-api-key. The value
-// is treated as a secret. Validate it in an earlier interceptor, because each value a client
-// invents gets its own budget.
+// is treated as a secret, like that of [httplimit.Header]; add [Key.Hashed] for a credential.
+// Validate it in an earlier interceptor, because each value a client invents gets its own budget.
 func Metadata(name string) Key {
 	return KeyFunc(true, func(ctx context.Context, _ Call) (string, bool) {
 		if values := metadata.ValueFromIncomingContext(ctx, name); len(values) > 0 {
@@ -88,26 +91,45 @@ func Address(o AddressOptions) (Key, error) {
 func Join(parts ...Key) Key {
 	parts = slices.Clone(parts)
 	secret := slices.ContainsFunc(parts, func(k Key) bool { return k.secret })
-	return KeyFunc(secret, func(ctx context.Context, c Call) (_ string, found bool) {
+	var forms []keyform.Form
+	for _, part := range parts {
+		forms = append(forms, part.form)
+	}
+	return Key{secret: secret, form: keyform.Join(forms), of: func(ctx context.Context, c Call) (_ string, found bool) {
 		var key []byte
 		for _, part := range parts {
 			value, ok := part.in(ctx, c)
 			key, found = fmt.Appendf(key, "%d:%s", len(value), value), found || ok
 		}
 		return string(key), found
-	})
+	}}
 }
 
 // Or returns a [Key] that uses k if the call has it and other if not. Values of k never collide
 // with values of other.
+// Bans and overrides need the prefixed key that [Key.For] returns; see [httplimit.Key.Or].
 func (k Key) Or(other Key) Key {
-	return KeyFunc(k.secret || other.secret, func(ctx context.Context, c Call) (string, bool) {
+	return Key{secret: k.secret || other.secret, form: k.form.First(), of: func(ctx context.Context, c Call) (string, bool) {
 		if value, found := k.in(ctx, c); found {
 			return "1:" + value, true
 		}
 		value, found := other.in(ctx, c)
 		return "2:" + value, found
-	})
+	}}
+}
+
+// For returns the key under which k counts the given value. See [httplimit.Key.For].
+func (k Key) For(values ...string) string { return k.form.Key(values) }
+
+// Hashed returns a [Key] that counts by a digest of k's value. See [httplimit.Key.Hashed].
+func (k Key) Hashed() Key {
+	return Key{form: k.form.Hashed(), of: func(ctx context.Context, c Call) (string, bool) {
+		value, found := k.in(ctx, c)
+		if !found {
+			return "", false
+		}
+		return redact.Digest(value), true
+	}}
 }
 
 func (k Key) in(ctx context.Context, c Call) (key string, found bool) {

@@ -23,7 +23,8 @@ type Options struct {
 	// concurrency limits and outcomes from Choose instead: a stream's message holds nothing.
 	ChoosePerMessage func(ctx context.Context, c Call, into []Ask) []Ask
 
-	// Skip reports whether a call, such as a health check, and its messages should pass uncounted.
+	// Skip reports whether a call and its messages should pass uncounted. Set it to
+	// [IsHealthCheck] unless you mean to limit health checks.
 	Skip func(ctx context.Context, c Call) bool
 	// DryRun sets [Rule.DryRun] for every limit.
 	DryRun bool

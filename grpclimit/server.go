@@ -17,6 +17,8 @@ import (
 type Server struct {
 	options Options // with Rules compiled into Choose and ChoosePerMessage
 	checker *httplimit.Checker
+
+	healthDenied atomic.Bool
 }
 
 // New returns server interceptors, or an error that lists every invalid option. taker is a
@@ -39,7 +41,7 @@ func New(taker stint.Taker, options Options) (*Server, error) {
 		options.Choose = compile(taker, options.Rules, false)
 		options.ChoosePerMessage = compile(taker, options.Rules, true)
 	}
-	return &Server{options, checker}, nil
+	return &Server{options: options, checker: checker}, nil
 }
 
 type chooser func(ctx context.Context, c Call, into []Ask) []Ask
@@ -144,7 +146,12 @@ func (s *Server) decided(ctx context.Context, c Call, v *Verdict) error {
 		return nil
 	case v.Err != nil:
 		return unavailable(ctx, time.Second, "The rate limiter is temporarily unavailable: try again.")
-	case s.options.Denied != nil:
+	}
+	s.warnOfHealthCheck(ctx, c, v)
+	if r := v.Refused(); r != nil {
+		pushBack(ctx, r.RetryAfter)
+	}
+	if s.options.Denied != nil {
 		if err := s.options.Denied(ctx, c, v); err != nil {
 			return err
 		}

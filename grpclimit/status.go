@@ -2,11 +2,14 @@ package grpclimit
 
 import (
 	"context"
+	"strconv"
 	"strings"
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/protoadapt"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -50,7 +53,19 @@ func unavailable(ctx context.Context, wait time.Duration, message string) error 
 	if err := ctx.Err(); err != nil {
 		return status.FromContextError(err).Err()
 	}
+	pushBack(ctx, wait)
 	return statusError(codes.Unavailable, message, wait)
+}
+
+// pushBack sets the trailer that gRPC's own retry policies read in place of RetryInfo. A negative
+// value stops their retries.
+func pushBack(ctx context.Context, wait time.Duration) {
+	ms := int64(-1)
+	if wait != stint.Never {
+		ms = int64((wait-1)/time.Millisecond) + 1
+	}
+	// This fails only if the call has ended, or did not come from a gRPC server.
+	_ = grpc.SetTrailer(ctx, metadata.Pairs("grpc-retry-pushback-ms", strconv.FormatInt(ms, 10)))
 }
 
 func statusError(code codes.Code, message string, wait time.Duration, details ...protoadapt.MessageV1) error {

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	testpb "google.golang.org/grpc/interop/grpc_testing"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
@@ -46,14 +47,15 @@ func run(ctx context.Context, out io.Writer, spec string, n int) error {
 	defer node.Close(ctx)
 
 	// A real service authenticates the user in an earlier interceptor.
-	limit, err := grpclimit.New(node, grpclimit.Options{Rules: []grpclimit.Rule{
+	limit, err := grpclimit.New(node, grpclimit.Options{Skip: grpclimit.IsHealthCheck, Rules: []grpclimit.Rule{
 		{Limit: perUser.WithName("user"), Key: grpclimit.Metadata("user").Or(grpclimit.Peer())},
 	}})
 	if err != nil {
 		return err
 	}
 	server := grpc.NewServer(grpc.ChainUnaryInterceptor(limit.Unary), grpc.ChainStreamInterceptor(limit.Stream))
-	healthpb.RegisterHealthServer(server, health.NewServer()) // stands in for your service
+	healthpb.RegisterHealthServer(server, health.NewServer())
+	testpb.RegisterTestServiceServer(server, service{})
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
@@ -68,6 +70,16 @@ func run(ctx context.Context, out io.Writer, spec string, n int) error {
 	)
 }
 
+// service stands in for your own.
+type service struct {
+	testpb.UnimplementedTestServiceServer
+}
+
+// EmptyCall always succeeds.
+func (service) EmptyCall(context.Context, *testpb.Empty) (*testpb.Empty, error) {
+	return &testpb.Empty{}, nil
+}
+
 // call makes n calls as user and prints their status codes.
 func call(ctx context.Context, out io.Writer, addr, user string, n int, opts ...grpc.DialOption) error {
 	conn, err := grpc.NewClient(addr, append(opts, grpc.WithTransportCredentials(insecure.NewCredentials()))...)
@@ -77,7 +89,7 @@ func call(ctx context.Context, out io.Writer, addr, user string, n int, opts ...
 	defer conn.Close()
 	ctx = metadata.AppendToOutgoingContext(ctx, "user", user)
 	for range n {
-		_, err := healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{})
+		_, err := testpb.NewTestServiceClient(conn).EmptyCall(ctx, &testpb.Empty{})
 		fmt.Fprintf(out, "%s: %v\n", user, status.Code(err))
 	}
 	return nil
