@@ -100,7 +100,7 @@ func BenchmarkDecide(b *testing.B) {
 		b.Fatal(err)
 	}
 	r := ask("POST /api/search", "192.0.2.1:5", "X-Api-Key: acme")
-	if v := s.Decide(r, Caller{}); !slices.ContainsFunc(v.Asks, func(a httplimit.Ask) bool { return a.Limit.Name == "search[acme]" }) {
+	if v := s.Decide(r, Caller{}); !slices.ContainsFunc(v.Asks, func(a httplimit.Ask) bool { return a.Limit.Name == "search["+digest("acme")+"]" }) {
 		b.Fatal(summary(v))
 	}
 	b.ReportAllocs()

@@ -94,11 +94,8 @@ func plainHost(host string) string {
 // hasCredential reports whether a key made of parts may contain a credential of r in plain text.
 func (s *Set) hasCredential(r *http.Request, parts []keyPart) bool {
 	for _, p := range parts {
-		switch p.header {
-		case "Authorization", "Proxy-Authorization", "Cookie", "Stint-Token":
-			if p.kind == byHeader && len(r.Header[p.header]) > 0 {
-				return true
-			}
+		if p.credential && len(r.Header[p.header]) > 0 {
+			return true
 		}
 		if p.kind == byCaller && s.hasCredential(r, s.caller) {
 			return true

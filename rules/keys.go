@@ -1,13 +1,14 @@
 package rules
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"net/http"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/stint-go/stint/internal/redact"
 )
 
 // keyKind is what part of a request a key is made of.
@@ -33,7 +34,11 @@ type keyPart struct {
 	kind   keyKind
 	header string // canonical
 	fold   bool   // ignore case
+
+	credential bool // a header that is used in plain text although its name suggests a secret
 }
+
+var credentialHeader = regexp.MustCompile(`(?i)(api|access|auth|license|private|subscription)[-_]?key$|token$|secret$|password$|authorization$|^cookie$`)
 
 // keyParts reads a key: one part, or several that make a key together.
 func (p *parser) keyParts(e entry, words []string) (parts []keyPart) {
@@ -68,7 +73,7 @@ func (p *parser) keyParts(e entry, words []string) (parts []keyPart) {
 			name := *n
 			name.Value = strings.TrimSpace(rest)
 			if h := p.header(&name, field); h != "" {
-				parts = append(parts, keyPart{kind, h, fold})
+				parts = append(parts, keyPart{kind, h, fold, kind == byHeader && credentialHeader.MatchString(h)})
 			}
 		default:
 			parts = append(parts, keyPart{kind: kind, fold: fold})
@@ -172,7 +177,4 @@ const (
 )
 
 // digest returns the key for a value that must not appear in logs.
-func digest(value string) string {
-	sum := sha256.Sum256([]byte(value))
-	return digestMark + hex.EncodeToString(sum[:16])
-}
+func digest(value string) string { return redact.Digest(value) }

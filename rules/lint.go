@@ -29,6 +29,7 @@ func lint(set *Set, top node) Faults {
 	l.proxies()
 	l.sources()
 	l.callers()
+	l.credentials()
 	l.faults.sort()
 	return l.faults
 }
@@ -156,6 +157,23 @@ func (l *linter) sources() {
 	i := slices.IndexFunc(l.set.caller, func(part keyPart) bool { return part.kind == byAddress })
 	if nodes := l.elements(e); i >= 0 && i+1 < len(nodes) {
 		l.warn(nodes[i+1], e.field, "never applies, because every request has an address: put address last")
+	}
+}
+
+// credentials detects overrides that put a caller's credential into the name of a limit.
+func (l *linter) credentials() {
+	i := slices.IndexFunc(l.set.caller, func(part keyPart) bool { return part.credential })
+	if i < 0 || slices.ContainsFunc(l.set.caller, func(part keyPart) bool { return part.kind == bySecret }) {
+		return
+	}
+	for _, r := range l.set.limits {
+		for caller := range r.overrides {
+			if _, address := parseNetwork(caller); !address {
+				e := l.top["caller"]
+				l.fault(l.elements(e)[i], e.field, "overrides show this header's values in limit names, which metrics and peers see: use secret %s", l.set.caller[i].header)
+				return
+			}
+		}
 	}
 }
 

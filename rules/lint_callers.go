@@ -75,7 +75,7 @@ func (l *linter) identityAdvice(name string) string {
 	switch {
 	case len(sources) == 0:
 		return "callers are identified by address, so this name matches no request at /v1/auth: " +
-			"use an address, or add a source such as caller: [header X-Api-Key] (a Go program can set Caller.Key instead)"
+			"use an address, or add a source such as caller: [secret X-Api-Key] (a Go program can set Caller.Key instead)"
 	case len(sources) == 1 && sources[0].header == "Authorization" && !strings.Contains(name, " "):
 		return `callers are identified by the whole Authorization header: include the scheme, as in "Bearer TOKEN"`
 	}

@@ -60,12 +60,13 @@ func ask(line, from string, headers ...string) *http.Request {
 
 func TestExample(t *testing.T) {
 	s := load(t, "testdata/example.yaml")
+	names := strings.NewReplacer(digest("acme"), "#acme", digest("monitoring"), "#monitoring")
 	var got []string
 	for _, l := range s.Limits() {
-		got = append(got, l.Name+"="+l.String())
+		got = append(got, names.Replace(l.Name)+"="+l.String())
 	}
 	want := []string{
-		"api=600/min burst=100", "search=10/s burst=50", "search[acme]=100/s burst=200", "search[192.0.2.10]=unlimited",
+		"api=600/min burst=100", "search=10/s burst=50", "search[#acme]=100/s burst=200", "search[192.0.2.10]=unlimited",
 		"login=5/min algorithm=sliding-log", "uploads=100/h mode=local",
 		"free=60/min burst=20", "free.2=1000/day", "GET:/export=1/10s",
 	}
@@ -75,7 +76,7 @@ func TestExample(t *testing.T) {
 	if limits, tiers, routes := s.Size(); limits != 9 || tiers != 2 || routes != 6 {
 		t.Errorf("size %d, %d, %d, want 9, 2, 6", limits, tiers, routes)
 	}
-	const free, pro = "limited caller=192.0.2.1 tier=free", "limited caller=acme tier=pro"
+	const free, pro = "limited caller=192.0.2.1 tier=free", "limited caller=#acme tier=pro"
 	for _, tt := range []struct {
 		r    *http.Request
 		want string
@@ -84,17 +85,17 @@ func TestExample(t *testing.T) {
 		{ask("GET /healthz", "192.0.2.1:5"), free + " route=GET /healthz"},
 		{ask("POST /api/search", "192.0.2.1:5"), free + " route=POST /api/search free/192.0.2.1*5 free.2/192.0.2.1*5 search/192.0.2.1*5"},
 		{ask("GET /api/search", "192.0.2.1:5"), free + " route=default free/192.0.2.1 free.2/192.0.2.1"},
-		{ask("POST /api/search", "192.0.2.1:5", "X-Api-Key: acme"), pro + " route=POST /api/search api/acme*5 search[acme]/acme*5"},
+		{ask("POST /api/search", "192.0.2.1:5", "X-Api-Key: acme"), pro + " route=POST /api/search api/#acme*5 search[#acme]/#acme*5"},
 		{ask("POST /api/search", "192.0.2.10:5"), "limited caller=192.0.2.10 tier=pro route=POST /api/search api/192.0.2.10*5 search[192.0.2.10]/192.0.2.10*5"},
 		{ask("POST /login", "192.0.2.1:5", "X-Api-Key: acme"), pro + " route=POST /login login/\"192.0.2.1\"\"POST /login\""},
 		{ask("POST /uploads/a/b", "192.0.2.1:5"), free + " route=POST /uploads/{file...} free/192.0.2.1 free.2/192.0.2.1 uploads/192.0.2.1?"},
 		{ask("GET /export", "192.0.2.1:5"), free + " route=GET /export GET:/export/192.0.2.1"},
 		{ask("GET /other", "10.20.1.2:5"), "allowed caller=10.20.1.2 tier= route="},
-		{ask("GET /other", "192.0.2.1:5", "X-Api-Key: monitoring"), "allowed caller=monitoring tier= route="},
-		{ask("GET /other", "198.51.100.7:5", "X-Api-Key: acme"), "blocked caller=acme tier= route="},
+		{ask("GET /other", "192.0.2.1:5", "X-Api-Key: monitoring"), "allowed caller=#monitoring tier= route="},
+		{ask("GET /other", "198.51.100.7:5", "X-Api-Key: acme"), "blocked caller=#acme tier= route="},
 		{ask("GET /other", "[2001:db8:bad:1::2]:5"), "blocked caller=2001:db8:bad:1::/64 tier= route="},
 	} {
-		if got := summary(s.Decide(tt.r, Caller{})); got != tt.want {
+		if got := names.Replace(summary(s.Decide(tt.r, Caller{}))); got != tt.want {
 			t.Errorf("%s %s from %s:\n got %s\nwant %s", tt.r.Method, tt.r.URL, tt.r.RemoteAddr, got, tt.want)
 		}
 	}

@@ -37,7 +37,7 @@ An example file (see docs/rules.md for the reference):
     free: [60/min burst=20, 1000/day]
     pro: [api]
   default_tier: free
-  caller: [header X-Api-Key, address]
+  caller: [secret X-Api-Key, address]
   callers: {acme: pro}
   trusted_proxies: [10.0.0.0/8]
   routes:

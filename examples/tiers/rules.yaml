@@ -6,7 +6,7 @@ tiers:
 default_tier: free
 
 trusted_proxies: [] # clients connect directly
-caller: [header X-Api-Key, address]
+caller: [secret X-Api-Key, address]
 callers:
   key-of-acme: pro
 

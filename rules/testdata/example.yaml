@@ -27,7 +27,7 @@ default_tier: free
 
 # The first source present in the request identifies the caller. Stint does not verify API keys:
 # authenticate requests first, or any client can claim to be acme or monitoring.
-caller: [header X-Api-Key, address]
+caller: [secret X-Api-Key, address]
 callers:
   acme: pro
   "192.0.2.10": pro
