@@ -6,6 +6,10 @@ info:
     The API of `stint serve`. Tokens are required only if the node is configured with one.
     Durations are seconds, unless the field's name ends in `_ms`. Unknown request fields are
     rejected. Clients must ignore unknown response fields.
+
+    Middleware can send `Stint-Limits: api=secret&web=` with a take, batch or hold. The same
+    response header then has those limits' rates, `secret` hides a limit's keys in `/v1/top`, and
+    a hold that only open holds deny may be retried after a second.
 servers:
   - url: /
 paths:

@@ -94,7 +94,7 @@ var stint = architecture{
 		"internal/daemon/rlserver", "internal/daemon/server",
 	},
 	locks: []string{
-		"internal/engine/forward", "internal/engine/latency", "internal/engine/ownermode", "internal/engine/fallback", "internal/keyrate", "internal/daemon",
+		"internal/engine/forward", "internal/engine/latency", "internal/engine/ownermode", "internal/engine/fallback", "internal/keyrate", "internal/daemon", "httplimit",
 		"internal/engine/strictmode", "internal/engine/persist", "internal/engine/sample", "internal/engine/waitq", "internal/testkit/redistest", "internal/engine/ownership",
 		".", "client", "envoy", "cluster", "cluster/memnet", "internal/engine/table", "rules", "strict", "cmd/stint", "internal/daemon/load", "internal/testkit/fleet",
 		"internal/daemon/rlserver", "internal/daemon/server",
