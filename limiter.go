@@ -78,6 +78,16 @@ func (l *Limiter) PeekN(key string, n int64) (d Decision) {
 	return d
 }
 
+// PeekContext is [Limiter.PeekN] with the context and errors of [Limiter.Take].
+func (l *Limiter) PeekContext(ctx context.Context, key string, n int64) (d Decision, err error) {
+	if err := l.check(n); err != nil {
+		return d, err
+	}
+	req := l.request(op.Peek, key, n)
+	err = l.decide(ctx, &req, new(op.Result), &d)
+	return d, err
+}
+
 // Limit returns the active definition, or the requested one if [Limiter.Err] is not nil.
 func (l *Limiter) Limit() Limit {
 	if l.err != nil {
