@@ -71,6 +71,15 @@ func TestChartWithoutClients(t *testing.T) {
 	}
 }
 
+func TestChartInMesh(t *testing.T) {
+	objects := read(t, render(t, "stint", "--values=testdata/full.yaml"))
+	for _, want := range []string{"port: 15008", `excludeInboundPorts: "7946"`, `excludeOutboundPorts: "7946"`, "--label=edge"} {
+		if !strings.Contains(objects, want) {
+			t.Errorf("the objects lack %s", want)
+		}
+	}
+}
+
 // render returns the name of a file with the release's objects.
 func render(t *testing.T, release string, args ...string) string {
 	t.Helper()

@@ -47,14 +47,17 @@ func TestKubernetes(t *testing.T) {
 		t.Error("the pods have no names in stint-gossip")
 	}
 	c := container(t)
-	var ports []string
+	var ports []any
 	for _, p := range get[[]map[string]any](t, c, "ports") {
-		ports = append(ports, p["name"].(string))
+		ports = append(ports, p["name"], p["containerPort"])
 	}
 	for _, service := range []string{"Service stint", "Service stint-gossip"} {
 		for _, p := range get[[]map[string]any](t, get[map[string]any](t, kinds[service], "spec"), "ports") {
-			if !slices.Contains(ports, p["targetPort"].(string)) {
+			if !slices.Contains(ports, p["targetPort"]) {
 				t.Errorf("%s: no port %v in the pod", service, p["targetPort"])
+			}
+			if _, named := p["targetPort"].(string); named && service == "Service stint-gossip" {
+				t.Errorf("%s: pods migrated from envoyproxy/ratelimit have no port named %v", service, p["targetPort"])
 			}
 		}
 	}

@@ -11,7 +11,9 @@ serviceMonitor:
   labels: {release: prometheus}
   tlsConfig: {serverName: stint, ca: {secret: {name: ca, key: ca.crt}}}
 extraArgs: [--max-keys=10000]
-extraEnv: [{name: STINT_LABEL, value: edge}]
+clusterLabel: edge
+networkPolicy: {extraIngress: [{ports: [{port: 15008}]}]}
+extraEnv: [{name: STINT_MAX_OVERRIDES, value: "1000"}]
 extraVolumes: [{name: scratch, emptyDir: {}}]
 extraVolumeMounts: [{name: scratch, mountPath: /scratch}]
 podAnnotations: {team: edge}

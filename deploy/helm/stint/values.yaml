@@ -3,6 +3,9 @@ command: serve
 replicas: 3
 # The name of the objects. Default: the release's name, plus "-stint" unless it contains "stint".
 fullnameOverride: ""
+# Set a different label for each cluster, such as its namespace, so that clusters that share a key
+# never merge. Choose it when installing: pods with another label share no usage and no state file.
+clusterLabel: ""
 
 # Build the image from deploy/docker.
 image:
@@ -65,6 +68,11 @@ networkPolicy:
     - podSelector: {}
     - namespaceSelector:
         matchLabels: {stint-client: "true"}
+  # More ingress rules. Istio's ambient mode tunnels connections, and so needs
+  #   - ports: [{port: 15008}]
+  #   - from: [{ipBlock: {cidr: 169.254.7.127/32}}] # the kubelet's probes
+  # Then restrict clients with an AuthorizationPolicy.
+  extraIngress: []
 
 # For the Prometheus Operator. It replaces the pods' prometheus.io annotations.
 serviceMonitor:

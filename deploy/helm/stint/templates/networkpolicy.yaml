@@ -27,4 +27,7 @@ spec:
         - {port: metrics}
         {{- end }}
     {{- end }}
+    {{- with .Values.networkPolicy.extraIngress }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
 {{- end }}

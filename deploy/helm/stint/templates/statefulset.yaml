@@ -12,6 +12,9 @@
 {{- $_ := set $annotations "prometheus.io/scheme" "https" -}}
 {{- end -}}
 {{- end -}}
+{{- /* Gossip has its own encryption, and must work before pods are ready. */ -}}
+{{- $_ := set $annotations "traffic.sidecar.istio.io/excludeInboundPorts" "7946" -}}
+{{- $_ := set $annotations "traffic.sidecar.istio.io/excludeOutboundPorts" "7946" -}}
 # A StatefulSet gives a restarted node the same name in metrics. No persistent volume is needed:
 # a node gets the current usage from its peers before it reports ready.
 apiVersion: apps/v1
@@ -71,6 +74,9 @@ spec:
             # After SIGTERM, fail /readyz but keep serving until traffic has moved away.
             - --linger=5s
             - --log=json
+            {{- with .Values.clusterLabel }}
+            - {{ printf "--label=%s" . | quote }}
+            {{- end }}
             {{- if $envoy }}
             - --default-mode={{ .Values.ratelimit.defaultMode }}
             {{- end }}
