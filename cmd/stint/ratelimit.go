@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"log/slog"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -64,4 +66,20 @@ Stint's own HTTP API is served only with --http. --limit and --config apply to t
 	f.register(cmd, "")
 	cmd.Flags().TextVar(&f.defaultMode, "default-mode", stint.Shared, "`MODE` of the Envoy rules that set none: shared, owner, strict or local")
 	return cmd
+}
+
+// checkNotRatelimit catches a manifest for envoyproxy/ratelimit that runs the image's default command,
+// behind which Envoy would allow everything. A node with limits of its own gets only a warning.
+func checkNotRatelimit(f *serveFlags, log *slog.Logger) error {
+	const advice = `stint serve does not serve Envoy: run "stint ratelimit", or /bin/ratelimit in the image`
+	for _, name := range []string{"RUNTIME_ROOT", "RUNTIME_SUBDIRECTORY", "RUNTIME_APPDIRECTORY", "RUNTIME_WATCH_ROOT", "CONFIG_GRPC_XDS_SERVER_URL"} {
+		if os.Getenv(name) == "" {
+			continue
+		}
+		if len(f.limits) == 0 && f.rules == "" {
+			return fmt.Errorf("%s is set, but %s", name, advice)
+		}
+		log.Warn("environment variable ignored: "+advice, "variable", name)
+	}
+	return nil
 }

@@ -337,6 +337,17 @@ func TestRatelimitPrometheus(t *testing.T) {
 	}
 }
 
+func TestRatelimitManifestRunsServe(t *testing.T) {
+	t.Setenv("RUNTIME_ROOT", "/data")
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	cmd := root()
+	cmd.SetArgs([]string{"serve", "--http", "127.0.0.1:0"})
+	if err := cmd.ExecuteContext(ctx); err == nil || !strings.Contains(err.Error(), "/bin/ratelimit") {
+		t.Errorf("got %v, want advice to run /bin/ratelimit", err)
+	}
+}
+
 func TestRatelimitWarnings(t *testing.T) {
 	ignored := []string{"REDIS_AUTH=hunter2", "REDIS_PERSECOND_AUTH=hunter2", "USE_STATSD=true", "GRPC_CLIENT_TLS_SAN=envoy"}
 	p := newConfigMap(t, shopRules(5)).start(t, append(ignored, "TRACING_ENABLED=false", "RUNTIME_IGNOREDOTFILES=true")...)

@@ -102,6 +102,9 @@ Endpoints:
 			if err != nil {
 				return err
 			}
+			if err := checkNotRatelimit(&f, log); err != nil {
+				return err
+			}
 			return serve(cmd.Context(), &f, log, nil)
 		},
 	}
