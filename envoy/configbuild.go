@@ -174,12 +174,17 @@ func (b *configBuilder) setLimit(at position, p *policy, text string) {
 	// A Limit does not distinguish mode=shared from no mode, but a second mode is an error.
 	_, err = stint.ParseLimit(text + " mode=shared")
 	p.hasMode = err != nil
-	p.requests = uint32(min(limit.Events, math.MaxUint32))
-	for unit, period := range unitPeriods {
-		if period == limit.Per {
-			p.unit = unit
+	p.requests, p.unit = reportedRate(limit)
+}
+
+// reportedRate returns l in Envoy's terms. The unit is UNKNOWN if the period is not one unit.
+func reportedRate(l stint.Limit) (requests uint32, unit rlsv3.RateLimitResponse_RateLimit_Unit) {
+	for u, period := range unitPeriods {
+		if period == l.Per {
+			unit = u
 		}
 	}
+	return uint32(min(l.Events, math.MaxUint32)), unit
 }
 
 func (b *configBuilder) checkReplaces(at position, p *policy) {

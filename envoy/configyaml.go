@@ -130,6 +130,9 @@ func (p *yamlParser) parsePolicy(n *yaml.Node) *policy {
 	switch limit, unit := m.text("limit"), m.text("unit"); {
 	case limit == "":
 		p.setUnit(m.at("unit"), pol, unit)
+		if count := m.values["requests_per_unit"]; !pol.unlimited && (count == nil || yamlfile.IsNull(count)) {
+			p.warn(p.at(n), "requests_per_unit", "missing, so every request is denied: set a count, or 0 to block on purpose")
+		}
 	case unit != "" || pol.unlimited || m.values["requests_per_unit"] != nil:
 		p.fail(m.at("limit"), "limit", "cannot be combined with unit, requests_per_unit or unlimited: remove those")
 	default:

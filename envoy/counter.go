@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 
@@ -40,13 +41,18 @@ type counter struct {
 	total, gate *stint.Limiter
 	capacity    int64
 	rounding    int64 // by which the gate exceeds capacity
+	mode        stint.Mode
 }
+
+// remote reports whether a decision may need a round trip to a store or an owner.
+func (c *counter) remote() bool { return c.mode == stint.Strict || c.mode == stint.Owner }
 
 // counters defines limits on a node. Names depend on rates and rules, never on their order, so
 // that nodes agree.
 type counters struct {
-	node *stint.Node
-	mode stint.Mode
+	node           *stint.Node
+	mode           stint.Mode
+	calendarMonths bool
 
 	mu      sync.RWMutex
 	windows map[windowRate]*stint.Limiter
@@ -57,8 +63,8 @@ type windowRate struct {
 	unit   rlsv3.RateLimitResponse_RateLimit_Unit
 }
 
-func newCounters(node *stint.Node, mode stint.Mode) *counters {
-	return &counters{node: node, mode: mode, windows: make(map[windowRate]*stint.Limiter)}
+func newCounters(node *stint.Node, o Options) *counters {
+	return &counters{node: node, mode: o.Mode, calendarMonths: o.CalendarMonths, windows: make(map[windowRate]*stint.Limiter)}
 }
 
 // bind returns the counters of a Config's rules. On error, no existing limit has changed.
@@ -86,7 +92,7 @@ func (cs *counters) bind(c *Config) (map[*rule]counter, error) {
 	}
 	for i, r := range custom {
 		gate := cs.node.Limiter(limits[i])
-		bound[r] = counter{gate: gate, capacity: gate.Limit().Burst}
+		bound[r] = counter{gate: gate, capacity: gate.Limit().Burst, mode: limits[i].Mode}
 	}
 	return bound, nil
 }
@@ -135,7 +141,7 @@ func (cs *counters) forRequest(requests uint32, unit rlsv3.RateLimitResponse_Rat
 }
 
 func (cs *counters) withGate(capacity int64, gate windowRate) (c counter, err error) {
-	c = counter{capacity: capacity, rounding: gate.events - capacity}
+	c = counter{capacity: capacity, rounding: gate.events - capacity, mode: cs.mode}
 	c.total, err = cs.window(windowRate{totalCapacity, gate.unit})
 	if err == nil && capacity > 0 {
 		c.gate, _ = cs.window(gate) // if the node is out of names, the total enforces the rate alone
@@ -159,11 +165,16 @@ func (cs *counters) window(rate windowRate) (*stint.Limiter, error) {
 	if limiter != nil {
 		return limiter, nil
 	}
-	name := "envoy:" + strings.ToLower(rate.unit.String())
-	if rate.events != totalCapacity {
-		name = fmt.Sprintf("%s:%d", name, rate.events)
+	l := stint.Limit{
+		Name:   "envoy:" + strings.ToLower(rate.unit.String()),
+		Events: rate.events, Per: unitPeriods[rate.unit], Algorithm: stint.FixedWindow, Mode: cs.mode,
 	}
-	l := stint.Limit{Name: name, Events: rate.events, Per: unitPeriods[rate.unit], Algorithm: stint.FixedWindow, Mode: cs.mode}
+	if cs.isCalendarMonth(rate.unit) {
+		l.Name, l.Calendar = "envoy:calendar-month", stint.CalendarMonth
+	}
+	if rate.events != totalCapacity {
+		l.Name = fmt.Sprintf("%s:%d", l.Name, rate.events)
+	}
 	if err := cs.node.SetLimit(l); err != nil {
 		return nil, err
 	}
@@ -172,4 +183,18 @@ func (cs *counters) window(rate windowRate) (*stint.Limiter, error) {
 	defer cs.mu.Unlock()
 	cs.windows[rate] = limiter
 	return limiter, nil
+}
+
+func (cs *counters) isCalendarMonth(unit rlsv3.RateLimitResponse_RateLimit_Unit) bool {
+	return cs.calendarMonths && unit == rlsv3.RateLimitResponse_RateLimit_MONTH
+}
+
+// untilWindowEnds returns the rest of a unit's current window by this machine's clock.
+func (cs *counters) untilWindowEnds(unit rlsv3.RateLimitResponse_RateLimit_Unit) time.Duration {
+	now := time.Now().UTC()
+	if cs.isCalendarMonth(unit) {
+		return time.Date(now.Year(), now.Month()+1, 1, 0, 0, 0, 0, time.UTC).Sub(now)
+	}
+	period := unitPeriods[unit]
+	return period - time.Duration(now.UnixNano())%period
 }

@@ -2,10 +2,13 @@ package envoy
 
 import (
 	"context"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/deadline"
+	"github.com/stint-go/stint/internal/saturate"
 )
 
 // stackChecks is the number of descriptors for which a decision's slices stay on the stack.
@@ -23,13 +26,15 @@ type check struct {
 	earlier int64
 
 	shadow, quota bool
-	ownCost       bool // the descriptor has a hits_addend
+	reported      bool // the cost may have been incurred already, so a denial does not waive it
 	refund        bool
 
 	over      bool
 	taken     bool          // cost has been consumed
+	has       [2]bool       // whether the total and the gate have consumed it
+	gateFull  bool          // the gate denies everything without it
 	remaining int64         // may be negative; excludes the request's hits until deductTaken
-	reset     time.Duration // according to the gate
+	reset     time.Duration // 0 if no decision has one
 }
 
 func (c *check) limited() bool { return c.total != nil || c.gate != nil }
@@ -41,7 +46,7 @@ func (c *check) pending() bool {
 
 // sameCount reports whether the hits of p count against c, which must be limited.
 func (c *check) sameCount(p *check) bool {
-	return p.total == c.total && p.key == c.key && p.limited() && !p.refund
+	return p.total == c.total && (c.total != nil || p.gate == c.gate) && p.key == c.key && p.limited() && !p.refund
 }
 
 // overLimit reports whether c's status is OVER_LIMIT.
@@ -67,54 +72,118 @@ func (s *Service) denies(checks []check) bool { return !s.opts.ShadowMode && exc
 
 // decide applies refunds, finds the checks that are over and consumes what the request costs.
 func (s *Service) decide(ctx context.Context, checks []check) error {
+	if slices.ContainsFunc(checks, func(c check) bool { return c.remote() }) {
+		// Envoy passes a request that fails or is late, and never sends a cost again.
+		ctx = context.WithoutCancel(deadline.WithFallback(ctx))
+	}
+	s.refund(ctx, checks)
+	repeated := false
 	for i := range checks {
-		if c := &checks[i]; c.limited() && c.refund {
-			if err := s.refund(ctx, c); err != nil {
-				return err
-			}
+		repeated = s.prepare(ctx, &checks[i], checks[:i]) || repeated
+	}
+
+	if repeated { // a peek must not see the takes of later descriptors
+		var peeks batch
+		peeks.addPeeks(checks, (*check).remotePeek)
+		peeks.start(ctx)
+		s.finish(ctx, &peeks, checks)
+	}
+
+	// Everything else shares one round trip with the atomic take.
+	var others batch
+	for i := range checks {
+		if c := &checks[i]; !repeated && c.pending() && s.takesAlone(c) {
+			others.add(takeCall, i, c, c.cost)
+			c.taken = true
 		}
 	}
-	for i := range checks {
-		s.prepare(&checks[i], checks[:i])
+	denied := s.denies(checks)
+	others.addPeeks(checks, func(c *check) bool { return !repeated && c.remotePeek() || denied && c.pending() })
+	others.start(ctx)
+	var err error
+	if !denied {
+		_, err = s.takePending(ctx, checks)
 	}
-	if s.denies(checks) {
-		for i := range checks {
-			if c := &checks[i]; c.pending() {
-				s.peek(c, c.earlier+c.cost)
-			}
-		}
-	}
+	s.finish(ctx, &others, checks)
+
 	// A request can pass with shadow and quota limits over, so repeat without those.
-	for done := false; !done && !s.denies(checks); {
-		var err error
-		if done, err = s.takePending(ctx, checks); err != nil {
-			return err
-		}
+	for done := false; err == nil && !done && !s.denies(checks); {
+		done, err = s.takePending(ctx, checks)
 	}
-	err := s.settle(ctx, checks)
+	s.settle(ctx, checks, err != nil || s.denies(checks))
 	deductTaken(checks)
 	return err
 }
 
+// remotePeek reports whether c has no cost, and cannot be decided from memory.
+func (c *check) remotePeek() bool { return c.cost == 0 && !c.refund && c.remote() }
+
+// need returns the number of hits that must fit. Denied hits are not counted, so a count may never
+// exceed its limit, and a descriptor without a cost asks for one more.
+func (c *check) need() int64 { return c.earlier + max(c.cost, 1) }
+
+// takesAlone reports whether c stays out of the atomic take because its cost can be due although
+// it is over. Otherwise that would cost further round trips to the store.
+func (s *Service) takesAlone(c *check) bool {
+	return c.mode == stint.Strict && c.total != nil &&
+		(s.opts.ShadowMode || c.reported && !s.opts.StopWhenOverLimit || c.quota && !c.shadow)
+}
+
 // settle charges the costs that are due but were not taken, and refunds those that are not due.
-func (s *Service) settle(ctx context.Context, checks []check) error {
-	denied := s.denies(checks)
+func (s *Service) settle(ctx context.Context, checks []check, denied bool) {
+	var b batch
 	for i := range checks {
 		c := &checks[i]
 		if !c.limited() || c.cost == 0 || c.refund {
 			continue
 		}
-		switch due := !denied || c.ownCost && (c.over || !s.opts.StopWhenOverLimit); {
-		case due && !c.taken:
-			if err := c.charge(ctx); err != nil {
-				return err
+		c.taken = !denied || c.reported && (c.over || !s.opts.StopWhenOverLimit)
+		for l := range c.limiters {
+			switch has := *c.consumedBy(l); {
+			case c.taken && !has && !(l == c.gate && c.gateFull):
+				b.addOne(chargeCall, i, c, l, c.cost)
+			case !c.taken && has:
+				b.addOne(returnCall, i, c, l, c.cost)
 			}
-		case !due && c.taken:
-			// An error would make Envoy pass the request. A failed refund only overcounts.
-			c.taken = c.undo(context.WithoutCancel(ctx)) != nil
 		}
 	}
-	return nil
+	b.start(ctx)
+	s.finish(ctx, &b, checks)
+}
+
+func (c *check) consumedBy(l *stint.Limiter) *bool {
+	if l == c.total {
+		return &c.has[0]
+	}
+	return &c.has[1]
+}
+
+// finish waits for the calls of b and merges their decisions into the checks. A call that failed has
+// the zero decision, which denies. A refund that failed only overcounts.
+func (s *Service) finish(ctx context.Context, b *batch, checks []check) {
+	b.wait()
+	for i := range b.calls {
+		call := &b.calls[i]
+		c, l, d := &checks[call.check], call.limiter, call.decision
+		switch call.kind {
+		case peekCall:
+			s.observe(ctx, c, l, d, call.n)
+		case chargeCall:
+			c.observeReset(d)
+		case takeCall:
+			if *c.consumedBy(l) = d.OK; d.OK {
+				d.Remaining = saturate.Add(d.Remaining, call.n) // as it was before the request
+			}
+			if l == c.gate {
+				c.gateFull = !d.OK && !d.Banned && d.Remaining == 0
+				// Concurrent requests can reach the gate and the total in different orders.
+				if _, overridden := c.override(); b.calls[i-1].decision.Source == stint.SourceStrict && !d.Banned && !overridden {
+					continue
+				}
+			}
+			s.observe(ctx, c, l, d, call.n)
+		}
+	}
 }
 
 // deductTaken subtracts from what remains of each check the costs consumed up to and including it.
@@ -130,43 +199,80 @@ func deductTaken(checks []check) {
 }
 
 // refund applies negative hits, which are never over the limit.
-func (s *Service) refund(ctx context.Context, c *check) error {
-	if c.total != nil && (c.gate == nil || c.left(c.total, c.total.Peek(c.key)) < c.left(c.gate, c.gate.Peek(c.key))) {
-		if mark, key, err := s.counters.staleMark(c); err == nil { // without it, gates only overcount
-			if _, err := mark.Charge(ctx, key, 1); err != nil {
-				return err
+func (s *Service) refund(ctx context.Context, checks []check) {
+	var before, returns, after batch
+	for i := range checks {
+		if c := &checks[i]; c.limited() && c.refund {
+			if c.total != nil {
+				before.add(peekCall, i, c, 1)
+			}
+			returns.add(returnCall, i, c, c.cost)
+			after.add(peekCall, i, c, 0)
+			c.remaining = c.ceiling()
+		}
+	}
+	if len(returns.calls) == 0 {
+		return
+	}
+	before.start(ctx)
+	before.wait()
+	for i, call := range before.calls {
+		c := &checks[call.check]
+		if call.limiter == c.total && (c.gate == nil || c.left(c.total, call.decision) < c.left(c.gate, before.calls[i+1].decision)) {
+			if mark, key, err := s.counters.staleMark(c); err == nil { // without it, gates only overcount
+				_, _ = mark.Charge(ctx, key, 1)
 			}
 		}
 	}
-	if err := c.undo(ctx); err != nil {
-		return err
+	returns.start(ctx)
+	returns.wait()
+	after.start(ctx)
+	s.finish(ctx, &after, checks)
+	for _, call := range after.calls {
+		checks[call.check].over = false
 	}
-	s.peek(c, 0)
-	c.over = false
-	return nil
 }
 
-// prepare handles what needs no take: peeks, and denials that the gate would miss.
-func (s *Service) prepare(c *check, previous []check) {
+// prepare decides what needs neither a take nor a round trip: peeks, and denials that the gate would
+// miss. It reports whether a previous descriptor has the same count.
+func (s *Service) prepare(ctx context.Context, c *check, previous []check) (repeated bool) {
 	if !c.limited() || c.refund {
-		return
+		return false
 	}
 	for i := range previous {
 		if p := &previous[i]; c.sameCount(p) {
 			c.earlier += p.cost
+			repeated = repeated || p.cost > 0 || c.cost > 0
 		}
 	}
-	switch need := c.earlier + c.cost; {
+	if c.shadow && c.total != nil && c.mode == stint.Strict {
+		c.gate = nil // it would fail the atomic take, and the store's total is exact
+	}
+	c.remaining = c.ceiling()
+	switch need := c.need(); {
+	case c.cost == 0 && !c.remote():
+		for l := range c.limiters {
+			s.observe(ctx, c, l, l.PeekN(c.key, need), need)
+		}
 	case c.cost == 0:
-		// Denied hits are not counted, so a count may never exceed its limit. Ask for one more.
-		s.peek(c, need+1)
-	case c.capacity == 0:
+	case c.total != nil && c.capacity == 0:
 		c.over = true
-	case c.total != nil && (s.opts.Mode == stint.Shared || s.opts.Mode == stint.Local):
+	case c.total != nil && !c.remote():
 		// In the other modes this would cost a round trip, so the take is made and refunded.
-		c.remaining = c.left(c.total, c.total.Peek(c.key))
+		d := c.total.Peek(c.key)
+		c.observeReset(d)
+		c.remaining = c.left(c.total, d)
 		c.over = c.remaining < need && (c.gate == nil || c.gate.PeekN(c.key, need).OK)
 	}
+	return repeated
+}
+
+// ceiling returns what remains before any decision is known.
+func (c *counter) ceiling() int64 {
+	if c.total == nil {
+		return math.MaxInt64 // an override can exceed the capacity
+	}
+	return c.capacity
 }
 
 // takePending consumes the costs of all pending checks or of none, and marks those that are over.
@@ -193,15 +299,15 @@ func (s *Service) takePending(ctx context.Context, checks []check) (ok bool, err
 		if !c.pending() {
 			continue
 		}
-		c.taken, c.remaining = ok, c.capacity
+		c.taken, c.has, c.remaining = ok, [2]bool{ok, ok}, c.ceiling()
 		for l := range c.limiters {
 			d := decisions[next]
 			for j := next; ok && j >= 0 && (j == next || c.earlier > 0); j-- {
 				if t := &takes[j]; t.Limiter == l && t.Key == c.key {
-					d.Remaining += t.N // as it was before the request
+					d.Remaining = saturate.Add(d.Remaining, t.N) // as it was before the request
 				}
 			}
-			s.observe(c, l, d, c.earlier+c.cost)
+			s.observe(ctx, c, l, d, c.need())
 			next++
 		}
 	}
@@ -224,50 +330,43 @@ func (c *counter) left(l *stint.Limiter, d stint.Decision) int64 {
 }
 
 // observe merges a decision of l into c, which is over unless need more hits fit.
-func (s *Service) observe(c *check, l *stint.Limiter, d stint.Decision, need int64) {
-	if l == c.gate && c.total != nil && c.left(l, d) < c.remaining {
-		if mark, key, err := s.counters.staleMark(c); err == nil && !mark.Peek(key).OK {
-			c.gate = nil
-			return
-		}
+func (s *Service) observe(ctx context.Context, c *check, l *stint.Limiter, d stint.Decision, need int64) {
+	if l == c.gate && c.total != nil && !d.Banned && c.left(l, d) < c.remaining && s.gateIsStale(ctx, c) {
+		c.gate = nil
+		return
 	}
-	c.remaining, c.reset = min(c.remaining, c.left(l, d)), resetAfter(d)
+	c.remaining = min(c.remaining, c.left(l, d))
+	c.observeReset(d)
 	c.over = c.over || !d.OK || c.total != nil && c.remaining < need
 }
 
-func resetAfter(d stint.Decision) time.Duration {
-	if d.OK {
-		return d.ResetAfter
+func (s *Service) gateIsStale(ctx context.Context, c *check) bool {
+	mark, key, err := s.counters.staleMark(c)
+	if err != nil {
+		return false
 	}
-	return d.RetryAfter
+	d, err := mark.PeekContext(ctx, key, 1)
+	return err == nil && !d.OK
 }
 
-func (s *Service) peek(c *check, need int64) {
-	c.remaining = c.capacity
-	for l := range c.limiters {
-		s.observe(c, l, l.PeekN(c.key, need), need)
+// observeReset keeps the time until a denial ends or, failing that, until the count is reset.
+func (c *check) observeReset(d stint.Decision) {
+	reset := d.RetryAfter
+	if d.OK || reset == stint.Never && c.total != nil {
+		reset = d.ResetAfter
+	}
+	if c.total == nil {
+		c.reset = reset
+	} else if reset != stint.Never {
+		c.reset = max(c.reset, reset)
 	}
 }
 
-// charge consumes c's cost whether or not it fits.
-func (c *check) charge(ctx context.Context) error {
-	c.taken = true
-	for l := range c.limiters {
-		d, err := l.Charge(ctx, c.key, c.cost)
-		if err != nil {
-			return err
-		}
-		c.reset = resetAfter(d)
+// override returns the limit of c's key, and whether it differs from the gate's.
+func (c *check) override() (l stint.Limit, ok bool) {
+	if c.gate == nil {
+		return l, false
 	}
-	return nil
-}
-
-// undo refunds c's cost.
-func (c *check) undo(ctx context.Context) error {
-	for l := range c.limiters {
-		if _, err := l.Return(ctx, c.key, c.cost); err != nil {
-			return err
-		}
-	}
-	return nil
+	l, base := c.gate.LimitFor(c.key), c.gate.Limit()
+	return l, l.Events != base.Events || l.Per != base.Per || l.Algorithm != base.Algorithm
 }

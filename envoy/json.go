@@ -16,9 +16,16 @@ import (
 
 // ServeHTTP is [Service.ShouldRateLimit] in proto3 JSON, for any method and path. It responds with
 // 200 or 429 for a decision, 400 for an invalid request, 413 for a body above [MaxRequestBytes],
-// and 503 if it cannot decide.
+// and 503 if it cannot decide or other large requests use 32 MiB.
 func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, MaxRequestBytes))
+	memory := reservation{total: &s.reserved}
+	defer memory.release()
+	body, err := io.ReadAll(&meteredJSON{body: http.MaxBytesReader(w, r.Body, MaxRequestBytes), memory: &memory})
+	if errors.Is(err, errBusy) {
+		s.errors.Add(1)
+		http.Error(w, status.Convert(err).Message(), http.StatusServiceUnavailable)
+		return
+	}
 	if errors.As(err, new(*http.MaxBytesError)) {
 		http.Error(w, fmt.Sprintf("the request is too large: send at most %d bytes", MaxRequestBytes), http.StatusRequestEntityTooLarge)
 		return
@@ -51,4 +58,40 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusTooManyRequests)
 	}
 	w.Write(body)
+}
+
+// maxJSONObjects is the number of objects in the largest request: each descriptor has entries and a limit.
+const maxJSONObjects = 1 + maxDescriptors*(maxEntries+2)
+
+// meteredJSON reserves memory for JSON text and its objects as they arrive.
+type meteredJSON struct {
+	body              io.Reader
+	memory            *reservation
+	objects           int
+	inString, escaped bool
+}
+
+func (m *meteredJSON) Read(p []byte) (int, error) {
+	n, err := m.body.Read(p)
+	before := m.objects
+	for _, c := range p[:n] {
+		switch {
+		case m.escaped:
+			m.escaped = false
+		case c == '"':
+			m.inString = !m.inString
+		case m.inString:
+			m.escaped = c == '\\'
+		case c == '{':
+			m.objects++
+		}
+	}
+	if m.objects > maxJSONObjects {
+		return n, fmt.Errorf("too many objects: send at most %d descriptors with %d entries each", maxDescriptors, maxEntries)
+	}
+	// The text is held in ReadAll's chunks, its result and the decoded strings.
+	if err := m.memory.grow(3*n + bytesPerMessage*(m.objects-before)); err != nil {
+		return n, err
+	}
+	return n, err
 }

@@ -35,9 +35,9 @@ type modelStatus struct {
 
 type modelHit struct {
 	*modelStatus
-	id                               string
-	cost                             int
-	ownCost, shadow, quota, exceeded bool
+	id                                string
+	cost                              int
+	reported, shadow, quota, exceeded bool
 }
 
 // match applies the request's refunds and returns its other counted descriptors.
@@ -47,7 +47,7 @@ func (m *model) match(req *rlsv3.RateLimitRequest, statuses []modelStatus) (hits
 	})
 	for i, d := range req.Descriptors {
 		key := d.Entries[0].Key
-		h := &modelHit{modelStatus: &statuses[i], id: key + d.Entries[0].Value, cost: max(int(req.HitsAddend), 1)}
+		h := &modelHit{modelStatus: &statuses[i], id: key + d.Entries[0].Value, cost: max(int(req.HitsAddend), 1), reported: req.HitsAddend > 1}
 		switch rate, known := m.rates[key]; {
 		case d.Limit != nil:
 			h.Limit = int(d.Limit.RequestsPerUnit)
@@ -59,7 +59,7 @@ func (m *model) match(req *rlsv3.RateLimitRequest, statuses []modelStatus) (hits
 			h.Limit, h.shadow, h.quota = rate, key == "shadow", key == "quota"
 		}
 		if d.HitsAddend != nil {
-			h.cost, h.ownCost = int(d.HitsAddend.Value), true
+			h.cost, h.reported = int(d.HitsAddend.Value), true
 		}
 		if d.IsNegativeHits {
 			m.counts[h.id] = max(m.counts[h.id]-h.cost, 0)
@@ -86,7 +86,7 @@ func (m *model) decide(req *rlsv3.RateLimitRequest) (denied bool, statuses []mod
 	}
 	denied = !m.ShadowMode && (denied || len(quotas) > 0 && !slices.Contains(quotas, false))
 	for _, h := range hits {
-		if !denied || h.ownCost && (h.exceeded || !m.StopWhenOverLimit) {
+		if !denied || h.reported && (h.exceeded || !m.StopWhenOverLimit) {
 			m.counts[h.id] += h.cost
 		}
 		if !h.exceeded {

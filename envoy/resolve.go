@@ -53,8 +53,9 @@ func (s *Service) resolve(active *activeConfig, req *rlsv3.RateLimitRequest, che
 		c.key = counterKey(req.Domain, d.Entries, c.rule)
 		c.stats = active.stats.lookup(req.Domain, d.Entries, r)
 		c.cost, c.refund = int64(max(req.HitsAddend, 1)), d.IsNegativeHits
+		c.reported = req.HitsAddend > 1
 		if d.HitsAddend != nil {
-			c.cost, c.ownCost = int64(min(d.HitsAddend.Value, maxCost)), true
+			c.cost, c.reported = int64(min(d.HitsAddend.Value, maxCost)), true
 		}
 	}
 	for i := range checks {

@@ -21,9 +21,8 @@ func (s *Service) respond(req *rlsv3.RateLimitRequest, checks []check) *rlsv3.Ra
 		OverallCode: responseCode(s.denies(checks)),
 		Statuses:    make([]*rlsv3.RateLimitResponse_DescriptorStatus, len(checks)),
 	}
-	now := time.Now().Unix()
 	for i := range checks {
-		res.Statuses[i] = checks[i].status(now)
+		res.Statuses[i] = s.status(&checks[i])
 	}
 	if s.opts.Headers {
 		res.ResponseHeadersToAdd = s.headers(checks, res.Statuses)
@@ -41,31 +40,49 @@ func responseCode(over bool) rlsv3.RateLimitResponse_Code {
 	return rlsv3.RateLimitResponse_OK
 }
 
-func (c *check) status(now int64) *rlsv3.RateLimitResponse_DescriptorStatus {
+func (s *Service) status(c *check) *rlsv3.RateLimitResponse_DescriptorStatus {
 	st := &rlsv3.RateLimitResponse_DescriptorStatus{Code: responseCode(c.overLimit())}
-	switch p := c.policy; {
+	switch {
 	case c.limited():
-		st.CurrentLimit = &rlsv3.RateLimitResponse_RateLimit{Name: p.name, RequestsPerUnit: p.requests, Unit: p.unit}
-		st.DurationUntilReset = &durationpb.Duration{Seconds: c.secondsUntilReset(now)}
+		st.CurrentLimit = c.currentLimit()
+		st.DurationUntilReset = &durationpb.Duration{Seconds: int64((s.untilReset(c)-1)/time.Second) + 1}
 		if !c.over {
 			st.LimitRemaining = uint32(min(max(c.remaining, 0), math.MaxUint32))
 		}
-	case p != nil: // unlimited
+	case c.policy != nil: // unlimited
 		st.LimitRemaining = math.MaxUint32
 	}
 	return st
 }
 
-func (c *check) secondsUntilReset(now int64) int64 {
-	if !c.policy.custom {
-		period := int64(unitPeriods[c.policy.unit] / time.Second)
-		return period - now%period
+// currentLimit returns the rate that decided c: its rule's, or its key's override.
+func (c *check) currentLimit() *rlsv3.RateLimitResponse_RateLimit {
+	limit := &rlsv3.RateLimitResponse_RateLimit{Name: c.policy.name, RequestsPerUnit: c.policy.requests, Unit: c.policy.unit}
+	l, ok := c.override()
+	if !ok {
+		return limit
 	}
-	reset := c.reset
-	if reset == stint.Never {
-		reset = c.gate.Limit().Per
+	requests, unit := reportedRate(l)
+	switch {
+	case l.Algorithm == stint.Unmetered:
+		requests, unit = math.MaxUint32, limit.Unit
+	case l.Events == 0:
+		unit = limit.Unit
 	}
-	return int64((reset-1)/time.Second) + 1
+	if c.total == nil || requests < limit.RequestsPerUnit { // the total still enforces the rule
+		limit.RequestsPerUnit, limit.Unit = requests, unit
+	}
+	return limit
+}
+
+func (s *Service) untilReset(c *check) time.Duration {
+	switch {
+	case c.reset == stint.Never:
+		return c.gate.Limit().Per
+	case c.reset == 0 && c.total != nil: // nothing is counted, so no decision knows the window
+		return s.counters.untilWindowEnds(c.policy.unit)
+	}
+	return c.reset
 }
 
 // headers describes the last plain limit that is over, or else the first with least remaining.

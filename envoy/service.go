@@ -19,8 +19,8 @@ import (
 	"github.com/stint-go/stint/internal/validate"
 )
 
-// MaxRequestBytes is the size of the largest request. Pass it to grpc.MaxRecvMsgSize, so that
-// larger ones are rejected before they are decoded.
+// MaxRequestBytes is the size of the largest request. Pass it to grpc.MaxRecvMsgSize and use
+// [Service.Register], so that oversized requests are rejected before they are decoded.
 const MaxRequestBytes = 1 << 20
 
 const (
@@ -37,9 +37,11 @@ type Options struct {
 	// QuotaMode treats every rule as a quota_mode rule: a request is denied only if all of its
 	// limits are exceeded.
 	QuotaMode bool
-	// StopWhenOverLimit charges a descriptor's own hits_addend in a denied request only if that
-	// descriptor is over its limit. By default it is always charged.
+	// StopWhenOverLimit charges the hits_addend of a denied request only to the descriptors that
+	// are over their limit. By default it is charged to all.
 	StopWhenOverLimit bool
+	// CalendarMonths makes the unit month a calendar month in UTC. By default it is 30 days.
+	CalendarMonths bool
 	// DynamicMetadata adds the request, and the metadata of the rules that passed, to responses.
 	DynamicMetadata bool
 	// Headers adds three response headers that describe the tightest limit.
@@ -66,6 +68,7 @@ type Service struct {
 
 	errors, unknownDomain, shadowed atomic.Uint64
 	warnedMinute                    atomic.Int64
+	reserved                        atomic.Int64 // bytes; see reservation
 }
 
 var _ rlsv3.RateLimitServiceServer = (*Service)(nil)
@@ -100,7 +103,7 @@ func NewService(node *stint.Node, o Options) (*Service, error) {
 	if err := errs.Err("rate limit service"); err != nil {
 		return nil, err
 	}
-	s := &Service{node: node, opts: o, counters: newCounters(node, o.Mode)}
+	s := &Service{node: node, opts: o, counters: newCounters(node, o)}
 	// Defining one limit shows whether the node supports the mode.
 	if _, err := s.counters.forRequest(0, rlsv3.RateLimitResponse_RateLimit_SECOND); err != nil {
 		return nil, fmt.Errorf("rate limit service: %w", err)
@@ -138,8 +141,12 @@ func (s *Service) Config() *Config {
 	return nil
 }
 
-// ShouldRateLimit decides a request. A denial is not an error. It consumes nothing, except costs
-// set on a descriptor: Envoy reports those after the response and ignores the result.
+// ShouldRateLimit decides a request. A denial is not an error. It consumes nothing, except a
+// descriptor's hits_addend, or the request's if that is above 1: Envoy reports such costs after the
+// response and ignores the result.
+//
+// If a store or an owner is slow, on_failure decides shortly before the deadline of ctx. The request
+// is decided and counted even if ctx has ended.
 //
 // An empty domain or descriptor list fails with the code Unknown, as in envoyproxy/ratelimit. A
 // limit without a unit fails with InvalidArgument. More than 1,024 descriptors, 64 entries in one
@@ -163,9 +170,6 @@ func (s *Service) ShouldRateLimit(ctx context.Context, req *rlsv3.RateLimitReque
 		return nil, err
 	}
 	if err := s.decide(ctx, checks); err != nil {
-		if ctx.Err() != nil {
-			return nil, status.FromContextError(ctx.Err()).Err()
-		}
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
 	for i := range checks {
@@ -186,12 +190,12 @@ func validateRequest(req *rlsv3.RateLimitRequest) error {
 	case n == 0:
 		return status.Error(codes.Unknown, "the request has no descriptors")
 	case n > maxDescriptors:
-		return status.Errorf(codes.ResourceExhausted, "the request has %d descriptors: send at most %d", n, maxDescriptors)
+		return tooManyDescriptors(n)
 	}
 	size := len(req.Domain)
 	for i, d := range req.Descriptors {
 		if n := len(d.GetEntries()); n > maxEntries {
-			return status.Errorf(codes.ResourceExhausted, "descriptor %d has %d entries: send at most %d", i, n, maxEntries)
+			return tooManyEntries(i, n)
 		}
 		for _, e := range d.GetEntries() {
 			size += len(e.GetKey()) + len(e.GetValue())

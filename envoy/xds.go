@@ -33,6 +33,8 @@ type XDSOptions struct {
 	// The delay before reopening a stream doubles from MinBackoff to MaxBackoff, less up to
 	// half as jitter. The defaults are one second and 30 seconds.
 	MinBackoff, MaxBackoff time.Duration
+	// MaxMessageBytes is the size of the largest update. A larger one fails the stream. Default: 16 MiB.
+	MaxMessageBytes int
 }
 
 // WatchXDS subscribes to RateLimitConfig resources on the Aggregated Discovery Service (state of
@@ -69,7 +71,7 @@ func streamXDS(ctx context.Context, conn grpc.ClientConnInterface, opts XDSOptio
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := discoveryv3.NewAggregatedDiscoveryServiceClient(conn).
-		StreamAggregatedResources(ctx, grpc.MaxCallRecvMsgSize(maxConfigBytes))
+		StreamAggregatedResources(ctx, grpc.MaxCallRecvMsgSize(cmp.Or(max(opts.MaxMessageBytes, 0), maxConfigBytes)))
 	if err != nil {
 		return false, err
 	}

@@ -116,6 +116,21 @@ func TestWatchXDS(t *testing.T) {
 	})
 }
 
+func TestXDSMessageSize(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		p := startControlPlane(t)
+		conn, err := grpc.NewClient("passthrough:///xds", grpc.WithTransportCredentials(insecure.NewCredentials()),
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return p.listener.DialContext(ctx) }))
+		noError(t, err)
+		defer conn.Close()
+		p.publish(t, "1", "d", confv3.RateLimitUnit_HOUR)
+		_, err = streamXDS(t.Context(), conn, XDSOptions{Node: &corev3.Node{Id: "stint"}, MaxMessageBytes: 10})
+		if err == nil || !strings.Contains(err.Error(), "larger than max") {
+			t.Errorf("got %v, want an error about the size", err)
+		}
+	})
+}
+
 func TestXDSMergeOrderAndMetadata(t *testing.T) {
 	metadata := &structpb.Struct{Fields: map[string]*structpb.Value{"plan": structpb.NewStringValue("pro")}}
 	encoded, err := proto.Marshal(metadata)

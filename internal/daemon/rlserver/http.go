@@ -14,6 +14,8 @@ const (
 	ioTimeout   = 15 * time.Second
 	idleTimeout = 2 * time.Minute
 
+	maxHeaderBytes = 64 << 10
+
 	// handshakeTimeout also bounds how long a silent gRPC client can delay shutdown.
 	handshakeTimeout = 5 * time.Second
 )
@@ -21,7 +23,7 @@ const (
 // addHTTPServer returns a server that [Server.Stop] will shut down.
 func (s *Server) addHTTPServer(h http.Handler) *http.Server {
 	server := &http.Server{
-		Handler: s.checkHost(h), ReadTimeout: ioTimeout, WriteTimeout: ioTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: 64 << 10,
+		Handler: s.checkHost(h), ReadTimeout: ioTimeout, WriteTimeout: ioTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
 		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
 	}
 	s.http = append(s.http, server)

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"google.golang.org/grpc"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/envoy"
@@ -55,11 +56,14 @@ func newCollector(service *envoy.Service) *collector {
 	}
 }
 
-// ShouldRateLimit counts and times a call of the service.
-func (c *collector) ShouldRateLimit(ctx context.Context, request *rlsv3.RateLimitRequest) (*rlsv3.RateLimitResponse, error) {
+// intercept counts and times the calls of the service.
+func (c *collector) intercept(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	if info.FullMethod != rlsv3.RateLimitService_ShouldRateLimit_FullMethodName {
+		return handle(ctx, request)
+	}
 	c.requests.Inc()
 	start := time.Now()
-	response, err := c.service.ShouldRateLimit(ctx, request)
+	response, err := handle(ctx, request)
 	c.responseTime.Observe(time.Since(start).Seconds())
 	return response, err
 }

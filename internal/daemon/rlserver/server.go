@@ -16,7 +16,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
@@ -147,15 +146,16 @@ func (s *Server) Start(node *stint.Node, fail func(error)) (attrs []any, err err
 }
 
 func (s *Server) grpcServer() *grpc.Server {
-	server := grpc.NewServer(grpc.Creds(s.creds), grpc.KeepaliveParams(s.settings.keepalive),
-		grpc.MaxConcurrentStreams(uint32(s.settings.maxStreams)), grpc.MaxRecvMsgSize(envoy.MaxRequestBytes),
+	options := append(receiveOptions(), grpc.Creds(s.creds), grpc.KeepaliveParams(s.settings.keepalive),
+		grpc.MaxConcurrentStreams(uint32(s.settings.maxStreams)),
 		grpc.NumStreamWorkers(streamWorkers), grpc.ConnectionTimeout(handshakeTimeout))
-	var service rlsv3.RateLimitServiceServer = s.service
 	if s.settings.metricsPath != "" {
-		service = s.metrics
+		options = append(options, grpc.UnaryInterceptor(s.metrics.intercept))
 	}
-	rlsv3.RegisterRateLimitServiceServer(server, service)
-	healthv1.RegisterHealthServer(server, s.health)
+	server := grpc.NewServer(options...)
+	bounded := newReceiver(server)
+	s.service.Register(bounded)
+	healthv1.RegisterHealthServer(bounded, s.health)
 	return server
 }
 

@@ -112,6 +112,7 @@ func serviceOptions(e *environment) envoy.Options {
 		ShadowMode:        e.enabled("SHADOW_MODE"),
 		QuotaMode:         e.enabled("QUOTA_MODE"),
 		StopWhenOverLimit: e.enabled("STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT"),
+		CalendarMonths:    e.enabled("USE_CALENDAR_MONTH_RATE_LIMIT"),
 		DynamicMetadata:   e.enabled("RESPONSE_DYNAMIC_METADATA"),
 		Headers:           e.enabled("LIMIT_RESPONSE_HEADERS_ENABLED"),
 		LimitHeader:       e.text("LIMIT_LIMIT_HEADER", ""),

@@ -30,6 +30,7 @@ func TestDefaults(t *testing.T) {
 func TestServiceOptions(t *testing.T) {
 	for variables, want := range map[string]envoy.Options{
 		"SHADOW_MODE=true":                             {ShadowMode: true},
+		"USE_CALENDAR_MONTH_RATE_LIMIT=true":           {CalendarMonths: true},
 		"QUOTA_MODE=1":                                 {QuotaMode: true},
 		"RESPONSE_DYNAMIC_METADATA=True":               {DynamicMetadata: true},
 		"STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT=true": {StopWhenOverLimit: true},

@@ -24,11 +24,10 @@ import (
 
 // xdsSettings describes the connection to the management server.
 type xdsSettings struct {
-	target     string
-	tls        *security.TLSFiles // nil for plaintext
-	headers    metadata.MD
-	maxMessage int
-	options    envoy.XDSOptions
+	target  string
+	tls     *security.TLSFiles // nil for plaintext
+	headers metadata.MD
+	options envoy.XDSOptions
 }
 
 func parseXDS(e *environment) *xdsSettings {
@@ -43,11 +42,11 @@ func parseXDS(e *environment) *xdsSettings {
 	retry := e.duration(prefix+"SERVER_CONNECT_RETRY_INTERVAL", 0)
 	retry = cmp.Or(e.duration("XDS_CLIENT_BACKOFF_INITIAL_INTERVAL", retry), time.Second)
 	x := &xdsSettings{
-		target:     e.text(prefix+"SERVER_URL", "localhost:18000"),
-		headers:    metadata.MD{},
-		maxMessage: cmp.Or(e.number("XDS_CLIENT_MAX_MSG_SIZE_IN_BYTES", 0, math.MaxInt32), 16<<20),
+		target:  e.text(prefix+"SERVER_URL", "localhost:18000"),
+		headers: metadata.MD{},
 		options: envoy.XDSOptions{
 			Node: node, MinBackoff: retry, MaxBackoff: max(retry, e.duration("XDS_CLIENT_BACKOFF_MAX_INTERVAL", time.Minute)),
+			MaxMessageBytes: e.number("XDS_CLIENT_MAX_MSG_SIZE_IN_BYTES", 0, math.MaxInt32),
 		},
 	}
 	if text := e.text(prefix+"CLIENT_ADDITIONAL_HEADERS", ""); text != "" {
@@ -87,8 +86,7 @@ func (x *xdsSettings) client(log *slog.Logger) (*grpc.ClientConn, error) {
 	}
 	params := grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: ioTimeout}
 	params.Backoff.BaseDelay, params.Backoff.MaxDelay = x.options.MinBackoff, x.options.MaxBackoff
-	conn, err := grpc.NewClient(x.target, grpc.WithTransportCredentials(creds), grpc.WithConnectParams(params),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(x.maxMessage)))
+	conn, err := grpc.NewClient(x.target, grpc.WithTransportCredentials(creds), grpc.WithConnectParams(params))
 	if err != nil {
 		return nil, fmt.Errorf("CONFIG_GRPC_XDS_SERVER_URL: %w", err)
 	}
