@@ -22,5 +22,5 @@ spec:
   publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: stint}
   ports:
-    - {name: gossip, port: 7946, targetPort: gossip}
-    - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP}
+    - {name: gossip, port: 7946, targetPort: 7946}
+    - {name: gossip-udp, port: 7946, targetPort: 7946, protocol: UDP}
