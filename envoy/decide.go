@@ -200,6 +200,19 @@ func deductTaken(checks []check) {
 
 // refund applies negative hits, which are never over the limit.
 func (s *Service) refund(ctx context.Context, checks []check) {
+	start := 0
+	for i := range checks {
+		c := &checks[i]
+		if c.refund && slices.ContainsFunc(checks[start:i], func(p check) bool { return p.refund && p.key == c.key }) {
+			s.refundDistinct(ctx, checks[start:i])
+			start = i
+		}
+	}
+	s.refundDistinct(ctx, checks[start:])
+}
+
+// refundDistinct applies refunds that have different keys, and so may run concurrently.
+func (s *Service) refundDistinct(ctx context.Context, checks []check) {
 	var before, returns, after batch
 	for i := range checks {
 		if c := &checks[i]; c.limited() && c.refund {
