@@ -56,11 +56,10 @@ func decodeRequest(data []byte, memory *reservation) (*rlsv3.RateLimitRequest, e
 		if entries > maxEntries {
 			return req, tooManyEntries(descriptors, entries)
 		}
-		descriptors++
+		if descriptors++; descriptors > maxDescriptors {
+			return req, errTooManyDescriptors
+		}
 		allEntries += entries
-	}
-	if descriptors > maxDescriptors {
-		return req, tooManyDescriptors(descriptors)
 	}
 	if err := memory.grow(2*len(data) + bytesPerMessage*(descriptors+allEntries)); err != nil {
 		return req, err

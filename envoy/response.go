@@ -75,12 +75,19 @@ func (c *check) currentLimit() *rlsv3.RateLimitResponse_RateLimit {
 	return limit
 }
 
+// resetPrecision covers the age of a decision and the error of cluster time.
+const resetPrecision = 20 * time.Millisecond
+
+// untilReset returns the decisions' reset. This machine's clock refines it, so that rounding up to
+// seconds does not add one, and replaces it if nothing is counted and so no decision has one.
 func (s *Service) untilReset(c *check) time.Duration {
-	switch {
-	case c.reset == stint.Never:
+	if c.reset == stint.Never {
 		return c.gate.Limit().Per
-	case c.reset == 0 && c.total != nil: // nothing is counted, so no decision knows the window
-		return s.counters.untilWindowEnds(c.policy.unit)
+	}
+	if c.total != nil {
+		if byClock := s.counters.untilWindowEnds(c.policy.unit); c.reset == 0 || (c.reset-byClock).Abs() < resetPrecision {
+			return byClock
+		}
 	}
 	return c.reset
 }

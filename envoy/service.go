@@ -190,7 +190,7 @@ func validateRequest(req *rlsv3.RateLimitRequest) error {
 	case n == 0:
 		return status.Error(codes.Unknown, "the request has no descriptors")
 	case n > maxDescriptors:
-		return tooManyDescriptors(n)
+		return errTooManyDescriptors
 	}
 	size := len(req.Domain)
 	for i, d := range req.Descriptors {

@@ -14,11 +14,10 @@ const (
 	maxReservedBytes  = 32 << 20 // for all other requests together
 )
 
-var errBusy = status.Error(codes.Unavailable, "too many large requests at once: try again, or send smaller ones")
-
-func tooManyDescriptors(n int) error {
-	return status.Errorf(codes.ResourceExhausted, "the request has %d descriptors: send at most %d", n, maxDescriptors)
-}
+var (
+	errBusy               = status.Error(codes.Unavailable, "too many large requests at once: try again, or send smaller ones")
+	errTooManyDescriptors = status.Errorf(codes.ResourceExhausted, "the request has too many descriptors: send at most %d", maxDescriptors)
+)
 
 func tooManyEntries(descriptor, n int) error {
 	return status.Errorf(codes.ResourceExhausted, "descriptor %d has %d entries: send at most %d", descriptor, n, maxEntries)
