@@ -70,8 +70,9 @@ func (c *Comparison) Outdate(hash uint64) { c.unsure[hash] = true }
 func (c *Comparison) Lacking() bool { return c.relation != relationEqual }
 
 // Corrected counts a key that was changed under the given resolution.
-func (c *Comparison) Corrected(r Resolution) {
-	if r == ExpectEqual {
+// State files that were saved at different times are a known cause.
+func (c *Comparison) Corrected(hash uint64, r Resolution) {
+	if r == ExpectEqual && c.ours[ChunkOf(hash)-c.From].of(hash) != doubtRestored {
 		c.stats.Unexplained++
 	} else {
 		c.stats.Recovered++

@@ -273,7 +273,7 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 		x.replaced[id] = true
 	}
 	if wins && !x.roundedApart(l, o.Hash, d) {
-		x.Corrected(res)
+		x.Corrected(o.Hash, res)
 	}
 	if d.Lower && x.Lacking() && x.mayBeReset(l, o.Hash) {
 		l.NoteReset(o.Hash) // an open reservation's events may be gone

@@ -35,6 +35,7 @@ func TestRareScripts(t *testing.T) {
 			"an override changes during a comparison":              241490,
 			"a late batch has an override that is superseded":      222844,
 			"a reservation on a log is canceled at a second owner": 221935,
+			"a state file predates a change of the limit":          605862,
 		},
 		stint.Strict: {
 			"two logs differ in the time of their only event": 300160,
