@@ -11,33 +11,42 @@ const maxUnread = 64 << 10 // bytes discarded from a rejected stream
 // route identifies an accepted stream and dispatches or rejects it. Each stream has
 // its own goroutine, which an unauthenticated peer can occupy for firstTimeout.
 func (w *wire) route(c *wireConn) {
-	var first [1]byte
 	c.SetDeadline(time.Now().Add(firstTimeout))
-	if _, err := c.Conn.Read(first[:]); err != nil {
+	first, ok := w.readKind(c.Conn)
+	if !ok {
 		c.Close()
 		return
 	}
-	conn, err := w.open(c, first[0])
+	conn, err := w.open(c, first)
 	if err != nil {
-		w.refuse(c, first[0], err)
+		w.refuse(c, first, err)
 		c.Close()
 		return
 	}
 	w.known(c)
-	if isLink(first[0]) {
+	if isLink(first) {
 		w.onLink(conn)
 		conn.Close()
 		return
 	}
 	conn.SetDeadline(time.Time{})
-	if w.members != nil {
-		conn = &vetted{Conn: conn}
-	}
+	conn = w.vet(conn)
 	select {
 	case w.streams <- conn:
 	case <-w.ctx.Done():
 		conn.Close()
 	}
+}
+
+// readKind returns the byte that identifies a stream's kind. It returns false if the stream
+// fails or is addressed to another process.
+func (w *wire) readKind(conn net.Conn) (kind byte, ok bool) {
+	var head [addressSize + 1]byte
+	if _, err := io.ReadFull(conn, head[:1]); err != nil || head[0] != addressedByte {
+		return head[0], err == nil
+	}
+	_, err := io.ReadFull(conn, head[1:])
+	return head[addressSize], err == nil && w.isForSelf(head[:])
 }
 
 func isLink(first byte) bool { return first == linkByte || first == tlsLinkByte }

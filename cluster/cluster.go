@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -39,6 +40,8 @@ type Cluster struct {
 	peers   map[uint64]*peer
 	streams map[*Stream]struct{} // in both directions
 	closing bool                 // no new links either way
+
+	nonMembers map[net.Conn]uint64 // senders of accepted streams; see enterAsNonMember
 }
 
 // Open starts listening and joins the seeds in the background. It returns an error if
@@ -84,7 +87,7 @@ func Open(cfg Config) (*Cluster, error) {
 
 func assemble(cfg Config, w *wire, now time.Time) *Cluster {
 	self := Member{Name: cfg.Name, Addr: w.advertise.String(), Incarnation: cfg.Incarnation, Self: true}
-	me := meta{incarnation: cfg.Incarnation, start: startOf(now), name: cfg.Name}
+	me := meta{incarnation: cfg.Incarnation, start: startOf(now), name: cfg.Name, seeds: fingerprint(cfg.Join...)}
 	c := &Cluster{
 		cfg: cfg, self: self, wire: w,
 		mail:    newMailbox(),
@@ -95,10 +98,14 @@ func assemble(cfg Config, w *wire, now time.Time) *Cluster {
 		roster:  newRoster(self, me.start),
 		streams: make(map[*Stream]struct{}),
 		peers:   make(map[uint64]*peer),
+
+		nonMembers: make(map[net.Conn]uint64),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	w.onLink, w.peerLog = c.receive, c.peerLog
-	c.delegate = &delegate{id: me.id(), meta: me.encode(), post: c.post, known: make(map[string]struct{})}
+	c.delegate = &delegate{id: me.id(), meta: me.encode(), post: c.post, known: make(map[string]bool)}
+	c.delegate.ancestry.add(ancestor{me.start, me.incarnation})
+	w.incarnation, w.addressTo = me.incarnation, c.delegate.addressTo
 	c.delegate.seen = func(s sighting) {
 		c.checkAddress(s)
 		c.update(func(now time.Time) []Event { return c.roster.seen(s, now) })

@@ -15,8 +15,8 @@ import (
 
 func TestMeta(t *testing.T) {
 	for _, m := range []meta{
-		{1, 0, "a"},
-		{1<<64 - 1, 1<<64 - 1, strings.Repeat("ü", validate.MaxName/2)},
+		{1, 0, "a", 0},
+		{1<<64 - 1, 1<<64 - 1, strings.Repeat("ü", validate.MaxName/2), 0},
 	} {
 		b := m.encode()
 		got, err := decodeMeta(append(b, "later"...))
@@ -29,7 +29,7 @@ func TestMeta(t *testing.T) {
 			}
 		}
 	}
-	for _, bad := range []meta{{0, 1, "a"}, {1, 1, ""}, {1, 1, strings.Repeat("x", validate.MaxName+1)}} {
+	for _, bad := range []meta{{0, 1, "a", 0}, {1, 1, "", 0}, {1, 1, strings.Repeat("x", validate.MaxName+1), 0}} {
 		if _, err := decodeMeta(bad.encode()); err == nil {
 			t.Errorf("%v was decoded", bad)
 		}
@@ -37,7 +37,7 @@ func TestMeta(t *testing.T) {
 }
 
 func FuzzMeta(f *testing.F) {
-	f.Add(meta{1, 2, "a"}.encode())
+	f.Add(meta{1, 2, "a", 0}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := decodeMeta(b)
 		if err != nil {

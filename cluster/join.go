@@ -229,7 +229,8 @@ func (c *Cluster) try(addr string, alive map[string]bool) {
 		c.tryFailed(addr, "cannot resolve seed; will retry", err)
 		return
 	}
-	errs := c.joinAll(targets, func(t string) bool { return c.isSelf(t) || t != addr && alive[t] })
+	viaSeed := slices.Contains(c.seeker.seeds, addr)
+	errs := c.joinAll(targets, viaSeed, func(t string) bool { return c.isSelf(t) || t != addr && alive[t] })
 	var self, peer bool
 	var remoteErr error
 	for i, t := range targets {
@@ -262,7 +263,7 @@ func (c *Cluster) seedIsSelf(seed string) {
 
 // joinAll joins the targets concurrently, because each silent one takes seconds to fail. It
 // returns an error for each target, which is nil if it responded or was skipped.
-func (c *Cluster) joinAll(targets []string, skip func(string) bool) []error {
+func (c *Cluster) joinAll(targets []string, viaSeed bool, skip func(string) bool) []error {
 	ctx, cancel := context.WithTimeout(c.ctx, tryLimit)
 	defer cancel()
 	errs := make([]error, len(targets))
@@ -275,7 +276,7 @@ func (c *Cluster) joinAll(targets []string, skip func(string) bool) []error {
 		slots <- struct{}{}
 		wg.Go(func() {
 			if errs[i] = ctx.Err(); errs[i] == nil {
-				errs[i] = c.join(t)
+				errs[i] = c.join(t, viaSeed)
 			}
 			<-slots
 		})
@@ -286,7 +287,10 @@ func (c *Cluster) joinAll(targets []string, skip func(string) bool) []error {
 
 // join joins the cluster through the node at addr. memberlist flattens errors to
 // text, so a failed handshake is taken from the wire instead.
-func (c *Cluster) join(addr string) error {
+func (c *Cluster) join(addr string, viaSeed bool) error {
+	if err := c.checkIdentity(addr, viaSeed); err != nil {
+		return err
+	}
 	stop := c.wire.watchHandshakes(addr)
 	_, err := c.list.Join([]string{addr})
 	handshakeErr := stop()
@@ -302,6 +306,9 @@ func (c *Cluster) join(addr string) error {
 func joinHint(err error) string {
 	if cause := encryptionError(err); cause != nil {
 		return ": " + cause.Error()
+	}
+	if errors.Is(err, refused{answerOtherCluster}) {
+		return ": " + answerOtherCluster.String()
 	}
 	text := err.Error()
 	switch {

@@ -196,7 +196,7 @@ func (l *link) dial() (net.Conn, error) {
 		l.release(conn)
 		return nil, err
 	}
-	greeted, err := l.greet(conn, l.preamble)
+	greeted, err := greet(conn, l.encrypter, l.preamble)
 	if err != nil {
 		l.release(conn)
 		return nil, err
@@ -209,12 +209,12 @@ func (l *link) dial() (net.Conn, error) {
 
 // greet performs any TLS handshake, sends the preamble and returns the stream for
 // frames.
-func (l *link) greet(conn net.Conn, hello []byte) (net.Conn, error) {
+func greet(conn net.Conn, links *encrypter, hello []byte) (net.Conn, error) {
 	if err := conn.SetDeadline(time.Now().Add(dialTimeout)); err != nil {
 		return nil, err
 	}
-	if l.encrypter != nil {
-		s, err := l.encrypter.dial(conn, tlsLinkByte)
+	if links != nil {
+		s, err := links.dial(conn, tlsLinkByte)
 		if err != nil {
 			return nil, err
 		}

@@ -57,15 +57,29 @@ type delegate struct {
 	met    atomic.Bool // another member has been seen
 	closed atomic.Bool // the logger must not be used any more
 
-	mu    sync.Mutex
-	known map[string]struct{} // live peers, by memberlist name
+	mu         sync.Mutex
+	known      map[string]bool // live peers, by memberlist name; true for a legacy node
+	legacy     int             // of those known
+	legacyGone time.Time       // when a legacy node last left or died
+
+	ancestry ancestry
 }
 
-func (d *delegate) NodeMeta(limit int) []byte              { return d.meta }
-func (d *delegate) NotifyMsg([]byte)                       {}
-func (d *delegate) GetBroadcasts(int, int) [][]byte        { return nil }
-func (d *delegate) LocalState(bool) []byte                 { return nil }
-func (d *delegate) MergeRemoteState(buf []byte, join bool) {}
+// mayBeLegacy reports whether a member may be unable to read an addressed message.
+func (d *delegate) mayBeLegacy(id string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if legacy, live := d.known[id]; live {
+		return legacy
+	}
+	return d.legacy > 0 || time.Since(d.legacyGone) < time.Minute // longer than gossip to the dead
+}
+
+func (d *delegate) NodeMeta(limit int) []byte           { return d.meta }
+func (d *delegate) NotifyMsg([]byte)                    {}
+func (d *delegate) GetBroadcasts(int, int) [][]byte     { return nil }
+func (d *delegate) LocalState(bool) []byte              { return d.ancestry.encode() }
+func (d *delegate) MergeRemoteState(buf []byte, _ bool) { d.ancestry.add(decodeAncestors(buf)...) }
 
 // NotifyAlive rejects nodes with invalid metadata, and nodes beyond maxMembers.
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
@@ -88,8 +102,13 @@ func (d *delegate) NotifyJoin(n *memberlist.Node) {
 	if n.Name == d.id {
 		return
 	}
+	m, _ := decodeMeta(n.Meta) // NotifyAlive has checked it
+	d.ancestry.add(ancestor{m.start, m.incarnation})
 	d.mu.Lock()
-	d.known[n.Name] = struct{}{}
+	d.known[n.Name] = m.seeds == 0
+	if m.seeds == 0 {
+		d.legacy++
+	}
 	d.mu.Unlock()
 	d.met.Store(true)
 	d.report(n)
@@ -106,6 +125,10 @@ func (d *delegate) NotifyLeave(n *memberlist.Node) {
 		return
 	}
 	d.mu.Lock()
+	if d.known[n.Name] {
+		d.legacy--
+		d.legacyGone = time.Now()
+	}
 	delete(d.known, n.Name)
 	d.mu.Unlock()
 	if m, err := decodeMeta(n.Meta); err == nil {

@@ -19,26 +19,32 @@ const protocol = 1
 //	uint64   incarnation
 //	uint64   start, Unix milliseconds of the node's own clock
 //	byte, …  length and bytes of the logical name
+//	uint64   fingerprint of the seeds; absent from a legacy node
 //
 // All big-endian. Bytes that follow belong to a later protocol and are ignored.
 type meta struct {
 	incarnation uint64
 	start       uint64
 	name        string
+	seeds       uint64 // zero for a legacy node, which predates addressed.go and identity.go
 }
 
 const metaFixed = 1 + 8 + 8 + 1
 
 var errMeta = errors.New("invalid member metadata")
 
-// encode gives at most 146 bytes; memberlist allows 512.
+// encode gives at most 154 bytes; memberlist allows 512.
 func (m meta) encode() []byte {
 	b := make([]byte, 0, metaFixed+len(m.name))
 	b = append(b, protocol)
 	b = binary.BigEndian.AppendUint64(b, m.incarnation)
 	b = binary.BigEndian.AppendUint64(b, m.start)
 	b = append(b, byte(len(m.name)))
-	return append(b, m.name...)
+	b = append(b, m.name...)
+	if m.seeds != 0 {
+		b = binary.BigEndian.AppendUint64(b, m.seeds)
+	}
+	return b
 }
 
 func decodeMeta(b []byte) (meta, error) {
@@ -54,6 +60,9 @@ func decodeMeta(b []byte) (meta, error) {
 		return meta{}, errMeta
 	}
 	m.name = string(rest[:n])
+	if len(rest) >= n+8 {
+		m.seeds = binary.BigEndian.Uint64(rest[n:])
+	}
 	return m, nil
 }
 

@@ -34,11 +34,15 @@ const (
 //
 // For a [Stream], the receiver's incarnation follows the name and its usual field is zero.
 // A node that predates such streams thus rejects one instead of replacing its link.
+//
+// An [identityCheck] follows the preamble of a stream to incarnation zero, which an older
+// node rejects with answerWrongIncarnation.
 type preamble struct {
 	from, to uint64
 	label    string
 	name     string
-	duplex   bool // opens a Stream instead of a link
+	duplex   bool   // opens a Stream instead of a link
+	identity string // an encoded identityCheck, or empty
 }
 
 const maxPreamble = 1024
@@ -52,7 +56,8 @@ const (
 	answerWrongIncarnation
 	answerMalformed
 	answerBusy
-	answerNeedsTLS // plaintext reply to a plaintext link
+	answerNeedsTLS     // plaintext reply to a plaintext link
+	answerOtherCluster // reply to an identityCheck
 )
 
 // answerTaken acknowledges a handover: the receiver has read every frame before it.
@@ -74,6 +79,8 @@ func (a answer) String() string {
 		return "peer is shutting down or has too many links"
 	case answerNeedsTLS:
 		return "peer requires encryption"
+	case answerOtherCluster:
+		return "a node of another cluster now uses this address"
 	case answerTaken:
 		return "handover acknowledged"
 	}
@@ -89,7 +96,7 @@ func (p preamble) encode() []byte {
 	rest := 8 + 8 + 1 + len(p.label) + 1 + len(p.name)
 	var tail []byte
 	if p.duplex {
-		tail, p.to = binary.BigEndian.AppendUint64(nil, p.to), 0
+		tail, p.to = append(binary.BigEndian.AppendUint64(nil, p.to), p.identity...), 0
 		rest += len(tail)
 	}
 	b := make([]byte, 0, 4+rest)
@@ -135,6 +142,9 @@ func decodePreamble(b []byte) (preamble, error) {
 	p.label, p.name = label, name
 	if p.to == 0 && len(tail) >= 8 {
 		p.to, p.duplex = binary.BigEndian.Uint64(tail), true
+		if p.to == 0 && len(tail) >= 8+identityCheckFixed {
+			p.identity = string(tail[8:])
+		}
 	}
 	return p, nil
 }
@@ -152,7 +162,7 @@ func (p preamble) check(label string, self uint64) answer {
 	switch {
 	case p.label != label:
 		return answerLabel
-	case p.to != self || p.from == self:
+	case p.to != self && p.identity == "" || p.from == self:
 		return answerWrongIncarnation
 	}
 	return answerWelcome

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"maps"
 	"net"
 	"time"
 )
@@ -34,6 +35,16 @@ func (c *Cluster) receive(conn net.Conn) {
 		}
 		return
 	}
+	if p.identity != "" {
+		c.answerIdentityCheck(p, conn)
+		return
+	}
+	leave, ok := c.enterAsNonMember(p.from, conn)
+	if !ok {
+		conn.Write([]byte{byte(answerBusy)})
+		return
+	}
+	defer leave()
 	if p.duplex {
 		c.serveStream(p.from, conn)
 		return
@@ -53,6 +64,34 @@ func (c *Cluster) receive(conn net.Conn) {
 		return
 	}
 	c.readFrames(p, peer, conn)
+}
+
+// maxNonMembers bounds the links and streams from processes that are not live members. Each can
+// hold a frame's worth of memory.
+const maxNonMembers = 64
+
+// enterAsNonMember counts a stream until leave is called or its sender becomes a member. It
+// returns false if there are too many.
+func (c *Cluster) enterAsNonMember(from uint64, stream net.Conn) (leave func(), ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	isMember := func(_ net.Conn, id uint64) bool {
+		rec := c.roster.records[id]
+		return rec != nil && rec.State == Alive
+	}
+	if isMember(nil, from) {
+		return func() {}, true
+	}
+	maps.DeleteFunc(c.nonMembers, isMember)
+	if len(c.nonMembers) >= maxNonMembers {
+		return nil, false
+	}
+	c.nonMembers[stream] = from
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.nonMembers, stream)
+	}, true
 }
 
 // turn waits until the peer's previous stream has delivered its last frame, which

@@ -96,7 +96,11 @@ func TestReplay(t *testing.T) {
 		kinds := map[byte]int{}
 		for _, l := range spy.lines {
 			said := l.said.String()
-			kinds[said[0]]++
+			if said[0] == addressedByte {
+				kinds[said[addressSize]]++
+			} else {
+				kinds[said[0]]++
+			}
 			if strings.Contains(said, secret) || strings.Contains(said, "test") {
 				r.Error("what is said can be read")
 			}
@@ -135,8 +139,7 @@ func handshake(t testing.TB, keys *ring, sayNo, hearNo int) (l *line, dialled, a
 		in <- io.ErrUnexpectedEOF // it did not become a link
 	}()
 	l = &line{Conn: near, tape: &tape{sayNo: sayNo, hearNo: hearNo}}
-	out := &link{preamble: preamble{from: 2, to: 1, name: "b"}.encode(), encrypter: w.links}
-	_, dialled = out.greet(l, out.preamble)
+	_, dialled = greet(l, w.links, preamble{from: 2, to: 1, name: "b"}.encode())
 	near.Close()
 	return l, dialled, <-in
 }

@@ -22,6 +22,7 @@ type sighting struct {
 type record struct {
 	Member
 	start uint64    // of the process, by its own clock
+	seeds uint64    // see meta
 	heard bool      // memberlist counts it as alive
 	left  bool      // it left gracefully
 	since time.Time // of the State
@@ -57,7 +58,7 @@ func (r *roster) seen(s sighting, now time.Time) []Event {
 		r.records[s.incarnation] = rec
 	}
 	moved := rec.State == Alive && rec.Addr != s.addr
-	rec.Addr, rec.start, rec.heard = s.addr, s.start, true
+	rec.Addr, rec.start, rec.seeds, rec.heard = s.addr, s.start, s.seeds, true
 	events := r.settle(now)
 	if moved && rec.State == Alive {
 		events = append(events, Event{MemberUp, rec.Member})
@@ -130,6 +131,16 @@ func (r *roster) owners() map[string]uint64 {
 		}
 	}
 	return owner
+}
+
+// latestAt returns the member, in any state, that started last at addr.
+func (r *roster) latestAt(addr string) (latest record, ok bool) {
+	for _, rec := range r.records {
+		if rec.Addr == addr && (!ok || rec.younger(&latest)) {
+			latest, ok = *rec, true
+		}
+	}
+	return latest, ok
 }
 
 func (a *record) younger(b *record) bool {

@@ -14,7 +14,7 @@ func at(s float64) time.Time {
 }
 
 func see(name string, incarnation, start uint64, addr string) sighting {
-	return sighting{meta{incarnation, start, name}, addr}
+	return sighting{meta{incarnation, start, name, 0}, addr}
 }
 
 func TestRoster(t *testing.T) {

@@ -47,7 +47,7 @@ func (c *Cluster) Dial(ctx context.Context, to uint64) (*Stream, error) {
 	}
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
 	hello := preamble{from: c.self.Incarnation, to: to, label: c.cfg.Label, name: c.self.Name, duplex: true}
-	conn, err := l.greet(raw, hello.encode())
+	conn, err := greet(raw, l.encrypter, hello.encode())
 	if !stop() {
 		err = ctx.Err()
 	}

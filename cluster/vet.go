@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -34,11 +35,28 @@ type vetted struct {
 	net.Conn
 	head []byte // read, and not handed on yet
 	seen bool
+
+	plaintext *budgeted // nil with cluster keys
+}
+
+// vet wraps a membership stream.
+func (w *wire) vet(conn net.Conn) net.Conn {
+	if w.members != nil {
+		return &vetted{Conn: conn}
+	}
+	return &vetted{Conn: conn, plaintext: &budgeted{shared: &w.buffered}}
+}
+
+func (v *vetted) Close() error {
+	if v.plaintext != nil {
+		v.plaintext.release()
+	}
+	return v.Conn.Close()
 }
 
 func (v *vetted) Read(b []byte) (int, error) {
 	if !v.seen {
-		head, err := readEncryptedHead(v.Conn)
+		head, err := readHead(v.Conn, v.plaintext)
 		if err != nil {
 			return 0, err
 		}
@@ -49,12 +67,16 @@ func (v *vetted) Read(b []byte) (int, error) {
 		v.head = v.head[n:]
 		return n, nil
 	}
-	return v.Conn.Read(b)
+	n, err := v.Conn.Read(b)
+	if v.plaintext != nil && v.plaintext.charge(int64(n)) != nil {
+		return 0, errOversized
+	}
+	return n, err
 }
 
-// readEncryptedHead reads what comes before the nonce: the label if there is one, the type of
-// the message, its length and form.
-func readEncryptedHead(r io.Reader) (head []byte, err error) {
+// readHead reads the label if there is one, the type of the message, and its header. For an
+// encrypted message, that is its length and form.
+func readHead(r io.Reader, plaintext *budgeted) (head []byte, err error) {
 	more := func(n int) []byte {
 		at := len(head)
 		head = append(head, make([]byte, n)...)
@@ -67,6 +89,10 @@ func readEncryptedHead(r io.Reader) (head []byte, err error) {
 	if kind == labelByte {
 		more(int(more(1)[0]))
 		kind = more(1)[0]
+	}
+	if err == nil && plaintext != nil {
+		invalid := plaintext.checkPlaintextHead(kind, more)
+		return head, cmp.Or(err, invalid)
 	}
 	if err != nil || kind != encryptedMsg {
 		return head, err // memberlist rejects plaintext itself

@@ -53,9 +53,9 @@ func TestPacketOfTheOlderForm(t *testing.T) {
 				r.Fatal(err)
 			}
 			defer stranger.Close()
-			at := 0
+			at := addressSize
 			if label != "" {
-				at = 2 + len(label)
+				at += 2 + len(label)
 			}
 			for len(tap.packets) > 0 {
 				p := <-tap.packets

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -35,6 +36,10 @@ type wire struct {
 	members   *encrypter     // of memberlist's streams; nil for plaintext
 	onLink    func(net.Conn) // owns the stream until it returns; the first byte is read
 	peerLog   *peerLog
+
+	incarnation uint64                 // of this node
+	addressTo   func(id string) []byte // see delegate.addressTo
+	buffered    atomic.Int64           // bytes charged by plaintext membership streams
 
 	packets chan *memberlist.Packet
 	streams chan net.Conn
@@ -144,14 +149,21 @@ func (w *wire) readPackets() {
 			}
 			continue
 		}
-		if n == 0 {
+		packet := buf[:n]
+		if n > 0 && packet[0] == addressedByte {
+			if !w.isForSelf(packet) {
+				continue
+			}
+			packet = packet[addressSize:]
+		}
+		if len(packet) == 0 {
 			continue
 		}
-		if w.members != nil && isLegacyPacket(buf[:n]) {
+		if w.members != nil && isLegacyPacket(packet) {
 			w.peerLog.log(hostIn(from.String()), msgUndecryptable, "err", "unsupported encryption format")
 			continue
 		}
-		p := &memberlist.Packet{Buf: append([]byte(nil), buf[:n]...), From: from, Timestamp: now}
+		p := &memberlist.Packet{Buf: slices.Clone(packet), From: from, Timestamp: now}
 		select {
 		case w.packets <- p:
 		case <-w.ctx.Done():
@@ -267,6 +279,11 @@ func (w *wire) WriteTo(b []byte, addr string) (time.Time, error) {
 func (w *wire) PacketCh() <-chan *memberlist.Packet { return w.packets }
 
 func (w *wire) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+	return w.dial(addr, nil, timeout)
+}
+
+// dial opens a membership stream that starts with header.
+func (w *wire) dial(addr string, header []byte, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(w.ctx, timeout)
 	defer cancel()
 	conn, err := w.transport.Dial(ctx, addr)
@@ -278,11 +295,17 @@ func (w *wire) DialTimeout(addr string, timeout time.Duration) (net.Conn, error)
 		conn.Close()
 		return nil, errClosed
 	}
-	if w.members == nil {
-		return c, nil
-	}
 	deadline, _ := ctx.Deadline()
 	c.SetDeadline(deadline)
+	if header != nil {
+		if _, err := c.Write(header); err != nil {
+			c.Close()
+			return nil, err
+		}
+	}
+	if w.members == nil {
+		return c, c.SetDeadline(time.Time{})
+	}
 	s, err := w.members.dial(c, tlsMembershipByte)
 	if err != nil {
 		c.Close()
@@ -290,7 +313,7 @@ func (w *wire) DialTimeout(addr string, timeout time.Duration) (net.Conn, error)
 		w.handshakeFailed(addr, err)
 		return nil, err
 	}
-	return &vetted{Conn: s}, s.SetDeadline(time.Time{})
+	return w.vet(s), s.SetDeadline(time.Time{})
 }
 
 func (w *wire) StreamCh() <-chan net.Conn { return w.streams }
