@@ -101,6 +101,8 @@ var (
 	reloads      = desc("reloads_total", "Rules reloads, by result.", "result")
 	reloadFailed = desc("reload_failed", "1 if the last rules reload failed and the previous rules are still active.")
 	wouldDeny    = desc("would_deny_total", "Events that a dry run would have denied.", "limit")
+
+	certificateExpiry = desc("tls_certificate_expiry_timestamp_seconds", "When the certificate that a listener presents expires.", "listener")
 )
 
 var labelled = []*prometheus.Desc{
@@ -108,5 +110,5 @@ var labelled = []*prometheus.Desc{
 	peers, inSession, peerLag, peerWorst, peerLog, peerOut, peerIn, peerRedial,
 	storeErrors, storeAway, storeTime, storeFell, storeOwed, storeOwedKeys, storeUnpaid,
 	ownerForwarded, ownerServed, ownerErrors, ownerTime, ownerLocalDenials, ownerFallbacks, ownerPending, ownerOpenCircuits,
-	stateSaved, reloads, reloadFailed, wouldDeny,
+	stateSaved, reloads, reloadFailed, wouldDeny, certificateExpiry,
 }

@@ -14,6 +14,7 @@ package metrics
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -42,6 +43,9 @@ type Options struct {
 	// WouldDeny returns the events that dry runs would have denied, by limit name; see [Tally].
 	// If nil, stint_would_deny_total is omitted.
 	WouldDeny func() map[string]int64
+	// CertificateExpiry returns when each TLS listener's certificate expires, by listener name.
+	// If nil, stint_tls_certificate_expiry_timestamp_seconds is omitted.
+	CertificateExpiry func() map[string]time.Time
 }
 
 // Reloads counts the reloads of a rules file.
@@ -111,6 +115,11 @@ func (c *collector) others(ch chan<- prometheus.Metric, limits []stint.LimitStat
 		ch <- prometheus.MustNewConstMetric(reloads, prometheus.CounterValue, float64(r.Succeeded), "success")
 		ch <- prometheus.MustNewConstMetric(reloads, prometheus.CounterValue, float64(r.Failed), "failure")
 		ch <- prometheus.MustNewConstMetric(reloadFailed, prometheus.GaugeValue, number(r.LastFailed))
+	}
+	if c.opts.CertificateExpiry != nil {
+		for listener, t := range c.opts.CertificateExpiry() {
+			ch <- prometheus.MustNewConstMetric(certificateExpiry, prometheus.GaugeValue, float64(t.Unix()), label(listener))
+		}
 	}
 	if c.opts.WouldDeny != nil {
 		c.wouldDeny(ch, limits, c.opts.WouldDeny())
