@@ -170,7 +170,7 @@ func (n *Node) Members() []Member {
 		members = append(members, Member{
 			Name: m.Name, Addr: m.Addr, Incarnation: m.Incarnation, Self: m.Self, State: m.State.String(),
 			InSession: l.InStep && l.SourceSeen, Joining: l.Joining || m.Self && joining,
-			Lag: time.Duration(l.Lag), LagMax: time.Duration(l.LagMax), Backlog: l.Backlog, Unacked: l.InFlight,
+			Lag: time.Duration(l.Lag), LagMax: time.Duration(max(l.LagMax, l.Lag)), Backlog: l.Backlog, Unacked: l.InFlight,
 			BytesOut: t.BytesOut, BytesIn: t.BytesIn, Reconnects: t.Reconnects,
 		})
 	}
