@@ -2,7 +2,6 @@ package main
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"log/slog"
 	"os"
 	"strings"
@@ -92,10 +91,9 @@ func (f redisTLSFlags) config(url string, log *slog.Logger, bad func(flag, forma
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: f.serverName}
 	if f.ca != "" {
-		config.RootCAs = x509.NewCertPool()
 		if data, err := os.ReadFile(f.ca); err != nil {
 			bad("redis-ca", "%w", err)
-		} else if !config.RootCAs.AppendCertsFromPEM(data) {
+		} else if config.RootCAs, err = security.ParseAuthorities(string(data)); err != nil {
 			bad("redis-ca", "%q contains no PEM certificate", f.ca)
 		}
 	}

@@ -10,13 +10,14 @@ import (
 	"os"
 	"slices"
 	"sync/atomic"
+	"time"
 )
 
 // TLSFiles describes one end of a TLS connection by PEM files that may be replaced at run time.
 //
 // Each handshake reads the files and parses them if they have changed, so there is no watcher
-// to stop. Invalid files are logged once, and the last valid ones stay in use. Open
-// connections are not affected by a change.
+// to stop. Invalid files, including certificates that have expired or are not yet valid, are
+// logged once, and the last valid ones stay in use. Open connections are not affected.
 type TLSFiles struct {
 	// Cert and Key are the files of this end's certificate chain and private key.
 	// A client may omit both.
@@ -116,55 +117,62 @@ func (c TLSFiles) verifier(log *slog.Logger, usage x509.ExtKeyUsage) (verify fun
 	}, nil
 }
 
-func parsePair(contents []string) (*tls.Certificate, error) {
-	pair, err := tls.X509KeyPair([]byte(contents[0]), []byte(contents[1]))
-	return &pair, err
+// A version is the state of some files after a change.
+type version[T any] struct {
+	contents []string  // as last read, valid or not
+	value    T         // in use
+	valid    validity  // of value
+	retryAt  time.Time // when contents become valid; zero if they are or never will be
 }
 
-func parsePool(contents []string) (*x509.CertPool, error) {
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM([]byte(contents[0])) {
-		return nil, errors.New("no PEM certificate found")
-	}
-	return pool, nil
-}
-
-// reloading parses files, and returns a function that returns their latest valid value.
-func reloading[T any](log *slog.Logger, parse func([]string) (T, error), files ...string) (func() T, error) {
-	type version struct {
-		contents []string // as last read, valid or not
-		value    T
-	}
+// reloading parses files, and returns a function that returns their latest valid value. At first
+// there is no other value to use, so one outside its validity is only logged.
+func reloading[T any](log *slog.Logger, parse func([]string) (T, validity, error), files ...string) (func() T, error) {
 	contents, err := readAll(files)
 	if err != nil {
 		return nil, err
 	}
-	value, err := parse(contents)
+	value, valid, err := parse(contents)
 	if err != nil {
 		return nil, fmt.Errorf("%q: %w", files, err)
 	}
-	var current atomic.Pointer[version]
-	current.Store(&version{contents, value})
+	var current atomic.Pointer[version[T]]
+	current.Store(&version[T]{contents: contents, value: value, valid: valid})
+	var reported atomic.Pointer[version[T]]
+	report := func(v *version[T], now time.Time) {
+		if err := v.valid.check(now); err != nil && reported.Swap(v) != v {
+			log.Error("TLS certificate in use is invalid: peers will reject it", "files", files, "err", err)
+		}
+	}
+	report(current.Load(), time.Now())
 
 	return func() T {
-		old := current.Load()
+		old, now := current.Load(), time.Now()
 		contents, err := readAll(files)
-		if slices.Equal(contents, old.contents) {
+		due := !old.retryAt.IsZero() && !now.Before(old.retryAt)
+		if slices.Equal(contents, old.contents) && !due {
+			report(old, now)
 			return old.value
 		}
-		next := &version{contents: contents}
+		next := &version[T]{contents: contents}
 		if err == nil {
-			next.value, err = parse(contents)
+			next.value, next.valid, err = parse(contents)
+		}
+		if err == nil {
+			err = next.valid.check(now)
 		}
 		if err != nil {
-			next.value = old.value
+			if now.Before(next.valid.from) {
+				next.retryAt = next.valid.from
+			}
+			next.value, next.valid = old.value, old.valid
 		}
 		switch {
 		case !current.CompareAndSwap(old, next): // a concurrent handshake logs the change
 		case err != nil:
 			log.Error("TLS reload failed: keeping previous certificates", "files", files, "err", err)
 		default:
-			log.Info("TLS certificates reloaded", "files", files)
+			log.Info("TLS certificates reloaded", "files", files, "expires", next.valid.until)
 		}
 		return next.value
 	}, nil

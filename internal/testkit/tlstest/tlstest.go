@@ -36,7 +36,13 @@ func NewCA(t testing.TB) *CA {
 // Issue writes a certificate and key for a DNS name, IP address or URI, valid for clients and servers.
 func (ca *CA) Issue(t testing.TB, name string) (certFile, keyFile string) {
 	t.Helper()
-	var cert x509.Certificate
+	return ca.IssueFor(t, name, time.Time{}, time.Time{})
+}
+
+// IssueFor is like Issue, with the given period of validity.
+func (ca *CA) IssueFor(t testing.TB, name string, from, until time.Time) (certFile, keyFile string) {
+	t.Helper()
+	cert := x509.Certificate{NotBefore: from, NotAfter: until}
 	if ip := net.ParseIP(name); ip != nil {
 		cert.IPAddresses = []net.IP{ip}
 	} else if u, err := url.Parse(name); err == nil && u.Scheme != "" {
@@ -53,7 +59,9 @@ func (ca *CA) Issue(t testing.TB, name string) (certFile, keyFile string) {
 }
 
 func (ca *CA) sign(t testing.TB, cert *x509.Certificate, key ed25519.PrivateKey) string {
-	cert.NotBefore, cert.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
+	if cert.NotAfter.IsZero() {
+		cert.NotBefore, cert.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
+	}
 	der, err := x509.CreateCertificate(rand.Reader, cert, ca.cert, key.Public(), ca.key)
 	if err != nil {
 		t.Fatal(err)

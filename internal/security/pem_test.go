@@ -1,0 +1,74 @@
+package security_test
+
+import (
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint/internal/security"
+	"github.com/stint-go/stint/internal/testkit"
+	"github.com/stint-go/stint/internal/testkit/tlstest"
+)
+
+func TestCertificateDates(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		ca, start := tlstest.NewCA(t), time.Now()
+		issue := func(from, until time.Duration) security.TLSFiles {
+			cert, key := ca.IssueFor(t, "a", start.Add(from*time.Hour), start.Add(until*time.Hour))
+			return security.TLSFiles{Cert: cert, Key: key}
+		}
+		var log strings.Builder
+		logger := slog.New(slog.NewTextHandler(&log, nil))
+		files := issue(-1, 5)
+		config, err := files.Server(logger)
+		if err != nil {
+			t.Fatal(err)
+		}
+		replace := func(next security.TLSFiles) {
+			os.Rename(next.Cert, files.Cert)
+			os.Rename(next.Key, files.Key)
+		}
+		expect := func(hours time.Duration, logged string) {
+			t.Helper()
+			if got := security.Expiry(config); !got.Equal(start.Add(hours*time.Hour)) || !strings.Contains(log.String(), logged) {
+				t.Errorf("got expiry %v and log %s, want %d hours and %q", got, &log, hours, logged)
+			}
+			log.Reset()
+		}
+		replace(issue(-2, -1))
+		expect(5, "expired on 1999-12-31T23:00:00Z")
+		replace(issue(1, 9))
+		expect(5, "not valid until 2000-01-01T01:00:00Z")
+		time.Sleep(time.Hour)
+		expect(9, "reloaded")
+		time.Sleep(9 * time.Hour)
+		expect(9, "expired on 2000-01-01T09:00:00Z")
+		if _, err := files.Server(logger); err != nil {
+			t.Fatal(err)
+		}
+		expect(9, "expired on 2000-01-01T09:00:00Z")
+	})
+}
+
+func TestPEMSpellings(t *testing.T) {
+	for _, tt := range []struct{ old, new, wantErr string }{
+		{"\n", "\r", ""},
+		{"\n", "\n    ", ""},
+		{"\n", " ", ""},
+		{"-----BEGIN", "\ufeff\t-----BEGIN", ""},
+		{"PRIVATE KEY", "ENCRYPTED PRIVATE KEY", "is encrypted"},
+		{"BEGIN PRIVATE KEY-----", "BEGIN PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED", "is encrypted"},
+	} {
+		ca := tlstest.NewCA(t)
+		files := peer(t, ca, "a", ca, "a")
+		for _, name := range []string{files.Cert, files.Key, files.CA} {
+			text, _ := os.ReadFile(name)
+			os.WriteFile(name, []byte(strings.ReplaceAll(string(text), tt.old, tt.new)), 0o600)
+		}
+		if _, err := files.Server(quiet); (err == nil) != (tt.wantErr == "") || err != nil && !strings.Contains(err.Error(), tt.wantErr) {
+			t.Errorf("%q: got %v, want %q", tt.new, err, tt.wantErr)
+		}
+	}
+}
