@@ -4,6 +4,7 @@ package rlserver
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -36,6 +37,7 @@ type Server struct {
 	settings  *Settings
 	log       *slog.Logger
 	creds     credentials.TransportCredentials
+	tls       *tls.Config      // nil for plaintext
 	initial   *envoy.Config    // nil with xDS
 	xds       *grpc.ClientConn // nil with files
 	listeners map[string]net.Listener
@@ -68,7 +70,7 @@ func New(settings *Settings, log *slog.Logger) (_ *Server, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("GRPC_SERVER_USE_TLS: %w", err)
 		}
-		s.creds = credentials.NewTLS(config)
+		s.tls, s.creds = config, credentials.NewTLS(config)
 	}
 	if settings.xds != nil {
 		s.xds, err = settings.xds.client(log)
@@ -88,6 +90,9 @@ func New(settings *Settings, log *slog.Logger) (_ *Server, err error) {
 	}
 	return s, nil
 }
+
+// TLS returns the configuration of the gRPC listener, or nil for plaintext.
+func (s *Server) TLS() *tls.Config { return s.tls }
 
 func loadFiles(settings *Settings, log *slog.Logger) (*envoy.Config, error) {
 	config, err := envoy.Load(settings.dir, settings.load)
