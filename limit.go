@@ -45,8 +45,8 @@ type Limit struct {
 	Algorithm Algorithm
 	// Calendar aligns the windows of a [FixedWindow] limit to midnight in Zone.
 	Calendar Calendar
-	// Zone is an IANA time zone name, such as Europe/Paris. Empty means UTC. It
-	// requires a Calendar.
+	// Zone is an IANA time zone name, such as Europe/Paris. Empty means UTC, or in an
+	// override the base limit's zone. It requires a Calendar.
 	Zone string
 	// Anchor is the day of the month, from 1 to 31, on which a [CalendarMonth] limit
 	// renews. A shorter month renews on its last day. Zero means the first, or in an
@@ -230,6 +230,9 @@ func (l Limit) MarshalText() ([]byte, error) {
 		return nil, err
 	}
 	text := l.String()
+	if l.Zone == defaultZone && l.Events > 0 { // in an override, UTC differs from no zone
+		text += " zone=" + defaultZone
+	}
 	if l.Name != "" {
 		text += " name=" + l.Name
 	}

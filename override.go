@@ -200,17 +200,29 @@ func (l *Limit) overridden(rate Limit) (Limit, error) {
 	if l.Calendar == NoCalendar {
 		return rate, nil
 	}
-	for _, c := range [...]Calendar{CalendarDay, CalendarWeek, CalendarMonth} {
-		if rate.Calendar == NoCalendar && rate.Per == c.nominal() {
-			rate.Calendar = c
-		}
+	if rate.Calendar == NoCalendar && rate.Per == month {
+		return rate, errOverrideThirtyDays
 	}
+	rate.Calendar = cmp.Or(rate.Calendar, calendarOf(rate.Per))
 	rate.Calendar, rate.Zone = cmp.Or(rate.Calendar, l.Calendar), cmp.Or(rate.Zone, l.Zone)
 	if rate.Calendar == l.Calendar {
 		rate.Anchor = cmp.Or(rate.Anchor, l.Anchor)
 	}
 	return rate, nil
 }
+
+// calendarOf returns the calendar that a period implies. Thirty days imply none.
+func calendarOf(per time.Duration) Calendar {
+	switch per {
+	case day:
+		return CalendarDay
+	case week:
+		return CalendarWeek
+	}
+	return NoCalendar
+}
+
+var errOverrideThirtyDays = errors.New("the limit follows the calendar, which has no 30-day period: write the rate per month, with calendar=month")
 
 var errOverrideMode = errors.New("mode, on_failure and near belong to the limit: remove them from the rate")
 

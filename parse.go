@@ -66,7 +66,14 @@ var optionNames = strings.Split(options, ", ")
 //	1000/day mode=strict name=reports
 //
 // The error has one line for each problem found, with a suggested fix.
-func ParseLimit(text string) (Limit, error) {
+func ParseLimit(text string) (Limit, error) { return parseLimit(text, Limit{}) }
+
+// ParseOverride parses the rate of an override of l, for [Limiter.SetOverride]. It accepts what
+// [ParseLimit] does, and also text that is complete only together with l: "10" for a concurrency
+// limit, and "5000/month" or "500/day zone=UTC" for a limit with a calendar.
+func (l Limit) ParseOverride(text string) (Limit, error) { return parseLimit(text, l) }
+
+func parseLimit(text string, base Limit) (Limit, error) {
 	if len(text) > validate.MaxText {
 		return Limit{}, fmt.Errorf("limit %s: too long: use at most %d bytes", quote(text), validate.MaxText)
 	}
@@ -84,6 +91,7 @@ func ParseLimit(text string) (Limit, error) {
 	for _, word := range words {
 		l.parseOption(word, seen, &optionErrs)
 	}
+	l.inherit(base, rate, seen)
 	l.parseRate(rate, &errs)
 	errs = append(errs, optionErrs...)
 	l.checkConflicts(seen, &errs)
@@ -94,6 +102,26 @@ func ParseLimit(text string) (Limit, error) {
 		return Limit{}, errs.Err("limit " + quote(text))
 	}
 	return l.canonical(), nil
+}
+
+// inherit copies from base the options without which l's rate and other options would be invalid.
+func (l *Limit) inherit(base Limit, rate string, seen map[string]bool) {
+	_, period, isRate := quantity.SplitRate(rate)
+	if base.Algorithm == Concurrency && !isRate && !seen["algorithm"] && l.Algorithm != Unmetered {
+		l.Algorithm = Concurrency
+	}
+	needsCalendar := period == wordMonth || seen["zone"] || seen["anchor"]
+	if base.Calendar == NoCalendar || seen["calendar"] || !needsCalendar {
+		return
+	}
+	per, _ := quantity.Duration(period) // parseRate reports the error
+	if l.Calendar = calendarOf(per); period == wordMonth {
+		l.Calendar = CalendarMonth
+	}
+	l.Zone = cmp.Or(l.Zone, base.Zone)
+	if l.Calendar == base.Calendar {
+		l.Anchor = cmp.Or(l.Anchor, base.Anchor)
+	}
 }
 
 // ParseDuration is like [time.ParseDuration], but also accepts days (24 hours), weeks,
@@ -146,12 +174,13 @@ func (l Limit) checkConflicts(seen map[string]bool, errs *validate.Errors) {
 
 // canonical returns the normal form of a valid limit, as a constructor would build it.
 func (l Limit) canonical() Limit {
+	zone := l.Zone
 	l = l.withDefaults()
 	if l.Burst == l.Events {
 		l.Burst = 0
 	}
-	if l.Zone == defaultZone {
-		l.Zone = ""
+	if l.Calendar != NoCalendar {
+		l.Zone = zone // in an override, UTC differs from no zone
 	}
 	return l
 }
@@ -230,6 +259,8 @@ func parseNumber(what, text, advice string, errs *validate.Errors) int64 {
 // other spellings of a rate, which are valid names.
 var reservedName = regexp.MustCompile(`^(unlimited|blocked|\d+/(s|min|h|day|week|month|(\d+(\.\d+)?(h|m|s|ms|µs|ns))+))$`)
 
+var ordinal = regexp.MustCompile(`(?i)^(\d+)(st|nd|rd|th)$`)
+
 // parseOption applies one name=value option to l. seen holds the names of the
 // preceding options.
 func (l *Limit) parseOption(word string, seen map[string]bool, errs *validate.Errors) {
@@ -258,7 +289,7 @@ func (l *Limit) parseOption(word string, seen map[string]bool, errs *validate.Er
 			errs.Add("zone is empty: set a value, or omit the option for UTC")
 		}
 	case "anchor":
-		if l.Anchor, err = strconv.Atoi(value); err != nil || l.Anchor < 1 || l.Anchor > maxAnchor {
+		if l.Anchor, err = strconv.Atoi(ordinal.ReplaceAllString(value, "$1")); err != nil || l.Anchor < 1 || l.Anchor > maxAnchor {
 			err = fmt.Errorf("anchor %s is not a day of the month: use 1 to %d", quote(value), maxAnchor)
 		}
 	case "mode":

@@ -62,7 +62,7 @@ func TestParseLimit(t *testing.T) {
 		{text: "9223372036854775807/s", want: PerSecond(math.MaxInt64)}, // case 7
 		{text: "1000/day algorithm=fixed-window calendar=day zone=Europe/Paris",
 			want: PerDay(1000).WithAlgorithm(FixedWindow).WithCalendar(CalendarDay, "Europe/Paris")},
-		{text: "1000/24h zone=UTC calendar=day", want: PerDay(1000).WithAlgorithm(FixedWindow).WithCalendar(CalendarDay, ""),
+		{text: "1000/24h zone=UTC calendar=day", want: PerDay(1000).WithAlgorithm(FixedWindow).WithCalendar(CalendarDay, "UTC"),
 			back: "1000/day algorithm=fixed-window calendar=day"},
 		{text: "5/week calendar=week mode=local", want: Limit{Events: 5, Per: 7 * day, Algorithm: FixedWindow, Calendar: CalendarWeek, Mode: Local},
 			back: "5/week algorithm=fixed-window calendar=week mode=local"},
