@@ -82,7 +82,7 @@ func (p *parser) overrides(i int, name string, dry bool, e entry) {
 		if !ok {
 			continue
 		}
-		if j, ok := p.add(o.value, o.field, overrideName(name, p.public(key)), false); ok {
+		if j, ok := p.addParsed(o.value, o.field, overrideName(name, p.public(key)), false, p.set.limits[i].limit.ParseOverride); ok {
 			r := &p.set.limits[i]
 			if r.overrides == nil {
 				r.overrides = map[string]int{}
@@ -125,11 +125,15 @@ func overrideName(limit, key string) string {
 // add parses a limit string and returns its index. A name= option must equal name if fixed is
 // true, and overrides it otherwise.
 func (p *parser) add(n node, field, name string, fixed bool) (i int, ok bool) {
+	return p.addParsed(n, field, name, fixed, stint.ParseLimit)
+}
+
+func (p *parser) addParsed(n node, field, name string, fixed bool, parse func(string) (stint.Limit, error)) (i int, ok bool) {
 	text, ok := p.word(n, field, "a rate such as 100/min, unlimited or blocked")
 	if !ok {
 		return 0, false
 	}
-	l, err := stint.ParseLimit(text)
+	l, err := parse(text)
 	if err != nil {
 		p.limitFaults(n, field, err)
 		return 0, false

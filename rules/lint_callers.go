@@ -19,20 +19,21 @@ func (l *linter) callers() {
 		for _, e := range l.fields(limit) {
 			if e.name == "overrides" {
 				l.names(e)
-				l.overrideModes(e, l.set.limits[l.set.index.byName[limit.name]].limit.Mode)
+				l.overrideModes(e, l.set.limits[l.set.index.byName[limit.name]].limit)
 			}
 		}
 	}
 }
 
 // overrideModes detects an override that loses its limit's mode by not repeating it.
-func (l *linter) overrideModes(e entry, mode stint.Mode) {
+func (l *linter) overrideModes(e entry, base stint.Limit) {
+	mode := base.Mode
 	if mode == stint.Shared {
 		return
 	}
 	for _, override := range l.fields(e) {
 		text := override.value.Value
-		if limit, err := stint.ParseLimit(text); err == nil && limit.Events > 0 && !strings.Contains(strings.ToLower(text), "mode") {
+		if limit, err := base.ParseOverride(text); err == nil && limit.Events > 0 && !strings.Contains(strings.ToLower(text), "mode") {
 			l.fault(override.value, e.field, "an override does not inherit its limit's options: add mode=%s, or mode=shared if that is intended", mode)
 		}
 	}
