@@ -16,13 +16,14 @@ import (
 //
 // The override methods return failures under every policy, and do not affect [Config.Local].
 func (c *Client) SetOverride(ctx context.Context, key string, l, rate stint.Limit, until time.Time) error {
-	if err := rate.Validate(); err != nil {
+	text, err := rate.WithName("").MarshalText()
+	if err != nil {
 		return fmt.Errorf("%w: %w", stint.ErrInvalidOverride, err)
 	}
 	if _, err := until.UTC().MarshalJSON(); err != nil {
 		return fmt.Errorf("%w: until: %w", stint.ErrInvalidOverride, err)
 	}
-	req := api.OverrideRequest{Target: newTake(key, l, 0).Target, Rate: rate.String(), Until: until.UTC()}
+	req := api.OverrideRequest{Target: newTake(key, l, 0).Target, Rate: string(text), Until: api.Until{Time: until.UTC()}}
 	return c.call(ctx, http.MethodPost, "/v1/override", req, new(api.OKResponse))
 }
 

@@ -38,8 +38,9 @@ replaces any earlier one, and takes precedence over the rules file.`,
 				}
 				req.For = api.NewTimeout(duration)
 			}
-			if cmd.Flags().Changed("until") && req.Until.UnmarshalText([]byte(until)) != nil {
-				return flagError("until", fmt.Errorf("%q: use an RFC 3339 time, such as 2030-01-31T00:00:00Z", until))
+			var ok bool
+			if req.Until.Time, ok = api.ParseTime(until); !ok && cmd.Flags().Changed("until") {
+				return flagError("until", fmt.Errorf("%q: %s", until, api.TimeAdvice))
 			}
 			return r.execute(cmd, "/v1/override", req, "override set")
 		},

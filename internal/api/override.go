@@ -16,10 +16,10 @@ const (
 // OverrideRequest is the body of POST /v1/override. It has either Rate or Remove.
 type OverrideRequest struct {
 	Target
-	Rate   string    `json:"rate,omitempty"`
-	Until  time.Time `json:"until,omitzero"`
-	For    *Timeout  `json:"for,omitempty"`
-	Remove bool      `json:"remove,omitempty"`
+	Rate   string   `json:"rate,omitempty"`
+	Until  Until    `json:"until,omitzero"`
+	For    *Timeout `json:"for,omitempty"`
+	Remove bool     `json:"remove,omitempty"`
 }
 
 // Validate reports the first invalid field. It does not parse Rate.

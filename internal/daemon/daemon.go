@@ -10,7 +10,7 @@
 //	413  body over 1 MiB
 //	422  invalid rules file
 //	501  strict limit without a store
-//	503  joining (/readyz), shutting down, too many holds, bans or overrides, or strict store unavailable
+//	503  joining (/readyz), shutting down, too many holds, bans, overrides or large requests, or strict store unavailable
 package daemon
 
 import (
@@ -48,7 +48,8 @@ type Daemon struct {
 	draining atomic.Bool
 	access   Access
 
-	envoyRules func() *api.RulesStats // nil except in stint ratelimit
+	envoyRules        func() *api.RulesStats      // nil except in stint ratelimit
+	certificateExpiry func() map[string]time.Time // nil if not reported
 
 	rules         *rules.Live  // nil: none
 	decide        http.Handler // by rules, for proxies
@@ -66,6 +67,9 @@ func New(node *stint.Node, log *slog.Logger) *Daemon {
 	d.waiting, d.drain = context.WithCancel(context.Background())
 	return d
 }
+
+// ReportCertificates sets the source of each TLS listener's expiry. Call it before [Daemon.Handler].
+func (d *Daemon) ReportCertificates(expiry func() map[string]time.Time) { d.certificateExpiry = expiry }
 
 // Drain makes /readyz return 503, so that load balancers stop sending traffic. Waiting takes
 // end with 503 and consume nothing. Other requests are served as before.

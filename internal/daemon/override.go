@@ -20,7 +20,7 @@ func (d *Daemon) override(w http.ResponseWriter, r *http.Request) {
 		d.removeOverride(w, r, *req.Key, targets)
 		return
 	}
-	rate, err := stint.ParseLimit(req.Rate)
+	rate, err := targets[0].Counting(d.node).ParseOverride(req.Rate)
 	if err != nil {
 		d.failed(w, "override", fmt.Errorf("%w: %w", stint.ErrInvalidOverride, err))
 		return
@@ -29,10 +29,10 @@ func (d *Daemon) override(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if req.For != nil {
-		req.Until = time.Now().Add(req.For.Duration())
+		req.Until.Time = time.Now().Add(req.For.Duration())
 	}
 	for _, t := range targets {
-		if err := t.SetOverride(r.Context(), d.node, rate, req.Until); err != nil {
+		if err := t.SetOverride(r.Context(), d.node, rate, req.Until.Time); err != nil {
 			d.failed(w, "override", err)
 			return
 		}

@@ -49,7 +49,12 @@ func (d *Daemon) find(w http.ResponseWriter, req keyRequest) ([]rules.Target, bo
 func decode(w http.ResponseWriter, r *http.Request, into any) (status int, err error) {
 	body := getBuffer()
 	defer putBuffer(body)
-	if _, err = body.ReadFrom(http.MaxBytesReader(w, r.Body, maxBody)); err == nil {
+	if r.ContentLength > maxBody {
+		err = &http.MaxBytesError{Limit: maxBody}
+	} else if _, err = body.ReadFrom(http.MaxBytesReader(w, r.Body, maxBody)); err == nil {
+		err = precheck(body.Bytes())
+	}
+	if err == nil {
 		if take, ok := into.(*api.TakeRequest); !ok || !decodePlain(body.Bytes(), take) {
 			err = unmarshal(body.Bytes(), into)
 		}
@@ -59,6 +64,9 @@ func decode(w http.ResponseWriter, r *http.Request, into any) (status int, err e
 	}
 	if errors.Is(err, http.ErrServerClosed) {
 		return http.StatusServiceUnavailable, errors.New("shutting down: retry on another node")
+	}
+	if errors.Is(err, errBodyBudget) {
+		return http.StatusServiceUnavailable, err
 	}
 	if tooLong := (*http.MaxBytesError)(nil); errors.As(err, &tooLong) {
 		return http.StatusRequestEntityTooLarge, fmt.Errorf("request body exceeds %d bytes: split the request", maxBody)
@@ -70,6 +78,35 @@ func decode(w http.ResponseWriter, r *http.Request, into any) (status int, err e
 		return http.StatusBadRequest, errors.New("request body is empty: send a JSON object")
 	}
 	return http.StatusBadRequest, fmt.Errorf("invalid request body: %w", err)
+}
+
+// nullCount cannot match inside a string, where its quotes would be escaped.
+var nullCount = regexp.MustCompile(`"[nN]"\s*:\s*null`)
+
+// precheck rejects what package json would misread, or decode into far more memory than the body.
+func precheck(body []byte) error {
+	if bytes.Contains(body, []byte("null")) && nullCount.Match(body) { // JavaScript encodes NaN as null
+		return errors.New("n is null: set it to a number of events")
+	}
+	const maxCommas = 4 * api.MaxTakes // a take has three fields
+	if len(body) <= maxCommas {
+		return nil
+	}
+	commas, inString := 0, false
+	for i := 0; i < len(body); i++ {
+		switch c := body[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			inString = !inString
+		case c == ',' && !inString:
+			commas++
+		}
+	}
+	if commas > maxCommas {
+		return fmt.Errorf("too many values: send at most %d takes, and split the request", api.MaxTakes)
+	}
+	return nil
 }
 
 // jsonEscape matches a surrogate pair, an unpaired surrogate (captured), or any other escape.

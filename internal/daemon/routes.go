@@ -78,5 +78,5 @@ func (d *Daemon) Handler() http.Handler {
 	d.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusNotFound, "no such path: %s", r.URL.Path)
 	})
-	return timed(d.mux)
+	return timed(withBodyBudget(d.mux))
 }

@@ -36,13 +36,16 @@ func (d *Daemon) observe(_ *http.Request, v *httplimit.Verdict) {
 
 // figures returns the metrics that the daemon adds to those of the node.
 func (d *Daemon) figures() *metrics.Options {
+	opts := &metrics.Options{CertificateExpiry: d.certificateExpiry}
 	if d.rules == nil {
-		return nil
+		return opts
 	}
-	return &metrics.Options{WouldDeny: d.dry.Counts, Reloads: func() metrics.Reloads {
+	opts.WouldDeny = d.dry.Counts
+	opts.Reloads = func() metrics.Reloads {
 		s := d.rules.Stats()
 		return metrics.Reloads{Succeeded: s.Reloads, Failed: s.Failed, LastFailed: s.LastError != ""}
-	}}
+	}
+	return opts
 }
 
 // withoutSlots keeps the middleware from holding the slots of concurrency limits, which would

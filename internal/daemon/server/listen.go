@@ -14,7 +14,8 @@ import (
 )
 
 // listen opens the listener of the HTTP API.
-func (c *Config) listen() (_ net.Listener, err error) {
+func (s *instance) listen() (_ net.Listener, err error) {
+	c := &s.Config
 	var config *tls.Config
 	if c.TLS != (security.TLSFiles{}) {
 		if config, err = c.TLS.Server(c.Logger); err != nil {
@@ -45,7 +46,20 @@ func (c *Config) listen() (_ net.Listener, err error) {
 	if config != nil {
 		listener = tls.NewListener(listener, config)
 	}
+	s.tls = config
 	return listener, nil
+}
+
+// certificateExpiry returns when the certificate in use expires, for each listener with TLS.
+func (s *instance) certificateExpiry() map[string]time.Time {
+	expiry := map[string]time.Time{}
+	if s.tls != nil {
+		expiry["http"] = security.Expiry(s.tls)
+	}
+	if front, ok := s.Frontend.(interface{ TLS() *tls.Config }); ok && front.TLS() != nil {
+		expiry["grpc"] = security.Expiry(front.TLS())
+	}
+	return expiry
 }
 
 // requireClientCert enforces --tls-client-ca. Health checks are exempt, because the kubelet and

@@ -4,6 +4,7 @@ package server
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -38,7 +39,8 @@ type Config struct {
 	Logger  *slog.Logger
 }
 
-// A Frontend serves a second protocol from the node, beside the HTTP API.
+// A Frontend serves a second protocol from the node, beside the HTTP API. If it has a method
+// TLS() *tls.Config, the expiry of that certificate is reported.
 type Frontend interface {
 	// Start begins to serve and returns its addresses as log attributes. It passes later
 	// listener errors to fail.
@@ -57,6 +59,7 @@ type instance struct {
 	node   *stint.Node
 	daemon *daemon.Daemon
 	http   *http.Server
+	tls    *tls.Config // of the HTTP API; nil for plaintext
 	gate   *gate
 	tokens *tokenStore
 	rules  *rulesWatcher
@@ -72,7 +75,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 
 	var listener net.Listener
 	if cfg.Frontend == nil || cfg.HTTP != "" {
-		if listener, err = cfg.listen(); err != nil {
+		if listener, err = s.listen(); err != nil {
 			return err
 		}
 		defer listener.Close()
@@ -121,6 +124,7 @@ func (c *Config) openNode() (*stint.Node, error) {
 
 // start begins to serve the frontend and the HTTP API. The listener is nil without an HTTP API.
 func (s *instance) start(listener net.Listener) (err error) {
+	s.daemon.ReportCertificates(s.certificateExpiry)
 	s.http = s.daemon.Server()
 	s.gate = &gate{next: s.http.Handler, readOnly: s.daemon.ReadOnly}
 	s.http.Handler = s.requireClientCert(s.gate)
