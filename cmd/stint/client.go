@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -73,6 +74,19 @@ func tokenAdvice(err error) string {
 	return ""
 }
 
+// suspectFlag returns the flag that most likely caused a failure to connect.
+func suspectFlag(err error) string {
+	switch {
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return "--server-ca"
+	case errors.As(err, new(x509.HostnameError)):
+		return "--server-name"
+	case errors.As(err, new(x509.CertificateInvalidError)):
+		return "the daemon's --tls-cert"
+	}
+	return "--server"
+}
+
 // call sends one request and decodes the response into the value that into points to. It
 // prints the raw response with --json, and calls render otherwise. A denial returns errNo.
 func (r *remote) call(cmd *cobra.Command, method, path string, body, into any, render func(io.Writer) error) error {
@@ -89,7 +103,7 @@ func (r *remote) call(cmd *cobra.Command, method, path string, body, into any, r
 	case errors.As(err, &reported):
 		return &serverError{r.name, reported, resp.Body}
 	case err != nil:
-		return fmt.Errorf("stint server unavailable: %w; check --server", err)
+		return fmt.Errorf("stint server unavailable: %w; check %s", err, suspectFlag(err))
 	}
 	if r.json {
 		_, err = escape.Writer(cmd.OutOrStdout()).Write(resp.Body)

@@ -19,7 +19,7 @@ var (
 	// dockerLink matches the value of ALIAS_NAME, which Docker sets for a linked container.
 	dockerLink = regexp.MustCompile(`^/[^/]+/[^/]+$`)
 	// limitSeparator matches a comma that ends a limit, unlike the one in 1,000/s.
-	limitSeparator = regexp.MustCompile(`,\s*([^\s,=]+=|$)`)
+	limitSeparator = regexp.MustCompile(`,\s*([^\s,=]+\s*=|$)`)
 	// secretFile matches the flags that may be given a secret in place of its file's name.
 	secretFile = regexp.MustCompile(`-(file|key|cert|ca)$`)
 	// securityFlags reject an empty variable, which would otherwise turn a protection off.

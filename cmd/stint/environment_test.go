@@ -1,6 +1,7 @@
 package main
 
 import (
+	"log/slog"
 	"regexp"
 	"strings"
 	"testing"
@@ -12,6 +13,9 @@ func TestFlagsFromEnvironment(t *testing.T) {
 	for _, tt := range []struct{ args, flag, value, want string }{
 		{"serve", "linger", "1d\n", "24h0m0s"},
 		{"serve --linger 1s", "linger", "invalid", "1s"},
+		{"serve", "log-level", "WARNING", "WARN"},
+		{"serve", "max-keys", "1,000,000", "1000000"},
+		{"serve", "limit", "a = 1/s, b = 2/s", "[a = 1/s,b = 2/s]"},
 		{"serve", "http", "", defaultServer},
 		{"ratelimit", "join", "a:1, b:2,", "[a:1,b:2]"},
 		{"ratelimit --join c:3", "join", "a:1", "[c:3]"},
@@ -49,6 +53,27 @@ func TestNoFlagIsAServiceVariable(t *testing.T) {
 				t.Errorf("%s --%s would read %s", cmd.Name(), f.Name, variable(f.Name))
 			}
 		})
+	}
+}
+
+func TestUnknownVariables(t *testing.T) {
+	for entry, nearest := range map[string]string{
+		"STINT_ADMIN_TOKENS=hunter2": "STINT_ADMIN_TOKEN", "stint_key_file=hunter2": "STINT_KEY_FILE", "STINT_HTTP_PORT=80": "STINT_HTTP",
+		"STINT_ADMIN_TOKEN=a": "", "STINT_SERVER=a": "", "STINT_REDIS=a": "", "HOME=/": "", "STINT_DB_NAME=/web/db": "",
+		"STINT_SERVICE_HOST=10.0.0.1": "", "STINT_PEERS_SERVICE_PORT_HTTP=80": "", "STINT_PORT=tcp://10.0.0.1:80": "",
+		"STINT_PORT_7946_UDP_ADDR=10.0.0.1": "",
+	} {
+		var log strings.Builder
+		warnOfUnknownVariables([]string{entry}, slog.New(slog.NewTextHandler(&log, nil)))
+		if _, got, _ := strings.Cut(strings.TrimSpace(log.String()), "nearest="); got != nearest || strings.Contains(log.String(), "hunter2") {
+			t.Errorf("%s: got %q, want nearest %q", entry, &log, nearest)
+		}
+	}
+}
+
+func TestSpacesAroundLimitName(t *testing.T) {
+	if l, err := parseNamed(" api = 100/s"); err != nil || l.Name != "api" {
+		t.Errorf("got %q, %v", l.Name, err)
 	}
 }
 

@@ -86,7 +86,7 @@ Exit codes:
 		overrideCommand(), overridesCommand(), chargeCommand(), limitsCommand(), reloadCommand(), healthCommand(),
 		membersCommand(), topCommand(), loadCommand(), demoCommand(), keygenCommand(), checkConfigCommand(), explainCommand(),
 		versionCommand())
-	extendDurationFlags(cmd)
+	extendFlags(cmd)
 	return cmd
 }
 

@@ -123,6 +123,7 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front server.Fr
 	defer keys.Stop()
 	defer f.strict.close()
 
+	warnOfUnknownVariables(os.Environ(), log)
 	node, limits, err := f.config(log)
 	access, accessErr := f.access.load()
 	if err := errors.Join(err, accessErr); err != nil {

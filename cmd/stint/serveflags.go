@@ -134,6 +134,7 @@ var configFlags = map[string]string{
 // parseNamed reads NAME=SPEC.
 func parseNamed(text string) (stint.Limit, error) {
 	name, spec, ok := strings.Cut(text, "=")
+	name = strings.TrimSpace(name)
 	if !ok || name == "" {
 		return stint.Limit{}, fmt.Errorf("%q: use NAME=SPEC, such as api=100/s", text)
 	}

@@ -1,0 +1,40 @@
+package main
+
+import (
+	"log/slog"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/stint-go/stint/internal/yamlfile"
+)
+
+var (
+	// serviceVariable matches what Kubernetes and Docker set for a service named stint or stint-*.
+	serviceVariable = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_\w+)?|ENV_\w+)=|_PORT=(tcp|udp|sctp)://`)
+	// otherVariables belong to no flag. The systemd unit expands STINT_FLAGS.
+	otherVariables = []string{"STINT_API_TOKEN", "STINT_ADMIN_TOKEN", "STINT_FLAGS"}
+)
+
+// warnOfUnknownVariables logs each STINT_* variable that no subcommand reads. It never logs a value.
+func warnOfUnknownVariables(environ []string, log *slog.Logger) {
+	known := slices.Clone(otherVariables)
+	for _, cmd := range root().Commands() {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) { known = append(known, variable(f.Name)) })
+	}
+	for _, entry := range environ {
+		name, value, _ := strings.Cut(entry, "=")
+		upper := strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+		injected := serviceVariable.MatchString(entry) || strings.HasSuffix(name, "_NAME") && dockerLink.MatchString(value)
+		if !strings.HasPrefix(upper, "STINT_") || injected || slices.Contains(known, name) {
+			continue
+		}
+		nearest := slices.MinFunc(known, func(a, b string) int {
+			const most = 64
+			return yamlfile.Distance(upper, a, most) - yamlfile.Distance(upper, b, most)
+		})
+		log.Warn("unknown environment variable ignored", "variable", name, "nearest", nearest)
+	}
+}
