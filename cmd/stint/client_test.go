@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 )
 
@@ -69,5 +71,17 @@ func TestWhen(t *testing.T) {
 		if got := when(" ", tt.seconds); got != tt.want {
 			t.Errorf("when(%g) = %q, want %q", tt.seconds, got, tt.want)
 		}
+	}
+}
+
+func TestUnknownAuthorityNamesItsFlag(t *testing.T) {
+	server := httptest.NewUnstartedServer(nil)
+	server.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+	server.StartTLS()
+	defer server.Close()
+	cmd := root()
+	cmd.SetArgs([]string{"limits", "--server", server.URL})
+	if err := cmd.Execute(); err == nil || !strings.Contains(err.Error(), "check --server-ca") {
+		t.Errorf("got %v", err)
 	}
 }
