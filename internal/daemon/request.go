@@ -54,6 +54,9 @@ func decode(w http.ResponseWriter, r *http.Request, into any) (status int, err e
 	} else if _, err = body.ReadFrom(http.MaxBytesReader(w, r.Body, maxBody)); err == nil {
 		err = precheck(body.Bytes())
 	}
+	if err == nil && r.URL.Path == "/v1/charge" && nullCount.Match(body.Bytes()) {
+		err = errors.New("n is null: set it to a number of events")
+	}
 	if err == nil {
 		if take, ok := into.(*api.TakeRequest); !ok || !decodePlain(body.Bytes(), take) {
 			err = unmarshal(body.Bytes(), into)
@@ -80,14 +83,12 @@ func decode(w http.ResponseWriter, r *http.Request, into any) (status int, err e
 	return http.StatusBadRequest, fmt.Errorf("invalid request body: %w", err)
 }
 
-// nullCount cannot match inside a string, where its quotes would be escaped.
+// nullCount finds a measured cost that was NaN in JavaScript. On other routes, null means the default.
+// It cannot match inside a string, where its quotes would be escaped.
 var nullCount = regexp.MustCompile(`"[nN]"\s*:\s*null`)
 
-// precheck rejects what package json would misread, or decode into far more memory than the body.
+// precheck rejects what package json would decode into far more memory than the body.
 func precheck(body []byte) error {
-	if bytes.Contains(body, []byte("null")) && nullCount.Match(body) { // JavaScript encodes NaN as null
-		return errors.New("n is null: set it to a number of events")
-	}
 	const maxCommas = 4 * api.MaxTakes // a take has three fields
 	if len(body) <= maxCommas {
 		return nil

@@ -54,10 +54,9 @@ func TestUntilSpellings(t *testing.T) {
 
 func TestNullCount(t *testing.T) {
 	_, h := alone(t)
-	for _, verb := range []string{"take", "charge", "return"} {
-		expectPost(t, h, verb, acme(`"n": null`), "status:400", "n is null")
-	}
-	expectPost(t, h, "take", `{"limit":"api","key":"\"n\":null"}`, "remaining:99")
+	expectPost(t, h, "charge", acme(`"n": null`), "status:400", "n is null")
+	expectPost(t, h, "take", acme(`"n": null`), "remaining:99") // as in the releases
+	expectPost(t, h, "charge", `{"limit":"api","key":"\"n\":null"}`, "remaining:99")
 }
 
 func TestTakesAreCountedBeforeDecoding(t *testing.T) {

@@ -100,6 +100,7 @@ func TestCanceledWaiterLeavesItsPlaceToTheNext(t *testing.T) {
 		l := r.Standalone().Limiter(stint.PerMinute(60).WithAlgorithm(stint.LeakyBucket))
 		start, left := time.Now(), make([]time.Duration, 4)
 		canceled, cancel := context.WithCancel(r.Context())
+		defer cancel()
 		var callers sync.WaitGroup
 		for i, ctx := range []context.Context{r.Context(), canceled, r.Context(), r.Context()} {
 			if i == 3 {
