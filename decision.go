@@ -64,7 +64,8 @@ const (
 	// SourceLocal is this node's own count.
 	SourceLocal Source = iota
 	// SourceShared is this node's count plus the usage replicated from its peers, if any.
-	// A strict limit reports it below [Limit.Near] and for bans that the node knows.
+	// A strict limit reports it for what [Limit.Near] lets the node decide in memory, and for bans
+	// that the node knows.
 	SourceShared
 	// SourceStrict is the strict store.
 	SourceStrict

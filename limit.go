@@ -57,10 +57,11 @@ type Limit struct {
 	// OnFailure selects how takes are decided while the store or the key's owner is
 	// unavailable. The zero value is [FailPeers]. It requires [Strict] or [Owner] mode.
 	OnFailure Failure
-	// Near is the fraction of the limit, between 0 and 1, up to which nodes decide as
-	// in [Shared] mode and update the store in the background. With 0.8, only the last
-	// fifth waits for the store. This permits some overshoot; see docs/strict.md. Zero
-	// sends every take to the store. Near requires [Strict] mode.
+	// Near is the fraction of the limit, between 0 and 1, up to which nodes decide in
+	// memory. With 0.8, only the last fifth waits for the store, and denials are remembered
+	// for up to 250 ms. A standalone node spends events that it has leased from the store.
+	// Nodes in a cluster decide as in [Shared] mode, which permits some overshoot; see
+	// docs/strict.md. Zero sends every take to the store. Near requires [Strict] mode.
 	Near float64
 }
 

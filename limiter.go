@@ -114,7 +114,7 @@ func (l *Limiter) take(ctx context.Context, key string, n int64, d *Decision) er
 		return nil
 	}
 	if s.usesStore(def) {
-		return l.takeRouted(ctx, key, n, d)
+		return l.takeStrict(ctx, key, n, d)
 	}
 	if s.owned.Load() {
 		return l.takeOwner(ctx, key, n, d)
@@ -154,6 +154,24 @@ func (l *Limiter) takeOwner(ctx context.Context, key string, n int64, d *Decisio
 		d.Delay = time.Duration(local.QueueDelay(s.table, hash, n, r))
 	}
 	if sampler := &l.node.sampler; sampler.Draws(hash, now, n, r.OK) {
+		recordSample(sampler, s, key, now, n, d)
+	}
+	return nil
+}
+
+// takeStrict is the fast path of a take that a lease covers.
+func (l *Limiter) takeStrict(ctx context.Context, key string, n int64, d *Decision) error {
+	s := l.state
+	if n == 0 || !s.strict.Leases() || ctx.Err() != nil {
+		return l.takeRouted(ctx, key, n, d)
+	}
+	hash, now := s.table.Hash(key), l.node.now()
+	r, ok := s.strict.TryTake(hash, now, n)
+	if !ok {
+		return l.takeRouted(ctx, key, n, d)
+	}
+	d.OK, d.Limit, d.Remaining, d.ResetAfter, d.Source = true, s.name, r.Remaining, time.Duration(r.ResetAfter), SourceShared
+	if sampler := &l.node.sampler; sampler.Draws(hash, now, n, true) {
 		recordSample(sampler, s, key, now, n, d)
 	}
 	return nil

@@ -25,7 +25,7 @@ func (n *Node) openStore() {
 	n.store.placer, _ = store.(holdPlacer)
 	n.strict = strictmode.New(strictmode.Config{
 		Backend: n.store, Executor: &n.local, Timeout: n.cfg.StrictTimeout, FlushInterval: n.cfg.SyncInterval,
-		Logger: n.cfg.Logger, CauseName: func(c strictmode.Cause) string { return Cause(c).String() },
+		Leases: n.cfg.Bind == "", Logger: n.cfg.Logger, CauseName: func(c strictmode.Cause) string { return Cause(c).String() },
 	})
 }
 

@@ -18,12 +18,12 @@ import (
 // An estimate is provisional: it neither outlives a client that left nor causes a long Retry-After.
 func TestMiddlewareEstimates(t *testing.T) {
 	for _, v := range variants {
-		if v.has(allowsAll|deniesAll) || strings.Contains(v.options, "near") {
+		if v.has(allowsAll|deniesAll) {
 			continue
 		}
 		t.Run(v.name, func(t *testing.T) {
 			var e environment
-			if v.name == "strict" {
+			if strings.HasPrefix(v.name, "strict") && !v.has(storeErrors) {
 				e.redis = redistest.Start(t).VirtualClient()
 			}
 			nodetest.Run(t, func(r *nodetest.Rig) {

@@ -46,6 +46,7 @@ var variants = []variant{
 	{"owner", "mode=owner", cluster, []stint.Source{stint.SourceOwner}, 0},
 	{"strict", "mode=strict", withStore, inStore, 0},
 	{"strict near", "mode=strict near=0.5", withStore, inStore, 0},
+	{"strict leases", "mode=strict near=0.9", aloneWithStore, inStore, 0},
 
 	{"owner failing, peers", "mode=owner on_failure=peers", withoutOwner, append(fallback, stint.SourceOwner), noBorrowing},
 	{"owner failing, local", "mode=owner on_failure=local", withoutOwner, fallback, noBorrowing},
@@ -80,6 +81,17 @@ func withStore(e *environment) []*stint.Node {
 		e.Fatal(err)
 	}
 	return openWith(e, e.redis)
+}
+
+func aloneWithStore(e *environment) []*stint.Node {
+	if err := e.redis.Flush(); err != nil {
+		e.Fatal(err)
+	}
+	store, err := strict.New(e.redis, nil)
+	if err != nil {
+		e.Fatal(err)
+	}
+	return []*stint.Node{e.Open(stint.Config{Strict: store, MaxKeys: nodetest.MaxKeys})}
 }
 
 func withFailingStore(e *environment) []*stint.Node { return openWith(e, failingClient{}) }

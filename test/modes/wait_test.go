@@ -20,7 +20,7 @@ import (
 func TestCanceledWaitersKeepThePace(t *testing.T) {
 	const length, perSecond = 12 * time.Second, 5
 	for _, v := range variants {
-		if v.has(allowsAll|deniesAll) || strings.Contains(v.options, "near") {
+		if v.has(allowsAll|deniesAll) {
 			continue
 		}
 		for _, tc := range []struct {
@@ -32,7 +32,7 @@ func TestCanceledWaitersKeepThePace(t *testing.T) {
 		} {
 			t.Run(v.name+"/"+tc.rate, func(t *testing.T) {
 				var e environment
-				if v.name == "strict" {
+				if strings.HasPrefix(v.name, "strict") && !v.has(storeErrors) {
 					e.redis = redistest.Start(t).VirtualClient()
 				}
 				nodetest.Run(t, func(r *nodetest.Rig) {

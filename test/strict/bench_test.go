@@ -57,6 +57,34 @@ func BenchmarkStrictAway(b *testing.B) {
 	}
 }
 
+// BenchmarkLeasedTake reports the median ratio of a leased take's time to that of a shared one.
+func BenchmarkLeasedTake(b *testing.B) {
+	member, err := stint.Open(stint.Config{Bind: ":7946", Transport: memnet.New(1).Host(nodetest.IP(0))})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer member.Close(nodetest.Canceled())
+	alone, err := stint.Open(stint.Config{Strict: &storeConn{fakeStore: newFakeStore()}})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer alone.Close(nodetest.Canceled())
+	shared, leased := member.Limiter(nodetest.HighLimit), alone.Limiter(nodetest.HighLimit.WithMode(stint.Strict).WithNear(0.8))
+	const turn = 500
+	var ratios []float64
+	b.ReportAllocs()
+	for b.Loop() {
+		start := time.Now()
+		nodetest.HotKey(shared)(turn)
+		middle := time.Now()
+		nodetest.HotKey(leased)(turn)
+		ratios = append(ratios, float64(time.Since(middle))/float64(middle.Sub(start)))
+	}
+	slices.Sort(ratios)
+	b.ReportMetric(ratios[len(ratios)/2], "leased/shared")
+	b.ReportMetric(0, "ns/op")
+}
+
 // BenchmarkStrictTake uses an in-process store to measure what a node adds to a round trip.
 func BenchmarkStrictTake(b *testing.B) {
 	for _, near := range []float64{0, 0.999} {

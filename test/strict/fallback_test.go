@@ -11,13 +11,17 @@ import (
 
 // eachTakePath runs f on a fresh node for AllowN and for TakeAll, which must agree.
 func eachTakePath(t *testing.T, l stint.Limit, f func(t *testing.T, r *strictRig, take func(n int64) stint.Decision)) {
+	withNode := func(t *testing.T, f func(*strictRig)) { withStore(t, 1, f) }
+	if l.Near > 0 {
+		withNode = withMember
+	}
 	t.Run("AllowN", func(t *testing.T) {
-		withStore(t, 1, func(r *strictRig) {
+		withNode(t, func(r *strictRig) {
 			f(t, r, func(n int64) stint.Decision { return r.nodes[0].AllowN("ann", l, n) })
 		})
 	})
 	t.Run("TakeAll", func(t *testing.T) {
-		withStore(t, 1, func(r *strictRig) {
+		withNode(t, func(r *strictRig) {
 			f(t, r, func(n int64) stint.Decision {
 				var into [1]stint.Decision
 				ok, err := r.nodes[0].TakeAll(r.Context(), []stint.Take{{Limit: l, Key: "ann", N: n}}, into[:])

@@ -17,7 +17,7 @@ import (
 func TestNear(t *testing.T) {
 	eachAlgorithm(t, func(t *testing.T, l stint.Limit) {
 		l = l.WithNear(0.8)
-		withStore(t, 1, func(r *strictRig) {
+		withMember(t, func(r *strictRig) {
 			n := r.nodes[0]
 			for i := range 80 {
 				if d := n.Allow("ann", l); !d.OK || d.Source != stint.SourceShared || d.Remaining != int64(99-i) {
@@ -35,7 +35,7 @@ func TestNear(t *testing.T) {
 				n.Allow("ann", l)
 			}
 			s := n.Stats()
-			if got := s.Limits[0]; got.AllowedBy != [4]int64{0, 80, 20, 0} || got.DeniedBy != [4]int64{0, 0, 31, 0} {
+			if got := s.Limits[0]; got.AllowedBy != [4]int64{0, 80, 20, 0} || got.DeniedBy != [4]int64{0, 9, 22, 0} {
 				t.Errorf("counted %+v", got)
 			}
 			if r.store.used(l, "ann") != 100 || s.Strict.Owed != 0 {
@@ -47,7 +47,7 @@ func TestNear(t *testing.T) {
 
 // Takes decided in memory are flushed to the store in the background, exactly once.
 func TestNearIsFlushed(t *testing.T) {
-	withStore(t, 1, func(r *strictRig) {
+	withMember(t, func(r *strictRig) {
 		n, l := r.nodes[0], stint.PerHour(1000).WithName("api").WithMode(stint.Strict).WithNear(0.5)
 		n.AllowN("ann", l, 3)
 		if got := r.store.used(l, "ann"); got != 0 {
@@ -136,6 +136,7 @@ func TestNearBurst(t *testing.T) {
 			t.Errorf("%d allowed, want at most Near on each node and the rest once", allowed)
 		}
 		r.Sync()
+		time.Sleep(250 * time.Millisecond) // the nodes remember their denials
 		for _, n := range r.nodes {
 			if d := n.Allow("ann", l); d.OK || d.Source != stint.SourceStrict {
 				t.Errorf("got %+v after the flush, want a strict denial", d)
@@ -149,7 +150,7 @@ func TestNearBurst(t *testing.T) {
 
 // While the store is down, takes below Near are unaffected and those above it fall back.
 func TestNearWithoutTheStore(t *testing.T) {
-	withStore(t, 1, func(r *strictRig) {
+	withMember(t, func(r *strictRig) {
 		n, l := r.nodes[0], stint.PerHour(100).WithName("api").WithMode(stint.Strict).WithNear(0.5)
 		r.failStore(stint.CauseRefused)
 		for range 120 {
@@ -172,7 +173,7 @@ func TestNearWithoutTheStore(t *testing.T) {
 
 // A key that always has pending writes does not starve the flushes of other keys.
 func TestNearOfABusyKey(t *testing.T) {
-	withStore(t, 1, func(r *strictRig) {
+	withMember(t, func(r *strictRig) {
 		n, l := r.nodes[0], stint.PerDay(1_000_000).WithName("api").WithMode(stint.Strict).WithNear(0.5).WithAlgorithm(stint.FixedWindow)
 		r.conns[0].delay.Store(int64(time.Millisecond))
 		for i := range 10_000 {

@@ -198,7 +198,7 @@ func TestStrictSeenIsForgotten(t *testing.T) {
 
 // Pending writes have a memory bound, and dropped writes are counted.
 func TestStrictPendingWritesAreBounded(t *testing.T) {
-	withStore(t, 1, func(r *strictRig) {
+	withMember(t, func(r *strictRig) {
 		n, l := r.nodes[0], stint.PerHour(1).WithName("api").WithMode(stint.Strict)
 		near := l.WithName("near").WithNear(0.9).WithBurst(100)
 		r.failStore(stint.CauseRefused)

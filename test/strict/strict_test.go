@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/cluster/memnet"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -45,6 +46,11 @@ func withStore(t *testing.T, size int, f func(r *strictRig), change ...func(cfg 
 		}
 		f(sr)
 	})
+}
+
+// withMember is withStore for one node that gossips.
+func withMember(t *testing.T, f func(r *strictRig)) {
+	withStore(t, 1, f, func(cfg *stint.Config) { cfg.Bind, cfg.Transport = ":7946", memnet.New(1).Host(nodetest.IP(0)) })
 }
 
 func (r *strictRig) failStore(c stint.Cause) {

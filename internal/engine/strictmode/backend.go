@@ -34,7 +34,8 @@ type BackendRequest struct {
 	Seen       int64
 	Charge     bool // the pending write includes a charge
 
-	limit *Limit
+	limit  *Limit
+	cached cachedCall
 }
 
 // A Cause classifies a backend failure. The values are those of stint.Cause.

@@ -21,12 +21,13 @@ func (l *Limit) charge(ctx context.Context, req *op.Request, res *op.Result) err
 		}
 	}
 	c.x.Record(req)
+	l.forgetDenial(req.Hash)         // its wait is now too short
 	if p.constant && c.available() { // a blocked key's peek does not reach the backend
 		l.flushKey(ctx, req.Hash)
 	}
 	next := req.Peek(1)
 	for range max(writes, 1) { // a request carries only the oldest write
-		err := l.tryDecide(ctx, c.x.Now(), &next, res)
+		err := l.tryDecide(ctx, c.x.Now(), &next, res, false)
 		if asFailure(err) != nil {
 			return l.fallback.Decide(c.retryAfter(), req, res)
 		}

@@ -2,7 +2,7 @@
 // the backend fails.
 //
 // A request takes one of three paths. Below the limit's near threshold it is decided in
-// memory. Otherwise it goes to the backend, behind a circuit breaker. If that fails, the
+// memory, from gossiped usage or from a lease. Otherwise it goes to the backend, behind a circuit breaker. If that fails, the
 // limit's failure policy decides, in package fallback. Every allowed event is also counted in the node's table,
 // so that a fallback starts from current usage. Events allowed without the backend become
 // pending writes, which the key's next request or the background flusher delivers.
@@ -41,6 +41,7 @@ type Config struct {
 	Executor      *local.Executor
 	Timeout       time.Duration // for one backend call
 	FlushInterval time.Duration // for pending writes that are not urgent
+	Leases        bool          // the table lacks other nodes' usage, so Near must lease events
 	Logger        *slog.Logger
 	CauseName     func(Cause) string
 }
@@ -65,6 +66,11 @@ type Coordinator struct {
 	dropped      saturate.Counter // events that exceeded maxPendingBytes
 	failures     [NumCauses]atomic.Int64
 	latency      latency.Histogram
+
+	cacheBytes atomic.Int64 // estimated
+	closed     atomic.Bool  // no more leases are taken
+	spawning   sync.RWMutex // orders renewals.Go before the Wait of Close
+	renewals   sync.WaitGroup
 
 	mu           sync.Mutex // a leaf lock
 	breaker      breaker.Breaker

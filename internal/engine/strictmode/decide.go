@@ -37,7 +37,7 @@ func (l *Limit) decide(ctx context.Context, req *op.Request, res *op.Result) err
 		return l.decideSlots(ctx, req, res)
 	}
 	now := l.c.x.Now()
-	err := l.tryDecide(ctx, now, req, res)
+	err := l.tryDecide(ctx, now, req, res, true)
 	if err != ErrCircuitOpen {
 		if err == nil || asFailure(err) == nil {
 			return err
@@ -56,7 +56,7 @@ func (l *Limit) decide(ctx context.Context, req *op.Request, res *op.Result) err
 }
 
 // tryDecide is decide for a rate limit, but returns an *Error in place of falling back.
-func (l *Limit) tryDecide(ctx context.Context, now int64, req *op.Request, res *op.Result) error {
+func (l *Limit) tryDecide(ctx context.Context, now int64, req *op.Request, res *op.Result, useCache bool) error {
 	c := l.c
 	p := l.policyFor(req.Hash, now)
 	switch {
@@ -64,7 +64,12 @@ func (l *Limit) tryDecide(ctx context.Context, now int64, req *op.Request, res *
 		return c.x.Do(req, res)
 	case c.nearEnabled(&p) && l.decideNear(now, &p, req, res):
 		return nil
-	case !c.available():
+	case p.Near > 0 && useCache:
+		if decided, err := l.decideCached(ctx, now, &p, req, res); decided || err != nil {
+			return err
+		}
+	}
+	if !c.available() {
 		return ErrCircuitOpen
 	}
 	if err := l.decideInBackend(ctx, now, &p, req, res); err != nil || !res.OK || req.Consumes() == 0 {
@@ -104,7 +109,8 @@ func (l *Limit) decideInBackend(ctx context.Context, now int64, p *Policy, req *
 	if req.Kind == op.Reserve && l.Paused() { // a paused limit does not lend in any mode
 		call.requests[0].Kind = op.Take
 	}
-	if err := l.c.send(ctx, call.requests[:], call.results[:]); err != nil {
+	l.prepare(now, p, &call.requests[0], false)
+	if err := l.c.sendCached(ctx, call.requests[:], call.results[:]); err != nil {
 		return err
 	}
 	*res = call.results[0]

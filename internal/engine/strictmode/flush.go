@@ -26,7 +26,7 @@ func (c *Coordinator) Run() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	nextFlush := c.x.Now()
-	nextResume := nextFlush
+	nextResume, nextSweep := nextFlush, nextFlush
 	for {
 		select {
 		case <-c.ctx.Done():
@@ -41,6 +41,10 @@ func (c *Coordinator) Run() {
 			c.resume()
 			c.convertDue(c.ctx)
 			nextResume = now + int64(resumeInterval)
+		}
+		if now >= nextSweep {
+			c.sweepCaches(context.WithoutCancel(c.ctx), false) // Close waits for these leases too
+			nextSweep = now + leaseLife/10
 		}
 		all := now >= nextFlush
 		if !c.state().Open() {
@@ -196,11 +200,15 @@ func (c *Coordinator) wake() {
 	}
 }
 
-// Close stops Run and flushes until ctx ends. It returns an error if anything remains
+// Close stops Run, returns the leases and flushes until ctx ends. It returns an error if anything remains
 // unsent. Requests still work afterwards, but new pending writes are dropped.
 func (c *Coordinator) Close(ctx context.Context) error {
 	c.cancel()
 	<-c.done
+	c.spawning.Lock()
+	c.closed.Store(true)
+	c.spawning.Unlock()
+	c.renewals.Wait()
 	if c.state().Open() && c.cfg.Backend.Ping(ctx) == nil {
 		c.mu.Lock()
 		c.breaker.FinishProbe(c.x.Now(), true)
@@ -208,6 +216,7 @@ func (c *Coordinator) Close(ctx context.Context) error {
 		c.mu.Unlock()
 	}
 	c.resume()
+	c.sweepCaches(ctx, true)
 	c.flush(ctx, true)
 	events, keys := c.pendingTotal()
 	c.pendingBytes.Add(maxPendingBytes)

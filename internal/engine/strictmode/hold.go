@@ -57,6 +57,11 @@ func (c *Coordinator) Settle(ctx context.Context, id op.HoldID, actual int64, ke
 	if l != nil && l.Exempt(key.Hash, c.x.Now()) {
 		actual = min(actual, key.Charged)
 	}
+	for _, strict := range c.strictLimits() {
+		if strict.handle == l {
+			defer strict.forgetDenial(key.Hash)
+		}
+	}
 	if h, ok := c.untrack(id); ok {
 		if written := h.settle(actual); written > 0 {
 			_, _ = h.of.refundInBackend(ctx, h.Key, written, 0) // on failure the events stay consumed

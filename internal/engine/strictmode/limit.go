@@ -21,6 +21,7 @@ type Policy struct {
 	KeySpec func(hash uint64) any
 
 	// Set by policyFor.
+	source   *Policy // the limit's, of which this is a copy
 	def      *table.Def
 	until    int64 // when def ends
 	constant bool  // an override or a pause allows or denies everything, so the table decides
@@ -37,6 +38,8 @@ type Limit struct {
 	listed   bool // in c.limits; guarded by c.mu
 
 	conversions conversionSet
+	cache       cache
+	cached      atomic.Bool // the cache has been used
 }
 
 // Bind returns new state for a limit of the table. Call SetPolicy before using it.
@@ -64,10 +67,10 @@ func (c *Coordinator) strictLimits() []*Limit {
 	return c.limits
 }
 
-// Exact reports whether the backend currently decides every request.
+// Exact reports whether the backend currently counts every event before it is allowed.
 func (l *Limit) Exact() bool {
 	p := l.policy.Load()
-	return p.Strict && p.Near == 0 && l.c.available()
+	return p.Strict && (p.Near == 0 || l.c.cfg.Leases) && l.c.available()
 }
 
 // ban records a ban in memory and then in the backend. A failure to ban there is not an error,
@@ -76,6 +79,8 @@ func (l *Limit) ban(ctx context.Context, req *op.Request, res *op.Result) error 
 	if err := l.c.x.Do(req, res); err != nil {
 		return err
 	}
+	l.returnLeases(ctx, req.Hash, true)
+	defer l.forgetDenial(req.Hash)
 	l.restoreAfterChange(ctx, req.Key, req.Hash)
 	spec := l.specFor(l.policy.Load(), req.Hash)
 	err := l.c.call(ctx, func(ctx context.Context) error {

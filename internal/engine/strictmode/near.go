@@ -5,10 +5,10 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// nearEnabled reports whether requests below p's threshold may skip the backend. The last
+// nearEnabled reports whether the table may decide requests below p's threshold. The last
 // quarter of maxPendingBytes is reserved for fallback decisions, which have no alternative.
 func (c *Coordinator) nearEnabled(p *Policy) bool {
-	return p.Near > 0 && c.pendingBytes.Load() < maxPendingBytes/4*3
+	return p.Near > 0 && !c.cfg.Leases && c.pendingBytes.Load() < maxPendingBytes/4*3
 }
 
 // nearThreshold returns the highest usage that a key may reach without the backend.

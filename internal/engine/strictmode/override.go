@@ -9,7 +9,9 @@ import (
 
 // policyFor returns the policy with the key's own definition and burst.
 func (l *Limit) policyFor(hash uint64, now int64) Policy {
-	p := *l.policy.Load()
+	source := l.policy.Load()
+	p := *source
+	p.source = source
 	p.def, p.until = l.c.x.Table.Override(l.handle, hash, now)
 	if p.def == nil {
 		p.def, p.until = l.handle.Def(), math.MaxInt64
@@ -44,6 +46,7 @@ func (l *Limit) specFor(p *Policy, hash uint64) any {
 // backend converts a record only when it is used, so an idle one would keep its old rate and TTL.
 // If the backend fails, the flusher tries again.
 func (l *Limit) OverrideChanged(ctx context.Context, key string, hash uint64) {
+	l.returnLeases(ctx, hash, true)
 	now := l.c.x.Now()
 	p := l.policyFor(hash, now)
 	if !p.Strict || p.def.Slots {

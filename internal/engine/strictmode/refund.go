@@ -16,6 +16,7 @@ func (l *Limit) undo(ctx context.Context, req *op.Request, res *op.Result) error
 	if l.handle.Exempt(req.Hash, l.c.x.Now()) {
 		return nil
 	}
+	defer l.forgetDenial(req.Hash)
 	err := l.c.x.Do(req, res)
 	if receipt := req.Receipt; receipt.Confirmed {
 		l.refundOrRetry(l.dateRefund(ctx, req.Hash, receipt), req.Key, req.N, receipt.StoreMark)
@@ -51,6 +52,8 @@ func (l *Limit) refund(ctx context.Context, req *op.Request, res *op.Result) err
 	if err := ctx.Err(); err != nil || n == 0 {
 		return err
 	}
+	l.returnLeases(ctx, req.Hash, req.Kind == op.Reset) // or they would be refunded as usage
+	defer l.forgetDenial(req.Hash)
 	l.restoreAfterChange(ctx, req.Key, req.Hash)
 	if req.Kind == op.Return && l.handle.Exempt(req.Hash, x.Now()) {
 		return nil

@@ -25,6 +25,7 @@ type multiTake struct {
 	c      *Coordinator
 	items  []op.Item
 	stored []storedTake // the items that the backend counts
+	leased []storedTake // those that a lease covers instead
 }
 
 type storedTake struct {
@@ -44,6 +45,13 @@ func (c *Coordinator) TakeAll(ctx context.Context, items []op.Item, limitOf func
 	defer copy(items, m.items)
 	if ok, decided := m.decideNear(); decided {
 		return ok, nil
+	}
+	defer func() { m.finishLeased(ok) }()
+	if !m.decideCached() {
+		return false, nil
+	}
+	if len(m.stored) == 0 {
+		return c.x.TakeAll(c.x.Now(), m.items), nil
 	}
 	if ok, err := m.decideInBackend(ctx); asFailure(err) == nil {
 		return ok, err
@@ -95,6 +103,40 @@ func (m *multiTake) decideNear() (ok, decided bool) {
 	return ok, decided
 }
 
+// decideCached moves the stored takes that leases cover to m.leased, and marks them as taken. It
+// reports false if a remembered denial applies to one.
+func (m *multiTake) decideCached() (fits bool) {
+	now, rest, fits := m.c.x.Now(), m.stored[:0], true
+	for _, t := range m.stored {
+		decided := false
+		if t.policy.Near > 0 {
+			decided, _ = t.limit.lookup(now, &t.policy, &t.Req, &t.Res)
+		}
+		switch {
+		case !decided:
+			rest = append(rest, t)
+		case t.Res.OK:
+			m.leased, t.Taken = append(m.leased, t), true
+		default:
+			t.limit.commitCached(&t.Req, &t.Res)
+			fits = false
+		}
+	}
+	m.stored = rest
+	return fits
+}
+
+// finishLeased keeps the leased takes if all items are allowed, and otherwise puts them back.
+func (m *multiTake) finishLeased(ok bool) {
+	for _, t := range m.leased {
+		if t.Taken = ok; ok {
+			t.limit.commitCached(&t.Req, &t.Res)
+		} else {
+			t.limit.putBack(&t.Req, &t.Res)
+		}
+	}
+}
+
 // maxUsed returns the highest usage of an item's key at which it does not need the backend.
 func (m *multiTake) maxUsed(i int) int64 {
 	for j := range m.stored {
@@ -116,8 +158,9 @@ func (m *multiTake) decideInBackend(ctx context.Context) (ok bool, err error) {
 		t := &m.stored[i]
 		used, _ := t.limit.usage(t.Req.Hash, now)
 		requests[i] = t.limit.backendRequest(&t.policy, &t.Req, used)
+		t.limit.prepare(now, &t.policy, &requests[i], false)
 	}
-	if err := m.c.send(ctx, requests, results); err != nil {
+	if err := m.c.sendCached(ctx, requests, results); err != nil {
 		return false, err
 	}
 	ok = true
