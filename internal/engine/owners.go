@@ -57,3 +57,14 @@ func (e *Engine) updateOwners(now int64, in *gossip.Output) bool {
 
 // ClockOffset is [gossip.Ledger.ClockOffset].
 func (e *Engine) ClockOffset(peer uint64) (offset int64, ok bool) { return e.ledger.ClockOffset(peer) }
+
+// RoundTrips returns the recent minimum round trip to each live peer, or 0 until it is measured.
+func (e *Engine) RoundTrips(now int64) map[uint64]int64 {
+	trips := make(map[uint64]int64)
+	for _, l := range e.ledger.Links(now) {
+		if l.Alive {
+			trips[l.Peer] = l.RoundTrip
+		}
+	}
+	return trips
+}
