@@ -37,3 +37,8 @@ func Budget(ctx context.Context, timeout time.Duration) time.Duration {
 	}
 	return min(max(time.Until(cutoff), 0), timeout)
 }
+
+// WithBudget returns a context whose [Budget] ends after timeout, or sooner if that of ctx does.
+func WithBudget(ctx context.Context, timeout time.Duration) context.Context {
+	return context.WithValue(ctx, cutoffKey{}, time.Now().Add(Budget(ctx, timeout)))
+}
