@@ -18,9 +18,13 @@ const (
 	addressSize   = 1 + 8
 )
 
+func incarnationIn(id string) (uint64, error) {
+	return strconv.ParseUint(id[strings.LastIndexByte(id, '/')+1:], 16, 64)
+}
+
 // addressTo returns the header of a message to a member, or nil if it must have none.
 func (d *delegate) addressTo(id string) []byte {
-	incarnation, err := strconv.ParseUint(id[strings.LastIndexByte(id, '/')+1:], 16, 64)
+	incarnation, err := incarnationIn(id)
 	if err != nil || d.mayBeLegacy(id) { // a join has no id
 		return nil
 	}
@@ -39,5 +43,11 @@ func (w *wire) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error
 }
 
 func (w *wire) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	return w.dial(to.Addr, w.addressTo(to.Name), timeout)
+	least := w.minStreamTime(to.Name)
+	until := time.Now().Add(least)
+	conn, err := w.dial(to.Addr, w.addressTo(to.Name), max(timeout, least))
+	if err != nil || least <= timeout {
+		return conn, err
+	}
+	return distantConn{conn, until}, nil
 }

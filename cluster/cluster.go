@@ -72,6 +72,7 @@ func Open(cfg Config) (*Cluster, error) {
 	}
 	c := assemble(cfg, newWire(cfg.Transport, ln, pc, addr), time.Now())
 	c.bound, c.machine = bound, host
+	c.wire.roundTrip = cfg.RoundTrip
 	c.checkAdvertise()
 	c.setUpEncryption(keys)
 	c.list, err = memberlist.Create(memberlistConfig(&c.cfg, c.wire, c.delegate, c.keyring))

@@ -106,6 +106,11 @@ type Config struct {
 	// 200ms.
 	ProbeInterval time.Duration
 
+	// RoundTrip returns the measured round trip to a member, or 0. If it is set, a probe
+	// that gets no response in time is repeated over TCP and waits for several round
+	// trips, so ProbeInterval need not suit the farthest member. It must not block.
+	RoundTrip func(incarnation uint64) time.Duration
+
 	// Forget is how long the node tries to reconnect to a dead member. After that, the
 	// two find each other only through seeds. Default: 24 hours.
 	Forget time.Duration

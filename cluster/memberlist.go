@@ -15,7 +15,10 @@ import (
 	"github.com/stint-go/stint/internal/escape"
 )
 
-const maxProbeScale = 4 // by how much an overloaded node slows its probes
+const (
+	maxProbeScale = 4 // by how much an overloaded node slows its probes
+	streamTimeout = 3 * time.Second
+)
 
 // memberlistConfig is memberlist tuned to find a dead node in one or two
 // seconds and to spread a join in less than one, for up to some hundred nodes.
@@ -40,7 +43,7 @@ func memberlistConfig(cfg *Config, w *wire, d *delegate, keys *memberlist.Keyrin
 	c.GossipInterval = 50 * time.Millisecond
 	c.RetransmitMult = 8
 	c.PushPullInterval = 5 * time.Second
-	c.TCPTimeout = 3 * time.Second
+	c.TCPTimeout = streamTimeout
 	c.DeadNodeReclaimTime = time.Second
 	return c
 }

@@ -37,9 +37,10 @@ type wire struct {
 	onLink    func(net.Conn) // owns the stream until it returns; the first byte is read
 	peerLog   *peerLog
 
-	incarnation uint64                 // of this node
-	addressTo   func(id string) []byte // see delegate.addressTo
-	buffered    atomic.Int64           // bytes charged by plaintext membership streams
+	incarnation uint64                     // of this node
+	addressTo   func(id string) []byte     // see delegate.addressTo
+	roundTrip   func(uint64) time.Duration // Config.RoundTrip
+	buffered    atomic.Int64               // bytes charged by plaintext membership streams
 
 	packets chan *memberlist.Packet
 	streams chan net.Conn
