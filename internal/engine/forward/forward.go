@@ -34,7 +34,7 @@ var (
 func notSent(cause error) error { return fmt.Errorf("%w: %w", ErrNotSent, cause) }
 func unknown(cause error) error { return fmt.Errorf("%w: %w", ErrUnknown, cause) }
 
-// Config configures a [Forwarder]. Only Logger is optional.
+// Config configures a [Forwarder]. Dial, Handle and Timeout are required.
 type Config struct {
 	Dial func(ctx context.Context, to uint64) (*cluster.Stream, error)
 
@@ -43,8 +43,13 @@ type Config struct {
 	// had no effect. While it runs, the peer's later requests wait.
 	Handle func(from uint64, request, response []byte) ([]byte, error)
 
-	Timeout time.Duration // for each call, including any dial
-	Logger  *slog.Logger
+	// Late is called with a response that arrived after its call had timed out. The requests that
+	// it returns are sent to the same peer, and their responses are ignored.
+	Late func(request, response []byte) [][]byte
+
+	Timeout    time.Duration                 // for each call, including any dial
+	TimeoutFor func(to uint64) time.Duration // replaces Timeout for calls; it must not block
+	Logger     *slog.Logger
 }
 
 // Forwarder sends and serves one node's requests. It is safe for concurrent use.
@@ -69,6 +74,9 @@ func New(cfg Config) *Forwarder {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
+	if cfg.TimeoutFor == nil {
+		cfg.TimeoutFor = func(uint64) time.Duration { return cfg.Timeout }
+	}
 	f := &Forwarder{cfg: cfg, start: time.Now(), peers: make(map[uint64]*peer)}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	f.calls.New = func() any { return &call{done: make(chan error, 1)} }
@@ -79,7 +87,7 @@ func (f *Forwarder) now() int64 { return int64(time.Since(f.start)) }
 
 // Call sends request to a peer and returns into with the response appended. The two may
 // overlap. It waits until ctx ends or the call times out, which it reports by wrapping
-// [context.DeadlineExceeded]. The timeout is Config.Timeout, unless deadline.WithFallback shortens it.
+// [context.DeadlineExceeded]. The timeout is the peer's, unless deadline.WithFallback shortens it.
 func (f *Forwarder) Call(ctx context.Context, to uint64, request, into []byte) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return into, notSent(err)
@@ -104,6 +112,13 @@ func (f *Forwarder) Call(ctx context.Context, to uint64, request, into []byte) (
 	c.data = reuse(c.data)
 	f.calls.Put(c)
 	return into, err
+}
+
+// followUp sends the requests that Config.Late returns for a late response.
+func (f *Forwarder) followUp(to uint64, request, response []byte) {
+	for _, next := range f.cfg.Late(request, response) {
+		f.wg.Go(func() { _, _ = f.Call(f.ctx, to, next, nil) })
+	}
 }
 
 // Connect dials a peer in the background, so that the first call does not have to.

@@ -32,6 +32,7 @@ type slot struct {
 	size    int
 	started int64
 	expired bool
+	request []byte // kept for Config.Late once the call has timed out
 }
 
 func (s *slot) finish(err error) {
@@ -74,6 +75,8 @@ func newPeer(f *Forwarder, id uint64) *peer {
 	return p
 }
 
+func (p *peer) timeout() time.Duration { return p.f.cfg.TimeoutFor(p.id) }
+
 func (p *peer) wake() {
 	select {
 	case p.wakeup <- struct{}{}:
@@ -86,8 +89,9 @@ func (p *peer) roundTrip(ctx context.Context, c *call, started int64) error {
 		return err
 	}
 	var cutoff <-chan time.Time
-	budget := deadline.Budget(ctx, p.f.cfg.Timeout)
-	if budget < p.f.cfg.Timeout {
+	timeout := p.timeout()
+	budget := deadline.Budget(ctx, timeout)
+	if budget < timeout {
 		cutoff = time.After(budget)
 	}
 	if canceled := ctx.Done(); canceled != nil || cutoff != nil {
@@ -95,9 +99,9 @@ func (p *peer) roundTrip(ctx context.Context, c *call, started int64) error {
 		case err := <-c.done:
 			return err
 		case <-canceled:
-			p.abandon(c, ctx.Err(), false)
+			p.abandon(c, ctx.Err(), false, false)
 		case <-cutoff:
-			p.abandon(c, context.DeadlineExceeded, budget >= deadline.FairBudget)
+			p.abandon(c, context.DeadlineExceeded, true, budget >= deadline.FairBudget)
 		}
 	}
 	return <-c.done
@@ -120,7 +124,7 @@ func (p *peer) enqueue(c *call, started int64) error {
 	p.bytes += len(c.data)
 	if !p.armed {
 		p.armed = true
-		p.timer.Reset(p.f.cfg.Timeout)
+		p.timer.Reset(p.timeout())
 	}
 	if len(p.pending) == 1 && p.bytes <= maxDirect && p.writableLocked() {
 		p.writeLocked()
@@ -168,6 +172,10 @@ func (p *peer) deliver(response []byte, err error) bool {
 	if s.call != nil {
 		s.call.data = append(s.call.data[:0], response...)
 	}
+	if request := s.request; request != nil && err == nil {
+		response := slices.Clone(response)
+		p.f.wg.Go(func() { p.f.followUp(p.id, request, response) })
+	}
 	p.removeLocked(0, 1, err)
 	if p.draining && p.written == 0 {
 		p.wake()
@@ -186,23 +194,25 @@ func (p *peer) removeLocked(from, to int, err error) {
 }
 
 // abandon ends a call whose caller has stopped waiting, unless it already has an outcome. If
-// timedOut is set, the call counts as a failure of the peer.
-func (p *peer) abandon(c *call, cause error, timedOut bool) {
+// blame is set, the call counts as a failure of the peer.
+func (p *peer) abandon(c *call, cause error, timedOut, blame bool) {
 	p.mu.Lock()
 	i := slices.IndexFunc(p.pending, func(s slot) bool { return s.call == c })
-	if timedOut && i >= 0 {
+	if blame && i >= 0 {
 		p.pending[i].expired = true
 		p.failLocked(p.pending[i].started)
 	}
 	switch {
 	case i >= p.written:
 		p.removeLocked(i, i+1, notSent(cause))
+	case i >= 0 && timedOut:
+		p.timeOutLocked(&p.pending[i])
 	case i >= 0:
 		p.pending[i].finish(unknown(cause))
 	}
 	conn, open := p.conn, p.breaker.State().Open()
 	p.mu.Unlock()
-	if timedOut && open && conn != nil {
+	if blame && open && conn != nil {
 		conn.Close()
 	}
 }
@@ -210,7 +220,7 @@ func (p *peer) abandon(c *call, cause error, timedOut bool) {
 // expire ends the calls that have timed out, and sets the timer for the next one.
 func (p *peer) expire() {
 	p.mu.Lock()
-	now, timeout := p.f.now(), int64(p.f.cfg.Timeout)
+	now, timeout := p.f.now(), int64(p.timeout())
 	p.armed = false
 	due := 0
 	for ; due < len(p.pending); due++ {
@@ -224,7 +234,7 @@ func (p *peer) expire() {
 			s.expired = true
 			p.failLocked(s.started)
 			if due < p.written {
-				s.finish(unknown(context.DeadlineExceeded))
+				p.timeOutLocked(s)
 			}
 		}
 	}
@@ -238,6 +248,14 @@ func (p *peer) expire() {
 	if conn != nil && (open || stuck) {
 		conn.Close()
 	}
+}
+
+// timeOutLocked ends the call of a written request, whose response may still arrive.
+func (p *peer) timeOutLocked(s *slot) {
+	if s.call != nil && p.f.cfg.Late != nil {
+		s.request = slices.Clone(s.call.data[headerSize:])
+	}
+	s.finish(unknown(context.DeadlineExceeded))
 }
 
 // failLocked records a failure. Opening the breaker ends the stream and all its calls, so

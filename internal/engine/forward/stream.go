@@ -23,7 +23,7 @@ func (p *peer) run() {
 	log := p.f.cfg.Logger.With("peer", fmt.Sprintf("%016x", p.id))
 	for open := false; ; {
 		started := p.f.now()
-		ctx, cancel := context.WithTimeout(p.ctx, max(breaker.ProbeTimeout, p.f.cfg.Timeout))
+		ctx, cancel := context.WithTimeout(p.ctx, max(breaker.ProbeTimeout, p.timeout()))
 		stream, err := p.f.cfg.Dial(ctx, p.id)
 		cancel()
 		if err == nil {
@@ -162,7 +162,7 @@ func (p *peer) writeRequests(stream *cluster.Stream, broken <-chan struct{}) boo
 
 // drain stops writing and reports whether all written requests were answered in time.
 func (p *peer) drain(broken <-chan struct{}) bool {
-	timeout := time.After(p.f.cfg.Timeout)
+	timeout := time.After(p.timeout())
 	for {
 		p.mu.Lock()
 		p.draining = true
