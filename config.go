@@ -49,7 +49,8 @@ type Config struct {
 	JoinTimeout time.Duration
 	// ProbeInterval is the time between failure-detection probes. A peer has half of it
 	// to respond, so use at least twice the slowest round trip. Detecting a failure takes
-	// three to nine intervals. Range: 10ms to 10s. Default: 200ms.
+	// three to nine intervals. Range: 10ms to 10s. Default: 200ms, and a distant peer
+	// has five of its measured round trips to respond.
 	ProbeInterval time.Duration
 	// Label names the cluster. Nodes with a different label are rejected. The label is
 	// sent in plaintext and only guards against misconfiguration.
@@ -120,7 +121,8 @@ type Config struct {
 	// [ErrNoStore].
 	Strict Store
 	// StrictTimeout is how long a take waits for the store or the key's owner before
-	// [Limit.OnFailure] decides it. Range: 1ms to 1m. Default: 50ms.
+	// [Limit.OnFailure] decides it. Range: 1ms to 1m. Default: 50ms, or for a distant
+	// owner six of its measured round trips.
 	StrictTimeout time.Duration
 
 	// Transport carries traffic between nodes. Package cluster/memnet provides an

@@ -77,6 +77,7 @@ type Node struct {
 // Open starts a node. It does not wait for peers; see [Node.Ready]. It returns an error
 // that lists every invalid field of cfg, or the reason it could not listen.
 func Open(cfg Config) (*Node, error) {
+	adaptive := cfg.StrictTimeout == 0
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
@@ -111,7 +112,7 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.engine = engine.New(n.now(), engineCfg)
 	n.local = local.Executor{Host: engineHost{n}, Table: n.table, Engine: n.engine, Self: n.incarnation}
-	n.openOwnerMode()
+	n.openOwnerMode(adaptive)
 	if cfg.Strict != nil {
 		n.openStore()
 	}
@@ -145,16 +146,19 @@ func (n *Node) loadState() (*persist.Saver, error) {
 }
 
 // openOwnerMode runs on every node, because a node can own keys of limits that only its peers
-// define.
-func (n *Node) openOwnerMode() {
+// define. If adaptive is set, the wait for an owner follows its round trip.
+func (n *Node) openOwnerMode(adaptive bool) {
+	check := &distanceCheck{node: n, fixedTimeout: !adaptive}
 	n.forwarder = forward.New(forward.Config{
-		Timeout: n.cfg.StrictTimeout, Logger: n.cfg.Logger,
-		Dial:   func(ctx context.Context, to uint64) (*cluster.Stream, error) { return n.cluster.Dial(ctx, to) },
-		Handle: func(from uint64, req, resp []byte) ([]byte, error) { return n.owner.Handle(from, req, resp) },
+		Timeout: n.cfg.StrictTimeout, Logger: n.cfg.Logger, Late: ownermode.UndoLate,
+		TimeoutFor: func(to uint64) time.Duration { return n.owner.Timeout(to) },
+		Dial:       func(ctx context.Context, to uint64) (*cluster.Stream, error) { return n.cluster.Dial(ctx, to) },
+		Handle:     func(from uint64, req, resp []byte) ([]byte, error) { return n.owner.Handle(from, req, resp) },
 	})
 	n.owner = ownermode.New(ownermode.Config{
 		Executor: &n.local, Holds: &n.ownHolds, Transport: n.forwarder,
 		Timeout: n.cfg.StrictTimeout, SyncInterval: n.cfg.SyncInterval, Parse: parseDefinition,
+		Adaptive: adaptive, Measured: check.measured,
 	})
 }
 
@@ -163,12 +167,16 @@ func (n *Node) openCluster() (err error) {
 	if n.cfg.Bind == "" {
 		return nil
 	}
+	var roundTrip func(uint64) time.Duration
+	if n.cfg.ProbeInterval == 0 {
+		roundTrip = n.owner.RoundTrip
+	}
 	n.mu.Lock() // block the callbacks until n.cluster is set
 	defer n.mu.Unlock()
 	n.cluster, err = cluster.Open(cluster.Config{
 		Name: n.cfg.Name, Incarnation: n.incarnation, Label: n.cfg.Label,
 		Bind: n.cfg.Bind, Advertise: n.cfg.Advertise, Join: n.cfg.Join, Keys: n.cfg.ClusterKeys, TLS: n.cfg.TLS,
-		ProbeInterval: n.cfg.ProbeInterval, Transport: n.cfg.Transport, Logger: n.cfg.Logger,
+		ProbeInterval: n.cfg.ProbeInterval, RoundTrip: roundTrip, Transport: n.cfg.Transport, Logger: n.cfg.Logger,
 		Frame: n.receive, ReuseFrames: true, Stream: n.forwarder.Serve, Change: n.memberChanged, SelfSeeded: n.selfSeeded,
 	})
 	return err

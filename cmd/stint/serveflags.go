@@ -51,7 +51,7 @@ func (f *serveFlags) register(cmd *cobra.Command, defaultHTTP string) {
 	fs.StringVar(&f.keyFile, "key-file", "", "`FILE` from stint keygen that encrypts cluster traffic; the same on every node")
 	fs.StringVar(&f.label, "label", "", "cluster `NAME`; only nodes with the same label connect")
 	fs.DurationVar(&f.sync, "sync-interval", 0, "maximum delay before non-urgent updates are sent to peers (default 100ms)")
-	fs.DurationVar(&f.probe, "probe-interval", 0, "time between failure-detection probes; use at least twice the slowest round trip (default 200ms)")
+	fs.DurationVar(&f.probe, "probe-interval", 0, "time between failure-detection probes; use at least twice the slowest round trip (default 200ms, with more time for distant peers)")
 	fs.IntVar(&f.maxKeys, "max-keys", 0, "maximum number of keys in memory (default 1000000)")
 	fs.IntVar(&f.maxOverrides, "max-overrides", 0, "maximum number of run-time overrides; the same on every node (default 1000000)")
 	fs.DurationVar(&f.linger, "linger", 0, "how long to keep serving after SIGTERM while /readyz returns 503 (default 0s)")

@@ -23,13 +23,17 @@ type Transport interface {
 	Connect(to uint64)
 }
 
-// Config connects a Coordinator to its node. All fields are required.
+// Config connects a Coordinator to its node. Only Adaptive and Measured are optional.
 type Config struct {
 	Executor     *local.Executor
 	Holds        *fallback.Holds // learns of the holds that this node settles for its peers
 	Transport    Transport
 	Timeout      time.Duration // for reaching an owner, including retries
+	Adaptive     bool          // extend Timeout for distant owners
 	SyncInterval time.Duration
+
+	// Measured is called periodically with the farthest live peer. The engine is locked.
+	Measured func(now int64, peer uint64, roundTrip time.Duration)
 
 	// Parse converts a limit's text to its definition, or to the zero Def if it is invalid.
 	Parse func(text string) table.Def
@@ -46,7 +50,7 @@ type Coordinator struct {
 	active    atomic.Bool                    // a limit has been defined
 	connected atomic.Pointer[ownership.View] // whose owners have been dialed
 	seen      *ownership.View                // by Connect; guarded by the engine's lock
-	clocks    atomic.Pointer[peerClocks]
+	links     atomic.Pointer[peerLinks]
 	stalled   atomic.Pointer[stall]
 	malformed atomic.Int64
 	trust     replicaTrust
@@ -57,7 +61,7 @@ type Coordinator struct {
 func New(cfg Config) *Coordinator {
 	x := cfg.Executor
 	c := &Coordinator{cfg: cfg, x: x, gate: x.Engine.Owners(), hasher: x.Table.Hasher()}
-	c.clocks.Store(new(peerClocks))
+	c.links.Store(new(peerLinks))
 	return c
 }
 
@@ -70,7 +74,7 @@ func (c *Coordinator) Connect(now int64) {
 	v := c.gate.View()
 	changed := c.seen != v
 	c.seen = v
-	c.refreshClocks(now, changed)
+	c.refreshLinks(now, changed)
 	if !c.Active() || c.connected.Swap(v) == v {
 		return
 	}

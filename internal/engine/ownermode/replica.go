@@ -48,7 +48,7 @@ func (c *Coordinator) expectRefund(hash uint64) {
 // a denial that is about to end is left to the owner.
 func (l *Limit) denialStands(route ownership.Route, peer, hash uint64, now, retryAfter int64) bool {
 	t := &l.c.trust
-	margin := minMargin + 2*t.roundTrip.Load()
+	margin := minMargin + 2*max(t.roundTrip.Load(), l.c.links.Load().farthest)
 	if l.handle.Def().Kind == table.Log { // a delta's events all have the time of the last
 		margin += int64(l.c.cfg.SyncInterval)
 	}

@@ -68,16 +68,20 @@ func (c *Coordinator) dispatch(ctx context.Context, calls []call) (int, error) {
 }
 
 func (c *Coordinator) retry(caller context.Context, view *ownership.View, calls []call, n int, start int64) (_ int, err error) {
-	ctx, cancel := context.WithTimeout(caller, deadline.Budget(caller, c.cfg.Timeout-time.Duration(c.x.Now()-start)))
-	defer cancel()
+	// A budget, unlike a context's timeout, reaches the owner as the request's deadline.
+	timeout := c.retryTimeout()
+	ctx := deadline.WithBudget(caller, timeout-time.Duration(c.x.Now()-start))
+	expired := time.After(deadline.Budget(ctx, timeout))
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
 		select {
 		case <-view.Changed():
 		case <-time.After(pause):
 		case <-ctx.Done():
+			return n, errUnavailable
+		case <-expired:
 			route, _ := view.Route(calls[0].keyHash)
 			if s := c.stalled.Load(); route == ownership.Wait && caller.Err() == nil && (s == nil || s.view != view) {
-				c.stalled.Store(&stall{view, c.x.Now() + stallTimeouts*int64(c.cfg.Timeout)})
+				c.stalled.Store(&stall{view, c.x.Now() + stallTimeouts*int64(timeout)})
 			}
 			return n, errUnavailable
 		}
@@ -118,13 +122,14 @@ var bufferPool = sync.Pool{New: func() any { return new(buffers) }}
 
 // send makes one request to peer.
 func (c *Coordinator) send(ctx context.Context, peer uint64, calls []call, now int64) (err error) {
-	budget := deadline.Budget(ctx, c.cfg.Timeout)
-	if budget == 0 {
+	var inTime bool
+	calls[0].deadline, inTime = c.deadlineFor(peer, calls[0].code, now, deadline.Budget(ctx, c.Timeout(peer)))
+	if !inTime {
+		c.trust.failingSlot(peer).Store(peer)
 		return errUnavailable
 	}
 	b := bufferPool.Get().(*buffers)
 	defer bufferPool.Put(b)
-	calls[0].deadline = c.deadlineFor(peer, now, budget)
 	b.request = appendRequest(b.request[:0], calls)
 	if b.response, err = c.cfg.Transport.Call(ctx, peer, b.request, b.response[:0]); err != nil {
 		c.trust.failingSlot(peer).Store(peer)

@@ -39,8 +39,11 @@ type waiter struct {
 	n        int64 // events in its last request
 	served   int64 // events since the key was last exhausted
 	due      int64 // when it was told to ask again
+	transit  int64 // how much later than that its request can arrive
 	returnBy int64 // if its last request was allowed, when the next is expected; otherwise 0
 }
+
+func (w waiter) overdue(now int64) bool { return now > w.due+w.transit+waitGrace }
 
 // wants returns the events to leave for w's turn. A node that was served may never return, so its
 // claim on a later round lasts only for a round trip.
@@ -62,7 +65,7 @@ func (l line) endRound() {
 }
 
 func (l line) withoutOverdue(now int64) line {
-	return slices.DeleteFunc(l, func(w waiter) bool { return now > w.due+waitGrace })
+	return slices.DeleteFunc(l, func(w waiter) bool { return w.overdue(now) })
 }
 
 // reserved returns how many events l[i] must leave for nodes that are ahead of it or have had
@@ -95,7 +98,7 @@ func (w *waitLines) storeLocked(key lineKey, l line, now int64) {
 	if now-w.sweptAt > 10*maxPoll {
 		w.sweptAt = now
 		maps.DeleteFunc(w.byKey, func(_ lineKey, l line) bool {
-			return !slices.ContainsFunc(l, func(w waiter) bool { return now <= w.due+waitGrace })
+			return !slices.ContainsFunc(l, func(w waiter) bool { return !w.overdue(now) })
 		})
 	}
 }
@@ -136,6 +139,7 @@ func (c *Coordinator) takeInTurn(from uint64, req *op.Request, res *op.Result, n
 	}
 	w := &l[i]
 	w.n, w.returnBy = req.N, 0
+	w.transit = c.links.Load().roundTrips[from] * 5 / 2 // a waiter peeks between its requests
 	switch {
 	case !res.OK:
 		res.RetryAfter = min(res.RetryAfter, maxPoll)
@@ -146,7 +150,7 @@ func (c *Coordinator) takeInTurn(from uint64, req *op.Request, res *op.Result, n
 		// A window frees many events at once, so the node keeps its share while it comes back.
 		w.served = saturate.Add(w.served, req.N)
 		w.due = cmp.Or(w.due, now)
-		w.returnBy = now + waitLead
+		w.returnBy = now + max(waitLead, w.transit)
 	}
 	c.lines.storeLocked(key, l, now)
 }

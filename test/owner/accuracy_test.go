@@ -1,0 +1,68 @@
+package owner_test
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+)
+
+// TestRegionsAccuracy offers one key three times its limit, evenly over the nodes, and compares
+// what the cluster allows with what a single node does. Run it with -v for the table.
+func TestRegionsAccuracy(t *testing.T) {
+	const perSecond, seconds = 100, 10
+	type row struct {
+		limit     stint.Limit
+		allowed   int
+		latencies []time.Duration
+	}
+	inRegions(t, roundTrips, nil, func(r *regions) {
+		central := r.Standalone()
+		var rows []*row
+		for _, mode := range []stint.Mode{stint.Shared, stint.Owner} {
+			for _, a := range nodetest.Algorithms {
+				l := stint.PerSecond(perSecond).WithAlgorithm(a).WithMode(mode).WithName(fmt.Sprint(mode, "-", a))
+				rows = append(rows, &row{limit: l})
+				define(r.Rig, r.nodes, l)
+			}
+		}
+		time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(2 * time.Second)))
+		var mu sync.Mutex
+		var wg sync.WaitGroup
+		want := make([]int64, len(rows))
+		for i := range 3 * perSecond * seconds {
+			for j, row := range rows {
+				want[j] += nodetest.CountAllowed(central, "k", row.limit, 1)
+				wg.Go(func() {
+					start := time.Now()
+					d := r.nodes[i%len(r.nodes)].Allow("k", row.limit)
+					mu.Lock()
+					defer mu.Unlock()
+					if d.Source == stint.SourceFallback {
+						r.Errorf("%s: fallback", row.limit)
+					}
+					if d.OK {
+						row.allowed++
+					}
+					row.latencies = append(row.latencies, time.Since(start))
+				})
+			}
+			time.Sleep(time.Second / (3 * perSecond))
+		}
+		wg.Wait()
+		for j, row := range rows {
+			slices.Sort(row.latencies)
+			percent, n := 100*float64(row.allowed)/float64(want[j]), len(row.latencies)
+			r.Logf("| %v | %v | %v | %.1f %% | median %v | p99 %v |", r.roundTrip, row.limit.Mode, row.limit.Algorithm, percent,
+				row.latencies[n/2].Round(time.Millisecond), row.latencies[n*99/100].Round(time.Millisecond))
+			// Takes in flight at the end reach the owner up to half a round trip later.
+			if row.limit.Mode == stint.Owner && (percent < 97 || percent > 106) {
+				r.Errorf("%s allowed %.1f %% of what one node does", row.limit, percent)
+			}
+		}
+	})
+}
