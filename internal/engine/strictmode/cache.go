@@ -65,6 +65,7 @@ type cachedKey struct {
 
 	denial  denial
 	backoff int64
+	refunds uint64 // calls of forgetDenial; one outdates the denials in flight
 	removed bool
 }
 
@@ -93,7 +94,7 @@ type denial struct {
 // A pendingCall is a backend call whose response is likely to decide concurrent takes too.
 type pendingCall struct {
 	done chan struct{}
-	err  error // valid after done is closed
+	err  error // the backend's fault, if any; valid after done is closed
 }
 
 // leased returns the events that k can spend, after moving expired leases to s.unused.
@@ -239,6 +240,7 @@ func (l *Limit) forgetDenial(hash uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if k := s.keys[hash]; k != nil {
+		k.refunds++
 		k.rememberSuccess()
 	}
 }

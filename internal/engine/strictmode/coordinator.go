@@ -68,6 +68,7 @@ type Coordinator struct {
 	latency      latency.Histogram
 
 	cacheBytes atomic.Int64 // estimated
+	leasesLost atomic.Int64 // leases from before this time are not refunded
 	closed     atomic.Bool  // no more leases are taken
 	spawning   sync.RWMutex // orders renewals.Go before the Wait of Close
 	renewals   sync.WaitGroup
@@ -90,6 +91,7 @@ func New(cfg Config) *Coordinator {
 		holds: make(map[op.HoldID]pendingHold),
 	}
 	c.lastFailure.Store(neverFailed)
+	c.leasesLost.Store(neverFailed)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -183,7 +185,11 @@ func (c *Coordinator) logRecovery() {
 func (c *Coordinator) recordFailure(epoch uint64, started, now int64, failure *Error) {
 	c.mu.Lock()
 	shouldLog := c.countFailureLocked(failure.Cause, now)
-	opened := failure.Cause != CauseKey && !failure.Partial && c.breaker.Fail(epoch, started, now)
+	affectsAll := failure.Cause != CauseKey && !failure.Partial
+	if affectsAll {
+		c.leasesLost.Store(now)
+	}
+	opened := affectsAll && c.breaker.Fail(epoch, started, now)
 	newOutage := opened && !c.outageLogged
 	c.outageLogged = c.outageLogged || opened
 	c.publishLocked()

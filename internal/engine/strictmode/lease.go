@@ -58,7 +58,7 @@ func (l *Limit) decideCached(ctx context.Context, now int64, p *Policy, req *op.
 		case <-ctx.Done():
 			return false, ctx.Err()
 		}
-		if asFailure(call.err) != nil && call.err != errNoTime {
+		if call.err != nil {
 			return false, call.err
 		}
 		decided, _ = l.lookup(l.c.x.Now(), p, req, res)
@@ -135,8 +135,9 @@ type cachedCall struct {
 	size    int64      // of the lease, which the request's N includes
 	pending *pendingCall
 	receipt op.Receipt
-	until   int64 // the latest end of the lease
-	ends    int64 // of the key's definition
+	until   int64  // the latest end of the lease
+	ends    int64  // of the key's definition
+	refunds uint64 // k.refunds before the call
 }
 
 // prepare makes r update the cache, and adds a lease to it if the key's demand warrants one.
@@ -162,7 +163,7 @@ func (l *Limit) prepare(now int64, p *Policy, r *BackendRequest, renewal bool) {
 		s.keys[r.Hash] = k
 	}
 	c := &r.cached
-	*c, k.usedAt = cachedCall{k: k, ends: p.until}, now
+	*c, k.usedAt = cachedCall{k: k, ends: p.until, refunds: k.refunds}, now
 	// A leaky bucket's events each have their own time, so they cannot be leased.
 	if (r.Kind == op.Take || r.Kind == op.Wait) && l.c.cfg.Leases && !p.def.Queue {
 		_, memory := p.def.Extent()
@@ -191,10 +192,16 @@ func (c *Coordinator) sendCached(ctx context.Context, requests []BackendRequest,
 	taken := err == nil && !slices.ContainsFunc(into, isDenied)
 	for i := range requests {
 		if r := &requests[i]; r.cached.k != nil {
-			r.limit.finish(start, r, &into[i], taken, err)
+			r.limit.finish(ctx, start, r, &into[i], taken, err)
 		}
 	}
 	return err
+}
+
+// isBackendFault reports whether a call has failed for a reason that another caller would meet too,
+// and not because its own caller has given up or run out of time.
+func isBackendFault(ctx context.Context, err error) bool {
+	return err != nil && asFailure(err) != nil && deadline.Budget(ctx, time.Nanosecond) > 0
 }
 
 // dropLeases removes the leases from denied requests, and returns those that their keys still have.
@@ -214,13 +221,20 @@ func dropLeases(ctx context.Context, requests []BackendRequest, results []op.Res
 
 // finish updates the cache with the outcome of a request that was sent at start. It makes res count the
 // key's leases as available.
-func (l *Limit) finish(start int64, r *BackendRequest, res *op.Result, taken bool, err error) {
+func (l *Limit) finish(ctx context.Context, start int64, r *BackendRequest, res *op.Result, taken bool, err error) {
 	c, k, now := &r.cached, r.cached.k, l.c.x.Now()
+	var fault error
+	if isBackendFault(ctx, err) {
+		fault = err
+	}
 	s := l.cache.shard(r.Hash)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if fault != nil { // the key's shard may have lost the leases, so they can be spent but not refunded
+		k.leases[0].resetAt, k.leases[1].resetAt = 0, 0
+	}
 	if c.pending != nil {
-		k.call, c.pending.err = nil, err
+		k.call, c.pending.err = nil, fault
 		close(c.pending.done)
 	}
 	if err != nil {
@@ -228,7 +242,7 @@ func (l *Limit) finish(start int64, r *BackendRequest, res *op.Result, taken boo
 	}
 	k.remaining, k.resetAt = res.Remaining, saturate.Add(now, res.ResetAfter)
 	switch {
-	case !res.OK && r.Kind != op.Peek:
+	case !res.OK && r.Kind != op.Peek && c.refunds == k.refunds:
 		k.rememberDenial(now, r.N-c.size, c.ends, res)
 	case taken && r.Consumes() > 0:
 		k.rememberSuccess()
@@ -299,14 +313,19 @@ func (l *Limit) returnLeases(ctx context.Context, hash uint64, remove bool) bool
 }
 
 // giveBack refunds what the backend still counts of a lease. It makes one attempt, because a backend
-// that has failed may have lost the lease, and would then refund other events.
+// that has failed may have lost the lease, and would then refund other events. After a failed
+// attempt the other leases are dropped too, so that a hung shard does not cost a timeout for each.
 func (l *Limit) giveBack(ctx context.Context, u *unusedLease) {
 	now, n := l.c.x.Now(), u.left
 	if def := u.receipt.StoreDef; def.Kind == table.Bucket {
 		n = min(n, def.Bucket.Used(bucket.State{At: u.resetAt}, now))
 	}
-	if n > 0 && now < u.resetAt && l.c.lastFailure.Load() < u.receipt.At {
-		_, _ = l.refundInBackend(l.dateRefund(ctx, u.hash, &u.receipt), u.key, n, u.receipt.StoreMark)
+	if n == 0 || now >= u.resetAt || l.c.leasesLost.Load() >= u.receipt.At {
+		return
+	}
+	_, err := l.refundInBackend(l.dateRefund(ctx, u.hash, &u.receipt), u.key, n, u.receipt.StoreMark)
+	if isBackendFault(ctx, err) {
+		l.c.leasesLost.Store(l.c.x.Now())
 	}
 }
 
