@@ -76,6 +76,25 @@ var sections = map[string][]table{
 		{"100,000 keys", "cost", clusters, []pick{{label: "heap per node, bytes/key", scenario: "memory", metric: "heap"}}},
 	},
 
+	"fleet": {
+		{"one key", "fleet", []pick{
+			{label: "half of the limit", scenario: "half"},
+			{label: "flood of `1000/s`", scenario: "flood-second"}, {label: "flood of `100/day`", scenario: "flood-day"},
+			{label: "3× `1000/s`, uniform", scenario: "even"}, {label: "3× `1000/s`, skewed", scenario: "skew"},
+			{label: "3× `1000/s`, fixed window, uniform", scenario: "even-fixed"}, {label: "3× `1000/s`, fixed window, skewed", scenario: "skew-fixed"},
+		}, each([]pick{
+			{label: "takes/s", metric: "rate"}, {label: "Redis calls, % of takes", metric: "calls"}, {label: "denied", metric: "denied"},
+			{label: "allowed, % of a central limiter", metric: "admitted"}, {label: "fullest window", metric: "fullest"},
+		}, "", pick{peer: "leases"})},
+		{"unpaced, below the limit", "fleet", []pick{
+			{label: "one key, `near`", scenario: "hot", peer: "leases"}, {label: "one key, redis_rate", scenario: "hot", peer: "redis_rate"},
+			{label: "100,000 Zipf keys, `near`", scenario: "zipf", peer: "leases"}, {label: "100,000 Zipf keys, plain `strict`", scenario: "zipf", peer: "strict"},
+		}, []pick{{label: "decisions/s", metric: "rate"}, {label: "÷ next row", metric: "ratio"}, {label: "Redis calls, % of takes", metric: "calls"}}},
+		{"one caller", "fleet", []pick{{label: "leased", peer: "leases"}, {label: "`shared`", peer: "shared"}}, each([]pick{
+			{label: "ns/take", metric: "time"}, {label: "÷ next row", metric: "ratio"}, {label: "allocations/take", metric: "allocs"},
+		}, "", pick{scenario: "take"})},
+	},
+
 	"nodes":  {{"nodes", "scale", sizes("nodes/n=", 2, 3, 5, 10, 20, 30, 50, 100, 300, 1000), growth}},
 	"limits": {{"events/s", "scale", sizes("limit/r=", 10, 1000, 10000), growth}},
 	"ceiling": {

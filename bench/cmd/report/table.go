@@ -76,6 +76,7 @@ func figure(x float64, unit string) string {
 		return "no"
 	case unit == "bool":
 		return "yes"
+	case unit == "count": // exact
 	case unit == "%":
 		digits = 1
 	case size > 0 && size < 100:
