@@ -58,7 +58,7 @@ func (l *Limiter) do(ctx context.Context, req *op.Request, res *op.Result) (err 
 	case op.Store:
 		err = s.strict.Do(ctx, req, res)
 	}
-	if err == nil || res.Refunded > 0 {
+	if req.Kind != op.Usage && (err == nil || res.Refunded > 0) {
 		l.account(route, req, res)
 	}
 	if err != nil {

@@ -70,6 +70,10 @@ type StoreAsk struct {
 	// Charge reports that Owed includes events from [Limiter.Charge], or a hold's cost above its
 	// estimate. A store that caps the debt of pending writes should allow 1,000 bursts for it.
 	Charge bool
+
+	// WantUsed asks for [StoreAnswer.Used] in the response to a StorePeek. A store may ignore it;
+	// [Limiter.Usage] then has to estimate usage above the limit.
+	WantUsed bool
 }
 
 // A StoreVerb is the operation of a [StoreAsk].
@@ -92,6 +96,10 @@ type StoreAnswer struct {
 	Delay      time.Duration
 	Mark       int64 // identifies the take for Store.Return
 	Banned     bool  // the key is banned
+
+	// Used is the key's usage, even above the limit or under a ban. It is valid if HasUsed is set.
+	Used    int64
+	HasUsed bool
 }
 
 // A Cause classifies a [Store] failure by what an operator would do about it.

@@ -83,7 +83,7 @@ func (b *storeBackend) Decide(ctx context.Context, requests []strictmode.Backend
 		ask := StoreAsk{
 			Limit: r.Spec.(Limit), Key: r.Key, N: r.N, Verb: storeVerb(&r.Request),
 			Owed: r.Pending, OwedAge: r.PendingAge, Incarnation: b.node.incarnation, Sequence: r.Sequence, Seen: r.Seen,
-			Charge: r.Charge,
+			Charge: r.Charge, WantUsed: r.Kind == op.Usage,
 		}
 		if r.Kind == op.Hold {
 			ask.Hold, ask.TTL = HoldID{b.node.incarnation, r.HoldNumber}, time.Duration(r.TTL)
@@ -97,6 +97,7 @@ func (b *storeBackend) Decide(ctx context.Context, requests []strictmode.Backend
 		into[i] = op.Result{
 			Result: table.Result{OK: a.OK, Remaining: a.Remaining, RetryAfter: int64(a.RetryAfter), ResetAfter: int64(a.ResetAfter)},
 			Delay:  int64(a.Delay), Banned: a.Banned, Receipt: op.Receipt{StoreMark: a.Mark},
+			Used: a.Used, Counted: a.HasUsed,
 		}
 	}
 	clear(call.asks) // release the keys

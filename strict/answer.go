@@ -160,6 +160,19 @@ func (p *plan) answer(r *reply, q question, charged bool) stint.StoreAnswer {
 	return a
 }
 
+// used returns the usage in a reply, which can exceed the limit.
+func (p *plan) used(r *reply) int64 {
+	switch p.kind {
+	case kindBucket:
+		return p.bucket.Used(p.rate.state(r.used), 0)
+	case kindLog:
+		return r.cur
+	}
+	wall := r.now * 1000
+	f := p.window.Frame(wall)
+	return p.window.Used(windowState(f.From, r), f, wall)
+}
+
 func (p *plan) answerBucket(r *reply, q question, charged bool) (a stint.StoreAnswer) {
 	l, before := &p.bucket, p.rate.state(r.used)
 	after, fits := l.Take(before, 0, q.sum)

@@ -43,9 +43,12 @@ type ask struct {
 	verb verb
 	n    int64
 
-	hold   stint.HoldID
-	ttl    time.Duration // of the hold
-	mark   int64
+	hold stint.HoldID
+	ttl  time.Duration // of the hold
+	mark int64
+
+	wantUsed bool // for a peek at slots
+
 	reset  bool
 	ban    time.Duration
 	owed   *stint.StoreAsk // carries a pending write to send along

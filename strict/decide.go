@@ -52,6 +52,9 @@ func (s *Store) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.
 		g := &f.groups[at.group]
 		at.q.total = g.asks[at.ask].n
 		into[i] = at.plan.answer(&g.replies[at.ask], at.q, g.charged && at.q.verb != verbPeek)
+		if asks[i].WantUsed {
+			into[i].Used, into[i].HasUsed = at.plan.used(&g.replies[at.ask]), true
+		}
 	}
 	f.free()
 	return nil

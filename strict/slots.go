@@ -25,6 +25,9 @@ func (s *Store) callSlots(ctx context.Context, op string, a *ask) (answer stint.
 	if _, err := fmt.Sscan(text, &answer.OK, &used, &ban); err != nil {
 		return stint.StoreAnswer{}, failed(fmt.Errorf("malformed reply %q: %w", text, err), true)
 	}
+	if a.wantUsed {
+		answer.Used, answer.HasUsed = used, true
+	}
 	if answer.Banned = ban > 0; !answer.Banned {
 		answer.Remaining = max(capacity-used, 0)
 	}
@@ -50,7 +53,7 @@ func checkSlots(a *stint.StoreAsk, count int) error {
 
 // decideSlots performs a hold or a peek.
 func (s *Store) decideSlots(ctx context.Context, p *plan, req *stint.StoreAsk) (stint.StoreAnswer, error) {
-	a := ask{plan: p, key: s.key(p, req.Key), n: req.N}
+	a := ask{plan: p, key: s.key(p, req.Key), n: req.N, wantUsed: req.WantUsed}
 	if req.Verb == stint.StorePeek || req.N == 0 {
 		return s.callSlots(ctx, "peek", &a)
 	}

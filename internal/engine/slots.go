@@ -86,6 +86,11 @@ func (e *Engine) SlotsHeldSince(now int64, l *table.Limit, hash uint64, at int64
 	return false
 }
 
+// UsedSlots returns the slots that a key's open holds occupy.
+func (e *Engine) UsedSlots(now int64, l *table.Limit, hash uint64) int64 {
+	return e.slotsOf(now, l, hash).used
+}
+
 // PeekSlots reports whether a key has n free slots.
 func (e *Engine) PeekSlots(now int64, l *table.Limit, hash uint64, n int64) table.Result {
 	return e.fitSlots(now, l, hash, n, e.slotsOf(now, l, hash).used)

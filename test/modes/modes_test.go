@@ -213,6 +213,16 @@ func compare(r *nodetest.Rig, v variant, s script, name string, nodes []*stint.N
 			return
 		}
 		time.Sleep(110 * time.Millisecond) // for replication
+		if v.has(allowsAll | deniesAll | storeErrors) {
+			continue
+		}
+		gotUsage, err := subject.limiter.Usage(context.Background(), p.key)
+		wantUsage, _ := reference.limiter.Usage(context.Background(), p.key)
+		wantUsage.Estimated = strings.Contains(v.name, "failing")
+		if gotUsage != wantUsage || err != nil {
+			r.Errorf("%s, %s: step %d: usage %+v, %v; want %+v; steps: %v", s.rate, s.name, i, gotUsage, err, wantUsage, s.steps[:i+1])
+			return
+		}
 	}
 	var allowed, denied, allowedBySource, deniedBySource int64
 	for _, n := range nodes {

@@ -37,6 +37,8 @@ func NeedsEngine(req *op.Request) bool {
 	switch req.Kind {
 	case op.Hold, op.Charge, op.Reset, op.Ban:
 		return true
+	case op.Usage:
+		return req.Slots
 	}
 	return req.Kind == op.Peek && req.Limit.Def().Slots
 }
@@ -89,8 +91,23 @@ func (x *Executor) Apply(now int64, req *op.Request, res *op.Result) error {
 		*res = op.Result{At: now, Refunded: x.Engine.Reset(now, l, req.Hash)}
 	case op.Ban:
 		return x.ban(now, req, res)
+	case op.Usage:
+		*res = op.Result{At: now, Used: x.used(now, req), Counted: true}
 	}
 	return nil
+}
+
+func (x *Executor) used(now int64, req *op.Request) int64 {
+	if req.Slots {
+		return x.Engine.UsedSlots(now, req.Limit, req.Hash)
+	}
+	return x.Table.KeptUsage(req.Limit, req.Hash, now)
+}
+
+// Estimate performs a Usage request on this node's replica, in place of the owner or the store.
+func (x *Executor) Estimate(req *op.Request, res *op.Result) {
+	_ = x.Do(req, res) // cannot fail
+	res.Counted = false
 }
 
 // MarkOf returns a receipt's time or window in this node's table.

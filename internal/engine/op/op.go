@@ -21,6 +21,7 @@ const (
 	Reset               // refund all usage
 	Undo                // refund up to N events of the take that has the Receipt
 	Ban                 // ban for TTL, or lift the ban if that is 0
+	Usage               // read the events or slots in use
 )
 
 // A Request is one operation on a key.
@@ -33,6 +34,7 @@ type Request struct {
 	TTL   int64
 
 	NoReceipt  bool     // the caller will not undo the request
+	Slots      bool     // for Usage: read the slots of a concurrency limit
 	HoldNumber uint64   // for Hold, if the caller has chosen one
 	Receipt    *Receipt // for Undo
 }
@@ -65,7 +67,9 @@ type Result struct {
 	table.Result
 	Delay    int64
 	Refunded int64
+	Used     int64 // for Usage; can exceed the limit
 	At       int64 // when it was decided; saves the caller a clock read
+	Counted  bool  // for Usage: Used is the count that decides the key's takes, not an estimate of it
 	Banned   bool
 	Source   Source
 	Receipt  Receipt // of an allowed request that consumed events

@@ -51,6 +51,9 @@ func (l *Limit) Do(ctx context.Context, req *op.Request, res *op.Result) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	if req.Kind == op.Usage {
+		return l.usage(ctx, req, res)
+	}
 	now := c.x.Now()
 	if l.replicaDenies(now, req, res) {
 		return nil
@@ -78,6 +81,25 @@ func (l *Limit) Do(ctx context.Context, req *op.Request, res *op.Result) error {
 	*res = batch[0].complete(now)
 	if refunds(req) {
 		c.expectRefund(req.Hash)
+	}
+	return nil
+}
+
+// usage reads the owner's count, or else this node's replica of it.
+func (l *Limit) usage(ctx context.Context, req *op.Request, res *op.Result) error {
+	batch := [1]call{l.newCall(opPeek, req)}
+	batch[0].req.TTL = ttlUsedEvents
+	if req.Slots {
+		batch[0].req.TTL = ttlUsedSlots
+	}
+	_, err := l.c.dispatch(ctx, batch[:])
+	switch {
+	case err == nil && batch[0].res.Counted:
+		*res = batch[0].res
+	case err == nil, failed(err):
+		l.c.x.Estimate(req, res)
+	default:
+		return err
 	}
 	return nil
 }

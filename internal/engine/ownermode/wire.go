@@ -35,6 +35,13 @@ var opcodes = [...]opcode{
 	op.Charge: opCharge, op.Return: opReturn, op.Reset: opReset, op.Undo: opUndo, op.Ban: opBan,
 }
 
+// The TTL of an opPeek that is a Usage request. Earlier releases answer it as a plain peek, whereas
+// they would count a new opcode as malformed.
+const (
+	ttlUsedEvents = 1
+	ttlUsedSlots  = 2
+)
+
 // kind is the inverse of opcodes. It returns op.Take for the opcodes that the executor does not serve.
 func (c opcode) kind() op.Kind { return op.Kind(max(slices.Index(opcodes[:], c), 0)) }
 
@@ -100,6 +107,10 @@ func decodeRequest(b []byte, calls []call) ([]call, error) {
 		k.keyHash = uint64(binary.BigEndian.Uint16(r.bytes(2))) << 48
 		k.req.N, k.req.TTL, k.text = r.count(), r.count(), r.text(validate.MaxText)
 		switch code {
+		case opPeek:
+			if k.req.TTL == ttlUsedEvents || k.req.TTL == ttlUsedSlots {
+				k.req.Kind, k.req.Slots = op.Usage, k.req.TTL == ttlUsedSlots
+			}
 		case opBan:
 			k.label = r.text(gossip.MaxLabel)
 		case opOverride:
@@ -122,6 +133,7 @@ func decodeRequest(b []byte, calls []call) ([]call, error) {
 const (
 	flagOK = 1 << iota
 	flagBanned
+	flagCounted // Used takes the place of Refunded
 )
 
 func appendResponse(b []byte, s status, calls []call) []byte {
@@ -135,7 +147,11 @@ func appendResponse(b []byte, s status, calls []call) []byte {
 		if res.Banned {
 			flags |= flagBanned
 		}
-		b = appendInts(append(b, flags), res.Remaining, res.RetryAfter, res.ResetAfter, res.Delay, res.Refunded)
+		amount := res.Refunded
+		if res.Counted {
+			flags, amount = flags|flagCounted, res.Used
+		}
+		b = appendInts(append(b, flags), res.Remaining, res.RetryAfter, res.ResetAfter, res.Delay, amount)
 		b = appendReceipt(b, &res.Receipt)
 		if calls[i].code == opSettle {
 			b = appendWords(b, calls[i].req.Hash)
@@ -152,6 +168,9 @@ func decodeResponse(b []byte, calls []call) (status, error) {
 		res, flags := &calls[i].res, r.bytes(1)[0]
 		res.OK, res.Banned = flags&flagOK != 0, flags&flagBanned != 0
 		res.Remaining, res.RetryAfter, res.ResetAfter, res.Delay, res.Refunded = r.count(), r.count(), r.count(), r.count(), r.count()
+		if flags&flagCounted != 0 {
+			res.Counted, res.Used, res.Refunded = true, res.Refunded, 0
+		}
 		res.Receipt = r.receipt()
 		if calls[i].code == opSettle {
 			calls[i].req.Hash = r.word()

@@ -11,7 +11,7 @@ import (
 )
 
 // Do performs req and fills res. It returns the context's error, an error of the executor or, for a
-// refund or an unban that has not reached the backend, an [*Error].
+// refund, an unban or a Usage that has not reached the backend, an [*Error].
 func (l *Limit) Do(ctx context.Context, req *op.Request, res *op.Result) error {
 	switch req.Kind {
 	case op.Hold:
@@ -24,6 +24,8 @@ func (l *Limit) Do(ctx context.Context, req *op.Request, res *op.Result) error {
 		return l.undo(ctx, req, res)
 	case op.Ban:
 		return l.ban(ctx, req, res)
+	case op.Usage:
+		return l.readUsage(ctx, req, res)
 	}
 	return l.decide(ctx, req, res)
 }

@@ -105,6 +105,23 @@ func (t *Table) Used(l *Limit, hash uint64, now int64) (used, ban int64) {
 	return t.inUseLocked(s, l, hash, now)
 }
 
+// KeptUsage is like [Table.Used], but includes the usage that an Unlimited or Blocked key keeps.
+func (t *Table) KeptUsage(l *Limit, hash uint64, now int64) int64 {
+	s := t.shard(hash)
+	s.mu.Lock()
+	now = s.advance(now)
+	defer s.mu.Unlock()
+	v := t.usageVersionLocked(s, l, hash, now)
+	if !v.Kind.stateful() {
+		return 0
+	}
+	i := t.lookupLocked(s, l, v, hash, now)
+	if i < 0 {
+		return 0
+	}
+	return t.usedLocked(s, &s.entries[i], v, now)
+}
+
 func (t *Table) inUseLocked(s *shard, l *Limit, hash uint64, now int64) (used, ban int64) {
 	v := t.versionLocked(s, l, hash, now)
 	if !v.Kind.stateful() {
