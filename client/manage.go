@@ -27,6 +27,19 @@ func (c *Client) Peek(ctx context.Context, key string, l stint.Limit) (stint.Dec
 	return resp.Decode(), nil
 }
 
+// Usage returns key's usage and quota; see [stint.Limiter.Usage].
+func (c *Client) Usage(ctx context.Context, key string, l stint.Limit) (stint.Usage, error) {
+	t := newTake(key, l, 0)
+	var resp api.UsageResponse
+	if err := c.call(ctx, http.MethodPost, "/v1/usage", api.UsageRequest{Limit: t.Limit, Keys: []*string{t.Key}}, &resp); err != nil {
+		return stint.Usage{}, err
+	}
+	if len(resp.Usage) != 1 {
+		return stint.Usage{}, fmt.Errorf("%w: %d usage results for one key", ErrUnavailable, len(resp.Usage))
+	}
+	return resp.Usage[0].Decode(), nil
+}
+
 // Return refunds up to n events and returns how many it refunded; see [stint.Limiter.Return].
 func (c *Client) Return(ctx context.Context, key string, l stint.Limit, n int64) (int64, error) {
 	var resp api.RefundResponse

@@ -86,6 +86,13 @@ func TestOnlyAdminsReachKeys(t *testing.T) {
 	}
 }
 
+func TestLookupHasUsage(t *testing.T) {
+	page := open(t, func(*http.Request) bool { return true })
+	if got := expect(t, page, 200, "GET", "/v1/peek?limit=api&key=k", "", nil).Body.String(); !strings.Contains(got, `"used":0,"quota":5`) {
+		t.Errorf("got %s, want the usage and the quota", got)
+	}
+}
+
 func TestContentSecurityPolicy(t *testing.T) {
 	got := expect(t, open(t, nil), 200, "HEAD", "/", "", nil).Header().Get("Content-Security-Policy")
 	if !strings.HasPrefix(got, "default-src 'none'") || !strings.Contains(got, "frame-ancestors 'none'") || strings.Contains(got, "unsafe") {

@@ -15,8 +15,8 @@ type OKResponse struct {
 
 func (r *OKResponse) complete() bool { return r.OK }
 
-// A Decision is the JSON form of a [stint.Decision], and the response of POST /v1/take and
-// GET /v1/peek. Durations are rounded up to a microsecond, so waiting that long is enough.
+// A Decision is the JSON form of a [stint.Decision], and the response of POST /v1/take.
+// Durations are rounded up to a microsecond, so waiting that long is enough.
 type Decision struct {
 	OK         bool         `json:"ok"`
 	Limit      string       `json:"limit"`

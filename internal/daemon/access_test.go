@@ -91,7 +91,7 @@ func TestEveryRouteWithEveryToken(t *testing.T) {
 	_, open := guarded(t, Access{})
 	// Independent of the route table, so that weakening a role takes two edits.
 	public := strings.Fields("/healthz /readyz /metrics /openapi.yaml /ui/")
-	forAPI := strings.Fields("take batch peek return charge hold settle release renew auth auth/{options...}")
+	forAPI := strings.Fields("take batch peek usage return charge hold settle release renew auth auth/{options...}")
 	for _, rt := range d.routes() {
 		want, header := [4]int{401, 401, 403, 0}, "Authorization: Bearer "
 		if slices.Contains(public, rt.path) {

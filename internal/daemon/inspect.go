@@ -9,8 +9,8 @@ import (
 	"github.com/stint-go/stint/internal/api"
 )
 
-// peek returns the decision that a take of one event would get. The status is always 200,
-// whereas a take of 0 events gets 429 if the key is in debt.
+// peek returns the decision that a take of one event would get, and the key's usage. The status is
+// always 200, whereas a take of 0 events gets 429 if the key is in debt.
 func (d *Daemon) peek(w http.ResponseWriter, r *http.Request) {
 	query, ok := readQuery(w, r, "limit", "key")
 	if !ok {
@@ -21,7 +21,14 @@ func (d *Daemon) peek(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	reply(w, http.StatusOK, d.peekAt(&targets[0], 1))
+	t := &targets[0]
+	body := api.PeekResponse{Decision: d.peekAt(t, 1)}
+	if body.Source != stint.SourceFallback || t.Limit.Mode != stint.Strict { // a second timeout would gain nothing
+		if u, err := d.node.Usage(r.Context(), t.Key, t.Counting(d.node)); err == nil {
+			body.Usage = new(api.Usage(u))
+		}
+	}
+	reply(w, http.StatusOK, body)
 }
 
 func only(values []string) *string {

@@ -102,6 +102,10 @@ func TestClientManagesKeys(t *testing.T) {
 	expect("Return", err, 2, false)
 	_, err = c.Reset(ctx, "a&b", l)
 	expect("Reset", err, 5, false)
+	_, err = c.Charge(ctx, "\xff", l, 8)
+	if u, usageErr := c.Usage(ctx, "\xff", l); u != (stint.Usage{Used: 8, Quota: 5}) || err != nil || usageErr != nil {
+		t.Errorf("Usage: got %+v, %v, %v", u, err, usageErr)
+	}
 	expect("Ban", c.Ban(ctx, "a&b", l, time.Hour), 0, true)
 	if bans, err := c.Bans(ctx); err != nil || len(bans) != 1 || bans[0].Key != "a&b" {
 		t.Errorf("Bans: %v, %v", bans, err)

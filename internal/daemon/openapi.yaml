@@ -63,12 +63,31 @@ paths:
         - {name: key, in: query, required: true, schema: {type: string}}
       responses:
         "200":
-          description: The decision that a take of one event would get.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Decision"}}}
+          description: The decision that a take of one event would get, and the key's usage.
+          content: {application/json: {schema: {$ref: "#/components/schemas/PeekResult"}}}
         "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
+  /v1/usage:
+    post:
+      operationId: usage
+      summary: Read the usage and quota of several keys
+      security: [{apiToken: []}, {adminToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/UsageRequest"}}}
+      responses:
+        "200":
+          description: One entry per key, in the same order.
+          content: {application/json: {schema: {$ref: "#/components/schemas/UsageResult"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "501": {$ref: "#/components/responses/NoStore"}
+        "503": {$ref: "#/components/responses/Unavailable"}
   /v1/return:
     post:
       operationId: refund
@@ -605,6 +624,36 @@ components:
         banned: {type: boolean}
         dry_run: {type: boolean, description: The limit is not enforced.}
         would_deny: {type: boolean, description: Allowed only because of dry_run.}
+    Usage:
+      type: object
+      properties:
+        used: {type: integer, format: int64, description: Can exceed the quota.}
+        quota: {type: integer, format: int64, description: "0 if the key is blocked, 2^63-1 if it is unlimited."}
+        period_end: {type: string, format: date-time, description: Only for fixed and calendar windows.}
+        estimated: {type: boolean, description: "The key's owner or the store did not report used, so it is this node's count."}
+    PeekResult:
+      type: object
+      description: The usage is absent while the strict store fails.
+      allOf: [{$ref: "#/components/schemas/Decision"}, {$ref: "#/components/schemas/Usage"}]
+    UsageRequest:
+      type: object
+      required: [limit, keys]
+      additionalProperties: false
+      properties:
+        limit: {type: string, minLength: 1}
+        keys: {type: array, maxItems: 1000, items: {type: string}}
+    UsageResult:
+      type: object
+      required: [usage]
+      properties:
+        usage: {type: array, items: {$ref: "#/components/schemas/KeyUsage"}}
+    KeyUsage:
+      type: object
+      required: [key, used, quota]
+      allOf: [{$ref: "#/components/schemas/Usage"}]
+      properties:
+        key: {type: string}
+        rate: {type: string, description: "The key's own rate, if it has an override."}
     TakeResult:
       type: object
       allOf: [{$ref: "#/components/schemas/Decision"}]

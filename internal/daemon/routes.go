@@ -30,6 +30,7 @@ func (d *Daemon) routes() []route {
 		{"POST", "/v1/take", roleAPI, d.withLimitNotes(d.take)},
 		{"POST", "/v1/batch", roleAPI, d.withLimitNotes(d.batch)},
 		{"GET", "/v1/peek", roleAPI, d.peek},
+		{"POST", "/v1/usage", roleAPI, d.usage},
 		{"POST", "/v1/return", roleAPI, d.giveBack},
 		{"POST", "/v1/charge", roleAPI, d.charge},
 		{"POST", "/v1/hold", roleAPI, d.withLimitNotes(d.hold)},

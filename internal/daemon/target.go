@@ -78,12 +78,7 @@ func (d *Daemon) peekAt(t *rules.Target, n int64) api.Decision {
 // decision returns the response to a take of n events. A dry run neither denies nor delays.
 func (d *Daemon) decision(t *rules.Target, dec stint.Decision, n int64) api.Decision {
 	body := api.NewDecision(&dec)
-	l := t.Counting(d.node)
-	if own, ok := d.node.Override(t.Key, l); ok {
-		body.Rate = own.String()
-	} else if l.Name != t.Base.Name {
-		body.Rate = l.String()
-	}
+	body.Rate = d.ownRate(t)
 	if t.DryRun {
 		body.DryRun, body.WouldDeny = true, !dec.OK
 		body.OK, body.Banned, body.RetryAfter, body.Delay = true, false, 0, 0
@@ -92,4 +87,16 @@ func (d *Daemon) decision(t *rules.Target, dec stint.Decision, n int64) api.Deci
 		}
 	}
 	return body
+}
+
+// ownRate returns the rate of t's override, or "" if it has none.
+func (d *Daemon) ownRate(t *rules.Target) string {
+	l := t.Counting(d.node)
+	if own, ok := d.node.Override(t.Key, l); ok {
+		return own.String()
+	}
+	if l.Name != t.Base.Name {
+		return l.String()
+	}
+	return ""
 }

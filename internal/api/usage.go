@@ -1,0 +1,63 @@
+package api
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/stint-go/stint"
+)
+
+// MaxUsageKeys is the number of keys in one [UsageRequest].
+const MaxUsageKeys = 1000
+
+// A Usage is the JSON form of a [stint.Usage].
+type Usage struct {
+	Used      int64     `json:"used"`
+	Quota     int64     `json:"quota"`
+	PeriodEnd time.Time `json:"period_end,omitzero"`
+	Estimated bool      `json:"estimated,omitempty"`
+}
+
+// A PeekResponse is the response of GET /v1/peek. Usage is nil while the strict store fails.
+type PeekResponse struct {
+	Decision
+	*Usage
+}
+
+// A UsageRequest is the body of POST /v1/usage.
+type UsageRequest struct {
+	Limit string    `json:"limit"`
+	Keys  []*string `json:"keys"` // pointers, so that null is not read as the empty key
+}
+
+// Validate reports the first invalid field. The error starts with the field's name.
+func (r *UsageRequest) Validate() error {
+	if r.Keys == nil {
+		return errors.New("keys is missing: set it to an array of strings")
+	}
+	if len(r.Keys) > MaxUsageKeys {
+		return fmt.Errorf("keys has %d entries: send at most %d in one request", len(r.Keys), MaxUsageKeys)
+	}
+	for i, key := range r.Keys {
+		if key == nil {
+			return fmt.Errorf("keys[%d] is null: use a string", i)
+		}
+	}
+	return (&Target{r.Limit, new("")}).Validate()
+}
+
+// A UsageResponse has one entry for each key of a [UsageRequest], in the same order.
+type UsageResponse struct {
+	Usage []KeyUsage `json:"usage"`
+}
+
+// A KeyUsage is the usage of one key.
+type KeyUsage struct {
+	Key string `json:"key"`
+	Usage
+	Rate string `json:"rate,omitempty"` // the key's own rate, if it has an override
+}
+
+// Decode returns u as a [stint.Usage].
+func (u Usage) Decode() stint.Usage { return stint.Usage(u) }
