@@ -81,7 +81,7 @@ Exit codes:
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return fmt.Errorf("%w; see %s --help", err, c.CommandPath())
 	})
-	cmd.AddCommand(serveCommand(), ratelimitCommand(), takeCommand(), peekCommand(), returnCommand(), resetCommand(),
+	cmd.AddCommand(serveCommand(), ratelimitCommand(), takeCommand(), peekCommand(), usageCommand(), returnCommand(), resetCommand(),
 		holdCommand(), settleCommand(), releaseCommand(), renewCommand(), banCommand(), unbanCommand(), bansCommand(),
 		overrideCommand(), overridesCommand(), chargeCommand(), limitsCommand(), reloadCommand(), healthCommand(),
 		membersCommand(), topCommand(), loadCommand(), demoCommand(), keygenCommand(), checkConfigCommand(), explainCommand(),
