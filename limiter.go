@@ -107,6 +107,7 @@ func (l *Limiter) take(ctx context.Context, key string, n int64, d *Decision) er
 		l.denyInvalid(d)
 		return nil
 	}
+	l.node.markUsed()
 	s := l.state
 	def := s.table.Def() // loaded before the shard lock, so that the load does not wait for it
 	if def.Slots {

@@ -33,17 +33,18 @@ import (
 // Create one Node per process with [Open] and stop it with [Node.Close]. All methods are
 // safe for concurrent use.
 type Node struct {
-	cfg     Config
-	base    time.Time // the origin of node time, with a monotonic reading
-	table   *table.Table
-	local   local.Executor
-	limits  registry
-	sampler sample.Sampler
-	queues  waitq.Queues
-	saver   *persist.Saver          // nil without Config.StateFile
-	strict  *strictmode.Coordinator // nil without Config.Strict
-	store   *storeBackend           // likewise
-	cluster *cluster.Cluster        // nil if standalone
+	cfg      Config
+	base     time.Time    // the origin of node time, with a monotonic reading
+	activity atomic.Int32 // inUse, unused or idle; takes read it, so it is next to base
+	table    *table.Table
+	local    local.Executor
+	limits   registry
+	sampler  sample.Sampler
+	queues   waitq.Queues
+	saver    *persist.Saver          // nil without Config.StateFile
+	strict   *strictmode.Coordinator // nil without Config.Strict
+	store    *storeBackend           // likewise
+	cluster  *cluster.Cluster        // nil if standalone
 
 	owner     *ownermode.Coordinator
 	forwarder *forward.Forwarder
@@ -65,6 +66,7 @@ type Node struct {
 	mu           sync.Mutex // guards the fields below; acquired before any table or cluster lock
 	engine       *engine.Engine
 	wakeAt       int64         // when the sync loop's timer fires
+	usedAt       int64         // the first tick after the last use
 	lockedAt     int64         // by lockEngine
 	finalFlushed bool          // Close has flushed the last deltas
 	acked        chan struct{} // closed when peers have acknowledged them; nil before Close

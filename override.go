@@ -53,6 +53,7 @@ func (l *Limiter) SetOverride(ctx context.Context, key string, rate Limit, until
 		return fmt.Errorf("%w of %s: %w", ErrInvalidOverride, base.title(), err)
 	}
 	if !until.IsZero() && until.Before(time.Unix(0, end)) {
+		l.node.markUsed()
 		if end = until.UnixNano(); !until.After(time.Unix(0, l.node.table.Wall(l.node.now()))) {
 			return fmt.Errorf("%w of %s: its end, %s, has passed: use a later time, or none", ErrInvalidOverride, base.title(), until.Format(time.RFC3339))
 		}
@@ -106,6 +107,7 @@ func (l *Limiter) RemoveOverride(ctx context.Context, key string) error {
 // override if it has one. Use the result for display. Passing it to a [Node] method would
 // redefine the limit for all keys.
 func (l *Limiter) LimitFor(key string) Limit {
+	l.node.markUsed()
 	if own, ok := l.node.override(l.state, key); ok {
 		return own
 	}
@@ -119,6 +121,7 @@ func (n *Node) Override(key string, l Limit) (Limit, bool) {
 	if name == "" {
 		name = l.String()
 	}
+	n.markUsed()
 	return n.override(n.limits.named(name), key)
 }
 
@@ -146,6 +149,7 @@ func (l *Limiter) Overrides(cursor string, n int) (page []Override, next string,
 	if err != nil {
 		return nil, "", err
 	}
+	l.node.markUsed()
 	for o := range l.node.engine.Overrides(first, math.MaxUint64) {
 		if o.Limit != l.state.table.ID() {
 			continue

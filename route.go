@@ -40,6 +40,7 @@ func (l *Limiter) request(kind op.Kind, key string, n int64) op.Request {
 // do performs req and fills res. It switches over concrete types, because pointers that are passed
 // through an interface escape to the heap.
 func (l *Limiter) do(ctx context.Context, req *op.Request, res *op.Result) (err error) {
+	l.node.markUsed()
 	s := l.state
 	route := s.route()
 	switch {

@@ -180,6 +180,7 @@ func (n *Node) Members() []Member {
 
 // Stats returns the node's statistics. It delays a take no longer than another take would.
 func (n *Node) Stats() Stats {
+	n.markUsed()
 	t := n.table.Stats()
 	s := Stats{
 		Name: n.cfg.Name, Keys: t.Keys, MaxKeys: t.MaxKeys, TableBytes: n.table.Bytes(),

@@ -17,19 +17,29 @@ func (n *Node) syncLoop() {
 	defer close(n.stopped)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for {
+	mayIdle := n.cluster == nil && n.strict == nil && n.saver == nil
+	for last := n.now(); ; {
+		ticked := false
 		select {
 		case <-n.stop:
 			return
 		case <-n.wakeup:
 		case <-timer.C:
+			ticked = true
 		}
 		n.mu.Lock()
 		n.stepLocked()
-		wait := n.wakeAt - n.now()
+		now := n.now()
+		if mayIdle {
+			n.postponeIfIdleLocked(now, ticked)
+		}
+		timer.Reset(time.Duration(n.wakeAt - now))
 		n.unlock()
 		n.sampler.Rest(n.now())
-		timer.Reset(time.Duration(wait))
+		if mayIdle {
+			n.engine.SweepSkipped(now, now-last)
+		}
+		last = now
 	}
 }
 
@@ -111,6 +121,7 @@ func (n *Node) withEngine(f func(now int64)) {
 
 func (n *Node) lockEngine() (now int64) {
 	n.mu.Lock()
+	n.resumeLocked()
 	n.lockedAt = n.now()
 	return n.lockedAt
 }

@@ -36,6 +36,7 @@ func (n *Node) TakeAll(ctx context.Context, takes []Take, into []Decision) (ok b
 	if len(into) < len(takes) {
 		return false, fmt.Errorf("TakeAll: len(into) is %d, need at least len(takes) = %d", len(into), len(takes))
 	}
+	n.markUsed()
 	if ok, decided := n.takeAllFast(takes, into); decided {
 		return ok, nil
 	}

@@ -214,6 +214,9 @@ func (g *Ledger) EndOverride(o *Override) {
 // overridesPerSweep bounds the work of one call to ExpireOverrides.
 const overridesPerSweep = 16_384
 
+// OverridesDue returns the cluster time before which [Ledger.ExpireOverrides] has nothing to do.
+func (g *Ledger) OverridesDue() int64 { return g.overrides.due }
+
 // ExpireOverrides ends some of the overrides that have expired by the cluster time wall, and
 // forgets those that ended [Config.MaxMemory] before it. Call it regularly.
 func (g *Ledger) ExpireOverrides(wall int64) {

@@ -5,8 +5,8 @@
 // It starts no goroutines and reads no clock, so the same code runs in a Node and in the
 // simulator. Times are the caller's monotonic nanoseconds.
 //
-// Only [Engine.Poke], [Engine.Owners], [Engine.Override], [Engine.Overrides] and the underlying
-// table are safe for concurrent use.
+// Only [Engine.Poke], [Engine.Owners], [Engine.Override], [Engine.Overrides],
+// [Engine.SweepSkipped] and the underlying table are safe for concurrent use.
 package engine
 
 import (
