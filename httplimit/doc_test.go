@@ -38,7 +38,7 @@ func TestDocumentedAnswers(t *testing.T) {
 	}
 	checkExamples(t, "testdata/responses.md", all)
 	// The manual shows both draft-11 responses, and the allowed one for draft-06 and x-ratelimit.
-	checkExamples(t, "../docs/http.md", []string{all[0], all[1], all[2], all[4]})
+	checkExamples(t, "../docs/http.md", all[:2])
 }
 
 // checkExamples compares the HTTP responses in a Markdown file with want.

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// This checks the table of rolling upgrades in docs/quotas.md.
+// This checks the table of rolling upgrades in docs/upgrading.md.
 func TestQuotasWithReleasedNodes(t *testing.T) {
 	released, current := binaries(t, firstRelease)
 	const api, jobs = "--limit=api=10/8760h", "--limit=jobs=2 algorithm=concurrency"

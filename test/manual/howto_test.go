@@ -1,0 +1,183 @@
+// Package manual_test runs the examples of the manual and checks its links.
+package manual_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/testkit"
+	"github.com/stint-go/stint/xrate"
+)
+
+func read(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(name)
+	must(t, err)
+	return string(text)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// blocks returns the code blocks of a language in docs/how-to.md.
+func blocks(t *testing.T, language string) (code []string) {
+	t.Helper()
+	for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(read(t, "../../docs/how-to.md"), -1) {
+		code = append(code, m[1])
+	}
+	if len(code) == 0 {
+		t.Fatalf("no %s in docs/how-to.md", language)
+	}
+	return code
+}
+
+func withNode(t *testing.T, f func(node *stint.Node)) {
+	testkit.Bubble(t, func(t *testing.T) {
+		node, err := stint.Open(stint.Config{})
+		must(t, err)
+		defer node.Close(context.Background())
+		f(node)
+	})
+}
+
+func TestGoBlocksAreInThisFile(t *testing.T) {
+	words := func(s string) string { return strings.Join(strings.Fields(s), " ") }
+	source := words(strings.ReplaceAll(read(t, "howto_test.go"), "testkit.Bubble(", "synctest.Test("))
+	for _, code := range blocks(t, "go") {
+		if !strings.Contains(source, words(code)) {
+			t.Errorf("no test runs this block:\n%s", code)
+		}
+	}
+}
+
+func TestQuotaRenews(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		node, err := stint.Open(stint.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer node.Close(context.Background())
+		limit, _ := stint.ParseLimit("1000/month calendar=month")
+		quota := node.Limiter(limit) // pass it, or the node, to your service
+
+		quota.AllowN("acme", 1000)
+		if quota.Allow("acme").OK {
+			t.Error("allowed beyond the quota")
+		}
+		time.Sleep(31 * 24 * time.Hour)
+		if !quota.Allow("acme").OK {
+			t.Error("denied in February")
+		}
+	})
+}
+
+func TestHTTPRate(t *testing.T) {
+	withNode(t, func(node *stint.Node) {
+		limited, err := httplimit.New(node, httplimit.Options{
+			Rules:   []httplimit.Rule{{Limit: stint.PerMinute(100).WithAlgorithm(stint.SlidingWindow).WithName("ip")}},
+			Headers: httplimit.Headers{Dialects: []httplimit.Dialect{httplimit.XRateLimit}, Reset: httplimit.ResetUnix},
+		})
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		handler := limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		var w *httptest.ResponseRecorder
+		allowed, bucket := 0, 0
+		for range 600 {
+			w = httptest.NewRecorder()
+			if handler.ServeHTTP(w, httptest.NewRequest("GET", "/", nil)); w.Code == http.StatusOK {
+				allowed++
+			}
+			if node.Allow("k", stint.PerMinute(100)).OK {
+				bucket++
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		if allowed != 100 || bucket != 199 {
+			t.Errorf("in a minute, the window allowed %d and the bucket %d, want 100 and 199", allowed, bucket)
+		}
+		for _, name := range []string{"X-RateLimit-Limit", "X-RateLimit-Remaining", "X-RateLimit-Reset", "Retry-After"} {
+			if w.Header().Get(name) == "" {
+				t.Errorf("no %s in %v", name, w.Header())
+			}
+		}
+	})
+}
+
+func TestXRate(t *testing.T) {
+	withNode(t, func(node *stint.Node) {
+		limiter := xrate.NewLimiter(node, "partner", 10, 5) // was rate.NewLimiter(10, 5)
+		if !limiter.Allow() {
+			t.Error("the first event was denied")
+		}
+		ctx := context.Background()
+		partner := node.Limiter(xrate.Limit(10, 5).WithName("partner"))
+		ok := partner.AllowN("all", 2).OK                  // AllowN
+		tokens := partner.Peek("all").Remaining            // Tokens, rounded down
+		reservation, err := partner.Reserve(ctx, "all", 1) // ReserveN
+		if err != nil {
+			log.Fatal(err)
+		}
+		err = node.SetLimit(xrate.Limit(20, 10).WithName("partner")) // SetLimit and SetBurst
+		if !ok || tokens != 3 || reservation == nil || err != nil || partner.Limit().Burst != 10 {
+			t.Errorf("got %v, %d, %v, %v and %v", ok, tokens, reservation, err, partner.Limit())
+		}
+	})
+}
+
+func configFromKeyFile(keyFile string) stint.Config {
+	cfg := stint.Config{Label: "prod"} // add Bind and Join
+	for line := range strings.Lines(keyFile) {
+		var secret []byte
+		if _, err := fmt.Sscanf(line, "key %x", &secret); err == nil {
+			cfg.ClusterKeys = append(cfg.ClusterKeys, secret)
+		} else if _, err := fmt.Sscanf(line, "seed %x", &secret); err == nil {
+			cfg.HashSeed = secret
+		}
+	}
+	if cfg.ClusterKeys == nil || cfg.HashSeed == nil {
+		log.Fatal("stint.keys lacks a key or the seed")
+	}
+	return cfg
+}
+
+// The table of existing usage in docs/quotas.md.
+func TestExistingUsage(t *testing.T) {
+	withNode(t, func(node *stint.Node) {
+		override := func(l *stint.Limiter, key string, rate stint.Limit) {
+			if err := l.SetOverride(context.Background(), key, rate, time.Time{}); err != nil {
+				t.Error(err)
+			}
+		}
+		small, large := node.Limiter(stint.PerDay(10)), node.Limiter(stint.PerDay(100_000))
+		small.AllowN("up", 7)
+		override(small, "up", stint.PerDay(100))
+		large.AllowN("down", 80_000)
+		override(large, "down", stint.PerDay(100))
+		small.AllowN("free", 7)
+		override(small, "free", stint.Unlimited())
+		small.AllowN("free", 500)
+		if err := small.RemoveOverride(context.Background(), "free"); err != nil {
+			t.Error(err)
+		}
+		got := fmt.Sprint(small.Peek("up").Remaining, large.Peek("down").RetryAfter, small.Peek("free").Remaining)
+		if want := "93 14m24s 3"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
+}
