@@ -37,7 +37,7 @@ func TestDocumentedAnswers(t *testing.T) {
 		all = append(all, answers(t, d.o, d.accept, d.denialOnly)...)
 	}
 	checkExamples(t, "testdata/responses.md", all)
-	// The manual shows both draft-11 responses, and the allowed one for draft-06 and x-ratelimit.
+	// The manual shows the draft-11 responses.
 	checkExamples(t, "../docs/http.md", all[:2])
 }
 
