@@ -75,6 +75,9 @@ func (g *Ledger) admitBan(now int64, r *Record) bool {
 
 // archiveBan remembers r, which is not in the register, unless a newer version is archived.
 func (g *Ledger) archiveBan(now int64, r *Record) {
+	if r.onlyAutomatic() { // a flood of them would displace the operators' removals
+		return
+	}
 	a, key := &g.register.archive, r.Key()
 	if old := a.bans[key]; old != nil && !r.NewerThan(old) {
 		return
@@ -104,3 +107,27 @@ func (g *Ledger) withArchive(records []*Record) []*Record {
 	slices.SortFunc(records, func(a, b *Record) int { return a.Key().compare(b.Key()) })
 	return records
 }
+
+// Automatic reports whether r is a ban that a limit imposed, not an operator. Its N is 1, which
+// earlier releases keep and ignore.
+func (r *Record) Automatic() bool { return r.Kind == RecordBan && r.N == 1 }
+
+// PutAutomaticBan is like [Ledger.PutBan] for a ban that yields to operators. Its version is below
+// every cluster time, or just above the version that it replaces, so a ban or a removal that this
+// node has not received yet wins.
+//
+// Automatic bans have a bound of their own. This node fills only half of it, which leaves capacity
+// for concurrent writers, and for operators on earlier releases.
+func (g *Ledger) PutAutomaticBan(now, wall int64, r Record) (accepted bool) {
+	r.N = 1
+	g.expireRecords(now)
+	old, class := g.register.known[r.Key()], r.class()
+	full := g.register.counts[class] >= g.capacity(class)/2 && (old == nil || !old.Automatic())
+	return !full && g.PutBan(now, maxVersion+max(wall, 0)>>automaticShift, r)
+}
+
+// automaticShift scales a cluster time to less than maxVersion.
+const automaticShift = 16
+
+// onlyAutomatic reports whether r is an automatic ban that supersedes no operator's write.
+func (r *Record) onlyAutomatic() bool { return r.Automatic() && r.Version < 2*maxVersion }

@@ -30,7 +30,7 @@ type Record struct {
 	Writer  uint64 // incarnation that wrote this version; the higher one breaks ties
 
 	Open  bool   // false once the hold is settled or the ban is lifted
-	N     int64  // events held, or consumed once settled; never negative; 0 for a ban
+	N     int64  // events held, or consumed once settled; never negative; for a ban, see Automatic
 	Start int64  // time or window that a hold counts against, as in Entry
 	Per   int64  // as in Entry
 	Until int64  // when an open hold expires or a ban ends

@@ -34,11 +34,12 @@ func newRegister(ttl int64) register {
 
 // recordClass is a set of records with its own bound, so that none crowds out another.
 type recordClass struct {
-	kind    RecordKind
-	settled bool
+	kind      RecordKind
+	settled   bool
+	automatic bool
 }
 
-func (r *Record) class() recordClass { return recordClass{r.Kind, r.settled()} }
+func (r *Record) class() recordClass { return recordClass{r.Kind, r.settled(), r.Automatic()} }
 
 // capacity returns the bound of a class. Settled holds are retired early at half of theirs.
 func (g *Ledger) capacity(c recordClass) int {
@@ -356,7 +357,7 @@ func (g *Ledger) Records(kind RecordKind) []Record {
 // Bans is like [Ledger.Records] for the bans on the hashes [first, last], without those that ended
 // long ago.
 func (g *Ledger) Bans(first, last uint64) (bans []Record) {
-	if g.register.counts[recordClass{kind: RecordBan}] == 0 {
+	if len(g.register.known) == len(g.register.holds) {
 		return nil
 	}
 	for _, r := range g.register.sorted(func(r *Record) bool { return r.Kind == RecordBan && first <= r.Hash && r.Hash <= last }) {

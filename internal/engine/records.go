@@ -32,6 +32,40 @@ func (e *Engine) Ban(now int64, l *table.Limit, hash uint64, label string, until
 	return nil
 }
 
+// BanAutomatically is [Engine.Ban] for a key that has exceeded its limit. It leaves an active ban
+// as it is. Automatic bans have their own bounds, at which it returns [table.ErrTooManyBans].
+func (e *Engine) BanAutomatically(now int64, l *table.Limit, hash uint64, label string, until int64) error {
+	r := gossip.Record{Kind: gossip.RecordBan, Limit: l.ID(), Hash: hash, Open: true, Until: until, Label: label}
+	if _, ban := e.table.Used(l, hash, now); ban > 0 {
+		return nil
+	}
+	old, _ := e.ledger.Record(r.Key())
+	unapplied := old.Open && old.Until > now // it did not fit the table
+	if unapplied || !l.HasRoomForAutomaticBan() {
+		return table.ErrTooManyBans
+	}
+	if l.Def().Shared && !e.ledger.PutAutomaticBan(now, e.table.Wall(now), r) {
+		return table.ErrTooManyBans
+	}
+	if !l.Def().Shared {
+		r.N = 1
+		e.storeLocalBan(now, r)
+	}
+	e.processOutput(now)
+	return l.ApplyAutomaticBan(hash, now, until)
+}
+
+// applyBan enters the ban or removal r in the table.
+func applyBan(now int64, l *table.Limit, r *gossip.Record) error {
+	switch {
+	case !r.Open:
+		return l.ApplyBan(r.Hash, now, now)
+	case r.Automatic():
+		return l.ApplyAutomaticBan(r.Hash, now, r.Until)
+	}
+	return l.ApplyBan(r.Hash, now, r.Until)
+}
+
 // BanVersion returns the version of a key's replicated ban, or 0 if there is none.
 func (e *Engine) BanVersion(l *table.Limit, hash uint64) uint64 {
 	r, _ := e.ledger.Record(gossip.RecordKey{Kind: gossip.RecordBan, Limit: l.ID(), Hash: hash})
@@ -99,11 +133,7 @@ func (e *Engine) applyRecord(now int64, r gossip.Record) {
 	}
 	switch r.Kind {
 	case gossip.RecordBan:
-		until := r.Until
-		if !r.Open {
-			until = now
-		}
-		if err := l.ApplyBan(r.Hash, now, until); err != nil {
+		if err := applyBan(now, l, &r); err != nil {
 			e.warnOnce(r.Writer, "cannot apply a ban from a peer", err)
 		}
 	case gossip.RecordHold:

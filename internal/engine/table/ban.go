@@ -2,6 +2,7 @@ package table
 
 import (
 	"errors"
+	"sync/atomic"
 
 	"github.com/stint-go/stint/internal/saturate"
 )
@@ -17,6 +18,19 @@ var (
 type banID struct {
 	hash  uint64
 	limit uint32
+}
+
+// keyBan is the ban of one key.
+type keyBan struct {
+	until     int64
+	automatic bool
+}
+
+func (t *Table) banCount(automatic bool) *atomic.Int64 {
+	if automatic {
+		return &t.automaticBans
+	}
+	return &t.manualBans
 }
 
 // Ban denies every take of a key until the given time. If until is not after now, it lifts
@@ -36,6 +50,22 @@ func (t *Table) Ban(l *Limit, hash uint64, now, until int64) error {
 // ApplyBan is [Table.Ban] for a ban from a peer or a state file. A paused limit keeps it for when it
 // resumes.
 func (l *Limit) ApplyBan(hash uint64, now, until int64) error {
+	return l.applyBan(hash, now, until, false)
+}
+
+// ApplyAutomaticBan is [Limit.ApplyBan] for a ban that a limit imposed. Such bans have a bound of
+// their own, so that they cannot crowd out the others.
+func (l *Limit) ApplyAutomaticBan(hash uint64, now, until int64) error {
+	return l.applyBan(hash, now, until, true)
+}
+
+// HasRoomForAutomaticBan reports whether automatic bans use less than half of their bound. The
+// other half is for bans that peers make at the same time.
+func (l *Limit) HasRoomForAutomaticBan() bool {
+	return l.table.automaticBans.Load() < max(l.table.maxKeys/8, 1)
+}
+
+func (l *Limit) applyBan(hash uint64, now, until int64, automatic bool) error {
 	t, s := l.table, l.table.shard(hash)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -43,21 +73,26 @@ func (l *Limit) ApplyBan(hash uint64, now, until int64) error {
 		t.unbanLocked(s, banID{hash, l.index})
 		return nil
 	}
-	return t.banLocked(s, banID{hash, l.index}, until)
+	return t.banLocked(s, banID{hash, l.index}, until, automatic)
 }
 
-func (t *Table) banLocked(s *shard, id banID, until int64) error {
+func (t *Table) banLocked(s *shard, id banID, until int64, automatic bool) error {
 	a := s.ensureSide()
-	if _, known := a.bans[id]; !known {
-		if t.bans.Add(1) > max(t.maxKeys/4, 1) {
-			t.bans.Add(-1)
+	if old, known := a.bans[id]; !known || old.automatic != automatic {
+		if count := t.banCount(automatic); count.Add(1) > max(t.maxKeys/4, 1) {
+			count.Add(-1)
 			return ErrTooManyBans
+		}
+		if known {
+			t.banCount(old.automatic).Add(-1)
+		} else {
+			t.bans.Add(1)
 		}
 	}
 	if a.bans == nil {
-		a.bans = make(map[banID]int64)
+		a.bans = make(map[banID]keyBan)
 	}
-	a.bans[id] = until
+	a.bans[id] = keyBan{until, automatic}
 	if i := s.find(id.hash, id.limit); i >= 0 {
 		s.entries[i].flags |= banned
 	}
@@ -68,9 +103,11 @@ func (t *Table) unbanLocked(s *shard, id banID) {
 	if s.side == nil {
 		return
 	}
-	if _, known := s.side.bans[id]; !known {
+	old, known := s.side.bans[id]
+	if !known {
 		return
 	}
+	t.banCount(old.automatic).Add(-1)
 	delete(s.side.bans, id)
 	t.bans.Add(-1)
 	if i := s.find(id.hash, id.limit); i >= 0 {
@@ -91,7 +128,7 @@ func (t *Table) findBan(l *Limit, hash uint64, now int64) bool {
 	}
 	s.mu.Mutex.Lock() // nothing changes, so the deny cache stays valid
 	defer s.mu.Unlock()
-	return s.side != nil && s.side.bans[banID{hash, l.index}] > now
+	return s.side != nil && s.side.bans[banID{hash, l.index}].until > now
 }
 
 // banLeft returns the nanoseconds left on a key's ban, or 0 if it is not banned. It
@@ -101,15 +138,15 @@ func (t *Table) banLeft(s *shard, l *Limit, hash uint64, now int64) int64 {
 		return 0
 	}
 	id := banID{hash, l.index}
-	until, known := s.side.bans[id]
+	b, known := s.side.bans[id]
 	switch {
 	case !known:
 		return 0
-	case until <= now:
+	case b.until <= now:
 		t.unbanLocked(s, id)
 		return 0
 	}
-	return saturate.Sub(until, now)
+	return saturate.Sub(b.until, now)
 }
 
 // constantLocked returns the decision of a definition without per-key state. A ban outranks an
@@ -139,8 +176,8 @@ func (t *Table) sweepBansLocked(s *shard, now int64) {
 		return
 	}
 	seen := 0
-	for id, until := range s.side.bans {
-		if until <= now {
+	for id, b := range s.side.bans {
+		if b.until <= now {
 			t.unbanLocked(s, id)
 		}
 		if seen++; seen == bansPerSweep {

@@ -4,8 +4,8 @@ import "github.com/stint-go/stint/window"
 
 // sideData is the shard state that is stored outside the entries.
 type sideData struct {
-	bans      map[banID]int64 // expiry, on the monotonic clock
-	spilled   []row           // unsent deltas that their entries can no longer hold
+	bans      map[banID]keyBan // expiry, on the monotonic clock
+	spilled   []row            // unsent deltas that their entries can no longer hold
 	logs      slab
 	watches   map[banID]*watch
 	overrides overrideSet

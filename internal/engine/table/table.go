@@ -79,6 +79,8 @@ type Table struct {
 	registry
 	resets recentResets
 	pool   versionPool
+
+	manualBans, automaticBans atomic.Int64 // the parts of bans
 }
 
 // New returns an empty table.
@@ -274,7 +276,7 @@ func (t *Table) Bytes() int64 {
 
 func (a *sideData) bytes() int {
 	const header = int(unsafe.Sizeof(window.Log{}))
-	bytes := int(unsafe.Sizeof(*a)) + len(a.bans)*int(unsafe.Sizeof(banID{})+8) + cap(a.spilled)*int(unsafe.Sizeof(row{}))
+	bytes := int(unsafe.Sizeof(*a)) + len(a.bans)*int(unsafe.Sizeof(banID{})+unsafe.Sizeof(keyBan{})) + cap(a.spilled)*int(unsafe.Sizeof(row{}))
 	for _, log := range a.logs.logs {
 		bytes += header + cap(log)*int(unsafe.Sizeof(window.Event{}))
 	}
