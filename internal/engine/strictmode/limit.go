@@ -79,17 +79,33 @@ func (l *Limit) ban(ctx context.Context, req *op.Request, res *op.Result) error 
 	if err := l.c.x.Do(req, res); err != nil {
 		return err
 	}
+	if err := l.banInBackend(ctx, req); req.TTL == 0 {
+		return err
+	}
+	return nil
+}
+
+// BanUnlessBanned bans req's key in the backend alone, and reports whether it did. It asks first,
+// because a new ban replaces a longer one.
+func (l *Limit) BanUnlessBanned(ctx context.Context, req *op.Request) (banned bool, err error) {
+	now, peek := l.c.x.Now(), req.Peek(1)
+	p := l.policyFor(req.Hash, now)
+	var res op.Result
+	if err := l.decideInBackend(ctx, now, &p, &peek, &res); err != nil || res.Banned {
+		return false, err
+	}
+	err = l.banInBackend(ctx, req)
+	return err == nil, err
+}
+
+func (l *Limit) banInBackend(ctx context.Context, req *op.Request) error {
 	l.returnLeases(ctx, req.Hash, true)
 	defer l.forgetDenial(req.Hash)
 	l.restoreAfterChange(ctx, req.Key, req.Hash)
 	spec := l.specFor(l.policy.Load(), req.Hash)
-	err := l.c.call(ctx, func(ctx context.Context) error {
+	return l.c.call(ctx, func(ctx context.Context) error {
 		return l.c.cfg.Backend.Ban(ctx, spec, req.Key, time.Duration(req.TTL))
 	})
-	if req.TTL > 0 {
-		return nil
-	}
-	return err
 }
 
 // usage returns a key's usage as this node knows it, and whether the key is banned.
