@@ -7,6 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stint-go/stint/internal/autoban"
+	"github.com/stint-go/stint/internal/engine/fallback"
+	"github.com/stint-go/stint/internal/engine/local"
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/table"
 )
@@ -14,6 +17,7 @@ import (
 // ErrTooManyBans is returned when the number of bans would exceed a quarter of
 // [Config.MaxKeys]. Expired bans count for up to half a minute more. Shared limits also allow
 // at most 100,000 bans, including those that ended within 2 × [Config.PartitionMemory].
+// Bans made by [Limit.Ban] do not count.
 var ErrTooManyBans = table.ErrTooManyBans
 
 // A Ban describes a key for which a limit denies all requests.
@@ -24,7 +28,7 @@ type Ban struct {
 }
 
 // Ban denies all requests for key under this limit for d, on every node. It replaces any
-// existing ban, even a longer one. Stint never bans a key automatically.
+// existing ban, even a longer one. To ban the keys that exceed a limit, set [Limit.Ban].
 //
 // It returns [ErrTooManyBans], or an error if d is not positive or exceeds ten years, or if
 // the limit is unlimited or blocked. If a strict store fails, the nodes still enforce the ban.
@@ -46,6 +50,58 @@ func (l *Limiter) ban(ctx context.Context, key string, d time.Duration) error {
 	req := l.request(op.Ban, key, 0)
 	req.TTL = int64(d)
 	return l.do(ctx, &req, new(op.Result))
+}
+
+// banIfExceeded applies [Limit.Ban] after the denial d, and makes d report the ban.
+//
+//go:noinline
+func (l *Limiter) banIfExceeded(ctx context.Context, key string, d *Decision) {
+	length := l.state.current.Load().Ban
+	if length == 0 || d.Banned {
+		return
+	}
+	req := l.request(op.Ban, key, 0)
+	req.TTL = int64(length)
+	if l.exceeded(req.Hash, d) && !autoban.Exempted(ctx, d.Remaining) && l.banAutomatically(ctx, &req) {
+		d.Banned, d.Remaining = true, 0
+		d.RetryAfter, d.ResetAfter = max(d.RetryAfter, length), max(d.ResetAfter, length)
+	}
+}
+
+// exceeded reports whether the key's own usage or request caused the denial d.
+func (l *Limiter) exceeded(hash uint64, d *Decision) bool {
+	s, now := l.state, l.node.now()
+	def := s.table.DefFor(hash, now)
+	switch {
+	case def.Kind == table.Blocked:
+		return false
+	case d.RetryAfter == Never:
+		return true
+	case d.Source == SourceFallback:
+		return s.fallback.Policy() != fallback.Closed
+	}
+	return def.Slots || !l.overflowed(hash, now)
+}
+
+// banAutomatically performs req unless its key is banned already, and reports whether the key is
+// banned afterwards.
+func (l *Limiter) banAutomatically(ctx context.Context, req *op.Request) bool {
+	n, s := l.node, l.state
+	stored, needsCopy := l.banInStore(context.WithoutCancel(ctx), req) // disconnecting must not avoid the ban
+	if !needsCopy || n.now() < s.bansFullUntil.Load() {
+		return stored
+	}
+	label := local.Label(s.shown(req.Key))
+	var err error
+	n.withEngine(func(now int64) { err = n.engine.BanAutomatically(now, req.Limit, req.Hash, label, now+req.TTL) })
+	if err == nil {
+		return true
+	}
+	now := n.now()
+	if last := s.bansFullUntil.Swap(now + int64(time.Second)); last == 0 || now-last > int64(time.Minute) {
+		n.cfg.Logger.Warn("too many automatic bans: denying further keys without banning them", "limit", s.name)
+	}
+	return stored
 }
 
 // Bans returns the active bans, sorted by limit and key.

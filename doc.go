@@ -94,7 +94,8 @@
 //   - [Limiter.Hold] makes a take whose cost is known only later.
 //   - [Limiter.Charge] records past usage, even beyond the limit.
 //   - [Limiter.Return] and [Limiter.Reset] refund events.
-//   - [Limiter.Ban] denies all of a key's takes for a given time.
+//   - [Limiter.Ban] denies all of a key's takes for a given time, as [Limit.Ban] does
+//     when a key exceeds the limit.
 //
 // Charges, refunds, holds and bans are replicated, as takes are.
 //

@@ -247,7 +247,7 @@ func ExampleParseLimit_errors() {
 	fmt.Println(err)
 	// Output:
 	// limit "5/M burts=3": period "M" is ambiguous: write 1m for minutes or 30d for 30-day months
-	// limit "5/M burts=3": unknown option "burts": use one of burst, algorithm, calendar, zone, anchor, mode, on_failure, near, name
+	// limit "5/M burts=3": unknown option "burts": use one of burst, algorithm, calendar, zone, anchor, mode, on_failure, near, ban, name
 }
 
 func ExamplePerSecond() {

@@ -11,6 +11,7 @@ import (
 	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/strictmode"
+	"github.com/stint-go/stint/internal/engine/waitq"
 )
 
 // Errors returned for holds.
@@ -26,8 +27,9 @@ var (
 // expires. If OK is false, the hold was denied and consumed nothing.
 type Hold struct {
 	Decision
-	id   HoldID
-	node Settler
+	id    HoldID
+	node  Settler
+	queue waitq.Key // of the callers that wait for its slots; zero if it has none
 }
 
 // A Settler ends holds by ID. [*Node] and the client of a daemon implement it.
@@ -59,6 +61,11 @@ func (id HoldID) internal() op.HoldID { return op.HoldID{Maker: id.maker, Number
 // Hold returns the errors of [Limiter.Take], [ErrTooManyHolds], or an error if ttl is not
 // positive or exceeds ten years.
 func (l *Limiter) Hold(ctx context.Context, key string, n int64, ttl time.Duration) (*Hold, error) {
+	return l.hold(ctx, key, n, ttl, false)
+}
+
+// hold implements Hold. The denial of a waiting caller is not counted and bans no key.
+func (l *Limiter) hold(ctx context.Context, key string, n int64, ttl time.Duration, waiting bool) (*Hold, error) {
 	if err := l.checkHold(n); err != nil {
 		return nil, err
 	}
@@ -66,8 +73,11 @@ func (l *Limiter) Hold(ctx context.Context, key string, n int64, ttl time.Durati
 		return nil, err
 	}
 	req := l.request(op.Hold, key, n)
-	req.TTL = int64(ttl)
+	req.TTL, req.Waiting = int64(ttl), waiting
 	h := &Hold{node: l.node}
+	if req.Limit.Def().Slots {
+		h.queue = waitq.Key{Limit: req.Limit.ID(), Hash: req.Hash}
+	}
 	var res op.Result
 	if err := l.decide(ctx, &req, &res, &h.Decision); err != nil {
 		return nil, err
@@ -112,11 +122,14 @@ func (h *Hold) ID() HoldID { return h.id }
 // An expired hold can still be settled for 2 × [Config.PartitionMemory]. A partitioned node counts
 // the cost when it returns, as it does a take.
 func (h *Hold) Settle(ctx context.Context, actual int64) error {
+	if n, ok := h.node.(*Node); ok && h.queue != (waitq.Key{}) {
+		defer n.queues.Wake(h.queue) // the owner's record of the hold may not have arrived yet
+	}
 	return h.node.Settle(ctx, h.id, actual)
 }
 
 // Release ends the hold and refunds all of it.
-func (h *Hold) Release(ctx context.Context) error { return h.node.Settle(ctx, h.id, 0) }
+func (h *Hold) Release(ctx context.Context) error { return h.Settle(ctx, 0) }
 
 // Settle is [Hold.Settle] for a hold created on any node, or on this one in [Local] mode. The
 // cost counts once, even if concurrent calls on several nodes all succeed.
@@ -129,7 +142,9 @@ func (n *Node) Settle(ctx context.Context, id HoldID, actual int64) error {
 		return fmt.Errorf("cannot settle a hold with %d events: use 0 or more", actual)
 	}
 	done, err := n.settleAtOwner(ctx, id.internal(), actual)
-	if !done {
+	if done {
+		n.wakeWaiterFor(id)
+	} else {
 		err = n.settleHere(ctx, id, actual)
 	}
 	if err == nil {
@@ -142,6 +157,7 @@ func (n *Node) Settle(ctx context.Context, id HoldID, actual int64) error {
 func (n *Node) settleHere(ctx context.Context, id HoldID, actual int64) error {
 	since := n.now()
 	held, arrival, err := n.settleInMemory(id, actual, since)
+	defer n.queues.Wake(waitq.Key{Limit: held.Limit, Hash: held.Hash}) // once the store has freed the slots too
 	if n.strict == nil {
 		if arrival == engine.NotExpected {
 			return err

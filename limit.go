@@ -63,6 +63,10 @@ type Limit struct {
 	// Nodes in a cluster decide as in [Shared] mode, which permits some overshoot; see
 	// docs/strict.md. Zero sends every take to the store. Near requires [Strict] mode.
 	Near float64
+	// Ban is how long a key is banned, on every node, once a take, reservation or hold of it is
+	// denied for exceeding the limit. Peeks, charges, waiters, dry runs and [FailClosed] never ban.
+	// Denials during a ban do not extend it. Zero means no ban, and the maximum is ten years.
+	Ban time.Duration
 }
 
 // PerSecond returns a limit of n events per second, with a burst of n.
@@ -114,6 +118,9 @@ func (l Limit) WithOnFailure(f Failure) Limit { l.OnFailure = f; return l }
 
 // WithNear returns a copy of l with the given Near.
 func (l Limit) WithNear(fraction float64) Limit { l.Near = fraction; return l }
+
+// WithBan returns a copy of l with the given Ban.
+func (l Limit) WithBan(d time.Duration) Limit { l.Ban = d; return l }
 
 // withDefaults fills in the defaults of a valid limit, so that equivalent limits
 // compare equal. It clears fields that have no effect on an unlimited or blocked
@@ -190,7 +197,19 @@ func (l Limit) String() string {
 	if l.Near != 0 {
 		fmt.Fprintf(&b, " near=%s", nearText(l.Near))
 	}
+	if l.Ban != 0 {
+		fmt.Fprintf(&b, " ban=%s", durationText(l.Ban))
+	}
 	return b.String()
+}
+
+// durationText is periodText with a number before every unit.
+func durationText(d time.Duration) string {
+	text := periodText(d)
+	if unicode.IsLetter(rune(text[0])) {
+		return "1" + text
+	}
+	return text
 }
 
 func (l Limit) periodText() string {
@@ -289,6 +308,9 @@ func (l Limit) check() validate.Errors {
 		errs.Add("Mode is %d: use one of %s", l.Mode, strings.Join(modeWords, ", "))
 	}
 	l.checkStrict(&errs)
+	if l.Ban < 0 || l.Ban > maxHold {
+		errs.Add("Ban is %v: use a positive duration of at most ten years, or 0 for no ban", l.Ban)
+	}
 	return errs
 }
 

@@ -127,6 +127,9 @@ func (l *Limiter) take(ctx context.Context, key string, n int64, d *Decision) er
 	d.fill(s, def, r)
 	if !r.OK {
 		d.Banned = l.node.table.Banned(s.table, hash, now)
+		if s.current.Load().Ban > 0 && n > 0 {
+			l.banIfExceeded(ctx, key, d)
+		}
 	} else if def.Queue {
 		d.Delay = time.Duration(local.QueueDelay(s.table, hash, n, r))
 	}
@@ -151,6 +154,9 @@ func (l *Limiter) takeOwner(ctx context.Context, key string, n int64, d *Decisio
 	d.Source = SourceOwner
 	if !r.OK {
 		d.Banned = l.node.table.Banned(s.table, hash, now)
+		if s.current.Load().Ban > 0 && n > 0 {
+			l.banIfExceeded(ctx, key, d)
+		}
 	} else if def.Queue {
 		d.Delay = time.Duration(local.QueueDelay(s.table, hash, n, r))
 	}
@@ -194,8 +200,11 @@ func (l *Limiter) decide(ctx context.Context, req *op.Request, res *op.Result, d
 	d.set(l.state, res)
 	if res.OK {
 		l.sample(req.Hash, req.Key, res.At, req.Consumes(), d)
-	} else {
-		l.sample(req.Hash, req.Key, res.At, req.Denies(), d)
+		return nil
+	}
+	l.sample(req.Hash, req.Key, res.At, req.Denies(), d)
+	if req.Denies() > 0 {
+		l.banIfExceeded(ctx, req.Key, d)
 	}
 	return nil
 }

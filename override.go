@@ -193,7 +193,10 @@ func (l *Limit) overridden(rate Limit) (Limit, error) {
 	if cmp.Or(rate.Mode, l.Mode) != l.Mode || cmp.Or(rate.OnFailure, l.OnFailure) != l.OnFailure || cmp.Or(rate.Near, l.Near) != l.Near {
 		return rate, errOverrideMode
 	}
-	rate.Name, rate.Mode, rate.OnFailure, rate.Near = "", 0, 0, 0
+	if cmp.Or(rate.Ban, l.Ban) != l.Ban {
+		return rate, errOverrideBan
+	}
+	rate.Name, rate.Mode, rate.OnFailure, rate.Near, rate.Ban = "", 0, 0, 0, 0
 	if rate.Events == 0 || rate.Algorithm == Unmetered || l.Events == 0 && rate.Algorithm != Concurrency {
 		return rate, nil
 	}
@@ -228,6 +231,8 @@ func calendarOf(per time.Duration) Calendar {
 
 var errOverrideThirtyDays = errors.New("the limit follows the calendar, which has no 30-day period: write the rate per month, with calendar=month")
 
+var errOverrideBan = errors.New("ban belongs to the limit: remove it from the rate")
+
 var errOverrideMode = errors.New("mode, on_failure and near belong to the limit: remove them from the rate")
 
 // overrideRate is the parsed rate of an override, with its defaults applied.
@@ -250,7 +255,7 @@ func (r *overrideRate) Def() table.Def { return definition(Limit(*r)) }
 func (r *overrideRate) under(base *Limit) Limit {
 	l := Limit(*r).WithName(base.Name)
 	if l.Events > 0 {
-		l.Mode, l.OnFailure, l.Near = base.Mode, base.OnFailure, base.Near
+		l.Mode, l.OnFailure, l.Near, l.Ban = base.Mode, base.OnFailure, base.Near, base.Ban
 	}
 	return l
 }

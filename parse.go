@@ -27,7 +27,7 @@ const (
 // wordMonth is the only period without a fixed length.
 const wordMonth = "month"
 
-const options = "burst, algorithm, calendar, zone, anchor, mode, on_failure, near, name"
+const options = "burst, algorithm, calendar, zone, anchor, mode, on_failure, near, ban, name"
 
 var optionNames = strings.Split(options, ", ")
 
@@ -54,6 +54,7 @@ var optionNames = strings.Split(options, ", ")
 //	mode=M           shared (default), local, strict or owner
 //	on_failure=F     peers (default), local, open or closed; needs mode strict or owner
 //	near=X           between 0 and 1, such as 0.8; needs mode=strict
+//	ban=DURATION     bans a key that exceeds the limit; default: none
 //	name=NAME        default: none
 //
 // A calendar implies fixed-window; any other algorithm is then an error. Examples:
@@ -298,6 +299,10 @@ func (l *Limit) parseOption(word string, seen map[string]bool, errs *validate.Er
 		l.OnFailure, err = ParseFailure(value)
 	case "near":
 		l.parseNear(value, errs)
+	case "ban":
+		if l.Ban, err = parseDuration(name, value); err == nil && l.Ban <= 0 {
+			err = fmt.Errorf("ban %s is not positive: use a duration such as 10m, or omit the option", quote(value))
+		}
 	case "name":
 		if l.Name = value; value == "" {
 			errs.Add("name is empty: set a value, or omit the option")

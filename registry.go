@@ -45,6 +45,8 @@ type limitState struct {
 
 	misused atomic.Bool // see denyWithoutHold
 
+	bansFullUntil atomic.Int64 // until then, denials do not lock the engine to try an automatic ban
+
 	left [len(leftBounds)]atomic.Int64 // see LimitStats.Left
 
 	hidden atomic.Bool // see Limiter.HideKeys
@@ -201,8 +203,10 @@ func (r *registry) describe(handle *table.Limit) (name, text string, ok bool) {
 }
 
 // replicatedText returns the text of l for peers and state files. An Owner limit is described as
-// Shared, which counts in the same way and which every version can parse.
+// Shared, which counts in the same way and which every version can parse. Ban is left out,
+// because only the node that denies a request needs it.
 func (l Limit) replicatedText() string {
+	l.Ban = 0
 	if l.Mode == Owner {
 		l.Mode, l.OnFailure = Shared, FailPeers
 	}

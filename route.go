@@ -145,6 +145,31 @@ func (l *Limiter) takesTurns() bool {
 	return l.state.route() == op.Memory && l.state.table.Def().Shared && l.node.table.Nodes() > 1
 }
 
+// peeksBeforeHold reports whether a waiter must peek at slots first, because a remote owner would
+// count each of its attempts as a denial.
+func (l *Limiter) peeksBeforeHold() bool { return l.state.route() == op.Owner }
+
+// overflowed reports whether this node's table has denied a key that has no usage of its own. Such a
+// key did not fit the table, and shares its count with others.
+func (l *Limiter) overflowed(hash uint64, now int64) bool {
+	if l.state.route() != op.Memory {
+		return false
+	}
+	used, _ := l.node.table.Used(l.state.table, hash, now)
+	return used == 0
+}
+
+// banInStore performs an automatic ban in the limit's store, if it has one. It reports whether the key
+// is banned there, and whether this node must record the ban too. A standalone node keeps no copy,
+// which no other node could lift.
+func (l *Limiter) banInStore(ctx context.Context, req *op.Request) (stored, needsCopy bool) {
+	if l.state.route() != op.Store {
+		return false, true
+	}
+	made, err := l.state.strict.BanUnlessBanned(ctx, req)
+	return err == nil, err != nil || made && l.node.cfg.Bind != ""
+}
+
 // lendsToWaiters reports whether the count that denied a waiter's request can lend it events. An owner
 // decides that by itself.
 func (l *Limiter) lendsToWaiters(req *op.Request, denial *op.Result) bool {

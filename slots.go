@@ -8,11 +8,58 @@ import (
 
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/waitq"
 	"github.com/stint-go/stint/internal/saturate"
 )
 
 // ErrNotRenewable is returned by [Node.Renew] for a hold of a rate limit.
 var ErrNotRenewable = engine.ErrNotRenewable
+
+// WaitHold is [Limiter.Hold], but waits while the slots of a [Concurrency] limit are occupied.
+// Waiters for one key on one node are served in order; Hold does not queue behind them. A release
+// on this node wakes the first waiter at once. It notices other releases within 150 ms of their
+// reaching this node, the key's owner or the store.
+//
+// Check OK, as after Hold: WaitHold returns a denial if the key is banned, if n exceeds its slots,
+// or if a limit of another algorithm denies. It returns the errors of Hold, [ErrQueueFull] or the
+// context's error, and then holds nothing. ttl starts when the wait ends.
+func (l *Limiter) WaitHold(ctx context.Context, key string, n int64, ttl time.Duration) (h *Hold, err error) {
+	if l.err != nil || n <= 0 || checkTTL(ttl) != nil {
+		return l.Hold(ctx, key, n, ttl)
+	}
+	handle := l.state.table
+	peek := l.request(op.Peek, key, n)
+	detached := context.WithoutCancel(ctx) // a wait shorter than a round trip must still find a free slot
+	occupied := func(d *Decision) bool { return handle.Def().Slots && !d.OK && !d.Banned && d.RetryAfter != Never }
+	err = l.node.queues.AwaitSlots(ctx, waitq.Key{Limit: handle.ID(), Hash: peek.Hash}, func() (done bool, err error) {
+		if l.peeksBeforeHold() {
+			var d Decision
+			if err := l.decide(detached, &peek, new(op.Result), &d); err != nil || occupied(&d) {
+				return false, err
+			}
+		}
+		h, err = l.hold(detached, key, n, ttl, true)
+		return err == nil && !occupied(&h.Decision), err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return h, nil
+}
+
+// WaitHold waits for slots of key under l. See [Limiter.WaitHold].
+func (n *Node) WaitHold(ctx context.Context, key string, l Limit, slots int64, ttl time.Duration) (*Hold, error) {
+	return n.limits.limiter(l).WaitHold(ctx, key, slots, ttl)
+}
+
+// wakeWaiterFor wakes the first caller that waits for the slots of a hold that this node knows.
+func (n *Node) wakeWaiterFor(id HoldID) {
+	n.mu.Lock()
+	key := waitq.Key{Limit: n.engine.HeldBy(id.maker, id.number), Hash: n.engine.HeldKey(id.maker, id.number)}
+	n.mu.Unlock()
+	n.queues.Wake(key)
+}
 
 // resetSlots releases the holds on key that this node knows.
 func (l *Limiter) resetSlots(ctx context.Context, key string) (released int64, err error) {

@@ -38,6 +38,11 @@ func (n *Node) TakeAll(ctx context.Context, takes []Take, into []Decision) (ok b
 	}
 	n.markUsed()
 	if ok, decided := n.takeAllFast(takes, into); decided {
+		for i := 0; !ok && i < len(takes); i++ {
+			if !into[i].OK {
+				takes[i].Limiter.banIfExceeded(ctx, takes[i].Key, &into[i])
+			}
+		}
 		return ok, nil
 	}
 	return n.takeAllGeneral(ctx, takes, into)
@@ -117,12 +122,26 @@ func (n *Node) takeAllGeneral(ctx context.Context, takes []Take, into []Decision
 			d.Remaining = saturate.Add(d.Remaining, item.Req.N)
 		case err == nil && (ok || !d.OK): // otherwise this take was neither consumed nor denied
 			l.sample(item.Req.Hash, item.Req.Key, item.Res.At, item.Req.N, d)
+			if !d.OK && l.Limit().Ban > 0 && l.confirmDenial(ctx, item) {
+				l.banIfExceeded(ctx, item.Req.Key, d)
+			}
 		}
 	}
 	if err != nil {
 		clear(into[:len(takes)])
 	}
 	return ok, err
+}
+
+// confirmDenial reports whether a denied item does not fit. A strict item has only this node's view
+// if another item was denied before the store was asked.
+func (l *Limiter) confirmDenial(ctx context.Context, item *op.Item) bool {
+	if item.Route != op.Store || item.Res.Source != op.SourceShared || item.Res.Banned {
+		return true
+	}
+	peek := item.Req.Peek(item.Total)
+	var res op.Result
+	return l.do(context.WithoutCancel(ctx), &peek, &res) == nil && !res.OK
 }
 
 // peekItems decides the items from memory and reports whether they may fit, so that most denials need

@@ -16,8 +16,9 @@ import (
 var (
 	// ErrNever is returned by [Limiter.Wait] for more events than the limit can allow at once.
 	ErrNever = errors.New("request exceeds the limit's capacity: request fewer events or raise the limit")
-	// ErrQueueFull is returned by [Limiter.Wait] if the key has 1,000 waiters on this node.
-	ErrQueueFull = errors.New("too many waiters for this key: try again later")
+	// ErrQueueFull is returned by [Limiter.Wait] and [Limiter.WaitHold] if the key has 1,000
+	// waiters on this node.
+	ErrQueueFull = waitq.ErrFull
 )
 
 // A WaitError reports that a wait would outlast the context's deadline. It wraps

@@ -68,7 +68,7 @@ func (p *parser) limitMapping(e entry) {
 // inText returns a hint for a field that belongs in the limit string.
 func inText(word string) string {
 	words := []string{
-		"rate", "events", "per", "period", "burst", "algorithm", "calendar", "zone", "mode", "on_failure", "near", "name",
+		"rate", "events", "per", "period", "burst", "algorithm", "calendar", "zone", "mode", "on_failure", "near", "ban", "name",
 	}
 	if slices.Contains(words, word) {
 		return "put it in the limit string, as in limit: 100/min burst=20 mode=local"

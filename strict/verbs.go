@@ -148,7 +148,7 @@ func (s *Store) point(ctx context.Context, g *group) error {
 		}
 		l := a.plan.limit
 		ms := strconv.FormatInt((micros(a.ttl+grace)+999)/1000, 10)
-		args := []string{"set", l.String() + "\n" + l.Name + "\n" + a.key, ms}
+		args := []string{"set", l.WithBan(0).String() + "\n" + l.Name + "\n" + a.key, ms}
 		if _, err := s.run(ctx, s.scripts.index, []string{s.holdKey(a.hold.String())}, args); err != nil {
 			return err
 		}

@@ -24,7 +24,7 @@ var stint = architecture{
 		"cluster": 1, "internal/engine/table": 1, "internal/engine/persist/statefile": 1, "internal/engine/sample": 1,
 		"internal/quantity": 1, "internal/engine/ownership": 1, "docs/picture": 1, "internal/testkit": 1,
 		"internal/security": 1, "internal/daemon/socket": 1, "internal/testkit/tlstest": 1,
-		"internal/engine/breaker": 1, "internal/engine/latency": 1, "internal/keyrate": 1, "internal/filewatch": 1, "internal/yamlfile": 1, "internal/totals": 1,
+		"internal/engine/breaker": 1, "internal/engine/latency": 1, "internal/keyrate": 1, "internal/autoban": 1, "internal/filewatch": 1, "internal/yamlfile": 1, "internal/totals": 1,
 		"internal/deadline": 1, "internal/redact": 1, "internal/keyform": 2,
 
 		"internal/engine/op": 2, "internal/engine/forward": 2, "cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,

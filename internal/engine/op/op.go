@@ -35,6 +35,7 @@ type Request struct {
 
 	NoReceipt  bool     // the caller will not undo the request
 	Slots      bool     // for Usage: read the slots of a concurrency limit
+	Waiting    bool     // for Hold: the caller tries again after a denial
 	HoldNumber uint64   // for Hold, if the caller has chosen one
 	Receipt    *Receipt // for Undo
 }
@@ -51,7 +52,7 @@ func (r *Request) Consumes() int64 {
 // Denies returns the number of events that count as denied if r is not allowed. A peek and a
 // waiter's attempt deny nothing.
 func (r *Request) Denies() int64 {
-	if r.Kind == Wait {
+	if r.Kind == Wait || r.Waiting {
 		return 0
 	}
 	return r.Consumes()

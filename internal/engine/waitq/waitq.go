@@ -2,6 +2,7 @@
 package waitq
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"math"
@@ -14,11 +15,20 @@ import (
 // maxWaiters is the capacity of one key's queue.
 const maxWaiters = 1000
 
-type unboundedKey struct{}
+type capacityKey struct{}
 
 // Unbounded returns a context whose callers may join a full queue.
-func Unbounded(ctx context.Context) context.Context {
-	return context.WithValue(ctx, unboundedKey{}, true)
+func Unbounded(ctx context.Context) context.Context { return WithCapacity(ctx, math.MaxInt) }
+
+// WithCapacity returns a context whose callers join only a queue of fewer than n waiters. Zero
+// means the default.
+func WithCapacity(ctx context.Context, n int) context.Context {
+	return context.WithValue(ctx, capacityKey{}, n)
+}
+
+func capacity(ctx context.Context) int {
+	n, _ := ctx.Value(capacityKey{}).(int)
+	return cmp.Or(n, maxWaiters)
 }
 
 // A Key identifies a queue by limit ID and key hash.
@@ -32,8 +42,9 @@ type Queues struct {
 }
 
 type queue struct {
-	waiters list.List // of *Waiter
-	events  int64     // that they request and have not taken
+	waiters list.List     // of *Waiter
+	events  int64         // that they request and have not taken
+	freed   chan struct{} // see Queues.Wake
 }
 
 // A Waiter is one caller's position in a queue.
@@ -68,10 +79,10 @@ func (q *Queues) Join(ctx context.Context, key Key, n int64) (w *Waiter, ahead i
 		if q.byKey == nil {
 			q.byKey = make(map[Key]*queue)
 		}
-		line = new(queue)
+		line = &queue{freed: make(chan struct{}, 1)}
 		q.byKey[key] = line
 		close(w.front)
-	case line.waiters.Len() >= maxWaiters && ctx.Value(unboundedKey{}) == nil:
+	case line.waiters.Len() >= capacity(ctx):
 		return nil, 0, false
 	}
 	ahead = line.events
