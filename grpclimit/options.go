@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc/codes"
 
@@ -28,6 +29,12 @@ type Options struct {
 	Skip func(ctx context.Context, c Call) bool
 	// DryRun sets [Rule.DryRun] for every limit.
 	DryRun bool
+
+	// SlotWait is how long a call may wait for the slots of a concurrency limit before it is
+	// denied. Calls with one key are served in order. Zero denies at once.
+	SlotWait time.Duration
+	// SlotQueue is used like [httplimit.Options.SlotQueue].
+	SlotQueue int
 
 	// Denied returns the error for a denied call or message. If it is nil or returns nil, the
 	// error is the default RESOURCE_EXHAUSTED status.

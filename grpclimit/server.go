@@ -26,7 +26,10 @@ type Server struct {
 // accepts.
 func New(taker stint.Taker, options Options) (*Server, error) {
 	errs := options.check()
-	shared := httplimit.Options{DryRun: options.DryRun, Failed: options.Failed, Logger: options.Logger}
+	shared := httplimit.Options{
+		DryRun: options.DryRun, SlotWait: options.SlotWait, SlotQueue: options.SlotQueue,
+		Failed: options.Failed, Logger: options.Logger,
+	}
 	for _, r := range options.Rules {
 		shared.Rules = append(shared.Rules, httplimit.Rule{Limit: r.Limit, Outcome: r.Outcome})
 	}

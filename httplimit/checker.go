@@ -12,8 +12,9 @@ import (
 // protocols such as package grpclimit. It is safe for concurrent use.
 type Checker struct{ m *limiter }
 
-// NewChecker returns a Checker that uses the options DryRun, Failed and Logger. It validates any
-// Rules and defines their limits as [New] does, but applies only what is passed to [Checker.Do].
+// NewChecker returns a Checker that uses the options DryRun, SlotWait, SlotQueue, Failed and Logger.
+// It validates any Rules and defines their limits as [New] does, but applies
+// only what is passed to [Checker.Do].
 func NewChecker(taker stint.Taker, options Options) (*Checker, error) {
 	m := &limiter{taker: taker, Options: options}
 	if err := errors.Join(m.prepare(nil)...); err != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/autoban"
 )
 
 // decide takes from the enforced limits and reports whether the request may proceed. Dry-run
@@ -20,7 +21,7 @@ func (m *limiter) decide(ctx context.Context, rulings []Ruling) (ok bool, err er
 	}
 	for i := range rulings {
 		if r := &rulings[i]; r.DryRun {
-			if err := m.take(ctx, r); err != nil { // a failed dry run must not affect the request
+			if err := m.take(autoban.Exempt(ctx), r); err != nil { // a failed dry run must not affect the request
 				m.warn(ctx, "dry-run rate limit check failed", &Verdict{OK: true, Err: err})
 			}
 		}

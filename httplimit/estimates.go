@@ -40,6 +40,7 @@ type estimate struct {
 	tally          *tally
 	held           int64
 	refundedBefore int64
+	decided        bool
 }
 
 // beginEstimate records that r is about to ask for a hold. Call decide, then end.
@@ -60,8 +61,12 @@ func (m *limiter) beginEstimate(r *Ruling) estimate {
 	return estimate{tally: t, refundedBefore: t.refunded}
 }
 
-// decide records that the request holds n events, or none.
+// decide records that the request holds n events, or none. Only the first call counts.
 func (e *estimate) decide(n int64) {
+	if e.decided {
+		return
+	}
+	e.decided = true
 	estimates.Lock()
 	defer estimates.Unlock()
 	t := e.tally

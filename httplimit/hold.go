@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/autoban"
 )
 
 // A holder supports the rules that end after the handler, as *stint.Node does.
@@ -51,7 +52,7 @@ func (m *limiter) hold(ctx context.Context, r *Ruling) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	h, err := m.acquire(context.WithoutCancel(ctx), r) // an abandoned call would keep its hold until the TTL
+	h, err := m.acquire(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -79,12 +80,22 @@ func (m *limiter) acquire(ctx context.Context, r *Ruling) (h *stint.Hold, err er
 		ttl, r.lease.estimate = estimateTTL, m.beginEstimate(r)
 		defer func() { r.lease.estimate.decide(held) }()
 	}
+	if !r.lease.slots && !r.DryRun && r.Policy.Ban > 0 { // other requests' estimates may yet be refunded
+		own := *r // r must not escape
+		ctx = autoban.ExemptIf(ctx, func(remaining int64) bool {
+			own.lease.estimate.decide(0)
+			return m.heldByOthers(&own, max(own.N-remaining, 1))
+		})
+	}
 	r.lease.expires = time.Now().Add(ttl)
+	detached := context.WithoutCancel(ctx) // an abandoned call would keep its hold until the TTL
 	switch {
+	case r.lease.slots && m.SlotWait > 0 && !r.DryRun && m.holder != nil:
+		h, err = m.awaitSlots(ctx, r.limiter, r.Policy, r.Key, r.N)
 	case r.limiter != nil:
-		h, err = r.limiter.Hold(ctx, r.Key, r.N, ttl)
+		h, err = r.limiter.Hold(detached, r.Key, r.N, ttl)
 	case m.holder != nil:
-		h, err = m.holder.Hold(ctx, r.Key, r.Policy, r.N, ttl)
+		h, err = m.holder.Hold(detached, r.Key, r.Policy, r.N, ttl)
 	default:
 		err = errNoHolder
 	}
@@ -149,6 +160,9 @@ func (m *limiter) endLeases(ctx context.Context, rulings []Ruling) {
 func (m *limiter) settle(ctx context.Context, r *Ruling) (err error) {
 	if stop := r.lease.stopRenewing; stop != nil {
 		stop()
+		if m.SlotWait > 0 && m.node == nil {
+			defer m.queues.Wake(queueKey(called(r.base), r.Key))
+		}
 	}
 	var cost int64
 	if res := r.lease.result; res != nil && !r.lease.slots {

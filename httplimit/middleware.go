@@ -12,6 +12,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/backoff"
+	"github.com/stint-go/stint/internal/engine/waitq"
 	"github.com/stint-go/stint/internal/validate"
 )
 
@@ -31,6 +32,7 @@ type refunder interface {
 // documentation describes the behavior otherwise.
 //
 // Under a [stint.Concurrency] limit, a request occupies its slots until the handler returns.
+// With [Options.SlotWait], it can wait for them.
 //
 // A request allowed by a leaky bucket waits for [stint.Decision.Delay] before it proceeds. If
 // its context ends first, or has a deadline that would, the response is 503 and the events are
@@ -58,6 +60,8 @@ type limiter struct {
 
 	holder   holder   // nil if taker has no Hold and Charge
 	refunder refunder // nil if taker has no Return
+
+	queues waitq.Queues // of requests that wait for slots, unless taker is a node
 
 	givenLog *slog.Logger // Options.Logger as given, so possibly nil
 

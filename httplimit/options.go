@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/validate"
@@ -21,6 +22,13 @@ type Options struct {
 	Skip func(r *http.Request) bool
 	// DryRun sets [Rule.DryRun] for every limit.
 	DryRun bool
+
+	// SlotWait is how long a request may wait for the slots of a concurrency limit before it is
+	// denied. Requests with one key are served in order. Zero denies at once.
+	SlotWait time.Duration
+	// SlotQueue is how many requests may wait for one key's slots. Further ones are denied at
+	// once. Zero means 1,000. It requires SlotWait.
+	SlotQueue int
 
 	// Headers selects the rate limit response headers.
 	Headers Headers
@@ -119,6 +127,12 @@ func (o *Options) check(errs *validate.Errors) {
 		if slices.ContainsFunc(o.Rules[:i], func(r Rule) bool { return called(r.Limit) == name }) {
 			errs.Add("Rules[%d] repeats the limit %s of an earlier rule and would share its counts: give it a different Name", i, name)
 		}
+	}
+	if o.SlotWait < 0 {
+		errs.Add("SlotWait is %v: use a positive duration, or 0 to deny at once", o.SlotWait)
+	}
+	if o.SlotQueue < 0 || o.SlotQueue > 0 && o.SlotWait == 0 {
+		errs.Add("SlotQueue is %d: use a positive number together with SlotWait, or omit it", o.SlotQueue)
 	}
 	oneOf(errs, "Failed", o.Failed, FailOpen, FailClosed)
 	oneOf(errs, "Body", o.Body, BodyProblem, BodyJSON)

@@ -2,9 +2,13 @@ package httplimit
 
 import (
 	"context"
+	"errors"
+	"hash/maphash"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/autoban"
+	"github.com/stint-go/stint/internal/engine/waitq"
 )
 
 const (
@@ -38,4 +42,33 @@ func (m *limiter) keepSlots(ctx context.Context, h *stint.Hold) (stop func()) {
 			<-done
 		}
 	}
+}
+
+// awaitSlots waits for n slots for at most SlotWait. If they stay occupied or the queue is full, it
+// returns a denial. l may be nil.
+func (m *limiter) awaitSlots(ctx context.Context, l *stint.Limiter, policy stint.Limit, key string, n int64) (h *stint.Hold, err error) {
+	wait, cancel := context.WithTimeout(waitq.WithCapacity(ctx, m.SlotQueue), m.SlotWait)
+	defer cancel()
+	switch {
+	case l != nil:
+		h, err = l.WaitHold(wait, key, n, slotTTL)
+	case m.node != nil:
+		h, err = m.node.WaitHold(wait, key, policy, n, slotTTL)
+	default:
+		detached := autoban.Exempt(context.WithoutCancel(ctx))
+		err = m.queues.AwaitSlots(wait, queueKey(called(policy), key), func() (done bool, err error) {
+			h, err = m.holder.Hold(detached, key, policy, n, slotTTL)
+			return err == nil && (h.OK || h.Banned || h.RetryAfter == stint.Never), err
+		})
+	}
+	if errors.Is(err, stint.ErrQueueFull) || wait.Err() != nil && errors.Is(err, wait.Err()) {
+		return &stint.Hold{Decision: stint.Decision{Limit: called(policy), RetryAfter: time.Second}}, nil
+	}
+	return h, err
+}
+
+var queueSeed = maphash.MakeSeed()
+
+func queueKey(limit, key string) waitq.Key {
+	return waitq.Key{Limit: maphash.String(queueSeed, limit), Hash: maphash.String(queueSeed, key)}
 }

@@ -2,10 +2,12 @@ package httplimit
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -61,4 +63,70 @@ func TestSlotReturnsOnPanicAndDenial(t *testing.T) {
 			t.Errorf("denied by %s, want daily", got)
 		}
 	}
+}
+
+// remoteNode hides that a taker is a node.
+type remoteNode struct{ *stint.Node }
+
+func TestSlotWait(t *testing.T) {
+	for _, remote := range []bool{false, true} {
+		testkit.Bubble(t, func(t *testing.T) {
+			node := alone(t)
+			var taker stint.Taker = node
+			if remote {
+				taker = remoteNode{node}
+			}
+			mw, err := New(taker, Options{
+				Rules:    []Rule{{Limit: stint.Concurrent(1).WithBan(time.Hour)}},
+				SlotWait: 1500 * time.Millisecond, SlotQueue: 2,
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			h := mw(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(time.Second) }))
+			start := time.Now()
+			var wg sync.WaitGroup
+			for i, want := range []string{"200 1s", "200 2s", "429 1.502s", "429 3ms"} {
+				wg.Go(func() {
+					if got := fmt.Sprint(get(h).StatusCode, time.Since(start)); got != want {
+						t.Errorf("remote %t, request %d: got %s, want %s", remote, i, got, want)
+					}
+				})
+				time.Sleep(time.Millisecond)
+			}
+			wg.Wait()
+			if resp := get(h); resp.StatusCode != 200 {
+				t.Errorf("afterwards: %s", resp.Status)
+			}
+		})
+	}
+}
+
+func TestOnlyFinalDenialsBan(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		node, l := alone(t), stint.PerHour(1).WithBan(time.Hour)
+		mw, err := New(node, Options{Rules: []Rule{
+			{Limit: l.WithName("login"), Outcome: CountStatus(401)}, {Limit: l.WithName("trial"), DryRun: true},
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var h http.Handler
+		h = mw(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Password") == "wrong" {
+				w.WriteHeader(401)
+			} else if resp := get(h); resp.StatusCode != 429 {
+				t.Errorf("beside an open estimate: %s", resp.Status)
+			}
+		}))
+		get(h)
+		get(h, "Password", "wrong")
+		if bans := node.Bans(); len(bans) != 0 {
+			t.Errorf("an estimate or a dry run banned %v", bans)
+		}
+		get(h)
+		if bans := node.Bans(); len(bans) != 1 || bans[0].Limit != "login" {
+			t.Errorf("got %v, want a ban under login", bans)
+		}
+	})
 }
