@@ -5,6 +5,7 @@ import (
 	"net/url"
 
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/autoban"
 	"github.com/stint-go/stint/internal/keyrate"
 )
 
@@ -27,6 +28,11 @@ func notesFor(ctx context.Context, takes ...api.Take) url.Values {
 	for _, limit := range r.Secret {
 		notes.Set(limit, api.SecretKeys)
 	}
+	if autoban.ExemptsAll(ctx) {
+		for limit := range notes {
+			notes.Add(limit, api.NoBan)
+		}
+	}
 	return notes
 }
 
@@ -40,6 +46,9 @@ func batchContext(batch []*pending) context.Context {
 	}
 	if !found {
 		return all.Context
+	}
+	if batch[0].noBan {
+		return autoban.Exempt(all)
 	}
 	return all
 }

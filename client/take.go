@@ -9,6 +9,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/autoban"
 	"github.com/stint-go/stint/internal/keyrate"
 )
 
@@ -16,6 +17,7 @@ import (
 type pending struct {
 	take   api.Take
 	caller *keyrate.Recorder // nil unless the middleware takes
+	noBan  bool              // a dry run, whose denial must not ban its key
 	done   chan struct{}     // closed once what follows is there
 	result api.Result
 	err    error
@@ -39,7 +41,7 @@ func (c *Client) Take(ctx context.Context, key string, l stint.Limit, n int64) (
 	if err := ctx.Err(); err != nil {
 		return stint.Decision{}, err
 	}
-	p := &pending{take: newTake(key, l, n), caller: keyrate.From(ctx), done: make(chan struct{})}
+	p := &pending{take: newTake(key, l, n), caller: keyrate.From(ctx), noBan: autoban.ExemptsAll(ctx), done: make(chan struct{})}
 	if err := c.enqueue(p); err != nil {
 		return c.instead(ctx, key, l, n, err)
 	}
@@ -125,9 +127,26 @@ func (c *Client) next() []*pending {
 		c.sending--
 		return nil
 	}
+	n = groupLikeFirst(c.queue[:n])
 	batch := c.queue[:n:n]
 	c.queue = c.queue[n:]
 	return batch
+}
+
+// groupLikeFirst moves the takes that share the first one's noBan to the front, in order, and
+// returns their number. The daemon applies noBan to a whole request.
+func groupLikeFirst(takes []*pending) (n int) {
+	var others []*pending
+	for _, p := range takes {
+		if p.noBan == takes[0].noBan {
+			takes[n] = p
+			n++
+		} else {
+			others = append(others, p)
+		}
+	}
+	copy(takes[n:], others)
+	return n
 }
 
 // TakeAll performs all of the takes or none, like [stint.Node.TakeAll], and reports whether

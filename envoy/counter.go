@@ -53,6 +53,7 @@ type counters struct {
 	node           *stint.Node
 	mode           stint.Mode
 	calendarMonths bool
+	shadowMode     bool
 
 	mu      sync.RWMutex
 	windows map[windowRate]*stint.Limiter
@@ -64,7 +65,10 @@ type windowRate struct {
 }
 
 func newCounters(node *stint.Node, o Options) *counters {
-	return &counters{node: node, mode: o.Mode, calendarMonths: o.CalendarMonths, windows: make(map[windowRate]*stint.Limiter)}
+	return &counters{
+		node: node, mode: o.Mode, calendarMonths: o.CalendarMonths, shadowMode: o.ShadowMode,
+		windows: make(map[windowRate]*stint.Limiter),
+	}
 }
 
 // bind returns the counters of a Config's rules. On error, no existing limit has changed.
@@ -103,6 +107,9 @@ func (cs *counters) customLimit(r *rule, own bool) stint.Limit {
 	l := r.policy.limit
 	if !r.policy.hasMode {
 		l.Mode = cs.mode
+	}
+	if r.shadowMode || cs.shadowMode { // a dry run bans nobody
+		l.Ban = 0
 	}
 	label, identity := l.String(), []byte(l.String())
 	if own {

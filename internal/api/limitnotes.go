@@ -8,3 +8,7 @@ const LimitsHeader = "Stint-Limits"
 
 // SecretKeys is a value in a request's [LimitsHeader].
 const SecretKeys = "secret"
+
+// NoBan is a value in a request's [LimitsHeader]. The request is a dry run or a waiter's attempt,
+// so its denial bans no key.
+const NoBan = "no-ban"

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/autoban"
 )
 
 // dryRunHold is the ID of every hold that only a dry run allowed. Like a denied hold it consumes
@@ -24,6 +25,15 @@ func (d *Daemon) hold(w http.ResponseWriter, r *http.Request) {
 	}
 	t := &targets[0]
 	ctx := context.WithoutCancel(r.Context()) // an abandoned call would keep its hold until the TTL
+	// The middleware's holds end with their requests, so a denial that they cause is provisional.
+	provisional := func(remaining int64) bool {
+		return r.Header[api.LimitsHeader] != nil && d.node.Held(t.Key, t.Counting(d.node)) >= max(req.Events()-remaining, 1)
+	}
+	if t.DryRun {
+		ctx = autoban.Exempt(ctx)
+	} else if !autoban.ExemptsAll(ctx) {
+		ctx = autoban.ExemptIf(ctx, provisional)
+	}
 	h, err := d.node.Hold(ctx, t.Key, t.Deciding(d.node), req.Events(), req.TTL.Duration())
 	if err != nil {
 		d.failed(w, "hold", err)
@@ -37,11 +47,8 @@ func (d *Daemon) hold(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusServiceUnavailable, "the connection was closed: nothing is held")
 		return
 	}
-	if r.Header[api.LimitsHeader] != nil { // the middleware's holds end with their requests
-		waits := !h.OK && !h.Banned && h.RetryAfter != stint.Never
-		if waits && d.node.Held(t.Key, t.Counting(d.node)) >= max(req.Events()-h.Remaining, 1) {
-			h.RetryAfter = min(h.RetryAfter, time.Second)
-		}
+	if waits := !h.OK && !h.Banned && h.RetryAfter != stint.Never; waits && provisional(h.Remaining) {
+		h.RetryAfter = min(h.RetryAfter, time.Second)
 	}
 	body := api.HoldResponse{Decision: d.decision(t, h.Decision, req.Events())}
 	if h.OK {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/autoban"
 )
 
 // withLimitNotes handles [api.LimitsHeader] before it calls next.
@@ -25,6 +26,9 @@ func (d *Daemon) withLimitNotes(next http.HandlerFunc) http.HandlerFunc {
 				}
 				if slices.Contains(notes, api.SecretKeys) {
 					d.node.HideKeys(l)
+				}
+				if slices.Contains(notes, api.NoBan) {
+					r = r.WithContext(autoban.Exempt(r.Context()))
 				}
 				rates.Set(name, l.String())
 			}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"time"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/client"
@@ -29,5 +30,32 @@ func TestClientCountsByOutcome(t *testing.T) {
 	}
 	if used, err := limiter.Reset(t.Context(), "192.0.2.1"); used != 304 || err != nil {
 		t.Errorf("the daemon counted %d, %v, want 304", used, err)
+	}
+}
+
+func TestClientBansOnlyOnFinalDenials(t *testing.T) {
+	d, c := asking(t, client.Config{})
+	l := stint.PerDay(1).WithBan(time.Hour)
+	login, trial := l.WithName("login"), l.WithName("trial")
+	d.node.Limiter(login)
+	d.node.Limiter(trial)
+	limited, err := httplimit.New(c, httplimit.Options{Rules: []httplimit.Rule{
+		{Limit: login, Outcome: httplimit.CountStatus(401)}, {Limit: trial, DryRun: true},
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	serve := func(h http.HandlerFunc) {
+		limited(h).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil))
+	}
+	fail := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(401) }
+	serve(func(http.ResponseWriter, *http.Request) { serve(fail) })
+	serve(fail)
+	if bans := d.node.Bans(); len(bans) != 0 {
+		t.Errorf("an estimate or a dry run banned %v", bans)
+	}
+	serve(fail)
+	if bans := d.node.Bans(); len(bans) != 1 || bans[0].Limit != "login" {
+		t.Errorf("got %v, want a ban under login", bans)
 	}
 }

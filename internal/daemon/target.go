@@ -7,6 +7,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/autoban"
 	"github.com/stint-go/stint/internal/redact"
 	"github.com/stint-go/stint/rules"
 )
@@ -63,6 +64,9 @@ func keepsSecrets(w http.ResponseWriter, limit string, targets []rules.Target) b
 
 // takeFrom takes n events from t without waiting.
 func (d *Daemon) takeFrom(ctx context.Context, t *rules.Target, n int64) (api.Decision, error) {
+	if t.DryRun {
+		ctx = autoban.Exempt(ctx)
+	}
 	dec, err := d.node.Take(ctx, t.Key, t.Deciding(d.node), n)
 	if err != nil {
 		return api.Decision{}, err
