@@ -17,6 +17,7 @@ import (
 	"github.com/stint-go/stint/internal/engine/fallback"
 	"github.com/stint-go/stint/internal/engine/forward"
 	"github.com/stint-go/stint/internal/engine/local"
+	"github.com/stint-go/stint/internal/engine/manualclock"
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/ownermode"
 	"github.com/stint-go/stint/internal/engine/persist"
@@ -34,8 +35,9 @@ import (
 // safe for concurrent use.
 type Node struct {
 	cfg      Config
-	base     time.Time    // the origin of node time, with a monotonic reading
-	activity atomic.Int32 // inUse, unused or idle; takes read it, so it is next to base
+	base     time.Time          // the origin of node time, with a monotonic reading
+	activity atomic.Int32       // inUse, unused or idle; takes read it, so it is next to base
+	manual   *manualclock.Clock // if not nil, replaces the system clock
 	table    *table.Table
 	local    local.Executor
 	limits   registry
@@ -90,6 +92,7 @@ func Open(cfg Config) (*Node, error) {
 		wakeup: make(chan struct{}, 1), ready: make(chan struct{}), leaving: make(chan struct{}),
 		stop: make(chan struct{}), stopped: make(chan struct{}),
 	}
+	n.manual, _ = cfg.Transport.(*manualclock.Clock)
 	n.incarnation = randomID()
 	n.expectsPeers = len(cfg.Join) > 0
 	n.table = table.New(table.Config{
@@ -333,11 +336,19 @@ func fingerprint(seed []byte) uint64 {
 }
 
 // now returns node time: monotonic nanoseconds since Open.
-func (n *Node) now() int64 { return int64(time.Since(n.base)) }
+func (n *Node) now() int64 {
+	if n.manual != nil {
+		return n.manual.Elapsed.Load()
+	}
+	return int64(time.Since(n.base))
+}
 
 // wall returns the offset from node time to Unix time, in nanoseconds. The engine derives
 // cluster time from it, to which windows are aligned.
 func (n *Node) wall() int64 {
+	if n.manual != nil {
+		return n.manual.Origin
+	}
 	t := time.Now() // one reading: a stall between two would look like a clock step
 	return t.UnixNano() - int64(t.Sub(n.base))
 }
