@@ -85,7 +85,7 @@ Exit codes:
 		holdCommand(), settleCommand(), releaseCommand(), renewCommand(), banCommand(), unbanCommand(), bansCommand(),
 		overrideCommand(), overridesCommand(), chargeCommand(), limitsCommand(), reloadCommand(), healthCommand(),
 		membersCommand(), topCommand(), loadCommand(), demoCommand(), keygenCommand(), checkConfigCommand(), explainCommand(),
-		versionCommand())
+		replayCommand(), versionCommand())
 	extendFlags(cmd)
 	return cmd
 }

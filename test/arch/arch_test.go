@@ -29,6 +29,8 @@ var stint = architecture{
 
 		"internal/engine/op": 2, "internal/engine/forward": 2, "cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
 
+		"internal/engine/manualclock": 2,
+
 		"internal/engine/local": 3, "internal/engine/persist": 3, "internal/engine/waitq": 3,
 
 		"internal/engine/fallback": 4,
@@ -49,7 +51,7 @@ var stint = architecture{
 
 		"internal/daemon": 11, "internal/daemon/load": 11, "internal/testkit/fleet": 11, "internal/daemon/rlserver": 11,
 
-		"internal/daemon/server": 12, "statuspage": 12,
+		"internal/daemon/server": 12, "internal/daemon/replay": 12, "statuspage": 12,
 
 		"cmd/stint": 13,
 
@@ -64,7 +66,7 @@ var stint = architecture{
 		"github.com/spf13/pflag":              {"cmd/stint"},
 		"github.com/prometheus/client_golang": {"metrics", "internal/daemon/rlserver"},
 		"github.com/dunglas/httpsfv":          {"httplimit"},
-		"github.com/segmentio/encoding":       {"internal/daemon"},
+		"github.com/segmentio/encoding":       {"internal/daemon", "internal/daemon/replay"},
 		"go.yaml.in/yaml":                     {"rules", "envoy", "internal/yamlfile", "deploy"},
 		"github.com/fsnotify/fsnotify":        {"internal/filewatch"},
 		"github.com/gofrs/flock":              {"internal/engine/persist/statefile"},

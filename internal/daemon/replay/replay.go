@@ -1,0 +1,307 @@
+// Package replay runs access logs through the rules middleware, on the logs' own clock, and
+// reports what it would have denied.
+package replay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/daemon"
+	"github.com/stint-go/stint/internal/engine/manualclock"
+	"github.com/stint-go/stint/internal/redact"
+	"github.com/stint-go/stint/rules"
+)
+
+// Config configures [Run].
+type Config struct {
+	Rules *rules.Set
+	// CountStatus, if not empty, lists the logged statuses that consume from the limits.
+	CountStatus []int
+	// Top is the most callers to report.
+	Top int
+	// Progress, if not nil, is called now and then with the number of lines read.
+	Progress func(lines int64)
+}
+
+// Run replays logs, merged by time. It returns an error if one cannot be read to its end, or if
+// they contain no request.
+func Run(ctx context.Context, cfg Config, logs ...Log) (*Report, error) {
+	m := &merger{parser: parser{wanted: map[string]bool{}}, progress: cfg.Progress}
+	for _, in := range cfg.Rules.Inputs() {
+		m.wanted[in.Header] = true
+	}
+	for _, log := range logs {
+		s, err := openSource(log, sortBytes/len(logs))
+		if err != nil {
+			return nil, err
+		}
+		m.sources = append(m.sources, s)
+	}
+	e, err := m.next(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case e == nil && m.unreadable > 0:
+		return nil, fmt.Errorf("no line can be replayed: %s", m.firstUnreadable)
+	case e == nil:
+		return nil, errors.New("the log is empty")
+	}
+	p, err := newPlayer(cfg, e.at)
+	if err != nil {
+		return nil, err
+	}
+	defer p.node.Close(context.WithoutCancel(ctx))
+	for e != nil {
+		p.play(e)
+		if e, err = m.next(ctx); err != nil {
+			return nil, err
+		}
+	}
+	report := p.finish(cfg.Top)
+	report.Unreadable = m.unreadable
+	if m.unreadable > 0 {
+		report.notef("Unreadable lines: %d. The first is %s.", m.unreadable, m.firstUnreadable)
+	}
+	return report, nil
+}
+
+// A player passes one request at a time through the middleware and counts the results.
+type player struct {
+	set     *rules.Set
+	inputs  []rules.Input
+	clock   manualclock.Clock
+	node    *stint.Node
+	handler http.Handler
+	outcome *httplimit.Outcome
+	limits  map[string]*playedLimit // by name
+	hide    bool                    // callers may be credentials
+
+	// The request in progress.
+	entry   *entry
+	verdict rules.Verdict
+	result  Counts
+	header  http.Header
+	writer  discard
+
+	report   Report
+	routes   map[string]*Counts
+	callers  callers
+	timeline timeline
+	seen     map[string]bool // the headers that occur in the log
+	seenUser bool
+	failed   int64
+	failure  error // the first
+}
+
+type playedLimit struct {
+	limiter *stint.Limiter // nil for a concurrency limit
+	Counts
+}
+
+func newPlayer(cfg Config, start int64) (_ *player, err error) {
+	p := &player{
+		set: cfg.Rules, inputs: cfg.Rules.Inputs(), limits: map[string]*playedLimit{}, routes: map[string]*Counts{},
+		seen: map[string]bool{}, header: http.Header{}, writer: discard{},
+	}
+	p.hide = slices.ContainsFunc(p.inputs, func(in rules.Input) bool { return in.Credential })
+	if len(cfg.CountStatus) > 0 {
+		p.outcome = httplimit.CountStatus(cfg.CountStatus...)
+	}
+	p.clock.Origin = start
+	quiet := slog.New(slog.DiscardHandler)
+	if p.node, err = stint.Open(stint.Config{Transport: &p.clock, Logger: quiet}); err != nil {
+		return nil, err
+	}
+	denied := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { p.result.Denied = 1 })
+	limit, err := rules.Middleware(p.node, p, nil, httplimit.Options{Observe: p.observe, Denied: denied, Logger: quiet})
+	if err = cmp.Or(err, p.defineLimits()); err != nil {
+		return nil, errors.Join(err, p.node.Close(context.Background()))
+	}
+	p.handler = limit(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(p.entry.status) }))
+	return p, nil
+}
+
+// defineLimits defines each limit in shared mode, which on one node is an exact count.
+func (p *player) defineLimits() error {
+	for _, l := range p.set.Limits() {
+		played := new(playedLimit)
+		p.limits[l.Name] = played
+		if l.Algorithm == stint.Concurrency {
+			continue
+		}
+		l.Mode, l.OnFailure, l.Near = stint.Shared, 0, 0
+		played.limiter = p.node.Limiter(l)
+		if err := played.limiter.Err(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Decide implements [rules.Decider] with the limits of defineLimits.
+func (p *player) Decide(r *http.Request, who rules.Caller) rules.Verdict {
+	v := p.set.Decide(r, who)
+	asks := v.Asks[:0]
+	for _, a := range v.Asks {
+		if a.Limiter = p.limits[a.Limit.Name].limiter; a.Limiter != nil {
+			a.Outcome = cmp.Or(p.outcome, a.Outcome)
+			asks = append(asks, a)
+		}
+	}
+	v.Asks = asks
+	p.verdict = v
+	return v
+}
+
+// observe counts the rulings, which are in the order of the asks.
+func (p *player) observe(_ *http.Request, v *httplimit.Verdict) {
+	if v.Err != nil {
+		p.failed++
+		p.failure = cmp.Or(p.failure, v.Err)
+	}
+	for i := range v.Rulings {
+		r := &v.Rulings[i]
+		c := Counts{Requests: 1}
+		denies := !r.OK && r.Limit != "" // a limit that was not asked has a zero decision
+		switch {
+		case denies && r.DryRun:
+			c.WouldDeny, p.result.WouldDeny = 1, 1
+		case denies:
+			c.Denied = 1
+		case v.OK && r.Delay > 0 && !r.DryRun:
+			c.Delayed, p.result.Delayed = 1, 1
+		}
+		r.Delay = 0 // or the middleware would sleep in real time
+		p.limits[p.verdict.Asks[i].Limit.Name].add(c)
+	}
+}
+
+func (p *player) play(e *entry) {
+	elapsed := e.at - p.clock.Origin
+	if now := p.clock.Elapsed.Load(); elapsed < now {
+		elapsed = now
+		p.report.Late++
+	}
+	p.clock.Elapsed.Store(elapsed)
+	p.entry, p.result = e, Counts{Requests: 1}
+	clear(p.writer)
+	p.handler.ServeHTTP(p.writer, p.request(e))
+
+	v := &p.verdict
+	if v.Outcome == rules.Blocked {
+		p.report.Blocked++
+	}
+	if v.DryBlocked {
+		p.result.WouldDeny = 1
+	}
+	p.report.add(p.result)
+	p.timeline.add((p.clock.Origin+elapsed)/int64(time.Second), p.result)
+	p.callers.add(v.Caller, p.result)
+	if v.Route != "" {
+		if p.routes[v.Route] == nil {
+			p.routes[v.Route] = new(Counts)
+		}
+		p.routes[v.Route].add(p.result)
+	}
+}
+
+func (p *player) request(e *entry) *http.Request {
+	clear(p.header)
+	r := &http.Request{Method: e.method, URL: daemon.OriginalURL(e.target), Header: p.header, RemoteAddr: e.remoteAddr()}
+	if r.Host = cmp.Or(r.URL.Host, e.host); r.Host != "" {
+		p.seen["Host"] = true
+	}
+	for _, h := range e.headers {
+		r.Header.Add(h.name, h.value)
+		p.seen[h.name] = true
+	}
+	readsUser := slices.ContainsFunc(p.inputs, func(in rules.Input) bool { return in.User })
+	if e.user != "" && readsUser && r.Header.Get("Authorization") == "" {
+		r.SetBasicAuth(e.user, "")
+		p.seenUser = true
+	}
+	return r
+}
+
+func (p *player) finish(top int) *Report {
+	r := &p.report
+	r.From = time.Unix(0, p.clock.Origin).UTC()
+	r.To = r.From.Add(time.Duration(p.clock.Elapsed.Load()))
+	r.IntervalSeconds, r.Timeline = p.timeline.width, p.timeline.intervals()
+	r.Limits, r.Routes, r.Notes = []Row{}, []Row{}, []string{}
+	for _, l := range p.set.Limits() {
+		if played := p.limits[l.Name]; played.limiter != nil {
+			r.Limits = append(r.Limits, Row{Name: p.shownLimit(l.Name), Rate: l.WithName("").String(), Counts: played.Counts})
+		} else {
+			r.notef("Limit %s is left out: a log does not show concurrency.", p.shownLimit(l.Name))
+		}
+	}
+	for name, c := range p.routes {
+		r.Routes = append(r.Routes, Row{Name: name, Counts: *c})
+	}
+	slices.SortFunc(r.Limits, mostAffected)
+	slices.SortFunc(r.Routes, mostAffected)
+	r.Callers = p.callers.top(top)
+	for i := range r.Callers {
+		if p.hide && !redact.IsLabel(r.Callers[i].Name) {
+			r.Callers[i].Name = redact.Key(r.Callers[i].Name)
+		}
+	}
+	p.addNotes()
+	return r
+}
+
+// shownLimit hides the caller in the name of an override, such as api[KEY], if it may be a credential.
+func (p *player) shownLimit(name string) string {
+	base, caller, ok := strings.Cut(name, "[")
+	if !ok || !p.hide {
+		return name
+	}
+	return base + "[" + redact.Key(strings.TrimSuffix(caller, "]")) + "]"
+}
+
+// addNotes says where the replay may differ from live traffic.
+func (p *player) addNotes() {
+	r := &p.report
+	for _, in := range slices.Compact(p.inputs) {
+		switch {
+		case p.seen[in.Header] || in.User && p.seenUser:
+		case in.User:
+			r.notef("Rule %q needs the user, which the log lacks: replayed without it.", in.Rule)
+		default:
+			r.notef("Rule %q needs the header %s, which the log lacks: replayed without it.", in.Rule, in.Header)
+		}
+	}
+	if r.Late > 0 {
+		r.notef("Lines too far out of order: %d. They were replayed late, which can add denials: pass each server's log as its own file.", r.Late)
+	}
+	if p.failed > 0 {
+		text := p.failure.Error()
+		for name := range p.limits {
+			text = strings.ReplaceAll(text, name, p.shownLimit(name))
+		}
+		r.notef("Failed checks, which allow the request: %d. The first is: %s.", p.failed, text)
+	}
+	if s := p.node.Stats(); s.Evicted+s.Overflowed > 0 {
+		r.notef("More keys were active than a node tracks by default: denials are approximate.")
+	}
+	if p.callers.pruned {
+		r.notef("The log has more than %d callers: the counts per caller are lower bounds.", maxCallers)
+	}
+}
+
+// discard is a response writer that keeps only headers.
+type discard http.Header
+
+func (d discard) Header() http.Header       { return http.Header(d) }
+func (discard) Write(b []byte) (int, error) { return len(b), nil }
+func (discard) WriteHeader(int)             {}
