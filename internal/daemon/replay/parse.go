@@ -30,6 +30,7 @@ var (
 	errFormat  = errors.New("not in the common, combined or Caddy JSON format")
 	errTime    = errors.New("invalid time")
 	errRequest = errors.New("no HTTP request")
+	errCR      = errors.New("lines end in CR: convert them to LF")
 	errTooLong = errors.New("line is too long")
 )
 
@@ -37,13 +38,14 @@ var (
 type parser struct {
 	wanted map[string]bool // canonical header names
 
-	lastStamp string // consecutive lines usually share a time
+	headers   http.Header // reused for each JSON line
+	lastStamp string      // consecutive lines usually share a time
 	lastTime  int64
 }
 
 func (p *parser) parse(line []byte) (*entry, error) {
-	if bytes.IndexByte(line, '\r') >= 0 { // several lines in one
-		return nil, errFormat
+	if bytes.IndexByte(line, '\r') >= 0 {
+		return nil, errCR
 	}
 	if line[0] == '{' {
 		return p.caddy(line)
@@ -172,10 +174,13 @@ func (p *parser) caddy(line []byte) (*entry, error) {
 			Headers http.Header `json:"headers"`
 		} `json:"request"`
 	}
+	r := &l.Request
+	clear(p.headers)
+	r.Headers = p.headers
 	if json.Unmarshal(line, &l) != nil {
 		return nil, errFormat
 	}
-	r := &l.Request
+	p.headers = r.Headers
 	e := &entry{client: cmp.Or(r.IP, r.Addr), user: l.User, method: r.Method, target: r.URI, host: r.Host, status: l.Status}
 	isAccess := l.Logger == "" || strings.HasPrefix(l.Logger, "http.log.access") // the error log repeats requests
 	if !isAccess || !e.isRequest() {

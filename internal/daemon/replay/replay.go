@@ -122,7 +122,9 @@ func newPlayer(cfg Config, start int64) (_ *player, err error) {
 		return nil, err
 	}
 	denied := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { p.result.Denied = 1 })
-	limit, err := rules.Middleware(p.node, p, nil, httplimit.Options{Observe: p.observe, Denied: denied, Logger: quiet})
+	limit, err := rules.Middleware(p.node, p, nil, httplimit.Options{
+		Observe: p.observe, Denied: denied, Logger: quiet, Headers: httplimit.Headers{Dialects: []httplimit.Dialect{httplimit.NoHeaders}},
+	})
 	if err = cmp.Or(err, p.defineLimits()); err != nil {
 		return nil, errors.Join(err, p.node.Close(context.Background()))
 	}

@@ -76,7 +76,7 @@ func TestAgreesWithLiveMiddleware(t *testing.T) {
 	} {
 		t.Run(rate, func(t *testing.T) {
 			file := func(mode string) string {
-				return fmt.Sprintf("limits: {a: {limit: %s %s, overrides: {192.0.2.1: 1/h}}}\nblock: [192.0.2.2]\n"+
+				return fmt.Sprintf("limits: {a: {limit: %s %s, overrides: {192.0.2.1: 2/3h}}}\nblock: [192.0.2.2]\n"+
 					"routes: {/1: {limits: [a, 2/h], cost: 2}, default: a}", rate, mode)
 			}
 			var log strings.Builder
@@ -133,6 +133,15 @@ func TestCounts(t *testing.T) {
 	}
 	if _, err := Run(t.Context(), Config{Rules: parseRules(t, "routes: {default: 1/h}")}, Log{"cut.gz", bytes.NewReader(zipped.Bytes()[:zipped.Len()-9])}); err == nil {
 		t.Error("a truncated gzip file was accepted")
+	}
+}
+
+func TestCountsLateLines(t *testing.T) {
+	long := logLine("192.0.2.1", noon.Add(time.Minute), "/", 200)
+	long = strings.Replace(long, "\n", strings.Repeat("0", maxLine/2)+"\n", 1)
+	r := run(t, "routes: {default: 1/s}", strings.Repeat(long, 2*sortBytes/maxLine+1)+hits(0))
+	if r.Late != 1 || len(r.Notes) != 1 || !r.To.Equal(r.From) {
+		t.Errorf("got %d late lines from %v to %v, and notes %q", r.Late, r.From, r.To, r.Notes)
 	}
 }
 
