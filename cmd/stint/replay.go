@@ -86,11 +86,10 @@ func rulesOfLimits(texts []string) (*rules.Set, error) {
 		if name, rate, ok := strings.Cut(text, "="); ok && !strings.ContainsAny(name, " /") {
 			text = rate + " name=" + name
 		}
-		l, err := stint.ParseLimit(text)
-		if err != nil {
+		if _, err := stint.ParseLimit(text); err != nil {
 			return nil, flagError("limit", err)
 		}
-		rates = append(rates, l.String())
+		rates = append(rates, text)
 	}
 	list, err := json.Marshal(rates)
 	if err != nil {

@@ -242,7 +242,7 @@ func (p *player) finish(top int) *Report {
 	r.Limits, r.Routes, r.Notes = []Row{}, []Row{}, []string{}
 	for _, l := range p.set.Limits() {
 		if played := p.limits[l.Name]; played.limiter != nil {
-			r.Limits = append(r.Limits, Row{Name: p.shownLimit(l.Name), Rate: l.WithName("").String(), Counts: played.Counts})
+			r.Limits = append(r.Limits, Row{Name: p.shownLimit(l.Name), Rate: l.String(), Counts: played.Counts})
 		} else {
 			r.notef("Limit %s is left out: a log does not show concurrency.", p.shownLimit(l.Name))
 		}

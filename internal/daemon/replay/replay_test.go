@@ -10,11 +10,11 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/rules"
 )
 
@@ -81,7 +81,7 @@ func TestAgreesWithLiveMiddleware(t *testing.T) {
 			}
 			var log strings.Builder
 			var want int64
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				handler, random := live(t, file("")), rand.New(rand.NewPCG(1, 2))
 				for range 600 {
 					time.Sleep(time.Duration(random.IntN(400)) * time.Second)
