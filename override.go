@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/stint-go/stint/gossip"
@@ -30,6 +31,8 @@ type Override struct {
 	Key   string    // truncated to 128 bytes
 	Limit Limit     // as returned by [Limiter.LimitFor]
 	Until time.Time // zero if the override is permanent
+
+	Temporary bool // set by [Limiter.SetTemporaryOverride]
 }
 
 // SetOverride gives key its own rate on every node, in every mode, until the given time or,
@@ -44,11 +47,37 @@ type Override struct {
 // SetOverride changes nothing and returns an error if rate is invalid or contradicts the
 // limit, if until has passed, or beyond [Config.MaxOverrides] ([ErrTooManyOverrides]).
 func (l *Limiter) SetOverride(ctx context.Context, key string, rate Limit, until time.Time) error {
+	return l.override(ctx, engine.Regular, key, rate, until)
+}
+
+// SetTemporaryOverride is like [Limiter.SetOverride], but keeps the key's regular override, which
+// applies again at until. until must not be zero. A rate without a Zone or Anchor takes those that
+// the regular override has now.
+//
+// A key has one temporary override, so a second replaces the first. SetOverride and
+// [Limiter.RemoveOverride] do not affect it: they change what applies after it.
+func (l *Limiter) SetTemporaryOverride(ctx context.Context, key string, rate Limit, until time.Time) error {
+	return l.override(ctx, engine.Temporary, key, rate, until)
+}
+
+func (l *Limiter) override(ctx context.Context, y engine.Layer, key string, rate Limit, until time.Time) error {
 	if l.err != nil {
 		return l.err
 	}
 	base, hash, end := l.state.current.Load(), l.state.table.Hash(key), int64(gossip.Permanent)
-	rate, err := base.overridden(rate)
+	model := *base
+	if y == engine.Temporary {
+		if until.IsZero() {
+			return fmt.Errorf("%w of %s: a temporary override needs an end: set one", ErrInvalidOverride, base.title())
+		}
+		if regular := l.node.activeRate(l.node.engine.Override(l.state.table, hash)); regular != nil && regular.Calendar != NoCalendar {
+			model = regular.under(base)
+		}
+	}
+	rate, err := model.overridden(rate)
+	if rate.Calendar == base.Calendar && rate.Calendar != model.Calendar {
+		rate.Anchor = cmp.Or(rate.Anchor, base.Anchor)
+	}
 	if err != nil {
 		return fmt.Errorf("%w of %s: %w", ErrInvalidOverride, base.title(), err)
 	}
@@ -58,33 +87,44 @@ func (l *Limiter) SetOverride(ctx context.Context, key string, rate Limit, until
 			return fmt.Errorf("%w of %s: its end, %s, has passed: use a later time, or none", ErrInvalidOverride, base.title(), until.Format(time.RFC3339))
 		}
 	}
-	o := l.node.engine.Override(l.state.table, hash)
+	o := l.node.engine.OverrideIn(y, l.state.table, hash)
 	// withDefaults would hide the errors of a rate without events.
 	plain := rate.Events > 0 && rate.Algorithm != Unmetered || rate == Unlimited() || rate == Blocked()
 	if old := l.node.activeRate(o); old != nil && plain && Limit(*old) == rate.withDefaults() && o.Until == end {
 		return nil
 	}
-	return l.setOverride(ctx, key, hash, rate, end)
+	return l.setOverride(ctx, y, key, hash, rate, end)
 }
 
-func (l *Limiter) setOverride(ctx context.Context, key string, hash uint64, rate Limit, until int64) (err error) {
+func (l *Limiter) setOverride(ctx context.Context, y engine.Layer, key string, hash uint64, rate Limit, until int64) (err error) {
 	title := l.Limit().title()
 	if err := rate.check().Err(title); err != nil {
 		return fmt.Errorf("%w of %w", ErrInvalidOverride, err)
 	}
 	l.beforeOverride(ctx, key, hash)
 	label, text := local.Label(key), rate.String()
-	l.node.withEngine(func(now int64) { err = l.node.engine.SetOverride(now, l.state.table, hash, label, text, until) })
+	l.node.withEngine(func(now int64) { err = l.node.engine.SetOverride(now, y, l.state.table, hash, label, text, until) })
 	if err != nil {
 		return fmt.Errorf("%s: %w", title, err)
 	}
-	l.overrideChanged(ctx, key, hash)
+	l.overrideChanged(ctx, y, key, hash)
 	return nil
 }
 
 // RemoveOverride returns key to the limit's rate on every node. The key keeps its usage. If a
-// ready node knows of no override for key, RemoveOverride sends nothing.
+// ready node knows of no override for key, RemoveOverride sends nothing. A temporary override
+// continues until its end.
 func (l *Limiter) RemoveOverride(ctx context.Context, key string) error {
+	return l.removeOverride(ctx, engine.Regular, key)
+}
+
+// RemoveTemporaryOverride ends key's temporary override early, if it has one. The key returns to its
+// regular override or the limit's rate, and keeps its usage.
+func (l *Limiter) RemoveTemporaryOverride(ctx context.Context, key string) error {
+	return l.removeOverride(ctx, engine.Temporary, key)
+}
+
+func (l *Limiter) removeOverride(ctx context.Context, y engine.Layer, key string) error {
 	if l.err != nil {
 		return l.err
 	}
@@ -92,14 +132,14 @@ func (l *Limiter) RemoveOverride(ctx context.Context, key string) error {
 	hash := handle.Hash(key)
 	select {
 	case <-l.node.ready:
-		if o := l.node.engine.Override(handle, hash); o == nil || o.Rate == nil {
+		if o := l.node.engine.OverrideIn(y, handle, hash); o == nil || o.Rate == nil {
 			return nil
 		}
 	default:
 	}
 	l.beforeOverride(ctx, key, hash)
-	l.node.withEngine(func(now int64) { l.node.engine.RemoveOverride(now, handle, hash) })
-	l.overrideChanged(ctx, key, hash)
+	l.node.withEngine(func(now int64) { l.node.engine.RemoveOverride(now, y, handle, hash) })
+	l.overrideChanged(ctx, y, key, hash)
 	return nil
 }
 
@@ -128,16 +168,25 @@ func (n *Node) Override(key string, l Limit) (Limit, bool) {
 // override takes no lock but that of the overrides, under which nothing else is locked.
 func (n *Node) override(s *limitState, key string) (Limit, bool) {
 	if s != nil && s.table.HasOverrides() {
-		if rate := n.activeRate(n.engine.Override(s.table, s.table.Hash(key))); rate != nil {
+		if rate := n.keyRate(s.table, s.table.Hash(key)); rate != nil {
 			return rate.under(s.current.Load()), true
 		}
 	}
 	return Limit{}, false
 }
 
+// keyRate returns the rate of the override that decides a key, or nil.
+func (n *Node) keyRate(l *table.Limit, hash uint64) *overrideRate {
+	if rate := n.activeRate(n.engine.OverrideIn(engine.Temporary, l, hash)); rate != nil {
+		return rate
+	}
+	return n.activeRate(n.engine.Override(l, hash))
+}
+
 // Overrides returns up to n of the limit's active overrides, in no meaningful order. Pass an
 // empty cursor for the first page, then next until it is empty. A cursor works on every node.
-// An override that exists throughout the listing appears exactly once.
+// An override that exists throughout the listing appears exactly once. A key with a regular and a
+// temporary override has an entry for each.
 func (l *Limiter) Overrides(cursor string, n int) (page []Override, next string, err error) {
 	if l.err != nil {
 		return nil, "", l.err
@@ -145,13 +194,14 @@ func (l *Limiter) Overrides(cursor string, n int) (page []Override, next string,
 	if n <= 0 {
 		return nil, "", fmt.Errorf("%w page size %d: use 1 or more", ErrInvalidOverride, n)
 	}
-	first, err := l.decodeCursor(cursor)
+	first, firstID, err := l.decodeCursor(cursor)
 	if err != nil {
 		return nil, "", err
 	}
 	l.node.markUsed()
 	for o := range l.node.engine.Overrides(first, math.MaxUint64) {
-		if o.Limit != l.state.table.ID() {
+		temporary := o.Limit == engine.Temporary.ID(l.state.table.ID())
+		if o.Limit != l.state.table.ID() && !temporary || o.Hash == first && o.Limit < firstID {
 			continue
 		}
 		rate := l.node.activeRate(o)
@@ -159,9 +209,9 @@ func (l *Limiter) Overrides(cursor string, n int) (page []Override, next string,
 			continue
 		}
 		if len(page) == n {
-			return page, l.encodeCursor(o.Hash), nil
+			return page, l.encodeCursor(o), nil
 		}
-		item := Override{Key: o.Key, Limit: rate.under(l.state.current.Load())}
+		item := Override{Key: o.Key, Limit: rate.under(l.state.current.Load()), Temporary: temporary}
 		if o.Until != gossip.Permanent {
 			item.Until = time.Unix(0, o.Until)
 		}
@@ -178,6 +228,16 @@ func (n *Node) SetOverride(ctx context.Context, key string, l, rate Limit, until
 // RemoveOverride is [Limiter.RemoveOverride] for the limit l.
 func (n *Node) RemoveOverride(ctx context.Context, key string, l Limit) error {
 	return n.limits.limiter(l).RemoveOverride(ctx, key)
+}
+
+// SetTemporaryOverride is [Limiter.SetTemporaryOverride] for the limit l.
+func (n *Node) SetTemporaryOverride(ctx context.Context, key string, l, rate Limit, until time.Time) error {
+	return n.limits.limiter(l).SetTemporaryOverride(ctx, key, rate, until)
+}
+
+// RemoveTemporaryOverride is [Limiter.RemoveTemporaryOverride] for the limit l.
+func (n *Node) RemoveTemporaryOverride(ctx context.Context, key string, l Limit) error {
+	return n.limits.limiter(l).RemoveTemporaryOverride(ctx, key)
 }
 
 // LimitFor is [Limiter.LimitFor] for the limit l.
@@ -240,7 +300,7 @@ type overrideRate Limit
 
 // parseOverrideRate returns an *overrideRate, or nil if this version cannot parse text.
 func parseOverrideRate(text string) any {
-	l, err := ParseLimit(text)
+	l, err := ParseLimit(strings.TrimPrefix(text, engine.TemporaryPrefix))
 	if err != nil {
 		return nil
 	}
@@ -269,7 +329,7 @@ func (n *Node) activeRate(o *gossip.Override) *overrideRate {
 	return rate
 }
 
-// cursorCipher encrypts cursors, which are a key's hash and the limit's ID. Clients could
+// cursorCipher encrypts cursors, which are a record's hash and limit ID. Clients could
 // construct colliding keys if they saw hashes.
 func (l *Limiter) cursorCipher() cipher.Block {
 	key := sha256.Sum256(append([]byte("stint: override cursor "), l.node.cfg.HashSeed...))
@@ -277,20 +337,21 @@ func (l *Limiter) cursorCipher() cipher.Block {
 	return block
 }
 
-func (l *Limiter) encodeCursor(hash uint64) string {
-	b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, hash), l.state.table.ID())
+func (l *Limiter) encodeCursor(o *gossip.Override) string {
+	b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, o.Hash), o.Limit)
 	l.cursorCipher().Encrypt(b, b)
 	return hex.EncodeToString(b)
 }
 
-func (l *Limiter) decodeCursor(cursor string) (hash uint64, err error) {
+func (l *Limiter) decodeCursor(cursor string) (hash, id uint64, err error) {
 	if cursor == "" {
-		return 0, nil
+		return 0, 0, nil
 	}
 	if b, err := hex.DecodeString(cursor); err == nil && len(b) == aes.BlockSize {
-		if l.cursorCipher().Decrypt(b, b); binary.BigEndian.Uint64(b[8:]) == l.state.table.ID() {
-			return binary.BigEndian.Uint64(b), nil
+		l.cursorCipher().Decrypt(b, b)
+		if id = binary.BigEndian.Uint64(b[8:]); id == l.state.table.ID() || id == engine.Temporary.ID(l.state.table.ID()) {
+			return binary.BigEndian.Uint64(b), id, nil
 		}
 	}
-	return 0, fmt.Errorf("%w cursor %s: use the one from this limit's previous page, or none", ErrInvalidOverride, quote(cursor))
+	return 0, 0, fmt.Errorf("%w cursor %s: use the one from this limit's previous page, or none", ErrInvalidOverride, quote(cursor))
 }

@@ -3,6 +3,7 @@ package stint
 import (
 	"context"
 
+	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/fallback"
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/ownermode"
@@ -196,12 +197,12 @@ func (l *Limiter) beforeOverride(ctx context.Context, key string, hash uint64) {
 }
 
 // overrideChanged informs the key's owner or the store. If that fails, they catch up later.
-func (l *Limiter) overrideChanged(ctx context.Context, key string, hash uint64) {
+func (l *Limiter) overrideChanged(ctx context.Context, y engine.Layer, key string, hash uint64) {
 	s := l.state
 	s.fallback.OverrideChanged(key)
 	switch s.route() {
 	case op.Owner:
-		s.owner.Load().OverrideChanged(ctx, key, hash)
+		s.owner.Load().OverrideChanged(ctx, y, key, hash)
 	case op.Store:
 		s.strict.OverrideChanged(ctx, key, hash)
 	}

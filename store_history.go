@@ -21,7 +21,7 @@ func (n *Node) storeLimit(s *limitState, hash uint64) Limit {
 	if def == s.table.Def() {
 		return l.WithName(s.name)
 	}
-	if rate := n.activeRate(n.engine.Override(s.table, hash)); rate != nil && rate.Events > 0 {
+	if rate := n.keyRate(s.table, hash); rate != nil && rate.Events > 0 {
 		l = rate.under(&l)
 	}
 	if definition(l) != *def {
@@ -105,7 +105,7 @@ func (n *Node) logIdle(l *table.Limit, hash uint64) time.Duration {
 // keyChanges returns the definitions under which a key's usage has been kept, oldest first, back to
 // the one before the last change of its override.
 func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Change, byOverride bool) {
-	o := n.engine.Override(l, hash)
+	o, resumed := n.engine.OverrideAt(now, l, hash)
 	if _, changed := l.Changed(); !changed && o == nil {
 		return nil, false
 	}
@@ -120,8 +120,11 @@ func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Cha
 		if rate != nil {
 			at = int64(o.Version)
 			// The override may only have been extended, and the base period would then drop a log's events.
-			if usage.Kind != table.Log {
+			if usage.Kind != table.Log && !resumed {
 				before = *l.UsageBase()
+				if regular := n.activeRate(n.engine.Override(l, hash)); o.Limit != l.ID() && regular != nil && regular.Events > 0 {
+					before = definition(regular.under(&Limit{Mode: Strict}))
+				}
 			}
 		}
 		last = table.Change{Def: before, At: min(saturate.Sub(at, n.table.Wall(0)), now)}

@@ -16,6 +16,19 @@ import (
 //
 // The override methods return failures under every policy, and do not affect [Config.Local].
 func (c *Client) SetOverride(ctx context.Context, key string, l, rate stint.Limit, until time.Time) error {
+	return c.setOverride(ctx, key, l, rate, until, false)
+}
+
+// SetTemporaryOverride is like [Client.SetOverride], but the key's regular override applies again
+// at until; see [stint.Limiter.SetTemporaryOverride].
+func (c *Client) SetTemporaryOverride(ctx context.Context, key string, l, rate stint.Limit, until time.Time) error {
+	if until.IsZero() {
+		return fmt.Errorf("%w: a temporary override needs an end: set one", stint.ErrInvalidOverride)
+	}
+	return c.setOverride(ctx, key, l, rate, until, true)
+}
+
+func (c *Client) setOverride(ctx context.Context, key string, l, rate stint.Limit, until time.Time, temporary bool) error {
 	text, err := rate.WithName("").MarshalText()
 	if err != nil {
 		return fmt.Errorf("%w: %w", stint.ErrInvalidOverride, err)
@@ -23,13 +36,19 @@ func (c *Client) SetOverride(ctx context.Context, key string, l, rate stint.Limi
 	if _, err := until.UTC().MarshalJSON(); err != nil {
 		return fmt.Errorf("%w: until: %w", stint.ErrInvalidOverride, err)
 	}
-	req := api.OverrideRequest{Target: newTake(key, l, 0).Target, Rate: string(text), Until: api.Until{Time: until.UTC()}}
+	req := api.OverrideRequest{Target: newTake(key, l, 0).Target, Rate: string(text), Until: api.Until{Time: until.UTC()}, Temporary: temporary}
 	return c.call(ctx, http.MethodPost, "/v1/override", req, new(api.OKResponse))
 }
 
-// RemoveOverride removes key's override, if it has one.
+// RemoveOverride removes key's regular override, if it has one.
 func (c *Client) RemoveOverride(ctx context.Context, key string, l stint.Limit) error {
 	req := api.OverrideRequest{Target: newTake(key, l, 0).Target, Remove: true}
+	return c.call(ctx, http.MethodPost, "/v1/override", req, new(api.OKResponse))
+}
+
+// RemoveTemporaryOverride ends key's temporary override early, if it has one.
+func (c *Client) RemoveTemporaryOverride(ctx context.Context, key string, l stint.Limit) error {
+	req := api.OverrideRequest{Target: newTake(key, l, 0).Target, Remove: true, Temporary: true}
 	return c.call(ctx, http.MethodPost, "/v1/override", req, new(api.OKResponse))
 }
 
@@ -45,7 +64,7 @@ func (c *Client) Overrides(ctx context.Context, l stint.Limit, cursor string, n 
 		if err != nil {
 			return nil, "", fmt.Errorf("reading the override of %q: %w", o.Key, err)
 		}
-		page = append(page, stint.Override{Key: o.Key, Limit: rate.WithName(l.Name), Until: o.Until})
+		page = append(page, stint.Override{Key: o.Key, Limit: rate.WithName(l.Name), Until: o.Until, Temporary: o.Temporary})
 	}
 	return page, resp.Next, nil
 }

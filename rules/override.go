@@ -25,21 +25,33 @@ func (t *Target) overridden(node *stint.Node, l stint.Limit) bool {
 // SetOverride is [stint.Node.SetOverride] for a key that may also have an override in the rules
 // file. The run-time override takes precedence and keeps the usage counted under the file's.
 func (t *Target) SetOverride(ctx context.Context, node *stint.Node, rate stint.Limit, until time.Time) error {
+	return t.setOverride(ctx, node, rate, until, node.SetOverride, node.RemoveOverride)
+}
+
+// SetTemporaryOverride is [Target.SetOverride] for [stint.Node.SetTemporaryOverride].
+func (t *Target) SetTemporaryOverride(ctx context.Context, node *stint.Node, rate stint.Limit, until time.Time) error {
+	return t.setOverride(ctx, node, rate, until, node.SetTemporaryOverride, node.RemoveTemporaryOverride)
+}
+
+func (t *Target) setOverride(ctx context.Context, node *stint.Node, rate stint.Limit, until time.Time,
+	set func(context.Context, string, stint.Limit, stint.Limit, time.Time) error,
+	remove func(context.Context, string, stint.Limit) error,
+) error {
 	l := t.Counting(node)
 	if l.Name == t.Base.Name || !metered(l) {
-		return node.SetOverride(ctx, t.Key, t.Base, rate, until)
+		return set(ctx, t.Key, t.Base, rate, until)
 	}
 	existed := t.overridden(node, l)
-	if err := node.SetOverride(ctx, t.Key, l, rate, until); err != nil {
+	if err := set(ctx, t.Key, l, rate, until); err != nil {
 		return err
 	}
 	// A copy on the base limit is listed there, and outlasts the file's override.
-	err := node.SetOverride(ctx, t.Key, t.Base, rate, until)
+	err := set(ctx, t.Key, t.Base, rate, until)
 	switch {
 	case errors.Is(err, stint.ErrInvalidOverride): // the rate suits only the file's override
-		return node.RemoveOverride(ctx, t.Key, t.Base)
+		return remove(ctx, t.Key, t.Base)
 	case errors.Is(err, stint.ErrTooManyOverrides) && !existed:
-		return errors.Join(err, node.RemoveOverride(ctx, t.Key, l))
+		return errors.Join(err, remove(ctx, t.Key, l))
 	}
 	return err
 }
@@ -48,6 +60,11 @@ func (t *Target) SetOverride(ctx context.Context, node *stint.Node, rate stint.L
 func (t *Target) RemoveOverride(ctx context.Context, node *stint.Node) error {
 	// The base goes first, or takes in between would be counted there.
 	return errors.Join(node.RemoveOverride(ctx, t.Key, t.Base), node.RemoveOverride(ctx, t.Key, t.Limit))
+}
+
+// RemoveTemporaryOverride ends the key's temporary override early.
+func (t *Target) RemoveTemporaryOverride(ctx context.Context, node *stint.Node) error {
+	return errors.Join(node.RemoveTemporaryOverride(ctx, t.Key, t.Base), node.RemoveTemporaryOverride(ctx, t.Key, t.Limit))
 }
 
 // metered reports whether l is neither unlimited nor blocked.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"text/tabwriter"
@@ -22,9 +23,12 @@ func overrideCommand() *cobra.Command {
 		Use:   "override --limit NAME --key KEY {--rate RATE | --remove}",
 		Short: "Give a key its own rate, or remove it",
 		Long: `Give a key its own rate on every node. Its usage so far still counts. The override
-replaces any earlier one, and takes precedence over the rules file.`,
+replaces any earlier one, and takes precedence over the rules file.
+
+With --temporary, the key keeps its regular override, which applies again afterwards.`,
 		Example: `  stint override --limit api --key acme --rate 100/day
   stint override --limit api --key trial --rate '50/s burst=200' --for 14d
+  stint override --limit api --key acme --rate 500/day --for 3d --temporary
   stint override --limit api --key acme --remove`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -42,6 +46,9 @@ replaces any earlier one, and takes precedence over the rules file.`,
 			if req.Until.Time, ok = api.ParseTime(until); !ok && cmd.Flags().Changed("until") {
 				return flagError("until", fmt.Errorf("%q: %s", until, api.TimeAdvice))
 			}
+			if req.Temporary && req.For == nil && req.Until.IsZero() {
+				return flagError("temporary", errors.New("needs an end: add --for or --until"))
+			}
 			return r.execute(cmd, "/v1/override", req, "override set")
 		},
 	}
@@ -51,6 +58,7 @@ replaces any earlier one, and takes precedence over the rules file.`,
 	cmd.Flags().StringVar(&until, "until", "", "RFC 3339 `TIME` at which the override ends (default: never)")
 	cmd.Flags().DurationVar(&duration, "for", 0, "duration of the override, such as 14d")
 	cmd.Flags().BoolVar(&req.Remove, "remove", false, "remove the key's override, if it has one")
+	cmd.Flags().BoolVar(&req.Temporary, "temporary", false, "set or remove the key's temporary override, and keep its regular one")
 	cmd.MarkFlagsOneRequired("rate", "remove")
 	cmd.MarkFlagsMutuallyExclusive("rate", "remove")
 	cmd.MarkFlagsMutuallyExclusive("until", "for", "remove")
@@ -95,6 +103,9 @@ func printOverrides(out io.Writer, page []api.Override, heading bool) error {
 		expires := "never"
 		if !o.Until.IsZero() {
 			expires = o.Until.Format(time.RFC3339)
+		}
+		if o.Temporary {
+			expires += " (temporary)"
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\n", shown(o.Key), escape.Line(o.Rate), expires)
 	}

@@ -20,6 +20,8 @@ type OverrideRequest struct {
 	Until  Until    `json:"until,omitzero"`
 	For    *Timeout `json:"for,omitempty"`
 	Remove bool     `json:"remove,omitempty"`
+
+	Temporary bool `json:"temporary,omitempty"` // sets or removes the temporary override instead of the regular one
 }
 
 // Validate reports the first invalid field. It does not parse Rate.
@@ -31,6 +33,8 @@ func (r *OverrideRequest) Validate() error {
 		return errors.New("remove cannot be combined with rate, until or for: send one or the other")
 	case !r.Remove && r.Rate == "":
 		return errors.New("rate is missing: set it to a rate such as 100/day, or set remove to true")
+	case r.Temporary && !r.Remove && r.For == nil && r.Until.IsZero():
+		return errors.New("a temporary override needs an end: set until or for")
 	case r.For == nil:
 		return nil
 	case !r.Until.IsZero():
@@ -57,4 +61,6 @@ type Override struct {
 	Key   string    `json:"key"`
 	Rate  string    `json:"rate"`
 	Until time.Time `json:"until,omitzero"`
+
+	Temporary bool `json:"temporary,omitempty"`
 }

@@ -590,6 +590,7 @@ components:
         until: {type: string, format: date-time, description: Cannot be combined with for.}
         for: {$ref: "#/components/schemas/Timeout"}
         remove: {type: boolean, description: "Cannot be combined with rate, until or for."}
+        temporary: {type: boolean, description: "Set or remove the temporary override, after which the regular one applies again. Setting it needs until or for."}
     Error:
       type: object
       required: [error]
@@ -701,6 +702,7 @@ components:
         key: {type: string}
         rate: {type: string}
         until: {type: string, format: date-time}
+        temporary: {type: boolean, description: "It hides the key's regular override, which is listed too."}
     Reload:
       type: object
       required: [ok, changed, limits, tiers, routes]

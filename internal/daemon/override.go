@@ -17,10 +17,18 @@ func (d *Daemon) override(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if req.Remove {
-		d.removeOverride(w, r, *req.Key, targets)
+		d.removeOverride(w, r, &req, targets)
 		return
 	}
-	rate, err := targets[0].Counting(d.node).ParseOverride(req.Rate)
+	base, set := targets[0].Counting(d.node), (*rules.Target).SetOverride
+	if req.Temporary {
+		if own, ok := d.node.Override(targets[0].Key, base); ok && own.Calendar != stint.NoCalendar {
+			base = own
+		}
+		base.Zone, base.Anchor = "", 0 // the node prefers those of the regular override
+		set = (*rules.Target).SetTemporaryOverride
+	}
+	rate, err := base.ParseOverride(req.Rate)
 	if err != nil {
 		d.failed(w, "override", fmt.Errorf("%w: %w", stint.ErrInvalidOverride, err))
 		return
@@ -32,7 +40,7 @@ func (d *Daemon) override(w http.ResponseWriter, r *http.Request) {
 		req.Until.Time = time.Now().Add(req.For.Duration())
 	}
 	for _, t := range targets {
-		if err := t.SetOverride(r.Context(), d.node, rate, req.Until.Time); err != nil {
+		if err := set(&t, r.Context(), d.node, rate, req.Until.Time); err != nil {
 			d.failed(w, "override", err)
 			return
 		}
@@ -40,19 +48,27 @@ func (d *Daemon) override(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusOK, api.OKResponse{OK: true, Warning: targets[0].Unmatched})
 }
 
-func (d *Daemon) removeOverride(w http.ResponseWriter, r *http.Request, key string, targets []rules.Target) {
+func (d *Daemon) removeOverride(w http.ResponseWriter, r *http.Request, req *api.OverrideRequest, targets []rules.Target) {
+	key, remove := *req.Key, (*rules.Target).RemoveOverride
+	if req.Temporary {
+		remove = (*rules.Target).RemoveTemporaryOverride
+	}
 	// An override set under other rules, or by a Go program, can be on the key exactly as given.
 	if t := targets[0]; t.Key != key {
 		t.Key = key
 		targets = append(targets, t)
 	}
 	for _, t := range targets {
-		if err := t.RemoveOverride(r.Context(), d.node); err != nil {
+		if err := remove(&t, r.Context(), d.node); err != nil {
 			d.failed(w, "override", err)
 			return
 		}
 	}
-	reply(w, http.StatusOK, api.OKResponse{OK: true})
+	resp := api.OKResponse{OK: true}
+	if _, remains := d.node.Override(targets[0].Key, targets[0].Counting(d.node)); remains && !req.Temporary {
+		resp.Warning = "the key still has a temporary override: to end it, remove again with temporary"
+	}
+	reply(w, http.StatusOK, resp)
 }
 
 // overrides lists one page of a limit's run-time overrides.
@@ -76,7 +92,7 @@ func (d *Daemon) overrides(w http.ResponseWriter, r *http.Request) {
 	}
 	body := api.OverridesResponse{Overrides: make([]api.Override, len(page)), Next: next}
 	for i, o := range page {
-		body.Overrides[i] = api.Override{Key: o.Key, Rate: o.Limit.String(), Until: o.Until.UTC()}
+		body.Overrides[i] = api.Override{Key: o.Key, Rate: o.Limit.String(), Until: o.Until.UTC(), Temporary: o.Temporary}
 	}
 	reply(w, http.StatusOK, body)
 }

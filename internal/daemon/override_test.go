@@ -174,3 +174,29 @@ func TestStatsCountRejectedLimits(t *testing.T) {
 		t.Errorf("limits_rejected = %v, want 1", got)
 	}
 }
+
+func TestTemporaryOverrideKeepsBillingDay(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		h, _ := ruled(t, "limits: {api: 10/month calendar=month anchor=5}")
+		const cycle = "/month calendar=month zone=Europe/Berlin anchor=15"
+		expectPost(t, h, "override", acme(`"rate":"100`+cycle+`"`), "status:200")
+		expectPost(t, h, "take", acme(`"n":60`), "remaining:40")
+		expectPost(t, h, "override", acme(`"rate":"200/month","temporary":true`), "status:400", "needs an end")
+		expectPost(t, h, "override", acme(`"rate":"200/month","temporary":true,"for":2`), "status:200")
+		expectPost(t, h, "charge", acme(`"n":1`), "remaining:139", "rate:200/month", "anchor=15", "zone=Europe/Berlin")
+		if _, list := call(t, h, "GET", "/v1/overrides?limit=api", ""); strings.Count(fmt.Sprint(list), "key:acme") != 2 || strings.Count(fmt.Sprint(list), "temporary:true") != 1 {
+			t.Errorf("got %v, want both overrides", list)
+		}
+		time.Sleep(3 * time.Second)
+		expectPost(t, h, "charge", acme(`"n":1`), "remaining:38", "rate:100/month", "anchor=15")
+		expectPost(t, h, "override", acme(`"rate":"200/month anchor=1","temporary":true,"for":60`), "status:200")
+		if _, list := call(t, h, "GET", "/v1/overrides?limit=api", ""); strings.Count(fmt.Sprint(list), "anchor=15") != 1 {
+			t.Errorf("got %v, want the anchor that the rate names", list)
+		}
+		expectPost(t, h, "override", acme(`"remove":true`), "still has a temporary override")
+		expectPost(t, h, "override", acme(`"remove":true,"temporary":true`), "status:200")
+		if _, list := call(t, h, "GET", "/v1/overrides?limit=api", ""); strings.Contains(fmt.Sprint(list), "acme") {
+			t.Errorf("got %v, want no overrides", list)
+		}
+	})
+}

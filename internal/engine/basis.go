@@ -20,7 +20,7 @@ type Basis struct {
 
 type keyBasis struct {
 	change table.Change // see table.Limit.LastChange
-	usage  *table.Saved // of a paused key, unconverted; it supersedes the key's row
+	usage  *table.Saved // of a paused or temporarily overridden key, unconverted; it supersedes the key's row
 }
 
 // holdPosition has the fields of holdState and heldKey that decide a hold's refund.
@@ -162,10 +162,13 @@ func (e *Engine) inheritDonorKey(now int64, c *gossip.Chunk, b *Basis, l *table.
 	if _, listed := b.keys[id]; !listed && (len(b.holds) == 0 || e.heldKeys[id].holds == 0) {
 		return
 	}
-	ours, theirs := e.Override(l, hash), c.Override(&gossip.Row{Limit: l.ID(), Hash: hash})
-	if ours == nil || theirs != nil && ours.Version == theirs.Version {
-		e.inheritKey(now, b, l, hash)
+	for _, y := range [...]Layer{Regular, Temporary} {
+		ours, theirs := e.OverrideIn(y, l, hash), c.Override(&gossip.Row{Limit: y.ID(l.ID()), Hash: hash})
+		if ours != nil && (theirs == nil || ours.Version != theirs.Version) {
+			return
+		}
 	}
+	e.inheritKey(now, b, l, hash)
 }
 
 // omits reports whether a snapshot cannot have a key's usage, because the limit is paused and its

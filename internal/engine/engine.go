@@ -5,8 +5,8 @@
 // It starts no goroutines and reads no clock, so the same code runs in a Node and in the
 // simulator. Times are the caller's monotonic nanoseconds.
 //
-// Only [Engine.Poke], [Engine.Owners], [Engine.Override], [Engine.Overrides],
-// [Engine.SweepSkipped] and the underlying table are safe for concurrent use.
+// Only [Engine.Poke], [Engine.Owners], [Engine.SweepSkipped], the methods that read overrides and
+// the underlying table are safe for concurrent use.
 package engine
 
 import (
@@ -120,6 +120,7 @@ type Engine struct {
 	walls   []int64 // scratch space for the peers' clock skews
 
 	overrideOffset int64 // cluster time offset when the overrides' deadlines were last converted
+	hasTemporary   bool  // a temporary override has been seen
 	maxRetention   int64 // longest retention of any limit
 
 	adopted int64 // when the donor's cluster time was adopted, or never

@@ -289,7 +289,7 @@ func (e *Engine) regained(at int64, l *table.Limit, h *holdState) int64 {
 // forgottenChange returns the cluster time at which an override changed the length of a hold's
 // window, if the table does not know of that change because the key was idle.
 func (e *Engine) forgottenChange(now int64, l *table.Limit, r *gossip.Record) (wall int64, ok bool) {
-	o := e.Override(l, r.Hash)
+	o, _ := e.OverrideAt(now, l, r.Hash)
 	if o == nil || r.Per == 0 || r.Per == l.MarkFor(r.Hash, now).Per {
 		return 0, false
 	}

@@ -50,7 +50,7 @@ func (e *Engine) serve(now int64, w gossip.Want) {
 	keepsOverrides := e.ledger.KeepsOverrides(w.Peer)
 	to := w.Chunk + e.chunksPerStep(w.Most)
 	first, last := e.snapshot(now, w.Chunk, to, func(l *table.Limit, s *table.Saved) {
-		if !replicated(l, s.Def) || !b.addKey(l, s) {
+		if !replicated(l, s.Def) || !e.addKey(b, l, s) {
 			return
 		}
 		if s.Def == nil || keepsOverrides || e.toBase(now, l.Def(), s) {

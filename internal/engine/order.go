@@ -86,7 +86,9 @@ func (e *Engine) checkDelayed(now int64, out *gossip.Output) {
 		}
 	}
 	for _, o := range out.Overrides {
-		check(o.Limit, o.Hash, true)
+		if l, _ := e.layerOf(o); l != nil {
+			check(l.ID(), o.Hash, true)
+		}
 	}
 	for _, r := range out.Resets {
 		check(r.Limit, r.Hash, true)
@@ -111,6 +113,7 @@ func (e *Engine) changedSince(now int64, l *table.Limit, hash uint64, since int6
 	if active, removed := e.ledger.OverrideCount(); active+removed == 0 {
 		return false
 	}
-	o, wall := e.Override(l, hash), e.table.Wall(since) // the table notes no change for a key without usage
+	o, _ := e.OverrideAt(now, l, hash)
+	wall := e.table.Wall(since) // the table notes no change for a key without usage
 	return o != nil && (int64(o.Version) >= wall || wall <= o.Until && o.Until <= e.table.Wall(now))
 }

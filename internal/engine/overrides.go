@@ -77,9 +77,12 @@ func RowDef(o *gossip.Override) (table.Def, bool) {
 }
 
 // SetOverride gives a key the rate with the given text on every node, until a cluster time.
-func (e *Engine) SetOverride(now int64, l *table.Limit, hash uint64, label, rate string, until int64) error {
-	o := gossip.Override{Limit: l.ID(), Hash: hash, Key: label, Rate: e.ledger.Rate(rate), Until: until}
-	if old := e.Override(l, hash); old != nil && old.Rate == o.Rate && old.Until == until {
+func (e *Engine) SetOverride(now int64, y Layer, l *table.Limit, hash uint64, label, rate string, until int64) error {
+	if y == Temporary {
+		rate = TemporaryPrefix + rate
+	}
+	o := gossip.Override{Limit: y.ID(l.ID()), Hash: hash, Key: label, Rate: e.ledger.Rate(rate), Until: until}
+	if old := e.OverrideIn(y, l, hash); old != nil && old.Rate == o.Rate && old.Until == until {
 		return nil
 	}
 	e.beforeOverride(now, l, hash)
@@ -90,18 +93,18 @@ func (e *Engine) SetOverride(now int64, l *table.Limit, hash uint64, label, rate
 	return nil
 }
 
-// RemoveOverride returns a key to its limit's rate on every node. If this node knows of no
+// RemoveOverride ends a key's override in a layer on every node. If this node knows of no
 // override, it does nothing, unless one may yet arrive in its state transfer.
-func (e *Engine) RemoveOverride(now int64, l *table.Limit, hash uint64) {
-	if old := e.Override(l, hash); old == nil && e.Joining() || old != nil && old.Rate != nil {
+func (e *Engine) RemoveOverride(now int64, y Layer, l *table.Limit, hash uint64) {
+	if old := e.OverrideIn(y, l, hash); old == nil && e.Joining() || old != nil && old.Rate != nil {
 		e.beforeOverride(now, l, hash)
 		wall := e.table.Wall(now)
-		e.ledger.PutOverride(now, wall, gossip.Override{Limit: l.ID(), Hash: hash, Until: wall})
+		e.ledger.PutOverride(now, wall, gossip.Override{Limit: y.ID(l.ID()), Hash: hash, Until: wall})
 		e.processOutput(now)
 	}
 }
 
-// Override is [gossip.Ledger.Override]. It is safe for concurrent use.
+// Override is [Engine.OverrideIn] for the regular layer. It is safe for concurrent use.
 func (e *Engine) Override(l *table.Limit, hash uint64) *gossip.Override {
 	return e.ledger.Override(l.ID(), hash)
 }
@@ -156,25 +159,33 @@ func (e *Engine) applyOverrides(now int64, overrides []*gossip.Override) {
 }
 
 func (e *Engine) applyOverride(now int64, o *gossip.Override, def table.Def) {
-	l := e.limitOf(o.Limit)
+	l, y := e.layerOf(o)
 	if l == nil {
 		return
 	}
-	ok := def.Kind != table.Unknown
-	if !ok && o.Rate != nil {
+	if def.Kind == table.Unknown && o.Rate != nil {
 		e.warnOnce(o.Writer, "ignoring an override", errUnsupportedRate)
 	}
-	until := o.Until
-	if until != gossip.Permanent {
-		e.followClusterTime(now)
-		until = saturate.Sub(until, e.table.Wall(0))
+	hash := o.Hash
+	if e.hasTemporary || y == Temporary {
+		o = e.stackOverrides(now, l, y, o)
+		def, _ = overrideDef(o)
 	}
-	if !ok || until <= now {
-		e.table.RemoveOverride(l, o.Hash, now)
+	if def.Kind == table.Unknown || e.deadline(now, o) <= now {
+		e.table.RemoveOverride(l, hash, now)
 		return
 	}
-	o.Rate.Cache = e.table.SetPooledOverride(l, o.Hash, now, def, until, pooledDef(o))
+	o.Rate.Cache = e.table.SetPooledOverride(l, hash, now, def, e.deadline(now, o), pooledDef(o))
 	e.maxRetention = max(e.maxRetention, retention(&def))
+}
+
+// deadline returns the end of o in monotonic time.
+func (e *Engine) deadline(now int64, o *gossip.Override) int64 {
+	if o.Until == gossip.Permanent {
+		return o.Until
+	}
+	e.followClusterTime(now)
+	return saturate.Sub(o.Until, e.table.Wall(0))
 }
 
 func (e *Engine) expireOverrides(now int64) {

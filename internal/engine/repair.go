@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -50,9 +51,20 @@ func (r *replica) skippedFor(now int64, peer uint64) (limits []uint64) {
 // verifyOverrides applies the overrides on the hashes [first, last] again if the table's differ.
 func (r *replica) verifyOverrides(now int64, first, last uint64) {
 	for o := range r.Overrides(first, last) {
+		l, y := r.layerOf(o)
+		if l == nil {
+			continue
+		}
+		if r.hasTemporary || y == Temporary {
+			if regular, temporary := r.layers(now, l, y, o); o != cmp.Or(temporary, regular) {
+				continue
+			}
+			if t := r.OverrideIn(Temporary, l, o.Hash); t != nil && t != o && t.Rate != nil { // the table may end it later
+				continue
+			}
+		}
 		want, active := overrideDef(o)
-		l := r.limitOf(o.Limit)
-		if l == nil || active && o.Until < r.table.Wall(now+2*second) { // the table may end it first
+		if active && o.Until < r.table.Wall(now+2*second) { // the table may end it first
 			continue
 		}
 		if got, _ := r.table.Override(l, o.Hash, now); (got != nil) != active || active && !sameRate(got, &want) {

@@ -182,7 +182,7 @@ func (r *replica) Snapshot(now int64, from, most int, data []byte) (c gossip.Chu
 func (r *replica) fill(now int64, c *gossip.Chunk, selected func(hash uint64) bool, keep func(*table.Limit, *table.Saved) bool) *Basis {
 	b := newBasis(now)
 	first, last := r.snapshot(now, c.From, c.To, func(l *table.Limit, s *table.Saved) {
-		if l.Def().Shared && replicated(l, s.Def) && selected(s.Hash) && keep(l, s) && b.addKey(l, s) {
+		if l.Def().Shared && replicated(l, s.Def) && selected(s.Hash) && keep(l, s) && r.addKey(b, l, s) {
 			c.Rows = append(c.Rows, rowOf(l, s))
 		}
 	})

@@ -24,7 +24,7 @@ func (e *Engine) Save(now int64, from int, emit func(l *table.Limit, s *table.Sa
 	to := from + e.chunksPerStep(e.ledger.Alike(from))
 	b := newBasis(now)
 	first, last := e.snapshot(now, from, to, func(l *table.Limit, s *table.Saved) {
-		if b.addKey(l, s) {
+		if e.addKey(b, l, s) {
 			emit(l, s)
 		}
 	})

@@ -121,9 +121,17 @@ func (r *run) call(n *node, side int, s step) (a answer) {
 		if s.duration > 0 {
 			until = time.Now().Add(s.duration)
 		}
-		a.err = l.SetOverride(ctx, c.key, r.parse(s.rate), until)
+		set := l.SetOverride
+		if s.temporary {
+			set = l.SetTemporaryOverride
+		}
+		a.err = set(ctx, c.key, r.parse(s.rate), until)
 	case removeOverride:
-		a.err = l.RemoveOverride(ctx, c.key)
+		remove := l.RemoveOverride
+		if s.temporary {
+			remove = l.RemoveTemporaryOverride
+		}
+		a.err = remove(ctx, c.key)
 	}
 	a.ok = a.err == nil
 	return a

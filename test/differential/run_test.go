@@ -286,7 +286,14 @@ func (r *run) finish() {
 		}
 	}
 	for _, c := range r.counters {
-		if paused(r.running()[0].limiters[c.limit].LimitFor(c.key)) {
+		listed, _, _ := r.running()[0].limiters[c.limit].Overrides("", 2*keyCount)
+		for _, o := range listed {
+			if o.Key == c.key && o.Temporary && paused(o.Limit) {
+				r.step(step{action: removeOverride, counter: c.index, temporary: true})
+			}
+		}
+		hidden := slices.ContainsFunc(listed, func(o stint.Override) bool { return o.Key == c.key && !o.Temporary && paused(o.Limit) })
+		if hidden || paused(r.running()[0].limiters[c.limit].LimitFor(c.key)) {
 			r.step(step{action: removeOverride, counter: c.index})
 		}
 	}

@@ -3,6 +3,7 @@ package differential_test
 import (
 	"fmt"
 	"math/bits"
+	"math/rand/v2"
 	"strings"
 	"time"
 
@@ -73,6 +74,8 @@ type step struct {
 	n        int64
 	duration time.Duration
 	rate     string
+	// temporary makes override and removeOverride act on the temporary override.
+	temporary bool
 	// hurried skips the wait for failure detection after a fault and, if both sides act, the wait
 	// for replication before the step.
 	hurried bool
@@ -128,6 +131,9 @@ func (s step) String() string {
 	if s.duration != 0 {
 		words = append(words, "for", s.duration)
 	}
+	if s.temporary {
+		words = append(words, "(temporary)")
+	}
 	if s.hurried {
 		words = append(words, "(hurried)")
 	}
@@ -172,7 +178,32 @@ func generate(seed int) script {
 		return g.script
 	}).Example(seed)
 	s.seed = seed
+	if seed < firstPinnedSeed || seed > lastPinnedSeed {
+		s.steps = withTemporaries(s.steps, rand.New(rand.NewPCG(uint64(seed), 0)))
+	}
 	return s
+}
+
+// Seeds in this range have no temporary overrides, because TestRareScripts relies on their scripts.
+const firstPinnedSeed, lastPinnedSeed = 100_000, 999_999
+
+// withTemporaries makes some overrides temporary, mostly on top of a regular one. It has its own
+// generator, so that a seed's other steps stay the same.
+func withTemporaries(steps []step, random *rand.Rand) (out []step) {
+	has := make(map[int]bool) // by counter
+	for _, s := range steps {
+		switch {
+		case s.action == override && s.duration > 0 && random.IntN(3) > 0:
+			if rates := families[s.counter/keyCount]; random.IntN(4) > 0 {
+				out = append(out, step{action: override, host: s.host, counter: s.counter, rate: rates[random.IntN(len(rates))]})
+			}
+			s.temporary, has[s.counter] = true, true
+		case s.action == removeOverride && has[s.counter]:
+			s.temporary = random.IntN(2) == 0
+		}
+		out = append(out, s)
+	}
+	return out
 }
 
 var coin = rapid.Bool()

@@ -68,11 +68,16 @@ func (l *Limit) ownCount(key string, now int64) (own *table.Limit, hash uint64) 
 	if !l.handle.HasOverrides() && !own.HasOverrides() {
 		return own, hash
 	}
-	def, until := t.Override(l.handle, l.handle.Hash(key), now)
+	shared := l.handle.Hash(key)
+	def, until := t.Override(l.handle, shared, now)
+	next, nextUntil := l.handle.Successor(shared)
 	if def == nil {
+		own.SetSuccessor(hash, now, next, 0)
 		t.RemoveOverride(own, hash, now)
 	} else if _, memory := def.Extent(); memory > 0 {
 		keep := saturate.Add(t.Peek(own, hash, now, 0).ResetAfter, saturate.Add(memory, memory))
+		_, nextMemory := next.Extent()
+		own.SetSuccessor(hash, now, next, min(nextUntil, saturate.Add(saturate.Add(now, keep), saturate.Add(nextMemory, nextMemory))))
 		t.SetOverride(own, hash, now, *def, min(until, saturate.Add(now, keep)))
 	}
 	return own, hash

@@ -26,7 +26,7 @@ type call struct {
 
 	receipt  op.Receipt      // for opUndo and opSettle
 	label    string          // for opBan
-	override *overrideRecord // for opOverride
+	override *overrideRecord // for opOverride and opTemporary
 }
 
 func (l *Limit) newCall(code opcode, req *op.Request) call {

@@ -14,7 +14,7 @@ func MinTimeout(roundTrip time.Duration) time.Duration { return roundTrip + roun
 // none. ok is false if no response can arrive in time, so that sending it could only do harm.
 func (c *Coordinator) deadlineFor(peer uint64, code opcode, now int64, budget time.Duration) (deadline int64, ok bool) {
 	links, slack := c.links.Load(), int64(budget)
-	if idempotent := code == opSettle || code == opBan || code == opOverride; !idempotent {
+	if idempotent := code == opSettle || code == opBan || code == opOverride || code == opTemporary; !idempotent {
 		// The peer's clock offset hides the way there, and the response needs the way back.
 		slack -= int64(MinTimeout(time.Duration(links.roundTrips[peer])))
 	}

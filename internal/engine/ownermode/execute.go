@@ -53,7 +53,7 @@ func (c *Coordinator) resolve(id uint64, text string) (*table.Limit, status) {
 // execute performs calls for the node from, which may be this one, if this node owns all of their
 // keys. The engine's lock or a pass of the gate keeps a handover from coming in between.
 func (c *Coordinator) execute(from uint64, calls []call) status {
-	if k := &calls[0]; k.code == opSettle || k.code == opOverride || local.NeedsEngine(&k.req) {
+	if k := &calls[0]; k.code == opSettle || k.override != nil || local.NeedsEngine(&k.req) {
 		now := c.x.LockEngine()
 		defer c.x.UnlockEngine()
 		if !c.owns(c.gate.View(), k) {
@@ -99,7 +99,7 @@ func (c *Coordinator) apply(from uint64, k *call, now int64) status {
 		return statusOK
 	case opSettle:
 		return c.settle(k, now)
-	case opOverride:
+	case opOverride, opTemporary:
 		e.AdoptOverride(now, from, k.override.Override, k.override.rate)
 		return statusOK
 	case opBan:

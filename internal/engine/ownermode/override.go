@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/op"
 )
 
@@ -15,12 +16,16 @@ type overrideRecord struct {
 
 // OverrideChanged sends a key's override to its owner, so that this node's next take is decided
 // under it. The request only overtakes the log, which delivers the override in any case.
-func (l *Limit) OverrideChanged(ctx context.Context, key string, hash uint64) {
-	o := l.c.x.Engine.Override(l.handle, hash)
+func (l *Limit) OverrideChanged(ctx context.Context, y engine.Layer, key string, hash uint64) {
+	o := l.c.x.Engine.OverrideIn(y, l.handle, hash)
 	if o == nil {
 		return
 	}
-	batch := [1]call{l.newCall(opOverride, &op.Request{Limit: l.handle, Key: key, Hash: hash})}
+	code := opOverride
+	if y == engine.Temporary {
+		code = opTemporary
+	}
+	batch := [1]call{l.newCall(code, &op.Request{Limit: l.handle, Key: key, Hash: hash})}
 	batch[0].override = &overrideRecord{*o, o.Text()}
 	_, _ = l.c.dispatch(ctx, batch[:])
 }

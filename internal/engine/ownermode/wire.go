@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/validate"
@@ -26,7 +27,8 @@ const (
 	opUndo   // TTL is the age of the take
 	opSettle // end the receipt's hold at a cost of N
 	opCharge
-	opOverride // merge a version of the key's override
+	opOverride  // merge a version of the key's override
+	opTemporary // likewise for its temporary override; earlier releases reject it
 	numOpcodes
 )
 
@@ -81,7 +83,7 @@ func appendRequest(b []byte, calls []call) []byte {
 		switch k.code {
 		case opBan:
 			b = appendText(b, k.label)
-		case opOverride:
+		case opOverride, opTemporary:
 			o := k.override
 			b = appendText(appendText(appendInts(appendWords(b, o.Version, o.Writer), o.Until), o.Key), o.rate)
 		case opUndo, opSettle:
@@ -113,8 +115,11 @@ func decodeRequest(b []byte, calls []call) ([]call, error) {
 			}
 		case opBan:
 			k.label = r.text(gossip.MaxLabel)
-		case opOverride:
+		case opOverride, opTemporary:
 			o := gossip.Override{Limit: k.limitID, Hash: k.req.Hash, Version: r.word(), Writer: r.word(), Until: r.int(), Key: r.text(gossip.MaxLabel)}
+			if code == opTemporary {
+				o.Limit = engine.Temporary.ID(o.Limit)
+			}
 			k.override = &overrideRecord{o, r.text(validate.MaxText)}
 		case opUndo, opSettle:
 			k.receipt = r.receipt()

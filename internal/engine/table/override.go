@@ -265,6 +265,9 @@ func (t *Table) versionLocked(s *shard, l *Limit, hash uint64, now int64) *versi
 		return base
 	}
 	if o.until <= now {
+		if t.succeedLocked(s, l, o, base) {
+			return t.versionLocked(s, l, hash, now)
+		}
 		t.endOverrideLocked(s, l, o, base, o.until)
 		return base
 	}

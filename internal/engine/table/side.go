@@ -10,6 +10,8 @@ type sideData struct {
 	watches   map[banID]*watch
 	overrides overrideSet
 	shares    shares
+
+	successors map[banID]successor
 }
 
 // ensureSide returns the shard's side data, allocating it on first use.

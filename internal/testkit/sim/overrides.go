@@ -6,6 +6,7 @@ import (
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
@@ -96,8 +97,8 @@ func (w *World) someOverride() {
 	}
 	n.act(func(now int64) {
 		if w.chance(0.25) {
-			n.engine.RemoveOverride(now, l, l.Hash(k.name))
-		} else if err := n.engine.SetOverride(now, l, l.Hash(k.name), k.name, plan.text(), until); err != nil {
+			n.engine.RemoveOverride(now, engine.Regular, l, l.Hash(k.name))
+		} else if err := n.engine.SetOverride(now, engine.Regular, l, l.Hash(k.name), k.name, plan.text(), until); err != nil {
 			w.failf("%v cannot set an override: %v", n, err)
 		}
 		o := n.override(k)

@@ -1,0 +1,57 @@
+package table
+
+// A successor is the override that a key gets when its active one expires. Few keys have one, so
+// it is kept outside the overrideSet.
+type successor struct {
+	def   Def
+	until int64
+}
+
+// SetSuccessor makes d the key's override from when its active one expires until the given time.
+// The usage is converted directly, not by way of the base definition. An Unknown d clears it.
+func (l *Limit) SetSuccessor(hash uint64, now int64, d Def, until int64) {
+	s, id := l.table.shard(hash), banID{hash: hash, limit: l.index}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l.table.versionLocked(s, l, hash, s.advance(now)) // an expiry that is due uses the previous one
+	if d.Kind == Unknown {
+		if s.side != nil {
+			delete(s.side.successors, id)
+		}
+		return
+	}
+	if s.ensureSide().successors == nil {
+		s.side.successors = make(map[banID]successor)
+	}
+	s.side.successors[id] = successor{d, until}
+}
+
+// Successor returns what [Limit.SetSuccessor] has set. d is Unknown if there is none.
+func (l *Limit) Successor(hash uint64) (d Def, until int64) {
+	s := l.table.shard(hash)
+	s.mu.Mutex.Lock() // as in overrideAt
+	defer s.mu.Unlock()
+	if s.side == nil {
+		return Def{}, 0
+	}
+	next := s.side.successors[banID{hash: hash, limit: l.index}]
+	return next.def, next.until
+}
+
+// succeedLocked replaces the expired override o by its successor, and reports whether it had one.
+func (t *Table) succeedLocked(s *shard, l *Limit, o *override, base *version) bool {
+	id := banID{hash: o.hash, limit: l.index}
+	next, ok := s.side.successors[id]
+	delete(s.side.successors, id)
+	if !ok || next.until <= o.until {
+		return false
+	}
+	if d := next.def.under(base); d != o.active.Def {
+		v := t.pool.acquire(l, d, o.until, nil)
+		o.prev, o.since = t.switchLocked(s, l, o.hash, v, o.until), o.until
+		t.pool.release(o.active)
+		o.active = v
+	}
+	o.until = next.until
+	return true
+}
