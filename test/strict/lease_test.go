@@ -207,6 +207,9 @@ func TestOperationsOnALeasedKey(t *testing.T) {
 		"block": func(n *stint.Node, l stint.Limit, _ int64) (int64, error) {
 			return 0, n.SetOverride(bg, "ann", l, stint.Blocked(), time.Time{})
 		},
+		"block temporarily": func(n *stint.Node, l stint.Limit, _ int64) (int64, error) {
+			return 0, n.SetTemporaryOverride(bg, "ann", l, stint.Blocked(), time.Now().Add(time.Hour))
+		},
 		"lower": func(n *stint.Node, l stint.Limit, used int64) (int64, error) {
 			l.Events = used + 2
 			l.Burst = 0
