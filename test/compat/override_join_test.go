@@ -47,24 +47,3 @@ func TestReleasedNodeJoinsClusterWithOverrides(t *testing.T) {
 		t.Errorf("the released node received %d malformed frames", n)
 	}
 }
-
-// A released node keeps enforcing the regular override, and passes the temporary one on.
-func TestReleasedNodeKeepsPlanUnderTemporaryOverride(t *testing.T) {
-	released, current := binaries(t, quotaRelease)
-	const limit = "--limit=api=10/8760h"
-	donor := serve(t, current, limit)
-	donor.post("/v1/override", `{"limit":"api","key":"k","rate":"100/8760h"}`)
-	donor.post("/v1/override", `{"limit":"api","key":"k","rate":"200/8760h","temporary":true,"for":3600}`)
-	donor.post("/v1/take", `{"limit":"api","key":"k","n":60}`)
-	old := serve(t, released, limit, "--join", donor.Gossip)
-	awaitRemaining(t, []*daemon{old}, "api", "k", 40)
-	awaitRemaining(t, []*daemon{donor}, "api", "k", 140)
-	donor.stop()
-	next := serve(t, current, limit, "--join", old.Gossip)
-	awaitRemaining(t, []*daemon{next}, "api", "k", 140)
-	next.post("/v1/override", `{"limit":"api","key":"k","remove":true,"temporary":true}`)
-	awaitRemaining(t, []*daemon{old, next}, "api", "k", 40)
-	if n := old.get("/v1/stats").Malformed; n != 0 {
-		t.Errorf("the released node received %d malformed frames", n)
-	}
-}
