@@ -90,13 +90,18 @@ func usageOfFile(cmd *cobra.Command, r *remote, limit, file string) ([]api.KeyUs
 
 func usageOfOverrides(cmd *cobra.Command, r *remote, limit string) ([]api.KeyUsage, error) {
 	var keys []string
+	var previous api.Override
 	for cursor, more := "", true; more; more = cursor != "" {
 		var page api.OverridesResponse
 		if err := r.get(cmd, api.OverridesPath(limit, cursor, api.MaxPage), &page, printNothing); err != nil {
 			return nil, err
 		}
 		for _, o := range page.Overrides {
-			keys = append(keys, o.Key)
+			// A key's regular and temporary overrides are adjacent.
+			if len(keys) == 0 || o.Key != previous.Key || o.Temporary == previous.Temporary {
+				keys = append(keys, o.Key)
+			}
+			previous = o
 		}
 		cursor = page.Next
 	}
