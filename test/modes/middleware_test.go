@@ -18,7 +18,7 @@ import (
 // An estimate is provisional: it neither outlives a client that left nor causes a long Retry-After.
 func TestMiddlewareEstimates(t *testing.T) {
 	for _, v := range variants {
-		if v.has(allowsAll|deniesAll) {
+		if v.has(allowsAll | deniesAll) {
 			continue
 		}
 		t.Run(v.name, func(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 func TestCanceledWaitersKeepThePace(t *testing.T) {
 	const length, perSecond = 12 * time.Second, 5
 	for _, v := range variants {
-		if v.has(allowsAll|deniesAll) {
+		if v.has(allowsAll | deniesAll) {
 			continue
 		}
 		for _, tc := range []struct {
