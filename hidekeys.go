@@ -14,6 +14,14 @@ func (l *Limiter) HideKeys() {
 // HideKeys is [Limiter.HideKeys] for l.
 func (n *Node) HideKeys(l Limit) { n.limits.limiter(l).HideKeys() }
 
+// ShownKey returns key as a log may show it: as a digest if [Node.TopDenied] would hide it for l.
+func (n *Node) ShownKey(key string, l Limit) string {
+	if s := n.limits.named(l.displayName()); s != nil && !redact.IsLabel(key) {
+		return s.shown(key)
+	}
+	return key
+}
+
 // shown returns key as statistics may show it.
 func (s *limitState) shown(key string) string {
 	if s.hidden.Load() {

@@ -65,6 +65,9 @@ type Node struct {
 
 	malformed atomic.Int64 // frames that failed to decode
 
+	diagnosis     diagnosis
+	differenceLog differenceLog
+
 	mu           sync.Mutex // guards the fields below; acquired before any table or cluster lock
 	engine       *engine.Engine
 	wakeAt       int64         // when the sync loop's timer fires
@@ -76,6 +79,7 @@ type Node struct {
 	readyPending bool          // the node has become ready, which is also logged then
 	expectsPeers bool          // it has seeds other than itself
 	alone        bool          // see Stats.Alone
+	rulesDigest  string        // see SetRulesDigest
 }
 
 // Open starts a node. It does not wait for peers; see [Node.Ready]. It returns an error

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/fallback"
 	"github.com/stint-go/stint/internal/engine/ownermode"
 	"github.com/stint-go/stint/internal/engine/strictmode"
@@ -229,8 +230,12 @@ func (n *Node) announce(all ...*limitState) {
 		}
 		defs := make([]gossip.Definition, 0, len(all))
 		for _, s := range all {
-			if l := s.current.Load(); l.Mode != Local {
+			l := s.current.Load()
+			if l.Mode != Local {
 				defs = append(defs, gossip.Definition{ID: s.table.ID(), Name: s.name, Text: l.replicatedText()})
+			}
+			if l.Name != "" {
+				defs = append(defs, engine.Setting(s.name, l.String()))
 			}
 		}
 		n.engine.Define(now, defs...)

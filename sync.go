@@ -40,6 +40,7 @@ func (n *Node) syncLoop() {
 			n.engine.SweepSkipped(now, now-last)
 		}
 		last = now
+		n.logDifferences()
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -36,9 +37,10 @@ type seeker struct {
 	busy   map[string]bool
 	hinted []string // to be tried next, at most maxAttempts
 
-	downAt  time.Time           // when a member last went down
-	reached map[string][]string // by seed: its current addresses that have ever responded
-	others  []string            // seeds not known to be this node
+	downAt   time.Time           // when a member last went down
+	reached  map[string][]string // by seed: its current addresses that have ever responded
+	others   []string            // seeds not known to be this node
+	failures map[string]string   // by seed: why the last attempt failed
 }
 
 func newSeeker(seeds []string, now time.Time) *seeker {
@@ -49,8 +51,9 @@ func newSeeker(seeds []string, now time.Time) *seeker {
 		rest:  make(map[string]time.Time),
 		busy:  make(map[string]bool),
 
-		reached: make(map[string][]string),
-		others:  slices.Clone(seeds),
+		reached:  make(map[string][]string),
+		others:   slices.Clone(seeds),
+		failures: make(map[string]string),
 	}
 }
 
@@ -121,9 +124,28 @@ func (s *seeker) done(addr string, now time.Time, answered bool) {
 	defer s.mu.Unlock()
 	delete(s.busy, addr)
 	delete(s.rest, addr)
+	if answered {
+		delete(s.failures, addr)
+	}
 	if answered && slices.Contains(s.seeds, addr) && s.tried[addr].After(s.downAt.Add(leaveTime)) {
 		s.rest[addr] = now.Add(seedCooldown)
 	}
+}
+
+// failed records why a seed could not be joined.
+func (s *seeker) failed(seed, cause string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failures[seed] = seed + ": " + strings.TrimSuffix(cause, "; will retry") + " (" + err.Error() + ")"
+}
+
+// SeedFailure describes the latest failure to join each seed, for at most three seeds. It returns
+// "" if there is none.
+func (c *Cluster) SeedFailure() string {
+	c.seeker.mu.Lock()
+	defer c.seeker.mu.Unlock()
+	all := slices.Sorted(maps.Values(c.seeker.failures))
+	return strings.Join(all[:min(len(all), 3)], "; ")
 }
 
 // memberDown ends every cooldown. The member may be a seed without seeds of its own, which
@@ -330,6 +352,7 @@ func (c *Cluster) tryFailed(addr, cause string, err error) {
 	case c.ctx.Err() != nil:
 	case slices.Contains(c.seeker.seeds, addr):
 		c.peerLog.log(addr, cause, "err", err)
+		c.seeker.failed(addr, cause, err)
 	default:
 		c.cfg.Logger.Debug("dead member is still unreachable", "addr", addr, "err", err)
 	}

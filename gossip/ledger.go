@@ -44,7 +44,8 @@ type Ledger struct {
 	sweptRange          int // the last range that ExpireOverrides examined
 	overridesFullLogged bool
 
-	noticeSerial uint64 // of the latest notice to any peer
+	noticeSerial  uint64 // of the latest notice to any peer
+	redefinitions uint64 // see Redefinitions
 
 	repair *repairState // nil without Config.Repairs
 }
@@ -100,6 +101,7 @@ func (g *Ledger) Define(now int64, defs ...Definition) {
 	if len(changed) > 0 {
 		g.log.append(now, &segment{first: math.MaxInt64, defs: changed}) // does not count towards lag
 		g.startCache = nil
+		g.redefinitions++
 		g.compactLog()
 	}
 }

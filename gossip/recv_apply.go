@@ -45,6 +45,7 @@ func (g *Ledger) apply(now int64, origin uint64, s *source, bodies [][]byte) err
 			g.out.Charges = slices.Grow(g.out.Charges, estimateEntries(bodies[1:], of-charges, len(raw)))
 		}
 	}
+	g.rememberDefinitions(s, g.out.Definitions[defs:])
 	for i := range decoded {
 		for _, r := range decoded[i].resets {
 			if s.applied.each == nil || s.applied.accepts(ChunkOf(r.Hash), s.cursor) {

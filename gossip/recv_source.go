@@ -11,6 +11,8 @@ import (
 // source is the receive state for one origin: how much of its log has been applied, and its
 // current session.
 type source struct {
+	announced map[uint64]string // texts of the origin's own definitions, by ID
+
 	applied      vector // per chunk: log records up to this are applied or lost
 	cursor       uint64 // lowest applied number, once the session has started
 	retaining    bool   // while joining: the origin retains its log after retainedFrom
@@ -273,6 +275,7 @@ func (g *Ledger) handleStart(now int64, h header, s *source, f *frame) {
 	if m.Part == len(s.parts.bodies) {
 		s.parts.bodies = append(s.parts.bodies, nil) // applied immediately, so only counted
 		g.out.Definitions = append(g.out.Definitions, m.Defs...)
+		g.rememberDefinitions(s, m.Defs)
 		mark := g.outputMark()
 		g.mergeRecords(now, h.origin, s, m.Sent, m.Records)
 		g.mergeOverrides(now, h.origin, s, g.unpackOverrides(m.Overrides))

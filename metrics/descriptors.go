@@ -102,6 +102,9 @@ var (
 	reloadFailed = desc("reload_failed", "1 if the last rules reload failed and the previous rules are still active.")
 	wouldDeny    = desc("would_deny_total", "Events that a dry run would have denied.", "limit")
 
+	problems    = desc("problems", "Problems that stint doctor lists for this node, by kind.", "kind")
+	peerDiffers = desc("peer_differs", "1 for each peer whose limits, modes or rules differ from this node's.", "peer")
+
 	certificateExpiry = desc("tls_certificate_expiry_timestamp_seconds", "When the certificate that a listener presents expires.", "listener")
 )
 
@@ -110,5 +113,5 @@ var labelled = []*prometheus.Desc{
 	peers, inSession, peerLag, peerWorst, peerLog, peerOut, peerIn, peerRedial,
 	storeErrors, storeAway, storeTime, storeFell, storeOwed, storeOwedKeys, storeUnpaid,
 	ownerForwarded, ownerServed, ownerErrors, ownerTime, ownerLocalDenials, ownerFallbacks, ownerPending, ownerOpenCircuits,
-	stateSaved, reloads, reloadFailed, wouldDeny, certificateExpiry,
+	stateSaved, reloads, reloadFailed, wouldDeny, certificateExpiry, problems, peerDiffers,
 }

@@ -105,6 +105,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	if s.StateFile != "" {
 		ch <- prometheus.MustNewConstMetric(stateSaved, prometheus.GaugeValue, float64(max(s.StateSaved.Unix(), 0)))
 	}
+	c.problems(ch)
 	c.others(ch, s.Limits)
 }
 

@@ -74,6 +74,9 @@ func Open(node *stint.Node, path string, opts *Options) (*Live, error) {
 	defer l.mu.Unlock()
 	l.stats.Store(&Stats{})
 	_, err := l.loadLocked()
+	if err == nil {
+		node.SetCheck("rules "+path, l.problems)
+	}
 	return l, err
 }
 
@@ -133,6 +136,7 @@ func (l *Live) loadLocked() (changed bool, err error) {
 		return false, err
 	}
 	l.logWarnings(set)
+	l.node.SetRulesDigest(set.digest)
 	l.text = text
 	l.current.Store(&activeSet{set, limiters})
 	s := *l.stats.Load()

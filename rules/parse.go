@@ -61,6 +61,7 @@ func Parse(name string, text []byte) (*Set, error) {
 	p.set.foldCallers()
 	p.set.indexLimits(p.names)
 	p.set.warnings = lint(p.set, top)
+	p.set.digest = sectionDigests(top)
 	return p.set, nil
 }
 

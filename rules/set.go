@@ -17,6 +17,8 @@ import (
 
 // A Set is a parsed rules file. It is immutable and safe for concurrent use.
 type Set struct {
+	digest string // see sectionDigests
+
 	file     string
 	warnings Faults
 	limits   []rule

@@ -24,10 +24,10 @@ type Options struct {
 	// for every request. If it is nil, nobody may. Cross-origin changes from browsers are
 	// rejected, so it can rely on a session cookie.
 	IsAdmin func(*http.Request) bool
-	// Rules is the node's rules file, if it has one. The page then reports failed reloads, and
+	// Rules is the node's rules file, if it has one. The page then shows its status, and
 	// finds keys as [rules.Set.Resolve] does.
 	Rules *rules.Live
-	// Logger receives unexpected errors. The default is [slog.Default].
+	// Logger receives admins' changes and unexpected errors. The default is [slog.Default].
 	Logger *slog.Logger
 }
 

@@ -24,6 +24,7 @@ func limitsCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var body api.LimitsResponse
 			return r.get(cmd, "/v1/limits", &body, func(out io.Writer) error {
+				defer warnOfDifferences(cmd, body.Differences)
 				if len(body.Limits) == 0 {
 					_, err := fmt.Fprintln(out, "no limits")
 					return err

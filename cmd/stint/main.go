@@ -66,8 +66,8 @@ Separate repeated values with commas. The command line takes precedence.
 
 Exit codes:
   0  success
-  1  denied (take, hold), overshoot bound exceeded (load, demo), or invalid rules
-     (check-config, reload)
+  1  denied (take, hold), overshoot bound exceeded (load, demo), invalid rules
+     (check-config, reload), or problems found (doctor)
   2  error`,
 		Example: `  stint demo
   stint serve --limit api=100/s
@@ -85,7 +85,7 @@ Exit codes:
 		holdCommand(), settleCommand(), releaseCommand(), renewCommand(), banCommand(), unbanCommand(), bansCommand(),
 		overrideCommand(), overridesCommand(), chargeCommand(), limitsCommand(), reloadCommand(), healthCommand(),
 		membersCommand(), topCommand(), loadCommand(), demoCommand(), keygenCommand(), checkConfigCommand(), explainCommand(),
-		replayCommand(), versionCommand())
+		replayCommand(), doctorCommand(), versionCommand())
 	extendFlags(cmd)
 	return cmd
 }

@@ -38,6 +38,7 @@ A second table lists the limits that can currently overshoot.
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var body api.MembersResponse
 			return r.get(cmd, "/v1/members", &body, func(out io.Writer) error {
+				defer warnOfDifferences(cmd, body.Differences)
 				if err := printMembers(out, body.Members); err != nil {
 					return err
 				}

@@ -3,14 +3,20 @@ package main
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"testing"
+	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/daemon"
 	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/statuspage"
@@ -37,19 +43,20 @@ func TestStatusPage(t *testing.T) {
 	}
 
 	redis := redistest.Start(t)
-	rules := file("limits: {api: 5/day, exact: 5/day mode=strict}\n")
+	const rulesText = "limits: {api: 5/day, exact: 5/day mode=strict}\n"
 	flags := []string{
-		"--gossip", "127.0.0.1:0", "--config", rules, "--redis", redis.URL(), "--strict-timeout", "5s",
+		"--gossip", "127.0.0.1:0", "--redis", redis.URL(), "--strict-timeout", "5s",
 		"--api-token-file", file(apiToken), "--admin-token-file", file(adminToken),
 	}
 	setup := map[string]any{
 		"browser": exec.Command(browser).Path, "apiToken": apiToken, "adminToken": adminToken,
-		"rules": rules, "redisPid": redis.Pid(), "embedded": serveEmbeddedPage(t),
+		"redisPid": redis.Pid(), "embedded": serveEmbeddedPage(t),
 	}
 	for _, name := range []string{"one", "two", "three"} {
-		p := serveProcess(t, name, flags...)
+		rules, stateDir := file(rulesText), t.TempDir()
+		p := serveProcess(t, name, append(flags, "--config", rules, "--state", filepath.Join(stateDir, "state"))...)
 		flags = append(flags, "--join", p.gossip)
-		setup[name] = map[string]any{"url": "http://" + p.http, "pid": p.cmd.Process.Pid}
+		setup[name] = map[string]any{"url": "http://" + p.http, "pid": p.cmd.Process.Pid, "rules": rules, "stateDir": stateDir}
 	}
 	arg, err := json.Marshal(setup)
 	if err != nil {
@@ -62,13 +69,21 @@ func TestStatusPage(t *testing.T) {
 	}
 }
 
-// serveEmbeddedPage returns the URL of a read-only page. A request for /define adds a limit.
+// serveEmbeddedPage returns the URL of a read-only page. A request for /define adds a limit, and one
+// for /provoke causes the problems that the daemons cannot easily be given.
 func serveEmbeddedPage(t *testing.T) string {
-	node, err := stint.Open(stint.Config{})
-	if err != nil {
-		t.Fatal(err)
+	network := memnet.New(1)
+	open := func(cfg stint.Config, ip string) *stint.Node {
+		cfg.Bind, cfg.Transport, cfg.ProbeInterval = ":7946", network.Host(ip), 3*time.Second
+		node, err := stint.Open(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { node.Close(t.Context()) })
+		return node
 	}
-	t.Cleanup(func() { node.Close(t.Context()) })
+	node := open(stint.Config{MaxKeys: 1000, MaxLimits: 30}, "10.0.0.1")
+	peer := open(stint.Config{Name: "distant", Join: []string{"10.0.0.1:7946"}}, "10.0.0.2")
 	page, err := statuspage.Handler(node, statuspage.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -77,6 +92,26 @@ func serveEmbeddedPage(t *testing.T) string {
 	mux.Handle("/debug/limits/", page)
 	mux.HandleFunc("/define", func(_ http.ResponseWriter, r *http.Request) {
 		node.Allow("key", stint.PerSecond(1).WithName(r.FormValue("name")))
+	})
+	mux.HandleFunc("/provoke", func(_ http.ResponseWriter, r *http.Request) {
+		switch r.FormValue("kind") {
+		case "eviction":
+			for i := range 20_000 {
+				node.Allow(strconv.Itoa(i), stint.PerHour(5).WithName("flooded"))
+			}
+		case "possible loss":
+			for i := range 200 {
+				peer.Allow("key", stint.PerHour(5).WithName(fmt.Sprint("surplus-", i)))
+			}
+		case "certificate":
+			daemon.New(node, slog.Default()).ReportCertificates(func() map[string]time.Time {
+				return map[string]time.Time{"http": time.Now().Add(time.Hour)}
+			})
+		case "lag":
+			network.SetFaults(memnet.Faults{Delay: 3 * time.Second})
+		default:
+			network.SetFaults(memnet.Faults{})
+		}
 	})
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)

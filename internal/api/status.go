@@ -8,7 +8,8 @@ import (
 
 // LimitsResponse is the response of GET /v1/limits.
 type LimitsResponse struct {
-	Limits []Limit `json:"limits"`
+	Limits      []Limit   `json:"limits"`
+	Differences []Problem `json:"differences,omitempty"`
 }
 
 func (r *LimitsResponse) complete() bool { return r.Limits != nil }
@@ -21,8 +22,9 @@ type Limit struct {
 
 // MembersResponse is the response of GET /v1/members.
 type MembersResponse struct {
-	Limits  []Overshoot `json:"limits"`
-	Members []Member    `json:"members"`
+	Limits      []Overshoot `json:"limits"`
+	Members     []Member    `json:"members"`
+	Differences []Problem   `json:"differences,omitempty"`
 }
 
 // A Member is the JSON form of a [stint.Member]. Incarnation is a hexadecimal string,

@@ -23,9 +23,9 @@ func (d *Daemon) ban(w http.ResponseWriter, r *http.Request) {
 	if targets[0].DryRun {
 		body.Warning = "the limit is a dry run: the ban denies nothing until dry_run is removed"
 	}
-	d.changeBans(w, "ban", targets, body, func(key string, l stint.Limit) error {
+	d.changeBans(w, r, "ban", targets, body, func(key string, l stint.Limit) error {
 		return d.node.Ban(r.Context(), key, l, req.For.Duration())
-	})
+	}, "for", req.For.Duration().String())
 }
 
 func (d *Daemon) unban(w http.ResponseWriter, r *http.Request) {
@@ -39,14 +39,16 @@ func (d *Daemon) unban(w http.ResponseWriter, r *http.Request) {
 		t.Key = *req.Key
 		targets = append(targets, t)
 	}
-	d.changeBans(w, "unban", targets, api.OKResponse{OK: true}, func(key string, l stint.Limit) error {
+	d.changeBans(w, r, "unban", targets, api.OKResponse{OK: true}, func(key string, l stint.Limit) error {
 		return d.node.Unban(r.Context(), key, l)
 	})
 }
 
 // changeBans calls change for each target and responds. It covers the base limit, whose ban
 // outlasts changes to overrides, and the override, which is all that a strict store checks.
-func (d *Daemon) changeBans(w http.ResponseWriter, op string, targets []rules.Target, body api.OKResponse, change func(string, stint.Limit) error) {
+func (d *Daemon) changeBans(w http.ResponseWriter, r *http.Request, op string, targets []rules.Target, body api.OKResponse,
+	change func(string, stint.Limit) error, details ...any,
+) {
 	var results []error
 	for _, t := range targets {
 		for _, l := range slices.Compact([]stint.Limit{t.Base, t.Limit}) {
@@ -62,6 +64,7 @@ func (d *Daemon) changeBans(w http.ResponseWriter, op string, targets []rules.Ta
 	case err != nil:
 		d.failed(w, op, err)
 	default:
+		d.audit(r, op, targets, details...)
 		reply(w, http.StatusOK, body)
 	}
 }

@@ -47,6 +47,7 @@ type Daemon struct {
 	mux      *http.ServeMux // of the last Handler
 	draining atomic.Bool
 	access   Access
+	embedded bool // it serves EmbeddedPage, whose host authenticates admins
 
 	envoyRules        func() *api.RulesStats      // nil except in stint ratelimit
 	certificateExpiry func() map[string]time.Time // nil if not reported
@@ -69,7 +70,10 @@ func New(node *stint.Node, log *slog.Logger) *Daemon {
 }
 
 // ReportCertificates sets the source of each TLS listener's expiry. Call it before [Daemon.Handler].
-func (d *Daemon) ReportCertificates(expiry func() map[string]time.Time) { d.certificateExpiry = expiry }
+func (d *Daemon) ReportCertificates(expiry func() map[string]time.Time) {
+	d.certificateExpiry = expiry
+	d.node.SetCheck("certificates", d.certificateProblems)
+}
 
 // Drain makes /readyz return 503, so that load balancers stop sending traffic. Waiting takes
 // end with 503 and consume nothing. Other requests are served as before.

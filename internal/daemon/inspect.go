@@ -43,7 +43,7 @@ func (d *Daemon) limits(w http.ResponseWriter, _ *http.Request) {
 	for _, l := range d.node.Limits() {
 		all = append(all, api.Limit{Name: l.Name, Limit: l.String()})
 	}
-	reply(w, http.StatusOK, api.LimitsResponse{Limits: all})
+	reply(w, http.StatusOK, api.LimitsResponse{Limits: all, Differences: d.problemsOf(stint.ProblemLimits)})
 }
 
 func memberBodies(all []stint.Member) []api.Member {
@@ -67,7 +67,9 @@ func (d *Daemon) members(w http.ResponseWriter, _ *http.Request) {
 	for _, l := range d.node.Stats().Limits {
 		limits = append(limits, api.Overshoot{Name: l.Name, Bound: l.Bound, Excess: l.Excess})
 	}
-	reply(w, http.StatusOK, api.MembersResponse{Members: memberBodies(d.node.Members()), Limits: limits})
+	reply(w, http.StatusOK, api.MembersResponse{
+		Members: memberBodies(d.node.Members()), Limits: limits, Differences: d.problemsOf(stint.ProblemLimits, stint.ProblemRules),
+	})
 }
 
 // strictStats is nil for a node without a store.
@@ -96,7 +98,10 @@ func ownerStats(s *stint.OwnerStats) *api.OwnerStats {
 }
 
 // ReportEnvoyRules adds the result of stats to /v1/stats. Call it before the daemon serves.
-func (d *Daemon) ReportEnvoyRules(stats func() *api.RulesStats) { d.envoyRules = stats }
+func (d *Daemon) ReportEnvoyRules(stats func() *api.RulesStats) {
+	d.envoyRules = stats
+	d.node.SetCheck("Envoy rules", d.envoyProblems)
+}
 
 func (d *Daemon) stats(w http.ResponseWriter, _ *http.Request) {
 	s := d.node.Stats()

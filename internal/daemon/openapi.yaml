@@ -406,6 +406,17 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/Stats"}}}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
+  /v1/problems:
+    get:
+      operationId: listProblems
+      summary: List this node's problems
+      security: [{adminToken: []}]
+      responses:
+        "200":
+          description: The list, which is empty if all is well.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Problems"}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
   /v1/top:
     get:
       operationId: listTopDenied
@@ -732,6 +743,7 @@ components:
       required: [limits]
       properties:
         limits: {type: array, items: {$ref: "#/components/schemas/Limit"}}
+        differences: {type: array, items: {$ref: "#/components/schemas/Problem"}, description: How peers differ. Omitted if none does.}
     Limit:
       type: object
       required: [name, limit]
@@ -743,6 +755,7 @@ components:
       required: [members, limits]
       properties:
         members: {type: array, items: {$ref: "#/components/schemas/Member"}}
+        differences: {type: array, items: {$ref: "#/components/schemas/Problem"}, description: How peers differ. Omitted if none does.}
         limits: {type: array, items: {$ref: "#/components/schemas/Overshoot"}}
     Member:
       type: object
@@ -851,6 +864,20 @@ components:
         reloads: {type: integer, format: int64}
         failed: {type: integer, format: int64}
         last_error: {type: string}
+    Problems:
+      type: object
+      required: [node, problems]
+      properties:
+        node: {type: string}
+        problems: {type: array, items: {$ref: "#/components/schemas/Problem"}}
+    Problem:
+      type: object
+      required: [kind, cause, remedy]
+      properties:
+        kind: {type: string, description: "A stable name, such as limit_mismatch. Later versions may add kinds."}
+        peer: {type: string, description: "The peer concerned, if any."}
+        cause: {type: string}
+        remedy: {type: string}
     Top:
       type: object
       required: [top, within]

@@ -194,7 +194,7 @@ func TestOpenAPIDescribesTraffic(t *testing.T) {
 	post(200, "override", `{KEY,"rate":"5/h","for":600}`)
 	post(200, "ban", `{KEY,"for":600}`)
 	post(400, "ban", `{KEY,"for":0}`)
-	get(200, "/v1/peek?limit=api&key=k", "/v1/bans", "/v1/overrides?limit=api&n=1&cursor=", "/v1/top?n=5")
+	get(200, "/v1/peek?limit=api&key=k", "/v1/bans", "/v1/overrides?limit=api&n=1&cursor=", "/v1/top?n=5", "/v1/problems")
 	get(400, "/v1/peek?limit=api", "/v1/top?n=0", "/v1/top?m=1")
 	post(200, "usage", `{"limit":"api","keys":["k",""]}`)
 	post(200, "usage", `{"limit":"api","keys":[]}`)

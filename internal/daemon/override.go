@@ -45,6 +45,11 @@ func (d *Daemon) override(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+	details := []any{"rate", req.Rate, "temporary", req.Temporary}
+	if !req.Until.IsZero() {
+		details = append(details, "until", req.Until.UTC())
+	}
+	d.audit(r, "override", targets, details...)
 	reply(w, http.StatusOK, api.OKResponse{OK: true, Warning: targets[0].Unmatched})
 }
 
@@ -64,6 +69,7 @@ func (d *Daemon) removeOverride(w http.ResponseWriter, r *http.Request, req *api
 			return
 		}
 	}
+	d.audit(r, "remove override", targets, "temporary", req.Temporary)
 	resp := api.OKResponse{OK: true}
 	if _, remains := d.node.Override(targets[0].Key, targets[0].Counting(d.node)); remains && !req.Temporary {
 		resp.Warning = "the key still has a temporary override: to end it, remove again with temporary"

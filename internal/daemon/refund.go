@@ -38,5 +38,6 @@ func (d *Daemon) reset(w http.ResponseWriter, r *http.Request) {
 		}
 		total = saturate.Add(total, n)
 	}
+	d.audit(r, "reset", targets, "returned", total)
 	reply(w, http.StatusOK, api.RefundResponse{Returned: total})
 }

@@ -52,6 +52,7 @@ func (d *Daemon) routes() []route {
 		{"GET", "/v1/limits", roleAdmin, d.limits},
 		{"GET", "/v1/members", roleAdmin, d.members},
 		{"GET", "/v1/stats", roleAdmin, d.stats},
+		{"GET", "/v1/problems", roleAdmin, d.problems},
 		{"GET", "/v1/top", roleAdmin, d.top},
 
 		{"GET", "/metrics", roleMetrics, metrics.Handler(d.node, d.figures()).ServeHTTP},

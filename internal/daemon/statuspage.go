@@ -11,12 +11,14 @@ var statusPage = pageConfig{API: "../v1/"}
 // EmbeddedPage returns the status page together with the part of the API that it calls, for
 // another server to mount under any prefix. Tokens do not apply: isAdmin replaces them.
 func (d *Daemon) EmbeddedPage(isAdmin func(*http.Request) bool) http.Handler {
+	d.embedded = true
 	calls := map[string]struct {
 		method    string
 		adminOnly bool
 		serve     http.HandlerFunc
 	}{
 		"stats":    {"GET", false, d.stats},
+		"problems": {"GET", false, d.problems},
 		"top":      {"GET", false, d.top},
 		"peek":     {"GET", true, d.peek},
 		"reset":    {"POST", true, d.reset},

@@ -14,8 +14,6 @@ import (
 	"errors"
 	"sync/atomic"
 
-	"golang.org/x/time/rate"
-
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine/ownership"
 	"github.com/stint-go/stint/internal/engine/table"
@@ -152,8 +150,6 @@ type Engine struct {
 	fairness  fairness
 	resets    resetHistory
 	replica   replica
-
-	mismatchLogs *rate.Limiter
 }
 
 // sweepShards is how many shards of the table are swept in each sync interval.
@@ -174,7 +170,6 @@ func New(now int64, cfg Config) *Engine {
 		cfg: cfg, table: cfg.Table, nodes: 1, alive: make(map[uint64]bool), usage: make(map[uint64]*peerUsage),
 		clock: window.NewClock(cfg.Wall()), localBans: make(map[gossip.RecordKey]gossip.Record),
 		definitions: make(map[uint64]gossip.Definition), excess: make(map[uint64]*rolling.Max), adopted: never, warned: make(map[string]bool),
-		mismatchLogs: rate.NewLimiter(rate.Every(mismatchLogInterval), 1),
 	}
 	cfg.Ledger.Born, cfg.Ledger.Notices = now, !cfg.NeverOwns
 	if cfg.Ledger.Compose == nil {
@@ -200,11 +195,14 @@ func New(now int64, cfg Config) *Engine {
 // reports whether this is the first signal since the last flush. It is safe for concurrent use.
 func (e *Engine) Poke() bool { return !e.poked.Swap(true) }
 
-// Define announces this node's limits to its peers.
+// Define announces this node's limits and settings to its peers.
 func (e *Engine) Define(now int64, defs ...gossip.Definition) {
 	e.ledger.Define(now, defs...)
 	clear(e.replica.skipped)
 	for _, d := range defs {
+		if isSetting(d) {
+			continue
+		}
 		if old, ok := e.definitions[d.ID]; ok && old != d {
 			e.redefinedAt = now
 		}
@@ -327,7 +325,7 @@ func (e *Engine) flush(now int64, urgentOnly bool) {
 func (e *Engine) processOutput(now int64) {
 	out := e.ledger.Output()
 	for _, d := range out.Definitions {
-		e.warnMismatch(now, d, e.learnDefinition(d))
+		e.learnDefinition(d)
 		clear(e.replica.skipped)
 	}
 	if len(out.Chunks) > 0 {

@@ -197,31 +197,6 @@ func TestLocalLimitIgnoresPeers(t *testing.T) {
 	}
 }
 
-// Two nodes with one limit in two versions are told so, but not for each limit of a roll-out.
-func TestLimitsThatDiffer(t *testing.T) {
-	c := crowdOf(t, 2)
-	for _, name := range []string{"same", "other", "third"} {
-		c.define(c.nodes[0], name, perHour(100), "100/h")
-	}
-	c.define(c.nodes[1], "same", perHour(100), "100/h")
-	c.run(200 * ms)
-	if len(c.notes) > 0 {
-		t.Fatalf("got notes %q of limits that are the same", c.notes)
-	}
-	c.define(c.nodes[1], "other", perHour(70), "70/h")
-	c.define(c.nodes[1], "third", perHour(70), "70/h")
-	c.run(200 * ms)
-	if len(c.notes) != 1 || !strings.Contains(c.notes[0], "limit other is 100/h here and 70/h at a peer") {
-		t.Errorf("got notes %q, want one of the first node", c.notes)
-	}
-	c.run(61 * second)
-	c.define(c.nodes[1], "third", perHour(50), "50/h")
-	c.run(200 * ms)
-	if len(c.notes) != 2 {
-		t.Errorf("got notes %q, want another after a minute", c.notes)
-	}
-}
-
 // A definition whose number is not that of its name is a lie or an error; it is not used.
 func TestDefinitionUnderAWrongNumber(t *testing.T) {
 	c := crowdOf(t, 2)

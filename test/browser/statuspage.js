@@ -2,18 +2,18 @@
 // this file. The tests share one page and run in order.
 
 import assert from 'node:assert/strict';
-import { writeFile } from 'node:fs/promises';
+import { readFile, rename, writeFile } from 'node:fs/promises';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { chromium } from 'playwright-core';
 
 /**
  * @import {Decision} from '../../internal/daemon/assets/api.js'
- * @typedef {{url: string, pid: number}} Daemon
+ * @typedef {{url: string, pid: number, rules: string, stateDir: string}} Daemon
  */
 
 /**
- * @type {{browser: string, apiToken: string, adminToken: string, rules: string, redisPid: number,
+ * @type {{browser: string, apiToken: string, adminToken: string, redisPid: number,
  *   embedded: string, one: Daemon, two: Daemon, three: Daemon}}
  */
 const setup = JSON.parse(process.argv[2] ?? '');
@@ -149,17 +149,33 @@ test('reset, ban and override take effect on another node', async () => {
   await eventually(async () => !(await peekAtTwo()).rate);
 });
 
+test('problems show, and go once they are fixed', async () => {
+  const healthy = () => page.locator('#problems').waitFor({ state: 'hidden' });
+  await healthy();
+  const rules = await readFile(three.rules, 'utf8');
+  await writeFile(three.rules, rules.replace('5/day', '5/day mode=local'));
+  await rename(one.stateDir, `${one.stateDir}.gone`);
+  await shows('#problems li', /limit mismatch.*mode=local at three/);
+  await shows('#problems li', /rules mismatch.*at three/);
+  await shows('#problems li', /state file.*Free space/);
+  await writeFile(three.rules, rules);
+  await rename(`${one.stateDir}.gone`, one.stateDir);
+  await healthy();
+});
+
 test('a killed node, a Redis outage and a reload error show', async () => {
   await shows('#redis', /^Available/);
   process.kill(three.pid, 'SIGKILL');
   process.kill(setup.redisPid, 'SIGKILL');
-  await writeFile(setup.rules, 'limits: {api: <b>nonsense</b>}\n');
+  await writeFile(one.rules, 'limits: {api: <b>nonsense</b>}\n');
   await eventually(async () => {
     await take('key', 'exact');
     return (await page.locator('#redis').textContent()) === 'Unavailable';
   });
   await shows('#members tr', /three.*Down/);
-  await shows('#problems', '<b>nonsense');
+  await shows('#problems li', '<b>nonsense');
+  await shows('#problems li', /isolation.*three/);
+  await shows('#problems li', /store.*Redis/);
 });
 
 test('the page fits a desktop and a phone', async () => {
@@ -199,6 +215,15 @@ test('an embedded page is read-only, with no limits or many', async () => {
   await shows('#charts-note', '12 of 20');
   await page.getByLabel('Filter limits').fill('-19');
   assert.deepEqual(await page.locator('#charts h3').allTextContents(), ['limit-19']);
+});
+
+test('an embedded page shows problems too', async () => {
+  assert.ok(await page.locator('#problems').isHidden());
+  for (const kind of ['eviction', 'possible loss', 'certificate', 'lag']) {
+    await fetch(new URL(`/provoke?kind=${kind}`, setup.embedded));
+    await page.locator('#problems .kind', { hasText: kind }).first().waitFor();
+  }
+  await fetch(new URL('/provoke', setup.embedded));
 });
 
 test('no script failed or violated the content security policy', () => {

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stint-go/stint/internal/testkit/redistest"
@@ -49,6 +50,16 @@ func testRollingUpgrade(t *testing.T, release string) {
 				cluster = append(cluster, serve(t, binary, append(own, args...)...))
 				for _, d := range cluster {
 					eventually(t, d.Name+" sees all members", func() bool { return d.get("/v1/stats").Nodes == len(cluster) })
+				}
+				for _, d := range cluster {
+					eventually(t, d.Name+" has no problems", func() bool {
+						status, body := d.request("GET", "/v1/problems", "")
+						healthy := status == 404 || strings.Contains(string(body), `"problems":[]`) // 404: a released daemon
+						if !healthy {
+							t.Logf("%s", body)
+						}
+						return healthy
+					})
 				}
 			}
 			remaining := 100

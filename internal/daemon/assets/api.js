@@ -7,13 +7,14 @@
  * @typedef {{name: string, addr: string, incarnation: string, state: string, joining: boolean,
  *   in_session: boolean, lag_ms: number, lag_max_ms: number}} Member
  * @typedef {{last_error?: string}} RulesStats
- * @typedef {{name: string, nodes: number, joining: boolean, alone: boolean, keys: number, bans: number,
+ * @typedef {{name: string, nodes: number, joining: boolean, keys: number, bans: number,
  *   overrides: number, limits: LimitStats[], peers: Member[], strict?: {away: boolean},
  *   rules?: RulesStats, envoy_rules?: RulesStats}} Stats
  * @typedef {{top: (Target & {events: number, error: number})[], within: number}} Top
  * @typedef {{ok: boolean, remaining: number, retry_after: number, rate?: string, banned?: boolean,
  *   would_deny?: boolean}} Decision
- * @typedef {{stats: Stats, top: Top, peek: Decision}} Responses
+ * @typedef {{problems: {kind: string, cause: string, remedy: string}[]}} Problems
+ * @typedef {{stats: Stats, problems: Problems, top: Top, peek: Decision}} Responses
  * @typedef {'reset' | 'ban' | 'unban' | 'override'} Operation
  * @typedef {{for?: number, rate?: string, remove?: boolean}} Change
  */

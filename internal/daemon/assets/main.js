@@ -4,7 +4,7 @@ import { refreshKey } from './admin.js';
 import { get, loadConfig, setToken, token, TokenError } from './api.js';
 import { updateCharts } from './charts.js';
 import { find, formatError, input, onSubmit, renderList, setText } from './dom.js';
-import { renderHealth, renderMembers, renderTop } from './status.js';
+import { renderHealth, renderMembers, renderProblems, renderTop } from './status.js';
 
 const POLL_MS = 1000;
 
@@ -24,10 +24,12 @@ async function poll() {
 async function refresh() {
   const { read_only: readOnly } = await loadConfig();
   const top = await get('top');
+  const problems = await get('problems');
   const stats = await get('stats');
   lastUpdate = new Date();
   updateCharts(stats);
   renderHealth(stats);
+  renderProblems(problems);
   renderMembers(stats);
   renderTop(top, readOnly);
   renderList(find('#limit-names'), '#limit-name', stats.limits, (l) => l.name, (option, l) => setText(option, l.name));

@@ -1,10 +1,10 @@
-// The node's health, its members and its most denied keys.
+// The node's health and problems, its members and its most denied keys.
 
 import { lookUp } from './admin.js';
 import { find, formatDuration, formatNumber, printable, renderList, setText } from './dom.js';
 
 /**
- * @import {Member, Stats, Top} from './api.js'
+ * @import {Member, Problems, Stats, Top} from './api.js'
  * @import {Label} from './dom.js'
  */
 
@@ -29,13 +29,17 @@ export function renderHealth(stats) {
   if (rules.length === 0) setText(find('#rules'), 'None', 'muted');
   else if (reloadErrors.length > 0) setText(find('#rules'), 'Reload failed', 'bad');
   else setText(find('#rules'), 'Loaded', 'good');
+}
 
-  const problems = [
-    stats.alone && 'This node found no peers and is enforcing limits on its own.',
-    strict?.away && 'Redis is unavailable. Strict limits follow their on_failure policies.',
-    ...reloadErrors.map((error) => `The rules reload failed, so the previous rules remain active:\n${error}`),
-  ];
-  setText(find('#problems'), problems.filter(Boolean).join('\n\n'));
+/** @param {Problems} response */
+export function renderProblems({ problems }) {
+  find('#problems').hidden = problems.length === 0;
+  const rows = problems.map((problem, i) => ({ ...problem, id: `${i}` }));
+  renderList(find('#problems'), '#problem', rows, (p) => p.id, (row, problem) => {
+    setText(find('.kind', row), printable(problem.kind.replaceAll('_', ' ')));
+    setText(find('.cause', row), problem.cause.split('\n').map(printable).join('\n'));
+    setText(find('.remedy', row), printable(problem.remedy));
+  });
 }
 
 /** @param {Stats} stats */

@@ -45,10 +45,11 @@ type Config struct {
 type Saver struct {
 	cfg     Config
 	stop    chan struct{}
-	done    chan struct{} // closed when Run returns
-	lastErr string        // the last error logged; empty after a successful save
-	release func()        // unlocks the file
-	saved   atomic.Int64  // node time of the last successful save
+	done    chan struct{}         // closed when Run returns
+	lastErr string                // the last error logged; empty after a successful save
+	release func()                // unlocks the file
+	saved   atomic.Int64          // node time of the last successful save
+	failure atomic.Pointer[error] // the result of the last save
 
 	loaded map[*table.Limit]statefile.Limit // from the file; the node may not have defined them yet
 }
@@ -87,8 +88,17 @@ func (s *Saver) Release() { s.release() }
 // Saved returns the node time at which Run or Close last wrote the file, or 0.
 func (s *Saver) Saved() int64 { return s.saved.Load() }
 
+// Err returns the error of the last save by Run or Close, or nil.
+func (s *Saver) Err() error {
+	if err := s.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
 func (s *Saver) saveAndRecord() error {
 	err := s.Save()
+	s.failure.Store(&err)
 	if err == nil {
 		s.saved.Store(max(s.cfg.Now(), 1))
 	}

@@ -1,0 +1,33 @@
+package gossip
+
+import "github.com/stint-go/stint/internal/validate"
+
+// maxAnnounced bounds the definitions that are remembered for each peer.
+const maxAnnounced = 1 << 17
+
+// rememberDefinitions records what an origin has announced.
+func (g *Ledger) rememberDefinitions(s *source, defs []Definition) {
+	for _, d := range defs {
+		if s.announced == nil {
+			s.announced = make(map[uint64]string)
+		}
+		if _, known := s.announced[d.ID]; (known || len(s.announced) < maxAnnounced) && len(d.Text) <= validate.MaxText {
+			s.announced[d.ID] = d.Text
+			g.redefinitions++
+		}
+	}
+}
+
+// Announced returns the text that peer last passed to [Ledger.Define] under id. ok is false if
+// there is none, or until the peer's session has started.
+func (g *Ledger) Announced(peer, id uint64) (text string, ok bool) {
+	s := g.sources[peer]
+	if s == nil || !s.started {
+		return "", false
+	}
+	text, ok = s.announced[id]
+	return text, ok
+}
+
+// Redefinitions returns a number that grows whenever this node or a peer announces a definition.
+func (g *Ledger) Redefinitions() uint64 { return g.redefinitions }

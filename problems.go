@@ -1,0 +1,208 @@
+package stint
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/stint-go/stint/cluster"
+)
+
+// A Problem is a condition that needs an operator's attention. Its texts are for people and may
+// change. They can quote peers and files, so escape them before display.
+type Problem struct {
+	Kind   ProblemKind
+	Peer   string // the name of the peer concerned, if any
+	Cause  string
+	Remedy string
+}
+
+// A ProblemKind classifies a [Problem]. Its values are stable; later versions may add more.
+type ProblemKind string
+
+// The kinds of [Problem].
+const (
+	ProblemLimits      ProblemKind = "limit_mismatch" // a peer defines a limit with another rate, algorithm or mode
+	ProblemRules       ProblemKind = "rules_mismatch" // a peer has other rules
+	ProblemIsolation   ProblemKind = "isolation"      // no peer was found, or one is unreachable
+	ProblemLag         ProblemKind = "lag"            // a peer's usage arrives more than two seconds late
+	ProblemLoss        ProblemKind = "possible_loss"  // usage, holds, bans or overrides may be missing
+	ProblemEviction    ProblemKind = "eviction"       // a full table has dropped or merged usage
+	ProblemStateFile   ProblemKind = "state_file"     // the last write of the state file failed
+	ProblemStore       ProblemKind = "store"          // the strict store is unavailable
+	ProblemReload      ProblemKind = "reload"         // the last reload of the rules failed
+	ProblemCertificate ProblemKind = "certificate"    // a daemon's certificate has expired, or soon will
+)
+
+// ProblemKinds returns every kind that this version reports.
+func ProblemKinds() []ProblemKind {
+	return []ProblemKind{
+		ProblemLimits, ProblemRules, ProblemIsolation, ProblemLag, ProblemLoss,
+		ProblemEviction, ProblemStateFile, ProblemStore, ProblemReload, ProblemCertificate,
+	}
+}
+
+const (
+	lagThreshold = 2 * time.Second  // as in the alert StintPeerLag
+	incidentTime = 10 * time.Minute // for which a past event stays a problem
+)
+
+// diagnosis is the state behind [Node.Problems].
+type diagnosis struct {
+	mu        sync.Mutex
+	checks    map[string]func() []Problem
+	incidents map[string]incident // by cause
+}
+
+// An incident is the last observed increase of a counter.
+type incident struct {
+	count int64
+	at    int64 // node time
+}
+
+// Problems returns what is wrong, as this node sees it, or nothing if all is well. It does no I/O.
+//
+// A condition is listed for as long as it lasts. A past event, such as an eviction, is listed for
+// ten minutes from the first call that finds it.
+func (n *Node) Problems() []Problem {
+	s := n.Stats()
+	problems := slices.Concat(n.differences(s.Peers), n.peerProblems(&s), n.incidents(&s), n.storageProblems(&s))
+	n.diagnosis.mu.Lock()
+	checks := maps.Clone(n.diagnosis.checks)
+	n.diagnosis.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(checks)) {
+		problems = append(problems, checks[name]()...)
+	}
+	return problems
+}
+
+// SetCheck adds the results of check to [Node.Problems], in place of any earlier check with that
+// name. A nil check removes it. The function must be fast and safe for concurrent use.
+func (n *Node) SetCheck(name string, check func() []Problem) {
+	d := &n.diagnosis
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if check == nil {
+		delete(d.checks, name)
+		return
+	}
+	if d.checks == nil {
+		d.checks = make(map[string]func() []Problem)
+	}
+	d.checks[name] = check
+}
+
+// peerProblems returns the problems of isolation and lag.
+func (n *Node) peerProblems(s *Stats) (problems []Problem) {
+	if n.cluster == nil {
+		return nil
+	}
+	if failure := n.cluster.SeedFailure(); s.Nodes == 1 && (s.Alone || s.Joining && failure != "") {
+		problems = append(problems, Problem{
+			Kind:   ProblemIsolation,
+			Cause:  "this node has found no peer and allows the full limits on its own: " + cmp.Or(failure, "no seed has responded"),
+			Remedy: "Check the seed addresses, that the gossip port is open for TCP and UDP, and that all nodes have the same cluster key and label.",
+		})
+	}
+	for _, m := range s.Peers {
+		alive, joining := m.State == cluster.Alive.String(), s.Joining || m.Joining
+		stuck := !m.InSession && m.Lag > lagThreshold+n.cfg.JoinTimeout
+		p := Problem{Kind: ProblemIsolation, Peer: m.Name}
+		switch lag := m.Lag.Round(100 * time.Millisecond); {
+		case m.State == cluster.Dead.String() && !n.replaced(m, s.Peers):
+			p.Cause = fmt.Sprintf("%s at %s is unreachable: if it is running, the two nodes do not count each other's usage", m.Name, m.Addr)
+			p.Remedy = "Restart it, or check the network and the cluster key. A node that is gone for good is forgotten after 24 hours."
+		case alive && stuck:
+			p.Cause = fmt.Sprintf("%s is a member, but has replicated nothing for %v", m.Name, lag)
+			p.Remedy = "Check that TCP connections work in both directions, and that both nodes have the same hash seed. The log has details."
+		case alive && !joining && m.Lag > lagThreshold:
+			p.Kind, p.Cause = ProblemLag, fmt.Sprintf("usage from %s arrives %v late, so keys can exceed their limits", m.Name, lag)
+			p.Remedy = "Check the CPU load of both nodes and the network between them."
+		default:
+			continue
+		}
+		problems = append(problems, p)
+	}
+	return problems
+}
+
+// replaced reports whether a later run has taken over a dead member's name or address.
+func (n *Node) replaced(dead Member, peers []Member) bool {
+	return dead.Name == n.Name() || dead.Addr == n.Addr() || slices.ContainsFunc(peers, func(m Member) bool {
+		return m.State == cluster.Alive.String() && (m.Name == dead.Name || m.Addr == dead.Addr)
+	})
+}
+
+// incidents returns a problem for each counter of lost data that has grown recently.
+func (n *Node) incidents(s *Stats) (problems []Problem) {
+	const moreKeys = "Raise MaxKeys (--max-keys), or look for a flood of distinct keys."
+	var unpaid int64
+	if s.Strict != nil {
+		unpaid = s.Strict.Unpaid
+	}
+	d, now := &n.diagnosis, n.now()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.incidents == nil {
+		d.incidents = make(map[string]incident)
+	}
+	for _, c := range []struct {
+		kind          ProblemKind
+		count         int64
+		cause, remedy string
+	}{
+		{ProblemLoss, s.Lost, "log records of peers that this node may have missed",
+			"Repair restores usage that a peer still has. If it recurs, raise PartitionMemory or MaxLogBytes."},
+		{ProblemLoss, int64(s.Missing), "key ranges, of 64, that did not arrive while joining",
+			"Repair restores usage that a peer still has. If it recurs, raise JoinTimeout."},
+		{ProblemLoss, s.Repair.Conflicts, "keys that may have lost usage or a refund, because no node had all updates",
+			"Check important quotas against your own records. If it recurs, raise PartitionMemory or MaxLogBytes."},
+		{ProblemLoss, s.Dropped, "events of peers that were dropped because there are too many limits", "Raise MaxLimits."},
+		{ProblemLoss, s.Unheld, "holds, bans and overrides of peers that were dropped for lack of capacity",
+			"Give all nodes the same MaxKeys and MaxOverrides, or raise them."},
+		{ProblemLoss, unpaid, "events that were allowed without the strict store and never written to it",
+			"Restore the store, and check important quotas against your own records."},
+		{ProblemEviction, s.Evicted, "keys whose usage was evicted from the full table", moreKeys},
+		{ProblemEviction, s.Overflowed, "takes that shared one count per limit because the table was full", moreKeys},
+	} {
+		last := d.incidents[c.cause]
+		if c.count > last.count {
+			last = incident{c.count, now}
+			d.incidents[c.cause] = last
+		}
+		if last.count > 0 && now-last.at < int64(incidentTime) {
+			problems = append(problems, Problem{Kind: c.kind, Cause: fmt.Sprintf("%s: %d since the node started", c.cause, last.count), Remedy: c.remedy})
+		}
+	}
+	return problems
+}
+
+// storageProblems returns the problems of the state file and the strict store.
+func (n *Node) storageProblems(s *Stats) (problems []Problem) {
+	if n.saver != nil {
+		if err := n.saver.Err(); err != nil {
+			problems = append(problems, Problem{
+				Kind: ProblemStateFile, Cause: fmt.Sprintf("cannot write the state file %s, so a restart would lose counts: %v", s.StateFile, err),
+				Remedy: "Free space on its volume, and check that its directory exists and is writable.",
+			})
+		}
+	}
+	if s.Strict != nil && s.Strict.Away {
+		var failures []string
+		for _, cause := range slices.Sorted(maps.Keys(s.Strict.Failures)) {
+			if count := s.Strict.Failures[cause]; count > 0 {
+				failures = append(failures, fmt.Sprintf("%v %d", cause, count))
+			}
+		}
+		problems = append(problems, Problem{
+			Kind:   ProblemStore,
+			Cause:  "the strict store (Redis) is unavailable, so strict limits follow their on_failure policies; failed calls: " + strings.Join(failures, ", "),
+			Remedy: "Check that Redis is running and reachable, and its credentials and memory. The log has the error.",
+		})
+	}
+	return problems
+}
