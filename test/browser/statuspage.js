@@ -145,6 +145,14 @@ test('reset, ban and override take effect on another node', async () => {
   await press('Set override');
   await shows('#own-rate', '70/');
   await eventually(async () => (await peekAtTwo()).rate?.startsWith('70/'));
+  await shows('#used', /^0 of 70$/);
+  await page.getByLabel('Kind').selectOption('temporary');
+  await page.getByLabel('Rate').fill('90/day');
+  await press('Set override');
+  await shows('#used', /^0 of 90$/);
+  await press('Remove override');
+  await shows('#used', /^0 of 70$/);
+  await page.getByLabel('Kind').selectOption('');
   await press('Remove override');
   await eventually(async () => !(await peekAtTwo()).rate);
 });

@@ -49,6 +49,8 @@ function render(target, decision) {
   setText(find('#result-key'), printable(target.key));
   setText(find('#result-limit'), printable(target.limit));
   setText(find('#decision'), ...describe(decision));
+  setText(find('#used'), describeUsage(decision));
+  setText(find('#period-end'), decision.period_end ? new Date(decision.period_end).toLocaleString() : '–');
   setText(find('#remaining'), Number.isSafeInteger(remaining) ? formatNumber(remaining) : 'Unlimited');
   setText(find('#retry'), ok ? '–' : wait);
   setText(find('#own-rate'), rate?.replace(` name=${target.limit}`, '') ?? 'None');
@@ -63,6 +65,17 @@ function describe(decision) {
   if (decision.banned) return ['Banned', 'bad'];
   if (decision.would_deny) return ['Allowed by dry run', 'warn'];
   return decision.ok ? ['Allowed', 'good'] : ['Denied', 'warn'];
+}
+
+/** @param {Decision} decision */
+function describeUsage({ used, quota = 0, estimated }) {
+  if (used === undefined) return 'Unknown';
+  const of = Number.isSafeInteger(quota) ? ` of ${formatNumber(quota)}` : '';
+  return `${estimated ? 'About ' : ''}${formatNumber(used)}${of}`;
+}
+
+function temporary() {
+  return input('#override-kind').value === 'temporary' || undefined;
 }
 
 /**
@@ -88,10 +101,12 @@ onSubmit('#lookup', () => lookUp({ limit: input('#limit').value, key: input('#ke
 onSubmit('#ban', () => change('ban', { for: Number(input('#ban-for').value) }, 'Key banned.'));
 onSubmit('#override', () => {
   const fields = { rate: input('#rate').value, for: Number(input('#override-for').value) || undefined };
-  change('override', fields, 'Override set.');
+  change('override', { ...fields, temporary: temporary() }, 'Override set.');
 });
 find('#unban').onclick = () => change('unban', {}, 'Ban lifted.');
-find('#remove-override').onclick = () => change('override', { remove: true }, 'Run-time override removed.');
+find('#remove-override').onclick = () => {
+  change('override', { remove: true, temporary: temporary() }, 'Run-time override removed.');
+};
 find('#reset').onclick = () => {
   if (selected && confirm(`Reset the usage of ${printable(selected.key)}? This cannot be undone.`)) {
     change('reset', {}, 'Usage reset.');

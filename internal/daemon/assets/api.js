@@ -12,11 +12,12 @@
  *   rules?: RulesStats, envoy_rules?: RulesStats}} Stats
  * @typedef {{top: (Target & {events: number, error: number})[], within: number}} Top
  * @typedef {{ok: boolean, remaining: number, retry_after: number, rate?: string, banned?: boolean,
- *   would_deny?: boolean}} Decision
+ *   would_deny?: boolean, used?: number, quota?: number, period_end?: string,
+ *   estimated?: boolean}} Decision
  * @typedef {{problems: {kind: string, cause: string, remedy: string}[]}} Problems
  * @typedef {{stats: Stats, problems: Problems, top: Top, peek: Decision}} Responses
  * @typedef {'reset' | 'ban' | 'unban' | 'override'} Operation
- * @typedef {{for?: number, rate?: string, remove?: boolean}} Change
+ * @typedef {{for?: number, rate?: string, remove?: boolean, temporary?: boolean}} Change
  */
 
 const TIMEOUT_MS = 5000;
