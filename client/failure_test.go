@@ -189,3 +189,18 @@ func TestPasswordIsNotTold(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitingForTheFallbackBansNobody(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		f, local, l := daemon(t), alone(t), stint.PerSecond(1).WithBan(time.Hour).WithName("paced")
+		f.down = errors.New("connection refused")
+		c := f.client(t, Config{Failure: FailLocal, Local: local})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		for range 3 {
+			if err := c.Wait(ctx, "u", l, 1); err != nil {
+				t.Fatalf("got %v, with the bans %v", err, local.Bans())
+			}
+		}
+	})
+}

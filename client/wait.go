@@ -8,6 +8,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/autoban"
 	"github.com/stint-go/stint/internal/backoff"
 )
 
@@ -36,7 +37,7 @@ func (c *Client) Wait(ctx context.Context, key string, l stint.Limit, n int64) e
 		d, err := c.waitOnce(ctx, newTake(key, l, n), most)
 		final := err == nil && most < api.MaxWait // the daemon knew the deadline
 		if err != nil {
-			d, err = c.instead(ctx, key, l, n, err)
+			d, err = c.instead(autoban.Exempt(ctx), key, l, n, err)
 		}
 		switch {
 		case err != nil:
