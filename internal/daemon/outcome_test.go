@@ -59,3 +59,20 @@ func TestClientBansOnlyOnFinalDenials(t *testing.T) {
 		t.Errorf("got %v, want a ban under login", bans)
 	}
 }
+
+func TestClientBansForExceedingSlots(t *testing.T) {
+	d, c := asking(t, client.Config{})
+	for name, taker := range map[string]stint.Taker{"node": d.node, "client": c} {
+		l := stint.Concurrent(1).WithBan(time.Hour).WithName(name)
+		d.node.Limiter(l)
+		limited, err := httplimit.New(taker, httplimit.Options{Rules: []httplimit.Rule{{Limit: l}}})
+		must(t, err)
+		serve := func(h http.HandlerFunc) {
+			limited(h).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil))
+		}
+		serve(func(http.ResponseWriter, *http.Request) { serve(http.NotFound) })
+		if !d.node.Banned("192.0.2.1", l) {
+			t.Errorf("%s: got the bans %v, want one", name, d.node.Bans())
+		}
+	}
+}

@@ -200,3 +200,75 @@ func TestTemporaryOverrideKeepsBillingDay(t *testing.T) {
 		}
 	})
 }
+
+func TestClientTemporaryOverride(t *testing.T) {
+	d, c := asking(t, client.Config{})
+	parse := func(text string) stint.Limit {
+		l, err := stint.ParseLimit(text)
+		must(t, err)
+		return l
+	}
+	ctx, l := t.Context(), parse("10/month calendar=month anchor=5 ban=1h name=plan")
+	d.node.Limiter(l)
+	const cycle = "/month calendar=month zone=Europe/Berlin anchor=15"
+	expect := func(quota int64, listed int) {
+		t.Helper()
+		if got, want := d.node.LimitFor("acme", l), parse(fmt.Sprint(quota, cycle, " ban=1h")); got.String() != want.String() {
+			t.Errorf("got the rate %v, want %v", got, want)
+		}
+		if u, err := c.Usage(ctx, "acme", l); err != nil || u.Quota != quota {
+			t.Errorf("got %+v, %v, want a quota of %d", u, err, quota)
+		}
+		if page, _, err := c.Overrides(ctx, l, "", 10); err != nil || len(page) != listed || listed == 2 && page[0].Temporary == page[1].Temporary {
+			t.Errorf("listed %+v, %v, want %d", page, err, listed)
+		}
+	}
+	must(t, c.SetOverride(ctx, "acme", l, parse("100"+cycle), time.Time{}))
+	more := parse("200/month calendar=month")
+	for _, until := range []time.Time{{}, time.Now().Add(-time.Hour)} {
+		if err := c.SetTemporaryOverride(ctx, "acme", l, more, until); err == nil {
+			t.Errorf("the end %v was accepted", until)
+		}
+	}
+	must(t, c.SetTemporaryOverride(ctx, "acme", l, more, time.Now().Add(time.Hour)))
+	expect(200, 2)
+	for range 2 {
+		must(t, c.RemoveTemporaryOverride(ctx, "acme", l))
+		expect(100, 1)
+	}
+}
+
+func TestAutomaticBansInRulesFile(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		h, _ := ruled(t, `
+limits:
+  api: {limit: 1/day ban=10m, overrides: {acme: 2/day ban=1h, lenient: 2/day}}
+  trial: {limit: 1/day ban=10m, dry_run: true}
+`)
+		exceed := func(limit, key string, n int, want ...string) {
+			t.Helper()
+			target := fmt.Sprintf(`{"limit":%q,"key":%q`, limit, key)
+			expectPost(t, h, "take", fmt.Sprintf(`%s,"n":%d}`, target, n), "ok:true")
+			expectPost(t, h, "take", target+"}", want...)
+		}
+		expectBans := func(want int) {
+			t.Helper()
+			if _, list := call(t, h, "GET", "/v1/bans", ""); strings.Count(fmt.Sprint(list), "key:") != want {
+				t.Errorf("got %v, want %d bans", list, want)
+			}
+		}
+		exceed("api", "lenient", 2, "ok:false")
+		exceed("trial", "ann", 1, "would_deny:true")
+		expectBans(0)
+		exceed("api", "ann", 1, "banned:true")
+		exceed("api", "acme", 2, "banned:true")
+		expectPost(t, h, "override", `{"limit":"api","key":"bob","rate":"5/day","temporary":true,"for":60}`, "status:200")
+		exceed("api", "bob", 5, "banned:true")
+		time.Sleep(9 * time.Minute) // the node is idle, and the temporary override ends
+		expectBans(3)
+		time.Sleep(2 * time.Minute)
+		expectBans(1)
+		expectPost(t, h, "unban", `{"limit":"api","key":"acme"}`, "status:200")
+		expectBans(0)
+	})
+}
