@@ -138,3 +138,26 @@ func TestIdleNodeFollowsWallClock(t *testing.T) {
 		}
 	}
 }
+
+func TestIdleNodeEndsTemporaryOverrides(t *testing.T) {
+	withIdleProbe(t, func(t *testing.T, n *stint.Node, _ *idleProbe) {
+		l, ctx := n.Limiter(stint.Concurrent(1).WithBan(time.Hour)), t.Context()
+		if err := l.SetOverride(ctx, "k", stint.Concurrent(2), time.Time{}); err != nil {
+			t.Fatal(err)
+		}
+		if err := l.SetTemporaryOverride(ctx, "k", stint.Concurrent(3), time.Now().Add(time.Hour)); err != nil {
+			t.Fatal(err)
+		}
+		if h, err := l.Hold(ctx, "k", 3, 2*time.Hour); err != nil || !h.OK {
+			t.Fatalf("got %+v, %v", h, err)
+		}
+		time.Sleep(2*time.Hour - 5*time.Second)
+		if u, err := l.Usage(ctx, "k"); err != nil || u.Used != 3 || u.Quota != 2 {
+			t.Errorf("got %+v, %v, want 3 of 2", u, err)
+		}
+		start := time.Now()
+		if h, err := l.WaitHold(ctx, "k", 2, time.Hour); err != nil || !h.OK || time.Since(start).Round(time.Second) != 5*time.Second {
+			t.Errorf("got %+v, %v after %v, want the slots when their hold expires", h, err, time.Since(start))
+		}
+	})
+}
