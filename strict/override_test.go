@@ -3,11 +3,13 @@ package strict_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/cluster/memnet"
 	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/internal/testkit/takertest"
@@ -61,7 +63,11 @@ func TestOverrides(t *testing.T) {
 				r := &overrideRig{T: t, virtualClient: virtualClient{server.Addr(), true}}
 				s, err := strict.New(r, nil)
 				noError(t, err)
-				r.n = openNode(t, stint.Config{Strict: s})
+				cfg := stint.Config{Strict: s}
+				if strings.HasPrefix(name, "near with gossip") {
+					cfg.Bind, cfg.Transport = ":7946", memnet.New(1).Host("10.0.0.1")
+				}
+				r.n = openNode(t, cfg)
 				r.l = r.n.Limiter(base.WithName("api").WithMode(stint.Strict))
 				f(r)
 			})
@@ -143,7 +149,17 @@ func TestOverrides(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		r.stored(40)
 	})
-	each("near", stint.PerSecond(10).WithNear(0.8), func(r *overrideRig) {
+	each("near with leases", stint.PerSecond(10).WithNear(0.8), func(r *overrideRig) {
+		r.take(1, true, redis)
+		r.set(stint.PerDay(1000))
+		for range 79 {
+			r.l.Allow(key)
+		}
+		r.set(stint.PerDay(100))
+		r.stored(20)
+		r.take(21, false, redis)
+	})
+	each("near with gossip", stint.PerSecond(10).WithNear(0.8), func(r *overrideRig) {
 		r.take(1, true, memory)
 		r.set(stint.PerDay(100))
 		r.take(79, true, memory)
