@@ -104,7 +104,7 @@ func (w *World) checkBalance(n *Node, k *key) {
 }
 
 // checkAlike is the second half of promise 2: all balances are equal, give or take one,
-// unless a bucket was full while news was under way. A node has less by what it still yields.
+// unless a bucket was full while a delta was in transit. A node has less by what it still yields.
 func (w *World) checkAlike(k *key) {
 	most := math.Max(0, float64(k.Burst)-k.central.used(w.now, k.interval()))
 	for _, n := range w.nodes {
