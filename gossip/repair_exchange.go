@@ -174,7 +174,7 @@ func (g *Ledger) handleCompare(now int64, l *link, h header, m *compare) {
 	case t != nil && t.Request == m.Request && m.Have >= t.Parts:
 		l.transfer = nil
 	case t != nil && t.Request == m.Request:
-		if l.adaptRepairWindow(now, m) {
+		if l.adaptRepairWindow(now, m) && (!m.Again || !g.backlogged(now, l)) {
 			g.sendChunkParts(now, l, m.Have, m.Again)
 		}
 	case m.Have == 0:
@@ -190,8 +190,14 @@ func (g *Ledger) handleCompare(now int64, l *link, h header, m *compare) {
 const (
 	repairPartBytes   = 512 // with a small window
 	maxRepairWindow   = 256
-	maxRepairQueueing = 20_000_000 // ns
+	maxRepairQueueing = 20_000_000  // ns
+	slowLinkMemory    = 500_000_000 // ns for which the window stays shut after a single part has queued
 )
+
+// backlogged reports whether l's batches are overdue. A part that seems lost is then only queued.
+func (g *Ledger) backlogged(now int64, l *link) bool {
+	return len(l.unacked) > 0 && now-l.unacked[0].firstAt > g.cfg.Resend+l.roundTrip.Value()
+}
 
 // adaptRepairWindow reports whether to send more parts now. If not, the peer repeats its request.
 func (l *link) adaptRepairWindow(now int64, m *compare) bool {
@@ -201,13 +207,15 @@ func (l *link) adaptRepairWindow(now int64, m *compare) bool {
 	}
 	queued := now - l.transfer.sentAt[m.Have-1] - l.roundTrip.Value()*5/4
 	switch {
+	case queued <= maxRepairQueueing && now < l.repairSlowUntil: // a slow link is fast between batches
 	case queued <= maxRepairQueueing/4, queued <= maxRepairQueueing && l.repairWindow >= 8:
 		l.repairWindow = min(l.repairWindow+1, maxRepairWindow)
 	case queued <= maxRepairQueueing:
 	case l.repairWindow > 0:
 		l.repairWindow--
 	default:
-		return queued <= 2*maxRepairQueueing
+		l.repairSlowUntil = now + slowLinkMemory
+		return false
 	}
 	return true
 }

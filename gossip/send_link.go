@@ -23,15 +23,16 @@ type link struct {
 	keepsOverrides bool // the peer supports overrides
 	unpinned       bool // log merging no longer waits for the peer's sequence numbers
 
-	ready        bool   // the peer reports that it has finished joining
-	written      int64  // cluster time of the peer's state file; 0 if none
-	retain       bool   // the peer is joining: keep the log unmerged from cursor on
-	askedAt      int64  // send time of the last HELLO that it answered while joining
-	firstWantAt  int64  // when the peer first requested a chunk; 0 if never
-	request      uint64 // ID of its latest request
-	transfer     *outgoingTransfer
-	compare      *compare // a running peer's request that has not been served
-	repairWindow int      // parts of the response in flight; see adaptRepairWindow
+	ready           bool   // the peer reports that it has finished joining
+	written         int64  // cluster time of the peer's state file; 0 if none
+	retain          bool   // the peer is joining: keep the log unmerged from cursor on
+	askedAt         int64  // send time of the last HELLO that it answered while joining
+	firstWantAt     int64  // when the peer first requested a chunk; 0 if never
+	request         uint64 // ID of its latest request
+	transfer        *outgoingTransfer
+	compare         *compare // a running peer's request that has not been served
+	repairWindow    int      // parts of the response in flight; see adaptRepairWindow
+	repairSlowUntil int64    // repairWindow does not grow before this
 
 	failedAt int64 // when the peer last failed as our donor; 0 if never
 
