@@ -81,8 +81,8 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	w := &watcher{client: clients, addrs: cfg.Addrs}
 	takes, lasted := cfg.drive(ctx, w)
 	r.Seconds = lasted.Seconds()
-	news := w.replicationLag(r, limit.Mode)
-	r.Result = arrivals.Analyse(takes, rule, news, cfg.Addrs)
+	lag := w.replicationLag(r, limit.Mode)
+	r.Result = arrivals.Analyse(takes, rule, lag, cfg.Addrs)
 	if r.Admitted+r.Refused == 0 {
 		return nil, errors.New("every request failed: check that the servers are running and have this limit")
 	}
