@@ -14,6 +14,7 @@ type outgoingTransfer struct {
 	chunk     // fields shared by all parts
 	bodies    [][]byte
 	sentParts int
+	reported  int     // parts that a running peer has confirmed
 	sentAt    []int64 // by part
 }
 

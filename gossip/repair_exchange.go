@@ -20,7 +20,9 @@ type exchange struct {
 	unsure        map[uint64]bool // hashes whose journal entries may not match the table
 	transfer      incomingTransfer
 
-	startedAt, retryAt, progressAt int64
+	reported int // parts received when the request was last sent
+
+	startedAt, sentAt, retryAt, progressAt int64
 }
 
 // journalEntry is a delta in local time, and the log records that it came from.
@@ -91,12 +93,12 @@ func (c coverage) numbers() (seqs []originSeq) {
 // sendCompare requests the missing parts of the response, like sendWant.
 func (g *Ledger) sendCompare(now int64, s *source, again bool) {
 	x := g.repair.exchange
-	x.retryAt = now + g.cfg.Resend
+	x.sentAt, x.retryAt, x.reported = now, now+g.cfg.Resend, len(x.transfer.bodies)
 	if l := g.link(x.peer); l != nil {
 		x.retryAt += l.roundTrip.Value()
 	}
 	m := x.request
-	m.Have, m.Again = len(x.transfer.bodies), again
+	m.Have, m.Again = x.reported, again
 	if m.Have > 0 {
 		m.Numbers, m.Summary = nil, nil
 	}
@@ -127,8 +129,12 @@ func (g *Ledger) handleRepairChunk(now int64, h header, s *source, f *frame) err
 		return err
 	}
 	x.progressAt = now
-	if m.Parts > 1 {
+	switch due := x.sentAt + repairAckInterval; {
+	case m.Parts == 1:
+	case now >= due, x.received():
 		g.sendCompare(now, s, false)
+	default:
+		x.retryAt = due
 	}
 	return nil
 }
@@ -153,7 +159,7 @@ func (g *Ledger) advanceExchange(now int64, r Replica) {
 	case x.received():
 		x.retryAt = now + g.cfg.Resend
 	default:
-		g.sendCompare(now, s, true)
+		g.sendCompare(now, s, x.reported == len(x.transfer.bodies))
 	}
 }
 
@@ -191,6 +197,7 @@ const (
 	repairPartBytes   = 512 // with a small window
 	maxRepairWindow   = 256
 	maxRepairQueueing = 20_000_000  // ns
+	repairAckInterval = 1_000_000   // ns; one request per part could fill a link that is slow in that direction
 	slowLinkMemory    = 500_000_000 // ns for which the window stays shut after a single part has queued
 )
 
@@ -205,14 +212,16 @@ func (l *link) adaptRepairWindow(now int64, m *compare) bool {
 		l.repairWindow /= 2
 		return true
 	}
+	parts := max(m.Have-l.transfer.reported, 0)
+	l.transfer.reported += parts
 	queued := now - l.transfer.sentAt[m.Have-1] - l.roundTrip.Value()*5/4
 	switch {
 	case queued <= maxRepairQueueing && now < l.repairSlowUntil: // a slow link is fast between batches
 	case queued <= maxRepairQueueing/4, queued <= maxRepairQueueing && l.repairWindow >= 8:
-		l.repairWindow = min(l.repairWindow+1, maxRepairWindow)
+		l.repairWindow = min(l.repairWindow+parts, maxRepairWindow)
 	case queued <= maxRepairQueueing:
 	case l.repairWindow > 0:
-		l.repairWindow--
+		l.repairWindow = max(l.repairWindow-parts, 0)
 	default:
 		l.repairSlowUntil = now + slowLinkMemory
 		return false
