@@ -1,16 +1,21 @@
 package gossip
 
+import "slices"
+
 // A link is congested if its sessions keep timing out although the peer answers their handshakes.
 // The peer then needs longer than Config.Timeout for the frames ahead of its acknowledgement.
 // Each new session would send the same backlog and fail in the same way, even after the load has
 // dropped. A congested link therefore sends one frame at a time, waits longer, and retransmits
-// only what is known to be lost.
+// only what is known to be lost. It is also congested once a retransmitted frame turns out to have
+// been queued: the copies would keep the queue long enough to cause more copies.
 
-// maxStalls caps link.stalls, and with it the timeout at 8 × Config.Timeout.
-const maxStalls = 4
+// Values of link.stalls.
+const (
+	congestedStalls = 2 // any partition causes the first timeout
+	maxStalls       = 4 // caps the timeout at 8 × Config.Timeout
+)
 
-// congested ignores the first timeout, which any partition causes.
-func (l *link) congested() bool { return l.stalls > 1 }
+func (l *link) congested() bool { return l.stalls >= congestedStalls }
 
 // timeout returns how long l waits for a response before it redials.
 func (g *Ledger) timeout(l *link) int64 {
@@ -20,11 +25,37 @@ func (g *Ledger) timeout(l *link) int64 {
 	return g.cfg.Timeout << (l.stalls - 1)
 }
 
+// frameSize returns the size of a new batch's parts. All links share them, and a part that takes
+// longer than the longest timeout would never be acknowledged.
+func (g *Ledger) frameSize() int {
+	if slices.ContainsFunc(g.links, func(l *link) bool { return l.stalls == maxStalls && l.deadAt == 0 }) {
+		return min(g.cfg.MaxFrame, 16<<10)
+	}
+	return g.cfg.MaxFrame
+}
+
+// dropLargeParts has s encoded again if its parts exceed frameSize and none is in flight.
+func (g *Ledger) dropLargeParts(s *segment) {
+	inFlight := slices.ContainsFunc(g.links, func(l *link) bool { return l.state >= linkStartSent && l.sentTo(s.to) })
+	if inFlight || s.parts == nil || len(slices.MaxFunc(s.parts, byLength)) <= g.frameSize() {
+		return
+	}
+	g.log.bytes -= s.size()
+	s.unpack()
+	s.parts = nil
+	g.log.bytes += s.size()
+}
+
 // timedOut records that l's session is about to end for lack of a response.
 func (l *link) timedOut() {
 	if l.state >= linkStartSent {
 		l.stalls = min(l.stalls+1, maxStalls)
 	}
+}
+
+// wasQueued reports whether a answers the original of a retransmitted frame, after a long time.
+func (g *Ledger) wasQueued(now int64, l *link, a *ack) bool {
+	return a.Echo > 0 && a.Echo < l.resentAt && now-a.Echo >= g.cfg.Resend+l.roundTrip.Value()
 }
 
 // keepsUp reports whether a promptly acknowledges a whole batch, or a PING on an idle link.

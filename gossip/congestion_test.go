@@ -10,6 +10,7 @@ import (
 type slowStream struct {
 	a       *node
 	perPart int64
+	perByte int64 // in addition
 	queue   []packet
 	waited  int64 // for queue[0]
 }
@@ -29,7 +30,7 @@ func (s *slowStream) second() {
 		}
 		s.queue = append(s.queue, w.take(func(p packet) bool { return p.from == s.a })...)
 		for s.waited += step; len(s.queue) > 0; s.queue, s.waited = s.queue[1:], 0 {
-			if s.queue[0].frame().batch != nil && s.waited < s.perPart {
+			if s.queue[0].frame().batch != nil && s.waited < s.perPart+s.perByte*int64(len(s.queue[0].data)) {
 				break
 			}
 			w.hand(s.queue[0])
@@ -125,5 +126,44 @@ func TestOverloadIsBounded(t *testing.T) {
 				t.Error("the backlog remains after the load has ended")
 			}
 		})
+	}
+}
+
+// A peer that has caught up after a pause must not be buried under copies of what it had queued.
+func TestSlowLinkIsNotFloodedWithCopies(t *testing.T) {
+	w, a, b := pair(t)
+	w.auto = true
+	var queue []packet
+	worst := 0
+	for step := range 600 { // one batch every 100 ms, on a stream that carries two
+		w.skip(50 * ms)
+		if step%2 == 0 {
+			a.spend(1)
+		}
+		a.tick()
+		b.tick()
+		queue = append(queue, w.take(func(p packet) bool { return p.from == a })...)
+		if paused := step < 20; !paused && len(queue) > 0 {
+			w.hand(queue[0])
+			queue = queue[1:]
+		}
+		w.handAll(w.takeAll())
+		worst = max(worst, len(queue))
+	}
+	if worst > 2*a.cfg.Window || len(queue) > 1 || a.links[0].redials > 0 {
+		t.Errorf("%d frames queued at worst and %d at the end, %d redials", worst, len(queue), a.links[0].redials)
+	}
+}
+
+// A backlog arrives even if a frame of the normal size would take longer than the longest timeout.
+func TestVerySlowLinkGetsSmallFrames(t *testing.T) {
+	_, a, b := pair(t)
+	s := &slowStream{a: a, perByte: ms / 5} // 5 kB/s
+	a.spend(slices.Repeat([]int64{1}, 10_000)...)
+	for range 180 {
+		s.second()
+	}
+	if len(b.charges) != 10_000 {
+		t.Errorf("applied %d of 10,000 entries in three minutes", len(b.charges))
 	}
 }

@@ -284,6 +284,9 @@ func (g *Ledger) sendNew(now int64, l *link) {
 			if s == nil {
 				return
 			}
+			if l.stalls == maxStalls {
+				g.dropLargeParts(s)
+			}
 			parts := g.encoded(s)
 			f = l.addBatch(inflightBatch{from: s.from, to: s.to, parts: len(parts), weight: weight(slices.MaxFunc(parts, byLength)), firstAt: now})
 			g.log.sent = max(g.log.sent, s.to)
@@ -341,9 +344,10 @@ func (g *Ledger) encoded(s *segment) [][]byte {
 	if s.parts == nil {
 		g.log.bytes -= s.size()
 		g.log.pruneSegment(s)
-		s.parts = encodeBodies(s, g.segmentRecords(s), g.cfg.MaxFrame)
+		size := g.frameSize()
+		s.parts = encodeBodies(s, g.segmentRecords(s), size)
 		if overrides := g.segmentOverrides(s); len(overrides) > 0 {
-			s.parts = appendOverrideBodies(s.parts, encodeBody(s, nil, nil, nil), overrides, g.cfg.MaxFrame)
+			s.parts = appendOverrideBodies(s.parts, encodeBody(s, nil, nil, nil), overrides, size)
 		}
 		g.log.bytes += s.size()
 	}

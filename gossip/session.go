@@ -90,6 +90,8 @@ func (g *Ledger) handleAck(now int64, l *link, h header, a *ack) {
 	}
 	if g.keepsUp(now, l, a) {
 		l.stalls = 0
+	} else if g.wasQueued(now, l, a) {
+		l.stalls = max(l.stalls, congestedStalls)
 	}
 	multipart := l.state == linkStartSent && len(l.start.parts) > 1 // the peer drops batches during a multi-part START
 	l.state, l.acked, l.activeAt, l.start = linkEstablished, true, now, nil

@@ -81,6 +81,10 @@ func TestSeeds(t *testing.T) {
 	for i := range sums {
 		sum.Add(&sums[i])
 	}
+	for _, seed := range []uint64{1359, 2435, 8580} { // they discard late usage, which one seed in 1,000 does
+		rare := sweep(t, seed, 1)
+		sum.Add(&rare)
+	}
 	t.Logf("%d seeds: %+v", seeds, sum)
 	sawEverything(t, &sum)
 }
