@@ -108,7 +108,7 @@ func TestNearAppliesToEveryTakePath(t *testing.T) {
 
 // Concurrent calls must not pass the threshold in memory, and takes of one key add up.
 func TestNearTakeAllStopsAtThreshold(t *testing.T) {
-	withStore(t, 1, func(r *strictRig) {
+	withMember(t, func(r *strictRig) {
 		n, shared := r.nodes[0], stint.PerDay(1000).WithAlgorithm(stint.FixedWindow)
 		l := shared.WithName("api").WithMode(stint.Strict).WithNear(0.1)
 		takes := []stint.Take{{Limit: l, Key: "ann"}, {Limit: shared, Key: "ann"}, {Limit: l, Key: "ann", N: 2}}
