@@ -204,11 +204,21 @@ func (l *Limiter) awaitNodeTurn(ctx context.Context, req *op.Request, res *op.Re
 			}
 		}
 		blocked, yielded = blocked || !peek.OK, peek.OK
+		if left := l.untilNextWindow(req); limit.Algorithm == FixedWindow && yielded && wait >= left {
+			wait, blocked, yielded = left, true, false // the next window has its own slots
+		}
 		if err := sleep(ctx, min(wait, pollInterval)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// untilNextWindow returns how long the current window of req's key lasts, if it has windows.
+func (l *Limiter) untilNextWindow(req *op.Request) time.Duration {
+	now := l.node.now()
+	w := req.Limit.MarkFor(req.Hash, now)
+	return time.Duration(w.Start + w.Per - l.node.table.Wall(now))
 }
 
 func (l *Limiter) tookTurn(req *op.Request) {
