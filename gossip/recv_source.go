@@ -36,6 +36,7 @@ type source struct {
 
 	repairs  bool // the origin compares chunks
 	repair   peerRepair
+	bypasses bypasses
 	usageAt  int64            // when a batch with usage was last applied
 	deferred *deferredBatches // nil if there are none
 
@@ -122,7 +123,7 @@ func (g *Ledger) Receive(now int64, from uint64, frame []byte) error {
 		case kindCompare:
 			g.handleCompare(now, l, h, f.compare)
 		case kindBypass:
-			g.handleBypass(l, h, f.bypass)
+			g.handleBypass(f.bypass)
 		case kindNoticed:
 			if f.noticed.Serial == l.notice.Serial {
 				l.notice = notice{}
@@ -237,6 +238,7 @@ func (g *Ledger) handleHello(now int64, h header, m *hello) {
 
 // sendWelcome reports our applied sequence numbers to an origin, and whether we are joining.
 func (g *Ledger) sendWelcome(origin uint64, s *source, echo int64) {
+	g.repeatBypasses(origin, s)
 	m := &welcome{Numbers: s.applied.list(), Echo: echo, Wall: g.wall, Digests: g.encodeDigests()}
 	if g.join != nil {
 		m.Joining, m.Written = true, g.written
@@ -381,6 +383,7 @@ func (g *Ledger) canBufferPart(s *source, size int) bool {
 }
 
 func (g *Ledger) sendAck(h header, s *source, echo int64, gap bool) {
+	g.repeatBypasses(h.origin, s)
 	h.kind = kindAck
 	g.reply(h, &ack{Number: s.cursor, Parts: len(s.parts.bodies), Gap: gap, Echo: echo, Wall: g.wall})
 	g.revealPause(h.origin, s)

@@ -24,26 +24,63 @@ func (o *offers) contains(n uint64) bool {
 	return o != nil && slices.ContainsFunc(o[:], func(pair [2]uint64) bool { return pair[0] == n || pair[1] == n })
 }
 
-// announceBypass sends BYPASS to the origins that deliver to this node and not to the requester.
-func (g *Ledger) announceBypass(now int64, requester uint64, m *compare, to int) {
+// bypasses are the latest messages for one origin. A broken stream may have lost them, so they are
+// repeated once either direction has a new session.
+type bypasses struct {
+	latest   []bypass
+	sessions [2]uint64 // ours and the origin's, when they were last sent
+}
+
+// announceBypass sends BYPASS to the origins that do not deliver to the requester.
+func (g *Ledger) announceBypass(requester uint64, m *compare, to int) {
 	for _, l := range g.links {
-		s := g.partner(now, l)
-		if s != nil && !slices.ContainsFunc(m.Numbers, func(n originSeq) bool { return n.origin == l.peer }) {
-			h := header{kind: kindBypass, origin: l.peer, peer: g.cfg.Incarnation, session: s.session, nonce: s.nonce}
-			g.reply(h, &bypass{Peer: requester, Number: s.applied.at(m.From).N, From: m.From, To: to})
+		s := g.sources[l.peer]
+		if s == nil || !s.repairs || slices.ContainsFunc(m.Numbers, func(n originSeq) bool { return n.origin == l.peer }) {
+			continue
+		}
+		b := &s.bypasses
+		b.latest = append(b.latest[max(len(b.latest)+1-2*Chunks, 0):], bypass{requester, s.applied.at(m.From).N, m.From, to})
+		if !g.repeatBypasses(l.peer, s) {
+			g.sendBypasses(l.peer, s, b.latest[len(b.latest)-1:])
 		}
 	}
 }
 
-func (g *Ledger) handleBypass(donor *link, h header, m *bypass) {
+// repeatBypasses precedes every report of an applied number. It reports whether it sent anything.
+func (g *Ledger) repeatBypasses(origin uint64, s *source) bool {
+	b := &s.bypasses
+	if len(b.latest) == 0 {
+		return false
+	}
+	l := g.link(origin)
+	if l == nil || b.sessions == [2]uint64{l.session, s.session} {
+		return false
+	}
+	b.sessions = [2]uint64{l.session, s.session}
+	g.sendBypasses(origin, s, b.latest)
+	return true
+}
+
+func (g *Ledger) sendBypasses(origin uint64, s *source, all []bypass) {
+	for i := range all {
+		g.reply(header{kind: kindBypass, origin: origin, peer: g.cfg.Incarnation, session: s.session, nonce: s.nonce}, &all[i])
+	}
+}
+
+// handleBypass ignores the session. It may precede WELCOME, and an outdated boundary does no harm.
+func (g *Ledger) handleBypass(m *bypass) {
 	l := g.link(m.Peer)
-	if l == nil || h.session != donor.session || h.nonce != donor.nonce {
+	if l == nil || m.Number <= l.cursor {
 		return
 	}
 	if l.offers == nil {
 		l.offers = new(offers)
 	}
 	for c := m.From; c < min(m.To, Chunks); c++ {
-		l.offers[c] = [2]uint64{m.Number, l.offers[c][0]}
+		if m.Number > l.offers[c][0] {
+			l.offers[c] = [2]uint64{m.Number, l.offers[c][0]}
+		} else if m.Number < l.offers[c][0] { // from a donor that is further behind
+			l.offers[c][1] = m.Number
+		}
 	}
 }

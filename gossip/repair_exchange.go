@@ -264,7 +264,7 @@ func (g *Ledger) serveCompare(now int64, r Replica, l *link) {
 	if m.Whole {
 		g.log.sent, g.standalone = g.log.head, false
 		c.Holds = g.withRetired(c.Holds, c.From, c.To)
-		g.announceBypass(now, l.peer, m, c.To)
+		g.announceBypass(l.peer, m, c.To)
 	}
 	l.endBatchAt(g.log.head) // so that the journal can be split there
 	g.sendChunk(now, l, chunk{Request: m.Request, From: c.From, To: c.To, SnapshotAt: now, Wall: now + c.Wall, Numbers: h.numbers()}, &c, h.encode())

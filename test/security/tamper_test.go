@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -80,14 +81,25 @@ func (c *tamperConn) Write(b []byte) (int, error) {
 // Tampering with encrypted streams breaks connections but never overcounts, and counts are
 // exact once it stops.
 func TestTamperedStreams(t *testing.T) {
+	t.Run("members", func(t *testing.T) { testTamperedStreams(t, false) })
+	t.Run("joining nodes", func(t *testing.T) { testTamperedStreams(t, true) })
+}
+
+func testTamperedStreams(t *testing.T, duringJoin bool) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
-		m := &tamperState{rnd: rand.New(rand.NewPCG(7, 7)), counts: map[string]int{}}
+		m := &tamperState{rnd: rand.New(rand.NewPCG(7, 7)), counts: map[string]int{}, off: !duringJoin}
 		var nodes []*stint.Node
 		for i := range 3 {
 			cfg := r.Config(i)
 			cfg.ClusterKeys = [][]byte{clusterKey(1)}
 			cfg.Transport = tamperTransport{cfg.Transport, m}
 			nodes = append(nodes, r.Open(cfg))
+		}
+		if !duringJoin {
+			r.AwaitCluster(nodes...)
+			m.mu.Lock()
+			m.off = false
+			m.mu.Unlock()
 		}
 		const burst = 10_000
 		l := nodetest.NoRefill(burst)
@@ -113,6 +125,9 @@ func TestTamperedStreams(t *testing.T) {
 			return nodetest.InSync(nodes[0]) && nodetest.InSync(nodes[1]) && nodetest.InSync(nodes[2])
 		})
 		r.AwaitCluster(nodes...)
+		if duringJoin && slices.ContainsFunc(nodes, func(n *stint.Node) bool { return n.Stats().Lost > 0 }) {
+			time.Sleep(10 * time.Second) // only repair restores what an incomplete state transfer has left out
+		}
 		for key, n := range taken {
 			r.CheckRemaining(burst-n, key, l, nodes...)
 		}
