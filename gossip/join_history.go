@@ -89,6 +89,9 @@ func (g *Ledger) planMerge(now int64, chunk int, theirs *history, whole bool) me
 	}
 	ours := g.coverage(now, chunk)
 	behind, _ := theirs.surplus(ours, g.cfg.MaxMemory)
+	if g.join.wasReady { // so it need not wait for what origins can replay
+		behind = g.irreplaceable(theirs.coverage, ours)
+	}
 	switch ahead := g.irreplaceable(ours, theirs.coverage); {
 	case g.written > 0 && theirs.doubts[chunk-g.join.transfer.From].anyLate() && !behind:
 		return mergeSkip // repair compares the copies key by key

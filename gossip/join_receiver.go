@@ -15,6 +15,7 @@ type join struct {
 	startedAt   int64
 	firstPeerAt int64 // when the first peer came up; 0 if none has
 	lastPeerAt  int64 // when the latest peer came up
+	wasReady    bool  // the node has been ready on its own
 
 	loaded  [Chunks]bool
 	vectors [Chunks]map[uint64]originSeq // by origin: how much of its log each chunk includes

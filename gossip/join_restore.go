@@ -113,6 +113,7 @@ func (g *Ledger) canRejoin() bool {
 // start from their current sequence numbers.
 func (g *Ledger) newRejoin(now int64) *join {
 	j := newJoin(now)
+	j.wasReady = true
 	if g.written == 0 {
 		return j
 	}

@@ -36,7 +36,8 @@ type Record struct {
 	Until int64  // when an open hold expires or a ban ends
 	Label string // readable form of a banned key, at most MaxLabel bytes; for holds, see Cleared
 
-	// Position is that of a hold's first event in its maker's bucket, counted from 1, or 0 if unknown.
+	// Position is that of a hold's first event in its maker's bucket, or the nanosecond of its window
+	// in which it was made. It counts from 1, and is 0 if unknown.
 	Position int64 `json:",omitempty"`
 
 	life int64 // see Life

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/stint-go/stint/internal/rolling"
+	"github.com/stint-go/stint/internal/saturate"
 )
 
 // source is the receive state for one origin: how much of its log has been applied, and its
@@ -41,6 +42,7 @@ type source struct {
 	deferred *deferredBatches // nil if there are none
 
 	receivedAt int64       // when the last frame arrived
+	lastSent   int64       // when the origin sent it, in local time
 	caughtUpAt int64       // when we last had everything the origin had sent; 0 if never
 	currentAt  int64       // like caughtUpAt, but ignores repeated STARTs; see markStarted
 	restarted  bool        // currentAt is the time of a START
@@ -159,6 +161,7 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 		g.setPeerWall(now, h.origin, f.ping.Wall)
 	}
 	s.observeDelay(now, f.sent)
+	s.lastSent = max(s.lastSent, min(saturate.Add(f.sent, s.delay.Value()), now))
 	defer g.deliverNotice(h, s)
 	switch h.kind {
 	case kindNotice:

@@ -109,13 +109,14 @@ func (g *Ledger) coverage(now int64, chunk int) coverage {
 	return c
 }
 
-// delivering reports whether origin's new log records reach this node.
+// delivering reports whether origin's new log records reach this node. The end of a partition can
+// bring old frames from an origin that has left.
 func (g *Ledger) delivering(now int64, origin uint64) bool {
 	s := g.sources[origin]
 	if s == nil {
 		return origin == g.cfg.Incarnation
 	}
-	return s.started && !s.left && now-s.receivedAt < g.cfg.Keepalive+g.cfg.Timeout
+	return s.started && !s.left && now-s.lastSent < g.cfg.Keepalive+g.cfg.Timeout && !g.gone(origin)
 }
 
 // sameHistoryRun returns how many of the n chunks that start at chunk have the same history.

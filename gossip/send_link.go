@@ -55,7 +55,7 @@ type link struct {
 	sent       uint64          // end of the last batch in this session
 	progressAt int64           // when the peer last acknowledged something new
 	resentAt   int64           // time of the last retransmission
-	pingDue    bool            // a PING must report a jump or pause of a clock before the next batch
+	pingDue    bool            // a PING must report a jump or pause of a clock, or the end of a backlog
 	sentAt     int64           // when the last frame of this session was sent
 	pace       Pace            // paces batches by their flush times
 	unanswered int64           // send time of the oldest unanswered frame; 0 if none

@@ -97,8 +97,12 @@ func (g *Ledger) handleAck(now int64, l *link, h header, a *ack) {
 	l.state, l.acked, l.activeAt, l.start = linkEstablished, true, now, nil
 	g.markAnswered(now, l, a.Echo)
 	g.setPeerWall(now, l.peer, a.Wall)
+	oldest := g.log.after(l.cursor)
 	if l.advance(a.Number, a.Parts) {
 		l.progressAt = now
+		if g.repair != nil && l.cursor == g.log.head && oldest != nil && oldest.first < now-lateAfter {
+			l.pingDue = true // the peer postpones repair until it knows that the backlog has ended
+		}
 		g.compactLog()
 	}
 	if multipart {
