@@ -173,6 +173,7 @@ func (r *registry) install(l Limit, name string, def table.Def) (_ *limitState, 
 	if err != nil {
 		return nil, err
 	}
+	handle.SetLends(l.Mode == Owner)
 	s := r.byName[name]
 	if s == nil {
 		s = &limitState{name: name, number: uint32(len(r.byName) + 1), table: handle}

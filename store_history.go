@@ -2,6 +2,7 @@ package stint
 
 import (
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -75,11 +76,13 @@ func (n *Node) historyByName(limit, key string) strictmode.History {
 func (n *Node) keyHistory(s *limitState, hash uint64) strictmode.History {
 	now := n.now()
 	changes, byOverride := n.keyChanges(s.table, hash, now)
+	ends, next := n.nextRetention(s.table, hash, now)
 	if len(changes) < 2 {
-		return strictmode.History{}
+		return strictmode.History{Ends: ends, Next: next}
 	}
 	earlier := changes[:len(changes)-1]
 	return strictmode.History{
+		Ends: ends, Next: next,
 		Age:        time.Duration(now - changes[len(earlier)].At),
 		ByOverride: byOverride,
 		Idle:       func() time.Duration { return n.logIdle(s.table, hash) },
@@ -90,6 +93,21 @@ func (n *Node) keyHistory(s *limitState, hash uint64) strictmode.History {
 			return all
 		},
 	}
+}
+
+// nextRetention returns the fields Ends and Next of a key's [strictmode.History].
+func (n *Node) nextRetention(l *table.Limit, hash uint64, now int64) (ends, next time.Duration) {
+	def, until := n.table.Override(l, hash, now)
+	if def == nil || until == math.MaxInt64 {
+		return 0, 0
+	}
+	_, lasts := l.UsageDef(hash, now).Extent()
+	_, base := l.UsageBase().Extent()
+	successor, _ := l.Successor(hash)
+	if _, after := successor.Extent(); max(base, after) > lasts {
+		return time.Duration(until - now), time.Duration(max(base, after))
+	}
+	return 0, 0
 }
 
 // logIdle returns the age of the newest event in a key's sliding log, or 0 if that is unknown.

@@ -22,6 +22,8 @@ const (
 	verbSettle  = verbHold + 2
 	verbBan     = verbHold + 3
 	verbExpire  = verbHold + 4 // expire holds as of a past time
+
+	verbWithNext verb = 128 // added to a verb if the request ends with History.Ends and Next
 )
 
 // Flags for the optional parts of a request.
@@ -73,6 +75,9 @@ func (a *ask) needsAside() bool {
 	return a.aside || a.owed != nil || a.verb == verbHold || a.verb == verbSettle
 }
 
+// onlySyncs reports whether a exists to apply a dated change. A later write must have had its reasons.
+func (a *ask) onlySyncs() bool { return a.verb == verbPeek && a.n == 0 && a.known.Earlier != nil }
+
 // bounds are those of a window, in µs.
 type bounds struct{ from, to int64 }
 
@@ -84,7 +89,7 @@ type swap struct {
 	written     int64
 	burst       span // see record.burst
 	newAt, newF uint64
-	capped      uint64 // 1 if usage was discarded
+	capped      uint64 // 1 if only a change of the usage may store it
 }
 
 // encode appends the request in the scripts' format: little-endian doubles and 64-bit counts.
@@ -104,7 +109,11 @@ func (a *ask) encode(b []byte) []byte {
 	set(p.calendar, flagCalendar)
 	set(a.reset, flagReset)
 	set(a.past != nil, flagPast)
-	b = append(b, byte(p.kind), byte(a.verb), flags)
+	v := a.verb
+	if a.known.Next > 0 {
+		v += verbWithNext
+	}
+	b = append(b, byte(p.kind), byte(v), flags)
 	b = a.body(b)
 	b = a.extras(b)
 	if w := a.swap; w != nil {
@@ -119,6 +128,9 @@ func (a *ask) encode(b []byte) []byte {
 	}
 	if a.verb == verbExpire {
 		b = doubles(b, uint64(a.asOf))
+	}
+	if a.known.Next > 0 {
+		b = doubles(b, uint64(micros(a.known.Ends)), uint64(micros(a.known.Next)))
 	}
 	return b
 }

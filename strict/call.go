@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 )
 
 // rounds bounds the attempts of a call that finds an ended window, an expired hold or a changed
@@ -103,6 +104,9 @@ func (s *Store) read(asks []ask, replies []reply, text string) (done bool, err e
 		case statusChanged:
 			done = false
 			a.swap = a.change(r)
+			if a.onlySyncs() || s.usedElsewhere(a, r.now-r.swap.written) {
+				a.swap.capped = 1
+			}
 		case statusMoved:
 			done = false
 			s.learn(r.now)
@@ -136,6 +140,14 @@ func (a *ask) change(r *reply) *swap {
 	}
 	w.newAt, w.newF = full.w, full.f
 	return &w
+}
+
+// usedElsewhere reports whether another node has just written a's record, age µs ago, under a rate
+// that this one has never had. It may have an override that is still on its way, so a denial or peek
+// must not convert the record.
+func (s *Store) usedElsewhere(a *ask, age int64) bool {
+	h := s.history(a.plan)
+	return h != nil && age < min(s.now().Sub(h.active().since), time.Minute).Microseconds()
 }
 
 // learn records the offset of Redis's clock from the local clock.

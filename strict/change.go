@@ -1,6 +1,7 @@
 package strict
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -108,6 +109,8 @@ func (s *Store) expireBeforeChange(ctx context.Context, a *ask, r *record, due, 
 	} else if r.kind == kindFixed || r.kind == kindSliding { // the node may have forgotten this window
 		past.plan = &plan{kind: r.kind, limit: past.plan.limit, per: r.to - r.from, calendar: r.kind == kindFixed}
 		past.window, past.ownWindow = r.bounds, true
+	} else if r.kind == kindBucket && r.rate != past.plan.rate { // likewise
+		past.plan = &plan{kind: r.kind, limit: past.plan.limit, rate: r.rate, all: cmp.Or(r.burst, r.untilFull(due))}
 	}
 	return s.call(ctx, &group{asks: []ask{past}})
 }

@@ -39,13 +39,29 @@ func (e *Engine) applyToLimit(now int64, l *table.Limit, deltas []gossip.Charge,
 		e.turns.observe(c)
 		def := l.UsageDef(c.Hash, now)
 		debt := e.keyDebt(now, def, keyID{c.Limit, c.Hash}, min(c.Start, now-c.Lag), c.Per)
-		if c.Lag > 0 && def.Kind == table.Bucket {
+		if l.Lends() && c.Lag == 0 && def.Kind == table.Bucket {
+			debt = def.Bucket.MaxDebt()
+		}
+		if at, moved := e.movedAt(now, l, c); moved {
+			e.table.ChargeAt(l, c.Hash, now, e.alignedRow(c), at, debt)
+		} else if c.Lag > 0 && def.Kind == table.Bucket {
 			e.chargeLate(now, l, def, c.Hash, e.alignedRow(c), debt, now-memory(def))
 		} else {
 			e.table.Charge(l, c.Hash, now, e.alignedRow(c), debt)
 		}
 	}
 	e.recordExcess(now, l)
+}
+
+// movedAt returns when a change of the key's definition would have moved a window's delta, if that
+// has arrived after the change.
+func (e *Engine) movedAt(now int64, l *table.Limit, c *gossip.Charge) (at int64, moved bool) {
+	if c.Per == 0 {
+		return 0, false
+	}
+	at, changed := l.ChangedFor(c.Hash, now)
+	into := saturate.Sub(e.table.Wall(at), c.Start)
+	return at, changed && c.Last <= at && 0 <= into && into < c.Per
 }
 
 // maxDebt returns how far a delta may push a bucket below empty. Recent deltas count in full.

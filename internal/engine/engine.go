@@ -30,16 +30,17 @@ type Table interface {
 	Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r table.Row)) (since int64, any bool)
 	Prepare(now int64, hashes []uint64) int
 	Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64)
+	ChargeAt(l *table.Limit, hash uint64, now int64, r table.Row, at, debt int64)
 	ChargeLate(l *table.Limit, hash uint64, now int64, r table.Row, debt, horizon int64, h *table.History)
 	Ban(l *table.Limit, hash uint64, now, until int64) error
-	SetPooledOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled
+	SetPooledOverride(l *table.Limit, hash uint64, at, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled
 	ReserveOverrides(hashes []uint64)
-	RemoveOverride(l *table.Limit, hash uint64, now int64)
 	Override(l *table.Limit, hash uint64, now int64) (d *table.Def, until int64)
 	Clear(l *table.Limit, hash uint64, now int64) table.Cleared
 	Reset(l *table.Limit, hash uint64, now int64) int64
 	ClearCredit(l *table.Limit, hash uint64, now int64)
 	Used(l *table.Limit, hash uint64, now int64) (used, ban int64)
+	KeptUsage(l *table.Limit, hash uint64, now int64) int64
 	NextContended() (k table.Key, ok bool)
 	Watch(k table.Key, now int64, decide func(table.Contention) (yield int64, keep bool)) bool
 	SetNodes(n int)

@@ -117,6 +117,8 @@ func (e *Engine) RecordHold(now int64, l *table.Limit, hash, id uint64, n int64,
 	ahead := max(e.bucketUsage(now, l, hash)-n, 0)
 	if e.cfg.Ledger.Repairs && l.UsageDef(hash, now).Kind == table.Bucket {
 		r.Position = ahead + 1
+	} else if e.cfg.Ledger.Repairs && r.Per != 0 {
+		r.Position = min(max(e.table.Wall(now)-r.Start, 0), r.Per-1) + 1
 	}
 	e.beforeHold(now, l, hash)
 	shared := l.Def().Shared
@@ -174,7 +176,7 @@ func (e *Engine) applyHold(now int64, l *table.Limit, r gossip.Record) {
 	h := e.holds[name]
 	if h == nil {
 		h = &holdState{shared: true, record: r, seen: now, ahead: r.Position - 1}
-		if r.Position <= 0 {
+		if r.Position <= 0 || r.Per != 0 {
 			h.ahead = e.bucketUsage(now, l, r.Hash)
 		}
 		e.trackHold(h)
@@ -248,19 +250,22 @@ func (e *Engine) holdMark(now int64, l *table.Limit, h *holdState) table.Row {
 	if wall, ok := e.forgottenChange(now, l, r); ok {
 		at, changed = saturate.Sub(wall, e.table.Wall(0)), true
 	}
-	if !changed || at < h.seen {
+	if !changed || at < h.seen && (r.Per == 0 || at < e.madeAt(h)) {
 		return table.Row{Start: r.Start, Per: r.Per}
 	}
 	return l.MarkFor(r.Hash, min(e.madeAt(h), now))
 }
 
-// madeAt returns when a hold was made. A window's record has no time, so it is estimated.
+// madeAt returns when a hold was made. For a window, older versions do not say, so it is estimated.
 func (e *Engine) madeAt(h *holdState) int64 {
 	r := &h.record
 	if r.Per == 0 {
 		return r.Start
 	}
 	start := saturate.Sub(r.Start, cmp.Or(h.wall, e.table.Wall(0)))
+	if r.Position > 0 {
+		return saturate.Add(start, min(r.Position, r.Per)-1)
+	}
 	return min(max(h.seen, start), saturate.Add(start, r.Per-1))
 }
 
@@ -296,6 +301,10 @@ func (e *Engine) forgottenChange(now int64, l *table.Limit, r *gossip.Record) (w
 	wall = o.Until
 	if o.Rate != nil && e.table.Wall(now) < o.Until {
 		wall = int64(o.Version)
+	}
+	last := l.LastChange(r.Hash, now)
+	if last.Def.Kind == table.Window && last.Def.Window.Frame(r.Start).To == r.Start+r.Per && e.table.Wall(last.At) >= r.Start {
+		return wall, false // later overrides have kept the definition
 	}
 	at, known := l.ChangedFor(r.Hash, now)
 	return wall, !known || e.table.Wall(at) < wall

@@ -154,11 +154,20 @@ func (e *Engine) reserveOverrides(overrides []*gossip.Override) {
 // applyOverrides makes the table follow overrides.
 func (e *Engine) applyOverrides(now int64, overrides []*gossip.Override) {
 	for i, def := range overrideDefs(overrides) {
-		e.applyOverride(now, overrides[i], *def)
+		e.applyOverride(e.writtenAt(now, overrides[i]), now, overrides[i], *def)
 	}
 }
 
-func (e *Engine) applyOverride(now int64, o *gossip.Override, def table.Def) {
+// writtenAt returns when o changed its key. A joining node's own usage is all newer than that.
+func (e *Engine) writtenAt(now int64, o *gossip.Override) int64 {
+	if e.Joining() || e.adopted == now || o.Writer == e.cfg.Ledger.Incarnation {
+		return now
+	}
+	return min(saturate.Sub(int64(o.Version), e.table.Wall(0)), now)
+}
+
+// applyOverride makes the table follow o, as of the given time if possible.
+func (e *Engine) applyOverride(at, now int64, o *gossip.Override, def table.Def) {
 	l, y := e.layerOf(o)
 	if l == nil {
 		return
@@ -172,10 +181,10 @@ func (e *Engine) applyOverride(now int64, o *gossip.Override, def table.Def) {
 		def, _ = overrideDef(o)
 	}
 	if def.Kind == table.Unknown || e.deadline(now, o) <= now {
-		e.table.RemoveOverride(l, hash, now)
+		e.table.SetPooledOverride(l, hash, at, now, table.Def{}, now, nil)
 		return
 	}
-	o.Rate.Cache = e.table.SetPooledOverride(l, hash, now, def, e.deadline(now, o), pooledDef(o))
+	o.Rate.Cache = e.table.SetPooledOverride(l, hash, at, now, def, e.deadline(now, o), pooledDef(o))
 	e.maxRetention = max(e.maxRetention, retention(&def))
 }
 
@@ -201,7 +210,7 @@ func (e *Engine) followClusterTime(now int64) {
 		for o := range e.Overrides(0, math.MaxUint64) {
 			if o.Rate != nil && o.Until != gossip.Permanent {
 				def, _ := overrideDef(o)
-				e.applyOverride(now, o, def)
+				e.applyOverride(now, now, o, def)
 			}
 		}
 	}
@@ -215,4 +224,17 @@ func (e *Engine) endLapsed(now int64, l *table.Limit, hash uint64) {
 			e.ledger.EndOverride(o)
 		}
 	}
+}
+
+// InformedAt returns the time up to which this node has the updates of all peers. It ignores those
+// that have been dead for PartitionMemory.
+func (e *Engine) InformedAt(now int64) int64 {
+	informed := now
+	for _, l := range e.ledger.Links(now) {
+		at, _ := e.ledger.CaughtUp(l.Peer)
+		if l.Alive || now-at < e.ledger.PartitionMemory() {
+			informed = min(informed, at)
+		}
+	}
+	return informed
 }

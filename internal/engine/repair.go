@@ -68,7 +68,7 @@ func (r *replica) verifyOverrides(now int64, first, last uint64) {
 			continue
 		}
 		if got, _ := r.table.Override(l, o.Hash, now); (got != nil) != active || active && !sameRate(got, &want) {
-			r.applyOverride(now, o, want)
+			r.applyOverride(now, now, o, want)
 			r.reapplied++
 		}
 	}
@@ -287,15 +287,15 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	if wins && !x.roundedApart(l, o.Hash, d) {
 		x.Corrected(o.Hash, res)
 	}
-	if d.Lower && x.Lacking() && x.mayBeReset(l, o.Hash) {
+	missedReset := x.basis.reset[id] && !l.WasReset(o.Hash)
+	if x.Lacking() && (missedReset || d.Lower && x.mayBeReset(l, o.Hash)) {
 		l.NoteReset(o.Hash) // an open reservation's events may be gone
 	}
 }
 
 // mayBeReset reports whether the donor's state of a key, which has replaced ours, may follow a reset.
 func (x *reconciliation) mayBeReset(l *table.Limit, hash uint64) bool {
-	used, _ := x.table.Used(l, hash, x.now)
-	return used == 0 || x.basis.reset[keyID{l.ID(), hash}]
+	return x.table.KeptUsage(l, hash, x.now) == 0 || x.basis.reset[keyID{l.ID(), hash}]
 }
 
 // roundedApart reports whether rounding explains a difference. Each node converts usage to a new

@@ -103,7 +103,7 @@ local function regained(alg, q, h, at, ahead)
     end
   end
   if not alg.events then
-    return n
+    return math.max(n - ahead, 0)
   elseif not q.past and h.t > 0 and h.t < alg.t(q) then -- an undated change: assume the faster rate
     return math.max(math.floor((at - from) / h.t) - ahead, 0)
   end
@@ -114,7 +114,7 @@ end
 -- what has refilled cannot come back again. The usage ahead of a hold is what the bucket had
 -- when the hold began, less what holds have refunded since.
 local function refund(alg, q, s, h, x, y, at)
-  local total = alg.events and refunded(q) or 0
+  local total = (alg.events or h.ahead > 0) and refunded(q) or 0
   local gone = regained(alg, q, h, at, math.max(h.ahead - total, 0))
   if not gone then
     if h.till <= at and alg.t(q) == 0 then -- a fixed window charges a late settlement in full

@@ -27,12 +27,18 @@ end
 for i = 1, #ARGV do
   local a = ARGV[i]
   local kind, verb, flags = a:byte(1, 3)
+  local ends, lasts
+  if verb >= WITH_NEXT then -- the key's override ends, and usage lasts longer after that
+    ends, lasts = unpack('<dd', a, #a - 15)
+    verb, a = verb - WITH_NEXT, a:sub(1, -17)
+  end
   if verb == EXPIRE then -- the only request of its call, which runs as of a past time
     now, a = unpack('<d', a, #a - 7), a:sub(1, -9)
   end
   local alg = algs[kind]
   local q, p = alg.read(a, flags)
   q.key, q.verb, q.reset = KEYS[i], verb, has(flags, RESET)
+  q.ends, q.lasts = ends and now + ends, lasts
   if verb == HOLD then
     q.id, q.ttl, p = unpack('<c16d', a, p)
   elseif verb == SETTLE then
@@ -164,6 +170,9 @@ for _, w in ipairs(asks) do
     end
     alg.take(q, s, q.x, q.y)
     s.dirty = true
+  end
+  if q.ends and alg.rest(q, s) >= q.ends then -- no node may be there to convert the record in time
+    keep = math.max(keep, q.ends + q.lasts)
   end
   local banned = s.ban > now
   if s.dirty or raw then

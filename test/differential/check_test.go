@@ -52,6 +52,9 @@ func (r *run) awaitSessions(group []*node) {
 func (r *run) admit(n *node) {
 	group := r.group(n)
 	r.deliver(group...)
+	for _, m := range group {
+		n.met[m], m.met[n] = true, true
+	}
 	if donors := group[1:]; len(donors) > 0 && !r.noteConflicts(group) {
 		for u := range donors[0].knows {
 			if allExpect(donors, []*update{u}) {

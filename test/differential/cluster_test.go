@@ -44,6 +44,7 @@ type node struct {
 	limiters    []*stint.Limiter
 	differed    uint64 // see observedTable
 
+	met      map[*node]bool
 	knows    knowledge
 	incoming knowledge // on their way over working links
 	unsure   bool      // it may have updates that count as lost
@@ -57,7 +58,7 @@ type transport struct {
 func (t transport) ConfigureEngine(cfg *engine.Config) { t.configure(cfg) }
 
 func (r *run) open(cfg stint.Config, mode stint.Mode) *node {
-	n := &node{opened: time.Now(), knows: knowledge{}, incoming: knowledge{}}
+	n := &node{opened: time.Now(), met: make(map[*node]bool), knows: knowledge{}, incoming: knowledge{}}
 	cfg.MaxKeys, cfg.MaxLimits = 256, 32
 	cfg.Transport = transport{cfg.Transport, func(e *engine.Config) {
 		n.table, e.SkipRepair = e.Table.(*table.Table), r.skipRepair

@@ -144,6 +144,9 @@ func (r *run) pool(group []*node) (behind bool) {
 			n.knows.add(u)
 		}
 		n.unsure = false
+		for _, m := range group {
+			n.met[m] = true
+		}
 	}
 	return behind
 }
@@ -155,7 +158,8 @@ func (r *run) noteConflicts(group []*node) (found bool) {
 	ahead := func(a, b *node) bool {
 		return a.unsure || slices.ContainsFunc(a.knows.without(b.knows), func(u *update) bool {
 			departed := slices.ContainsFunc(u.origins, func(n *node) bool { return !slices.Contains(group, n) })
-			return departed || r.bothSides && !r.linkedToAll(b, u.origins)
+			unmet := slices.ContainsFunc(u.origins, func(n *node) bool { return n != b && !n.met[b] }) // it kept no log for b
+			return departed || r.bothSides && (unmet || !r.linkedToAll(b, u.origins))
 		})
 	}
 	for _, a := range group {

@@ -333,6 +333,10 @@ func (r *run) setLimit(s step) {
 	i, counters := s.counter/keyCount, r.counters[s.counter:][:keyCount]
 	r.inform(r.running(), counters, false)
 	r.avoidBoundaries(counters...)
+	if r.redis != nil { // it orders changes by their times, which on a real clock are never equal
+		time.Sleep(10 * time.Microsecond)
+		defer time.Sleep(10 * time.Microsecond)
+	}
 	r.log(s)
 	l := r.parse(s.rate).WithName(limitName(i))
 	r.current[i] = l

@@ -180,6 +180,7 @@ func (r *run) setUp() {
 		r.start(i, false)
 	}
 	r.awaitSessions(r.running())
+	r.pool(r.running())
 }
 
 // referenceMode avoids the store, so that Redis is compared with memory.

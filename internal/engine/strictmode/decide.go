@@ -183,7 +183,7 @@ func (l *Limit) backendRequest(p *Policy, req *op.Request, used int64) BackendRe
 
 // syncRequest returns a request that only brings a key's record up to date.
 func (l *Limit) syncRequest(p *Policy, key string, hash uint64) BackendRequest {
-	used, _ := l.usage(hash, l.c.x.Now())
+	used := l.c.x.Table.KeptUsage(l.handle, hash, l.c.x.Now())
 	return l.backendRequest(p, &op.Request{Kind: op.Peek, Limit: l.handle, Key: key, Hash: hash}, used)
 }
 

@@ -13,6 +13,10 @@ type History struct {
 	ByOverride bool                 // an override caused the first change
 	Earlier    func() []Definition  // oldest first; nil if nothing has changed
 	Idle       func() time.Duration // returns the age of a log's newest event; may be nil
+
+	// Next is how long usage counts after the key's override has ended, in the time Ends. It is 0 unless
+	// that is longer than under the override.
+	Ends, Next time.Duration
 }
 
 // A Definition is a Policy.Spec and how long ago it began to apply to a key.

@@ -103,6 +103,13 @@ func (s *conversionSet) schedule(key string, hash uint64, due int64) {
 	s.keys[hash], s.next = c, min(s.next, due)
 }
 
+// anyDue reports whether takeDue may return something.
+func (s *conversionSet) anyDue(now int64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.keys) > 0 && now >= s.next
+}
+
 // takeDue removes and returns conversions that are due.
 func (s *conversionSet) takeDue(now int64) (due []conversion) {
 	s.mu.Lock()
@@ -123,7 +130,8 @@ func (s *conversionSet) takeDue(now int64) (due []conversion) {
 	return due
 }
 
-// convertDue performs the conversions that are due. Only the flusher calls it.
+// convertDue performs the conversions that are due. It waits for word from every peer, because an
+// override that seems to have expired may have been replaced. Only the flusher calls it.
 func (c *Coordinator) convertDue(ctx context.Context) {
 	if !c.available() {
 		return
@@ -131,7 +139,12 @@ func (c *Coordinator) convertDue(ctx context.Context) {
 	var workers sync.WaitGroup
 	slots := make(chan struct{}, flushConcurrency)
 	for _, l := range c.strictLimits() {
-		for _, k := range l.conversions.takeDue(c.x.Now()) {
+		if !l.conversions.anyDue(c.x.Now()) {
+			continue
+		}
+		informedAt := c.x.Engine.InformedAt(c.x.LockEngine())
+		c.x.UnlockEngine()
+		for _, k := range l.conversions.takeDue(informedAt) {
 			slots <- struct{}{}
 			workers.Go(func() {
 				l.OverrideChanged(ctx, k.key, k.hash)

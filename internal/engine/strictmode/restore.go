@@ -16,7 +16,7 @@ func (l *Limit) restoreAfterChange(ctx context.Context, key string, hash uint64)
 		return
 	}
 	p := l.policyFor(hash, now)
-	if used, _ := l.usage(hash, now); l.usageToRestore(&p, hash, used, now) > 0 {
+	if used := l.c.x.Table.KeptUsage(l.handle, hash, now); l.usageToRestore(&p, hash, used, now) > 0 {
 		_ = l.c.sendOne(ctx, l.syncRequest(&p, key, hash))
 	}
 }
@@ -61,10 +61,16 @@ func (l *Limit) usageToRestore(p *Policy, hash uint64, used, now int64) int64 {
 // override for longer than the table does.
 func (l *Limit) changedAt(hash uint64, now int64) (at int64, ok bool) {
 	at, ok = l.handle.ChangedFor(hash, now)
-	if o := l.c.x.Engine.Override(l.handle, hash); o != nil && o.Rate == nil {
-		if end := saturate.Sub(o.Until, l.c.x.Table.Wall(0)); !ok || end > at {
-			return end, true
-		}
+	o, resumed := l.c.x.Engine.OverrideAt(now, l.handle, hash)
+	if o == nil || o.Rate != nil && !resumed {
+		return at, ok
+	}
+	wall := o.Until
+	if resumed {
+		wall = int64(o.Version)
+	}
+	if end := saturate.Sub(wall, l.c.x.Table.Wall(0)); !ok || end > at {
+		return end, true
 	}
 	return at, ok
 }

@@ -44,6 +44,11 @@ func (t *Table) Charge(l *Limit, hash uint64, now int64, r Row, debt int64) {
 	}
 }
 
+// ChargeAt is [Table.Charge] for a delta whose events count as of the given time.
+func (t *Table) ChargeAt(l *Limit, hash uint64, now int64, r Row, at, debt int64) {
+	t.Charge(l, hash, now, Row{N: r.N, Start: at}, debt)
+}
+
 // Prepare speeds up charging the leading hashes that share a shard, and returns their number. It
 // loads their entries into the CPU cache together, so that the misses overlap, and grows the shard
 // once for all new keys. hashes must not be empty.

@@ -93,7 +93,7 @@ func (l *Limit) regained(from, to, ahead int64) (n int64) {
 			n = saturate.Add(n, v.Bucket.Refilled(saturate.Sub(min(end, to), start)))
 		case next != nil && l.table.expiredAtChange(v, next, from, next.since):
 			return bucket.Never
-		default:
+		case next != nil:
 			ahead = 0
 		}
 		if start == from {

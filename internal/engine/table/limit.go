@@ -66,6 +66,7 @@ type Limit struct {
 	key     hashKey
 	index   uint32
 	defined atomic.Bool
+	lends   atomic.Bool
 
 	overrides atomic.Int64 // in all shards, including ended ones
 
@@ -182,3 +183,9 @@ func (l *Limit) appendVersionLocked(d Def, since int64) *version {
 	l.versions.Store(&versions)
 	return v
 }
+
+// SetLends sets the result of [Limit.Lends].
+func (l *Limit) SetLends(lends bool) { l.lends.Store(lends) }
+
+// Lends reports whether a peer's deltas may include loans; see [Table.Borrow]. The table ignores it.
+func (l *Limit) Lends() bool { return l.lends.Load() }

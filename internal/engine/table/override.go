@@ -50,12 +50,13 @@ func (d Def) under(base *version) Def {
 //
 // Overrides need no entry and are never evicted; the caller bounds their number.
 func (t *Table) SetOverride(l *Limit, hash uint64, now int64, d Def, until int64) {
-	t.SetPooledOverride(l, hash, now, d, until, nil)
+	t.SetPooledOverride(l, hash, now, now, d, until, nil)
 }
 
 // SetPooledOverride is [Table.SetOverride], and returns the key's definition, or nil if it has no
 // override. Passing that as the hint for another key saves a lookup. A wrong hint is ignored.
-func (t *Table) SetPooledOverride(l *Limit, hash uint64, now int64, d Def, until int64, hint *Pooled) *Pooled {
+// The change was made at the time at, which is earlier than now if it has come from a peer.
+func (t *Table) SetPooledOverride(l *Limit, hash uint64, at, now int64, d Def, until int64, hint *Pooled) *Pooled {
 	s := t.shard(hash)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -68,15 +69,18 @@ func (t *Table) SetPooledOverride(l *Limit, hash uint64, now int64, d Def, until
 	switch d = d.under(base); {
 	case until <= now || d.Kind == Unknown:
 		if v.gen == overrideGen {
-			t.endOverrideLocked(s, l, o, base, now)
+			at, later := t.rewindLocked(s, l, hash, &t.baseAt(l, base, at).Def, at, now)
+			t.endOverrideLocked(s, l, o, base, at)
+			t.rechargeLocked(s, l, hash, now, later)
 		}
 		return nil
 	case v.gen == overrideGen && v.Def == d:
 		o.until = until
 		return (*Pooled)(v)
 	default:
-		next := override{hash: hash, until: until, active: t.pool.acquire(l, d, now, (*version)(hint)), since: now}
-		next.prev = t.switchLocked(s, l, hash, next.active, now)
+		at, later := t.rewindLocked(s, l, hash, &d, at, now)
+		next := override{hash: hash, until: until, active: t.pool.acquire(l, d, now, (*version)(hint)), since: at}
+		next.prev = t.switchLocked(s, l, hash, next.active, at)
 		if o != nil {
 			t.pool.release(o.active)
 			*o = next
@@ -84,6 +88,7 @@ func (t *Table) SetPooledOverride(l *Limit, hash uint64, now int64, d Def, until
 			s.ensureSide().overrides.add(next)
 			l.overrides.Add(1)
 		}
+		t.rechargeLocked(s, l, hash, now, later)
 		return (*Pooled)(next.active)
 	}
 }
@@ -348,13 +353,18 @@ func (t *Table) switchLocked(s *shard, l *Limit, hash uint64, v *version, at int
 
 // endOverrideLocked returns a key to the base definition that was active at the given time.
 func (t *Table) endOverrideLocked(s *shard, l *Limit, o *override, base *version, at int64) {
-	for t.now != nil && base.gen > 0 && base.since > at && l.at(base.gen-1).Kind.stateful() {
-		base = l.at(base.gen - 1)
-	}
-	o.prev, o.since = t.switchLocked(s, l, o.hash, base, at), at
+	o.prev, o.since = t.switchLocked(s, l, o.hash, t.baseAt(l, base, at), at), at
 	t.pool.release(o.active)
 	o.active = nil
 	s.removeIfEmpty(l, o)
+}
+
+// baseAt returns the definition that was active at the given time, unless the limit was paused since.
+func (t *Table) baseAt(l *Limit, base *version, at int64) *version {
+	for t.now != nil && base.gen > 0 && base.since > at && l.at(base.gen-1).Kind.stateful() {
+		base = l.at(base.gen - 1)
+	}
+	return base
 }
 
 func (s *shard) removeIfEmpty(l *Limit, o *override) {

@@ -198,7 +198,8 @@ func (t *Table) refundCount(s *shard, e *entry, l *Limit, v *version, f window.F
 
 // refundLog removes up to r.N events from a log, starting with those at r.Start.
 func (t *Table) refundLog(s *shard, e *entry, l *Limit, v *version, now int64, r Row) int64 {
-	n := min(r.N, v.Log.Used(s.events(e), now))
+	used := v.Log.Used(s.events(e), now)
+	n := min(r.N, used)
 	if n <= 0 {
 		return 0
 	}
@@ -206,7 +207,7 @@ func (t *Table) refundLog(s *shard, e *entry, l *Limit, v *version, now int64, r
 	at := v.refundTime(s.events(e), now, r.Start, n)
 	v.Log.Charge(s.ensureLog(e), now, at, -n)
 	if v.record {
-		if flushed := n - e.log().cancel(n, r.Start); flushed > 0 {
+		if flushed := n - e.log().cancel(n, r.Start, used); flushed > 0 {
 			t.spillLocked(s, row{l, e.hash, Row{N: -flushed, Start: at}})
 		}
 	}
@@ -214,10 +215,11 @@ func (t *Table) refundLog(s *shard, e *entry, l *Limit, v *version, now int64, r
 }
 
 // cancel removes up to n events, taken at the given time, from the unsent delta and
-// returns the number removed.
-func (b *logBody) cancel(n, at int64) int64 {
+// returns the number removed. A refund of older events also removes unsent ones if the log, which has
+// used events, has too few others.
+func (b *logBody) cancel(n, at, used int64) int64 {
 	if at < b.first {
-		return 0
+		n = max(n-max(used-b.unsent, 0), 0)
 	}
 	n = min(n, b.unsent)
 	b.unsent -= n

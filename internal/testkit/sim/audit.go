@@ -22,6 +22,13 @@ func (t *audited) Charge(l *table.Limit, hash uint64, now int64, r table.Row, de
 	t.n.remember(k)
 }
 
+// ChargeAt is booked like Charge.
+func (t *audited) ChargeAt(l *table.Limit, hash uint64, now int64, r table.Row, at, debt int64) {
+	k := t.bookCharge(l, hash, r)
+	t.Table.ChargeAt(l, hash, now, r, at, debt)
+	t.n.remember(k)
+}
+
 // ChargeLate is booked like Charge. The table may treat part of the delta as refilled, but no more
 // than could refill between its start and the time since which the node knows the bucket to be busy.
 func (t *audited) ChargeLate(l *table.Limit, hash uint64, now int64, r table.Row, debt, horizon int64, h *table.History) {

@@ -25,6 +25,7 @@ type stake struct {
 	gossip.Record
 	counts  int64 // events of it that the node has charged
 	retired bool  // it came in a snapshot's rows, without a record
+	expired bool  // before its latest version arrived
 }
 
 // countsAs reports whether the node counts a hold as due events, or as those that have refilled.
@@ -146,6 +147,7 @@ func (n *Node) heeds(by uint64) {
 			w.reach(LateSettles)
 		}
 		n.observeRecord(by, &r)
+		s.expired = s.Open && s.Until <= n.now()
 		s.Record = r
 		n.attribute(h.key, s, n.due(&r))
 	}
@@ -187,7 +189,7 @@ func (n *Node) attribute(k *key, s *stake, due int64) {
 				}
 			}
 		}
-		if expired := s.Open && due == 0; expired && known && kept == 0 && k.changed && n.redated(k, s, -s.counts) < 0 && n.hasFixedWindow(k) {
+		if expired := (s.Open || s.expired) && due == 0; expired && known && kept == 0 && k.changed && n.redated(k, s, -s.counts) < 0 && n.hasFixedWindow(k) {
 			s.counts = 0 // its events stay in a window that has ended, and a late settlement counts in full
 		}
 		due = min(max(kept, due), most)

@@ -78,7 +78,7 @@ func (n *Node) given(k *key) *given {
 	g.of[n.id] = part{coverage{[]stretch{{0, uint64(len(n.book.drains))}}}, n.w.amountsOf(k, own)}
 	for id, s := range n.book.holds {
 		if n.w.holds[id].key == k {
-			g.holds[id] = stake{s.Record, s.counts, n.retired(id)}
+			g.holds[id] = stake{Record: s.Record, counts: s.counts, retired: n.retired(id)}
 		}
 	}
 	return g

@@ -35,11 +35,11 @@ func (l Limit) plans() (plans []Limit) {
 }
 
 // SetPooledOverride tells the oracle the key's rate, and checks that its usage is kept.
-func (t *audited) SetPooledOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled {
+func (t *audited) SetPooledOverride(l *table.Limit, hash uint64, at, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled {
 	n, k := t.n, t.n.w.keys[t.n.w.keyOf(l, hash)]
 	before, _ := t.Used(l, hash, now)
 	old := *l.UsageDef(hash, now)
-	pooled := t.Table.SetPooledOverride(l, hash, now, d, until, hint)
+	pooled := t.Table.SetPooledOverride(l, hash, at, now, d, until, hint)
 	least, most := before, before
 	if def := l.UsageDef(hash, now); old.Kind == table.Bucket && def.Kind == table.Bucket {
 		least, most = keptUsage(before, &old.Bucket, &def.Bucket)
@@ -74,11 +74,6 @@ func keptUsage(used int64, from, to *bucket.Limit) (least, most int64) {
 }
 
 func (k *key) capAt(burst int64) { k.cappedAt = min(cmp.Or(k.cappedAt, burst), burst) }
-
-// RemoveOverride is checked like SetPooledOverride.
-func (t *audited) RemoveOverride(l *table.Limit, hash uint64, now int64) {
-	t.SetPooledOverride(l, hash, now, table.Def{}, now, nil)
-}
 
 // someOverride sets or removes a random override at a random node.
 func (w *World) someOverride() {
