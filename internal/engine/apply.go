@@ -60,8 +60,11 @@ func (e *Engine) movedAt(now int64, l *table.Limit, c *gossip.Charge) (at int64,
 		return 0, false
 	}
 	at, changed := l.ChangedFor(c.Hash, now)
-	into := saturate.Sub(e.table.Wall(at), c.Start)
-	return at, changed && c.Last <= at && 0 <= into && into < c.Per
+	if into := saturate.Sub(e.table.Wall(at), c.Start); !changed || c.Last > at || into < 0 || into >= c.Per {
+		return 0, false
+	}
+	own := l.MarkFor(c.Hash, at)
+	return at, own.Start != c.Start || own.Per != c.Per
 }
 
 // maxDebt returns how far a delta may push a bucket below empty. Recent deltas count in full.

@@ -342,9 +342,8 @@ func (e *Engine) processOutput(now int64) {
 	if e.heldUp(now-out.Logged) <= 0 {
 		e.promptOrigin = out.Origin
 	}
-	// A cleared hold precedes its reset, because buckets and logs discard a refund above their usage.
 	for i := range out.Records {
-		if r := &out.Records[i].New; e.cleared(r) {
+		if r := &out.Records[i].New; e.precedesRefunds(r) {
 			e.applyRecord(now, *r)
 		}
 	}
@@ -352,7 +351,7 @@ func (e *Engine) processOutput(now int64) {
 	e.applied += int64(len(out.Charges))
 	e.applyDeltas(now, out.Charges...)
 	for i := range out.Records {
-		if r := &out.Records[i].New; !e.cleared(r) {
+		if r := &out.Records[i].New; !e.precedesRefunds(r) {
 			e.applyRecord(now, *r)
 		}
 	}

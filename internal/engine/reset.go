@@ -72,10 +72,11 @@ func (e *Engine) overdraws(refund gossip.Entry) bool {
 	return used < -refund.N
 }
 
-// cleared reports whether the newest version of r is a cleared hold.
-func (e *Engine) cleared(r *gossip.Record) bool {
+// precedesRefunds reports whether to apply r before the deltas of its batch: if its newest version
+// is a cleared hold, or an open one on a bucket. Buckets and logs discard a refund above their usage.
+func (e *Engine) precedesRefunds(r *gossip.Record) bool {
 	newest, _ := e.ledger.Record(r.Key())
-	return newest.Cleared()
+	return newest.Cleared() || newest.Open && newest.Per == 0 && newest.Position > 0
 }
 
 // dropDuplicateRefunds returns one batch's deltas without the part of its resets that other

@@ -17,9 +17,12 @@ type Cleared struct {
 
 // Clear is [Table.Reset] with a detailed result.
 func (t *Table) Clear(l *Limit, hash uint64, now int64) Cleared {
-	l.NoteReset(hash)
+	l.noteReset(hash, false)
 	c := Cleared{Expires: bucket.Never}
 	c.Used = t.refundWith(l, hash, now, Row{N: bucket.Never, Start: now}, c.resetLocked)
+	if len(c.Rows) > 0 {
+		l.NoteReset(hash)
+	}
 	return c
 }
 
@@ -60,21 +63,29 @@ type recentResets struct {
 	count atomic.Uint64
 
 	mu           sync.Mutex
-	newer, older map[[2]uint64]uint64 // by limit ID and hash
-	rotated      uint64               // count when newer was started
-	forgotten    uint64               // count when older was started
+	newer, older map[[2]uint64]keyResets // by limit ID and hash
+	rotated      uint64                  // count when newer was started
+	forgotten    uint64                  // count when older was started
+}
+
+type keyResets struct {
+	latest   uint64
+	refunded bool // one of them had something to refund, so peers should know of it
 }
 
 // NoteReset records a reset of a key for [Limit.ResetSince]. The table notes its own resets.
-func (l *Limit) NoteReset(hash uint64) {
+func (l *Limit) NoteReset(hash uint64) { l.noteReset(hash, true) }
+
+func (l *Limit) noteReset(hash uint64, refunded bool) {
 	r := &l.table.resets
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.newer == nil || len(r.newer) >= resetsPerGeneration {
-		r.newer, r.older = make(map[[2]uint64]uint64), r.newer
+		r.newer, r.older = make(map[[2]uint64]keyResets), r.newer
 		r.rotated, r.forgotten = r.count.Load(), r.rotated
 	}
-	r.newer[[2]uint64{l.id, hash}] = r.count.Add(1)
+	key := [2]uint64{l.id, hash}
+	r.newer[key] = keyResets{r.count.Add(1), refunded || r.newer[key].refunded || r.older[key].refunded}
 }
 
 // Resets returns the number of resets noted in the whole table.
@@ -89,10 +100,10 @@ func (l *Limit) ResetSince(hash, count uint64) bool {
 	r, key := &l.table.resets, [2]uint64{l.id, hash}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return max(r.newer[key], r.older[key], r.forgotten) > count
+	return max(r.newer[key].latest, r.older[key].latest, r.forgotten) > count
 }
 
-// WasReset reports whether a reset of the key is remembered.
+// WasReset reports whether a reset that refunded some of the key's usage is remembered.
 func (l *Limit) WasReset(hash uint64) bool {
 	if l.Resets() == 0 {
 		return false
@@ -100,5 +111,5 @@ func (l *Limit) WasReset(hash uint64) bool {
 	r, key := &l.table.resets, [2]uint64{l.id, hash}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.newer[key] != 0 || r.older[key] != 0
+	return r.newer[key].refunded || r.older[key].refunded
 }

@@ -18,9 +18,13 @@ type Saved struct {
 	Def    *Def           // the key's override, if the state is under it; nil for the base definition
 
 	Paused   bool // the key is Unlimited or Blocked, and Def is the definition that keeps its usage
-	Changed  bool // its override has ended; see Limit.LastChange
+	Changed  bool // its override has ended or recently changed; see Limit.LastChange
 	Detached bool // it is paused, and an override, not the limit, left its usage under Def
 }
+
+// recentChange is for how many nanoseconds a peer is likely to need the change of an active override,
+// to date a cancellation.
+const recentChange = 600e9
 
 // A snapshot unlocks the shard after copying dumpKeys keys or dumpEvents log records.
 const (
@@ -100,7 +104,7 @@ func (d *dump) add(s *shard, l *Limit, v *version, e *entry) {
 		k.At = s.usageAt(e, v)
 	}
 	o := s.override(l, e.hash)
-	k.Changed = o != nil && o.active == nil
+	k.Changed = o != nil && (o.active == nil || o.prev != nil && d.now-o.since < recentChange)
 	if e.gen == overrideGen {
 		k.Def, k.Paused = &v.Def, o.active != v
 		k.Detached = k.Paused

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/stint-go/stint/internal/engine/table"
@@ -22,11 +23,10 @@ func (t *audited) Charge(l *table.Limit, hash uint64, now int64, r table.Row, de
 	t.n.remember(k)
 }
 
-// ChargeAt is booked like Charge.
+// ChargeAt is booked like a realigned Charge.
 func (t *audited) ChargeAt(l *table.Limit, hash uint64, now int64, r table.Row, at, debt int64) {
-	k := t.bookCharge(l, hash, r)
-	t.Table.ChargeAt(l, hash, now, r, at, debt)
-	t.n.remember(k)
+	t.sent = cmp.Or(t.sent, r)
+	t.Charge(l, hash, now, table.Row{N: r.N, Start: at}, debt)
 }
 
 // ChargeLate is booked like Charge. The table may treat part of the delta as refilled, but no more
