@@ -72,11 +72,11 @@ func (e *Engine) overdraws(refund gossip.Entry) bool {
 	return used < -refund.N
 }
 
-// precedesRefunds reports whether to apply r before the deltas of its batch: if its newest version
-// is a cleared hold, or an open one on a bucket. Buckets and logs discard a refund above their usage.
+// precedesRefunds reports whether to apply r before the deltas of its batch: if it is an open hold
+// on a bucket, or its newest version is cleared. Buckets and logs discard a refund above their usage.
 func (e *Engine) precedesRefunds(r *gossip.Record) bool {
 	newest, _ := e.ledger.Record(r.Key())
-	return newest.Cleared() || newest.Open && newest.Per == 0 && newest.Position > 0
+	return newest.Cleared() || r.Open && r.Per == 0 && r.Position > 0
 }
 
 // dropDuplicateRefunds returns one batch's deltas without the part of its resets that other

@@ -148,7 +148,7 @@ func (x *Restorer) Recall(r gossip.Record, charged, life int64) error {
 		case !shared:
 			e.storeLocalBan(now, r)
 		}
-		return applyBan(x.At(), l, &r) // a later time would end overrides before Finish
+		return applyBan(now, l, &r)
 	}
 	if r.Kind != gossip.RecordHold || !shared && !r.Open {
 		return nil

@@ -31,6 +31,10 @@ func TestRareScripts(t *testing.T) {
 			"a restored node rejoins a donor that converted late":    3000744,
 			"a departed origin's frames arrive at the healing":       3021217,
 			"a reservation survives repair of a paused limit":        3019574,
+			"a hold is settled before it arrives":                    3056327,
+			"a late hold crosses the expiry of another":              3037725,
+			"a reset without usage precedes a reservation":           3039596,
+			"repair brings the last change of an override":           3040633,
 		},
 		stint.Owner: {
 			"a partition holds back the request with an override":  210143,
@@ -47,6 +51,7 @@ func TestRareScripts(t *testing.T) {
 			"a loan exceeds a burst for each node":                 3202204,
 			"a late removal precedes a change of the limit":        3219974,
 			"repair ends before the next partition":                3204299,
+			"a hold and a return share a batch":                    3223203,
 		},
 		stint.Strict: {
 			"two logs differ in the time of their only event": 300160,
