@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -68,6 +69,34 @@ func TestWaitersTakeTurns(t *testing.T) {
 					}
 				}
 			})
+		})
+	}
+}
+
+// A node that is waiting for its slot when a window ends must not take the first slot of the next.
+func TestTurnEndsWithItsWindow(t *testing.T) {
+	const per = 100 * time.Millisecond
+	limit := stint.Limit{Events: 1, Per: per, Algorithm: stint.FixedWindow}
+	for range 3 { // the order of the nodes is random
+		nodetest.Run(t, func(r *nodetest.Rig) {
+			r.Net.SetFaults(memnet.Faults{Delay: time.Millisecond / 2})
+			nodes := r.Cluster(5)
+			time.Sleep(time.Until(time.Now().Truncate(per).Add(2*per - 5*time.Millisecond)))
+			ctx, cancel := context.WithCancel(context.Background())
+			defer time.AfterFunc(per/2, cancel).Stop()
+			var allowed atomic.Int64
+			var wg sync.WaitGroup
+			for _, n := range nodes {
+				wg.Go(func() {
+					if n.Wait(ctx, "k", limit, 1) == nil {
+						allowed.Add(1)
+					}
+				})
+			}
+			wg.Wait()
+			if got := allowed.Load(); got != 2 {
+				r.Errorf("%d waiters proceeded in two windows, want 2", got)
+			}
 		})
 	}
 }
