@@ -181,8 +181,10 @@ func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []bod
 	var chunks chunkSet
 	if late {
 		chunks = g.markOutputLate(m)
+	}
+	if late || now-g.out.Logged > lateAfter/10 {
 		for i := range bodies {
-			for _, o := range g.unpackOverrides(bodies[i].overrides) { // includes superseded ones, whose conversions were skipped
+			for _, o := range g.unpackOverrides(bodies[i].overrides) { // the conversion of a superseded one was skipped
 				if o.Writer == origin && g.overrides.supersedes(o) {
 					chunks |= g.repair.markLate(o.Hash)
 				}

@@ -250,7 +250,7 @@ func (e *Engine) holdMark(now int64, l *table.Limit, h *holdState) table.Row {
 	if wall, ok := e.forgottenChange(now, l, r); ok {
 		at, changed = saturate.Sub(wall, e.table.Wall(0)), true
 	}
-	if !changed || at < h.seen && (r.Per == 0 || at < e.madeAt(h)) {
+	if !changed || at < h.seen && (r.Per == 0 || at < e.madeAt(h)-e.cfg.Sync) {
 		return table.Row{Start: r.Start, Per: r.Per}
 	}
 	return l.MarkFor(r.Hash, min(e.madeAt(h), now))

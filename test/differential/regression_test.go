@@ -35,6 +35,8 @@ func TestRareScripts(t *testing.T) {
 			"a late hold crosses the expiry of another":              3037725,
 			"a reset without usage precedes a reservation":           3039596,
 			"repair brings the last change of an override":           3040633,
+			"a superseded override arrives after its successor":      4003938,
+			"two late overrides are dated before midnight":           4009979,
 		},
 		stint.Owner: {
 			"a partition holds back the request with an override":  210143,
@@ -52,6 +54,8 @@ func TestRareScripts(t *testing.T) {
 			"a late removal precedes a change of the limit":        3219974,
 			"repair ends before the next partition":                3204299,
 			"a hold and a return share a batch":                    3223203,
+			"a hold crosses a change of the calendar":              4201634,
+			"an owner's reset finds no usage":                      4207986,
 		},
 		stint.Strict: {
 			"two logs differ in the time of their only event": 300160,

@@ -21,10 +21,10 @@ func (t *Table) rewindLocked(s *shard, l *Limit, hash uint64, next *Def, at, now
 	}
 	e := &s.entries[i]
 	old := s.versionOf(l, e)
-	if old.Kind != Window || next.Kind == Window && old.Window.SameCut(&next.Window) {
+	if old.Kind != Window || old.hasWindowsOf(next) {
 		return now, 0
 	}
-	if o := s.override(l, hash); o != nil {
+	if o := s.override(l, hash); o != nil && (o.prev == nil || !old.hasWindowsOf(&o.prev.Def)) {
 		at = max(at, o.since)
 	}
 	if e.gen != overrideGen {
@@ -61,6 +61,8 @@ func (t *Table) rechargeLocked(s *shard, l *Limit, hash uint64, now, n int64) {
 	t.chargeEntry(s, &s.entries[i], v, now, r, 0)
 }
 
+func (v *version) hasWindowsOf(d *Def) bool { return d.Kind == Window && v.Window.SameCut(&d.Window) }
+
 // alignedSince returns since when the base definitions have had the windows of v.
 func (l *Limit) alignedSince(v *version) int64 {
 	since := v.since
@@ -68,7 +70,7 @@ func (l *Limit) alignedSince(v *version) int64 {
 		if !before.Kind.stateful() {
 			continue
 		}
-		if before.Kind != Window || !before.Window.SameCut(&v.Window) {
+		if !v.hasWindowsOf(&before.Def) {
 			return since
 		}
 		since = before.since

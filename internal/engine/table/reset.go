@@ -17,7 +17,7 @@ type Cleared struct {
 
 // Clear is [Table.Reset] with a detailed result.
 func (t *Table) Clear(l *Limit, hash uint64, now int64) Cleared {
-	l.noteReset(hash, false)
+	l.ExpectReset(hash)
 	c := Cleared{Expires: bucket.Never}
 	c.Used = t.refundWith(l, hash, now, Row{N: bucket.Never, Start: now}, c.resetLocked)
 	if len(c.Rows) > 0 {
@@ -75,6 +75,9 @@ type keyResets struct {
 
 // NoteReset records a reset of a key for [Limit.ResetSince]. The table notes its own resets.
 func (l *Limit) NoteReset(hash uint64) { l.noteReset(hash, true) }
+
+// ExpectReset is [Limit.NoteReset] for a reset that may find nothing to refund.
+func (l *Limit) ExpectReset(hash uint64) { l.noteReset(hash, false) }
 
 func (l *Limit) noteReset(hash uint64, refunded bool) {
 	r := &l.table.resets
