@@ -17,6 +17,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -26,7 +27,8 @@ func awaitProblem(r *nodetest.Rig, n *stint.Node, kind stint.ProblemKind, peer, 
 	matches := func(p stint.Problem) bool {
 		return p.Kind == kind && p.Peer == peer && strings.Contains(p.Cause, text) && p.Remedy != ""
 	}
-	for start := time.Now(); !slices.ContainsFunc(n.Problems(), matches); time.Sleep(200 * time.Millisecond) {
+	found := func() bool { return slices.ContainsFunc(n.Problems(), matches) }
+	for start := time.Now(); !testkit.WhenIdle(found); time.Sleep(200 * time.Millisecond) {
 		if time.Since(start) > 30*time.Second {
 			r.Fatalf("%s has %+v, want %s of %q with %q", n.Name(), n.Problems(), kind, peer, text)
 		}

@@ -103,7 +103,7 @@ func (r *rig) three() (a, b, c *node) {
 // within waits, in bubble time, until the condition holds.
 func (r *rig) within(limit time.Duration, what string, cond func() bool) {
 	r.Helper()
-	for start := time.Now(); !cond(); time.Sleep(5 * time.Millisecond) {
+	for start := time.Now(); !testkit.WhenIdle(cond); time.Sleep(5 * time.Millisecond) {
 		if time.Since(start) > limit {
 			for _, n := range r.nodes {
 				r.Logf("%s: %v\n%s", n.cfg.Name, n.told(), n.log)

@@ -25,5 +25,12 @@ func Bubble(t *testing.T, f func(t *testing.T)) {
 	synctest.Test(t, f)
 }
 
+// WhenIdle evaluates cond once all other goroutines of the bubble are blocked. A test that polls
+// can wake at the same instant as a timer, and would otherwise see only part of its effects.
+func WhenIdle(cond func() bool) bool {
+	synctest.Wait()
+	return cond()
+}
+
 // Race reports whether the race detector is enabled.
 func Race() bool { return raceEnabled }
