@@ -155,6 +155,9 @@ func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Cha
 		if base = slices.DeleteFunc(base, paused); len(base) > 0 {
 			return slices.Insert(base, 0, last), true
 		}
+		if last.Def != usage { // the pause kept it under last.Def for as long as it had usage
+			last.At = now
+		}
 	}
 	return []table.Change{last, {Def: usage, At: last.At}}, true
 }

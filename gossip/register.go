@@ -189,6 +189,7 @@ func (g *Ledger) Settle(now int64, r Record, excess Entry) []Record {
 	r.Version = max(r.Version, maxVersion)
 	extra := r
 	extra.ID, extra.N, extra.Start, extra.Per = r.ExcessKey().ID, excess.N, excess.Start, excess.Per
+	extra.Label = "" // no reset has refunded it
 	g.storeRecord(now, &r)
 	g.storeRecord(now, &extra)
 	g.register.holds[extra.Key()] = g.register.holds[r.Key()]
@@ -255,11 +256,11 @@ func (g *Ledger) mergeRecord(now int64, origin uint64, r *Record) {
 }
 
 // settleable reports whether an outlived record is a hold that callers may still try to settle, and
-// that cannot count twice: it has expired, it is known, or it arrives with the row that includes it.
+// that cannot count twice: it is open, it is known, or it arrives with the row that includes it.
 func (g *Ledger) settleable(now int64, origin uint64, r *Record) bool {
 	withRow := origin == 0 || g.join != nil
 	retained := saturate.Sub(now, r.life) <= g.register.ttl
-	return g.repair != nil && r.Kind == RecordHold && retained && (withRow || g.register.known[r.Key()] != nil || r.Open && !r.Cleared())
+	return g.repair != nil && r.Kind == RecordHold && retained && (withRow || g.register.known[r.Key()] != nil || r.Open)
 }
 
 // outlived reports whether r is too old to enter a register.

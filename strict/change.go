@@ -111,6 +111,8 @@ func (s *Store) expireBeforeChange(ctx context.Context, a *ask, r *record, due, 
 		past.window, past.ownWindow = r.bounds, true
 	} else if r.kind == kindBucket && r.rate != past.plan.rate { // likewise
 		past.plan = &plan{kind: r.kind, limit: past.plan.limit, rate: r.rate, all: cmp.Or(r.burst, r.untilFull(due))}
+	} else if r.kind == kindLog && r.per > 0 { // likewise
+		past.plan = &plan{kind: r.kind, limit: past.plan.limit, per: r.per}
 	}
 	return s.call(ctx, &group{asks: []ask{past}})
 }

@@ -7,6 +7,38 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
+// applyUpdates applies the deltas and records of one batch. Buckets and logs discard a refund above
+// their usage, so holds add their events before any of them refunds.
+func (e *Engine) applyUpdates(now int64, out *gossip.Output) {
+	for i := range out.Records {
+		if r := &out.Records[i].New; e.precedesRefunds(r) {
+			e.applyRecord(now, *r)
+		}
+	}
+	out.Charges = e.dropDuplicateRefunds(now, out.Resets, out.Charges)
+	e.applied += int64(len(out.Charges))
+	e.applyDeltas(now, out.Charges...)
+	var refunds []*gossip.Record
+	for i := range out.Records {
+		switch r := &out.Records[i].New; {
+		case e.precedesRefunds(r):
+		case e.settlesWithRefund(r):
+			refunds = append(refunds, r)
+		default:
+			e.applyRecord(now, *r)
+		}
+	}
+	if len(refunds) == 0 {
+		return
+	}
+	for _, r := range refunds {
+		e.applyRecord(now, *r)
+	}
+	for i := range out.Records {
+		e.placeAfterRefunds(now, &out.Records[i].New)
+	}
+}
+
 // applyDeltas applies remote deltas to the table. They arrive grouped by origin and limit.
 func (e *Engine) applyDeltas(now int64, deltas ...gossip.Charge) {
 	for len(deltas) > 0 {
@@ -37,7 +69,7 @@ func (e *Engine) applyToLimit(now int64, l *table.Limit, deltas []gossip.Charge,
 		}
 		c := &deltas[i]
 		e.turns.observe(c)
-		def := l.UsageDef(c.Hash, now)
+		def := usageDefFor(now, l, c.Hash, c.N)
 		debt := e.keyDebt(now, def, keyID{c.Limit, c.Hash}, min(c.Start, now-c.Lag), c.Per)
 		if l.Lends() && c.Lag == 0 && def.Kind == table.Bucket {
 			debt = def.Bucket.MaxDebt()
@@ -51,6 +83,14 @@ func (e *Engine) applyToLimit(now int64, l *table.Limit, deltas []gossip.Charge,
 		}
 	}
 	e.recordExcess(now, l)
+}
+
+// usageDefFor returns the definition under which a change of n events counts.
+func usageDefFor(now int64, l *table.Limit, hash uint64, n int64) *table.Def {
+	if n > 0 {
+		return l.ChargeDef(hash, now)
+	}
+	return l.UsageDef(hash, now)
 }
 
 // movedAt returns when a change of the key's definition would have moved a window's delta, if that

@@ -58,6 +58,9 @@ func (e *Engine) separate(a, b gossip.Entry, coarseness int) bool {
 		return false
 	}
 	length := max(span/timeSlices, minTimeSlice) << coarseness
+	if def.Kind == table.Log && coarseness == 0 { // a log reports the time of each event
+		length = min(length, e.cfg.Sync)
+	}
 	return a.Start <= horizon || a.Start/length != b.Start/length
 }
 

@@ -70,6 +70,12 @@ func (e *Engine) addPausedLimits(b *Basis) {
 	}
 }
 
+// addResets adds the resets of idle keys too. A node that learned of one later would take it for new,
+// and end the key's reservations.
+func (e *Engine) addResets(b *Basis, first, last uint64) {
+	e.table.EachReset(first, last, func(limit, hash uint64) { b.reset[keyID{limit, hash}] = true })
+}
+
 // addPositions adds the holds of a snapshot.
 func (e *Engine) addPositions(b *Basis, holds []gossip.Held) {
 	for i := range holds {

@@ -48,13 +48,14 @@ type Table interface {
 	StepWall(now, offset int64)
 	Realign(r table.Row, first, last int64) table.Row
 	Wall(now int64) int64
-	Sweep(now int64, shards int)
+	Sweep(now int64, shards int, held func(limit, hash uint64) bool)
 	Cut(now int64, first, last uint64, flushed func(l *table.Limit, hash uint64, r table.Row), emit func(l *table.Limit, s *table.Saved))
 	Merge(l *table.Limit, now int64, o table.Other)
 	Nothing(l *table.Limit, hash uint64, now int64) table.Other
 	Keys(first, last uint64, emit func(l *table.Limit, hash uint64))
 	Measure(now int64, first, last uint64, tol table.Tolerance, emit func(l *table.Limit, d *table.Def, hash uint64, value uint32))
 	Compare(l *table.Limit, now int64, o table.Other, tol table.Tolerance) table.Difference
+	EachReset(first, last uint64, emit func(limit, hash uint64))
 	Stats() table.Stats
 }
 
@@ -264,7 +265,7 @@ func (e *Engine) Step(now int64) (next int64) {
 		e.expireOverrides(now)
 		e.expire(now)
 		e.Drain(now)
-		e.table.Sweep(now, sweepShards)
+		e.table.Sweep(now, sweepShards, e.hasHolds)
 		e.updateLag(now)
 		e.updateTurns(now)
 		e.histories.expire(now)
@@ -287,6 +288,7 @@ func (e *Engine) Step(now int64) (next int64) {
 
 // Serve runs the ledger's timers like [Engine.Step], but does not flush.
 func (e *Engine) Serve(now int64) (next int64) {
+	e.expireInOrder(now)
 	next = e.ledger.Tick(now)
 	e.processOutput(now)
 	return next
@@ -342,19 +344,7 @@ func (e *Engine) processOutput(now int64) {
 	if e.heldUp(now-out.Logged) <= 0 {
 		e.promptOrigin = out.Origin
 	}
-	for i := range out.Records {
-		if r := &out.Records[i].New; e.precedesRefunds(r) {
-			e.applyRecord(now, *r)
-		}
-	}
-	out.Charges = e.dropDuplicateRefunds(now, out.Resets, out.Charges)
-	e.applied += int64(len(out.Charges))
-	e.applyDeltas(now, out.Charges...)
-	for i := range out.Records {
-		if r := &out.Records[i].New; !e.precedesRefunds(r) {
-			e.applyRecord(now, *r)
-		}
-	}
+	e.applyUpdates(now, &out)
 	e.promptOrigin = 0
 	for _, d := range out.Demands {
 		e.noteDemand(now, d)

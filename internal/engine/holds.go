@@ -222,7 +222,7 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 		return
 	}
 	h.charged += delta
-	def := l.UsageDef(r.Hash, now)
+	def := usageDefFor(now, l, r.Hash, delta)
 	if k, ok := e.heldKeys[h.key()]; ok && delta < 0 && def.Kind == table.Bucket {
 		k.refunded -= delta
 		h.refunded -= delta
@@ -315,6 +315,28 @@ func (e *Engine) usageAhead(h *holdState) int64 {
 	return max(h.ahead-others, 0)
 }
 
+// settlesWithRefund reports whether r settles a known hold with fewer events than it counts.
+func (e *Engine) settlesWithRefund(r *gossip.Record) bool {
+	h := e.holds[holdID{r.Maker, r.ID}]
+	return h != nil && r.Kind == gossip.RecordHold && !r.Open && r.N < h.charged
+}
+
+// placeAfterRefunds corrects the usage ahead of a bucket's hold that has arrived together with
+// refunds of other holds. Its position already allows for those that its maker made first.
+func (e *Engine) placeAfterRefunds(now int64, r *gossip.Record) {
+	h := e.holds[holdID{r.Maker, r.ID}]
+	if h == nil || h.seen != now || !r.Open || r.Per != 0 || r.Position <= 0 {
+		return
+	}
+	if least := e.usageAhead(h); least < h.ahead {
+		others := e.bucketUsage(now, e.limitOf(r.Limit), r.Hash) - h.charged
+		h.ahead, h.refunded = min(max(others, least), h.ahead), e.heldKeys[h.key()].refunded
+	}
+}
+
+// hasHolds reports whether any hold on a key is retained.
+func (e *Engine) hasHolds(limit, hash uint64) bool { return e.heldKeys[keyID{limit, hash}].holds > 0 }
+
 // trackHold stores a hold and schedules its expiry.
 func (e *Engine) trackHold(h *holdState) {
 	name := holdID{h.record.Maker, h.record.ID}
@@ -384,6 +406,13 @@ func (e *Engine) forgetHold(name holdID) {
 func (e *Engine) forgetRetired(keys []gossip.RecordKey) {
 	for _, key := range keys {
 		e.forgetHold(holdID{key.Maker, key.ID})
+	}
+}
+
+// expireInOrder is expire after a time without steps. Each hold is refunded as of its expiry.
+func (e *Engine) expireInOrder(now int64) {
+	for e.expiries.Len() > 0 && e.expiries.Next() <= now {
+		e.expire(e.expiries.Next())
 	}
 }
 

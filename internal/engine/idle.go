@@ -24,6 +24,7 @@ func (e *Engine) NextExpiry() int64 {
 // once. It is safe for concurrent use.
 func (e *Engine) SweepSkipped(now, pause int64) {
 	if skipped := pause/e.cfg.Sync - 1; skipped > 0 {
-		e.table.Sweep(now, sweepShards*int(min(skipped, math.MaxInt32/sweepShards)))
+		maybeHeld := func(_, _ uint64) bool { return true } // the holds need the engine's lock
+		e.table.Sweep(now, sweepShards*int(min(skipped, math.MaxInt32/sweepShards)), maybeHeld)
 	}
 }

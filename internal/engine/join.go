@@ -60,6 +60,7 @@ func (e *Engine) serve(now int64, w gossip.Want) {
 	c := gossip.Chunk{To: to, Rows: rows, Holds: e.holdsIn(first, last, false)}
 	e.addPositions(b, c.Holds)
 	e.addPausedLimits(b)
+	e.addResets(b, first, last)
 	c.Definitions, c.Basis = e.definitionsOf(rows, b.Limits()...), b.Encode(e.table.Wall(0))
 	e.ledger.ServeChunk(now, e.table.Wall(now), w, c)
 }
@@ -174,6 +175,12 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 		id := keyID{l.ID(), o.Hash}
 		o.More, o.Lack, o.Exact = m.donorLacks[id], m.localLacks[id], c.Exact
 		e.table.Merge(l, now, o)
+	}
+	for i := range c.Holds { // an idle key has no row
+		r := &c.Holds[i].Record
+		if l := e.table.Lookup(r.Limit); l != nil && l.LastChange(r.Hash, now).Def.Kind == table.Unknown {
+			e.inheritDonorKey(now, c, b, l, r.Hash)
+		}
 	}
 }
 

@@ -52,7 +52,7 @@ func (e *Engine) beforeSettle(now int64, l *table.Limit, hash uint64, n int64) (
 
 // beforeRefund makes peers apply a key's holds before a refund that may include their events.
 func (e *Engine) beforeRefund(l *table.Limit, hash uint64) {
-	if e.heldKeys[keyID{l.ID(), hash}].holds > 0 {
+	if e.hasHolds(l.ID(), hash) {
 		e.ledger.EndBatch()
 	}
 }
@@ -95,7 +95,7 @@ func (e *Engine) checkDelayed(now int64, out *gossip.Output) {
 	}
 	for i := range out.Charges {
 		c := &out.Charges[i]
-		held := e.heldKeys[keyID{c.Limit, c.Hash}].holds > 0 // a hold's refund may have overtaken the take
+		held := e.hasHolds(c.Limit, c.Hash) // a hold's refund may have overtaken the take
 		check(c.Limit, c.Hash, c.N < 0 || held)
 	}
 	for i := range out.Records {

@@ -176,6 +176,9 @@ func (e *Engine) applyOverride(at, now int64, o *gossip.Override, def table.Def)
 		e.warnOnce(o.Writer, "ignoring an override", errUnsupportedRate)
 	}
 	hash := o.Hash
+	if e.hasHolds(l.ID(), hash) {
+		defer noteChange(now, l, hash, *l.DefFor(hash, now), table.Change{Def: *l.UsageDef(hash, now), At: at})
+	}
 	if e.hasTemporary || y == Temporary {
 		o = e.stackOverrides(now, l, y, o)
 		def, _ = overrideDef(o)
@@ -186,6 +189,14 @@ func (e *Engine) applyOverride(at, now int64, o *gossip.Override, def table.Def)
 	}
 	o.Rate.Cache = e.table.SetPooledOverride(l, hash, at, now, def, e.deadline(now, o), pooledDef(o))
 	e.maxRetention = max(e.maxRetention, retention(&def))
+}
+
+// noteChange makes c a key's last change if its definition is no longer before. The table notes none
+// for an idle key, but its holds are refunded by the definitions that they have had.
+func noteChange(now int64, l *table.Limit, hash uint64, before table.Def, c table.Change) {
+	if *l.DefFor(hash, now) != before && l.LastChange(hash, now).Def.Kind == table.Unknown {
+		l.SetLastChange(hash, now, c, false)
+	}
 }
 
 // deadline returns the end of o in monotonic time.

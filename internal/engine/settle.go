@@ -33,6 +33,9 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 	if r.Cleared() {
 		r.N = h.charged
 	}
+	if actual > h.charged {
+		l.ChargeDef(r.Hash, now)
+	}
 	excess := l.MarkFor(r.Hash, now)
 	if !l.Exempt(r.Hash, now) {
 		excess.N = max(actual-h.charged, 0)

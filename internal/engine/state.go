@@ -21,6 +21,7 @@ type Part struct {
 // Save snapshots as many chunks as fit in one step, starting at from. It flushes their unsent
 // usage in the same step, ahead of the next sync. emit must not retain s.
 func (e *Engine) Save(now int64, from int, emit func(l *table.Limit, s *table.Saved)) Part {
+	e.expireInOrder(now) // a node that is leaving takes no steps
 	to := from + e.chunksPerStep(e.ledger.Alike(from))
 	b := newBasis(now)
 	first, last := e.snapshot(now, from, to, func(l *table.Limit, s *table.Saved) {
@@ -31,6 +32,7 @@ func (e *Engine) Save(now int64, from int, emit func(l *table.Limit, s *table.Sa
 	holds := e.holdsIn(first, last, true)
 	e.addPositions(b, holds)
 	e.addPausedLimits(b)
+	e.addResets(b, first, last)
 	return Part{
 		From: from, To: to, Vector: e.ledger.Vector(now, from), History: e.ledger.History(now, from, to),
 		Holds: holds, Basis: b, Overrides: slices.Collect(e.Overrides(first, last)),
@@ -120,9 +122,7 @@ func (x *Restorer) Superseded(limit, hash uint64) bool {
 // the same for overrides.
 func (x *Restorer) Finish() {
 	e := x.engine
-	for e.expiries.Len() > 0 && e.expiries.Next() <= x.now {
-		e.expire(e.expiries.Next())
-	}
+	e.expireInOrder(x.now)
 	for _, name := range x.stale {
 		e.forgetHold(name)
 	}

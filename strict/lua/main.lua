@@ -15,10 +15,12 @@ local function written(kind, raw, at)
   return math.huge -- the first release does not date windows
 end
 
--- misaligned reports whether a record has another algorithm or window length than a request.
+-- misaligned reports whether a record has another algorithm, rate or window length than a request.
 local function misaligned(kind, q, was, raw, at)
-  if was ~= kind or kind == 1 or kind == 4 then
+  if was ~= kind or kind == 4 then
     return was ~= kind
+  elseif kind == 1 then
+    return unpack('<d', raw, #raw - at < 24 and at + 16 or at + 24) ~= q.tw
   end
   local from, x = unpack('<dd', raw, at)
   return kind == 2 and x - from ~= q.to - q.from or kind == 3 and x ~= q.per

@@ -32,6 +32,7 @@ var modes = []struct {
 }{{stint.Shared, 120}, {stint.Owner, 80}, {stint.Strict, 20}}
 
 func TestMain(m *testing.M) {
+	flag.IntVar(&keyCount, "keys", keyCount, "keys per limit, at most 24; 12 finds rare failures twice as fast")
 	// One thread is cheaper and repeats better. The live heap is tiny, so collect less often.
 	runtime.GOMAXPROCS(1)
 	if os.Getenv("GOGC") == "" {
@@ -131,11 +132,12 @@ func (e environment) runSeeds(t *testing.T, first int, more func(done int) bool)
 				e.verbose = true
 				r = e.execute(t, r.script)
 			}
-			t.Fatalf("seed %d: %vto repeat: go test ./test/differential -run TestSeeds/%v -seed %d -count 20 -failfast", seed, r, e.mode, seed)
+			t.Fatalf("seed %d: %vto repeat: go test ./test/differential -run TestSeeds/%v -keys %d -seed %d -count 20 -failfast",
+				seed, r, e.mode, keyCount, seed)
 		}
 	}
 	if sum.failures > 0 {
-		t.Errorf("to shrink a failure: go test ./test/differential -run TestSeeds/%v -seed SEED", e.mode)
+		t.Errorf("to shrink a failure: go test ./test/differential -run TestSeeds/%v -keys %d -seed SEED", e.mode, keyCount)
 	}
 	if sum.runs >= 80 && sum.exactChecks < sum.checks*3/4 {
 		t.Error("too few checks were compared with the reference")

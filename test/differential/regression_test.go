@@ -8,7 +8,7 @@ import (
 
 // TestRareScripts runs seeds whose mix of operations and faults is too rare for TestSeeds.
 func TestRareScripts(t *testing.T) {
-	for mode, seeds := range map[stint.Mode]map[string]int{
+	runPinned(t, 3, map[stint.Mode]map[string]int{
 		stint.Shared: {
 			"a prompt copy beats one that applied a refund late":     102838,
 			"a prompt copy beats one that converted late":            100260,
@@ -37,6 +37,9 @@ func TestRareScripts(t *testing.T) {
 			"repair brings the last change of an override":           3040633,
 			"a superseded override arrives after its successor":      4003938,
 			"two late overrides are dated before midnight":           4009979,
+			"a settled cost follows a log's reset in one batch":      5002065,
+			"a hold expires while its node is leaving":               3033480,
+			"an idle, blocked key is charged":                        3058364,
 		},
 		stint.Owner: {
 			"a partition holds back the request with an override":  210143,
@@ -58,22 +61,55 @@ func TestRareScripts(t *testing.T) {
 			"an owner's reset finds no usage":                      4207986,
 		},
 		stint.Strict: {
-			"two logs differ in the time of their only event": 300160,
-			"two logs differ by one old event":                310580,
-			"a hold expires under a forgotten override":       2100493,
-			"a paused limit's record has expired":             2100670,
-			"a temporary override shortens the TTL":           2100782,
-			"an override ends while all nodes are down":       3400113,
-			"an isolated node's override has been replaced":   400540,
-			"an isolated node's override has been extended":   410316,
-			"an isolated node converts after twenty minutes":  3402849,
-			"an isolated node peeks":                          421288,
-			"a hold outlives a bucket that had older usage":   440092,
-			"repair brings a reset before a cancellation":     460734,
-			"a log's refund removes unsent events":            430133,
-			"a temporary override has the regular one's rate": 3401728,
+			"two logs differ in the time of their only event":   300160,
+			"two logs differ by one old event":                  310580,
+			"a hold expires under a forgotten override":         2100493,
+			"a paused limit's record has expired":               2100670,
+			"a temporary override shortens the TTL":             2100782,
+			"an override ends while all nodes are down":         3400113,
+			"an isolated node's override has been replaced":     400540,
+			"an isolated node's override has been extended":     410316,
+			"an isolated node converts after twenty minutes":    3402849,
+			"an isolated node peeks":                            421288,
+			"a hold outlives a bucket that had older usage":     440092,
+			"repair brings a reset before a cancellation":       460734,
+			"a log's refund removes unsent events":              430133,
+			"a temporary override has the regular one's rate":   3401728,
+			"a hold expires while its key is blocked":           3401281,
+			"a log's record outlives a forgotten override":      3410802,
+			"an override is removed while the limit is paused":  3411127,
+			"a temporary override ends on an unlimited key":     3411173,
+			"a bucket is written just before its limit changes": 3411502,
 		},
-	} {
+	})
+}
+
+func TestRareScriptsWithManyKeys(t *testing.T) {
+	runPinned(t, 12, map[stint.Mode]map[string]int{
+		stint.Shared: {
+			"a refund takes the events of a hold in its batch": 6100246,
+			"a refund precedes a bucket's hold in its batch":   6104908,
+			"a log's backlog keeps the times of its events":    6101076,
+			"a hold outlives an override by days":              6103197,
+			"a block ends just after a change of the limit":    6103248,
+			"a node joins after a reset and then reserves":     6114918,
+		},
+		stint.Owner: {
+			"a hold is reset during a partition of eleven minutes": 6201900,
+		},
+		stint.Strict: {
+			"a joining node settles a hold of an idle, blocked key": 6300007,
+			"a returning peer has replaced an expired override":     6300230,
+			"an idle key with a hold gets an override":              6300478,
+		},
+	})
+}
+
+// runPinned runs named seeds with the given number of keys per limit.
+func runPinned(t *testing.T, keys int, pinned map[stint.Mode]map[string]int) {
+	defer func(before int) { keyCount = before }(keyCount)
+	keyCount = keys
+	for mode, seeds := range pinned {
 		t.Run(mode.String(), func(t *testing.T) {
 			e := newEnvironment(t, mode)
 			for name, seed := range seeds {

@@ -12,9 +12,11 @@ import (
 
 const (
 	hostCount = 4
-	keyCount  = 3
 	day       = 24 * time.Hour
 )
+
+// keyCount is the number of keys per limit. A seed generates another script for each value.
+var keyCount = 3
 
 // A script is the input of one run. It stays valid when steps are removed, because a run skips
 // those that do not apply.

@@ -26,7 +26,7 @@ func (c *Coordinator) Run() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	nextFlush := c.x.Now()
-	nextResume, nextSweep := nextFlush, nextFlush
+	nextResume, nextSweep, informedAt := nextFlush, nextFlush, nextFlush
 	for {
 		select {
 		case <-c.ctx.Done():
@@ -39,7 +39,7 @@ func (c *Coordinator) Run() {
 		now := c.x.Now()
 		if now >= nextResume {
 			c.resume()
-			c.convertDue(c.ctx)
+			informedAt = c.convertDue(c.ctx, informedAt)
 			nextResume = now + int64(resumeInterval)
 		}
 		if now >= nextSweep {

@@ -130,11 +130,13 @@ func (s *conversionSet) takeDue(now int64) (due []conversion) {
 	return due
 }
 
-// convertDue performs the conversions that are due. It waits for word from every peer, because an
-// override that seems to have expired may have been replaced. Only the flusher calls it.
-func (c *Coordinator) convertDue(ctx context.Context) {
+// convertDue performs the conversions that were due by informedAt, its previous result. An override
+// that seems to have expired may have been replaced, so it waits for every peer's updates, and then
+// for one more call, because a returning peer sends its overrides last. Only the flusher calls it.
+func (c *Coordinator) convertDue(ctx context.Context, informedAt int64) (next int64) {
+	next = informedAt
 	if !c.available() {
-		return
+		return next
 	}
 	var workers sync.WaitGroup
 	slots := make(chan struct{}, flushConcurrency)
@@ -142,7 +144,7 @@ func (c *Coordinator) convertDue(ctx context.Context) {
 		if !l.conversions.anyDue(c.x.Now()) {
 			continue
 		}
-		informedAt := c.x.Engine.InformedAt(c.x.LockEngine())
+		next = c.x.Engine.InformedAt(c.x.LockEngine())
 		c.x.UnlockEngine()
 		for _, k := range l.conversions.takeDue(informedAt) {
 			slots <- struct{}{}
@@ -153,4 +155,5 @@ func (c *Coordinator) convertDue(ctx context.Context) {
 		}
 	}
 	workers.Wait()
+	return next
 }

@@ -100,7 +100,7 @@ func TestTablesAgree(t *testing.T) {
 				case op < 19:
 					refunded += tab.Reset(l, hash, c.now)
 				default:
-					tab.Sweep(c.now, 1)
+					tab.Sweep(c.now, 1, nil)
 				}
 				c.deliver()
 				if rnd.IntN(4) == 0 {

@@ -93,7 +93,7 @@ func TestBansAreBounded(t *testing.T) {
 		if err := tab.Ban(l, mix(0), 0, 2*hour); err != nil {
 			t.Errorf("a longer ban: %v", err)
 		}
-		tab.Sweep(3*hour, 1)
+		tab.Sweep(3*hour, 1, nil)
 		if err := tab.Ban(l, mix(want), 3*hour, 4*hour); err != nil || tab.Stats().Bans != 1 {
 			t.Errorf("after a sweep: %v, %d bans", err, tab.Stats().Bans)
 		}
@@ -115,7 +115,7 @@ func TestBanOutlivesAll(t *testing.T) {
 	define(t, tab, "x", def(1, second, 10))
 	tab.Take(l, 1001, 0, 1)
 	tab.Ban(l, 1001, 0, hour)
-	tab.Sweep(minutes, 1)
+	tab.Sweep(minutes, 1, nil)
 	if got := tab.Stats(); got.Keys != 0 || got.Bans != 2 {
 		t.Errorf("%+v, want no keys and two bans", got)
 	}
@@ -137,7 +137,7 @@ func TestBanOutlivesAll(t *testing.T) {
 	if got := tab.Peek(l, 1000, hour, 0); !got.OK {
 		t.Errorf("when it is over: %+v", got)
 	}
-	tab.Sweep(2*hour, 1)
+	tab.Sweep(2*hour, 1, nil)
 	check(t, tab)
 }
 

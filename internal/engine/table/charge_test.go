@@ -142,7 +142,7 @@ func TestSweepSettlesTheUnknown(t *testing.T) {
 			charge(tab, l, i*0x9e3779b97f4a7c15, 0, 1, 0, 0)
 		}
 		learn(t, tab, 9, c.def)
-		tab.Sweep(10*second, 1000)
+		tab.Sweep(10*second, 1000, nil)
 		if got := tab.Stats().Keys; got != c.keys {
 			t.Errorf("%v: %d keys left, want %d", c.def.Kind, got, c.keys)
 		}
@@ -168,7 +168,7 @@ func TestChargeAnything(t *testing.T) {
 			tab.Charge(l, hash, now, Row{number(), number(), number()}, number())
 			tab.Refund(l, hash, now, number(), Row{0, number(), number()})
 			if rnd.IntN(20) == 0 {
-				tab.Sweep(number(), 1)
+				tab.Sweep(number(), 1, nil)
 			}
 		}
 		tab.SetWall(int64(round) * second)

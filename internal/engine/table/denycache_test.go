@@ -136,7 +136,7 @@ func TestDenyCache(t *testing.T) {
 		{"a refund", func(tab *Table, l *Limit) { tab.Refund(l, 7, 1, 3, Row{}) }, 5, 1, false},
 		{"a ban", func(tab *Table, l *Limit) { _ = tab.Ban(l, 7, 1, 99*second) }, 5, 1, false},
 		{"a drain", func(tab *Table, l *Limit) { tab.Drain(false, noNews) }, 5, 1, false},
-		{"a sweep", func(tab *Table, l *Limit) { tab.Sweep(1, len(tab.shards)) }, 5, 1, false},
+		{"a sweep", func(tab *Table, l *Limit) { tab.Sweep(1, len(tab.shards), nil) }, 5, 1, false},
 		{"all of two", func(tab *Table, l *Limit) { tab.TakeAll([]Ask{{l, 7, 1}, {l, 8, 1}}, 1, make([]Result, 2)) }, 5, 1, false},
 		{"another key", func(tab *Table, l *Limit) { tab.Take(l, 8, 1, 1) }, 5, 1, false},
 	} {

@@ -146,7 +146,7 @@ func TestDrainIsWhatWasTaken(t *testing.T) {
 			case 1, 2, 3:
 				tab.Drain(true, emit)
 			case 4:
-				tab.Sweep(now, 3)
+				tab.Sweep(now, 3, nil)
 			case 5:
 				tab.SetNodes(1 + rnd.IntN(5))
 			case 6:

@@ -189,7 +189,8 @@ func idleCutoff(now int64) int64 {
 
 // Sweep visits the given number of shards, round-robin. It removes idle entries and
 // expired bans, and shrinks sparse shards. Each shard is locked for tens of microseconds.
-func (t *Table) Sweep(now int64, shards int) {
+// held, if not nil, selects keys whose [Limit.LastChange] must be kept.
+func (t *Table) Sweep(now int64, shards int, held func(limit, hash uint64) bool) {
 	for range min(shards, len(t.shards)) {
 		s := &t.shards[int(t.swept.Add(1)-1)%len(t.shards)]
 		s.mu.Lock()
@@ -202,7 +203,7 @@ func (t *Table) Sweep(now int64, shards int) {
 				t.resizeLocked(s, n)
 			}
 		}
-		t.sweepOverridesLocked(s, now)
+		t.sweepOverridesLocked(s, now, held)
 		if s.side != nil && t.keys.Load() < t.maxKeys/2 {
 			s.side.shares = nil
 		}

@@ -99,7 +99,7 @@ func TestNoVictim(t *testing.T) {
 			}
 			check(t, tab)
 			drain(tab, false)
-			tab.Sweep(1000*second, 1)
+			tab.Sweep(1000*second, 1, nil)
 			if tab.shards[0].used != 0 {
 				t.Errorf("%d entries after a sweep, want none", tab.shards[0].used)
 			}
@@ -166,11 +166,11 @@ func TestIdleKeysLeave(t *testing.T) {
 		for i := range 100 {
 			tab.Take(l, mix(i), 5*second, 3)
 		}
-		tab.Sweep(c.from*second, 1<<16)
+		tab.Sweep(c.from*second, 1<<16, nil)
 		if got := tab.Stats().Keys; got != 100 {
 			t.Errorf("%s: %d keys at %d s, want all", name, got, c.from)
 		}
-		tab.Sweep(c.to*second, 1<<16)
+		tab.Sweep(c.to*second, 1<<16, nil)
 		if got := tab.Stats().Keys; got != 0 {
 			t.Errorf("%s: %d keys at %d s, want none", name, got, c.to)
 		}
@@ -208,7 +208,7 @@ func flood(t *testing.T, d Def, record bool) {
 		tab.Take(l, l.Hash(fmt.Sprint("flood", i)), now, 1)
 		if i%1000 == 0 {
 			tab.Drain(false, emit)
-			tab.Sweep(now, 4)
+			tab.Sweep(now, 4, nil)
 		}
 		if i == 2*maxKeys {
 			full = heap()

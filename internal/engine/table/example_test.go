@@ -121,7 +121,7 @@ func ExampleTable_Sweep() {
 	t.Take(l, l.Hash("ann"), 0, 5)
 	fmt.Println(t.Stats().Keys)
 
-	t.Sweep(minute, 1<<16) // the bucket refilled long ago
+	t.Sweep(minute, 1<<16, nil) // the bucket refilled long ago
 	fmt.Println(t.Stats().Keys)
 	// Output:
 	// 1

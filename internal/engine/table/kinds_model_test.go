@@ -322,7 +322,7 @@ func TestKindsAgainstModel(t *testing.T) {
 			case op < 960:
 				m.drain(t, now)
 			case op < 980:
-				tab.Sweep(now, 4)
+				tab.Sweep(now, 4, nil)
 			case op < 990:
 				tab.SetNodes(1 + rnd.IntN(9))
 			default:

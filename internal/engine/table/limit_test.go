@@ -114,12 +114,12 @@ func TestUnsentOutlivesADefinition(t *testing.T) {
 	l := define(t, tab, "x", def(10, 10*second, 10))
 	tab.Take(l, 7, 5*second, 6)
 	define(t, tab, "x", Def{Kind: Unlimited})
-	tab.Sweep(hour, 1<<20)
+	tab.Sweep(hour, 1<<20, nil)
 	all, _, _ := drain(tab, false)
 	if len(all) != 1 || all[0] != (news{l, 7, 6, 5 * second}) {
 		t.Errorf("news %v, want 6 events from 5 s", all)
 	}
-	tab.Sweep(hour, 1<<20)
+	tab.Sweep(hour, 1<<20, nil)
 	if got := tab.Stats().Keys; got != 0 {
 		t.Errorf("%d keys after that, want 0", got)
 	}

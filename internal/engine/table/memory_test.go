@@ -40,7 +40,7 @@ func TestBytesPerKey(t *testing.T) {
 		for i := part * to / 4; i < (part+1)*to/4; i++ {
 			charge(tab, l, mix(i), 0, -1, 0, 0)
 		}
-		tab.Sweep(grace+second, len(tab.shards)) // one event takes 3.6 s
+		tab.Sweep(grace+second, len(tab.shards), nil) // one event takes 3.6 s
 		bound("swept,")
 	}
 	runtime.KeepAlive(tab)

@@ -201,7 +201,7 @@ func TestAgainstModel(t *testing.T) {
 					t.Fatalf("seed %d step %d: drained %d entries, want %d\n%v\n%v", seed, step, len(got), len(want), got, want)
 				}
 			case op < 990:
-				tab.Sweep(now, rnd.IntN(20))
+				tab.Sweep(now, rnd.IntN(20), nil)
 			default:
 				m.nodes = 1 + rnd.Int64N(9)
 				tab.SetNodes(int(m.nodes))
@@ -286,7 +286,7 @@ func TestLimitedStaysLimited(t *testing.T) {
 				drain(tab, false)
 			}
 			if rnd.IntN(50) == 0 {
-				tab.Sweep(now, 1)
+				tab.Sweep(now, 1, nil)
 			}
 		}
 		evicted, overflowed = evicted+tab.Stats().Evicted, overflowed+tab.Stats().Overflowed

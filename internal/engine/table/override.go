@@ -1,6 +1,8 @@
 package table
 
 import (
+	"cmp"
+
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/saturate"
 )
@@ -15,8 +17,8 @@ type override struct {
 	until  int64
 	active *version // nil once it has been removed or has expired
 
-	// prev is the definition that the key's entry had before the last change, at since, or nil if
-	// there was no entry. It dates refunds, and keeps the usage of an Unlimited or Blocked key.
+	// prev is the definition that the key's entry had before the last change, at since. It may be nil
+	// if there was no entry. It dates refunds, and keeps the usage of an Unlimited or Blocked key.
 	prev  *version
 	since int64
 }
@@ -175,6 +177,35 @@ func (l *Limit) UsageDef(hash uint64, now int64) *Def {
 		return &l.usageBase().Def
 	}
 	return &l.overrideAt(hash, now).usage.Def
+}
+
+// ChargeDef is [Limit.UsageDef] for a key that is about to be charged. A blocked key without usage
+// first returns to the base definition, as it would on a node that has removed its idle entry.
+func (l *Limit) ChargeDef(hash uint64, now int64) *Def {
+	if !l.HasOverrides() {
+		return &l.usageBase().Def
+	}
+	s := l.table.shard(hash)
+	s.mu.Mutex.Lock() // as in overrideAt
+	defer s.mu.Unlock()
+	now = s.advance(now)
+	l.table.restartBlockedLocked(s, l, hash, now)
+	return &l.table.usageVersionLocked(s, l, hash, now).Def
+}
+
+func (t *Table) restartBlockedLocked(s *shard, l *Limit, hash uint64, now int64) {
+	v, base := t.versionLocked(s, l, hash, now), l.usageBase()
+	if v.Kind != Blocked || v.gen != overrideGen || !base.Kind.stateful() {
+		return
+	}
+	switch o, i := s.override(l, hash), s.find(hash, l.index); {
+	case o.prev == nil || o.prev.Def == base.Def:
+	case i < 0:
+		o.prev = nil
+	case t.idleAt(s, &s.entries[i], now):
+		t.switchLocked(s, l, hash, base, now)
+		s.entries[i].gen, o.prev = overrideGen, base
+	}
 }
 
 // MarkFor is [Table.Mark] for a key that may have an override.
@@ -353,7 +384,10 @@ func (t *Table) switchLocked(s *shard, l *Limit, hash uint64, v *version, at int
 
 // endOverrideLocked returns a key to the base definition that was active at the given time.
 func (t *Table) endOverrideLocked(s *shard, l *Limit, o *override, base *version, at int64) {
-	o.prev, o.since = t.switchLocked(s, l, o.hash, t.baseAt(l, base, at), at), at
+	if written := o.written(); written != nil && written.gen != overrideGen { // a pause kept the usage under it
+		at = max(at, written.since)
+	}
+	o.prev, o.since = cmp.Or(t.switchLocked(s, l, o.hash, t.baseAt(l, base, at), at), o.written()), at
 	t.pool.release(o.active)
 	o.active = nil
 	s.removeIfEmpty(l, o)
@@ -380,7 +414,7 @@ const (
 )
 
 // sweepOverridesLocked ends expired overrides and frees definitions that are no longer needed.
-func (t *Table) sweepOverridesLocked(s *shard, now int64) {
+func (t *Table) sweepOverridesLocked(s *shard, now int64, held func(limit, hash uint64) bool) {
 	if s.side == nil {
 		return
 	}
@@ -393,6 +427,9 @@ func (t *Table) sweepOverridesLocked(s *shard, now int64) {
 			t.versionLocked(s, t.limit(o.limit()), o.hash, now)
 		case o.prev != nil:
 			l := t.limit(o.limit())
+			if held != nil && held(l.id, o.hash) {
+				continue
+			}
 			i := s.find(o.hash, l.index)
 			if i >= 0 && o.active == nil && s.downgraded(&s.entries[i], s.versionOf(l, &s.entries[i]), now) {
 				continue

@@ -1,5 +1,7 @@
 package table
 
+import "cmp"
+
 // A successor is the override that a key gets when its active one expires. Few keys have one, so
 // it is kept outside the overrideSet.
 type successor struct {
@@ -48,7 +50,7 @@ func (t *Table) succeedLocked(s *shard, l *Limit, o *override, base *version) bo
 	}
 	if d := next.def.under(base); d != o.active.Def {
 		v := t.pool.acquire(l, d, o.until, nil)
-		o.prev, o.since = t.switchLocked(s, l, o.hash, v, o.until), o.until
+		o.prev, o.since = cmp.Or(t.switchLocked(s, l, o.hash, v, o.until), o.written()), o.until
 		t.pool.release(o.active)
 		o.active = v
 	}

@@ -57,7 +57,7 @@ func TestOverridesPreserveUsage(t *testing.T) {
 					define(t, tab, "x", d)
 				}
 			case op == 17:
-				tab.Sweep(now, 1)
+				tab.Sweep(now, 1, nil)
 			default:
 				other := New(Config{MaxKeys: 100})
 				m := define(t, other, "x", defs[2])
@@ -83,7 +83,7 @@ func TestOverrideExpiresOnTime(t *testing.T) {
 		tab.SetOverride(l, 1, 0, def(1, second, 50), 10*second)
 		tab.Take(l, 1, 0, 50)
 		if sweep {
-			tab.Sweep(hour, 1)
+			tab.Sweep(hour, 1, nil)
 		}
 		if used, _ := tab.Used(l, 1, hour); used != 40 {
 			t.Errorf("sweep %v: %d used, want the 40 that had not refilled at expiry", sweep, used)
@@ -169,7 +169,7 @@ func TestManyOverridesAreFreed(t *testing.T) {
 		t.Errorf("%d definitions after removing half, want %d", n, rates/2)
 	}
 	for range 10 {
-		tab.Sweep(2*hour, len(tab.shards))
+		tab.Sweep(2*hour, len(tab.shards), nil)
 	}
 	if l.HasOverrides() || tab.pool.len() > 0 {
 		t.Errorf("%d overrides and %d definitions outlive their expiry", l.overrides.Load(), tab.pool.len())

@@ -29,7 +29,7 @@ func TestPrefetchFindsMostEntries(t *testing.T) {
 		if hits < keys/2*7/10 {
 			t.Errorf("%s: %d of %d entries are prefetched, want at least 70 %%", state, hits, keys/2)
 		}
-		tab.Sweep(60*second, len(tab.shards)) // removes the even keys
+		tab.Sweep(60*second, len(tab.shards), nil) // removes the even keys
 	}
 }
 

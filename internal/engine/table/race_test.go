@@ -28,7 +28,7 @@ func exactTotals(t *testing.T, d Def) {
 		hashes[i] = l.Hash(string(rune('a' + i)))
 	}
 
-	tab.Sweep(2*grace, len(tab.shards)) // every operation runs at this time
+	tab.Sweep(2*grace, len(tab.shards), nil) // every operation runs at this time
 
 	var got [keys]atomic.Int64
 	var told [keys]int64
@@ -87,7 +87,7 @@ func exactTotals(t *testing.T, d Def) {
 			tab.Charge(k, j*0x9e3779b97f4a7c15, 0, Row{-1, 0, hour}, 0)
 		}
 	})
-	background(func() { tab.Sweep(2*grace, 3); tab.Stats(); l.Counts(); tab.EachLimit(func(*Limit, int64, int64) {}) })
+	background(func() { tab.Sweep(2*grace, 3, nil); tab.Stats(); l.Counts(); tab.EachLimit(func(*Limit, int64, int64) {}) })
 	background(func() {
 		tab.Ban(other, other.Hash("banned"), 0, int64(len(hashes)))
 		tab.SetWall(0)
@@ -135,7 +135,7 @@ func TestFullTableUnderTakers(t *testing.T) {
 				tab.TakeAll([]Ask{{l, key(1), 1}, {l, key(2), 2}, {l, key(0), 1}}, int64(j), into)
 				if j%100 == 0 {
 					tab.Drain(j%200 == 0, func(*Limit, uint64, Row) {})
-					tab.Sweep(int64(j), 1)
+					tab.Sweep(int64(j), 1, nil)
 				}
 			}
 		})

@@ -8,6 +8,7 @@ func (t *Table) Record(l *Limit, hash uint64, now, n int64) (applied bool) {
 	s := t.shard(hash)
 	s.mu.Lock()
 	now = s.advance(now)
+	t.restartBlockedLocked(s, l, hash, now)
 	v := t.chargedVersionLocked(s, l, hash, now)
 	if v.Kind != Bucket || t.fitsLocked(s, t.lookupLocked(s, l, v, hash, now), v, now, n) {
 		t.grantLocked(s, l, hash, now, n, true)

@@ -155,7 +155,7 @@ func TestReset(t *testing.T) {
 				t.Errorf("told of %d events, want 1 − 13", sum)
 			}
 			check(t, tab)
-			tab.Sweep(hour, 1<<20)
+			tab.Sweep(hour, 1<<20, nil)
 			if got := tab.Stats().Keys; got != 0 {
 				t.Errorf("%d keys after a sweep, want none", got)
 			}
@@ -275,7 +275,7 @@ func TestLogsGoWithTheirEntries(t *testing.T) {
 	for i := range 10 {
 		tab.Take(l, mix(i), 20*second, 1)
 	}
-	tab.Sweep(20*second, 1)
+	tab.Sweep(20*second, 1, nil)
 	if got := len(tab.shards[0].side.logs.logs); got != 10 {
 		t.Errorf("%d places for logs, want 10", got)
 	}

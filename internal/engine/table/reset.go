@@ -116,3 +116,18 @@ func (l *Limit) WasReset(hash uint64) bool {
 	defer r.mu.Unlock()
 	return r.newer[key].refunded || r.older[key].refunded
 }
+
+// EachReset calls emit for the keys in [first, last] of which [Limit.WasReset] is true, possibly
+// twice. emit must not use the table.
+func (t *Table) EachReset(first, last uint64, emit func(limit, hash uint64)) {
+	r := &t.resets
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, generation := range [...]map[[2]uint64]keyResets{r.newer, r.older} {
+		for key, resets := range generation {
+			if resets.refunded && first <= key[1] && key[1] <= last {
+				emit(key[0], key[1])
+			}
+		}
+	}
+}

@@ -233,7 +233,7 @@ func TestDumpWhileMoving(t *testing.T) {
 			for i := range 600 {
 				tab.Reset(l, mix(400+i), 0)
 			}
-			tab.Sweep(0, 1)
+			tab.Sweep(0, 1, nil)
 		}},
 	} {
 		tab := New(Config{MaxKeys: 1000})

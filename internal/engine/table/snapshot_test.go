@@ -141,7 +141,7 @@ func TestCutFlushesSpilledDeltas(t *testing.T) {
 	tab.Take(l, 7, now, 3)
 	tab.Drain(false, noNews)
 	tab.Refund(l, 7, now+1, 3, mark)
-	tab.Sweep(now+2, 1<<16)
+	tab.Sweep(now+2, 1<<16, nil)
 	told := int64(0)
 	tab.Cut(now+3, 0, math.MaxUint64, func(_ *Limit, _ uint64, r Row) { told += r.N }, func(*Limit, *Saved) { t.Error("there is an entry") })
 	tab.Drain(false, func(_ *Limit, _ uint64, r Row) { t.Errorf("%+v was told later", r) })

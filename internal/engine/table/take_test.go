@@ -195,7 +195,7 @@ func TestHotPathAllocatesNothing(t *testing.T) {
 		"charge":   func() { charge(tab, l, l.Hash("key"), now, 1, now, second) },
 		"all":      func() { tab.TakeAll(asks, now, into) },
 		"drain":    func() { tab.Take(l, l.Hash("key"), now, 1); tab.Drain(false, emit) },
-		"sweep":    func() { tab.Sweep(now, 100) },
+		"sweep":    func() { tab.Sweep(now, 100, nil) },
 	} {
 		if got := testing.AllocsPerRun(1000, func() { now++; f() }); got != 0 {
 			t.Errorf("%s: %v allocations", name, got)
