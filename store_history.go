@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine/strictmode"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
@@ -130,22 +131,21 @@ func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Cha
 	paused := func(c table.Change) bool { return c.Def.Kind >= table.Unlimited }
 	base, last, rate := l.History(), l.LastChange(hash, now), n.activeRate(o)
 	usage := *l.UsageDef(hash, now)
-	if last.Def.Kind == table.Unknown { // the table forgets a change together with the key's usage
-		if o == nil || rate != nil && rate.Events == 0 {
-			return slices.DeleteFunc(base, paused), false
-		}
-		before, at := usage, o.Until
-		if rate != nil {
-			at = int64(o.Version)
-			// The override may only have been extended, and the base period would then drop a log's events.
-			if usage.Kind != table.Log && !resumed {
-				before = *l.UsageBase()
-				if regular := n.activeRate(n.engine.Override(l, hash)); o.Limit != l.ID() && regular != nil && regular.Events > 0 {
-					before = definition(regular.under(&Limit{Mode: Strict}))
-				}
+	forgotten := last.Def.Kind == table.Unknown // the table forgets a change together with the key's usage
+	if forgotten && (o == nil || rate != nil && rate.Events == 0) {
+		return slices.DeleteFunc(base, paused), false
+	}
+	if forgotten {
+		last = table.Change{Def: usage, At: n.overrideChangedAt(o, now)}
+		// The override may only have been extended, and the base period would then drop a log's events.
+		if rate != nil && usage.Kind != table.Log && !resumed {
+			last.Def = *l.UsageBase()
+			if regular := n.activeRate(n.engine.Override(l, hash)); o.Limit != l.ID() && regular != nil && regular.Events > 0 {
+				last.Def = definition(regular.under(&Limit{Mode: Strict}))
 			}
 		}
-		last = table.Change{Def: before, At: min(saturate.Sub(at, n.table.Wall(0)), now)}
+	} else if o != nil && n.overrideChangedAt(o, now) < last.At-table.MinStep { // this node learned of it late
+		last.At = n.overrideChangedAt(o, now)
 	}
 	if rate == nil {
 		for len(base) > 1 && base[1].At <= last.At {
@@ -155,9 +155,18 @@ func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Cha
 		if base = slices.DeleteFunc(base, paused); len(base) > 0 {
 			return slices.Insert(base, 0, last), true
 		}
-		if last.Def != usage { // the pause kept it under last.Def for as long as it had usage
+		if forgotten || last.Def != usage { // the pause kept it under last.Def for as long as it had usage
 			last.At = now
 		}
 	}
 	return []table.Change{last, {Def: usage, At: last.At}}, true
+}
+
+// overrideChangedAt returns the node time at which o ended or, if it is active, began to apply.
+func (n *Node) overrideChangedAt(o *gossip.Override, now int64) int64 {
+	wall := o.Until
+	if n.activeRate(o) != nil {
+		wall = int64(o.Version)
+	}
+	return min(saturate.Sub(wall, n.table.Wall(0)), now)
 }

@@ -156,6 +156,9 @@ for _, w in ipairs(asks) do
   local told, status, more = alg.answer(q, s), w.fits and PASSED or REFUSED, ''
   -- After a change, a node that has missed a refund would restore a record that expired early.
   local keep = q.changed and alg.rest(q, s) or 0
+  if s.converted and keep <= now + 1 then
+    keep = math.max(keep, now + (call('PTTL', q.key) - SLACK) * 1000)
+  end
   if q.verb == GIVE then
     if q.reset and s.due > 0 then
       clearHolds(alg, q)

@@ -98,9 +98,13 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"a hold is reset during a partition of eleven minutes": 6201900,
 		},
 		stint.Strict: {
-			"a joining node settles a hold of an idle, blocked key": 6300007,
-			"a returning peer has replaced an expired override":     6300230,
-			"an idle key with a hold gets an override":              6300478,
+			"a joining node settles a hold of an idle, blocked key":    6300007,
+			"a returning peer has replaced an expired override":        6300230,
+			"an idle key with a hold gets an override":                 6300478,
+			"a conversion keeps the TTL of an empty record":            6301306,
+			"a paused limit's key is reset after a forgotten override": 6301441,
+			"a hold outlives an override that ended during a pause":    6301593,
+			"a node learns of an override hours late":                  6301726,
 		},
 	})
 }

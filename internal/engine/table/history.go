@@ -104,6 +104,20 @@ func (l *Limit) regained(from, to, ahead int64) (n int64) {
 	return max(n-ahead, 0)
 }
 
+// resumedAt returns the first time in [from, to] at which l was not paused, or to.
+func (l *Limit) resumedAt(from, to int64) int64 {
+	at := to
+	for _, v := range slices.Backward(*l.history.Load()) {
+		if !v.Kind.constant() {
+			at = min(max(v.since, from), to)
+		}
+		if v.since <= from {
+			break
+		}
+	}
+	return max(at, from)
+}
+
 // detachedVersion returns a version of d that is neither a generation of l nor pooled.
 func (l *Limit) detachedVersion(d Def) *version {
 	v := newVersion(d, overrideGen, d.Shared && l.table.record)

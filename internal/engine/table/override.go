@@ -231,6 +231,9 @@ func (l *Limit) RegainedFor(hash uint64, from, to, ahead int64) int64 {
 	o := l.overrideAt(hash, to)
 	v, split := o.usage, from
 	var before int64
+	if o.active == nil && o.prev != nil {
+		o.since = l.resumedAt(o.since, to)
+	}
 	if o.prev != nil && o.prev != v && o.prev.Kind.stateful() && from < o.since {
 		if o.prev.Kind != Bucket && l.table.expiredAtChange(o.prev, v, from, o.since) {
 			return bucket.Never
