@@ -23,7 +23,10 @@ const (
 	verbBan     = verbHold + 3
 	verbExpire  = verbHold + 4 // expire holds as of a past time
 
-	verbWithNext verb = 128 // added to a verb if the request ends with History.Ends and Next
+	// Added to a verb.
+	verbWithNext verb = 128 // the request ends with History.Ends and Next
+	verbKeep     verb = 64  // a denial or peek leaves a window with other bounds as it is
+	verbRealign  verb = 32  // it stores the window under the request's bounds
 )
 
 // Flags for the optional parts of a request.
@@ -58,6 +61,7 @@ type ask struct {
 	swap   *swap
 	window bounds // of a calendar
 	aside  bool   // the script asked for the "aside" hash
+	choice verb   // verbKeep or verbRealign, if the script asked
 
 	known     strictmode.History // replaces the Store's own history
 	expired   bool               // expireBeforeChange has run
@@ -75,9 +79,6 @@ func (a *ask) needsAside() bool {
 	return a.aside || a.owed != nil || a.verb == verbHold || a.verb == verbSettle
 }
 
-// onlySyncs reports whether a exists to apply a dated change. A later write must have had its reasons.
-func (a *ask) onlySyncs() bool { return a.verb == verbPeek && a.n == 0 && a.known.Earlier != nil }
-
 // bounds are those of a window, in µs.
 type bounds struct{ from, to int64 }
 
@@ -89,7 +90,7 @@ type swap struct {
 	written     int64
 	burst       span // see record.burst
 	newAt, newF uint64
-	capped      uint64 // 1 if only a change of the usage may store it
+	provisional uint64 // 1 if only a change of the usage may store it
 }
 
 // encode appends the request in the scripts' format: little-endian doubles and 64-bit counts.
@@ -109,7 +110,7 @@ func (a *ask) encode(b []byte) []byte {
 	set(p.calendar, flagCalendar)
 	set(a.reset, flagReset)
 	set(a.past != nil, flagPast)
-	v := a.verb
+	v := a.verb + a.choice
 	if a.known.Next > 0 {
 		v += verbWithNext
 	}
@@ -117,7 +118,7 @@ func (a *ask) encode(b []byte) []byte {
 	b = a.body(b)
 	b = a.extras(b)
 	if w := a.swap; w != nil {
-		b = doubles(b, w.was, w.f, w.w, w.tf, w.base, w.newAt, w.newF, w.capped)
+		b = doubles(b, w.was, w.f, w.w, w.tf, w.base, w.newAt, w.newF, w.provisional)
 	}
 	b = append(b, a.past...)
 	if a.history != nil {

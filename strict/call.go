@@ -104,8 +104,8 @@ func (s *Store) read(asks []ask, replies []reply, text string) (done bool, err e
 		case statusChanged:
 			done = false
 			a.swap = a.change(r)
-			if a.onlySyncs() || s.usedElsewhere(a, r.now-r.swap.written) {
-				a.swap.capped = 1
+			if a.history != nil || s.mayBeOutdated(a, r.now-r.swap.written) { // a dated conversion repeats
+				a.swap.provisional = 1
 			}
 		case statusMoved:
 			done = false
@@ -136,16 +136,20 @@ func (a *ask) change(r *reply) *swap {
 	full.w += uint64(since)
 	most.w += uint64(w.written)
 	if excessive && full.after(most) {
-		full, w.capped = most, 1
+		full, w.provisional = most, 1
 	}
 	w.newAt, w.newF = full.w, full.f
 	return &w
 }
 
-// usedElsewhere reports whether another node has just written a's record, age µs ago, under a rate
-// that this one has never had. It may have an override that is still on its way, so a denial or peek
-// must not convert the record.
-func (s *Store) usedElsewhere(a *ask, age int64) bool {
+// mayBeOutdated reports whether a's definition may be older than the one under which another node
+// wrote its record, age µs ago. That node's override may still be on its way, so a denial or peek
+// must not convert the record. After a minute, it is more likely that the writer was outdated.
+func (s *Store) mayBeOutdated(a *ask, age int64) bool {
+	if a.history != nil { // the write followed its last change
+		onlyConverts := a.verb == verbPeek && a.n == 0 && a.known.Earlier != nil
+		return onlyConverts || age < time.Minute.Microseconds()
+	}
 	h := s.history(a.plan)
 	return h != nil && age < min(s.now().Sub(h.active().since), time.Minute).Microseconds()
 }

@@ -171,6 +171,7 @@ const (
 	interrupted     = "\xff" // starts the reply; no request's part is this long
 	needsAside      = 0      // a hold may have expired, and the "aside" hash is not declared
 	needsConversion = 1      // the record is older than the limit's last change
+	needsChoice     = 2      // the record is a window with other bounds, for an unknown reason
 )
 
 // resume prepares the retry of an interrupted call. The script changed nothing.
@@ -183,6 +184,13 @@ func (s *Store) resume(ctx context.Context, asks []ask, text string) error {
 		a := &asks[i]
 		if need == needsAside {
 			a.aside = true
+			continue
+		}
+		if need == needsChoice {
+			a.choice = verbRealign
+			if s.mayBeOutdated(a, in.whole()) {
+				a.choice = verbKeep
+			}
 			continue
 		}
 		k, written, changed, due, size := kind(in.whole()), in.whole(), in.whole(), in.whole(), in.whole()

@@ -264,6 +264,7 @@ func (e *Engine) Step(now int64) (next int64) {
 		e.updateClock(now)
 		e.expireOverrides(now)
 		e.expire(now)
+		e.processOutput(now) // repair would take an override that has just ended for a corrupted one
 		e.Drain(now)
 		e.table.Sweep(now, sweepShards, e.hasHolds)
 		e.updateLag(now)

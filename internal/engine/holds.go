@@ -307,7 +307,7 @@ func (e *Engine) forgottenChange(now int64, l *table.Limit, r *gossip.Record) (w
 		return wall, false // later overrides have kept the definition
 	}
 	at, known := l.ChangedFor(r.Hash, now)
-	return wall, !known || e.table.Wall(at) < wall
+	return wall, !known || e.table.Wall(at) < wall-table.MinStep // nodes date it by their own clocks
 }
 
 func (e *Engine) usageAhead(h *holdState) int64 {

@@ -288,7 +288,7 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 		x.Corrected(o.Hash, res)
 	}
 	missedReset := x.basis.reset[id] && !l.WasReset(o.Hash)
-	if x.Lacking() && (missedReset || d.Lower && x.mayBeReset(l, o.Hash)) {
+	if x.Lacking() && (missedReset || d.Lower && d.Events >= 0.5 && x.mayBeReset(l, o.Hash)) {
 		l.NoteReset(o.Hash) // an open reservation's events may be gone
 	}
 }

@@ -177,7 +177,9 @@ local function lapse(alg, q, s)
   end
   table.sort(expired, function(a, b) return a.till < b.till end)
   for _, h in ipairs(expired) do
-    refund(alg, q, s, h, 0, 0, h.till)
+    if h.till >= s.due then -- otherwise its events were in a record that has expired
+      refund(alg, q, s, h, 0, 0, h.till)
+    end
     call('HSET', name, h.field, packHold(alg, q, h))
   end
   s.due, s.dirty = due, true

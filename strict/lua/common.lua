@@ -3,9 +3,9 @@ local algs = {}
 
 local TAKE, PEEK, RESERVE, HOLD, GIVE, SETTLE, BAN, EXPIRE = 0, 1, 2, 3, 4, 5, 6, 7
 local OWED, SEEN, FINE, MANY, SWAP, CALENDAR, RESET, PAST = 1, 2, 4, 8, 16, 32, 64, 128
-local WITH_NEXT = 128
+local WITH_NEXT, KEEP, REALIGN = 128, 64, 32
 local REFUSED, PASSED, MOVED, CHANGED, NOHOLD = 0, 1, 2, 3, 4
-local NEEDS_ASIDE, NEEDS_CONVERSION = 0, 1
+local NEEDS_ASIDE, NEEDS_CONVERSION, NEEDS_CHOICE = 0, 1, 2
 local SLACK = 1000         -- extra TTL in ms: Redis counts a TTL from slightly before now
 local GRACE = 1200000000   -- µs for which an expired hold can still be settled
 local MEMORY = 3600000000  -- minimum µs to keep an incarnation's last sequence number

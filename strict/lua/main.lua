@@ -34,6 +34,8 @@ for i = 1, #ARGV do
     ends, lasts = unpack('<dd', a, #a - 15)
     verb, a = verb - WITH_NEXT, a:sub(1, -17)
   end
+  local choice = verb - verb % REALIGN
+  verb = verb - choice
   if verb == EXPIRE then -- the only request of its call, which runs as of a past time
     now, a = unpack('<d', a, #a - 7), a:sub(1, -9)
   end
@@ -106,6 +108,14 @@ for i = 1, #ARGV do
   q.exists, q.known = raw, known
   local s, other = alg.open(q, known and raw, at)
   asks[i] = { alg, q, s, other, raw, kind }
+  -- The window has other bounds. The client decides whether a denial or peek may store that.
+  if s and s.dirty and verb <= HOLD and not converted and (kind == 2 or kind == 3) then
+    local age = now - written(kind, raw, at)
+    if choice == 0 and age >= 0 then
+      needs = needs .. pack('<ddd', i - 1, NEEDS_CHOICE, age)
+    end
+    s.dirty = choice ~= KEEP
+  end
   if s then
     s.ban, s.due, s.dirty, s.converted = ban, due, s.dirty or converted, converted
     s.foreign = verb == SETTLE and raw and not known -- the hold predates a change of algorithm

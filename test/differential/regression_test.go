@@ -96,6 +96,9 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 		},
 		stint.Owner: {
 			"a hold is reset during a partition of eleven minutes": 6201900,
+			"an override ends just before a comparison":            6210004,
+			"nodes date the block of a held key differently":       6210249,
+			"repair by a fraction of an event is no reset":         6212209,
 		},
 		stint.Strict: {
 			"a joining node settles a hold of an idle, blocked key":    6300007,
@@ -105,6 +108,11 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"a paused limit's key is reset after a forgotten override": 6301441,
 			"a hold outlives an override that ended during a pause":    6301593,
 			"a node learns of an override hours late":                  6301726,
+			"an isolated node peeks at a window with other bounds":     6303187,
+			"a node that lacks an override peeks at a window":          6303769,
+			"a node restored from an old file peeks at a bucket":       6304029,
+			"a node joins the side that lacks a removal":               6304806,
+			"a hold outlives its record":                               6303870,
 		},
 	})
 }
