@@ -93,6 +93,7 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"a hold outlives an override by days":              6103197,
 			"a block ends just after a change of the limit":    6103248,
 			"a node joins after a reset and then reserves":     6114918,
+			"a hold expires after an override and a restart":   6120865,
 		},
 		stint.Owner: {
 			"a hold is reset during a partition of eleven minutes": 6201900,

@@ -107,15 +107,18 @@ func (l *Limit) regained(from, to, ahead int64) (n int64) {
 // resumedAt returns the first time in [from, to] at which l was not paused, or to.
 func (l *Limit) resumedAt(from, to int64) int64 {
 	at := to
-	for _, v := range slices.Backward(*l.history.Load()) {
-		if !v.Kind.constant() {
-			at = min(max(v.since, from), to)
-		}
-		if v.since <= from {
-			break
+	for i, v := range slices.Backward(*l.history.Load()) {
+		active := i == 0 || v.since <= from // the first definition may be dated by this node's start
+		switch {
+		case active && v.Kind.constant():
+			return max(at, from)
+		case active:
+			return from
+		case !v.Kind.constant():
+			at = min(v.since, to)
 		}
 	}
-	return max(at, from)
+	return from
 }
 
 // detachedVersion returns a version of d that is neither a generation of l nor pooled.
