@@ -89,6 +89,9 @@ func (g *Ledger) planMerge(now int64, chunk int, theirs *history, whole bool) me
 	}
 	ours := g.coverage(now, chunk)
 	behind, _ := theirs.surplus(ours, g.cfg.MaxMemory)
+	if !behind && g.cutOff(theirs.coverage, ours) {
+		return mergeSkip
+	}
 	if g.join.wasReady { // so it need not wait for what origins can replay
 		behind = g.irreplaceable(theirs.coverage, ours)
 	}
@@ -101,6 +104,17 @@ func (g *Ledger) planMerge(now int64, chunk int, theirs *history, whole bool) me
 		return mergeSkip
 	}
 	return mergeMax
+}
+
+// cutOff reports whether donor lacks usage in ours from an origin that does not reach it. The origin
+// may have coalesced its log across the donor's number, and could then not replay it from there.
+func (g *Ledger) cutOff(donor, ours coverage) bool {
+	for origin, k := range ours.claims {
+		if o := donor.claims[origin]; origin != g.cfg.Incarnation && !o.live && k.silent <= g.cfg.MaxMemory && k.exceeds(o) {
+			return true
+		}
+	}
+	return false
 }
 
 // irreplaceable reports whether c includes usage that other lacks and that no origin can replay.

@@ -185,7 +185,7 @@ func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []bod
 	if late || now-g.out.Logged > lateAfter/10 {
 		for i := range bodies {
 			for _, o := range g.unpackOverrides(bodies[i].overrides) { // the conversion of a superseded one was skipped
-				if o.Writer == origin && g.overrides.supersedes(o) {
+				if o.Writer != origin || g.overrides.supersedes(o) {
 					chunks |= g.repair.markLate(o.Hash)
 				}
 			}

@@ -24,7 +24,7 @@ type record struct {
 	cur, prev int64
 
 	events []window.Event // of a log
-	per    int64          // of a log; 0 unless the key has a hold or ban
+	per    int64          // of a log; 0 unless the record may outlive it
 }
 
 // decodeRecord parses the result of an algorithm's pack function.

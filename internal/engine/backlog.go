@@ -50,6 +50,8 @@ func (e *Engine) separate(a, b gossip.Entry, coarseness int) bool {
 		return true
 	case def.Kind == table.Log && a.N > 0 && b.N < 0 && b.Start < a.Start-e.cfg.Sync && coarseness == 0: // likewise
 		return true
+	case def.Kind == table.Log && a.N < 0 && b.N < 0 && coarseness == 0: // each removes the events of its time
+		return max(a.Start, b.Start)-min(a.Start, b.Start) > e.cfg.Sync
 	case def.Kind != table.Bucket && def.Kind != table.Log, b.Start <= max(a.Start, horizon):
 		return false
 	case b.N < 0: // cancels the takes before it, unless they had expired

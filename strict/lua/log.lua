@@ -195,11 +195,12 @@ local function wait(q, s)
 end
 
 -- A log is dated by its newest event. If that precedes the limit's last change, pack prepends
--- an empty event at -now, which every version of open drops as expired. A hold or ban keeps
--- the record beyond its period, and nodes may forget that period, so it follows in the same form.
+-- an empty event at -now, which every version of open drops as expired. A hold, a ban or an
+-- override that ends keeps the record beyond its period. Nodes may forget that period, so it
+-- follows in the same form.
 function log.pack(q, s)
   local head = pack('<I4d', s.cy, s.cx)
-  if s.due > 0 or s.ban > now then
+  if s.due > 0 or s.ban > now or q.ends then
     head = head .. pack('<dI4I4dI4I4', -now, 0, 0, -q.per, 0, 0)
   elseif q.changed and (#s.text == 0 or record(s.text, #s.text - 15) <= q.changed) then
     head = head .. pack('<dI4I4', -now, 0, 0)

@@ -52,10 +52,11 @@ func (r *run) awaitSessions(group []*node) {
 func (r *run) admit(n *node) {
 	group := r.group(n)
 	r.deliver(group...)
+	conflict := r.noteConflicts(group) // before they have met, nobody kept a log for n
 	for _, m := range group {
 		n.met[m], m.met[n] = true, true
 	}
-	if donors := group[1:]; len(donors) > 0 && !r.noteConflicts(group) {
+	if donors := group[1:]; len(donors) > 0 && !conflict {
 		for u := range donors[0].knows {
 			if allExpect(donors, []*update{u}) {
 				n.knows.add(u)

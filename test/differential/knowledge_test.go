@@ -159,7 +159,7 @@ func (r *run) noteConflicts(group []*node) (found bool) {
 		return a.unsure || slices.ContainsFunc(a.knows.without(b.knows), func(u *update) bool {
 			departed := slices.ContainsFunc(u.origins, func(n *node) bool { return !slices.Contains(group, n) })
 			unmet := slices.ContainsFunc(u.origins, func(n *node) bool { return n != b && !n.met[b] }) // it kept no log for b
-			return departed || r.bothSides && (unmet || !r.linkedToAll(b, u.origins))
+			return departed || r.bothActed && (unmet || !r.linkedToAll(b, u.origins))
 		})
 	}
 	for _, a := range group {

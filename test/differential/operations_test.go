@@ -231,7 +231,9 @@ func (r *run) operate(s step) {
 		}
 		c.delay = max(c.delay, took)
 	}
-	r.diverged = r.diverged || changed && (!informed || !allExpect(deciders, r.updates))
+	if changed && (!informed || !allExpect(deciders, r.updates)) {
+		r.diverged, r.bothActed = true, true
+	}
 	for i, c := range counters {
 		r.checks++
 		if doubt == "" && c.exempt == "" {

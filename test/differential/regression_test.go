@@ -94,12 +94,16 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"a block ends just after a change of the limit":    6103248,
 			"a node joins after a reset and then reserves":     6114918,
 			"a hold expires after an override and a restart":   6120865,
+			"two refunds of a log share a batch":               6124794,
+			"both overrides of a key change in one batch":      6130061,
+			"a late batch refers to a replaced override":       6132032,
 		},
 		stint.Owner: {
-			"a hold is reset during a partition of eleven minutes": 6201900,
-			"an override ends just before a comparison":            6210004,
-			"nodes date the block of a held key differently":       6210249,
-			"repair by a fraction of an event is no reset":         6212209,
+			"a hold is reset during a partition of eleven minutes":    6201900,
+			"an override ends just before a comparison":               6210004,
+			"nodes date the block of a held key differently":          6210249,
+			"repair by a fraction of an event is no reset":            6212209,
+			"a state file has more than a donor behind a broken link": 6220279,
 		},
 		stint.Strict: {
 			"a joining node settles a hold of an idle, blocked key":    6300007,
@@ -114,6 +118,9 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"a node restored from an old file peeks at a bucket":       6304029,
 			"a node joins the side that lacks a removal":               6304806,
 			"a hold outlives its record":                               6303870,
+			"a banned key is charged":                                  6310610,
+			"an outdated node peeks after the record has expired":      6310980,
+			"a log's override ends during a pause and a shutdown":      6311570,
 		},
 	})
 }

@@ -45,8 +45,9 @@ type run struct {
 	counters  []*counter
 	updates   []*update // of operations, except those that were lost
 
-	faulty   bool // a fault has been injected
-	diverged bool // more than one side has acted
+	faulty    bool // a fault has been injected
+	diverged  bool // more than one side has acted
+	bothActed bool // with bothSides, or as owners on both ends of a broken link
 
 	drift time.Duration // that nodes allow for after a silence, at 244 ppm
 
@@ -135,7 +136,7 @@ func (r *run) history(c *counter) string {
 }
 
 func (e environment) execute(t *testing.T, s script) *run {
-	r := &run{environment: e, script: s}
+	r := &run{environment: e, script: s, bothActed: s.bothSides}
 	testkit.Bubble(t, func(t *testing.T) {
 		cryptotest.SetGlobalRandom(t, uint64(s.seed))
 		defer func() {

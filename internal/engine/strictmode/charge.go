@@ -32,6 +32,9 @@ func (l *Limit) charge(ctx context.Context, req *op.Request, res *op.Result) err
 		if asFailure(err) != nil {
 			return l.fallback.Decide(c.retryAfter(), req, res)
 		}
+		if err == nil && res.Banned && res.Source != op.SourceStrict && c.available() { // nor does a banned key's
+			l.flushKey(ctx, req.Hash)
+		}
 		if err != nil || res.Source != op.SourceStrict {
 			return err
 		}

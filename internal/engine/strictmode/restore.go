@@ -57,13 +57,17 @@ func (l *Limit) usageToRestore(p *Policy, hash uint64, used, now int64) int64 {
 	return min(used, p.Burst)
 }
 
-// changedAt returns when a key's definition last changed. The engine remembers the end of an
+// changedAt returns when a key's definition last changed, unless the change was a new override: its
+// writer has converted the record, and another node may have missed what followed. The engine remembers the end of an
 // override for longer than the table does.
 func (l *Limit) changedAt(hash uint64, now int64) (at int64, ok bool) {
 	at, ok = l.handle.ChangedFor(hash, now)
 	o, resumed := l.c.x.Engine.OverrideAt(now, l.handle, hash)
-	if o == nil || o.Rate != nil && !resumed {
+	if o == nil {
 		return at, ok
+	}
+	if o.Rate != nil && !resumed {
+		return at, ok && o.Until <= l.c.x.Table.Wall(now)
 	}
 	wall := o.Until
 	if resumed {
