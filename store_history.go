@@ -144,7 +144,7 @@ func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Cha
 				last.Def = definition(regular.under(&Limit{Mode: Strict}))
 			}
 		}
-	} else if o != nil && n.overrideChangedAt(o, now) < last.At-table.MinStep { // this node learned of it late
+	} else if o != nil && (rate == nil || rate.Events > 0) && n.overrideChangedAt(o, now) < last.At-table.MinStep { // this node learned of it late
 		last.At = n.overrideChangedAt(o, now)
 	}
 	if rate == nil {

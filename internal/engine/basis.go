@@ -15,7 +15,7 @@ type Basis struct {
 	limits map[uint64][]table.Change
 	keys   map[keyID]keyBasis
 	holds  map[holdID]holdPosition
-	reset  map[keyID]bool // keys that may have been reset, which ends their reservations
+	reset  map[keyID]int64 // see table.Limit.LastReset; a reset ends the key's reservations
 }
 
 type keyBasis struct {
@@ -31,7 +31,7 @@ type holdPosition struct {
 }
 
 func newBasis(now int64) *Basis {
-	return &Basis{now, make(map[uint64][]table.Change), make(map[keyID]keyBasis), make(map[holdID]holdPosition), make(map[keyID]bool)}
+	return &Basis{now, make(map[uint64][]table.Change), make(map[keyID]keyBasis), make(map[holdID]holdPosition), make(map[keyID]int64)}
 }
 
 func (b *Basis) addLimit(l *table.Limit) {
@@ -43,8 +43,8 @@ func (b *Basis) addLimit(l *table.Limit) {
 // addKey adds a key of a snapshot. It reports whether the key also has a row, and leaves that in s.
 func (b *Basis) addKey(l *table.Limit, s *table.Saved) bool {
 	b.addLimit(l)
-	if l.WasReset(s.Hash) {
-		b.reset[keyID{l.ID(), s.Hash}] = true
+	if at := l.LastReset(s.Hash); at != 0 {
+		b.reset[keyID{l.ID(), s.Hash}] = at
 	}
 	if s.Paused {
 		usage := *s
@@ -73,7 +73,7 @@ func (e *Engine) addPausedLimits(b *Basis) {
 // addResets adds the resets of idle keys too. A node that learned of one later would take it for new,
 // and end the key's reservations.
 func (e *Engine) addResets(b *Basis, first, last uint64) {
-	e.table.EachReset(first, last, func(limit, hash uint64) { b.reset[keyID{limit, hash}] = true })
+	e.table.EachReset(first, last, func(limit, hash uint64, at int64) { b.reset[keyID{limit, hash}] = at })
 }
 
 // addPositions adds the holds of a snapshot.
@@ -135,9 +135,9 @@ func (e *Engine) inheritLimits(b *Basis, force bool) {
 
 // inheritResets notes the resets in b, so that this node's snapshots report them too.
 func (e *Engine) inheritResets(b *Basis) {
-	for id := range b.reset {
-		if l := e.table.Lookup(id.limit); l != nil {
-			l.NoteReset(id.hash)
+	for id, at := range b.reset {
+		if l := e.table.Lookup(id.limit); l != nil && at > l.LastReset(id.hash) {
+			l.NoteReset(id.hash, at)
 		}
 	}
 }

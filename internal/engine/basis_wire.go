@@ -44,7 +44,7 @@ func (b *Basis) Encode(wall int64) []byte {
 	}
 	w.ints(int64(len(b.reset)))
 	for _, id := range slices.SortedFunc(maps.Keys(b.reset), keyID.compare) {
-		w.ints(int64(id.limit), int64(id.hash))
+		w.ints(int64(id.limit), int64(id.hash), b.reset[id])
 	}
 	return w.data
 }
@@ -71,7 +71,8 @@ func (e *Engine) decodeBasis(now int64, data []byte, wall int64) (*Basis, error)
 		b.holds[name] = holdPosition{ahead: max(r.int(), 0), wallStep: r.int(), expired: r.bool(), seen: r.optionalTime(), repaidAt: r.optionalTime()}
 	}
 	for n := r.int(); n > 0 && !r.bad; n-- {
-		b.reset[keyID{uint64(r.int()), uint64(r.int())}] = true
+		id := keyID{uint64(r.int()), uint64(r.int())}
+		b.reset[id] = r.int()
 	}
 	if r.bad {
 		return newBasis(now), errMalformedBasis

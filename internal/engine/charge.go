@@ -32,6 +32,15 @@ func (e *Engine) ChargeDebt(now int64, l *table.Limit, hash uint64, n int64) {
 	e.processOutput(now)
 }
 
+// CountAsPeers raises a bucket's usage towards want, as far as peers will for a hold that was allowed
+// beyond the budget. [table.Table.Spend] allows less debt than they do.
+func (e *Engine) CountAsPeers(now int64, l *table.Limit, hash uint64, want int64) {
+	def := l.UsageDef(hash, now)
+	if missing := want - e.bucketUsage(now, l, hash); missing > 0 && def.Kind == table.Bucket && e.nodes > 1 && !l.Exempt(hash, now) {
+		e.table.Charge(l, hash, now, table.Row{N: missing, Start: now}, e.keyDebt(now, def, keyID{l.ID(), hash}, now, 0))
+	}
+}
+
 // holdDebt is like keyDebt for a change of n events in a hold. No limit was checked for a charge or
 // a settled cost, so it can be far above what a peer could have allowed. holdDebt notes such debt.
 func (e *Engine) holdDebt(now int64, def *table.Def, r *gossip.Record, n int64) int64 {

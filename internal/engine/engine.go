@@ -55,7 +55,7 @@ type Table interface {
 	Keys(first, last uint64, emit func(l *table.Limit, hash uint64))
 	Measure(now int64, first, last uint64, tol table.Tolerance, emit func(l *table.Limit, d *table.Def, hash uint64, value uint32))
 	Compare(l *table.Limit, now int64, o table.Other, tol table.Tolerance) table.Difference
-	EachReset(first, last uint64, emit func(limit, hash uint64))
+	EachReset(first, last uint64, emit func(limit, hash uint64, at int64))
 	Stats() table.Stats
 }
 

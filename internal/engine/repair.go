@@ -287,15 +287,11 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	if wins && !x.roundedApart(l, o.Hash, d) {
 		x.Corrected(o.Hash, res)
 	}
-	missedReset := x.basis.reset[id] && !l.WasReset(o.Hash)
-	if x.Lacking() && (missedReset || d.Lower && d.Events >= 0.5 && x.mayBeReset(l, o.Hash)) {
-		l.NoteReset(o.Hash) // an open reservation's events may be gone
+	// A donor reports no reset for a key without usage.
+	emptied := d.Lower && d.Events >= 0.5 && x.table.KeptUsage(l, o.Hash, x.now) == 0
+	if at := x.basis.reset[id]; x.Lacking() && (at > l.LastReset(o.Hash) || emptied) {
+		l.NoteReset(o.Hash, at) // an open reservation's events may be gone
 	}
-}
-
-// mayBeReset reports whether the donor's state of a key, which has replaced ours, may follow a reset.
-func (x *reconciliation) mayBeReset(l *table.Limit, hash uint64) bool {
-	return x.table.KeptUsage(l, hash, x.now) == 0 || x.basis.reset[keyID{l.ID(), hash}]
 }
 
 // roundedApart reports whether rounding explains a difference. Each node converts usage to a new

@@ -89,7 +89,7 @@ func (e *Engine) dropDuplicateRefunds(now int64, resets []*gossip.Reset, deltas 
 	duplicates := make(map[resetKey]int64)
 	for _, r := range resets {
 		if l := e.table.Lookup(r.Limit); l != nil && l.Def().Shared {
-			l.NoteReset(r.Hash)
+			l.NoteReset(r.Hash, r.At)
 		}
 		if n := e.resets.add(r, e.nodes); n != 0 {
 			duplicates[keyOfReset(r)] = saturate.Add(duplicates[keyOfReset(r)], n)

@@ -104,6 +104,7 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"nodes date the block of a held key differently":          6210249,
 			"repair by a fraction of an event is no reset":            6212209,
 			"a state file has more than a donor behind a broken link": 6220279,
+			"repair lowers a key that was reset earlier":              6231658,
 		},
 		stint.Strict: {
 			"a joining node settles a hold of an idle, blocked key":    6300007,
@@ -121,6 +122,10 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"a banned key is charged":                                  6310610,
 			"an outdated node peeks after the record has expired":      6310980,
 			"a log's override ends during a pause and a shutdown":      6311570,
+			"a blocked key with a negative count is settled":           6320039,
+			"an idle, blocked key's hold is settled":                   6321963,
+			"Redis allows a take while the replicas are in debt":       6320059,
+			"Redis allows a hold while the replicas are in debt":       6321066,
 		},
 	})
 }

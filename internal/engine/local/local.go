@@ -12,6 +12,7 @@ import (
 	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/saturate"
 )
 
 // A Host is the node that an [Executor] belongs to.
@@ -204,9 +205,13 @@ func (x *Executor) Grant(now int64, req *op.Request, res *op.Result) (r table.Re
 		err = x.recordHold(now, req, true, res)
 		r = x.Engine.PeekSlots(now, l, req.Hash, 0)
 	case req.Kind == op.Hold:
+		used := x.Table.KeptUsage(l, req.Hash, now)
 		r = x.Table.Spend(l, req.Hash, now, req.N, false)
+		if used > 0 { // so the key has an entry of its own
+			x.Engine.CountAsPeers(now, l, req.Hash, saturate.Add(used, req.N))
+		}
 		err = x.recordHold(now, req, false, res)
-	case req.Kind == op.Reserve && x.exceedsDeltaDebt(now, req):
+	case (req.Kind == op.Reserve || res.Source == op.SourceStrict) && x.exceedsDeltaDebt(now, req):
 		x.Record(req)
 		r = x.Table.Peek(l, req.Hash, now, 0)
 	default:

@@ -64,7 +64,7 @@ func (l *Limit) Do(ctx context.Context, req *op.Request, res *op.Result) error {
 	batch := [1]call{l.newCall(opcodes[req.Kind], req)}
 	switch req.Kind {
 	case op.Reset:
-		l.handle.ExpectReset(req.Hash) // the owner's update may arrive after a Cancel
+		l.handle.NoteReset(req.Hash, 0) // the owner's update may arrive after a Cancel
 	case op.Undo:
 		if !req.Receipt.Confirmed { // the owner may not have received the take yet
 			return l.fallBack(req, res, errUnavailable)

@@ -199,12 +199,12 @@ func (t *Table) restartBlockedLocked(s *shard, l *Limit, hash uint64, now int64)
 		return
 	}
 	switch o, i := s.override(l, hash), s.find(hash, l.index); {
-	case o.prev == nil || o.prev.Def == base.Def:
+	case o.prev != nil && o.prev.Def == base.Def:
 	case i < 0:
-		o.prev = nil
-	case t.idleAt(s, &s.entries[i], now):
+		o.prev, o.since = nil, now
+	case o.prev != nil && o.prev.Kind.stateful() && t.usedLocked(s, &s.entries[i], o.prev, now) <= 0:
 		t.switchLocked(s, l, hash, base, now)
-		s.entries[i].gen, o.prev = overrideGen, base
+		s.entries[i].gen, o.prev, o.since = overrideGen, base, now
 	}
 }
 

@@ -87,7 +87,12 @@ func exactTotals(t *testing.T, d Def) {
 			tab.Charge(k, j*0x9e3779b97f4a7c15, 0, Row{-1, 0, hour}, 0)
 		}
 	})
-	background(func() { tab.Sweep(2*grace, 3, nil); tab.Stats(); l.Counts(); tab.EachLimit(func(*Limit, int64, int64) {}) })
+	background(func() {
+		tab.Sweep(2*grace, 3, nil)
+		tab.Stats()
+		l.Counts()
+		tab.EachLimit(func(*Limit, int64, int64) {})
+	})
 	background(func() {
 		tab.Ban(other, other.Hash("banned"), 0, int64(len(hashes)))
 		tab.SetWall(0)

@@ -45,7 +45,7 @@ func (t *Table) expiredAtChange(v, next *version, at, changed int64) bool {
 // Reset refunds all of a key's usage known to this node, and returns the number of events.
 // Remote usage that has not arrived yet is not refunded on any node.
 func (t *Table) Reset(l *Limit, hash uint64, now int64) int64 {
-	l.NoteReset(hash)
+	l.NoteReset(hash, t.Wall(now))
 	return t.refundWith(l, hash, now, Row{N: bucket.Never, Start: now}, (*Table).resetLocked)
 }
 

@@ -17,11 +17,11 @@ type Cleared struct {
 
 // Clear is [Table.Reset] with a detailed result.
 func (t *Table) Clear(l *Limit, hash uint64, now int64) Cleared {
-	l.ExpectReset(hash)
+	l.NoteReset(hash, 0)
 	c := Cleared{Expires: bucket.Never}
 	c.Used = t.refundWith(l, hash, now, Row{N: bucket.Never, Start: now}, c.resetLocked)
 	if len(c.Rows) > 0 {
-		l.NoteReset(hash)
+		l.NoteReset(hash, t.Wall(now))
 	}
 	return c
 }
@@ -69,17 +69,13 @@ type recentResets struct {
 }
 
 type keyResets struct {
-	latest   uint64
-	refunded bool // one of them had something to refund, so peers should know of it
+	latest uint64
+	at     int64 // see Limit.LastReset
 }
 
 // NoteReset records a reset of a key for [Limit.ResetSince]. The table notes its own resets.
-func (l *Limit) NoteReset(hash uint64) { l.noteReset(hash, true) }
-
-// ExpectReset is [Limit.NoteReset] for a reset that may find nothing to refund.
-func (l *Limit) ExpectReset(hash uint64) { l.noteReset(hash, false) }
-
-func (l *Limit) noteReset(hash uint64, refunded bool) {
+// at is its cluster time at its origin, or 0 if that is unknown or it may find nothing to refund.
+func (l *Limit) NoteReset(hash uint64, at int64) {
 	r := &l.table.resets
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -88,7 +84,7 @@ func (l *Limit) noteReset(hash uint64, refunded bool) {
 		r.rotated, r.forgotten = r.count.Load(), r.rotated
 	}
 	key := [2]uint64{l.id, hash}
-	r.newer[key] = keyResets{r.count.Add(1), refunded || r.newer[key].refunded || r.older[key].refunded}
+	r.newer[key] = keyResets{r.count.Add(1), max(at, r.newer[key].at, r.older[key].at)}
 }
 
 // Resets returns the number of resets noted in the whole table.
@@ -106,27 +102,28 @@ func (l *Limit) ResetSince(hash, count uint64) bool {
 	return max(r.newer[key].latest, r.older[key].latest, r.forgotten) > count
 }
 
-// WasReset reports whether a reset that refunded some of the key's usage is remembered.
-func (l *Limit) WasReset(hash uint64) bool {
+// LastReset returns the cluster time of the latest remembered reset that refunded some of the key's
+// usage, or 0. It is the same on all nodes that have the reset.
+func (l *Limit) LastReset(hash uint64) int64 {
 	if l.Resets() == 0 {
-		return false
+		return 0
 	}
 	r, key := &l.table.resets, [2]uint64{l.id, hash}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.newer[key].refunded || r.older[key].refunded
+	return max(r.newer[key].at, r.older[key].at)
 }
 
-// EachReset calls emit for the keys in [first, last] of which [Limit.WasReset] is true, possibly
-// twice. emit must not use the table.
-func (t *Table) EachReset(first, last uint64, emit func(limit, hash uint64)) {
+// EachReset calls emit for the keys in [first, last] that have a [Limit.LastReset]. If it repeats a
+// key, the last call is the valid one. emit must not use the table.
+func (t *Table) EachReset(first, last uint64, emit func(limit, hash uint64, at int64)) {
 	r := &t.resets
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, generation := range [...]map[[2]uint64]keyResets{r.newer, r.older} {
+	for _, generation := range [...]map[[2]uint64]keyResets{r.older, r.newer} {
 		for key, resets := range generation {
-			if resets.refunded && first <= key[1] && key[1] <= last {
-				emit(key[0], key[1])
+			if resets.at != 0 && first <= key[1] && key[1] <= last {
+				emit(key[0], key[1], resets.at)
 			}
 		}
 	}

@@ -4,12 +4,12 @@ import "testing"
 
 func TestResetSince(t *testing.T) {
 	l := &Limit{table: New(Config{})}
-	l.NoteReset(1)
+	l.NoteReset(1, 0)
 	if !l.ResetSince(1, 0) || l.ResetSince(1, 1) || l.ResetSince(2, 0) {
 		t.Error("a reset must affect exactly the earlier takes of its key")
 	}
 	for i := range uint64(3 * resetsPerGeneration) {
-		l.NoteReset(10 + i)
+		l.NoteReset(10+i, 0)
 	}
 	if !l.ResetSince(1, 0) || l.ResetSince(1, l.Resets()-resetsPerGeneration) {
 		t.Error("a forgotten reset must affect old takes and no recent ones")
