@@ -12,11 +12,12 @@ import (
 type doubtLevel uint8
 
 const (
-	doubtNone     doubtLevel = iota
-	doubtCrossed             // a prompt update may have crossed a change of the key's definition
-	doubtRestored            // read from a state file, so changes during the downtime applied late
-	doubtDelayed             // an update whose order matters was held up
-	doubtLate                // an update was over lateAfter old, or overtook one that it depends on
+	doubtNone            doubtLevel = iota
+	doubtCrossed                    // a prompt update may have crossed a change of the key's definition
+	doubtRestored                   // read from a state file, so changes during the downtime applied late
+	doubtRestoredCrossed            // both of the above
+	doubtDelayed                    // an update whose order matters was held up
+	doubtLate                       // an update was over lateAfter old, or overtook one that it depends on
 )
 
 const (
@@ -52,7 +53,7 @@ func (d *doubt) of(hash uint64) doubtLevel { return max(d.level, d.late[hash]) }
 func (d *doubt) add(hash uint64, level doubtLevel) {
 	d.comparisons, d.slight = 0, false
 	if d.level == doubtRestored {
-		level = max(level, doubtDelayed) // or it would not differ from the other keys
+		level = max(level, doubtRestoredCrossed) // or it would not differ from the other keys
 	}
 	switch {
 	case d.level == doubtLate:

@@ -78,6 +78,9 @@ func (s *Store) encode(g *group) {
 			a.window = s.current(a)
 		}
 		s.dateChange(a)
+		if s.peeksAfterStart(a) {
+			a.choice = verbKeep
+		}
 		g.text = a.encode(g.text[:0])
 		g.keys, g.args = append(g.keys, a.key), append(g.args, string(g.text))
 	}
@@ -152,6 +155,15 @@ func (s *Store) mayBeOutdated(a *ask, age int64) bool {
 	}
 	h := s.history(a.plan)
 	return h != nil && age < min(s.now().Sub(h.active().since), time.Minute).Microseconds()
+}
+
+// peeksAfterStart reports whether a only reads a changed key, in the first minute of a node. Its state
+// file may be older than those of its peers, so it leaves the record as it is.
+func (s *Store) peeksAfterStart(a *ask) bool {
+	if a.verb != verbPeek || a.n == 0 || a.owed != nil || !a.known.ByOverride {
+		return false
+	}
+	return time.Since(s.opened) < time.Minute
 }
 
 // learn records the offset of Redis's clock from the local clock.

@@ -42,6 +42,7 @@ type Store struct {
 	timeout time.Duration
 	scripts *scripts
 	now     func() time.Time
+	opened  time.Time
 
 	offset  atomic.Int64 // estimate of Redis's clock minus the local clock, in µs
 	plans   sync.Map     // stint.Limit → *plan
@@ -111,7 +112,7 @@ const (
 )
 
 func newStore(opts *Options) (*Store, error) {
-	s := &Store{prefix: defaultPrefix, timeout: defaultTimeout, scripts: production, now: time.Now}
+	s := &Store{prefix: defaultPrefix, timeout: defaultTimeout, scripts: production, now: time.Now, opened: time.Now()}
 	if opts == nil {
 		return s, nil
 	}

@@ -116,7 +116,7 @@ func (e *Engine) checkLayers(now int64, out *gossip.Output, delay int64) {
 		if i == 0 || out.Overrides[i-1].Hash != o.Hash {
 			continue
 		}
-		if l, _ := e.layerOf(o); l != nil && e.table.KeptUsage(l, o.Hash, now) > 0 {
+		if l, _ := e.layerOf(o); l != nil && (e.hasHolds(l.ID(), o.Hash) || e.table.KeptUsage(l, o.Hash, now) > 0) {
 			e.doubt(now, out.Origin, o.Hash, delay)
 		}
 	}

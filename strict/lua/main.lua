@@ -114,8 +114,9 @@ for i = 1, #ARGV do
     if choice == 0 and age >= 0 then
       needs = needs .. pack('<ddd', i - 1, NEEDS_CHOICE, age)
     end
-    s.dirty = choice ~= KEEP
+    s.dirty, q.realigned = choice ~= KEEP, true
   end
+  q.readOnly = choice == KEEP and verb == PEEK
   if s then
     s.ban, s.due, s.dirty, s.converted = ban, due, s.dirty or converted, converted
     s.foreign = verb == SETTLE and raw and not known -- the hold predates a change of algorithm
@@ -142,7 +143,8 @@ end
 
 for _, w in ipairs(asks) do
   local alg, q, s = w[1], w[2], w[3]
-  if s.due > 0 and s.due <= now and not s.foreign then
+  local foreign = s.foreign or q.readOnly and (q.realigned or q.swap)
+  if s.due > 0 and s.due <= now and not foreign then
     lapse(alg, q, s)
   end
   if s.converted and s.due > 0 and q.past then
@@ -150,7 +152,7 @@ for _, w in ipairs(asks) do
   end
   if q.seenx and not q.known then
     alg.charge(q, s, q.seenx, q.seeny, now - q.seenage, q.cap)
-    s.dirty = true
+    s.dirty = s.dirty or not q.readOnly
   end
   if q.owed then
     owe(alg, q, s, q.known or not q.seenx)

@@ -87,16 +87,18 @@ func TestRareScripts(t *testing.T) {
 func TestRareScriptsWithManyKeys(t *testing.T) {
 	runPinned(t, 12, map[stint.Mode]map[string]int{
 		stint.Shared: {
-			"a refund takes the events of a hold in its batch": 6100246,
-			"a refund precedes a bucket's hold in its batch":   6104908,
-			"a log's backlog keeps the times of its events":    6101076,
-			"a hold outlives an override by days":              6103197,
-			"a block ends just after a change of the limit":    6103248,
-			"a node joins after a reset and then reserves":     6114918,
-			"a hold expires after an override and a restart":   6120865,
-			"two refunds of a log share a batch":               6124794,
-			"both overrides of a key change in one batch":      6130061,
-			"a late batch refers to a replaced override":       6132032,
+			"a refund takes the events of a hold in its batch":        6100246,
+			"a refund precedes a bucket's hold in its batch":          6104908,
+			"a log's backlog keeps the times of its events":           6101076,
+			"a hold outlives an override by days":                     6103197,
+			"a block ends just after a change of the limit":           6103248,
+			"a node joins after a reset and then reserves":            6114918,
+			"a hold expires after an override and a restart":          6120865,
+			"two refunds of a log share a batch":                      6124794,
+			"both overrides of a key change in one batch":             6130061,
+			"a late batch refers to a replaced override":              6132032,
+			"both overrides of an idle, held key change in one batch": 6144407,
+			"a restored node's prompt copy beats a delayed one":       6144446,
 		},
 		stint.Owner: {
 			"a hold is reset during a partition of eleven minutes":    6201900,
@@ -126,6 +128,8 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"an idle, blocked key's hold is settled":                   6321963,
 			"Redis allows a take while the replicas are in debt":       6320059,
 			"Redis allows a hold while the replicas are in debt":       6321066,
+			"a node with an old state file peeks at a lost record":     6330585,
+			"a node with an old state file peeks at an expired hold":   6330659,
 		},
 	})
 }
