@@ -131,7 +131,9 @@ func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Cha
 	paused := func(c table.Change) bool { return c.Def.Kind >= table.Unlimited }
 	base, last, rate := l.History(), l.LastChange(hash, now), n.activeRate(o)
 	usage := *l.UsageDef(hash, now)
-	forgotten := last.Def.Kind == table.Unknown // the table forgets a change together with the key's usage
+	// The table forgets a change together with the key's usage, and misses an override that arrives expired.
+	missed := o != nil && (rate == nil || resumed && rate.Events > 0) && n.overrideChangedAt(o, now) > last.At+table.MinStep
+	forgotten := last.Def.Kind == table.Unknown || missed
 	if forgotten && (o == nil || rate != nil && rate.Events == 0) {
 		return slices.DeleteFunc(base, paused), false
 	}

@@ -44,7 +44,8 @@ func (e *Engine) beforeSettle(now int64, l *table.Limit, hash uint64, n int64) (
 	used, _ := e.table.Used(l, hash, now)
 	_, unsent := l.Entry(hash)
 	ordered = used-max(unsent, 0) < n
-	if ordered && unsent != 0 {
+	isLog := l.UsageDef(hash, now).Kind == table.Log // the refund may remove a slightly later take
+	if (ordered || isLog) && unsent != 0 {
 		e.flushNow(now)
 	}
 	return ordered
