@@ -10,21 +10,23 @@ import (
 // applyUpdates applies the deltas and records of one batch. Buckets and logs discard a refund above
 // their usage, so holds add their events before any of them refunds.
 func (e *Engine) applyUpdates(now int64, out *gossip.Output) {
+	overdrawn := e.overdrawnKeys(now, out)
+	var later, refunds []*gossip.Record
 	for i := range out.Records {
-		if r := &out.Records[i].New; e.precedesRefunds(r) {
+		r := &out.Records[i].New
+		if e.precedesRefunds(r) || overdrawn[keyID{r.Limit, r.Hash}] && !e.settlesWithRefund(r) {
 			e.applyRecord(now, *r)
+		} else {
+			later = append(later, r)
 		}
 	}
 	out.Charges = e.dropDuplicateRefunds(now, out.Resets, out.Charges)
 	e.applied += int64(len(out.Charges))
 	e.applyDeltas(now, out.Charges...)
-	var refunds []*gossip.Record
-	for i := range out.Records {
-		switch r := &out.Records[i].New; {
-		case e.precedesRefunds(r):
-		case e.settlesWithRefund(r):
+	for _, r := range later {
+		if e.settlesWithRefund(r) {
 			refunds = append(refunds, r)
-		default:
+		} else {
 			e.applyRecord(now, *r)
 		}
 	}
@@ -37,6 +39,27 @@ func (e *Engine) applyUpdates(now int64, out *gossip.Output) {
 	for i := range out.Records {
 		e.placeAfterRefunds(now, &out.Records[i].New)
 	}
+}
+
+// overdrawnKeys returns the keys for which a batch with records refunds more than their usage. Their
+// records must have come first at the origin.
+func (e *Engine) overdrawnKeys(now int64, out *gossip.Output) (keys map[keyID]bool) {
+	if len(out.Records) == 0 {
+		return nil
+	}
+	for i := range out.Charges {
+		c := &out.Charges[i]
+		if c.N >= 0 {
+			continue
+		}
+		if l := e.table.Lookup(c.Limit); l != nil && e.table.KeptUsage(l, c.Hash, now) < -c.N {
+			if keys == nil {
+				keys = make(map[keyID]bool)
+			}
+			keys[keyID{c.Limit, c.Hash}] = true
+		}
+	}
+	return keys
 }
 
 // applyDeltas applies remote deltas to the table. They arrive grouped by origin and limit.

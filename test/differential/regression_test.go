@@ -130,7 +130,7 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"Redis allows a hold while the replicas are in debt":       6321066,
 			"a node with an old state file peeks at a lost record":     6330585,
 			"a node with an old state file peeks at an expired hold":   6330659,
-			"a log's take and a release share an interval":             6340048,
+			"a settled cost and a reset share a batch":                 6350303,
 			"a temporary override arrives after its end":               6340066,
 		},
 	})
