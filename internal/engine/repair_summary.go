@@ -221,7 +221,7 @@ func (r *replica) sample(now int64, c *gossip.Chunk, s *summary) (cells []uint32
 		sizes[s.cell(c.From, c.Rows[i].Hash)] += 20 + 8*len(c.Rows[i].Moments)
 	}
 	for i := range c.Holds {
-		sizes[s.cell(c.From, c.Holds[i].Record.Hash)] += 100
+		sizes[s.cell(c.From, c.Holds[i].Record.Hash)] += 130
 	}
 	for _, o := range c.Overrides {
 		sizes[s.cell(c.From, o.Hash)] += 43 + len(o.Key) + len(o.Text())
@@ -241,6 +241,7 @@ func (r *replica) sample(now int64, c *gossip.Chunk, s *summary) (cells []uint32
 		}
 	}
 	keepOnly(c, selected)
+	r.addPositions(b, c.Holds) // they show which holds have expired
 	maps.DeleteFunc(b.keys, func(id keyID, k keyBasis) bool { return k.usage == nil || !selected(id.hash) })
 	clear(b.limits) // a sample is only compared
 	clear(b.reset)

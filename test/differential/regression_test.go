@@ -99,6 +99,7 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"a late batch refers to a replaced override":              6132032,
 			"both overrides of an idle, held key change in one batch": 6144407,
 			"a restored node's prompt copy beats a delayed one":       6144446,
+			"a routine check covers a key with an expired hold":       6153455,
 		},
 		stint.Owner: {
 			"a hold is reset during a partition of eleven minutes":    6201900,
