@@ -167,6 +167,12 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 		m.donorLacks.add(o.Limit, o.Hash, e.ownRow(now, o))
 	}
 	e.addHolds(c, b, &m)
+	for i := range c.Holds { // an idle key has no row
+		r := &c.Holds[i].Record
+		if l := e.table.Lookup(r.Limit); l != nil && (c.Exact || l.LastChange(r.Hash, now).Def.Kind == table.Unknown) {
+			e.inheritDonorKey(now, c, b, l, r.Hash)
+		}
+	}
 	if c.Exact {
 		e.resetAbsent(now, c, b, &m)
 	}
@@ -175,12 +181,6 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 		id := keyID{l.ID(), o.Hash}
 		o.More, o.Lack, o.Exact = m.donorLacks[id], m.localLacks[id], c.Exact
 		e.table.Merge(l, now, o)
-	}
-	for i := range c.Holds { // an idle key has no row
-		r := &c.Holds[i].Record
-		if l := e.table.Lookup(r.Limit); l != nil && l.LastChange(r.Hash, now).Def.Kind == table.Unknown {
-			e.inheritDonorKey(now, c, b, l, r.Hash)
-		}
 	}
 }
 

@@ -100,6 +100,8 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"both overrides of an idle, held key change in one batch": 6144407,
 			"a restored node's prompt copy beats a delayed one":       6144446,
 			"a routine check covers a key with an expired hold":       6153455,
+			"a removal follows a pause at once":                       6160867,
+			"a joining node replaces its change of an idle, held key": 6163533,
 		},
 		stint.Owner: {
 			"a hold is reset during a partition of eleven minutes":    6201900,

@@ -55,6 +55,9 @@ func (t *Table) SetOverride(l *Limit, hash uint64, now int64, d Def, until int64
 	t.SetPooledOverride(l, hash, now, now, d, until, nil)
 }
 
+// maxClockError is by how many nanoseconds the cluster times of two healthy nodes typically differ.
+const maxClockError = 50_000_000
+
 // SetPooledOverride is [Table.SetOverride], and returns the key's definition, or nil if it has no
 // override. Passing that as the hint for another key saves a lookup. A wrong hint is ignored.
 // The change was made at the time at, which is earlier than now if it has come from a peer.
@@ -68,6 +71,9 @@ func (t *Table) SetPooledOverride(l *Limit, hash uint64, at, now int64, d Def, u
 		t.refreshLocked(s, i, l, v, now)
 	}
 	base, o := l.current.Load(), s.override(l, hash)
+	if at < base.since && base.since-maxClockError < at { // too close to tell, so the order of arrival decides
+		at = min(base.since, now)
+	}
 	switch d = d.under(base); {
 	case until <= now || d.Kind == Unknown:
 		if v.gen == overrideGen {
@@ -387,9 +393,6 @@ func (t *Table) switchLocked(s *shard, l *Limit, hash uint64, v *version, at int
 
 // endOverrideLocked returns a key to the base definition that was active at the given time.
 func (t *Table) endOverrideLocked(s *shard, l *Limit, o *override, base *version, at int64) {
-	if written := o.written(); written != nil && written.gen != overrideGen { // a pause kept the usage under it
-		at = max(at, written.since)
-	}
 	o.prev, o.since = cmp.Or(t.switchLocked(s, l, o.hash, t.baseAt(l, base, at), at), o.written()), at
 	t.pool.release(o.active)
 	o.active = nil
