@@ -101,7 +101,7 @@ func (l *Limiter) setOverride(ctx context.Context, y engine.Layer, key string, h
 	if err := rate.check().Err(title); err != nil {
 		return fmt.Errorf("%w of %w", ErrInvalidOverride, err)
 	}
-	l.beforeOverride(ctx, key, hash)
+	l.beforeOverride(ctx, key, hash, rate.withDefaults().Burst)
 	label, text := local.Label(key), rate.String()
 	l.node.withEngine(func(now int64) { err = l.node.engine.SetOverride(now, y, l.state.table, hash, label, text, until) })
 	if err != nil {
@@ -137,7 +137,11 @@ func (l *Limiter) removeOverride(ctx context.Context, y engine.Layer, key string
 		}
 	default:
 	}
-	l.beforeOverride(ctx, key, hash)
+	burst := l.Limit().Burst
+	if next, _ := handle.Successor(hash); y == engine.Temporary && next.Kind == table.Bucket {
+		burst = next.Bucket.Burst()
+	}
+	l.beforeOverride(ctx, key, hash, burst)
 	l.node.withEngine(func(now int64) { l.node.engine.RemoveOverride(now, y, handle, hash) })
 	l.overrideChanged(ctx, y, key, hash)
 	return nil

@@ -189,9 +189,13 @@ func (l *Limiter) borrow(ctx context.Context, req *op.Request, res *op.Result) e
 	return l.do(ctx, &reserve, res)
 }
 
-// beforeOverride lets the store apply earlier changes, which the key's history is about to lose.
-func (l *Limiter) beforeOverride(ctx context.Context, key string, hash uint64) {
-	if l.state.route() == op.Store && l.node.keyHistory(l.state, hash).Earlier != nil {
+// beforeOverride precedes a change after which key has at least the given burst. It lets the replica
+// catch up with the owner, or the store apply earlier changes, which the key's history is about to lose.
+func (l *Limiter) beforeOverride(ctx context.Context, key string, hash uint64, burst int64) {
+	switch route := l.state.route(); {
+	case route == op.Owner && burst > 0:
+		l.state.owner.Load().AwaitReplica(ctx, key, hash, burst)
+	case route == op.Store && l.node.keyHistory(l.state, hash).Earlier != nil:
 		l.state.strict.OverrideChanged(ctx, key, hash)
 	}
 }

@@ -110,6 +110,8 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"repair by a fraction of an event is no reset":            6212209,
 			"a state file has more than a donor behind a broken link": 6220279,
 			"repair lowers a key that was reset earlier":              6231658,
+			"a lower burst follows a charge at once":                  6261588,
+			"a lower burst follows a cancellation at once":            6250488,
 		},
 		stint.Strict: {
 			"a joining node settles a hold of an idle, blocked key":    6300007,
