@@ -288,7 +288,11 @@ func (e *Engine) regained(at int64, l *table.Limit, h *holdState) int64 {
 	if l.UsageDef(r.Hash, at).Kind == table.Bucket && e.holdMark(at, l, h).Per != 0 {
 		return 0 // a peer's window, whose events have no time
 	}
-	return l.RegainedFor(r.Hash, e.madeAt(h), at, e.usageAhead(h))
+	from := e.madeAt(h)
+	if since, changed := l.ChangedFor(r.Hash, at); changed && r.Per == 0 && r.Position > 0 && since-from < e.cfg.Sync/2 {
+		from = min(max(from, since), at) // it was made under a bucket, whichever this node dates first
+	}
+	return l.RegainedFor(r.Hash, from, at, e.usageAhead(h))
 }
 
 // forgottenChange returns the cluster time at which an override changed the length of a hold's

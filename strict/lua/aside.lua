@@ -91,7 +91,8 @@ local function regained(alg, q, h, at, ahead)
   for p = 1, #(q.past or ''), 40 do
     local age, num, base, align, back = unpack('<ddddd', q.past, p)
     local to = q.changed - age
-    if to > h.at then
+    local misdated = num == 0 and h.t > 0 and to - h.at <= DATING -- the hold was made under a bucket
+    if to > h.at and not misdated then
       if num > 0 then
         n = n + math.floor(math.max(math.min(to, at) - from, 0) * base / num)
       elseif h.at < to - (align > 0 and math.fmod(to, align) or 0) - back then

@@ -136,6 +136,9 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"a node with an old state file peeks at a lost record":     6330585,
 			"a node with an old state file peeks at an expired hold":   6330659,
 			"a settled cost and a reset share a batch":                 6350303,
+			"a log's hold expires after a part was returned":           6360015,
+			"a joined node dates a change just after a hold":           6360053,
+			"a replica dates a removal just after a hold":              6360085,
 			"a temporary override arrives after its end":               6340066,
 		},
 	})

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"slices"
 	"sort"
 
 	"github.com/stint-go/stint/bucket"
@@ -204,8 +205,8 @@ func (t *Table) refundLog(s *shard, e *entry, l *Limit, v *version, now int64, r
 		return 0
 	}
 	// Peers get the time of the events, so that they spare later ones that arrive first.
-	at := v.refundTime(s.events(e), now, r.Start, n)
-	v.Log.Charge(s.ensureLog(e), now, at, -n)
+	at := v.refundTime(s.events(e), now, r.Start)
+	v.chargeLog(s.ensureLog(e), now, at, -n)
 	if v.record {
 		if flushed := n - e.log().cancel(n, r.Start, used); flushed > 0 {
 			t.spillLocked(s, row{l, e.hash, Row{N: -flushed, Start: at}})
@@ -275,34 +276,48 @@ func (t *Table) borrowLocked(s *shard, i int, v *version, now, n int64) (wait in
 // maxDatingError is how much later than its origin a node can have dated an event, in nanoseconds.
 const maxDatingError = 500_000_000
 
-// chargeLog is [window.LogLimit.Charge], with a refund dated by refundTime.
+// chargeLog is [window.LogLimit.Charge], but a refund prefers slightly later events to much older
+// ones. In a long log, the refunded events would otherwise count for up to a period.
 func (v *version) chargeLog(log *window.Log, now, at, n int64) {
-	if n < 0 {
-		at = v.refundTime(*log, now, at, saturate.Sub(0, n))
+	if n >= 0 {
+		v.Log.Charge(log, now, at, n)
+		return
 	}
-	v.Log.Charge(log, now, at, n)
+	own, left := v.refundTime(*log, now, at), saturate.Sub(0, n)
+	remove := func(at, most int64) {
+		if k := min(left, most); k > 0 {
+			v.Log.Charge(log, now, at, -k)
+			left -= k
+		}
+	}
+	if v.isLongLog() {
+		from, to := saturate.Sub(at, maxDatingError), saturate.Add(at, maxDatingError)
+		near := slices.Clone((*log)[firstAfter(*log, saturate.Sub(from, 1)):firstAfter(*log, to)])
+		slices.Reverse(near[:firstAfter(near, own)])
+		for _, e := range near {
+			remove(e.At, e.N)
+		}
+	}
+	remove(own, left)
 }
 
-// refundTime returns the time of the newest event that a refund of n events at the given time
-// removes. It prefers slightly later events to much older ones. In a long log, the refunded events
-// would otherwise count for up to a period.
-func (v *version) refundTime(log window.Log, now, at, n int64) int64 {
-	i := sort.Search(len(log), func(i int) bool { return log[i].At > at })
+// isLongLog reports whether the dating error is negligible in v's period.
+func (v *version) isLongLog() bool { return v.Log.Per() >= 100*maxDatingError }
+
+// firstAfter returns the index of the first event that is later than at.
+func firstAfter(log window.Log, at int64) int {
+	return sort.Search(len(log), func(i int) bool { return log[i].At > at })
+}
+
+// refundTime returns the time of the events that a refund at the given time removes first.
+func (v *version) refundTime(log window.Log, now, at int64) int64 {
+	i := firstAfter(log, at)
 	if i == 0 || saturate.Sub(now, log[i-1].At) >= v.Log.Per() {
 		return at
 	}
-	newest := log[i-1].At
-	if v.Log.Per() < 100*maxDatingError {
-		return newest
+	earlier := log[i-1].At
+	if v.isLongLog() && i < len(log) && log[i].At <= saturate.Add(at, maxDatingError) && log[i].At-at < at-earlier {
+		return log[i].At
 	}
-	from, to := saturate.Sub(at, maxDatingError), saturate.Add(at, maxDatingError)
-	if i < len(log) && log[i].At <= to && log[i].At-at < at-newest {
-		newest = log[i].At
-	}
-	for _, e := range log {
-		if from <= e.At && e.At <= to && n > 0 {
-			newest, n = max(newest, e.At), n-e.N
-		}
-	}
-	return newest
+	return earlier
 }
