@@ -76,11 +76,14 @@ func (n *Node) write(f *file, from int, pausing bool) {
 func (n *Node) writePart(f *file, from int) (to int) {
 	p := filePart{defs: slices.Clone(n.defs)}
 	n.act(func(now int64) {
+		n.book.charged, n.stepping = n.book.charged[:0], true // Save expires holds first
 		p.Part = n.engine.Save(now, from, func(l *table.Limit, s *table.Saved) {
 			row := fileRow{l.ID(), *s}
 			row.Log = slices.Clone(s.Log)
 			p.rows = append(p.rows, row)
 		})
+		n.stepping = false
+		n.expires()
 		n.seal()
 		n.cut = false
 		for _, k := range n.w.keys {
