@@ -27,6 +27,12 @@ type deferredBatches struct {
 
 func (e Entry) orderedRefund() bool { return e.N < 0 && e.Per == 0 }
 
+// overdraws reports whether e, in local time, refunds more than its key's usage. A bucket's run that
+// begins with a refund starts in the future, even if later takes outweigh that.
+func (g *Ledger) overdraws(now int64, e Entry) bool {
+	return (e.orderedRefund() || e.Per == 0 && e.Start > now) && g.cfg.Overdraws(e)
+}
+
 // predecessors returns, by origin, the latest log records that a refund in entries may depend on
 // and that some peer may not have received.
 func (g *Ledger) predecessors(now int64, entries []Entry) (follows []wordPair) {
@@ -93,7 +99,10 @@ func (g *Ledger) waitFor(now int64, s *source, f *frame) *deferredBatches {
 		return nil
 	}
 	overdraws := false
-	_, err := decodeBody(f.body, func(e Entry) { overdraws = overdraws || e.orderedRefund() && g.cfg.Overdraws(e) })
+	_, err := decodeBody(f.body, func(e Entry) {
+		e.Start = translateTime(e.Start, f.sent, now)
+		overdraws = overdraws || g.overdraws(now, e)
+	})
 	if err != nil || !overdraws {
 		return nil
 	}
@@ -110,7 +119,7 @@ func (g *Ledger) doubtOvertaking(now int64, origin uint64, body []byte, deltas [
 		return
 	}
 	for i := range deltas {
-		if e := deltas[i].Entry; e.orderedRefund() && g.cfg.Overdraws(e) {
+		if e := deltas[i].Entry; g.overdraws(now, e) {
 			g.raiseDoubt(now, origin, e.Hash, doubtLate, false)
 		}
 	}

@@ -69,6 +69,9 @@ func (e *Engine) overdraws(refund gossip.Entry) bool {
 		return false
 	}
 	used, _ := e.table.Used(l, refund.Hash, e.clockAt)
+	if def := l.UsageDef(refund.Hash, e.clockAt); refund.N >= 0 && def.Kind == table.Bucket {
+		return used+1 < def.Bucket.Refilled(refund.Start-e.clockAt)
+	}
 	return used < -refund.N
 }
 

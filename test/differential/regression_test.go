@@ -102,6 +102,7 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"a routine check covers a key with an expired hold":       6153455,
 			"a removal follows a pause at once":                       6160867,
 			"a joining node replaces its change of an idle, held key": 6163533,
+			"a take hides a reset that overtakes its usage":           6191888,
 		},
 		stint.Owner: {
 			"a hold is reset during a partition of eleven minutes":    6201900,
