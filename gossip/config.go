@@ -51,8 +51,8 @@ type Config struct {
 	// Repairs announces that the caller calls [Ledger.Repair], and makes the ledger track what that needs.
 	Repairs bool
 
-	// Overdraws reports whether applying a refund now would discard part of it. With Repairs, the
-	// refund then waits briefly for usage that is on its way from other peers. Optional.
+	// Overdraws reports whether applying a refund, or a run that begins with one, would now discard
+	// part of it. With Repairs, it then waits briefly for usage that is on its way from other peers. Optional.
 	Overdraws func(e Entry) bool
 
 	// MaxOverrides is the number of active overrides at which [Ledger.PutOverride] refuses new
