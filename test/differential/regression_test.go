@@ -80,6 +80,7 @@ func TestRareScripts(t *testing.T) {
 			"an override is removed while the limit is paused":  3411127,
 			"a temporary override ends on an unlimited key":     3411173,
 			"a bucket is written just before its limit changes": 3411502,
+			"a lost record had two bursts of usage":             7400485,
 		},
 	})
 }

@@ -37,7 +37,11 @@ func (l *Limit) usageToRestore(p *Policy, hash uint64, used, now int64) int64 {
 	def := l.handle.UsageDef(hash, now)
 	switch def.Kind {
 	case table.Bucket:
-		relevant = now-lostAt < def.Bucket.DebtStale()
+		span := def.Bucket.DebtStale()
+		if l.c.lastFailure.Load() != lostAt { // a change can leave a burst of debt
+			span = saturate.Add(span, span)
+		}
+		relevant = now-lostAt < span
 	case table.Log:
 		relevant = now-lostAt < def.Log.Per()
 	case table.Window:
