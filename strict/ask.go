@@ -25,7 +25,7 @@ const (
 
 	// Added to a verb.
 	verbWithNext verb = 128 // the request ends with History.Ends and Next
-	verbKeep     verb = 64  // a denial or peek leaves a window with other bounds as it is, and a peek restores nothing
+	verbKeep     verb = 64  // a denial or peek does not store a conversion, and a peek restores nothing
 	verbRealign  verb = 32  // it stores the window under the request's bounds
 )
 

@@ -78,7 +78,7 @@ func (s *Store) encode(g *group) {
 			a.window = s.current(a)
 		}
 		s.dateChange(a)
-		if s.peeksAfterStart(a) {
+		if a.converted == nil && s.peeksAfterStart(a) {
 			a.choice = verbKeep
 		}
 		g.text = a.encode(g.text[:0])
@@ -145,16 +145,19 @@ func (a *ask) change(r *reply) *swap {
 	return &w
 }
 
+// outdatedFor is how long a node's reads allow for an override that has not reached it.
+const outdatedFor = time.Minute
+
 // mayBeOutdated reports whether a's definition may be older than the one under which another node
 // wrote its record, age µs ago. That node's override may still be on its way, so a denial or peek
 // must not convert the record. After a minute, it is more likely that the writer was outdated.
 func (s *Store) mayBeOutdated(a *ask, age int64) bool {
 	if a.history != nil { // the write followed its last change
 		onlyConverts := a.verb == verbPeek && a.n == 0 && a.known.Earlier != nil
-		return onlyConverts || age < time.Minute.Microseconds()
+		return onlyConverts || age < outdatedFor.Microseconds()
 	}
 	h := s.history(a.plan)
-	return h != nil && age < min(s.now().Sub(h.active().since), time.Minute).Microseconds()
+	return h != nil && age < min(s.now().Sub(h.active().since), outdatedFor).Microseconds()
 }
 
 // peeksAfterStart reports whether a only reads a changed key, in the first minute of a node. Its state
@@ -163,7 +166,7 @@ func (s *Store) peeksAfterStart(a *ask) bool {
 	if a.verb != verbPeek || a.n == 0 || a.owed != nil || !a.known.ByOverride {
 		return false
 	}
-	return time.Since(s.opened) < time.Minute
+	return time.Since(s.opened) < outdatedFor
 }
 
 // learn records the offset of Redis's clock from the local clock.

@@ -155,6 +155,15 @@ func (h history) encodePast(offset int64) []byte {
 	return b
 }
 
+// lacksOverride reports whether r was recently written under a rate that a's key has never had on this
+// node, which must then be missing an override.
+func (a *ask) lacksOverride(r *record, written, changed int64) bool {
+	if a.known.Earlier == nil || a.known.ByOverride || changed+a.changeAge-written >= outdatedFor.Microseconds() {
+		return false
+	}
+	return !slices.ContainsFunc(a.history, func(d definition) bool { return r.isUnder(d.plan) })
+}
+
 // replay applies the changes made since r was written, each at its own time. The last was made
 // at changed. Times are µs on Redis's clock.
 func (h history) replay(r record, written, changed int64) record {
@@ -209,6 +218,10 @@ func (s *Store) resume(ctx context.Context, asks []ask, text string) error {
 				return err
 			}
 			continue
+		}
+		a.choice = verbRealign
+		if a.lacksOverride(&r, written, changed) {
+			a.choice = verbKeep
 		}
 		r = a.history.replay(r, written, changed)
 		a.converted = r.encode(changed)

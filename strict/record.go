@@ -86,6 +86,20 @@ func (r *record) encode(written int64) []byte {
 	return append(doubles(binary.LittleEndian.AppendUint32(nil, uint32(lo)), hi+lo>>32), events...)
 }
 
+// isUnder reports whether r can have been written under p.
+func (r *record) isUnder(p *plan) bool {
+	switch {
+	case r.kind != p.kind:
+		return false
+	case r.kind == kindBucket:
+		return r.rate.num == p.rate.num && r.rate.base == p.rate.base
+	case r.kind == kindLog:
+		return r.per == 0 || r.per == p.per
+	}
+	f := p.window.Frame(r.from * 1000)
+	return r.bounds == bounds{f.From / 1000, f.To / 1000}
+}
+
 // convert returns r after its limit changed at the given time, by the same rules as in memory.
 func (r record) convert(from, to *plan, at int64, byOverride bool) record {
 	if from.kind == kindLog { // a log is the only record that does not always store its period

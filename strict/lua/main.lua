@@ -73,7 +73,7 @@ for i = 1, #ARGV do
   end
 
   local raw, ban, due, at, known = call('GET', KEYS[i]), 0, 0, 3, false
-  local converted = false
+  local outdated, converted = false, false
   if raw then
     local was, tail = raw:byte(1, 2)
     if tail == 1 then
@@ -87,7 +87,7 @@ for i = 1, #ARGV do
     if late and late > 0 and late <= DATING and misaligned(kind, q, was, raw, at) then
       q.changed, late = q.changed + late, 0
     end
-    local outdated = late and late <= 0
+    outdated = late and late <= 0
     if due > 0 and (due <= now or q.reset or outdated) and not declared(q) then
       needs = needs .. pack('<dd', i - 1, NEEDS_ASIDE)
     end
@@ -111,14 +111,16 @@ for i = 1, #ARGV do
   -- The window has other bounds. The client decides whether a denial or peek may store that.
   if s and s.dirty and verb <= HOLD and not converted and (kind == 2 or kind == 3) then
     local age = now - written(kind, raw, at)
-    if choice == 0 and age >= 0 then
+    if choice == 0 and age >= 0 and not (outdated and p > #a) then
       needs = needs .. pack('<ddd', i - 1, NEEDS_CHOICE, age)
     end
     s.dirty, q.realigned = choice ~= KEEP, true
   end
+  q.realigned = q.realigned or converted
   q.readOnly = choice == KEEP and verb == PEEK
   if s then
-    s.ban, s.due, s.dirty, s.converted = ban, due, s.dirty or converted, converted
+    s.converted = converted and choice ~= KEEP
+    s.ban, s.due, s.dirty = ban, due, s.dirty or s.converted
     s.foreign = verb == SETTLE and raw and not known -- the hold predates a change of algorithm
   else
     pass = nil
