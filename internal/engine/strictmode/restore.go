@@ -62,8 +62,8 @@ func (l *Limit) usageToRestore(p *Policy, hash uint64, used, now int64) int64 {
 }
 
 // changedAt returns when a key's definition last changed, unless the change was a new override: its
-// writer has converted the record, and another node may have missed what followed. The engine remembers the end of an
-// override for longer than the table does.
+// writer has converted the record, and another node may have missed what followed. The engine
+// remembers the end of an override for longer than the table does.
 func (l *Limit) changedAt(hash uint64, now int64) (at int64, ok bool) {
 	at, ok = l.handle.ChangedFor(hash, now)
 	o, resumed := l.c.x.Engine.OverrideAt(now, l.handle, hash)
