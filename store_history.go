@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/strictmode"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
@@ -85,7 +86,8 @@ func (n *Node) keyHistory(s *limitState, hash uint64) strictmode.History {
 	return strictmode.History{
 		Ends: ends, Next: next,
 		Age:        time.Duration(now - changes[len(earlier)].At),
-		ByOverride: byOverride,
+		ByOverride: byOverride > 0,
+		Twice:      byOverride > 1,
 		Idle:       func() time.Duration { return n.logIdle(s.table, hash) },
 		Earlier: func() (all []strictmode.Definition) {
 			for _, c := range earlier {
@@ -122,11 +124,11 @@ func (n *Node) logIdle(l *table.Limit, hash uint64) time.Duration {
 }
 
 // keyChanges returns the definitions under which a key's usage has been kept, oldest first, back to
-// the one before the last change of its override.
-func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Change, byOverride bool) {
+// the one before the last change of its override. byOverride is how many changes overrides have caused.
+func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Change, byOverride int) {
 	o, resumed := n.engine.OverrideAt(now, l, hash)
 	if _, changed := l.Changed(); !changed && o == nil {
-		return nil, false
+		return nil, 0
 	}
 	paused := func(c table.Change) bool { return c.Def.Kind >= table.Unlimited }
 	base, last, rate := l.History(), l.LastChange(hash, now), n.activeRate(o)
@@ -134,8 +136,14 @@ func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Cha
 	// The table forgets a change together with the key's usage, and misses an override that arrives expired.
 	missed := o != nil && (rate == nil || resumed && rate.Events > 0) && n.overrideChangedAt(o, now) > last.At+table.MinStep
 	forgotten := last.Def.Kind == table.Unknown || missed
-	if forgotten && (o == nil || rate != nil && rate.Events == 0) {
-		return slices.DeleteFunc(base, paused), false
+	if forgotten && o == nil {
+		return slices.DeleteFunc(base, paused), 0
+	}
+	if forgotten && rate != nil && rate.Events == 0 { // an idle key returns to the base definition
+		if base = slices.DeleteFunc(base, paused); len(base) > 1 {
+			return base, 0
+		}
+		return []table.Change{{Def: usage}, {Def: usage, At: now}}, 1
 	}
 	if forgotten {
 		last = table.Change{Def: usage, At: n.overrideChangedAt(o, now)}
@@ -150,18 +158,41 @@ func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Cha
 		last.At = n.overrideChangedAt(o, now)
 	}
 	if rate == nil {
-		for len(base) > 1 && base[1].At <= last.At {
+		before := last.At
+		if forgotten {
+			before -= clockError
+		}
+		for len(base) > 1 && base[1].At <= before {
 			base = base[1:]
 		}
 		base[0].At = last.At
+		if len(base) > 1 {
+			base[0].At = min(last.At, base[1].At)
+		}
 		if base = slices.DeleteFunc(base, paused); len(base) > 0 {
-			return slices.Insert(base, 0, last), true
+			earlier := []table.Change{last}
+			if at, ok := n.resumedAt(l, hash, o); ok && !forgotten { // both may have ended while no node ran
+				earlier = []table.Change{last, {Def: last.Def, At: min(at, base[0].At)}}
+			}
+			return append(earlier, base...), len(earlier)
 		}
 		if forgotten || last.Def != usage { // the pause kept it under last.Def for as long as it had usage
 			last.At = now
 		}
 	}
-	return []table.Change{last, {Def: usage, At: last.At}}, true
+	return []table.Change{last, {Def: usage, At: last.At}}, 1
+}
+
+// clockError is by how many nanoseconds a time that has been converted from cluster time may be off.
+const clockError = 2_000_000
+
+// resumedAt returns the node time at which a key's temporary override gave way to o.
+func (n *Node) resumedAt(l *table.Limit, hash uint64, o *gossip.Override) (at int64, ok bool) {
+	temporary := n.engine.OverrideIn(engine.Temporary, l, hash)
+	if o == nil || temporary == nil || temporary.Until <= int64(o.Version) || temporary.Until >= o.Until {
+		return 0, false
+	}
+	return saturate.Sub(temporary.Until, n.table.Wall(0)), true
 }
 
 // overrideChangedAt returns the node time at which o ended or, if it is active, began to apply.

@@ -108,10 +108,14 @@ func (g *Ledger) PutOverride(now, wall int64, o Override) (accepted bool) {
 	if old != nil {
 		o.Version = max(o.Version, old.Version+1)
 	}
+	if last := g.overrides.written; last != nil && last.Hash == o.Hash { // so that a key's layers are ordered too
+		o.Version = max(o.Version, last.Version+1)
+	}
 	if old != nil && !o.newerThan(old) || !g.overrideFits(old, &o, g.cfg.MaxOverrides) {
 		return false
 	}
-	g.storeOverride(&o)
+	g.storeOverride(&o, old)
+	g.overrides.written = &o
 	g.observeOverride(o.Hash)
 	if g.alive > 0 { // any other peer receives it in START
 		g.replicateRecord(now, RecordKey{Kind: RecordOverride, Limit: o.Limit, Hash: o.Hash})
@@ -155,7 +159,7 @@ func (g *Ledger) mergeOverride(origin uint64, o *Override) (stored bool) {
 		}
 		return false
 	}
-	g.storeOverride(o)
+	g.storeOverride(o, old)
 	return true
 }
 
@@ -186,14 +190,21 @@ func (g *Ledger) relayOverrides(now int64, s *source) {
 // minRemovals is how many removals are remembered however low MaxOverrides is.
 const minRemovals = 64 * overrideRanges
 
-func (g *Ledger) storeOverride(o *Override) {
+// storeOverride stores o in place of old, which may be nil.
+func (g *Ledger) storeOverride(o, old *Override) {
 	s := &g.overrides
 	if o.Rate == nil && s.removed >= max(g.cfg.MaxOverrides, minRemovals) {
 		r := &s.ranges[overrideRangeOf(o.Hash)]
 		s.forget(r, r.oldestRemoval())
 	}
 	s.set(o, g.overrideDue(o))
-	g.out.Overrides = append(g.out.Overrides, o)
+	if n := len(g.out.Overrides); n > 0 && g.out.Overrides[n-1].Hash == o.Hash {
+		if g.out.Replaced == nil {
+			g.out.Replaced = make(map[*Override]*Override)
+		}
+		g.out.Replaced[g.out.Overrides[n-1]], g.out.Replaced[o] = s.replaced, old
+	}
+	g.out.Overrides, s.replaced = append(g.out.Overrides, o), old
 }
 
 // overrideDue returns when o expires or, if it has ended, when it can be forgotten.
@@ -208,7 +219,7 @@ func (g *Ledger) overrideDue(o *Override) int64 {
 func (g *Ledger) EndOverride(o *Override) {
 	ended := *o
 	ended.Rate, ended.Key = nil, ""
-	g.storeOverride(&ended)
+	g.storeOverride(&ended, o)
 }
 
 // overridesPerSweep bounds the work of one call to ExpireOverrides.

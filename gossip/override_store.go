@@ -28,6 +28,9 @@ type overrideStore struct {
 	// start from older state files.
 	keepUntil int64
 	wall      int64 // cluster time of the last expiry
+
+	written  *Override // the last one by this node
+	replaced *Override // by the last one that was output
 }
 
 type overrideRange struct {

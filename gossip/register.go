@@ -189,7 +189,7 @@ func (g *Ledger) Settle(now int64, r Record, excess Entry) []Record {
 	r.Version = max(r.Version, maxVersion)
 	extra := r
 	extra.ID, extra.N, extra.Start, extra.Per = r.ExcessKey().ID, excess.N, excess.Start, excess.Per
-	extra.Label = "" // no reset has refunded it
+	extra.Label, extra.Position = "", 0 // no reset has refunded it, and it has its own time
 	g.storeRecord(now, &r)
 	g.storeRecord(now, &extra)
 	g.register.holds[extra.Key()] = g.register.holds[r.Key()]

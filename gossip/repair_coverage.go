@@ -174,6 +174,16 @@ func (c coverage) surplus(other coverage, horizon int64) (found, deliverable boo
 	return found, deliverable
 }
 
+// exceeding returns the origins of which c includes usage that other lacks.
+func (c coverage) exceeding(other coverage) (origins originSet) {
+	for origin, k := range c.claims {
+		if k.exceeds(other.claims[origin]) {
+			origins |= originBit(origin)
+		}
+	}
+	return origins
+}
+
 // extendCoverage records that the chunks [from, to), which had the coverage ours, now include
 // theirs too.
 func (g *Ledger) extendCoverage(now int64, from, to int, ours, theirs coverage, l lineage) {
@@ -204,6 +214,21 @@ func (g *Ledger) extendCoverage(now int64, from, to int, ours, theirs coverage, 
 	}
 	for c := from; c < to; c++ {
 		g.repair.chunks[c].lineage = l
+	}
+}
+
+// dropEmptyGaps forgets skipped log records that a peer knows to have no usage. They would look like
+// a loss as soon as their origin logs more usage.
+func (g *Ledger) dropEmptyGaps(theirs coverage) {
+	for c := range g.repair.chunks {
+		h := &g.repair.chunks[c]
+		for origin, gaps := range h.missing {
+			k := theirs.claims[origin]
+			empty := func(gap span) bool { return len(k.missing) == 0 && k.lastUsage <= gap.from && gap.to <= k.applied }
+			if slices.ContainsFunc(gaps, empty) {
+				h.setMissing(origin, slices.DeleteFunc(slices.Clone(gaps), empty))
+			}
+		}
 	}
 }
 

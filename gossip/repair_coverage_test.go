@@ -55,7 +55,7 @@ func TestHistoryRoundTrip(t *testing.T) {
 		}
 		h.doubts[2].level = doubtRestored
 		for _, hash := range rapid.SliceOf(rapid.Uint64()).Draw(t, "late") {
-			h.doubts[hash%3].add(hash, doubtLevel(1+hash%uint64(doubtLate)))
+			h.doubts[hash%3].add(hash, doubtLevel(1+hash%uint64(doubtLate)), originBit(hash))
 		}
 		got, err := decodeHistory(h.encode(), h.numbers(), len(h.doubts), 1)
 		if err != nil || !reflect.DeepEqual(got, h) {
@@ -66,7 +66,7 @@ func TestHistoryRoundTrip(t *testing.T) {
 
 func FuzzHistory(f *testing.F) {
 	h := &history{coverage: coverage{claims: map[uint64]claim{1: claimOf(0b1010_0110, 5)}}, doubts: make([]doubt, 2)}
-	h.doubts[1].add(7, doubtLate)
+	h.doubts[1].add(7, doubtLate, anyOrigin)
 	f.Add(h.encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		got, err := decodeHistory(data, h.numbers(), len(h.doubts), 1)

@@ -16,7 +16,8 @@ type Comparison struct {
 	RoundTrip int64  // to the peer, ns
 
 	relation     relation
-	ours, theirs []doubt // from chunk From on
+	lacking      originSet // of which the snapshot includes more usage
+	ours, theirs []doubt   // from chunk From on
 	unsure       map[uint64]bool
 	stats        *RepairStats
 }
@@ -60,6 +61,14 @@ func (c *Comparison) Resolve(hash uint64) Resolution {
 		return TakeHigher
 	}
 	return ExpectEqual
+}
+
+// AppliedLate reports whether the donor applied updates of a key late that this node applied
+// in time. Its copy of that key is then no better, even if it has other updates that the table lacks.
+func (c *Comparison) AppliedLate(hash uint64) bool {
+	i := ChunkOf(hash) - c.From
+	theirs := c.theirs[i].late[hash]
+	return theirs.level == doubtLate && c.ours[i].of(hash) < doubtLate && theirs.origins&c.lacking == 0
 }
 
 // Outdate reports that the snapshot may be too old for a key. [Comparison.Resolve] then never lowers
@@ -146,9 +155,11 @@ func (g *Ledger) finishExchange(now int64, r Replica, s *source) error {
 	p.stats.Comparisons++
 
 	retired := g.mergeRegisters(now, s, c)
+	g.dropEmptyGaps(theirs.coverage)
 	ours, deliverable := g.coverage(now, c.From), false
 	if !theirs.abridged {
 		c.relation, deliverable = g.relate(x, ours, theirs.coverage)
+		c.lacking = theirs.exceeding(ours)
 	}
 	s.repair.confirmed, s.repair.confirmAt = !g.needsUs(ours, theirs), now+confirmInterval
 	affected := chunks
@@ -257,7 +268,7 @@ func (g *Ledger) updateDoubts(now int64, s *source, c *Comparison) {
 		}
 	}
 	for _, hash := range unresolved {
-		if chunk := g.repair.markLate(hash); c.Lacking() {
+		if chunk := g.repair.markLate(hash, anyOrigin); c.Lacking() {
 			s.repair.due |= chunk
 		}
 	}
@@ -276,7 +287,7 @@ func (g *Ledger) finishCopy(now int64, c *Comparison, retired serialSet, outcome
 		// Equal counts can hide a loss too, so a conflict never counts as nothing.
 		c.stats.Conflicts += int64(max(outcome.Behind+outcome.Ahead, 1))
 	}
-	if c.relation == relationConflict || c.relation != relationBehind && outcome != (Outcome{}) {
+	if c.relation == relationConflict || outcome.Ahead > 0 || c.relation != relationBehind && outcome.Behind > 0 {
 		g.inviteAll(now, chunksBetween(c.From, c.To))
 	}
 }

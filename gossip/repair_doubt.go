@@ -27,11 +27,24 @@ const (
 	maxDoubtCopies  = 3             // comparisons of late keys that copy the whole chunk
 )
 
+// An originSet has one bit for each of many origins, so it may seem to contain others.
+type originSet uint32
+
+const anyOrigin = ^originSet(0)
+
+func originBit(origin uint64) originSet { return 1 << (origin % 32) }
+
+// keyDoubt is the level of one key, and the origins of the updates that caused it.
+type keyDoubt struct {
+	level   doubtLevel
+	origins originSet
+}
+
 // doubt holds the levels of one chunk's keys.
 type doubt struct {
-	level  doubtLevel            // the lowest of any key
-	late   map[uint64]doubtLevel // by hash
-	slight bool                  // for all of late, a sample is accurate enough
+	level  doubtLevel          // the lowest of any key
+	late   map[uint64]keyDoubt // by hash
+	slight bool                // for all of late, a sample is accurate enough
 
 	comparisons int   // since the last key was added
 	comparedAt  int64 // time of the first of them
@@ -47,10 +60,10 @@ func (d *doubt) needsCopy() bool {
 	return len(d.late) > 0 && !d.slight && d.comparisons < maxDoubtCopies
 }
 
-func (d *doubt) of(hash uint64) doubtLevel { return max(d.level, d.late[hash]) }
+func (d *doubt) of(hash uint64) doubtLevel { return max(d.level, d.late[hash].level) }
 
 // add raises a key's level.
-func (d *doubt) add(hash uint64, level doubtLevel) {
+func (d *doubt) add(hash uint64, level doubtLevel, origins originSet) {
 	d.comparisons, d.slight = 0, false
 	if d.level == doubtRestored {
 		level = max(level, doubtRestoredCrossed) // or it would not differ from the other keys
@@ -60,20 +73,20 @@ func (d *doubt) add(hash uint64, level doubtLevel) {
 	case len(d.late) >= maxDoubtfulKeys:
 		d.level, d.late = doubtLate, nil
 	case d.late == nil:
-		d.late = map[uint64]doubtLevel{hash: level}
+		d.late = map[uint64]keyDoubt{hash: {level, origins}}
 	default:
-		d.late[hash] = max(d.late[hash], level)
+		d.late[hash] = keyDoubt{max(d.late[hash].level, level), d.late[hash].origins | origins}
 	}
 }
 
 // lower gives each key the lower of its levels here and in other, after the better copy has won.
 func (d *doubt) lower(now int64, other *doubt) {
-	late := make(map[uint64]doubtLevel)
+	late := make(map[uint64]keyDoubt)
 	floor := min(d.level, other.level)
-	for _, listed := range []map[uint64]doubtLevel{d.late, other.late} {
+	for _, listed := range []map[uint64]keyDoubt{d.late, other.late} {
 		for hash := range listed {
 			if level := min(d.of(hash), other.of(hash)); level > floor {
-				late[hash] = level
+				late[hash] = keyDoubt{level, d.late[hash].origins | other.late[hash].origins}
 			}
 		}
 	}
@@ -85,8 +98,8 @@ func (d *doubt) lower(now int64, other *doubt) {
 }
 
 // markLate records that an update of a key was applied late, and returns the bit of its chunk.
-func (r *repairState) markLate(hash uint64) chunkSet {
-	r.doubts[ChunkOf(hash)].add(hash, doubtLate)
+func (r *repairState) markLate(hash uint64, origins originSet) chunkSet {
+	r.doubts[ChunkOf(hash)].add(hash, doubtLate, origins)
 	return 1 << ChunkOf(hash)
 }
 
@@ -110,7 +123,7 @@ func (g *Ledger) raiseDoubt(now int64, origin, hash uint64, level doubtLevel, sl
 	}
 	d := &g.repair.doubts[ChunkOf(hash)]
 	slight = slight && !d.needsCopy()
-	d.add(hash, level)
+	d.add(hash, level, originBit(origin))
 	d.slight = slight
 	g.compareSoon(now, origin, 1<<ChunkOf(hash))
 }
@@ -125,18 +138,18 @@ func (g *Ledger) outputMark() outputMark {
 // markOutputLate marks the keys of the updates that were output after m, and returns their chunks.
 func (g *Ledger) markOutputLate(m outputMark) (chunks chunkSet) {
 	for i := m.charges; i < len(g.out.Charges); i++ {
-		chunks |= g.repair.markLate(g.out.Charges[i].Hash)
+		chunks |= g.repair.markLate(g.out.Charges[i].Hash, originBit(g.out.Charges[i].Origin))
 	}
 	for _, r := range g.out.Resets[m.resets:] {
-		chunks |= g.repair.markLate(r.Hash)
+		chunks |= g.repair.markLate(r.Hash, originBit(r.Origin))
 	}
 	for i := m.records; i < len(g.out.Records); i++ {
 		if r := &g.out.Records[i].New; r.carriesUsage() {
-			chunks |= g.repair.markLate(r.Hash)
+			chunks |= g.repair.markLate(r.Hash, originBit(r.Writer))
 		}
 	}
 	for _, o := range g.out.Overrides[m.overrides:] {
-		chunks |= g.repair.markLate(o.Hash)
+		chunks |= g.repair.markLate(o.Hash, originBit(o.Writer))
 	}
 	return chunks
 }
@@ -187,7 +200,7 @@ func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []bod
 		for i := range bodies {
 			for _, o := range g.unpackOverrides(bodies[i].overrides) { // the conversion of a superseded one was skipped
 				if o.Writer != origin || g.overrides.supersedes(o) {
-					chunks |= g.repair.markLate(o.Hash)
+					chunks |= g.repair.markLate(o.Hash, originBit(o.Writer))
 				}
 			}
 		}
@@ -196,7 +209,7 @@ func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []bod
 	for i := m.records; i < len(g.out.Records); i++ {
 		r := &g.out.Records[i].New
 		if relayed := r.Writer != origin && !r.Cleared(); relayed && r.carriesUsage() {
-			chunks |= g.repair.markLate(r.Hash)
+			chunks |= g.repair.markLate(r.Hash, originBit(r.Writer))
 		}
 	}
 	if chunks != 0 {

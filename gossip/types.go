@@ -49,10 +49,11 @@ type Definition struct {
 // Output is the work produced since the last call to [Ledger.Output]. The caller must process
 // the fields in order, because Frames acknowledges the updates before it as applied.
 type Output struct {
-	Definitions []Definition // limits announced by peers
-	Overrides   []*Override  // new versions, including this node's
-	Chunks      []Chunk      // donor state to merge
-	Resets      []*Reset     // describe refunds in Charges
+	Definitions []Definition            // limits announced by peers
+	Overrides   []*Override             // new versions, including this node's
+	Replaced    map[*Override]*Override // the previous versions of those that have their neighbor's hash
+	Chunks      []Chunk                 // donor state to merge
+	Resets      []*Reset                // describe refunds in Charges
 	Charges     []Charge
 	Records     []RecordNews
 	Handshakes  []Handshake

@@ -53,7 +53,7 @@ func (m *invite) encode(e *encoder) {
 
 // history accompanies the applied numbers of a snapshot, in a CHUNK or a state file.
 //
-//	[merges, importedAt, abridged, uniform, [[origin, lastUsage, live, [from, to…]]…], [[chunk, level, [hash, level…]]…], detail]
+//	[merges, importedAt, abridged, uniform, [[origin, lastUsage, live, [from, to…]]…], [[chunk, level, [hash, origins<<8 | level…]]…], detail]
 type history struct {
 	coverage
 	abridged bool    // only live origins are listed, because the request's digest matched
@@ -94,7 +94,7 @@ func (h *history) encode() []byte {
 		late := h.doubts[i].late
 		e.array(2 * len(late))
 		for _, hash := range slices.Sorted(maps.Keys(late)) {
-			e.uint(hash, uint64(late[hash]))
+			e.uint(hash, uint64(late[hash].origins)<<8|uint64(late[hash].level))
 		}
 	}
 	e.bin(append([]byte{}, h.detail...))
@@ -129,7 +129,7 @@ func decodeHistory(data []byte, numbers []originSeq, chunks int, wall int64) (*h
 		}
 		h.doubts[i].level = doubtLevel(min(level, uint64(doubtLate)))
 		for key := range slices.Chunk(keys, 2) {
-			h.doubts[i].add(key[0], doubtLevel(min(key[1], uint64(doubtLate))))
+			h.doubts[i].add(key[0], min(doubtLevel(key[1]), doubtLate), originSet(key[1]>>8))
 		}
 	}
 	h.detail = d.bin()

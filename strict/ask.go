@@ -63,15 +63,15 @@ type ask struct {
 	aside  bool   // the script asked for the "aside" hash
 	choice verb   // verbKeep or verbRealign, if the script asked
 
-	known     strictmode.History // replaces the Store's own history
-	expired   bool               // expireBeforeChange has run
-	ownWindow bool               // window is that of the record
-	asOf      int64              // for verbExpire, on Redis's clock
+	known   strictmode.History // replaces the Store's own history
+	expired bool               // expireBeforeChange has run
+	asOf    int64              // for verbExpire, on Redis's clock
 
 	history   history // nil unless the limit has changed
 	changeAge int64   // µs since the last change
 	past      []byte  // the earlier definitions, if a hold may be refunded
 	stored    string  // a record from before that change
+	replayed  history // the definitions that it has had since
 	converted []byte  // its replacement, if it is still stored
 }
 

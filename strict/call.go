@@ -74,7 +74,7 @@ func (s *Store) encode(g *group) {
 	g.keys, g.args = g.keys[:0], g.args[:0]
 	for i := range g.asks {
 		a := &g.asks[i]
-		if a.plan.calendar && !a.ownWindow {
+		if a.plan.calendar {
 			a.window = s.current(a)
 		}
 		s.dateChange(a)
@@ -174,9 +174,7 @@ func (s *Store) learn(now int64) { s.offset.Store(now - s.now().UnixMicro()) }
 
 // current returns the current window by the best estimate of Redis's clock.
 func (s *Store) current(a *ask) bounds {
-	wall := cmp.Or(a.asOf, s.now().UnixMicro()+s.offset.Load())
-	f := a.plan.window.Frame(wall * 1000)
-	return bounds{f.From / 1000, f.To / 1000}
+	return a.plan.boundsAt(cmp.Or(a.asOf, s.now().UnixMicro()+s.offset.Load()))
 }
 
 // scriptOf returns the smallest script that handles all the requests.

@@ -1,7 +1,6 @@
 package strict
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -67,7 +66,11 @@ func (s *Store) dateChange(a *ask) {
 	a.past = nil
 	if a.history != nil && a.needsAside() {
 		s.completeHistory(a)
-		a.past = a.history.encodePast(s.offset.Load())
+		h := a.history
+		if a.replayed != nil {
+			h = a.replayed
+		}
+		a.past = h.encodePast(s.offset.Load())
 	}
 }
 
@@ -88,6 +91,9 @@ func (s *Store) completeHistory(a *ask) {
 	}
 	h = append(h, active)
 	h[1].byOverride = a.known.ByOverride
+	if len(h) > 2 && h[1].byOverride {
+		h[2].byOverride = a.known.Twice
+	}
 	a.history = h[max(len(h)-maxHistory, 0):]
 }
 
@@ -97,22 +103,15 @@ const datingError = 50_000
 // expireBeforeChange refunds the holds that expired before a's last change, under the definition
 // of that time. After a conversion, their events could not be told from others. due is the first
 // expiry and changed the time of the change, on Redis's clock.
-func (s *Store) expireBeforeChange(ctx context.Context, a *ask, r *record, due, changed int64) error {
+func (s *Store) expireBeforeChange(ctx context.Context, a *ask, due, changed int64) error {
 	past := ask{key: a.key, verb: verbExpire, aside: true, asOf: max(due, changed-datingError)}
-	h, then := a.history, a.history.active().since.Add(time.Duration(past.asOf-changed)*time.Microsecond)
+	h, then := a.replayed, a.replayed.active().since.Add(time.Duration(past.asOf-changed)*time.Microsecond)
 	for len(h) > 1 && h.active().since.After(then) {
 		h = h[:len(h)-1]
 	}
 	past.plan = h.active().plan
 	if len(h) > 1 {
 		past.history, past.changeAge = h, then.Sub(h.active().since).Microseconds()
-	} else if r.kind == kindFixed || r.kind == kindSliding { // the node may have forgotten this window
-		past.plan = &plan{kind: r.kind, limit: past.plan.limit, per: r.to - r.from, calendar: r.kind == kindFixed}
-		past.window, past.ownWindow = r.bounds, true
-	} else if r.kind == kindBucket && r.rate != past.plan.rate { // likewise
-		past.plan = &plan{kind: r.kind, limit: past.plan.limit, rate: r.rate, all: cmp.Or(r.burst, r.untilFull(due))}
-	} else if r.kind == kindLog && r.per > 0 { // likewise
-		past.plan = &plan{kind: r.kind, limit: past.plan.limit, per: r.per}
 	}
 	return s.call(ctx, &group{asks: []ask{past}})
 }
@@ -120,37 +119,39 @@ func (s *Store) expireBeforeChange(ctx context.Context, a *ask, r *record, due, 
 // forever is longer than any hold, in µs, and exact as a double.
 const forever = 1 << 52
 
-// expiresLike reports whether two windows or logs differ only in their number of events.
-func (p *plan) expiresLike(next *plan) bool {
-	if p.kind == kindLog {
-		return next.kind == kindLog && next.per == p.per
-	}
-	return next.kind == p.kind && p.window.SameCut(&next.window)
+// hasWindowsOf reports whether two windows have the same bounds.
+func (p *plan) hasWindowsOf(next *plan) bool {
+	isWindow := func(p *plan) bool { return (p.kind == kindFixed || p.kind == kindSliding) && p.only == bounds{} }
+	return isWindow(p) && isWindow(next) && p.window.SameCut(&next.window)
 }
 
-// encodePast encodes the replaced definitions, oldest first, for regained in lua/aside.lua.
+// encodePast encodes the replaced definitions, oldest first, for outlived in lua/aside.lua.
 // offset is Redis's clock minus the local one, in µs.
 func (h history) encodePast(offset int64) []byte {
-	b := []byte{byte(len(h) - 1)}
-	for i, next := range h[1:] {
-		var align, back int64
-		p := h[i].plan
-		switch {
+	b := []byte{0}
+	for i, d := range h[1:] {
+		p, next := h[i].plan, d.plan
+		var align, back, moves int64
+		if !p.hasWindowsOf(next) && (p.kind != next.kind || p.kind == kindFixed || p.kind == kindSliding) {
+			moves = 1
+		}
+		switch end := d.since.UnixMicro() + offset; {
+		case moves == 0 && p.kind == next.kind && p.per == next.per && p.bucket == next.bucket && p.queue == next.queue:
+			continue // at most the number of events has changed
 		case p.kind == kindBucket:
-		case p.expiresLike(next.plan):
-			back = forever
 		case p.kind == kindLog:
 			back = p.per - 1
+		case p.only != bounds{} && end >= p.only.to:
 		case p.calendar:
-			end := next.since.UnixMicro() + offset
-			back = end - p.window.Frame(end*1000).From/1000
-		case p.kind == kindSliding && next.plan.kind != kindLog && next.plan.per == p.per:
+			back = end - p.boundsAt(end).from
+		case p.kind == kindSliding && moves == 0:
 			align, back = p.per, p.per
 		default:
 			align = p.per
 		}
-		age := max(h.active().since.Sub(next.since).Microseconds(), 0)
-		b = doubles(b, uint64(age), p.rate.num, p.rate.base, uint64(align), uint64(back))
+		age := max(h.active().since.Sub(d.since).Microseconds(), 0)
+		b = doubles(b, uint64(age), p.rate.num, p.rate.base, uint64(align), uint64(back), uint64(moves))
+		b[0]++
 	}
 	return b
 }
@@ -164,13 +165,29 @@ func (a *ask) lacksOverride(r *record, written, changed int64) bool {
 	return !slices.ContainsFunc(a.history, func(d definition) bool { return r.isUnder(d.plan) })
 }
 
-// replay applies the changes made since r was written, each at its own time. The last was made
-// at changed. Times are µs on Redis's clock.
-func (h history) replay(r record, written, changed int64) record {
+// since returns the definitions that r has had since it was written. The last one began at changed.
+// A node may have missed or forgotten the first, so the record itself decides that. Times are µs on
+// Redis's clock.
+func (h history) since(r *record, written, changed int64) history {
+	for len(h) > 2 && changed-h.active().since.Sub(h[1].since).Microseconds() < written {
+		h = h[1:]
+	}
+	h = slices.Clone(h)
+	if r.isUnder(h[0].plan) {
+		return h
+	}
+	if i := slices.IndexFunc(h, func(d definition) bool { return r.isUnder(d.plan) }); i >= 0 && r.kind != kindBucket {
+		h[0].plan = h[i].plan
+	} else if r.kind != kindLog || r.per > 0 {
+		h[0].plan = r.plan(h[0].plan.limit, written)
+	}
+	return h
+}
+
+// replay applies the changes in a result of since, each at its own time.
+func (h history) replay(r record, changed int64) record {
 	for i := 1; i < len(h); i++ {
-		if at := changed - h.active().since.Sub(h[i].since).Microseconds(); at >= written {
-			r = r.convert(h[i-1].plan, h[i].plan, at, h[i].byOverride)
-		}
+		r = r.convert(h[i-1].plan, h[i].plan, changed-h.active().since.Sub(h[i].since).Microseconds(), h[i].byOverride)
 	}
 	return r
 }
@@ -212,9 +229,10 @@ func (s *Store) resume(ctx context.Context, asks []ask, text string) error {
 			return failed(errReply, true)
 		}
 		s.completeHistory(a)
+		a.replayed = a.history.since(&r, written, changed)
 		if written <= due && due < changed && !a.expired {
 			a.expired = true
-			if err := s.expireBeforeChange(ctx, a, &r, due, changed); err != nil {
+			if err := s.expireBeforeChange(ctx, a, due, changed); err != nil {
 				return err
 			}
 			continue
@@ -223,7 +241,7 @@ func (s *Store) resume(ctx context.Context, asks []ask, text string) error {
 		if a.lacksOverride(&r, written, changed) {
 			a.choice = verbKeep
 		}
-		r = a.history.replay(r, written, changed)
+		r = a.replayed.replay(r, changed)
 		a.converted = r.encode(changed)
 	}
 	return nil

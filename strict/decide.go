@@ -145,7 +145,7 @@ func (g *group) refund() (back group) {
 			mark := a.plan.answer(&g.replies[i], question{n: a.n, sum: a.n, total: a.n}, true).Mark
 			a.verb, a.mark = verbGive, mark
 		}
-		a.owed, a.seen, a.swap, a.converted = nil, 0, nil, nil
+		a.owed, a.seen, a.swap, a.converted, a.replayed = nil, 0, nil, nil, nil
 		back.asks = append(back.asks, a)
 	}
 	return back

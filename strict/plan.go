@@ -25,7 +25,17 @@ type plan struct {
 	per      int64 // µs, of windows and logs
 	window   window.Limit
 	calendar bool
+	only     bounds // replaces window if nothing else is known about a calendar
 	log      window.LogLimit
+}
+
+// boundsAt returns the window that contains a time, in µs.
+func (p *plan) boundsAt(at int64) bounds {
+	if p.only != (bounds{}) {
+		return p.only
+	}
+	f := p.window.Frame(at * 1000)
+	return bounds{f.From / 1000, f.To / 1000}
 }
 
 // unlimited distinguishes an unlimited limit from a blocked one when kind is 0.

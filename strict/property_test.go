@@ -212,9 +212,9 @@ type naive struct {
 const parts = 10_000
 
 type naiveHold struct {
-	at, until, charged, ahead int64
-	refilled                  int64 // by buckets since the hold, in parts
-	gone                      bool  // reset, or expired at a change
+	made, at, until, charged, ahead int64
+	refilled                        int64 // by buckets since the hold, in parts
+	gone                            bool  // reset, or expired at a change
 }
 
 func ceilDiv(a, b int64) int64 { return (a + b - 1) / b }
@@ -336,11 +336,14 @@ func (m *naive) change(l stint.Limit) {
 		m.level, m.events = 0, nil
 		m.consume(old.used())
 		m.level = min(m.level, 2*l.Events*parts)
+		for _, h := range m.holds {
+			h.at = m.now // its events have moved
+		}
 	}
 }
 
 func (m *naive) hold(n, ttl int64) outcome {
-	h := &naiveHold{at: m.now, until: m.now + ttl, charged: n, ahead: ceilDiv(m.level, parts)}
+	h := &naiveHold{made: m.now, at: m.now, until: m.now + ttl, charged: n, ahead: ceilDiv(m.level, parts)}
 	o := m.take(n)
 	if o.ok {
 		m.holds = append(m.holds, h)
@@ -358,7 +361,7 @@ func (m *naive) lower(h *naiveHold, actual int64) {
 	h.charged -= n
 	m.refund(n, h.at)
 	for _, other := range m.holds {
-		if m.isBucket() {
+		if m.isBucket() && other.made > h.made {
 			other.ahead = max(other.ahead-n, 0)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/window"
@@ -96,8 +97,23 @@ func (r *record) isUnder(p *plan) bool {
 	case r.kind == kindLog:
 		return r.per == 0 || r.per == p.per
 	}
-	f := p.window.Frame(r.from * 1000)
-	return r.bounds == bounds{f.From / 1000, f.To / 1000}
+	return r.bounds == p.boundsAt(r.from)
+}
+
+// plan returns as much of r's definition as it stores. l has the name.
+func (r *record) plan(l stint.Limit, written int64) *plan {
+	p := &plan{limit: l, kind: r.kind, per: r.to - r.from}
+	switch r.kind {
+	case kindBucket:
+		p.rate, p.all = r.rate, cmp.Or(r.burst, r.untilFull(written))
+	case kindLog:
+		p.per = r.per
+	case kindSliding:
+		p.window = window.NewSliding(1, p.per*1000)
+	default:
+		p.calendar, p.only = true, r.bounds
+	}
+	return p
 }
 
 // convert returns r after its limit changed at the given time, by the same rules as in memory.
@@ -134,8 +150,7 @@ func (r record) convert(from, to *plan, at int64, byOverride bool) record {
 			r.kind = to.kind
 			return r
 		}
-		f := to.window.Frame(at * 1000)
-		next.bounds, next.cur = bounds{f.From / 1000, f.To / 1000}, r.used(at)
+		next.bounds, next.cur = to.boundsAt(at), r.used(at)
 	}
 	return next
 }

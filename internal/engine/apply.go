@@ -96,6 +96,8 @@ func (e *Engine) applyToLimit(now int64, l *table.Limit, deltas []gossip.Charge,
 		debt := e.keyDebt(now, def, keyID{c.Limit, c.Hash}, min(c.Start, now-c.Lag), c.Per)
 		if l.Lends() && c.Lag == 0 && def.Kind == table.Bucket {
 			debt = def.Bucket.MaxDebt()
+		} else if e.crossedDowngrade(now, l, def, c.Hash, c.Origin, c.Start) {
+			debt = 0
 		}
 		if at, moved := e.movedAt(now, l, c); moved {
 			e.table.ChargeAt(l, c.Hash, now, e.alignedRow(c), at, debt)
@@ -128,6 +130,24 @@ func (e *Engine) movedAt(now int64, l *table.Limit, c *gossip.Charge) (at int64,
 	}
 	own := l.MarkFor(c.Hash, at)
 	return at, own.Start != c.Start || own.Per != c.Per
+}
+
+// crossedDowngrade reports whether origin may have allowed events at start under a higher burst than
+// that of def. It then caps them at the new burst when the override reaches it.
+func (e *Engine) crossedDowngrade(now int64, l *table.Limit, def *table.Def, hash, origin uint64, start int64) bool {
+	since := saturate.Sub(start, e.cfg.Sync/2)
+	if since > e.overriddenAt || def.Kind != table.Bucket || def.Strict || l.Lends() || !l.HasOverrides() {
+		return false
+	}
+	if o, _ := e.OverrideAt(now, l, hash); o == nil || o.Writer == origin && e.overriddenAt != now {
+		return false // a writer sends its earlier takes first
+	}
+	last := l.LastChange(hash, now)
+	if last.Def.Kind == table.Unknown && e.changedSince(now, l, hash, since) { // the key was idle here
+		last = table.Change{Def: *l.UsageBase(), At: since}
+	}
+	burst, _ := last.Def.Extent()
+	return last.At >= since && burst > def.Bucket.Burst()
 }
 
 // maxDebt returns how far a delta may push a bucket below empty. Recent deltas count in full.

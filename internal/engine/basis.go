@@ -19,13 +19,15 @@ type Basis struct {
 }
 
 type keyBasis struct {
-	change table.Change // see table.Limit.LastChange
-	usage  *table.Saved // of a paused or temporarily overridden key, unconverted; it supersedes the key's row
+	change   table.Change   // see table.Limit.LastChange
+	timeline table.Timeline // of a key with holds
+	usage    *table.Saved   // of a paused or temporarily overridden key, unconverted; it supersedes the key's row
 }
 
 // holdPosition has the fields of holdState and heldKey that decide a hold's refund.
 type holdPosition struct {
 	ahead, seen, repaidAt int64
+	position              int64 // gossip.Record.Position, for which a state file has no other place
 	wallStep              int64 // holdState.wall minus the current offset of cluster time
 	expired               bool
 }
@@ -49,7 +51,7 @@ func (b *Basis) addKey(l *table.Limit, s *table.Saved) bool {
 	if s.Paused {
 		usage := *s
 		usage.Log = slices.Clone(s.Log)
-		b.keys[keyID{l.ID(), s.Hash}] = keyBasis{l.LastChange(s.Hash, b.at), &usage}
+		b.keys[keyID{l.ID(), s.Hash}] = keyBasis{change: l.LastChange(s.Hash, b.at), usage: &usage}
 		return l.ToBase(b.at, s)
 	}
 	if s.Changed {
@@ -85,14 +87,16 @@ func (e *Engine) addPositions(b *Basis, holds []gossip.Held) {
 		if h == nil || l == nil {
 			continue
 		}
-		p := holdPosition{ahead: e.usageAhead(h), seen: h.seen, repaidAt: e.heldKeys[h.key()].repaidAt, expired: h.expired}
+		p := holdPosition{ahead: e.usageAhead(h), seen: h.seen, repaidAt: e.heldKeys[h.key()].repaidAt, position: r.Position, expired: h.expired}
 		if h.wall != 0 {
 			p.wallStep = h.wall - e.table.Wall(0)
 		}
 		b.holds[name] = p
 		b.addLimit(l)
-		if c := l.LastChange(r.Hash, b.at); c.Def.Kind != table.Unknown {
-			b.keys[h.key()] = keyBasis{c, b.keys[h.key()].usage}
+		k := b.keys[h.key()]
+		k.change, k.timeline = l.LastChange(r.Hash, b.at), e.heldKeys[h.key()].timeline
+		if k.change.Def.Kind != table.Unknown || k.timeline != nil {
+			b.keys[h.key()] = k
 		}
 	}
 }
@@ -105,7 +109,7 @@ func (e *Engine) adoptPosition(b *Basis, h *holdState) {
 	}
 	k := e.heldKeys[h.key()]
 	h.ahead, h.refunded, h.seen, h.wall = p.ahead, k.refunded, p.seen, e.table.Wall(0)+p.wallStep
-	k.repaidAt = p.repaidAt
+	k.repaidAt, k.timeline = p.repaidAt, b.keys[h.key()].timeline
 	e.heldKeys[h.key()] = k
 }
 
@@ -168,13 +172,20 @@ func (e *Engine) inheritDonorKey(now int64, c *gossip.Chunk, b *Basis, l *table.
 	if _, listed := b.keys[id]; !listed && (len(b.holds) == 0 || e.heldKeys[id].holds == 0) {
 		return
 	}
+	if e.hasSameOverrides(c, l, hash) {
+		e.inheritKey(now, b, l, hash)
+	}
+}
+
+// hasSameOverrides reports whether a donor, whose overrides have been merged, has this node's for a key.
+func (e *Engine) hasSameOverrides(c *gossip.Chunk, l *table.Limit, hash uint64) bool {
 	for _, y := range [...]Layer{Regular, Temporary} {
 		ours, theirs := e.OverrideIn(y, l, hash), c.Override(&gossip.Row{Limit: y.ID(l.ID()), Hash: hash})
 		if ours != nil && (theirs == nil || ours.Version != theirs.Version) {
-			return
+			return false
 		}
 	}
-	e.inheritKey(now, b, l, hash)
+	return true
 }
 
 // omits reports whether a snapshot cannot have a key's usage, because the limit is paused and its

@@ -23,22 +23,21 @@ func (b *Basis) Encode(wall int64) []byte {
 	changed := slices.DeleteFunc(b.Limits(), func(id uint64) bool { return len(b.limits[id]) < 2 })
 	w.ints(int64(len(changed)))
 	for _, id := range changed {
-		w.ints(int64(id), int64(len(b.limits[id])))
-		for _, c := range b.limits[id] {
-			w.change(c)
-		}
+		w.ints(int64(id))
+		w.changes(b.limits[id])
 	}
 	w.ints(int64(len(b.keys)))
 	for _, id := range slices.SortedFunc(maps.Keys(b.keys), keyID.compare) {
 		w.ints(int64(id.limit), int64(id.hash))
 		w.change(b.keys[id].change)
+		w.changes(b.keys[id].timeline)
 		w.usage(b.keys[id].usage)
 	}
 	w.ints(int64(len(b.holds)))
 	byID := func(a, b holdID) int { return cmp.Or(cmp.Compare(a.maker, b.maker), cmp.Compare(a.id, b.id)) }
 	for _, name := range slices.SortedFunc(maps.Keys(b.holds), byID) {
 		p := b.holds[name]
-		w.ints(int64(name.maker), int64(name.id), p.ahead, p.wallStep, bit(p.expired))
+		w.ints(int64(name.maker), int64(name.id), p.ahead, p.position, p.wallStep, bit(p.expired))
 		w.optionalTime(p.seen)
 		w.optionalTime(p.repaidAt)
 	}
@@ -58,17 +57,18 @@ func (e *Engine) decodeBasis(now int64, data []byte, wall int64) (*Basis, error)
 	b := newBasis(r.time())
 	for n := r.int(); n > 0 && !r.bad; n-- {
 		id := uint64(r.int())
-		for m := r.int(); m > 0 && !r.bad; m-- {
-			b.limits[id] = append(b.limits[id], r.change())
-		}
+		b.limits[id] = r.changes()
 	}
 	for n := r.int(); n > 0 && !r.bad; n-- {
 		id := keyID{uint64(r.int()), uint64(r.int())}
-		b.keys[id] = keyBasis{r.change(), r.usage(id.hash)}
+		b.keys[id] = keyBasis{r.change(), r.changes(), r.usage(id.hash)}
 	}
 	for n := r.int(); n > 0 && !r.bad; n-- {
 		name := holdID{uint64(r.int()), uint64(r.int())}
-		b.holds[name] = holdPosition{ahead: max(r.int(), 0), wallStep: r.int(), expired: r.bool(), seen: r.optionalTime(), repaidAt: r.optionalTime()}
+		b.holds[name] = holdPosition{
+			ahead: max(r.int(), 0), position: r.int(), wallStep: r.int(), expired: r.bool(),
+			seen: r.optionalTime(), repaidAt: r.optionalTime(),
+		}
 	}
 	for n := r.int(); n > 0 && !r.bad; n-- {
 		id := keyID{uint64(r.int()), uint64(r.int())}
@@ -111,6 +111,13 @@ func (w *basisWriter) optionalTime(t int64) {
 func (w *basisWriter) change(c table.Change) {
 	w.def(&c.Def)
 	w.time(c.At)
+}
+
+func (w *basisWriter) changes(all []table.Change) {
+	w.ints(int64(len(all)))
+	for _, c := range all {
+		w.change(c)
+	}
 }
 
 // def writes a definition's index, followed by its fields at the first use.
@@ -191,6 +198,13 @@ func (r *basisReader) optionalTime() int64 {
 }
 
 func (r *basisReader) change() table.Change { return table.Change{Def: *r.def(), At: r.time()} }
+
+func (r *basisReader) changes() (all []table.Change) {
+	for n := r.int(); n > 0 && !r.bad; n-- {
+		all = append(all, r.change())
+	}
+	return all
+}
 
 func (r *basisReader) def() *table.Def {
 	i := uint64(r.int())

@@ -119,9 +119,11 @@ type Engine struct {
 	clockAt int64   // when updateClock last ran
 	walls   []int64 // scratch space for the peers' clock skews
 
-	overrideOffset int64 // cluster time offset when the overrides' deadlines were last converted
-	hasTemporary   bool  // a temporary override has been seen
-	maxRetention   int64 // longest retention of any limit
+	overrideOffset int64                                 // cluster time offset when the overrides' deadlines were last converted
+	unapplied      map[*gossip.Override]*gossip.Override // see gossip.Output.Replaced; set in applyOverrides
+	overriddenAt   int64                                 // when the last override was applied
+	hasTemporary   bool                                  // a temporary override has been seen
+	maxRetention   int64                                 // longest retention of any limit
 
 	adopted int64 // when the donor's cluster time was adopted, or never
 	ownWall int64 // this node's cluster time just before that
@@ -337,7 +339,7 @@ func (e *Engine) processOutput(now int64) {
 		e.reserveOverrides(out.Overrides)
 	}
 	if len(out.Overrides) > 0 {
-		e.applyOverrides(now, out.Overrides)
+		e.applyOverrides(now, out.Overrides, out.Replaced)
 	}
 	for i := range out.Chunks {
 		e.merge(now, &out.Chunks[i])

@@ -60,6 +60,28 @@ type heldKey struct {
 	open     int64 // the sum of their holdState.open
 	refunded int64 // running total of their refunds; may wrap
 	repaidAt int64 // when a bucket has refilled the key's charges and settled costs
+
+	active   *holdState     // a list of those with open events
+	timeline table.Timeline // nil until its override changes
+}
+
+func (k *heldKey) link(h *holdState) {
+	if h.next = k.active; h.next != nil {
+		h.next.prev = h
+	}
+	k.active = h
+}
+
+func (k *heldKey) unlink(h *holdState) {
+	if h.prev != nil {
+		h.prev.next = h.next
+	} else {
+		k.active = h.next
+	}
+	if h.next != nil {
+		h.next.prev = h.prev
+	}
+	h.prev, h.next = nil, nil
 }
 
 // holdState is a hold as applied to the table. An open hold counts in full until it expires,
@@ -70,11 +92,13 @@ type holdState struct {
 	charged  int64 // events charged to the table and not refunded
 	open     int64 // the events of an open hold until it expires, as counted in heldKey
 	ahead    int64 // the bucket's usage before the hold; 0 if unknown
-	refunded int64 // heldKey.refunded at that time, plus the hold's own refunds
+	refunded int64 // heldKey.refunded at that time, plus the refunds of this and later holds
 	seen     int64 // when this node or its donor made or received the hold; 0 if unknown
 	wall     int64 // cluster time minus monotonic time when it was seen; 0 if unknown
 	expired  bool  // the refund for its expiry has been made
 	shared   bool
+
+	prev, next *holdState // in heldKey.active
 }
 
 func (h *holdState) key() keyID { return keyID{h.record.Limit, h.record.Hash} }
@@ -180,6 +204,9 @@ func (e *Engine) applyHold(now int64, l *table.Limit, r gossip.Record) {
 			h.ahead = e.bucketUsage(now, l, r.Hash)
 		}
 		e.trackHold(h)
+		if overtaken := !r.Open && r.Writer != r.Maker; overtaken && r.Per == 0 && e.Held(l, r.Hash) > 0 {
+			e.doubt(now, r.Writer, r.Hash, 0) // its refund, which is unknown here, limits those of other holds
+		}
 	}
 	if h.record.Key() != r.Key() {
 		return // only a faulty peer uses one ID for two keys
@@ -223,14 +250,16 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 	}
 	h.charged += delta
 	def := usageDefFor(now, l, r.Hash, delta)
-	if k, ok := e.heldKeys[h.key()]; ok && delta < 0 && def.Kind == table.Bucket {
-		k.refunded -= delta
-		h.refunded -= delta
-		e.heldKeys[h.key()] = k
+	if delta < 0 && def.Kind == table.Bucket {
+		e.noteRefund(h, -delta)
 	}
 	row := e.holdMark(now, l, h)
 	row.N = delta
-	e.table.Charge(l, r.Hash, now, row, e.holdDebt(now, def, r, delta))
+	debt := e.holdDebt(now, def, r, delta)
+	if exceeded := r.Position == 0 || r.Position-1 > def.Bucket.Burst()-r.N; exceeded && r.Open && e.crossedDowngrade(now, l, def, r.Hash, r.Maker, r.Start) {
+		debt = 0
+	}
+	e.table.Charge(l, r.Hash, now, row, debt)
 	e.recordExcess(now, l)
 	if r.Writer != e.cfg.Ledger.Incarnation {
 		e.recordUsage(now, r.Writer, r.Limit, delta)
@@ -247,13 +276,19 @@ func isFixedWindow(def *table.Def) bool {
 func (e *Engine) holdMark(now int64, l *table.Limit, h *holdState) table.Row {
 	r := &h.record
 	at, changed := l.ChangedFor(r.Hash, now)
-	if wall, ok := e.forgottenChange(now, l, r); ok {
+	countsAt := e.madeAt(h)
+	if wall, ok := e.forgottenChange(now, l, h); ok {
 		at, changed = saturate.Sub(wall, e.table.Wall(0)), true
+		if wall < saturate.Add(r.Start, r.Per) {
+			countsAt = max(countsAt, at)
+		}
+	} else if changed || e.heldKeys[h.key()].timeline != nil {
+		countsAt, changed = l.Trace(r.Hash, e.heldKeys[h.key()].timeline, countsAt, now, 0).At, true
 	}
-	if !changed || at < h.seen && (r.Per == 0 || at < e.madeAt(h)-e.cfg.Sync) {
+	if !changed || countsAt == e.madeAt(h) && at < h.seen && (r.Per == 0 || at < countsAt-e.cfg.Sync) {
 		return table.Row{Start: r.Start, Per: r.Per}
 	}
-	return l.MarkFor(r.Hash, min(e.madeAt(h), now))
+	return l.MarkFor(r.Hash, min(countsAt, now))
 }
 
 // madeAt returns when a hold was made. For a window, older versions do not say, so it is estimated.
@@ -271,7 +306,7 @@ func (e *Engine) madeAt(h *holdState) int64 {
 
 // refundable returns how many of h's events can be refunded at the given time. A bucket refills
 // its oldest usage first, and what it has refilled must not come back a second time. Refunds of
-// other holds may have removed usage that was ahead of h.
+// earlier holds may have removed usage that was ahead of h.
 func (e *Engine) refundable(at int64, l *table.Limit, h *holdState) int64 {
 	if h.expired {
 		return 0
@@ -279,25 +314,27 @@ func (e *Engine) refundable(at int64, l *table.Limit, h *holdState) int64 {
 	return max(h.charged-e.regained(at, l, h), 0)
 }
 
-// regained is [table.Limit.RegainedFor] for a hold.
+// regained is [table.Trace.Regained] for a hold.
 func (e *Engine) regained(at int64, l *table.Limit, h *holdState) int64 {
 	r := &h.record
-	if wall, ok := e.forgottenChange(at, l, r); ok && saturate.Add(r.Start, r.Per) <= wall {
+	if wall, ok := e.forgottenChange(at, l, h); ok && saturate.Add(r.Start, r.Per) <= wall {
 		return bucket.Never
 	}
 	if l.UsageDef(r.Hash, at).Kind == table.Bucket && e.holdMark(at, l, h).Per != 0 {
 		return 0 // a peer's window, whose events have no time
 	}
-	from := e.madeAt(h)
-	if since, changed := l.ChangedFor(r.Hash, at); changed && r.Per == 0 && r.Position > 0 && since-from < e.cfg.Sync/2 {
-		from = min(max(from, since), at) // it was made under a bucket, whichever this node dates first
-	}
-	return l.RegainedFor(r.Hash, from, at, e.usageAhead(h))
+	return l.Trace(r.Hash, e.heldKeys[h.key()].timeline, e.madeAt(h), at, e.usageAhead(h)).Regained
 }
 
 // forgottenChange returns the cluster time at which an override changed the length of a hold's
 // window, if the table does not know of that change because the key was idle.
-func (e *Engine) forgottenChange(now int64, l *table.Limit, r *gossip.Record) (wall int64, ok bool) {
+func (e *Engine) forgottenChange(now int64, l *table.Limit, h *holdState) (wall int64, ok bool) {
+	r := &h.record
+	for _, c := range e.heldKeys[h.key()].timeline {
+		if hasWindow(&c.Def, r) {
+			return 0, false
+		}
+	}
 	o, _ := e.OverrideAt(now, l, r.Hash)
 	if o == nil || r.Per == 0 || r.Per == l.MarkFor(r.Hash, now).Per {
 		return 0, false
@@ -307,11 +344,43 @@ func (e *Engine) forgottenChange(now int64, l *table.Limit, r *gossip.Record) (w
 		wall = int64(o.Version)
 	}
 	last := l.LastChange(r.Hash, now)
-	if last.Def.Kind == table.Window && last.Def.Window.Frame(r.Start).To == r.Start+r.Per && e.table.Wall(last.At) >= r.Start {
+	if hasWindow(&last.Def, r) && e.table.Wall(last.At) >= r.Start {
 		return wall, false // later overrides have kept the definition
 	}
 	at, known := l.ChangedFor(r.Hash, now)
 	return wall, !known || e.table.Wall(at) < wall-table.MinStep // nodes date it by their own clocks
+}
+
+// hasWindow reports whether the window of the hold r is one of d's.
+func hasWindow(d *table.Def, r *gossip.Record) bool {
+	return d.Kind == table.Window && d.Window.Frame(r.Start).To == r.Start+r.Per
+}
+
+// extendTimeline brings the timeline of a key with holds up to date.
+func (e *Engine) extendTimeline(now int64, l *table.Limit, hash uint64) {
+	id := keyID{l.ID(), hash}
+	k := e.heldKeys[id]
+	k.timeline = l.Timeline(hash, now, k.timeline)
+	e.heldKeys[id] = k
+}
+
+// maxOrderedHolds bounds the work of noteRefund. Further holds of a key may be refunded too little.
+const maxOrderedHolds = 16
+
+// noteRefund removes n events that h has refunded from the usage ahead of its key's later holds.
+func (e *Engine) noteRefund(h *holdState, n int64) {
+	k, ok := e.heldKeys[h.key()]
+	if !ok {
+		return
+	}
+	k.refunded += n
+	h.refunded += n
+	e.heldKeys[h.key()] = k
+	for i, other := 0, k.active; i < maxOrderedHolds && other != nil; i, other = i+1, other.next {
+		if cmp.Or(cmp.Compare(e.madeAt(other), e.madeAt(h)), cmp.Compare(other.record.Position, h.record.Position)) < 0 {
+			other.refunded += n
+		}
+	}
 }
 
 func (e *Engine) usageAhead(h *holdState) int64 {
@@ -372,6 +441,11 @@ func (e *Engine) countOpen(h *holdState, active bool) {
 	}
 	if k, ok := e.heldKeys[h.key()]; ok && open != h.open {
 		k.open += open - h.open
+		if h.open == 0 {
+			k.link(h)
+		} else if open == 0 {
+			k.unlink(h)
+		}
 		e.heldKeys[h.key()], h.open = k, open
 	}
 }

@@ -73,9 +73,6 @@ func (e *Engine) doubt(now int64, origin, hash uint64, delay int64) {
 // depend on that. The ledger does so for all keys of a batch that is over a second late.
 func (e *Engine) checkDelayed(now int64, out *gossip.Output) {
 	delay := now - out.Logged
-	if out.Origin != 0 && e.hasTemporary {
-		e.checkLayers(now, out, delay)
-	}
 	if out.Origin == 0 || e.heldUp(delay) <= 0 && e.redefinedAt < out.Logged-e.cfg.Sync {
 		return
 	}
@@ -83,6 +80,9 @@ func (e *Engine) checkDelayed(now int64, out *gossip.Output) {
 		l := e.limitOf(limit)
 		if l == nil {
 			return
+		}
+		if at, changed := l.Changed(); e.heldUp(delay) <= 0 && (!changed || at < out.Logged-e.cfg.Sync) {
+			return // another limit has changed
 		}
 		redated := delay > e.cfg.Sync && l.UsageDef(hash, now).Kind == table.Log // by coalescing
 		if unordered && delay > e.cfg.Sync/2 || redated || e.changedSince(now, l, hash, out.Logged-e.cfg.Sync) {
@@ -106,19 +106,6 @@ func (e *Engine) checkDelayed(now int64, out *gossip.Output) {
 		if r := &out.Records[i].New; r.Kind == gossip.RecordHold && r.Slots() == 0 {
 			others := e.heldKeys[keyID{r.Limit, r.Hash}].holds > 1 // one of them may have expired in the meantime
 			check(r.Limit, r.Hash, !r.Open || r.Until <= now || others)
-		}
-	}
-}
-
-// checkLayers has a key compared if one batch changes both of its overrides. Its usage is converted
-// once here, and was converted twice at the origin.
-func (e *Engine) checkLayers(now int64, out *gossip.Output, delay int64) {
-	for i, o := range out.Overrides {
-		if i == 0 || out.Overrides[i-1].Hash != o.Hash {
-			continue
-		}
-		if l, _ := e.layerOf(o); l != nil && (e.hasHolds(l.ID(), o.Hash) || e.table.KeptUsage(l, o.Hash, now) > 0) {
-			e.doubt(now, out.Origin, o.Hash, delay)
 		}
 	}
 }

@@ -151,9 +151,17 @@ func (e *Engine) reserveOverrides(overrides []*gossip.Override) {
 	e.table.ReserveOverrides(hashes)
 }
 
-// applyOverrides makes the table follow overrides.
-func (e *Engine) applyOverrides(now int64, overrides []*gossip.Override) {
+// applyOverrides makes the table follow overrides. If both layers of a key have changed, it converts
+// the usage twice, as their writers did.
+func (e *Engine) applyOverrides(now int64, overrides []*gossip.Override, replaced map[*gossip.Override]*gossip.Override) {
+	for i := 1; i < len(overrides) && replaced != nil; i++ {
+		if a, b := overrides[i-1], overrides[i]; a.Hash == b.Hash && a.Limit != b.Limit && a.Version > b.Version {
+			overrides[i-1], overrides[i] = b, a
+		}
+	}
+	e.unapplied = replaced
 	for i, def := range overrideDefs(overrides) {
+		delete(e.unapplied, overrides[i])
 		e.applyOverride(e.writtenAt(now, overrides[i]), now, overrides[i], *def)
 	}
 }
@@ -176,7 +184,10 @@ func (e *Engine) applyOverride(at, now int64, o *gossip.Override, def table.Def)
 		e.warnOnce(o.Writer, "ignoring an override", errUnsupportedRate)
 	}
 	hash := o.Hash
+	e.overriddenAt = now
 	if e.hasHolds(l.ID(), hash) {
+		e.extendTimeline(now, l, hash)
+		defer e.extendTimeline(now, l, hash)
 		defer noteChange(now, l, hash, *l.DefFor(hash, now), table.Change{Def: *l.UsageDef(hash, now), At: at})
 	}
 	if e.hasTemporary || y == Temporary {

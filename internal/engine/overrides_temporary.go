@@ -70,14 +70,22 @@ func (e *Engine) layerOf(o *gossip.Override) (*table.Limit, Layer) {
 func (e *Engine) layers(now int64, l *table.Limit, y Layer, o *gossip.Override) (regular, temporary *gossip.Override) {
 	regular, temporary = o, o
 	if y == Temporary {
-		regular = e.Override(l, o.Hash)
+		regular = e.appliedVersion(e.Override(l, o.Hash))
 	} else {
-		temporary = e.OverrideIn(Temporary, l, o.Hash)
+		temporary = e.appliedVersion(e.OverrideIn(Temporary, l, o.Hash))
 	}
 	if _, ok := overrideDef(temporary); !ok || e.deadline(now, temporary) <= now {
 		return regular, nil
 	}
 	return regular, temporary
+}
+
+// appliedVersion returns the version of the newest record o that the table follows, or nil.
+func (e *Engine) appliedVersion(o *gossip.Override) *gossip.Override {
+	if old, ok := e.unapplied[o]; ok {
+		return old
+	}
+	return o
 }
 
 // stackOverrides returns the record that decides o's key, or nil. If that is temporary, it makes the
@@ -109,7 +117,7 @@ func (e *Engine) addKey(b *Basis, l *table.Limit, s *table.Saved) bool {
 	usage := *s
 	usage.Log = slices.Clone(s.Log)
 	b.addKey(l, s)
-	b.keys[keyID{l.ID(), s.Hash}] = keyBasis{l.LastChange(s.Hash, b.at), &usage}
+	b.keys[keyID{l.ID(), s.Hash}] = keyBasis{change: l.LastChange(s.Hash, b.at), usage: &usage}
 	*s = usage
 	def, ok := RowDef(e.Override(l, s.Hash))
 	if !ok {

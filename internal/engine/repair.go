@@ -234,15 +234,31 @@ func (x *reconciliation) resolve(l *table.Limit, o *table.Other) gossip.Resoluti
 	case mismatch && !x.Lacking():
 		x.skip(l)
 		return gossip.KeepLocal
-	case res == gossip.TakePeer && (displaced || forgets):
+	case res == gossip.TakePeer && (displaced || forgets || x.Lacking() && x.misapplied(l, o.Hash)):
 		return gossip.TakeHigher
 	case res == gossip.TakePeer, x.Lacking():
-	case x.unsettled[keyID{l.ID(), o.Hash}], !sameRate(o.As, def):
+	case x.unsettled[keyID{l.ID(), o.Hash}], !sameRate(o.As, def) && !x.bothPaused(l, o.Hash):
 		return gossip.KeepLocal // until the donor has the hold or the override
 	case res == gossip.ExpectEqual && memory(def) < minCheckedRetention:
 		return gossip.KeepLocal
 	}
 	return res
+}
+
+// bothPaused reports whether a key has had overrides, and is unlimited or blocked here and at the donor.
+// They may still keep its usage under different definitions.
+func (x *reconciliation) bothPaused(l *table.Limit, hash uint64) bool {
+	o, _ := x.OverrideAt(x.now, l, hash)
+	return o != nil && !countsEvents(l.DefFor(hash, x.now)) && x.hasSameOverrides(&x.Chunk, l, hash)
+}
+
+// misapplied reports whether the donor's copy of a key may be too low because it applied an update
+// late. Windows and logs are not affected unless their definition changes.
+func (x *reconciliation) misapplied(l *table.Limit, hash uint64) bool {
+	if !x.AppliedLate(hash) || x.basis.reset[keyID{l.ID(), hash}] > l.LastReset(hash) {
+		return false
+	}
+	return l.UsageDef(hash, x.now).Kind == table.Bucket || x.changedSince(x.now, l, hash, x.now-x.ledger.PartitionMemory())
 }
 
 func (x *reconciliation) skip(l *table.Limit) {
@@ -280,6 +296,9 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	}
 	o.Exact = res == gossip.TakePeer || !d.Lower
 	x.inheritDonorKey(x.now, &x.Chunk, x.basis, l, o.Hash)
+	if o.Exact && !sameRate(o.As, l.UsageDef(o.Hash, x.now)) && x.bothPaused(l, o.Hash) {
+		l.SetLastChange(o.Hash, x.now, table.Change{Def: *o.As, At: x.now}, true)
+	}
 	x.table.Merge(l, x.now, o)
 	if x.heldKeys[id].holds > 0 {
 		x.replaced[id] = true
@@ -287,7 +306,7 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	if wins && !x.roundedApart(l, o.Hash, d) {
 		x.Corrected(o.Hash, res)
 	}
-	// A donor reports no reset for a key without usage.
+	// A donor may have forgotten the reset.
 	emptied := d.Lower && d.Events >= 0.5 && x.table.KeptUsage(l, o.Hash, x.now) == 0
 	if at := x.basis.reset[id]; x.Lacking() && (at > l.LastReset(o.Hash) || emptied) {
 		l.NoteReset(o.Hash, at) // an open reservation's events may be gone

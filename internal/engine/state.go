@@ -153,6 +153,7 @@ func (x *Restorer) Recall(r gossip.Record, charged, life int64) error {
 	if r.Kind != gossip.RecordHold || !shared && !r.Open {
 		return nil
 	}
+	r.Position = x.basis.holds[holdID{r.Maker, r.ID}].position
 	if shared && !e.ledger.Recall(now, r, life) {
 		x.stale = append(x.stale, holdID{r.Maker, r.ID})
 	}

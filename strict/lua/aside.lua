@@ -1,5 +1,5 @@
 -- The "aside" hash of a key stores its holds (fields h…), the events that they have refunded to
--- a bucket (r), the definitions that they have outlived (p), and the last pending write applied
+-- a bucket (r), the definitions that they have outlived (d), and the last pending write applied
 -- from each incarnation (q…).
 -- A script that uses it must declare it in KEYS. Redis then rejects the call
 -- while a slot migration has moved only one of the two keys, which would duplicate the hash.
@@ -82,41 +82,76 @@ local function refunded(q)
   return total and unpack('<d', total) or 0
 end
 
+-- outlived returns the definitions that the key's holds have outlived, oldest first. A node may know
+-- only the last change of an override, so each conversion adds to a stored list. That begins with the
+-- time of the last one. A request dates its entries by their age at q.changed.
+local function outlived(q)
+  if not q.outlived then
+    local stored = call('HGET', beside(q), 'd') or pack('<d', 0)
+    local list = stored:sub(9)
+    for p = 1, #(q.past or ''), PAST_SIZE do
+      local to = q.changed - unpack('<d', q.past, p)
+      if q.converted or to > unpack('<d', stored) + DATING then
+        list = list .. pack('<d', to) .. q.past:sub(p + 8, p + PAST_SIZE - 1)
+      end
+    end
+    q.outlived = list:sub(-MAX_PAST * PAST_SIZE)
+  end
+  return q.outlived
+end
+
 -- regained returns how many of a hold's events had refilled by a given time, under each definition
--- in turn, or nil if they expired under an earlier one. An entry of q.past ended age before the
--- last change. It is a bucket with T = num/base, or else it kept the events since its end, rounded
--- down to align, less back.
+-- in turn, and the time as of which they count. It returns nil if they expired under an earlier
+-- definition. One that ended at to is a bucket with T = num/base, or else it kept the events since
+-- to, rounded down to align, less back. If moves is 1, its end moved them to that time.
 local function regained(alg, q, h, at, ahead)
-  local n, from = 0, h.at
-  for p = 1, #(q.past or ''), 40 do
-    local age, num, base, align, back = unpack('<ddddd', q.past, p)
-    local to = q.changed - age
+  local n, from, counts, past = 0, h.at, h.at, outlived(q)
+  for p = 1, #past, PAST_SIZE do
+    local to, num, base, align, back, moves = unpack('<dddddd', past, p)
     local misdated = num == 0 and h.t > 0 and to - h.at <= DATING -- the hold was made under a bucket
     if to > h.at and not misdated then
       if num > 0 then
         n = n + math.floor(math.max(math.min(to, at) - from, 0) * base / num)
-      elseif h.at < to - (align > 0 and math.fmod(to, align) or 0) - back then
+      elseif counts < to - (align > 0 and math.fmod(to, align) or 0) - back then
         return nil
       else
         ahead = 0
       end
-      from = to
+      from, counts = to, moves == 1 and to or counts
     end
   end
   if not alg.events then
-    return math.max(n - ahead, 0)
-  elseif not q.past and h.t > 0 and h.t < alg.t(q) then -- an undated change: assume the faster rate
-    return math.max(math.floor((at - from) / h.t) - ahead, 0)
+    return math.max(n - ahead, 0), counts
+  elseif not q.past and from == h.at and h.t > 0 and h.t < alg.t(q) then -- an undated change: assume the faster rate
+    return math.max(math.floor((at - from) / h.t) - ahead, 0), counts
   end
-  return math.max(n + math.floor(alg.events(q, math.max(at - from, 0), 0)) - ahead, 0)
+  return math.max(n + math.floor(alg.events(q, math.max(at - from, 0), 0)) - ahead, 0), counts
+end
+
+-- noteRefund removes n events that h has refunded from the usage ahead of later holds. If the key has
+-- too many to list, it also does so for earlier ones.
+local function noteRefund(q, h, total, n)
+  local name = beside(q)
+  call('HSET', name, 'r', pack('<d', total + n))
+  local size = call('HLEN', name)
+  local all = size > 2 and size <= MAX_ORDERED and call('HGETALL', name) or {}
+  for i = 1, #all, 2 do
+    local text = all[i + 1]
+    if all[i]:byte(1) == 104 and #text > 48 then -- h
+      local at, ahead = unpack('<dd', text, 49)
+      if at < h.at or at == h.at and ahead < h.ahead then
+        call('HSET', name, all[i], text:sub(1, 56) .. pack('<d', ahead + n) .. text:sub(65))
+      end
+    end
+  end
 end
 
 -- refund lowers a hold to x, y as of a given time. A bucket refills its oldest usage first, and
 -- what has refilled cannot come back again. The usage ahead of a hold is what the bucket had
--- when the hold began, less what holds have refunded since.
+-- when the hold began, less what earlier holds have refunded since.
 local function refund(alg, q, s, h, x, y, at)
   local total = (alg.events or h.ahead > 0) and refunded(q) or 0
-  local gone = regained(alg, q, h, at, math.max(h.ahead - total, 0))
+  local gone, counts = regained(alg, q, h, at, math.max(h.ahead - total, 0))
   if not gone then
     if h.till <= at and alg.t(q) == 0 then -- a fixed window charges a late settlement in full
       h.kx, h.ky = 0, 0
@@ -135,24 +170,11 @@ local function refund(alg, q, s, h, x, y, at)
   end
   if alg.events then
     local n = math.floor(alg.events(q, sub(h.kx, h.ky, x, y, q.base)) + 0.5)
-    call('HSET', beside(q), 'r', pack('<d', total + n))
+    noteRefund(q, h, total, n)
   end
   local nx, ny = sub(h.kx, h.ky, x, y, q.base)
-  alg.give(q, s, nx, ny, h.mark)
+  alg.give(q, s, nx, ny, counts == h.at and h.mark or alg.mark(q, counts))
   h.kx, h.ky = x, y
-end
-
--- rememberPast stores the definitions before a conversion. A node knows only the last change of an
--- override, but a hold may expire before the next one without the key being used.
-local function rememberPast(q, s)
-  remember(q, 'p', pack('<d', q.changed) .. q.past, s.due + GRACE)
-end
-
-local function recallPast(q)
-  local text = call('HGET', beside(q), 'p')
-  if text then
-    q.changed, q.past = unpack('<d', text), text:sub(9)
-  end
 end
 
 -- lapse refunds expired holds, in order, and records when the next one expires.
@@ -160,15 +182,11 @@ local function lapse(alg, q, s)
   local name, due, expired = beside(q), 0, {}
   local all = call('HGETALL', name)
   checkMemory(q)
-  if q.verb == EXPIRE and not q.past then
-    recallPast(q)
-  end
   for i = 1, #all, 2 do
     if all[i]:byte(1) == 104 then -- h
       local till, _, x, y = unpack('<dddd', all[i + 1])
       if till <= now and (x > 0 or y > 0) then
-        local h = unpackHold(alg, q, all[i + 1])
-        h.field, expired[#expired + 1] = all[i], h
+        expired[#expired + 1] = { field = all[i], till = till }
       elseif till + GRACE <= now then
         call('HDEL', name, all[i])
       elseif till > now and (due == 0 or till < due) then
@@ -177,11 +195,12 @@ local function lapse(alg, q, s)
     end
   end
   table.sort(expired, function(a, b) return a.till < b.till end)
-  for _, h in ipairs(expired) do
+  for _, e in ipairs(expired) do
+    local h = unpackHold(alg, q, call('HGET', name, e.field)) -- an earlier refund may have changed it
     if h.till >= s.due then -- otherwise its events were in a record that has expired
       refund(alg, q, s, h, 0, 0, h.till)
     end
-    call('HSET', name, h.field, packHold(alg, q, h))
+    call('HSET', name, e.field, packHold(alg, q, h))
   end
   s.due, s.dirty = due, true
 end
@@ -227,8 +246,8 @@ local function settle(alg, q, s)
     s.dirty = true
   end
   call('HDEL', name, 'h' .. q.id)
-  if call('HLEN', name) == (call('HGET', name, 'r') and 1 or 0) + (call('HGET', name, 'p') and 1 or 0) then
-    call('HDEL', name, 'r', 'p')
+  if call('HLEN', name) == (call('HGET', name, 'r') and 1 or 0) + (call('HGET', name, 'd') and 1 or 0) then
+    call('HDEL', name, 'r', 'd')
     s.due = 0
   end
   return PASSED

@@ -10,6 +10,8 @@ local SLACK = 1000         -- extra TTL in ms: Redis counts a TTL from slightly 
 local GRACE = 1200000000   -- µs for which an expired hold can still be settled
 local MEMORY = 3600000000  -- minimum µs to keep an incarnation's last sequence number
 local DATING = 50000       -- µs by which two calls can differ on the time of a change
+local PAST_SIZE, MAX_PAST = 48, 32 -- bytes per earlier definition, and how many are kept
+local MAX_ORDERED = 20     -- fields of an "aside" hash that a refund reads
 local WORD = 4294967296    -- 2^32, the base of counts
 
 local function has(flags, bit)

@@ -2,7 +2,7 @@
 -- high word is unbounded, because usage reported by nodes can overflow a count. Most takes read
 -- only the two ends of the log.
 local log = {}
-local RECORDS, GRAINS = 256, 128
+local RECORDS, GRAINS, NEAR = 256, 128, 500000
 
 function log.read(a)
   local q, p = counted(a)
@@ -125,7 +125,8 @@ function log.charge(q, s, nx, ny, at)
   end
 end
 
--- give removes events: first at or before the mark, then after it, nearest first.
+-- give removes events: first at or before the mark, then after it, nearest first. As in memory, a
+-- long log prefers events that are NEAR the mark to much older ones.
 function log.give(q, s, nx, ny, mark)
   if mark == 0 then
     mark = now
@@ -143,6 +144,24 @@ function log.give(q, s, nx, ny, mark)
   end
   while i < #all and all[i + 1][1] <= mark do
     i = i + 1
+  end
+  if q.per >= 100 * NEAR then
+    local after = all[i + 1] and all[i + 1][1] - mark
+    if i > 0 and after and after <= NEAR and after < mark - all[i][1] then
+      i = i + 1
+    end
+    for j = i, 1, -1 do
+      if all[j][1] < mark - NEAR then
+        break
+      end
+      out(all[j])
+    end
+    for j = i + 1, #all do
+      if all[j][1] > mark + NEAR then
+        break
+      end
+      out(all[j])
+    end
   end
   for j = i, 1, -1 do
     out(all[j])

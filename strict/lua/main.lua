@@ -17,8 +17,10 @@ end
 
 -- misaligned reports whether a record has another algorithm, rate or window length than a request.
 local function misaligned(kind, q, was, raw, at)
-  if was ~= kind or kind == 4 then
-    return was ~= kind
+  if was ~= kind then
+    return true
+  elseif kind == 4 then -- it may not store its period, so assume another one once that costs only one call
+    return now - q.changed > 2 * DATING
   elseif kind == 1 then
     return unpack('<d', raw, #raw - at < 24 and at + 16 or at + 24) ~= q.tw
   end
@@ -65,7 +67,7 @@ for i = 1, #ARGV do
     p = p + 64
   end
   if has(flags, PAST) then
-    q.past = a:sub(p + 1, p + 40 * a:byte(p))
+    q.past = a:sub(p + 1, p + PAST_SIZE * a:byte(p))
     p = p + 1 + #q.past
   end
   if p <= #a then
@@ -116,7 +118,7 @@ for i = 1, #ARGV do
     end
     s.dirty, q.realigned = choice ~= KEEP, true
   end
-  q.realigned = q.realigned or converted
+  q.converted, q.realigned = converted, q.realigned or converted
   q.readOnly = choice == KEEP and verb == PEEK
   if s then
     s.converted = converted and choice ~= KEEP
@@ -150,7 +152,7 @@ for _, w in ipairs(asks) do
     lapse(alg, q, s)
   end
   if s.converted and s.due > 0 and q.past then
-    rememberPast(q, s)
+    remember(q, 'd', pack('<d', q.changed) .. outlived(q), s.due + GRACE)
   end
   if q.seenx and not q.known then
     alg.charge(q, s, q.seenx, q.seeny, now - q.seenage, q.cap)

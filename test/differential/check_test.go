@@ -11,8 +11,7 @@ import (
 )
 
 const (
-	// How long repair takes. Equal counts do not show that it is done, because a paused key hides
-	// its usage and a hold its refund.
+	// How long repair takes. Equal counts do not show that it is done, because a hold hides its refund.
 	promptRepair     = 1500 * time.Millisecond
 	lastResortRepair = 8 * time.Second // around a broken link, or by maximum
 	routineRepair    = 4500 * time.Millisecond
@@ -101,6 +100,7 @@ type view struct {
 	used  int64
 	ban   time.Duration
 	peek  stint.Decision
+	kept  int64  // also while the key is paused
 	raw   uint32 // of a window without usage, whose count may be negative
 }
 
@@ -111,6 +111,7 @@ func (n *node) view(c *counter) view {
 	hash := l.Hash(c.key)
 	used, ban := n.table.Used(l, hash, now)
 	v.used, v.ban = used, time.Duration(ban)
+	v.kept = n.table.KeptUsage(l, hash, now)
 	if used == 0 && l.DefFor(hash, now).Kind == table.Window {
 		n.table.Measure(now, hash, hash, table.Tolerance{}, func(_ *table.Limit, _ *table.Def, _ uint64, value uint32) { v.raw = value })
 	}
@@ -126,6 +127,9 @@ func (n *node) view(c *counter) view {
 
 func (v view) String() string {
 	text := fmt.Sprintf("\n\t%s: used %d of %v, %s", v.node, v.used, v.limit, describe(v.peek))
+	if v.kept != v.used {
+		text += fmt.Sprint(", keeps ", v.kept)
+	}
 	if v.ban > 0 {
 		text += fmt.Sprint(", banned for ", v.ban.Round(time.Millisecond))
 	}
@@ -149,7 +153,8 @@ func describe(d stint.Decision) string {
 }
 
 func (r *run) sameView(c *counter, a, b view) bool {
-	return a.limit == b.limit && within(a.used, b.used, r.tolerance(c)) && within(a.ban, b.ban, r.timeTolerance(c)) &&
+	oneIsIdle := min(a.kept, b.kept) == 0 && max(a.kept, b.kept) > r.tolerance(c)
+	return a.limit == b.limit && !oneIsIdle && within(a.used, b.used, r.tolerance(c)) && within(a.ban, b.ban, r.timeTolerance(c)) &&
 		r.sameDecision(c, a.limit, a.peek, b.peek)
 }
 

@@ -33,6 +33,7 @@ var modes = []struct {
 
 func TestMain(m *testing.M) {
 	flag.IntVar(&keyCount, "keys", keyCount, "keys per limit, at most 24; 12 finds rare failures twice as fast")
+	flag.BoolVar(&dense, "dense", false, "make most operations holds and overrides")
 	// One thread is cheaper and repeats better. The live heap is tiny, so collect less often.
 	runtime.GOMAXPROCS(1)
 	if os.Getenv("GOGC") == "" {
@@ -132,12 +133,12 @@ func (e environment) runSeeds(t *testing.T, first int, more func(done int) bool)
 				e.verbose = true
 				r = e.execute(t, r.script)
 			}
-			t.Fatalf("seed %d: %vto repeat: go test ./test/differential -run TestSeeds/%v -keys %d -seed %d -count 20 -failfast",
-				seed, r, e.mode, keyCount, seed)
+			t.Fatalf("seed %d: %vto repeat: go test ./test/differential -run TestSeeds/%v -keys %d -dense=%v -seed %d -count 20 -failfast",
+				seed, r, e.mode, keyCount, dense, seed)
 		}
 	}
 	if sum.failures > 0 {
-		t.Errorf("to shrink a failure: go test ./test/differential -run TestSeeds/%v -keys %d -seed SEED", e.mode, keyCount)
+		t.Errorf("to shrink a failure: go test ./test/differential -run TestSeeds/%v -keys %d -dense=%v -seed SEED", e.mode, keyCount, dense)
 	}
 	if sum.runs >= 80 && sum.exactChecks < sum.checks*3/4 {
 		t.Error("too few checks were compared with the reference")

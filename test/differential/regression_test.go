@@ -8,7 +8,7 @@ import (
 
 // TestRareScripts runs seeds whose mix of operations and faults is too rare for TestSeeds.
 func TestRareScripts(t *testing.T) {
-	runPinned(t, 3, map[stint.Mode]map[string]int{
+	runPinned(t, shape{keys: 3}, map[stint.Mode]map[string]int{
 		stint.Shared: {
 			"a prompt copy beats one that applied a refund late":     102838,
 			"a prompt copy beats one that converted late":            100260,
@@ -40,6 +40,10 @@ func TestRareScripts(t *testing.T) {
 			"a settled cost follows a log's reset in one batch":      5002065,
 			"a hold expires while its node is leaving":               3033480,
 			"an idle, blocked key is charged":                        3058364,
+			"a settlement overtakes its hold beside another":         7011409,
+			"a take crosses a lower burst":                           7012679,
+			"a hold crosses a lower burst":                           3040891,
+			"a hold's window ended before two overrides":             7018400,
 		},
 		stint.Owner: {
 			"a partition holds back the request with an override":  210143,
@@ -61,33 +65,34 @@ func TestRareScripts(t *testing.T) {
 			"an owner's reset finds no usage":                      4207986,
 		},
 		stint.Strict: {
-			"two logs differ in the time of their only event":    300160,
-			"two logs differ by one old event":                   310580,
-			"a hold expires under a forgotten override":          2100493,
-			"a paused limit's record has expired":                2100670,
-			"a temporary override shortens the TTL":              2100782,
-			"an override ends while all nodes are down":          3400113,
-			"an isolated node's override has been replaced":      400540,
-			"an isolated node's override has been extended":      410316,
-			"an isolated node converts after twenty minutes":     3402849,
-			"an isolated node peeks":                             421288,
-			"a hold outlives a bucket that had older usage":      440092,
-			"repair brings a reset before a cancellation":        460734,
-			"a log's refund removes unsent events":               430133,
-			"a temporary override has the regular one's rate":    3401728,
-			"a hold expires while its key is blocked":            3401281,
-			"a log's record outlives a forgotten override":       3410802,
-			"an override is removed while the limit is paused":   3411127,
-			"a temporary override ends on an unlimited key":      3411173,
-			"a bucket is written just before its limit changes":  3411502,
-			"a lost record had two bursts of usage":              7400485,
-			"an isolated node peeks after a change of the limit": 7400555,
+			"two logs differ in the time of their only event":     300160,
+			"two logs differ by one old event":                    310580,
+			"a hold expires under a forgotten override":           2100493,
+			"a paused limit's record has expired":                 2100670,
+			"a temporary override shortens the TTL":               2100782,
+			"an override ends while all nodes are down":           3400113,
+			"an isolated node's override has been replaced":       400540,
+			"an isolated node's override has been extended":       410316,
+			"an isolated node converts after twenty minutes":      3402849,
+			"an isolated node peeks":                              421288,
+			"a hold outlives a bucket that had older usage":       440092,
+			"repair brings a reset before a cancellation":         460734,
+			"a log's refund removes unsent events":                430133,
+			"a temporary override has the regular one's rate":     3401728,
+			"a hold expires while its key is blocked":             3401281,
+			"a log's record outlives a forgotten override":        3410802,
+			"an override is removed while the limit is paused":    3411127,
+			"a temporary override ends on an unlimited key":       3411173,
+			"a bucket is written just before its limit changes":   3411502,
+			"a lost record had two bursts of usage":               7400485,
+			"an isolated node peeks after a change of the limit":  7400555,
+			"a hold and an override end while all nodes are down": 7600372,
 		},
 	})
 }
 
 func TestRareScriptsWithManyKeys(t *testing.T) {
-	runPinned(t, 12, map[stint.Mode]map[string]int{
+	runPinned(t, shape{keys: 12}, map[stint.Mode]map[string]int{
 		stint.Shared: {
 			"a refund takes the events of a hold in its batch":        6100246,
 			"a refund precedes a bucket's hold in its batch":          6104908,
@@ -105,6 +110,11 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"a removal follows a pause at once":                       6160867,
 			"a joining node replaces its change of an idle, held key": 6163533,
 			"a take hides a reset that overtakes its usage":           6191888,
+			"a node that is ahead converted a bucket late":            6152470,
+			"a state file keeps a hold's position":                    8021090,
+			"a paused key is idle under the donor's definition":       8029270,
+			"the donor has reset an idle key":                         8032517,
+			"a node that is ahead has only crossed a change":          8041622,
 		},
 		stint.Owner: {
 			"a hold is reset during a partition of eleven minutes":    6201900,
@@ -115,6 +125,10 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"repair lowers a key that was reset earlier":              6231658,
 			"a lower burst follows a charge at once":                  6261588,
 			"a lower burst follows a cancellation at once":            6250488,
+			"a restored node that is ahead applied a take late":       6221639,
+			"a joined node that is ahead applied a take late":         6231173,
+			"a skipped log record has no usage":                       8010685,
+			"nodes keep a blocked key under different rates":          8031231,
 		},
 		stint.Strict: {
 			"a joining node settles a hold of an idle, blocked key":    6300007,
@@ -143,14 +157,52 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"a joined node dates a change just after a hold":           6360053,
 			"a replica dates a removal just after a hold":              6360085,
 			"a temporary override arrives after its end":               6340066,
+			"a log's refund prefers a slightly later event":            6303757,
+			"a log's hold is released after a return":                  6340048,
+			"a hold's events move twice":                               6311812,
+			"both overrides end while all nodes are down":              6341213,
+			"a hold outlives an override that no node remembers":       6361499,
 		},
 	})
 }
 
-// runPinned runs named seeds with the given number of keys per limit.
-func runPinned(t *testing.T, keys int, pinned map[stint.Mode]map[string]int) {
-	defer func(before int) { keyCount = before }(keyCount)
-	keyCount = keys
+func TestRareDenseScripts(t *testing.T) {
+	runPinned(t, shape{keys: 12, dense: true}, map[stint.Mode]map[string]int{
+		stint.Shared: {
+			"a hold is settled after a return took its events":   9003357,
+			"a change of another limit causes no doubt":          9004186,
+			"a hold follows its maker's own lower burst":         9012252,
+			"a removal and a block share a batch":                9013000,
+			"a later hold is released in the batch that made it": 9018048,
+			"a hold and a lower burst share a batch":             9019345,
+		},
+		stint.Owner: {
+			"a hold outlives three overrides":                           9001683,
+			"a node that is ahead missed an override":                   9002837,
+			"a blocked key's usage comes from a crashed node":           9008862,
+			"nodes keep a key of a blocked limit under different rates": 9017842,
+			"a settled cost has another window than its hold":           9019794,
+		},
+		stint.Strict: {
+			"a log is written just before its period shrinks":       9000923,
+			"Redis remembers what a hold has outlived":              9001906,
+			"a blocked key's hold expires while all nodes are down": 9002970,
+			"a record contradicts the node's history":               9002996,
+			"a removal follows a change of the limit":               9010965,
+			"a hold is dated before its bucket":                     9014977,
+		},
+	})
+}
+
+// A shape has the values of the flags for which a seed was pinned.
+type shape struct {
+	keys  int
+	dense bool
+}
+
+func runPinned(t *testing.T, s shape, pinned map[stint.Mode]map[string]int) {
+	defer func(before shape) { keyCount, dense = before.keys, before.dense }(shape{keyCount, dense})
+	keyCount, dense = s.keys, s.dense
 	for mode, seeds := range pinned {
 		t.Run(mode.String(), func(t *testing.T) {
 			e := newEnvironment(t, mode)

@@ -15,8 +15,11 @@ const (
 	day       = 24 * time.Hour
 )
 
-// keyCount is the number of keys per limit. A seed generates another script for each value.
-var keyCount = 3
+// A seed generates another script for each value of these.
+var (
+	keyCount = 3  // per limit
+	dense    bool // most operations are holds and overrides, whose combinations are the hardest
+)
 
 // A script is the input of one run. It stays valid when steps are removed, because a run skips
 // those that do not apply.
@@ -364,6 +367,8 @@ func (g *generator) operation(c int) step {
 		}
 	case slots:
 		s.action = pick(g, hold, hold, hold, hold, renew, renew, peek, reset, ban, override)
+	case dense && g.oneIn(2):
+		s.action = pick(g, hold, hold, override, override, override)
 	default:
 		s.action = pick(g, take, take, take, takeAll, peek, hold, hold, hold, reserve, wait, charge, refund, reset, ban, override, override)
 	}

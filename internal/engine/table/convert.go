@@ -53,7 +53,7 @@ func (t *Table) dropExpired(s *shard, e *entry, v *version, now int64) {
 // original form, so it is spilled if the algorithm or the window boundaries changed.
 func (t *Table) convert(s *shard, e *entry, l *Limit, v *version, now int64) {
 	switch old := s.versionOf(l, e); {
-	case old.Kind != v.Kind, v.Kind == Window && !old.Window.SameCut(&v.Window):
+	case old.movesUsage(&v.Def):
 		t.convertKind(s, e, l, old, v, now)
 	case v.Kind == Bucket:
 		e.convertRate(old, v, now)

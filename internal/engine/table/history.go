@@ -1,11 +1,6 @@
 package table
 
-import (
-	"slices"
-
-	"github.com/stint-go/stint/bucket"
-	"github.com/stint-go/stint/internal/saturate"
-)
+import "slices"
 
 // Change is a definition and the time of a change.
 type Change struct {
@@ -74,53 +69,6 @@ func (l *Limit) Inherit(changes []Change, force bool) {
 	}
 }
 
-// regained returns how many events of a take at from must not be refunded at to: those that
-// buckets have refilled, each at its own rate, or [bucket.Never] if the take expired under an
-// earlier definition. ahead is older usage, which refills first if l was a bucket throughout.
-func (l *Limit) regained(from, to, ahead int64) (n int64) {
-	var next *version
-	end := to
-	for i, v := range slices.Backward(*l.history.Load()) {
-		if !v.Kind.stateful() {
-			continue
-		}
-		start := from
-		if l.table.now != nil && i > 0 {
-			start = max(from, v.since)
-		}
-		switch {
-		case v.Kind == Bucket:
-			n = saturate.Add(n, v.Bucket.Refilled(saturate.Sub(min(end, to), start)))
-		case next != nil && l.table.expiredAtChange(v, next, from, next.since):
-			return bucket.Never
-		case next != nil:
-			ahead = 0
-		}
-		if start == from {
-			break
-		}
-		next, end = v, start
-	}
-	return max(n-ahead, 0)
-}
-
-// resumedAt returns the first time in [from, to] at which l was not paused, or to.
-func (l *Limit) resumedAt(from, to int64) int64 {
-	at := to
-	for i, v := range slices.Backward(*l.history.Load()) {
-		active := i == 0 || v.since <= from // the first definition may be dated by this node's start
-		switch {
-		case active && v.Kind.constant():
-			return max(at, from)
-		case active:
-			return from
-		case !v.Kind.constant():
-			at = min(v.since, to)
-		}
-	}
-	return from
-}
-
 // detachedVersion returns a version of d that is neither a generation of l nor pooled.
 func (l *Limit) detachedVersion(d Def) *version {
 	v := newVersion(d, overrideGen, d.Shared && l.table.record)
@@ -162,6 +110,9 @@ func (l *Limit) SetLastChange(hash uint64, now int64, c Change, kept bool) {
 			return
 		}
 	case i < 0 || s.entries[i].gen != overrideGen:
+	case v.gen == overrideGen && prev != nil: // the other node's entry is idle
+		t.switchLocked(s, l, hash, prev, now)
+		s.entries[i].gen = overrideGen
 	case v.gen != overrideGen && l.usageBase().Kind.stateful():
 		t.switchLocked(s, l, hash, l.usageBase(), now)
 	default:

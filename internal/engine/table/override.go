@@ -3,7 +3,6 @@ package table
 import (
 	"cmp"
 
-	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/saturate"
 )
 
@@ -229,38 +228,6 @@ func (l *Limit) ChangedFor(hash uint64, now int64) (at int64, ok bool) {
 		return o.since, o.prev != nil && o.prev.Kind != Unknown
 	}
 	return at, ok
-}
-
-// RegainedFor is Limit.regained for a key that may have an override. Only the last change of
-// the override is known; the definition before it is assumed to reach back to from.
-func (l *Limit) RegainedFor(hash uint64, from, to, ahead int64) int64 {
-	o := l.overrideAt(hash, to)
-	v, split := o.usage, from
-	var before int64
-	if o.active == nil && o.prev != nil {
-		o.since = l.resumedAt(o.since, to)
-	}
-	if o.prev != nil && o.prev != v && o.prev.Kind.stateful() && from < o.since {
-		if o.prev.Kind != Bucket && l.table.expiredAtChange(o.prev, v, from, o.since) {
-			return bucket.Never
-		}
-		split = min(o.since, to)
-		before, ahead = o.prev.regained(from, split, ahead)
-	}
-	after, _ := v.regained(split, to, ahead)
-	if o.active == nil && v.gen != overrideGen {
-		after = l.regained(split, to, ahead)
-	}
-	return saturate.Add(before, after)
-}
-
-// regained returns what v refills between two times beyond the usage ahead, and the rest of that.
-func (v *version) regained(from, to, ahead int64) (n, stillAhead int64) {
-	if v.Kind != Bucket {
-		return 0, 0
-	}
-	n = v.Bucket.Refilled(saturate.Sub(to, from))
-	return max(n-ahead, 0), max(ahead-n, 0)
 }
 
 // keyView is a copy of a key's override, which is empty if there is none.

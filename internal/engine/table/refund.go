@@ -24,25 +24,6 @@ func (t *Table) Refund(l *Limit, hash uint64, now, n int64, mark Row) int64 {
 	return t.refundWith(l, hash, now, mark, (*Table).refundLocked)
 }
 
-// expiredAtChange reports whether an event at the given time had begun to leave the window or log
-// v when next replaced it. The previous sliding window is kept if the boundaries stay the same.
-// A change of the number of events alone does not affect expiry.
-func (t *Table) expiredAtChange(v, next *version, at, changed int64) bool {
-	if v.Kind == Log {
-		samePeriod := next.Kind == Log && next.Log.Per() == v.Log.Per()
-		return !samePeriod && saturate.Sub(changed, at) >= v.Log.Per()
-	}
-	sameCut := next.Kind == Window && v.Window.SameCut(&next.Window)
-	if sameCut && v.fixed == next.fixed {
-		return false
-	}
-	f := v.Window.Frame(t.Wall(changed))
-	if !v.fixed && sameCut {
-		return t.Wall(at) < f.Before
-	}
-	return t.Wall(at) < f.From
-}
-
 // Reset refunds all of a key's usage known to this node, and returns the number of events.
 // Remote usage that has not arrived yet is not refunded on any node.
 func (t *Table) Reset(l *Limit, hash uint64, now int64) int64 {
