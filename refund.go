@@ -49,8 +49,9 @@ func (r *Reservation) Cancel() {
 		return
 	}
 	req := r.req
-	req.N -= req.Limit.RegainedFor(req.Hash, r.actAt, r.limiter.node.now(), 0)
-	if req.N > 0 && !req.Limit.ResetSince(req.Hash, r.resets) {
+	now := r.limiter.node.now()
+	req.N -= req.Limit.RegainedFor(req.Hash, r.actAt, now, 0)
+	if req.N > 0 && !req.Limit.Forgot(req.Hash, now, r.receipt.Mark) && !req.Limit.ResetSince(req.Hash, r.resets) {
 		r.limiter.undo(context.Background(), req, r.receipt)
 	}
 }

@@ -140,9 +140,6 @@ func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Cha
 		return slices.DeleteFunc(base, paused), 0
 	}
 	if forgotten && rate != nil && rate.Events == 0 { // an idle key returns to the base definition
-		if base = slices.DeleteFunc(base, paused); len(base) > 1 {
-			return base, 0
-		}
 		return []table.Change{{Def: usage}, {Def: usage, At: now}}, 1
 	}
 	if forgotten {
@@ -158,11 +155,9 @@ func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Cha
 		last.At = n.overrideChangedAt(o, now)
 	}
 	if rate == nil {
-		before := last.At
-		if forgotten {
-			before -= clockError
-		}
-		for len(base) > 1 && base[1].At <= before {
+		// The writer knows which of two simultaneous changes came first, and converts the record at once.
+		unordered := forgotten || now-last.At > writerDelay
+		for len(base) > 1 && base[1].At <= last.At && (!unordered || paused(base[1]) || base[1].At < last.At-clockError) {
 			base = base[1:]
 		}
 		base[0].At = last.At
@@ -185,6 +180,9 @@ func (n *Node) keyChanges(l *table.Limit, hash uint64, now int64) (_ []table.Cha
 
 // clockError is by how many nanoseconds a time that has been converted from cluster time may be off.
 const clockError = 2_000_000
+
+// writerDelay is in how many nanoseconds the writer of an override normally converts the key's record.
+const writerDelay = 100_000_000
 
 // resumedAt returns the node time at which a key's temporary override gave way to o.
 func (n *Node) resumedAt(l *table.Limit, hash uint64, o *gossip.Override) (at int64, ok bool) {

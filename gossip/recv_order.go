@@ -41,7 +41,7 @@ func (g *Ledger) predecessors(now int64, entries []Entry) (follows []wordPair) {
 	}
 	for _, l := range g.links {
 		if s := g.sources[l.peer]; s != nil && s.usageAt != 0 && now-s.usageAt <= lateAfter {
-			follows = append(follows, wordPair{l.peer, g.repair.lastUsage[l.peer]})
+			follows = append(follows, wordPair{l.peer, g.lastUsage(l.peer)})
 		}
 	}
 	return follows

@@ -291,7 +291,7 @@ func (g *Ledger) handleStart(now int64, h header, s *source, f *frame) {
 		g.reply(h, &held{Parts: len(s.parts.bodies), Echo: f.sent})
 		return
 	}
-	g.noteSkipped(now, h.origin, s, 0, m.Numbers...)
+	g.noteSkipped(now, h.origin, s, 0, m.IdleFrom-1, m.Numbers...) // 0 wraps around
 	g.countLost(now, h.origin, s, s.applied.begin(m.Numbers, g.cfg.Joins))
 	s.cursor, s.started, s.parts = s.applied.lowest(), true, reassembly{}
 	s.markStarted(now)
@@ -300,7 +300,7 @@ func (g *Ledger) handleStart(now int64, h header, s *source, f *frame) {
 
 // skipLost advances every chunk to at least to, and counts the skipped log records as lost.
 func (g *Ledger) skipLost(now int64, origin uint64, s *source, to uint64) {
-	g.noteSkipped(now, origin, s, 0, to)
+	g.noteSkipped(now, origin, s, 0, to, to)
 	g.countLost(now, origin, s, to-s.cursor)
 	s.applied.raise(to)
 	s.cursor, s.parts = to, reassembly{}
@@ -355,7 +355,7 @@ func (g *Ledger) handleBatch(now int64, h header, s *source, f *frame) error {
 			return err
 		}
 		if n := s.applied.straddled(b.From, b.To); n > 0 {
-			g.noteSkipped(now, h.origin, s, b.From+1, b.To)
+			g.noteSkipped(now, h.origin, s, b.From+1, b.To, b.To)
 			g.countLost(now, h.origin, s, n)
 		}
 		s.applied.raise(b.To)

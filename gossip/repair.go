@@ -57,14 +57,16 @@ type chunkSet uint64
 
 const allChunks = chunkSet(math.MaxUint64)
 
+func chunkBit(hash uint64) chunkSet { return 1 << ChunkOf(hash) }
+
 func chunksBetween(from, to int) chunkSet { return allChunks >> (Chunks - (to - from)) << from }
 
 // repairState is what a ledger tracks if [Config.Repairs] is set.
 type repairState struct {
-	lastUsage map[uint64]uint64 // by origin, including this node; see claim.lastUsage
-	chunks    [Chunks]chunkHistory
-	doubts    [Chunks]doubt
-	horizon   int64 // origins silent for longer are not compared
+	usage   map[uint64]*usageMarks // by origin, including this node
+	chunks  [Chunks]chunkHistory
+	doubts  [Chunks]doubt
+	horizon int64 // origins silent for longer are not compared
 
 	exchange  *exchange // the comparison in progress
 	request   uint64    // its ID
@@ -107,7 +109,7 @@ type peerRepair struct {
 
 func newRepairState(cfg *Config) *repairState {
 	return &repairState{
-		lastUsage: make(map[uint64]uint64), horizon: math.MaxInt64, rounds: cfg.Incarnation,
+		usage: make(map[uint64]*usageMarks), horizon: math.MaxInt64, rounds: cfg.Incarnation,
 		request:   1 << 32, // above the IDs of a join, whose responses have the same kind
 		routineAt: cfg.Born + compareInterval,
 	}

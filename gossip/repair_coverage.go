@@ -3,6 +3,7 @@ package gossip
 import (
 	"maps"
 	"math"
+	"math/bits"
 	"slices"
 )
 
@@ -29,6 +30,18 @@ type claim struct {
 	lastUsage uint64 // no included log record after this changes any usage
 	live      bool   // the origin is delivering its log to this node
 	silent    int64  // ns since the last frame from the origin
+
+	byChunk []uint64 // lastUsage for each chunk from first on; nil if unknown
+	first   int
+}
+
+// in returns c for a single chunk.
+func (c claim) in(chunk int) claim {
+	if i := chunk - c.first; 0 <= i && i < len(c.byChunk) {
+		c.lastUsage = min(c.lastUsage, c.byChunk[i])
+	}
+	c.byChunk = nil
+	return c
 }
 
 // maxMissing bounds the gaps in one claim. Further gaps are joined, so the claim errs low.
@@ -49,7 +62,7 @@ func (c claim) exceeds(other claim) bool {
 func (c claim) union(other claim) claim {
 	absent := intersect(c.absent(), other.absent())
 	c.applied, c.lastUsage = max(c.applied, other.applied), max(c.lastUsage, other.lastUsage)
-	c.missing = nil
+	c.missing, c.byChunk = nil, nil
 	for _, gap := range intersect(absent, []span{{0, c.applied}}) {
 		c.missing = withGap(c.missing, gap)
 	}
@@ -102,8 +115,20 @@ func (g *Ledger) coverage(now int64, chunk int) coverage {
 	c := coverage{claims: make(map[uint64]claim, len(g.sources)+1), lineage: h.lineage}
 	for _, n := range g.vector(now, chunk) {
 		c.claims[n.origin] = claim{
-			applied: n.N, missing: h.missing[n.origin], lastUsage: min(g.repair.lastUsage[n.origin], n.N),
+			applied: n.N, missing: h.missing[n.origin], lastUsage: min(g.lastUsage(n.origin), n.N),
 			live: g.delivering(now, n.origin), silent: n.silent,
+		}
+	}
+	return c
+}
+
+// coverageByChunk is coverage for the alike chunks [from, to), with claim.byChunk.
+func (g *Ledger) coverageByChunk(now int64, from, to int) coverage {
+	c := g.coverage(now, from)
+	for origin, k := range c.claims {
+		if u := g.repair.usage[origin]; u != nil {
+			k.byChunk, k.first = u.byChunk[from:to], from
+			c.claims[origin] = k
 		}
 	}
 	return c
@@ -174,14 +199,25 @@ func (c coverage) surplus(other coverage, horizon int64) (found, deliverable boo
 	return found, deliverable
 }
 
-// exceeding returns the origins of which c includes usage that other lacks.
-func (c coverage) exceeding(other coverage) (origins originSet) {
+// exceeding returns the origins of which c includes usage that other lacks, and which of the chunks
+// [from, to) may have that usage.
+func (c coverage) exceeding(other coverage, from, to int) (origins originSet, chunks chunkSet) {
+	if c.lineage != other.lineage {
+		chunks = allChunks
+	}
 	for origin, k := range c.claims {
-		if k.exceeds(other.claims[origin]) {
-			origins |= originBit(origin)
+		o := other.claims[origin]
+		if !k.exceeds(o) {
+			continue
+		}
+		origins |= originBit(origin)
+		for chunk := from; chunk < to; chunk++ {
+			if k.in(chunk).exceeds(o) {
+				chunks |= 1 << chunk
+			}
 		}
 	}
-	return origins
+	return origins, chunks
 }
 
 // extendCoverage records that the chunks [from, to), which had the coverage ours, now include
@@ -200,8 +236,8 @@ func (g *Ledger) extendCoverage(now int64, from, to int, ours, theirs coverage, 
 			continue
 		}
 		s := g.ensureSource(now, originSeq{origin: origin, silent: k.silent})
-		g.noteUsage(origin, after.lastUsage)
 		for c := from; c < to; c++ {
+			g.noteClaim(origin, k, c)
 			g.repair.chunks[c].setMissing(origin, after.missing)
 			if after.applied > before.applied {
 				s.applied.set(c, seqNum{seqKnown, after.applied})
@@ -217,36 +253,50 @@ func (g *Ledger) extendCoverage(now int64, from, to int, ours, theirs coverage, 
 	}
 }
 
-// dropEmptyGaps forgets skipped log records that a peer knows to have no usage. They would look like
-// a loss as soon as their origin logs more usage.
-func (g *Ledger) dropEmptyGaps(theirs coverage) {
-	for c := range g.repair.chunks {
-		h := &g.repair.chunks[c]
-		for origin, gaps := range h.missing {
-			k := theirs.claims[origin]
-			empty := func(gap span) bool { return len(k.missing) == 0 && k.lastUsage <= gap.from && gap.to <= k.applied }
-			if slices.ContainsFunc(gaps, empty) {
-				h.setMissing(origin, slices.DeleteFunc(slices.Clone(gaps), empty))
-			}
-		}
+// usageMarks are the last log records of one origin that change usage.
+type usageMarks struct {
+	last    uint64
+	byChunk [Chunks]uint64
+}
+
+// lastUsage returns claim.lastUsage for all chunks.
+func (g *Ledger) lastUsage(origin uint64) uint64 {
+	if u := g.repair.usage[origin]; u != nil {
+		return u.last
+	}
+	return 0
+}
+
+// noteUsage records that origin's log record n changes usage in the given chunks.
+func (g *Ledger) noteUsage(origin, n uint64, chunks chunkSet) {
+	if g.repair == nil || n == 0 {
+		return
+	}
+	u := g.repair.usage[origin]
+	if u == nil {
+		u = new(usageMarks)
+		g.repair.usage[origin] = u
+	}
+	for u.last = max(u.last, n); chunks != 0; chunks &= chunks - 1 {
+		c := bits.TrailingZeros64(uint64(chunks))
+		u.byChunk[c] = max(u.byChunk[c], n)
 	}
 }
 
-// noteUsage records that origin's log record n changes usage.
-func (g *Ledger) noteUsage(origin, n uint64) {
-	if g.repair != nil && n > g.repair.lastUsage[origin] {
-		g.repair.lastUsage[origin] = n
-	}
+// noteClaim records that a chunk includes the usage of k.
+func (g *Ledger) noteClaim(origin uint64, k claim, chunk int) {
+	g.noteUsage(origin, k.lastUsage, 0)
+	g.noteUsage(origin, k.in(chunk).lastUsage, 1<<chunk)
 }
 
 // noteSkipped records that the chunks whose number is at least from are about to skip ahead to
-// starts.
-func (g *Ledger) noteSkipped(now int64, origin uint64, s *source, from uint64, starts ...uint64) {
+// starts. Those that have reached the origin's last usage lose nothing.
+func (g *Ledger) noteSkipped(now int64, origin uint64, s *source, from, lastUsage uint64, starts ...uint64) {
 	if g.repair == nil {
 		return
 	}
 	for c := range Chunks {
-		if gap := (span{s.applied.at(c).N, startOf(starts, c)}); from <= gap.from && gap.from < gap.to {
+		if gap := (span{s.applied.at(c).N, startOf(starts, c)}); from <= gap.from && gap.from < min(gap.to, lastUsage) {
 			h := &g.repair.chunks[c]
 			h.setMissing(origin, withGap(h.missing[origin], gap))
 			g.compareSoon(now, origin, 1<<c)
@@ -261,7 +311,7 @@ func (g *Ledger) forgetOrigin(origin uint64) {
 	if g.repair == nil {
 		return
 	}
-	delete(g.repair.lastUsage, origin)
+	delete(g.repair.usage, origin)
 	for c := range g.repair.chunks {
 		g.repair.chunks[c].setMissing(origin, nil)
 	}

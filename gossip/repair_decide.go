@@ -17,6 +17,7 @@ type Comparison struct {
 
 	relation     relation
 	lacking      originSet // of which the snapshot includes more usage
+	lackingIn    chunkSet  // where that usage may be
 	ours, theirs []doubt   // from chunk From on
 	unsure       map[uint64]bool
 	stats        *RepairStats
@@ -49,6 +50,8 @@ func (c *Comparison) Resolve(hash uint64) Resolution {
 	i := ChunkOf(hash) - c.From
 	ours, theirs := c.ours[i].of(hash), c.theirs[i].of(hash)
 	switch {
+	case c.relation == relationBehind && c.lackingIn&chunkBit(hash) == 0 && ours < theirs:
+		return KeepLocal
 	case c.relation == relationBehind && !c.unsure[hash]:
 		return TakePeer
 	case c.relation != relationEqual:
@@ -155,11 +158,10 @@ func (g *Ledger) finishExchange(now int64, r Replica, s *source) error {
 	p.stats.Comparisons++
 
 	retired := g.mergeRegisters(now, s, c)
-	g.dropEmptyGaps(theirs.coverage)
 	ours, deliverable := g.coverage(now, c.From), false
 	if !theirs.abridged {
 		c.relation, deliverable = g.relate(x, ours, theirs.coverage)
-		c.lacking = theirs.exceeding(ours)
+		c.lacking, c.lackingIn = theirs.exceeding(ours, c.From, c.To)
 	}
 	s.repair.confirmed, s.repair.confirmAt = !g.needsUs(ours, theirs), now+confirmInterval
 	affected := chunks
@@ -258,6 +260,11 @@ func (g *Ledger) updateDoubts(now int64, s *source, c *Comparison) {
 	}
 	for i := range c.ours {
 		switch d := &c.ours[i]; {
+		case c.relation == relationBehind && c.lackingIn&(1<<(c.From+i)) == 0:
+			d.lower(now, &c.theirs[i])
+			if c.theirs[i].anyLate() {
+				s.repair.invite |= 1 << (c.From + i)
+			}
 		case c.relation == relationBehind:
 			*d = c.theirs[i]
 		case c.relation != relationEqual:

@@ -168,17 +168,25 @@ func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []bod
 	if g.repair == nil {
 		return
 	}
-	usage := m.charges < len(g.out.Charges) || m.resets < len(g.out.Resets)
+	var usage chunkSet
+	for i := m.charges; i < len(g.out.Charges); i++ {
+		usage |= chunkBit(g.out.Charges[i].Hash)
+	}
+	for _, r := range g.out.Resets[m.resets:] {
+		usage |= chunkBit(r.Hash)
+	}
 	g.out.Origin, g.out.Logged = origin, now
 	for i := range bodies {
 		g.out.Logged = min(g.out.Logged, saturate.Add(bodies[i].first, g.sources[origin].delay.Value()))
-		usage = usage || len(bodies[i].overrides) > 0
+		usage |= bodies[i].overrides.chunks()
 		for _, r := range bodies[i].records {
-			usage = usage || r.usageOf(origin)
+			if r.usageOf(origin) {
+				usage |= chunkBit(r.Hash)
+			}
 		}
 	}
-	if usage {
-		g.noteUsage(origin, batch.to)
+	if usage != 0 {
+		g.noteUsage(origin, batch.to, usage)
 		g.sources[origin].usageAt = now
 	}
 	if x := g.repair.exchange; x != nil {
@@ -245,7 +253,11 @@ func (g *Ledger) observeOwn(entries []Entry) {
 	if g.repair == nil {
 		return
 	}
-	g.noteUsage(g.cfg.Incarnation, g.log.head)
+	var usage chunkSet
+	for i := range entries {
+		usage |= chunkBit(entries[i].Hash)
+	}
+	g.noteUsage(g.cfg.Incarnation, g.log.head, usage)
 	if x := g.repair.exchange; x != nil {
 		for _, e := range entries {
 			x.record(g.cfg.Incarnation, span{g.log.head - 1, g.log.head}, e)

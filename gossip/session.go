@@ -226,7 +226,11 @@ func (g *Ledger) sendStartParts(now int64, l *link) {
 	pieces, room := l.start.parts, max(g.window(l)/(1+g.cfg.MaxFrame>>17), 1)
 	for ; l.startSent < min(l.startAcked+room, len(pieces)); l.startSent++ {
 		p := &pieces[l.startSent]
-		g.send(l.peer, encodeFrame(h, &start{Numbers: l.starts, Part: l.startSent, Parts: len(pieces), Sent: now, Defs: p.defs, Records: p.records, Overrides: packOverrides(p.overrides)}))
+		m := &start{Numbers: l.starts, Part: l.startSent, Parts: len(pieces), Sent: now, Defs: p.defs, Records: p.records, Overrides: packOverrides(p.overrides)}
+		if g.repair != nil {
+			m.IdleFrom = min(g.lastUsage(g.cfg.Incarnation), g.log.head) + 1
+		}
+		g.send(l.peer, encodeFrame(h, m))
 	}
 }
 

@@ -70,7 +70,10 @@ func (d *decoder) message(f *frame, own int) {
 		f.start = &start{Numbers: d.uints(), Part: d.small(), Parts: d.small(), Sent: d.int(), Defs: d.definitions()}
 		f.sent = f.start.Sent
 		f.start.Records = d.records(f.sent)
-		f.start.Overrides, _ = d.overrides(own - 6)
+		var left int
+		f.start.Overrides, left = d.overrides(own - 6)
+		idleFrom, _ := d.addedCount(left)
+		f.start.IdleFrom = uint64(idleFrom)
 		if f.start.Part >= f.start.Parts {
 			d.fail("range")
 		}

@@ -69,6 +69,7 @@ type start struct {
 	Defs        []Definition
 	Records     []*Record
 	Overrides   packedOverrides // omitted if empty
+	IdleFrom    uint64          // no log record from this one on changes usage; omitted if 0
 }
 
 type batch struct {
@@ -134,15 +135,19 @@ func (m *welcome) encode(e *encoder) {
 }
 
 func (m *start) encode(e *encoder) {
-	e.fields(6 + min(len(m.Overrides), 1))
+	added := max(min(len(m.Overrides), 1), 2*int(min(m.IdleFrom, 1)))
+	e.fields(6 + added)
 	e.array(len(m.Numbers))
 	e.uint(m.Numbers...)
 	e.uint(uint64(m.Part), uint64(m.Parts))
 	e.int(m.Sent)
 	e.definitions(m.Defs)
 	e.records(m.Sent, m.Records)
-	if len(m.Overrides) > 0 {
-		e.bin(m.Overrides)
+	if added > 0 {
+		e.bin(append([]byte{}, m.Overrides...))
+	}
+	if added > 1 {
+		e.uint(m.IdleFrom)
 	}
 }
 

@@ -16,7 +16,7 @@ func samples() [][]byte {
 	data := [][]byte{
 		encodeFrame(of(kindHello), &hello{Version, Oldest, 7, 5, wallOffset{9, true}, true, false, false, false}),
 		encodeFrame(of(kindWelcome), &welcome{false, []seqNum{{seqKnown, 3}}, 5, wallOffset{-9, true}, 1 << 60, nil}),
-		encodeFrame(of(kindStart), &start{[]uint64{0}, 0, 1, 5, defs, someRecords(), nil}),
+		encodeFrame(of(kindStart), &start{[]uint64{0}, 0, 1, 5, defs, someRecords(), nil, 7}),
 		encodeBatch(of(kindBatch), &batch{0, 3, 0, 1, 5}, encodeBodies(s, someRecords(), 1<<20)[0]),
 		encodeFrame(of(kindAck), &ack{3, 0, true, 5, wallOffset{}}),
 		encodeFrame(of(kindPing), &ping{5, wallOffset{-1 << 62, true}}),

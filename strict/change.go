@@ -176,9 +176,13 @@ func (h history) since(r *record, written, changed int64) history {
 	if r.isUnder(h[0].plan) {
 		return h
 	}
-	if i := slices.IndexFunc(h, func(d definition) bool { return r.isUnder(d.plan) }); i >= 0 && r.kind != kindBucket {
+	i := slices.IndexFunc(h, func(d definition) bool { return r.isUnder(d.plan) })
+	switch {
+	case i > 0 && changed-h.active().since.Sub(h[i].since).Microseconds() < written+datingError:
+		return slices.Concat(h[i:i+1], h[min(i+1, len(h)-1):]) // the write followed that change
+	case i > 0 && r.kind != kindBucket:
 		h[0].plan = h[i].plan
-	} else if r.kind != kindLog || r.per > 0 {
+	case r.kind != kindLog || r.per > 0:
 		h[0].plan = r.plan(h[0].plan.limit, written)
 	}
 	return h
@@ -238,7 +242,7 @@ func (s *Store) resume(ctx context.Context, asks []ask, text string) error {
 			continue
 		}
 		a.choice = verbRealign
-		if a.lacksOverride(&r, written, changed) {
+		if a.lacksOverride(&r, written, changed) || due == 0 && s.peeksAfterStart(a) { // keeping it would skip an expiry
 			a.choice = verbKeep
 		}
 		r = a.replayed.replay(r, changed)

@@ -136,7 +136,10 @@ func (e *Engine) movedAt(now int64, l *table.Limit, c *gossip.Charge) (at int64,
 // that of def. It then caps them at the new burst when the override reaches it.
 func (e *Engine) crossedDowngrade(now int64, l *table.Limit, def *table.Def, hash, origin uint64, start int64) bool {
 	since := saturate.Sub(start, e.cfg.Sync/2)
-	if since > e.overriddenAt || def.Kind != table.Bucket || def.Strict || l.Lends() || !l.HasOverrides() {
+	if l.Lends() { // a loan under def may exceed its burst
+		since = saturate.Add(start, e.cfg.Sync)
+	}
+	if since > e.overriddenAt || def.Kind != table.Bucket || def.Strict || !l.HasOverrides() {
 		return false
 	}
 	if o, _ := e.OverrideAt(now, l, hash); o == nil || o.Writer == origin && e.overriddenAt != now {

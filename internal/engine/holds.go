@@ -204,8 +204,9 @@ func (e *Engine) applyHold(now int64, l *table.Limit, r gossip.Record) {
 			h.ahead = e.bucketUsage(now, l, r.Hash)
 		}
 		e.trackHold(h)
-		if overtaken := !r.Open && r.Writer != r.Maker; overtaken && r.Per == 0 && e.Held(l, r.Hash) > 0 {
-			e.doubt(now, r.Writer, r.Hash, 0) // its refund, which is unknown here, limits those of other holds
+		isExcess := e.holds[holdID{r.Maker, r.ExcessKey().ID}] != nil
+		if overtaken := !r.Open && r.Writer != r.Maker && !isExcess; overtaken && r.Per == 0 && r.Slots() == 0 {
+			e.doubt(now, r.Writer, r.Hash, 0) // a bucket's refill depends on the estimate, which is unknown here
 		}
 	}
 	if h.record.Key() != r.Key() {
@@ -330,8 +331,9 @@ func (e *Engine) regained(at int64, l *table.Limit, h *holdState) int64 {
 // window, if the table does not know of that change because the key was idle.
 func (e *Engine) forgottenChange(now int64, l *table.Limit, h *holdState) (wall int64, ok bool) {
 	r := &h.record
+	window := table.Row{Start: r.Start, Per: r.Per}
 	for _, c := range e.heldKeys[h.key()].timeline {
-		if hasWindow(&c.Def, r) {
+		if c.Def.HasWindow(window) {
 			return 0, false
 		}
 	}
@@ -344,16 +346,11 @@ func (e *Engine) forgottenChange(now int64, l *table.Limit, h *holdState) (wall 
 		wall = int64(o.Version)
 	}
 	last := l.LastChange(r.Hash, now)
-	if hasWindow(&last.Def, r) && e.table.Wall(last.At) >= r.Start {
+	if last.Def.HasWindow(window) && e.table.Wall(last.At) >= r.Start {
 		return wall, false // later overrides have kept the definition
 	}
 	at, known := l.ChangedFor(r.Hash, now)
 	return wall, !known || e.table.Wall(at) < wall-table.MinStep // nodes date it by their own clocks
-}
-
-// hasWindow reports whether the window of the hold r is one of d's.
-func hasWindow(d *table.Def, r *gossip.Record) bool {
-	return d.Kind == table.Window && d.Window.Frame(r.Start).To == r.Start+r.Per
 }
 
 // extendTimeline brings the timeline of a key with holds up to date.

@@ -168,14 +168,21 @@ func (x *reconciliation) compareHolds() {
 		if !h.shared || r.Hash < first || r.Hash > last || retired[r.Key()] {
 			continue
 		}
+		l := x.limitOf(r.Limit)
+		if l == nil {
+			continue
+		}
 		var n int64
 		switch held := theirs[r.Key()]; {
 		case held == nil && x.now-x.Life(r) <= x.ledger.PartitionMemory(): // else the donor may have forgotten it
 			n = h.charged
 		case held != nil && !x.sameStage(h, held):
 			n = h.charged - held.Charged
+			if _, changed := l.ChangedFor(r.Hash, x.now); changed && r.Open {
+				x.Outdate(r.Hash) // the donor may date its refund differently
+			}
 		}
-		if l := x.limitOf(r.Limit); n != 0 && l != nil {
+		if n != 0 {
 			row := x.holdMark(x.now, l, h)
 			row.N = n
 			x.donorLacks.add(r.Limit, r.Hash, row)
@@ -306,9 +313,7 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	if wins && !x.roundedApart(l, o.Hash, d) {
 		x.Corrected(o.Hash, res)
 	}
-	// A donor may have forgotten the reset.
-	emptied := d.Lower && d.Events >= 0.5 && x.table.KeptUsage(l, o.Hash, x.now) == 0
-	if at := x.basis.reset[id]; x.Lacking() && (at > l.LastReset(o.Hash) || emptied) {
+	if at := x.basis.reset[id]; x.Lacking() && at > l.LastReset(o.Hash) {
 		l.NoteReset(o.Hash, at) // an open reservation's events may be gone
 	}
 }

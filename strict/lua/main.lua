@@ -11,6 +11,8 @@ local function written(kind, raw, at)
     return (unpack('<d', raw, #raw - 7))
   elseif kind == 4 and size >= 28 then
     return math.max(-unpack('<d', raw, at + 12), (unpack('<d', raw, #raw - 15)))
+  elseif kind == 4 then
+    return 0 -- it is empty
   end
   return math.huge -- the first release does not date windows
 end

@@ -303,6 +303,12 @@ func (t *Table) usageVersionLocked(s *shard, l *Limit, hash uint64, now int64) *
 	}
 	i := s.find(hash, l.index)
 	detached := i >= 0 && s.entries[i].gen == overrideGen
+	if detached && o.active == nil && base.Kind.stateful() {
+		if at := l.resumedAt(o.since, now); o.since < at && at < now { // the limit has been paused again
+			t.switchLocked(s, l, hash, base, at)
+			return base
+		}
+	}
 	if o.prev != nil && o.prev.Kind.stateful() && (o.active != nil || detached) {
 		if o.active == nil && o.prev.gen != overrideGen { // the entry must not replay later generations
 			o.prev = l.detachedVersion(o.prev.Def)

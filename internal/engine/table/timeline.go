@@ -163,6 +163,20 @@ func (l *Limit) RegainedFor(hash uint64, from, to, ahead int64) int64 {
 	return l.Trace(hash, nil, from, to, ahead).Regained
 }
 
+// Forgot reports whether the window of a take has ended, and belongs to a definition that the key has
+// had too long ago to trace it.
+func (l *Limit) Forgot(hash uint64, now int64, mark Row) bool {
+	if mark.Per == 0 || l.table.Wall(now) < saturate.Add(mark.Start, mark.Per) {
+		return false
+	}
+	return !slices.ContainsFunc(l.periods(nil, hash, now, nil), func(p period) bool { return p.HasWindow(mark) })
+}
+
+// HasWindow reports whether mark is one of d's windows.
+func (d *Def) HasWindow(mark Row) bool {
+	return d.Kind == Window && d.Window.Frame(mark.Start).To == mark.Start+mark.Per
+}
+
 // movesUsage reports whether a change to next counts all usage as of that change.
 func (d *Def) movesUsage(next *Def) bool {
 	return d.Kind != next.Kind || d.Kind == Window && !d.Window.SameCut(&next.Window)
