@@ -128,13 +128,16 @@ func BenchmarkRepairAfterPartition(b *testing.B) {
 }
 
 // BenchmarkRepairCheck measures the traffic of routine comparisons under load, and then the time
-// until 20 corrupted counts are all repaired. Run it with -benchtime 1x. The share of
+// until 20 corrupted counts and one override are all repaired. Run it with -benchtime 1x. The share of
 // gossip.Ledger.Repair in a CPU profile is the cost for three nodes.
 func BenchmarkRepairCheck(b *testing.B) {
 	const healthy, corrupted = time.Minute, 20
 	_, nodes := openRepairNodes(b)
 	n := nodes[2]
 	n.takeEveryKey(500)
+	if err := n.limiter.SetOverride(b.Context(), "customer", stint.Limit{Events: 5000, Per: repairQuota.Per}, time.Time{}); err != nil {
+		b.Fatal(err)
+	}
 	defer loadNodes(nodes)()
 	before := n.sent.Load()
 	time.Sleep(healthy)
@@ -146,9 +149,10 @@ func BenchmarkRepairCheck(b *testing.B) {
 	for i := range corrupted {
 		n.table.Charge(l, l.Hash(strconv.Itoa(i)), now, table.Row{N: -1, Start: now}, 0)
 	}
+	n.table.SetPooledOverride(l, l.Hash("customer"), now, now, table.Def{}, now, nil)
 	took := secondsUntil(b, "the corruption is repaired", func() bool {
 		s := n.node.Stats().Repair
-		return s.Recovered+s.Unexplained >= corrupted
+		return s.Recovered+s.Unexplained > corrupted && n.limiter.Peek("customer").Remaining == 5000
 	})
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(took, "s-to-notice")
