@@ -79,3 +79,27 @@ func FuzzHistory(f *testing.F) {
 		}
 	})
 }
+
+func TestStartCarriesIdleFrom(t *testing.T) {
+	for _, idleFrom := range []uint64{0, 1, 1 << 40} {
+		f, err := decodeFrame(encodeFrame(header{kind: kindStart}, &start{Numbers: []uint64{3}, Parts: 1, IdleFrom: idleFrom}))
+		if err != nil || f.start.IdleFrom != idleFrom || f.start.Overrides != nil {
+			t.Errorf("got %+v, %v; want IdleFrom %d and no overrides", f.start, err, idleFrom)
+		}
+	}
+}
+
+func TestHistoryCarriesUsageByChunk(t *testing.T) {
+	theirs := claim{applied: 9, lastUsage: 8, byChunk: []uint64{8, 0, 5}, first: 10}
+	h := &history{coverage: coverage{claims: map[uint64]claim{1: theirs}}, doubts: make([]doubt, 3)}
+	got, err := decodeHistory(h.encode(), h.numbers(), len(h.doubts), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for applied, want := range map[uint64]chunkSet{4: 0b1101 << 10, 5: 0b1001 << 10, 8: 0} {
+		ours := coverage{claims: map[uint64]claim{1: {applied: applied}}}
+		if _, chunks := got.exceeding(ours, 10, 14); chunks != want { // chunk 13 is not listed
+			t.Errorf("after record %d: lacking usage in chunks %b, want %b", applied, chunks, want)
+		}
+	}
+}

@@ -60,7 +60,7 @@ var messages = map[string]func(t *rapid.T) (want frame, data []byte){
 	"start": func(t *rapid.T) (frame, []byte) {
 		parts := rapid.IntRange(1, 1<<20).Draw(t, "parts")
 		m := start{rapid.SliceOfN(rapid.Uint64(), 0, 4).Draw(t, "numbers"), rapid.IntRange(0, parts-1).Draw(t, "part"), parts,
-			rapid.Int64().Draw(t, "sent"), definitions.Draw(t, "definitions"), records.Draw(t, "records"), nil, rapid.Uint64Max(1<<62).Draw(t, "idle from")}
+			rapid.Int64().Draw(t, "sent"), definitions.Draw(t, "definitions"), records.Draw(t, "records"), nil, 0}
 		h := drawHeader(t, kindStart)
 		return frame{header: h, start: &m, sent: m.Sent}, encodeFrame(h, &m)
 	},

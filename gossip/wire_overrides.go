@@ -94,6 +94,9 @@ func (d *decoder) addedBin(left int) ([]byte, int) {
 // overrides is addedBin for overrides, which it validates.
 func (d *decoder) overrides(left int) (packedOverrides, int) {
 	data, left := d.addedBin(left)
+	if len(data) == 0 {
+		return nil, left
+	}
 	rest := packedOverrides(data)
 	for len(rest) >= overrideHeader {
 		key, end := rest.ends()

@@ -116,9 +116,6 @@ func (s *Store) expireBeforeChange(ctx context.Context, a *ask, due, changed int
 	return s.call(ctx, &group{asks: []ask{past}})
 }
 
-// forever is longer than any hold, in µs, and exact as a double.
-const forever = 1 << 52
-
 // hasWindowsOf reports whether two windows have the same bounds.
 func (p *plan) hasWindowsOf(next *plan) bool {
 	isWindow := func(p *plan) bool { return (p.kind == kindFixed || p.kind == kindSliding) && p.only == bounds{} }

@@ -136,10 +136,10 @@ func (e *Engine) movedAt(now int64, l *table.Limit, c *gossip.Charge) (at int64,
 // that of def. It then caps them at the new burst when the override reaches it.
 func (e *Engine) crossedDowngrade(now int64, l *table.Limit, def *table.Def, hash, origin uint64, start int64) bool {
 	since := saturate.Sub(start, e.cfg.Sync/2)
-	if l.Lends() { // a loan under def may exceed its burst
-		since = saturate.Add(start, e.cfg.Sync)
+	if since > e.overriddenAt || start < now-2*e.cfg.Sync { // older events may be overshoot, which is repaid
+		return false
 	}
-	if since > e.overriddenAt || def.Kind != table.Bucket || def.Strict || !l.HasOverrides() {
+	if def.Kind != table.Bucket || def.Strict || l.Lends() || !l.HasOverrides() { // a loan may exceed the burst
 		return false
 	}
 	if o, _ := e.OverrideAt(now, l, hash); o == nil || o.Writer == origin && e.overriddenAt != now {

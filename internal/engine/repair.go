@@ -302,10 +302,10 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 		return
 	}
 	o.Exact = res == gossip.TakePeer || !d.Lower
-	x.inheritDonorKey(x.now, &x.Chunk, x.basis, l, o.Hash)
 	if o.Exact && !sameRate(o.As, l.UsageDef(o.Hash, x.now)) && x.bothPaused(l, o.Hash) {
 		l.SetLastChange(o.Hash, x.now, table.Change{Def: *o.As, At: x.now}, true)
 	}
+	x.inheritDonorKey(x.now, &x.Chunk, x.basis, l, o.Hash)
 	x.table.Merge(l, x.now, o)
 	if x.heldKeys[id].holds > 0 {
 		x.replaced[id] = true

@@ -29,10 +29,7 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 		actual = 0 // slots, and holds made while the key was unlimited, have no cost
 	}
 	e.reconcileHold(now, h) // it may have expired since the last sync
-	r.Open, r.N = false, h.charged
-	if actual < h.charged {
-		r.N = max(actual, h.charged-min(e.refundable(now, l, h), e.inWindow(now, l, h)))
-	}
+	r.Open, r.N = false, max(min(actual, h.charged), h.charged-e.refundable(now, l, h))
 	if r.Cleared() {
 		r.N = h.charged
 	}
@@ -66,23 +63,6 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 		e.applyHold(now, l, r)
 	}
 	return nil
-}
-
-// inWindow returns an upper bound on the events that still count in the window of a hold. A return may
-// have included the hold's, and a larger refund would leave a negative count.
-func (e *Engine) inWindow(now int64, l *table.Limit, h *holdState) int64 {
-	hash := h.record.Hash
-	def := l.UsageDef(hash, now)
-	if def.Kind != table.Window {
-		return math.MaxInt64
-	}
-	switch own, current := e.holdMark(now, l, h), l.MarkFor(hash, now); {
-	case own == current:
-		return e.table.KeptUsage(l, hash, now)
-	case isFixedWindow(def) && own.Per != 0 && saturate.Add(own.Start, own.Per) <= current.Start:
-		return 0
-	}
-	return math.MaxInt64
 }
 
 // resultMemory returns how long the settled hold r matters to a peer that has not received it.

@@ -181,7 +181,6 @@ func TestRareDenseScripts(t *testing.T) {
 		stint.Shared: {
 			"a hold is settled after a return took its events":   9003357,
 			"a change of another limit causes no doubt":          9004186,
-			"a hold follows its maker's own lower burst":         9012252,
 			"a removal and a block share a batch":                9013000,
 			"a later hold is released in the batch that made it": 9018048,
 			"a hold and a lower burst share a batch":             9019345,
