@@ -233,7 +233,7 @@ func (g *Ledger) OverridesDue() int64 { return g.overrides.due }
 func (g *Ledger) ExpireOverrides(wall int64) {
 	g.overrides.wall = wall
 	if g.repair != nil && g.overrides.keepUntil == 0 {
-		g.overrides.keepUntil = saturate.Add(wall, g.cfg.PartitionMemory)
+		g.overrides.keepUntil = saturate.Add(wall, max(g.cfg.PartitionMemory, g.cfg.MaxMemory/32))
 	}
 	if wall < g.overrides.due {
 		return

@@ -156,6 +156,8 @@ func (x *Restorer) Recall(r gossip.Record, charged, life int64) error {
 	r.Position = x.basis.holds[holdID{r.Maker, r.ID}].position
 	if shared && !e.ledger.Recall(now, r, life) {
 		x.stale = append(x.stale, holdID{r.Maker, r.ID})
+	} else if shared {
+		r, _ = e.ledger.Record(r.Key()) // it has the life, which would otherwise end at this node's start
 	}
 	h := &holdState{record: r, shared: shared}
 	e.trackHold(h)

@@ -153,9 +153,8 @@ func describe(d stint.Decision) string {
 }
 
 func (r *run) sameView(c *counter, a, b view) bool {
-	oneIsIdle := min(a.kept, b.kept) == 0 && max(a.kept, b.kept) > r.tolerance(c)
-	return a.limit == b.limit && !oneIsIdle && within(a.used, b.used, r.tolerance(c)) && within(a.ban, b.ban, r.timeTolerance(c)) &&
-		r.sameDecision(c, a.limit, a.peek, b.peek)
+	sameUsage := within(a.used, b.used, r.tolerance(c)) && within(a.kept, b.kept, r.tolerance(c))
+	return a.limit == b.limit && sameUsage && within(a.ban, b.ban, r.timeTolerance(c)) && r.sameDecision(c, a.limit, a.peek, b.peek)
 }
 
 func (r *run) checkReplicas(group []*node) *failure {

@@ -44,6 +44,7 @@ func TestRareScripts(t *testing.T) {
 			"a take crosses a lower burst":                           7012679,
 			"a hold crosses a lower burst":                           3040891,
 			"a hold's window ended before two overrides":             7018400,
+			"an unlimited key is repaired after a crash":             10018567,
 		},
 		stint.Owner: {
 			"a partition holds back the request with an override":  210143,
@@ -63,6 +64,8 @@ func TestRareScripts(t *testing.T) {
 			"a hold and a return share a batch":                    3223203,
 			"a hold crosses a change of the calendar":              4201634,
 			"an owner's reset finds no usage":                      4207986,
+			"a hold's retention ends during a second shutdown":     10215526,
+			"an owner applied an unlimited key's usage late":       10204362,
 		},
 		stint.Strict: {
 			"two logs differ in the time of their only event":     300160,
