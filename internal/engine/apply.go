@@ -136,10 +136,12 @@ func (e *Engine) movedAt(now int64, l *table.Limit, c *gossip.Charge) (at int64,
 // that of def. It then caps them at the new burst when the override reaches it.
 func (e *Engine) crossedDowngrade(now int64, l *table.Limit, def *table.Def, hash, origin uint64, start int64) bool {
 	since := saturate.Sub(start, e.cfg.Sync/2)
-	if since > e.overriddenAt || start < now-2*e.cfg.Sync { // older events may be overshoot, which is repaid
-		return false
+	if l.Lends() {
+		since = saturate.Add(start, e.cfg.Sync) // a loan under def may exceed its burst
+	} else if start < now-2*e.cfg.Sync {
+		return false // without an owner, older events may be overshoot, which is repaid
 	}
-	if def.Kind != table.Bucket || def.Strict || l.Lends() || !l.HasOverrides() { // a loan may exceed the burst
+	if since > e.overriddenAt || def.Kind != table.Bucket || def.Strict || !l.HasOverrides() {
 		return false
 	}
 	if o, _ := e.OverrideAt(now, l, hash); o == nil || o.Writer == origin && e.overriddenAt != now {
