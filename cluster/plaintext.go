@@ -11,8 +11,10 @@ import (
 // share one memory budget.
 const (
 	pushPullMsg   = 6
+	compoundMsg   = 7
 	userMsg       = 8
 	compressedMsg = 9
+	checksumMsg   = 12
 
 	maxPushedNodes = 4 * maxMembers // includes the recently dead
 	maxUserState   = 4 << 10
@@ -75,6 +77,26 @@ func (b *budgeted) checkPlaintextHead(kind byte, more func(int) []byte) error {
 		}
 	}
 	return nil
+}
+
+// isCompressedPacket reports whether a plaintext packet may contain a compressed message, which
+// memberlist would expand a thousandfold. Stint sends neither those nor nested compound messages.
+func isCompressedPacket(b []byte) bool {
+	b = withoutLabel(b)
+	if len(b) >= 1+4 && b[0] == checksumMsg {
+		b = b[1+4:]
+	}
+	if len(b) < 2 || b[0] != compoundMsg {
+		return len(b) > 0 && b[0] == compressedMsg
+	}
+	count := int(b[1]) // followed by a uint16 length for each part, and then the parts
+	for i, at := 0, 2+2*count; i < count && at < len(b); i++ {
+		if b[at] == compressedMsg || b[at] == compoundMsg {
+			return true
+		}
+		at += int(binary.BigEndian.Uint16(b[2+2*i:]))
+	}
+	return false
 }
 
 // readSmallValue reads a MessagePack boolean, as 0, or an integer of up to 16 bits. It returns

@@ -1,6 +1,11 @@
 package cluster
 
 import (
+	"bytes"
+	"compress/lzw"
+	"encoding/binary"
+	"hash/crc32"
+	"net"
 	"runtime"
 	"strings"
 	"testing"
@@ -49,6 +54,45 @@ func TestOversizedStreamsCostBoundedMemory(t *testing.T) {
 				}
 				b := r.start("b", "10.0.0.2", 2, a.ip)
 				r.within(10*time.Second, "a node can still join", func() bool { return b.linked(1) && a.linked(2) })
+			})
+		})
+	}
+}
+
+func TestCompressedPacketsAreNotExpanded(t *testing.T) {
+	var zeros bytes.Buffer
+	w := lzw.NewWriter(&zeros, lzw.LSB, 8)
+	w.Write(make([]byte, 32<<20))
+	w.Close()
+	sized := func(head string, b []byte) []byte {
+		return append(binary.BigEndian.AppendUint16([]byte(head), uint16(len(b))), b...)
+	}
+	compressed := sized("\x09\x82\xa4Algo\x00\xa3Buf\xda", zeros.Bytes())
+	compound := sized("\x07\x01", compressed)
+	for name, packet := range map[string][]byte{
+		"alone":         compressed,
+		"in a compound": compound,
+		"nested":        sized("\x07\x01", compound),
+		"with checksum": append(binary.BigEndian.AppendUint32([]byte{12}, crc32.ChecksumIEEE(compound)), compound...),
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(r *rig) {
+				a := r.start("a", "10.0.0.1", 1)
+				pc, err := r.net.Host("10.0.0.9").ListenPacket(":1")
+				if err != nil {
+					r.Fatal(err)
+				}
+				defer pc.Close()
+				var before, after runtime.MemStats
+				runtime.ReadMemStats(&before)
+				if _, err := pc.WriteTo(append([]byte("\xf4\x04test"), packet...), &net.UDPAddr{IP: net.ParseIP(a.ip), Port: 7946}); err != nil {
+					r.Fatal(err)
+				}
+				time.Sleep(time.Second)
+				runtime.ReadMemStats(&after)
+				if used := after.TotalAlloc - before.TotalAlloc; used > 8<<20 {
+					r.Errorf("a packet of %d bytes allocated %d MiB", len(packet), used>>20)
+				}
 			})
 		})
 	}

@@ -24,10 +24,15 @@ var errOldForm = errors.New("cluster: membership stream uses an unsupported encr
 
 // isLegacyPacket reports whether a packet uses the legacy encryption format.
 func isLegacyPacket(b []byte) bool {
-	if len(b) > 1 && b[0] == labelByte {
-		b = b[min(2+int(b[1]), len(b)):]
-	}
+	b = withoutLabel(b)
 	return len(b) > 0 && b[0] == oldForm
+}
+
+func withoutLabel(packet []byte) []byte {
+	if len(packet) > 1 && packet[0] == labelByte {
+		return packet[min(2+int(packet[1]), len(packet)):]
+	}
+	return packet
 }
 
 // vetted wraps a stream for memberlist. Reads fail if the message header is unsafe.

@@ -157,7 +157,7 @@ func (w *wire) readPackets() {
 			}
 			packet = packet[addressSize:]
 		}
-		if len(packet) == 0 {
+		if len(packet) == 0 || w.members == nil && isCompressedPacket(packet) {
 			continue
 		}
 		if w.members != nil && isLegacyPacket(packet) {
