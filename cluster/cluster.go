@@ -42,6 +42,8 @@ type Cluster struct {
 	closing bool                 // no new links either way
 
 	nonMembers map[net.Conn]uint64 // senders of accepted streams; see enterAsNonMember
+
+	refusedSeeds []uint64 // fingerprints of seed lists, oldest first; see refuseSeeds
 }
 
 // Open starts listening and joins the seeds in the background. It returns an error if
@@ -109,7 +111,10 @@ func assemble(cfg Config, w *wire, now time.Time) *Cluster {
 	w.incarnation, w.addressTo = me.incarnation, c.delegate.addressTo
 	c.delegate.seen = func(s sighting) {
 		c.checkAddress(s)
-		c.update(func(now time.Time) []Event { return c.roster.seen(s, now) })
+		c.update(func(now time.Time) []Event {
+			c.acceptSeedsLocked(s.seeds)
+			return c.roster.seen(s, now)
+		})
 	}
 	c.delegate.lost = func(incarnation uint64) {
 		c.update(func(now time.Time) []Event { return c.roster.lost(incarnation, now) })

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -10,60 +9,18 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
+	"time"
 )
 
 // An address is not an identity: after a member dies, a node of another cluster may get its
-// address. So before a node joins through a former member's address, it asks whoever listens
-// there whether it belongs to the same cluster. addressed.go protects memberlist's own traffic.
+// address. So before a node joins through an address, it asks whoever listens there whether it
+// belongs to the same cluster. addressed.go protects memberlist's own traffic.
 
 const (
-	maxAncestors = 16
-	ancestorSize = 8 + 8
+	maxSeedSample   = 16          // seed addresses in an identityCheck
+	maxRefusedSeeds = 64          // seed lists of other clusters that a node remembers
+	checkLookup     = time.Second // for names that are still unresolved when a check arrives
 )
-
-// ancestor is a process that is or was a member.
-type ancestor struct{ start, incarnation uint64 }
-
-// ancestry holds the oldest members that a node has learned of, oldest first. Nodes exchange it
-// when they synchronize, so it identifies a cluster even after every process has been replaced.
-type ancestry struct {
-	mu     sync.Mutex
-	oldest []ancestor
-}
-
-func (a *ancestry) add(more ...ancestor) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	all := append(a.oldest, more...)
-	slices.SortFunc(all, func(x, y ancestor) int {
-		return cmp.Or(cmp.Compare(x.start, y.start), cmp.Compare(x.incarnation, y.incarnation))
-	})
-	all = slices.Compact(all)
-	a.oldest = all[:min(len(all), maxAncestors)]
-}
-
-func (a *ancestry) overlaps(others []ancestor) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return slices.ContainsFunc(others, func(x ancestor) bool { return slices.Contains(a.oldest, x) })
-}
-
-func (a *ancestry) encode() (b []byte) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, x := range a.oldest {
-		b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, x.start), x.incarnation)
-	}
-	return b
-}
-
-func decodeAncestors(b []byte) (all []ancestor) {
-	for ; len(b) >= ancestorSize && len(all) < maxAncestors; b = b[ancestorSize:] {
-		all = append(all, ancestor{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])})
-	}
-	return all
-}
 
 // fingerprint returns a hash of a set of strings that is never zero.
 func fingerprint(set ...string) uint64 {
@@ -71,58 +28,130 @@ func fingerprint(set ...string) uint64 {
 	return binary.BigEndian.Uint64(sum[:]) | 1
 }
 
-// identityCheck describes the member that a node expects at an address.
+// identityCheck describes the sender, and the member that it expects at an address.
 //
-//	uint64   incarnation of the member
+//	uint64   incarnation of the member, or 0 if the sender remembers none
 //	uint64   fingerprint of its name
 //	uint64   fingerprint of its seeds, or 0 if unknown
+//	uint64   fingerprint of the sender's seeds
 //	byte     1 if the address is one of the sender's seeds
+//	byte, …  count and fingerprints of some other addresses of the sender's seeds
 //	…        the sender's ancestry
 type identityCheck struct {
 	incarnation, name, seeds uint64
-	viaSeed                  bool
-	ancestors                []ancestor
+
+	senderSeeds uint64
+	viaSeed     bool
+	otherSeeds  []uint64
+	ancestors   []ancestor
 }
 
-const identityCheckFixed = 8 + 8 + 8 + 1
+const identityCheckFixed = 4*8 + 1 + 1
 
-func encodeIdentityCheck(former record, viaSeed bool, own *ancestry) string {
-	b := binary.BigEndian.AppendUint64(nil, former.Incarnation)
-	b = binary.BigEndian.AppendUint64(b, fingerprint(former.Name))
-	b = append(binary.BigEndian.AppendUint64(b, former.seeds), 0)
-	if viaSeed {
-		b[len(b)-1] = 1
+func (q identityCheck) encode(own *ancestry) string {
+	var b []byte
+	for _, n := range []uint64{q.incarnation, q.name, q.seeds, q.senderSeeds} {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	var viaSeed byte
+	if q.viaSeed {
+		viaSeed = 1
+	}
+	b = append(b, viaSeed, byte(len(q.otherSeeds)))
+	for _, addr := range q.otherSeeds {
+		b = binary.BigEndian.AppendUint64(b, addr)
 	}
 	return string(append(b, own.encode()...))
 }
 
 // decodeIdentityCheck requires at least identityCheckFixed bytes.
 func decodeIdentityCheck(b []byte) identityCheck {
-	return identityCheck{
+	q := identityCheck{
 		incarnation: binary.BigEndian.Uint64(b),
 		name:        binary.BigEndian.Uint64(b[8:]),
 		seeds:       binary.BigEndian.Uint64(b[16:]),
-		viaSeed:     b[24] == 1,
-		ancestors:   decodeAncestors(b[identityCheckFixed:]),
+		senderSeeds: binary.BigEndian.Uint64(b[24:]),
+		viaSeed:     b[32] == 1,
 	}
+	count, rest := int(b[33]), b[identityCheckFixed:]
+	for ; len(q.otherSeeds) < count && len(rest) >= 8; rest = rest[8:] {
+		q.otherSeeds = append(q.otherSeeds, binary.BigEndian.Uint64(rest))
+	}
+	q.ancestors = decodeAncestors(rest)
+	return q
 }
 
-// sameCluster reports whether this node is the expected member, is in its cluster, or was
-// started in its place.
+// sameCluster reports whether the sender of q may join this node's cluster.
 func (c *Cluster) sameCluster(q identityCheck) bool {
 	if q.incarnation == c.self.Incarnation || c.delegate.ancestry.overlaps(q.ancestors) {
 		return true
 	}
+	sameList := q.senderSeeds == fingerprint(c.cfg.Join...)
+	if sameList && c.seedsLeadElsewhere(q) {
+		return false // each Kubernetes namespace resolves a short name differently
+	}
+	if q.incarnation == 0 {
+		c.mu.RLock()
+		defer c.mu.RUnlock()
+		return !slices.Contains(c.refusedSeeds, q.senderSeeds)
+	}
+	if c.replaces(q) {
+		return true
+	}
+	if q.viaSeed && !sameList {
+		c.refuseSeeds(q.senderSeeds)
+	}
+	return false
+}
+
+// replaces reports whether this node was started in the place of the member that q expects.
+func (c *Cluster) replaces(q identityCheck) bool {
 	sameName, sameSeeds := q.name == fingerprint(c.self.Name), q.seeds == fingerprint(c.cfg.Join...)
 	seedless := !slices.ContainsFunc(c.cfg.Join, func(seed string) bool { return seed != c.self.Addr })
 	switch {
 	case seedless: // it can only be found by others
 		return q.viaSeed || sameName
 	case q.viaSeed:
-		return sameSeeds || sameName
+		return sameSeeds || sameName && !c.seedsLeadElsewhere(q)
 	}
-	// Equal DNS names prove nothing, because each Kubernetes namespace resolves them differently.
-	return sameSeeds && !slices.ContainsFunc(c.cfg.Join, isHostName)
+	return sameSeeds && !slices.ContainsFunc(c.cfg.Join, isHostName) // a name may resolve differently here
+}
+
+// seedsLeadElsewhere reports whether both nodes know other addresses, but none of the sender's
+// seeds is a seed or member here.
+func (c *Cluster) seedsLeadElsewhere(q identityCheck) bool {
+	if len(q.otherSeeds) == 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, checkLookup)
+	defer cancel()
+	for _, seed := range c.seeker.unresolved() {
+		found, _ := resolveSeed(ctx, c.cfg.Resolver, seed) // the discovery loop reports errors
+		c.seeker.setAddresses(seed, found)
+	}
+	known := c.seeker.addresses()
+	for _, m := range c.Members() {
+		known = append(known, m.Addr)
+	}
+	known = slices.DeleteFunc(known, c.isSelf)
+	shared := slices.ContainsFunc(known, func(addr string) bool { return slices.Contains(q.otherSeeds, fingerprint(addr)) })
+	return len(known) > 0 && !shared
+}
+
+// refuseSeeds records that nodes with this seed list belong to another cluster. Those that start
+// later cannot tell, because they remember no earlier member at this address.
+func (c *Cluster) refuseSeeds(seeds uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !slices.Contains(c.refusedSeeds, seeds) {
+		kept := c.refusedSeeds[max(len(c.refusedSeeds)+1-maxRefusedSeeds, 0):]
+		c.refusedSeeds = append(kept, seeds)
+	}
+}
+
+// acceptSeedsLocked undoes refuseSeeds, because a node with this seed list has become a member.
+func (c *Cluster) acceptSeedsLocked(seeds uint64) {
+	c.refusedSeeds = slices.DeleteFunc(c.refusedSeeds, func(refused uint64) bool { return refused == seeds })
 }
 
 func isHostName(seed string) bool {
@@ -143,11 +172,12 @@ func (c *Cluster) checkIdentity(addr string, viaSeed bool) error {
 	c.mu.RLock()
 	former, known := c.roster.latestAt(addr)
 	c.mu.RUnlock()
-	switch {
-	case !known && viaSeed:
-		return nil
-	case !known:
+	if !known && !viaSeed {
 		return ErrNotMember
+	}
+	q := identityCheck{
+		incarnation: former.Incarnation, name: fingerprint(former.Name), seeds: former.seeds,
+		senderSeeds: fingerprint(c.cfg.Join...), viaSeed: viaSeed, otherSeeds: c.sampleSeeds(addr),
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, dialTimeout)
 	defer cancel()
@@ -159,12 +189,27 @@ func (c *Cluster) checkIdentity(addr string, viaSeed bool) error {
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	hello := preamble{
 		from: c.self.Incarnation, label: c.cfg.Label, name: c.self.Name, duplex: true,
-		identity: encodeIdentityCheck(former, viaSeed, &c.delegate.ancestry),
+		identity: q.encode(&c.delegate.ancestry),
 	}
 	_, err = greet(conn, c.wire.links, hello.encode())
-	predatesCheck := errors.Is(err, refused{answerWrongIncarnation})
-	if predatesCheck && (viaSeed || former.seeds == 0) {
+	switch {
+	case errors.Is(err, refused{answerOtherCluster}), ctx.Err() != nil:
+	case !known: // the join reports a wrong label or key, and does not depend on Config.TLS
+		return nil
+	case errors.Is(err, refused{answerWrongIncarnation}) && (viaSeed || former.seeds == 0): // predates the check
 		return nil
 	}
 	return err
+}
+
+// sampleSeeds returns the fingerprints of some addresses of this node's seeds, other than except.
+func (c *Cluster) sampleSeeds(except string) (sample []uint64) {
+	for _, addr := range c.seeker.addresses() {
+		if addr != except {
+			sample = append(sample, fingerprint(addr))
+		}
+	}
+	slices.Sort(sample)
+	sample = slices.Compact(sample)
+	return sample[:min(len(sample), maxSeedSample)]
 }

@@ -40,6 +40,113 @@ func TestReusedAddressMergesNothing(t *testing.T) {
 	}
 }
 
+// The seed list still has the address, and the restarted node remembers no member there.
+func TestRestartedNodeAvoidsReusedSeed(t *testing.T) {
+	inBubble(t, func(r *rig) {
+		seeds := []string{"10.0.0.1", "10.0.0.2", "10.0.0.3"}
+		a, b, c := r.start("a", seeds[0], 1, seeds...), r.start("b", seeds[1], 2, seeds...), r.start("c", seeds[2], 3, seeds...)
+		x := r.start("x", "10.0.1.1", 11)
+		r.within(5*time.Second, "all have met", func() bool { return a.linked(2, 3) && b.linked(1, 3) })
+		c.kill()
+		y := r.start("y", c.ip, 12, x.ip)
+		time.Sleep(10 * time.Second)
+		b.kill()
+		b = r.start("b", b.ip, 4, seeds...)
+		time.Sleep(10 * time.Second)
+		a.kill()
+		a = r.start("a", a.ip, 5, seeds...)
+		time.Sleep(10 * time.Second)
+		if !a.linked(4) || !y.linked(11) {
+			r.Fatalf("got %v and %v", a.Members(), y.Members())
+		}
+		if a.log.warnings("another cluster") != 1 {
+			r.Errorf("the log does not name the problem:\n%s", a.log)
+		}
+
+		// Joining from the other side is deliberate.
+		r.start("bridge", "10.0.2.1", 20, x.ip, a.ip)
+		r.within(10*time.Second, "the clusters are joined", func() bool { return a.linked(4, 11, 12, 20) })
+		a.kill()
+		b.kill()
+		a = r.start("a", a.ip, 6, seeds...)
+		r.within(10*time.Second, "the seed is accepted again", func() bool { return a.linked(11, 12, 20) })
+	})
+}
+
+// Two Kubernetes namespaces run the same manifest. A pod's address moves to the other namespace
+// while DNS caches still have it.
+func TestStaleNameMergesNothing(t *testing.T) {
+	for name, tt := range map[string]struct {
+		otherSeed string
+		joins     bool
+	}{
+		"same seed":                 {"pods", false},
+		"same seed and a new pod":   {"pods", true},
+		"same name with other seed": {"others", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(r *rig) {
+				pod := func(z *zone, seed, name, ip string, incarnation uint64) *node {
+					n := &node{host: r.net.Host(ip), ip: ip, log: &lines{}}
+					return r.open(n, Config{
+						Name: name, Incarnation: incarnation, Join: []string{"dns+" + seed + ":7946"}, Resolver: z,
+						Transport: n.host, Logger: n.log.logger(), Change: n.change,
+					})
+				}
+				here, there := &zone{}, &zone{}
+				here.set("pods", "10.0.0.1", "10.0.0.2")
+				there.set(tt.otherSeed, "10.0.1.1")
+				a, b := pod(here, "pods", "p0", "10.0.0.1", 1), pod(here, "pods", "p1", "10.0.0.2", 2)
+				x := pod(there, tt.otherSeed, "p0", "10.0.1.1", 11)
+				r.within(5*time.Second, "the pods have met", func() bool { return a.linked(2) && b.linked(1) })
+				b.kill()
+				there.set(tt.otherSeed, x.ip, b.ip)
+				r.net.Cut(x.ip, b.ip) // so the new pod has not met its own cluster
+				y := pod(there, tt.otherSeed, "p1", b.ip, 12)
+				var want []uint64
+				if tt.joins {
+					pod(here, "pods", "p2", "10.0.0.3", 3)
+					want = []uint64{3}
+				}
+				time.Sleep(10 * time.Second)
+				r.net.Heal()
+				time.Sleep(10 * time.Second)
+				if !a.linked(want...) || !y.linked(11) {
+					r.Errorf("got %v and %v", a.Members(), y.Members())
+				}
+			})
+		})
+	}
+}
+
+// The seeds restart together, and only the worker can find them.
+func TestReplacedSeedsAreFound(t *testing.T) {
+	for name, tt := range map[string]struct{ worker, before, after []string }{
+		"one list":    {[]string{"s1:7946", "s2:7946"}, []string{"s1:7946", "s2:7946"}, []string{"s1:7946", "s2:7946"}},
+		"one name":    {[]string{"dns+all:7946"}, []string{"dns+all:7946"}, []string{"dns+all:7946"}},
+		"first seed":  {[]string{"s1:7946"}, []string{"dns+all:7946"}, []string{"dns+all:7946"}},
+		"longer list": {[]string{"s1:7946"}, []string{"s1:7946"}, []string{"s1:7946", "s2:7946"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(r *rig) {
+				z := &zone{}
+				z.set("s1", "10.0.0.1")
+				z.set("s2", "10.0.0.2")
+				z.set("all", "10.0.0.1", "10.0.0.2")
+				s1 := r.startWith("10.0.0.1", 1, Config{Join: tt.before, Resolver: z})
+				s2 := r.startWith("10.0.0.2", 2, Config{Join: tt.before, Resolver: z})
+				worker := r.startWith("10.0.0.3", 3, Config{Join: tt.worker, Resolver: z})
+				r.within(5*time.Second, "all have met", func() bool { return worker.linked(1, 2) })
+				s1.kill()
+				s2.kill()
+				r.startWith(s1.ip, 4, Config{Join: tt.after, Resolver: z})
+				r.startWith(s2.ip, 5, Config{Join: tt.after, Resolver: z})
+				r.within(10*time.Second, "the seeds are found", func() bool { return worker.linked(4, 5) })
+			})
+		})
+	}
+}
+
 // No seed and no process of the far side survives the partition.
 func TestPartitionHealsAfterReplacements(t *testing.T) {
 	for _, together := range []bool{false, true} {

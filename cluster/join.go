@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -38,12 +39,19 @@ type seeker struct {
 	hinted []string // to be tried next, at most maxAttempts
 
 	downAt   time.Time           // when a member last went down
+	resolved map[string][]string // by seed: the result of its latest lookup
 	reached  map[string][]string // by seed: its current addresses that have ever responded
 	others   []string            // seeds not known to be this node
 	failures map[string]string   // by seed: why the last attempt failed
 }
 
 func newSeeker(seeds []string, now time.Time) *seeker {
+	resolved := make(map[string][]string)
+	for _, seed := range seeds {
+		if addr, err := netip.ParseAddrPort(seed); err == nil {
+			resolved[seed] = []string{netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port()).String()}
+		}
+	}
 	return &seeker{
 		seeds: seeds, start: now,
 		kick:  make(chan struct{}, 1),
@@ -51,6 +59,7 @@ func newSeeker(seeds []string, now time.Time) *seeker {
 		rest:  make(map[string]time.Time),
 		busy:  make(map[string]bool),
 
+		resolved: resolved,
 		reached:  make(map[string][]string),
 		others:   slices.Clone(seeds),
 		failures: make(map[string]string),
@@ -130,6 +139,32 @@ func (s *seeker) done(addr string, now time.Time, answered bool) {
 	if answered && slices.Contains(s.seeds, addr) && s.tried[addr].After(s.downAt.Add(leaveTime)) {
 		s.rest[addr] = now.Add(seedCooldown)
 	}
+}
+
+// setAddresses records what a seed has resolved to.
+func (s *seeker) setAddresses(seed string, found []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if slices.Contains(s.seeds, seed) {
+		s.resolved[seed] = slices.Clone(found)
+	}
+}
+
+// addresses returns the known addresses of all seeds.
+func (s *seeker) addresses() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Concat(slices.Collect(maps.Values(s.resolved))...)
+}
+
+// unresolved returns the seeds whose first lookup has not finished.
+func (s *seeker) unresolved() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(s.seeds), func(seed string) bool {
+		_, done := s.resolved[seed]
+		return done
+	})
 }
 
 // failed records why a seed could not be joined.

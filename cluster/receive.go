@@ -30,7 +30,7 @@ func (c *Cluster) receive(conn net.Conn) {
 	}
 	if a := p.check(c.cfg.Label, c.self.Incarnation); a != answerWelcome {
 		conn.Write([]byte{byte(a)})
-		if a == answerLabel {
+		if a == answerLabel && p.identity == "" { // the join that follows a check is logged
 			c.peerLog.log(host, "rejected a link with a different cluster label", "name", p.name, "label", p.label)
 		}
 		return

@@ -46,24 +46,29 @@ func CheckSeed(seed string) error {
 	return nil
 }
 
-// lookUp resolves a seed or address and returns the results in random order.
+// lookUp resolves a seed or address and returns the addresses to try, in random order.
 func (c *Cluster) lookUp(seed string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, lookupLimit)
 	defer cancel()
-	return resolveSeed(ctx, c.cfg.Resolver, seed)
+	found, err := resolveSeed(ctx, c.cfg.Resolver, seed)
+	c.seeker.setAddresses(seed, found)
+	most := maxSome
+	if strings.HasPrefix(seed, srvPrefix) || strings.HasPrefix(seed, dnsPrefix) {
+		most = maxTargets
+	}
+	return found[:min(len(found), most)], err
 }
 
+// resolveSeed returns all addresses of a seed, in random order.
 func resolveSeed(ctx context.Context, names Resolver, seed string) ([]string, error) {
-	look, most := hosts, maxSome
+	look := services
 	name, ok := strings.CutPrefix(seed, srvPrefix)
-	if ok {
-		look, most = services, maxTargets
-	} else if name, ok = strings.CutPrefix(seed, dnsPrefix); ok {
-		most = maxTargets
+	if !ok {
+		look, name = hosts, strings.TrimPrefix(seed, dnsPrefix)
 	}
 	found, err := look(ctx, names, name)
 	rand.Shuffle(len(found), func(i, j int) { found[i], found[j] = found[j], found[i] })
-	return found[:min(len(found), most)], err
+	return found, err
 }
 
 // hosts returns all addresses of host:port.

@@ -88,7 +88,7 @@ func TestLookUp(t *testing.T) {
 	z.set("c", "10.0.0.8") // found through the search list
 	z.set("b", "10.0.0.2")
 	z.set("many", "10.0.0.3", "fd00::4", "::ffff:10.0.0.5", "10.0.0.6")
-	c := &Cluster{cfg: Config{Resolver: z}, ctx: t.Context()}
+	c := &Cluster{cfg: Config{Resolver: z}, ctx: t.Context(), seeker: newSeeker(nil, time.Now())}
 	for _, tt := range []struct {
 		seed string
 		want string // sorted
