@@ -28,6 +28,7 @@ type call struct {
 	key      string
 	n        int64
 	decision stint.Decision // zero if the call failed
+	refunded int64
 }
 
 func (c *call) do(ctx context.Context) {
@@ -39,7 +40,7 @@ func (c *call) do(ctx context.Context) {
 	case chargeCall:
 		c.decision, _ = c.limiter.Charge(ctx, c.key, c.n)
 	case returnCall:
-		_, _ = c.limiter.Return(ctx, c.key, c.n)
+		c.refunded, _ = c.limiter.Return(ctx, c.key, c.n)
 	}
 }
 

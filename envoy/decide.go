@@ -213,35 +213,34 @@ func (s *Service) refund(ctx context.Context, checks []check) {
 
 // refundDistinct applies refunds that have different keys, and so may run concurrently.
 func (s *Service) refundDistinct(ctx context.Context, checks []check) {
-	var before, returns, after batch
+	var returns, peeks batch // with matching calls
 	for i := range checks {
 		if c := &checks[i]; c.limited() && c.refund {
-			if c.total != nil {
-				before.add(peekCall, i, c, 1)
-			}
 			returns.add(returnCall, i, c, c.cost)
-			after.add(peekCall, i, c, 0)
+			peeks.add(peekCall, i, c, 0)
 			c.remaining = c.ceiling()
 		}
 	}
 	if len(returns.calls) == 0 {
 		return
 	}
-	before.start(ctx)
-	before.wait()
-	for i, call := range before.calls {
+	returns.start(ctx) // first, because the deadline may leave time for only one round trip
+	returns.wait()
+	peeks.start(ctx)
+	peeks.wait()
+	leftBefore := func(c *check, i int) int64 {
+		return c.left(peeks.calls[i].limiter, peeks.calls[i].decision) - returns.calls[i].refunded
+	}
+	for i, call := range peeks.calls {
 		c := &checks[call.check]
-		if call.limiter == c.total && (c.gate == nil || c.left(c.total, call.decision) < c.left(c.gate, before.calls[i+1].decision)) {
+		if call.limiter == c.total && (c.gate == nil || leftBefore(c, i) < leftBefore(c, i+1)) {
 			if mark, key, err := s.counters.staleMark(c); err == nil { // without it, gates only overcount
 				_, _ = mark.Charge(ctx, key, 1)
 			}
 		}
 	}
-	returns.start(ctx)
-	returns.wait()
-	after.start(ctx)
-	s.finish(ctx, &after, checks)
-	for _, call := range after.calls {
+	s.finish(ctx, &peeks, checks)
+	for _, call := range peeks.calls {
 		checks[call.check].over = false
 	}
 }
