@@ -10,6 +10,7 @@ import (
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/redact"
 	"github.com/stint-go/stint/internal/totals"
 	"github.com/stint-go/stint/rules"
 )
@@ -98,7 +99,21 @@ func (cs *counters) bind(c *Config) (map[*rule]counter, error) {
 		gate := cs.node.Limiter(limits[i])
 		bound[r] = counter{gate: gate, capacity: gate.Limit().Burst, mode: limits[i].Mode}
 	}
+	for r, c := range bound {
+		for level := r; level != nil; level = level.parent {
+			c.hideCredential(level.key)
+		}
+	}
 	return bound, nil
+}
+
+// hideCredential keeps c's keys out of statistics and logs if they have an entry that looks secret.
+func (c *counter) hideCredential(entryKey string) {
+	if redact.IsCredentialName(entryKey) {
+		for l := range c.limiters {
+			l.HideKeys()
+		}
+	}
 }
 
 // customLimit names a limit in Stint's syntax. A name of the rule's own keeps the counts when the

@@ -195,3 +195,32 @@ func TestRuleWithoutCountWarns(t *testing.T) {
 		t.Errorf("got %v, want warnings for lines 4 and 6", warnings)
 	}
 }
+
+func TestCredentialsStayOutOfTopDenied(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		node := r.Standalone()
+		s := startService(r.T, node, envoy.Options{}, configOf(r.T, hourly("api_key", 1), inSyntax("x-api-key", "1/h"), hourly("user", 2)))
+		for range 4 {
+			for _, d := range []*descriptor{
+				desc("api_key", "sk_live"), desc("x-api-key", "sk_live"), limitedTo(desc("token", "sk_live"), 3), desc("user", "ann"),
+			} {
+				outcome(r.T, s, d)
+			}
+		}
+		top := node.TopDenied(10)
+		if text := fmt.Sprint(top); len(top) != 4 || strings.Contains(text, "sk_live") || !strings.Contains(text, "ann") {
+			r.Errorf("got %v", top)
+		}
+	})
+}
+
+func TestRefundReachesSlowRedis(t *testing.T) {
+	withRedis(t, envoy.Options{}, func(c *serviceCluster, redis *distantRedis) {
+		c.load(hourly("a", 10))
+		c.expect("2", costing(desc("a", "x"), 8))
+		redis.delay.Store(int64(10 * time.Millisecond)) // Envoy's deadline leaves time for one round trip
+		c.passes(0, costing(desc("a", "x"), -5))
+		time.Sleep(time.Second)
+		c.expect("7", costing(desc("a", "x"), 0))
+	})
+}

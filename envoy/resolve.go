@@ -40,6 +40,9 @@ func (s *Service) resolve(active *activeConfig, req *rlsv3.RateLimitRequest, che
 			if c.counter, err = s.counters.forRequest(c.policy.requests, c.policy.unit); err != nil {
 				return nil, status.Error(codes.Unavailable, err.Error())
 			}
+			for _, e := range d.Entries {
+				c.hideCredential(e.GetKey())
+			}
 		case r != nil && r.policy != nil:
 			c.counter, c.policy, c.rule = active.counters[r], r.policy, r
 			c.shadow, c.quota = r.shadowMode, r.quotaMode

@@ -3,7 +3,6 @@ package rules
 import (
 	"net/http"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -38,8 +37,6 @@ type keyPart struct {
 	credential bool // a header that is used in plain text although its name suggests a secret
 }
 
-var credentialHeader = regexp.MustCompile(`(?i)(api|access|auth|license|private|subscription)[-_]?key$|token$|secret$|password$|authorization$|^cookie$`)
-
 // keyParts reads a key: one part, or several that make a key together.
 func (p *parser) keyParts(e entry, words []string) (parts []keyPart) {
 	want := "one of " + strings.Join(words, ", ") + "; the last two take a header name"
@@ -73,7 +70,7 @@ func (p *parser) keyParts(e entry, words []string) (parts []keyPart) {
 			name := *n
 			name.Value = strings.TrimSpace(rest)
 			if h := p.header(&name, field); h != "" {
-				parts = append(parts, keyPart{kind, h, fold, kind == byHeader && credentialHeader.MatchString(h)})
+				parts = append(parts, keyPart{kind, h, fold, kind == byHeader && redact.IsCredentialName(h)})
 			}
 		default:
 			parts = append(parts, keyPart{kind: kind, fold: fold})

@@ -8,6 +8,11 @@ import (
 	"regexp"
 )
 
+var credentialName = regexp.MustCompile(`(?i)(api|access|auth|license|private|subscription)[-_]?key$|token$|secret$|password$|authorization$|^cookie$`)
+
+// IsCredentialName reports whether the name of a header or descriptor entry suggests a secret value.
+func IsCredentialName(name string) bool { return credentialName.MatchString(name) }
+
 // Digest returns the key under which a secret value is counted.
 func Digest(value string) string {
 	sum := sha256.Sum256([]byte(value))
