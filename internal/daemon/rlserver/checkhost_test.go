@@ -9,7 +9,8 @@ import (
 
 func TestDNSRebinding(t *testing.T) {
 	s := &Server{settings: &Settings{AllowedHosts: []string{"a.example"}}, log: slog.New(slog.DiscardHandler)}
-	h := s.addHTTPServer(plainText(func() string { return "" })).Handler
+	s.addHTTPServer(plainText(func() string { return "" }))
+	h := s.http[0].Handler
 	for url, want := range map[string]int{"a.example/json": 200, "b.example/json": 403, "b.example/healthcheck": 200} {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "http://"+url, nil)
 		r.Header.Set("Origin", "http://"+r.Host)

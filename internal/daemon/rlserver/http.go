@@ -3,11 +3,14 @@ package rlserver
 import (
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/pprof"
 	"time"
 
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
+
+	"github.com/stint-go/stint/internal/daemon/socket"
 )
 
 const (
@@ -20,14 +23,14 @@ const (
 	handshakeTimeout = 5 * time.Second
 )
 
-// addHTTPServer returns a server that [Server.Stop] will shut down.
-func (s *Server) addHTTPServer(h http.Handler) *http.Server {
+// addHTTPServer adds a server that [Server.Stop] will shut down, and returns the function that runs it.
+func (s *Server) addHTTPServer(h http.Handler) func(net.Listener) error {
 	server := &http.Server{
 		Handler: s.checkHost(h), ReadTimeout: ioTimeout, WriteTimeout: ioTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
-		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
+		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelWarn), ConnState: socket.TrackRequest,
 	}
 	s.http = append(s.http, server)
-	return server
+	return func(l net.Listener) error { return server.Serve(socket.BoundHeaders(l)) }
 }
 
 // checkHost protects h from DNS rebinding.

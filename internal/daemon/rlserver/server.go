@@ -142,10 +142,10 @@ func (s *Server) Start(node *stint.Node, fail func(error)) (attrs []any, err err
 	}
 	s.grpc = s.grpcServer()
 	run(grpcListener, s.grpc.Serve)
-	run(jsonListener, s.addHTTPServer(s.jsonHandler()).Serve)
-	run(debugListener, s.addHTTPServer(s.debugHandler()).Serve)
+	run(jsonListener, s.addHTTPServer(s.jsonHandler()))
+	run(debugListener, s.addHTTPServer(s.debugHandler()))
 	if s.settings.metricsPath != "" {
-		run(metricsListener, s.addHTTPServer(s.metrics.handler(node, s.settings.metricsPath)).Serve)
+		run(metricsListener, s.addHTTPServer(s.metrics.handler(node, s.settings.metricsPath)))
 	}
 	return attrs, nil
 }

@@ -43,6 +43,7 @@ func (s *instance) listen() (_ net.Listener, err error) {
 	if err != nil {
 		return nil, flagError("http", fmt.Errorf("%w: %s", err, advice))
 	}
+	listener = socket.BoundHeaders(listener)
 	if config != nil {
 		listener = tls.NewListener(listener, config)
 	}

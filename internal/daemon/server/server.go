@@ -16,6 +16,7 @@ import (
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/daemon"
+	"github.com/stint-go/stint/internal/daemon/socket"
 	"github.com/stint-go/stint/internal/security"
 	"github.com/stint-go/stint/internal/validate"
 )
@@ -126,6 +127,7 @@ func (c *Config) openNode() (*stint.Node, error) {
 func (s *instance) start(listener net.Listener) (err error) {
 	s.daemon.ReportCertificates(s.certificateExpiry)
 	s.http = s.daemon.Server()
+	s.http.ConnState = socket.TrackRequest
 	s.gate = &gate{next: s.http.Handler, readOnly: s.daemon.ReadOnly}
 	s.http.Handler = s.requireClientCert(s.gate)
 
