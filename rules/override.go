@@ -50,7 +50,9 @@ func (t *Target) setOverride(ctx context.Context, node *stint.Node, rate stint.L
 	switch {
 	case errors.Is(err, stint.ErrInvalidOverride): // the rate suits only the file's override
 		return remove(ctx, t.Key, t.Base)
-	case errors.Is(err, stint.ErrTooManyOverrides) && !existed:
+	case errors.Is(err, stint.ErrTooManyOverrides) && existed: // it applies, and cannot be undone exactly
+		return nil
+	case errors.Is(err, stint.ErrTooManyOverrides):
 		return errors.Join(err, remove(ctx, t.Key, l))
 	}
 	return err

@@ -77,3 +77,24 @@ func TestInvalidSpellingOptions(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedOverrideChangesNothing(t *testing.T) {
+	for capacity := 1; capacity <= 4; capacity++ {
+		node, err := stint.Open(stint.Config{MaxOverrides: capacity})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer node.Close(t.Context())
+		target := parse(t, "caller: header X-User\nlimits: {api: {limit: 9/h, overrides: {acme: 20/h}}}").Resolve("api", "acme")[0]
+		want := int64(20)
+		if target.SetOverride(t.Context(), node, stint.PerHour(30), time.Time{}) == nil {
+			want = 30
+		}
+		if target.SetTemporaryOverride(t.Context(), node, stint.PerHour(40), time.Now().Add(time.Hour)) == nil {
+			want = 40
+		}
+		if got := node.Limiter(target.Counting(node)).LimitFor(target.Key).Events; got != want {
+			t.Errorf("MaxOverrides %d: the rate is %d, want %d", capacity, got, want)
+		}
+	}
+}
