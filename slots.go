@@ -23,7 +23,8 @@ var ErrNotRenewable = engine.ErrNotRenewable
 //
 // Check OK, as after Hold: WaitHold returns a denial if the key is banned, if n exceeds its slots,
 // or if a limit of another algorithm denies. It returns the errors of Hold, [ErrQueueFull] or the
-// context's error, and then holds nothing. ttl starts when the wait ends.
+// context's error, and then holds nothing. A full queue or a missed deadline counts as one denial in
+// [Node.Stats]. ttl starts when the wait ends.
 func (l *Limiter) WaitHold(ctx context.Context, key string, n int64, ttl time.Duration) (h *Hold, err error) {
 	if l.err != nil || n <= 0 || checkTTL(ttl) != nil {
 		return l.Hold(ctx, key, n, ttl)
@@ -42,6 +43,10 @@ func (l *Limiter) WaitHold(ctx context.Context, key string, n int64, ttl time.Du
 		h, err = l.hold(detached, key, n, ttl, true)
 		return err == nil && !occupied(&h.Decision), err
 	})
+	if errors.Is(err, ErrQueueFull) || errors.Is(err, context.DeadlineExceeded) {
+		handle.CountDenial(n)
+		l.sample(peek.Hash, key, l.node.now(), n, new(Decision))
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -44,6 +44,11 @@ func (m *limiter) keepSlots(ctx context.Context, h *stint.Hold) (stop func()) {
 	}
 }
 
+// A peeker reads a key without consuming, as the client of a daemon does.
+type peeker interface {
+	Peek(ctx context.Context, key string, l stint.Limit) (stint.Decision, error)
+}
+
 // awaitSlots waits for n slots for at most SlotWait. If they stay occupied or the queue is full, it
 // returns a denial. l may be nil.
 func (m *limiter) awaitSlots(ctx context.Context, l *stint.Limiter, policy stint.Limit, key string, n int64) (h *stint.Hold, err error) {
@@ -57,6 +62,11 @@ func (m *limiter) awaitSlots(ctx context.Context, l *stint.Limiter, policy stint
 	default:
 		detached := autoban.Exempt(context.WithoutCancel(ctx))
 		err = m.queues.AwaitSlots(wait, queueKey(called(policy), key), func() (done bool, err error) {
+			if p, ok := m.holder.(peeker); ok && h != nil { // the daemon would count each denied hold
+				if d, err := p.Peek(detached, key, policy); err == nil && !d.Banned && d.Remaining < n {
+					return false, nil
+				}
+			}
 			h, err = m.holder.Hold(detached, key, policy, n, slotTTL)
 			return err == nil && (h.OK || h.Banned || h.RetryAfter == stint.Never), err
 		})

@@ -68,6 +68,11 @@ func TestSlotReturnsOnPanicAndDenial(t *testing.T) {
 // remoteNode hides that a taker is a node.
 type remoteNode struct{ *stint.Node }
 
+// Peek has the signature of a daemon's client.
+func (n remoteNode) Peek(_ context.Context, key string, l stint.Limit) (stint.Decision, error) {
+	return n.Node.Peek(key, l), nil
+}
+
 func TestSlotWait(t *testing.T) {
 	for _, remote := range []bool{false, true} {
 		testkit.Bubble(t, func(t *testing.T) {
@@ -97,6 +102,9 @@ func TestSlotWait(t *testing.T) {
 			wg.Wait()
 			if resp := get(h); resp.StatusCode != 200 {
 				t.Errorf("afterwards: %s", resp.Status)
+			}
+			if got := node.Stats().Limits[0].Denied; got != 2 {
+				t.Errorf("remote %t: %d denials are counted, want 2", remote, got)
 			}
 		})
 	}
