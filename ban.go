@@ -52,16 +52,19 @@ func (l *Limiter) ban(ctx context.Context, key string, d time.Duration) error {
 	return l.do(ctx, &req, new(op.Result))
 }
 
-// banIfExceeded applies [Limit.Ban] after the denial d, and makes d report the ban.
+// banIfExceeded applies [Limit.Ban] after the denial d of n events, and makes d report the ban.
 //
 //go:noinline
-func (l *Limiter) banIfExceeded(ctx context.Context, key string, d *Decision) {
+func (l *Limiter) banIfExceeded(ctx context.Context, key string, n int64, d *Decision) {
 	length := l.state.current.Load().Ban
 	if length == 0 || d.Banned {
 		return
 	}
 	req := l.request(op.Ban, key, 0)
 	req.TTL = int64(length)
+	if d.Source == SourceShared {
+		req.N = n // a store must confirm what only memory has denied
+	}
 	if l.exceeded(req.Hash, d) && !autoban.Exempted(ctx, d.Remaining) && l.banAutomatically(ctx, &req) {
 		d.Banned, d.Remaining = true, 0
 		d.RetryAfter, d.ResetAfter = max(d.RetryAfter, length), max(d.ResetAfter, length)

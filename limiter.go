@@ -128,7 +128,7 @@ func (l *Limiter) take(ctx context.Context, key string, n int64, d *Decision) er
 	if !r.OK {
 		d.Banned = l.node.table.Banned(s.table, hash, now)
 		if s.current.Load().Ban > 0 && n > 0 {
-			l.banIfExceeded(ctx, key, d)
+			l.banIfExceeded(ctx, key, n, d)
 		}
 	} else if def.Queue {
 		d.Delay = time.Duration(local.QueueDelay(s.table, hash, n, r))
@@ -155,7 +155,7 @@ func (l *Limiter) takeOwner(ctx context.Context, key string, n int64, d *Decisio
 	if !r.OK {
 		d.Banned = l.node.table.Banned(s.table, hash, now)
 		if s.current.Load().Ban > 0 && n > 0 {
-			l.banIfExceeded(ctx, key, d)
+			l.banIfExceeded(ctx, key, n, d)
 		}
 	} else if def.Queue {
 		d.Delay = time.Duration(local.QueueDelay(s.table, hash, n, r))
@@ -204,7 +204,7 @@ func (l *Limiter) decide(ctx context.Context, req *op.Request, res *op.Result, d
 	}
 	l.sample(req.Hash, req.Key, res.At, req.Denies(), d)
 	if req.Denies() > 0 {
-		l.banIfExceeded(ctx, req.Key, d)
+		l.banIfExceeded(ctx, req.Key, req.N, d)
 	}
 	return nil
 }

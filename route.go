@@ -167,8 +167,11 @@ func (l *Limiter) banInStore(ctx context.Context, req *op.Request) (stored, need
 	if l.state.route() != op.Store {
 		return false, true
 	}
-	made, err := l.state.strict.BanUnlessBanned(ctx, req)
-	return err == nil, err != nil || made && l.node.cfg.Bind != ""
+	banned, made, err := l.state.strict.BanAutomatically(ctx, req)
+	if err != nil {
+		return false, req.N == 0 // otherwise the denial is unconfirmed
+	}
+	return banned, made && l.node.cfg.Bind != ""
 }
 
 // lendsToWaiters reports whether the count that denied a waiter's request can lend it events. An owner
@@ -245,7 +248,7 @@ func (n *Node) setRoute(s *limitState, l Limit, own *table.Limit) {
 		n.store.observer.ObserveLimit(named)
 	}
 	s.strict.SetPolicy(strictmode.Policy{
-		Burst: l.Burst, Near: l.Near, Strict: l.Mode == Strict, Spec: named,
+		Burst: l.Burst, Near: l.Near, Strict: l.Mode == Strict, Bans: l.Ban > 0, Spec: named,
 		KeySpec: func(hash uint64) any { return n.storeLimit(s, hash) },
 	})
 }

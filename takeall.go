@@ -40,7 +40,7 @@ func (n *Node) TakeAll(ctx context.Context, takes []Take, into []Decision) (ok b
 	if ok, decided := n.takeAllFast(takes, into); decided {
 		for i := 0; !ok && i < len(takes); i++ {
 			if !into[i].OK {
-				takes[i].Limiter.banIfExceeded(ctx, takes[i].Key, &into[i])
+				takes[i].Limiter.banIfExceeded(ctx, takes[i].Key, orOne(takes[i].N), &into[i])
 			}
 		}
 		return ok, nil
@@ -122,8 +122,8 @@ func (n *Node) takeAllGeneral(ctx context.Context, takes []Take, into []Decision
 			d.Remaining = saturate.Add(d.Remaining, item.Req.N)
 		case err == nil && (ok || !d.OK): // otherwise this take was neither consumed nor denied
 			l.sample(item.Req.Hash, item.Req.Key, item.Res.At, item.Req.N, d)
-			if !d.OK && l.Limit().Ban > 0 && l.confirmDenial(ctx, item) {
-				l.banIfExceeded(ctx, item.Req.Key, d)
+			if !d.OK {
+				l.banIfExceeded(ctx, item.Req.Key, item.Total, d)
 			}
 		}
 	}
@@ -131,17 +131,6 @@ func (n *Node) takeAllGeneral(ctx context.Context, takes []Take, into []Decision
 		clear(into[:len(takes)])
 	}
 	return ok, err
-}
-
-// confirmDenial reports whether a denied item does not fit. A strict item has only this node's view
-// if another item was denied before the store was asked.
-func (l *Limiter) confirmDenial(ctx context.Context, item *op.Item) bool {
-	if item.Route != op.Store || item.Res.Source != op.SourceShared || item.Res.Banned {
-		return true
-	}
-	peek := item.Req.Peek(item.Total)
-	var res op.Result
-	return l.do(context.WithoutCancel(ctx), &peek, &res) == nil && !res.OK
 }
 
 // peekItems decides the items from memory and reports whether they may fit, so that most denials need

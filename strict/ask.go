@@ -54,14 +54,15 @@ type ask struct {
 
 	wantUsed bool // for a peek at slots
 
-	reset  bool
-	ban    time.Duration
-	owed   *stint.StoreAsk // carries a pending write to send along
-	seen   int64
-	swap   *swap
-	window bounds // of a calendar
-	aside  bool   // the script asked for the "aside" hash
-	choice verb   // verbKeep or verbRealign, if the script asked
+	reset    bool
+	ban      time.Duration
+	keepsBan bool            // an active ban stays as it is
+	owed     *stint.StoreAsk // carries a pending write to send along
+	seen     int64
+	swap     *swap
+	window   bounds // of a calendar
+	aside    bool   // the script asked for the "aside" hash
+	choice   verb   // verbKeep or verbRealign, if the script asked
 
 	known   strictmode.History // replaces the Store's own history
 	expired bool               // expireBeforeChange has run
@@ -168,7 +169,11 @@ func (a *ask) extras(b []byte) []byte {
 	case verbGive:
 		b = doubles(b, uint64(max(a.mark, 0)))
 	case verbBan:
-		b = doubles(b, uint64(micros(a.ban)))
+		length := float64(micros(a.ban))
+		if a.keepsBan {
+			length = -length
+		}
+		b = binary.LittleEndian.AppendUint64(b, math.Float64bits(length))
 	}
 	if o := a.owed; o != nil {
 		b = binary.LittleEndian.AppendUint64(b, o.Incarnation)

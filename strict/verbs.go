@@ -63,16 +63,20 @@ func (p *plan) given(r *reply, n int64, reset bool) int64 {
 // stores no keys.
 func (s *Store) Ban(ctx context.Context, l stint.Limit, key string, d time.Duration) error {
 	p, err := s.plan(l)
+	automatic, slotsOp := strictmode.IsAutomaticBan(ctx), "ban"
+	if automatic {
+		slotsOp = "autoban"
+	}
 	switch {
 	case err != nil:
 		return failed(err, false)
 	case p.slots():
-		_, err = s.callSlots(ctx, "ban", &ask{plan: p, key: s.key(p, key), ttl: max(d, 0)})
+		_, err = s.callSlots(ctx, slotsOp, &ask{plan: p, key: s.key(p, key), ttl: max(d, 0)})
 		return err
 	case p.kind == 0:
 		return failed(errors.New("an unlimited or blocked limit has no keys to ban"), false)
 	}
-	a := ask{plan: p, key: s.key(p, key), verb: verbBan, ban: max(d, 0), known: strictmode.HistoryOf(ctx, l.Name, key)}
+	a := ask{plan: p, key: s.key(p, key), verb: verbBan, ban: max(d, 0), keepsBan: automatic, known: strictmode.HistoryOf(ctx, l.Name, key)}
 	return s.call(ctx, &group{asks: []ask{a}})
 }
 

@@ -186,7 +186,9 @@ for _, w in ipairs(asks) do
   elseif q.verb == SETTLE then
     status = settle(alg, q, s)
   elseif q.verb == BAN then
-    s.ban, s.dirty = q.ban > 0 and now + q.ban or 0, true
+    if q.ban >= 0 or s.ban <= now then -- a negative length leaves an active ban alone
+      s.ban, s.dirty = q.ban ~= 0 and now + math.abs(q.ban) or 0, true
+    end
   elseif q.verb ~= PEEK and pass and (q.x > 0 or q.y > 0) then
     if q.verb == HOLD then
       hold(alg, q, s)

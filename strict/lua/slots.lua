@@ -26,7 +26,9 @@ end
 
 local ok, hold = true, nil
 local held = not ended[field] and call('HGET', key, field)
-if op == 'ban' then
+if op == 'autoban' then -- leaves an active ban alone
+  op, ban = 'ban', ban > now and ban or till
+elseif op == 'ban' then
   ban = till
 elseif op == 'peek' or op == 'hold' and not held then
   ok = ban <= now and used + n <= capacity

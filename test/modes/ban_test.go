@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/autoban"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
+	"github.com/stint-go/stint/strict"
 )
 
 // eachVariant calls f with the limit text defined on two nodes that share its counts, or twice on one.
@@ -99,7 +101,7 @@ func TestExceedingALimitBans(t *testing.T) {
 
 func TestWaitHoldServesInOrder(t *testing.T) {
 	ctx := context.Background()
-	eachVariant(t, "1 algorithm=concurrency ban=1h", func(r *nodetest.Rig, v variant, _ *stint.Node, first, last *stint.Limiter) {
+	eachVariant(t, "1 algorithm=concurrency ban=1h", func(r *nodetest.Rig, v variant, node *stint.Node, first, last *stint.Limiter) {
 		if v.has(allowsAll | deniesAll) {
 			return
 		}
@@ -137,6 +139,9 @@ func TestWaitHoldServesInOrder(t *testing.T) {
 		if got := fmt.Sprint(<-served, <-served, <-served); got != "1 2 4" {
 			r.Errorf("served %s, want 1 2 4", got)
 		}
+		if got := node.Stats().Limits[0].Denied; got != 2 {
+			r.Errorf("%d denials are counted, want the 2 that timed out", got)
+		}
 		r.Sync()
 		if d := last.Peek("k"); !d.OK {
 			r.Errorf("afterwards: got %+v, want a free slot", d)
@@ -158,6 +163,66 @@ func TestStandaloneNodesShareAutomaticBans(t *testing.T) {
 		b.Unban(ctx, "k")
 		if a.Peek("k").Banned {
 			r.Error("the other node could not lift the ban")
+		}
+	})
+}
+
+// overtakenStore calls before ahead of each ban.
+type overtakenStore struct {
+	*strict.Store
+	before func()
+}
+
+func (s overtakenStore) Ban(ctx context.Context, l stint.Limit, key string, d time.Duration) error {
+	s.before()
+	return s.Store.Ban(ctx, l, key, d)
+}
+
+func TestAutomaticBanKeepsAConcurrentBan(t *testing.T) {
+	for _, l := range []stint.Limit{stint.PerHour(1), stint.Concurrent(1)} {
+		e := environment{redis: redistest.Start(t).VirtualClient()}
+		nodetest.Run(t, func(r *nodetest.Rig) {
+			e.Rig = r
+			ctx, l := context.Background(), l.WithMode(stint.Strict).WithBan(time.Minute)
+			operator := aloneWithStore(&e)[0].Limiter(l)
+			store, err := strict.New(e.redis, nil)
+			if err != nil {
+				r.Fatal(err)
+			}
+			overtaken := overtakenStore{store, func() { operator.Ban(ctx, "k", 24*time.Hour) }}
+			limiter := r.Open(stint.Config{Strict: overtaken, MaxKeys: nodetest.MaxKeys}).Limiter(l)
+			limiter.Hold(ctx, "k", 1, time.Hour)
+			limiter.Hold(ctx, "k", 1, time.Hour)
+			if d := limiter.Peek("k"); !d.Banned || d.RetryAfter < 23*time.Hour {
+				r.Errorf("%v: got %+v, want the operator's ban", l, d)
+			}
+		})
+	}
+}
+
+func TestKeyWithinItsLimitIsNotBanned(t *testing.T) {
+	e := environment{redis: redistest.Start(t).VirtualClient()}
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		e.Rig = r
+		ctx := context.Background()
+		l, err := stint.ParseLimit("1000/day algorithm=fixed-window mode=strict near=0.9 ban=1h")
+		if err != nil {
+			r.Fatal(err)
+		}
+		a, b := aloneWithStore(&e)[0].Limiter(l), aloneWithStore(&e)[0].Limiter(l)
+
+		for range 200 { // enough to earn a lease
+			a.Allow("leased")
+		}
+		if d := b.AllowN("leased", 800); !d.OK {
+			r.Errorf("the rest of the limit: got %+v", d)
+		}
+
+		a.AllowN("reset", 1000)
+		a.Take(autoban.Exempt(ctx), "reset", 1) // a remembers the denial
+		b.Reset(ctx, "reset")
+		if d := a.Allow("reset"); d.Banned {
+			r.Errorf("after a reset: got %+v", d)
 		}
 	})
 }

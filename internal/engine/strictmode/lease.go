@@ -165,7 +165,7 @@ func (l *Limit) prepare(now int64, p *Policy, r *BackendRequest, renewal bool) {
 	c := &r.cached
 	*c, k.usedAt = cachedCall{k: k, ends: p.until, refunds: k.refunds}, now
 	// A leaky bucket's events each have their own time, so they cannot be leased.
-	if (r.Kind == op.Take || r.Kind == op.Wait) && l.c.cfg.Leases && !p.def.Queue {
+	if (r.Kind == op.Take || r.Kind == op.Wait) && l.c.cfg.Leases && !p.def.Queue && !p.Bans {
 		_, memory := p.def.Extent()
 		life := min(leaseLife, memory)
 		size := k.nextLease(now, r.N, life, p.nearThreshold())

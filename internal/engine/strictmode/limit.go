@@ -15,6 +15,7 @@ type Policy struct {
 	Burst  int64
 	Near   float64
 	Strict bool
+	Bans   bool // a denial bans, so one node's unused lease must not cause it at another
 	Spec   any // the full definition, passed to the Backend
 
 	// KeySpec, if not nil, returns the Spec of a key that may have an override.
@@ -50,7 +51,7 @@ func (c *Coordinator) Bind(handle *table.Limit, f *fallback.Limit) *Limit {
 // SetPolicy applies a new definition.
 func (l *Limit) SetPolicy(p Policy) {
 	if old := l.policy.Load(); old != nil && l.Paused() { // for keys with an override
-		p.Near = old.Near
+		p.Near, p.Bans = old.Near, old.Bans
 	}
 	l.policy.Store(&p)
 	l.c.mu.Lock()
@@ -85,18 +86,26 @@ func (l *Limit) ban(ctx context.Context, req *op.Request, res *op.Result) error 
 	return nil
 }
 
-// BanUnlessBanned bans req's key in the backend alone, and reports whether it did. It asks first,
-// because a new ban replaces a longer one.
-func (l *Limit) BanUnlessBanned(ctx context.Context, req *op.Request) (banned bool, err error) {
-	now, peek := l.c.x.Now(), req.Peek(1)
+// BanAutomatically bans req's key in the backend alone, unless it is banned already or req.N ≥ 1 events
+// fit. It reports whether the key is banned, and whether this call did that.
+func (l *Limit) BanAutomatically(ctx context.Context, req *op.Request) (banned, made bool, err error) {
+	now, peek := l.c.x.Now(), req.Peek(max(req.N, 1))
 	p := l.policyFor(req.Hash, now)
 	var res op.Result
-	if err := l.decideInBackend(ctx, now, &p, &peek, &res); err != nil || res.Banned {
-		return false, err
+	if err := l.decideInBackend(ctx, now, &p, &peek, &res); err != nil {
+		return false, false, err
 	}
-	err = l.banInBackend(ctx, req)
-	return err == nil, err
+	if res.Banned || res.OK && req.N > 0 {
+		return res.Banned, false, nil
+	}
+	err = l.banInBackend(context.WithValue(ctx, automaticBanKey{}, true), req)
+	return err == nil, err == nil, err
 }
+
+type automaticBanKey struct{}
+
+// IsAutomaticBan reports whether a call of [Backend.Ban] should leave an existing ban alone.
+func IsAutomaticBan(ctx context.Context) bool { return ctx.Value(automaticBanKey{}) != nil }
 
 func (l *Limit) banInBackend(ctx context.Context, req *op.Request) error {
 	l.returnLeases(ctx, req.Hash, true)
