@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	rulesSetting = "rules file" // no limit's name contains a space
+	rulesSetting = "rules " // followed by their kind; no limit's name contains a space
 
 	listedLimits      = 5  // differences that one problem spells out
 	loggedDifferences = 10 // per comparison
 	compareInterval   = 5 * time.Second
 )
 
-// SetRulesDigest tells peers which request rules this node applies, so that [Node.Problems] can
-// report those whose rules differ. The digest is a list of SECTION=HASH words, separated by spaces.
-// Package rules calls it on every reload. A node with an empty digest is compared with nobody.
-func (n *Node) SetRulesDigest(digest string) {
+// SetRulesDigest tells peers which request rules of one kind this node applies, so that [Node.Problems]
+// can report those whose rules differ. The digest is a list of SECTION=HASH words, separated by spaces.
+// Packages rules and envoy call it on every reload. A node with an empty digest is compared with nobody.
+func (n *Node) SetRulesDigest(kind, digest string) {
 	if len(digest) > validate.MaxText {
 		digest = "all=" + redact.Digest(digest)
 	}
@@ -34,10 +34,14 @@ func (n *Node) SetRulesDigest(digest string) {
 		return
 	}
 	n.withEngine(func(now int64) {
-		if !n.finalFlushed {
-			n.rulesDigest = digest
-			n.engine.Define(now, engine.Setting(rulesSetting, digest))
+		if n.finalFlushed {
+			return
 		}
+		if n.rulesDigests == nil {
+			n.rulesDigests = make(map[string]string)
+		}
+		n.rulesDigests[kind] = digest
+		n.engine.Define(now, engine.Setting(rulesSetting+kind, digest))
 	})
 }
 
@@ -76,7 +80,7 @@ func (n *Node) differences(members []Member) (problems []Problem) {
 			problems = append(problems, Problem{
 				Kind: ProblemRules, Peer: m.Name,
 				Cause:  fmt.Sprintf("the rules at %s differ from this node's in: %s", m.Name, strings.Join(sections, ", ")),
-				Remedy: "Give both nodes the same rules file and reload it, or finish the rollout.",
+				Remedy: "Give both nodes the same rules and reload them, or finish the rollout.",
 			})
 		}
 	}
@@ -125,16 +129,16 @@ func (l *ownLimit) differsFrom(text string, exact bool) bool {
 	return !bothLocal && theirs.withDefaults().WithName(l.Name).String() != l.text
 }
 
-// rulesDifferences returns the sections in which a peer's rules differ, if both nodes have rules.
+// rulesDifferences returns the sections in which a peer's rules differ, for the kinds that both nodes have.
 func (n *Node) rulesDifferences(peer Member) []string {
+	var ours, theirs []string
 	n.mu.Lock()
-	ours := strings.Fields(n.rulesDigest)
-	text, _ := n.engine.Announced(peer.Incarnation, engine.Setting(rulesSetting, "").ID)
-	n.mu.Unlock()
-	theirs := strings.Fields(text)
-	if len(ours) == 0 || len(theirs) == 0 {
-		return nil
+	for kind, digest := range n.rulesDigests {
+		if text, _ := n.engine.Announced(peer.Incarnation, engine.Setting(rulesSetting+kind, "").ID); text != "" && digest != "" {
+			ours, theirs = append(ours, strings.Fields(digest)...), append(theirs, strings.Fields(text)...)
+		}
 	}
+	n.mu.Unlock()
 	sections := make(map[string]bool)
 	for _, word := range slices.Concat(ours, theirs) {
 		if !slices.Contains(ours, word) || !slices.Contains(theirs, word) {

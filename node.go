@@ -70,16 +70,16 @@ type Node struct {
 
 	mu           sync.Mutex // guards the fields below; acquired before any table or cluster lock
 	engine       *engine.Engine
-	wakeAt       int64         // when the sync loop's timer fires
-	usedAt       int64         // the first tick after the last use
-	lockedAt     int64         // by lockEngine
-	finalFlushed bool          // Close has flushed the last deltas
-	acked        chan struct{} // closed when peers have acknowledged them; nil before Close
-	notes        []gossip.Note // logged after mu is released
-	readyPending bool          // the node has become ready, which is also logged then
-	expectsPeers bool          // it has seeds other than itself
-	alone        bool          // see Stats.Alone
-	rulesDigest  string        // see SetRulesDigest
+	wakeAt       int64             // when the sync loop's timer fires
+	usedAt       int64             // the first tick after the last use
+	lockedAt     int64             // by lockEngine
+	finalFlushed bool              // Close has flushed the last deltas
+	acked        chan struct{}     // closed when peers have acknowledged them; nil before Close
+	notes        []gossip.Note     // logged after mu is released
+	readyPending bool              // the node has become ready, which is also logged then
+	expectsPeers bool              // it has seeds other than itself
+	alone        bool              // see Stats.Alone
+	rulesDigests map[string]string // by kind; see SetRulesDigest
 }
 
 // Open starts a node. It does not wait for peers; see [Node.Ready]. It returns an error

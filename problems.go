@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/cluster"
+	"github.com/stint-go/stint/internal/security"
 )
 
 // A Problem is a condition that needs an operator's attention. Its texts are for people and may
@@ -35,7 +36,7 @@ const (
 	ProblemStateFile   ProblemKind = "state_file"     // the last write of the state file failed
 	ProblemStore       ProblemKind = "store"          // the strict store is unavailable
 	ProblemReload      ProblemKind = "reload"         // the last reload of the rules failed
-	ProblemCertificate ProblemKind = "certificate"    // a daemon's certificate has expired, or soon will
+	ProblemCertificate ProblemKind = "certificate"    // a certificate has expired, or soon will
 )
 
 // ProblemKinds returns every kind that this version reports.
@@ -70,7 +71,7 @@ type incident struct {
 // ten minutes from the first call that finds it.
 func (n *Node) Problems() []Problem {
 	s := n.Stats()
-	problems := slices.Concat(n.differences(s.Peers), n.peerProblems(&s), n.incidents(&s), n.storageProblems(&s))
+	problems := slices.Concat(n.differences(s.Peers), n.peerProblems(&s), n.incidents(&s), n.storageProblems(&s), n.certificateProblems())
 	n.diagnosis.mu.Lock()
 	checks := maps.Clone(n.diagnosis.checks)
 	n.diagnosis.mu.Unlock()
@@ -203,6 +204,22 @@ func (n *Node) storageProblems(s *Stats) (problems []Problem) {
 			Cause:  "the strict store (Redis) is unavailable, so strict limits follow their on_failure policies; failed calls: " + strings.Join(failures, ", "),
 			Remedy: "Check that Redis is running and reachable, and its credentials and memory. The log has the error.",
 		})
+	}
+	return problems
+}
+
+// certificateProblems returns the problems of Config.TLS. It cannot see what callbacks supply.
+func (n *Node) certificateProblems() (problems []Problem) {
+	if n.cfg.TLS == nil {
+		return nil
+	}
+	for i := range n.cfg.TLS.Certificates {
+		if warning := security.ExpiryWarning(security.ChainExpiry(&n.cfg.TLS.Certificates[i])); warning != "" {
+			problems = append(problems, Problem{
+				Kind: ProblemCertificate, Cause: "the certificate for replication " + warning,
+				Remedy: "Restart the node with a new certificate in Config.TLS.",
+			})
+		}
 	}
 	return problems
 }

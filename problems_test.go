@@ -3,6 +3,7 @@ package stint_test
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -19,6 +20,7 @@ import (
 	"github.com/stint-go/stint/cluster/memnet"
 	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
+	"github.com/stint-go/stint/internal/testkit/tlstest"
 )
 
 // awaitProblem waits until n has a problem of the given kind and peer whose cause contains text.
@@ -208,6 +210,21 @@ func TestProblemOfStateFile(t *testing.T) {
 		rename(dir+".gone", dir)
 		time.Sleep(6 * time.Second)
 		checkNoProblems(r, n)
+	})
+}
+
+func TestProblemOfLinkCertificate(t *testing.T) {
+	start := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+	pair, err := tls.LoadX509KeyPair(tlstest.NewCA(t).IssueFor(t, "a", start, start.AddDate(0, 0, 14).Add(10*time.Second)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		cfg := r.Config(0)
+		cfg.TLS = &tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAndVerifyClientCert}
+		n := r.Open(cfg)
+		checkNoProblems(r, n)
+		awaitProblem(r, n, stint.ProblemCertificate, "", "expires at 2000-01-15")
 	})
 }
 

@@ -224,3 +224,37 @@ func TestRefundReachesSlowRedis(t *testing.T) {
 		c.expect("7", costing(desc("a", "x"), 0))
 	})
 }
+
+func TestDifferingRulesAreAProblem(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := r.Cluster(3)
+		c := newServiceCluster(r, envoy.Options{}, nodes[:2]...) // the last has no rules
+		a, b := hourly("a", 5), hourly("b", 6)
+		c.load(a, b)
+		expect := func(n *stint.Node, section string) {
+			r.Helper()
+			r.Sync()
+			got := n.Problems()
+			found := len(got) == 1 && got[0].Kind == stint.ProblemRules && strings.HasSuffix(got[0].Cause, "in: "+section)
+			if section == "" && len(got) > 0 || section != "" && !found {
+				r.Errorf("%s has %+v, want a difference in %q", n.Name(), got, section)
+			}
+		}
+		for _, tt := range []struct {
+			rules   []string
+			section string
+		}{
+			{[]string{b, a}, ""},
+			{[]string{a, hourly("b", 7)}, "domain/d"},
+			{[]string{a, b + ", shadow_mode: true"}, "domain/d"},
+			{[]string{a, b, "key: a, value: exempt"}, "domain/d"},
+			{[]string{a, b}, ""},
+		} {
+			noError(r.T, c.services[1].SetConfig(configOf(r.T, tt.rules...)))
+			expect(nodes[0], tt.section)
+			expect(nodes[2], "")
+		}
+		startService(r.T, nodes[1], envoy.Options{ShadowMode: true}, configOf(r.T, a, b))
+		expect(nodes[0], "options")
+	})
+}

@@ -130,6 +130,7 @@ func (s *Service) SetConfig(c *Config) error {
 		previous = old.stats
 	}
 	s.active.Store(&activeConfig{Config: c, counters: bound, stats: previous.carryOver(c)})
+	s.node.SetRulesDigest("envoy", c.rulesDigest(s.opts))
 	return nil
 }
 

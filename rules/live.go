@@ -136,7 +136,7 @@ func (l *Live) loadLocked() (changed bool, err error) {
 		return false, err
 	}
 	l.logWarnings(set)
-	l.node.SetRulesDigest(set.digest)
+	l.node.SetRulesDigest("file", set.digest)
 	l.text = text
 	l.current.Store(&activeSet{set, limiters})
 	s := *l.stats.Load()

@@ -1,18 +1,14 @@
 package daemon
 
 import (
-	"fmt"
 	"maps"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/security"
 )
-
-// certificateNotice is how long before its expiry a certificate becomes a problem.
-const certificateNotice = 14 * 24 * time.Hour
 
 func (d *Daemon) problems(w http.ResponseWriter, _ *http.Request) {
 	reply(w, http.StatusOK, api.ProblemsResponse{Node: d.node.Name(), Problems: d.problemsOf()})
@@ -32,19 +28,13 @@ func (d *Daemon) problemsOf(kinds ...stint.ProblemKind) []api.Problem {
 func (d *Daemon) certificateProblems() (problems []stint.Problem) {
 	expiry := d.certificateExpiry()
 	for _, listener := range slices.Sorted(maps.Keys(expiry)) {
-		at, verb := expiry[listener], "expires"
-		left := time.Until(at)
-		if at.IsZero() || left > certificateNotice {
-			continue
+		if warning := security.ExpiryWarning(expiry[listener]); warning != "" {
+			problems = append(problems, stint.Problem{
+				Kind:   stint.ProblemCertificate,
+				Cause:  "the certificate of the " + listener + " listener " + warning,
+				Remedy: "Replace the certificate and key files. The node reloads them without a restart.",
+			})
 		}
-		if left < 0 {
-			verb = "expired"
-		}
-		problems = append(problems, stint.Problem{
-			Kind:   stint.ProblemCertificate,
-			Cause:  fmt.Sprintf("the certificate of the %s listener %s at %s", listener, verb, at.UTC().Format(time.RFC3339)),
-			Remedy: "Replace the certificate and key files. The node reloads them without a restart.",
-		})
 	}
 	return problems
 }

@@ -71,9 +71,29 @@ func chainValidity(pair *tls.Certificate) (v validity, err error) {
 // Expiry returns when the certificate that a server now presents expires. The configuration
 // must come from [TLSFiles.Server].
 func Expiry(server *tls.Config) time.Time {
-	pair, _ := server.GetCertificate(nil) // neither call fails for a pair that was loaded
+	pair, _ := server.GetCertificate(nil) // cannot fail once a pair is loaded
+	return ChainExpiry(pair)
+}
+
+// ChainExpiry returns when a certificate or its issuer expires, or the zero time if it is malformed.
+func ChainExpiry(pair *tls.Certificate) time.Time {
 	valid, _ := chainValidity(pair)
 	return valid.until
+}
+
+// expiryNotice is how long before its expiry a certificate needs attention.
+const expiryNotice = 14 * 24 * time.Hour
+
+// ExpiryWarning returns "expires at …" or "expired at …", or "" if at is zero or still far away.
+func ExpiryWarning(at time.Time) string {
+	left, date := time.Until(at), at.UTC().Format(time.RFC3339)
+	switch {
+	case at.IsZero() || left > expiryNotice:
+		return ""
+	case left < 0:
+		return "expired at " + date
+	}
+	return "expires at " + date
 }
 
 // ParseAuthorities returns the certificates in the text of a PEM file.
