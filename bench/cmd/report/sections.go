@@ -86,6 +86,8 @@ var sections = map[string][]table{
 			{label: "takes/s", metric: "rate"}, {label: "Redis calls, % of takes", metric: "calls"}, {label: "denied", metric: "denied"},
 			{label: "allowed, % of a central limiter", metric: "admitted"}, {label: "fullest window", metric: "fullest"},
 		}, "", pick{peer: "leases"})},
+	},
+	"leases": {
 		{"unpaced, below the limit", "fleet", []pick{
 			{label: "one key, `near`", scenario: "hot", peer: "leases"}, {label: "one key, redis_rate", scenario: "hot", peer: "redis_rate"},
 			{label: "100,000 Zipf keys, `near`", scenario: "zipf", peer: "leases"}, {label: "100,000 Zipf keys, plain `strict`", scenario: "zipf", peer: "strict"},
@@ -101,6 +103,8 @@ var sections = map[string][]table{
 		{"receiver", "scale", []pick{{label: "one core", scenario: "ceiling/core"}, {label: "throttled", scenario: "ceiling/throttled"}}, each([]pick{
 			{label: "CPU, % of a core", metric: "share"}, {label: "ceiling, updates/s", metric: "rate"},
 		}, "", pick{peer: "processes"})},
+	},
+	"overload": {
 		{"load ÷ throttled ceiling", "scale", []pick{
 			{label: "0.25", scenario: "ceiling/quarter"}, {label: "0.5", scenario: "ceiling/half"}, {label: "0.75", scenario: "ceiling/near"},
 			{label: "2", scenario: "ceiling/beyond"}, {label: "1, new keys in a full table", scenario: "ceiling/new-keys"},
