@@ -16,7 +16,7 @@ type Policy struct {
 	Near   float64
 	Strict bool
 	Bans   bool // a denial bans, so one node's unused lease must not cause it at another
-	Spec   any // the full definition, passed to the Backend
+	Spec   any  // the full definition, passed to the Backend
 
 	// KeySpec, if not nil, returns the Spec of a key that may have an override.
 	KeySpec func(hash uint64) any
