@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 )
 
 const (
@@ -36,8 +37,12 @@ type source struct {
 
 func openSource(log Log, room int) (*source, error) {
 	in := bufio.NewReaderSize(log, maxLine)
-	magic, err := in.Peek(2)
-	if string(magic) == "\x1f\x8b" {
+	start, err := in.Peek(4)
+	if format := otherCompression(string(start)); format != "" {
+		return nil, fmt.Errorf("%s is compressed with %s: decompress it into a pipe, or use gzip", log.Name, format)
+	}
+	magic := string(start[:min(len(start), 2)])
+	if magic == "\x1f\x8b" {
 		var unzipped *gzip.Reader
 		unzipped, err = gzip.NewReader(in)
 		in = bufio.NewReaderSize(unzipped, maxLine)
@@ -45,10 +50,18 @@ func openSource(log Log, room int) (*source, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("reading %s: %w", log.Name, err)
 	}
-	if string(magic) == "\xff\xfe" || string(magic) == "\xfe\xff" {
+	if magic == "\xff\xfe" || magic == "\xfe\xff" {
 		return nil, fmt.Errorf("%s is in UTF-16: convert it to UTF-8", log.Name)
 	}
 	return &source{name: log.Name, in: in, room: room}, nil
+}
+
+// otherCompression returns the unsupported format that starts with the given four bytes, or "".
+func otherCompression(start string) string {
+	if strings.HasPrefix(start, "BZh") {
+		return "bzip2"
+	}
+	return map[string]string{"\xfd7zX": "xz", "\x28\xb5\x2f\xfd": "zstd", "PK\x03\x04": "zip"}[start]
 }
 
 // readLine returns the next line without surrounding space. It is valid until the next call.
