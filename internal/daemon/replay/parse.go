@@ -113,11 +113,31 @@ func (e *entry) setOrigin(text string) (ok bool) {
 		e.user = unescape(user)
 	}
 	space := strings.LastIndexByte(before, ' ')
-	e.client = before[space+1:]
+	e.client = withoutGrepPrefix(before[space+1:])
 	if space > 0 && !strings.ContainsAny(before[:space], " ,|") && before[space-1] != ':' {
 		e.host = before[:space]
 	}
 	return e.client != "" && !strings.ContainsAny(e.client, "\",;\t")
+}
+
+// withoutGrepPrefix removes the FILE: that grep puts before a client's address. A line number
+// before an IPv6 address can remain, because it is also a valid first group.
+func withoutGrepPrefix(client string) string {
+	for rest, more := client, strings.Contains(client, ":"); more; _, rest, more = strings.Cut(rest, ":") {
+		if isAddress(rest) {
+			return rest
+		}
+	}
+	return client
+}
+
+// isAddress reports whether text is an IP address, with or without a port.
+func isAddress(text string) bool {
+	if _, err := netip.ParseAddr(text); err == nil {
+		return true
+	}
+	_, err := netip.ParseAddrPort(text)
+	return err == nil
 }
 
 // isRequest reports whether the server could have passed e to a handler.
@@ -128,10 +148,7 @@ func (e *entry) isRequest() bool {
 
 // endsInAddress tells X-Forwarded-For from other fields that custom formats append.
 func endsInAddress(list string) bool {
-	last := strings.TrimSpace(list[strings.LastIndexByte(list, ',')+1:])
-	_, addrErr := netip.ParseAddr(last)
-	_, portErr := netip.ParseAddrPort(last)
-	return addrErr == nil || portErr == nil
+	return isAddress(strings.TrimSpace(list[strings.LastIndexByte(list, ',')+1:]))
 }
 
 // cutQuoted cuts text around its first unescaped quote.

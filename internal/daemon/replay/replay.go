@@ -98,6 +98,7 @@ type player struct {
 	timeline timeline
 	seen     map[string]bool // the headers that occur in the log
 	seenUser bool
+	noIP     int64 // requests whose client is not an IP address
 	failed   int64
 	failure  error // the first
 }
@@ -194,6 +195,9 @@ func (p *player) play(e *entry) {
 		p.report.Late++
 	}
 	p.clock.Elapsed.Store(elapsed)
+	if !isAddress(e.client) {
+		p.noIP++
+	}
 	p.entry, p.result = e, Counts{Requests: 1}
 	clear(p.writer)
 	p.handler.ServeHTTP(p.writer, p.request(e))
@@ -285,6 +289,9 @@ func (p *player) addNotes() {
 	}
 	if r.Late > 0 {
 		r.notef("Lines too far out of order: %d. They were replayed late, which can add denials: pass each server's log as its own file.", r.Late)
+	}
+	if p.noIP > 0 {
+		r.notef("Requests whose client is not an IP address: %d. Each such name counts as one address: check the log format.", p.noIP)
 	}
 	if p.failed > 0 {
 		text := p.failure.Error()
