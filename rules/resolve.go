@@ -16,6 +16,9 @@ type Target struct {
 	Key    string      // the key that requests are counted under
 	Secret bool        // Key is the digest of the key that was given
 	DryRun bool        // takes are counted but must not be denied
+	// Credential reports that the limit is keyed by a header whose name suggests a secret, so Key may
+	// contain one in plain text.
+	Credential bool
 	// Unmatched explains why no request that the rules match can have Key. It is usually empty.
 	Unmatched string
 }
@@ -39,6 +42,7 @@ func (t *Target) Deciding(node *stint.Node) stint.Limit {
 func (s *Set) target(i int, caller, key string) Target {
 	r := &s.limits[i]
 	t := Target{Limit: r.limit, Base: s.limits[s.index.base[i]].limit, Key: key, DryRun: s.dry || r.dry}
+	t.Credential = s.index.uses[s.index.base[i]].credential
 	if j, ok := r.overrides[caller]; ok {
 		t.Limit = s.limits[j].limit
 	}
@@ -100,8 +104,9 @@ func (s *Set) Resolve(limit, key string) []Target {
 
 // keyUse describes how routes and tiers key one limit.
 type keyUse struct {
-	sources  []keyPart // of keys with one part, in order of precedence
-	combined bool      // some key has several parts
+	sources    []keyPart // of keys with one part, in order of precedence
+	combined   bool      // some key has several parts
+	credential bool      // some part of a key may be a credential in plain text
 }
 
 func (u *keyUse) has(kind keyKind) bool {
@@ -110,6 +115,7 @@ func (u *keyUse) has(kind keyKind) bool {
 
 func (u *keyUse) add(parts []keyPart) {
 	for _, part := range parts {
+		u.credential = u.credential || part.credential
 		if !slices.Contains(u.sources, part) {
 			u.sources = append(u.sources, part)
 		}
@@ -127,6 +133,11 @@ func (u *keyUse) unmatched(key string, network netip.Prefix) string {
 		return "routes count everyone under the empty key: list the caller under block in the rules file"
 	}
 	return ""
+}
+
+// readsCredential reports whether a key made of parts can contain a credential in plain text.
+func (s *Set) readsCredential(parts []keyPart) bool {
+	return slices.ContainsFunc(parts, func(p keyPart) bool { return p.credential || p.kind == byCaller && s.readsCredential(s.caller) })
 }
 
 // limitIndex finds limits and callers without a request.
@@ -160,7 +171,9 @@ func (s *Set) indexLimits(names map[string]int) {
 			switch {
 			case i == ofTier:
 			case len(r.key) > 1:
-				x.uses[x.base[i]].combined = true
+				use := &x.uses[x.base[i]]
+				use.combined = true
+				use.credential = use.credential || s.readsCredential(r.key)
 			case len(r.key) == 0 || r.key[0].kind == byCaller:
 				x.uses[x.base[i]].add(caller)
 			default:

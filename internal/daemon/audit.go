@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/stint-go/stint/internal/redact"
 	"github.com/stint-go/stint/rules"
 )
 
@@ -28,5 +29,8 @@ func (d *Daemon) loggedKey(targets []rules.Target) string {
 		}
 	}
 	t := targets[0]
+	if t.Credential && !redact.IsLabel(t.Key) { // the node learns this only from its first request
+		return redact.Key(t.Key)
+	}
 	return d.node.ShownKey(d.node.ShownKey(t.Key, t.Limit), t.Base)
 }
