@@ -15,6 +15,7 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -85,7 +86,25 @@ func usageOfFile(cmd *cobra.Command, r *remote, limit, file string) ([]api.KeyUs
 	if len(keys) == 0 {
 		cmd.PrintErrln("warning: the list of keys is empty")
 	}
-	return fetchUsage(cmd, r, limit, keys)
+	rows, err := fetchUsage(cmd, r, limit, keys)
+	warnOfMisreadKeys(cmd, rows)
+	return rows, err
+}
+
+// warnOfMisreadKeys warns of unknown keys that look like a row of several columns, or like a quoted
+// key whose backslash became an escape. Both are valid keys, so they are not errors.
+func warnOfMisreadKeys(cmd *cobra.Command, rows []api.KeyUsage) {
+	odd := func(r rune) bool { return r == ',' || r == ';' || unicode.IsControl(r) }
+	var suspects []string
+	for _, u := range rows {
+		if u.Used == 0 && u.Rate == "" && strings.ContainsFunc(u.Key, odd) {
+			suspects = append(suspects, u.Key)
+		}
+	}
+	if len(suspects) > 0 {
+		cmd.PrintErrf("warning: %d of %d keys, such as %s, have no usage and contain a comma, semicolon or escape: "+
+			"use a file with one column, and write a backslash twice inside quotes\n", len(suspects), len(rows), shown(suspects[0]))
+	}
 }
 
 func usageOfOverrides(cmd *cobra.Command, r *remote, limit string) ([]api.KeyUsage, error) {
@@ -107,7 +126,7 @@ func usageOfOverrides(cmd *cobra.Command, r *remote, limit string) ([]api.KeyUsa
 	}
 	listed := len(keys)
 	slices.Sort(keys)
-	rows, err := fetchUsage(cmd, r, limit, slices.Compact(keys))
+	rows, err := fetchListedUsage(cmd, r, limit, slices.Compact(keys))
 	if err != nil {
 		return nil, err
 	}
@@ -118,6 +137,29 @@ func usageOfOverrides(cmd *cobra.Command, r *remote, limit string) ([]api.KeyUsa
 			listed-len(rows), listed)
 	}
 	return rows, nil
+}
+
+// fetchListedUsage is fetchUsage for the sorted keys of overrides. A limit with both secret and plain
+// keys reads a plain one as a secret unless it is quoted, so keys that show no override get a second try.
+func fetchListedUsage(cmd *cobra.Command, r *remote, limit string, keys []string) ([]api.KeyUsage, error) {
+	rows, err := fetchUsage(cmd, r, limit, keys)
+	var missed []int
+	var quoted []string
+	for i, u := range rows {
+		key := strconv.Quote(u.Key)
+		if _, listed := slices.BinarySearch(keys, key); u.Rate == "" && !listed {
+			missed, quoted = append(missed, i), append(quoted, key)
+		}
+	}
+	if len(missed) == 0 {
+		return rows, err
+	}
+	again, err := fetchUsage(cmd, r, limit, quoted)
+	for j, u := range again {
+		u.Key = keys[missed[j]]
+		rows[missed[j]] = u
+	}
+	return rows, err
 }
 
 func printNothing(io.Writer) error { return nil }

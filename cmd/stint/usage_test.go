@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/daemon"
+	"github.com/stint-go/stint/rules"
 )
 
 func TestUsageCommand(t *testing.T) {
@@ -78,6 +81,66 @@ func TestKeysStayTextInCSV(t *testing.T) {
 	} {
 		if got := textCell(key); got != want {
 			t.Errorf("%q: got %s, want %s", key, got, want)
+		}
+	}
+}
+
+// usageUnder returns a function that runs a subcommand for the limit api of a daemon with the given rules.
+func usageUnder(t *testing.T, rulesText string) func(stdin string, args ...string) (out, warnings string) {
+	path := filepath.Join(t.TempDir(), "rules.yaml")
+	if err := os.WriteFile(path, []byte(rulesText), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	node, err := stint.Open(stint.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { node.Close(t.Context()) })
+	live, err := rules.Open(node, path, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := daemon.New(node, slog.New(slog.DiscardHandler))
+	if err := d.UseRules(live); err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewServer(d.Handler())
+	t.Cleanup(server.Close)
+	return func(stdin string, args ...string) (string, string) {
+		var out, warnings strings.Builder
+		cmd := root()
+		cmd.SetArgs(append(args, "--server", server.URL, "--limit", "api"))
+		cmd.SetIn(strings.NewReader(stdin))
+		cmd.SetOut(&out)
+		cmd.SetErr(&warnings)
+		if err := cmd.ExecuteContext(t.Context()); err != nil {
+			t.Fatalf("%q: %v", args, err)
+		}
+		return out.String(), warnings.String()
+	}
+}
+
+func TestUsageOfPlainOverrideBesideSecrets(t *testing.T) {
+	run := usageUnder(t, "caller: [secret X-Key, header X-User]\nlimits: {api: 10/day}\nroutes: {default: api}")
+	run("", "override", "--key", `"acme"`, "--rate", "50/day")
+	run("", "take", "--key", `"acme"`, "--n", "3")
+	if out, warnings := run("", "usage", "--overrides", "--csv"); !strings.HasSuffix(out, "estimated\n\"acme\",3,50,6%,,false\n") || warnings != "" {
+		t.Errorf("got %q and\n%s", warnings, out)
+	}
+}
+
+func TestUsageWarnsOfMisreadLines(t *testing.T) {
+	run := usageUnder(t, "limits: {api: 10/day}")
+	run("", "take", "--key", "a,b")
+	run("", "override", "--key", "c;d", "--rate", "50/day")
+	for keys, want := range map[string]string{
+		"acme\na,b\nc;d\n":        "",
+		"id,plan\nacme,pro\n":     "2 of 2 keys",
+		"acme;\n":                 "acme;",
+		`"CORP\tom"` + "\nacme\n": "1 of 2 keys",
+	} {
+		if _, warnings := run(keys, "usage", "--keys", "-"); !strings.Contains(warnings, want) || want == "" && warnings != "" {
+			t.Errorf("%q: got %q, want %q", keys, warnings, want)
 		}
 	}
 }
