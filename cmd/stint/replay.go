@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -59,6 +60,7 @@ be replayed, such as concurrency limits and headers that the log lacks.`,
 	cmd.Flags().IntSliceVar(&cfg.CountStatus, "count-status", nil, "with --limit, count only responses with these `STATUSES`, such as 401,403")
 	cmd.Flags().IntVar(&cfg.Top, "top", 10, "`NUMBER` of callers to list")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the report as JSON")
+	cmd.MarkFlagsMutuallyExclusive("config", "limit")
 	return cmd
 }
 
@@ -83,8 +85,12 @@ func checkReplayFlags(cfg *replay.Config, file string, limits []string) error {
 func rulesOfLimits(texts []string) (*rules.Set, error) {
 	var rates []string
 	for _, text := range texts {
-		if name, rate, ok := strings.Cut(text, "="); ok && !strings.ContainsAny(name, " /") {
-			text = rate + " name=" + name
+		if name, _, ok := strings.Cut(text, "="); ok && !strings.ContainsAny(strings.TrimSpace(name), " /") {
+			l, err := parseNamed(text)
+			if err != nil {
+				return nil, flagError("limit", err)
+			}
+			text = l.String() + " name=" + l.Name
 		}
 		if _, err := stint.ParseLimit(text); err != nil {
 			return nil, flagError("limit", err)
@@ -98,6 +104,16 @@ func rulesOfLimits(texts []string) (*rules.Set, error) {
 	return rules.Parse("--limit", fmt.Appendf(nil, "routes: {default: %s}", list))
 }
 
+// sameLog reports whether two arguments name one file, as a link and its target do.
+func sameLog(a, b string) bool {
+	if a == b {
+		return true
+	}
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
+}
+
 func replayFiles(cmd *cobra.Command, cfg replay.Config, paths []string) (*replay.Report, error) {
 	if len(paths) == 0 {
 		if in, ok := cmd.InOrStdin().(*os.File); ok && isTerminal(in) {
@@ -106,12 +122,10 @@ func replayFiles(cmd *cobra.Command, cfg replay.Config, paths []string) (*replay
 		paths = []string{"-"}
 	}
 	var logs []replay.Log
-	named := map[string]bool{}
-	for _, path := range paths {
-		if named[path] {
+	for i, path := range paths {
+		if slices.ContainsFunc(paths[:i], func(earlier string) bool { return sameLog(earlier, path) }) {
 			return nil, fmt.Errorf("%s is named twice: name each log once", path)
 		}
-		named[path] = true
 		if path == "-" {
 			logs = append(logs, replay.Log{Name: "standard input", Reader: cmd.InOrStdin()})
 			continue
