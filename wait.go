@@ -102,10 +102,30 @@ func (l *Limiter) waitInQueue(ctx context.Context, req *op.Request, w *waitq.Wai
 	if endsWithin(ctx, time.Duration(left)) {
 		return 0, &WaitError{time.Duration(left)}
 	}
+	for ; left > int64(pollInterval)+waitLead; left = b.ActAt - l.node.now() {
+		if err := sleep(ctx, pollInterval); err != nil {
+			return 0, err
+		}
+		l.advanceBooking(ctx, req, b)
+	}
 	if early := max(waitLead-l.interval(req), 0); left > early {
 		err = sleep(ctx, time.Duration(left-early))
 	}
 	return b.ActAt, err
+}
+
+// advanceBooking moves b to the last place in its bucket, if a refund or a changed limit has made
+// that earlier.
+func (l *Limiter) advanceBooking(ctx context.Context, req *op.Request, b *waitq.Booking) {
+	peek := req.Peek(0)
+	var res op.Result
+	if l.do(ctx, &peek, &res) != nil || res.Banned || res.Source == op.SourceFallback || res.RetryAfter == int64(Never) {
+		return
+	}
+	fullAt := saturate.Add(l.node.now(), res.ResetAfter)
+	if actAt := fullAt - l.interval(req); actAt < b.ActAt {
+		b.ActAt, b.FullAt = actAt, fullAt
+	}
 }
 
 // interval returns the time in which req's events refill, or 0 if its key has no bucket.
