@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/backoff"
 )
 
 // A Checker makes the middleware's decisions without an HTTP request, for adapters to other
@@ -28,7 +27,7 @@ func NewChecker(taker stint.Taker, options Options) (*Checker, error) {
 // for a leaky bucket's delay and calls serve, whose result is the status for [CountIf]. Holds last
 // until serve returns or panics.
 //
-// If ctx would end during the delay, Do refunds the events and returns an error instead.
+// If ctx would end during the delay, Do gives up the events as [New] describes, and returns an error.
 func (c *Checker) Do(ctx context.Context, asks []Ask, decided func(*Verdict) error, serve func(context.Context) (status int)) error {
 	x := &exchange{Context: ctx}
 	v := &x.verdict
@@ -44,8 +43,7 @@ func (c *Checker) Do(ctx context.Context, asks []Ask, decided func(*Verdict) err
 	if err := decided(v); err != nil || !v.OK {
 		return err
 	}
-	if err := backoff.Sleep(ctx, v.delay()); err != nil {
-		c.m.refund(ctx, v.Rulings)
+	if _, err := c.m.await(ctx, v); err != nil {
 		return err
 	}
 	if res, _ := startResult(v.Rulings); res != nil {

@@ -124,23 +124,3 @@ func (m *limiter) together(ctx context.Context, rulings []Ruling, several int) (
 	}
 	return ok, nil
 }
-
-// refund returns the events of a request that was not served. The taker needs a Return method.
-func (m *limiter) refund(ctx context.Context, rulings []Ruling) {
-	ctx = context.WithoutCancel(ctx) // cancellation may be the reason for the refund
-	for i := range rulings {
-		var err error
-		switch r := &rulings[i]; {
-		case !r.asked || !r.OK || r.lease != nil:
-		case r.limiter != nil:
-			_, err = r.limiter.Return(ctx, r.Key, r.N)
-		case m.refunder != nil:
-			if m.node != nil || r.Source != stint.SourceFallback { // a daemon never saw a client's fallback
-				_, err = m.refunder.Return(ctx, r.Key, r.base, r.N)
-			}
-		}
-		if err != nil {
-			m.warn(ctx, "refund for an unserved request failed", &Verdict{Err: err})
-		}
-	}
-}

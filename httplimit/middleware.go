@@ -11,7 +11,6 @@ import (
 	timerate "golang.org/x/time/rate"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/backoff"
 	"github.com/stint-go/stint/internal/engine/waitq"
 	"github.com/stint-go/stint/internal/validate"
 )
@@ -36,8 +35,9 @@ type refunder interface {
 //
 // A request allowed by a leaky bucket waits for [stint.Decision.Delay] before it proceeds. If
 // its context ends first, or has a deadline that would, the response is 503 and the events are
-// refunded. [http.Server.WriteTimeout] does not set a context deadline, so keep it longer than
-// the longest delay.
+// refunded. If other requests are queued behind it, the next request for the key takes its place
+// instead, and is refunded its own. [http.Server.WriteTimeout] does not set a context deadline, so
+// keep it longer than the longest delay.
 func New(taker stint.Taker, options Options) (func(http.Handler) http.Handler, error) {
 	m := &limiter{taker: taker, Options: options, dialects: options.Headers.compile()}
 	var errs validate.Errors
@@ -62,6 +62,8 @@ type limiter struct {
 	refunder refunder // nil if taker has no Return
 
 	queues waitq.Queues // of requests that wait for slots, unless taker is a node
+
+	vacancies vacancies
 
 	givenLog *slog.Logger // Options.Logger as given, so possibly nil
 
@@ -159,9 +161,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // admit serves a request after its delay, or refunds it if the context ends first.
 func (h *handler) admit(w http.ResponseWriter, r *http.Request, v *Verdict) {
-	delay := v.delay()
-	if backoff.Sleep(r.Context(), delay) != nil {
-		h.refund(r.Context(), v.Rulings)
+	if delay, err := h.await(r.Context(), v); err != nil {
 		h.unavailable(w, r, delay, "The request would time out in the rate limit queue: try again.")
 		return
 	}

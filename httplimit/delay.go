@@ -1,0 +1,191 @@
+package httplimit
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/backoff"
+)
+
+// A place is the time for which n events occupy a leaky bucket. They may be used at its start.
+type place struct {
+	start, end time.Time
+	n          int64
+}
+
+func (p place) perEvent() time.Duration { return p.end.Sub(p.start) / time.Duration(p.n) }
+
+// A bucket is one key of a leaky bucket limit.
+type bucket struct{ limit, key string }
+
+// vacancies holds the places that requests have left in the middle of a bucket's queue, for the next
+// requests to use. A refund would move the end of the queue, and so assign a later place twice.
+type vacancies struct {
+	mu       sync.Mutex
+	byBucket map[bucket][]place // in order of time
+}
+
+// add keeps p until it has passed.
+func (v *vacancies) add(b bucket, p place) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.byBucket == nil {
+		v.byBucket = map[bucket][]place{}
+	}
+	if _, found := v.byBucket[b]; !found {
+		time.AfterFunc(time.Until(p.end), func() { v.expire(b) })
+	}
+	i, _ := slices.BinarySearchFunc(v.byBucket[b], p, func(p, q place) int { return p.start.Compare(q.start) })
+	v.byBucket[b] = slices.Insert(v.byBucket[b], i, p)
+}
+
+// expire drops b's places that have passed, and runs again for the rest. Only it deletes b, so
+// that a bucket has one timer.
+func (v *vacancies) expire(b bucket) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	now := time.Now()
+	places := slices.DeleteFunc(v.byBucket[b], func(p place) bool { return !p.end.After(now) })
+	if len(places) == 0 {
+		delete(v.byBucket, b)
+		return
+	}
+	v.byBucket[b] = places
+	time.AfterFunc(places[len(places)-1].end.Sub(now), func() { v.expire(b) })
+}
+
+// takeBefore removes and returns the first place that can replace own.
+func (v *vacancies) takeBefore(b bucket, own place, now time.Time) (_ place, found bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	places := v.byBucket[b]
+	i := slices.IndexFunc(places, func(p place) bool { return p.n >= own.n && !p.start.Before(now) })
+	if i < 0 || !places[i].start.Before(own.start) {
+		return place{}, false
+	}
+	p := places[i]
+	if p.n == own.n {
+		v.byBucket[b] = slices.Delete(places, i, i+1)
+		return p, true
+	}
+	split := p.start.Add(p.perEvent() * time.Duration(own.n))
+	places[i] = place{split, p.end, p.n - own.n}
+	return place{p.start, split, own.n}, true
+}
+
+// takeLast removes and returns b's last place.
+func (v *vacancies) takeLast(b bucket) (_ place, found bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	places := v.byBucket[b]
+	if len(places) == 0 {
+		return place{}, false
+	}
+	v.byBucket[b] = places[:len(places)-1]
+	return places[len(places)-1], true
+}
+
+// await waits for an allowed request's delay, and returns it. If ctx would end first, it gives up
+// the request's events and returns an error.
+func (m *limiter) await(ctx context.Context, v *Verdict) (time.Duration, error) {
+	if v.delay() == 0 {
+		return 0, nil
+	}
+	detached := context.WithoutCancel(ctx) // cancellation may be the reason for a refund
+	now := time.Now()
+	due := now
+	places := make([]place, len(v.Rulings))
+	for i := range v.Rulings {
+		r := &v.Rulings[i]
+		if r.DryRun || !r.OK {
+			continue
+		}
+		p := place{now.Add(r.Delay), now.Add(r.ResetAfter), r.N}
+		if m.hasPlace(r) {
+			if earlier, found := m.vacancies.takeBefore(r.bucket(), p, now); found {
+				m.vacate(detached, r, p)
+				p = earlier
+			}
+		}
+		if places[i] = p; p.start.After(due) {
+			due = p.start
+		}
+	}
+	err := backoff.Sleep(ctx, time.Until(due))
+	if err == nil {
+		return due.Sub(now), nil
+	}
+	for i := range v.Rulings {
+		if r := &v.Rulings[i]; m.hasPlace(r) {
+			m.vacate(detached, r, places[i])
+		} else if m.refundable(r) {
+			m.refund(detached, r, r.N)
+		}
+	}
+	return due.Sub(now), err
+}
+
+// hasPlace reports whether r waits in a leaky bucket's queue, and can give up its place.
+func (m *limiter) hasPlace(r *Ruling) bool { return r.Delay > 0 && !r.DryRun && m.refundable(r) }
+
+func (r *Ruling) bucket() bucket { return bucket{called(r.Policy), r.Key} }
+
+// vacate gives up p, and refunds the vacant places at the end of r's bucket.
+func (m *limiter) vacate(ctx context.Context, r *Ruling, p place) {
+	b := r.bucket()
+	m.vacancies.add(b, p)
+	for {
+		last, found := m.vacancies.takeLast(b)
+		if !found {
+			return
+		}
+		if m.followed(ctx, r, last) {
+			m.vacancies.add(b, last)
+			return
+		}
+		m.refund(ctx, r, last.n)
+	}
+}
+
+// followed reports whether r's bucket may have takes after p. It is false if the taker has no Peek.
+func (m *limiter) followed(ctx context.Context, r *Ruling, p place) bool {
+	var d stint.Decision
+	var err error
+	now := time.Now()
+	switch remote, canPeek := m.taker.(peeker); {
+	case r.limiter != nil:
+		d, err = r.limiter.PeekContext(ctx, r.Key, 1)
+	case m.node != nil:
+		d, err = m.node.Limiter(r.base).PeekContext(ctx, r.Key, 1)
+	case canPeek:
+		d, err = remote.Peek(ctx, r.Key, r.base)
+	default:
+		return false
+	}
+	return err != nil || now.Add(d.ResetAfter).Sub(p.end) > p.perEvent()/2
+}
+
+// refundable reports whether r has taken events that a Return method can refund.
+func (m *limiter) refundable(r *Ruling) bool {
+	if !r.asked || !r.OK || r.lease != nil {
+		return false
+	}
+	unknownToDaemon := m.node == nil && r.Source == stint.SourceFallback
+	return r.limiter != nil || m.refunder != nil && !unknownToDaemon
+}
+
+// refund returns n events to the key of r, which must be refundable.
+func (m *limiter) refund(ctx context.Context, r *Ruling, n int64) {
+	var err error
+	if r.limiter != nil {
+		_, err = r.limiter.Return(ctx, r.Key, n)
+	} else {
+		_, err = m.refunder.Return(ctx, r.Key, r.base, n)
+	}
+	if err != nil {
+		m.warn(ctx, "refund for an unserved request failed", &Verdict{Err: err})
+	}
+}
