@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -26,7 +27,10 @@ func normalizePEM(text string) (blocks []byte) {
 }
 
 // validity is the period in which certificates are usable.
-type validity struct{ from, until time.Time }
+type validity struct {
+	from, until time.Time
+	defect      error // why peers may reject them at any time
+}
 
 func (v validity) check(now time.Time) error {
 	switch {
@@ -38,6 +42,32 @@ func (v validity) check(now time.Time) error {
 	return nil
 }
 
+// checkComplete detects a file that is cut off, whose remaining certificates would parse.
+func checkComplete(text string) error {
+	text = PlainText(text)
+	if last := strings.LastIndex(text, "-----BEGIN"); last >= 0 && !pemBlock.MatchString(text[last:]) {
+		return errors.New("the last PEM block is incomplete: write the whole file")
+	}
+	return nil
+}
+
+// parseServerPair also checks that the certificate may identify a server.
+func parseServerPair(contents []string) (*tls.Certificate, validity, error) {
+	pair, valid, err := parsePair(contents)
+	if err != nil {
+		return nil, valid, err
+	}
+	leaf, err := x509.ParseCertificate(pair.Certificate[0])
+	if err != nil {
+		return nil, valid, err
+	}
+	usages := leaf.ExtKeyUsage
+	if len(usages) > 0 && !slices.Contains(usages, x509.ExtKeyUsageServerAuth) && !slices.Contains(usages, x509.ExtKeyUsageAny) {
+		valid.defect = errors.New("certificate lacks the extended key usage serverAuth: use a server certificate")
+	}
+	return pair, valid, nil
+}
+
 func parsePair(contents []string) (*tls.Certificate, validity, error) {
 	if encryptedKey.MatchString(PlainText(contents[1])) {
 		return nil, validity{}, errors.New("the private key is encrypted: remove its passphrase with openssl pkey")
@@ -47,6 +77,7 @@ func parsePair(contents []string) (*tls.Certificate, validity, error) {
 		return nil, validity{}, err
 	}
 	valid, err := chainValidity(&pair)
+	valid.defect = checkComplete(contents[0])
 	return &pair, valid, err
 }
 
@@ -122,5 +153,6 @@ func parsePool(contents []string) (_ *x509.CertPool, v validity, _ error) {
 	if !found {
 		return nil, v, errors.New("no PEM certificate found")
 	}
+	v.defect = checkComplete(contents[0])
 	return pool, v, nil
 }

@@ -1,6 +1,11 @@
 package security_test
 
 import (
+	"crypto"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
 	"log/slog"
 	"os"
 	"strings"
@@ -70,5 +75,61 @@ func TestPEMSpellings(t *testing.T) {
 		if _, err := files.Server(quiet); (err == nil) != (tt.wantErr == "") || err != nil && !strings.Contains(err.Error(), tt.wantErr) {
 			t.Errorf("%q: got %v, want %q", tt.new, err, tt.wantErr)
 		}
+	}
+}
+
+func TestUnusableCertificateKeepsThePrevious(t *testing.T) {
+	for logged, spoil := range map[string]func(cert []byte, key any) []byte{
+		"is incomplete": func(cert []byte, _ any) []byte { return append(cert, cert[:len(cert)/2]...) },
+		"lacks the extended key usage serverAuth": func(_ []byte, key any) []byte {
+			cert := &x509.Certificate{NotAfter: time.Now().Add(time.Hour), ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+			der, err := x509.CreateCertificate(rand.Reader, cert, cert, key.(crypto.Signer).Public(), key)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+		},
+	} {
+		var files security.TLSFiles
+		files.Cert, files.Key = tlstest.NewCA(t).Issue(t, "a")
+		var log strings.Builder
+		logger := slog.New(slog.NewTextHandler(&log, nil))
+		config, err := files.Server(logger)
+		if err != nil {
+			t.Fatal(err)
+		}
+		before, _ := config.GetCertificate(nil)
+		text, _ := os.ReadFile(files.Cert)
+		os.WriteFile(files.Cert, spoil(text, before.PrivateKey), 0o600)
+		if after, _ := config.GetCertificate(nil); after != before || !strings.Contains(log.String(), logged) {
+			t.Errorf("replaced: %v, log %s; want the previous certificate and %q", after != before, &log, logged)
+		}
+
+		// A server that starts with it has nothing better, and accepts its renewal.
+		log.Reset()
+		if config, err = files.Server(logger); err != nil || !strings.Contains(log.String(), logged) {
+			t.Fatalf("at start: got %v and log %s, want %q", err, &log, logged)
+		}
+		before, _ = config.GetCertificate(nil)
+		os.WriteFile(files.Cert, append([]byte("\n"), spoil(text, before.PrivateKey)...), 0o600)
+		if after, _ := config.GetCertificate(nil); after == before {
+			t.Errorf("%s: the renewal was rejected: %s", logged, &log)
+		}
+	}
+}
+
+func TestTruncatedAuthoritiesKeepThePrevious(t *testing.T) {
+	ca, other := tlstest.NewCA(t), tlstest.NewCA(t)
+	files := peer(t, ca, "a", ca, "a")
+	config, err := files.Server(quiet)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pair, _ := config.GetCertificate(nil)
+	first, _ := os.ReadFile(other.File)
+	second, _ := os.ReadFile(ca.File)
+	os.WriteFile(files.CA, append(first, second[:len(second)/2]...), 0o600)
+	if err := config.VerifyConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{pair.Leaf}}); err != nil {
+		t.Error(err)
 	}
 }

@@ -1,6 +1,7 @@
 package security
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -16,8 +17,9 @@ import (
 // TLSFiles describes one end of a TLS connection by PEM files that may be replaced at run time.
 //
 // Each handshake reads the files and parses them if they have changed, so there is no watcher
-// to stop. Invalid files, including certificates that have expired or are not yet valid, are
-// logged once, and the last valid ones stay in use. Open connections are not affected.
+// to stop. Invalid files are logged once, and the last valid ones stay in use. That includes
+// truncated files, certificates that have expired or are not yet valid, and a server's certificate
+// that is only for clients. Open connections are not affected.
 type TLSFiles struct {
 	// Cert and Key are the files of this end's certificate chain and private key.
 	// A client may omit both.
@@ -38,7 +40,7 @@ func (c TLSFiles) Server(log *slog.Logger) (*tls.Config, error) {
 	if c.PeerName != "" && c.CA == "" {
 		return nil, errors.New("checking the client's name requires a CA file")
 	}
-	pair, err := reloading(log, parsePair, c.Cert, c.Key)
+	pair, err := reloading(log, parseServerPair, c.Cert, c.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +142,7 @@ func reloading[T any](log *slog.Logger, parse func([]string) (T, validity, error
 	current.Store(&version[T]{contents: contents, value: value, valid: valid})
 	var reported atomic.Pointer[version[T]]
 	report := func(v *version[T], now time.Time) {
-		if err := v.valid.check(now); err != nil && reported.Swap(v) != v {
+		if err := cmp.Or(v.valid.check(now), v.valid.defect); err != nil && reported.Swap(v) != v {
 			log.Error("TLS certificate in use is invalid: peers will reject it", "files", files, "err", err)
 		}
 	}
@@ -160,6 +162,9 @@ func reloading[T any](log *slog.Logger, parse func([]string) (T, validity, error
 		}
 		if err == nil {
 			err = next.valid.check(now)
+		}
+		if err == nil && old.valid.defect == nil { // peers that tolerate a defect still need renewals
+			err = next.valid.defect
 		}
 		if err != nil {
 			if now.Before(next.valid.from) {
