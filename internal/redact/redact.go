@@ -8,7 +8,9 @@ import (
 	"regexp"
 )
 
-var credentialName = regexp.MustCompile(`(?i)(api|access|auth|license|private|subscription)[-_]?key$|token$|secret$|password$|authorization$|^cookie$`)
+var credentialName = regexp.MustCompile(`(?i)` +
+	`(access|api|app|auth|client|consumer|functions|license|master|private|secret|session|subscription|user)[-_.]?key$|` +
+	`(authorization|bearer|credentials?|jwt|jwt[-_.]assertion|password|secret|session[-_.]?id|token)$|^cookie$`)
 
 // IsCredentialName reports whether the name of a header or descriptor entry suggests a secret value.
 func IsCredentialName(name string) bool { return credentialName.MatchString(name) }
