@@ -64,7 +64,8 @@ func TestUnknownVariables(t *testing.T) {
 		"STINT_PORT_7946_UDP_ADDR=10.0.0.1": "",
 	} {
 		var log strings.Builder
-		warnOfUnknownVariables([]string{entry}, slog.New(slog.NewTextHandler(&log, nil)))
+		serve, _, _ := root().Find([]string{"serve"})
+		warnOfUnknownVariables(serve, []string{entry}, slog.New(slog.NewTextHandler(&log, nil)))
 		if _, got, _ := strings.Cut(strings.TrimSpace(log.String()), "nearest="); got != nearest || strings.Contains(log.String(), "hunter2") {
 			t.Errorf("%s: got %q, want nearest %q", entry, &log, nearest)
 		}
@@ -86,5 +87,28 @@ func TestEmptySecurityVariables(t *testing.T) {
 				t.Errorf("got %v, want an error that names the variable", err)
 			}
 		})
+	}
+}
+
+func TestVariablesOfOtherSubcommands(t *testing.T) {
+	for _, tt := range []struct {
+		command, environ string
+		warns            bool
+	}{
+		{"serve", "STINT_TOKEN_FILE=f", true},
+		{"serve", "STINT_TOKEN_FILE=f STINT_ADMIN_TOKEN=a", false},
+		{"serve", "STINT_TOKEN_FILE=f STINT_API_TOKEN_FILE=f", false},
+		{"serve", "STINT_DEFAULT_MODE=owner", true},
+		{"ratelimit", "STINT_DEFAULT_MODE=owner", false},
+		{"ratelimit", "STINT_MERGE_DOMAINS=true", true},
+		{"serve", "STINT_KEY=hunter2", true},
+		{"serve", "STINT_SERVER=a STINT_SERVER_CA=f STINT_SERVER_NAME=a STINT_CLIENT_CERT=f STINT_CLIENT_KEY=f", false},
+	} {
+		var log strings.Builder
+		cmd, _, _ := root().Find([]string{tt.command})
+		warnOfUnknownVariables(cmd, strings.Fields(tt.environ), slog.New(slog.NewTextHandler(&log, nil)))
+		if (log.Len() > 0) != tt.warns || strings.Contains(log.String(), "hunter2") {
+			t.Errorf("%s with %s: got %q, want a warning: %v", tt.command, tt.environ, &log, tt.warns)
+		}
 	}
 }

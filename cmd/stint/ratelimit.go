@@ -51,6 +51,7 @@ Stint's own HTTP API is served only with --http. --limit and --config apply to t
 			if err != nil {
 				return err
 			}
+			warnOfUnknownVariables(cmd, os.Environ(), log)
 			if settings.AllowedHosts, err = f.access.allowedHosts(); err != nil {
 				return err
 			}

@@ -106,6 +106,7 @@ Endpoints:
 			if err := checkNotRatelimit(&f, log); err != nil {
 				return err
 			}
+			warnOfUnknownVariables(cmd, os.Environ(), log)
 			return serve(cmd.Context(), &f, log, nil)
 		},
 	}
@@ -124,7 +125,6 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front server.Fr
 	defer keys.Stop()
 	defer f.strict.close()
 
-	warnOfUnknownVariables(os.Environ(), log)
 	node, limits, err := f.config(log)
 	access, accessErr := f.access.load()
 	if err := errors.Join(err, accessErr); err != nil {
