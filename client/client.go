@@ -111,6 +111,7 @@ type Config struct {
 type Client struct {
 	cfg    Config
 	daemon api.Client
+	waits  api.Client      // the same daemon; see Config.forWaits
 	ctx    context.Context // of all requests, until Close
 	stop   context.CancelFunc
 	wg     sync.WaitGroup // requests and the goroutines that send them
@@ -135,7 +136,7 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{cfg: cfg, daemon: daemon}
+	c := &Client{cfg: cfg, daemon: daemon, waits: cfg.forWaits(daemon)}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	return c, nil
 }
@@ -152,6 +153,7 @@ func (c *Client) Close() {
 	c.stop()
 	c.wg.Wait()
 	c.daemon.HTTP.CloseIdleConnections()
+	c.waits.HTTP.CloseIdleConnections()
 }
 
 func (c Config) withDefaults() (Config, api.Client, error) {

@@ -49,6 +49,21 @@ func (c Config) connection(errs *validate.Errors) api.Client {
 	return daemon
 }
 
+// forWaits returns daemon with its own connections. A waiter occupies one for long, so a few of them
+// would use up the bounded pool, and takes would fail as if the daemon were unavailable.
+func (c Config) forWaits(daemon api.Client) api.Client {
+	if c.HTTP != nil {
+		return daemon
+	}
+	// Clone would offer HTTP/2 in a TLS configuration, whose presence turns HTTP/2 off.
+	bounded := daemon.HTTP.Transport.(*http.Transport)
+	daemon.HTTP = &http.Client{Transport: &http.Transport{
+		DialContext: bounded.DialContext, TLSClientConfig: bounded.TLSClientConfig, TLSHandshakeTimeout: bounded.TLSHandshakeTimeout,
+		MaxIdleConnsPerHost: bounded.MaxIdleConnsPerHost, IdleConnTimeout: bounded.IdleConnTimeout,
+	}}
+	return daemon
+}
+
 func (c Config) token(errs *validate.Errors) (token *api.Token) {
 	var err error
 	switch {

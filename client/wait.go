@@ -62,7 +62,7 @@ func (c *Client) waitOnce(ctx context.Context, take api.Take, most time.Duration
 	}
 	var resp api.Decision
 	err := c.attempt(ctx, max(most+c.cfg.Timeout, c.cfg.Timeout), func(ctx context.Context) error {
-		return c.exchange(ctx, http.MethodPost, "/v1/take", api.TakeRequest{Take: take, Wait: api.NewTimeout(most)}, &resp)
+		return c.exchangeWith(ctx, c.waits, http.MethodPost, "/v1/take", api.TakeRequest{Take: take, Wait: api.NewTimeout(most)}, &resp)
 	})
 	return resp.Decode(), err
 }

@@ -143,7 +143,10 @@ func (c *Client) attempt(parent context.Context, timeout time.Duration, request 
 // exchange sends one request. The error wraps [ErrUnavailable] if the daemon is unreachable or
 // failing.
 func (c *Client) exchange(ctx context.Context, method, path string, body, into any) error {
-	daemon := c.daemon
+	return c.exchangeWith(ctx, c.daemon, method, path, body, into)
+}
+
+func (c *Client) exchangeWith(ctx context.Context, daemon api.Client, method, path string, body, into any) error {
 	daemon.Close = c.reconnectDue()
 	if n, ok := body.(noted); ok {
 		body, daemon.Limits = n.body, n.notes.Encode()
