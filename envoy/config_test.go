@@ -41,7 +41,7 @@ func parseDescriptors(list string) (*Config, error) {
 // The verdicts were recorded from envoyproxy/ratelimit.
 func TestLoadVerdicts(t *testing.T) {
 	alsoAccepted := []string{"underscore-collision", "quoted-number", "value-like-a-float", "replaces-strings"}
-	warned := []string{"field-at-wrong-level", "field-twice", "second-document"}
+	warned := []string{"field-at-wrong-level", "field-twice", "second-document", "unlimited-with-number", "replaces-strings"}
 	text, err := os.ReadFile("testdata/loading.jsonl")
 	noError(t, err)
 	for line := range strings.Lines(string(text)) {

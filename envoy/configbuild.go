@@ -59,7 +59,24 @@ func (b *configBuilder) finish() (*Config, error) {
 	if len(b.faults) > 0 {
 		return nil, b.faults
 	}
+	b.checkReplacedNames()
 	return &b.config, nil
+}
+
+// checkReplacedNames warns of rules that replace a name which their domain lacks.
+func (b *configBuilder) checkReplacedNames() {
+	type domainName struct{ domain, name string }
+	defined := map[domainName]bool{}
+	for _, r := range b.config.limited {
+		defined[domainName{r.domain, r.policy.name}] = true
+	}
+	for _, r := range b.config.limited {
+		for _, name := range r.policy.replaces {
+			if !defined[domainName{r.domain, name}] {
+				b.warn(r.at, "replaces", "no rate_limit of this domain is named %s: correct the name", yamlfile.Quote(name))
+			}
+		}
+	}
 }
 
 // addDomain returns the root to which the domain's rules are added, even after an error.
@@ -116,6 +133,14 @@ func (b *configBuilder) addRule(parent, r *rule) bool {
 	parent.children[id] = r
 	if r.policy != nil {
 		b.config.limited = append(b.config.limited, r)
+		return true
+	}
+	const notInherited = "has no effect without a rate_limit on this level: set it beside each rate_limit below"
+	if r.shadowMode {
+		b.warn(r.at, "shadow_mode", notInherited)
+	}
+	if r.quotaMode {
+		b.warn(r.at, "quota_mode", notInherited)
 	}
 	return true
 }
@@ -147,6 +172,9 @@ func (b *configBuilder) setUnit(at position, p *policy, unit string) {
 	case p.unlimited && known:
 		b.fail(at, "unit", "an unlimited rule has no unit: remove unit or unlimited")
 	case p.unlimited:
+		if p.requests > 0 {
+			b.warn(at, "requests_per_unit", "ignored, because the rule is unlimited: remove one")
+		}
 		p.limit = stint.Unlimited()
 	case known:
 		p.limit = stint.Limit{Events: int64(p.requests), Per: period, Algorithm: stint.FixedWindow}
