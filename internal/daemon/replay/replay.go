@@ -81,7 +81,8 @@ type player struct {
 	clock   manualclock.Clock
 	node    *stint.Node
 	handler http.Handler
-	outcome *httplimit.Outcome
+	counted []int                   // Config.CountStatus
+	outcome *httplimit.Outcome      // of counted; nil if that is empty
 	limits  map[string]*playedLimit // by name
 	hide    bool                    // callers may be credentials
 
@@ -115,7 +116,7 @@ func newPlayer(cfg Config, start int64) (_ *player, err error) {
 	}
 	p.hide = slices.ContainsFunc(p.inputs, func(in rules.Input) bool { return in.Credential })
 	if len(cfg.CountStatus) > 0 {
-		p.outcome = httplimit.CountStatus(cfg.CountStatus...)
+		p.counted, p.outcome = cfg.CountStatus, httplimit.CountStatus(cfg.CountStatus...)
 	}
 	p.clock.Origin = start
 	quiet := slog.New(slog.DiscardHandler)
@@ -156,13 +157,36 @@ func (p *player) Decide(r *http.Request, who rules.Caller) rules.Verdict {
 	asks := v.Asks[:0]
 	for _, a := range v.Asks {
 		if a.Limiter = p.limits[a.Limit.Name].limiter; a.Limiter != nil {
-			a.Outcome = cmp.Or(p.outcome, a.Outcome)
 			asks = append(asks, a)
 		}
 	}
-	v.Asks = asks
+	v.Asks = p.byStatus(asks)
 	p.verdict = v
 	return v
+}
+
+// byStatus applies Config.CountStatus. Requests never overlap here, so one that fits without delay
+// needs no hold: it is a plain take, or nothing.
+func (p *player) byStatus(asks []httplimit.Ask) []httplimit.Ask {
+	if p.outcome == nil {
+		return asks
+	}
+	needsHold := slices.ContainsFunc(asks, func(a httplimit.Ask) bool {
+		d := a.Limiter.PeekN(a.Key, max(a.N, 1))
+		return !d.OK || a.Limit.Algorithm == stint.LeakyBucket
+	})
+	switch {
+	case needsHold:
+		for i := range asks {
+			asks[i].Outcome = p.outcome
+		}
+	case !slices.Contains(p.counted, p.entry.status):
+		for _, a := range asks {
+			p.limits[a.Limit.Name].add(Counts{Requests: 1})
+		}
+		return nil
+	}
+	return asks
 }
 
 // observe counts the rulings, which are in the order of the asks.
