@@ -106,7 +106,7 @@ func (p *yamlParser) parseRules(parent *rule, in yamlMapping) {
 		}
 		if n := m.get("rate_limit", yaml.MappingNode, "a mapping with unit and requests_per_unit, or with limit"); n != nil {
 			r.policy = p.parsePolicy(n)
-		} else if n := m.values["rate_limit"]; n != nil && yamlfile.IsNull(n) {
+		} else if n := m.values["rate_limit"]; n != nil && yamlfile.IsNull(n) && n.Value == "" {
 			p.warn(m.at("rate_limit"), "rate_limit", "empty, so nothing is limited: set unit and requests_per_unit, or remove it")
 		}
 		if n := m.get("metadata", yaml.MappingNode, "a mapping"); n != nil {

@@ -11,7 +11,8 @@ import (
 func TestSettingsWithoutEffectAreNamed(t *testing.T) {
 	const rate = "unit: minute, requests_per_unit: 5"
 	for rules, field := range map[string]string{
-		"{key: a, rate_limit: }": "rate_limit",
+		"{key: a, rate_limit: }":                                                                                     "rate_limit",
+		"{key: a, rate_limit: null}":                                                                                 "", // as Envoy Gateway writes it
 		"{key: a, rate_limit: {unlimited: true, requests_per_unit: 5}}":                                              "requests_per_unit",
 		"{key: a, shadow_mode: true, descriptors: [{key: b, rate_limit: {" + rate + "}}]}":                           "shadow_mode",
 		"{key: a, quota_mode: true, descriptors: [{key: b, rate_limit: {" + rate + "}}]}":                            "quota_mode",
