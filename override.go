@@ -52,7 +52,8 @@ func (l *Limiter) SetOverride(ctx context.Context, key string, rate Limit, until
 
 // SetTemporaryOverride is like [Limiter.SetOverride], but keeps the key's regular override, which
 // applies again at until. until must not be zero. A rate without a Zone or Anchor takes those that
-// the regular override has now.
+// the regular override has now. A shorter Calendar than the key's is an error, because the usage of
+// the billing period would expire with it.
 //
 // A key has one temporary override, so a second replaces the first. SetOverride and
 // [Limiter.RemoveOverride] do not affect it: they change what applies after it.
@@ -77,6 +78,9 @@ func (l *Limiter) override(ctx context.Context, y engine.Layer, key string, rate
 	rate, err := model.overridden(rate)
 	if rate.Calendar == base.Calendar && rate.Calendar != model.Calendar {
 		rate.Anchor = cmp.Or(rate.Anchor, base.Anchor)
+	}
+	if err == nil && y == engine.Temporary && rate.Calendar != NoCalendar && rate.Calendar < model.Calendar {
+		err = fmt.Errorf("a temporary rate per %s would forget the usage of the key's %[2]s: write it per %[2]s", rate.Calendar, model.Calendar)
 	}
 	if err != nil {
 		return fmt.Errorf("%w of %s: %w", ErrInvalidOverride, base.title(), err)

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -46,6 +47,13 @@ func (t *Target) setOverride(ctx context.Context, node *stint.Node, rate stint.L
 		return err
 	}
 	// A copy on the base limit is listed there, and outlasts the file's override.
+	own, _ := node.Override(t.Key, l)
+	if own.Calendar != stint.NoCalendar && own.Calendar == t.Base.Calendar && own.Events == rate.Events {
+		rate.Calendar, rate.Zone = own.Calendar, cmp.Or(own.Zone, "UTC") // or it would take the base's
+		if own.Calendar == stint.CalendarMonth {
+			rate.Anchor = max(own.Anchor, 1)
+		}
+	}
 	err := set(ctx, t.Key, t.Base, rate, until)
 	switch {
 	case errors.Is(err, stint.ErrInvalidOverride): // the rate suits only the file's override

@@ -3,6 +3,7 @@ package daemon
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/stint-go/stint"
@@ -29,6 +30,9 @@ func (d *Daemon) override(w http.ResponseWriter, r *http.Request) {
 		set = (*rules.Target).SetTemporaryOverride
 	}
 	rate, err := base.ParseOverride(req.Rate)
+	if err == nil && namesTokenBucket(req.Rate, rate) && base.Algorithm != stint.TokenBucket && base.Algorithm != stint.Unmetered {
+		err = fmt.Errorf("the rate has algorithm %s, but the limit has %s: use the same, or another limit", rate.Algorithm, base.Algorithm)
+	}
 	if err != nil {
 		d.failed(w, "override", fmt.Errorf("%w: %w", stint.ErrInvalidOverride, err))
 		return
@@ -51,6 +55,11 @@ func (d *Daemon) override(w http.ResponseWriter, r *http.Request) {
 	}
 	d.audit(r, "override", targets, details...)
 	reply(w, http.StatusOK, api.OKResponse{OK: true, Warning: targets[0].Unmatched})
+}
+
+// namesTokenBucket reports whether a rate's text asks for the algorithm that a node takes as unset.
+func namesTokenBucket(text string, rate stint.Limit) bool {
+	return rate.Events > 0 && rate.Algorithm == stint.TokenBucket && strings.Contains(strings.ToLower(text), "algorithm")
 }
 
 func (d *Daemon) removeOverride(w http.ResponseWriter, r *http.Request, req *api.OverrideRequest, targets []rules.Target) {

@@ -201,6 +201,30 @@ func TestTemporaryOverrideKeepsBillingDay(t *testing.T) {
 	})
 }
 
+func TestTemporaryOverrideCannotForgetUsage(t *testing.T) {
+	h, _ := ruled(t, "limits: {api: 10/month calendar=month}")
+	expectPost(t, h, "override", acme(`"rate":"5000/day","temporary":true,"for":60`), "status:400", "per month")
+	expectPost(t, h, "override", acme(`"rate":"blocked","temporary":true,"for":60`), "status:200")
+	expectPost(t, h, "override", acme(`"rate":"50/day"`), "status:200")
+	expectPost(t, h, "override", acme(`"rate":"5000/day","temporary":true,"for":60`), "status:200")
+}
+
+func TestOverrideWithAnotherAlgorithm(t *testing.T) {
+	h, _ := ruled(t, "limits: {api: 10/h algorithm=sliding-log}")
+	expectPost(t, h, "override", acme(`"rate":"5/s algorithm=token-bucket"`), "status:400", "sliding-log")
+	expectPost(t, h, "override", acme(`"rate":"5/s algorithm=sliding-log"`), "status:200")
+}
+
+func TestOverrideIsListedWithItsBillingDay(t *testing.T) {
+	for own, want := range map[string]string{" anchor=9": "20/month algorithm=fixed-window calendar=month anchor=9", "": "20/month algorithm=fixed-window calendar=month anchor=1]"} {
+		h, _ := ruled(t, "limits: {api: {limit: 10/month calendar=month anchor=5 zone=Asia/Tokyo, overrides: {acme: 15/month calendar=month"+own+"}}}")
+		expectPost(t, h, "override", acme(`"rate":"20/month"`), "status:200")
+		if _, list := call(t, h, "GET", "/v1/overrides?limit=api", ""); !strings.Contains(fmt.Sprint(list), want) {
+			t.Errorf("got %v, want %s", list, want)
+		}
+	}
+}
+
 func TestClientTemporaryOverride(t *testing.T) {
 	d, c := asking(t, client.Config{})
 	parse := func(text string) stint.Limit {
