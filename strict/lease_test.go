@@ -69,8 +69,8 @@ func (s *mortalStore) Return(ctx context.Context, l stint.Limit, key string, n, 
 }
 
 // 1,000 instances overload fixed windows on three shards, and every fifth is killed with its leases.
+// The test is not parallel, because its goroutines would starve the others.
 func TestLeasesOnRedisClusterExceedNoWindow(t *testing.T) {
-	t.Parallel()
 	const size, pools, keys, takes = 1000, 25, 6, 25
 	c := redistest.StartCluster(t, false)
 	limits := []stint.Limit{
@@ -109,7 +109,7 @@ func TestLeasesOnRedisClusterExceedNoWindow(t *testing.T) {
 		stores, nodes := make([]*mortalStore, size/pools), make([]*stint.Node, size/pools)
 		for i := range nodes {
 			stores[i] = &mortalStore{Store: shared, abandoned: &abandoned}
-			nodes[i] = openNode(t, stint.Config{Strict: stores[i]})
+			nodes[i] = openNode(t, stint.Config{Strict: stores[i], SyncInterval: time.Second}) // fewer idle ticks
 		}
 		callers.Go(func() {
 			for i, n := range nodes {
