@@ -33,10 +33,10 @@ func (g *Ledger) overdraws(now int64, e Entry) bool {
 	return (e.orderedRefund() || e.Per == 0 && e.Start > now) && g.cfg.Overdraws(e)
 }
 
-// predecessors returns, by origin, the latest log records that a refund in entries may depend on
+// predecessors returns, by origin, the latest log records that a refund may depend on
 // and that some peer may not have received.
-func (g *Ledger) predecessors(now int64, entries []Entry) (follows []wordPair) {
-	if g.repair == nil || !slices.ContainsFunc(entries, Entry.orderedRefund) {
+func (g *Ledger) predecessors(now int64) (follows []wordPair) {
+	if g.repair == nil {
 		return nil
 	}
 	for _, l := range g.links {

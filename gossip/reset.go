@@ -68,7 +68,10 @@ func (r *Reset) Size() int { return 144 + 16*(len(r.applied)+len(r.unacked)) }
 // AppendResets appends one log record with a key's resets and the entries that contain their
 // refunds, and sets each reset's Origin. The key's earlier usage must already be in the log.
 func (g *Ledger) AppendResets(now int64, entries []Entry, resets []*Reset) {
-	s := &segment{first: now, entries: slices.Clone(entries), follows: g.predecessors(now, entries)}
+	s := &segment{first: now, entries: slices.Clone(entries), refunds: slices.ContainsFunc(entries, Entry.orderedRefund)}
+	if s.refunds {
+		s.follows = g.predecessors(now)
+	}
 	for _, r := range resets {
 		r.Origin, r.seq, r.unacked = g.cfg.Incarnation, g.log.head+1, g.log.usageBefore(r)
 		for _, l := range g.links {

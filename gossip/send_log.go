@@ -15,6 +15,7 @@ type segment struct {
 	entries    []Entry // empty while packed
 	packed     int     // if positive, the entries are only in parts[0] and this is their number
 	deferrable bool    // packed, and may be left unmerged; see deferral
+	refunds    bool    // see Entry.orderedRefund
 	earlier    earlierSlices
 	resets     resetList
 	follows    []wordPair // see Ledger.predecessors
@@ -185,11 +186,13 @@ func order(a, b uint64) int {
 // merge combines a with its successor b, reusing the larger of the two.
 func (lg *log) merge(a, b *segment) *segment {
 	into, from, swap := a, b, false
-	if a.earlier.count == 0 && a.len()+len(a.records) < b.len()+len(b.records) {
+	// Putting a before b needs each key to occur once, and a refund can come in several entries.
+	if !a.refunds && !b.refunds && a.earlier.count == 0 && a.len()+len(a.records) < b.len()+len(b.records) {
 		into, from, swap = b, a, true
 	}
 	lg.mergeEntries(into, from, swap)
 	into.mergeRecords(from)
+	into.refunds = a.refunds || b.refunds
 	into.first, into.last = min(a.first, b.first), max(a.last, b.last)
 	a.resets.add(b.resets.all...)
 	into.resets = a.resets

@@ -31,7 +31,10 @@ type packer struct {
 
 // newSegment returns a segment with a copy of entries, flushed at now.
 func (g *Ledger) newSegment(now, since int64, entries []Entry) *segment {
-	s := &segment{first: min(since, now), last: now, follows: g.predecessors(now, entries)}
+	s := &segment{first: min(since, now), last: now, refunds: slices.ContainsFunc(entries, Entry.orderedRefund)}
+	if s.refunds {
+		s.follows = g.predecessors(now)
+	}
 	if g.shouldPack(entries) {
 		if body := g.packer.encode(s, entries); len(body) <= g.cfg.MaxFrame {
 			s.parts, s.packed = [][]byte{body}, len(entries)

@@ -187,13 +187,32 @@ func (t *Table) refundLog(s *shard, e *entry, l *Limit, v *version, now int64, r
 	}
 	// Peers get the time of the events, so that they spare later ones that arrive first.
 	at := v.refundTime(s.events(e), now, r.Start)
+	older := v.olderPart(s.events(e), now, at, n)
 	v.chargeLog(s.ensureLog(e), now, at, -n)
-	if v.record {
-		if flushed := n - e.log().cancel(n, r.Start, used); flushed > 0 {
-			t.spillLocked(s, row{l, e.hash, Row{N: -flushed, Start: at}})
+	if !v.record {
+		return n
+	}
+	flushed := n - e.log().cancel(n, r.Start, used)
+	older.N = min(older.N, flushed)
+	for _, part := range [...]window.Event{{At: at, N: flushed - older.N}, older} {
+		if part.N > 0 {
+			t.spillLocked(s, row{l, e.hash, Row{N: -part.N, Start: part.At}})
 		}
 	}
 	return n
+}
+
+// olderPart returns how many of the n events of a refund are well before its time, and the time of the
+// newest. Peers get them separately, or they would remove a simultaneous take instead; see chargeLog.
+func (v *version) olderPart(log window.Log, now, at, n int64) window.Event {
+	near := firstAfter(log, saturate.Sub(at, maxDatingError+1))
+	if !v.isLongLog() || v.Log.Used(log[:near], now) == 0 {
+		return window.Event{}
+	}
+	for _, e := range log[near:firstAfter(log, saturate.Add(at, maxDatingError))] {
+		n = max(n-e.N, 0)
+	}
+	return window.Event{At: log[near-1].At, N: n}
 }
 
 // cancel removes up to n events, taken at the given time, from the unsent delta and
