@@ -116,7 +116,7 @@ func (g *Ledger) PutOverride(now, wall int64, o Override) (accepted bool) {
 	}
 	g.storeOverride(&o, old)
 	g.overrides.written = &o
-	g.observeOverride(o.Hash)
+	g.Adjusted(o.Hash)
 	if g.alive > 0 { // any other peer receives it in START
 		g.replicateRecord(now, RecordKey{Kind: RecordOverride, Limit: o.Limit, Hash: o.Hash})
 	} else if g.repair != nil && g.cfg.Joins {
@@ -134,7 +134,7 @@ func (g *Ledger) RestoreOverride(o Override) { g.mergeOverride(0, &o) }
 func (g *Ledger) AdoptOverride(now int64, origin uint64, o Override) {
 	if s := g.sources[origin]; s != nil {
 		g.mergeOverrides(now, origin, s, []*Override{&o})
-		g.observeOverride(o.Hash)
+		g.Adjusted(o.Hash)
 	}
 }
 

@@ -191,6 +191,8 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 		return g.handleChunk(now, h, s, f)
 	case kindDemand:
 		g.out.Demands = append(g.out.Demands, f.demand.Keys...)
+	case kindOrder:
+		g.handleOrderReports(now, s, f.order)
 	case kindInvite:
 		g.handleInvite(now, s, f.invite)
 	case kindRefused:

@@ -22,6 +22,7 @@ const (
 
 const (
 	lateAfter       = 1_000_000_000 // ns; an older update counts as late
+	maxJitter       = 50_000_000    // ns; an update that is held up for less counts as prompt
 	maxDoubtfulKeys = 512           // per chunk; beyond it, all of the chunk's keys count as late
 	doubtTTL        = 3_000_000_000 // ns after the first comparison; the copies have agreed by then
 	maxDoubtCopies  = 3             // comparisons of late keys that copy the whole chunk
@@ -111,10 +112,20 @@ func (g *Ledger) Doubt(now int64, origin, hash uint64, heldUp int64, slight bool
 	level := doubtCrossed
 	if heldUp > lateAfter {
 		level = doubtLate
-	} else if heldUp > 0 {
+	} else if heldUp > maxJitter {
 		level = doubtDelayed
 	}
 	g.raiseDoubt(now, origin, hash, level, slight)
+}
+
+// Doubted reports whether a key awaits a comparison, and whether that is for more than a prompt update
+// that crossed a change of its definition.
+func (g *Ledger) Doubted(hash uint64) (doubted, late bool) {
+	if g.repair == nil {
+		return false, false
+	}
+	level := g.repair.doubts[ChunkOf(hash)].of(hash)
+	return level != doubtNone, level > doubtCrossed
 }
 
 func (g *Ledger) raiseDoubt(now int64, origin, hash uint64, level doubtLevel, slight bool) {
@@ -197,7 +208,7 @@ func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []bod
 			x.unsure[r.Hash] = true // the caller may apply only part of its refund
 		}
 		for _, o := range g.out.Overrides[m.overrides:] {
-			g.observeOverride(o.Hash)
+			g.Adjusted(o.Hash)
 		}
 	}
 	var chunks chunkSet
@@ -225,8 +236,8 @@ func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []bod
 	}
 }
 
-// observeOverride tracks a conversion of a key, which a journal of deltas cannot repeat.
-func (g *Ledger) observeOverride(hash uint64) {
+// Adjusted reports a change of a key's usage that a journal of deltas cannot repeat, such as a conversion.
+func (g *Ledger) Adjusted(hash uint64) {
 	if g.repair != nil && g.repair.exchange != nil {
 		g.repair.exchange.unsure[hash] = true
 	}

@@ -35,6 +35,7 @@ type frame struct {
 	invite  *invite
 	bypass  *bypass
 	demand  *demand
+	order   *orderReports
 }
 
 // decodeFrame decodes untrusted input. Every count is checked against the remaining bytes, so
@@ -125,7 +126,10 @@ func (d *decoder) message(f *frame, own int) {
 	case kind == kindDemand && own >= 2:
 		f.demand = d.demand(f.header.origin)
 		f.sent = f.demand.Sent
-	case kind >= kindHello && kind <= kindDemand && kind != kindGoodbye:
+	case kind == kindOrder && own >= 2:
+		f.order = d.orderReports()
+		f.sent = f.order.Sent
+	case kind >= kindHello && kind <= kindOrder && kind != kindGoodbye:
 		d.fail("fields")
 	}
 }

@@ -38,6 +38,7 @@ const (
 	kindInvite  = 16 // origin → peer: asks it to send COMPARE
 	kindBypass  = 17 // peer → origin: another peer has copied its log from this one
 	kindDemand  = 18 // origin → peer: demand for contended buckets
+	kindOrder   = 19 // origin → peer: effects of the order of simultaneous updates
 )
 
 const headerFields = 5

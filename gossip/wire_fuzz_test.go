@@ -28,6 +28,7 @@ func samples() [][]byte {
 		encodeFrame(of(kindHello), &hello{Version: Version, Retires: true, Notices: true}),
 		encodeFrame(of(kindNotice), &notice{1, 3, 5, []byte("data")}),
 		encodeFrame(of(kindNoticed), &noticed{1}),
+		encodeFrame(of(kindOrder), &orderReports{5, []OrderReport{{1, 2, 3, 4, 5, 6, []byte{0, 2}, true, 2}}}),
 	}
 	data = append(data, joinSamples()...)
 	for _, bomb := range bombs() {

@@ -80,6 +80,20 @@ func (e *Engine) decodeBasis(now int64, data []byte, wall int64) (*Basis, error)
 	return b, nil
 }
 
+// encodeDef returns d as a basis encodes it.
+func encodeDef(d *table.Def) []byte {
+	w := basisWriter{defs: make(map[table.Def]int)}
+	w.def(d)
+	return w.data
+}
+
+// decodeDef reverses encodeDef, and reports whether data is a definition that counts events.
+func (e *Engine) decodeDef(data []byte) (d *table.Def, ok bool) {
+	r := basisReader{data: data, parse: e.cfg.Parse}
+	d = r.def()
+	return d, !r.bad && countsEvents(d)
+}
+
 type basisWriter struct {
 	data []byte
 	wall int64

@@ -75,6 +75,9 @@ func (e *Engine) noteDemand(now int64, d gossip.Demand) {
 	}
 }
 
+// reportRound returns the time between reports that are not in the log.
+func (e *Engine) reportRound() int64 { return max(minRound, 20*e.ledger.Gap()) }
+
 // balance adjusts and reports the contended buckets once per round, and returns the next deadline.
 func (e *Engine) balance(now int64) (next int64) {
 	f := &e.fairness
@@ -84,7 +87,7 @@ func (e *Engine) balance(now int64) (next int64) {
 	if len(f.shares) == 0 {
 		return math.MaxInt64
 	}
-	round := max(minRound, 20*e.ledger.Gap())
+	round := e.reportRound()
 	if now-f.roundAt < round {
 		return f.roundAt + round
 	}

@@ -200,6 +200,9 @@ func (e *Engine) applyOverride(at, now int64, o *gossip.Override, def table.Def)
 	}
 	o.Rate.Cache = e.table.SetPooledOverride(l, hash, at, now, def, e.deadline(now, o), pooledDef(o))
 	e.maxRetention = max(e.maxRetention, retention(&def))
+	if !countsEvents(&def) {
+		e.announceChange(now, l, hash)
+	}
 }
 
 // noteChange makes c a key's last change if its definition is no longer before. The table notes none

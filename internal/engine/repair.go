@@ -224,6 +224,9 @@ func (x *reconciliation) resolve(l *table.Limit, o *table.Other) gossip.Resoluti
 	if at, changed := l.Changed(); changed && at >= x.requestedAt { // the donor's state would be converted as of now
 		x.Outdate(o.Hash)
 	}
+	if !x.Lacking() && x.Resolve(o.Hash) == gossip.TakePeer && x.awaitsOverride(l, o.Hash) {
+		x.Outdate(o.Hash) // the donor will apply it even later
+	}
 	res, def := x.Resolve(o.Hash), l.UsageDef(o.Hash, x.now)
 	theirs, defined := x.defs[l.ID()]
 	if !x.Whole && !defined { // a sample has only the definitions of its rows
@@ -246,10 +249,17 @@ func (x *reconciliation) resolve(l *table.Limit, o *table.Other) gossip.Resoluti
 	case res == gossip.TakePeer, x.Lacking():
 	case x.unsettled[keyID{l.ID(), o.Hash}], !sameRate(o.As, def) && !x.bothPaused(l, o.Hash):
 		return gossip.KeepLocal // until the donor has the hold or the override
+	case res == gossip.ExpectEqual && x.orders[table.Key{Limit: l, Hash: o.Hash}] != nil:
+		return gossip.KeepLocal // reports may be in flight
 	case res == gossip.ExpectEqual && memory(def) < minCheckedRetention:
 		return gossip.KeepLocal
 	}
 	return res
+}
+
+// awaitsOverride reports whether the donor lacks a recent override of a key.
+func (x *reconciliation) awaitsOverride(l *table.Limit, hash uint64) bool {
+	return !x.hasSameOverrides(&x.Chunk, l, hash) && x.changedSince(x.now, l, hash, x.now-x.ledger.PartitionMemory())
 }
 
 // bothPaused reports whether a key has had overrides, and is unlimited or blocked here and at the donor.

@@ -208,7 +208,7 @@ func (r *run) checkStats() *failure {
 	return nil
 }
 
-// observedTable notes the last key in which a routine comparison found a peer's usage to be higher.
+// observedTable notes the last key that a comparison may have corrected.
 type observedTable struct {
 	*table.Table
 	differed *uint64
@@ -216,7 +216,7 @@ type observedTable struct {
 
 func (t observedTable) Compare(l *table.Limit, now int64, o table.Other, tol table.Tolerance) table.Difference {
 	d := t.Table.Compare(l, now, o, tol)
-	if d.Higher && tol.Age > 0 && (d.Events > 1 || *t.differed == 0) {
+	if (d.Higher || d.Lower && tol.Age == 0) && (d.Events > 1 || *t.differed == 0) {
 		*t.differed = o.Hash
 	}
 	return d

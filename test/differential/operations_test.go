@@ -333,7 +333,7 @@ func (r *run) expireReference() { _ = r.reference.Release(context.Background(), 
 // setLimit changes a limit on all running nodes at once, as a reload of their rules does.
 func (r *run) setLimit(s step) {
 	i, counters := s.counter/keyCount, r.counters[s.counter:][:keyCount]
-	r.inform(r.running(), counters, false)
+	r.inform(r.running(), counters, r.simultaneous)
 	r.avoidBoundaries(counters...)
 	if r.redis != nil { // it orders changes by their times, which on a real clock are never equal
 		time.Sleep(10 * time.Microsecond)
@@ -351,6 +351,9 @@ func (r *run) setLimit(s step) {
 	}
 	for _, c := range counters {
 		c.countsUnder(l)
+		if r.simultaneous {
+			r.exempt(c, concurrent)
+		}
 		if len(c.updates) == 0 {
 			continue
 		}

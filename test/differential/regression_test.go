@@ -45,6 +45,11 @@ func TestRareScripts(t *testing.T) {
 			"a hold crosses a lower burst":                           3040891,
 			"a hold's window ended before two overrides":             7018400,
 			"an unlimited key is repaired after a crash":             10018567,
+			"a return crosses a reset and a take":                    3006270,
+			"a charge crosses an override":                           13000884,
+			"a donor has yet to receive a late override":             15000376,
+			"a removal crosses a lower burst":                        15000350,
+			"an override crosses the end of a pause":                 15005409,
 		},
 		stint.Owner: {
 			"a partition holds back the request with an override":  210143,
@@ -140,6 +145,7 @@ func TestRareScriptsWithManyKeys(t *testing.T) {
 			"a skipped log record without usage precedes a refund":    8057683,
 			"a late take crosses the end of an override":              8052929,
 			"a late take crosses a lower burst":                       8051922,
+			"a full send window merges a removal and a pause":         8068363,
 		},
 		stint.Strict: {
 			"a joining node settles a hold of an idle, blocked key":    6300007,
@@ -187,6 +193,10 @@ func TestRareDenseScripts(t *testing.T) {
 			"a removal and a block share a batch":                9013000,
 			"a later hold is released in the batch that made it": 9018048,
 			"a hold and a lower burst share a batch":             9019345,
+			"a release and a removal cross a short partition":    9029405,
+			"a full send window merges two overrides":            9030526,
+			"a report overtakes two overrides":                   14000015,
+			"a log's reset in two entries follows a take":        14000110,
 		},
 		stint.Owner: {
 			"a hold outlives three overrides":                           9001683,

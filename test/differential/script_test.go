@@ -32,6 +32,8 @@ type script struct {
 	bothSides bool // nodes act even if they lack earlier updates
 	limits    []string
 	steps     []step
+
+	simultaneous bool // steps do not wait for a change of definition to be well away
 }
 
 type action string
@@ -151,7 +153,7 @@ var families = [][]string{
 	withOption("algorithm=leaky-bucket", "1000/day", "1000/10m", "2000/720h"),
 	withOption("algorithm=fixed-window", "1000/720h", "1000/min", "2000/day", "500/day"),
 	withOption("algorithm=sliding-window", "1000/720h", "1000/10m", "2000/day", "500/day"),
-	withOption("algorithm=sliding-log", "1000/720h", "1000/min", "2000/day", "250/day"),
+	logFamily: withOption("algorithm=sliding-log", "1000/720h", "1000/min", "2000/day", "250/day"),
 	{
 		"1000/month calendar=month", "2000/month calendar=month anchor=17", "5000/month calendar=month anchor=31",
 		"500/day calendar=day zone=Europe/Paris", "1000/week calendar=week",
@@ -159,7 +161,7 @@ var families = [][]string{
 	slotFamily: withOption("algorithm=concurrency", "5", "2", "10"),
 }
 
-const slotFamily = 6
+const logFamily, slotFamily = 4, 6
 
 func withOption(option string, rates ...string) []string {
 	for i := range rates {

@@ -85,7 +85,7 @@ func (r *run) nearBoundary(c *counter, since time.Time, margin time.Duration) bo
 
 // avoidBoundaries waits until the lag cannot decide on which side of a boundary an operation falls.
 func (r *run) avoidBoundaries(counters ...*counter) {
-	for slices.ContainsFunc(counters, func(c *counter) bool { return r.nearBoundary(c, time.Now(), r.lag(c)) }) {
+	for !r.simultaneous && slices.ContainsFunc(counters, func(c *counter) bool { return r.nearBoundary(c, time.Now(), r.lag(c)) }) {
 		time.Sleep(syncInterval / 2)
 	}
 }

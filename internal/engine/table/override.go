@@ -359,7 +359,7 @@ func (t *Table) switchLocked(s *shard, l *Limit, hash uint64, v *version, at int
 		t.resolveUnknown(s, e, v, at)
 	default:
 		t.dropExpired(s, e, old, at)
-		t.convert(s, e, l, v, at)
+		t.convertNoting(s, e, l, v, at)
 	}
 	return old
 }
