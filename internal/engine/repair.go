@@ -221,7 +221,9 @@ func (x *reconciliation) adoptHolds() {
 
 // resolve returns which copy of a key wins, given what the donor can know about its limit.
 func (x *reconciliation) resolve(l *table.Limit, o *table.Other) gossip.Resolution {
-	if at, changed := l.Changed(); changed && at >= x.requestedAt { // the donor's state would be converted as of now
+	limitAt, limitChanged := l.Changed()
+	keyAt, keyChanged := l.ChangedFor(o.Hash, x.now)
+	if limitChanged && limitAt >= x.requestedAt || keyChanged && keyAt >= x.requestedAt { // the donor's state would be converted as of now
 		x.Outdate(o.Hash)
 	}
 	if !x.Lacking() && x.Resolve(o.Hash) == gossip.TakePeer && x.awaitsOverride(l, o.Hash) {

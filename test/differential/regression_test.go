@@ -71,6 +71,7 @@ func TestRareScripts(t *testing.T) {
 			"an owner's reset finds no usage":                      4207986,
 			"a hold's retention ends during a second shutdown":     10215526,
 			"an owner applied an unlimited key's usage late":       10204362,
+			"a temporary override ends after the donor's snapshot": 16115358,
 		},
 		stint.Strict: {
 			"two logs differ in the time of their only event":     300160,
