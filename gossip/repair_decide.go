@@ -268,10 +268,11 @@ func (g *Ledger) updateDoubts(now int64, s *source, c *Comparison) {
 		case c.relation == relationBehind:
 			*d = c.theirs[i]
 		case c.relation != relationEqual:
-		case c.Whole || !d.needsCopy():
+		case c.Whole || !d.needsCopyOf(&c.theirs[i]):
 			d.lower(now, &c.theirs[i])
 		default:
 			s.repair.due |= 1 << (c.From + i)
+			s.repair.whole |= 1 << (c.From + i)
 		}
 	}
 	for _, hash := range unresolved {

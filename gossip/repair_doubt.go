@@ -25,7 +25,7 @@ const (
 	maxJitter       = 50_000_000    // ns; an update that is held up for less counts as prompt
 	maxDoubtfulKeys = 512           // per chunk; beyond it, all of the chunk's keys count as late
 	doubtTTL        = 3_000_000_000 // ns after the first comparison; the copies have agreed by then
-	maxDoubtCopies  = 3             // comparisons of late keys that copy the whole chunk
+	maxDoubtCopies  = 3             // comparisons of late keys that copy the chunk without knowing that it is better
 )
 
 // An originSet has one bit for each of many origins, so it may seem to contain others.
@@ -59,6 +59,17 @@ func (d doubt) anyLate() bool { return d.level == doubtLate || len(d.late) > 0 }
 // differences.
 func (d *doubt) needsCopy() bool {
 	return len(d.late) > 0 && !d.slight && d.comparisons < maxDoubtCopies
+}
+
+// needsCopyOf is needsCopy for a peer whose levels are known. Comparisons with peers that had the
+// same doubts may have used up maxDoubtCopies.
+func (d *doubt) needsCopyOf(other *doubt) bool {
+	for hash := range d.late {
+		if !d.slight && other.of(hash) < d.of(hash) {
+			return true
+		}
+	}
+	return d.needsCopy()
 }
 
 func (d *doubt) of(hash uint64) doubtLevel { return max(d.level, d.late[hash].level) }

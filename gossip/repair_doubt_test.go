@@ -1,0 +1,30 @@
+package gossip
+
+import "testing"
+
+func TestDoubtOutlastsEquallyLatePeers(t *testing.T) {
+	const hash, origin = 1, 7
+	g, s := &Ledger{repair: newRepairState(&Config{})}, &source{}
+	var late doubt
+	late.add(hash, doubtLate, originBit(origin))
+	g.repair.markLate(hash, originBit(origin))
+	compare := func(theirs doubt, whole bool) {
+		g.updateDoubts(1, s, &Comparison{Whole: whole, ours: g.repair.doubts[:1], theirs: []doubt{theirs}})
+	}
+
+	for range maxDoubtCopies {
+		compare(late, true)
+	}
+	compare(late, false)
+	if s.repair.due != 0 {
+		t.Error("a peer with the same doubt is copied again")
+	}
+	compare(doubt{}, false)
+	if doubted, _ := g.Doubted(hash); !doubted || s.repair.due&s.repair.whole != 1 {
+		t.Errorf("after a sample of a better peer: doubted %v, %+v; want the chunk copied", doubted, s.repair)
+	}
+	compare(doubt{}, true)
+	if doubted, _ := g.Doubted(hash); doubted {
+		t.Error("the key is still doubted after the copy")
+	}
+}
