@@ -239,7 +239,7 @@ func (s *Store) resume(ctx context.Context, asks []ask, text string) error {
 			continue
 		}
 		a.choice = verbRealign
-		if a.lacksOverride(&r, written, changed) || due == 0 && s.peeksAfterStart(a) { // keeping it would skip an expiry
+		if a.lacksOverride(&r, written, changed) || s.peeksAfterStart(a) {
 			a.choice = verbKeep
 		}
 		r = a.replayed.replay(r, changed)

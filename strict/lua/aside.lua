@@ -16,6 +16,19 @@ local function declared(q)
   return false
 end
 
+-- getField and setField access the hash. The changes of a request that must not write stay in q.scratch.
+local function getField(q, field)
+  return q.scratch and q.scratch[field] or call('HGET', beside(q), field)
+end
+
+local function setField(q, field, value)
+  if q.scratch then
+    q.scratch[field] = value
+  else
+    call('HSET', beside(q), field, value)
+  end
+end
+
 -- checkMemory fails if Redis is full. Redis enforces maxmemory only on a script's first write,
 -- and exempts HDEL and PEXPIRE, so this SET that changes nothing must precede them.
 local function checkMemory(q)
@@ -78,7 +91,7 @@ local function unpackHold(alg, q, text)
 end
 
 local function refunded(q)
-  local total = call('HGET', beside(q), 'r')
+  local total = getField(q, 'r')
   return total and unpack('<d', total) or 0
 end
 
@@ -132,15 +145,15 @@ end
 -- too many to list, it also does so for earlier ones.
 local function noteRefund(q, h, total, n)
   local name = beside(q)
-  call('HSET', name, 'r', pack('<d', total + n))
+  setField(q, 'r', pack('<d', total + n))
   local size = call('HLEN', name)
   local all = size > 2 and size <= MAX_ORDERED and call('HGETALL', name) or {}
   for i = 1, #all, 2 do
-    local text = all[i + 1]
+    local text = q.scratch and q.scratch[all[i]] or all[i + 1]
     if all[i]:byte(1) == 104 and #text > 48 then -- h
       local at, ahead = unpack('<dd', text, 49)
       if at < h.at or at == h.at and ahead < h.ahead then
-        call('HSET', name, all[i], text:sub(1, 56) .. pack('<d', ahead + n) .. text:sub(65))
+        setField(q, all[i], text:sub(1, 56) .. pack('<d', ahead + n) .. text:sub(65))
       end
     end
   end
@@ -181,13 +194,15 @@ end
 local function lapse(alg, q, s)
   local name, due, expired = beside(q), 0, {}
   local all = call('HGETALL', name)
-  checkMemory(q)
+  if not q.scratch then
+    checkMemory(q)
+  end
   for i = 1, #all, 2 do
     if all[i]:byte(1) == 104 then -- h
       local till, _, x, y = unpack('<dddd', all[i + 1])
       if till <= now and (x > 0 or y > 0) then
         expired[#expired + 1] = { field = all[i], till = till }
-      elseif till + GRACE <= now then
+      elseif till + GRACE <= now and not q.scratch then
         call('HDEL', name, all[i])
       elseif till > now and (due == 0 or till < due) then
         due = till
@@ -196,13 +211,15 @@ local function lapse(alg, q, s)
   end
   table.sort(expired, function(a, b) return a.till < b.till end)
   for _, e in ipairs(expired) do
-    local h = unpackHold(alg, q, call('HGET', name, e.field)) -- an earlier refund may have changed it
+    local h = unpackHold(alg, q, getField(q, e.field)) -- an earlier refund may have changed it
     if h.till >= s.due then -- otherwise its events were in a record that has expired
       refund(alg, q, s, h, 0, 0, h.till)
     end
-    call('HSET', name, e.field, packHold(alg, q, h))
+    setField(q, e.field, packHold(alg, q, h))
   end
-  s.due, s.dirty = due, true
+  if not q.scratch then
+    s.due, s.dirty = due, true
+  end
 end
 
 -- clearHolds keeps a key's holds from refunding what a reset refunds. They can still be settled.

@@ -150,6 +150,9 @@ end
 for _, w in ipairs(asks) do
   local alg, q, s = w[1], w[2], w[3]
   local foreign = s.foreign or q.readOnly and (q.realigned or q.swap)
+  if q.readOnly and q.converted and not q.owed then -- its answer must still allow for expired holds
+    q.scratch, foreign, s.dirty = {}, false, false
+  end
   if s.due > 0 and s.due <= now and not foreign then
     lapse(alg, q, s)
   end
@@ -224,6 +227,9 @@ end
 for _, w in ipairs(asks) do -- after all other writes; see checkMemory
   if w.ttl then
     call('PEXPIRE', w[2].key, w.ttl)
+    if w[2].scratch and declared(w[2]) then
+      keepHolds(w[2], w.ttl)
+    end
   end
 end
 return table.concat(out)
