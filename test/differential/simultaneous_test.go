@@ -23,7 +23,14 @@ func TestSimultaneous(t *testing.T) {
 	for _, mode := range []stint.Mode{stint.Shared, stint.Owner} {
 		t.Run(mode.String(), func(t *testing.T) {
 			e := newEnvironment(t, mode)
-			for seed := *firstSeed; seed < *firstSeed+count; seed++ {
+			var seeds []int
+			if mode == stint.Shared {
+				seeds = []int{1102, 2089, 3155} // two refunds of a window's events cross a change of its length
+			}
+			for i := range count {
+				seeds = append(seeds, *firstSeed+i)
+			}
+			for _, seed := range seeds {
 				e.skipRepair = seed%2 == 0
 				if r := e.execute(t, simultaneous(seed)); r.failure != nil {
 					t.Errorf("seed %d: %s", seed, r.history(r.failure.counter))

@@ -94,6 +94,10 @@ func (e *entry) convertRate(old, v *version, now int64) {
 // usage as a single delta at now.
 func (t *Table) convertKind(s *shard, e *entry, l *Limit, old, v *version, now int64) {
 	used := v.carried(e.gen, t.usedLocked(s, e, old, now))
+	if old.Kind == Window && v.Kind == Window && used == 0 {
+		// A negative count stays, as on a peer that receives the refund after the change.
+		used = min(t.activeCounts(*e.window(), old, now)[0], 0)
+	}
 	for _, r := range e.rows(old) {
 		if r.N != 0 {
 			t.spillLocked(s, row{l, e.hash, r})
@@ -101,7 +105,7 @@ func (t *Table) convertKind(s *shard, e *entry, l *Limit, old, v *version, now i
 	}
 	s.freeLog(e)
 	e.reset(v)
-	if used <= 0 {
+	if used == 0 {
 		return
 	}
 	r := t.mark(v, now)

@@ -68,11 +68,15 @@ func (m *plains) convert(k *plain, to Def, now, bursts int64) {
 		return
 	}
 	used := m.used(&plain{def: from, bucket: k.bucket, window: k.window, log: k.log}, now)
+	if from.Kind == Window && to.Kind == Window && used == 0 { // an unmatched refund stays too
+		current := from.Window.Roll(&k.window, from.Window.Frame(m.t.Wall(now)))
+		used = k.window.Counts[current]
+	}
 	k.bucket, k.window, k.log = full, window.State{}, nil
 	if to.Kind == Bucket {
 		used = min(used, (1+bursts)*to.Bucket.Burst())
 	}
-	if used > 0 {
+	if used != 0 {
 		m.apply(k, now, m.mark(k, now, used), bucket.Never)
 	}
 }
