@@ -37,7 +37,7 @@ func (t *Table) Charge(l *Limit, hash uint64, now int64, r Row, debt int64) {
 			return
 		}
 	}
-	if i < 0 && r.N < 0 && v.record && (v.Kind == Bucket || v.Kind == Log) {
+	if i < 0 && r.N < 0 && v.record && (v.Kind == Bucket || v.Kind == Log && t.inLog(v, now, r)) {
 		t.noteDiscard(Discard{Key: Key{l, hash}, Refund: saturate.Sub(0, r.N)})
 	}
 	poke := i >= 0 && t.chargeLocked(s, l, v, i, now, r, debt)
@@ -93,7 +93,7 @@ func (t *Table) isNoOp(v *version, now int64, r Row) bool {
 		from, per := t.windowOf(v, f, wall, r)
 		return !v.Window.Charge(&s, f, from, per, r.N) || v.Window.AtRest(s, t.Wall(idleCutoff(now)))
 	case Log:
-		return r.N < 0 || v.Log.Used(window.Log{{At: min(t.startOf(r, now), now), N: 1}}, now) == 0
+		return r.N < 0 || !t.inLog(v, now, r)
 	}
 	return r.N < 0 && r.Per == 0
 }

@@ -44,7 +44,7 @@ func (t *Table) noteDiscard(d Discard) {
 
 // chargeNoting is chargeEntry, and notes what it discards.
 func (t *Table) chargeNoting(s *shard, e *entry, l *Limit, v *version, now int64, r Row, debt int64) {
-	overdraws := v.Kind == Log && r.N < 0 ||
+	overdraws := v.Kind == Log && r.N < 0 && t.inLog(v, now, r) ||
 		v.Kind == Bucket && (r.N < 0 || r.Start > now) && s.mayOverdraw(e, &v.Bucket, now, r.N, t.startOf(r, now))
 	var want int64
 	if overdraws {
@@ -60,6 +60,12 @@ func (t *Table) chargeNoting(s *shard, e *entry, l *Limit, v *version, now int64
 		want = saturate.Add(v.Bucket.Used(before, now), r.N) // forgiven is rounded down
 		t.noteDiscard(Discard{Key: Key{l, e.hash}, Usage: want - v.Bucket.Used(e.state, now)})
 	}
+}
+
+// inLog reports whether the events of r have not expired from a log. A refund of expired events has no
+// effect on any node.
+func (t *Table) inLog(v *version, now int64, r Row) bool {
+	return saturate.Sub(now, t.startOf(r, now)) < v.Log.Per()
 }
 
 // changedAt returns when a key's override or limit last changed.
