@@ -94,7 +94,9 @@ func (e *Engine) applyToLimit(now int64, l *table.Limit, deltas []gossip.Charge,
 		e.turns.observe(c)
 		def := usageDefFor(now, l, c.Hash, c.N)
 		debt := e.keyDebt(now, def, keyID{c.Limit, c.Hash}, min(c.Start, now-c.Lag), c.Per)
-		if l.Lends() && c.Lag == 0 && def.Kind == table.Bucket {
+		if def.Kind == table.Bucket && e.predatesChange(l, c) {
+			debt = e.keyDebt(now, def, keyID{c.Limit, c.Hash}, now-bucket.FreshFor, 0) // the change leaves one burst of debt
+		} else if l.Lends() && c.Lag == 0 && def.Kind == table.Bucket {
 			debt = def.Bucket.MaxDebt()
 		} else if e.crossedDowngrade(now, l, def, c.Hash, c.Origin, c.Start) {
 			debt = 0
@@ -130,6 +132,15 @@ func (e *Engine) movedAt(now int64, l *table.Limit, c *gossip.Charge) (at int64,
 	}
 	own := l.MarkFor(c.Hash, at)
 	return at, own.Start != c.Start || own.Per != c.Per
+}
+
+// predatesChange reports whether a window's delta may have been counted before the limit's last change.
+func (e *Engine) predatesChange(l *table.Limit, c *gossip.Charge) bool {
+	if c.Per == 0 {
+		return false
+	}
+	at, changed := l.Changed()
+	return changed && at >= c.First-e.cfg.Sync
 }
 
 // crossedDowngrade reports whether origin may have allowed events at start under a higher burst than

@@ -16,6 +16,8 @@ type Basis struct {
 	keys   map[keyID]keyBasis
 	holds  map[holdID]holdPosition
 	reset  map[keyID]int64 // see table.Limit.LastReset; a reset ends the key's reservations
+
+	discards map[keyID]discards // of the keys with order reports; not in a state file
 }
 
 type keyBasis struct {
@@ -33,7 +35,10 @@ type holdPosition struct {
 }
 
 func newBasis(now int64) *Basis {
-	return &Basis{now, make(map[uint64][]table.Change), make(map[keyID]keyBasis), make(map[holdID]holdPosition), make(map[keyID]int64)}
+	return &Basis{
+		at: now, limits: make(map[uint64][]table.Change), keys: make(map[keyID]keyBasis),
+		holds: make(map[holdID]holdPosition), reset: make(map[keyID]int64), discards: make(map[keyID]discards),
+	}
 }
 
 func (b *Basis) addLimit(l *table.Limit) {
@@ -202,5 +207,6 @@ func (e *Engine) basisOf(now int64, c *gossip.Chunk) *Basis {
 	}
 	first, last := gossip.Range(c.From, c.To)
 	maps.DeleteFunc(b.keys, func(id keyID, _ keyBasis) bool { return id.hash < first || id.hash > last })
+	maps.DeleteFunc(b.discards, func(id keyID, _ discards) bool { return id.hash < first || id.hash > last })
 	return b
 }

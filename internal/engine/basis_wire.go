@@ -45,6 +45,12 @@ func (b *Basis) Encode(wall int64) []byte {
 	for _, id := range slices.SortedFunc(maps.Keys(b.reset), keyID.compare) {
 		w.ints(int64(id.limit), int64(id.hash), b.reset[id])
 	}
+	if len(b.discards) > 0 {
+		w.ints(int64(len(b.discards)))
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(b.discards), keyID.compare) {
+		w.ints(int64(id.limit), int64(id.hash), b.discards[id].refunds, b.discards[id].usage)
+	}
 	return w.data
 }
 
@@ -73,6 +79,12 @@ func (e *Engine) decodeBasis(now int64, data []byte, wall int64) (*Basis, error)
 	for n := r.int(); n > 0 && !r.bad; n-- {
 		id := keyID{uint64(r.int()), uint64(r.int())}
 		b.reset[id] = r.int()
+	}
+	if len(r.data) > 0 {
+		for n := r.int(); n > 0 && !r.bad; n-- {
+			id := keyID{uint64(r.int()), uint64(r.int())}
+			b.discards[id] = discards{max(r.int(), 0), max(r.int(), 0)}
+		}
 	}
 	if r.bad {
 		return newBasis(now), errMalformedBasis

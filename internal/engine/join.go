@@ -61,6 +61,7 @@ func (e *Engine) serve(now int64, w gossip.Want) {
 	e.addPositions(b, c.Holds)
 	e.addPausedLimits(b)
 	e.addResets(b, first, last)
+	e.addDiscards(now, b, first, last)
 	c.Definitions, c.Basis = e.definitionsOf(rows, b.Limits()...), b.Encode(e.table.Wall(0))
 	e.ledger.ServeChunk(now, e.table.Wall(now), w, c)
 }
@@ -166,7 +167,7 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 		o := &c.Own[i]
 		m.donorLacks.add(o.Limit, o.Hash, e.ownRow(now, o))
 	}
-	e.addHolds(c, b, &m)
+	e.addHolds(now, c, b, &m)
 	for i := range c.Holds { // an idle key has no row
 		r := &c.Holds[i].Record
 		if l := e.table.Lookup(r.Limit); l != nil && (c.Exact || l.LastChange(r.Hash, now).Def.Kind == table.Unknown) {
@@ -181,6 +182,15 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 		id := keyID{l.ID(), o.Hash}
 		o.More, o.Lack, o.Exact = m.donorLacks[id], m.localLacks[id], c.Exact
 		e.table.Merge(l, now, o)
+	}
+	if c.Exact {
+		first, last := gossip.Range(c.From, c.To)
+		e.forgetOrders(now, first, last)
+		for id := range b.discards {
+			if l := e.table.Lookup(id.limit); l != nil {
+				e.inheritDiscards(now, b, table.Key{Limit: l, Hash: id.hash})
+			}
+		}
 	}
 }
 
@@ -289,7 +299,7 @@ func (e *Engine) adopt(now, wall int64) {
 // addHolds adopts the donor's holds as its rows count them. Where this node counts a hold
 // differently, the difference is added to the donor's row, unless the chunk is exact and the
 // donor's version is up to date.
-func (e *Engine) addHolds(c *gossip.Chunk, b *Basis, m *merger) {
+func (e *Engine) addHolds(now int64, c *gossip.Chunk, b *Basis, m *merger) {
 	e.forgetRetired(c.Retired)
 	counted := make(map[holdID]int64, len(c.Holds))
 	for i := range c.Holds {
@@ -315,10 +325,19 @@ func (e *Engine) addHolds(c *gossip.Chunk, b *Basis, m *merger) {
 	first, last := gossip.Range(c.From, c.To)
 	for name, h := range e.holds {
 		r := &h.record
-		if n := h.charged - counted[name]; n != 0 && h.shared && r.Hash >= first && r.Hash <= last {
+		theirs, listed := counted[name]
+		if !h.shared || r.Hash < first || r.Hash > last || !listed && e.mayBeForgotten(now, r) {
+			continue
+		}
+		if n := h.charged - theirs; n != 0 {
 			m.donorLacks.add(r.Limit, r.Hash, table.Row{N: n, Start: r.Start, Per: r.Per})
 		}
 	}
+}
+
+// mayBeForgotten reports whether a hold is so old that a donor's rows may include it without its record.
+func (e *Engine) mayBeForgotten(now int64, r *gossip.Record) bool {
+	return now-e.Life(r) > e.ledger.PartitionMemory()
 }
 
 // Joining reports whether this node is still waiting for its peers' counts.

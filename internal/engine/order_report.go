@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 
@@ -32,14 +33,18 @@ const (
 	rankOwner   = 4 // in mode owner, which has no other ranks
 )
 
+// discards are the totals that a key's count has left out; see gossip.OrderReport. A copy of the count
+// needs them too, or it would merge them a second time.
+type discards struct{ refunds, usage int64 }
+
 // keyOrder is the state of a key whose latest updates may have crossed.
 type keyOrder struct {
-	refunds, usage int64 // see gossip.OrderReport
-	usedAtReport   int64 // the count at the last report from a peer
-	retries        int   // since this node's last discard
-	changedAt      int64
-	reportAt       int64 // math.MaxInt64 if no report is due
-	forgetAt       int64
+	discards
+	usedAtReport int64 // the count at the last report from a peer
+	retries      int   // since this node's last discard
+	changedAt    int64
+	reportAt     int64 // math.MaxInt64 if no report is due
+	forgetAt     int64
 }
 
 func (e *Engine) orderRound() int64 { return max(e.reportRound(), e.cfg.Sync) }
@@ -91,6 +96,35 @@ func (e *Engine) collectDiscards(now int64) {
 			o.retries = 0
 		}
 	}
+}
+
+// addDiscards adds the totals of the keys in [first, last] to the basis of their snapshot.
+func (e *Engine) addDiscards(now int64, b *Basis, first, last uint64) {
+	e.collectDiscards(now)
+	for k, o := range e.orders {
+		if first <= k.Hash && k.Hash <= last && o.discards != (discards{}) {
+			b.discards[keyID{k.Limit.ID(), k.Hash}] = o.discards
+		}
+	}
+}
+
+// inheritDiscards gives a key the totals of the donor whose count it now has.
+func (e *Engine) inheritDiscards(now int64, b *Basis, k table.Key) {
+	e.collectDiscards(now)
+	theirs, listed := b.discards[keyID{k.Limit.ID(), k.Hash}]
+	o := e.orders[k]
+	if o == nil && listed {
+		o = e.trackOrder(now, k)
+	}
+	if o != nil {
+		o.discards = theirs
+	}
+}
+
+// forgetOrders ends the reports of the keys in [first, last].
+func (e *Engine) forgetOrders(now int64, first, last uint64) {
+	e.collectDiscards(now)
+	maps.DeleteFunc(e.orders, func(k table.Key, _ *keyOrder) bool { return first <= k.Hash && k.Hash <= last })
 }
 
 // reportOrders sends the reports that are due, and returns the next deadline.

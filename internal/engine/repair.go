@@ -174,7 +174,7 @@ func (x *reconciliation) compareHolds() {
 		}
 		var n int64
 		switch held := theirs[r.Key()]; {
-		case held == nil && x.now-x.Life(r) <= x.ledger.PartitionMemory(): // else the donor may have forgotten it
+		case held == nil && !x.mayBeForgotten(x.now, r):
 			n = h.charged
 		case held != nil && !x.sameStage(h, held):
 			n = h.charged - held.Charged
@@ -319,6 +319,9 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	}
 	x.inheritDonorKey(x.now, &x.Chunk, x.basis, l, o.Hash)
 	x.table.Merge(l, x.now, o)
+	if o.Exact {
+		x.inheritDiscards(x.now, x.basis, table.Key{Limit: l, Hash: o.Hash})
+	}
 	if x.heldKeys[id].holds > 0 {
 		x.replaced[id] = true
 	}

@@ -170,6 +170,7 @@ func (r *replica) Snapshot(now int64, from, most int, data []byte) (c gossip.Chu
 	r.addPausedLimits(b)
 	first, last := gossip.Range(c.From, c.To)
 	r.addResets(b, first, last)
+	r.addDiscards(now, b, first, last)
 	c.Definitions, c.Basis = r.definitionsOf(c.Rows, append(b.Limits(), s.limits...)...), b.Encode(c.Wall)
 	var displaced []uint64
 	for _, d := range c.Definitions {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"math"
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
@@ -123,6 +124,7 @@ func (x *Restorer) Superseded(limit, hash uint64) bool {
 func (x *Restorer) Finish() {
 	e := x.engine
 	e.expireInOrder(x.now)
+	e.forgetOrders(x.now, 0, math.MaxUint64) // peers discarded the same at the time
 	for _, name := range x.stale {
 		e.forgetHold(name)
 	}

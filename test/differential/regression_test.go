@@ -50,6 +50,9 @@ func TestRareScripts(t *testing.T) {
 			"a donor has yet to receive a late override":             15000376,
 			"a removal crosses a lower burst":                        15000350,
 			"an override crosses the end of a pause":                 15005409,
+			"a node joins after a refund has stopped at zero":        19003626,
+			"a restored node has holds that its donor has forgotten": 19008588,
+			"a log's hold is settled after its events have expired":  19016565,
 		},
 		stint.Owner: {
 			"a partition holds back the request with an override":  210143,
@@ -73,6 +76,8 @@ func TestRareScripts(t *testing.T) {
 			"an owner applied an unlimited key's usage late":       10204362,
 			"a temporary override ends after the donor's snapshot": 16115358,
 			"three nodes apply a settlement equally late":          17109576,
+			"a window's delta crosses a change to a bucket":        19117378,
+			"the owner joins after a refund has stopped at zero":   19131684,
 		},
 		stint.Strict: {
 			"two logs differ in the time of their only event":     300160,
