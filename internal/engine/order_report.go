@@ -14,8 +14,8 @@ import (
 
 // A count is a sum, so most updates commute. Three things depend on the order in which a node receives
 // simultaneous ones: how much of a refund stops at zero, how much usage a lowered burst caps, and the
-// definition under which a paused key keeps its usage. Nodes replicate these too. The key's owner decides
-// them, or else a node whose updates crossed no change of the limit. Among equals, each discards the most
+// definition under which a paused key keeps its usage. Nodes replicate these too. A node whose updates
+// crossed no change of the limit decides them, as in repair, and then the key's owner. Among equals, each discards the most
 // that any has, and the writer of the override decides the definition.
 
 const (
@@ -29,8 +29,8 @@ const (
 // The parts of a report's rank, which are part of the protocol.
 const (
 	rankWriter  = 1 // the node wrote the key's override
-	rankInOrder = 2 // none of the key's updates has crossed a change of the limit there
-	rankOwner   = 4 // in mode owner, which has no other ranks
+	rankOwner   = 2 // the node owns the key
+	rankInOrder = 4 // none of the key's updates has crossed a change of the limit there
 )
 
 // discards are the totals that a key's count has left out; see gossip.OrderReport. A copy of the count
@@ -174,14 +174,14 @@ func (e *Engine) orderReport(now int64, k table.Key, o *keyOrder) gossip.OrderRe
 			r.Overrides += known.Version + known.Writer
 		}
 	}
-	if l.Lends() {
-		if route, _ := e.gate.View().Route(hash); route == ownership.Local {
-			r.Rank = rankOwner
-		}
-		return r
-	}
 	if crossed, _ := e.ledger.Doubted(hash); !crossed {
 		r.Rank += rankInOrder
+	}
+	if l.Lends() {
+		if route, _ := e.gate.View().Route(hash); route == ownership.Local {
+			r.Rank += rankOwner
+		}
+		return r
 	}
 	if pause, _ := e.OverrideAt(now, l, hash); pause != nil && pause.Writer == e.cfg.Ledger.Incarnation {
 		r.Rank += rankWriter
@@ -204,7 +204,7 @@ func (e *Engine) applyOrderReport(now int64, theirs *gossip.OrderReport) {
 	sameDef := sameRate(def, k.Limit.UsageDef(k.Hash, now))
 	otherPause := !sameDef && ours.Paused && theirs.Paused
 	otherTotals := ours.Refunds != theirs.Refunds || ours.Usage != theirs.Usage
-	overruled, overrules := ours.Rank/rankInOrder < theirs.Rank/rankInOrder, ours.Rank/rankInOrder > theirs.Rank/rankInOrder
+	overruled, overrules := ours.Rank/rankOwner < theirs.Rank/rankOwner, ours.Rank/rankOwner > theirs.Rank/rankOwner
 	switch {
 	case ours.Overrides != theirs.Overrides: // a conversion is still to come
 	case otherPause && ours.Rank > theirs.Rank, otherTotals && overrules:

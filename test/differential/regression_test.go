@@ -78,6 +78,7 @@ func TestRareScripts(t *testing.T) {
 			"three nodes apply a settlement equally late":          17109576,
 			"a window's delta crosses a change to a bucket":        19117378,
 			"the owner joins after a refund has stopped at zero":   19131684,
+			"a block crosses a change of the limit at the owner":   20101063,
 		},
 		stint.Strict: {
 			"two logs differ in the time of their only event":     300160,
