@@ -68,7 +68,8 @@ type Config struct {
 	// that start together do not find each other.
 	Join []string
 
-	// Resolver looks up names. Default: net.DefaultResolver.
+	// Resolver looks up names. Default: Transport if it is a [Resolver], or else
+	// net.DefaultResolver.
 	Resolver Resolver
 
 	// Transport is the network. Default: real sockets.
@@ -143,6 +144,9 @@ func (c Config) withDefaults() (Config, error) {
 		var b [8]byte
 		rand.Read(b[:])
 		c.Incarnation = binary.BigEndian.Uint64(b[:])
+	}
+	if c.Resolver == nil {
+		c.Resolver, _ = c.Transport.(Resolver)
 	}
 	if c.Resolver == nil {
 		c.Resolver = net.DefaultResolver

@@ -81,14 +81,14 @@ func decodeIdentityCheck(b []byte) identityCheck {
 	return q
 }
 
-// sameCluster reports whether the sender of q may join this node's cluster.
+// sameCluster reports whether the sender of q may join this node's cluster. Refusing a replacement
+// can lose every count, so a node that the same seed list leads to is always accepted.
 func (c *Cluster) sameCluster(q identityCheck) bool {
 	if q.incarnation == c.self.Incarnation || c.delegate.ancestry.overlaps(q.ancestors) {
 		return true
 	}
-	sameList := q.senderSeeds == fingerprint(c.cfg.Join...)
-	if sameList && c.seedsLeadElsewhere(q) {
-		return false // each Kubernetes namespace resolves a short name differently
+	if q.viaSeed && q.senderSeeds == fingerprint(c.cfg.Join...) {
+		return true
 	}
 	if q.incarnation == 0 {
 		c.mu.RLock()
@@ -98,7 +98,7 @@ func (c *Cluster) sameCluster(q identityCheck) bool {
 	if c.replaces(q) {
 		return true
 	}
-	if q.viaSeed && !sameList {
+	if q.viaSeed {
 		c.refuseSeeds(q.senderSeeds)
 	}
 	return false
@@ -177,7 +177,10 @@ func (c *Cluster) checkIdentity(addr string, viaSeed bool) error {
 	}
 	q := identityCheck{
 		incarnation: former.Incarnation, name: fingerprint(former.Name), seeds: former.seeds,
-		senderSeeds: fingerprint(c.cfg.Join...), viaSeed: viaSeed, otherSeeds: c.sampleSeeds(addr),
+		senderSeeds: fingerprint(c.cfg.Join...), viaSeed: viaSeed,
+	}
+	if known { // only replaces needs them, and an older node may refuse a join over them
+		q.otherSeeds = c.sampleSeeds(addr)
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, dialTimeout)
 	defer cancel()

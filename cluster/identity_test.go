@@ -73,27 +73,28 @@ func TestRestartedNodeAvoidsReusedSeed(t *testing.T) {
 	})
 }
 
-// Two Kubernetes namespaces run the same manifest. A pod's address moves to the other namespace
-// while DNS caches still have it.
+// Two Kubernetes namespaces differ only in their label or seed. A pod's address moves to the other
+// namespace while DNS caches still have it.
 func TestStaleNameMergesNothing(t *testing.T) {
 	for name, tt := range map[string]struct {
-		otherSeed string
-		joins     bool
+		otherSeed, otherLabel string
+		joins                 bool
 	}{
-		"same seed":                 {"pods", false},
-		"same seed and a new pod":   {"pods", true},
-		"same name with other seed": {"others", false},
+		"other label":               {"pods", "there", false},
+		"other label and a new pod": {"pods", "there", true},
+		"same name with other seed": {"others", "", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(r *rig) {
+				here, there := &zone{}, &zone{}
+				labels := map[*zone]string{there: tt.otherLabel}
 				pod := func(z *zone, seed, name, ip string, incarnation uint64) *node {
 					n := &node{host: r.net.Host(ip), ip: ip, log: &lines{}}
 					return r.open(n, Config{
 						Name: name, Incarnation: incarnation, Join: []string{"dns+" + seed + ":7946"}, Resolver: z,
-						Transport: n.host, Logger: n.log.logger(), Change: n.change,
+						Transport: n.host, Logger: n.log.logger(), Change: n.change, Label: labels[z],
 					})
 				}
-				here, there := &zone{}, &zone{}
 				here.set("pods", "10.0.0.1", "10.0.0.2")
 				there.set(tt.otherSeed, "10.0.1.1")
 				a, b := pod(here, "pods", "p0", "10.0.0.1", 1), pod(here, "pods", "p1", "10.0.0.2", 2)
@@ -117,6 +118,41 @@ func TestStaleNameMergesNothing(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The replacement's lookup finds only itself and the survivor, which remembers another peer.
+func TestSurvivorAcceptsReplacement(t *testing.T) {
+	for _, ips := range [][]string{{"10.0.0.1", "10.0.0.2", "10.0.0.3"}, {"127.0.0.1", "127.0.0.2", "127.0.0.3"}} {
+		inBubble(t, func(r *rig) {
+			z := &zone{}
+			z.set("pods", ips[0], ips[1])
+			start := func(i int) *node {
+				return r.startWith(ips[i], uint64(i+1), Config{Bind: ips[i] + ":7946", Join: []string{"dns+pods:7946"}, Resolver: z})
+			}
+			a, b := start(0), start(1)
+			r.within(5*time.Second, "the pods have met", func() bool { return a.linked(2) })
+			b.Close(r.Context())
+			z.set("pods", ips[0])
+			time.Sleep(8 * time.Second)
+			z.set("pods", ips[0], ips[2])
+			c := start(2)
+			r.within(100*time.Millisecond, "the replacement joins", func() bool { return c.linked(1) })
+		})
+	}
+}
+
+// Another loopback address with this node's port is a peer that has not started yet.
+func TestLoopbackPeerIsNotSelf(t *testing.T) {
+	inBubble(t, func(r *rig) {
+		z := &zone{}
+		z.set("pods", "127.0.0.1", "127.0.0.2")
+		r.net.Host("127.0.0.2")
+		r.startWith("127.0.0.1", 1, Config{
+			Bind: "127.0.0.1:7946", Join: []string{"dns+pods:7946"}, Resolver: z,
+			SelfSeeded: func() { r.Error("the node stopped waiting for its peer") },
+		})
+		time.Sleep(5 * time.Second)
+	})
 }
 
 // The seeds restart together, and only the worker can find them.

@@ -19,7 +19,7 @@ const (
 	seekEvery    = 600 * time.Millisecond // plus up to 150% jitter
 	seekEager    = 400 * time.Millisecond // at startup, until a peer is found
 	eagerFor     = 30 * time.Second
-	seedCooldown = 30 * time.Second // pause for a seed that responded but is not a member's address
+	seedCooldown = 5 * time.Second  // pause for a seed that responded; shorter than a new node waits for peers
 	leaveTime    = 5 * time.Second  // for which a member that has left may still respond
 	maxParallel  = 32               // seeds tried at once, and addresses of each seed
 	maxAttempts  = maxParallel + 8  // leaves room for hints and dead members
@@ -296,7 +296,7 @@ func (c *Cluster) try(addr string, alive map[string]bool) {
 			self = true
 		case errs[i] == nil:
 			peer = true
-		case !c.isOwnPort(t): // localhost is this node even if it listens only on IPv4
+		case !c.isOtherFamily(t): // localhost is this node even if it listens only on IPv4
 			remoteErr = errs[i]
 		}
 	}

@@ -114,6 +114,13 @@ func (c *Cluster) isOwnPort(target string) bool {
 	return err == nil && at.Port() == c.bound.Port() && c.machine.has(at.Addr())
 }
 
+// isOtherFamily reports whether target is this node's port on this machine, in the IP version that
+// the node does not listen on.
+func (c *Cluster) isOtherFamily(target string) bool {
+	at, err := netip.ParseAddrPort(target)
+	return err == nil && at.Addr().Is4() != c.bound.Addr().Is4() && c.isOwnPort(target)
+}
+
 // checkAdvertise warns about "$IP:7946" with an IPv6 address, which is another valid address.
 func (c *Cluster) checkAdvertise() {
 	text := c.cfg.Advertise
