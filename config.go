@@ -52,8 +52,9 @@ type Config struct {
 	// three to nine intervals. Range: 10ms to 10s. Default: 200ms, and a distant peer
 	// has five of its measured round trips to respond.
 	ProbeInterval time.Duration
-	// Label names the cluster. Nodes with a different label are rejected. The label is
-	// sent in plaintext and only guards against misconfiguration.
+	// Label names the cluster. Nodes with a different label are rejected, which keeps
+	// clusters apart when one gets an address of another. The label is sent in plaintext
+	// and only guards against misconfiguration.
 	Label string
 	// HashSeed is a 16-byte secret for hashing keys. Keys with the same 64-bit hash
 	// share a count, and the secret keeps attackers from finding such keys. It must be
@@ -125,8 +126,9 @@ type Config struct {
 	// owner six of its measured round trips.
 	StrictTimeout time.Duration
 
-	// Transport carries traffic between nodes. Package cluster/memnet provides an
-	// in-memory network for tests. Default: TCP and UDP sockets.
+	// Transport carries traffic between nodes, and resolves seeds if it is also a
+	// [cluster.Resolver]. Package cluster/memnet provides an in-memory network for
+	// tests. Default: TCP and UDP sockets.
 	Transport cluster.Transport
 	// Logger receives membership changes and problems that need an operator's
 	// attention. Individual decisions are never logged. Default: no logging.

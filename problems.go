@@ -1,7 +1,6 @@
 package stint
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/internal/security"
 )
 
@@ -37,26 +35,27 @@ const (
 	ProblemStore       ProblemKind = "store"          // the strict store is unavailable
 	ProblemReload      ProblemKind = "reload"         // the last reload of the rules failed
 	ProblemCertificate ProblemKind = "certificate"    // a certificate has expired, or soon will
+	ProblemNetwork     ProblemKind = "network"        // peers are reachable over TCP, but not over UDP
 )
 
 // ProblemKinds returns every kind that this version reports.
 func ProblemKinds() []ProblemKind {
 	return []ProblemKind{
 		ProblemLimits, ProblemRules, ProblemIsolation, ProblemLag, ProblemLoss,
-		ProblemEviction, ProblemStateFile, ProblemStore, ProblemReload, ProblemCertificate,
+		ProblemEviction, ProblemStateFile, ProblemStore, ProblemReload, ProblemCertificate, ProblemNetwork,
 	}
 }
 
-const (
-	lagThreshold = 2 * time.Second  // as in the alert StintPeerLag
-	incidentTime = 10 * time.Minute // for which a past event stays a problem
-)
+// incidentTime is how long a past event stays a problem.
+const incidentTime = 10 * time.Minute
 
 // diagnosis is the state behind [Node.Problems].
 type diagnosis struct {
 	mu        sync.Mutex
 	checks    map[string]func() []Problem
 	incidents map[string]incident // by cause
+
+	emptyStart emptyStart // guarded by Node.mu
 }
 
 // An incident is the last observed increase of a counter.
@@ -95,47 +94,6 @@ func (n *Node) SetCheck(name string, check func() []Problem) {
 		d.checks = make(map[string]func() []Problem)
 	}
 	d.checks[name] = check
-}
-
-// peerProblems returns the problems of isolation and lag.
-func (n *Node) peerProblems(s *Stats) (problems []Problem) {
-	if n.cluster == nil {
-		return nil
-	}
-	if failure := n.cluster.SeedFailure(); s.Nodes == 1 && (s.Alone || s.Joining && failure != "") {
-		problems = append(problems, Problem{
-			Kind:   ProblemIsolation,
-			Cause:  "this node has found no peer and allows the full limits on its own: " + cmp.Or(failure, "no seed has responded"),
-			Remedy: "Check the seed addresses, that the gossip port is open for TCP and UDP, and that all nodes have the same cluster key and label.",
-		})
-	}
-	for _, m := range s.Peers {
-		alive, joining := m.State == cluster.Alive.String(), s.Joining || m.Joining
-		stuck := !m.InSession && m.Lag > lagThreshold+n.cfg.JoinTimeout
-		p := Problem{Kind: ProblemIsolation, Peer: m.Name}
-		switch lag := m.Lag.Round(100 * time.Millisecond); {
-		case m.State == cluster.Dead.String() && !n.replaced(m, s.Peers):
-			p.Cause = fmt.Sprintf("%s at %s is unreachable: if it is running, the two nodes do not count each other's usage", m.Name, m.Addr)
-			p.Remedy = "Restart it, or check the network and the cluster key. A node that is gone for good is forgotten after 24 hours."
-		case alive && stuck:
-			p.Cause = fmt.Sprintf("%s is a member, but has replicated nothing for %v", m.Name, lag)
-			p.Remedy = "Check that TCP connections work in both directions, and that both nodes have the same hash seed. The log has details."
-		case alive && !joining && m.Lag > lagThreshold:
-			p.Kind, p.Cause = ProblemLag, fmt.Sprintf("usage from %s arrives %v late, so keys can exceed their limits", m.Name, lag)
-			p.Remedy = "Check the CPU load of both nodes and the network between them."
-		default:
-			continue
-		}
-		problems = append(problems, p)
-	}
-	return problems
-}
-
-// replaced reports whether a later run has taken over a dead member's name or address.
-func (n *Node) replaced(dead Member, peers []Member) bool {
-	return dead.Name == n.Name() || dead.Addr == n.Addr() || slices.ContainsFunc(peers, func(m Member) bool {
-		return m.State == cluster.Alive.String() && (m.Name == dead.Name || m.Addr == dead.Addr)
-	})
 }
 
 // incidents returns a problem for each counter of lost data that has grown recently.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/stint-go/stint/cluster"
@@ -73,12 +74,36 @@ func (n *Node) stepLocked() {
 	}
 	select {
 	case <-n.ready:
-	default:
-		if !n.engine.Joining() && n.engine.Heard(now) {
-			n.readyPending, n.alone = n.cluster != nil, n.expectsPeers && n.engine.Nodes() == 1
-			close(n.ready)
+		if n.diagnosis.emptyStart.rejection != "" && n.engine.Joining() { // a peer has counts after all
+			n.diagnosis.emptyStart = emptyStart{}
 		}
+	default:
+		n.checkReadyLocked(now)
 	}
+}
+
+// checkReadyLocked makes the node ready once it has caught up, or has waited for as long as it may.
+func (n *Node) checkReadyLocked(now int64) {
+	caughtUp := !n.engine.Joining() && n.engine.Heard(now)
+	deadline := 2 * int64(min(n.cfg.JoinTimeout, n.cfg.PartitionMemory))
+	if !caughtUp && now < deadline {
+		n.wakeAt = min(n.wakeAt, deadline)
+		return
+	}
+	if !caughtUp && allIncompatible(n.engine.Links(now)) {
+		return
+	}
+	n.readyPending, n.alone = n.cluster != nil, n.expectsPeers && n.engine.Nodes() == 1
+	if n.alone {
+		n.diagnosis.emptyStart = emptyStart{n.cluster.Diagnose().Rejection, now}
+	}
+	close(n.ready)
+}
+
+// allIncompatible reports whether there are live peers, and none can replicate with this node.
+func allIncompatible(links []gossip.LinkStats) bool {
+	links = slices.DeleteFunc(links, func(l gossip.LinkStats) bool { return !l.Alive })
+	return len(links) > 0 && !slices.ContainsFunc(links, func(l gossip.LinkStats) bool { return !l.Incompatible })
 }
 
 // mayLeaveLocked reports whether peers have all that they need from this node. The handover of its

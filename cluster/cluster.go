@@ -44,6 +44,9 @@ type Cluster struct {
 	nonMembers map[net.Conn]uint64 // senders of accepted streams; see enterAsNonMember
 
 	refusedSeeds []uint64 // fingerprints of seed lists, oldest first; see refuseSeeds
+
+	rejection string          // see Diagnosis.Rejection
+	conflict  addressConflict // the latest one
 }
 
 // Open starts listening and joins the seeds in the background. It returns an error if
@@ -113,12 +116,11 @@ func assemble(cfg Config, w *wire, now time.Time) *Cluster {
 		c.checkAddress(s)
 		c.update(func(now time.Time) []Event {
 			c.acceptSeedsLocked(s.seeds)
+			c.noteAddressLocked(s, now)
 			return c.roster.seen(s, now)
 		})
 	}
-	c.delegate.lost = func(incarnation uint64) {
-		c.update(func(now time.Time) []Event { return c.roster.lost(incarnation, now) })
-	}
+	c.delegate.lost = c.probesFailed
 	return c
 }
 

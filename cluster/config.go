@@ -113,7 +113,8 @@ type Config struct {
 	RoundTrip func(incarnation uint64) time.Duration
 
 	// Forget is how long the node tries to reconnect to a dead member. After that, the
-	// two find each other only through seeds. Default: 24 hours.
+	// two find each other only through seeds. A member that is a seed is never forgotten.
+	// Default: 24 hours.
 	Forget time.Duration
 }
 

@@ -19,7 +19,7 @@ const (
 	seekEvery    = 600 * time.Millisecond // plus up to 150% jitter
 	seekEager    = 400 * time.Millisecond // at startup, until a peer is found
 	eagerFor     = 30 * time.Second
-	seedCooldown = 5 * time.Second  // pause for a seed that responded; shorter than a new node waits for peers
+	seedCooldown = 30 * time.Second // pause for a seed that responded but is not a member's address
 	leaveTime    = 5 * time.Second  // for which a member that has left may still respond
 	maxParallel  = 32               // seeds tried at once, and addresses of each seed
 	maxAttempts  = maxParallel + 8  // leaves room for hints and dead members
@@ -141,11 +141,11 @@ func (s *seeker) done(addr string, now time.Time, answered bool) {
 	}
 }
 
-// setAddresses records what a seed has resolved to.
+// setAddresses records what a seed has resolved to. A failed lookup keeps the previous result.
 func (s *seeker) setAddresses(seed string, found []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if slices.Contains(s.seeds, seed) {
+	if slices.Contains(s.seeds, seed) && (len(found) > 0 || s.resolved[seed] == nil) {
 		s.resolved[seed] = slices.Clone(found)
 	}
 }
@@ -252,10 +252,11 @@ func (c *Cluster) seek() {
 }
 
 // survey prunes the roster and returns the addresses of live members, including this
-// node, and of dead members.
+// node, and of members that memberlist counts as dead.
 func (c *Cluster) survey() (alive map[string]bool, lost []string) {
-	now := time.Now()
+	now, seedAddrs := time.Now(), c.seeker.addresses()
 	c.mu.Lock()
+	c.roster.markListed(seedAddrs)
 	c.roster.sweep(now, c.cfg.Forget)
 	for id, p := range c.peers {
 		c.pruneLocked(id, p)
@@ -263,10 +264,11 @@ func (c *Cluster) survey() (alive map[string]bool, lost []string) {
 	clashes := c.roster.clashes(now)
 	alive = make(map[string]bool)
 	for _, m := range c.roster.members() {
-		switch m.State {
-		case Alive:
+		switch {
+		case m.State == Left:
+		case m.Self || m.State == Alive && c.roster.records[m.Incarnation].heard:
 			alive[m.Addr] = true
-		case Dead:
+		default:
 			lost = append(lost, m.Addr)
 		}
 	}
@@ -298,6 +300,9 @@ func (c *Cluster) try(addr string, alive map[string]bool) {
 			peer = true
 		case !c.isOtherFamily(t): // localhost is this node even if it listens only on IPv4
 			remoteErr = errs[i]
+			if viaSeed {
+				c.noteRejection(t, remoteErr)
+			}
 		}
 	}
 	switch {
@@ -308,8 +313,9 @@ func (c *Cluster) try(addr string, alive map[string]bool) {
 		err = cmp.Or(errs...)
 		c.tryFailed(addr, "cannot join seed"+joinHint(err)+"; will retry", err)
 	}
-	// Without a peer, the response may have been this node's own, through a load balancer.
-	answered = !c.seeker.track(addr, targets, errs) && err == nil && c.delegate.met.Load()
+	// A node without peers may have the only copy of the counts, so it keeps looking. The response
+	// may also have been its own, through a load balancer.
+	answered = !c.seeker.track(addr, targets, errs) && err == nil && c.delegate.hasPeer()
 }
 
 func (c *Cluster) seedIsSelf(seed string) {

@@ -68,6 +68,13 @@ type delegate struct {
 	ancestry ancestry
 }
 
+// hasPeer reports whether memberlist counts another member as alive.
+func (d *delegate) hasPeer() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.known) > 0
+}
+
 // mayBeLegacy reports whether a member may be unable to read an addressed message.
 func (d *delegate) mayBeLegacy(id string) bool {
 	d.mu.Lock()

@@ -10,7 +10,7 @@ import (
 type State uint8
 
 const (
-	Alive State = iota // responds to direct or indirect probes
+	Alive State = iota // responds to direct or indirect probes, or its links carry frames
 	Dead               // stopped responding; still being retried
 	Left               // left gracefully; soon removed from the list
 )

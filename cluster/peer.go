@@ -18,6 +18,8 @@ type peer struct {
 	count counters
 	turn  chan struct{} // semaphore held by the stream that is delivering frames
 
+	lastFrame instant // when a frame from the peer last arrived
+
 	// Guarded by Cluster.mu.
 	link    *link    // nil unless the member is up
 	in      *inbound // the newest accepted stream

@@ -131,6 +131,7 @@ func (c *Cluster) readFrames(p preamble, peer *peer, conn net.Conn) {
 			c.cfg.Logger.Debug("incoming link closed", "name", p.name, "err", err)
 			return
 		}
+		peer.lastFrame.set()
 		peer.count.framesIn.Add(1)
 		peer.count.bytesIn.Add(int64(frameHead + len(frame)))
 		c.cfg.Frame(p.from, frame)

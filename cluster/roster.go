@@ -27,6 +27,12 @@ type record struct {
 	left  bool      // it left gracefully
 	since time.Time // of the State
 	clash bool      // its duplicate name has been logged
+
+	streaming bool      // memberlist counts it as dead, but its links work; never set with heard
+	firstSeen time.Time // by this node
+	returned  bool      // it has been declared dead and then found alive
+	listed    bool      // a seed resolves to its address
+	wasListed bool      // now or earlier
 }
 
 // roster derives the member list from what memberlist and the links report. It is a
@@ -51,14 +57,16 @@ func (r *roster) seen(s sighting, now time.Time) []Event {
 	if s.incarnation == r.self.Incarnation {
 		return nil
 	}
-	rec := r.records[s.incarnation]
-	if rec == nil {
-		rec = &record{since: now}
+	rec, known := r.records[s.incarnation]
+	if !known {
+		rec = &record{since: now, firstSeen: now}
 		rec.Name, rec.Incarnation, rec.State = s.name, s.incarnation, Dead
 		r.records[s.incarnation] = rec
 	}
 	moved := rec.State == Alive && rec.Addr != s.addr
+	rec.returned = rec.returned || known && !rec.heard
 	rec.Addr, rec.start, rec.seeds, rec.heard = s.addr, s.start, s.seeds, true
+	rec.streaming = false
 	events := r.settle(now)
 	if moved && rec.State == Alive {
 		events = append(events, Event{MemberUp, rec.Member})
@@ -69,9 +77,28 @@ func (r *roster) seen(s sighting, now time.Time) []Event {
 // lost records that memberlist declared a member dead.
 func (r *roster) lost(incarnation uint64, now time.Time) []Event {
 	if rec := r.records[incarnation]; rec != nil {
-		rec.heard = false
+		rec.heard, rec.streaming = false, false
 	}
 	return r.settle(now)
+}
+
+// keep records that memberlist declared a member dead although its links work. The member stays
+// alive until lost is called.
+func (r *roster) keep(incarnation uint64) {
+	if rec := r.records[incarnation]; rec != nil {
+		rec.heard, rec.streaming = false, true
+	}
+}
+
+// responds reports whether probes or links show that the process is running.
+func (a *record) responds() bool { return a.heard || a.streaming }
+
+// markListed records which members the seeds resolve to.
+func (r *roster) markListed(seedAddrs []string) {
+	for _, rec := range r.records {
+		rec.listed = slices.Contains(seedAddrs, rec.Addr)
+		rec.wasListed = rec.wasListed || rec.listed
+	}
 }
 
 // leave records a graceful leave. An incarnation that left never returns.
@@ -92,7 +119,7 @@ func (r *roster) settle(now time.Time) []Event {
 		switch {
 		case rec.left:
 			state = Left
-		case rec.heard && owners[rec.Addr] == rec.Incarnation:
+		case rec.responds() && owners[rec.Addr] == rec.Incarnation:
 			state = Alive
 		}
 		if state == rec.State {
@@ -122,7 +149,7 @@ func (r *roster) settle(now time.Time) []Event {
 func (r *roster) owners() map[string]uint64 {
 	owner := map[string]uint64{r.self.Addr: r.self.Incarnation}
 	for _, rec := range r.records {
-		if !rec.heard || rec.left {
+		if !rec.responds() || rec.left {
 			continue
 		}
 		held, taken := owner[rec.Addr]
@@ -151,7 +178,7 @@ func (a *record) younger(b *record) bool {
 }
 
 // sweep removes members that left, whose address or name has a new owner, or that have
-// been dead for longer than forget. It keeps the newest maxLost dead members.
+// been dead for longer than forget and are not seeds. It keeps the newest maxLost dead members.
 func (r *roster) sweep(now time.Time, forget time.Duration) {
 	names := map[string]*record{}
 	addrs := map[string]bool{r.self.Addr: true}
@@ -169,7 +196,7 @@ func (r *roster) sweep(now time.Time, forget time.Duration) {
 		replaced := addrs[rec.Addr] || heir != nil && heir.younger(rec) || rec.Name == r.self.Name && r.start > rec.start
 		age := now.Sub(rec.since)
 		switch {
-		case replaced, rec.State == Left && age > showLeft, rec.State == Dead && age > forget:
+		case replaced, rec.State == Left && age > showLeft, rec.State == Dead && age > forget && !rec.listed:
 			delete(r.records, id)
 		case rec.State == Dead:
 			lost = append(lost, rec)

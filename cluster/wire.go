@@ -41,6 +41,7 @@ type wire struct {
 	addressTo   func(id string) []byte     // see delegate.addressTo
 	roundTrip   func(uint64) time.Duration // Config.RoundTrip
 	buffered    atomic.Int64               // bytes charged by plaintext membership streams
+	lastPacket  instant                    // when a packet for memberlist last arrived
 
 	packets chan *memberlist.Packet
 	streams chan net.Conn
@@ -164,6 +165,7 @@ func (w *wire) readPackets() {
 			w.peerLog.log(hostIn(from.String()), msgUndecryptable, "err", "unsupported encryption format")
 			continue
 		}
+		w.lastPacket.set()
 		p := &memberlist.Packet{Buf: slices.Clone(packet), From: from, Timestamp: now}
 		select {
 		case w.packets <- p:

@@ -28,6 +28,8 @@ type LinkStats struct {
 	Lost       uint64
 	Wall       int64 // the peer's wall clock minus ours; see Ledger.SetWall
 	WallKnown  bool  // whether Wall is valid
+
+	Incompatible bool // the peer has another hash seed or protocol version
 }
 
 // markCaughtUp records that this node has everything that the origin has sent.
@@ -53,7 +55,7 @@ func (g *Ledger) Links(now int64) []LinkStats {
 	for _, l := range g.links {
 		s := LinkStats{Peer: l.peer, Name: l.name, Alive: l.deadAt == 0, InStep: l.state == linkEstablished, Joining: l.retain || l.state == linkPeerJoining,
 			Behind: g.log.head - l.cursor, Backlog: g.log.entriesAfter(l.cursor), InFlight: l.inFlight(),
-			Redials: l.redials, RoundTrip: l.roundTrip.Value()}
+			Redials: l.redials, RoundTrip: l.roundTrip.Value(), Incompatible: g.incompatible(l)}
 		if l.unanswered != 0 {
 			s.SilentFor = now - l.unanswered
 		}

@@ -16,8 +16,8 @@ func doctorCommand() *cobra.Command {
 		Use:   "doctor",
 		Short: "List a server's problems, with causes and remedies",
 		Long: `List what is wrong, as one server sees it: peers whose limits, modes or rules differ,
-isolation, replication lag, possible loss, evicted usage, a failing state file, Redis or
-reload, and certificates near expiry. Run it against each node to check a whole cluster.
+isolation, blocked UDP, replication lag, possible loss, evicted usage, a failing state file,
+Redis or reload, and certificates near expiry. Run it against each node to check a whole cluster.
 
 Exit codes: 0 no problems, 1 problems, 2 error.`,
 		Example: `  stint doctor --server 10.0.0.7:8080

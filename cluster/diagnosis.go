@@ -1,0 +1,91 @@
+package cluster
+
+import (
+	"strings"
+	"time"
+)
+
+const (
+	connectTime = 5 * time.Second // in which a new member should have links and send packets
+	rejoinTime  = time.Minute     // in which a running member that is declared dead rejoins through a seed
+)
+
+// A Diagnosis holds what a node has observed of faults in its network and configuration.
+type Diagnosis struct {
+	// Rejection is the latest reason for which a seed responded but could not be joined, or "".
+	Rejection string
+	// SharedAddress is the name of a running peer that advertises this node's address, or "".
+	SharedAddress string
+	// NoPackets reports that peers connect over TCP, but no UDP packets arrive.
+	NoPackets bool
+	// Peers is indexed by incarnation.
+	Peers map[uint64]PeerDiagnosis
+}
+
+// A PeerDiagnosis is the part of a [Diagnosis] that concerns one member.
+type PeerDiagnosis struct {
+	// Outbound reports that a link to the member's advertised address has opened at some time, and
+	// Inbound that a frame from the member has arrived.
+	Outbound, Inbound bool
+	// Running reports that the member has had time to connect, and is alive or keeps rejoining.
+	Running bool
+	// Listed reports that a seed resolves to the member's address, and Delisted that one used to.
+	Listed, Delisted bool
+	// StateAge is how long the member has been in its [State].
+	StateAge time.Duration
+}
+
+// Diagnose returns the node's current observations. It does no I/O.
+func (c *Cluster) Diagnose() Diagnosis {
+	now := time.Now()
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	d := Diagnosis{Rejection: c.rejection, Peers: make(map[uint64]PeerDiagnosis)}
+	if now.Sub(c.conflict.at) < rejoinTime {
+		d.SharedAddress = c.conflict.name
+	}
+	packetTime := max(connectTime, 2*maxProbeScale*c.cfg.ProbeInterval)
+	for id, rec := range c.roster.records {
+		peer := PeerDiagnosis{Listed: rec.listed, Delisted: rec.wasListed && !rec.listed, StateAge: now.Sub(rec.since)}
+		if p := c.peers[id]; p != nil {
+			peer.Outbound, peer.Inbound = p.count.opened.Load() > 0, p.count.framesIn.Load() > 0
+		}
+		rejoins := rec.State == Dead && rec.returned && peer.StateAge < rejoinTime
+		peer.Running = now.Sub(rec.firstSeen) > connectTime && (rec.State == Alive || rejoins)
+		d.Peers[id] = peer
+		if peer.StateAge > packetTime && c.linksWorkLocked(id) {
+			d.NoPackets = c.wire.lastPacket.age() > packetTime
+		}
+	}
+	return d
+}
+
+// noteRejection records a failed join through addr, if something there responded.
+func (c *Cluster) noteRejection(addr string, err error) {
+	if hint := joinHint(err); hint != "" {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.rejection = addr + ": " + strings.TrimPrefix(hint, ": ")
+	}
+}
+
+// An addressConflict is a sighting of a peer that advertises this node's address.
+type addressConflict struct {
+	name  string
+	at    time.Time
+	older bool // it may be this node's previous run
+}
+
+// noteAddressLocked tracks address conflicts. Peers remember this node's previous run for a few
+// seconds, so an older process counts only while no peer with another address is alive.
+func (c *Cluster) noteAddressLocked(s sighting, now time.Time) {
+	older := s.start <= c.roster.start
+	switch {
+	case s.addr != c.self.Addr:
+		if c.conflict.older {
+			c.conflict = addressConflict{}
+		}
+	case !older || len(c.roster.owners()) == 1:
+		c.conflict = addressConflict{s.name, now, older}
+	}
+}

@@ -1,0 +1,74 @@
+package cluster
+
+import (
+	"math"
+	"sync/atomic"
+	"time"
+)
+
+// Probes need UDP or a new connection, and both can fail while established streams work. A member
+// that memberlist declares dead therefore stays alive for as long as its frames arrive.
+const (
+	maxSilence    = 1500 * time.Millisecond // between frames; idle Stint nodes send one every second
+	livenessEvery = 100 * time.Millisecond
+)
+
+// probesFailed handles a member that memberlist has declared dead. It runs on the control goroutine.
+func (c *Cluster) probesFailed(incarnation uint64) {
+	c.update(func(now time.Time) []Event {
+		if !c.linksWorkLocked(incarnation) {
+			return c.roster.lost(incarnation, now)
+		}
+		c.roster.keep(incarnation)
+		c.wg.Go(func() {
+			if sleep(c.ctx, livenessEvery) {
+				c.post(func() { c.recheckLinks(incarnation) })
+			}
+		})
+		return nil
+	})
+}
+
+// recheckLinks repeats probesFailed, unless memberlist has found the member again.
+func (c *Cluster) recheckLinks(incarnation uint64) {
+	c.mu.RLock()
+	rec := c.roster.records[incarnation]
+	streaming := rec != nil && rec.streaming
+	c.mu.RUnlock()
+	if streaming {
+		c.probesFailed(incarnation)
+	}
+}
+
+// linksWorkLocked reports whether both links with a peer are open, and frames are arriving.
+func (c *Cluster) linksWorkLocked(incarnation uint64) bool {
+	p := c.peers[incarnation]
+	if p == nil || p.link == nil || p.in == nil {
+		return false
+	}
+	_, _, open := p.link.queued()
+	return open && p.lastFrame.age() < maxSilence
+}
+
+// An instant is the time of the latest occurrence of something. It is safe for concurrent use.
+type instant struct {
+	first atomic.Pointer[time.Time] // nil until the first occurrence
+	since atomic.Int64              // monotonic nanoseconds from first to the latest
+}
+
+func (i *instant) set() {
+	if first := i.first.Load(); first != nil {
+		i.since.Store(int64(time.Since(*first)))
+		return
+	}
+	i.first.Store(new(time.Now()))
+}
+
+// age returns the time since the latest occurrence, or the longest duration if there was none.
+func (i *instant) age() time.Duration {
+	first := i.first.Load()
+	if first == nil {
+		return math.MaxInt64
+	}
+	return time.Since(*first) - time.Duration(i.since.Load())
+}

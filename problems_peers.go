@@ -1,0 +1,113 @@
+package stint
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/stint-go/stint/cluster"
+)
+
+const (
+	lagThreshold    = 2 * time.Second // as in the alert StintPeerLag
+	remedyAdvertise = "Set Advertise (--advertise) on each node to its own address that the others can reach, and open the gossip port for TCP and UDP."
+)
+
+// An emptyStart records that the node became ready on its own after a seed had rejected it.
+type emptyStart struct {
+	rejection string // "" if it did not
+	at        int64  // node time
+}
+
+// peerProblems returns the problems of joining, connectivity and lag.
+func (n *Node) peerProblems(s *Stats) []Problem {
+	if n.cluster == nil {
+		return nil
+	}
+	d := n.cluster.Diagnose()
+	problems := n.ownNetworkProblems(s, &d)
+	for _, m := range s.Peers {
+		if p := n.peerProblem(s, m, d.Peers[m.Incarnation]); p.Cause != "" {
+			problems = append(problems, p)
+		}
+	}
+	return problems
+}
+
+// ownNetworkProblems returns the problems that concern no single member.
+func (n *Node) ownNetworkProblems(s *Stats, d *cluster.Diagnosis) (problems []Problem) {
+	switch failure := n.cluster.SeedFailure(); {
+	case d.SharedAddress != "":
+		problems = append(problems, Problem{
+			Kind: ProblemIsolation, Peer: d.SharedAddress, Remedy: remedyAdvertise,
+			Cause: fmt.Sprintf("%s advertises this node's address, %s, so the two nodes do not count each other's usage", d.SharedAddress, n.Addr()),
+		})
+	case s.Nodes == 1 && (s.Alone || s.Joining && failure != ""):
+		problems = append(problems, Problem{
+			Kind:   ProblemIsolation,
+			Cause:  "this node has found no peer and allows the full limits on its own: " + cmp.Or(failure, "no seed has led to one"),
+			Remedy: "Check the seed addresses, that the gossip port is open for TCP and UDP, and that all nodes have the same cluster key and label.",
+		})
+	}
+	if d.NoPackets {
+		problems = append(problems, Problem{
+			Kind:   ProblemNetwork,
+			Cause:  fmt.Sprintf("peers connect over TCP, but no UDP packets arrive at %s, so joins and failure detection are slow", n.Addr()),
+			Remedy: "Open the gossip port for UDP between all nodes.",
+		})
+	}
+	n.mu.Lock()
+	start := n.diagnosis.emptyStart
+	n.mu.Unlock()
+	if start.rejection != "" && n.now()-start.at < int64(incidentTime) {
+		problems = append(problems, Problem{
+			Kind:   ProblemLoss,
+			Cause:  "this node started without the cluster's counts, although a seed responded: " + start.rejection,
+			Remedy: "Give all nodes the same seeds, cluster key and label, and check important quotas against your own records.",
+		})
+	}
+	return problems
+}
+
+// peerProblem returns the problem of one member. Its Cause is empty if there is none.
+func (n *Node) peerProblem(s *Stats, m Member, d cluster.PeerDiagnosis) Problem {
+	alive := m.State == cluster.Alive.String()
+	if !alive && n.goneForGood(m, d, s.Peers) {
+		return Problem{}
+	}
+	if connected := d.Outbound && d.Inbound; !connected && !d.Running {
+		return Problem{} // it is new, or was already stopping when this node learned of it
+	}
+	p := Problem{Kind: ProblemIsolation, Peer: m.Name}
+	switch lag := m.Lag.Round(100 * time.Millisecond); {
+	case !d.Outbound:
+		p.Cause = fmt.Sprintf("%s is unreachable: it advertises %s, to which this node has never been able to connect", m.Name, m.Addr)
+		p.Remedy = remedyAdvertise
+	case !d.Inbound:
+		p.Cause = fmt.Sprintf("%s has never connected to the address that this node advertises, %s", m.Name, n.Addr())
+		p.Remedy = remedyAdvertise
+	case !alive:
+		p.Cause = fmt.Sprintf("%s at %s is unreachable: if it is running, the two nodes do not count each other's usage", m.Name, m.Addr)
+		p.Remedy = "Restart it, or check the network and the cluster key. If it is gone for good, make sure that the seeds do not list it."
+	case !m.InSession && m.Lag > lagThreshold+n.cfg.JoinTimeout:
+		p.Cause = fmt.Sprintf("%s is a member, but has replicated nothing for %v", m.Name, lag)
+		p.Remedy = "Check that TCP connections work in both directions, and that both nodes have the same hash seed. The log has details."
+	case !s.Joining && !m.Joining && m.Lag > lagThreshold:
+		p.Kind, p.Cause = ProblemLag, fmt.Sprintf("usage from %s arrives %v late, so keys can exceed their limits", m.Name, lag)
+		p.Remedy = "Check the CPU load of both nodes and the network between them."
+	}
+	return p
+}
+
+// goneForGood reports whether a member that is not alive is no longer expected back: it left, a
+// later run has its name or address, or the seeds have dropped it. If they never listed it, it is
+// expected for PartitionMemory.
+func (n *Node) goneForGood(m Member, d cluster.PeerDiagnosis, peers []Member) bool {
+	replaces := func(name, addr string) bool { return name == m.Name || addr == m.Addr }
+	replaced := replaces(n.Name(), n.Addr()) || slices.ContainsFunc(peers, func(other Member) bool {
+		return other.State == cluster.Alive.String() && replaces(other.Name, other.Addr)
+	})
+	expired := !d.Listed && d.StateAge > n.cfg.PartitionMemory
+	return m.State == cluster.Left.String() || replaced || d.Delisted || expired
+}

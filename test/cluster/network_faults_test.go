@@ -1,0 +1,222 @@
+package cluster_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+)
+
+// firewall is a host whose packets can be dropped, and whose new connections can stall.
+type firewall struct {
+	*memnet.Host
+	noUDP, stall *atomic.Bool
+}
+
+func (f firewall) ListenPacket(addr string) (net.PacketConn, error) {
+	pc, err := f.Host.ListenPacket(addr)
+	return filteredPackets{pc, f.noUDP}, err
+}
+
+func (f firewall) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if f.stall.Load() {
+		conn, _ := net.Pipe()
+		return conn, nil
+	}
+	return f.Host.Dial(ctx, addr)
+}
+
+type filteredPackets struct {
+	net.PacketConn
+	drop *atomic.Bool
+}
+
+func (p filteredPackets) WriteTo(b []byte, to net.Addr) (int, error) {
+	if p.drop.Load() {
+		return len(b), nil
+	}
+	return p.PacketConn.WriteTo(b, to)
+}
+
+// clusterWithoutUDP opens three nodes behind firewalls.
+func clusterWithoutUDP(r *nodetest.Rig) (nodes []*stint.Node, rules firewall) {
+	rules = firewall{noUDP: new(atomic.Bool), stall: new(atomic.Bool)}
+	rules.noUDP.Store(true)
+	for i := range 3 {
+		cfg := configWithSeeds(r, i, 0, 1, 2)
+		cfg.Transport = firewall{r.Net.Host(nodetest.IP(i)), rules.noUDP, rules.stall}
+		nodes = append(nodes, r.Open(cfg))
+	}
+	r.AwaitCluster(nodes...)
+	return nodes, rules
+}
+
+// checkProblem checks that each node has a problem of the kind whose cause contains every text.
+func checkProblem(r *nodetest.Rig, nodes []*stint.Node, kind stint.ProblemKind, texts ...string) {
+	r.Helper()
+	matches := func(p stint.Problem) bool {
+		return p.Kind == kind && !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(p.Cause, text) })
+	}
+	for _, n := range nodes {
+		if got := n.Problems(); !slices.ContainsFunc(got, matches) {
+			r.Fatalf("%s has %+v, want %s with %q", n.Name(), got, kind, texts)
+		}
+	}
+}
+
+func checkHealthy(r *nodetest.Rig, nodes ...*stint.Node) {
+	r.Helper()
+	for _, n := range nodes {
+		if got := n.Problems(); len(got) > 0 {
+			r.Fatalf("%s has %+v, want no problems", n.Name(), got)
+		}
+	}
+}
+
+func TestBlockedUDPIsNamed(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes, rules := clusterWithoutUDP(r)
+		time.Sleep(10 * time.Second)
+		checkProblem(r, nodes, stint.ProblemNetwork, "UDP")
+		rules.noUDP.Store(false)
+		time.Sleep(2 * time.Second)
+		checkHealthy(r, nodes...)
+	})
+}
+
+func TestWorkingStreamsOutliveFailedProbes(t *testing.T) {
+	for _, text := range []string{"100/h", "5/h mode=owner"} {
+		nodetest.Run(t, func(r *nodetest.Rig) {
+			nodes, rules := clusterWithoutUDP(r)
+			l, err := stint.ParseLimit(text)
+			if err != nil {
+				r.Fatal(err)
+			}
+			for _, n := range nodes {
+				n.Allow("first", l)
+			}
+			time.Sleep(2 * time.Second)
+			rules.stall.Store(true)
+			time.Sleep(5 * time.Second)
+			var allowed int64
+			for i := range 300 {
+				allowed += nodetest.CountAllowed(nodes[i%3], "ann", l, 1)
+				time.Sleep(30 * time.Millisecond)
+			}
+			if allowed != l.Events {
+				r.Errorf("%s: %d allowed", text, allowed)
+			}
+			rules.stall.Store(false)
+			time.Sleep(10 * time.Second)
+			nodes = append(nodes, r.Open(r.Config(3))) // learns of the others through memberlist
+			r.AwaitCluster(nodes...)
+			rules.stall.Store(true)
+			time.Sleep(5 * time.Second)
+			r.Net.Split(nodetest.IP(1))
+			r.Eventually(2*time.Second, "a silent member is dead", func() bool { return nodes[0].Members()[1].State == "dead" })
+		})
+	}
+}
+
+func TestWrongAdvertisedAddress(t *testing.T) {
+	for name, advertise := range map[string][3]string{
+		"all unreachable": {"172.17.0.1", "172.17.0.2", "172.17.0.3"},
+		"all the same":    {"172.17.0.1", "172.17.0.1", "172.17.0.1"},
+		"one unreachable": {"", "", "172.17.0.1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.Run(t, func(r *nodetest.Rig) {
+				for i := range 3 {
+					cfg := r.Config(i)
+					cfg.Advertise = advertise[i]
+					ctx, cancel := context.WithTimeout(r.Context(), 20*time.Second+time.Millisecond)
+					defer cancel()
+					if err := r.Open(cfg).Ready(ctx); err != nil {
+						r.Fatalf("n%d: %v", i, err)
+					}
+					time.Sleep(time.Second)
+				}
+				time.Sleep(10 * time.Second)
+				for range 60 {
+					checkProblem(r, r.Nodes, stint.ProblemIsolation, "advertise", "172.17.0.")
+					for _, n := range r.Nodes {
+						if text := fmt.Sprint(n.Problems()); strings.Contains(text, "CPU") || strings.Contains(text, "hash seed") {
+							r.Fatalf("%s blames something else: %s", n.Name(), text)
+						}
+					}
+					time.Sleep(time.Second)
+				}
+			})
+		})
+	}
+}
+
+// The report outlasts the seed, and the arrival of another empty node.
+func TestEmptyStartIsReported(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		cfg := r.Config(0)
+		cfg.Label = "old"
+		old := r.Open(cfg)
+		first := r.Open(r.Config(1))
+		readyAfter(r, first)
+		old.Close(bg)
+		r.AwaitCluster(first, r.Open(configWithSeeds(r, 2, 0, 1)))
+		checkProblem(r, []*stint.Node{first}, stint.ProblemLoss, "a seed responded", "label")
+		time.Sleep(10 * time.Minute)
+		checkHealthy(r, first)
+	})
+}
+
+func TestEmptyStartEndsWithStateTransfer(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		cfg := r.Config(0)
+		cfg.Label = "other"
+		r.Open(cfg)
+		n := r.Open(configWithSeeds(r, 1, 0, 2))
+		readyAfter(r, n)
+		checkProblem(r, []*stint.Node{n}, stint.ProblemLoss, "a seed responded")
+		r.AwaitCluster(n, r.Open(configWithSeeds(r, 2)))
+		checkHealthy(r, n)
+	})
+}
+
+func TestDeadMemberIsAProblemWhileExpected(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		for i := range 3 {
+			cfg := r.Config(i)
+			cfg.PartitionMemory = time.Minute
+			r.Open(cfg)
+		}
+		r.AwaitCluster(r.Nodes...)
+		survivor := r.Nodes[1:2]
+		r.Kill(2, r.Nodes[2])
+		time.Sleep(50 * time.Second)
+		checkProblem(r, survivor, stint.ProblemIsolation, "n2", "unreachable")
+		time.Sleep(15 * time.Second)
+		checkHealthy(r, r.Nodes[:2]...)
+		r.Kill(0, r.Nodes[0])
+		time.Sleep(3 * time.Minute)
+		checkProblem(r, survivor, stint.ProblemIsolation, "n0", "unreachable") // the seed
+	})
+}
+
+func TestLagEndsWithoutNewUsage(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := r.Cluster(2)
+		r.Net.Split(nodetest.IP(1))
+		nodes[1].Allow("ann", nodetest.NoRefill(10))
+		time.Sleep(10 * time.Second)
+		r.Net.Heal()
+		r.AwaitCluster(nodes...)
+		time.Sleep(3 * time.Second)
+		checkHealthy(r, nodes...)
+	})
+}
