@@ -56,7 +56,7 @@ var stint = architecture{
 		"cmd/stint": 13,
 
 		"deploy": 14, "test/arch": 14, "test/cluster": 14, "test/compat": 14, "test/perf": 14,
-		"test/differential": 14, "test/manual": 14, "test/modes": 14, "test/owner": 14, "test/security": 14, "test/strict": 14,
+		"test/differential": 14, "test/manual": 14, "test/modes": 14, "test/owner": 14, "test/security": 14, "test/strict": 14, "test/tally": 14,
 	},
 	owners: map[string][]string{
 		"github.com/hashicorp/memberlist":     {"cluster"},

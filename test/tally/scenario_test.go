@@ -1,0 +1,127 @@
+package tally_test
+
+import (
+	"maps"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/cluster/memnet"
+)
+
+var (
+	rolling = deploy{batch: 1, kind: graceful, delay: 2 * time.Second}
+	surging = deploy{batch: 1, kind: graceful, delay: 2 * time.Second, surge: true}
+)
+
+// split partitions the pods at the given positions from all other addresses, including those of
+// pods that start later.
+func (s *service) split(positions ...int) {
+	for i := range 20 {
+		s.net.Host(ip(s.started + i))
+	}
+	var side []string
+	for _, i := range positions {
+		side = append(side, s.pods[i].ip)
+	}
+	s.net.Split(side...)
+}
+
+// Each scenario starts with four pods under traffic, and must end with the tally's counts.
+var scenarios = map[string]struct {
+	setUp func(s *service)
+	run   func(s *service)
+}{
+	"steady": {run: func(*service) { time.Sleep(20 * time.Second) }},
+	"traffic before ready": {
+		setUp: func(s *service) { s.beforeReady = true },
+		run:   func(s *service) { s.deploy(surging) },
+	},
+	"restart in place": {
+		setUp: func(s *service) { s.reuse, s.configure = true, keepState(s) },
+		run:   func(s *service) { s.deploy(rolling) },
+	},
+	"autoscale": {run: func(s *service) {
+		s.stop(s.pods[:2]...)
+		s.start(8, time.Second)
+		time.Sleep(3 * time.Second)
+		s.stop(s.pods[:8]...)
+	}},
+	"scale to zero with state files": {
+		setUp: func(s *service) { s.reuse, s.configure = true, keepState(s) },
+		run: func(s *service) {
+			for len(s.pods) > 0 {
+				s.stop(s.pods[len(s.pods)-1])
+				s.closing.Wait()
+			}
+			for range 4 {
+				s.start(1, time.Second)
+			}
+		},
+	},
+	"crashes": {setUp: func(s *service) { s.faulty = true }, run: func(s *service) {
+		for range 4 {
+			s.kill(s.pods[0])
+			s.start(1, 5*time.Second)
+		}
+	}},
+	"partition": {setUp: partitioned, run: func(s *service) {
+		s.split(0, 1)
+		time.Sleep(20 * time.Second)
+		s.net.Heal()
+	}},
+	"partition, then a deploy": {setUp: partitioned, run: func(s *service) {
+		s.split(0)
+		time.Sleep(10 * time.Second)
+		s.net.Heal()
+		time.Sleep(5 * time.Second)
+		s.deploy(surging)
+	}},
+	"flapping partition": {setUp: partitioned, run: func(s *service) {
+		for i := range 8 {
+			s.split(i % 4)
+			time.Sleep(time.Duration(1+i%3) * time.Second)
+			s.net.Heal()
+			time.Sleep(2 * time.Second)
+		}
+	}},
+	"one broken link": {setUp: partitioned, run: func(s *service) {
+		s.net.Cut(s.pods[0].ip, s.pods[1].ip)
+		time.Sleep(15 * time.Second)
+		s.net.Heal()
+	}},
+	"deploy on a slow, lossy network": {
+		setUp: func(s *service) { s.net.SetFaults(memnet.Faults{Delay: 40 * time.Millisecond, Loss: 0.01}) },
+		run:   func(s *service) { s.deploy(surging) },
+	},
+}
+
+// partitioned omits resets, which in a partition can overtake the usage that they refund.
+func partitioned(s *service) { s.faulty, s.noResets = true, true }
+
+// keepState gives each address a stable name and a state file, as a StatefulSet does.
+func keepState(s *service) func(*pod, *stint.Config) {
+	dir := s.TempDir()
+	return func(p *pod, cfg *stint.Config) { cfg.Name, cfg.StateFile = p.ip, filepath.Join(dir, p.ip) }
+}
+
+func TestScenarios(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many clusters under load")
+	}
+	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(s *service) {
+				c := scenarios[name]
+				if c.setUp != nil {
+					c.setUp(s)
+				}
+				s.launch(4)
+				c.run(s)
+				s.check(time.Minute)
+			})
+		})
+	}
+}

@@ -1,0 +1,103 @@
+package tally_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/stint-go/stint"
+)
+
+const keys = 2000
+
+func keyName(i int) string { return fmt.Sprint("user-", i) }
+
+// limits returns the limits of a version of the service. Nothing refills or expires during a test.
+func limits(version int) []stint.Limit {
+	parse := func(name, text string) stint.Limit {
+		l, err := stint.ParseLimit(text)
+		if err != nil {
+			panic(err)
+		}
+		return l.WithName(name)
+	}
+	return []stint.Limit{
+		parse("window", fmt.Sprint(1_000_000+version, "/month calendar=month")),
+		parse("owned", "1000000/month calendar=month mode=owner"),
+		{Name: "bucket", Events: 1, Per: 30 * 24 * time.Hour, Burst: 800},
+	}
+}
+
+// serve makes requests on p until ctx ends.
+func (s *service) serve(ctx context.Context, p *pod, random *rand.Rand) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Duration(random.Int64N(2 * int64(s.interval)))):
+		}
+		if s.bans {
+			if err := p.limiters[0].Ban(context.Background(), fmt.Sprint("address-", random.Uint64()), time.Minute); err != nil {
+				s.Errorf("%s: %v", p.Name(), err)
+			}
+		}
+		l := p.limiters[random.IntN(len(p.limiters))]
+		key, n := keyName(random.IntN(keys)), 1+random.Int64N(3)
+		switch err := s.request(p, l, key, n, random.IntN(100)); {
+		case err == nil:
+		case s.faulty && l.Limit().Mode == stint.Owner && strings.Contains(err.Error(), "may have been applied"):
+			s.tally.unknown(account{l.Limit().Name, key}, n+2)
+		default:
+			s.Errorf("%s: %v", p.Name(), err)
+			return
+		}
+	}
+}
+
+// request makes one request, as a handler would, and adds its results to the tally.
+func (s *service) request(p *pod, l *stint.Limiter, key string, n int64, percentile int) error {
+	ctx := context.Background()
+	told := func(amount int64) {
+		c := change{account: account{l.Limit().Name, key}, amount: amount, pod: p}
+		if l.Limit().Mode == stint.Owner {
+			c.pod = nil
+		}
+		s.tally.add(c)
+	}
+	switch {
+	case percentile < 1 && s.mayReset(key):
+		refunded, err := l.Reset(ctx, key)
+		told(-refunded)
+		return err
+	case percentile < 10:
+		h, err := l.Hold(ctx, key, n+2, time.Minute)
+		if err != nil {
+			return err
+		}
+		told(n + 2)
+		time.Sleep(5 * time.Millisecond)
+		told(-2)
+		return h.Settle(ctx, n)
+	}
+	d, err := l.Take(ctx, key, n)
+	if err != nil || !d.OK {
+		return errors.Join(err, fmt.Errorf("take of %s: got %+v, want it allowed", key, d))
+	}
+	told(n)
+	if percentile < 15 {
+		refunded, err := l.Return(ctx, key, n)
+		told(-refunded)
+		return err
+	}
+	return nil
+}
+
+// mayReset reports whether a key may be reset, which happens at most once. Two resets that cross
+// tell both callers of the same refund.
+func (s *service) mayReset(key string) bool {
+	_, again := s.wasReset.LoadOrStore(key, true)
+	return !again && !s.noResets
+}
