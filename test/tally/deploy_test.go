@@ -109,6 +109,10 @@ func (d deploy) test(t *testing.T) {
 		if d.kind == crash && d.static { // an unreachable seed is a problem until its address is in use again
 			s.start(s.addresses-d.replicas, 0)
 		}
+		if d.late > 10*time.Second { // the first pods started apart, which is a possible loss for ten minutes
+			s.check(11 * time.Minute)
+			return
+		}
 		s.check(time.Minute)
 	})
 }

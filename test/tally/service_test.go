@@ -174,7 +174,7 @@ func (s *service) kill(pods ...*pod) {
 	for _, p := range slices.Clone(pods) {
 		s.remove(p)
 		s.net.Host(p.ip).Crash()
-		s.tally.crashed(p, time.Now())
+		s.tally.crashed(p)
 		s.closing.Go(func() { p.Close(nodetest.Canceled()) })
 	}
 }

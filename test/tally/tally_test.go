@@ -5,8 +5,10 @@ import (
 	"time"
 )
 
-// unreplicated is how old the usage that a crash loses can be: a sync interval and its delivery.
-const unreplicated = 120 * time.Millisecond
+const (
+	unreplicated = 120 * time.Millisecond // the age of usage that a crash can lose: a sync interval and its delivery
+	inFlight     = 2 * time.Millisecond   // for which a dead owner's responses can still arrive
+)
 
 // An account is one key under one limit.
 type account struct {
@@ -24,11 +26,13 @@ type change struct {
 
 // A tally adds up changes. It knows nothing of how Stint counts.
 type tally struct {
-	mu     sync.Mutex
-	used   map[account]int64
-	under  map[account]int64 // how much crashes may have lowered each count
-	over   map[account]int64 // or raised it, by losing a refund
-	recent []change          // oldest first, at least the last unreplicated
+	mu    sync.Mutex
+	used  map[account]int64
+	under map[account]int64 // how much crashes may have lowered each count
+	over  map[account]int64 // or raised it, by losing a refund
+
+	crashedAt time.Time // of the latest crash
+	recent    []change  // oldest first, at least the last unreplicated
 }
 
 func newTally() *tally {
@@ -44,18 +48,26 @@ func (t *tally) add(c change) {
 		t.recent = t.recent[1:]
 	}
 	t.recent = append(t.recent, c)
+	if c.pod == nil && c.at.Sub(t.crashedAt) <= inFlight {
+		t.mayLose(c)
+	}
 }
 
-// crashed allows for the loss of the changes that p had not replicated at the given time.
-func (t *tally) crashed(p *pod, at time.Time) {
+// crashed allows for the loss of the changes that p has not replicated.
+func (t *tally) crashed(p *pod) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.crashedAt = time.Now()
 	for _, c := range t.recent {
-		if at.Sub(c.at) <= unreplicated && (c.pod == p || c.pod == nil) {
-			t.under[c.account] += max(c.amount, 0)
-			t.over[c.account] += max(-c.amount, 0)
+		if time.Since(c.at) <= unreplicated && (c.pod == p || c.pod == nil) {
+			t.mayLose(c)
 		}
 	}
+}
+
+func (t *tally) mayLose(c change) {
+	t.under[c.account] += max(c.amount, 0)
+	t.over[c.account] += max(-c.amount, 0)
 }
 
 // unknown allows for a change whose caller was told that it may or may not have been applied.
