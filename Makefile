@@ -43,7 +43,7 @@ test-bench: cc redis wrk ## lint and test the bench module, which builds the oth
 	@cd bench && GO="$(GO)" ../.ci/race ./...
 
 .PHONY: compat
-compat: redis ## check the API, stored data and a mixed cluster against both releases
+compat: redis ## check the API, stored data and a mixed cluster against every release
 	@GO="$(GO)" .ci/compat
 
 .PHONY: check

@@ -10,6 +10,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -18,12 +19,24 @@ import (
 
 // The released commits, which .ci/compat also lists.
 const (
-	firstRelease = "2cc1e8b"
-	quotaRelease = "08415dd" // adds overrides, slots, charges and owner mode
+	firstRelease  = "2cc1e8b"
+	quotaRelease  = "08415dd" // adds overrides, slots, charges and owner mode
+	repairRelease = "88b7d37" // adds repair, temporary overrides, automatic bans and usage reports
 )
 
+var releases = []string{firstRelease, quotaRelease, repairRelease} // oldest first
+
+// atLeast reports whether release is oldest or a later one.
+func atLeast(release, oldest string) bool {
+	return slices.Index(releases, release) >= slices.Index(releases, oldest)
+}
+
 func forEachRelease(t *testing.T, test func(t *testing.T, release string)) {
-	for _, release := range []string{firstRelease, quotaRelease} {
+	forReleasesFrom(t, firstRelease, test)
+}
+
+func forReleasesFrom(t *testing.T, oldest string, test func(t *testing.T, release string)) {
+	for _, release := range releases[slices.Index(releases, oldest):] {
 		t.Run(release, func(t *testing.T) { test(t, release) })
 	}
 }

@@ -5,16 +5,29 @@ import (
 	"testing"
 )
 
-// A released node keeps enforcing the regular override, and passes the temporary one on.
+// remainingUnderTemporary returns what release leaves a key that has used 60 events under a regular
+// override of 100 and a temporary one of 200. The second release enforces only the regular one.
+func remainingUnderTemporary(release string) int {
+	if atLeast(release, repairRelease) {
+		return 140
+	}
+	return 40
+}
+
+// A released node passes a temporary override on, whether or not it enforces it.
 func TestReleasedNodeKeepsPlanUnderTemporaryOverride(t *testing.T) {
-	released, current := binaries(t, quotaRelease)
+	forReleasesFrom(t, quotaRelease, testReleasedNodeKeepsPlanUnderTemporaryOverride)
+}
+
+func testReleasedNodeKeepsPlanUnderTemporaryOverride(t *testing.T, release string) {
+	released, current := binaries(t, release)
 	const limit = "--limit=api=10/8760h"
 	donor := serve(t, current, limit)
 	donor.post("/v1/override", `{"limit":"api","key":"k","rate":"100/8760h"}`)
 	donor.post("/v1/override", `{"limit":"api","key":"k","rate":"200/8760h","temporary":true,"for":3600}`)
 	donor.post("/v1/take", `{"limit":"api","key":"k","n":60}`)
 	old := serve(t, released, limit, "--join", donor.Gossip)
-	awaitRemaining(t, []*daemon{old}, "api", "k", 40)
+	awaitRemaining(t, []*daemon{old}, "api", "k", remainingUnderTemporary(release))
 	awaitRemaining(t, []*daemon{donor}, "api", "k", 140)
 	donor.stop()
 	next := serve(t, current, limit, "--join", old.Gossip)
@@ -27,7 +40,11 @@ func TestReleasedNodeKeepsPlanUnderTemporaryOverride(t *testing.T) {
 }
 
 func TestTemporaryOverrideSurvivesRollback(t *testing.T) {
-	released, current := binaries(t, quotaRelease)
+	forReleasesFrom(t, quotaRelease, testTemporaryOverrideSurvivesRollback)
+}
+
+func testTemporaryOverrideSurvivesRollback(t *testing.T, release string) {
+	released, current := binaries(t, release)
 	args := []string{"--limit=api=10/8760h", "--state", filepath.Join(t.TempDir(), "state")}
 	d := serve(t, current, args...)
 	d.post("/v1/override", `{"limit":"api","key":"k","rate":"100/8760h"}`)
@@ -35,7 +52,7 @@ func TestTemporaryOverrideSurvivesRollback(t *testing.T) {
 	d.post("/v1/take", `{"limit":"api","key":"k","n":60}`)
 	d.stop()
 	d = serve(t, released, args...)
-	awaitRemaining(t, []*daemon{d}, "api", "k", 40)
+	awaitRemaining(t, []*daemon{d}, "api", "k", remainingUnderTemporary(release))
 	d.stop()
 	awaitRemaining(t, []*daemon{serve(t, current, args...)}, "api", "k", 140)
 }

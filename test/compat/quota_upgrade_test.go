@@ -13,7 +13,11 @@ import (
 // TestQuotasSurviveUpgradeAndRollback passes the state from a released daemon to a current one
 // and back. At most two run at once, so a node's donor and peer is always of the other version.
 func TestQuotasSurviveUpgradeAndRollback(t *testing.T) {
-	released, current := binaries(t, quotaRelease)
+	forReleasesFrom(t, quotaRelease, testQuotasSurviveUpgradeAndRollback)
+}
+
+func testQuotasSurviveUpgradeAndRollback(t *testing.T, release string) {
+	released, current := binaries(t, release)
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()

@@ -77,6 +77,9 @@ func checkRedisRecords(t *testing.T, release string, server *redistest.Server) {
 		node := open()
 		f.Holds = populate(t, node, "strict")
 		populateQuotas(t, node, "strict", f.Holds)
+		if atLeast(release, repairRelease) {
+			populateLayers(t, node, "strict", f.Holds)
+		}
 		check(t, node.Close(t.Context()))
 		for _, key := range slices.Sorted(slices.Values(server.Ask("KEYS", "*"))) {
 			r, read := redisRecord{Key: key, Command: "SET", TTL: server.Ask("PTTL", key)[0]}, "GET"
@@ -101,9 +104,13 @@ func checkRedisRecords(t *testing.T, release string, server *redistest.Server) {
 	}
 	node := open()
 	checkPopulated(t, node, "strict", saved.Holds)
+	// Redis has no overrides. A state file would supply them, but the node could then
+	// replace records that it failed to find.
+	if atLeast(release, repairRelease) {
+		setLayers(t, node, "strict")
+		checkLayers(t, node, "strict", saved.Holds)
+	}
 	if release != firstRelease {
-		// Redis has no overrides. A state file would supply them, but the node could then
-		// replace records that it failed to find.
 		setOverrides(t, node, "strict")
 		checkQuotas(t, node, "strict", saved.Holds)
 	}

@@ -48,6 +48,9 @@ func testReleasedStateFile(t *testing.T, release string) {
 					if release != firstRelease {
 						populateQuotas(t, node, tc.mode, holds)
 					}
+					if atLeast(release, repairRelease) {
+						populateLayers(t, node, tc.mode, holds)
+					}
 					check(t, node.Close(t.Context()))
 					file, err := os.ReadFile(path)
 					check(t, err)
@@ -57,6 +60,9 @@ func testReleasedStateFile(t *testing.T, release string) {
 				check(t, os.WriteFile(path, saved.File, 0o600))
 				node := open()
 				checkPopulated(t, node, tc.mode, saved.Holds)
+				if atLeast(release, repairRelease) {
+					checkLayers(t, node, tc.mode, saved.Holds)
+				}
 				if release != firstRelease {
 					checkQuotas(t, node, tc.mode, saved.Holds)
 				}

@@ -54,7 +54,7 @@ func testRollingUpgrade(t *testing.T, release string) {
 				for _, d := range cluster {
 					eventually(t, d.Name+" has no problems", func() bool {
 						status, body := d.request("GET", "/v1/problems", "")
-						healthy := status == 404 || strings.Contains(string(body), `"problems":[]`) // 404: a released daemon
+						healthy := status == 404 || strings.Contains(string(body), `"problems":[]`) // 404: a release without the route
 						if !healthy {
 							t.Logf("%s", body)
 						}
@@ -148,6 +148,9 @@ func publicNames(t *testing.T, release, binary string) (names []string) {
 	if release != firstRelease {
 		commands = append(commands, "charge", "override", "overrides", "renew")
 	}
+	if atLeast(release, repairRelease) {
+		commands = append(commands, "doctor", "explain", "health", "limits", "reload", "replay", "usage")
+	}
 	for _, command := range commands {
 		help, err := exec.Command(binary, command, "--help").Output()
 		check(t, err)
@@ -157,7 +160,8 @@ func publicNames(t *testing.T, release, binary string) (names []string) {
 	d := serve(t, binary, "--config=testdata/rules/example.yaml", "--redis", redistest.Start(t).URL())
 	serve(t, binary, "--join", d.Gossip)
 	const take = `{"limit":"login","key":"k","n":1}`
-	for _, r := range []struct{ method, path, body string }{
+	type request struct{ method, path, body string }
+	for _, r := range []request{
 		{"POST", "/v1/take", take},
 		{"POST", "/v1/take", `{"takes":[` + take + `]}`},
 		{"POST", "/v1/batch", `{"takes":[` + take + `]}`},
@@ -183,12 +187,21 @@ func publicNames(t *testing.T, release, binary string) (names []string) {
 	}
 
 	d = serve(t, binary, "--limit=login=5/24h mode=owner")
-	for _, r := range []struct{ method, path, body string }{
+	requests := []request{
 		{"POST", "/v1/override", `{"limit":"login","key":"k","rate":"9/24h","for":600}`},
 		{"POST", "/v1/charge", take},
 		{"GET", "/v1/overrides?limit=login", ""},
 		{"GET", "/v1/stats", ""},
-	} {
+	}
+	if atLeast(release, repairRelease) {
+		requests = append(requests, []request{
+			{"POST", "/v1/override", `{"limit":"login","key":"k","rate":"20/24h","temporary":true,"for":60}`},
+			{"GET", "/v1/overrides?limit=login", ""},
+			{"POST", "/v1/usage", `{"limit":"login","keys":["k"]}`},
+			{"GET", "/v1/problems", ""},
+		}...)
+	}
+	for _, r := range requests {
 		status, body := d.request(r.method, r.path, r.body)
 		collect(fmt.Sprint(r.path, " ", status), `"(\w+)":`, body)
 	}

@@ -34,24 +34,43 @@ type applied struct {
 	Records     []gossip.Record
 	Overrides   []string
 	Notices     []gossip.Notice
+
+	Basis        string               `json:",omitempty"`
+	Demands      []gossip.Demand      `json:",omitempty"`
+	OrderReports []gossip.OrderReport `json:",omitempty"`
+	Summary      string               `json:",omitempty"` // of the donor's latest COMPARE
+}
+
+// A script is what a session adds to the one of the first release.
+type script struct {
+	repairs bool
+	donor   func(now int64, donor *gossip.Ledger) // called at each tick; optional
+}
+
+// replay returns what the joining node decodes from the frames that release sent under s, and
+// checks that release decoded the same.
+func (s script) replay(t *testing.T, release, name string) applied {
+	saved := fixture(t, release, name, func() wireFixture { return s.record(t) })
+	got := s.runJoiner(t, func(now int64, _ []gossip.Frame) [][]byte { return saved.Frames[now] })
+	if got, want := toJSON(t, got), toJSON(t, saved.Applied); got != want {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+	return got
 }
 
 func TestReleasedWireFrames(t *testing.T) { forEachRelease(t, testReleasedWireFrames) }
 
 func testReleasedWireFrames(t *testing.T, release string) {
-	saved := fixture(t, release, "wire.json", func() wireFixture { return recordSession(t, func(int64, *gossip.Ledger) {}) })
-	got := runJoiner(t, func(now int64, _ []gossip.Frame) [][]byte { return saved.Frames[now] })
+	got := script{}.replay(t, release, "wire.json")
 	if len(got.Rows) != 4 || len(got.Holds) != 1 || len(got.Charges) != 3 || len(got.Records) != 2 {
 		t.Errorf("got %s\nwant 4 rows, 1 hold, 3 charges and 2 records", toJSON(t, got))
 	}
-	if got, want := toJSON(t, got), toJSON(t, saved.Applied); got != want {
-		t.Errorf("got %s\nwant %s", got, want)
-	}
 }
 
-func TestReleasedQuotaFrames(t *testing.T) {
-	saved := fixture(t, quotaRelease, "wire-quotas.json", func() wireFixture { return recordSession(t, sendQuotas) })
-	got := runJoiner(t, func(now int64, _ []gossip.Frame) [][]byte { return saved.Frames[now] })
+func TestReleasedQuotaFrames(t *testing.T) { forReleasesFrom(t, quotaRelease, testReleasedQuotaFrames) }
+
+func testReleasedQuotaFrames(t *testing.T, release string) {
+	got := script{donor: sendQuotas}.replay(t, release, "wire-quotas.json")
 	want := []string{
 		"9/1 key=k rate=200/h until=9223372036854775807",
 		"9/7 key=k rate=blocked until=9223372036854775807",
@@ -66,9 +85,6 @@ func TestReleasedQuotaFrames(t *testing.T) {
 	hasCharge := slices.ContainsFunc(got.Records, func(r gossip.Record) bool { return r.Label == "charge" && r.N == 130 })
 	if !hasSlots || !hasCharge || len(got.Notices) != 1 {
 		t.Errorf("got %s\nwant 2 slots, a charge of 130 and 1 notice", toJSON(t, got))
-	}
-	if got, want := toJSON(t, got), toJSON(t, saved.Applied); got != want {
-		t.Errorf("got %s\nwant %s", got, want)
 	}
 }
 
@@ -91,11 +107,11 @@ func sendQuotas(now int64, donor *gossip.Ledger) {
 	}
 }
 
-func newLedger(self, peer uint64) *gossip.Ledger {
+func (s script) newLedger(self, peer uint64) *gossip.Ledger {
 	names := map[uint64]string{donorID: "donor", joinerID: "joiner"}
 	l := gossip.New(gossip.Config{
 		Incarnation: self, Name: names[self], Seed: 7, Joins: true, First: self == donorID,
-		Notices: true, MaxOverrides: 100,
+		Notices: true, Repairs: s.repairs, MaxOverrides: 100,
 		Rand:    func() uint64 { return 100 + self },
 		Compose: func(a, b gossip.Entry) gossip.Entry { a.N += b.N; return a },
 	})
@@ -107,20 +123,28 @@ func newLedger(self, peer uint64) *gossip.Ledger {
 }
 
 // runJoiner runs the joining node. At each tick, exchange gets its frames and returns the donor's.
-func runJoiner(t *testing.T, exchange func(now int64, sent []gossip.Frame) [][]byte) (a applied) {
-	joiner := newLedger(joinerID, donorID)
+func (s script) runJoiner(t *testing.T, exchange func(now int64, sent []gossip.Frame) [][]byte) (a applied) {
+	joiner := s.newLedger(joinerID, donorID)
+	table := replica{summary: "joiner"}
 	for now := tick; now <= leaveAt; now += tick {
+		if s.repairs && now == updateAt-10*tick { // so that the donor's refund follows a peer's usage
+			joiner.Append(now, now, []gossip.Entry{{Limit: 9, Hash: 5, N: 2, Start: now}})
+		}
 		joiner.Tick(now)
+		joiner.Repair(now, &table)
 		out := joiner.Output()
 		a.Definitions = append(a.Definitions, out.Definitions...)
 		a.Charges = append(a.Charges, out.Charges...)
 		a.Notices = append(a.Notices, out.Notices...)
+		a.Demands = append(a.Demands, out.Demands...)
+		a.OrderReports = append(a.OrderReports, out.OrderReports...)
 		for _, o := range out.Overrides {
 			a.Overrides = append(a.Overrides, fmt.Sprintf("%d/%d key=%s rate=%s until=%d", o.Limit, o.Hash, o.Key, o.Text(), o.Until))
 		}
 		for _, chunk := range out.Chunks {
 			a.Rows = append(a.Rows, chunk.Rows...)
 			a.Holds = append(a.Holds, chunk.Holds...)
+			a.Basis += string(chunk.Basis)
 		}
 		for _, r := range out.Records {
 			a.Records = append(a.Records, r.New)
@@ -132,11 +156,12 @@ func runJoiner(t *testing.T, exchange func(now int64, sent []gossip.Frame) [][]b
 	if joiner.Joining() || joiner.Lost() != 0 {
 		t.Errorf("still joining: %t, lost log records: %d", joiner.Joining(), joiner.Lost())
 	}
+	a.Summary = table.received
 	return a
 }
 
-// recordSession calls extend at each tick, so that it can add to what the donor sends.
-func recordSession(t *testing.T, extend func(now int64, donor *gossip.Ledger)) wireFixture {
+// record runs both nodes.
+func (s script) record(t *testing.T) wireFixture {
 	definitions := []gossip.Definition{{ID: 9, Name: "api", Text: "100/h"}}
 	hold := gossip.Record{Kind: gossip.RecordHold, Limit: 9, Hash: 1, Maker: donorID, ID: 1, Open: true, N: 40, Start: 1, Until: hour}
 	rows := []gossip.Row{
@@ -145,18 +170,25 @@ func recordSession(t *testing.T, extend func(now int64, donor *gossip.Ledger)) w
 		{Limit: 11, Hash: 3, Shape: 2, Moments: []gossip.Moment{{At: 1, N: 7}, {At: 2, N: 8}}},
 		{Limit: 12, Hash: 4, Shape: 3, At: 1, Counts: [3]int64{9}},
 	}
-	donor := newLedger(donorID, joinerID)
+	donor := s.newLedger(donorID, joinerID)
 	donor.Define(1, definitions...)
 	donor.Put(1, hold)
 	hold, _ = donor.Record(hold.Key())
 	holds := []gossip.Held{{Record: hold, Charged: 40}}
+	table := replica{summary: "donor", ahead: 1}
+	var basis []byte
+	if s.repairs {
+		basis = []byte("basis")
+	}
 
 	frames := map[int64][][]byte{}
-	return wireFixture{frames, runJoiner(t, func(now int64, sent []gossip.Frame) [][]byte {
+	return wireFixture{frames, s.runJoiner(t, func(now int64, sent []gossip.Frame) [][]byte {
 		for _, frame := range sent {
 			check(t, donor.Receive(now, joinerID, frame.Bytes()))
 		}
-		extend(now, donor)
+		if s.donor != nil {
+			s.donor(now, donor)
+		}
 		switch now {
 		case updateAt:
 			donor.Append(now, now, []gossip.Entry{
@@ -169,13 +201,15 @@ func recordSession(t *testing.T, extend func(now int64, donor *gossip.Ledger)) w
 			donor.Goodbye()
 		}
 		donor.Tick(now)
+		donor.Repair(now, &table)
 		out := donor.Output()
 		for _, frame := range out.Frames {
 			frames[now] = append(frames[now], frame.Bytes())
 		}
 		for _, want := range out.Wants {
-			donor.Serve(now, now+hour, want, want.Chunk+want.Most, definitions, rows, holds)
-			rows, holds = nil, nil // they are all in the first chunk
+			chunk := gossip.Chunk{To: want.Chunk + want.Most, Definitions: definitions, Rows: rows, Holds: holds, Basis: basis}
+			donor.ServeChunk(now, now+hour, want, chunk)
+			rows, holds, basis = nil, nil, nil // they are all in the first chunk
 		}
 		return frames[now]
 	})}

@@ -1,0 +1,73 @@
+package compat_test
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/stint-go/stint/gossip"
+)
+
+var (
+	sentDemand = gossip.Demand{Origin: donorID, Limit: 9, Hash: 1, Interval: 36 * tick, Allowed: 3, Denied: 4, Debt: -5, Yield: 6}
+	sentOrder  = gossip.OrderReport{
+		Limit: 9, Hash: 5, Overrides: 1, Refunds: 2, Usage: 3, Used: 4, Definition: []byte("definition"), Paused: true, Rank: 6,
+	}
+)
+
+func TestReleasedRepairFrames(t *testing.T) {
+	forReleasesFrom(t, repairRelease, testReleasedRepairFrames)
+}
+
+func testReleasedRepairFrames(t *testing.T, release string) {
+	got := script{repairs: true, donor: sendRepairExtensions}.replay(t, release, "wire-repair.json")
+	if got.Basis != "basis" || got.Summary != "donor" {
+		t.Errorf("got basis %q and summary %q, want the donor's", got.Basis, got.Summary)
+	}
+	if !slices.Equal(got.Demands, []gossip.Demand{sentDemand}) {
+		t.Errorf("got demands %+v, want %+v", got.Demands, sentDemand)
+	}
+	if !reflect.DeepEqual(got.OrderReports, []gossip.OrderReport{sentOrder}) {
+		t.Errorf("got order reports %+v, want %+v", got.OrderReports, sentOrder)
+	}
+	for what, matches := range map[string]func(gossip.Record) bool{
+		"hold with a position": func(r gossip.Record) bool { return r.Position == 41 },
+		"timed ban":            func(r gossip.Record) bool { return r.Label == "timed" && r.Version >= gossip.MinTimedVersion },
+		"automatic ban":        func(r gossip.Record) bool { return r.Label == "automatic" && r.Automatic() },
+	} {
+		if !slices.ContainsFunc(got.Records, matches) {
+			t.Errorf("no %s in %s", what, toJSON(t, got.Records))
+		}
+	}
+}
+
+// sendRepairExtensions replicates what the second release lacks.
+func sendRepairExtensions(now int64, donor *gossip.Ledger) {
+	if now != updateAt {
+		return
+	}
+	donor.Put(now, gossip.Record{Kind: gossip.RecordHold, Limit: 9, Hash: 1, Maker: donorID, ID: 2 << 24, Open: true, N: 7, Start: now, Until: hour, Position: 41})
+	donor.PutBan(now, 1000*hour, gossip.Record{Kind: gossip.RecordBan, Limit: 9, Hash: 7, Open: true, Until: hour, Label: "timed"})
+	donor.PutAutomaticBan(now, 1000*hour, gossip.Record{Kind: gossip.RecordBan, Limit: 9, Hash: 8, Open: true, Until: hour, Label: "automatic"})
+	donor.ReportDemand(now, []gossip.Demand{sentDemand})
+	donor.ReportOrder(now, []gossip.OrderReport{sentOrder})
+}
+
+// A replica is a [gossip.Replica] without keys, which records the summary that it receives.
+type replica struct {
+	summary, received string
+	ahead             int // keys to report as better than the peer's, which causes an INVITE
+}
+
+func (r *replica) Summarize(_ int64, _ uint64, from, most int, _ bool) (int, []byte) {
+	return from + most, []byte(r.summary)
+}
+
+func (r *replica) Snapshot(_ int64, from, most int, summary []byte) (gossip.Chunk, []byte, error) {
+	r.received = string(summary)
+	return gossip.Chunk{From: from, To: from + most, Wall: hour}, nil, nil
+}
+
+func (r *replica) Reconcile(int64, *gossip.Comparison) (gossip.Outcome, error) {
+	return gossip.Outcome{Ahead: r.ahead}, nil
+}
