@@ -5,6 +5,8 @@ PKG        ?= ./...
 FUZZTIME   ?= 10s
 BENCH      ?= .
 COUNT      ?= 8
+ROUNDS     ?= 10
+RUN        ?= .
 SOAKTIME   ?= 10m
 BASE       ?= HEAD
 BENCHTIME  ?= 200ms
@@ -15,14 +17,14 @@ SEQUENTIAL := bucket window gossip internal/testkit/sim
 
 # One test runs the Dockerfile's build. With its flags throughout, each package is compiled once.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
-test check compat soak: export CGO_ENABLED := 0
+test check compat repeat soak: export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := help
 
 .PHONY: help
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 15
-	@echo 'Variables: PKG FUZZTIME BENCH COUNT BASE BENCHTIME SOAKTIME TARGETS, as in: make fuzz PKG=./gossip FUZZTIME=1m'
+	@echo 'Variables: PKG FUZZTIME BENCH COUNT BASE BENCHTIME ROUNDS RUN SOAKTIME TARGETS, as in: make fuzz PKG=./gossip FUZZTIME=1m'
 
 .PHONY: test
 test: redis check ## run the linters and every test that needs only Go and Redis
@@ -45,6 +47,10 @@ test-bench: cc redis wrk ## lint and test the bench module, which builds the oth
 .PHONY: compat
 compat: redis ## check the API, stored data and a mixed cluster against every release
 	@GO="$(GO)" .ci/compat
+
+.PHONY: repeat
+repeat: redis ## run the virtual-time tests RUN of PKG for ROUNDS rounds, and list failure rates
+	@GO="$(GO)" .ci/repeat "$(ROUNDS)" '$(value RUN)' $(PKG)
 
 .PHONY: check
 check: ## run gofmt, go vet, staticcheck and the architecture tests
