@@ -95,11 +95,12 @@ bench-compare: ## compare benchmarks BENCH of PKG with revision BASE, in COUNT i
 	@GO="$(GO)" .ci/compare "$(BASE)" '$(value BENCH)' "$(COUNT)" "$(BENCHTIME)" $(PKG)
 
 .PHONY: soak
-soak: net redis ## run the simulator and the differential test on new seeds, then processes under random faults, each for SOAKTIME
-	@for dir in ./internal/testkit/sim ./test/differential ./cmd/stint; do \
+soak: net redis ## run the simulator and the differential test on new seeds, the grid of deploys, then processes under random faults, each for SOAKTIME
+	@for dir in ./internal/testkit/sim ./test/differential ./test/tally ./cmd/stint; do \
 		$(GO) test -list '^TestSoak$$' $$dir | grep -q '^TestSoak' || { echo "$$dir has no TestSoak"; exit 1; }; done
 	STINT_SOAK=$(SOAKTIME) $(GO) test -run '^TestSoak$$' -count 1 -timeout 0 -v ./internal/testkit/sim
 	STINT_SOAK=$(SOAKTIME) $(GO) test -run '^TestSoak$$' -count 1 -timeout 0 -v ./test/differential
+	STINT_SOAK=$(SOAKTIME) $(GO) test -run '^TestSoak$$' -count 1 -timeout 0 -v ./test/tally
 	STINT_SOAK=$(SOAKTIME) $(GO) test -run '^TestSoak$$' -count 1 -timeout 0 -v ./cmd/stint
 
 .PHONY: chaos
