@@ -318,7 +318,13 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 		l.SetLastChange(o.Hash, x.now, table.Change{Def: *o.As, At: x.now}, true)
 	}
 	x.inheritDonorKey(x.now, &x.Chunk, x.basis, l, o.Hash)
-	x.table.Merge(l, x.now, o)
+	// A copy dates its events later by the network delay. Adopting one that differs only in that
+	// would deny a caller who has waited for RetryAfter.
+	kind := l.UsageDef(o.Hash, x.now).Kind
+	dated := kind == table.Bucket || kind == table.Log
+	if d.Higher || d.Lower || !dated {
+		x.table.Merge(l, x.now, o)
+	}
 	if o.Exact {
 		x.inheritDiscards(x.now, x.basis, table.Key{Limit: l, Hash: o.Hash})
 	}
