@@ -57,7 +57,7 @@ func New(cfg Config) *Ledger {
 	g.register = newRegister(2 * g.cfg.PartitionMemory)
 	g.log.compose, g.log.expired, g.log.stale = cfg.Compose, cfg.Expired, cfg.Stale
 	g.log.separate, g.log.maxSliced = cfg.Separate, g.cfg.MaxBytes/4
-	g.log.maxDeferred = g.cfg.MaxBytes / 4
+	g.log.maxDeferred, g.log.needless = g.cfg.MaxBytes/4, g.needless
 	g.inGrace, g.logComplete, g.standalone = cfg.Joins, cfg.Joins, cfg.Joins
 	if cfg.Joins && !cfg.First {
 		g.join = newJoin(cfg.Born)

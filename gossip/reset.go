@@ -20,6 +20,7 @@ type Reset struct {
 	Expires     int64 // cluster time at which the first of the events would have stopped counting
 
 	seq     uint64     // its log record
+	logged  int64      // when that was appended; not sent
 	applied []wordPair // Origin's applied number of each peer, sorted by incarnation
 	unacked []wordPair // Origin's usage of the key in each retained segment, by the segment's from
 }
@@ -74,6 +75,7 @@ func (g *Ledger) AppendResets(now int64, entries []Entry, resets []*Reset) {
 	}
 	for _, r := range resets {
 		r.Origin, r.seq, r.unacked = g.cfg.Incarnation, g.log.head+1, g.log.usageBefore(r)
+		r.logged = now
 		for _, l := range g.links {
 			n, _ := g.NumberOf(l.peer, ChunkOf(r.Hash))
 			r.applied = append(r.applied, wordPair{l.peer, n})
@@ -133,6 +135,35 @@ func (l *resetList) add(resets ...*Reset) {
 			l.all, l.bytes = l.all[1:], l.bytes-l.all[0].Size()
 		}
 	}
+}
+
+// pruneResets turns the resets that long-dead peers do not need into plain refunds. Of those whose
+// events still count, a key keeps its first, which refunded the events that such a peer may have
+// reset too, and its last, which dates the key's latest reset.
+func (lg *log) pruneResets(s *segment) {
+	if len(s.resets.all) == 0 {
+		return
+	}
+	keyOf := func(r *Reset) Entry { return Entry{Limit: r.Limit, Hash: r.Hash, Start: r.Start, Per: r.Per} }
+	first, last := make(map[Entry]*Reset), make(map[Entry]*Reset)
+	for _, r := range s.resets.all {
+		key := keyOf(r)
+		first[key], last[key] = cmp.Or(first[key], r), r
+	}
+	var kept resetList
+	for _, r := range s.resets.all {
+		key := keyOf(r)
+		events := key
+		events.N = r.N
+		if r.Per == 0 {
+			events.Start = r.logged
+		}
+		ended := lg.obsolete(events) || lg.stale != nil && lg.stale(events)
+		if !ended && (r == first[key] || r == last[key]) {
+			kept.add(r)
+		}
+	}
+	s.resets = kept
 }
 
 // fitResets returns how many resets fit in room bytes, and the bytes left. It always includes

@@ -109,9 +109,6 @@ func (g *Ledger) Retire(now int64) (keys []RecordKey) {
 		q.retired, q.adopted = g.retiredIn(0, Chunks), nil
 	}
 	g.addRetired(now, serials)
-	if len(keys) > 0 {
-		g.pruneRecordKeys()
-	}
 	if r := &g.register; q.churn.Due(len(keys), len(r.known)) {
 		r.known, r.senders, r.holds = expiry.Rebuild(r.known), expiry.Rebuild(r.senders), expiry.Rebuild(r.holds)
 		q.recent = slices.Clone(q.recent)
@@ -198,21 +195,6 @@ func (g *Ledger) fold(r *Record) bool {
 	}
 	g.log.bytes += s.size()
 	return true
-}
-
-// pruneRecordKeys drops the log's references to forgotten records where they are the majority.
-// Overrides are referenced in the same way, but are not in the register.
-func (g *Ledger) pruneRecordKeys() {
-	forgotten := func(k RecordKey) bool { return k.Kind != RecordOverride && g.register.known[k] == nil }
-	current := len(g.register.known) + g.overrides.active + g.overrides.removed
-	for _, s := range g.log.segments {
-		if len(s.records) > 2*current {
-			g.log.bytes -= s.size()
-			s.records = slices.DeleteFunc(s.records, forgotten)
-			s.recordSet = nil
-			g.log.bytes += s.size()
-		}
-	}
 }
 
 // Retired reports whether a hold was settled and has been forgotten.

@@ -23,29 +23,31 @@ type segment struct {
 	records    []RecordKey
 	index      entryIndex             // nil until the first merge
 	recordSet  map[RecordKey]struct{} // index of records; nil until the first merge
-	pruned     int                    // len(entries) after the last pruning
+	pruned     int                    // items() after the last pruning
 	parts      [][]byte               // cached encoding
 }
 
 // log is this node's replication log, from the oldest log record that a peer may still need.
 // Each segment starts where the previous one ends.
 type log struct {
-	compose     func(a, b Entry) Entry
-	separate    func(a, b Entry, coarseness int) bool // may be nil
-	maxSliced   int                                   // bytes of one segment's earlier slices
-	expired     func(e Entry) bool                    // may be nil
-	stale       func(e Entry) bool                    // may be nil
-	maxDeferred int                                   // bytes of packed segments left unmerged, for each reason; see deferral
-	aged        uint64                                // only long-dead peers lack the log records up to this
-	acked       uint64                                // the most that all peers known at one time had acknowledged
-	discarded   int64                                 // events in entries dropped as stale
-	head        uint64                                // sequence number of the newest log record
-	sent        uint64                                // highest sequence number sent to any peer
-	flushedAt   int64                                 // time of the latest append
-	prunedAt    int64                                 // when prune last ran
-	segments    []*segment
-	bytes       int
-	defs        []Definition // current definitions, sorted by ID
+	compose      func(a, b Entry) Entry
+	separate     func(a, b Entry, coarseness int) bool // may be nil
+	maxSliced    int                                   // bytes of one segment's earlier slices
+	expired      func(e Entry) bool                    // may be nil
+	stale        func(e Entry) bool                    // may be nil
+	needless     func(k RecordKey, aged bool) bool     // see Ledger.needless
+	maxDeferred  int                                   // bytes of packed segments left unmerged, for each reason; see deferral
+	aged         uint64                                // only long-dead peers lack the log records up to this
+	acked        uint64                                // the most that all peers known at one time had acknowledged
+	discarded    int64                                 // events in entries dropped as stale
+	head         uint64                                // sequence number of the newest log record
+	sent         uint64                                // highest sequence number sent to any peer
+	flushedAt    int64                                 // time of the latest append
+	prunedAgedAt int64                                 // when expirePeers last ran pruneAged
+	prunedAt     int64                                 // when prune last ran
+	segments     []*segment
+	bytes        int
+	defs         []Definition // current definitions, sorted by ID
 }
 
 // base returns the sequence number just before the oldest retained log record.
@@ -199,7 +201,7 @@ func (lg *log) merge(a, b *segment) *segment {
 	into.follows = mergeFollows(a.follows, b.follows)
 	into.defs = mergeDefs(a.defs, b.defs)
 	into.from, into.to, into.parts = a.from, b.to, nil
-	if len(into.entries) >= 2*max(into.pruned, 16) {
+	if into.items() >= 2*max(into.pruned, 16) {
 		lg.pruneSegment(into)
 	}
 	for into.earlier.size() > lg.maxSliced {
@@ -311,11 +313,29 @@ func (lg *log) obsolete(e Entry) bool {
 	return e.Per != 0 && e.N == 0 || lg.expired != nil && lg.expired(e)
 }
 
-// pruneSegment drops obsolete entries, and stale entries that only long-dead peers lack. The cached
-// encoding, and therefore a packed segment, is left unchanged.
+// pruneSegment drops what no peer needs from s, which is more if only long-dead peers lack it. The
+// cached encoding, and therefore a packed segment, is left unchanged.
 func (lg *log) pruneSegment(s *segment) {
+	aged := s.to <= lg.aged
+	lg.pruneEntries(s, aged)
+	n := len(s.records)
+	s.records = slices.DeleteFunc(s.records, func(k RecordKey) bool { return lg.needless(k, aged) })
+	if len(s.records) < n {
+		s.records, s.recordSet = append([]RecordKey(nil), s.records...), nil
+	}
+	if aged {
+		lg.pruneResets(s)
+	}
+	s.pruned = s.items()
+}
+
+// items returns the number of things in s that can be pruned.
+func (s *segment) items() int { return len(s.entries) + len(s.records) + len(s.resets.all) }
+
+// pruneEntries drops obsolete entries and, if aged is set, stale ones.
+func (lg *log) pruneEntries(s *segment, aged bool) {
 	n := len(s.entries)
-	stale := lg.stale != nil && s.to <= lg.aged
+	stale := lg.stale != nil && aged
 	kept := 0
 	for i := range s.entries {
 		if earlier := s.earlier.of[i]; len(earlier) > 0 {
@@ -343,7 +363,6 @@ func (lg *log) pruneSegment(s *segment) {
 			s.entries = slices.Clone(s.entries)
 		}
 	}
-	s.pruned = len(s.entries)
 }
 
 // size estimates the segment's memory use in bytes.

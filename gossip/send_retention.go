@@ -23,7 +23,8 @@ func (g *Ledger) expire(now int64) {
 	g.expireRecords(now)
 }
 
-// expirePeers drops expired cursors, and stale entries that only long-dead peers lack.
+// expirePeers drops expired cursors. It prunes what only long-dead peers lack when a peer becomes
+// one, and then once per PartitionMemory.
 func (g *Ledger) expirePeers(now int64) {
 	limit := g.cursorTTL()
 	g.removeLinks(func(l *link) bool { return l.deadAt != 0 && now-l.deadAt > limit })
@@ -42,7 +43,8 @@ func (g *Ledger) expirePeers(now int64) {
 	if long > maxLongDead {
 		g.removeLinks(func(l *link) bool { return l == oldest })
 	}
-	if aged {
+	if aged || long > 0 && now-g.log.prunedAgedAt > g.cfg.PartitionMemory {
+		g.log.prunedAgedAt = now
 		g.compactLog()
 		g.log.pruneAged()
 		g.compactLog()
@@ -79,6 +81,10 @@ func (g *Ledger) expireOrigins(now int64) {
 			g.forgetOrigin(inc)
 		case quiet > g.minSourceTTL()+g.cfg.Timeout:
 			silent = append(silent, inc)
+			if g.gone(inc) { // its next session repeats all but the numbers
+				s.close()
+				s.announced = nil
+			}
 		}
 	}
 	if len(silent) <= maxSilent {
@@ -103,7 +109,18 @@ func (g *Ledger) sourceTTL() int64 { return 2*g.cfg.MaxMemory + g.cfg.Timeout }
 // PartitionMemory returns the effective [Config.PartitionMemory] in nanoseconds.
 func (g *Ledger) PartitionMemory() int64 { return g.cfg.PartitionMemory }
 
-// pruneAged drops stale entries from the segments that only long-dead peers lack.
+// needless reports whether a segment can drop its reference to a record. aged says that only
+// long-dead peers lack the segment. They return with a START, which has all bans and overrides.
+// Holds and active overrides stay, because a batch also tells which log records change usage.
+func (g *Ledger) needless(k RecordKey, aged bool) bool {
+	if k.Kind == RecordOverride {
+		o := g.overrides.get(k.Limit, k.Hash)
+		return o == nil || aged && o.Rate == nil
+	}
+	return g.register.known[k] == nil || aged && k.Kind == RecordBan
+}
+
+// pruneAged prunes the segments that only long-dead peers lack.
 func (lg *log) pruneAged() {
 	for _, s := range lg.segments {
 		if s.to > lg.aged {

@@ -1,0 +1,117 @@
+package gossip
+
+import "testing"
+
+const minute = hour / 60
+
+// crashedPeer returns a ledger that keeps a dead peer's cursor for a month. Its deltas are stale
+// after a minute, except for those of limit 2.
+func crashedPeer() (g *Ledger, now *int64) {
+	now = new(int64)
+	g = New(Config{
+		Incarnation: 1, Rand: func() uint64 { return 1 }, Compose: addUp, Repairs: true, MaxOverrides: 1000,
+		Memory:  func() int64 { return 30 * 24 * hour },
+		Stale:   func(e Entry) bool { return e.Limit != 2 && e.Per == 0 && *now-e.Start > minute },
+		Expired: func(e Entry) bool { return e.Per != 0 && *now > e.Start+2*e.Per },
+	})
+	g.Up(0, 2, "crashed")
+	g.Down(0, 2)
+	return g, now
+}
+
+// Each kind of update is made once a second for hours, and ends within a minute. A further peer
+// crashes every hour.
+func TestLogOfCrashedPeersStaysFlat(t *testing.T) {
+	reset := func(g *Ledger, now int64, e Entry) {
+		g.Append(now, now, []Entry{e})
+		r := &Reset{Limit: e.Limit, Hash: e.Hash, N: e.N, At: now}
+		if e.Per != 0 {
+			r.Start, r.Per = e.Start, e.Per
+		}
+		e.N = -e.N
+		g.AppendResets(now, []Entry{e}, []*Reset{r})
+	}
+	hold := func(now int64, i uint64) Record {
+		return Record{Kind: RecordHold, Limit: 1, Hash: i, Maker: 1, ID: i << SerialShift, Open: true, N: 1, Start: now, Until: now + minute}
+	}
+	for name, update := range map[string]func(g *Ledger, now int64, i uint64){
+		"expired bans": func(g *Ledger, now int64, i uint64) {
+			g.PutBan(now, now, Record{Kind: RecordBan, Limit: 1, Hash: i, Open: true, Until: now + minute})
+		},
+		"lifted bans": func(g *Ledger, now int64, i uint64) {
+			g.PutBan(now, now, Record{Kind: RecordBan, Limit: 1, Hash: i, Open: true, Until: now + 24*hour})
+			g.PutBan(now, now, Record{Kind: RecordBan, Limit: 1, Hash: i})
+		},
+		"expired holds": func(g *Ledger, now int64, i uint64) { g.Put(now, hold(now, i)) },
+		"settled holds": func(g *Ledger, now int64, i uint64) {
+			r := hold(now, i)
+			g.Put(now, r)
+			r.Open = false
+			g.Settle(now, r, Entry{})
+		},
+		"expired overrides": func(g *Ledger, now int64, i uint64) {
+			g.Up(now, 3, "alive") // without a live peer, overrides are not logged
+			g.PutOverride(now, now, Override{Limit: 1, Hash: mix(0, i), Rate: g.Rate("1/s"), Until: now + minute})
+			g.handleGoodbye(3)
+		},
+		"resets of buckets": func(g *Ledger, now int64, i uint64) { reset(g, now, Entry{Limit: 1, Hash: i, N: 1, Start: now}) },
+		"resets of windows": func(g *Ledger, now int64, i uint64) {
+			reset(g, now, Entry{Limit: 1, Hash: i, N: 1, Start: now - now%minute, Per: minute})
+		},
+		"resets of one quota": func(g *Ledger, now int64, i uint64) { reset(g, now, Entry{Limit: 2, Hash: 1, N: 1, Start: now}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			g, now := crashedPeer()
+			var peak [4]int // items by hour; not bytes, because each reset lists all peers
+			for i := uint64(1); *now < int64(len(peak))*hour; i, *now = i+1, *now+1000*ms {
+				if *now%hour == 0 {
+					g.Up(*now, 100+i, "")
+					g.link(100 + i).skipTo(g.Head())
+					g.Down(*now, 100+i)
+				}
+				update(g, *now, i)
+				g.ExpireOverrides(*now)
+				g.Retire(*now)
+				g.Tick(*now)
+				g.Output()
+				items := 0
+				for _, s := range g.log.segments {
+					items += s.len() + len(s.records) + len(s.resets.all)
+				}
+				peak[*now/hour] = max(peak[*now/hour], items)
+			}
+			if peak[3] > peak[1]+peak[1]/10 {
+				t.Errorf("the log's peak size by hour is %v items, want it flat", peak)
+			}
+			for end := *now + hour; *now < end; *now += minute {
+				g.ExpireOverrides(*now)
+				g.Tick(*now)
+			}
+			if _, bytes := g.Size(); bytes > 8192 {
+				t.Errorf("the log has %d bytes an hour after the last update", bytes)
+			}
+		})
+	}
+}
+
+// A peer that crashes in the middle of a batch leaves only its sequence numbers.
+func TestSilentOriginKeepsNoBuffers(t *testing.T) {
+	w, a, b := pair(t, lasting(24*hour))
+	a.define(Definition{ID: 1, Name: "limit", Text: "1/s"})
+	w.settle()
+	s := b.sources[a.id]
+	s.parts = reassembly{from: 1, to: 2, total: 2, bodies: [][]byte{make([]byte, 1024)}, bytes: 1024}
+	b.down(a)
+	w.skip(hour)
+	b.tick()
+	if len(s.parts.bodies) > 0 || len(s.announced) > 0 {
+		t.Errorf("kept %d parts and %d definitions", len(s.parts.bodies), len(s.announced))
+	}
+	b.up(a)
+	a.open(b)
+	a.spend(1)
+	w.settle()
+	if n, _ := b.Number(a.id); n != 2 || b.Lost() != 0 || len(s.announced) != 1 {
+		t.Errorf("after its return: number %d, lost %d, %d definitions; want 2, 0, 1", n, b.Lost(), len(s.announced))
+	}
+}
