@@ -41,6 +41,8 @@ type source struct {
 	usageAt  int64            // when a batch with usage was last applied
 	deferred *deferredBatches // nil if there are none
 
+	firstStartAt int64 // when the first START arrived; 0 if none has, or without Config.Repairs
+
 	receivedAt int64       // when the last frame arrived
 	lastSent   int64       // when the origin sent it, in local time
 	caughtUpAt int64       // when we last had everything the origin had sent; 0 if never

@@ -86,6 +86,9 @@ type repairState struct {
 	serveAt    int64    // no snapshot is served before this
 	inviteAt   int64    // no invitation is sent before this
 
+	healingUntil int64 // see Ledger.uniform
+
+	leaving   bool    // HandOver has been called
 	left      bool    // GOODBYE has been sent
 	postponed []Entry // usage since then
 
@@ -161,7 +164,7 @@ func (g *Ledger) compareSoon(now int64, peer uint64, chunks chunkSet) {
 		p.unsettledSince = now
 	}
 	p.unsettledUntil, p.wakeAt = now+settleDelay, now
-	if now-p.unsettledSince < maxSettleDelay {
+	if now-p.unsettledSince < maxSettleDelay && !p.leaving {
 		g.abandonExchange(now)
 		p.resumeAt, p.blockedSince = p.unsettledUntil, now
 	}
@@ -213,8 +216,11 @@ func (g *Ledger) startComparison(now int64, r Replica) (next int64) {
 	for range g.links {
 		p.turn %= len(g.links)
 		l := g.links[p.turn]
-		if s := g.partner(now, l); s != nil && (s.repair.probe || s.repair.due != 0) {
-
+		s := g.partner(now, l)
+		if s != nil && p.leaving {
+			s.repair.due &= s.repair.whole
+		}
+		if s != nil && (s.repair.probe || s.repair.due != 0) {
 			if l.congested() || len(l.unacked) > 0 && now-l.unacked[0].firstAt > lateAfter {
 				s.repair.retryAt = now + settleDelay
 			}
@@ -248,6 +254,8 @@ func (g *Ledger) nextRange(peer *peerRepair) (from, most int, whole bool) {
 	from, to := g.repair.nextChunk, Chunks
 	if peer.due != 0 {
 		from, to = bits.TrailingZeros64(uint64(peer.due)), bits.Len64(uint64(peer.due))
+	} else if g.repair.leaving {
+		return from, 1, false // only the coverage matters
 	}
 	whole = peer.whole&(1<<from) != 0 || g.repair.doubts[from].needsCopy()
 	return from, min(to-from, g.sameVectorRun(from)), whole

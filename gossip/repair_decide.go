@@ -169,6 +169,8 @@ func (g *Ledger) finishExchange(now int64, r Replica, s *source) error {
 		affected = allChunks
 	}
 	switch {
+	case c.relation == relationEqual && p.leaving && !c.Whole:
+		return nil
 	case c.relation == relationEqual:
 	case c.relation == relationAhead:
 		if !deliverable {

@@ -225,6 +225,7 @@ func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []bod
 	var chunks chunkSet
 	if late {
 		chunks = g.markOutputLate(m)
+		g.noteInterruption(now, g.sources[origin], g.out.Logged)
 	}
 	if late || now-g.out.Logged > lateAfter/10 {
 		for i := range bodies {
@@ -259,7 +260,11 @@ func (g *Ledger) observeStart(now int64, origin uint64, m outputMark) {
 	if g.repair == nil {
 		return
 	}
-	g.sources[origin].repair.confirmed = false
+	s := g.sources[origin]
+	s.repair.confirmed = false
+	if s.firstStartAt == 0 {
+		s.firstStartAt = max(now, 1)
+	}
 	g.markOutputLate(m)
 	var chunks chunkSet
 	for c := range g.repair.doubts {

@@ -257,7 +257,7 @@ func (g *Ledger) serveCompare(now int64, r Replica, l *link) {
 	if err != nil {
 		return
 	}
-	h := history{coverage: g.coverage(now, m.From), doubts: g.repair.doubts[c.From:c.To], detail: detail, uniform: g.uniform()}
+	h := history{coverage: g.coverage(now, m.From), doubts: g.repair.doubts[c.From:c.To], detail: detail, uniform: g.uniform(now)}
 	if !m.Whole && g.digest(h.coverage) == m.Digest {
 		h.coverage, h.abridged = h.liveOnly(), true
 	}

@@ -8,14 +8,20 @@ import (
 // A rolling replacement just after a partition could remove every complete copy before it has
 // spread. A leaving node therefore first confirms that its peers need nothing from it.
 
-const confirmInterval = 250_000_000 // ns between a leaving node's comparisons with one peer
+const (
+	confirmInterval = 250_000_000    // ns between a leaving node's comparisons with one peer
+	healingTime     = 60_000_000_000 // ns after an interruption for which late keys delay a leaving peer
+)
 
 // HandOver reports whether every reachable peer has been found, in its current session, to need no
 // repair from this node. If not, [Ledger.Repair] compares with those peers without the usual
-// delay. Poll it before [Ledger.Goodbye].
+// delay. Poll it before [Ledger.Goodbye]. The first call ends the routine repair of this node's keys.
 func (g *Ledger) HandOver(now int64) (done bool) {
 	if g.repair == nil || g.join != nil {
 		return true
+	}
+	if !g.repair.leaving {
+		g.beginHandOver()
 	}
 	done = true
 	for _, l := range g.links {
@@ -32,10 +38,29 @@ func (g *Ledger) HandOver(now int64) (done bool) {
 	return done
 }
 
-// uniform reports whether all chunks have the same coverage and no late keys, so that comparing
-// one of them speaks for all.
-func (g *Ledger) uniform() bool {
-	return g.sameVectorRun(0) == Chunks && !slices.ContainsFunc(g.repair.doubts[:], doubt.anyLate)
+// beginHandOver stops repairing this node's own keys, because one copy over a slow link can take
+// longer than the handover may. From now on, only a difference in coverage starts a copy.
+func (g *Ledger) beginHandOver() {
+	g.repair.leaving, g.repair.exchange = true, nil
+	for _, s := range g.sources {
+		s.repair.whole = 0
+	}
+}
+
+// noteInterruption records a late batch from s whose oldest update was logged at the given time,
+// unless that update only waited for one of the two nodes to join.
+func (g *Ledger) noteInterruption(now int64, s *source, logged int64) {
+	if logged > s.firstStartAt || now-logged > g.cfg.JoinTimeout {
+		g.repair.healingUntil = now + healingTime
+	}
+}
+
+// uniform reports whether all chunks have the same coverage, and no keys that an interruption has
+// made late, so that comparing one of them speaks for all. Other late keys do not count: they have
+// all usage, and a lossy link never runs out of them.
+func (g *Ledger) uniform(now int64) bool {
+	healing := now < g.repair.healingUntil && slices.ContainsFunc(g.repair.doubts[:], doubt.anyLate)
+	return g.sameVectorRun(0) == Chunks && !healing
 }
 
 // needsUs reports whether a peer may lack something that no live origin can send it.
