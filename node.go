@@ -208,9 +208,9 @@ func (n *Node) Addr() string {
 // there are no others. A node with no seed other than itself is ready at once, and a ready
 // node stays ready until it is closed.
 //
-// After [Config.JoinTimeout], a node that has found no peer, or received only some of the
-// counts, becomes ready with what it has. A node whose peers all use another hash seed
-// does not become ready.
+// A node that finds no peer, or receives only some of the counts, becomes ready with what it
+// has, at the latest twice [Config.JoinTimeout] after [Open]; [Node.Problems] then says why.
+// Only a node whose peers all use another hash seed or protocol version does not become ready.
 //
 // Ready returns the context's error if ctx ends first, and [ErrClosed] once [Node.Close]
 // has been called. A node that is not ready still makes decisions, from the usage it knows.

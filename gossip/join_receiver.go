@@ -16,6 +16,7 @@ type join struct {
 	firstPeerAt int64 // when the first peer came up; 0 if none has
 	lastPeerAt  int64 // when the latest peer came up
 	wasReady    bool  // the node has been ready on its own
+	lostPeer    bool  // a peer has died that was not known to be joining, so it may have had counts
 
 	loaded  [Chunks]bool
 	vectors [Chunks]map[uint64]originSeq // by origin: how much of its log each chunk includes
@@ -261,9 +262,14 @@ func (g *Ledger) finishJoin(now int64) {
 			g.ensureSource(now, n).applied.set(c, n.seqNum)
 		}
 	}
-	if missing > 0 && j.firstPeerAt != 0 && now >= j.deadline(g.cfg.JoinTimeout) {
+	switch {
+	case missing == 0:
+	case j.firstPeerAt != 0 && now >= j.deadline(g.cfg.JoinTimeout):
 		g.missing = missing
 		g.note(0, "state transfer timed out: joined without %d of %d key ranges", missing, Chunks)
+	case j.lostPeer && g.written == 0:
+		g.missing = missing
+		g.note(0, "peer stopped before its state transfer: joined without %d of %d key ranges", missing, Chunks)
 	}
 	if lost := j.lost(); lost > 0 {
 		g.lost += lost
@@ -302,5 +308,5 @@ func (g *Ledger) Loaded() (n int) {
 	return n
 }
 
-// Missing returns how many chunks were still missing if the state transfer timed out.
+// Missing returns how many chunks were still missing if the state transfer timed out or lost its donor.
 func (g *Ledger) Missing() int { return g.missing }

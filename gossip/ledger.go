@@ -139,6 +139,9 @@ func (g *Ledger) Up(now int64, peer uint64, name string) {
 // have missed them.
 func (g *Ledger) Down(now int64, peer uint64) {
 	if l := g.link(peer); l != nil && l.deadAt == 0 {
+		if g.join != nil && l.askedAt == 0 {
+			g.join.lostPeer = true
+		}
 		l.deadAt = max(now, 1)
 		l.close()
 		g.countAlive()

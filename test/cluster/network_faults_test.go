@@ -220,3 +220,21 @@ func TestLagEndsWithoutNewUsage(t *testing.T) {
 		checkHealthy(r, nodes...)
 	})
 }
+
+// The only ready node dies while two others wait for its counts.
+func TestLostDonorIsReported(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		donor := r.Open(r.Config(0))
+		donor.Allow("ann", nodetest.NoRefill(10))
+		for i := 1; i <= 2; i++ {
+			r.Net.SetFaultsBetween(nodetest.IP(0), nodetest.IP(i), memnet.Faults{Delay: 40 * time.Millisecond})
+			r.Open(configWithSeeds(r, i, 0, 1, 2))
+		}
+		first := r.Nodes[1]
+		r.Eventually(5*time.Second, "the donor is known", func() bool { return first.Stats().Nodes == 3 })
+		r.Kill(0, donor)
+		r.AwaitCluster(r.Nodes[1:]...)
+		r.CheckRemaining(10, "ann", nodetest.NoRefill(10), first)
+		checkProblem(r, r.Nodes[1:2], stint.ProblemLoss, "while joining")
+	})
+}
