@@ -29,9 +29,8 @@ type Member struct {
 	// update became urgent (too large, for the key's remaining budget, to wait for
 	// [Config.SyncInterval]). LagMax is the maximum over the last 10 to 20 seconds, so it
 	// stays high that long after a partition heals. Both grow while an update or heartbeat
-	// is overdue, even on an open connection, and Lag falls once heartbeats are on time again.
-	// They include a round trip, so they are upper
-	// bounds.
+	// is overdue, even on an open connection. An idle member's Lag is that of its heartbeats.
+	// Both include a round trip, so they are upper bounds.
 	Lag, LagMax time.Duration
 	Backlog     int // log entries that it has not acknowledged
 	Unacked     int // batches sent to it and not yet acknowledged

@@ -52,7 +52,7 @@ type source struct {
 	delay      rolling.Min // receive time minus send time, including the clock offset
 	delayFell  bool        // by more than minPause since the last ACK
 	sentAfter  int64       // the origin's next frame is sent after this local time; 0 if unknown
-	lag        int64       // replication lag of the last batch, capped once a PING arrives in time
+	lag        int64       // replication lag of the last batch, or of a later PING that arrived in time
 	maxLag     rolling.Max
 	lost       uint64 // log records skipped
 }
@@ -178,8 +178,8 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 		if s.started {
 			if len(s.parts.bodies) == 0 { // no batch is in flight
 				s.markCaughtUp(now)
-				if now-f.sent-s.delay.Value() <= lateAfter/4 {
-					s.repair.lateAt, s.lag = 0, min(s.lag, lateAfter/4)
+				if late := now - f.sent - s.delay.Value(); late <= lateAfter/4 {
+					s.repair.lateAt, s.lag = 0, max(late, 0)
 				}
 			}
 			g.sendAck(h, s, f.sent, false)
