@@ -131,7 +131,8 @@ type Config struct {
 	// tests. Default: TCP and UDP sockets.
 	Transport cluster.Transport
 	// Logger receives membership changes and problems that need an operator's
-	// attention. Individual decisions are never logged. Default: no logging.
+	// attention. Individual decisions are never logged. Default: only mistakes in the
+	// program's limits and keys are logged, to [slog.Default].
 	Logger *slog.Logger
 }
 

@@ -15,8 +15,9 @@ import (
 type Limiter struct {
 	node      *Node
 	state     *limitState
-	err       error // why the limit is unavailable; state is then nil
-	requested Limit // the unavailable limit
+	defined   *Limit // what it was requested for, with defaults; the name may have another rate by now
+	err       error  // why the limit is unavailable; state is then nil
+	requested Limit  // the unavailable limit
 }
 
 // Limiter returns a Limiter for l, replacing any other definition with the same name.
@@ -26,7 +27,7 @@ type Limiter struct {
 func (n *Node) Limiter(l Limit) *Limiter {
 	lim := n.limits.limiter(l)
 	if lim.err == nil && *lim.state.current.Load() != l.withDefaults() {
-		if err := n.SetLimit(l); err != nil {
+		if _, err := n.limits.defineByUse(l); err != nil {
 			return &Limiter{node: n, err: err, requested: l}
 		}
 	}
@@ -134,7 +135,7 @@ func (l *Limiter) take(ctx context.Context, key string, n int64, d *Decision) er
 		d.Delay = time.Duration(local.QueueDelay(s.table, hash, n, r))
 	}
 	if sampler := &l.node.sampler; sampler.Draws(hash, now, n, r.OK) {
-		recordSample(sampler, s, key, now, n, d)
+		recordSample(sampler, l, key, now, n, d)
 	}
 	return nil
 }
@@ -161,7 +162,7 @@ func (l *Limiter) takeOwner(ctx context.Context, key string, n int64, d *Decisio
 		d.Delay = time.Duration(local.QueueDelay(s.table, hash, n, r))
 	}
 	if sampler := &l.node.sampler; sampler.Draws(hash, now, n, r.OK) {
-		recordSample(sampler, s, key, now, n, d)
+		recordSample(sampler, l, key, now, n, d)
 	}
 	return nil
 }
@@ -179,7 +180,7 @@ func (l *Limiter) takeStrict(ctx context.Context, key string, n int64, d *Decisi
 	}
 	d.OK, d.Limit, d.Remaining, d.ResetAfter, d.Source = true, s.name, r.Remaining, time.Duration(r.ResetAfter), SourceShared
 	if sampler := &l.node.sampler; sampler.Draws(hash, now, n, true) {
-		recordSample(sampler, s, key, now, n, d)
+		recordSample(sampler, l, key, now, n, d)
 	}
 	return nil
 }

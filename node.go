@@ -85,7 +85,7 @@ type Node struct {
 // Open starts a node. It does not wait for peers; see [Node.Ready]. It returns an error
 // that lists every invalid field of cfg, or the reason it could not listen.
 func Open(cfg Config) (*Node, error) {
-	adaptive := cfg.StrictTimeout == 0
+	adaptive, givenLogger := cfg.StrictTimeout == 0, cfg.Logger
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func Open(cfg Config) (*Node, error) {
 		stop: make(chan struct{}), stopped: make(chan struct{}),
 	}
 	n.manual, _ = cfg.Transport.(*manualclock.Clock)
-	n.incarnation = randomID()
+	n.incarnation, n.diagnosis.mistakes.Logger = randomID(), givenLogger
 	n.expectsPeers = len(cfg.Join) > 0
 	n.table = table.New(table.Config{
 		MaxKeys: cfg.MaxKeys, MaxLimits: cfg.MaxLimits, Seed: [16]byte(cfg.HashSeed),

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stint-go/stint/internal/mistake"
 	"github.com/stint-go/stint/internal/security"
 )
 
@@ -36,13 +37,14 @@ const (
 	ProblemReload      ProblemKind = "reload"         // the last reload of the rules failed
 	ProblemCertificate ProblemKind = "certificate"    // a certificate has expired, or soon will
 	ProblemNetwork     ProblemKind = "network"        // peers are reachable over TCP, but not over UDP
+	ProblemMistake     ProblemKind = "mistake"        // the program's limits, keys or middleware cannot work as meant
 )
 
 // ProblemKinds returns every kind that this version reports.
 func ProblemKinds() []ProblemKind {
 	return []ProblemKind{
 		ProblemLimits, ProblemRules, ProblemIsolation, ProblemLag, ProblemLoss,
-		ProblemEviction, ProblemStateFile, ProblemStore, ProblemReload, ProblemCertificate, ProblemNetwork,
+		ProblemEviction, ProblemStateFile, ProblemStore, ProblemReload, ProblemCertificate, ProblemNetwork, ProblemMistake,
 	}
 }
 
@@ -56,6 +58,7 @@ type diagnosis struct {
 	incidents map[string]incident // by cause
 
 	emptyStart emptyStart // guarded by Node.mu
+	mistakes   mistake.Set
 }
 
 // An incident is the last observed increase of a counter.
@@ -70,7 +73,7 @@ type incident struct {
 // ten minutes from the first call that finds it.
 func (n *Node) Problems() []Problem {
 	s := n.Stats()
-	problems := slices.Concat(n.differences(s.Peers), n.peerProblems(&s), n.incidents(&s), n.storageProblems(&s), n.certificateProblems())
+	problems := slices.Concat(n.differences(s.Peers), n.peerProblems(&s), n.incidents(&s), n.storageProblems(&s), n.certificateProblems(), n.mistakeProblems())
 	n.diagnosis.mu.Lock()
 	checks := maps.Clone(n.diagnosis.checks)
 	n.diagnosis.mu.Unlock()

@@ -46,6 +46,8 @@ type limitState struct {
 
 	misused atomic.Bool // see denyWithoutHold
 
+	changedByUse atomic.Pointer[rateChange] // nil unless the last change came without SetLimit
+
 	bansFullUntil atomic.Int64 // until then, denials do not lock the engine to try an automatic ban
 
 	left [len(leftBounds)]atomic.Int64 // see LimitStats.Left
@@ -72,7 +74,7 @@ func (r *registry) limiter(l Limit) *Limiter {
 	if lim != nil {
 		return lim
 	}
-	s, err := r.define(l)
+	s, err := r.defineByUse(l)
 	if errors.Is(err, ErrTooManyLimits) {
 		r.rejected.Add(1)
 	}
@@ -84,7 +86,7 @@ func (r *registry) limiter(l Limit) *Limiter {
 
 // remember caches a Limiter for l. Each of the two generations holds 2 × MaxLimits values.
 func (r *registry) remember(l Limit, s *limitState) *Limiter {
-	lim := &Limiter{node: r.node, state: s}
+	lim := &Limiter{node: r.node, state: s, defined: new(l.withDefaults())}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.byValue[l] == nil && len(r.byValue) >= 2*r.node.cfg.MaxLimits {
@@ -102,6 +104,16 @@ func (r *registry) define(l Limit) (*limitState, error) {
 	}
 	r.node.announce(s)
 	return s, nil
+}
+
+// defineByUse is define for a limit that a caller has passed to another method than SetLimit.
+func (r *registry) defineByUse(l Limit) (*limitState, error) {
+	before, existed := r.node.Limit(l.displayName())
+	s, err := r.define(l)
+	if err == nil && existed && before != l.withDefaults() {
+		s.changedByUse.Store(&rateChange{at: r.node.now()})
+	}
+	return s, err
 }
 
 // check returns l with its defaults applied, or the reason this node cannot enforce it.
@@ -327,7 +339,10 @@ func parseDefinition(text string) table.Def {
 // Limits are never removed, and each can change 65,534 times. SetLimit returns
 // [ErrTooManyLimits], [ErrNoStore] or the error of [Limit.Validate].
 func (n *Node) SetLimit(l Limit) error {
-	_, err := n.limits.define(l)
+	s, err := n.limits.define(l)
+	if err == nil {
+		n.acceptRate(s)
+	}
 	return err
 }
 
@@ -346,6 +361,7 @@ func (n *Node) SetLimits(all []Limit) (fit int, err error) {
 			err = perr
 			break
 		}
+		n.acceptRate(s)
 		defined = append(defined, s)
 	}
 	n.announce(defined...)

@@ -383,14 +383,18 @@ func (n *Node) TopDenied(most int) []DeniedKey {
 // sample offers a decision on n events to the sampler. Limiter.take inlines it by hand.
 func (l *Limiter) sample(hash uint64, key string, now, n int64, d *Decision) {
 	if l.node.sampler.Draws(hash, now, n, d.OK) {
-		recordSample(&l.node.sampler, l.state, key, now, n, d)
+		recordSample(&l.node.sampler, l, key, now, n, d)
 	}
 }
 
 // recordSample records a decision that the sampler has selected.
 //
 //go:noinline
-func recordSample(sampler *sample.Sampler, s *limitState, key string, now, n int64, d *Decision) {
+func recordSample(sampler *sample.Sampler, l *Limiter, key string, now, n int64, d *Decision) {
+	s := l.state
+	if change := s.changedByUse.Load(); change != nil {
+		l.checkOneRate(change, now)
+	}
 	if !d.OK {
 		sampler.Denied(now, s.number, s.table.Hash(key), s.shown(key), n)
 		return

@@ -19,6 +19,7 @@ func (n *Node) syncLoop() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	mayIdle := n.cluster == nil && n.strict == nil && n.saver == nil
+	checkStoreAt := n.now() + int64(compareInterval)
 	for last := n.now(); ; {
 		ticked := false
 		select {
@@ -42,6 +43,10 @@ func (n *Node) syncLoop() {
 		}
 		last = now
 		n.logDifferences()
+		if now >= checkStoreAt {
+			checkStoreAt = now + int64(compareInterval)
+			n.checkStoreIsUsed()
+		}
 	}
 }
 

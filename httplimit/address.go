@@ -44,7 +44,21 @@ func Address(o AddressOptions) (Key, error) {
 	if err != nil {
 		return Key{}, err
 	}
-	return KeyFunc(false, a.key), nil
+	return Key{of: a.key}, nil
+}
+
+// IP returns a [Key] for the client address that f finds, such as a framework's. Like [Address], it
+// counts an IPv6 client by its /64. A result that is not an address is ignored in favor of the
+// connection's. f must read forwarding headers only from trusted proxies.
+func IP(f func(r *http.Request) string) Key {
+	a := &addressed{header: forwardedFor, bits: 64}
+	return Key{of: func(r *http.Request, check *keyCheck) (string, bool) {
+		client := hostAddress(f(r))
+		if !client.IsValid() {
+			client = peer(r.RemoteAddr)
+		}
+		return a.keyOf(r, client, check)
+	}}
 }
 
 // ClientAddress returns a function that finds the client as [Address] does and returns its full
@@ -103,8 +117,14 @@ type addressed struct {
 	bits    int
 }
 
-func (a *addressed) key(r *http.Request) (string, bool) {
-	client := a.client(r)
+func (a *addressed) key(r *http.Request, check *keyCheck) (string, bool) {
+	return a.keyOf(r, a.client(r), check)
+}
+
+func (a *addressed) keyOf(r *http.Request, client netip.Addr, check *keyCheck) (string, bool) {
+	if check != nil && a.tookProxyForClient(r, client) {
+		check.untrustedProxy(client)
+	}
 	switch {
 	case !client.IsValid():
 		return r.RemoteAddr, r.RemoteAddr != ""

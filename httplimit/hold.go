@@ -136,10 +136,14 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, rulings []Ruling
 		h.next.ServeHTTP(w, r)
 		return
 	}
+	framework, knowsStatus := w.(interface{ Status() int })
 	if needsStatus {
 		w = statusWriter{w, res}
 	}
 	h.next.ServeHTTP(w, r.WithContext(res.attach(r.Context())))
+	if knowsStatus { // as under Gin, the handler may have bypassed w
+		res.setStatus(framework.Status())
+	}
 	res.setStatus(http.StatusOK)
 	res.returned = true
 }

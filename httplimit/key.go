@@ -17,7 +17,7 @@ import (
 // Values may have any length and content. They are hashed for counting, and long or secret
 // values are hashed in logs.
 type Key struct {
-	of     func(r *http.Request) (key string, found bool)
+	of     func(r *http.Request, check *keyCheck) (key string, found bool)
 	secret bool // logs show a hash
 	form   keyform.Form
 }
@@ -25,7 +25,10 @@ type Key struct {
 // KeyFunc returns a [Key] that calls f. If secret is true, logs and the most denied keys show a
 // hash instead of the value.
 func KeyFunc(secret bool, f func(r *http.Request) (key string, found bool)) Key {
-	return Key{of: f, secret: secret}
+	if f == nil {
+		return Key{secret: secret}
+	}
+	return Key{secret: secret, of: func(r *http.Request, _ *keyCheck) (string, bool) { return f(r) }}
 }
 
 // Header returns a [Key] for the value of a header, such as X-API-Key. The value is treated as a
@@ -57,10 +60,15 @@ func BasicUser() Key {
 
 // Value returns a [Key] for the request context value stored under key, such as the
 // authenticated user. Values that are not strings are formatted with their String method or
-// [fmt.Sprint].
+// [fmt.Sprint]. The middleware that stores the value must run first.
 func Value(key any) Key {
-	return KeyFunc(false, func(r *http.Request) (string, bool) {
-		switch v := r.Context().Value(key).(type) {
+	return ValueFunc(func(r *http.Request) any { return r.Context().Value(key) })
+}
+
+// ValueFunc is like [Value] for the result of f, which returns nil if the request has no value.
+func ValueFunc(f func(r *http.Request) any) Key {
+	return Key{of: func(r *http.Request, check *keyCheck) (string, bool) {
+		switch v := f(r).(type) {
 		case nil:
 			return "", false
 		case string:
@@ -68,9 +76,11 @@ func Value(key any) Key {
 		case fmt.Stringer:
 			return v.String(), true
 		default:
-			return fmt.Sprint(v), true
+			text := fmt.Sprint(v)
+			check.formatted(v, text)
+			return text, true
 		}
-	})
+	}}
 }
 
 // Pattern returns a [Key] for the pattern in mux that matches the request. If mux is nil it uses
@@ -95,11 +105,11 @@ func Join(parts ...Key) Key {
 		joined.secret, forms[i] = joined.secret || part.secret, part.form
 	}
 	joined.form = keyform.Join(forms)
-	joined.of = func(r *http.Request) (string, bool) {
+	joined.of = func(r *http.Request, check *keyCheck) (string, bool) {
 		var b strings.Builder
 		any := false
 		for _, part := range parts {
-			value, found := part.in(r)
+			value, found := part.in(r, check)
 			any = any || found
 			b.WriteString(strconv.Itoa(len(value)))
 			b.WriteByte(':')
@@ -116,11 +126,11 @@ func Join(parts ...Key) Key {
 // The key is "1:" followed by k's value, or "2:" followed by other's. Bans and overrides must use
 // that key: "1:acme", not "acme". [Key.For] returns it.
 func (k Key) Or(other Key) Key {
-	return Key{secret: k.secret || other.secret, form: k.form.First(), of: func(r *http.Request) (string, bool) {
-		if value, found := k.in(r); found {
+	return Key{secret: k.secret || other.secret, form: k.form.First(), of: func(r *http.Request, check *keyCheck) (string, bool) {
+		if value, found := k.in(r, check); found {
 			return "1:" + value, true
 		}
-		value, found := other.in(r)
+		value, found := other.in(r, check)
 		return "2:" + value, found
 	}}
 }
@@ -134,8 +144,8 @@ func (k Key) For(values ...string) string { return k.form.Key(values) }
 // for credentials: bans, overrides, peers, state files, daemons and Redis then never have the
 // value. [Key.For] returns the digest. Adding Hashed to a rule restarts its counts.
 func (k Key) Hashed() Key {
-	return Key{form: k.form.Hashed(), of: func(r *http.Request) (string, bool) {
-		value, found := k.in(r)
+	return Key{form: k.form.Hashed(), of: func(r *http.Request, check *keyCheck) (string, bool) {
+		value, found := k.in(r, check)
 		if !found {
 			return "", false
 		}
@@ -146,10 +156,10 @@ func (k Key) Hashed() Key {
 // address is the zero Key.
 var address = mustAddress(AddressOptions{})
 
-// in finds the key in a request.
-func (k *Key) in(r *http.Request) (key string, found bool) {
+// in finds the key in a request, and reports what is wrong with it to check, which may be nil.
+func (k *Key) in(r *http.Request, check *keyCheck) (key string, found bool) {
 	if k.of == nil {
-		return address.of(r)
+		return address.of(r, check)
 	}
-	return k.of(r)
+	return k.of(r, check)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/engine/waitq"
+	"github.com/stint-go/stint/internal/mistake"
 	"github.com/stint-go/stint/internal/validate"
 )
 
@@ -66,6 +67,7 @@ type limiter struct {
 	vacancies vacancies
 
 	givenLog *slog.Logger // Options.Logger as given, so possibly nil
+	mistakes *mistake.Set // the node's, if taker is one
 
 	exhausted, unprefixed, warnings timerate.Sometimes
 }
@@ -74,6 +76,7 @@ type limiter struct {
 type rule struct {
 	Rule
 	limiter *stint.Limiter // nil if the taker is not a node
+	check   *keyCheck
 }
 
 // prepare binds the rules and applies defaults. It returns errs with any validation errors added.
@@ -89,13 +92,19 @@ func (m *limiter) prepare(errs validate.Errors) validate.Errors {
 	m.node, _ = m.taker.(*stint.Node)
 	m.refunder, _ = m.taker.(refunder)
 	m.holder, _ = m.taker.(holder)
-	m.givenLog = m.Logger
+	m.givenLog, m.mistakes = m.Logger, new(mistake.Set)
+	if m.node != nil {
+		m.mistakes = mistake.OfNode(m.node)
+	}
 	m.exhausted.Interval, m.unprefixed.Interval, m.warnings.Interval = time.Minute, time.Hour, time.Second
 	for i, r := range m.Rules {
 		if (r.Outcome != nil || concurrent(&r.Limit)) && m.holder == nil {
 			errs.Add("Rules[%d]: %w", i, errNoHolder)
 		}
-		ready := rule{Rule: r}
+		if r.Rate != nil {
+			m.checkRate(&errs, i)
+		}
+		ready := rule{Rule: r, check: &keyCheck{m: m, limit: called(r.Limit)}}
 		if m.node != nil {
 			if ready.limiter = m.node.Limiter(r.Limit); ready.limiter.Err() != nil {
 				errs.Add("Rules[%d]: %w", i, ready.limiter.Err())
@@ -175,6 +184,9 @@ func (h *handler) carry(w http.ResponseWriter, r *http.Request, rulings []Ruling
 	v.OK, v.Err, v.Rulings = ok, err, append(x.few[:0], rulings...)
 	r = r.WithContext(x)
 	h.report(r, v)
+	if !ok {
+		h.checkBans(v)
+	}
 	switch {
 	case v.Err != nil && h.FailedHandler != nil:
 		h.FailedHandler.ServeHTTP(w, r)
@@ -200,7 +212,12 @@ func (m *limiter) ask(r *http.Request, into []Ruling) []Ruling {
 				continue
 			}
 		}
-		key, _ := rule.Key.in(r)
+		key, found := rule.Key.in(r, rule.check)
+		found = found && key != ""
+		rule.check.observe(found)
+		if rule.Rate != nil && found {
+			m.applyRate(r, rule, key)
+		}
 		one := Ruling{Key: key, N: n, secret: rule.Key.secret, DryRun: rule.DryRun || m.DryRun, limiter: rule.limiter, outcome: rule.Outcome}
 		if rule.limiter != nil {
 			one.Policy = rule.limiter.Limit() // which SetLimit may have changed

@@ -69,6 +69,15 @@ type Rule struct {
 	// Key selects what to count by. The default is the client's address, with no trusted
 	// proxies.
 	Key Key
+	// Rate, if set, returns the caller's own rate, such as that of a plan in your database. Return
+	// Limit for a caller on the default rate, or false to keep the caller's last rate, as when the
+	// lookup fails. It is called for every request that has a key, so it should read from a cache.
+	//
+	// The rate becomes the key's override (see [stint.Limiter.SetOverride]), so the key keeps its
+	// usage when its plan changes, and an unchanged rate causes no write. The override replaces one
+	// set by hand, unless that is temporary, and expires once the key's usage has. The taker must be
+	// a [*stint.Node]. Overrides list their keys, so a secret Key must be [Key.Hashed].
+	Rate func(r *http.Request) (rate stint.Limit, ok bool)
 	// Cost returns the number of events that a request consumes. The default is 1. The rule does
 	// not apply to a request that costs 0 or less.
 	Cost func(r *http.Request) int64

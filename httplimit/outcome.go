@@ -41,9 +41,35 @@ func ReportedCost() *Outcome { return &Outcome{} }
 // ctx is the request's context. The last call before the handler returns counts, and a negative
 // n is ignored. SetCost is safe for concurrent use, and does nothing if no such rule applies.
 func SetCost(ctx context.Context, n int64) {
-	for res, _ := ctx.Value(resultKey{}).(*result); res != nil && n >= 0; res = res.outer {
+	for res := lookUp[result](ctx, resultKey{}); res != nil && n >= 0; res = res.outer {
 		res.reported.Store(&n)
 	}
+}
+
+// SetStatus reports a request's status to its [CountIf] rules, in nested middleware too. It is for
+// adapters to frameworks that do not write the response through the middleware's writer. ctx is the
+// request's context. Call it on the handler's goroutine. The first status counts, whether written
+// or reported.
+func SetStatus(ctx context.Context, status int) {
+	for res := lookUp[result](ctx, resultKey{}); res != nil; res = res.outer {
+		res.setStatus(status)
+	}
+}
+
+// ContextKey is for adapters to frameworks whose own context hides the request's. If they store the
+// request's context under this key, [SetCost] and [From] also accept the framework's.
+const ContextKey = "github.com/stint-go/stint/httplimit.context"
+
+// lookUp returns the value for key in ctx, or in the context that it holds under ContextKey.
+func lookUp[T any](ctx context.Context, key any) *T {
+	if v, found := ctx.Value(key).(*T); found {
+		return v
+	}
+	if inner, found := ctx.Value(ContextKey).(context.Context); found {
+		v, _ := inner.Value(key).(*T)
+		return v
+	}
+	return nil
 }
 
 type resultKey struct{}

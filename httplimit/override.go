@@ -20,6 +20,11 @@ func (m *limiter) decideWithOverrides(ctx context.Context, rulings []Ruling) (ok
 	ok, err = m.decide(ctx, rulings)
 	for i := range rulings {
 		r := &rulings[i]
+		if r.limiter == nil && m.node != nil && r.Policy.Name != "" {
+			if enforced, found := m.node.Limit(r.Policy.Name); found { // a name has one rate
+				r.Policy = enforced
+			}
+		}
 		r.base = r.Policy
 		if own, found := m.override(r, remote); found {
 			r.Policy = own.WithName(called(r.base))

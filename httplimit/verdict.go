@@ -47,8 +47,7 @@ type Ruling struct {
 // From returns the verdict stored in a request's context, or nil. Skipped requests have none.
 // Set [Options.Verdicts] to get one for every allowed request.
 func From(ctx context.Context) *Verdict {
-	v, _ := ctx.Value(verdictKey{}).(*Verdict)
-	return v
+	return lookUp[Verdict](ctx, verdictKey{})
 }
 
 type verdictKey struct{}

@@ -25,7 +25,7 @@ var stint = architecture{
 		"internal/quantity": 1, "internal/engine/ownership": 1, "docs/picture": 1, "internal/testkit": 1,
 		"internal/security": 1, "internal/daemon/socket": 1, "internal/testkit/tlstest": 1,
 		"internal/engine/breaker": 1, "internal/engine/latency": 1, "internal/keyrate": 1, "internal/autoban": 1, "internal/filewatch": 1, "internal/yamlfile": 1, "internal/totals": 1,
-		"internal/deadline": 1, "internal/redact": 1, "internal/keyform": 2,
+		"internal/deadline": 1, "internal/redact": 1, "internal/keyform": 2, "internal/mistake": 2,
 
 		"internal/engine/op": 2, "internal/engine/forward": 2, "cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
 
@@ -96,7 +96,7 @@ var stint = architecture{
 		"internal/daemon/rlserver", "internal/daemon/server",
 	},
 	locks: []string{
-		"internal/engine/forward", "internal/engine/latency", "internal/engine/ownermode", "internal/engine/fallback", "internal/keyrate", "internal/daemon", "httplimit",
+		"internal/engine/forward", "internal/engine/latency", "internal/engine/ownermode", "internal/engine/fallback", "internal/keyrate", "internal/mistake", "internal/daemon", "httplimit",
 		"internal/engine/strictmode", "internal/engine/persist", "internal/engine/sample", "internal/engine/waitq", "internal/testkit/redistest", "internal/engine/ownership",
 		".", "client", "envoy", "cluster", "cluster/memnet", "internal/engine/table", "rules", "strict", "cmd/stint", "internal/daemon/load", "internal/testkit/fleet",
 		"internal/daemon/rlserver", "internal/daemon/server",

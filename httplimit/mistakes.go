@@ -1,0 +1,182 @@
+package httplimit
+
+import (
+	"fmt"
+	"net/http"
+	"net/netip"
+	"reflect"
+	"strings"
+	"sync/atomic"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/mistake"
+)
+
+// emptyKeys is how many requests without a key, and none with one, make a mistake.
+const emptyKeys = 5
+
+// A keyCheck reports the mistakes that show in one rule's keys.
+type keyCheck struct {
+	m       *limiter
+	limit   string
+	hadKey  atomic.Bool
+	lacking atomic.Int64 // requests before the first with a key
+}
+
+func (m *limiter) reportMistake(kind, limit string, describe func() mistake.Mistake) {
+	m.mistakes.Report(mistake.ID{Kind: kind, Limit: limit}, m.givenLog, describe)
+}
+
+// observe records whether a request had a key.
+func (c *keyCheck) observe(found bool) {
+	if !c.hadKey.Load() {
+		c.observeBeforeFirstKey(found)
+	}
+}
+
+func (c *keyCheck) observeBeforeFirstKey(found bool) {
+	const kind = "empty key"
+	if found {
+		c.hadKey.Store(true)
+		c.m.mistakes.Resolve(mistake.ID{Kind: kind, Limit: c.limit})
+		return
+	}
+	if c.lacking.Add(1) < emptyKeys {
+		return
+	}
+	c.m.reportMistake(kind, c.limit, func() mistake.Mistake {
+		return mistake.Mistake{
+			Cause: fmt.Sprintf("the key of limit %s is always empty, so all callers share one budget", c.limit),
+			Remedy: "Mount the limiter after the middleware or router that provides the key. For a value in a framework's context, " +
+				"use its adapter's Value. If one budget is meant, return a constant key.",
+		}
+	})
+}
+
+// formatted checks the text of a value that is neither a string nor a Stringer. c may be nil.
+func (c *keyCheck) formatted(v any, text string) {
+	if c == nil || !strings.Contains(text, "0x") || !printsAddress(reflect.ValueOf(v), true) {
+		return
+	}
+	c.m.reportMistake("pointer key", c.limit, func() mistake.Mistake {
+		return mistake.Mistake{
+			Cause:  fmt.Sprintf("the key of limit %s is a %T whose text contains a pointer's address, so a caller can get a new budget with each request", c.limit, v),
+			Remedy: "Use the caller's ID as the key: store it as a string, return it from a KeyFunc, or give the type a String method.",
+		}
+	})
+}
+
+// printsAddress reports whether fmt prints an address for v. It follows a pointer only at the top.
+func printsAddress(v reflect.Value, top bool) bool {
+	if v.IsValid() && v.CanInterface() {
+		switch v.Interface().(type) {
+		case fmt.Stringer, error, fmt.Formatter:
+			return false
+		}
+	}
+	switch v.Kind() {
+	case reflect.Pointer:
+		if kind := v.Elem().Kind(); top && (kind == reflect.Struct || kind == reflect.Slice || kind == reflect.Array || kind == reflect.Map) {
+			return printsAddress(v.Elem(), false)
+		}
+		return !v.IsNil()
+	case reflect.Chan, reflect.Func, reflect.UnsafePointer:
+		return !v.IsNil()
+	case reflect.Interface:
+		return printsAddress(v.Elem(), false)
+	case reflect.Struct:
+		for _, field := range v.Fields() {
+			if printsAddress(field, false) {
+				return true
+			}
+		}
+	case reflect.Slice, reflect.Array, reflect.Map:
+		for _, element := range v.Seq2() {
+			if printsAddress(element, false) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// sharedSpace is used for pods and load balancers by several clouds (RFC 6598).
+var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
+
+// tookProxyForClient reports whether client is the connection's own address, is internal, and has
+// forwarded the request for another. A client on the internet can send such a header too.
+func (a *addressed) tookProxyForClient(r *http.Request, client netip.Addr) bool {
+	internal := !client.IsValid() || client.IsPrivate() || client.IsLoopback() || client.IsLinkLocalUnicast() || sharedSpace.Contains(client)
+	if !internal || len(r.Header) == 0 {
+		return false
+	}
+	for _, header := range [...]string{forwardedFor, forwarded, "X-Real-Ip"} {
+		if len(r.Header[header]) > 0 && client == peer(r.RemoteAddr) {
+			trusting := addressed{trusted: []netip.Prefix{netip.PrefixFrom(client, client.BitLen())}, local: true, header: header}
+			return trusting.client(r) != client
+		}
+	}
+	return false
+}
+
+func (c *keyCheck) untrustedProxy(proxy netip.Addr) {
+	c.m.reportMistake("untrusted proxy", c.limit, func() mistake.Mistake {
+		at := "a local socket"
+		if proxy.IsValid() {
+			at = proxy.String()
+		}
+		return mistake.Mistake{
+			Cause: fmt.Sprintf("limit %s counts a proxy at %s as the client, so all clients behind it share one budget", c.limit, at),
+			Remedy: "Trust the proxy: use httplimit.Address with its network in Trusted and the Header that it writes, " +
+				"an adapter's ClientIP with the framework's trusted proxies, or trusted_proxies in a rules file.",
+		}
+	})
+}
+
+// checkBans reports a ban that the rule which denied v keeps from ever firing: a denied request
+// consumes nothing, so the key never reaches the limit that has the ban.
+func (m *limiter) checkBans(v *Verdict) {
+	denial := v.Refused()
+	if denial == nil || denial.base.Ban > 0 || len(v.Rulings) != len(m.rules) {
+		return // with Choose or a cost of zero, other requests may reach the limit
+	}
+	for i := range v.Rulings {
+		if &v.Rulings[i] == denial && (m.rules[i].Cost != nil || denial.outcome != nil) {
+			return
+		}
+	}
+	for i := range v.Rulings {
+		r := &v.Rulings[i]
+		if r.base.Ban == 0 || r.DryRun || m.rules[i].Cost != nil || r.Key != denial.Key || !keepsBelow(&denial.base, &r.base) {
+			continue
+		}
+		m.reportMistake("unreachable ban", called(r.base), func() mistake.Mistake {
+			return mistake.Mistake{
+				Cause:  fmt.Sprintf("the ban of limit %s can never fire: limit %s denies the same requests first, and denied requests are not counted", called(r.base), called(denial.base)),
+				Remedy: "Put the limit with the ban in a middleware of its own, outside the other one, or move the ban to the lower limit.",
+			}
+		})
+	}
+}
+
+// keepsBelow reports whether traffic that low allows can never exhaust high.
+func keepsBelow(low, high *stint.Limit) bool {
+	if concurrent(low) || concurrent(high) || low.Events == 0 || low.Algorithm == stint.Unmetered || high.Algorithm == stint.Unmetered {
+		return false
+	}
+	perSecond := func(l *stint.Limit) float64 { return float64(l.Events) / period(l).Seconds() }
+	burst := func(l *stint.Limit) float64 {
+		if bucketed(l) && l.Burst > 0 {
+			return float64(l.Burst)
+		}
+		return float64(l.Events)
+	}
+	atOnce := burst(low)
+	if low.Algorithm == stint.FixedWindow || low.Calendar != stint.NoCalendar {
+		atOnce *= 2 // across the end of a window
+	}
+	if bucketed(high) {
+		return atOnce < burst(high) && perSecond(low) <= perSecond(high)
+	}
+	return atOnce+perSecond(low)*period(high).Seconds() < burst(high)
+}

@@ -1,0 +1,90 @@
+// Package mistake records mistakes in a program's use of Stint that show only at run time. Each is
+// logged once, and listed for as long as it recurs.
+package mistake
+
+import (
+	"cmp"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/stint-go/stint/internal/escape"
+)
+
+// Memory is how long a mistake stays listed after it was last reported.
+const Memory = 10 * time.Minute
+
+// An ID identifies a mistake.
+type ID struct {
+	Kind  string
+	Limit string // the name of the limit concerned, if any
+}
+
+// A Mistake is a description for people. Its texts may quote requests.
+type Mistake struct{ Cause, Remedy string }
+
+// A Set holds the mistakes of one node or middleware. The zero value is ready to use, and is safe
+// for concurrent use.
+type Set struct {
+	// Logger is for reports that bring none. Default: [slog.Default].
+	Logger *slog.Logger
+
+	mu      sync.Mutex
+	reports map[ID]*report
+}
+
+type report struct {
+	Mistake
+	until time.Time
+}
+
+// OfNode returns the Set of a *stint.Node, which lists it in its problems. Package stint sets it.
+var OfNode func(node any) *Set
+
+// Report records an occurrence. It calls describe only if the mistake is not listed, and logs it
+// the first time. logger may be nil.
+func (s *Set) Report(id ID, logger *slog.Logger, describe func() Mistake) {
+	now := time.Now()
+	s.mu.Lock()
+	r, logged := s.reports[id]
+	if !logged {
+		if s.reports == nil {
+			s.reports = make(map[ID]*report)
+		}
+		r = new(report)
+		s.reports[id] = r
+	}
+	if !now.Before(r.until) {
+		r.Mistake = describe()
+	}
+	r.until = now.Add(Memory)
+	m := r.Mistake
+	s.mu.Unlock()
+	if !logged {
+		cmp.Or(logger, s.Logger, slog.Default()).Warn("rate limiting is misconfigured", "cause", escape.Line(m.Cause), "remedy", m.Remedy)
+	}
+}
+
+// Resolve stops listing a mistake.
+func (s *Set) Resolve(id ID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r := s.reports[id]; r != nil {
+		r.until = time.Time{}
+	}
+}
+
+// List returns the current mistakes, ordered by ID.
+func (s *Set) List() (all []Mistake) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	byID := func(a, b ID) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Limit, b.Limit)) }
+	for _, id := range slices.SortedFunc(maps.Keys(s.reports), byID) {
+		if r := s.reports[id]; time.Now().Before(r.until) {
+			all = append(all, r.Mistake)
+		}
+	}
+	return all
+}
