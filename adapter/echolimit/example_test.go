@@ -1,0 +1,46 @@
+package echolimit_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+
+	"github.com/labstack/echo/v5"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/adapter/echolimit"
+	"github.com/stint-go/stint/httplimit"
+)
+
+// This example limits each client's requests per route, and its failed logins.
+func Example() {
+	node, err := stint.Open(stint.Config{})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer node.Close(context.Background())
+
+	e := echo.New()
+	e.Use(echolimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{{
+		Limit: stint.PerMinute(100).WithName("api"),
+		Key:   httplimit.Join(echolimit.ClientIP(), echolimit.Route()),
+	}}}))
+	logins := echolimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{{
+		Limit:   stint.PerHour(2).WithName("logins"),
+		Key:     echolimit.ClientIP(),
+		Outcome: httplimit.CountStatus(http.StatusUnauthorized),
+	}}})
+	e.POST("/login", func(*echo.Context) error { return echo.ErrUnauthorized }, logins)
+
+	for range 3 {
+		w := httptest.NewRecorder()
+		e.ServeHTTP(w, httptest.NewRequest("POST", "/login", nil))
+		fmt.Println(w.Code)
+	}
+	// Output:
+	// 401
+	// 401
+	// 429
+}

@@ -1,0 +1,61 @@
+package echolimit
+
+import (
+	"net/http"
+
+	"github.com/labstack/echo/v5"
+
+	"github.com/stint-go/stint/httplimit"
+)
+
+// ClientIP returns a key for the client address that Echo finds, counting IPv6 clients by their /64.
+// The default key is the connection's address, whatever Echo trusts.
+//
+// Behind a proxy, set [echo.Echo.IPExtractor]. [echo.ExtractIPFromXFFHeader] trusts every loopback,
+// link-local and private address unless its options say otherwise, and [echo.LegacyIPExtractor] trusts
+// every client. A trusted client can choose its key, and so get a new budget.
+func ClientIP() httplimit.Key {
+	return httplimit.IP(func(r *http.Request) string {
+		if c := Context(r); c != nil {
+			return c.RealIP()
+		}
+		return ""
+	})
+}
+
+// Route returns a key for the route's path pattern, such as /items/:id. It omits the method.
+// Requests that match no route share the empty key.
+func Route() httplimit.Key { return httplimit.Pattern(nil) }
+
+// Value returns a key for the value that earlier middleware stored with [echo.Context.Set], such as
+// the authenticated user. It formats the value as [httplimit.Value] does.
+func Value(key string) httplimit.Key {
+	return httplimit.ValueFunc(func(r *http.Request) any {
+		c := Context(r)
+		if c == nil {
+			return nil
+		}
+		return c.Get(key)
+	})
+}
+
+// Key returns a key for the result of f, which is empty if the request has none. Logs show the
+// result, so add [httplimit.Key.Hashed] for a credential.
+func Key(f func(c *echo.Context) string) httplimit.Key {
+	return httplimit.KeyFunc(false, func(r *http.Request) (string, bool) {
+		c := Context(r)
+		if c == nil {
+			return "", false
+		}
+		key := f(c)
+		return key, key != ""
+	})
+}
+
+// Skip adapts f for [httplimit.Options.Skip].
+func Skip(f func(c *echo.Context) bool) func(*http.Request) bool {
+	return func(r *http.Request) bool {
+		c := Context(r)
+		return c != nil && f(c)
+	}
+}

@@ -1,0 +1,50 @@
+package fiberlimit_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+
+	"github.com/gofiber/fiber/v3"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/adapter/fiberlimit"
+	"github.com/stint-go/stint/httplimit"
+)
+
+// This example limits each client's requests per route, and its failed logins.
+func Example() {
+	node, err := stint.Open(stint.Config{})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer node.Close(context.Background())
+
+	app := fiber.New()
+	app.Use(fiberlimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{{
+		Limit: stint.PerMinute(100).WithName("api"),
+		Key:   httplimit.Join(fiberlimit.ClientIP(), fiberlimit.Route()),
+	}}}))
+	logins := fiberlimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{{
+		Limit:   stint.PerHour(2).WithName("logins"),
+		Key:     fiberlimit.ClientIP(),
+		Outcome: httplimit.CountStatus(http.StatusUnauthorized),
+	}}})
+	app.Post("/login", logins, func(fiber.Ctx) error { return fiber.ErrUnauthorized })
+
+	for range 3 {
+		resp, err := app.Test(httptest.NewRequest("POST", "/login", nil), fiber.TestConfig{})
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		resp.Body.Close()
+		fmt.Println(resp.StatusCode)
+	}
+	// Output:
+	// 401
+	// 401
+	// 429
+}
