@@ -1,0 +1,153 @@
+package adapters
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/gin-gonic/gin"
+	"github.com/gofiber/fiber/v3"
+	fiberlimiter "github.com/gofiber/fiber/v3/middleware/limiter"
+	"github.com/labstack/echo/v5"
+	echomiddleware "github.com/labstack/echo/v5/middleware"
+	ulule "github.com/ulule/limiter/v3"
+	ululegin "github.com/ulule/limiter/v3/drivers/middleware/gin"
+	"github.com/ulule/limiter/v3/drivers/store/memory"
+	"github.com/valyala/fasthttp"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/adapter/echolimit"
+	"github.com/stint-go/stint/adapter/fiberlimit"
+	"github.com/stint-go/stint/adapter/ginlimit"
+	"github.com/stint-go/stint/httplimit"
+)
+
+// Each benchmark serves allowed requests from many addresses, in memory. Its variants are:
+//
+//	bare      no limiter
+//	usual     the framework's usual limiter: X-RateLimit-Limit, -Remaining and, except for Echo, -Reset
+//	stint     the adapter with all three of those headers, keyed like usual by the framework's client IP
+//	default   the adapter with its defaults: RateLimit and RateLimit-Policy, by the connection's address
+//	outcome   like stint, but counting only status 401
+const benchClients, benchLimit = 1000, 1_000_000_000
+
+// benchVariants runs serve on a route without parameters and on one with a parameter.
+func benchVariants[M any](b *testing.B, s stack, mount func(stint.Taker, httplimit.Options) M, usual func() M, serve func(b *testing.B, route string, limit ...M)) {
+	adapter := func(b *testing.B, rule httplimit.Rule, headers httplimit.Headers) M {
+		node, err := stint.Open(stint.Config{})
+		must(err)
+		b.Cleanup(func() { node.Close(context.Background()) })
+		rule.Limit = hourly(benchLimit)
+		return mount(node, httplimit.Options{Rules: []httplimit.Rule{rule}, Headers: headers})
+	}
+	x := httplimit.Headers{Dialects: []httplimit.Dialect{httplimit.XRateLimit}, Reset: httplimit.ResetUnix}
+	for _, r := range []struct{ name, route string }{{"static", item}, {"param", "/items/:id"}} {
+		b.Run(r.name+"/bare", func(b *testing.B) { serve(b, r.route) })
+		b.Run(r.name+"/usual", func(b *testing.B) { serve(b, r.route, usual()) })
+		b.Run(r.name+"/stint", func(b *testing.B) { serve(b, r.route, adapter(b, httplimit.Rule{Key: s.clientIP}, x)) })
+		b.Run(r.name+"/default", func(b *testing.B) { serve(b, r.route, adapter(b, httplimit.Rule{}, httplimit.Headers{})) })
+		b.Run(r.name+"/outcome", func(b *testing.B) {
+			serve(b, r.route, adapter(b, httplimit.Rule{Key: s.clientIP, Outcome: httplimit.CountStatus(401)}, x))
+		})
+	}
+}
+
+var benchHeaders = map[string]string{"Accept": "*/*", "Accept-Encoding": "gzip", "User-Agent": "bench"}
+
+func benchAddress(i int) *net.TCPAddr {
+	return &net.TCPAddr{IP: net.IPv4(198, 18, byte(i>>8), byte(i)), Port: 40000}
+}
+
+type discardWriter struct {
+	header http.Header
+	status int
+}
+
+func (w *discardWriter) Header() http.Header         { return w.header }
+func (w *discardWriter) WriteHeader(status int)      { w.status = status }
+func (w *discardWriter) Write(b []byte) (int, error) { return len(b), nil }
+
+func benchHandler(b *testing.B, h http.Handler) {
+	var requests [benchClients]*http.Request
+	for i := range requests {
+		requests[i] = httptest.NewRequest("GET", item, nil)
+		requests[i].RemoteAddr = fmt.Sprint(benchAddress(i))
+		for name, value := range benchHeaders {
+			requests[i].Header.Set(name, value)
+		}
+	}
+	w := &discardWriter{header: http.Header{}}
+	b.ReportAllocs()
+	for i := 0; b.Loop(); i++ {
+		clear(w.header)
+		h.ServeHTTP(w, requests[i%benchClients])
+		if w.status != http.StatusNoContent {
+			b.Fatalf("status %d", w.status)
+		}
+	}
+}
+
+func BenchmarkGin(b *testing.B) {
+	usual := func() gin.HandlerFunc {
+		return ululegin.NewMiddleware(ulule.New(memory.NewStore(), ulule.Rate{Period: time.Hour, Limit: benchLimit}))
+	}
+	benchVariants(b, ginStack, ginlimit.Must, usual, func(b *testing.B, route string, limit ...gin.HandlerFunc) {
+		router := gin.New()
+		must(router.SetTrustedProxies(nil))
+		router.Use(limit...)
+		router.GET(route, func(c *gin.Context) { c.Status(http.StatusNoContent) })
+		benchHandler(b, router)
+	})
+}
+
+func BenchmarkEcho(b *testing.B) {
+	usual := func() echo.MiddlewareFunc {
+		return echomiddleware.RateLimiter(echomiddleware.NewRateLimiterMemoryStore(benchLimit))
+	}
+	benchVariants(b, echoStack, echolimit.Must, usual, func(b *testing.B, route string, limit ...echo.MiddlewareFunc) {
+		e := echo.New()
+		e.Use(limit...)
+		e.GET(route, func(c *echo.Context) error { return c.NoContent(http.StatusNoContent) })
+		benchHandler(b, e)
+	})
+}
+
+func BenchmarkFiber(b *testing.B) {
+	usual := func() fiber.Handler {
+		return fiberlimiter.New(fiberlimiter.Config{Max: benchLimit, Expiration: time.Hour})
+	}
+	benchVariants(b, fiberStack, fiberlimit.Must, usual, func(b *testing.B, route string, limit ...fiber.Handler) {
+		app := fiber.New()
+		for _, limit := range limit {
+			app.Use(limit)
+		}
+		app.Get(route, func(c fiber.Ctx) error { return c.SendStatus(http.StatusNoContent) })
+		var addresses [benchClients]net.Addr
+		for i := range addresses {
+			addresses[i] = benchAddress(i)
+		}
+		var request fasthttp.Request
+		request.SetRequestURI(item)
+		request.Header.SetHost("example.com")
+		for name, value := range benchHeaders {
+			request.Header.Set(name, value)
+		}
+		var ctx fasthttp.RequestCtx
+		ctx.Init(&request, nil, nil)
+		serve := app.Handler()
+		b.ReportAllocs()
+		for i := 0; b.Loop(); i++ {
+			ctx.Response.Reset()
+			ctx.ResetUserValues()
+			ctx.SetRemoteAddr(addresses[i%benchClients])
+			serve(&ctx)
+			if status := ctx.Response.StatusCode(); status != http.StatusNoContent {
+				b.Fatalf("status %d", status)
+			}
+		}
+	})
+}
