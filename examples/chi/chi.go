@@ -2,6 +2,7 @@
 package chi
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 
@@ -11,24 +12,33 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
-// Router serves /items/{id}, limited to ten requests per minute for each client and route.
+// Router serves /api/items/{id} and /api/orders/{id}, limited to ten requests per minute for each
+// client and route.
 func Router(taker stint.Taker) (http.Handler, error) {
 	limit, err := httplimit.New(taker, httplimit.Options{Rules: []httplimit.Rule{{
-		Limit: stint.PerMinute(10).WithName("items"),
+		Limit: stint.PerMinute(10).WithName("requests"),
 		Key:   httplimit.Join(httplimit.Key{}, httplimit.KeyFunc(false, route)), // the zero Key is the address
 	}}})
 	if err != nil {
 		return nil, err
 	}
 	r := chi.NewRouter()
-	r.With(limit).Get("/items/{id}", func(w http.ResponseWriter, r *http.Request) {
-		fmt.Fprintln(w, "item", chi.URLParam(r, "id"))
+	r.Route("/api", func(api chi.Router) {
+		api.Use(limit)
+		api.Get("/items/{id}", func(w http.ResponseWriter, r *http.Request) {
+			fmt.Fprintln(w, "item", chi.URLParam(r, "id"))
+		})
+		api.Get("/orders/{id}", func(w http.ResponseWriter, r *http.Request) {
+			fmt.Fprintln(w, "order", chi.URLParam(r, "id"))
+		})
 	})
 	return r, nil
 }
 
-// route returns the pattern that chi matched.
+// route returns the pattern that the request will match. RoutePattern would return /api/* here,
+// because a subrouter's middleware runs before the subrouter has matched.
 func route(r *http.Request) (string, bool) {
-	pattern := chi.RouteContext(r.Context()).RoutePattern()
+	root := chi.RouteContext(r.Context()).Routes
+	pattern := root.Find(chi.NewRouteContext(), r.Method, cmp.Or(r.URL.RawPath, r.URL.Path))
 	return pattern, pattern != ""
 }

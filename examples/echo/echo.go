@@ -1,25 +1,47 @@
-// Package echo adds rate limiting to an Echo router with echo.WrapMiddleware.
+// Package echo adds rate limiting to an Echo router with package echolimit.
 package echo
 
 import (
+	"net"
 	"net/http"
 
 	"github.com/labstack/echo/v5"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/adapter/echolimit"
 	"github.com/stint-go/stint/httplimit"
 )
 
-// Router serves /items/:id, limited to ten requests per minute for each client.
-func Router(taker stint.Taker) (http.Handler, error) {
-	limit, err := httplimit.New(taker, httplimit.Options{Rules: []httplimit.Rule{
-		{Limit: stint.PerMinute(10).WithName("items")},
-	}})
+// Router serves /items/:id and /login behind proxies in 10.0.0.0/8. Each client may make ten requests
+// per minute to each route, and fail five logins per hour. valid checks a password.
+func Router(taker stint.Taker, valid func(user, password string) bool) (http.Handler, error) {
+	requests, err := echolimit.New(taker, httplimit.Options{Rules: []httplimit.Rule{{
+		Limit: stint.PerMinute(10).WithName("requests"),
+		Key:   httplimit.Join(echolimit.ClientIP(), echolimit.Route()),
+	}}})
 	if err != nil {
 		return nil, err
 	}
+	logins, err := echolimit.New(taker, httplimit.Options{Rules: []httplimit.Rule{{
+		Limit:   stint.PerHour(5).WithName("logins").WithMode(stint.Owner), // one node decides, so parallel guesses cannot overshoot
+		Key:     echolimit.ClientIP(),
+		Outcome: httplimit.CountStatus(http.StatusUnauthorized),
+	}}})
+	if err != nil {
+		return nil, err
+	}
+
 	e := echo.New()
-	e.Use(echo.WrapMiddleware(limit))
+	proxies := &net.IPNet{IP: net.IPv4(10, 0, 0, 0), Mask: net.CIDRMask(8, 32)}
+	e.IPExtractor = echo.ExtractIPFromXFFHeader(
+		echo.TrustIPRange(proxies), echo.TrustLoopback(false), echo.TrustLinkLocal(false), echo.TrustPrivateNet(false))
+	e.Use(requests)
 	e.GET("/items/:id", func(c *echo.Context) error { return c.String(http.StatusOK, "item "+c.Param("id")+"\n") })
+	e.POST("/login", func(c *echo.Context) error {
+		if !valid(c.FormValue("user"), c.FormValue("password")) {
+			return echo.ErrUnauthorized
+		}
+		return c.NoContent(http.StatusNoContent)
+	}, logins)
 	return e, nil
 }

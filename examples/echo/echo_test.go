@@ -6,4 +6,11 @@ import (
 	"github.com/stint-go/stint/examples/internal/try"
 )
 
-func TestRouter(t *testing.T) { try.Router(t, Router) }
+func TestRouter(t *testing.T) {
+	h, err := Router(try.Node(t), try.Valid)
+	if err != nil {
+		t.Fatal(err)
+	}
+	try.Items(t, try.Handler(h), "/items/")
+	try.Logins(t, try.Handler(h))
+}

@@ -1,4 +1,4 @@
-// Package gin adds rate limiting to a Gin router.
+// Package gin adds rate limiting to a Gin router with package ginlimit.
 package gin
 
 import (
@@ -7,34 +7,41 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/adapter/ginlimit"
 	"github.com/stint-go/stint/httplimit"
 )
 
-// Router serves /items/:id, limited to ten requests per minute for each client.
-func Router(taker stint.Taker) (http.Handler, error) {
-	limit, err := httplimit.New(taker, httplimit.Options{Rules: []httplimit.Rule{
-		{Limit: stint.PerMinute(10).WithName("items")},
-	}})
+// Router serves /items/:id and /login behind proxies in 10.0.0.0/8. Each client may make ten requests
+// per minute to each route, and fail five logins per hour. valid checks a password.
+func Router(taker stint.Taker, valid func(user, password string) bool) (http.Handler, error) {
+	requests, err := ginlimit.New(taker, httplimit.Options{Rules: []httplimit.Rule{{
+		Limit: stint.PerMinute(10).WithName("requests"),
+		Key:   httplimit.Join(ginlimit.ClientIP(), ginlimit.Route()),
+	}}})
 	if err != nil {
 		return nil, err
 	}
-	r := gin.New()
-	r.Use(wrap(limit))
-	r.GET("/items/:id", func(c *gin.Context) { c.String(http.StatusOK, "item %s\n", c.Param("id")) })
-	return r, nil
-}
-
-// wrap adapts net/http middleware to Gin.
-func wrap(middleware func(http.Handler) http.Handler) gin.HandlerFunc {
-	return func(c *gin.Context) {
-		passed := false
-		middleware(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-			passed = true
-			c.Request = r // its context may carry the verdict
-			c.Next()
-		})).ServeHTTP(c.Writer, c.Request)
-		if !passed {
-			c.Abort()
-		}
+	logins, err := ginlimit.New(taker, httplimit.Options{Rules: []httplimit.Rule{{
+		Limit:   stint.PerHour(5).WithName("logins").WithMode(stint.Owner), // one node decides, so parallel guesses cannot overshoot
+		Key:     ginlimit.ClientIP(),
+		Outcome: httplimit.CountStatus(http.StatusUnauthorized),
+	}}})
+	if err != nil {
+		return nil, err
 	}
+
+	r := gin.New()
+	if err := r.SetTrustedProxies([]string{"10.0.0.0/8"}); err != nil { // by default, Gin trusts every client
+		return nil, err
+	}
+	r.Use(requests)
+	r.GET("/items/:id", func(c *gin.Context) { c.String(http.StatusOK, "item %s\n", c.Param("id")) })
+	r.POST("/login", logins, func(c *gin.Context) {
+		if !valid(c.PostForm("user"), c.PostForm("password")) {
+			c.AbortWithStatus(http.StatusUnauthorized)
+			return
+		}
+		c.Status(http.StatusNoContent)
+	})
+	return r, nil
 }
