@@ -122,9 +122,7 @@ func (a *addressed) key(r *http.Request, check *keyCheck) (string, bool) {
 }
 
 func (a *addressed) keyOf(r *http.Request, client netip.Addr, check *keyCheck) (string, bool) {
-	if check != nil && a.tookProxyForClient(r, client) {
-		check.untrustedProxy(client)
-	}
+	check.attributed(r, client)
 	switch {
 	case !client.IsValid():
 		return r.RemoteAddr, r.RemoteAddr != ""

@@ -19,6 +19,12 @@
 // that you configure as trusted. The middleware does not verify credentials, so authenticate
 // requests before they reach a rule keyed by [Header] or [BasicUser].
 //
+// # Mistakes
+//
+// The middleware reports a proxy that it counts as the client, a key that is always empty or
+// contains a pointer's address, and a ban that another rule keeps from firing. Each is logged once,
+// and listed by [stint.Node.Problems] while it recurs.
+//
 // # Several limits
 //
 // A request passes only if every rule allows it. If one rule denies it, nothing is consumed from

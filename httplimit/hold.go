@@ -140,12 +140,22 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, rulings []Ruling
 	if needsStatus {
 		w = statusWriter{w, res}
 	}
-	h.next.ServeHTTP(w, r.WithContext(res.attach(r.Context())))
+	inner := r.WithContext(res.attach(r.Context()))
+	h.next.ServeHTTP(w, inner)
+	keepPattern(r, inner)
 	if knowsStatus { // as under Gin, the handler may have bypassed w
 		res.setStatus(framework.Status())
 	}
 	res.setStatus(http.StatusOK)
 	res.returned = true
+}
+
+// keepPattern copies the pattern that a mux has set on inner, a copy of r. Tracing and metrics
+// middleware further out reads it from r.
+func keepPattern(r, inner *http.Request) {
+	if r.Pattern != inner.Pattern {
+		r.Pattern = inner.Pattern
+	}
 }
 
 // endLeases settles a request's holds, whether it was served, was denied or panicked.

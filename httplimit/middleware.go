@@ -182,7 +182,9 @@ func (h *handler) carry(w http.ResponseWriter, r *http.Request, rulings []Ruling
 	x := &exchange{Context: r.Context()}
 	v := &x.verdict
 	v.OK, v.Err, v.Rulings = ok, err, append(x.few[:0], rulings...)
+	outer := r
 	r = r.WithContext(x)
+	defer keepPattern(outer, r)
 	h.report(r, v)
 	if !ok {
 		h.checkBans(v)

@@ -360,3 +360,22 @@ func TestOptionFaults(t *testing.T) {
 		t.Errorf("no rules: %v", err)
 	}
 }
+
+// Tracing middleware names its span after the pattern that a mux further in has set on the request.
+func TestOuterMiddlewareSeesThePattern(t *testing.T) {
+	for name, o := range map[string]Options{
+		"outcome":  {Rules: []Rule{{Limit: stint.PerHour(5), Outcome: CountStatus(401)}}},
+		"verdicts": {Rules: []Rule{{Limit: stint.PerHour(5)}}, Verdicts: true},
+	} {
+		limited, err := New(alone(t), o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		mux := http.NewServeMux()
+		mux.Handle("GET /items/{id}", http.NotFoundHandler())
+		r := httptest.NewRequest("GET", "/items/7", nil)
+		if limited(mux).ServeHTTP(httptest.NewRecorder(), r); r.Pattern != "GET /items/{id}" {
+			t.Errorf("%s: got the pattern %q", name, r.Pattern)
+		}
+	}
+}

@@ -19,6 +19,7 @@ const emptyKeys = 5
 type keyCheck struct {
 	m       *limiter
 	limit   string
+	proxy   mistake.ProxyCheck
 	hadKey  atomic.Bool
 	lacking atomic.Int64 // requests before the first with a key
 }
@@ -100,36 +101,14 @@ func printsAddress(v reflect.Value, top bool) bool {
 	return false
 }
 
-// sharedSpace is used for pods and load balancers by several clouds (RFC 6598).
-var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
-
-// tookProxyForClient reports whether client is the connection's own address, is internal, and has
-// forwarded the request for another. A client on the internet can send such a header too.
-func (a *addressed) tookProxyForClient(r *http.Request, client netip.Addr) bool {
-	internal := !client.IsValid() || client.IsPrivate() || client.IsLoopback() || client.IsLinkLocalUnicast() || sharedSpace.Contains(client)
-	if !internal || len(r.Header) == 0 {
-		return false
+// attributed checks the address that a request was attributed to. c may be nil.
+func (c *keyCheck) attributed(r *http.Request, client netip.Addr) {
+	if c == nil || !c.proxy.Due() || !c.proxy.Untrusted(r, client, peer(r.RemoteAddr)) {
+		return
 	}
-	for _, header := range [...]string{forwardedFor, forwarded, "X-Real-Ip"} {
-		if len(r.Header[header]) > 0 && client == peer(r.RemoteAddr) {
-			trusting := addressed{trusted: []netip.Prefix{netip.PrefixFrom(client, client.BitLen())}, local: true, header: header}
-			return trusting.client(r) != client
-		}
-	}
-	return false
-}
-
-func (c *keyCheck) untrustedProxy(proxy netip.Addr) {
 	c.m.reportMistake("untrusted proxy", c.limit, func() mistake.Mistake {
-		at := "a local socket"
-		if proxy.IsValid() {
-			at = proxy.String()
-		}
-		return mistake.Mistake{
-			Cause: fmt.Sprintf("limit %s counts a proxy at %s as the client, so all clients behind it share one budget", c.limit, at),
-			Remedy: "Trust the proxy: use httplimit.Address with its network in Trusted and the Header that it writes, " +
-				"an adapter's ClientIP with the framework's trusted proxies, or trusted_proxies in a rules file.",
-		}
+		return mistake.UntrustedProxy("limit "+c.limit, client, "Set the rule's Key to httplimit.Address, with the proxy's network in Trusted "+
+			"and the Header that it writes, or to an adapter's ClientIP, with the proxy trusted by the framework.")
 	})
 }
 

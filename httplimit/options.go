@@ -15,7 +15,8 @@ type Options struct {
 	// Rules lists the limits that every request must pass.
 	Rules []Rule
 	// Choose selects limits per request, as an alternative to Rules. It appends them to into and
-	// returns the result. If the result is empty, the request passes uncounted.
+	// returns the result. If the result is empty, the request passes uncounted. A name has one
+	// rate, so give each plan its own name, or use [Rule.Rate].
 	Choose func(r *http.Request, into []Ask) []Ask
 
 	// Skip reports whether a request, such as a health check, should pass uncounted.

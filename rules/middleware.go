@@ -35,8 +35,9 @@ func Middleware(taker stint.Taker, rules Decider, identify Identify, options htt
 		return nil, err
 	}
 	decide := rules.Decide
+	node, _ := taker.(*stint.Node)
+	checkProxy := newProxyCheck(node, rules, options.Logger)
 	if set, ok := rules.(*Set); ok { // unlike a Live, a Set has no node to check for bans
-		node, _ := taker.(*stint.Node)
 		decide = func(r *http.Request, who Caller) Verdict { return set.decide(r, who, node, nil) }
 	}
 	blocked := options.Denied
@@ -55,15 +56,19 @@ func Middleware(taker stint.Taker, rules Decider, identify Identify, options htt
 				who = identify(r)
 			}
 			v := decide(r, who)
+			checkProxy(r, &v)
 			if v.Outcome == Blocked && options.DryRun {
 				v.Outcome, v.DryBlocked = Limited, true
 			}
-			r = r.WithContext(context.WithValue(r.Context(), verdictKey{}, &v))
+			inner := r.WithContext(context.WithValue(r.Context(), verdictKey{}, &v))
 			if v.Outcome == Blocked {
-				blocked.ServeHTTP(w, r)
+				blocked.ServeHTTP(w, inner)
 				return
 			}
-			limited.ServeHTTP(w, r)
+			limited.ServeHTTP(w, inner)
+			if r.Pattern != inner.Pattern { // set by a mux, and read by tracing middleware further out
+				r.Pattern = inner.Pattern
+			}
 		})
 	}, nil
 }

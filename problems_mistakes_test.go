@@ -1,0 +1,50 @@
+package stint_test
+
+import (
+	"bytes"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+)
+
+func TestProblemOfUnusedStore(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		var log bytes.Buffer
+		n := r.Open(stint.Config{MaxKeys: 1000, Strict: new(unreachableStore), Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		l := stint.PerHour(5).WithName("api")
+		n.Allow("ann", l)
+		time.Sleep(time.Hour)
+		awaitProblem(r, n, stint.ProblemMistake, "", "no limit uses it")
+		l.Mode = stint.Strict
+		if err := n.SetLimit(l); err != nil {
+			r.Fatal(err)
+		}
+		checkNoProblems(r, n)
+		n.Close(nodetest.Canceled())
+		if got := strings.Count(log.String(), "no limit uses it"); got != 1 {
+			r.Errorf("logged %d times, want once", got)
+		}
+	})
+}
+
+func TestProblemOfTwoRates(t *testing.T) {
+	free, pro := stint.PerHour(5).WithName("api"), stint.PerHour(100).WithName("api")
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		n := r.Open(stint.Config{MaxKeys: 1000, Logger: slog.New(slog.DiscardHandler)})
+		nodetest.CountAllowed(n, "ann", free, 50)
+		nodetest.CountAllowed(n, "bob", pro, 50)
+		time.Sleep(time.Minute)
+		checkNoProblems(r, n) // so far, a change of the rate
+		n.Allow("ann", free)
+		awaitProblem(r, n, stint.ProblemMistake, "", "two rates")
+		if err := n.SetLimit(pro); err != nil {
+			r.Fatal(err)
+		}
+		nodetest.CountAllowed(n, "ann", free, 50)
+		checkNoProblems(r, n)
+	})
+}
