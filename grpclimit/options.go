@@ -39,6 +39,11 @@ type Options struct {
 	// Denied returns the error for a denied call or message. If it is nil or returns nil, the
 	// error is the default RESOURCE_EXHAUSTED status.
 	Denied func(ctx context.Context, c Call, v *Verdict) error
+	// MaxPushback is the longest delay that the trailer grpc-retry-pushback-ms asks a client's retry
+	// policy to sleep for. For a longer delay, or one above 90% of the time until the call's deadline,
+	// the trailer is -1 and the call fails at once with its RetryInfo. The default is 1 minute. If
+	// it is negative, the trailer is always -1.
+	MaxPushback time.Duration
 	// Failed selects what happens when the taker returns an error. The default is [FailOpen].
 	Failed Failed
 

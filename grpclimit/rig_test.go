@@ -61,6 +61,16 @@ type conn struct {
 // serve starts a gRPC server on an in-memory listener, so that it works under synctest.
 func serve(t *testing.T, taker stint.Taker, o Options, clients ...*Client) conn {
 	t.Helper()
+	var opts []grpc.DialOption
+	for _, c := range clients {
+		opts = append(opts, grpc.WithChainUnaryInterceptor(c.Unary), grpc.WithChainStreamInterceptor(c.Stream))
+	}
+	return serveAndDial(t, taker, o, opts...)
+}
+
+// serveAndDial is like serve, with options for the client's connection.
+func serveAndDial(t *testing.T, taker stint.Taker, o Options, opts ...grpc.DialOption) conn {
+	t.Helper()
 	limit, err := New(taker, o)
 	if err != nil {
 		t.Fatal(err)
@@ -70,13 +80,10 @@ func serve(t *testing.T, taker stint.Taker, o Options, clients ...*Client) conn 
 	listener := bufconn.Listen(1 << 16)
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)
-	opts := []grpc.DialOption{
+	opts = append(opts,
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }),
-	}
-	for _, c := range clients {
-		opts = append(opts, grpc.WithChainUnaryInterceptor(c.Unary), grpc.WithChainStreamInterceptor(c.Stream))
-	}
+	)
 	cc, err := grpc.NewClient("passthrough:///echo", opts...)
 	if err != nil {
 		t.Fatal(err)

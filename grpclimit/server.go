@@ -134,7 +134,7 @@ func (s *Server) run(ctx context.Context, c Call, asks []Ask, handler func(conte
 		return int(st.Code())
 	})
 	if failure != nil && err == nil {
-		return unavailable(ctx, delay, "The call would time out in the rate limit queue: try again.")
+		return s.unavailable(ctx, delay, "The call would time out in the rate limit queue: try again.")
 	}
 	return err
 }
@@ -148,11 +148,11 @@ func (s *Server) decided(ctx context.Context, c Call, v *Verdict) error {
 	case v.OK:
 		return nil
 	case v.Err != nil:
-		return unavailable(ctx, time.Second, "The rate limiter is temporarily unavailable: try again.")
+		return s.unavailable(ctx, time.Second, "The rate limiter is temporarily unavailable: try again.")
 	}
 	s.warnOfHealthCheck(ctx, c, v)
 	if r := v.Refused(); r != nil {
-		pushBack(ctx, r.RetryAfter)
+		s.pushBack(ctx, r.RetryAfter)
 	}
 	if s.options.Denied != nil {
 		if err := s.options.Denied(ctx, c, v); err != nil {

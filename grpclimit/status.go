@@ -1,6 +1,7 @@
 package grpclimit
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"strings"
@@ -49,19 +50,24 @@ func exhausted(v *Verdict) error {
 }
 
 // unavailable returns the error for a call that was neither denied nor served.
-func unavailable(ctx context.Context, wait time.Duration, message string) error {
+func (s *Server) unavailable(ctx context.Context, wait time.Duration, message string) error {
 	if err := ctx.Err(); err != nil {
 		return status.FromContextError(err).Err()
 	}
-	pushBack(ctx, wait)
+	s.pushBack(ctx, wait)
 	return statusError(codes.Unavailable, message, wait)
 }
 
-// pushBack sets the trailer that gRPC's own retry policies read in place of RetryInfo. A negative
-// value stops their retries.
-func pushBack(ctx context.Context, wait time.Duration) {
+// pushBack sets the trailer that gRPC's own retry policies read in place of RetryInfo. They sleep
+// for all of it, whatever their maxBackoff and the deadline. A negative value stops their retries.
+func (s *Server) pushBack(ctx context.Context, wait time.Duration) {
+	longest := cmp.Or(s.options.MaxPushback, time.Minute)
+	if deadline, ok := ctx.Deadline(); ok {
+		left := time.Until(deadline)
+		longest = min(longest, left-left/10) // leave time for the network and the retry itself
+	}
 	ms := int64(-1)
-	if wait != stint.Never {
+	if wait != stint.Never && wait <= longest {
 		ms = int64((wait-1)/time.Millisecond) + 1
 	}
 	// This fails only if the call has ended, or did not come from a gRPC server.
