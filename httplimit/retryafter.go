@@ -20,7 +20,7 @@ const longest = backoff.Longest
 // It first tries Retry-After, in seconds or as a date (RFC 9110, section 10.2.3); then RateLimit
 // items with nothing remaining (draft revisions 07 to 11); then RateLimit-Reset if
 // RateLimit-Remaining is 0 (up to revision 06). It ignores X-RateLimit-Reset, whose format
-// varies between servers.
+// varies between servers; see [RateLimited].
 func RetryAfter(resp *http.Response) (wait time.Duration, said bool) {
 	if text := resp.Header.Get("Retry-After"); text != "" {
 		if wait, said = retryAfter(text, resp.Header.Get("Date")); said {
@@ -36,8 +36,7 @@ func RetryAfter(resp *http.Response) (wait time.Duration, said bool) {
 	return 0, false
 }
 
-// retryAfter parses seconds or a date. A date is measured from the response's Date header, since
-// the two clocks may differ.
+// retryAfter parses seconds or a date.
 func retryAfter(text, date string) (time.Duration, bool) {
 	if wait, ok := seconds(text); ok {
 		return wait, true
@@ -46,11 +45,17 @@ func retryAfter(text, date string) (time.Duration, bool) {
 	if err != nil {
 		return 0, false
 	}
+	return untilServerTime(until, date), true
+}
+
+// untilServerTime returns the wait until a time on the server's clock. It measures from the
+// response's Date header, since the two clocks may differ.
+func untilServerTime(until time.Time, date string) time.Duration {
 	from, err := http.ParseTime(date)
 	if err != nil {
 		from = time.Now()
 	}
-	return min(max(until.Sub(from), 0), longest), true
+	return min(max(until.Sub(from), 0), longest)
 }
 
 // seconds reads a number of seconds.

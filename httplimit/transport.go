@@ -21,7 +21,8 @@ type Waiter interface {
 // Transport is an [http.RoundTripper] that respects servers' rate limits. It retries after a
 // 429, and after a 503 if the method is idempotent or the request has an Idempotency-Key header.
 // Before each retry it waits for the time that [RetryAfter] returns, plus exponential backoff
-// with full jitter so that clients do not retry together.
+// with full jitter so that clients do not retry together. Set RateLimited for APIs that deny in
+// other ways.
 //
 // The response is returned unchanged after the last attempt, if the server asks for more than
 // MaxWait, or if the wait would pass the context's deadline or [http.Client.Timeout].
@@ -40,15 +41,25 @@ type Transport struct {
 	// MaxWait. The default is 200 ms.
 	Backoff time.Duration
 
+	// RateLimited, if set, reports whether a response with a status of 400 or more is a rate limit
+	// denial, and how long to wait. The function [RateLimited] suits GitHub and most other APIs.
+	// If the wait is not positive, Transport waits 4 s, doubled with each attempt up to MaxWait;
+	// five attempts then span a minute.
+	//
+	// A denial with status 403 or 429 is retried like a 429, and any other like a 503. Other
+	// responses are handled as if RateLimited were nil. The function is called concurrently, and
+	// must replace resp.Body if it reads it.
+	RateLimited func(resp *http.Response) (wait time.Duration, limited bool)
+
 	// Limit, if set, is waited on before each attempt. A shared limit keeps a whole cluster
 	// within a third party's quota. Key returns the key to count by; the default is the URL's
 	// host.
 	Limit Waiter
 	Key   func(r *http.Request) string
 
-	// ShareRetryAfter pauses all nodes when a 429 or 503 says how long to wait. It bans the key
-	// under Limit for that time, at most MaxWait, unless this node knows of a longer ban. Limit
-	// must be a [*stint.Limiter], or have its PeekN and Ban methods.
+	// ShareRetryAfter pauses all nodes when a 429 or 503 says how long to wait, or RateLimited
+	// reports a denial. It bans the key under Limit for the wait, at most MaxWait, unless this node
+	// knows of a longer ban. Limit must be a [*stint.Limiter], or have its PeekN and Ban methods.
 	ShareRetryAfter bool
 	// Logger receives a warning if that ban fails, as it does on an unlimited limit. The request
 	// is not affected. By default nothing is logged.
@@ -85,13 +96,17 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 			return nil, closing(r, err)
 		}
 		resp, err := base.RoundTrip(r)
-		if err == nil && t.ShareRetryAfter {
-			t.share(r.Context(), bans, key, resp)
-		}
-		if err != nil || try >= tries || !retryableStatus(resp, r) || !repeatable(r) {
+		if err != nil {
 			return resp, err
 		}
-		wait, ok := t.wait(resp, try)
+		pause, denied := t.denial(resp, try)
+		if denied && t.ShareRetryAfter {
+			t.share(r.Context(), bans, key, pause)
+		}
+		if !denied || try >= tries || !safeToRetry(resp, r) || !repeatable(r) {
+			return resp, nil
+		}
+		wait, ok := backoff.Delay(pause, try, t.Backoff, t.MaxWait)
 		if deadline, set := r.Context().Deadline(); !ok || set && time.Until(deadline) <= wait {
 			return resp, nil
 		}
@@ -120,38 +135,45 @@ func (t *Transport) turn(r *http.Request) (string, error) {
 	return key, nil
 }
 
-// share bans key for as long as resp asks.
-func (t *Transport) share(ctx context.Context, bans backoff.Banner, key string, resp *http.Response) {
-	if resp.StatusCode != http.StatusTooManyRequests && resp.StatusCode != http.StatusServiceUnavailable {
-		return
+// firstPause is the wait after a first attempt whose denial names no time. Doubled, it makes the
+// default five attempts outlast a limit per minute.
+const firstPause = 4 * time.Second
+
+// denial reports whether resp denies the given attempt, and how long to pause, without jitter.
+func (t *Transport) denial(resp *http.Response, try int) (pause time.Duration, denied bool) {
+	if t.RateLimited != nil && resp.StatusCode >= http.StatusBadRequest {
+		pause, denied = t.RateLimited(resp)
 	}
-	wait, _ := RetryAfter(resp)
+	switch {
+	case denied && pause > 0:
+		return pause, true
+	case denied:
+		return min(firstPause<<min(try-1, 26), cmp.Or(t.MaxWait, time.Minute)), true // 26 keeps it below longest
+	case resp.StatusCode == http.StatusTooManyRequests, resp.StatusCode == http.StatusServiceUnavailable:
+		pause, _ = RetryAfter(resp)
+		return pause, true
+	}
+	return 0, false
+}
+
+// share bans key for wait.
+func (t *Transport) share(ctx context.Context, bans backoff.Banner, key string, wait time.Duration) {
 	if err := backoff.Share(ctx, bans, key, wait, t.MaxWait); err != nil && t.Logger != nil {
 		t.Logger.WarnContext(ctx, "cannot share Retry-After with the cluster", "wait", wait, "err", err)
 	}
 }
 
-// wait returns the delay after the given attempt, or false if the server asks for more than
-// MaxWait.
-func (t *Transport) wait(resp *http.Response, try int) (time.Duration, bool) {
-	told, _ := RetryAfter(resp)
-	return backoff.Delay(told, try, t.Backoff, t.MaxWait)
-}
-
-// retryableStatus reports whether the response's status permits a retry. After a 503 the request
-// may have been partly processed, so it must be idempotent.
-func retryableStatus(resp *http.Response, r *http.Request) bool {
-	switch resp.StatusCode {
-	case http.StatusTooManyRequests:
+// safeToRetry reports whether r may be sent again after the denial resp. Unless the status is 403
+// or 429, the request may have been partly processed, so it must be idempotent.
+func safeToRetry(resp *http.Response, r *http.Request) bool {
+	if resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode == http.StatusForbidden {
 		return true
-	case http.StatusServiceUnavailable:
-		switch r.Method {
-		case "", "GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE":
-			return true
-		}
-		return len(r.Header["Idempotency-Key"]) > 0
 	}
-	return false
+	switch r.Method {
+	case "", "GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE":
+		return true
+	}
+	return len(r.Header["Idempotency-Key"]) > 0
 }
 
 func repeatable(r *http.Request) bool {

@@ -1,7 +1,7 @@
 // Command outbound calls a rate-limited third-party API. It waits before each request to stay
 // within the limit.
 //
-//	go run ./outbound -url https://example.com/ -limit 5/s -n 20
+//	go run ./outbound -url https://example.com/ -limit '5/s algorithm=leaky-bucket' -n 20
 //
 // Use -gossip and -join to share the limit between several processes.
 package main
@@ -20,9 +20,12 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
+// A leaky bucket spaces requests evenly. A token bucket would add its burst to the first second.
+const defaultLimit = "5/s algorithm=leaky-bucket"
+
 func main() {
 	url := flag.String("url", "http://127.0.0.1:8080/healthz", "URL to request")
-	limit := flag.String("limit", "5/s", "rate limit of the third-party API")
+	limit := flag.String("limit", defaultLimit, "rate limit of the third-party API")
 	n := flag.Int("n", 20, "number of requests")
 	gossip := flag.String("gossip", "", "listen address for cluster traffic; empty for a standalone node")
 	join := flag.String("join", "", "address of another node")
@@ -59,10 +62,14 @@ func run(ctx context.Context, cfg stint.Config, text, url string, n int) (err er
 	return nil
 }
 
-// caller returns a client that applies limit to each host, and honors Retry-After if the server
+// caller returns a client that applies limit to each host, and pauses every node if the server
 // still denies a request.
 func caller(node *stint.Node, limit stint.Limit) *http.Client {
-	return &http.Client{Transport: &httplimit.Transport{Limit: node.Limiter(limit.WithName("outbound"))}}
+	return &http.Client{Transport: &httplimit.Transport{
+		Limit:           node.Limiter(limit.WithName("outbound")),
+		ShareRetryAfter: true,
+		RateLimited:     httplimit.RateLimited,
+	}}
 }
 
 func call(ctx context.Context, client *http.Client, url string) error {

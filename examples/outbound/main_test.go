@@ -48,3 +48,18 @@ func TestOutboundInTime(t *testing.T) {
 		t.Errorf("%v after %v, want a deadline that is not waited for", err, time.Since(start))
 	}
 }
+
+// A 403 with Retry-After, as GitHub sends it, is retried.
+func TestOutboundWaitsAfter403(t *testing.T) {
+	var requests atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) == 1 {
+			w.Header().Set("Retry-After", "1")
+			w.WriteHeader(http.StatusForbidden)
+		}
+	}))
+	defer server.Close()
+	if err := run(t.Context(), stint.Config{}, defaultLimit, server.URL, 1); err != nil || requests.Load() != 2 {
+		t.Errorf("got %v after %d requests, want success after 2", err, requests.Load())
+	}
+}
