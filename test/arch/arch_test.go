@@ -27,6 +27,8 @@ var stint = architecture{
 		"internal/engine/breaker": 1, "internal/engine/latency": 1, "internal/keyrate": 1, "internal/autoban": 1, "internal/filewatch": 1, "internal/yamlfile": 1, "internal/totals": 1,
 		"internal/deadline": 1, "internal/redact": 1, "internal/keyform": 2, "internal/mistake": 2,
 
+		"internal/keyfile": 2, "internal/setting": 2,
+
 		"internal/engine/op": 2, "internal/engine/forward": 2, "cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
 
 		"internal/engine/manualclock": 2,
