@@ -10,26 +10,22 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/stint-go/stint/internal/setting"
 )
 
 // exclusiveGroups is the annotation that [cobra.Command.MarkFlagsMutuallyExclusive] sets.
 const exclusiveGroups = "cobra_annotation_mutually_exclusive"
 
 var (
-	// dockerLink matches the value of ALIAS_NAME, which Docker sets for a linked container.
-	dockerLink = regexp.MustCompile(`^/[^/]+/[^/]+$`)
 	// limitSeparator matches a comma that ends a limit, unlike the one in 1,000/s.
 	limitSeparator = regexp.MustCompile(`,\s*([^\s,=]+\s*=|$)`)
 	// secretFile matches the flags that may be given a secret in place of its file's name.
 	secretFile = regexp.MustCompile(`-(file|key|cert|ca)$`)
-	// securityFlags reject an empty variable, which would otherwise turn a protection off.
-	securityFlags = []string{"key-file", "tls-cert", "tls-key", "tls-client-ca"}
 )
 
 // variable returns the name of a flag's environment variable.
-func variable(flag string) string {
-	return "STINT_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-}
+func variable(flag string) string { return setting.Variable(flag) }
 
 // applyEnvironment sets the flags that the command line omits from their variables. It runs
 // after --help is handled, and its errors omit the values, so neither shows a secret.
@@ -59,14 +55,12 @@ func overridden(flags *pflag.FlagSet, f *pflag.Flag) bool {
 
 // appliesTo reports whether the flag's variable is set and meant for cmd.
 func appliesTo(cmd *cobra.Command, flag string) bool {
-	value, set := os.LookupEnv(variable(flag))
+	value, set := setting.Lookup(flag)
 	serve, _, _ := cmd.Root().Find([]string{"serve"})
 	switch {
-	case !set, strings.TrimSpace(value) == "" && !slices.Contains(securityFlags, flag), flag == "help":
+	case !set, flag == "help":
 		return false
 	case flag == "redis": // strictFlags reads it, unless there is a --redis-file
-		return false
-	case strings.HasSuffix(flag, "name") && dockerLink.MatchString(value):
 		return false
 	case cmd == serve, cmd.Name() == "ratelimit", flag == "config":
 		return true
@@ -81,18 +75,18 @@ func setFromEnvironment(cmd *cobra.Command, f *pflag.Flag) error {
 	values := []string{os.Getenv(name)}
 	switch _, repeatable := f.Value.(pflag.SliceValue); {
 	case repeatable && f.Name == "limit":
-		values = splitItems(limitSeparator.ReplaceAllString(values[0], "\n$1"), "\n")
+		values = setting.Split(limitSeparator.ReplaceAllString(values[0], "\n$1"), "\n")
 	case repeatable && f.Name == "header":
-		values = splitItems(values[0], "\n")
+		values = setting.Split(values[0], "\n")
 	case repeatable:
-		values = splitItems(values[0], ",\n")
+		values = setting.List(values[0])
 	case f.Name != "key": // spaces are part of a key
 		values[0] = strings.TrimSpace(values[0])
 	}
 	for _, value := range values {
 		if secretFile.MatchString(f.Name) {
-			if _, err := os.Stat(value); err != nil {
-				return fmt.Errorf("%s must be the name of a file: %w", name, errors.Unwrap(err))
+			if err := setting.CheckFile(f.Name, value); err != nil {
+				return err
 			}
 		}
 		if cmd.Flags().Set(f.Name, value) != nil {
@@ -104,14 +98,4 @@ func setFromEnvironment(cmd *cobra.Command, f *pflag.Flag) error {
 		}
 	}
 	return nil
-}
-
-// splitItems splits text at any of the separators, and drops blank items.
-func splitItems(text, separators string) (items []string) {
-	for item := range strings.FieldsFuncSeq(text, func(r rune) bool { return strings.ContainsRune(separators, r) }) {
-		if item = strings.TrimSpace(item); item != "" {
-			items = append(items, item)
-		}
-	}
-	return items
 }

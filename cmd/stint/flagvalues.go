@@ -2,15 +2,13 @@ package main
 
 import (
 	"cmp"
-	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/quantity"
+	"github.com/stint-go/stint/internal/setting"
 )
 
 // extendFlags makes the flags of cmd and its subcommands accept the usual spellings of
@@ -24,7 +22,7 @@ func extendFlags(cmd *cobra.Command) {
 				f.DefValue = "0" // the form that pflag omits from the help of a custom type
 			}
 		case kind == "int", kind == "int64":
-			f.Value = respelled{f.Value, respellCount}
+			f.Value = respelled{f.Value, setting.RespellCount}
 		case f.Name == "log-level":
 			f.Value = respelled{f.Value, respellLevel}
 		}
@@ -51,20 +49,6 @@ func (v respelled) Set(text string) error {
 func respellDuration(text string) (string, error) {
 	d, err := stint.ParseDuration(text)
 	return d.String(), err
-}
-
-func respellCount(text string) (string, error) {
-	if _, err := strconv.ParseInt(text, 0, 64); err == nil {
-		return text, nil
-	}
-	n, err := quantity.Count(text)
-	switch {
-	case err != nil:
-		return "", fmt.Errorf("%q %w", text, err)
-	case !n.IsInt():
-		return "", fmt.Errorf("%q is not a whole number", text)
-	}
-	return n.RatString(), nil
 }
 
 var levelSynonyms = map[string]string{"trace": "debug", "information": "info", "warning": "warn", "err": "error"}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stint-go/stint/internal/daemon/server"
+	"github.com/stint-go/stint/internal/keyfile"
 )
 
 func keygenCommand() *cobra.Command {
@@ -35,7 +35,7 @@ wait for the daemon to log "key file reloaded" after each edit:
   stint keygen | ssh node1 'umask 077; cat > stint.keys'`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			text := server.GenerateKeyFile()
+			text := keyfile.Generate()
 			if out == "" {
 				_, err := io.WriteString(cmd.OutOrStdout(), text)
 				return err

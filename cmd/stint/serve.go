@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint/internal/daemon/server"
+	"github.com/stint-go/stint/internal/setting"
 )
 
 func serveCommand() *cobra.Command {
@@ -132,7 +133,7 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front server.Fr
 	}
 	return server.Run(ctx, server.Config{
 		Node:      node,
-		NodeFlags: configFlags,
+		NodeFlags: setting.FieldNames(func(flag string) string { return "--" + flag }),
 		Limits:    limits,
 		RulesFile: f.rules,
 		HTTP:      f.http,

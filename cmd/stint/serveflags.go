@@ -11,9 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/daemon/server"
 	"github.com/stint-go/stint/internal/escape"
+	"github.com/stint-go/stint/internal/keyfile"
 	"github.com/stint-go/stint/internal/security"
+	"github.com/stint-go/stint/internal/setting"
 	"github.com/stint-go/stint/rules"
 )
 
@@ -64,7 +65,7 @@ func (f *serveFlags) register(cmd *cobra.Command, defaultHTTP string) {
 // config checks the flags, and reports everything that is wrong with them at once.
 func (f *serveFlags) config(log *slog.Logger) (cfg stint.Config, limits []stint.Limit, err error) {
 	cfg = stint.Config{
-		Name: f.name, Bind: f.gossip, Advertise: f.advertise, Join: splitItems(strings.Join(f.join, ","), ","),
+		Name: f.name, Bind: f.gossip, Advertise: f.advertise, Join: setting.Split(strings.Join(f.join, ","), ","),
 		Label: f.label, StateFile: f.state, SyncInterval: f.sync, ProbeInterval: f.probe, MaxKeys: f.maxKeys,
 		MaxOverrides: f.maxOverrides,
 	}
@@ -99,7 +100,7 @@ func (f *serveFlags) config(log *slog.Logger) (cfg stint.Config, limits []stint.
 		bad("max-keys", "%d: use a positive number", f.maxKeys)
 	}
 	if f.keyFile != "" {
-		keys, err := server.ReadKeyFile(f.keyFile)
+		keys, err := keyfile.Read(f.keyFile)
 		if err != nil {
 			bad("key-file", "%w", err)
 		} else {
@@ -123,12 +124,6 @@ func (f *serveFlags) config(log *slog.Logger) (cfg stint.Config, limits []stint.
 		limits = append(limits, l)
 	}
 	return cfg, limits, errors.Join(errs...)
-}
-
-// configFlags maps fields of [stint.Config] to the flags that set them.
-var configFlags = map[string]string{
-	"Name": "--name", "Bind": "--gossip", "Join": "--join", "ProbeInterval": "--probe-interval",
-	"StateFile": "--state", "SyncInterval": "--sync-interval", "MaxKeys": "--max-keys", "MaxOverrides": "--max-overrides",
 }
 
 // parseNamed reads NAME=SPEC.

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/stint-go/stint/internal/setting"
 	"github.com/stint-go/stint/internal/yamlfile"
 )
 
@@ -35,7 +36,7 @@ func warnOfUnknownVariables(cmd *cobra.Command, environ []string, log *slog.Logg
 	for _, entry := range environ {
 		name, value, _ := strings.Cut(entry, "=")
 		upper := strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
-		injected := serviceVariable.MatchString(entry) || strings.HasSuffix(name, "_NAME") && dockerLink.MatchString(value)
+		injected := serviceVariable.MatchString(entry) || setting.IsDockerLink(name, value)
 		if !strings.HasPrefix(upper, "STINT_") || injected || slices.Contains(known, name) {
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/stint-go/stint/internal/filewatch"
+	"github.com/stint-go/stint/internal/keyfile"
 )
 
 // A KeyWatcher detects changes to a key file, which [Run] then reloads. The active keys change
@@ -56,7 +57,7 @@ func (k *KeyWatcher) Stop() {
 
 // contents returns nil if the file cannot be reloaded. [KeyWatcher.read] reports the reason.
 func (k *KeyWatcher) contents() []byte {
-	if info, err := os.Stat(k.file); err != nil || !info.Mode().IsRegular() || info.Size() > maxKeyFileSize {
+	if info, err := os.Stat(k.file); err != nil || !info.Mode().IsRegular() || info.Size() > keyfile.MaxSize {
 		return nil
 	}
 	data, _ := os.ReadFile(k.file)
@@ -101,7 +102,7 @@ func (k *KeyWatcher) read() ([][]byte, error) {
 	if info, err := os.Stat(k.file); err == nil && !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file and cannot be reloaded: restart with a regular --key-file", k.file)
 	}
-	f, err := ReadKeyFile(k.file)
+	f, err := keyfile.Read(k.file)
 	if err != nil {
 		return nil, err
 	}
@@ -113,11 +114,11 @@ func (k *KeyWatcher) read() ([][]byte, error) {
 	}
 	var errs []error
 	if !bytes.Equal(f.Seed, k.seed) {
-		errs = append(errs, lineError(f.seedLine, "the seed cannot change: restore the seed that this node started with"))
+		errs = append(errs, lineError(f.SeedLine, "the seed cannot change: restore the seed that this node started with"))
 	}
 	switch {
 	case len(k.keys) == 0 && len(f.Keys) > 0:
-		errs = append(errs, lineError(f.keyLines[0], "cannot enable encryption on reload: stop and restart all nodes, because encrypted and plaintext nodes cannot connect"))
+		errs = append(errs, lineError(f.KeyLines[0], "cannot enable encryption on reload: stop and restart all nodes, because encrypted and plaintext nodes cannot connect"))
 	case len(k.keys) > 0 && len(f.Keys) == 0:
 		errs = append(errs, lineError(0, "cannot disable encryption on reload: keep a key, or stop and restart all nodes"))
 	}

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stint-go/stint/internal/keyfile"
 )
 
 func writeFile(t *testing.T, name, text string) {
@@ -22,10 +24,10 @@ func writeFile(t *testing.T, name, text string) {
 func keyFileText(keys, seed string) string {
 	var b strings.Builder
 	for _, k := range keys {
-		fmt.Fprintf(&b, "key %s\n", strings.Repeat(string(k), 2*keyBytes))
+		fmt.Fprintf(&b, "key %s\n", strings.Repeat(string(k), 64))
 	}
 	if seed != "" {
-		fmt.Fprintf(&b, "seed %s\n", strings.Repeat(seed, 2*seedBytes))
+		fmt.Fprintf(&b, "seed %s\n", strings.Repeat(seed, 32))
 	}
 	return b.String()
 }
@@ -56,7 +58,7 @@ func TestKeyReload(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			name := filepath.Join(t.TempDir(), "keys")
 			writeFile(t, name, tt.before)
-			f, err := ReadKeyFile(name)
+			f, err := keyfile.Read(name)
 			if err != nil {
 				t.Fatal(err)
 			}

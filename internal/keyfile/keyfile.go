@@ -1,4 +1,5 @@
-package server
+// Package keyfile generates and reads the file that holds a cluster's keys and hash seed.
+package keyfile
 
 import (
 	"bytes"
@@ -17,52 +18,54 @@ const (
 	keyBytes  = 32
 	seedBytes = 16
 
-	maxFileKeys    = 16       // the most that a node accepts
-	maxKeyFileSize = 64 << 10 // enough for that many keys and long comments
+	maxFileKeys = 16 // the most that a node accepts
+
+	// MaxSize is the size limit of a file, in bytes.
+	MaxSize = 64 << 10 // enough for maxFileKeys keys and long comments
 )
 
-// A KeyFile holds the contents of --key-file: lines "key HEX", the first of which encrypts,
+// A File holds the contents of --key-file: lines "key HEX", the first of which encrypts,
 // and one line "seed HEX". Empty lines are ignored, and # starts a comment.
-type KeyFile struct {
+type File struct {
 	Keys [][]byte
 	Seed []byte
 
-	keyLines []int // line of each key
-	seedLine int
+	KeyLines []int // line of each key
+	SeedLine int
 }
 
-// GenerateKeyFile returns the text of a key file with a random key and seed.
-func GenerateKeyFile() string {
+// Generate returns the text of a key file with a random key and seed.
+func Generate() string {
 	secret := make([]byte, keyBytes+seedBytes)
 	rand.Read(secret) // never fails
 	return fmt.Sprintf("# Stint key file. Keep it secret, and use the same file on every node.\nkey %x\nseed %x\n",
 		secret[:keyBytes], secret[keyBytes:])
 }
 
-// ReadKeyFile reads and validates a key file. Its errors never quote a secret.
-func ReadKeyFile(name string) (*KeyFile, error) {
+// Read reads and validates a key file. Its errors never quote a secret.
+func Read(name string) (*File, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, fmt.Errorf("%w: create a key file with stint keygen", err)
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxKeyFileSize+1))
+	text, err := io.ReadAll(io.LimitReader(f, MaxSize+1))
 	if err != nil {
 		return nil, fmt.Errorf("%w: create a key file with stint keygen", err)
 	}
-	if len(text) > maxKeyFileSize {
-		return nil, fmt.Errorf("%s: over %d bytes: use a file created by stint keygen", name, maxKeyFileSize)
+	if len(text) > MaxSize {
+		return nil, fmt.Errorf("%s: over %d bytes: use a file created by stint keygen", name, MaxSize)
 	}
-	keys, err := parseKeyFile(string(text))
+	keys, err := parse(string(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return keys, nil
 }
 
-// parseKeyFile reports every invalid line by number only, because its contents are secret.
-func parseKeyFile(text string) (*KeyFile, error) {
-	f := &KeyFile{}
+// parse reports every invalid line by number only, because its contents are secret.
+func parse(text string) (*File, error) {
+	f := &File{}
 	var errs []error
 	number := 0
 	for line := range strings.Lines(security.PlainText(text)) {
@@ -81,7 +84,7 @@ func parseKeyFile(text string) (*KeyFile, error) {
 	return f, nil
 }
 
-func (f *KeyFile) parseLine(number int, fields []string) error {
+func (f *File) parseLine(number int, fields []string) error {
 	if len(fields) == 0 {
 		return nil
 	}
@@ -100,24 +103,24 @@ func (f *KeyFile) parseLine(number int, fields []string) error {
 			return fmt.Errorf("seed must be %d hexadecimal digits", 2*seedBytes)
 		}
 		if f.Seed != nil {
-			return fmt.Errorf("seed is already set on line %d: keep only one", f.seedLine)
+			return fmt.Errorf("seed is already set on line %d: keep only one", f.SeedLine)
 		}
-		f.Seed, f.seedLine = secret, number
+		f.Seed, f.SeedLine = secret, number
 	default:
 		return errors.New("unknown keyword: expected key HEX or seed HEX")
 	}
 	return nil
 }
 
-func (f *KeyFile) addKey(number int, key []byte) error {
+func (f *File) addKey(number int, key []byte) error {
 	for i, k := range f.Keys {
 		if bytes.Equal(k, key) {
-			return fmt.Errorf("duplicate of the key on line %d: remove it", f.keyLines[i])
+			return fmt.Errorf("duplicate of the key on line %d: remove it", f.KeyLines[i])
 		}
 	}
 	if len(f.Keys) == maxFileKeys {
 		return fmt.Errorf("more than %d keys: remove old ones", maxFileKeys)
 	}
-	f.Keys, f.keyLines = append(f.Keys, key), append(f.keyLines, number)
+	f.Keys, f.KeyLines = append(f.Keys, key), append(f.KeyLines, number)
 	return nil
 }

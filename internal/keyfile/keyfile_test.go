@@ -1,4 +1,4 @@
-package server
+package keyfile
 
 import (
 	"encoding/hex"
@@ -24,11 +24,11 @@ func manyKeys(n int) string {
 func TestParseKeyFile(t *testing.T) {
 	key, seed := strings.Repeat("ab", keyBytes), strings.Repeat("cd", seedBytes)
 	next := strings.Repeat("ef", keyBytes)
-	f, err := parseKeyFile("# comment\n\nkey " + key + "\r\nkey " + strings.ToUpper(next) + "\n seed\t" + seed)
+	f, err := parse("# comment\n\nkey " + key + "\r\nkey " + strings.ToUpper(next) + "\n seed\t" + seed)
 	if err != nil || len(f.Keys) != 2 || len(f.Seed) != seedBytes {
 		t.Errorf("got %d keys and a seed of %d bytes, %v", len(f.Keys), len(f.Seed), err)
 	}
-	if f, err := parseKeyFile(GenerateKeyFile()); err != nil || len(f.Keys) != 1 || len(f.Seed) != seedBytes {
+	if f, err := parse(Generate()); err != nil || len(f.Keys) != 1 || len(f.Seed) != seedBytes {
 		t.Errorf("a new key file: %+v, %v", f, err)
 	}
 	for _, tt := range []struct{ name, text, want string }{
@@ -45,7 +45,7 @@ func TestParseKeyFile(t *testing.T) {
 		{"all at once", "sed " + seed + "\nkey ab", "line 2: key must be"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			_, err := parseKeyFile(tt.text)
+			_, err := parse(tt.text)
 			if err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Fatalf("error %v, want one with %q", err, tt.want)
 			}
@@ -57,8 +57,8 @@ func TestParseKeyFile(t *testing.T) {
 }
 
 func TestKeyFileEncodings(t *testing.T) {
-	text := GenerateKeyFile()
-	want, _ := parseKeyFile(text)
+	text := Generate()
+	want, _ := parse(text)
 	wide := strings.Join(strings.Split(text, ""), "\x00")
 	for name, variant := range map[string]string{
 		"BOM":      "\ufeff" + text,
@@ -67,7 +67,7 @@ func TestKeyFileEncodings(t *testing.T) {
 		"UTF-16LE": "\xff\xfe" + wide + "\x00",
 		"UTF-16BE": "\xfe\xff\x00" + wide,
 	} {
-		if got, err := parseKeyFile(variant); err != nil || !reflect.DeepEqual(got, want) {
+		if got, err := parse(variant); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %v, %v, want %v", name, got, err, want)
 		}
 	}
@@ -76,12 +76,14 @@ func TestKeyFileEncodings(t *testing.T) {
 // An oversized file is rejected without being read to its end.
 func TestKeyFileIsShort(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "keys")
-	writeFile(t, name, "# "+strings.Repeat("x", maxKeyFileSize)+"\n"+GenerateKeyFile())
-	if _, err := ReadKeyFile(name); err == nil || !strings.Contains(err.Error(), "over 65536 bytes") {
+	if err := os.WriteFile(name, []byte("# "+strings.Repeat("x", MaxSize)+"\n"+Generate()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Read(name); err == nil || !strings.Contains(err.Error(), "over 65536 bytes") {
 		t.Errorf("got %v", err)
 	}
 	if _, err := os.Stat(os.DevNull); err == nil {
-		if _, err := ReadKeyFile(os.DevNull); err == nil || !strings.Contains(err.Error(), "no key and no seed") {
+		if _, err := Read(os.DevNull); err == nil || !strings.Contains(err.Error(), "no key and no seed") {
 			t.Errorf("got %v", err)
 		}
 	}
@@ -89,11 +91,11 @@ func TestKeyFileIsShort(t *testing.T) {
 
 // Parsed keys are valid, and no error reveals a secret.
 func FuzzKeyFile(f *testing.F) {
-	f.Add(GenerateKeyFile())
+	f.Add(Generate())
 	f.Add(manyKeys(maxFileKeys))
 	f.Add("key\nseed 00\n#\n\x00key " + strings.Repeat("g", 64))
 	f.Fuzz(func(t *testing.T, text string) {
-		k, err := parseKeyFile(text)
+		k, err := parse(text)
 		if err != nil {
 			for _, word := range strings.Fields(text) {
 				if secret, e := hex.DecodeString(word); e == nil && len(secret) >= seedBytes && strings.Contains(err.Error(), word) {
@@ -102,8 +104,8 @@ func FuzzKeyFile(f *testing.F) {
 			}
 			return
 		}
-		if len(k.Keys) == 0 && k.Seed == nil || len(k.Keys) != len(k.keyLines) {
-			t.Errorf("got %d keys, %d lines, a seed of %d bytes", len(k.Keys), len(k.keyLines), len(k.Seed))
+		if len(k.Keys) == 0 && k.Seed == nil || len(k.Keys) != len(k.KeyLines) {
+			t.Errorf("got %d keys, %d lines, a seed of %d bytes", len(k.Keys), len(k.KeyLines), len(k.Seed))
 		}
 		if err := cluster.CheckKeys(k.Keys); err != nil {
 			t.Errorf("a node would reject the keys: %v", err)
