@@ -17,8 +17,8 @@ func keygenCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "keygen",
 		Short: "Generate a cluster's key file",
-		Long: `Generate a key file for stint serve --key-file. Use the same file on every node.
-It contains two secrets:
+		Long: `Generate a key file for stint serve --key-file, or for STINT_KEY_FILE and
+stint.ConfigFromEnv. Use the same file on every node. It contains two secrets:
 
   key HEX    32 bytes. Encrypts traffic between nodes. If there are several key
              lines, the first is used to encrypt and all are accepted.

@@ -78,7 +78,8 @@ Files:
 
 Environment:
   Every flag has a variable, such as STINT_KEY_FILE for --key-file. Separate repeated
-  values with commas. The command line takes precedence.
+  values with commas. The command line takes precedence. A Go program reads the node's
+  variables with stint.ConfigFromEnv.
 
 Shutdown:
   On SIGTERM or SIGINT, /readyz and waiting takes return 503, and the node keeps serving

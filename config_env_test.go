@@ -1,0 +1,105 @@
+package stint_test
+
+import (
+	"bytes"
+	"log"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint"
+)
+
+// setEnvironment replaces all STINT_* variables with entries of the form NAME=VALUE.
+func setEnvironment(t *testing.T, entries ...string) {
+	for _, entry := range os.Environ() {
+		if name, _, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "STINT_") {
+			t.Setenv(name, "") // restores it after the test
+			os.Unsetenv(name)
+		}
+	}
+	for _, entry := range entries {
+		name, value, _ := strings.Cut(entry, "=")
+		t.Setenv(name, value)
+	}
+}
+
+func TestConfigFromEnv(t *testing.T) {
+	t.Chdir(t.TempDir())
+	keys := "\ufeffkey " + strings.Repeat("ab", 32) + "\r\nseed " + strings.Repeat("cd", 16) + "\r\n"
+	if err := os.WriteFile("keys", []byte(keys), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for name, tt := range map[string]struct {
+		environ []string
+		want    stint.Config
+	}{
+		"none":  {},
+		"blank": {environ: []string{"STINT_GOSSIP=", "STINT_JOIN= ", "STINT_MAX_KEYS=\n", "STINT_SYNC_INTERVAL="}},
+		"injected": {environ: []string{
+			"STINT_PORT=tcp://10.0.0.1:80", "STINT_SERVICE_HOST=10.0.0.1", "STINT_GOSSIP_PORT=udp://10.0.0.1:7946", "STINT_NAME=/web/stint",
+		}},
+		"all": {
+			[]string{
+				"STINT_NAME=a", "STINT_GOSSIP=:7946\n", "STINT_ADVERTISE=10.0.0.1", "STINT_JOIN=b:1, dns+c:2\nd:3,", "STINT_LABEL=prod",
+				"STINT_KEY_FILE=keys", "STINT_STATE=state", "STINT_SYNC_INTERVAL=50ms", "STINT_PROBE_INTERVAL=2 seconds",
+				"STINT_STRICT_TIMEOUT=1min", "STINT_MAX_KEYS=2M", "STINT_MAX_OVERRIDES=1,000",
+			},
+			stint.Config{
+				Name: "a", Bind: ":7946", Advertise: "10.0.0.1", Join: []string{"b:1", "dns+c:2", "d:3"}, Label: "prod",
+				ClusterKeys: [][]byte{bytes.Repeat([]byte{0xab}, 32)}, HashSeed: bytes.Repeat([]byte{0xcd}, 16), StateFile: "state",
+				SyncInterval: 50 * time.Millisecond, ProbeInterval: 2 * time.Second, StrictTimeout: time.Minute,
+				MaxKeys: 2_000_000, MaxOverrides: 1000,
+			},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			setEnvironment(t, tt.environ...)
+			if got, err := stint.ConfigFromEnv(); err != nil || !reflect.DeepEqual(got, tt.want) {
+				t.Errorf("got %+v, %v, want %+v", got, err, tt.want)
+			}
+		})
+	}
+}
+
+func TestConfigFromEnvErrors(t *testing.T) {
+	t.Chdir(t.TempDir())
+	secret := strings.Repeat("ab", 31)
+	if err := os.WriteFile("short", []byte("key "+secret), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for keyFile, keyError := range map[string]string{
+		"":              "STINT_KEY_FILE must be the name of a file",
+		"key " + secret: "STINT_KEY_FILE must be the name of a file",
+		"short":         "STINT_KEY_FILE: short: line 1: key must be 64",
+	} {
+		setEnvironment(t, "STINT_KEY_FILE="+keyFile, "STINT_JOIN=a:1", "STINT_SYNC_INTERVAL="+secret, "STINT_PROBE_INTERVAL=1h",
+			"STINT_MAX_KEYS=1.5", "STINT_MAX_OVERRIDES=-1", "STINT_STATE=missing/state")
+		_, err := stint.ConfigFromEnv()
+		for _, want := range []string{
+			keyError, "STINT_GOSSIP is required", "STINT_SYNC_INTERVAL is not a valid duration: use", "STINT_PROBE_INTERVAL is 1h0m0s: use",
+			"STINT_MAX_KEYS is not a valid count: use", "STINT_MAX_OVERRIDES is -1: use", "STINT_STATE missing/state",
+		} {
+			if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), secret[:16]) {
+				t.Errorf("got %v, want %q and no secret", err, want)
+			}
+		}
+	}
+}
+
+func TestConfigFromEnvWarnsOfUnappliedVariables(t *testing.T) {
+	defer log.SetOutput(log.Writer())
+	for name, warns := range map[string]bool{
+		"STINT_REDIS": true, "STINT_REDIS_FILE": true, "STINT_LIMIT": true, "STINT_CONFIG": true, "STINT_HTTP": false, "STINT_PORT": false,
+	} {
+		var out strings.Builder
+		log.SetOutput(&out) // where slog.Default writes
+		setEnvironment(t, name+"=hunter2")
+		_, err := stint.ConfigFromEnv()
+		if err != nil || strings.Contains(out.String(), "variable="+name+" fix=") != warns || strings.Contains(out.String(), "hunter2") {
+			t.Errorf("%s: got %v and the log %q, want a warning without the value: %v", name, err, &out, warns)
+		}
+	}
+}
