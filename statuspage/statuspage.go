@@ -1,6 +1,7 @@
 // Package statuspage serves a node's status page from your own HTTP server. It is the page that
 // stint serve has at /ui/: live charts per limit, cluster members, the most denied keys, Redis
-// health and reload errors.
+// health and reload errors. The stint command accepts the page's URL as --server, and has the
+// permissions that [Options] gives its requests.
 //
 // The handler authenticates nobody, and the page shows keys and peer addresses. Mount it behind
 // your own authentication.
@@ -20,10 +21,13 @@ import (
 
 // Options configures [Handler]. The zero value gives a read-only page.
 type Options struct {
-	// IsAdmin reports whether a request may look up, reset, ban and override keys. It is called
-	// for every request. If it is nil, nobody may. Cross-origin changes from browsers are
-	// rejected, so it can rely on a session cookie.
+	// IsAdmin reports whether a request may look up, list, reset, ban and override keys. It is
+	// called for every request. If it is nil, nobody is an admin. Cross-origin changes from browsers
+	// are rejected, so it can rely on a session cookie.
 	IsAdmin func(*http.Request) bool
+	// CanLookUp reports whether a request that is not an admin's may read the state of keys, with
+	// stint peek, usage, bans and overrides. It permits no change. If it is nil, only admins may.
+	CanLookUp func(*http.Request) bool
 	// Rules is the node's rules file, if it has one. The page then shows its status, and
 	// finds keys as [rules.Set.Resolve] does.
 	Rules *rules.Live
@@ -43,5 +47,9 @@ func Handler(node *stint.Node, opts Options) (http.Handler, error) {
 			return nil, fmt.Errorf("statuspage: %w", err)
 		}
 	}
-	return d.EmbeddedPage(func(r *http.Request) bool { return opts.IsAdmin != nil && opts.IsAdmin(r) }), nil
+	return d.EmbeddedPage(orNobody(opts.IsAdmin), orNobody(opts.CanLookUp)), nil
+}
+
+func orNobody(permits func(*http.Request) bool) func(*http.Request) bool {
+	return func(r *http.Request) bool { return permits != nil && permits(r) }
 }

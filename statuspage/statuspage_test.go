@@ -67,6 +67,9 @@ func TestOnlyAdminsReachKeys(t *testing.T) {
 	admin := http.Header{"Cookie": {"admin"}}
 	for _, c := range []struct{ method, path, body string }{
 		{"GET", "/v1/peek?limit=api&key=k", ""},
+		{"GET", "/v1/bans", ""},
+		{"GET", "/v1/overrides?limit=api", ""},
+		{"POST", "/v1/usage", `{"limit":"api","keys":["k"]}`},
 		{"POST", "/v1/reset", `{"limit":"api","key":"k"}`},
 		{"POST", "/v1/ban", `{"limit":"api","key":"k","for":60}`},
 		{"POST", "/v1/unban", `{"limit":"api","key":"k"}`},

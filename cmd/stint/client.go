@@ -30,6 +30,7 @@ type remote struct {
 
 	daemon api.Client // set by the first call
 	name   string     // of the daemon, for errors
+	page   bool       // the server is a mounted status page
 }
 
 func (r *remote) flags(cmd *cobra.Command) {
@@ -47,6 +48,7 @@ func (r *remote) connect() error {
 		return err
 	}
 	e := endpoints[0]
+	r.page = e.Path != ""
 	r.daemon = e.Client(&http.Transport{Proxy: http.ProxyFromEnvironment, IdleConnTimeout: time.Minute})
 	if r.name = r.daemon.BaseURL; e.Socket != "" {
 		r.name = e.String()
@@ -74,6 +76,18 @@ func tokenAdvice(err error) string {
 	return ""
 }
 
+// pageAdvice returns the fix for a response from the service that mounts a status page.
+func pageAdvice(status int) string {
+	const credentials = "check the credentials: --token-file, STINT_ADMIN_TOKEN, or user:password in the URL"
+	switch {
+	case status == http.StatusUnauthorized, status == http.StatusForbidden:
+		return credentials
+	case status/100 == 3:
+		return "redirects are not followed: use the final URL or, if it is a login page, " + credentials
+	}
+	return "check that --server is the URL at which the status page is mounted, and that the service's Stint is as new as this command"
+}
+
 // suspectFlag returns the flag that most likely caused a failure to connect.
 func suspectFlag(err error) string {
 	switch {
@@ -97,11 +111,14 @@ func (r *remote) call(cmd *cobra.Command, method, path string, body, into any, r
 	defer cancel()
 	resp, err := r.daemon.Do(ctx, method, path, body, into)
 	var reported *api.Error
+	var unexpected *api.UnexpectedResponse
 	switch {
 	case err != nil && cmd.Context().Err() != nil:
 		return context.Cause(cmd.Context()) // interrupted
 	case errors.As(err, &reported):
 		return &serverError{r.name, reported, resp.Body}
+	case r.page && errors.As(err, &unexpected):
+		return fmt.Errorf("%w; %s", err, pageAdvice(unexpected.Status))
 	case err != nil:
 		return fmt.Errorf("stint server unavailable: %w; check %s", err, suspectFlag(err))
 	}

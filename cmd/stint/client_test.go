@@ -30,7 +30,7 @@ func TestInterrupted(t *testing.T) {
 	}
 }
 
-func TestHostPort(t *testing.T) {
+func TestParseServer(t *testing.T) {
 	for _, tt := range []struct{ server, want string }{ // want "": an error
 		{"127.0.0.1:8080", "127.0.0.1:8080"},
 		{":8080", "127.0.0.1:8080"},
@@ -47,10 +47,19 @@ func TestHostPort(t *testing.T) {
 		{"node1:80/v1", ""},
 		{"node1:80?x=1", ""},
 		{"node1:http", ""},
+		{"http://node1/debug/stint", "node1:80/debug/stint"},
+		{"https://u:p@node1/debug/stint/#limits", "node1:443/debug/stint"},
+		{"http://node1/", "node1:80"},
+		{"http://node1/debug/stint?x=1", ""},
+		{"ftp://node1/debug/stint", ""},
 	} {
-		got, err := hostPort(tt.server)
+		var got string
+		u, err := parseServer(tt.server)
+		if err == nil {
+			got = u.Host + strings.TrimRight(u.Path, "/")
+		}
 		if got != tt.want || (err == nil) != (tt.want != "") {
-			t.Errorf("hostPort(%q) = %q, %v, want %q", tt.server, got, err, tt.want)
+			t.Errorf("parseServer(%q) = %q, %v, want %q", tt.server, got, err, tt.want)
 		}
 	}
 }

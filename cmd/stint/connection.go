@@ -14,7 +14,10 @@ import (
 	"github.com/stint-go/stint/internal/security"
 )
 
-const serverUsage = "`ADDRESS` of the daemon: host:port, https://host:port or unix:PATH"
+const (
+	daemonUsage = "`ADDRESS` of the daemon: host:port, https://host:port or unix:PATH"
+	serverUsage = "`ADDRESS` of a daemon (host:port, https://host:port or unix:PATH), or URL of a mounted status page (http://host/debug/stint)"
+)
 
 // connectionFlags hold a subcommand's credentials. Their names differ from the daemon's flags,
 // so that both can share an environment.
@@ -41,8 +44,14 @@ func (f *connectionFlags) endpoints(servers ...string) (all []api.Endpoint, err 
 	for _, server := range servers {
 		e := api.Endpoint{Host: api.SocketHost, Token: token}
 		if e.Socket, _ = api.SocketPath(server); e.Socket == "" {
-			if e.Host, err = hostPort(server); err != nil {
+			u, err := parseServer(server)
+			if err != nil {
 				return nil, err
+			}
+			e.Host, e.Path = u.Host, strings.TrimRight(u.EscapedPath(), "/")
+			if u.User != nil && (e.Path != "" || token == nil) { // a daemon accepts only tokens
+				password, _ := u.User.Password()
+				e.Token = api.BasicToken(u.User.Username(), password)
 			}
 		}
 		if strings.HasPrefix(server, "https://") || f.tls != (security.TLSFiles{}) && !strings.HasPrefix(server, "http://") {
@@ -78,16 +87,38 @@ func (f *connectionFlags) token() (*api.Token, error) {
 	return nil, nil
 }
 
-// hostPort returns the host:port of a --server. The default host is this machine.
-func hostPort(server string) (string, error) {
-	text, defaultPort := server, "443"
-	if !strings.HasPrefix(server, "https://") {
-		text, defaultPort = "http://"+strings.TrimPrefix(server, "http://"), ""
+// parseServer parses a --server, and completes its host and port. The default host is this machine.
+// A path, which is that of a status page, requires a scheme.
+func parseServer(server string) (*url.URL, error) {
+	text, hasScheme := server, strings.HasPrefix(server, "http://") || strings.HasPrefix(server, "https://")
+	if !hasScheme {
+		text = "http://" + server
 	}
 	u, err := url.Parse(text)
-	if err != nil || u.Host == "" || cmp.Or(u.Port(), defaultPort) == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
-		shown, _, _ := strings.Cut(api.RedactURL(server), "=") // a query may hold a token
-		return "", flagError("server", fmt.Errorf("%q: use host:port, https://host:port or unix:PATH", shown))
+	if err != nil || u.Host == "" || u.RawQuery != "" {
+		return nil, invalidServer(server)
 	}
-	return net.JoinHostPort(cmp.Or(u.Hostname(), "127.0.0.1"), cmp.Or(u.Port(), defaultPort)), nil
+	port := u.Port()
+	switch {
+	case u.Scheme == "https":
+		port = cmp.Or(port, "443")
+	case hasScheme && u.Path != "":
+		port = cmp.Or(port, "80")
+	}
+	// An unescaped / or # in a password ends the host early, and errors would show the rest.
+	splitPassword := strings.Contains(u.EscapedPath()+u.Fragment, "@")
+	if port == "" || splitPassword || !hasScheme && strings.Trim(u.Path, "/") != "" {
+		return nil, invalidServer(server)
+	}
+	u.Host = net.JoinHostPort(cmp.Or(u.Hostname(), "127.0.0.1"), port)
+	return u, nil
+}
+
+func invalidServer(server string) error {
+	shown, _, _ := strings.Cut(api.RedactURL(server), "=") // a query may hold a token
+	fix := "use host:port, https://host:port, unix:PATH or a status page's URL, such as http://host/debug/stint"
+	if strings.Contains(server, "@") {
+		fix += "; percent-encode punctuation in a password"
+	}
+	return flagError("server", fmt.Errorf("%q: %s", shown, fix))
 }

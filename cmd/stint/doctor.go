@@ -21,6 +21,7 @@ Redis or reload, and certificates near expiry. Run it against each node to check
 
 Exit codes: 0 no problems, 1 problems, 2 error.`,
 		Example: `  stint doctor --server 10.0.0.7:8080
+  stint doctor --server http://10.0.0.7:3000/debug/stint
   stint doctor --json | jq -r '.problems[].kind'`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -78,7 +78,7 @@ Exit codes: 0 success, 1 bound exceeded, 2 error.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringArrayVar(&servers, "server", []string{defaultServer}, serverUsage+" (repeatable)")
+	f.StringArrayVar(&servers, "server", []string{defaultServer}, daemonUsage+" (repeatable)")
 	connection.register(cmd)
 	f.StringVar(&cfg.Limit, "limit", "", "`NAME` of the limit (required)")
 	cfg.KeyName = "load"
@@ -101,6 +101,9 @@ func addServers(cfg *load.Config, connection *connectionFlags, servers []string)
 	cfg.Endpoints = map[string]api.Endpoint{}
 	for _, e := range endpoints {
 		addr := e.String()
+		if e.Path != "" {
+			return flagError("server", fmt.Errorf("%s%s is a status page, which serves no takes: use a daemon's host:port", addr, e.Path))
+		}
 		if _, ok := cfg.Endpoints[addr]; ok {
 			return flagError("server", fmt.Errorf("%s is given twice: keep one", addr))
 		}

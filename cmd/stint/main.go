@@ -64,6 +64,16 @@ string. A take consumes events if the limit allows them.
 Flags can also be set in the environment, such as STINT_KEY_FILE for --key-file.
 Separate repeated values with commas. The command line takes precedence.
 
+--server names a daemon, or the status page that a Go service has mounted, such as
+http://HOST/debug/stint. The page's statuspage.Options decide which commands work:
+
+  always                doctor, top, members, limits, health
+  CanLookUp or IsAdmin  peek, usage, bans, overrides
+  IsAdmin               ban, unban, reset, override
+
+For a page behind a login, use --token-file or http://USER:PASSWORD@HOST/debug/stint.
+Set the latter in STINT_SERVER, to keep the password out of the process list.
+
 Exit codes:
   0  success
   1  denied (take, hold), overshoot bound exceeded (load, demo), invalid rules

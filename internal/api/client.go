@@ -79,7 +79,18 @@ func (c Client) Do(ctx context.Context, method, path string, body, into any) (Re
 	if resp.StatusCode == http.StatusBadRequest && resp.TLS == nil && bytes.Contains(data, []byte("HTTPS")) {
 		return Response{}, fmt.Errorf("%s requires TLS: use https", RedactURL(c.BaseURL))
 	}
-	return Response{}, fmt.Errorf("%s returned status %d with an unexpected body", RedactURL(c.BaseURL), resp.StatusCode)
+	return Response{}, &UnexpectedResponse{RedactURL(c.BaseURL), resp.StatusCode}
+}
+
+// An UnexpectedResponse is the error for a response that is not from the API, such as a proxy's.
+type UnexpectedResponse struct {
+	Server string
+	Status int
+}
+
+// Error returns the server and the status.
+func (e *UnexpectedResponse) Error() string {
+	return fmt.Sprintf("%s returned status %d with an unexpected body", e.Server, e.Status)
 }
 
 func (c Client) newRequest(ctx context.Context, method, path string, body any) (*http.Request, error) {

@@ -28,6 +28,7 @@ func SocketPath(addr string) (string, bool) {
 // An Endpoint describes how to connect to a daemon.
 type Endpoint struct {
 	Host   string      // host:port, or SocketHost
+	Path   string      // escaped path of a mounted status page, without a trailing slash; empty for a daemon
 	Socket string      // path of a Unix socket to dial in place of Host
 	TLS    *tls.Config // nil for plaintext
 	Token  *Token      // may be nil
@@ -62,14 +63,20 @@ func (e Endpoint) Dial(ctx context.Context) (net.Conn, error) {
 
 // Client configures transport for the endpoint and returns a client that uses it.
 func (e Endpoint) Client(transport *http.Transport) Client {
-	scheme := "http://"
+	scheme, defaultPort := "http://", ":80"
 	if e.TLS != nil {
-		scheme, transport.TLSClientConfig = "https://", e.TLS
+		scheme, defaultPort, transport.TLSClientConfig = "https://", ":443", e.TLS
 	}
 	if e.Socket != "" {
 		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", e.Socket)
 		}
 	}
-	return Client{BaseURL: scheme + e.Host, HTTP: &http.Client{Transport: transport}, Token: e.Token}
+	c := Client{BaseURL: scheme + e.Host, HTTP: &http.Client{Transport: transport}, Token: e.Token}
+	if e.Path != "" {
+		c.BaseURL = strings.TrimSuffix(c.BaseURL, defaultPort) + e.Path // a proxy may route by the exact Host
+		// A service redirects to its login page, which must not get the credentials.
+		c.HTTP.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	}
+	return c
 }

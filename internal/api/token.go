@@ -1,6 +1,7 @@
 package api
 
 import (
+	"encoding/base64"
 	"os"
 	"sync/atomic"
 	"time"
@@ -11,7 +12,7 @@ import (
 // tokenRefresh is how long a token is used before its file is read again.
 const tokenRefresh = time.Second
 
-// A Token is a client's bearer token. It is safe for concurrent use.
+// A Token is a client's bearer token, or its user name and password. It is safe for concurrent use.
 type Token struct {
 	file    string // empty for a fixed token
 	current atomic.Pointer[tokenVersion]
@@ -36,6 +37,13 @@ func TokenFromFile(name string) (*Token, error) {
 		t.file = name
 	}
 	return t, t.update(security.ReadTokens(name))
+}
+
+// BasicToken returns credentials for HTTP basic authentication.
+func BasicToken(user, password string) *Token {
+	t := new(Token)
+	t.current.Store(&tokenVersion{header: "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))})
+	return t
 }
 
 func (t *Token) update(tokens []string, err error) error {

@@ -72,7 +72,7 @@ func (d *Daemon) changeBans(w http.ResponseWriter, r *http.Request, op string, t
 func (d *Daemon) bans(w http.ResponseWriter, _ *http.Request) {
 	all := []api.Ban{}
 	for _, b := range d.node.Bans() {
-		all = append(all, api.Ban{Limit: b.Limit, Key: b.Key, For: api.Seconds(b.For)})
+		all = append(all, api.Ban{Limit: b.Limit, Key: d.listedKey(b.Key, b.Limit), For: api.Seconds(b.For)})
 	}
 	reply(w, http.StatusOK, api.BansResponse{Bans: all})
 }

@@ -75,7 +75,7 @@ func TestAdminChangesAreLogged(t *testing.T) {
 	d.access.Admin = new(Tokens)
 	d.access.Admin.Set("sk_live_token")
 	check(h, "/v1/reset", secret, "role=admin client=", "Authorization: Bearer sk_live_token")
-	check(New(d.node, logger).EmbeddedPage(func(*http.Request) bool { return true }), "/v1/reset", secret, "role=admin client=")
+	check(New(d.node, logger).EmbeddedPage(func(*http.Request) bool { return true }, nil), "/v1/reset", secret, "role=admin client=")
 	h, _ = ruledWith(t, "caller: [secret X-Api-Key]\nlimits: {api: 5/h}\nroutes: {default: api}\n", logger)
 	check(h, "/v1/reset", secret, "key=sha256:")
 }

@@ -3,45 +3,80 @@ package daemon
 import (
 	"net/http"
 	"path"
+
+	"github.com/stint-go/stint"
 )
 
 // statusPage is the page at /ui/. Its files hold no data, so they need no token.
 var statusPage = pageConfig{API: "../v1/"}
 
-// EmbeddedPage returns the status page together with the part of the API that it calls, for
-// another server to mount under any prefix. Tokens do not apply: isAdmin replaces them.
-func (d *Daemon) EmbeddedPage(isAdmin func(*http.Request) bool) http.Handler {
+// A permission is what a request to an embedded page needs.
+type permission int
+
+const (
+	mayView   permission = iota // what the page shows to everyone
+	mayLookUp                   // the state of individual keys
+	mayChange
+)
+
+// EmbeddedPage returns the status page together with the part of the API that it and the stint
+// command call, for another server to mount under any prefix. Tokens do not apply: isAdmin permits
+// looking up and changing keys, and canLookUp only the former.
+func (d *Daemon) EmbeddedPage(isAdmin, canLookUp func(*http.Request) bool) http.Handler {
 	d.embedded = true
 	calls := map[string]struct {
-		method    string
-		adminOnly bool
-		serve     http.HandlerFunc
+		method string
+		needs  permission
+		serve  http.HandlerFunc
 	}{
-		"stats":    {"GET", false, d.stats},
-		"problems": {"GET", false, d.problems},
-		"top":      {"GET", false, d.top},
-		"peek":     {"GET", true, d.peek},
-		"reset":    {"POST", true, d.reset},
-		"ban":      {"POST", true, d.ban},
-		"unban":    {"POST", true, d.unban},
-		"override": {"POST", true, d.override},
+		"stats":     {"GET", mayView, d.stats},
+		"problems":  {"GET", mayView, d.problems},
+		"top":       {"GET", mayView, d.top},
+		"limits":    {"GET", mayView, d.limits},
+		"members":   {"GET", mayView, d.members},
+		"peek":      {"GET", mayLookUp, d.peek},
+		"usage":     {"POST", mayLookUp, d.usage},
+		"bans":      {"GET", mayLookUp, d.bans},
+		"overrides": {"GET", mayLookUp, d.overrides},
+		"reset":     {"POST", mayChange, d.reset},
+		"ban":       {"POST", mayChange, d.ban},
+		"unban":     {"POST", mayChange, d.unban},
+		"override":  {"POST", mayChange, d.override},
 	}
 	return http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		dir, name := path.Split(r.URL.Path)
-		call, ok := calls[name]
+		call, known := calls[name]
+		inAPI := path.Base(dir) == "v1"
 		admin := isAdmin(r)
-		if !ok || path.Base(dir) != "v1" {
-			call.method, call.adminOnly, call.serve = "GET", false, pageConfig{API: "v1/", ReadOnly: !admin}.ServeHTTP
+		switch {
+		case name == "healthz":
+			call.method, call.serve = "GET", d.healthz
+		case !known || !inAPI:
+			call.method, call.needs, call.serve = "GET", mayView, pageConfig{API: "v1/", ReadOnly: !admin}.ServeHTTP
 		}
 		w.Header().Set("Cache-Control", "no-store")
 		switch {
+		case inAPI && !known && r.Method == "POST":
+			w.Header().Set("Allow", call.method)
+			fail(w, http.StatusMethodNotAllowed, "a status page does not serve /v1/%s, whatever its options: use a daemon (stint serve)", name)
 		case r.Method != call.method && (r.Method != "HEAD" || call.method != "GET"):
 			w.Header().Set("Allow", call.method)
 			fail(w, http.StatusMethodNotAllowed, "%s requires %s, got %s", r.URL.Path, call.method, r.Method)
-		case call.adminOnly && !admin:
-			fail(w, http.StatusForbidden, "only an admin can look up or change a key")
+		case call.needs == mayChange && !admin:
+			fail(w, http.StatusForbidden, "only an admin can change a key: statuspage.Options.IsAdmin must accept the request")
+		case call.needs == mayLookUp && !admin && !canLookUp(r):
+			fail(w, http.StatusForbidden, "looking up keys is not permitted: statuspage.Options.CanLookUp or IsAdmin must accept the request")
 		default:
 			call.serve(w, r)
 		}
 	}))
+}
+
+// listedKey returns the key of a ban or override as a list shows it. An embedded page shows no
+// secret key, even one that was stored before its limit was known to have secret keys.
+func (d *Daemon) listedKey(key, limit string) string {
+	if !d.embedded {
+		return key
+	}
+	return d.node.ShownKey(key, stint.Limit{Name: limit})
 }
