@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stint-go/stint/internal/daemon/server"
+	"github.com/stint-go/stint/internal/keyfile"
 )
 
 func keygenCommand() *cobra.Command {
@@ -17,8 +17,8 @@ func keygenCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "keygen",
 		Short: "Generate a cluster's key file",
-		Long: `Generate a key file for stint serve --key-file. Use the same file on every node.
-It contains two secrets:
+		Long: `Generate a key file for stint serve --key-file, or for STINT_KEY_FILE and
+stint.ConfigFromEnv. Use the same file on every node. It contains two secrets:
 
   key HEX    32 bytes. Encrypts traffic between nodes. If there are several key
              lines, the first is used to encrypt and all are accepted.
@@ -35,7 +35,7 @@ wait for the daemon to log "key file reloaded" after each edit:
   stint keygen | ssh node1 'umask 077; cat > stint.keys'`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			text := server.GenerateKeyFile()
+			text := keyfile.Generate()
 			if out == "" {
 				_, err := io.WriteString(cmd.OutOrStdout(), text)
 				return err
