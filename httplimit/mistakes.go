@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/bancheck"
 	"github.com/stint-go/stint/internal/mistake"
 )
 
@@ -112,50 +112,25 @@ func (c *keyCheck) attributed(r *http.Request, client netip.Addr) {
 	})
 }
 
-// checkBans reports a ban that the rule which denied v keeps from ever firing: a denied request
-// consumes nothing, so the key never reaches the limit that has the ban.
+// checkBans reports a ban that another rule of the denial v keeps from ever firing. That is certain only
+// if both rules count every request.
 func (m *limiter) checkBans(v *Verdict) {
-	denial := v.Refused()
-	if denial == nil || denial.base.Ban > 0 || len(v.Rulings) != len(m.rules) {
-		return // with Choose or a cost of zero, other requests may reach the limit
+	if len(v.Rulings) != len(m.rules) {
+		return
 	}
+	countsAll := func(i int) bool { return m.rules[i].Cost == nil && m.rules[i].Outcome == nil && !v.Rulings[i].DryRun }
 	for i := range v.Rulings {
-		if &v.Rulings[i] == denial && (m.rules[i].Cost != nil || denial.outcome != nil) {
-			return
-		}
-	}
-	for i := range v.Rulings {
-		r := &v.Rulings[i]
-		if r.base.Ban == 0 || r.DryRun || m.rules[i].Cost != nil || r.Key != denial.Key || !keepsBelow(&denial.base, &r.base) {
-			continue
-		}
-		m.reportMistake("unreachable ban", called(r.base), func() mistake.Mistake {
-			return mistake.Mistake{
-				Cause:  fmt.Sprintf("the ban of limit %s can never fire: limit %s denies the same requests first, and denied requests are not counted", called(r.base), called(denial.base)),
-				Remedy: "Put the limit with the ban in a middleware of its own, outside the other one, or move the ban to the lower limit.",
+		for j := range v.Rulings {
+			low, high := &v.Rulings[i], &v.Rulings[j]
+			if high.base.Ban == 0 || low.Key != high.Key || !countsAll(i) || !countsAll(j) || !bancheck.Hides(&low.base, &high.base) {
+				continue
 			}
-		})
-	}
-}
-
-// keepsBelow reports whether traffic that low allows can never exhaust high.
-func keepsBelow(low, high *stint.Limit) bool {
-	if concurrent(low) || concurrent(high) || low.Events == 0 || low.Algorithm == stint.Unmetered || high.Algorithm == stint.Unmetered {
-		return false
-	}
-	perSecond := func(l *stint.Limit) float64 { return float64(l.Events) / period(l).Seconds() }
-	burst := func(l *stint.Limit) float64 {
-		if bucketed(l) && l.Burst > 0 {
-			return float64(l.Burst)
+			m.reportMistake("hidden ban", called(high.base), func() mistake.Mistake {
+				return mistake.Mistake{
+					Cause:  bancheck.Cause(called(low.base), called(high.base)),
+					Remedy: "Put the limit with the ban in a middleware of its own, outside the other one, or move the ban to the lower limit.",
+				}
+			})
 		}
-		return float64(l.Events)
 	}
-	atOnce := burst(low)
-	if low.Algorithm == stint.FixedWindow || low.Calendar != stint.NoCalendar {
-		atOnce *= 2 // across the end of a window
-	}
-	if bucketed(high) {
-		return atOnce < burst(high) && perSecond(low) <= perSecond(high)
-	}
-	return atOnce+perSecond(low)*period(high).Seconds() < burst(high)
 }

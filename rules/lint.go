@@ -3,9 +3,12 @@ package rules
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/stint-go/stint/internal/bancheck"
 )
 
 // Warnings returns the rules that are valid but probably do not match what their author meant, in
@@ -30,6 +33,7 @@ func lint(set *Set, top node) Faults {
 	l.sources()
 	l.callers()
 	l.credentials()
+	l.bans()
 	l.faults.sort()
 	return l.faults
 }
@@ -104,6 +108,41 @@ func (l *linter) routes() {
 	}
 	if e := l.top["tiers"]; len(l.set.tiers) > 0 && !tiersUsed && cmp.Or(fallback.at, catchAll.at) != nil {
 		l.warn(e.at, e.field, "no route uses the tiers: add tier to a route's limits, as in default: [tier]")
+	}
+}
+
+// bans warns of each ban that a lower limit hides in every list that has it.
+func (l *linter) bans() {
+	lists := slices.Collect(maps.Values(l.set.tiers))
+	for _, r := range append(slices.Collect(maps.Values(l.set.routes)), l.set.fallback) {
+		if r != nil {
+			lists = append(lists, r.limits)
+		}
+	}
+	for i := range l.set.limits {
+		high := &l.set.limits[i]
+		if high.limit.Ban == 0 {
+			continue
+		}
+		hides := func(j int) bool {
+			return j != ofTier && !l.set.limits[j].dry && len(l.set.limits[j].overrides) == 0 && bancheck.Hides(&l.set.limits[j].limit, &high.limit)
+		}
+		var hiding []string
+		reachable := false
+		for _, list := range lists {
+			switch low := slices.IndexFunc(list, hides); {
+			case !slices.Contains(list, i):
+			case low < 0:
+				reachable = true
+			default:
+				hiding = append(hiding, l.set.limits[list[low]].limit.Name)
+			}
+		}
+		if len(hiding) > 0 && !reachable {
+			cause := bancheck.Cause(slices.Min(hiding), high.limit.Name)
+			l.set.hiddenBans = append(l.set.hiddenBans, cause)
+			l.warn(cmp.Or(l.top["routes"].at, l.top["tiers"].at), "routes", cause+": move the ban to the lower limit")
+		}
 	}
 }
 

@@ -12,15 +12,17 @@ import (
 )
 
 // problems is the check that [Open] adds to [stint.Node.Problems].
-func (l *Live) problems() []stint.Problem {
-	failure := l.Stats().LastError
-	if failure == "" {
-		return nil
+func (l *Live) problems() (problems []stint.Problem) {
+	if failure := l.Stats().LastError; failure != "" {
+		problems = append(problems, stint.Problem{
+			Kind: stint.ProblemReload, Cause: "the rules reload failed, so the previous rules remain active: " + failure,
+			Remedy: "Fix the file; stint check-config lists its errors.",
+		})
 	}
-	return []stint.Problem{{
-		Kind: stint.ProblemReload, Cause: "the rules reload failed, so the previous rules remain active: " + failure,
-		Remedy: "Fix the file; stint check-config lists its errors.",
-	}}
+	for _, cause := range l.Set().hiddenBans {
+		problems = append(problems, stint.Problem{Kind: stint.ProblemMistake, Cause: cause, Remedy: "Move the ban to the lower limit in the rules file."})
+	}
+	return problems
 }
 
 // sectionDigests returns a valid file's digest for [stint.Node.SetRulesDigest]. It ignores comments,

@@ -19,10 +19,11 @@ import (
 type Set struct {
 	digest string // see sectionDigests
 
-	file     string
-	warnings Faults
-	limits   []rule
-	index    limitIndex
+	file       string
+	warnings   Faults
+	hiddenBans []string // the warnings that are also problems
+	limits     []rule
+	index      limitIndex
 
 	tiers       map[string][]int
 	defaultTier string

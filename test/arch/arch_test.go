@@ -42,7 +42,7 @@ var stint = architecture{
 
 		".": 6, "internal/testkit/sim": 6,
 
-		"internal/api": 7, "internal/backoff": 7,
+		"internal/api": 7, "internal/backoff": 7, "internal/bancheck": 7,
 
 		"httplimit": 8, "xrate": 8, "client": 8, "strict": 8, "metrics": 8, "internal/arrivals": 8,
 		"internal/testkit/takertest": 8, "internal/testkit/nodetest": 8,

@@ -5,6 +5,9 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stint-go/stint"
@@ -42,6 +45,34 @@ func TestUntrustedProxyIsReported(t *testing.T) {
 		limited(http.NotFoundHandler()).ServeHTTP(httptest.NewRecorder(), r)
 		if got := node.Problems(); len(got) != tt.want {
 			t.Errorf("%+v: got %+v", tt, got)
+		}
+	}
+}
+
+func TestHiddenBanIsReported(t *testing.T) {
+	const limits = "limits: {flood: 100/min ban=1h, search: 10/min}\n"
+	for file, want := range map[string]int{
+		"routes: {default: [100/min ban=1h, 10/min]}":                   1,
+		limits + "routes: {/search: [flood, search]}":                   1,
+		limits + "routes: {/search: [flood, search], default: [flood]}": 0,
+		"routes: {default: [100/min, 10/min ban=1h]}":                   0,
+		"routes: {default: [100/day ban=1h, 10/min]}":                   0,
+	} {
+		var log strings.Builder
+		path := filepath.Join(t.TempDir(), "rules.yaml")
+		if err := os.WriteFile(path, []byte(file), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		node, err := stint.Open(stint.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer node.Close(context.Background())
+		if _, err := rules.Open(node, path, &rules.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}); err != nil {
+			t.Fatal(err)
+		}
+		if got := node.Problems(); len(got) != want || strings.Count(log.String(), "can never fire") != want {
+			t.Errorf("%s: got %+v and the log %q", file, got, &log)
 		}
 	}
 }
