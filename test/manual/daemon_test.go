@@ -75,8 +75,15 @@ func testSecureCluster(t *testing.T, binary string) {
 	if out, err := shell(replace(t, steps[0], "openssl rand -hex 32", "od -An -N16 -tx1 /dev/urandom | tr -d ' '")).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	cfg := configFromKeyFile(read(t, filepath.Join(dir, "stint.keys")))
-	cfg.Bind = "127.0.0.1:0"
+	var cfg stint.Config
+	t.Run("environment", func(t *testing.T) { // the daemon must not inherit it
+		t.Setenv("STINT_LABEL", "prod")
+		t.Setenv("STINT_KEY_FILE", filepath.Join(dir, "stint.keys"))
+		t.Setenv("STINT_GOSSIP", "127.0.0.1:0")
+		var err error
+		cfg, err = stint.ConfigFromEnv()
+		must(t, err)
+	})
 	node, err := stint.Open(cfg)
 	must(t, err)
 	defer node.Close(context.Background())

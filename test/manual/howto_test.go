@@ -140,22 +140,6 @@ func TestXRate(t *testing.T) {
 	})
 }
 
-func configFromKeyFile(keyFile string) stint.Config {
-	cfg := stint.Config{Label: "prod"} // add Bind and Join
-	for line := range strings.Lines(keyFile) {
-		var secret []byte
-		if _, err := fmt.Sscanf(line, "key %x", &secret); err == nil {
-			cfg.ClusterKeys = append(cfg.ClusterKeys, secret)
-		} else if _, err := fmt.Sscanf(line, "seed %x", &secret); err == nil {
-			cfg.HashSeed = secret
-		}
-	}
-	if cfg.ClusterKeys == nil || cfg.HashSeed == nil {
-		log.Fatal("stint.keys lacks a key or the seed")
-	}
-	return cfg
-}
-
 // The table of existing usage in docs/quotas.md.
 func TestExistingUsage(t *testing.T) {
 	withNode(t, func(node *stint.Node) {

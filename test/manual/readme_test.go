@@ -1,0 +1,77 @@
+//go:build unix
+
+package manual_test
+
+import (
+	"bytes"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint/internal/testkit/fleet"
+)
+
+func freeAddr(t *testing.T) string {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer ln.Close()
+	return ln.Addr().String()
+}
+
+// The README's program runs as pasted, in the README's two replicas.
+func TestReadmeProgram(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds and runs a program")
+	}
+	readme, dir := read(t, "../../README.md"), t.TempDir()
+	source, binary := filepath.Join(dir, "main.go"), filepath.Join(dir, "service")
+	must(t, os.WriteFile(source, []byte(regexp.MustCompile("(?s)```go\n(package main.*?)```").FindStringSubmatch(readme)[1]), 0o600))
+	if out, err := exec.Command("go", "build", "-o", binary, source).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	web := []string{freeAddr(t), freeAddr(t)}
+	commands := replace(t, readme, "127.0.0.1:8081", web[0], "127.0.0.1:8082", web[1], "127.0.0.1:7001", freeAddr(t), "127.0.0.1:7002", freeAddr(t))
+	join := regexp.MustCompile(`export (STINT_JOIN=.*)`).FindStringSubmatch(commands)[1]
+	var replicas []*exec.Cmd
+	var logs [2]bytes.Buffer
+	for i, line := range regexp.MustCompile(`(.*) \./service &`).FindAllStringSubmatch(commands, 2) {
+		cmd := exec.CommandContext(t.Context(), binary)
+		cmd.Env, cmd.Stderr, cmd.SysProcAttr = append(strings.Fields(line[1]), join), &logs[i], fleet.DieWithUs()
+		must(t, cmd.Start())
+		replicas = append(replicas, cmd)
+		_, err := fleet.Await(time.Minute, func() bool {
+			conn, err := net.Dial("tcp", web[i])
+			return err == nil && conn.Close() == nil
+		})
+		must(t, err)
+	}
+
+	start, allowed := time.Now(), 0
+	for i := range 14 {
+		resp, err := http.Get(fmt.Sprint("http://", web[i%2]))
+		must(t, err)
+		resp.Body.Close()
+		if resp.StatusCode == http.StatusOK {
+			allowed++
+		}
+		time.Sleep(200 * time.Millisecond) // as in the README
+	}
+	if refilled := int(time.Since(start) / (6 * time.Second)); allowed < 10 || allowed > 10+refilled {
+		t.Errorf("%d allowed in %v, want 10", allowed, time.Since(start))
+	}
+	for _, cmd := range replicas {
+		must(t, cmd.Process.Signal(syscall.SIGTERM))
+		must(t, cmd.Wait())
+	}
+	if !strings.Contains(logs[1].String(), "state=left") {
+		t.Errorf("the first replica did not leave gracefully:\n%s", &logs[1])
+	}
+}
