@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/bancheck"
 	"github.com/stint-go/stint/internal/mistake"
 )
 
@@ -19,6 +19,7 @@ const emptyKeys = 5
 type keyCheck struct {
 	m       *limiter
 	limit   string
+	proxy   mistake.ProxyCheck
 	hadKey  atomic.Bool
 	lacking atomic.Int64 // requests before the first with a key
 }
@@ -100,83 +101,36 @@ func printsAddress(v reflect.Value, top bool) bool {
 	return false
 }
 
-// sharedSpace is used for pods and load balancers by several clouds (RFC 6598).
-var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
-
-// tookProxyForClient reports whether client is the connection's own address, is internal, and has
-// forwarded the request for another. A client on the internet can send such a header too.
-func (a *addressed) tookProxyForClient(r *http.Request, client netip.Addr) bool {
-	internal := !client.IsValid() || client.IsPrivate() || client.IsLoopback() || client.IsLinkLocalUnicast() || sharedSpace.Contains(client)
-	if !internal || len(r.Header) == 0 {
-		return false
+// attributed checks the address that a request was attributed to. c may be nil.
+func (c *keyCheck) attributed(r *http.Request, client netip.Addr) {
+	if c == nil || !c.proxy.Due() || !c.proxy.Untrusted(r, client, peer(r.RemoteAddr)) {
+		return
 	}
-	for _, header := range [...]string{forwardedFor, forwarded, "X-Real-Ip"} {
-		if len(r.Header[header]) > 0 && client == peer(r.RemoteAddr) {
-			trusting := addressed{trusted: []netip.Prefix{netip.PrefixFrom(client, client.BitLen())}, local: true, header: header}
-			return trusting.client(r) != client
-		}
-	}
-	return false
-}
-
-func (c *keyCheck) untrustedProxy(proxy netip.Addr) {
 	c.m.reportMistake("untrusted proxy", c.limit, func() mistake.Mistake {
-		at := "a local socket"
-		if proxy.IsValid() {
-			at = proxy.String()
-		}
-		return mistake.Mistake{
-			Cause: fmt.Sprintf("limit %s counts a proxy at %s as the client, so all clients behind it share one budget", c.limit, at),
-			Remedy: "Trust the proxy: use httplimit.Address with its network in Trusted and the Header that it writes, " +
-				"an adapter's ClientIP with the framework's trusted proxies, or trusted_proxies in a rules file.",
-		}
+		return mistake.UntrustedProxy("limit "+c.limit, client, "Set the rule's Key to httplimit.Address, with the proxy's network in Trusted "+
+			"and the Header that it writes, or to an adapter's ClientIP, with the proxy trusted by the framework.")
 	})
 }
 
-// checkBans reports a ban that the rule which denied v keeps from ever firing: a denied request
-// consumes nothing, so the key never reaches the limit that has the ban.
+// checkBans reports a ban that another rule of the denial v keeps from ever firing. That is certain only
+// if both rules count every request.
 func (m *limiter) checkBans(v *Verdict) {
-	denial := v.Refused()
-	if denial == nil || denial.base.Ban > 0 || len(v.Rulings) != len(m.rules) {
-		return // with Choose or a cost of zero, other requests may reach the limit
+	if len(v.Rulings) != len(m.rules) {
+		return
 	}
+	countsAll := func(i int) bool { return m.rules[i].Cost == nil && m.rules[i].Outcome == nil && !v.Rulings[i].DryRun }
 	for i := range v.Rulings {
-		if &v.Rulings[i] == denial && (m.rules[i].Cost != nil || denial.outcome != nil) {
-			return
-		}
-	}
-	for i := range v.Rulings {
-		r := &v.Rulings[i]
-		if r.base.Ban == 0 || r.DryRun || m.rules[i].Cost != nil || r.Key != denial.Key || !keepsBelow(&denial.base, &r.base) {
-			continue
-		}
-		m.reportMistake("unreachable ban", called(r.base), func() mistake.Mistake {
-			return mistake.Mistake{
-				Cause:  fmt.Sprintf("the ban of limit %s can never fire: limit %s denies the same requests first, and denied requests are not counted", called(r.base), called(denial.base)),
-				Remedy: "Put the limit with the ban in a middleware of its own, outside the other one, or move the ban to the lower limit.",
+		for j := range v.Rulings {
+			low, high := &v.Rulings[i], &v.Rulings[j]
+			if high.base.Ban == 0 || low.Key != high.Key || !countsAll(i) || !countsAll(j) || !bancheck.Hides(&low.base, &high.base) {
+				continue
 			}
-		})
-	}
-}
-
-// keepsBelow reports whether traffic that low allows can never exhaust high.
-func keepsBelow(low, high *stint.Limit) bool {
-	if concurrent(low) || concurrent(high) || low.Events == 0 || low.Algorithm == stint.Unmetered || high.Algorithm == stint.Unmetered {
-		return false
-	}
-	perSecond := func(l *stint.Limit) float64 { return float64(l.Events) / period(l).Seconds() }
-	burst := func(l *stint.Limit) float64 {
-		if bucketed(l) && l.Burst > 0 {
-			return float64(l.Burst)
+			m.reportMistake("hidden ban", called(high.base), func() mistake.Mistake {
+				return mistake.Mistake{
+					Cause:  bancheck.Cause(called(low.base), called(high.base)),
+					Remedy: "Put the limit with the ban in a middleware of its own, outside the other one, or move the ban to the lower limit.",
+				}
+			})
 		}
-		return float64(l.Events)
 	}
-	atOnce := burst(low)
-	if low.Algorithm == stint.FixedWindow || low.Calendar != stint.NoCalendar {
-		atOnce *= 2 // across the end of a window
-	}
-	if bucketed(high) {
-		return atOnce < burst(high) && perSecond(low) <= perSecond(high)
-	}
-	return atOnce+perSecond(low)*period(high).Seconds() < burst(high)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint/internal/daemon/server"
+	"github.com/stint-go/stint/internal/setting"
 )
 
 func serveCommand() *cobra.Command {
@@ -77,7 +78,8 @@ Files:
 
 Environment:
   Every flag has a variable, such as STINT_KEY_FILE for --key-file. Separate repeated
-  values with commas. The command line takes precedence.
+  values with commas. The command line takes precedence. A Go program reads the node's
+  variables with stint.ConfigFromEnv.
 
 Shutdown:
   On SIGTERM or SIGINT, /readyz and waiting takes return 503, and the node keeps serving
@@ -132,7 +134,7 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front server.Fr
 	}
 	return server.Run(ctx, server.Config{
 		Node:      node,
-		NodeFlags: configFlags,
+		NodeFlags: setting.FieldNames(func(flag string) string { return "--" + flag }),
 		Limits:    limits,
 		RulesFile: f.rules,
 		HTTP:      f.http,
