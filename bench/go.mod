@@ -13,7 +13,7 @@ require (
 	github.com/redis/rueidis v1.0.79
 	github.com/sethvargo/go-limiter v1.2.0
 	github.com/sirupsen/logrus v1.9.2
-	github.com/stint-go/stint v0.0.0-00010101000000-000000000000
+	github.com/stint-go/stint v0.0.0
 	github.com/throttled/throttled/v2 v2.15.0
 	github.com/ulule/limiter/v3 v3.11.2
 	go.uber.org/ratelimit v0.3.1
@@ -88,6 +88,7 @@ require (
 	github.com/segmentio/fasthash v1.0.2 // indirect
 	github.com/spf13/cobra v1.10.2 // indirect
 	github.com/spf13/pflag v1.0.9 // indirect
+	github.com/stint-go/stint/adapter/goredis v0.0.0
 	github.com/uptrace/opentelemetry-go-extra/otellogrus v0.2.1 // indirect
 	github.com/uptrace/opentelemetry-go-extra/otelutil v0.2.1 // indirect
 	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
@@ -138,3 +139,5 @@ tool (
 	github.com/stint-go/stint/bench/cmd/clusters/gubernator
 	github.com/stint-go/stint/cmd/stint
 )
+
+replace github.com/stint-go/stint/adapter/goredis => ../adapter/goredis

@@ -8,7 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/bench/goredis"
+	"github.com/stint-go/stint/adapter/goredis"
 	"github.com/stint-go/stint/strict"
 )
 
