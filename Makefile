@@ -28,7 +28,7 @@ help: ## list the targets
 
 .PHONY: test
 test: redis check ## run the linters and every test that needs only Go and Redis
-	@GO="$(GO)" .ci/lint examples
+	@for module in examples $$(.ci/adapters); do GO="$(GO)" .ci/lint $$module || exit 1; done
 	@GO="$(GO)" .ci/test
 
 .PHONY: test-all
@@ -37,7 +37,7 @@ test-all: test test-race test-bench compat ## run test, test-race, test-bench an
 .PHONY: test-race
 test-race: cc net services browser ## test with the race detector, proxies, browser, Kubernetes and namespaces
 	@GO="$(GO)" .ci/race $$($(GO) list ./... | grep -v $(patsubst %,-e '/stint/%$$',$(SEQUENTIAL)))
-	@cd examples && GO="$(GO)" ../.ci/race ./...
+	@for module in examples $$(.ci/adapters); do (cd $$module && GO="$(GO)" "$(CURDIR)/.ci/race" ./...) || exit 1; done
 
 .PHONY: test-bench
 test-bench: cc redis wrk ## lint and test the bench module, which builds the other limiters
