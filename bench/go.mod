@@ -4,6 +4,8 @@ go 1.26.0
 
 replace github.com/stint-go/stint => ../
 
+replace github.com/stint-go/stint/adapter/goredis => ../adapter/goredis
+
 require (
 	github.com/didip/tollbooth/v7 v7.0.2
 	github.com/go-chi/httprate v0.16.1
@@ -14,6 +16,7 @@ require (
 	github.com/sethvargo/go-limiter v1.2.0
 	github.com/sirupsen/logrus v1.9.2
 	github.com/stint-go/stint v0.0.0
+	github.com/stint-go/stint/adapter/goredis v0.0.0
 	github.com/throttled/throttled/v2 v2.15.0
 	github.com/ulule/limiter/v3 v3.11.2
 	go.uber.org/ratelimit v0.3.1
@@ -88,7 +91,6 @@ require (
 	github.com/segmentio/fasthash v1.0.2 // indirect
 	github.com/spf13/cobra v1.10.2 // indirect
 	github.com/spf13/pflag v1.0.9 // indirect
-	github.com/stint-go/stint/adapter/goredis v0.0.0
 	github.com/uptrace/opentelemetry-go-extra/otellogrus v0.2.1 // indirect
 	github.com/uptrace/opentelemetry-go-extra/otelutil v0.2.1 // indirect
 	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
@@ -139,5 +141,3 @@ tool (
 	github.com/stint-go/stint/bench/cmd/clusters/gubernator
 	github.com/stint-go/stint/cmd/stint
 )
-
-replace github.com/stint-go/stint/adapter/goredis => ../adapter/goredis

@@ -1,5 +1,26 @@
-// Package goredis adapts an existing go-redis client for use by a strict store. It is outside
-// Stint's main module to avoid a dependency on go-redis. You can copy it into your application.
+// Package goredis runs Stint's strict mode on a service's existing go-redis client, whatever its
+// options. It uses the client's connections and hooks, and changes none of its settings.
+//
+// go-redis resends a command whose reply is lost, which would count a take twice. This package
+// marks its commands so that go-redis never does. Cluster redirections are still followed. A hook
+// that retries commands must respect [redis.Cmder.NoRetry].
+//
+// A call returns by its context's deadline. Unless the client is a [*redis.Client] with
+// ContextTimeoutEnabled, that costs a goroutine for each call, and a command that timed out keeps its
+// connection until Redis replies, ReadTimeout passes or the client is closed.
+//
+// # Differences from strict.Open
+//
+// Every operation of a [strict.Store] works. These features need the client of [strict.Open]:
+//
+//   - Health for each shard of a cluster. Here a failed shard counts against the whole store, and
+//     a hold's ID may be stored on another shard than its key.
+//   - The warning that Redis may evict keys.
+//   - Pipelining. Each concurrent call uses a pooled connection, and a take from several keys sends
+//     parallel commands instead of one write.
+//
+// By default go-redis dials several times, so a server that is down can be reported as
+// [stint.CauseTimeout]. With DialerRetries set to 1 it is [stint.CauseRefused].
 package goredis
 
 import (
@@ -7,51 +28,104 @@ import (
 	"errors"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/strict"
 )
 
-// errRetries is what a client must not do: a take that it sends again may be made twice.
-var errRetries = errors.New("goredis: the client has automatic retries enabled: set MaxRetries to -1")
-
-// New makes a strict.Client of a *redis.Client, a sentinel's or not, or of a
-// *redis.ClusterClient. Its options must say MaxRetries: -1. They should say
-// ContextTimeoutEnabled: true, without which a server that hangs is waited for as long as
-// ReadTimeout says, whatever the context's deadline; and DialerRetries: 1, without which one
-// that is gone is dialled until the deadline and looks as if it hung. The application goes
-// on closing the client.
+// New returns a client for [strict.New] that sends its commands through c: a [*redis.Client], with
+// or without sentinels, a [*redis.ClusterClient] or a [*redis.Ring]. It returns an error if c is nil.
+// The caller closes c, after the node that uses it.
 func New(c redis.UniversalClient) (strict.Client, error) {
-	switch c := c.(type) {
-	case *redis.Client:
-		if c.Options().MaxRetries > 0 {
-			return nil, errRetries
-		}
-	case *redis.ClusterClient:
-		if c.Options().MaxRetries > 0 {
-			return nil, errRetries
-		}
+	if c == nil {
+		return nil, errors.New("goredis: the client is nil: pass the result of redis.NewClient")
 	}
-	return client{c}, nil
+	return &client{redis: c, direct: appliesDeadlines(c)}, nil
 }
 
-type client struct{ redis.UniversalClient }
-
-// EvalSha implements strict.Client.
-func (c client) EvalSha(ctx context.Context, sha string, keys, args []string) (string, error) {
-	return c.UniversalClient.EvalSha(ctx, sha, keys, anys(args)...).Text()
-}
-
-// Eval implements strict.Client.
-func (c client) Eval(ctx context.Context, text string, keys, args []string) (string, error) {
-	return c.UniversalClient.Eval(ctx, text, keys, anys(args)...).Text()
-}
-
-// Ping implements strict.Client.
-func (c client) Ping(ctx context.Context) error { return c.UniversalClient.Ping(ctx).Err() }
-
-func anys(texts []string) []any {
-	all := make([]any, len(texts))
-	for i, text := range texts {
-		all[i] = text
+// appliesDeadlines reports whether c returns by a context's deadline. A cluster client never
+// qualifies, because it loads command metadata under a timeout of its own.
+func appliesDeadlines(c redis.UniversalClient) bool {
+	single, ok := c.(*redis.Client)
+	if !ok {
+		return false
 	}
-	return all
+	o := single.Options()
+	return o.ContextTimeoutEnabled && o.ReadTimeout >= 0 && o.WriteTimeout >= 0 // negative disables socket deadlines
+}
+
+type client struct {
+	redis  redis.UniversalClient
+	direct bool // calls need no goroutine
+}
+
+// EvalSha implements [strict.Client].
+func (c *client) EvalSha(ctx context.Context, sha string, keys, args []string) (string, error) {
+	return c.do(ctx, script(ctx, "evalsha", sha, keys, args))
+}
+
+// Eval implements [strict.Client].
+func (c *client) Eval(ctx context.Context, text string, keys, args []string) (string, error) {
+	return c.do(ctx, script(ctx, "eval", text, keys, args))
+}
+
+// Ping implements [strict.Client].
+func (c *client) Ping(ctx context.Context) error {
+	_, err := c.do(ctx, command{redis.NewCmd(ctx, "ping")})
+	return err
+}
+
+// do sends cmd and waits for its reply until ctx ends.
+func (c *client) do(ctx context.Context, cmd command) (string, error) {
+	if err := ctx.Err(); err != nil {
+		return "", &stint.StoreError{Cause: stint.CauseTimeout, Err: err}
+	}
+	if c.direct {
+		return cmd.text(c.redis.Process(ctx, cmd))
+	}
+	// The pool bounds the goroutines that outlive their calls, because waiting for it ends with ctx.
+	done := make(chan error, 1)
+	go func() { done <- c.redis.Process(ctx, cmd) }()
+	select {
+	case err := <-done:
+		return cmd.text(err)
+	case <-ctx.Done():
+		return "", &stint.StoreError{Cause: stint.CauseTimeout, Unknown: true, Err: ctx.Err()}
+	}
+}
+
+// A command is sent at most once.
+type command struct{ *redis.Cmd }
+
+// A version of go-redis that does not know NoRetry must not compile.
+var _ = redis.Cmder.NoRetry
+
+// NoRetry implements [redis.Cmder].
+func (command) NoRetry() bool { return true }
+
+// Clone implements [redis.Cmder].
+func (c command) Clone() redis.Cmder { return command{c.Cmd.Clone().(*redis.Cmd)} }
+
+// text returns the reply, unless processing failed with err.
+func (c command) text(err error) (string, error) {
+	if err != nil {
+		return "", err
+	}
+	return c.Text()
+}
+
+// script returns an EVAL or EVALSHA command. It does not retain keys or args.
+func script(ctx context.Context, name, body string, keys, args []string) command {
+	words := append(make([]any, 0, 3+len(keys)+len(args)), name, body, len(keys))
+	for _, key := range keys {
+		words = append(words, key)
+	}
+	for _, arg := range args {
+		words = append(words, arg)
+	}
+	cmd := redis.NewCmd(ctx, words...)
+	if len(keys) > 0 {
+		cmd.SetFirstKeyPos(3) // selects the shard
+	}
+	return command{cmd}
 }

@@ -14,18 +14,19 @@ import (
 	"github.com/stint-go/stint/strict"
 )
 
-func options(addr string) *redis.Options {
-	return &redis.Options{Addr: addr, MaxRetries: -1, DialerRetries: 1, ContextTimeoutEnabled: true, PoolTimeout: time.Minute}
+func adapt(t *testing.T, c redis.UniversalClient) strict.Client {
+	t.Helper()
+	client, err := New(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return client
 }
 
 func store(t *testing.T, c redis.UniversalClient) *strict.Store {
 	t.Helper()
 	t.Cleanup(func() { c.Close() })
-	client, err := New(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := strict.New(client, &strict.Options{Timeout: 20 * time.Second})
+	s, err := strict.New(adapt(t, c), &strict.Options{Timeout: 20 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +38,7 @@ func TestTakers(t *testing.T) {
 	server := redistest.Start(t)
 	takertest.Run(t, func(t *testing.T, body func(*takertest.Rig)) {
 		t.Parallel()
-		s := store(t, redis.NewClient(options(server.Addr())))
+		s := store(t, redis.NewClient(&redis.Options{Addr: server.Addr(), PoolTimeout: time.Minute}))
 		body(&takertest.Rig{
 			T: t, Mode: stint.Strict, Sync: func() {}, Grain: time.Microsecond, Bare: true, Runs: 4,
 			Takers: []takertest.Taker{takertest.OfStore(s)},
@@ -48,14 +49,10 @@ func TestTakers(t *testing.T) {
 	}
 }
 
-// Through a client of a cluster each key is asked where it is, also once it has moved.
+// A cluster client reaches each key on its shard, also after the key has moved.
 func TestCluster(t *testing.T) {
 	c := redistest.StartCluster(t, false)
-	var addrs []string
-	for _, p := range c.Primaries {
-		addrs = append(addrs, p.Addr())
-	}
-	s := store(t, redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, MaxRetries: -1, ContextTimeoutEnabled: true}))
+	s := store(t, redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs(c.Primaries)}))
 	l := stint.PerHour(100).WithName("api")
 	take := func(key string, want int64) {
 		t.Helper()
@@ -78,7 +75,7 @@ func TestCluster(t *testing.T) {
 // Causes are told apart through go-redis, too.
 func TestCauses(t *testing.T) {
 	server := redistest.Start(t)
-	s := store(t, redis.NewClient(options(server.Addr())))
+	s := store(t, redis.NewClient(&redis.Options{Addr: server.Addr(), DialerRetries: 1, ContextTimeoutEnabled: true}))
 	fails := func(want stint.Cause, unknown bool) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
@@ -103,16 +100,8 @@ func TestCauses(t *testing.T) {
 	fails(stint.CauseRefused, false)
 }
 
-// A client that repeats commands is not taken.
-func TestRetries(t *testing.T) {
-	c := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
-	defer c.Close()
-	if _, err := New(c); !errors.Is(err, errRetries) {
-		t.Errorf("got %v for a client that retries", err)
-	}
-	cc := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"127.0.0.1:1"}, MaxRetries: 3})
-	defer cc.Close()
-	if _, err := New(cc); !errors.Is(err, errRetries) {
-		t.Errorf("got %v for a cluster's client that retries", err)
+func TestNilClient(t *testing.T) {
+	if _, err := New(nil); err == nil {
+		t.Error("New accepted a nil client")
 	}
 }
