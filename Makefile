@@ -9,6 +9,7 @@ ROUNDS     ?= 10
 RUN        ?= .
 SOAKTIME   ?= 10m
 BASE       ?= HEAD
+COMMIT     ?= HEAD
 BENCHTIME  ?= 200ms
 TARGETS    ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 
@@ -17,14 +18,14 @@ SEQUENTIAL := bucket window gossip internal/testkit/sim
 
 # One test runs the Dockerfile's build. With its flags throughout, each package is compiled once.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
-test check compat repeat soak: export CGO_ENABLED := 0
+test test-install check compat repeat soak: export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := help
 
 .PHONY: help
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 15
-	@echo 'Variables: PKG FUZZTIME BENCH COUNT BASE BENCHTIME ROUNDS RUN SOAKTIME TARGETS, as in: make fuzz PKG=./gossip FUZZTIME=1m'
+	@echo 'Variables: PKG FUZZTIME BENCH COUNT BASE COMMIT BENCHTIME ROUNDS RUN SOAKTIME TARGETS, as in: make fuzz PKG=./gossip FUZZTIME=1m'
 
 .PHONY: test
 test: redis check ## run the linters and every test that needs only Go and Redis
@@ -32,7 +33,7 @@ test: redis check ## run the linters and every test that needs only Go and Redis
 	@GO="$(GO)" .ci/test
 
 .PHONY: test-all
-test-all: test test-race test-bench compat ## run test, test-race, test-bench and compat
+test-all: test test-race test-bench test-install compat ## run test, test-race, test-bench, test-install and compat
 
 .PHONY: test-race
 test-race: cc net services browser ## test with the race detector, proxies, browser, Kubernetes and namespaces
@@ -43,6 +44,14 @@ test-race: cc net services browser ## test with the race detector, proxies, brow
 test-bench: cc redis wrk ## lint and test the bench module, which builds the other limiters
 	@GO="$(GO)" .ci/lint bench
 	@cd bench && GO="$(GO)" ../.ci/race ./...
+
+.PHONY: test-install
+test-install: redis ## install each adapter from HEAD into a new module, and run its example
+	@GO="$(GO)" .ci/install-adapters
+
+.PHONY: pin-adapters
+pin-adapters: ## make the adapters require the root module at COMMIT
+	@GO="$(GO)" .ci/pin-adapters "$(COMMIT)"
 
 .PHONY: compat
 compat: redis ## check the API, stored data and a mixed cluster against every release

@@ -19,7 +19,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # make compat builds the released commits
+          fetch-depth: 0 # make compat and make test-install build earlier commits
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
