@@ -6,7 +6,7 @@ replace github.com/stint-go/stint => ../..
 
 require (
 	connectrpc.com/connect v1.21.1
-	github.com/stint-go/stint v0.0.0
+	github.com/stint-go/stint v0.0.0-20261226212251-ad4015aaac4c
 	google.golang.org/protobuf v1.36.12
 )
 
