@@ -52,14 +52,14 @@ func TestDenial(t *testing.T) {
 
 func TestKeys(t *testing.T) {
 	type request []string // a path and headers
-	users := [3]request{{item, "User", "ann"}, {"/other/1", "User", "ann"}, {item, "User", "bob"}}
+	byUser := [3]request{{item, "User", "ann"}, {"/other/1", "User", "ann"}, {item, "User", "bob"}}
 	for name, c := range map[string]struct {
 		key      func(stack) httplimit.Key
 		requests [3]request // the first two share a key
 	}{
-		"Value":  {func(s stack) httplimit.Key { return s.value("user") }, users},
-		"Key":    {func(s stack) httplimit.Key { return s.userKey }, users},
-		"Header": {func(stack) httplimit.Key { return httplimit.Header("user") }, users},
+		"Value":  {func(s stack) httplimit.Key { return s.value("user") }, byUser},
+		"Key":    {func(s stack) httplimit.Key { return s.userKey }, byUser},
+		"Header": {func(stack) httplimit.Key { return httplimit.Header("user") }, byUser},
 		"Route":  {func(s stack) httplimit.Key { return s.route }, [3]request{{"/items/1"}, {"/items/2"}, {"/other/1"}}},
 		"ClientIP": {func(s stack) httplimit.Key { return s.clientIP }, [3]request{
 			{item, forwardedFor, "192.0.2.1"}, {item, forwardedFor, "192.0.2.9, 192.0.2.1"}, {item, forwardedFor, "192.0.2.2"},
@@ -214,8 +214,8 @@ func TestKeysOutliveRequests(t *testing.T) {
 				options := only(httplimit.Rule{Limit: hourly(1), Key: key(r.stack)})
 				options.Observe = func(_ *http.Request, v *httplimit.Verdict) { kept <- v.Rulings[0].Key }
 				r.start(options)
-				users := []string{"ann", "bob", "eve"}
-				for _, user := range users {
+				names := []string{"ann", "bob", "eve"}
+				for _, user := range names {
 					r.expect(200, item, "User", user)
 					r.expect(429, item, "User", user)
 				}
@@ -223,10 +223,10 @@ func TestKeysOutliveRequests(t *testing.T) {
 				for _, top := range r.node.TopDenied(5) {
 					denied = append(denied, top.Key)
 				}
-				if slices.Sort(denied); !slices.Equal(denied, users) {
+				if slices.Sort(denied); !slices.Equal(denied, names) {
 					r.Errorf("denied keys: %q", denied)
 				}
-				for _, user := range users {
+				for _, user := range names {
 					if first, second := <-kept, <-kept; first != user || second != user {
 						r.Errorf("the keys of %s have become %q and %q", user, first, second)
 					}
