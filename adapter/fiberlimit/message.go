@@ -157,7 +157,7 @@ func (w *writer) flush() {
 	for name, values := range w.header {
 		for i, value := range values {
 			if i == 0 {
-				header.Set(name, value)
+				header.SetCanonical([]byte(name), []byte(value))
 			} else {
 				header.Add(name, value)
 			}
