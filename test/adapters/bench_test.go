@@ -32,28 +32,35 @@ import (
 //	usual     the framework's usual limiter: X-RateLimit-Limit, -Remaining and, except for Echo, -Reset
 //	stint     the adapter with all three of those headers, keyed like usual by the framework's client IP
 //	default   the adapter with its defaults: RateLimit and RateLimit-Policy, by the connection's address
+//	wrap      like stint, but mounted with Wrap
 //	outcome   like stint, but counting only status 401
 const benchClients, benchLimit = 1000, 1_000_000_000
 
 // benchVariants runs serve on a route without parameters and on one with a parameter.
-func benchVariants[M any](b *testing.B, s stack, mount func(stint.Taker, httplimit.Options) M, usual func() M, serve func(b *testing.B, route string, limit ...M)) {
-	adapter := func(b *testing.B, rule httplimit.Rule, headers httplimit.Headers) M {
-		node, err := stint.Open(stint.Config{})
-		must(err)
-		b.Cleanup(func() { node.Close(context.Background()) })
-		rule.Limit = hourly(benchLimit)
-		return mount(node, httplimit.Options{Rules: []httplimit.Rule{rule}, Headers: headers})
-	}
+func benchVariants[M any](b *testing.B, s stack, mount func(stint.Taker, httplimit.Options) M, wrap func(middleware) M, usual func() M, serve func(b *testing.B, route string, limit ...M)) {
 	x := httplimit.Headers{Dialects: []httplimit.Dialect{httplimit.XRateLimit}, Reset: httplimit.ResetUnix}
 	for _, r := range []struct{ name, route string }{{"static", item}, {"param", "/items/:id"}} {
 		b.Run(r.name+"/bare", func(b *testing.B) { serve(b, r.route) })
 		b.Run(r.name+"/usual", func(b *testing.B) { serve(b, r.route, usual()) })
-		b.Run(r.name+"/stint", func(b *testing.B) { serve(b, r.route, adapter(b, httplimit.Rule{Key: s.clientIP}, x)) })
-		b.Run(r.name+"/default", func(b *testing.B) { serve(b, r.route, adapter(b, httplimit.Rule{}, httplimit.Headers{})) })
+		b.Run(r.name+"/stint", func(b *testing.B) { serve(b, r.route, mount(benchSetup(b, httplimit.Rule{Key: s.clientIP}, x))) })
+		b.Run(r.name+"/default", func(b *testing.B) { serve(b, r.route, mount(benchSetup(b, httplimit.Rule{}, httplimit.Headers{}))) })
+		b.Run(r.name+"/wrap", func(b *testing.B) {
+			limit, err := httplimit.New(benchSetup(b, httplimit.Rule{Key: s.clientIP}, x))
+			must(err)
+			serve(b, r.route, wrap(limit))
+		})
 		b.Run(r.name+"/outcome", func(b *testing.B) {
-			serve(b, r.route, adapter(b, httplimit.Rule{Key: s.clientIP, Outcome: httplimit.CountStatus(401)}, x))
+			serve(b, r.route, mount(benchSetup(b, httplimit.Rule{Key: s.clientIP, Outcome: httplimit.CountStatus(401)}, x)))
 		})
 	}
+}
+
+func benchSetup(b *testing.B, rule httplimit.Rule, headers httplimit.Headers) (stint.Taker, httplimit.Options) {
+	node, err := stint.Open(stint.Config{})
+	must(err)
+	b.Cleanup(func() { node.Close(context.Background()) })
+	rule.Limit = hourly(benchLimit)
+	return node, httplimit.Options{Rules: []httplimit.Rule{rule}, Headers: headers}
 }
 
 var benchHeaders = map[string]string{"Accept": "*/*", "Accept-Encoding": "gzip", "User-Agent": "bench"}
@@ -95,7 +102,7 @@ func BenchmarkGin(b *testing.B) {
 	usual := func() gin.HandlerFunc {
 		return ululegin.NewMiddleware(ulule.New(memory.NewStore(), ulule.Rate{Period: time.Hour, Limit: benchLimit}))
 	}
-	benchVariants(b, ginStack, ginlimit.Must, usual, func(b *testing.B, route string, limit ...gin.HandlerFunc) {
+	benchVariants(b, ginStack, ginlimit.Must, ginlimit.Wrap, usual, func(b *testing.B, route string, limit ...gin.HandlerFunc) {
 		router := gin.New()
 		must(router.SetTrustedProxies(nil))
 		router.Use(limit...)
@@ -108,11 +115,24 @@ func BenchmarkEcho(b *testing.B) {
 	usual := func() echo.MiddlewareFunc {
 		return echomiddleware.RateLimiter(echomiddleware.NewRateLimiterMemoryStore(benchLimit))
 	}
-	benchVariants(b, echoStack, echolimit.Must, usual, func(b *testing.B, route string, limit ...echo.MiddlewareFunc) {
+	serve := func(b *testing.B, route string, limit ...echo.MiddlewareFunc) {
 		e := echo.New()
 		e.Use(limit...)
 		e.GET(route, func(c *echo.Context) error { return c.NoContent(http.StatusNoContent) })
 		benchHandler(b, e)
+	}
+	benchVariants(b, echoStack, echolimit.Must, echolimit.Wrap, usual, serve)
+
+	// No format has exactly Echo's two headers, so also compare with none on either side.
+	b.Run("noheaders/usual", func(b *testing.B) {
+		onlyAllow := struct {
+			echomiddleware.RateLimiterStore
+		}{echomiddleware.NewRateLimiterMemoryStore(benchLimit)}
+		serve(b, item, echomiddleware.RateLimiter(onlyAllow))
+	})
+	b.Run("noheaders/stint", func(b *testing.B) {
+		none := httplimit.Headers{Dialects: []httplimit.Dialect{httplimit.NoHeaders}}
+		serve(b, item, echolimit.Must(benchSetup(b, httplimit.Rule{Key: echoStack.clientIP}, none)))
 	})
 }
 
@@ -120,7 +140,7 @@ func BenchmarkFiber(b *testing.B) {
 	usual := func() fiber.Handler {
 		return fiberlimiter.New(fiberlimiter.Config{Max: benchLimit, Expiration: time.Hour})
 	}
-	benchVariants(b, fiberStack, fiberlimit.Must, usual, func(b *testing.B, route string, limit ...fiber.Handler) {
+	benchVariants(b, fiberStack, fiberlimit.Must, fiberlimit.Wrap, usual, func(b *testing.B, route string, limit ...fiber.Handler) {
 		app := fiber.New()
 		for _, limit := range limit {
 			app.Use(limit)
