@@ -4,6 +4,8 @@ go 1.26.0
 
 replace github.com/stint-go/stint => ../
 
+replace github.com/stint-go/stint/adapter/goredis => ../adapter/goredis
+
 require (
 	github.com/didip/tollbooth/v7 v7.0.2
 	github.com/go-chi/httprate v0.16.1
@@ -13,7 +15,8 @@ require (
 	github.com/redis/rueidis v1.0.79
 	github.com/sethvargo/go-limiter v1.2.0
 	github.com/sirupsen/logrus v1.9.2
-	github.com/stint-go/stint v0.0.0-00010101000000-000000000000
+	github.com/stint-go/stint v0.0.0-20261226212301-1eed8d2316e3
+	github.com/stint-go/stint/adapter/goredis v0.0.0-20261226212301-1eed8d2316e3
 	github.com/throttled/throttled/v2 v2.15.0
 	github.com/ulule/limiter/v3 v3.11.2
 	go.uber.org/ratelimit v0.3.1
