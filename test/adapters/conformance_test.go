@@ -449,6 +449,22 @@ func TestStream(t *testing.T) {
 	})
 }
 
+func TestClientLeavesStream(t *testing.T) {
+	onEveryStack(t, func(r *rig) {
+		r.handle = func(c call) {
+			c.stream(func(send func(string)) {
+				for range 20 {
+					send("line\n")
+					time.Sleep(2 * time.Millisecond)
+				}
+			})
+		}
+		r.start(only(httplimit.Rule{Limit: slot}))
+		r.open(item, "").Body.Close()
+		r.settled(slot, 1)
+	})
+}
+
 func TestHijack(t *testing.T) {
 	onEveryStack(t, func(r *rig) {
 		r.handle = func(c call) {

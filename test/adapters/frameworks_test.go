@@ -7,12 +7,14 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/gin-gonic/gin"
 	"github.com/gofiber/fiber/v3"
 	"github.com/gofiber/fiber/v3/middleware/adaptor"
+	"github.com/gofiber/fiber/v3/middleware/timeout"
 	"github.com/labstack/echo/v5"
 	echomiddleware "github.com/labstack/echo/v5/middleware"
 
@@ -143,5 +145,27 @@ func TestUploadsAreRemoved(t *testing.T) {
 		if resp.StatusCode != 200 || files() != 0 {
 			t.Errorf("%T: status %d, %d temporary files left", h, resp.StatusCode, files())
 		}
+	}
+}
+
+// fasthttp never closes the user values of a request that has timed out.
+func TestFiberTimeoutFreesSlot(t *testing.T) {
+	slow := func(c fiber.Ctx) error {
+		<-c.Context().Done()
+		time.Sleep(20 * time.Millisecond)
+		return c.SendStream(strings.NewReader("late"))
+	}
+	config := timeout.Config{Timeout: 100 * time.Millisecond}
+	r := newRig(t, stack{build: func(s *service) server {
+		limit := fiberlimit.Must(s.node, only(httplimit.Rule{Limit: slot}))
+		app := fiber.New()
+		app.Get("/inner", limit, timeout.New(slow, config))
+		app.Get("/outer", timeout.New(func(c fiber.Ctx) error { return c.Next() }, config), limit, slow)
+		return fiberServer{app}
+	}})
+	r.start()
+	for _, path := range []string{"/inner", "/outer"} {
+		r.expect(503, path)
+		r.settled(slot, 1)
 	}
 }
