@@ -57,7 +57,7 @@ type diagnosis struct {
 	checks    map[string]func() []Problem
 	incidents map[string]incident // by cause
 
-	emptyStart emptyStart // guarded by Node.mu
+	firstReady firstReady // guarded by Node.mu
 	mistakes   mistake.Set
 }
 

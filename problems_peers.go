@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stint-go/stint/cluster"
@@ -14,9 +15,9 @@ const (
 	remedyAdvertise = "Set Advertise (--advertise) on each node to its own address that the others can reach, and open the gossip port for TCP and UDP."
 )
 
-// An emptyStart records that the node became ready on its own after a seed had rejected it.
-type emptyStart struct {
-	rejection string // "" if it did not
+// firstReady records the moment at which the node became ready.
+type firstReady struct {
+	rejection string // why a seed had rejected it before, or ""
 	at        int64  // node time
 }
 
@@ -50,6 +51,13 @@ func (n *Node) ownNetworkProblems(s *Stats, d *cluster.Diagnosis) (problems []Pr
 			Remedy: "Check the seed addresses, that the gossip port is open for TCP and UDP, and that all nodes have the same cluster key and label.",
 		})
 	}
+	if len(d.Unreachable) > 0 && len(problems) == 0 {
+		problems = append(problems, Problem{
+			Kind:   ProblemIsolation,
+			Cause:  "the seeds list addresses that this node cannot join, so it does not count their usage: " + strings.Join(d.Unreachable, ", "),
+			Remedy: "Check the network, and that all nodes have the same cluster key and label. If those nodes are gone, remove them from DNS.",
+		})
+	}
 	if d.NoPackets {
 		problems = append(problems, Problem{
 			Kind:   ProblemNetwork,
@@ -58,9 +66,9 @@ func (n *Node) ownNetworkProblems(s *Stats, d *cluster.Diagnosis) (problems []Pr
 		})
 	}
 	n.mu.Lock()
-	start := n.diagnosis.emptyStart
+	start, copied := n.diagnosis.firstReady, n.engine.Copied()
 	n.mu.Unlock()
-	if start.rejection != "" && n.now()-start.at < int64(incidentTime) {
+	if start.rejection != "" && !copied && n.now()-start.at < int64(incidentTime) {
 		problems = append(problems, Problem{
 			Kind:   ProblemLoss,
 			Cause:  "this node started without the cluster's counts, although a seed responded: " + start.rejection,

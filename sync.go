@@ -79,9 +79,6 @@ func (n *Node) stepLocked() {
 	}
 	select {
 	case <-n.ready:
-		if n.diagnosis.emptyStart.rejection != "" && n.engine.Joining() { // a peer has counts after all
-			n.diagnosis.emptyStart = emptyStart{}
-		}
 	default:
 		n.checkReadyLocked(now)
 	}
@@ -99,8 +96,8 @@ func (n *Node) checkReadyLocked(now int64) {
 		return
 	}
 	n.readyPending, n.alone = n.cluster != nil, n.expectsPeers && n.engine.Nodes() == 1
-	if n.alone {
-		n.diagnosis.emptyStart = emptyStart{n.cluster.Diagnose().Rejection, now}
+	if n.cluster != nil {
+		n.diagnosis.firstReady = firstReady{n.cluster.Diagnose().Rejection, now}
 	}
 	close(n.ready)
 }

@@ -1,7 +1,11 @@
 package cluster
 
 import (
+	"cmp"
+	"errors"
+	"slices"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -16,6 +20,9 @@ type Diagnosis struct {
 	Rejection string
 	// SharedAddress is the name of a running peer that advertises this node's address, or "".
 	SharedAddress string
+	// Unreachable lists the addresses of dns+ and dnssrv+ seeds that belong to no known member, and
+	// have timed out or rejected this node for a minute. A closed port does not count.
+	Unreachable []string
 	// NoPackets reports that peers connect over TCP, but no UDP packets arrive.
 	NoPackets bool
 	// Peers is indexed by incarnation.
@@ -38,12 +45,17 @@ type PeerDiagnosis struct {
 // Diagnose returns the node's current observations. It does no I/O.
 func (c *Cluster) Diagnose() Diagnosis {
 	now := time.Now()
+	failing := c.seeker.failingFor(now, rejoinTime)
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	d := Diagnosis{Rejection: c.rejection, Peers: make(map[uint64]PeerDiagnosis)}
 	if now.Sub(c.conflict.at) < rejoinTime {
 		d.SharedAddress = c.conflict.name
 	}
+	d.Unreachable = slices.DeleteFunc(failing, func(addr string) bool {
+		_, known := c.roster.latestAt(addr)
+		return known
+	})
 	packetTime := max(connectTime, 2*maxProbeScale*c.cfg.ProbeInterval)
 	for id, rec := range c.roster.records {
 		peer := PeerDiagnosis{Listed: rec.listed, Delisted: rec.wasListed && !rec.listed, StateAge: now.Sub(rec.since)}
@@ -67,6 +79,38 @@ func (c *Cluster) noteRejection(addr string, err error) {
 		defer c.mu.Unlock()
 		c.rejection = addr + ": " + strings.TrimPrefix(hint, ": ")
 	}
+}
+
+// trackFailures records since when each address of a seed that lists all nodes has been failing.
+// errs has an element for each target.
+func (s *seeker) trackFailures(seed string, targets []string, errs []error, now time.Time) {
+	if !listsAll(seed) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	failing := make(map[string]time.Time)
+	for i, target := range targets {
+		if errs[i] != nil && !errors.Is(errs[i], syscall.ECONNREFUSED) {
+			failing[target] = cmp.Or(s.failing[seed][target], now)
+		}
+	}
+	s.failing[seed] = failing
+}
+
+// failingFor returns the addresses that have been failing for at least d, sorted.
+func (s *seeker) failingFor(now time.Time, d time.Duration) (addrs []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, failing := range s.failing {
+		for addr, since := range failing {
+			if now.Sub(since) >= d {
+				addrs = append(addrs, addr)
+			}
+		}
+	}
+	slices.Sort(addrs)
+	return slices.Compact(addrs)
 }
 
 // An addressConflict is a sighting of a peer that advertises this node's address.

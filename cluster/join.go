@@ -43,6 +43,8 @@ type seeker struct {
 	reached  map[string][]string // by seed: its current addresses that have ever responded
 	others   []string            // seeds not known to be this node
 	failures map[string]string   // by seed: why the last attempt failed
+
+	failing map[string]map[string]time.Time // by seed and address; see trackFailures
 }
 
 func newSeeker(seeds []string, now time.Time) *seeker {
@@ -63,6 +65,7 @@ func newSeeker(seeds []string, now time.Time) *seeker {
 		reached:  make(map[string][]string),
 		others:   slices.Clone(seeds),
 		failures: make(map[string]string),
+		failing:  make(map[string]map[string]time.Time),
 	}
 }
 
@@ -290,6 +293,7 @@ func (c *Cluster) try(addr string, alive map[string]bool) {
 	}
 	viaSeed := slices.Contains(c.seeker.seeds, addr)
 	errs := c.joinAll(targets, viaSeed, func(t string) bool { return c.isSelf(t) || t != addr && alive[t] })
+	c.seeker.trackFailures(addr, targets, errs, time.Now())
 	var self, peer bool
 	var remoteErr error
 	for i, t := range targets {

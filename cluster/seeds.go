@@ -53,10 +53,15 @@ func (c *Cluster) lookUp(seed string) ([]string, error) {
 	found, err := resolveSeed(ctx, c.cfg.Resolver, seed)
 	c.seeker.setAddresses(seed, found)
 	most := maxSome
-	if strings.HasPrefix(seed, srvPrefix) || strings.HasPrefix(seed, dnsPrefix) {
+	if listsAll(seed) {
 		most = maxTargets
 	}
 	return found[:min(len(found), most)], err
+}
+
+// listsAll reports whether a seed is a name whose every address is a node.
+func listsAll(seed string) bool {
+	return strings.HasPrefix(seed, srvPrefix) || strings.HasPrefix(seed, dnsPrefix)
 }
 
 // resolveSeed returns all addresses of a seed, in random order.

@@ -262,6 +262,7 @@ func (g *Ledger) finishJoin(now int64) {
 			g.ensureSource(now, n).applied.set(c, n.seqNum)
 		}
 	}
+	g.copied = g.copied || missing < Chunks
 	switch {
 	case missing == 0:
 	case j.firstPeerAt != 0 && now >= j.deadline(g.cfg.JoinTimeout):
@@ -307,6 +308,9 @@ func (g *Ledger) Loaded() (n int) {
 	}
 	return n
 }
+
+// Copied reports whether a state transfer has supplied any of this node's table.
+func (g *Ledger) Copied() bool { return g.copied }
 
 // Missing returns how many chunks were still missing if the state transfer timed out or lost its donor.
 func (g *Ledger) Missing() int { return g.missing }

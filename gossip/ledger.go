@@ -32,6 +32,7 @@ type Ledger struct {
 	logComplete bool  // retention of the whole log has not been abandoned
 	standalone  bool  // has received no donor's state and served none; see maybeRejoin
 
+	copied            bool  // a donor has supplied some of the table
 	missing           int   // chunks missing when the join timed out
 	written           int64 // cluster time of the restored state file; 0 if none
 	sourceLimitLogged bool  // reaching maxSources has been logged

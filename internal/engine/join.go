@@ -345,3 +345,6 @@ func (e *Engine) Joining() bool { return e.ledger.Joining() }
 
 // Missing returns how many chunks were still missing if the state transfer timed out.
 func (e *Engine) Missing() int { return e.ledger.Missing() }
+
+// Copied reports whether a state transfer has supplied any of the table.
+func (e *Engine) Copied() bool { return e.ledger.Copied() }

@@ -1,9 +1,11 @@
 package tally_test
 
 import (
+	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -124,4 +126,49 @@ func TestScenarios(t *testing.T) {
 			})
 		})
 	}
+}
+
+// awaitProblem waits until some pod has a problem of the given kind whose cause contains text.
+func (s *service) awaitProblem(kind stint.ProblemKind, text string) {
+	s.Helper()
+	s.await(2*time.Minute, func() string {
+		for _, p := range s.pods {
+			for _, problem := range p.Problems() {
+				if problem.Kind == kind && strings.Contains(problem.Cause, text) {
+					return ""
+				}
+			}
+		}
+		return fmt.Sprintf("no %s with %q", kind, text)
+	})
+}
+
+// The new pods are rejected by the old ones, but find each other.
+func TestDeployThatChangesTheLabelIsReported(t *testing.T) {
+	run(t, func(s *service) {
+		s.launch(2)
+		s.configure = func(_ *pod, cfg *stint.Config) { cfg.Label = "prod" }
+		s.deploy(deploy{batch: 2, surge: true})
+		s.awaitProblem(stint.ProblemLoss, "a seed responded")
+	})
+}
+
+// No pod remembers a member of the other side, but DNS lists them all.
+func TestPartitionOutlastsADeploy(t *testing.T) {
+	run(t, func(s *service) {
+		partitioned(s)
+		s.interval = time.Second
+		s.launch(4)
+		s.split(0, 1)
+		s.replace(deploy{surge: true}, s.pods[2:])
+		time.Sleep(40 * time.Second)
+		s.awaitProblem(stint.ProblemIsolation, s.pods[2].ip)
+		s.net.Heal()
+		s.await(time.Minute, func() string {
+			if text := s.problem(); strings.Contains(text, string(stint.ProblemIsolation)) {
+				return text
+			}
+			return ""
+		})
+	})
 }
