@@ -25,11 +25,15 @@ type Limiter struct {
 // If l is invalid, needs a missing store or exceeds [Config.MaxLimits], the error is logged
 // and returned by [Limiter.Err] and [Limiter.Take], and [Limiter.Allow] denies everything.
 func (n *Node) Limiter(l Limit) *Limiter {
+	before := n.limits.lastChange(l.displayName())
 	lim := n.limits.limiter(l)
 	if lim.err == nil && *lim.state.current.Load() != l.withDefaults() {
 		if _, err := n.limits.defineByUse(l); err != nil {
 			return &Limiter{node: n, err: err, requested: l}
 		}
+	}
+	if change := n.limits.lastChange(l.displayName()); change != nil && change != before {
+		change.unused.Store(true)
 	}
 	if lim.err != nil {
 		n.cfg.Logger.Error("limit unavailable: denying all of its requests", "limit", l.displayName(), "err", lim.err)

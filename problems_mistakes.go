@@ -61,6 +61,16 @@ const (
 type rateChange struct {
 	at    int64        // node time
 	stale atomic.Int64 // sampled takes since then that asked for another rate
+
+	unused atomic.Bool // it came from Limiter, and no take has asked for the new rate yet
+}
+
+// lastChange returns the changedByUse of the limit with the given name, or nil.
+func (r *registry) lastChange(name string) *rateChange {
+	if s := r.named(name); s != nil {
+		return s.changedByUse.Load()
+	}
+	return nil
 }
 
 func twoRates(s *limitState) mistake.ID { return mistake.ID{Kind: "two rates", Limit: s.name} }
@@ -68,7 +78,11 @@ func twoRates(s *limitState) mistake.ID { return mistake.ID{Kind: "two rates", L
 // checkOneRate reports a take that asked for a rate which another one has replaced.
 func (l *Limiter) checkOneRate(change *rateChange, now int64) {
 	enforced := l.state.current.Load()
-	if l.defined == nil || *l.defined == *enforced {
+	if *l.defined == *enforced {
+		change.unused.Store(false)
+		return
+	}
+	if change.unused.Load() { // Limiter was called only to change the rate
 		return
 	}
 	if change.stale.Add(1) < staleTakes && now-change.at < int64(staleTime) {

@@ -31,6 +31,18 @@ func TestProblemOfUnusedStore(t *testing.T) {
 	})
 }
 
+func TestProblemOfTwoLimiters(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		n := r.Open(stint.Config{MaxKeys: 1000, Logger: slog.New(slog.DiscardHandler)})
+		free, pro := n.Limiter(stint.PerHour(5).WithName("api")), n.Limiter(stint.PerHour(100).WithName("api"))
+		for range 20 {
+			free.Allow("ann")
+			pro.Allow("bob")
+		}
+		awaitProblem(r, n, stint.ProblemMistake, "", "two rates")
+	})
+}
+
 func TestProblemOfTwoRates(t *testing.T) {
 	free, pro := stint.PerHour(5).WithName("api"), stint.PerHour(100).WithName("api")
 	nodetest.Run(t, func(r *nodetest.Rig) {

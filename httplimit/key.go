@@ -105,11 +105,13 @@ func Join(parts ...Key) Key {
 		joined.secret, forms[i] = joined.secret || part.secret, part.form
 	}
 	joined.form = keyform.Join(forms)
+	present := make([]presence, len(parts))
 	joined.of = func(r *http.Request, check *keyCheck) (string, bool) {
 		var b strings.Builder
 		any := false
-		for _, part := range parts {
+		for i, part := range parts {
 			value, found := part.in(r, check)
+			present[i].observe(check, found && value != "")
 			any = any || found
 			b.WriteString(strconv.Itoa(len(value)))
 			b.WriteByte(':')
@@ -126,8 +128,10 @@ func Join(parts ...Key) Key {
 // The key is "1:" followed by k's value, or "2:" followed by other's. Bans and overrides must use
 // that key: "1:acme", not "acme". [Key.For] returns it.
 func (k Key) Or(other Key) Key {
+	present := new(presence)
 	return Key{secret: k.secret || other.secret, form: k.form.First(), of: func(r *http.Request, check *keyCheck) (string, bool) {
 		if value, found := k.in(r, check); found {
+			present.observe(check, value != "")
 			return "1:" + value, true
 		}
 		value, found := other.in(r, check)
@@ -144,11 +148,13 @@ func (k Key) For(values ...string) string { return k.form.Key(values) }
 // for credentials: bans, overrides, peers, state files, daemons and Redis then never have the
 // value. [Key.For] returns the digest. Adding Hashed to a rule restarts its counts.
 func (k Key) Hashed() Key {
+	present := new(presence)
 	return Key{form: k.form.Hashed(), of: func(r *http.Request, check *keyCheck) (string, bool) {
 		value, found := k.in(r, check)
 		if !found {
 			return "", false
 		}
+		present.observe(check, value != "")
 		return redact.Digest(value), true
 	}}
 }

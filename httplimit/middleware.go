@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	timerate "golang.org/x/time/rate"
@@ -77,6 +78,8 @@ type rule struct {
 	Rule
 	limiter *stint.Limiter // nil if the taker is not a node
 	check   *keyCheck
+	lowered *loweredRates // nil without a Rate
+	mounts  *atomic.Int32 // how many middlewares have the limit; nil unless it has a ban
 }
 
 // prepare binds the rules and applies defaults. It returns errs with any validation errors added.
@@ -101,11 +104,16 @@ func (m *limiter) prepare(errs validate.Errors) validate.Errors {
 		if (r.Outcome != nil || concurrent(&r.Limit)) && m.holder == nil {
 			errs.Add("Rules[%d]: %w", i, errNoHolder)
 		}
+		ready := rule{Rule: r, check: &keyCheck{m: m, limit: called(r.Limit)}}
 		if r.Rate != nil {
 			m.checkRate(&errs, i)
+			ready.lowered = new(loweredRates)
 		}
-		ready := rule{Rule: r, check: &keyCheck{m: m, limit: called(r.Limit)}}
+		if r.Limit.Ban > 0 {
+			ready.mounts = m.mistakes.Mount(ready.check.limit)
+		}
 		if m.node != nil {
+			m.node.LimitFor("", r.Limit) // defines it as a take does, which reports a name with two rates
 			if ready.limiter = m.node.Limiter(r.Limit); ready.limiter.Err() != nil {
 				errs.Add("Rules[%d]: %w", i, ready.limiter.Err())
 			}
@@ -187,7 +195,7 @@ func (h *handler) carry(w http.ResponseWriter, r *http.Request, rulings []Ruling
 	defer keepPattern(outer, r)
 	h.report(r, v)
 	if !ok {
-		h.checkBans(v)
+		h.checkDenial(v)
 	}
 	switch {
 	case v.Err != nil && h.FailedHandler != nil:
@@ -216,7 +224,7 @@ func (m *limiter) ask(r *http.Request, into []Ruling) []Ruling {
 		}
 		key, found := rule.Key.in(r, rule.check)
 		found = found && key != ""
-		rule.check.observe(found)
+		rule.check.whole.observe(rule.check, found)
 		if rule.Rate != nil && found {
 			m.applyRate(r, rule, key)
 		}

@@ -97,6 +97,10 @@ func TestKeyMistakes(t *testing.T) {
 		"missing path value": {
 			KeyFunc(false, func(r *http.Request) (string, bool) { return r.PathValue("id"), true }), as(func(int) any { return nil }), "always empty",
 		},
+		"missing part":           {Join(Value(userKey{}), Key{}), as(func(int) any { return nil }), "always empty"},
+		"empty and hashed":       {Value(userKey{}).Hashed(), as(func(int) any { return "" }), "always empty"},
+		"empty, or else":         {Value(userKey{}).Or(Key{}), as(func(int) any { return "" }), "always empty"},
+		"only anonymous":         {Value(userKey{}).Hashed().Or(Key{}), as(func(int) any { return nil }), ""},
 		"some anonymous callers": {Value(userKey{}), as(func(i int) any { return []any{nil, "ann"}[i%2] }), ""},
 
 		"pointer field":     {Value(userKey{}), as(func(int) any { return &account{1, new("pro")} }), "*httplimit.account"},
@@ -179,6 +183,9 @@ func TestOneNameWithTwoRates(t *testing.T) {
 			rebuilt, _ := stand(s.T, s.node, Options{Rules: []Rule{{Limit: plans[1]}}})
 			get(old) // was in progress
 			for i := range 100 {
+				if i == 25 {
+					s.node.Limiter(stint.PerHour(6).WithName("api"))
+				}
 				if i == 50 {
 					s.node.SetLimit(stint.PerHour(7).WithName("api"))
 				}
@@ -237,5 +244,46 @@ func TestStatusThatBypassesTheWriter(t *testing.T) {
 		if tried != 5 {
 			t.Errorf("%s: %d logins tried, want 5", name, tried)
 		}
+	}
+}
+
+func TestProbesAreNoMistake(t *testing.T) {
+	withSite(t, func(s *site) {
+		h, _ := stand(s.T, s.node, Options{Rules: []Rule{{Limit: stint.PerHour(50), Key: Header("X-User")}}})
+		for range 40 {
+			get(h)
+			time.Sleep(2 * time.Second)
+		}
+		s.expect("")
+		for range 20 {
+			get(h)
+			time.Sleep(2 * time.Second)
+		}
+		s.expect("always empty") // they are being denied
+	})
+}
+
+func TestBansThatCanFire(t *testing.T) {
+	ban := Rule{Limit: limit(t, "ban", "100/min ban=1h")}
+	pro := func(*http.Request) (stint.Limit, bool) { return stint.PerMinute(1000), true }
+	for _, middlewares := range [][][]Rule{
+		{{ban, {Limit: stint.PerMinute(10).WithName("plan"), Rate: pro}}},
+		{{ban, {Limit: stint.PerMinute(60).WithName("a")}}, {ban, {Limit: stint.PerMinute(60).WithName("b")}}},
+	} {
+		withSite(t, func(s *site) {
+			var handlers []http.Handler
+			for _, rules := range middlewares {
+				h, _ := stand(s.T, s.node, Options{Rules: rules})
+				handlers = append(handlers, h)
+			}
+			for _, h := range handlers {
+				for range 200 {
+					get(h)
+				}
+			}
+			if s.expect(""); len(s.node.Bans()) != 1 {
+				s.Error("the ban did not fire")
+			}
+		})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/netip"
 	"reflect"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -12,46 +13,17 @@ import (
 	"github.com/stint-go/stint/internal/mistake"
 )
 
-// emptyKeys is how many requests without a key, and none with one, make a mistake.
-const emptyKeys = 5
-
 // A keyCheck reports the mistakes that show in one rule's keys.
 type keyCheck struct {
 	m       *limiter
 	limit   string
 	proxy   mistake.ProxyCheck
-	hadKey  atomic.Bool
-	lacking atomic.Int64 // requests before the first with a key
+	whole   presence
+	missing atomic.Pointer[presence] // of the key, or the part of it, that was last found missing
 }
 
 func (m *limiter) reportMistake(kind, limit string, describe func() mistake.Mistake) {
 	m.mistakes.Report(mistake.ID{Kind: kind, Limit: limit}, m.givenLog, describe)
-}
-
-// observe records whether a request had a key.
-func (c *keyCheck) observe(found bool) {
-	if !c.hadKey.Load() {
-		c.observeBeforeFirstKey(found)
-	}
-}
-
-func (c *keyCheck) observeBeforeFirstKey(found bool) {
-	const kind = "empty key"
-	if found {
-		c.hadKey.Store(true)
-		c.m.mistakes.Resolve(mistake.ID{Kind: kind, Limit: c.limit})
-		return
-	}
-	if c.lacking.Add(1) < emptyKeys {
-		return
-	}
-	c.m.reportMistake(kind, c.limit, func() mistake.Mistake {
-		return mistake.Mistake{
-			Cause: fmt.Sprintf("the key of limit %s is always empty, so all callers share one budget", c.limit),
-			Remedy: "Mount the limiter after the middleware or router that provides the key. For a value in a framework's context, " +
-				"use its adapter's Value. If one budget is meant, return a constant key.",
-		}
-	})
 }
 
 // formatted checks the text of a value that is neither a string nor a Stringer. c may be nil.
@@ -112,25 +84,39 @@ func (c *keyCheck) attributed(r *http.Request, client netip.Addr) {
 	})
 }
 
-// checkBans reports a ban that another rule of the denial v keeps from ever firing. That is certain only
-// if both rules count every request.
-func (m *limiter) checkBans(v *Verdict) {
-	if len(v.Rulings) != len(m.rules) {
-		return
-	}
-	countsAll := func(i int) bool { return m.rules[i].Cost == nil && m.rules[i].Outcome == nil && !v.Rulings[i].DryRun }
-	for i := range v.Rulings {
-		for j := range v.Rulings {
-			low, high := &v.Rulings[i], &v.Rulings[j]
-			if high.base.Ban == 0 || low.Key != high.Key || !countsAll(i) || !countsAll(j) || !bancheck.Hides(&low.base, &high.base) {
-				continue
-			}
-			m.reportMistake("hidden ban", called(high.base), func() mistake.Mistake {
-				return mistake.Mistake{
-					Cause:  bancheck.Cause(called(low.base), called(high.base)),
-					Remedy: "Put the limit with the ban in a middleware of its own, outside the other one, or move the ban to the lower limit.",
-				}
-			})
+// checkDenial reports the mistakes that a denial shows.
+func (m *limiter) checkDenial(v *Verdict) {
+	for i := range m.rules {
+		low := &m.rules[i]
+		j := slices.IndexFunc(v.Rulings, func(r Ruling) bool { return called(r.base) == low.check.limit })
+		if j < 0 || !v.Rulings[j].asked || v.Rulings[j].OK {
+			continue
 		}
+		low.check.reportEmptyKey()
+		if len(v.Rulings) == len(m.rules) && low.countsAll() {
+			m.checkBans(v, &v.Rulings[j])
+		}
+	}
+}
+
+// countsAll reports whether r counts one event for every request, at the same rate for all.
+func (r *rule) countsAll() bool {
+	return r.Cost == nil && r.Outcome == nil && r.Rate == nil && !r.DryRun
+}
+
+// checkBans reports the bans that low keeps from ever firing. v has a ruling for every rule.
+func (m *limiter) checkBans(v *Verdict, low *Ruling) {
+	for i := range m.rules {
+		rule, high := &m.rules[i], &v.Rulings[i]
+		onlyHere := rule.mounts != nil && rule.mounts.Load() == 1
+		if !onlyHere || !rule.countsAll() || high.Key != low.Key || !bancheck.Hides(&low.Policy, &high.Policy) {
+			continue
+		}
+		m.reportMistake("hidden ban", rule.check.limit, func() mistake.Mistake {
+			return mistake.Mistake{
+				Cause:  bancheck.Cause(called(low.Policy), rule.check.limit),
+				Remedy: "Put the limit with the ban in a middleware of its own, outside the other one, or move the ban to the lower limit.",
+			}
+		})
 	}
 }

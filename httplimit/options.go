@@ -78,6 +78,10 @@ type Rule struct {
 	// usage when its plan changes, and an unchanged rate causes no write. The override replaces one
 	// set by hand, unless that is temporary, and expires once the key's usage has. The taker must be
 	// a [*stint.Node]. Overrides list their keys, so a secret Key must be [Key.Hashed].
+	//
+	// Use a window for a quota: a bucket that is downgraded keeps at most its new burst of usage.
+	// While replicas return different rates for a key, and for up to five minutes afterwards, the
+	// higher one applies.
 	Rate func(r *http.Request) (rate stint.Limit, ok bool)
 	// Cost returns the number of events that a request consumes. The default is 1. The rule does
 	// not apply to a request that costs 0 or less.

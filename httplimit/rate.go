@@ -1,8 +1,10 @@
 package httplimit
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"time"
 
@@ -27,8 +29,12 @@ func (m *limiter) applyRate(r *http.Request, rule *rule, key string) {
 	if !ok {
 		return
 	}
+	current := rule.limiter.LimitFor(key)
+	if !rule.lowered.admit(key, rate, capacity(&rate) < capacity(&current)) {
+		return
+	}
 	var err error
-	if rate.WithName(rule.Limit.Name) == rule.Limit {
+	if rateOf(rate) == rateOf(rule.Limit) {
 		err = rule.limiter.RemoveOverride(r.Context(), key)
 	} else {
 		err = rule.limiter.SetOverride(r.Context(), key, rate, overrideEnd(&rate, &rule.Limit))
@@ -43,6 +49,20 @@ func (m *limiter) applyRate(r *http.Request, rule *rule, key string) {
 		}
 		return mistake.Mistake{Cause: fmt.Sprintf("a caller's own rate is not enforced: %v", err), Remedy: remedy}
 	})
+}
+
+// rateOf returns l without the fields that an override takes from its limit.
+func rateOf(l stint.Limit) stint.Limit {
+	l.Name, l.Mode, l.OnFailure, l.Near, l.Ban = "", 0, 0, 0, 0
+	return l
+}
+
+// capacity returns how many events l allows at once.
+func capacity(l *stint.Limit) int64 {
+	if l.Algorithm == stint.Unmetered {
+		return math.MaxInt64
+	}
+	return cmp.Or(l.Burst, l.Events)
 }
 
 // overrideEnd returns when the override of a caller who does not return may end. That is after the

@@ -115,3 +115,39 @@ func TestInvalidRate(t *testing.T) {
 		t.Errorf("got %v, want errors for the taker and the secret key", err)
 	}
 }
+
+// During a deploy that raises a plan, the replicas must not keep undoing each other's override.
+func TestReplicasDisagreeAboutARate(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		var handlers []http.Handler
+		for i, n := range r.Cluster(2) {
+			rate := func(*http.Request) (stint.Limit, bool) { return stint.PerDay(int64(100 + 20*i)), true }
+			h, _ := stand(t, n, Options{Rules: []Rule{{Limit: stint.PerDay(5).WithName("api"), Rate: rate}}})
+			handlers = append(handlers, h)
+		}
+		allowed := 0
+		for i := range 1000 {
+			if get(handlers[i%2]).StatusCode == http.StatusOK {
+				allowed++
+			}
+			time.Sleep(200 * time.Millisecond)
+		}
+		if allowed != 120 {
+			t.Errorf("%d allowed, want the higher rate's 120", allowed)
+		}
+		time.Sleep(lowerInterval) // the deploy is rolled back
+		if got := get(handlers[0]).Header.Get("RateLimit-Policy"); !strings.Contains(got, "q=100;") {
+			t.Errorf("got %s, want the lower rate", got)
+		}
+	})
+}
+
+func TestDefaultPlanNeedsNoOverride(t *testing.T) {
+	withSite(t, func(s *site) {
+		rate := func(*http.Request) (stint.Limit, bool) { return stint.PerDay(5), true }
+		h, _ := stand(t, s.node, Options{Rules: []Rule{{Limit: limit(t, "api", "5/day mode=owner ban=1m"), Rate: rate}}})
+		if get(h); s.node.Stats().Overrides != 0 {
+			s.Error("the default rate was stored as an override")
+		}
+	})
+}

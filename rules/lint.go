@@ -111,7 +111,7 @@ func (l *linter) routes() {
 	}
 }
 
-// bans warns of each ban that a lower limit hides in every list that has it.
+// bans warns of each ban that one lower limit hides in every list that has it.
 func (l *linter) bans() {
 	lists := slices.Collect(maps.Values(l.set.tiers))
 	for _, r := range append(slices.Collect(maps.Values(l.set.routes)), l.set.fallback) {
@@ -138,8 +138,8 @@ func (l *linter) bans() {
 				hiding = append(hiding, l.set.limits[list[low]].limit.Name)
 			}
 		}
-		if len(hiding) > 0 && !reachable {
-			cause := bancheck.Cause(slices.Min(hiding), high.limit.Name)
+		if len(slices.Compact(hiding)) == 1 && !reachable {
+			cause := bancheck.Cause(hiding[0], high.limit.Name)
 			l.set.hiddenBans = append(l.set.hiddenBans, cause)
 			l.warn(cmp.Or(l.top["routes"].at, l.top["tiers"].at), "routes", cause+": move the ban to the lower limit")
 		}

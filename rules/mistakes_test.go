@@ -55,6 +55,7 @@ func TestHiddenBanIsReported(t *testing.T) {
 		"routes: {default: [100/min ban=1h, 10/min]}":                   1,
 		limits + "routes: {/search: [flood, search]}":                   1,
 		limits + "routes: {/search: [flood, search], default: [flood]}": 0,
+		limits + "routes: {/a: [flood, 60/min], /b: [flood, 60/min]}":   0,
 		"routes: {default: [100/min, 10/min ban=1h]}":                   0,
 		"routes: {default: [100/day ban=1h, 10/min]}":                   0,
 	} {

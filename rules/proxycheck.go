@@ -32,7 +32,7 @@ func newProxyCheck(node *stint.Node, rules Decider, logger *slog.Logger) func(*h
 		}
 		client := s.client(r)
 		countsAddress := func(a httplimit.Ask) bool { return strings.Contains(a.Key, s.addressOf(r, client)) }
-		if check.Untrusted(r, client, s.peer(r)) && slices.ContainsFunc(v.Asks, countsAddress) {
+		if slices.ContainsFunc(v.Asks, countsAddress) && check.Untrusted(r, client, s.peer(r)) {
 			mistakes.Report(mistake.ID{Kind: "untrusted proxy"}, logger, func() mistake.Mistake {
 				return mistake.UntrustedProxy("the rules file", client, "Add the proxy's network to trusted_proxies, and name the header that it writes in forwarded_header.")
 			})

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stint-go/stint/internal/escape"
@@ -23,7 +24,10 @@ type ID struct {
 }
 
 // A Mistake is a description for people. Its texts may quote requests.
-type Mistake struct{ Cause, Remedy string }
+type Mistake struct {
+	Cause, Remedy string
+	Over          func() bool // reports that the mistake has ended early; optional
+}
 
 // A Set holds the mistakes of one node or middleware. The zero value is ready to use, and is safe
 // for concurrent use.
@@ -33,6 +37,7 @@ type Set struct {
 
 	mu      sync.Mutex
 	reports map[ID]*report
+	mounts  map[string]*atomic.Int32 // by limit
 }
 
 type report struct {
@@ -67,6 +72,19 @@ func (s *Set) Report(id ID, logger *slog.Logger, describe func() Mistake) {
 	}
 }
 
+// Mount records that one more middleware applies a limit, and returns their number.
+func (s *Set) Mount(limit string) *atomic.Int32 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mounts == nil {
+		s.mounts = make(map[string]*atomic.Int32)
+	}
+	count := cmp.Or(s.mounts[limit], new(atomic.Int32))
+	s.mounts[limit] = count
+	count.Add(1)
+	return count
+}
+
 // Resolve stops listing a mistake.
 func (s *Set) Resolve(id ID) {
 	s.mu.Lock()
@@ -82,7 +100,7 @@ func (s *Set) List() (all []Mistake) {
 	defer s.mu.Unlock()
 	byID := func(a, b ID) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Limit, b.Limit)) }
 	for _, id := range slices.SortedFunc(maps.Keys(s.reports), byID) {
-		if r := s.reports[id]; time.Now().Before(r.until) {
+		if r := s.reports[id]; time.Now().Before(r.until) && (r.Over == nil || !r.Over()) {
 			all = append(all, r.Mistake)
 		}
 	}

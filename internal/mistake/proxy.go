@@ -23,16 +23,17 @@ type ProxyCheck struct {
 
 // Due reports whether to call Untrusted for a request.
 func (c *ProxyCheck) Due() bool {
-	return c.checked.Load() < firstRequests || c.found.Load() || rand.Uint32()%checkOneIn == 0
+	if c.checked.Load() < firstRequests {
+		c.checked.Add(1)
+		return true
+	}
+	return c.found.Load() || rand.Uint32()%checkOneIn == 0
 }
 
 // Untrusted reports whether client, which r was attributed to, is a proxy. That requires it to be
 // the connection's address, peer, and to be internal: clients on the internet can send forwarding
 // headers too. Both are zero on a Unix socket.
 func (c *ProxyCheck) Untrusted(r *http.Request, client, peer netip.Addr) bool {
-	if c.checked.Load() < firstRequests {
-		c.checked.Add(1)
-	}
 	found := client == peer && isInternal(client) && forwardsForAnother(r, client)
 	c.found.Store(found)
 	return found
@@ -70,5 +71,5 @@ func UntrustedProxy(counter string, proxy netip.Addr, remedy string) Mistake {
 	if proxy.IsValid() {
 		at = proxy.String()
 	}
-	return Mistake{fmt.Sprintf("%s counts a proxy at %s as the client, so all clients behind it share one budget", counter, at), remedy}
+	return Mistake{Cause: fmt.Sprintf("%s counts a proxy at %s as the client, so all clients behind it share one budget", counter, at), Remedy: remedy}
 }
