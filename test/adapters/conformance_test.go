@@ -127,7 +127,7 @@ func TestMistakes(t *testing.T) {
 				options := only(httplimit.Rule{Limit: hourly(100), Key: c.key(r.stack)})
 				options.Logger = slog.New(slog.DiscardHandler)
 				r.start(options)
-				for i := range 6 {
+				for i := range users {
 					r.expect(200, item, "User", "ann", forwardedFor, fmt.Sprint("192.0.2.", i))
 				}
 				if got := r.mistakes(); !strings.Contains(got, c.want) || strings.Contains(got, "\n") {
