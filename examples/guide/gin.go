@@ -1,0 +1,17 @@
+package guide
+
+import (
+	"github.com/gin-gonic/gin"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/adapter/ginlimit"
+	"github.com/stint-go/stint/httplimit"
+)
+
+// LimitGin limits every route that is added to router afterwards.
+func LimitGin(router *gin.Engine, node *stint.Node, authenticate gin.HandlerFunc) {
+	router.Use(authenticate) // calls c.Set("user", id)
+	router.Use(ginlimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{
+		{Limit: stint.PerMinute(100).WithName("api"), Key: ginlimit.Value("user").Or(ginlimit.ClientIP())},
+	}}))
+}

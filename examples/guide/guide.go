@@ -1,0 +1,100 @@
+// Package guide holds the code of docs/go-service.md. Its tests keep the two the same.
+package guide
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"net/netip"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/httplimit"
+)
+
+type userKey struct{}
+
+// Service returns a service with every net/http recipe of the guide. planOf returns a user's plan.
+func Service(node *stint.Node, planOf func(*http.Request) string) (http.Handler, error) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /items/{id}", func(http.ResponseWriter, *http.Request) {})
+	mux.HandleFunc("GET /orders", func(http.ResponseWriter, *http.Request) {})
+
+	clientIP, err := httplimit.Address(httplimit.AddressOptions{
+		Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
+	})
+	if err != nil {
+		return nil, err
+	}
+	perClient := httplimit.Rule{Limit: stint.PerMinute(600).WithName("client"), Key: clientIP}
+
+	user := httplimit.Value(userKey{}).Or(clientIP) // authentication stored the ID in the context
+	perUser := httplimit.Rule{Limit: stint.PerMinute(100).WithName("user"), Key: user}
+
+	perRoute := httplimit.Rule{
+		Limit: stint.PerMinute(20).WithName("route"),
+		Key:   httplimit.Join(user, httplimit.Pattern(mux)),
+	}
+
+	free := stint.Limit{Name: "quota", Events: 1_000, Calendar: stint.CalendarDay}
+	plans := map[string]stint.Limit{"free": free, "pro": stint.PerDay(100_000)}
+	quota := httplimit.Rule{Limit: free, Key: user, Rate: func(r *http.Request) (stint.Limit, bool) {
+		rate, ok := plans[planOf(r)] // if not ok, the caller keeps its last rate
+		return rate, ok
+	}}
+
+	logins, err := httplimit.New(node, httplimit.Options{Rules: []httplimit.Rule{{
+		Limit:   stint.Limit{Name: "login", Events: 5, Per: time.Hour, Mode: stint.Owner},
+		Key:     httplimit.Join(clientIP, httplimit.KeyFunc(false, loginName)),
+		Outcome: httplimit.CountStatus(401, 403),
+	}}})
+	if err != nil {
+		return nil, err
+	}
+	mux.Handle("POST /login", logins(http.HandlerFunc(logIn)))
+
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), 10*time.Millisecond)
+		defer cancel()
+		if err := node.Ready(ctx); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		}
+	})
+
+	options := httplimit.Options{
+		Rules: []httplimit.Rule{perClient, perUser, perRoute, quota},
+		Skip:  func(r *http.Request) bool { return r.URL.Path == "/readyz" },
+	}
+	options.Rules = append(options.Rules, httplimit.Rule{Limit: stint.PerSecond(10).WithName("burst"), Key: user, DryRun: true})
+	options.Observe = func(r *http.Request, v *httplimit.Verdict) {
+		if v.WouldRefuse() != nil {
+			slog.InfoContext(r.Context(), "would be denied", "verdict", v)
+		}
+	}
+	limited, err := httplimit.New(node, options)
+	if err != nil {
+		return nil, err
+	}
+	return withUser(limited(mux)), nil
+}
+
+// withUser stands in for authentication. It trusts the X-User header.
+func withUser(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if id := r.Header.Get("X-User"); id != "" {
+			r = r.WithContext(context.WithValue(r.Context(), userKey{}, id))
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+func loginName(r *http.Request) (name string, found bool) {
+	name = r.PostFormValue("name")
+	return name, name != ""
+}
+
+func logIn(w http.ResponseWriter, r *http.Request) {
+	if r.PostFormValue("password") != "secret" {
+		w.WriteHeader(http.StatusUnauthorized)
+	}
+}
