@@ -53,7 +53,12 @@ func Address(o AddressOptions) (Key, error) {
 func IP(f func(r *http.Request) string) Key {
 	a := &addressed{header: forwardedFor, bits: 64}
 	return Key{of: func(r *http.Request, check *keyCheck) (string, bool) {
-		client := hostAddress(f(r))
+		text := f(r)
+		client := hostAddress(text)
+		if client.Is4() && !strings.Contains(text, ":") { // IPv4 has one spelling, so formatting it again is waste
+			check.attributed(r, client)
+			return text, true
+		}
 		if !client.IsValid() {
 			client = peer(r.RemoteAddr)
 		}

@@ -80,7 +80,10 @@ type verdictKey struct{}
 // From returns the verdict that [Middleware] stored in a request's context, or nil if the
 // request was skipped. It works in the wrapped handler and in handlers set in the options.
 func From(ctx context.Context) *Verdict {
-	v, _ := ctx.Value(verdictKey{}).(*Verdict)
+	v, found := ctx.Value(verdictKey{}).(*Verdict)
+	if inner, ok := ctx.Value(httplimit.ContextKey).(context.Context); ok && !found {
+		v, _ = inner.Value(verdictKey{}).(*Verdict)
+	}
 	return v
 }
 

@@ -1,8 +1,8 @@
 // Package fiberlimit is rate limiting middleware for Fiber. It adapts package httplimit, whose
 // options, keys, headers and responses apply unchanged.
 //
-// [httplimit.SetCost] and [httplimit.From] accept a handler's fiber.Ctx or the result of its Context
-// method. rules.From needs the latter.
+// [httplimit.SetCost], [httplimit.From] and rules.From accept a handler's fiber.Ctx or the result of
+// its Context method.
 //
 // Callbacks receive an [http.Request] that is valid until they return, and whose strings may be kept.
 // Its Pattern is Fiber's route. It has path values only if the middleware is mounted on the route or
@@ -68,8 +68,8 @@ func Must(taker stint.Taker, options httplimit.Options) fiber.Handler {
 // most once, on its own goroutine, with a context derived from the request's. It must not use the
 // request or the writer afterwards.
 //
-// By default Fiber serves /LOGIN and /login/ as /login. Set path_ignore: [case, trailing_slash] in a
-// rules file, or clients can avoid its routes.
+// By default Fiber serves /LOGIN and /login/ as /login. The middleware sees the path as the route
+// spells it, so spell a rules file's routes in the same way.
 func Wrap(middleware func(http.Handler) http.Handler) fiber.Handler {
 	h := middleware(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { exchangeOf(r).suspension.pause(w, r) }))
 	return func(c fiber.Ctx) error {

@@ -19,7 +19,7 @@ import (
 func ClientIP() httplimit.Key {
 	return httplimit.IP(func(r *http.Request) string {
 		if c := Context(r); c != nil {
-			return c.IP()
+			return strings.Clone(c.IP())
 		}
 		return ""
 	})

@@ -48,6 +48,10 @@ func newMessage(ctx context.Context, c fiber.Ctx) *message {
 		m.values, from = append(m.values, text[from:end]), end
 	}
 	v := m.values
+	var pattern string
+	if route := c.Endpoint(); route != nil {
+		pattern, v[1] = route.Path, spellLike(route.Path, v[1])
+	}
 	m.url = url.URL{Path: v[1], RawQuery: v[2]}
 	if strings.Contains(v[1], "%") && !c.App().Config().UnescapePath {
 		if path, err := url.PathUnescape(v[1]); err == nil {
@@ -69,14 +73,35 @@ func newMessage(ctx context.Context, c fiber.Ctx) *message {
 			m.header[name] = v[1:2:2]
 		}
 	}
-	if route := c.Endpoint(); route != nil {
-		r.Pattern = route.Path
-	}
+	r.Pattern = pattern
 	for _, name := range c.Route().Params {
 		r.SetPathValue(name, strings.Clone(c.Params(name)))
 	}
 	m.writer.reset(c)
 	return m
+}
+
+// spellLike returns path with the case and the trailing slash of the pattern that matched it. By
+// default Fiber ignores both, so a client could otherwise avoid a route of a rules file.
+func spellLike(pattern, path string) string {
+	lowerCase := strings.ToLower(path) == path && strings.ToLower(pattern) == pattern
+	if lowerCase && !strings.HasSuffix(path, "/") && !strings.HasSuffix(pattern, "/") {
+		return path
+	}
+	want, got := strings.Split(pattern, "/"), strings.Split(path, "/")
+	for i := range min(len(want), len(got)) {
+		if strings.ContainsAny(want[i], "*+?") { // the remaining segments may not line up
+			return strings.Join(got, "/")
+		}
+		if strings.EqualFold(want[i], got[i]) {
+			got[i] = want[i]
+		}
+	}
+	path = strings.TrimRight(strings.Join(got, "/"), "/")
+	if strings.HasSuffix(pattern, "/") {
+		path += "/"
+	}
+	return path
 }
 
 // add records a string, given m.text with the string appended.

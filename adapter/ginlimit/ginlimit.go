@@ -1,9 +1,9 @@
 // Package ginlimit is rate limiting middleware for Gin. It adapts package httplimit, whose options,
 // keys, headers and responses apply unchanged.
 //
-// [httplimit.SetCost] and [httplimit.From] accept a handler's *gin.Context or its request's context.
-// rules.From needs the request's. Requests have Gin's route as their Pattern, and its parameters as
-// their path values.
+// [httplimit.SetCost], [httplimit.From] and rules.From accept a handler's *gin.Context or its
+// request's context. Requests have Gin's route as their Pattern, and its parameters as their path
+// values.
 //
 // If a handler only records an error with [gin.Context.Error], an [httplimit.Outcome] counts the
 // status that outer middleware sets for it. If none does within five seconds, the estimate counts.

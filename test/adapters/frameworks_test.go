@@ -18,10 +18,12 @@ import (
 	"github.com/labstack/echo/v5"
 	echomiddleware "github.com/labstack/echo/v5/middleware"
 
+	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/adapter/echolimit"
 	"github.com/stint-go/stint/adapter/fiberlimit"
 	"github.com/stint-go/stint/adapter/ginlimit"
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/rules"
 )
 
 var countFailures = only(httplimit.Rule{Limit: hourly(5), Outcome: httplimit.CountStatus(401)})
@@ -167,5 +169,37 @@ func TestFiberTimeoutFreesSlot(t *testing.T) {
 	for _, path := range []string{"/inner", "/outer"} {
 		r.expect(503, path)
 		r.settled(slot, 1)
+	}
+}
+
+// By default, Fiber serves a route under any case and with or without a trailing slash.
+func TestFiberRulesCoverEverySpelling(t *testing.T) {
+	node, err := stint.Open(stint.Config{})
+	must(err)
+	defer node.Close(t.Context())
+	set, err := rules.Parse("rules.yaml", []byte("routes:\n  GET /login: 1/h\n  GET /Users/{id}/reset: 1/h\n  GET /files/{path...}: 1/h\n  default: []\n"))
+	must(err)
+	limit, err := rules.Middleware(node, set, nil, httplimit.Options{})
+	must(err)
+	app := fiber.New()
+	app.Use(fiberlimit.Wrap(limit))
+	for _, route := range []string{"/login", "/Users/:id/reset", "/files/*"} {
+		app.Get(route, func(c fiber.Ctx) error { return c.SendString(rules.From(c).Route) })
+	}
+	for _, paths := range [][]string{
+		{"/login", "/LOGIN", "/login/", "/Login//"},
+		{"/Users/7/reset", "/users/Ann/RESET/"},
+		{"/files/a/b", "/FILES/A/b/"},
+	} {
+		want := http.StatusOK
+		for _, path := range paths {
+			resp, err := app.Test(httptest.NewRequest("GET", path, nil), fiber.TestConfig{})
+			must(err)
+			resp.Body.Close()
+			if resp.StatusCode != want {
+				t.Errorf("%s: got %d, want %d", path, resp.StatusCode, want)
+			}
+			want = http.StatusTooManyRequests
+		}
 	}
 }
