@@ -6,7 +6,7 @@ replace github.com/stint-go/stint => ../..
 
 require (
 	connectrpc.com/connect v1.21.1
-	github.com/stint-go/stint v0.0.0-20261226212301-1eed8d2316e3
+	github.com/stint-go/stint v0.0.0-20261226214738-4da5aec2c6b8
 	google.golang.org/protobuf v1.36.12
 )
 
