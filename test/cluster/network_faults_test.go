@@ -183,7 +183,11 @@ func TestEmptyStartEndsWithStateTransfer(t *testing.T) {
 		n := r.Open(configWithSeeds(r, 1, 0, 2))
 		readyAfter(r, n)
 		checkProblem(r, []*stint.Node{n}, stint.ProblemLoss, "a seed responded")
-		r.AwaitCluster(n, r.Open(configWithSeeds(r, 2)))
+		r.Net.Cut(nodetest.IP(1), nodetest.IP(2)) // until the others have formed a cluster, so that n is the one to copy
+		donor, peer := r.Open(configWithSeeds(r, 2)), r.Open(configWithSeeds(r, 3, 2))
+		r.AwaitCluster(donor, peer)
+		r.Net.Heal()
+		r.AwaitCluster(n, donor, peer)
 		checkHealthy(r, n)
 	})
 }
