@@ -12,7 +12,8 @@
 // outer middleware or the error handler sends for it. A denial is a response, not an error. Slots and
 // estimates are held until a streamed body has been sent, or the handler of a hijacked connection has
 // returned. Both need Fiber's own server: behind its net/http adaptor, an error counts as the
-// estimate, and holds end when the handler returns.
+// estimate, and holds end when the handler returns. The estimate also counts if a context that
+// earlier middleware set has ended.
 //
 // Fiber does not report that a client has disconnected, so a request that waits for a slot or a delay
 // stays queued. To bound the wait, set a context with a deadline in earlier middleware.
@@ -148,6 +149,9 @@ func (x *exchange) nextSuspended() error {
 		}
 	}()
 	err := x.next(s.r)
+	if x.Err() != nil { // outer timeout middleware may be using raw on another goroutine
+		return err
+	}
 	if timeout := raw.LastTimeoutErrorResponse(); timeout != nil { // the handler may still be using raw
 		s.finish(timeout.StatusCode())
 		return err
