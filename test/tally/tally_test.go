@@ -29,7 +29,7 @@ type tally struct {
 	mu    sync.Mutex
 	used  map[account]int64
 	under map[account]int64 // how much crashes may have lowered each count
-	over  map[account]int64 // or raised it, by losing a refund
+	over  map[account]int64 // or faults may have raised it
 
 	crashedAt time.Time // of the latest crash
 	recent    []change  // oldest first, at least the last unreplicated
@@ -76,6 +76,13 @@ func (t *tally) unknown(a account, most int64) {
 	defer t.mu.Unlock()
 	t.under[a] += most
 	t.over[a] += most
+}
+
+// mayCountTwice allows for a take that its owner may have applied before its caller fell back.
+func (t *tally) mayCountTwice(a account, amount int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.over[a] += amount
 }
 
 // bounds returns the least and the most that a node may count.

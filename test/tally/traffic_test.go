@@ -67,6 +67,13 @@ func (s *service) request(p *pod, l *stint.Limiter, key string, n int64, percent
 		}
 		s.tally.add(c)
 	}
+	start := time.Now()
+	allowed := func(d stint.Decision, amount int64) {
+		told(amount)
+		if gaveUp := d.Source == stint.SourceFallback && time.Since(start) > 0; gaveUp && s.faulty {
+			s.tally.mayCountTwice(account{l.Limit().Name, key}, amount)
+		}
+	}
 	switch {
 	case percentile < 1 && s.mayReset(key):
 		refunded, err := l.Reset(ctx, key)
@@ -77,7 +84,7 @@ func (s *service) request(p *pod, l *stint.Limiter, key string, n int64, percent
 		if err != nil {
 			return err
 		}
-		told(n + 2)
+		allowed(h.Decision, n+2)
 		time.Sleep(5 * time.Millisecond)
 		told(-2)
 		return h.Settle(ctx, n)
@@ -86,7 +93,7 @@ func (s *service) request(p *pod, l *stint.Limiter, key string, n int64, percent
 	if err != nil || !d.OK {
 		return errors.Join(err, fmt.Errorf("take of %s: got %+v, want it allowed", key, d))
 	}
-	told(n)
+	allowed(d, n)
 	if percentile < 15 {
 		refunded, err := l.Return(ctx, key, n)
 		told(-refunded)
