@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/cluster"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/escape"
 	"github.com/stint-go/stint/internal/redact"
@@ -41,7 +41,7 @@ func (n *Node) SetRulesDigest(kind, digest string) {
 			n.rulesDigests = make(map[string]string)
 		}
 		n.rulesDigests[kind] = digest
-		n.engine.Define(now, engine.Setting(rulesSetting+kind, digest))
+		n.engine.Define(now, replica.Setting(rulesSetting+kind, digest))
 	})
 }
 
@@ -60,7 +60,7 @@ func (n *Node) differences(members []Member) (problems []Problem) {
 	var own []ownLimit
 	for _, s := range n.limits.all() {
 		if l := s.current.Load(); l.Name != "" { // otherwise its text is its name
-			own = append(own, ownLimit{*l, l.String(), s.table.ID(), engine.Setting(s.name, "").ID})
+			own = append(own, ownLimit{*l, l.String(), s.table.ID(), replica.Setting(s.name, "").ID})
 		}
 	}
 	for _, m := range members {
@@ -134,7 +134,7 @@ func (n *Node) rulesDifferences(peer Member) []string {
 	var ours, theirs []string
 	n.mu.Lock()
 	for kind, digest := range n.rulesDigests {
-		if text, _ := n.engine.Announced(peer.Incarnation, engine.Setting(rulesSetting+kind, "").ID); text != "" && digest != "" {
+		if text, _ := n.engine.Announced(peer.Incarnation, replica.Setting(rulesSetting+kind, "").ID); text != "" && digest != "" {
 			ours, theirs = append(ours, strings.Fields(digest)...), append(theirs, strings.Fields(text)...)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine/ownermode"
+	"github.com/stint-go/stint/internal/engine/mode/owner"
 )
 
 // warnAfter is how long a setting must be too short. A link's first round trips can be slow.
@@ -44,7 +44,7 @@ func (c *distanceCheck) measured(now int64, peer uint64, roundTrip time.Duration
 		n.note(gossip.Note{Peer: peer, Text: fmt.Sprintf("%s is %v, but the round trip to a peer takes %v: %s; unset it to adapt to each peer",
 			setting, value, roundTrip.Round(100*time.Microsecond), effect)})
 	}
-	if timeout := n.cfg.StrictTimeout; c.timeout.due(now, c.fixedTimeout && n.owner.Active() && timeout <= ownermode.MinTimeout(roundTrip)) {
+	if timeout := n.cfg.StrictTimeout; c.timeout.due(now, c.fixedTimeout && n.owner.Active() && timeout <= owner.MinTimeout(roundTrip)) {
 		warn("StrictTimeout (--strict-timeout)", timeout, "on_failure policies decide the keys that it owns")
 	}
 	if probe := n.cfg.ProbeInterval; c.probe.due(now, probe != 0 && probe <= roundTrip) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/stint-go/stint/internal/engine/local"
+	"github.com/stint-go/stint/internal/engine/mode/local"
 	"github.com/stint-go/stint/internal/engine/op"
 )
 

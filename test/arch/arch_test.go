@@ -29,16 +29,16 @@ var stint = architecture{
 
 		"internal/keyfile": 2, "internal/setting": 2,
 
-		"internal/engine/op": 2, "internal/engine/forward": 2, "cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
+		"internal/engine/op": 2, "internal/engine/mode/owner/forward": 2, "cluster/memnet": 2, "internal/engine/replica": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
 
 		"internal/engine/manualclock": 2,
 
-		"internal/engine/local": 3, "internal/engine/persist": 3, "internal/engine/waitq": 3,
+		"internal/engine/mode/local": 3, "internal/engine/persist": 3, "internal/engine/waitq": 3,
 
-		"internal/engine/fallback": 4,
+		"internal/engine/mode/fallback": 4,
 
 		// The modes share a layer, so neither can import the other.
-		"internal/engine/ownermode": 5, "internal/engine/strictmode": 5,
+		"internal/engine/mode/owner": 5, "internal/engine/mode/strict": 5,
 
 		".": 6, "internal/testkit/sim": 6,
 
@@ -62,7 +62,7 @@ var stint = architecture{
 	},
 	owners: map[string][]string{
 		"github.com/hashicorp/memberlist":     {"cluster"},
-		"golang.org/x/time":                   {"xrate", "envoy", "httplimit", "internal/engine", "internal/engine/strictmode", "internal/daemon", "internal/daemon/load"},
+		"golang.org/x/time":                   {"xrate", "envoy", "httplimit", "internal/engine/replica", "internal/engine/mode/strict", "internal/daemon", "internal/daemon/load"},
 		"github.com/vmihailenco/msgpack":      {"gossip"},
 		"github.com/spf13/cobra":              {"cmd/stint"},
 		"github.com/spf13/pflag":              {"cmd/stint"},
@@ -93,13 +93,13 @@ var stint = architecture{
 		"After", "AfterFunc", "LoadLocation", "Local", "NewTicker", "NewTimer", "Now", "Since", "Sleep", "Tick", "Until",
 	},
 	goroutines: []string{
-		"internal/engine/forward", "internal/engine/strictmode",
+		"internal/engine/mode/owner/forward", "internal/engine/mode/strict",
 		".", "client", "envoy", "httplimit", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "internal/daemon", "internal/daemon/load", "internal/testkit/fleet",
 		"internal/daemon/rlserver", "internal/daemon/server",
 	},
 	locks: []string{
-		"internal/engine/forward", "internal/engine/latency", "internal/engine/ownermode", "internal/engine/fallback", "internal/keyrate", "internal/mistake", "internal/daemon", "httplimit",
-		"internal/engine/strictmode", "internal/engine/persist", "internal/engine/sample", "internal/engine/waitq", "internal/testkit/redistest", "internal/engine/ownership",
+		"internal/engine/mode/owner/forward", "internal/engine/latency", "internal/engine/mode/owner", "internal/engine/mode/fallback", "internal/keyrate", "internal/mistake", "internal/daemon", "httplimit",
+		"internal/engine/mode/strict", "internal/engine/persist", "internal/engine/sample", "internal/engine/waitq", "internal/testkit/redistest", "internal/engine/ownership",
 		".", "client", "envoy", "cluster", "cluster/memnet", "internal/engine/table", "rules", "strict", "cmd/stint", "internal/daemon/load", "internal/testkit/fleet",
 		"internal/daemon/rlserver", "internal/daemon/server",
 	},

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/strict"
@@ -52,15 +52,15 @@ type node struct {
 
 type transport struct {
 	cluster.Transport
-	configure func(*engine.Config)
+	configure func(*replica.Config)
 }
 
-func (t transport) ConfigureEngine(cfg *engine.Config) { t.configure(cfg) }
+func (t transport) ConfigureEngine(cfg *replica.Config) { t.configure(cfg) }
 
 func (r *run) open(cfg stint.Config, mode stint.Mode) *node {
 	n := &node{opened: time.Now(), met: make(map[*node]bool), knows: knowledge{}, incoming: knowledge{}}
 	cfg.MaxKeys, cfg.MaxLimits = 256, 32
-	cfg.Transport = transport{cfg.Transport, func(e *engine.Config) {
+	cfg.Transport = transport{cfg.Transport, func(e *replica.Config) {
 		n.table, e.SkipRepair = e.Table.(*table.Table), r.skipRepair
 		e.Table = observedTable{n.table, &n.differed}
 	}}

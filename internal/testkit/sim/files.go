@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/window"
 )
@@ -23,7 +23,7 @@ type file struct {
 }
 
 type filePart struct {
-	engine.Part
+	replica.Part
 	defs  []Limit // by which the rows go
 	rows  []fileRow
 	holds []fileRecord

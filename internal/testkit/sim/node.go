@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
@@ -18,7 +18,7 @@ type Node struct {
 	id      uint64 // incarnation
 	clock   clock
 	table   *table.Table
-	engine  *engine.Engine
+	engine  *replica.Engine
 	limits  []*table.Limit
 	defs    []Limit          // as the node has them
 	own     map[int]ownLimit // overrides, by key
@@ -59,7 +59,7 @@ func (w *World) birth(place int, offset int64, f *file) *Node {
 		n.clock.ppb = 1000 * w.between(-w.opts.PPM, w.opts.PPM)
 	}
 	n.table = table.New(table.Config{MaxKeys: 1024, Seed: [16]byte{1}, Record: true, Poke: n.poke, Now: n.now})
-	n.engine = engine.New(n.now(), w.engineConfig(n))
+	n.engine = replica.New(n.now(), w.engineConfig(n))
 	w.byID[n.id] = n
 	w.tracef("%v is born as %x", n, n.id)
 	n.limits = make([]*table.Limit, len(w.opts.Limits))
@@ -81,8 +81,8 @@ func (w *World) birth(place int, offset int64, f *file) *Node {
 	return n
 }
 
-func (w *World) engineConfig(n *Node) engine.Config {
-	cfg := engine.Config{Sync: w.opts.Sync, CutKeys: w.opts.CutKeys, Parse: parse, Wall: n.wall, Ledger: w.opts.Ledger, Send: func(f gossip.Frame) { n.send(f.To, f.Bytes()) }, Redial: n.redial, Note: n.note}
+func (w *World) engineConfig(n *Node) replica.Config {
+	cfg := replica.Config{Sync: w.opts.Sync, CutKeys: w.opts.CutKeys, Parse: parse, Wall: n.wall, Ledger: w.opts.Ledger, Send: func(f gossip.Frame) { n.send(f.To, f.Bytes()) }, Redial: n.redial, Note: n.note}
 	cfg.Ledger.Incarnation, cfg.Ledger.Seed, cfg.Ledger.Rand = n.id, 1, w.rand.Uint64
 	cfg.Ledger.Name, cfg.Ledger.Joins, cfg.Ledger.First = n.name, w.opts.Joins, w.opts.Alone && len(w.byID) == 0
 	cfg.Ledger.Compose = w.opts.Mutant.Compose

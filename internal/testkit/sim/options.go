@@ -5,8 +5,8 @@ import (
 	"io"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/ownership"
+	"github.com/stint-go/stint/internal/engine/replica"
 )
 
 // Options describes a world. All lengths of time are nanoseconds of virtual time.
@@ -46,7 +46,7 @@ type Net struct {
 // Mutant breaks rules of the protocol from outside, to show that the oracle notices.
 // The zero Mutant breaks none.
 type Mutant struct {
-	Table   func(*Node, engine.Table) engine.Table      // put between each engine and its table
+	Table   func(*Node, replica.Table) replica.Table    // put between each engine and its table
 	Compose func(a, b gossip.Entry) gossip.Entry        // instead of the engine's
 	Send    func(w *World, from, to *Node, data []byte) // sees each frame as it is sent
 	Deliver func(w *World, from, to *Node, data []byte) []byte

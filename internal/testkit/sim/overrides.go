@@ -6,11 +6,11 @@ import (
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
-// parsedRate implements engine.Rate.
+// parsedRate implements replica.Rate.
 type parsedRate table.Def
 
 // Def returns the rate's definition.
@@ -92,8 +92,8 @@ func (w *World) someOverride() {
 	}
 	n.act(func(now int64) {
 		if w.chance(0.25) {
-			n.engine.RemoveOverride(now, engine.Regular, l, l.Hash(k.name))
-		} else if err := n.engine.SetOverride(now, engine.Regular, l, l.Hash(k.name), k.name, plan.text(), until); err != nil {
+			n.engine.RemoveOverride(now, replica.Regular, l, l.Hash(k.name))
+		} else if err := n.engine.SetOverride(now, replica.Regular, l, l.Hash(k.name), k.name, plan.text(), until); err != nil {
 			w.failf("%v cannot set an override: %v", n, err)
 		}
 		o := n.override(k)

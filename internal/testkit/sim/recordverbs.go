@@ -4,8 +4,8 @@ import (
 	"errors"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
@@ -54,7 +54,7 @@ func (w *World) Settle(place int, h *holding, actual int64) {
 		err := n.engine.Settle(now, h.Maker, h.ID, actual)
 		w.tracef("%v settles %d of a hold of %d of key %d: %v", n, actual, h.N, h.key.index, err)
 		if err != nil {
-			if s := n.book.holds[h.Key()]; s != nil && s.Open && s.Until > now || !errors.Is(err, engine.ErrNoHold) {
+			if s := n.book.holds[h.Key()]; s != nil && s.Open && s.Until > now || !errors.Is(err, replica.ErrNoHold) {
 				w.failf("%v cannot settle: %v", n, err)
 			}
 			return
