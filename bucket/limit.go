@@ -109,3 +109,6 @@ func (l *Limit) DebtStale() int64 { return l.all.ns }
 
 // PerSecond returns the rate in events per second.
 func (l *Limit) PerSecond() float64 { return 1e9 * float64(l.den) / float64(l.num) }
+
+// Rate returns the rate that was passed to [New], in lowest terms.
+func (l *Limit) Rate() (events, perNanos int64) { return int64(l.den), int64(l.num) }

@@ -126,3 +126,6 @@ func (l *Limit) SetLastChange(hash uint64, now int64, c Change, kept bool) {
 		l.overrides.Add(1)
 	}
 }
+
+// UsageBase returns the active definition or, if the limit is paused, the one before the pause.
+func (l *Limit) UsageBase() *Def { return &l.usageBase().Def }

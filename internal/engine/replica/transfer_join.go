@@ -348,3 +348,9 @@ func (e *Engine) Missing() int { return e.ledger.Missing() }
 
 // Copied reports whether a state transfer has supplied any of the table.
 func (e *Engine) Copied() bool { return e.ledger.Copied() }
+
+// Bootstrap ends the wait for a first peer, unless one has come up already.
+func (e *Engine) Bootstrap(now int64) {
+	e.ledger.Bootstrap(now)
+	e.processOutput(now)
+}
