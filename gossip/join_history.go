@@ -41,7 +41,7 @@ func (g *Ledger) History(now int64, from, to int) []byte {
 	if g.repair == nil {
 		return nil
 	}
-	h := history{coverage: g.coverageByChunk(now, from, to), doubts: g.repair.doubts[from:to]}
+	h := history{coverage: g.coverage(now, from), doubts: g.repair.doubts[from:to]}
 	outside := func(e Entry) bool { return ChunkOf(e.Hash) < from || ChunkOf(e.Hash) >= to }
 	if entries := slices.DeleteFunc(slices.Clone(g.repair.postponed), outside); len(entries) > 0 {
 		h.detail = g.packer.encode(&segment{first: now, last: now}, entries)
@@ -76,7 +76,7 @@ func (g *Ledger) setHistory(chunk int, cov coverage) {
 	for origin, k := range cov.claims {
 		if origin != g.cfg.Incarnation {
 			h.setMissing(origin, k.missing)
-			g.noteClaim(origin, k, chunk)
+			g.noteUsage(origin, k.lastUsage)
 		}
 	}
 	g.repair.chunks[chunk] = h

@@ -68,7 +68,7 @@ func New(cfg Config) *Ledger {
 	}
 	if cfg.Repairs && !cfg.Joins { // a standalone node logs no usage, but its state file has some
 		g.log.head = 1
-		g.noteUsage(cfg.Incarnation, math.MaxUint64, allChunks)
+		g.noteUsage(cfg.Incarnation, math.MaxUint64)
 	}
 	return g
 }

@@ -120,7 +120,7 @@ func (g *Ledger) doubtOvertaking(now int64, origin uint64, body []byte, deltas [
 	}
 	for i := range deltas {
 		if e := deltas[i].Entry; g.overdraws(now, e) {
-			g.raiseDoubt(now, origin, e.Hash, doubtLate, false)
+			g.compareSoon(now, origin, g.repair.markLate(e.Hash))
 		}
 	}
 }

@@ -291,7 +291,7 @@ func (g *Ledger) replicateRecord(now int64, keys ...RecordKey) {
 			progress.seq = g.log.head + 1
 			g.register.holds[key] = progress
 			if r := g.register.known[key]; r.usageOf(g.cfg.Incarnation) {
-				g.noteUsage(r.Writer, progress.seq, chunkBit(r.Hash))
+				g.noteUsage(r.Writer, progress.seq)
 			}
 		}
 	}

@@ -122,7 +122,7 @@ func (g *Ledger) PutOverride(now, wall int64, o Override) (accepted bool) {
 	} else if g.repair != nil && g.cfg.Joins {
 		g.replicateRecord(now)
 	}
-	g.noteUsage(o.Writer, g.log.head, chunkBit(o.Hash)) // it converts the key's usage
+	g.noteUsage(o.Writer, g.log.head) // it converts the key's usage
 	return true
 }
 

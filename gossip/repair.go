@@ -63,7 +63,7 @@ func chunksBetween(from, to int) chunkSet { return allChunks >> (Chunks - (to - 
 
 // repairState is what a ledger tracks if [Config.Repairs] is set.
 type repairState struct {
-	usage   map[uint64]*usageMarks // by origin, including this node
+	usage   map[uint64]uint64 // claim.lastUsage by origin, including this node
 	chunks  [Chunks]chunkHistory
 	doubts  [Chunks]doubt
 	horizon int64 // origins silent for longer are not compared
@@ -112,7 +112,7 @@ type peerRepair struct {
 
 func newRepairState(cfg *Config) *repairState {
 	return &repairState{
-		usage: make(map[uint64]*usageMarks), horizon: math.MaxInt64, rounds: cfg.Incarnation,
+		usage: make(map[uint64]uint64), horizon: math.MaxInt64, rounds: cfg.Incarnation,
 		request:   1 << 32, // above the IDs of a join, whose responses have the same kind
 		routineAt: cfg.Born + compareInterval,
 	}
@@ -168,6 +168,19 @@ func (g *Ledger) compareSoon(now int64, peer uint64, chunks chunkSet) {
 		g.abandonExchange(now)
 		p.resumeAt, p.blockedSince = p.unsettledUntil, now
 	}
+}
+
+// compareWithAll schedules a comparison with every peer, for when the updates in flight have arrived.
+func (g *Ledger) compareWithAll(now int64, chunks chunkSet) {
+	for _, l := range g.links {
+		if s := g.partner(now, l); s != nil {
+			if s.repair.due == 0 {
+				s.repair.retryAt = max(s.repair.retryAt, now+settleDelay)
+			}
+			s.repair.due |= chunks
+		}
+	}
+	g.repair.wakeAt = now
 }
 
 // setLagging records whether origin's latest batch was late.

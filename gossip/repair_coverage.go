@@ -3,7 +3,6 @@ package gossip
 import (
 	"maps"
 	"math"
-	"math/bits"
 	"slices"
 )
 
@@ -30,18 +29,6 @@ type claim struct {
 	lastUsage uint64 // no included log record after this changes any usage
 	live      bool   // the origin is delivering its log to this node
 	silent    int64  // ns since the last frame from the origin
-
-	byChunk []uint64 // lastUsage for each chunk from first on; nil if unknown
-	first   int
-}
-
-// in returns c for a single chunk.
-func (c claim) in(chunk int) claim {
-	if i := chunk - c.first; 0 <= i && i < len(c.byChunk) {
-		c.lastUsage = min(c.lastUsage, c.byChunk[i])
-	}
-	c.byChunk = nil
-	return c
 }
 
 // maxMissing bounds the gaps in one claim. Further gaps are joined, so the claim errs low.
@@ -62,7 +49,7 @@ func (c claim) exceeds(other claim) bool {
 func (c claim) union(other claim) claim {
 	absent := intersect(c.absent(), other.absent())
 	c.applied, c.lastUsage = max(c.applied, other.applied), max(c.lastUsage, other.lastUsage)
-	c.missing, c.byChunk = nil, nil
+	c.missing = nil
 	for _, gap := range intersect(absent, []span{{0, c.applied}}) {
 		c.missing = withGap(c.missing, gap)
 	}
@@ -117,18 +104,6 @@ func (g *Ledger) coverage(now int64, chunk int) coverage {
 		c.claims[n.origin] = claim{
 			applied: n.N, missing: h.missing[n.origin], lastUsage: min(g.lastUsage(n.origin), n.N),
 			live: g.delivering(now, n.origin), silent: n.silent,
-		}
-	}
-	return c
-}
-
-// coverageByChunk is coverage for the alike chunks [from, to), with claim.byChunk.
-func (g *Ledger) coverageByChunk(now int64, from, to int) coverage {
-	c := g.coverage(now, from)
-	for origin, k := range c.claims {
-		if u := g.repair.usage[origin]; u != nil {
-			k.byChunk, k.first = u.byChunk[from:to], from
-			c.claims[origin] = k
 		}
 	}
 	return c
@@ -199,27 +174,6 @@ func (c coverage) surplus(other coverage, horizon int64) (found, deliverable boo
 	return found, deliverable
 }
 
-// exceeding returns the origins of which c includes usage that other lacks, and which of the chunks
-// [from, to) may have that usage.
-func (c coverage) exceeding(other coverage, from, to int) (origins originSet, chunks chunkSet) {
-	if c.lineage != other.lineage {
-		chunks = allChunks
-	}
-	for origin, k := range c.claims {
-		o := other.claims[origin]
-		if !k.exceeds(o) {
-			continue
-		}
-		origins |= originBit(origin)
-		for chunk := from; chunk < to; chunk++ {
-			if k.in(chunk).exceeds(o) {
-				chunks |= 1 << chunk
-			}
-		}
-	}
-	return origins, chunks
-}
-
 // extendCoverage records that the chunks [from, to), which had the coverage ours, now include
 // theirs too.
 func (g *Ledger) extendCoverage(now int64, from, to int, ours, theirs coverage, l lineage) {
@@ -236,8 +190,8 @@ func (g *Ledger) extendCoverage(now int64, from, to int, ours, theirs coverage, 
 			continue
 		}
 		s := g.ensureSource(now, originSeq{origin: origin, silent: k.silent})
+		g.noteUsage(origin, k.lastUsage)
 		for c := from; c < to; c++ {
-			g.noteClaim(origin, k, c)
 			g.repair.chunks[c].setMissing(origin, after.missing)
 			if after.applied > before.applied {
 				s.applied.set(c, seqNum{seqKnown, after.applied})
@@ -253,40 +207,14 @@ func (g *Ledger) extendCoverage(now int64, from, to int, ours, theirs coverage, 
 	}
 }
 
-// usageMarks are the last log records of one origin that change usage.
-type usageMarks struct {
-	last    uint64
-	byChunk [Chunks]uint64
-}
-
 // lastUsage returns claim.lastUsage for all chunks.
-func (g *Ledger) lastUsage(origin uint64) uint64 {
-	if u := g.repair.usage[origin]; u != nil {
-		return u.last
-	}
-	return 0
-}
+func (g *Ledger) lastUsage(origin uint64) uint64 { return g.repair.usage[origin] }
 
-// noteUsage records that origin's log record n changes usage in the given chunks.
-func (g *Ledger) noteUsage(origin, n uint64, chunks chunkSet) {
-	if g.repair == nil || n == 0 {
-		return
+// noteUsage records that origin's log record n changes usage.
+func (g *Ledger) noteUsage(origin, n uint64) {
+	if g.repair != nil && n > g.repair.usage[origin] {
+		g.repair.usage[origin] = n
 	}
-	u := g.repair.usage[origin]
-	if u == nil {
-		u = new(usageMarks)
-		g.repair.usage[origin] = u
-	}
-	for u.last = max(u.last, n); chunks != 0; chunks &= chunks - 1 {
-		c := bits.TrailingZeros64(uint64(chunks))
-		u.byChunk[c] = max(u.byChunk[c], n)
-	}
-}
-
-// noteClaim records that a chunk includes the usage of k.
-func (g *Ledger) noteClaim(origin uint64, k claim, chunk int) {
-	g.noteUsage(origin, k.lastUsage, 0)
-	g.noteUsage(origin, k.in(chunk).lastUsage, 1<<chunk)
 }
 
 // noteSkipped records that the chunks whose number is at least from are about to skip ahead to

@@ -16,9 +16,7 @@ type Comparison struct {
 	RoundTrip int64  // to the peer, ns
 
 	relation     relation
-	lacking      originSet // of which the snapshot includes more usage
-	lackingIn    chunkSet  // where that usage may be
-	ours, theirs []doubt   // from chunk From on
+	ours, theirs []doubt // from chunk From on
 	unsure       map[uint64]bool
 	stats        *RepairStats
 }
@@ -50,8 +48,6 @@ func (c *Comparison) Resolve(hash uint64) Resolution {
 	i := ChunkOf(hash) - c.From
 	ours, theirs := c.ours[i].of(hash), c.theirs[i].of(hash)
 	switch {
-	case c.relation == relationBehind && c.lackingIn&chunkBit(hash) == 0 && ours < theirs:
-		return KeepLocal
 	case c.relation == relationBehind && !c.unsure[hash]:
 		return TakePeer
 	case c.relation != relationEqual:
@@ -60,18 +56,19 @@ func (c *Comparison) Resolve(hash uint64) Resolution {
 		return KeepLocal
 	case ours > theirs:
 		return TakePeer
-	case ours != doubtNone && ours != doubtRestored:
+	case ours == doubtLate:
 		return TakeHigher
 	}
 	return ExpectEqual
 }
 
 // AppliedLate reports whether the donor applied updates of a key late that this node applied
-// in time. Its copy of that key is then no better, even if it has other updates that the table lacks.
+// in time.
+//
+// Deprecated: Use [Comparison.Resolve], which takes that into account.
 func (c *Comparison) AppliedLate(hash uint64) bool {
 	i := ChunkOf(hash) - c.From
-	theirs := c.theirs[i].late[hash]
-	return theirs.level == doubtLate && c.ours[i].of(hash) < doubtLate && theirs.origins&c.lacking == 0
+	return c.theirs[i].of(hash) == doubtLate && c.ours[i].of(hash) < doubtLate
 }
 
 // Outdate reports that the snapshot may be too old for a key. [Comparison.Resolve] then never lowers
@@ -161,7 +158,6 @@ func (g *Ledger) finishExchange(now int64, r Replica, s *source) error {
 	ours, deliverable := g.coverage(now, c.From), false
 	if !theirs.abridged {
 		c.relation, deliverable = g.relate(x, ours, theirs.coverage)
-		c.lacking, c.lackingIn = theirs.exceeding(ours, c.From, c.To)
 	}
 	s.repair.confirmed, s.repair.confirmAt = !g.needsUs(ours, theirs), now+confirmInterval
 	affected := chunks
@@ -262,11 +258,6 @@ func (g *Ledger) updateDoubts(now int64, s *source, c *Comparison) {
 	}
 	for i := range c.ours {
 		switch d := &c.ours[i]; {
-		case c.relation == relationBehind && c.lackingIn&(1<<(c.From+i)) == 0:
-			d.lower(now, &c.theirs[i])
-			if c.theirs[i].anyLate() {
-				s.repair.invite |= 1 << (c.From + i)
-			}
 		case c.relation == relationBehind:
 			*d = c.theirs[i]
 		case c.relation != relationEqual:
@@ -278,7 +269,7 @@ func (g *Ledger) updateDoubts(now int64, s *source, c *Comparison) {
 		}
 	}
 	for _, hash := range unresolved {
-		if chunk := g.repair.markLate(hash, anyOrigin); c.Lacking() {
+		if chunk := g.repair.markLate(hash); c.Lacking() {
 			s.repair.due |= chunk
 		}
 	}

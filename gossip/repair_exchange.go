@@ -262,7 +262,6 @@ func (g *Ledger) serveCompare(now int64, r Replica, l *link) {
 		h.coverage, h.abridged = h.liveOnly(), true
 	}
 	if m.Whole {
-		h.coverage = g.coverageByChunk(now, c.From, c.To)
 		g.log.sent, g.standalone = g.log.head, false
 		c.Holds = g.withRetired(c.Holds, c.From, c.To)
 		g.announceBypass(l.peer, m, c.To)

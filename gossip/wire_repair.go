@@ -53,7 +53,7 @@ func (m *invite) encode(e *encoder) {
 
 // history accompanies the applied numbers of a snapshot, in a CHUNK or a state file.
 //
-//	[merges, importedAt, abridged, uniform, [[origin, lastUsage, live, [from, to…], [first, below…]]…], [[chunk, level, [hash, origins<<8 | level…]]…], detail]
+//	[merges, importedAt, abridged, uniform, [[origin, lastUsage, live, [from, to…]]…], [[chunk, level, [hash, lateKey…]]…], detail]
 type history struct {
 	coverage
 	abridged bool    // only live origins are listed, because the request's digest matched
@@ -62,6 +62,9 @@ type history struct {
 	detail   []byte  // from Replica.Snapshot or, in a state file, a batch body of postponed usage
 	imported bool    // the snapshot came from a version that writes no history
 }
+
+// lateKey follows the hash of each late key. 88b7d37 reads it as a set of all origins, and a level.
+const lateKey = 0xffff_ffff<<8 | uint64(doubtLate)
 
 func (h *history) encode() []byte {
 	e := newEncoder(header{})
@@ -73,14 +76,13 @@ func (h *history) encode() []byte {
 	e.array(len(h.claims))
 	for _, origin := range slices.Sorted(maps.Keys(h.claims)) {
 		k := h.claims[origin]
-		e.array(5)
+		e.array(4)
 		e.uint(origin, k.lastUsage)
 		e.bool(k.live)
 		e.array(2 * len(k.missing))
 		for _, gap := range k.missing {
 			e.uint(gap.from, gap.to)
 		}
-		e.byChunk(k)
 	}
 	var doubtful []int
 	for i := range h.doubts {
@@ -95,24 +97,11 @@ func (h *history) encode() []byte {
 		late := h.doubts[i].late
 		e.array(2 * len(late))
 		for _, hash := range slices.Sorted(maps.Keys(late)) {
-			e.uint(hash, uint64(late[hash].origins)<<8|uint64(late[hash].level))
+			e.uint(hash, lateKey)
 		}
 	}
 	e.bin(append([]byte{}, h.detail...))
 	return e.bytes()
-}
-
-// byChunk writes the first chunk, and for each how far its last usage is below the claim's.
-func (e *encoder) byChunk(k claim) {
-	if !slices.ContainsFunc(k.byChunk, func(n uint64) bool { return n < k.lastUsage }) {
-		e.array(0)
-		return
-	}
-	e.array(1 + len(k.byChunk))
-	e.uint(uint64(k.first))
-	for _, n := range k.byChunk {
-		e.uint(k.lastUsage - min(n, k.lastUsage))
-	}
 }
 
 // decodeHistory returns the history of a snapshot of the given number of chunks, taken at the
@@ -141,9 +130,12 @@ func decodeHistory(data []byte, numbers []originSeq, chunks int, wall int64) (*h
 			d.fail("range")
 			break
 		}
-		h.doubts[i].level = doubtLevel(min(level, uint64(doubtLate)))
+		if level != uint64(doubtNone) && level != uint64(doubtRestored) {
+			level = uint64(doubtLate)
+		}
+		h.doubts[i].level = doubtLevel(level)
 		for key := range slices.Chunk(keys, 2) {
-			h.doubts[i].add(key[0], min(doubtLevel(key[1]), doubtLate), originSet(key[1]>>8))
+			h.doubts[i].add(key[0])
 		}
 	}
 	h.detail = d.bin()
@@ -153,11 +145,6 @@ func decodeHistory(data []byte, numbers []originSeq, chunks int, wall int64) (*h
 // claim completes one of claims.
 func (d *decoder) claim(claims map[uint64]claim) {
 	fields, origin, lastUsage, live, ends := d.array(1), d.uint(), d.uint(), d.bool(), d.uints()
-	var below []uint64
-	if fields > 4 {
-		below = d.uints()
-		fields--
-	}
 	d.skip(fields - 4)
 	k, listed := claims[origin]
 	if !listed {
@@ -168,12 +155,6 @@ func (d *decoder) claim(claims map[uint64]claim) {
 		return
 	}
 	k.lastUsage, k.live, k.missing = min(lastUsage, k.applied), live, nil
-	if len(below) > 1 && below[0] < Chunks {
-		k.first, k.byChunk = int(below[0]), below[1:]
-		for i, n := range k.byChunk {
-			k.byChunk[i] = lastUsage - min(n, lastUsage)
-		}
-	}
 	for i := 0; i < len(ends); i += 2 {
 		k.missing = append(k.missing, span{ends[i], ends[i+1]})
 	}

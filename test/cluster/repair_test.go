@@ -365,7 +365,7 @@ func TestCorruptionIsRepaired(t *testing.T) {
 		l, now := c.tables[2].Lookup(table.ID(c.limit.Name)), int64(time.Since(c.opened[2]))
 		c.tables[2].Charge(l, l.Hash("low"), now, table.Row{N: -1, Start: now}, 0)
 		c.tables[2].Charge(l, l.Hash("high"), now, table.Row{N: 1, Start: now}, 0)
-		c.tables[2].SetPooledOverride(l, l.Hash("plan"), now, now, table.Def{}, now, nil)
+		c.tables[2].SetPooledOverride(l, l.Hash("plan"), now, table.Def{}, now, nil)
 		time.Sleep(10 * time.Second)
 		c.check("low", 500)
 		c.check("high", 499)

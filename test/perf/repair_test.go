@@ -149,7 +149,7 @@ func BenchmarkRepairCheck(b *testing.B) {
 	for i := range corrupted {
 		n.table.Charge(l, l.Hash(strconv.Itoa(i)), now, table.Row{N: -1, Start: now}, 0)
 	}
-	n.table.SetPooledOverride(l, l.Hash("customer"), now, now, table.Def{}, now, nil)
+	n.table.SetPooledOverride(l, l.Hash("customer"), now, table.Def{}, now, nil)
 	took := secondsUntil(b, "the corruption is repaired", func() bool {
 		s := n.node.Stats().Repair
 		return s.Recovered+s.Unexplained > corrupted && n.limiter.Peek("customer").Remaining == 5000

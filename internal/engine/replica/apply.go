@@ -94,16 +94,10 @@ func (e *Engine) applyToLimit(now int64, l *table.Limit, deltas []gossip.Charge,
 		e.turns.observe(c)
 		def := usageDefFor(now, l, c.Hash, c.N)
 		debt := e.keyDebt(now, def, keyID{c.Limit, c.Hash}, min(c.Start, now-c.Lag), c.Per)
-		if def.Kind == table.Bucket && e.predatesChange(l, c) {
-			debt = e.keyDebt(now, def, keyID{c.Limit, c.Hash}, now-bucket.FreshFor, 0) // the change leaves one burst of debt
-		} else if l.Lends() && c.Lag == 0 && def.Kind == table.Bucket {
+		if l.Lends() && c.Lag == 0 && def.Kind == table.Bucket {
 			debt = def.Bucket.MaxDebt()
-		} else if e.crossedDowngrade(now, l, def, c.Hash, c.Origin, c.Start) {
-			debt = 0
 		}
-		if at, moved := e.movedAt(now, l, c); moved {
-			e.table.ChargeAt(l, c.Hash, now, e.alignedRow(c), at, debt)
-		} else if c.Lag > 0 && def.Kind == table.Bucket {
+		if c.Lag > 0 && def.Kind == table.Bucket {
 			e.chargeLate(now, l, def, c.Hash, e.alignedRow(c), debt, now-memory(def))
 		} else {
 			e.table.Charge(l, c.Hash, now, e.alignedRow(c), debt)
@@ -118,52 +112,6 @@ func usageDefFor(now int64, l *table.Limit, hash uint64, n int64) *table.Def {
 		return l.ChargeDef(hash, now)
 	}
 	return l.UsageDef(hash, now)
-}
-
-// movedAt returns when a change of the key's definition would have moved a window's delta, if that
-// has arrived after the change.
-func (e *Engine) movedAt(now int64, l *table.Limit, c *gossip.Charge) (at int64, moved bool) {
-	if c.Per == 0 {
-		return 0, false
-	}
-	at, changed := l.ChangedFor(c.Hash, now)
-	if into := saturate.Sub(e.table.Wall(at), c.Start); !changed || c.Last > at || into < 0 || into >= c.Per {
-		return 0, false
-	}
-	own := l.MarkFor(c.Hash, at)
-	return at, own.Start != c.Start || own.Per != c.Per
-}
-
-// predatesChange reports whether a window's delta may have been counted before the limit's last change.
-func (e *Engine) predatesChange(l *table.Limit, c *gossip.Charge) bool {
-	if c.Per == 0 {
-		return false
-	}
-	at, changed := l.Changed()
-	return changed && at >= c.First-e.cfg.Sync
-}
-
-// crossedDowngrade reports whether origin may have allowed events at start under a higher burst than
-// that of def. It then caps them at the new burst when the override reaches it.
-func (e *Engine) crossedDowngrade(now int64, l *table.Limit, def *table.Def, hash, origin uint64, start int64) bool {
-	since := saturate.Sub(start, e.cfg.Sync/2)
-	if l.Lends() {
-		since = saturate.Add(start, e.cfg.Sync) // a loan under def may exceed its burst
-	} else if start < now-2*e.cfg.Sync {
-		return false // without an owner, older events may be overshoot, which is repaid
-	}
-	if since > e.overriddenAt || def.Kind != table.Bucket || def.Strict || !l.HasOverrides() {
-		return false
-	}
-	if o, _ := e.OverrideAt(now, l, hash); o == nil || o.Writer == origin && e.overriddenAt != now {
-		return false // a writer sends its earlier takes first
-	}
-	last := l.LastChange(hash, now)
-	if last.Def.Kind == table.Unknown && e.changedSince(now, l, hash, since) { // the key was idle here
-		last = table.Change{Def: *l.UsageBase(), At: since}
-	}
-	burst, _ := last.Def.Extent()
-	return last.At >= since && burst > def.Bucket.Burst()
 }
 
 // maxDebt returns how far a delta may push a bucket below empty. Recent deltas count in full.

@@ -87,7 +87,6 @@ func (e *Engine) checkDelayed(now int64, out *gossip.Output) {
 		redated := delay > e.cfg.Sync && l.UsageDef(hash, now).Kind == table.Log // by coalescing
 		if unordered && delay > e.cfg.Sync/2 || redated || e.changedSince(now, l, hash, out.Logged-e.cfg.Sync) {
 			e.doubt(now, out.Origin, hash, delay)
-			e.announceChange(now, l, hash)
 		}
 	}
 	for _, o := range out.Overrides {

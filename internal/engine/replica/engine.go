@@ -30,10 +30,9 @@ type Table interface {
 	Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r table.Row)) (since int64, any bool)
 	Prepare(now int64, hashes []uint64) int
 	Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64)
-	ChargeAt(l *table.Limit, hash uint64, now int64, r table.Row, at, debt int64)
 	ChargeLate(l *table.Limit, hash uint64, now int64, r table.Row, debt, horizon int64, h *table.History)
 	Ban(l *table.Limit, hash uint64, now, until int64) error
-	SetPooledOverride(l *table.Limit, hash uint64, at, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled
+	SetPooledOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled
 	ReserveOverrides(hashes []uint64)
 	Override(l *table.Limit, hash uint64, now int64) (d *table.Def, until int64)
 	Clear(l *table.Limit, hash uint64, now int64) table.Cleared
@@ -42,7 +41,6 @@ type Table interface {
 	Used(l *table.Limit, hash uint64, now int64) (used, ban int64)
 	KeptUsage(l *table.Limit, hash uint64, now int64) int64
 	NextContended() (k table.Key, ok bool)
-	NextDiscard() (d table.Discard, ok bool)
 	Watch(k table.Key, now int64, decide func(table.Contention) (yield int64, keep bool)) bool
 	SetNodes(n int)
 	SetWall(offset int64)
@@ -155,10 +153,6 @@ type Engine struct {
 	fairness  fairness
 	resets    resetHistory
 	comparer  comparer
-
-	orders       map[table.Key]*keyOrder
-	ordersDue    int64 // when reportOrders next has work
-	ordersSentAt int64
 }
 
 // sweepShards is how many shards of the table are swept in each sync interval.
@@ -179,7 +173,6 @@ func New(now int64, cfg Config) *Engine {
 		cfg: cfg, table: cfg.Table, nodes: 1, alive: make(map[uint64]bool), usage: make(map[uint64]*peerUsage),
 		clock: window.NewClock(cfg.Wall()), localBans: make(map[gossip.RecordKey]gossip.Record),
 		definitions: make(map[uint64]gossip.Definition), excess: make(map[uint64]*rolling.Max), adopted: never, warned: make(map[string]bool),
-		orders: make(map[table.Key]*keyOrder),
 	}
 	cfg.Ledger.Born, cfg.Ledger.Notices = now, !cfg.NeverOwns
 	if cfg.Ledger.Compose == nil {
@@ -283,7 +276,7 @@ func (e *Engine) Step(now int64) (next int64) {
 		e.flush(now, true)
 	}
 	e.forgetRetired(e.ledger.Retire(now))
-	next = min(e.synced+e.cfg.Sync, e.balance(now), e.reportOrders(now))
+	next = min(e.synced+e.cfg.Sync, e.balance(now))
 	if !e.cfg.SkipRepair {
 		next = min(next, e.ledger.Repair(now, &e.comparer))
 	}
@@ -359,9 +352,6 @@ func (e *Engine) processOutput(now int64) {
 		e.noteDemand(now, d)
 	}
 	e.checkDelayed(now, &out)
-	for i := range out.OrderReports {
-		e.applyOrderReport(now, &out.OrderReports[i])
-	}
 	notified := e.updateOwners(now, &out)
 	for _, f := range out.Frames {
 		e.cfg.Send(f)

@@ -60,8 +60,7 @@ type heldKey struct {
 	refunded int64 // running total of their refunds; may wrap
 	repaidAt int64 // when a bucket has refilled the key's charges and settled costs
 
-	active   *holdState     // a list of those with open events
-	timeline table.Timeline // nil until its override changes
+	active *holdState // a list of those with open events
 }
 
 func (k *heldKey) link(h *holdState) {
@@ -255,11 +254,7 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 	}
 	row := e.holdMark(now, l, h)
 	row.N = delta
-	debt := e.holdDebt(now, def, r, delta)
-	if exceeded := r.Position == 0 || r.Position-1 > def.Bucket.Burst()-r.N; exceeded && r.Open && e.crossedDowngrade(now, l, def, r.Hash, r.Maker, r.Start) {
-		debt = 0
-	}
-	e.table.Charge(l, r.Hash, now, row, debt)
+	e.table.Charge(l, r.Hash, now, row, e.holdDebt(now, def, r, delta))
 	e.recordExcess(now, l)
 	if r.Writer != e.cfg.Ledger.Incarnation {
 		e.recordUsage(now, r.Writer, r.Limit, delta)

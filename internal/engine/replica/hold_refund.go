@@ -3,7 +3,6 @@ package replica
 import (
 	"cmp"
 
-	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
@@ -23,13 +22,8 @@ func (e *Engine) holdMark(now int64, l *table.Limit, h *holdState) table.Row {
 	r := &h.record
 	at, changed := l.ChangedFor(r.Hash, now)
 	countsAt := e.madeAt(h)
-	if wall, ok := e.forgottenChange(now, l, h); ok {
-		at, changed = saturate.Sub(wall, e.table.Wall(0)), true
-		if wall < saturate.Add(r.Start, r.Per) {
-			countsAt = max(countsAt, at)
-		}
-	} else if changed || e.heldKeys[h.key()].timeline != nil {
-		countsAt, changed = l.Trace(r.Hash, e.heldKeys[h.key()].timeline, countsAt, now, 0).At, true
+	if changed {
+		countsAt = l.Trace(r.Hash, countsAt, now, 0).At
 	}
 	if !changed || countsAt == e.madeAt(h) && at < h.seen && (r.Per == 0 || at < countsAt-e.cfg.Sync) {
 		return table.Row{Start: r.Start, Per: r.Per}
@@ -63,47 +57,10 @@ func (e *Engine) refundable(at int64, l *table.Limit, h *holdState) int64 {
 // regained is [table.Trace.Regained] for a hold.
 func (e *Engine) regained(at int64, l *table.Limit, h *holdState) int64 {
 	r := &h.record
-	if wall, ok := e.forgottenChange(at, l, h); ok && saturate.Add(r.Start, r.Per) <= wall {
-		return bucket.Never
-	}
 	if l.UsageDef(r.Hash, at).Kind == table.Bucket && e.holdMark(at, l, h).Per != 0 {
 		return 0 // a peer's window, whose events have no time
 	}
-	return l.Trace(r.Hash, e.heldKeys[h.key()].timeline, e.madeAt(h), at, e.usageAhead(h)).Regained
-}
-
-// forgottenChange returns the cluster time at which an override changed the length of a hold's
-// window, if the table does not know of that change because the key was idle.
-func (e *Engine) forgottenChange(now int64, l *table.Limit, h *holdState) (wall int64, ok bool) {
-	r := &h.record
-	window := table.Row{Start: r.Start, Per: r.Per}
-	for _, c := range e.heldKeys[h.key()].timeline {
-		if c.Def.HasWindow(window) {
-			return 0, false
-		}
-	}
-	o, _ := e.OverrideAt(now, l, r.Hash)
-	if o == nil || r.Per == 0 || r.Per == l.MarkFor(r.Hash, now).Per {
-		return 0, false
-	}
-	wall = o.Until
-	if o.Rate != nil && e.table.Wall(now) < o.Until {
-		wall = int64(o.Version)
-	}
-	last := l.LastChange(r.Hash, now)
-	if last.Def.HasWindow(window) && e.table.Wall(last.At) >= r.Start {
-		return wall, false // later overrides have kept the definition
-	}
-	at, known := l.ChangedFor(r.Hash, now)
-	return wall, !known || e.table.Wall(at) < wall-table.MinStep // nodes date it by their own clocks
-}
-
-// extendTimeline brings the timeline of a key with holds up to date.
-func (e *Engine) extendTimeline(now int64, l *table.Limit, hash uint64) {
-	id := keyID{l.ID(), hash}
-	k := e.heldKeys[id]
-	k.timeline = l.Timeline(hash, now, k.timeline)
-	e.heldKeys[id] = k
+	return l.Trace(r.Hash, e.madeAt(h), at, e.usageAhead(h)).Regained
 }
 
 // maxOrderedHolds bounds the work of noteRefund. Further holds of a key may be refunded too little.

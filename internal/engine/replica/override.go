@@ -162,20 +162,12 @@ func (e *Engine) applyOverrides(now int64, overrides []*gossip.Override, replace
 	e.unapplied = replaced
 	for i, def := range overrideDefs(overrides) {
 		delete(e.unapplied, overrides[i])
-		e.applyOverride(e.writtenAt(now, overrides[i]), now, overrides[i], *def)
+		e.applyOverride(now, overrides[i], *def)
 	}
 }
 
-// writtenAt returns when o changed its key. A joining node's own usage is all newer than that.
-func (e *Engine) writtenAt(now int64, o *gossip.Override) int64 {
-	if e.Joining() || e.adopted == now || o.Writer == e.cfg.Ledger.Incarnation {
-		return now
-	}
-	return min(saturate.Sub(int64(o.Version), e.table.Wall(0)), now)
-}
-
-// applyOverride makes the table follow o, as of the given time if possible.
-func (e *Engine) applyOverride(at, now int64, o *gossip.Override, def table.Def) {
+// applyOverride makes the table follow o.
+func (e *Engine) applyOverride(now int64, o *gossip.Override, def table.Def) {
 	l, y := e.layerOf(o)
 	if l == nil {
 		return
@@ -186,23 +178,18 @@ func (e *Engine) applyOverride(at, now int64, o *gossip.Override, def table.Def)
 	hash := o.Hash
 	e.overriddenAt = now
 	if e.hasHolds(l.ID(), hash) {
-		e.extendTimeline(now, l, hash)
-		defer e.extendTimeline(now, l, hash)
-		defer noteChange(now, l, hash, *l.DefFor(hash, now), table.Change{Def: *l.UsageDef(hash, now), At: at})
+		defer noteChange(now, l, hash, *l.DefFor(hash, now), table.Change{Def: *l.UsageDef(hash, now), At: now})
 	}
 	if e.hasTemporary || y == Temporary {
 		o = e.stackOverrides(now, l, y, o)
 		def, _ = overrideDef(o)
 	}
 	if def.Kind == table.Unknown || e.deadline(now, o) <= now {
-		e.table.SetPooledOverride(l, hash, at, now, table.Def{}, now, nil)
+		e.table.SetPooledOverride(l, hash, now, table.Def{}, now, nil)
 		return
 	}
-	o.Rate.Cache = e.table.SetPooledOverride(l, hash, at, now, def, e.deadline(now, o), pooledDef(o))
+	o.Rate.Cache = e.table.SetPooledOverride(l, hash, now, def, e.deadline(now, o), pooledDef(o))
 	e.maxRetention = max(e.maxRetention, retention(&def))
-	if !countsEvents(&def) {
-		e.announceChange(now, l, hash)
-	}
 }
 
 // noteChange makes c a key's last change if its definition is no longer before. The table notes none
@@ -235,7 +222,7 @@ func (e *Engine) followClusterTime(now int64) {
 		for o := range e.Overrides(0, math.MaxUint64) {
 			if o.Rate != nil && o.Until != gossip.Permanent {
 				def, _ := overrideDef(o)
-				e.applyOverride(now, now, o, def)
+				e.applyOverride(now, o, def)
 			}
 		}
 	}

@@ -68,7 +68,7 @@ func (r *comparer) verifyOverrides(now int64, first, last uint64) {
 			continue
 		}
 		if got, _ := r.table.Override(l, o.Hash, now); (got != nil) != active || active && !sameRate(got, &want) {
-			r.applyOverride(now, now, o, want)
+			r.applyOverride(now, o, want)
 			r.reapplied++
 		}
 	}
@@ -226,9 +226,6 @@ func (x *reconciliation) resolve(l *table.Limit, o *table.Other) gossip.Resoluti
 	if limitChanged && limitAt >= x.requestedAt || keyChanged && keyAt >= x.requestedAt { // the donor's state would be converted as of now
 		x.Outdate(o.Hash)
 	}
-	if !x.Lacking() && x.Resolve(o.Hash) == gossip.TakePeer && x.awaitsOverride(l, o.Hash) {
-		x.Outdate(o.Hash) // the donor will apply it even later
-	}
 	res, def := x.Resolve(o.Hash), l.UsageDef(o.Hash, x.now)
 	theirs, defined := x.defs[l.ID()]
 	if !x.Whole && !defined { // a sample has only the definitions of its rows
@@ -246,22 +243,15 @@ func (x *reconciliation) resolve(l *table.Limit, o *table.Other) gossip.Resoluti
 	case mismatch && !x.Lacking():
 		x.skip(l)
 		return gossip.KeepLocal
-	case res == gossip.TakePeer && (displaced || forgets || x.Lacking() && x.misapplied(l, o.Hash)):
+	case res == gossip.TakePeer && (displaced || forgets):
 		return gossip.TakeHigher
 	case res == gossip.TakePeer, x.Lacking():
 	case x.unsettled[keyID{l.ID(), o.Hash}], !sameRate(o.As, def) && !x.bothPaused(l, o.Hash):
 		return gossip.KeepLocal // until the donor has the hold or the override
-	case res == gossip.ExpectEqual && x.orders[table.Key{Limit: l, Hash: o.Hash}] != nil:
-		return gossip.KeepLocal // reports may be in flight
 	case res == gossip.ExpectEqual && memory(def) < minCheckedRetention:
 		return gossip.KeepLocal
 	}
 	return res
-}
-
-// awaitsOverride reports whether the donor lacks a recent override of a key.
-func (x *reconciliation) awaitsOverride(l *table.Limit, hash uint64) bool {
-	return !x.hasSameOverrides(&x.Chunk, l, hash) && x.changedSince(x.now, l, hash, x.now-x.ledger.PartitionMemory())
 }
 
 // bothPaused reports whether a key has had overrides, and is unlimited or blocked here and at the donor.
@@ -269,15 +259,6 @@ func (x *reconciliation) awaitsOverride(l *table.Limit, hash uint64) bool {
 func (x *reconciliation) bothPaused(l *table.Limit, hash uint64) bool {
 	o, _ := x.OverrideAt(x.now, l, hash)
 	return o != nil && !countsEvents(l.DefFor(hash, x.now)) && x.hasSameOverrides(&x.Chunk, l, hash)
-}
-
-// misapplied reports whether the donor's copy of a key may be too low because it applied an update
-// late. Windows and logs are not affected unless their definition changes.
-func (x *reconciliation) misapplied(l *table.Limit, hash uint64) bool {
-	if !x.AppliedLate(hash) || x.basis.reset[keyID{l.ID(), hash}] > l.LastReset(hash) {
-		return false
-	}
-	return l.UsageDef(hash, x.now).Kind == table.Bucket || x.changedSince(x.now, l, hash, x.now-x.ledger.PartitionMemory())
 }
 
 func (x *reconciliation) skip(l *table.Limit) {
@@ -324,9 +305,6 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	dated := kind == table.Bucket || kind == table.Log
 	if d.Higher || d.Lower || !dated {
 		x.table.Merge(l, x.now, o)
-	}
-	if o.Exact {
-		x.inheritDiscards(x.now, x.basis, table.Key{Limit: l, Hash: o.Hash})
 	}
 	if x.heldKeys[id].holds > 0 {
 		x.replaced[id] = true

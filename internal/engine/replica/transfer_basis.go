@@ -16,14 +16,11 @@ type Basis struct {
 	keys   map[keyID]keyBasis
 	holds  map[holdID]holdPosition
 	reset  map[keyID]int64 // see table.Limit.LastReset; a reset ends the key's reservations
-
-	discards map[keyID]discards // of the keys with order reports; not in a state file
 }
 
 type keyBasis struct {
-	change   table.Change   // see table.Limit.LastChange
-	timeline table.Timeline // of a key with holds
-	usage    *table.Saved   // of a paused or temporarily overridden key, unconverted; it supersedes the key's row
+	change table.Change // see table.Limit.LastChange
+	usage  *table.Saved // of a paused or temporarily overridden key, unconverted; it supersedes the key's row
 }
 
 // holdPosition has the fields of holdState and heldKey that decide a hold's refund.
@@ -37,7 +34,7 @@ type holdPosition struct {
 func newBasis(now int64) *Basis {
 	return &Basis{
 		at: now, limits: make(map[uint64][]table.Change), keys: make(map[keyID]keyBasis),
-		holds: make(map[holdID]holdPosition), reset: make(map[keyID]int64), discards: make(map[keyID]discards),
+		holds: make(map[holdID]holdPosition), reset: make(map[keyID]int64),
 	}
 }
 
@@ -99,8 +96,8 @@ func (e *Engine) addPositions(b *Basis, holds []gossip.Held) {
 		b.holds[name] = p
 		b.addLimit(l)
 		k := b.keys[h.key()]
-		k.change, k.timeline = l.LastChange(r.Hash, b.at), e.heldKeys[h.key()].timeline
-		if k.change.Def.Kind != table.Unknown || k.timeline != nil {
+		k.change = l.LastChange(r.Hash, b.at)
+		if k.change.Def.Kind != table.Unknown {
 			b.keys[h.key()] = k
 		}
 	}
@@ -114,7 +111,7 @@ func (e *Engine) adoptPosition(b *Basis, h *holdState) {
 	}
 	k := e.heldKeys[h.key()]
 	h.ahead, h.refunded, h.seen, h.wall = p.ahead, k.refunded, p.seen, e.table.Wall(0)+p.wallStep
-	k.repaidAt, k.timeline = p.repaidAt, b.keys[h.key()].timeline
+	k.repaidAt = p.repaidAt
 	e.heldKeys[h.key()] = k
 }
 
@@ -207,6 +204,5 @@ func (e *Engine) basisOf(now int64, c *gossip.Chunk) *Basis {
 	}
 	first, last := gossip.Range(c.From, c.To)
 	maps.DeleteFunc(b.keys, func(id keyID, _ keyBasis) bool { return id.hash < first || id.hash > last })
-	maps.DeleteFunc(b.discards, func(id keyID, _ discards) bool { return id.hash < first || id.hash > last })
 	return b
 }

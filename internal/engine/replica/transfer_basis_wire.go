@@ -30,7 +30,7 @@ func (b *Basis) Encode(wall int64) []byte {
 	for _, id := range slices.SortedFunc(maps.Keys(b.keys), keyID.compare) {
 		w.ints(int64(id.limit), int64(id.hash))
 		w.change(b.keys[id].change)
-		w.changes(b.keys[id].timeline)
+		w.changes(nil) // reserved
 		w.usage(b.keys[id].usage)
 	}
 	w.ints(int64(len(b.holds)))
@@ -44,12 +44,6 @@ func (b *Basis) Encode(wall int64) []byte {
 	w.ints(int64(len(b.reset)))
 	for _, id := range slices.SortedFunc(maps.Keys(b.reset), keyID.compare) {
 		w.ints(int64(id.limit), int64(id.hash), b.reset[id])
-	}
-	if len(b.discards) > 0 {
-		w.ints(int64(len(b.discards)))
-	}
-	for _, id := range slices.SortedFunc(maps.Keys(b.discards), keyID.compare) {
-		w.ints(int64(id.limit), int64(id.hash), b.discards[id].refunds, b.discards[id].usage)
 	}
 	return w.data
 }
@@ -67,7 +61,9 @@ func (e *Engine) decodeBasis(now int64, data []byte, wall int64) (*Basis, error)
 	}
 	for n := r.int(); n > 0 && !r.bad; n-- {
 		id := keyID{uint64(r.int()), uint64(r.int())}
-		b.keys[id] = keyBasis{r.change(), r.changes(), r.usage(id.hash)}
+		change := r.change()
+		r.changes() // reserved
+		b.keys[id] = keyBasis{change, r.usage(id.hash)}
 	}
 	for n := r.int(); n > 0 && !r.bad; n-- {
 		name := holdID{uint64(r.int()), uint64(r.int())}
@@ -80,30 +76,10 @@ func (e *Engine) decodeBasis(now int64, data []byte, wall int64) (*Basis, error)
 		id := keyID{uint64(r.int()), uint64(r.int())}
 		b.reset[id] = r.int()
 	}
-	if len(r.data) > 0 {
-		for n := r.int(); n > 0 && !r.bad; n-- {
-			id := keyID{uint64(r.int()), uint64(r.int())}
-			b.discards[id] = discards{max(r.int(), 0), max(r.int(), 0)}
-		}
-	}
 	if r.bad {
 		return newBasis(now), errMalformedBasis
 	}
 	return b, nil
-}
-
-// encodeDef returns d as a basis encodes it.
-func encodeDef(d *table.Def) []byte {
-	w := basisWriter{defs: make(map[table.Def]int)}
-	w.def(d)
-	return w.data
-}
-
-// decodeDef reverses encodeDef, and reports whether data is a definition that counts events.
-func (e *Engine) decodeDef(data []byte) (d *table.Def, ok bool) {
-	r := basisReader{data: data, parse: e.cfg.Parse}
-	d = r.def()
-	return d, !r.bad && countsEvents(d)
 }
 
 type basisWriter struct {

@@ -61,7 +61,6 @@ func (e *Engine) serve(now int64, w gossip.Want) {
 	e.addPositions(b, c.Holds)
 	e.addPausedLimits(b)
 	e.addResets(b, first, last)
-	e.addDiscards(now, b, first, last)
 	c.Definitions, c.Basis = e.definitionsOf(rows, b.Limits()...), b.Encode(e.table.Wall(0))
 	e.ledger.ServeChunk(now, e.table.Wall(now), w, c)
 }
@@ -182,15 +181,6 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 		id := keyID{l.ID(), o.Hash}
 		o.More, o.Lack, o.Exact = m.donorLacks[id], m.localLacks[id], c.Exact
 		e.table.Merge(l, now, o)
-	}
-	if c.Exact {
-		first, last := gossip.Range(c.From, c.To)
-		e.forgetOrders(now, first, last)
-		for id := range b.discards {
-			if l := e.table.Lookup(id.limit); l != nil {
-				e.inheritDiscards(now, b, table.Key{Limit: l, Hash: id.hash})
-			}
-		}
 	}
 }
 

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"math"
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
@@ -124,7 +123,6 @@ func (x *Restorer) Superseded(limit, hash uint64) bool {
 func (x *Restorer) Finish() {
 	e := x.engine
 	e.expireInOrder(x.now)
-	e.forgetOrders(x.now, 0, math.MaxUint64) // peers discarded the same at the time
 	for _, name := range x.stale {
 		e.forgetHold(name)
 	}

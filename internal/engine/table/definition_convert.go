@@ -24,13 +24,13 @@ func (t *Table) refreshLocked(s *shard, i int, l *Limit, v *version, now int64) 
 	case e.flags&unknown != 0:
 		t.resolveUnknown(s, e, v, now)
 	case t.now == nil:
-		t.convertNoting(s, e, l, v, now)
+		t.convert(s, e, l, v, now)
 	default:
 		for gen := e.gen; gen < v.gen; gen++ {
 			if next := l.at(gen + 1); next.Kind.stateful() {
 				at := min(next.since, now)
 				t.dropExpired(s, e, l.at(e.gen), at)
-				t.convertNoting(s, e, l, next, at)
+				t.convert(s, e, l, next, at)
 			}
 		}
 	}

@@ -51,16 +51,12 @@ func (d Def) under(base *version) Def {
 //
 // Overrides need no entry and are never evicted; the caller bounds their number.
 func (t *Table) SetOverride(l *Limit, hash uint64, now int64, d Def, until int64) {
-	t.SetPooledOverride(l, hash, now, now, d, until, nil)
+	t.SetPooledOverride(l, hash, now, d, until, nil)
 }
-
-// maxClockError is by how many nanoseconds the cluster times of two healthy nodes typically differ.
-const maxClockError = 50_000_000
 
 // SetPooledOverride is [Table.SetOverride], and returns the key's definition, or nil if it has no
 // override. Passing that as the hint for another key saves a lookup. A wrong hint is ignored.
-// The change was made at the time at, which is earlier than now if it has come from a peer.
-func (t *Table) SetPooledOverride(l *Limit, hash uint64, at, now int64, d Def, until int64, hint *Pooled) *Pooled {
+func (t *Table) SetPooledOverride(l *Limit, hash uint64, now int64, d Def, until int64, hint *Pooled) *Pooled {
 	s := t.shard(hash)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,24 +66,18 @@ func (t *Table) SetPooledOverride(l *Limit, hash uint64, at, now int64, d Def, u
 		t.refreshLocked(s, i, l, v, now)
 	}
 	base, o := l.current.Load(), s.override(l, hash)
-	if at < base.since && base.since-maxClockError < at { // too close to tell, so the order of arrival decides
-		at = min(base.since, now)
-	}
 	switch d = d.under(base); {
 	case until <= now || d.Kind == Unknown:
 		if v.gen == overrideGen {
-			at, later := t.rewindLocked(s, l, hash, &t.baseAt(l, base, at).Def, at, now)
-			t.endOverrideLocked(s, l, o, base, at)
-			t.rechargeLocked(s, l, hash, now, later)
+			t.endOverrideLocked(s, l, o, base, now)
 		}
 		return nil
 	case v.gen == overrideGen && v.Def == d:
 		o.until = until
 		return (*Pooled)(v)
 	default:
-		at, later := t.rewindLocked(s, l, hash, &d, at, now)
-		next := override{hash: hash, until: until, active: t.pool.acquire(l, d, now, (*version)(hint)), since: at}
-		next.prev = t.switchLocked(s, l, hash, next.active, at)
+		next := override{hash: hash, until: until, active: t.pool.acquire(l, d, now, (*version)(hint)), since: now}
+		next.prev = t.switchLocked(s, l, hash, next.active, now)
 		if o != nil {
 			t.pool.release(o.active)
 			*o = next
@@ -95,7 +85,6 @@ func (t *Table) SetPooledOverride(l *Limit, hash uint64, at, now int64, d Def, u
 			s.ensureSide().overrides.add(next)
 			l.overrides.Add(1)
 		}
-		t.rechargeLocked(s, l, hash, now, later)
 		return (*Pooled)(next.active)
 	}
 }
@@ -359,7 +348,7 @@ func (t *Table) switchLocked(s *shard, l *Limit, hash uint64, v *version, at int
 		t.resolveUnknown(s, e, v, at)
 	default:
 		t.dropExpired(s, e, old, at)
-		t.convertNoting(s, e, l, v, at)
+		t.convert(s, e, l, v, at)
 	}
 	return old
 }

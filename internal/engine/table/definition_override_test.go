@@ -180,7 +180,7 @@ func TestWrongOverrideHintsAreIgnored(t *testing.T) {
 	tab := New(Config{MaxKeys: 100})
 	x, y := define(t, tab, "x", def(1, hour, 1)), define(t, tab, "y", def(1, hour, 1))
 	set := func(l *Limit, key int, burst int64, hint *Pooled) *Pooled {
-		return tab.SetPooledOverride(l, mix(key), 0, 0, def(burst, hour, burst), hour, hint)
+		return tab.SetPooledOverride(l, mix(key), 0, def(burst, hour, burst), hour, hint)
 	}
 	hint := set(x, 1, 5, nil)
 	if set(x, 2, 5, hint) != hint || hint.refs != 2 {

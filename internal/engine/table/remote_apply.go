@@ -37,19 +37,11 @@ func (t *Table) Charge(l *Limit, hash uint64, now int64, r Row, debt int64) {
 			return
 		}
 	}
-	if i < 0 && r.N < 0 && v.record && (v.Kind == Bucket || v.Kind == Log && t.inLog(v, now, r)) {
-		t.noteDiscard(Discard{Key: Key{l, hash}, Refund: saturate.Sub(0, r.N)})
-	}
 	poke := i >= 0 && t.chargeLocked(s, l, v, i, now, r, debt)
 	s.mu.Unlock()
 	if poke {
 		t.poke()
 	}
-}
-
-// ChargeAt is [Table.Charge] for a delta whose events count as of the given time.
-func (t *Table) ChargeAt(l *Limit, hash uint64, now int64, r Row, at, debt int64) {
-	t.Charge(l, hash, now, Row{N: r.N, Start: at}, debt)
 }
 
 // Prepare speeds up charging the leading hashes that share a shard, and returns their number. It
@@ -93,7 +85,7 @@ func (t *Table) isNoOp(v *version, now int64, r Row) bool {
 		from, per := t.windowOf(v, f, wall, r)
 		return !v.Window.Charge(&s, f, from, per, r.N) || v.Window.AtRest(s, t.Wall(idleCutoff(now)))
 	case Log:
-		return r.N < 0 || !t.inLog(v, now, r)
+		return r.N < 0 || saturate.Sub(now, t.startOf(r, now)) >= v.Log.Per()
 	}
 	return r.N < 0 && r.Per == 0
 }
@@ -105,7 +97,7 @@ func (t *Table) chargeLocked(s *shard, l *Limit, v *version, i int, now int64, r
 	if v.Kind == Window {
 		t.chargeWindow(s, e, l, v, now, r)
 	} else {
-		t.chargeNoting(s, e, l, v, now, r, debt)
+		t.chargeEntry(s, e, v, now, r, debt)
 	}
 	return v.Kind != Unknown && t.finishChargeLocked(s, l, v, i, now)
 }
@@ -123,11 +115,11 @@ func (t *Table) finishChargeLocked(s *shard, l *Limit, v *version, i int, now in
 	return t.markChangedLocked(s, i, t.remainingLocked(s, e, v, now), now)
 }
 
-// chargeEntry charges an entry that is up to date with v. It returns the events beyond a bucket's debt.
-func (t *Table) chargeEntry(s *shard, e *entry, v *version, now int64, r Row, debt int64) (forgiven int64) {
+// chargeEntry charges an entry that is up to date with v.
+func (t *Table) chargeEntry(s *shard, e *entry, v *version, now int64, r Row, debt int64) {
 	switch v.Kind {
 	case Bucket:
-		return t.chargeBucket(s, e, &v.Bucket, now, v.Bucket.RunFrom(r.N, t.startOf(r, now)), debt)
+		t.chargeBucket(s, e, &v.Bucket, now, v.Bucket.RunFrom(r.N, t.startOf(r, now)), debt)
 	case Window:
 		w, wall := e.window(), t.Wall(now)
 		f := v.frameAt(wall)
@@ -142,7 +134,6 @@ func (t *Table) chargeEntry(s *shard, e *entry, v *version, now int64, r Row, de
 	case Unknown:
 		e.unknown().add(r)
 	}
-	return 0
 }
 
 // chargeWindow charges a window entry. If that advances the entry by one window, it spills

@@ -74,8 +74,7 @@ type Table struct {
 	forgiven   saturate.Counter
 	bans       atomic.Int64
 
-	contended chan Key     // see NextContended; never blocks
-	discards  chan Discard // see NextDiscard; never blocks
+	contended chan Key // see NextContended; never blocks
 
 	registry
 	resets recentResets
@@ -107,7 +106,6 @@ func New(cfg Config) *Table {
 	}
 	if cfg.Record {
 		t.contended = make(chan Key, contendedQueue)
-		t.discards = make(chan Discard, discardQueue)
 	}
 	t.registry.init(cfg.MaxLimits, cfg.Seed)
 	for i := range t.shards {
@@ -262,7 +260,7 @@ func (t *Table) mark(v *version, now int64) Row {
 // turn.
 func (t *Table) Bytes() int64 {
 	bytes := len(t.shards)*int(unsafe.Sizeof(shard{})+unsafe.Sizeof(slotsHint{})) + t.pool.len()*int(unsafe.Sizeof(version{}))
-	bytes += cap(t.contended)*int(unsafe.Sizeof(Key{})) + cap(t.discards)*int(unsafe.Sizeof(Discard{}))
+	bytes += cap(t.contended) * int(unsafe.Sizeof(Key{}))
 	for i := range t.shards {
 		s := &t.shards[i]
 		s.mu.Lock()

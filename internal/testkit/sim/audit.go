@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/stint-go/stint/internal/engine/table"
@@ -21,12 +20,6 @@ func (t *audited) Charge(l *table.Limit, hash uint64, now int64, r table.Row, de
 	k := t.bookCharge(l, hash, r)
 	t.Table.Charge(l, hash, now, r, debt)
 	t.n.remember(k)
-}
-
-// ChargeAt is booked like a realigned Charge.
-func (t *audited) ChargeAt(l *table.Limit, hash uint64, now int64, r table.Row, at, debt int64) {
-	t.sent = cmp.Or(t.sent, r)
-	t.Charge(l, hash, now, table.Row{N: r.N, Start: at}, debt)
 }
 
 // ChargeLate is booked like Charge. The table may treat part of the delta as refilled, but no more

@@ -35,11 +35,11 @@ func (l Limit) plans() (plans []Limit) {
 }
 
 // SetPooledOverride tells the oracle the key's rate, and checks that its usage is kept.
-func (t *audited) SetPooledOverride(l *table.Limit, hash uint64, at, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled {
+func (t *audited) SetPooledOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled {
 	n, k := t.n, t.n.w.keys[t.n.w.keyOf(l, hash)]
 	before, _ := t.Used(l, hash, now)
 	old := *l.UsageDef(hash, now)
-	pooled := t.Table.SetPooledOverride(l, hash, at, now, d, until, hint)
+	pooled := t.Table.SetPooledOverride(l, hash, now, d, until, hint)
 	least, most := before, before
 	if def := l.UsageDef(hash, now); old.Kind == table.Bucket && def.Kind == table.Bucket {
 		least, most = keptUsage(before, &old.Bucket, &def.Bucket)

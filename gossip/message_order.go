@@ -8,6 +8,8 @@ import (
 
 // An OrderReport has the parts of one key's state that depend on the order in which a node received
 // its latest updates. Reports are idempotent and are not retransmitted.
+//
+// Deprecated: Nodes no longer send reports, and ignore those of older versions. Use [Ledger.Doubt].
 type OrderReport struct {
 	Limit, Hash uint64
 	Overrides   uint64 // identifies the versions of the key's overrides that the origin has applied
@@ -22,6 +24,8 @@ type OrderReport struct {
 }
 
 // MaxOrderReports is the most keys in one message.
+//
+// Deprecated: See [OrderReport].
 const MaxOrderReports = 256
 
 const orderReportFields = 9
@@ -66,6 +70,8 @@ func (d *decoder) orderReports() *orderReports {
 }
 
 // ReportOrder sends up to [MaxOrderReports] reports to each peer whose link is not congested.
+//
+// Deprecated: See [OrderReport].
 func (g *Ledger) ReportOrder(now int64, keys []OrderReport) {
 	for _, l := range g.links {
 		if l.state == linkEstablished && !l.congested() {

@@ -8,63 +8,15 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// A Timeline lists the definitions under which a key's usage has been kept, oldest first. The first
-// one reaches back indefinitely. The table knows only the last change of a key's override, so a
-// caller that needs more keeps the result of [Limit.Timeline] across changes.
-type Timeline []Change
-
-// maxTimeline is the number of definitions that [Limit.Timeline] returns.
-const maxTimeline = 16
-
 // A period is a Change that is cheap to copy.
 type period struct {
 	*Def
 	since int64
 }
 
-// Timeline extends known, an earlier result or nil, to the present and to the key's next override.
-func (l *Limit) Timeline(hash uint64, now int64, known Timeline) (extended Timeline) {
-	periods := l.periods(nil, hash, now, known)
-	_, until := l.table.Override(l, hash, now)
-	if next, ends := l.Successor(hash); next.Kind.stateful() && ends > until {
-		next = next.under(l.current.Load())
-		periods = appendPeriod(periods, &next, until)
-	}
-	for _, p := range periods[max(len(periods)-maxTimeline, 0):] {
-		extended = append(extended, Change{*p.Def, p.since})
-	}
-	return extended
-}
-
-// periods appends a key's timeline up to now to buf, which must be empty.
-func (l *Limit) periods(buf []period, hash uint64, now int64, known Timeline) []period {
-	if len(known) == 0 {
-		return l.recentPeriods(buf, hash, now)
-	}
-	for i := range known {
-		if i == 0 || known[i].At <= now {
-			buf = appendPeriod(buf, &known[i].Def, known[i].At)
-		}
-	}
-	recent := l.recentPeriods(nil, hash, now)
-	if len(buf) == 0 || len(recent) == 0 {
-		return append(buf, recent...)
-	}
-	active := recent[len(recent)-1]
-	for len(buf) > 1 && len(recent) > 1 && *buf[len(buf)-1].Def != *active.Def && buf[len(buf)-1].since > active.since {
-		buf = buf[:len(buf)-1] // a late change has been made as of its own time
-	}
-	for len(recent) > 1 && recent[1].since <= buf[len(buf)-1].since {
-		recent = recent[1:]
-	}
-	for _, p := range recent {
-		buf = appendPeriod(buf, p.Def, p.since)
-	}
-	return buf
-}
-
-// recentPeriods is periods for what the table knows.
-func (l *Limit) recentPeriods(buf []period, hash uint64, now int64) []period {
+// periods appends the definitions under which a key's usage has been kept to buf, oldest first. The
+// first one reaches back indefinitely. Of the key's overrides, only the last change is known.
+func (l *Limit) periods(buf []period, hash uint64, now int64) []period {
 	o := l.overrideAt(hash, now)
 	since := int64(math.MinInt64)
 	if o.active != nil || o.prev != nil {
@@ -109,6 +61,9 @@ func appendPeriod(periods []period, d *Def, since int64) []period {
 	return append(periods, period{d, since})
 }
 
+// maxClockError is by how many nanoseconds the cluster times of two healthy nodes typically differ.
+const maxClockError = 50_000_000
+
 // A Trace is what has become of the events of a take.
 type Trace struct {
 	// Regained is how many must not be refunded: those that buckets have refilled, each at its own
@@ -120,9 +75,9 @@ type Trace struct {
 
 // Trace follows a take from its time to a later one. ahead is older usage, which refills first if
 // the key had a bucket throughout.
-func (l *Limit) Trace(hash uint64, known Timeline, from, to, ahead int64) Trace {
+func (l *Limit) Trace(hash uint64, from, to, ahead int64) Trace {
 	var buf [4]period
-	periods := l.periods(buf[:0], hash, to, known)
+	periods := l.periods(buf[:0], hash, to)
 	for len(periods) > 1 {
 		// Usage ahead shows that the take was made under a bucket, whichever this node dates first.
 		misdated := ahead > 0 && periods[0].Kind != Bucket && saturate.Sub(periods[1].since, from) < maxClockError
@@ -158,9 +113,9 @@ func (l *Limit) Trace(hash uint64, known Timeline, from, to, ahead int64) Trace 
 	return Trace{max(refilled-ahead, 0), at}
 }
 
-// RegainedFor returns [Trace.Regained] for a caller that keeps no [Timeline].
+// RegainedFor returns [Trace.Regained].
 func (l *Limit) RegainedFor(hash uint64, from, to, ahead int64) int64 {
-	return l.Trace(hash, nil, from, to, ahead).Regained
+	return l.Trace(hash, from, to, ahead).Regained
 }
 
 // Forgot reports whether the window of a take has ended, and belongs to a definition that the key has
@@ -169,11 +124,11 @@ func (l *Limit) Forgot(hash uint64, now int64, mark Row) bool {
 	if mark.Per == 0 || l.table.Wall(now) < saturate.Add(mark.Start, mark.Per) {
 		return false
 	}
-	return !slices.ContainsFunc(l.periods(nil, hash, now, nil), func(p period) bool { return p.HasWindow(mark) })
+	return !slices.ContainsFunc(l.periods(nil, hash, now), func(p period) bool { return p.hasWindow(mark) })
 }
 
-// HasWindow reports whether mark is one of d's windows.
-func (d *Def) HasWindow(mark Row) bool {
+// hasWindow reports whether mark is one of d's windows.
+func (d *Def) hasWindow(mark Row) bool {
 	return d.Kind == Window && d.Window.Frame(mark.Start).To == mark.Start+mark.Per
 }
 
