@@ -37,7 +37,6 @@ type Table interface {
 	Override(l *table.Limit, hash uint64, now int64) (d *table.Def, until int64)
 	Clear(l *table.Limit, hash uint64, now int64) table.Cleared
 	Reset(l *table.Limit, hash uint64, now int64) int64
-	ClearCredit(l *table.Limit, hash uint64, now int64)
 	Used(l *table.Limit, hash uint64, now int64) (used, ban int64)
 	KeptUsage(l *table.Limit, hash uint64, now int64) int64
 	NextContended() (k table.Key, ok bool)

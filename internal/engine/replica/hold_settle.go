@@ -40,9 +40,6 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 	if !l.Exempt(r.Hash, now) {
 		excess.N = max(actual-h.charged, 0)
 	}
-	if excess.N > 0 && excess.Per != 0 {
-		e.table.ClearCredit(l, r.Hash, now)
-	}
 	if !h.shared {
 		h.record = r
 		e.reconcileHold(now, h)

@@ -31,28 +31,6 @@ func (t *Table) Reset(l *Limit, hash uint64, now int64) int64 {
 	return t.refundWith(l, hash, now, Row{N: bucket.Never, Start: now}, (*Table).resetLocked)
 }
 
-// ClearCredit raises a negative count in the current window to zero and records that for
-// replication, as a take does. A hold that is released during a reset leaves such a count, which
-// would otherwise absorb a charge.
-func (t *Table) ClearCredit(l *Limit, hash uint64, now int64) {
-	t.refundWith(l, hash, now, Row{N: bucket.Never}, (*Table).clearCreditLocked)
-}
-
-func (t *Table) clearCreditLocked(s *shard, i int, _ *Limit, v *version, now int64, _ Row) int64 {
-	if v.Kind != Window {
-		return 0
-	}
-	w := s.entries[i].window()
-	f, _ := t.rollLocked(w, v, now)
-	at := w.currentIndex(f)
-	credit := max(-w.state.Counts[at], 0)
-	w.state.Counts[at] += credit
-	if v.record {
-		w.add(at, credit)
-	}
-	return credit
-}
-
 // refundWith runs f on the key's entry, if it has one, and marks the entry for
 // replication.
 func (t *Table) refundWith(l *Limit, hash uint64, now int64, r Row, f func(*Table, *shard, int, *Limit, *version, int64, Row) int64) int64 {

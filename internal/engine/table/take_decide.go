@@ -66,11 +66,13 @@ func (t *Table) consumeWindow(w *windowBody, v *version, now, n int64, replicate
 		return Result{false, left, retry, v.Window.ResetAfter(w.state, f, wall)}
 	}
 	i := w.currentIndex(f)
-	if !replicate { // clearing a negative count is replicated even if the n events are not
-		charged -= n
+	if replicate && v.record {
+		w.add(i, n)
 	}
-	if v.record && charged != 0 {
-		w.add(i, charged)
+	if credit := charged - n; credit > 0 {
+		// A count stays the sum of its updates: the usage that a refund has overtaken may yet arrive.
+		w.state.Counts[i] -= credit
+		return Result{true, left + min(credit, n), 0, v.Window.ResetAfter(w.state, f, wall)}
 	}
 	// The reset time depends only on which counts are positive. Copying the real state
 	// right after writing it would stall the CPU.

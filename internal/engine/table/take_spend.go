@@ -60,13 +60,9 @@ func (t *Table) forceLocked(s *shard, l *Limit, i int, v *version, now, n int64,
 		w := e.window()
 		f, _ := t.rollLocked(w, v, now)
 		at := w.currentIndex(f)
-		count := w.state.Counts[at]
-		w.state.Counts[at] = saturate.Add(max(count, 0), n)
+		w.state.Counts[at] = saturate.Add(w.state.Counts[at], n)
 		if replicate {
 			w.add(at, n)
-		}
-		if v.record && count < 0 { // clearing a negative count is replicated even if the n events are not
-			w.add(at, -count)
 		}
 	default:
 		v.Log.Charge(s.ensureLog(e), now, now, n)

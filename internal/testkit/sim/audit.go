@@ -65,17 +65,6 @@ func (t *audited) bookCharge(l *table.Limit, hash uint64, r table.Row) int {
 	return k
 }
 
-// ClearCredit is booked like a take of no events.
-func (t *audited) ClearCredit(l *table.Limit, hash uint64, now int64) {
-	n, k, mark := t.n, t.n.w.keys[t.n.w.keyOf(l, hash)], t.Mark(l, now)
-	at := n.w.spotOf(k.index, mark.Start, mark.Per)
-	n.unsure(k, at)
-	if credit := n.tallies[k.index].take(n, k, 0); credit > 0 {
-		n.tell(at, credit)
-	}
-	t.Table.ClearCredit(l, hash, now)
-}
-
 func (w *World) keyOf(l *table.Limit, hash uint64) int {
 	k, ok := w.hash[handle{l.ID(), hash}]
 	if !ok {

@@ -65,9 +65,7 @@ func (t *tally) take(n *Node, k *key, events int64) (news int64) {
 	switch l := n.limit(k); {
 	case l.windows():
 		start := l.cut(n.cluster())
-		settled := max(-t.counts[start], 0)
-		t.add(start, settled+events)
-		return settled + events
+		t.add(start, events)
 	case l.log():
 		t.moments.count(n.now(), events)
 	}
