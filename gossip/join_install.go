@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/stint-go/stint/internal/saturate"
@@ -152,8 +153,13 @@ func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
 	own, gap := g.ownSince(included, first, last)
 	out.Own = own
 	var modes [Chunks]mergeMode
+	claims := &mergeClaims{donor: maps.Clone(theirs.claims)}
+	claims.donor[g.cfg.Incarnation] = claim{applied: included}.withAllAfter(gap)
 	for c := v.From; c < v.To; c++ {
 		modes[c] = g.planMerge(now, c, theirs, gap == included)
+		if modes[c] == mergeMax && g.repair != nil {
+			claims.local[c] = g.coverage(now, c).claims
+		}
 	}
 	out.Holds = slices.DeleteFunc(out.Holds, func(h Held) bool { // already in rows that stay
 		return g.alreadyCounted(&h.Record) && modes[ChunkOf(h.Record.Hash)] == mergeSkip
@@ -173,6 +179,7 @@ func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
 		part := out.slice(from, c)
 		part.Exact = mode == mergeReplace
 		if !part.Exact && g.repair != nil {
+			part.claims = claims
 			g.repair.stats.Conflicts += int64(max(len(part.Rows), 1))
 		}
 		g.adoptRetired(now, &part, retired)

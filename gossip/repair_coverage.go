@@ -39,6 +39,15 @@ func (c claim) absent() []span {
 	return append(slices.Clip(c.missing), span{c.applied, math.MaxUint64})
 }
 
+func (c claim) includes(seq uint64) bool {
+	return !slices.ContainsFunc(c.absent(), func(gap span) bool { return gap.from < seq && seq <= gap.to })
+}
+
+// withAllAfter returns c with the log records after seq, which the requester adds to a snapshot.
+func (c claim) withAllAfter(seq uint64) claim {
+	return c.union(claim{applied: math.MaxUint64, missing: []span{{0, seq}}})
+}
+
 // exceeds reports whether c includes usage that other lacks.
 func (c claim) exceeds(other claim) bool {
 	lacking := intersect(other.absent(), []span{{0, min(c.applied, c.lastUsage)}})

@@ -191,6 +191,9 @@ func (g *Ledger) finishExchange(now int64, r Replica, s *source) error {
 
 	c.Own, c.Detail, c.Retired = x.since(theirs.coverage, c.To), theirs.detail, g.holdsAmong(retired, &c.Chunk)
 	c.ours, c.theirs = p.doubts[c.From:c.To], theirs.doubts
+	if c.Lacking() {
+		c.claims = x.claims(c, ours, theirs.coverage)
+	}
 	outcome, err := r.Reconcile(now, c)
 	if err != nil {
 		return err
@@ -208,6 +211,21 @@ func (g *Ledger) finishExchange(now int64, r Replica, s *source) error {
 		g.finishCopy(now, c, retired, outcome)
 	}
 	return nil
+}
+
+// claims returns what [Chunk.Includes] needs. Only in a conflict is the donor known to lack anything.
+func (x *exchange) claims(c *Comparison, ours, theirs coverage) *mergeClaims {
+	m := new(mergeClaims)
+	for chunk := c.From; chunk < c.To; chunk++ {
+		m.local[chunk] = ours.claims
+	}
+	if c.relation == relationConflict {
+		m.donor = make(map[uint64]claim)
+		for origin := range ours.claims {
+			m.donor[origin] = theirs.claims[origin].withAllAfter(x.start.claims[origin].applied)
+		}
+	}
+	return m
 }
 
 // lastResort reports whether comparisons have waited long enough for a better source. When the

@@ -92,18 +92,29 @@ func (e *Engine) applyToLimit(now int64, l *table.Limit, deltas []gossip.Charge,
 		}
 		c := &deltas[i]
 		e.turns.observe(c)
-		def := usageDefFor(now, l, c.Hash, c.N)
-		debt := e.keyDebt(now, def, keyID{c.Limit, c.Hash}, min(c.Start, now-c.Lag), c.Per)
-		if l.Lends() && c.Lag == 0 && def.Kind == table.Bucket {
-			debt = def.Bucket.MaxDebt()
+		if c.N < 0 || c.Per == 0 && c.Start > now { // a run that begins with a refund starts in the future
+			e.applyRefund(now, l, c)
+			continue
 		}
-		if c.Lag > 0 && def.Kind == table.Bucket {
-			e.chargeLate(now, l, def, c.Hash, e.alignedRow(c), debt, now-memory(def))
-		} else {
-			e.table.Charge(l, c.Hash, now, e.alignedRow(c), debt)
-		}
+		e.refunds.cancelByExcess(c)
+		e.applyDelta(now, l, c)
 	}
 	e.recordExcess(now, l)
+}
+
+// applyDelta adds one remote delta to its key's count.
+func (e *Engine) applyDelta(now int64, l *table.Limit, c *gossip.Charge) {
+	def, row := usageDefFor(now, l, c.Hash, c.N), e.alignedRow(c)
+	debt := e.keyDebt(now, def, keyID{c.Limit, c.Hash}, min(c.Start, now-c.Lag), c.Per)
+	switch {
+	case def.Kind != table.Bucket:
+	case c.Lag > 0:
+		e.chargeLate(now, l, def, c.Hash, row, debt, now-memory(def))
+		return
+	case l.Lends(): // an owner has checked the limit, and may have lent events to waiters
+		debt = def.Bucket.MaxDebt()
+	}
+	e.table.Charge(l, c.Hash, now, row, debt)
 }
 
 // usageDefFor returns the definition under which a change of n events counts.

@@ -69,11 +69,14 @@ func (e *Engine) doubt(now int64, origin, hash uint64, delay int64) {
 	e.ledger.Doubt(now, origin, hash, e.heldUp(delay), e.size() > keysPerSummary)
 }
 
-// checkDelayed has keys compared with the origin of a batch that was held up, if their result may
-// depend on that. The ledger does so for all keys of a batch that is over a second late.
-func (e *Engine) checkDelayed(now int64, out *gossip.Output) {
-	delay := now - out.Logged
-	if out.Origin == 0 || e.heldUp(delay) <= 0 && e.redefinedAt < out.Logged-e.cfg.Sync {
+// checkCrossed has the keys of a batch compared if their result may depend on when it arrived: it was held
+// up, or has crossed a change of their definition. The ledger does so for all keys of a batch that is
+// over a second late.
+func (e *Engine) checkCrossed(now int64, out *gossip.Output) {
+	// The origin cannot have known of a change that was made here since then.
+	delay, since := now-out.Logged, out.Logged-e.cfg.Sync-e.roundTrip
+	prompt := e.heldUp(delay) <= 0
+	if out.Origin == 0 || prompt && max(e.redefinedAt, e.overriddenAt) < since {
 		return
 	}
 	check := func(limit, hash uint64, unordered bool) {
@@ -81,11 +84,13 @@ func (e *Engine) checkDelayed(now int64, out *gossip.Output) {
 		if l == nil {
 			return
 		}
-		if at, changed := l.Changed(); e.heldUp(delay) <= 0 && (!changed || at < out.Logged-e.cfg.Sync) {
-			return // another limit has changed
+		crossed := e.changedSince(now, l, hash, since)
+		if crossed && prompt && e.redefinedAt < since {
+			o, _ := e.OverrideAt(now, l, hash)
+			crossed = o != nil && o.Writer != out.Origin // a writer sends its updates in order
 		}
 		redated := delay > e.cfg.Sync && l.UsageDef(hash, now).Kind == table.Log // by coalescing
-		if unordered && delay > e.cfg.Sync/2 || redated || e.changedSince(now, l, hash, out.Logged-e.cfg.Sync) {
+		if crossed || redated || unordered && delay > e.cfg.Sync/2 && !prompt {
 			e.doubt(now, out.Origin, hash, delay)
 		}
 	}

@@ -18,8 +18,11 @@ const (
 func (e *Engine) updateClock(now int64) {
 	raw := e.cfg.Wall()
 	e.ledger.SetWall(raw)
-	e.walls = e.walls[:0]
+	e.walls, e.roundTrip = e.walls[:0], 0
 	for _, l := range e.ledger.Links(now) {
+		if l.Alive {
+			e.roundTrip = max(e.roundTrip, l.RoundTrip)
+		}
 		if l.Alive && l.WallKnown {
 			e.walls = append(e.walls, l.Wall)
 		}

@@ -113,9 +113,10 @@ type Engine struct {
 	synced  int64       // time of the last full flush
 	entries []gossip.Entry
 
-	clock   *window.Clock
-	clockAt int64   // when updateClock last ran
-	walls   []int64 // scratch space for the peers' clock skews
+	clock     *window.Clock
+	clockAt   int64   // when updateClock last ran
+	walls     []int64 // scratch space for the peers' clock skews
+	roundTrip int64   // the longest to a live peer, as of clockAt
 
 	overrideOffset int64                                 // cluster time offset when the overrides' deadlines were last converted
 	unapplied      map[*gossip.Override]*gossip.Override // see gossip.Output.Replaced; set in applyOverrides
@@ -151,6 +152,7 @@ type Engine struct {
 	histories histories
 	fairness  fairness
 	resets    resetHistory
+	refunds   refundHistory
 	comparer  comparer
 }
 
@@ -314,13 +316,13 @@ func (e *Engine) flush(now int64, urgentOnly bool) {
 			e.beforeRefund(l, hash)
 		}
 		if len(e.entries) == flushEntries {
-			e.ledger.Append(now, now, e.entries) // the last record arrives last, and reports the lag
+			e.appendLog(now, now, e.entries) // the last record arrives last, and reports the lag
 			e.entries = e.entries[:0]
 		}
 		e.entries = append(e.entries, entryOf(now, l, hash, r))
 	})
 	if len(e.entries) > 0 {
-		e.ledger.Append(now, since, e.entries)
+		e.appendLog(now, since, e.entries)
 	}
 }
 
@@ -350,7 +352,7 @@ func (e *Engine) processOutput(now int64) {
 	for _, d := range out.Demands {
 		e.noteDemand(now, d)
 	}
-	e.checkDelayed(now, &out)
+	e.checkCrossed(now, &out)
 	notified := e.updateOwners(now, &out)
 	for _, f := range out.Frames {
 		e.cfg.Send(f)

@@ -254,7 +254,15 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 	}
 	row := e.holdMark(now, l, h)
 	row.N = delta
+	var want int64
+	remoteRefund := delta < 0 && !r.Open && r.Writer != e.cfg.Ledger.Incarnation
+	if remoteRefund {
+		want = e.table.KeptUsage(l, r.Hash, now) + delta
+	}
 	e.table.Charge(l, r.Hash, now, row, e.holdDebt(now, def, r, delta))
+	if remoteRefund && e.refundExcess(now, l, r.Hash, want, now) > 0 { // it has crossed another refund
+		e.doubt(now, r.Writer, r.Hash, 0)
+	}
 	e.recordExcess(now, l)
 	if r.Writer != e.cfg.Ledger.Incarnation {
 		e.recordUsage(now, r.Writer, r.Limit, delta)

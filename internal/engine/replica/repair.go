@@ -92,6 +92,7 @@ type reconciliation struct {
 	full      bool     // a new key would evict another
 
 	donorLacks rows
+	localLacks rows           // refunds
 	unsettled  map[keyID]bool // the donor lacks a change to one of the key's holds
 	replaced   map[keyID]bool // has holds, and now has the donor's state
 	outcome    gossip.Outcome
@@ -116,6 +117,9 @@ func (r *comparer) Reconcile(now int64, c *gossip.Comparison) (gossip.Outcome, e
 	x.basis = r.basisOf(now, &c.Chunk)
 	r.inheritLimits(x.basis, false)
 	r.processOutput(now)
+	if c.Whole && c.Lacking() {
+		x.donorLacks, x.localLacks = r.exchangeRefunds(now, &c.Chunk, x.basis)
+	}
 	for _, e := range c.Own {
 		x.donorLacks.add(e.Limit, e.Hash, table.Row{N: e.N, Start: e.Start, Per: e.Per})
 	}
@@ -219,6 +223,10 @@ func (x *reconciliation) adoptHolds() {
 	}
 }
 
+// takeLower resolves two copies that have the same updates, and have both applied some late. That can
+// discard a refund or date events later, so the higher copy is the one that is further off.
+const takeLower = gossip.ExpectEqual + 1
+
 // resolve returns which copy of a key wins, given what the donor can know about its limit.
 func (x *reconciliation) resolve(l *table.Limit, o *table.Other) gossip.Resolution {
 	limitAt, limitChanged := l.Changed()
@@ -250,6 +258,8 @@ func (x *reconciliation) resolve(l *table.Limit, o *table.Other) gossip.Resoluti
 		return gossip.KeepLocal // until the donor has the hold or the override
 	case res == gossip.ExpectEqual && memory(def) < minCheckedRetention:
 		return gossip.KeepLocal
+	case res == gossip.TakeHigher && !forgets:
+		return takeLower
 	}
 	return res
 }
@@ -272,7 +282,7 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	if res == gossip.KeepLocal {
 		return
 	}
-	o.More = x.donorLacks[id]
+	o.More, o.Lack = x.donorLacks[id], x.localLacks[id]
 	tol := table.Tolerance{Delay: 2*x.RoundTrip + 2*x.cfg.Sync}
 	if res == gossip.ExpectEqual {
 		tol = table.Tolerance{Delay: tol.Delay + second, Age: x.request.age}
@@ -285,7 +295,12 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	if d.Higher && d.Lower && x.changedSince(x.now, l, o.Hash, x.now-memory(o.As)) {
 		d.Higher, d.Lower = d.HigherSum, !d.HigherSum // conversions can put the same events in different windows
 	}
-	wins := d.Higher || d.Lower && res == gossip.TakePeer
+	if res == takeLower && !d.Lower {
+		d.Higher, d.Lower = false, d.Higher // the local copy wins, as if it were the higher one
+	} else if res == takeLower && !d.Higher {
+		res = gossip.TakePeer
+	}
+	wins := d.Higher || d.Lower && (res == gossip.TakePeer || o.Lack != nil)
 	if wins {
 		x.outcome.Behind++
 	} else if d.Lower {

@@ -170,6 +170,7 @@ func (r *comparer) Snapshot(now int64, from, most int, data []byte) (c gossip.Ch
 	r.addPausedLimits(b)
 	first, last := gossip.Range(c.From, c.To)
 	r.addResets(b, first, last)
+	r.addRefunds(b, first, last)
 	c.Definitions, c.Basis = r.definitionsOf(c.Rows, append(b.Limits(), s.limits...)...), b.Encode(c.Wall)
 	var displaced []uint64
 	for _, d := range c.Definitions {

@@ -45,6 +45,15 @@ func (b *Basis) Encode(wall int64) []byte {
 	for _, id := range slices.SortedFunc(maps.Keys(b.reset), keyID.compare) {
 		w.ints(int64(id.limit), int64(id.hash), b.reset[id])
 	}
+	if len(b.refunds) > 0 {
+		w.ints(0, int64(len(b.refunds))) // the first list is reserved
+	}
+	for _, id := range sortedCounts(b.refunds) {
+		w.ints(int64(id.limit), int64(id.hash), id.start, id.per, int64(len(b.refunds[id])))
+		for _, r := range b.refunds[id] {
+			w.ints(int64(r.origin), int64(r.seq), r.n)
+		}
+	}
 	return w.data
 }
 
@@ -75,6 +84,15 @@ func (e *Engine) decodeBasis(now int64, data []byte, wall int64) (*Basis, error)
 	for n := r.int(); n > 0 && !r.bad; n-- {
 		id := keyID{uint64(r.int()), uint64(r.int())}
 		b.reset[id] = r.int()
+	}
+	for n := 4 * r.optionalLength(); n > 0 && !r.bad; n-- {
+		r.int() // reserved
+	}
+	for n := r.optionalLength(); n > 0 && !r.bad; n-- {
+		id := countID{keyID{uint64(r.int()), uint64(r.int())}, r.int(), max(r.int(), 0)}
+		for m := r.int(); m > 0 && !r.bad; m-- {
+			b.refunds[id] = append(b.refunds[id], refund{uint64(r.int()), uint64(r.int()), max(r.int(), 1)})
+		}
 	}
 	if r.bad {
 		return newBasis(now), errMalformedBasis
@@ -186,6 +204,14 @@ func (r *basisReader) int() int64 {
 	}
 	r.data = r.data[n:]
 	return v
+}
+
+// optionalLength reads the length of a list that older versions leave out.
+func (r *basisReader) optionalLength() int64 {
+	if len(r.data) == 0 {
+		return 0
+	}
+	return r.int()
 }
 
 func (r *basisReader) bool() bool { return r.int() != 0 }

@@ -38,7 +38,7 @@ func (e *Engine) snapshot(now int64, from, to int, emit func(l *table.Limit, s *
 		emit(l, s)
 	})
 	if len(entries) > 0 {
-		e.ledger.Append(now, now, entries)
+		e.appendLog(now, now, entries)
 	}
 	return first, last
 }
@@ -61,6 +61,7 @@ func (e *Engine) serve(now int64, w gossip.Want) {
 	e.addPositions(b, c.Holds)
 	e.addPausedLimits(b)
 	e.addResets(b, first, last)
+	e.addRefunds(b, first, last)
 	c.Definitions, c.Basis = e.definitionsOf(rows, b.Limits()...), b.Encode(e.table.Wall(0))
 	e.ledger.ServeChunk(now, e.table.Wall(now), w, c)
 }
@@ -161,7 +162,15 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 	defs, b := e.learnDefinitions(c.Definitions), e.basisOf(now, c)
 	e.inheritLimits(b, c.Exact)
 	e.inheritResets(b)
-	m := merger{donorLacks: make(map[keyID][]table.Row), localLacks: make(map[keyID][]table.Row)}
+	m := merger{donorLacks: make(rows), localLacks: make(rows)}
+	if c.Exact {
+		first, last := gossip.Range(c.From, c.To)
+		e.inheritRefunds(b, first, last)
+	} else {
+		var missed rows
+		m.donorLacks, missed = e.exchangeRefunds(now, c, b)
+		e.applyMissedRefunds(now, missed)
+	}
 	for i := range c.Own {
 		o := &c.Own[i]
 		m.donorLacks.add(o.Limit, o.Hash, e.ownRow(now, o))
@@ -181,6 +190,18 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 		id := keyID{l.ID(), o.Hash}
 		o.More, o.Lack, o.Exact = m.donorLacks[id], m.localLacks[id], c.Exact
 		e.table.Merge(l, now, o)
+	}
+}
+
+// applyMissedRefunds applies a donor's refunds to the local counts, which stop at zero. It precedes
+// the merge, because the donor has no row for a key without usage.
+func (e *Engine) applyMissedRefunds(now int64, refunds rows) {
+	for _, id := range slices.SortedFunc(maps.Keys(refunds), keyID.compare) {
+		if l := e.table.Lookup(id.limit); l != nil && replicated(l, nil) {
+			o := e.table.Nothing(l, id.hash, now)
+			o.Lack = refunds[id]
+			e.table.Merge(l, now, o)
+		}
 	}
 }
 

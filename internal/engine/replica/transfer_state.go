@@ -33,6 +33,7 @@ func (e *Engine) Save(now int64, from int, emit func(l *table.Limit, s *table.Sa
 	e.addPositions(b, holds)
 	e.addPausedLimits(b)
 	e.addResets(b, first, last)
+	e.addRefunds(b, first, last)
 	return Part{
 		From: from, To: to, Vector: e.ledger.Vector(now, from), History: e.ledger.History(now, from, to),
 		Holds: holds, Basis: b, Overrides: slices.Collect(e.Overrides(first, last)),
@@ -100,6 +101,7 @@ func (x *Restorer) Basis(data []byte, wall int64) (err error) {
 	x.basis, err = e.decodeBasis(x.At(), data, wall)
 	e.inheritLimits(x.basis, true)
 	e.inheritResets(x.basis)
+	e.adoptRefunds(x.basis)
 	for id, k := range x.basis.keys {
 		l := e.table.Lookup(id.limit)
 		if l == nil {

@@ -202,7 +202,8 @@ func (t *Table) mergeable(v *version, now int64, o *Other, exists bool) bool {
 	case !o.As.Kind.stateful(), v.Kind == Unknown:
 		return false
 	}
-	return len(o.More) > 0 || o.Exact && exists || !t.savedIdle(v.withDef(o.As), idleCutoff(now), o.Saved)
+	changesLocal := o.Exact || len(o.Lack) > 0
+	return len(o.More) > 0 || changesLocal && exists || !t.savedIdle(v.withDef(o.As), idleCutoff(now), o.Saved)
 }
 
 // withDef returns v if its definition is as, and otherwise a temporary version for as.

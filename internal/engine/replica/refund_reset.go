@@ -30,7 +30,7 @@ func (e *Engine) Reset(now int64, l *table.Limit, hash uint64) int64 {
 			others = append(others, entryOf(now, of, h, r))
 		}
 	})
-	e.ledger.Append(now, since, others)
+	e.appendLog(now, since, others)
 	var resets []*gossip.Reset
 	for _, r := range cleared.Rows {
 		resets = append(resets, &gossip.Reset{
@@ -39,6 +39,7 @@ func (e *Engine) Reset(now int64, l *table.Limit, hash uint64) int64 {
 		})
 	}
 	e.ledger.AppendResets(now, refunds, resets)
+	e.rememberOwnRefunds(refunds)
 	for _, r := range resets {
 		e.resets.add(r, e.nodes)
 	}
@@ -89,7 +90,7 @@ func (e *Engine) dropDuplicateRefunds(now int64, resets []*gossip.Reset, deltas 
 	if len(resets) == 0 {
 		return deltas
 	}
-	duplicates := make(map[resetKey]int64)
+	duplicates := make(map[countID]int64)
 	for _, r := range resets {
 		if l := e.table.Lookup(r.Limit); l != nil && l.Def().Shared {
 			l.NoteReset(r.Hash, r.At)
@@ -103,7 +104,7 @@ func (e *Engine) dropDuplicateRefunds(now int64, resets []*gossip.Reset, deltas 
 	for _, refundsOnly := range []bool{true, false} {
 		for i := len(deltas) - 1; i >= 0 && len(duplicates) > 0; i-- {
 			c := &deltas[i]
-			key := keyOfDelta(c)
+			key := countOf(&c.Entry)
 			n := duplicates[key]
 			if refundsOnly {
 				n = max(min(n, saturate.Sub(0, c.N)), 0)
@@ -144,51 +145,27 @@ func (e *Engine) addToDelta(c *gossip.Charge, n int64) {
 	c.N = n
 }
 
-// resetKey identifies a key, or one of its windows.
-type resetKey struct {
-	keyID
-	start, per int64
-}
+func keyOfReset(r *gossip.Reset) countID { return countID{keyID{r.Limit, r.Hash}, r.Start, r.Per} }
 
-func keyOfReset(r *gossip.Reset) resetKey { return resetKey{keyID{r.Limit, r.Hash}, r.Start, r.Per} }
+const resetsPerKey = 32 // remembered in addition to one for each node
 
-func keyOfDelta(c *gossip.Charge) resetKey {
-	if c.Per == 0 {
-		return resetKey{keyID: keyID{c.Limit, c.Hash}}
-	}
-	return resetKey{keyID{c.Limit, c.Hash}, c.Start, c.Per}
-}
+// keyResets is a key's latest resets. Invariant: each comes after those that it follows.
+type keyResets []*gossip.Reset
 
-const (
-	resetsPerKey   = 32      // remembered in addition to one for each node
-	generationSize = 4 << 20 // bytes
-)
-
-// resetHistory remembers the most recent resets in two generations. Each key's resets are in
-// causal order.
-type resetHistory struct {
-	newer, older map[resetKey][]*gossip.Reset
-	bytes        int // of newer
-}
+// resetHistory remembers the keys that were reset last.
+type resetHistory struct{ generations[keyResets] }
 
 // add remembers r and returns how many of its events must not be refunded again.
 func (h *resetHistory) add(r *gossip.Reset, nodes int) (duplicate int64) {
-	if h.newer == nil || h.bytes > generationSize {
-		h.newer, h.older, h.bytes = make(map[resetKey][]*gossip.Reset), h.newer, 0
-	}
 	key := keyOfReset(r)
-	before, ok := h.newer[key]
-	if h.bytes -= sizeOfResets(before); !ok {
-		before = h.older[key]
-	}
+	before := h.get(key)
 	before = before[max(len(before)-resetsPerKey-nodes, 0):]
 	i := slices.IndexFunc(before, func(o *gossip.Reset) bool { return o.Follows(r) && !r.Follows(o) })
 	if i < 0 {
 		i = len(before)
 	}
 	after := slices.Insert(slices.Clone(before), i, r)
-	h.newer[key] = after
-	h.bytes += sizeOfResets(after)
+	h.set(key, after)
 	if !slices.ContainsFunc(before, func(o *gossip.Reset) bool { return concurrent(r, o) }) {
 		return 0
 	}
@@ -200,7 +177,7 @@ func (h *resetHistory) add(r *gossip.Reset, nodes int) (duplicate int64) {
 	return saturate.Sub(r.N, refund)
 }
 
-func sizeOfResets(resets []*gossip.Reset) (bytes int) {
+func (resets keyResets) size() (bytes int) {
 	for _, r := range resets {
 		bytes += r.Size()
 	}

@@ -15,12 +15,12 @@ func TestResetHistoryIsBounded(t *testing.T) {
 			}
 		}
 		bytes := 0
-		for _, generation := range []map[resetKey][]*gossip.Reset{h.newer, h.older} {
+		for _, generation := range []map[countID]keyResets{h.newer, h.older} {
 			for _, resets := range generation {
-				bytes += sizeOfResets(resets)
+				bytes += resets.size()
 			}
 		}
-		if bytes > 2*generationSize+1024 {
+		if bytes > 2*generationBytes+1024 {
 			t.Errorf("%d keys: the history has %d bytes", keys, bytes)
 		}
 	}
