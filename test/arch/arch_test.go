@@ -53,7 +53,7 @@ var stint = architecture{
 
 		"internal/daemon": 11, "internal/daemon/load": 11, "internal/testkit/fleet": 11, "internal/daemon/rlserver": 11,
 
-		"internal/daemon/server": 12, "internal/daemon/replay": 12, "statuspage": 12,
+		"internal/daemon/server": 12, "internal/daemon/demo": 12, "internal/daemon/replay": 12, "statuspage": 12,
 
 		"cmd/stint": 13,
 
@@ -95,13 +95,13 @@ var stint = architecture{
 	goroutines: []string{
 		"internal/engine/mode/owner/forward", "internal/engine/mode/strict",
 		".", "client", "envoy", "httplimit", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "internal/daemon", "internal/daemon/load", "internal/testkit/fleet",
-		"internal/daemon/rlserver", "internal/daemon/server",
+		"internal/daemon/rlserver", "internal/daemon/server", "internal/daemon/demo",
 	},
 	locks: []string{
 		"internal/engine/mode/owner/forward", "internal/engine/latency", "internal/engine/mode/owner", "internal/engine/mode/fallback", "internal/keyrate", "internal/mistake", "internal/daemon", "httplimit",
 		"internal/engine/mode/strict", "internal/engine/persist", "internal/engine/sample", "internal/engine/waitq", "internal/testkit/redistest", "internal/engine/ownership",
 		".", "client", "envoy", "cluster", "cluster/memnet", "internal/engine/table", "rules", "strict", "cmd/stint", "internal/daemon/load", "internal/testkit/fleet",
-		"internal/daemon/rlserver", "internal/daemon/server",
+		"internal/daemon/rlserver", "internal/daemon/server", "internal/daemon/demo",
 	},
 }
 

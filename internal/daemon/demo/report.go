@@ -1,10 +1,9 @@
-package main
+package demo
 
 import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"strconv"
 	"sync/atomic"
 	"text/tabwriter"
@@ -26,9 +25,9 @@ func (c *counts) add(admitted bool) {
 
 // show writes the counts until the context ends: on a terminal a table that stays in its
 // place, elsewhere a line a second.
-func (d *demo) show(ctx context.Context, out io.Writer) {
+func (d *demo) show(ctx context.Context, out io.Writer, terminal bool) {
 	every, write := time.Second, d.line
-	if isTerminal(out) {
+	if terminal {
 		every, write = 200*time.Millisecond, d.table
 	}
 	tick := time.NewTicker(every)
@@ -42,15 +41,6 @@ func (d *demo) show(ctx context.Context, out io.Writer) {
 			write(out, time.Since(start), first)
 		}
 	}
-}
-
-func isTerminal(out io.Writer) bool {
-	f, ok := out.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0 && os.Getenv("TERM") != "dumb"
 }
 
 func (d *demo) line(out io.Writer, since time.Duration, _ bool) {

@@ -1,4 +1,4 @@
-package main
+package demo
 
 import (
 	"context"
@@ -15,9 +15,10 @@ import (
 	"github.com/stint-go/stint/internal/daemon"
 )
 
-// runUI serves every node's status page and keeps the cluster under load until ctx ends, or
+// RunUI serves every node's status page and keeps the cluster under load until ctx ends, or
 // for duration if that is positive.
-func (d *demo) runUI(ctx context.Context, out io.Writer, duration time.Duration) error {
+func RunUI(ctx context.Context, cfg Config, out io.Writer, duration time.Duration) error {
+	d := newDemo(cfg)
 	defer d.stop()
 	if err := d.start(ctx); err != nil {
 		return err
