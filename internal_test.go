@@ -20,7 +20,7 @@ import (
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
-// case 13: node time is monotonic, so changing the wall clock does not affect it. The wall
+// Node time is monotonic, so changing the wall clock does not affect it. The wall
 // clock is read only to align windows and to check a context's deadline.
 func TestOnlyTheMonotonicClock(t *testing.T) {
 	n, err := Open(Config{})

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Rule 5. All live definitions follow each START, the newest of each, in a few parts if
+// All live definitions follow each START, the newest of each, in a few parts if
 // they need them.
 func TestDefinitionsFollowEachStart(t *testing.T) {
 	small := func(c *Config) { c.MaxFrame = 100 }

@@ -17,8 +17,8 @@ func (n *node) holding(id uint64, life int64) Record {
 	return Record{Kind: RecordHold, Limit: 1, Hash: 5, Maker: n.id, ID: id, Open: true, N: 100, Start: n.time(), Until: n.time() + life}
 }
 
-// Case 11, as far as it is told: a hold and its settling are heard once each, as what
-// replaces what; a duplicate, or an older one that comes late, is no news.
+// A hold and its settlement are each received once, together with the record that they
+// replace. A duplicate, or an older record that arrives late, is ignored.
 func TestRecordsAreHeardOnce(t *testing.T) {
 	w, a, b := pair(t)
 	h := a.holding(1, 9000*ms)
@@ -126,7 +126,7 @@ func TestRecordsCoalesce(t *testing.T) {
 	}
 }
 
-// Rule 5. Each START is followed by all records, of all makers, those of nodes that are gone
+// Each START is followed by all records, of all makers, those of nodes that are gone
 // included: so none is lost while anyone knows it.
 func TestRecordsFollowEachStart(t *testing.T) {
 	w, a, b := pair(t)

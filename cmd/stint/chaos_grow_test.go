@@ -9,9 +9,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit/fleet"
 )
 
-// Five nodes are replaced one by one, under load, with keys near their limit of a thousand an
-// hour: what is admitted is a thousand, what an hour gives back meanwhile, and the bound
-// (case 5).
+// Five nodes are replaced one by one under load, with keys near their limit of 1,000 an hour.
+// They allow at most 1,000, plus the refill and the overshoot bound.
 func TestChaosReplace(t *testing.T) {
 	t.Parallel()
 	const bucket, nodes = "1000/h", 5
@@ -61,8 +60,8 @@ func TestChaosReplace(t *testing.T) {
 	}
 }
 
-// Three nodes grow to ten while clients ask for several times the limit at each: what is
-// admitted stays the limit's (case 6).
+// Three nodes grow to ten while each receives several times the limit. The allowed rate
+// stays at the limit.
 func TestChaosGrow(t *testing.T) {
 	t.Parallel()
 	const limit, slots = "100/s burst=100", 10

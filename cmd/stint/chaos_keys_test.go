@@ -13,9 +13,8 @@ import (
 	"github.com/stint-go/stint/internal/testkit/fleet"
 )
 
-// Ten million different keys, or a hundred thousand in the short form, come to a daemon
-// that remembers few of them. Its memory stays where it was when its table had become full,
-// and a key at its limit stays refused (case 14).
+// A daemon with a small table receives ten million different keys, or 100,000 in the short
+// form. Its memory stops growing once the table is full, and an exhausted key stays denied.
 func TestChaosKeys(t *testing.T) {
 	t.Parallel()
 	total, room := 100_000, "10000"

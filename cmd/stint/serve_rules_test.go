@@ -47,11 +47,11 @@ func TestRulesOfAProcess(t *testing.T) {
 	p.post(t, "/v1/take", map[string]any{"limit": "api", "key": "ann", "n": 70}, &d)
 	left(p, 30)
 
-	replace("limits: {api: 200/h algorithm=fixed-window}") // case 21
+	replace("limits: {api: 200/h algorithm=fixed-window}") // raised
 	eventually(t, 20*time.Second, "the file is noticed", func() bool { return p.rulesStats(t).Reloads == 1 })
 	left(p, 130)
 
-	replace("limits: {api: -1/h}") // case 22
+	replace("limits: {api: -1/h}") // invalid
 	eventually(t, 20*time.Second, "a bad file is noticed", func() bool { return p.rulesStats(t).Failed == 1 })
 	left(p, 130)
 	p.cmd.Process.Signal(syscall.SIGHUP)
@@ -65,7 +65,7 @@ func TestRulesOfAProcess(t *testing.T) {
 		t.Errorf("a bad file by the API: %s", resp.Status)
 	}
 
-	replace("limits: {api: 50/h algorithm=fixed-window}") // case 20
+	replace("limits: {api: 50/h algorithm=fixed-window}") // lowered
 	eventually(t, 20*time.Second, "a good file again", func() bool { s := p.rulesStats(t); return s.Reloads == 2 && s.LastError == "" })
 	left(p, 0)
 	p.cmd.Process.Signal(syscall.SIGHUP)

@@ -117,7 +117,7 @@ func TestStepAsksForNoBusyLoop(t *testing.T) {
 	}
 }
 
-// case 27: fresh news counts in full, stale news pushes a key one burst into debt.
+// A recent delta counts in full. A stale one puts a key at most one burst into debt.
 func TestAgeOfNewsBoundsTheDebt(t *testing.T) {
 	tests := []struct {
 		name           string
@@ -165,7 +165,6 @@ func TestHugeCharge(t *testing.T) {
 	}
 }
 
-// case 28
 func TestAmountsOfAnUnknownLimitAreKept(t *testing.T) {
 	for _, text := range []string{"100/h", "by the phase of the moon"} {
 		c := crowdOf(t, 2)

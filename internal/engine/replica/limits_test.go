@@ -10,7 +10,7 @@ import (
 	"github.com/stint-go/stint/internal/validate"
 )
 
-// Promise 8. Bans that concern no peer are forgotten when they are over, though nobody asks
+// Bans that concern no peer are forgotten when they are over, though nobody asks
 // for them.
 func TestLocalBansAreForgotten(t *testing.T) {
 	c := &crowd{TB: t, now: second}
@@ -30,7 +30,7 @@ func TestLocalBansAreForgotten(t *testing.T) {
 	}
 }
 
-// Promise 10. A donor's holds are taken over up to a bound.
+// A donor's holds are taken over up to a bound.
 func TestHoldsOfADonorAreBounded(t *testing.T) {
 	c := &crowd{TB: t, now: second}
 	n := c.add(table.Config{})
@@ -65,7 +65,7 @@ func TestSumsDoNotWrap(t *testing.T) {
 	}
 }
 
-// Promise 10. A text that is too long for any limit is not read, whatever brings it: what is
+// A text that is too long for any limit is not read, whatever brings it: what is
 // wrong with it may take more memory than it.
 func TestLongTextsAreNotRead(t *testing.T) {
 	c := &crowd{TB: t, now: second}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestChangeOfKind is cases 20 and 21 for every pair of kinds: what is used stays used,
+// TestChangeOfKind changes a limit between every pair of kinds: what is used stays used,
 // and what is unsent is told once, as what it was when it was spent.
 func TestChangeOfKind(t *testing.T) {
 	for from, d := range kinds(10, 10*second) {
@@ -45,7 +45,7 @@ func TestChangeOfKind(t *testing.T) {
 	}
 }
 
-// TestLowered is case 20: a limit now below what is used leaves nothing, and no underflow.
+// TestLowered: a limit lowered below its usage leaves nothing, and does not underflow.
 func TestLowered(t *testing.T) {
 	for name, d := range kinds(100, 100*second) {
 		tab := New(Config{Record: true})
@@ -136,7 +136,7 @@ func TestForeignTerms(t *testing.T) {
 	}
 }
 
-// TestWindowsBeforeDefinition is case 28 for windows: amounts are right when the limit
+// TestWindowsBeforeDefinition: deltas for an undefined limit are right when the limit
 // appears, each in its window.
 func TestWindowsBeforeDefinition(t *testing.T) {
 	row := func(n, start int64) Row { return Row{n, start * second, 10 * second} }

@@ -49,7 +49,7 @@ func TestLearn(t *testing.T) {
 	}
 }
 
-// TestTooManyLimits is case 29: bounded, with an error that can be told.
+// TestTooManyLimits: the number of limits is bounded, with an error that callers can test for.
 func TestTooManyLimits(t *testing.T) {
 	tab := New(Config{MaxLimits: 3})
 	for i := range 3 {
@@ -75,7 +75,7 @@ func TestNamesWithOneID(t *testing.T) {
 	}
 }
 
-// TestChange is cases 20 and 21: a change takes effect on the next take, and what is
+// TestChange: a change takes effect on the next take, and what is
 // used stays used.
 func TestChange(t *testing.T) {
 	tab := New(Config{Record: true})

@@ -7,7 +7,7 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// TestRefund is case 23: exactly what was taken comes back, though others took meanwhile;
+// TestRefund: exactly what was taken comes back, though others took meanwhile;
 // and never more than is used.
 func TestRefund(t *testing.T) {
 	for name, d := range kinds(10, 10*second) {

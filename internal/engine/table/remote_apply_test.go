@@ -23,7 +23,7 @@ func TestCharge(t *testing.T) {
 		"from before": {[]amount{{5 * second, 4, 3 * second, 0}}, 5 * second, Result{true, 8, 0, 2 * second}, 0},
 		"long over":   {[]amount{{50 * second, 4, 3 * second, 0}}, 50 * second, Result{true, 10, 0, 0}, 0},
 		"debt":        {[]amount{{0, 14, 0, 100 * second}}, 0, Result{false, 0, 5 * second, 14 * second}, 0},
-		// case 27: more than the limit is a debt of one burst at most.
+		// More than the limit is a debt of one burst at most.
 		"debt bounded": {[]amount{{0, 1000, 0, 10 * second}}, 0, Result{false, 0, 11 * second, 20 * second}, 980},
 		"no debt":      {[]amount{{0, 1000, 0, 0}}, 0, Result{false, 0, second, 10 * second}, 990},
 		"refund":       {[]amount{{0, 4, 0, 0}, {0, -3, 0, 0}}, 0, Result{true, 9, 0, second}, 0},
@@ -75,7 +75,7 @@ func TestChargeOfLimitsWithoutEntries(t *testing.T) {
 	}
 }
 
-// TestChargeBeforeDefinition is case 28: a batch for a limit that this node does not
+// TestChargeBeforeDefinition: a batch for a limit that this node does not
 // know is kept, and right when the limit appears.
 func TestChargeBeforeDefinition(t *testing.T) {
 	for name, c := range map[string]struct {

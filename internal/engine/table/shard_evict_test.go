@@ -178,7 +178,7 @@ func TestIdleKeysLeave(t *testing.T) {
 	}
 }
 
-// TestFlood is case 14: far more keys than the table holds leave memory flat and a
+// TestFlood: far more keys than the table holds leave memory flat and a
 // limited key limited; a key with some events used stays while others carry less.
 func TestFlood(t *testing.T) {
 	for name, d := range kinds(10, hour) {

@@ -9,7 +9,7 @@ import (
 	"github.com/stint-go/stint/bucket"
 )
 
-// TestTakeAllRefused is case 10: two limits on one request, the second refuses; the
+// TestTakeAllRefused: of two limits on one request, the second denies; the
 // first is untouched, and nothing of it goes to peers.
 func TestTakeAllRefused(t *testing.T) {
 	tab := New(Config{Record: true})
