@@ -26,7 +26,7 @@ type meta struct {
 	incarnation uint64
 	start       uint64
 	name        string
-	seeds       uint64 // zero for a legacy node, which predates addressed.go and identity.go
+	seeds       uint64 // zero for a legacy node, which predates identity checks and addressed packets
 }
 
 const metaFixed = 1 + 8 + 8 + 1

@@ -1,6 +1,3 @@
-// Command stint runs, queries and load-tests the nodes of a distributed rate limiter.
-//
-// Run "stint --help" for the list of subcommands, and "stint COMMAND --help" for details.
 package main
 
 import (

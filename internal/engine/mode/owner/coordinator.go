@@ -1,9 +1,3 @@
-// Package owner decides each key of a limit on the one node that owns it.
-//
-// An operation takes one of four paths. The owner executes it in its table. Another node denies
-// it if its replica does, and otherwise forwards it. If the owner does not respond, the limit's
-// failure policy decides. Package ownership assigns the keys, package forward carries the
-// requests, and package fallback implements the failure policies.
 package owner
 
 import (

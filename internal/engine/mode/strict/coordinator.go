@@ -1,11 +1,3 @@
-// Package strict decides strict limits through a shared backend, and in memory when
-// the backend fails.
-//
-// A request takes one of three paths. Below the limit's near threshold it is decided in
-// memory, from gossiped usage or from a lease. Otherwise it goes to the backend, behind a circuit breaker. If that fails, the
-// limit's failure policy decides, in package fallback. Every allowed event is also counted in the node's table,
-// so that a fallback starts from current usage. Events allowed without the backend become
-// pending writes, which the key's next request or the background flusher delivers.
 package strict
 
 import (
