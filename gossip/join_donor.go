@@ -87,7 +87,7 @@ func (g *Ledger) sameVectorRun(chunk int) int {
 			}
 		}
 	}
-	return g.sameHistoryRun(chunk, end-chunk)
+	return g.repair.sameHistoryRun(chunk, end-chunk)
 }
 
 // Serve responds to w with the chunks [w.Chunk, to). The caller must have appended all local

@@ -11,9 +11,8 @@ const maxPostponed = 1 << 16
 // postpone keeps usage that follows GOODBYE for the log of the next incarnation, and reports
 // whether it did. In this log, no peer would ever have it. The state file would then have to be
 // merged by maximum, which undoes the refunds that were made during the downtime.
-func (g *Ledger) postpone(entries []Entry) bool {
-	p := g.repair
-	if p == nil || !p.left || len(p.postponed)+len(entries) > maxPostponed {
+func (p *repairer) postpone(entries []Entry) bool {
+	if !p.left || len(p.postponed)+len(entries) > maxPostponed {
 		return false
 	}
 	p.postponed = append(p.postponed, entries...)
@@ -38,10 +37,10 @@ func (g *Ledger) resume(now, savedAt int64, data []byte) {
 // History returns what [Ledger.Repair] knows about the chunks [from, to), which must be
 // [Ledger.Alike], beyond their [Ledger.Vector]. It returns nil unless [Config.Repairs] is set.
 func (g *Ledger) History(now int64, from, to int) []byte {
-	if g.repair == nil {
+	if !g.cfg.Repairs {
 		return nil
 	}
-	h := history{coverage: g.coverage(now, from), doubts: g.repair.doubts[from:to]}
+	h := history{coverage: g.repair.coverage(now, from), doubts: g.repair.doubts[from:to]}
 	outside := func(e Entry) bool { return ChunkOf(e.Hash) < from || ChunkOf(e.Hash) >= to }
 	if entries := slices.DeleteFunc(slices.Clone(g.repair.postponed), outside); len(entries) > 0 {
 		h.detail = g.packer.encode(&segment{first: now, last: now}, entries)
@@ -53,7 +52,7 @@ func (g *Ledger) History(now int64, from, to int) []byte {
 // or with nil if the state file has none. An unreadable history counts as none. savedAt is the
 // local time at which the file was written.
 func (g *Ledger) RestoreHistory(now, savedAt int64, from, to int, data []byte) {
-	if g.repair == nil || from < 0 || from >= to || to > Chunks {
+	if !g.cfg.Repairs || from < 0 || from >= to || to > Chunks {
 		return
 	}
 	h, err := decodeHistory(data, g.vector(now, from), to-from, g.written)
@@ -61,7 +60,7 @@ func (g *Ledger) RestoreHistory(now, savedAt int64, from, to int, data []byte) {
 		h, _ = decodeHistory(nil, g.vector(now, from), to-from, g.written)
 	}
 	for c := from; c < to; c++ {
-		g.setHistory(c, h.coverage)
+		g.repair.setHistory(c, h.coverage)
 		g.repair.doubts[c] = h.doubts[c-from]
 		g.repair.doubts[c].level = max(g.repair.doubts[c].level, doubtRestored)
 	}
@@ -71,23 +70,23 @@ func (g *Ledger) RestoreHistory(now, savedAt int64, from, to int, data []byte) {
 }
 
 // setHistory replaces the history of a chunk with that of cov.
-func (g *Ledger) setHistory(chunk int, cov coverage) {
+func (p *repairer) setHistory(chunk int, cov coverage) {
 	h := chunkHistory{lineage: cov.lineage}
 	for origin, k := range cov.claims {
-		if origin != g.cfg.Incarnation {
+		if origin != p.ledger.cfg.Incarnation {
 			h.setMissing(origin, k.missing)
-			g.noteUsage(origin, k.lastUsage)
+			p.noteUsage(origin, k.lastUsage)
 		}
 	}
-	g.repair.chunks[chunk] = h
+	p.chunks[chunk] = h
 }
 
 // planMerge is chooseMerge, refined by the donor's history if it sent one.
 func (g *Ledger) planMerge(now int64, chunk int, theirs *history, whole bool) mergeMode {
-	if g.repair == nil || theirs.imported {
+	if !g.cfg.Repairs || theirs.imported {
 		return g.chooseMerge(chunk, g.join.transfer.Numbers, whole)
 	}
-	ours := g.coverage(now, chunk)
+	ours := g.repair.coverage(now, chunk)
 	behind, _ := theirs.surplus(ours, g.cfg.MaxMemory)
 	if !behind && g.cutOff(theirs.coverage, ours) {
 		return mergeSkip
@@ -134,14 +133,14 @@ func (g *Ledger) irreplaceable(c, other coverage) bool {
 // mergeCoverage updates the numbers and the history of a chunk after a merge during a join.
 func (g *Ledger) mergeCoverage(now int64, chunk int, theirs *history, mode mergeMode) {
 	j := g.join
-	if g.repair == nil {
+	if !g.cfg.Repairs {
 		j.mergeVector(chunk, j.transfer.Numbers, mode)
 		return
 	}
-	ours := g.coverage(now, chunk)
+	ours := g.repair.coverage(now, chunk)
 	j.mergeVector(chunk, j.transfer.Numbers, mode)
 	if mode == mergeReplace {
-		g.setHistory(chunk, theirs.coverage)
+		g.repair.setHistory(chunk, theirs.coverage)
 		g.repair.doubts[chunk] = theirs.doubts[chunk-j.transfer.From]
 		return
 	}
@@ -158,7 +157,7 @@ func (g *Ledger) mergeCoverage(now int64, chunk int, theirs *history, mode merge
 	if mode == mergeMax {
 		ours.lineage = ours.after(relationConflict, theirs.lineage)
 	}
-	g.setHistory(chunk, ours)
+	g.repair.setHistory(chunk, ours)
 	if theirs.imported || ours.importedAt != 0 {
 		return // an origin that one side has forgotten stays uncertain
 	}

@@ -157,8 +157,8 @@ func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
 	claims.donor[g.cfg.Incarnation] = claim{applied: included}.withAllAfter(gap)
 	for c := v.From; c < v.To; c++ {
 		modes[c] = g.planMerge(now, c, theirs, gap == included)
-		if modes[c] == mergeMax && g.repair != nil {
-			claims.local[c] = g.coverage(now, c).claims
+		if modes[c] == mergeMax {
+			claims.local[c] = g.repair.coverage(now, c).claims
 		}
 	}
 	out.Holds = slices.DeleteFunc(out.Holds, func(h Held) bool { // already in rows that stay
@@ -178,7 +178,7 @@ func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
 		j.addMissed(g.cfg.Incarnation, included, gap)
 		part := out.slice(from, c)
 		part.Exact = mode == mergeReplace
-		if !part.Exact && g.repair != nil {
+		if !part.Exact {
 			part.claims = claims
 			g.repair.stats.Conflicts += int64(max(len(part.Rows), 1))
 		}

@@ -48,7 +48,7 @@ type Ledger struct {
 	noticeSerial  uint64 // of the latest notice to any peer
 	redefinitions uint64 // see Redefinitions
 
-	repair *repairState // nil without Config.Repairs
+	repair *repairer
 }
 
 // New returns a Ledger with an empty log and no peers.
@@ -63,12 +63,10 @@ func New(cfg Config) *Ledger {
 	if cfg.Joins && !cfg.First {
 		g.join = newJoin(cfg.Born)
 	}
-	if cfg.Repairs {
-		g.repair = newRepairState(&g.cfg)
-	}
+	g.repair = newRepairer(g)
 	if cfg.Repairs && !cfg.Joins { // a standalone node logs no usage, but its state file has some
 		g.log.head = 1
-		g.noteUsage(cfg.Incarnation, math.MaxUint64)
+		g.repair.noteUsage(cfg.Incarnation, math.MaxUint64)
 	}
 	return g
 }
@@ -78,13 +76,13 @@ func New(cfg Config) *Ledger {
 // urgent (due to be sent before the next periodic flush), or now. Replication lag is measured
 // from it.
 func (g *Ledger) Append(now, since int64, entries []Entry) {
-	if g.postpone(entries) {
+	if g.repair.postpone(entries) {
 		return
 	}
 	for len(entries) > 0 { // split so that each log record fits in a frame
 		n := min(len(entries), max(g.cfg.MaxFrame/maxEntryBytes, 1))
 		g.log.append(now, g.newSegment(now, since, entries[:n]))
-		g.observeOwn(entries[:n])
+		g.repair.observeOwn(entries[:n])
 		entries = entries[n:]
 	}
 	g.compactLog()
@@ -176,9 +174,7 @@ func (g *Ledger) Closed(peer uint64) {
 // Goodbye announces a graceful leave, so that peers can drop their cursors for this node. Call
 // it after [Ledger.Quiet] returns true.
 func (g *Ledger) Goodbye() {
-	if g.repair != nil {
-		g.repair.left = true
-	}
+	g.repair.left = g.cfg.Repairs
 	for _, l := range g.links {
 		if l.deadAt == 0 {
 			g.send(l.peer, encodeFrame(header{kind: kindGoodbye, origin: g.cfg.Incarnation, peer: l.peer}, nil))

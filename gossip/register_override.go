@@ -119,10 +119,10 @@ func (g *Ledger) PutOverride(now, wall int64, o Override) (accepted bool) {
 	g.Adjusted(o.Hash)
 	if g.alive > 0 { // any other peer receives it in START
 		g.replicateRecord(now, RecordKey{Kind: RecordOverride, Limit: o.Limit, Hash: o.Hash})
-	} else if g.repair != nil && g.cfg.Joins {
+	} else if g.cfg.Repairs && g.cfg.Joins {
 		g.replicateRecord(now)
 	}
-	g.noteUsage(o.Writer, g.log.head) // it converts the key's usage
+	g.repair.noteUsage(o.Writer, g.log.head) // it converts the key's usage
 	return true
 }
 
@@ -232,7 +232,7 @@ func (g *Ledger) OverridesDue() int64 { return g.overrides.due }
 // forgets those that ended [Config.MaxMemory] before it. Call it regularly.
 func (g *Ledger) ExpireOverrides(wall int64) {
 	g.overrides.wall = wall
-	if g.repair != nil && g.overrides.keepUntil == 0 {
+	if g.cfg.Repairs && g.overrides.keepUntil == 0 {
 		g.overrides.keepUntil = saturate.Add(wall, max(g.cfg.PartitionMemory, g.cfg.MaxMemory/32))
 	}
 	if wall < g.overrides.due {

@@ -128,7 +128,7 @@ func (g *Ledger) otherHalf(r *Record) *Record {
 // transferring reports whether this node or a peer is copying chunks. They are copied at different
 // times, so a hold retired in between could be missing from the rows and yet be ignored.
 func (g *Ledger) transferring() bool {
-	if g.repair != nil && g.repair.exchange != nil && g.repair.exchange.request.Whole {
+	if g.repair.exchange != nil && g.repair.exchange.request.Whole {
 		return true
 	}
 	return g.join != nil || slices.ContainsFunc(g.links, func(l *link) bool { return l.retain })

@@ -106,13 +106,13 @@ func (h *chunkHistory) setMissing(origin uint64, gaps []span) {
 }
 
 // coverage returns the current coverage of a chunk.
-func (g *Ledger) coverage(now int64, chunk int) coverage {
-	h := &g.repair.chunks[chunk]
-	c := coverage{claims: make(map[uint64]claim, len(g.sources)+1), lineage: h.lineage}
-	for _, n := range g.vector(now, chunk) {
+func (p *repairer) coverage(now int64, chunk int) coverage {
+	h := &p.chunks[chunk]
+	c := coverage{claims: make(map[uint64]claim, len(p.ledger.sources)+1), lineage: h.lineage}
+	for _, n := range p.ledger.vector(now, chunk) {
 		c.claims[n.origin] = claim{
-			applied: n.N, missing: h.missing[n.origin], lastUsage: min(g.lastUsage(n.origin), n.N),
-			live: g.delivering(now, n.origin), silent: n.silent,
+			applied: n.N, missing: h.missing[n.origin], lastUsage: min(p.lastUsage(n.origin), n.N),
+			live: p.ledger.delivering(now, n.origin), silent: n.silent,
 		}
 	}
 	return c
@@ -129,13 +129,10 @@ func (g *Ledger) delivering(now int64, origin uint64) bool {
 }
 
 // sameHistoryRun returns how many of the n chunks that start at chunk have the same history.
-func (g *Ledger) sameHistoryRun(chunk, n int) int {
-	if g.repair == nil {
-		return n
-	}
-	first := &g.repair.chunks[chunk]
+func (p *repairer) sameHistoryRun(chunk, n int) int {
+	first := &p.chunks[chunk]
 	for i := 1; i < n; i++ {
-		h := &g.repair.chunks[chunk+i]
+		h := &p.chunks[chunk+i]
 		if h.lineage != first.lineage || !maps.EqualFunc(h.missing, first.missing, slices.Equal) {
 			return i
 		}
@@ -144,10 +141,10 @@ func (g *Ledger) sameHistoryRun(chunk, n int) int {
 }
 
 // digest is equal on nodes whose coverage differs only by updates in flight.
-func (g *Ledger) digest(c coverage) uint64 {
+func (p *repairer) digest(c coverage) uint64 {
 	sum := mix(0, c.merges, uint64(c.importedAt))
 	for origin, k := range c.claims {
-		if !k.live && (k.lastUsage == 0 || k.silent > min(g.repair.horizon, g.cfg.MaxMemory)) {
+		if !k.live && (k.lastUsage == 0 || k.silent > min(p.horizon, p.ledger.cfg.MaxMemory)) {
 			continue
 		}
 		h := mix(0, origin)
@@ -185,9 +182,9 @@ func (c coverage) surplus(other coverage, horizon int64) (found, deliverable boo
 
 // extendCoverage records that the chunks [from, to), which had the coverage ours, now include
 // theirs too.
-func (g *Ledger) extendCoverage(now int64, from, to int, ours, theirs coverage, l lineage) {
+func (p *repairer) extendCoverage(now int64, from, to int, ours, theirs coverage, l lineage) {
 	for origin, k := range theirs.claims {
-		if origin == g.cfg.Incarnation || g.sources[origin] == nil && len(g.sources) >= maxSources {
+		if origin == p.ledger.cfg.Incarnation || p.ledger.sources[origin] == nil && len(p.ledger.sources) >= maxSources {
 			continue
 		}
 		before := ours.claims[origin]
@@ -198,10 +195,10 @@ func (g *Ledger) extendCoverage(now int64, from, to int, ours, theirs coverage, 
 		if after.applied == 0 {
 			continue
 		}
-		s := g.ensureSource(now, originSeq{origin: origin, silent: k.silent})
-		g.noteUsage(origin, k.lastUsage)
+		s := p.ledger.ensureSource(now, originSeq{origin: origin, silent: k.silent})
+		p.noteUsage(origin, k.lastUsage)
 		for c := from; c < to; c++ {
-			g.repair.chunks[c].setMissing(origin, after.missing)
+			p.chunks[c].setMissing(origin, after.missing)
 			if after.applied > before.applied {
 				s.applied.set(c, seqNum{seqKnown, after.applied})
 			}
@@ -212,31 +209,28 @@ func (g *Ledger) extendCoverage(now int64, from, to int, ours, theirs coverage, 
 		}
 	}
 	for c := from; c < to; c++ {
-		g.repair.chunks[c].lineage = l
+		p.chunks[c].lineage = l
 	}
 }
 
 // lastUsage returns claim.lastUsage for all chunks.
-func (g *Ledger) lastUsage(origin uint64) uint64 { return g.repair.usage[origin] }
+func (p *repairer) lastUsage(origin uint64) uint64 { return p.usage[origin] }
 
 // noteUsage records that origin's log record n changes usage.
-func (g *Ledger) noteUsage(origin, n uint64) {
-	if g.repair != nil && n > g.repair.usage[origin] {
-		g.repair.usage[origin] = n
+func (p *repairer) noteUsage(origin, n uint64) {
+	if n > p.usage[origin] {
+		p.usage[origin] = n
 	}
 }
 
 // noteSkipped records that the chunks whose number is at least from are about to skip ahead to
 // starts. Those that have reached the origin's last usage lose nothing.
-func (g *Ledger) noteSkipped(now int64, origin uint64, s *source, from, lastUsage uint64, starts ...uint64) {
-	if g.repair == nil {
-		return
-	}
+func (p *repairer) noteSkipped(now int64, origin uint64, s *source, from, lastUsage uint64, starts ...uint64) {
 	for c := range Chunks {
 		if gap := (span{s.applied.at(c).N, startOf(starts, c)}); from <= gap.from && gap.from < min(gap.to, lastUsage) {
-			h := &g.repair.chunks[c]
+			h := &p.chunks[c]
 			h.setMissing(origin, withGap(h.missing[origin], gap))
-			g.compareSoon(now, origin, 1<<c)
+			p.compareSoon(now, origin, 1<<c)
 		}
 	}
 }
@@ -245,9 +239,6 @@ func (g *Ledger) noteSkipped(now int64, origin uint64, s *source, from, lastUsag
 func (g *Ledger) forgetOrigin(origin uint64) {
 	delete(g.sources, origin)
 	g.sourceLimitLogged = false
-	if g.repair == nil {
-		return
-	}
 	delete(g.repair.usage, origin)
 	for c := range g.repair.chunks {
 		g.repair.chunks[c].setMissing(origin, nil)
@@ -256,15 +247,15 @@ func (g *Ledger) forgetOrigin(origin uint64) {
 
 // setHorizon excludes the oldest of many origins from comparisons, well before any node forgets
 // them.
-func (g *Ledger) setHorizon(now int64) {
-	g.repair.horizon = math.MaxInt64
-	if len(g.sources) <= maxSilent/2 {
+func (p *repairer) setHorizon(now int64) {
+	p.horizon = math.MaxInt64
+	if len(p.ledger.sources) <= maxSilent/2 {
 		return
 	}
-	silences := make([]int64, 0, len(g.sources))
-	for _, s := range g.sources {
+	silences := make([]int64, 0, len(p.ledger.sources))
+	for _, s := range p.ledger.sources {
 		silences = append(silences, now-s.receivedAt)
 	}
 	slices.Sort(silences)
-	g.repair.horizon = max(silences[maxSilent/2], g.cfg.PartitionMemory)
+	p.horizon = max(silences[maxSilent/2], p.ledger.cfg.PartitionMemory)
 }

@@ -1,11 +1,5 @@
 package gossip
 
-import (
-	"slices"
-
-	"github.com/stint-go/stint/internal/saturate"
-)
-
 // The result of applying updates depends on their order and on when they are applied. Of two
 // copies of a key that include the same updates, the one that applied them as they happened is
 // right. Each node therefore tracks the keys for which it did not.
@@ -97,8 +91,8 @@ func (d *doubt) lower(now int64, other *doubt) {
 }
 
 // markLate records that an update of a key was applied late, and returns the bit of its chunk.
-func (r *repairState) markLate(hash uint64) chunkSet {
-	r.doubts[ChunkOf(hash)].add(hash)
+func (p *repairer) markLate(hash uint64) chunkSet {
+	p.doubts[ChunkOf(hash)].add(hash)
 	return chunkBit(hash)
 }
 
@@ -107,17 +101,14 @@ func (r *repairState) markLate(hash uint64) chunkSet {
 // longer than normal the update took, in nanoseconds. If slight is set, the doubt is not worth
 // copying the key's chunk unless a summary shows a difference.
 func (g *Ledger) Doubt(now int64, origin, hash uint64, heldUp int64, slight bool) {
-	if g.repair == nil {
-		return
-	}
 	d := &g.repair.doubts[ChunkOf(hash)]
 	slight = slight && !d.needsCopy()
 	d.add(hash)
 	d.slight = slight
 	if heldUp > 0 {
-		g.compareSoon(now, origin, chunkBit(hash))
+		g.repair.compareSoon(now, origin, chunkBit(hash))
 	} else { // it crossed an update from an unknown origin
-		g.compareWithAll(now, chunkBit(hash))
+		g.repair.compareWithAll(now, chunkBit(hash))
 	}
 }
 
@@ -125,142 +116,14 @@ func (g *Ledger) Doubt(now int64, origin, hash uint64, heldUp int64, slight bool
 //
 // Deprecated: Use [Comparison.Resolve], which takes doubts into account.
 func (g *Ledger) Doubted(hash uint64) (doubted, late bool) {
-	doubted = g.repair != nil && g.repair.doubts[ChunkOf(hash)].of(hash) != doubtNone
+	doubted = g.repair.doubts[ChunkOf(hash)].of(hash) != doubtNone
 	return doubted, doubted
 }
 
-// outputMark is a position in the pending [Output].
-type outputMark struct{ charges, resets, records, overrides int }
-
-func (g *Ledger) outputMark() outputMark {
-	return outputMark{len(g.out.Charges), len(g.out.Resets), len(g.out.Records), len(g.out.Overrides)}
-}
-
-// markOutputLate marks the keys of the updates that were output after m, and returns their chunks.
-func (g *Ledger) markOutputLate(m outputMark) (chunks chunkSet) {
-	for i := m.charges; i < len(g.out.Charges); i++ {
-		chunks |= g.repair.markLate(g.out.Charges[i].Hash)
-	}
-	for _, r := range g.out.Resets[m.resets:] {
-		chunks |= g.repair.markLate(r.Hash)
-	}
-	for i := m.records; i < len(g.out.Records); i++ {
-		if r := &g.out.Records[i].New; r.carriesUsage() {
-			chunks |= g.repair.markLate(r.Hash)
-		}
-	}
-	for _, o := range g.out.Overrides[m.overrides:] {
-		chunks |= g.repair.markLate(o.Hash)
-	}
-	return chunks
-}
-
-// carriesUsage reports whether r counts in the table.
-func (r *Record) carriesUsage() bool { return r.Kind == RecordHold && r.Slots() == 0 }
-
-// usageOf reports whether r is a change of usage by origin, rather than one that it relays. Any node
-// can clear a hold, and its reset has the usage.
-func (r *Record) usageOf(origin uint64) bool {
-	return r.Writer == origin && r.carriesUsage() && !(r.Open && r.Cleared())
-}
-
-// observeBatch tracks a batch from origin, whose updates were output after m.
-func (g *Ledger) observeBatch(now int64, origin uint64, batch span, bodies []body, m outputMark, late bool) {
-	if g.repair == nil {
-		return
-	}
-	usage := m.charges < len(g.out.Charges) || m.resets < len(g.out.Resets)
-	g.out.Origin, g.out.Logged = origin, now
-	for i := range bodies {
-		g.out.Logged = min(g.out.Logged, saturate.Add(bodies[i].first, g.sources[origin].delay.Value()))
-		holds := slices.ContainsFunc(bodies[i].records, func(r *Record) bool { return r.usageOf(origin) })
-		usage = usage || holds || len(bodies[i].overrides) > 0
-	}
-	if usage {
-		g.noteUsage(origin, batch.to)
-		g.sources[origin].usageAt = now
-	}
-	if x := g.repair.exchange; x != nil {
-		for i := m.charges; i < len(g.out.Charges); i++ {
-			x.record(origin, batch, g.out.Charges[i].Entry)
-		}
-		for _, r := range g.out.Resets[m.resets:] {
-			x.unsure[r.Hash] = true // the caller may apply only part of its refund
-		}
-		for _, o := range g.out.Overrides[m.overrides:] {
-			g.Adjusted(o.Hash)
-		}
-	}
-	var chunks chunkSet
-	if late {
-		chunks = g.markOutputLate(m)
-		g.noteInterruption(now, g.sources[origin], g.out.Logged)
-	}
-	if late || now-g.out.Logged > lateAfter/10 {
-		for i := range bodies {
-			for _, o := range g.unpackOverrides(bodies[i].overrides) { // the conversion of a superseded one was skipped
-				if o.Writer != origin || g.overrides.supersedes(o) {
-					chunks |= g.repair.markLate(o.Hash)
-				}
-			}
-		}
-	}
-	g.setLagging(now, origin, late)
-	for i := m.records; i < len(g.out.Records); i++ {
-		r := &g.out.Records[i].New
-		if relayed := r.Writer != origin && !r.Cleared(); relayed && r.carriesUsage() {
-			chunks |= g.repair.markLate(r.Hash)
-		}
-	}
-	if chunks != 0 {
-		g.compareSoon(now, origin, chunks)
-	}
-}
-
-// Adjusted reports a change of a key's usage that a journal of deltas cannot repeat, such as a conversion.
-func (g *Ledger) Adjusted(hash uint64) {
-	if g.repair != nil && g.repair.exchange != nil {
-		g.repair.exchange.unsure[hash] = true
-	}
-}
-
-// observeStart tracks a part of a START from origin, whose updates were output after m.
-func (g *Ledger) observeStart(now int64, origin uint64, m outputMark) {
-	if g.repair == nil {
-		return
-	}
-	s := g.sources[origin]
-	s.repair.confirmed = false
-	if s.firstStartAt == 0 {
-		s.firstStartAt = max(now, 1)
-	}
-	g.markOutputLate(m)
-	var chunks chunkSet
-	for c := range g.repair.doubts {
-		if g.repair.doubts[c].any() {
-			chunks |= 1 << c
-		}
-	}
-	g.compareSoon(now, origin, chunks)
-}
-
-// observeOwn tracks the entries of the newest local log record.
-func (g *Ledger) observeOwn(entries []Entry) {
-	if g.repair == nil {
-		return
-	}
-	g.noteUsage(g.cfg.Incarnation, g.log.head)
-	if x := g.repair.exchange; x != nil {
-		for _, e := range entries {
-			x.record(g.cfg.Incarnation, span{g.log.head - 1, g.log.head}, e)
-		}
-	}
-}
-
 // expireDoubts trusts the keys for which comparisons have found no better copy.
-func (r *repairState) expireDoubts(now int64) {
-	for c := range r.doubts {
-		if d := &r.doubts[c]; d.comparisons > 0 && now-d.comparedAt >= doubtTTL {
+func (p *repairer) expireDoubts(now int64) {
+	for c := range p.doubts {
+		if d := &p.doubts[c]; d.comparisons > 0 && now-d.comparedAt >= doubtTTL {
 			*d = doubt{}
 		}
 	}

@@ -4,12 +4,12 @@ import "testing"
 
 func TestDoubtOutlastsEquallyLatePeers(t *testing.T) {
 	const hash = 1
-	g, s := &Ledger{repair: newRepairState(&Config{})}, &source{}
+	g, s := New(Config{}), &source{}
 	var late doubt
 	late.add(hash)
 	g.repair.markLate(hash)
 	compare := func(theirs doubt, whole bool) {
-		g.updateDoubts(1, s, &Comparison{Whole: whole, ours: g.repair.doubts[:1], theirs: []doubt{theirs}})
+		g.repair.updateDoubts(1, s, &Comparison{Whole: whole, ours: g.repair.doubts[:1], theirs: []doubt{theirs}})
 	}
 
 	for range maxDoubtCopies {

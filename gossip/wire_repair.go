@@ -57,7 +57,7 @@ func (m *invite) encode(e *encoder) {
 type history struct {
 	coverage
 	abridged bool    // only live origins are listed, because the request's digest matched
-	uniform  bool    // see Ledger.uniform; only in response to COMPARE
+	uniform  bool    // see repairer.uniform; only in response to COMPARE
 	doubts   []doubt // one for each chunk of the snapshot
 	detail   []byte  // from Replica.Snapshot or, in a state file, a batch body of postponed usage
 	imported bool    // the snapshot came from a version that writes no history
