@@ -99,7 +99,7 @@ func (g *Ledger) retainedFrom(origin uint64) (from uint64, ok bool) {
 }
 
 // decodeTransfer decodes a complete response into out, with its rows in local time.
-func (g *Ledger) decodeTransfer(now int64, donor uint64, s *source, v *incomingTransfer, out *Chunk) (*history, error) {
+func (g *Ledger) decodeTransfer(now int64, donor uint64, s *source, v *incomingTransfer, out *Chunk) (*provenance, error) {
 	*out = Chunk{Donor: donor, From: v.From, To: v.To}
 	if err := decodeAllRows(v.bodies, v.SnapshotAt, out); err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func (g *Ledger) decodeTransfer(now int64, donor uint64, s *source, v *incomingT
 		return nil, errMalformed
 	}
 	out.Overrides, out.packed = g.unpackOverrides(out.packed...), nil
-	return decodeHistory(out.history, v.Numbers, v.To-v.From, v.Wall)
+	return decodeProvenance(out.provenance, v.Numbers, v.To-v.From, v.Wall)
 }
 
 // mergeHolds merges the records of a snapshot taken at the donor's time at. It leaves only the

@@ -193,10 +193,10 @@ func (g *Ledger) Alike(chunk int) int {
 	same := func(a, b originSeq) bool { return a.seqNum == b.seqNum }
 	for c := chunk + 1; c < Chunks; c++ {
 		if !maps.EqualFunc(j.vectors[chunk], j.vectors[c], same) {
-			return g.repair.sameHistoryRun(chunk, c-chunk)
+			return g.repair.sameCoverageRun(chunk, c-chunk)
 		}
 	}
-	return g.repair.sameHistoryRun(chunk, Chunks-chunk)
+	return g.repair.sameCoverageRun(chunk, Chunks-chunk)
 }
 
 // Life returns the time until which any version of the record can have an effect. It is at

@@ -66,7 +66,7 @@ type repairer struct {
 	ledger *Ledger
 
 	usage   map[uint64]uint64 // claim.lastUsage by origin, including this node
-	chunks  [Chunks]chunkHistory
+	chunks  [Chunks]chunkCoverage
 	doubts  [Chunks]doubt
 	horizon int64 // origins silent for longer are not compared
 

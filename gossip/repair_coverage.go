@@ -88,13 +88,13 @@ func withGap(gaps []span, gap span) []span {
 	return gaps
 }
 
-// chunkHistory is the part of a chunk's coverage that its applied numbers do not show.
-type chunkHistory struct {
+// chunkCoverage is the part of a chunk's coverage that its applied numbers do not show.
+type chunkCoverage struct {
 	missing map[uint64][]span // by origin
 	lineage
 }
 
-func (h *chunkHistory) setMissing(origin uint64, gaps []span) {
+func (h *chunkCoverage) setMissing(origin uint64, gaps []span) {
 	if len(gaps) == 0 {
 		delete(h.missing, origin)
 		return
@@ -128,8 +128,8 @@ func (g *Ledger) delivering(now int64, origin uint64) bool {
 	return s.started && !s.left && now-s.lastSent < g.cfg.Keepalive+g.cfg.Timeout && !g.gone(origin)
 }
 
-// sameHistoryRun returns how many of the n chunks that start at chunk have the same history.
-func (p *repairer) sameHistoryRun(chunk, n int) int {
+// sameCoverageRun returns how many of the n chunks that start at chunk have the same gaps and lineage.
+func (p *repairer) sameCoverageRun(chunk, n int) int {
 	first := &p.chunks[chunk]
 	for i := 1; i < n; i++ {
 		h := &p.chunks[chunk+i]

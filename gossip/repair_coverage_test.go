@@ -46,9 +46,9 @@ func TestManyGapsAreJoined(t *testing.T) {
 	}
 }
 
-func TestHistoryRoundTrip(t *testing.T) {
+func TestProvenanceRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		h := &history{coverage: coverage{claims: map[uint64]claim{}}, doubts: make([]doubt, 3), detail: []byte("detail")}
+		h := &provenance{coverage: coverage{claims: map[uint64]claim{}}, doubts: make([]doubt, 3), detail: []byte("detail")}
 		h.merges, h.importedAt, h.abridged = rapid.Uint64().Draw(t, "merges"), rapid.Int64().Draw(t, "imported"), rapid.Bool().Draw(t, "abridged")
 		for origin, set := range rapid.MapOf(rapid.Uint64(), rapid.Uint8()).Draw(t, "claims") {
 			h.claims[origin] = claimOf(set, origin%9)
@@ -57,19 +57,19 @@ func TestHistoryRoundTrip(t *testing.T) {
 		for _, hash := range rapid.SliceOf(rapid.Uint64()).Draw(t, "late") {
 			h.doubts[hash%3].add(hash)
 		}
-		got, err := decodeHistory(h.encode(), h.numbers(), len(h.doubts), 1)
+		got, err := decodeProvenance(h.encode(), h.numbers(), len(h.doubts), 1)
 		if err != nil || !reflect.DeepEqual(got, h) {
 			t.Fatalf("got %+v, %v; want %+v", got, err, h)
 		}
 	})
 }
 
-func FuzzHistory(f *testing.F) {
-	h := &history{coverage: coverage{claims: map[uint64]claim{1: claimOf(0b1010_0110, 5)}}, doubts: make([]doubt, 2)}
+func FuzzProvenance(f *testing.F) {
+	h := &provenance{coverage: coverage{claims: map[uint64]claim{1: claimOf(0b1010_0110, 5)}}, doubts: make([]doubt, 2)}
 	h.doubts[1].add(7)
 	f.Add(h.encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
-		got, err := decodeHistory(data, h.numbers(), len(h.doubts), 1)
+		got, err := decodeProvenance(data, h.numbers(), len(h.doubts), 1)
 		if err != nil {
 			return
 		}
@@ -90,7 +90,7 @@ func TestStartCarriesIdleFrom(t *testing.T) {
 }
 
 // 88b7d37 has six levels, and lists each claim's last usage by chunk.
-func TestHistoryWithOlderFields(t *testing.T) {
+func TestProvenanceWithOlderFields(t *testing.T) {
 	e := newEncoder(header{})
 	e.array(7)
 	e.uint(0, 0)
@@ -112,7 +112,7 @@ func TestHistoryWithOlderFields(t *testing.T) {
 	}
 	e.bin([]byte("detail"))
 
-	got, err := decodeHistory(e.bytes(), []originSeq{{origin: 1, seqNum: seqNum{seqKnown, 9}}}, 6, 1)
+	got, err := decodeProvenance(e.bytes(), []originSeq{{origin: 1, seqNum: seqNum{seqKnown, 9}}}, 6, 1)
 	if err != nil || got.claims[1].lastUsage != 8 || string(got.detail) != "detail" {
 		t.Fatalf("got %+v, %v", got, err)
 	}

@@ -255,7 +255,7 @@ func (p *repairer) serveCompare(now int64, r Replica, l *link) {
 	if err != nil {
 		return
 	}
-	h := history{coverage: p.coverage(now, m.From), doubts: p.doubts[c.From:c.To], detail: detail, uniform: p.uniform(now)}
+	h := provenance{coverage: p.coverage(now, m.From), doubts: p.doubts[c.From:c.To], detail: detail, uniform: p.uniform(now)}
 	if !m.Whole && p.digest(h.coverage) == m.Digest {
 		h.coverage, h.abridged = h.liveOnly(), true
 	}

@@ -64,7 +64,7 @@ func (p *repairer) uniform(now int64) bool {
 }
 
 // needsUs reports whether a peer may lack something that no live origin can send it.
-func (p *repairer) needsUs(ours coverage, theirs *history) bool {
+func (p *repairer) needsUs(ours coverage, theirs *provenance) bool {
 	if !theirs.uniform || theirs.abridged {
 		return !theirs.uniform
 	}

@@ -51,22 +51,22 @@ func (m *invite) encode(e *encoder) {
 	e.int(m.Sent)
 }
 
-// history accompanies the applied numbers of a snapshot, in a CHUNK or a state file.
+// provenance accompanies the applied numbers of a snapshot, in a CHUNK or a state file.
 //
 //	[merges, importedAt, abridged, uniform, [[origin, lastUsage, live, [from, to…]]…], [[chunk, level, [hash, lateKey…]]…], detail]
-type history struct {
+type provenance struct {
 	coverage
 	abridged bool    // only live origins are listed, because the request's digest matched
 	uniform  bool    // see repairer.uniform; only in response to COMPARE
 	doubts   []doubt // one for each chunk of the snapshot
 	detail   []byte  // from Replica.Snapshot or, in a state file, a batch body of postponed usage
-	imported bool    // the snapshot came from a version that writes no history
+	imported bool    // the snapshot came from a version that writes no provenance
 }
 
 // lateKey follows the hash of each late key. 88b7d37 reads it as a set of all origins, and a level.
 const lateKey = 0xffff_ffff<<8 | uint64(doubtLate)
 
-func (h *history) encode() []byte {
+func (h *provenance) encode() []byte {
 	e := newEncoder(header{})
 	e.array(7)
 	e.uint(h.merges)
@@ -104,10 +104,10 @@ func (h *history) encode() []byte {
 	return e.bytes()
 }
 
-// decodeHistory returns the history of a snapshot of the given number of chunks, taken at the
+// decodeProvenance returns the provenance of a snapshot of the given number of chunks, taken at the
 // cluster time wall. Without data, every log record is assumed to be included and to have usage.
-func decodeHistory(data []byte, numbers []originSeq, chunks int, wall int64) (*history, error) {
-	h := &history{coverage: coverage{claims: make(map[uint64]claim, len(numbers))}, doubts: make([]doubt, chunks)}
+func decodeProvenance(data []byte, numbers []originSeq, chunks int, wall int64) (*provenance, error) {
+	h := &provenance{coverage: coverage{claims: make(map[uint64]claim, len(numbers))}, doubts: make([]doubt, chunks)}
 	for _, n := range numbers {
 		h.claims[n.origin] = claim{applied: n.N, lastUsage: n.N, silent: n.silent}
 	}
@@ -117,7 +117,7 @@ func decodeHistory(data []byte, numbers []originSeq, chunks int, wall int64) (*h
 	}
 	d := newDecoder(data)
 	if d.array(1) < 7 {
-		d.fail("history")
+		d.fail("provenance")
 	}
 	h.merges, h.importedAt, h.abridged, h.uniform = d.uint(), d.int(), d.bool(), d.bool()
 	for n := d.array(5); n > 0 && d.err == nil; n-- {
@@ -161,23 +161,23 @@ func (d *decoder) claim(claims map[uint64]claim) {
 	claims[origin] = k
 }
 
-// appendHistoryBodies adds a history and a [Chunk.Basis] to the bodies of a CHUNK, with at most most
+// appendProvenanceBodies adds a provenance and a [Chunk.Basis] to the bodies of a CHUNK, with at most most
 // bytes of the basis in each. Older nodes skip the fields.
-func appendHistoryBodies(bodies [][]byte, empty, history, basis []byte, most int) [][]byte {
+func appendProvenanceBodies(bodies [][]byte, empty, provenance, basis []byte, most int) [][]byte {
 	body := empty
-	if len(bodies) == 1 && len(bodies[0])+len(history)+len(basis) < 1<<16 { // one frame for a routine comparison
+	if len(bodies) == 1 && len(bodies[0])+len(provenance)+len(basis) < 1<<16 { // one frame for a routine comparison
 		bodies, body = nil, bodies[0]
 	}
-	for len(history) > 0 || len(basis) > 0 {
-		n := min(len(basis), max(most-len(body)-len(history), 1))
+	for len(provenance) > 0 || len(basis) > 0 {
+		n := min(len(basis), max(most-len(body)-len(provenance), 1))
 		e := newEncoder(header{})
 		e.array(7)
 		e.buf.Write(body[1:])
 		e.bin([]byte{}) // overrides
-		e.bin(history)
+		e.bin(provenance)
 		e.bin(append([]byte{}, basis[:n]...))
 		bodies = append(bodies, e.bytes())
-		body, history, basis = empty, []byte{}, basis[n:]
+		body, provenance, basis = empty, []byte{}, basis[n:]
 	}
 	return bodies
 }

@@ -54,11 +54,11 @@ type Chunk struct {
 	Wall        int64 // the donor's cluster time minus local monotonic time
 	Exact       bool
 
-	Overrides []*Override `json:"-"` // the donor's, sorted; see Chunk.Override
-	Basis     []byte      `json:"-"` // opaque data from the donor's caller; older nodes skip it
-	packed    []packedOverrides
-	history   []byte
-	claims    *mergeClaims // nil if the chunk is exact
+	Overrides  []*Override `json:"-"` // the donor's, sorted; see Chunk.Override
+	Basis      []byte      `json:"-"` // opaque data from the donor's caller; older nodes skip it
+	packed     []packedOverrides
+	provenance []byte
+	claims     *mergeClaims // nil if the chunk is exact
 }
 
 // mergeClaims is the coverage of the two copies that a [Chunk] merges.
@@ -242,12 +242,12 @@ func decodeRows(data []byte, base int64, into *Chunk) error {
 	records := d.records(base)
 	charges := d.bin()
 	overrides, fields := d.overrides(fields - 4)
-	history, fields := d.addedBin(fields)
+	provenance, fields := d.addedBin(fields)
 	basis, fields := d.addedBin(fields)
 	d.skip(fields)
 	into.Basis = append(into.Basis, basis...)
-	if len(history) > 0 {
-		into.history = history
+	if len(provenance) > 0 {
+		into.provenance = provenance
 	}
 	if len(overrides) > 0 {
 		into.packed = append(into.packed, overrides)

@@ -12,8 +12,8 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// historyKind marks the registers whose labels, joined, are the history of the next part.
-const historyKind = 17
+// provenanceKind marks the registers whose labels, joined, are the provenance of the next part.
+const provenanceKind = 17
 
 // basisKind marks the registers whose labels, joined, are the current part's [replica.Basis]. One with
 // an empty label ends it.
@@ -70,8 +70,8 @@ func (s *Saver) writePart(w *statefile.Writer, snap *snapshot, from int, savedAt
 	s.cfg.EngineMu.Unlock()
 	s.cfg.Wake()
 
-	for piece := range slices.Chunk(p.History, validate.MaxText) {
-		w.Register(&statefile.Register{Kind: historyKind, Label: string(piece)})
+	for piece := range slices.Chunk(p.Provenance, validate.MaxText) {
+		w.Register(&statefile.Register{Kind: provenanceKind, Label: string(piece)})
 	}
 	part := partOf(&p)
 	w.Part(&part)

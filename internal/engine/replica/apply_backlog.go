@@ -7,15 +7,15 @@ import (
 )
 
 // A backlog counts as of when it happened. Its origin keeps it in time slices, and the receiver
-// fits those into the history of each bucket.
+// fits those into the busy periods of each bucket.
 
 const (
 	timeSlices   = 128        // per key, over the memory of its limit
 	minTimeSlice = 10_000_000 // ns
 
-	historyTTL      = 30 * second // after the last late delta; the other origins have reconnected by then
-	maxHistoryBytes = 16 << 20
-	historyKeyBytes = 80
+	busyTTL         = 30 * second // after the last late delta; the other origins have reconnected by then
+	maxBusyBytes    = 16 << 20
+	busyKeyBytes    = 80
 	busyPeriodBytes = 16
 )
 
@@ -66,26 +66,26 @@ func (e *Engine) separate(a, b gossip.Entry, coarseness int) bool {
 	return a.Start <= horizon || a.Start/length != b.Start/length
 }
 
-// histories holds the history of the buckets that have recently received late deltas.
-type histories struct {
-	keys    map[keyID]table.History
+// lateBuckets holds the busy periods of the buckets that have recently received late deltas.
+type lateBuckets struct {
+	keys    map[keyID]table.BusyPeriods
 	bytes   int
 	usedAt  int64
-	current table.History // a field, so that passing its address does not allocate
+	current table.BusyPeriods // a field, so that passing its address does not allocate
 }
 
-func (h *histories) expire(now int64) {
-	if now-h.usedAt > historyTTL {
-		*h = histories{}
+func (h *lateBuckets) expire(now int64) {
+	if now-h.usedAt > busyTTL {
+		*h = lateBuckets{}
 	}
 }
 
 // chargeLate applies a bucket's late delta; see [table.Table.ChargeLate].
 func (e *Engine) chargeLate(now int64, l *table.Limit, def *table.Def, hash uint64, r table.Row, debt, horizon int64) {
-	h, key := &e.histories, keyID{l.ID(), hash}
-	history, known := h.keys[key]
-	h.current, h.usedAt = append(h.current[:0], history...), now
-	room := h.bytes < maxHistoryBytes
+	h, key := &e.lateBuckets, keyID{l.ID(), hash}
+	periods, known := h.keys[key]
+	h.current, h.usedAt = append(h.current[:0], periods...), now
+	room := h.bytes < maxBusyBytes
 	if !known && room {
 		e.ledger.Backlog(l.ID(), hash, func(own gossip.Entry) {
 			h.current.Add(&def.Bucket, table.Row{N: own.N, Start: own.Start})
@@ -94,19 +94,19 @@ func (e *Engine) chargeLate(now int64, l *table.Limit, def *table.Def, hash uint
 	e.table.ChargeLate(l, hash, now, r, debt, horizon, &h.current)
 	keep := min(len(h.current), 4*timeSlices)
 	if !room {
-		keep = min(keep, cap(history))
+		keep = min(keep, cap(periods))
 	}
 	if !known {
 		if keep == 0 {
 			return
 		}
-		h.bytes += historyKeyBytes
+		h.bytes += busyKeyBytes
 	}
 	if h.keys == nil {
-		h.keys = make(map[keyID]table.History)
+		h.keys = make(map[keyID]table.BusyPeriods)
 	}
-	h.bytes -= busyPeriodBytes * cap(history)
-	history = append(history[:0], h.current[len(h.current)-keep:]...)
-	h.bytes += busyPeriodBytes * cap(history)
-	h.keys[key] = history
+	h.bytes -= busyPeriodBytes * cap(periods)
+	periods = append(periods[:0], h.current[len(h.current)-keep:]...)
+	h.bytes += busyPeriodBytes * cap(periods)
+	h.keys[key] = periods
 }

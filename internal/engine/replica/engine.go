@@ -12,11 +12,14 @@ package replica
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"sync/atomic"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/fairness"
 	"github.com/stint-go/stint/internal/engine/ownership"
 	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/engine/turns"
 	"github.com/stint-go/stint/internal/rolling"
 	"github.com/stint-go/stint/internal/validate"
 	"github.com/stint-go/stint/window"
@@ -25,12 +28,12 @@ import (
 // Table is the part of [table.Table] that the engine uses. It is an interface so that the
 // simulator can observe flushes and applied deltas.
 type Table interface {
-	Lookup(id uint64) *table.Limit
+	fairness.Table
 	Learn(id uint64, d table.Def) (*table.Limit, error)
 	Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r table.Row)) (since int64, any bool)
 	Prepare(now int64, hashes []uint64) int
 	Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64)
-	ChargeLate(l *table.Limit, hash uint64, now int64, r table.Row, debt, horizon int64, h *table.History)
+	ChargeLate(l *table.Limit, hash uint64, now int64, r table.Row, debt, horizon int64, h *table.BusyPeriods)
 	Ban(l *table.Limit, hash uint64, now, until int64) error
 	SetPooledOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled
 	ReserveOverrides(hashes []uint64)
@@ -39,8 +42,6 @@ type Table interface {
 	Reset(l *table.Limit, hash uint64, now int64) int64
 	Used(l *table.Limit, hash uint64, now int64) (used, ban int64)
 	KeptUsage(l *table.Limit, hash uint64, now int64) int64
-	NextContended() (k table.Key, ok bool)
-	Watch(k table.Key, now int64, decide func(table.Contention) (yield int64, keep bool)) bool
 	SetNodes(n int)
 	SetWall(offset int64)
 	StepWall(now, offset int64)
@@ -148,12 +149,12 @@ type Engine struct {
 	gate      *ownership.Gate
 	noticeErr error // set if the frame being received delivered a malformed notice
 
-	turns     turns
-	histories histories
-	fairness  fairness
-	resets    resetHistory
-	refunds   refundHistory
-	comparer  comparer
+	turns       turns.Tracker
+	lateBuckets lateBuckets
+	fairness    *fairness.Balancer
+	resets      recentResets
+	refunds     recentRefunds
+	comparer    comparer
 }
 
 // sweepShards is how many shards of the table are swept in each sync interval.
@@ -184,6 +185,7 @@ func New(now int64, cfg Config) *Engine {
 	e.ledger = gossip.New(cfg.Ledger)
 	e.holdSet = newHoldSet(2 * e.ledger.PartitionMemory())
 	e.comparer = comparer{Engine: e, born: now, skipped: make(map[peerLimit]int64)}
+	e.fairness, e.turns.Self = fairness.New(e.table, e.ledger), cfg.Ledger.Incarnation
 	e.synced = now
 	e.updateClock(now)
 	e.overrideOffset = e.table.Wall(0)
@@ -249,6 +251,14 @@ func (e *Engine) countNodes(now int64) {
 	e.processOutput(now)
 }
 
+// Turn returns this node's turn among those that wait for a key; see [turns.Tracker.Turn].
+func (e *Engine) Turn(now int64, limit, hash uint64) turns.Turn {
+	return e.turns.Turn(now, limit, hash, maps.Keys(e.alive), e.ledger.Gap(), e.roundTrip)
+}
+
+// TookTurn records that a waiter on this node is consuming a key.
+func (e *Engine) TookTurn(limit, hash uint64) { e.turns.Took(limit, hash) }
+
 // Receive processes a frame from a peer. It returns an error if the frame is malformed.
 func (e *Engine) Receive(now int64, from uint64, frame []byte) error {
 	err := e.ledger.Receive(now, from, frame)
@@ -270,14 +280,14 @@ func (e *Engine) Step(now int64) (next int64) {
 		e.Drain(now)
 		e.table.Sweep(now, sweepShards, e.hasHolds)
 		e.updateLag(now)
-		e.updateTurns(now)
-		e.histories.expire(now)
+		e.turns.Expire(now)
+		e.lateBuckets.expire(now)
 		e.owners.Expire(now)
 	case e.poked.Load() && now >= e.pace.Due(e.ledger.Gap()):
 		e.flush(now, true)
 	}
 	e.forgetRetired(e.ledger.Retire(now))
-	next = min(e.synced+e.cfg.Sync, e.balance(now))
+	next = min(e.synced+e.cfg.Sync, e.fairness.Step(now))
 	if !e.cfg.SkipRepair {
 		next = min(next, e.ledger.Repair(now, &e.comparer))
 	}
@@ -350,7 +360,7 @@ func (e *Engine) processOutput(now int64) {
 	e.applyUpdates(now, &out)
 	e.promptOrigin = 0
 	for _, d := range out.Demands {
-		e.noteDemand(now, d)
+		e.fairness.Receive(now, d)
 	}
 	e.checkCrossed(now, &out)
 	notified := e.updateOwners(now, &out)

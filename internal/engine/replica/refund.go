@@ -32,14 +32,14 @@ type keyRefunds struct {
 	excess, excessAt int64
 }
 
-// refundHistory remembers the keys that were refunded last.
-type refundHistory struct {
+// recentRefunds remembers the keys that were refunded last.
+type recentRefunds struct {
 	generations[keyRefunds]
 	excessAt int64 // the latest of any key, so that most deltas need no lookup
 }
 
 // add remembers r. Beyond refundsPerKey, a key's two oldest refunds become one.
-func (h *refundHistory) add(key countID, r refund) {
+func (h *recentRefunds) add(key countID, r refund) {
 	k := h.get(key)
 	if len(k.latest) >= refundsPerKey {
 		k.latest[1].n = saturate.Add(k.latest[1].n, k.latest[0].n)
@@ -103,7 +103,7 @@ func (e *Engine) refundExcess(now int64, l *table.Limit, hash uint64, want, at i
 }
 
 // cancelByExcess removes from c what a refund that arrived before it has already given back.
-func (h *refundHistory) cancelByExcess(c *gossip.Charge) {
+func (h *recentRefunds) cancelByExcess(c *gossip.Charge) {
 	if c.Per != 0 || c.Start > h.excessAt {
 		return
 	}

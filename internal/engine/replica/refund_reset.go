@@ -152,11 +152,11 @@ const resetsPerKey = 32 // remembered in addition to one for each node
 // keyResets is a key's latest resets. Invariant: each comes after those that it follows.
 type keyResets []*gossip.Reset
 
-// resetHistory remembers the keys that were reset last.
-type resetHistory struct{ generations[keyResets] }
+// recentResets remembers the keys that were reset last.
+type recentResets struct{ generations[keyResets] }
 
 // add remembers r and returns how many of its events must not be refunded again.
-func (h *resetHistory) add(r *gossip.Reset, nodes int) (duplicate int64) {
+func (h *recentResets) add(r *gossip.Reset, nodes int) (duplicate int64) {
 	key := keyOfReset(r)
 	before := h.get(key)
 	before = before[max(len(before)-resetsPerKey-nodes, 0):]

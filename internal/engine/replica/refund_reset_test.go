@@ -6,9 +6,9 @@ import (
 	"github.com/stint-go/stint/gossip"
 )
 
-func TestResetHistoryIsBounded(t *testing.T) {
+func TestRecentResetsAreBounded(t *testing.T) {
 	for _, keys := range []uint64{1, 100_000} {
-		var h resetHistory
+		var h recentResets
 		for i := range uint64(100_000) {
 			if n := h.add(&gossip.Reset{Origin: 1, Hash: i % keys, N: 5}, 3); n != 0 {
 				t.Fatalf("a node's successive resets overlap by %d", n)
@@ -21,7 +21,7 @@ func TestResetHistoryIsBounded(t *testing.T) {
 			}
 		}
 		if bytes > 2*generationBytes+1024 {
-			t.Errorf("%d keys: the history has %d bytes", keys, bytes)
+			t.Errorf("%d keys: the resets have %d bytes", keys, bytes)
 		}
 	}
 }

@@ -100,8 +100,8 @@ type reconciliation struct {
 
 // Reconcile implements [gossip.Replica].
 func (r *comparer) Reconcile(now int64, c *gossip.Comparison) (gossip.Outcome, error) {
-	displaced, cells, err := decodeLists(c.Detail)
-	if err != nil || !c.Whole && len(cells) == 0 {
+	displaced, bins, err := decodeLists(c.Detail)
+	if err != nil || !c.Whole && len(bins) == 0 {
 		return gossip.Outcome{}, err
 	}
 	if by, most := saturate.Sub(c.Wall, r.table.Wall(0)), second+c.RoundTrip; by > most || by < -most {
@@ -137,7 +137,7 @@ func (r *comparer) Reconcile(now int64, c *gossip.Comparison) (gossip.Outcome, e
 		seen[keyID{c.Rows[i].Limit, c.Rows[i].Hash}] = true
 	}
 	absent := func(l *table.Limit, hash uint64) {
-		_, sampled := slices.BinarySearch(cells, r.request.cell(c.From, hash))
+		_, sampled := slices.BinarySearch(bins, r.request.bin(c.From, hash))
 		if id := (keyID{l.ID(), hash}); (c.Whole || sampled) && !seen[id] {
 			seen[id] = true
 			x.reconcileKey(l, r.table.Nothing(l, hash, now))

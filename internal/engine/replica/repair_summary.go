@@ -13,13 +13,13 @@ import (
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
-// A routine comparison divides its chunks into cells of about keysPerCell keys and sends one sum
+// A routine comparison divides its chunks into bins of about keysPerBin keys and sends one sum
 // for each. Sums, unlike hashes, stay close when buckets differ only by their clocks. The donor
-// responds with a sample: the keys of some cells whose sums differ.
+// responds with a sample: the keys of some bins whose sums differ.
 const (
 	keysPerSummary = 512 // or one chunk, so that a pass takes at most 64 comparisons
-	keysPerCell    = 16
-	maxCellBits    = 16
+	keysPerBin     = 16
+	maxBinBits     = 16
 	sampleBytes    = 8192
 
 	minCheckedRetention = 60 * second // shorter-lived usage expires before a routine comparison reaches it
@@ -29,18 +29,18 @@ var errMalformedSummary = errors.New("malformed summary of a range of keys")
 
 // summary is the engine's part of a request for chunks.
 type summary struct {
-	cellBits int      // each chunk has 1<<cellBits cells
-	age      int64    // see table.Tolerance
-	limits   []uint64 // sorted: the limits that sums leaves out or, without sums, those that have keys
-	sums     []uint32 // by cell; empty to request all keys
+	binBits int      // each chunk has 1<<binBits bins
+	age     int64    // see table.Tolerance
+	limits  []uint64 // sorted: the limits that sums leaves out or, without sums, those that have keys
+	sums    []uint32 // by bin; empty to request all keys
 }
 
 func (s *summary) whole() bool { return len(s.sums) == 0 }
 
-// cell returns the index of a hash's cell, counted from the chunk from.
-func (s *summary) cell(from int, hash uint64) uint32 {
+// bin returns the index of a hash's bin, counted from the chunk from.
+func (s *summary) bin(from int, hash uint64) uint32 {
 	first, last := gossip.Range(from, from+1)
-	return uint32((hash - first) >> (bits.Len64(last-first) - s.cellBits))
+	return uint32((hash - first) >> (bits.Len64(last-first) - s.binBits))
 }
 
 // checks reports whether routine comparisons cover a key of the given limit and definition.
@@ -50,16 +50,16 @@ func (s *summary) checks(limit uint64, d *table.Def) bool {
 }
 
 func (s *summary) encode() []byte {
-	return appendLists(binary.LittleEndian.AppendUint64([]byte{byte(s.cellBits)}, uint64(s.age)), s.limits, s.sums)
+	return appendLists(binary.LittleEndian.AppendUint64([]byte{byte(s.binBits)}, uint64(s.age)), s.limits, s.sums)
 }
 
 func decodeSummary(data []byte, chunks int) (s summary, err error) {
-	if len(data) < 9 || data[0] > maxCellBits {
+	if len(data) < 9 || data[0] > maxBinBits {
 		return s, errMalformedSummary
 	}
-	s.cellBits, s.age = int(data[0]), int64(binary.LittleEndian.Uint64(data[1:]))
+	s.binBits, s.age = int(data[0]), int64(binary.LittleEndian.Uint64(data[1:]))
 	s.limits, s.sums, err = decodeLists(data[9:])
-	if !s.whole() && len(s.sums) < chunks<<s.cellBits {
+	if !s.whole() && len(s.sums) < chunks<<s.binBits {
 		return s, errMalformedSummary
 	}
 	return s, err
@@ -101,24 +101,24 @@ func (r *comparer) Summarize(now int64, peer uint64, from, most int, whole bool)
 		s.limits = slices.Sorted(maps.Keys(limits))
 	} else {
 		r.verifyOverrides(now, first, last)
-		s.cellBits = min(bits.Len(uint(r.size()/(gossip.Chunks*keysPerCell))), maxCellBits)
+		s.binBits = min(bits.Len(uint(r.size()/(gossip.Chunks*keysPerBin))), maxBinBits)
 		s.limits = r.skippedFor(now, peer)
-		s.sums = r.sumCells(now, from, to, &s)
+		s.sums = r.sumBins(now, from, to, &s)
 	}
 	r.request, r.requestedAt = s, now
 	return to, s.encode()
 }
 
-// sumCells returns the sums of the usage, slots, bans and overrides in the cells of the chunks [from, to).
-func (r *comparer) sumCells(now int64, from, to int, s *summary) []uint32 {
+// sumBins returns the sums of the usage, slots, bans and overrides in the bins of the chunks [from, to).
+func (r *comparer) sumBins(now int64, from, to int, s *summary) []uint32 {
 	first, last := gossip.Range(from, to)
-	sums := make([]uint32, (to-from)<<s.cellBits)
+	sums := make([]uint32, (to-from)<<s.binBits)
 	r.table.Measure(now, first, last, table.Tolerance{Delay: second, Age: s.age}, func(l *table.Limit, d *table.Def, hash uint64, value uint32) {
 		if hash&1 != 0 { // so that a common offset in time cancels out
 			value = -value
 		}
 		if s.checks(l.ID(), d) {
-			sums[s.cell(from, hash)] += value
+			sums[s.bin(from, hash)] += value
 		}
 	})
 	var buf []byte
@@ -127,7 +127,7 @@ func (r *comparer) sumCells(now int64, from, to int, s *summary) []uint32 {
 		for _, v := range values {
 			buf = binary.LittleEndian.AppendUint64(buf, v)
 		}
-		sums[s.cell(from, hash)] += crc32.ChecksumIEEE(buf)
+		sums[s.bin(from, hash)] += crc32.ChecksumIEEE(buf)
 	}
 	for o := range r.Overrides(first, last) {
 		if o.Rate != nil {
@@ -153,7 +153,7 @@ func (r *comparer) sumCells(now int64, from, to int, s *summary) []uint32 {
 }
 
 // Snapshot implements [gossip.Replica]. The detail lists the limits that have lost keys to a full
-// table, and the cells of a sample.
+// table, and the bins of a sample.
 func (r *comparer) Snapshot(now int64, from, most int, data []byte) (c gossip.Chunk, detail []byte, err error) {
 	s, err := decodeSummary(data, most)
 	if err != nil {
@@ -162,8 +162,8 @@ func (r *comparer) Snapshot(now int64, from, most int, data []byte) (c gossip.Ch
 	r.expire(now)
 	c = gossip.Chunk{From: from, To: from + r.chunksPerStep(most), Wall: r.table.Wall(0)}
 	if !s.whole() {
-		cells := r.sample(now, &c, &s)
-		return c, appendLists(nil, nil, cells), nil
+		bins := r.sample(now, &c, &s)
+		return c, appendLists(nil, nil, bins), nil
 	}
 	b := r.fill(now, &c, func(uint64) bool { return true }, func(*table.Limit, *table.Saved) bool { return true })
 	r.addPositions(b, c.Holds)
@@ -204,10 +204,10 @@ func keepOnly(c *gossip.Chunk, selected func(hash uint64) bool) {
 	c.Overrides = slices.DeleteFunc(c.Overrides, func(o *gossip.Override) bool { return !selected(o.Hash) })
 }
 
-// sample fills c with about sampleBytes from the cells that differ from s, and returns those cells.
-// Updates in flight make cells differ too, so it starts at a random one.
-func (r *comparer) sample(now int64, c *gossip.Chunk, s *summary) (cells []uint32) {
-	sums := r.sumCells(now, c.From, c.To, s)
+// sample fills c with about sampleBytes from the bins that differ from s, and returns those bins.
+// Updates in flight make bins differ too, so it starts at a random one.
+func (r *comparer) sample(now int64, c *gossip.Chunk, s *summary) (bins []uint32) {
+	sums := r.sumBins(now, c.From, c.To, s)
 	chosen := make([]bool, len(sums))
 	for i, sum := range sums {
 		by := int32(sum - s.sums[i])
@@ -216,23 +216,23 @@ func (r *comparer) sample(now int64, c *gossip.Chunk, s *summary) (cells []uint3
 	if !slices.Contains(chosen, true) {
 		return nil
 	}
-	selected := func(hash uint64) bool { return chosen[s.cell(c.From, hash)] }
+	selected := func(hash uint64) bool { return chosen[s.bin(c.From, hash)] }
 	b := r.fill(now, c, selected, func(l *table.Limit, k *table.Saved) bool { return s.checks(l.ID(), l.UsageDef(k.Hash, now)) })
 
 	sizes := make([]int, len(sums)) // approximate bytes on the wire
 	for i := range c.Rows {
-		sizes[s.cell(c.From, c.Rows[i].Hash)] += 20 + 8*len(c.Rows[i].Moments)
+		sizes[s.bin(c.From, c.Rows[i].Hash)] += 20 + 8*len(c.Rows[i].Moments)
 	}
 	for i := range c.Holds {
-		sizes[s.cell(c.From, c.Holds[i].Record.Hash)] += 130
+		sizes[s.bin(c.From, c.Holds[i].Record.Hash)] += 130
 	}
 	for _, o := range c.Overrides {
-		sizes[s.cell(c.From, o.Hash)] += 43 + len(o.Key) + len(o.Text())
+		sizes[s.bin(c.From, o.Hash)] += 43 + len(o.Key) + len(o.Text())
 	}
 	for id, k := range b.keys {
-		sizes[s.cell(c.From, id.hash)] += 45
+		sizes[s.bin(c.From, id.hash)] += 45
 		if k.usage != nil {
-			sizes[s.cell(c.From, id.hash)] += 10 * len(k.usage.Log)
+			sizes[s.bin(c.From, id.hash)] += 10 * len(k.usage.Log)
 		}
 	}
 	start, size := int(r.cfg.Ledger.Rand()%uint64(len(sums))), 0
@@ -240,7 +240,7 @@ func (r *comparer) sample(now int64, c *gossip.Chunk, s *summary) (cells []uint3
 		i := (start + n) % len(sums)
 		chosen[i] = chosen[i] && size < sampleBytes
 		if chosen[i] {
-			cells, size = append(cells, uint32(i)), size+4+sizes[i]
+			bins, size = append(bins, uint32(i)), size+4+sizes[i]
 		}
 	}
 	keepOnly(c, selected)
@@ -249,6 +249,6 @@ func (r *comparer) sample(now int64, c *gossip.Chunk, s *summary) (cells []uint3
 	clear(b.limits) // a sample is only compared
 	clear(b.reset)
 	c.Definitions, c.Basis = r.definitionsOf(c.Rows), b.Encode(c.Wall)
-	slices.Sort(cells)
-	return cells
+	slices.Sort(bins)
+	return bins
 }

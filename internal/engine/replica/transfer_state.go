@@ -10,12 +10,12 @@ import (
 // Part describes a range of chunks in a state file: how much of each log they include, and the
 // holds and overrides on their keys.
 type Part struct {
-	From, To  int // chunks [From, To)
-	Vector    []gossip.Known
-	History   []byte             // see gossip.Ledger.History
-	Overrides []*gossip.Override // includes ended ones
-	Holds     []gossip.Held      // includes ended holds and those on unshared limits
-	Basis     *Basis
+	From, To   int // chunks [From, To)
+	Vector     []gossip.Known
+	Provenance []byte             // see gossip.Ledger.History
+	Overrides  []*gossip.Override // includes ended ones
+	Holds      []gossip.Held      // includes ended holds and those on unshared limits
+	Basis      *Basis
 }
 
 // Save snapshots as many chunks as fit in one step, starting at from. It flushes their unsent
@@ -35,7 +35,7 @@ func (e *Engine) Save(now int64, from int, emit func(l *table.Limit, s *table.Sa
 	e.addResets(b, first, last)
 	e.addRefunds(b, first, last)
 	return Part{
-		From: from, To: to, Vector: e.ledger.Vector(now, from), History: e.ledger.History(now, from, to),
+		From: from, To: to, Vector: e.ledger.Vector(now, from), Provenance: e.ledger.History(now, from, to),
 		Holds: holds, Basis: b, Overrides: slices.Collect(e.Overrides(first, last)),
 	}
 }
@@ -76,7 +76,7 @@ func (e *Engine) Know(now, written int64, p Part) {
 		e.table.StepWall(now, written-now)
 	}
 	e.ledger.Know(now, written, p.From, p.To, p.Vector)
-	e.ledger.RestoreHistory(now, min(written-e.table.Wall(0), now), p.From, p.To, p.History)
+	e.ledger.RestoreHistory(now, min(written-e.table.Wall(0), now), p.From, p.To, p.Provenance)
 }
 
 // A Restorer loads a state file as of the time when it was written, and then replays the downtime.

@@ -7,7 +7,7 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// refreshLocked brings the entry in slot i up to date with the active definition v. It replays
+// refreshLocked brings the entry in cell i up to date with the active definition v. It replays
 // each change at the time when it was made, so the result does not depend on when the key is
 // next used. Definitions without per-key state leave the entry as it is.
 func (t *Table) refreshLocked(s *shard, i int, l *Limit, v *version, now int64) {
@@ -61,7 +61,7 @@ func (t *Table) convert(s *shard, e *entry, l *Limit, v *version, now int64) {
 	e.gen = v.gen
 }
 
-// applyChangesLocked applies dated changes to slot i. It must precede a test for idleness,
+// applyChangesLocked applies dated changes to cell i. It must precede a test for idleness,
 // because a key that is idle under its old definition may not be under the new one.
 func (t *Table) applyChangesLocked(s *shard, i int, now int64) {
 	e := &s.entries[i]

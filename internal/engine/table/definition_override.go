@@ -377,7 +377,7 @@ func (s *shard) removeIfEmpty(l *Limit, o *override) {
 }
 
 const (
-	overridesPerSweep = 2 * keysPerShard // slots that one sweep examines in each shard
+	overridesPerSweep = 2 * keysPerShard // cells that one sweep examines in each shard
 	prevRetention     = 3600e9           // ns for which override.prev dates refunds
 )
 
@@ -387,8 +387,8 @@ func (t *Table) sweepOverridesLocked(s *shard, now int64, held func(limit, hash 
 		return
 	}
 	m := &s.side.overrides
-	for n := min(len(m.slots), overridesPerSweep); n > 0 && m.used > 0; n-- {
-		o := &m.slots[m.hand]
+	for n := min(len(m.cells), overridesPerSweep); n > 0 && m.used > 0; n-- {
+		o := &m.cells[m.hand]
 		m.hand = m.next(m.hand)
 		switch {
 		case o.active != nil && o.until <= now:

@@ -8,15 +8,15 @@ import (
 // overrideSet is a shard's overrides, in a hash table with linear probing. It grows in small
 // steps; a built-in map doubles, and would be half empty at the usual size of a shard.
 type overrideSet struct {
-	slots []override // at least one is empty, unless there are none
+	cells []override // at least one is empty, unless there are none
 	used  int
 	hand  int // where the next sweep starts
 }
 
-func (m *overrideSet) home(hash uint64) int { return homeGroup(hash, len(m.slots)) }
+func (m *overrideSet) home(hash uint64) int { return homeGroup(hash, len(m.cells)) }
 
 func (m *overrideSet) next(i int) int {
-	if i++; i == len(m.slots) {
+	if i++; i == len(m.cells) {
 		return 0
 	}
 	return i
@@ -27,8 +27,8 @@ func (m *overrideSet) find(hash uint64, limit uint32) *override {
 	if m.used == 0 {
 		return nil
 	}
-	for i := m.home(hash); !m.slots[i].empty(); i = m.next(i) {
-		if o := &m.slots[i]; o.hash == hash && o.limit() == limit {
+	for i := m.home(hash); !m.cells[i].empty(); i = m.next(i) {
+		if o := &m.cells[i]; o.hash == hash && o.limit() == limit {
 			return o
 		}
 	}
@@ -44,22 +44,22 @@ func (m *overrideSet) add(o override) {
 
 // reserve makes room for n overrides in total.
 func (m *overrideSet) reserve(n int) {
-	if 5*n > 4*len(m.slots) {
+	if 5*n > 4*len(m.cells) {
 		m.resize(max(m.used+m.used/2, n+n/3))
 	}
 }
 
 func (m *overrideSet) place(o override) {
 	i := m.home(o.hash)
-	for !m.slots[i].empty() {
+	for !m.cells[i].empty() {
 		i = m.next(i)
 	}
-	m.slots[i] = o
+	m.cells[i] = o
 }
 
-func (m *overrideSet) resize(slots int) {
-	old := m.slots
-	m.slots, m.hand = make([]override, slots+2), 0
+func (m *overrideSet) resize(cells int) {
+	old := m.cells
+	m.cells, m.hand = make([]override, cells+2), 0
 	for _, o := range old {
 		if !o.empty() {
 			m.place(o)
@@ -69,16 +69,16 @@ func (m *overrideSet) resize(slots int) {
 
 // remove deletes o and moves later members of its probe sequence into the gap.
 func (m *overrideSet) remove(o *override) {
-	gap, n := m.home(o.hash), len(m.slots)
-	for &m.slots[gap] != o {
+	gap, n := m.home(o.hash), len(m.cells)
+	for &m.cells[gap] != o {
 		gap = m.next(gap)
 	}
-	for i := m.next(gap); !m.slots[i].empty(); i = m.next(i) {
-		if (i-m.home(m.slots[i].hash)+n)%n >= (i-gap+n)%n {
-			m.slots[gap], gap = m.slots[i], i
+	for i := m.next(gap); !m.cells[i].empty(); i = m.next(i) {
+		if (i-m.home(m.cells[i].hash)+n)%n >= (i-gap+n)%n {
+			m.cells[gap], gap = m.cells[i], i
 		}
 	}
-	m.slots[gap] = override{}
+	m.cells[gap] = override{}
 	if m.used--; m.used == 0 {
 		*m = overrideSet{}
 	} else if 4*m.used < n {

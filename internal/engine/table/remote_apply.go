@@ -90,7 +90,7 @@ func (t *Table) isNoOp(v *version, now int64, r Row) bool {
 	return r.N < 0 && r.Per == 0
 }
 
-// chargeLocked charges slot i. It reports whether to call poke after unlocking.
+// chargeLocked charges cell i. It reports whether to call poke after unlocking.
 func (t *Table) chargeLocked(s *shard, l *Limit, v *version, i int, now int64, r Row, debt int64) bool {
 	e := &s.entries[i]
 	t.refreshLocked(s, i, l, v, now)
@@ -102,14 +102,14 @@ func (t *Table) chargeLocked(s *shard, l *Limit, v *version, i int, now int64, r
 	return v.Kind != Unknown && t.finishChargeLocked(s, l, v, i, now)
 }
 
-// finishChargeLocked updates the overshoot and urgency of slot i. It reports whether to call poke.
+// finishChargeLocked updates the overshoot and urgency of cell i. It reports whether to call poke.
 func (t *Table) finishChargeLocked(s *shard, l *Limit, v *version, i int, now int64) bool {
 	e := &s.entries[i]
 	if v.Kind == Bucket {
 		t.detectContention(e, l, v)
 	}
 	l.recordOvershoot(t.overshootLocked(s, e, v, now))
-	if s.groups[i/groupSlots].dirty&slotBit(i) == 0 {
+	if s.groups[i/groupCells].dirty&cellBit(i) == 0 {
 		return false
 	}
 	return t.markChangedLocked(s, i, t.remainingLocked(s, e, v, now), now)

@@ -108,7 +108,7 @@ func (s *shard) prefetchLocked(urgentOnly bool) (sum uint64) {
 		m := s.groups[at].marked(urgentOnly)
 		left -= bits.OnesCount8(m)
 		for ; m != 0; m &= m - 1 {
-			sum += s.entries[at*groupSlots+bits.TrailingZeros8(m)].hash
+			sum += s.entries[at*groupCells+bits.TrailingZeros8(m)].hash
 		}
 	}
 	return sum
@@ -181,7 +181,7 @@ func (t *Table) fetchLocked(s *shard, buf []row, from int, urgentOnly bool) (n, 
 		g.dirty &^= m
 		g.urgent &^= m
 		for ; m != 0; m &= m - 1 {
-			e := &s.entries[at*groupSlots+bits.TrailingZeros8(m)]
+			e := &s.entries[at*groupCells+bits.TrailingZeros8(m)]
 			l := limits[e.limit-1]
 			v := s.versionOf(l, e)
 			if e.flags&bodyMask == 0 {

@@ -14,19 +14,19 @@ import (
 // busyPeriod is the time from a take on a full bucket until the bucket is full again.
 type busyPeriod struct{ from, to int64 }
 
-// History is a bucket's known busy periods before its latest one, sorted and disjoint. With it,
+// BusyPeriods is a bucket's known busy periods before its latest one, sorted and disjoint. With it,
 // the result of [Table.ChargeLate] does not depend on the order of the deltas.
-type History []busyPeriod
+type BusyPeriods []busyPeriod
 
 // Add records a delta that is already in the table.
-func (h *History) Add(b *bucket.Limit, r Row) {
+func (h *BusyPeriods) Add(b *bucket.Limit, r Row) {
 	if r.N > 0 {
 		h.insert(busyPeriod{r.Start, b.RunFrom(r.N, r.Start).M})
 	}
 }
 
 // insert adds p. Periods that overlap become one, with the sum of their lengths.
-func (h *History) insert(p busyPeriod) {
+func (h *BusyPeriods) insert(p busyPeriod) {
 	all := *h
 	i := sort.Search(len(all), func(i int) bool { return all[i].to >= p.from })
 	j := i
@@ -41,7 +41,7 @@ func (h *History) insert(p busyPeriod) {
 }
 
 // truncate removes everything after end.
-func (h *History) truncate(end int64) {
+func (h *BusyPeriods) truncate(end int64) {
 	for len(*h) > 0 {
 		if last := &(*h)[len(*h)-1]; last.from < end {
 			last.to = min(last.to, end)
@@ -51,7 +51,7 @@ func (h *History) truncate(end int64) {
 	}
 }
 
-func (h *History) pop() busyPeriod {
+func (h *BusyPeriods) pop() busyPeriod {
 	last := (*h)[len(*h)-1]
 	*h = (*h)[:len(*h)-1]
 	return last
@@ -93,8 +93,8 @@ func (s *shard) latestPeriod(e *entry, b *bucket.Limit, now int64) busyPeriod {
 }
 
 // ChargeLate is like [Table.Charge], but applies a bucket's usage as of when it happened, and
-// updates the key's history. It ignores the part of r that would have refilled by horizon.
-func (t *Table) ChargeLate(l *Limit, hash uint64, now int64, r Row, debt, horizon int64, h *History) {
+// updates the key's busy periods. It ignores the part of r that would have refilled by horizon.
+func (t *Table) ChargeLate(l *Limit, hash uint64, now int64, r Row, debt, horizon int64, h *BusyPeriods) {
 	s := t.shard(hash)
 	s.mu.Lock()
 	now = s.advance(now)
@@ -127,7 +127,7 @@ func (t *Table) ChargeLate(l *Limit, hash uint64, now int64, r Row, debt, horizo
 		if i = t.insertLocked(s, l, v, hash, now); i < 0 {
 			s.mu.Unlock()
 			t.overflowed.Add(1)
-			t.ChargeLate(l, l.overflow, now, r, debt, horizon, new(History))
+			t.ChargeLate(l, l.overflow, now, r, debt, horizon, new(BusyPeriods))
 			return
 		}
 	}

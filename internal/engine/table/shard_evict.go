@@ -13,7 +13,7 @@ import (
 // always scanned whole.
 const evictionSample = 8
 
-// insertLocked creates an entry for an absent key and returns its slot, or -1 if the table
+// insertLocked creates an entry for an absent key and returns its cell, or -1 if the table
 // is full and nothing can be evicted. Inserting an overflow entry always succeeds.
 func (t *Table) insertLocked(s *shard, l *Limit, v *version, hash uint64, now int64) int {
 	e := entry{hash: hash, header: header{limit: l.index}}
@@ -78,7 +78,7 @@ func (t *Table) reserveLocked(s *shard, l *Limit, now int64) bool {
 	return true
 }
 
-// growLocked frees slots by removing idle entries, and resizes the shard to fit the rest
+// growLocked frees cells by removing idle entries, and resizes the shard to fit the rest
 // and more new ones.
 func (t *Table) growLocked(s *shard, now int64, more int) {
 	t.cleanLocked(s, now)
@@ -88,7 +88,7 @@ func (t *Table) growLocked(s *shard, now int64, more int) {
 	}
 }
 
-// victimLocked returns the slot of an idle entry or of one of the given limit, or -1 if none is
+// victimLocked returns the cell of an idle entry or of one of the given limit, or -1 if none is
 // evictable. If force is set, an exhausted key is the last resort. As in the CLOCK algorithm,
 // each scan resumes where the previous one stopped.
 func (t *Table) victimLocked(s *shard, limit uint32, force bool, now int64) int {
@@ -103,7 +103,7 @@ func (t *Table) victimLocked(s *shard, limit uint32, force bool, now int64) int 
 		}
 		g := &s.groups[s.hand]
 		for m := g.occupied() &^ g.dirty; m != 0; m &= m - 1 {
-			i := int(s.hand)*groupSlots + bits.TrailingZeros8(m)
+			i := int(s.hand)*groupCells + bits.TrailingZeros8(m)
 			e := &s.entries[i]
 			if e.flags&overflow != 0 {
 				continue
@@ -136,7 +136,7 @@ func (t *Table) victimLocked(s *shard, limit uint32, force bool, now int64) int 
 	return best
 }
 
-// evictionCost returns the usage that evicting slot i would lose, expressed as the time
+// evictionCost returns the usage that evicting cell i would lose, expressed as the time
 // that the limit takes to refill it, and whether the key is at its limit.
 func (t *Table) evictionCost(s *shard, i int, now int64) (span int64, limited bool) {
 	e := &s.entries[i]
@@ -218,11 +218,11 @@ func (t *Table) cleanLocked(s *shard, now int64) {
 	for i := range s.groups {
 		g := &s.groups[i]
 		for m := g.occupied() &^ g.dirty; m != 0; m &= m - 1 {
-			slot := i*groupSlots + bits.TrailingZeros8(m)
-			e := &s.entries[slot]
-			t.applyChangesLocked(s, slot, now)
+			cell := i*groupCells + bits.TrailingZeros8(m)
+			e := &s.entries[cell]
+			t.applyChangesLocked(s, cell, now)
 			if e.flags&unknown != 0 {
-				t.resolveIfDefined(s, slot, now)
+				t.resolveIfDefined(s, cell, now)
 			}
 			if !t.idleAt(s, e, at) {
 				continue
@@ -232,7 +232,7 @@ func (t *Table) cleanLocked(s *shard, now int64) {
 			} else if l := t.limit(e.limit); l.IsOverflow(e.hash) {
 				l.overflowing.Store(false)
 			}
-			s.drop(slot)
+			s.drop(cell)
 		}
 	}
 	if gone > 0 {

@@ -3,59 +3,59 @@ package table
 import "math/bits"
 
 const (
-	groupSlots = 8
+	groupCells = 8
 	groupLoad  = 7 // average entries per group at which the shard grows
 
 	lows  = 0x0101010101010101
 	highs = 0x8080808080808080
 )
 
-// group is the metadata of eight slots. Four groups fit in a cache line.
+// group is the metadata of eight cells. Four groups fit in a cache line.
 type group struct {
-	tags   uint64 // one byte per slot: 0 if empty, else 0x80 plus seven bits of the hash
-	dirty  uint8  // one bit per slot: the entry may have an unsent delta
+	tags   uint64 // one byte per cell: 0 if empty, else 0x80 plus seven bits of the hash
+	dirty  uint8  // one bit per cell: the entry may have an unsent delta
 	urgent uint8  // a subset of dirty
 	passed uint32 // number of entries whose probe sequence continues past this group
 }
 
-// slots is an open-addressing hash table with groups of eight slots. A lookup starts at
+// cells is an open-addressing hash table with groups of eight cells. A lookup starts at
 // the key's home group and probes the next for as long as group.passed is non-zero.
 // Removal decrements that count, so there are no tombstones.
 //
 // In a large table a lookup costs two cache misses, one for the group and one for the
-// entry. To overlap them, each hash has a home slot within its home group, which insertion
-// prefers and lookup checks first. The second choice is the other slot of its aligned pair,
+// entry. To overlap them, each hash has a home cell within its home group, which insertion
+// prefers and lookup checks first. The second choice is the other cell of its aligned pair,
 // which Table.Prefetch loads too.
-type slots struct {
+type cells struct {
 	groups   []group
-	entries  []entry // groupSlots per group
+	entries  []entry // groupCells per group
 	used     int32   // ≤ capacity
 	capacity int32   // groupLoad per group
 	hand     int32   // the group at which the last eviction scan stopped
 	_        int32
 }
 
-// emptySlots is shared by all empty shards. Its slices are never written.
-var emptySlots = slots{groups: make([]group, 1), entries: make([]entry, groupSlots)}
+// emptyCells is shared by all empty shards. Its slices are never written.
+var emptyCells = cells{groups: make([]group, 1), entries: make([]entry, groupCells)}
 
 // available returns the number of entries that can be added without growing.
-func (h *slots) available() int { return int(h.capacity - h.used) }
+func (h *cells) available() int { return int(h.capacity - h.used) }
 
 // homeGroup returns the first group to probe. The high bits of a hash select the shard,
-// the low 32 the home group and the next three the home slot. Bits 40 to 46 are the tag.
+// the low 32 the home group and the next three the home cell. Bits 40 to 46 are the tag.
 func homeGroup(hash uint64, groups int) int { return int(uint64(uint32(hash)) * uint64(groups) >> 32) }
 
-// homeSlot returns the preferred slot within the home group.
-func homeSlot(hash uint64) int { return int(hash >> 32 & (groupSlots - 1)) }
+// homeCell returns the preferred cell within the home group.
+func homeCell(hash uint64) int { return int(hash >> 32 & (groupCells - 1)) }
 
 func tagOf(hash uint64) uint64 { return 0x80 | hash>>40&0x7f }
 
-// hasTag reports whether a slot has the tag of hash. Checking that before the entry saves a cache
+// hasTag reports whether a cell has the tag of hash. Checking that before the entry saves a cache
 // miss for an absent key.
-func hasTag(tags uint64, slot int, hash uint64) bool { return tags>>(slot*8&63)&0xff == tagOf(hash) }
+func hasTag(tags uint64, cell int, hash uint64) bool { return tags>>(cell*8&63)&0xff == tagOf(hash) }
 
-// slotBit returns the bit of slot i in group.dirty and group.urgent.
-func slotBit(i int) uint8 { return 1 << (i % groupSlots) }
+// cellBit returns the bit of cell i in group.dirty and group.urgent.
+func cellBit(i int) uint8 { return 1 << (i % groupCells) }
 
 // match sets the high bit of each byte of tags that equals tag. Bytes above a true match
 // can be false positives.
@@ -64,27 +64,27 @@ func match(tags, tag uint64) uint64 {
 	return (x - lows) &^ x & highs
 }
 
-// occupied returns a mask with one bit per occupied slot.
+// occupied returns a mask with one bit per occupied cell.
 func (g *group) occupied() uint8 {
 	return uint8((g.tags & highs >> 7) * 0x0102040810204080 >> 56)
 }
 
-// find returns the slot of an entry, or -1.
-func (h *slots) find(hash uint64, limit uint32) int {
+// find returns the cell of an entry, or -1.
+func (h *cells) find(hash uint64, limit uint32) int {
 	at := homeGroup(hash, len(h.groups))
-	i, tags := at*groupSlots+homeSlot(hash), h.groups[at].tags
-	if e := &h.entries[i]; hasTag(tags, homeSlot(hash), hash) && e.hash == hash && e.limit == limit {
+	i, tags := at*groupCells+homeCell(hash), h.groups[at].tags
+	if e := &h.entries[i]; hasTag(tags, homeCell(hash), hash) && e.hash == hash && e.limit == limit {
 		return i
 	}
 	return h.search(hash, limit, at, tags)
 }
 
 // search is the slow path of find. It probes from group at, whose tags are given.
-func (h *slots) search(hash uint64, limit uint32, at int, tags uint64) int {
+func (h *cells) search(hash uint64, limit uint32, at int, tags uint64) int {
 	tag := tagOf(hash)
 	for range h.groups {
 		for m := match(tags, tag); m != 0; m &= m - 1 {
-			i := at*groupSlots + bits.TrailingZeros64(m)>>3
+			i := at*groupCells + bits.TrailingZeros64(m)>>3
 			if e := &h.entries[i]; e.hash == hash && e.limit == limit {
 				return i
 			}
@@ -100,14 +100,14 @@ func (h *slots) search(hash uint64, limit uint32, at int, tags uint64) int {
 	return -1
 }
 
-// candidate returns the first slot whose tag matches hash, or else the home slot and false. It
+// candidate returns the first cell whose tag matches hash, or else the home cell and false. It
 // reads no entry, so a match can be a false positive.
-func (h *slots) candidate(hash uint64) (i int, found bool) {
+func (h *cells) candidate(hash uint64) (i int, found bool) {
 	home := homeGroup(hash, len(h.groups))
 	at := home
 	for range h.groups {
 		if m := match(h.groups[at].tags, tagOf(hash)); m != 0 {
-			return at*groupSlots + bits.TrailingZeros64(m)>>3, true
+			return at*groupCells + bits.TrailingZeros64(m)>>3, true
 		}
 		if h.groups[at].passed == 0 {
 			break
@@ -116,25 +116,25 @@ func (h *slots) candidate(hash uint64) (i int, found bool) {
 			at = 0
 		}
 	}
-	return home*groupSlots + homeSlot(hash), false
+	return home*groupCells + homeCell(hash), false
 }
 
-// place claims a slot for a new entry. The table must not be full.
-func (h *slots) place(hash uint64) int {
+// place claims a cell for a new entry. The table must not be full.
+func (h *cells) place(hash uint64) int {
 	h.used++
 	at := homeGroup(hash, len(h.groups))
-	if h.claim(at, homeSlot(hash), hash) {
-		return at*groupSlots + homeSlot(hash)
+	if h.claim(at, homeCell(hash), hash) {
+		return at*groupCells + homeCell(hash)
 	}
-	if partner := homeSlot(hash) ^ 1; h.claim(at, partner, hash) {
-		return at*groupSlots + partner
+	if partner := homeCell(hash) ^ 1; h.claim(at, partner, hash) {
+		return at*groupCells + partner
 	}
 	for {
 		g := &h.groups[at]
 		if free := ^g.tags & highs; free != 0 {
-			slot := bits.TrailingZeros64(free) / 8
-			h.claim(at, slot, hash)
-			return at*groupSlots + slot
+			cell := bits.TrailingZeros64(free) / 8
+			h.claim(at, cell, hash)
+			return at*groupCells + cell
 		}
 		g.passed++
 		if at++; at == len(h.groups) {
@@ -143,19 +143,19 @@ func (h *slots) place(hash uint64) int {
 	}
 }
 
-// claim marks a slot as occupied and reports whether it was free.
-func (h *slots) claim(at, slot int, hash uint64) bool {
+// claim marks a cell as occupied and reports whether it was free.
+func (h *cells) claim(at, cell int, hash uint64) bool {
 	g := &h.groups[at]
-	if g.tags>>(8*slot)&0x80 != 0 {
+	if g.tags>>(8*cell)&0x80 != 0 {
 		return false
 	}
-	g.tags |= tagOf(hash) << (8 * slot)
+	g.tags |= tagOf(hash) << (8 * cell)
 	return true
 }
 
-// remove frees a slot whose entry is not dirty.
-func (h *slots) remove(i int) {
-	last := i / groupSlots
+// remove frees a cell whose entry is not dirty.
+func (h *cells) remove(i int) {
+	last := i / groupCells
 	at := homeGroup(h.entries[i].hash, len(h.groups))
 	for at != last {
 		h.groups[at].passed--
@@ -163,20 +163,20 @@ func (h *slots) remove(i int) {
 			at = 0
 		}
 	}
-	h.groups[last].tags &^= 0xff << (i % groupSlots * 8)
+	h.groups[last].tags &^= 0xff << (i % groupCells * 8)
 	h.entries[i] = entry{}
 	h.used--
 }
 
 // resize rehashes into the given number of groups, which must hold all entries. Zero
 // releases the memory of an empty table.
-func (h *slots) resize(groups int) {
+func (h *cells) resize(groups int) {
 	old := *h
 	if groups == 0 {
-		*h = emptySlots
+		*h = emptyCells
 		return
 	}
-	*h = slots{groups: make([]group, groups), entries: make([]entry, groups*groupSlots), capacity: int32(groups * groupLoad)}
+	*h = cells{groups: make([]group, groups), entries: make([]entry, groups*groupCells), capacity: int32(groups * groupLoad)}
 	if old.used == 0 {
 		return
 	}
@@ -184,23 +184,23 @@ func (h *slots) resize(groups int) {
 	h.moveFrom(&old, false)
 }
 
-// moveFrom moves entries from old. If homeOnly is set, it moves only those whose home slot
+// moveFrom moves entries from old. If homeOnly is set, it moves only those whose home cell
 // is free.
-func (h *slots) moveFrom(old *slots, homeOnly bool) {
+func (h *cells) moveFrom(old *cells, homeOnly bool) {
 	for at := range old.groups {
 		g := &old.groups[at]
 		for m := g.occupied(); m != 0; m &= m - 1 {
-			slot := bits.TrailingZeros8(m)
-			e := &old.entries[at*groupSlots+slot]
-			if homeOnly && h.groups[homeGroup(e.hash, len(h.groups))].occupied()>>homeSlot(e.hash)&1 != 0 {
+			cell := bits.TrailingZeros8(m)
+			e := &old.entries[at*groupCells+cell]
+			if homeOnly && h.groups[homeGroup(e.hash, len(h.groups))].occupied()>>homeCell(e.hash)&1 != 0 {
 				continue
 			}
 			i := h.place(e.hash)
 			h.entries[i] = *e
-			to := &h.groups[i/groupSlots]
-			to.dirty |= g.dirty >> slot & 1 << (i % groupSlots)
-			to.urgent |= g.urgent >> slot & 1 << (i % groupSlots)
-			g.tags &^= 0xff << (8 * slot)
+			to := &h.groups[i/groupCells]
+			to.dirty |= g.dirty >> cell & 1 << (i % groupCells)
+			to.urgent |= g.urgent >> cell & 1 << (i % groupCells)
+			g.tags &^= 0xff << (8 * cell)
 		}
 	}
 }

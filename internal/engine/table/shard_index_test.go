@@ -7,15 +7,15 @@ import (
 	"github.com/stint-go/stint/bucket"
 )
 
-// TestSlotsAgainstMap runs the hash table of a shard beside a map.
-func TestSlotsAgainstMap(t *testing.T) {
+// TestCellsAgainstMap runs the hash table of a shard beside a map.
+func TestCellsAgainstMap(t *testing.T) {
 	type id struct {
 		hash  uint64
 		limit uint32
 	}
 	for seed := range uint64(20) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
-		var h slots
+		var h cells
 		h.resize(0)
 		want := map[id]int64{}
 		ids := make([]id, 300)
@@ -35,7 +35,7 @@ func TestSlotsAgainstMap(t *testing.T) {
 			k := ids[rnd.IntN(len(ids))]
 			i := h.find(k.hash, k.limit)
 			if at, ok := want[k]; ok != (i >= 0) || ok && h.entries[i].state.At != at {
-				t.Fatalf("seed %d: find %v: slot %d, want it there: %v", seed, k, i, ok)
+				t.Fatalf("seed %d: find %v: cell %d, want it there: %v", seed, k, i, ok)
 			}
 			switch {
 			case i >= 0 && rnd.IntN(2) == 0:
@@ -57,7 +57,7 @@ func TestSlotsAgainstMap(t *testing.T) {
 			}
 		}
 		for i := range h.entries {
-			if h.groups[i/groupSlots].occupied()&slotBit(i) != 0 {
+			if h.groups[i/groupCells].occupied()&cellBit(i) != 0 {
 				h.remove(i)
 			}
 		}
@@ -70,7 +70,7 @@ func TestSlotsAgainstMap(t *testing.T) {
 }
 
 func TestMarksMoveWithTheirEntries(t *testing.T) {
-	var h slots
+	var h cells
 	h.resize(0)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for i := range 200 {
@@ -78,20 +78,20 @@ func TestMarksMoveWithTheirEntries(t *testing.T) {
 			h.resize(sizeFor(int(h.used) + 1))
 		}
 		hash := rnd.Uint64()
-		slot := h.place(hash)
-		h.entries[slot] = entry{hash: hash, bucketBody: bucketBody{unsent: bucket.Run{N: int64(i % 3)}}}
+		cell := h.place(hash)
+		h.entries[cell] = entry{hash: hash, bucketBody: bucketBody{unsent: bucket.Run{N: int64(i % 3)}}}
 		if i%3 > 0 {
-			h.groups[slot/groupSlots].dirty |= slotBit(slot)
+			h.groups[cell/groupCells].dirty |= cellBit(cell)
 		}
 		if i%3 > 1 {
-			h.groups[slot/groupSlots].urgent |= slotBit(slot)
+			h.groups[cell/groupCells].urgent |= cellBit(cell)
 		}
 	}
 	for i := range h.entries {
-		g := h.groups[i/groupSlots]
-		dirty, urgent := g.dirty&slotBit(i) != 0, g.urgent&slotBit(i) != 0
+		g := h.groups[i/groupCells]
+		dirty, urgent := g.dirty&cellBit(i) != 0, g.urgent&cellBit(i) != 0
 		if n := h.entries[i].unsent.N; dirty != (n > 0) || urgent != (n > 1) {
-			t.Errorf("slot %d: dirty %v, urgent %v, want %v, %v", i, dirty, urgent, n > 0, n > 1)
+			t.Errorf("cell %d: dirty %v, urgent %v, want %v, %v", i, dirty, urgent, n > 0, n > 1)
 		}
 	}
 }

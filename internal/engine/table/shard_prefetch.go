@@ -9,15 +9,15 @@ import (
 // cache.
 const minPrefetchGroups = 8
 
-// slotsHint tells Prefetch where a shard's slots are, without the shard's lock. A reader may see
+// cellsHint tells Prefetch where a shard's cells are, without the shard's lock. A reader may see
 // stale or mismatched fields. That is harmless, because the addresses are never dereferenced and
 // a prefetch of any address cannot fault.
-type slotsHint struct {
+type cellsHint struct {
 	size            atomic.Int64 // in groups
 	groups, entries atomic.Uintptr
 }
 
-// resizeLocked resizes a shard's slots and publishes their new location.
+// resizeLocked resizes a shard's cells and publishes their new location.
 func (t *Table) resizeLocked(s *shard, groups int) {
 	s.resize(groups)
 	h := &t.hints[s.index]
@@ -29,23 +29,23 @@ func (t *Table) resizeLocked(s *shard, groups int) {
 	}
 }
 
-// Prefetch starts loading a key's likely slots into the CPU cache, and has no other effect. Called
+// Prefetch starts loading a key's likely cells into the CPU cache, and has no other effect. Called
 // before reading the clock for [Table.Take], it overlaps the two slowest steps of a take.
 func (t *Table) Prefetch(hash uint64) {
 	if canPrefetch && t.large.Load() { // inlined, so that a small table costs no call
-		t.prefetchSlots(hash)
+		t.prefetchCells(hash)
 	}
 }
 
-func (t *Table) prefetchSlots(hash uint64) {
+func (t *Table) prefetchCells(hash uint64) {
 	if h := &t.hints[t.shardIndex(hash)]; h.size.Load() >= minPrefetchGroups {
 		prefetch(h.addresses(hash))
 	}
 }
 
-// addresses returns the addresses of a hash's home group and of the pair of slots that it prefers.
-func (h *slotsHint) addresses(hash uint64) (home, pair uintptr) {
+// addresses returns the addresses of a hash's home group and of the pair of cells that it prefers.
+func (h *cellsHint) addresses(hash uint64) (home, pair uintptr) {
 	at := homeGroup(hash, int(h.size.Load()))
-	slot := at*groupSlots + homeSlot(hash)&^1
-	return h.groups.Load() + uintptr(at)*unsafe.Sizeof(group{}), h.entries.Load() + uintptr(slot)*unsafe.Sizeof(entry{})
+	cell := at*groupCells + homeCell(hash)&^1
+	return h.groups.Load() + uintptr(at)*unsafe.Sizeof(group{}), h.entries.Load() + uintptr(cell)*unsafe.Sizeof(entry{})
 }

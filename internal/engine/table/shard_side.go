@@ -38,7 +38,7 @@ func (s *shard) spilledLocked() int {
 	return len(s.side.spilled)
 }
 
-// drop removes the entry in slot i, which must not be dirty, and frees its log.
+// drop removes the entry in cell i, which must not be dirty, and frees its log.
 func (s *shard) drop(i int) {
 	s.freeLog(&s.entries[i])
 	s.countEntry(&s.entries[i], -1)

@@ -40,7 +40,7 @@ func (t *Table) Measure(now int64, first, last uint64, tol Tolerance, emit func(
 		now = s.advance(now)
 		for at := range s.groups {
 			for m := s.groups[at].occupied(); m != 0; m &= m - 1 {
-				i := at*groupSlots + bits.TrailingZeros8(m)
+				i := at*groupCells + bits.TrailingZeros8(m)
 				e := &s.entries[i]
 				l := t.limit(e.limit)
 				if e.hash < first || e.hash > last || e.hash == l.overflow {

@@ -25,11 +25,11 @@ type takeOp struct {
 	n      int64
 	sum    int64 // n plus the earlier takes of the same key
 	v      *version
-	slot   int32 // -1 if the key has no entry
+	cell   int32 // -1 if the key has no entry
 	index  int32 // in asks
 	same   bool  // the previous op has the same key
 	last   bool  // the last op of its key
-	noSlot bool  // no entry could be inserted
+	noCell bool  // no entry could be inserted
 	ok     bool  // sum is within the budget
 }
 
@@ -154,11 +154,11 @@ func (t *Table) tryLocked(ops []takeOp, now int64) bool {
 		if p.same = i > 0 && p.hash == ops[i-1].hash && p.limit == ops[i-1].limit; p.same {
 			q := &ops[i-1]
 			q.last = false
-			p.v, p.sum, p.slot = q.v, saturate.Add(q.sum, p.n), q.slot
+			p.v, p.sum, p.cell = q.v, saturate.Add(q.sum, p.n), q.cell
 		} else {
-			p.v, p.sum, p.slot = t.versionLocked(s, p.limit, p.hash, now), p.n, -1
+			p.v, p.sum, p.cell = t.versionLocked(s, p.limit, p.hash, now), p.n, -1
 			if p.v.Kind.stateful() {
-				p.slot = int32(t.lookupLocked(s, p.limit, p.v, p.hash, now))
+				p.cell = int32(t.lookupLocked(s, p.limit, p.v, p.hash, now))
 			}
 		}
 		switch {
@@ -167,7 +167,7 @@ func (t *Table) tryLocked(ops []takeOp, now int64) bool {
 		case t.banLeft(s, p.limit, p.hash, now) > 0:
 			p.ok = false
 		default:
-			p.ok = t.fitsLocked(s, int(p.slot), p.v, now, p.sum)
+			p.ok = t.fitsLocked(s, int(p.cell), p.v, now, p.sum)
 		}
 		all = all && p.ok
 	}
@@ -175,7 +175,7 @@ func (t *Table) tryLocked(ops []takeOp, now int64) bool {
 }
 
 // insertAllLocked ensures that every key that consumes events has an entry. If some do not
-// fit, it sets their noSlot and reports false.
+// fit, it sets their noCell and reports false.
 //
 // By then it may have evicted an entry for another key, and the retry may still be denied.
 // This is the only way in which a denial loses state, and it needs a table full of keys at
@@ -184,20 +184,20 @@ func (t *Table) insertAllLocked(ops []takeOp, now int64) bool {
 	missing := false
 	for i := range ops {
 		p := &ops[i]
-		missing = missing || p.consumes() && p.slot < 0
+		missing = missing || p.consumes() && p.cell < 0
 	}
 	if !missing {
 		return true
 	}
 	for i := range ops { // pin the entries, so that one op cannot evict another's
-		if p := &ops[i]; p.consumes() && p.slot >= 0 {
+		if p := &ops[i]; p.consumes() && p.cell >= 0 {
 			t.entryLocked(p).flags |= pinned
 		}
 	}
 	for i := range ops {
-		if p := &ops[i]; p.consumes() && p.slot < 0 {
-			p.slot = int32(t.insertLocked(t.shard(p.hash), p.limit, p.v, p.hash, now))
-			if p.noSlot = p.slot < 0; !p.noSlot {
+		if p := &ops[i]; p.consumes() && p.cell < 0 {
+			p.cell = int32(t.insertLocked(t.shard(p.hash), p.limit, p.v, p.hash, now))
+			if p.noCell = p.cell < 0; !p.noCell {
 				t.entryLocked(p).flags |= pinned
 			}
 		}
@@ -207,23 +207,23 @@ func (t *Table) insertAllLocked(ops []takeOp, now int64) bool {
 		p := &ops[i]
 		switch {
 		case !p.last: // copy from the last op of the key
-			p.slot, p.noSlot = ops[i+1].slot, ops[i+1].noSlot
-		case !p.noSlot && p.v.Kind.stateful(): // the entry may have moved, or been evicted if it was not pinned
-			if p.slot = int32(t.shard(p.hash).find(p.hash, p.limit.index)); p.slot >= 0 {
+			p.cell, p.noCell = ops[i+1].cell, ops[i+1].noCell
+		case !p.noCell && p.v.Kind.stateful(): // the entry may have moved, or been evicted if it was not pinned
+			if p.cell = int32(t.shard(p.hash).find(p.hash, p.limit.index)); p.cell >= 0 {
 				t.entryLocked(p).flags &^= pinned
 			}
 		}
-		inserted = inserted && !p.noSlot
+		inserted = inserted && !p.noCell
 	}
 	return inserted
 }
 
-// redirect points the ops that have no slot at their limits' overflow entries.
+// redirect points the ops that have no cell at their limits' overflow entries.
 func (t *Table) redirect(ops []takeOp) {
 	for i := range ops {
-		if p := &ops[i]; p.noSlot {
+		if p := &ops[i]; p.noCell {
 			t.overflowed.Add(1)
-			p.hash, p.noSlot = p.limit.overflow, false
+			p.hash, p.noCell = p.limit.overflow, false
 		}
 	}
 }
@@ -240,10 +240,10 @@ func (t *Table) commitLocked(ops []takeOp, now int64, into []Result) (poke bool)
 			p.limit.count(p.n, true)
 			*r = constantResult(p.v.Kind)
 		case p.n == 0:
-			*r = t.peekLocked(s, int(p.slot), p.v, now, 0)
+			*r = t.peekLocked(s, int(p.cell), p.v, now, 0)
 		default:
 			var more bool
-			*r, more = t.consumeLocked(s, int(p.slot), p.v, now, p.n, true)
+			*r, more = t.consumeLocked(s, int(p.cell), p.v, now, p.n, true)
 			s.countsFor(p.limit).addAllowed(p.n)
 			poke = poke || more
 		}
@@ -264,10 +264,10 @@ func (t *Table) denyLocked(ops []takeOp, now int64, into []Result) {
 			*r = t.constantLocked(s, p.limit, p.v, p.hash, now)
 			continue
 		}
-		*r = t.peekLocked(s, int(p.slot), p.v, now, p.sum)
+		*r = t.peekLocked(s, int(p.cell), p.v, now, p.sum)
 		if left := t.banLeft(s, p.limit, p.hash, now); left > 0 {
 			r.ban(left)
-		} else if !p.ok && p.slot >= 0 && p.v.Kind == Bucket && p.sum <= p.v.capacity {
+		} else if !p.ok && p.cell >= 0 && p.v.Kind == Bucket && p.sum <= p.v.capacity {
 			t.entryLocked(p).countDenied(p.n)
 		}
 	}
@@ -276,7 +276,7 @@ func (t *Table) denyLocked(ops []takeOp, now int64, into []Result) {
 // consumes reports whether p is the last op of a key that consumes events.
 func (p *takeOp) consumes() bool { return p.last && p.sum > 0 && p.v.Kind.stateful() }
 
-func (t *Table) entryLocked(p *takeOp) *entry { return &t.shard(p.hash).entries[p.slot] }
+func (t *Table) entryLocked(p *takeOp) *entry { return &t.shard(p.hash).entries[p.cell] }
 
 // maxFastTakes is the number of takes that takeAllFast handles: enough for the usual few
 // limits on one caller.
@@ -285,8 +285,8 @@ const maxFastTakes = 4
 // fastOp is the working state of one Ask in takeAllFast.
 type fastOp struct {
 	s    *shard
-	slot int
-	mark bool       // the slot lacks a dirty or urgent bit
+	cell int
+	mark bool       // the cell lacks a dirty or urgent bit
 	prev bucketBody // the entry's previous body (of any type), for rollback
 }
 
@@ -317,11 +317,11 @@ func (t *Table) takeAllFast(asks []Ask, now int64, into []Result) bool {
 	for i := done - 1; i >= 0; i-- { // backwards, because takes can share an entry
 		q := &ops[i]
 		if !ok {
-			q.s.entries[q.slot].bucketBody = q.prev
+			q.s.entries[q.cell].bucketBody = q.prev
 			continue
 		}
 		q.s.countsFor(asks[i].Limit).addAllowed(asks[i].N)
-		if q.mark && t.markChangedLocked(q.s, q.slot, into[i].Remaining, q.s.latest) {
+		if q.mark && t.markChangedLocked(q.s, q.cell, into[i].Remaining, q.s.latest) {
 			poke = true
 		}
 	}
@@ -342,21 +342,21 @@ func (t *Table) consumeFast(q *fastOp, a *Ask, now int64, r *Result) bool {
 	s, v := q.s, a.Limit.current.Load()
 	at := homeGroup(a.Hash, len(s.groups))
 	g := &s.groups[at]
-	slot := g.likelySlot(a.Hash) & (groupSlots - 1)
-	i := at*groupSlots + slot
+	cell := g.likelyCell(a.Hash) & (groupCells - 1)
+	i := at*groupCells + cell
 	e := &s.entries[i]
 	if a.N != 1 || e.hash != a.Hash || e.header != v.fastHeader {
 		return t.consumeGeneral(q, a, now, r)
 	}
 	now = s.advance(now)
-	q.slot, q.prev = i, e.bucketBody
+	q.cell, q.prev = i, e.bucketBody
 	var unrecorded bucket.Run
 	reset := v.Bucket.SpendOne(&e.state, e.run(v, &unrecorded), now)
 	if reset < 0 {
 		return t.consumeGeneral(q, a, now, r)
 	}
 	left := v.Bucket.Left(reset)
-	q.mark = v.record && t.needsMark(g, 1<<slot, e.unsent.N, left)
+	q.mark = v.record && t.needsMark(g, 1<<cell, e.unsent.N, left)
 	r.OK, r.Remaining, r.RetryAfter, r.ResetAfter = true, left, 0, reset
 	return true
 }
@@ -365,10 +365,10 @@ func (t *Table) consumeFast(q *fastOp, a *Ask, now int64, r *Result) bool {
 func (t *Table) consumeGeneral(q *fastOp, a *Ask, now int64, r *Result) bool {
 	v := a.Limit.current.Load()
 	now = q.s.advance(now)
-	if q.slot = q.s.find(a.Hash, a.Limit.index); q.slot < 0 || a.N <= 0 {
+	if q.cell = q.s.find(a.Hash, a.Limit.index); q.cell < 0 || a.N <= 0 {
 		return false
 	}
-	e := &q.s.entries[q.slot]
+	e := &q.s.entries[q.cell]
 	if e.gen == overrideGen {
 		v = t.versionLocked(q.s, a.Limit, a.Hash, now)
 	}

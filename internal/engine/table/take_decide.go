@@ -12,7 +12,7 @@ import (
 // This file applies each algorithm to an entry. Unless noted otherwise, v is the active
 // definition, it has per-key state, and the entry is up to date with it.
 
-// consumeLocked tries to consume n ≥ 1 events from slot i. If replicate and v.record are
+// consumeLocked tries to consume n ≥ 1 events from cell i. If replicate and v.record are
 // set, it adds allowed events to the unsent delta. It reports whether to call poke after
 // unlocking.
 func (t *Table) consumeLocked(s *shard, i int, v *version, now, n int64, replicate bool) (r Result, poke bool) {
@@ -45,10 +45,10 @@ func (t *Table) consumeLocked(s *shard, i int, v *version, now, n int64, replica
 	return r, v.record && t.markChangedLocked(s, i, r.Remaining, now)
 }
 
-// markChangedLocked updates the dirty and urgent bits of slot i after a change that leaves
+// markChangedLocked updates the dirty and urgent bits of cell i after a change that leaves
 // left events in its budget. It reports whether to call poke.
 func (t *Table) markChangedLocked(s *shard, i int, left, now int64) bool {
-	g, bit := &s.groups[i/groupSlots], slotBit(i)
+	g, bit := &s.groups[i/groupCells], cellBit(i)
 	unsent := s.entries[i].pending()
 	if unsent == 0 && g.dirty&bit == 0 {
 		return false
@@ -93,7 +93,7 @@ func (s *shard) consumeLog(e *entry, v *version, now, n int64, replicate bool) (
 	return r
 }
 
-// peekLocked evaluates a take of n ≥ 0 events from slot i without consuming them. i is -1
+// peekLocked evaluates a take of n ≥ 0 events from cell i without consuming them. i is -1
 // for an absent key.
 func (t *Table) peekLocked(s *shard, i int, v *version, now, n int64) (r Result) {
 	if i < 0 {
@@ -273,15 +273,15 @@ func (e *entry) run(v *version, scratch *bucket.Run) *bucket.Run {
 	return scratch
 }
 
-// needsMark reports whether a slot lacks a dirty or urgent bit that it should have.
+// needsMark reports whether a cell lacks a dirty or urgent bit that it should have.
 func (t *Table) needsMark(g *group, bit uint8, unsent, left int64) bool {
 	return g.dirty&bit == 0 || g.urgent&bit == 0 && t.isUrgent(unsent, left)
 }
 
-// markLocked marks slot i dirty, and urgent if it qualifies. It reports whether to call
+// markLocked marks cell i dirty, and urgent if it qualifies. It reports whether to call
 // poke.
 func (t *Table) markLocked(s *shard, i int, unsent, left, now int64) bool {
-	g, bit := &s.groups[i/groupSlots], slotBit(i)
+	g, bit := &s.groups[i/groupCells], cellBit(i)
 	if g.dirty&bit == 0 {
 		g.dirty |= bit
 		if s.dirtyCount++; s.dirtyCount == 1 {

@@ -24,7 +24,7 @@ func (t *audited) Charge(l *table.Limit, hash uint64, now int64, r table.Row, de
 
 // ChargeLate is booked like Charge. The table may treat part of the delta as refilled, but no more
 // than could refill between its start and the time since which the node knows the bucket to be busy.
-func (t *audited) ChargeLate(l *table.Limit, hash uint64, now int64, r table.Row, debt, horizon int64, h *table.History) {
+func (t *audited) ChargeLate(l *table.Limit, hash uint64, now int64, r table.Row, debt, horizon int64, h *table.BusyPeriods) {
 	k := t.bookCharge(l, hash, r)
 	key := t.n.w.keys[k]
 	before := t.n.glance(key).ResetAfter

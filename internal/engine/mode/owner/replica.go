@@ -21,11 +21,11 @@ type replicaTrust struct {
 	roundTrip  atomic.Int64       // near the recent minimum, so that queueing does not raise it
 }
 
-func (t *replicaTrust) staleSlot(hash uint64) *atomic.Int64 {
+func (t *replicaTrust) staleEntry(hash uint64) *atomic.Int64 {
 	return &t.staleUntil[hash%uint64(len(t.staleUntil))]
 }
 
-func (t *replicaTrust) failingSlot(peer uint64) *atomic.Uint64 {
+func (t *replicaTrust) failingEntry(peer uint64) *atomic.Uint64 {
 	return &t.failing[peer%uint64(len(t.failing))]
 }
 
@@ -34,14 +34,14 @@ func (t *replicaTrust) responded(peer uint64, roundTrip int64) {
 		roundTrip = min(roundTrip, old+old/64+1)
 	}
 	t.roundTrip.Store(roundTrip)
-	if slot := t.failingSlot(peer); slot.Load() == peer {
-		slot.Store(0)
+	if entry := t.failingEntry(peer); entry.Load() == peer {
+		entry.Store(0)
 	}
 }
 
 // expectRefund sends a key's takes to its owner until a refund made there has been replicated.
 func (c *Coordinator) expectRefund(hash uint64) {
-	c.trust.staleSlot(hash).Store(c.x.Now() + 2*int64(c.cfg.SyncInterval) + c.trust.roundTrip.Load())
+	c.trust.staleEntry(hash).Store(c.x.Now() + 2*int64(c.cfg.SyncInterval) + c.trust.roundTrip.Load())
 }
 
 // denialStands reports whether the replica's denial is final. Replication dates events late, so
@@ -52,11 +52,11 @@ func (l *Limit) denialStands(route ownership.Route, peer, hash uint64, now, retr
 	if l.handle.Def().Kind == table.Log { // a delta's events all have the time of the last
 		margin += int64(l.c.cfg.SyncInterval)
 	}
-	if retryAfter <= margin || now < t.staleSlot(hash).Load() {
+	if retryAfter <= margin || now < t.staleEntry(hash).Load() {
 		return false
 	}
 	if p := l.fallback.Policy(); p == fallback.Open || p == fallback.Local { // these allow more than the replica
-		return route == ownership.Remote && t.failingSlot(peer).Load() != peer
+		return route == ownership.Remote && t.failingEntry(peer).Load() != peer
 	}
 	return true
 }

@@ -128,14 +128,14 @@ func (c *Coordinator) send(ctx context.Context, peer uint64, calls []call, now i
 		return nil // a peer without deadlines has no temporary overrides either
 	}
 	if !inTime {
-		c.trust.failingSlot(peer).Store(peer)
+		c.trust.failingEntry(peer).Store(peer)
 		return errUnavailable
 	}
 	b := bufferPool.Get().(*buffers)
 	defer bufferPool.Put(b)
 	b.request = appendRequest(b.request[:0], calls)
 	if b.response, err = c.cfg.Transport.Call(ctx, peer, b.request, b.response[:0]); err != nil {
-		c.trust.failingSlot(peer).Store(peer)
+		c.trust.failingEntry(peer).Store(peer)
 		return classify(err)
 	}
 	c.trust.responded(peer, c.x.Now()-now)

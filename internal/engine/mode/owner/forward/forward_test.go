@@ -273,7 +273,7 @@ func FuzzFrames(f *testing.F) {
 		}
 		read := func(b []byte, waiting int) (int64, error) {
 			p := newPeer(New(Config{}), 1)
-			p.pending, p.written = make([]slot, waiting), waiting
+			p.pending, p.written = make([]pendingCall, waiting), waiting
 			err := p.readReplies(bytes.NewReader(b))
 			return int64(waiting - p.written), err
 		}

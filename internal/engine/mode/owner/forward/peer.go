@@ -25,9 +25,9 @@ type call struct {
 	done chan error
 }
 
-// slot is a request's position in the pipeline. Once written, it stays until its reply
+// pendingCall is a request's position in the pipeline. Once written, it stays until its reply
 // arrives, even if the caller has left, because replies are matched by position.
-type slot struct {
+type pendingCall struct {
 	call    *call // nil once the caller has its outcome
 	size    int
 	started int64
@@ -35,7 +35,7 @@ type slot struct {
 	request []byte // kept for Config.Late once the call has timed out
 }
 
-func (s *slot) finish(err error) {
+func (s *pendingCall) finish(err error) {
 	if s.call != nil {
 		s.call.done <- err
 		s.call = nil
@@ -51,9 +51,9 @@ type peer struct {
 	wakeup chan struct{} // for run
 
 	mu      sync.Mutex
-	pending []slot // oldest first
-	written int    // pending[:written] may have reached the peer
-	bytes   int    // in pending
+	pending []pendingCall // oldest first
+	written int           // pending[:written] may have reached the peer
+	bytes   int           // in pending
 	breaker breaker.Breaker
 	stopped bool // run has returned
 
@@ -120,7 +120,7 @@ func (p *peer) enqueue(c *call, started int64) error {
 	case len(p.pending) == maxPending || p.bytes+len(c.data) > maxPendingBytes:
 		return ErrOverloaded
 	}
-	p.pending = append(p.pending, slot{call: c, size: len(c.data), started: started})
+	p.pending = append(p.pending, pendingCall{call: c, size: len(c.data), started: started})
 	p.bytes += len(c.data)
 	if !p.armed {
 		p.armed = true
@@ -197,7 +197,7 @@ func (p *peer) removeLocked(from, to int, err error) {
 // blame is set, the call counts as a failure of the peer.
 func (p *peer) abandon(c *call, cause error, timedOut, blame bool) {
 	p.mu.Lock()
-	i := slices.IndexFunc(p.pending, func(s slot) bool { return s.call == c })
+	i := slices.IndexFunc(p.pending, func(s pendingCall) bool { return s.call == c })
 	if blame && i >= 0 {
 		p.pending[i].expired = true
 		p.failLocked(p.pending[i].started)
@@ -251,7 +251,7 @@ func (p *peer) expire() {
 }
 
 // timeOutLocked ends the call of a written request, whose response may still arrive.
-func (p *peer) timeOutLocked(s *slot) {
+func (p *peer) timeOutLocked(s *pendingCall) {
 	if s.call != nil && p.f.cfg.Late != nil {
 		s.request = slices.Clone(s.call.data[headerSize:])
 	}

@@ -1,4 +1,10 @@
-package replica
+// Package fairness shares an overloaded bucket among the nodes.
+//
+// Copies of a bucket differ by network delay and clock drift until it is full again. Under overload
+// it never is, and the earliest copy would get every event. Nodes therefore report their demand for
+// such a bucket, and each yields a little more while it gets more than its share. The least yield
+// is steered to zero, so the total rate is unchanged.
+package fairness
 
 import (
 	"math"
@@ -8,11 +14,6 @@ import (
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
 )
-
-// Copies of a bucket differ by network delay and clock drift until it is full again. Under overload
-// it never is, and the earliest copy would get every event. Nodes therefore report their demand for
-// such a bucket, and each yields a little more while it gets more than its share. The least yield
-// is steered to zero, so the total rate is unchanged.
 
 const (
 	minRound = 100_000_000 // ns between reports
@@ -28,11 +29,25 @@ const (
 	idleRounds    = 20 // without a denial or a competitor, after which a bucket is not watched
 )
 
-// fairness is the state of the contended buckets.
-type fairness struct {
+// Table is the part of [table.Table] that a [Balancer] uses.
+type Table interface {
+	Lookup(id uint64) *table.Limit
+	NextContended() (k table.Key, ok bool)
+	Watch(k table.Key, now int64, decide func(table.Contention) (yield int64, keep bool)) bool
+}
+
+// A Balancer steers a node's shares of the contended buckets. It is not safe for concurrent use.
+type Balancer struct {
+	table   Table
+	ledger  *gossip.Ledger
 	shares  []*share
-	byKey   map[keyID]*share
+	byKey   map[table.Key]*share // Invariant: it has the same shares.
 	roundAt int64
+}
+
+// New returns a Balancer that reports through ledger.
+func New(t Table, ledger *gossip.Ledger) *Balancer {
+	return &Balancer{table: t, ledger: ledger, byKey: make(map[table.Key]*share)}
 }
 
 // share steers this node's share of one bucket.
@@ -50,24 +65,21 @@ type demandReport struct {
 }
 
 // watch returns the share of a key, or nil if too many are watched.
-func (f *fairness) watch(k table.Key) *share {
-	id := keyID{k.Limit.ID(), k.Hash}
-	s := f.byKey[id]
+func (f *Balancer) watch(k table.Key) *share {
+	s := f.byKey[k]
 	if s == nil && len(f.shares) < gossip.MaxDemands {
-		if f.byKey == nil {
-			f.byKey = make(map[keyID]*share)
-		}
 		s = &share{key: k, undenied: idleRounds / 2}
-		f.byKey[id], f.shares = s, append(f.shares, s)
+		f.byKey[k], f.shares = s, append(f.shares, s)
 	}
 	return s
 }
 
-// noteDemand stores a peer's report.
-func (e *Engine) noteDemand(now int64, d gossip.Demand) {
-	s := e.fairness.byKey[keyID{d.Limit, d.Hash}]
-	if l := e.table.Lookup(d.Limit); s == nil && l != nil && d.Denied > 0 {
-		s = e.fairness.watch(table.Key{Limit: l, Hash: d.Hash})
+// Receive stores a peer's report.
+func (f *Balancer) Receive(now int64, d gossip.Demand) {
+	k := table.Key{Limit: f.table.Lookup(d.Limit), Hash: d.Hash}
+	s := f.byKey[k]
+	if s == nil && k.Limit != nil && d.Denied > 0 {
+		s = f.watch(k)
 	}
 	if s != nil {
 		s.reports = slices.DeleteFunc(s.reports, func(r demandReport) bool { return r.Origin == d.Origin })
@@ -75,26 +87,22 @@ func (e *Engine) noteDemand(now int64, d gossip.Demand) {
 	}
 }
 
-// reportRound returns the time between reports that are not in the log.
-func (e *Engine) reportRound() int64 { return max(minRound, 20*e.ledger.Gap()) }
-
-// balance adjusts and reports the contended buckets once per round, and returns the next deadline.
-func (e *Engine) balance(now int64) (next int64) {
-	f := &e.fairness
-	for k, ok := e.table.NextContended(); ok; k, ok = e.table.NextContended() {
+// Step adjusts and reports the contended buckets once per round, and returns the next deadline.
+func (f *Balancer) Step(now int64) (next int64) {
+	for k, ok := f.table.NextContended(); ok; k, ok = f.table.NextContended() {
 		f.watch(k)
 	}
 	if len(f.shares) == 0 {
 		return math.MaxInt64
 	}
-	round := e.reportRound()
+	round := max(minRound, 20*f.ledger.Gap())
 	if now-f.roundAt < round {
 		return f.roundAt + round
 	}
 	f.roundAt = now
 	var own []gossip.Demand
 	f.shares = slices.DeleteFunc(f.shares, func(s *share) bool {
-		watched := e.table.Watch(s.key, now, func(c table.Contention) (int64, bool) {
+		watched := f.table.Watch(s.key, now, func(c table.Contention) (int64, bool) {
 			if !s.age(c, now-reportRounds*round) {
 				return 0, false
 			}
@@ -108,12 +116,12 @@ func (e *Engine) balance(now int64) (next int64) {
 			return max(yield, 0), true
 		})
 		if !watched {
-			delete(f.byKey, keyID{s.key.Limit.ID(), s.key.Hash})
+			delete(f.byKey, s.key)
 		}
 		return !watched
 	})
 	if len(own) > 0 {
-		e.ledger.ReportDemand(now, own)
+		f.ledger.ReportDemand(now, own)
 	}
 	return now + round
 }

@@ -34,13 +34,14 @@ func (g *Ledger) resume(now, savedAt int64, data []byte) {
 	g.Append(now, now, entries)
 }
 
-// History returns what [Ledger.Repair] knows about the chunks [from, to), which must be
-// [Ledger.Alike], beyond their [Ledger.Vector]. It returns nil unless [Config.Repairs] is set.
+// History returns the provenance of the chunks [from, to), which must be [Ledger.Alike]: what
+// [Ledger.Repair] knows about them beyond their [Ledger.Vector]. It returns nil unless
+// [Config.Repairs] is set.
 func (g *Ledger) History(now int64, from, to int) []byte {
 	if !g.cfg.Repairs {
 		return nil
 	}
-	h := history{coverage: g.repair.coverage(now, from), doubts: g.repair.doubts[from:to]}
+	h := provenance{coverage: g.repair.coverage(now, from), doubts: g.repair.doubts[from:to]}
 	outside := func(e Entry) bool { return ChunkOf(e.Hash) < from || ChunkOf(e.Hash) >= to }
 	if entries := slices.DeleteFunc(slices.Clone(g.repair.postponed), outside); len(entries) > 0 {
 		h.detail = g.packer.encode(&segment{first: now, last: now}, entries)
@@ -49,18 +50,18 @@ func (g *Ledger) History(now int64, from, to int) []byte {
 }
 
 // RestoreHistory follows [Ledger.Know] with the result of [Ledger.History] for the same chunks,
-// or with nil if the state file has none. An unreadable history counts as none. savedAt is the
+// or with nil if the state file has none. An unreadable provenance counts as none. savedAt is the
 // local time at which the file was written.
 func (g *Ledger) RestoreHistory(now, savedAt int64, from, to int, data []byte) {
 	if !g.cfg.Repairs || from < 0 || from >= to || to > Chunks {
 		return
 	}
-	h, err := decodeHistory(data, g.vector(now, from), to-from, g.written)
+	h, err := decodeProvenance(data, g.vector(now, from), to-from, g.written)
 	if err != nil {
-		h, _ = decodeHistory(nil, g.vector(now, from), to-from, g.written)
+		h, _ = decodeProvenance(nil, g.vector(now, from), to-from, g.written)
 	}
 	for c := from; c < to; c++ {
-		g.repair.setHistory(c, h.coverage)
+		g.repair.setCoverage(c, h.coverage)
 		g.repair.doubts[c] = h.doubts[c-from]
 		g.repair.doubts[c].level = max(g.repair.doubts[c].level, doubtRestored)
 	}
@@ -69,9 +70,9 @@ func (g *Ledger) RestoreHistory(now, savedAt int64, from, to int, data []byte) {
 	}
 }
 
-// setHistory replaces the history of a chunk with that of cov.
-func (p *repairer) setHistory(chunk int, cov coverage) {
-	h := chunkHistory{lineage: cov.lineage}
+// setCoverage replaces the gaps and the lineage of a chunk with those of cov.
+func (p *repairer) setCoverage(chunk int, cov coverage) {
+	h := chunkCoverage{lineage: cov.lineage}
 	for origin, k := range cov.claims {
 		if origin != p.ledger.cfg.Incarnation {
 			h.setMissing(origin, k.missing)
@@ -81,8 +82,8 @@ func (p *repairer) setHistory(chunk int, cov coverage) {
 	p.chunks[chunk] = h
 }
 
-// planMerge is chooseMerge, refined by the donor's history if it sent one.
-func (g *Ledger) planMerge(now int64, chunk int, theirs *history, whole bool) mergeMode {
+// planMerge is chooseMerge, refined by the donor's provenance if it sent one.
+func (g *Ledger) planMerge(now int64, chunk int, theirs *provenance, whole bool) mergeMode {
 	if !g.cfg.Repairs || theirs.imported {
 		return g.chooseMerge(chunk, g.join.transfer.Numbers, whole)
 	}
@@ -130,8 +131,8 @@ func (g *Ledger) irreplaceable(c, other coverage) bool {
 	return false
 }
 
-// mergeCoverage updates the numbers and the history of a chunk after a merge during a join.
-func (g *Ledger) mergeCoverage(now int64, chunk int, theirs *history, mode mergeMode) {
+// mergeCoverage updates the numbers and the provenance of a chunk after a merge during a join.
+func (g *Ledger) mergeCoverage(now int64, chunk int, theirs *provenance, mode mergeMode) {
 	j := g.join
 	if !g.cfg.Repairs {
 		j.mergeVector(chunk, j.transfer.Numbers, mode)
@@ -140,7 +141,7 @@ func (g *Ledger) mergeCoverage(now int64, chunk int, theirs *history, mode merge
 	ours := g.repair.coverage(now, chunk)
 	j.mergeVector(chunk, j.transfer.Numbers, mode)
 	if mode == mergeReplace {
-		g.repair.setHistory(chunk, theirs.coverage)
+		g.repair.setCoverage(chunk, theirs.coverage)
 		g.repair.doubts[chunk] = theirs.doubts[chunk-j.transfer.From]
 		return
 	}
@@ -157,7 +158,7 @@ func (g *Ledger) mergeCoverage(now int64, chunk int, theirs *history, mode merge
 	if mode == mergeMax {
 		ours.lineage = ours.after(relationConflict, theirs.lineage)
 	}
-	g.repair.setHistory(chunk, ours)
+	g.repair.setCoverage(chunk, ours)
 	if theirs.imported || ours.importedAt != 0 {
 		return // an origin that one side has forgotten stays uncertain
 	}
