@@ -41,13 +41,14 @@ type Member struct {
 }
 
 // RepairStats counts the results of background repair, in which a node compares its usage, bans
-// and overrides with those of its peers. Without faults, only Comparisons grows.
+// and overrides with those of its peers. Some corrections are normal where refunds or overrides
+// cross other operations on their key.
 type RepairStats struct {
 	Comparisons int64 // completed comparisons of a range of keys
-	Recovered   int64 // keys, bans and overrides corrected after missed or late updates
-	Unexplained int64 // those corrected although no update was known to be missed or late
-	// Conflicts estimates the keys that may have lost usage or a refund. Two nodes each had updates
-	// that the other could not get, so they kept the higher count.
+	Recovered   int64 // keys, bans and overrides corrected after missed, late or crossing updates
+	Unexplained int64 // those corrected by a routine comparison, without such a cause on record
+	// Conflicts estimates the keys that may have lost usage. Two nodes each had updates that the other
+	// could not get, so only one side's takes were kept.
 	Conflicts int64
 }
 

@@ -10,7 +10,7 @@ const maxPostponed = 1 << 16
 
 // postpone keeps usage that follows GOODBYE for the log of the next incarnation, and reports
 // whether it did. In this log, no peer would ever have it. The state file would then have to be
-// merged by maximum, which undoes the refunds that were made during the downtime.
+// merged by maximum, which can lose usage.
 func (p *repairer) postpone(entries []Entry) bool {
 	if !p.left || len(p.postponed)+len(entries) > maxPostponed {
 		return false

@@ -146,7 +146,7 @@ const (
 // the log still has all local usage that the donor lacks.
 //
 // mergeMax is the last resort, for when each side has usage that the other lacks and no origin
-// can replay it. It can undo refunds, and it loses one side's extra usage of each key.
+// can replay it. It loses one side's extra usage of each key.
 func (g *Ledger) chooseMerge(c int, seqs []originSeq, whole bool) mergeMode {
 	before, self := g.join.vectors[c], g.cfg.Incarnation
 	donorSeqs := make(map[uint64]seqNum, len(seqs))

@@ -14,8 +14,8 @@ type Ledger struct {
 	cfg         Config
 	log         log
 	packer      packer
-	links       []*link            // send state per peer, sorted by incarnation
-	alive       int                // number of links to live peers
+	links       []*link            // send state per peer. Invariant: sorted by incarnation.
+	alive       int                // Invariant: the number of links to live peers.
 	sources     map[uint64]*source // receive state per origin
 	pendingAcks []*source          // sources with a delayed acknowledgement
 	deferring   []*source          // sources that may have deferred batches
@@ -27,10 +27,12 @@ type Ledger struct {
 	lost        uint64
 	sweptAt     int64 // when expireOrigins last ran
 
-	join        *join // nil once this node is ready
-	inGrace     bool  // Config.Grace has not elapsed
-	logComplete bool  // retention of the whole log has not been abandoned
-	standalone  bool  // has received no donor's state and served none; see maybeRejoin
+	// join is nil once this node is ready. Invariant: until then, no batch is applied and no repair runs.
+	join *join
+
+	inGrace     bool // Config.Grace has not elapsed
+	logComplete bool // retention of the whole log has not been abandoned
+	standalone  bool // has received no donor's state and served none; see maybeRejoin
 
 	copied            bool  // a donor has supplied some of the table
 	missing           int   // chunks missing when the join timed out

@@ -14,9 +14,13 @@ import (
 type source struct {
 	announced map[uint64]string // texts of the origin's own definitions, by ID
 
-	applied      vector // per chunk: log records up to this are applied or lost
-	cursor       uint64 // lowest applied number, once the session has started
-	retaining    bool   // while joining: the origin retains its log after retainedFrom
+	// applied has a number per chunk. Invariant: the chunk includes each log record up to it exactly once,
+	// except for the gaps in chunkCoverage.missing, and no later one. Only a join lowers a number.
+	applied vector
+	// cursor is where the next batch must start. Invariant: while started, it is the lowest of applied.
+	cursor uint64
+
+	retaining    bool // while joining: the origin retains its log after retainedFrom
 	retainedFrom uint64
 
 	session    uint64     // latest session that the origin opened

@@ -31,8 +31,8 @@ type Outcome struct {
 // RepairStats counts the results of [Ledger.Repair].
 type RepairStats struct {
 	Comparisons int64 // completed comparisons of a range of keys
-	Recovered   int64 // keys corrected because updates were missed or applied late, and bans and overrides received
-	Unexplained int64 // keys corrected although both nodes had applied the same updates in time
+	Recovered   int64 // keys corrected because updates were missed, late or crossing, and bans and overrides received
+	Unexplained int64 // keys corrected although both nodes had the same updates and no doubt
 	Conflicts   int64 // differing keys merged by maximum, because each node had updates that the other lacked
 }
 
@@ -70,7 +70,7 @@ type repairer struct {
 	doubts  [Chunks]doubt
 	horizon int64 // origins silent for longer are not compared
 
-	exchange  *exchange // the comparison in progress
+	exchange  *exchange // the comparison in progress, or nil
 	request   uint64    // its ID
 	turn      int       // index of the link that is compared first
 	rounds    uint64    // routine comparisons so far, plus an offset that differs between nodes
@@ -315,7 +315,7 @@ func (p *repairer) reportRepairs(now int64) {
 	}
 	recovered, unexplained := p.stats.Recovered-p.reported.Recovered, p.stats.Unexplained-p.reported.Unexplained
 	if recovered+unexplained > 0 {
-		p.ledger.note(0, "repaired keys from peers: %d after missed or late updates, %d without a known cause", recovered, unexplained)
+		p.ledger.note(0, "repaired keys from peers: %d after missed, late or crossing updates, %d found by routine comparisons", recovered, unexplained)
 	}
 	if n := p.stats.Conflicts - p.reported.Conflicts; n > 0 {
 		p.ledger.note(0, "possible loss of usage: kept the higher count of %d keys, because no reachable node has all updates", n)

@@ -15,7 +15,7 @@ type coverage struct {
 
 // lineage records where a chunk's usage may differ from what its claims say.
 type lineage struct {
-	merges uint64 // times that it was merged by maximum, which can lose usage and undo refunds
+	merges uint64 // times that it was merged by maximum, which can lose usage
 
 	// importedAt is the cluster time of the newest ancestor that came from a version without
 	// repair, or 0. Such a version forgets departed origins and does not report what it missed.
@@ -25,7 +25,7 @@ type lineage struct {
 // claim is the part of one origin's log that a chunk includes.
 type claim struct {
 	applied   uint64
-	missing   []span // skipped log records up to applied; sorted, disjoint and immutable
+	missing   []span // skipped log records. Invariant: sorted, disjoint, up to applied, never modified.
 	lastUsage uint64 // no included log record after this changes any usage
 	live      bool   // the origin is delivering its log to this node
 	silent    int64  // ns since the last frame from the origin

@@ -14,11 +14,14 @@ import (
 type exchange struct {
 	peer, session uint64
 	request       compare
-	probe         bool     // see peerRepair.probe
-	start         coverage // when the journal began
-	journal       []journalEntry
-	unsure        map[uint64]bool // hashes whose journal entries may not match the table
+	probe         bool // see peerRepair.probe
 	transfer      incomingTransfer
+
+	// Invariant: in the requested chunks, the table is what it was at start plus journal, apart from
+	// unsent deltas, holds and the hashes in unsure.
+	start   coverage
+	journal []journalEntry
+	unsure  map[uint64]bool
 
 	reported int // parts received when the request was last sent
 

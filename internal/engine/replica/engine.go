@@ -1,12 +1,3 @@
-// Package replica connects a node's table to its replication log. It flushes local usage from
-// the table to a [gossip.Ledger], applies remote deltas to the table, and manages holds, bans,
-// state transfer, key ownership and cluster time.
-//
-// It starts no goroutines and reads no clock, so the same code runs in a Node and in the
-// simulator. Times are the caller's monotonic nanoseconds.
-//
-// Only [Engine.Poke], [Engine.Owners], [Engine.SweepSkipped], the methods that read overrides and
-// the underlying table are safe for concurrent use.
 package replica
 
 import (
@@ -100,13 +91,16 @@ type Config struct {
 type Configurer interface{ ConfigureEngine(*Config) }
 
 // Engine replicates one node's table.
+//
+// Invariant: between calls, the table includes every update that the ledger counts as applied, and
+// the local usage is either in the log or an unsent delta of the table, never both.
 type Engine struct {
 	cfg         Config
 	table       Table
 	ledger      *gossip.Ledger
-	nodes       int // live nodes, including this one
+	nodes       int // Invariant: len(alive) + 1.
 	alive       map[uint64]bool
-	recentNodes int   // nodes whose recent updates may still arrive; ≥ nodes
+	recentNodes int   // nodes whose recent updates may still arrive. Invariant: ≥ nodes.
 	shrankAt    int64 // when nodes last decreased
 
 	poked   atomic.Bool // an entry is urgent

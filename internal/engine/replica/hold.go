@@ -55,8 +55,8 @@ func newHoldSet(retention int64) holdSet {
 
 // heldKey is shared by the holds on one key.
 type heldKey struct {
-	holds    int
-	open     int64 // the sum of their holdState.open
+	holds    int   // Invariant: at least 1.
+	open     int64 // Invariant: the sum of their holdState.open.
 	refunded int64 // running total of their refunds; may wrap
 	repaidAt int64 // when a bucket has refilled the key's charges and settled costs
 
@@ -87,7 +87,7 @@ func (k *heldKey) unlink(h *holdState) {
 // counting, to offset the refund of its reset.
 type holdState struct {
 	record   gossip.Record
-	charged  int64 // events charged to the table and not refunded
+	charged  int64 // Invariant: what the hold has added to the table, less its refunds.
 	open     int64 // the events of an open hold until it expires, as counted in heldKey
 	ahead    int64 // the bucket's usage before the hold; 0 if unknown
 	refunded int64 // heldKey.refunded at that time, plus the refunds of this and later holds

@@ -3,6 +3,7 @@ package table
 import (
 	"runtime"
 
+	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/window"
 )
@@ -37,7 +38,17 @@ func (t *Table) Charge(l *Limit, hash uint64, now int64, r Row, debt int64) {
 			return
 		}
 	}
-	poke := i >= 0 && t.chargeLocked(s, l, v, i, now, r, debt)
+	if i < 0 {
+		s.mu.Unlock()
+		return
+	}
+	t.refreshLocked(s, i, l, v, now)
+	if v.Kind == Window {
+		t.chargeWindow(s, &s.entries[i], l, v, now, r)
+	} else {
+		t.chargeEntry(s, &s.entries[i], v, now, r, debt)
+	}
+	poke := v.Kind != Unknown && t.finishChargeLocked(s, l, v, i, now)
 	s.mu.Unlock()
 	if poke {
 		t.poke()
@@ -90,18 +101,6 @@ func (t *Table) isNoOp(v *version, now int64, r Row) bool {
 	return r.N < 0 && r.Per == 0
 }
 
-// chargeLocked charges cell i. It reports whether to call poke after unlocking.
-func (t *Table) chargeLocked(s *shard, l *Limit, v *version, i int, now int64, r Row, debt int64) bool {
-	e := &s.entries[i]
-	t.refreshLocked(s, i, l, v, now)
-	if v.Kind == Window {
-		t.chargeWindow(s, e, l, v, now, r)
-	} else {
-		t.chargeEntry(s, e, v, now, r, debt)
-	}
-	return v.Kind != Unknown && t.finishChargeLocked(s, l, v, i, now)
-}
-
 // finishChargeLocked updates the overshoot and urgency of cell i. It reports whether to call poke.
 func (t *Table) finishChargeLocked(s *shard, l *Limit, v *version, i int, now int64) bool {
 	e := &s.entries[i]
@@ -134,6 +133,15 @@ func (t *Table) chargeEntry(s *shard, e *entry, v *version, now int64, r Row, de
 	case Unknown:
 		e.unknown().add(r)
 	}
+}
+
+// chargeBucket applies a run without checking the limit.
+func (t *Table) chargeBucket(s *shard, e *entry, b *bucket.Limit, now int64, r bucket.Run, debt int64) {
+	s.observeRun(e, b, e.unsent)
+	state, forgiven := b.Charge(e.state, now, r, debt)
+	e.state = state
+	s.observeRun(e, b, r)
+	t.forgiven.Add(forgiven)
 }
 
 // chargeWindow charges a window entry. If that advances the entry by one window, it spills

@@ -68,15 +68,6 @@ func (s *shard) observeRun(e *entry, b *bucket.Limit, r bucket.Run) {
 	}
 }
 
-// chargeBucket applies a run without checking the limit.
-func (t *Table) chargeBucket(s *shard, e *entry, b *bucket.Limit, now int64, r bucket.Run, debt int64) {
-	s.observeRun(e, b, e.unsent)
-	state, forgiven := b.Charge(e.state, now, r, debt)
-	e.state = state
-	s.observeRun(e, b, r)
-	t.forgiven.Add(forgiven)
-}
-
 // assumeBusy dates a busy period whose start is unknown: it is one burst long, or began now if the
 // bucket is in debt. A copied state needs this at once, or later usage would move the start.
 func (e *entry) assumeBusy(b *bucket.Limit, now int64) {

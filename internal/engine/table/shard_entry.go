@@ -46,7 +46,7 @@ const (
 // bucketBody is the entry body for a token bucket.
 type bucketBody struct {
 	state  bucket.State
-	unsent bucket.Run // not yet flushed; empty if N = 0
+	unsent bucket.Run // not yet flushed; empty if N = 0. Invariant: state includes it.
 
 	busySince int64  // when the bucket was last full, or 0 if unknown; see observeRun
 	denied    uint32 // events denied under the lock; see Contention
@@ -55,8 +55,8 @@ type bucketBody struct {
 
 // windowBody is the entry body for a fixed or sliding window.
 type windowBody struct {
-	state  window.State
-	unsent [2]int64 // events not yet flushed, for state's newest window and the one before
+	state  window.State // Invariant: each count is the sum of its takes and refunds, so it can be negative.
+	unsent [2]int64     // events not yet flushed, for state's newest window and the one before
 }
 
 // logBody is the entry body for a sliding log. The log itself is in the shard's slab.

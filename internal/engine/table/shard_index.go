@@ -13,8 +13,8 @@ const (
 // group is the metadata of eight cells. Four groups fit in a cache line.
 type group struct {
 	tags   uint64 // one byte per cell: 0 if empty, else 0x80 plus seven bits of the hash
-	dirty  uint8  // one bit per cell: the entry may have an unsent delta
-	urgent uint8  // a subset of dirty
+	dirty  uint8  // one bit per cell. Invariant: set if the entry has an unsent delta.
+	urgent uint8  // Invariant: a subset of dirty.
 	passed uint32 // number of entries whose probe sequence continues past this group
 }
 
@@ -29,7 +29,7 @@ type group struct {
 type cells struct {
 	groups   []group
 	entries  []entry // groupCells per group
-	used     int32   // ≤ capacity
+	used     int32   // Invariant: ≤ capacity.
 	capacity int32   // groupLoad per group
 	hand     int32   // the group at which the last eviction scan stopped
 	_        int32

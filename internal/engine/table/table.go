@@ -167,9 +167,9 @@ type shard struct {
 	mu    shardMutex
 	index int32 // in Table.shards
 	shardCounts
-	latest      int64     // the latest time of any operation; see advance
-	dirtyCount  int32     // dirty entries
-	urgentCount int32     // dirty entries that are urgent
+	latest      int64     // time of the latest operation. Invariant: it never decreases; see advance.
+	dirtyCount  int32     // Invariant: the number of bits in all group.dirty.
+	urgentCount int32     // Invariant: likewise for group.urgent.
 	side        *sideData // nil until needed
 
 	cells
