@@ -56,7 +56,7 @@ var nodeMetrics = []nodeMetric{
 	count("repair_comparisons_total", "Ranges of keys that this node has compared with a peer.", func(s *stint.Stats) int64 { return s.Repair.Comparisons }),
 	count("repair_recovered_total", "Keys, bans and overrides corrected after missed or late updates.", func(s *stint.Stats) int64 { return s.Repair.Recovered }),
 	count("repair_unexplained_total", "Keys and overrides corrected although no update was known to be missed, late or crossing.", func(s *stint.Stats) int64 { return s.Repair.Unexplained }),
-	count("repair_conflicts_total", "Keys that may have lost usage or a refund, because no node had all updates.", func(s *stint.Stats) int64 { return s.Repair.Conflicts }),
+	count("repair_conflicts_total", "Keys that may have lost usage, because no node had all updates.", func(s *stint.Stats) int64 { return s.Repair.Conflicts }),
 	count("dropped_events_total", "Events from peers dropped because this node had no capacity for their limits.", func(s *stint.Stats) int64 { return s.Dropped }),
 	count("dropped_records_total", "Holds and bans from peers dropped because this node was at capacity.", func(s *stint.Stats) int64 { return s.Unheld }),
 	count("limits_rejected_total", "Attempts to use a new limit that failed because this node is out of limit names.", func(s *stint.Stats) int64 { return s.LimitsRejected }),
