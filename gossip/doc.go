@@ -42,7 +42,7 @@
 // docs/internals/design.md for the model behind them.
 package gossip
 
-// Files:
+// Start with Ledger.Append and Ledger.Tick for sending, and with Ledger.Receive in recv_source.go.
 //
 //	ledger.go     the Ledger, membership events and timers
 //	config.go     Config
@@ -50,6 +50,7 @@ package gossip
 //	session.go    the sender's side of a session: handshake, acknowledgements, pings
 //	send_*.go     the log, its coalescing and retention, and batches to each peer
 //	recv_*.go     the receiver's side: which batch applies, and converting it to local time
+//	vector.go     applied numbers by chunk
 //	reset.go      what tells concurrent resets apart
 //	register*.go  last-writer-wins registers: holds, bans and overrides
 //	join_*.go     state transfer, for the joining node and its donor, and state files

@@ -14,8 +14,8 @@ import (
 type source struct {
 	announced map[uint64]string // texts of the origin's own definitions, by ID
 
-	// applied has a number per chunk. Invariant: the chunk includes each log record up to it exactly once,
-	// except for the gaps in chunkCoverage.missing, and no later one. Only a join lowers a number.
+	// applied has a number per chunk. Invariant: the chunk includes no log record twice. It has
+	// exactly those up to its number, except for the gaps and merges that its chunkCoverage lists.
 	applied vector
 	// cursor is where the next batch must start. Invariant: while started, it is the lowest of applied.
 	cursor uint64

@@ -18,7 +18,7 @@ type exchange struct {
 	transfer      incomingTransfer
 
 	// Invariant: in the requested chunks, the table is what it was at start plus journal, apart from
-	// unsent deltas, holds and the hashes in unsure.
+	// unsent deltas, holds, capped debt and the hashes in unsure.
 	start   coverage
 	journal []journalEntry
 	unsure  map[uint64]bool

@@ -17,7 +17,7 @@ type link struct {
 	longDead bool  // dead for longer than PartitionMemory
 
 	// cursor is the last log record that the peer has acknowledged or skipped. Invariant: no segment is
-	// merged across it, so the next batch starts at the peer's applied number.
+	// merged across it, so a batch can always start there.
 	cursor uint64
 
 	welcomedAt int64 // when the peer last reported its sequence numbers; 0 if never

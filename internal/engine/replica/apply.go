@@ -96,7 +96,7 @@ func (e *Engine) applyToLimit(now int64, l *table.Limit, deltas []gossip.Charge,
 			e.applyRefund(now, l, c)
 			continue
 		}
-		e.refunds.cancelByExcess(c)
+		e.cancelByExcess(c)
 		e.applyDelta(now, l, c)
 	}
 	e.recordExcess(now, l)

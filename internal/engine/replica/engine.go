@@ -92,8 +92,8 @@ type Configurer interface{ ConfigureEngine(*Config) }
 
 // Engine replicates one node's table.
 //
-// Invariant: between calls, the table includes every update that the ledger counts as applied, and
-// the local usage is either in the log or an unsent delta of the table, never both.
+// Invariant: between calls, the table has been given every update that the ledger counts as applied.
+// Invariant: no local event is both in the log and an unsent delta of the table.
 type Engine struct {
 	cfg         Config
 	table       Table
@@ -166,7 +166,7 @@ func New(now int64, cfg Config) *Engine {
 		cfg.Wall = func() int64 { return 0 }
 	}
 	e := &Engine{
-		cfg: cfg, table: cfg.Table, nodes: 1, alive: make(map[uint64]bool), usage: make(map[uint64]*peerUsage),
+		cfg: cfg, table: cfg.Table, nodes: 1, recentNodes: 1, alive: make(map[uint64]bool), usage: make(map[uint64]*peerUsage),
 		clock: window.NewClock(cfg.Wall()), localBans: make(map[gossip.RecordKey]gossip.Record),
 		definitions: make(map[uint64]gossip.Definition), excess: make(map[uint64]*rolling.Max), adopted: never, warned: make(map[string]bool),
 	}

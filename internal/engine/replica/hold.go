@@ -87,7 +87,7 @@ func (k *heldKey) unlink(h *holdState) {
 // counting, to offset the refund of its reset.
 type holdState struct {
 	record   gossip.Record
-	charged  int64 // Invariant: what the hold has added to the table, less its refunds.
+	charged  int64 // events charged to the table and not refunded; 0 once it has expired in an ended window
 	open     int64 // the events of an open hold until it expires, as counted in heldKey
 	ahead    int64 // the bucket's usage before the hold; 0 if unknown
 	refunded int64 // heldKey.refunded at that time, plus the refunds of this and later holds

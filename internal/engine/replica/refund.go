@@ -25,7 +25,7 @@ type refund struct {
 
 // keyRefunds is what a node remembers for a key, or for one of its windows.
 type keyRefunds struct {
-	latest []refund // oldest first. Invariant: the table includes them.
+	latest []refund // oldest first. Invariant: the table includes them, apart from excess.
 
 	// excess is the part of them that found no usage in a bucket or log. It cancels remote usage that is
 	// dated up to excessAt. A window needs none, because its count can be negative.
@@ -103,7 +103,8 @@ func (e *Engine) refundExcess(now int64, l *table.Limit, hash uint64, want, at i
 }
 
 // cancelByExcess removes from c what a refund that arrived before it has already given back.
-func (h *recentRefunds) cancelByExcess(c *gossip.Charge) {
+func (e *Engine) cancelByExcess(c *gossip.Charge) {
+	h := &e.refunds
 	if c.Per != 0 || c.Start > h.excessAt {
 		return
 	}
@@ -112,6 +113,7 @@ func (h *recentRefunds) cancelByExcess(c *gossip.Charge) {
 		n := min(k.excess, c.N)
 		c.N, k.excess = c.N-n, k.excess-n
 		h.set(key, k)
+		e.ledger.Adjusted(c.Hash)
 	}
 }
 

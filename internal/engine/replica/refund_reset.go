@@ -149,7 +149,7 @@ func keyOfReset(r *gossip.Reset) countID { return countID{keyID{r.Limit, r.Hash}
 
 const resetsPerKey = 32 // remembered in addition to one for each node
 
-// keyResets is a key's latest resets. Invariant: each comes after those that it follows.
+// keyResets is a key's latest resets. Each is inserted before the first that follows it.
 type keyResets []*gossip.Reset
 
 // recentResets remembers the keys that were reset last.

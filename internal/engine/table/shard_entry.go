@@ -46,7 +46,7 @@ const (
 // bucketBody is the entry body for a token bucket.
 type bucketBody struct {
 	state  bucket.State
-	unsent bucket.Run // not yet flushed; empty if N = 0. Invariant: state includes it.
+	unsent bucket.Run // not yet flushed; empty if N = 0. Invariant: state includes it, up to the debt cap.
 
 	busySince int64  // when the bucket was last full, or 0 if unknown; see observeRun
 	denied    uint32 // events denied under the lock; see Contention
@@ -55,7 +55,7 @@ type bucketBody struct {
 
 // windowBody is the entry body for a fixed or sliding window.
 type windowBody struct {
-	state  window.State // Invariant: each count is the sum of its takes and refunds, so it can be negative.
+	state  window.State // refunds do not stop at zero, so a count can be negative
 	unsent [2]int64     // events not yet flushed, for state's newest window and the one before
 }
 

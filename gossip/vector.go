@@ -33,7 +33,7 @@ const (
 func (n seqNum) known() bool { return n.Kind == seqKnown }
 
 // vector holds one log's applied sequence number for each chunk. The numbers differ only for a
-// short time after joining.
+// short time after a join or a repair.
 type vector struct {
 	all  seqNum          // applies to every chunk if each is nil
 	each *[Chunks]seqNum // non-nil while the numbers differ
