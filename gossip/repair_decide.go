@@ -56,7 +56,7 @@ func (c *Comparison) Resolve(hash uint64) Resolution {
 		return KeepLocal
 	case ours > theirs:
 		return TakePeer
-	case ours == doubtLate: // Lacking tells this apart from a conflict, and package replica prefers the lower
+	case ours == doubtLate:
 		return TakeHigher
 	}
 	return ExpectEqual

@@ -29,6 +29,7 @@ type Table interface {
 	SetPooledOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled
 	ReserveOverrides(hashes []uint64)
 	Override(l *table.Limit, hash uint64, now int64) (d *table.Def, until int64)
+	DropCredit(l *table.Limit, hash uint64, now int64)
 	Clear(l *table.Limit, hash uint64, now int64) table.Cleared
 	Reset(l *table.Limit, hash uint64, now int64) int64
 	Used(l *table.Limit, hash uint64, now int64) (used, ban int64)
@@ -148,6 +149,7 @@ type Engine struct {
 	fairness    *fairness.Balancer
 	resets      recentResets
 	refunds     recentRefunds
+	credits     credits
 	comparer    comparer
 }
 
@@ -169,6 +171,7 @@ func New(now int64, cfg Config) *Engine {
 		cfg: cfg, table: cfg.Table, nodes: 1, recentNodes: 1, alive: make(map[uint64]bool), usage: make(map[uint64]*peerUsage),
 		clock: window.NewClock(cfg.Wall()), localBans: make(map[gossip.RecordKey]gossip.Record),
 		definitions: make(map[uint64]gossip.Definition), excess: make(map[uint64]*rolling.Max), adopted: never, warned: make(map[string]bool),
+		credits: credits{keys: make(map[table.Key]int64)},
 	}
 	cfg.Ledger.Born, cfg.Ledger.Notices = now, !cfg.NeverOwns
 	if cfg.Ledger.Compose == nil {
@@ -275,6 +278,7 @@ func (e *Engine) Step(now int64) (next int64) {
 		e.table.Sweep(now, sweepShards, e.hasHolds)
 		e.updateLag(now)
 		e.turns.Expire(now)
+		e.expireCredits(now)
 		e.lateBuckets.expire(now)
 		e.owners.Expire(now)
 	case e.poked.Load() && now >= e.pace.Due(e.ledger.Gap()):

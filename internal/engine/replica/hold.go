@@ -263,6 +263,9 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 	if remoteRefund && e.refundExcess(now, l, r.Hash, want, now) > 0 { // it has crossed another refund
 		e.doubt(now, r.Writer, r.Hash, 0)
 	}
+	if delta < 0 {
+		e.noteCredit(now, l, r.Hash)
+	}
 	e.recordExcess(now, l)
 	if r.Writer != e.cfg.Ledger.Incarnation {
 		e.recordUsage(now, r.Writer, r.Limit, delta)

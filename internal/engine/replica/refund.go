@@ -21,6 +21,8 @@ const (
 type refund struct {
 	origin, seq uint64
 	n           int64 // at least 1
+	left        int64 // the key's usage after it
+	at          int64 // when it was applied
 }
 
 // keyRefunds is what a node remembers for a key, or for one of its windows.
@@ -28,7 +30,7 @@ type keyRefunds struct {
 	latest []refund // oldest first. Invariant: the table includes them, apart from excess.
 
 	// excess is the part of them that found no usage in a bucket or log. It cancels remote usage that is
-	// dated up to excessAt. A window needs none, because its count can be negative.
+	// dated up to excessAt. A window has a credit instead.
 	excess, excessAt int64
 }
 
@@ -38,30 +40,42 @@ type recentRefunds struct {
 	excessAt int64 // the latest of any key, so that most deltas need no lookup
 }
 
-// add remembers r. Beyond refundsPerKey, a key's two oldest refunds become one.
+// add remembers r. Beyond refundsPerKey, it forgets the smallest of the key's older refunds.
 func (h *recentRefunds) add(key countID, r refund) {
 	k := h.get(key)
 	if len(k.latest) >= refundsPerKey {
-		k.latest[1].n = saturate.Add(k.latest[1].n, k.latest[0].n)
-		k.latest = slices.Delete(k.latest, 0, 1)
+		smallest := 0
+		for i, old := range k.latest[:refundsPerKey/2] {
+			if old.n <= k.latest[smallest].n {
+				smallest = i
+			}
+		}
+		k.latest = slices.Delete(k.latest, smallest, smallest+1)
 	}
 	k.latest = append(k.latest, r)
 	h.set(key, k)
 }
 
-func (k keyRefunds) size() int { return keyRefundBytes + 24*len(k.latest) }
+func (k keyRefunds) size() int { return keyRefundBytes + 40*len(k.latest) }
 
 // appendLog appends this node's deltas to its log.
 func (e *Engine) appendLog(now, since int64, entries []gossip.Entry) {
 	e.ledger.Append(now, since, entries)
-	e.rememberOwnRefunds(entries)
+	e.rememberOwnRefunds(now, entries)
 }
 
-func (e *Engine) rememberOwnRefunds(entries []gossip.Entry) {
+func (e *Engine) rememberOwnRefunds(now int64, entries []gossip.Entry) {
 	for i := range entries {
 		if d := &entries[i]; d.N < 0 {
-			e.refunds.add(countOf(d), refund{e.cfg.Ledger.Incarnation, e.ledger.Head(), saturate.Sub(0, d.N)})
+			e.rememberRefund(now, d, e.cfg.Ledger.Incarnation, e.ledger.Head())
 		}
+	}
+}
+
+// rememberRefund follows a negative delta, which origin has in its log record seq.
+func (e *Engine) rememberRefund(now int64, d *gossip.Entry, origin, seq uint64) {
+	if l := e.table.Lookup(d.Limit); l != nil {
+		e.refunds.add(countOf(d), refund{origin, seq, saturate.Sub(0, d.N), e.table.KeptUsage(l, d.Hash, now), now})
 	}
 }
 
@@ -69,12 +83,13 @@ func (e *Engine) rememberOwnRefunds(entries []gossip.Entry) {
 // usage, it has overtaken the usage or crossed another refund.
 func (e *Engine) applyRefund(now int64, l *table.Limit, c *gossip.Charge) {
 	key := countOf(&c.Entry)
-	if c.N < 0 {
-		seq, _ := e.ledger.NumberOf(c.Origin, gossip.ChunkOf(c.Hash))
-		e.refunds.add(key, refund{c.Origin, seq, saturate.Sub(0, c.N)})
-	}
 	want := saturate.Add(e.table.KeptUsage(l, c.Hash, now), c.N)
 	e.applyDelta(now, l, c)
+	if c.N < 0 {
+		seq, _ := e.ledger.NumberOf(c.Origin, gossip.ChunkOf(c.Hash))
+		e.rememberRefund(now, &c.Entry, c.Origin, seq)
+		e.noteCredit(now, l, c.Hash)
+	}
 	at := min(c.Start, now)
 	if excess := e.refundExcess(now, l, c.Hash, want, at); excess > 0 && c.Per == 0 {
 		k := e.refunds.get(key)
@@ -117,10 +132,15 @@ func (e *Engine) cancelByExcess(c *gossip.Charge) {
 	}
 }
 
-// addRefunds adds the refunds of the keys in [first, last] to the basis of their snapshot.
+// addRefunds adds the refunds of the keys in [first, last] to the basis of their snapshot, unless the
+// usage that they refunded would no longer count.
 func (e *Engine) addRefunds(b *Basis, first, last uint64) {
 	for key, k := range e.refunds.between(first, last) {
-		if len(k.latest) > 0 {
+		if len(k.latest) == 0 {
+			continue
+		}
+		l, age := e.table.Lookup(key.limit), saturate.Sub(b.at, k.latest[len(k.latest)-1].at)
+		if l != nil && age < memory(l.UsageDef(key.hash, b.at)) {
 			b.refunds[key] = slices.Clone(k.latest)
 		}
 	}
@@ -148,27 +168,41 @@ func (e *Engine) adoptRefunds(b *Basis) {
 	}
 }
 
+// netRefund returns by how much successive refunds can have lowered the usage that a key had before them.
+// That leaves out the refunds of the takes in between.
+func netRefund(refunds []refund) (n int64) {
+	if len(refunds) == 0 {
+		return 0
+	}
+	lowest := refunds[0].left
+	for _, r := range refunds {
+		n, lowest = saturate.Add(n, r.n), min(lowest, r.left)
+	}
+	return min(n, saturate.Add(refunds[0].n, refunds[0].left-lowest))
+}
+
 // exchangeRefunds prepares the merge of a donor's chunk by maximum, and adopts its refunds. Each copy may
 // have takes and refunds that the other lacks. The higher amount of each counts, so the copy with
 // less refunded gets the difference first.
 func (e *Engine) exchangeRefunds(now int64, c *gossip.Chunk, b *Basis) (donorLacks, localLacks rows) {
 	surplus := make(map[countID]int64) // of this node's refunds
 	for key, k := range e.refunds.between(gossip.Range(c.From, c.To)) {
-		for _, r := range k.latest {
-			if _, donor := c.Includes(key.hash, r.origin, r.seq); !donor {
-				surplus[key] = saturate.Add(surplus[key], r.n)
-			}
-		}
+		surplus[key] = netRefund(slices.DeleteFunc(slices.Clone(k.latest), func(r refund) bool {
+			_, donor := c.Includes(key.hash, r.origin, r.seq)
+			return donor
+		}))
 		if k.excess > 0 { // the donor's copy may include the usage
 			e.refunds.set(key, keyRefunds{latest: k.latest})
 		}
 	}
 	for _, key := range sortedCounts(b.refunds) {
-		for _, r := range b.refunds[key] {
-			if local, _ := c.Includes(key.hash, r.origin, r.seq); !local {
-				surplus[key] = saturate.Sub(surplus[key], r.n)
-				e.refunds.add(key, r)
-			}
+		missed := slices.DeleteFunc(b.refunds[key], func(r refund) bool {
+			local, _ := c.Includes(key.hash, r.origin, r.seq)
+			return local
+		})
+		surplus[key] -= netRefund(missed)
+		for _, r := range missed {
+			e.refunds.add(key, r)
 		}
 	}
 	donorLacks, localLacks = make(rows), make(rows)

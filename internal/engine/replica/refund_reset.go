@@ -39,7 +39,7 @@ func (e *Engine) Reset(now int64, l *table.Limit, hash uint64) int64 {
 		})
 	}
 	e.ledger.AppendResets(now, refunds, resets)
-	e.rememberOwnRefunds(refunds)
+	e.rememberOwnRefunds(now, refunds)
 	for _, r := range resets {
 		e.resets.add(r, e.nodes)
 	}

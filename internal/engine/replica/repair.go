@@ -223,10 +223,6 @@ func (x *reconciliation) adoptHolds() {
 	}
 }
 
-// takeLower resolves two copies that have the same updates, and have both applied some late. That can
-// discard a refund or date events later, so the higher copy is the one that is further off.
-const takeLower = gossip.ExpectEqual + 1
-
 // resolve returns which copy of a key wins, given what the donor can know about its limit.
 func (x *reconciliation) resolve(l *table.Limit, o *table.Other) gossip.Resolution {
 	limitAt, limitChanged := l.Changed()
@@ -258,8 +254,6 @@ func (x *reconciliation) resolve(l *table.Limit, o *table.Other) gossip.Resoluti
 		return gossip.KeepLocal // until the donor has the hold or the override
 	case res == gossip.ExpectEqual && memory(def) < minCheckedRetention:
 		return gossip.KeepLocal
-	case res == gossip.TakeHigher && !forgets:
-		return takeLower
 	}
 	return res
 }
@@ -294,11 +288,6 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	}
 	if d.Higher && d.Lower && x.changedSince(x.now, l, o.Hash, x.now-memory(o.As)) {
 		d.Higher, d.Lower = d.HigherSum, !d.HigherSum // conversions can put the same events in different windows
-	}
-	if res == takeLower && !d.Lower {
-		d.Higher, d.Lower = false, d.Higher // the local copy wins, as if it were the higher one
-	} else if res == takeLower && !d.Higher {
-		res = gossip.TakePeer
 	}
 	wins := d.Higher || d.Lower && (res == gossip.TakePeer || o.Lack != nil)
 	if wins {

@@ -51,7 +51,8 @@ func (b *Basis) Encode(wall int64) []byte {
 	for _, id := range sortedCounts(b.refunds) {
 		w.ints(int64(id.limit), int64(id.hash), id.start, id.per, int64(len(b.refunds[id])))
 		for _, r := range b.refunds[id] {
-			w.ints(int64(r.origin), int64(r.seq), r.n)
+			w.ints(int64(r.origin), int64(r.seq), r.n, r.left)
+			w.time(r.at)
 		}
 	}
 	return w.data
@@ -91,7 +92,7 @@ func (e *Engine) decodeBasis(now int64, data []byte, wall int64) (*Basis, error)
 	for n := r.optionalLength(); n > 0 && !r.bad; n-- {
 		id := countID{keyID{uint64(r.int()), uint64(r.int())}, r.int(), max(r.int(), 0)}
 		for m := r.int(); m > 0 && !r.bad; m-- {
-			b.refunds[id] = append(b.refunds[id], refund{uint64(r.int()), uint64(r.int()), max(r.int(), 1)})
+			b.refunds[id] = append(b.refunds[id], refund{uint64(r.int()), uint64(r.int()), max(r.int(), 1), max(r.int(), 0), r.time()})
 		}
 	}
 	if r.bad {

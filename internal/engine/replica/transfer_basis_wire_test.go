@@ -10,7 +10,7 @@ func TestBasisEndsWithOptionalLists(t *testing.T) {
 	var e Engine
 	b := newBasis(1)
 	without := b.Encode(0)
-	b.refunds[countID{keyID{7, 1 << 63}, 10, 5}] = []refund{{origin: 1 << 63, seq: 4, n: 900}, {origin: 2, seq: 1, n: 1}}
+	b.refunds[countID{keyID{7, 1 << 63}, 10, 5}] = []refund{{origin: 1 << 63, seq: 4, n: 900, left: 5, at: 77}, {origin: 2, seq: 1, n: 1}}
 	with := b.Encode(0)
 	if !bytes.HasPrefix(with, append(without, 0)) {
 		t.Error("an older reader would see another basis")

@@ -299,3 +299,36 @@ func (v *version) refundTime(log window.Log, now, at int64) int64 {
 	}
 	return earlier
 }
+
+// HasCredit reports whether refunds have made the count of a key's current window negative.
+func (l *Limit) HasCredit(hash uint64, now int64) (found bool) {
+	l.table.withCredit(l, hash, now, func(*int64) { found = true })
+	return found
+}
+
+// DropCredit raises such a count to zero, and replicates nothing.
+func (t *Table) DropCredit(l *Limit, hash uint64, now int64) {
+	t.withCredit(l, hash, now, func(count *int64) { *count = 0 })
+}
+
+// withCredit calls f, with the shard locked, if the count of a key's current window is negative.
+func (t *Table) withCredit(l *Limit, hash uint64, now int64, f func(count *int64)) {
+	if l.UsageDef(hash, now).Kind != Window {
+		return
+	}
+	s := t.shard(hash)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now = s.advance(now)
+	v := t.usageVersionLocked(s, l, hash, now)
+	if v.Kind != Window {
+		return
+	}
+	if i := t.lookupLocked(s, l, v, hash, now); i >= 0 {
+		w := s.entries[i].window()
+		frame, _ := t.rollLocked(w, v, now)
+		if count := &w.state.Counts[w.currentIndex(frame)]; *count < 0 {
+			f(count)
+		}
+	}
+}
