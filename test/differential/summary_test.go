@@ -1,0 +1,73 @@
+package differential_test
+
+import "fmt"
+
+// An outcome is the final state of a counter.
+type outcome struct {
+	allowed             bound
+	added               int64
+	got, want, rounding int64
+}
+
+// A summary shows how tightly a test compared the cluster with the reference.
+type summary struct {
+	runs, failures, faultless int
+	checks, exactChecks       int
+
+	keys, bounded int
+	// Of the keys with a nonzero bound:
+	oneSided int   // the bound is zero in one direction
+	wideOpen int   // it allows every count from zero to all events ever added
+	inexact  int   // the count differs from the reference
+	added    int64 // events
+	width    int64 // of the allowed ranges of counts
+	errors   int64 // the actual differences
+}
+
+func (s *summary) add(r *run) {
+	s.runs++
+	s.checks += r.checks
+	s.exactChecks += r.exactChecks
+	if r.failure != nil {
+		s.failures++
+	}
+	if !r.faulty {
+		s.faultless++
+	}
+	for _, o := range r.outcomes {
+		s.addKey(o)
+	}
+}
+
+func (s *summary) addKey(o outcome) {
+	s.keys++
+	if o.allowed == (bound{}) {
+		return
+	}
+	s.bounded++
+	width := min(o.want+o.allowed.over, o.added) - max(o.want-o.allowed.under, 0)
+	s.added += o.added
+	s.width += width
+	if o.allowed.over == 0 || o.allowed.under == 0 {
+		s.oneSided++
+	}
+	if width >= o.added {
+		s.wideOpen++
+	}
+	if !within(o.got, o.want, o.rounding) {
+		s.inexact++
+		s.errors += max(o.got-o.want, o.want-o.got)
+	}
+}
+
+func percent[T int | int64](n, of T) string {
+	return fmt.Sprintf("%.1f%%", 100*float64(n)/float64(max(of, 1)))
+}
+
+func (s summary) String() string {
+	return fmt.Sprintf("%d runs, %d failed, %d without faults; %s of %d checks required the reference's exact count\n",
+		s.runs, s.failures, s.faultless, percent(s.exactChecks, s.checks), s.checks) +
+		fmt.Sprintf("%d of %d keys (%s) ended with a nonzero bound. Of those, %s were bounded at zero on one side, %s could hold any count up to all of their events, and %s differed from the reference\n",
+			s.bounded, s.keys, percent(s.bounded, s.keys), percent(s.oneSided, s.bounded), percent(s.wideOpen, s.bounded), percent(s.inexact, s.bounded)) +
+		fmt.Sprintf("their allowed ranges spanned %s of their events, and their errors %s", percent(s.width, s.added), percent(s.errors, s.added))
+}
