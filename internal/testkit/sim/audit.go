@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/stint-go/stint/internal/engine/table"
@@ -21,12 +20,6 @@ func (t *audited) Charge(l *table.Limit, hash uint64, now int64, r table.Row, de
 	k := t.bookCharge(l, hash, r)
 	t.Table.Charge(l, hash, now, r, debt)
 	t.n.remember(k)
-}
-
-// ChargeAt is booked like a realigned Charge.
-func (t *audited) ChargeAt(l *table.Limit, hash uint64, now int64, r table.Row, at, debt int64) {
-	t.sent = cmp.Or(t.sent, r)
-	t.Charge(l, hash, now, table.Row{N: r.N, Start: at}, debt)
 }
 
 // ChargeLate is booked like Charge. The table may treat part of the delta as refilled, but no more
@@ -70,17 +63,6 @@ func (t *audited) bookCharge(l *table.Limit, hash uint64, r table.Row) int {
 	n.beforeCharge(k)
 	n.tallies[k].charge(n, n.w.keys[k], r, l.Def().Kind)
 	return k
-}
-
-// ClearCredit is booked like a take of no events.
-func (t *audited) ClearCredit(l *table.Limit, hash uint64, now int64) {
-	n, k, mark := t.n, t.n.w.keys[t.n.w.keyOf(l, hash)], t.Mark(l, now)
-	at := n.w.spotOf(k.index, mark.Start, mark.Per)
-	n.unsure(k, at)
-	if credit := n.tallies[k.index].take(n, k, 0); credit > 0 {
-		n.tell(at, credit)
-	}
-	t.Table.ClearCredit(l, hash, now)
 }
 
 func (w *World) keyOf(l *table.Limit, hash uint64) int {
