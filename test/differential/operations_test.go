@@ -301,6 +301,7 @@ func (r *run) marginal(c *counter, s step) bool {
 func (r *run) noteChange(u *update) {
 	c, s, end := u.counter, u.step, u.at.Add(u.duration)
 	r.noteCrossings(u)
+	r.noteDoubleRefund(u)
 	r.record(u)
 	c.history, c.changes = append(c.history, u), append(c.changes, u.at)
 	c.added += u.adds

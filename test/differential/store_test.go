@@ -28,3 +28,12 @@ func (r *run) noteExpiredRecords(counters []*counter) {
 		}
 	}
 }
+
+// noteDoubleRefund allows for a Return of a window's held or reserved events, which may be refunded
+// again. That leaves a negative count in memory, but Redis stops at zero.
+func (r *run) noteDoubleRefund(u *update) {
+	c := u.counter
+	if r.redis != nil && u.action == refund && c.windowed && len(c.holds)+len(c.reservations) > 0 {
+		u.allowed.widen(u.removes, 0)
+	}
+}
