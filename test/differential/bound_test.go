@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // A bound is the number of events by which the cluster's usage may be over and under the reference's.
@@ -136,15 +134,14 @@ func (u *update) noteAnswers(inCluster, inReference, unanswered bool) {
 // noteCrossings allows for the earlier updates that v's origins may have lacked.
 func (r *run) noteCrossings(v *update) {
 	c := v.counter
-	knows := func(u *update) bool { return allKnow(v.origins, []*update{u}) }
-	if v.action == setLimit { // all nodes make it, and repair spreads the best result
-		complete := slices.ContainsFunc(r.running(), func(n *node) bool { return n.knows.hasAll(c.updates) })
-		knows = func(u *update) bool { return complete || allKnow(r.running(), []*update{u}) }
+	origins := v.origins
+	if v.action == setLimit {
+		origins = r.running()
 	}
 	var unseen []*update
 	usage := v.usage
 	for _, u := range c.history {
-		if u.uncertain || slices.Contains(c.updates, u) && !knows(u) {
+		if u.uncertain || slices.Contains(c.updates, u) && !allKnow(origins, []*update{u}) {
 			unseen, usage = append(unseen, u), max(usage, u.usage)
 		}
 	}
@@ -156,7 +153,18 @@ func (r *run) noteCrossings(v *update) {
 	if v.action == cancel && c.reservations[v.other].made.missedReset {
 		v.allowed.widen(v.removes, 0) // Cancel does nothing if a reset has arrived since Reserve
 	}
-	margin := time.Duration(0)
+	r.noteExpiries(v, unseen, usage)
+	if v.action == reset && len(unseen) == 0 && v.allowed == (bound{}) && !paused(r.reference.view(c).limit) {
+		for _, u := range c.history {
+			u.allowed.over = 0 // but a window can keep a negative count
+		}
+	}
+}
+
+// noteExpiries allows for the ends of windows, holds and overrides that v may cross. Each node
+// processes them by its own clock, with the updates that it has by then.
+func (r *run) noteExpiries(v *update, unseen []*update, usage int64) {
+	c, margin := v.counter, time.Duration(0)
 	if r.simultaneous {
 		margin = r.lag(c)
 	}
@@ -168,20 +176,17 @@ func (r *run) noteCrossings(v *update) {
 		if u.duration == 0 || u.bans() {
 			continue
 		}
-		// An expiry refunds or converts on each node, with the updates that the node has by then.
-		pending := func(w *update) bool { return w.at.Before(u.expiry().Add(r.lag(c))) }
-		together := v.duration > 0 && u.converts() != v.converts() && u.expiry().Sub(v.expiry()).Abs() <= r.lag(c)
-		switch {
-		case !slices.ContainsFunc(unseen, pending) && !together && !(onBoundary && pending(v)):
-		case u.converts():
-			u.atExpiry.widen(usage, usage)
-		default:
-			u.atExpiry.widen(u.amount(), u.amount())
+		precedesExpiry := func(w *update) bool { return w.at.Before(u.expiry().Add(r.lag(c))) }
+		crossed := slices.ContainsFunc(unseen, precedesExpiry) || onBoundary && precedesExpiry(v)
+		// Nodes notice a hold's expiry up to a sync interval late, so an override's may overtake it.
+		together := v.duration > 0 && !v.bans() && u.converts() != v.converts() && u.expiry().Sub(v.expiry()).Abs() <= r.lag(c)
+		if !crossed && !together {
+			continue
 		}
-	}
-	if v.action == reset && len(unseen) == 0 && v.allowed == (bound{}) && !paused(r.reference.view(c).limit) {
-		for _, u := range c.history {
-			u.allowed.over = 0 // but a window can keep a negative count
+		if u.converts() {
+			u.atExpiry.widen(usage, usage)
+		} else {
+			u.atExpiry.widen(u.amount(), u.amount())
 		}
 	}
 }
@@ -207,6 +212,19 @@ func cross(u, v *update, usage int64) {
 	}
 }
 
+// mayArriveLate allows for a node that u cannot reach yet, and whose copy repair may keep. The node
+// may change the key's definition too late, or end an override before it has u.
+func (u *update) mayArriveLate() {
+	if u.converts() {
+		u.allowEitherWay(u.usage)
+	}
+	for _, w := range u.counter.history {
+		if w.converts() && w.expiry().After(u.at) {
+			w.atExpiry.widen(u.amount(), u.amount())
+		}
+	}
+}
+
 // mayBeLost allows for an update that no node or file is certain to have.
 func (u *update) mayBeLost() {
 	u.counter.crossed = true
@@ -229,15 +247,5 @@ func (u *update) mayBeOutranked(byMaximum bool) {
 	case byMaximum || u.removes > 0:
 		u.allowed.widen(0, u.amount())
 		u.counter.crossed = true
-	}
-}
-
-// corrupt changes a count on all nodes, without telling the oracle or the reference.
-func (r *run) corrupt(s step) {
-	r.log(s)
-	c := r.counter(s.counter)
-	for _, n := range r.running() {
-		l, now := n.table.Lookup(c.limitID), int64(time.Since(n.opened))
-		n.table.Charge(l, l.Hash(c.key), now, table.Row{N: s.n, Start: now}, 0)
 	}
 }

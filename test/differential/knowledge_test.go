@@ -73,8 +73,8 @@ func (r *run) record(u *update) {
 			n.knows.add(u)
 		case r.linkedToAll(n, origins):
 			n.incoming.add(u)
-		case u.converts(): // n will convert its usage late, and repair may keep that copy
-			u.allowEitherWay(u.usage)
+		default:
+			u.mayArriveLate()
 		}
 	}
 }

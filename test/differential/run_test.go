@@ -343,3 +343,13 @@ func (r *run) finish() {
 		r.outcomes = append(r.outcomes, outcome{c.bound(), c.added, r.running()[0].view(c).kept, r.reference.view(c).kept, r.tolerance(c)})
 	}
 }
+
+// corrupt changes a bucket on all nodes, without telling the oracle or the reference.
+func (r *run) corrupt(s step) {
+	r.log(s)
+	c := r.counter(s.counter)
+	for _, n := range r.running() {
+		l, now := n.table.Lookup(c.limitID), int64(time.Since(n.opened))
+		n.table.Charge(l, l.Hash(c.key), now, table.Row{N: s.n, Start: now}, 0)
+	}
+}
