@@ -244,7 +244,7 @@ func (u *update) mayBeOutranked(byMaximum bool) {
 	switch {
 	case u.converts() || u.action == hold || u.endsHold():
 		u.allowEitherWay(u.usage)
-	case byMaximum || u.removes > 0:
+	case byMaximum:
 		u.allowed.widen(0, u.amount())
 		u.counter.crossed = true
 	}
