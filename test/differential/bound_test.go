@@ -154,9 +154,10 @@ func (r *run) noteCrossings(v *update) {
 		v.allowed.widen(v.removes, 0) // Cancel does nothing if a reset has arrived since Reserve
 	}
 	r.noteExpiries(v, unseen, usage)
-	if v.action == reset && len(unseen) == 0 && v.allowed == (bound{}) && !paused(r.reference.view(c).limit) {
+	clearsAll := v.action == reset && len(unseen) == 0 && v.allowed == (bound{})
+	if clearsAll && !paused(r.reference.view(c).limit) {
 		for _, u := range c.history {
-			u.allowed.over = 0 // but a window can keep a negative count
+			u.allowed.over = 0 // under stays, because a window can keep a negative count
 		}
 	}
 }
@@ -197,11 +198,13 @@ func cross(u, v *update, usage int64) {
 	v.counter.crossed = true
 	switch {
 	case u.bans() || v.bans():
-		v.uncertain = v.uncertain || u.bans() && v.bans() // either may win
+		bothBan := u.bans() && v.bans()
+		v.uncertain = v.uncertain || bothBan // either may win
 	case u.converts() || v.converts():
 		u.allowEitherWay(usage)
 		v.allowEitherWay(usage)
-		v.uncertain = v.uncertain || u.converts() && v.converts() && u.action != setLimit && v.action != setLimit
+		bothOverride := u.converts() && v.converts() && u.action != setLimit && v.action != setLimit
+		v.uncertain = v.uncertain || bothOverride
 	case u.endsHold() && v.removes > 0, v.endsHold() && (u.removes > 0 || u.action == hold):
 		u.allowEitherWay(usage) // either may end the hold
 		v.allowEitherWay(usage)

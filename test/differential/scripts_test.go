@@ -80,6 +80,7 @@ func TestBoundCatchesWrongCounts(t *testing.T) {
 		resetFirst = "A: reset api/k\nB: take api/k 20"
 		takeFirst  = "B: take api/k 20\nA: reset api/k"
 		planChange = "A: override api/k to 2000/720h\nB: take api/k 20"
+		overshoot  = "A: take api/k 400\nB: take api/k 400"
 		rounding   = 5 // above the tolerance of these scripts
 	)
 	tests := []struct {
@@ -90,6 +91,9 @@ func TestBoundCatchesWrongCounts(t *testing.T) {
 		{"takes, unchanged", takes, 0, false},
 		{"takes, too high", takes, rounding, true},
 		{"takes, too low", takes, -rounding, true},
+		{"overshoot, too high", overshoot, rounding, true},
+		{"overshoot, unchanged", overshoot, 0, false},
+		{"a reset ends the overshoot", overshoot + "\nheal\nC: reset api/k", rounding, true},
 		{"refunds, too high", refunds, rounding, true},
 		{"refunds, one counts twice", refunds, -20, false},
 		{"refunds, too low", refunds, -20 - rounding, true},

@@ -1,6 +1,9 @@
 package differential_test
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // An outcome is the final state of a counter.
 type outcome struct {
@@ -65,9 +68,13 @@ func percent[T int | int64](n, of T) string {
 }
 
 func (s summary) String() string {
-	return fmt.Sprintf("%d runs, %d failed, %d without faults; %s of %d checks required the reference's exact count\n",
-		s.runs, s.failures, s.faultless, percent(s.exactChecks, s.checks), s.checks) +
-		fmt.Sprintf("%d of %d keys (%s) ended with a nonzero bound. Of those, %s were bounded at zero on one side, %s could hold any count up to all of their events, and %s differed from the reference\n",
-			s.bounded, s.keys, percent(s.bounded, s.keys), percent(s.oneSided, s.bounded), percent(s.wideOpen, s.bounded), percent(s.inexact, s.bounded)) +
-		fmt.Sprintf("their allowed ranges spanned %s of their events, and their errors %s", percent(s.width, s.added), percent(s.errors, s.added))
+	var b strings.Builder
+	fmt.Fprintf(&b, "%d runs, %d failed, %d without faults\n", s.runs, s.failures, s.faultless)
+	fmt.Fprintf(&b, "%s of %d checks required the reference's exact count\n", percent(s.exactChecks, s.checks), s.checks)
+	fmt.Fprintf(&b, "%s of %d keys ended with a nonzero bound; of those %d keys:\n", percent(s.bounded, s.keys), s.keys, s.bounded)
+	fmt.Fprintf(&b, "  %s had a bound of zero in one direction\n", percent(s.oneSided, s.bounded))
+	fmt.Fprintf(&b, "  %s could hold any count from zero to all of their events\n", percent(s.wideOpen, s.bounded))
+	fmt.Fprintf(&b, "  %s differed from the reference\n", percent(s.inexact, s.bounded))
+	fmt.Fprintf(&b, "  the allowed ranges spanned %s of their events, and the errors %s", percent(s.width, s.added), percent(s.errors, s.added))
+	return b.String()
 }
