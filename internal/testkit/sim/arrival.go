@@ -58,6 +58,9 @@ func (t *audited) Merge(l *table.Limit, now int64, o table.Other) {
 			how = exactly
 		}
 		n.takesOver(n.w.keys[k], how)
+	} else if n.stepping {
+		v := n.exchange.verdicts[n.w.keyOf(l, o.Hash)]
+		v.merged, v.exact = true, o.Exact
 	}
 	t.Table.Merge(l, now, o)
 }
@@ -171,7 +174,7 @@ func (n *Node) inherits(k *key, g *given, how manner) {
 	if how == byMaximum {
 		w.reach(ByMaximum)
 		w.opts.Lossy = w.opts.Lossy || n.filed // of what a file alone has, and what it lacks, only one counts
-		if w.opts.Ledger.MaxBytes == 0 && own.whole(own.end()) && covered(n.coming.before[k.index], g.vector, n.id) {
+		if w.opts.Ledger.MaxBytes == 0 && w.Stats.Lost == 0 && own.whole(own.end()) && covered(n.coming.before[k.index], g.vector, n.id) {
 			w.failf("%v takes the greater of two counts of key %d, and %v has all that it has: %v, %v", n, k.index, n.coming.donor, n.coming.before[k.index], g.vector)
 		}
 	}
@@ -197,7 +200,7 @@ func (n *Node) inherits(k *key, g *given, how manner) {
 	if b.fullAt[k.index] = max(b.fullAt[k.index], g.fullAt); len(rest) == 0 {
 		b.fullAt[k.index] = g.fullAt
 	}
-	n.inheritsTally(k, g, rest, n.coming.donor)
+	n.inheritsTally(k, g, rest, n.coming.donor, n.coming.stands[k.index])
 }
 
 // covered reports whether a vector has all that another names of others than a node itself.

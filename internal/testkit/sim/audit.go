@@ -101,6 +101,7 @@ func (n *Node) receive(from *Node, data []byte) {
 	b.charged = b.charged[:0]
 	joining := n.engine.Joining()
 	n.expects(from, f)
+	n.receivesCopy(f)
 	data = slices.Clone(data)
 	defer clear(data) // a node reuses the memory of a frame
 	if err := n.engine.Receive(n.now(), from.id, data); err != nil {
@@ -111,9 +112,33 @@ func (n *Node) receive(from *Node, data []byte) {
 	}
 	n.heeds(f.kind)
 	n.audit(from, f, before, ledger.Lost()-lost)
+	n.mayDefer(from, f)
 	n.seal()
 	n.hasServed(from, f)
 	n.step()
+}
+
+// auditStep accounts for what a step has changed: holds that expired, a deferred batch, and the
+// comparison x, if it has completed one.
+func (n *Node) auditStep(x *exchange, lost uint64) {
+	var copied served
+	if x != nil {
+		copied = x.snapshot
+	}
+	d, f := n.resumed(copied)
+	if d != nil || x != nil {
+		n.heeds(batch)
+	}
+	if d != nil {
+		n.bookExpired()
+		n.audit(d.origin, f, d.before, lost)
+	} else {
+		n.expires()
+	}
+	n.seal()
+	if x != nil {
+		n.repaired(x)
+	}
 }
 
 // audit looks at each key's number of the origin's log. It moves over drains of a batch
@@ -193,6 +218,7 @@ func (n *Node) matches(from *Node, keys []int, before, after []number) {
 	first, last := after[keys[0]].n, uint64(0)
 	for _, k := range keys {
 		first, last = min(first, before[k].n), max(last, after[k].n)
+		n.exchange.record(n, from, k, stretch{before[k].n, after[k].n})
 	}
 	if last > uint64(len(from.book.drains)) {
 		w.failf("%v is at %d of %v, which has drained %d times", n, last, from, len(from.book.drains))

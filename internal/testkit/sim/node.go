@@ -30,6 +30,7 @@ type Node struct {
 	filed    bool // it began with a state file
 	saving   bool // it writes one
 	gone     bool
+	closing  bool  // it has begun a graceful leave
 	leaving  bool  // it drains and decides no more
 	stepping bool  // what is charged now nobody told
 	stalled  int64 // virtual; it decides, but hears and tells nothing before
@@ -43,6 +44,9 @@ type Node struct {
 	giver  *Node    // who last gave it some
 	coming *arrival // while it takes in what a donor gives
 	cut    bool     // its table was, by what is being taken in
+
+	exchange  *exchange // its latest request for repair
+	deferrals []deferral
 }
 
 // birth starts a node whose clock shows offset at virtual time 0, with a state file if
@@ -85,7 +89,7 @@ func (w *World) engineConfig(n *Node) replica.Config {
 	cfg := replica.Config{Sync: w.opts.Sync, CutKeys: w.opts.CutKeys, Parse: parse, Wall: n.wall, Ledger: w.opts.Ledger, Send: func(f gossip.Frame) { n.send(f.To, f.Bytes()) }, Redial: n.redial, Note: n.note}
 	cfg.Ledger.Incarnation, cfg.Ledger.Seed, cfg.Ledger.Rand = n.id, 1, w.rand.Uint64
 	cfg.Ledger.Name, cfg.Ledger.Joins, cfg.Ledger.First = n.name, w.opts.Joins, w.opts.Alone && len(w.byID) == 0
-	cfg.Ledger.Compose = w.opts.Mutant.Compose
+	cfg.Ledger.Compose, cfg.Ledger.Repairs = w.opts.Mutant.Compose, true
 	cfg.SkipRules, cfg.NeverOwns = w.opts.Mutant.Skip, n.released()
 	if !n.released() {
 		cfg.Ledger.MaxOverrides, cfg.Ledger.ParseRate = 1024, parseRate
@@ -150,6 +154,12 @@ func (n *Node) act(f func(now int64)) {
 
 func (n *Node) step() {
 	n.book.charged = n.book.charged[:0]
+	for i := range n.deferrals {
+		d := &n.deferrals[i]
+		d.before = n.numbers(d.origin.id, d.before)
+	}
+	ledger := n.engine.Ledger()
+	x, compared, lost := n.exchange, n.engine.RepairStats().Comparisons, ledger.Lost()
 	n.stepping = true
 	next, joining := int64(0), n.engine.Joining()
 	if n.leaving {
@@ -161,8 +171,10 @@ func (n *Node) step() {
 	if joining && !n.engine.Joining() {
 		n.w.observeFirst(n)
 	}
-	n.expires()
-	n.seal()
+	if n.engine.RepairStats().Comparisons == compared {
+		x = nil
+	}
+	n.auditStep(x, ledger.Lost()-lost)
 	if n.w.stepped != nil {
 		n.w.stepped(n)
 	}

@@ -1,6 +1,56 @@
 package sim
 
-import "math"
+import (
+	"fmt"
+	"math"
+)
+
+const (
+	// longLived is the shortest period of a limit whose usage outlasts a run. Routine repair
+	// leaves the differences in other limits to expire.
+	longLived = 60 * Second
+
+	// repairDeadline is how long nodes may disagree after all logs have been delivered.
+	repairDeadline = 30 * Second
+)
+
+// usage returns the events that count against a key at the node, including debt.
+func (n *Node) usage(k *key) int64 {
+	l := n.limits[k.limit]
+	used, _ := n.table.Used(l, l.Hash(k.name), n.now())
+	return used
+}
+
+// isLongLived reports whether all nodes have the same long-lived limit for a key.
+func (w *World) isLongLived(k *key) bool {
+	l := w.nodes[0].limit(k)
+	for _, n := range w.nodes {
+		if n.limits[k.limit] == nil || n.limit(k) != l {
+			return false
+		}
+	}
+	return l.Per >= longLived && l.Algorithm != Concurrency
+}
+
+// disagreement describes a long-lived key whose usage differs between nodes, or returns "". Usage
+// that decays may differ by rounding, and by the second that repair tolerates.
+func (w *World) disagreement() string {
+	for _, k := range w.keys {
+		if !w.isLongLived(k) {
+			continue
+		}
+		first, tolerance := w.nodes[0], int64(0)
+		if l := first.limit(k); l.bucket() || l.Algorithm == SlidingWindow {
+			tolerance = 1 + int64(l.rate(Second))
+		}
+		for _, n := range w.nodes[1:] {
+			if a, b := n.usage(k), first.usage(k); max(a-b, b-a) > tolerance {
+				return fmt.Sprintf("%v counts %d events of key %d, %v %d", n, a, k.index, first, b)
+			}
+		}
+	}
+	return ""
+}
 
 // checkQuiet is what must hold once everybody has heard everything.
 func (w *World) checkQuiet() error {

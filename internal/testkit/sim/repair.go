@@ -1,0 +1,242 @@
+package sim
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
+)
+
+// The oracle does not predict which copy of a key wins a repair. It sees which one did, computes
+// from its own books what that copy includes, and checks the table against that from then on.
+
+// exchange is a node's request for a peer's copy of some chunks.
+type exchange struct {
+	donor    *Node
+	request  uint64
+	from, to int            // chunks
+	whole    bool           // otherwise the response is a sample, which changes no usage
+	head     uint64         // of the node's log when it made the request
+	journal  []appliedBatch // since then
+
+	snapshots map[int64]served // by the donor's time; a repeated request gets a new one
+	snapshot  served           // the first to arrive
+	verdicts  map[int]*verdict // by key
+}
+
+// appliedBatch is a batch that a node has applied to one key.
+type appliedBatch struct {
+	origin uint64
+	key    int
+	stretch
+	amounts []amount
+}
+
+// verdict is what repair did with the donor's copy of a key.
+type verdict struct {
+	table.Difference
+	tolerance int64 // ns
+	merged    bool
+	exact     bool  // it replaced the local copy; otherwise each window has the higher count
+	newest    int64 // window of the donor's row
+}
+
+// requests books a COMPARE that the node sends.
+func (n *Node) requests(donor *Node, f frame) {
+	if n.exchange == nil || n.exchange.request != f.own[0] {
+		n.exchange = &exchange{
+			donor: donor, request: f.own[0], from: int(f.own[1]), to: int(f.own[2]), whole: f.own[5] == 1,
+			head: n.engine.Ledger().Head(), snapshots: make(map[int64]served), verdicts: make(map[int]*verdict),
+		}
+	}
+}
+
+// offersCopy books a snapshot of the hashes [first, last] for the nodes that may be waiting for it.
+func (n *Node) offersCopy(first, last uint64) {
+	var s served
+	for _, m := range n.w.nodes {
+		if x := m.exchange; x != nil && x.whole && x.donor == n && x.snapshot == nil && x.from == gossip.ChunkOf(first) {
+			if s == nil {
+				s = n.givenIn(x.from, gossip.ChunkOf(last)+1)
+			}
+			x.snapshots[n.now()] = s
+		}
+	}
+}
+
+// receivesCopy notes which snapshot a CHUNK begins.
+func (n *Node) receivesCopy(f frame) {
+	if x := n.exchange; f.kind == gives && x != nil && x.snapshot == nil && f.own[0] == x.request && f.own[3] == 0 {
+		x.snapshot = x.snapshots[int64(f.own[6])]
+	}
+}
+
+// record adds the log records of origin that were just applied to a key to the journal.
+func (x *exchange) record(n, origin *Node, k int, records stretch) {
+	if chunk := n.w.keys[k].chunk; x == nil || !x.whole || chunk < x.from || chunk >= x.to {
+		return
+	}
+	other := func(a amount) bool { return n.w.spots[a.spot].key != k }
+	x.journal = append(x.journal, appliedBatch{origin.id, k, records, slices.DeleteFunc(slices.Clone(n.book.charged), other)})
+}
+
+// Compare books the verdict on a key.
+func (t *audited) Compare(l *table.Limit, now int64, o table.Other, tol table.Tolerance) table.Difference {
+	d := t.Table.Compare(l, now, o, tol)
+	if x := t.n.exchange; x.whole {
+		x.verdicts[t.n.w.keyOf(l, o.Hash)] = &verdict{Difference: d, tolerance: tol.Delay, newest: o.At}
+	}
+	return d
+}
+
+// repaired books the comparison that the node has just completed.
+func (n *Node) repaired(x *exchange) {
+	for _, i := range slices.Sorted(maps.Keys(x.snapshot)) {
+		k, g, v := n.w.keys[i], x.snapshot[i], x.verdicts[i]
+		switch {
+		case v != nil && v.merged:
+			n.adopts(x, k, g, v)
+		case v != nil && v.Lower, !n.skippedAhead(k, g): // the local copy stays
+		default: // the copies are equal, so the local one now stands for the donor's log records
+			n.adopts(x, k, g, nil)
+			if v != nil && !k.windows() {
+				n.book.off[i] += v.tolerance
+			}
+		}
+		n.followNumbers(k, g)
+		if n.peek(k); k.bucket() && v != nil && n.limits[k.limit] != nil {
+			n.w.checkBalance(n, k)
+		}
+	}
+}
+
+// skippedAhead reports whether the node has taken over one of the donor's applied numbers.
+func (n *Node) skippedAhead(k *key, g *given) bool {
+	for origin := range g.of {
+		if at, _ := n.engine.Ledger().NumberOf(origin, k.chunk); origin != n.id && at > n.account(origin).keys[k.index].end() {
+			return true
+		}
+	}
+	return false
+}
+
+// adopts makes the node's books of a key those of the donor, plus the updates that the node has
+// made or applied since it requested the snapshot. v is nil if the table has not changed.
+func (n *Node) adopts(x *exchange, k *key, g *given, v *verdict) {
+	w, b := n.w, &n.book
+	included := b.applied[k.index]
+	rest, lostOwn := n.ownSince(x, k, g.of[n.id].coverage)
+	for origin := range g.of {
+		if origin != n.id {
+			n.account(origin)
+		}
+	}
+	for _, origin := range slices.Sorted(maps.Keys(b.accounts)) {
+		n.replaces(k, origin, x.replay(origin, k, g.of[origin], rest), byMaximum)
+	}
+	if lost := included - b.applied[k.index] + lostOwn; lost > 0 && v != nil && v.exact && v.Lower && !k.verbs && !k.changed && !g.vague && !w.opts.Lossy {
+		w.failf("%v lowers key %d to the copy of %v, which lacks %d of its events", n, k.index, x.donor, lost)
+	}
+	n.inheritsHolds(k, g, exactly)
+	b.vague[k.index] = g.vague
+	b.refilled[k.index] = max(b.refilled[k.index], g.refilled) + float64(lostOwn)
+	b.off[k.index], b.fullAt[k.index] = max(b.off[k.index], g.off), max(b.fullAt[k.index], g.fullAt)
+	if v == nil {
+		return
+	}
+	if v.Higher || v.Lower {
+		w.tracef("%v repairs key %d from %v: %+v", n, k.index, x.donor, *v)
+		w.reach(Repaired)
+	}
+	for id, s := range g.holds { // at the same version, a hold counts as it does in the donor's row
+		if charged, ok := n.engine.Charged(id.Maker, id.ID); ok && charged == s.counts {
+			n.recount(k, b.holds[id], s.counts)
+		}
+	}
+	b.copiedAt[k.index] = w.now
+	was := n.tallies[k.index]
+	n.inheritsTally(k, g, rest, x.donor, v.newest)
+	if t := &n.tallies[k.index]; !v.exact {
+		for start := range was.counts {
+			t.add(start, 0)
+		}
+		for start, count := range t.counts {
+			t.counts[start] = max(count, was.counts[start])
+		}
+	}
+}
+
+// replay returns the donor's part of an origin with the journal's later batches, and adds their
+// amounts to rest.
+func (x *exchange) replay(origin uint64, k *key, donor part, rest map[int]int64) part {
+	p := part{coverage{slices.Clone(donor.spans)}, make(map[int]int64)}
+	maps.Copy(p.amounts, donor.amounts)
+	for _, batch := range x.journal {
+		if batch.origin != origin || batch.key != k.index || batch.from < p.end() {
+			continue
+		}
+		p.begin(batch.from)
+		p.extend(batch.to)
+		for _, a := range batch.amounts {
+			p.amounts[a.spot] += a.n
+			rest[a.spot] += a.n
+		}
+	}
+	return p
+}
+
+// ownSince returns the node's own usage of a key that goes on top of the donor's copy, by spot. lost
+// is the earlier usage that the copy lacks too.
+func (n *Node) ownSince(x *exchange, k *key, donor coverage) (rest map[int]int64, lost int64) {
+	rest = n.w.amountsOf(k, n.book.unsent)
+	for i, record := range n.book.drains {
+		for _, a := range record {
+			switch seq := uint64(i + 1); {
+			case n.w.spots[a.spot].key != k.index || donor.covers(seq):
+			case seq > max(x.head, donor.end()):
+				rest[a.spot] += a.n
+			default:
+				lost += max(a.n, 0)
+				n.w.foreign[a.spot] = true
+			}
+		}
+	}
+	return rest, lost
+}
+
+// followNumbers moves the node's accounts of a key to its applied numbers. An origin resumes there,
+// so no usage in the table may come after them, and they may not pass those of both copies.
+func (n *Node) followNumbers(k *key, g *given) {
+	for _, origin := range slices.Sorted(maps.Keys(g.of)) {
+		if origin == n.id {
+			continue
+		}
+		from, c, donor := n.w.byID[origin], &n.account(origin).keys[k.index], g.of[origin]
+		at, known := n.engine.Ledger().NumberOf(origin, k.chunk)
+		if !known {
+			continue
+		}
+		if at > max(c.end(), donor.end()) {
+			n.w.failf("%v is at %d of %v in key %d, and has %d in it", n, at, from, k.index, max(c.end(), donor.end()))
+		}
+		old := *c
+		*c = coverage{}
+		for seq := uint64(1); seq <= max(at, old.end()); seq++ {
+			switch used := from.uses(k, seq); {
+			case seq > at && used && old.covers(seq):
+				n.w.failf("%v is at %d of %v in key %d and had %d already: doubled", n, at, from, k.index, seq)
+			case seq <= at && (!used || old.covers(seq)):
+				c.begin(seq - 1)
+				c.extend(seq)
+			}
+		}
+		c.begin(at)
+	}
+}
+
+// uses reports whether one of the node's log records has a delta of a key.
+func (n *Node) uses(k *key, seq uint64) bool {
+	return seq <= uint64(len(n.book.drains)) &&
+		slices.ContainsFunc(n.book.drains[seq-1], func(a amount) bool { return n.w.spots[a.spot].key == k.index })
+}
