@@ -10,13 +10,14 @@ import (
 
 // arrival is a CHUNK that a newcomer takes in.
 type arrival struct {
-	donor  *Node
-	f      frame
-	loaded int
-	before [][]gossip.Known // by key: whose news its chunk had
-	booked map[int]bool     // keys whose account has become another
-	exact  map[int]bool     // keys that are to be just what the donor has, with what is the newcomer's own
-	stands map[int]int64    // by key: the newest window of the donor's row
+	donor     *Node
+	f         frame
+	loaded    int
+	conflicts int64            // see gossip.RepairStats; they grow with each merge by maximum
+	before    [][]gossip.Known // by key: whose news its chunk had
+	booked    map[int]bool     // keys whose account has become another
+	exact     map[int]bool     // keys that are to be just what the donor has, with what is the newcomer's own
+	stands    map[int]int64    // by key: the newest window of the donor's row
 }
 
 // manner is how what a donor has of a key meets what the newcomer has.
@@ -32,7 +33,7 @@ const (
 func (n *Node) expects(from *Node, f frame) {
 	n.coming = nil
 	if ledger := n.engine.Ledger(); f.kind == gives && ledger.Joining() {
-		n.coming = &arrival{donor: from, f: f, loaded: ledger.Loaded(), booked: make(map[int]bool), exact: make(map[int]bool), stands: make(map[int]int64)}
+		n.coming = &arrival{donor: from, f: f, loaded: ledger.Loaded(), conflicts: n.engine.RepairStats().Conflicts, booked: make(map[int]bool), exact: make(map[int]bool), stands: make(map[int]int64)}
 		for _, k := range n.w.keys {
 			n.coming.before = append(n.coming.before, n.vector(k))
 		}
@@ -142,7 +143,7 @@ func (n *Node) manner(k *key) manner {
 		return ignored
 	case n.coming.exact[k.index]:
 		return exactly
-	case slices.Equal(after, before) && !slices.Equal(after, except((*there)[k.index].vector, n.id)):
+	case n.engine.RepairStats().Conflicts == n.coming.conflicts, slices.Equal(after, before) && !slices.Equal(after, except((*there)[k.index].vector, n.id)):
 		return ignored
 	}
 	return byMaximum
@@ -156,11 +157,13 @@ func except(vector []gossip.Known, self uint64) []gossip.Known {
 // takesOver books what a donor gave of a key, once.
 func (n *Node) takesOver(k *key, how manner) {
 	c := n.coming
-	if c.booked[k.index] || how == ignored {
+	if c.booked[k.index] {
 		return
 	}
 	c.booked[k.index] = true
-	if s := n.served(); s != nil {
+	if s := n.served(); s != nil && how == ignored {
+		n.followNumbers(k, (*s)[k.index])
+	} else if s != nil {
 		n.inherits(k, (*s)[k.index], how)
 	}
 }

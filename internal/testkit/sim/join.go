@@ -135,7 +135,7 @@ func (n *Node) inheritsHolds(k *key, g *given, how manner) {
 		if own == nil {
 			own = &stake{} // which heeds is to hear of
 			b.holds[id] = own
-		} else if !s.retired && !own.retired && (how != exactly || !s.NewerThan(&own.Record)) {
+		} else if !s.retired && !own.retired && (how != exactly || !n.countsLikeDonor(own, &s)) {
 			continue
 		}
 		if own.retired = s.retired; s.retired {
@@ -148,11 +148,14 @@ func (n *Node) inheritsHolds(k *key, g *given, how manner) {
 	}
 }
 
-// recount books that a hold counts as so many events in a copied row.
-func (n *Node) recount(k *key, s *stake, events int64) {
-	n.book.held[k.index] += events - s.counts
-	n.book.known.add(n.w.spotOf(k.index, s.Start, s.Per), events-s.counts)
-	s.counts = events
+// countsLikeDonor reports whether a hold that both nodes know counts as in the donor's row, once that
+// has replaced the node's. Repair keeps the node's count if the hold has expired on only one of them.
+func (n *Node) countsLikeDonor(own, donor *stake) bool {
+	if n.coming != nil {
+		return !own.NewerThan(&donor.Record)
+	}
+	charged, known := n.engine.Charged(donor.Maker, donor.ID)
+	return known && charged == donor.counts
 }
 
 // ownRest is what a node has of its own of a key, by spot, that a donor had not heard of.

@@ -149,11 +149,6 @@ func (n *Node) adopts(x *exchange, k *key, g *given, v *verdict) {
 		w.tracef("%v repairs key %d from %v: %+v", n, k.index, x.donor, *v)
 		w.reach(Repaired)
 	}
-	for id, s := range g.holds { // at the same version, a hold counts as it does in the donor's row
-		if charged, ok := n.engine.Charged(id.Maker, id.ID); ok && charged == s.counts {
-			n.recount(k, b.holds[id], s.counts)
-		}
-	}
 	b.copiedAt[k.index] = w.now
 	was := n.tallies[k.index]
 	n.inheritsTally(k, g, rest, x.donor, v.newest)
@@ -214,8 +209,9 @@ func (n *Node) followNumbers(k *key, g *given) {
 		}
 		from, c, donor := n.w.byID[origin], &n.account(origin).keys[k.index], g.of[origin]
 		at, known := n.engine.Ledger().NumberOf(origin, k.chunk)
-		if !known {
-			continue
+		if !known { // nothing moves it, unless the node has forgotten the origin
+			for at = c.end(); at > 0 && !(c.covers(at) && from.uses(k, at)); at-- {
+			}
 		}
 		if at > max(c.end(), donor.end()) {
 			n.w.failf("%v is at %d of %v in key %d, and has %d in it", n, at, from, k.index, max(c.end(), donor.end()))
