@@ -162,7 +162,8 @@ func (n *Node) takesOver(k *key, how manner) {
 	}
 	c.booked[k.index] = true
 	if s := n.served(); s != nil && how == ignored {
-		n.followNumbers(k, (*s)[k.index])
+		n.followNumbers(k, (*s)[k.index].of)
+		n.keptFile = n.filed
 	} else if s != nil {
 		n.inherits(k, (*s)[k.index], how)
 	}

@@ -149,6 +149,9 @@ func (n *Node) countLoss(f frame, before, after []number, lost uint64) {
 	if w.Stats.Lost += int(lost); lost > 0 {
 		w.reach(Counted)
 	}
+	if lost > 0 && n.keptFile && f.kind == start { // the origin has coalesced its log across the file's number
+		w.opts.Lossy = true
+	}
 	if lost > 0 && !w.opts.Lossy {
 		w.failf("%v lost %d drains in a %v", n, lost, f)
 	}

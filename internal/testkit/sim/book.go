@@ -56,7 +56,7 @@ type book struct {
 	charged  []amount // by the call that is under way
 	accounts map[uint64]*account
 	seen     map[uint64]*seen
-	history  [][]past        // by key, where promise 3 is checked
+	history  [][]past        // by key, with Options.InTouch
 	fullAt   []int64         // by key: when its bucket was last found full, -1: not yet
 	copiedAt map[int]int64   // by key: when it came from a donor or a file, without its past
 	refilled map[int]float64 // by key: events of late deltas that were treated as refilled

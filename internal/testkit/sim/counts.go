@@ -44,7 +44,7 @@ func (n *Node) checkWindows(k *key, s *table.Saved) {
 	}
 }
 
-// checkWindowsAlike is promise 2 for windows: of the current one everybody counts as
+// checkWindowsAlike checks exactly-once delivery for windows: of the current one everybody counts as
 // much, to the event, if all was told to those who live and nobody's clock had some of
 // it counted elsewhere.
 func (w *World) checkWindowsAlike(k *key) {

@@ -244,7 +244,7 @@ func (n *Node) bookExpired() {
 	}
 	for _, forgotten := range []bool{false, true} {
 		for _, h := range n.w.made {
-			if s := n.book.holds[h.Key()]; s != nil && s.Open && !s.Cleared() && s.Until <= n.now() && forgotten == (n.engine.HeldBy(h.Maker, h.ID) == 0) {
+			if s := n.book.holds[h.Key()]; s != nil && s.Open && !s.retired && !s.Cleared() && s.Until <= n.now() && forgotten == (n.engine.HeldBy(h.Maker, h.ID) == 0) {
 				if charged, known := n.engine.Charged(h.Maker, h.ID); !known || charged != s.counts { // expiry waits for a sync
 					n.attribute(h.key, s, 0)
 				}

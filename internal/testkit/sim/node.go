@@ -28,6 +28,7 @@ type Node struct {
 	furthest         int64 // that cluster time has ever been
 
 	filed    bool // it began with a state file
+	keptFile bool // it preferred that to a donor's copy
 	saving   bool // it writes one
 	gone     bool
 	closing  bool  // it has begun a graceful leave

@@ -28,8 +28,8 @@ type Options struct {
 	Overrides int           // number of override changes that Torment makes, in place of changing a limit
 	Severed   bool          // torment ends with two sides cut off for so long that old news is dropped
 	Lossy     bool          // drains may be lost, if they are counted
-	InTouch   bool          // promise 3 holds: constant delay, nothing lost, clocks of one speed
-	RateOnly  bool          // promise 3 is not judged, so that promise 4 can be seen to fail
+	InTouch   bool          // check the overshoot bound in full: constant delay, nothing lost, clocks of one speed
+	RateOnly  bool          // ignore the overshoot bound, so that the long-run rate can be seen to fail
 	Trace     io.Writer     // gets a line for all that happens; nil: none
 	Mutant    Mutant
 }

@@ -32,24 +32,60 @@ func (w *World) isLongLived(k *key) bool {
 	return l.Per >= longLived && l.Algorithm != Concurrency
 }
 
-// disagreement describes a long-lived key whose usage differs between nodes, or returns "". Usage
-// that decays may differ by rounding, and by the second that repair tolerates.
+// disagreement describes a long-lived key whose usage differs between two nodes, or returns "".
+// Usage that decays may differ by rounding, and by the second that repair tolerates.
 func (w *World) disagreement() string {
 	for _, k := range w.keys {
 		if !w.isLongLived(k) {
 			continue
 		}
-		first, tolerance := w.nodes[0], int64(0)
-		if l := first.limit(k); l.bucket() || l.Algorithm == SlidingWindow {
+		tolerance := int64(0)
+		if l := w.nodes[0].limit(k); l.bucket() || l.Algorithm == SlidingWindow {
 			tolerance = 1 + int64(l.rate(Second))
 		}
-		for _, n := range w.nodes[1:] {
-			if a, b := n.usage(k), first.usage(k); max(a-b, b-a) > tolerance {
-				return fmt.Sprintf("%v counts %d events of key %d, %v %d", n, a, k.index, first, b)
+		for i, n := range w.nodes {
+			for _, m := range w.nodes[:i] {
+				if a, b := n.usage(k), m.usage(k); max(a-b, b-a) > tolerance && n.canRepair(m) {
+					return fmt.Sprintf("%v counts %d events of key %d, %v %d", n, a, k.index, m, b)
+				}
 			}
 		}
 	}
 	return ""
+}
+
+// canRepair reports whether two nodes' cluster times are close enough for repair. After several wall
+// clocks have jumped by hours, cluster times can need days to slew together.
+func (n *Node) canRepair(m *Node) bool {
+	apart := n.cluster() - m.cluster()
+	return max(apart, -apart) < Second
+}
+
+// checkUsage bounds a long-lived key's usage by the node's own books, whatever repair has done. The
+// error is at most the amounts of the refunds, resets and settlements that may have crossed.
+func (w *World) checkUsage(n *Node, k *key) {
+	if k.changed || !w.isLongLived(k) {
+		return
+	}
+	included := k.total - n.unheard(k)
+	least, most := included-k.refunded, included+k.refunded
+	if n.book.vague[k.index] { // it may have usage that its books have dropped
+		most = k.total + k.refunded
+	}
+	switch {
+	case k.windows(): // the tally has each window
+		return
+	case n.book.vague[k.index]:
+		least = 0
+	case k.bucket():
+		least -= w.forgiven(n) + int64(math.Ceil(k.rate(w.now)+n.book.refilled[k.index]+n.slack(k)))
+		most++
+	default:
+		least -= int64(n.book.refilled[k.index])
+	}
+	if used := n.usage(k); used < least || used > most {
+		w.failf("%v counts %d events of key %d, want %d to %d", n, used, k.index, least, most)
+	}
 }
 
 // checkQuiet is what must hold once everybody has heard everything.
@@ -69,6 +105,7 @@ func (w *World) checkQuiet() error {
 			if k.bucket() {
 				w.checkBalance(n, k)
 			}
+			w.checkUsage(n, k)
 		}
 	}
 	w.checkRecords()
@@ -85,7 +122,7 @@ func (w *World) checkQuiet() error {
 	return w.err
 }
 
-// checkAmounts is promise 2: everything that a living origin spent since a node began
+// checkAmounts checks exactly-once delivery: everything that a living origin spent since a node began
 // to hear it is applied there, to the event, but for what was counted as lost and for
 // windows that were over before it left. Who joins has all there ever was.
 func (w *World) checkAmounts(n, origin *Node) {
@@ -153,7 +190,7 @@ func (w *World) checkBalance(n *Node, k *key) {
 	}
 }
 
-// checkAlike is the second half of promise 2: all balances are equal, give or take one,
+// checkAlike checks that all balances are equal, give or take one,
 // unless a bucket was full while a delta was in transit. A node has less by what it still yields.
 func (w *World) checkAlike(k *key) {
 	most := math.Max(0, float64(k.Burst)-k.central.used(w.now, k.interval()))

@@ -33,9 +33,7 @@ func (w *World) Hold(place int, a Ask, ttl int64) *holding {
 	n.act(func(int64) {
 		record, _ := n.engine.Ledger().Record(id)
 		h := w.begin(n, k, record, n.clock.when(now+ttl))
-		if news := n.tallies[k.index].take(n, k, a.N) - a.N; news > 0 {
-			n.tell(h.spot, news)
-		}
+		n.tallies[k.index].take(n, k, a.N)
 		w.tracef("%v holds %d of %s %s for %d ms", n, a.N, k.Name, k.name, ttl/Millisecond)
 		w.Stats.Holds++
 		w.admitted(n, k, a.N, h.spot)

@@ -92,8 +92,17 @@ func (t *audited) Compare(l *table.Limit, now int64, o table.Other, tol table.To
 
 // repaired books the comparison that the node has just completed.
 func (n *Node) repaired(x *exchange) {
-	for _, i := range slices.Sorted(maps.Keys(x.snapshot)) {
-		k, g, v := n.w.keys[i], x.snapshot[i], x.verdicts[i]
+	for id, s := range n.book.holds { // a hold that the donor has retired no longer expires
+		s.retired = s.retired || s.Open && n.retired(id)
+	}
+	for i, k := range n.w.keys {
+		g, v := x.snapshot[i], x.verdicts[i]
+		if g == nil {
+			if k.chunk >= x.from && k.chunk < x.to {
+				n.followNumbers(k, nil)
+			}
+			continue
+		}
 		switch {
 		case v != nil && v.merged:
 			n.adopts(x, k, g, v)
@@ -104,7 +113,7 @@ func (n *Node) repaired(x *exchange) {
 				n.book.off[i] += v.tolerance
 			}
 		}
-		n.followNumbers(k, g)
+		n.followNumbers(k, g.of)
 		if n.peek(k); k.bucket() && v != nil && n.limits[k.limit] != nil {
 			n.w.checkBalance(n, k)
 		}
@@ -200,34 +209,40 @@ func (n *Node) ownSince(x *exchange, k *key, donor coverage) (rest map[int]int64
 	return rest, lost
 }
 
-// followNumbers moves the node's accounts of a key to its applied numbers. An origin resumes there,
-// so no usage in the table may come after them, and they may not pass those of both copies.
-func (n *Node) followNumbers(k *key, g *given) {
-	for _, origin := range slices.Sorted(maps.Keys(g.of)) {
-		if origin == n.id {
+// followNumbers moves the node's accounts of a key to its applied numbers, given what the donor had.
+// An origin resumes at its number, so the table may have none of its later usage. The number may
+// pass usage that the table lacks only if the donor had reached it.
+func (n *Node) followNumbers(k *key, donor map[uint64]part) {
+	numbers := make(map[uint64]uint64)
+	for _, v := range n.vector(k) {
+		numbers[v.Origin] = v.Number
+	}
+	for _, origin := range slices.Sorted(maps.Keys(n.w.byID)) {
+		at, known := numbers[origin]
+		if origin == n.id || !known && n.book.accounts[origin] == nil {
 			continue
 		}
-		from, c, donor := n.w.byID[origin], &n.account(origin).keys[k.index], g.of[origin]
-		at, known := n.engine.Ledger().NumberOf(origin, k.chunk)
-		if !known { // nothing moves it, unless the node has forgotten the origin
-			for at = c.end(); at > 0 && !(c.covers(at) && from.uses(k, at)); at-- {
-			}
-		}
-		if at > max(c.end(), donor.end()) {
-			n.w.failf("%v is at %d of %v in key %d, and has %d in it", n, at, from, k.index, max(c.end(), donor.end()))
+		from, c, theirs := n.w.byID[origin], &n.account(origin).keys[k.index], donor[origin]
+		if at == c.end() && len(c.spans) <= 1 {
+			continue
 		}
 		old := *c
 		*c = coverage{}
 		for seq := uint64(1); seq <= max(at, old.end()); seq++ {
-			switch used := from.uses(k, seq); {
-			case seq > at && used && old.covers(seq):
+			used, included := from.uses(k, seq), old.covers(seq)
+			switch {
+			case seq > at && used && included && known:
 				n.w.failf("%v is at %d of %v in key %d and had %d already: doubled", n, at, from, k.index, seq)
-			case seq <= at && (!used || old.covers(seq)):
+			case seq > max(old.end(), theirs.end()) && used && !n.w.opts.Lossy:
+				n.w.failf("%v skipped record %d of %v in key %d, and has no copy of it", n, seq, from, k.index)
+			case used && included, !used && seq <= at:
 				c.begin(seq - 1)
 				c.extend(seq)
 			}
 		}
-		c.begin(at)
+		if known {
+			c.begin(at)
+		}
 	}
 }
 
