@@ -18,6 +18,7 @@ type audited struct {
 // under way is over and [Node.matches] or [Node.expires] has found where it came from.
 func (t *audited) Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64) {
 	k := t.bookCharge(l, hash, r)
+	defer t.watchRefund(l, hash, now, r)()
 	t.Table.Charge(l, hash, now, r, debt)
 	t.n.remember(k)
 }
@@ -28,12 +29,23 @@ func (t *audited) ChargeLate(l *table.Limit, hash uint64, now int64, r table.Row
 	k := t.bookCharge(l, hash, r)
 	key := t.n.w.keys[k]
 	before := t.n.glance(key).ResetAfter
+	defer t.watchRefund(l, hash, now, r)()
 	t.Table.ChargeLate(l, hash, now, r, debt, horizon, h)
 	added := key.rate(t.n.glance(key).ResetAfter - before)
 	b := &t.n.book
 	busySince := max(t.n.clock.read(max(b.fullAt[k], b.copiedAt[k])), horizon)
 	b.refilled[k] += max(0, min(float64(r.N)-added, key.rate(busySince-r.Start)))
 	t.n.remember(k)
+}
+
+// watchRefund returns a function that books how much of a refund, once applied, has found no usage.
+// A run that begins with a refund starts in the future.
+func (t *audited) watchRefund(l *table.Limit, hash uint64, now int64, r table.Row) func() {
+	if r.Per != 0 || r.N >= 0 && r.Start <= now {
+		return func() {}
+	}
+	want := t.KeptUsage(l, hash, now) + r.N
+	return func() { t.n.book.excess[t.n.w.keyOf(l, hash)] += max(t.KeptUsage(l, hash, now)-want, 0) }
 }
 
 // Watch books what the node yields.
@@ -203,7 +215,6 @@ func (n *Node) matches(from *Node, keys []int, before, after []number) {
 	first, last := after[keys[0]].n, uint64(0)
 	for _, k := range keys {
 		first, last = min(first, before[k].n), max(last, after[k].n)
-		n.exchange.record(n, from, k, stretch{before[k].n, after[k].n})
 	}
 	if last > uint64(len(from.book.drains)) {
 		w.failf("%v is at %d of %v, which has drained %d times", n, last, from, len(from.book.drains))
@@ -218,10 +229,15 @@ func (n *Node) matches(from *Node, keys []int, before, after []number) {
 	}
 	w.observeWindows(want, last-first)
 	for _, c := range b.charged {
-		k := w.spots[c.spot].key
-		a.applied.add(c.spot, c.n)
-		b.applied[k] += c.n
 		want[c.spot] -= c.n
+	}
+	n.bookCanceled(want)
+	for _, c := range b.charged {
+		a.applied.add(c.spot, c.n)
+		b.applied[w.spots[c.spot].key] += c.n
+	}
+	for _, k := range keys {
+		n.exchange.record(n, from, k, stretch{before[k].n, after[k].n})
 	}
 	for _, c := range b.charged {
 		s := w.spots[c.spot]
@@ -242,5 +258,22 @@ func (n *Node) matches(from *Node, keys []int, before, after []number) {
 		default:
 			w.failf("%v applied (%d, %d] of %v with %d events missing of %v", n, first, last, from, missing, s)
 		}
+	}
+}
+
+// bookCanceled books as applied the missing events, by spot, that an earlier refund has canceled.
+func (n *Node) bookCanceled(missing sums) {
+	b := &n.book
+	for at, events := range missing {
+		s := n.w.spots[at]
+		if events <= 0 || s.per != 0 || b.excess[s.key] == 0 {
+			continue
+		}
+		canceled := min(events, b.excess[s.key])
+		b.excess[s.key] -= canceled
+		missing[at] -= canceled
+		b.charged = append(b.charged, amount{at, canceled})
+		b.known.add(at, canceled)
+		n.w.reach(Canceled)
 	}
 }

@@ -160,7 +160,7 @@ func (n *Node) step() {
 		d.before = n.numbers(d.origin.id, d.before)
 	}
 	ledger := n.engine.Ledger()
-	x, compared, lost := n.exchange, n.engine.RepairStats().Comparisons, ledger.Lost()
+	x, before, lost := n.exchange, n.engine.RepairStats(), ledger.Lost()
 	n.stepping = true
 	next, joining := int64(0), n.engine.Joining()
 	if n.leaving {
@@ -172,7 +172,9 @@ func (n *Node) step() {
 	if joining && !n.engine.Joining() {
 		n.w.observeFirst(n)
 	}
-	if n.engine.RepairStats().Comparisons == compared {
+	if after := n.engine.RepairStats(); after.Comparisons > before.Comparisons {
+		x.conflict = after.Conflicts > before.Conflicts
+	} else {
 		x = nil
 	}
 	n.auditStep(x, ledger.Lost()-lost)

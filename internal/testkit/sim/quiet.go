@@ -10,8 +10,9 @@ const (
 	// leaves the differences in other limits to expire.
 	longLived = 60 * Second
 
-	// repairDeadline is how long nodes may disagree after all logs have been delivered.
-	repairDeadline = 30 * Second
+	// repairDeadline is how long nodes may disagree after all logs have been delivered. With
+	// the smallest frames and the most jitter, one copy of a table takes several seconds.
+	repairDeadline = 120 * Second
 )
 
 // usage returns the events that count against a key at the node, including debt.
@@ -69,13 +70,13 @@ func (w *World) checkUsage(n *Node, k *key) {
 	}
 	included := k.total - n.unheard(k)
 	least, most := included-k.refunded, included+k.refunded
-	if n.book.vague[k.index] { // it may have usage that its books have dropped
+	if n.book.vague[k.index] || k.merged || k.windows() { // it may have usage that its books have dropped
 		most = k.total + k.refunded
 	}
 	switch {
-	case k.windows(): // the tally has each window
-		return
-	case n.book.vague[k.index]:
+	case k.Algorithm == SlidingWindow: // after a clock jump, repair can count an event in both windows
+		least, most = 0, 2*most
+	case k.windows(), n.book.vague[k.index]: // the tally has each window
 		least = 0
 	case k.bucket():
 		least -= w.forgiven(n) + int64(math.Ceil(k.rate(w.now)+n.book.refilled[k.index]+n.slack(k)))

@@ -23,6 +23,7 @@ type exchange struct {
 	snapshots map[int64]served // by the donor's time; a repeated request gets a new one
 	snapshot  served           // the first to arrive
 	verdicts  map[int]*verdict // by key
+	conflict  bool             // each copy lacked updates
 }
 
 // appliedBatch is a batch that a node has applied to one key.
@@ -157,16 +158,49 @@ func (n *Node) adopts(x *exchange, k *key, g *given, v *verdict) {
 	if v.Higher || v.Lower {
 		w.tracef("%v repairs key %d from %v: %+v", n, k.index, x.donor, *v)
 		w.reach(Repaired)
-	}
-	b.copiedAt[k.index] = w.now
-	was := n.tallies[k.index]
-	n.inheritsTally(k, g, rest, x.donor, v.newest)
-	if t := &n.tallies[k.index]; !v.exact {
-		for start := range was.counts {
-			t.add(start, 0)
+		if x.conflict {
+			w.reach(Conflicts)
 		}
-		for start, count := range t.counts {
-			t.counts[start] = max(count, was.counts[start])
+	}
+	b.copiedAt[k.index], k.merged = w.now, k.merged || !v.exact
+	n.adoptsTally(x, k, g, v, rest)
+}
+
+// adoptsTally sets the tally of a key to what the winning copy must count. Where that has a margin,
+// it checks that the table is within it, and continues from the table's count.
+func (n *Node) adoptsTally(x *exchange, k *key, g *given, v *verdict, rest map[int]int64) {
+	t, was, l := &n.tallies[k.index], n.tallies[k.index], n.limit(k)
+	n.inheritsTally(k, g, rest, x.donor, v.newest)
+	saved := n.saved()[k.index]
+	switch {
+	case l.windows():
+		margin := int64(0)
+		if x.conflict { // each copy first gets the refunds that it lacks
+			margin = k.refunded
+		}
+		for start := l.cut(n.cluster()) + l.Per; start >= max(l.counted(n.cluster()), t.exact); start -= l.Per {
+			want, got := t.counts[start], countIn(&saved, start, l.Per)
+			if !v.exact {
+				want = max(want, was.counts[start])
+			}
+			if max(got-want, want-got) > margin {
+				n.w.failf("%v has counted %d events of %v after a repair, want %d", n, got, spot{k.index, start, l.Per}, want)
+			}
+			t.add(start, got-t.counts[start])
+		}
+	case l.log() && !g.tally.loose && (v.exact || !was.loose) && !g.vague && !k.changed && l.Without == 0:
+		// Events near the end of the period may have expired in transit, and a refund may find none.
+		least := g.tally.moments.since(x.donor.now()-l.Per+v.tolerance) - k.refunded
+		most := t.moments.sum()
+		if !v.exact {
+			most = max(most, was.moments.sum())
+		}
+		if l.Per >= longLived && !k.verbs {
+			least = most
+		}
+		t.moments, t.loose = logOf(&saved), false
+		if got := n.usage(k); got < least || got > most+k.refunded {
+			n.w.failf("%v has %d events in the log of key %d after a repair, want %d to %d", n, got, k.index, least, most+k.refunded)
 		}
 	}
 }
