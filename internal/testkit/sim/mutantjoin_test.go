@@ -62,11 +62,14 @@ func everybodyHolds() Mutant {
 	})
 }
 
-// vectorBefore has what a donor gives come with numbers of one drain before.
+// firstRepairRequest is above the IDs of a join's requests.
+const firstRepairRequest = 1 << 32
+
+// vectorBefore has what a donor gives a joining node come with numbers of one drain before.
 func vectorBefore() Mutant {
 	return delivered(gives, func(_ *World, f frame, data []byte) []byte {
 		at := bytes.Index(data, f.rest)
-		if at < 0 || len(f.rest) == 0 || f.rest[0] < 0x90 || f.rest[0] > 0x9f {
+		if at < 0 || f.own[0] >= firstRepairRequest || len(f.rest) == 0 || f.rest[0] < 0x90 || f.rest[0] > 0x9f {
 			return data
 		}
 		for claims := data[at+1:]; len(claims) > 11 && claims[0] == 0x94 && claims[1] == 0xcf; {

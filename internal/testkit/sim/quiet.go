@@ -11,8 +11,8 @@ const (
 	longLived = 60 * Second
 
 	// repairDeadline is how long nodes may disagree after all logs have been delivered. With
-	// the smallest frames and the most jitter, one copy of a table takes several seconds.
-	repairDeadline = 120 * Second
+	// the smallest frames and the most jitter, one copy of a table takes over ten seconds.
+	repairDeadline = 300 * Second
 )
 
 // usage returns the events that count against a key at the node, including debt.

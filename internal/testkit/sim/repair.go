@@ -107,7 +107,7 @@ func (n *Node) repaired(x *exchange) {
 		switch {
 		case v != nil && v.merged:
 			n.adopts(x, k, g, v)
-		case v != nil && v.Lower, !n.skippedAhead(k, g): // the local copy stays
+		case v != nil && (v.Lower || v.Higher), !n.skippedAhead(k, g): // the local copy stays
 		default: // the copies are equal, so the local one now stands for the donor's log records
 			n.adopts(x, k, g, nil)
 			if v != nil && !k.windows() {
@@ -145,7 +145,9 @@ func (n *Node) adopts(x *exchange, k *key, g *given, v *verdict) {
 	for _, origin := range slices.Sorted(maps.Keys(b.accounts)) {
 		n.replaces(k, origin, x.replay(origin, k, g.of[origin], rest), byMaximum)
 	}
-	if lost := included - b.applied[k.index] + lostOwn; lost > 0 && v != nil && v.exact && v.Lower && !k.verbs && !k.changed && !g.vague && !w.opts.Lossy {
+	// Only takes are exact, and only while nodes remember whose log records they have.
+	exact := !k.verbs && !k.changed && !g.vague && w.opts.Ledger.MaxMemory == 0
+	if lost := included - b.applied[k.index] + lostOwn; exact && lost > 0 && v != nil && v.exact && v.Lower {
 		w.failf("%v lowers key %d to the copy of %v, which lacks %d of its events", n, k.index, x.donor, lost)
 	}
 	n.inheritsHolds(k, g, exactly)
@@ -260,6 +262,7 @@ func (n *Node) followNumbers(k *key, donor map[uint64]part) {
 		if at == c.end() && len(c.spans) <= 1 {
 			continue
 		}
+		known = known && !(from.gone && at < c.end()) // the node may have forgotten a dead origin's number
 		old := *c
 		*c = coverage{}
 		for seq := uint64(1); seq <= max(at, old.end()); seq++ {

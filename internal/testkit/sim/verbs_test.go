@@ -83,8 +83,8 @@ func TestCancelRefundsEverywhere(t *testing.T) {
 	}
 }
 
-// What two nodes give back at once, of the same takes, lifts no key above full, and the
-// next take counts in full everywhere.
+// What two nodes give back at once, of the same takes, lifts no key above full. The next take
+// counts in full everywhere, except in a window, where it first uses up the second refund.
 func TestReturnedTwice(t *testing.T) {
 	for _, l := range kinds(100) {
 		w := three(l)
@@ -94,9 +94,13 @@ func TestReturnedTwice(t *testing.T) {
 		w.Reset(2, 0, 0)
 		_ = w.Run(300 * Millisecond)
 		everywhere(t, w, "given back twice", 100)
-		w.Take(1, Ask{0, 0, 4})
+		w.Take(1, Ask{0, 0, 14})
 		_ = w.Run(300 * Millisecond)
-		everywhere(t, w, "taken again", 96)
+		want := int64(86)
+		if l.windows() {
+			want += 10
+		}
+		everywhere(t, w, "taken again", want)
 	}
 }
 
