@@ -15,7 +15,7 @@ type coverage struct {
 
 // lineage records where a chunk's usage may differ from what its claims say.
 type lineage struct {
-	merges uint64 // times that it was merged by maximum, which can lose usage and undo refunds
+	merges uint64 // times that it was merged by maximum, which can lose usage
 
 	// importedAt is the cluster time of the newest ancestor that came from a version without
 	// repair, or 0. Such a version forgets departed origins and does not report what it missed.
@@ -25,7 +25,7 @@ type lineage struct {
 // claim is the part of one origin's log that a chunk includes.
 type claim struct {
 	applied   uint64
-	missing   []span // skipped log records up to applied; sorted, disjoint and immutable
+	missing   []span // skipped log records. Invariant: sorted, disjoint, up to applied, never modified.
 	lastUsage uint64 // no included log record after this changes any usage
 	live      bool   // the origin is delivering its log to this node
 	silent    int64  // ns since the last frame from the origin
@@ -88,13 +88,13 @@ func withGap(gaps []span, gap span) []span {
 	return gaps
 }
 
-// chunkHistory is the part of a chunk's coverage that its applied numbers do not show.
-type chunkHistory struct {
+// chunkCoverage is the part of a chunk's coverage that its applied numbers do not show.
+type chunkCoverage struct {
 	missing map[uint64][]span // by origin
 	lineage
 }
 
-func (h *chunkHistory) setMissing(origin uint64, gaps []span) {
+func (h *chunkCoverage) setMissing(origin uint64, gaps []span) {
 	if len(gaps) == 0 {
 		delete(h.missing, origin)
 		return
@@ -128,8 +128,8 @@ func (g *Ledger) delivering(now int64, origin uint64) bool {
 	return s.started && !s.left && now-s.lastSent < g.cfg.Keepalive+g.cfg.Timeout && !g.gone(origin)
 }
 
-// sameHistoryRun returns how many of the n chunks that start at chunk have the same history.
-func (p *repairer) sameHistoryRun(chunk, n int) int {
+// sameCoverageRun returns how many of the n chunks that start at chunk have the same gaps and lineage.
+func (p *repairer) sameCoverageRun(chunk, n int) int {
 	first := &p.chunks[chunk]
 	for i := 1; i < n; i++ {
 		h := &p.chunks[chunk+i]
