@@ -160,7 +160,13 @@ func (n *Node) slack(k *key) float64 {
 
 // forgiven is how many events of charges a node has cut off so far, or was not told of;
 // each time part of one may have gone with them.
-func (w *World) forgiven(n *Node) int64 { return 2 * (n.book.forgiven + w.untold()) }
+// A repaired key may lack what any node has cut off.
+func (w *World) forgiven(n *Node) int64 {
+	if n.book.repaired {
+		return 2 * (w.Stats.Forgiven + w.untold())
+	}
+	return 2 * (n.book.forgiven + w.untold())
+}
 
 func (w *World) forgave(n *Node) {
 	now := n.table.Stats().Forgiven

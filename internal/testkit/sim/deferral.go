@@ -12,10 +12,16 @@ type deferral struct {
 	before []number // when the current step began
 }
 
-// mayDefer notes a batch that the node has received, if it has not applied it.
+// mayDefer notes a batch that the node has received and not applied, if it is the next one or may be
+// queued behind that.
 func (n *Node) mayDefer(origin *Node, f frame) {
-	if at, _ := n.engine.Ledger().Number(origin.id); f.kind == batch && at < f.to() {
-		n.deferrals = slices.DeleteFunc(n.deferrals, func(d deferral) bool { return d.origin == origin })
+	at, _ := n.engine.Ledger().Number(origin.id)
+	if f.kind != batch || f.to() <= at {
+		return
+	}
+	if i := slices.IndexFunc(n.deferrals, func(d deferral) bool { return d.origin == origin }); i >= 0 {
+		n.deferrals[i].until = n.w.now + Second
+	} else if f.from() <= at {
 		n.deferrals = append(n.deferrals, deferral{origin: origin, until: n.w.now + Second})
 	}
 }

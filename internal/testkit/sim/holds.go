@@ -189,7 +189,7 @@ func (n *Node) attribute(k *key, s *stake, due int64) {
 				}
 			}
 		}
-		if expired := (s.Open || s.expired) && due == 0; expired && known && kept == 0 && k.changed && n.redated(k, s, -s.counts) < 0 && n.hasFixedWindow(k) {
+		if expired := (s.Open || s.expired) && due == 0; expired && known && kept == 0 && k.changed && n.redated(k, s, -s.counts) < 0 && n.hasFixedWindow(s.Limit) {
 			s.counts = 0 // its events stay in a window that has ended, and a late settlement counts in full
 		}
 		due = min(max(kept, due), most)
@@ -209,8 +209,8 @@ func (n *Node) attribute(k *key, s *stake, due int64) {
 	}
 }
 
-func (n *Node) hasFixedWindow(k *key) bool {
-	def := n.limits[k.limit].Def()
+func (n *Node) hasFixedWindow(limit uint64) bool {
+	def := n.table.Lookup(limit).Def()
 	_, sliding := def.Window.Period()
 	return def.Kind == table.Window && !sliding
 }

@@ -164,7 +164,8 @@ func (n *Node) adopts(x *exchange, k *key, g *given, v *verdict) {
 			w.reach(Conflicts)
 		}
 	}
-	b.copiedAt[k.index], k.merged = w.now, k.merged || !v.exact
+	b.copiedAt[k.index], b.repaired = w.now, true
+	k.merged = k.merged || !v.exact
 	n.adoptsTally(x, k, g, v, rest)
 }
 

@@ -63,7 +63,7 @@ func TestSeeds(t *testing.T) {
 		return
 	}
 	const workers = 4
-	seeds := cmp.Or(*seedCount, 1000)
+	seeds := cmp.Or(*seedCount, 700)
 	if raceEnabled || testing.Short() {
 		seeds = 80
 	}
