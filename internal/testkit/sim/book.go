@@ -67,7 +67,7 @@ type book struct {
 	holds    map[gossip.RecordKey]*stake
 	bans     map[gossip.RecordKey]gossip.Record
 	forgiven int64 // events of charges, of all keys
-	repaired bool // some key has been replaced by a peer's copy
+	repaired bool  // some key has been replaced by a peer's copy
 	served   map[serving]*served
 	off      []int64      // by key: ns that it may be ahead or behind, its file's moment being taken for another
 	vague    map[int]bool // keys of which two donors' counts were merged, each having something that the other had not

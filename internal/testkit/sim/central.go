@@ -163,10 +163,12 @@ func (n *Node) slack(k *key) float64 {
 // A repaired key may lack what any node has cut off.
 func (w *World) forgiven(n *Node) int64 {
 	if n.book.repaired {
-		return 2 * (w.Stats.Forgiven + w.untold())
+		return w.forgivenAnywhere()
 	}
 	return 2 * (n.book.forgiven + w.untold())
 }
+
+func (w *World) forgivenAnywhere() int64 { return 2 * (w.Stats.Forgiven + w.untold()) }
 
 func (w *World) forgave(n *Node) {
 	now := n.table.Stats().Forgiven

@@ -1,7 +1,7 @@
 // Package sim is a deterministic cluster simulator. It runs real engines, tables and logs on
 // one goroutine in virtual time. The network drops, duplicates, reorders and delays frames, and
 // partitions. Members crash, are wrongly declared dead and return. As in package stint, every node
-// runs repair, hands over before a graceful leave, and saves the history and basis of its counts.
+// runs repair, hands over before a graceful leave, and saves the provenance and basis of its counts.
 // An oracle checks every event.
 //
 // A [World] has one event queue, ordered by time and sequence, and one random source, so a seed

@@ -90,7 +90,7 @@ func (n *Node) writePart(f *file, from int) (to int) {
 		maps.Copy(f.given, n.givenIn(p.From, p.To))
 		p.basis = p.Basis.Encode(f.wall - f.moment)
 		if n.w.opts.OldFiles {
-			p.History, p.basis = nil, nil
+			p.Provenance, p.basis = nil, nil
 		}
 		for _, h := range p.Holds {
 			p.holds = append(p.holds, fileRecord{h.Record, h.Charged, n.engine.Life(&h.Record)})

@@ -24,7 +24,7 @@ type Options struct {
 	Joins     bool          // who is born takes over the counts of those who are there
 	Alone     bool          // the first to be born was told of nobody: it is ready at once
 	Files     bool          // nodes write state files, and read them when they start again
-	OldFiles bool // those have no history or basis, like the files of the first release
+	OldFiles  bool          // those have no provenance or basis, like the files of the first release
 	Released  []int         // places whose nodes never own keys, as in the first release
 	Overrides int           // number of override changes that Torment makes, in place of changing a limit
 	Severed   bool          // torment ends with two sides cut off for so long that old news is dropped

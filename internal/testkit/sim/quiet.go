@@ -79,7 +79,7 @@ func (w *World) checkUsage(n *Node, k *key) {
 	case k.windows(), n.book.vague[k.index]: // the tally has each window
 		least = 0
 	case k.bucket():
-		least -= w.forgiven(n) + int64(math.Ceil(k.rate(w.now)+n.book.refilled[k.index]+n.slack(k)))
+		least -= w.forgivenAnywhere() + int64(math.Ceil(k.rate(w.now)+n.book.refilled[k.index]+n.slack(k)))
 		most++
 	default:
 		least -= int64(n.book.refilled[k.index])
