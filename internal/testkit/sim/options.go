@@ -24,12 +24,13 @@ type Options struct {
 	Joins     bool          // who is born takes over the counts of those who are there
 	Alone     bool          // the first to be born was told of nobody: it is ready at once
 	Files     bool          // nodes write state files, and read them when they start again
+	OldFiles  bool          // those have no provenance or basis, like the files of the first release
 	Released  []int         // places whose nodes never own keys, as in the first release
 	Overrides int           // number of override changes that Torment makes, in place of changing a limit
 	Severed   bool          // torment ends with two sides cut off for so long that old news is dropped
 	Lossy     bool          // drains may be lost, if they are counted
-	InTouch   bool          // promise 3 holds: constant delay, nothing lost, clocks of one speed
-	RateOnly  bool          // promise 3 is not judged, so that promise 4 can be seen to fail
+	InTouch   bool          // check the overshoot bound in full: constant delay, nothing lost, clocks of one speed
+	RateOnly  bool          // ignore the overshoot bound, so that the long-run rate can be seen to fail
 	Trace     io.Writer     // gets a line for all that happens; nil: none
 	Mutant    Mutant
 }
