@@ -141,7 +141,7 @@ func TestRefundsOfBothSidesSurviveDivergence(t *testing.T) {
 			r.returnEvents(node, 200, "reset and return")
 			r.returnEvents(node, 200, "two returns")
 		})
-		r.checkUsed(0, 400, "two resets")         // a node that has restarted does not know of the other reset
+		r.checkUsed(400, 400, "two resets")
 		r.checkUsed(200, 400, "reset and return") // they can refund the same events
 		r.checkUsed(400, 400, "two returns")
 	})
