@@ -14,11 +14,14 @@ import (
 type exchange struct {
 	peer, session uint64
 	request       compare
-	probe         bool     // see peerRepair.probe
-	start         coverage // when the journal began
-	journal       []journalEntry
-	unsure        map[uint64]bool // hashes whose journal entries may not match the table
+	probe         bool // see peerRepair.probe
 	transfer      incomingTransfer
+
+	// Invariant: in the requested chunks, the table is what it was at start plus journal, apart from
+	// unsent deltas, holds and the hashes in unsure.
+	start   coverage
+	journal []journalEntry
+	unsure  map[uint64]bool
 
 	reported int // parts received when the request was last sent
 
@@ -255,7 +258,7 @@ func (p *repairer) serveCompare(now int64, r Replica, l *link) {
 	if err != nil {
 		return
 	}
-	h := history{coverage: p.coverage(now, m.From), doubts: p.doubts[c.From:c.To], detail: detail, uniform: p.uniform(now)}
+	h := provenance{coverage: p.coverage(now, m.From), doubts: p.doubts[c.From:c.To], detail: detail, uniform: p.uniform(now)}
 	if !m.Whole && p.digest(h.coverage) == m.Digest {
 		h.coverage, h.abridged = h.liveOnly(), true
 	}
