@@ -146,3 +146,22 @@ func TestRefundsOfBothSidesSurviveDivergence(t *testing.T) {
 		r.checkUsed(400, 400, "two returns")
 	})
 }
+
+// A state transfer brings a hold and the reset that refunded it, which must apply in that order.
+func TestResetOfHoldSurvivesDivergence(t *testing.T) {
+	eachRefundRig(t, sharedOnly, func(r *refundRig) {
+		r.stopWithNewerFileAtC(func(node int) { r.take(node, 1, "other") }, func(node int) { r.take(node, 1, "other") })
+		r.start(nodeA, nodeB)
+		r.take(nodeA, 1, "other")
+		time.Sleep(15 * time.Second) // past the time for which new nodes retain their logs
+		h, err := r.running[nodeA].Hold(r.Context(), "held", r.limit, 500, time.Minute)
+		r.must(err)
+		r.must(h.Settle(r.Context(), 300))
+		r.Sync()
+		r.reset(nodeB, 300, "held")
+		r.Sync()
+		r.start(nodeC)
+		time.Sleep(20 * time.Second)
+		r.checkUsed(0, 0, "held")
+	})
+}
