@@ -111,7 +111,7 @@ func Open(cfg Config) (*Node, error) {
 		Ledger: gossip.Config{
 			Incarnation: n.incarnation, Name: cfg.Name, Seed: fingerprint(cfg.HashSeed), Rand: randomID,
 			Joins: cfg.Bind != "", First: len(cfg.Join) == 0, JoinTimeout: int64(cfg.JoinTimeout),
-			PartitionMemory: int64(cfg.PartitionMemory), MaxBytes: cfg.MaxLogBytes, Repairs: true,
+			PartitionMemory: int64(cfg.PartitionMemory), MaxBytes: cfg.MaxLogBytes,
 			MaxOverrides: cfg.MaxOverrides, ParseRate: parseOverrideRate, OverrideLock: new(sync.RWMutex),
 		},
 		Send: n.send, Redial: n.redial, Note: n.note, Settled: n.settledByPeer,

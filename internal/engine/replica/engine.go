@@ -54,7 +54,7 @@ type Table interface {
 // call back into the engine.
 type Config struct {
 	Table  Table
-	Ledger gossip.Config // New sets Born, Expired, Stale, Overdraws, Memory, Notices and, if nil, Compose with Separate
+	Ledger gossip.Config // New sets Born, Expired, Stale, Overdraws, Memory, Notices, Repairs and, if nil, Compose with Separate
 	Sync   int64         // interval between full flushes, ns; default 100 ms
 
 	// Standalone says that the node never has peers, so that its table records no deltas.
@@ -173,7 +173,7 @@ func New(now int64, cfg Config) *Engine {
 		definitions: make(map[uint64]gossip.Definition), excess: make(map[uint64]*rolling.Max), adopted: never, warned: make(map[string]bool),
 		credits: credits{keys: make(map[table.Key]int64)},
 	}
-	cfg.Ledger.Born, cfg.Ledger.Notices = now, !cfg.NeverOwns
+	cfg.Ledger.Born, cfg.Ledger.Notices, cfg.Ledger.Repairs = now, !cfg.NeverOwns, true
 	if cfg.Ledger.Compose == nil {
 		cfg.Ledger.Compose, cfg.Ledger.Separate = e.compose, e.separate
 	}

@@ -137,9 +137,9 @@ func (e *Engine) RecordHold(now int64, l *table.Limit, hash, id uint64, n int64,
 		Open: true, N: n, Start: mark.Start, Per: mark.Per, Until: until,
 	}
 	ahead := max(e.bucketUsage(now, l, hash)-n, 0)
-	if e.cfg.Ledger.Repairs && l.UsageDef(hash, now).Kind == table.Bucket {
+	if l.UsageDef(hash, now).Kind == table.Bucket {
 		r.Position = ahead + 1
-	} else if e.cfg.Ledger.Repairs && r.Per != 0 {
+	} else if r.Per != 0 {
 		r.Position = min(max(e.table.Wall(now)-r.Start, 0), r.Per-1) + 1
 	}
 	e.beforeHold(now, l, hash)
