@@ -111,7 +111,8 @@ func TestNamesAndAddresses(t *testing.T) {
 	})
 }
 
-// Buckets follow the monotonic clock, and refill without overflow after years of idleness.
+// Cases 7, 13: buckets follow the monotonic clock, and refill without overflow after years
+// of idleness.
 func TestYearsPass(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n := r.Open(stint.Config{SyncInterval: 2 * time.Second})

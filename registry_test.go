@@ -12,6 +12,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
+// case 29
 func TestTooManyLimits(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n := r.Open(stint.Config{MaxLimits: 3})
@@ -115,7 +116,7 @@ func TestActiveLimits(t *testing.T) {
 	})
 }
 
-// A new definition applies at once and keeps each key's usage.
+// cases 20 and 21
 func TestRedefinition(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)

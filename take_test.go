@@ -107,6 +107,7 @@ func TestNegativeTake(t *testing.T) {
 	})
 }
 
+// case 2
 func TestFirstTakeAboveTheBurst(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)
@@ -150,7 +151,7 @@ func TestPeekChangesNothing(t *testing.T) {
 	})
 }
 
-// Empty, long and unusual keys work like any other.
+// case 26
 func TestOddKeys(t *testing.T) {
 	long := strings.Repeat("k", 10_000)
 	keys := []string{"", "\n", "a\nb", "a\r\nb", "{}", "{a}b", "\x00", "\xff\xfe", " ", long, long + "k", strings.Repeat("\n", 10_000)}
@@ -167,7 +168,7 @@ func TestOddKeys(t *testing.T) {
 	})
 }
 
-// A key has a separate budget under each limit.
+// case 24
 func TestTwoLimitsOneKey(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(2)
@@ -187,6 +188,7 @@ func TestTwoLimitsOneKey(t *testing.T) {
 	})
 }
 
+// case 22, on a node
 func TestTakeUnderABadLimit(t *testing.T) {
 	tests := []struct {
 		name  string

@@ -10,8 +10,9 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// TestNoDrift: ten million takes allow exactly the burst plus the refill, so the long-run
-// rate matches the limit.
+// TestNoDrift takes ten million times and then counts: admitted is exactly the burst
+// and what came back, so that the long-run rate is the limit's, with no error at all
+// (case 30).
 func TestNoDrift(t *testing.T) {
 	tests := []struct {
 		name               string

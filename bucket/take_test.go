@@ -9,7 +9,8 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// TestRefusalCostsNothing: a denied take changes no state, so retries do not extend the wait.
+// TestRefusalCostsNothing: a refused take leaves the state as it was, and so does
+// hammering on: the wait gets no longer (case 9).
 func TestRefusalCostsNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := anyLimit.Draw(t, "limit")
@@ -32,7 +33,8 @@ func TestRefusalCostsNothing(t *testing.T) {
 	})
 }
 
-// TestHammering: a client that retries every millisecond gets as much as one that waits.
+// TestHammering: a client that asks every millisecond gets what one gets that asks
+// when it may (case 9).
 func TestHammering(t *testing.T) {
 	l := New(1, second, 1)
 	var s State
@@ -48,8 +50,8 @@ func TestHammering(t *testing.T) {
 	}
 }
 
-// TestRetryAfterIsTrue: waiting for RetryAfter is always enough, 1 ns less never is, and a
-// denial never returns 0.
+// TestRetryAfterIsTrue: waiting so long is always enough, 1 ns less never is, and a
+// refusal never says 0 (case 17).
 func TestRetryAfterIsTrue(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := anyLimit.Draw(t, "limit")
@@ -107,7 +109,7 @@ func TestViewsAgree(t *testing.T) {
 	})
 }
 
-// TestMoreThanBurstFirst: a first take above the burst is denied and changes nothing.
+// TestMoreThanBurstFirst: case 2.
 func TestMoreThanBurstFirst(t *testing.T) {
 	l := New(5, second, 5)
 	mustRefuse(t, &l, State{}, 0, 6)
@@ -134,14 +136,14 @@ func TestNegativeTake(t *testing.T) {
 	}
 }
 
-// TestEndOfTime: a take whose At no int64 can hold is refused, not wrapped.
+// TestEndOfTime: a take whose At no int64 can hold is refused, not wrapped (case 7).
 func TestEndOfTime(t *testing.T) {
 	l := New(1, second, 5)
 	mustPass(t, &l, State{}, math.MaxInt64-second, 1)
 	mustRefuse(t, &l, State{}, math.MaxInt64-second, 2)
 }
 
-// TestIdleForYears: years of refill do not overflow.
+// TestIdleForYears: case 7.
 func TestIdleForYears(t *testing.T) {
 	const years = 10 * 365 * 24 * hour
 	l := New(math.MaxInt64-10, second, math.MaxInt64-10)
@@ -155,9 +157,9 @@ func TestIdleForYears(t *testing.T) {
 	mustRefuse(t, &l, s, years, l.Burst())
 }
 
-// TestClockBack: a clock that steps back creates no events and locks nobody out. A step
-// smaller than a large cluster's debt is treated as debt. After a larger one, the bucket
-// counts as empty.
+// TestClockBack: a clock that steps back mints nothing and locks nobody out (case
+// 13). By less than the debt of a large cluster it is taken for debt; by more, the
+// bucket counts as empty from then on.
 func TestClockBack(t *testing.T) {
 	l := New(100, second, 100)
 	now := 9 * hour

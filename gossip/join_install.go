@@ -1,7 +1,6 @@
 package gossip
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/stint-go/stint/internal/saturate"
@@ -99,7 +98,7 @@ func (g *Ledger) retainedFrom(origin uint64) (from uint64, ok bool) {
 }
 
 // decodeTransfer decodes a complete response into out, with its rows in local time.
-func (g *Ledger) decodeTransfer(now int64, donor uint64, s *source, v *incomingTransfer, out *Chunk) (*provenance, error) {
+func (g *Ledger) decodeTransfer(now int64, donor uint64, s *source, v *incomingTransfer, out *Chunk) (*history, error) {
 	*out = Chunk{Donor: donor, From: v.From, To: v.To}
 	if err := decodeAllRows(v.bodies, v.SnapshotAt, out); err != nil {
 		return nil, err
@@ -114,7 +113,7 @@ func (g *Ledger) decodeTransfer(now int64, donor uint64, s *source, v *incomingT
 		return nil, errMalformed
 	}
 	out.Overrides, out.packed = g.unpackOverrides(out.packed...), nil
-	return decodeProvenance(out.provenance, v.Numbers, v.To-v.From, v.Wall)
+	return decodeHistory(out.history, v.Numbers, v.To-v.From, v.Wall)
 }
 
 // mergeHolds merges the records of a snapshot taken at the donor's time at. It leaves only the
@@ -153,13 +152,8 @@ func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
 	own, gap := g.ownSince(included, first, last)
 	out.Own = own
 	var modes [Chunks]mergeMode
-	claims := &mergeClaims{donor: maps.Clone(theirs.claims)}
-	claims.donor[g.cfg.Incarnation] = claim{applied: included}.withAllAfter(gap)
 	for c := v.From; c < v.To; c++ {
 		modes[c] = g.planMerge(now, c, theirs, gap == included)
-		if modes[c] == mergeMax {
-			claims.local[c] = g.repair.coverage(now, c).claims
-		}
 	}
 	out.Holds = slices.DeleteFunc(out.Holds, func(h Held) bool { // already in rows that stay
 		return g.alreadyCounted(&h.Record) && modes[ChunkOf(h.Record.Hash)] == mergeSkip
@@ -178,8 +172,7 @@ func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
 		j.addMissed(g.cfg.Incarnation, included, gap)
 		part := out.slice(from, c)
 		part.Exact = mode == mergeReplace
-		if !part.Exact {
-			part.claims = claims
+		if !part.Exact && g.repair != nil {
 			g.repair.stats.Conflicts += int64(max(len(part.Rows), 1))
 		}
 		g.adoptRetired(now, &part, retired)

@@ -3,13 +3,13 @@ package gossip
 import "testing"
 
 func TestDoubtOutlastsEquallyLatePeers(t *testing.T) {
-	const hash = 1
-	g, s := New(Config{}), &source{}
+	const hash, origin = 1, 7
+	g, s := &Ledger{repair: newRepairState(&Config{})}, &source{}
 	var late doubt
-	late.add(hash)
-	g.repair.markLate(hash)
+	late.add(hash, doubtLate, originBit(origin))
+	g.repair.markLate(hash, originBit(origin))
 	compare := func(theirs doubt, whole bool) {
-		g.repair.updateDoubts(1, s, &Comparison{Whole: whole, ours: g.repair.doubts[:1], theirs: []doubt{theirs}})
+		g.updateDoubts(1, s, &Comparison{Whole: whole, ours: g.repair.doubts[:1], theirs: []doubt{theirs}})
 	}
 
 	for range maxDoubtCopies {

@@ -83,7 +83,7 @@ func (g *Ledger) AppendResets(now int64, entries []Entry, resets []*Reset) {
 		s.resets.add(r)
 	}
 	g.log.append(now, s)
-	g.repair.observeOwn(entries)
+	g.observeOwn(entries)
 	g.compactLog()
 }
 

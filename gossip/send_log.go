@@ -28,9 +28,7 @@ type segment struct {
 }
 
 // log is this node's replication log, from the oldest log record that a peer may still need.
-//
-// Invariant: each segment starts where the previous one ends, and the last ends at head.
-// Invariant: sent ≤ head.
+// Each segment starts where the previous one ends.
 type log struct {
 	compose      func(a, b Entry) Entry
 	separate     func(a, b Entry, coarseness int) bool // may be nil

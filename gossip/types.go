@@ -64,8 +64,7 @@ type Output struct {
 	Redial      []uint64 // incarnations whose streams must be closed and redialled
 	Notes       []Note   // messages to log
 
-	// Deprecated: See [OrderReport].
-	OrderReports []OrderReport `json:"-"`
+	OrderReports []OrderReport `json:"-"` // to process after Records
 
 	// With [Config.Repairs], the sender of the latest batch, or 0, and when it logged the oldest update.
 	Origin uint64 `json:"-"`

@@ -51,22 +51,19 @@ func (m *invite) encode(e *encoder) {
 	e.int(m.Sent)
 }
 
-// provenance accompanies the applied numbers of a snapshot, in a CHUNK or a state file.
+// history accompanies the applied numbers of a snapshot, in a CHUNK or a state file.
 //
-//	[merges, importedAt, abridged, uniform, [[origin, lastUsage, live, [from, to…]]…], [[chunk, level, [hash, lateKey…]]…], detail]
-type provenance struct {
+//	[merges, importedAt, abridged, uniform, [[origin, lastUsage, live, [from, to…], [first, below…]]…], [[chunk, level, [hash, origins<<8 | level…]]…], detail]
+type history struct {
 	coverage
 	abridged bool    // only live origins are listed, because the request's digest matched
-	uniform  bool    // see repairer.uniform; only in response to COMPARE
+	uniform  bool    // see Ledger.uniform; only in response to COMPARE
 	doubts   []doubt // one for each chunk of the snapshot
 	detail   []byte  // from Replica.Snapshot or, in a state file, a batch body of postponed usage
-	imported bool    // the snapshot came from a version that writes no provenance
+	imported bool    // the snapshot came from a version that writes no history
 }
 
-// lateKey follows the hash of each late key. 88b7d37 reads it as a set of all origins, and a level.
-const lateKey = 0xffff_ffff<<8 | uint64(doubtLate)
-
-func (h *provenance) encode() []byte {
+func (h *history) encode() []byte {
 	e := newEncoder(header{})
 	e.array(7)
 	e.uint(h.merges)
@@ -76,13 +73,14 @@ func (h *provenance) encode() []byte {
 	e.array(len(h.claims))
 	for _, origin := range slices.Sorted(maps.Keys(h.claims)) {
 		k := h.claims[origin]
-		e.array(4)
+		e.array(5)
 		e.uint(origin, k.lastUsage)
 		e.bool(k.live)
 		e.array(2 * len(k.missing))
 		for _, gap := range k.missing {
 			e.uint(gap.from, gap.to)
 		}
+		e.byChunk(k)
 	}
 	var doubtful []int
 	for i := range h.doubts {
@@ -97,17 +95,30 @@ func (h *provenance) encode() []byte {
 		late := h.doubts[i].late
 		e.array(2 * len(late))
 		for _, hash := range slices.Sorted(maps.Keys(late)) {
-			e.uint(hash, lateKey)
+			e.uint(hash, uint64(late[hash].origins)<<8|uint64(late[hash].level))
 		}
 	}
 	e.bin(append([]byte{}, h.detail...))
 	return e.bytes()
 }
 
-// decodeProvenance returns the provenance of a snapshot of the given number of chunks, taken at the
+// byChunk writes the first chunk, and for each how far its last usage is below the claim's.
+func (e *encoder) byChunk(k claim) {
+	if !slices.ContainsFunc(k.byChunk, func(n uint64) bool { return n < k.lastUsage }) {
+		e.array(0)
+		return
+	}
+	e.array(1 + len(k.byChunk))
+	e.uint(uint64(k.first))
+	for _, n := range k.byChunk {
+		e.uint(k.lastUsage - min(n, k.lastUsage))
+	}
+}
+
+// decodeHistory returns the history of a snapshot of the given number of chunks, taken at the
 // cluster time wall. Without data, every log record is assumed to be included and to have usage.
-func decodeProvenance(data []byte, numbers []originSeq, chunks int, wall int64) (*provenance, error) {
-	h := &provenance{coverage: coverage{claims: make(map[uint64]claim, len(numbers))}, doubts: make([]doubt, chunks)}
+func decodeHistory(data []byte, numbers []originSeq, chunks int, wall int64) (*history, error) {
+	h := &history{coverage: coverage{claims: make(map[uint64]claim, len(numbers))}, doubts: make([]doubt, chunks)}
 	for _, n := range numbers {
 		h.claims[n.origin] = claim{applied: n.N, lastUsage: n.N, silent: n.silent}
 	}
@@ -117,7 +128,7 @@ func decodeProvenance(data []byte, numbers []originSeq, chunks int, wall int64) 
 	}
 	d := newDecoder(data)
 	if d.array(1) < 7 {
-		d.fail("provenance")
+		d.fail("history")
 	}
 	h.merges, h.importedAt, h.abridged, h.uniform = d.uint(), d.int(), d.bool(), d.bool()
 	for n := d.array(5); n > 0 && d.err == nil; n-- {
@@ -130,12 +141,9 @@ func decodeProvenance(data []byte, numbers []originSeq, chunks int, wall int64) 
 			d.fail("range")
 			break
 		}
-		if level != uint64(doubtNone) && level != uint64(doubtRestored) {
-			level = uint64(doubtLate)
-		}
-		h.doubts[i].level = doubtLevel(level)
+		h.doubts[i].level = doubtLevel(min(level, uint64(doubtLate)))
 		for key := range slices.Chunk(keys, 2) {
-			h.doubts[i].add(key[0])
+			h.doubts[i].add(key[0], min(doubtLevel(key[1]), doubtLate), originSet(key[1]>>8))
 		}
 	}
 	h.detail = d.bin()
@@ -145,6 +153,11 @@ func decodeProvenance(data []byte, numbers []originSeq, chunks int, wall int64) 
 // claim completes one of claims.
 func (d *decoder) claim(claims map[uint64]claim) {
 	fields, origin, lastUsage, live, ends := d.array(1), d.uint(), d.uint(), d.bool(), d.uints()
+	var below []uint64
+	if fields > 4 {
+		below = d.uints()
+		fields--
+	}
 	d.skip(fields - 4)
 	k, listed := claims[origin]
 	if !listed {
@@ -155,29 +168,35 @@ func (d *decoder) claim(claims map[uint64]claim) {
 		return
 	}
 	k.lastUsage, k.live, k.missing = min(lastUsage, k.applied), live, nil
+	if len(below) > 1 && below[0] < Chunks {
+		k.first, k.byChunk = int(below[0]), below[1:]
+		for i, n := range k.byChunk {
+			k.byChunk[i] = lastUsage - min(n, lastUsage)
+		}
+	}
 	for i := 0; i < len(ends); i += 2 {
 		k.missing = append(k.missing, span{ends[i], ends[i+1]})
 	}
 	claims[origin] = k
 }
 
-// appendProvenanceBodies adds a provenance and a [Chunk.Basis] to the bodies of a CHUNK, with at most most
+// appendHistoryBodies adds a history and a [Chunk.Basis] to the bodies of a CHUNK, with at most most
 // bytes of the basis in each. Older nodes skip the fields.
-func appendProvenanceBodies(bodies [][]byte, empty, provenance, basis []byte, most int) [][]byte {
+func appendHistoryBodies(bodies [][]byte, empty, history, basis []byte, most int) [][]byte {
 	body := empty
-	if len(bodies) == 1 && len(bodies[0])+len(provenance)+len(basis) < 1<<16 { // one frame for a routine comparison
+	if len(bodies) == 1 && len(bodies[0])+len(history)+len(basis) < 1<<16 { // one frame for a routine comparison
 		bodies, body = nil, bodies[0]
 	}
-	for len(provenance) > 0 || len(basis) > 0 {
-		n := min(len(basis), max(most-len(body)-len(provenance), 1))
+	for len(history) > 0 || len(basis) > 0 {
+		n := min(len(basis), max(most-len(body)-len(history), 1))
 		e := newEncoder(header{})
 		e.array(7)
 		e.buf.Write(body[1:])
 		e.bin([]byte{}) // overrides
-		e.bin(provenance)
+		e.bin(history)
 		e.bin(append([]byte{}, basis[:n]...))
 		bodies = append(bodies, e.bytes())
-		body, provenance, basis = empty, []byte{}, basis[n:]
+		body, history, basis = empty, []byte{}, basis[n:]
 	}
 	return bodies
 }

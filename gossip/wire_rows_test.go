@@ -155,7 +155,7 @@ func oneRecord() []byte {
 	return e.bytes()
 }
 
-// Decoding a donor's state or a joining node's request allocates a bounded amount of memory.
+// Promise 10, for what a donor gives, and for what a newcomer asks.
 func TestJoinBombs(t *testing.T) {
 	for name, data := range rowBombs() {
 		used := allocated(func() { _ = decodeRows(data, 0, &Chunk{}) })

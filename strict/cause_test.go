@@ -50,6 +50,7 @@ func wantCause(t *testing.T, e *stint.StoreError, want stint.Cause, unknown bool
 	}
 }
 
+// case 16
 func TestCauseRefused(t *testing.T) {
 	r := redistest.Start(t)
 	s := open(t, r, nil)
@@ -68,7 +69,7 @@ func TestCauseRefused(t *testing.T) {
 }
 
 // TestCauseTimeout: a hung server blocks no caller past its deadline, and is used again when it
-// resumes.
+// resumes (case 16).
 func TestCauseTimeout(t *testing.T) {
 	r := redistest.Start(t)
 	s := open(t, r, nil)
@@ -99,7 +100,7 @@ func TestCauseTimeout(t *testing.T) {
 	comesBack(t, s)
 }
 
-// A server replies LOADING while it reads a large file.
+// case 16: LOADING, of a server that reads much data from a file.
 func TestCauseLoading(t *testing.T) {
 	r := redistest.Start(t)
 	s := open(t, r, nil)
@@ -119,6 +120,7 @@ func TestCauseLoading(t *testing.T) {
 	wantCause(t, e, stint.CauseLoading, false)
 }
 
+// case 16
 func TestCauseReadOnly(t *testing.T) {
 	primary := redistest.Start(t)
 	replica := redistest.Start(t, "--replicaof", "127.0.0.1", strconv.Itoa(primary.Port()))
@@ -134,7 +136,7 @@ func TestCauseMemory(t *testing.T) {
 	noneWithoutTTL(t, r)
 }
 
-// A cluster is down while its slots are unassigned.
+// case 16: a cluster without its slots.
 func TestCauseDown(t *testing.T) {
 	r := redistest.Start(t, "--cluster-enabled", "yes")
 	wantCause(t, failing(t, open(t, r, nil), time.Second), stint.CauseDown, false)

@@ -25,6 +25,7 @@ func TestCountsConverge(t *testing.T) {
 	})
 }
 
+// case 1
 func TestAlternatingNodesShareOneEvent(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(2)
@@ -49,6 +50,7 @@ func TestAlternatingNodesShareOneEvent(t *testing.T) {
 	})
 }
 
+// case 3
 func TestSlowLimitBelowNumberOfNodes(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(5)
@@ -64,6 +66,7 @@ func TestSlowLimitBelowNumberOfNodes(t *testing.T) {
 	})
 }
 
+// case 4
 func TestOneNodeMayTakeWhatTheClusterHas(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(10)
@@ -82,6 +85,7 @@ func TestOneNodeMayTakeWhatTheClusterHas(t *testing.T) {
 	})
 }
 
+// case 9
 func TestHammeringDoesNotExtendTheWait(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)
@@ -115,7 +119,7 @@ func TestHammeringDoesNotExtendTheWait(t *testing.T) {
 	})
 }
 
-// Usage that arrives before its limit is applied once the limit is defined.
+// case 28
 func TestLimitDefinedLater(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)

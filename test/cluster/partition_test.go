@@ -11,7 +11,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// Lost, duplicated, reordered or late updates do not change the totals.
+// case 19
 func TestAmountsAgreeWhateverTheNetworkDoes(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		const burst, keys = 10_000, 20

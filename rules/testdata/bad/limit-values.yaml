@@ -1,4 +1,4 @@
-# Zero blocks, absent and negative are errors that name the field
+# case 22: zero blocks, absent and negative are errors that name the field
 limits:
   zero: 0/min
   absent:
