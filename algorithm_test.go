@@ -26,7 +26,7 @@ func TestEveryAlgorithmHoldsOneLimit(t *testing.T) {
 	})
 }
 
-// case 2
+// A take above the limit's capacity is never allowed, and consumes nothing.
 func TestMoreThanTheLimitEver(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		nodes := r.Cluster(2)
@@ -41,8 +41,8 @@ func TestMoreThanTheLimitEver(t *testing.T) {
 	})
 }
 
-// Case 17: waiting exactly RetryAfter is enough, and a nanosecond less is not. Case 9:
-// retrying early does not extend the wait.
+// Waiting exactly RetryAfter is enough, and a nanosecond less is not. Retrying early does not
+// extend the wait.
 func TestRetryAfterIsTrue(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		n := r.Standalone()
@@ -67,7 +67,7 @@ func TestRetryAfterIsTrue(t *testing.T) {
 	})
 }
 
-// Case 10: while the narrow limit denies, the broad limit counts only the allowed takes, on
+// While the narrow limit denies, the broad limit counts only the allowed takes, on
 // every node.
 func TestTakeAllOfEveryAlgorithm(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, narrow stint.Limit) {
@@ -93,8 +93,7 @@ func TestTakeAllOfEveryAlgorithm(t *testing.T) {
 	})
 }
 
-// Cases 20, 21: with 70 used, the limit changes from 100 to 50 and 200, on some nodes or
-// all.
+// With 70 used, the limit changes from 100 to 50 and 200, on some nodes or all.
 func TestSetLimitWhileInUse(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		nodes := r.Cluster(3)
@@ -193,7 +192,7 @@ func TestLeakyBucketDelays(t *testing.T) {
 	})
 }
 
-// Case 12: a calendar day resets once, at local midnight, even when it has 23 or 25 hours.
+// A calendar day resets once, at local midnight, even when it has 23 or 25 hours.
 func TestCalendarDay(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		l := stint.PerDay(10).WithCalendar(stint.CalendarDay, "Europe/Paris").WithName("daily")

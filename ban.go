@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/internal/autoban"
-	"github.com/stint-go/stint/internal/engine/fallback"
-	"github.com/stint-go/stint/internal/engine/local"
+	"github.com/stint-go/stint/internal/engine/mode/fallback"
+	"github.com/stint-go/stint/internal/engine/mode/local"
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/table"
 )

@@ -140,3 +140,18 @@
 // all background work. A closed node still decides from its own counts, so a
 // server keeps limiting while it drains.
 package stint
+
+// Files:
+//
+//	node, config, config_env   opening and closing a node, and its configuration
+//	sync, idle                 the loop that drives replication, and its pause on an idle node
+//	limit, algorithm, parse    the Limit value, its options and its syntax
+//	registry                   a node's limits, by name and by value
+//	limiter, take, takeall     takes, as methods of Limiter and of Node; start here
+//	route                      the choice of mode for every operation
+//	decision, errors           results
+//	wait, refund, hold, slots  operations that span time: waits, reservations, holds, concurrency
+//	ban, override, usage       administration of one key
+//	store, store_*             the Store interface, and its adapter for strict mode
+//	stats                      statistics, members and the most denied keys
+//	problems, problems_*       the checks behind Node.Problems

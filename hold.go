@@ -8,19 +8,19 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/mode/strict"
 	"github.com/stint-go/stint/internal/engine/op"
-	"github.com/stint-go/stint/internal/engine/strictmode"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/waitq"
 )
 
 // Errors returned for holds.
 var (
 	// ErrNoHold is returned for a hold that is unknown or already settled or released.
-	ErrNoHold = engine.ErrNoHold
+	ErrNoHold = replica.ErrNoHold
 	// ErrTooManyHolds is returned when the cluster has 100,000 unsettled holds, or a node has
 	// that many in [Local] mode. An expired hold counts for as long as it can be settled.
-	ErrTooManyHolds = engine.ErrTooManyHolds
+	ErrTooManyHolds = replica.ErrTooManyHolds
 )
 
 // A Hold is an estimated cost that stays consumed until it is settled, is released or
@@ -159,14 +159,14 @@ func (n *Node) settleHere(ctx context.Context, id HoldID, actual int64) error {
 	held, arrival, err := n.settleInMemory(id, actual, since)
 	defer n.queues.Wake(waitq.Key{Limit: held.Limit, Hash: held.Hash}) // once the store has freed the slots too
 	if n.strict == nil {
-		if arrival == engine.NotExpected {
+		if arrival == replica.NotExpected {
 			return err
 		}
 		_, err = n.awaitAndSettle(ctx, id, actual, since)
 		return err
 	}
 	storeErr := publicError(n.strict.Settle(ctx, id.internal(), actual, held, err))
-	if arrival == engine.NotExpected {
+	if arrival == replica.NotExpected {
 		return storeErr
 	}
 	if storeErr == nil { // the store has the cost; at worst the copy in memory expires
@@ -183,7 +183,7 @@ func (n *Node) settleHere(ctx context.Context, id HoldID, actual int64) error {
 }
 
 // settleInMemory makes one attempt to settle a hold.
-func (n *Node) settleInMemory(id HoldID, actual, since int64) (held strictmode.HeldKey, arrival engine.Arrival, err error) {
+func (n *Node) settleInMemory(id HoldID, actual, since int64) (held strict.HeldKey, arrival replica.Arrival, err error) {
 	n.withEngine(func(now int64) {
 		held.Limit, held.Hash = n.engine.HeldBy(id.maker, id.number), n.engine.HeldKey(id.maker, id.number)
 		held.Charged, _ = n.engine.Charged(id.maker, id.number)
@@ -195,15 +195,15 @@ func (n *Node) settleInMemory(id HoldID, actual, since int64) (held strictmode.H
 
 // awaitAndSettle repeats settleInMemory while the hold is expected to arrive. After that it
 // leaves the cost with the engine, since even an overdue hold may only be behind a backlog.
-func (n *Node) awaitAndSettle(ctx context.Context, id HoldID, actual, since int64) (held strictmode.HeldKey, err error) {
+func (n *Node) awaitAndSettle(ctx context.Context, id HoldID, actual, since int64) (held strict.HeldKey, err error) {
 	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
 		held, arrival, err := n.settleInMemory(id, actual, since)
 		switch arrival {
-		case engine.NotExpected:
+		case replica.NotExpected:
 			return held, err
-		case engine.Overdue, engine.Unreachable:
+		case replica.Overdue, replica.Unreachable:
 			n.withEngine(func(now int64) { err = n.engine.SettleOnArrival(now, id.maker, id.number, actual) })
-			if arrival == engine.Overdue {
+			if arrival == replica.Overdue {
 				err = ErrNoHold
 			}
 			return held, err

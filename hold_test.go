@@ -15,7 +15,7 @@ import (
 
 var bg = context.Background()
 
-// Cases 11, 23: a cancelled reservation is refunded exactly once on every node.
+// A cancelled reservation is refunded exactly once on every node.
 func TestReserveAndCancel(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		nodes := r.Cluster(2)
@@ -107,7 +107,7 @@ func TestReturnAndReset(t *testing.T) {
 	})
 }
 
-// Case 11: one hold is settled, and another expires after its node crashes.
+// One hold is settled, and another expires after its node crashes.
 func TestHoldSettleExpire(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		nodes := r.Cluster(3)

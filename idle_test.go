@@ -8,7 +8,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/testkit"
 )
@@ -16,11 +16,11 @@ import (
 // idleProbe observes a standalone node without using it, and can step its wall clock.
 type idleProbe struct {
 	cluster.Transport
-	table       engine.Table
+	table       replica.Table
 	steps, skew atomic.Int64
 }
 
-func (p *idleProbe) ConfigureEngine(cfg *engine.Config) {
+func (p *idleProbe) ConfigureEngine(cfg *replica.Config) {
 	wall := cfg.Wall
 	p.table = cfg.Table
 	cfg.Wall = func() int64 {

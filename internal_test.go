@@ -14,13 +14,13 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine/fallback"
+	"github.com/stint-go/stint/internal/engine/mode/fallback"
+	"github.com/stint-go/stint/internal/engine/mode/strict"
 	"github.com/stint-go/stint/internal/engine/op"
-	"github.com/stint-go/stint/internal/engine/strictmode"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
-// case 13: node time is monotonic, so changing the wall clock does not affect it. The wall
+// Node time is monotonic, so changing the wall clock does not affect it. The wall
 // clock is read only to align windows and to check a context's deadline.
 func TestOnlyTheMonotonicClock(t *testing.T) {
 	n, err := Open(Config{})
@@ -38,8 +38,8 @@ func TestOnlyTheMonotonicClock(t *testing.T) {
 
 	reads := make(map[string]int)
 	for _, dir := range []string{
-		".", "bucket", "window", "gossip", "internal/engine/table", "internal/engine",
-		"internal/engine/local", "internal/engine/fallback", "internal/engine/ownermode", "internal/engine/strictmode", "internal/engine/persist", "internal/engine/sample", "internal/engine/waitq",
+		".", "bucket", "window", "gossip", "internal/engine/table", "internal/engine/replica",
+		"internal/engine/mode/local", "internal/engine/mode/fallback", "internal/engine/mode/owner", "internal/engine/mode/strict", "internal/engine/persist", "internal/engine/sample", "internal/engine/waitq",
 	} {
 		files, err := os.ReadDir(dir)
 		if err != nil {
@@ -161,7 +161,7 @@ func TestStateFileKeepsTheUnexplained(t *testing.T) {
 // These types are converted by value.
 func TestInternalConstants(t *testing.T) {
 	for name, pair := range map[string][2]int{
-		"CauseKey":       {int(CauseKey), int(strictmode.CauseKey)},
+		"CauseKey":       {int(CauseKey), int(strict.CauseKey)},
 		"FailPeers":      {int(FailPeers), int(fallback.Peers)},
 		"FailLocal":      {int(FailLocal), int(fallback.Local)},
 		"FailOpen":       {int(FailOpen), int(fallback.Open)},
@@ -171,7 +171,7 @@ func TestInternalConstants(t *testing.T) {
 		"SourceStrict":   {int(SourceStrict), int(op.SourceStrict)},
 		"SourceFallback": {int(SourceFallback), int(op.SourceFallback)},
 		"SourceOwner":    {int(SourceOwner), int(op.SourceOwner)},
-		"causes":         {len(causeNames), strictmode.NumCauses},
+		"causes":         {len(causeNames), strict.NumCauses},
 		"policies":       {len(failureWords), fallback.NumPolicies},
 	} {
 		if pair[0] != pair[1] {
@@ -187,7 +187,7 @@ func TestStoreErrorSurvivesTheAdapter(t *testing.T) {
 			t.Errorf("got %#v, want the store's own error %#v", got, err)
 		}
 	}
-	if e, ok := publicError(strictmode.ErrCircuitOpen).(*StoreError); !ok || e.Cause != CauseRefused || e.Unknown {
+	if e, ok := publicError(strict.ErrCircuitOpen).(*StoreError); !ok || e.Cause != CauseRefused || e.Unknown {
 		t.Errorf("open breaker: got %#v, want a *StoreError with CauseRefused", e)
 	}
 }

@@ -25,7 +25,7 @@ func TestLimitValidate(t *testing.T) {
 		{"fastest", Limit{Events: most, Per: 1, Burst: most}, nil},
 		{"slowest", Limit{Events: 1, Per: maxPer, Burst: 7}, nil},
 		{"burst of a window spelled out", PerSecond(5).WithAlgorithm(FixedWindow).WithBurst(5), nil},
-		// Case 22: absent, then negative.
+		// An absent or negative limit is an error.
 		{"absent", Limit{}, []string{"limit: Events and Per are not set"}},
 		{"only a name", Limit{Name: "api"}, []string{`limit "api": Events and Per are not set`}},
 		{"only a burst", Limit{Burst: 5}, []string{"Events and Per are not set"}},

@@ -13,16 +13,16 @@ import (
 
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
-	"github.com/stint-go/stint/internal/engine/fallback"
-	"github.com/stint-go/stint/internal/engine/forward"
-	"github.com/stint-go/stint/internal/engine/local"
 	"github.com/stint-go/stint/internal/engine/manualclock"
+	"github.com/stint-go/stint/internal/engine/mode/fallback"
+	"github.com/stint-go/stint/internal/engine/mode/local"
+	"github.com/stint-go/stint/internal/engine/mode/owner"
+	"github.com/stint-go/stint/internal/engine/mode/owner/forward"
+	"github.com/stint-go/stint/internal/engine/mode/strict"
 	"github.com/stint-go/stint/internal/engine/op"
-	"github.com/stint-go/stint/internal/engine/ownermode"
 	"github.com/stint-go/stint/internal/engine/persist"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/sample"
-	"github.com/stint-go/stint/internal/engine/strictmode"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/engine/waitq"
 	"github.com/stint-go/stint/internal/validate"
@@ -43,12 +43,12 @@ type Node struct {
 	limits   registry
 	sampler  sample.Sampler
 	queues   waitq.Queues
-	saver    *persist.Saver          // nil without Config.StateFile
-	strict   *strictmode.Coordinator // nil without Config.Strict
-	store    *storeBackend           // likewise
-	cluster  *cluster.Cluster        // nil if standalone
+	saver    *persist.Saver      // nil without Config.StateFile
+	strict   *strict.Coordinator // nil without Config.Strict
+	store    *storeBackend       // likewise
+	cluster  *cluster.Cluster    // nil if standalone
 
-	owner     *ownermode.Coordinator
+	owner     *owner.Coordinator
 	forwarder *forward.Forwarder
 	ownHolds  fallback.Holds
 	fallbacks [op.Store + 1][fallback.NumPolicies]outcomes // by the route that failed
@@ -69,7 +69,7 @@ type Node struct {
 	differenceLog differenceLog
 
 	mu           sync.Mutex // guards the fields below; acquired before any table or cluster lock
-	engine       *engine.Engine
+	engine       *replica.Engine
 	wakeAt       int64             // when the sync loop's timer fires
 	usedAt       int64             // the first tick after the last use
 	lockedAt     int64             // by lockEngine
@@ -105,21 +105,21 @@ func Open(cfg Config) (*Node, error) {
 	})
 	n.limits.init(n)
 	n.sampler.Init()
-	engineCfg := engine.Config{
+	engineCfg := replica.Config{
 		Table: n.table, Sync: int64(cfg.SyncInterval), Parse: parseDefinition,
 		Wall: n.wall, Standalone: cfg.Bind == "",
 		Ledger: gossip.Config{
 			Incarnation: n.incarnation, Name: cfg.Name, Seed: fingerprint(cfg.HashSeed), Rand: randomID,
 			Joins: cfg.Bind != "", First: len(cfg.Join) == 0, JoinTimeout: int64(cfg.JoinTimeout),
-			PartitionMemory: int64(cfg.PartitionMemory), MaxBytes: cfg.MaxLogBytes, Repairs: true,
+			PartitionMemory: int64(cfg.PartitionMemory), MaxBytes: cfg.MaxLogBytes,
 			MaxOverrides: cfg.MaxOverrides, ParseRate: parseOverrideRate, OverrideLock: new(sync.RWMutex),
 		},
 		Send: n.send, Redial: n.redial, Note: n.note, Settled: n.settledByPeer,
 	}
-	if c, ok := cfg.Transport.(engine.Configurer); ok {
+	if c, ok := cfg.Transport.(replica.Configurer); ok {
 		c.ConfigureEngine(&engineCfg)
 	}
-	n.engine = engine.New(n.now(), engineCfg)
+	n.engine = replica.New(n.now(), engineCfg)
 	n.local = local.Executor{Host: engineHost{n}, Table: n.table, Engine: n.engine, Self: n.incarnation}
 	n.openOwnerMode(adaptive)
 	if cfg.Strict != nil {
@@ -159,12 +159,12 @@ func (n *Node) loadState() (*persist.Saver, error) {
 func (n *Node) openOwnerMode(adaptive bool) {
 	check := &distanceCheck{node: n, fixedTimeout: !adaptive}
 	n.forwarder = forward.New(forward.Config{
-		Timeout: n.cfg.StrictTimeout, Logger: n.cfg.Logger, Late: ownermode.UndoLate,
+		Timeout: n.cfg.StrictTimeout, Logger: n.cfg.Logger, Late: owner.UndoLate,
 		TimeoutFor: func(to uint64) time.Duration { return n.owner.Timeout(to) },
 		Dial:       func(ctx context.Context, to uint64) (*cluster.Stream, error) { return n.cluster.Dial(ctx, to) },
 		Handle:     func(from uint64, req, resp []byte) ([]byte, error) { return n.owner.Handle(from, req, resp) },
 	})
-	n.owner = ownermode.New(ownermode.Config{
+	n.owner = owner.New(owner.Config{
 		Executor: &n.local, Holds: &n.ownHolds, Transport: n.forwarder,
 		Timeout: n.cfg.StrictTimeout, SyncInterval: n.cfg.SyncInterval, Parse: parseDefinition,
 		Adaptive: adaptive, Measured: check.measured,

@@ -111,8 +111,7 @@ func TestNamesAndAddresses(t *testing.T) {
 	})
 }
 
-// Cases 7, 13: buckets follow the monotonic clock, and refill without overflow after years
-// of idleness.
+// Buckets follow the monotonic clock, and refill without overflow after years of idleness.
 func TestYearsPass(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n := r.Open(stint.Config{SyncInterval: 2 * time.Second})

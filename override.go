@@ -15,13 +15,13 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
-	"github.com/stint-go/stint/internal/engine/local"
+	"github.com/stint-go/stint/internal/engine/mode/local"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // ErrTooManyOverrides is returned when a new override would exceed [Config.MaxOverrides].
-var ErrTooManyOverrides = engine.ErrTooManyOverrides
+var ErrTooManyOverrides = replica.ErrTooManyOverrides
 
 // ErrInvalidOverride is wrapped by the errors for an invalid rate, end, page size or cursor.
 var ErrInvalidOverride = errors.New("invalid override")
@@ -47,7 +47,7 @@ type Override struct {
 // SetOverride changes nothing and returns an error if rate is invalid or contradicts the
 // limit, if until has passed, or beyond [Config.MaxOverrides] ([ErrTooManyOverrides]).
 func (l *Limiter) SetOverride(ctx context.Context, key string, rate Limit, until time.Time) error {
-	return l.override(ctx, engine.Regular, key, rate, until)
+	return l.override(ctx, replica.Regular, key, rate, until)
 }
 
 // SetTemporaryOverride is like [Limiter.SetOverride], but keeps the key's regular override, which
@@ -58,16 +58,16 @@ func (l *Limiter) SetOverride(ctx context.Context, key string, rate Limit, until
 // A key has one temporary override, so a second replaces the first. SetOverride and
 // [Limiter.RemoveOverride] do not affect it: they change what applies after it.
 func (l *Limiter) SetTemporaryOverride(ctx context.Context, key string, rate Limit, until time.Time) error {
-	return l.override(ctx, engine.Temporary, key, rate, until)
+	return l.override(ctx, replica.Temporary, key, rate, until)
 }
 
-func (l *Limiter) override(ctx context.Context, y engine.Layer, key string, rate Limit, until time.Time) error {
+func (l *Limiter) override(ctx context.Context, y replica.Layer, key string, rate Limit, until time.Time) error {
 	if l.err != nil {
 		return l.err
 	}
 	base, hash, end := l.state.current.Load(), l.state.table.Hash(key), int64(gossip.Permanent)
 	model := *base
-	if y == engine.Temporary {
+	if y == replica.Temporary {
 		if until.IsZero() {
 			return fmt.Errorf("%w of %s: a temporary override needs an end: set one", ErrInvalidOverride, base.title())
 		}
@@ -79,7 +79,7 @@ func (l *Limiter) override(ctx context.Context, y engine.Layer, key string, rate
 	if rate.Calendar == base.Calendar && rate.Calendar != model.Calendar {
 		rate.Anchor = cmp.Or(rate.Anchor, base.Anchor)
 	}
-	if err == nil && y == engine.Temporary && rate.Calendar != NoCalendar && rate.Calendar < model.Calendar {
+	if err == nil && y == replica.Temporary && rate.Calendar != NoCalendar && rate.Calendar < model.Calendar {
 		err = fmt.Errorf("a temporary rate per %s would forget the usage of the key's %[2]s: write it per %[2]s", rate.Calendar, model.Calendar)
 	}
 	if err != nil {
@@ -100,7 +100,7 @@ func (l *Limiter) override(ctx context.Context, y engine.Layer, key string, rate
 	return l.setOverride(ctx, y, key, hash, rate, end)
 }
 
-func (l *Limiter) setOverride(ctx context.Context, y engine.Layer, key string, hash uint64, rate Limit, until int64) (err error) {
+func (l *Limiter) setOverride(ctx context.Context, y replica.Layer, key string, hash uint64, rate Limit, until int64) (err error) {
 	title := l.Limit().title()
 	if err := rate.check().Err(title); err != nil {
 		return fmt.Errorf("%w of %w", ErrInvalidOverride, err)
@@ -119,16 +119,16 @@ func (l *Limiter) setOverride(ctx context.Context, y engine.Layer, key string, h
 // ready node knows of no override for key, RemoveOverride sends nothing. A temporary override
 // continues until its end.
 func (l *Limiter) RemoveOverride(ctx context.Context, key string) error {
-	return l.removeOverride(ctx, engine.Regular, key)
+	return l.removeOverride(ctx, replica.Regular, key)
 }
 
 // RemoveTemporaryOverride ends key's temporary override early, if it has one. The key returns to its
 // regular override or the limit's rate, and keeps its usage.
 func (l *Limiter) RemoveTemporaryOverride(ctx context.Context, key string) error {
-	return l.removeOverride(ctx, engine.Temporary, key)
+	return l.removeOverride(ctx, replica.Temporary, key)
 }
 
-func (l *Limiter) removeOverride(ctx context.Context, y engine.Layer, key string) error {
+func (l *Limiter) removeOverride(ctx context.Context, y replica.Layer, key string) error {
 	if l.err != nil {
 		return l.err
 	}
@@ -142,7 +142,7 @@ func (l *Limiter) removeOverride(ctx context.Context, y engine.Layer, key string
 	default:
 	}
 	burst := l.Limit().Burst
-	if next, _ := handle.Successor(hash); y == engine.Temporary && next.Kind == table.Bucket {
+	if next, _ := handle.Successor(hash); y == replica.Temporary && next.Kind == table.Bucket {
 		burst = next.Bucket.Burst()
 	}
 	l.beforeOverride(ctx, key, hash, burst)
@@ -185,7 +185,7 @@ func (n *Node) override(s *limitState, key string) (Limit, bool) {
 
 // keyRate returns the rate of the override that decides a key, or nil.
 func (n *Node) keyRate(l *table.Limit, hash uint64) *overrideRate {
-	if rate := n.activeRate(n.engine.OverrideIn(engine.Temporary, l, hash)); rate != nil {
+	if rate := n.activeRate(n.engine.OverrideIn(replica.Temporary, l, hash)); rate != nil {
 		return rate
 	}
 	return n.activeRate(n.engine.Override(l, hash))
@@ -208,7 +208,7 @@ func (l *Limiter) Overrides(cursor string, n int) (page []Override, next string,
 	}
 	l.node.markUsed()
 	for o := range l.node.engine.Overrides(first, math.MaxUint64) {
-		temporary := o.Limit == engine.Temporary.ID(l.state.table.ID())
+		temporary := o.Limit == replica.Temporary.ID(l.state.table.ID())
 		if o.Limit != l.state.table.ID() && !temporary || o.Hash == first && o.Limit < firstID {
 			continue
 		}
@@ -308,7 +308,7 @@ type overrideRate Limit
 
 // parseOverrideRate returns an *overrideRate, or nil if this version cannot parse text.
 func parseOverrideRate(text string) any {
-	l, err := ParseLimit(strings.TrimPrefix(text, engine.TemporaryPrefix))
+	l, err := ParseLimit(strings.TrimPrefix(text, replica.TemporaryPrefix))
 	if err != nil {
 		return nil
 	}
@@ -316,7 +316,7 @@ func parseOverrideRate(text string) any {
 	return &rate
 }
 
-// Def implements [engine.Rate].
+// Def implements [replica.Rate].
 func (r *overrideRate) Def() table.Def { return definition(Limit(*r)) }
 
 // under returns r with the name and mode of base.
@@ -357,7 +357,7 @@ func (l *Limiter) decodeCursor(cursor string) (hash, id uint64, err error) {
 	}
 	if b, err := hex.DecodeString(cursor); err == nil && len(b) == aes.BlockSize {
 		l.cursorCipher().Decrypt(b, b)
-		if id = binary.BigEndian.Uint64(b[8:]); id == l.state.table.ID() || id == engine.Temporary.ID(l.state.table.ID()) {
+		if id = binary.BigEndian.Uint64(b[8:]); id == l.state.table.ID() || id == replica.Temporary.ID(l.state.table.ID()) {
 			return binary.BigEndian.Uint64(b), id, nil
 		}
 	}

@@ -37,7 +37,7 @@ func TestParseLimit(t *testing.T) {
 		{text: "3/d", want: PerDay(3), back: "3/day"},
 		{text: "3/24h", want: PerDay(3), back: "3/day"},
 		{text: "5/10m", want: Limit{Events: 5, Per: 10 * time.Minute}},
-		{text: "1/3s", want: Limit{Events: 1, Per: 3 * time.Second}}, // case 30
+		{text: "1/3s", want: Limit{Events: 1, Per: 3 * time.Second}},
 		{text: "11/2000s", want: Limit{Events: 11, Per: 2000 * time.Second}, back: "11/33m20s"},
 		{text: "5/week", want: Limit{Events: 5, Per: 7 * day}},
 		{text: "5/w", want: Limit{Events: 5, Per: 7 * day}, back: "5/week"},
@@ -59,7 +59,7 @@ func TestParseLimit(t *testing.T) {
 		{text: "1/s mode=local algorithm=leaky-bucket burst=9", want: PerSecond(1).WithBurst(9).WithAlgorithm(LeakyBucket).WithMode(Local),
 			back: "1/s burst=9 algorithm=leaky-bucket mode=local"},
 		{text: "1/s name=api/v1:users", want: PerSecond(1).WithName("api/v1:users"), back: "1/s"},
-		{text: "9223372036854775807/s", want: PerSecond(math.MaxInt64)}, // case 7
+		{text: "9223372036854775807/s", want: PerSecond(math.MaxInt64)},
 		{text: "1000/day algorithm=fixed-window calendar=day zone=Europe/Paris",
 			want: PerDay(1000).WithAlgorithm(FixedWindow).WithCalendar(CalendarDay, "Europe/Paris")},
 		{text: "1000/24h zone=UTC calendar=day", want: PerDay(1000).WithAlgorithm(FixedWindow).WithCalendar(CalendarDay, "UTC"),
@@ -74,7 +74,7 @@ func TestParseLimit(t *testing.T) {
 		{text: "unlimited", want: Unlimited()},
 		{text: "unlimited mode=local name=free", want: Unlimited().WithName("free"), back: "unlimited"},
 		{text: "blocked", want: Blocked()},
-		{text: "0/s", want: Blocked(), back: "blocked"}, // case 22: zero events block
+		{text: "0/s", want: Blocked(), back: "blocked"}, // zero events block
 		{text: "0/10m burst=5 algorithm=sliding-log mode=strict", want: Blocked(), back: "blocked"},
 	}
 	for _, tt := range tests {
@@ -93,7 +93,7 @@ func TestParseLimit(t *testing.T) {
 	}
 }
 
-// Case 22: an absent or negative limit is an error that names what to change.
+// An absent or negative limit is an error that names what to change.
 func TestParseLimitErrors(t *testing.T) {
 	tests := []struct {
 		text string

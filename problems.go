@@ -121,7 +121,7 @@ func (n *Node) incidents(s *Stats) (problems []Problem) {
 			"Repair restores usage that a peer still has. If it recurs, raise PartitionMemory or MaxLogBytes."},
 		{ProblemLoss, int64(s.Missing), "key ranges, of 64, that did not arrive while joining",
 			"Repair restores usage that a peer still has. If it recurs, raise JoinTimeout."},
-		{ProblemLoss, s.Repair.Conflicts, "keys that may have lost usage or a refund, because no node had all updates",
+		{ProblemLoss, s.Repair.Conflicts, "keys that may have lost usage, because no node had all updates",
 			"Check important quotas against your own records. If it recurs, raise PartitionMemory or MaxLogBytes."},
 		{ProblemLoss, s.Dropped, "events of peers that were dropped because there are too many limits", "Raise MaxLimits."},
 		{ProblemLoss, s.Unheld, "holds, bans and overrides of peers that were dropped for lack of capacity",

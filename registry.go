@@ -11,10 +11,10 @@ import (
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
-	"github.com/stint-go/stint/internal/engine/fallback"
-	"github.com/stint-go/stint/internal/engine/ownermode"
-	"github.com/stint-go/stint/internal/engine/strictmode"
+	"github.com/stint-go/stint/internal/engine/mode/fallback"
+	"github.com/stint-go/stint/internal/engine/mode/owner"
+	"github.com/stint-go/stint/internal/engine/mode/strict"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/window"
 )
@@ -38,9 +38,9 @@ type limitState struct {
 	table    *table.Limit
 	current  atomic.Pointer[Limit]
 	fallback *fallback.Limit
-	strict   *strictmode.Limit               // set in every mode if the node has a store
-	owner    atomic.Pointer[ownermode.Limit] // the last definition in mode Owner, or nil
-	owned    atomic.Bool                     // the mode is Owner
+	strict   *strict.Limit               // set in every mode if the node has a store
+	owner    atomic.Pointer[owner.Limit] // the last definition in mode Owner, or nil
+	owned    atomic.Bool                 // the mode is Owner
 
 	byStore, byFallback outcomes
 
@@ -248,7 +248,7 @@ func (n *Node) announce(all ...*limitState) {
 				defs = append(defs, gossip.Definition{ID: s.table.ID(), Name: s.name, Text: l.replicatedText()})
 			}
 			if l.Name != "" {
-				defs = append(defs, engine.Setting(s.name, l.String()))
+				defs = append(defs, replica.Setting(s.name, l.String()))
 			}
 		}
 		n.engine.Define(now, defs...)

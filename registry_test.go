@@ -12,7 +12,6 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// case 29
 func TestTooManyLimits(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n := r.Open(stint.Config{MaxLimits: 3})
@@ -116,7 +115,7 @@ func TestActiveLimits(t *testing.T) {
 	})
 }
 
-// cases 20 and 21
+// A new definition applies at once and keeps each key's usage.
 func TestRedefinition(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)

@@ -3,18 +3,18 @@ package stint
 import (
 	"context"
 
-	"github.com/stint-go/stint/internal/engine"
-	"github.com/stint-go/stint/internal/engine/fallback"
+	"github.com/stint-go/stint/internal/engine/mode/fallback"
+	"github.com/stint-go/stint/internal/engine/mode/owner"
+	"github.com/stint-go/stint/internal/engine/mode/strict"
 	"github.com/stint-go/stint/internal/engine/op"
-	"github.com/stint-go/stint/internal/engine/ownermode"
-	"github.com/stint-go/stint/internal/engine/strictmode"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // A mode only chooses where an operation runs. Apart from the fast paths of Limiter.take and
 // Node.takeAllFast, only the functions in this file test it.
 
-// usesStore reports whether operations go through package strictmode, given the active definition.
+// usesStore reports whether operations go through package strict, given the active definition.
 // A paused limit has no mode, but its keys' usage stays in the store, and overrides still add to it.
 func (s *limitState) usesStore(def *table.Def) bool {
 	return def.Strict || def.Kind >= table.Unlimited && s.pausedInStore()
@@ -116,13 +116,13 @@ func (n *Node) takeItems(ctx context.Context, limiters []*Limiter, items []op.It
 		}
 	}
 	if uses[op.Owner] {
-		ok, err = n.owner.TakeAll(ctx, items, func(i int) *ownermode.Limit { return limiters[i].state.owner.Load() })
+		ok, err = n.owner.TakeAll(ctx, items, func(i int) *owner.Limit { return limiters[i].state.owner.Load() })
 		if !ok {
 			return false, err
 		}
 	}
 	if uses[op.Store] {
-		return n.strict.TakeAll(ctx, items, func(i int) *strictmode.Limit { return limiters[i].state.strict })
+		return n.strict.TakeAll(ctx, items, func(i int) *strict.Limit { return limiters[i].state.strict })
 	}
 	return n.local.TakeAll(n.now(), items), nil
 }
@@ -204,7 +204,7 @@ func (l *Limiter) beforeOverride(ctx context.Context, key string, hash uint64, b
 }
 
 // overrideChanged informs the key's owner or the store. If that fails, they catch up later.
-func (l *Limiter) overrideChanged(ctx context.Context, y engine.Layer, key string, hash uint64) {
+func (l *Limiter) overrideChanged(ctx context.Context, y replica.Layer, key string, hash uint64) {
 	s := l.state
 	s.fallback.OverrideChanged(key)
 	switch s.route() {
@@ -247,7 +247,7 @@ func (n *Node) setRoute(s *limitState, l Limit, own *table.Limit) {
 	if n.store.observer != nil && l.Mode == Strict {
 		n.store.observer.ObserveLimit(named)
 	}
-	s.strict.SetPolicy(strictmode.Policy{
+	s.strict.SetPolicy(strict.Policy{
 		Burst: l.Burst, Near: l.Near, Strict: l.Mode == Strict, Bans: l.Ban > 0, Spec: named,
 		KeySpec: func(hash uint64) any { return n.storeLimit(s, hash) },
 	})

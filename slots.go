@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/waitq"
 	"github.com/stint-go/stint/internal/saturate"
 )
 
 // ErrNotRenewable is returned by [Node.Renew] for a hold of a rate limit.
-var ErrNotRenewable = engine.ErrNotRenewable
+var ErrNotRenewable = replica.ErrNotRenewable
 
 // WaitHold is [Limiter.Hold], but waits while the slots of a [Concurrency] limit are occupied.
 // Waiters for one key on one node are served in order; Hold does not queue behind them. A release
@@ -136,12 +136,12 @@ type renewer interface {
 func (n *Node) renewInMemory(ctx context.Context, id HoldID, ttl time.Duration) (limit uint64, err error) {
 	since := n.now()
 	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
-		var arrival engine.Arrival
+		var arrival replica.Arrival
 		n.withEngine(func(now int64) {
 			limit, arrival = n.engine.HeldBy(id.maker, id.number), n.engine.Arrival(now, since, id.maker, id.number)
 			err = n.engine.Renew(now, id.maker, id.number, now+int64(ttl))
 		})
-		if arrival != engine.Expected {
+		if arrival != replica.Expected {
 			return limit, err
 		}
 		if err := sleep(ctx, pause); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/sample"
 	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/redact"
 	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/internal/totals"
 )
@@ -40,13 +41,14 @@ type Member struct {
 }
 
 // RepairStats counts the results of background repair, in which a node compares its usage, bans
-// and overrides with those of its peers. Without faults, only Comparisons grows.
+// and overrides with those of its peers. Some corrections are normal where refunds or overrides
+// cross other operations on their key.
 type RepairStats struct {
 	Comparisons int64 // completed comparisons of a range of keys
-	Recovered   int64 // keys, bans and overrides corrected after missed or late updates
-	Unexplained int64 // those corrected although no update was known to be missed or late
-	// Conflicts estimates the keys that may have lost usage or a refund. Two nodes each had updates
-	// that the other could not get, so they kept the higher count.
+	Recovered   int64 // keys, bans and overrides corrected after missed, late or crossing updates
+	Unexplained int64 // those corrected by a routine comparison, without such a cause on record
+	// Conflicts estimates the keys that may have lost usage. Two nodes each had updates that the other
+	// could not get, so only one side's takes were kept.
 	Conflicts int64
 }
 
@@ -378,6 +380,34 @@ func (n *Node) TopDenied(most int) []DeniedKey {
 		top[i] = DeniedKey{Limit: names[it.Limit], Key: it.Name, Events: it.Events, Error: it.Error, Within: within}
 	}
 	return top
+}
+
+// HideKeys declares that the limit's keys may be credentials. From then on, [Node.TopDenied] on
+// this node reports a digest in place of each key that is not an IP address or a digest already.
+// Counts, bans and overrides keep their keys. The middleware calls it for secret keys.
+func (l *Limiter) HideKeys() {
+	if l.err == nil && !l.state.hidden.Load() {
+		l.state.hidden.Store(true)
+	}
+}
+
+// HideKeys is [Limiter.HideKeys] for l.
+func (n *Node) HideKeys(l Limit) { n.limits.limiter(l).HideKeys() }
+
+// ShownKey returns key as a log may show it: as a digest if [Node.TopDenied] would hide it for l.
+func (n *Node) ShownKey(key string, l Limit) string {
+	if s := n.limits.named(l.displayName()); s != nil && !redact.IsLabel(key) {
+		return s.shown(key)
+	}
+	return key
+}
+
+// shown returns key as statistics may show it.
+func (s *limitState) shown(key string) string {
+	if s.hidden.Load() {
+		return redact.Key(key)
+	}
+	return key
 }
 
 // sample offers a decision on n events to the sampler. Limiter.take inlines it by hand.

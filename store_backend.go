@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stint-go/stint/internal/engine/mode/strict"
 	"github.com/stint-go/stint/internal/engine/op"
-	"github.com/stint-go/stint/internal/engine/strictmode"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
@@ -23,9 +23,9 @@ func (n *Node) openStore() {
 	n.store.settler, _ = store.(overrideSettler)
 	n.store.renewer, _ = store.(renewer)
 	n.store.placer, _ = store.(holdPlacer)
-	n.strict = strictmode.New(strictmode.Config{
+	n.strict = strict.New(strict.Config{
 		Backend: n.store, Executor: &n.local, Timeout: n.cfg.StrictTimeout, FlushInterval: n.cfg.SyncInterval,
-		Leases: n.cfg.Bind == "", Logger: n.cfg.Logger, CauseName: func(c strictmode.Cause) string { return Cause(c).String() },
+		Leases: n.cfg.Bind == "", Logger: n.cfg.Logger, CauseName: func(c strict.Cause) string { return Cause(c).String() },
 	})
 }
 
@@ -41,11 +41,11 @@ type (
 	}
 )
 
-// storeBackend adapts a Store to package strictmode, which cannot import the public types.
+// storeBackend adapts a Store to package strict, which cannot import the public types.
 type storeBackend struct {
 	node      *Node
 	store     Store
-	histories strictmode.Histories
+	histories strict.Histories
 
 	// The store as each of its optional interfaces, or nil.
 	observer limitObserver
@@ -75,7 +75,7 @@ type storeCall struct {
 
 var storeCalls = sync.Pool{New: func() any { return new(storeCall) }}
 
-func (b *storeBackend) Decide(ctx context.Context, requests []strictmode.BackendRequest, into []op.Result) error {
+func (b *storeBackend) Decide(ctx context.Context, requests []strict.BackendRequest, into []op.Result) error {
 	call := storeCalls.Get().(*storeCall)
 	call.asks, call.answers = call.asks[:0], call.answers[:0]
 	for i := range requests {
@@ -114,7 +114,7 @@ func (b *storeBackend) Settle(ctx context.Context, id op.HoldID, hash uint64, ac
 	if b.settler == nil {
 		return backendError(b.store.Settle(ctx, HoldID{id.Maker, id.Number}, actual))
 	}
-	ctx = strictmode.WithHistories(ctx, func(limit, _ string) (h strictmode.History) {
+	ctx = strict.WithHistories(ctx, func(limit, _ string) (h strict.History) {
 		if s := b.node.limits.named(limit); s != nil && (hash != 0 || !s.table.HasOverrides()) {
 			h = b.node.keyHistory(s, hash)
 		}
@@ -161,19 +161,19 @@ func backendError(err error) error {
 		e = &StoreError{Cause: CauseTimeout, Unknown: true, Err: err}
 	case !ok:
 		e = &StoreError{Cause: CauseOther, Unknown: true, Err: err}
-	case int(e.Cause) >= strictmode.NumCauses:
+	case int(e.Cause) >= strict.NumCauses:
 		e = &StoreError{Cause: CauseOther, Unknown: e.Unknown, Partial: e.Partial, Err: e}
 	}
-	return &strictmode.Error{Cause: strictmode.Cause(e.Cause), Unknown: e.Unknown, Partial: e.Partial, Detail: e.Err, Err: e}
+	return &strict.Error{Cause: strict.Cause(e.Cause), Unknown: e.Unknown, Partial: e.Partial, Detail: e.Err, Err: e}
 }
 
-// publicError converts an error from package strictmode for the application.
+// publicError converts an error from package strict for the application.
 func publicError(err error) error {
-	e, ok := errors.AsType[*strictmode.Error](err)
+	e, ok := errors.AsType[*strict.Error](err)
 	switch {
 	case !ok:
 		return err
-	case err == strictmode.ErrCircuitOpen:
+	case err == strict.ErrCircuitOpen:
 		return &StoreError{Cause: CauseRefused, Err: e.Err}
 	}
 	return e.Err

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
-	"github.com/stint-go/stint/internal/engine/strictmode"
+	"github.com/stint-go/stint/internal/engine/mode/strict"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
 )
@@ -64,41 +64,41 @@ func limitOf(def *table.Def) Limit {
 
 // withHistories lets a store look up the keys of a call.
 func (b *storeBackend) withHistories(ctx context.Context) context.Context {
-	return strictmode.WithHistories(ctx, b.histories)
+	return strict.WithHistories(ctx, b.histories)
 }
 
-func (n *Node) historyByName(limit, key string) strictmode.History {
+func (n *Node) historyByName(limit, key string) strict.History {
 	s := n.limits.named(limit)
 	if s == nil {
-		return strictmode.History{}
+		return strict.History{}
 	}
 	return n.keyHistory(s, s.table.Hash(key))
 }
 
-func (n *Node) keyHistory(s *limitState, hash uint64) strictmode.History {
+func (n *Node) keyHistory(s *limitState, hash uint64) strict.History {
 	now := n.now()
 	changes, byOverride := n.keyChanges(s.table, hash, now)
 	ends, next := n.nextRetention(s.table, hash, now)
 	if len(changes) < 2 {
-		return strictmode.History{Ends: ends, Next: next}
+		return strict.History{Ends: ends, Next: next}
 	}
 	earlier := changes[:len(changes)-1]
-	return strictmode.History{
+	return strict.History{
 		Ends: ends, Next: next,
 		Age:        time.Duration(now - changes[len(earlier)].At),
 		ByOverride: byOverride > 0,
 		Twice:      byOverride > 1,
 		Idle:       func() time.Duration { return n.logIdle(s.table, hash) },
-		Earlier: func() (all []strictmode.Definition) {
+		Earlier: func() (all []strict.Definition) {
 			for _, c := range earlier {
-				all = append(all, strictmode.Definition{Spec: limitOf(&c.Def).WithName(s.name), Age: time.Duration(now - c.At)})
+				all = append(all, strict.Definition{Spec: limitOf(&c.Def).WithName(s.name), Age: time.Duration(now - c.At)})
 			}
 			return all
 		},
 	}
 }
 
-// nextRetention returns the fields Ends and Next of a key's [strictmode.History].
+// nextRetention returns the fields Ends and Next of a key's [strict.History].
 func (n *Node) nextRetention(l *table.Limit, hash uint64, now int64) (ends, next time.Duration) {
 	def, until := n.table.Override(l, hash, now)
 	if def == nil || until == math.MaxInt64 {
@@ -186,7 +186,7 @@ const writerDelay = 100_000_000
 
 // resumedAt returns the node time at which a key's temporary override gave way to o.
 func (n *Node) resumedAt(l *table.Limit, hash uint64, o *gossip.Override) (at int64, ok bool) {
-	temporary := n.engine.OverrideIn(engine.Temporary, l, hash)
+	temporary := n.engine.OverrideIn(replica.Temporary, l, hash)
 	if o == nil || temporary == nil || temporary.Until <= int64(o.Version) || temporary.Until >= o.Until {
 		return 0, false
 	}

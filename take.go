@@ -58,6 +58,11 @@ func (n *Node) Hold(ctx context.Context, key string, l Limit, events int64, ttl 
 	return n.limits.limiter(l).Hold(ctx, key, events, ttl)
 }
 
+// Charge records events that have already happened for key under l. See [Limiter.Charge].
+func (n *Node) Charge(ctx context.Context, key string, l Limit, events int64) (Decision, error) {
+	return n.limits.limiter(l).Charge(ctx, key, events)
+}
+
 // Return refunds events to key under l. See [Limiter.Return].
 func (n *Node) Return(ctx context.Context, key string, l Limit, events int64) (int64, error) {
 	return n.limits.limiter(l).Return(ctx, key, events)

@@ -107,7 +107,6 @@ func TestNegativeTake(t *testing.T) {
 	})
 }
 
-// case 2
 func TestFirstTakeAboveTheBurst(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)
@@ -151,7 +150,7 @@ func TestPeekChangesNothing(t *testing.T) {
 	})
 }
 
-// case 26
+// Empty, long and unusual keys work like any other.
 func TestOddKeys(t *testing.T) {
 	long := strings.Repeat("k", 10_000)
 	keys := []string{"", "\n", "a\nb", "a\r\nb", "{}", "{a}b", "\x00", "\xff\xfe", " ", long, long + "k", strings.Repeat("\n", 10_000)}
@@ -168,7 +167,7 @@ func TestOddKeys(t *testing.T) {
 	})
 }
 
-// case 24
+// A key has a separate budget under each limit.
 func TestTwoLimitsOneKey(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(2)
@@ -188,7 +187,6 @@ func TestTwoLimitsOneKey(t *testing.T) {
 	})
 }
 
-// case 22, on a node
 func TestTakeUnderABadLimit(t *testing.T) {
 	tests := []struct {
 		name  string

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/stint-go/stint/internal/engine/local"
+	"github.com/stint-go/stint/internal/engine/mode/local"
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"

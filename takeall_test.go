@@ -12,7 +12,6 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// case 10
 func TestTakeAllLeavesTheFirstUntouched(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)

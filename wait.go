@@ -185,8 +185,8 @@ func (l *Limiter) takeWhenDue(ctx context.Context, req *op.Request, res *op.Resu
 }
 
 // awaitNodeTurn keeps waiters on different nodes from taking the same events. Each node acts
-// in its own time slot, by which it has received the takes of the nodes before it. A bucket's
-// slots end when the events are due, so that no refill is wasted; the events are then
+// in its own turn, by which it has received the takes of the nodes before it. A bucket's
+// turns end when the events are due, so that no refill is wasted; the events are then
 // borrowed and res is OK. Otherwise the caller must take them.
 func (l *Limiter) awaitNodeTurn(ctx context.Context, req *op.Request, res *op.Result) error {
 	t, handle := l.node.table, req.Limit
@@ -201,13 +201,13 @@ func (l *Limiter) awaitNodeTurn(ctx context.Context, req *op.Request, res *op.Re
 		l.node.mu.Lock()
 		turn := l.node.engine.Turn(l.node.now(), handle.ID(), req.Hash)
 		l.node.mu.Unlock()
-		slot := min(turn.Slot, roundTime(req.N, limit)/int64(turn.Nodes+1))
-		if slot <= max(turn.Delay, minSlot) {
+		length := min(turn.Length, roundTime(req.N, limit)/int64(turn.Nodes+1))
+		if length <= max(turn.Delay, minTurn) {
 			return nil // events are due faster than nodes can take turns
 		}
 		wait := time.Duration(peek.RetryAfter)
 		if peek.OK {
-			wait = time.Duration(slot * int64(turn.Rank))
+			wait = time.Duration(length * int64(turn.Rank))
 			alone := !blocked && turn.Known && !turn.Contended
 			if yielded || alone || endsWithin(ctx, 2*wait) {
 				l.tookTurn(req)
@@ -216,7 +216,7 @@ func (l *Limiter) awaitNodeTurn(ctx context.Context, req *op.Request, res *op.Re
 		} else if err := l.checkDeadline(ctx, req, 0); err != nil {
 			return err
 		} else if turn.Known && handle.DefFor(req.Hash, l.node.now()).Kind == table.Bucket {
-			if lead := time.Duration(slot * int64(turn.Nodes-turn.Rank)); wait > lead {
+			if lead := time.Duration(length * int64(turn.Nodes-turn.Rank)); wait > lead {
 				wait -= lead
 			} else if l.node.local.Borrow(l.node.now(), req, res) {
 				l.tookTurn(req)
@@ -225,7 +225,7 @@ func (l *Limiter) awaitNodeTurn(ctx context.Context, req *op.Request, res *op.Re
 		}
 		blocked, yielded = blocked || !peek.OK, peek.OK
 		if left := l.untilNextWindow(req); limit.Algorithm == FixedWindow && yielded && wait >= left {
-			wait, blocked, yielded = left, true, false // the next window has its own slots
+			wait, blocked, yielded = left, true, false // the next window has its own turns
 		}
 		if err := sleep(ctx, min(wait, pollInterval)); err != nil {
 			return err
@@ -248,11 +248,11 @@ func (l *Limiter) tookTurn(req *op.Request) {
 }
 
 const (
-	minSlot  = int64(250 * time.Microsecond) // timers cannot keep shorter slots apart
+	minTurn  = int64(250 * time.Microsecond) // timers cannot keep shorter turns apart
 	maxRound = int64(500 * time.Millisecond)
 )
 
-// roundTime returns the time available for all nodes' slots, for takes of n events.
+// roundTime returns the time available for all nodes' turns, for takes of n events.
 func roundTime(n int64, l Limit) int64 {
 	if l.Algorithm == FixedWindow || l.Algorithm == SlidingLog {
 		return min(int64(l.Per)/4, maxRound)

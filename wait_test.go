@@ -46,7 +46,7 @@ func TestWaitIsFIFO(t *testing.T) {
 	})
 }
 
-// case 18
+// Wait fails immediately if it cannot meet its deadline.
 func TestWaitDeadlineThatCannotBeMet(t *testing.T) {
 	nodetest.EachAlgorithm(t, func(r *nodetest.Rig, l stint.Limit) {
 		n := r.Standalone()

@@ -7,8 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestConvert: a limit of 100 an hour, some of it used, is changed. What is used
-// stays used (cases 20 and 21).
+// TestConvert: usage survives a change to a limit of 100 an hour.
 func TestConvert(t *testing.T) {
 	from := New(100, hour, 100)
 	tests := []struct {

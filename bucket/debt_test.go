@@ -48,8 +48,8 @@ func TestCharge(t *testing.T) {
 	}
 }
 
-// TestHugeMessage: a peer's message of more than any limit is charged as the debt
-// allowed, and is never read as a fresh bucket (case 27).
+// TestHugeMessage: a delta larger than any limit is capped at the allowed debt, and never
+// wraps around to a full bucket.
 func TestHugeMessage(t *testing.T) {
 	l := New(100, second, 50)
 	for _, n := range []int64{101, 1e6, 1 << 30, 1<<63 - 1} {
@@ -67,9 +67,9 @@ func TestHugeMessage(t *testing.T) {
 	}
 }
 
-// TestDebtCaps: promise 4. Fresh news is charged in full up to what all the other
-// nodes can have spent; stale news never shuts a key out for longer than (burst+n)·T.
-// What is cut off is counted: to the event, rounded down once a charge.
+// TestDebtCaps: a recent delta is applied in full, up to what all other nodes can have
+// consumed. A stale one never denies a key for longer than (burst+n)·T. The discarded
+// events are counted, rounded down once per delta.
 func TestDebtCaps(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := usual.Filter(func(l *Limit) bool { return l.Debt(100) < far }).Draw(t, "limit")

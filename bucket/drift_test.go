@@ -10,9 +10,8 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// TestNoDrift takes ten million times and then counts: admitted is exactly the burst
-// and what came back, so that the long-run rate is the limit's, with no error at all
-// (case 30).
+// TestNoDrift: ten million takes allow exactly the burst plus the refill, so the long-run
+// rate matches the limit.
 func TestNoDrift(t *testing.T) {
 	tests := []struct {
 		name               string

@@ -1,7 +1,11 @@
 // Package bucket implements token bucket arithmetic with the generic cell rate algorithm
 // (GCRA). It reads no clock, takes no lock and does not allocate: the caller stores a
-// [State] for each key and passes in the time. For a complete rate limiter, use
-// [github.com/stint-go/stint].
+// [State] for each key and passes in the time.
+//
+// Most programs do not import this package: [github.com/stint-go/stint] is the complete rate
+// limiter. To keep buckets in your own storage, create a [Limit] with [New] and call
+// [Limit.Take]. [Limit.Remaining], [Limit.RetryAfter] and [Limit.ResetAfter] describe a
+// key's state. Most other methods serve Stint's table and replication.
 //
 // An event is one token, and a take is a request to consume events. GCRA (ITU-T I.371,
 // "virtual scheduling") stores one value per key, the theoretical arrival time, at which
@@ -109,3 +113,6 @@ func (l *Limit) DebtStale() int64 { return l.all.ns }
 
 // PerSecond returns the rate in events per second.
 func (l *Limit) PerSecond() float64 { return 1e9 * float64(l.den) / float64(l.num) }
+
+// Rate returns the rate that was passed to [New], in lowest terms.
+func (l *Limit) Rate() (events, perNanos int64) { return int64(l.den), int64(l.num) }

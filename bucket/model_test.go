@@ -74,7 +74,7 @@ func holds(x *big.Rat) bool {
 }
 
 // TestModel drives a limit of any three numbers and the naive bucket through the
-// same operations, with amounts, runs and debts of any size (case 7).
+// same operations, with amounts, runs and debts of any size.
 func TestModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := anyLimit.Draw(t, "limit")

@@ -106,7 +106,7 @@ func TestNew(t *testing.T) {
 	}
 }
 
-// TestDebtOf: how deep news may push a key (promise 4).
+// TestDebtOf: how much debt a remote delta may cause.
 func TestDebtOf(t *testing.T) {
 	l := New(10, second, 20) // a burst is 2 s
 	tests := []struct {

@@ -9,8 +9,7 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
-// TestRefusalCostsNothing: a refused take leaves the state as it was, and so does
-// hammering on: the wait gets no longer (case 9).
+// TestRefusalCostsNothing: a denied take changes no state, so retries do not extend the wait.
 func TestRefusalCostsNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := anyLimit.Draw(t, "limit")
@@ -33,8 +32,7 @@ func TestRefusalCostsNothing(t *testing.T) {
 	})
 }
 
-// TestHammering: a client that asks every millisecond gets what one gets that asks
-// when it may (case 9).
+// TestHammering: a client that retries every millisecond gets as much as one that waits.
 func TestHammering(t *testing.T) {
 	l := New(1, second, 1)
 	var s State
@@ -50,8 +48,8 @@ func TestHammering(t *testing.T) {
 	}
 }
 
-// TestRetryAfterIsTrue: waiting so long is always enough, 1 ns less never is, and a
-// refusal never says 0 (case 17).
+// TestRetryAfterIsTrue: waiting for RetryAfter is always enough, 1 ns less never is, and a
+// denial never returns 0.
 func TestRetryAfterIsTrue(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := anyLimit.Draw(t, "limit")
@@ -109,7 +107,7 @@ func TestViewsAgree(t *testing.T) {
 	})
 }
 
-// TestMoreThanBurstFirst: case 2.
+// TestMoreThanBurstFirst: a first take above the burst is denied and changes nothing.
 func TestMoreThanBurstFirst(t *testing.T) {
 	l := New(5, second, 5)
 	mustRefuse(t, &l, State{}, 0, 6)
@@ -136,14 +134,14 @@ func TestNegativeTake(t *testing.T) {
 	}
 }
 
-// TestEndOfTime: a take whose At no int64 can hold is refused, not wrapped (case 7).
+// TestEndOfTime: a take whose At no int64 can hold is refused, not wrapped.
 func TestEndOfTime(t *testing.T) {
 	l := New(1, second, 5)
 	mustPass(t, &l, State{}, math.MaxInt64-second, 1)
 	mustRefuse(t, &l, State{}, math.MaxInt64-second, 2)
 }
 
-// TestIdleForYears: case 7.
+// TestIdleForYears: years of refill do not overflow.
 func TestIdleForYears(t *testing.T) {
 	const years = 10 * 365 * 24 * hour
 	l := New(math.MaxInt64-10, second, math.MaxInt64-10)
@@ -157,9 +155,9 @@ func TestIdleForYears(t *testing.T) {
 	mustRefuse(t, &l, s, years, l.Burst())
 }
 
-// TestClockBack: a clock that steps back mints nothing and locks nobody out (case
-// 13). By less than the debt of a large cluster it is taken for debt; by more, the
-// bucket counts as empty from then on.
+// TestClockBack: a clock that steps back creates no events and locks nobody out. A step
+// smaller than a large cluster's debt is treated as debt. After a larger one, the bucket
+// counts as empty.
 func TestClockBack(t *testing.T) {
 	l := New(100, second, 100)
 	now := 9 * hour

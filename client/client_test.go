@@ -54,7 +54,7 @@ func TestTake(t *testing.T) {
 	})
 }
 
-// case 10, through a daemon: the second refuses, and the first is not charged.
+// When the second limit denies, the daemon consumes nothing from the first.
 func TestTakeAll(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		f := daemon(t)
@@ -186,8 +186,8 @@ type transportFunc func(r *http.Request) (*http.Response, error)
 
 func (f transportFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-// case 26: what JSON would change stays two keys, and long keys go in several requests, as do
-// long names of limits.
+// Keys that JSON would make equal stay distinct. Long keys and long limit names are split
+// over several requests.
 func TestOddKeys(t *testing.T) {
 	f := daemon(t)
 	c := f.client(t, Config{})

@@ -1,6 +1,10 @@
 // Package cluster discovers a node's peers and carries messages, called frames,
-// between them. Package stint uses it for replication; most programs do not need
-// to use it directly.
+// between them.
+//
+// Most programs do not import this package: [github.com/stint-go/stint.Open] runs a
+// cluster for them. To replace a node's network or DNS, implement [Transport] and
+// [Resolver]. To exchange your own messages, call [Open] with a [Config], then
+// [Cluster.Members], [Cluster.Send] and [Cluster.Close].
 //
 // # Membership
 //
@@ -46,3 +50,16 @@
 // ordered relative to each other: a frame can arrive before its sender's
 // [MemberUp] event or after its [MemberDown] event.
 package cluster
+
+// Files:
+//
+//	cluster, config, close  the Cluster type, from Open to Close
+//	join, join_*            resolving seeds, and contacting them and dead members
+//	member, member_*        the member list, derived from memberlist and the links
+//	identity, identity_*    keeping clusters apart when addresses are reused
+//	link, link_*            one-way streams of frames: handshake, sending, receiving
+//	stream                  two-way connections, for Dial
+//	secure_*                keys, TLS, and bounds on unauthenticated input
+//	transport, transport_*  the port that memberlist and the links share, and the host's addresses
+//	diagnosis, peerlog      reporting faults of the network and of peers
+//	mailbox                 the queue that runs callbacks in order on one goroutine

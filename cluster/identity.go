@@ -14,7 +14,7 @@ import (
 
 // An address is not an identity: after a member dies, a node of another cluster may get its
 // address. So before a node joins through an address, it asks whoever listens there whether it
-// belongs to the same cluster. addressed.go protects memberlist's own traffic.
+// belongs to the same cluster. identity_addressed.go protects memberlist's own traffic.
 
 const (
 	maxSeedSample   = 16          // seed addresses in an identityCheck

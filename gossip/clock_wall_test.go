@@ -48,7 +48,7 @@ func (w *world) noisy(d, base int64, some map[*node]int64) {
 	}
 }
 
-// Cases 9 and 13, as far as it is measured. The wall clocks of two nodes are compared through
+// The wall clocks of two nodes are compared through
 // their monotonic ones, however far those are apart, and however unlike the noise of the two
 // ways is.
 func TestWallOffset(t *testing.T) {

@@ -1,6 +1,7 @@
 // Package gossip implements the protocol that replicates usage, holds and bans between Stint
-// nodes. It is a pure state machine with no clock, socket, lock or goroutine. Applications
-// normally use it through package stint.
+// nodes. It is a pure state machine with no clock, socket, lock or goroutine.
+//
+// Most programs do not import this package: they use it through package stint.
 //
 // The caller feeds a [Ledger] with [Ledger.Append], [Ledger.Receive], [Ledger.Tick] and
 // membership events, then collects deltas to apply and frames to send from [Ledger.Output].
@@ -35,8 +36,26 @@
 // # Repair
 //
 // With [Config.Repairs], running nodes compare their tables through [Ledger.Repair]. A node that
-// missed log records, or applied them late, copies the affected keys from one that did not.
+// missed log records, or applied them late or out of order, copies the affected keys from one that did not.
 //
 // See docs/internals/protocol.md for the wire format and the session rules, and
 // docs/internals/design.md for the model behind them.
 package gossip
+
+// Start with Ledger.Append and Ledger.Tick for sending, and with Ledger.Receive in recv_source.go.
+//
+//	ledger.go     the Ledger, membership events and timers
+//	config.go     Config
+//	types.go      deltas and the Output
+//	session.go    the sender's side of a session: handshake, acknowledgements, pings
+//	send_*.go     the log, its coalescing and retention, and batches to each peer
+//	recv_*.go     the receiver's side: which batch applies, and converting it to local time
+//	vector.go     applied numbers by chunk
+//	reset.go      what tells concurrent resets apart
+//	register*.go  last-writer-wins registers: holds, bans and overrides
+//	join_*.go     state transfer, for the joining node and its donor, and state files
+//	repair*.go    the repairer: when to compare, the exchange, coverage, doubts, and the verdict
+//	message_*.go  messages outside the log
+//	wire_*.go     encoding
+//	clock.go      peers' clocks
+//	stats.go      what the caller can read

@@ -2,7 +2,7 @@ package gossip
 
 import "testing"
 
-// Rule 4. A new incarnation of a name frees the dead one's cursor, but only when its own
+// A new incarnation of a name frees the dead one's cursor, but only when its own
 // WELCOME has stated its numbers.
 func TestNewIncarnationFreesTheOldCursor(t *testing.T) {
 	for _, late := range []bool{false, true} { // the old one's death is noticed last
@@ -37,7 +37,7 @@ func TestNewIncarnationFreesTheOldCursor(t *testing.T) {
 	}
 }
 
-// Rule 4. The news that the new one is there is no WELCOME: it may never get to speak,
+// The news that the new one is there is no WELCOME: it may never get to speak,
 // and the old one's death be false.
 func TestOldCursorStaysUntilTheNewIncarnationSpeaks(t *testing.T) {
 	w, a, b := pair(t)

@@ -77,7 +77,7 @@ func (g *Ledger) notRetaining(l *link, holders []uint64) (missing []uint64) {
 }
 
 // sameVectorRun returns how many consecutive chunks, starting at chunk, have the same applied
-// sequence numbers and history.
+// sequence numbers, gaps and lineage.
 func (g *Ledger) sameVectorRun(chunk int) int {
 	end := Chunks
 	for _, s := range g.sources {
@@ -87,7 +87,7 @@ func (g *Ledger) sameVectorRun(chunk int) int {
 			}
 		}
 	}
-	return g.sameHistoryRun(chunk, end-chunk)
+	return g.repair.sameCoverageRun(chunk, end-chunk)
 }
 
 // Serve responds to w with the chunks [w.Chunk, to). The caller must have appended all local
@@ -125,8 +125,8 @@ func (g *Ledger) withRetired(holds []Held, from, to int) []Held {
 	return holds
 }
 
-// sendChunk starts sending a snapshot, and its history if that is not nil.
-func (g *Ledger) sendChunk(now int64, l *link, m chunk, c *Chunk, history []byte) {
+// sendChunk starts sending a snapshot, and its provenance if that is not nil.
+func (g *Ledger) sendChunk(now int64, l *link, m chunk, c *Chunk, provenance []byte) {
 	size := g.cfg.MaxFrame
 	if l.state == linkEstablished {
 		size = min(size, repairPartBytes*(1+l.repairWindow/32))
@@ -134,8 +134,8 @@ func (g *Ledger) sendChunk(now int64, l *link, m chunk, c *Chunk, history []byte
 	empty := encodeRowBody(now, nil, nil, nil)
 	bodies := encodeRows(now, c.Definitions, c.Rows, c.Holds, size)
 	bodies = appendOverrideBodies(bodies, empty, c.Overrides, size)
-	if history != nil {
-		bodies = appendHistoryBodies(bodies, empty, history, c.Basis, size)
+	if provenance != nil {
+		bodies = appendProvenanceBodies(bodies, empty, provenance, c.Basis, size)
 	}
 	m.Parts = len(bodies)
 	l.transfer = &outgoingTransfer{chunk: m, bodies: bodies, sentAt: make([]int64, len(bodies))}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Rule 9. All start at once: the one with the lowest name is ready when membership has
+// All start at once: the one with the lowest name is ready when membership has
 // stood still, and the others take over what it has, each its own on top.
 func TestAllStartAtOnce(t *testing.T) {
 	for seed := range uint64(20) {
@@ -66,7 +66,7 @@ func TestNewcomerDies(t *testing.T) {
 	}
 }
 
-// Rule 4, with joining. A node crashes and comes back under its name while another joins;
+// A node crashes and comes back under its name while another joins;
 // the next time it comes back while its last incarnation is not known to be dead.
 func TestRestartWhileAnotherJoins(t *testing.T) {
 	for _, known := range []bool{true, false} {
@@ -163,7 +163,7 @@ func TestFalseDeathsDuringAJoin(t *testing.T) {
 	t.Logf("%d drains lost, all counted", lost)
 }
 
-// Rule 6. An origin's log is full while a newcomer joins: its hold is given up first, and
+// An origin's log is full while a newcomer joins: its hold is given up first, and
 // taken anew from where the log begins by then. What the newcomer has already of fewer
 // drains it takes over once more; nothing is lost.
 func TestLogIsFullDuringAJoin(t *testing.T) {
@@ -203,7 +203,7 @@ func TestLogIsFullDuringAJoin(t *testing.T) {
 	}
 }
 
-// Rule 12. The chunks of a newcomer have different numbers, and it is ready; before it
+// The chunks of a newcomer have different numbers, and it is ready; before it
 // hears anything it is cut off for a while. No drains coalesce across any of its numbers.
 // *Were they let go when the chunks are complete, batches would straddle them.*
 func TestNumbersStayBoundaries(t *testing.T) {
@@ -233,7 +233,7 @@ func TestNumbersStayBoundaries(t *testing.T) {
 	w.same(total, append(all, n)...)
 }
 
-// Rule 11. Whatever a node is told of logs while it joins, it applies nothing of it: its
+// Whatever a node is told of logs while it joins, it applies nothing of it: its
 // table does not have what comes before, and the chunk may have it already.
 func TestNewcomerHearsNobody(t *testing.T) {
 	w := newWorld(t)
@@ -256,7 +256,7 @@ func TestNewcomerHearsNobody(t *testing.T) {
 	w.same(8*3, append(all, n)...)
 }
 
-// Rule 3. What an origin has served counts as told. It is silent for so long that the node
+// What an origin has served counts as told. It is silent for so long that the node
 // it served forgets its number, and gives what it has on to another: that one has no number
 // of the origin, and all that it has spent. Nobody can tell that: the drain is counted as
 // lost, and not told a second time.
@@ -300,7 +300,7 @@ func TestServedCountsAsTold(t *testing.T) {
 	}
 }
 
-// Rule 10. A node is cut off while another joins, and the log is kept for a third from
+// A node is cut off while another joins, and the log is kept for a third from
 // further back. At the heal those who were there before go on at once; the newcomer's
 // number, that of its donor, is a place in the log all the same. Broken once: what lay
 // between the third's cursor and the new end became one, and the newcomer lost it.

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/stint-go/stint/internal/saturate"
@@ -98,7 +99,7 @@ func (g *Ledger) retainedFrom(origin uint64) (from uint64, ok bool) {
 }
 
 // decodeTransfer decodes a complete response into out, with its rows in local time.
-func (g *Ledger) decodeTransfer(now int64, donor uint64, s *source, v *incomingTransfer, out *Chunk) (*history, error) {
+func (g *Ledger) decodeTransfer(now int64, donor uint64, s *source, v *incomingTransfer, out *Chunk) (*provenance, error) {
 	*out = Chunk{Donor: donor, From: v.From, To: v.To}
 	if err := decodeAllRows(v.bodies, v.SnapshotAt, out); err != nil {
 		return nil, err
@@ -113,7 +114,7 @@ func (g *Ledger) decodeTransfer(now int64, donor uint64, s *source, v *incomingT
 		return nil, errMalformed
 	}
 	out.Overrides, out.packed = g.unpackOverrides(out.packed...), nil
-	return decodeHistory(out.history, v.Numbers, v.To-v.From, v.Wall)
+	return decodeProvenance(out.provenance, v.Numbers, v.To-v.From, v.Wall)
 }
 
 // mergeHolds merges the records of a snapshot taken at the donor's time at. It leaves only the
@@ -152,8 +153,13 @@ func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
 	own, gap := g.ownSince(included, first, last)
 	out.Own = own
 	var modes [Chunks]mergeMode
+	claims := &mergeClaims{donor: maps.Clone(theirs.claims)}
+	claims.donor[g.cfg.Incarnation] = claim{applied: included}.withAllAfter(gap)
 	for c := v.From; c < v.To; c++ {
 		modes[c] = g.planMerge(now, c, theirs, gap == included)
+		if modes[c] == mergeMax {
+			claims.local[c] = g.repair.coverage(now, c).claims
+		}
 	}
 	out.Holds = slices.DeleteFunc(out.Holds, func(h Held) bool { // already in rows that stay
 		return g.alreadyCounted(&h.Record) && modes[ChunkOf(h.Record.Hash)] == mergeSkip
@@ -172,7 +178,8 @@ func (g *Ledger) installChunks(now int64, donor uint64, s *source) error {
 		j.addMissed(g.cfg.Incarnation, included, gap)
 		part := out.slice(from, c)
 		part.Exact = mode == mergeReplace
-		if !part.Exact && g.repair != nil {
+		if !part.Exact {
+			part.claims = claims
 			g.repair.stats.Conflicts += int64(max(len(part.Rows), 1))
 		}
 		g.adoptRetired(now, &part, retired)

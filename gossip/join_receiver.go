@@ -314,3 +314,11 @@ func (g *Ledger) Copied() bool { return g.copied }
 
 // Missing returns how many chunks were still missing if the state transfer timed out or lost its donor.
 func (g *Ledger) Missing() int { return g.missing }
+
+// Bootstrap ends the wait for a first peer, as if [Config.First] had been set. It does nothing
+// once a peer has come up.
+func (g *Ledger) Bootstrap(now int64) {
+	if g.join != nil && g.join.firstPeerAt == 0 {
+		g.finishJoin(now)
+	}
+}

@@ -146,7 +146,7 @@ const (
 // the log still has all local usage that the donor lacks.
 //
 // mergeMax is the last resort, for when each side has usage that the other lacks and no origin
-// can replay it. It can undo refunds, and it loses one side's extra usage of each key.
+// can replay it. It loses one side's extra usage of each key.
 func (g *Ledger) chooseMerge(c int, seqs []originSeq, whole bool) mergeMode {
 	before, self := g.join.vectors[c], g.cfg.Incarnation
 	donorSeqs := make(map[uint64]seqNum, len(seqs))
@@ -193,10 +193,10 @@ func (g *Ledger) Alike(chunk int) int {
 	same := func(a, b originSeq) bool { return a.seqNum == b.seqNum }
 	for c := chunk + 1; c < Chunks; c++ {
 		if !maps.EqualFunc(j.vectors[chunk], j.vectors[c], same) {
-			return g.sameHistoryRun(chunk, c-chunk)
+			return g.repair.sameCoverageRun(chunk, c-chunk)
 		}
 	}
-	return g.sameHistoryRun(chunk, Chunks-chunk)
+	return g.repair.sameCoverageRun(chunk, Chunks-chunk)
 }
 
 // Life returns the time until which any version of the record can have an effect. It is at

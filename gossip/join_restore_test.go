@@ -18,7 +18,7 @@ func (w *world) reborn(name string, change func(*Config), written, count int64, 
 // stated are the numbers of a node for the log of another.
 func (n *node) stated(of *node) seqNum { return n.sources[of.id].applied.at(0) }
 
-// Rule 14. A node restarts with its state file while a peer's log still has all that it ever
+// A node restarts with its state file while a peer's log still has all that it ever
 // told. Nobody else answers; the peer continues from what the file names, and from there
 // only. Were its rows cut after its vector, as the second run has it, the same events would
 // come once more.

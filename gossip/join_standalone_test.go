@@ -33,7 +33,7 @@ func (w *world) agree(want int64, nodes ...*node) {
 	}
 }
 
-// Rule 13. A lone node that has told nobody anything joins the cluster that it meets, and
+// A lone node that has told nobody anything joins the cluster that it meets, and
 // what it has spent is known there; at once: it does not wait until streams time out.
 func TestLoneNodeJoins(t *testing.T) {
 	w := newWorld(t)
@@ -83,7 +83,7 @@ func TestNewcomerIsHeldForAtOnce(t *testing.T) {
 	}
 }
 
-// Rule 13. One that has told somebody, or has applied something of him, does not: clusters
+// A lone node that has sent or applied a delta does not join: clusters
 // formed apart exchange what their logs hold, and nothing is doubled.
 func TestLoneNodeThatToldSomebody(t *testing.T) {
 	w := newWorld(t)
@@ -109,7 +109,7 @@ func TestLoneNodeThatToldSomebody(t *testing.T) {
 	}
 }
 
-// Rule 13. Two lone nodes meet, both ready: they do not chase each other for ever. Each is
+// Two lone nodes meet, both ready: they do not chase each other for ever. Each is
 // a newcomer to the other, and the one with the lower name is ready first.
 func TestTwoLoneNodesMeet(t *testing.T) {
 	for delay := range int64(30) {

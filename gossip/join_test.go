@@ -85,7 +85,7 @@ func meeting(nodes ...*node) {
 	}
 }
 
-// Rules 7, 8, 11 and 12: what the donor has not heard yet of an origin, or of the newcomer,
+// What the donor has not heard yet of an origin, or of the newcomer,
 // when it is asked is told by their logs, once; so is what comes while the newcomer joins.
 func TestJoin(t *testing.T) {
 	for delay := range 40 {
@@ -138,7 +138,7 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-// Rule 9. Two join at once: a donor serves nobody for whom not all hold their logs.
+// Two join at once: a donor serves nobody for whom not all hold their logs.
 func TestTwoJoinAtOnce(t *testing.T) {
 	w := newWorld(t)
 	d := w.born("d", joins(true))

@@ -14,8 +14,8 @@ type Ledger struct {
 	cfg         Config
 	log         log
 	packer      packer
-	links       []*link            // send state per peer, sorted by incarnation
-	alive       int                // number of links to live peers
+	links       []*link            // send state per peer. Invariant: sorted by incarnation.
+	alive       int                // Invariant: the number of links to live peers.
 	sources     map[uint64]*source // receive state per origin
 	pendingAcks []*source          // sources with a delayed acknowledgement
 	deferring   []*source          // sources that may have deferred batches
@@ -27,10 +27,12 @@ type Ledger struct {
 	lost        uint64
 	sweptAt     int64 // when expireOrigins last ran
 
-	join        *join // nil once this node is ready
-	inGrace     bool  // Config.Grace has not elapsed
-	logComplete bool  // retention of the whole log has not been abandoned
-	standalone  bool  // has received no donor's state and served none; see maybeRejoin
+	// join is nil once this node is ready. Invariant: until then, no batch is applied and no repair runs.
+	join *join
+
+	inGrace     bool // Config.Grace has not elapsed
+	logComplete bool // retention of the whole log has not been abandoned
+	standalone  bool // has received no donor's state and served none; see maybeRejoin
 
 	copied            bool  // a donor has supplied some of the table
 	missing           int   // chunks missing when the join timed out
@@ -48,7 +50,7 @@ type Ledger struct {
 	noticeSerial  uint64 // of the latest notice to any peer
 	redefinitions uint64 // see Redefinitions
 
-	repair *repairState // nil without Config.Repairs
+	repair *repairer
 }
 
 // New returns a Ledger with an empty log and no peers.
@@ -63,12 +65,10 @@ func New(cfg Config) *Ledger {
 	if cfg.Joins && !cfg.First {
 		g.join = newJoin(cfg.Born)
 	}
-	if cfg.Repairs {
-		g.repair = newRepairState(&g.cfg)
-	}
+	g.repair = newRepairer(g)
 	if cfg.Repairs && !cfg.Joins { // a standalone node logs no usage, but its state file has some
 		g.log.head = 1
-		g.noteUsage(cfg.Incarnation, math.MaxUint64, allChunks)
+		g.repair.noteUsage(cfg.Incarnation, math.MaxUint64)
 	}
 	return g
 }
@@ -78,13 +78,13 @@ func New(cfg Config) *Ledger {
 // urgent (due to be sent before the next periodic flush), or now. Replication lag is measured
 // from it.
 func (g *Ledger) Append(now, since int64, entries []Entry) {
-	if g.postpone(entries) {
+	if g.repair.postpone(entries) {
 		return
 	}
 	for len(entries) > 0 { // split so that each log record fits in a frame
 		n := min(len(entries), max(g.cfg.MaxFrame/maxEntryBytes, 1))
 		g.log.append(now, g.newSegment(now, since, entries[:n]))
-		g.observeOwn(entries[:n])
+		g.repair.observeOwn(entries[:n])
 		entries = entries[n:]
 	}
 	g.compactLog()
@@ -176,9 +176,7 @@ func (g *Ledger) Closed(peer uint64) {
 // Goodbye announces a graceful leave, so that peers can drop their cursors for this node. Call
 // it after [Ledger.Quiet] returns true.
 func (g *Ledger) Goodbye() {
-	if g.repair != nil {
-		g.repair.left = true
-	}
+	g.repair.left = g.cfg.Repairs
 	for _, l := range g.links {
 		if l.deadAt == 0 {
 			g.send(l.peer, encodeFrame(header{kind: kindGoodbye, origin: g.cfg.Incarnation, peer: l.peer}, nil))

@@ -22,7 +22,7 @@ var weathers = []weather{
 	{"cramped", 10, true, func(c *Config) { c.MaxBytes, c.MaxFrame, c.PartitionMemory, c.MaxRecords = 6000, 150, 5000*ms, 12 }},
 }
 
-// Promise 2, case 19. Whatever the network does, loss, duplicates, reordering, frames
+// Delivery is exactly-once. Whatever the network does, loss, duplicates, reordering, frames
 // from long ago, broken sessions, false deaths, crashes and new incarnations, every drain
 // is applied once or counted as lost; and where nothing was forgotten nor fell off a log
 // nothing is lost. The oracle in world checks each receipt; here the end is checked.

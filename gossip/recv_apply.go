@@ -67,7 +67,7 @@ func (g *Ledger) apply(now int64, origin uint64, s *source, bodies [][]byte) err
 	}
 	g.doubtOvertaking(now, origin, bodies[0], g.out.Charges[charges:])
 	late := slices.ContainsFunc(decoded, func(b body) bool { return saturate.Add(b.first, shift) < now-lateAfter })
-	g.observeBatch(now, origin, span{s.parts.from, s.parts.to}, decoded, mark, late)
+	g.repair.observeBatch(now, origin, span{s.parts.from, s.parts.to}, decoded, mark, late)
 	return nil
 }
 

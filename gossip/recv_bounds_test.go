@@ -2,7 +2,7 @@ package gossip
 
 import "testing"
 
-// Promise 10. Who has the key can say HELLO for as many nodes as he likes. They are heard up
+// A compromised member can send HELLO for any number of nodes. They are heard up
 // to a bound, which is said once, and others again when those are forgotten.
 func TestOriginsAreBounded(t *testing.T) {
 	w := newWorld(t)

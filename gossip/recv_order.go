@@ -36,12 +36,12 @@ func (g *Ledger) overdraws(now int64, e Entry) bool {
 // predecessors returns, by origin, the latest log records that a refund may depend on
 // and that some peer may not have received.
 func (g *Ledger) predecessors(now int64) (follows []wordPair) {
-	if g.repair == nil {
+	if !g.cfg.Repairs {
 		return nil
 	}
 	for _, l := range g.links {
 		if s := g.sources[l.peer]; s != nil && s.usageAt != 0 && now-s.usageAt <= lateAfter {
-			follows = append(follows, wordPair{l.peer, g.lastUsage(l.peer)})
+			follows = append(follows, wordPair{l.peer, g.repair.lastUsage(l.peer)})
 		}
 	}
 	return follows
@@ -91,7 +91,7 @@ func (g *Ledger) orderBatch(now int64, s *source, f *frame) error {
 
 // waitFor returns what the batch f must wait for, or nil.
 func (g *Ledger) waitFor(now int64, s *source, f *frame) *deferredBatches {
-	if g.repair == nil || g.cfg.Overdraws == nil || !s.started || f.batch.From != s.cursor || f.batch.Part != 0 {
+	if !g.cfg.Repairs || g.cfg.Overdraws == nil || !s.started || f.batch.From != s.cursor || f.batch.Part != 0 {
 		return nil
 	}
 	follows := decodeFollows(f.body)
@@ -112,7 +112,7 @@ func (g *Ledger) waitFor(now int64, s *source, f *frame) *deferredBatches {
 // doubtOvertaking marks the keys whose refunds are about to be applied before the usage that they
 // refund. body is one of their batch.
 func (g *Ledger) doubtOvertaking(now int64, origin uint64, body []byte, deltas []Charge) {
-	if g.repair == nil || g.cfg.Overdraws == nil {
+	if g.cfg.Overdraws == nil {
 		return
 	}
 	if missing, _ := g.lacks(now, decodeFollows(body)); !missing {
@@ -120,7 +120,7 @@ func (g *Ledger) doubtOvertaking(now int64, origin uint64, body []byte, deltas [
 	}
 	for i := range deltas {
 		if e := deltas[i].Entry; g.overdraws(now, e) {
-			g.raiseDoubt(now, origin, e.Hash, doubtLate, false)
+			g.repair.compareSoon(now, origin, g.repair.markLate(e.Hash))
 		}
 	}
 }

@@ -14,9 +14,13 @@ import (
 type source struct {
 	announced map[uint64]string // texts of the origin's own definitions, by ID
 
-	applied      vector // per chunk: log records up to this are applied or lost
-	cursor       uint64 // lowest applied number, once the session has started
-	retaining    bool   // while joining: the origin retains its log after retainedFrom
+	// applied has a number per chunk. Invariant: the chunk includes no log record twice. It has
+	// exactly those up to its number, except for the gaps and merges that its chunkCoverage lists.
+	applied vector
+	// cursor is where the next batch must start. Invariant: while started, it is the lowest of applied.
+	cursor uint64
+
+	retaining    bool // while joining: the origin retains its log after retainedFrom
 	retainedFrom uint64
 
 	session    uint64     // latest session that the origin opened
@@ -41,7 +45,7 @@ type source struct {
 	usageAt  int64            // when a batch with usage was last applied
 	deferred *deferredBatches // nil if there are none
 
-	firstStartAt int64 // when the first START arrived; 0 if none has, or without Config.Repairs
+	firstStartAt int64 // when the first START arrived; 0 if none has
 
 	receivedAt int64       // when the last frame arrived
 	lastSent   int64       // when the origin sent it, in local time
@@ -125,9 +129,9 @@ func (g *Ledger) Receive(now int64, from uint64, frame []byte) error {
 		case kindWant:
 			g.handleWant(now, l, h, f.want)
 		case kindCompare:
-			g.handleCompare(now, l, h, f.compare)
+			g.repair.handleCompare(now, l, h, f.compare)
 		case kindBypass:
-			g.handleBypass(f.bypass)
+			g.repair.handleBypass(f.bypass)
 		case kindNoticed:
 			if f.noticed.Serial == l.notice.Serial {
 				l.notice = notice{}
@@ -187,8 +191,8 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 	case kindHolding:
 		g.handleHolding(now, s, f.holding)
 	case kindChunk:
-		if g.join == nil && g.repair != nil {
-			return g.handleRepairChunk(now, h, s, f)
+		if g.join == nil {
+			return g.repair.handleRepairChunk(now, h, s, f)
 		}
 		return g.handleChunk(now, h, s, f)
 	case kindDemand:
@@ -196,7 +200,7 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 	case kindOrder:
 		g.handleOrderReports(now, s, f.order)
 	case kindInvite:
-		g.handleInvite(now, s, f.invite)
+		g.repair.handleInvite(now, s, f.invite)
 	case kindRefused:
 		g.handleRefused(now, h, f.refused)
 	}
@@ -245,7 +249,7 @@ func (g *Ledger) handleHello(now int64, h header, m *hello) {
 
 // sendWelcome reports our applied sequence numbers to an origin, and whether we are joining.
 func (g *Ledger) sendWelcome(origin uint64, s *source, echo int64) {
-	g.repeatBypasses(origin, s)
+	g.repair.repeatBypasses(origin, s)
 	m := &welcome{Numbers: s.applied.list(), Echo: echo, Wall: g.wall, Digests: g.encodeDigests()}
 	if g.join != nil {
 		m.Joining, m.Written = true, g.written
@@ -288,14 +292,14 @@ func (g *Ledger) handleStart(now int64, h header, s *source, f *frame) {
 		mark := g.outputMark()
 		g.mergeRecords(now, h.origin, s, m.Sent, m.Records)
 		g.mergeOverrides(now, h.origin, s, g.unpackOverrides(m.Overrides))
-		g.observeStart(now, h.origin, mark)
+		g.repair.observeStart(now, h.origin, mark)
 	}
 	if !s.parts.complete() {
 		h.kind = kindHeld
 		g.reply(h, &held{Parts: len(s.parts.bodies), Echo: f.sent})
 		return
 	}
-	g.noteSkipped(now, h.origin, s, 0, m.IdleFrom-1, m.Numbers...) // 0 wraps around
+	g.repair.noteSkipped(now, h.origin, s, 0, m.IdleFrom-1, m.Numbers...) // 0 wraps around
 	g.countLost(now, h.origin, s, s.applied.begin(m.Numbers, g.cfg.Joins))
 	s.cursor, s.started, s.parts = s.applied.lowest(), true, reassembly{}
 	s.markStarted(now)
@@ -304,7 +308,7 @@ func (g *Ledger) handleStart(now int64, h header, s *source, f *frame) {
 
 // skipLost advances every chunk to at least to, and counts the skipped log records as lost.
 func (g *Ledger) skipLost(now int64, origin uint64, s *source, to uint64) {
-	g.noteSkipped(now, origin, s, 0, to, to)
+	g.repair.noteSkipped(now, origin, s, 0, to, to)
 	g.countLost(now, origin, s, to-s.cursor)
 	s.applied.raise(to)
 	s.cursor, s.parts = to, reassembly{}
@@ -359,7 +363,7 @@ func (g *Ledger) handleBatch(now int64, h header, s *source, f *frame) error {
 			return err
 		}
 		if n := s.applied.straddled(b.From, b.To); n > 0 {
-			g.noteSkipped(now, h.origin, s, b.From+1, b.To, b.To)
+			g.repair.noteSkipped(now, h.origin, s, b.From+1, b.To, b.To)
 			g.countLost(now, h.origin, s, n)
 		}
 		s.applied.raise(b.To)
@@ -390,7 +394,7 @@ func (g *Ledger) canBufferPart(s *source, size int) bool {
 }
 
 func (g *Ledger) sendAck(h header, s *source, echo int64, gap bool) {
-	g.repeatBypasses(h.origin, s)
+	g.repair.repeatBypasses(h.origin, s)
 	h.kind = kindAck
 	g.reply(h, &ack{Number: s.cursor, Parts: len(s.parts.bodies), Gap: gap, Echo: echo, Wall: g.wall})
 	g.revealPause(h.origin, s)

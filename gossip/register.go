@@ -260,7 +260,7 @@ func (g *Ledger) mergeRecord(now int64, origin uint64, r *Record) {
 func (g *Ledger) settleable(now int64, origin uint64, r *Record) bool {
 	withRow := origin == 0 || g.join != nil
 	retained := saturate.Sub(now, r.life) <= g.register.ttl
-	return g.repair != nil && r.Kind == RecordHold && retained && (withRow || g.register.known[r.Key()] != nil || r.Open)
+	return g.cfg.Repairs && r.Kind == RecordHold && retained && (withRow || g.register.known[r.Key()] != nil || r.Open)
 }
 
 // outlived reports whether r is too old to enter a register.
@@ -291,7 +291,7 @@ func (g *Ledger) replicateRecord(now int64, keys ...RecordKey) {
 			progress.seq = g.log.head + 1
 			g.register.holds[key] = progress
 			if r := g.register.known[key]; r.usageOf(g.cfg.Incarnation) {
-				g.noteUsage(r.Writer, progress.seq, chunkBit(r.Hash))
+				g.repair.noteUsage(r.Writer, progress.seq)
 			}
 		}
 	}

@@ -31,8 +31,8 @@ type Outcome struct {
 // RepairStats counts the results of [Ledger.Repair].
 type RepairStats struct {
 	Comparisons int64 // completed comparisons of a range of keys
-	Recovered   int64 // keys corrected because updates were missed or applied late, and bans and overrides received
-	Unexplained int64 // keys corrected although both nodes had applied the same updates in time
+	Recovered   int64 // keys corrected because updates were missed, late or crossing, and bans and overrides received
+	Unexplained int64 // keys corrected although both nodes had the same updates and no doubt
 	Conflicts   int64 // differing keys merged by maximum, because each node had updates that the other lacked
 }
 
@@ -61,14 +61,16 @@ func chunkBit(hash uint64) chunkSet { return 1 << ChunkOf(hash) }
 
 func chunksBetween(from, to int) chunkSet { return allChunks >> (Chunks - (to - from)) << from }
 
-// repairState is what a ledger tracks if [Config.Repairs] is set.
-type repairState struct {
-	usage   map[uint64]*usageMarks // by origin, including this node
-	chunks  [Chunks]chunkHistory
+// repairer compares this node's table with those of its peers, one exchange at a time.
+type repairer struct {
+	ledger *Ledger
+
+	usage   map[uint64]uint64 // claim.lastUsage by origin, including this node
+	chunks  [Chunks]chunkCoverage
 	doubts  [Chunks]doubt
 	horizon int64 // origins silent for longer are not compared
 
-	exchange  *exchange // the comparison in progress
+	exchange  *exchange // the comparison in progress, or nil
 	request   uint64    // its ID
 	turn      int       // index of the link that is compared first
 	rounds    uint64    // routine comparisons so far, plus an offset that differs between nodes
@@ -86,7 +88,7 @@ type repairState struct {
 	serveAt    int64    // no snapshot is served before this
 	inviteAt   int64    // no invitation is sent before this
 
-	healingUntil int64 // see Ledger.uniform
+	healingUntil int64 // see repairer.uniform
 
 	leaving   bool    // HandOver has been called
 	left      bool    // GOODBYE has been sent
@@ -110,9 +112,10 @@ type peerRepair struct {
 	confirmAt int64 // when a leaving node may check that again
 }
 
-func newRepairState(cfg *Config) *repairState {
-	return &repairState{
-		usage: make(map[uint64]*usageMarks), horizon: math.MaxInt64, rounds: cfg.Incarnation,
+func newRepairer(g *Ledger) *repairer {
+	cfg := &g.cfg
+	return &repairer{
+		ledger: g, usage: make(map[uint64]uint64), horizon: math.MaxInt64, rounds: cfg.Incarnation,
 		request:   1 << 32, // above the IDs of a join, whose responses have the same kind
 		routineAt: cfg.Born + compareInterval,
 	}
@@ -122,22 +125,25 @@ func newRepairState(cfg *Config) *repairState {
 // returns the latest time at which it must be called again. Call it also after [Ledger.Receive],
 // once the [Output] has been processed. It does nothing unless [Config.Repairs] is set.
 func (g *Ledger) Repair(now int64, r Replica) (next int64) {
-	p := g.repair
-	if p == nil || g.join != nil || g.alive == 0 {
-		g.abandonExchange(now)
+	if !g.cfg.Repairs || g.join != nil || g.alive == 0 {
+		g.repair.abandonExchange(now)
 		return math.MaxInt64
 	}
-	if g.catchingUp(now) {
+	return g.repair.step(now, r)
+}
+
+func (p *repairer) step(now int64, r Replica) (next int64) {
+	if p.catchingUp(now) {
 		p.exchange = nil
 		return now + settleDelay
 	}
-	next = g.serveRequests(now, r)
+	next = p.serveRequests(now, r)
 	if p.exchange != nil {
-		g.advanceExchange(now, r)
+		p.advanceExchange(now, r)
 	}
 	if p.exchange == nil && now >= p.wakeAt {
-		p.wakeAt = min(g.sendInvitations(now), g.startComparison(now, r))
-		g.reportRepairs(now)
+		p.wakeAt = min(p.sendInvitations(now), p.startComparison(now, r))
+		p.reportRepairs(now)
 	}
 	if p.exchange != nil {
 		return min(next, p.exchange.retryAt)
@@ -147,16 +153,12 @@ func (g *Ledger) Repair(now int64, r Replica) (next int64) {
 
 // RepairStats returns the totals since the ledger was created.
 func (g *Ledger) RepairStats() RepairStats {
-	if g.repair == nil {
-		return RepairStats{}
-	}
 	return g.repair.stats
 }
 
 // compareSoon schedules a comparison with peer for when replication has settled.
-func (g *Ledger) compareSoon(now int64, peer uint64, chunks chunkSet) {
-	p := g.repair
-	if s := g.sources[peer]; s != nil {
+func (p *repairer) compareSoon(now int64, peer uint64, chunks chunkSet) {
+	if s := p.ledger.sources[peer]; s != nil {
 		s.repair.probe = true
 		s.repair.due |= chunks
 	}
@@ -165,58 +167,70 @@ func (g *Ledger) compareSoon(now int64, peer uint64, chunks chunkSet) {
 	}
 	p.unsettledUntil, p.wakeAt = now+settleDelay, now
 	if now-p.unsettledSince < maxSettleDelay && !p.leaving {
-		g.abandonExchange(now)
+		p.abandonExchange(now)
 		p.resumeAt, p.blockedSince = p.unsettledUntil, now
 	}
 }
 
+// compareWithAll schedules a comparison with every peer, for when the updates in flight have arrived.
+func (p *repairer) compareWithAll(now int64, chunks chunkSet) {
+	for _, l := range p.ledger.links {
+		if s := p.partner(now, l); s != nil {
+			if s.repair.due == 0 {
+				s.repair.retryAt = max(s.repair.retryAt, now+settleDelay)
+			}
+			s.repair.due |= chunks
+		}
+	}
+	p.wakeAt = now
+}
+
 // setLagging records whether origin's latest batch was late.
-func (g *Ledger) setLagging(now int64, origin uint64, late bool) {
-	s := g.sources[origin]
+func (p *repairer) setLagging(now int64, origin uint64, late bool) {
+	s := p.ledger.sources[origin]
 	s.repair.lateAt = 0
 	if !late {
 		return
 	}
 	s.repair.lateAt = now
-	if !slices.Contains(g.repair.lagging, origin) {
-		g.repair.lagging = append(g.repair.lagging, origin)
+	if !slices.Contains(p.lagging, origin) {
+		p.lagging = append(p.lagging, origin)
 	}
 }
 
 // catchingUp reports whether a backlog is still arriving. Repair would compete with it, and could
 // keep an overloaded node from ever recovering.
-func (g *Ledger) catchingUp(now int64) bool {
-	g.repair.lagging = slices.DeleteFunc(g.repair.lagging, func(origin uint64) bool {
-		s := g.sources[origin]
-		return s == nil || s.repair.lateAt == 0 || now-s.repair.lateAt > g.cfg.Timeout<<maxStalls || g.gone(origin)
+func (p *repairer) catchingUp(now int64) bool {
+	p.lagging = slices.DeleteFunc(p.lagging, func(origin uint64) bool {
+		s := p.ledger.sources[origin]
+		return s == nil || s.repair.lateAt == 0 || now-s.repair.lateAt > p.ledger.cfg.Timeout<<maxStalls || p.ledger.gone(origin)
 	})
-	return len(g.repair.lagging) > 0
+	return len(p.lagging) > 0
 }
 
 // partner returns the receive state of l's peer if a comparison with it is possible, or nil.
-func (g *Ledger) partner(now int64, l *link) *source {
-	if l == nil || l.state != linkEstablished || !g.delivering(now, l.peer) || !g.sources[l.peer].repairs {
+func (p *repairer) partner(now int64, l *link) *source {
+	if l == nil || l.state != linkEstablished || !p.ledger.delivering(now, l.peer) || !p.ledger.sources[l.peer].repairs {
 		return nil
 	}
-	return g.sources[l.peer]
+	return p.ledger.sources[l.peer]
 }
 
 // startComparison starts the next comparison if it is due, and returns when to try again.
-func (g *Ledger) startComparison(now int64, r Replica) (next int64) {
-	p := g.repair
+func (p *repairer) startComparison(now int64, r Replica) (next int64) {
 	if now < p.resumeAt {
 		return p.resumeAt
 	}
 	if now >= p.routineAt {
-		p.routineAt = now + max(compareInterval, int64(g.alive)*intervalPerPeer)
-		g.setHorizon(now)
-		g.scheduleRoutine(now)
+		p.routineAt = now + max(compareInterval, int64(p.ledger.alive)*intervalPerPeer)
+		p.setHorizon(now)
+		p.scheduleRoutine(now)
 	}
 	next, idle := p.routineAt, true
-	for range g.links {
-		p.turn %= len(g.links)
-		l := g.links[p.turn]
-		s := g.partner(now, l)
+	for range p.ledger.links {
+		p.turn %= len(p.ledger.links)
+		l := p.ledger.links[p.turn]
+		s := p.partner(now, l)
 		if s != nil && p.leaving {
 			s.repair.due &= s.repair.whole
 		}
@@ -225,7 +239,7 @@ func (g *Ledger) startComparison(now int64, r Replica) (next int64) {
 				s.repair.retryAt = now + settleDelay
 			}
 			if now >= s.repair.retryAt {
-				g.startExchange(now, r, l.peer, s)
+				p.startExchange(now, r, l.peer, s)
 				return now
 			}
 			next, idle = min(next, s.repair.retryAt), false
@@ -239,10 +253,10 @@ func (g *Ledger) startComparison(now int64, r Replica) (next int64) {
 }
 
 // scheduleRoutine schedules a comparison with the next peer in turn.
-func (g *Ledger) scheduleRoutine(now int64) {
-	for range g.links {
-		g.repair.rounds++
-		if s := g.partner(now, g.links[g.repair.rounds%uint64(len(g.links))]); s != nil {
+func (p *repairer) scheduleRoutine(now int64) {
+	for range p.ledger.links {
+		p.rounds++
+		if s := p.partner(now, p.ledger.links[p.rounds%uint64(len(p.ledger.links))]); s != nil {
 			s.repair.probe = true
 			return
 		}
@@ -250,64 +264,61 @@ func (g *Ledger) scheduleRoutine(now int64) {
 }
 
 // nextRange returns the chunks to compare with a peer, and whether to request all their keys.
-func (g *Ledger) nextRange(peer *peerRepair) (from, most int, whole bool) {
-	from, to := g.repair.nextChunk, Chunks
+func (p *repairer) nextRange(peer *peerRepair) (from, most int, whole bool) {
+	from, to := p.nextChunk, Chunks
 	if peer.due != 0 {
 		from, to = bits.TrailingZeros64(uint64(peer.due)), bits.Len64(uint64(peer.due))
-	} else if g.repair.leaving {
+	} else if p.leaving {
 		return from, 1, false // only the coverage matters
 	}
-	whole = peer.whole&(1<<from) != 0 || g.repair.doubts[from].needsCopy()
-	return from, min(to-from, g.sameVectorRun(from)), whole
+	whole = peer.whole&(1<<from) != 0 || p.doubts[from].needsCopy()
+	return from, min(to-from, p.ledger.sameVectorRun(from)), whole
 }
 
 // inviteAll asks every peer to compare some chunks with ours.
-func (g *Ledger) inviteAll(now int64, chunks chunkSet) {
-	for _, l := range g.links {
-		if s := g.partner(now, l); s != nil {
+func (p *repairer) inviteAll(now int64, chunks chunkSet) {
+	for _, l := range p.ledger.links {
+		if s := p.partner(now, l); s != nil {
 			s.repair.invite |= chunks
 		}
 	}
 }
 
 // sendInvitations sends the pending invitations, or returns when it can.
-func (g *Ledger) sendInvitations(now int64) (next int64) {
-	due := g.repair.inviteAt
-	for _, l := range g.links {
-		s := g.partner(now, l)
+func (p *repairer) sendInvitations(now int64) (next int64) {
+	due := p.inviteAt
+	for _, l := range p.ledger.links {
+		s := p.partner(now, l)
 		if s == nil || s.repair.invite == 0 {
 			continue
 		}
 		if now < due {
 			return due
 		}
-		h := header{kind: kindInvite, origin: g.cfg.Incarnation, peer: l.peer, session: l.session, nonce: l.nonce}
-		g.send(l.peer, encodeFrame(h, &invite{Chunks: s.repair.invite, Sent: now}))
-		s.repair.invite, g.repair.inviteAt = 0, now+inviteInterval
+		h := header{kind: kindInvite, origin: p.ledger.cfg.Incarnation, peer: l.peer, session: l.session, nonce: l.nonce}
+		p.ledger.send(l.peer, encodeFrame(h, &invite{Chunks: s.repair.invite, Sent: now}))
+		s.repair.invite, p.inviteAt = 0, now+inviteInterval
 	}
 	return math.MaxInt64
 }
 
-func (g *Ledger) handleInvite(now int64, s *source, m *invite) {
-	if g.repair != nil {
-		s.repair.due |= m.Chunks
-		g.repair.wakeAt = now
-	}
+func (p *repairer) handleInvite(now int64, s *source, m *invite) {
+	s.repair.due |= m.Chunks
+	p.wakeAt = now
 }
 
 // reportRepairs logs the corrections since the last report.
-func (g *Ledger) reportRepairs(now int64) {
-	p := g.repair
+func (p *repairer) reportRepairs(now int64) {
 	p.reported.Comparisons = p.stats.Comparisons
 	if now < p.reportAt || p.stats == p.reported {
 		return
 	}
 	recovered, unexplained := p.stats.Recovered-p.reported.Recovered, p.stats.Unexplained-p.reported.Unexplained
 	if recovered+unexplained > 0 {
-		g.note(0, "repaired keys from peers: %d after missed or late updates, %d without a known cause", recovered, unexplained)
+		p.ledger.note(0, "repaired keys from peers: %d after missed, late or crossing updates, %d found by routine comparisons", recovered, unexplained)
 	}
 	if n := p.stats.Conflicts - p.reported.Conflicts; n > 0 {
-		g.note(0, "possible loss of usage: kept the higher count of %d keys, because no reachable node has all updates", n)
+		p.ledger.note(0, "possible loss of usage: kept the higher count of %d keys, because no reachable node has all updates", n)
 	}
 	p.reported, p.reportAt = p.stats, now+reportInterval
 }

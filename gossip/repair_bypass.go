@@ -32,44 +32,45 @@ type bypasses struct {
 }
 
 // announceBypass sends BYPASS to the origins that do not deliver to the requester.
-func (g *Ledger) announceBypass(requester uint64, m *compare, to int) {
-	for _, l := range g.links {
-		s := g.sources[l.peer]
+func (p *repairer) announceBypass(requester uint64, m *compare, to int) {
+	for _, l := range p.ledger.links {
+		s := p.ledger.sources[l.peer]
 		if s == nil || !s.repairs || slices.ContainsFunc(m.Numbers, func(n originSeq) bool { return n.origin == l.peer }) {
 			continue
 		}
 		b := &s.bypasses
 		b.latest = append(b.latest[max(len(b.latest)+1-2*Chunks, 0):], bypass{requester, s.applied.at(m.From).N, m.From, to})
-		if !g.repeatBypasses(l.peer, s) {
-			g.sendBypasses(l.peer, s, b.latest[len(b.latest)-1:])
+		if !p.repeatBypasses(l.peer, s) {
+			p.sendBypasses(l.peer, s, b.latest[len(b.latest)-1:])
 		}
 	}
 }
 
 // repeatBypasses precedes every report of an applied number. It reports whether it sent anything.
-func (g *Ledger) repeatBypasses(origin uint64, s *source) bool {
+func (p *repairer) repeatBypasses(origin uint64, s *source) bool {
 	b := &s.bypasses
 	if len(b.latest) == 0 {
 		return false
 	}
-	l := g.link(origin)
+	l := p.ledger.link(origin)
 	if l == nil || b.sessions == [2]uint64{l.session, s.session} {
 		return false
 	}
 	b.sessions = [2]uint64{l.session, s.session}
-	g.sendBypasses(origin, s, b.latest)
+	p.sendBypasses(origin, s, b.latest)
 	return true
 }
 
-func (g *Ledger) sendBypasses(origin uint64, s *source, all []bypass) {
+func (p *repairer) sendBypasses(origin uint64, s *source, all []bypass) {
+	h := header{kind: kindBypass, origin: origin, peer: p.ledger.cfg.Incarnation, session: s.session, nonce: s.nonce}
 	for i := range all {
-		g.reply(header{kind: kindBypass, origin: origin, peer: g.cfg.Incarnation, session: s.session, nonce: s.nonce}, &all[i])
+		p.ledger.reply(h, &all[i])
 	}
 }
 
 // handleBypass ignores the session. It may precede WELCOME, and an outdated boundary does no harm.
-func (g *Ledger) handleBypass(m *bypass) {
-	l := g.link(m.Peer)
+func (p *repairer) handleBypass(m *bypass) {
+	l := p.ledger.link(m.Peer)
 	if l == nil || m.Number <= l.cursor {
 		return
 	}

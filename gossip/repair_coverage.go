@@ -3,7 +3,6 @@ package gossip
 import (
 	"maps"
 	"math"
-	"math/bits"
 	"slices"
 )
 
@@ -16,7 +15,7 @@ type coverage struct {
 
 // lineage records where a chunk's usage may differ from what its claims say.
 type lineage struct {
-	merges uint64 // times that it was merged by maximum, which can lose usage and undo refunds
+	merges uint64 // times that it was merged by maximum, which can lose usage
 
 	// importedAt is the cluster time of the newest ancestor that came from a version without
 	// repair, or 0. Such a version forgets departed origins and does not report what it missed.
@@ -26,22 +25,10 @@ type lineage struct {
 // claim is the part of one origin's log that a chunk includes.
 type claim struct {
 	applied   uint64
-	missing   []span // skipped log records up to applied; sorted, disjoint and immutable
+	missing   []span // skipped log records. Invariant: sorted, disjoint, up to applied, never modified.
 	lastUsage uint64 // no included log record after this changes any usage
 	live      bool   // the origin is delivering its log to this node
 	silent    int64  // ns since the last frame from the origin
-
-	byChunk []uint64 // lastUsage for each chunk from first on; nil if unknown
-	first   int
-}
-
-// in returns c for a single chunk.
-func (c claim) in(chunk int) claim {
-	if i := chunk - c.first; 0 <= i && i < len(c.byChunk) {
-		c.lastUsage = min(c.lastUsage, c.byChunk[i])
-	}
-	c.byChunk = nil
-	return c
 }
 
 // maxMissing bounds the gaps in one claim. Further gaps are joined, so the claim errs low.
@@ -50,6 +37,15 @@ const maxMissing = 8
 // absent returns the log records that c does not include.
 func (c claim) absent() []span {
 	return append(slices.Clip(c.missing), span{c.applied, math.MaxUint64})
+}
+
+func (c claim) includes(seq uint64) bool {
+	return !slices.ContainsFunc(c.absent(), func(gap span) bool { return gap.from < seq && seq <= gap.to })
+}
+
+// withAllAfter returns c with the log records after seq, which the requester adds to a snapshot.
+func (c claim) withAllAfter(seq uint64) claim {
+	return c.union(claim{applied: math.MaxUint64, missing: []span{{0, seq}}})
 }
 
 // exceeds reports whether c includes usage that other lacks.
@@ -62,7 +58,7 @@ func (c claim) exceeds(other claim) bool {
 func (c claim) union(other claim) claim {
 	absent := intersect(c.absent(), other.absent())
 	c.applied, c.lastUsage = max(c.applied, other.applied), max(c.lastUsage, other.lastUsage)
-	c.missing, c.byChunk = nil, nil
+	c.missing = nil
 	for _, gap := range intersect(absent, []span{{0, c.applied}}) {
 		c.missing = withGap(c.missing, gap)
 	}
@@ -92,13 +88,13 @@ func withGap(gaps []span, gap span) []span {
 	return gaps
 }
 
-// chunkHistory is the part of a chunk's coverage that its applied numbers do not show.
-type chunkHistory struct {
+// chunkCoverage is the part of a chunk's coverage that its applied numbers do not show.
+type chunkCoverage struct {
 	missing map[uint64][]span // by origin
 	lineage
 }
 
-func (h *chunkHistory) setMissing(origin uint64, gaps []span) {
+func (h *chunkCoverage) setMissing(origin uint64, gaps []span) {
 	if len(gaps) == 0 {
 		delete(h.missing, origin)
 		return
@@ -110,25 +106,13 @@ func (h *chunkHistory) setMissing(origin uint64, gaps []span) {
 }
 
 // coverage returns the current coverage of a chunk.
-func (g *Ledger) coverage(now int64, chunk int) coverage {
-	h := &g.repair.chunks[chunk]
-	c := coverage{claims: make(map[uint64]claim, len(g.sources)+1), lineage: h.lineage}
-	for _, n := range g.vector(now, chunk) {
+func (p *repairer) coverage(now int64, chunk int) coverage {
+	h := &p.chunks[chunk]
+	c := coverage{claims: make(map[uint64]claim, len(p.ledger.sources)+1), lineage: h.lineage}
+	for _, n := range p.ledger.vector(now, chunk) {
 		c.claims[n.origin] = claim{
-			applied: n.N, missing: h.missing[n.origin], lastUsage: min(g.lastUsage(n.origin), n.N),
-			live: g.delivering(now, n.origin), silent: n.silent,
-		}
-	}
-	return c
-}
-
-// coverageByChunk is coverage for the alike chunks [from, to), with claim.byChunk.
-func (g *Ledger) coverageByChunk(now int64, from, to int) coverage {
-	c := g.coverage(now, from)
-	for origin, k := range c.claims {
-		if u := g.repair.usage[origin]; u != nil {
-			k.byChunk, k.first = u.byChunk[from:to], from
-			c.claims[origin] = k
+			applied: n.N, missing: h.missing[n.origin], lastUsage: min(p.lastUsage(n.origin), n.N),
+			live: p.ledger.delivering(now, n.origin), silent: n.silent,
 		}
 	}
 	return c
@@ -144,14 +128,11 @@ func (g *Ledger) delivering(now int64, origin uint64) bool {
 	return s.started && !s.left && now-s.lastSent < g.cfg.Keepalive+g.cfg.Timeout && !g.gone(origin)
 }
 
-// sameHistoryRun returns how many of the n chunks that start at chunk have the same history.
-func (g *Ledger) sameHistoryRun(chunk, n int) int {
-	if g.repair == nil {
-		return n
-	}
-	first := &g.repair.chunks[chunk]
+// sameCoverageRun returns how many of the n chunks that start at chunk have the same gaps and lineage.
+func (p *repairer) sameCoverageRun(chunk, n int) int {
+	first := &p.chunks[chunk]
 	for i := 1; i < n; i++ {
-		h := &g.repair.chunks[chunk+i]
+		h := &p.chunks[chunk+i]
 		if h.lineage != first.lineage || !maps.EqualFunc(h.missing, first.missing, slices.Equal) {
 			return i
 		}
@@ -160,10 +141,10 @@ func (g *Ledger) sameHistoryRun(chunk, n int) int {
 }
 
 // digest is equal on nodes whose coverage differs only by updates in flight.
-func (g *Ledger) digest(c coverage) uint64 {
+func (p *repairer) digest(c coverage) uint64 {
 	sum := mix(0, c.merges, uint64(c.importedAt))
 	for origin, k := range c.claims {
-		if !k.live && (k.lastUsage == 0 || k.silent > min(g.repair.horizon, g.cfg.MaxMemory)) {
+		if !k.live && (k.lastUsage == 0 || k.silent > min(p.horizon, p.ledger.cfg.MaxMemory)) {
 			continue
 		}
 		h := mix(0, origin)
@@ -199,32 +180,11 @@ func (c coverage) surplus(other coverage, horizon int64) (found, deliverable boo
 	return found, deliverable
 }
 
-// exceeding returns the origins of which c includes usage that other lacks, and which of the chunks
-// [from, to) may have that usage.
-func (c coverage) exceeding(other coverage, from, to int) (origins originSet, chunks chunkSet) {
-	if c.lineage != other.lineage {
-		chunks = allChunks
-	}
-	for origin, k := range c.claims {
-		o := other.claims[origin]
-		if !k.exceeds(o) {
-			continue
-		}
-		origins |= originBit(origin)
-		for chunk := from; chunk < to; chunk++ {
-			if k.in(chunk).exceeds(o) {
-				chunks |= 1 << chunk
-			}
-		}
-	}
-	return origins, chunks
-}
-
 // extendCoverage records that the chunks [from, to), which had the coverage ours, now include
 // theirs too.
-func (g *Ledger) extendCoverage(now int64, from, to int, ours, theirs coverage, l lineage) {
+func (p *repairer) extendCoverage(now int64, from, to int, ours, theirs coverage, l lineage) {
 	for origin, k := range theirs.claims {
-		if origin == g.cfg.Incarnation || g.sources[origin] == nil && len(g.sources) >= maxSources {
+		if origin == p.ledger.cfg.Incarnation || p.ledger.sources[origin] == nil && len(p.ledger.sources) >= maxSources {
 			continue
 		}
 		before := ours.claims[origin]
@@ -235,10 +195,10 @@ func (g *Ledger) extendCoverage(now int64, from, to int, ours, theirs coverage, 
 		if after.applied == 0 {
 			continue
 		}
-		s := g.ensureSource(now, originSeq{origin: origin, silent: k.silent})
+		s := p.ledger.ensureSource(now, originSeq{origin: origin, silent: k.silent})
+		p.noteUsage(origin, k.lastUsage)
 		for c := from; c < to; c++ {
-			g.noteClaim(origin, k, c)
-			g.repair.chunks[c].setMissing(origin, after.missing)
+			p.chunks[c].setMissing(origin, after.missing)
 			if after.applied > before.applied {
 				s.applied.set(c, seqNum{seqKnown, after.applied})
 			}
@@ -249,57 +209,28 @@ func (g *Ledger) extendCoverage(now int64, from, to int, ours, theirs coverage, 
 		}
 	}
 	for c := from; c < to; c++ {
-		g.repair.chunks[c].lineage = l
+		p.chunks[c].lineage = l
 	}
-}
-
-// usageMarks are the last log records of one origin that change usage.
-type usageMarks struct {
-	last    uint64
-	byChunk [Chunks]uint64
 }
 
 // lastUsage returns claim.lastUsage for all chunks.
-func (g *Ledger) lastUsage(origin uint64) uint64 {
-	if u := g.repair.usage[origin]; u != nil {
-		return u.last
-	}
-	return 0
-}
+func (p *repairer) lastUsage(origin uint64) uint64 { return p.usage[origin] }
 
-// noteUsage records that origin's log record n changes usage in the given chunks.
-func (g *Ledger) noteUsage(origin, n uint64, chunks chunkSet) {
-	if g.repair == nil || n == 0 {
-		return
+// noteUsage records that origin's log record n changes usage.
+func (p *repairer) noteUsage(origin, n uint64) {
+	if n > p.usage[origin] {
+		p.usage[origin] = n
 	}
-	u := g.repair.usage[origin]
-	if u == nil {
-		u = new(usageMarks)
-		g.repair.usage[origin] = u
-	}
-	for u.last = max(u.last, n); chunks != 0; chunks &= chunks - 1 {
-		c := bits.TrailingZeros64(uint64(chunks))
-		u.byChunk[c] = max(u.byChunk[c], n)
-	}
-}
-
-// noteClaim records that a chunk includes the usage of k.
-func (g *Ledger) noteClaim(origin uint64, k claim, chunk int) {
-	g.noteUsage(origin, k.lastUsage, 0)
-	g.noteUsage(origin, k.in(chunk).lastUsage, 1<<chunk)
 }
 
 // noteSkipped records that the chunks whose number is at least from are about to skip ahead to
 // starts. Those that have reached the origin's last usage lose nothing.
-func (g *Ledger) noteSkipped(now int64, origin uint64, s *source, from, lastUsage uint64, starts ...uint64) {
-	if g.repair == nil {
-		return
-	}
+func (p *repairer) noteSkipped(now int64, origin uint64, s *source, from, lastUsage uint64, starts ...uint64) {
 	for c := range Chunks {
 		if gap := (span{s.applied.at(c).N, startOf(starts, c)}); from <= gap.from && gap.from < min(gap.to, lastUsage) {
-			h := &g.repair.chunks[c]
+			h := &p.chunks[c]
 			h.setMissing(origin, withGap(h.missing[origin], gap))
-			g.compareSoon(now, origin, 1<<c)
+			p.compareSoon(now, origin, 1<<c)
 		}
 	}
 }
@@ -308,9 +239,6 @@ func (g *Ledger) noteSkipped(now int64, origin uint64, s *source, from, lastUsag
 func (g *Ledger) forgetOrigin(origin uint64) {
 	delete(g.sources, origin)
 	g.sourceLimitLogged = false
-	if g.repair == nil {
-		return
-	}
 	delete(g.repair.usage, origin)
 	for c := range g.repair.chunks {
 		g.repair.chunks[c].setMissing(origin, nil)
@@ -319,15 +247,15 @@ func (g *Ledger) forgetOrigin(origin uint64) {
 
 // setHorizon excludes the oldest of many origins from comparisons, well before any node forgets
 // them.
-func (g *Ledger) setHorizon(now int64) {
-	g.repair.horizon = math.MaxInt64
-	if len(g.sources) <= maxSilent/2 {
+func (p *repairer) setHorizon(now int64) {
+	p.horizon = math.MaxInt64
+	if len(p.ledger.sources) <= maxSilent/2 {
 		return
 	}
-	silences := make([]int64, 0, len(g.sources))
-	for _, s := range g.sources {
+	silences := make([]int64, 0, len(p.ledger.sources))
+	for _, s := range p.ledger.sources {
 		silences = append(silences, now-s.receivedAt)
 	}
 	slices.Sort(silences)
-	g.repair.horizon = max(silences[maxSilent/2], g.cfg.PartitionMemory)
+	p.horizon = max(silences[maxSilent/2], p.ledger.cfg.PartitionMemory)
 }

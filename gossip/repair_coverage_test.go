@@ -46,30 +46,30 @@ func TestManyGapsAreJoined(t *testing.T) {
 	}
 }
 
-func TestHistoryRoundTrip(t *testing.T) {
+func TestProvenanceRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		h := &history{coverage: coverage{claims: map[uint64]claim{}}, doubts: make([]doubt, 3), detail: []byte("detail")}
+		h := &provenance{coverage: coverage{claims: map[uint64]claim{}}, doubts: make([]doubt, 3), detail: []byte("detail")}
 		h.merges, h.importedAt, h.abridged = rapid.Uint64().Draw(t, "merges"), rapid.Int64().Draw(t, "imported"), rapid.Bool().Draw(t, "abridged")
 		for origin, set := range rapid.MapOf(rapid.Uint64(), rapid.Uint8()).Draw(t, "claims") {
 			h.claims[origin] = claimOf(set, origin%9)
 		}
 		h.doubts[2].level = doubtRestored
 		for _, hash := range rapid.SliceOf(rapid.Uint64()).Draw(t, "late") {
-			h.doubts[hash%3].add(hash, doubtLevel(1+hash%uint64(doubtLate)), originBit(hash))
+			h.doubts[hash%3].add(hash)
 		}
-		got, err := decodeHistory(h.encode(), h.numbers(), len(h.doubts), 1)
+		got, err := decodeProvenance(h.encode(), h.numbers(), len(h.doubts), 1)
 		if err != nil || !reflect.DeepEqual(got, h) {
 			t.Fatalf("got %+v, %v; want %+v", got, err, h)
 		}
 	})
 }
 
-func FuzzHistory(f *testing.F) {
-	h := &history{coverage: coverage{claims: map[uint64]claim{1: claimOf(0b1010_0110, 5)}}, doubts: make([]doubt, 2)}
-	h.doubts[1].add(7, doubtLate, anyOrigin)
+func FuzzProvenance(f *testing.F) {
+	h := &provenance{coverage: coverage{claims: map[uint64]claim{1: claimOf(0b1010_0110, 5)}}, doubts: make([]doubt, 2)}
+	h.doubts[1].add(7)
 	f.Add(h.encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
-		got, err := decodeHistory(data, h.numbers(), len(h.doubts), 1)
+		got, err := decodeProvenance(data, h.numbers(), len(h.doubts), 1)
 		if err != nil {
 			return
 		}
@@ -89,17 +89,36 @@ func TestStartCarriesIdleFrom(t *testing.T) {
 	}
 }
 
-func TestHistoryCarriesUsageByChunk(t *testing.T) {
-	theirs := claim{applied: 9, lastUsage: 8, byChunk: []uint64{8, 0, 5}, first: 10}
-	h := &history{coverage: coverage{claims: map[uint64]claim{1: theirs}}, doubts: make([]doubt, 3)}
-	got, err := decodeHistory(h.encode(), h.numbers(), len(h.doubts), 1)
-	if err != nil {
-		t.Fatal(err)
+// 88b7d37 has six levels, and lists each claim's last usage by chunk.
+func TestProvenanceWithOlderFields(t *testing.T) {
+	e := newEncoder(header{})
+	e.array(7)
+	e.uint(0, 0)
+	e.bool(false)
+	e.bool(false)
+	e.array(1)
+	e.array(5)
+	e.uint(1, 8)
+	e.bool(true)
+	e.array(0)
+	e.array(3)
+	e.uint(10, 0, 8)
+	e.array(6)
+	for level := range uint64(6) {
+		e.array(3)
+		e.uint(level, level)
+		e.array(2)
+		e.uint(77, 1<<8|1)
 	}
-	for applied, want := range map[uint64]chunkSet{4: 0b1101 << 10, 5: 0b1001 << 10, 8: 0} {
-		ours := coverage{claims: map[uint64]claim{1: {applied: applied}}}
-		if _, chunks := got.exceeding(ours, 10, 14); chunks != want { // chunk 13 is not listed
-			t.Errorf("after record %d: lacking usage in chunks %b, want %b", applied, chunks, want)
+	e.bin([]byte("detail"))
+
+	got, err := decodeProvenance(e.bytes(), []originSeq{{origin: 1, seqNum: seqNum{seqKnown, 9}}}, 6, 1)
+	if err != nil || got.claims[1].lastUsage != 8 || string(got.detail) != "detail" {
+		t.Fatalf("got %+v, %v", got, err)
+	}
+	for i, want := range []doubtLevel{doubtNone, doubtLate, doubtRestored, doubtLate, doubtLate, doubtLate} {
+		if d := &got.doubts[i]; d.of(1) != want || d.of(77) != doubtLate {
+			t.Errorf("level %d: got %+v, want level %d and a late key", i, d, want)
 		}
 	}
 }

@@ -16,9 +16,7 @@ type Comparison struct {
 	RoundTrip int64  // to the peer, ns
 
 	relation     relation
-	lacking      originSet // of which the snapshot includes more usage
-	lackingIn    chunkSet  // where that usage may be
-	ours, theirs []doubt   // from chunk From on
+	ours, theirs []doubt // from chunk From on
 	unsure       map[uint64]bool
 	stats        *RepairStats
 }
@@ -50,8 +48,6 @@ func (c *Comparison) Resolve(hash uint64) Resolution {
 	i := ChunkOf(hash) - c.From
 	ours, theirs := c.ours[i].of(hash), c.theirs[i].of(hash)
 	switch {
-	case c.relation == relationBehind && c.lackingIn&chunkBit(hash) == 0 && ours < theirs:
-		return KeepLocal
 	case c.relation == relationBehind && !c.unsure[hash]:
 		return TakePeer
 	case c.relation != relationEqual:
@@ -60,18 +56,19 @@ func (c *Comparison) Resolve(hash uint64) Resolution {
 		return KeepLocal
 	case ours > theirs:
 		return TakePeer
-	case ours != doubtNone && ours != doubtRestored:
+	case ours == doubtLate:
 		return TakeHigher
 	}
 	return ExpectEqual
 }
 
 // AppliedLate reports whether the donor applied updates of a key late that this node applied
-// in time. Its copy of that key is then no better, even if it has other updates that the table lacks.
+// in time.
+//
+// Deprecated: Use [Comparison.Resolve], which takes that into account.
 func (c *Comparison) AppliedLate(hash uint64) bool {
 	i := ChunkOf(hash) - c.From
-	theirs := c.theirs[i].late[hash]
-	return theirs.level == doubtLate && c.ours[i].of(hash) < doubtLate && theirs.origins&c.lacking == 0
+	return c.theirs[i].of(hash) == doubtLate && c.ours[i].of(hash) < doubtLate
 }
 
 // Outdate reports that the snapshot may be too old for a key. [Comparison.Resolve] then never lowers
@@ -93,7 +90,7 @@ func (c *Comparison) Corrected(hash uint64, r Resolution) {
 
 // relate compares two coverages. deliverable reports whether an origin may still deliver some of
 // the usage that would be copied.
-func (g *Ledger) relate(x *exchange, ours, theirs coverage) (r relation, deliverable bool) {
+func (p *repairer) relate(x *exchange, ours, theirs coverage) (r relation, deliverable bool) {
 	withJournal := coverage{claims: maps.Clone(theirs.claims)}
 	for origin := range ours.claims {
 		if k := theirs.claims[origin]; k.applied >= x.start.claims[origin].lastUsage {
@@ -102,8 +99,8 @@ func (g *Ledger) relate(x *exchange, ours, theirs coverage) (r relation, deliver
 		}
 	}
 	// An origin that is about to be forgotten starts no repair, but still protects our usage.
-	behind, toUs := theirs.surplus(ours, min(g.repair.horizon, g.cfg.MaxMemory))
-	ahead, toPeer := ours.surplus(withJournal, g.repair.horizon)
+	behind, toUs := theirs.surplus(ours, min(p.horizon, p.ledger.cfg.MaxMemory))
+	ahead, toPeer := ours.surplus(withJournal, p.horizon)
 	sameImport := ours.importedAt == theirs.importedAt
 	switch {
 	case behind && ahead:
@@ -135,14 +132,14 @@ func (l lineage) after(r relation, theirs lineage) lineage {
 var errCoverageChanged = errors.New("gossip: the chunks' coverage changed during a comparison")
 
 // finishExchange acts on the complete response of the donor, whose receive state is s.
-func (g *Ledger) finishExchange(now int64, r Replica, s *source) error {
-	p, x := g.repair, g.repair.exchange
-	c := &Comparison{Whole: x.request.Whole, RoundTrip: g.link(x.peer).roundTrip.Value(), unsure: x.unsure, stats: &p.stats}
-	theirs, err := g.decodeTransfer(now, x.peer, s, &x.transfer, &c.Chunk)
+func (p *repairer) finishExchange(now int64, r Replica, s *source) error {
+	x := p.exchange
+	c := &Comparison{Whole: x.request.Whole, RoundTrip: p.ledger.link(x.peer).roundTrip.Value(), unsure: x.unsure, stats: &p.stats}
+	theirs, err := p.ledger.decodeTransfer(now, x.peer, s, &x.transfer, &c.Chunk)
 	if err != nil {
 		return err
 	}
-	if g.sameVectorRun(c.From) < c.To-c.From {
+	if p.ledger.sameVectorRun(c.From) < c.To-c.From {
 		return errCoverageChanged
 	}
 	chunks := chunksBetween(c.From, c.To)
@@ -157,13 +154,12 @@ func (g *Ledger) finishExchange(now int64, r Replica, s *source) error {
 	}
 	p.stats.Comparisons++
 
-	retired := g.mergeRegisters(now, s, c)
-	ours, deliverable := g.coverage(now, c.From), false
+	retired := p.mergeRegisters(now, s, c)
+	ours, deliverable := p.coverage(now, c.From), false
 	if !theirs.abridged {
-		c.relation, deliverable = g.relate(x, ours, theirs.coverage)
-		c.lacking, c.lackingIn = theirs.exceeding(ours, c.From, c.To)
+		c.relation, deliverable = p.relate(x, ours, theirs.coverage)
 	}
-	s.repair.confirmed, s.repair.confirmAt = !g.needsUs(ours, theirs), now+confirmInterval
+	s.repair.confirmed, s.repair.confirmAt = !p.needsUs(ours, theirs), now+confirmInterval
 	affected := chunks
 	if x.probe { // a difference in coverage is rarely confined to one chunk
 		affected = allChunks
@@ -181,7 +177,7 @@ func (g *Ledger) finishExchange(now int64, r Replica, s *source) error {
 		s.repair.due = 0 // the peer can merge without skipping part of a live log
 
 		return nil
-	case (c.relation == relationConflict || deliverable) && !g.lastResort(now):
+	case (c.relation == relationConflict || deliverable) && !p.lastResort(now):
 		s.repair.due |= affected
 		s.repair.retryAt = p.blockedSince + lastResortDelay
 		return nil
@@ -193,8 +189,11 @@ func (g *Ledger) finishExchange(now int64, r Replica, s *source) error {
 		s.repair.due |= affected &^ chunks
 	}
 
-	c.Own, c.Detail, c.Retired = x.since(theirs.coverage, c.To), theirs.detail, g.holdsAmong(retired, &c.Chunk)
+	c.Own, c.Detail, c.Retired = x.since(theirs.coverage, c.To), theirs.detail, p.ledger.holdsAmong(retired, &c.Chunk)
 	c.ours, c.theirs = p.doubts[c.From:c.To], theirs.doubts
+	if c.Lacking() {
+		c.claims = x.claims(c, ours, theirs.coverage)
+	}
 	outcome, err := r.Reconcile(now, c)
 	if err != nil {
 		return err
@@ -205,23 +204,37 @@ func (g *Ledger) finishExchange(now int64, r Replica, s *source) error {
 		return nil
 	}
 	if !theirs.abridged {
-		g.extendCoverage(now, c.From, c.To, ours, theirs.coverage, ours.after(c.relation, theirs.lineage))
+		p.extendCoverage(now, c.From, c.To, ours, theirs.coverage, ours.after(c.relation, theirs.lineage))
 	}
-	g.updateDoubts(now, s, c)
+	p.updateDoubts(now, s, c)
 	if c.Whole {
-		g.finishCopy(now, c, retired, outcome)
+		p.finishCopy(now, c, retired, outcome)
 	}
 	return nil
 }
 
+// claims returns what [Chunk.Includes] needs. Only in a conflict is the donor known to lack anything.
+func (x *exchange) claims(c *Comparison, ours, theirs coverage) *mergeClaims {
+	m := new(mergeClaims)
+	for chunk := c.From; chunk < c.To; chunk++ {
+		m.local[chunk] = ours.claims
+	}
+	if c.relation == relationConflict {
+		m.donor = make(map[uint64]claim)
+		for origin := range ours.claims {
+			m.donor[origin] = theirs.claims[origin].withAllAfter(x.start.claims[origin].applied)
+		}
+	}
+	return m
+}
+
 // lastResort reports whether comparisons have waited long enough for a better source. When the
 // wait begins, it looks for one among all peers.
-func (g *Ledger) lastResort(now int64) bool {
-	p := g.repair
+func (p *repairer) lastResort(now int64) bool {
 	if p.blockedAt == 0 || now-p.blockedAt > 2*lastResortDelay {
 		p.blockedSince = now
-		for _, l := range g.links {
-			if s := g.partner(now, l); s != nil {
+		for _, l := range p.ledger.links {
+			if s := p.partner(now, l); s != nil {
 				s.repair.probe = true
 			}
 		}
@@ -232,20 +245,20 @@ func (g *Ledger) lastResort(now int64) bool {
 
 // mergeRegisters merges the holds, bans and overrides of a snapshot, which is safe whatever its
 // coverage. It returns the holds that the donor has retired.
-func (g *Ledger) mergeRegisters(now int64, s *source, c *Comparison) serialSet {
-	m, wall := g.outputMark(), now+c.Wall
-	g.mergeOverrides(now, c.Donor, s, c.Overrides)
-	retired := g.mergeHolds(now, s, g.repair.exchange.transfer.SnapshotAt, &c.Chunk)
-	g.markOutputLate(m)
+func (p *repairer) mergeRegisters(now int64, s *source, c *Comparison) serialSet {
+	m, wall := p.ledger.outputMark(), now+c.Wall
+	p.ledger.mergeOverrides(now, c.Donor, s, c.Overrides)
+	retired := p.ledger.mergeHolds(now, s, p.exchange.transfer.SnapshotAt, &c.Chunk)
+	p.markOutputLate(m)
 
 	// An owner receives bans and overrides ahead of their writer's log, so recent ones are no repair.
-	for _, o := range g.out.Overrides[m.overrides:] {
+	for _, o := range p.ledger.out.Overrides[m.overrides:] {
 		if wall-int64(o.Version) > lateAfter {
 			c.stats.Recovered++
 		}
 	}
-	for _, update := range g.out.Records[m.records:] {
-		if !g.delivering(now, update.New.Writer) {
+	for _, update := range p.ledger.out.Records[m.records:] {
+		if !p.ledger.delivering(now, update.New.Writer) {
 			c.stats.Recovered++
 		}
 	}
@@ -253,7 +266,7 @@ func (g *Ledger) mergeRegisters(now int64, s *source, c *Comparison) serialSet {
 }
 
 // updateDoubts sets the doubts of the chunks that were compared.
-func (g *Ledger) updateDoubts(now int64, s *source, c *Comparison) {
+func (p *repairer) updateDoubts(now int64, s *source, c *Comparison) {
 	var unresolved []uint64
 	for hash := range c.unsure {
 		if i := ChunkOf(hash) - c.From; 0 <= i && i < len(c.ours) && (c.Lacking() || c.ours[i].of(hash) > c.theirs[i].of(hash)) {
@@ -262,11 +275,6 @@ func (g *Ledger) updateDoubts(now int64, s *source, c *Comparison) {
 	}
 	for i := range c.ours {
 		switch d := &c.ours[i]; {
-		case c.relation == relationBehind && c.lackingIn&(1<<(c.From+i)) == 0:
-			d.lower(now, &c.theirs[i])
-			if c.theirs[i].anyLate() {
-				s.repair.invite |= 1 << (c.From + i)
-			}
 		case c.relation == relationBehind:
 			*d = c.theirs[i]
 		case c.relation != relationEqual:
@@ -278,19 +286,19 @@ func (g *Ledger) updateDoubts(now int64, s *source, c *Comparison) {
 		}
 	}
 	for _, hash := range unresolved {
-		if chunk := g.repair.markLate(hash, anyOrigin); c.Lacking() {
+		if chunk := p.markLate(hash); c.Lacking() {
 			s.repair.due |= chunk
 		}
 	}
 }
 
 // finishCopy follows the reconciliation of whole chunks.
-func (g *Ledger) finishCopy(now int64, c *Comparison, retired serialSet, outcome Outcome) {
-	g.standalone = false
-	g.extendRetired(now, &c.Chunk, retired)
+func (p *repairer) finishCopy(now int64, c *Comparison, retired serialSet, outcome Outcome) {
+	p.ledger.standalone = false
+	p.ledger.extendRetired(now, &c.Chunk, retired)
 	for _, key := range c.Retired {
-		if r := g.register.known[key]; r != nil && r.Open { // a settled one may still be due to a third node
-			g.removeRecord(key)
+		if r := p.ledger.register.known[key]; r != nil && r.Open { // a settled one may still be due to a third node
+			p.ledger.removeRecord(key)
 		}
 	}
 	if c.relation == relationConflict {
@@ -298,6 +306,6 @@ func (g *Ledger) finishCopy(now int64, c *Comparison, retired serialSet, outcome
 		c.stats.Conflicts += int64(max(outcome.Behind+outcome.Ahead, 1))
 	}
 	if c.relation == relationConflict || outcome.Ahead > 0 || c.relation != relationBehind && outcome.Behind > 0 {
-		g.inviteAll(now, chunksBetween(c.From, c.To))
+		p.inviteAll(now, chunksBetween(c.From, c.To))
 	}
 }

@@ -3,13 +3,13 @@ package gossip
 import "testing"
 
 func TestDoubtOutlastsEquallyLatePeers(t *testing.T) {
-	const hash, origin = 1, 7
-	g, s := &Ledger{repair: newRepairState(&Config{})}, &source{}
+	const hash = 1
+	g, s := New(Config{}), &source{}
 	var late doubt
-	late.add(hash, doubtLate, originBit(origin))
-	g.repair.markLate(hash, originBit(origin))
+	late.add(hash)
+	g.repair.markLate(hash)
 	compare := func(theirs doubt, whole bool) {
-		g.updateDoubts(1, s, &Comparison{Whole: whole, ours: g.repair.doubts[:1], theirs: []doubt{theirs}})
+		g.repair.updateDoubts(1, s, &Comparison{Whole: whole, ours: g.repair.doubts[:1], theirs: []doubt{theirs}})
 	}
 
 	for range maxDoubtCopies {

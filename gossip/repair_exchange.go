@@ -14,11 +14,14 @@ import (
 type exchange struct {
 	peer, session uint64
 	request       compare
-	probe         bool     // see peerRepair.probe
-	start         coverage // when the journal began
-	journal       []journalEntry
-	unsure        map[uint64]bool // hashes whose journal entries may not match the table
+	probe         bool // see peerRepair.probe
 	transfer      incomingTransfer
+
+	// Invariant: in the requested chunks, the table is what it was at start plus journal, apart from
+	// unsent deltas, holds, capped debt and the hashes in unsure.
+	start   coverage
+	journal []journalEntry
+	unsure  map[uint64]bool
 
 	reported int // parts received when the request was last sent
 
@@ -57,21 +60,20 @@ func (x *exchange) since(theirs coverage, to int) (deltas []Entry) {
 
 func (x *exchange) received() bool { return x.transfer.total > 0 && x.transfer.complete() }
 
-func (g *Ledger) startExchange(now int64, r Replica, peer uint64, s *source) {
-	p := g.repair
-	from, most, whole := g.nextRange(&s.repair)
+func (p *repairer) startExchange(now int64, r Replica, peer uint64, s *source) {
+	from, most, whole := p.nextRange(&s.repair)
 	to, summary := r.Summarize(now, peer, from, most, whole)
 	x := &exchange{
 		peer: peer, session: s.session, probe: s.repair.due == 0,
-		start: g.coverage(now, from), unsure: make(map[uint64]bool), startedAt: now, progressAt: now,
+		start: p.coverage(now, from), unsure: make(map[uint64]bool), startedAt: now, progressAt: now,
 	}
 	p.request++
 	x.request = compare{
 		Request: p.request, From: from, To: to, Whole: whole,
-		Digest: g.digest(x.start), Numbers: x.start.liveOnly().numbers(), Summary: summary,
+		Digest: p.digest(x.start), Numbers: x.start.liveOnly().numbers(), Summary: summary,
 	}
 	p.exchange = x
-	g.sendCompare(now, s, false)
+	p.sendCompare(now, s, false)
 }
 
 // liveOnly returns c without the origins that are not delivering.
@@ -91,10 +93,10 @@ func (c coverage) numbers() (seqs []originSeq) {
 }
 
 // sendCompare requests the missing parts of the response, like sendWant.
-func (g *Ledger) sendCompare(now int64, s *source, again bool) {
-	x := g.repair.exchange
-	x.sentAt, x.retryAt, x.reported = now, now+g.cfg.Resend, len(x.transfer.bodies)
-	if l := g.link(x.peer); l != nil {
+func (p *repairer) sendCompare(now int64, s *source, again bool) {
+	x := p.exchange
+	x.sentAt, x.retryAt, x.reported = now, now+p.ledger.cfg.Resend, len(x.transfer.bodies)
+	if l := p.ledger.link(x.peer); l != nil {
 		x.retryAt += l.roundTrip.Value()
 	}
 	m := x.request
@@ -102,13 +104,13 @@ func (g *Ledger) sendCompare(now int64, s *source, again bool) {
 	if m.Have > 0 {
 		m.Numbers, m.Summary = nil, nil
 	}
-	g.reply(header{kind: kindCompare, origin: x.peer, peer: g.cfg.Incarnation, session: s.session, nonce: s.nonce}, &m)
+	p.ledger.reply(header{kind: kindCompare, origin: x.peer, peer: p.ledger.cfg.Incarnation, session: s.session, nonce: s.nonce}, &m)
 }
 
 // abandonExchange ends the comparison in progress, if any. Its chunks stay due.
-func (g *Ledger) abandonExchange(now int64) {
-	if p := g.repair; p != nil && p.exchange != nil {
-		if s := g.sources[p.exchange.peer]; s != nil {
+func (p *repairer) abandonExchange(now int64) {
+	if p.exchange != nil {
+		if s := p.ledger.sources[p.exchange.peer]; s != nil {
 			s.repair.retryAt = now + settleDelay
 		}
 		p.exchange = nil
@@ -116,23 +118,23 @@ func (g *Ledger) abandonExchange(now int64) {
 }
 
 // handleRepairChunk buffers one part of the donor's response.
-func (g *Ledger) handleRepairChunk(now int64, h header, s *source, f *frame) error {
-	x, m := g.repair.exchange, f.chunk
+func (p *repairer) handleRepairChunk(now int64, h header, s *source, f *frame) error {
+	x, m := p.exchange, f.chunk
 	if x == nil || h.origin != x.peer || m.Request != x.request.Request || m.From != x.request.From || m.To > x.request.To {
 		return nil
 	}
 	if !x.transfer.expects(m) {
 		return nil
 	}
-	if err := g.addPart(&x.transfer.reassembly, slices.Clone(f.body), f.size); err != nil {
-		g.abandonExchange(now)
+	if err := p.ledger.addPart(&x.transfer.reassembly, slices.Clone(f.body), f.size); err != nil {
+		p.abandonExchange(now)
 		return err
 	}
 	x.progressAt = now
 	switch due := x.sentAt + repairAckInterval; {
 	case m.Parts == 1:
 	case now >= due, x.received():
-		g.sendCompare(now, s, false)
+		p.sendCompare(now, s, false)
 	default:
 		x.retryAt = due
 	}
@@ -140,53 +142,53 @@ func (g *Ledger) handleRepairChunk(now int64, h header, s *source, f *frame) err
 }
 
 // advanceExchange finishes, repeats or abandons the request in progress.
-func (g *Ledger) advanceExchange(now int64, r Replica) {
-	x := g.repair.exchange
-	s := g.partner(now, g.link(x.peer))
+func (p *repairer) advanceExchange(now int64, r Replica) {
+	x := p.exchange
+	s := p.partner(now, p.ledger.link(x.peer))
 	switch {
 	case s == nil, s.session != x.session, len(x.journal) >= maxJournal, now-x.progressAt > exchangeTimeout:
-		g.abandonExchange(now)
-	case x.received() && g.reached(now, x.request.From, x.transfer.Numbers):
+		p.abandonExchange(now)
+	case x.received() && p.reached(now, x.request.From, x.transfer.Numbers):
 		// Holds expire and overrides end while a snapshot waits. The second one is used in any case.
-		s.repair.repeated = now-x.progressAt > g.cfg.Resend && !s.repair.repeated
+		s.repair.repeated = now-x.progressAt > p.ledger.cfg.Resend && !s.repair.repeated
 		if s.repair.repeated {
-			g.repair.wakeAt = now
-		} else if err := g.finishExchange(now, r, s); err != nil {
+			p.wakeAt = now
+		} else if err := p.finishExchange(now, r, s); err != nil {
 			s.repair = peerRepair{confirmed: true} // routine comparisons try again
 		}
-		g.repair.exchange = nil
+		p.exchange = nil
 	case now < x.retryAt:
 	case x.received():
-		x.retryAt = now + g.cfg.Resend
+		x.retryAt = now + p.ledger.cfg.Resend
 	default:
-		g.sendCompare(now, s, x.reported == len(x.transfer.bodies))
+		p.sendCompare(now, s, x.reported == len(x.transfer.bodies))
 	}
 }
 
 // reached reports whether a chunk has the given numbers of all origins that deliver to this node.
-func (g *Ledger) reached(now int64, chunk int, numbers []originSeq) bool {
+func (p *repairer) reached(now int64, chunk int, numbers []originSeq) bool {
 	return !slices.ContainsFunc(numbers, func(n originSeq) bool {
-		s := g.sources[n.origin]
-		return s != nil && s.applied.at(chunk).N < n.N && g.delivering(now, n.origin)
+		s := p.ledger.sources[n.origin]
+		return s != nil && s.applied.at(chunk).N < n.N && p.ledger.delivering(now, n.origin)
 	})
 }
 
 // handleCompare queues a peer's request, or continues the response to it.
-func (g *Ledger) handleCompare(now int64, l *link, h header, m *compare) {
-	if g.repair == nil || l.state != linkEstablished || h.session != l.session || h.nonce != l.nonce {
+func (p *repairer) handleCompare(now int64, l *link, h header, m *compare) {
+	if !p.ledger.cfg.Repairs || l.state != linkEstablished || h.session != l.session || h.nonce != l.nonce {
 		return
 	}
 	switch t := l.transfer; {
 	case t != nil && t.Request == m.Request && m.Have >= t.Parts:
 		l.transfer = nil
 	case t != nil && t.Request == m.Request:
-		if l.adaptRepairWindow(now, m) && (!m.Again || !g.backlogged(now, l)) {
-			g.sendChunkParts(now, l, m.Have, m.Again)
+		if l.adaptRepairWindow(now, m) && (!m.Again || !p.ledger.backlogged(now, l)) {
+			p.ledger.sendChunkParts(now, l, m.Have, m.Again)
 		}
 	case m.Have == 0:
 		l.compare, l.transfer = m, nil
-		if !slices.Contains(g.repair.requesters, l.peer) {
-			g.repair.requesters = append(g.repair.requesters, l.peer)
+		if !slices.Contains(p.requesters, l.peer) {
+			p.requesters = append(p.requesters, l.peer)
 		}
 	}
 }
@@ -231,15 +233,14 @@ func (l *link) adaptRepairWindow(now int64, m *compare) bool {
 
 // serveRequests responds to the oldest request whose numbers this node has reached, and returns
 // when to try again.
-func (g *Ledger) serveRequests(now int64, r Replica) (next int64) {
-	p := g.repair
+func (p *repairer) serveRequests(now int64, r Replica) (next int64) {
 	p.requesters = slices.DeleteFunc(p.requesters, func(peer uint64) bool {
-		l := g.link(peer)
+		l := p.ledger.link(peer)
 		if l == nil || l.compare == nil {
 			return true
 		}
-		if now >= p.serveAt && g.reached(now, l.compare.From, l.compare.Numbers) {
-			g.serveCompare(now, r, l)
+		if now >= p.serveAt && p.reached(now, l.compare.From, l.compare.Numbers) {
+			p.serveCompare(now, r, l)
 		}
 		return l.compare == nil
 	})
@@ -249,26 +250,26 @@ func (g *Ledger) serveRequests(now int64, r Replica) (next int64) {
 	return now + compareInterval // a batch or the repeated request comes first
 }
 
-func (g *Ledger) serveCompare(now int64, r Replica, l *link) {
+func (p *repairer) serveCompare(now int64, r Replica, l *link) {
 	m := l.compare
 	l.compare = nil
-	c, detail, err := r.Snapshot(now, m.From, min(m.To-m.From, g.sameVectorRun(m.From)), m.Summary)
-	g.repair.serveAt = now + pauseAfter(&c)/4
+	c, detail, err := r.Snapshot(now, m.From, min(m.To-m.From, p.ledger.sameVectorRun(m.From)), m.Summary)
+	p.serveAt = now + pauseAfter(&c)/4
 	if err != nil {
 		return
 	}
-	h := history{coverage: g.coverage(now, m.From), doubts: g.repair.doubts[c.From:c.To], detail: detail, uniform: g.uniform(now)}
-	if !m.Whole && g.digest(h.coverage) == m.Digest {
+	h := provenance{coverage: p.coverage(now, m.From), doubts: p.doubts[c.From:c.To], detail: detail, uniform: p.uniform(now)}
+	if !m.Whole && p.digest(h.coverage) == m.Digest {
 		h.coverage, h.abridged = h.liveOnly(), true
 	}
 	if m.Whole {
-		h.coverage = g.coverageByChunk(now, c.From, c.To)
-		g.log.sent, g.standalone = g.log.head, false
-		c.Holds = g.withRetired(c.Holds, c.From, c.To)
-		g.announceBypass(l.peer, m, c.To)
+		p.ledger.log.sent, p.ledger.standalone = p.ledger.log.head, false
+		c.Holds = p.ledger.withRetired(c.Holds, c.From, c.To)
+		p.announceBypass(l.peer, m, c.To)
 	}
-	l.endBatchAt(g.log.head) // so that the journal can be split there
-	g.sendChunk(now, l, chunk{Request: m.Request, From: c.From, To: c.To, SnapshotAt: now, Wall: now + c.Wall, Numbers: h.numbers()}, &c, h.encode())
+	l.endBatchAt(p.ledger.log.head) // so that the journal can be split there
+	response := chunk{Request: m.Request, From: c.From, To: c.To, SnapshotAt: now, Wall: now + c.Wall, Numbers: h.numbers()}
+	p.ledger.sendChunk(now, l, response, &c, h.encode())
 	if l.transfer.Parts == 1 {
 		l.transfer = nil // a repeated request gets a new snapshot
 	}

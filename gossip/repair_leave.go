@@ -17,15 +17,15 @@ const (
 // repair from this node. If not, [Ledger.Repair] compares with those peers without the usual
 // delay. Poll it before [Ledger.Goodbye]. The first call ends the routine repair of this node's keys.
 func (g *Ledger) HandOver(now int64) (done bool) {
-	if g.repair == nil || g.join != nil {
+	if !g.cfg.Repairs || g.join != nil {
 		return true
 	}
 	if !g.repair.leaving {
-		g.beginHandOver()
+		g.repair.beginHandOver()
 	}
 	done = true
 	for _, l := range g.links {
-		s := g.partner(now, l)
+		s := g.repair.partner(now, l)
 		if s == nil || s.repair.confirmed {
 			continue
 		}
@@ -40,36 +40,36 @@ func (g *Ledger) HandOver(now int64) (done bool) {
 
 // beginHandOver stops repairing this node's own keys, because one copy over a slow link can take
 // longer than the handover may. From now on, only a difference in coverage starts a copy.
-func (g *Ledger) beginHandOver() {
-	g.repair.leaving, g.repair.exchange = true, nil
-	for _, s := range g.sources {
+func (p *repairer) beginHandOver() {
+	p.leaving, p.exchange = true, nil
+	for _, s := range p.ledger.sources {
 		s.repair.whole = 0
 	}
 }
 
 // noteInterruption records a late batch from s whose oldest update was logged at the given time,
 // unless that update only waited for one of the two nodes to join.
-func (g *Ledger) noteInterruption(now int64, s *source, logged int64) {
-	if logged > s.firstStartAt || now-logged > g.cfg.JoinTimeout {
-		g.repair.healingUntil = now + healingTime
+func (p *repairer) noteInterruption(now int64, s *source, logged int64) {
+	if logged > s.firstStartAt || now-logged > p.ledger.cfg.JoinTimeout {
+		p.healingUntil = now + healingTime
 	}
 }
 
 // uniform reports whether all chunks have the same coverage, and no keys that an interruption has
 // made late, so that comparing one of them speaks for all. Other late keys do not count: they have
 // all usage, and a lossy link never runs out of them.
-func (g *Ledger) uniform(now int64) bool {
-	healing := now < g.repair.healingUntil && slices.ContainsFunc(g.repair.doubts[:], doubt.anyLate)
-	return g.sameVectorRun(0) == Chunks && !healing
+func (p *repairer) uniform(now int64) bool {
+	healing := now < p.healingUntil && slices.ContainsFunc(p.doubts[:], doubt.anyLate)
+	return p.ledger.sameVectorRun(0) == Chunks && !healing
 }
 
 // needsUs reports whether a peer may lack something that no live origin can send it.
-func (g *Ledger) needsUs(ours coverage, theirs *history) bool {
+func (p *repairer) needsUs(ours coverage, theirs *provenance) bool {
 	if !theirs.uniform || theirs.abridged {
 		return !theirs.uniform
 	}
 	ours.claims = maps.Clone(ours.claims)
 	maps.DeleteFunc(ours.claims, func(origin uint64, k claim) bool { return k.live && len(theirs.claims[origin].missing) == 0 })
-	ahead, _ := ours.surplus(theirs.coverage, min(g.repair.horizon, g.cfg.MaxMemory))
+	ahead, _ := ours.surplus(theirs.coverage, min(p.horizon, p.ledger.cfg.MaxMemory))
 	return ahead
 }

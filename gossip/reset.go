@@ -83,7 +83,7 @@ func (g *Ledger) AppendResets(now int64, entries []Entry, resets []*Reset) {
 		s.resets.add(r)
 	}
 	g.log.append(now, s)
-	g.observeOwn(entries)
+	g.repair.observeOwn(entries)
 	g.compactLog()
 }
 

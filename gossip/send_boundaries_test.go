@@ -14,7 +14,7 @@ func (n *node) ends() (ends []uint64) {
 	return ends
 }
 
-// Rule 2. B sends (0, 1], the acknowledgement is lost, B redials and would coalesce
+// B sends (0, 1], the acknowledgement is lost, B redials and would coalesce
 // (0, 2]; A states 1.
 func TestEndOfUnacknowledgedBatchStaysABoundary(t *testing.T) {
 	w, b, a := pair(t)
@@ -43,7 +43,7 @@ func TestEndOfUnacknowledgedBatchStaysABoundary(t *testing.T) {
 	}
 }
 
-// Rule 2. The same, but the peer dies and comes back in between.
+// The same, but the peer dies and comes back in between.
 func TestBoundariesOutliveAFalseDeath(t *testing.T) {
 	w, b, a := pair(t)
 	b.spend(5)
@@ -64,7 +64,7 @@ func TestBoundariesOutliveAFalseDeath(t *testing.T) {
 	}
 }
 
-// Rule 2. A stated number that is no boundary moves up to the next, and the peer counts
+// A stated number that is no boundary moves up to the next, and the peer counts
 // the difference.
 func TestNumberAtNoBoundaryMovesUp(t *testing.T) {
 	w := newWorld(t)
@@ -99,7 +99,7 @@ func TestNumberAtNoBoundaryMovesUp(t *testing.T) {
 	}
 }
 
-// Rule 2. A batch that straddles the receiver's number is never applied, in whole or in
+// A batch that straddles the receiver's number is never applied, in whole or in
 // part: it is dropped, and all that it covered is counted.
 func TestStraddlingBatchIsCounted(t *testing.T) {
 	w, b, a := pair(t)
@@ -119,7 +119,7 @@ func TestStraddlingBatchIsCounted(t *testing.T) {
 	}
 }
 
-// Rule 3. What a peer has no number for begins at the base, while the origin is young.
+// What a peer has no number for begins at the base, while the origin is young.
 func TestMissingNumberForAYoungOrigin(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.born("a"), w.born("b")
@@ -135,7 +135,7 @@ func TestMissingNumberForAYoungOrigin(t *testing.T) {
 	}
 }
 
-// Rule 3. The peer has forgotten the origin's number and says none: an origin of that
+// The peer has forgotten the origin's number and says none: an origin of that
 // age starts past everything it ever told anyone, in whatever batch.
 func TestMissingNumberForAnOldOrigin(t *testing.T) {
 	w := newWorld(t)
@@ -163,7 +163,7 @@ func TestMissingNumberForAnOldOrigin(t *testing.T) {
 	}
 }
 
-// Rule 3. An origin that has told nobody anything has nothing to double, whatever its age.
+// An origin that has told nobody anything has nothing to double, whatever its age.
 func TestMissingNumberForASilentOrigin(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.born("a"), w.born("b")
@@ -179,7 +179,7 @@ func TestMissingNumberForASilentOrigin(t *testing.T) {
 	}
 }
 
-// Rule 3. A machine that was suspended is younger by its own clock than it is: what a
+// A machine that was suspended is younger by its own clock than it is: what a
 // peer has acknowledged and no longer knows is still not told twice.
 func TestMissingNumberAfterASuspension(t *testing.T) {
 	w := newWorld(t)

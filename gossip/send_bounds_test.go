@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Promise 8, case 14. An absent peer costs one entry a key, whatever number of drains it
+// Memory is bounded: an absent peer costs one entry a key, whatever number of drains it
 // misses; batches that it may have got cost one more each.
 func TestAbsentPeerCostsOneEntryPerKey(t *testing.T) {
 	for _, inFlight := range []int{0, 3} {
@@ -78,7 +78,7 @@ func TestLoneNodeKeepsNothing(t *testing.T) {
 	}
 }
 
-// Rule 6. Over the byte bound the cursors of dead peers go, the oldest first, then the
+// Over the byte bound the cursors of dead peers go, the oldest first, then the
 // slowest of the living; each counts its loss itself, and nothing is doubled.
 func TestByteBoundGivesUpInOrder(t *testing.T) {
 	const room = 20_000

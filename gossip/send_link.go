@@ -11,11 +11,14 @@ import (
 type link struct {
 	peer     uint64 // incarnation
 	name     string
-	acked    bool   // the peer has acknowledged a session, so it once had a sequence number
-	cursor   uint64 // log records up to this are acknowledged or skipped
-	upAt     int64  // when the peer last came up
-	deadAt   int64  // when the peer was declared dead; 0 if alive
-	longDead bool   // dead for longer than PartitionMemory
+	acked    bool  // the peer has acknowledged a session, so it once had a sequence number
+	upAt     int64 // when the peer last came up
+	deadAt   int64 // when the peer was declared dead; 0 if alive
+	longDead bool  // dead for longer than PartitionMemory
+
+	// cursor is the last log record that the peer has acknowledged or skipped. Invariant: no segment is
+	// merged across it, so a batch can always start there.
+	cursor uint64
 
 	welcomedAt int64 // when the peer last reported its sequence numbers; 0 if never
 	activeAt   int64 // when the peer was discovered or last responded

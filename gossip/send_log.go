@@ -28,7 +28,9 @@ type segment struct {
 }
 
 // log is this node's replication log, from the oldest log record that a peer may still need.
-// Each segment starts where the previous one ends.
+//
+// Invariant: each segment starts where the previous one ends, and the last ends at head.
+// Invariant: sent ≤ head.
 type log struct {
 	compose      func(a, b Entry) Entry
 	separate     func(a, b Entry, coarseness int) bool // may be nil

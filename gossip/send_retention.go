@@ -77,7 +77,7 @@ func (g *Ledger) expireOrigins(now int64) {
 	var silent []uint64
 	for inc, s := range g.sources {
 		switch quiet := now - s.receivedAt; {
-		case quiet > g.sourceTTL(), s.left && g.repair == nil && quiet > g.minSourceTTL()+g.cfg.Timeout:
+		case quiet > g.sourceTTL(), s.left && !g.cfg.Repairs && quiet > g.minSourceTTL()+g.cfg.Timeout:
 			g.forgetOrigin(inc)
 		case quiet > g.minSourceTTL()+g.cfg.Timeout:
 			silent = append(silent, inc)

@@ -7,7 +7,7 @@ import (
 	"github.com/stint-go/stint/internal/rolling"
 )
 
-// Rule 6. At most Window frames are in flight on a link; what is spent meanwhile coalesces.
+// At most Window frames are in flight on a link; what is spent meanwhile coalesces.
 func TestWindow(t *testing.T) {
 	w, a, b := pair(t, func(c *Config) { c.Window = 6 })
 	sent := 0

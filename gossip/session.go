@@ -100,7 +100,7 @@ func (g *Ledger) handleAck(now int64, l *link, h header, a *ack) {
 	oldest := g.log.after(l.cursor)
 	if l.advance(a.Number, a.Parts) {
 		l.progressAt = now
-		if g.repair != nil && l.cursor == g.log.head && oldest != nil && oldest.first < now-lateAfter {
+		if g.cfg.Repairs && l.cursor == g.log.head && oldest != nil && oldest.first < now-lateAfter {
 			l.pingDue = true // the peer postpones repair until it knows that the backlog has ended
 		}
 		g.compactLog()
@@ -227,8 +227,8 @@ func (g *Ledger) sendStartParts(now int64, l *link) {
 	for ; l.startSent < min(l.startAcked+room, len(pieces)); l.startSent++ {
 		p := &pieces[l.startSent]
 		m := &start{Numbers: l.starts, Part: l.startSent, Parts: len(pieces), Sent: now, Defs: p.defs, Records: p.records, Overrides: packOverrides(p.overrides)}
-		if g.repair != nil {
-			m.IdleFrom = min(g.lastUsage(g.cfg.Incarnation), g.log.head) + 1
+		if g.cfg.Repairs {
+			m.IdleFrom = min(g.repair.lastUsage(g.cfg.Incarnation), g.log.head) + 1
 		}
 		g.send(l.peer, encodeFrame(h, m))
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Rule 1. B tells A (0, 1], A applies it and later forgets B; then B's old frames
+// B tells A (0, 1], A applies it and later forgets B; then B's old frames
 // arrive once more, all of them.
 func TestLateFramesOfADeadSession(t *testing.T) {
 	w, b, a := pair(t)
@@ -44,7 +44,7 @@ func TestLateFramesOfADeadSession(t *testing.T) {
 	}
 }
 
-// Rule 1. A HELLO of an earlier session, or one more of a session that is open, is not
+// A HELLO of an earlier session, or one more of a session that is open, is not
 // answered and changes nothing.
 func TestLateHelloIsNotAnswered(t *testing.T) {
 	w, b, a := pair(t)
@@ -65,7 +65,7 @@ func TestLateHelloIsNotAnswered(t *testing.T) {
 	}
 }
 
-// Rule 1. Each frame after the HELLO needs both incarnations, the session and the nonce.
+// Each frame after the HELLO needs both incarnations, the session and the nonce.
 func TestForeignFramesChangeNothing(t *testing.T) {
 	w, b, a := pair(t)
 	b.spend(5)
@@ -101,7 +101,7 @@ func TestForeignFramesChangeNothing(t *testing.T) {
 	}
 }
 
-// Rule 1. The START is repeated until it is acknowledged, then the link redials, though
+// The START is repeated until it is acknowledged, then the link redials, though
 // there is nothing to send; until then the origin is not quiet.
 func TestStartIsRepeatedUntilAcknowledged(t *testing.T) {
 	w := newWorld(t)
@@ -148,7 +148,7 @@ func TestHelloIsRepeatedUntilWelcomed(t *testing.T) {
 	}
 }
 
-// Rule 1. A START above the receiver's number is loss, and counted.
+// A START above the receiver's number is loss, and counted.
 func TestStartAboveTheNumberIsCounted(t *testing.T) {
 	w, a, b := pair(t)
 	a.spend(1)

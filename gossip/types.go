@@ -64,7 +64,8 @@ type Output struct {
 	Redial      []uint64 // incarnations whose streams must be closed and redialled
 	Notes       []Note   // messages to log
 
-	OrderReports []OrderReport `json:"-"` // to process after Records
+	// Deprecated: See [OrderReport].
+	OrderReports []OrderReport `json:"-"`
 
 	// With [Config.Repairs], the sender of the latest batch, or 0, and when it logged the oldest update.
 	Origin uint64 `json:"-"`

@@ -53,7 +53,7 @@ func bombs() map[string][]byte {
 	}
 }
 
-// Promise 10. What a frame says of its size is believed only as far as its bytes go:
+// What a frame says of its size is believed only as far as its bytes go:
 // decoding allocates at most a small multiple of them, and nothing makes it go deep.
 func TestBombs(t *testing.T) {
 	for name, data := range bombs() {
@@ -95,7 +95,7 @@ func TestNestingIsBounded(t *testing.T) {
 	}
 }
 
-// Promise 10. An origin that sends parts without end makes us hold no more than
+// An origin that sends parts without end makes us hold no more than
 // maxGathered, however small what it sends is; or than a log may have, if that is more: else
 // a peer that was away would never get past a batch larger than that.
 func TestGatheredPartsAreBounded(t *testing.T) {

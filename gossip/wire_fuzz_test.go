@@ -3,7 +3,10 @@ package gossip
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
+	"maps"
 	"reflect"
+	"slices"
 	"testing"
 )
 
@@ -11,6 +14,7 @@ import (
 func samples() [][]byte {
 	h := header{origin: 1, peer: 2, session: 1, nonce: 1 << 63}
 	of := func(kind uint8) header { h := h; h.kind = kind; return h }
+	back := func(kind uint8) header { h := of(kind); h.origin, h.peer = h.peer, h.origin; return h }
 	defs := []Definition{{1, "api", "10/s"}, {1 << 63, "", "5/m burst=7"}}
 	s := &segment{to: 3, first: 1000, last: 9000, entries: mixed(9000), defs: defs}
 	data := [][]byte{
@@ -29,6 +33,9 @@ func samples() [][]byte {
 		encodeFrame(of(kindNotice), &notice{1, 3, 5, []byte("data")}),
 		encodeFrame(of(kindNoticed), &noticed{1}),
 		encodeFrame(of(kindOrder), &orderReports{5, []OrderReport{{1, 2, 3, 4, 5, 6, []byte{0, 2}, true, 2}}}),
+		encodeFrame(of(kindInvite), &invite{Chunks: 5, Sent: 5}),
+		encodeFrame(back(kindCompare), &compare{Request: 1, To: Chunks, Whole: true, Numbers: []originSeq{{2, seqNum{seqKnown, 1}, 0}}}),
+		encodeFrame(back(kindBypass), &bypass{Peer: 1, Number: 9, To: Chunks}),
 	}
 	data = append(data, joinSamples()...)
 	for _, bomb := range bombs() {
@@ -179,57 +186,192 @@ func FuzzBody(f *testing.F) {
 	})
 }
 
-// FuzzReceive feeds a ledger whatever frames: it never panics, no number or cursor ever
-// goes back, it answers nobody else, and a frame that is refused with an error leaves no
-// charge.
+// countTable is a [Replica] with one count for each key of limit 1.
+type countTable struct {
+	counts            map[uint64]int64 // by hash
+	snapshots, copies int              // served, and reconciled in full
+}
+
+// Summarize returns the sum of all counts, or nothing to request all keys.
+func (c *countTable) Summarize(_ int64, _ uint64, from, most int, whole bool) (int, []byte) {
+	if whole {
+		return from + most, nil
+	}
+	return from + most, c.summary()
+}
+
+func (c *countTable) summary() []byte {
+	var sum int64
+	for _, n := range c.counts {
+		sum += n
+	}
+	return binary.BigEndian.AppendUint64(nil, uint64(sum))
+}
+
+func (c *countTable) Snapshot(_ int64, from, most int, summary []byte) (Chunk, []byte, error) {
+	if len(summary) != 0 && len(summary) != 8 {
+		return Chunk{}, nil, errors.New("malformed summary")
+	}
+	c.snapshots++
+	chunk := Chunk{From: from, To: from + most}
+	for _, hash := range slices.Sorted(maps.Keys(c.counts)) {
+		if i := ChunkOf(hash); i >= chunk.From && i < chunk.To && !bytes.Equal(summary, c.summary()) {
+			chunk.Rows = append(chunk.Rows, Row{Limit: 1, Hash: hash, Shape: RowWindow, Counts: [3]int64{c.counts[hash]}})
+		}
+	}
+	return chunk, nil, nil
+}
+
+func (c *countTable) Reconcile(_ int64, x *Comparison) (outcome Outcome, err error) {
+	if x.Whole {
+		c.copies++
+	}
+	for _, row := range x.Rows {
+		ours, theirs := c.counts[row.Hash], row.Counts[0]
+		for _, e := range x.Own {
+			if e.Hash == row.Hash {
+				theirs += e.N
+			}
+		}
+		switch r := x.Resolve(row.Hash); {
+		case r == KeepLocal, theirs == ours:
+		case r != TakePeer && theirs < ours:
+			outcome.Ahead++
+		case x.Whole:
+			c.counts[row.Hash] = theirs
+			x.Corrected(row.Hash, r)
+			fallthrough
+		default:
+			outcome.Behind++
+		}
+	}
+	return outcome, nil
+}
+
+// repairingNode is a ledger that repairs its table.
+type repairingNode struct {
+	*node
+	table countTable
+	peer  uint64
+	pace  int64 // ns per step; 0 for the peer, so that a script replays without it
+}
+
+// repairingPair returns two nodes whose first comparison is due, and whose tables differ.
+func repairingPair(t testing.TB) (a, b *repairingNode) {
+	w, first, second := pair(t, func(c *Config) { c.Rand, c.Repairs = func() uint64 { return 1 << 63 }, true })
+	second.open(first)
+	w.settle()
+	w.now += compareInterval
+	first.tick()
+	second.tick()
+	w.settle()
+	first.spend(1)
+	second.spend(2)
+	a = &repairingNode{first, countTable{counts: map[uint64]int64{0: 1, 1 << 63: 7}}, second.id, 0}
+	b = &repairingNode{second, countTable{counts: map[uint64]int64{0: 2}}, first.id, 10 * ms}
+	return a, b
+}
+
+// step runs repair and the timers, and returns the frames that they send.
+func (n *repairingNode) step() [][]byte {
+	n.w.now += n.pace
+	n.Repair(n.w.now, &n.table)
+	n.Tick(n.w.now)
+	return n.apply(n.Output())
+}
+
+// apply adds the deltas of out to the table, and returns its frames.
+func (n *repairingNode) apply(out Output) (frames [][]byte) {
+	for _, c := range out.Charges {
+		n.table.counts[c.Hash] += c.N
+	}
+	for _, frame := range out.Frames {
+		if frame.To != n.peer {
+			n.w.t.Fatalf("a frame for %d", frame.To)
+		}
+		frames = append(frames, frame.Bytes())
+	}
+	return frames
+}
+
+// feed checks what one frame and the step after it do, and returns the frames that the node sends.
+func (n *repairingNode) feed(data []byte) [][]byte {
+	t := n.w.t
+	before, knew := n.Number(n.peer)
+	var cursor uint64
+	if l := n.link(n.peer); l != nil {
+		cursor = l.cursor
+	}
+	err := n.Receive(n.w.now, n.peer, bytes.Clone(data))
+	out := n.Output()
+	if err != nil && len(out.Charges) > 0 {
+		t.Fatalf("%d charges of a frame with the error %v", len(out.Charges), err)
+	}
+	frames := append(n.apply(out), n.step()...)
+	if after, knows := n.Number(n.peer); knew && (!knows || after < before) {
+		t.Fatalf("the number went from %d to %d", before, after)
+	}
+	if l := n.link(n.peer); l != nil && l.cursor < cursor {
+		t.Fatalf("the cursor went from %d to %d", cursor, l.cursor)
+	}
+	n.verify()
+	return frames
+}
+
+// repairScript returns the frames that a node receives while it and its peer repair each other.
+func repairScript(t testing.TB) (script []byte) {
+	a, b := repairingPair(t)
+	for toA := b.step(); b.table.copies == 0 && len(script) < 1<<14; {
+		toB := a.step()
+		for _, data := range toA {
+			toB = append(toB, a.feed(data)...)
+		}
+		toA = nil
+		for _, data := range append(toB, nil) { // an empty frame only lets time pass
+			script = appendToScript(script, data)
+			toA = append(toA, b.feed(data)...)
+		}
+	}
+	return script
+}
+
+func appendToScript(script, data []byte) []byte {
+	return append(binary.AppendUvarint(script, uint64(len(data))), data...)
+}
+
+// runScript feeds a node the frames of a script, each preceded by its length, and returns the node.
+func runScript(t testing.TB, script []byte) *repairingNode {
+	_, b := repairingPair(t)
+	for b.step(); len(script) > 0; {
+		size, n := binary.Uvarint(script)
+		if n <= 0 {
+			break
+		}
+		script = script[n:]
+		data := script[:min(size, uint64(len(script)))]
+		script = script[len(data):]
+		b.feed(data)
+	}
+	return b
+}
+
+// The fuzzer is unlikely to find a session's nonce and a request's ID, so a seed must have them.
+func TestFuzzSeedReachesRepair(t *testing.T) {
+	if got := runScript(t, repairScript(t)).table; got.snapshots == 0 || got.copies == 0 || got.counts[1<<63] != 7 {
+		t.Errorf("got %+v, want snapshots served and the peer's key copied", got)
+	}
+}
+
+// FuzzReceive feeds arbitrary frames to a ledger that is repairing its table. It never panics, no
+// applied number or cursor goes back, it responds only to the sender, and a frame that it rejects
+// applies no delta.
 func FuzzReceive(f *testing.F) {
 	var all []byte
 	for _, data := range samples() {
-		one := append(binary.AppendUvarint(nil, uint64(len(data))), data...)
-		f.Add(one)
-		all = append(all, one...)
+		f.Add(appendToScript(nil, data))
+		all = appendToScript(all, data)
 	}
 	f.Add(all)
-	f.Fuzz(func(t *testing.T, script []byte) {
-		w, a, b := pair(t, func(c *Config) { c.Rand = func() uint64 { return 1 << 63 } })
-		b.open(a)
-		w.settle()
-		a.spend(1)
-		b.spend(2)
-		b.tick()
-		for len(script) > 0 {
-			size, n := binary.Uvarint(script)
-			if n <= 0 {
-				return
-			}
-			script = script[n:]
-			data := script[:min(size, uint64(len(script)))]
-			script = script[len(data):]
-			before, knew := b.Number(a.id)
-			var cursor uint64
-			if l := b.link(a.id); l != nil {
-				cursor = l.cursor
-			}
-			err := b.Receive(w.now, a.id, bytes.Clone(data))
-			out := b.Output()
-			if err != nil && len(out.Charges) > 0 {
-				t.Fatalf("%d charges of a frame with the error %v", len(out.Charges), err)
-			}
-			if after, knows := b.Number(a.id); knew && (!knows || after < before) {
-				t.Fatalf("the number went from %d to %d", before, after)
-			}
-			if l := b.link(a.id); l != nil && l.cursor < cursor {
-				t.Fatalf("the cursor went from %d to %d", cursor, l.cursor)
-			}
-			for _, frame := range out.Frames {
-				if frame.To != a.id {
-					t.Fatalf("a frame for %d", frame.To)
-				}
-			}
-			b.verify()
-			w.now += ms
-			b.Tick(w.now)
-			b.Output()
-		}
-	})
+	f.Add(repairScript(f))
+	f.Fuzz(func(t *testing.T, script []byte) { runScript(t, script) })
 }

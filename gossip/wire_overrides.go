@@ -134,15 +134,6 @@ func (g *Ledger) unpackOverrides(parts ...packedOverrides) (overrides []*Overrid
 	return overrides
 }
 
-// chunks returns the chunks of p's keys.
-func (p packedOverrides) chunks() (set chunkSet) {
-	for len(p) > 0 {
-		_, end := p.ends()
-		set, p = set|chunkBit(binary.LittleEndian.Uint64(p[8:])), p[end:]
-	}
-	return set
-}
-
 // encodeDigests returns the index (2 bytes) and digest (8) of each range that has overrides. It
 // returns nil only if overrides are disabled.
 func (g *Ledger) encodeDigests() []byte {

@@ -51,19 +51,22 @@ func (m *invite) encode(e *encoder) {
 	e.int(m.Sent)
 }
 
-// history accompanies the applied numbers of a snapshot, in a CHUNK or a state file.
+// provenance accompanies the applied numbers of a snapshot, in a CHUNK or a state file.
 //
-//	[merges, importedAt, abridged, uniform, [[origin, lastUsage, live, [from, to…], [first, below…]]…], [[chunk, level, [hash, origins<<8 | level…]]…], detail]
-type history struct {
+//	[merges, importedAt, abridged, uniform, [[origin, lastUsage, live, [from, to…]]…], [[chunk, level, [hash, lateKey…]]…], detail]
+type provenance struct {
 	coverage
 	abridged bool    // only live origins are listed, because the request's digest matched
-	uniform  bool    // see Ledger.uniform; only in response to COMPARE
+	uniform  bool    // see repairer.uniform; only in response to COMPARE
 	doubts   []doubt // one for each chunk of the snapshot
 	detail   []byte  // from Replica.Snapshot or, in a state file, a batch body of postponed usage
-	imported bool    // the snapshot came from a version that writes no history
+	imported bool    // the snapshot came from a version that writes no provenance
 }
 
-func (h *history) encode() []byte {
+// lateKey follows the hash of each late key. 88b7d37 reads it as a set of all origins, and a level.
+const lateKey = 0xffff_ffff<<8 | uint64(doubtLate)
+
+func (h *provenance) encode() []byte {
 	e := newEncoder(header{})
 	e.array(7)
 	e.uint(h.merges)
@@ -73,14 +76,13 @@ func (h *history) encode() []byte {
 	e.array(len(h.claims))
 	for _, origin := range slices.Sorted(maps.Keys(h.claims)) {
 		k := h.claims[origin]
-		e.array(5)
+		e.array(4)
 		e.uint(origin, k.lastUsage)
 		e.bool(k.live)
 		e.array(2 * len(k.missing))
 		for _, gap := range k.missing {
 			e.uint(gap.from, gap.to)
 		}
-		e.byChunk(k)
 	}
 	var doubtful []int
 	for i := range h.doubts {
@@ -95,30 +97,17 @@ func (h *history) encode() []byte {
 		late := h.doubts[i].late
 		e.array(2 * len(late))
 		for _, hash := range slices.Sorted(maps.Keys(late)) {
-			e.uint(hash, uint64(late[hash].origins)<<8|uint64(late[hash].level))
+			e.uint(hash, lateKey)
 		}
 	}
 	e.bin(append([]byte{}, h.detail...))
 	return e.bytes()
 }
 
-// byChunk writes the first chunk, and for each how far its last usage is below the claim's.
-func (e *encoder) byChunk(k claim) {
-	if !slices.ContainsFunc(k.byChunk, func(n uint64) bool { return n < k.lastUsage }) {
-		e.array(0)
-		return
-	}
-	e.array(1 + len(k.byChunk))
-	e.uint(uint64(k.first))
-	for _, n := range k.byChunk {
-		e.uint(k.lastUsage - min(n, k.lastUsage))
-	}
-}
-
-// decodeHistory returns the history of a snapshot of the given number of chunks, taken at the
+// decodeProvenance returns the provenance of a snapshot of the given number of chunks, taken at the
 // cluster time wall. Without data, every log record is assumed to be included and to have usage.
-func decodeHistory(data []byte, numbers []originSeq, chunks int, wall int64) (*history, error) {
-	h := &history{coverage: coverage{claims: make(map[uint64]claim, len(numbers))}, doubts: make([]doubt, chunks)}
+func decodeProvenance(data []byte, numbers []originSeq, chunks int, wall int64) (*provenance, error) {
+	h := &provenance{coverage: coverage{claims: make(map[uint64]claim, len(numbers))}, doubts: make([]doubt, chunks)}
 	for _, n := range numbers {
 		h.claims[n.origin] = claim{applied: n.N, lastUsage: n.N, silent: n.silent}
 	}
@@ -128,7 +117,7 @@ func decodeHistory(data []byte, numbers []originSeq, chunks int, wall int64) (*h
 	}
 	d := newDecoder(data)
 	if d.array(1) < 7 {
-		d.fail("history")
+		d.fail("provenance")
 	}
 	h.merges, h.importedAt, h.abridged, h.uniform = d.uint(), d.int(), d.bool(), d.bool()
 	for n := d.array(5); n > 0 && d.err == nil; n-- {
@@ -141,9 +130,12 @@ func decodeHistory(data []byte, numbers []originSeq, chunks int, wall int64) (*h
 			d.fail("range")
 			break
 		}
-		h.doubts[i].level = doubtLevel(min(level, uint64(doubtLate)))
+		if level != uint64(doubtNone) && level != uint64(doubtRestored) {
+			level = uint64(doubtLate)
+		}
+		h.doubts[i].level = doubtLevel(level)
 		for key := range slices.Chunk(keys, 2) {
-			h.doubts[i].add(key[0], min(doubtLevel(key[1]), doubtLate), originSet(key[1]>>8))
+			h.doubts[i].add(key[0])
 		}
 	}
 	h.detail = d.bin()
@@ -153,11 +145,6 @@ func decodeHistory(data []byte, numbers []originSeq, chunks int, wall int64) (*h
 // claim completes one of claims.
 func (d *decoder) claim(claims map[uint64]claim) {
 	fields, origin, lastUsage, live, ends := d.array(1), d.uint(), d.uint(), d.bool(), d.uints()
-	var below []uint64
-	if fields > 4 {
-		below = d.uints()
-		fields--
-	}
 	d.skip(fields - 4)
 	k, listed := claims[origin]
 	if !listed {
@@ -168,35 +155,29 @@ func (d *decoder) claim(claims map[uint64]claim) {
 		return
 	}
 	k.lastUsage, k.live, k.missing = min(lastUsage, k.applied), live, nil
-	if len(below) > 1 && below[0] < Chunks {
-		k.first, k.byChunk = int(below[0]), below[1:]
-		for i, n := range k.byChunk {
-			k.byChunk[i] = lastUsage - min(n, lastUsage)
-		}
-	}
 	for i := 0; i < len(ends); i += 2 {
 		k.missing = append(k.missing, span{ends[i], ends[i+1]})
 	}
 	claims[origin] = k
 }
 
-// appendHistoryBodies adds a history and a [Chunk.Basis] to the bodies of a CHUNK, with at most most
+// appendProvenanceBodies adds a provenance and a [Chunk.Basis] to the bodies of a CHUNK, with at most most
 // bytes of the basis in each. Older nodes skip the fields.
-func appendHistoryBodies(bodies [][]byte, empty, history, basis []byte, most int) [][]byte {
+func appendProvenanceBodies(bodies [][]byte, empty, provenance, basis []byte, most int) [][]byte {
 	body := empty
-	if len(bodies) == 1 && len(bodies[0])+len(history)+len(basis) < 1<<16 { // one frame for a routine comparison
+	if len(bodies) == 1 && len(bodies[0])+len(provenance)+len(basis) < 1<<16 { // one frame for a routine comparison
 		bodies, body = nil, bodies[0]
 	}
-	for len(history) > 0 || len(basis) > 0 {
-		n := min(len(basis), max(most-len(body)-len(history), 1))
+	for len(provenance) > 0 || len(basis) > 0 {
+		n := min(len(basis), max(most-len(body)-len(provenance), 1))
 		e := newEncoder(header{})
 		e.array(7)
 		e.buf.Write(body[1:])
 		e.bin([]byte{}) // overrides
-		e.bin(history)
+		e.bin(provenance)
 		e.bin(append([]byte{}, basis[:n]...))
 		bodies = append(bodies, e.bytes())
-		body, history, basis = empty, []byte{}, basis[n:]
+		body, provenance, basis = empty, []byte{}, basis[n:]
 	}
 	return bodies
 }

@@ -54,10 +54,27 @@ type Chunk struct {
 	Wall        int64 // the donor's cluster time minus local monotonic time
 	Exact       bool
 
-	Overrides []*Override `json:"-"` // the donor's, sorted; see Chunk.Override
-	Basis     []byte      `json:"-"` // opaque data from the donor's caller; older nodes skip it
-	packed    []packedOverrides
-	history   []byte
+	Overrides  []*Override `json:"-"` // the donor's, sorted; see Chunk.Override
+	Basis      []byte      `json:"-"` // opaque data from the donor's caller; older nodes skip it
+	packed     []packedOverrides
+	provenance []byte
+	claims     *mergeClaims // nil if the chunk is exact
+}
+
+// mergeClaims is the coverage of the two copies that a [Chunk] merges.
+type mergeClaims struct {
+	local [Chunks]map[uint64]claim
+	donor map[uint64]claim // with the deltas in Chunk.Own
+}
+
+// Includes reports whether the local copy of a key before the merge, and the donor's together with
+// Own, include origin's log record seq. It reports true if that is not known.
+func (c *Chunk) Includes(hash, origin, seq uint64) (local, donor bool) {
+	if c.claims == nil {
+		return true, true
+	}
+	ours, theirs := c.claims.local[ChunkOf(hash)], c.claims.donor
+	return ours[origin].includes(seq), theirs == nil || theirs[origin].includes(seq)
 }
 
 // translate converts the row's times to our clock, given that the donor's time base corresponds
@@ -225,12 +242,12 @@ func decodeRows(data []byte, base int64, into *Chunk) error {
 	records := d.records(base)
 	charges := d.bin()
 	overrides, fields := d.overrides(fields - 4)
-	history, fields := d.addedBin(fields)
+	provenance, fields := d.addedBin(fields)
 	basis, fields := d.addedBin(fields)
 	d.skip(fields)
 	into.Basis = append(into.Basis, basis...)
-	if len(history) > 0 {
-		into.history = history
+	if len(provenance) > 0 {
+		into.provenance = provenance
 	}
 	if len(overrides) > 0 {
 		into.packed = append(into.packed, overrides)

@@ -155,7 +155,7 @@ func oneRecord() []byte {
 	return e.bytes()
 }
 
-// Promise 10, for what a donor gives, and for what a newcomer asks.
+// Decoding a donor's state or a joining node's request allocates a bounded amount of memory.
 func TestJoinBombs(t *testing.T) {
 	for name, data := range rowBombs() {
 		used := allocated(func() { _ = decodeRows(data, 0, &Chunk{}) })

@@ -33,7 +33,7 @@ func keyOf(t *testing.T, o AddressOptions, peer string, lines ...string) string 
 	return key
 }
 
-// case 15: addresses that rotate in one /64 are one client, and a mapped address is itself.
+// Addresses within one /64 are one client, and an IPv4-mapped address equals its IPv4 form.
 func TestAddressOfThePeer(t *testing.T) {
 	for peer, want := range map[string]string{
 		"1.2.3.4:5678":              "1.2.3.4",
@@ -45,7 +45,7 @@ func TestAddressOfThePeer(t *testing.T) {
 		"1.2.3.4":                   "1.2.3.4",
 		"@":                         "@",
 		"":                          "",
-		strings.Repeat("x", 10_000): strings.Repeat("x", 10_000), // case 26
+		strings.Repeat("x", 10_000): strings.Repeat("x", 10_000),
 		"\r\n{}":                    "\r\n{}",
 	} {
 		if got := keyOf(t, AddressOptions{}, peer, "9.9.9.9"); got != want {

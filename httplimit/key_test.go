@@ -86,7 +86,7 @@ func TestJoinIsUnambiguous(t *testing.T) {
 	})
 }
 
-// case 26: keys of any length and content are keys like others, and do no harm to the log.
+// Keys of any length and content work, and cannot corrupt the log.
 func TestOddKeys(t *testing.T) {
 	h, s := stand(t, alone(t), Options{Verdicts: true, Rules: []Rule{{
 		Limit: limit(t, "api", "2/min"),

@@ -32,7 +32,7 @@ func TestAllowedThenRefused(t *testing.T) {
 	}
 }
 
-// case 10: when the second limit denies, nothing is consumed from the first.
+// When the second limit denies, nothing is consumed from the first.
 func TestSeveralLimits(t *testing.T) {
 	node := alone(t)
 	wide, narrow := limit(t, "wide", "100/min"), limit(t, "narrow", "2/min")
@@ -295,7 +295,7 @@ func TestLeakyBucketTooLate(t *testing.T) {
 	}
 }
 
-// case 17: a client that waits for Retry-After is allowed.
+// A client that waits for Retry-After is allowed.
 func TestRetryAfterIsEnough(t *testing.T) {
 	for _, text := range []string{"1/3s", "7/s", "100/min", "5/10s algorithm=fixed-window", "5/10s algorithm=sliding-window", "5/10s algorithm=sliding-log"} {
 		testkit.Bubble(t, func(t *testing.T) {

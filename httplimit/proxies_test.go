@@ -101,7 +101,7 @@ func limitIn(t *testing.T, resp *http.Response) (remaining, wait int64) {
 }
 
 // Behind a real, trusted proxy, 100 requests pass and the next is denied. Forged headers have no
-// effect, and another client has its own budget (case 15).
+// effect, and another client has its own budget.
 func TestBehindTrustedProxies(t *testing.T) {
 	for i, proxy := range proxies {
 		t.Run(proxy.name, func(t *testing.T) {

@@ -118,7 +118,7 @@ func TestLimitsPastTheBound(t *testing.T) {
 	with := testutil.CollectAndCount(c)
 	n.AllowN("ann", stint.PerHour(10).WithName("b"), 8)
 	n.AllowN("ann", stint.PerHour(10).WithName("b"), 8)
-	for i := range 200 { // case 29
+	for i := range 200 { // one limit per user, by mistake
 		n.Allow("ann", stint.PerHour(10).WithName(fmt.Sprint("user", i)))
 	}
 	expect(t, c, `

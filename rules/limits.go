@@ -159,7 +159,7 @@ func (p *parser) place(n node, field string, r rule) (i int, ok bool) {
 		p.fault(n, field, "limit %s is already defined on line %d: rename this one with name=", quote(name), p.set.limits[j].line)
 		return 0, false
 	}
-	if len(p.set.limits) >= MaxLimits { // case 29
+	if len(p.set.limits) >= MaxLimits {
 		if !p.tooMany {
 			p.fault(n, field, "more than %d limits: use one limit keyed by caller instead of one limit per caller", MaxLimits)
 		}

@@ -77,7 +77,7 @@ func TestReload(t *testing.T) {
 		}
 		held := l.Decide(ask("GET /", "192.0.2.1:5"), Caller{Key: "ann"}).Asks[0] // by a request under way
 
-		// case 20
+		// Lower the limit below its usage.
 		reload(t, l, file("50/h "+options), true)
 		for _, d := range []stint.Decision{take(t, l, 1), n.Peek("ann", l.Set().Limits()[0]), held.Limiter.Peek("ann"), held.Limiter.Allow("ann")} {
 			if d.OK || d.Remaining != 0 || d.RetryAfter <= 0 || d.RetryAfter == stint.Never {
@@ -87,12 +87,12 @@ func TestReload(t *testing.T) {
 		if stats := n.Stats(); stats.Limits[0].Allowed != 70 {
 			t.Errorf("%s: %d allowed, want 70 as before", rate, stats.Limits[0].Allowed)
 		}
-		// case 21
+		// Raise it.
 		reload(t, l, file("200/h "+options), true)
 		if d := take(t, l, 1); !d.OK || d.Remaining != 129 {
 			t.Errorf("%s, raised while in use: %+v, want 129 left", rate, d)
 		}
-		reload(t, l, file("0/h"), true) // case 22
+		reload(t, l, file("0/h"), true)
 		if d := take(t, l, 1); d.OK {
 			t.Errorf("%s, blocked: %+v", rate, d)
 		}
@@ -116,9 +116,9 @@ func TestReloadRefused(t *testing.T) {
 	for _, tt := range []struct{ name, file, want string }{
 		{"no YAML", "limits: {a: 1/h", "rules.yaml:2:1: invalid YAML"},
 		{"a field", "limits: {a: 1/h}\nroute: {/: a}\n", "rules.yaml:2:1: route: unknown field: did you mean routes?"},
-		{"negative", "limits: {a: -1/h}\n", `rules.yaml:1:13: limits.a: events "-1" is negative`}, // case 22
+		{"negative", "limits: {a: -1/h}\n", `rules.yaml:1:13: limits.a: events "-1" is negative`},
 		{"empty", "", "rules.yaml:1:1: the file is empty"},
-		{"a limit too many", "limits: {a: 1/h, b: 2/h, c: 1/h, d: 1/h}\nroutes: {/: b}\n", `rules.yaml:1:37: limits.d: limit "d": too many limits (unused names count too)`}, // case 29
+		{"a limit too many", "limits: {a: 1/h, b: 2/h, c: 1/h, d: 1/h}\nroutes: {/: b}\n", `rules.yaml:1:37: limits.d: limit "d": too many limits (unused names count too)`},
 		{"a name of the program", "limits: {a: 1/h, own: 1/h}\nroutes: {/: a}\n", "rules.yaml:1:23: limits.own: this limit name is reserved"},
 	} {
 		n := alone(t, stint.Config{MaxLimits: 3})
@@ -175,7 +175,7 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-// case 29: limits of a file are bounded, and so is all else in it.
+// The number of limits in a file is bounded, as is everything else in it.
 func TestBounds(t *testing.T) {
 	var limits, routes, listed, misnamed strings.Builder
 	limits.WriteString("limits:\n")

@@ -58,7 +58,7 @@ routes:
 		if w.Code != tt.status || !strings.HasPrefix(w.Header().Get("RateLimit"), tt.remaining) || !strings.Contains(w.Body.String(), tt.body) {
 			t.Errorf("%s from %s: %d %q %s, want %d %q… %s", tt.r.URL, tt.r.RemoteAddr, w.Code, w.Header().Get("RateLimit"), w.Body, tt.status, tt.remaining, tt.body)
 		}
-		if tt.status == 429 && w.Header().Get("Retry-After") == "" { // case 17
+		if tt.status == 429 && w.Header().Get("Retry-After") == "" {
 			t.Error("no Retry-After")
 		}
 	}

@@ -115,7 +115,6 @@ func TestDecide(t *testing.T) {
 		{"a tier called tier", "tiers: {tier: 5/s, pro: 9/s}\ndefault_tier: tier\nroutes: {/: tier}", ask("GET /", "192.0.2.1:5"), Caller{Key: "ann", Tier: "pro"}, "limited caller=ann tier=pro route=/ pro/ann"},
 		{"no tiers, no route", "limits: {a: 1/s}", ask("GET /", "192.0.2.1:5"), Caller{}, "limited caller=192.0.2.1 tier= route="},
 
-		// case 15
 		{"one client in an IPv6 /64", tiers, ask("GET /", "[2001:db8::1234]:5"), Caller{}, "limited caller=2001:db8::/64 tier=free route= f/2001:db8::/64"},
 		{"a /56", tiers + "ipv6_prefix: 56", ask("GET /", "[2001:db8:0:12ff::1]:5"), Caller{}, "limited caller=2001:db8:0:1200::/56 tier=free route= f/2001:db8:0:1200::/56"},
 		{"IPv4 in IPv6", tiers + "callers: {192.0.2.1: pro}", ask("GET /", "[::ffff:192.0.2.1]:5"), Caller{}, "limited caller=192.0.2.1 tier=pro route= p/192.0.2.1"},

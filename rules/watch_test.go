@@ -122,7 +122,7 @@ func TestWatchConfigMap(t *testing.T) {
 	if d := take(t, l, 1); d.Remaining != 128 || events(l) != 200 {
 		t.Errorf("%+v after a bad swap, want 128 of 200 left: the rules stay", d)
 	}
-	swap("..2026_4", rate(50)) // case 20
+	swap("..2026_4", rate(50))
 	soon(t, "a good swap after a bad one", func() bool { return events(l) == 50 })
 	if d := take(t, l, 1); d.OK || d.Remaining != 0 {
 		t.Errorf("%+v, want none left of 50 with 72 used", d)

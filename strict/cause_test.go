@@ -50,7 +50,6 @@ func wantCause(t *testing.T, e *stint.StoreError, want stint.Cause, unknown bool
 	}
 }
 
-// case 16
 func TestCauseRefused(t *testing.T) {
 	r := redistest.Start(t)
 	s := open(t, r, nil)
@@ -69,7 +68,7 @@ func TestCauseRefused(t *testing.T) {
 }
 
 // TestCauseTimeout: a hung server blocks no caller past its deadline, and is used again when it
-// resumes (case 16).
+// resumes.
 func TestCauseTimeout(t *testing.T) {
 	r := redistest.Start(t)
 	s := open(t, r, nil)
@@ -100,7 +99,7 @@ func TestCauseTimeout(t *testing.T) {
 	comesBack(t, s)
 }
 
-// case 16: LOADING, of a server that reads much data from a file.
+// A server replies LOADING while it reads a large file.
 func TestCauseLoading(t *testing.T) {
 	r := redistest.Start(t)
 	s := open(t, r, nil)
@@ -120,7 +119,6 @@ func TestCauseLoading(t *testing.T) {
 	wantCause(t, e, stint.CauseLoading, false)
 }
 
-// case 16
 func TestCauseReadOnly(t *testing.T) {
 	primary := redistest.Start(t)
 	replica := redistest.Start(t, "--replicaof", "127.0.0.1", strconv.Itoa(primary.Port()))
@@ -136,7 +134,7 @@ func TestCauseMemory(t *testing.T) {
 	noneWithoutTTL(t, r)
 }
 
-// case 16: a cluster without its slots.
+// A cluster is down while its slots are unassigned.
 func TestCauseDown(t *testing.T) {
 	r := redistest.Start(t, "--cluster-enabled", "yes")
 	wantCause(t, failing(t, open(t, r, nil), time.Second), stint.CauseDown, false)

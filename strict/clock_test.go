@@ -36,7 +36,7 @@ func TestClocksApart(t *testing.T) {
 	}
 }
 
-// TestParis: one reset at each local midnight, of the day of 25 hours too (case 12).
+// TestParis: one reset at each local midnight, even on the day of 25 hours.
 func TestParis(t *testing.T) {
 	r := redistest.Start(t)
 	s, c := underClock(t, r, &Options{now: func() time.Time { return time.Unix(0, 0) }})
@@ -65,7 +65,7 @@ func TestParis(t *testing.T) {
 }
 
 // TestClockBack: failover to a server whose clock is behind neither creates events nor makes
-// callers wait for the clock to catch up (case 13).
+// callers wait for the clock to catch up.
 func TestClockBack(t *testing.T) {
 	r := redistest.Start(t)
 	s, c := underClock(t, r, nil)
@@ -88,8 +88,7 @@ func TestClockBack(t *testing.T) {
 	}
 }
 
-// TestChangedLimits: a change takes effect with the next take, and what is used stays used
-// (cases 20 and 21).
+// TestChangedLimits: a change takes effect with the next take, and usage is kept.
 func TestChangedLimits(t *testing.T) {
 	r := redistest.Start(t)
 	s, c := underClock(t, r, nil)

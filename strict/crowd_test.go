@@ -10,7 +10,7 @@ import (
 )
 
 // TestCrowdAtAHungServer: callers that overflow the rueidis queue return at their deadline,
-// without waiting for the connection to be dropped (case 16).
+// without waiting for the connection to be dropped.
 func TestCrowdAtAHungServer(t *testing.T) {
 	r := redistest.Start(t)
 	s := open(t, r, nil)

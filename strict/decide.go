@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/engine/strictmode"
+	"github.com/stint-go/stint/internal/engine/mode/strict"
 	"github.com/stint-go/stint/internal/saturate"
 )
 
@@ -88,7 +88,7 @@ func (s *Store) arrange(ctx context.Context, f *frame, a *stint.StoreAsk, at *pl
 	at.ask = len(g.asks)
 	g.asks = append(g.asks, ask{
 		plan: at.plan, key: s.key(at.plan, a.Key), verb: verb(a.Verb), n: a.N,
-		hold: a.Hold, ttl: a.TTL, seen: max(a.Seen, 0), known: strictmode.HistoryOf(ctx, a.Limit.Name, a.Key),
+		hold: a.Hold, ttl: a.TTL, seen: max(a.Seen, 0), known: strict.HistoryOf(ctx, a.Limit.Name, a.Key),
 	})
 	if a.Owed > 0 {
 		g.asks[at.ask].owed = a

@@ -22,7 +22,7 @@ func all(t *testing.T, s *Store, asks ...stint.StoreAsk) ([]stint.StoreAnswer, b
 	return into, ok
 }
 
-// TestAllOrNone: when the last of several limits and keys denies, nothing is consumed (case 10).
+// TestAllOrNone: when the last of several limits and keys denies, nothing is consumed.
 func TestAllOrNone(t *testing.T) {
 	r := redistest.Start(t)
 	s, _ := underClock(t, r, nil)

@@ -10,7 +10,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
-// strange are keys that were trouble elsewhere (case 26).
+// strange are empty, long and unusual keys, which must work like any other.
 var strange = []string{
 	"", " ", "{}", "}{", "{a}b", "a}", "%", "%25", "%7B%7D", "#", "a b", "a\nb", "a\r\nSET x y", "\x00", "\xff\xfe", "ключ",
 	strings.Repeat("k", 64), strings.Repeat("k", 65), strings.Repeat("k", 10_000), strings.Repeat("\n", 10_000), strings.Repeat("{", 30),
@@ -61,7 +61,7 @@ func TestStrangeKeys(t *testing.T) {
 }
 
 // TestNamesApart: limits of different names, and stores of different prefixes, never share
-// a budget (case 24).
+// a budget.
 func TestNamesApart(t *testing.T) {
 	r := redistest.Start(t)
 	s, other := open(t, r, nil), open(t, r, &Options{Prefix: "other"})
@@ -76,7 +76,7 @@ func TestNamesApart(t *testing.T) {
 	}
 }
 
-// TestLostTTL: the next take restores a lost TTL, even if it is denied (case 25).
+// TestLostTTL: the next take restores a lost TTL, even if it is denied.
 func TestLostTTL(t *testing.T) {
 	r := redistest.Start(t)
 	s := open(t, r, nil)
@@ -97,7 +97,7 @@ func TestLostTTL(t *testing.T) {
 	noneWithoutTTL(t, r)
 }
 
-// TestRefusalWritesNothing: promise 5.
+// TestRefusalWritesNothing: a denied take creates and changes no Redis key.
 func TestRefusalWritesNothing(t *testing.T) {
 	r := redistest.Start(t)
 	s := open(t, r, nil)
@@ -105,7 +105,7 @@ func TestRefusalWritesNothing(t *testing.T) {
 		l := stint.PerDay(5).WithAlgorithm(a).WithName(a.String())
 		p, _ := s.plan(l)
 		if got := take(t, s, "ann", l, 6); got.OK || got.RetryAfter != stint.Never || got.Remaining != 5 {
-			t.Errorf("%v: got %+v (case 2)", a, got)
+			t.Errorf("%v: got %+v", a, got)
 		}
 		if got := r.Do("EXISTS", s.key(p, "ann")); got != ":0" {
 			t.Errorf("%v: a refusal made a key", a)

@@ -26,7 +26,7 @@ type outage struct {
 
 // Each failure cause is produced on a real server. No caller gets an error, each limit follows
 // its on_failure policy, and each cause is counted and logged once. After recovery the node
-// resumes using the store and writes the usage from the outage (case 16).
+// resumes using the store and writes the usage from the outage.
 func TestOutages(t *testing.T) {
 	all := map[string]func(t *testing.T) *outage{
 		"killed": killed, "hangs": hangs, "loading": loading, "replica": replica, "full": full, "down": down, "moved": moved,

@@ -33,7 +33,7 @@ func TestExactly(t *testing.T) {
 	noneWithoutTTL(t, r)
 }
 
-// TestRetryAfter: waiting exactly so long is enough, and a microsecond less is not (case 17).
+// TestRetryAfter: waiting exactly so long is enough, and a microsecond less is not.
 func TestRetryAfter(t *testing.T) {
 	r := redistest.Start(t)
 	s, c := underClock(t, r, nil)

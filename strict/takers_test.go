@@ -26,8 +26,8 @@ func openStore(t testing.TB, url, prefix string) *strict.Store {
 	return s
 }
 
-// The suite of all Takers on Redis, by a store alone, by a node and by three, answers as in
-// memory: case 24, case 26 and the others. No key is left that never expires.
+// The Taker suite gives the same results on Redis as in memory: with a store alone, one node
+// and three nodes. Every key that it leaves has a TTL.
 func TestTakers(t *testing.T) {
 	server := redistest.Start(t)
 	// Redis's clock has microsecond resolution

@@ -33,7 +33,7 @@ func remaining(t *testing.T, s *Store, l stint.Limit, key string, want int64) {
 }
 
 // TestHold: what was not used of a hold comes back wherever it is settled, by its id
-// alone; one whose holder is gone comes back by itself (case 11).
+// alone; one whose holder is gone comes back by itself.
 func TestHold(t *testing.T) {
 	r := redistest.Start(t)
 	s, c := underClock(t, r, nil)
@@ -133,7 +133,7 @@ func TestHoldOfAnotherAlgorithm(t *testing.T) {
 	noneWithoutTTL(t, r)
 }
 
-// TestMark: what was taken from a window comes back to that window, or not at all (case 23).
+// TestMark: what was taken from a window comes back to that window, or not at all.
 func TestMark(t *testing.T) {
 	r := redistest.Start(t)
 	s, c := underClock(t, r, nil)
@@ -226,6 +226,6 @@ func TestFlat(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 	if got := take(t, s, "ann", stint.Blocked(), 1); got.OK || got.RetryAfter != stint.Never {
-		t.Errorf("got %+v (case 22)", got)
+		t.Errorf("got %+v", got)
 	}
 }

@@ -109,8 +109,7 @@ func TestEven(t *testing.T) {
 	}
 }
 
-// TestHammering: a client that asks every 10 ms gets what one gets that asks when it may
-// (case 9).
+// TestHammering: a client that retries every 10 ms gets as much as one that waits.
 func TestHammering(t *testing.T) {
 	start := 20_000 * day
 	makers := map[string]func() asker{
@@ -135,7 +134,7 @@ func TestHammering(t *testing.T) {
 }
 
 // TestNoDrift: a million takes of 1 per 3 s, 55 per 10,000 s and a million per second;
-// windows are where they were (case 30).
+// windows are where they were.
 func TestNoDrift(t *testing.T) {
 	tests := []struct {
 		name              string

@@ -69,7 +69,7 @@ func TestCalendar(t *testing.T) {
 func show(wall int64, z *time.Location) string { return time.Unix(0, wall).In(z).Format(time.RFC3339) }
 
 // TestDailyQuota: a quota of 3 a day in Paris, asked for every minute through both clock
-// changes of a year, is reset once a day, at local midnight (case 12).
+// changes of a year, is reset once a day, at local midnight.
 func TestDailyQuota(t *testing.T) {
 	paris := zone("Europe/Paris")
 	for _, days := range [][2]string{{"2026-03-28 00:00:00", "2026-03-31 00:00:00"}, {"2026-10-24 00:00:00", "2026-10-27 00:00:00"}} {

@@ -46,8 +46,7 @@ func run(now *int64, span int64, machines ...*machine) (largest int64) {
 
 const epoch = 1_700_000_000 * second
 
-// TestClockAlone: case 13. A lone node follows its wall clock: 11 s are slewed, 8 h are a
-// step.
+// TestClockAlone: a standalone node follows its wall clock. It slews by 11 s, and steps by 8 h.
 func TestClockAlone(t *testing.T) {
 	m := newMachine(epoch)
 	now := hour

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestLaws: any limit, any state, any moment, any ask (case 7).
+// TestLaws checks the invariants for any limit, state, time and request, up to the largest values.
 func TestLaws(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := anyLimit.Draw(t, "limit")
@@ -66,7 +66,7 @@ func checkFrame(t rapid.TB, l *Limit, wall int64) Frame {
 }
 
 // checkTake: answers agree with each other; a refusal changes nothing; what remains can
-// be taken, and no more; waiting is enough, and waiting less is not (case 17).
+// be taken, and no more; waiting is enough, and waiting less is not.
 func checkTake(t rapid.TB, l *Limit, s State, wall, n int64) {
 	f := checkFrame(t, l, wall)
 	left, used := l.Remaining(s, f, wall), l.Used(s, f, wall)
@@ -136,7 +136,7 @@ func checkCharge(t rapid.TB, l *Limit, s State, wall, from, per, n int64) {
 }
 
 // TestNothingRises: within a fixed window remaining never rises unless events are
-// returned, and never leaves 0 … events (case 8).
+// returned, and never leaves 0 … events.
 func TestNothingRises(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := limitOf(NewFixed(rapid.Int64Range(1, 50).Draw(t, "events"), minute))
@@ -170,7 +170,7 @@ func TestNothingRises(t *testing.T) {
 
 // TestClockBack: wherever a clock goes back to, a key never has more remaining than
 // before unless it is in a window that it was in before; and it is itself again once this
-// window, and for sliding ones the next, is over (case 13).
+// window, and for sliding ones the next, is over.
 func TestClockBack(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := anyLimit.Filter(func(l *Limit) bool { return l.events < far && l.per <= 1<<50 }).Draw(t, "limit")

@@ -97,7 +97,7 @@ func TestLogNeverTooMany(t *testing.T) {
 	}
 }
 
-// TestLogRefusalsCostNothing: refused takes are not in the log, however many (case 9).
+// TestLogRefusalsCostNothing: refused takes are not in the log, however many.
 func TestLogRefusalsCostNothing(t *testing.T) {
 	l := NewLog(5, minute)
 	var log Log
@@ -137,7 +137,7 @@ func TestLogMemory(t *testing.T) {
 }
 
 // TestLogClockBack: a clock that goes back by more than the period mints nothing, and
-// locks nobody out for longer than it (case 13); reading says the same as taking.
+// locks nobody out for longer than it; reading says the same as taking.
 func TestLogClockBack(t *testing.T) {
 	l := NewLog(10, minute)
 	var log Log

@@ -103,7 +103,7 @@ func TestTakeOfNone(t *testing.T) {
 	}
 }
 
-// TestHuge: a key idle for ten years; limits and takes near the greatest number (case 7).
+// TestHuge: a key idle for ten years; limits and takes near the greatest number.
 func TestHuge(t *testing.T) {
 	const years = 10 * 365 * day
 	for _, l := range []Limit{NewFixed(math.MaxInt64, minute), NewSliding(math.MaxInt64, minute), NewCalendar(math.MaxInt64, Month, nil)} {
@@ -126,7 +126,7 @@ func TestHuge(t *testing.T) {
 	}
 }
 
-// TestMoreThanLimitFirst: case 2.
+// TestMoreThanLimitFirst: a first take above the limit is denied and changes nothing.
 func TestMoreThanLimitFirst(t *testing.T) {
 	for _, l := range []Limit{NewFixed(5, second), NewSliding(5, second), NewCalendar(5, Day, nil)} {
 		var s State
@@ -140,7 +140,7 @@ func TestMoreThanLimitFirst(t *testing.T) {
 }
 
 // TestLimitLowered: a limit below what is already used: remaining 0, and no read path
-// underflows (case 20).
+// underflows.
 func TestLimitLowered(t *testing.T) {
 	for _, pair := range [][2]Limit{{NewFixed(100, hour), NewFixed(50, hour)}, {NewSliding(100, hour), NewSliding(50, hour)}} {
 		old, lower := pair[0], pair[1]
@@ -160,7 +160,7 @@ func TestLimitLowered(t *testing.T) {
 	}
 }
 
-// TestClockSet: case 13. Forward by 11 s and back, and back by 8 h, with everything used.
+// TestClockSet: with the limit exhausted, the clock jumps forward by 11 s and back, then back by 8 h.
 func TestClockSet(t *testing.T) {
 	for _, l := range []Limit{NewFixed(100, minute), NewSliding(100, minute)} {
 		wall := 9*hour + 55*second

@@ -1,12 +1,10 @@
-// Command stint runs, queries and load-tests the nodes of a distributed rate limiter.
-//
-// Run "stint --help" for the list of subcommands, and "stint COMMAND --help" for details.
 package main
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -19,18 +17,19 @@ import (
 
 func main() { os.Exit(run()) }
 
-// Exit codes, the same for every verb.
+// Exit codes, the same for every subcommand.
 const (
 	exitOK    = 0
-	exitNo    = 1 // the answer is no: a take was denied, a bound was broken
-	exitError = 2 // there is no answer: bad flags, no server, …
+	exitNo    = 1 // a negative result, such as a denied take or an exceeded bound
+	exitError = 2 // a failure, such as an invalid flag or an unreachable server
 )
 
-// errNo is returned by a verb that has said what it had to say, and it was no.
+// errNo is returned by a subcommand that has already printed a negative result. The process
+// exits with exitNo and prints nothing more.
 var errNo = errors.New("no")
 
-// run is main with an exit code. The first SIGINT or SIGTERM ends the verb's context, so
-// that it can finish in order; a second one kills.
+// run is main with an exit code. The first SIGINT or SIGTERM cancels the subcommand's
+// context, so that it can shut down gracefully. A second signal kills the process.
 func run() int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -100,13 +99,22 @@ Exit codes:
 	return cmd
 }
 
-// flagError says that a flag's value will not do, and what would.
+// flagError adds the flag's name to an error about its value.
 func flagError(flag string, err error) error { return fmt.Errorf("--%s: %w", flag, err) }
 
-// noArgs is for the verbs that take flags alone.
+// noArgs rejects positional arguments.
 func noArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return fmt.Errorf("unexpected argument %q; see %s --help", args[0], cmd.CommandPath())
 	}
 	return nil
+}
+
+func isTerminal(out io.Writer) bool {
+	f, ok := out.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0 && os.Getenv("TERM") != "dumb"
 }

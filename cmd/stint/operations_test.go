@@ -51,7 +51,7 @@ func TestVerbs(t *testing.T) {
 		all[1].post(t, "/v1/unban", key, &done)
 		agree(t, all, "token-bucket", "banned", 100, 100, 0)
 	})
-	t.Run("kill", func(t *testing.T) { // case 11
+	t.Run("kill", func(t *testing.T) { // the holds of a dead node expire and are refunded
 		hold(t, all[2], "fixed-window", "orphan", 40, 2)
 		hold(t, all[2], "token-bucket", "orphan", 40, 2)
 		agree(t, all[:2], "fixed-window", "orphan", 60, 60, 0)

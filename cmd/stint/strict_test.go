@@ -134,9 +134,9 @@ func TestStrictProcesses(t *testing.T) {
 	}
 }
 
-// case 16: Redis dies under load with the limit half used, and starts again empty. Nobody gets
-// an error, no more is admitted than the limit and what was under way between the
-// nodes, and every node asks Redis within two seconds.
+// Redis dies under load with the limit half used, and restarts empty. No caller gets an error,
+// the limit is exceeded only by usage that was not yet replicated, and every node uses Redis
+// again within two seconds.
 func TestStrictRedisKilled(t *testing.T) {
 	r := redistest.Start(t)
 	all := startStrict(t, budget, [3]string{r.URL(), r.URL(), r.URL()}, "api=100/10000h mode=strict")

@@ -37,7 +37,7 @@ func TestOutbound(t *testing.T) {
 	}
 }
 
-// A request that cannot be sent before its deadline fails immediately: case 18.
+// A request that cannot be sent before its deadline fails immediately.
 func TestOutboundInTime(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

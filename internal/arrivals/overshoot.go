@@ -8,33 +8,30 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// News is how well informed the nodes were: what the bound is made of. It is measured,
-// not assumed.
+// News holds the measurements of replication from which the overshoot bound is calculated.
 type News struct {
-	Age   time.Duration // worst age of any news when it was applied, plus the gap between two batches
+	Age   time.Duration // highest replication lag, plus the batch interval
 	Nodes int           // fewest members that any node knew of during the run
-	Skew  time.Duration // most that any node's own clock was off the time that windows are cut by
+	Skew  time.Duration // largest offset of a node's wall clock from cluster time
 }
 
-// timeline is all admissions of one key, in the order of Take.From.
+// timeline holds the allowed takes of one key, in the order of Take.From.
 //
-// used is what stands in a bucket that is charged with every admission and refuses
-// none: it drains at the rate, never below zero, and each admission adds one. The most
-// that any interval ending here holds beyond its refill is exactly what is used here,
-// because a sum that loses R·t and is cut at zero has forgotten, at every moment, the
-// start that would make the interval's total smaller (Lindley's recursion). So
+// used is the level of a bucket that counts every allowed take: each adds one, and the
+// level falls at the rate R, but not below zero. By Lindley's recursion, the level after a
+// take is the most by which any interval that ends there exceeds its refill. With burst B,
 //
-//	max over intervals of admitted − (B + R·t)  =  max over admissions of used − B.
+//	max over intervals of allowed − (B + R·t)  =  max over takes of used − B.
 //
-// Of a window or a log, used is what its count would be: see count.
+// For a window or a log, the count replaces used: see count.
 //
-// Times are uncertain by To − From. An interval is taken as long as it can have been,
-// from the From of its first to the To of its last admission: an excess found here
-// has happened. The bound, for the same reason, counts all that may have been unheard.
+// A take was decided at some time between From and To. Intervals are given their greatest
+// possible length, from the first take's From to the last take's To, so any overshoot found
+// is real. Likewise, the bound includes all usage that may not have been replicated.
 type timeline struct {
 	rule  Rule
 	from  []int64
-	to    []int64    // running maximum: admissions 0 … i had all been decided by to[i]
+	to    []int64    // running maximum: takes 0 … i had all been decided by to[i]
 	used  []float64  // of a bucket
 	spent []spending // by server
 
@@ -44,7 +41,7 @@ type timeline struct {
 
 type spending struct{ from, to []int64 } // to: running maximum
 
-// newTimeline enters the admissions among the answered takes of one key, sorted by From.
+// newTimeline records the allowed takes among the completed takes of one key, sorted by From.
 func newTimeline(r Rule, takes []Take, news *News) *timeline {
 	g := &timeline{rule: r, windows: r.windows(), clocks: clockError}
 	if news != nil {
@@ -78,8 +75,8 @@ func appendMax(s []int64, v int64) []int64 {
 	return append(s, v)
 }
 
-// excess is the most by which any interval ending with admission i, or the count that it
-// made full, is over the limit; negative if none is.
+// excess returns the largest overshoot of any interval that ends with take i or, for a window
+// or log, of the count after it. The result is negative if there is no overshoot.
 func (g *timeline) excess(i int) float64 {
 	if !g.rule.Bucket() {
 		if g.turns(g.from[i], g.to[i]) {
@@ -90,8 +87,8 @@ func (g *timeline) excess(i int) float64 {
 	return g.used[i] - g.rule.perNano()*float64(g.to[i]-g.from[i]) - float64(g.rule.Burst)
 }
 
-// slack is what is left of the burst at time at, all admissions charged: at most that,
-// negative in debt.
+// slack returns an upper bound on what remains of the burst at time at, counting every
+// allowed take. It is negative for a key in debt.
 func (g *timeline) slack(at int64) float64 {
 	burst := float64(g.rule.Burst)
 	n := countTo(g.to, at)
@@ -104,26 +101,26 @@ func (g *timeline) slack(at int64) float64 {
 	return burst - max(0, g.used[n-1]-g.rule.perNano()*float64(at-g.from[n-1]))
 }
 
-// countTo is how many of the sorted times lie at or before at.
+// countTo returns how many of the sorted times lie at or before at.
 func countTo(times []int64, at int64) int {
 	return sort.Search(len(times), func(i int) bool { return times[i] > at })
 }
 
-// between is how many admissions may have been decided in (after, end].
+// between returns how many allowed takes may have been decided in (after, end].
 func (s *spending) between(after, end int64) float64 {
 	return float64(max(0, countTo(s.from, end)-countTo(s.to, after)))
 }
 
-// depth is how far back the bound looks for what nodes can have had unsent. Each step
-// halves what its crude start adds.
+// depth is how many replication lags the bound looks back to estimate unsent usage. Each step
+// halves the error of the initial estimate.
 const depth = 4
 
-// bound is the most by which the key can honestly be over its limit at admission i: what
-// the node that admitted it had not heard of the others.
+// bound returns the overshoot bound at take i: the usage of other nodes that the deciding node
+// may not have received.
 func (g *timeline) bound(i int, news News) float64 {
-	unheard := g.unheard(g.from[i], g.to[i], news, depth)
+	unreceived := g.unreplicated(g.from[i], g.to[i], news, depth)
 	sum, own := 0.0, math.Inf(1)
-	for j, u := range unheard {
+	for j, u := range unreceived {
 		sum += u
 		if g.spent[j].mayBeAt(g.from[i]) {
 			own = min(own, u)
@@ -132,34 +129,34 @@ func (g *timeline) bound(i int, news News) float64 {
 	return sum - own
 }
 
-// mayBeAt says whether this server may have been the last to admit when the admission of
-// that From had just been decided: the record does not tell decisions apart that overlap.
+// mayBeAt reports whether this server may have allowed the latest take at the time when the
+// take with that From was decided. The order of overlapping takes is unknown.
 func (s *spending) mayBeAt(from int64) bool {
 	n := countTo(s.from, from)
 	return n > 0 && s.to[n-1] >= from
 }
 
-// unheard is, by server, what its peers may not have heard of it between at and end:
-// all that it spent in the news age before, and what it could hold unsent as that
-// began. A node sends once θ is unsent, so it holds θ − 1 at most, where
+// unreplicated returns, for each server, the usage that its peers may lack between at and end:
+// what it consumed during the preceding replication lag, plus what was unsent before that.
+// A node sends once θ events are unsent, so at most θ − 1 are, where
 //
 //	θ = max(1, slack ÷ 2N)
 //
-// and slack is what the node itself believes to be left: what is left in truth, and what
-// it has not heard of the others, never more than the burst.
-func (g *timeline) unheard(at, end int64, news News, depth int) []float64 {
+// and slack is what remains in the node's own view: the true remainder plus the usage that it
+// has not received, up to the burst.
+func (g *timeline) unreplicated(at, end int64, news News, depth int) []float64 {
 	burst, before := float64(g.rule.Burst), at-int64(news.Age)
 	begun := g.begun(at)
-	if before <= begun { // all that counts was spent since
+	if before <= begun { // all usage that counts is more recent
 		out := make([]float64, len(g.spent))
 		for j := range out {
 			out[j] = g.spent[j].between(begun, end)
 		}
 		return out
 	}
-	most := make([]float64, len(g.spent)) // what each may believe to be left
+	most := make([]float64, len(g.spent)) // the most that can remain in each server's view
 	if depth > 0 {
-		hidden := g.unheard(before, before, news, depth-1)
+		hidden := g.unreplicated(before, before, news, depth-1)
 		all := g.slack(before)
 		for _, h := range hidden {
 			all += h

@@ -92,7 +92,7 @@ func TestAuth(t *testing.T) {
 		{"for nginx", "/v1/auth/401", proxy, of("POST", "/api/search", "203.0.113.1"), 401, `"search";r=0`},
 		{"for others", "/v1/auth/403", proxy, of("POST", "/api/search", "203.0.113.1"), 403, `"search";r=0`},
 		{"another client", "/v1/auth", proxy, of("POST", "/api/search", "203.0.113.2"), 200, `"search";r=1`},
-		{"forged, left of the client", "/v1/auth", proxy, of("POST", "/api/search", "203.0.113.99, 203.0.113.1"), 429, `"search";r=0`}, // case 15
+		{"forged, left of the client", "/v1/auth", proxy, of("POST", "/api/search", "203.0.113.99, 203.0.113.1"), 429, `"search";r=0`},
 		{"past a proxy", "/v1/auth", proxy, of("POST", "/api/search", "203.0.113.1, 192.0.2.9"), 429, `"search";r=0`},
 		{"another method", "/v1/auth", proxy, of("GET", "/api/search", "203.0.113.1"), 200, `"other";r=99`},
 		{"a caller with a key", "/v1/auth", proxy, of("POST", "/api/search", "203.0.113.1", "X-Key: ann"), 200, `"search";r=1`},
@@ -124,7 +124,7 @@ func TestAuth(t *testing.T) {
 			t.Errorf("%s: %d %q, want %d %q…", tt.name, resp.StatusCode, got, tt.status, tt.limit)
 		}
 		wait, err := strconv.Atoi(resp.Header.Get("Retry-After"))
-		if refused := strings.HasSuffix(tt.limit, "r=0") && tt.status != 200; refused != (err == nil) || refused && wait < 1 { // case 17
+		if refused := strings.HasSuffix(tt.limit, "r=0") && tt.status != 200; refused != (err == nil) || refused && wait < 1 {
 			t.Errorf("%s: Retry-After %q", tt.name, resp.Header.Get("Retry-After"))
 		}
 	}

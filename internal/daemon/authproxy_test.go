@@ -131,7 +131,7 @@ routes: {POST /api/search: search, default: api}
 			t.Errorf("%d, the service has seen %q", status, app)
 		}
 		wait, err := strconv.Atoi(resp.Header.Get("Retry-After"))
-		if refused := status == http.StatusTooManyRequests; refused != (err == nil && wait >= 1) { // case 17
+		if refused := status == http.StatusTooManyRequests; refused != (err == nil && wait >= 1) {
 			t.Errorf("%d with Retry-After %q", status, resp.Header.Get("Retry-After"))
 		}
 	}
@@ -148,7 +148,7 @@ routes: {POST /api/search: search, default: api}
 		want(ask("127.1.1.1", "GET", "/items/"+strconv.Itoa(i)+"?q=1"), 200, `"api";r=`+strconv.Itoa(99-i)+";t=")
 	}
 	want(ask("127.1.1.1", "GET", "/items"), 429, `"api";r=0;t=`)
-	want(ask("127.1.1.1", "GET", "/items", forged...), 429, `"api";r=0;t=`) // case 15
+	want(ask("127.1.1.1", "GET", "/items", forged...), 429, `"api";r=0;t=`) // forged headers do not change the client
 	want(ask("127.1.1.2", "GET", "/items"), 200, `"api";r=99;t=`)
 
 	want(ask("127.1.1.3", "POST", "/api/search?q=1", forged...), 200, `"search";r=1;t=`)

@@ -1,16 +1,3 @@
-// Package daemon implements the HTTP API of stint serve. Package api defines its JSON bodies.
-//
-// An error response is {"error":"message"} with one of these statuses:
-//
-//	400  invalid request
-//	401  missing or wrong token
-//	403  admin token required, browser request from another origin or for an unknown host, or untrusted proxy
-//	404  unknown limit, hold or path
-//	405  wrong method
-//	413  body over 1 MiB
-//	422  invalid rules file
-//	501  strict limit without a store
-//	503  joining (/readyz), shutting down, too many holds, bans, overrides or large requests, or strict store unavailable
 package daemon
 
 import (

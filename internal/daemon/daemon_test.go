@@ -70,7 +70,7 @@ func TestTake(t *testing.T) {
 		ok         bool
 		remaining  float64
 	}{
-		{"more than the burst, first", `{"limit":"api","key":"u","n":101}`, 429, false, 100}, // case 2
+		{"more than the burst, first", `{"limit":"api","key":"u","n":101}`, 429, false, 100},
 		{"n absent is 1", `{"limit":"api","key":"u"}`, 200, true, 99},
 		{"several", `{"limit":"api","key":"u","n":59}`, 200, true, 40},
 		{"n 0 is a peek", `{"limit":"api","key":"u","n":0}`, 200, true, 40},
@@ -78,8 +78,8 @@ func TestTake(t *testing.T) {
 		{"the rest", `{"limit":"api","key":"u","n":40}`, 200, true, 0},
 		{"none left", `{"limit":"api","key":"u","n":1}`, 429, false, 0},
 		{"another key", `{"limit":"api","key":"v"}`, 200, true, 99},
-		{"an empty key is a key", `{"limit":"api","key":""}`, 200, true, 99},       // case 26
-		{"another limit, the same key", `{"limit":"web","key":"u"}`, 200, true, 4}, // case 24
+		{"an empty key is a key", `{"limit":"api","key":""}`, 200, true, 99},
+		{"another limit, the same key", `{"limit":"web","key":"u"}`, 200, true, 4},
 	} {
 		resp, body := call(t, h, "POST", "/v1/take", step.body)
 		if resp.StatusCode != step.status || body["ok"] != step.ok || body["remaining"] != step.remaining {
@@ -118,7 +118,7 @@ func TestTakeAnswer(t *testing.T) {
 	}
 }
 
-func TestTakeAll(t *testing.T) { // case 10
+func TestTakeAll(t *testing.T) {
 	_, h := alone(t)
 	resp, body := call(t, h, "POST", "/v1/take",
 		`{"takes":[{"limit":"api","key":"u","n":10},{"limit":"web","key":"u"}]}`)
@@ -202,7 +202,7 @@ func (r *refusal) check(t *testing.T, h http.Handler, path string) {
 
 func TestPeek(t *testing.T) {
 	_, h := alone(t)
-	key := strings.Repeat("k\n{}", 2500) // case 26
+	key := strings.Repeat("k\n{}", 2500) // a long key with special characters
 	call(t, h, "POST", "/v1/take", `{"limit":"web","key":`+quoted(key)+`,"n":5}`)
 	for range 2 { // the first does not change what the second sees
 		resp, body := call(t, h, "GET", "/v1/peek?limit=web&key="+url.QueryEscape(key), "")

@@ -64,8 +64,8 @@ func (away) Return(context.Context, stint.Limit, string, int64, int64) (int64, e
 	return 0, errAway
 }
 
-// case 16: while the strict store is away, what nobody else can do is answered 503, asked or not.
-// Each time it was an error 500, and a line in the log.
+// While the strict store is unavailable, operations that need it return 503, whether or not
+// the circuit breaker is open.
 func TestVerbsWithoutTheStore(t *testing.T) {
 	node, err := stint.Open(stint.Config{Strict: away{}})
 	if err != nil {

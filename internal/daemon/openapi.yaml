@@ -808,7 +808,7 @@ components:
             comparisons: {type: integer, format: int64}
             recovered: {type: integer, format: int64, description: Corrections after missed or late updates.}
             unexplained: {type: integer, format: int64, description: Corrections without a known cause.}
-            conflicts: {type: integer, format: int64, description: Keys that may have lost usage or a refund.}
+            conflicts: {type: integer, format: int64, description: Keys that may have lost usage.}
         dropped: {type: integer, format: int64}
         malformed: {type: integer, format: int64}
         log_entries: {type: integer, format: int64}

@@ -76,7 +76,7 @@ func TestBan(t *testing.T) {
 		{"ban", "POST", "/v1/ban", `{"limit":"api","key":"u","for":0.5e3}`, 200, `{"ok":true}`},
 		{"the key is refused", "POST", "/v1/take", `{"limit":"api","key":"u"}`, 429, `{"ok":false,"remaining":0}`},
 		{"another is not", "POST", "/v1/take", `{"limit":"api","key":"v"}`, 200, `{"ok":true,"remaining":99}`},
-		{"nor under another limit", "POST", "/v1/take", `{"limit":"web","key":"u"}`, 200, `{"ok":true}`}, // case 24
+		{"nor under another limit", "POST", "/v1/take", `{"limit":"web","key":"u"}`, 200, `{"ok":true}`},
 		{"nothing is taken with it", "POST", "/v1/take", `{"takes":[{"limit":"api","key":"v"},{"limit":"api","key":"u"}]}`, 429, `{"ok":false}`},
 		{"it was not", "GET", "/v1/peek?limit=api&key=v", "", 200, `{"remaining":99}`},
 		{"unban", "POST", "/v1/unban", `{"limit":"api","key":"u"}`, 200, `{"ok":true}`},
@@ -114,7 +114,7 @@ func TestHold(t *testing.T) {
 		}
 		return id
 	}
-	for _, limit := range []string{"api", "day"} { // case 11
+	for _, limit := range []string{"api", "day"} {
 		on := func(body string) string { return `{"limit":"` + limit + `",` + body + `}` }
 		peek := "/v1/peek?key=u&limit=" + limit
 		a, b := hold(on(`"key":"u","n":60,"ttl":60`)), hold(on(`"key":"u","ttl":0.5e2`))

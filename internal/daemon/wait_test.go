@@ -91,7 +91,7 @@ func TestWait(t *testing.T) {
 		}{
 			{"at once", `{"limit":"web","key":"u","n":5,"wait":1}`, 200, 0, 0},
 			{"no wait", `{"limit":"web","key":"u","wait":0}`, 429, 0, 0},
-			{"too short", `{"limit":"web","key":"u","wait":719}`, 429, 0, 0}, // case 18
+			{"too short", `{"limit":"web","key":"u","wait":719}`, 429, 0, 0},
 			{"long enough", `{"limit":"web","key":"u","wait":720}`, 200, 720 * time.Second, 0},
 			{"more than there ever is", `{"limit":"web","key":"u","n":6,"wait":3600}`, 429, 0, 0},
 			{"blocked", `{"limit":"shut","key":"u","wait":3600}`, 429, 0, 0},

@@ -29,40 +29,42 @@ var stint = architecture{
 
 		"internal/keyfile": 2, "internal/setting": 2,
 
-		"internal/engine/op": 2, "internal/engine/forward": 2, "cluster/memnet": 2, "internal/engine": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
+		"internal/engine/op": 2, "internal/engine/fairness": 2, "internal/engine/turns": 2, "internal/engine/mode/owner/forward": 2, "cluster/memnet": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
 
 		"internal/engine/manualclock": 2,
 
-		"internal/engine/local": 3, "internal/engine/persist": 3, "internal/engine/waitq": 3,
+		"internal/engine/replica": 3,
 
-		"internal/engine/fallback": 4,
+		"internal/engine/mode/local": 4, "internal/engine/persist": 4, "internal/engine/waitq": 4,
+
+		"internal/engine/mode/fallback": 5,
 
 		// The modes share a layer, so neither can import the other.
-		"internal/engine/ownermode": 5, "internal/engine/strictmode": 5,
+		"internal/engine/mode/owner": 6, "internal/engine/mode/strict": 6,
 
-		".": 6, "internal/testkit/sim": 6,
+		".": 7, "internal/testkit/sim": 7,
 
-		"internal/api": 7, "internal/backoff": 7, "internal/bancheck": 7,
+		"internal/api": 8, "internal/backoff": 8, "internal/bancheck": 8,
 
-		"httplimit": 8, "xrate": 8, "client": 8, "strict": 8, "metrics": 8, "internal/arrivals": 8,
-		"internal/testkit/takertest": 8, "internal/testkit/nodetest": 8,
+		"httplimit": 9, "xrate": 9, "client": 9, "strict": 9, "metrics": 9, "internal/arrivals": 9,
+		"internal/testkit/takertest": 9, "internal/testkit/nodetest": 9,
 
-		"rules": 9, "grpclimit": 9,
+		"rules": 10, "grpclimit": 10,
 
-		"envoy": 10,
+		"envoy": 11,
 
-		"internal/daemon": 11, "internal/daemon/load": 11, "internal/testkit/fleet": 11, "internal/daemon/rlserver": 11,
+		"internal/daemon": 12, "internal/daemon/load": 12, "internal/testkit/fleet": 12, "internal/daemon/rlserver": 12,
 
-		"internal/daemon/server": 12, "internal/daemon/replay": 12, "statuspage": 12,
+		"internal/daemon/server": 13, "internal/daemon/demo": 13, "internal/daemon/replay": 13, "statuspage": 13,
 
-		"cmd/stint": 13,
+		"cmd/stint": 14,
 
-		"deploy": 14, "test/arch": 14, "test/cluster": 14, "test/compat": 14, "test/perf": 14,
-		"test/differential": 14, "test/manual": 14, "test/modes": 14, "test/owner": 14, "test/security": 14, "test/strict": 14, "test/tally": 14,
+		"deploy": 15, "test/arch": 15, "test/cluster": 15, "test/compat": 15, "test/perf": 15,
+		"test/differential": 15, "test/manual": 15, "test/modes": 15, "test/owner": 15, "test/security": 15, "test/strict": 15, "test/tally": 15,
 	},
 	owners: map[string][]string{
 		"github.com/hashicorp/memberlist":     {"cluster"},
-		"golang.org/x/time":                   {"xrate", "envoy", "httplimit", "internal/engine", "internal/engine/strictmode", "internal/daemon", "internal/daemon/load"},
+		"golang.org/x/time":                   {"xrate", "envoy", "httplimit", "internal/engine/replica", "internal/engine/mode/strict", "internal/daemon", "internal/daemon/load"},
 		"github.com/vmihailenco/msgpack":      {"gossip"},
 		"github.com/spf13/cobra":              {"cmd/stint"},
 		"github.com/spf13/pflag":              {"cmd/stint"},
@@ -93,15 +95,15 @@ var stint = architecture{
 		"After", "AfterFunc", "LoadLocation", "Local", "NewTicker", "NewTimer", "Now", "Since", "Sleep", "Tick", "Until",
 	},
 	goroutines: []string{
-		"internal/engine/forward", "internal/engine/strictmode",
+		"internal/engine/mode/owner/forward", "internal/engine/mode/strict",
 		".", "client", "envoy", "httplimit", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "internal/daemon", "internal/daemon/load", "internal/testkit/fleet",
-		"internal/daemon/rlserver", "internal/daemon/server",
+		"internal/daemon/rlserver", "internal/daemon/server", "internal/daemon/demo",
 	},
 	locks: []string{
-		"internal/engine/forward", "internal/engine/latency", "internal/engine/ownermode", "internal/engine/fallback", "internal/keyrate", "internal/mistake", "internal/daemon", "httplimit",
-		"internal/engine/strictmode", "internal/engine/persist", "internal/engine/sample", "internal/engine/waitq", "internal/testkit/redistest", "internal/engine/ownership",
+		"internal/engine/mode/owner/forward", "internal/engine/latency", "internal/engine/mode/owner", "internal/engine/mode/fallback", "internal/keyrate", "internal/mistake", "internal/daemon", "httplimit",
+		"internal/engine/mode/strict", "internal/engine/persist", "internal/engine/sample", "internal/engine/waitq", "internal/testkit/redistest", "internal/engine/ownership",
 		".", "client", "envoy", "cluster", "cluster/memnet", "internal/engine/table", "rules", "strict", "cmd/stint", "internal/daemon/load", "internal/testkit/fleet",
-		"internal/daemon/rlserver", "internal/daemon/server",
+		"internal/daemon/rlserver", "internal/daemon/server", "internal/daemon/demo",
 	},
 }
 

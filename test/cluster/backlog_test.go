@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -13,7 +13,7 @@ import (
 func backlogCluster(r *nodetest.Rig, l stint.Limit) (nodes []*stint.Node) {
 	for i := range 3 {
 		cfg := r.Config(i)
-		cfg.Transport = configuredTransport{cfg.Transport, func(e *engine.Config) { e.SkipRepair = true }}
+		cfg.Transport = configuredTransport{cfg.Transport, func(e *replica.Config) { e.SkipRepair = true }}
 		nodes = append(nodes, r.Open(cfg))
 		if err := nodes[i].SetLimit(l); err != nil {
 			r.Fatal(err)

@@ -25,7 +25,6 @@ func TestCountsConverge(t *testing.T) {
 	})
 }
 
-// case 1
 func TestAlternatingNodesShareOneEvent(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(2)
@@ -50,7 +49,6 @@ func TestAlternatingNodesShareOneEvent(t *testing.T) {
 	})
 }
 
-// case 3
 func TestSlowLimitBelowNumberOfNodes(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(5)
@@ -66,7 +64,6 @@ func TestSlowLimitBelowNumberOfNodes(t *testing.T) {
 	})
 }
 
-// case 4
 func TestOneNodeMayTakeWhatTheClusterHas(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(10)
@@ -85,7 +82,6 @@ func TestOneNodeMayTakeWhatTheClusterHas(t *testing.T) {
 	})
 }
 
-// case 9
 func TestHammeringDoesNotExtendTheWait(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)
@@ -119,7 +115,7 @@ func TestHammeringDoesNotExtendTheWait(t *testing.T) {
 	})
 }
 
-// case 28
+// Usage that arrives before its limit is applied once the limit is defined.
 func TestLimitDefinedLater(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -24,7 +24,7 @@ func TestFloodKeepsOtherLimitsUsage(t *testing.T) {
 					for i := range nodes {
 						cfg := r.Config(i)
 						cfg.MaxKeys = maxKeys
-						cfg.Transport = configuredTransport{cfg.Transport, func(e *engine.Config) { e.SkipRepair = true }}
+						cfg.Transport = configuredTransport{cfg.Transport, func(e *replica.Config) { e.SkipRepair = true }}
 						nodes[i] = r.Open(cfg)
 						nodes[i].Limiter(billing)
 						nodes[i].Limiter(anonymous)

@@ -65,7 +65,7 @@ func TestJoinTransfersState(t *testing.T) {
 	})
 }
 
-// Case 5: the limit holds while five nodes are replaced one by one under load.
+// The limit holds while five nodes are replaced one by one under load.
 func TestRollingReplacementHoldsLimit(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		const all = 1000

@@ -11,7 +11,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// case 19
+// Lost, duplicated, reordered or late updates do not change the totals.
 func TestAmountsAgreeWhateverTheNetworkDoes(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		const burst, keys = 10_000, 20

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -22,7 +22,7 @@ func (c *trio) startWithMemory(memory time.Duration, repair bool, places ...int)
 				cfg.Join = append(cfg.Join, nodetest.Addr(j))
 			}
 		}
-		cfg.Transport = configuredTransport{cfg.Transport, func(e *engine.Config) { c.tables[i], e.SkipRepair = e.Table, !repair }}
+		cfg.Transport = configuredTransport{cfg.Transport, func(e *replica.Config) { c.tables[i], e.SkipRepair = e.Table, !repair }}
 		c.opened[i], c.nodes[i] = time.Now(), c.Open(cfg)
 		c.must(c.nodes[i].SetLimit(c.limit))
 		c.must(c.nodes[i].Ready(c.Context()))

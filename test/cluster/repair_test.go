@@ -11,7 +11,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
@@ -21,17 +21,17 @@ type trio struct {
 	*nodetest.Rig
 	limit  stint.Limit
 	nodes  [3]*stint.Node
-	tables [3]engine.Table
+	tables [3]replica.Table
 	opened [3]time.Time
 	files  [3]string // state files; empty for none
 }
 
 type configuredTransport struct {
 	cluster.Transport
-	configure func(*engine.Config)
+	configure func(*replica.Config)
 }
 
-func (t configuredTransport) ConfigureEngine(cfg *engine.Config) { t.configure(cfg) }
+func (t configuredTransport) ConfigureEngine(cfg *replica.Config) { t.configure(cfg) }
 
 // eachQuota runs f for a monthly quota of 1000 under each algorithm and cluster-wide mode.
 func eachQuota(t *testing.T, f func(c *trio)) {
@@ -63,7 +63,7 @@ func (c *trio) open(i int) {
 			cfg.Join = append(cfg.Join, nodetest.Addr(j))
 		}
 	}
-	cfg.Transport = configuredTransport{cfg.Transport, func(e *engine.Config) { c.tables[i] = e.Table }}
+	cfg.Transport = configuredTransport{cfg.Transport, func(e *replica.Config) { c.tables[i] = e.Table }}
 	c.opened[i], c.nodes[i] = time.Now(), c.Open(cfg)
 	c.must(c.nodes[i].SetLimit(c.limit))
 }
@@ -365,7 +365,7 @@ func TestCorruptionIsRepaired(t *testing.T) {
 		l, now := c.tables[2].Lookup(table.ID(c.limit.Name)), int64(time.Since(c.opened[2]))
 		c.tables[2].Charge(l, l.Hash("low"), now, table.Row{N: -1, Start: now}, 0)
 		c.tables[2].Charge(l, l.Hash("high"), now, table.Row{N: 1, Start: now}, 0)
-		c.tables[2].SetPooledOverride(l, l.Hash("plan"), now, now, table.Def{}, now, nil)
+		c.tables[2].SetPooledOverride(l, l.Hash("plan"), now, table.Def{}, now, nil)
 		time.Sleep(10 * time.Second)
 		c.check("low", 500)
 		c.check("high", 499)

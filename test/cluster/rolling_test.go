@@ -9,7 +9,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// Case 5: counts of every algorithm, holds and bans survive the replacement of all five
+// Counts of every algorithm, holds and bans survive the replacement of all five
 // nodes under load.
 func TestRollingReplacement(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
@@ -113,7 +113,7 @@ func configWithSeeds(r *nodetest.Rig, i int, seeds ...int) stint.Config {
 	return cfg
 }
 
-// Case 6: while an overloaded cluster grows from three nodes to ten, it stays within the
+// While an overloaded cluster grows from three nodes to ten, it stays within the
 // reported overshoot bound and still allows the full rate.
 func TestThreeBecomeTenDuringAFlood(t *testing.T) {
 	if testing.Short() {

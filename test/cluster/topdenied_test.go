@@ -72,7 +72,7 @@ func TestTopDeniedIsOfTheLastMinutes(t *testing.T) {
 	})
 }
 
-// Case 26: TopDenied keeps only a copy of a key's first 128 bytes.
+// TopDenied keeps only a copy of a key's first 128 bytes.
 func TestTopDeniedKeepsNoKey(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		n, blocked := r.Standalone(), stint.PerSecond(0).WithName("shut")

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -59,7 +59,7 @@ func (w *twins) removeOverride() {
 func (w *twins) openWithoutRepair(i int, seeds ...string) *stint.Node {
 	cfg := w.Config(i)
 	cfg.Join, cfg.StateFile = seeds, w.files[i]
-	cfg.Transport = configuredTransport{cfg.Transport, func(e *engine.Config) { e.SkipRepair = true }}
+	cfg.Transport = configuredTransport{cfg.Transport, func(e *replica.Config) { e.SkipRepair = true }}
 	n := w.Open(cfg)
 	w.must(n.SetLimit(w.limit))
 	w.must(n.Ready(w.Context()))

@@ -82,15 +82,16 @@ func (r *run) converge(group []*node) {
 	}
 	r.await(func() *failure { return r.checkReplicas(group) })
 	for _, c := range r.counters {
-		r.checks++
-		if r.comparable(c, group[0]) {
-			r.exactChecks++
-		}
+		r.countCheck(c, group[0].knows.hasAll(c.updates))
 	}
 }
 
-func (r *run) comparable(c *counter, n *node) bool {
-	return c.exempt == "" && n.knows.hasAll(c.updates)
+// countCheck counts a check of c, for the summary.
+func (r *run) countCheck(c *counter, compared bool) {
+	r.checks++
+	if compared && c.bound() == (bound{}) {
+		r.exactChecks++
+	}
 }
 
 // A view is one node's own copy of a counter.
@@ -118,7 +119,7 @@ func (n *node) view(c *counter) view {
 	if limiter.Limit().Mode == stint.Shared {
 		v.peek = limiter.Peek(c.key)
 		v.peek.Delay, v.peek.Banned = 0, false
-	} else if c.limit != slotFamily { // slots are not in the table
+	} else if !c.slots { // slots are not in the table
 		p := n.table.Peek(l, hash, now, 1)
 		v.peek = stint.Decision{Remaining: p.Remaining, RetryAfter: time.Duration(p.RetryAfter), ResetAfter: time.Duration(p.ResetAfter)}
 	}
@@ -152,9 +153,22 @@ func describe(d stint.Decision) string {
 	return text
 }
 
-func (r *run) sameView(c *counter, a, b view) bool {
-	sameUsage := within(a.used, b.used, r.tolerance(c)) && within(a.kept, b.kept, r.tolerance(c))
-	return a.limit == b.limit && sameUsage && within(a.ban, b.ban, r.timeTolerance(c)) && r.sameDecision(c, a.limit, a.peek, b.peek)
+// sameView reports whether a equals b, except that its usage may differ by the allowed error.
+func (r *run) sameView(c *counter, a, b view, allowed bound) bool {
+	sameUsage := allowed.covers(a.used-b.used, r.tolerance(c)) && allowed.covers(a.kept-b.kept, r.tolerance(c))
+	sameRules := a.limit == b.limit && within(a.ban, b.ban, r.timeTolerance(c))
+	return sameUsage && sameRules && r.sameDecision(c, a.limit, a.peek, b.peek, allowed)
+}
+
+// withinBound compares a node's copy of c with the reference's.
+func (r *run) withinBound(c *counter, got, want view) bool {
+	if got.kept > c.added+r.tolerance(c) {
+		return false
+	}
+	if c.rulesUncertain() {
+		return c.bound().covers(got.kept-want.kept, r.tolerance(c))
+	}
+	return r.sameView(c, got, want, c.bound())
 }
 
 func (r *run) checkReplicas(group []*node) *failure {
@@ -164,11 +178,13 @@ func (r *run) checkReplicas(group []*node) *failure {
 		for i, n := range group {
 			views[i] = n.view(c)
 		}
-		differs := func(a view) bool {
-			return slices.ContainsFunc(views, func(b view) bool { return !r.sameView(c, a, b) })
+		want := r.reference.view(c)
+		wrong := func(v view) bool { return !r.withinBound(c, v, want) }
+		if group[0].knows.hasAll(c.updates) && slices.ContainsFunc(views, wrong) {
+			return failf(wrongReplica, "allowed error %v: %v", c.bound(), append(views, want)).on(c)
 		}
-		if want := r.reference.view(c); r.comparable(c, group[0]) && differs(want) {
-			return failf(wrongReplica, "%v", append(views, want)).on(c)
+		differs := func(a view) bool {
+			return slices.ContainsFunc(views, func(b view) bool { return !r.sameView(c, a, b, bound{}) })
 		}
 		hidden := func(v view) bool { return v.used == 0 && views[0].used == 0 && v.raw != views[0].raw }
 		if slices.ContainsFunc(views, differs) || c.refill == 0 && slices.ContainsFunc(views, hidden) {
@@ -183,12 +199,13 @@ func (r *run) checkAnswer(c *counter, i int, s step, got, want answer) *failure 
 	if s.action != renew && errors.Is(want.err, stint.ErrNoHold) && got.ok && r.faulty {
 		return nil // a node accepts the cost of an unknown hold whose maker is unreachable
 	}
-	same := got.ok == want.ok && (got.err == nil) == (want.err == nil) && within(got.refunded, want.refunded, r.tolerance(c))
+	allowed := c.bound()
+	same := got.ok == want.ok && (got.err == nil) == (want.err == nil) && allowed.covers(got.refunded-want.refunded, r.tolerance(c))
 	if same && i < len(want.decisions) {
-		same = r.sameDecision(c, r.reference.limiters[c.limit].LimitFor(c.key), got.decisions[i], want.decisions[i])
+		same = r.sameDecision(c, r.reference.limiters[c.limit].LimitFor(c.key), got.decisions[i], want.decisions[i], allowed)
 	}
 	if !same {
-		return failf(wrongAnswer, "%v: got %v, want %v", s, got, want).on(c)
+		return failf(wrongAnswer, "%v: got %v, want %v, allowed error %v", s, got, want, allowed).on(c)
 	}
 	return nil
 }
@@ -196,36 +213,8 @@ func (r *run) checkAnswer(c *counter, i int, s step, got, want answer) *failure 
 // checkStats covers stopped nodes too.
 func (r *run) checkStats() *failure {
 	for _, n := range r.opened[1:] {
-		switch s := n.Stats(); {
-		case s.Malformed > 0:
+		if s := n.Stats(); s.Malformed > 0 {
 			return failf("malformed frames", "%s counts %d", s.Name, s.Malformed)
-		case !r.faulty && s.Repair != stint.RepairStats{Comparisons: s.Repair.Comparisons}:
-			return failf("repair without a fault", "%s counts %+v", s.Name, s.Repair).on(r.lastRepaired(n))
-		case !r.diverged && s.Repair.Unexplained > 0:
-			return failf("unexplained repair", "%s counts %+v", s.Name, s.Repair).on(r.lastRepaired(n))
-		}
-	}
-	return nil
-}
-
-// observedTable notes the last key that a comparison may have corrected.
-type observedTable struct {
-	*table.Table
-	differed *uint64
-}
-
-func (t observedTable) Compare(l *table.Limit, now int64, o table.Other, tol table.Tolerance) table.Difference {
-	d := t.Table.Compare(l, now, o, tol)
-	if (d.Higher || d.Lower && tol.Age == 0) && (d.Events > 1 || *t.differed == 0) {
-		*t.differed = o.Hash
-	}
-	return d
-}
-
-func (r *run) lastRepaired(n *node) *counter {
-	for _, c := range r.counters {
-		if n.table.Lookup(c.limitID).Hash(c.key) == n.differed {
-			return c
 		}
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/strict"
@@ -41,8 +41,7 @@ type node struct {
 	opened      time.Time
 	stopped     bool
 	table       *table.Table
-	limiters    []*stint.Limiter
-	differed    uint64 // see observedTable
+	limiters    map[string]*stint.Limiter
 
 	met      map[*node]bool
 	knows    knowledge
@@ -52,17 +51,16 @@ type node struct {
 
 type transport struct {
 	cluster.Transport
-	configure func(*engine.Config)
+	configure func(*replica.Config)
 }
 
-func (t transport) ConfigureEngine(cfg *engine.Config) { t.configure(cfg) }
+func (t transport) ConfigureEngine(cfg *replica.Config) { t.configure(cfg) }
 
 func (r *run) open(cfg stint.Config, mode stint.Mode) *node {
 	n := &node{opened: time.Now(), met: make(map[*node]bool), knows: knowledge{}, incoming: knowledge{}}
 	cfg.MaxKeys, cfg.MaxLimits = 256, 32
-	cfg.Transport = transport{cfg.Transport, func(e *engine.Config) {
+	cfg.Transport = transport{cfg.Transport, func(e *replica.Config) {
 		n.table, e.SkipRepair = e.Table.(*table.Table), r.skipRepair
-		e.Table = observedTable{n.table, &n.differed}
 	}}
 	var err error
 	if mode == stint.Strict {
@@ -72,8 +70,9 @@ func (r *run) open(cfg stint.Config, mode stint.Mode) *node {
 	n.Node, err = stint.Open(cfg)
 	r.must(err)
 	r.opened = append(r.opened, n)
-	for _, l := range r.current {
-		n.limiters = append(n.limiters, n.Limiter(withMode(l, mode)))
+	n.limiters = make(map[string]*stint.Limiter)
+	for _, l := range r.limits {
+		n.limiters[l.name] = n.Limiter(withMode(r.current[l.name], mode))
 	}
 	return n
 }

@@ -2,8 +2,6 @@ package differential_test
 
 import (
 	"flag"
-	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"runtime"
@@ -18,18 +16,21 @@ import (
 )
 
 var (
-	firstSeed = flag.Int("first", 1, "the first seed")
-	seedCount = flag.Int("seeds", 0, "the number of seeds per mode, instead of the default")
-	onlySeed  = flag.Int("seed", 0, "run only this seed, and print its script even if it passes")
-	listAll   = flag.Bool("all", false, "list all failing seeds instead of shrinking the first")
-	patience  = flag.Duration("patience", 30*time.Second, "the virtual time in which nodes must agree; less shrinks faster")
-	nodeLogs  = flag.Bool("logs", false, "run the shrunk script again and print the nodes' logs")
+	firstSeed   = flag.Int("first", 1, "the first seed")
+	seedCount   = flag.Int("seeds", 0, "the number of seeds per mode, instead of the default")
+	onlySeed    = flag.Int("seed", 0, "run only this seed, and print its script even if it passes")
+	listAll     = flag.Bool("all", false, "list all failing seeds instead of shrinking the first")
+	patience    = flag.Duration("patience", 30*time.Second, "the virtual time in which nodes must agree; less shrinks faster")
+	nodeLogs    = flag.Bool("logs", false, "print the nodes' logs for a shrunk script or a file")
+	scriptFiles = flag.String("scripts", "testdata/*.txt", "the files that TestScripts runs")
 )
 
-var modes = []struct {
+type modeSeeds struct {
 	mode  stint.Mode
 	seeds int
-}{{stint.Shared, 120}, {stint.Owner, 80}, {stint.Strict, 20}}
+}
+
+var modes = []modeSeeds{{stint.Shared, 120}, {stint.Owner, 80}, {stint.Strict, 20}}
 
 func TestMain(m *testing.M) {
 	flag.IntVar(&keyCount, "keys", keyCount, "keys per limit, at most 24; 12 finds rare failures twice as fast")
@@ -46,18 +47,26 @@ func TestMain(m *testing.M) {
 func TestSeeds(t *testing.T) {
 	for _, m := range modes {
 		t.Run(m.mode.String(), func(t *testing.T) {
-			first, count := *firstSeed, m.seeds
-			switch {
-			case *onlySeed != 0:
-				first, count = *onlySeed, 1
-			case *seedCount != 0:
-				count = *seedCount
-			case testing.Short() || testkit.Race():
-				count /= 20
+			first, count := seedRange(m.seeds)
+			sum := newEnvironment(t, m.mode).runSeeds(t, generate, first, func(done int) bool { return done < count })
+			if sum.runs >= 80 && sum.exactChecks < sum.checks*3/4 {
+				t.Error("too few checks required the reference's exact count")
 			}
-			newEnvironment(t, m.mode).runSeeds(t, first, func(done int) bool { return done < count })
 		})
 	}
+}
+
+// seedRange returns the seeds that the flags select.
+func seedRange(defaultCount int) (first, count int) {
+	switch {
+	case *onlySeed != 0:
+		return *onlySeed, 1
+	case *seedCount != 0:
+		return *firstSeed, *seedCount
+	case testing.Short() || testkit.Race():
+		return *firstSeed, max(defaultCount/20, 1)
+	}
+	return *firstSeed, defaultCount
 }
 
 // TestSoak runs new seeds for the duration in STINT_SOAK.
@@ -73,7 +82,7 @@ func TestSoak(t *testing.T) {
 	for _, m := range modes {
 		t.Run(m.mode.String(), func(t *testing.T) {
 			end := time.Now().Add(duration / time.Duration(len(modes)))
-			newEnvironment(t, m.mode).runSeeds(t, 1+rand.IntN(1<<30), func(int) bool { return time.Now().Before(end) })
+			newEnvironment(t, m.mode).runSeeds(t, generate, 1+rand.IntN(1<<30), func(int) bool { return time.Now().Before(end) })
 		})
 	}
 }
@@ -113,15 +122,14 @@ func newEnvironment(t *testing.T, mode stint.Mode) environment {
 	return e
 }
 
-func (e environment) runSeeds(t *testing.T, first int, more func(done int) bool) {
-	sum := summary{exemptions: make(map[exemption]int)}
+func (e environment) runSeeds(t *testing.T, generate func(seed int) script, first int, more func(done int) bool) (sum summary) {
 	defer func() { t.Logf("from seed %d: %v", first, sum) }()
 	for seed := first; more(sum.runs); seed++ {
 		r := e.execute(t, generate(seed))
 		sum.add(r)
 		switch {
 		case r.failure == nil && *onlySeed != 0:
-			t.Log(r)
+			t.Log(r.history(nil))
 		case r.failure == nil:
 		case *listAll && r.failure.counter != nil:
 			t.Logf("seed %d: %s: %s", seed, r.failure.kind, r.history(r.failure.counter))
@@ -133,28 +141,24 @@ func (e environment) runSeeds(t *testing.T, first int, more func(done int) bool)
 				e.verbose = true
 				r = e.execute(t, r.script)
 			}
-			t.Fatalf("seed %d: %vto repeat: go test ./test/differential -run TestSeeds/%v -keys %d -dense=%v -seed %d -count 20 -failfast",
-				seed, r, e.mode, keyCount, dense, seed)
+			t.Fatalf("seed %d:\n%s\nas a file for testdata:\n\n%v\nto repeat: go test ./test/differential -run %s -keys %d -dense=%v -seed %d -count 20 -failfast",
+				seed, r.history(nil), r.asFile(), t.Name(), keyCount, dense, seed)
 		}
 	}
 	if sum.failures > 0 {
-		t.Errorf("to shrink a failure: go test ./test/differential -run TestSeeds/%v -keys %d -dense=%v -seed SEED", e.mode, keyCount, dense)
+		t.Errorf("to shrink a failure: go test ./test/differential -run %s -keys %d -dense=%v -seed SEED", t.Name(), keyCount, dense)
 	}
-	if sum.runs >= 80 && sum.exactChecks < sum.checks*3/4 {
-		t.Error("too few checks were compared with the reference")
-	}
+	return sum
 }
 
 // shrink removes steps for as long as the run fails in the same way. Rapid's own shrinker needs
 // thousands of runs, and gives up on a failure that does not recur every time.
 func (e environment) shrink(t *testing.T, best *run) *run {
 	deadline := time.Now().Add(time.Minute)
-	try := func(steps []step) bool {
+	tryScript := func(s script) bool {
 		if time.Now().After(deadline) {
 			return false
 		}
-		s := best.script
-		s.steps = steps
 		r := e.execute(t, s)
 		if r.failure == nil || r.failure.kind != best.failure.kind {
 			return false
@@ -162,12 +166,17 @@ func (e environment) shrink(t *testing.T, best *run) *run {
 		best = r
 		return true
 	}
-	keep := func(from, to int) bool {
-		return try(slices.DeleteFunc(slices.Clone(best.steps), func(s step) bool { return !s.affects(from, to) }))
+	try := func(steps []step) bool {
+		s := best.script
+		s.steps = steps
+		return tryScript(s)
 	}
-	if c := best.failure.counter; c == nil || !keep(c.index, c.index+1) {
-		for l := range best.limits {
-			if keep(l*keyCount, (l+1)*keyCount) {
+	keep := func(id counterID) bool {
+		return try(slices.DeleteFunc(slices.Clone(best.steps), func(s step) bool { return !s.affects(id) }))
+	}
+	if c := best.failure.counter; c == nil || !keep(c.counterID) {
+		for _, l := range best.limits {
+			if keep(counterID{limit: l.name}) {
 				break
 			}
 		}
@@ -177,45 +186,11 @@ func (e environment) shrink(t *testing.T, best *run) *run {
 			try(slices.Delete(slices.Clone(best.steps), max(end-size, 0), end))
 		}
 	}
+	try(best.executed)
+	s := best.script
+	s.limits = slices.DeleteFunc(slices.Clone(s.limits), func(l namedRate) bool {
+		return !slices.ContainsFunc(s.steps, func(s step) bool { return s.counter.limit == l.name || s.second.limit == l.name })
+	})
+	tryScript(s)
 	return best
-}
-
-// A summary shows how much of a test was compared with the reference.
-type summary struct {
-	runs, failures, exactRuns, faultless int
-	checks, exactChecks, counters        int
-	exemptions                           map[exemption]int
-}
-
-func (s *summary) add(r *run) {
-	s.runs++
-	s.checks += r.checks
-	s.exactChecks += r.exactChecks
-	s.counters += len(r.counters)
-	exact := true
-	for _, c := range r.counters {
-		if c.exempt != "" {
-			s.exemptions[c.exempt]++
-			exact = false
-		}
-	}
-	if exact {
-		s.exactRuns++
-	}
-	if r.failure != nil {
-		s.failures++
-	}
-	if !r.faulty {
-		s.faultless++
-	}
-}
-
-func (s summary) String() string {
-	percent := func(n, of int) float64 { return 100 * float64(n) / float64(of) }
-	text := fmt.Sprintf("%d runs, %d failed, %d without faults; compared with the reference: %.1f%% of %d checks, and every key in %.1f%% of runs",
-		s.runs, s.failures, s.faultless, percent(s.exactChecks, s.checks), s.checks, percent(s.exactRuns, s.runs))
-	for _, why := range slices.Sorted(maps.Keys(s.exemptions)) {
-		text += fmt.Sprintf("\n%5.2f%% of keys only had to agree: %s", percent(s.exemptions[why], s.counters), why)
-	}
-	return text
 }

@@ -8,9 +8,22 @@ import (
 
 // An update is an operation that changed a counter.
 type update struct {
+	step
 	counter *counter
 	origins []*node // one of them logged it; none for a limit change
-	adds    bool    // it only raises usage, so a merge by maximum preserves it
+	at      time.Time
+
+	// Its amounts come from the script and the reference. They are upper bounds.
+	adds, removes int64
+	usage         int64 // of the counter, with what the update adds
+
+	// Its parts of the counter's bound.
+	allowed   bound
+	atExpiry  bound // from when the hold or override expires
+	converted int64 // usage that the cluster may have converted at another time than the reference
+
+	uncertain   bool // it may or may not be in effect in the cluster, so every later update crosses it
+	missedReset bool // it was made without an earlier reset
 }
 
 // orphaned reports whether the log that held u may be gone.
@@ -37,26 +50,6 @@ func (k knowledge) without(other knowledge) []*update {
 	return slices.DeleteFunc(slices.Collect(maps.Keys(k)), other.has)
 }
 
-// An exemption is a reason why a counter may differ from the reference. Nodes must still agree.
-type exemption string
-
-const (
-	concurrent    exemption = "both sides changed the key"
-	noCopy        exemption = "no copy is certain to have survived"
-	mergedByMax   exemption = "no node had all updates, and a merge by maximum could lose one"
-	replayedLate  exemption = "both sides acted, and the only complete copy applied a refund or conversion late"
-	lostResponse  exemption = "the owner's response was lost"
-	noBorrowing   exemption = "a reservation fell back to shared mode, which does not borrow"
-	closeDecision exemption = "rounding or delay changed a decision"
-)
-
-func (r *run) exempt(c *counter, why exemption) {
-	if c.exempt == "" {
-		c.exempt = why
-		r.log(c, " may differ from now on: ", why)
-	}
-}
-
 // expects reports whether n has each of the updates, or is about to receive it.
 func (n *node) expects(updates []*update) bool {
 	return !slices.ContainsFunc(updates, func(u *update) bool { return !n.knows.has(u) && !n.incoming.has(u) })
@@ -66,9 +59,13 @@ func allExpect(nodes []*node, updates []*update) bool {
 	return !slices.ContainsFunc(nodes, func(n *node) bool { return !n.expects(updates) })
 }
 
-// record notes an update that one of origins has made.
-func (r *run) record(c *counter, origins []*node, adds bool) {
-	u := &update{counter: c, origins: origins, adds: adds}
+func allKnow(nodes []*node, updates []*update) bool {
+	return !slices.ContainsFunc(nodes, func(n *node) bool { return !n.knows.hasAll(updates) })
+}
+
+// record notes an update that one of its origins has made.
+func (r *run) record(u *update) {
+	c, origins := u.counter, u.origins
 	r.updates, c.updates = append(r.updates, u), append(c.updates, u)
 	for _, n := range r.running() {
 		switch {
@@ -76,6 +73,8 @@ func (r *run) record(c *counter, origins []*node, adds bool) {
 			n.knows.add(u)
 		case r.linkedToAll(n, origins):
 			n.incoming.add(u)
+		default:
+			u.mayArriveLate()
 		}
 	}
 }
@@ -102,13 +101,12 @@ func (r *run) dropIncoming() {
 		for u := range n.incoming {
 			if u.orphaned() || !r.linkedToAll(n, u.origins) {
 				delete(n.incoming, u)
-				r.diverged = true
 			}
 		}
 	}
 }
 
-// noteLosses exempts the counters with an update that no node or file is certain to have.
+// noteLosses allows for the updates that no node or file is certain to have.
 func (r *run) noteLosses() {
 	lost := func(u *update) bool {
 		for _, h := range r.hosts {
@@ -119,10 +117,12 @@ func (r *run) noteLosses() {
 		return len(u.origins) == 0 || u.orphaned()
 	}
 	for _, c := range r.counters {
-		if slices.ContainsFunc(c.updates, lost) {
-			r.exempt(c, noCopy)
-			c.updates = slices.DeleteFunc(c.updates, lost)
+		for _, u := range c.updates {
+			if lost(u) {
+				u.mayBeLost()
+			}
 		}
+		c.updates = slices.DeleteFunc(c.updates, lost)
 	}
 	r.updates = slices.DeleteFunc(r.updates, lost)
 }
@@ -152,8 +152,8 @@ func (r *run) pool(group []*node) (behind bool) {
 }
 
 // noteConflicts finds pairs of nodes that each have updates which no log can bring to the other.
-// They keep the higher usage of every key, which undoes whatever lowered it on one of them. If only one
-// has such updates, its copy of every key wins.
+// They apply each other's refunds and keep the higher usage of every key. If only one has such
+// updates, its copy of every key wins, although it may have applied the other's updates late.
 func (r *run) noteConflicts(group []*node) (found bool) {
 	ahead := func(a, b *node) bool {
 		return a.unsure || slices.ContainsFunc(a.knows.without(b.knows), func(u *update) bool {
@@ -167,15 +167,11 @@ func (r *run) noteConflicts(group []*node) (found bool) {
 			if a == b || !ahead(b, a) {
 				continue
 			}
-			why := replayedLate
-			if ahead(a, b) {
-				why, found, r.diverged = mergedByMax, true, true
-			}
+			mutual := ahead(a, b)
+			found = found || mutual
 			for _, u := range a.knows.without(b.knows) {
-				split := why == mergedByMax && slices.ContainsFunc(b.knows.without(a.knows), func(v *update) bool { return v.counter == u.counter })
-				if !u.adds || split {
-					r.exempt(u.counter, why)
-				}
+				bothChanged := slices.ContainsFunc(b.knows.without(a.knows), func(v *update) bool { return v.counter == u.counter })
+				u.mayBeOutranked(mutual && bothChanged)
 			}
 		}
 	}

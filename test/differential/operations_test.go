@@ -1,7 +1,6 @@
 package differential_test
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,9 +21,13 @@ const (
 	inReference
 )
 
-type heldPair [2]stint.HoldID
+type heldPair struct {
+	n     int64
+	sides [2]stint.HoldID
+}
 
 type reservedPair struct {
+	made  *update
 	node  *node
 	sides [2]*stint.Reservation
 }
@@ -62,7 +65,7 @@ func decided(d stint.Decision, err error) answer {
 
 // call performs an operation on one node.
 func (r *run) call(n *node, side int, s step) (a answer) {
-	ctx, c := context.Background(), r.counters[s.counter]
+	ctx, c := context.Background(), r.counter(s.counter)
 	l := n.limiters[c.limit]
 	switch s.action {
 	case take:
@@ -70,7 +73,7 @@ func (r *run) call(n *node, side int, s step) (a answer) {
 	case peek:
 		return decided(l.PeekN(c.key, s.n), nil)
 	case takeAll:
-		other := r.counters[s.other]
+		other := r.counter(s.second)
 		takes := []stint.Take{{Limiter: l, Key: c.key, N: s.n}, {Limiter: n.limiters[other.limit], Key: other.key, N: s.n}}
 		into := make([]stint.Decision, len(takes))
 		a.ok, a.err = n.TakeAll(ctx, takes, into)
@@ -101,11 +104,11 @@ func (r *run) call(n *node, side int, s step) (a answer) {
 		defer cancel()
 		a.err = l.Wait(ctx, c.key, s.n)
 	case settle:
-		a.err = n.Settle(ctx, c.holds[s.other][side], s.n)
+		a.err = n.Settle(ctx, c.holds[s.other].sides[side], s.n)
 	case release:
-		a.err = n.Release(ctx, c.holds[s.other][side])
+		a.err = n.Release(ctx, c.holds[s.other].sides[side])
 	case renew:
-		a.err = n.Renew(ctx, c.holds[s.other][side], s.duration)
+		a.err = n.Renew(ctx, c.holds[s.other].sides[side], s.duration)
 	case cancel:
 		c.reservations[s.other].sides[side].Cancel()
 	case refund:
@@ -147,7 +150,7 @@ func (r *run) deciders(n *node) []*node {
 
 // resolve selects the node and the hold or reservation for s. It returns nil if s does not apply.
 func (r *run) resolve(s *step) *node {
-	c := r.counters[s.counter]
+	c := r.counter(s.counter)
 	var candidates []*node
 	for i := range hostCount {
 		candidates = append(candidates, r.hosts[(s.host+i)%hostCount].node)
@@ -187,15 +190,21 @@ func (r *run) operate(s step) {
 	if n == nil {
 		return
 	}
-	counters, deciders := []*counter{r.counters[s.counter]}, r.deciders(n)
+	counters, deciders := []*counter{r.counter(s.counter)}, r.deciders(n)
 	if s.action == takeAll {
-		counters = append(counters, r.counters[s.other])
+		counters = append(counters, r.counter(s.second))
 	}
-	informed := r.inform(deciders, counters, s.hurried)
+	r.inform(deciders, counters, s.hurried)
 	r.avoidBoundaries(counters...)
 	r.expireReference()
 	r.noteExpiredRecords(counters)
 	marginal := slices.ContainsFunc(counters, func(c *counter) bool { return r.marginal(c, s) })
+	informed := true
+	var updates []*update
+	for _, c := range counters {
+		informed = informed && allKnow(deciders, c.updates)
+		updates = append(updates, r.newUpdate(c, s, deciders))
+	}
 
 	began, done := time.Now(), make(chan answer, 1)
 	if s.action == wait {
@@ -205,71 +214,54 @@ func (r *run) operate(s step) {
 	}
 	got := r.call(n, inCluster, s)
 	want, took := <-done, time.Since(began)
-	if s.action != peek {
+	if s.action != peek || !r.finishing {
 		r.log(s, " -> ", got)
 	}
 
 	// Across owners, a denied TakeAll takes and refunds. So does a Wait that runs out of time.
 	changed := s.action != peek && (got.ok || want.ok || took > 0 && (s.action == takeAll || s.action == wait))
-	var doubt exemption
-	switch {
-	case !informed:
-		doubt = concurrent
-	case r.mayRepeat(n, s, took, got):
-		doubt, changed = lostResponse, true
-	case r.faulty && s.action == reserve && got.err == nil && got.decisions[0].Source == stint.SourceFallback && want.ok && !got.ok:
-		doubt = noBorrowing
-	case got.ok != want.ok && marginal:
-		doubt = closeDecision
-	}
-	for _, c := range counters {
-		if r.nearBoundary(c, began, 0) {
-			doubt = cmp.Or(doubt, closeDecision)
-		}
-		if got.ok != want.ok {
-			doubt = cmp.Or(doubt, c.exempt) // it may have decided for the other key of a TakeAll
-		}
-		c.delay = max(c.delay, took)
-	}
+	repeats := r.mayRepeat(n, s, took, got)
+	changed = changed || repeats
+	fellBack := s.action == reserve && got.err == nil && got.decisions[0].Source == stint.SourceFallback
+	cannotBorrow := r.faulty && fellBack && want.ok && !got.ok // as in shared mode
+	onBoundary := slices.ContainsFunc(counters, func(c *counter) bool { return r.nearBoundary(c, began, 0) })
+	otherRules := slices.ContainsFunc(counters, (*counter).rulesUncertain)
+	comparable := informed && !repeats && !cannotBorrow && !onBoundary && !otherRules && (got.ok == want.ok || !marginal)
 	if changed && (!informed || !allExpect(deciders, r.updates)) {
-		r.diverged, r.bothActed = true, true
+		r.bothActed = true
 	}
 	for i, c := range counters {
-		r.checks++
-		if doubt == "" && c.exempt == "" {
-			r.exactChecks++
+		c.delay = max(c.delay, took)
+		r.countCheck(c, comparable)
+		if comparable {
 			r.require(r.checkAnswer(c, i, s, got, want))
 		}
-		if changed && doubt != "" {
-			r.exempt(c, doubt)
-		}
-		if changed {
-			r.noteChange(c, s, deciders, began)
+	}
+	if changed {
+		for _, u := range updates {
+			u.noteAnswers(got.ok, want.ok, repeats)
+			r.noteChange(u)
 		}
 	}
 	switch c := counters[0]; {
 	case s.action == reset && want.refunded == 0:
 		c.reservations = nil // their events were returned, and a caller must not refund those twice
 	case s.action == hold && got.ok:
-		c.holds = append(c.holds, &heldPair{got.hold, want.hold})
+		c.holds = append(c.holds, &heldPair{s.n, [2]stint.HoldID{got.hold, want.hold}})
 	case s.action == reserve && got.ok && want.err == nil:
-		c.reservations = append(c.reservations, &reservedPair{n, [2]*stint.Reservation{got.reservation, want.reservation}})
+		c.reservations = append(c.reservations, &reservedPair{updates[0], n, [2]*stint.Reservation{got.reservation, want.reservation}})
 	}
 }
 
-// inform waits for the counters' updates that are on their way to nodes, unless hurried, and reports
-// whether the nodes have all of them.
-func (r *run) inform(nodes []*node, counters []*counter, hurried bool) bool {
-	informed := true
+// inform waits for the counters' updates that are on their way to nodes, unless hurried.
+func (r *run) inform(nodes []*node, counters []*counter, hurried bool) {
 	for _, c := range counters {
 		for _, n := range nodes {
 			if !hurried && slices.ContainsFunc(c.updates, n.incoming.has) {
 				r.deliver(n)
 			}
-			informed = informed && n.knows.hasAll(c.updates)
 		}
 	}
-	return informed
 }
 
 // mayRepeat reports whether a request may have timed out, to be executed by its owner later.
@@ -280,38 +272,44 @@ func (r *run) mayRepeat(n *node, s step, took time.Duration, got answer) bool {
 	return r.mode == stint.Owner && !idempotent && took >= ownerTimeout && unreachable
 }
 
-// marginal reports whether usage within the tolerance could change the reference's decision on s.
+// marginal reports whether usage within the tolerance and the bound could change the reference's
+// decision on s.
 func (r *run) marginal(c *counter, s step) bool {
-	tolerance := r.tolerance(c)
-	if tolerance == 0 || !slices.Contains([]action{take, takeAll, peek, hold, reserve, wait}, s.action) {
+	tolerance, allowed := r.tolerance(c), c.bound()
+	if s.endsHold() {
+		return allowed != bound{} // the hold may exist on one side only
+	}
+	if tolerance == 0 && allowed == (bound{}) || !slices.Contains([]action{take, takeAll, peek, hold, reserve, wait}, s.action) {
 		return false
 	}
+	if c.slots {
+		return true // the table does not show their usage
+	}
 	v := r.reference.view(c)
-	if s.action == takeAll && s.other == s.counter {
+	if s.action == takeAll && s.second == s.counter {
 		s.n *= 2
 	}
 	if s.action == wait {
 		tolerance += int64(c.refill*waitTimeout.Seconds()) + 1
-		if v.limit.Algorithm == stint.LeakyBucket && v.used <= tolerance {
+		if v.limit.Algorithm == stint.LeakyBucket && v.used <= tolerance+allowed.under {
 			return true // the delay is close to the timeout
 		}
 	}
-	return within(v.used+s.n, v.limit.Burst, tolerance)
+	return allowed.covers(v.limit.Burst-v.used-s.n, tolerance)
 }
 
-func (r *run) noteChange(c *counter, s step, origins []*node, began time.Time) {
-	adds := slices.Contains([]action{take, takeAll, reserve, wait, charge, ban, unban}, s.action)
-	r.record(c, origins, adds)
-	c.changes = append(c.changes, began)
-	if !adds && c.refill > 0 {
+func (r *run) noteChange(u *update) {
+	c, s, end := u.counter, u.step, u.at.Add(u.duration)
+	r.noteCrossings(u)
+	r.noteDoubleRefund(u)
+	r.record(u)
+	c.history, c.changes = append(c.history, u), append(c.changes, u.at)
+	c.added += u.adds
+	onlyAdds := slices.Contains([]action{take, takeAll, reserve, wait, charge, ban, unban}, s.action)
+	if !onlyAdds && c.refill > 0 {
 		c.roundings++
 	}
-	end := began.Add(s.duration)
 	if s.duration > 0 {
-		near := func(t time.Time) bool { return t.Sub(end).Abs() <= r.lag(c) }
-		if s.action == hold && slices.ContainsFunc(c.overrideEnds, near) || s.action == override && slices.ContainsFunc(c.deadlines, near) {
-			r.exempt(c, closeDecision) // nodes notice a hold's expiry up to a sync interval late
-		}
 		c.deadlines = append(c.deadlines, end)
 	}
 	switch s.action {
@@ -321,7 +319,7 @@ func (r *run) noteChange(c *counter, s step, origins []*node, began time.Time) {
 			r.timers = append(r.timers, time.AfterFunc(time.Until(at), r.expireReference))
 		}
 	case override:
-		c.changes, c.overrideEnds = append(c.changes, end), append(c.overrideEnds, end)
+		c.changes = append(c.changes, end)
 		c.countsUnder(r.parse(s.rate))
 		c.countsUnder(r.reference.limiters[c.limit].LimitFor(c.key))
 	}
@@ -332,7 +330,8 @@ func (r *run) expireReference() { _ = r.reference.Release(context.Background(), 
 
 // setLimit changes a limit on all running nodes at once, as a reload of their rules does.
 func (r *run) setLimit(s step) {
-	i, counters := s.counter/keyCount, r.counters[s.counter:][:keyCount]
+	name := s.counter.limit
+	counters := slices.DeleteFunc(slices.Clone(r.counters), func(c *counter) bool { return c.limit != name })
 	r.inform(r.running(), counters, r.simultaneous)
 	r.avoidBoundaries(counters...)
 	if r.redis != nil { // it orders changes by their times, which on a real clock are never equal
@@ -340,31 +339,33 @@ func (r *run) setLimit(s step) {
 		defer time.Sleep(10 * time.Microsecond)
 	}
 	r.log(s)
-	l := r.parse(s.rate).WithName(limitName(i))
-	r.current[i] = l
+	var conversions []*update
+	for _, c := range counters {
+		conversions = append(conversions, r.newUpdate(c, s, nil))
+	}
+	l := r.parse(s.rate).WithName(name)
+	r.current[name] = l
 	if !paused(l) {
-		r.unpaused[i] = s.rate
+		r.unpaused[name] = s.rate
 	}
 	r.must(r.reference.SetLimit(withMode(l, r.referenceMode())))
 	for _, n := range r.running() {
 		r.must(n.SetLimit(withMode(l, r.mode)))
 	}
-	for _, c := range counters {
+	for _, u := range conversions {
+		c := u.counter
 		c.countsUnder(l)
-		if r.simultaneous {
-			r.exempt(c, concurrent)
-		}
-		if len(c.updates) == 0 {
+		if len(c.history) == 0 {
 			continue
 		}
+		r.noteCrossings(u)
 		// Only a node that has all of the usage can convert it as the reference does.
-		conversion := &update{counter: c}
 		for _, n := range r.running() {
 			if n.knows.hasAll(c.updates) {
-				n.knows.add(conversion)
+				n.knows.add(u)
 			}
 		}
-		c.updates, c.changes = append(c.updates, conversion), append(c.changes, time.Now())
+		c.history, c.updates, c.changes = append(c.history, u), append(c.updates, u), append(c.changes, u.at)
 		c.roundings++
 	}
 	r.noteLosses()

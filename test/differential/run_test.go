@@ -40,20 +40,23 @@ type run struct {
 	reference *node
 	opened    []*node
 	timers    []*time.Timer
-	current   []stint.Limit
-	unpaused  []string // each limit's last rate that counts events
+	current   map[string]stint.Limit
+	unpaused  map[string]string // each limit's last rate that counts events
 	counters  []*counter
 	updates   []*update // of operations, except those that were lost
 
 	faulty    bool // a fault has been injected
-	diverged  bool // more than one side has acted
 	bothActed bool // with bothSides, or as owners on both ends of a broken link
 
 	drift time.Duration // that nodes allow for after a silence, at 244 ppm
 
+	finishing           bool   // the script has ended
+	executed            []step // the script's steps that applied, on the hosts that they moved to
 	trace               []traceLine
 	failure             *failure
 	checks, exactChecks int
+	bounds              map[counterID]bound // the nonzero ones, when the run ended
+	outcomes            []outcome           // by counter, if the run passed
 }
 
 type traceLine struct {
@@ -101,7 +104,12 @@ func (r *run) must(err error) {
 	}
 }
 
-func (r *run) log(parts ...any) { r.trace = append(r.trace, traceLine{time.Now(), parts}) }
+func (r *run) log(parts ...any) {
+	r.trace = append(r.trace, traceLine{time.Now(), parts})
+	if s, ok := parts[0].(step); ok && !r.finishing {
+		r.executed = append(r.executed, s)
+	}
+}
 
 func (r *run) logger(host int) *slog.Logger {
 	if !r.verbose {
@@ -110,29 +118,17 @@ func (r *run) logger(host int) *slog.Logger {
 	return slog.New(slog.NewTextHandler(os.Stdout, nil)).With("node", hostName(host))
 }
 
-// String returns the steps as they were executed, with their results.
-func (r *run) String() string { return r.history(nil) }
-
-// history leaves out the steps that cannot affect c, unless c is nil.
+// history returns the steps as they were executed, with their results. It leaves out those that
+// cannot affect c, unless c is nil.
 func (r *run) history(c *counter) string {
-	var steps, b strings.Builder
+	var b strings.Builder
 	for _, line := range r.trace {
-		if s, ok := line.parts[0].(step); ok && c != nil && !s.affects(c.index, c.index+1) {
+		if s, ok := line.parts[0].(step); ok && c != nil && !s.affects(c.counterID) {
 			continue
 		}
-		if other, ok := line.parts[0].(*counter); ok && c != nil && other != c {
-			continue
-		}
-		fmt.Fprintf(&steps, "%s  %s\n", line.at.UTC().Format(time.StampMilli), fmt.Sprint(line.parts...))
+		fmt.Fprintf(&b, "%s  %s\n", line.at.UTC().Format(time.StampMilli), fmt.Sprint(line.parts...))
 	}
-	fmt.Fprintf(&b, "nodes A, B, C; mode %v; default settings %v; slow link A-C %v; both sides act %v\n",
-		r.mode, r.defaults, r.slowLink, r.bothSides)
-	for i, rate := range r.limits {
-		if strings.Contains(steps.String(), limitName(i)) {
-			fmt.Fprintf(&b, "%s = %s\n", limitName(i), rate)
-		}
-	}
-	return b.String() + steps.String()
+	return b.String()
 }
 
 func (e environment) execute(t *testing.T, s script) *run {
@@ -142,6 +138,12 @@ func (e environment) execute(t *testing.T, s script) *run {
 		defer func() {
 			if p := recover(); p != nil && r.failure == nil {
 				panic(fmt.Sprintf("seed %d: %v\n%v", s.seed, p, r))
+			}
+			r.bounds = make(map[counterID]bound)
+			for _, c := range r.counters {
+				if b := c.bound(); b != (bound{}) {
+					r.bounds[c.counterID] = b
+				}
 			}
 			r.tearDown()
 		}()
@@ -165,13 +167,17 @@ func (r *run) setUp() {
 	if r.redis != nil {
 		r.must(r.redis.Flush())
 	}
-	r.unpaused = slices.Clone(r.limits)
-	for i, rate := range r.limits {
-		r.current = append(r.current, r.parse(rate).WithName(limitName(i)))
-		for range keyCount {
-			c := &counter{index: len(r.counters), limit: i, limitID: table.ID(limitName(i)), key: keyName(len(r.counters))}
-			c.countsUnder(r.current[i])
-			r.counters = append(r.counters, c)
+	r.current, r.unpaused = make(map[string]stint.Limit), make(map[string]string)
+	for _, l := range r.limits {
+		r.current[l.name], r.unpaused[l.name] = r.parse(l.rate).WithName(l.name), l.rate
+	}
+	for _, s := range r.steps {
+		for _, id := range s.counters() {
+			if r.counter(id) == nil {
+				c := &counter{counterID: id, limitID: table.ID(id.limit), slots: r.countsSlots(id.limit)}
+				c.countsUnder(r.current[id.limit])
+				r.counters = append(r.counters, c)
+			}
 		}
 	}
 	r.reference = r.open(stint.Config{Name: "reference"}, r.referenceMode())
@@ -182,6 +188,19 @@ func (r *run) setUp() {
 	}
 	r.awaitSessions(r.running())
 	r.pool(r.running())
+}
+
+func (r *run) counter(id counterID) *counter {
+	for _, c := range r.counters {
+		if c.counterID == id {
+			return c
+		}
+	}
+	return nil
+}
+
+func (r *run) countsSlots(limit string) bool {
+	return r.parse(r.unpaused[limit]).Algorithm == stint.Concurrency
 }
 
 // referenceMode avoids the store, so that Redis is compared with memory.
@@ -220,6 +239,11 @@ func (r *run) step(s step) {
 		r.log(s)
 		time.Sleep(s.duration)
 		r.drift += s.duration >> 12
+		if s.duration > 2*syncInterval {
+			r.deliver(r.running()...)
+		}
+	case corrupt:
+		r.corrupt(s)
 	case heal:
 		r.log(s)
 		r.heal()
@@ -238,9 +262,6 @@ func (r *run) fault(s step) {
 	}
 	if s.abrupt() && !(s.hurried && r.bothSides) {
 		r.deliver(r.running()...)
-	}
-	if !r.faulty {
-		r.require(r.checkStats())
 	}
 	r.faulty = true
 	r.log(s)
@@ -275,6 +296,7 @@ func (r *run) fault(s step) {
 // limits and keys hide, and the slots that an owner or the store answers for.
 func (r *run) finish() {
 	r.log("heal and compare")
+	r.finishing = true
 	r.heal()
 	for i, h := range r.hosts {
 		nodes := r.running()
@@ -282,21 +304,21 @@ func (r *run) finish() {
 			r.step(step{action: restore, host: i})
 		}
 	}
-	for i, l := range r.current {
-		if paused(l) {
-			r.step(step{action: setLimit, counter: i * keyCount, rate: r.unpaused[i]})
+	for _, l := range r.limits {
+		if paused(r.current[l.name]) {
+			r.step(step{action: setLimit, counter: counterID{limit: l.name}, rate: r.unpaused[l.name]})
 		}
 	}
 	for _, c := range r.counters {
-		listed, _, _ := r.running()[0].limiters[c.limit].Overrides("", 2*keyCount)
+		listed, _, _ := r.running()[0].limiters[c.limit].Overrides("", 2*len(r.counters))
 		for _, o := range listed {
 			if o.Key == c.key && o.Temporary && paused(o.Limit) {
-				r.step(step{action: removeOverride, counter: c.index, temporary: true})
+				r.step(step{action: removeOverride, counter: c.counterID, temporary: true})
 			}
 		}
 		hidden := slices.ContainsFunc(listed, func(o stint.Override) bool { return o.Key == c.key && !o.Temporary && paused(o.Limit) })
 		if hidden || paused(r.running()[0].limiters[c.limit].LimitFor(c.key)) {
-			r.step(step{action: removeOverride, counter: c.index})
+			r.step(step{action: removeOverride, counter: c.counterID})
 		}
 	}
 	if r.lingers {
@@ -304,13 +326,30 @@ func (r *run) finish() {
 	}
 	r.converge(r.running())
 	if r.mode != stint.Shared {
-		for _, c := range r.counters {
-			r.step(step{action: peek, host: c.index % hostCount, counter: c.index, n: 1})
+		for i, c := range r.counters {
+			r.step(step{action: peek, host: i % hostCount, counter: c.counterID, n: 1})
 		}
-		for _, n := range append(r.running(), r.reference) {
-			r.must(n.SetLimit(r.current[slotFamily]))
+		for _, l := range r.limits {
+			for _, n := range append(r.running(), r.reference) {
+				if r.countsSlots(l.name) {
+					r.must(n.SetLimit(r.current[l.name]))
+				}
+			}
 		}
 		r.await(func() *failure { return r.checkReplicas(r.running()) })
 	}
 	r.require(r.checkStats())
+	for _, c := range r.counters {
+		r.outcomes = append(r.outcomes, outcome{c.bound(), c.added, r.running()[0].view(c).kept, r.reference.view(c).kept, r.tolerance(c)})
+	}
+}
+
+// corrupt changes a bucket on all nodes, without telling the oracle or the reference.
+func (r *run) corrupt(s step) {
+	r.log(s)
+	c := r.counter(s.counter)
+	for _, n := range r.running() {
+		l, now := n.table.Lookup(c.limitID), int64(time.Since(n.opened))
+		n.table.Charge(l, l.Hash(c.key), now, table.Row{N: s.n, Start: now}, 0)
+	}
 }

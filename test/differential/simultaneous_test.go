@@ -1,41 +1,21 @@
 package differential_test
 
 import (
-	"cmp"
 	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/testkit"
 )
 
 // TestSimultaneous changes every key on several nodes at the same instant, without faults. The nodes
-// must agree without repair, and repair must find nothing to do.
+// must come to agree, on counts that are off by at most the amounts of those operations.
 func TestSimultaneous(t *testing.T) {
-	defer func(before int) { keyCount = before }(keyCount)
-	keyCount = 24
-	count := cmp.Or(*seedCount, 16)
-	if testing.Short() || testkit.Race() {
-		count = 2
-	}
+	first, count := seedRange(16)
 	for _, mode := range []stint.Mode{stint.Shared, stint.Owner} {
 		t.Run(mode.String(), func(t *testing.T) {
-			e := newEnvironment(t, mode)
-			var seeds []int
-			if mode == stint.Shared {
-				seeds = []int{1102, 2089, 3155} // two refunds of a window's events cross a change of its length
-			}
-			for i := range count {
-				seeds = append(seeds, *firstSeed+i)
-			}
-			for _, seed := range seeds {
-				e.skipRepair = seed%2 == 0
-				if r := e.execute(t, simultaneous(seed)); r.failure != nil {
-					t.Errorf("seed %d: %s", seed, r.history(r.failure.counter))
-				}
-			}
+			newEnvironment(t, mode).runSeeds(t, simultaneous, first, func(done int) bool { return done < count })
 		})
 	}
 }
@@ -43,24 +23,25 @@ func TestSimultaneous(t *testing.T) {
 // simultaneous returns a script in which two operations on each key cross each other, and sometimes
 // a take, a change of the limit or the end of an override.
 func simultaneous(seed int) script {
+	const keys = 24 // per limit
 	random := rand.New(rand.NewPCG(uint64(seed), 1))
 	oneIn := func(n int) bool { return random.IntN(n) == 0 }
 	s := script{
-		seed: seed, startsAt: time.Date(2000, time.February, 9, 11, 59, 10, 0, time.UTC),
+		seed: seed, startsAt: defaultStart,
 		bothSides: true, lingers: true, simultaneous: true, slowLink: oneIn(2),
 	}
-	for _, rates := range families {
-		s.limits = append(s.limits, choose(random, rates...))
+	for i, rates := range families[:slotFamily] {
+		s.limits = append(s.limits, namedRate{limitName(i), choose(random, rates...)})
 	}
 	operation := func(a action, counter, host int) step {
-		op := step{action: a, counter: counter, host: host, hurried: true}
+		op := step{action: a, counter: nthCounter(counter, keys), host: host, hurried: true}
 		switch a {
 		case take, hold, refund:
 			op.n = choose[int64](random, 1, 23, 50, 110, 170, 290, 430, 900)
 		case charge, settle:
 			op.n = choose[int64](random, 1, 23, 50, 110, 170, 430, 900, 5000)
 		case override:
-			op.rate = choose(random, slices.Concat(families[counter/keyCount], []string{"blocked", "unlimited"})...)
+			op.rate = choose(random, slices.Concat(families[counter/keys], []string{"blocked", "unlimited"})...)
 		}
 		if a == hold {
 			op.duration = time.Hour
@@ -69,7 +50,7 @@ func simultaneous(seed int) script {
 	}
 	pauses := [...]time.Duration{300 * time.Millisecond, 3 * time.Second, 300 * time.Millisecond, time.Second}
 	var rounds [len(pauses)][]step
-	for c := range slotFamily * keyCount {
+	for c := range slotFamily * keys {
 		possible := []action{take, hold, charge, refund, reset, override}
 		if oneIn(2) {
 			op := operation(override, c, random.IntN(3))
@@ -87,16 +68,13 @@ func simultaneous(seed int) script {
 		hosts := random.Perm(3)
 		a, b := choose(random, possible...), choose(random, possible...)
 		rounds[3] = append(rounds[3], operation(a, c, hosts[0]), operation(b, c, hosts[1]))
-		// If two nodes refund the same events of a log, one may remove the take and another an older event.
-		partial := []action{refund, settle, release}
-		ambiguous := c/keyCount == logFamily && slices.Contains(partial, a) && slices.Contains(partial, b)
-		if oneIn(3) && !ambiguous {
+		if oneIn(3) {
 			rounds[3] = append(rounds[3], operation(take, c, hosts[2]))
 		}
 	}
 	for l, rates := range families[:slotFamily] {
 		if oneIn(4) {
-			rounds[3] = append(rounds[3], step{action: setLimit, counter: l * keyCount, rate: choose(random, rates...)})
+			rounds[3] = append(rounds[3], step{action: setLimit, counter: counterID{limit: limitName(l)}, rate: choose(random, rates...)})
 		}
 	}
 	for i, round := range rounds {

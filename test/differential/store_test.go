@@ -7,25 +7,33 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// Redis learns of a changed limit only when a key is used. If the record has expired by then, a
-// node restores the amount, but not the times of the events.
-const recordExpired exemption = "a sliding limit's record expired in Redis under an earlier definition"
-
+// noteExpiredRecords allows for the usage of sliding limits whose records have expired in Redis under
+// an earlier definition. Redis learns of a changed limit only when a key is used. A node then restores
+// the amount, but not the times of the events.
 func (r *run) noteExpiredRecords(counters []*counter) {
-	isLimitChange := func(u *update) bool { return len(u.origins) == 0 }
 	for _, c := range counters {
-		if r.redis == nil || !slices.ContainsFunc(c.updates, isLimitChange) {
+		change := slices.IndexFunc(c.history, func(u *update) bool { return u.action == setLimit })
+		if r.redis == nil || change < 0 {
 			continue
 		}
 		v := r.reference.view(c)
 		if a := v.limit.Algorithm; v.used == 0 || a != stint.SlidingLog && a != stint.SlidingWindow {
 			continue
 		}
-		key := "stint:{" + c.key + "}:" + limitName(c.limit)
+		key := "stint:{" + c.key + "}:" + c.limit
 		exists, err := r.redis.Eval(context.Background(), "return tostring(redis.call('EXISTS', KEYS[1]))", []string{key}, nil)
 		r.must(err)
 		if exists == "0" {
-			r.exempt(c, recordExpired)
+			c.history[change].allowed.widen(v.used, v.used)
 		}
+	}
+}
+
+// noteDoubleRefund allows for a Return of a window's held or reserved events, which may be refunded
+// again. That leaves a negative count in memory, but Redis stops at zero.
+func (r *run) noteDoubleRefund(u *update) {
+	c := u.counter
+	if r.redis != nil && u.action == refund && c.windowed && len(c.holds)+len(c.reservations) > 0 {
+		u.allowed.widen(u.removes, 0)
 	}
 }

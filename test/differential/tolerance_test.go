@@ -1,6 +1,7 @@
 package differential_test
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -10,24 +11,26 @@ import (
 
 // A counter is one key of one limit.
 type counter struct {
-	index, limit int
+	counterID
 	limitID      uint64
-	key          string
-	updates      []*update
-	exempt       exemption
+	slots        bool // its limit is a concurrency limit
 	holds        []*heldPair
 	reservations []*reservedPair
 
-	refill       float64       // the highest rate, per second, at which its usage has decayed continuously
-	roundings    int64         // operations that have rounded such usage to whole events
-	delay        time.Duration // the longest time by which the cluster acted after the reference
-	deadlines    []time.Time   // ends of holds, bans and overrides
-	overrideEnds []time.Time
-	changes      []time.Time     // when events may have entered a sliding log
-	logPeriods   []time.Duration // after which they leave it
-}
+	history []*update // all updates; their allowances add up to the bound
+	updates []*update // those that a node or state file is certain to have
+	added   int64     // all events that the cluster or the reference may have counted
+	crossed bool      // updates have crossed or been lost
 
-func (c *counter) String() string { return counterName(c.index) }
+	refill     float64         // the highest rate, per second, at which its usage has decayed continuously
+	roundings  int64           // operations that have rounded such usage to whole events
+	delay      time.Duration   // the longest time by which the cluster acted after the reference
+	deadlines  []time.Time     // ends of holds, bans and overrides
+	changes    []time.Time     // when events may have entered a sliding log
+	logPeriods []time.Duration // after which they leave it
+	bursts     []int64         // of the buckets that it has counted under
+	windowed   bool            // it has counted in windows
+}
 
 func isBucket(l stint.Limit) bool {
 	return !paused(l) && l.Calendar == stint.NoCalendar && (l.Algorithm == stint.TokenBucket || l.Algorithm == stint.LeakyBucket)
@@ -35,6 +38,10 @@ func isBucket(l stint.Limit) bool {
 
 // countsUnder notes that l applies to c, now or when an override ends.
 func (c *counter) countsUnder(l stint.Limit) {
+	if isBucket(l) {
+		c.bursts = append(c.bursts, cmp.Or(l.Burst, l.Events))
+	}
+	c.windowed = c.windowed || l.Calendar != stint.NoCalendar || l.Algorithm == stint.FixedWindow || l.Algorithm == stint.SlidingWindow
 	switch {
 	case isBucket(l), l.Algorithm == stint.SlidingWindow:
 		c.refill = max(c.refill, float64(l.Events)/l.Per.Seconds())
@@ -56,7 +63,7 @@ func (r *run) lag(c *counter) time.Duration {
 // timeTolerance is the lag on each of two nodes. If both sides acted, it includes the second below
 // which repair leaves copies alone.
 func (r *run) timeTolerance(c *counter) time.Duration {
-	if c.exempt != "" {
+	if c.crossed {
 		return 2*r.lag(c) + time.Second
 	}
 	return 2 * r.lag(c)
@@ -92,15 +99,17 @@ func (r *run) avoidBoundaries(counters ...*counter) {
 
 func within[T ~int64](a, b, tolerance T) bool { return max(a, b)-min(a, b) <= tolerance }
 
-// sameDecision compares two decisions under l, apart from OK.
-func (r *run) sameDecision(c *counter, l stint.Limit, a, b stint.Decision) bool {
+// sameDecision compares two decisions under l, apart from OK. The usage behind a may differ from
+// that behind b by the allowed error.
+func (r *run) sameDecision(c *counter, l stint.Limit, a, b stint.Decision, allowed bound) bool {
 	events, span := r.tolerance(c), r.timeTolerance(c)
 	if min(a.Remaining, b.Remaining) > math.MaxInt64/2 {
 		return true // both are unlimited
 	}
-	if a.Banned != b.Banned || !within(a.Remaining, b.Remaining, events) {
+	if a.Banned != b.Banned || !allowed.covers(b.Remaining-a.Remaining, events) {
 		return false
 	}
+	events += max(allowed.over, allowed.under)
 	if isBucket(l) {
 		span += time.Duration(events) * (l.Per / time.Duration(l.Events))
 	} else if events > 0 {

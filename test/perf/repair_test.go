@@ -15,7 +15,7 @@ import (
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/cluster/memnet"
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
@@ -26,11 +26,11 @@ type repairNode struct {
 	node    *stint.Node
 	limiter *stint.Limiter
 	opened  time.Time
-	table   engine.Table
+	table   replica.Table
 	sent    atomic.Int64 // bytes in CHUNK frames and in the frames of repair
 }
 
-func (n *repairNode) ConfigureEngine(cfg *engine.Config) {
+func (n *repairNode) ConfigureEngine(cfg *replica.Config) {
 	const kindChunk, kindCompare = 11, 15
 	n.table = cfg.Table
 	send := cfg.Send
@@ -149,7 +149,7 @@ func BenchmarkRepairCheck(b *testing.B) {
 	for i := range corrupted {
 		n.table.Charge(l, l.Hash(strconv.Itoa(i)), now, table.Row{N: -1, Start: now}, 0)
 	}
-	n.table.SetPooledOverride(l, l.Hash("customer"), now, now, table.Def{}, now, nil)
+	n.table.SetPooledOverride(l, l.Hash("customer"), now, table.Def{}, now, nil)
 	took := secondsUntil(b, "the corruption is repaired", func() bool {
 		s := n.node.Stats().Repair
 		return s.Recovered+s.Unexplained > corrupted && n.limiter.Peek("customer").Remaining == 5000

@@ -37,7 +37,7 @@ func (b *syncBuffer) take() string {
 	return text
 }
 
-// Case 16: no store failure reaches the caller as an error. Failures are counted by cause,
+// No store failure reaches the caller as an error. Failures are counted by cause,
 // each cause and state change is logged once, and recovery is automatic.
 func TestStrictBreaker(t *testing.T) {
 	for c := stint.CauseOther; c <= stint.CauseScript; c++ {

@@ -37,13 +37,13 @@ func TestStrictOperations(t *testing.T) {
 			n.AllowN("ann", l, 30)
 			res.Cancel()
 			res.Cancel()
-			check("cancelled", 30) // case 23
+			check("cancelled", 30)
 			if given, err := n.Return(ctx, "ann", l, 10); given != 10 || err != nil {
 				t.Errorf("returned %d, %v", given, err)
 			}
 			check("returned", 20)
 
-			// Case 11: another node settles the hold at 37.
+			// Another node settles the hold at 37.
 			h, err := n.Hold(ctx, "ann", l, 70, time.Minute)
 			if err != nil || !h.OK || h.Source != stint.SourceStrict {
 				t.Fatalf("got %+v, %v", h, err)
@@ -164,7 +164,7 @@ func TestStrictWait(t *testing.T) {
 		short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 		defer cancel()
 		if err := r.nodes[0].Wait(short, "ann", l, 1); !errors.Is(err, context.DeadlineExceeded) || time.Since(start) > 1100*time.Millisecond {
-			t.Errorf("got %v, want an error at once", err) // case 18
+			t.Errorf("got %v, want an error at once", err)
 		}
 		if err := r.nodes[0].Wait(ctx, "ann", l, 2); !errors.Is(err, stint.ErrNever) {
 			t.Errorf("got %v", err)
@@ -176,7 +176,7 @@ func TestStrictWait(t *testing.T) {
 	})
 }
 
-// Case 10: if any take is denied, nothing is consumed in the store or on any node.
+// If any take is denied, nothing is consumed in the store or on any node.
 func TestStrictTakeAll(t *testing.T) {
 	ctx := context.Background()
 	eachAlgorithm(t, func(t *testing.T, l stint.Limit) {

@@ -125,7 +125,7 @@ func TestStrictDenialCostsNothing(t *testing.T) {
 			if d := n.AllowN("ann", l, 60); !d.OK || d.Remaining != 40 {
 				t.Fatalf("got %+v", d)
 			}
-			for _, events := range []int64{41, 101} { // case 2: 101 exceeds the capacity
+			for _, events := range []int64{41, 101} { // 101 exceeds the capacity
 				if d := n.AllowN("ann", l, events); d.OK || d.Source != stint.SourceStrict || (d.RetryAfter == stint.Never) != (events > 100) {
 					t.Errorf("%d events: got %+v, want a denial", events, d)
 				}

@@ -29,7 +29,30 @@ func (s *service) split(positions ...int) {
 		side = append(side, s.pods[i].ip)
 	}
 	s.net.Split(side...)
+	s.tally.cut()
 }
+
+// cut drops the traffic from the pod at one position to that at another.
+func (s *service) cut(from, to int) {
+	s.net.Cut(s.pods[from].ip, s.pods[to].ip)
+	s.tally.cut()
+}
+
+// healExcept heals the network except for the links between p and others. It resets their streams,
+// which would otherwise deliver what they hold.
+func (s *service) healExcept(p *pod, others []*pod) {
+	for _, other := range others {
+		s.net.BreakStreams(p.ip, other.ip)
+	}
+	s.net.Heal()
+	for _, other := range others {
+		s.net.Cut(p.ip, other.ip)
+		s.net.Cut(other.ip, p.ip)
+	}
+}
+
+// repairTime is how long pods that have diverged take to find each other and merge their counts.
+const repairTime = 10 * time.Second
 
 // Each scenario starts with four pods under traffic, and must end with the tally's counts.
 var scenarios = map[string]struct {
@@ -90,9 +113,57 @@ var scenarios = map[string]struct {
 		}
 	}},
 	"one broken link": {setUp: partitioned, run: func(s *service) {
-		s.net.Cut(s.pods[0].ip, s.pods[1].ip)
+		s.cut(0, 1)
 		time.Sleep(15 * time.Second)
 		s.net.Heal()
+	}},
+	"links that break for a moment": {setUp: partitioned, run: func(s *service) {
+		for i, outage := range []time.Duration{300, 900, 3000, 900, 3000, 900} {
+			s.cut(i%4, (i+1)%4)
+			time.Sleep(outage * time.Millisecond)
+			s.net.Heal()
+			time.Sleep(time.Second)
+		}
+	}},
+	"partition that heals link by link": {setUp: partitioned, run: func(s *service) {
+		s.split(0)
+		time.Sleep(12 * time.Second)
+		for healed := 1; healed < len(s.pods); healed++ {
+			s.healExcept(s.pods[0], s.pods[healed+1:])
+			time.Sleep(2 * time.Second)
+		}
+	}},
+	"partition with a pod added on each side": {setUp: partitioned, run: func(s *service) {
+		s.net.Host(ip(s.started + 1))
+		s.net.Split(s.pods[0].ip, s.pods[1].ip, ip(s.started))
+		s.tally.diverge()
+		s.start(2, time.Second)
+		time.Sleep(15 * time.Second)
+		s.net.Heal()
+		time.Sleep(repairTime)
+		s.tally.converge()
+	}},
+	"scale to zero, then start seconds apart": {setUp: stateful, run: func(s *service) {
+		s.stop(s.pods...)
+		s.tally.diverge()
+		for range 4 {
+			s.start(1, 6*time.Second)
+		}
+		time.Sleep(repairTime)
+		s.tally.converge()
+	}},
+	"scale to zero, then start the oldest file first": {setUp: stateful, run: func(s *service) {
+		s.tally.diverge()
+		for len(s.pods) > 0 {
+			s.stop(s.pods[0])
+			s.closing.Wait()
+			time.Sleep(2 * time.Second)
+		}
+		for range 4 {
+			s.start(1, 4*time.Second)
+		}
+		time.Sleep(repairTime)
+		s.tally.converge()
 	}},
 	"deploy on a slow, lossy network": {
 		setUp: func(s *service) { s.net.SetFaults(memnet.Faults{Delay: 40 * time.Millisecond, Loss: 0.01}) },
@@ -100,8 +171,11 @@ var scenarios = map[string]struct {
 	},
 }
 
-// partitioned omits resets, which in a partition can overtake the usage that they refund.
-func partitioned(s *service) { s.faulty, s.noResets = true, true }
+// partitioned has busy keys, so that resets and returns overtake the usage that they refund.
+func partitioned(s *service) { s.faulty, s.busy = true, true }
+
+// stateful has busy keys and state files.
+func stateful(s *service) { s.busy, s.reuse, s.configure = true, true, keepState(s) }
 
 // keepState gives each address a stable name and a state file, as a StatefulSet does.
 func keepState(s *service) func(*pod, *stint.Config) {

@@ -34,20 +34,21 @@ type service struct {
 	addresses   int // in the static list
 	interval    time.Duration
 	bans        bool // every request bans a new address
-	noResets    bool
+	busy        bool // half of the requests go to a few keys, with more resets and with returns of earlier takes
 	faulty      bool // an owner may fail to respond
 	beforeReady bool // pods get traffic as soon as they start
 	configure   func(*pod, *stint.Config)
 
-	net      *memnet.Network
-	zone     zone
-	tally    *tally
-	wasReset sync.Map
-	seed     uint64
-	version  int // of the pods that start next
-	started  int
-	pods     []*pod // oldest first
-	closing  sync.WaitGroup
+	net        *memnet.Network
+	zone       zone
+	tally      *tally
+	wasReset   sync.Map // of accounts
+	returnable sync.Map // the amount of each account's latest take, until it is returned or reset
+	seed       uint64
+	version    int // of the pods that start next
+	started    int
+	pods       []*pod // oldest first
+	closing    sync.WaitGroup
 }
 
 // A pod is one process of a service.
@@ -179,7 +180,8 @@ func (s *service) kill(pods ...*pod) {
 	}
 }
 
-// check ends the traffic. Within limit, every pod must equal the tally and have no problem.
+// check ends the traffic. Within limit, every pod must equal the tally and have no problem, except
+// for a possible loss after a divergence.
 func (s *service) check(limit time.Duration) {
 	s.Helper()
 	time.Sleep(2 * time.Second)
@@ -213,10 +215,14 @@ func (s *service) await(limit time.Duration, fault func() string) {
 func (s *service) difference() string {
 	var wrong int
 	var example string
+	lossListed := slices.ContainsFunc(s.pods, func(p *pod) bool { return slices.ContainsFunc(p.Problems(), isLoss) })
 	for i, l := range limits(0) {
 		for k := range keys {
 			a := account{l.Name, keyName(k)}
 			least, most := s.tally.bounds(a)
+			if lossListed {
+				least -= s.tally.apart[a]
+			}
 			var counts []int64
 			for _, p := range s.pods {
 				counts = append(counts, p.limiters[i].Limit().Burst-p.limiters[i].Peek(a.key).Remaining)
@@ -233,10 +239,16 @@ func (s *service) difference() string {
 	return fmt.Sprintf("%d of %d counts are wrong; %s", wrong, len(s.tally.used), example)
 }
 
+func isLoss(p stint.Problem) bool { return p.Kind == stint.ProblemLoss }
+
 // problem describes the problems of the first pod that has any.
 func (s *service) problem() (text string) {
 	for _, p := range slices.Backward(s.pods) { // each call starts the ten minutes of an incident
-		if problems := p.Problems(); len(problems) > 0 {
+		problems := p.Problems()
+		if len(s.tally.apart) > 0 {
+			problems = slices.DeleteFunc(problems, isLoss)
+		}
+		if len(problems) > 0 {
 			text = fmt.Sprintf("%s has %+v", p.Name(), problems)
 		}
 	}

@@ -1,6 +1,7 @@
 package tally_test
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -20,30 +21,74 @@ type account struct {
 type change struct {
 	account
 	amount int64
+	kind   changeKind
 	at     time.Time
 	pod    *pod // nil if any pod may have decided it
 }
 
-// A tally adds up changes. It knows nothing of how Stint counts.
+type changeKind int
+
+const (
+	taken      changeKind = iota
+	reset                 // at most one for each account
+	refund                // by the request that took the events
+	lateRefund            // by a later request, on any pod
+)
+
+// A tally adds up changes. It knows nothing of how Stint counts, and holds a cluster to this promise:
+//
+//   - Takes are exact, and all pods end up with the same counts.
+//   - A reset or refund is never undone.
+//   - A refund that crosses a reset may refund nothing, because both can cover the same events.
+//   - If no pod has all updates, a count may lack usage from the time when the pods were apart.
+//     Some pod then lists a possible loss.
+//
+// It also allows for what a crash, a lost response or a skewed clock leaves uncertain.
 type tally struct {
 	mu    sync.Mutex
 	used  map[account]int64
 	under map[account]int64 // how much crashes may have lowered each count
 	over  map[account]int64 // or faults may have raised it
+	apart map[account]int64 // usage that no pod may have in full
 
-	crashedAt time.Time // of the latest crash
-	recent    []change  // oldest first, at least the last unreplicated
+	resetAt map[account]time.Time
+	refunds map[account][]change
+	cuts    []time.Time // when pods lost contact
+
+	diverging bool          // usage counts in apart
+	monthEnd  time.Time     // zero unless a month ends during the test
+	skew      time.Duration // by which a pod's month may end sooner or later
+	crashedAt time.Time     // of the latest crash
+	recent    []change      // oldest first, at least the last unreplicated
 }
 
 func newTally() *tally {
-	return &tally{used: map[account]int64{}, under: map[account]int64{}, over: map[account]int64{}}
+	return &tally{
+		used: map[account]int64{}, under: map[account]int64{}, over: map[account]int64{}, apart: map[account]int64{},
+		resetAt: map[account]time.Time{}, refunds: map[account][]change{},
+	}
 }
 
 func (t *tally) add(c change) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c.at = time.Now()
+	monthly := c.limit != "bucket"
+	if monthly && c.at.Before(t.monthEnd.Add(-t.skew)) {
+		return
+	}
+	if monthly && c.at.Before(t.monthEnd.Add(t.skew)) {
+		t.mayLose(c)
+	}
 	t.used[c.account] += c.amount
+	switch {
+	case c.kind == reset:
+		t.resetAt[c.account] = c.at
+	case c.kind != taken:
+		t.refunds[c.account] = append(t.refunds[c.account], c)
+	case t.diverging:
+		t.apart[c.account] += c.amount
+	}
 	for len(t.recent) > 0 && time.Since(t.recent[0].at) > time.Second {
 		t.recent = t.recent[1:]
 	}
@@ -51,6 +96,48 @@ func (t *tally) add(c change) {
 	if c.pod == nil && c.at.Sub(t.crashedAt) <= inFlight {
 		t.mayLose(c)
 	}
+}
+
+// cut notes that some pods stop receiving the updates of others.
+func (t *tally) cut() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.cuts = append(t.cuts, time.Now())
+}
+
+// diverge is cut for pods that will have no log to send each other. It allows for the loss of usage
+// that is not yet replicated, and of all usage until converge.
+func (t *tally) diverge() {
+	t.cut()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.diverging = true
+	for _, c := range t.recent {
+		if c.kind == taken && time.Since(c.at) <= unreplicated {
+			t.apart[c.account] += c.amount
+		}
+	}
+}
+
+func (t *tally) converge() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.diverging = false
+}
+
+// crossesReset reports whether a refund and its account's reset may have been made without
+// knowledge of each other. A request's own refund is replicated with its take, unless a cut
+// separates them.
+func (t *tally) crossesReset(c change) bool {
+	resetAt, wasReset := t.resetAt[c.account]
+	if !wasReset {
+		return false
+	}
+	near := func(at time.Time) bool { return c.at.Sub(at).Abs() <= unreplicated }
+	return near(resetAt) || slices.ContainsFunc(t.cuts, func(cut time.Time) bool {
+		separated := near(cut) || c.kind == lateRefund && c.at.After(cut)
+		return separated && resetAt.After(cut.Add(-unreplicated))
+	})
 }
 
 // crashed allows for the loss of the changes that p has not replicated.
@@ -85,7 +172,21 @@ func (t *tally) mayCountTwice(a account, amount int64) {
 	t.over[a] += amount
 }
 
-// bounds returns the least and the most that a node may count.
+// unknownReset allows for a reset whose caller was told that it may or may not have been applied.
+func (t *tally) unknownReset(a account) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.resetAt[a] = time.Now()
+	t.under[a] += t.used[a] + t.over[a]
+}
+
+// bounds returns the least and the most that a node may count, apart from a listed loss.
 func (t *tally) bounds(a account) (least, most int64) {
-	return t.used[a] - t.under[a], t.used[a] + t.over[a]
+	least, most = t.used[a]-t.under[a], t.used[a]+t.over[a]
+	for _, c := range t.refunds[a] {
+		if t.crossesReset(c) {
+			most -= c.amount
+		}
+	}
+	return least, most
 }

@@ -11,7 +11,10 @@ import (
 	"github.com/stint-go/stint"
 )
 
-const keys = 2000
+const (
+	keys     = 2000
+	busyKeys = 60
+)
 
 func keyName(i int) string { return fmt.Sprint("user-", i) }
 
@@ -45,10 +48,10 @@ func (s *service) serve(ctx context.Context, p *pod, random *rand.Rand) {
 			}
 		}
 		l := p.limiters[random.IntN(len(p.limiters))]
-		key, n := keyName(random.IntN(keys)), 1+random.Int64N(3)
+		key, n := s.pickKey(random), 1+random.Int64N(3)
 		switch err := s.request(p, l, key, n, random.IntN(100)); {
 		case err == nil:
-		case s.faulty && l.Limit().Mode == stint.Owner && strings.Contains(err.Error(), "may have been applied"):
+		case s.mayHaveApplied(l, err):
 			s.tally.unknown(account{l.Limit().Name, key}, n+2)
 		default:
 			s.Errorf("%s: %v", p.Name(), err)
@@ -57,11 +60,19 @@ func (s *service) serve(ctx context.Context, p *pod, random *rand.Rand) {
 	}
 }
 
+// pickKey returns the key of a request.
+func (s *service) pickKey(random *rand.Rand) string {
+	if s.busy && random.IntN(2) == 0 {
+		return keyName(random.IntN(busyKeys))
+	}
+	return keyName(random.IntN(keys))
+}
+
 // request makes one request, as a handler would, and adds its results to the tally.
 func (s *service) request(p *pod, l *stint.Limiter, key string, n int64, percentile int) error {
-	ctx := context.Background()
-	told := func(amount int64) {
-		c := change{account: account{l.Limit().Name, key}, amount: amount, pod: p}
+	ctx, a := context.Background(), account{l.Limit().Name, key}
+	told := func(kind changeKind, amount int64) {
+		c := change{account: a, amount: amount, kind: kind, pod: p}
 		if l.Limit().Mode == stint.Owner {
 			c.pod = nil
 		}
@@ -69,15 +80,20 @@ func (s *service) request(p *pod, l *stint.Limiter, key string, n int64, percent
 	}
 	start := time.Now()
 	allowed := func(d stint.Decision, amount int64) {
-		told(amount)
+		told(taken, amount)
 		if gaveUp := d.Source == stint.SourceFallback && time.Since(start) > 0; gaveUp && s.faulty {
-			s.tally.mayCountTwice(account{l.Limit().Name, key}, amount)
+			s.tally.mayCountTwice(a, amount)
 		}
 	}
 	switch {
-	case percentile < 1 && s.mayReset(key):
+	case (percentile < 1 || s.busy && percentile < 3) && s.mayReset(a):
+		s.returnable.Delete(a)
 		refunded, err := l.Reset(ctx, key)
-		told(-refunded)
+		if s.mayHaveApplied(l, err) {
+			s.tally.unknownReset(a)
+			return nil
+		}
+		told(reset, -refunded)
 		return err
 	case percentile < 10:
 		h, err := l.Hold(ctx, key, n+2, time.Minute)
@@ -86,8 +102,18 @@ func (s *service) request(p *pod, l *stint.Limiter, key string, n int64, percent
 		}
 		allowed(h.Decision, n+2)
 		time.Sleep(5 * time.Millisecond)
-		told(-2)
+		told(refund, -2)
 		return h.Settle(ctx, n)
+	case percentile >= 90:
+		if earlier, ok := s.returnable.LoadAndDelete(a); ok {
+			refunded, err := l.Return(ctx, key, earlier.(int64))
+			if s.mayHaveApplied(l, err) {
+				s.tally.unknown(a, earlier.(int64))
+				return nil
+			}
+			told(lateRefund, -refunded)
+			return err
+		}
 	}
 	d, err := l.Take(ctx, key, n)
 	if err != nil || !d.OK {
@@ -96,15 +122,23 @@ func (s *service) request(p *pod, l *stint.Limiter, key string, n int64, percent
 	allowed(d, n)
 	if percentile < 15 {
 		refunded, err := l.Return(ctx, key, n)
-		told(-refunded)
+		told(refund, -refunded)
 		return err
+	}
+	if s.busy {
+		s.returnable.Store(a, n)
 	}
 	return nil
 }
 
-// mayReset reports whether a key may be reset, which happens at most once. Two resets that cross
-// tell both callers of the same refund.
-func (s *service) mayReset(key string) bool {
-	_, again := s.wasReset.LoadOrStore(key, true)
-	return !again && !s.noResets
+// mayHaveApplied reports whether err is that of an owner that did not respond, in a test that expects it.
+func (s *service) mayHaveApplied(l *stint.Limiter, err error) bool {
+	return err != nil && s.faulty && l.Limit().Mode == stint.Owner && strings.Contains(err.Error(), "may have been applied")
+}
+
+// mayReset reports whether an account may be reset, which happens at most once. Two resets that
+// cross tell both callers of the same refund.
+func (s *service) mayReset(a account) bool {
+	_, again := s.wasReset.LoadOrStore(a, true)
+	return !again
 }

@@ -38,16 +38,16 @@ func TestNoDecisionOutlastsItsView(t *testing.T) {
 func TestNewOwnerTakesAnEqualShareAndNothingElseMoves(t *testing.T) {
 	before, after := newView(9, []uint64{1, 2, 3}, Wait), newView(9, []uint64{4, 3, 2, 1}, Wait)
 	shares := map[uint64]int{}
-	for slot := range 1 << slotBits {
-		_, was := before.Route(keyHash(slot))
-		_, is := after.Route(keyHash(slot))
+	for sector := range 1 << sectorBits {
+		_, was := before.Route(keyHash(sector))
+		_, is := after.Route(keyHash(sector))
 		if shares[is]++; is != was && is != 4 {
-			t.Fatalf("slot %d moved from %d to %d", slot, was, is)
+			t.Fatalf("sector %d moved from %d to %d", sector, was, is)
 		}
 	}
 	for id, n := range shares {
 		if n < 920 || n > 1130 {
-			t.Errorf("node %d owns %d slots, want about 1024", id, n)
+			t.Errorf("node %d owns %d sectors, want about 1024", id, n)
 		}
 	}
 	if got := rank(0, 1); got != 0xe220a8397b1dcdaf {

@@ -27,7 +27,7 @@ type delivery struct {
 	log [modelKeys]int
 }
 
-func keyHash(key int) uint64 { return uint64(key) << (64 - slotBits) }
+func keyHash(key int) uint64 { return uint64(key) << (64 - sectorBits) }
 
 // start adds a ready node that knows the given members.
 func (c *model) start(id uint64, skip Rule, knows ...uint64) *Machine {

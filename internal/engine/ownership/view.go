@@ -16,9 +16,9 @@ const (
 	Nobody              // this node has retired and can reach no successor
 )
 
-// slotBits is how many high bits of a key's hash select its slot, the unit of ownership. It is
+// sectorBits is how many high bits of a key's hash select its sector, the unit of ownership. It is
 // part of the protocol, as is rank.
-const slotBits = 12
+const sectorBits = 12
 
 // A View is a fixed assignment of keys to nodes. It is safe for concurrent use.
 type View struct {
@@ -26,11 +26,11 @@ type View struct {
 	owners  []uint64
 	own     Route // of the keys that no peer owns
 	changed chan struct{}
-	slots   atomic.Pointer[slotCache] // nil until a key is routed
+	sectors atomic.Pointer[sectorCache] // nil until a key is routed
 }
 
-// slotCache holds each slot's owner, or 0 if it has not been computed.
-type slotCache [1 << slotBits]atomic.Uint64
+// sectorCache holds each sector's owner, or 0 if it has not been computed.
+type sectorCache [1 << sectorBits]atomic.Uint64
 
 func newView(self uint64, owners []uint64, own Route) *View {
 	return &View{self: self, owners: owners, own: own, changed: make(chan struct{})}
@@ -39,12 +39,12 @@ func newView(self uint64, owners []uint64, own Route) *View {
 // Route returns where the key with the given hash is decided and, for [Remote], the owner's
 // incarnation.
 func (v *View) Route(hash uint64) (r Route, peer uint64) {
-	slot := hash >> (64 - slotBits)
-	if slots := v.slots.Load(); slots != nil {
-		peer = slots[slot].Load()
+	sector := hash >> (64 - sectorBits)
+	if sectors := v.sectors.Load(); sectors != nil {
+		peer = sectors[sector].Load()
 	}
 	if peer == 0 {
-		peer = v.cacheOwner(slot)
+		peer = v.cacheOwner(sector)
 	}
 	if peer == v.self {
 		return v.own, 0
@@ -53,28 +53,28 @@ func (v *View) Route(hash uint64) (r Route, peer uint64) {
 }
 
 // highest returns the node with the highest rank, or this one if there is none.
-func (v *View) highest(slot uint64) uint64 {
+func (v *View) highest(sector uint64) uint64 {
 	owner, best := v.self, uint64(0)
 	for _, id := range v.owners {
-		if r := rank(id, slot); r >= best {
+		if r := rank(id, sector); r >= best {
 			owner, best = id, r
 		}
 	}
 	return owner
 }
 
-func (v *View) cacheOwner(slot uint64) uint64 {
-	owner := v.highest(slot)
-	if v.slots.Load() == nil {
-		v.slots.CompareAndSwap(nil, new(slotCache))
+func (v *View) cacheOwner(sector uint64) uint64 {
+	owner := v.highest(sector)
+	if v.sectors.Load() == nil {
+		v.sectors.CompareAndSwap(nil, new(sectorCache))
 	}
-	v.slots.Load()[slot].Store(owner)
+	v.sectors.Load()[sector].Store(owner)
 	return owner
 }
 
 // rank is the rendezvous hash, SplitMix64. It is a bijection of id, so nodes never tie.
-func rank(id, slot uint64) uint64 {
-	x := id + slot*0x9e3779b97f4a7c15
+func rank(id, sector uint64) uint64 {
+	x := id + sector*0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
@@ -28,7 +28,7 @@ func BenchmarkStateFile(b *testing.B) {
 	path := filepath.Join(b.TempDir(), "state")
 	saver, err := Load(Config{
 		Path: path, Table: tab, EngineMu: new(sync.Mutex), Now: now, Wake: func() {},
-		Engine:   engine.New(now(), engine.Config{Table: tab, Sync: int64(time.Second), Ledger: gossip.Config{Incarnation: 1}}),
+		Engine:   replica.New(now(), replica.Config{Table: tab, Sync: int64(time.Second), Ledger: gossip.Config{Incarnation: 1}}),
 		Describe: func(*table.Limit) (string, string, bool) { return "user", "1000000/day mode=local", true },
 	})
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/persist/statefile"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
@@ -27,7 +27,7 @@ type Config struct {
 	Path     string
 	Seed     uint64 // fingerprint of the hash seed
 	Table    *table.Table
-	Engine   *engine.Engine
+	Engine   *replica.Engine
 	EngineMu sync.Locker
 	Now      func() int64 // node time in nanoseconds
 	Logger   *slog.Logger

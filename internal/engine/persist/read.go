@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/persist/statefile"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/window"
 )
@@ -21,9 +21,9 @@ type reader struct {
 	savedWall    int64 // the same in cluster time
 	limits       map[uint64]savedLimit
 	overrides    map[keyID]*gossip.Override // of the current part
-	history      []byte                     // of the next part
+	provenance   []byte                     // of the next part
 	basis        []byte                     // of the current part, until it is complete
-	restorer     *engine.Restorer
+	restorer     *replica.Restorer
 	keys         int
 	inactiveBans int   // bans that are recorded but could not be applied
 	banErr       error // why the last of them failed
@@ -70,12 +70,12 @@ func (r *reader) Limit(l statefile.Limit) error {
 // Part restores the version vector that the following rows reflect.
 func (r *reader) Part(p *statefile.Part) error {
 	clear(r.overrides)
-	part := engine.Part{From: int(p.From), To: int(p.To), History: r.history}
-	r.history = nil
+	part := replica.Part{From: int(p.From), To: int(p.To), Provenance: r.provenance}
+	r.provenance = nil
 	for _, n := range p.Vector {
 		part.Vector = append(part.Vector, gossip.Known(n))
 	}
-	if part.History == nil {
+	if part.Provenance == nil {
 		markStandaloneUsage(part.Vector)
 	}
 	r.cfg.Engine.Know(r.now, r.savedWall, part)
@@ -100,7 +100,7 @@ func (r *reader) Row(row *statefile.Row) error {
 		return nil
 	}
 	s := table.Saved{Hash: row.Hash, At: row.At, Rem: row.Rem, Counts: row.Counts}
-	own, overridden := engine.RowDef(r.overrides[keyID{row.Limit, row.Hash}])
+	own, overridden := replica.RowDef(r.overrides[keyID{row.Limit, row.Hash}])
 	if overridden {
 		limit.def = own
 	}
@@ -150,8 +150,8 @@ func (r *reader) Register(g *statefile.Register) error {
 		r.addBasis(g.Label)
 		return nil
 	}
-	if g.Kind == historyKind {
-		r.history = append(r.history, g.Label...)
+	if g.Kind == provenanceKind {
+		r.provenance = append(r.provenance, g.Label...)
 		return nil
 	}
 	if gossip.RecordKind(g.Kind) == gossip.RecordOverride {

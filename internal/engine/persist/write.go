@@ -5,17 +5,17 @@ import (
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/persist/statefile"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/validate"
 	"github.com/stint-go/stint/window"
 )
 
-// historyKind marks the registers whose labels, joined, are the history of the next part.
-const historyKind = 17
+// provenanceKind marks the registers whose labels, joined, are the provenance of the next part.
+const provenanceKind = 17
 
-// basisKind marks the registers whose labels, joined, are the current part's [engine.Basis]. One with
+// basisKind marks the registers whose labels, joined, are the current part's [replica.Basis]. One with
 // an empty label ends it.
 const basisKind = 18
 
@@ -70,8 +70,8 @@ func (s *Saver) writePart(w *statefile.Writer, snap *snapshot, from int, savedAt
 	s.cfg.EngineMu.Unlock()
 	s.cfg.Wake()
 
-	for piece := range slices.Chunk(p.History, validate.MaxText) {
-		w.Register(&statefile.Register{Kind: historyKind, Label: string(piece)})
+	for piece := range slices.Chunk(p.Provenance, validate.MaxText) {
+		w.Register(&statefile.Register{Kind: provenanceKind, Label: string(piece)})
 	}
 	part := partOf(&p)
 	w.Part(&part)
@@ -162,7 +162,7 @@ func (snap *snapshot) addBanLimit(l *table.Limit) {
 
 // partOf converts a part to the file format. If the version vector is too long, it drops
 // the origins that have been silent longest.
-func partOf(p *engine.Part) statefile.Part {
+func partOf(p *replica.Part) statefile.Part {
 	part := statefile.Part{From: uint8(p.From), To: uint8(p.To)}
 	for _, known := range p.Vector {
 		part.Vector = append(part.Vector, statefile.Number(known))

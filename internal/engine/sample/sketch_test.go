@@ -218,7 +218,6 @@ func TestMissedIsError(t *testing.T) {
 	}
 }
 
-// case 26
 func TestNamesAreCut(t *testing.T) {
 	var s Sketch
 	for i, name := range []string{"", strings.Repeat("k", NameBytes), strings.Repeat("l", 10_000)} {

@@ -53,7 +53,7 @@ func (c *cluster) deliver() {
 	c.mail = kept
 }
 
-// TestTablesAgree is promise 2 for windows, and case 19: whatever is taken, held, given
+// TestTablesAgree checks that windows converge: whatever is taken, held, given
 // back and reset where, in whatever order the news comes, in the end all count alike.
 func TestTablesAgree(t *testing.T) {
 	for seed := range uint64(6) {

@@ -96,11 +96,11 @@ func check(t testing.TB, tab *Table) {
 		used, dirty, urgent, logs := 0, 0, 0, map[uint32]bool{}
 		passed := make([]uint32, len(s.groups))
 		for j := range s.entries {
-			g, bit := &s.groups[j/groupSlots], slotBit(j)
+			g, bit := &s.groups[j/groupCells], cellBit(j)
 			e := &s.entries[j]
 			if g.occupied()&bit == 0 {
 				if g.dirty&bit != 0 || g.urgent&bit != 0 || *e != (entry{}) {
-					t.Fatalf("shard %d slot %d: a free slot with marks or contents", i, j)
+					t.Fatalf("shard %d cell %d: a free cell with marks or contents", i, j)
 				}
 				continue
 			}
@@ -111,27 +111,27 @@ func check(t testing.TB, tab *Table) {
 			if g.dirty&bit != 0 {
 				dirty++
 			} else if e.pending() != 0 {
-				t.Fatalf("shard %d slot %d: something unsent without a mark", i, j)
+				t.Fatalf("shard %d cell %d: something unsent without a mark", i, j)
 			}
 			if g.urgent&bit != 0 {
 				urgent++
 				if g.dirty&bit == 0 {
-					t.Fatalf("shard %d slot %d: urgent and not dirty", i, j)
+					t.Fatalf("shard %d cell %d: urgent and not dirty", i, j)
 				}
 			}
 			if e.flags&logged != 0 && e.log().slab > 0 {
 				if h := e.log().slab; logs[h] || int(h) > len(s.side.logs.logs) || slices.Contains(s.side.logs.free, h) {
-					t.Fatalf("shard %d slot %d: handle %d of a log is another's, or free", i, j, h)
+					t.Fatalf("shard %d cell %d: handle %d of a log is another's, or free", i, j, h)
 				}
 				logs[e.log().slab] = true
 			}
 			if e.flags&pinned != 0 {
-				t.Fatalf("shard %d slot %d: still pinned", i, j)
+				t.Fatalf("shard %d cell %d: still pinned", i, j)
 			}
 			if got := s.find(e.hash, e.limit); got != j {
-				t.Fatalf("shard %d slot %d: found at %d", i, j, got)
+				t.Fatalf("shard %d cell %d: found at %d", i, j, got)
 			}
-			for at := homeGroup(e.hash, len(s.groups)); at != j/groupSlots; at = (at + 1) % len(s.groups) {
+			for at := homeGroup(e.hash, len(s.groups)); at != j/groupCells; at = (at + 1) % len(s.groups) {
 				passed[at]++
 			}
 		}

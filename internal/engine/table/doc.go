@@ -13,6 +13,8 @@
 // yet flushed. It is urgent when that delta is large relative to the remaining budget. To
 // charge a key is to apply a delta without checking the limit.
 //
+// A cell is a place for one entry in a shard's hash index.
+//
 // An absent key has its full budget. An entry is idle, and can be removed, when it is not
 // dirty and its bucket is full or its events have expired.
 //
@@ -23,4 +25,19 @@
 //
 // Shards are locked in index order ([Table.TakeAll], [Table.Drain]). The registry lock is
 // never held together with a shard lock. Callbacks run with no lock held.
+//
+// # Files
+//
+// Start with [Table.Take] and [Table.Charge]. This is one package so that the compiler can inline a take.
+//
+//	table.go        the Table, its shards and statistics
+//	hash.go         keyed hashes of keys
+//	shard_*.go      a shard's hash index, entries, side data, counters, eviction and prefetching
+//	take*.go        decisions: the fast path, each algorithm, several keys at once, the deny cache
+//	refund*.go      refunds and resets
+//	ban.go          bans
+//	remote_*.go     replication: flushing unsent deltas, and applying those of peers
+//	definition*.go  limits, their history, overrides, and converting an entry between definitions
+//	snapshot*.go    copying, comparing and merging the state of keys
+//	clock.go        jumps of cluster time
 package table

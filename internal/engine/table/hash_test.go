@@ -99,7 +99,7 @@ func TestShortHashIsMultiplyShift(t *testing.T) {
 	}
 }
 
-// TestHashOfAnyKey is case 26: long, binary and empty keys are keys.
+// TestHashOfAnyKey: long, binary and empty keys are valid.
 func TestHashOfAnyKey(t *testing.T) {
 	tab := New(Config{})
 	l := define(t, tab, "any", def(1, hour, 1))

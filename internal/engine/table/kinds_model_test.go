@@ -128,20 +128,18 @@ func (m *plains) take(k *plain, now, n int64, news bool) Result {
 	if r := m.peek(k, now, n); !r.OK || n == 0 {
 		return r
 	}
-	told := n
 	switch k.def.Kind {
 	case Bucket:
 		k.bucket, _ = k.def.Bucket.Take(k.bucket, now, n)
 	case Window:
-		f, wall := m.frame(k, now)
-		told, _, _ = k.def.Window.Take(&k.window, f, wall, n)
+		f, _ := m.frame(k, now)
+		k.def.Window.Charge(&k.window, f, f.From, f.To-f.From, n)
 	case Log:
 		k.def.Log.Take(&k.log, now, n)
 	}
-	if !news {
-		told -= n
+	if news {
+		m.tell(k, m.mark(k, now, n))
 	}
-	m.tell(k, m.mark(k, now, told))
 	r := m.peek(k, now, 0)
 	r.OK, r.RetryAfter = true, 0
 	return r

@@ -51,8 +51,8 @@ func TestShardsShareNoCacheLine(t *testing.T) {
 	}
 }
 
-func TestSlotsAreAlignedToCacheLines(t *testing.T) {
-	var h slots
+func TestCellsAreAlignedToCacheLines(t *testing.T) {
+	var h cells
 	h.resize(0)
 	for n := 1; n <= 600; n++ {
 		size := sizeFor(n)
@@ -73,7 +73,7 @@ func TestSlotsAreAlignedToCacheLines(t *testing.T) {
 func TestSizesAreSmallSteps(t *testing.T) {
 	for n := groupLoad + 1; n < 100_000; n++ {
 		size := sizeFor(n)
-		if size*groupLoad >= 2*n || n > 64*groupLoad && size*groupSlots*3 > n*5 {
+		if size*groupLoad >= 2*n || n > 64*groupLoad && size*groupCells*3 > n*5 {
 			t.Fatalf("sizeFor(%d) = %d groups: too many", n, size)
 		}
 	}

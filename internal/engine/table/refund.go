@@ -31,28 +31,6 @@ func (t *Table) Reset(l *Limit, hash uint64, now int64) int64 {
 	return t.refundWith(l, hash, now, Row{N: bucket.Never, Start: now}, (*Table).resetLocked)
 }
 
-// ClearCredit raises a negative count in the current window to zero and records that for
-// replication, as a take does. A hold that is released during a reset leaves such a count, which
-// would otherwise absorb a charge.
-func (t *Table) ClearCredit(l *Limit, hash uint64, now int64) {
-	t.refundWith(l, hash, now, Row{N: bucket.Never}, (*Table).clearCreditLocked)
-}
-
-func (t *Table) clearCreditLocked(s *shard, i int, _ *Limit, v *version, now int64, _ Row) int64 {
-	if v.Kind != Window {
-		return 0
-	}
-	w := s.entries[i].window()
-	f, _ := t.rollLocked(w, v, now)
-	at := w.currentIndex(f)
-	credit := max(-w.state.Counts[at], 0)
-	w.state.Counts[at] += credit
-	if v.record {
-		w.add(at, credit)
-	}
-	return credit
-}
-
 // refundWith runs f on the key's entry, if it has one, and marks the entry for
 // replication.
 func (t *Table) refundWith(l *Limit, hash uint64, now int64, r Row, f func(*Table, *shard, int, *Limit, *version, int64, Row) int64) int64 {
@@ -320,4 +298,37 @@ func (v *version) refundTime(log window.Log, now, at int64) int64 {
 		return log[i].At
 	}
 	return earlier
+}
+
+// HasCredit reports whether refunds have made the count of a key's current window negative.
+func (l *Limit) HasCredit(hash uint64, now int64) (found bool) {
+	l.table.withCredit(l, hash, now, func(*int64) { found = true })
+	return found
+}
+
+// DropCredit raises such a count to zero, and replicates nothing.
+func (t *Table) DropCredit(l *Limit, hash uint64, now int64) {
+	t.withCredit(l, hash, now, func(count *int64) { *count = 0 })
+}
+
+// withCredit calls f, with the shard locked, if the count of a key's current window is negative.
+func (t *Table) withCredit(l *Limit, hash uint64, now int64, f func(count *int64)) {
+	if l.UsageDef(hash, now).Kind != Window {
+		return
+	}
+	s := t.shard(hash)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now = s.advance(now)
+	v := t.usageVersionLocked(s, l, hash, now)
+	if v.Kind != Window {
+		return
+	}
+	if i := t.lookupLocked(s, l, v, hash, now); i >= 0 {
+		w := s.entries[i].window()
+		frame, _ := t.rollLocked(w, v, now)
+		if count := &w.state.Counts[w.currentIndex(frame)]; *count < 0 {
+			f(count)
+		}
+	}
 }

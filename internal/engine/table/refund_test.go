@@ -7,7 +7,7 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// TestRefund is case 23: exactly what was taken comes back, though others took meanwhile;
+// TestRefund: exactly what was taken comes back, though others took meanwhile;
 // and never more than is used.
 func TestRefund(t *testing.T) {
 	for name, d := range kinds(10, 10*second) {
@@ -114,8 +114,7 @@ func TestRefundOfSentAndUnsent(t *testing.T) {
 	}
 }
 
-// TestRefundBeforeItsTake: a peer hears of a refund first. Nothing lifts the key above
-// full meanwhile, and in the end all agree.
+// A take replicates only its own events, also while a refund waits for the usage that it has overtaken.
 func TestRefundBeforeItsTake(t *testing.T) {
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", fixed(10, 10*second))
@@ -123,12 +122,15 @@ func TestRefundBeforeItsTake(t *testing.T) {
 	if got := tab.Peek(l, 7, 5*second, 0).Remaining; got != 10 {
 		t.Errorf("%d remain, want 10", got)
 	}
-	if got := tab.Take(l, 7, 5*second, 10); !got.OK || got.Remaining != 0 {
-		t.Errorf("a take of 10: %+v", got)
+	if got := tab.Take(l, 7, 5*second, 5); !got.OK || got.Remaining != 8 {
+		t.Errorf("a take of 5: %+v, want 8 remaining", got)
 	}
-	// Three of the ten were not there in fact, and the peers count so, too.
-	if got := told(tab)[modelID{l, 7}]; !maps.Equal(got, map[Row]int64{{0, 0, 10 * second}: 13}) {
-		t.Errorf("told %v, want 13 events", got)
+	if got := told(tab)[modelID{l, 7}]; !maps.Equal(got, map[Row]int64{{0, 0, 10 * second}: 5}) {
+		t.Errorf("flushed %v, want 5 events", got)
+	}
+	tab.Charge(l, 7, 5*second, Row{3, 0, 10 * second}, 0)
+	if got := tab.Peek(l, 7, 5*second, 0).Remaining; got != 5 {
+		t.Errorf("%d remain after the refunded usage has arrived, want 5", got)
 	}
 }
 
@@ -216,8 +218,8 @@ func TestHold(t *testing.T) {
 	l := define(t, tab, "x", fixed(10, 10*second))
 	tab.Charge(l, 7, 0, Row{-3, 0, 10 * second}, 0)
 	tab.Hold(l, 7, 0, 4)
-	if got := told(tab)[modelID{l, 7}]; !maps.Equal(got, map[Row]int64{{0, 0, 10 * second}: 3}) {
-		t.Errorf("told %v, want the 3 that were settled", got)
+	if got := told(tab)[modelID{l, 7}]; len(got) > 0 {
+		t.Errorf("flushed %v for a hold on a negative count, want nothing", got)
 	}
 }
 

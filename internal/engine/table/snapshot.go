@@ -76,14 +76,14 @@ func (d *dump) copyLocked(s *shard, from int) int {
 	}
 	limits := *d.t.limits.Load()
 	for at := from; at < len(s.groups); at++ {
-		if len(d.limits)+groupSlots > dumpKeys || len(d.events) > dumpEvents {
+		if len(d.limits)+groupCells > dumpKeys || len(d.events) > dumpEvents {
 			return at
 		}
 		g := &s.groups[at]
 		for m := g.occupied(); m != 0; m &= m - 1 {
-			i := at*groupSlots + bits.TrailingZeros8(m)
+			i := at*groupCells + bits.TrailingZeros8(m)
 			d.t.applyChangesLocked(s, i, d.now)
-			if g.dirty&slotBit(i) == 0 && d.t.idleAt(s, &s.entries[i], d.now) {
+			if g.dirty&cellBit(i) == 0 && d.t.idleAt(s, &s.entries[i], d.now) {
 				continue
 			}
 			l := limits[s.entries[i].limit-1]
@@ -195,12 +195,12 @@ func (c *snapshot) copyLocked(s *shard, from int) int {
 	}
 	limits := *c.t.limits.Load()
 	for at := from; at < len(s.groups); at++ {
-		if len(c.limits)+groupSlots > dumpKeys || len(c.events) > dumpEvents {
+		if len(c.limits)+groupCells > dumpKeys || len(c.events) > dumpEvents {
 			return at
 		}
 		g := &s.groups[at]
 		for m := g.occupied(); m != 0; m &= m - 1 {
-			i := at*groupSlots + bits.TrailingZeros8(m)
+			i := at*groupCells + bits.TrailingZeros8(m)
 			if e := &s.entries[i]; e.hash >= c.first && e.hash <= c.last {
 				c.entryLocked(s, i, limits[e.limit-1])
 			}
@@ -226,9 +226,9 @@ func (c *snapshot) entryLocked(s *shard, i int, l *Limit) {
 	}
 }
 
-// drainEntryLocked flushes the unsent deltas of slot i, including spilled ones.
+// drainEntryLocked flushes the unsent deltas of cell i, including spilled ones.
 func (c *snapshot) drainEntryLocked(s *shard, i int, l *Limit) {
-	e, g, bit := &s.entries[i], &s.groups[i/groupSlots], slotBit(i)
+	e, g, bit := &s.entries[i], &s.groups[i/groupCells], cellBit(i)
 	if g.dirty&bit != 0 {
 		s.dirtyCount--
 		if g.urgent&bit != 0 {
@@ -274,7 +274,7 @@ func (t *Table) Keys(first, last uint64, emit func(l *Limit, hash uint64)) {
 		s.mu.Lock()
 		for at := range s.groups {
 			for m := s.groups[at].occupied(); m != 0; m &= m - 1 {
-				if e := &s.entries[at*groupSlots+bits.TrailingZeros8(m)]; e.hash >= first && e.hash <= last {
+				if e := &s.entries[at*groupCells+bits.TrailingZeros8(m)]; e.hash >= first && e.hash <= last {
 					keys = append(keys, key{uint64(e.limit), e.hash})
 				}
 			}

@@ -51,7 +51,7 @@ type Config struct {
 // Table is a bounded map from (limit, key hash) to the key's state. Create one with [New].
 type Table struct {
 	shards []shard
-	hints  []slotsHint // one per shard
+	hints  []cellsHint // one per shard
 	shift  uint        // a key's shard is hash >> 1 >> shift
 	large  atomic.Bool // some shard has reached minPrefetchGroups
 	dirty  bitmap
@@ -74,8 +74,7 @@ type Table struct {
 	forgiven   saturate.Counter
 	bans       atomic.Int64
 
-	contended chan Key     // see NextContended; never blocks
-	discards  chan Discard // see NextDiscard; never blocks
+	contended chan Key // see NextContended; never blocks
 
 	registry
 	resets recentResets
@@ -95,7 +94,7 @@ func New(cfg Config) *Table {
 	n := shardsFor(cfg.MaxKeys)
 	t := &Table{
 		shards:   make([]shard, n),
-		hints:    make([]slotsHint, n),
+		hints:    make([]cellsHint, n),
 		shift:    uint(63 - bits.TrailingZeros(uint(n))),
 		dirty:    newBitmap(n),
 		urgent:   newBitmap(n),
@@ -107,7 +106,6 @@ func New(cfg Config) *Table {
 	}
 	if cfg.Record {
 		t.contended = make(chan Key, contendedQueue)
-		t.discards = make(chan Discard, discardQueue)
 	}
 	t.registry.init(cfg.MaxLimits, cfg.Seed)
 	for i := range t.shards {
@@ -169,12 +167,12 @@ type shard struct {
 	mu    shardMutex
 	index int32 // in Table.shards
 	shardCounts
-	latest      int64     // the latest time of any operation; see advance
-	dirtyCount  int32     // dirty entries
-	urgentCount int32     // dirty entries that are urgent
+	latest      int64     // time of the latest operation. Invariant: it never decreases; see advance.
+	dirtyCount  int32     // Invariant: the number of bits in all group.dirty.
+	urgentCount int32     // Invariant: likewise for group.urgent.
 	side        *sideData // nil until needed
 
-	slots
+	cells
 
 	cache       denyCache
 	urgentSince int64 // when the oldest urgent entry became urgent
@@ -182,7 +180,7 @@ type shard struct {
 
 func (s *shard) init(index int) {
 	s.index = int32(index)
-	s.slots = emptySlots
+	s.cells = emptyCells
 	s.latest = math.MinInt64
 }
 
@@ -258,11 +256,11 @@ func (t *Table) mark(v *version, now int64) Row {
 	return Row{Start: f.From, Per: f.To - f.From}
 }
 
-// Bytes estimates the memory used by shards, slots and side data. It locks each shard in
+// Bytes estimates the memory used by shards, cells and side data. It locks each shard in
 // turn.
 func (t *Table) Bytes() int64 {
-	bytes := len(t.shards)*int(unsafe.Sizeof(shard{})+unsafe.Sizeof(slotsHint{})) + t.pool.len()*int(unsafe.Sizeof(version{}))
-	bytes += cap(t.contended)*int(unsafe.Sizeof(Key{})) + cap(t.discards)*int(unsafe.Sizeof(Discard{}))
+	bytes := len(t.shards)*int(unsafe.Sizeof(shard{})+unsafe.Sizeof(cellsHint{})) + t.pool.len()*int(unsafe.Sizeof(version{}))
+	bytes += cap(t.contended) * int(unsafe.Sizeof(Key{}))
 	for i := range t.shards {
 		s := &t.shards[i]
 		s.mu.Lock()
@@ -283,5 +281,5 @@ func (a *sideData) bytes() int {
 	for _, log := range a.logs.logs {
 		bytes += header + cap(log)*int(unsafe.Sizeof(window.Event{}))
 	}
-	return bytes + cap(a.logs.free)*4 + len(a.overrides.slots)*int(unsafe.Sizeof(override{}))
+	return bytes + cap(a.logs.free)*4 + len(a.overrides.cells)*int(unsafe.Sizeof(override{}))
 }

@@ -37,11 +37,11 @@ func (t *Table) Take(l *Limit, hash uint64, now, n int64) Result {
 	now = s.advance(now)
 	at := homeGroup(hash, len(s.groups))
 	g := &s.groups[at]
-	slot := g.likelySlot(hash)
-	if slot == groupSlots {
+	cell := g.likelyCell(hash)
+	if cell == groupCells {
 		return t.takeSlow(s, l, v, hash, now, n)
 	}
-	e := &s.entries[at*groupSlots+slot]
+	e := &s.entries[at*groupCells+cell]
 	if e.hash != hash || e.header != v.fastHeader || s.last.Load() != l || s.mu.seq.Load()&1 != 0 {
 		return t.takeSlow(s, l, v, hash, now, n)
 	}
@@ -52,24 +52,24 @@ func (t *Table) Take(l *Limit, hash uint64, now, n int64) Result {
 	}
 	left := v.Bucket.Left(reset)
 	s.addAllowed(1)
-	if v.record && t.needsMark(g, 1<<(slot&(groupSlots-1)), e.unsent.N, left) {
-		return t.finishTake(s, at*groupSlots+slot, now, left)
+	if v.record && t.needsMark(g, 1<<(cell&(groupCells-1)), e.unsent.N, left) {
+		return t.finishTake(s, at*groupCells+cell, now, left)
 	}
 	s.mu.Unlock()
 	return Result{true, left, 0, reset}
 }
 
-// likelySlot returns the slot that probably holds a hash, if g is its home group. It
-// returns groupSlots if no tag matches. It must stay small enough to inline.
-func (g *group) likelySlot(hash uint64) int {
+// likelyCell returns the cell that probably holds a hash, if g is its home group. It
+// returns groupCells if no tag matches. It must stay small enough to inline.
+func (g *group) likelyCell(hash uint64) int {
 	tag := tagOf(hash)
-	if slot := homeSlot(hash); g.tags>>(slot*8)&0xff == tag {
-		return slot
+	if cell := homeCell(hash); g.tags>>(cell*8)&0xff == tag {
+		return cell
 	}
 	return bits.TrailingZeros64(match(g.tags, tag)) >> 3
 }
 
-// finishTake marks slot i after an allowed take, unlocks the shard and returns the result.
+// finishTake marks cell i after an allowed take, unlocks the shard and returns the result.
 func (t *Table) finishTake(s *shard, i int, now, left int64) Result {
 	e := &s.entries[i]
 	reset := untilFull(e.state, now)
@@ -145,7 +145,7 @@ func (t *Table) takeSlow(s *shard, l *Limit, v *version, hash uint64, now, n int
 	return Result{true, left, 0, reset}
 }
 
-// takeWindow is takeSlow for slot i, a window that is up to date with v.
+// takeWindow is takeSlow for cell i, a window that is up to date with v.
 func (t *Table) takeWindow(s *shard, l *Limit, v *version, i int, now, n int64) Result {
 	e, poke := &s.entries[i], false
 	r := t.consumeWindow(e.window(), v, now, n, v.record)
@@ -206,7 +206,7 @@ func (t *Table) takeLocked(s *shard, l *Limit, hash uint64, now, n int64, replic
 	return t.decideLocked(s, l, v, i, now, n, replicate)
 }
 
-// decideLocked takes from slot i, which must be up to date with v. It unlocks the shard.
+// decideLocked takes from cell i, which must be up to date with v. It unlocks the shard.
 func (t *Table) decideLocked(s *shard, l *Limit, v *version, i int, now, n int64, replicate bool) Result {
 	r, poke := t.consumeLocked(s, i, v, now, n, replicate)
 	if r.OK {
@@ -229,7 +229,7 @@ func (t *Table) overflowTake(l *Limit, now, n int64, replicate bool) Result {
 	return t.takeLocked(s, l, l.overflow, now, n, replicate)
 }
 
-// lookupLocked returns the slot of a key's entry, or -1. It brings the entry up to date
+// lookupLocked returns the cell of a key's entry, or -1. It brings the entry up to date
 // with the active definition v, which must have per-key state.
 func (t *Table) lookupLocked(s *shard, l *Limit, v *version, hash uint64, now int64) int {
 	i := s.find(hash, l.index)

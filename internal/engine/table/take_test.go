@@ -28,14 +28,14 @@ func TestTake(t *testing.T) {
 			{10 * second, 0, Result{true, 3, 0, 0}},
 			{10 * second, 3, Result{true, 0, 0, 3 * second}},
 		}},
-		// case 2: nothing changes, and the next take of 1 passes.
+		// Nothing changes, and the next take of 1 passes.
 		"first more than the burst": {def(1, second, 5), []take{
 			{0, 6, Result{false, 5, never, 0}},
 			{0, math.MaxInt64, Result{false, 5, never, 0}},
 			{0, 1, Result{true, 4, 0, second}},
 			{0, 6, Result{false, 4, never, second}},
 		}},
-		// case 7: idle for ten years; costs near the greatest number.
+		// Idle for ten years; costs near the greatest number.
 		"ten years": {def(1, second, 2), []take{
 			{0, 2, Result{true, 0, 0, 2 * second}},
 			{87600 * hour, 1, Result{true, 1, 0, second}},
@@ -47,7 +47,7 @@ func TestTake(t *testing.T) {
 			{0, 1 << 60, Result{true, 0, 0, 1 << 61}},
 			{1, 1 << 60, Result{false, 1, 1<<60 - 1, 1<<61 - 1}},
 		}},
-		// case 9: refusals do not extend the wait.
+		// Refusals do not extend the wait.
 		"hammering": {def(1, 10*second, 1), []take{
 			{0, 1, Result{true, 0, 0, 10 * second}},
 			{1 * second, 1, Result{false, 0, 9 * second, 9 * second}},
@@ -56,7 +56,7 @@ func TestTake(t *testing.T) {
 			{10*second - 1, 1, Result{false, 0, 1, 1}},
 			{10 * second, 1, Result{true, 0, 0, 10 * second}},
 		}},
-		// case 30: a fraction of an event a second.
+		// A fraction of an event a second.
 		"1 per 3 s": {def(1, 3*second, 1), []take{
 			{0, 1, Result{true, 0, 0, 3 * second}},
 			{3*second - 1, 1, Result{false, 0, 1, 1}},
@@ -110,7 +110,7 @@ func TestRefusedAndPeekedInsertNothing(t *testing.T) {
 	}
 }
 
-// TestSameKeyOfTwoLimits is case 24: not even a shared hash makes them share a budget.
+// TestSameKeyOfTwoLimits: not even a shared hash makes two limits share a budget.
 func TestSameKeyOfTwoLimits(t *testing.T) {
 	tab := New(Config{})
 	a, b := define(t, tab, "a", def(1, hour, 1)), define(t, tab, "b", def(1, hour, 1))

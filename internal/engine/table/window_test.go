@@ -19,8 +19,8 @@ func TestTakeOfWindowsAndLogs(t *testing.T) {
 			{4 * second, 1, Result{true, 2, 0, 6 * second}},
 			{5 * second, 2, Result{true, 0, 0, 5 * second}},
 			{6 * second, 1, Result{false, 0, 4 * second, 4 * second}},
-			{6 * second, 1, Result{false, 0, 4 * second, 4 * second}}, // case 9
-			{10*second - 1, 1, Result{false, 0, 1, 1}},                // case 17
+			{6 * second, 1, Result{false, 0, 4 * second, 4 * second}}, // a retry does not extend the wait
+			{10*second - 1, 1, Result{false, 0, 1, 1}},                // 1 ns too early
 			{10 * second, 1, Result{true, 2, 0, 10 * second}},
 			{10 * second, 0, Result{true, 2, 0, 10 * second}},
 		}},
@@ -34,11 +34,11 @@ func TestTakeOfWindowsAndLogs(t *testing.T) {
 			{5 * second, 1, Result{true, 1, 0, 10 * second}},
 			{6 * second, 1, Result{true, 0, 0, 10 * second}},
 			{7 * second, 1, Result{false, 0, 8 * second, 9 * second}},
-			{7 * second, 1, Result{false, 0, 8 * second, 9 * second}}, // case 9
+			{7 * second, 1, Result{false, 0, 8 * second, 9 * second}}, // a retry does not extend the wait
 			{7 * second, 2, Result{false, 0, 9 * second, 9 * second}},
 			{15 * second, 1, Result{true, 0, 0, 10 * second}},
 		}},
-		// case 2: nothing changes, and the next take of 1 passes.
+		// Nothing changes, and the next take of 1 passes.
 		"fixed, first more than the limit": {fixed(5, second), []take{
 			{0, 6, Result{false, 5, never, 0}},
 			{0, math.MaxInt64, Result{false, 5, never, 0}},
@@ -50,7 +50,7 @@ func TestTakeOfWindowsAndLogs(t *testing.T) {
 			{0, 1, Result{true, 4, 0, second}},
 			{0, 6, Result{false, 4, never, second}},
 		}},
-		// case 7: idle for ten years; limits and costs near the greatest number.
+		// Idle for ten years; limits and costs near the greatest number.
 		"fixed, ten years": {fixed(math.MaxInt64, second), []take{
 			{0, math.MaxInt64 - 1, Result{true, 1, 0, second}},
 			{0, math.MaxInt64, Result{false, 1, second, second}},
@@ -143,7 +143,7 @@ func TestWall(t *testing.T) {
 	check(t, tab)
 }
 
-// TestWallSteps is case 13 of windows: a clock that steps back mints nothing and locks
+// TestWallSteps: in a window, a clock that steps back mints nothing and locks
 // nobody out; what is unsent is told as of the window it counts in now.
 func TestWallSteps(t *testing.T) {
 	for name, d := range map[string]Def{"fixed": fixed(10, minutes), "sliding": sliding(10, minutes)} {
@@ -206,7 +206,7 @@ func TestRows(t *testing.T) {
 	expect("behind", map[Row]int64{at(20): -7})
 }
 
-// TestRemainingNeverRises is case 8: within a fixed window remaining only falls, unless
+// TestRemainingNeverRises: within a fixed window remaining only falls, unless
 // events are given back; it stays between 0 and the limit.
 func TestRemainingNeverRises(t *testing.T) {
 	tab := New(Config{})

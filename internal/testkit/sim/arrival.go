@@ -10,13 +10,14 @@ import (
 
 // arrival is a CHUNK that a newcomer takes in.
 type arrival struct {
-	donor  *Node
-	f      frame
-	loaded int
-	before [][]gossip.Known // by key: whose news its chunk had
-	booked map[int]bool     // keys whose account has become another
-	exact  map[int]bool     // keys that are to be just what the donor has, with what is the newcomer's own
-	stands map[int]int64    // by key: the newest window of the donor's row
+	donor     *Node
+	f         frame
+	loaded    int
+	conflicts int64            // see gossip.RepairStats; they grow with each merge by maximum
+	before    [][]gossip.Known // by key: whose news its chunk had
+	booked    map[int]bool     // keys whose account has become another
+	exact     map[int]bool     // keys that are to be just what the donor has, with what is the newcomer's own
+	stands    map[int]int64    // by key: the newest window of the donor's row
 }
 
 // manner is how what a donor has of a key meets what the newcomer has.
@@ -32,7 +33,7 @@ const (
 func (n *Node) expects(from *Node, f frame) {
 	n.coming = nil
 	if ledger := n.engine.Ledger(); f.kind == gives && ledger.Joining() {
-		n.coming = &arrival{donor: from, f: f, loaded: ledger.Loaded(), booked: make(map[int]bool), exact: make(map[int]bool), stands: make(map[int]int64)}
+		n.coming = &arrival{donor: from, f: f, loaded: ledger.Loaded(), conflicts: n.engine.RepairStats().Conflicts, booked: make(map[int]bool), exact: make(map[int]bool), stands: make(map[int]int64)}
 		for _, k := range n.w.keys {
 			n.coming.before = append(n.coming.before, n.vector(k))
 		}
@@ -58,6 +59,9 @@ func (t *audited) Merge(l *table.Limit, now int64, o table.Other) {
 			how = exactly
 		}
 		n.takesOver(n.w.keys[k], how)
+	} else if n.stepping {
+		v := n.exchange.verdicts[n.w.keyOf(l, o.Hash)]
+		v.merged, v.exact = true, o.Exact
 	}
 	t.Table.Merge(l, now, o)
 }
@@ -139,7 +143,7 @@ func (n *Node) manner(k *key) manner {
 		return ignored
 	case n.coming.exact[k.index]:
 		return exactly
-	case slices.Equal(after, before) && !slices.Equal(after, except((*there)[k.index].vector, n.id)):
+	case n.engine.RepairStats().Conflicts == n.coming.conflicts, slices.Equal(after, before) && !slices.Equal(after, except((*there)[k.index].vector, n.id)):
 		return ignored
 	}
 	return byMaximum
@@ -153,11 +157,14 @@ func except(vector []gossip.Known, self uint64) []gossip.Known {
 // takesOver books what a donor gave of a key, once.
 func (n *Node) takesOver(k *key, how manner) {
 	c := n.coming
-	if c.booked[k.index] || how == ignored {
+	if c.booked[k.index] {
 		return
 	}
 	c.booked[k.index] = true
-	if s := n.served(); s != nil {
+	if s := n.served(); s != nil && how == ignored {
+		n.followNumbers(k, (*s)[k.index].of)
+		n.keptFile = n.filed
+	} else if s != nil {
 		n.inherits(k, (*s)[k.index], how)
 	}
 }
@@ -171,7 +178,7 @@ func (n *Node) inherits(k *key, g *given, how manner) {
 	if how == byMaximum {
 		w.reach(ByMaximum)
 		w.opts.Lossy = w.opts.Lossy || n.filed // of what a file alone has, and what it lacks, only one counts
-		if w.opts.Ledger.MaxBytes == 0 && own.whole(own.end()) && covered(n.coming.before[k.index], g.vector, n.id) {
+		if w.opts.Ledger.MaxBytes == 0 && w.Stats.Lost == 0 && own.whole(own.end()) && covered(n.coming.before[k.index], g.vector, n.id) {
 			w.failf("%v takes the greater of two counts of key %d, and %v has all that it has: %v, %v", n, k.index, n.coming.donor, n.coming.before[k.index], g.vector)
 		}
 	}
@@ -197,7 +204,7 @@ func (n *Node) inherits(k *key, g *given, how manner) {
 	if b.fullAt[k.index] = max(b.fullAt[k.index], g.fullAt); len(rest) == 0 {
 		b.fullAt[k.index] = g.fullAt
 	}
-	n.inheritsTally(k, g, rest, n.coming.donor)
+	n.inheritsTally(k, g, rest, n.coming.donor, n.coming.stands[k.index])
 }
 
 // covered reports whether a vector has all that another names of others than a node itself.

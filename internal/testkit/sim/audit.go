@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/stint-go/stint/internal/engine/table"
@@ -19,28 +18,34 @@ type audited struct {
 // under way is over and [Node.matches] or [Node.expires] has found where it came from.
 func (t *audited) Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64) {
 	k := t.bookCharge(l, hash, r)
+	defer t.watchRefund(l, hash, now, r)()
 	t.Table.Charge(l, hash, now, r, debt)
 	t.n.remember(k)
 }
 
-// ChargeAt is booked like a realigned Charge.
-func (t *audited) ChargeAt(l *table.Limit, hash uint64, now int64, r table.Row, at, debt int64) {
-	t.sent = cmp.Or(t.sent, r)
-	t.Charge(l, hash, now, table.Row{N: r.N, Start: at}, debt)
-}
-
 // ChargeLate is booked like Charge. The table may treat part of the delta as refilled, but no more
 // than could refill between its start and the time since which the node knows the bucket to be busy.
-func (t *audited) ChargeLate(l *table.Limit, hash uint64, now int64, r table.Row, debt, horizon int64, h *table.History) {
+func (t *audited) ChargeLate(l *table.Limit, hash uint64, now int64, r table.Row, debt, horizon int64, h *table.BusyPeriods) {
 	k := t.bookCharge(l, hash, r)
 	key := t.n.w.keys[k]
 	before := t.n.glance(key).ResetAfter
+	defer t.watchRefund(l, hash, now, r)()
 	t.Table.ChargeLate(l, hash, now, r, debt, horizon, h)
 	added := key.rate(t.n.glance(key).ResetAfter - before)
 	b := &t.n.book
 	busySince := max(t.n.clock.read(max(b.fullAt[k], b.copiedAt[k])), horizon)
 	b.refilled[k] += max(0, min(float64(r.N)-added, key.rate(busySince-r.Start)))
 	t.n.remember(k)
+}
+
+// watchRefund returns a function that books how much of a refund, once applied, has found no usage.
+// A run that begins with a refund starts in the future.
+func (t *audited) watchRefund(l *table.Limit, hash uint64, now int64, r table.Row) func() {
+	if r.Per != 0 || r.N >= 0 && r.Start <= now {
+		return func() {}
+	}
+	want := t.KeptUsage(l, hash, now) + r.N
+	return func() { t.n.book.excess[t.n.w.keyOf(l, hash)] += max(t.KeptUsage(l, hash, now)-want, 0) }
 }
 
 // Watch books what the node yields.
@@ -72,17 +77,6 @@ func (t *audited) bookCharge(l *table.Limit, hash uint64, r table.Row) int {
 	return k
 }
 
-// ClearCredit is booked like a take of no events.
-func (t *audited) ClearCredit(l *table.Limit, hash uint64, now int64) {
-	n, k, mark := t.n, t.n.w.keys[t.n.w.keyOf(l, hash)], t.Mark(l, now)
-	at := n.w.spotOf(k.index, mark.Start, mark.Per)
-	n.unsure(k, at)
-	if credit := n.tallies[k.index].take(n, k, 0); credit > 0 {
-		n.tell(at, credit)
-	}
-	t.Table.ClearCredit(l, hash, now)
-}
-
 func (w *World) keyOf(l *table.Limit, hash uint64) int {
 	k, ok := w.hash[handle{l.ID(), hash}]
 	if !ok {
@@ -101,6 +95,7 @@ func (n *Node) receive(from *Node, data []byte) {
 	b.charged = b.charged[:0]
 	joining := n.engine.Joining()
 	n.expects(from, f)
+	n.receivesCopy(f)
 	data = slices.Clone(data)
 	defer clear(data) // a node reuses the memory of a frame
 	if err := n.engine.Receive(n.now(), from.id, data); err != nil {
@@ -111,9 +106,33 @@ func (n *Node) receive(from *Node, data []byte) {
 	}
 	n.heeds(f.kind)
 	n.audit(from, f, before, ledger.Lost()-lost)
+	n.mayDefer(from, f)
 	n.seal()
 	n.hasServed(from, f)
 	n.step()
+}
+
+// auditStep accounts for what a step has changed: holds that expired, a deferred batch, and the
+// comparison x, if it has completed one.
+func (n *Node) auditStep(x *exchange, lost uint64) {
+	var copied served
+	if x != nil {
+		copied = x.snapshot
+	}
+	d, f := n.resumed(copied)
+	if d != nil || x != nil {
+		n.heeds(batch)
+	}
+	if d != nil {
+		n.bookExpired()
+		n.audit(d.origin, f, d.before, lost)
+	} else {
+		n.expires()
+	}
+	n.seal()
+	if x != nil {
+		n.repaired(x)
+	}
 }
 
 // audit looks at each key's number of the origin's log. It moves over drains of a batch
@@ -141,6 +160,9 @@ func (n *Node) countLoss(f frame, before, after []number, lost uint64) {
 	w := n.w
 	if w.Stats.Lost += int(lost); lost > 0 {
 		w.reach(Counted)
+	}
+	if lost > 0 && n.keptFile && f.kind == start { // the origin has coalesced its log across the file's number
+		w.opts.Lossy = true
 	}
 	if lost > 0 && !w.opts.Lossy {
 		w.failf("%v lost %d drains in a %v", n, lost, f)
@@ -207,10 +229,15 @@ func (n *Node) matches(from *Node, keys []int, before, after []number) {
 	}
 	w.observeWindows(want, last-first)
 	for _, c := range b.charged {
-		k := w.spots[c.spot].key
-		a.applied.add(c.spot, c.n)
-		b.applied[k] += c.n
 		want[c.spot] -= c.n
+	}
+	n.bookCanceled(want)
+	for _, c := range b.charged {
+		a.applied.add(c.spot, c.n)
+		b.applied[w.spots[c.spot].key] += c.n
+	}
+	for _, k := range keys {
+		n.exchange.record(n, from, k, stretch{before[k].n, after[k].n})
 	}
 	for _, c := range b.charged {
 		s := w.spots[c.spot]
@@ -231,5 +258,22 @@ func (n *Node) matches(from *Node, keys []int, before, after []number) {
 		default:
 			w.failf("%v applied (%d, %d] of %v with %d events missing of %v", n, first, last, from, missing, s)
 		}
+	}
+}
+
+// bookCanceled books as applied the missing events, by spot, that an earlier refund has canceled.
+func (n *Node) bookCanceled(missing sums) {
+	b := &n.book
+	for at, events := range missing {
+		s := n.w.spots[at]
+		if events <= 0 || s.per != 0 || b.excess[s.key] == 0 {
+			continue
+		}
+		canceled := min(events, b.excess[s.key])
+		b.excess[s.key] -= canceled
+		missing[at] -= canceled
+		b.charged = append(b.charged, amount{at, canceled})
+		b.known.add(at, canceled)
+		n.w.reach(Canceled)
 	}
 }

@@ -2,7 +2,7 @@ package sim
 
 import "testing"
 
-// Promise 2, second half: all nodes show the same balance, give or take one, after three
+// All nodes show the same balance, give or take one, after three
 // seconds at three times the limit over a network that loses, doubles, reorders and
 // breaks. No bucket was ever full meanwhile: one node had emptied it for all before.
 func TestBalancesAreAlike(t *testing.T) {
@@ -48,7 +48,7 @@ func TestBalancesAreAlike(t *testing.T) {
 	}
 }
 
-// Case 19. A network that loses, doubles and delays changes no total: what is left of a
+// A network that loses, doubles and delays changes no total: what is left of a
 // limit that nobody reached is what a faultless run leaves.
 func TestFaultsChangeNoTotal(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {

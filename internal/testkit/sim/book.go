@@ -22,6 +22,7 @@ type key struct {
 	refunded int64                 // given back, by whatever verb; holds that may be
 	cappedAt int64                 // the smallest burst to which an override may have cut its usage; 0: none
 	verbs    bool                  // there was one
+	merged   bool                  // some node has merged two copies by maximum
 	changed  bool                  // its limit is not what it was on some node
 	resets   []logPosition         // made through an engine
 
@@ -56,15 +57,17 @@ type book struct {
 	charged  []amount // by the call that is under way
 	accounts map[uint64]*account
 	seen     map[uint64]*seen
-	history  [][]past        // by key, where promise 3 is checked
+	history  [][]past        // by key, with Options.InTouch
 	fullAt   []int64         // by key: when its bucket was last found full, -1: not yet
 	copiedAt map[int]int64   // by key: when it came from a donor or a file, without its past
 	refilled map[int]float64 // by key: events of late deltas that were treated as refilled
+	excess   map[int]int64   // by key: events of refunds that found no usage, and may cancel later deltas
 	yielded  map[int]int64   // by key: ns of refill that it leaves to its peers
 	moved    map[int]bool    // keys whose windows a jump of the clock has moved since the last drain
 	holds    map[gossip.RecordKey]*stake
 	bans     map[gossip.RecordKey]gossip.Record
 	forgiven int64 // events of charges, of all keys
+	repaired bool  // some key has been replaced by a peer's copy
 	served   map[serving]*served
 	off      []int64      // by key: ns that it may be ahead or behind, its file's moment being taken for another
 	vague    map[int]bool // keys of which two donors' counts were merged, each having something that the other had not
@@ -78,7 +81,7 @@ func newBook(keys int) book {
 		fullAt: make([]int64, keys), off: make([]int64, keys), moved: make(map[int]bool),
 		holds: make(map[gossip.RecordKey]*stake), bans: make(map[gossip.RecordKey]gossip.Record),
 		copiedAt: make(map[int]int64), refilled: make(map[int]float64), yielded: make(map[int]int64),
-		served: make(map[serving]*served), vague: make(map[int]bool),
+		served: make(map[serving]*served), vague: make(map[int]bool), excess: make(map[int]int64),
 	}
 	for k := range b.fullAt {
 		b.fullAt[k] = -1

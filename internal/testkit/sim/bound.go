@@ -44,7 +44,7 @@ func (n *Node) theta(k *key, p past, at int64) int64 {
 	return max(1, left/int64(2*len(n.w.nodes)))
 }
 
-// checkBound is promise 3 as it stands, with everybody in touch and a constant delay τ:
+// checkBound checks the overshoot bound for reachable peers and a constant delay τ:
 // nobody has not heard more than, of each other node j, θⱼ at t−τ−g, less 1, and what j
 // spent since.
 func (w *World) checkBound(n *Node, k *key, excess float64, unheard int64) {

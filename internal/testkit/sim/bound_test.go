@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// inTouch is a cluster in which promise 3 holds: everybody in touch, constant delay. It
+// inTouch is a cluster in which the overshoot bound holds: reachable peers, constant delay. It
 // has been up for long enough for all links to be open and all announced.
 func inTouch(seed uint64, nodes int, delay int64, l Limit) *World {
 	w := New(Options{Seed: seed, Nodes: nodes, Limits: []Limit{l}, Net: Net{Delay: delay}, InTouch: true})
@@ -40,7 +40,7 @@ func someCluster(seed uint64) (*World, Load) {
 	return inTouch(seed, nodes, w.between(50*Microsecond, 50*Millisecond), l), load
 }
 
-// boundSeed is promise 3 after every admission in the cluster of a seed: near or far, of
+// boundSeed checks the overshoot bound after every take in the cluster of a seed: near or far, of
 // any size.
 func boundSeed(seed uint64) (*World, error) {
 	w, load := someCluster(seed)

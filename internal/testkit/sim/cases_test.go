@@ -2,9 +2,9 @@ package sim
 
 import "testing"
 
-// Case 1. One per 30 s, two nodes, calls alternate: once a sync interval has passed,
+// One per 30 s, two nodes, calls alternate: once a sync interval has passed,
 // exactly one is admitted in 30 s, whichever node is asked.
-func TestCase1(t *testing.T) {
+func TestOneEventPerPeriod(t *testing.T) {
 	w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{{Name: "a", Events: 1, Per: 30 * Second, Burst: 1, Keys: 1}}})
 	w.Meet(Millisecond)
 	_ = w.Run(Second)
@@ -19,8 +19,8 @@ func TestCase1(t *testing.T) {
 	}
 }
 
-// Case 3. Three per second, five nodes, ten per second asked for a minute.
-func TestCase3(t *testing.T) {
+// Three per second, five nodes, ten per second asked for a minute.
+func TestSmallRateUnderOverload(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {
 		w := New(Options{Seed: seed, Limits: []Limit{{Name: "a", Events: 3, Per: Second, Burst: 3, Keys: 1}}})
 		w.Meet(Millisecond)
@@ -35,8 +35,8 @@ func TestCase3(t *testing.T) {
 	}
 }
 
-// Case 4. A node's share never refuses what the cluster has.
-func TestCase4(t *testing.T) {
+// A node's share never refuses what the cluster has.
+func TestOneNodeGetsTheWholeLimit(t *testing.T) {
 	w := New(Options{Seed: 1, Nodes: 10, Limits: []Limit{{Name: "a", Events: 100, Per: 60 * Second, Burst: 100, Keys: 1}}})
 	w.Meet(Millisecond)
 	_ = w.Run(Second)
@@ -48,10 +48,10 @@ func TestCase4(t *testing.T) {
 	}
 }
 
-// Case 27. Two nodes are cut off from each other for eight seconds, and each admits the
+// Two nodes are cut off from each other for eight seconds, and each admits the
 // whole limit. What arrives then is larger than the limit: it is charged as debt of one
 // burst at most, and never read as a full bucket.
-func TestCase27(t *testing.T) {
+func TestPartitionLeavesDebt(t *testing.T) {
 	l := perSecond(10, 10)
 	for _, hold := range []bool{false, true} {
 		w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{l}})
@@ -75,7 +75,7 @@ func TestCase27(t *testing.T) {
 	}
 }
 
-// Case 27, at the moment of the heal.
+// When a long partition heals, a caller waits for one burst of debt at most.
 func TestHealLocksNoKeyOut(t *testing.T) {
 	l := perSecond(10, 10)
 	w := New(Options{Seed: 1, Nodes: 2, Limits: []Limit{l}})
@@ -103,9 +103,9 @@ func TestHealLocksNoKeyOut(t *testing.T) {
 	}
 }
 
-// Case 28. A node hears of a limit that it does not know: what is spent is kept, and is
+// A node hears of a limit that it does not know: what is spent is kept, and is
 // right when the limit appears, whether peers could read its text or not.
-func TestCase28(t *testing.T) {
+func TestUndefinedLimitKeepsUsage(t *testing.T) {
 	for _, opaque := range []bool{false, true} {
 		l := Limit{Name: "a", Events: 100, Per: 3600 * Second, Burst: 100, Keys: 2, Without: 1, Opaque: opaque}
 		w := New(Options{Seed: 1, Nodes: 3, Limits: []Limit{l}})

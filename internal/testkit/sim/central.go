@@ -46,7 +46,7 @@ func (w *World) spend(k *key, events, start int64) {
 		k.moments.count(w.now, events)
 	case k.windows():
 		t := k.window(k.cut(w.truth()))
-		t.count = max(t.count, 0) + events
+		t.count += events
 		if start != k.cut(w.truth()) {
 			t.stray += events
 		}
@@ -95,7 +95,7 @@ func (n *Node) unheard(k *key) int64 {
 // unheardAt is the same of one spot.
 func (n *Node) unheardAt(at int) int64 { return n.w.total.at(at) - n.book.known.at(at) }
 
-// checkExcess is the heart of promise 3, true whatever the network does: by how much an
+// checkExcess checks the part of the overshoot bound that holds on any network: by how much an
 // admission overspends, its node has not heard, or was told so late that it forgave it.
 // (What is given back, the node may have heard of before it heard of what was taken. Of
 // windows that somebody counts otherwise, because his clock is off, nothing is known.)
@@ -160,7 +160,15 @@ func (n *Node) slack(k *key) float64 {
 
 // forgiven is how many events of charges a node has cut off so far, or was not told of;
 // each time part of one may have gone with them.
-func (w *World) forgiven(n *Node) int64 { return 2 * (n.book.forgiven + w.untold()) }
+// A repaired key may lack what any node has cut off.
+func (w *World) forgiven(n *Node) int64 {
+	if n.book.repaired {
+		return w.forgivenAnywhere()
+	}
+	return 2 * (n.book.forgiven + w.untold())
+}
+
+func (w *World) forgivenAnywhere() int64 { return 2 * (w.Stats.Forgiven + w.untold()) }
 
 func (w *World) forgave(n *Node) {
 	now := n.table.Stats().Forgiven
@@ -171,7 +179,7 @@ func (w *World) forgave(n *Node) {
 	n.book.forgiven = now
 }
 
-// checkRate is promise 4 for a key that was first asked for at a time: what was admitted
+// checkRate checks debt repayment for a key that was first asked for at a time: what was admitted
 // since is at most B + R·t and the bound, and nothing that came in time was forgiven.
 func (w *World) checkRate(k *key, since int64) error {
 	if most := float64(k.Burst) + k.rate(w.now-since) + float64(w.Stats.Bound); float64(k.total) > most {

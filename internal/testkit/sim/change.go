@@ -1,6 +1,6 @@
 package sim
 
-// Change has a node define a limit anew. What is used stays used (cases 20 and 21): of
+// Change has a node define a limit anew. What is used stays used: of
 // the same windows to the event, and what counts for longer or shorter from now on as
 // its algorithm has it.
 func (w *World) Change(place, limit int, l Limit) {

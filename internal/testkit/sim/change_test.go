@@ -2,9 +2,9 @@ package sim
 
 import "testing"
 
-// Cases 20 and 21. A limit of 100 of which 70 are used becomes one of 50 and then one of
+// A limit of 100 of which 70 are used becomes one of 50 and then one of
 // 200, on half of the nodes first: what is used stays used, wherever it is asked for.
-func TestCase20And21(t *testing.T) {
+func TestChangeKeepsUsage(t *testing.T) {
 	for _, l := range kinds(100) {
 		w := New(Options{Seed: 1, Nodes: 4, Limits: []Limit{l}, Epoch: 1_699_999_200*Second + 60*Second})
 		w.Meet(Millisecond)

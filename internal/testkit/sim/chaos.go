@@ -59,6 +59,7 @@ func Chaos(seed uint64) Options {
 		o.Ledger.KeepSettled = 1
 	}
 	o.Files = o.Joins && w.chance(0.4)
+	o.OldFiles = o.Files && seed%3 == 0
 	if w.chance(0.3) {
 		o.Ledger.MaxFrame = 150 // five entries
 	}

@@ -1,28 +1,50 @@
 package sim
 
-import "github.com/stint-go/stint/internal/engine/table"
+import (
+	"slices"
 
-// checkCounts holds what a node's table has in it, raw, against the naive account of it.
-func (n *Node) checkCounts() {
+	"github.com/stint-go/stint/internal/engine/table"
+)
+
+// saved returns the rows of the node's table, by key.
+func (n *Node) saved() []table.Saved {
 	saved := make([]table.Saved, len(n.w.keys))
-	logs := make([]int64, len(n.w.keys))
 	n.table.Dump(n.now(), func(l *table.Limit, s *table.Saved) {
 		k := n.w.keyOf(l, s.Hash)
 		saved[k] = *s
-		for _, e := range s.Log {
-			if e.At > n.now()-n.limit(n.w.keys[k]).Per {
-				logs[k] += e.N
-			}
-		}
+		saved[k].Log = slices.Clone(s.Log)
 	})
+	return saved
+}
+
+// countIn returns a row's count of one window.
+func countIn(s *table.Saved, start, per int64) int64 {
+	if i := (s.At - start) / per; s.At >= start && i < int64(len(s.Counts)) {
+		return s.Counts[i]
+	}
+	return 0
+}
+
+// logOf returns the events of a row's log.
+func logOf(s *table.Saved) (log moments) {
+	for _, e := range s.Log {
+		log.count(e.At, e.N)
+	}
+	return log
+}
+
+// checkCounts holds what a node's table has in it, raw, against the naive account of it.
+func (n *Node) checkCounts() {
+	saved := n.saved()
 	for i, k := range n.w.keys {
 		switch l, t := n.limit(k), &n.tallies[i]; {
 		case n.limits[k.limit] == nil:
 		case l.windows():
 			n.checkWindows(k, &saved[i])
 		case l.log():
-			if want := t.moments.since(n.now() - l.Per); !t.loose && logs[i] != want {
-				n.w.failf("%v has %d events in the log of key %d, want %d", n, logs[i], i, want)
+			got, want := logOf(&saved[i]).since(n.now()-l.Per), t.moments.since(n.now()-l.Per)
+			if !t.loose && got != want {
+				n.w.failf("%v has %d events in the log of key %d, want %d", n, got, i, want)
 			}
 		}
 	}
@@ -34,17 +56,13 @@ func (n *Node) checkWindows(k *key, s *table.Saved) {
 	l, t := n.limit(k), &n.tallies[k.index]
 	current, least := l.cut(n.cluster()), l.counted(n.cluster())
 	for start := current + l.Per; start >= max(least, t.exact); start -= l.Per {
-		got := int64(0)
-		if i := (s.At - start) / l.Per; s.At >= start && i < int64(len(s.Counts)) {
-			got = s.Counts[i]
-		}
-		if want := t.counts[start]; got != want {
+		if got, want := countIn(s, start, l.Per), t.counts[start]; got != want {
 			n.w.failf("%v has counted %d events of %v, want %d", n, got, spot{k.index, start, l.Per}, want)
 		}
 	}
 }
 
-// checkWindowsAlike is promise 2 for windows: of the current one everybody counts as
+// checkWindowsAlike checks exactly-once delivery for windows: of the current one everybody counts as
 // much, to the event, if all was told to those who live and nobody's clock had some of
 // it counted elsewhere.
 func (w *World) checkWindowsAlike(k *key) {

@@ -1,7 +1,8 @@
 // Package sim is a deterministic cluster simulator. It runs real engines, tables and logs on
 // one goroutine in virtual time. The network drops, duplicates, reorders and delays frames, and
-// partitions. Members crash, are wrongly declared dead and return. An oracle checks every
-// event.
+// partitions. Members crash, are wrongly declared dead and return. As in package stint, every node
+// runs repair, hands over before a graceful leave, and saves the provenance and basis of its counts.
+// An oracle checks every event.
 //
 // A [World] has one event queue, ordered by time and sequence, and one random source, so a seed
 // always produces the same trace. As in package stint, an engine steps at its deadline, after
@@ -10,7 +11,8 @@
 //
 // # Invariants
 //
-// The oracle checks the guarantees derived in docs/internals/design.md:
+// Takes are exact, and all nodes end up agreeing. Where other operations cross, the error is at most
+// their amounts. In detail, the oracle checks the guarantees derived in docs/internals/design.md:
 //
 //   - Exactly-once delivery. A receiver applies exactly what the origin flushed in the log
 //     records that a frame covers, each delta in its window (audit.go). Once the cluster is
@@ -18,6 +20,9 @@
 //     time order, nor more than one below it unless refill was discarded (quiet.go). Windows
 //     and sliding logs always match a naive model, and nodes agree on current windows
 //     (tally.go, counts.go).
+//   - Agreement. In an idle cluster, all nodes come to count the same usage of each key whose limit
+//     remembers a minute or more. That is what their log records add up to, give or take the key's
+//     refunds and settlements (quiet.go).
 //   - The overshoot bound. No allowed take exceeds the cluster-wide limit by more than the
 //     usage that its node has not received (central.go). With reachable peers, constant delay τ
 //     and batch interval g, each peer adds at most θ − 1 unflushed events plus its usage in the
@@ -37,13 +42,31 @@
 // A node does not know all of a bucket's past, so it may treat too much of a delta that is over a
 // second late as refilled. The bounds allow for that, as they do for discarded debt.
 //
+// A batch with a refund may wait for other origins, and is audited when the node applies it
+// (deferral.go). A delta may be reduced by as much of earlier refunds as found no usage.
+//
 // A delta whose window has ended counts nowhere. When a node's cluster time jumps or it
 // realigns its windows, the current window is not compared.
 //
 // A node restarted from a state file is checked against the oracle's counts from when each part
 // was saved (files.go, filebook.go). A joining node is checked against its donor's counts plus
-// its own usage (arrival.go, join.go). If a merge has to take the maximum of two counts, the
-// key's balance is not checked until a later transfer replaces it.
+// its own usage (arrival.go, join.go). If a join has to take the maximum of two counts, the
+// key is checked only for agreement and an upper bound, until a complete copy replaces it.
+//
+// # Repair
+//
+// Repair may run at any time. The oracle records what the donor had when it took its snapshot, and
+// what the requester has applied since it asked. It does not predict which copy of a key wins. It sees
+// which one did, checks the table against its own count for that copy, and continues from there
+// (repair.go). In addition:
+//
+//   - An applied number skips usage only if the donor had reached it, and never falls behind usage
+//     that is in the table.
+//   - A key that has had only takes is never lowered to a copy that lacks some of them, unless the
+//     seed makes nodes forget dead origins early.
+//   - If each copy lacks updates, the result may be off by the key's refunds.
+//
+// Nodes whose cluster times are a second or more apart refuse to compare, so they need not agree.
 //
 // # Mode owner
 //

@@ -1,7 +1,7 @@
 package sim
 
 import (
-	"github.com/stint-go/stint/internal/engine/local"
+	"github.com/stint-go/stint/internal/engine/mode/local"
 	"github.com/stint-go/stint/internal/engine/op"
 )
 

@@ -59,8 +59,6 @@ func (n *Node) recalled(r fileRecord) {
 	b.known.add(h.spot, r.charged)
 	if ok {
 		s.Record = known
-		b.holds[id] = s
-		return
 	}
-	n.attribute(h.key, s, 0) // so long over that nobody speaks of it any more
+	b.holds[id] = s
 }

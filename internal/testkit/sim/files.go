@@ -1,10 +1,11 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/window"
 )
@@ -23,8 +24,9 @@ type file struct {
 }
 
 type filePart struct {
-	engine.Part
+	replica.Part
 	defs  []Limit // by which the rows go
+	basis []byte
 	rows  []fileRow
 	holds []fileRecord
 }
@@ -85,11 +87,10 @@ func (n *Node) writePart(f *file, from int) (to int) {
 		n.stepping = false
 		n.expires()
 		n.seal()
-		n.cut = false
-		for _, k := range n.w.keys {
-			if k.chunk >= p.From && k.chunk < p.To {
-				f.given[k.index] = n.given(k)
-			}
+		maps.Copy(f.given, n.givenIn(p.From, p.To))
+		p.basis = p.Basis.Encode(f.wall - f.moment)
+		if n.w.opts.OldFiles {
+			p.Provenance, p.basis = nil, nil
 		}
 		for _, h := range p.Holds {
 			p.holds = append(p.holds, fileRecord{h.Record, h.Charged, n.engine.Life(&h.Record)})
@@ -109,26 +110,31 @@ func (n *Node) read(f *file) {
 		n.w.opts.Mutant.File(f)
 	}
 	n.reads(f, was)
+	restorer := n.engine.NewRestorer(now, was)
 	for i := range f.parts {
 		p := &f.parts[i]
 		limits := n.learn(f, p)
 		n.engine.Know(now, f.wall, p.Part)
 		for _, o := range p.Overrides {
-			n.engine.RecallOverride(now, *o, o.Text())
+			n.engine.RecallOverride(restorer.At(), *o, o.Text())
+		}
+		if err := restorer.Basis(p.basis, f.wall-was); err != nil {
+			n.w.failf("%v cannot read its file: %v", n, err)
 		}
 		for j := range p.rows {
 			if l := limits[p.rows[j].limit]; l != nil {
-				n.table.Restore(l, now, p.rows[j].at(l, was-f.moment))
+				n.table.Restore(l, restorer.At(), p.rows[j].at(l, was-f.moment))
 			}
 		}
 		for _, r := range p.holds {
-			n.recall(r, was-f.moment)
+			n.recall(restorer, r, was-f.moment)
 		}
 	}
 	for _, r := range f.bans {
-		n.recall(r, was-f.moment)
+		n.recall(restorer, r, was-f.moment)
 	}
-	n.balanced("a file")
+	restorer.Finish()
+	n.expires()
 }
 
 // learn has the table know the limits of a part, as they were when it was written.
@@ -161,11 +167,11 @@ func (r *fileRow) at(l *table.Limit, by int64) *table.Saved {
 }
 
 // recall takes over a hold or a ban.
-func (n *Node) recall(r fileRecord, by int64) {
+func (n *Node) recall(restorer *replica.Restorer, r fileRecord, by int64) {
 	if r.Until += by; r.Per == 0 {
 		r.Start += by
 	}
-	if err := n.engine.Recall(n.now(), r.Record, r.charged, r.life+by); err != nil {
+	if err := restorer.Recall(r.Record, r.charged, r.life+by); err != nil {
 		n.w.failf("%v cannot recall %+v: %v", n, r.Record, err)
 	}
 	n.recalled(r)

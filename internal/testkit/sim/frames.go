@@ -24,9 +24,10 @@ const (
 	refuses = 12
 	notice  = 13
 	noticed = 14
+	compare = 15
 )
 
-var kindNames = [...]string{"?", "HELLO", "WELCOME", "START", "BATCH", "ACK", "PING", "GOODBYE", "HELD", "HOLDING", "WANT", "CHUNK", "REFUSED", "NOTICE", "NOTICED"}
+var kindNames = [...]string{"?", "HELLO", "WELCOME", "START", "BATCH", "ACK", "PING", "GOODBYE", "HELD", "HOLDING", "WANT", "CHUNK", "REFUSED", "NOTICE", "NOTICED", "COMPARE", "INVITE", "BYPASS", "DEMAND"}
 
 // maxNumbers is as many as the simulator reads of a frame.
 const maxNumbers = 12
@@ -118,6 +119,8 @@ func (f frame) String() string {
 		s += fmt.Sprintf(" ask %d: chunk %d, has %d parts", f.own[0], f.own[1], f.own[2])
 	case gives:
 		s += fmt.Sprintf(" ask %d: chunks %d to %d, part %d of %d", f.own[0], f.own[1], f.own[2], f.own[3], f.own[4])
+	case compare:
+		s += fmt.Sprintf(" ask %d: chunks %d to %d, has %d parts, whole %d", f.own[0], f.own[1], f.own[2], f.own[3], f.own[5])
 	case refuses:
 		s += fmt.Sprintf(" ask %d", f.own[0])
 	case notice:

@@ -189,7 +189,7 @@ func (n *Node) attribute(k *key, s *stake, due int64) {
 				}
 			}
 		}
-		if expired := (s.Open || s.expired) && due == 0; expired && known && kept == 0 && k.changed && n.redated(k, s, -s.counts) < 0 && n.hasFixedWindow(k) {
+		if expired := (s.Open || s.expired) && due == 0; expired && known && kept == 0 && k.changed && n.redated(k, s, -s.counts) < 0 && n.hasFixedWindow(s.Limit) {
 			s.counts = 0 // its events stay in a window that has ended, and a late settlement counts in full
 		}
 		due = min(max(kept, due), most)
@@ -209,8 +209,8 @@ func (n *Node) attribute(k *key, s *stake, due int64) {
 	}
 }
 
-func (n *Node) hasFixedWindow(k *key) bool {
-	def := n.limits[k.limit].Def()
+func (n *Node) hasFixedWindow(limit uint64) bool {
+	def := n.table.Lookup(limit).Def()
 	_, sliding := def.Window.Period()
 	return def.Kind == table.Window && !sliding
 }
@@ -229,19 +229,28 @@ func (n *Node) redated(k *key, s *stake, delta int64) int {
 	return -1
 }
 
-// expires finds in what was just charged the holds that are over.
+// expires checks that what was just charged is the refunds of expired holds.
 func (n *Node) expires() {
+	if len(n.book.charged) > 0 {
+		n.bookExpired()
+		n.balanced("holds that are over")
+	}
+}
+
+// bookExpired finds in what was just charged the holds that have expired.
+func (n *Node) bookExpired() {
 	if len(n.book.charged) == 0 {
 		return
 	}
 	for _, forgotten := range []bool{false, true} {
 		for _, h := range n.w.made {
-			if s := n.book.holds[h.Key()]; s != nil && s.Open && !s.Cleared() && s.Until <= n.now() && forgotten == (n.engine.HeldBy(h.Maker, h.ID) == 0) {
-				n.attribute(h.key, s, 0)
+			if s := n.book.holds[h.Key()]; s != nil && s.Open && !s.retired && !s.Cleared() && s.Until <= n.now() && forgotten == (n.engine.HeldBy(h.Maker, h.ID) == 0) {
+				if charged, known := n.engine.Charged(h.Maker, h.ID); !known || charged != s.counts { // expiry waits for a sync
+					n.attribute(h.key, s, 0)
+				}
 			}
 		}
 	}
-	n.balanced("holds that are over")
 }
 
 // balanced checks that what was just charged is all accounted for.

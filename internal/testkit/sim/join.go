@@ -34,8 +34,12 @@ type part struct {
 
 // Cut is the table's; what is unsent in the range is drained, and what is cut remembered.
 func (t *audited) Cut(now int64, first, last uint64, told func(*table.Limit, uint64, table.Row), emit func(*table.Limit, *table.Saved)) {
-	b := &t.n.book
-	t.n.cut = true
+	n, b := t.n, &t.n.book
+	if n.cut = !n.stepping; n.stepping { // for repair or a state file
+		n.expires()
+		n.seal()
+		defer n.offersCopy(first, last)
+	}
 	t.Table.Cut(now, first, last, func(l *table.Limit, hash uint64, r table.Row) {
 		b.drained = append(b.drained, amount{t.n.w.spotOf(t.n.w.keyOf(l, hash), r.Start, r.Per), r.N})
 		told(l, hash, r)
@@ -52,12 +56,20 @@ func (n *Node) hasServed(to *Node, f frame) {
 			n.w.waive() // the donor does not know that it lives
 		}
 	}
-	s := make(served)
-	for _, k := range n.w.keys {
-		s[k.index] = n.given(k)
-	}
+	s := n.givenIn(0, gossip.Chunks)
 	n.book.served[serving{to.id, f.own[0]}] = &s
 	n.cut = false
+}
+
+// givenIn returns what the node has of the keys in the chunks [from, to).
+func (n *Node) givenIn(from, to int) served {
+	s := make(served)
+	for _, k := range n.w.keys {
+		if k.chunk >= from && k.chunk < to {
+			s[k.index] = n.given(k)
+		}
+	}
+	return s
 }
 
 func (n *Node) given(k *key) *given {
@@ -75,7 +87,14 @@ func (n *Node) given(k *key) *given {
 			own.add(x.spot, x.n)
 		}
 	}
-	g.of[n.id] = part{coverage{[]stretch{{0, uint64(len(n.book.drains))}}}, n.w.amountsOf(k, own)}
+	head := len(n.book.drains)
+	for d := range slices.Chunk(n.book.drained, n.w.entriesOf()) { // the snapshot is about to log them
+		head++
+		for _, x := range d {
+			own.add(x.spot, x.n)
+		}
+	}
+	g.of[n.id] = part{coverage{[]stretch{{0, uint64(head)}}}, n.w.amountsOf(k, own)}
 	for id, s := range n.book.holds {
 		if n.w.holds[id].key == k {
 			g.holds[id] = stake{Record: s.Record, counts: s.counts, retired: n.retired(id)}
@@ -116,7 +135,7 @@ func (n *Node) inheritsHolds(k *key, g *given, how manner) {
 		if own == nil {
 			own = &stake{} // which heeds is to hear of
 			b.holds[id] = own
-		} else if !s.retired && !own.retired && (how != exactly || !s.NewerThan(&own.Record)) {
+		} else if !s.retired && !own.retired && (how != exactly || !n.countsLikeDonor(own, &s)) {
 			continue
 		}
 		if own.retired = s.retired; s.retired {
@@ -127,6 +146,16 @@ func (n *Node) inheritsHolds(k *key, g *given, how manner) {
 		b.held[k.index] += more
 		b.known.add(n.w.spotOf(k.index, s.Start, s.Per), more)
 	}
+}
+
+// countsLikeDonor reports whether a hold that both nodes know counts as in the donor's row, once that
+// has replaced the node's. Repair keeps the node's count if the hold has expired on only one of them.
+func (n *Node) countsLikeDonor(own, donor *stake) bool {
+	if n.coming != nil {
+		return !own.NewerThan(&donor.Record)
+	}
+	charged, known := n.engine.Charged(donor.Maker, donor.ID)
+	return known && charged == donor.counts
 }
 
 // ownRest is what a node has of its own of a key, by spot, that a donor had not heard of.

@@ -138,7 +138,7 @@ func TestJoinsCutShort(t *testing.T) {
 	}
 }
 
-// Promise 7. A node restarts when all but five events are used, by every algorithm: once it
+// A node restarts when all but five events are used, by every algorithm: once it
 // is ready it admits five. Before, it decides by what it has itself, which is nothing: it
 // may admit a whole limit, which is debt then, on all nodes.
 func TestReadyNodesKnowTheCount(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 )
 
 // inheritsTally has the naive account of a key become what the donor had counted with
-// the rest of the node's own on top.
-func (n *Node) inheritsTally(k *key, g *given, rest map[int]int64, donor *Node) {
+// the rest of the node's own on top. newest is the newest window of the donor's row.
+func (n *Node) inheritsTally(k *key, g *given, rest map[int]int64, donor *Node, newest int64) {
 	t, was, l := &n.tallies[k.index], n.tallies[k.index], n.limit(k)
 	*t = g.tally.clone()
 	t.exact = max(t.exact, was.exact)
@@ -22,8 +22,8 @@ func (n *Node) inheritsTally(k *key, g *given, rest map[int]int64, donor *Node) 
 	}
 	switch {
 	case l.windows():
-		n.pullsBack(k, t)
-		n.windowsOnTop(k, t, rest)
+		n.pullsBack(k, t, newest)
+		n.windowsOnTop(k, t, rest, g)
 	case l.log():
 		n.logOnTop(k, t, rest, g, donor)
 	}
@@ -33,10 +33,10 @@ func (n *Node) inheritsTally(k *key, g *given, rest map[int]int64, donor *Node) 
 // the current one here: its clock is another than that of the donor by which this node has
 // set its own. If its row stands as far ahead, that is all there is in it. Of windows that are
 // over there and not here, a donor has nothing to give.
-func (n *Node) pullsBack(k *key, t *tally) {
+func (n *Node) pullsBack(k *key, t *tally, newest int64) {
 	l, w := n.limit(k), n.w
 	current := l.cut(n.cluster())
-	all := n.coming.stands[k.index] > current+l.Per
+	all := newest > current+l.Per
 	for _, start := range slices.Sorted(maps.Keys(t.counts)) {
 		if start >= l.counted(n.cluster()) && start < t.exact {
 			w.foreign[w.spotOf(k.index, start, l.Per)] = true
@@ -50,7 +50,7 @@ func (n *Node) pullsBack(k *key, t *tally) {
 	}
 }
 
-func (n *Node) windowsOnTop(k *key, t *tally, rest map[int]int64) {
+func (n *Node) windowsOnTop(k *key, t *tally, rest map[int]int64, g *given) {
 	l, w := n.limit(k), n.w
 	for _, i := range slices.Sorted(maps.Keys(rest)) {
 		if s := w.spots[i]; rest[i] != 0 {
@@ -62,19 +62,13 @@ func (n *Node) windowsOnTop(k *key, t *tally, rest map[int]int64) {
 	}
 	for _, h := range w.made { // that the node knew, and counts otherwise than the donor
 		if s := n.book.holds[h.Key()]; h.key == k && s != nil {
-			if d := s.counts - n.donorCounts(h); d != 0 {
+			if d := s.counts - g.holds[h.Key()].counts; d != 0 {
 				if start, ok := n.lands(l, table.Row{N: d, Start: s.Start, Per: s.Per}); ok {
 					t.add(start, d)
 				}
 			}
 		}
 	}
-}
-
-// donorCounts is as what the donor counts a hold that is being taken over.
-func (n *Node) donorCounts(h *holding) int64 {
-	s := (*n.coming.donor.book.served[serving{n.id, n.coming.f.own[0]}])[h.key.index].holds[h.Key()]
-	return s.counts
 }
 
 // logOnTop has moments by the node's own clock. Those that may expire while the network
@@ -93,7 +87,7 @@ func (n *Node) logOnTop(k *key, t *tally, rest map[int]int64, g *given, donor *N
 	less := int64(0) // than the donor counts of some holds: that comes off last
 	for _, h := range n.w.made {
 		if s := n.book.holds[h.Key()]; s != nil && h.key == k {
-			more := s.counts - n.donorCounts(h)
+			more := s.counts - g.holds[h.Key()].counts
 			t.moments.count(n.now(), max(more, 0))
 			less += min(more, 0)
 		}

@@ -41,7 +41,7 @@ func TestVerbsAndJoins(t *testing.T) {
 	}
 }
 
-// Case 28, with joining. The donor does not know the limit and has only what it was told;
+// A join keeps the usage of an undefined limit. The donor lacks the limit and has only its deltas;
 // or the newcomer does not, and gets it later, or in the middle of it.
 func TestUnknownLimitsAndJoins(t *testing.T) {
 	for _, l := range kinds(100) {

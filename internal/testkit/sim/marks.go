@@ -62,6 +62,10 @@ const (
 	Doubtful                 // STARTs to a node that has a doubtful number
 	Changes                  // of definitions
 	ChangedAlike             // windows found equal after one
+	Deferred                 // batches that waited for the usage that they refund
+	Canceled                 // deltas that an earlier refund had given back
+	Conflicts                // keys that repair changed although each copy lacked updates
+	Repaired                 // keys that repair changed
 	marks
 )
 
@@ -83,6 +87,7 @@ var markNames = [marks]string{
 	Deadlines: "newcomer ready with what there was", DonorDeaths: "donor gone half-way", OtherDonors: "another donor",
 	Together: "two newcomers at once", Turned: "ready node that turned newcomer", Diverging: "batch to chunks of different numbers",
 	InPart: "batch that some chunks had", Files: "state file read", Doubtful: "doubtful number", Changes: "changed limit", ChangedAlike: "window equal after a change",
+	Deferred: "deferred batch", Canceled: "delta canceled by a refund", Conflicts: "repair without a complete copy", Repaired: "key changed by repair",
 }
 
 // String is what is met.

@@ -74,22 +74,28 @@ func (w *World) crash(place int) {
 	}
 }
 
-// leave has a node go politely: it drains, waits for a while until all living peers
-// have everything, says goodbye and is no more.
+// leave stops a node gracefully, like Close in package stint. For up to half of patience, it keeps
+// deciding while its peers copy what only it has. Then it flushes and waits for acknowledgements.
 func (w *World) leave(place int, patience int64) {
 	n := w.nodes[place]
-	if n.gone || n.leaving {
+	if n.gone || n.closing {
 		return
 	}
-	w.tracef("%v leaves", n)
-	n.act(func(now int64) { n.engine.Retire(now) })
-	n.leaving = true
+	w.tracef("%v hands over", n)
+	n.closing = true
 	deadline := w.now + patience
 	var look func()
 	look = func() {
+		if !n.gone && !n.leaving {
+			var done bool
+			n.act(func(now int64) { done = n.engine.HandOver(now) })
+			if done || w.now >= deadline-patience/2 {
+				n.retire()
+			}
+		}
 		switch {
 		case n.gone:
-		case n.engine.Quiet():
+		case n.leaving && n.engine.Quiet():
 			w.checkHandover(n)
 			n.depart()
 		case w.now >= deadline:
@@ -101,12 +107,23 @@ func (w *World) leave(place int, patience int64) {
 	w.After(0, look)
 }
 
+// retire flushes the node's last deltas.
+func (n *Node) retire() {
+	n.w.tracef("%v leaves", n)
+	n.act(func(now int64) { n.engine.Retire(now) })
+	n.leaving = true
+}
+
 func (n *Node) depart() {
-	if n.w.opts.Files {
-		n.saveAtOnce()
+	if !n.leaving {
+		n.retire()
 	}
 	n.w.tracef("%v says goodbye", n)
 	n.engine.Goodbye(n.now())
+	clear(n.links)
+	if n.w.opts.Files {
+		n.saveAtOnce()
+	}
 	n.gone = true
 	n.w.observeEnd(n)
 	n.w.dead = append(n.w.dead, n)
@@ -149,7 +166,7 @@ func (w *World) heal() {
 		for to := range w.nodes {
 			w.mend(from, to)
 		}
-		if n := w.nodes[from]; n.leaving && !n.gone {
+		if n := w.nodes[from]; n.closing && !n.gone {
 			n.depart()
 		}
 		w.restart(from)

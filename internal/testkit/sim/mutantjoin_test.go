@@ -5,12 +5,12 @@ import (
 	"encoding/binary"
 	"testing"
 
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // forgetting leaves out of what a donor gives what the newcomer has spent itself.
-type forgetting struct{ engine.Table }
+type forgetting struct{ replica.Table }
 
 func (t forgetting) Merge(l *table.Limit, now int64, o table.Other) {
 	o.More = nil
@@ -18,18 +18,18 @@ func (t forgetting) Merge(l *table.Limit, now int64, o table.Other) {
 }
 
 func ownLeftOut() Mutant {
-	return Mutant{Table: func(_ *Node, t engine.Table) engine.Table { return forgetting{t} }}
+	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return forgetting{t} }}
 }
 
 // silent cuts a table without telling what was unsent of it.
-type silent struct{ engine.Table }
+type silent struct{ replica.Table }
 
 func (t silent) Cut(now int64, first, last uint64, _ func(*table.Limit, uint64, table.Row), emit func(*table.Limit, *table.Saved)) {
 	t.Table.Cut(now, first, last, func(*table.Limit, uint64, table.Row) {}, emit)
 }
 
 func unsentCut() Mutant {
-	return Mutant{Table: func(_ *Node, t engine.Table) engine.Table { return silent{t} }}
+	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return silent{t} }}
 }
 
 // delivered alters frames of one kind as they arrive.
@@ -62,11 +62,14 @@ func everybodyHolds() Mutant {
 	})
 }
 
-// vectorBefore has what a donor gives come with numbers of one drain before.
+// firstRepairRequest is above the IDs of a join's requests.
+const firstRepairRequest = 1 << 32
+
+// vectorBefore has what a donor gives a joining node come with numbers of one drain before.
 func vectorBefore() Mutant {
 	return delivered(gives, func(_ *World, f frame, data []byte) []byte {
 		at := bytes.Index(data, f.rest)
-		if at < 0 || len(f.rest) == 0 || f.rest[0] < 0x90 || f.rest[0] > 0x9f {
+		if at < 0 || f.own[0] >= firstRepairRequest || len(f.rest) == 0 || f.rest[0] < 0x90 || f.rest[0] > 0x9f {
 			return data
 		}
 		for claims := data[at+1:]; len(claims) > 11 && claims[0] == 0x94 && claims[1] == 0xcf; {

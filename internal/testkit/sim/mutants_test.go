@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
@@ -28,8 +28,8 @@ func TestMutants(t *testing.T) {
 		{"acknowledgement", noAcknowledgement, tormented, "has not all|lost"},
 		{"(n, m): entries add up", naiveSum, buckets, "a central bucket"},
 		{"(n, m): starts ignored", noStarts, buckets, "overspends|a central bucket"},
-		{"debt, promise 3", noDebt, saturated, "overspends"},
-		{"debt, promise 4", noDebt, saturatedForLong, "events since"},
+		{"debt: the overshoot bound", noDebt, saturated, "overspends"},
+		{"debt: the long-run rate", noDebt, saturatedForLong, "events since"},
 		{"windows of their own", oneWindow, tormented, "missing"},
 		{"a hold is no amount", heldAndTold, tormented, "drained"},
 		{"a hold expires", noExpiry, tormented, "counts a hold|missing|by a settlement"},
@@ -173,7 +173,7 @@ func naiveSum() Mutant {
 
 // charging alters what is charged.
 type charging struct {
-	engine.Table
+	replica.Table
 	alter func(start, debt int64) (int64, int64)
 }
 
@@ -183,7 +183,7 @@ func (c charging) Charge(l *table.Limit, hash uint64, now int64, r table.Row, de
 }
 
 func altered(alter func(start, debt int64) (int64, int64)) Mutant {
-	return Mutant{Table: func(_ *Node, t engine.Table) engine.Table { return charging{t, alter} }}
+	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return charging{t, alter} }}
 }
 
 // noStarts forgets when a run began, and with it m.

@@ -5,12 +5,12 @@ import (
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // summing makes one amount of what a key has unsent in two windows.
-type summing struct{ engine.Table }
+type summing struct{ replica.Table }
 
 func (s summing) Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r table.Row)) (int64, bool) {
 	type held struct {
@@ -35,7 +35,7 @@ func (s summing) Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r
 }
 
 func oneWindow() Mutant {
-	return Mutant{Table: func(_ *Node, t engine.Table) engine.Table { return summing{t} }}
+	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return summing{t} }}
 }
 
 // heldAndTold has what a hold takes told twice: by its record, and as an amount.
@@ -43,7 +43,7 @@ func heldAndTold() Mutant { return Mutant{Told: true} }
 
 // lasting ignores what nobody told it to give back: holds that are over.
 type lasting struct {
-	engine.Table
+	replica.Table
 	n *Node
 }
 
@@ -54,7 +54,7 @@ func (t lasting) Charge(l *table.Limit, hash uint64, now int64, r table.Row, deb
 }
 
 func noExpiry() Mutant {
-	return Mutant{Table: func(n *Node, t engine.Table) engine.Table { return lasting{t, n} }}
+	return Mutant{Table: func(n *Node, t replica.Table) replica.Table { return lasting{t, n} }}
 }
 
 // lastToCome has of two versions of a ban the one stand that comes last: each that comes

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
@@ -18,7 +18,7 @@ type Node struct {
 	id      uint64 // incarnation
 	clock   clock
 	table   *table.Table
-	engine  *engine.Engine
+	engine  *replica.Engine
 	limits  []*table.Limit
 	defs    []Limit          // as the node has them
 	own     map[int]ownLimit // overrides, by key
@@ -28,8 +28,10 @@ type Node struct {
 	furthest         int64 // that cluster time has ever been
 
 	filed    bool // it began with a state file
+	keptFile bool // it preferred that to a donor's copy
 	saving   bool // it writes one
 	gone     bool
+	closing  bool  // it has begun a graceful leave
 	leaving  bool  // it drains and decides no more
 	stepping bool  // what is charged now nobody told
 	stalled  int64 // virtual; it decides, but hears and tells nothing before
@@ -43,6 +45,9 @@ type Node struct {
 	giver  *Node    // who last gave it some
 	coming *arrival // while it takes in what a donor gives
 	cut    bool     // its table was, by what is being taken in
+
+	exchange  *exchange // its latest request for repair
+	deferrals []deferral
 }
 
 // birth starts a node whose clock shows offset at virtual time 0, with a state file if
@@ -59,7 +64,7 @@ func (w *World) birth(place int, offset int64, f *file) *Node {
 		n.clock.ppb = 1000 * w.between(-w.opts.PPM, w.opts.PPM)
 	}
 	n.table = table.New(table.Config{MaxKeys: 1024, Seed: [16]byte{1}, Record: true, Poke: n.poke, Now: n.now})
-	n.engine = engine.New(n.now(), w.engineConfig(n))
+	n.engine = replica.New(n.now(), w.engineConfig(n))
 	w.byID[n.id] = n
 	w.tracef("%v is born as %x", n, n.id)
 	n.limits = make([]*table.Limit, len(w.opts.Limits))
@@ -81,11 +86,11 @@ func (w *World) birth(place int, offset int64, f *file) *Node {
 	return n
 }
 
-func (w *World) engineConfig(n *Node) engine.Config {
-	cfg := engine.Config{Sync: w.opts.Sync, CutKeys: w.opts.CutKeys, Parse: parse, Wall: n.wall, Ledger: w.opts.Ledger, Send: func(f gossip.Frame) { n.send(f.To, f.Bytes()) }, Redial: n.redial, Note: n.note}
+func (w *World) engineConfig(n *Node) replica.Config {
+	cfg := replica.Config{Sync: w.opts.Sync, CutKeys: w.opts.CutKeys, Parse: parse, Wall: n.wall, Ledger: w.opts.Ledger, Send: func(f gossip.Frame) { n.send(f.To, f.Bytes()) }, Redial: n.redial, Note: n.note}
 	cfg.Ledger.Incarnation, cfg.Ledger.Seed, cfg.Ledger.Rand = n.id, 1, w.rand.Uint64
 	cfg.Ledger.Name, cfg.Ledger.Joins, cfg.Ledger.First = n.name, w.opts.Joins, w.opts.Alone && len(w.byID) == 0
-	cfg.Ledger.Compose = w.opts.Mutant.Compose
+	cfg.Ledger.Compose, cfg.Ledger.Repairs = w.opts.Mutant.Compose, true
 	cfg.SkipRules, cfg.NeverOwns = w.opts.Mutant.Skip, n.released()
 	if !n.released() {
 		cfg.Ledger.MaxOverrides, cfg.Ledger.ParseRate = 1024, parseRate
@@ -150,6 +155,12 @@ func (n *Node) act(f func(now int64)) {
 
 func (n *Node) step() {
 	n.book.charged = n.book.charged[:0]
+	for i := range n.deferrals {
+		d := &n.deferrals[i]
+		d.before = n.numbers(d.origin.id, d.before)
+	}
+	ledger := n.engine.Ledger()
+	x, before, lost := n.exchange, n.engine.RepairStats(), ledger.Lost()
 	n.stepping = true
 	next, joining := int64(0), n.engine.Joining()
 	if n.leaving {
@@ -161,8 +172,12 @@ func (n *Node) step() {
 	if joining && !n.engine.Joining() {
 		n.w.observeFirst(n)
 	}
-	n.expires()
-	n.seal()
+	if after := n.engine.RepairStats(); after.Comparisons > before.Comparisons {
+		x.conflict = after.Conflicts > before.Conflicts
+	} else {
+		x = nil
+	}
+	n.auditStep(x, ledger.Lost()-lost)
 	if n.w.stepped != nil {
 		n.w.stepped(n)
 	}

@@ -28,6 +28,8 @@ func (w *World) observeSend(from, to *Node, data []byte) {
 		from.seen(to).session = f.session
 	case wants:
 		from.donor, from.asked = to, f.own[0]
+	case compare:
+		from.requests(to, f)
 	case batch:
 		s := from.seen(to)
 		if end, ok := s.ends[f.from()]; ok && end != f.to() {

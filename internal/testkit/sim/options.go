@@ -5,8 +5,8 @@ import (
 	"io"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/ownership"
+	"github.com/stint-go/stint/internal/engine/replica"
 )
 
 // Options describes a world. All lengths of time are nanoseconds of virtual time.
@@ -24,12 +24,13 @@ type Options struct {
 	Joins     bool          // who is born takes over the counts of those who are there
 	Alone     bool          // the first to be born was told of nobody: it is ready at once
 	Files     bool          // nodes write state files, and read them when they start again
+	OldFiles  bool          // those have no provenance or basis, like the files of the first release
 	Released  []int         // places whose nodes never own keys, as in the first release
 	Overrides int           // number of override changes that Torment makes, in place of changing a limit
 	Severed   bool          // torment ends with two sides cut off for so long that old news is dropped
 	Lossy     bool          // drains may be lost, if they are counted
-	InTouch   bool          // promise 3 holds: constant delay, nothing lost, clocks of one speed
-	RateOnly  bool          // promise 3 is not judged, so that promise 4 can be seen to fail
+	InTouch   bool          // check the overshoot bound in full: constant delay, nothing lost, clocks of one speed
+	RateOnly  bool          // ignore the overshoot bound, so that the long-run rate can be seen to fail
 	Trace     io.Writer     // gets a line for all that happens; nil: none
 	Mutant    Mutant
 }
@@ -46,7 +47,7 @@ type Net struct {
 // Mutant breaks rules of the protocol from outside, to show that the oracle notices.
 // The zero Mutant breaks none.
 type Mutant struct {
-	Table   func(*Node, engine.Table) engine.Table      // put between each engine and its table
+	Table   func(*Node, replica.Table) replica.Table    // put between each engine and its table
 	Compose func(a, b gossip.Entry) gossip.Entry        // instead of the engine's
 	Send    func(w *World, from, to *Node, data []byte) // sees each frame as it is sent
 	Deliver func(w *World, from, to *Node, data []byte) []byte

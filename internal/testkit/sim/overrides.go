@@ -6,11 +6,11 @@ import (
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
-// parsedRate implements engine.Rate.
+// parsedRate implements replica.Rate.
 type parsedRate table.Def
 
 // Def returns the rate's definition.
@@ -35,11 +35,11 @@ func (l Limit) plans() (plans []Limit) {
 }
 
 // SetPooledOverride tells the oracle the key's rate, and checks that its usage is kept.
-func (t *audited) SetPooledOverride(l *table.Limit, hash uint64, at, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled {
+func (t *audited) SetPooledOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled {
 	n, k := t.n, t.n.w.keys[t.n.w.keyOf(l, hash)]
 	before, _ := t.Used(l, hash, now)
 	old := *l.UsageDef(hash, now)
-	pooled := t.Table.SetPooledOverride(l, hash, at, now, d, until, hint)
+	pooled := t.Table.SetPooledOverride(l, hash, now, d, until, hint)
 	least, most := before, before
 	if def := l.UsageDef(hash, now); old.Kind == table.Bucket && def.Kind == table.Bucket {
 		least, most = keptUsage(before, &old.Bucket, &def.Bucket)
@@ -92,8 +92,8 @@ func (w *World) someOverride() {
 	}
 	n.act(func(now int64) {
 		if w.chance(0.25) {
-			n.engine.RemoveOverride(now, engine.Regular, l, l.Hash(k.name))
-		} else if err := n.engine.SetOverride(now, engine.Regular, l, l.Hash(k.name), k.name, plan.text(), until); err != nil {
+			n.engine.RemoveOverride(now, replica.Regular, l, l.Hash(k.name))
+		} else if err := n.engine.SetOverride(now, replica.Regular, l, l.Hash(k.name), k.name, plan.text(), until); err != nil {
 			w.failf("%v cannot set an override: %v", n, err)
 		}
 		o := n.override(k)

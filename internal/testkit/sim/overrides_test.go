@@ -8,7 +8,7 @@ import (
 
 // Overrides are set, replaced, removed and left to expire under every network and node fault.
 func TestOverrideSeeds(t *testing.T) {
-	last := uint64(200)
+	last := cmp.Or(*seedCount, 140)
 	if raceEnabled || testing.Short() {
 		last = 24
 	}

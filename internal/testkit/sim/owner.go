@@ -107,7 +107,7 @@ func (w *ownerWorld) run() error {
 // live returns the nodes that are running and not leaving.
 func (w *ownerWorld) live() (nodes []*Node) {
 	for _, n := range w.nodes {
-		if !n.gone && !n.leaving {
+		if !n.gone && !n.closing {
 			nodes = append(nodes, n)
 		}
 	}
@@ -229,8 +229,8 @@ func (w *ownerWorld) split() {
 // takeEverywhere offers a take to every node, as callers with outdated routes would, and returns
 // how many events were allowed.
 func (w *ownerWorld) takeEverywhere(k *key, events int64) (allowed int64) {
-	for _, n := range w.live() {
-		if !w.decides(n, k) {
+	for _, n := range w.nodes {
+		if n.leaving || !w.decides(n, k) {
 			continue
 		}
 		w.checkCount(n, k)

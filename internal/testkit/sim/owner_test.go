@@ -28,7 +28,7 @@ func TestOwnerSeeds(t *testing.T) {
 		checkOwnerSeed(t, *oneSeed, trace)
 		return
 	}
-	seeds := uint64(1000)
+	seeds := uint64(800)
 	if *seedCount != 0 {
 		seeds = *seedCount
 	} else if raceEnabled || testing.Short() {

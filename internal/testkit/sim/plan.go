@@ -127,7 +127,7 @@ func (w *World) fault(at int64, kind int) {
 		case 11:
 			w.leave(a, 500*Millisecond)
 			w.After(600*Millisecond+lasts, func() { w.restart(a) })
-		case 12: // case 13
+		case 12:
 			w.SetWall(a, []int64{11 * Second, -8 * 3600 * Second}[lasts%2])
 		}
 	})

@@ -1,6 +1,93 @@
 package sim
 
-import "math"
+import (
+	"fmt"
+	"math"
+)
+
+const (
+	// longLived is the shortest period of a limit whose usage outlasts a run. Routine repair
+	// leaves the differences in other limits to expire.
+	longLived = 60 * Second
+
+	// repairDeadline is how long nodes may disagree after all logs have been delivered. With
+	// the smallest frames and the most jitter, one copy of a table takes over ten seconds.
+	repairDeadline = 300 * Second
+)
+
+// usage returns the events that count against a key at the node, including debt.
+func (n *Node) usage(k *key) int64 {
+	l := n.limits[k.limit]
+	used, _ := n.table.Used(l, l.Hash(k.name), n.now())
+	return used
+}
+
+// isLongLived reports whether all nodes have the same long-lived limit for a key.
+func (w *World) isLongLived(k *key) bool {
+	l := w.nodes[0].limit(k)
+	for _, n := range w.nodes {
+		if n.limits[k.limit] == nil || n.limit(k) != l {
+			return false
+		}
+	}
+	return l.Per >= longLived && l.Algorithm != Concurrency
+}
+
+// disagreement describes a long-lived key whose usage differs between two nodes, or returns "".
+// Usage that decays may differ by rounding, and by the second that repair tolerates.
+func (w *World) disagreement() string {
+	for _, k := range w.keys {
+		if !w.isLongLived(k) {
+			continue
+		}
+		tolerance := int64(0)
+		if l := w.nodes[0].limit(k); l.bucket() || l.Algorithm == SlidingWindow {
+			tolerance = 1 + int64(l.rate(Second))
+		}
+		for i, n := range w.nodes {
+			for _, m := range w.nodes[:i] {
+				if a, b := n.usage(k), m.usage(k); max(a-b, b-a) > tolerance && n.canRepair(m) {
+					return fmt.Sprintf("%v counts %d events of key %d, %v %d", n, a, k.index, m, b)
+				}
+			}
+		}
+	}
+	return ""
+}
+
+// canRepair reports whether two nodes' cluster times are close enough for repair. After several wall
+// clocks have jumped by hours, cluster times can need days to slew together.
+func (n *Node) canRepair(m *Node) bool {
+	apart := n.cluster() - m.cluster()
+	return max(apart, -apart) < Second
+}
+
+// checkUsage bounds a long-lived key's usage by the node's own books, whatever repair has done. The
+// error is at most the amounts of the refunds, resets and settlements that may have crossed.
+func (w *World) checkUsage(n *Node, k *key) {
+	if k.changed || !w.isLongLived(k) {
+		return
+	}
+	included := k.total - n.unheard(k)
+	least, most := included-k.refunded, included+k.refunded
+	if n.book.vague[k.index] || k.merged || k.windows() { // it may have usage that its books have dropped
+		most = k.total + k.refunded
+	}
+	switch {
+	case k.Algorithm == SlidingWindow: // after a clock jump, repair can count an event in both windows
+		least, most = 0, 2*most
+	case k.windows(), n.book.vague[k.index]: // the tally has each window
+		least = 0
+	case k.bucket():
+		least -= w.forgivenAnywhere() + int64(math.Ceil(k.rate(w.now)+n.book.refilled[k.index]+n.slack(k)))
+		most++
+	default:
+		least -= int64(n.book.refilled[k.index])
+	}
+	if used := n.usage(k); used < least || used > most {
+		w.failf("%v counts %d events of key %d, want %d to %d", n, used, k.index, least, most)
+	}
+}
 
 // checkQuiet is what must hold once everybody has heard everything.
 func (w *World) checkQuiet() error {
@@ -19,6 +106,7 @@ func (w *World) checkQuiet() error {
 			if k.bucket() {
 				w.checkBalance(n, k)
 			}
+			w.checkUsage(n, k)
 		}
 	}
 	w.checkRecords()
@@ -35,7 +123,7 @@ func (w *World) checkQuiet() error {
 	return w.err
 }
 
-// checkAmounts is promise 2: everything that a living origin spent since a node began
+// checkAmounts checks exactly-once delivery: everything that a living origin spent since a node began
 // to hear it is applied there, to the event, but for what was counted as lost and for
 // windows that were over before it left. Who joins has all there ever was.
 func (w *World) checkAmounts(n, origin *Node) {
@@ -103,7 +191,7 @@ func (w *World) checkBalance(n *Node, k *key) {
 	}
 }
 
-// checkAlike is the second half of promise 2: all balances are equal, give or take one,
+// checkAlike checks that all balances are equal, give or take one,
 // unless a bucket was full while a delta was in transit. A node has less by what it still yields.
 func (w *World) checkAlike(k *key) {
 	most := math.Max(0, float64(k.Burst)-k.central.used(w.now, k.interval()))

@@ -29,7 +29,7 @@ var rows = []row{
 	{"1000/s b1000, even, 2×", perSecond(1000, 1000), Load{PerSecond: 2000, Even: true}, 10 * Second, 0, false, 0.996, 0.996, 0.007},
 	{"the same, 5×", perSecond(1000, 1000), Load{PerSecond: 5000, Even: true}, 5 * Second, 0, false, 1, 1.004, 0.007},
 	{"90 % on one node, 2×", perSecond(1000, 1000), Load{PerSecond: 2000, Nodes: []float64{36, 1, 1, 1, 1}}, 5 * Second, 0, false, 1, 1, 0.007},
-	{"3/s at 10/s", perSecond(3, 3), Load{PerSecond: 10}, 60 * Second, 0, false, 1, 1, 0.03}, // case 3
+	{"3/s at 10/s", perSecond(3, 3), Load{PerSecond: 10}, 60 * Second, 0, false, 1, 1, 0.03},
 	{"10/s at 100/s", perSecond(10, 10), Load{PerSecond: 100}, 30 * Second, 0, false, 1, 1, 0.03},
 	{"on/off, 5×", perSecond(1000, 1000), Load{PerSecond: 5000, On: Second, Off: Second}, 6 * Second, 0, false, 1, 1.01, 0.02},
 	{"100 takes on each at once, b100", perSecond(100, 100), Load{}, Second, 100, false, 5, 5, 0.01},
@@ -37,8 +37,8 @@ var rows = []row{
 	{"10,000/s b10, 2×", perSecond(10_000, 10), Load{PerSecond: 20_000}, Second, 0, false, 0.944, 0.797, 0.1},
 }
 
-// Promise 4: the long-run rate is that of one central bucket, whatever its pattern; and
-// promise 3 at every admission on the way. The burst that strikes all nodes at once is
+// The long-run rate is that of one central bucket, whatever its pattern; and
+// the overshoot bound holds at every take. The burst that strikes all nodes at once is
 // within its bound, which is then large.
 func TestRates(t *testing.T) {
 	var table strings.Builder

@@ -47,7 +47,7 @@ func (w *World) checkRecords() {
 		}
 		for _, n := range w.nodes {
 			s := n.book.holds[h.Key()]
-			if s != nil && !n.countsAs(h.key, s, n.due(&s.Record)) {
+			if s != nil && !(s.retired && s.Open) && !n.countsAs(h.key, s, n.due(&s.Record)) {
 				w.failf("%v counts a hold of %v as %d events, due are %d: %+v", n, w.spots[h.spot], s.counts, n.due(&s.Record), s.Record)
 			}
 		}
@@ -111,7 +111,7 @@ func (w *World) checkRecord(last gossip.Record, ends int64, k *key) {
 func (n *Node) checkOpen() {
 	open, bans := 0, 0
 	for _, s := range n.book.holds {
-		if s.Open && s.Until > n.now() {
+		if s.Open && !s.retired && s.Until > n.now() {
 			open++
 		}
 	}

@@ -4,8 +4,8 @@ import (
 	"errors"
 
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
 	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
@@ -33,9 +33,7 @@ func (w *World) Hold(place int, a Ask, ttl int64) *holding {
 	n.act(func(int64) {
 		record, _ := n.engine.Ledger().Record(id)
 		h := w.begin(n, k, record, n.clock.when(now+ttl))
-		if news := n.tallies[k.index].take(n, k, a.N) - a.N; news > 0 {
-			n.tell(h.spot, news)
-		}
+		n.tallies[k.index].take(n, k, a.N)
 		w.tracef("%v holds %d of %s %s for %d ms", n, a.N, k.Name, k.name, ttl/Millisecond)
 		w.Stats.Holds++
 		w.admitted(n, k, a.N, h.spot)
@@ -54,7 +52,7 @@ func (w *World) Settle(place int, h *holding, actual int64) {
 		err := n.engine.Settle(now, h.Maker, h.ID, actual)
 		w.tracef("%v settles %d of a hold of %d of key %d: %v", n, actual, h.N, h.key.index, err)
 		if err != nil {
-			if s := n.book.holds[h.Key()]; s != nil && s.Open && s.Until > now || !errors.Is(err, engine.ErrNoHold) {
+			if s := n.book.holds[h.Key()]; s != nil && s.Open && s.Until > now || !errors.Is(err, replica.ErrNoHold) {
 				w.failf("%v cannot settle: %v", n, err)
 			}
 			return

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
-	"github.com/stint-go/stint/internal/engine"
+	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
@@ -99,7 +99,7 @@ type field struct {
 }
 
 type member struct {
-	*engine.Engine
+	*replica.Engine
 	table *table.Table
 	limit *table.Limit
 	next  int64 // when a step is due; an event stands for it
@@ -123,9 +123,9 @@ func (f *field) member(id uint64) *member {
 			f.wake(m, f.now)
 		}
 	}})
-	m.Engine = engine.New(f.now, engine.Config{
+	m.Engine = replica.New(f.now, replica.Config{
 		Table: m.table, Parse: func(string) table.Def { return table.Def{} },
-		Ledger: gossip.Config{Incarnation: id, Rand: f.rand.Uint64},
+		Ledger: gossip.Config{Incarnation: id, Rand: f.rand.Uint64, Repairs: true},
 		Send:   func(frame gossip.Frame) { f.send(id, frame) },
 		Redial: func(to uint64) { f.lost = fmt.Errorf("n%d gave up its stream to n%d", id, to) },
 		Note:   func(gossip.Note) {},

@@ -13,8 +13,8 @@ type Stats struct {
 	Bans      int // and their ends
 
 	Excess  float64 // the largest, in events
-	Bound   int64   // the largest, where promise 3 is checked
-	Nearest float64 // the largest excess ÷ bound, where promise 3 is checked
+	Bound   int64   // the largest, with Options.InTouch
+	Nearest float64 // the largest excess ÷ bound, with Options.InTouch
 
 	Reached Reached
 }

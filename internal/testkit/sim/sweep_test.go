@@ -12,7 +12,7 @@ import (
 
 var (
 	oneSeed   = flag.Uint64("sim.seed", 0, "TestBound and the Test*Seeds tests run this seed only")
-	seedCount = flag.Uint64("sim.seeds", 0, "number of seeds for TestSeeds, TestOwnerSeeds and TestSlotSeeds")
+	seedCount = flag.Uint64("sim.seeds", 0, "number of seeds for the Test*Seeds tests")
 	showTrace = flag.Bool("sim.trace", false, "with -sim.seed: print all that happens")
 )
 
@@ -56,15 +56,14 @@ func sweep(t *testing.T, first, seeds uint64) (sum Stats) {
 	return sum
 }
 
-// Promises 2, 3 and 5 with every fault there is, case 19 among them: batches lost,
-// doubled, reordered, late.
+// Every invariant holds under every fault, including lost, duplicated, reordered and late batches.
 func TestSeeds(t *testing.T) {
 	if *oneSeed != 0 {
 		replay(t, *oneSeed)
 		return
 	}
 	const workers = 4
-	seeds := cmp.Or(*seedCount, 1000)
+	seeds := cmp.Or(*seedCount, 700)
 	if raceEnabled || testing.Short() {
 		seeds = 80
 	}

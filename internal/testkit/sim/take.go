@@ -86,14 +86,14 @@ func (n *Node) glance(k *key) table.Result {
 }
 
 // judge holds an answer against the balance before it: nothing is admitted beyond it, a
-// refusal changes nothing (promise 5), and nobody is told to wait for longer than helps.
+// refusal changes nothing, and nobody is told to wait for longer than helps.
 func (n *Node) judge(k *key, events int64, before, r table.Result) {
 	w, after := n.w, n.glance(k)
 	if w.tracing() {
 		w.tracef("%v takes %d of %s %s: %v, %d left", n, events, k.Name, k.name, r.OK, after.Remaining)
 	}
 	switch {
-	case r.OK && after.Remaining != before.Remaining-events:
+	case r.OK && !n.consumes(k, events, before.Remaining-after.Remaining):
 		w.failf("%v took %d of %d of key %d: %d left", n, events, before.Remaining, k.index, after.Remaining)
 	case !r.OK && (after.Remaining != before.Remaining || after.ResetAfter != before.ResetAfter):
 		w.failf("%v refused and changed key %d: %+v, before %+v", n, k.index, after, before)
@@ -105,6 +105,20 @@ func (n *Node) judge(k *key, events int64, before, r table.Result) {
 	}
 }
 
+// consumes reports whether a take of events may lower Remaining by so much. A window whose refunds
+// exceed its usage has a negative count, which the take fills first.
+func (n *Node) consumes(k *key, events, by int64) bool {
+	l, t := n.limit(k), &n.tallies[k.index]
+	if !l.windows() || !k.verbs {
+		return by == events
+	}
+	start := l.cut(n.cluster())
+	if start < t.exact {
+		return by >= 0 && by <= events
+	}
+	return by == max(events+min(t.counts[start], 0), 0)
+}
+
 // admit books an admission, and holds it against the judge of the whole cluster.
 func (w *World) admit(n *Node, k *key, events int64, mark table.Row) {
 	w.admitted(n, k, events, w.bookDelta(n, k, events, mark))
@@ -113,8 +127,8 @@ func (w *World) admit(n *Node, k *key, events int64, mark table.Row) {
 // bookDelta books events that n must replicate as a delta, and returns their spot.
 func (w *World) bookDelta(n *Node, k *key, events int64, mark table.Row) int {
 	at := w.spotOf(k.index, mark.Start, mark.Per)
-	news := n.tallies[k.index].take(n, k, events)
-	n.tell(at, news)
+	n.tallies[k.index].take(n, k, events)
+	n.tell(at, events)
 	b := &n.book
 	b.pending[k.index] = append(b.pending[k.index], len(w.takes))
 	w.takes = append(w.takes, take{w.now, n, k.index, events, 0})

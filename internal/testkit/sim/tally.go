@@ -59,19 +59,14 @@ func (t *tally) add(start, events int64) {
 	t.counts[start] += events
 }
 
-// take counts what the node admits now. It returns what is news of it: a window that was
-// below zero is settled first.
-func (t *tally) take(n *Node, k *key, events int64) (news int64) {
+// take counts what the node admits now.
+func (t *tally) take(n *Node, k *key, events int64) {
 	switch l := n.limit(k); {
 	case l.windows():
-		start := l.cut(n.cluster())
-		settled := max(-t.counts[start], 0)
-		t.add(start, settled+events)
-		return settled + events
+		t.add(l.cut(n.cluster()), events)
 	case l.log():
 		t.moments.count(n.now(), events)
 	}
-	return events
 }
 
 // used is how many events count at the node now; known is false if that cannot be told.

@@ -16,7 +16,7 @@ type grant struct {
 	receipt op.Receipt
 }
 
-// Cancel gives back a take, to where it was taken. Case 23.
+// Cancel gives back a take, to where it was taken.
 func (w *World) Cancel(g grant) int64 {
 	if g.by.gone || g.by.leaving {
 		return 0

@@ -31,9 +31,9 @@ func everywhere(t *testing.T, w *World, what string, want int64) {
 	}
 }
 
-// Case 11. Of 100 that were held 37 are used, and 63 come back everywhere. The holder of
+// Of 100 that were held 37 are used, and 63 come back everywhere. The holder of
 // another hold dies: it comes back when it expires, not before.
-func TestCase11(t *testing.T) {
+func TestHoldsSettleOrExpire(t *testing.T) {
 	for _, l := range kinds(200) {
 		w := three(l)
 		h := w.Hold(0, Ask{0, 0, 100}, 60*Second)
@@ -60,9 +60,9 @@ func TestCase11(t *testing.T) {
 	}
 }
 
-// Case 23. A take is cancelled, another was made meanwhile: exactly what was taken comes
+// A take is cancelled, another was made meanwhile: exactly what was taken comes
 // back, everywhere.
-func TestCase23(t *testing.T) {
+func TestCancelRefundsEverywhere(t *testing.T) {
 	for _, l := range kinds(100) {
 		w := three(l)
 		w.Take(0, Ask{0, 0, 30})
@@ -83,8 +83,8 @@ func TestCase23(t *testing.T) {
 	}
 }
 
-// What two nodes give back at once, of the same takes, lifts no key above full, and the
-// next take counts in full everywhere.
+// What two nodes give back at once, of the same takes, lifts no key above full. The next take
+// counts in full everywhere, except in a window, where it first uses up the second refund.
 func TestReturnedTwice(t *testing.T) {
 	for _, l := range kinds(100) {
 		w := three(l)
@@ -94,9 +94,13 @@ func TestReturnedTwice(t *testing.T) {
 		w.Reset(2, 0, 0)
 		_ = w.Run(300 * Millisecond)
 		everywhere(t, w, "given back twice", 100)
-		w.Take(1, Ask{0, 0, 4})
+		w.Take(1, Ask{0, 0, 14})
 		_ = w.Run(300 * Millisecond)
-		everywhere(t, w, "taken again", 96)
+		want := int64(86)
+		if l.windows() {
+			want += 10
+		}
+		everywhere(t, w, "taken again", want)
 	}
 }
 

@@ -37,9 +37,9 @@ func TestClusterTime(t *testing.T) {
 	}
 }
 
-// Case 13. Wall clocks jump while all are in touch: 11 s forward, 8 h back. The cluster's
+// Wall clocks jump while all are in touch: 11 s forward, 8 h back. The cluster's
 // time does not, and a limit of an hour admits what it did.
-func TestCase13(t *testing.T) {
+func TestWallClockJumps(t *testing.T) {
 	for _, by := range []int64{11 * Second, -8 * 3600 * Second} {
 		for _, l := range kinds(50) {
 			w := three(l)
@@ -61,7 +61,7 @@ func TestCase13(t *testing.T) {
 // The same of a node that is alone, which has nobody to believe but its clock: forward it
 // goes faster for a while; back it counts what is used in the window that it finds itself
 // in, and waits for the end of that, no longer.
-func TestCase13Alone(t *testing.T) {
+func TestWallClockJumpsAlone(t *testing.T) {
 	for _, by := range []int64{11 * Second, -8 * 3600 * Second} {
 		for _, l := range kinds(50) {
 			if l.bucket() || l.log() {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -101,19 +102,25 @@ func (w *World) Run(d int64) error {
 }
 
 // Quiet ends all faults, brings everyone back in touch, and lets time pass until all
-// that was spent is known everywhere. Then it checks what must hold of a quiet cluster.
+// that was spent is known everywhere and all nodes agree. Then it checks what must hold of a quiet cluster.
 func (w *World) Quiet(atMost int64) error {
 	w.heal()
 	const step = 50 * Millisecond
+	replicated := false
 	for spent := int64(0); ; spent += step {
 		if err := w.Run(step); err != nil {
 			return err
 		}
-		if w.settled() {
+		problem, deadline := w.restless(), atMost
+		if problem == "" || replicated {
+			replicated = true
+			problem, deadline = cmp.Or(problem, w.disagreement()), atMost+repairDeadline
+		}
+		if problem == "" {
 			return w.checkQuiet()
 		}
-		if spent > atMost {
-			return w.failf("not quiet after %d ms: %s", spent/Millisecond, w.restless())
+		if spent > deadline {
+			return w.failf("not quiet after %d ms: %s", spent/Millisecond, problem)
 		}
 	}
 }

@@ -48,7 +48,7 @@ func bucketDecisions(r *Rig) {
 	}
 }
 
-// remainingNeverRises checks that Remaining never rises within a fixed window (case 8).
+// remainingNeverRises checks that Remaining never rises within a fixed window.
 func remainingNeverRises(r *Rig) {
 	l := stint.Limit{Name: "quick", Events: 5, Per: 200 * time.Millisecond, Algorithm: stint.FixedWindow, Mode: r.Mode}
 	taker := r.Takers[0]
@@ -77,7 +77,7 @@ func remainingNeverRises(r *Rig) {
 	}
 }
 
-// calendar checks that days, weeks, months and billing periods end at local midnight (case 12).
+// calendar checks that days, weeks, months and billing periods end at local midnight.
 func calendar(r *Rig) {
 	for _, zone := range []string{"", "Europe/Paris", "America/New_York", "Asia/Kathmandu"} {
 		loc, err := time.LoadLocation(zone)
@@ -115,7 +115,7 @@ func calendar(r *Rig) {
 	}
 }
 
-// fractionalRates checks rates that are not whole numbers (case 30).
+// fractionalRates checks rates that are not whole numbers.
 func fractionalRates(r *Rig) {
 	for _, row := range []struct {
 		text  string

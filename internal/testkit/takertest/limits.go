@@ -19,8 +19,7 @@ func (r *Rig) setLimit(l stint.Limit) {
 	r.Sync()
 }
 
-// redefined checks that usage survives lowering a limit below it and raising the limit again
-// (cases 20, 21).
+// redefined checks that usage survives lowering a limit below it and raising the limit again.
 func redefined(r *Rig, l stint.Limit) {
 	r.take(r.key(), l, 70)
 	less, more := l, l
@@ -89,8 +88,7 @@ type waiter interface {
 	Wait(ctx context.Context, key string, l stint.Limit, n int64) error
 }
 
-// wait checks that Wait fails immediately if it cannot meet its deadline, and otherwise succeeds
-// (case 18).
+// wait checks that Wait fails immediately if it cannot meet its deadline, and otherwise succeeds.
 func wait(r *Rig, l stint.Limit) {
 	taker, ok := r.next().(waiter)
 	if !ok {
@@ -115,7 +113,7 @@ func wait(r *Rig, l stint.Limit) {
 	}
 }
 
-// alternating checks a limit of one event per 30 s across Takers called in turn (case 1).
+// alternating checks a limit of one event per 30 s across Takers called in turn.
 func alternating(r *Rig) {
 	l := stint.Limit{Name: "slow", Events: 1, Per: 30 * time.Second, Mode: r.Mode}
 	since := time.Now()
@@ -143,7 +141,7 @@ func unmetered(r *Rig) {
 			r.Errorf("unlimited: got %+v, %v", d, err)
 		}
 		for _, n := range []int64{0, 1} {
-			d, err := r.next().Take(bg, r.key(), blocked, n) // case 22
+			d, err := r.next().Take(bg, r.key(), blocked, n)
 			if err != nil || d.OK || d.RetryAfter != stint.Never || d.Remaining != 0 {
 				r.Errorf("blocked: got %+v, %v", d, err)
 			}
@@ -151,8 +149,7 @@ func unmetered(r *Rig) {
 	}
 }
 
-// invalidRequests checks that an invalid request returns an error and consumes nothing (case
-// 22).
+// invalidRequests checks that an invalid request returns an error and consumes nothing.
 func invalidRequests(r *Rig) {
 	if r.Bare {
 		return

@@ -7,7 +7,7 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// cancel checks that cancelling a reservation refunds it exactly once (case 23).
+// cancel checks that cancelling a reservation refunds it exactly once.
 func cancel(r *Rig, l stint.Limit) {
 	reserve := func(n int64) func() {
 		r.Helper()
@@ -80,7 +80,7 @@ func (r *Rig) settle(id stint.HoldID, actual int64) {
 	r.replicate()
 }
 
-// hold checks settling for less than was held, for more, and for zero (case 11).
+// hold checks settling for less than was held, for more, and for zero.
 func hold(r *Rig, l stint.Limit) {
 	d, id := r.hold(r.key(), l, 100, time.Hour)
 	if !d.OK || d.Remaining != 0 || id == (stint.HoldID{}) {
@@ -111,7 +111,7 @@ func hold(r *Rig, l stint.Limit) {
 	}
 }
 
-// holdExpires checks that an expired hold is refunded and can still be settled (case 11).
+// holdExpires checks that an expired hold is refunded and can still be settled.
 func holdExpires(r *Rig, l stint.Limit) {
 	_, short := r.hold(r.key(), l, 40, 200*time.Millisecond)
 	_, long := r.hold(r.key(), l, 50, time.Hour)

@@ -8,7 +8,7 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// overCapacity checks that a fresh key cannot take more than the limit's capacity (case 2).
+// overCapacity checks that a fresh key cannot take more than the limit's capacity.
 func overCapacity(r *Rig, l stint.Limit) {
 	if d := r.take(r.key(), l, 101); d.OK || d.RetryAfter != stint.Never || d.Remaining != 100 {
 		r.Errorf("take 101: got %+v, want a permanent denial", d)
@@ -41,7 +41,7 @@ func takeSequence(r *Rig, l stint.Limit) {
 	}
 }
 
-// repeatedDenials checks that denials do not extend RetryAfter (case 9).
+// repeatedDenials checks that denials do not extend RetryAfter.
 func repeatedDenials(r *Rig, l stint.Limit) {
 	r.take(r.key(), l, 100)
 	since := time.Now()
@@ -57,7 +57,7 @@ func repeatedDenials(r *Rig, l stint.Limit) {
 	r.checkRemaining(0, r.key(), l)
 }
 
-// retryAfterAccuracy checks that waiting for RetryAfter is necessary and sufficient (case 17).
+// retryAfterAccuracy checks that waiting for RetryAfter is necessary and sufficient.
 func retryAfterAccuracy(r *Rig, l stint.Limit) {
 	l.Name, l.Events, l.Per = "retry", 5, 200*time.Millisecond
 	for _, n := range []int64{1, 3, 5} {
@@ -95,7 +95,7 @@ func (r *Rig) takeUntilDenied(l stint.Limit, n int64) (before time.Time, d stint
 	return before, d
 }
 
-// largeValues checks counts and limits near the largest int64 (case 7).
+// largeValues checks counts and limits near the largest int64.
 func largeValues(r *Rig, l stint.Limit) {
 	const upper = math.MaxInt64
 	if d := r.take(r.key(), l, upper); d.OK || d.RetryAfter != stint.Never {
@@ -128,7 +128,7 @@ func maxRefill(l stint.Limit, d time.Duration) int64 {
 	return int64(float64(l.Events)*(float64(d)/float64(l.Per))*1.001) + 1
 }
 
-// nameCollisions checks limit names and keys that would collide if concatenated (case 24).
+// nameCollisions checks limit names and keys that would collide if concatenated.
 func nameCollisions(r *Rig, l stint.Limit) {
 	pairs := [][2]string{
 		{"api", "x"}, {"other", "x"}, {"a", "b/c"}, {"a/b", "c"}, {"a", "b:c"}, {"a:b", "c"}, {"a}", "b"}, {"a", "}b"},
@@ -144,7 +144,7 @@ func nameCollisions(r *Rig, l stint.Limit) {
 	}
 }
 
-// arbitraryKeys checks that any byte string is a valid key (case 26).
+// arbitraryKeys checks that any byte string is a valid key.
 func arbitraryKeys(r *Rig, l stint.Limit) {
 	long := strings.Repeat("k", 10_000)
 	odd := []string{

@@ -27,7 +27,7 @@ func (r *Rig) takeAll(takes []stint.Take) (bool, []stint.Decision) {
 }
 
 // allOrNone checks that denying the second take leaves the first unconsumed, with one key and
-// with two (case 10).
+// with two.
 func allOrNone(r *Rig, l stint.Limit) {
 	total := l.WithName("total")
 	total.Events = 50

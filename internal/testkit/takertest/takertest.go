@@ -196,7 +196,7 @@ func (r *Rig) checkInvariants(d stint.Decision, l stint.Limit, n int64) {
 	switch {
 	case d.Remaining < 0 || d.Remaining > upper && l.Algorithm != stint.Unmetered:
 		r.Errorf("%d of %s: %d remain of %d", n, l, d.Remaining, upper)
-	case d.OK && d.RetryAfter != 0, !d.OK && d.RetryAfter <= 0: // case 17
+	case d.OK && d.RetryAfter != 0, !d.OK && d.RetryAfter <= 0:
 		r.Errorf("%d of %s: OK is %v, RetryAfter %v", n, l, d.OK, d.RetryAfter)
 	case d.ResetAfter < 0 || d.Delay < 0:
 		r.Errorf("%d of %s: got %+v", n, l, d)

@@ -1,4 +1,4 @@
-# case 22: zero blocks, absent and negative are errors that name the field
+# Zero blocks, absent and negative are errors that name the field
 limits:
   zero: 0/min
   absent:

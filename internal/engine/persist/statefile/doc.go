@@ -34,7 +34,7 @@
 // An override is a closed register of kind 3 that precedes its key's row, which is counted under
 // it. Its start is its end in cluster time, and its label is id bytes of key, then the rate.
 //
-// Closed registers of kind 17 precede a part. Their labels, joined, are the part's history, as
+// Closed registers of kind 17 precede a part. Their labels, joined, are the part's provenance, as
 // docs/internals/protocol.md defines it. A file need not have them, and older versions ignore them.
 //
 // Closed registers of kind 18 lie between a part's overrides and its rows. Their labels, joined up to

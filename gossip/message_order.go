@@ -1,0 +1,88 @@
+package gossip
+
+import (
+	"bytes"
+
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// An OrderReport has the parts of one key's state that depend on the order in which a node received
+// its latest updates. Reports are idempotent and are not retransmitted.
+//
+// Deprecated: Nodes no longer send reports, and ignore those of older versions. Use [Ledger.Doubt].
+type OrderReport struct {
+	Limit, Hash uint64
+	Overrides   uint64 // identifies the versions of the key's overrides that the origin has applied
+
+	Refunds int64 // events of refunds that the origin discarded, because they exceeded the usage
+	Usage   int64 // events that it discarded, because they exceeded a lowered burst
+	Used    int64 // the resulting count
+
+	Definition []byte // under which it keeps that count, in the caller's encoding
+	Paused     bool   // an override makes the key unlimited or blocked
+	Rank       int    // of two reports that cannot be merged, the higher wins
+}
+
+// MaxOrderReports is the most keys in one message.
+//
+// Deprecated: See [OrderReport].
+const MaxOrderReports = 256
+
+const orderReportFields = 9
+
+type orderReports struct {
+	Sent int64
+	Keys []OrderReport
+}
+
+func (m *orderReports) encode(e *encoder) {
+	e.fields(2)
+	e.int(m.Sent)
+	e.array(len(m.Keys))
+	for _, k := range m.Keys {
+		e.array(orderReportFields)
+		e.uint(k.Limit, k.Hash, k.Overrides)
+		e.int(k.Refunds)
+		e.int(k.Usage)
+		e.int(k.Used)
+		e.bin(k.Definition)
+		e.bool(k.Paused)
+		e.uint(uint64(k.Rank))
+	}
+}
+
+func (d *decoder) orderReports() *orderReports {
+	m := &orderReports{Sent: d.int()}
+	n := d.array(orderReportFields)
+	if n > MaxOrderReports {
+		d.fail("order reports")
+	}
+	for ; n > 0 && d.err == nil; n-- {
+		fields := d.array(1)
+		k := OrderReport{d.uint(), d.uint(), d.uint(), d.int(), d.int(), d.int(), bytes.Clone(d.bin()), d.bool(), d.small()}
+		d.skip(fields - orderReportFields)
+		if min(k.Refunds, k.Usage, k.Used) < 0 {
+			d.fail("order reports")
+		}
+		m.Keys = append(m.Keys, k)
+	}
+	return m
+}
+
+// ReportOrder sends up to [MaxOrderReports] reports to each peer whose link is not congested.
+//
+// Deprecated: See [OrderReport].
+func (g *Ledger) ReportOrder(now int64, keys []OrderReport) {
+	for _, l := range g.links {
+		if l.state == linkEstablished && !l.congested() {
+			h := header{kind: kindOrder, origin: g.cfg.Incarnation, peer: l.peer, session: l.session, nonce: l.nonce}
+			g.send(l.peer, encodeFrame(h, &orderReports{now, keys}))
+		}
+	}
+}
+
+func (g *Ledger) handleOrderReports(now int64, s *source, m *orderReports) {
+	if saturate.Add(m.Sent, s.delay.Value()) >= now-lateAfter {
+		g.out.OrderReports = append(g.out.OrderReports, m.Keys...)
+	}
+}

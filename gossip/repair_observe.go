@@ -1,0 +1,129 @@
+package gossip
+
+import (
+	"slices"
+
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// The repairer observes every update that the node logs or applies. It learns from that which log
+// records change usage, which keys are late, and what to add to the journal of an exchange.
+
+// outputMark is a position in the pending [Output].
+type outputMark struct{ charges, resets, records, overrides int }
+
+func (g *Ledger) outputMark() outputMark {
+	return outputMark{len(g.out.Charges), len(g.out.Resets), len(g.out.Records), len(g.out.Overrides)}
+}
+
+// markOutputLate marks the keys of the updates that were output after m, and returns their chunks.
+func (p *repairer) markOutputLate(m outputMark) (chunks chunkSet) {
+	for i := m.charges; i < len(p.ledger.out.Charges); i++ {
+		chunks |= p.markLate(p.ledger.out.Charges[i].Hash)
+	}
+	for _, r := range p.ledger.out.Resets[m.resets:] {
+		chunks |= p.markLate(r.Hash)
+	}
+	for i := m.records; i < len(p.ledger.out.Records); i++ {
+		if r := &p.ledger.out.Records[i].New; r.carriesUsage() {
+			chunks |= p.markLate(r.Hash)
+		}
+	}
+	for _, o := range p.ledger.out.Overrides[m.overrides:] {
+		chunks |= p.markLate(o.Hash)
+	}
+	return chunks
+}
+
+// carriesUsage reports whether r counts in the table.
+func (r *Record) carriesUsage() bool { return r.Kind == RecordHold && r.Slots() == 0 }
+
+// usageOf reports whether r is a change of usage by origin, rather than one that it relays. Any node
+// can clear a hold, and its reset has the usage.
+func (r *Record) usageOf(origin uint64) bool {
+	return r.Writer == origin && r.carriesUsage() && !(r.Open && r.Cleared())
+}
+
+// observeBatch tracks a batch from origin, whose updates were output after m.
+func (p *repairer) observeBatch(now int64, origin uint64, batch span, bodies []body, m outputMark, late bool) {
+	usage := m.charges < len(p.ledger.out.Charges) || m.resets < len(p.ledger.out.Resets)
+	p.ledger.out.Origin, p.ledger.out.Logged = origin, now
+	for i := range bodies {
+		p.ledger.out.Logged = min(p.ledger.out.Logged, saturate.Add(bodies[i].first, p.ledger.sources[origin].delay.Value()))
+		holds := slices.ContainsFunc(bodies[i].records, func(r *Record) bool { return r.usageOf(origin) })
+		usage = usage || holds || len(bodies[i].overrides) > 0
+	}
+	if usage {
+		p.noteUsage(origin, batch.to)
+		p.ledger.sources[origin].usageAt = now
+	}
+	if x := p.exchange; x != nil {
+		for i := m.charges; i < len(p.ledger.out.Charges); i++ {
+			x.record(origin, batch, p.ledger.out.Charges[i].Entry)
+		}
+		for _, r := range p.ledger.out.Resets[m.resets:] {
+			x.unsure[r.Hash] = true // the caller may apply only part of its refund
+		}
+		for _, o := range p.ledger.out.Overrides[m.overrides:] {
+			p.ledger.Adjusted(o.Hash)
+		}
+	}
+	var chunks chunkSet
+	if late {
+		chunks = p.markOutputLate(m)
+		p.noteInterruption(now, p.ledger.sources[origin], p.ledger.out.Logged)
+	}
+	if late || now-p.ledger.out.Logged > lateAfter/10 {
+		for i := range bodies {
+			for _, o := range p.ledger.unpackOverrides(bodies[i].overrides) { // the conversion of a superseded one was skipped
+				if o.Writer != origin || p.ledger.overrides.supersedes(o) {
+					chunks |= p.markLate(o.Hash)
+				}
+			}
+		}
+	}
+	p.setLagging(now, origin, late)
+	for i := m.records; i < len(p.ledger.out.Records); i++ {
+		r := &p.ledger.out.Records[i].New
+		if relayed := r.Writer != origin && !r.Cleared(); relayed && r.carriesUsage() {
+			chunks |= p.markLate(r.Hash)
+		}
+	}
+	if chunks != 0 {
+		p.compareSoon(now, origin, chunks)
+	}
+}
+
+// Adjusted reports a change of a key's usage that a journal of deltas cannot repeat, such as a conversion.
+func (g *Ledger) Adjusted(hash uint64) {
+	if g.repair.exchange != nil {
+		g.repair.exchange.unsure[hash] = true
+	}
+}
+
+// observeStart tracks a part of a START from origin, whose updates were output after m.
+func (p *repairer) observeStart(now int64, origin uint64, m outputMark) {
+	s := p.ledger.sources[origin]
+	s.repair.confirmed = false
+	if s.firstStartAt == 0 {
+		s.firstStartAt = max(now, 1)
+	}
+	p.markOutputLate(m)
+	var chunks chunkSet
+	for c := range p.doubts {
+		if p.doubts[c].any() {
+			chunks |= 1 << c
+		}
+	}
+	p.compareSoon(now, origin, chunks)
+}
+
+// observeOwn tracks the entries of the newest local log record.
+func (p *repairer) observeOwn(entries []Entry) {
+	p.noteUsage(p.ledger.cfg.Incarnation, p.ledger.log.head)
+	if x := p.exchange; x != nil {
+		for _, e := range entries {
+			x.record(p.ledger.cfg.Incarnation, span{p.ledger.log.head - 1, p.ledger.log.head}, e)
+		}
+	}
+}

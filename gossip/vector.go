@@ -1,0 +1,170 @@
+package gossip
+
+import "slices"
+
+// Chunks is the number of ranges into which key hashes are divided by their top bits. A chunk
+// is the unit of state transfer and has its own applied sequence number for each log. The value
+// is part of the protocol.
+const (
+	Chunks    = 64
+	chunkBits = 6
+)
+
+// ChunkOf returns the chunk that contains a key hash.
+func ChunkOf(hash uint64) int { return int(hash >> (64 - chunkBits)) }
+
+// Range returns the first and last hash in the chunks [from, to).
+func Range(from, to int) (first, last uint64) {
+	return uint64(from) << (64 - chunkBits), uint64(to)<<(64-chunkBits) - 1
+}
+
+// seqNum is the applied sequence number of one log in one chunk.
+type seqNum struct {
+	Kind uint8
+	N    uint64
+}
+
+const (
+	seqNone      = 0
+	seqKnown     = 1
+	seqUncertain = 2 // merged from two snapshots, only one of which knew the log
+)
+
+func (n seqNum) known() bool { return n.Kind == seqKnown }
+
+// vector holds one log's applied sequence number for each chunk. The numbers differ only for a
+// short time after a join or a repair.
+type vector struct {
+	all  seqNum          // applies to every chunk if each is nil
+	each *[Chunks]seqNum // non-nil while the numbers differ
+}
+
+func (v *vector) at(chunk int) seqNum {
+	if v.each != nil {
+		return v.each[chunk]
+	}
+	return v.all
+}
+
+// set sets one chunk's sequence number. Call pack after the last set.
+func (v *vector) set(chunk int, n seqNum) {
+	if v.each == nil {
+		if v.all == n {
+			return
+		}
+		v.each = new([Chunks]seqNum)
+		for i := range v.each {
+			v.each[i] = v.all
+		}
+	}
+	v.each[chunk] = n
+}
+
+// pack switches to the compact form if all numbers are equal.
+func (v *vector) pack() {
+	if v.each != nil && !slices.ContainsFunc(v.each[1:], func(n seqNum) bool { return n != v.each[0] }) {
+		v.all, v.each = v.each[0], nil
+	}
+}
+
+// raise advances every chunk to at least n.
+func (v *vector) raise(n uint64) {
+	if v.each == nil {
+		v.all.N = max(v.all.N, n)
+		return
+	}
+	for c := range v.each {
+		v.each[c].N = max(v.each[c].N, n)
+	}
+	v.pack()
+}
+
+// startOf returns the sequence number at which a START resumes a chunk.
+func startOf(starts []uint64, chunk int) uint64 { return starts[min(chunk, len(starts)-1)] }
+
+// allows reports whether resuming at starts would apply nothing twice.
+func (v *vector) allows(starts []uint64) bool {
+	for c := range Chunks {
+		if n := v.at(c); n.known() && startOf(starts, c) < n.N {
+			return false
+		}
+	}
+	return true
+}
+
+// begin moves the chunks to starts and returns how many log records at least one chunk skips.
+// If all is set, a chunk without a sequence number counts as skipping from 0.
+func (v *vector) begin(starts []uint64, all bool) (missed uint64) {
+	var gaps []span
+	for c := range Chunks {
+		if n, at := v.at(c), startOf(starts, c); at > n.N && (all || n.Kind != seqNone) {
+			gaps = append(gaps, span{n.N, at})
+		}
+	}
+	for c := range Chunks {
+		v.set(c, seqNum{seqKnown, startOf(starts, c)})
+	}
+	v.pack()
+	return unionSize(gaps)
+}
+
+// accepts reports whether a chunk includes no log record after from, so that a batch starting
+// there can be applied to it.
+func (v *vector) accepts(chunk int, from uint64) bool { return v.at(chunk).N <= from }
+
+// straddled returns how many log records of the batch (from, to] are lost to chunks that must
+// skip it because they already include part of it.
+func (v *vector) straddled(from, to uint64) uint64 {
+	var gaps []span
+	if v.each != nil {
+		for _, n := range v.each {
+			if n.N > from && n.N < to {
+				gaps = append(gaps, span{n.N, to})
+			}
+		}
+	}
+	return unionSize(gaps)
+}
+
+// list returns the wire form: one number per chunk, or a single one if all are equal.
+func (v *vector) list() []seqNum {
+	if v.each != nil {
+		return v.each[:]
+	}
+	return []seqNum{v.all}
+}
+
+// known reports whether every chunk's sequence number is known.
+func (v *vector) known() bool {
+	return !slices.ContainsFunc(v.list(), func(n seqNum) bool { return !n.known() })
+}
+
+// any reports whether any chunk includes part of the log.
+func (v *vector) any() bool {
+	return slices.ContainsFunc(v.list(), func(n seqNum) bool { return n.N > 0 })
+}
+
+// lowest returns the lowest sequence number.
+func (v *vector) lowest() uint64 {
+	least := v.at(0).N
+	for _, n := range v.list() {
+		least = min(least, n.N)
+	}
+	return least
+}
+
+// span is the range of log records (from, to].
+type span struct{ from, to uint64 }
+
+// unionSize returns the number of log records in the union of spans, which it sorts.
+func unionSize(spans []span) (n uint64) {
+	slices.SortFunc(spans, func(a, b span) int { return order(a.from, b.from) })
+	end := uint64(0)
+	for _, s := range spans {
+		if from := max(s.from, end); s.to > from {
+			n += s.to - from
+		}
+		end = max(end, s.to)
+	}
+	return n
+}

@@ -1,0 +1,28 @@
+// Package daemon implements the HTTP API of stint serve. Package api defines its JSON bodies.
+//
+// An error response is {"error":"message"} with one of these statuses:
+//
+//	400  invalid request
+//	401  missing or wrong token
+//	403  admin token required, browser request from another origin or for an unknown host, or untrusted proxy
+//	404  unknown limit, hold or path
+//	405  wrong method
+//	413  body over 1 MiB
+//	422  invalid rules file
+//	501  strict limit without a store
+//	503  joining (/readyz), shutting down, too many holds, bans, overrides or large requests, or strict store unavailable
+//
+// # Files
+//
+//	daemon, routes, openapi       the server, its health checks and its table of routes; start here
+//	access, audit                 tokens and roles, and the log of administrative requests
+//	request, query, target        decoding a request and resolving its limit and key
+//	response, limitnotes          writing a response
+//	bodybudget, buffer, fastjson  memory bounds and fast paths for bodies
+//	take, takeall, batch, wait    the forms of a take
+//	hold, charge, refund          other operations that change usage
+//	ban, override, usage          administration of keys
+//	auth, rules                   forward authentication for proxies, and its rules
+//	inspect, top, problems        peeks, limits, members, statistics and diagnoses
+//	statuspage, pagefiles         the status page
+package daemon

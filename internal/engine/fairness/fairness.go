@@ -1,0 +1,174 @@
+// Package fairness shares an overloaded bucket among the nodes.
+//
+// Copies of a bucket differ by network delay and clock drift until it is full again. Under overload
+// it never is, and the earliest copy would get every event. Nodes therefore report their demand for
+// such a bucket, and each yields a little more while it gets more than its share. The least yield
+// is steered to zero, so the total rate is unchanged.
+package fairness
+
+import (
+	"math"
+	"slices"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+const (
+	minRound = 100_000_000 // ns between reports
+
+	// A node without any of its share gains a tenth of an event per round, within these bounds.
+	minYieldStep = 500_000
+	maxYieldStep = 2_000_000
+
+	yieldMargin = 50_000_000 // ns; how far a node may yield beyond the latest copy
+
+	reportRounds  = 3  // for which a report is valid
+	starvedRounds = 5  // far in debt and without an event, after which a node asks for larger steps
+	idleRounds    = 20 // without a denial or a competitor, after which a bucket is not watched
+)
+
+// Table is the part of [table.Table] that a [Balancer] uses.
+type Table interface {
+	Lookup(id uint64) *table.Limit
+	NextContended() (k table.Key, ok bool)
+	Watch(k table.Key, now int64, decide func(table.Contention) (yield int64, keep bool)) bool
+}
+
+// A Balancer steers a node's shares of the contended buckets. It is not safe for concurrent use.
+type Balancer struct {
+	table   Table
+	ledger  *gossip.Ledger
+	shares  []*share
+	byKey   map[table.Key]*share // Invariant: it has the same shares.
+	roundAt int64
+}
+
+// New returns a Balancer that reports through ledger.
+func New(t Table, ledger *gossip.Ledger) *Balancer {
+	return &Balancer{table: t, ledger: ledger, byKey: make(map[table.Key]*share)}
+}
+
+// share steers this node's share of one bucket.
+type share struct {
+	key     table.Key
+	reports []demandReport // one per peer
+	asked   int64          // ns that this node has asked its peers to yield
+
+	starved, undenied, alone int // consecutive rounds
+}
+
+type demandReport struct {
+	gossip.Demand
+	at int64
+}
+
+// watch returns the share of a key, or nil if too many are watched.
+func (f *Balancer) watch(k table.Key) *share {
+	s := f.byKey[k]
+	if s == nil && len(f.shares) < gossip.MaxDemands {
+		s = &share{key: k, undenied: idleRounds / 2}
+		f.byKey[k], f.shares = s, append(f.shares, s)
+	}
+	return s
+}
+
+// Receive stores a peer's report.
+func (f *Balancer) Receive(now int64, d gossip.Demand) {
+	k := table.Key{Limit: f.table.Lookup(d.Limit), Hash: d.Hash}
+	s := f.byKey[k]
+	if s == nil && k.Limit != nil && d.Denied > 0 {
+		s = f.watch(k)
+	}
+	if s != nil {
+		s.reports = slices.DeleteFunc(s.reports, func(r demandReport) bool { return r.Origin == d.Origin })
+		s.reports = append(s.reports, demandReport{d, now})
+	}
+}
+
+// Step adjusts and reports the contended buckets once per round, and returns the next deadline.
+func (f *Balancer) Step(now int64) (next int64) {
+	for k, ok := f.table.NextContended(); ok; k, ok = f.table.NextContended() {
+		f.watch(k)
+	}
+	if len(f.shares) == 0 {
+		return math.MaxInt64
+	}
+	round := max(minRound, 20*f.ledger.Gap())
+	if now-f.roundAt < round {
+		return f.roundAt + round
+	}
+	f.roundAt = now
+	var own []gossip.Demand
+	f.shares = slices.DeleteFunc(f.shares, func(s *share) bool {
+		watched := f.table.Watch(s.key, now, func(c table.Contention) (int64, bool) {
+			if !s.age(c, now-reportRounds*round) {
+				return 0, false
+			}
+			yield := s.steer(c, round)
+			if c.Allowed > 0 || c.Denied > 0 {
+				own = append(own, gossip.Demand{
+					Limit: s.key.Limit.ID(), Hash: s.key.Hash, Interval: c.Interval,
+					Allowed: c.Allowed, Denied: c.Denied, Debt: c.Debt, Yield: yield,
+				})
+			}
+			return max(yield, 0), true
+		})
+		if !watched {
+			delete(f.byKey, s.key)
+		}
+		return !watched
+	})
+	if len(own) > 0 {
+		f.ledger.ReportDemand(now, own)
+	}
+	return now + round
+}
+
+// age begins a round. It drops the reports from before cutoff or for another rate, and reports
+// whether the bucket is still contended.
+func (s *share) age(c table.Contention, cutoff int64) bool {
+	s.reports = slices.DeleteFunc(s.reports, func(r demandReport) bool { return r.at < cutoff || r.Interval != c.Interval })
+	s.starved = streak(s.starved, c.Allowed == 0 && c.Debt > yieldMargin)
+	s.undenied = streak(s.undenied, c.Denied == 0)
+	s.alone = streak(s.alone, len(s.reports) == 0)
+	return max(s.undenied, s.alone) < idleRounds
+}
+
+func streak(n int, continues bool) int {
+	if continues {
+		return n + 1
+	}
+	return 0
+}
+
+// steer returns this node's next [gossip.Demand.Yield].
+func (s *share) steer(c table.Contention, round int64) int64 {
+	yield := c.Yielded - s.asked
+	wanted := float64(c.Allowed) + float64(c.Denied)
+	allAllowed, allWanted, least, latest := float64(c.Allowed), wanted, yield, c.Debt
+	for _, r := range s.reports {
+		allAllowed += float64(r.Allowed)
+		allWanted += float64(r.Allowed) + float64(r.Denied)
+		least, latest = min(least, r.Yield), max(latest, r.Debt)
+	}
+	yield -= max(least, -2*round) / 8
+	if allAllowed > 0 {
+		// Dividing by allAllowed instead would favour the nodes that report at certain moments.
+		refill := max(float64(round)/float64(c.Interval), 1, allAllowed/4)
+		excess := (float64(c.Allowed) - allAllowed*wanted/allWanted) / refill * float64(len(s.reports)+1)
+		yield += int64(excess * float64(min(max(c.Interval/10, minYieldStep), maxYieldStep)))
+		if s.starved >= starvedRounds && c.Denied > 0 {
+			yield -= min(c.Debt/8, round/4)
+		}
+	}
+	// Yielding further would not help a peer, for example one whose requests come in bursts.
+	useful := saturate.Add(saturate.Sub(latest, c.Debt), yieldMargin)
+	if allAllowed == 0 { // without new usage, RetryAfter must hold
+		useful = 0
+	}
+	yield = max(min(yield, max(useful, c.Yielded)), -2*round)
+	s.asked = max(-yield, 0)
+	return yield
+}

@@ -1,0 +1,205 @@
+// Package fallback decides requests while a key's owner or the strict store is unavailable.
+//
+// A decision has three steps. The failure policy either decides or names a count, the table decides
+// on that count, and the outcome is committed to the cluster's count. Single requests and TakeAll
+// differ only in the table operation.
+package fallback
+
+import (
+	"sync/atomic"
+
+	"github.com/stint-go/stint/internal/engine/mode/local"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/table"
+)
+
+// A Policy says what decides during a failure. The values equal those of stint.Failure.
+type Policy uint32
+
+// Failure policies.
+const (
+	Peers  Policy = iota // the cluster's count, as in shared mode
+	Local                // this node's own count
+	Open                 // allow
+	Closed               // deny
+
+	NumPolicies = int(iota)
+)
+
+// A Limit is the failure policy of one named limit, and its count for [Local]. It outlives changes
+// of the definition. It is safe for concurrent use.
+type Limit struct {
+	x      *local.Executor
+	holds  *Holds
+	handle *table.Limit                // counts the cluster's usage
+	own    atomic.Pointer[table.Limit] // counts this node's usage; nil until the policy is Local
+	policy atomic.Uint32
+}
+
+// NewLimit returns a Limit with the policy [Peers]. All limits of a node share holds.
+func NewLimit(x *local.Executor, holds *Holds, handle *table.Limit) *Limit {
+	return &Limit{x: x, holds: holds, handle: handle}
+}
+
+// SetPolicy changes the policy. For [Local], own is an unreplicated limit with the same rate.
+func (l *Limit) SetPolicy(p Policy, own *table.Limit) {
+	if own != nil {
+		l.own.Store(own)
+	}
+	l.policy.Store(uint32(p))
+}
+
+// Policy returns the active policy.
+func (l *Limit) Policy() Policy { return Policy(l.policy.Load()) }
+
+// Decide decides req by the policy. retryAfter is when the owner or the store may be available
+// again. A reservation does not borrow. The caller must have recorded the events of a charge in the
+// cluster's count. The only possible error is that of recording a hold.
+func (l *Limit) Decide(retryAfter int64, req *op.Request, res *op.Result) error {
+	return l.DecideAt(l.x.Now(), retryAfter, req, res)
+}
+
+// DecideAt is [Limit.Decide] for a caller that has just read the clock.
+func (l *Limit) DecideAt(now, retryAfter int64, req *op.Request, res *op.Result) (err error) {
+	switch {
+	case req.Kind == op.Reserve:
+		take := *req
+		take.Kind = op.Take
+		err = l.apply(now, retryAfter, &take, res)
+	case req.Kind == op.Charge:
+		l.chargeOwn(req.Key, now, req.N)
+		next := req.Peek(1)
+		err = l.apply(now, retryAfter, &next, res)
+	case local.NeedsEngine(req):
+		err = l.apply(l.x.LockEngine(), retryAfter, req, res)
+		l.x.UnlockEngine()
+	default:
+		err = l.apply(now, retryAfter, req, res)
+	}
+	res.Source = op.SourceFallback
+	return err
+}
+
+func (l *Limit) apply(now, retryAfter int64, req *op.Request, res *op.Result) error {
+	policy := l.Policy()
+	if policy == Peers {
+		return l.x.Apply(now, req, res)
+	}
+	r, own := l.plan(policy, now, retryAfter, req, req.N)
+	if own.Limit != nil {
+		r = l.takeOwn(now, req, own)
+	}
+	err := l.commit(policy, now, req, r, r.OK, res)
+	if err != nil && own.Limit != nil {
+		l.refundOwn(req.Key, now, req.N, res.Receipt.Mark)
+	}
+	return err
+}
+
+// plan applies a policy other than Peers to total events of req's key. It returns either the
+// decision or, with a Limit in own, the count that decides. Nothing is consumed.
+func (l *Limit) plan(policy Policy, now, retryAfter int64, req *op.Request, total int64) (r table.Result, own table.Ask) {
+	def := l.handle.DefFor(req.Hash, now)
+	capacity, _ := def.Extent()
+	final := total > capacity || capacity == 0 || l.x.Table.Banned(l.handle, req.Hash, now)
+	slots := def.Slots && local.NeedsEngine(req)
+	switch {
+	case final: // no policy changes the answer
+		r = l.x.Peek(now, req, total)
+	case policy == Open && req.Consumes() > 0 && req.NoReceipt: // a single take, which commit completes
+		r.OK = true
+	case policy == Open:
+		r = l.x.Peek(now, req, total)
+		r = local.Allowed(r)
+	case policy == Closed && slots:
+		r = table.Result{RetryAfter: retryAfter}
+	case policy == Closed:
+		r = table.Result{RetryAfter: retryAfter, ResetAfter: retryAfter}
+	case slots:
+		r = l.x.Engine.PeekOwnSlots(now, l.handle, req.Hash, total)
+		if r.OK {
+			r.Remaining -= req.Consumes()
+		}
+	default:
+		l.holds.expire(now)
+		own.Limit, own.Hash = l.ownCount(req.Key, now)
+		own.N = req.N
+	}
+	return r, own
+}
+
+func (l *Limit) takeOwn(now int64, req *op.Request, own table.Ask) table.Result {
+	if req.Consumes() == 0 {
+		return l.x.Table.Peek(own.Limit, own.Hash, now, own.N)
+	}
+	return l.x.Table.Take(own.Limit, own.Hash, now, own.N)
+}
+
+// commit fills res from the decision r, and counts the outcome. allowed is that of the whole
+// operation, so in a TakeAll it can be false although r is OK.
+func (l *Limit) commit(policy Policy, now int64, req *op.Request, r table.Result, allowed bool, res *op.Result) error {
+	if !r.OK {
+		l.x.Deny(now, req, r, res)
+		return nil
+	}
+	if !allowed || req.Consumes() == 0 {
+		l.x.Complete(now, req, r, res)
+		return nil
+	}
+	after, err := l.x.Grant(now, req, res)
+	if policy == Open {
+		r = after
+	}
+	number := res.Receipt.Hold
+	l.x.Complete(now, req, r, res)
+	res.Receipt.Hold = number
+	return err
+}
+
+// TakeAll performs all items that have not been taken, or none, and reports which. Those whose route
+// is not memory are decided by the policy that limitOf returns.
+func TakeAll(x *local.Executor, retryAfter int64, items []op.Item, limitOf func(i int) *Limit) bool {
+	type planned struct {
+		limit  *Limit // nil if no policy applies
+		policy Policy
+		result table.Result
+		ask    table.Ask // what the table decides, if it has a Limit
+	}
+	now, plans, ok := x.Now(), make([]planned, len(items)), true
+	for i := range items {
+		item, p := &items[i], &plans[i]
+		if item.Taken || item.Route == op.Memory {
+			p.ask = local.InMemory(item)
+			continue
+		}
+		p.limit = limitOf(i)
+		if p.policy = p.limit.Policy(); p.policy == Peers {
+			p.ask = table.Ask{Limit: item.Req.Limit, Hash: item.Req.Hash, N: item.Req.N}
+		} else {
+			p.result, p.ask = p.limit.plan(p.policy, now, retryAfter, &item.Req, item.Total)
+		}
+		ok = ok && (p.ask.Limit != nil || p.result.OK)
+	}
+	asked := ok
+	if asked {
+		ok, _ = x.TakeSome(now, items, func(i int) table.Ask { return plans[i].ask }, nil)
+	}
+	for i := range items {
+		item, p := &items[i], &plans[i]
+		if p.limit == nil {
+			continue
+		}
+		switch {
+		case p.ask.Limit == nil:
+		case asked:
+			p.result = item.Res.Result
+		default: // another policy denied before the table was asked
+			p.result = x.Table.Peek(p.ask.Limit, p.ask.Hash, now, item.Total)
+		}
+		if !asked || p.policy != Peers { // otherwise the table has done so
+			_ = p.limit.commit(p.policy, now, &item.Req, p.result, ok, &item.Res) // only a hold can fail
+		}
+		item.Res.Source, item.Taken = op.SourceFallback, ok
+	}
+	return ok
+}

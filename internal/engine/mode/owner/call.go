@@ -1,0 +1,195 @@
+package owner
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/stint-go/stint/internal/engine/mode/local"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/replica"
+	"github.com/stint-go/stint/internal/engine/table"
+)
+
+// A call is one operation for a key's owner, and its result.
+type call struct {
+	code  opcode
+	req   op.Request // N and TTL are sent as the opcode defines them
+	res   op.Result
+	limit *Limit // nil at the receiver
+	index int    // among the items of a TakeAll
+
+	limitID  uint64
+	keyHash  uint64 // selects the owner
+	text     string // the limit's definition, if the owner has asked for it
+	deadline int64  // of the request that starts with this call, in its sender's node time; 0 if none
+
+	receipt  op.Receipt      // for opUndo and opSettle
+	label    string          // for opBan
+	override *overrideRecord // for opOverride and opTemporary
+}
+
+func (l *Limit) newCall(code opcode, req *op.Request) call {
+	return call{code: code, req: *req, limit: l, limitID: l.handle.ID(), keyHash: l.c.hasher.Hash(req.Key)}
+}
+
+// complete returns the owner's result for a call that began at the given time.
+func (k *call) complete(began int64) op.Result {
+	res := k.res
+	res.At, res.Source = began, op.SourceOwner
+	res.Receipt.Route, res.Receipt.Confirmed, res.Receipt.At = op.Owner, true, began
+	return res
+}
+
+// Do performs req at its key's owner and fills res. It returns the context's error, an error of the
+// executor, or an error if the outcome of a refund is unknown.
+func (l *Limit) Do(ctx context.Context, req *op.Request, res *op.Result) error {
+	c := l.c
+	if req.Kind == op.Ban {
+		return l.ban(ctx, req, res)
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if req.Kind == op.Usage {
+		return l.usage(ctx, req, res)
+	}
+	now := c.x.Now()
+	if l.replicaDenies(now, req, res) {
+		return nil
+	}
+	if req.Kind == op.Hold {
+		ctx = context.WithoutCancel(ctx) // nobody could release the hold of an abandoned call
+	}
+	batch := [1]call{l.newCall(opcodes[req.Kind], req)}
+	switch req.Kind {
+	case op.Reset:
+		l.handle.NoteReset(req.Hash, 0) // the owner's update may arrive after a Cancel
+	case op.Undo:
+		if !req.Receipt.Confirmed { // the owner may not have received the take yet
+			return l.fallBack(req, res, errUnavailable)
+		}
+		batch[0].receipt, batch[0].req.TTL = *req.Receipt, now-req.Receipt.At
+	}
+	_, err := c.dispatch(ctx, batch[:])
+	if failed(err) {
+		return l.fallBack(req, res, err)
+	}
+	if err != nil {
+		return err
+	}
+	*res = batch[0].complete(now)
+	if refunds(req) {
+		c.expectRefund(req.Hash)
+	}
+	return nil
+}
+
+// usage reads the owner's count, or else this node's replica of it.
+func (l *Limit) usage(ctx context.Context, req *op.Request, res *op.Result) error {
+	batch := [1]call{l.newCall(opPeek, req)}
+	batch[0].req.TTL = ttlUsedEvents
+	if req.Slots {
+		batch[0].req.TTL = ttlUsedSlots
+	}
+	_, err := l.c.dispatch(ctx, batch[:])
+	switch {
+	case err == nil && batch[0].res.Counted:
+		*res = batch[0].res
+	case err == nil, failed(err):
+		l.c.x.Estimate(req, res)
+	default:
+		return err
+	}
+	return nil
+}
+
+func refunds(req *op.Request) bool {
+	return req.Kind == op.Return || req.Kind == op.Undo || req.Kind == op.Reset
+}
+
+// replicaDenies fills res and reports true if this node's replica can deny req by itself.
+// [Limit.TryTake] does that for a take.
+func (l *Limit) replicaDenies(now int64, req *op.Request, res *op.Result) bool {
+	switch {
+	case l.handle.Def().Slots: // a slot may just have been released
+		return false
+	case req.Kind == op.Reserve && l.handle.DefFor(req.Hash, now).Kind == table.Bucket: // it can borrow
+		return false
+	case req.Kind != op.Peek && req.Kind != op.Hold && req.Kind != op.Reserve:
+		return false
+	}
+	r := l.c.x.Table.Peek(l.handle, req.Hash, now, req.N)
+	if !l.Denies(now, req, r) {
+		return false
+	}
+	l.c.x.Complete(now, req, r, res)
+	res.Source = op.SourceOwner
+	return true
+}
+
+// ban records a ban here and then sends it to the owner. The request only overtakes the log, which
+// delivers the ban in any case.
+func (l *Limit) ban(ctx context.Context, req *op.Request, res *op.Result) error {
+	if err := l.c.x.Do(req, res); err != nil || ctx.Err() != nil {
+		return err
+	}
+	batch := [1]call{l.newCall(opBan, req)}
+	batch[0].req.N, batch[0].label = int64(res.Receipt.Hold), local.Label(req.Key)
+	if _, err := l.c.dispatch(ctx, batch[:]); err == nil && req.TTL == 0 {
+		l.c.expectRefund(req.Hash)
+	}
+	return nil
+}
+
+// TakeAll performs the items whose route is the owner, with one request to each owner in turn. It
+// stops at the first denial and reports false; the caller must then undo the items that are Taken.
+// The only possible error is the context's.
+func (c *Coordinator) TakeAll(ctx context.Context, items []op.Item, limitOf func(i int) *Limit) (ok bool, err error) {
+	calls := make([]call, 0, stackCalls)
+	for i := range items {
+		if items[i].Route == op.Owner {
+			calls = append(calls, limitOf(i).newCall(opTake, &items[i].Req))
+			calls[len(calls)-1].index = i
+		}
+	}
+	// With a common order, two callers cannot each take what the other needs next.
+	slices.SortStableFunc(calls, func(a, b call) int { return cmp.Compare(a.keyHash, b.keyHash) })
+	for ok = true; ok && len(calls) > 0; {
+		now := c.x.Now()
+		n, err := c.dispatch(ctx, calls)
+		batch := calls[:n]
+		calls = calls[n:]
+		switch {
+		case err == nil:
+			ok = !slices.ContainsFunc(batch, func(k call) bool { return !k.res.OK })
+			for i := range batch {
+				item := &items[batch[i].index]
+				item.Res, item.Taken = batch[i].complete(now), ok
+			}
+		case ctx.Err() != nil:
+			return false, ctx.Err()
+		default:
+			ok = c.fallBackAll(batch, items)
+		}
+	}
+	return ok, nil
+}
+
+// Settle settles a hold on the peer that made it, so that the owner's next decision includes the
+// cost. If done is false, the caller must settle it through the log; it counts once either way.
+func (c *Coordinator) Settle(ctx context.Context, id op.HoldID, actual int64) (done bool, err error) {
+	if id.Maker == c.x.Self || !slices.Contains(c.gate.View().Owners(), id.Maker) {
+		return false, nil
+	}
+	ctx = context.WithoutCancel(ctx) // the log may not have delivered the hold yet, so nothing else could settle it
+	batch := [1]call{{code: opSettle, req: op.Request{N: actual}, receipt: op.Receipt{Node: id.Maker, Hold: id.Number}}}
+	switch err := c.send(ctx, id.Maker, batch[:], c.x.Now()); err {
+	case nil:
+		c.expectRefund(batch[0].req.Hash)
+		return true, nil
+	case replica.ErrNoHold:
+		return true, err
+	}
+	return false, nil
+}

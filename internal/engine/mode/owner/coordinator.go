@@ -1,0 +1,94 @@
+package owner
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/stint-go/stint/internal/engine/mode/fallback"
+	"github.com/stint-go/stint/internal/engine/mode/local"
+	"github.com/stint-go/stint/internal/engine/ownership"
+	"github.com/stint-go/stint/internal/engine/table"
+)
+
+// Transport is the part of forward.Forwarder that a Coordinator uses.
+type Transport interface {
+	Call(ctx context.Context, to uint64, request, into []byte) ([]byte, error)
+	Connect(to uint64)
+}
+
+// Config connects a Coordinator to its node. Only Adaptive and Measured are optional.
+type Config struct {
+	Executor     *local.Executor
+	Holds        *fallback.Holds // learns of the holds that this node settles for its peers
+	Transport    Transport
+	Timeout      time.Duration // for reaching an owner, including retries
+	Adaptive     bool          // extend Timeout for distant owners
+	SyncInterval time.Duration
+
+	// Measured is called periodically with the farthest live peer. The engine is locked.
+	Measured func(now int64, peer uint64, roundTrip time.Duration)
+
+	// Parse converts a limit's text to its definition, or to the zero Def if it is invalid.
+	Parse func(text string) table.Def
+}
+
+// A Coordinator routes one node's operations and serves those of its peers. It starts no
+// goroutines and is safe for concurrent use.
+type Coordinator struct {
+	cfg    Config
+	x      *local.Executor
+	gate   *ownership.Gate
+	hasher table.Hasher
+
+	active    atomic.Bool                    // a limit has been defined
+	connected atomic.Pointer[ownership.View] // whose owners have been dialed
+	seen      *ownership.View                // by Connect; guarded by the engine's lock
+	links     atomic.Pointer[peerLinks]
+	stalled   atomic.Pointer[stall]
+	malformed atomic.Int64
+	trust     replicaTrust
+	lines     waitLines
+}
+
+// New returns a Coordinator. Pass peers' requests to [Coordinator.Handle].
+func New(cfg Config) *Coordinator {
+	x := cfg.Executor
+	c := &Coordinator{cfg: cfg, x: x, gate: x.Engine.Owners(), hasher: x.Table.Hasher()}
+	c.links.Store(new(peerLinks))
+	return c
+}
+
+// Active reports whether this node has ever defined an owner limit.
+func (c *Coordinator) Active() bool { return c.active.Load() }
+
+// Connect dials new owners in the background, so that no take has to. Call it with the engine
+// locked, whenever the view may have changed.
+func (c *Coordinator) Connect(now int64) {
+	v := c.gate.View()
+	changed := c.seen != v
+	c.seen = v
+	c.refreshLinks(now, changed)
+	if !c.Active() || c.connected.Swap(v) == v {
+		return
+	}
+	for _, peer := range v.Owners() {
+		if peer != c.x.Self {
+			c.cfg.Transport.Connect(peer)
+		}
+	}
+}
+
+// A Limit is one definition of an owner limit. It is immutable.
+type Limit struct {
+	c        *Coordinator
+	handle   *table.Limit
+	text     string // for an owner that does not know the limit
+	fallback *fallback.Limit
+}
+
+// Define returns the Limit for a definition with the given text.
+func (c *Coordinator) Define(handle *table.Limit, text string, f *fallback.Limit) *Limit {
+	c.active.Store(true)
+	return &Limit{c: c, handle: handle, text: text, fallback: f}
+}

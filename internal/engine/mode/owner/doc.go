@@ -1,0 +1,18 @@
+// Package owner decides each key of a limit on the one node that owns it.
+//
+// An operation takes one of four paths. The owner executes it in its table. Another node denies
+// it if its replica does, and otherwise forwards it. If the owner does not respond, the limit's
+// failure policy decides. Package ownership assigns the keys, package forward carries the
+// requests, and package fallback implements the failure policies.
+//
+// # Files
+//
+//	coordinator             the Coordinator and its limits
+//	call                    an operation on the calling node; start here
+//	replica                 denials from the caller's replica
+//	route, links, deadline  forwarding to the owner, with retries and timeouts
+//	fallback                an operation whose owner has failed
+//	wire                    the encoding of requests and responses
+//	execute, wait           an operation on the owner, and its queues of waiters
+//	override                waiting for an override to be replicated
+package owner

@@ -1,0 +1,132 @@
+package owner
+
+import (
+	"slices"
+
+	"github.com/stint-go/stint/internal/engine/mode/local"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/ownership"
+	"github.com/stint-go/stint/internal/engine/table"
+)
+
+// stackCalls is the size of a batch that is handled without allocating.
+const stackCalls = 4
+
+// Handle executes a peer's request and appends the response. It returns an error if the request
+// is malformed.
+func (c *Coordinator) Handle(from uint64, request, response []byte) ([]byte, error) {
+	var buf [stackCalls]call
+	calls, err := decodeRequest(request, buf[:0])
+	if err != nil {
+		return response, err
+	}
+	s := statusOK
+	if c.expired(from, calls[0].deadline) {
+		s = statusRefused
+	}
+	for i := 0; i < len(calls) && s == statusOK && calls[i].code != opSettle; i++ {
+		calls[i].req.Limit, s = c.resolve(calls[i].limitID, calls[i].text)
+	}
+	if s == statusOK {
+		s = c.execute(from, calls)
+	}
+	return appendResponse(response, s, calls), nil
+}
+
+// resolve finds a limit. A request can overtake the definition in its sender's log.
+func (c *Coordinator) resolve(id uint64, text string) (*table.Limit, status) {
+	l := c.x.Table.Lookup(id)
+	if l == nil || l.Def().Kind == table.Unknown {
+		if text == "" {
+			return nil, statusUnknownLimit
+		}
+		if def := c.cfg.Parse(text); def.Shared && id != 0 {
+			l, _ = c.x.Table.Learn(id, def) // nil if there are too many limits
+		}
+	}
+	if l == nil || !l.Def().Shared {
+		return nil, statusRefused
+	}
+	return l, statusOK
+}
+
+// execute performs calls for the node from, which may be this one, if this node owns all of their
+// keys. The engine's lock or a pass of the gate keeps a handover from coming in between.
+func (c *Coordinator) execute(from uint64, calls []call) status {
+	if k := &calls[0]; k.code == opSettle || k.override != nil || local.NeedsEngine(&k.req) {
+		now := c.x.LockEngine()
+		defer c.x.UnlockEngine()
+		if !c.owns(c.gate.View(), k) {
+			return statusNotMine
+		}
+		return c.apply(from, k, now)
+	}
+	pass, view := c.gate.Pin()
+	defer pass.Leave()
+	for i := range calls {
+		if !c.owns(view, &calls[i]) {
+			return statusNotMine
+		}
+	}
+	if len(calls) == 1 {
+		return c.apply(from, &calls[0], c.x.Now())
+	}
+	items := make([]op.Item, 0, stackCalls)
+	for i := range calls {
+		items = append(items, op.Item{Req: calls[i].req})
+	}
+	c.x.TakeAll(c.x.Now(), items)
+	for i := range calls {
+		calls[i].res = items[i].Res
+	}
+	return statusOK
+}
+
+func (c *Coordinator) owns(v *ownership.View, k *call) bool {
+	if k.code == opSettle { // any node can settle, unless it is leaving
+		return slices.Contains(v.Owners(), c.x.Self)
+	}
+	route, _ := v.Route(k.keyHash)
+	return route == ownership.Local
+}
+
+// apply performs one call. The executor does everything that is not specific to owner mode.
+func (c *Coordinator) apply(from uint64, k *call, now int64) status {
+	e, req := c.x.Engine, &k.req
+	switch k.code {
+	case opWait:
+		c.takeInTurn(from, req, &k.res, now)
+		return statusOK
+	case opSettle:
+		return c.settle(k, now)
+	case opOverride, opTemporary:
+		e.AdoptOverride(now, from, k.override.Override, k.override.rate)
+		return statusOK
+	case opBan:
+		if e.AdoptBan(now, req.Limit, req.Hash, k.label, now+req.TTL, from, uint64(req.N)) != nil {
+			return statusRefused
+		}
+		return statusOK
+	case opUndo:
+		receipt := k.receipt
+		receipt.At, req.Receipt = now-req.TTL, &receipt
+	}
+	if c.x.Apply(now, req, &k.res) != nil {
+		return statusTooManyHolds
+	}
+	return statusOK
+}
+
+func (c *Coordinator) settle(k *call, now int64) status {
+	e, id := c.x.Engine, k.receipt.HoldID()
+	l := c.x.Table.Lookup(e.HeldBy(id.Maker, id.Number))
+	if l == nil || !l.Def().Shared || l.Def().Strict {
+		return statusRefused
+	}
+	k.req.Hash = e.HeldKey(id.Maker, id.Number)
+	if e.Settle(now, id.Maker, id.Number, k.req.N) != nil {
+		return statusNoHold
+	}
+	c.cfg.Holds.Settled(id, k.req.N)
+	return statusOK
+}

@@ -1,0 +1,75 @@
+package owner
+
+import "time"
+
+const (
+	// How often measurements are copied from the engine, and how often while one is missing.
+	linkRefresh      = int64(time.Second)
+	eagerLinkRefresh = int64(20 * time.Millisecond)
+
+	// A first request takes four round trips: TCP, TLS, the preamble and the request itself. The
+	// rest is for jitter or a retransmission, because the measurement is a minimum.
+	requestRoundTrips = 6
+	// During a handover, a call can visit the old owner, wait for the cedes and dial the new one.
+	handoverRoundTrips = 10
+)
+
+// peerLinks is a snapshot of what the engine has measured about peers. It is immutable.
+type peerLinks struct {
+	offsets    map[uint64]int64 // of the owners that understand deadlines: our node time minus theirs
+	roundTrips map[uint64]int64 // 0 until measured
+	farthest   int64            // the longest of roundTrips
+	refreshAt  int64
+}
+
+// refreshLinks must be called with the engine locked.
+func (c *Coordinator) refreshLinks(now int64, force bool) {
+	if !force && now < c.links.Load().refreshAt {
+		return
+	}
+	links := &peerLinks{offsets: make(map[uint64]int64), roundTrips: c.x.Engine.RoundTrips(now), refreshAt: now + linkRefresh}
+	for _, peer := range c.gate.View().Owners() {
+		if offset, ok := c.x.Engine.ClockOffset(peer); ok {
+			links.offsets[peer] = offset
+		}
+	}
+	var farthestPeer uint64
+	for peer, roundTrip := range links.roundTrips {
+		if roundTrip == 0 {
+			links.refreshAt = now + eagerLinkRefresh
+		}
+		if roundTrip > links.farthest {
+			farthestPeer, links.farthest = peer, roundTrip
+		}
+	}
+	c.links.Store(links)
+	if c.cfg.Measured != nil {
+		c.cfg.Measured(now, farthestPeer, time.Duration(links.farthest))
+	}
+}
+
+// RoundTrip returns the round trip to a peer. Until that is measured, it returns the longest one
+// that is, or 0. It does not block.
+func (c *Coordinator) RoundTrip(peer uint64) time.Duration {
+	links := c.links.Load()
+	if roundTrip := links.roundTrips[peer]; roundTrip > 0 {
+		return time.Duration(roundTrip)
+	}
+	return time.Duration(links.farthest)
+}
+
+// Timeout returns how long one request waits for a peer. It does not block.
+func (c *Coordinator) Timeout(peer uint64) time.Duration {
+	if !c.cfg.Adaptive {
+		return c.cfg.Timeout
+	}
+	return max(c.cfg.Timeout, requestRoundTrips*c.RoundTrip(peer))
+}
+
+// retryTimeout bounds a call with all its retries. A handover involves every member.
+func (c *Coordinator) retryTimeout() time.Duration {
+	if !c.cfg.Adaptive {
+		return c.cfg.Timeout
+	}
+	return max(c.cfg.Timeout, handoverRoundTrips*time.Duration(c.links.Load().farthest))
+}

@@ -1,0 +1,107 @@
+package owner
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/stint-go/stint/internal/engine/mode/fallback"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/ownership"
+	"github.com/stint-go/stint/internal/engine/table"
+)
+
+// minMargin covers the rounding of replicated times.
+const minMargin = int64(250 * time.Microsecond)
+
+// replicaTrust tracks the cases in which a replica denies what would be allowed. Its arrays are
+// indexed by hash; a collision affects only whether a request is sent.
+type replicaTrust struct {
+	staleUntil [1024]atomic.Int64 // by key: this node's refund may not be in its replica yet
+	failing    [256]atomic.Uint64 // peers whose last request failed
+	roundTrip  atomic.Int64       // near the recent minimum, so that queueing does not raise it
+}
+
+func (t *replicaTrust) staleEntry(hash uint64) *atomic.Int64 {
+	return &t.staleUntil[hash%uint64(len(t.staleUntil))]
+}
+
+func (t *replicaTrust) failingEntry(peer uint64) *atomic.Uint64 {
+	return &t.failing[peer%uint64(len(t.failing))]
+}
+
+func (t *replicaTrust) responded(peer uint64, roundTrip int64) {
+	if old := t.roundTrip.Load(); old > 0 {
+		roundTrip = min(roundTrip, old+old/64+1)
+	}
+	t.roundTrip.Store(roundTrip)
+	if entry := t.failingEntry(peer); entry.Load() == peer {
+		entry.Store(0)
+	}
+}
+
+// expectRefund sends a key's takes to its owner until a refund made there has been replicated.
+func (c *Coordinator) expectRefund(hash uint64) {
+	c.trust.staleEntry(hash).Store(c.x.Now() + 2*int64(c.cfg.SyncInterval) + c.trust.roundTrip.Load())
+}
+
+// denialStands reports whether the replica's denial is final. Replication dates events late, so
+// a denial that is about to end is left to the owner.
+func (l *Limit) denialStands(route ownership.Route, peer, hash uint64, now, retryAfter int64) bool {
+	t := &l.c.trust
+	margin := minMargin + 2*max(t.roundTrip.Load(), l.c.links.Load().farthest)
+	if l.handle.Def().Kind == table.Log { // a delta's events all have the time of the last
+		margin += int64(l.c.cfg.SyncInterval)
+	}
+	if retryAfter <= margin || now < t.staleEntry(hash).Load() {
+		return false
+	}
+	if p := l.fallback.Policy(); p == fallback.Open || p == fallback.Local { // these allow more than the replica
+		return route == ownership.Remote && t.failingEntry(peer).Load() != peer
+	}
+	return true
+}
+
+// TryTake decides a take if that needs no request: at the owner, or by the replica's denial.
+// Otherwise the caller must use [Limit.Do]. It does not allocate.
+func (l *Limit) TryTake(key string, hash uint64, now, n int64) (r table.Result, decided bool) {
+	c := l.c
+	keyHash := c.hasher.Hash(key)
+	pass, route, peer := c.gate.Enter(keyHash)
+	if pass != nil {
+		r = c.x.Table.Take(l.handle, hash, now, n)
+		pass.Leave()
+		if l.fallback.Policy() == fallback.Local {
+			l.fallback.Observe(&op.Request{Limit: l.handle, Key: key, Hash: hash, N: n}, &op.Result{Result: r, At: now})
+		}
+		return r, true
+	}
+	if n == 0 {
+		return r, false
+	}
+	r = c.x.Table.PeekCached(l.handle, hash, now, n)
+	if r.OK {
+		return r, false
+	}
+	decided = l.denialStands(route, peer, hash, now, r.RetryAfter)
+	if decided {
+		l.handle.CountReplicaDenial(n)
+	}
+	return r, decided
+}
+
+// Denies reports whether peek, a result from this node's table, is a final denial of req. If so, it
+// counts the denial.
+func (l *Limit) Denies(now int64, req *op.Request, peek table.Result) bool {
+	if peek.OK {
+		return false
+	}
+	switch route, peer := l.c.gate.View().Route(l.c.hasher.Hash(req.Key)); {
+	case route == ownership.Local:
+		l.handle.CountDenial(req.Denies())
+	case l.denialStands(route, peer, req.Hash, now, peek.RetryAfter):
+		l.handle.CountReplicaDenial(req.Denies())
+	default:
+		return false
+	}
+	return true
+}

@@ -1,0 +1,168 @@
+package owner
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/stint-go/stint/internal/deadline"
+	"github.com/stint-go/stint/internal/engine/mode/owner/forward"
+	"github.com/stint-go/stint/internal/engine/ownership"
+	"github.com/stint-go/stint/internal/engine/replica"
+)
+
+var (
+	errRetry       = errors.New("the key is changing owners")
+	errUnavailable = errors.New("the key's owner is unavailable")
+	errUnknown     = errors.New("the key's owner did not respond: the operation may have been applied")
+)
+
+// failed reports whether err calls for a fallback.
+func failed(err error) bool { return err == errUnavailable || err == errUnknown }
+
+func (s status) err() error {
+	switch s {
+	case statusOK:
+		return nil
+	case statusNotMine:
+		return errRetry
+	case statusTooManyHolds:
+		return replica.ErrTooManyHolds
+	case statusNoHold:
+		return replica.ErrNoHold
+	}
+	return errUnavailable
+}
+
+// Pauses between attempts. A change of the view ends a pause, but the peer's view may be the one
+// that lags.
+const (
+	minPause = 250 * time.Microsecond
+	maxPause = 8 * time.Millisecond
+)
+
+// A stall is a view in which a call has timed out waiting for this node's keys, as when its
+// seeds are down. Like an open circuit, it keeps later calls from waiting too.
+type stall struct {
+	view *ownership.View
+	from int64
+}
+
+// stallTimeouts is how many timeouts pass between the first one and the start of a stall.
+const stallTimeouts = 4
+
+// dispatch executes calls[0] at its owner, in one batch with the other calls for that owner. It
+// moves the batch to the front and returns its size. Only a request that was certainly not
+// executed is repeated.
+func (c *Coordinator) dispatch(ctx context.Context, calls []call) (int, error) {
+	start, view := c.x.Now(), c.gate.View()
+	n, err := c.attempt(ctx, view, calls, start)
+	if err == errRetry {
+		n, err = c.retry(ctx, view, calls, n, start)
+	}
+	if failed(err) && ctx.Err() != nil {
+		err = ctx.Err()
+	}
+	return n, err
+}
+
+func (c *Coordinator) retry(caller context.Context, view *ownership.View, calls []call, n int, start int64) (_ int, err error) {
+	// A budget, unlike a context's timeout, reaches the owner as the request's deadline.
+	timeout := c.retryTimeout()
+	ctx := deadline.WithBudget(caller, timeout-time.Duration(c.x.Now()-start))
+	expired := time.After(deadline.Budget(ctx, timeout))
+	for pause := minPause; ; pause = min(2*pause, maxPause) {
+		select {
+		case <-view.Changed():
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return n, errUnavailable
+		case <-expired:
+			route, _ := view.Route(calls[0].keyHash)
+			if s := c.stalled.Load(); route == ownership.Wait && caller.Err() == nil && (s == nil || s.view != view) {
+				c.stalled.Store(&stall{view, c.x.Now() + stallTimeouts*int64(timeout)})
+			}
+			return n, errUnavailable
+		}
+		view = c.gate.View()
+		if n, err = c.attempt(ctx, view, calls, c.x.Now()); err != errRetry {
+			return n, err
+		}
+	}
+}
+
+func (c *Coordinator) attempt(ctx context.Context, view *ownership.View, calls []call, now int64) (n int, err error) {
+	route, peer := view.Route(calls[0].keyHash)
+	n = 1
+	for i := 1; i < len(calls) && n < maxBatch; i++ {
+		if r, p := view.Route(calls[i].keyHash); r == route && p == peer {
+			k := calls[i]
+			copy(calls[n+1:], calls[n:i]) // takes of one key must stay in order
+			calls[n] = k
+			n++
+		}
+	}
+	switch route {
+	case ownership.Local:
+		return n, c.execute(c.x.Self, calls[:n]).err()
+	case ownership.Remote:
+		return n, c.send(ctx, peer, calls[:n], now)
+	case ownership.Wait:
+		if s := c.stalled.Load(); s == nil || s.view != view || now < s.from {
+			return n, errRetry
+		}
+	}
+	return n, errUnavailable
+}
+
+type buffers struct{ request, response []byte }
+
+var bufferPool = sync.Pool{New: func() any { return new(buffers) }}
+
+// send makes one request to peer.
+func (c *Coordinator) send(ctx context.Context, peer uint64, calls []call, now int64) (err error) {
+	var inTime bool
+	calls[0].deadline, inTime = c.deadlineFor(peer, calls[0].code, now, deadline.Budget(ctx, c.Timeout(peer)))
+	if calls[0].code == opTemporary && calls[0].deadline == 0 {
+		return nil // a peer without deadlines has no temporary overrides either
+	}
+	if !inTime {
+		c.trust.failingEntry(peer).Store(peer)
+		return errUnavailable
+	}
+	b := bufferPool.Get().(*buffers)
+	defer bufferPool.Put(b)
+	b.request = appendRequest(b.request[:0], calls)
+	if b.response, err = c.cfg.Transport.Call(ctx, peer, b.request, b.response[:0]); err != nil {
+		c.trust.failingEntry(peer).Store(peer)
+		return classify(err)
+	}
+	c.trust.responded(peer, c.x.Now()-now)
+	s, err := decodeResponse(b.response, calls)
+	if err != nil {
+		c.malformed.Add(1)
+		return errUnknown
+	}
+	if s == statusUnknownLimit && calls[0].code != opSettle {
+		for i := range calls {
+			calls[i].text = calls[i].limit.text
+		}
+		return errRetry
+	}
+	return s.err()
+}
+
+// classify converts an error of the transport.
+func classify(err error) error {
+	switch {
+	case !errors.Is(err, forward.ErrNotSent):
+		return errUnknown
+	case errors.Is(err, forward.ErrCircuitOpen), errors.Is(err, forward.ErrOverloaded), errors.Is(err, forward.ErrRejected):
+		return errUnavailable
+	}
+	return errRetry
+}
+
+// Malformed returns the number of responses that failed to decode.
+func (c *Coordinator) Malformed() int64 { return c.malformed.Load() }

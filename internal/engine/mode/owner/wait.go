@@ -1,0 +1,156 @@
+package owner
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+const (
+	waitLead  = int64(20 * time.Millisecond)  // allowance for a round trip; a bucket lends this early
+	waitGrace = int64(100 * time.Millisecond) // how long an overdue node keeps its place
+	minPoll   = int64(2 * time.Millisecond)
+	maxPoll   = int64(time.Second)
+	maxLines  = 100_000 // waiters for further keys are served in no particular order
+)
+
+// waitLines orders the nodes that wait for this node's keys. Without it the owner, which needs no
+// round trip, would win every event. A handover forgets the order.
+type waitLines struct {
+	mu      sync.Mutex // acquired inside a pass, before shards
+	byKey   map[lineKey]line
+	sweptAt int64
+}
+
+type lineKey struct{ limit, hash uint64 }
+
+// A line has at most one waiter per node, in order of priority. Nodes join at the back.
+type line []waiter
+
+type waiter struct {
+	node     uint64
+	n        int64 // events in its last request
+	served   int64 // events since the key was last exhausted
+	due      int64 // when it was told to ask again
+	transit  int64 // how much later than that its request can arrive
+	returnBy int64 // if its last request was allowed, when the next is expected; otherwise 0
+}
+
+func (w waiter) overdue(now int64) bool { return now > w.due+w.transit+waitGrace }
+
+// wants returns the events to leave for w's turn. A node that was served may never return, so its
+// claim on a later round lasts only for a round trip.
+func (w waiter) wants(now int64) int64 {
+	late := w.returnBy != 0 && now > w.returnBy
+	if late && w.served == 0 {
+		return 0
+	}
+	return w.n
+}
+
+// endRound moves the nodes that have had more to the back, once the key is exhausted. Nodes that
+// have had the same keep their order: the order of their requests would favor the nearest one.
+func (l line) endRound() {
+	slices.SortStableFunc(l, func(a, b waiter) int { return cmp.Compare(a.served, b.served) })
+	for i := range l {
+		l[i].served = 0
+	}
+}
+
+func (l line) withoutOverdue(now int64) line {
+	return slices.DeleteFunc(l, func(w waiter) bool { return w.overdue(now) })
+}
+
+// reserved returns how many events l[i] must leave for nodes that are ahead of it or have had
+// less, and when the first of them is due. It is 0 for at least one waiter.
+func (l line) reserved(i int, now int64) (events, due int64) {
+	for j, w := range l {
+		owed := l[i].served - w.served
+		if owed >= 0 && j < i {
+			owed = saturate.Add(owed, w.wants(now))
+		}
+		if owed > 0 {
+			if events == 0 {
+				due = w.due
+			}
+			events = saturate.Add(events, owed)
+		}
+	}
+	return events, due
+}
+
+func (w *waitLines) storeLocked(key lineKey, l line, now int64) {
+	switch {
+	case len(l) == 0:
+		delete(w.byKey, key)
+	case w.byKey == nil:
+		w.byKey = map[lineKey]line{key: l}
+	case len(w.byKey) < maxLines || w.byKey[key] != nil:
+		w.byKey[key] = l
+	}
+	if now-w.sweptAt > 10*maxPoll {
+		w.sweptAt = now
+		maps.DeleteFunc(w.byKey, func(_ lineKey, l line) bool {
+			return !slices.ContainsFunc(l, func(w waiter) bool { return !w.overdue(now) })
+		})
+	}
+}
+
+// takeInTurn performs op.Wait for the node from.
+func (c *Coordinator) takeInTurn(from uint64, req *op.Request, res *op.Result, now int64) {
+	c.lines.mu.Lock()
+	defer c.lines.mu.Unlock()
+	t, def, key := c.x.Table, req.Limit.DefFor(req.Hash, now), lineKey{req.Limit.ID(), req.Hash}
+	peek := t.Peek(req.Limit, req.Hash, now, req.N)
+	c.x.Complete(now, req, peek, res)
+	if peek.RetryAfter == bucket.Never || res.Banned {
+		return
+	}
+	l := c.lines.byKey[key].withoutOverdue(now)
+	if !peek.OK {
+		l.endRound()
+	}
+	i := slices.IndexFunc(l, func(w waiter) bool { return w.node == from })
+	if i < 0 {
+		i, l = len(l), append(l, waiter{node: from})
+	}
+	reserved, due := l.reserved(i, now)
+	wait, ready := peek.RetryAfter, t.Peek(req.Limit, req.Hash, now, saturate.Add(reserved, req.N)).OK
+	if def.Kind == table.Bucket {
+		wait -= waitLead
+		ready = ready || wait <= 0 && reserved <= def.Bucket.Refilled(-wait)
+	}
+	if ready {
+		take := *req
+		take.Kind = op.Reserve
+		_ = c.x.Apply(now, &take, res) // only a hold or a ban can fail
+	} else {
+		if reserved > 0 {
+			wait = max(wait, max(due-now, 0)+minPoll)
+		}
+		res.OK, res.RetryAfter = false, wait
+	}
+	w := &l[i]
+	w.n, w.returnBy = req.N, 0
+	w.transit = c.links.Load().roundTrips[from] * 5 / 2 // a waiter peeks between its requests
+	switch {
+	case !res.OK:
+		res.RetryAfter = min(res.RetryAfter, maxPoll)
+		w.due = now + res.RetryAfter
+	case def.Kind == table.Bucket || len(l) == 1:
+		l = slices.Delete(l, i, i+1)
+	default:
+		// A window frees many events at once, so the node keeps its share while it comes back.
+		w.served = saturate.Add(w.served, req.N)
+		w.due = cmp.Or(w.due, now)
+		w.returnBy = now + max(waitLead, w.transit)
+	}
+	c.lines.storeLocked(key, l, now)
+}

@@ -1,0 +1,94 @@
+package strict
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/stint-go/stint/internal/engine/op"
+)
+
+// A Backend is the shared store. It has the contract of stint.Store, over this package's
+// types. Errors other than engine.ErrNoHold should be of type *Error.
+type Backend interface {
+	// Decide sets the decision and Receipt.StoreMark of each result. It must not retain its slices,
+	// even after a failure.
+	Decide(ctx context.Context, requests []BackendRequest, into []op.Result) error
+	Return(ctx context.Context, spec any, key string, n, mark int64) (refunded int64, err error)
+	// Settle receives the hash of the hold's key, or 0 if it is unknown.
+	Settle(ctx context.Context, id op.HoldID, hash uint64, actual int64) error
+	Ping(ctx context.Context) error
+	Ban(ctx context.Context, spec any, key string, d time.Duration) error
+	// PlaceHold returns the number to use for a new hold of key. It changes only random bits.
+	PlaceHold(key string, number uint64) uint64
+}
+
+// A BackendRequest is a take, peek, reservation or hold, together with the key's oldest pending write. See
+// stint.StoreAsk.
+type BackendRequest struct {
+	op.Request
+	Spec       any // Policy.Spec
+	Pending    int64
+	PendingAge time.Duration
+	Sequence   uint64 // of the pending write; 0 if there is none
+	Seen       int64
+	Charge     bool // the pending write includes a charge
+
+	limit  *Limit
+	cached cachedCall
+}
+
+// A Cause classifies a backend failure. The values are those of stint.Cause.
+type Cause uint8
+
+const (
+	// CauseKey is a failure that affects only one key. It does not open the breaker.
+	CauseKey Cause = 10
+	// NumCauses is the number of causes.
+	NumCauses = int(CauseKey) + 1
+)
+
+// An Error is a failure of the backend, as opposed to the caller's context ending.
+type Error struct {
+	Cause   Cause
+	Unknown bool  // the backend may have applied the operation
+	Partial bool  // the rest of the backend works; does not open the breaker
+	Detail  error // for the log
+	Err     error // for the application
+}
+
+// Error returns the message of e.Err.
+func (e *Error) Error() string { return e.Err.Error() }
+
+// Unwrap returns e.Err.
+func (e *Error) Unwrap() error { return e.Err }
+
+// ErrCircuitOpen is returned in place of calling the backend while the breaker is open.
+var ErrCircuitOpen error = &Error{Err: errors.New("circuit breaker open")}
+
+// errNoTime is returned in place of calling the backend after the cutoff of deadline.WithFallback.
+var errNoTime error = &Error{Err: context.DeadlineExceeded}
+
+// asFailure returns err as a backend failure, or nil if it is not one.
+func asFailure(err error) *Error {
+	failure, _ := errors.AsType[*Error](err)
+	return failure
+}
+
+// outcomeUnknown reports whether the backend failed but may have applied the operation.
+func outcomeUnknown(err error) bool {
+	failure := asFailure(err)
+	return failure != nil && failure.Unknown
+}
+
+// partial reports whether only part of the backend failed.
+func partial(err error) bool {
+	failure := asFailure(err)
+	return failure != nil && failure.Partial
+}
+
+// keyUnusable reports whether the backend has unrelated data in place of the key.
+func keyUnusable(err error) bool {
+	failure := asFailure(err)
+	return failure != nil && failure.Cause == CauseKey
+}

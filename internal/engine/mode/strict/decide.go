@@ -1,0 +1,213 @@
+package strict
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/stint-go/stint/internal/engine/mode/fallback"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// Do performs req and fills res. It returns the context's error, an error of the executor or, for a
+// refund, an unban or a Usage that has not reached the backend, an [*Error].
+func (l *Limit) Do(ctx context.Context, req *op.Request, res *op.Result) error {
+	switch req.Kind {
+	case op.Hold:
+		return l.hold(ctx, req, res)
+	case op.Charge:
+		return l.charge(ctx, req, res)
+	case op.Return, op.Reset:
+		return l.refund(ctx, req, res)
+	case op.Undo:
+		return l.undo(ctx, req, res)
+	case op.Ban:
+		return l.ban(ctx, req, res)
+	case op.Usage:
+		return l.readUsage(ctx, req, res)
+	}
+	return l.decide(ctx, req, res)
+}
+
+// decide decides a take, peek, reservation or hold.
+func (l *Limit) decide(ctx context.Context, req *op.Request, res *op.Result) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if l.handle.Def().Slots {
+		return l.decideSlots(ctx, req, res)
+	}
+	now := l.c.x.Now()
+	err := l.tryDecide(ctx, now, req, res, true)
+	if err != ErrCircuitOpen {
+		if err == nil || asFailure(err) == nil {
+			return err
+		}
+		now = l.c.x.Now() // a call has taken its time
+	}
+	var retryAfter int64
+	if l.fallback.Policy() == fallback.Closed {
+		retryAfter = l.c.retryAfterAt(now)
+	}
+	err = l.fallback.DecideAt(now, retryAfter, req, res)
+	if err == nil && res.OK && req.Consumes() > 0 {
+		l.recordPending(req, res, neverUrgent)
+	}
+	return err
+}
+
+// tryDecide is decide for a rate limit, but returns an *Error in place of falling back.
+func (l *Limit) tryDecide(ctx context.Context, now int64, req *op.Request, res *op.Result, useCache bool) error {
+	c := l.c
+	p := l.policyFor(req.Hash, now)
+	switch {
+	case p.constant:
+		return c.x.Do(req, res)
+	case c.nearEnabled(&p) && l.decideNear(now, &p, req, res):
+		return nil
+	case p.Near > 0 && useCache:
+		if decided, err := l.decideCached(ctx, now, &p, req, res); decided || err != nil {
+			return err
+		}
+	}
+	if !c.available() {
+		return ErrCircuitOpen
+	}
+	if err := l.decideInBackend(ctx, now, &p, req, res); err != nil || !res.OK || req.Consumes() == 0 {
+		return err
+	}
+	return l.mirror(ctx, &p, req, res)
+}
+
+// singleCall holds the buffers for a backend call with one request.
+type singleCall struct {
+	requests [1]BackendRequest
+	results  [1]op.Result
+}
+
+var singleCalls = sync.Pool{New: func() any { return new(singleCall) }}
+
+// decideInBackend sends req to the backend, unless this node knows that the key is banned.
+func (l *Limit) decideInBackend(ctx context.Context, now int64, p *Policy, req *op.Request, res *op.Result) error {
+	if !l.c.available() {
+		return ErrCircuitOpen
+	}
+	used, banned := l.usage(req.Hash, now)
+	if banned {
+		peek := req.Peek(req.N)
+		_ = l.c.x.Do(&peek, res) // cannot fail
+		if !res.OK {
+			l.handle.CountDenial(req.Denies())
+			return nil
+		}
+	}
+	call := singleCalls.Get().(*singleCall)
+	defer func() {
+		*call = singleCall{}
+		singleCalls.Put(call)
+	}()
+	call.requests[0] = l.backendRequest(p, req, used)
+	if req.Kind == op.Reserve && l.Paused() { // a paused limit does not lend in any mode
+		call.requests[0].Kind = op.Take
+	}
+	l.prepare(now, p, &call.requests[0], false)
+	if err := l.c.sendCached(ctx, call.requests[:], call.results[:]); err != nil {
+		return err
+	}
+	*res = call.results[0]
+	l.completeFromBackend(now, req, res)
+	return nil
+}
+
+// completeFromBackend completes the backend's decision on req, and counts a denial.
+func (l *Limit) completeFromBackend(now int64, req *op.Request, res *op.Result) {
+	res.At, res.Source = now, op.SourceStrict
+	if !res.OK {
+		res.Banned = res.Banned || l.c.x.Table.Banned(l.handle, req.Hash, now)
+		l.handle.CountDenial(req.Denies())
+	}
+}
+
+// mirror counts in memory what the backend has allowed, and completes the receipt. If a hold cannot
+// be recorded, it is released in the backend.
+func (l *Limit) mirror(ctx context.Context, p *Policy, req *op.Request, res *op.Result) error {
+	storeMark := res.Receipt.StoreMark
+	err := l.grant(req, res)
+	res.Receipt.Route, res.Receipt.Confirmed = op.Store, true
+	res.Receipt.StoreMark, res.Receipt.StoreDef = storeMark, p.def
+	if err != nil {
+		_ = l.c.settleOrRetry(ctx, l.holdID(req), req.Hash, 0) // on failure the hold expires in the backend
+	}
+	return err
+}
+
+func (l *Limit) grant(req *op.Request, res *op.Result) (err error) {
+	x := l.c.x
+	if req.Kind != op.Hold {
+		_, err = x.Grant(x.Now(), req, res)
+		return err
+	}
+	defer x.UnlockEngine()
+	_, err = x.Grant(x.LockEngine(), req, res)
+	return err
+}
+
+// recordPending queues the write for a request that was allowed without the backend.
+func (l *Limit) recordPending(req *op.Request, res *op.Result, urgentAt int64) {
+	res.Receipt.Route = op.Store
+	if _, wake := l.queueWrite(req.Key, req.Hash, res.At, req.N, 0, urgentAt); wake {
+		l.c.wake()
+	}
+}
+
+// backendRequest attaches the key's oldest pending write to req. used is the key's usage
+// in the table. The caller must pass the result to send if it has a Sequence.
+func (l *Limit) backendRequest(p *Policy, req *op.Request, used int64) BackendRequest {
+	now := l.c.x.Now()
+	l.conversions.schedule(req.Key, req.Hash, p.until)
+	w := l.beginWrite(req.Hash, now, p.Burst)
+	seen := max(l.usageToRestore(p, req.Hash, used, now)-w.remaining, 0)
+	if w.charge { // the cap of one burst applies only to the other usage
+		seen = l.usageToRestore(p, req.Hash, used-saturate.Add(w.n, w.remaining), now)
+		if seen > 0 {
+			seen += w.n
+		}
+	}
+	return BackendRequest{
+		Request: *req, Spec: l.specFor(p, req.Hash), limit: l,
+		Pending: w.n, PendingAge: time.Duration(w.age), Sequence: w.sequence,
+		Seen: seen, Charge: w.charge,
+	}
+}
+
+// syncRequest returns a request that only brings a key's record up to date.
+func (l *Limit) syncRequest(p *Policy, key string, hash uint64) BackendRequest {
+	used := l.c.x.Table.KeptUsage(l.handle, hash, l.c.x.Now())
+	return l.backendRequest(p, &op.Request{Kind: op.Peek, Limit: l.handle, Key: key, Hash: hash}, used)
+}
+
+func (c *Coordinator) sendOne(ctx context.Context, req BackendRequest) error {
+	return c.send(ctx, []BackendRequest{req}, make([]op.Result, 1))
+}
+
+// send calls Backend.Decide and records the outcome of the attached pending writes.
+func (c *Coordinator) send(ctx context.Context, requests []BackendRequest, into []op.Result) error {
+	start := c.x.Now()
+	err := c.call(ctx, func(ctx context.Context) error { return c.cfg.Backend.Decide(ctx, requests, into) })
+	if err == nil {
+		c.latency.Add(time.Duration(c.x.Now() - start))
+	}
+	more := false
+	for i := range requests {
+		if r := &requests[i]; err == nil {
+			more = r.limit.ackWrite(r.Hash, r.Sequence) || more
+		} else {
+			r.limit.failWrite(r.Hash, r.Sequence, asFailure(err) == nil || outcomeUnknown(err))
+		}
+	}
+	if more {
+		c.wake()
+	}
+	return err
+}

@@ -1,0 +1,19 @@
+// Package strict decides strict limits through a shared backend, and in memory when
+// the backend fails.
+//
+// A request takes one of three paths. Below the limit's near threshold it is decided in
+// memory, from gossiped usage or from a lease. Otherwise it goes to the backend, behind a circuit breaker. If that fails, the
+// limit's failure policy decides, in package fallback. Every allowed event is also counted in the node's table,
+// so that a fallback starts from current usage. Events allowed without the backend become
+// pending writes, which the key's next request or the background flusher delivers.
+//
+// # Files
+//
+//	coordinator, limit, stats           the Coordinator, its circuit breaker and its limits
+//	backend                             the interface to the store, and its errors
+//	decide, takeall                     the path of a take; start here
+//	near, lease, cache                  decisions in memory, from gossiped usage or a lease
+//	charge, refund, hold, slots, usage  the other operations
+//	write, pending, retry, flush        pending writes, queued retries and the background flusher
+//	override, history, restore          a key whose definition changes
+package strict

@@ -1,0 +1,230 @@
+package strict
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/stint-go/stint/internal/engine/breaker"
+)
+
+const (
+	// flushConcurrency is the number of keys flushed at once.
+	flushConcurrency = 16
+	// minFlushGap is the minimum time between two flushes.
+	minFlushGap = 2 * time.Millisecond
+	// resumeInterval is how often writes to a failed part of the backend are tried again.
+	resumeInterval = time.Second
+)
+
+// Run is the background flusher. Until Close is called, it monitors the backend and
+// delivers pending writes, every FlushInterval or sooner if they are urgent.
+func (c *Coordinator) Run() {
+	defer close(c.done)
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	nextFlush := c.x.Now()
+	nextResume, nextSweep, informedAt := nextFlush, nextFlush, nextFlush
+	for {
+		select {
+		case <-c.ctx.Done():
+			return
+		case <-c.wakeup:
+		case <-timer.C:
+		}
+		c.probe(c.ctx)
+		c.pingIfIdle(c.ctx)
+		now := c.x.Now()
+		if now >= nextResume {
+			c.resume()
+			informedAt = c.convertDue(c.ctx, informedAt)
+			nextResume = now + int64(resumeInterval)
+		}
+		if now >= nextSweep {
+			c.sweepCaches(context.WithoutCancel(c.ctx), false) // Close waits for these leases too
+			nextSweep = now + leaseLife/10
+		}
+		all := now >= nextFlush
+		if !c.state().Open() {
+			c.flush(c.ctx, all)
+			if all {
+				nextFlush = c.x.Now() + int64(c.cfg.FlushInterval)
+			}
+		} else {
+			nextFlush = now // flush everything as soon as the backend recovers
+		}
+		c.pause()
+		timer.Reset(time.Duration(c.next(nextFlush) - c.x.Now()))
+	}
+}
+
+// resume makes postponed retries and pending writes due again.
+func (c *Coordinator) resume() {
+	c.mu.Lock()
+	c.retries, c.postponed = append(c.retries, c.postponed...), nil
+	c.mu.Unlock()
+	for _, l := range c.strictLimits() {
+		l.pending.resume()
+	}
+}
+
+// pause waits for minFlushGap.
+func (c *Coordinator) pause() {
+	timer := time.NewTimer(minFlushGap)
+	defer timer.Stop()
+	select {
+	case <-c.ctx.Done():
+	case <-timer.C:
+	}
+}
+
+// next returns when Run has work to do without being woken.
+func (c *Coordinator) next(nextFlush int64) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.breaker.State().Open() {
+		return c.breaker.Next()
+	}
+	return min(nextFlush, c.breaker.Next(), max(c.lastSuccess.Load(), c.lastPing)+int64(breaker.ProbeInterval))
+}
+
+// probe pings the backend if the open breaker is due for it, and closes an idle half-open one.
+func (c *Coordinator) probe(ctx context.Context) {
+	c.mu.Lock()
+	due, recovered := c.breaker.StartProbe(c.x.Now()), c.breaker.CloseIfIdle(c.x.Now())
+	c.publishLocked()
+	c.mu.Unlock()
+	if recovered {
+		c.logRecovery()
+	}
+	if !due {
+		return
+	}
+	callCtx, cancel := context.WithTimeout(ctx, breaker.ProbeTimeout)
+	err := c.cfg.Backend.Ping(callCtx)
+	cancel()
+	now := c.x.Now()
+	var failure *Error
+	var shouldLog bool
+	c.mu.Lock()
+	if err != nil && ctx.Err() == nil {
+		failure = classify(err)
+		shouldLog = c.countFailureLocked(failure.Cause, now)
+	}
+	c.breaker.FinishProbe(now, err == nil)
+	c.publishLocked()
+	c.mu.Unlock()
+	if shouldLog {
+		c.logFailure(slog.LevelWarn, "strict store probe failed", failure)
+	}
+}
+
+// pingIfIdle lets a node without traffic notice an outage, in which the backend may have
+// lost data. A successful ping cancels only the failures of pings: decisions may still fail.
+func (c *Coordinator) pingIfIdle(ctx context.Context) {
+	state, now := c.state(), c.x.Now()
+	if state.Open() || now-max(c.lastSuccess.Load(), c.lastPing) < int64(breaker.ProbeInterval) {
+		return
+	}
+	callCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
+	err := c.cfg.Backend.Ping(callCtx)
+	cancel()
+	c.lastPing = c.x.Now()
+	switch {
+	case err != nil && ctx.Err() == nil:
+		c.failedPings++
+		c.recordFailure(state.Epoch(), now, c.lastPing, classify(err))
+	case err == nil && c.failedPings > 0:
+		c.mu.Lock()
+		c.breaker.Discount(c.failedPings)
+		c.publishLocked()
+		c.mu.Unlock()
+		c.failedPings = 0
+	}
+}
+
+// flush sends the queued retries, then the pending writes of all keys or the urgent ones.
+func (c *Coordinator) flush(ctx context.Context, all bool) {
+	if c.flushRetries(ctx) != nil {
+		return
+	}
+	var workers sync.WaitGroup
+	slots := make(chan struct{}, flushConcurrency)
+	for _, l := range c.strictLimits() {
+		for _, hash := range l.pending.due(all) {
+			if c.state().Open() || ctx.Err() != nil {
+				break
+			}
+			slots <- struct{}{}
+			workers.Go(func() {
+				l.flushKey(ctx, hash)
+				<-slots
+			})
+		}
+	}
+	workers.Wait()
+}
+
+// flushKey sends a key's pending writes, or discards them if the limit is no longer strict.
+// The loop is bounded so that a busy key cannot starve the others.
+func (l *Limit) flushKey(ctx context.Context, hash uint64) {
+	for range maxWritesPerKey {
+		key, ok := l.pending.key(hash)
+		if !ok {
+			return
+		}
+		p := l.policyFor(hash, l.c.x.Now())
+		if !p.Strict {
+			l.discardPending(hash)
+			return
+		}
+		req := l.syncRequest(&p, key, hash)
+		if req.Sequence == 0 {
+			return
+		}
+		if err := l.c.sendOne(ctx, req); err != nil {
+			if partial(err) {
+				l.pending.postpone(hash)
+			}
+			return
+		}
+	}
+}
+
+func (c *Coordinator) wake() {
+	select {
+	case c.wakeup <- struct{}{}:
+	default:
+	}
+}
+
+// Close stops Run, returns the leases and flushes until ctx ends. It returns an error if anything remains
+// unsent. Requests still work afterwards, but new pending writes are dropped.
+func (c *Coordinator) Close(ctx context.Context) error {
+	c.cancel()
+	<-c.done
+	c.spawning.Lock()
+	c.closed.Store(true)
+	c.spawning.Unlock()
+	c.renewals.Wait()
+	if c.state().Open() && c.cfg.Backend.Ping(ctx) == nil {
+		c.mu.Lock()
+		c.breaker.FinishProbe(c.x.Now(), true)
+		c.publishLocked()
+		c.mu.Unlock()
+	}
+	c.resume()
+	c.sweepCaches(ctx, true)
+	c.flush(ctx, true)
+	events, keys := c.pendingTotal()
+	c.pendingBytes.Add(maxPendingBytes)
+	c.mu.Lock()
+	keys += len(c.retries) + len(c.postponed)
+	c.mu.Unlock()
+	if keys == 0 {
+		return nil
+	}
+	return fmt.Errorf("closing: pending writes did not reach the strict store (events: %d, keys and holds: %d)", events, keys)
+}

@@ -1,0 +1,139 @@
+package strict
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"time"
+
+	"github.com/stint-go/stint/internal/engine/mode/fallback"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/replica"
+)
+
+// A pendingHold is one of this node's holds that was allowed without the backend, and that counts
+// there as a pending write.
+type pendingHold struct {
+	of *Limit
+	fallback.Hold
+}
+
+// hold chooses the hold's number first, because the backend and the engine must agree on it.
+func (l *Limit) hold(ctx context.Context, req *op.Request, res *op.Result) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	ctx = context.WithoutCancel(ctx) // nobody could release the hold of an abandoned call
+	x := l.c.x
+	x.LockEngine()
+	req.HoldNumber = x.Engine.NewHoldID(l.handle)
+	x.UnlockEngine()
+	req.HoldNumber = l.c.cfg.Backend.PlaceHold(req.Key, req.HoldNumber)
+	err := l.decide(ctx, req, res)
+	if err != nil || !res.OK || req.N == 0 {
+		x.LockEngine()
+		x.Engine.FreeHoldID(req.HoldNumber)
+		x.UnlockEngine()
+	} else if res.Receipt.Route == op.Store && !res.Receipt.Confirmed {
+		l.c.track(l.holdID(req), pendingHold{l, fallback.NewHold(req, res.At)})
+	}
+	return err
+}
+
+func (l *Limit) holdID(req *op.Request) op.HoldID {
+	return op.HoldID{Maker: l.c.x.Self, Number: req.HoldNumber}
+}
+
+// A HeldKey is the limit ID and key hash of a hold. It is zero if the engine does not know the hold.
+type HeldKey struct {
+	Limit, Hash uint64
+	Charged     int64 // events that the hold counted before it was settled
+}
+
+// Settle settles a hold in the backend and returns the overall outcome. The caller has
+// already tried the engine, which returned engineErr.
+func (c *Coordinator) Settle(ctx context.Context, id op.HoldID, actual int64, key HeldKey, engineErr error) error {
+	l := c.x.Table.Lookup(key.Limit)
+	if l != nil && l.Exempt(key.Hash, c.x.Now()) {
+		actual = min(actual, key.Charged)
+	}
+	for _, strict := range c.strictLimits() {
+		if strict.handle == l {
+			defer strict.forgetDenial(key.Hash)
+		}
+	}
+	if h, ok := c.untrack(id); ok {
+		if written := h.settle(actual); written > 0 {
+			_, _ = h.of.refundInBackend(ctx, h.Key, written, 0) // on failure the events stay consumed
+		}
+		return engineErr
+	}
+	if key.Limit == 0 {
+		if err := c.settleInBackend(ctx, id, key.Hash, actual); err != ErrCircuitOpen {
+			return err
+		}
+		return engineErr
+	}
+	if engineErr != nil || l == nil || !l.UsageBase().Strict {
+		return engineErr
+	}
+	if err := c.settleOrRetry(ctx, id, key.Hash, actual); !errors.Is(err, replica.ErrNoHold) {
+		return err
+	}
+	return nil // another node created the hold without the backend
+}
+
+// SettledByPeer ends the tracking of a hold that another node has settled. It does not call the
+// backend, so the engine may be locked, and what has been written stays consumed.
+func (c *Coordinator) SettledByPeer(id op.HoldID, actual int64) {
+	if h, ok := c.untrack(id); ok {
+		h.settle(actual)
+	}
+}
+
+// settle adjusts the hold's pending write to actual events. It returns how many of the events to
+// refund have already been written.
+func (h *pendingHold) settle(actual int64) (written int64) {
+	l, now := h.of, h.of.c.x.Now()
+	if excess := actual - h.N; excess > 0 {
+		l.queueWrite(h.Key, h.Hash, now, excess, excess, neverUrgent)
+		return 0
+	}
+	return l.refundPending(h.Hash, h.Refundable(now, actual), h.Mark)
+}
+
+func (c *Coordinator) settleInBackend(ctx context.Context, id op.HoldID, hash uint64, actual int64) error {
+	return c.call(ctx, func(ctx context.Context) error { return c.cfg.Backend.Settle(ctx, id, hash, actual) })
+}
+
+func (c *Coordinator) settleOrRetry(ctx context.Context, id op.HoldID, hash uint64, actual int64) error {
+	err := c.settleInBackend(ctx, id, hash, actual)
+	if err != nil && !errors.Is(err, replica.ErrNoHold) {
+		return c.queueRetry(retry{id: id, hash: hash, n: actual})
+	}
+	return err
+}
+
+// track remembers h until it is settled, if there is capacity. Expired holds make room, at most once
+// per second.
+func (c *Coordinator) track(id op.HoldID, h pendingHold) {
+	now := c.x.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.holds) >= fallback.MaxHolds && now-c.holdsSweptAt >= int64(time.Second) {
+		c.holdsSweptAt = now
+		maps.DeleteFunc(c.holds, func(_ op.HoldID, h pendingHold) bool { return h.Until <= now })
+	}
+	if len(c.holds) < fallback.MaxHolds {
+		c.holds[id] = h
+	}
+}
+
+// untrack removes and returns a tracked hold.
+func (c *Coordinator) untrack(id op.HoldID) (h pendingHold, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h, ok = c.holds[id]
+	delete(c.holds, id)
+	return h, ok
+}

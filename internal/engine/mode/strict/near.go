@@ -1,0 +1,51 @@
+package strict
+
+import (
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// nearEnabled reports whether the table may decide requests below p's threshold. The last
+// quarter of maxPendingBytes is reserved for fallback decisions, which have no alternative.
+func (c *Coordinator) nearEnabled(p *Policy) bool {
+	return p.Near > 0 && !c.cfg.Leases && c.pendingBytes.Load() < maxPendingBytes/4*3
+}
+
+// nearThreshold returns the highest usage that a key may reach without the backend.
+func (p *Policy) nearThreshold() int64 {
+	if threshold := p.Near * float64(p.Burst); threshold < float64(p.Burst) {
+		return int64(threshold)
+	}
+	return p.Burst - 1
+}
+
+// decideNear decides req in memory if the key stays within the threshold, and reports
+// whether it did. Holds always go to the backend, so that any node can settle them there.
+func (l *Limit) decideNear(now int64, p *Policy, req *op.Request, res *op.Result) bool {
+	x := l.c.x
+	switch {
+	case req.Kind == op.Hold, req.Kind == op.Wait && x.Table.Banned(l.handle, req.Hash, now):
+		return false
+	case req.Consumes() == 0:
+		if used, _ := l.usage(req.Hash, now); saturate.Add(used, req.N) > p.nearThreshold() {
+			return false
+		}
+		x.Complete(now, req, x.Table.Peek(l.handle, req.Hash, now, req.N), res)
+		return true
+	}
+	r, used, decided := x.Table.TakeBelow(l.handle, req.Hash, now, req.N, p.nearThreshold())
+	if !decided {
+		return false
+	}
+	x.Complete(now, req, r, res)
+	if r.OK {
+		l.recordPending(req, res, l.urgentAt(p, used+req.N))
+	}
+	return true
+}
+
+// urgentAt returns the size at which the pending write of a key with the given usage becomes urgent.
+// As in gossip, that is sooner when less headroom is left.
+func (l *Limit) urgentAt(p *Policy, used int64) int64 {
+	return max((p.nearThreshold()-used)/(2*int64(l.c.x.Table.Nodes())), 1)
+}

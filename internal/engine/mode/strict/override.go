@@ -1,0 +1,159 @@
+package strict
+
+import (
+	"context"
+	"math"
+	"strings"
+	"sync"
+)
+
+// policyFor returns the policy with the key's own definition and burst.
+func (l *Limit) policyFor(hash uint64, now int64) Policy {
+	source := l.policy.Load()
+	p := *source
+	p.source = source
+	p.def, p.until = l.c.x.Table.Override(l.handle, hash, now)
+	if p.def == nil {
+		p.def, p.until = l.handle.Def(), math.MaxInt64
+		if !l.Paused() {
+			return p
+		}
+	}
+	p.Strict = p.Strict || l.Paused()
+	p.Burst, _ = p.def.Extent()
+	if p.Burst == 0 {
+		p.Burst, _ = l.handle.UsageDef(hash, now).Extent()
+		p.constant = true
+	}
+	return p
+}
+
+// Paused reports whether a strict rate limit has become unlimited or blocked.
+func (l *Limit) Paused() bool {
+	def := l.handle.UsageBase()
+	return l.handle.Paused() && def.Strict && !def.Slots
+}
+
+// specFor returns the definition that the backend applies to a key.
+func (l *Limit) specFor(p *Policy, hash uint64) any {
+	if p.KeySpec != nil && (l.handle.HasOverrides() || l.handle.Paused()) {
+		return p.KeySpec(hash)
+	}
+	return p.Spec
+}
+
+// OverrideChanged brings a key's record up to date with its definition, as after a change of override. A
+// backend converts a record only when it is used, so an idle one would keep its old rate and TTL.
+// If the backend fails, the flusher tries again.
+func (l *Limit) OverrideChanged(ctx context.Context, key string, hash uint64) {
+	l.returnLeases(ctx, hash, true)
+	now := l.c.x.Now()
+	p := l.policyFor(hash, now)
+	if !p.Strict || p.def.Slots {
+		return
+	}
+	if err := l.c.sendOne(ctx, l.syncRequest(&p, key, hash)); err != nil && !keyUnusable(err) {
+		l.conversions.schedule(key, hash, now)
+	}
+}
+
+const (
+	// maxConversionBytes bounds a conversionSet. Further keys are converted at their next use.
+	maxConversionBytes = 8 << 20
+	// conversionBytes is the size of a conversion, excluding the key's text.
+	conversionBytes = 64
+	// conversionsPerPass keeps many simultaneous expiries from delaying pending writes.
+	conversionsPerPass = 4096
+)
+
+// A conversionSet lists the keys of a limit that need OverrideChanged later: when their override
+// expires, or after a failure. Its lock is a leaf.
+type conversionSet struct {
+	mu    sync.Mutex
+	keys  map[uint64]conversion
+	bytes int
+	next  int64 // nothing is due before this
+}
+
+type conversion struct {
+	key  string
+	hash uint64
+	due  int64
+}
+
+// schedule keeps the earliest time for each key. A due of math.MaxInt64 means never.
+func (s *conversionSet) schedule(key string, hash uint64, due int64) {
+	if due == math.MaxInt64 {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c, ok := s.keys[hash]
+	if !ok {
+		if s.bytes+conversionBytes+len(key) > maxConversionBytes {
+			return
+		}
+		if s.keys == nil {
+			s.keys = make(map[uint64]conversion)
+		}
+		s.bytes += conversionBytes + len(key)
+		c = conversion{strings.Clone(key), hash, due}
+	}
+	c.due = min(c.due, due)
+	s.keys[hash], s.next = c, min(s.next, due)
+}
+
+// anyDue reports whether takeDue may return something.
+func (s *conversionSet) anyDue(now int64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.keys) > 0 && now >= s.next
+}
+
+// takeDue removes and returns conversions that are due.
+func (s *conversionSet) takeDue(now int64) (due []conversion) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now < s.next {
+		return nil
+	}
+	s.next = math.MaxInt64
+	for hash, c := range s.keys {
+		if c.due > now || len(due) == conversionsPerPass {
+			s.next = min(s.next, c.due)
+			continue
+		}
+		due = append(due, c)
+		delete(s.keys, hash)
+		s.bytes -= conversionBytes + len(c.key)
+	}
+	return due
+}
+
+// convertDue performs the conversions that were due by informedAt, its previous result. An override
+// that seems to have expired may have been replaced, so it waits for every peer's updates, and then
+// for one more call, because a returning peer sends its overrides last. Only the flusher calls it.
+func (c *Coordinator) convertDue(ctx context.Context, informedAt int64) (next int64) {
+	next = informedAt
+	if !c.available() {
+		return next
+	}
+	var workers sync.WaitGroup
+	slots := make(chan struct{}, flushConcurrency)
+	for _, l := range c.strictLimits() {
+		if !l.conversions.anyDue(c.x.Now()) {
+			continue
+		}
+		next = c.x.Engine.InformedAt(c.x.LockEngine())
+		c.x.UnlockEngine()
+		for _, k := range l.conversions.takeDue(informedAt) {
+			slots <- struct{}{}
+			workers.Go(func() {
+				l.OverrideChanged(ctx, k.key, k.hash)
+				<-slots
+			})
+		}
+	}
+	workers.Wait()
+	return next
+}

@@ -1,0 +1,283 @@
+package strict
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+const (
+	// maxPendingBytes bounds the estimated memory of all pending writes.
+	maxPendingBytes = 64 << 20
+	// pendingKeyBytes is the size of a key with one write, excluding the key's text.
+	pendingKeyBytes = 256
+	// maxWritesPerKey bounds a key's queue. Further events merge into the last write.
+	maxWritesPerKey = 16
+	// neverUrgent is the urgentAt of writes that can wait for the periodic flush.
+	neverUrgent = math.MaxInt64
+)
+
+// pendingSet holds the pending writes of one limit. Its lock is a leaf.
+type pendingSet struct {
+	mu        sync.Mutex
+	keys      map[uint64]*pendingKey // by hash, as in the table
+	urgent    []uint64               // keys to flush before the next interval
+	postponed map[uint64]bool        // keys that the flusher skips after a partial failure
+}
+
+// pendingKey holds a key's pending writes, oldest first; there is at least one. Only the
+// first is ever sent, so the backend sees a key's sequence numbers in increasing order.
+type pendingKey struct {
+	key    string
+	writes []pendingWrite
+	def    *table.Def // under which writes are kept
+	urgent bool       // listed in pendingSet.urgent
+}
+
+// attachment is the pending write that a request carries, or zero if there is none.
+type attachment struct {
+	n, age    int64
+	sequence  uint64
+	remaining int64 // events in the key's later writes
+	charge    bool
+}
+
+// queueWrite queues n events for the backend, of which charged come from charges, or counts them as
+// dropped if memory is full. The key becomes urgent when its newest write reaches urgentAt events. It
+// returns the number of writes that the key has, and whether the flusher should be woken.
+func (l *Limit) queueWrite(key string, hash uint64, now, n, charged, urgentAt int64) (writes int, wake bool) {
+	def, row := l.handle.UsageDef(hash, now), l.handle.MarkFor(hash, now)
+	set := &l.pending
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	k := set.keys[hash]
+	if k == nil {
+		if l.c.pendingBytes.Add(pendingKeyBytes+int64(len(key))) > maxPendingBytes {
+			l.c.pendingBytes.Add(-pendingKeyBytes - int64(len(key)))
+			l.c.dropped.Add(n)
+			return 0, false
+		}
+		k = &pendingKey{key: strings.Clone(key)}
+		if set.keys == nil {
+			set.keys = make(map[uint64]*pendingKey)
+		}
+		set.keys[hash] = k
+	}
+	k.convert(def, row, now)
+	last := len(k.writes) - 1
+	if last >= 0 && (k.writes[last].canMerge(def, row) || len(k.writes) == maxWritesPerKey) {
+		k.writes[last].add(def, now, n)
+	} else {
+		k.dropExpired(def, now, l.c.x.Table.Wall(now))
+		k.writes = append(k.writes, newPendingWrite(def, row, now, n))
+	}
+	w := &k.writes[len(k.writes)-1]
+	w.charged = saturate.Add(w.charged, charged)
+	if k.urgent || w.n < urgentAt {
+		return len(k.writes), false
+	}
+	k.urgent = true
+	set.urgent = append(set.urgent, hash)
+	return len(k.writes), len(set.urgent) == 1
+}
+
+// convert moves the writes to def, whose current mark is row. A bucket's run is a time at its
+// rate, so another rate would misread it.
+func (k *pendingKey) convert(def *table.Def, row table.Row, now int64) {
+	old := k.def
+	if k.def = def; old == nil || old == def {
+		return
+	}
+	for i := range k.writes {
+		switch w := &k.writes[i]; {
+		case old.Kind == table.Bucket && def.Kind == table.Bucket && old.Bucket != def.Bucket:
+			left := min(w.n, old.Bucket.Used(bucket.State{At: w.from}, now))
+			w.from = def.Bucket.RunFrom(left, now).M
+		case def.Kind == table.Window && w.per != 0 && w.per < row.Per && w.from >= row.Start:
+			w.from, w.per = row.Start, row.Per
+		}
+	}
+}
+
+// dropExpired removes the writes that no longer count.
+func (k *pendingKey) dropExpired(def *table.Def, now, wall int64) {
+	i := 0
+	for i < len(k.writes) && k.writes[i].expired(def, now, wall) {
+		i++
+	}
+	k.writes = append(k.writes[:0], k.writes[i:]...)
+}
+
+// beginWrite marks a key's oldest write as in flight and returns it. The caller reports the
+// outcome with ackWrite or failWrite.
+func (l *Limit) beginWrite(hash uint64, now, burst int64) (a attachment) {
+	if l.c.pendingBytes.Load() == 0 {
+		return a // no limit has pending writes
+	}
+	def, row := l.handle.UsageDef(hash, now), l.handle.MarkFor(hash, now)
+	set := &l.pending
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	k := set.keys[hash]
+	if k == nil {
+		return a
+	}
+	k.convert(def, row, now)
+	if k.dropExpired(def, now, l.c.x.Table.Wall(now)); len(k.writes) == 0 {
+		l.removeLocked(hash, k)
+		return a
+	}
+	w := &k.writes[0]
+	if w.sequence == 0 {
+		w.sequence = l.c.sequence.Add(1)
+	}
+	w.inFlight++
+	a.sequence, a.charge = w.sequence, w.charged > 0
+	a.n, a.age = w.amount(def, burst, now)
+	for i := range k.writes[1:] {
+		a.remaining = saturate.Add(a.remaining, k.writes[1+i].n)
+	}
+	return a
+}
+
+// failWrite records a failed call. A write that was certainly not applied can change again.
+func (l *Limit) failWrite(hash, sequence uint64, maybeApplied bool) {
+	set := &l.pending
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	k := set.keys[hash]
+	if k == nil || sequence == 0 || k.writes[0].sequence != sequence {
+		return
+	}
+	w := &k.writes[0]
+	w.inFlight--
+	if w.maybeApplied = w.maybeApplied || maybeApplied; w.inFlight == 0 && !w.maybeApplied {
+		w.sequence = 0
+	}
+}
+
+// ackWrite removes a write that the backend has applied. It reports whether the key has
+// more, which are then urgent.
+func (l *Limit) ackWrite(hash, sequence uint64) (more bool) {
+	if sequence == 0 {
+		return false
+	}
+	set := &l.pending
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	k := set.keys[hash]
+	if k == nil {
+		return false
+	}
+	if k.writes[0].sequence == sequence {
+		k.writes = append(k.writes[:0], k.writes[1:]...)
+	}
+	if len(k.writes) == 0 {
+		l.removeLocked(hash, k)
+		return false
+	}
+	if !k.urgent {
+		k.urgent = true
+		set.urgent = append(set.urgent, hash)
+	}
+	return true
+}
+
+// cancelPending removes up to n refunded events from a key's unsent writes, newest first,
+// and returns how many it removed.
+func (l *Limit) cancelPending(hash uint64, n int64) (canceled int64) {
+	set := &l.pending
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	k := set.keys[hash]
+	if k == nil {
+		return 0
+	}
+	for i := len(k.writes) - 1; i >= 0 && canceled < n; i-- {
+		canceled += k.writes[i].sub(k.def, n-canceled)
+		if k.writes[i].n == 0 {
+			k.writes = k.writes[:i]
+		}
+	}
+	if len(k.writes) == 0 {
+		l.removeLocked(hash, k)
+	}
+	return canceled
+}
+
+// discardPending removes all pending writes of a key.
+func (l *Limit) discardPending(hash uint64) {
+	set := &l.pending
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if k := set.keys[hash]; k != nil {
+		l.removeLocked(hash, k)
+	}
+}
+
+func (l *Limit) removeLocked(hash uint64, k *pendingKey) {
+	delete(l.pending.keys, hash)
+	l.c.pendingBytes.Add(-pendingKeyBytes - int64(len(k.key)))
+}
+
+// due returns the keys to flush, all or only the urgent ones, and clears the urgent list.
+func (set *pendingSet) due(all bool) (hashes []uint64) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	for _, hash := range set.urgent {
+		if k := set.keys[hash]; k != nil {
+			k.urgent = false
+		}
+	}
+	hashes, set.urgent = set.urgent, nil
+	if all {
+		hashes = hashes[:0]
+		for hash := range set.keys {
+			hashes = append(hashes, hash)
+		}
+	}
+	return slices.DeleteFunc(hashes, func(hash uint64) bool { return set.postponed[hash] })
+}
+
+// postpone excludes a key from due until resume is called.
+func (set *pendingSet) postpone(hash uint64) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if set.postponed == nil {
+		set.postponed = make(map[uint64]bool)
+	}
+	set.postponed[hash] = true
+}
+
+func (set *pendingSet) resume() {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	set.postponed = nil
+}
+
+// key returns the text of a key that has pending writes.
+func (set *pendingSet) key(hash uint64) (key string, ok bool) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if k := set.keys[hash]; k != nil {
+		return k.key, true
+	}
+	return "", false
+}
+
+// sum returns the number of pending events and of keys that have any.
+func (set *pendingSet) sum() (events int64, keys int) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	for _, k := range set.keys {
+		for i := range k.writes {
+			events = saturate.Add(events, k.writes[i].n)
+		}
+	}
+	return events, len(set.keys)
+}

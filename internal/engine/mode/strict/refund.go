@@ -1,0 +1,112 @@
+package strict
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// undo refunds exactly what an allowed request consumed. If the backend fails, the events may stay
+// consumed there.
+func (l *Limit) undo(ctx context.Context, req *op.Request, res *op.Result) error {
+	if l.handle.Exempt(req.Hash, l.c.x.Now()) {
+		return nil
+	}
+	defer l.forgetDenial(req.Hash)
+	err := l.c.x.Do(req, res)
+	if receipt := req.Receipt; receipt.Confirmed {
+		l.refundOrRetry(l.dateRefund(ctx, req.Hash, receipt), req.Key, req.N, receipt.StoreMark)
+	} else if written := l.refundPending(req.Hash, req.N, receipt.Mark); written > 0 {
+		_, _ = l.refundInBackend(ctx, req.Key, written, 0)
+	}
+	return err
+}
+
+// dateRefund supplies a [RefundDate] if the key's definition has changed since the receipt.
+func (l *Limit) dateRefund(ctx context.Context, hash uint64, r *op.Receipt) context.Context {
+	now := l.c.x.Now()
+	if *r.StoreDef == *l.handle.UsageDef(hash, now) {
+		return ctx
+	}
+	d := RefundDate{Window: time.Duration(r.Mark.Per)}
+	if d.Window == 0 {
+		d.Age = time.Duration(now - r.Mark.Start)
+	}
+	return context.WithValue(ctx, refundDateKey{}, d)
+}
+
+// resetAll is the amount that makes a backend reset a key in all windows, together with its holds.
+const resetAll = math.MaxInt64
+
+// refund performs a return or a reset. Unsent events are refunded first, even if the backend then
+// fails. req is then changed to the return that has been made.
+func (l *Limit) refund(ctx context.Context, req *op.Request, res *op.Result) error {
+	x, n := l.c.x, min(req.N, resetAll-1)
+	if req.Kind == op.Reset {
+		n = resetAll
+	}
+	if err := ctx.Err(); err != nil || n == 0 {
+		return err
+	}
+	l.returnLeases(ctx, req.Hash, req.Kind == op.Reset) // or they would be refunded as usage
+	defer l.forgetDenial(req.Hash)
+	l.restoreAfterChange(ctx, req.Key, req.Hash)
+	if req.Kind == op.Return && l.handle.Exempt(req.Hash, x.Now()) {
+		return nil
+	}
+	refunded := l.cancelPending(req.Hash, n)
+	if req.Kind == op.Return {
+		n -= refunded
+	}
+	var err error
+	if n > 0 {
+		var more int64
+		more, err = l.refundInBackend(ctx, req.Key, n, 0)
+		refunded = saturate.Add(refunded, more)
+	}
+	if err != nil || req.Kind == op.Return {
+		req.Kind, req.N = op.Return, refunded
+	}
+	_ = x.Do(req, res) // cannot fail
+	res.Refunded = refunded
+	return err
+}
+
+func (l *Limit) refundInBackend(ctx context.Context, key string, n, mark int64) (refunded int64, err error) {
+	spec := l.specFor(l.policy.Load(), l.handle.Hash(key))
+	err = l.c.call(ctx, func(ctx context.Context) (err error) {
+		refunded, err = l.c.cfg.Backend.Return(ctx, spec, key, n, mark)
+		return err
+	})
+	return refunded, err
+}
+
+// refundOrRetry refunds in the backend, and queues a retry if that certainly failed.
+func (l *Limit) refundOrRetry(ctx context.Context, key string, n, mark int64) {
+	if _, err := l.refundInBackend(ctx, key, n, mark); err != nil && !outcomeUnknown(err) {
+		_ = l.c.queueRetry(retry{limit: l, key: key, n: n, mark: mark}) // if full, the events stay consumed
+	}
+}
+
+// refundPending removes n events that were allowed without the backend from the pending writes, and
+// returns how many had already been written. Both refund to the current window, so events of an
+// earlier window are not refunded.
+func (l *Limit) refundPending(hash uint64, n int64, mark table.Row) (written int64) {
+	if !l.isCurrent(hash, mark) {
+		return 0
+	}
+	return n - l.cancelPending(hash, n)
+}
+
+// isCurrent reports whether mark is in the current window, or still counts in a sliding log.
+func (l *Limit) isCurrent(hash uint64, mark table.Row) bool {
+	now := l.c.x.Now()
+	if def := l.handle.UsageDef(hash, now); def.Kind == table.Log {
+		return now-mark.Start < def.Log.Per()
+	}
+	return mark.Per == 0 || mark.Start == l.handle.MarkFor(hash, now).Start
+}

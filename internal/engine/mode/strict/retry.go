@@ -1,0 +1,82 @@
+package strict
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/replica"
+)
+
+// maxRetries bounds the retry queue.
+const maxRetries = 100_000
+
+// A retry is a failed refund of n events or, if limit is nil, a failed settlement of hold id.
+type retry struct {
+	id   op.HoldID
+	hash uint64
+	n    int64
+
+	limit *Limit
+	key   string
+	mark  int64
+}
+
+// errRetryQueueFull means that the backend will refund the whole hold when it expires.
+var errRetryQueueFull = fmt.Errorf("cannot queue the settlement for the strict store: %w", replica.ErrTooManyHolds)
+
+// queueRetry hands r to the flusher.
+func (c *Coordinator) queueRetry(r retry) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.retries)+len(c.postponed) >= maxRetries {
+		return errRetryQueueFull
+	}
+	c.retries = append(c.retries, r)
+	return nil
+}
+
+// flushRetries sends the retries in order until one fails. A partial failure only postpones
+// that retry. Only the flusher calls it.
+func (c *Coordinator) flushRetries(ctx context.Context) error {
+	for {
+		c.mu.Lock()
+		if len(c.retries) == 0 {
+			c.retries = nil
+			c.mu.Unlock()
+			return nil
+		}
+		r := c.retries[0]
+		c.mu.Unlock()
+		err := c.sendRetry(ctx, &r)
+		if err != nil && !partial(err) {
+			return err
+		}
+		c.mu.Lock()
+		c.retries = c.retries[1:]
+		if err != nil {
+			c.postponed = append(c.postponed, r)
+		}
+		c.mu.Unlock()
+	}
+}
+
+// sendRetry returns an error if r should stay queued. It gives up on a refund that may have
+// been applied, and on a retry that can never succeed and would block the queue.
+func (c *Coordinator) sendRetry(ctx context.Context, r *retry) error {
+	if r.limit == nil {
+		if err := c.settleInBackend(ctx, r.id, r.hash, r.n); !errors.Is(err, replica.ErrNoHold) && !keyUnusable(err) {
+			return err
+		}
+		return nil
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	_, err := r.limit.refundInBackend(context.WithoutCancel(ctx), r.key, r.n, r.mark) // canceling would hide the outcome
+	if outcomeUnknown(err) || keyUnusable(err) {
+		return nil
+	}
+	return err
+}

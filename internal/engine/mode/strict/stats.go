@@ -1,0 +1,40 @@
+package strict
+
+import (
+	"time"
+
+	"github.com/stint-go/stint/internal/engine/latency"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// Stats is a snapshot of a Coordinator's counters. See stint.StrictStats.
+type Stats struct {
+	CircuitOpen bool
+	Failures    [NumCauses]int64
+	Pending     int64
+	PendingKeys int
+	Dropped     int64
+	Latency     []latency.Bucket
+	LatencySum  time.Duration
+}
+
+// Stats returns the current counters.
+func (c *Coordinator) Stats() Stats {
+	s := Stats{
+		CircuitOpen: c.state().Open(), Dropped: c.dropped.Load(),
+		Latency: c.latency.Buckets(), LatencySum: c.latency.Sum(),
+	}
+	s.Pending, s.PendingKeys = c.pendingTotal()
+	for i := range c.failures {
+		s.Failures[i] = c.failures[i].Load()
+	}
+	return s
+}
+
+func (c *Coordinator) pendingTotal() (events int64, keys int) {
+	for _, l := range c.strictLimits() {
+		n, k := l.pending.sum()
+		events, keys = saturate.Add(events, n), keys+k
+	}
+	return events, keys
+}

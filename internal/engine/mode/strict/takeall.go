@@ -1,0 +1,187 @@
+package strict
+
+import (
+	"context"
+	"math"
+
+	"github.com/stint-go/stint/internal/engine/mode/fallback"
+	"github.com/stint-go/stint/internal/engine/mode/local"
+	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/table"
+)
+
+// Denies reports whether peek, a result from this node's table, is a final denial of req. If so, it
+// counts the denial.
+func (l *Limit) Denies(now int64, req *op.Request, peek table.Result) bool {
+	final := !peek.OK && (l.policyFor(req.Hash, now).constant || l.c.x.Table.Banned(l.handle, req.Hash, now))
+	if final {
+		l.handle.CountDenial(req.Denies())
+	}
+	return final
+}
+
+// multiTake is one call of TakeAll.
+type multiTake struct {
+	c      *Coordinator
+	items  []op.Item
+	stored []storedTake // the items that the backend counts
+	leased []storedTake // those that a lease covers instead
+}
+
+type storedTake struct {
+	*op.Item
+	limit  *Limit
+	policy Policy
+}
+
+// TakeAll performs all items that have not been taken, or none, and reports which. limitOf returns the
+// limit of an item whose route is the store. The only possible error is the context's.
+//
+// Those items go to the backend in one call, and the others are then taken from memory. If a
+// concurrent take makes that fail, the backend is refunded. Without the backend, all are decided
+// atomically.
+func (c *Coordinator) TakeAll(ctx context.Context, items []op.Item, limitOf func(i int) *Limit) (ok bool, err error) {
+	m := c.newMultiTake(append([]op.Item(nil), items...), limitOf) // a copy, so that items can stay on the stack
+	defer copy(items, m.items)
+	if ok, decided := m.decideNear(); decided {
+		return ok, nil
+	}
+	defer func() { m.finishLeased(ok) }()
+	if !m.decideCached() {
+		return false, nil
+	}
+	if len(m.stored) == 0 {
+		return c.x.TakeAll(c.x.Now(), m.items), nil
+	}
+	if ok, err := m.decideInBackend(ctx); asFailure(err) == nil {
+		return ok, err
+	}
+	ok = fallback.TakeAll(c.x, c.retryAfter(), m.items, func(i int) *fallback.Limit { return limitOf(i).fallback })
+	for i := 0; ok && i < len(m.stored); i++ {
+		t := &m.stored[i]
+		t.limit.recordPending(&t.Req, &t.Res, neverUrgent)
+	}
+	return ok, nil
+}
+
+func (c *Coordinator) newMultiTake(items []op.Item, limitOf func(i int) *Limit) multiTake {
+	m, now := multiTake{c: c, items: items}, c.x.Now()
+	for i := range items {
+		if items[i].Route != op.Store {
+			continue
+		}
+		l := limitOf(i)
+		if p := l.policyFor(items[i].Req.Hash, now); p.constant {
+			items[i].Route = op.Memory
+		} else {
+			m.stored = append(m.stored, storedTake{&items[i], l, p})
+		}
+	}
+	return m
+}
+
+// decideNear decides in memory if every stored take stays within its near threshold. Otherwise a
+// backend call is needed anyway, and it decides them all.
+func (m *multiTake) decideNear() (ok, decided bool) {
+	for i := range m.stored {
+		if !m.c.nearEnabled(&m.stored[i].policy) {
+			return false, false
+		}
+	}
+	askOf := func(i int) table.Ask {
+		item := m.items[i]
+		item.Route = op.Memory
+		return local.InMemory(&item)
+	}
+	now := m.c.x.Now()
+	ok, decided = m.c.x.TakeSome(now, m.items, askOf, m.maxUsed)
+	for i := 0; ok && i < len(m.stored); i++ {
+		t := &m.stored[i]
+		used, _ := t.limit.usage(t.Req.Hash, now)
+		t.limit.recordPending(&t.Req, &t.Res, t.limit.urgentAt(&t.policy, used))
+	}
+	return ok, decided
+}
+
+// decideCached moves the stored takes that leases cover to m.leased, and marks them as taken. It
+// reports false if a remembered denial applies to one.
+func (m *multiTake) decideCached() (fits bool) {
+	now, rest, fits := m.c.x.Now(), m.stored[:0], true
+	for _, t := range m.stored {
+		decided := false
+		if t.policy.Near > 0 {
+			decided, _ = t.limit.lookup(now, &t.policy, &t.Req, &t.Res)
+		}
+		switch {
+		case !decided:
+			rest = append(rest, t)
+		case t.Res.OK:
+			m.leased, t.Taken = append(m.leased, t), true
+		default:
+			t.limit.commitCached(&t.Req, &t.Res)
+			fits = false
+		}
+	}
+	m.stored = rest
+	return fits
+}
+
+// finishLeased keeps the leased takes if all items are allowed, and otherwise puts them back.
+func (m *multiTake) finishLeased(ok bool) {
+	for _, t := range m.leased {
+		if t.Taken = ok; ok {
+			t.limit.commitCached(&t.Req, &t.Res)
+		} else {
+			t.limit.putBack(&t.Req, &t.Res)
+		}
+	}
+}
+
+// maxUsed returns the highest usage of an item's key at which it does not need the backend.
+func (m *multiTake) maxUsed(i int) int64 {
+	for j := range m.stored {
+		if t := &m.stored[j]; t.Item == &m.items[i] {
+			return t.policy.nearThreshold() - t.Total
+		}
+	}
+	return math.MaxInt64
+}
+
+// decideInBackend sends the stored takes to the backend and then takes the others.
+func (m *multiTake) decideInBackend(ctx context.Context) (ok bool, err error) {
+	if !m.c.available() {
+		return false, ErrCircuitOpen
+	}
+	now := m.c.x.Now()
+	requests, results := make([]BackendRequest, len(m.stored)), make([]op.Result, len(m.stored))
+	for i := range m.stored {
+		t := &m.stored[i]
+		used, _ := t.limit.usage(t.Req.Hash, now)
+		requests[i] = t.limit.backendRequest(&t.policy, &t.Req, used)
+		t.limit.prepare(now, &t.policy, &requests[i], false)
+	}
+	if err := m.c.sendCached(ctx, requests, results); err != nil {
+		return false, err
+	}
+	ok = true
+	for i := range m.stored {
+		t := &m.stored[i]
+		t.Res = results[i]
+		t.limit.completeFromBackend(now, &t.Req, &t.Res)
+		ok = ok && t.Res.OK
+	}
+	if !ok {
+		return false, nil
+	}
+	ok = m.c.x.TakeAll(m.c.x.Now(), m.items)
+	for i := range m.stored {
+		t := &m.stored[i]
+		t.Taken = ok
+		if ok {
+			_ = t.limit.mirror(ctx, &t.policy, &t.Req, &t.Res) // only a hold can fail
+		} else {
+			t.limit.refundOrRetry(context.WithoutCancel(ctx), t.Req.Key, t.Req.N, t.Res.Receipt.StoreMark)
+		}
+	}
+	return ok, nil
+}

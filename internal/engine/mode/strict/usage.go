@@ -1,0 +1,49 @@
+package strict
+
+import (
+	"context"
+
+	"github.com/stint-go/stint/internal/engine/op"
+)
+
+// readUsage reads the backend's count, once it has this node's pending writes and unused leases. It
+// has no fallback, because a node that does not gossip knows only its own share.
+func (l *Limit) readUsage(ctx context.Context, req *op.Request, res *op.Result) error {
+	c := l.c
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if !c.available() {
+		return ErrCircuitOpen
+	}
+	l.returnLeases(ctx, req.Hash, false)
+	l.flushKey(ctx, req.Hash)
+	now := c.x.Now()
+	p := l.policyFor(req.Hash, now)
+	requests, results := []BackendRequest{l.syncRequest(&p, req.Key, req.Hash)}, make([]op.Result, 1)
+	requests[0].Kind = op.Usage
+	if err := c.send(ctx, requests, results); err != nil {
+		return err
+	}
+	peek := &results[0]
+	capacity, _ := l.handle.UsageDef(req.Hash, now).Extent()
+	switch {
+	case peek.Counted:
+		*res = op.Result{Used: peek.Used, Counted: true}
+	case peek.Banned || peek.Remaining > capacity: // Remaining says nothing about usage
+		c.x.Estimate(req, res)
+	case peek.Remaining > 0:
+		*res = op.Result{Used: capacity - peek.Remaining, Counted: true}
+	default:
+		c.x.Estimate(req, res)
+		res.Used = max(res.Used, capacity)
+	}
+	if failedAt := c.lastFailure.Load(); req.Slots && failedAt != neverFailed {
+		now := c.x.LockEngine()
+		defer c.x.UnlockEngine()
+		if c.x.Engine.SlotsHeldSince(now, l.handle, req.Hash, failedAt+recoveryMargin) { // see decideSlots
+			res.Used = max(res.Used, c.x.Engine.UsedSlots(now, l.handle, req.Hash))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,89 @@
+package strict
+
+import (
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// A pendingWrite is a group of events that were allowed without the backend. Once it has a
+// sequence number it is immutable, and is resent under that number until the backend
+// acknowledges it or is known not to have received it.
+type pendingWrite struct {
+	n            int64
+	charged      int64 // of n, the events that no limit was checked for
+	at           int64 // time of the last event
+	from         int64 // bucket: Run.M; window: its start in cluster time; log: time of the first event
+	per          int64 // window length; 0 for other algorithms
+	sequence     uint64
+	inFlight     int  // calls that carry this write
+	maybeApplied bool // a failed call may have reached the backend
+}
+
+func newPendingWrite(def *table.Def, row table.Row, now, n int64) pendingWrite {
+	w := pendingWrite{n: n, at: now, from: row.Start, per: row.Per}
+	if def.Kind == table.Bucket {
+		w.from = def.Bucket.RunFrom(n, now).M
+	}
+	return w
+}
+
+// canMerge reports whether events counted at row can be added to w.
+func (w *pendingWrite) canMerge(def *table.Def, row table.Row) bool {
+	switch {
+	case w.sequence != 0 || w.per != row.Per:
+		return false
+	case def.Kind == table.Window:
+		return w.from == row.Start
+	case def.Kind == table.Log:
+		return row.Start-w.from < def.Log.Per()/8
+	}
+	return true
+}
+
+func (w *pendingWrite) add(def *table.Def, now, n int64) {
+	if def.Kind == table.Bucket {
+		w.from = def.Bucket.Extend(bucket.Run{N: w.n, M: w.from}, now, n).M
+	}
+	w.n, w.at = saturate.Add(w.n, n), now
+}
+
+// sub removes up to n refunded events and returns how many it removed.
+func (w *pendingWrite) sub(def *table.Def, n int64) int64 {
+	if n = min(n, w.n); w.sequence != 0 || n <= 0 {
+		return 0
+	}
+	if def.Kind == table.Bucket {
+		w.from = def.Bucket.Extend(bucket.Run{N: w.n, M: w.from}, 0, -n).M
+	}
+	w.n -= n
+	return n
+}
+
+// amount returns what to send to the backend. Takes are capped at burst, so that they cannot
+// lock a key out for longer than one refill. Charges count unless they have already refilled.
+func (w *pendingWrite) amount(def *table.Def, burst, now int64) (n, age int64) {
+	charged := w.charged
+	if def.Kind == table.Bucket {
+		charged = min(charged, def.Bucket.Refilled(w.from-now))
+	}
+	n = min(w.n, saturate.Add(burst, charged))
+	if def.Kind == table.Bucket {
+		return n, max(now-def.Bucket.Start(bucket.Run{N: n, M: w.from}), 0)
+	}
+	return n, max(now-w.at, 0)
+}
+
+// expired reports whether the events no longer count, with a margin for the backend's
+// clock: the following window has ended too, or the bucket has refilled twice.
+func (w *pendingWrite) expired(def *table.Def, now, wall int64) bool {
+	switch {
+	case w.per != 0:
+		return wall-w.from > 3*w.per
+	case def.Kind == table.Bucket:
+		return now-w.from > def.Bucket.DebtStale()
+	case def.Kind == table.Log:
+		return now-w.at > def.Log.Per()
+	}
+	return false
+}

@@ -1,0 +1,164 @@
+package replica
+
+import (
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// applyUpdates applies the deltas and records of one batch. Buckets and logs discard a refund above
+// their usage, so holds add their events before any of them refunds.
+func (e *Engine) applyUpdates(now int64, out *gossip.Output) {
+	overdrawn := e.overdrawnKeys(now, out)
+	var later, refunds []*gossip.Record
+	for i := range out.Records {
+		r := &out.Records[i].New
+		if e.precedesRefunds(r) || overdrawn[keyID{r.Limit, r.Hash}] && !e.settlesWithRefund(r) {
+			e.applyRecord(now, *r)
+		} else {
+			later = append(later, r)
+		}
+	}
+	out.Charges = e.dropDuplicateRefunds(now, out.Resets, out.Charges)
+	e.applied += int64(len(out.Charges))
+	e.applyDeltas(now, out.Charges...)
+	for _, r := range later {
+		if e.settlesWithRefund(r) {
+			refunds = append(refunds, r)
+		} else {
+			e.applyRecord(now, *r)
+		}
+	}
+	if len(refunds) == 0 {
+		return
+	}
+	for _, r := range refunds {
+		e.applyRecord(now, *r)
+	}
+	for i := range out.Records {
+		e.placeAfterRefunds(now, &out.Records[i].New)
+	}
+}
+
+// overdrawnKeys returns the keys for which a batch with records refunds more than their usage. Their
+// records must have come first at the origin.
+func (e *Engine) overdrawnKeys(now int64, out *gossip.Output) (keys map[keyID]bool) {
+	if len(out.Records) == 0 {
+		return nil
+	}
+	for i := range out.Charges {
+		c := &out.Charges[i]
+		if c.N >= 0 {
+			continue
+		}
+		if l := e.table.Lookup(c.Limit); l != nil && e.table.KeptUsage(l, c.Hash, now) < -c.N {
+			if keys == nil {
+				keys = make(map[keyID]bool)
+			}
+			keys[keyID{c.Limit, c.Hash}] = true
+		}
+	}
+	return keys
+}
+
+// applyDeltas applies remote deltas to the table. They arrive grouped by origin and limit.
+func (e *Engine) applyDeltas(now int64, deltas ...gossip.Charge) {
+	for len(deltas) > 0 {
+		origin, limit := deltas[0].Origin, deltas[0].Limit
+		n, events := 0, int64(0)
+		e.hashes = e.hashes[:0]
+		for ; n < min(len(deltas), flushEntries) && deltas[n].Origin == origin && deltas[n].Limit == limit; n++ {
+			e.hashes = append(e.hashes, deltas[n].Hash)
+			events = saturate.Add(events, max(deltas[n].N, 0))
+		}
+		if l := e.limitOf(limit); l == nil {
+			e.dropped = saturate.Add(e.dropped, events)
+		} else if l.Def().Shared || !l.Defined() { // a local limit ignores peers
+			e.recordUsage(now, origin, limit, events)
+			e.applyToLimit(now, l, deltas[:n], e.hashes)
+		}
+		deltas = deltas[n:]
+	}
+}
+
+// applyToLimit applies the deltas of one limit, whose hashes are given. A peer flushes in hash
+// order, so they reach the table shard by shard.
+func (e *Engine) applyToLimit(now int64, l *table.Limit, deltas []gossip.Charge, hashes []uint64) {
+	prepared := 0
+	for i := range deltas {
+		if i == prepared {
+			prepared += e.table.Prepare(now, hashes[i:])
+		}
+		c := &deltas[i]
+		e.turns.Observe(c)
+		if c.N < 0 || c.Per == 0 && c.Start > now { // a run that begins with a refund starts in the future
+			e.applyRefund(now, l, c)
+			continue
+		}
+		e.cancelByExcess(c)
+		e.applyDelta(now, l, c)
+	}
+	e.recordExcess(now, l)
+}
+
+// applyDelta adds one remote delta to its key's count.
+func (e *Engine) applyDelta(now int64, l *table.Limit, c *gossip.Charge) {
+	def, row := usageDefFor(now, l, c.Hash, c.N), e.alignedRow(c)
+	debt := e.keyDebt(now, def, keyID{c.Limit, c.Hash}, min(c.Start, now-c.Lag), c.Per)
+	switch {
+	case def.Kind != table.Bucket:
+	case c.Lag > 0:
+		e.chargeLate(now, l, def, c.Hash, row, debt, now-memory(def))
+		return
+	case l.Lends(): // an owner has checked the limit, and may have lent events to waiters
+		debt = def.Bucket.MaxDebt()
+	}
+	e.table.Charge(l, c.Hash, now, row, debt)
+}
+
+// usageDefFor returns the definition under which a change of n events counts.
+func usageDefFor(now int64, l *table.Limit, hash uint64, n int64) *table.Def {
+	if n > 0 {
+		return l.ChargeDef(hash, now)
+	}
+	return l.UsageDef(hash, now)
+}
+
+// maxDebt returns how far a delta may push a bucket below empty. Recent deltas count in full.
+// One older than bucket.FreshFor causes at most one burst of debt, even if the peer was only
+// slow.
+func (e *Engine) maxDebt(now int64, def *table.Def, start, per int64) int64 {
+	switch {
+	case def.Kind != table.Bucket:
+		return 0
+	case per != 0 || now-start < bucket.FreshFor:
+		return def.Bucket.Debt(e.activeNodes(now))
+	}
+	return def.Bucket.DebtStale()
+}
+
+// limitOf returns the limit with the given ID, registering it as unknown if necessary. It
+// returns nil if there are too many limits.
+func (e *Engine) limitOf(id uint64) *table.Limit {
+	if e.lastLimit == nil || e.lastLimit.ID() != id {
+		l := e.table.Lookup(id)
+		if l == nil {
+			var err error
+			if l, err = e.table.Learn(id, table.Def{}); err != nil {
+				return nil
+			}
+		}
+		e.lastLimit = l
+	}
+	return e.lastLimit
+}
+
+// activeNodes returns how many nodes, including this one, recent deltas may come from. It
+// includes nodes that just died, whose updates may be in flight, and at least one peer.
+func (e *Engine) activeNodes(now int64) int {
+	if now-e.shrankAt >= bucket.FreshFor {
+		e.recentNodes = e.nodes
+	}
+	return max(e.recentNodes, 2)
+}

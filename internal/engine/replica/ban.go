@@ -1,0 +1,142 @@
+package replica
+
+import (
+	"maps"
+	"math"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
+)
+
+// Ban denies all takes of a key until the given time, on every node if the limit is shared. A
+// time that has passed lifts the ban. label is the key's readable form.
+func (e *Engine) Ban(now int64, l *table.Limit, hash uint64, label string, until int64) error {
+	if err := e.table.Ban(l, hash, now, until); err != nil {
+		return err
+	}
+	r := gossip.Record{Kind: gossip.RecordBan, Limit: l.ID(), Hash: hash, Open: until > now, Until: until, Label: label}
+	if !l.Def().Shared {
+		e.storeLocalBan(now, r)
+		return nil
+	}
+	// A removal is written even if no ban is known, because an unreachable peer may have one.
+	old, known := e.ledger.Record(r.Key())
+	if known && !r.Open {
+		r.Until, r.Label = old.Until, old.Label
+	}
+	if !e.ledger.PutBan(now, e.table.Wall(now), r) && (r.Open || old.Open) {
+		_ = e.table.Ban(l, hash, now, now)
+		return table.ErrTooManyBans
+	}
+	e.processOutput(now)
+	return nil
+}
+
+// BanAutomatically is [Engine.Ban] for a key that has exceeded its limit. It leaves an active ban
+// as it is. Automatic bans have their own bounds, at which it returns [table.ErrTooManyBans].
+func (e *Engine) BanAutomatically(now int64, l *table.Limit, hash uint64, label string, until int64) error {
+	r := gossip.Record{Kind: gossip.RecordBan, Limit: l.ID(), Hash: hash, Open: true, Until: until, Label: label}
+	if _, ban := e.table.Used(l, hash, now); ban > 0 {
+		return nil
+	}
+	old, _ := e.ledger.Record(r.Key())
+	unapplied := old.Open && old.Until > now // it did not fit the table
+	if unapplied || !l.HasRoomForAutomaticBan() {
+		return table.ErrTooManyBans
+	}
+	if l.Def().Shared && !e.ledger.PutAutomaticBan(now, e.table.Wall(now), r) {
+		return table.ErrTooManyBans
+	}
+	if !l.Def().Shared {
+		r.N = 1
+		e.storeLocalBan(now, r)
+	}
+	e.processOutput(now)
+	return l.ApplyAutomaticBan(hash, now, until)
+}
+
+// applyBan enters the ban or removal r in the table.
+func applyBan(now int64, l *table.Limit, r *gossip.Record) error {
+	switch {
+	case !r.Open:
+		return l.ApplyBan(r.Hash, now, now)
+	case r.Automatic():
+		return l.ApplyAutomaticBan(r.Hash, now, r.Until)
+	}
+	return l.ApplyBan(r.Hash, now, r.Until)
+}
+
+// BanVersion returns the version of a key's replicated ban, or 0 if there is none.
+func (e *Engine) BanVersion(l *table.Limit, hash uint64) uint64 {
+	r, _ := e.ledger.Record(gossip.RecordKey{Kind: gossip.RecordBan, Limit: l.ID(), Hash: hash})
+	return r.Version
+}
+
+// AdoptBan applies writer's call of [Engine.Ban] ahead of its log. It keeps the version that the
+// call wrote, because a new one could supersede the writer's later calls. Version 0 means that
+// the writer knew of no ban to lift, so only another node's ban can precede the call.
+func (e *Engine) AdoptBan(now int64, l *table.Limit, hash uint64, label string, until int64, writer, version uint64) error {
+	if age := e.table.Wall(now) - int64(version); version >= gossip.MinTimedVersion && age > table.MinStep/2 {
+		until -= age // the request has only the ban's length, and was held up
+	}
+	r := gossip.Record{
+		Kind: gossip.RecordBan, Limit: l.ID(), Hash: hash, Open: until > now, Until: until, Label: label,
+		Writer: writer, Version: version,
+	}
+	old, known := e.ledger.Record(r.Key())
+	if known && !r.Open {
+		r.Until = old.Until
+	}
+	switch {
+	case version == 0 && old.Open && old.Writer != writer:
+		return e.Ban(now, l, hash, label, until)
+	case version != 0 && e.ledger.Recall(now, r, max(old.Life(), now)):
+		return l.ApplyBan(hash, now, until)
+	}
+	return nil
+}
+
+// storeLocalBan stores a ban on an unshared limit for [Engine.Bans]. Expired bans are removed
+// whenever the map has doubled.
+func (e *Engine) storeLocalBan(now int64, r gossip.Record) {
+	if len(e.localBans) >= 2*max(e.activeBans, 16) {
+		maps.DeleteFunc(e.localBans, func(_ gossip.RecordKey, r gossip.Record) bool { return r.Until <= now })
+		e.activeBans = len(e.localBans)
+	}
+	if delete(e.localBans, r.Key()); r.Open {
+		e.localBans[r.Key()] = r
+	}
+}
+
+// Bans returns the active bans in no particular order.
+func (e *Engine) Bans(now int64) (bans []gossip.Record) {
+	for _, r := range e.ledger.Bans(0, math.MaxUint64) {
+		if r.Open && r.Until > now {
+			bans = append(bans, r)
+		}
+	}
+	for key, r := range e.localBans {
+		if r.Until <= now {
+			delete(e.localBans, key)
+			continue
+		}
+		bans = append(bans, r)
+	}
+	return bans
+}
+
+// applyRecord applies a hold or ban from a peer.
+func (e *Engine) applyRecord(now int64, r gossip.Record) {
+	l := e.limitOf(r.Limit)
+	if l == nil || l.Defined() && !l.Def().Shared {
+		return
+	}
+	switch r.Kind {
+	case gossip.RecordBan:
+		if err := applyBan(now, l, &r); err != nil {
+			e.warnOnce(r.Writer, "cannot apply a ban from a peer", err)
+		}
+	case gossip.RecordHold:
+		e.applyHold(now, l, r)
+	}
+}

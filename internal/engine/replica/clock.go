@@ -1,0 +1,77 @@
+package replica
+
+import (
+	"math"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+const (
+	adoptFor = 3_000_000_000 // ns for which the donor's cluster time is used while some peers' clocks are unknown
+	never    = math.MinInt64 / 2
+)
+
+// updateClock moves cluster time towards the median of all nodes' wall clocks. A joining node
+// leaves it unchanged until it adopts the donor's.
+func (e *Engine) updateClock(now int64) {
+	raw := e.cfg.Wall()
+	e.ledger.SetWall(raw)
+	e.walls, e.roundTrip = e.walls[:0], 0
+	for _, l := range e.ledger.Links(now) {
+		if l.Alive {
+			e.roundTrip = max(e.roundTrip, l.RoundTrip)
+		}
+		if l.Alive && l.WallKnown {
+			e.walls = append(e.walls, l.Wall)
+		}
+	}
+	if !e.ledger.Joining() && (len(e.walls) == len(e.alive) || now-e.adopted > adoptFor) {
+		e.clock.Step(now, raw, e.walls)
+		e.adopted = never
+	}
+	e.setWall(now, e.clock.Offset())
+	e.clockAt = now
+}
+
+// setWall sets the table's cluster time. A change beyond the clock's slew of 5 % is a jump.
+func (e *Engine) setWall(now, offset int64) {
+	by, most := saturate.Sub(offset, e.table.Wall(0)), max(table.MinStep, (now-e.clockAt)/20)
+	if by > most || by < -most {
+		e.table.StepWall(now, offset)
+	} else {
+		e.table.SetWall(offset)
+	}
+}
+
+// alignedRow returns a remote delta, redated if the peer's windows are not aligned with ours.
+// Usage can precede its flush by one sync interval.
+func (e *Engine) alignedRow(c *gossip.Charge) table.Row {
+	r := table.Row{N: c.N, Start: c.Start, Per: c.Per}
+	if r.Per == 0 {
+		return r
+	}
+	return e.table.Realign(r, saturate.Sub(c.First, e.cfg.Sync), c.Last)
+}
+
+// ownRow returns local usage to add to a donor's state. If adopting the donor's time jumped out
+// of the usage's window, the usage is dated at the adoption.
+func (e *Engine) ownRow(now int64, o *gossip.Entry) table.Row {
+	from, to := e.table.Wall(e.adopted), e.table.Wall(now)
+	end := saturate.Add(o.Start, o.Per)
+	if o.Start <= e.ownWall && e.ownWall < end && (from-end > table.MinStep || o.Start-to > table.MinStep) {
+		return table.Row{N: o.N, Start: e.adopted}
+	}
+	return table.Row{N: o.N, Start: o.Start, Per: o.Per}
+}
+
+// Skew returns this node's wall clock minus cluster time, in nanoseconds.
+func (e *Engine) Skew() int64 { return e.clock.Skew() }
+
+// windowExpired reports whether an entry's window, and the next one in which it still has
+// weight, have ended on every node. An entry of a window shorter than the sync interval can
+// expire before it is sent.
+func (e *Engine) windowExpired(a gossip.Entry) bool {
+	return a.Per != 0 && e.table.Wall(e.clockAt)-a.Start > 3*a.Per
+}

@@ -1,0 +1,29 @@
+// Package replica connects a node's table to its replication log. Its [Engine] flushes local usage
+// from the table to a [gossip.Ledger], applies remote updates to the table, and manages holds, bans,
+// overrides, state transfer, repair, key ownership and cluster time.
+//
+// It starts no goroutines and reads no clock, so the same code runs in a Node and in the
+// simulator. Times are the caller's monotonic nanoseconds.
+//
+// Only [Engine.Poke], [Engine.Owners], [Engine.SweepSkipped], the methods that read overrides and
+// the underlying table are safe for concurrent use.
+//
+// # Files
+//
+// Start with [Engine.Step] and [Engine.Receive]. docs/internals/design.md has a glossary, and follows
+// a delta, a join and a repair through the code.
+//
+//	engine.go       the Engine, its timers and flushes, and the handling of the ledger's output
+//	apply*.go       remote deltas: the ordinary path, backlogs, and updates whose order matters
+//	refund*.go      the latest refunds, which replication must not undo; credits; concurrent resets
+//	hold*.go        holds: their records, settlement, refunds, charges and concurrency slots
+//	override*.go    per-key rates, and temporary ones above them
+//	ban.go          bans
+//	definition_*.go what peers announce, and how long a limit's usage matters
+//	transfer_*.go   snapshots for a joining node or a state file, and their basis
+//	repair*.go      summaries and snapshots for gossip's repair, and which copy of a key wins
+//	owners.go       carries ownership notices
+//	clock.go        cluster time
+//	idle.go         a standalone node without traffic
+//	overshoot.go    the overshoot bound, and other statistics
+package replica

@@ -1,0 +1,415 @@
+package replica
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"sync/atomic"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/fairness"
+	"github.com/stint-go/stint/internal/engine/ownership"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/engine/turns"
+	"github.com/stint-go/stint/internal/rolling"
+	"github.com/stint-go/stint/internal/validate"
+	"github.com/stint-go/stint/window"
+)
+
+// Table is the part of [table.Table] that the engine uses. It is an interface so that the
+// simulator can observe flushes and applied deltas.
+type Table interface {
+	fairness.Table
+	Learn(id uint64, d table.Def) (*table.Limit, error)
+	Drain(urgentOnly bool, emit func(l *table.Limit, hash uint64, r table.Row)) (since int64, any bool)
+	Prepare(now int64, hashes []uint64) int
+	Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64)
+	ChargeLate(l *table.Limit, hash uint64, now int64, r table.Row, debt, horizon int64, h *table.BusyPeriods)
+	Ban(l *table.Limit, hash uint64, now, until int64) error
+	SetPooledOverride(l *table.Limit, hash uint64, now int64, d table.Def, until int64, hint *table.Pooled) *table.Pooled
+	ReserveOverrides(hashes []uint64)
+	Override(l *table.Limit, hash uint64, now int64) (d *table.Def, until int64)
+	DropCredit(l *table.Limit, hash uint64, now int64)
+	Clear(l *table.Limit, hash uint64, now int64) table.Cleared
+	Reset(l *table.Limit, hash uint64, now int64) int64
+	Used(l *table.Limit, hash uint64, now int64) (used, ban int64)
+	KeptUsage(l *table.Limit, hash uint64, now int64) int64
+	SetNodes(n int)
+	SetWall(offset int64)
+	StepWall(now, offset int64)
+	Realign(r table.Row, first, last int64) table.Row
+	Wall(now int64) int64
+	Sweep(now int64, shards int, held func(limit, hash uint64) bool)
+	Cut(now int64, first, last uint64, flushed func(l *table.Limit, hash uint64, r table.Row), emit func(l *table.Limit, s *table.Saved))
+	Merge(l *table.Limit, now int64, o table.Other)
+	Nothing(l *table.Limit, hash uint64, now int64) table.Other
+	Keys(first, last uint64, emit func(l *table.Limit, hash uint64))
+	Measure(now int64, first, last uint64, tol table.Tolerance, emit func(l *table.Limit, d *table.Def, hash uint64, value uint32))
+	Compare(l *table.Limit, now int64, o table.Other, tol table.Tolerance) table.Difference
+	EachReset(first, last uint64, emit func(limit, hash uint64, at int64))
+	Stats() table.Stats
+}
+
+// Config configures an [Engine]. Its functions are called synchronously and must not
+// call back into the engine.
+type Config struct {
+	Table  Table
+	Ledger gossip.Config // New sets Born, Expired, Stale, Overdraws, Memory, Notices, Repairs and, if nil, Compose with Separate
+	Sync   int64         // interval between full flushes, ns; default 100 ms
+
+	// Standalone says that the node never has peers, so that its table records no deltas.
+	Standalone bool
+
+	// CutKeys is the approximate number of keys in one snapshot step. A step delays this node's
+	// replication but not its takes. The default is 16,384.
+	CutKeys int
+
+	// Wall returns the wall clock in Unix nanoseconds minus the monotonic time. It is this
+	// node's input to cluster time, which aligns windows. If nil, the offset is 0.
+	Wall func() int64
+
+	// Parse converts the text form of a peer's limit to a definition. For unsupported text it
+	// returns kind table.Unknown, and the limit's deltas are kept until it is defined.
+	Parse func(text string) table.Def
+
+	Send   func(gossip.Frame)
+	Redial func(to uint64)
+	Note   func(gossip.Note)
+
+	// Settled, if not nil, reports that a peer has settled one of this node's holds.
+	Settled func(id uint64, actual int64)
+
+	// For the simulator: handover rules to break, and whether to act as a version without
+	// mode owner.
+	SkipRules ownership.Rule
+	NeverOwns bool
+
+	// SkipRepair is for tests that show what repair corrects.
+	SkipRepair bool
+}
+
+// A Configurer is a node's transport that adjusts the node's engine. Only tests implement it.
+type Configurer interface{ ConfigureEngine(*Config) }
+
+// Engine replicates one node's table.
+//
+// Invariant: between calls, the table has been given every update that the ledger counts as applied.
+// Invariant: no local event is both in the log and an unsent delta of the table.
+type Engine struct {
+	cfg         Config
+	table       Table
+	ledger      *gossip.Ledger
+	nodes       int // Invariant: len(alive) + 1.
+	alive       map[uint64]bool
+	recentNodes int   // nodes whose recent updates may still arrive. Invariant: ≥ nodes.
+	shrankAt    int64 // when nodes last decreased
+
+	poked   atomic.Bool // an entry is urgent
+	pace    gossip.Pace // paces flushes
+	synced  int64       // time of the last full flush
+	entries []gossip.Entry
+
+	clock     *window.Clock
+	clockAt   int64   // when updateClock last ran
+	walls     []int64 // scratch space for the peers' clock skews
+	roundTrip int64   // the longest to a live peer, as of clockAt
+
+	overrideOffset int64                                 // cluster time offset when the overrides' deadlines were last converted
+	unapplied      map[*gossip.Override]*gossip.Override // see gossip.Output.Replaced; set in applyOverrides
+	overriddenAt   int64                                 // when the last override was applied
+	hasTemporary   bool                                  // a temporary override has been seen
+	maxRetention   int64                                 // longest retention of any limit
+
+	adopted int64 // when the donor's cluster time was adopted, or never
+	ownWall int64 // this node's cluster time just before that
+
+	holdSet
+	localBans   map[gossip.RecordKey]gossip.Record // bans on unshared limits
+	activeBans  int                                // len(localBans) after the last cleanup
+	definitions map[uint64]gossip.Definition       // local definitions take precedence over peers'
+	redefinedAt int64                              // when this node last changed one
+
+	promptOrigin uint64 // the sender of the batch being applied, unless that was held up
+
+	lastLimit *table.Limit // lookup cache; deltas arrive grouped by limit
+	hashes    []uint64     // scratch space for applyDeltas
+	usage     map[uint64]*peerUsage
+	excess    map[uint64]*rolling.Max // by limit
+	applied   int64                   // remote deltas
+	dropped   int64                   // remote events dropped because there are too many limits
+	warned    map[string]bool         // causes that warnOnce has logged
+
+	retired   bool // Retire has flushed the last deltas
+	owners    *ownership.Machine
+	gate      *ownership.Gate
+	noticeErr error // set if the frame being received delivered a malformed notice
+
+	turns       turns.Tracker
+	lateBuckets lateBuckets
+	fairness    *fairness.Balancer
+	resets      recentResets
+	refunds     recentRefunds
+	credits     credits
+	comparer    comparer
+}
+
+// sweepShards is how many shards of the table are swept in each sync interval.
+const sweepShards = 4
+
+// New returns an Engine with no peers.
+func New(now int64, cfg Config) *Engine {
+	if cfg.Sync <= 0 {
+		cfg.Sync = 100_000_000
+	}
+	if cfg.CutKeys <= 0 {
+		cfg.CutKeys = 16_384
+	}
+	if cfg.Wall == nil {
+		cfg.Wall = func() int64 { return 0 }
+	}
+	e := &Engine{
+		cfg: cfg, table: cfg.Table, nodes: 1, recentNodes: 1, alive: make(map[uint64]bool), usage: make(map[uint64]*peerUsage),
+		clock: window.NewClock(cfg.Wall()), localBans: make(map[gossip.RecordKey]gossip.Record),
+		definitions: make(map[uint64]gossip.Definition), excess: make(map[uint64]*rolling.Max), adopted: never, warned: make(map[string]bool),
+		credits: credits{keys: make(map[table.Key]int64)},
+	}
+	cfg.Ledger.Born, cfg.Ledger.Notices, cfg.Ledger.Repairs = now, !cfg.NeverOwns, true
+	if cfg.Ledger.Compose == nil {
+		cfg.Ledger.Compose, cfg.Ledger.Separate = e.compose, e.separate
+	}
+	cfg.Ledger.Expired, cfg.Ledger.Stale, cfg.Ledger.Overdraws = e.windowExpired, e.stale, e.overdraws
+	cfg.Ledger.Memory = func() int64 { return e.maxRetention }
+	e.ledger = gossip.New(cfg.Ledger)
+	e.holdSet = newHoldSet(2 * e.ledger.PartitionMemory())
+	e.comparer = comparer{Engine: e, born: now, skipped: make(map[peerLimit]int64)}
+	e.fairness, e.turns.Self = fairness.New(e.table, e.ledger), cfg.Ledger.Incarnation
+	e.synced = now
+	e.updateClock(now)
+	e.overrideOffset = e.table.Wall(0)
+	e.owners, e.gate = ownership.New(cfg.Ledger.Incarnation, cfg.SkipRules), new(ownership.Gate)
+	if cfg.NeverOwns {
+		e.owners.Close()
+	}
+	e.updateOwners(now, &gossip.Output{})
+	return e
+}
+
+// Poke signals that a table entry has become urgent, so that [Engine.Step] flushes it early. It
+// reports whether this is the first signal since the last flush. It is safe for concurrent use.
+func (e *Engine) Poke() bool { return !e.poked.Swap(true) }
+
+// Define announces this node's limits and settings to its peers.
+func (e *Engine) Define(now int64, defs ...gossip.Definition) {
+	e.ledger.Define(now, defs...)
+	clear(e.comparer.skipped)
+	for _, d := range defs {
+		if isSetting(d) {
+			continue
+		}
+		if old, ok := e.definitions[d.ID]; ok && old != d {
+			e.redefinedAt = now
+		}
+		e.definitions[d.ID] = d
+		e.extendRetention(d.ID)
+	}
+	e.processOutput(now)
+}
+
+// Up marks a member as alive.
+func (e *Engine) Up(now int64, peer uint64, name string) {
+	e.alive[peer] = true
+	e.ledger.Up(now, peer, name)
+	e.owners.Up(now, peer)
+	e.countNodes(now)
+}
+
+// Down marks a member as dead or departed.
+func (e *Engine) Down(now int64, peer uint64) {
+	delete(e.alive, peer)
+	delete(e.usage, peer)
+	e.ledger.Down(now, peer)
+	e.owners.Down(now, peer)
+	e.countNodes(now)
+}
+
+// Open starts a session on a newly opened stream to peer.
+func (e *Engine) Open(now int64, peer uint64) { e.ledger.Open(now, peer); e.processOutput(now) }
+
+// Closed ends the session with peer after its stream breaks.
+func (e *Engine) Closed(peer uint64) { e.ledger.Closed(peer) }
+
+func (e *Engine) countNodes(now int64) {
+	nodes := len(e.alive) + 1
+	if nodes < e.nodes {
+		e.shrankAt = now
+	}
+	e.nodes, e.recentNodes = nodes, max(e.recentNodes, nodes)
+	e.table.SetNodes(e.nodes)
+	e.processOutput(now)
+}
+
+// Turn returns this node's turn among those that wait for a key; see [turns.Tracker.Turn].
+func (e *Engine) Turn(now int64, limit, hash uint64) turns.Turn {
+	return e.turns.Turn(now, limit, hash, maps.Keys(e.alive), e.ledger.Gap(), e.roundTrip)
+}
+
+// TookTurn records that a waiter on this node is consuming a key.
+func (e *Engine) TookTurn(limit, hash uint64) { e.turns.Took(limit, hash) }
+
+// Receive processes a frame from a peer. It returns an error if the frame is malformed.
+func (e *Engine) Receive(now int64, from uint64, frame []byte) error {
+	err := e.ledger.Receive(now, from, frame)
+	e.noticeErr = nil
+	e.processOutput(now)
+	return cmp.Or(err, e.noticeErr)
+}
+
+// Step flushes all usage once per sync interval, flushes urgent entries as pacing allows, and
+// runs the ledger's timers. Call it again by the returned time, or after [Engine.Poke].
+func (e *Engine) Step(now int64) (next int64) {
+	e.ledger.SetWall(e.cfg.Wall()) // peers must learn of a suspend before the next batch
+	switch {
+	case now-e.synced >= e.cfg.Sync:
+		e.updateClock(now)
+		e.expireOverrides(now)
+		e.expire(now)
+		e.processOutput(now) // repair would take an override that has just ended for a corrupted one
+		e.Drain(now)
+		e.table.Sweep(now, sweepShards, e.hasHolds)
+		e.updateLag(now)
+		e.turns.Expire(now)
+		e.expireCredits(now)
+		e.lateBuckets.expire(now)
+		e.owners.Expire(now)
+	case e.poked.Load() && now >= e.pace.Due(e.ledger.Gap()):
+		e.flush(now, true)
+	}
+	e.forgetRetired(e.ledger.Retire(now))
+	next = min(e.synced+e.cfg.Sync, e.fairness.Step(now))
+	if !e.cfg.SkipRepair {
+		next = min(next, e.ledger.Repair(now, &e.comparer))
+	}
+	next = min(next, e.ledger.Tick(now))
+	if e.poked.Load() {
+		next = min(next, e.pace.Due(e.ledger.Gap()))
+	}
+	e.processOutput(now)
+	return next
+}
+
+// Serve runs the ledger's timers like [Engine.Step], but does not flush.
+func (e *Engine) Serve(now int64) (next int64) {
+	e.expireInOrder(now)
+	next = e.ledger.Tick(now)
+	e.processOutput(now)
+	return next
+}
+
+// Drain flushes all unsent usage to the log.
+func (e *Engine) Drain(now int64) {
+	e.flush(now, false)
+	e.synced = now
+}
+
+// flushEntries is the most entries in one log record. It bounds the buffers of sender and receiver,
+// which stay in the CPU cache, and the time for which a peer is busy with one batch.
+const flushEntries = 8192
+
+func (e *Engine) flush(now int64, urgentOnly bool) {
+	e.poked.Store(false)
+	e.pace.Mark(now, e.ledger.Gap())
+	e.entries = e.entries[:0]
+	since, _ := e.table.Drain(urgentOnly, func(l *table.Limit, hash uint64, r table.Row) {
+		if r.N < 0 {
+			e.beforeRefund(l, hash)
+		}
+		if len(e.entries) == flushEntries {
+			e.appendLog(now, now, e.entries) // the last record arrives last, and reports the lag
+			e.entries = e.entries[:0]
+		}
+		e.entries = append(e.entries, entryOf(now, l, hash, r))
+	})
+	if len(e.entries) > 0 {
+		e.appendLog(now, since, e.entries)
+	}
+}
+
+// processOutput handles the ledger's output. It applies updates before sending frames, so a
+// delta is in the table before it is acknowledged.
+func (e *Engine) processOutput(now int64) {
+	out := e.ledger.Output()
+	for _, d := range out.Definitions {
+		e.learnDefinition(d)
+		clear(e.comparer.skipped)
+	}
+	if len(out.Chunks) > 0 {
+		e.adopt(now, out.Chunks[0].Wall)
+		e.reserveOverrides(out.Overrides)
+	}
+	if len(out.Overrides) > 0 {
+		e.applyOverrides(now, out.Overrides, out.Replaced)
+	}
+	for i := range out.Chunks {
+		e.merge(now, &out.Chunks[i])
+	}
+	if e.heldUp(now-out.Logged) <= 0 {
+		e.promptOrigin = out.Origin
+	}
+	e.applyUpdates(now, &out)
+	e.promptOrigin = 0
+	for _, d := range out.Demands {
+		e.fairness.Receive(now, d)
+	}
+	e.checkCrossed(now, &out)
+	notified := e.updateOwners(now, &out)
+	for _, f := range out.Frames {
+		e.cfg.Send(f)
+	}
+	for _, peer := range out.Redial {
+		e.cfg.Redial(peer)
+	}
+	for _, n := range out.Notes {
+		e.cfg.Note(n)
+	}
+	if len(out.Wants) > 0 || notified {
+		for _, w := range out.Wants {
+			e.serve(now, w)
+		}
+		e.processOutput(now)
+	}
+}
+
+var errLongText = errors.New("name or text is too long")
+
+// warnOnce logs a problem with a peer's data once per root cause, since peers resend it.
+func (e *Engine) warnOnce(peer uint64, what string, err error) {
+	cause := err
+	for next := errors.Unwrap(cause); next != nil; next = errors.Unwrap(cause) {
+		cause = next
+	}
+	if !e.warned[cause.Error()] {
+		e.warned[cause.Error()] = true
+		e.cfg.Note(gossip.Note{Peer: peer, Text: what + ": " + err.Error()})
+	}
+}
+
+// learnDefinition parses and returns a peer's definition, and adopts it unless the limit is
+// defined locally.
+func (e *Engine) learnDefinition(d gossip.Definition) (def table.Def) {
+	if len(d.Name) > validate.MaxText || len(d.Text) > validate.MaxText {
+		e.warnOnce(0, "ignoring a limit from a peer", errLongText)
+		return def
+	}
+	if d.ID != table.ID(d.Name) {
+		return def
+	}
+	def = e.cfg.Parse(d.Text)
+	if _, err := e.table.Learn(d.ID, def); err != nil {
+		e.warnOnce(0, "ignoring limit "+d.Name+" from a peer", err)
+	} else if l := e.table.Lookup(d.ID); !l.Defined() {
+		e.definitions[d.ID] = d
+		e.extendRetention(d.ID)
+	}
+	e.lastLimit = nil
+	return def
+}

@@ -1,0 +1,78 @@
+package replica
+
+import (
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// chargeLabel marks the record of a charge, whose debt counts in full however late it arrives.
+const chargeLabel = "charge"
+
+// ChargeDebt consumes n events that [table.Table.Record] did not apply. It replicates them as a
+// hold that is already settled.
+func (e *Engine) ChargeDebt(now int64, l *table.Limit, hash uint64, n int64) {
+	def, row := l.UsageDef(hash, now), l.MarkFor(hash, now)
+	row.N = n
+	r := gossip.Record{
+		Kind: gossip.RecordHold, Limit: l.ID(), Hash: hash, Maker: e.cfg.Ledger.Incarnation, ID: e.NewHoldID(l),
+		N: n, Start: row.Start, Per: row.Per, Label: chargeLabel,
+		Until: now + retention(def), // peers accept it for as long as a delta
+	}
+	r.Until = e.ledger.SettledUntil(now, &r, resultMemory(def, &r, n))
+	if e.ledger.Put(now, r) {
+		r, _ = e.ledger.Record(r.Key())
+		e.applyHold(now, l, r)
+	} else { // too many records: a capped delta is better than none
+		e.FreeHoldID(r.ID)
+		e.table.Charge(l, hash, now, row, def.Bucket.MaxDebt())
+		e.ledger.Append(now, now, []gossip.Entry{entryOf(now, l, hash, row)})
+	}
+	e.processOutput(now)
+}
+
+// CountAsPeers raises a bucket's usage towards want, as far as peers will for a hold that was allowed
+// beyond the budget. [table.Table.Spend] allows less debt than they do.
+func (e *Engine) CountAsPeers(now int64, l *table.Limit, hash uint64, want int64) {
+	def := l.UsageDef(hash, now)
+	if missing := want - e.bucketUsage(now, l, hash); missing > 0 && def.Kind == table.Bucket && e.nodes > 1 && !l.Exempt(hash, now) {
+		e.table.Charge(l, hash, now, table.Row{N: missing, Start: now}, e.keyDebt(now, def, keyID{l.ID(), hash}, now, 0))
+	}
+}
+
+// holdDebt is like keyDebt for a change of n events in a hold. No limit was checked for a charge or
+// a settled cost, so it can be far above what a peer could have allowed. holdDebt notes such debt.
+func (e *Engine) holdDebt(now int64, def *table.Def, r *gossip.Record, n int64) int64 {
+	key := keyID{r.Limit, r.Hash}
+	if def.Kind != table.Bucket || r.Open {
+		return e.keyDebt(now, def, key, r.Start, r.Per)
+	}
+	if now-r.Start < bucket.FreshFor || r.Label == chargeLabel {
+		e.noteDebt(now, key, def.Bucket.RunFrom(n, now))
+		return def.Bucket.MaxDebt()
+	}
+	// A late cost within its estimate passed the limit, so it is capped like a take.
+	if _, exceeded := e.ledger.Record(r.ExcessKey()); exceeded && r.Per == 0 {
+		e.noteDebt(now, key, def.Bucket.RunFrom(n, r.Start))
+	}
+	return e.keyDebt(now, def, key, r.Start, r.Per)
+}
+
+// noteDebt raises a key's debt cap by the part of run that a bucket has not refilled yet.
+func (e *Engine) noteDebt(now int64, key keyID, run bucket.Run) {
+	if k, ok := e.heldKeys[key]; ok && run.M > now {
+		k.repaidAt = saturate.Add(max(k.repaidAt, now), run.M-now)
+		e.heldKeys[key] = k
+	}
+}
+
+// keyDebt is maxDebt plus the debt of the key's charges. Otherwise a node would discard the
+// concurrent updates that arrive after a charge, and keep those that arrive before it.
+func (e *Engine) keyDebt(now int64, def *table.Def, key keyID, start, per int64) int64 {
+	debt := e.maxDebt(now, def, start, per)
+	if until := e.heldKeys[key].repaidAt; until > now && def.Kind == table.Bucket {
+		return min(saturate.Add(debt, until-now), def.Bucket.MaxDebt())
+	}
+	return debt
+}

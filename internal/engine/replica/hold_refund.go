@@ -1,0 +1,107 @@
+package replica
+
+import (
+	"cmp"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// A hold refunds only those of its events that still count, and from where they count now. That
+// depends on a bucket's refill and on the definitions that its key has had since.
+
+func isFixedWindow(def *table.Def) bool {
+	_, sliding := def.Window.Period()
+	return def.Kind == table.Window && !sliding
+}
+
+// holdMark returns the time or window of a hold under the active definition. After a change from
+// days to seconds, the recorded window would match every second for the rest of the day.
+func (e *Engine) holdMark(now int64, l *table.Limit, h *holdState) table.Row {
+	r := &h.record
+	at, changed := l.ChangedFor(r.Hash, now)
+	countsAt := e.madeAt(h)
+	if changed {
+		countsAt = l.Trace(r.Hash, countsAt, now, 0).At
+	}
+	if !changed || countsAt == e.madeAt(h) && at < h.seen && (r.Per == 0 || at < countsAt-e.cfg.Sync) {
+		return table.Row{Start: r.Start, Per: r.Per}
+	}
+	return l.MarkFor(r.Hash, min(countsAt, now))
+}
+
+// madeAt returns when a hold was made. For a window, older versions do not say, so it is estimated.
+func (e *Engine) madeAt(h *holdState) int64 {
+	r := &h.record
+	if r.Per == 0 {
+		return r.Start
+	}
+	start := saturate.Sub(r.Start, cmp.Or(h.wall, e.table.Wall(0)))
+	if r.Position > 0 {
+		return saturate.Add(start, min(r.Position, r.Per)-1)
+	}
+	return min(max(h.seen, start), saturate.Add(start, r.Per-1))
+}
+
+// refundable returns how many of h's events can be refunded at the given time. A bucket refills
+// its oldest usage first, and what it has refilled must not come back a second time. Refunds of
+// earlier holds may have removed usage that was ahead of h.
+func (e *Engine) refundable(at int64, l *table.Limit, h *holdState) int64 {
+	if h.expired {
+		return 0
+	}
+	return max(h.charged-e.regained(at, l, h), 0)
+}
+
+// regained is [table.Trace.Regained] for a hold.
+func (e *Engine) regained(at int64, l *table.Limit, h *holdState) int64 {
+	r := &h.record
+	if l.UsageDef(r.Hash, at).Kind == table.Bucket && e.holdMark(at, l, h).Per != 0 {
+		return 0 // a peer's window, whose events have no time
+	}
+	return l.Trace(r.Hash, e.madeAt(h), at, e.usageAhead(h)).Regained
+}
+
+// maxOrderedHolds bounds the work of noteRefund. Further holds of a key may be refunded too little.
+const maxOrderedHolds = 16
+
+// noteRefund removes n events that h has refunded from the usage ahead of its key's later holds.
+func (e *Engine) noteRefund(h *holdState, n int64) {
+	k, ok := e.heldKeys[h.key()]
+	if !ok {
+		return
+	}
+	k.refunded += n
+	h.refunded += n
+	e.heldKeys[h.key()] = k
+	for i, other := 0, k.active; i < maxOrderedHolds && other != nil; i, other = i+1, other.next {
+		if cmp.Or(cmp.Compare(e.madeAt(other), e.madeAt(h)), cmp.Compare(other.record.Position, h.record.Position)) < 0 {
+			other.refunded += n
+		}
+	}
+}
+
+func (e *Engine) usageAhead(h *holdState) int64 {
+	others := max(e.heldKeys[h.key()].refunded-h.refunded, 0)
+	return max(h.ahead-others, 0)
+}
+
+// settlesWithRefund reports whether r settles a known hold with fewer events than it counts.
+func (e *Engine) settlesWithRefund(r *gossip.Record) bool {
+	h := e.holds[holdID{r.Maker, r.ID}]
+	return h != nil && r.Kind == gossip.RecordHold && !r.Open && r.N < h.charged
+}
+
+// placeAfterRefunds corrects the usage ahead of a bucket's hold that has arrived together with
+// refunds of other holds. Its position already allows for those that its maker made first.
+func (e *Engine) placeAfterRefunds(now int64, r *gossip.Record) {
+	h := e.holds[holdID{r.Maker, r.ID}]
+	if h == nil || h.seen != now || !r.Open || r.Per != 0 || r.Position <= 0 {
+		return
+	}
+	if least := e.usageAhead(h); least < h.ahead {
+		others := e.bucketUsage(now, e.limitOf(r.Limit), r.Hash) - h.charged
+		h.ahead, h.refunded = min(max(others, least), h.ahead), e.heldKeys[h.key()].refunded
+	}
+}

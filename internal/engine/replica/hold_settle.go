@@ -1,0 +1,132 @@
+package replica
+
+import (
+	"math"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// Settle ends a hold with its actual usage. Usage above what the hold counts is charged at now.
+// An expired hold can still be settled for twice PartitionMemory.
+func (e *Engine) Settle(now int64, maker, id uint64, actual int64) error {
+	err := e.settle(now, e.holds[holdID{maker, id}], actual)
+	e.processOutput(now)
+	return err
+}
+
+func (e *Engine) settle(now int64, h *holdState, actual int64) error {
+	if h == nil || !h.record.Open {
+		return ErrNoHold
+	}
+	r := h.record
+	l := e.limitOf(r.Limit)
+	if l == nil {
+		return ErrNoHold
+	}
+	if r.N == 0 {
+		actual = 0 // slots, and holds made while the key was unlimited, have no cost
+	}
+	e.reconcileHold(now, h) // it may have expired since the last sync
+	r.Open, r.N = false, max(min(actual, h.charged), h.charged-e.refundable(now, l, h))
+	if r.Cleared() {
+		r.N = h.charged
+	}
+	if actual > h.charged {
+		l.ChargeDef(r.Hash, now)
+	}
+	excess := l.MarkFor(r.Hash, now)
+	if !l.Exempt(r.Hash, now) {
+		excess.N = max(actual-h.charged, 0)
+	}
+	if !h.shared {
+		h.record = r
+		e.reconcileHold(now, h)
+		e.table.Charge(l, r.Hash, now, excess, l.UsageDef(r.Hash, now).Bucket.MaxDebt())
+		e.forgetHold(holdID{r.Maker, r.ID})
+		return nil
+	}
+	r.Until = e.ledger.SettledUntil(now, &r, resultMemory(l.UsageDef(r.Hash, now), &r, excess.N))
+	ordered := e.beforeSettle(now, l, r.Hash, h.charged-r.N)
+	written := e.ledger.Settle(now, r, entryOf(now, l, r.Hash, excess))
+	if len(written) == 0 {
+		return ErrNoHold
+	}
+	if ordered {
+		e.ledger.EndBatch()
+	}
+	for _, r := range written {
+		e.applyHold(now, l, r)
+	}
+	return nil
+}
+
+// resultMemory returns how long the settled hold r matters to a peer that has not received it.
+// unchecked is the part of its cost that no limit was checked for.
+func resultMemory(def *table.Def, r *gossip.Record, unchecked int64) int64 {
+	switch {
+	case r.Slots() > 0:
+		return math.MaxInt64 // the peer may keep renewing it
+	case def.Kind == table.Bucket:
+		return saturate.Add(retention(def), min(def.Bucket.Interval(unchecked), def.Bucket.MaxDebt()))
+	}
+	return retention(def)
+}
+
+// Charged returns how many of a known hold's events have been charged and not refunded.
+func (e *Engine) Charged(maker, id uint64) (n int64, known bool) {
+	if h := e.holds[holdID{maker, id}]; h != nil {
+		return h.charged, true
+	}
+	return 0, false
+}
+
+// Arrival says whether the record of a hold may still reach this node.
+type Arrival int
+
+// Results of [Engine.Arrival].
+const (
+	NotExpected Arrival = iota // the hold is known or settled, or no peer can have it
+	Expected                   // worth waiting for
+	Overdue                    // its maker is reachable and has not sent it
+	Unreachable                // its maker is not reachable
+)
+
+const (
+	arrivalMargin  = 400_000_000   // ns; covers a retransmission
+	arrivalTimeout = 1_500_000_000 // ns; also covers an idle link's ping
+)
+
+// Arrival reports whether to wait for a hold that a caller has been trying to settle since the
+// given time.
+func (e *Engine) Arrival(now, since int64, maker, id uint64) Arrival {
+	name := holdID{maker, id}
+	if _, ok := e.deferred[name]; ok || e.holds[name] != nil || id >= localID || e.ledger.Retired(maker, id) {
+		return NotExpected
+	}
+	switch at, member := e.ledger.CaughtUp(maker); {
+	case at > since+arrivalMargin:
+		return Overdue
+	case now-since < arrivalTimeout && (e.alive[maker] || e.Joining()):
+		return Expected
+	case member:
+		return Unreachable
+	}
+	return NotExpected
+}
+
+// SettleOnArrival settles a hold now or, if it is still expected, when it arrives within twice
+// PartitionMemory.
+func (e *Engine) SettleOnArrival(now int64, maker, id uint64, actual int64) error {
+	if e.Arrival(now, now, maker, id) == NotExpected {
+		return e.Settle(now, maker, id, actual)
+	}
+	if len(e.deferred) >= maxLocal {
+		return ErrTooManyHolds
+	}
+	e.deferredExpiries.Prune(len(e.deferred), func(name holdID) bool { _, ok := e.deferred[name]; return ok })
+	e.deferred[holdID{maker, id}] = actual
+	e.deferredExpiries.Push(now+e.holdRetention, holdID{maker, id})
+	return nil
+}

@@ -1,0 +1,30 @@
+package replica
+
+import (
+	"math"
+
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// NextExpiry returns when the next hold or override expires or is forgotten, or math.MaxInt64.
+// Until then, a standalone node that is not in use need not call [Engine.Step], provided that it
+// does so before the next use.
+func (e *Engine) NextExpiry() int64 {
+	next := int64(math.MaxInt64)
+	if due := e.ledger.OverridesDue(); due != math.MaxInt64 {
+		next = saturate.Sub(due, e.table.Wall(0))
+	}
+	if e.expiries.Len() > 0 {
+		next = min(next, e.expiries.Next())
+	}
+	return next
+}
+
+// SweepSkipped sweeps the shards that [Engine.Step] would have swept during a pause, each at most
+// once. It is safe for concurrent use.
+func (e *Engine) SweepSkipped(now, pause int64) {
+	if skipped := pause/e.cfg.Sync - 1; skipped > 0 {
+		maybeHeld := func(_, _ uint64) bool { return true } // the holds need the engine's lock
+		e.table.Sweep(now, sweepShards*int(min(skipped, math.MaxInt32/sweepShards)), maybeHeld)
+	}
+}

@@ -1,0 +1,252 @@
+package replica
+
+import (
+	"errors"
+	"iter"
+	"math"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// ErrTooManyOverrides means that gossip.Config.MaxOverrides is reached.
+var ErrTooManyOverrides = errors.New("too many overrides: remove some, or raise MaxOverrides")
+
+var errUnsupportedRate = errors.New("its rate is not supported: upgrade this node")
+
+// A Rate is what gossip.Config.ParseRate must return for a text that it supports.
+type Rate interface{ Def() table.Def }
+
+// overrideDef returns the definition that o gives its key, and whether there is one.
+func overrideDef(o *gossip.Override) (table.Def, bool) {
+	if o != nil && o.Rate != nil {
+		if r, ok := o.Rate.Parsed.(Rate); ok {
+			return r.Def(), true
+		}
+	}
+	return table.Def{}, false
+}
+
+// pooledDef returns the definition that the table last used for o's rate, or nil. Its Shared,
+// Strict, Queue and Slots may be those of another limit.
+func pooledDef(o *gossip.Override) (p *table.Pooled) {
+	if o != nil && o.Rate != nil {
+		p, _ = o.Rate.Cache.(*table.Pooled)
+	}
+	return p
+}
+
+// overrideDefs yields the index and definition of each override, which is Unknown if it has none
+// and valid until the next. It resolves a block at a time in short loops, so that the cache
+// misses of many distinct rates overlap.
+func overrideDefs(overrides []*gossip.Override) iter.Seq2[int, *table.Def] {
+	return func(yield func(int, *table.Def) bool) {
+		var pooled [64]*table.Pooled
+		defs := make([]table.Def, min(len(overrides), len(pooled)))
+		for from := 0; from < len(overrides); from += len(pooled) {
+			block := overrides[from:min(from+len(pooled), len(overrides))]
+			for i, o := range block {
+				pooled[i] = pooledDef(o)
+			}
+			for i, o := range block {
+				if p := pooled[i]; p != nil {
+					defs[i] = p.Def
+				} else {
+					defs[i], _ = overrideDef(o)
+				}
+			}
+			for i := range block {
+				if !yield(from+i, &defs[i]) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// countsEvents reports whether rows can be kept under d.
+func countsEvents(d *table.Def) bool {
+	return d.Kind == table.Bucket || d.Kind == table.Window || d.Kind == table.Log
+}
+
+// RowDef returns the definition of a snapshot's row that comes with o, unless it is the limit's.
+func RowDef(o *gossip.Override) (table.Def, bool) {
+	def, ok := overrideDef(o)
+	return def, ok && countsEvents(&def)
+}
+
+// SetOverride gives a key the rate with the given text on every node, until a cluster time.
+func (e *Engine) SetOverride(now int64, y Layer, l *table.Limit, hash uint64, label, rate string, until int64) error {
+	if y == Temporary {
+		rate = TemporaryPrefix + rate
+	}
+	o := gossip.Override{Limit: y.ID(l.ID()), Hash: hash, Key: label, Rate: e.ledger.Rate(rate), Until: until}
+	if old := e.OverrideIn(y, l, hash); old != nil && old.Rate == o.Rate && old.Until == until {
+		return nil
+	}
+	e.beforeOverride(now, l, hash)
+	if !e.ledger.PutOverride(now, e.table.Wall(now), o) {
+		return ErrTooManyOverrides
+	}
+	e.processOutput(now)
+	return nil
+}
+
+// RemoveOverride ends a key's override in a layer on every node. If this node knows of no
+// override, it does nothing, unless one may yet arrive in its state transfer.
+func (e *Engine) RemoveOverride(now int64, y Layer, l *table.Limit, hash uint64) {
+	if old := e.OverrideIn(y, l, hash); old == nil && e.Joining() || old != nil && old.Rate != nil {
+		e.beforeOverride(now, l, hash)
+		wall := e.table.Wall(now)
+		e.ledger.PutOverride(now, wall, gossip.Override{Limit: y.ID(l.ID()), Hash: hash, Until: wall})
+		e.processOutput(now)
+	}
+}
+
+// Override is [Engine.OverrideIn] for the regular layer. It is safe for concurrent use.
+func (e *Engine) Override(l *table.Limit, hash uint64) *gossip.Override {
+	return e.ledger.Override(l.ID(), hash)
+}
+
+// Overrides is [gossip.Ledger.Overrides]. It is safe for concurrent use.
+func (e *Engine) Overrides(first, last uint64) iter.Seq[*gossip.Override] {
+	return e.ledger.Overrides(first, last)
+}
+
+// OverrideCount returns the number of active overrides.
+func (e *Engine) OverrideCount() int {
+	active, _ := e.ledger.OverrideCount()
+	return active
+}
+
+// RecallOverride restores an override from a state file, ahead of its key's row, and returns it.
+func (e *Engine) RecallOverride(now int64, o gossip.Override, rate string) *gossip.Override {
+	o.Rate = e.ledger.Rate(rate)
+	e.ledger.RestoreOverride(o)
+	e.processOutput(now)
+	return &o
+}
+
+// AdoptOverride merges an override that a peer has sent ahead of its log.
+func (e *Engine) AdoptOverride(now int64, from uint64, o gossip.Override, rate string) {
+	o.Rate = e.ledger.Rate(rate)
+	old := e.ledger.Override(o.Limit, o.Hash)
+	e.ledger.AdoptOverride(now, from, o)
+	delay := saturate.Sub(e.table.Wall(now), int64(o.Version))
+	if delay > e.cfg.Sync/2 && e.ledger.Override(o.Limit, o.Hash) != old {
+		e.doubt(now, from, o.Hash, delay)
+	}
+	e.processOutput(now)
+}
+
+// reserveOverrides prepares the table for the active overrides in a state transfer's chunks.
+func (e *Engine) reserveOverrides(overrides []*gossip.Override) {
+	hashes := make([]uint64, 0, len(overrides))
+	for _, o := range overrides {
+		if o.Rate != nil {
+			hashes = append(hashes, o.Hash)
+		}
+	}
+	e.table.ReserveOverrides(hashes)
+}
+
+// applyOverrides makes the table follow overrides. If both layers of a key have changed, it converts
+// the usage twice, as their writers did.
+func (e *Engine) applyOverrides(now int64, overrides []*gossip.Override, replaced map[*gossip.Override]*gossip.Override) {
+	for i := 1; i < len(overrides) && replaced != nil; i++ {
+		if a, b := overrides[i-1], overrides[i]; a.Hash == b.Hash && a.Limit != b.Limit && a.Version > b.Version {
+			overrides[i-1], overrides[i] = b, a
+		}
+	}
+	e.unapplied = replaced
+	for i, def := range overrideDefs(overrides) {
+		delete(e.unapplied, overrides[i])
+		e.applyOverride(now, overrides[i], *def)
+	}
+}
+
+// applyOverride makes the table follow o.
+func (e *Engine) applyOverride(now int64, o *gossip.Override, def table.Def) {
+	l, y := e.layerOf(o)
+	if l == nil {
+		return
+	}
+	if def.Kind == table.Unknown && o.Rate != nil {
+		e.warnOnce(o.Writer, "ignoring an override", errUnsupportedRate)
+	}
+	hash := o.Hash
+	e.overriddenAt = now
+	if e.hasHolds(l.ID(), hash) {
+		defer noteChange(now, l, hash, *l.DefFor(hash, now), table.Change{Def: *l.UsageDef(hash, now), At: now})
+	}
+	if e.hasTemporary || y == Temporary {
+		o = e.stackOverrides(now, l, y, o)
+		def, _ = overrideDef(o)
+	}
+	if def.Kind == table.Unknown || e.deadline(now, o) <= now {
+		e.table.SetPooledOverride(l, hash, now, table.Def{}, now, nil)
+		return
+	}
+	o.Rate.Cache = e.table.SetPooledOverride(l, hash, now, def, e.deadline(now, o), pooledDef(o))
+	e.maxRetention = max(e.maxRetention, retention(&def))
+}
+
+// noteChange makes c a key's last change if its definition is no longer before. The table notes none
+// for an idle key, but its holds are refunded by the definitions that they have had.
+func noteChange(now int64, l *table.Limit, hash uint64, before table.Def, c table.Change) {
+	if *l.DefFor(hash, now) != before && l.LastChange(hash, now).Def.Kind == table.Unknown {
+		l.SetLastChange(hash, now, c, false)
+	}
+}
+
+// deadline returns the end of o in monotonic time.
+func (e *Engine) deadline(now int64, o *gossip.Override) int64 {
+	if o.Until == gossip.Permanent {
+		return o.Until
+	}
+	e.followClusterTime(now)
+	return saturate.Sub(o.Until, e.table.Wall(0))
+}
+
+func (e *Engine) expireOverrides(now int64) {
+	e.followClusterTime(now)
+	e.ledger.ExpireOverrides(e.table.Wall(now))
+}
+
+// followClusterTime updates the overrides' deadlines, which the table keeps in monotonic time,
+// once cluster time has moved by a second against that.
+func (e *Engine) followClusterTime(now int64) {
+	if by := saturate.Sub(e.table.Wall(0), e.overrideOffset); by > second || by < -second {
+		e.overrideOffset = e.table.Wall(0)
+		for o := range e.Overrides(0, math.MaxUint64) {
+			if o.Rate != nil && o.Until != gossip.Permanent {
+				def, _ := overrideDef(o)
+				e.applyOverride(now, o, def)
+			}
+		}
+	}
+}
+
+// endLapsed ends the override of a key that a snapshot has under its limit's own rate, because
+// the reader interprets the row by the override that accompanies it.
+func (e *Engine) endLapsed(now int64, l *table.Limit, hash uint64) {
+	if o := e.Override(l, hash); o != nil && o.Rate != nil && o.Rate.Parsed != nil && o.Until != gossip.Permanent {
+		if def, _ := e.table.Override(l, hash, now); def == nil {
+			e.ledger.EndOverride(o)
+		}
+	}
+}
+
+// InformedAt returns the time up to which this node has the updates of all peers. It ignores those
+// that have been dead for PartitionMemory.
+func (e *Engine) InformedAt(now int64) int64 {
+	informed := now
+	for _, l := range e.ledger.Links(now) {
+		at, _ := e.ledger.CaughtUp(l.Peer)
+		if l.Alive || now-at < e.ledger.PartitionMemory() {
+			informed = min(informed, at)
+		}
+	}
+	return informed
+}

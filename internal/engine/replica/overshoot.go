@@ -1,0 +1,170 @@
+package replica
+
+import (
+	"math"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/rolling"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// peerUsage tracks the deltas received from one peer.
+type peerUsage struct {
+	lag    int64 // maximum replication lag plus the batch interval, ns
+	limits map[uint64]*usagePeak
+}
+
+// usagePeak estimates a peer's unreplicated usage of one limit as the most events it reported
+// in any period as long as its lag. Events are counted in intervals at least that long, so any
+// such period lies within two adjacent intervals.
+type usagePeak struct {
+	since           int64
+	current, before int64       // events in this interval and the previous one
+	peak            rolling.Max // of current + before
+}
+
+const (
+	second       = 1_000_000_000
+	overdueGrace = second / 2 // how late a keepalive may be before Bound assumes the worst
+)
+
+func (s *usagePeak) add(now, n, length int64) {
+	switch past := now - s.since; {
+	case past >= 2*length:
+		s.since, s.current, s.before = now, 0, 0
+	case past >= length:
+		s.since, s.current, s.before = now, 0, s.current
+	}
+	s.current = saturate.Add(s.current, n)
+	s.peak.Observe(now, saturate.Add(s.before, s.current))
+}
+
+func (e *Engine) recordUsage(now int64, origin, limit uint64, events int64) {
+	if !e.alive[origin] {
+		return // nothing would delete a dead peer's entry
+	}
+	h := e.usage[origin]
+	if h == nil {
+		h = &peerUsage{limits: make(map[uint64]*usagePeak)}
+		e.usage[origin] = h
+	}
+	s := h.limits[limit]
+	if s == nil {
+		s = &usagePeak{since: now}
+		h.limits[limit] = s
+	}
+	s.add(now, max(events, 0), max(h.lag, e.ledger.Gap()))
+}
+
+// updateLag refreshes each peer's replication lag.
+func (e *Engine) updateLag(now int64) {
+	for _, s := range e.ledger.Links(now) {
+		if h := e.usage[s.Peer]; h != nil {
+			h.lag = s.LagMax + e.ledger.Gap()
+		}
+	}
+}
+
+// Bound returns the overshoot bound from current measurements: by how many events any key of l
+// may exceed burst + rate·t because of live peers' unreplicated usage.
+//
+// Each peer contributes the θ − 1 events that it may leave unflushed, where θ is the urgency
+// threshold, plus its usage in flight (see usagePeak) at its highest in the last 10 to 20 s.
+// The contribution is capped at what the limit allows one node during its lag, and an overdue
+// peer contributes the cap. A simultaneous burst on all nodes is included only once it has been
+// replicated.
+func (e *Engine) Bound(now int64, l *table.Limit) float64 {
+	burst, rate := l.MaxCapacity(now)
+	if burst == 0 || !l.Def().Shared {
+		return 0
+	}
+	theta := max(1, burst/float64(2*e.nodes))
+	sum := 0.0
+	for _, s := range e.ledger.Links(now) {
+		if !s.Alive {
+			continue
+		}
+		lag := float64(s.LagMax+e.ledger.Gap()) / second
+		spent, most := 0.0, burst+rate*lag
+		if h := e.usage[s.Peer]; h != nil && h.limits[l.ID()] != nil {
+			spent = float64(h.limits[l.ID()].peak.Value(now))
+		}
+		if s.Overdue > overdueGrace {
+			spent = most
+		}
+		sum += min(theta-1+spent, most)
+	}
+	return math.Ceil(sum)
+}
+
+// recordExcess samples how far remote deltas have pushed keys beyond l.
+func (e *Engine) recordExcess(now int64, l *table.Limit) {
+	n := l.Exceeded()
+	if n == 0 {
+		return
+	}
+	p := e.excess[l.ID()]
+	if p == nil {
+		p = new(rolling.Max)
+		e.excess[l.ID()] = p
+	}
+	p.Observe(now, n)
+}
+
+// Excess returns the largest overshoot, in events, that this node observed for any key of l in
+// the last 10 to 20 s.
+func (e *Engine) Excess(now int64, l *table.Limit) int64 {
+	if p := e.excess[l.ID()]; p != nil {
+		return p.Value(now)
+	}
+	return 0
+}
+
+// Links returns replication statistics for each peer.
+func (e *Engine) Links(now int64) []gossip.LinkStats { return e.ledger.Links(now) }
+
+// Applied returns how many remote deltas this node has processed.
+func (e *Engine) Applied() int64 { return e.applied }
+
+// Lost returns how many of its peers' log records this node missed. See [gossip.Ledger.Lost].
+func (e *Engine) Lost() int64 { return int64(e.ledger.Lost()) }
+
+// Forgiven returns how many local events were discarded before reaching long-dead peers.
+func (e *Engine) Forgiven() int64 { return e.ledger.Forgiven() }
+
+// Dropped returns how many remote events were dropped because there were too many limits.
+func (e *Engine) Dropped() int64 { return e.dropped }
+
+// RecordsDropped returns how many holds and bans from peers were dropped for lack of capacity.
+func (e *Engine) RecordsDropped() int64 { return int64(e.ledger.RecordsDropped()) }
+
+// LogSize returns the number of entries in the replication log and its approximate memory use.
+func (e *Engine) LogSize() (entries, bytes int) { return e.ledger.Size() }
+
+// Gap returns the batch interval in nanoseconds. See [gossip.Pace].
+func (e *Engine) Gap() int64 { return e.ledger.Gap() }
+
+// Nodes returns the number of live nodes, including this one.
+func (e *Engine) Nodes() int { return e.nodes }
+
+// Took records that a frame was applied d ns after its receive time. See [gossip.Ledger.Took].
+func (e *Engine) Took(now, d int64) { e.ledger.Took(now, d) }
+
+// Heard reports whether the live peers have established their sessions. See
+// [gossip.Ledger.Heard].
+func (e *Engine) Heard(now int64) bool { return e.ledger.Heard(now) }
+
+// Quiet reports whether every live peer has acknowledged the whole log.
+func (e *Engine) Quiet() bool { return e.ledger.Quiet() }
+
+// Ledger returns the underlying ledger. Only tests and the simulator use it.
+func (e *Engine) Ledger() *gossip.Ledger { return e.ledger }
+
+// Goodbye announces a graceful leave. Peers drop their cursors for this node and stop sending
+// to it.
+func (e *Engine) Goodbye(now int64) {
+	e.ledger.Goodbye()
+	e.owners.Close()
+	e.processOutput(now)
+}

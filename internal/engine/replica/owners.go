@@ -1,0 +1,70 @@
+package replica
+
+import (
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/ownership"
+)
+
+// Owners returns the gate that routes keys in mode owner. Its view changes only during calls to
+// the engine. It is safe for concurrent use.
+func (e *Engine) Owners() *ownership.Gate { return e.gate }
+
+// Retire hands this node's keys to its peers and flushes all unsent usage. [Engine.Quiet]
+// reports when they have taken over.
+func (e *Engine) Retire(now int64) {
+	e.retired = true
+	e.owners.Retire()
+	e.processOutput(now)
+	e.Drain(now)
+}
+
+// HandOver is [gossip.Ledger.HandOver].
+func (e *Engine) HandOver(now int64) bool { return e.cfg.SkipRepair || e.ledger.HandOver(now) }
+
+// Delivered is like [Engine.Quiet], but does not wait for a handover.
+func (e *Engine) Delivered() bool { return e.ledger.Delivered() }
+
+// updateOwners passes the ledger's output to the ownership machine and carries out its
+// response. It reports whether the ledger may have more output.
+func (e *Engine) updateOwners(now int64, in *gossip.Output) bool {
+	for _, h := range in.Handshakes {
+		e.owners.SetSession(now, h.Peer, ownership.Session{Supported: h.Supported, Unsupported: h.Unsupported, Joining: h.Joining, AskedAt: h.AskedAt})
+	}
+	for _, raw := range in.Notices {
+		if n, err := ownership.Decode(raw.Data); err != nil {
+			e.noticeErr = err
+		} else {
+			e.owners.Receive(now, raw.From, n)
+		}
+	}
+	e.owners.SetReady(now, !e.ledger.Joining())
+	out := e.owners.Step(now)
+	if out.View != nil {
+		e.gate.Publish(out.View)
+	}
+	if out.Flush {
+		e.flushNow(now)
+	}
+	for _, m := range out.Messages {
+		var after uint64
+		if m.Ordered {
+			after = e.ledger.Head()
+		}
+		e.ledger.Notify(now, m.To, after, m.Encode())
+	}
+	return len(out.Messages) > 0
+}
+
+// ClockOffset is [gossip.Ledger.ClockOffset].
+func (e *Engine) ClockOffset(peer uint64) (offset int64, ok bool) { return e.ledger.ClockOffset(peer) }
+
+// RoundTrips returns the recent minimum round trip to each live peer, or 0 until it is measured.
+func (e *Engine) RoundTrips(now int64) map[uint64]int64 {
+	trips := make(map[uint64]int64)
+	for _, l := range e.ledger.Links(now) {
+		if l.Alive {
+			trips[l.Peer] = l.RoundTrip
+		}
+	}
+	return trips
+}

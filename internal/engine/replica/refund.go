@@ -1,0 +1,221 @@
+package replica
+
+import (
+	"slices"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// Replication never undoes a refund, of which a reset is one kind. A count alone cannot ensure that: a
+// bucket or log stops at zero, and the maximum of two counts favors the one without the refund. A node
+// therefore remembers each key's latest refunds, and applies them to usage that has not had them yet.
+
+const (
+	refundsPerKey  = 8
+	keyRefundBytes = 128 // of a key with one refund
+)
+
+// refund is a negative delta, and the log record that it came in.
+type refund struct {
+	origin, seq uint64
+	n           int64 // at least 1
+	left        int64 // the key's usage after it
+	at          int64 // when it was applied
+}
+
+// keyRefunds is what a node remembers for a key, or for one of its windows.
+type keyRefunds struct {
+	latest []refund // oldest first. Invariant: the table includes them, apart from excess.
+
+	// excess is the part of them that found no usage in a bucket or log. It cancels remote usage that is
+	// dated up to excessAt. A window has a credit instead.
+	excess, excessAt int64
+}
+
+// recentRefunds remembers the keys that were refunded last.
+type recentRefunds struct {
+	generations[keyRefunds]
+	excessAt int64 // the latest of any key, so that most deltas need no lookup
+}
+
+// add remembers r. Beyond refundsPerKey, it forgets the smallest of the key's older refunds.
+func (h *recentRefunds) add(key countID, r refund) {
+	k := h.get(key)
+	if len(k.latest) >= refundsPerKey {
+		smallest := 0
+		for i, old := range k.latest[:refundsPerKey/2] {
+			if old.n <= k.latest[smallest].n {
+				smallest = i
+			}
+		}
+		k.latest = slices.Delete(k.latest, smallest, smallest+1)
+	}
+	k.latest = append(k.latest, r)
+	h.set(key, k)
+}
+
+func (k keyRefunds) size() int { return keyRefundBytes + 40*len(k.latest) }
+
+// appendLog appends this node's deltas to its log.
+func (e *Engine) appendLog(now, since int64, entries []gossip.Entry) {
+	e.ledger.Append(now, since, entries)
+	e.rememberOwnRefunds(now, entries)
+}
+
+func (e *Engine) rememberOwnRefunds(now int64, entries []gossip.Entry) {
+	for i := range entries {
+		if d := &entries[i]; d.N < 0 {
+			e.rememberRefund(now, d, e.cfg.Ledger.Incarnation, e.ledger.Head())
+		}
+	}
+}
+
+// rememberRefund follows a negative delta, which origin has in its log record seq.
+func (e *Engine) rememberRefund(now int64, d *gossip.Entry, origin, seq uint64) {
+	if l := e.table.Lookup(d.Limit); l != nil {
+		e.refunds.add(countOf(d), refund{origin, seq, saturate.Sub(0, d.N), e.table.KeptUsage(l, d.Hash, now), now})
+	}
+}
+
+// applyRefund is applyDelta for a delta that is a refund or begins with one. If that exceeds the key's
+// usage, it has overtaken the usage or crossed another refund.
+func (e *Engine) applyRefund(now int64, l *table.Limit, c *gossip.Charge) {
+	key := countOf(&c.Entry)
+	want := saturate.Add(e.table.KeptUsage(l, c.Hash, now), c.N)
+	e.applyDelta(now, l, c)
+	if c.N < 0 {
+		seq, _ := e.ledger.NumberOf(c.Origin, gossip.ChunkOf(c.Hash))
+		e.rememberRefund(now, &c.Entry, c.Origin, seq)
+		e.noteCredit(now, l, c.Hash)
+	}
+	at := min(c.Start, now)
+	if excess := e.refundExcess(now, l, c.Hash, want, at); excess > 0 && c.Per == 0 {
+		k := e.refunds.get(key)
+		if k.excessAt < at-second { // that was another crossing
+			k.excess = 0
+		}
+		k.excess, k.excessAt = saturate.Add(k.excess, excess), max(k.excessAt, at+e.cfg.Sync)
+		e.refunds.set(key, k)
+		e.refunds.excessAt = max(e.refunds.excessAt, k.excessAt)
+		e.doubt(now, c.Origin, c.Hash, 0)
+	}
+}
+
+// refundExcess returns by how much a key's usage has stayed above want after a refund that was made at
+// the given time. It leaves out what may have refilled or expired since a second before then.
+func (e *Engine) refundExcess(now int64, l *table.Limit, hash uint64, want, at int64) int64 {
+	def, age := l.UsageDef(hash, now), saturate.Sub(now+second, at)
+	excess := saturate.Sub(e.table.KeptUsage(l, hash, now), want)
+	switch {
+	case def.Kind == table.Bucket:
+		return saturate.Sub(excess, def.Bucket.Refilled(age))
+	case def.Kind == table.Log && age < def.Log.Per():
+		return excess
+	}
+	return 0
+}
+
+// cancelByExcess removes from c what a refund that arrived before it has already given back.
+func (e *Engine) cancelByExcess(c *gossip.Charge) {
+	h := &e.refunds
+	if c.Per != 0 || c.Start > h.excessAt {
+		return
+	}
+	key := countOf(&c.Entry)
+	if k := h.get(key); k.excess > 0 && c.Start <= k.excessAt {
+		n := min(k.excess, c.N)
+		c.N, k.excess = c.N-n, k.excess-n
+		h.set(key, k)
+		e.ledger.Adjusted(c.Hash)
+	}
+}
+
+// addRefunds adds the refunds of the keys in [first, last] to the basis of their snapshot, unless the
+// usage that they refunded would no longer count.
+func (e *Engine) addRefunds(b *Basis, first, last uint64) {
+	for key, k := range e.refunds.between(first, last) {
+		if len(k.latest) == 0 {
+			continue
+		}
+		l, age := e.table.Lookup(key.limit), saturate.Sub(b.at, k.latest[len(k.latest)-1].at)
+		if l != nil && age < memory(l.UsageDef(key.hash, b.at)) {
+			b.refunds[key] = slices.Clone(k.latest)
+		}
+	}
+}
+
+// inheritRefunds adopts the refunds of a snapshot that replaces the keys in [first, last]. Only this
+// node's own usage is added to such a snapshot.
+func (e *Engine) inheritRefunds(b *Basis, first, last uint64) {
+	self := e.cfg.Ledger.Incarnation
+	for key, k := range e.refunds.between(first, last) {
+		own := slices.DeleteFunc(slices.Clone(k.latest), func(r refund) bool { return r.origin != self })
+		e.refunds.set(key, keyRefunds{latest: own})
+	}
+	e.adoptRefunds(b)
+}
+
+// adoptRefunds remembers the refunds that other nodes, or earlier incarnations, have made in b.
+func (e *Engine) adoptRefunds(b *Basis) {
+	for _, key := range sortedCounts(b.refunds) {
+		for _, r := range b.refunds[key] {
+			if r.origin != e.cfg.Ledger.Incarnation {
+				e.refunds.add(key, r)
+			}
+		}
+	}
+}
+
+// netRefund returns by how much successive refunds can have lowered the usage that a key had before them.
+// That leaves out the refunds of the takes in between.
+func netRefund(refunds []refund) (n int64) {
+	if len(refunds) == 0 {
+		return 0
+	}
+	lowest := refunds[0].left
+	for _, r := range refunds {
+		n, lowest = saturate.Add(n, r.n), min(lowest, r.left)
+	}
+	return min(n, saturate.Add(refunds[0].n, refunds[0].left-lowest))
+}
+
+// exchangeRefunds prepares the merge of a donor's chunk by maximum, and adopts its refunds. Each copy may
+// have takes and refunds that the other lacks. The higher amount of each counts, so the copy with
+// less refunded gets the difference first.
+func (e *Engine) exchangeRefunds(now int64, c *gossip.Chunk, b *Basis) (donorLacks, localLacks rows) {
+	surplus := make(map[countID]int64) // of this node's refunds
+	for key, k := range e.refunds.between(gossip.Range(c.From, c.To)) {
+		surplus[key] = netRefund(slices.DeleteFunc(slices.Clone(k.latest), func(r refund) bool {
+			_, donor := c.Includes(key.hash, r.origin, r.seq)
+			return donor
+		}))
+		if k.excess > 0 { // the donor's copy may include the usage
+			e.refunds.set(key, keyRefunds{latest: k.latest})
+		}
+	}
+	for _, key := range sortedCounts(b.refunds) {
+		missed := slices.DeleteFunc(b.refunds[key], func(r refund) bool {
+			local, _ := c.Includes(key.hash, r.origin, r.seq)
+			return local
+		})
+		surplus[key] -= netRefund(missed)
+		for _, r := range missed {
+			e.refunds.add(key, r)
+		}
+	}
+	donorLacks, localLacks = make(rows), make(rows)
+	for key, n := range surplus {
+		row := table.Row{N: min(n, saturate.Sub(0, n)), Start: key.start, Per: key.per}
+		if key.per == 0 {
+			row.Start = now
+		}
+		if n > 0 {
+			donorLacks.add(key.limit, key.hash, row)
+		} else if n < 0 {
+			localLacks.add(key.limit, key.hash, row)
+		}
+	}
+	return donorLacks, localLacks
+}

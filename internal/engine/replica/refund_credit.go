@@ -1,0 +1,53 @@
+package replica
+
+import "github.com/stint-go/stint/internal/engine/table"
+
+// A refund that overtakes its usage leaves a window with a credit: a negative count, which that usage
+// cancels when it arrives. If none does, the events were refunded twice or their entry was evicted.
+// Each node then drops the credit on its own, so that the window allows no more than its limit.
+
+const (
+	creditTTL  = 2 * second // for which all peers must have been up to date
+	maxCredits = 1 << 15    // further ones last until they are used or repaired
+)
+
+// credits has the keys whose window had a credit, and since when.
+type credits struct {
+	keys       map[table.Key]int64
+	outdatedAt int64 // when some peer's updates were last overdue
+}
+
+// noteCredit follows every refund that the engine applies.
+func (e *Engine) noteCredit(now int64, l *table.Limit, hash uint64) {
+	if !l.HasCredit(hash, now) {
+		return
+	}
+	alone := e.nodes == 1 && e.InformedAt(now) == now
+	if alone || !l.Def().Shared {
+		e.table.DropCredit(l, hash, now)
+	} else if len(e.credits.keys) < maxCredits {
+		e.credits.keys[table.Key{Limit: l, Hash: hash}] = now
+	}
+}
+
+// expireCredits drops the credits for which no usage can be on its way.
+func (e *Engine) expireCredits(now int64) {
+	c := &e.credits
+	if len(c.keys) == 0 {
+		return
+	}
+	outdated := now-e.InformedAt(now) > 3*second/2 // an idle peer pings once a second
+	for _, l := range e.ledger.Links(now) {
+		outdated = outdated || l.Alive && l.Lag > second
+	}
+	if outdated {
+		c.outdatedAt = now
+		return
+	}
+	for k, since := range c.keys {
+		if now-max(since, c.outdatedAt) >= creditTTL {
+			e.table.DropCredit(k.Limit, k.Hash, now)
+			delete(c.keys, k)
+		}
+	}
+}

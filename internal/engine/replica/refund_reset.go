@@ -1,0 +1,224 @@
+package replica
+
+import (
+	"slices"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// Reset refunds all of a key's known usage and returns the amount. It logs the refund with a
+// [gossip.Reset], so that events which another node resets concurrently are refunded once.
+func (e *Engine) Reset(now int64, l *table.Limit, hash uint64) int64 {
+	if e.cfg.Standalone || e.retired || !l.Def().Shared {
+		e.ClearHolds(now, l, hash)
+		return e.table.Reset(l, hash, now)
+	}
+	e.flushNow(now)
+	e.beforeRefund(l, hash)
+	e.ClearHolds(now, l, hash)
+	cleared := e.table.Clear(l, hash, now)
+	if len(cleared.Rows) == 0 {
+		return cleared.Used
+	}
+	var refunds, others []gossip.Entry
+	since, _ := e.table.Drain(false, func(of *table.Limit, h uint64, r table.Row) {
+		if of == l && h == hash {
+			refunds = append(refunds, entryOf(now, of, h, r))
+		} else {
+			others = append(others, entryOf(now, of, h, r))
+		}
+	})
+	e.appendLog(now, since, others)
+	var resets []*gossip.Reset
+	for _, r := range cleared.Rows {
+		resets = append(resets, &gossip.Reset{
+			Limit: l.ID(), Hash: hash, Start: r.Start, Per: r.Per, N: r.N,
+			At: e.table.Wall(now), Expires: e.table.Wall(cleared.Expires),
+		})
+	}
+	e.ledger.AppendResets(now, refunds, resets)
+	e.rememberOwnRefunds(now, refunds)
+	for _, r := range resets {
+		e.resets.add(r, e.nodes)
+	}
+	return cleared.Used
+}
+
+// ClearHolds records that a reset refunds the key's open holds, so that no node refunds them
+// again. [Engine.Reset] calls it; call it before resetting the table directly.
+func (e *Engine) ClearHolds(now int64, l *table.Limit, hash uint64) {
+	key := keyID{l.ID(), hash}
+	if e.heldKeys[key].holds == 0 {
+		return
+	}
+	var keys []gossip.RecordKey
+	for _, h := range e.holds {
+		if r := &h.record; h.key() == key && r.Open && r.Slots() == 0 && !r.Cleared() && !h.expired && h.charged == r.N {
+			r.Label = gossip.ClearedLabel
+			keys = append(keys, r.Key())
+		}
+	}
+	e.ledger.ClearHolds(now, keys)
+}
+
+// overdraws reports whether a remote refund exceeds the key's usage.
+func (e *Engine) overdraws(refund gossip.Entry) bool {
+	l := e.table.Lookup(refund.Limit)
+	if l == nil || !l.Def().Shared {
+		return false
+	}
+	used, _ := e.table.Used(l, refund.Hash, e.clockAt)
+	if def := l.UsageDef(refund.Hash, e.clockAt); refund.N >= 0 && def.Kind == table.Bucket {
+		return used+1 < def.Bucket.Refilled(refund.Start-e.clockAt)
+	}
+	return used < -refund.N
+}
+
+// precedesRefunds reports whether to apply r before the deltas of its batch: if it is an open hold
+// on a bucket, or its newest version is cleared. Buckets and logs discard a refund above their usage.
+func (e *Engine) precedesRefunds(r *gossip.Record) bool {
+	newest, _ := e.ledger.Record(r.Key())
+	return newest.Cleared() || r.Open && r.Per == 0 && r.Position > 0
+}
+
+// dropDuplicateRefunds returns one batch's deltas without the part of its resets that other
+// resets have already refunded. Charging that part afterwards would be wrong, because buckets
+// and logs discard a refund that exceeds their usage.
+func (e *Engine) dropDuplicateRefunds(now int64, resets []*gossip.Reset, deltas []gossip.Charge) []gossip.Charge {
+	if len(resets) == 0 {
+		return deltas
+	}
+	duplicates := make(map[countID]int64)
+	for _, r := range resets {
+		if l := e.table.Lookup(r.Limit); l != nil && l.Def().Shared {
+			l.NoteReset(r.Hash, r.At)
+		}
+		if n := e.resets.add(r, e.nodes); n != 0 {
+			duplicates[keyOfReset(r)] = saturate.Add(duplicates[keyOfReset(r)], n)
+		}
+	}
+	// A key can have several time slices. The duplicate cancels their refunds, and the newest
+	// slice, which cannot have expired, gets the rest.
+	for _, refundsOnly := range []bool{true, false} {
+		for i := len(deltas) - 1; i >= 0 && len(duplicates) > 0; i-- {
+			c := &deltas[i]
+			key := countOf(&c.Entry)
+			n := duplicates[key]
+			if refundsOnly {
+				n = max(min(n, saturate.Sub(0, c.N)), 0)
+			}
+			if n == 0 {
+				continue
+			}
+			e.addToDelta(c, n)
+			duplicates[key] -= n
+			if duplicates[key] == 0 {
+				delete(duplicates, key)
+			}
+		}
+	}
+	for _, r := range resets { // later takes canceled the refund, so there is no delta
+		if n := duplicates[keyOfReset(r)]; n != 0 {
+			delete(duplicates, keyOfReset(r))
+			entry := gossip.Entry{Limit: r.Limit, Hash: r.Hash, N: n, Start: r.Start, Per: r.Per}
+			if r.Per == 0 {
+				entry.Start = now
+			}
+			deltas = append(deltas, gossip.Charge{Origin: r.Origin, Entry: entry, Last: now})
+		}
+	}
+	return deltas
+}
+
+// addToDelta adds n events to c, and keeps a run's effect on a full bucket.
+func (e *Engine) addToDelta(c *gossip.Charge, n int64) {
+	n = saturate.Add(c.N, n)
+	if l := e.table.Lookup(c.Limit); l != nil && c.Per == 0 {
+		if def := l.UsageDef(c.Hash, e.clockAt); def.Kind == table.Bucket {
+			run := def.Bucket.RunFrom(c.N, c.Start)
+			run.N = n
+			c.Start = def.Bucket.Start(run)
+		}
+	}
+	c.N = n
+}
+
+func keyOfReset(r *gossip.Reset) countID { return countID{keyID{r.Limit, r.Hash}, r.Start, r.Per} }
+
+const resetsPerKey = 32 // remembered in addition to one for each node
+
+// keyResets is a key's latest resets. Each is inserted before the first that follows it.
+type keyResets []*gossip.Reset
+
+// recentResets remembers the keys that were reset last.
+type recentResets struct{ generations[keyResets] }
+
+// add remembers r and returns how many of its events must not be refunded again.
+func (h *recentResets) add(r *gossip.Reset, nodes int) (duplicate int64) {
+	key := keyOfReset(r)
+	before := h.get(key)
+	before = before[max(len(before)-resetsPerKey-nodes, 0):]
+	i := slices.IndexFunc(before, func(o *gossip.Reset) bool { return o.Follows(r) && !r.Follows(o) })
+	if i < 0 {
+		i = len(before)
+	}
+	after := slices.Insert(slices.Clone(before), i, r)
+	h.set(key, after)
+	if !slices.ContainsFunc(before, func(o *gossip.Reset) bool { return concurrent(r, o) }) {
+		return 0
+	}
+	refund := distinctEvents(after) - distinctEvents(before)
+	if slices.ContainsFunc(before, func(o *gossip.Reset) bool { return o.At >= r.Expires && concurrent(r, o) }) {
+		// r may be larger than that reset only by events that expired in between.
+		refund = min(refund, exclusiveEvents(after, i))
+	}
+	return saturate.Sub(r.N, refund)
+}
+
+func (resets keyResets) size() (bytes int) {
+	for _, r := range resets {
+		bytes += r.Size()
+	}
+	return bytes
+}
+
+func concurrent(a, b *gossip.Reset) bool { return !a.Follows(b) && !b.Follows(a) }
+
+// distinctEvents returns a lower bound on the number of different events that resets refunded:
+// those exclusive to one reset, plus the most others along any chain of successive resets. It
+// does not depend on the order of arrival, so nodes agree on it.
+func distinctEvents(resets []*gossip.Reset) int64 {
+	var exclusive, longest int64
+	chains := make([]int64, len(resets))
+	for i, r := range resets {
+		for j, o := range resets[:i] {
+			if chains[j] > chains[i] && r.Follows(o) {
+				chains[i] = chains[j]
+			}
+		}
+		n := exclusiveEvents(resets, i)
+		chains[i] = saturate.Add(chains[i], r.N-n)
+		exclusive, longest = saturate.Add(exclusive, n), max(longest, chains[i])
+	}
+	return saturate.Add(exclusive, longest)
+}
+
+// exclusiveEvents returns how many events of resets[i] no concurrent reset can have refunded:
+// those that its origin consumed since its previous reset and that had not reached the others.
+func exclusiveEvents(resets []*gossip.Reset, i int) int64 {
+	r, previous := resets[i], &gossip.Reset{}
+	for _, o := range resets[:i] {
+		if o.Origin == r.Origin {
+			previous = o
+		}
+	}
+	n := r.N
+	for _, o := range resets {
+		if n > 0 && concurrent(r, o) {
+			n = min(n, r.UnseenBy(o)-previous.UnseenBy(o))
+		}
+	}
+	return max(n, 0)
+}

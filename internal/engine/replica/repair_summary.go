@@ -1,0 +1,254 @@
+package replica
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"maps"
+	"math/bits"
+	"slices"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
+)
+
+// A routine comparison divides its chunks into bins of about keysPerBin keys and sends one sum
+// for each. Sums, unlike hashes, stay close when buckets differ only by their clocks. The donor
+// responds with a sample: the keys of some bins whose sums differ.
+const (
+	keysPerSummary = 512 // or one chunk, so that a pass takes at most 64 comparisons
+	keysPerBin     = 16
+	maxBinBits     = 16
+	sampleBytes    = 8192
+
+	minCheckedRetention = 60 * second // shorter-lived usage expires before a routine comparison reaches it
+)
+
+var errMalformedSummary = errors.New("malformed summary of a range of keys")
+
+// summary is the engine's part of a request for chunks.
+type summary struct {
+	binBits int      // each chunk has 1<<binBits bins
+	age     int64    // see table.Tolerance
+	limits  []uint64 // sorted: the limits that sums leaves out or, without sums, those that have keys
+	sums    []uint32 // by bin; empty to request all keys
+}
+
+func (s *summary) whole() bool { return len(s.sums) == 0 }
+
+// bin returns the index of a hash's bin, counted from the chunk from.
+func (s *summary) bin(from int, hash uint64) uint32 {
+	first, last := gossip.Range(from, from+1)
+	return uint32((hash - first) >> (bits.Len64(last-first) - s.binBits))
+}
+
+// checks reports whether routine comparisons cover a key of the given limit and definition.
+func (s *summary) checks(limit uint64, d *table.Def) bool {
+	_, skipped := slices.BinarySearch(s.limits, limit)
+	return !skipped && memory(d) >= minCheckedRetention
+}
+
+func (s *summary) encode() []byte {
+	return appendLists(binary.LittleEndian.AppendUint64([]byte{byte(s.binBits)}, uint64(s.age)), s.limits, s.sums)
+}
+
+func decodeSummary(data []byte, chunks int) (s summary, err error) {
+	if len(data) < 9 || data[0] > maxBinBits {
+		return s, errMalformedSummary
+	}
+	s.binBits, s.age = int(data[0]), int64(binary.LittleEndian.Uint64(data[1:]))
+	s.limits, s.sums, err = decodeLists(data[9:])
+	if !s.whole() && len(s.sums) < chunks<<s.binBits {
+		return s, errMalformedSummary
+	}
+	return s, err
+}
+
+// appendLists encodes the number of limits, the limits, and then the values.
+func appendLists(data []byte, limits []uint64, values []uint32) []byte {
+	data = binary.LittleEndian.AppendUint32(data, uint32(len(limits)))
+	for _, id := range limits {
+		data = binary.LittleEndian.AppendUint64(data, id)
+	}
+	for _, v := range values {
+		data = binary.LittleEndian.AppendUint32(data, v)
+	}
+	return data
+}
+
+func decodeLists(data []byte) (limits []uint64, values []uint32, err error) {
+	if len(data) < 4 || uint64(binary.LittleEndian.Uint32(data)) > uint64(len(data)-4)/8 {
+		return nil, nil, errMalformedSummary
+	}
+	limits = make([]uint64, binary.LittleEndian.Uint32(data))
+	values = make([]uint32, (len(data)-4-8*len(limits))/4)
+	r := bytes.NewReader(data[4:])
+	return limits, values, errors.Join(binary.Read(r, binary.LittleEndian, limits), binary.Read(r, binary.LittleEndian, values))
+}
+
+// Summarize implements [gossip.Replica].
+func (r *comparer) Summarize(now int64, peer uint64, from, most int, whole bool) (to int, data []byte) {
+	if !whole {
+		most = min(most, max(keysPerSummary*gossip.Chunks/max(r.size(), 1), 1))
+	}
+	to = from + r.chunksPerStep(most)
+	first, last := gossip.Range(from, to)
+	s := summary{age: now - r.born}
+	if whole {
+		limits := make(map[uint64]bool)
+		r.table.Keys(first, last, func(l *table.Limit, _ uint64) { limits[l.ID()] = true })
+		s.limits = slices.Sorted(maps.Keys(limits))
+	} else {
+		r.verifyOverrides(now, first, last)
+		s.binBits = min(bits.Len(uint(r.size()/(gossip.Chunks*keysPerBin))), maxBinBits)
+		s.limits = r.skippedFor(now, peer)
+		s.sums = r.sumBins(now, from, to, &s)
+	}
+	r.request, r.requestedAt = s, now
+	return to, s.encode()
+}
+
+// sumBins returns the sums of the usage, slots, bans and overrides in the bins of the chunks [from, to).
+func (r *comparer) sumBins(now int64, from, to int, s *summary) []uint32 {
+	first, last := gossip.Range(from, to)
+	sums := make([]uint32, (to-from)<<s.binBits)
+	r.table.Measure(now, first, last, table.Tolerance{Delay: second, Age: s.age}, func(l *table.Limit, d *table.Def, hash uint64, value uint32) {
+		if hash&1 != 0 { // so that a common offset in time cancels out
+			value = -value
+		}
+		if s.checks(l.ID(), d) {
+			sums[s.bin(from, hash)] += value
+		}
+	})
+	var buf []byte
+	add := func(hash uint64, text string, values ...uint64) {
+		buf = append(buf[:0], text...)
+		for _, v := range values {
+			buf = binary.LittleEndian.AppendUint64(buf, v)
+		}
+		sums[s.bin(from, hash)] += crc32.ChecksumIEEE(buf)
+	}
+	for o := range r.Overrides(first, last) {
+		if o.Rate != nil {
+			add(o.Hash, o.Rate.Text, o.Hash, o.Version, o.Writer, uint64(o.Until))
+		}
+	}
+	for _, b := range r.ledger.Bans(first, last) {
+		if b.Open && b.Until > now {
+			add(b.Hash, "", b.Hash, b.Version, b.Writer)
+		}
+	}
+	for id, k := range r.slots {
+		if id.hash < first || id.hash > last {
+			continue
+		}
+		for h := range k.holds {
+			if held := &h.record; h.shared && held.Until > now && now-held.Start > second { // a newer one may be in flight
+				add(id.hash, "", held.Maker, held.ID)
+			}
+		}
+	}
+	return sums
+}
+
+// Snapshot implements [gossip.Replica]. The detail lists the limits that have lost keys to a full
+// table, and the bins of a sample.
+func (r *comparer) Snapshot(now int64, from, most int, data []byte) (c gossip.Chunk, detail []byte, err error) {
+	s, err := decodeSummary(data, most)
+	if err != nil {
+		return c, nil, err
+	}
+	r.expire(now)
+	c = gossip.Chunk{From: from, To: from + r.chunksPerStep(most), Wall: r.table.Wall(0)}
+	if !s.whole() {
+		bins := r.sample(now, &c, &s)
+		return c, appendLists(nil, nil, bins), nil
+	}
+	b := r.fill(now, &c, func(uint64) bool { return true }, func(*table.Limit, *table.Saved) bool { return true })
+	r.addPositions(b, c.Holds)
+	r.addPausedLimits(b)
+	first, last := gossip.Range(c.From, c.To)
+	r.addResets(b, first, last)
+	r.addRefunds(b, first, last)
+	c.Definitions, c.Basis = r.definitionsOf(c.Rows, append(b.Limits(), s.limits...)...), b.Encode(c.Wall)
+	var displaced []uint64
+	for _, d := range c.Definitions {
+		if l := r.table.Lookup(d.ID); l.Displaced() != 0 && now-l.Displaced() < r.maxRetention {
+			displaced = append(displaced, d.ID)
+		}
+	}
+	return c, appendLists(nil, displaced, nil), nil
+}
+
+// fill adds the state of the selected hashes to c. It leaves out the rows that keep rejects.
+func (r *comparer) fill(now int64, c *gossip.Chunk, selected func(hash uint64) bool, keep func(*table.Limit, *table.Saved) bool) *Basis {
+	b := newBasis(now)
+	first, last := r.snapshot(now, c.From, c.To, func(l *table.Limit, s *table.Saved) {
+		if l.Def().Shared && replicated(l, s.Def) && selected(s.Hash) && keep(l, s) && r.addKey(b, l, s) {
+			c.Rows = append(c.Rows, rowOf(l, s))
+		}
+	})
+	c.Holds = r.holdsIn(first, last, false)
+	for _, b := range r.ledger.Bans(first, last) {
+		c.Holds = append(c.Holds, gossip.Held{Record: b})
+	}
+	c.Overrides = slices.Collect(r.Overrides(first, last))
+	keepOnly(c, selected)
+	return b
+}
+
+func keepOnly(c *gossip.Chunk, selected func(hash uint64) bool) {
+	c.Rows = slices.DeleteFunc(c.Rows, func(r gossip.Row) bool { return !selected(r.Hash) })
+	c.Holds = slices.DeleteFunc(c.Holds, func(h gossip.Held) bool { return !selected(h.Record.Hash) })
+	c.Overrides = slices.DeleteFunc(c.Overrides, func(o *gossip.Override) bool { return !selected(o.Hash) })
+}
+
+// sample fills c with about sampleBytes from the bins that differ from s, and returns those bins.
+// Updates in flight make bins differ too, so it starts at a random one.
+func (r *comparer) sample(now int64, c *gossip.Chunk, s *summary) (bins []uint32) {
+	sums := r.sumBins(now, c.From, c.To, s)
+	chosen := make([]bool, len(sums))
+	for i, sum := range sums {
+		by := int32(sum - s.sums[i])
+		chosen[i] = by > table.MeasureSteps || by < -table.MeasureSteps
+	}
+	if !slices.Contains(chosen, true) {
+		return nil
+	}
+	selected := func(hash uint64) bool { return chosen[s.bin(c.From, hash)] }
+	b := r.fill(now, c, selected, func(l *table.Limit, k *table.Saved) bool { return s.checks(l.ID(), l.UsageDef(k.Hash, now)) })
+
+	sizes := make([]int, len(sums)) // approximate bytes on the wire
+	for i := range c.Rows {
+		sizes[s.bin(c.From, c.Rows[i].Hash)] += 20 + 8*len(c.Rows[i].Moments)
+	}
+	for i := range c.Holds {
+		sizes[s.bin(c.From, c.Holds[i].Record.Hash)] += 130
+	}
+	for _, o := range c.Overrides {
+		sizes[s.bin(c.From, o.Hash)] += 43 + len(o.Key) + len(o.Text())
+	}
+	for id, k := range b.keys {
+		sizes[s.bin(c.From, id.hash)] += 45
+		if k.usage != nil {
+			sizes[s.bin(c.From, id.hash)] += 10 * len(k.usage.Log)
+		}
+	}
+	start, size := int(r.cfg.Ledger.Rand()%uint64(len(sums))), 0
+	for n := range sums {
+		i := (start + n) % len(sums)
+		chosen[i] = chosen[i] && size < sampleBytes
+		if chosen[i] {
+			bins, size = append(bins, uint32(i)), size+4+sizes[i]
+		}
+	}
+	keepOnly(c, selected)
+	r.addPositions(b, c.Holds) // they show which holds have expired
+	maps.DeleteFunc(b.keys, func(id keyID, k keyBasis) bool { return k.usage == nil || !selected(id.hash) })
+	clear(b.limits) // a sample is only compared
+	clear(b.reset)
+	c.Definitions, c.Basis = r.definitionsOf(c.Rows), b.Encode(c.Wall)
+	slices.Sort(bins)
+	return bins
+}

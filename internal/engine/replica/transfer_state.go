@@ -1,0 +1,180 @@
+package replica
+
+import (
+	"slices"
+
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
+)
+
+// Part describes a range of chunks in a state file: how much of each log they include, and the
+// holds and overrides on their keys.
+type Part struct {
+	From, To   int // chunks [From, To)
+	Vector     []gossip.Known
+	Provenance []byte             // see gossip.Ledger.History
+	Overrides  []*gossip.Override // includes ended ones
+	Holds      []gossip.Held      // includes ended holds and those on unshared limits
+	Basis      *Basis
+}
+
+// Save snapshots as many chunks as fit in one step, starting at from. It flushes their unsent
+// usage in the same step, ahead of the next sync. emit must not retain s.
+func (e *Engine) Save(now int64, from int, emit func(l *table.Limit, s *table.Saved)) Part {
+	e.expireInOrder(now) // a node that is leaving takes no steps
+	to := from + e.chunksPerStep(e.ledger.Alike(from))
+	b := newBasis(now)
+	first, last := e.snapshot(now, from, to, func(l *table.Limit, s *table.Saved) {
+		if e.addKey(b, l, s) {
+			emit(l, s)
+		}
+	})
+	holds := e.holdsIn(first, last, true)
+	e.addPositions(b, holds)
+	e.addPausedLimits(b)
+	e.addResets(b, first, last)
+	e.addRefunds(b, first, last)
+	return Part{
+		From: from, To: to, Vector: e.ledger.Vector(now, from), Provenance: e.ledger.History(now, from, to),
+		Holds: holds, Basis: b, Overrides: slices.Collect(e.Overrides(first, last)),
+	}
+}
+
+// SavedBans returns the bans to persist, in no particular order. It includes lifted bans,
+// because peers may not have received that update, and ends with the ranges of retired holds.
+func (e *Engine) SavedBans() []gossip.Record {
+	bans := e.ledger.Records(gossip.RecordBan)
+	for _, r := range e.localBans {
+		bans = append(bans, r)
+	}
+	return append(bans, e.ledger.RetiredRanges()...)
+}
+
+// Life returns the [gossip.Record.Life] of the newest known version of r.
+func (e *Engine) Life(r *gossip.Record) int64 {
+	if known, ok := e.ledger.Record(r.Key()); ok {
+		return known.Life()
+	}
+	return r.Life()
+}
+
+// Definition returns the definition of a shared limit.
+func (e *Engine) Definition(id uint64) (d gossip.Definition, ok bool) {
+	d, ok = e.definitions[id]
+	return d, ok
+}
+
+// Remember restores a shared limit's definition so that it can be sent to joining nodes. The
+// table must already have the limit.
+func (e *Engine) Remember(d gossip.Definition) { e.definitions[d.ID] = d }
+
+// Know declares how much of each log the restored chunks include. Call it before the first
+// [Engine.Up]. See [gossip.Ledger.Know].
+func (e *Engine) Know(now, written int64, p Part) {
+	if written-e.table.Wall(now) > table.MinStep {
+		// The clock went back. Restore rows at the file's time; the next sync carries them over.
+		e.table.StepWall(now, written-now)
+	}
+	e.ledger.Know(now, written, p.From, p.To, p.Vector)
+	e.ledger.RestoreHistory(now, min(written-e.table.Wall(0), now), p.From, p.To, p.Provenance)
+}
+
+// A Restorer loads a state file as of the time when it was written, and then replays the downtime.
+type Restorer struct {
+	engine *Engine
+	now    int64
+	basis  *Basis   // of the current part
+	stale  []holdID // too old to be replicated
+}
+
+// NewRestorer returns a Restorer for a file written at savedAt. The table must be unused.
+func (e *Engine) NewRestorer(now, savedAt int64) *Restorer {
+	return &Restorer{engine: e, now: now, basis: newBasis(savedAt)}
+}
+
+// At returns the time as of which the current part's overrides and rows must be restored.
+func (x *Restorer) At() int64 { return min(x.basis.at, x.now) }
+
+// Basis restores the result of [Basis.Encode], between the part's overrides and its rows.
+func (x *Restorer) Basis(data []byte, wall int64) (err error) {
+	e := x.engine
+	x.basis, err = e.decodeBasis(x.At(), data, wall)
+	e.inheritLimits(x.basis, true)
+	e.inheritResets(x.basis)
+	e.adoptRefunds(x.basis)
+	for id, k := range x.basis.keys {
+		l := e.table.Lookup(id.limit)
+		if l == nil {
+			continue
+		}
+		e.inheritKey(x.At(), x.basis, l, id.hash)
+		if k.usage != nil {
+			e.table.Merge(l, x.At(), table.Other{Saved: k.usage, As: k.usage.Def})
+		}
+	}
+	return err
+}
+
+// Superseded reports whether a key's row is only for older versions.
+func (x *Restorer) Superseded(limit, hash uint64) bool {
+	return x.basis.keys[keyID{limit, hash}].usage != nil
+}
+
+// Finish refunds the holds that expired during the downtime, each as of its expiry. The table does
+// the same for overrides.
+func (x *Restorer) Finish() {
+	e := x.engine
+	e.expireInOrder(x.now)
+	for _, name := range x.stale {
+		e.forgetHold(name)
+	}
+}
+
+// Recall restores a hold or ban from a state file. charged is how many of a hold's events the
+// restored row includes.
+func (x *Restorer) Recall(r gossip.Record, charged, life int64) error {
+	e, now := x.engine, x.now
+	if r.Kind == gossip.RecordRetired {
+		e.ledger.Restore(now, r)
+		return nil
+	}
+	l := e.limitOf(r.Limit)
+	if l == nil {
+		return nil
+	}
+	shared := l.Def().Shared || l.Def().Kind == table.Unknown
+	if r.Kind == gossip.RecordBan {
+		switch open := r.Open && r.Until > now; {
+		case shared && !e.ledger.Recall(now, r, life), !open:
+			return nil
+		case !shared:
+			e.storeLocalBan(now, r)
+		}
+		return applyBan(now, l, &r)
+	}
+	if r.Kind != gossip.RecordHold || !shared && !r.Open {
+		return nil
+	}
+	r.Position = x.basis.holds[holdID{r.Maker, r.ID}].position
+	if shared && !e.ledger.Recall(now, r, life) {
+		x.stale = append(x.stale, holdID{r.Maker, r.ID})
+	} else if shared {
+		r, _ = e.ledger.Record(r.Key()) // it has the life, which would otherwise end at this node's start
+	}
+	h := &holdState{record: r, shared: shared}
+	e.trackHold(h)
+	e.adoptCharge(x.basis, h, charged)
+	e.adoptPosition(x.basis, h)
+	return nil
+}
+
+// Recall is [Restorer.Recall] for a single record whose row was restored as of now.
+func (e *Engine) Recall(now int64, r gossip.Record, charged, life int64) error {
+	x := e.NewRestorer(now, now)
+	err := x.Recall(r, charged, life)
+	for _, name := range x.stale {
+		e.reconcileHold(now, e.holds[name])
+		e.forgetHold(name)
+	}
+	return err
+}

@@ -1,0 +1,219 @@
+package table
+
+import (
+	"math"
+
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// refreshLocked brings the entry in cell i up to date with the active definition v. It replays
+// each change at the time when it was made, so the result does not depend on when the key is
+// next used. Definitions without per-key state leave the entry as it is.
+func (t *Table) refreshLocked(s *shard, i int, l *Limit, v *version, now int64) {
+	e := &s.entries[i]
+	switch {
+	case e.gen == v.gen:
+	case e.gen == overrideGen:
+		if o := s.override(l, e.hash); o.active == nil { // it ended while the base had no per-key state
+			if t.now != nil {
+				now = min(max(v.since, o.since), now)
+			}
+			t.switchLocked(s, l, e.hash, v, now)
+		}
+	case e.flags&unknown != 0:
+		t.resolveUnknown(s, e, v, now)
+	case t.now == nil:
+		t.convert(s, e, l, v, now)
+	default:
+		for gen := e.gen; gen < v.gen; gen++ {
+			if next := l.at(gen + 1); next.Kind.stateful() {
+				at := min(next.since, now)
+				t.dropExpired(s, e, l.at(e.gen), at)
+				t.convert(s, e, l, next, at)
+			}
+		}
+	}
+}
+
+// dropExpired removes usage that no longer counts under v, which a definition that looks
+// further back would otherwise count again.
+func (t *Table) dropExpired(s *shard, e *entry, v *version, now int64) {
+	switch {
+	case v.Kind == Log && s.logOf(e) != nil:
+		v.Log.Take(s.logOf(e), now, 0)
+	case v.fixed:
+		w := e.window()
+		f, _ := t.rollLocked(w, v, now)
+		clear(w.state.Counts[w.currentIndex(f)+1:])
+	}
+}
+
+// convert converts an entry to v and preserves its usage. An unsent delta is replicated in its
+// original form, so it is spilled if the algorithm or the window boundaries changed.
+func (t *Table) convert(s *shard, e *entry, l *Limit, v *version, now int64) {
+	switch old := s.versionOf(l, e); {
+	case old.movesUsage(&v.Def):
+		t.convertKind(s, e, l, old, v, now)
+	case v.Kind == Bucket:
+		e.convertRate(old, v, now)
+	}
+	e.gen = v.gen
+}
+
+// applyChangesLocked applies dated changes to cell i. It must precede a test for idleness,
+// because a key that is idle under its old definition may not be under the new one.
+func (t *Table) applyChangesLocked(s *shard, i int, now int64) {
+	e := &s.entries[i]
+	l := t.limit(e.limit)
+	v := l.current.Load()
+	if e.gen == overrideGen && e.flags&pinned == 0 {
+		v = t.versionLocked(s, l, e.hash, now)
+	}
+	if e.gen != v.gen && t.replayable(e) {
+		t.refreshLocked(s, i, l, v, now)
+	}
+}
+
+// replayable reports whether e can be refreshed even to a definition without per-key state.
+func (t *Table) replayable(e *entry) bool { return e.flags&(unknown|pinned) == 0 && t.now != nil }
+
+// convertRate converts a bucket to a new rate or burst.
+func (e *entry) convertRate(old, v *version, now int64) {
+	if e.state.At < now { // keep the time at which it filled up: late deltas depend on it
+		e.state = bucket.State{At: e.state.At}
+	} else {
+		e.state = old.Bucket.ConvertCapped(e.state, now, &v.Bucket, v.allowance(e.gen))
+	}
+	if e.unsent.N != 0 {
+		e.unsent.M = v.Bucket.RunFrom(e.unsent.N, old.Bucket.Start(e.unsent)).M
+	}
+}
+
+// convertKind converts an entry to another algorithm or window alignment, by charging its
+// usage as a single delta at now.
+func (t *Table) convertKind(s *shard, e *entry, l *Limit, old, v *version, now int64) {
+	used := v.carried(e.gen, t.usedLocked(s, e, old, now))
+	if old.Kind == Window && v.Kind == Window && used == 0 {
+		// A negative count stays, as on a peer that receives the refund after the change.
+		used = min(t.activeCounts(*e.window(), old, now)[0], 0)
+	}
+	for _, r := range e.rows(old) {
+		if r.N != 0 {
+			t.spillLocked(s, row{l, e.hash, r})
+		}
+	}
+	s.freeLog(e)
+	e.reset(v)
+	if used == 0 {
+		return
+	}
+	r := t.mark(v, now)
+	r.N = used
+	t.chargeEntry(s, e, v, now, r, bucket.Never)
+}
+
+// allowance returns the debt, in events, that permitted usage can cause in the bucket v. A
+// change of plan causes none. A change of the limit may be reverted, so it keeps one more burst.
+func (v *version) allowance(oldGen uint16) int64 {
+	if v.gen == overrideGen || oldGen == overrideGen {
+		return 0
+	}
+	return v.capacity
+}
+
+// carried returns how much of another algorithm's usage counts under v.
+func (v *version) carried(oldGen uint16, used int64) int64 {
+	if v.Kind == Bucket {
+		return min(used, saturate.Add(v.capacity, v.allowance(oldGen)))
+	}
+	return used
+}
+
+// resolveUnknown applies the deltas that accumulated while the limit was Unknown.
+func (t *Table) resolveUnknown(s *shard, e *entry, v *version, now int64) {
+	u := *e.unknown()
+	e.reset(v)
+	for _, r := range u.rows() {
+		if r.N != 0 {
+			t.chargeEntry(s, e, v, now, r, v.staleDebt())
+		}
+	}
+}
+
+// staleDebt returns the debt bound for deltas that arrived before the definition.
+func (v *version) staleDebt() int64 {
+	if v.Kind == Bucket {
+		return v.Bucket.DebtStale()
+	}
+	return 0
+}
+
+// add accumulates a delta. Without windows, a refund that arrives before its take is lost,
+// as it would be on a full bucket.
+func (u *unknownBody) add(r Row) {
+	switch {
+	case r.Per == 0 && u.per == 0:
+		u.start = max(u.start, r.Start)
+		u.n = max(saturate.Add(u.n, r.N), 0)
+	case r.Per == 0, r.Start == u.start:
+		u.n = saturate.Add(u.n, r.N)
+	case u.per == 0: // the first window delta
+		u.start, u.per = r.Start, r.Per
+		u.n = saturate.Add(u.n, r.N)
+	case r.Start > u.start:
+		u.advance(r)
+	case r.Start == u.prevStart && u.prevN != 0 || r.Start+r.Per == u.start:
+		u.prevStart, u.prevN = r.Start, saturate.Add(u.prevN, r.N)
+	}
+}
+
+// advance starts a newer window.
+func (u *unknownBody) advance(r Row) {
+	u.prevStart, u.prevN = u.start, u.n
+	if saturate.Add(u.start, u.per) != r.Start {
+		u.prevStart, u.prevN = math.MinInt64, 0
+	}
+	u.start, u.per, u.n = r.Start, r.Per, r.N
+}
+
+// rows returns the accumulated deltas, older window first.
+func (u *unknownBody) rows() (rows [2]Row) {
+	if u.prevN != 0 {
+		rows[0] = Row{u.prevN, u.prevStart, u.start - u.prevStart}
+	}
+	rows[1] = Row{u.n, u.start, u.per}
+	return rows
+}
+
+// counted returns the events already accumulated in the window that r belongs to.
+func (u *unknownBody) counted(r Row) int64 {
+	switch {
+	case r.Per == 0, r.Start == u.start:
+		return u.n
+	case r.Start == u.prevStart:
+		return u.prevN
+	}
+	return 0
+}
+
+// merge is mergeLocked for an Unknown limit.
+func (u *unknownBody) merge(saved *Saved, more []Row, exact bool) {
+	other := unknownSaved(saved)
+	for _, r := range more {
+		other.add(r)
+	}
+	if exact {
+		*u = other
+		return
+	}
+	for _, r := range other.rows() {
+		r.N = max(saturate.Sub(r.N, u.counted(r)), 0)
+		u.add(r)
+	}
+}
+
+// unknownSaved decodes a saved key of an Unknown limit; see [Table.Cut].
+func unknownSaved(saved *Saved) unknownBody {
+	return unknownBody{start: saved.At, per: int64(saved.Rem), n: saved.Counts[0], prevN: saved.Counts[1], prevStart: saved.Counts[2]}
+}

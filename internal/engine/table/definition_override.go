@@ -1,0 +1,411 @@
+package table
+
+import (
+	"cmp"
+
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// overrideGen is the generation of every override's version, and of entries whose definition is
+// found through the key's override. No base definition has it, so fast paths skip these entries.
+const overrideGen = 1<<16 - 1
+
+// override gives one key a definition in place of its limit's base definition.
+type override struct {
+	hash   uint64
+	until  int64
+	active *version // nil once it has been removed or has expired
+
+	// prev is the definition that the key's entry had before the last change, at since. It may be nil
+	// if there was no entry. It dates refunds, and keeps the usage of an Unlimited or Blocked key.
+	prev  *version
+	since int64
+}
+
+func (o *override) empty() bool { return o.active == nil && o.prev == nil }
+
+func (o *override) limit() uint32 {
+	if o.active != nil {
+		return o.active.limit
+	}
+	return o.prev.limit
+}
+
+// written returns the definition of the key's entry, if its generation is overrideGen.
+func (o *override) written() *version {
+	if o.active != nil && o.active.Kind.stateful() {
+		return o.active
+	}
+	return o.prev
+}
+
+// under returns d with the settings that an override takes from the base definition.
+func (d Def) under(base *version) Def {
+	d.Shared, d.Strict, d.Queue, d.Slots = base.Shared, base.Strict, base.Queue && d.Kind == Bucket, base.Slots
+	return d
+}
+
+// SetOverride gives a key its own definition until the given time, which may be [bucket.Never].
+// Shared, Strict, Queue and Slots follow the base definition. The key keeps its usage, now and
+// when the override ends. If until is not after now or d is Unknown, it removes the override.
+//
+// Overrides need no entry and are never evicted; the caller bounds their number.
+func (t *Table) SetOverride(l *Limit, hash uint64, now int64, d Def, until int64) {
+	t.SetPooledOverride(l, hash, now, d, until, nil)
+}
+
+// SetPooledOverride is [Table.SetOverride], and returns the key's definition, or nil if it has no
+// override. Passing that as the hint for another key saves a lookup. A wrong hint is ignored.
+func (t *Table) SetPooledOverride(l *Limit, hash uint64, now int64, d Def, until int64, hint *Pooled) *Pooled {
+	s := t.shard(hash)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now = s.advance(now)
+	v := t.versionLocked(s, l, hash, now)
+	if i := s.find(hash, l.index); i >= 0 && v.gen != overrideGen && (v.Kind.stateful() || t.replayable(&s.entries[i])) {
+		t.refreshLocked(s, i, l, v, now)
+	}
+	base, o := l.current.Load(), s.override(l, hash)
+	switch d = d.under(base); {
+	case until <= now || d.Kind == Unknown:
+		if v.gen == overrideGen {
+			t.endOverrideLocked(s, l, o, base, now)
+		}
+		return nil
+	case v.gen == overrideGen && v.Def == d:
+		o.until = until
+		return (*Pooled)(v)
+	default:
+		next := override{hash: hash, until: until, active: t.pool.acquire(l, d, now, (*version)(hint)), since: now}
+		next.prev = t.switchLocked(s, l, hash, next.active, now)
+		if o != nil {
+			t.pool.release(o.active)
+			*o = next
+		} else {
+			s.ensureSide().overrides.add(next)
+			l.overrides.Add(1)
+		}
+		return (*Pooled)(next.active)
+	}
+}
+
+// ReserveOverrides makes room for overrides on the given sorted hashes, so that a state transfer
+// resizes each shard once.
+func (t *Table) ReserveOverrides(hashes []uint64) {
+	for len(hashes) > 0 {
+		s, n := t.shard(hashes[0]), 1
+		for n < len(hashes) && t.shard(hashes[n]) == s {
+			n++
+		}
+		s.mu.Lock()
+		s.ensureSide().overrides.reserve(n)
+		s.mu.Unlock()
+		hashes = hashes[n:]
+	}
+}
+
+// RemoveOverride returns a key to the base definition. The key keeps its usage.
+func (t *Table) RemoveOverride(l *Limit, hash uint64, now int64) {
+	t.SetOverride(l, hash, now, Def{}, now)
+}
+
+// Override returns a key's own definition and when it ends, or nil. The caller must not modify it.
+func (t *Table) Override(l *Limit, hash uint64, now int64) (d *Def, until int64) {
+	if !l.HasOverrides() {
+		return nil, 0
+	}
+	if o := l.overrideAt(hash, now); o.active != nil {
+		return &o.active.Def, o.until
+	}
+	return nil, 0
+}
+
+// HasOverrides reports whether any key has an override or recently had one.
+func (l *Limit) HasOverrides() bool { return l.overrides.Load() != 0 }
+
+// DefFor returns the definition that decides a key's takes. The caller must not modify it.
+func (l *Limit) DefFor(hash uint64, now int64) *Def {
+	if d, _ := l.table.Override(l, hash, now); d != nil {
+		return d
+	}
+	return l.Def()
+}
+
+// Exempt reports whether a key's new events are not counted: an override makes it Unlimited, or it
+// follows a paused limit.
+func (l *Limit) Exempt(hash uint64, now int64) bool {
+	d, _ := l.table.Override(l, hash, now)
+	if d == nil {
+		return l.Paused()
+	}
+	return d.Kind == Unlimited
+}
+
+// MaxCapacity returns upper bounds on the burst and the rate per second of any counted key. While
+// the limit has overrides, the bounds cover past ones too.
+func (l *Limit) MaxCapacity(now int64) (burst, rate float64) {
+	burst, rate = l.table.capacity(l.current.Load(), now)
+	if !l.HasOverrides() {
+		return burst, rate
+	}
+	l.table.pool.mu.Lock()
+	defer l.table.pool.mu.Unlock()
+	return max(burst, l.peakBurst), max(rate, l.peakRate)
+}
+
+// capacity returns v's burst and rate per second, or zeros if it does not count events.
+func (t *Table) capacity(v *version, now int64) (burst, rate float64) {
+	switch burst = float64(v.capacity); v.Kind {
+	case Bucket:
+		rate = v.Bucket.PerSecond()
+	case Window, Log:
+		rate = burst * 1e9 / float64(t.period(v, now))
+	}
+	return burst, rate
+}
+
+// UsageDef returns the definition under which a key's usage is kept. It differs from
+// [Limit.DefFor] only if the key is Unlimited or Blocked.
+func (l *Limit) UsageDef(hash uint64, now int64) *Def {
+	if !l.HasOverrides() {
+		return &l.usageBase().Def
+	}
+	return &l.overrideAt(hash, now).usage.Def
+}
+
+// ChargeDef is [Limit.UsageDef] for a key that is about to be charged. A blocked key without usage
+// first returns to the base definition, as it would on a node that has removed its idle entry.
+func (l *Limit) ChargeDef(hash uint64, now int64) *Def {
+	if !l.HasOverrides() {
+		return &l.usageBase().Def
+	}
+	s := l.table.shard(hash)
+	s.mu.Mutex.Lock() // as in overrideAt
+	defer s.mu.Unlock()
+	now = s.advance(now)
+	l.table.restartBlockedLocked(s, l, hash, now)
+	return &l.table.usageVersionLocked(s, l, hash, now).Def
+}
+
+func (t *Table) restartBlockedLocked(s *shard, l *Limit, hash uint64, now int64) {
+	v, base := t.versionLocked(s, l, hash, now), l.usageBase()
+	if v.Kind != Blocked || v.gen != overrideGen || !base.Kind.stateful() {
+		return
+	}
+	switch o, i := s.override(l, hash), s.find(hash, l.index); {
+	case o.prev != nil && o.prev.Def == base.Def:
+	case i < 0:
+		o.prev, o.since = nil, now
+	case o.prev != nil && o.prev.Kind.stateful() && t.usedLocked(s, &s.entries[i], o.prev, now) <= 0:
+		t.switchLocked(s, l, hash, base, now)
+		s.entries[i].gen, o.prev, o.since = overrideGen, base, now
+	}
+}
+
+// MarkFor is [Table.Mark] for a key that may have an override.
+func (l *Limit) MarkFor(hash uint64, now int64) Row {
+	if !l.HasOverrides() {
+		return l.table.mark(l.usageBase(), now)
+	}
+	return l.table.mark(l.overrideAt(hash, now).usage, now)
+}
+
+// ChangedFor is [Limit.Changed] for a key that may have an override.
+func (l *Limit) ChangedFor(hash uint64, now int64) (at int64, ok bool) {
+	o := l.overrideAt(hash, now)
+	if at, ok = l.Changed(); o.active != nil || o.prev != nil && (!ok || o.since > at) {
+		return o.since, o.prev != nil && o.prev.Kind != Unknown
+	}
+	return at, ok
+}
+
+// keyView is a copy of a key's override, which is empty if there is none.
+type keyView struct {
+	override
+	usage *version // see usageVersionLocked
+}
+
+func (l *Limit) overrideAt(hash uint64, now int64) (view keyView) {
+	if !l.HasOverrides() {
+		return keyView{usage: l.usageBase()}
+	}
+	s := l.table.shard(hash)
+	s.mu.Mutex.Lock() // only an overridden entry can change, and the deny cache never holds one
+	defer s.mu.Unlock()
+	view.usage = l.table.usageVersionLocked(s, l, hash, s.advance(now))
+	if o := s.override(l, hash); o != nil {
+		view.override = *o
+	}
+	return view
+}
+
+// override returns a key's override, which may have ended, or nil. The shard must be locked.
+func (s *shard) override(l *Limit, hash uint64) *override {
+	if s.side == nil || !l.HasOverrides() {
+		return nil
+	}
+	return s.side.overrides.find(hash, l.index)
+}
+
+// versionOf returns the definition that an entry of l was written under.
+func (s *shard) versionOf(l *Limit, e *entry) *version {
+	if e.gen == overrideGen {
+		return s.override(l, e.hash).written()
+	}
+	return l.at(e.gen)
+}
+
+// versionLocked returns the definition that decides a key's takes. It ends an expired override.
+func (t *Table) versionLocked(s *shard, l *Limit, hash uint64, now int64) *version {
+	base := l.current.Load()
+	if !l.HasOverrides() {
+		return base
+	}
+	o := s.override(l, hash)
+	if o == nil || o.active == nil {
+		return base
+	}
+	if o.until <= now {
+		if t.succeedLocked(s, l, o, base) {
+			return t.versionLocked(s, l, hash, now)
+		}
+		t.endOverrideLocked(s, l, o, base, o.until)
+		return base
+	}
+	if v := o.active; v.Shared != base.Shared || v.Strict != base.Strict || v.Queue != (base.Queue && v.Kind == Bucket) || v.Slots != base.Slots {
+		o.active = t.pool.acquire(l, v.under(base), now, nil)
+		t.pool.release(v)
+	}
+	return o.active
+}
+
+// usageVersionLocked is versionLocked for deltas, refunds and snapshots, which still apply while
+// a key is Unlimited or Blocked.
+func (t *Table) usageVersionLocked(s *shard, l *Limit, hash uint64, now int64) *version {
+	v := t.versionLocked(s, l, hash, now)
+	if !v.Kind.constant() {
+		return v
+	}
+	o, base := s.override(l, hash), l.usageBase()
+	if o == nil {
+		return base
+	}
+	i := s.find(hash, l.index)
+	detached := i >= 0 && s.entries[i].gen == overrideGen
+	if detached && o.active == nil && base.Kind.stateful() {
+		if at := l.resumedAt(o.since, now); o.since < at && at < now { // the limit has been paused again
+			t.switchLocked(s, l, hash, base, at)
+			return base
+		}
+	}
+	if o.prev != nil && o.prev.Kind.stateful() && (o.active != nil || detached) {
+		if o.active == nil && o.prev.gen != overrideGen { // the entry must not replay later generations
+			o.prev = l.detachedVersion(o.prev.Def)
+		}
+		return o.prev
+	}
+	if detached && base.Kind.stateful() { // the limit was Unknown
+		t.resolveUnknown(s, &s.entries[i], base, now)
+		if o.active != nil {
+			s.entries[i].gen, o.prev = overrideGen, base
+		}
+	}
+	return base
+}
+
+// chargedVersionLocked is versionLocked for events that have already happened. They count while
+// an override blocks the key.
+func (t *Table) chargedVersionLocked(s *shard, l *Limit, hash uint64, now int64) *version {
+	if v := t.versionLocked(s, l, hash, now); v.Kind != Blocked || v.gen != overrideGen {
+		return v
+	}
+	return t.usageVersionLocked(s, l, hash, now)
+}
+
+// downgraded reports whether a change of override has left a bucket with more than its maximum
+// debt. Such an entry must not reach [bucket.Limit.Take], which would discard the debt.
+func (s *shard) downgraded(e *entry, v *version, now int64) bool {
+	return s.side != nil && s.exceedsMaxDebt(e, v, now)
+}
+
+func (s *shard) exceedsMaxDebt(e *entry, v *version, now int64) bool {
+	used := saturate.Sub(e.state.At, now)
+	return v.Kind == Bucket && used > v.Bucket.DebtStale() && used > v.Bucket.MaxDebt() && s.side.overrides.find(e.hash, e.limit) != nil
+}
+
+// switchLocked converts a key's entry to v at the given time. It returns the definition that the
+// entry had, or nil if there is no entry. The caller must store that in override.prev.
+func (t *Table) switchLocked(s *shard, l *Limit, hash uint64, v *version, at int64) (old *version) {
+	i := s.find(hash, l.index)
+	if i < 0 {
+		return nil
+	}
+	e := &s.entries[i]
+	switch old = s.versionOf(l, e); {
+	case v.Kind == Unlimited || v.Kind == Blocked:
+		e.gen = overrideGen
+	case old.Kind == Unknown:
+		t.resolveUnknown(s, e, v, at)
+	default:
+		t.dropExpired(s, e, old, at)
+		t.convert(s, e, l, v, at)
+	}
+	return old
+}
+
+// endOverrideLocked returns a key to the base definition that was active at the given time.
+func (t *Table) endOverrideLocked(s *shard, l *Limit, o *override, base *version, at int64) {
+	o.prev, o.since = cmp.Or(t.switchLocked(s, l, o.hash, t.baseAt(l, base, at), at), o.written()), at
+	t.pool.release(o.active)
+	o.active = nil
+	s.removeIfEmpty(l, o)
+}
+
+// baseAt returns the definition that was active at the given time, unless the limit was paused since.
+func (t *Table) baseAt(l *Limit, base *version, at int64) *version {
+	for t.now != nil && base.gen > 0 && base.since > at && l.at(base.gen-1).Kind.stateful() {
+		base = l.at(base.gen - 1)
+	}
+	return base
+}
+
+func (s *shard) removeIfEmpty(l *Limit, o *override) {
+	if o.empty() {
+		s.side.overrides.remove(o)
+		l.overrides.Add(-1)
+	}
+}
+
+const (
+	overridesPerSweep = 2 * keysPerShard // cells that one sweep examines in each shard
+	prevRetention     = 3600e9           // ns for which override.prev dates refunds
+)
+
+// sweepOverridesLocked ends expired overrides and frees definitions that are no longer needed.
+func (t *Table) sweepOverridesLocked(s *shard, now int64, held func(limit, hash uint64) bool) {
+	if s.side == nil {
+		return
+	}
+	m := &s.side.overrides
+	for n := min(len(m.cells), overridesPerSweep); n > 0 && m.used > 0; n-- {
+		o := &m.cells[m.hand]
+		m.hand = m.next(m.hand)
+		switch {
+		case o.active != nil && o.until <= now:
+			t.versionLocked(s, t.limit(o.limit()), o.hash, now)
+		case o.prev != nil:
+			l := t.limit(o.limit())
+			if held != nil && held(l.id, o.hash) {
+				continue
+			}
+			i := s.find(o.hash, l.index)
+			if i >= 0 && o.active == nil && s.downgraded(&s.entries[i], s.versionOf(l, &s.entries[i]), now) {
+				continue
+			}
+			if i < 0 || now-o.since > prevRetention && (s.entries[i].gen != overrideGen || o.written() == o.active) {
+				o.prev = nil
+				s.removeIfEmpty(l, o)
+			}
+		}
+	}
+}

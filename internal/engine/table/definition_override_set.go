@@ -1,0 +1,149 @@
+package table
+
+import (
+	"hash/maphash"
+	"sync"
+)
+
+// overrideSet is a shard's overrides, in a hash table with linear probing. It grows in small
+// steps; a built-in map doubles, and would be half empty at the usual size of a shard.
+type overrideSet struct {
+	cells []override // at least one is empty, unless there are none
+	used  int
+	hand  int // where the next sweep starts
+}
+
+func (m *overrideSet) home(hash uint64) int { return homeGroup(hash, len(m.cells)) }
+
+func (m *overrideSet) next(i int) int {
+	if i++; i == len(m.cells) {
+		return 0
+	}
+	return i
+}
+
+// find returns a key's override, or nil. The pointer is valid until the next add or remove.
+func (m *overrideSet) find(hash uint64, limit uint32) *override {
+	if m.used == 0 {
+		return nil
+	}
+	for i := m.home(hash); !m.cells[i].empty(); i = m.next(i) {
+		if o := &m.cells[i]; o.hash == hash && o.limit() == limit {
+			return o
+		}
+	}
+	return nil
+}
+
+// add inserts the override of a key that has none.
+func (m *overrideSet) add(o override) {
+	m.used++
+	m.reserve(m.used)
+	m.place(o)
+}
+
+// reserve makes room for n overrides in total.
+func (m *overrideSet) reserve(n int) {
+	if 5*n > 4*len(m.cells) {
+		m.resize(max(m.used+m.used/2, n+n/3))
+	}
+}
+
+func (m *overrideSet) place(o override) {
+	i := m.home(o.hash)
+	for !m.cells[i].empty() {
+		i = m.next(i)
+	}
+	m.cells[i] = o
+}
+
+func (m *overrideSet) resize(cells int) {
+	old := m.cells
+	m.cells, m.hand = make([]override, cells+2), 0
+	for _, o := range old {
+		if !o.empty() {
+			m.place(o)
+		}
+	}
+}
+
+// remove deletes o and moves later members of its probe sequence into the gap.
+func (m *overrideSet) remove(o *override) {
+	gap, n := m.home(o.hash), len(m.cells)
+	for &m.cells[gap] != o {
+		gap = m.next(gap)
+	}
+	for i := m.next(gap); !m.cells[i].empty(); i = m.next(i) {
+		if (i-m.home(m.cells[i].hash)+n)%n >= (i-gap+n)%n {
+			m.cells[gap], gap = m.cells[i], i
+		}
+	}
+	m.cells[gap] = override{}
+	if m.used--; m.used == 0 {
+		*m = overrideSet{}
+	} else if 4*m.used < n {
+		m.resize(m.used + m.used/2)
+	}
+}
+
+// versionPool lets a limit's overrides with equal definitions share one version. A released
+// version stays valid for whoever still points to it. Its lock is taken under a shard's.
+type versionPool struct {
+	mu     sync.Mutex
+	byHash map[uint64]*version // a Def as the key would double the memory per version
+}
+
+// Pooled is a definition that overrides share. Its Def must not be modified.
+type Pooled version
+
+var poolSeed = maphash.MakeSeed()
+
+func poolKey(limit uint32, d *Def) uint64 { return maphash.Comparable(poolSeed, *d) + uint64(limit) }
+
+// acquire returns the version for d. It tries hint first, which may be nil.
+func (p *versionPool) acquire(l *Limit, d Def, now int64, hint *version) *version {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if hint != nil && hint.refs > 0 && hint.limit == l.index && hint.Def == d {
+		hint.refs++
+		return hint
+	}
+	key := poolKey(l.index, &d)
+	v := p.byHash[key]
+	if v == nil || v.limit != l.index || v.Def != d {
+		v = newVersion(d, overrideGen, d.Shared && l.table.record)
+		v.limit = l.index
+		burst, rate := l.table.capacity(v, now)
+		l.peakBurst, l.peakRate = max(l.peakBurst, burst), max(l.peakRate, rate)
+		if p.byHash == nil {
+			p.byHash = make(map[uint64]*version)
+		}
+		p.byHash[key] = v
+	}
+	v.refs++
+	return v
+}
+
+// release undoes an acquire. v may be nil.
+func (p *versionPool) release(v *version) {
+	if v == nil {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if v.refs--; v.refs > 0 {
+		return
+	}
+	if key := poolKey(v.limit, &v.Def); p.byHash[key] == v {
+		delete(p.byHash, key)
+	}
+	if len(p.byHash) == 0 {
+		p.byHash = nil
+	}
+}
+
+func (p *versionPool) len() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.byHash)
+}

@@ -1,0 +1,197 @@
+package table
+
+import (
+	"cmp"
+	"math"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/stint-go/stint/bucket"
+)
+
+// Time barely moves, so a key's usage is a plain sum, whatever definitions it passes through.
+func TestOverridesPreserveUsage(t *testing.T) {
+	const keys, per = 8, 1000 * hour
+	defs := []Def{
+		{Kind: Unlimited, Shared: true}, {Kind: Blocked, Shared: true},
+		def(500, per, 500), def(1000, per, 900), fixed(600, per), sliding(700, 2*per), logging(800, per),
+	}
+	for seed := range uint64(200) {
+		rnd, now := rand.New(rand.NewPCG(seed, 1)), second
+		tab := New(Config{Record: true, MaxKeys: 100, Now: func() int64 { return now }})
+		l := learn(t, tab, ID("x"), Def{})
+		var used, unsent, until [keys]int64
+		var own [keys]Def
+		flush := func(_ *Limit, hash uint64, r Row) { unsent[hash] -= r.N }
+		for step := range 200 {
+			now += 1000
+			k, d := rnd.Uint64N(keys), defs[rnd.IntN(len(defs))]
+			active := *l.Def()
+			if until[k] > now {
+				active = own[k]
+			}
+			switch op := rnd.IntN(20); {
+			case op < 5:
+				own[k], until[k] = d, now+rnd.Int64N(50_000)-5000
+				tab.SetOverride(l, k, now, d, until[k])
+			case op < 12:
+				r, ok := tab.Take(l, k, now, 1), active.Kind == Unlimited
+				if active.Kind.stateful() {
+					if used[k]++; l.Def().Shared {
+						unsent[k]++
+					}
+					if ok = true; r.Remaining != newVersion(active, 0, false).capacity-used[k] {
+						t.Fatalf("seed %d step %d: %+v under %+v with %d used", seed, step, r, active, used[k])
+					}
+				}
+				if r.OK != ok {
+					t.Fatalf("seed %d step %d: %+v under kind %d", seed, step, r, active.Kind)
+				}
+			case op < 16:
+				if base := l.Def().Kind; active.Kind.stateful() || base != Unlimited && base != Blocked {
+					tab.Charge(l, k, now, Row{N: 2, Start: now}, bucket.Never)
+					used[k] += 2
+				}
+			case op == 16:
+				if l.Defined() || d.Kind.stateful() { // otherwise the waiting deltas are dropped
+					define(t, tab, "x", d)
+				}
+			case op == 17:
+				tab.Sweep(now, 1, nil)
+			default:
+				other := New(Config{MaxKeys: 100})
+				m := define(t, other, "x", defs[2])
+				tab.Cut(now, 0, math.MaxUint64, flush, func(_ *Limit, s *Saved) {
+					other.Merge(m, now, Other{Saved: s, As: cmp.Or(s.Def, l.Def())})
+				})
+				if got, _ := other.Used(m, k, now); got != used[k] && (active.Kind.stateful() || l.Def().Kind.stateful()) {
+					t.Fatalf("seed %d step %d: the snapshot has %d used, want %d", seed, step, got, used[k])
+				}
+			}
+		}
+		if tab.Drain(false, flush); unsent != [keys]int64{} {
+			t.Fatalf("seed %d: not flushed: %v", seed, unsent)
+		}
+		check(t, tab)
+	}
+}
+
+func TestOverrideExpiresOnTime(t *testing.T) {
+	for _, sweep := range []bool{false, true} {
+		tab := New(Config{MaxKeys: 100})
+		l := define(t, tab, "x", def(1, hour, 100))
+		tab.SetOverride(l, 1, 0, def(1, second, 50), 10*second)
+		tab.Take(l, 1, 0, 50)
+		if sweep {
+			tab.Sweep(hour, 1, nil)
+		}
+		if used, _ := tab.Used(l, 1, hour); used != 40 {
+			t.Errorf("sweep %v: %d used, want the 40 that had not refilled at expiry", sweep, used)
+		}
+		if got := l.RegainedFor(1, 0, 2*hour+10*second, 3); got != 9 {
+			t.Errorf("sweep %v: regained %d, want 10 + 2 - 3", sweep, got)
+		}
+	}
+}
+
+func TestOverrideAndDenyCache(t *testing.T) {
+	tab := New(Config{MaxKeys: 100})
+	l := define(t, tab, "x", def(1, hour, 1))
+	for burst := int64(2); burst < 5; burst++ {
+		allowed := 0
+		for range 3 * denyStreak {
+			if tab.Take(l, 1, 0, 1).OK {
+				allowed++
+			}
+		}
+		if allowed != 1 {
+			t.Fatalf("%d allowed after the burst rose to %d, want 1", allowed, burst-1)
+		}
+		tab.SetOverride(l, 1, 0, def(1, hour, burst), bucket.Never)
+	}
+}
+
+func TestOverrideInFullTable(t *testing.T) {
+	tab := New(Config{MaxKeys: 1})
+	l := define(t, tab, "x", def(100, hour, 100))
+	tab.Take(l, 1, 0, 100)
+	tab.SetOverride(l, 2, 0, def(5, hour, 5), bucket.Never)
+	if !tab.Take(l, 2, 0, 5).OK || tab.Take(l, 2, 0, 1).OK {
+		t.Error("the key did not get exactly its own 5 events")
+	}
+	check(t, tab)
+}
+
+func TestBanOutranksOverride(t *testing.T) {
+	tab := New(Config{MaxKeys: 100})
+	l := define(t, tab, "x", Def{Kind: Blocked})
+	tab.SetOverride(l, 1, 0, Def{Kind: Unlimited}, bucket.Never)
+	if err := tab.Ban(l, 1, 0, second); err != nil {
+		t.Fatal(err)
+	}
+	for _, now := range []int64{0, second} {
+		got := [3]bool{tab.Take(l, 1, now, 1).OK, tab.Peek(l, 1, now, 1).OK, tab.TakeAll([]Ask{{l, 1, 1}}, now, make([]Result, 1))}
+		if ok := now > 0; got != [3]bool{ok, ok, ok} {
+			t.Errorf("at %d: Take, Peek and TakeAll report %v", now, got)
+		}
+	}
+}
+
+func TestManyOverridesAreFreed(t *testing.T) {
+	keys := 1_000_000
+	if testing.Short() {
+		keys = 20_000
+	}
+	tab := New(Config{MaxKeys: keys})
+	l, rates := define(t, tab, "x", def(1, hour, 1)), keys/10
+	burst := func(i int) int64 { return int64(2 + i%rates) }
+	for i := range keys {
+		tab.SetOverride(l, mix(i), 0, def(burst(i), hour, burst(i)), hour)
+	}
+	if n, each := tab.pool.len(), tab.Bytes()/int64(keys); n != rates || each > 85 {
+		t.Errorf("%d definitions and %d bytes per override, want %d and at most 85", n, each, rates)
+	}
+	if got, _ := l.MaxCapacity(0); got != float64(rates+1) {
+		t.Errorf("largest burst %v, want %d", got, rates+1)
+	}
+	if n := testing.AllocsPerRun(100, func() { tab.Take(l, mix(99), 0, 1) }); n != 0 {
+		t.Errorf("a take allocates %v times", n)
+	}
+	for i := range keys {
+		if got := l.DefFor(mix(i), 0).Bucket.Burst(); got != burst(i) {
+			t.Fatalf("key %d has burst %d, want %d", i, got, burst(i))
+		}
+		if i%2 == 0 {
+			tab.RemoveOverride(l, mix(i), 0)
+		}
+	}
+	if n := tab.pool.len(); n != rates/2 {
+		t.Errorf("%d definitions after removing half, want %d", n, rates/2)
+	}
+	for range 10 {
+		tab.Sweep(2*hour, len(tab.shards), nil)
+	}
+	if l.HasOverrides() || tab.pool.len() > 0 {
+		t.Errorf("%d overrides and %d definitions outlive their expiry", l.overrides.Load(), tab.pool.len())
+	}
+}
+
+func TestWrongOverrideHintsAreIgnored(t *testing.T) {
+	tab := New(Config{MaxKeys: 100})
+	x, y := define(t, tab, "x", def(1, hour, 1)), define(t, tab, "y", def(1, hour, 1))
+	set := func(l *Limit, key int, burst int64, hint *Pooled) *Pooled {
+		return tab.SetPooledOverride(l, mix(key), 0, def(burst, hour, burst), hour, hint)
+	}
+	hint := set(x, 1, 5, nil)
+	if set(x, 2, 5, hint) != hint || hint.refs != 2 {
+		t.Error("equal overrides do not share a definition")
+	}
+	if set(y, 3, 5, hint) == hint || set(x, 4, 6, hint) == hint {
+		t.Error("used the definition of another limit or rate")
+	}
+	tab.RemoveOverride(x, mix(1), 0)
+	tab.RemoveOverride(x, mix(2), 0)
+	if set(x, 1, 5, hint) != set(x, 2, 5, nil) {
+		t.Error("used a definition that had left the pool")
+	}
+}

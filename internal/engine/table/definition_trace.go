@@ -1,0 +1,176 @@
+package table
+
+import (
+	"math"
+	"slices"
+
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/saturate"
+)
+
+// A period is a Change that is cheap to copy.
+type period struct {
+	*Def
+	since int64
+}
+
+// periods appends the definitions under which a key's usage has been kept to buf, oldest first. The
+// first one reaches back indefinitely. Of the key's overrides, only the last change is known.
+func (l *Limit) periods(buf []period, hash uint64, now int64) []period {
+	o := l.overrideAt(hash, now)
+	since := int64(math.MinInt64)
+	if o.active != nil || o.prev != nil {
+		since = o.since
+	}
+	if o.active == nil && o.prev != nil {
+		since = l.resumedAt(since, now)
+	}
+	if o.prev != nil && o.prev != o.usage {
+		buf = appendPeriod(buf, &o.prev.Def, math.MinInt64)
+	}
+	if o.active != nil || o.usage.gen == overrideGen || l.table.now == nil {
+		return appendPeriod(buf, &o.usage.Def, since)
+	}
+	history := *l.history.Load()
+	first := 0
+	for i, v := range history {
+		if v.since <= since && v.Kind.stateful() {
+			first = i
+		}
+	}
+	for i, v := range history[first:] {
+		if i > 0 {
+			since = max(since, v.since)
+		}
+		buf = appendPeriod(buf, &v.Def, since)
+	}
+	return buf
+}
+
+// appendPeriod skips a definition that leaves the usage as it is.
+func appendPeriod(periods []period, d *Def, since int64) []period {
+	if !d.Kind.stateful() {
+		return periods
+	}
+	if n := len(periods); n > 0 {
+		if *periods[n-1].Def == *d {
+			return periods
+		}
+		since = max(since, periods[n-1].since)
+	}
+	return append(periods, period{d, since})
+}
+
+// maxClockError is by how many nanoseconds the cluster times of two healthy nodes typically differ.
+const maxClockError = 50_000_000
+
+// A Trace is what has become of the events of a take.
+type Trace struct {
+	// Regained is how many must not be refunded: those that buckets have refilled, each at its own
+	// rate, or [bucket.Never] if the take expired under an earlier definition.
+	Regained int64
+	// At is the time as of which they count. A change of algorithm or alignment moves it.
+	At int64
+}
+
+// Trace follows a take from its time to a later one. ahead is older usage, which refills first if
+// the key had a bucket throughout.
+func (l *Limit) Trace(hash uint64, from, to, ahead int64) Trace {
+	var buf [4]period
+	periods := l.periods(buf[:0], hash, to)
+	for len(periods) > 1 {
+		// Usage ahead shows that the take was made under a bucket, whichever this node dates first.
+		misdated := ahead > 0 && periods[0].Kind != Bucket && saturate.Sub(periods[1].since, from) < maxClockError
+		if periods[1].since > from && !misdated {
+			break
+		}
+		periods = periods[1:]
+	}
+	refilled, at := int64(0), from
+	for i, p := range periods {
+		end, changed := to, i+1 < len(periods)
+		if changed {
+			end = periods[i+1].since
+		}
+		if p.Kind == Bucket {
+			refilled = saturate.Add(refilled, p.Bucket.Refilled(saturate.Sub(min(end, to), from)))
+		}
+		if !changed {
+			break
+		}
+		next := periods[i+1].Def
+		if p.Kind != Bucket {
+			if l.table.expiredAtChange(p.Def, next, at, end) {
+				return Trace{bucket.Never, at}
+			}
+			ahead = 0
+		}
+		if p.movesUsage(next) {
+			at = end
+		}
+		from = end
+	}
+	return Trace{max(refilled-ahead, 0), at}
+}
+
+// RegainedFor returns [Trace.Regained].
+func (l *Limit) RegainedFor(hash uint64, from, to, ahead int64) int64 {
+	return l.Trace(hash, from, to, ahead).Regained
+}
+
+// Forgot reports whether the window of a take has ended, and belongs to a definition that the key has
+// had too long ago to trace it.
+func (l *Limit) Forgot(hash uint64, now int64, mark Row) bool {
+	if mark.Per == 0 || l.table.Wall(now) < saturate.Add(mark.Start, mark.Per) {
+		return false
+	}
+	return !slices.ContainsFunc(l.periods(nil, hash, now), func(p period) bool { return p.hasWindow(mark) })
+}
+
+// hasWindow reports whether mark is one of d's windows.
+func (d *Def) hasWindow(mark Row) bool {
+	return d.Kind == Window && d.Window.Frame(mark.Start).To == mark.Start+mark.Per
+}
+
+// movesUsage reports whether a change to next counts all usage as of that change.
+func (d *Def) movesUsage(next *Def) bool {
+	return d.Kind != next.Kind || d.Kind == Window && !d.Window.SameCut(&next.Window)
+}
+
+// expiredAtChange reports whether an event at the given time had begun to leave the window or log
+// d when next replaced it. The previous sliding window is kept if the boundaries stay the same.
+// A change of the number of events alone does not affect expiry.
+func (t *Table) expiredAtChange(d, next *Def, at, changed int64) bool {
+	if d.Kind == Log {
+		samePeriod := next.Kind == Log && next.Log.Per() == d.Log.Per()
+		return !samePeriod && saturate.Sub(changed, at) >= d.Log.Per()
+	}
+	_, sliding := d.Window.Period()
+	_, nextSliding := next.Window.Period()
+	sameCut := !d.movesUsage(next)
+	if sameCut && sliding == nextSliding {
+		return false
+	}
+	f := d.Window.Frame(t.Wall(changed))
+	if sliding && sameCut {
+		return t.Wall(at) < f.Before
+	}
+	return t.Wall(at) < f.From
+}
+
+// resumedAt returns the first time in [from, to] at which l was not paused, or to.
+func (l *Limit) resumedAt(from, to int64) int64 {
+	at := to
+	for i, v := range slices.Backward(*l.history.Load()) {
+		active := i == 0 || v.since <= from // the first definition may be dated by this node's start
+		switch {
+		case active && v.Kind.constant():
+			return max(at, from)
+		case active:
+			return from
+		case !v.Kind.constant():
+			at = min(v.since, to)
+		}
+	}
+	return from
+}

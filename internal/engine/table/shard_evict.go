@@ -1,0 +1,296 @@
+package table
+
+import (
+	"math"
+	"math/bits"
+
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/window"
+)
+
+// evictionSample is the minimum number of candidates that an eviction compares. Groups are
+// always scanned whole.
+const evictionSample = 8
+
+// insertLocked creates an entry for an absent key and returns its cell, or -1 if the table
+// is full and nothing can be evicted. Inserting an overflow entry always succeeds.
+func (t *Table) insertLocked(s *shard, l *Limit, v *version, hash uint64, now int64) int {
+	e := entry{hash: hash, header: header{limit: l.index}}
+	e.reset(v)
+	if s.side != nil {
+		if _, known := s.side.bans[banID{hash, l.index}]; known {
+			e.flags |= banned
+		}
+	}
+	if o := s.override(l, hash); o != nil && o.active != nil {
+		if e.gen = overrideGen; !o.active.Kind.stateful() {
+			o.prev = v
+		}
+	}
+	if hash == l.overflow {
+		e.flags |= overflow
+		l.overflowing.Store(true)
+	} else if !t.reserveLocked(s, l, now) {
+		if e.gen != overrideGen {
+			l.displacedAt.Store(max(now, 1))
+			return -1
+		}
+		e.flags |= overflow // the shared entry would apply the wrong definition
+	}
+	if s.available() == 0 {
+		t.growLocked(s, now, 1)
+	}
+	i := s.place(hash)
+	s.entries[i] = e
+	s.countEntry(&e, 1)
+	return i
+}
+
+// reserveLocked reserves capacity for an entry of l, evicting from the shard if necessary. It
+// reports whether it succeeded.
+func (t *Table) reserveLocked(s *shard, l *Limit, now int64) bool {
+	if int(s.used) < t.maxShard && t.keys.Load() < t.maxKeys {
+		if t.keys.Add(1) <= t.maxKeys {
+			return true
+		}
+		t.keys.Add(-1)
+	}
+	i := -1
+	if other, excessive := t.yieldingLimitLocked(s, l, now); other != 0 {
+		i = t.victimLocked(s, other, excessive, now)
+	}
+	if i < 0 {
+		i = t.victimLocked(s, l.index, false, now)
+	}
+	if i < 0 {
+		t.noteDisplacedLocked(s, l, now)
+		return false
+	}
+	if !t.idleAt(s, &s.entries[i], now) {
+		if s.entries[i].limit == l.index {
+			t.noteDisplacedLocked(s, l, now)
+		}
+		t.evicted.Add(1)
+		t.limit(s.entries[i].limit).displacedAt.Store(max(now, 1))
+	}
+	s.drop(i)
+	return true
+}
+
+// growLocked frees cells by removing idle entries, and resizes the shard to fit the rest
+// and more new ones.
+func (t *Table) growLocked(s *shard, now int64, more int) {
+	t.cleanLocked(s, now)
+	used := int(s.used)
+	if n := sizeFor(used + used/16 + more); n*groupLoad != int(s.capacity) {
+		t.resizeLocked(s, n)
+	}
+}
+
+// victimLocked returns the cell of an idle entry or of one of the given limit, or -1 if none is
+// evictable. If force is set, an exhausted key is the last resort. As in the CLOCK algorithm,
+// each scan resumes where the previous one stopped.
+func (t *Table) victimLocked(s *shard, limit uint32, force bool, now int64) int {
+	if s.used == 0 {
+		return -1
+	}
+	best, least, seen := -1, int64(math.MaxInt64), 0
+	exhausted, leastExhausted := -1, int64(math.MaxInt64)
+	for range s.groups {
+		if s.hand++; int(s.hand) >= len(s.groups) {
+			s.hand = 0
+		}
+		g := &s.groups[s.hand]
+		for m := g.occupied() &^ g.dirty; m != 0; m &= m - 1 {
+			i := int(s.hand)*groupCells + bits.TrailingZeros8(m)
+			e := &s.entries[i]
+			if e.flags&overflow != 0 {
+				continue
+			}
+			t.applyChangesLocked(s, i, now)
+			if t.idleAt(s, e, now) {
+				return i
+			}
+			if e.limit != limit {
+				continue
+			}
+			seen++
+			if e.flags&pinned != 0 || e.flags&bodyMask == 0 && e.state.At-now >= least {
+				continue
+			}
+			switch cost, limited := t.evictionCost(s, i, now); {
+			case !limited && cost < least:
+				best, least = i, cost
+			case limited && force && cost < leastExhausted:
+				exhausted, leastExhausted = i, cost
+			}
+		}
+		if best >= 0 && seen >= evictionSample {
+			break
+		}
+	}
+	if best < 0 {
+		return exhausted
+	}
+	return best
+}
+
+// evictionCost returns the usage that evicting cell i would lose, expressed as the time
+// that the limit takes to refill it, and whether the key is at its limit.
+func (t *Table) evictionCost(s *shard, i int, now int64) (span int64, limited bool) {
+	e := &s.entries[i]
+	l := t.limit(e.limit)
+	v := t.usageVersionLocked(s, l, e.hash, now)
+	if !v.Kind.stateful() {
+		return 0, false
+	}
+	t.refreshLocked(s, i, l, v, now)
+	if v.Kind == Bucket {
+		_, ok := v.Bucket.Take(e.state, now, 1)
+		return saturate.Sub(e.state.At, now), !ok
+	}
+	used := t.usedLocked(s, e, v, now)
+	return prorate(used, v.capacity, t.period(v, now)), used >= v.capacity
+}
+
+// period returns the length of the current window, or the period of a log.
+func (t *Table) period(v *version, now int64) int64 {
+	if v.Kind == Window {
+		f := v.frameAt(t.Wall(now))
+		return f.To - f.From
+	}
+	return v.Log.ResetAfter(window.Log{{At: now, N: 1}}, now)
+}
+
+// prorate returns length × used/capacity, clamped to [0, length].
+func prorate(used, capacity, length int64) int64 {
+	if used >= capacity {
+		return length
+	}
+	hi, lo := bits.Mul64(uint64(max(used, 0)), uint64(length))
+	q, _ := bits.Div64(hi, lo, uint64(capacity)) // used < capacity
+	return int64(q)
+}
+
+// grace is how long an entry must be idle before it is removed, in nanoseconds. A late
+// delta needs the time at which the bucket filled up, so the entry is kept for as long as
+// deltas count as fresh. That also covers a take that is delayed between reading the clock
+// and locking, which must not find a fuller bucket than existed at its timestamp.
+const grace = bucket.FreshFor
+
+// idleCutoff returns now − grace. Entries that were idle by then can be removed.
+func idleCutoff(now int64) int64 {
+	if at := now - grace; at < now {
+		return at
+	}
+	return math.MinInt64
+}
+
+// Sweep visits the given number of shards, round-robin. It removes idle entries and
+// expired bans, and shrinks sparse shards. Each shard is locked for tens of microseconds.
+// held, if not nil, selects keys whose [Limit.LastChange] must be kept.
+func (t *Table) Sweep(now int64, shards int, held func(limit, hash uint64) bool) {
+	for range min(shards, len(t.shards)) {
+		s := &t.shards[int(t.swept.Add(1)-1)%len(t.shards)]
+		s.mu.Lock()
+		now = s.advance(now)
+		t.sweepBansLocked(s, now)
+		if s.capacity > 0 {
+			t.cleanLocked(s, now)
+			s.compactLogs()
+			if n := sizeFor(int(s.used + s.used/8)); n < len(s.groups) {
+				t.resizeLocked(s, n)
+			}
+		}
+		t.sweepOverridesLocked(s, now, held)
+		if s.side != nil && t.keys.Load() < t.maxKeys/2 {
+			s.side.shares = nil
+		}
+		s.mu.Unlock()
+	}
+}
+
+// cleanLocked removes the entries that have been idle for the grace period.
+func (t *Table) cleanLocked(s *shard, now int64) {
+	at := idleCutoff(now)
+	gone := int64(0)
+	for i := range s.groups {
+		g := &s.groups[i]
+		for m := g.occupied() &^ g.dirty; m != 0; m &= m - 1 {
+			cell := i*groupCells + bits.TrailingZeros8(m)
+			e := &s.entries[cell]
+			t.applyChangesLocked(s, cell, now)
+			if e.flags&unknown != 0 {
+				t.resolveIfDefined(s, cell, now)
+			}
+			if !t.idleAt(s, e, at) {
+				continue
+			}
+			if e.flags&overflow == 0 {
+				gone++
+			} else if l := t.limit(e.limit); l.IsOverflow(e.hash) {
+				l.overflowing.Store(false)
+			}
+			s.drop(cell)
+		}
+	}
+	if gone > 0 {
+		t.keys.Add(-gone)
+	}
+}
+
+// idleAt reports whether an entry, which must not be dirty, is idle at now.
+func (t *Table) idleAt(s *shard, e *entry, now int64) bool {
+	if e.flags&(bodyMask|pinned) == 0 {
+		return e.state.At < now
+	}
+	return t.idleAtSlow(s, e, now)
+}
+
+func (t *Table) idleAtSlow(s *shard, e *entry, now int64) bool {
+	if e.flags&(unknown|pinned) != 0 {
+		return false
+	}
+	v := s.versionOf(t.limit(e.limit), e)
+	switch state := &e.window().state; {
+	case e.flags&logged != 0:
+		return v.Log.AtRest(s.events(e), now)
+	case v.fixed:
+		return fixedIdle(state, v.frameAt(t.Wall(now)))
+	default:
+		return v.Window.AtRest(*state, t.Wall(now))
+	}
+}
+
+// fixedIdle is [window.Limit.AtRest] for a fixed window. It takes the current frame, to
+// avoid a calendar lookup for each entry.
+func fixedIdle(s *window.State, f window.Frame) bool {
+	switch {
+	case s.From < f.From:
+		return true
+	case s.From == f.From:
+		return s.Counts[0] == 0
+	case s.From == f.To:
+		return s.Counts[0] == 0 && s.Counts[1] == 0
+	}
+	return s.Counts == [3]int64{} // the clock went backwards
+}
+
+// resolveIfDefined converts an entry of a formerly Unknown limit if the definition has
+// arrived.
+func (t *Table) resolveIfDefined(s *shard, i int, now int64) {
+	e := &s.entries[i]
+	l := t.limit(e.limit)
+	switch v := t.usageVersionLocked(s, l, e.hash, now); {
+	case v.Kind == Unknown:
+	case v.Kind.stateful():
+		t.refreshLocked(s, i, l, v, now)
+	case l.at(1).Kind.stateful(): // the first definition counted the deltas, so they are kept
+		if e.gen != overrideGen {
+			t.refreshLocked(s, i, l, l.at(1), now)
+		}
+	default: // the limit has no per-key state: make the entry idle
+		e.bucketBody, e.flags = bucketBody{state: full}, e.flags&^bodyMask
+	}
+}

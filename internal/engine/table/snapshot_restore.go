@@ -1,0 +1,348 @@
+package table
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/window"
+)
+
+// Restore loads a saved key without recording it for replication. If the key has an entry,
+// the higher usage wins: the later At of a bucket, the larger count of each window, or the
+// log with more unexpired events.
+//
+// The times in saved must be on this table's clocks. No value of saved causes a panic.
+// Restore skips limits without per-key state and keys that have been idle for the grace
+// period. If the key cannot be inserted, it restores into the overflow entry.
+func (t *Table) Restore(l *Limit, now int64, saved *Saved) {
+	if saved.Def != nil {
+		t.Merge(l, now, Other{Saved: saved, As: saved.Def})
+		return
+	}
+	t.restore(l, saved.Hash, now, saved)
+}
+
+func (t *Table) restore(l *Limit, hash uint64, now int64, saved *Saved) {
+	s := t.shard(hash)
+	s.mu.Lock()
+	now = s.advance(now)
+	v := t.usageVersionLocked(s, l, hash, now)
+	if !v.Kind.stateful() || t.savedIdle(v, idleCutoff(now), saved) {
+		s.mu.Unlock()
+		return
+	}
+	i := t.lookupLocked(s, l, v, hash, now)
+	fresh := i < 0
+	if fresh {
+		if i = t.insertLocked(s, l, v, hash, now); i < 0 {
+			s.mu.Unlock()
+			t.overflowed.Add(1)
+			t.restore(l, l.overflow, now, saved)
+			return
+		}
+	}
+	e := &s.entries[i]
+	switch v.Kind {
+	case Bucket:
+		e.state = v.Bucket.Later(e.state, bucketSaved(&v.Bucket, saved))
+		e.assumeBusy(&v.Bucket, now)
+	case Window:
+		t.restoreWindow(e.window(), v, now, saved, fresh)
+	default:
+		t.restoreLog(s, e, v, now, saved)
+	}
+	poke := t.markChangedLocked(s, i, t.remainingLocked(s, e, v, now), now)
+	s.mu.Unlock()
+	if poke {
+		t.poke()
+	}
+}
+
+// savedIdle reports whether a saved key is idle at now.
+func (t *Table) savedIdle(v *version, now int64, saved *Saved) bool {
+	switch v.Kind {
+	case Bucket:
+		return saved.At < now
+	case Window:
+		return v.Window.AtRest(t.windowSaved(v, saved), t.Wall(now))
+	}
+	return v.Log.Used(logSaved(saved), now) == 0
+}
+
+// bucketSaved returns the state of a saved bucket. It normalizes Rem, which comes from a
+// peer or a file and could otherwise leave more than the burst remaining.
+func bucketSaved(b *bucket.Limit, saved *Saved) bucket.State {
+	return b.Later(full, bucket.State{At: saved.At, Rem: saved.Rem})
+}
+
+// windowSaved returns the state of a saved window, aligned to the limit's boundaries.
+func (t *Table) windowSaved(v *version, saved *Saved) window.State {
+	return window.State{From: v.Window.Frame(saved.At).From, Counts: saved.Counts}
+}
+
+func (t *Table) restoreWindow(w *windowBody, v *version, now int64, saved *Saved, fresh bool) {
+	f, _ := t.rollLocked(w, v, now)
+	other := t.windowSaved(v, saved)
+	if v.Window.Roll(&other, f); fresh { // keep negative counts: a refund can precede its take
+		w.state = w.align(other, f)
+		return
+	}
+	w.mergeMax(other, f)
+}
+
+// mergeMax raises each count to that of other, which must be rolled to the same frame.
+func (w *windowBody) mergeMax(other window.State, f window.Frame) {
+	other = w.align(other, f)
+	for i := range other.Counts {
+		w.state.Counts[i] = max(w.state.Counts[i], other.Counts[i])
+	}
+}
+
+// align advances w (with its unsent deltas) or other so that both have the same newest
+// window, and returns other.
+func (w *windowBody) align(other window.State, f window.Frame) window.State {
+	if from := w.state.From; other.From > from { // other is one window ahead
+		w.state = window.State{From: other.From, Counts: shift(w.state.Counts)}
+		w.rollUnsent(from, f)
+	} else if other.From < from {
+		other = window.State{From: from, Counts: shift(other.Counts)}
+	}
+	return other
+}
+
+// shift returns the counts advanced by one window.
+func shift(c [3]int64) [3]int64 { return [3]int64{0, c[0], c[1]} }
+
+func (t *Table) restoreLog(s *shard, e *entry, v *version, now int64, saved *Saved) {
+	var other window.Log
+	for _, ev := range logSaved(saved) {
+		v.Log.Charge(&other, now, ev.At, ev.N)
+	}
+	log := s.ensureLog(e)
+	if v.Log.Used(other, now) > v.Log.Used(*log, now) {
+		*log = other
+	}
+}
+
+// logSaved returns a saved log, sorted and without non-positive counts.
+func logSaved(saved *Saved) window.Log {
+	log := window.Log(saved.Log)
+	sorted := slices.IsSortedFunc(log, func(a, b window.Event) int { return cmp.Compare(a.At, b.At) })
+	if sorted && !slices.ContainsFunc(log, func(e window.Event) bool { return e.N <= 0 }) {
+		return log
+	}
+	log = slices.DeleteFunc(slices.Clone(log), func(e window.Event) bool { return e.N <= 0 })
+	slices.SortFunc(log, func(a, b window.Event) int { return cmp.Compare(a.At, b.At) })
+	return log
+}
+
+// Other is another node's state of a key, for [Table.Merge].
+type Other struct {
+	*Saved
+	As    *Def  // the definition that Saved was written under
+	More  []Row // local usage that Saved lacks, excluding unsent deltas
+	Lack  []Row // usage in Saved that the local state lacks; added to it before comparing
+	Exact bool  // Saved, More and the unsent deltas cover all usage known locally
+}
+
+// Nothing returns the state of a key on a node that has no usage for it.
+func (t *Table) Nothing(l *Limit, hash uint64, now int64) Other {
+	def := l.UsageDef(hash, now)
+	o := Other{Saved: &Saved{Hash: hash, At: t.Wall(now)}, As: def}
+	switch def.Kind {
+	case Bucket:
+		o.At = full.At
+	case Unknown:
+		o.At = math.MinInt64
+	}
+	return o
+}
+
+// Merge adds o.More and the key's unsent deltas to another node's state. If o.Exact is
+// set, the sum replaces the local state. Otherwise the higher usage wins, as in
+// [Table.Restore].
+func (t *Table) Merge(l *Limit, now int64, o Other) { t.merge(l, o.Hash, now, o) }
+
+func (t *Table) merge(l *Limit, hash uint64, now int64, o Other) {
+	s := t.shard(hash)
+	s.mu.Lock()
+	now = s.advance(now)
+	v := t.usageVersionLocked(s, l, hash, now)
+	i := s.find(hash, l.index)
+	if !t.mergeable(v, now, &o, i >= 0) {
+		s.mu.Unlock()
+		return
+	}
+	if i < 0 {
+		if i = t.insertLocked(s, l, v, hash, now); i < 0 {
+			s.mu.Unlock()
+			t.overflowed.Add(1)
+			o.Exact = false
+			t.merge(l, l.overflow, now, o)
+			return
+		}
+	}
+	poke := t.mergeLocked(s, l, v, i, now, o)
+	s.mu.Unlock()
+	if poke {
+		t.poke()
+	}
+}
+
+// mergeable reports whether o can affect a key under v. exists says whether the key has an
+// entry.
+func (t *Table) mergeable(v *version, now int64, o *Other, exists bool) bool {
+	switch {
+	case v.Kind == Unlimited, v.Kind == Blocked:
+		return false
+	case o.As.Kind == Unknown:
+		return true
+	case !o.As.Kind.stateful(), v.Kind == Unknown:
+		return false
+	}
+	changesLocal := o.Exact || len(o.Lack) > 0
+	return len(o.More) > 0 || changesLocal && exists || !t.savedIdle(v.withDef(o.As), idleCutoff(now), o.Saved)
+}
+
+// withDef returns v if its definition is as, and otherwise a temporary version for as.
+func (v *version) withDef(as *Def) *version {
+	if v.Def == *as {
+		return v
+	}
+	return newVersion(*as, 0, false)
+}
+
+func (t *Table) mergeLocked(s *shard, l *Limit, v *version, i int, now int64, o Other) (poke bool) {
+	e := &s.entries[i]
+	t.refreshLocked(s, i, l, v, now)
+	t.mergeEntry(s, e, v, now, o, s.withUnsent(o.More, l, v, e))
+	return v.Kind != Unknown && t.markChangedLocked(s, i, t.remainingLocked(s, e, v, now), now)
+}
+
+// withUnsent returns a copy of deltas with the unsent ones of e added.
+func (s *shard) withUnsent(deltas []Row, l *Limit, v *version, e *entry) []Row {
+	more := slices.Clone(deltas)
+	for _, r := range e.rows(v) {
+		if r.N != 0 {
+			more = append(more, r)
+		}
+	}
+	for k := range s.spilledLocked() {
+		if r := &s.side.spilled[k]; r.limit == l && r.hash == e.hash {
+			more = append(more, r.Row)
+		}
+	}
+	return more
+}
+
+// mergeEntry merges o, with the deltas in more instead of o.More, into an entry that is up to date
+// with v.
+func (t *Table) mergeEntry(s *shard, e *entry, v *version, now int64, o Other, more []Row) {
+	if !o.Exact {
+		for _, r := range o.Lack {
+			t.chargeEntry(s, e, v, now, r, bucket.Never)
+		}
+	}
+	saved, first := t.convertSaved(v, now, o.Saved, o.As)
+	more = append(first[:len(first):len(first)], more...)
+	slices.SortFunc(more, func(a, b Row) int { // by time, but refunds last
+		return cmp.Or(cmp.Compare(min(b.N, 0), min(a.N, 0)), cmp.Compare(a.Start, b.Start))
+	})
+	switch v.Kind {
+	case Bucket:
+		state := bucketSaved(&v.Bucket, saved)
+		for _, r := range more {
+			if r.N != 0 {
+				state, _ = v.Bucket.Charge(state, now, v.Bucket.RunFrom(r.N, t.startOf(r, now)), bucket.Never)
+			}
+		}
+		if !o.Exact {
+			e.state.At = s.usageAt(e, v)
+			state = v.Bucket.Later(e.state, state)
+		}
+		e.state, e.watched = state, 0 // a yield cannot be taken back from another node's state
+		e.assumeBusy(&v.Bucket, now)
+	case Window:
+		t.mergeWindow(e.window(), v, now, t.windowSaved(v, saved), more, o.Exact)
+	case Unknown:
+		e.unknown().merge(saved, more, o.Exact)
+	default:
+		t.mergeLog(s, e, v, now, saved, more, o.Exact)
+	}
+}
+
+// convertSaved converts a key saved under as to the active definition v. It returns a base
+// state and deltas to apply to it.
+func (t *Table) convertSaved(v *version, now int64, saved *Saved, as *Def) (*Saved, []Row) {
+	old := v.withDef(as)
+	switch {
+	case as.Kind == v.Kind && v.Kind == Bucket:
+		s := *saved
+		if as.Bucket != v.Bucket {
+			b := bucketSaved(&as.Bucket, saved)
+			if b.At >= now {
+				b = as.Bucket.ConvertCapped(b, now, &v.Bucket, v.allowance(old.gen))
+			} else if b.Rem > 0 { // Rem is in the old rate's units: round up
+				b = bucket.State{At: b.At + 1}
+			}
+			s.At, s.Rem = b.At, b.Rem
+		}
+		return &s, nil
+	case as.Kind == v.Kind && (v.Kind != Window || as.Window.SameCut(&v.Window)):
+		return saved, nil
+	}
+	blank := &Saved{Hash: saved.Hash, At: t.Wall(now)}
+	if v.Kind == Bucket {
+		blank.At = full.At
+	}
+	r := t.mark(v, now)
+	switch as.Kind {
+	case Unknown:
+		u := unknownSaved(saved)
+		rows := u.rows()
+		return blank, rows[:]
+	case Bucket:
+		r.N = as.Bucket.Used(bucketSaved(&as.Bucket, saved), now)
+	case Window:
+		wall := t.Wall(now)
+		r.N = as.Window.Used(t.windowSaved(old, saved), as.Window.Frame(wall), wall)
+	case Log:
+		r.N = as.Log.Used(logSaved(saved), now)
+	}
+	r.N = v.carried(old.gen, r.N)
+	return blank, []Row{r}
+}
+
+func (t *Table) mergeWindow(w *windowBody, v *version, now int64, other window.State, more []Row, exact bool) {
+	f, wall := t.rollLocked(w, v, now)
+	v.Window.Roll(&other, f)
+	for _, r := range more {
+		if r.N != 0 {
+			from, per := t.windowOf(v, f, wall, r)
+			v.Window.Charge(&other, f, from, per, r.N)
+		}
+	}
+	if exact {
+		w.state = w.align(other, f)
+	} else {
+		w.mergeMax(other, f)
+	}
+}
+
+func (t *Table) mergeLog(s *shard, e *entry, v *version, now int64, saved *Saved, more []Row, exact bool) {
+	var other window.Log
+	for _, ev := range logSaved(saved) {
+		v.Log.Charge(&other, now, ev.At, ev.N)
+	}
+	for _, r := range more {
+		if r.N != 0 {
+			v.chargeLog(&other, now, t.startOf(r, now), r.N)
+		}
+	}
+	log := s.ensureLog(e)
+	if exact || v.Log.Used(other, now) > v.Log.Used(*log, now) {
+		*log = other
+	}
+}

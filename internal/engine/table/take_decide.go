@@ -1,0 +1,322 @@
+package table
+
+import (
+	"math"
+	"math/bits"
+
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/window"
+)
+
+// This file applies each algorithm to an entry. Unless noted otherwise, v is the active
+// definition, it has per-key state, and the entry is up to date with it.
+
+// consumeLocked tries to consume n ≥ 1 events from cell i. If replicate and v.record are
+// set, it adds allowed events to the unsent delta. It reports whether to call poke after
+// unlocking.
+func (t *Table) consumeLocked(s *shard, i int, v *version, now, n int64, replicate bool) (r Result, poke bool) {
+	e := &s.entries[i]
+	replicate = replicate && v.record
+	switch v.Kind {
+	case Bucket:
+		if s.downgraded(e, v, now) {
+			return peekBucket(&v.Bucket, e.state, now, n, false), false
+		}
+		var unrecorded bucket.Run
+		run := &unrecorded
+		if replicate {
+			run = &e.unsent
+		}
+		r.Remaining, r.RetryAfter = v.Bucket.Spend(&e.state, run, now, n)
+		r.ResetAfter = untilFull(e.state, now)
+		s.observeOwn(e, &v.Bucket, unrecorded)
+		if r.RetryAfter > 0 {
+			e.countDenied(n)
+		}
+	case Window:
+		r = t.consumeWindow(e.window(), v, now, n, replicate)
+	default:
+		r = s.consumeLog(e, v, now, n, replicate)
+	}
+	if r.OK = r.RetryAfter == 0; !r.OK {
+		return r, false
+	}
+	return r, v.record && t.markChangedLocked(s, i, r.Remaining, now)
+}
+
+// markChangedLocked updates the dirty and urgent bits of cell i after a change that leaves
+// left events in its budget. It reports whether to call poke.
+func (t *Table) markChangedLocked(s *shard, i int, left, now int64) bool {
+	g, bit := &s.groups[i/groupCells], cellBit(i)
+	unsent := s.entries[i].pending()
+	if unsent == 0 && g.dirty&bit == 0 {
+		return false
+	}
+	return t.needsMark(g, bit, unsent, left) && t.markLocked(s, i, unsent, left, now)
+}
+
+func (t *Table) consumeWindow(w *windowBody, v *version, now, n int64, replicate bool) (r Result) {
+	wall := t.Wall(now)
+	f := v.frameAt(wall)
+	from := w.state.From
+	charged, left, retry := v.Window.Take(&w.state, f, wall, n)
+	w.rollUnsent(from, f)
+	if retry > 0 {
+		return Result{false, left, retry, v.Window.ResetAfter(w.state, f, wall)}
+	}
+	i := w.currentIndex(f)
+	if replicate && v.record {
+		w.add(i, n)
+	}
+	if credit := charged - n; credit > 0 {
+		// A count stays the sum of its updates: the usage that a refund has overtaken may yet arrive.
+		w.state.Counts[i] -= credit
+		return Result{true, left + min(credit, n), 0, v.Window.ResetAfter(w.state, f, wall)}
+	}
+	// The reset time depends only on which counts are positive. Copying the real state
+	// right after writing it would stall the CPU.
+	some := window.State{From: w.state.From}
+	if some.Counts[i] = 1; i > 0 {
+		some.Counts[0] = w.state.Counts[0]
+	}
+	return Result{true, left, 0, v.Window.ResetAfter(some, f, wall)}
+}
+
+func (s *shard) consumeLog(e *entry, v *version, now, n int64, replicate bool) (r Result) {
+	log := s.ensureLog(e)
+	r.Remaining, r.RetryAfter = v.Log.Take(log, now, n)
+	r.ResetAfter = v.Log.ResetAfter(*log, now)
+	if r.RetryAfter == 0 && replicate {
+		e.log().add(n, now)
+	}
+	return r
+}
+
+// peekLocked evaluates a take of n ≥ 0 events from cell i without consuming them. i is -1
+// for an absent key.
+func (t *Table) peekLocked(s *shard, i int, v *version, now, n int64) (r Result) {
+	if i < 0 {
+		return t.peekAbsent(v, now, n)
+	}
+	e := &s.entries[i]
+	switch v.Kind {
+	case Bucket:
+		after, ok := v.Bucket.Take(e.state, now, n)
+		if !ok && !s.downgraded(e, v, now) {
+			e.state = after // Take resets the state if the clock went backwards
+		}
+		return peekBucket(&v.Bucket, e.state, now, n, ok)
+	case Window:
+		f, wall := t.rollLocked(e.window(), v, now)
+		return peekWindow(v, e.window().state, f, wall, n)
+	}
+	return peekLog(v, s.events(e), now, n)
+}
+
+func (t *Table) peekAbsent(v *version, now, n int64) Result {
+	switch v.Kind {
+	case Bucket:
+		_, ok := v.Bucket.Take(full, now, n)
+		return peekBucket(&v.Bucket, full, now, n, ok)
+	case Window:
+		wall := t.Wall(now)
+		f := v.frameAt(wall)
+		return peekWindow(v, window.State{From: f.From}, f, wall, n)
+	}
+	return peekLog(v, nil, now, n)
+}
+
+// fitsLocked reports whether a take of n ≥ 0 events would be allowed. Like peekLocked, it
+// advances the entry to now.
+func (t *Table) fitsLocked(s *shard, i int, v *version, now, n int64) bool {
+	if i < 0 {
+		return n <= v.capacity
+	}
+	e := &s.entries[i]
+	switch v.Kind {
+	case Bucket:
+		after, ok := v.Bucket.Take(e.state, now, n)
+		if !ok && !s.downgraded(e, v, now) {
+			e.state = after
+		}
+		return ok
+	case Window:
+		f, wall := t.rollLocked(e.window(), v, now)
+		return v.Window.RetryAfter(e.window().state, f, wall, n) == 0
+	}
+	return v.Log.RetryAfter(s.events(e), now, n) == 0
+}
+
+func peekBucket(b *bucket.Limit, s bucket.State, now, n int64, ok bool) Result {
+	r := Result{OK: ok, Remaining: b.Remaining(s, now), ResetAfter: b.ResetAfter(s, now)}
+	if !ok {
+		if r.RetryAfter = b.RetryAfter(s, now, n); r.RetryAfter == 0 {
+			r.RetryAfter = bucket.Never // the timestamp would overflow
+		}
+	}
+	return r
+}
+
+func peekWindow(v *version, s window.State, f window.Frame, wall, n int64) Result {
+	retry := v.Window.RetryAfter(s, f, wall, n)
+	return Result{retry == 0, v.Window.Remaining(s, f, wall), retry, v.Window.ResetAfter(s, f, wall)}
+}
+
+func peekLog(v *version, log window.Log, now, n int64) Result {
+	retry := v.Log.RetryAfter(log, now, n)
+	return Result{retry == 0, v.Log.Remaining(log, now), retry, v.Log.ResetAfter(log, now)}
+}
+
+// usedLocked returns the entry's usage at now, rounded up to whole events. v is the
+// definition that the entry was written under, which need not be the active one.
+func (t *Table) usedLocked(s *shard, e *entry, v *version, now int64) int64 {
+	switch v.Kind {
+	case Bucket:
+		return v.Bucket.Used(e.state, now)
+	case Window:
+		wall := t.Wall(now)
+		return v.Window.Used(e.window().state, v.frameAt(wall), wall)
+	}
+	return v.Log.Used(s.events(e), now)
+}
+
+// remainingLocked returns the number of events that the entry would allow at now.
+func (t *Table) remainingLocked(s *shard, e *entry, v *version, now int64) int64 {
+	if v.Kind == Bucket {
+		return v.Bucket.Remaining(e.state, now)
+	}
+	return max(v.capacity-t.usedLocked(s, e, v, now), 0)
+}
+
+// untilFull returns the nanoseconds from now until the bucket is full.
+func untilFull(s bucket.State, now int64) int64 {
+	if s.At < now {
+		return 0
+	}
+	d := s.At - now
+	if s.Rem > 0 {
+		d++
+	}
+	return d
+}
+
+// constantResult returns the decision of a limit that has no per-key state.
+func constantResult(k Kind) Result {
+	if k == Unlimited {
+		return Result{OK: true, Remaining: math.MaxInt64}
+	}
+	return Result{RetryAfter: bucket.Never}
+}
+
+// rollLocked advances a window entry to now and returns the frame and the cluster time.
+func (t *Table) rollLocked(w *windowBody, v *version, now int64) (f window.Frame, wall int64) {
+	wall = t.Wall(now)
+	f = v.frameAt(wall)
+	from := w.state.From
+	v.Window.Roll(&w.state, f)
+	w.rollUnsent(from, f)
+	return f, wall
+}
+
+// currentIndex returns the index of f's current window in state.Counts and in unsent. The
+// state must have been rolled to f.
+func (w *windowBody) currentIndex(f window.Frame) int {
+	if w.state.From > f.From {
+		return 1
+	}
+	return 0
+}
+
+// add adds n events to the unsent delta of window i.
+func (w *windowBody) add(i int, n int64) { w.unsent[i] = saturate.Add(w.unsent[i], n) }
+
+// rollUnsent realigns the unsent deltas after the state was rolled to f. from is the
+// previous value of state.From.
+//
+// A delta that is two or more windows old is dropped, since no peer would count it. That
+// happens only if windows are shorter than the interval between flushes.
+func (w *windowBody) rollUnsent(from int64, f window.Frame) {
+	if w.state.From != from {
+		w.shiftUnsent(from, f)
+	}
+}
+
+func (w *windowBody) shiftUnsent(from int64, f window.Frame) {
+	switch to := w.state.From; {
+	case from >= f.After: // the clock went backwards: count everything in the current window
+		all := saturate.Add(w.unsent[0], w.unsent[1])
+		w.unsent = [2]int64{}
+		w.unsent[w.currentIndex(f)] = all
+	case to == f.From && from >= f.From || to == f.To && from >= f.To: // same window, new alignment
+	case to == f.From && from >= f.Before, to == f.To && from >= f.From:
+		w.unsent = [2]int64{0, w.unsent[0]}
+	default:
+		w.unsent = [2]int64{}
+	}
+}
+
+// add adds n events, taken at the given time, to the unsent delta.
+func (b *logBody) add(n, at int64) {
+	if b.unsent == 0 {
+		b.first, b.last = at, at
+	}
+	b.first, b.last = min(b.first, at), max(b.last, at)
+	b.unsent = saturate.Add(b.unsent, n)
+}
+
+// run returns the run in which to record a take: scratch if v is not replicated.
+func (e *entry) run(v *version, scratch *bucket.Run) *bucket.Run {
+	if v.record {
+		return &e.unsent
+	}
+	return scratch
+}
+
+// needsMark reports whether a cell lacks a dirty or urgent bit that it should have.
+func (t *Table) needsMark(g *group, bit uint8, unsent, left int64) bool {
+	return g.dirty&bit == 0 || g.urgent&bit == 0 && t.isUrgent(unsent, left)
+}
+
+// markLocked marks cell i dirty, and urgent if it qualifies. It reports whether to call
+// poke.
+func (t *Table) markLocked(s *shard, i int, unsent, left, now int64) bool {
+	g, bit := &s.groups[i/groupCells], cellBit(i)
+	if g.dirty&bit == 0 {
+		g.dirty |= bit
+		if s.dirtyCount++; s.dirtyCount == 1 {
+			t.dirty.set(s.index)
+		}
+	}
+	if g.urgent&bit != 0 || !t.isUrgent(unsent, left) {
+		return false
+	}
+	g.urgent |= bit
+	if s.urgentCount++; s.urgentCount == 1 {
+		s.urgentSince = now
+		t.urgent.set(s.index)
+	}
+	return !t.poked.Load() && t.poked.CompareAndSwap(false, true)
+}
+
+// isUrgent reports whether |unsent| ≥ max(1, left/2N), where N is the number of nodes.
+func (t *Table) isUrgent(unsent, left int64) bool {
+	if unsent == 0 {
+		return false
+	}
+	hi, lo := bits.Mul64(abs(unsent)+1, uint64(t.twoN.Load()))
+	return hi != 0 || lo > uint64(left)
+}
+
+func (t *Table) poke() {
+	if t.pokeFunc != nil {
+		t.pokeFunc()
+	}
+}
+
+func abs(n int64) uint64 {
+	if n < 0 {
+		return -uint64(n)
+	}
+	return uint64(n)
+}

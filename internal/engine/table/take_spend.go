@@ -1,0 +1,133 @@
+package table
+
+import "github.com/stint-go/stint/internal/saturate"
+
+// This file supports strict limits, for which a store decides and the table tracks usage.
+
+// Spend consumes n ≥ 1 events that were allowed elsewhere, even if they exceed the key's
+// budget. They count as allowed by this node and, if replicate is set, are recorded for
+// replication. A bucket can go as far into debt as one peer's fresh deltas could push it;
+// usage beyond that is counted in Stats.Forgiven. The result is always OK.
+func (t *Table) Spend(l *Limit, hash uint64, now, n int64, replicate bool) Result {
+	s := t.shard(hash)
+	s.mu.Lock()
+	now = s.advance(now)
+	return t.grantLocked(s, l, hash, now, n, replicate)
+}
+
+// grantLocked implements Spend. It unlocks the shard.
+func (t *Table) grantLocked(s *shard, l *Limit, hash uint64, now, n int64, replicate bool) Result {
+	v := t.chargedVersionLocked(s, l, hash, now)
+	if !v.Kind.stateful() {
+		s.mu.Unlock()
+		l.count(n, true)
+		r := constantResult(v.Kind)
+		r.OK, r.RetryAfter = true, 0
+		return r
+	}
+	i := t.lookupLocked(s, l, v, hash, now)
+	if i < 0 {
+		if i = t.insertLocked(s, l, v, hash, now); i < 0 {
+			s.mu.Unlock()
+			t.overflowed.Add(1)
+			return t.Spend(l, l.overflow, now, n, replicate)
+		}
+	}
+	r, poke := t.consumeLocked(s, i, v, now, n, replicate)
+	if !r.OK {
+		r, poke = t.forceLocked(s, l, i, v, now, n, replicate && v.record)
+	}
+	s.countsFor(l).addAllowed(n)
+	s.mu.Unlock()
+	if poke {
+		t.poke()
+	}
+	return r
+}
+
+// forceLocked consumes n events that exceed the key's budget.
+func (t *Table) forceLocked(s *shard, l *Limit, i int, v *version, now, n int64, replicate bool) (r Result, poke bool) {
+	e := &s.entries[i]
+	switch v.Kind {
+	case Bucket:
+		state, forgiven := v.Bucket.Charge(e.state, now, v.Bucket.RunFrom(n, now), v.Bucket.Debt(2))
+		e.state = state
+		t.forgiven.Add(forgiven)
+		if replicate {
+			e.unsent = v.Bucket.Extend(e.unsent, now, n)
+		}
+	case Window:
+		w := e.window()
+		f, _ := t.rollLocked(w, v, now)
+		at := w.currentIndex(f)
+		w.state.Counts[at] = saturate.Add(w.state.Counts[at], n)
+		if replicate {
+			w.add(at, n)
+		}
+	default:
+		v.Log.Charge(s.ensureLog(e), now, now, n)
+		if replicate {
+			e.log().add(n, now)
+		}
+	}
+	l.recordOvershoot(t.overshootLocked(s, e, v, now))
+	r = t.peekLocked(s, i, v, now, 0)
+	r.OK, r.RetryAfter = true, 0
+	return r, v.record && t.markChangedLocked(s, i, r.Remaining, now)
+}
+
+// TakeBelow takes n ≥ 1 events as [Table.Take] does, provided that the key's usage would
+// not exceed upTo or the key is banned. Otherwise it changes nothing and ok is false. used
+// is the usage before the take.
+func (t *Table) TakeBelow(l *Limit, hash uint64, now, n, upTo int64) (r Result, used int64, ok bool) {
+	s := t.shard(hash)
+	s.mu.Lock()
+	now = s.advance(now)
+	used, ban := t.inUseLocked(s, l, hash, now)
+	if ban == 0 && saturate.Add(used, n) > upTo {
+		s.mu.Unlock()
+		return r, used, false
+	}
+	return t.takeLocked(s, l, hash, now, n, true), used, true
+}
+
+// Used returns a key's usage as known to this node, and the nanoseconds left on its ban,
+// or 0 if it is not banned.
+func (t *Table) Used(l *Limit, hash uint64, now int64) (used, ban int64) {
+	s := t.shard(hash)
+	s.mu.Lock()
+	now = s.advance(now)
+	defer s.mu.Unlock()
+	return t.inUseLocked(s, l, hash, now)
+}
+
+// KeptUsage is like [Table.Used], but includes the usage that an Unlimited or Blocked key keeps.
+func (t *Table) KeptUsage(l *Limit, hash uint64, now int64) int64 {
+	s := t.shard(hash)
+	s.mu.Lock()
+	now = s.advance(now)
+	defer s.mu.Unlock()
+	v := t.usageVersionLocked(s, l, hash, now)
+	if !v.Kind.stateful() {
+		return 0
+	}
+	i := t.lookupLocked(s, l, v, hash, now)
+	if i < 0 {
+		return 0
+	}
+	return t.usedLocked(s, &s.entries[i], v, now)
+}
+
+func (t *Table) inUseLocked(s *shard, l *Limit, hash uint64, now int64) (used, ban int64) {
+	v := t.versionLocked(s, l, hash, now)
+	if !v.Kind.stateful() {
+		if v.gen == overrideGen {
+			ban = t.banLeft(s, l, hash, now)
+		}
+		return 0, ban
+	}
+	if i := t.lookupLocked(s, l, v, hash, now); i >= 0 {
+		used = t.usedLocked(s, &s.entries[i], v, now)
+	}
+	return used, t.banLeft(s, l, hash, now)
+}

@@ -1,0 +1,52 @@
+package cluster_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+)
+
+// Each node caps a bucket's debt when late usage reaches it. A's links heal first, so its wait ends
+// first, and repair must not replace that with the wait of a node that healed later.
+func TestStaggeredHealKeepsRetryAfter(t *testing.T) {
+	const transit = 50 * time.Millisecond // a copy dates its events later by the network delay
+	for _, pause := range []time.Duration{time.Second, 3 * time.Second, 15 * time.Second} {
+		t.Run(pause.String(), func(t *testing.T) {
+			withRefundRig(t, "10/min", func(r *refundRig) {
+				others := []int{nodeB, nodeC, nodeD}
+				r.start(nodeA, nodeB, nodeC, nodeD)
+				for i := range r.running {
+					r.Net.Split(nodetest.IP(i))
+				}
+				for i := range r.running {
+					r.take(i, 10, "ann")
+				}
+				time.Sleep(8 * time.Second)
+				r.healExcept([2]int{nodeB, nodeC}, [2]int{nodeB, nodeD}, [2]int{nodeC, nodeD})
+				for _, i := range others {
+					r.awaitSession(nodeA, i)
+				}
+
+				wait := func(i int) time.Duration { return r.running[i].Peek("ann", r.limit).RetryAfter }
+				if got := wait(nodeA); got < 50*time.Second || got > 66*time.Second {
+					r.Fatalf("got a wait of %v with all usage applied, want nearly (10+1)/R = 66s", got)
+				}
+				promised := time.Now().Add(wait(nodeA))
+				time.AfterFunc(pause, r.Net.Heal)
+				for time.Now().Before(promised) {
+					if longer := wait(nodeA) - time.Until(promised); longer > transit {
+						r.Fatalf("the wait grew by %v, %v before its end", longer, time.Until(promised))
+					}
+					time.Sleep(100 * time.Millisecond)
+				}
+				time.Sleep(transit)
+				for i := range r.running {
+					if got := wait(i); got > 0 {
+						r.Errorf("node %d still has a wait of %v after that of node 0", i, got)
+					}
+				}
+			})
+		})
+	}
+}
