@@ -85,7 +85,9 @@ func (t *tally) add(c change) {
 	case c.kind == reset:
 		t.resetAt[c.account] = c.at
 	case c.kind != taken:
-		t.refunds[c.account] = append(t.refunds[c.account], c)
+		podless := c // a closed pod must not stay on the heap
+		podless.pod = nil
+		t.refunds[c.account] = append(t.refunds[c.account], podless)
 	case t.diverging:
 		t.apart[c.account] += c.amount
 	}

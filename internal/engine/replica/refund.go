@@ -182,40 +182,46 @@ func netRefund(refunds []refund) (n int64) {
 }
 
 // exchangeRefunds prepares the merge of a donor's chunk by maximum, and adopts its refunds. Each copy may
-// have takes and refunds that the other lacks. The higher amount of each counts, so the copy with
-// less refunded gets the difference first.
+// have takes and refunds that the other lacks, so each first gets the other's refunds.
 func (e *Engine) exchangeRefunds(now int64, c *gossip.Chunk, b *Basis) (donorLacks, localLacks rows) {
-	surplus := make(map[countID]int64) // of this node's refunds
+	ours, theirs := make(map[countID][]refund), make(map[countID][]refund) // that only one copy includes
 	for key, k := range e.refunds.between(gossip.Range(c.From, c.To)) {
-		surplus[key] = netRefund(slices.DeleteFunc(slices.Clone(k.latest), func(r refund) bool {
+		ours[key] = slices.DeleteFunc(slices.Clone(k.latest), func(r refund) bool {
 			_, donor := c.Includes(key.hash, r.origin, r.seq)
 			return donor
-		}))
+		})
 		if k.excess > 0 { // the donor's copy may include the usage
 			e.refunds.set(key, keyRefunds{latest: k.latest})
 		}
 	}
 	for _, key := range sortedCounts(b.refunds) {
-		missed := slices.DeleteFunc(b.refunds[key], func(r refund) bool {
+		theirs[key] = slices.DeleteFunc(b.refunds[key], func(r refund) bool {
 			local, _ := c.Includes(key.hash, r.origin, r.seq)
 			return local
 		})
-		surplus[key] -= netRefund(missed)
-		for _, r := range missed {
+		for _, r := range theirs[key] {
 			e.refunds.add(key, r)
 		}
 	}
-	donorLacks, localLacks = make(rows), make(rows)
-	for key, n := range surplus {
-		row := table.Row{N: min(n, saturate.Sub(0, n)), Start: key.start, Per: key.per}
+	return refundRows(now, ours, theirs), refundRows(now, theirs, ours)
+}
+
+// refundRows returns the deltas that apply the missed refunds to a copy which has had the others. They
+// take no more than those left, because the copy's later usage is new.
+func refundRows(now int64, missed, others map[countID][]refund) rows {
+	deltas := make(rows)
+	for _, key := range sortedCounts(missed) {
+		n := netRefund(missed[key])
+		for _, r := range others[key] {
+			n = min(n, r.left)
+		}
+		row := table.Row{N: -n, Start: key.start, Per: key.per}
 		if key.per == 0 {
 			row.Start = now
 		}
 		if n > 0 {
-			donorLacks.add(key.limit, key.hash, row)
-		} else if n < 0 {
-			localLacks.add(key.limit, key.hash, row)
+			deltas.add(key.limit, key.hash, row)
 		}
 	}
-	return donorLacks, localLacks
+	return deltas
 }

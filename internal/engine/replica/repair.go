@@ -289,6 +289,14 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	if d.Higher && d.Lower && x.changedSince(x.now, l, o.Hash, x.now-memory(o.As)) {
 		d.Higher, d.Lower = d.HigherSum, !d.HigherSum // conversions can put the same events in different windows
 	}
+	if d.Exhausted && res == gossip.TakeHigher && !x.Lacking() {
+		// Each node capped the debt when late usage reached it. The earliest cap holds, so that no wait grows.
+		if d.Higher {
+			x.outcome.Ahead++
+			return
+		}
+		res = gossip.TakePeer
+	}
 	wins := d.Higher || d.Lower && (res == gossip.TakePeer || o.Lack != nil)
 	if wins {
 		x.outcome.Behind++

@@ -163,19 +163,19 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 	e.inheritLimits(b, c.Exact)
 	e.inheritResets(b)
 	m := merger{donorLacks: make(rows), localLacks: make(rows)}
+	var missed rows
 	if c.Exact {
 		first, last := gossip.Range(c.From, c.To)
 		e.inheritRefunds(b, first, last)
 	} else {
-		var missed rows
 		m.donorLacks, missed = e.exchangeRefunds(now, c, b)
-		e.applyMissedRefunds(now, missed)
 	}
 	for i := range c.Own {
 		o := &c.Own[i]
 		m.donorLacks.add(o.Limit, o.Hash, e.ownRow(now, o))
 	}
 	e.addHolds(now, c, b, &m)
+	e.applyMissedRefunds(now, missed, &m)
 	for i := range c.Holds { // an idle key has no row
 		r := &c.Holds[i].Record
 		if l := e.table.Lookup(r.Limit); l != nil && (c.Exact || l.LastChange(r.Hash, now).Def.Kind == table.Unknown) {
@@ -193,13 +193,14 @@ func (e *Engine) merge(now int64, c *gossip.Chunk) {
 	}
 }
 
-// applyMissedRefunds applies a donor's refunds to the local counts, which stop at zero. It precedes
-// the merge, because the donor has no row for a key without usage.
-func (e *Engine) applyMissedRefunds(now int64, refunds rows) {
+// applyMissedRefunds applies a donor's refunds to the local counts, which stop at zero, after the holds
+// that they may refund. It precedes the merge, because the donor has no row for a key without usage.
+func (e *Engine) applyMissedRefunds(now int64, refunds rows, m *merger) {
 	for _, id := range slices.SortedFunc(maps.Keys(refunds), keyID.compare) {
 		if l := e.table.Lookup(id.limit); l != nil && replicated(l, nil) {
 			o := e.table.Nothing(l, id.hash, now)
-			o.Lack = refunds[id]
+			o.Lack = append(m.localLacks[id], refunds[id]...)
+			delete(m.localLacks, id)
 			e.table.Merge(l, now, o)
 		}
 	}

@@ -16,8 +16,8 @@ func (s *shard) advance(now int64) int64 {
 	return now
 }
 
-// StepWall is [Table.SetWall] for a jump of cluster time. No key gains events: usage that would
-// stop counting is carried into the new current window. Every node does this for itself, so
+// StepWall is [Table.SetWall] for a jump of cluster time. Unless the jump is tiny for a key's window, usage
+// that would stop counting is carried into the new current window. Every node does this for itself, so
 // the carried usage is not replicated. Takes wait until their shard is done.
 func (t *Table) StepWall(now, offset int64) {
 	for i := range t.shards {
@@ -43,9 +43,16 @@ func (t *Table) StepWall(now, offset int64) {
 // to pass anyway would cost a key a whole window.
 const MinStep = 250_000_000
 
+// A forward jump of less than this part of a window only ends it slightly early, and is not worth
+// charging its usage again. For a month, that is 43 minutes.
+const minStepsPerWindow = 1000
+
 // carry moves an entry from one cluster time to another without lowering its usage.
 func (w *windowBody) carry(v *version, from, to int64) {
 	before, after := v.frameAt(from), v.frameAt(to)
+	if to > from && saturate.Sub(to, from) < (before.To-before.From)/minStepsPerWindow {
+		return
+	}
 	w.roll(v, before)
 	used, i := v.Window.Used(w.state, before, from), w.currentIndex(before)
 	unsent := w.unsent[i]

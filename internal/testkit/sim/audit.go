@@ -48,6 +48,27 @@ func (t *audited) watchRefund(l *table.Limit, hash uint64, now int64, r table.Ro
 	return func() { t.n.book.excess[t.n.w.keyOf(l, hash)] += max(t.KeptUsage(l, hash, now)-want, 0) }
 }
 
+// DropCredit books the end of a window's negative count, which only refunds can have caused.
+func (t *audited) DropCredit(l *table.Limit, hash uint64, now int64) {
+	if !l.HasCredit(hash, now) {
+		return
+	}
+	t.Table.DropCredit(l, hash, now)
+	n, k := t.n, t.n.w.keys[t.n.w.keyOf(l, hash)]
+	limit := n.limit(k)
+	if !limit.windows() {
+		return
+	}
+	tally, start := &n.tallies[k.index], limit.cut(n.cluster())
+	credit := -tally.counts[start]
+	if start >= tally.exact && (credit <= 0 || credit > k.refunded) {
+		n.w.failf("%v drops a credit of key %d, and has counted %d events after refunds of %d", n, k.index, -credit, k.refunded)
+	}
+	n.w.tracef("%v drops a credit of %d of key %d", n, credit, k.index)
+	tally.add(start, credit)
+	n.w.foreign[n.w.spotOf(k.index, start, limit.Per)] = true
+}
+
 // Watch books what the node yields.
 func (t *audited) Watch(key table.Key, now int64, decide func(table.Contention) (int64, bool)) bool {
 	k := t.n.w.keyOf(key.Limit, key.Hash)

@@ -90,7 +90,7 @@ func (w *World) engineConfig(n *Node) replica.Config {
 	cfg := replica.Config{Sync: w.opts.Sync, CutKeys: w.opts.CutKeys, Parse: parse, Wall: n.wall, Ledger: w.opts.Ledger, Send: func(f gossip.Frame) { n.send(f.To, f.Bytes()) }, Redial: n.redial, Note: n.note}
 	cfg.Ledger.Incarnation, cfg.Ledger.Seed, cfg.Ledger.Rand = n.id, 1, w.rand.Uint64
 	cfg.Ledger.Name, cfg.Ledger.Joins, cfg.Ledger.First = n.name, w.opts.Joins, w.opts.Alone && len(w.byID) == 0
-	cfg.Ledger.Compose, cfg.Ledger.Repairs = w.opts.Mutant.Compose, true
+	cfg.Ledger.Compose = w.opts.Mutant.Compose
 	cfg.SkipRules, cfg.NeverOwns = w.opts.Mutant.Skip, n.released()
 	if !n.released() {
 		cfg.Ledger.MaxOverrides, cfg.Ledger.ParseRate = 1024, parseRate

@@ -125,7 +125,7 @@ func (f *field) member(id uint64) *member {
 	}})
 	m.Engine = replica.New(f.now, replica.Config{
 		Table: m.table, Parse: func(string) table.Def { return table.Def{} },
-		Ledger: gossip.Config{Incarnation: id, Rand: f.rand.Uint64, Repairs: true},
+		Ledger: gossip.Config{Incarnation: id, Rand: f.rand.Uint64},
 		Send:   func(frame gossip.Frame) { f.send(id, frame) },
 		Redial: func(to uint64) { f.lost = fmt.Errorf("n%d gave up its stream to n%d", id, to) },
 		Note:   func(gossip.Note) {},
