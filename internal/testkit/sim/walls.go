@@ -46,7 +46,8 @@ func (t *audited) StepWall(now, offset int64) {
 	t.moveWall(offset, func() { t.Table.StepWall(now, offset) })
 }
 
-// moveWall checks that a jump of cluster time, in either direction, gives no key more events.
+// moveWall checks that a jump of cluster time, in either direction, gives no key more events. A
+// forward jump of under a thousandth of a window may end it early.
 func (t *audited) moveWall(offset int64, move func()) {
 	n := t.n
 	by := n.jumped(offset)
@@ -65,11 +66,11 @@ func (t *audited) moveWall(offset int64, move func()) {
 		if n.limits[k.limit] == nil || !n.limit(k).windows() {
 			continue
 		}
-		r, large := n.glance(k), max(by, -by) > table.MinStep
+		r, large := n.glance(k), by < -table.MinStep || by > table.MinStep && by >= n.limit(k).Per/1000
 		if large && r.Remaining > before[i] {
 			n.w.failf("%v has %d left of key %d after its clock jumped, and had %d: minted", n, r.Remaining, i, before[i])
 		}
-		if l := n.limit(k); large || l.cut(was) != l.cut(n.cluster()) {
+		if l := n.limit(k); max(by, -by) > table.MinStep || l.cut(was) != l.cut(n.cluster()) {
 			n.tallies[i].blur(n, k)
 		}
 	}
