@@ -229,9 +229,9 @@ func (x *exchange) claims(c *Comparison, ours, theirs coverage) *mergeClaims {
 }
 
 // lastResort reports whether comparisons have waited long enough for a better source. When the
-// wait begins, it looks for one among all peers.
+// wait begins, it looks for one among all peers. A copy that is slow to arrive does not restart it.
 func (p *repairer) lastResort(now int64) bool {
-	if p.blockedAt == 0 || now-p.blockedAt > 2*lastResortDelay {
+	if p.blockedAt == 0 || p.exchange.startedAt-p.blockedAt > 2*lastResortDelay {
 		p.blockedSince = now
 		for _, l := range p.ledger.links {
 			if s := p.partner(now, l); s != nil {

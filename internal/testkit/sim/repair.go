@@ -205,6 +205,8 @@ func (n *Node) adoptsTally(x *exchange, k *key, g *given, v *verdict, rest map[i
 		if got := n.usage(k); got < least || got > most+k.refunded {
 			n.w.failf("%v has %d events in the log of key %d after a repair, want %d to %d", n, got, k.index, least, most+k.refunded)
 		}
+	case l.log() && (!v.exact || x.conflict): // either copy may have won, after refunds
+		t.loose = true
 	}
 }
 
