@@ -165,3 +165,22 @@ func TestResetOfHoldSurvivesDivergence(t *testing.T) {
 		r.checkUsed(0, 0, "held")
 	})
 }
+
+// The other side's refund was made before its copy had the usage that the reset refunds.
+func TestResetSurvivesSmallRefundOnOtherSide(t *testing.T) {
+	eachDivergence(t, sharedOnly, func(r *refundRig, diverge func(before, left, right func(int))) {
+		side := func(reset, returned string) func(int) {
+			return func(node int) {
+				h, err := r.running[node].Hold(r.Context(), reset, r.limit, 500, time.Minute)
+				r.must(err)
+				r.must(h.Settle(r.Context(), 300))
+				r.take(node, 1, returned)
+				r.Sync()
+				r.reset(node, 300, reset)
+				r.returnEvents(node, 1, returned)
+			}
+		}
+		diverge(func(node int) { r.take(node, 1, "other") }, side("a", "b"), side("b", "a"))
+		r.checkUsed(0, 1, "a", "b")
+	})
+}

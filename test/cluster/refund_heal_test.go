@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -49,4 +50,29 @@ func TestStaggeredHealKeepsRetryAfter(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A long backlog folds the charge into a delta, whose debt B caps. Repair must not prefer B's shorter wait.
+func TestHealKeepsDebtOfCharge(t *testing.T) {
+	withRefundRig(t, "1000/720h", func(r *refundRig) {
+		r.start(nodeA, nodeB)
+		r.Net.Split(nodetest.IP(nodeB))
+		time.Sleep(time.Minute)
+		r.take(nodeB, 1, "ann")
+		_, err := r.running[nodeA].Charge(r.Context(), "ann", r.limit, 5000)
+		r.must(err)
+		for i := range 10_000 {
+			h, err := r.running[nodeA].Hold(r.Context(), fmt.Sprint("other", i%20), r.limit, 1, time.Minute)
+			r.must(err)
+			r.must(h.Settle(r.Context(), 1))
+			if i%50 == 0 {
+				time.Sleep(100 * time.Millisecond)
+			}
+		}
+		time.Sleep(30 * time.Second)
+		r.Net.BreakStreams(nodetest.IP(nodeA), nodetest.IP(nodeB))
+		r.Net.Heal()
+		time.Sleep(time.Minute)
+		r.checkUsed(5000, 5001, "ann")
+	})
 }

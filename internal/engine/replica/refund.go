@@ -206,15 +206,17 @@ func (e *Engine) exchangeRefunds(now int64, c *gossip.Chunk, b *Basis) (donorLac
 	return refundRows(now, ours, theirs), refundRows(now, theirs, ours)
 }
 
-// refundRows returns the deltas that apply the missed refunds to a copy which has had the others. They
-// take no more than those left, because the copy's later usage is new.
+// refundRows returns the deltas that apply the missed refunds to a copy which has had the others. Both can
+// cover the same events, so that overlap is refunded only from the usage that the others left.
 func refundRows(now int64, missed, others map[countID][]refund) rows {
 	deltas := make(rows)
 	for _, key := range sortedCounts(missed) {
-		n := netRefund(missed[key])
+		all := netRefund(missed[key])
+		n := all
 		for _, r := range others[key] {
 			n = min(n, r.left)
 		}
+		n = max(n, all-netRefund(others[key]))
 		row := table.Row{N: -n, Start: key.start, Per: key.per}
 		if key.per == 0 {
 			row.Start = now

@@ -110,7 +110,7 @@ type Difference struct {
 	Absent        bool    // the key has no local entry
 	Events        float64 // the size of the difference
 	HigherSum     bool    // of a window's counts
-	Exhausted     bool    // both are buckets without a whole event left
+	Exhausted     bool    // both are empty buckets, whose debts differ, by at most a burst
 }
 
 // Compare reports how an exact [Table.Merge] of o would change the key's usage, beyond tol.
@@ -146,7 +146,8 @@ func (t *Table) Compare(l *Limit, now int64, o Other, tol Tolerance) (d Differen
 	case Bucket:
 		by, slack = float64(max(theirs.state.At, now)-max(s.usageAt(&ours, v), now)), float64(tol.under(v))
 		d.Events = math.Abs(by) / 1e9 * v.Bucket.PerSecond()
-		d.Exhausted = t.remainingLocked(s, &ours, v, now) <= 0 && t.remainingLocked(&scratch, &theirs, v, now) <= 0
+		bothEmpty := t.remainingLocked(s, &ours, v, now) <= 0 && t.remainingLocked(&scratch, &theirs, v, now) <= 0
+		d.Exhausted = bothEmpty && slack < math.Abs(by) && math.Abs(by) <= float64(v.Bucket.DebtStale())
 	case Log:
 		a, n := logWeight(scratch.events(&theirs), v, now)
 		b, m := logWeight(s.events(&ours), v, now)
