@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -43,6 +44,19 @@ func TestSecondRefundLeavesNoCredit(t *testing.T) {
 			time.Sleep(2500 * time.Millisecond)
 			c.take(2, "k", 100)
 			c.check("k", 900)
+		})
+		withQuota(t, "1000/720h algorithm="+algorithm, func(c *trio) { // a node is missing, so no credit would expire
+			c.start(0, 1, 2)
+			c.Net.Split(nodetest.IP(2))
+			n := c.nodes[0]
+			h, err := n.Hold(c.Context(), "k", c.limit, 900, time.Hour)
+			c.must(err)
+			_, err = n.Return(c.Context(), "k", c.limit, 900)
+			c.must(errors.Join(err, h.Release(c.Context())))
+			time.Sleep(time.Second)
+			if got := nodetest.CountAllowed(c.nodes[1], "k", c.limit, 3000); got != 1000 {
+				c.Errorf("%s: a node allowed %d during a partition, want 1000", algorithm, got)
+			}
 		})
 	}
 }

@@ -222,6 +222,9 @@ func (u *update) mayArriveLate() {
 		u.allowEitherWay(u.usage)
 	}
 	for _, w := range u.counter.history {
+		if w.converted > 0 { // the node may lack w too, and convert u with it
+			w.converted = max(w.converted, u.usage)
+		}
 		if w.converts() && w.expiry().After(u.at) {
 			w.atExpiry.widen(u.amount(), u.amount())
 		}

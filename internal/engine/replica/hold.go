@@ -259,12 +259,13 @@ func (e *Engine) reconcileHold(now int64, h *holdState) {
 	if remoteRefund {
 		want = e.table.KeptUsage(l, r.Hash, now) + delta
 	}
+	hadCredit := delta < 0 && l.HasCredit(r.Hash, now)
 	e.table.Charge(l, r.Hash, now, row, e.holdDebt(now, def, r, delta))
 	if remoteRefund && e.refundExcess(now, l, r.Hash, want, now) > 0 { // it has crossed another refund
 		e.doubt(now, r.Writer, r.Hash, 0)
 	}
-	if delta < 0 {
-		e.noteCredit(now, l, r.Hash)
+	if delta < 0 && !hadCredit { // the hold's events had arrived, so another refund has taken them
+		e.table.DropCredit(l, r.Hash, now)
 	}
 	e.recordExcess(now, l)
 	if r.Writer != e.cfg.Ledger.Incarnation {

@@ -17,7 +17,7 @@ type credits struct {
 	outdatedAt int64 // when some peer's updates were last overdue
 }
 
-// noteCredit follows every refund that the engine applies.
+// noteCredit follows every remote refund.
 func (e *Engine) noteCredit(now int64, l *table.Limit, hash uint64) {
 	if !l.HasCredit(hash, now) {
 		return
