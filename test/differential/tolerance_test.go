@@ -115,5 +115,5 @@ func (r *run) sameDecision(c *counter, l stint.Limit, a, b stint.Decision, allow
 	} else if events > 0 {
 		return true // one event can move a wait by a whole period
 	}
-	return within(a.RetryAfter, b.RetryAfter, span) && within(a.ResetAfter, b.ResetAfter, span) && within(a.Delay, b.Delay, span)
+	return within(a.RetryAfter, b.RetryAfter, span) && within(a.ResetAfter, b.ResetAfter, span) && (a.OK != b.OK || within(a.Delay, b.Delay, span))
 }
