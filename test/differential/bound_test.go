@@ -28,6 +28,9 @@ func (c *counter) bound() (sum bound) {
 	for _, u := range c.history {
 		drift := c.convertible(u.converted, u.at)
 		sum = sum.plus(u.allowed).plus(bound{drift, drift})
+		if u.late { // a node may have refilled the refunded events too, and its copy may win
+			sum.under += min(u.removes, int64(c.refill*time.Since(u.at).Seconds()))
+		}
 		if !time.Now().Before(u.expiry()) {
 			sum = sum.plus(u.atExpiry)
 		}
@@ -218,6 +221,7 @@ func cross(u, v *update, usage int64) {
 // mayArriveLate allows for a node that u cannot reach yet, and whose copy repair may keep. The node
 // may change the key's definition too late, or end an override before it has u.
 func (u *update) mayArriveLate() {
+	u.late = true
 	if u.converts() {
 		u.allowEitherWay(u.usage)
 	}

@@ -21,6 +21,7 @@ type update struct {
 	allowed   bound
 	atExpiry  bound // from when the hold or override expires
 	converted int64 // usage that the cluster may have converted at another time than the reference
+	late      bool  // some node could not receive it when it was made
 
 	uncertain   bool // it may or may not be in effect in the cluster, so every later update crosses it
 	missedReset bool // it was made without an earlier reset
