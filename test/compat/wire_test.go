@@ -1,3 +1,5 @@
+//lint:file-ignore SA1019 released nodes send order reports
+
 package compat_test
 
 import (
