@@ -178,6 +178,7 @@ func (x *reconciliation) compareHolds() {
 		}
 		var n int64
 		switch held := theirs[r.Key()]; {
+		case held == nil && !x.Whole && x.now-h.seen > 5*second: // only a whole copy says whether the donor has retired it
 		case held == nil && !x.mayBeForgotten(x.now, r):
 			n = h.charged
 		case held != nil && !x.sameStage(h, held):

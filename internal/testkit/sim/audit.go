@@ -48,7 +48,7 @@ func (t *audited) watchRefund(l *table.Limit, hash uint64, now int64, r table.Ro
 	return func() { t.n.book.excess[t.n.w.keyOf(l, hash)] += max(t.KeptUsage(l, hash, now)-want, 0) }
 }
 
-// DropCredit books the end of a window's negative count, which only refunds can have caused.
+// DropCredit books the end of a window's negative count.
 func (t *audited) DropCredit(l *table.Limit, hash uint64, now int64) {
 	if !l.HasCredit(hash, now) {
 		return
@@ -61,8 +61,8 @@ func (t *audited) DropCredit(l *table.Limit, hash uint64, now int64) {
 	}
 	tally, start := &n.tallies[k.index], limit.cut(n.cluster())
 	credit := -tally.counts[start]
-	if start >= tally.exact && (credit <= 0 || credit > k.refunded) {
-		n.w.failf("%v drops a credit of key %d, and has counted %d events after refunds of %d", n, k.index, -credit, k.refunded)
+	if start >= tally.exact && credit <= 0 {
+		n.w.failf("%v drops a credit of key %d, and has counted %d events", n, k.index, -credit)
 	}
 	n.w.tracef("%v drops a credit of %d of key %d", n, credit, k.index)
 	tally.add(start, credit)
