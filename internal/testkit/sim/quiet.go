@@ -74,13 +74,16 @@ func (w *World) checkUsage(n *Node, k *key) {
 		most = k.total + k.refunded
 	}
 	switch {
-	case k.Algorithm == SlidingWindow: // after a clock jump, repair can count an event in both windows
+	case k.Algorithm == SlidingWindow, k.windows() && n.tallies[k.index].exact > 0: // after a clock jump, repair can count an event in both windows
 		least, most = 0, 2*most
 	case k.windows(), n.book.vague[k.index]: // the tally has each window
 		least = 0
 	case k.bucket():
 		least -= w.forgivenAnywhere() + int64(math.Ceil(k.rate(w.now)+n.book.refilled[k.index]+n.slack(k)))
 		most++
+		if n.book.repaired { // a merge caps debt without counting it as forgiven
+			least = min(least, 2*k.Burst)
+		}
 	default:
 		least -= int64(n.book.refilled[k.index])
 	}

@@ -47,6 +47,9 @@ func (w *World) checkRecords() {
 		}
 		for _, n := range w.nodes {
 			s := n.book.holds[h.Key()]
+			if n.retired(h.Key()) && n.book.copiedAt[h.key.index] > 0 {
+				continue // a copy does not say how it counts a retired hold; checkUsage bounds the key
+			}
 			if s != nil && !(s.retired && s.Open) && !n.countsAs(h.key, s, n.due(&s.Record)) {
 				w.failf("%v counts a hold of %v as %d events, due are %d: %+v", n, w.spots[h.spot], s.counts, n.due(&s.Record), s.Record)
 			}
