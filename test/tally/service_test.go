@@ -221,7 +221,7 @@ func (s *service) difference() string {
 			a := account{l.Name, keyName(k)}
 			least, most := s.tally.bounds(a)
 			if lossListed {
-				least -= s.tally.apart[a]
+				least, most = least-s.tally.apart[a], most+s.tally.apartRefunds[a]
 			}
 			var counts []int64
 			for _, p := range s.pods {

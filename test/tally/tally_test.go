@@ -38,18 +38,19 @@ const (
 // A tally adds up changes. It knows nothing of how Stint counts, and holds a cluster to this promise:
 //
 //   - Takes are exact, and all pods end up with the same counts.
-//   - A reset or refund is never undone.
+//   - A reset is never undone, and neither is a refund while some pod has all updates.
 //   - A refund that crosses a reset may refund nothing, because both can cover the same events.
-//   - If no pod has all updates, a count may lack usage from the time when the pods were apart.
+//   - If no pod has all updates, a count may lack usage or refunds from the time when the pods were apart.
 //     Some pod then lists a possible loss.
 //
 // It also allows for what a crash, a lost response or a skewed clock leaves uncertain.
 type tally struct {
-	mu    sync.Mutex
-	used  map[account]int64
-	under map[account]int64 // how much crashes may have lowered each count
-	over  map[account]int64 // or faults may have raised it
-	apart map[account]int64 // usage that no pod may have in full
+	mu           sync.Mutex
+	used         map[account]int64
+	under        map[account]int64 // how much crashes may have lowered each count
+	over         map[account]int64 // or faults may have raised it
+	apart        map[account]int64 // usage that no pod may have in full
+	apartRefunds map[account]int64 // and refunds, apart from resets
 
 	resetAt map[account]time.Time
 	refunds map[account][]change
@@ -65,7 +66,8 @@ type tally struct {
 func newTally() *tally {
 	return &tally{
 		used: map[account]int64{}, under: map[account]int64{}, over: map[account]int64{}, apart: map[account]int64{},
-		resetAt: map[account]time.Time{}, refunds: map[account][]change{},
+		apartRefunds: map[account]int64{},
+		resetAt:      map[account]time.Time{}, refunds: map[account][]change{},
 	}
 }
 
@@ -88,8 +90,9 @@ func (t *tally) add(c change) {
 		podless := c // a closed pod must not stay on the heap
 		podless.pod = nil
 		t.refunds[c.account] = append(t.refunds[c.account], podless)
-	case t.diverging:
-		t.apart[c.account] += c.amount
+	}
+	if t.diverging {
+		t.mayDiverge(c)
 	}
 	for len(t.recent) > 0 && time.Since(t.recent[0].at) > time.Second {
 		t.recent = t.recent[1:]
@@ -115,9 +118,18 @@ func (t *tally) diverge() {
 	defer t.mu.Unlock()
 	t.diverging = true
 	for _, c := range t.recent {
-		if c.kind == taken && time.Since(c.at) <= unreplicated {
-			t.apart[c.account] += c.amount
+		if time.Since(c.at) <= unreplicated {
+			t.mayDiverge(c)
 		}
+	}
+}
+
+func (t *tally) mayDiverge(c change) {
+	switch c.kind {
+	case taken:
+		t.apart[c.account] += c.amount
+	case refund, lateRefund:
+		t.apartRefunds[c.account] -= c.amount
 	}
 }
 

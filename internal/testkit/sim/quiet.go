@@ -81,9 +81,7 @@ func (w *World) checkUsage(n *Node, k *key) {
 	case k.bucket():
 		least -= w.forgivenAnywhere() + int64(math.Ceil(k.rate(w.now)+n.book.refilled[k.index]+n.slack(k)))
 		most++
-		if n.book.repaired { // a merge caps debt without counting it as forgiven
-			least = min(least, 2*k.Burst)
-		}
+		least = min(least, 2*k.Burst) // more than a burst of debt may be capped
 	default:
 		least -= int64(n.book.refilled[k.index])
 	}
