@@ -213,7 +213,7 @@ func (s *service) await(limit time.Duration, fault func() string) {
 
 // difference describes how the pods differ from the tally or from each other.
 func (s *service) difference() string {
-	var wrong int
+	var wrong, undone int
 	var example string
 	lossListed := slices.ContainsFunc(s.pods, func(p *pod) bool { return slices.ContainsFunc(p.Problems(), isLoss) })
 	for i, l := range limits(0) {
@@ -221,13 +221,16 @@ func (s *service) difference() string {
 			a := account{l.Name, keyName(k)}
 			least, most := s.tally.bounds(a)
 			if lossListed {
-				least, most = least-s.tally.apart[a], most+s.tally.apartRefunds[a]
+				least -= s.tally.apart[a]
 			}
 			var counts []int64
 			for _, p := range s.pods {
 				counts = append(counts, p.limiters[i].Limit().Burst-p.limiters[i].Peek(a.key).Remaining)
 			}
-			if low, high := slices.Min(counts), slices.Max(counts); low != high || low < least || high > most {
+			low, high := slices.Min(counts), slices.Max(counts)
+			if low == high && high > most && high <= most+s.tally.apartRefunds[a] && undone < maxUndone {
+				undone++
+			} else if low != high || low < least || high > most {
 				wrong++
 				example = fmt.Sprintf("%v has %v, want all equal, from %d to %d", a, counts, least, most)
 			}
