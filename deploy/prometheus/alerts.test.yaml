@@ -25,6 +25,8 @@ tests:
       - {series: 'stint_dropped_events_total{job="stint", instance="a"}', values: '9x30'}
       - {series: 'stint_reload_failed{job="stint", instance="a"}', values: '0x30'}
       - {series: 'stint_clock_skew_seconds{job="stint", instance="a"}', values: '-0.2x30'}
+      - {series: 'stint_problems{job="stint", instance="a", kind="isolation"}', values: '0x26 1x3'}
+      - {series: 'stint_tls_certificate_expiry_timestamp_seconds{job="stint", instance="a", listener="http"}', values: '2592000x30'}
       - {series: 'stint_alone{job="stint", instance="a"}', values: '0x30'}
       - {series: 'stint_state_saved_timestamp_seconds{job="stint", instance="a"}', values: '0+60x30'}
     alert_rule_test: &quiet
@@ -42,6 +44,8 @@ tests:
       - {eval_time: 30m, alertname: StintCountsLost}
       - {eval_time: 30m, alertname: StintReloadFailed}
       - {eval_time: 30m, alertname: StintClockSkew}
+      - {eval_time: 30m, alertname: StintProblem}
+      - {eval_time: 30m, alertname: StintCertificateExpiring}
 
   - name: other jobs are ignored
     interval: 1m
@@ -242,6 +246,49 @@ tests:
               summary: d has lost usage data
               description: *lost
       - {eval_time: 13m, alertname: StintCountsLost}
+
+  - name: usage is lost before the first scrape
+    interval: 1m
+    input_series:
+      - {series: 'stint_repair_conflicts_total{job="stint", instance="a"}', values: '_x3 4x20'}
+      - {series: 'stint_dropped_records_total{job="stint", instance="a"}', values: '_x3 4x20'}
+      - {series: 'stint_lost_drains_total{job="stint", instance="b"}', values: '_x3 0x20'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: StintCountsLost
+        exp_alerts:
+          - exp_labels: {severity: warning, job: stint, instance: a}
+            exp_annotations:
+              summary: a has lost usage data
+              description: *lost
+      - {eval_time: 13m, alertname: StintCountsLost}
+
+  - name: a problem lasts
+    interval: 1m
+    input_series:
+      - {series: 'stint_problems{job="stint", instance="a", kind="eviction"}', values: '1x10'}
+      - {series: 'stint_problems{job="stint", instance="a", kind="store"}', values: '1x10'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: StintProblem
+        exp_alerts:
+          - exp_labels: {severity: warning, job: stint, instance: a, kind: eviction}
+            exp_annotations:
+              summary: a has a problem of kind eviction
+              description: Run stint doctor against the node for the cause and the remedy.
+
+  - name: a certificate expires in ten days
+    interval: 1m
+    input_series:
+      - {series: 'stint_tls_certificate_expiry_timestamp_seconds{job="stint", instance="a", listener="http"}', values: '864000x10'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: StintCertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, job: stint, instance: a, listener: http}
+            exp_annotations:
+              summary: The http certificate of a has less than 14 days left
+              description: Renew it. The daemon reloads certificate files when they change.
 
   - name: a rules reload fails
     interval: 1m

@@ -101,12 +101,18 @@ groups:
           summary: "{{ $labels.instance }} is using {{ $value | humanizePercentage }} of its key capacity"
 
       - alert: StintCountsLost
+        # increase ignores the first value of a series, and a node can lose usage while it joins.
         expr: |
           increase(stint_lost_drains_total[5m]) > 0
           or increase(stint_repair_conflicts_total[5m]) > 0
           or increase(stint_dropped_events_total[5m]) > 0
           or increase(stint_dropped_records_total[5m]) > 0
           or increase(stint_strict_unpaid_events_total[5m]) > 0
+          or (stint_lost_drains_total > 0 unless last_over_time(stint_lost_drains_total[1h] offset 5m))
+          or (stint_repair_conflicts_total > 0 unless last_over_time(stint_repair_conflicts_total[1h] offset 5m))
+          or (stint_dropped_events_total > 0 unless last_over_time(stint_dropped_events_total[1h] offset 5m))
+          or (stint_dropped_records_total > 0 unless last_over_time(stint_dropped_records_total[1h] offset 5m))
+          or (stint_strict_unpaid_events_total > 0 unless last_over_time(stint_strict_unpaid_events_total[1h] offset 5m))
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has lost usage data"
@@ -119,6 +125,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} failed to reload its rules"
           description: The previous rules are still active. The node's log has the error. Validate files with stint check-config before deploying them.
+
+      - alert: StintProblem
+        # StintRedisAway and StintReloadFailed cover the other kinds.
+        expr: stint_problems{kind!~"store|reload"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a problem of kind {{ $labels.kind }}"
+          description: Run stint doctor against the node for the cause and the remedy.
+
+      - alert: StintCertificateExpiring
+        expr: stint_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.listener }} certificate of {{ $labels.instance }} has less than 14 days left"
+          description: Renew it. The daemon reloads certificate files when they change.
 
       - alert: StintClockSkew
         expr: abs(stint_clock_skew_seconds) > 1
