@@ -31,7 +31,7 @@ const (
 	ProblemIsolation   ProblemKind = "isolation"      // no peer was found, or one is unreachable
 	ProblemLag         ProblemKind = "lag"            // a peer's usage arrives more than two seconds late
 	ProblemLoss        ProblemKind = "possible_loss"  // usage, holds, bans or overrides may be missing
-	ProblemEviction    ProblemKind = "eviction"       // a full table has dropped or merged usage
+	ProblemEviction    ProblemKind = "eviction"       // a full table has dropped or merged usage, or Redis may evict keys
 	ProblemStateFile   ProblemKind = "state_file"     // the last write of the state file failed
 	ProblemStore       ProblemKind = "store"          // the strict store is unavailable
 	ProblemReload      ProblemKind = "reload"         // the last reload of the rules failed
@@ -102,9 +102,10 @@ func (n *Node) SetCheck(name string, check func() []Problem) {
 // incidents returns a problem for each counter of lost data that has grown recently.
 func (n *Node) incidents(s *Stats) (problems []Problem) {
 	const moreKeys = "Raise MaxKeys (--max-keys), or look for a flood of distinct keys."
-	var unpaid int64
+	var unpaid, dataLosses, unsure int64
 	if s.Strict != nil {
 		unpaid = s.Strict.Unpaid
+		dataLosses, unsure = n.strict.Losses()
 	}
 	d, now := &n.diagnosis, n.now()
 	d.mu.Lock()
@@ -128,6 +129,10 @@ func (n *Node) incidents(s *Stats) (problems []Problem) {
 			"Give all nodes the same MaxKeys and MaxOverrides, or raise them."},
 		{ProblemLoss, unpaid, "events that were allowed without the strict store and never written to it",
 			"Restore the store, and check important quotas against your own records."},
+		{ProblemLoss, dataLosses, "times that the strict store lost data, which nodes without gossip cannot restore",
+			"Check important quotas against your own records, and run Redis with appendonly yes."},
+		{ProblemLoss, unsure, "allowed events that the strict store may lack, because its responses were lost",
+			"Check important quotas against your own records. Nodes that gossip (Bind) restore such usage."},
 		{ProblemEviction, s.Evicted, "keys whose usage was evicted from the full table", moreKeys},
 		{ProblemEviction, s.Overflowed, "takes that shared one count per limit because the table was full", moreKeys},
 	} {
@@ -152,6 +157,13 @@ func (n *Node) storageProblems(s *Stats) (problems []Problem) {
 				Remedy: "Free space on its volume, and check that its directory exists and is writable.",
 			})
 		}
+	}
+	if store, ok := n.cfg.Strict.(evicter); ok && store.EvictionPolicy() != "" {
+		problems = append(problems, Problem{
+			Kind:   ProblemEviction,
+			Cause:  fmt.Sprintf("the strict store (Redis) may evict keys, which resets their usage: its maxmemory-policy is %q", store.EvictionPolicy()),
+			Remedy: "Set maxmemory-policy to noeviction.",
+		})
 	}
 	if s.Strict != nil && s.Strict.Away {
 		var failures []string

@@ -21,6 +21,9 @@ import (
 // If a Store has a method Colocated(key string, id HoldID) bool, the node prefers hold IDs for
 // which it reports true. The method must not block.
 //
+// A node also uses the methods Refresh, DataLosses and EvictionPolicy of package strict's Store, if a
+// Store has them.
+//
 // A Store supports [Concurrency] limits only if it has a method like [Node.Renew].
 type Store interface {
 	// Decide allows all requests or none, and writes the response to asks[i] to into[i].
@@ -100,6 +103,9 @@ type StoreAnswer struct {
 	// Used is the key's usage, even above the limit or under a ban. It is valid if HasUsed is set.
 	Used    int64
 	HasUsed bool
+
+	// Provisional reports that the key's usage may include leases which will be returned; see [Limit.Near].
+	Provisional bool
 }
 
 // A Cause classifies a [Store] failure by what an operator would do about it.

@@ -23,9 +23,12 @@ func (n *Node) openStore() {
 	n.store.settler, _ = store.(overrideSettler)
 	n.store.renewer, _ = store.(renewer)
 	n.store.placer, _ = store.(holdPlacer)
+	n.store.refresher, _ = store.(refresher)
+	n.store.lossCounter, _ = store.(lossCounter)
 	n.strict = strict.New(strict.Config{
 		Backend: n.store, Executor: &n.local, Timeout: n.cfg.StrictTimeout, FlushInterval: n.cfg.SyncInterval,
-		Leases: n.cfg.Bind == "", Logger: n.cfg.Logger, CauseName: func(c strict.Cause) string { return Cause(c).String() },
+		Leases: n.cfg.Bind == "", DetectsLoss: n.store.lossCounter != nil,
+		Logger: n.cfg.Logger, CauseName: func(c strict.Cause) string { return Cause(c).String() },
 	})
 }
 
@@ -34,8 +37,13 @@ type (
 	attacher interface {
 		Attach(time.Duration, *slog.Logger)
 	}
-	limitObserver   interface{ ObserveLimit(Limit) }
-	holdPlacer      interface{ Colocated(string, HoldID) bool }
+	limitObserver interface{ ObserveLimit(Limit) }
+	holdPlacer    interface{ Colocated(string, HoldID) bool }
+	refresher     interface{ Refresh(context.Context) }
+	evicter       interface{ EvictionPolicy() string }
+	lossCounter   interface {
+		DataLosses(context.Context) (int64, error)
+	}
 	overrideSettler interface {
 		SettleUnder(context.Context, HoldID, int64, func(Limit) (Limit, bool)) error
 	}
@@ -48,10 +56,12 @@ type storeBackend struct {
 	histories strict.Histories
 
 	// The store as each of its optional interfaces, or nil.
-	observer limitObserver
-	settler  overrideSettler
-	renewer  renewer
-	placer   holdPlacer
+	observer    limitObserver
+	settler     overrideSettler
+	renewer     renewer
+	placer      holdPlacer
+	refresher   refresher
+	lossCounter lossCounter
 }
 
 // storeVerb returns the store's operation for a request that yields a decision.
@@ -97,7 +107,7 @@ func (b *storeBackend) Decide(ctx context.Context, requests []strict.BackendRequ
 		into[i] = op.Result{
 			Result: table.Result{OK: a.OK, Remaining: a.Remaining, RetryAfter: int64(a.RetryAfter), ResetAfter: int64(a.ResetAfter)},
 			Delay:  int64(a.Delay), Banned: a.Banned, Receipt: op.Receipt{StoreMark: a.Mark},
-			Used: a.Used, Counted: a.HasUsed,
+			Used: a.Used, Counted: a.HasUsed, Provisional: a.Provisional,
 		}
 	}
 	clear(call.asks) // release the keys
@@ -145,6 +155,19 @@ func (b *storeBackend) PlaceHold(key string, number uint64) uint64 {
 }
 
 func (b *storeBackend) Ping(ctx context.Context) error { return backendError(b.store.Ping(ctx)) }
+
+func (b *storeBackend) Refresh(ctx context.Context) {
+	if b.refresher != nil {
+		b.refresher.Refresh(ctx)
+	}
+}
+
+func (b *storeBackend) DataLosses(ctx context.Context) (int64, error) {
+	if b.lossCounter == nil {
+		return 0, nil
+	}
+	return b.lossCounter.DataLosses(ctx)
+}
 
 func (b *storeBackend) Ban(ctx context.Context, spec any, key string, d time.Duration) error {
 	return backendError(b.store.Ban(b.withHistories(ctx), spec.(Limit), key, d))

@@ -25,6 +25,7 @@ type Usage struct {
 	PeriodEnd time.Time
 	// Estimated reports that Used comes from this node's own count and may be too low or high,
 	// because the key's owner did not report it, or a [Store] does not report usage above the limit.
+	// It is also set while Used may include other nodes' leases; see [Limit.Near].
 	Estimated bool
 }
 

@@ -130,7 +130,7 @@ func sentence(r *Ruling, banned bool) string {
 	case r.provisional:
 		return fmt.Sprintf("Too many requests are in progress: try again %s.", when(r.RetryAfter, false))
 	}
-	boundary := r.Policy.Calendar != stint.NoCalendar && r.Source != stint.SourceFallback
+	boundary := r.Policy.Calendar != stint.NoCalendar && r.Source != stint.SourceFallback && r.RetryAfter >= r.ResetAfter-time.Second
 	return fmt.Sprintf("The limit of %s is used up: try again %s.", rateText(&r.Policy), when(r.RetryAfter, boundary))
 }
 

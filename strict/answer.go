@@ -20,14 +20,18 @@ const (
 	statusMoved          // Redis's time is outside the window that the client sent
 	statusChanged        // the bucket was stored with a different T
 	statusNoHold
-	statusBanned status = 16 // flag combined with another status
+
+	// Flags, combined with another status.
+	statusBanned      status = 16
+	statusProvisional status = 32 // the key has had leases, and was written recently
 )
 
 // reply is a script's response to one request: the key's state before the operation, after
 // applying pending writes and expiring holds.
 type reply struct {
-	status status
-	banned int64 // µs until the ban ends
+	status      status
+	banned      int64 // µs until the ban ends
+	provisional bool
 
 	now       int64 // µs on Redis's clock; not set for buckets
 	used      span  // of buckets
@@ -73,7 +77,8 @@ func (a *ask) decode(text string) (r reply, looked bool, rest string, err error)
 		return r, false, rest, nil
 	}
 	in := &reader{text: text[1:]}
-	r.status = status(text[0]) &^ statusBanned
+	r.status = status(text[0]) &^ (statusBanned | statusProvisional)
+	r.provisional = status(text[0])&statusProvisional != 0
 	switch r.status {
 	case statusMoved:
 		r.now = in.whole()

@@ -27,6 +27,8 @@ const (
 	verbWithNext verb = 128 // the request ends with History.Ends and Next
 	verbKeep     verb = 64  // a denial or peek does not store a conversion, and a peek restores nothing
 	verbRealign  verb = 32  // it stores the window under the request's bounds
+	verbGossiped verb = 16  // the request ends with what the node knows by gossip
+	verbLease    verb = 8   // it takes or returns a lease
 )
 
 // Flags for the optional parts of a request.
@@ -63,6 +65,8 @@ type ask struct {
 	window   bounds // of a calendar
 	aside    bool   // the script asked for the "aside" hash
 	choice   verb   // verbKeep or verbRealign, if the script asked
+
+	node strict.Knowledge // zero unless a node sends the request
 
 	known   strict.History // replaces the Store's own history
 	expired bool           // expireBeforeChange has run
@@ -115,6 +119,12 @@ func (a *ask) encode(b []byte) []byte {
 	if a.known.Next > 0 {
 		v += verbWithNext
 	}
+	if a.node.Gossiped {
+		v += verbGossiped
+	}
+	if a.node.Lease {
+		v += verbLease
+	}
 	b = append(b, byte(p.kind), byte(v), flags)
 	b = a.body(b)
 	b = a.extras(b)
@@ -133,6 +143,9 @@ func (a *ask) encode(b []byte) []byte {
 	}
 	if a.known.Next > 0 {
 		b = doubles(b, uint64(micros(a.known.Ends)), uint64(micros(a.known.Next)))
+	}
+	if k := &a.node; k.Gossiped {
+		b = doubles(b, uint64(k.Floor), uint64(max(k.At, 0)/1000), uint64(micros(k.Lag)), uint64(max(k.ResetAt, 0)/1000))
 	}
 	return b
 }
@@ -167,7 +180,7 @@ func (a *ask) extras(b []byte) []byte {
 	case verbSettle:
 		b = appendHold(b, a.hold)
 	case verbGive:
-		b = doubles(b, uint64(max(a.mark, 0)))
+		b = doubles(b, uint64(max(a.mark, 0)), uint64(a.node.LeaseAge.Microseconds()))
 	case verbBan:
 		length := float64(micros(a.ban))
 		if a.keepsBan {
@@ -184,6 +197,7 @@ func (a *ask) extras(b []byte) []byte {
 			charge = 1
 		}
 		b = append(a.amount(b, o.Owed), charge)
+		b = doubles(b, uint64(o.Owed), uint64(a.node.Unsure), uint64(a.node.Used), uint64(micros(a.node.PendingSince)))
 	}
 	if a.seen > 0 {
 		b = doubles(a.amount(b, a.seen), uint64(a.seenAge().Microseconds()))

@@ -142,9 +142,7 @@ func (s *Store) refund(ctx context.Context, groups []group) error {
 		send()
 		return <-done
 	}
-	if l, ok := s.client.(*link); !ok || !l.spawn(send) {
-		go send() // ends within refundTimeout
-	}
+	s.spawn(send)
 	select {
 	case err := <-done:
 		return err

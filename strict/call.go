@@ -60,7 +60,7 @@ func (s *Store) exchange(ctx context.Context, g *group) (string, error) {
 	r := g.pipelined
 	g.pipelined = nil
 	switch {
-	case r == nil || r.err != nil && code(r.err) == "NOSCRIPT":
+	case r == nil || scriptMissing(r.err):
 		s.encode(g)
 		return s.run(ctx, s.scriptOf(g.asks), g.keys, g.args)
 	case r.err != nil:
@@ -193,9 +193,10 @@ func (s *Store) scriptOf(asks []ask) *script {
 func (s *Store) run(ctx context.Context, l *script, keys, args []string) (string, error) {
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
+	began := s.uploads.clock.Load()
 	text, err := s.client.EvalSha(ctx, l.sha, keys, args)
-	if err != nil && code(err) == "NOSCRIPT" {
-		text, err = s.client.Eval(ctx, l.text, keys, args)
+	if scriptMissing(err) {
+		text, err = s.runUncached(ctx, began, l, keys, args)
 	}
 	if err != nil {
 		return "", failure(ctx, err)

@@ -47,6 +47,9 @@ type link struct {
 	answered   atomic.Bool              // Redis has replied at least once
 	redial     atomic.Bool              // monitor should replace client
 	wakeup     chan struct{}            // wakes monitor
+	patience   atomic.Int64             // ns in which a working connection replies
+	freezes    freezes
+	evicts     atomic.Pointer[string] // the maxmemory-policy of a server that may evict keys
 
 	ctx     context.Context // until Close
 	cancel  context.CancelFunc
@@ -61,10 +64,13 @@ type link struct {
 func openLink(o rueidis.ClientOption, prefix string, timeout time.Duration) *link {
 	l := &link{option: o, prefix: prefix, timeout: max(timeout, hungAfter), server: newShard(), wakeup: make(chan struct{}, 1)}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
+	l.patience.Store(int64(timeout / 4))
 	if l.connect() != nil {
 		l.wake()
 	}
+	l.freezes.awakeAt.Store(time.Now().UnixNano())
 	l.spawn(l.monitor)
+	l.spawn(l.watchFreezes)
 	return l
 }
 
@@ -142,6 +148,7 @@ var (
 
 // ready returns the client, or an error if a call cannot succeed.
 func (l *link) ready(ctx context.Context) (rueidis.Client, error) {
+	l.refresh(ctx)
 	c := l.client.Load()
 	if c == nil {
 		return nil, l.absent()
@@ -149,8 +156,8 @@ func (l *link) ready(ctx context.Context) (rueidis.Client, error) {
 	if l.ctx.Err() != nil {
 		return nil, &stint.StoreError{Cause: stint.CauseOther, Err: errClosed}
 	}
-	if err := ctx.Err(); err != nil {
-		return nil, &stint.StoreError{Cause: stint.CauseTimeout, Err: err}
+	if ctx.Err() != nil {
+		return nil, notSent(ctx)
 	}
 	return *c, nil
 }

@@ -5,10 +5,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"log/slog"
 	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/redis/rueidis"
@@ -146,29 +144,6 @@ func (l *link) sleep(d time.Duration) bool {
 	case <-l.ctx.Done():
 	}
 	return l.ctx.Err() == nil
-}
-
-// checkEviction warns if a server may evict keys. It reports whether any server replied; one that
-// forbids INFO is not asked again.
-func (l *link) checkEviction(log *slog.Logger) (replied bool) {
-	c := l.client.Load()
-	if c == nil {
-		return false
-	}
-	for addr, node := range (*c).Nodes() {
-		ctx, cancel := context.WithTimeout(l.ctx, l.replyTimeout())
-		r := node.Do(ctx, node.B().Info().Section("memory").Build())
-		cancel()
-		replied = replied || r.NonRedisError() == nil
-		info, _ := r.ToString()
-		_, policy, found := strings.Cut(info, "\nmaxmemory_policy:")
-		policy, _, _ = strings.Cut(policy, "\r")
-		if found && policy != "noeviction" && !strings.Contains(info, "\nmaxmemory:0\r") {
-			log.Warn("Redis may evict keys, which resets strict limits: set maxmemory-policy to noeviction", "server", addr, "policy", policy)
-			break
-		}
-	}
-	return replied
 }
 
 // dialTLS returns a dial function for the servers at seeds and those that they announce. Clusters

@@ -11,7 +11,8 @@ import (
 )
 
 // Decide implements [stint.Store]. Requests for the same limit and key are added together, and
-// must all be takes or peeks.
+// must all be takes or peeks. If ctx ends first, what Redis has allowed is refunded when its reply
+// arrives.
 func (s *Store) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.StoreAnswer) error {
 	f, refused := frames.Get().(*frame), false
 	for i := range asks {
@@ -33,7 +34,7 @@ func (s *Store) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.
 		}
 		f.places = append(f.places, at)
 	}
-	if err := s.ask(ctx, f.groups, refused); err != nil {
+	if err := s.askOrUndo(ctx, f.groups, refused); err != nil {
 		return err
 	}
 	for i := range f.places {
@@ -52,6 +53,7 @@ func (s *Store) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.
 		g := &f.groups[at.group]
 		at.q.total = g.asks[at.ask].n
 		into[i] = at.plan.answer(&g.replies[at.ask], at.q, g.charged && at.q.verb != verbPeek)
+		into[i].Provisional = g.replies[at.ask].provisional && asks[i].Limit.Near > 0
 		if asks[i].WantUsed {
 			into[i].Used, into[i].HasUsed = at.plan.used(&g.replies[at.ask]), true
 		}
@@ -89,6 +91,7 @@ func (s *Store) arrange(ctx context.Context, f *frame, a *stint.StoreAsk, at *pl
 	g.asks = append(g.asks, ask{
 		plan: at.plan, key: s.key(at.plan, a.Key), verb: verb(a.Verb), n: a.N,
 		hold: a.Hold, ttl: a.TTL, seen: max(a.Seen, 0), known: strict.HistoryOf(ctx, a.Limit.Name, a.Key),
+		node: strict.KnowledgeOf(ctx, a.Limit.Name, a.Key),
 	})
 	if a.Owed > 0 {
 		g.asks[at.ask].owed = a
@@ -146,6 +149,7 @@ func (g *group) refund() (back group) {
 			a.verb, a.mark = verbGive, mark
 		}
 		a.owed, a.seen, a.swap, a.converted, a.replayed = nil, 0, nil, nil, nil
+		a.node = strict.Knowledge{}
 		back.asks = append(back.asks, a)
 	}
 	return back

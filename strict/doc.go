@@ -10,9 +10,9 @@
 // Each take runs one atomic Lua script, which reads Redis's clock, decides, and writes the new
 // state together with its TTL. The next take restores a TTL that was removed. A take may need a
 // second round trip after Redis restarts, at the start of a calendar window, after its limit
-// changes, or when a hold of its key reaches its deadline.
+// changes, when a hold of its key reaches its deadline, or when a node restores its usage.
 //
-// A denial consumes nothing. It writes only to apply usage allowed during an outage, release an
+// A denial consumes nothing. It writes only to apply usage that Redis lacks, release an
 // expired hold, record a changed limit, or adjust to a server clock that moved back. An expired
 // hold refunds nothing once its bucket is full or its window has ended.
 //
@@ -29,8 +29,8 @@
 // A record is 26 bytes for a bucket (50 if the time per event is not a whole number of
 // microseconds), 34 for a fixed window and 42 for a sliding window. With its key, that uses 104
 // to 120 bytes of Redis memory. A sliding log is 14 bytes plus 16 per timestamp, and uses up to
-// 4.5 kB; beyond 256 timestamps, entries are merged. A record expires one second after it stops
-// affecting decisions.
+// 4.5 kB; beyond 256 timestamps, entries are merged. A hold, ban, reset or lease adds 16 bytes. A
+// record expires one second after it stops affecting decisions, or would have without a reset.
 //
 // # Precision
 //

@@ -12,6 +12,7 @@ import (
 //	prefix:{key}:limit aside   holds, and sequence numbers of applied pending writes
 //	prefix:{key}:limit slots   open holds and the ban of a concurrency limit
 //	prefix:hold:{id}           the limit and key of a hold
+//	prefix:marker:{shard}      shows whether a server has lost its data
 //
 // To keep names distinct, %, #, {, }, space and bytes outside printable ASCII are written as
 // %XX. A part longer than maxPart bytes after escaping becomes # followed by 128 bits of its

@@ -44,6 +44,8 @@ var (
 	luaIndex string
 	//go:embed lua/slots.lua
 	luaSlots string
+	//go:embed lua/marker.lua
+	luaMarker string
 )
 
 // kind identifies an algorithm to the scripts.
@@ -67,18 +69,20 @@ func newScript(parts ...string) *script {
 
 // scripts are what a Store runs.
 type scripts struct {
-	of    [kindLog + 1]*script // one algorithm
-	all   *script              // several
-	index *script              // where holds are
-	slots *script              // concurrency limits
+	of     [kindLog + 1]*script // one algorithm
+	all    *script              // several
+	index  *script              // where holds are
+	slots  *script              // concurrency limits
+	marker *script              // whether data was lost
 }
 
 // newScripts makes them around a head, which tests replace to set the time.
 func newScripts(head string) *scripts {
 	s := &scripts{
-		all:   newScript(head, luaCommon, luaCounts, luaBucket, luaFixed, luaSliding, luaLog, luaAside, luaMain),
-		index: newScript(luaIndex),
-		slots: newScript(head, luaSlots),
+		all:    newScript(head, luaCommon, luaCounts, luaBucket, luaFixed, luaSliding, luaLog, luaAside, luaMain),
+		index:  newScript(luaIndex),
+		slots:  newScript(head, luaSlots),
+		marker: newScript(luaMarker),
 	}
 	s.of[kindBucket] = newScript(head, luaBucketQuick, luaCommon, luaBucket, luaAside, luaMain)
 	s.of[kindFixed] = newScript(head, luaFixedQuick, luaCommon, luaCounts, luaFixed, luaAside, luaMain)

@@ -3,7 +3,9 @@ package strict_test
 import (
 	"errors"
 	"log/slog"
+	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -123,6 +125,33 @@ func TestClusterACL(t *testing.T) {
 		t.Error(err)
 	}
 	if err := s.Ping(bg); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestEvictionIsAProblem(t *testing.T) {
+	t.Parallel()
+	r := redistest.Start(t, "--maxmemory", "50mb", "--maxmemory-policy", "volatile-lru")
+	n := openNode(t, stint.Config{Strict: openStore(t, r.URL(), "")})
+	await(t, "the policy is listed", func() bool {
+		problems := n.Problems()
+		return len(problems) == 1 && problems[0].Kind == stint.ProblemEviction && strings.Contains(problems[0].Cause, "volatile-lru")
+	})
+	r.Do("CONFIG", "SET", "maxmemory-policy", "noeviction")
+	await(t, "the problem ends", func() bool { return len(n.Problems()) == 0 })
+}
+
+// The test uses the ACL of the manual itself.
+func TestSentinelACL(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../docs/strict.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	acl := regexp.MustCompile("Grant `([^`]*)`(?:.*`([^`]*)` with Sentinel)?").FindStringSubmatch(string(page))
+	s := redistest.StartSentinel(t)
+	s.Primary.Do(strings.Fields("ACL SETUSER u on >p " + acl[1] + " " + acl[2])...)
+	if _, err := openStore(t, strings.Replace(s.URL(), "//", "//u:p@", 1), "").Take(bg, key, daily, 1); err != nil {
 		t.Error(err)
 	}
 }

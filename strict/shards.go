@@ -54,6 +54,16 @@ func (t *topology) shardOf(key string) *shard {
 	return t.bySlot[keyed.Slot()%clusterSlots]
 }
 
+// shardAddress returns the address of the primary that has a Redis key, or "" outside a cluster.
+func (s *Store) shardAddress(key string) string {
+	if l, ok := s.client.(*link); ok && l.topology.Load() != nil {
+		if shard := l.topology.Load().shardOf(key); shard != nil {
+			return shard.addr
+		}
+	}
+	return ""
+}
+
 // Colocated reports whether a hold of key with the given ID would be stored entirely on the key's
 // shard, so that no other shard's failure affects it. A node uses it to choose IDs. It reports true
 // unless [Open] has connected to a Redis Cluster.
@@ -75,15 +85,18 @@ func (l *link) doInCluster(ctx context.Context, c rueidis.Client, t *topology, c
 	cause := s.down.Load()
 	if cause == nil {
 		text, err := l.send(ctx, c, s, command)
-		if err == nil || code(err) == "NOSCRIPT" {
+		if err == nil || scriptMissing(err) {
 			return text, err
 		}
 		cause = classify(ctx, err)
 	}
 	e := *cause
-	e.Partial = e.Cause != stint.CauseForbidden &&
-		slices.ContainsFunc(t.shards, func(other *shard) bool { return other != s && other.down.Load() == nil })
+	e.Partial = e.Cause != stint.CauseForbidden && t.otherIsUp(s)
 	return "", &e
+}
+
+func (t *topology) otherIsUp(s *shard) bool {
+	return slices.ContainsFunc(t.shards, func(other *shard) bool { return other != s && other.down.Load() == nil })
 }
 
 // probeCommand replaces PING in a cluster, where PING may go to a replica and succeeds while the

@@ -50,6 +50,9 @@ type Store struct {
 
 	observing sync.Mutex // serializes writes to histories
 	histories sync.Map   // plan.name → history
+
+	uploads uploads
+	markers markers
 }
 
 var (
@@ -145,21 +148,15 @@ func (s *Store) Attach(timeout time.Duration, log *slog.Logger) {
 		return
 	}
 	l.raiseTimeout(timeout)
-	l.spawn(func() {
-		for !l.checkEviction(log) {
-			if !l.sleep(time.Second) {
-				return
-			}
-		}
-	})
+	l.patience.Store(int64(timeout))
+	l.spawn(func() { l.watchEviction(log) })
 }
 
 // Ping checks that Redis responds; in a cluster, that one of the primaries does. A refusal to run
 // PING counts as a response. Any error is a [*stint.StoreError].
 func (s *Store) Ping(ctx context.Context) error {
-	ctx, cancel := s.bound(ctx)
-	defer cancel()
-	err := s.client.Ping(ctx)
+	// A deadline can close the connection, and lose the replies to takes.
+	err := s.outlive(ctx, "", s.client.Ping, func(context.Context, error) bool { return true })
 	if err == nil || isReply(err) && pingRefused.MatchString(err.Error()) {
 		return nil
 	}

@@ -23,7 +23,7 @@ func (s *Store) Return(ctx context.Context, l stint.Limit, key string, n, mark i
 		return 0, nil
 	}
 	a := ask{plan: p, key: s.key(p, key), verb: verbGive, n: n, mark: mark, reset: n == math.MaxInt64 && mark == 0}
-	a.known = strict.HistoryOf(ctx, l.Name, key)
+	a.known, a.node = strict.HistoryOf(ctx, l.Name, key), strict.KnowledgeOf(ctx, l.Name, key)
 	if date, ok := strict.RefundDateOf(ctx); ok {
 		a.mark = s.convertMark(p, mark, date)
 	}

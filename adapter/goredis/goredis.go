@@ -15,7 +15,7 @@
 //
 //   - Health for each shard of a cluster. Here a failed shard counts against the whole store, and
 //     a hold's ID may be stored on another shard than its key.
-//   - The warning that Redis may evict keys.
+//   - The warning that Redis may evict keys, and the check of connections after a freeze.
 //   - Pipelining. Each concurrent call uses a pooled connection, and a take from several keys sends
 //     parallel commands instead of one write.
 //

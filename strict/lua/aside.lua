@@ -1,6 +1,6 @@
 -- The "aside" hash of a key stores its holds (fields h…), the events that they have refunded to
--- a bucket (r), the definitions that they have outlived (d), and the last pending write applied
--- from each incarnation (q…).
+-- a bucket (r), the definitions that they have outlived (d), the last pending write applied
+-- from each incarnation (q…), and when gossiped usage was last restored (s).
 -- A script that uses it must declare it in KEYS. Redis then rejects the call
 -- while a slot migration has moved only one of the two keys, which would duplicate the hash.
 local function beside(q)
@@ -244,6 +244,18 @@ local function hold(alg, q, s)
   end
 end
 
+-- hasHolds reports whether a hash has holds, or too many fields to find out.
+local function hasHolds(name)
+  local size = call('HLEN', name)
+  local all = size > 0 and size <= MAX_ORDERED and call('HGETALL', name) or {}
+  for i = 1, #all, 2 do
+    if all[i]:byte(1) == 104 then -- h
+      return true
+    end
+  end
+  return size > MAX_ORDERED
+end
+
 -- settle replaces a hold's amount with the actual usage x, y. Any excess is consumed now.
 local function settle(alg, q, s)
   local name = beside(q)
@@ -263,7 +275,7 @@ local function settle(alg, q, s)
     s.dirty = true
   end
   call('HDEL', name, 'h' .. q.id)
-  if call('HLEN', name) == (call('HGET', name, 'r') and 1 or 0) + (call('HGET', name, 'd') and 1 or 0) then
+  if not hasHolds(name) then
     call('HDEL', name, 'r', 'd')
     s.due = 0
   end
@@ -285,7 +297,21 @@ local function forget(q)
   end
 end
 
--- owe applies a pending write, unless it was already applied.
+-- amountOf converts a number of events to an algorithm's units.
+local function amountOf(alg, q, n)
+  if alg.amount then
+    return alg.amount(q, n)
+  end
+  return math.floor(n / WORD), n % WORD
+end
+
+-- noteRestore records that the key now has gossiped usage, which includes all nodes' pending writes.
+local function noteRestore(alg, q, s)
+  remember(q, 's', pack('<d', now), math.max(alg.rest(q, s), now) + MEMORY)
+end
+
+-- owe applies a pending write, unless it was already applied. The record may include some of its events
+-- by another route: a call whose reply was lost, or a restore. Those count only up to the node's own count.
 local function owe(alg, q, s, known)
   local o = q.owed
   local field = 'q' .. o.incarnation
@@ -298,8 +324,13 @@ local function owe(alg, q, s, known)
   else
     forget(q)
   end
-  if known then
-    alg.charge(q, s, o.x, o.y, now - o.age, q.cap)
+  local x, y, restored = o.x, o.y, q.floor and call('HGET', beside(q), 's')
+  local unsure = restored and unpack('<d', restored) >= now - o.since and o.n or o.unsure
+  if unsure > 0 then
+    x, y = amountOf(alg, q, math.min(math.max(o.known - alg.used(q, s), o.n - unsure), o.n))
+  end
+  if known and (x > 0 or y > 0) then
+    alg.charge(q, s, x, y, now - o.age, q.cap)
   end
   s.dirty = true
   remember(q, field, pack('<I4I4d', o.sy, o.sx, now), math.max(alg.rest(q, s), now) + MEMORY)

@@ -115,6 +115,10 @@ function bucket.amount(q, n)
   return n * q.tw + math.floor((n * q.tf - y) / q.base + 0.5), y
 end
 
+function bucket.used(q, s)
+  return math.ceil(bucket.events(q, s.ux, s.uy))
+end
+
 function bucket.t(q)
   return q.tw + q.tf / q.base
 end

@@ -3,6 +3,10 @@
 if #KEYS == 1 then
   local a, key = ARGV[1], KEYS[1]
   local _, verb, flags, tw, mw = unpack('<BBBdd', a)
+  local floor = 0 -- see mayRaise in main.lua
+  if verb == 16 or verb == 17 then
+    verb, floor, a = verb - 16, unpack('<d', a, #a - 31), a:sub(1, -33)
+  end
   if verb < 2 and flags < 16 and flags % 4 == 0 then
     local tf, base, mf, x, y, p = 0, 1, 0, tw, 0, 20
     local fine = flags % 8 >= 4
@@ -29,7 +33,7 @@ if #KEYS == 1 then
         ux, uy = 0, 0
       end
     end
-    if plain then
+    if plain and ux > (floor - 1) * (tw + tf / base) then
       local nx, ny, status = ux + x, uy + y, 1
       if ny >= base then
         nx, ny = nx + 1, ny - base

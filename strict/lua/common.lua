@@ -3,13 +3,16 @@ local algs = {}
 
 local TAKE, PEEK, RESERVE, HOLD, GIVE, SETTLE, BAN, EXPIRE = 0, 1, 2, 3, 4, 5, 6, 7
 local OWED, SEEN, FINE, MANY, SWAP, CALENDAR, RESET, PAST = 1, 2, 4, 8, 16, 32, 64, 128
-local WITH_NEXT, KEEP, REALIGN = 128, 64, 32
+local WITH_NEXT, KEEP, REALIGN, GOSSIPED, LEASE = 128, 64, 32, 16, 8
 local REFUSED, PASSED, MOVED, CHANGED, NOHOLD = 0, 1, 2, 3, 4
+local BANNED, PROVISIONAL = 16, 32 -- added to a status
 local NEEDS_ASIDE, NEEDS_CONVERSION, NEEDS_CHOICE = 0, 1, 2
 local SLACK = 1000         -- extra TTL in ms: Redis counts a TTL from slightly before now
 local GRACE = 1200000000   -- µs for which an expired hold can still be settled
 local MEMORY = 3600000000  -- minimum µs to keep an incarnation's last sequence number
 local DATING = 50000       -- µs by which two calls can differ on the time of a change
+local SKEW = 1000000       -- µs allowed for replication, and for the difference between clocks
+local LEASED = 2000000     -- µs after a write in which unused leases may come back
 local PAST_SIZE, MAX_PAST = 48, 32 -- bytes per earlier definition, and how many are kept
 local MAX_ORDERED = 20     -- fields of an "aside" hash that a refund reads
 local WORD = 4294967296    -- 2^32, the base of counts

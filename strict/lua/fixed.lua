@@ -53,6 +53,10 @@ function fixed.give(q, s, nx, ny, mark)
   return gx, gy
 end
 
+function fixed.used(_, s)
+  return s.cx * WORD + s.cy
+end
+
 function fixed.t()
   return 0
 end

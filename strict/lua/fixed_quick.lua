@@ -2,6 +2,10 @@
 if #KEYS == 1 then
   local a, key = ARGV[1], KEYS[1]
   local _, verb, flags, ny, nx, my, mx, from, p = unpack('<BBBI4I4I4I4d', a)
+  local floor = 0
+  if verb == 16 or verb == 17 then
+    verb, floor, a = verb - 16, unpack('<d', a, #a - 31), a:sub(1, -33)
+  end
   if verb < 2 and flags % 32 == 0 and flags < 64 then
     local to
     if flags == 32 then
@@ -23,7 +27,7 @@ if #KEYS == 1 then
         cx, cy = rx, ry
       end
     end
-    if plain then
+    if plain and cx * 4294967296 + cy >= floor then
       local x, y, status = cx + nx, cy + ny, 1
       if y >= 4294967296 then
         x, y = x + 1, y - 4294967296

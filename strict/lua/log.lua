@@ -169,8 +169,12 @@ function log.give(q, s, nx, ny, mark)
   for j = i + 1, #all do
     out(all[j])
   end
-  s.text = text(all)
+  s.text, s.refunded = text(all), true
   return gx, gy
+end
+
+function log.used(_, s)
+  return s.cx * WORD + s.cy
 end
 
 function log.t()
@@ -213,7 +217,7 @@ local function wait(q, s)
   return 0
 end
 
--- A log is dated by its newest event. If that precedes the limit's last change, pack prepends
+-- A log is dated by its newest event. If that precedes a refund or the limit's last change, pack prepends
 -- an empty event at -now, which every version of open drops as expired. A hold, a ban or an
 -- override that ends keeps the record beyond its period. Nodes may forget that period, so it
 -- follows in the same form.
@@ -221,7 +225,7 @@ function log.pack(q, s)
   local head = pack('<I4d', s.cy, s.cx)
   if s.due > 0 or s.ban > now or q.ends then
     head = head .. pack('<dI4I4dI4I4', -now, 0, 0, -q.per, 0, 0)
-  elseif q.changed and (#s.text == 0 or record(s.text, #s.text - 15) <= q.changed) then
+  elseif s.refunded or q.changed and (#s.text == 0 or record(s.text, #s.text - 15) <= q.changed) then
     head = head .. pack('<dI4I4', -now, 0, 0)
   end
   return head .. s.text

@@ -3,6 +3,10 @@
 if #KEYS == 1 then
   local a, key = ARGV[1], KEYS[1]
   local _, verb, flags, ny, nx, my, mx, per, p = unpack('<BBBI4I4I4I4d', a)
+  local floor = 0
+  if verb == 16 or verb == 17 then
+    verb, floor, a = verb - 16, unpack('<d', a, #a - 31), a:sub(1, -33)
+  end
   if verb == 0 and flags == 0 and (nx > 0 or ny > 0) then
     local raw, cx, cy, last, plain = call('GET', key), 0, 0, now - per, true
     if raw then
@@ -15,7 +19,7 @@ if #KEYS == 1 then
         and (p > #a or now - last < unpack('<d', a, p))
       cx, cy = rx, ry
     end
-    if plain then
+    if plain and cx * 4294967296 + cy >= floor then
       local x, y = cx + nx, cy + ny
       if y >= 4294967296 then
         x, y = x + 1, y - 4294967296

@@ -30,10 +30,36 @@ local function misaligned(kind, q, was, raw, at)
   return kind == 2 and x - from ~= q.to - q.from or kind == 3 and x ~= q.per
 end
 
+-- A record that has been reset or leased has a stamp: the time of its last reset, or else of its first
+-- lease. The stamp is stored negated in place of a ban, where earlier releases ignore it.
+local function stamp(s)
+  return math.max(-s.ban, 0)
+end
+
+-- mayRaise reports whether a request's floor, the usage that its node knows by gossip, is at most the
+-- true usage. The node must have every update up to the record's last write, and its last reset. A
+-- refund keeps a record for another second, so a missing one counts as written that long ago.
+local function mayRaise(q, s, writtenAt)
+  if not q.floor or q.readOnly or q.realigned or q.swap or s.due > 0 or now > q.countedAt + SKEW then
+    return false
+  elseif not writtenAt then
+    return q.lag < 3 * SKEW
+  end
+  return writtenAt < now - q.lag - SKEW and stamp(s) <= q.resetAt + SKEW
+end
+
 for i = 1, #ARGV do
   local a = ARGV[i]
   local kind, verb, flags = a:byte(1, 3)
-  local ends, lasts
+  local ends, lasts, floor, countedAt, lag, resetAt
+  local leases = has(verb, LEASE)
+  if leases then
+    verb = verb - LEASE
+  end
+  if has(verb, GOSSIPED) then
+    floor, countedAt, lag, resetAt = unpack('<dddd', a, #a - 31)
+    verb, a = verb - GOSSIPED, a:sub(1, -33)
+  end
   if verb >= WITH_NEXT then -- the key's override ends, and usage lasts longer after that
     ends, lasts = unpack('<dd', a, #a - 15)
     verb, a = verb - WITH_NEXT, a:sub(1, -17)
@@ -46,19 +72,21 @@ for i = 1, #ARGV do
   local alg = algs[kind]
   local q, p = alg.read(a, flags)
   q.key, q.verb, q.reset = KEYS[i], verb, has(flags, RESET)
-  q.ends, q.lasts = ends and now + ends, lasts
+  q.ends, q.lasts, q.leases = ends and now + ends, lasts, leases
+  q.floor, q.countedAt, q.lag, q.resetAt = floor, countedAt, lag, resetAt
   if verb == HOLD then
     q.id, q.ttl, p = unpack('<c16d', a, p)
   elseif verb == SETTLE then
     q.id, p = unpack('<c16', a, p)
   elseif verb == GIVE then
-    q.mark, p = unpack('<d', a, p)
+    q.mark, q.leaseAge, p = unpack('<dd', a, p)
   elseif verb == BAN then
     q.ban, p = unpack('<d', a, p)
   end
   if has(flags, OWED) then
     local o = {}
     o.incarnation, o.sy, o.sx, o.age, o.x, o.y, o.charge, p = unpack('<c8I4I4dddB', a, p)
+    o.n, o.unsure, o.known, o.since, p = unpack('<dddd', a, p)
     q.owed, q.cap = o, o.charge == 1 and q.most
   end
   if has(flags, SEEN) then
@@ -77,17 +105,17 @@ for i = 1, #ARGV do
   end
 
   local raw, ban, due, at, known = call('GET', KEYS[i]), 0, 0, 3, false
-  local outdated, converted = false, false
+  local outdated, converted, writtenAt = false, false, nil
   if raw then
     local was, tail = raw:byte(1, 2)
     if tail == 1 then
       ban, due, at = unpack('<dd', raw, 3)
     end
-    known = was == kind
-    if verb == EXPIRE and written(was, raw, at) > now then
+    known, writtenAt = was == kind, written(was, raw, at)
+    if verb == EXPIRE and writtenAt > now then
       return ''
     end
-    local late = q.changed and written(was, raw, at) - q.changed
+    local late = q.changed and writtenAt - q.changed
     if late and late > 0 and late <= DATING and misaligned(kind, q, was, raw, at) then
       q.changed, late = q.changed + late, 0
     end
@@ -100,7 +128,7 @@ for i = 1, #ARGV do
     if outdated then
       local body = raw:sub(at)
       if p > #a then
-        needs = needs .. pack('<ddddddd', i - 1, NEEDS_CONVERSION, was, written(was, raw, at), q.changed, due, #body) .. body
+        needs = needs .. pack('<ddddddd', i - 1, NEEDS_CONVERSION, was, writtenAt, q.changed, due, #body) .. body
       elseif a:sub(p, p + 7 + #body) == pack('<d', #body) .. body then
         raw, at, known, converted = a:sub(p + 8 + #body), 1, true, true
       end
@@ -126,6 +154,11 @@ for i = 1, #ARGV do
     s.converted = converted and choice ~= KEEP
     s.ban, s.due, s.dirty = ban, due, s.dirty or s.converted
     s.foreign = verb == SETTLE and raw and not known -- the hold predates a change of algorithm
+    s.writtenAt = writtenAt
+    q.raises = (known or not raw) and mayRaise(q, s, writtenAt) and floor > alg.used(q, s)
+    if (q.raises or floor and q.seenx and not known) and not declared(q) then
+      needs = needs .. pack('<dd', i - 1, NEEDS_ASIDE)
+    end
   else
     pass = nil
   end
@@ -166,6 +199,15 @@ for _, w in ipairs(asks) do
   if q.owed then
     owe(alg, q, s, q.known or not q.seenx)
   end
+  local missing = q.raises and q.floor - alg.used(q, s) or 0
+  if missing > 0 then
+    local x, y = amountOf(alg, q, missing)
+    alg.charge(q, s, x, y, now)
+    s.dirty = true
+  end
+  if missing > 0 or q.floor and q.seenx and not q.known and not q.readOnly then
+    noteRestore(alg, q, s)
+  end
   w.fits = alg.fits(q, s) and s.ban <= now
   if q.verb ~= PEEK and q.verb < GIVE and not w.fits then
     pass = false
@@ -176,13 +218,22 @@ for _, w in ipairs(asks) do
   local alg, q, s, raw, kind = w[1], w[2], w[3], w[5], w[6]
   local told, status, more = alg.answer(q, s), w.fits and PASSED or REFUSED, ''
   -- After a change, a node that has missed a refund would restore a record that expired early.
-  local keep = q.changed and alg.rest(q, s) or 0
-  if s.converted and keep <= now + 1 then
+  -- So would a node that has missed a reset.
+  local keep = (q.changed or q.reset) and alg.rest(q, s) or 0
+  if s.converted and keep <= now + 1 or s.ban < 0 and not q.changed then
     keep = math.max(keep, now + (call('PTTL', q.key) - SLACK) * 1000)
+  end
+  if stamp(s) > 0 and now - s.writtenAt < LEASED then
+    status = status + PROVISIONAL
   end
   if q.verb == GIVE then
     if q.reset and s.due > 0 then
       clearHolds(alg, q)
+    end
+    if q.reset and raw and s.ban <= now then
+      s.ban = -now
+    elseif q.leases and (stamp(s) == 0 or stamp(s) > now - q.leaseAge) then
+      q.x, q.y = 0, 0 -- the record has been reset or lost since, and these would be other events
     end
     local x, y = alg.give(q, s, q.x, q.y, q.mark, q.reset)
     status, more, s.dirty = PASSED, pack('<I4I4', y, x), s.dirty or raw
@@ -190,11 +241,14 @@ for _, w in ipairs(asks) do
     status = settle(alg, q, s)
   elseif q.verb == BAN then
     if q.ban >= 0 or s.ban <= now then -- a negative length leaves an active ban alone
-      s.ban, s.dirty = q.ban ~= 0 and now + math.abs(q.ban) or 0, true
+      s.ban, s.dirty = q.ban ~= 0 and now + math.abs(q.ban) or -stamp(s), true
     end
   elseif q.verb ~= PEEK and pass and (q.x > 0 or q.y > 0) then
     if q.verb == HOLD then
       hold(alg, q, s)
+    end
+    if q.leases and stamp(s) == 0 then
+      s.ban = -now
     end
     alg.take(q, s, q.x, q.y)
     s.dirty = true
@@ -207,7 +261,7 @@ for _, w in ipairs(asks) do
     local ms = math.ceil((math.max(alg.rest(q, s), keep, s.ban, s.due + GRACE) - now) / 1000) + SLACK
     if s.dirty then
       local head = string.char(kind, 0)
-      if banned or s.due > 0 then
+      if banned or s.due > 0 or s.ban < 0 then
         head = string.char(kind, 1) .. pack('<dd', s.ban, s.due)
       end
       call('SET', q.key, head .. alg.pack(q, s), 'PX', ms)
@@ -219,7 +273,7 @@ for _, w in ipairs(asks) do
     end
   end
   if banned then
-    status, more = status + 16, more .. pack('<d', s.ban - now)
+    status, more = status + BANNED, more .. pack('<d', s.ban - now)
   end
   answer(string.char(status) .. told .. more)
 end

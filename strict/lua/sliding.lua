@@ -116,6 +116,10 @@ function sliding.give(q, s, nx, ny, mark, reset)
   return gx, gy
 end
 
+function sliding.used(q, s)
+  return s.cx * WORD + s.cy + math.ceil((s.bx * WORD + s.by) * q.left / q.per)
+end
+
 function sliding.t()
   return -1
 end

@@ -2,6 +2,10 @@
 if #KEYS == 1 then
   local a, key = ARGV[1], KEYS[1]
   local _, verb, flags, ny, nx, my, mx, per, p = unpack('<BBBI4I4I4I4d', a)
+  local floor = 0
+  if verb == 16 or verb == 17 then
+    verb, floor, a = verb - 16, unpack('<d', a, #a - 31), a:sub(1, -33)
+  end
   if verb < 2 and flags == 0 then
     local from = now - math.fmod(now, per)
     local raw, cx, cy, bx, by, plain = call('GET', key), 0, 0, 0, 0, true
@@ -33,7 +37,7 @@ if #KEYS == 1 then
         status = 0
       end
     end
-    if plain then
+    if plain and cx * 4294967296 + cy + (bx * 4294967296 + by) * (from + per - now) / per > floor - 1 then
       local ms = math.ceil((from + 2 * per - now) / 1000) + 1000
       if status == 1 and verb == 0 and (nx > 0 or ny > 0) then
         call('SET', key, pack('<BBddI4I4I4I4d', 3, 0, from, per, y, x, by, bx, now), 'PX', ms)

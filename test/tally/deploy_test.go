@@ -145,5 +145,6 @@ func TestSoak(t *testing.T) {
 	for _, d := range grid() {
 		t.Run(d.String(), d.test)
 	}
+	t.Run("strict", TestStrict)
 	t.Run("week", func(t *testing.T) { week(t, 24*time.Hour/11, 2*time.Second, 0) })
 }

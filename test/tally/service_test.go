@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -37,6 +39,9 @@ type service struct {
 	busy        bool // half of the requests go to a few keys, with more resets and with returns of earlier takes
 	faulty      bool // an owner may fail to respond
 	beforeReady bool // pods get traffic as soon as they start
+	hotKeys     int  // they get a third of the requests
+	usesRedis   bool // and it may fail
+	limits      func(version int) []stint.Limit
 	configure   func(*pod, *stint.Config)
 
 	net        *memnet.Network
@@ -49,6 +54,8 @@ type service struct {
 	started    int
 	pods       []*pod // oldest first
 	closing    sync.WaitGroup
+
+	lossReported atomic.Bool // by a pod that has stopped
 }
 
 // A pod is one process of a service.
@@ -64,7 +71,7 @@ type pod struct {
 func run(t *testing.T, f func(s *service)) {
 	seed := rand.Uint64()
 	testkit.Bubble(t, func(t *testing.T) {
-		s := &service{T: t, discovery: dns, interval: 20 * time.Millisecond, net: memnet.New(seed), tally: newTally(), seed: seed}
+		s := &service{T: t, discovery: dns, interval: 20 * time.Millisecond, net: memnet.New(seed), tally: newTally(), seed: seed, limits: limits}
 		s.net.SetFaults(memnet.Faults{Delay: 500 * time.Microsecond, Jitter: 500 * time.Microsecond})
 		defer func() {
 			for _, p := range s.pods {
@@ -134,7 +141,7 @@ func (s *service) open(p *pod, number int) {
 		panic(err)
 	}
 	p.Node = node
-	for _, l := range limits(s.version) {
+	for _, l := range s.limits(s.version) {
 		p.limiters = append(p.limiters, node.Limiter(l))
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -163,7 +170,11 @@ func (s *service) stop(pods ...*pod) {
 		s.closing.Go(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 			defer cancel()
-			if err := p.Close(ctx); err != nil {
+			listed := s.usesRedis && slices.ContainsFunc(p.Problems(), isLoss)
+			err := p.Close(ctx)
+			if unwritten := s.usesRedis && err != nil && strings.Contains(err.Error(), "pending writes"); listed || unwritten {
+				s.lossReported.Store(true)
+			} else if err != nil {
 				s.Errorf("%s: %v", p.Name(), err)
 			}
 		})

@@ -51,6 +51,7 @@ func (s *service) serve(ctx context.Context, p *pod, random *rand.Rand) {
 		key, n := s.pickKey(random), 1+random.Int64N(3)
 		switch err := s.request(p, l, key, n, random.IntN(100)); {
 		case err == nil:
+		case s.usesRedis && errors.As(err, new(*stint.StoreError)) && !s.mayHaveApplied(l, err):
 		case s.mayHaveApplied(l, err):
 			s.tally.unknown(account{l.Limit().Name, key}, n+2)
 		default:
@@ -62,6 +63,9 @@ func (s *service) serve(ctx context.Context, p *pod, random *rand.Rand) {
 
 // pickKey returns the key of a request.
 func (s *service) pickKey(random *rand.Rand) string {
+	if s.hotKeys > 0 && random.IntN(3) == 0 {
+		return keyName(random.IntN(s.hotKeys))
+	}
 	if s.busy && random.IntN(2) == 0 {
 		return keyName(random.IntN(busyKeys))
 	}
@@ -131,8 +135,12 @@ func (s *service) request(p *pod, l *stint.Limiter, key string, n int64, percent
 	return nil
 }
 
-// mayHaveApplied reports whether err is that of an owner that did not respond, in a test that expects it.
+// mayHaveApplied reports whether err is that of an owner or a store that did not respond, in a test that
+// expects it.
 func (s *service) mayHaveApplied(l *stint.Limiter, err error) bool {
+	if failure, ok := errors.AsType[*stint.StoreError](err); ok {
+		return s.usesRedis && failure.Unknown
+	}
 	return err != nil && s.faulty && l.Limit().Mode == stint.Owner && strings.Contains(err.Error(), "may have been applied")
 }
 

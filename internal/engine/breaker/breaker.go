@@ -13,6 +13,8 @@ const (
 	// which a recovered backend must be in use again.
 	ProbeInterval = 250 * time.Millisecond
 	ProbeTimeout  = time.Second // bounds one probe
+	// probeDelay is how late a running process may start a probe.
+	probeDelay = 25 * time.Millisecond
 	// halfOpenTimeout is how long the breaker stays half-open without calls.
 	halfOpenTimeout = time.Second
 )
@@ -28,6 +30,7 @@ type Breaker struct {
 	open        bool
 	halfOpen    bool
 	probing     bool   // a probe is in flight
+	onTime      bool   // and it started when it was due
 	failures    int    // consecutive; below failureThreshold
 	lastFailure int64  // when the last counted call failed
 	epoch       uint64 // advances on entering or leaving open; calls from older epochs are ignored
@@ -62,8 +65,24 @@ func (b *Breaker) StartProbe(now int64) bool {
 	if !b.open || b.probing || now < b.at {
 		return false
 	}
-	b.probing = true
+	b.probing, b.onTime = true, now <= b.at+int64(probeDelay)
 	return true
+}
+
+// OverdueAt returns the time after which an open breaker's probe should have started, or ended if it
+// started on time.
+func (b *Breaker) OverdueAt() int64 {
+	if b.probing && b.onTime {
+		return b.at + int64(ProbeTimeout+2*probeDelay)
+	}
+	return b.at + int64(probeDelay)
+}
+
+// HalfOpenIfOverdue lets the next call take the place of an overdue probe.
+func (b *Breaker) HalfOpenIfOverdue(now int64) {
+	if b.open && now > b.OverdueAt() {
+		*b = Breaker{halfOpen: true, epoch: b.epoch + 1, at: now}
+	}
 }
 
 // FinishProbe records the outcome of a probe.

@@ -66,14 +66,15 @@ func (r *Request) Peek(n int64) Request {
 // A Result is the outcome of a [Request].
 type Result struct {
 	table.Result
-	Delay    int64
-	Refunded int64
-	Used     int64 // for Usage; can exceed the limit
-	At       int64 // when it was decided; saves the caller a clock read
-	Counted  bool  // for Usage: Used is the count that decides the key's takes, not an estimate of it
-	Banned   bool
-	Source   Source
-	Receipt  Receipt // of an allowed request that consumed events
+	Delay       int64
+	Refunded    int64
+	Used        int64 // for Usage; can exceed the limit
+	At          int64 // when it was decided; saves the caller a clock read
+	Counted     bool  // for Usage: Used is the count that decides the key's takes, not an estimate of it
+	Banned      bool
+	Provisional bool // a store counts leases that may still come back
+	Source      Source
+	Receipt     Receipt // of an allowed request that consumed events
 }
 
 // A Source identifies the count that decided. The values equal those of stint.Source.

@@ -102,7 +102,10 @@ func (t *Table) Used(l *Limit, hash uint64, now int64) (used, ban int64) {
 }
 
 // KeptUsage is like [Table.Used], but includes the usage that an Unlimited or Blocked key keeps.
-func (t *Table) KeptUsage(l *Limit, hash uint64, now int64) int64 {
+func (t *Table) KeptUsage(l *Limit, hash uint64, now int64) int64 { return t.UsageAt(l, hash, now, 0) }
+
+// UsageAt returns how much of [Table.KeptUsage] still counts after the given nanoseconds.
+func (t *Table) UsageAt(l *Limit, hash uint64, now, after int64) int64 {
 	s := t.shard(hash)
 	s.mu.Lock()
 	now = s.advance(now)
@@ -115,7 +118,7 @@ func (t *Table) KeptUsage(l *Limit, hash uint64, now int64) int64 {
 	if i < 0 {
 		return 0
 	}
-	return t.usedLocked(s, &s.entries[i], v, now)
+	return t.usedLocked(s, &s.entries[i], v, now+after)
 }
 
 func (t *Table) inUseLocked(s *shard, l *Limit, hash uint64, now int64) (used, ban int64) {

@@ -18,6 +18,10 @@ type Backend interface {
 	// Settle receives the hash of the hold's key, or 0 if it is unknown.
 	Settle(ctx context.Context, id op.HoldID, hash uint64, actual int64) error
 	Ping(ctx context.Context) error
+	// Refresh replaces connections that were dropped while the process was frozen.
+	Refresh(ctx context.Context)
+	// DataLosses returns how often the backend was found to have lost data.
+	DataLosses(ctx context.Context) (int64, error)
 	Ban(ctx context.Context, spec any, key string, d time.Duration) error
 	// PlaceHold returns the number to use for a new hold of key. It changes only random bits.
 	PlaceHold(key string, number uint64) uint64
@@ -34,8 +38,9 @@ type BackendRequest struct {
 	Seen       int64
 	Charge     bool // the pending write includes a charge
 
-	limit  *Limit
-	cached cachedCall
+	limit     *Limit
+	cached    cachedCall
+	knowledge Knowledge
 }
 
 // A Cause classifies a backend failure. The values are those of stint.Cause.

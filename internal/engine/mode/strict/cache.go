@@ -71,10 +71,10 @@ type cachedKey struct {
 
 // A lease is events that the backend has counted and this node has not used yet.
 type lease struct {
-	left    int64
-	until   int64
-	resetAt int64      // when the backend would have forgotten the events
-	receipt op.Receipt // for a refund
+	left      int64
+	at, until int64      // when it arrived, and ends
+	resetAt   int64      // when the backend would have forgotten the events
+	receipt   op.Receipt // for a refund
 }
 
 type unusedLease struct {
@@ -85,10 +85,11 @@ type unusedLease struct {
 
 // A denial applies to takes of n events or more.
 type denial struct {
-	n       int64
-	until   int64
-	retryAt int64 // for n events
-	banned  bool
+	n           int64
+	until       int64
+	retryAt     int64 // for n events
+	banned      bool
+	provisional bool // see op.Result
 }
 
 // A pendingCall is a backend call whose response is likely to decide concurrent takes too.
@@ -156,7 +157,7 @@ func (k *cachedKey) denied(now, n int64) (r table.Result, ok bool) {
 	}
 	retryAt := d.retryAt
 	switch {
-	case n == d.n || d.banned:
+	case n == d.n || d.banned || d.provisional:
 	case k.def.Kind == table.Bucket:
 		retryAt = saturate.Add(retryAt, k.def.Bucket.Interval(n-d.n))
 	default:
@@ -183,7 +184,7 @@ func (k *cachedKey) rememberDenial(now, n, until int64, res *op.Result) {
 	if _, sliding := k.def.Window.Period(); k.backoff > 0 && (k.def.Kind != table.Window || sliding) {
 		wait = max(wait, k.backoff/2+rand.Int64N(k.backoff/2+1))
 	}
-	k.denial = denial{n: n, until: min(now+min(wait, maxDenial), until), retryAt: saturate.Add(now, res.RetryAfter), banned: res.Banned}
+	k.denial = denial{n: n, until: min(now+min(wait, maxDenial), until), retryAt: saturate.Add(now, res.RetryAfter), banned: res.Banned, provisional: res.Provisional}
 	res.RetryAfter = max(res.RetryAfter, k.denial.until-now)
 	res.ResetAfter = max(res.ResetAfter, res.RetryAfter)
 }

@@ -23,6 +23,8 @@ import (
 const (
 	// neverFailed is Coordinator.lastFailure before the first failure.
 	neverFailed = math.MinInt64
+	// uninformed is Coordinator.informedAt while the node is joining.
+	uninformed = math.MinInt64 / 2
 	// logInterval limits the logging of intermittent failures, per cause.
 	logInterval = time.Minute
 )
@@ -34,6 +36,7 @@ type Config struct {
 	Timeout       time.Duration // for one backend call
 	FlushInterval time.Duration // for pending writes that are not urgent
 	Leases        bool          // the table lacks other nodes' usage, so Near must lease events
+	DetectsLoss   bool          // Backend.DataLosses works
 	Logger        *slog.Logger
 	CauseName     func(Cause) string
 }
@@ -47,17 +50,24 @@ type Coordinator struct {
 	ctx    context.Context
 	cancel context.CancelFunc // stops Run
 
-	published    atomic.Uint64 // breaker.State(), readable without mu
-	lastFailure  atomic.Int64  // the backend may have lost its data at this time
-	lastSuccess  atomic.Int64
-	missedBudget atomic.Int64     // of the last failed call, if a caller's cutoff ended it; otherwise 0
-	lastPing     int64            // used only by Run
-	failedPings  int              // consecutive; used only by Run
-	sequence     atomic.Uint64    // the last number given to a pending write
-	pendingBytes atomic.Int64     // estimated
-	dropped      saturate.Counter // events that exceeded maxPendingBytes
-	failures     [NumCauses]atomic.Int64
-	latency      latency.Histogram
+	published      atomic.Uint64 // breaker.State(), readable without mu
+	lastFailure    atomic.Int64  // the backend may have lost its data at this time
+	lastSuccess    atomic.Int64
+	missedBudget   atomic.Int64     // of the last failed call, if a caller's cutoff ended it; otherwise 0
+	lastPing       int64            // used only by Run
+	failedPings    int              // consecutive; used only by Run
+	sequence       atomic.Uint64    // the last number given to a pending write
+	pendingBytes   atomic.Int64     // estimated
+	dropped        saturate.Counter // events that exceeded maxPendingBytes
+	unsure         saturate.Counter // see Losses
+	dataLosses     atomic.Int64
+	checkedFailure atomic.Int64 // lastFailure when the backend last said whether it has lost data
+	nextWatch      int64        // used only by Run and Close, like backendLosses
+	backendLosses  int64        // at that check, or -1
+	informedAt     atomic.Int64 // up to which the table has all peers' updates
+	overdueAt      atomic.Int64 // breaker.OverdueAt(), readable without mu
+	failures       [NumCauses]atomic.Int64
+	latency        latency.Histogram
 
 	cacheBytes atomic.Int64 // estimated
 	leasesLost atomic.Int64 // leases from before this time are not refunded
@@ -80,10 +90,12 @@ type Coordinator struct {
 func New(cfg Config) *Coordinator {
 	c := &Coordinator{
 		cfg: cfg, x: cfg.Executor, wakeup: make(chan struct{}, 1), done: make(chan struct{}),
-		holds: make(map[op.HoldID]pendingHold),
+		holds: make(map[op.HoldID]pendingHold), backendLosses: -1,
 	}
 	c.lastFailure.Store(neverFailed)
 	c.leasesLost.Store(neverFailed)
+	c.informedAt.Store(uninformed)
+	c.checkedFailure.Store(neverFailed)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -94,10 +106,11 @@ func (c *Coordinator) call(ctx context.Context, f func(ctx context.Context) erro
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	state := c.state()
-	if state.Open() {
+	if !c.available() {
 		return ErrCircuitOpen
 	}
+	c.refresh(ctx)
+	state := c.state()
 	budget := deadline.Budget(ctx, c.cfg.Timeout)
 	if budget == 0 {
 		return errNoTime
@@ -142,11 +155,38 @@ func classify(err error) *Error {
 
 func (c *Coordinator) state() breaker.State { return breaker.State(c.published.Load()) }
 
-// available reports whether to try the backend.
-func (c *Coordinator) available() bool { return !c.state().Open() }
+// available reports whether to try the backend. If the breaker's probe is overdue, as in a process that
+// runs only while it serves a request, the caller's call takes its place.
+func (c *Coordinator) available() bool {
+	if !c.state().Open() {
+		return true
+	}
+	now := c.x.Now()
+	if now <= c.overdueAt.Load() {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.breaker.HalfOpenIfOverdue(now)
+	c.publishLocked()
+	return !c.state().Open()
+}
+
+// refresh lets the backend reconnect after a freeze, but leaves half of the caller's time for the call.
+func (c *Coordinator) refresh(ctx context.Context) {
+	if left := deadline.Budget(ctx, time.Hour); left < time.Hour {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, left/2)
+		defer cancel()
+	}
+	c.cfg.Backend.Refresh(ctx)
+}
 
 // publishLocked must follow every change to the breaker.
-func (c *Coordinator) publishLocked() { c.published.Store(uint64(c.breaker.State())) }
+func (c *Coordinator) publishLocked() {
+	c.overdueAt.Store(c.breaker.OverdueAt())
+	c.published.Store(uint64(c.breaker.State()))
+}
 
 func (c *Coordinator) recordSuccess(epoch uint64, took int64) {
 	if !c.state().Degraded() {
@@ -178,7 +218,7 @@ func (c *Coordinator) recordFailure(epoch uint64, started, now int64, failure *E
 	c.mu.Lock()
 	shouldLog := c.countFailureLocked(failure.Cause, now)
 	affectsAll := failure.Cause != CauseKey && !failure.Partial
-	if affectsAll {
+	if affectsAll && !c.cfg.DetectsLoss {
 		c.leasesLost.Store(now)
 	}
 	opened := affectsAll && c.breaker.Fail(epoch, started, now)

@@ -46,13 +46,14 @@ func (l *Limit) decide(ctx context.Context, req *op.Request, res *op.Result) err
 		}
 		now = l.c.x.Now() // a call has taken its time
 	}
+	unanswered := unansweredCall(err)
 	var retryAfter int64
 	if l.fallback.Policy() == fallback.Closed {
 		retryAfter = l.c.retryAfterAt(now)
 	}
 	err = l.fallback.DecideAt(now, retryAfter, req, res)
 	if err == nil && res.OK && req.Consumes() > 0 {
-		l.recordPending(req, res, neverUrgent)
+		l.recordPending(req, res, neverUrgent, unanswered)
 	}
 	return err
 }
@@ -154,9 +155,9 @@ func (l *Limit) grant(req *op.Request, res *op.Result) (err error) {
 }
 
 // recordPending queues the write for a request that was allowed without the backend.
-func (l *Limit) recordPending(req *op.Request, res *op.Result, urgentAt int64) {
+func (l *Limit) recordPending(req *op.Request, res *op.Result, urgentAt int64, unanswered *LateCall) {
 	res.Receipt.Route = op.Store
-	if _, wake := l.queueWrite(req.Key, req.Hash, res.At, req.N, 0, urgentAt); wake {
+	if _, wake := l.queueWrite(req.Key, req.Hash, res.At, req.N, 0, urgentAt, unanswered); wake {
 		l.c.wake()
 	}
 }
@@ -177,7 +178,7 @@ func (l *Limit) backendRequest(p *Policy, req *op.Request, used int64) BackendRe
 	return BackendRequest{
 		Request: *req, Spec: l.specFor(p, req.Hash), limit: l,
 		Pending: w.n, PendingAge: time.Duration(w.age), Sequence: w.sequence,
-		Seen: seen, Charge: w.charge,
+		Seen: seen, Charge: w.charge, knowledge: l.knowledge(p, req.Hash, now, used, &w),
 	}
 }
 
@@ -194,13 +195,16 @@ func (c *Coordinator) sendOne(ctx context.Context, req BackendRequest) error {
 // send calls Backend.Decide and records the outcome of the attached pending writes.
 func (c *Coordinator) send(ctx context.Context, requests []BackendRequest, into []op.Result) error {
 	start := c.x.Now()
-	err := c.call(ctx, func(ctx context.Context) error { return c.cfg.Backend.Decide(ctx, requests, into) })
+	err := c.call(ctx, func(ctx context.Context) error {
+		return c.cfg.Backend.Decide(context.WithValue(ctx, knowledgeKey{}, &requests), requests, into)
+	})
 	if err == nil {
 		c.latency.Add(time.Duration(c.x.Now() - start))
 	}
 	more := false
 	for i := range requests {
 		if r := &requests[i]; err == nil {
+			r.limit.qualify(&into[i])
 			more = r.limit.ackWrite(r.Hash, r.Sequence) || more
 		} else {
 			r.limit.failWrite(r.Hash, r.Sequence, asFailure(err) == nil || outcomeUnknown(err))

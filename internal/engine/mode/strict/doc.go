@@ -15,5 +15,7 @@
 //	near, lease, cache                  decisions in memory, from gossiped usage or a lease
 //	charge, refund, hold, slots, usage  the other operations
 //	write, pending, retry, flush        pending writes, queued retries and the background flusher
-//	override, history, restore          a key whose definition changes
+//	late                                calls whose response is late or lost
+//	knowledge, restore                  usage that the backend has lost
+//	override, history                   a key whose definition changes
 package strict

@@ -37,6 +37,7 @@ func (c *Coordinator) Run() {
 		c.probe(c.ctx)
 		c.pingIfIdle(c.ctx)
 		now := c.x.Now()
+		c.watch(c.ctx, now)
 		if now >= nextResume {
 			c.resume()
 			informedAt = c.convertDue(c.ctx, informedAt)
@@ -102,23 +103,32 @@ func (c *Coordinator) probe(ctx context.Context) {
 	if !due {
 		return
 	}
-	callCtx, cancel := context.WithTimeout(ctx, breaker.ProbeTimeout)
-	err := c.cfg.Backend.Ping(callCtx)
-	cancel()
+	frozen, err := c.ping(ctx, breaker.ProbeTimeout)
 	now := c.x.Now()
 	var failure *Error
 	var shouldLog bool
 	c.mu.Lock()
-	if err != nil && ctx.Err() == nil {
+	if err != nil && ctx.Err() == nil && !frozen {
 		failure = classify(err)
 		shouldLog = c.countFailureLocked(failure.Cause, now)
 	}
-	c.breaker.FinishProbe(now, err == nil)
+	c.breaker.FinishProbe(now, err == nil || frozen)
 	c.publishLocked()
 	c.mu.Unlock()
 	if shouldLog {
 		c.logFailure(slog.LevelWarn, "strict store probe failed", failure)
 	}
+}
+
+// ping pings the backend. frozen reports a failure that says nothing about the backend, because the
+// process was not running at the timeout.
+func (c *Coordinator) ping(ctx context.Context, timeout time.Duration) (frozen bool, err error) {
+	c.refresh(ctx)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	start := c.x.Now()
+	err = c.cfg.Backend.Ping(ctx)
+	return err != nil && time.Duration(c.x.Now()-start) > timeout+breaker.ProbeInterval, err
 }
 
 // pingIfIdle lets a node without traffic notice an outage, in which the backend may have
@@ -128,11 +138,10 @@ func (c *Coordinator) pingIfIdle(ctx context.Context) {
 	if state.Open() || now-max(c.lastSuccess.Load(), c.lastPing) < int64(breaker.ProbeInterval) {
 		return
 	}
-	callCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
-	err := c.cfg.Backend.Ping(callCtx)
-	cancel()
+	frozen, err := c.ping(ctx, c.cfg.Timeout)
 	c.lastPing = c.x.Now()
 	switch {
+	case frozen:
 	case err != nil && ctx.Err() == nil:
 		c.failedPings++
 		c.recordFailure(state.Epoch(), now, c.lastPing, classify(err))
@@ -209,11 +218,17 @@ func (c *Coordinator) Close(ctx context.Context) error {
 	c.closed.Store(true)
 	c.spawning.Unlock()
 	c.renewals.Wait()
+	for _, l := range c.strictLimits() {
+		l.pending.awaitLateCalls(ctx)
+	}
 	if c.state().Open() && c.cfg.Backend.Ping(ctx) == nil {
 		c.mu.Lock()
 		c.breaker.FinishProbe(c.x.Now(), true)
 		c.publishLocked()
 		c.mu.Unlock()
+	}
+	if c.cfg.Leases && c.mayHaveLostData() && !c.state().Open() {
+		c.checkLoss(ctx)
 	}
 	c.resume()
 	c.sweepCaches(ctx, true)

@@ -96,7 +96,7 @@ func (c *Coordinator) SettledByPeer(id op.HoldID, actual int64) {
 func (h *pendingHold) settle(actual int64) (written int64) {
 	l, now := h.of, h.of.c.x.Now()
 	if excess := actual - h.N; excess > 0 {
-		l.queueWrite(h.Key, h.Hash, now, excess, excess, neverUrgent)
+		l.queueWrite(h.Key, h.Hash, now, excess, excess, neverUrgent, nil)
 		return 0
 	}
 	return l.refundPending(h.Hash, h.Refundable(now, actual), h.Mark)

@@ -59,7 +59,9 @@ func (l *Limit) decideCached(ctx context.Context, now int64, p *Policy, req *op.
 			return false, ctx.Err()
 		}
 		if call.err != nil {
-			return false, call.err
+			shared := *asFailure(call.err)
+			shared.Unknown = false // req was not sent
+			return false, &shared
 		}
 		decided, _ = l.lookup(l.c.x.Now(), p, req, res)
 	}
@@ -92,7 +94,8 @@ func (l *Limit) lookup(now int64, p *Policy, req *op.Request, res *op.Result) (d
 		return true, nil
 	}
 	borrows := req.Kind == op.Reserve && p.def.Kind == table.Bucket && !k.denial.banned
-	if r, ok := k.denied(now, req.N); ok && !borrows {
+	// A node has one waiter in the backend at a time, and a backoff would favor the last winner.
+	if r, ok := k.denied(now, req.N); ok && !borrows && req.Kind != op.Wait {
 		*res = op.Result{Result: r, At: now, Source: op.SourceShared, Banned: k.denial.banned}
 		return true, nil
 	}
@@ -126,7 +129,7 @@ func (l *Limit) putBack(req *op.Request, res *op.Result) {
 			return
 		}
 	}
-	s.unused = append(s.unused, unusedLease{k.key, k.hash, lease{left: req.N, resetAt: k.resetAt, receipt: res.Receipt}})
+	s.unused = append(s.unused, unusedLease{k.key, k.hash, lease{left: req.N, at: res.At, resetAt: k.resetAt, receipt: res.Receipt}})
 }
 
 // A cachedCall is what a BackendRequest needs to update the cache.
@@ -211,7 +214,7 @@ func dropLeases(ctx context.Context, requests []BackendRequest, results []op.Res
 		r, c := &requests[i], &requests[i].cached
 		dropped = dropped || c.size > 0
 		r.N, c.size = r.N-c.size, 0
-		r.Pending, r.Sequence, r.Seen, r.Charge = 0, 0, 0, false // the backend has applied them
+		r.Pending, r.Sequence, r.Seen, r.Charge, r.knowledge = 0, 0, 0, false, Knowledge{} // the backend has applied them
 		if c.k != nil && !results[i].OK {
 			dropped = r.limit.returnLeases(ctx, r.Hash, false) || dropped
 		}
@@ -230,7 +233,7 @@ func (l *Limit) finish(ctx context.Context, start int64, r *BackendRequest, res 
 	s := l.cache.shard(r.Hash)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if fault != nil { // the key's shard may have lost the leases, so they can be spent but not refunded
+	if fault != nil && !l.c.cfg.DetectsLoss { // the key's shard may have lost the leases, so they can be spent but not refunded
 		k.leases[0].resetAt, k.leases[1].resetAt = 0, 0
 	}
 	if c.pending != nil {
@@ -242,13 +245,13 @@ func (l *Limit) finish(ctx context.Context, start int64, r *BackendRequest, res 
 	}
 	k.remaining, k.resetAt = res.Remaining, saturate.Add(now, res.ResetAfter)
 	switch {
-	case !res.OK && r.Kind != op.Peek && c.refunds == k.refunds:
+	case !res.OK && r.Kind != op.Peek && r.Kind != op.Wait && c.refunds == k.refunds:
 		k.rememberDenial(now, r.N-c.size, c.ends, res)
 	case taken && r.Consumes() > 0:
 		k.rememberSuccess()
 	}
 	if c.size > 0 && taken {
-		granted := lease{left: c.size, until: c.until, resetAt: saturate.Add(start, res.ResetAfter), receipt: c.receipt}
+		granted := lease{left: c.size, at: now, until: c.until, resetAt: saturate.Add(start, res.ResetAfter), receipt: c.receipt}
 		granted.receipt.StoreMark = res.Receipt.StoreMark
 		if k.def.Kind == table.Window {
 			granted.until = min(granted.until, windowEnd(k.def, &granted))
@@ -257,6 +260,14 @@ func (l *Limit) finish(ctx context.Context, start int64, r *BackendRequest, res 
 	}
 	if left := k.leased(s, now); left > 0 {
 		res.Remaining, res.ResetAfter = saturate.Add(res.Remaining, left), k.resetAfter(now, left)
+	}
+}
+
+// qualify keeps a result from presenting other nodes' leases as final. They come back within leaseLife.
+func (l *Limit) qualify(res *op.Result) {
+	res.Provisional = res.Provisional && l.Leases() && !res.Banned
+	if res.Provisional && res.RetryAfter != bucket.Never {
+		res.RetryAfter = min(res.RetryAfter, leaseLife)
 	}
 }
 
@@ -312,9 +323,9 @@ func (l *Limit) returnLeases(ctx context.Context, hash uint64, remove bool) bool
 	return len(unused) > 0
 }
 
-// giveBack refunds what the backend still counts of a lease. It makes one attempt, because a backend
-// that has failed may have lost the lease, and would then refund other events. After a failed
-// attempt the other leases are dropped too, so that a hung shard does not cost a timeout for each.
+// giveBack refunds what the backend still counts of a lease. A backend that has failed may have lost the
+// lease, and would then refund other events. Leases therefore wait until it has said that it has not,
+// or are dropped if it cannot say. That also keeps a hung shard from costing a timeout for each.
 func (l *Limit) giveBack(ctx context.Context, u *unusedLease) {
 	now, n := l.c.x.Now(), u.left
 	if def := u.receipt.StoreDef; def.Kind == table.Bucket {
@@ -323,9 +334,20 @@ func (l *Limit) giveBack(ctx context.Context, u *unusedLease) {
 	if n == 0 || now >= u.resetAt || l.c.leasesLost.Load() >= u.receipt.At {
 		return
 	}
-	_, err := l.refundInBackend(l.dateRefund(ctx, u.hash, &u.receipt), u.key, n, u.receipt.StoreMark)
-	if isBackendFault(ctx, err) {
+	err := ErrCircuitOpen
+	if !l.c.mayHaveLostData() {
+		ctx = context.WithValue(ctx, knowledgeKey{}, Knowledge{Lease: true, LeaseAge: time.Duration(now - u.at)})
+		_, err = l.refundInBackend(l.dateRefund(ctx, u.hash, &u.receipt), u.key, n, u.receipt.StoreMark)
+	}
+	switch {
+	case !isBackendFault(ctx, err):
+	case !l.c.cfg.DetectsLoss:
 		l.c.leasesLost.Store(l.c.x.Now())
+	case !outcomeUnknown(err) && !keyUnusable(err):
+		s := l.cache.shard(u.hash)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.unused = append(s.unused, *u)
 	}
 }
 

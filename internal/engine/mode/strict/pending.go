@@ -1,6 +1,7 @@
 package strict
 
 import (
+	"context"
 	"math"
 	"slices"
 	"strings"
@@ -41,16 +42,18 @@ type pendingKey struct {
 
 // attachment is the pending write that a request carries, or zero if there is none.
 type attachment struct {
-	n, age    int64
-	sequence  uint64
-	remaining int64 // events in the key's later writes
-	charge    bool
+	n, age        int64
+	sequence      uint64
+	remaining     int64 // events in the key's later writes
+	charge        bool
+	unsure, since int64 // see pendingWrite
 }
 
 // queueWrite queues n events for the backend, of which charged come from charges, or counts them as
 // dropped if memory is full. The key becomes urgent when its newest write reaches urgentAt events. It
-// returns the number of writes that the key has, and whether the flusher should be woken.
-func (l *Limit) queueWrite(key string, hash uint64, now, n, charged, urgentAt int64) (writes int, wake bool) {
+// returns the number of writes that the key has, and whether the flusher should be woken. unanswered is
+// the call in which the events were sent before, or nil.
+func (l *Limit) queueWrite(key string, hash uint64, now, n, charged, urgentAt int64, unanswered *LateCall) (writes int, wake bool) {
 	def, row := l.handle.UsageDef(hash, now), l.handle.MarkFor(hash, now)
 	set := &l.pending
 	set.mu.Lock()
@@ -78,6 +81,10 @@ func (l *Limit) queueWrite(key string, hash uint64, now, n, charged, urgentAt in
 	}
 	w := &k.writes[len(k.writes)-1]
 	w.charged = saturate.Add(w.charged, charged)
+	if unanswered != nil {
+		w.ready() // so that the list stays short
+		w.unanswered = append(w.unanswered, unansweredTake{unanswered, n})
+	}
 	if k.urgent || w.n < urgentAt {
 		return len(k.writes), false
 	}
@@ -113,7 +120,7 @@ func (k *pendingKey) dropExpired(def *table.Def, now, wall int64) {
 	k.writes = append(k.writes[:0], k.writes[i:]...)
 }
 
-// beginWrite marks a key's oldest write as in flight and returns it. The caller reports the
+// beginWrite marks a key's oldest write as in flight and returns it, unless it must wait. The caller reports the
 // outcome with ackWrite or failWrite.
 func (l *Limit) beginWrite(hash uint64, now, burst int64) (a attachment) {
 	if l.c.pendingBytes.Load() == 0 {
@@ -132,16 +139,21 @@ func (l *Limit) beginWrite(hash uint64, now, burst int64) (a attachment) {
 		l.removeLocked(hash, k)
 		return a
 	}
+	for i := range k.writes[1:] {
+		a.remaining = saturate.Add(a.remaining, k.writes[1+i].n)
+	}
 	w := &k.writes[0]
+	if !w.ready() {
+		a.remaining = saturate.Add(a.remaining, w.n)
+		return a
+	}
 	if w.sequence == 0 {
 		w.sequence = l.c.sequence.Add(1)
 	}
 	w.inFlight++
 	a.sequence, a.charge = w.sequence, w.charged > 0
 	a.n, a.age = w.amount(def, burst, now)
-	for i := range k.writes[1:] {
-		a.remaining = saturate.Add(a.remaining, k.writes[1+i].n)
-	}
+	a.unsure, a.since = min(w.unsure, a.n), w.since
 	return a
 }
 
@@ -174,7 +186,10 @@ func (l *Limit) ackWrite(hash, sequence uint64) (more bool) {
 	if k == nil {
 		return false
 	}
-	if k.writes[0].sequence == sequence {
+	if w := &k.writes[0]; w.sequence == sequence {
+		if l.c.cfg.Leases { // with gossip, the backend is raised to the true count
+			l.c.unsure.Add(min(w.unsure, w.n))
+		}
 		k.writes = append(k.writes[:0], k.writes[1:]...)
 	}
 	if len(k.writes) == 0 {
@@ -242,6 +257,24 @@ func (set *pendingSet) due(all bool) (hashes []uint64) {
 		}
 	}
 	return slices.DeleteFunc(hashes, func(hash uint64) bool { return set.postponed[hash] })
+}
+
+// awaitLateCalls returns when no write waits for a call, or ctx ends.
+func (set *pendingSet) awaitLateCalls(ctx context.Context) {
+	var takes []unansweredTake
+	set.mu.Lock()
+	for _, k := range set.keys {
+		for i := range k.writes {
+			takes = append(takes, k.writes[i].unanswered...)
+		}
+	}
+	set.mu.Unlock()
+	for _, t := range takes {
+		select {
+		case <-t.call.done:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // postpone excludes a key from due until resume is called.

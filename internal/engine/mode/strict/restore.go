@@ -4,9 +4,59 @@ import (
 	"context"
 	"time"
 
+	"github.com/stint-go/stint/internal/engine/breaker"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
 )
+
+// lossCheckInterval is how often a node without gossip asks whether the backend has lost data.
+const lossCheckInterval = int64(5 * time.Second)
+
+// watch keeps track of what the node can restore. With gossip, that is all usage that it has received.
+// Without, it is the node's own share, so a loss of data must be reported.
+func (c *Coordinator) watch(ctx context.Context, now int64) {
+	switch state := c.state(); {
+	case !c.cfg.Leases && now >= c.nextWatch:
+		c.nextWatch = now + int64(c.cfg.FlushInterval)
+		c.informedAt.Store(c.informed())
+	case !c.cfg.Leases || state.Open() || state.Degraded():
+	case now >= c.nextWatch || c.mayHaveLostData() && now >= c.nextWatch-lossCheckInterval+int64(breaker.ProbeInterval):
+		c.nextWatch = now + lossCheckInterval
+		c.checkLoss(ctx)
+	}
+}
+
+// mayHaveLostData reports whether the backend has failed since it last said whether it has lost data.
+func (c *Coordinator) mayHaveLostData() bool {
+	return c.cfg.DetectsLoss && c.lastFailure.Load() != c.checkedFailure.Load()
+}
+
+func (c *Coordinator) checkLoss(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, max(c.cfg.Timeout, breaker.ProbeInterval))
+	defer cancel()
+	failedAt := c.lastFailure.Load()
+	losses, err := c.cfg.Backend.DataLosses(ctx)
+	if c.backendLosses >= 0 && losses > c.backendLosses {
+		failedAt = c.x.Now()
+		c.dataLosses.Add(1)
+		c.leasesLost.Store(failedAt)
+		c.lastFailure.Store(failedAt)
+		c.cfg.Logger.Error("strict store has lost data: nodes without gossip cannot restore all usage")
+	}
+	c.backendLosses = losses
+	if err == nil { // takes and pings report failures
+		c.checkedFailure.Store(failedAt)
+	}
+}
+
+func (c *Coordinator) informed() int64 {
+	now := c.x.LockEngine()
+	defer c.x.UnlockEngine()
+	if c.x.Engine.Joining() {
+		return uninformed
+	}
+	return c.x.Engine.InformedAt(now)
+}
 
 // restoreAfterChange recreates a record that expired under the limit's previous definition. It
 // precedes the backend calls that cannot carry Seen, and leaves it to them to report a failure.

@@ -38,3 +38,7 @@ func (c *Coordinator) pendingTotal() (events int64, keys int) {
 	}
 	return events, keys
 }
+
+// Losses returns what a node without gossip cannot restore: how often the backend has lost data, and the
+// events that it may lack because a response was lost.
+func (c *Coordinator) Losses() (data, events int64) { return c.dataLosses.Load(), c.unsure.Load() }

@@ -53,13 +53,13 @@ func (c *Coordinator) TakeAll(ctx context.Context, items []op.Item, limitOf func
 	if len(m.stored) == 0 {
 		return c.x.TakeAll(c.x.Now(), m.items), nil
 	}
-	if ok, err := m.decideInBackend(ctx); asFailure(err) == nil {
+	if ok, err = m.decideInBackend(ctx); asFailure(err) == nil {
 		return ok, err
 	}
 	ok = fallback.TakeAll(c.x, c.retryAfter(), m.items, func(i int) *fallback.Limit { return limitOf(i).fallback })
 	for i := 0; ok && i < len(m.stored); i++ {
 		t := &m.stored[i]
-		t.limit.recordPending(&t.Req, &t.Res, neverUrgent)
+		t.limit.recordPending(&t.Req, &t.Res, neverUrgent, unansweredCall(err))
 	}
 	return ok, nil
 }
@@ -98,7 +98,7 @@ func (m *multiTake) decideNear() (ok, decided bool) {
 	for i := 0; ok && i < len(m.stored); i++ {
 		t := &m.stored[i]
 		used, _ := t.limit.usage(t.Req.Hash, now)
-		t.limit.recordPending(&t.Req, &t.Res, t.limit.urgentAt(&t.policy, used))
+		t.limit.recordPending(&t.Req, &t.Res, t.limit.urgentAt(&t.policy, used), nil)
 	}
 	return ok, decided
 }

@@ -1,6 +1,8 @@
 package strict
 
 import (
+	"slices"
+
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
@@ -12,16 +14,31 @@ import (
 type pendingWrite struct {
 	n            int64
 	charged      int64 // of n, the events that no limit was checked for
-	at           int64 // time of the last event
+	since, at    int64 // times of the first and the last event
 	from         int64 // bucket: Run.M; window: its start in cluster time; log: time of the first event
 	per          int64 // window length; 0 for other algorithms
 	sequence     uint64
 	inFlight     int  // calls that carry this write
 	maybeApplied bool // a failed call may have reached the backend
+
+	unanswered []unansweredTake // the write waits for these calls
+	unsure     int64            // of n, the events whose calls have ended without a response
+}
+
+// ready reports whether all calls that the write's takes were first sent in have ended.
+func (w *pendingWrite) ready() bool {
+	w.unanswered = slices.DeleteFunc(w.unanswered, func(t unansweredTake) bool {
+		finished := t.call.finished()
+		if finished && !t.call.undone {
+			w.unsure = saturate.Add(w.unsure, t.n)
+		}
+		return finished
+	})
+	return len(w.unanswered) == 0
 }
 
 func newPendingWrite(def *table.Def, row table.Row, now, n int64) pendingWrite {
-	w := pendingWrite{n: n, at: now, from: row.Start, per: row.Per}
+	w := pendingWrite{n: n, since: now, at: now, from: row.Start, per: row.Per}
 	if def.Kind == table.Bucket {
 		w.from = def.Bucket.RunFrom(n, now).M
 	}

@@ -1,0 +1,96 @@
+package strict
+
+import (
+	"context"
+	"errors"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/engine/mode/strict"
+)
+
+// Redis runs a script even if its caller has stopped waiting, and only the reply says what it has
+// counted. A take therefore runs in its own goroutine, which outlives the caller if it has to.
+
+// askOrUndo is ask, but returns when ctx ends. The groups are then refunded once their replies arrive.
+func (s *Store) askOrUndo(ctx context.Context, groups []group, refused bool) error {
+	if len(groups) == 0 {
+		return nil
+	}
+	key := groups[0].asks[0].key
+	work := func(ctx context.Context) error { return s.ask(ctx, groups, refused) }
+	return s.outlive(ctx, key, work, func(ctx context.Context, err error) (undone bool) {
+		if err != nil {
+			return !classify(ctx, err).Unknown
+		}
+		return s.refund(ctx, groups) == nil
+	})
+}
+
+// outlive runs work, which begins with the given Redis key, and waits for it until ctx ends. In that case it
+// returns a timeout that wraps a [strict.LateCall], and undo gets the result of work later.
+func (s *Store) outlive(ctx context.Context, key string, work func(context.Context) error, undo func(context.Context, error) bool) error {
+	ctx, cancel := s.bound(ctx)
+	defer cancel()
+	if ctx.Err() != nil {
+		return notSent(ctx)
+	}
+	deadline, _ := ctx.Deadline()
+	result, abandoned := make(chan error), make(chan *strict.LateCall, 1)
+	s.spawn(func() {
+		ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(lateReplyTimeout))
+		defer cancel()
+		err := work(ctx)
+		select {
+		case result <- err:
+		case late := <-abandoned:
+			late.Finish(undo(withoutCutoff(ctx), err))
+		}
+	})
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+	}
+	late := strict.NewLateCall(errors.Join(errNoReply, ctx.Err()))
+	abandoned <- late
+	failure := &stint.StoreError{Cause: stint.CauseTimeout, Unknown: true, Err: late}
+	if l, ok := s.client.(*link); ok && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		failure.Partial = l.noteTimeout(key)
+	}
+	return failure
+}
+
+// lateReplyTimeout is how long after its caller's deadline a reply is still awaited.
+const lateReplyTimeout = hungAfter
+
+// withoutCutoff returns a context that keeps the node's histories, but none of the caller's time limits.
+func withoutCutoff(ctx context.Context) context.Context {
+	return strict.WithHistories(context.Background(), func(limit, key string) strict.History {
+		return strict.HistoryOf(ctx, limit, key)
+	})
+}
+
+// notSent returns the error of a call whose context ended before it sent a command.
+func notSent(ctx context.Context) error {
+	return &stint.StoreError{Cause: stint.CauseTimeout, Err: ctx.Err()}
+}
+
+// spawn runs f, which must end by itself, in a goroutine. [Store.Close] waits for it if that also ends
+// its calls.
+func (s *Store) spawn(f func()) {
+	if l, ok := s.client.(*link); !ok || !l.spawn(f) {
+		go f()
+	}
+}
+
+// noteTimeout has the monitor check the connection. It reports whether a cluster has a shard that is up,
+// other than that of key.
+func (l *link) noteTimeout(key string) (partial bool) {
+	defer l.wake()
+	t := l.topology.Load()
+	if t == nil {
+		l.server.healthy.Store(false)
+		return false
+	}
+	return t.otherIsUp(t.shardOf(key))
+}

@@ -1,0 +1,104 @@
+package strict_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
+	"github.com/stint-go/stint/internal/testkit/redistest"
+	"github.com/stint-go/stint/strict"
+)
+
+// Redis runs the scripts of a stall after their callers have fallen back, or given up.
+func TestStallCountsEachTakeOnce(t *testing.T) {
+	t.Parallel()
+	for _, failure := range []stint.Failure{stint.FailPeers, stint.FailClosed} {
+		r := redistest.Start(t)
+		l := daily.WithOnFailure(failure)
+		patient := openNode(t, stint.Config{Strict: openStore(t, r.URL(), "")})
+		n := openNode(t, stint.Config{Strict: openStore(t, r.URL(), ""), StrictTimeout: 200 * time.Millisecond})
+		patient.AllowN(key, l, 1000) // so that n's own count says nothing
+		var allowed atomic.Int64
+		take := func(ctx context.Context) stint.Source {
+			d, _ := n.Take(ctx, key, l, 1)
+			if d.OK {
+				allowed.Add(1)
+			}
+			return d.Source
+		}
+		await(t, "the node uses Redis", func() bool { return take(bg) == stint.SourceStrict })
+
+		r.Pause()
+		var callers sync.WaitGroup
+		for range 20 {
+			callers.Go(func() { take(bg) })
+		}
+		impatient, cancel := context.WithTimeout(bg, 20*time.Millisecond)
+		take(impatient)
+		cancel()
+		callers.Wait()
+		r.Resume()
+
+		await(t, "Redis counts exactly the allowed takes", func() bool {
+			u, err := patient.Usage(bg, key, l)
+			return err == nil && n.Stats().Strict.Owed == 0 && u.Used == 1000+allowed.Load()
+		})
+		if problems := n.Problems(); len(problems) > 0 {
+			t.Errorf("%v: got %+v, want no problem", failure, problems)
+		}
+	}
+}
+
+// coldCache is a Client for a server, 10 ms away, that has no script yet.
+type coldCache struct {
+	*redistest.VirtualClient
+	script  atomic.Pointer[string]
+	uploads atomic.Int64
+}
+
+func (c *coldCache) EvalSha(ctx context.Context, _ string, keys, args []string) (string, error) {
+	script := c.script.Load()
+	time.Sleep(10 * time.Millisecond)
+	if script == nil {
+		return "", errors.New("NOSCRIPT No matching script")
+	}
+	return c.VirtualClient.Eval(ctx, *script, keys, args)
+}
+
+func (c *coldCache) Eval(ctx context.Context, script string, keys, args []string) (string, error) {
+	c.uploads.Add(1)
+	time.Sleep(10 * time.Millisecond)
+	c.script.Store(&script)
+	return c.VirtualClient.Eval(ctx, script, keys, args)
+}
+
+func TestParallelTakesUploadOnce(t *testing.T) {
+	c := &coldCache{VirtualClient: redistest.Start(t).VirtualClient()}
+	testkit.Bubble(t, func(t *testing.T) {
+		s, _ := strict.New(c, nil)
+		for failovers := range int64(2) {
+			c.script.Store(nil)
+			var callers sync.WaitGroup
+			for i := range 100 {
+				callers.Go(func() {
+					time.Sleep(time.Duration(i) * 300 * time.Microsecond)
+					ctx, cancel := context.WithTimeout(bg, 50*time.Millisecond)
+					defer cancel()
+					if d, err := s.Take(ctx, strings.Repeat("k", i), daily, 1); err != nil || !d.OK {
+						t.Errorf("got %+v, %v", d, err)
+					}
+				})
+			}
+			callers.Wait()
+			if got := c.uploads.Load(); got != failovers+1 {
+				t.Fatalf("got %d uploads, want %d", got, failovers+1)
+			}
+		}
+	})
+}

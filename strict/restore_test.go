@@ -1,0 +1,230 @@
+package strict_test
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+	"github.com/stint-go/stint/internal/testkit/redistest"
+	"github.com/stint-go/stint/internal/testkit/takertest"
+	"github.com/stint-go/stint/strict"
+)
+
+// virtualFleet has nodes that share a real Redis in virtual time.
+type virtualFleet struct {
+	*testing.T
+	redis *redistest.VirtualClient
+	net   *memnet.Network
+	limit stint.Limit
+}
+
+// distant is a Client whose calls take a millisecond.
+type distant struct{ *redistest.VirtualClient }
+
+func (c distant) Eval(ctx context.Context, script string, keys, args []string) (string, error) {
+	time.Sleep(500 * time.Microsecond)
+	defer time.Sleep(500 * time.Microsecond)
+	return c.VirtualClient.Eval(ctx, script, keys, args)
+}
+
+func withFleet(t *testing.T, limits []stint.Limit, f func(*virtualFleet)) {
+	redis := redistest.Start(t).VirtualClient()
+	for _, l := range limits {
+		t.Run(l.Algorithm.String(), func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
+				fleet := &virtualFleet{t, redis, memnet.New(1), l.WithMode(stint.Strict).WithName("quota")}
+				t.Cleanup(func() { time.Sleep(time.Second) }) // for late calls
+				fleet.lose()
+				f(fleet)
+			})
+		})
+	}
+}
+
+// quotas returns a limit of each algorithm that lasts through a test.
+func quotas(events int64, near float64) (all []stint.Limit) {
+	for _, a := range takertest.Algorithms {
+		if a != stint.LeakyBucket {
+			all = append(all, stint.Limit{Events: events, Per: 3652 * 24 * time.Hour, Algorithm: a, Near: near})
+		}
+	}
+	return all
+}
+
+func (f *virtualFleet) lose() {
+	if err := f.redis.Flush(); err != nil {
+		f.Fatal(err)
+	}
+}
+
+func (f *virtualFleet) open(cfg stint.Config) *stint.Node {
+	cfg.Strict, _ = strict.New(distant{f.redis}, nil)
+	return openNode(f, cfg)
+}
+
+func (f *virtualFleet) standalone() *stint.Node { return f.open(stint.Config{}) }
+
+func (f *virtualFleet) member(i int) *stint.Node {
+	n := f.open(stint.Config{Name: fmt.Sprint(i), Bind: ":7946", Join: []string{nodetest.IP(0) + ":7946"}, Transport: f.net.Host(nodetest.IP(i))})
+	if err := n.Ready(bg); err != nil {
+		f.Fatal(err)
+	}
+	return n
+}
+
+func (f *virtualFleet) take(n *stint.Node, events int64) {
+	f.Helper()
+	if d := n.AllowN(key, f.limit, events); !d.OK {
+		f.Fatalf("got %+v, want %d events allowed", d, events)
+	}
+}
+
+func (f *virtualFleet) reset(n *stint.Node) {
+	f.Helper()
+	if _, err := n.Reset(bg, key, f.limit); err != nil {
+		f.Fatal(err)
+	}
+}
+
+func (f *virtualFleet) checkUsed(n *stint.Node, want int64) {
+	f.Helper()
+	if u, err := n.Usage(bg, key, f.limit); err != nil || u.Used != want {
+		f.Errorf("got %+v, %v, want %d used", u, err, want)
+	}
+}
+
+// The first take after the loss is denied, by a node that has seen neither the usage nor a failure.
+func TestExhaustedKeySurvivesLoss(t *testing.T) {
+	withFleet(t, quotas(100, 0), func(f *virtualFleet) {
+		f.take(f.member(0), 100)
+		f.lose()
+		n := f.member(1)
+		time.Sleep(time.Second)
+		if d := n.Allow(key, f.limit); d.OK || d.Source != stint.SourceStrict {
+			f.Errorf("got %+v, want a denial by Redis", d)
+		}
+		f.checkUsed(f.standalone(), 100)
+	})
+}
+
+func TestRestoreKeepsUnknownRefunds(t *testing.T) {
+	t.Run("reset outside the cluster", func(t *testing.T) {
+		withFleet(t, quotas(100, 0), func(f *virtualFleet) {
+			n := f.member(0)
+			f.take(n, 90)
+			f.reset(f.standalone())
+			for taken := range int64(3) {
+				time.Sleep(10 * time.Second)
+				f.checkUsed(n, taken)
+				f.take(n, 1)
+			}
+		})
+	})
+	t.Run("return during a partition", func(t *testing.T) {
+		withFleet(t, quotas(100, 0), func(f *virtualFleet) {
+			a, b := f.member(0), f.member(1)
+			f.take(a, 90)
+			time.Sleep(3 * time.Second)
+			f.net.Split(nodetest.IP(1))
+			if _, err := b.Return(bg, key, f.limit, 60); err != nil {
+				f.Fatal(err)
+			}
+			for _, pause := range []time.Duration{0, 2 * time.Second, time.Minute} {
+				time.Sleep(pause)
+				f.checkUsed(a, 30)
+			}
+		})
+	})
+}
+
+func TestLeasesOfOthersAreProvisional(t *testing.T) {
+	withFleet(t, quotas(1000, 0.8), func(f *virtualFleet) {
+		var workers []*stint.Node
+		for range 20 {
+			workers = append(workers, f.standalone())
+		}
+		denials := 0
+		for _, n := range workers {
+			for range 40 {
+				d := n.Allow(key, f.limit)
+				for ; !d.OK; d = n.Allow(key, f.limit) {
+					if denials++; d.RetryAfter > time.Second || denials > 10 {
+						f.Fatalf("denial %d below the quota: got %+v, want a short wait", denials, d)
+					}
+					if u, _ := n.Usage(bg, key, f.limit); !u.Estimated {
+						f.Errorf("got %+v, want an estimate", u)
+					}
+					time.Sleep(d.RetryAfter)
+				}
+			}
+		}
+		if denials == 0 {
+			f.Error("no lease has caused a denial")
+		}
+		time.Sleep(2 * time.Second)
+		f.take(workers[0], 200)
+		time.Sleep(3 * time.Second)
+		if d := workers[1].Allow(key, f.limit); d.OK || d.RetryAfter < time.Hour {
+			f.Errorf("got %+v for a key that is exhausted, want its whole wait", d)
+		}
+	})
+}
+
+func TestReturnedLeaseKeepsOtherUsage(t *testing.T) {
+	for name, clear := range map[string]func(f *virtualFleet){
+		"reset":    func(f *virtualFleet) { f.reset(f.standalone()) },
+		"eviction": (*virtualFleet).lose,
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, quotas(100_000, 0.8), func(f *virtualFleet) {
+				holder, other := f.standalone(), f.standalone()
+				for range 300 {
+					f.take(holder, 1)
+				}
+				time.Sleep(10 * time.Millisecond)
+				clear(f)
+				for range 500 {
+					f.take(other, 10)
+				}
+				time.Sleep(3 * time.Second)
+				f.checkUsed(other, 5000)
+			})
+		})
+	}
+}
+
+func TestWaitUnderNearIsFair(t *testing.T) {
+	var limits []stint.Limit
+	for _, a := range takertest.Algorithms {
+		limits = append(limits, stint.Limit{Events: 50, Per: time.Second, Algorithm: a, Near: 0.8})
+	}
+	withFleet(t, limits, func(f *virtualFleet) {
+		ctx, cancel := context.WithCancel(bg)
+		time.AfterFunc(8*time.Second, cancel)
+		var served [3]atomic.Int64
+		var waiters sync.WaitGroup
+		for i := range served {
+			l := f.standalone().Limiter(f.limit)
+			for range 2 {
+				waiters.Go(func() {
+					for l.Wait(ctx, key, 1) == nil {
+						served[i].Add(1)
+					}
+				})
+			}
+			time.Sleep(3300 * time.Microsecond)
+		}
+		waiters.Wait()
+		a, b, c := served[0].Load(), served[1].Load(), served[2].Load()
+		if total := a + b + c; total < 350 || min(a, b, c) < total/6 {
+			f.Errorf("the nodes served %d, %d and %d, want each at least half of an equal share of 400", a, b, c)
+		}
+	})
+}

@@ -1,0 +1,71 @@
+package strict
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+)
+
+// uploads lets the calls that find a script missing share one upload of its text.
+type uploads struct {
+	clock atomic.Uint64 // advances whenever an upload ends
+
+	mu     sync.Mutex // a leaf lock
+	latest map[uploadKey]*upload
+}
+
+// An uploadKey is a script and the address of a cluster's shard, if any.
+type uploadKey struct {
+	script *script
+	shard  string
+}
+
+type upload struct {
+	done    chan struct{}
+	endedAt uint64 // by uploads.clock; 0 while it runs
+}
+
+func scriptMissing(err error) bool { return err != nil && code(err) == "NOSCRIPT" }
+
+// runUncached runs a script that Redis did not have for a call which began at the given time of
+// uploads.clock.
+func (s *Store) runUncached(ctx context.Context, began uint64, l *script, keys, args []string) (string, error) {
+	u, first := s.uploads.join(uploadKey{l, s.shardAddress(keys[0])}, began)
+	if first {
+		defer s.uploads.finish(u)
+		return s.client.Eval(ctx, l.text, keys, args)
+	}
+	select {
+	case <-u.done:
+	case <-ctx.Done():
+		return "", notSent(ctx)
+	}
+	text, err := s.client.EvalSha(ctx, l.sha, keys, args)
+	if scriptMissing(err) { // the upload has failed, or a proxy has sent it to another server
+		return s.client.Eval(ctx, l.text, keys, args)
+	}
+	return text, err
+}
+
+// join returns the upload that is running or has ended since began. If there is none, the caller is
+// first, and must make the returned one and call finish.
+func (all *uploads) join(key uploadKey, began uint64) (u *upload, first bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if u = all.latest[key]; u != nil && (u.endedAt == 0 || u.endedAt > began) {
+		return u, false
+	}
+	if all.latest == nil {
+		all.latest = make(map[uploadKey]*upload)
+	}
+	u = &upload{done: make(chan struct{})}
+	all.latest[key] = u
+	return u, true
+}
+
+func (all *uploads) finish(u *upload) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	u.endedAt = all.clock.Add(1)
+	close(u.done)
+}
