@@ -115,6 +115,7 @@ func Open(cfg Config) (*Node, error) {
 			MaxOverrides: cfg.MaxOverrides, ParseRate: parseOverrideRate, OverrideLock: new(sync.RWMutex),
 		},
 		Send: n.send, Redial: n.redial, Note: n.note, Settled: n.settledByPeer,
+		Wake: func(limit, hash uint64) { n.queues.Wake(waitq.Key{Limit: limit, Hash: hash}) },
 	}
 	if c, ok := cfg.Transport.(replica.Configurer); ok {
 		c.ConfigureEngine(&engineCfg)

@@ -9,6 +9,7 @@ import (
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/engine/turns"
 )
 
 // A mode only chooses where an operation runs. Apart from the fast paths of Limiter.take and
@@ -144,6 +145,26 @@ func (l *Limiter) estimate(ctx context.Context, req *op.Request, n int64) (res o
 // owner or store orders them.
 func (l *Limiter) takesTurns() bool {
 	return l.state.route() == op.Memory && l.state.table.Def().Shared && l.node.table.Nodes() > 1
+}
+
+// board returns where the nodes that wait for req's key post their claims. It is nil if no other node
+// competes, or if something else orders the waiters of a rate: its owner, or the rules of Near.
+func (l *Limiter) board(req *op.Request) turns.Board {
+	route, def := l.state.route(), l.state.table.Def()
+	switch {
+	case def.Slots != (req.Kind != op.Wait):
+		return nil
+	case route == op.Owner && !def.Slots, route == op.Store && l.state.current.Load().Near > 0:
+		return nil
+	case route == op.Store:
+		if store, ok := l.node.cfg.Strict.(claimStore); ok {
+			return storeBoard{l, store, req.Key}
+		}
+	}
+	if !def.Shared || l.node.table.Nodes() == 1 {
+		return nil
+	}
+	return logBoard{l, req.Hash}
 }
 
 // peeksBeforeHold reports whether a waiter must peek at slots first, because a remote owner would

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/mode/strict"
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/replica"
+	"github.com/stint-go/stint/internal/engine/turns"
 	"github.com/stint-go/stint/internal/engine/waitq"
 	"github.com/stint-go/stint/internal/saturate"
 )
@@ -17,40 +19,77 @@ import (
 var ErrNotRenewable = replica.ErrNotRenewable
 
 // WaitHold is [Limiter.Hold], but waits while the slots of a [Concurrency] limit are occupied.
-// Waiters for one key on one node are served in order; Hold does not queue behind them. A release
-// on this node wakes the first waiter at once. It notices other releases within 150 ms of their
-// reaching this node, the key's owner or the store.
+// Waiters for one key on one node are served in order, and nodes take turns; Hold does not queue
+// behind them. A release wakes the first waiter as soon as it reaches this node. An expiry, or a
+// release that only reaches the store, is noticed within 150 ms.
 //
 // Check OK, as after Hold: WaitHold returns a denial if the key is banned, if n exceeds its slots,
 // or if a limit of another algorithm denies. It returns the errors of Hold, [ErrQueueFull] or the
 // context's error, and then holds nothing. A full queue or a missed deadline counts as one denial in
 // [Node.Stats]. ttl starts when the wait ends.
-func (l *Limiter) WaitHold(ctx context.Context, key string, n int64, ttl time.Duration) (h *Hold, err error) {
+func (l *Limiter) WaitHold(ctx context.Context, key string, n int64, ttl time.Duration) (*Hold, error) {
 	if l.err != nil || n <= 0 || checkTTL(ttl) != nil {
 		return l.Hold(ctx, key, n, ttl)
 	}
 	handle := l.state.table
-	peek := l.request(op.Peek, key, n)
+	w := slotWaiter{l: l, peek: l.request(op.Peek, key, n), ttl: ttl}
+	w.board = l.board(&w.peek)
 	detached := context.WithoutCancel(ctx) // a wait shorter than a round trip must still find a free slot
-	occupied := func(d *Decision) bool { return handle.Def().Slots && !d.OK && !d.Banned && d.RetryAfter != Never }
-	err = l.node.queues.AwaitSlots(ctx, waitq.Key{Limit: handle.ID(), Hash: peek.Hash}, func() (done bool, err error) {
-		if l.peeksBeforeHold() {
-			var d Decision
-			if err := l.decide(detached, &peek, new(op.Result), &d); err != nil || occupied(&d) {
-				return false, err
-			}
-		}
-		h, err = l.hold(detached, key, n, ttl, true)
-		return err == nil && !occupied(&h.Decision), err
+	err := l.node.queues.AwaitSlots(ctx, waitq.Key{Limit: handle.ID(), Hash: w.peek.Hash}, n, w.board, func(line *turns.Line) (bool, error) {
+		return w.try(detached, line)
 	})
 	if errors.Is(err, ErrQueueFull) || errors.Is(err, context.DeadlineExceeded) {
 		handle.CountDenial(n)
-		l.sample(peek.Hash, key, l.node.now(), n, new(Decision))
+		l.sample(w.peek.Hash, key, l.node.now(), n, new(Decision))
 	}
 	if err != nil {
 		return nil, err
 	}
-	return h, nil
+	return w.hold, nil
+}
+
+// A slotWaiter is one call of WaitHold.
+type slotWaiter struct {
+	l     *Limiter
+	peek  op.Request
+	ttl   time.Duration
+	board turns.Board
+	hold  *Hold // of the last attempt
+}
+
+// try makes one attempt, and reports whether w.hold is final. line is nil until the caller has queued.
+func (w *slotWaiter) try(ctx context.Context, line *turns.Line) (done bool, err error) {
+	l, n := w.l, w.peek.N
+	_, inStore := w.board.(storeBoard)
+	var ahead int64
+	switch {
+	case line != nil:
+		ahead = line.Ahead(w.board, l.node.incarnation, n)
+	case inStore:
+		ctx = strict.YieldToClaims(ctx)
+	case w.board != nil && len(w.board.Read()) > 0:
+		return false, nil
+	}
+	repeats := inStore && w.hold != nil // a denied peek costs the store less than a denied hold
+	if ahead > 0 || repeats || l.peeksBeforeHold() {
+		var d Decision
+		if err := l.decide(ctx, &w.peek, new(op.Result), &d); err != nil || w.occupied(&d) {
+			return false, err
+		}
+		if d.OK && ahead > 0 {
+			if d.Remaining-n < ahead {
+				return false, nil
+			}
+			line.Spare(d.Remaining - n - ahead)
+		}
+	}
+	w.hold, err = l.hold(ctx, w.peek.Key, n, w.ttl, true)
+	return err == nil && !w.occupied(&w.hold.Decision), err
+}
+
+// occupied reports whether d is a denial that a release can end.
+func (w *slotWaiter) occupied(d *Decision) bool {
+	return w.peek.Limit.Def().Slots && !d.OK && !d.Banned && d.RetryAfter != Never
 }
 
 // WaitHold waits for slots of key under l. See [Limiter.WaitHold].

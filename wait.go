@@ -36,10 +36,9 @@ func (e *WaitError) Error() string {
 func (e *WaitError) Unwrap() error { return context.DeadlineExceeded }
 
 // Wait blocks until it can consume n events for key, and then for a leaky bucket's Delay.
-// Waiters for one key on one node are served in order. In [Shared] mode, nodes take turns,
-// which can add a few milliseconds per node when events are scarce. In [Owner] mode, the key's
-// owner serves nodes in turn. Wait notices a refund, a changed limit or a lifted ban within a
-// second.
+// Waiters for one key on one node are served in order, and nodes take turns, so that small waits
+// do not overtake a large one. In [Shared] mode, that can add a few milliseconds per node when
+// events are scarce. Wait notices a refund, a changed limit or a lifted ban within a second.
 //
 // If the wait is certain to outlast ctx's deadline, Wait returns a [*WaitError] at once. For
 // windows, the estimate can be up to one window short. Wait also returns [ErrNever],
@@ -65,6 +64,9 @@ func (l *Limiter) Wait(ctx context.Context, key string, n int64) error {
 	if unused := queues.Leave(w, err == nil); unused != nil {
 		l.cancelBooking(ctx, req, unused)
 	}
+	if w.Last() && w.Line().Joined() {
+		w.Line().Leave(l.board(&req))
+	}
 	if left := actAt - l.node.now(); err == nil && left > 0 {
 		time.Sleep(time.Duration(left))
 	}
@@ -79,8 +81,10 @@ const waitLead = int64(20 * time.Millisecond)
 // waiter must take its own, which is at most waitLead before actAt. Only the first waiter thus has a
 // place in a bucket, and can pass it on if it gives up.
 func (l *Limiter) waitInQueue(ctx context.Context, req *op.Request, w *waitq.Waiter, ahead int64) (actAt int64, err error) {
-	if err := l.checkDeadline(ctx, req, ahead); err != nil {
-		return 0, err
+	if !l.attemptChecksDeadline(ctx, req, w) {
+		if err := l.checkDeadline(ctx, req, ahead); err != nil {
+			return 0, err
+		}
 	}
 	select {
 	case <-w.Front():
@@ -91,12 +95,17 @@ func (l *Limiter) waitInQueue(ctx context.Context, req *op.Request, w *waitq.Wai
 	if b == nil {
 		resets := req.Limit.Resets()
 		var res op.Result
-		if err := l.takeWhenDue(ctx, req, &res); err != nil || res.Delay == 0 {
+		if err := l.takeWhenDue(ctx, req, w, &res); err != nil {
+			w.Line().GaveUp()
 			return 0, err
+		}
+		if w.Line().Served(req.N); res.Delay == 0 {
+			return 0, nil
 		}
 		now := l.node.now()
 		b = &waitq.Booking{Receipt: res.Receipt, ActAt: now + res.Delay, FullAt: now + res.ResetAfter, Resets: resets}
 		l.node.queues.Book(w, b)
+		w.Line().Leave(l.board(req)) // the bucket keeps its place now
 	}
 	left := b.ActAt - l.node.now()
 	if endsWithin(ctx, time.Duration(left)) {
@@ -112,6 +121,22 @@ func (l *Limiter) waitInQueue(ctx context.Context, req *op.Request, w *waitq.Wai
 		err = sleep(ctx, time.Duration(left-early))
 	}
 	return b.ActAt, err
+}
+
+// attemptChecksDeadline reports whether w can skip the store call that estimates its wait, to make up
+// for the one that reads the claims. A denial leads to the same estimate, but a leaky bucket's Delay
+// does not.
+func (l *Limiter) attemptChecksDeadline(ctx context.Context, req *op.Request, w *waitq.Waiter) bool {
+	select {
+	case <-w.Front():
+	default:
+		return false
+	}
+	if _, inStore := l.board(req).(storeBoard); !inStore {
+		return false
+	}
+	limit := l.LimitFor(req.Key)
+	return limit.Algorithm != LeakyBucket || !endsWithin(ctx, time.Duration(refillTime(limit.Burst, limit)))
 }
 
 // advanceBooking moves b to the last place in its bucket, if a refund or a changed limit has made
@@ -151,9 +176,9 @@ func (l *Limiter) cancelBooking(ctx context.Context, req op.Request, b *waitq.Bo
 }
 
 // takeWhenDue repeats req until it is allowed.
-func (l *Limiter) takeWhenDue(ctx context.Context, req *op.Request, res *op.Result) error {
+func (l *Limiter) takeWhenDue(ctx context.Context, req *op.Request, w *waitq.Waiter, res *op.Result) error {
 	for {
-		err := l.awaitNodeTurn(ctx, req, res)
+		err := l.awaitNodeTurn(ctx, req, w, res)
 		if err == nil && !res.OK {
 			err = l.do(ctx, req, res)
 		}
@@ -178,20 +203,84 @@ func (l *Limiter) takeWhenDue(ctx context.Context, req *op.Request, res *op.Resu
 		if lends && wait > waitLead {
 			wait -= waitLead / 2
 		}
-		if err := l.sleepUntilRetry(ctx, req, time.Duration(wait)); err != nil {
+		w.Line().Join(l.board(req), req.N)
+		if err := l.sleepUntilRetry(ctx, req, w, time.Duration(wait)); err != nil {
 			return err
 		}
 	}
 }
 
-// awaitNodeTurn keeps waiters on different nodes from taking the same events. Each node acts
+// claimedAhead returns how many events req must leave for other nodes, and renews this node's claim.
+func (l *Limiter) claimedAhead(req *op.Request, w *waitq.Waiter) int64 {
+	board, line := l.board(req), w.Line()
+	if board == nil {
+		return 0
+	}
+	line.Credit = 0
+	if def := req.Limit.DefFor(req.Hash, l.node.now()); def.Kind != table.Bucket {
+		line.Credit, _ = def.Extent()
+	}
+	return line.Ahead(board, l.node.incarnation, req.N)
+}
+
+// yieldToEarlierNodes waits until req would leave enough for the nodes that are ahead in line. It
+// reports whether it had to.
+func (l *Limiter) yieldToEarlierNodes(ctx context.Context, req *op.Request, w *waitq.Waiter) (waited bool, err error) {
+	for ; ; waited = true {
+		ahead := l.claimedAhead(req, w)
+		if ahead == 0 {
+			return waited, nil
+		}
+		peek, err := l.estimate(ctx, req, req.N)
+		if err != nil {
+			return waited, err
+		}
+		missing, wait := ahead, peek.RetryAfter
+		if peek.OK {
+			missing -= peek.Remaining - req.N
+		}
+		if missing <= 0 {
+			w.Line().Spare(-missing)
+			return waited, nil
+		}
+		pause := int64(w.Line().Poll())
+		if def := req.Limit.DefFor(req.Hash, l.node.now()); def.Kind == table.Bucket {
+			if l.takesTurns() { // once it is full, the takes of the nodes ahead are on their way
+				pause = min(pause, peek.ResetAfter)
+			}
+			lendsToAll := saturate.Add(wait, def.Bucket.Interval(missing)) <= waitLead
+			if pause == 0 || lendsToAll {
+				return waited, nil
+			}
+			wait -= waitLead / 2
+		}
+		if retry := time.Duration(peek.RetryAfter); retry == Never || !peek.OK && endsWithin(ctx, retry) {
+			if err := l.checkDeadline(ctx, req, 0); err != nil {
+				return waited, err
+			}
+		}
+		w.Line().Join(l.board(req), req.N)
+		w.Pause(ctx, min(time.Duration(max(wait, pause)), pollInterval))
+		if err := ctx.Err(); err != nil {
+			return waited, err
+		}
+	}
+}
+
+// awaitNodeTurn waits for the nodes that are ahead in line. In shared mode, it also keeps
+// waiters on different nodes from taking the same events. Each node acts
 // in its own turn, by which it has received the takes of the nodes before it. A bucket's
 // turns end when the events are due, so that no refill is wasted; the events are then
 // borrowed and res is OK. Otherwise the caller must take them.
-func (l *Limiter) awaitNodeTurn(ctx context.Context, req *op.Request, res *op.Result) error {
+func (l *Limiter) awaitNodeTurn(ctx context.Context, req *op.Request, w *waitq.Waiter, res *op.Result) error {
 	t, handle := l.node.table, req.Limit
 	blocked, yielded := false, false
-	for l.takesTurns() {
+	for {
+		waited, err := l.yieldToEarlierNodes(ctx, req, w)
+		if err != nil || !l.takesTurns() {
+			return err
+		}
+		blocked, yielded = blocked || waited, yielded && !waited
 		limit := l.LimitFor(req.Key)
 		peek := t.Peek(handle, req.Hash, l.node.now(), req.N)
 		plenty := limit.Algorithm != LeakyBucket && peek.Remaining/req.N >= int64(t.Nodes())
@@ -227,11 +316,13 @@ func (l *Limiter) awaitNodeTurn(ctx context.Context, req *op.Request, res *op.Re
 		if left := l.untilNextWindow(req); limit.Algorithm == FixedWindow && yielded && wait >= left {
 			wait, blocked, yielded = left, true, false // the next window has its own turns
 		}
+		if !peek.OK {
+			w.Line().Join(l.board(req), req.N)
+		}
 		if err := sleep(ctx, min(wait, pollInterval)); err != nil {
 			return err
 		}
 	}
-	return nil
 }
 
 // untilNextWindow returns how long the current window of req's key lasts, if it has windows.
@@ -265,11 +356,12 @@ const pollInterval = time.Second
 
 // sleepUntilRetry sleeps for at most wait. It polls, because a refund, a changed limit or a
 // lifted ban can shorten the wait.
-func (l *Limiter) sleepUntilRetry(ctx context.Context, req *op.Request, wait time.Duration) error {
+func (l *Limiter) sleepUntilRetry(ctx context.Context, req *op.Request, w *waitq.Waiter, wait time.Duration) error {
 	for wait > pollInterval {
 		if err := sleep(ctx, pollInterval); err != nil {
 			return err
 		}
+		l.claimedAhead(req, w)
 		d, err := l.estimate(ctx, req, req.N)
 		if err != nil || d.RetryAfter == int64(Never) { // the next attempt reports ErrNever
 			return err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/autoban"
+	"github.com/stint-go/stint/internal/engine/turns"
 	"github.com/stint-go/stint/internal/engine/waitq"
 )
 
@@ -61,7 +62,7 @@ func (m *limiter) awaitSlots(ctx context.Context, l *stint.Limiter, policy stint
 		h, err = m.node.WaitHold(wait, key, policy, n, slotTTL)
 	default:
 		detached := autoban.Exempt(context.WithoutCancel(ctx))
-		err = m.queues.AwaitSlots(wait, queueKey(called(policy), key), func() (done bool, err error) {
+		try := func(*turns.Line) (done bool, err error) {
 			if p, ok := m.holder.(peeker); ok && h != nil { // the daemon would count each denied hold
 				if d, err := p.Peek(detached, key, policy); err == nil && !d.Banned && d.Remaining < n {
 					return false, nil
@@ -69,7 +70,8 @@ func (m *limiter) awaitSlots(ctx context.Context, l *stint.Limiter, policy stint
 			}
 			h, err = m.holder.Hold(detached, key, policy, n, slotTTL)
 			return err == nil && (h.OK || h.Banned || h.RetryAfter == stint.Never), err
-		})
+		}
+		err = m.queues.AwaitSlots(wait, queueKey(called(policy), key), n, nil, try)
 	}
 	if errors.Is(err, stint.ErrQueueFull) || wait.Err() != nil && errors.Is(err, wait.Err()) {
 		return &stint.Hold{Decision: stint.Decision{Limit: called(policy), RetryAfter: time.Second}}, nil

@@ -11,6 +11,7 @@ import (
 //	prefix:{key}:limit         usage
 //	prefix:{key}:limit aside   holds, and sequence numbers of applied pending writes
 //	prefix:{key}:limit slots   open holds and the ban of a concurrency limit
+//	prefix:{key}:limit claims  the line of waiting nodes
 //	prefix:hold:{id}           the limit and key of a hold
 //	prefix:marker:{shard}      shows whether a server has lost its data
 //

@@ -46,6 +46,8 @@ var (
 	luaSlots string
 	//go:embed lua/marker.lua
 	luaMarker string
+	//go:embed lua/claims.lua
+	luaClaims string
 )
 
 // kind identifies an algorithm to the scripts.
@@ -74,6 +76,7 @@ type scripts struct {
 	index  *script              // where holds are
 	slots  *script              // concurrency limits
 	marker *script              // whether data was lost
+	claims *script              // of waiting nodes
 }
 
 // newScripts makes them around a head, which tests replace to set the time.
@@ -83,6 +86,7 @@ func newScripts(head string) *scripts {
 		index:  newScript(luaIndex),
 		slots:  newScript(head, luaSlots),
 		marker: newScript(luaMarker),
+		claims: newScript(head, luaClaims),
 	}
 	s.of[kindBucket] = newScript(head, luaBucketQuick, luaCommon, luaBucket, luaAside, luaMain)
 	s.of[kindFixed] = newScript(head, luaFixedQuick, luaCommon, luaCounts, luaFixed, luaAside, luaMain)

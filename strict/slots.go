@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/engine/mode/strict"
 )
 
 // slots reports whether p is a concurrency limit, which has its own script and Redis key.
@@ -15,7 +16,11 @@ func (p *plan) slots() bool { return p.limit.Algorithm == stint.Concurrency && p
 // callSlots performs one operation of lua/slots.lua.
 func (s *Store) callSlots(ctx context.Context, op string, a *ask) (answer stint.StoreAnswer, err error) {
 	capacity := a.plan.limit.Events
-	text, err := s.run(ctx, s.scripts.slots, []string{a.key + " slots"}, []string{
+	keys := []string{a.key + " slots"}
+	if op == "hold" && strict.YieldsToClaims(ctx) {
+		keys = append(keys, a.key+claimsSuffix)
+	}
+	text, err := s.run(ctx, s.scripts.slots, keys, []string{
 		op, a.hold.String(), strconv.FormatInt(a.n, 10), strconv.FormatInt(capacity, 10), strconv.FormatInt(micros(a.ttl), 10),
 	})
 	if err != nil {

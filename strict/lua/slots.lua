@@ -1,5 +1,6 @@
 -- Concurrency limits. A hash stores each open hold's slots and deadline (fields h…), and in s
--- their sum, a time before which none expires, and the end of the key's ban.
+-- their sum, a time before which none expires, and the end of the key's ban. A hold with
+-- a second key, that of claims.lua, is denied while nodes wait.
 local key, op, field = KEYS[1], ARGV[1], 'h' .. ARGV[2]
 local n, capacity, till = tonumber(ARGV[3]), tonumber(ARGV[4]), now + ARGV[5]
 local state = call('HGET', key, 's')
@@ -31,7 +32,7 @@ if op == 'autoban' then -- leaves an active ban alone
 elseif op == 'ban' then
   ban = till
 elseif op == 'peek' or op == 'hold' and not held then
-  ok = ban <= now and used + n <= capacity
+  ok = ban <= now and used + n <= capacity and not (KEYS[2] and call('GET', KEYS[2]))
   if ok and op == 'hold' then
     used, due, hold = used + n, math.min(due, till), pack('<dd', n, till)
   end

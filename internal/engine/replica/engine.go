@@ -79,6 +79,10 @@ type Config struct {
 	// Settled, if not nil, reports that a peer has settled one of this node's holds.
 	Settled func(id uint64, actual int64)
 
+	// Wake, if not nil, reports that a key's slots have been released or that a peer's claim on it
+	// has changed.
+	Wake func(limit, hash uint64)
+
 	// For the simulator: handover rules to break, and whether to act as a version without
 	// mode owner.
 	SkipRules ownership.Rule
@@ -145,6 +149,7 @@ type Engine struct {
 	noticeErr error // set if the frame being received delivered a malformed notice
 
 	turns       turns.Tracker
+	claimsUntil atomic.Int64 // no claim on any key lasts longer
 	lateBuckets lateBuckets
 	fairness    *fairness.Balancer
 	resets      recentResets
@@ -278,6 +283,7 @@ func (e *Engine) Step(now int64) (next int64) {
 		e.table.Sweep(now, sweepShards, e.hasHolds)
 		e.updateLag(now)
 		e.turns.Expire(now)
+		e.withdrawExpiredClaims(now)
 		e.expireCredits(now)
 		e.lateBuckets.expire(now)
 		e.owners.Expire(now)

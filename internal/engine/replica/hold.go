@@ -39,6 +39,7 @@ type holdSet struct {
 	churn         expiry.Churn
 	heldKeys      map[keyID]heldKey
 	slots         map[keyID]*keySlots
+	ownClaims     map[keyID]holdID
 	serial        uint64   // the highest serial number issued
 	freeSerials   []uint64 // issued but unused; a gap would split the range of retired holds
 
@@ -49,7 +50,7 @@ type holdSet struct {
 func newHoldSet(retention int64) holdSet {
 	return holdSet{
 		holds: make(map[holdID]*holdState), heldKeys: make(map[keyID]heldKey), deferred: make(map[holdID]int64),
-		slots: make(map[keyID]*keySlots), holdRetention: retention,
+		slots: make(map[keyID]*keySlots), ownClaims: make(map[keyID]holdID), holdRetention: retention,
 	}
 }
 
@@ -185,7 +186,7 @@ func (e *Engine) HeldKey(maker, id uint64) (hash uint64) {
 // Holds returns the open holds in no particular order.
 func (e *Engine) Holds(now int64) (open []gossip.Record) {
 	for _, h := range e.holds {
-		if h.record.Open && h.record.Until > now {
+		if h.record.Open && h.record.Until > now && !isClaim(&h.record) {
 			open = append(open, h.record)
 		}
 	}
@@ -213,6 +214,7 @@ func (e *Engine) applyHold(now int64, l *table.Limit, r gossip.Record) {
 	h.record = r
 	e.indexSlots(h, r.Open)
 	e.reconcileHold(now, h)
+	e.notifyWaiters(l, &r)
 	if self := e.cfg.Ledger.Incarnation; !r.Open && r.Maker == self && r.Writer != self && e.cfg.Settled != nil {
 		excess, _ := e.ledger.Record(r.ExcessKey())
 		e.cfg.Settled(r.ID, saturate.Add(r.N, excess.N))

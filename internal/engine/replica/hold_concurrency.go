@@ -45,6 +45,9 @@ func (e *Engine) indexSlots(h *holdState, open bool) {
 			e.slots[h.key()] = k
 		}
 		k.holds[h], k.used, k.due = n, saturate.Add(k.used, n), min(k.due, h.record.Until)
+		if isClaim(&h.record) {
+			e.claimsUntil.Store(max(e.claimsUntil.Load(), h.record.Until))
+		}
 	case k != nil && len(k.holds) == 0:
 		delete(e.slots, h.key())
 	}

@@ -1,5 +1,6 @@
-// Package turns orders the nodes whose callers wait for the same key. Nodes form a ring, ordered by
-// incarnation, that starts after the node that last consumed the key.
+// Package turns orders the nodes whose callers wait for the same key. A [Line] decides which node is
+// served next. A [Turn] keeps nodes that decide from their own copies from acting at once: they form
+// a ring, ordered by incarnation, that starts after the node that last consumed the key.
 package turns
 
 import (

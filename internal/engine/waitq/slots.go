@@ -4,50 +4,66 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"time"
+
+	"github.com/stint-go/stint/internal/engine/turns"
 )
 
 // ErrFull means that a key's queue has reached its capacity.
 var ErrFull = errors.New("too many waiters for this key: try again later")
 
-// slotPoll is the mean interval at which the first waiter looks for a slot that has expired or that
-// another node has released. It varies, so that nodes in shared mode rarely take the same slot.
-const slotPoll = 100 * time.Millisecond
+type beforeQueueKey struct{}
 
-// AwaitSlots calls try, in turn with key's other waiters, until it reports done. It returns try's
+// BeforeQueue returns a context with which [Queues.AwaitSlots] calls f if its caller has to wait.
+func BeforeQueue(ctx context.Context, f func()) context.Context {
+	return context.WithValue(ctx, beforeQueueKey{}, f)
+}
+
+// AwaitSlots calls try, in turn with the key's other waiters, until it reports done. It returns try's
 // error, [ErrFull] or the context's error. Callers that find no queue try in parallel.
-func (q *Queues) AwaitSlots(ctx context.Context, key Key, try func() (done bool, err error)) error {
+//
+// try must leave enough slots for the nodes that are ahead in its line on board, which may be nil.
+// Before the caller has queued, it has no line and must yield to every node that waits.
+func (q *Queues) AwaitSlots(ctx context.Context, key Key, n int64, board turns.Board, try func(*turns.Line) (done bool, err error)) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	if q.freed(key) == nil {
-		if done, err := try(); done || err != nil {
+		if done, err := try(nil); done || err != nil {
 			return err
 		}
+	}
+	if f, ok := ctx.Value(beforeQueueKey{}).(func()); ok {
+		f()
 	}
 	w, _, ok := q.Join(ctx, key, 0)
 	if !ok {
 		return ErrFull
 	}
-	defer q.Leave(w, true)
+	defer func() {
+		if q.Leave(w, true); w.Last() {
+			w.Line().Leave(board)
+		}
+	}()
 	select {
 	case <-w.Front():
 	case <-ctx.Done():
+		return ctx.Err()
 	}
-	for freed := q.freed(key); ctx.Err() == nil; {
-		if done, err := try(); done || err != nil {
+	line := w.Line()
+	for ctx.Err() == nil {
+		if done, err := try(line); done || err != nil {
+			line.Served(n)
 			return err
 		}
-		select {
-		case <-freed:
-		case <-time.After(slotPoll/2 + rand.N(slotPoll)):
-		case <-ctx.Done():
-		}
+		line.Join(board, n)
+		poll := line.Poll() // it varies, so that nodes without a board rarely take the same slot
+		w.Pause(ctx, poll/2+rand.N(poll))
 	}
+	line.GaveUp()
 	return ctx.Err()
 }
 
-// Wake makes key's first waiter in [Queues.AwaitSlots], if any, try again.
+// Wake ends the current or next [Waiter.Pause] of key's first waiter, if it has one.
 func (q *Queues) Wake(key Key) {
 	select {
 	case q.freed(key) <- struct{}{}:

@@ -7,8 +7,10 @@ import (
 	"context"
 	"math"
 	"sync"
+	"time"
 
 	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/engine/turns"
 	"github.com/stint-go/stint/internal/saturate"
 )
 
@@ -45,12 +47,15 @@ type queue struct {
 	waiters list.List     // of *Waiter
 	events  int64         // that they request and have not taken
 	freed   chan struct{} // see Queues.Wake
+	nodes   turns.Line    // used only by the first waiter
 }
 
 // A Waiter is one caller's position in a queue.
 type Waiter struct {
 	key     Key
 	n       int64
+	queue   *queue
+	last    bool // it has left the queue empty
 	front   chan struct{}
 	element *list.Element
 	booking *Booking // guarded by Queues.mu
@@ -66,6 +71,24 @@ type Booking struct {
 
 // Front returns a channel that is closed when w reaches the front of its queue.
 func (w *Waiter) Front() <-chan struct{} { return w.front }
+
+// Line returns this node's place among the nodes that wait for w's key. Use it only while w is at the
+// front, or if it was [Waiter.Last].
+func (w *Waiter) Line() *turns.Line { return &w.queue.nodes }
+
+// Last reports whether w has left its queue empty. The caller must then leave the [Waiter.Line].
+func (w *Waiter) Last() bool { return w.last }
+
+// Pause returns after d, when ctx ends, or when [Queues.Wake] is called for w, which is at the front.
+func (w *Waiter) Pause(ctx context.Context, d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-w.queue.freed:
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+}
 
 // Join appends a waiter for n events to key's queue. It also returns the number of events that the
 // waiters ahead have yet to take. ok is false if the queue is full.
@@ -85,7 +108,7 @@ func (q *Queues) Join(ctx context.Context, key Key, n int64) (w *Waiter, ahead i
 	case line.waiters.Len() >= capacity(ctx):
 		return nil, 0, false
 	}
-	ahead = line.events
+	ahead, w.queue = line.events, line
 	line.events, w.element = saturate.Add(ahead, n), line.waiters.PushBack(w)
 	return w, ahead, true
 }
@@ -132,6 +155,7 @@ func (q *Queues) Leave(w *Waiter, used bool) (unused *Booking) {
 	}
 	if line.waiters.Len() == 0 {
 		delete(q.byKey, w.key)
+		w.last = true
 		return unused
 	}
 	if next := line.waiters.Front().Value.(*Waiter); wasFront {
