@@ -43,7 +43,7 @@ func (c *Checker) Do(ctx context.Context, asks []Ask, decided func(*Verdict) err
 	if err := decided(v); err != nil || !v.OK {
 		return err
 	}
-	if _, err := c.m.await(ctx, v); err != nil {
+	if _, err := c.m.await(ctx, v, nil); err != nil {
 		return err
 	}
 	if res, _ := startResult(v.Rulings); res != nil {

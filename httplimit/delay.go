@@ -1,6 +1,7 @@
 package httplimit
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -89,8 +90,8 @@ func (v *vacancies) takeLast(b bucket) (_ place, found bool) {
 }
 
 // await waits for an allowed request's delay, and returns it. If ctx would end first, it gives up
-// the request's events and returns an error.
-func (m *limiter) await(ctx context.Context, v *Verdict) (time.Duration, error) {
+// the request's events and returns an error. watch may be nil.
+func (m *limiter) await(ctx context.Context, v *Verdict, watch *watcher) (time.Duration, error) {
 	if v.delay() == 0 {
 		return 0, nil
 	}
@@ -114,7 +115,9 @@ func (m *limiter) await(ctx context.Context, v *Verdict) (time.Duration, error) 
 			due = p.start
 		}
 	}
-	err := backoff.Sleep(ctx, time.Until(due))
+	watch.start()
+	err := cmp.Or(backoff.Sleep(ctx, time.Until(due)), ctx.Err()) // reading the body may have outlasted the delay
+	watch.stop()
 	if err == nil {
 		return due.Sub(now), nil
 	}

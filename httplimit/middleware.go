@@ -40,6 +40,9 @@ type refunder interface {
 // refunded. If other requests are queued behind it, the next request for the key takes its place
 // instead, and is refunded its own. [http.Server.WriteTimeout] does not set a context deadline, so
 // keep it longer than the longest delay.
+//
+// An HTTP/1 request that has to wait reads up to 1 MiB of its body into memory, because net/http
+// notices a disconnect only after the body. The handler receives the whole body.
 func New(taker stint.Taker, options Options) (func(http.Handler) http.Handler, error) {
 	m := &limiter{taker: taker, Options: options, dialects: options.Headers.compile()}
 	var errs validate.Errors
@@ -163,10 +166,18 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.next.ServeHTTP(w, r)
 		return
 	}
+	ctx := r.Context()
+	var watch *watcher
 	if startLeases(rulings) {
-		defer h.endLeases(r.Context(), rulings)
+		defer h.endLeases(ctx, rulings)
+		if h.SlotWait > 0 && hidesDisconnect(r) {
+			watch = &watcher{r: r}
+			defer watch.release()
+			ctx = waitq.BeforeQueue(ctx, watch.start)
+		}
 	}
-	ok, err := h.decideWithOverrides(r.Context(), rulings)
+	ok, err := h.decideWithOverrides(ctx, rulings)
+	watch.stop()
 	v := Verdict{OK: ok, Rulings: rulings} // including err would make rulings escape to the heap
 	h.dialects.set(w.Header(), &v, time.Now)
 	if h.Verdicts || h.Observe != nil || !ok || err != nil || v.WouldRefuse() != nil {
@@ -178,7 +189,12 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // admit serves a request after its delay, or refunds it if the context ends first.
 func (h *handler) admit(w http.ResponseWriter, r *http.Request, v *Verdict) {
-	if delay, err := h.await(r.Context(), v); err != nil {
+	var watch *watcher
+	if v.delay() > 0 && hidesDisconnect(r) {
+		watch = &watcher{r: r}
+		defer watch.release()
+	}
+	if delay, err := h.await(r.Context(), v, watch); err != nil {
 		h.unavailable(w, r, delay, "The request would time out in the rate limit queue: try again.")
 		return
 	}

@@ -1,0 +1,175 @@
+package httplimit
+
+import (
+	"io"
+	"net/http"
+	"reflect"
+	"sync"
+	"sync/atomic"
+)
+
+// On HTTP/1, net/http notices that a client has left only once the request's body has been read. A
+// request that has to wait therefore reads its body into memory, within these bounds.
+const (
+	maxReadAhead      = 1 << 20  // bytes of one body
+	maxReadAheadTotal = 32 << 20 // of all bodies, not counting the first block of each
+	readAheadBlock    = 4 << 10
+)
+
+// readAheadBytes is what counts against maxReadAheadTotal.
+var readAheadBytes atomic.Int64
+
+// hidesDisconnect reports whether r has a body that is worth reading ahead.
+func hidesDisconnect(r *http.Request) bool {
+	hasBody := r.ContentLength != 0 && r.Body != nil
+	return hasBody && r.ProtoMajor == 1 && r.ContentLength <= maxReadAhead && r.Context().Value(http.ServerContextKey) != nil
+}
+
+// A bufferedBody is a request body that is read ahead while its request waits.
+type bufferedBody struct {
+	source io.ReadCloser
+	done   chan struct{} // closed when fill has returned
+
+	mu      sync.Mutex
+	blocks  [][]byte // read from source, and not yet by the handler; none is empty
+	err     error    // that ended source
+	stopped bool
+	counted int64 // in readAheadBytes
+}
+
+// A watcher reads the body of one request ahead, once the request has to wait. A nil watcher
+// neither starts nor stops.
+type watcher struct {
+	r    *http.Request
+	body *bufferedBody // nil until then
+}
+
+// start replaces the request's body with one that is read ahead.
+func (w *watcher) start() {
+	if w == nil || w.body != nil {
+		return
+	}
+	r, background := w.r, isServerBody(w.r.Body)
+	if !background && r.ContentLength < 0 { // a stream may not end before the handler responds
+		return
+	}
+	w.body = &bufferedBody{source: r.Body, done: make(chan struct{})}
+	if r.Body = w.body; background {
+		go w.body.fill() // a pending read ends with the request, at the latest
+	} else {
+		w.body.fill()
+	}
+}
+
+// stop ends the reading ahead. It does not wait for a pending read, which a client could drag out.
+func (w *watcher) stop() {
+	if w != nil && w.body != nil {
+		w.body.stop()
+	}
+}
+
+// release ends the request.
+func (w *watcher) release() {
+	b := w.body
+	if b == nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.stopped = true
+	readAheadBytes.Add(-b.counted)
+	if b.err != io.EOF { // the server inspects its own body before it reuses the connection
+		w.r.Body = b.source
+	}
+}
+
+// isServerBody reports whether body is net/http's own, which is safe to read while the handler runs.
+// A wrapper may not be: http.MaxBytesReader sets a response header.
+func isServerBody(body io.Reader) bool {
+	if b, ok := body.(*bufferedBody); ok { // the request has waited before
+		return isServerBody(b.source)
+	}
+	name := reflect.TypeOf(body).String()
+	return name == "*http.body" || name == "*http.expectContinueReader"
+}
+
+// fill reads source until it ends, a bound is reached or the wait is over.
+func (b *bufferedBody) fill() {
+	defer close(b.done)
+	var free []byte
+	for size := 0; ; {
+		if len(free) == 0 {
+			if size > maxReadAhead || size > 0 && !b.reserveBlock() {
+				return
+			}
+			free, size = make([]byte, readAheadBlock), size+readAheadBlock
+		}
+		n, err := b.source.Read(free)
+		if !b.add(free[:n], len(free) < readAheadBlock, err) {
+			return
+		}
+		free = free[n:]
+	}
+}
+
+func (b *bufferedBody) reserveBlock() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.stopped {
+		return false
+	}
+	if readAheadBytes.Add(readAheadBlock) > maxReadAheadTotal {
+		readAheadBytes.Add(-readAheadBlock)
+		return false
+	}
+	b.counted += readAheadBlock
+	return true
+}
+
+// add stores the result of a read, which may continue the last block. It reports whether to read on.
+func (b *bufferedBody) add(data []byte, continues bool, err error) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if last := len(b.blocks) - 1; continues && last >= 0 {
+		b.blocks[last] = b.blocks[last][:len(b.blocks[last])+len(data)]
+	} else if len(data) > 0 {
+		b.blocks = append(b.blocks, data)
+	}
+	b.err = err
+	return err == nil && !b.stopped
+}
+
+func (b *bufferedBody) stop() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.stopped = true
+}
+
+// Read implements [io.Reader].
+func (b *bufferedBody) Read(p []byte) (int, error) {
+	if n, _ := b.readBuffered(p); n > 0 || len(p) == 0 {
+		return n, nil
+	}
+	<-b.done
+	if n, err := b.readBuffered(p); n > 0 || err != nil {
+		return n, err
+	}
+	return b.source.Read(p)
+}
+
+// readBuffered returns buffered bytes or, if there are none, the error that ended source.
+func (b *bufferedBody) readBuffered(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.blocks) == 0 {
+		return 0, b.err
+	}
+	n := copy(p, b.blocks[0])
+	if b.blocks[0] = b.blocks[0][n:]; len(b.blocks[0]) == 0 {
+		b.blocks[0], b.blocks = nil, b.blocks[1:]
+	}
+	return n, nil
+}
+
+// Close implements [io.Closer].
+func (b *bufferedBody) Close() error { return b.source.Close() }
