@@ -183,7 +183,11 @@ func (l *Limiter) takeWhenDue(ctx context.Context, req *op.Request, w *waitq.Wai
 			err = l.do(ctx, req, res)
 		}
 		lends := err == nil && !res.OK && !res.Banned && l.lendsToWaiters(req, res)
-		if lends && res.RetryAfter <= waitLead && !endsWithin(ctx, time.Duration(res.RetryAfter)) {
+		lead := waitLead
+		if lends && l.board(req) != nil { // other nodes' waiters may have booked all of waitLead
+			lead *= 2
+		}
+		if lends && res.RetryAfter <= lead && !endsWithin(ctx, time.Duration(res.RetryAfter)) {
 			lends, err = false, l.borrow(ctx, req, res)
 		}
 		if err != nil {
@@ -316,8 +320,8 @@ func (l *Limiter) awaitNodeTurn(ctx context.Context, req *op.Request, w *waitq.W
 		if left := l.untilNextWindow(req); limit.Algorithm == FixedWindow && yielded && wait >= left {
 			wait, blocked, yielded = left, true, false // the next window has its own turns
 		}
-		if !peek.OK {
-			w.Line().Join(l.board(req), req.N)
+		if wait > 0 {
+			w.Line().JoinInTurn(l.board(req), req.N, turn)
 		}
 		if err := sleep(ctx, min(wait, pollInterval)); err != nil {
 			return err

@@ -140,6 +140,7 @@ func TestEqualLoadGetsEqualShares(t *testing.T) {
 		{"10/s burst=1", load{callers: 1}, 60},
 		{"100/s burst=5", load{callers: 4}, 600},
 		{"20/s burst=1 algorithm=leaky-bucket", load{callers: 4}, 120},
+		{"300/s burst=1 algorithm=leaky-bucket", load{callers: 4}, 1800},
 		{"30/s algorithm=fixed-window", load{callers: 4}, 180},
 		{"30/s algorithm=fixed-window", load{callers: 1}, 180},
 		{"30/s algorithm=sliding-window", load{callers: 4}, 174},

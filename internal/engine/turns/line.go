@@ -98,10 +98,16 @@ func (l *Line) Spare(n int64) { l.spare = n / int64(2*(len(l.others)+1)) }
 
 // Join puts this node in line for n, unless it has a place. Call it whenever the first waiter has to
 // wait, after [Line.Ahead].
-func (l *Line) Join(b Board, n int64) {
+func (l *Line) Join(b Board, n int64) { l.JoinInTurn(b, n, Turn{}) }
+
+// JoinInTurn is like [Line.Join], but nodes that join at once keep the order of their ring.
+func (l *Line) JoinInTurn(b Board, n int64, t Turn) {
+	if t.Known { // behind those that have not yet seen the last take
+		t.Rank++
+	}
 	l.spare = 0
 	if b != nil && l.own.N == 0 {
-		l.own.Ticket, l.own.N = l.back(), n
+		l.own.Ticket, l.own.N = max(l.back(), int64(t.Rank)), n
 		l.observe(b.Post(l.own, ClaimTTL))
 	}
 }
