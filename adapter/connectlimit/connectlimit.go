@@ -4,7 +4,8 @@
 //	mux.Handle(greetv1connect.NewGreetServiceHandler(service, connect.WithInterceptors(connectlimit.Must(node, options))))
 //
 // A stream counts as one call, and holds its slots until its handler returns. Connect decodes a
-// unary message before any interceptor runs, so a call with an invalid message is not counted.
+// unary message before any interceptor runs, so a call with an invalid message is not counted. Over
+// HTTP/1, a stream that waits for a slot or a delay stays queued if its client disconnects.
 //
 // # Requests
 //

@@ -5,8 +5,8 @@
 // It starts no goroutines and reads no clock, so the same code runs in a Node and in the
 // simulator. Times are the caller's monotonic nanoseconds.
 //
-// Only [Engine.Poke], [Engine.Owners], [Engine.SweepSkipped], the methods that read overrides and
-// the underlying table are safe for concurrent use.
+// Only [Engine.Poke], [Engine.Owners], [Engine.SweepSkipped], [Engine.MayHaveClaims], the methods that
+// read overrides and the underlying table are safe for concurrent use.
 //
 // # Files
 //
@@ -16,7 +16,7 @@
 //	engine.go       the Engine, its timers and flushes, and the handling of the ledger's output
 //	apply*.go       remote deltas: the ordinary path, backlogs, and updates whose order matters
 //	refund*.go      the latest refunds, which replication must not undo; credits; concurrent resets
-//	hold*.go        holds: their records, settlement, refunds, charges and concurrency slots
+//	hold*.go        holds: their records, settlement, refunds, charges, concurrency slots and waiters' claims
 //	override*.go    per-key rates, and temporary ones above them
 //	ban.go          bans
 //	definition_*.go what peers announce, and how long a limit's usage matters
