@@ -149,7 +149,7 @@ func (l *Limiter) takesTurns() bool {
 
 // board returns where the nodes that wait for req's key post their claims. It is nil if no other node
 // competes, or if something else orders the waiters of a rate: its owner, or the rules of Near.
-func (l *Limiter) board(req *op.Request) turns.Board {
+func (l *Limiter) board(ctx context.Context, req *op.Request) turns.Board {
 	route, def := l.state.route(), l.state.table.Def()
 	switch {
 	case def.Slots != (req.Kind != op.Wait):
@@ -158,7 +158,7 @@ func (l *Limiter) board(req *op.Request) turns.Board {
 		return nil
 	case route == op.Store:
 		if store, ok := l.node.cfg.Strict.(claimStore); ok {
-			return storeBoard{l, store, req.Key}
+			return storeBoard{ctx, l, store, req.Key}
 		}
 	}
 	if !def.Shared || l.node.table.Nodes() == 1 {

@@ -33,8 +33,8 @@ func (l *Limiter) WaitHold(ctx context.Context, key string, n int64, ttl time.Du
 	}
 	handle := l.state.table
 	w := slotWaiter{l: l, peek: l.request(op.Peek, key, n), ttl: ttl}
-	w.board = l.board(&w.peek)
 	detached := context.WithoutCancel(ctx) // a wait shorter than a round trip must still find a free slot
+	w.board = l.board(detached, &w.peek)
 	err := l.node.queues.AwaitSlots(ctx, waitq.Key{Limit: handle.ID(), Hash: w.peek.Hash}, n, w.board, func(line *turns.Line) (bool, error) {
 		return w.try(detached, line)
 	})

@@ -65,7 +65,7 @@ func (l *Limiter) Wait(ctx context.Context, key string, n int64) error {
 		l.cancelBooking(ctx, req, unused)
 	}
 	if w.Last() && w.Line().Joined() {
-		w.Line().Leave(l.board(&req))
+		w.Line().Leave(l.board(ctx, &req))
 	}
 	if left := actAt - l.node.now(); err == nil && left > 0 {
 		time.Sleep(time.Duration(left))
@@ -105,7 +105,7 @@ func (l *Limiter) waitInQueue(ctx context.Context, req *op.Request, w *waitq.Wai
 		now := l.node.now()
 		b = &waitq.Booking{Receipt: res.Receipt, ActAt: now + res.Delay, FullAt: now + res.ResetAfter, Resets: resets}
 		l.node.queues.Book(w, b)
-		w.Line().Leave(l.board(req)) // the bucket keeps its place now
+		w.Line().Leave(l.board(ctx, req)) // the bucket keeps its place now
 	}
 	left := b.ActAt - l.node.now()
 	if endsWithin(ctx, time.Duration(left)) {
@@ -132,7 +132,7 @@ func (l *Limiter) attemptChecksDeadline(ctx context.Context, req *op.Request, w 
 	default:
 		return false
 	}
-	if _, inStore := l.board(req).(storeBoard); !inStore {
+	if _, inStore := l.board(ctx, req).(storeBoard); !inStore {
 		return false
 	}
 	limit := l.LimitFor(req.Key)
@@ -184,7 +184,7 @@ func (l *Limiter) takeWhenDue(ctx context.Context, req *op.Request, w *waitq.Wai
 		}
 		lends := err == nil && !res.OK && !res.Banned && l.lendsToWaiters(req, res)
 		lead := waitLead
-		if lends && l.board(req) != nil { // other nodes' waiters may have booked all of waitLead
+		if lends && l.board(ctx, req) != nil { // other nodes' waiters may have booked all of waitLead
 			lead *= 2
 		}
 		if lends && res.RetryAfter <= lead && !endsWithin(ctx, time.Duration(res.RetryAfter)) {
@@ -207,7 +207,7 @@ func (l *Limiter) takeWhenDue(ctx context.Context, req *op.Request, w *waitq.Wai
 		if lends && wait > waitLead {
 			wait -= waitLead / 2
 		}
-		w.Line().Join(l.board(req), req.N)
+		w.Line().Join(l.board(ctx, req), req.N)
 		if err := l.sleepUntilRetry(ctx, req, w, time.Duration(wait)); err != nil {
 			return err
 		}
@@ -215,8 +215,8 @@ func (l *Limiter) takeWhenDue(ctx context.Context, req *op.Request, w *waitq.Wai
 }
 
 // claimedAhead returns how many events req must leave for other nodes, and renews this node's claim.
-func (l *Limiter) claimedAhead(req *op.Request, w *waitq.Waiter) int64 {
-	board, line := l.board(req), w.Line()
+func (l *Limiter) claimedAhead(ctx context.Context, req *op.Request, w *waitq.Waiter) int64 {
+	board, line := l.board(ctx, req), w.Line()
 	if board == nil {
 		return 0
 	}
@@ -231,7 +231,7 @@ func (l *Limiter) claimedAhead(req *op.Request, w *waitq.Waiter) int64 {
 // reports whether it had to.
 func (l *Limiter) yieldToEarlierNodes(ctx context.Context, req *op.Request, w *waitq.Waiter) (waited bool, err error) {
 	for ; ; waited = true {
-		ahead := l.claimedAhead(req, w)
+		ahead := l.claimedAhead(ctx, req, w)
 		if ahead == 0 {
 			return waited, nil
 		}
@@ -263,7 +263,7 @@ func (l *Limiter) yieldToEarlierNodes(ctx context.Context, req *op.Request, w *w
 				return waited, err
 			}
 		}
-		w.Line().Join(l.board(req), req.N)
+		w.Line().Join(l.board(ctx, req), req.N)
 		w.Pause(ctx, min(time.Duration(max(wait, pause)), pollInterval))
 		if err := ctx.Err(); err != nil {
 			return waited, err
@@ -321,7 +321,7 @@ func (l *Limiter) awaitNodeTurn(ctx context.Context, req *op.Request, w *waitq.W
 			wait, blocked, yielded = left, true, false // the next window has its own turns
 		}
 		if wait > 0 {
-			w.Line().JoinInTurn(l.board(req), req.N, turn)
+			w.Line().JoinInTurn(l.board(ctx, req), req.N, turn)
 		}
 		if err := sleep(ctx, min(wait, pollInterval)); err != nil {
 			return err
@@ -365,7 +365,7 @@ func (l *Limiter) sleepUntilRetry(ctx context.Context, req *op.Request, w *waitq
 		if err := sleep(ctx, pollInterval); err != nil {
 			return err
 		}
-		l.claimedAhead(req, w)
+		l.claimedAhead(ctx, req, w)
 		d, err := l.estimate(ctx, req, req.N)
 		if err != nil || d.RetryAfter == int64(Never) { // the next attempt reports ErrNever
 			return err

@@ -41,25 +41,29 @@ type claimStore interface {
 	Claims(ctx context.Context, l Limit, key, node, claim string, ttl time.Duration) ([]string, error)
 }
 
-// A storeBoard keeps the claims on one key in the store.
+// A storeBoard keeps the claims on one key in the store, for one waiter.
 type storeBoard struct {
+	ctx   context.Context
 	l     *Limiter
 	store claimStore
 	key   string
 }
 
 // Read implements [turns.Board].
-func (b storeBoard) Read() []turns.Claim { return b.exchange("", "", 0) }
+func (b storeBoard) Read() []turns.Claim { return b.exchange(b.ctx, "", "", 0) }
 
 // Post implements [turns.Board].
 func (b storeBoard) Post(own turns.Claim, ttl time.Duration) []turns.Claim {
-	return b.exchange(strconv.FormatUint(own.Node, 10), fmt.Sprint(own.Ticket, own.N), ttl)
+	ctx := b.ctx
+	if ttl < turns.ClaimTTL { // a waiter that gives up must still withdraw the claim
+		ctx = context.WithoutCancel(ctx)
+	}
+	return b.exchange(ctx, strconv.FormatUint(own.Node, 10), fmt.Sprint(own.Ticket, own.N), ttl)
 }
 
-// exchange ignores the waiter's context, because a waiter that gives up must withdraw its claim.
-func (b storeBoard) exchange(node, claim string, ttl time.Duration) (claims []turns.Claim) {
+func (b storeBoard) exchange(ctx context.Context, node, claim string, ttl time.Duration) (claims []turns.Claim) {
 	var lines []string
-	err := b.l.node.strict.Call(context.Background(), func(ctx context.Context) (err error) {
+	err := b.l.node.strict.Call(ctx, func(ctx context.Context) (err error) {
 		lines, err = b.store.Claims(ctx, b.l.Limit().WithName(b.l.state.name), b.key, node, claim, ttl)
 		return backendError(err)
 	})

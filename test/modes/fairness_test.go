@@ -308,3 +308,24 @@ func TestUncontendedWaitsCostNoMoreCalls(t *testing.T) {
 		})
 	}
 }
+
+type hangingClient struct{ failingClient }
+
+func (hangingClient) Ping(context.Context) error { return nil }
+
+func (hangingClient) EvalSha(ctx context.Context, _ string, _, _ []string) (string, error) {
+	<-ctx.Done()
+	return "", ctx.Err()
+}
+
+func TestReadingClaimsEndsWithTheContext(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		node := openWith(&environment{Rig: r}, hangingClient{})[0]
+		ctx, cancel := context.WithTimeout(r.Context(), time.Millisecond)
+		defer cancel()
+		began := time.Now()
+		if err := node.Wait(ctx, "k", stint.PerSecond(1).WithMode(stint.Strict), 1); err == nil || time.Since(began) > time.Millisecond {
+			r.Errorf("got %v after %v, want the context's error after 1ms", err, time.Since(began))
+		}
+	})
+}
