@@ -148,13 +148,13 @@ func (l *Limiter) takesTurns() bool {
 }
 
 // board returns where the nodes that wait for req's key post their claims. It is nil if no other node
-// competes, or if something else orders the waiters of a rate: its owner, or the rules of Near.
+// competes, or if the key's owner orders the waiters of a rate.
 func (l *Limiter) board(ctx context.Context, req *op.Request) turns.Board {
 	route, def := l.state.route(), l.state.table.Def()
 	switch {
 	case def.Slots != (req.Kind != op.Wait):
 		return nil
-	case route == op.Owner && !def.Slots, route == op.Store && l.state.current.Load().Near > 0:
+	case route == op.Owner && !def.Slots:
 		return nil
 	case route == op.Store:
 		if store, ok := l.node.cfg.Strict.(claimStore); ok {
@@ -165,6 +165,11 @@ func (l *Limiter) board(ctx context.Context, req *op.Request) turns.Board {
 		return nil
 	}
 	return logBoard{l, req.Hash}
+}
+
+// needsNoStore reports whether Near is likely to let this node allow req from memory.
+func (l *Limiter) needsNoStore(req *op.Request) bool {
+	return l.state.route() == op.Store && l.state.strict.HasRoom(req.Hash, req.N)
 }
 
 // peeksBeforeHold reports whether a waiter must peek at slots first, because a remote owner would

@@ -23,6 +23,7 @@ import (
 //
 // A node also uses the methods Refresh, DataLosses and EvictionPolicy of package strict's Store, if a
 // Store has them.
+//
 // Waiters on different nodes take turns through a method Claims, as in package strict, or else by gossip.
 //
 // A Store supports [Concurrency] limits only if it has a method like [Node.Renew].

@@ -217,7 +217,7 @@ func (l *Limiter) takeWhenDue(ctx context.Context, req *op.Request, w *waitq.Wai
 // claimedAhead returns how many events req must leave for other nodes, and renews this node's claim.
 func (l *Limiter) claimedAhead(ctx context.Context, req *op.Request, w *waitq.Waiter) int64 {
 	board, line := l.board(ctx, req), w.Line()
-	if board == nil {
+	if board == nil || !line.Joined() && l.needsNoStore(req) {
 		return 0
 	}
 	line.Credit = 0

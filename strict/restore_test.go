@@ -3,8 +3,6 @@ package strict_test
 import (
 	"context"
 	"fmt"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -198,33 +196,4 @@ func TestReturnedLeaseKeepsOtherUsage(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestWaitUnderNearIsFair(t *testing.T) {
-	var limits []stint.Limit
-	for _, a := range takertest.Algorithms {
-		limits = append(limits, stint.Limit{Events: 50, Per: time.Second, Algorithm: a, Near: 0.8})
-	}
-	withFleet(t, limits, func(f *virtualFleet) {
-		ctx, cancel := context.WithCancel(bg)
-		time.AfterFunc(8*time.Second, cancel)
-		var served [3]atomic.Int64
-		var waiters sync.WaitGroup
-		for i := range served {
-			l := f.standalone().Limiter(f.limit)
-			for range 2 {
-				waiters.Go(func() {
-					for l.Wait(ctx, key, 1) == nil {
-						served[i].Add(1)
-					}
-				})
-			}
-			time.Sleep(3300 * time.Microsecond)
-		}
-		waiters.Wait()
-		a, b, c := served[0].Load(), served[1].Load(), served[2].Load()
-		if total := a + b + c; total < 350 || min(a, b, c) < total/6 {
-			f.Errorf("the nodes served %d, %d and %d, want each at least half of an equal share of 400", a, b, c)
-		}
-	})
 }

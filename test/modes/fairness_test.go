@@ -35,6 +35,9 @@ func (c distantClient) Eval(ctx context.Context, script string, keys, args []str
 // acrossNodes runs test on three nodes in each mode that shares a count. Their distances to Redis differ.
 func acrossNodes(t *testing.T, limit string, test func(r *nodetest.Rig, nodes []*stint.Node, l stint.Limit)) {
 	for _, name := range []string{"shared", "owner", "strict", "strict without gossip"} {
+		if strings.Contains(limit, "near=") && !strings.HasPrefix(name, "strict") {
+			continue
+		}
 		t.Run(limit+"/"+name, func(t *testing.T) {
 			mode, _, standalone := strings.Cut(name, " ")
 			var redis *redistest.VirtualClient
@@ -146,6 +149,10 @@ func TestEqualLoadGetsEqualShares(t *testing.T) {
 		{"30/s algorithm=sliding-window", load{callers: 4}, 174},
 		{"30/s algorithm=sliding-log", load{callers: 4}, 180},
 		{"30/s algorithm=sliding-log", load{callers: 1}, 180},
+		{"50/s near=0.8", load{callers: 2}, 300},
+		{"50/s algorithm=sliding-window near=0.8", load{callers: 2}, 290},
+		{"50/s algorithm=fixed-window near=0.8", load{callers: 2}, 300},
+		{"50/s algorithm=sliding-log near=0.8", load{callers: 2}, 300},
 	} {
 		acrossNodes(t, tc.limit, func(r *nodetest.Rig, nodes []*stint.Node, l stint.Limit) {
 			if l.Algorithm != stint.Concurrency { // the first burst goes to the first caller
@@ -202,6 +209,8 @@ func TestLargeWaiterIsNotOvertaken(t *testing.T) {
 		{"10/s algorithm=sliding-window", 10, light, 3100 * ms},
 		{"10/s algorithm=sliding-log", 10, busy, 2200 * ms},
 		{"10/s algorithm=sliding-log", 10, light, 2200 * ms},
+		{"50/s near=0.8", 50, busy, 1500 * ms},
+		{"50/s algorithm=sliding-window near=0.8", 50, busy, 3100 * ms},
 	} {
 		acrossNodes(t, tc.limit, func(r *nodetest.Rig, nodes []*stint.Node, l stint.Limit) {
 			for i, small := range nodes { // one of them is the owner

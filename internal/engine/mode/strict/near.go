@@ -49,3 +49,19 @@ func (l *Limit) decideNear(now int64, p *Policy, req *op.Request, res *op.Result
 func (l *Limit) urgentAt(p *Policy, used int64) int64 {
 	return max((p.nearThreshold()-used)/(2*int64(l.c.x.Table.Nodes())), 1)
 }
+
+// HasRoom reports whether a take of n events is below the key's threshold or, without gossip, covered by
+// a lease.
+func (l *Limit) HasRoom(hash uint64, n int64) bool {
+	now := l.c.x.Now()
+	p := l.policyFor(hash, now)
+	if l.c.nearEnabled(&p) {
+		used, _ := l.usage(hash, now)
+		return saturate.Add(used, n) <= p.nearThreshold()
+	}
+	s := l.cache.shard(hash)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	k := l.cachedLocked(s, &p, hash)
+	return k != nil && k.leased(s, now) >= n
+}
