@@ -129,7 +129,7 @@ func (n *Node) incidents(s *Stats) (problems []Problem) {
 			"Give all nodes the same MaxKeys and MaxOverrides, or raise them."},
 		{ProblemLoss, unpaid, "events that were allowed without the strict store and never written to it",
 			"Restore the store, and check important quotas against your own records."},
-		{ProblemLoss, dataLosses, "times that the strict store lost data, which nodes without gossip cannot restore",
+		{ProblemLoss, dataLosses, "times that the strict store restarted, failed over or lost data, which nodes without gossip cannot restore",
 			"Check important quotas against your own records, and run Redis with appendonly yes."},
 		{ProblemLoss, unsure, "allowed events that the strict store may lack, because its responses were lost",
 			"Check important quotas against your own records. Nodes that gossip (Bind) restore such usage."},

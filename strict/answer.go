@@ -40,6 +40,7 @@ type reply struct {
 	wait      int64 // µs until a log would allow the request; -1 for never
 
 	given int64 // events refunded by verbGive; not set for buckets
+	stamp int64 // of the record, for a lease
 	swap  swap  // for statusChanged; newAt and newF are not set
 }
 
@@ -92,6 +93,9 @@ func (a *ask) decode(text string) (r reply, looked bool, rest string, err error)
 		a.state(&r, in)
 		if a.verb == verbGive {
 			r.given = in.count()
+		}
+		if a.node.Lease {
+			r.stamp = in.whole()
 		}
 		if status(text[0])&statusBanned != 0 {
 			r.banned = in.whole()

@@ -145,7 +145,7 @@ func (a *ask) encode(b []byte) []byte {
 		b = doubles(b, uint64(micros(a.known.Ends)), uint64(micros(a.known.Next)))
 	}
 	if k := &a.node; k.Gossiped {
-		b = doubles(b, uint64(k.Floor), uint64(max(k.At, 0)/1000), uint64(micros(k.Lag)), uint64(max(k.ResetAt, 0)/1000))
+		b = doubles(b, uint64(k.Floor), uint64(max(k.At, 0)/1000), uint64(micros(k.Lag)))
 	}
 	return b
 }
@@ -180,7 +180,7 @@ func (a *ask) extras(b []byte) []byte {
 	case verbSettle:
 		b = appendHold(b, a.hold)
 	case verbGive:
-		b = doubles(b, uint64(max(a.mark, 0)), uint64(a.node.LeaseAge.Microseconds()))
+		b = doubles(b, uint64(max(a.mark, 0)), uint64(a.node.Stamp), uint64(a.node.Replicated))
 	case verbBan:
 		length := float64(micros(a.ban))
 		if a.keepsBan {
@@ -197,7 +197,7 @@ func (a *ask) extras(b []byte) []byte {
 			charge = 1
 		}
 		b = append(a.amount(b, o.Owed), charge)
-		b = doubles(b, uint64(o.Owed), uint64(a.node.Unsure), uint64(a.node.Used), uint64(micros(a.node.PendingSince)))
+		b = doubles(b, uint64(o.Owed), uint64(a.node.Unsure), uint64(a.node.Canceled), uint64(a.node.Used), uint64(micros(a.node.PendingSince)))
 	}
 	if a.seen > 0 {
 		b = doubles(a.amount(b, a.seen), uint64(a.seenAge().Microseconds()))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/engine/mode/strict"
@@ -54,6 +55,9 @@ func (s *Store) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.
 		at.q.total = g.asks[at.ask].n
 		into[i] = at.plan.answer(&g.replies[at.ask], at.q, g.charged && at.q.verb != verbPeek)
 		into[i].Provisional = g.replies[at.ask].provisional && asks[i].Limit.Near > 0
+		if granted := g.asks[at.ask].node.Granted; granted != nil {
+			*granted = g.replies[at.ask].stamp
+		}
 		if asks[i].WantUsed {
 			into[i].Used, into[i].HasUsed = at.plan.used(&g.replies[at.ask]), true
 		}
@@ -93,10 +97,15 @@ func (s *Store) arrange(ctx context.Context, f *frame, a *stint.StoreAsk, at *pl
 		hold: a.Hold, ttl: a.TTL, seen: max(a.Seen, 0), known: strict.HistoryOf(ctx, a.Limit.Name, a.Key),
 		node: strict.KnowledgeOf(ctx, a.Limit.Name, a.Key),
 	})
-	if a.Owed > 0 {
+	if g.asks[at.ask].carriesWrite(a) {
 		g.asks[at.ask].owed = a
 	}
 	return nil
+}
+
+// carriesWrite reports whether req has a pending write. Refunds may have canceled all of its events.
+func (a *ask) carriesWrite(req *stint.StoreAsk) bool {
+	return req.Owed > 0 || req.Sequence != 0 && a.node.Canceled > 0
 }
 
 // join merges another request for the same limit and key. Only the first pending write is sent.
@@ -104,7 +113,7 @@ func (a *ask) join(other *stint.StoreAsk, at *place) error {
 	if a.verb > verbPeek || verb(other.Verb) > verbPeek || a.plan.limit != at.plan.limit {
 		return errTogether
 	}
-	if other.Owed > 0 && a.owed == nil {
+	if a.carriesWrite(other) && a.owed == nil {
 		a.owed = other
 	}
 	a.seen = max(a.seen, other.Seen)
@@ -149,7 +158,7 @@ func (g *group) refund() (back group) {
 			a.verb, a.mark = verbGive, mark
 		}
 		a.owed, a.seen, a.swap, a.converted, a.replayed = nil, 0, nil, nil, nil
-		a.node = strict.Knowledge{}
+		a.node = strict.Knowledge{Lease: a.node.Lease, Stamp: g.replies[i].stamp, Replicated: math.MaxInt64}
 		back.asks = append(back.asks, a)
 	}
 	return back

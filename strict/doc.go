@@ -29,8 +29,9 @@
 // A record is 26 bytes for a bucket (50 if the time per event is not a whole number of
 // microseconds), 34 for a fixed window and 42 for a sliding window. With its key, that uses 104
 // to 120 bytes of Redis memory. A sliding log is 14 bytes plus 16 per timestamp, and uses up to
-// 4.5 kB; beyond 256 timestamps, entries are merged. A hold, ban, reset or lease adds 16 bytes. A
-// record expires one second after it stops affecting decisions, or would have without a reset.
+// 4.5 kB; beyond 256 timestamps, entries are merged. A hold, ban or lease adds 16 bytes, as does a refund
+// by a client that lacks the usage. A record expires one second after it stops affecting decisions, or
+// would have without such a refund.
 //
 // # Precision
 //

@@ -71,7 +71,10 @@ func (l *link) checkEviction(log *slog.Logger) (replied, allowed bool) {
 }
 
 // A marker is the value of a key that lua/marker.lua maintains.
-type marker struct{ created, calls int64 }
+type marker struct {
+	created, calls int64
+	process        string
+}
 
 // markers are those that a Store has seen last.
 type markers struct {
@@ -80,8 +83,8 @@ type markers struct {
 	losses int64
 }
 
-// DataLosses returns how many of its calls have found that a server had lost data since the previous one,
-// by restarting empty or going back to an older copy. It writes one key per server. A node that does not
+// DataLosses returns how many of its calls have found that a server may have lost data since the previous
+// one: it has restarted or failed over, or has older data or none. It writes one key per server. A node that does not
 // gossip calls it every few seconds. Any error is a [*stint.StoreError]; the count is still valid.
 func (s *Store) DataLosses(ctx context.Context) (int64, error) {
 	m := &s.markers
@@ -95,13 +98,13 @@ func (s *Store) DataLosses(ctx context.Context) (int64, error) {
 		var now marker
 		text, err := s.run(ctx, s.scripts.marker, []string{key}, []string{strconv.FormatInt(markerTTL.Milliseconds(), 10)})
 		if err == nil {
-			_, err = fmt.Sscanf(text, "%d %d", &now.created, &now.calls)
+			_, err = fmt.Sscanf(text, "%d %d %s", &now.created, &now.calls, &now.process)
 		}
 		if err != nil {
 			errs = append(errs, failure(ctx, err))
 			continue
 		}
-		if before, ok := m.byKey[key]; ok && (now.created != before.created || now.calls <= before.calls) {
+		if before, ok := m.byKey[key]; ok && (now.created != before.created || now.calls <= before.calls || now.process != before.process) {
 			m.losses++
 		}
 		m.byKey[key] = now

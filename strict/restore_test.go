@@ -3,6 +3,10 @@ package strict_test
 import (
 	"context"
 	"fmt"
+	"io"
+	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -69,8 +73,12 @@ func (f *virtualFleet) open(cfg stint.Config) *stint.Node {
 
 func (f *virtualFleet) standalone() *stint.Node { return f.open(stint.Config{}) }
 
+func (f *virtualFleet) memberConfig(i int) stint.Config {
+	return stint.Config{Name: fmt.Sprint(i), Bind: ":7946", Join: []string{nodetest.IP(0) + ":7946"}, Transport: f.net.Host(nodetest.IP(i))}
+}
+
 func (f *virtualFleet) member(i int) *stint.Node {
-	n := f.open(stint.Config{Name: fmt.Sprint(i), Bind: ":7946", Join: []string{nodetest.IP(0) + ":7946"}, Transport: f.net.Host(nodetest.IP(i))})
+	n := f.open(f.memberConfig(i))
 	if err := n.Ready(bg); err != nil {
 		f.Fatal(err)
 	}
@@ -196,4 +204,160 @@ func TestReturnedLeaseKeepsOtherUsage(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The refunding node lacks the usage, so the other tables keep it.
+func TestRestoreKeepsRefundOfUnreplicatedUsage(t *testing.T) {
+	for name, refund := range map[string]func(f *virtualFleet, n *stint.Node){
+		"reset":  (*virtualFleet).reset,
+		"return": func(f *virtualFleet, n *stint.Node) { n.Return(bg, key, f.limit, 90) },
+		"reset, ban and unban": func(f *virtualFleet, n *stint.Node) {
+			f.reset(n)
+			n.Ban(bg, key, f.limit, time.Hour)
+			n.Unban(bg, key, f.limit)
+		},
+		"reset in a ban that ends": func(f *virtualFleet, n *stint.Node) {
+			n.Ban(bg, key, f.limit, time.Second)
+			f.reset(n)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, quotas(1000, 0), func(f *virtualFleet) {
+				a, b := f.member(0), f.member(1)
+				f.take(a, 50)
+				time.Sleep(3 * time.Second)
+				f.net.Split(nodetest.IP(1))
+				f.take(a, 40)
+				refund(f, b)
+				f.net.Heal()
+				for taken := range int64(3) {
+					time.Sleep(10 * time.Second)
+					f.checkUsed(a, taken)
+					f.take(b, 1)
+				}
+			})
+		})
+	}
+}
+
+// Redis counts the take in one window, and its reply arrives in the next.
+func TestTakeAtEndOfWindowCountsOnce(t *testing.T) {
+	withFleet(t, []stint.Limit{stint.PerMinute(100).WithAlgorithm(stint.FixedWindow)}, func(f *virtualFleet) {
+		n := f.member(0)
+		time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute - 700*time.Microsecond)))
+		f.take(n, 100)
+		time.Sleep(20 * time.Second)
+		f.checkUsed(n, 0)
+	})
+}
+
+func TestWindowIsRestoredWhilePeerIsUnreachable(t *testing.T) {
+	withFleet(t, []stint.Limit{stint.PerDay(100).WithAlgorithm(stint.FixedWindow)}, func(f *virtualFleet) {
+		a, _ := f.member(0), f.member(1)
+		f.take(a, 100)
+		f.net.Split(nodetest.IP(1))
+		time.Sleep(2 * time.Minute)
+		f.lose()
+		f.checkUsed(a, 100)
+	})
+}
+
+// unreliable is a distant Client of one node.
+type unreliable struct {
+	distant
+	down, loseReply atomic.Bool
+	delayReply      atomic.Int64 // of the next call
+}
+
+func (c *unreliable) Eval(ctx context.Context, script string, keys, args []string) (string, error) {
+	if c.down.Load() {
+		return "", syscall.ECONNREFUSED
+	}
+	text, err := c.distant.Eval(ctx, script, keys, args)
+	if !strings.Contains(keys[0], key) {
+		return text, err
+	}
+	if time.Sleep(time.Duration(c.delayReply.Swap(0))); c.loseReply.Swap(false) {
+		return "", io.EOF
+	}
+	return text, err
+}
+
+func (f *virtualFleet) openUnreliable(cfg stint.Config) (*stint.Node, *unreliable) {
+	c := &unreliable{distant: distant{f.redis}}
+	cfg.Strict, _ = strict.New(c, nil)
+	return openNode(f, cfg), c
+}
+
+func TestRefundOfRestoredPendingWrite(t *testing.T) {
+	withFleet(t, quotas(1000, 0), func(f *virtualFleet) {
+		b := f.member(0)
+		a, redis := f.openUnreliable(f.memberConfig(1))
+		time.Sleep(3 * time.Second)
+		redis.down.Store(true)
+		h, _ := a.Hold(bg, key, f.limit, 500, time.Minute)
+		a.AllowN("other", f.limit, 100)
+		time.Sleep(time.Second)
+		f.take(b, 1)
+		b.Allow("other", f.limit)
+		time.Sleep(time.Second)
+		h.Settle(bg, 10)
+		a.Return(bg, "other", f.limit, 100)
+		redis.down.Store(false)
+		time.Sleep(5 * time.Second)
+		f.checkUsed(a, 11)
+		if u, err := a.Usage(bg, "other", f.limit); u.Used != 1 {
+			f.Errorf("got %+v, %v after a return of the whole write, want 1 used", u, err)
+		}
+	})
+}
+
+func TestHoldWithLostReplyCountsOnce(t *testing.T) {
+	withFleet(t, quotas(1000, 0), func(f *virtualFleet) {
+		n, redis := f.openUnreliable(stint.Config{})
+		f.take(f.standalone(), 500)
+		redis.loseReply.Store(true)
+		h, _ := n.Hold(bg, key, f.limit, 100, time.Minute)
+		time.Sleep(time.Second)
+		h.Settle(bg, 10)
+		time.Sleep(2 * time.Minute)
+		f.checkUsed(n, 510)
+	})
+}
+
+// A process is frozen while it renews a lease.
+func TestLateLeaseKeepsOtherUsage(t *testing.T) {
+	for _, timeout := range []time.Duration{50 * time.Millisecond, time.Minute} {
+		withFleet(t, quotas(100_000, 0.8)[:2], func(f *virtualFleet) {
+			holder, redis := f.openUnreliable(stint.Config{StrictTimeout: timeout})
+			for i := 0; i <= 3000 || redis.delayReply.Load() != 0; i++ {
+				if i == 3000 {
+					redis.delayReply.Store(int64(1500 * time.Millisecond))
+				}
+				f.take(holder, 1)
+				time.Sleep(50 * time.Microsecond)
+			}
+			other := f.standalone()
+			f.reset(other)
+			f.take(other, 5000)
+			time.Sleep(5 * time.Second)
+			f.checkUsed(other, 5000)
+		})
+	}
+}
+
+// The replica lacks only writes that came after the last marker.
+func TestFleetReportsFailover(t *testing.T) {
+	t.Parallel()
+	r := redistest.Start(t)
+	s := openStore(t, r.URL(), "")
+	s.DataLosses(bg)
+	r.Do("SAVE")
+	take, _ := s.Take(bg, key, daily, 1)
+	r.Kill()
+	r.Restart()
+	await(t, "the loss is counted", func() bool {
+		losses, err := s.DataLosses(bg)
+		return take.OK && err == nil && losses == 1
+	})
 }

@@ -312,6 +312,7 @@ end
 
 -- owe applies a pending write, unless it was already applied. The record may include some of its events
 -- by another route: a call whose reply was lost, or a restore. Those count only up to the node's own count.
+-- A restore may also include events that the node has refunded since.
 local function owe(alg, q, s, known)
   local o = q.owed
   local field = 'q' .. o.incarnation
@@ -324,10 +325,15 @@ local function owe(alg, q, s, known)
   else
     forget(q)
   end
-  local x, y, restored = o.x, o.y, q.floor and call('HGET', beside(q), 's')
-  local unsure = restored and unpack('<d', restored) >= now - o.since and o.n or o.unsure
-  if unsure > 0 then
-    x, y = amountOf(alg, q, math.min(math.max(o.known - alg.used(q, s), o.n - unsure), o.n))
+  local x, y, restoredAt = o.x, o.y, q.floor and call('HGET', beside(q), 's')
+  local restored = restoredAt and unpack('<d', restoredAt) >= now - o.since
+  if restored or o.unsure > 0 then
+    local n = math.min(math.max(o.known - alg.used(q, s), restored and -o.canceled or o.n - o.unsure), o.n)
+    x, y = amountOf(alg, q, math.abs(n))
+    if n < 0 then
+      alg.give(q, s, x, y, 0)
+      x, y = 0, 0
+    end
   end
   if known and (x > 0 or y > 0) then
     alg.charge(q, s, x, y, now - o.age, q.cap)

@@ -5,7 +5,7 @@ if #KEYS == 1 then
   local _, verb, flags, tw, mw = unpack('<BBBdd', a)
   local floor = 0 -- see mayRaise in main.lua
   if verb == 16 or verb == 17 then
-    verb, floor, a = verb - 16, unpack('<d', a, #a - 31), a:sub(1, -33)
+    verb, floor, a = verb - 16, unpack('<d', a, #a - 23), a:sub(1, -25)
   end
   if verb < 2 and flags < 16 and flags % 4 == 0 then
     local tf, base, mf, x, y, p = 0, 1, 0, tw, 0, 20

@@ -30,35 +30,46 @@ local function misaligned(kind, q, was, raw, at)
   return kind == 2 and x - from ~= q.to - q.from or kind == 3 and x ~= q.per
 end
 
--- A record that has been reset or leased has a stamp: the time of its last reset, or else of its first
--- lease. The stamp is stored negated in place of a ban, where earlier releases ignore it.
-local function stamp(s)
-  return math.max(-s.ban, 0)
+-- A record's stamp is the time of its first lease, or of a refund that the nodes' tables lack. A reset
+-- renews it. It is stored negated in place of a ban, where earlier releases ignore it. During a ban,
+-- half a microsecond says that there is one, and it then becomes the end of the ban.
+local function unpackBan(stored)
+  if stored < 0 then
+    return 0, -stored
+  end
+  return math.floor(stored), stored % 1 > 0 and math.floor(stored) or 0
+end
+
+local function packBan(s)
+  if s.ban > now then
+    return s.stamp > 0 and s.ban + 0.5 or s.ban
+  end
+  return -s.stamp
 end
 
 -- mayRaise reports whether a request's floor, the usage that its node knows by gossip, is at most the
--- true usage. The node must have every update up to the record's last write, and its last reset. A
--- refund keeps a record for another second, so a missing one counts as written that long ago.
-local function mayRaise(q, s, writtenAt)
-  if not q.floor or q.readOnly or q.realigned or q.swap or s.due > 0 or now > q.countedAt + SKEW then
+-- true usage. The node must have every update up to the record's last write. After a refund, a
+-- window's record stays, and that of a bucket or log lasts for another second.
+local function mayRaise(kind, q, s, writtenAt)
+  if not q.floor or q.readOnly or q.realigned or q.swap or s.due > 0 or s.stamp > 0 or now > q.countedAt + SKEW then
     return false
   elseif not writtenAt then
-    return q.lag < 3 * SKEW
+    return kind == 2 or kind == 3 or q.lag < 3 * SKEW
   end
-  return writtenAt < now - q.lag - SKEW and stamp(s) <= q.resetAt + SKEW
+  return writtenAt < now - q.lag - SKEW
 end
 
 for i = 1, #ARGV do
   local a = ARGV[i]
   local kind, verb, flags = a:byte(1, 3)
-  local ends, lasts, floor, countedAt, lag, resetAt
+  local ends, lasts, floor, countedAt, lag
   local leases = has(verb, LEASE)
   if leases then
     verb = verb - LEASE
   end
   if has(verb, GOSSIPED) then
-    floor, countedAt, lag, resetAt = unpack('<dddd', a, #a - 31)
-    verb, a = verb - GOSSIPED, a:sub(1, -33)
+    floor, countedAt, lag = unpack('<ddd', a, #a - 23)
+    verb, a = verb - GOSSIPED, a:sub(1, -25)
   end
   if verb >= WITH_NEXT then -- the key's override ends, and usage lasts longer after that
     ends, lasts = unpack('<dd', a, #a - 15)
@@ -73,20 +84,20 @@ for i = 1, #ARGV do
   local q, p = alg.read(a, flags)
   q.key, q.verb, q.reset = KEYS[i], verb, has(flags, RESET)
   q.ends, q.lasts, q.leases = ends and now + ends, lasts, leases
-  q.floor, q.countedAt, q.lag, q.resetAt = floor, countedAt, lag, resetAt
+  q.floor, q.countedAt, q.lag = floor, countedAt, lag
   if verb == HOLD then
     q.id, q.ttl, p = unpack('<c16d', a, p)
   elseif verb == SETTLE then
     q.id, p = unpack('<c16', a, p)
   elseif verb == GIVE then
-    q.mark, q.leaseAge, p = unpack('<dd', a, p)
+    q.mark, q.leaseStamp, q.replicated, p = unpack('<ddd', a, p)
   elseif verb == BAN then
     q.ban, p = unpack('<d', a, p)
   end
   if has(flags, OWED) then
     local o = {}
     o.incarnation, o.sy, o.sx, o.age, o.x, o.y, o.charge, p = unpack('<c8I4I4dddB', a, p)
-    o.n, o.unsure, o.known, o.since, p = unpack('<dddd', a, p)
+    o.n, o.unsure, o.canceled, o.known, o.since, p = unpack('<ddddd', a, p)
     q.owed, q.cap = o, o.charge == 1 and q.most
   end
   if has(flags, SEEN) then
@@ -152,10 +163,11 @@ for i = 1, #ARGV do
   q.readOnly = choice == KEEP and verb == PEEK
   if s then
     s.converted = converted and choice ~= KEEP
-    s.ban, s.due, s.dirty = ban, due, s.dirty or s.converted
+    s.ban, s.stamp = unpackBan(ban)
+    s.due, s.dirty = due, s.dirty or s.converted
     s.foreign = verb == SETTLE and raw and not known -- the hold predates a change of algorithm
     s.writtenAt = writtenAt
-    q.raises = (known or not raw) and mayRaise(q, s, writtenAt) and floor > alg.used(q, s)
+    q.raises = (known or not raw) and mayRaise(kind, q, s, writtenAt) and floor > alg.used(q, s)
     if (q.raises or floor and q.seenx and not known) and not declared(q) then
       needs = needs .. pack('<dd', i - 1, NEEDS_ASIDE)
     end
@@ -218,37 +230,40 @@ for _, w in ipairs(asks) do
   local alg, q, s, raw, kind = w[1], w[2], w[3], w[5], w[6]
   local told, status, more = alg.answer(q, s), w.fits and PASSED or REFUSED, ''
   -- After a change, a node that has missed a refund would restore a record that expired early.
-  -- So would a node that has missed a reset.
-  local keep = (q.changed or q.reset) and alg.rest(q, s) or 0
-  if s.converted and keep <= now + 1 or s.ban < 0 and not q.changed then
+  -- A stamp must last as long, too.
+  local rest = alg.rest(q, s)
+  local keep = q.changed and rest or 0
+  if s.converted and keep <= now + 1 or s.stamp > 0 and not q.changed then
     keep = math.max(keep, now + (call('PTTL', q.key) - SLACK) * 1000)
   end
-  if stamp(s) > 0 and now - s.writtenAt < LEASED then
+  if s.stamp > 0 and now - s.writtenAt < LEASED then
     status = status + PROVISIONAL
   end
   if q.verb == GIVE then
     if q.reset and s.due > 0 then
       clearHolds(alg, q)
     end
-    if q.reset and raw and s.ban <= now then
-      s.ban = -now
-    elseif q.leases and (stamp(s) == 0 or stamp(s) > now - q.leaseAge) then
+    if q.leases and (s.stamp == 0 or s.stamp ~= q.leaseStamp) then
       q.x, q.y = 0, 0 -- the record has been reset or lost since, and these would be other events
     end
+    local before = alg.used(q, s)
     local x, y = alg.give(q, s, q.x, q.y, q.mark, q.reset)
+    if q.reset and s.stamp > 0 or s.stamp == 0 and before - alg.used(q, s) > q.replicated then
+      s.stamp, keep = now, math.max(keep, rest)
+    end
     status, more, s.dirty = PASSED, pack('<I4I4', y, x), s.dirty or raw
   elseif q.verb == SETTLE then
     status = settle(alg, q, s)
   elseif q.verb == BAN then
     if q.ban >= 0 or s.ban <= now then -- a negative length leaves an active ban alone
-      s.ban, s.dirty = q.ban ~= 0 and now + math.abs(q.ban) or -stamp(s), true
+      s.ban, s.dirty = q.ban ~= 0 and now + math.abs(q.ban) or 0, true
     end
   elseif q.verb ~= PEEK and pass and (q.x > 0 or q.y > 0) then
     if q.verb == HOLD then
       hold(alg, q, s)
     end
-    if q.leases and stamp(s) == 0 then
-      s.ban = -now
+    if q.leases and s.stamp == 0 then
+      s.stamp = now
     end
     alg.take(q, s, q.x, q.y)
     s.dirty = true
@@ -261,8 +276,8 @@ for _, w in ipairs(asks) do
     local ms = math.ceil((math.max(alg.rest(q, s), keep, s.ban, s.due + GRACE) - now) / 1000) + SLACK
     if s.dirty then
       local head = string.char(kind, 0)
-      if banned or s.due > 0 or s.ban < 0 then
-        head = string.char(kind, 1) .. pack('<dd', s.ban, s.due)
+      if banned or s.due > 0 or s.stamp > 0 then
+        head = string.char(kind, 1) .. pack('<dd', packBan(s), s.due)
       end
       call('SET', q.key, head .. alg.pack(q, s), 'PX', ms)
       if s.due > 0 and declared(q) then
@@ -271,6 +286,9 @@ for _, w in ipairs(asks) do
     elseif call('PTTL', q.key) < ms - SLACK then
       w.ttl = ms -- the TTL was removed, or a log's period grew
     end
+  end
+  if q.leases then
+    more = more .. pack('<d', s.stamp)
   end
   if banned then
     status, more = status + BANNED, more .. pack('<d', s.ban - now)

@@ -1,5 +1,5 @@
 -- A marker shows whether a server has kept its data. It holds the time of its creation, and a number
--- that each call increases.
+-- that each call increases. The reply adds the ID of the server's process, or - if INFO is forbidden.
 local created, calls = string.match(redis.call('GET', KEYS[1]) or '', '^(%d+) (%d+)$')
 if not created then
   local time = redis.call('TIME')
@@ -7,4 +7,5 @@ if not created then
 end
 local marker = created .. ' ' .. string.format('%d', calls + 1)
 redis.call('SET', KEYS[1], marker, 'PX', ARGV[1])
-return marker
+local ok, info = pcall(redis.pcall, 'INFO', 'server')
+return marker .. ' ' .. (ok and type(info) == 'string' and info:match('run_id:(%w+)') or '-')

@@ -4,7 +4,7 @@ if #KEYS == 1 then
   local _, verb, flags, ny, nx, my, mx, per, p = unpack('<BBBI4I4I4I4d', a)
   local floor = 0
   if verb == 16 or verb == 17 then
-    verb, floor, a = verb - 16, unpack('<d', a, #a - 31), a:sub(1, -33)
+    verb, floor, a = verb - 16, unpack('<d', a, #a - 23), a:sub(1, -25)
   end
   if verb < 2 and flags == 0 then
     local from = now - math.fmod(now, per)

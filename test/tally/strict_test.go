@@ -150,7 +150,7 @@ func (s *service) checkRedis(l layout, exact bool) {
 		p.drain()
 	}
 	s.closing.Wait()
-	time.Sleep(15 * time.Second) // a crashed peer is declared dead
+	time.Sleep(70 * time.Second) // the holds whose replies were lost expire
 	var total, over, under int64
 	var example string
 	for i, limit := range s.limits(0) {

@@ -62,6 +62,7 @@ type cachedKey struct {
 	demand   float64 // events requested, decaying over a quarter of a lease's life
 	demandAt int64
 	last     int64 // size of the last lease
+	stamp    int64 // and its stamp
 
 	denial  denial
 	backoff int64
@@ -71,10 +72,11 @@ type cachedKey struct {
 
 // A lease is events that the backend has counted and this node has not used yet.
 type lease struct {
-	left      int64
-	at, until int64      // when it arrived, and ends
-	resetAt   int64      // when the backend would have forgotten the events
-	receipt   op.Receipt // for a refund
+	left    int64
+	until   int64
+	stamp   int64      // see Knowledge
+	resetAt int64      // when the backend would have forgotten the events
+	receipt op.Receipt // for a refund
 }
 
 type unusedLease struct {

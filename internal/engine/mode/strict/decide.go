@@ -47,6 +47,9 @@ func (l *Limit) decide(ctx context.Context, req *op.Request, res *op.Result) err
 		now = l.c.x.Now() // a call has taken its time
 	}
 	unanswered := unansweredCall(err)
+	if req.Kind == op.Hold { // if the backend has it after all, it expires there
+		unanswered = nil
+	}
 	var retryAfter int64
 	if l.fallback.Policy() == fallback.Closed {
 		retryAfter = l.c.retryAfterAt(now)
@@ -137,10 +140,25 @@ func (l *Limit) mirror(ctx context.Context, p *Policy, req *op.Request, res *op.
 	err := l.grant(req, res)
 	res.Receipt.Route, res.Receipt.Confirmed = op.Store, true
 	res.Receipt.StoreMark, res.Receipt.StoreDef = storeMark, p.def
+	if err == nil && l.inEarlierWindow(req.Hash, storeMark) { // or a floor would count the events again
+		refund := op.Request{Kind: op.Return, Limit: l.handle, Key: req.Key, Hash: req.Hash, N: req.N}
+		_ = l.c.x.Do(&refund, new(op.Result)) // cannot fail
+	}
 	if err != nil {
 		_ = l.c.settleOrRetry(ctx, l.holdID(req), req.Hash, 0) // on failure the hold expires in the backend
 	}
 	return err
+}
+
+// inEarlierWindow reports whether a backend's mark is the start of the window before the current one, in
+// microseconds. A response can arrive after its window has ended.
+func (l *Limit) inEarlierWindow(hash uint64, storeMark int64) bool {
+	if l.c.cfg.Leases || l.handle.UsageBase().Slots {
+		return false
+	}
+	current := l.handle.MarkFor(hash, l.c.x.Now())
+	earlier := current.Start/1000 - storeMark
+	return current.Per != 0 && storeMark > 0 && 0 < earlier && earlier < current.Per/500
 }
 
 func (l *Limit) grant(req *op.Request, res *op.Result) (err error) {

@@ -12,18 +12,25 @@ type Knowledge struct {
 	// Of a request with a pending write.
 	Used         int64         // the key's usage on this node, without its later writes
 	Unsure       int64         // events of the write that the backend may have counted already
+	Canceled     int64         // events that refunds have removed from it
 	PendingSince time.Duration // the age of its first event
 
 	// Gossiped reports that the node has the usage of all nodes, apart from the last Lag. Floor of those
-	// events still count one second after At. The backend has lost usage if it has fewer, no write in
-	// the last Lag, and no reset after ResetAt. Times are cluster time.
-	Gossiped    bool
-	Floor       int64
-	Lag         time.Duration
-	At, ResetAt int64
+	// events still count one second after the cluster time At. The backend has lost usage if it has
+	// fewer, no write in the last Lag, and no refund beyond Replicated.
+	Gossiped bool
+	Floor    int64
+	Lag      time.Duration
+	At       int64
 
-	Lease    bool          // the take includes a lease, or the refund returns one
-	LeaseAge time.Duration // for a refund, since the lease arrived
+	// Replicated is how much of a refund the node's table can repeat.
+	Replicated int64
+
+	// Lease reports that the take includes a lease, or that the refund returns one. The backend stores
+	// a stamp in Granted, and refunds a lease only if its Stamp is still the key's.
+	Lease   bool
+	Granted *int64
+	Stamp   int64
 }
 
 // floorMargin covers the time by which nodes date an event later than the backend, and their clocks.
@@ -38,15 +45,20 @@ func KnowledgeOf(ctx context.Context, limit, key string) (k Knowledge) {
 	case Knowledge:
 		return v
 	case *[]BackendRequest:
+		var granted *int64
 		for i := range *v {
-			if r := &(*v)[i]; r.Key == key && r.limit.policy.Load().Name == limit {
-				lease := k.Lease || r.cached.size > 0
-				if k.PendingSince == 0 { // only the first pending write is sent
-					k = r.knowledge
-				}
-				k.Lease = lease
+			r := &(*v)[i]
+			if r.Key != key || r.limit.policy.Load().Name != limit {
+				continue
+			}
+			if k.PendingSince == 0 { // only the first pending write is sent
+				k = r.knowledge
+			}
+			if r.cached.size > 0 {
+				granted = &r.cached.stamp
 			}
 		}
+		k.Lease, k.Granted = granted != nil, granted
 	}
 	return k
 }
@@ -54,7 +66,8 @@ func KnowledgeOf(ctx context.Context, limit, key string) (k Knowledge) {
 // knowledge returns the knowledge about a request with the write w. used is the key's usage in the table.
 func (l *Limit) knowledge(p *Policy, hash uint64, now, used int64, w *attachment) (k Knowledge) {
 	if w.sequence != 0 {
-		k.Used, k.Unsure, k.PendingSince = max(used-w.remaining, 0), w.unsure, time.Duration(max(now-w.since, 1))
+		k.Used, k.Unsure, k.Canceled = max(used-w.remaining, 0), w.unsure, w.canceled
+		k.PendingSince = time.Duration(max(now-w.since, 1))
 	}
 	if l.c.cfg.Leases || p.def.Slots || used <= 0 && w.sequence == 0 {
 		return k
@@ -65,6 +78,6 @@ func (l *Limit) knowledge(p *Policy, hash uint64, now, used int64, w *attachment
 		k.Floor = max(k.Floor-p.Burst/100, 0)
 	}
 	k.Lag = time.Duration(max(now-l.c.informedAt.Load(), 0))
-	k.At, k.ResetAt = t.Wall(now), l.handle.LastReset(hash)
+	k.At = t.Wall(now)
 	return k
 }

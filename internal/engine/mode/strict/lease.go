@@ -129,7 +129,7 @@ func (l *Limit) putBack(req *op.Request, res *op.Result) {
 			return
 		}
 	}
-	s.unused = append(s.unused, unusedLease{k.key, k.hash, lease{left: req.N, at: res.At, resetAt: k.resetAt, receipt: res.Receipt}})
+	s.unused = append(s.unused, unusedLease{k.key, k.hash, lease{left: req.N, stamp: k.stamp, resetAt: k.resetAt, receipt: res.Receipt}})
 }
 
 // A cachedCall is what a BackendRequest needs to update the cache.
@@ -138,6 +138,7 @@ type cachedCall struct {
 	size    int64      // of the lease, which the request's N includes
 	pending *pendingCall
 	receipt op.Receipt
+	stamp   int64  // see Knowledge
 	until   int64  // the latest end of the lease
 	ends    int64  // of the key's definition
 	refunds uint64 // k.refunds before the call
@@ -251,11 +252,12 @@ func (l *Limit) finish(ctx context.Context, start int64, r *BackendRequest, res 
 		k.rememberSuccess()
 	}
 	if c.size > 0 && taken {
-		granted := lease{left: c.size, at: now, until: c.until, resetAt: saturate.Add(start, res.ResetAfter), receipt: c.receipt}
+		granted := lease{left: c.size, stamp: c.stamp, until: c.until, resetAt: saturate.Add(start, res.ResetAfter), receipt: c.receipt}
 		granted.receipt.StoreMark = res.Receipt.StoreMark
 		if k.def.Kind == table.Window {
 			granted.until = min(granted.until, windowEnd(k.def, &granted))
 		}
+		k.stamp = c.stamp
 		k.add(s, now, granted)
 	}
 	if left := k.leased(s, now); left > 0 {
@@ -336,7 +338,7 @@ func (l *Limit) giveBack(ctx context.Context, u *unusedLease) {
 	}
 	err := ErrCircuitOpen
 	if !l.c.mayHaveLostData() {
-		ctx = context.WithValue(ctx, knowledgeKey{}, Knowledge{Lease: true, LeaseAge: time.Duration(now - u.at)})
+		ctx = context.WithValue(ctx, knowledgeKey{}, Knowledge{Lease: true, Stamp: u.stamp})
 		_, err = l.refundInBackend(l.dateRefund(ctx, u.hash, &u.receipt), u.key, n, u.receipt.StoreMark)
 	}
 	switch {

@@ -42,11 +42,11 @@ type pendingKey struct {
 
 // attachment is the pending write that a request carries, or zero if there is none.
 type attachment struct {
-	n, age        int64
-	sequence      uint64
-	remaining     int64 // events in the key's later writes
-	charge        bool
-	unsure, since int64 // see pendingWrite
+	n, age                  int64
+	sequence                uint64
+	remaining               int64 // events in the key's later writes
+	charge                  bool
+	unsure, canceled, since int64 // see pendingWrite
 }
 
 // queueWrite queues n events for the backend, of which charged come from charges, or counts them as
@@ -153,7 +153,7 @@ func (l *Limit) beginWrite(hash uint64, now, burst int64) (a attachment) {
 	w.inFlight++
 	a.sequence, a.charge = w.sequence, w.charged > 0
 	a.n, a.age = w.amount(def, burst, now)
-	a.unsure, a.since = min(w.unsure, a.n), w.since
+	a.unsure, a.canceled, a.since = min(w.unsure, a.n), w.canceled, w.since
 	return a
 }
 
@@ -214,8 +214,13 @@ func (l *Limit) cancelPending(hash uint64, n int64) (canceled int64) {
 		return 0
 	}
 	for i := len(k.writes) - 1; i >= 0 && canceled < n; i-- {
-		canceled += k.writes[i].sub(k.def, n-canceled)
-		if k.writes[i].n == 0 {
+		w := &k.writes[i]
+		removed := w.sub(k.def, n-canceled)
+		canceled += removed
+		if l.c.cfg.DetectsLoss && !l.c.cfg.Leases { // such a backend restores gossiped usage
+			w.canceled = saturate.Add(w.canceled, removed)
+		}
+		if w.n == 0 && w.canceled == 0 {
 			k.writes = k.writes[:i]
 		}
 	}

@@ -65,7 +65,8 @@ func (l *Limit) refund(ctx context.Context, req *op.Request, res *op.Result) err
 	var err error
 	if n > 0 {
 		var more int64
-		more, err = l.refundInBackend(ctx, req.Key, n, 0)
+		known := x.Table.KeptUsage(l.handle, req.Hash, x.Now()) - refunded
+		more, err = l.refundInBackend(context.WithValue(ctx, knowledgeKey{}, Knowledge{Replicated: max(known, 0)}), req.Key, n, 0)
 		refunded = saturate.Add(refunded, more)
 	}
 	if err != nil || req.Kind == op.Return {
@@ -78,6 +79,9 @@ func (l *Limit) refund(ctx context.Context, req *op.Request, res *op.Result) err
 
 func (l *Limit) refundInBackend(ctx context.Context, key string, n, mark int64) (refunded int64, err error) {
 	spec := l.specFor(l.policy.Load(), l.handle.Hash(key))
+	if ctx.Value(knowledgeKey{}) == nil { // the events are the node's own
+		ctx = context.WithValue(ctx, knowledgeKey{}, Knowledge{Replicated: math.MaxInt64})
+	}
 	err = l.c.call(ctx, func(ctx context.Context) (err error) {
 		refunded, err = l.c.cfg.Backend.Return(ctx, spec, key, n, mark)
 		return err

@@ -41,7 +41,7 @@ func (c *Coordinator) checkLoss(ctx context.Context) {
 		c.dataLosses.Add(1)
 		c.leasesLost.Store(failedAt)
 		c.lastFailure.Store(failedAt)
-		c.cfg.Logger.Error("strict store has lost data: nodes without gossip cannot restore all usage")
+		c.cfg.Logger.Error("strict store may have lost data: nodes without gossip cannot restore all usage")
 	}
 	c.backendLosses = losses
 	if err == nil { // takes and pings report failures

@@ -22,6 +22,7 @@ type pendingWrite struct {
 	maybeApplied bool // a failed call may have reached the backend
 
 	unanswered []unansweredTake // the write waits for these calls
+	canceled   int64            // events that refunds have removed from n, if a peer may have restored them
 	unsure     int64            // of n, the events whose calls have ended without a response
 }
 
