@@ -115,10 +115,8 @@ func (s *Store) pipeline(ctx context.Context, groups []group) {
 // refundTimeout bounds a refund, which may outlast the caller's context.
 const refundTimeout = time.Second
 
-// refund returns what the charged groups consumed. At the cutoff of deadline.WithFallback it returns
-// nil and finishes in the background.
-func (s *Store) refund(ctx context.Context, groups []group) error {
-	var refunds []group
+// refundsOf returns the requests that refund the charged groups, which then count as not charged.
+func refundsOf(groups []group) (refunds []group) {
 	for i := range groups {
 		if g := &groups[i]; g.charged {
 			g.charged = false
@@ -127,6 +125,13 @@ func (s *Store) refund(ctx context.Context, groups []group) error {
 			}
 		}
 	}
+	return refunds
+}
+
+// refund returns what the charged groups consumed. At the cutoff of deadline.WithFallback it returns
+// nil and finishes in the background.
+func (s *Store) refund(ctx context.Context, groups []group) error {
+	refunds := refundsOf(groups)
 	if len(refunds) == 0 {
 		return nil
 	}

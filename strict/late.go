@@ -22,7 +22,11 @@ func (s *Store) askOrUndo(ctx context.Context, groups []group, refused bool) err
 		if err != nil {
 			return !classify(ctx, err).Unknown
 		}
-		return s.refund(ctx, groups) == nil
+		ctx, cancel := context.WithTimeout(ctx, refundTimeout)
+		defer cancel()
+		refunds := refundsOf(groups)
+		s.callAll(ctx, refunds)
+		return failureOf(refunds) == nil
 	})
 }
 
@@ -36,14 +40,16 @@ func (s *Store) outlive(ctx context.Context, key string, work func(context.Conte
 	}
 	deadline, _ := ctx.Deadline()
 	result, abandoned := make(chan error), make(chan *strict.LateCall, 1)
+	detached, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s.spawn(func() {
-		ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(lateReplyTimeout))
+		defer stop()
+		ctx, cancel := context.WithDeadline(detached, deadline.Add(lateReplyTimeout))
 		defer cancel()
 		err := work(ctx)
 		select {
 		case result <- err:
 		case late := <-abandoned:
-			late.Finish(undo(withoutCutoff(ctx), err))
+			late.Finish(undo(detached, err))
 		}
 	})
 	select {
@@ -51,7 +57,7 @@ func (s *Store) outlive(ctx context.Context, key string, work func(context.Conte
 		return err
 	case <-ctx.Done():
 	}
-	late := strict.NewLateCall(errors.Join(errNoReply, ctx.Err()))
+	late := strict.NewLateCall(errors.Join(errNoReply, ctx.Err()), stop)
 	abandoned <- late
 	failure := &stint.StoreError{Cause: stint.CauseTimeout, Unknown: true, Err: late}
 	if l, ok := s.client.(*link); ok && errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -62,13 +68,6 @@ func (s *Store) outlive(ctx context.Context, key string, work func(context.Conte
 
 // lateReplyTimeout is how long after its caller's deadline a reply is still awaited.
 const lateReplyTimeout = hungAfter
-
-// withoutCutoff returns a context that keeps the node's histories, but none of the caller's time limits.
-func withoutCutoff(ctx context.Context) context.Context {
-	return strict.WithHistories(context.Background(), func(limit, key string) strict.History {
-		return strict.HistoryOf(ctx, limit, key)
-	})
-}
 
 // notSent returns the error of a call whose context ended before it sent a command.
 func notSent(ctx context.Context) error {

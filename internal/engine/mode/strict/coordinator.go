@@ -84,6 +84,7 @@ type Coordinator struct {
 	postponed    []retry                  // those that met a partial failure
 	holds        map[op.HoldID]pendingHold
 	holdsSweptAt int64
+	late         []*LateCall // some may have finished
 }
 
 // New returns a Coordinator. The caller must start Run and later call Close.
@@ -120,6 +121,9 @@ func (c *Coordinator) call(ctx context.Context, f func(ctx context.Context) erro
 	err := f(callCtx)
 	cutOff := budget < c.cfg.Timeout && callCtx.Err() != nil
 	cancel()
+	if err != nil {
+		c.trackLateCall(err)
+	}
 	now := c.x.Now()
 	switch {
 	case err == nil || errors.Is(err, replica.ErrNoHold):

@@ -127,8 +127,14 @@ func (c *Coordinator) ping(ctx context.Context, timeout time.Duration) (frozen b
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	start := c.x.Now()
-	err = c.cfg.Backend.Ping(ctx)
+	err = c.pingOnce(ctx)
 	return err != nil && time.Duration(c.x.Now()-start) > timeout+breaker.ProbeInterval, err
+}
+
+func (c *Coordinator) pingOnce(ctx context.Context) error {
+	err := c.cfg.Backend.Ping(ctx)
+	c.trackLateCall(err)
+	return err
 }
 
 // pingIfIdle lets a node without traffic notice an outage, in which the backend may have
@@ -218,10 +224,9 @@ func (c *Coordinator) Close(ctx context.Context) error {
 	c.closed.Store(true)
 	c.spawning.Unlock()
 	c.renewals.Wait()
-	for _, l := range c.strictLimits() {
-		l.pending.awaitLateCalls(ctx)
-	}
-	if c.state().Open() && c.cfg.Backend.Ping(ctx) == nil {
+	c.endLateCalls(ctx)
+	defer c.endLateCalls(ctx)
+	if c.state().Open() && c.pingOnce(ctx) == nil {
 		c.mu.Lock()
 		c.breaker.FinishProbe(c.x.Now(), true)
 		c.publishLocked()

@@ -66,7 +66,7 @@ func KnowledgeOf(ctx context.Context, limit, key string) (k Knowledge) {
 // knowledge returns the knowledge about a request with the write w. used is the key's usage in the table.
 func (l *Limit) knowledge(p *Policy, hash uint64, now, used int64, w *attachment) (k Knowledge) {
 	if w.sequence != 0 {
-		k.Used, k.Unsure, k.Canceled = max(used-w.remaining, 0), w.unsure, w.canceled
+		k.Used, k.Unsure, k.Canceled = max(used-w.remaining+w.awaited, 0), w.unsure, w.canceled
 		k.PendingSince = time.Duration(max(now-w.since, 1))
 	}
 	if l.c.cfg.Leases || p.def.Slots || used <= 0 && w.sequence == 0 {

@@ -1,17 +1,25 @@
 package strict
 
-import "errors"
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+)
 
 // A LateCall is the error of a backend call that continues after its caller has given up. The backend
 // refunds what it counts for the call, unless its response is lost.
 type LateCall struct {
 	err    error
+	cancel func()
 	done   chan struct{}
 	undone bool // valid once done is closed
 }
 
-// NewLateCall returns a LateCall that wraps err. The backend must call Finish.
-func NewLateCall(err error) *LateCall { return &LateCall{err: err, done: make(chan struct{})} }
+// NewLateCall returns a LateCall that wraps err, and that cancel ends early. The backend must call Finish.
+func NewLateCall(err error, cancel func()) *LateCall {
+	return &LateCall{err: err, cancel: cancel, done: make(chan struct{})}
+}
 
 // Error returns the message of the wrapped error.
 func (c *LateCall) Error() string { return c.err.Error() }
@@ -34,9 +42,50 @@ func (c *LateCall) finished() bool {
 	}
 }
 
+// trackLateCall lets Close wait for the call that has failed with err, if it continues.
+func (c *Coordinator) trackLateCall(err error) {
+	call, ok := errors.AsType[*LateCall](err)
+	if !ok {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.late) == cap(c.late) {
+		c.late = slices.DeleteFunc(c.late, (*LateCall).finished)
+		c.late = slices.Grow(c.late, len(c.late))
+	}
+	c.late = append(c.late, call)
+}
+
+// cancelGrace is how long Close waits for canceled calls to return.
+const cancelGrace = 100 * time.Millisecond
+
+// endLateCalls waits for the late calls until ctx ends, and then cancels them.
+func (c *Coordinator) endLateCalls(ctx context.Context) {
+	c.mu.Lock()
+	calls := c.late
+	c.late = nil
+	c.mu.Unlock()
+	await := func(ctx context.Context) {
+		for _, call := range calls {
+			select {
+			case <-call.done:
+			case <-ctx.Done():
+			}
+		}
+	}
+	await(ctx)
+	for _, call := range calls {
+		call.cancel()
+	}
+	grace, cancel := context.WithTimeout(context.Background(), cancelGrace)
+	defer cancel()
+	await(grace)
+}
+
 // lostCall stands for every call that has ended without a response.
 var lostCall = func() *LateCall {
-	c := NewLateCall(errors.New("the response was lost"))
+	c := NewLateCall(errors.New("the response was lost"), nil)
 	c.Finish(false)
 	return c
 }()

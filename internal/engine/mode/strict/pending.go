@@ -1,7 +1,6 @@
 package strict
 
 import (
-	"context"
 	"math"
 	"slices"
 	"strings"
@@ -45,6 +44,7 @@ type attachment struct {
 	n, age                  int64
 	sequence                uint64
 	remaining               int64 // events in the key's later writes
+	awaited                 int64 // of those, the events that the backend counts until their late calls end
 	charge                  bool
 	unsure, canceled, since int64 // see pendingWrite
 }
@@ -140,7 +140,12 @@ func (l *Limit) beginWrite(hash uint64, now, burst int64) (a attachment) {
 		return a
 	}
 	for i := range k.writes[1:] {
-		a.remaining = saturate.Add(a.remaining, k.writes[1+i].n)
+		later := &k.writes[1+i]
+		a.remaining = saturate.Add(a.remaining, later.n)
+		later.ready()
+		for _, t := range later.unanswered {
+			a.awaited = saturate.Add(a.awaited, t.n)
+		}
 	}
 	w := &k.writes[0]
 	if !w.ready() {
@@ -262,24 +267,6 @@ func (set *pendingSet) due(all bool) (hashes []uint64) {
 		}
 	}
 	return slices.DeleteFunc(hashes, func(hash uint64) bool { return set.postponed[hash] })
-}
-
-// awaitLateCalls returns when no write waits for a call, or ctx ends.
-func (set *pendingSet) awaitLateCalls(ctx context.Context) {
-	var takes []unansweredTake
-	set.mu.Lock()
-	for _, k := range set.keys {
-		for i := range k.writes {
-			takes = append(takes, k.writes[i].unanswered...)
-		}
-	}
-	set.mu.Unlock()
-	for _, t := range takes {
-		select {
-		case <-t.call.done:
-		case <-ctx.Done():
-		}
-	}
 }
 
 // postpone excludes a key from due until resume is called.
