@@ -71,6 +71,7 @@ func (s *Store) callAll(ctx context.Context, groups []group) {
 		return
 	}
 	s.pipeline(ctx, groups)
+	ctx = asOneCaller(ctx)
 	var calls sync.WaitGroup
 	for first := range min(len(groups), maxAsync) {
 		calls.Go(func() {

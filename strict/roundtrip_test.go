@@ -14,15 +14,15 @@ import (
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
-// distantClient delays every reply of a server that has the script of buckets.
+// distantClient delays every reply.
 type distantClient struct {
 	Client
 	roundTrip time.Duration
 }
 
-func (c distantClient) EvalSha(ctx context.Context, _ string, keys, args []string) (string, error) {
+func (c distantClient) Eval(ctx context.Context, text string, keys, args []string) (string, error) {
 	defer time.Sleep(c.roundTrip)
-	return c.Eval(ctx, production.of[kindBucket].text, keys, args)
+	return c.Client.Eval(ctx, text, keys, args)
 }
 
 func takesOf(l stint.Limit, keys ...string) (asks []stint.StoreAsk) {

@@ -22,7 +22,16 @@ type uploadKey struct {
 
 type upload struct {
 	done    chan struct{}
+	caller  any    // see asOneCaller
 	endedAt uint64 // by uploads.clock; 0 while it runs
+}
+
+type callerKey struct{}
+
+// asOneCaller returns a context whose calls do not wait for each other's uploads, so that several keys
+// still take one round trip.
+func asOneCaller(ctx context.Context) context.Context {
+	return context.WithValue(ctx, callerKey{}, new(byte))
 }
 
 func scriptMissing(err error) bool { return err != nil && code(err) == "NOSCRIPT" }
@@ -30,9 +39,12 @@ func scriptMissing(err error) bool { return err != nil && code(err) == "NOSCRIPT
 // runUncached runs a script that Redis did not have for a call which began at the given time of
 // uploads.clock.
 func (s *Store) runUncached(ctx context.Context, began uint64, l *script, keys, args []string) (string, error) {
-	u, first := s.uploads.join(uploadKey{l, s.shardAddress(keys[0])}, began)
+	caller := ctx.Value(callerKey{})
+	u, first := s.uploads.join(uploadKey{l, s.shardAddress(keys[0])}, began, caller)
 	if first {
 		defer s.uploads.finish(u)
+	}
+	if first || caller != nil && caller == u.caller {
 		return s.client.Eval(ctx, l.text, keys, args)
 	}
 	select {
@@ -49,7 +61,7 @@ func (s *Store) runUncached(ctx context.Context, began uint64, l *script, keys, 
 
 // join returns the upload that is running or has ended since began. If there is none, the caller is
 // first, and must make the returned one and call finish.
-func (all *uploads) join(key uploadKey, began uint64) (u *upload, first bool) {
+func (all *uploads) join(key uploadKey, began uint64, caller any) (u *upload, first bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if u = all.latest[key]; u != nil && (u.endedAt == 0 || u.endedAt > began) {
@@ -58,7 +70,7 @@ func (all *uploads) join(key uploadKey, began uint64) (u *upload, first bool) {
 	if all.latest == nil {
 		all.latest = make(map[uploadKey]*upload)
 	}
-	u = &upload{done: make(chan struct{})}
+	u = &upload{done: make(chan struct{}), caller: caller}
 	all.latest[key] = u
 	return u, true
 }

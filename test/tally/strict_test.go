@@ -151,6 +151,9 @@ func (s *service) checkRedis(l layout, exact bool) {
 	}
 	s.closing.Wait()
 	time.Sleep(70 * time.Second) // the holds whose replies were lost expire
+	if !s.tally.crashedAt.IsZero() {
+		time.Sleep(10 * time.Minute) // for PartitionMemory, the pod may have made refunds that no peer knows
+	}
 	var total, over, under int64
 	var example string
 	for i, limit := range s.limits(0) {

@@ -16,7 +16,7 @@ func (l *Limit) charge(ctx context.Context, req *op.Request, res *op.Result) err
 		l.handle.ChargeDef(req.Hash, now)
 		// The write is queued first, so that no other request restores a lost key with these events too.
 		var wake bool
-		writes, wake = l.queueWrite(req.Key, req.Hash, now, req.N, req.N, l.chargeUrgentAt(&p, req.Hash, now), nil)
+		writes, wake = l.queueWrite(req.Key, req.Hash, now, req.N, req.N, l.chargeUrgentAt(&p, req.Hash, now), unansweredTake{})
 		if wake {
 			defer c.wake()
 		}

@@ -46,10 +46,7 @@ func (l *Limit) decide(ctx context.Context, req *op.Request, res *op.Result) err
 		}
 		now = l.c.x.Now() // a call has taken its time
 	}
-	unanswered := unansweredCall(err)
-	if req.Kind == op.Hold { // if the backend has it after all, it expires there
-		unanswered = nil
-	}
+	unanswered := unansweredOf(req, err)
 	var retryAfter int64
 	if l.fallback.Policy() == fallback.Closed {
 		retryAfter = l.c.retryAfterAt(now)
@@ -173,7 +170,7 @@ func (l *Limit) grant(req *op.Request, res *op.Result) (err error) {
 }
 
 // recordPending queues the write for a request that was allowed without the backend.
-func (l *Limit) recordPending(req *op.Request, res *op.Result, urgentAt int64, unanswered *LateCall) {
+func (l *Limit) recordPending(req *op.Request, res *op.Result, urgentAt int64, unanswered unansweredTake) {
 	res.Receipt.Route = op.Store
 	if _, wake := l.queueWrite(req.Key, req.Hash, res.At, req.N, 0, urgentAt, unanswered); wake {
 		l.c.wake()

@@ -64,7 +64,7 @@ func (c *Coordinator) Settle(ctx context.Context, id op.HoldID, actual int64, ke
 	}
 	if h, ok := c.untrack(id); ok {
 		if written := h.settle(actual); written > 0 {
-			_, _ = h.of.refundInBackend(ctx, h.Key, written, 0) // on failure the events stay consumed
+			h.of.refundOrRetry(ctx, h.Key, written, 0)
 		}
 		return engineErr
 	}
@@ -96,7 +96,7 @@ func (c *Coordinator) SettledByPeer(id op.HoldID, actual int64) {
 func (h *pendingHold) settle(actual int64) (written int64) {
 	l, now := h.of, h.of.c.x.Now()
 	if excess := actual - h.N; excess > 0 {
-		l.queueWrite(h.Key, h.Hash, now, excess, excess, neverUrgent, nil)
+		l.queueWrite(h.Key, h.Hash, now, excess, excess, neverUrgent, unansweredTake{})
 		return 0
 	}
 	return l.refundPending(h.Hash, h.Refundable(now, actual), h.Mark)

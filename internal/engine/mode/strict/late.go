@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/stint-go/stint/internal/engine/op"
 )
 
 // A LateCall is the error of a backend call that continues after its caller has given up. The backend
@@ -90,18 +92,23 @@ var lostCall = func() *LateCall {
 	return c
 }()
 
-// unansweredCall returns the call that has failed with err, or nil if the backend has counted nothing for it.
-func unansweredCall(err error) *LateCall {
+// unansweredOf returns what the backend may have counted of req, whose call has failed with err.
+func unansweredOf(req *op.Request, err error) unansweredTake {
 	if !outcomeUnknown(err) {
-		return nil
+		return unansweredTake{}
 	}
+	t := unansweredTake{call: lostCall}
 	if late, ok := errors.AsType[*LateCall](err); ok {
-		return late
+		t.call = late
 	}
-	return lostCall
+	if req.Kind != op.Hold { // a hold expires in the backend
+		t.n = req.N
+	}
+	return t
 }
 
-// An unansweredTake is n events of a pending write, which were first sent in call.
+// An unansweredTake is n events of a pending write, which were first sent in call. It is zero if
+// there was no such call.
 type unansweredTake struct {
 	call *LateCall
 	n    int64

@@ -39,7 +39,7 @@ func (l *Limit) decideNear(now int64, p *Policy, req *op.Request, res *op.Result
 	}
 	x.Complete(now, req, r, res)
 	if r.OK {
-		l.recordPending(req, res, l.urgentAt(p, used+req.N), nil)
+		l.recordPending(req, res, l.urgentAt(p, used+req.N), unansweredTake{})
 	}
 	return true
 }

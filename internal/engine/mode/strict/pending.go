@@ -51,9 +51,8 @@ type attachment struct {
 
 // queueWrite queues n events for the backend, of which charged come from charges, or counts them as
 // dropped if memory is full. The key becomes urgent when its newest write reaches urgentAt events. It
-// returns the number of writes that the key has, and whether the flusher should be woken. unanswered is
-// the call in which the events were sent before, or nil.
-func (l *Limit) queueWrite(key string, hash uint64, now, n, charged, urgentAt int64, unanswered *LateCall) (writes int, wake bool) {
+// returns the number of writes that the key has, and whether the flusher should be woken.
+func (l *Limit) queueWrite(key string, hash uint64, now, n, charged, urgentAt int64, unanswered unansweredTake) (writes int, wake bool) {
 	def, row := l.handle.UsageDef(hash, now), l.handle.MarkFor(hash, now)
 	set := &l.pending
 	set.mu.Lock()
@@ -81,9 +80,9 @@ func (l *Limit) queueWrite(key string, hash uint64, now, n, charged, urgentAt in
 	}
 	w := &k.writes[len(k.writes)-1]
 	w.charged = saturate.Add(w.charged, charged)
-	if unanswered != nil {
+	if unanswered.call != nil {
 		w.ready() // so that the list stays short
-		w.unanswered = append(w.unanswered, unansweredTake{unanswered, n})
+		w.unanswered = append(w.unanswered, unanswered)
 	}
 	if k.urgent || w.n < urgentAt {
 		return len(k.writes), false

@@ -59,7 +59,7 @@ func (c *Coordinator) TakeAll(ctx context.Context, items []op.Item, limitOf func
 	ok = fallback.TakeAll(c.x, c.retryAfter(), m.items, func(i int) *fallback.Limit { return limitOf(i).fallback })
 	for i := 0; ok && i < len(m.stored); i++ {
 		t := &m.stored[i]
-		t.limit.recordPending(&t.Req, &t.Res, neverUrgent, unansweredCall(err))
+		t.limit.recordPending(&t.Req, &t.Res, neverUrgent, unansweredOf(&t.Req, err))
 	}
 	return ok, nil
 }
@@ -98,7 +98,7 @@ func (m *multiTake) decideNear() (ok, decided bool) {
 	for i := 0; ok && i < len(m.stored); i++ {
 		t := &m.stored[i]
 		used, _ := t.limit.usage(t.Req.Hash, now)
-		t.limit.recordPending(&t.Req, &t.Res, t.limit.urgentAt(&t.policy, used), nil)
+		t.limit.recordPending(&t.Req, &t.Res, t.limit.urgentAt(&t.policy, used), unansweredTake{})
 	}
 	return ok, decided
 }
