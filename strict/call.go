@@ -194,7 +194,7 @@ func (s *Store) run(ctx context.Context, l *script, keys, args []string) (string
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
 	began := s.uploads.clock.Load()
-	text, err := s.client.EvalSha(ctx, l.sha, keys, args)
+	text, err := s.evalSha(ctx, l, keys, args)
 	if scriptMissing(err) {
 		text, err = s.runUncached(ctx, began, l, keys, args)
 	}

@@ -9,9 +9,11 @@ import (
 // uploads lets the calls that find a script missing share one upload of its text.
 type uploads struct {
 	clock atomic.Uint64 // advances whenever an upload ends
+	hit   atomic.Bool   // a script was cached, since the last miss
 
 	mu     sync.Mutex // a leaf lock
 	latest map[uploadKey]*upload
+	misses map[uploadKey]int // since the last hit
 }
 
 // An uploadKey is a script and the address of a cluster's shard, if any.
@@ -36,15 +38,27 @@ func asOneCaller(ctx context.Context) context.Context {
 
 func scriptMissing(err error) bool { return err != nil && code(err) == "NOSCRIPT" }
 
+// maxMisses is how many uploads of a script may follow each other without a hit.
+const maxMisses = 2
+
+func (s *Store) evalSha(ctx context.Context, l *script, keys, args []string) (string, error) {
+	text, err := s.client.EvalSha(ctx, l.sha, keys, args)
+	if err == nil && !s.uploads.hit.Load() {
+		s.uploads.hit.Store(true)
+	}
+	return text, err
+}
+
 // runUncached runs a script that Redis did not have for a call which began at the given time of
 // uploads.clock.
 func (s *Store) runUncached(ctx context.Context, began uint64, l *script, keys, args []string) (string, error) {
 	caller := ctx.Value(callerKey{})
-	u, first := s.uploads.join(uploadKey{l, s.shardAddress(keys[0])}, began, caller)
+	key := uploadKey{l, s.shardAddress(keys[0])}
+	u, first := s.uploads.join(key, began, caller)
 	if first {
 		defer s.uploads.finish(u)
 	}
-	if first || caller != nil && caller == u.caller {
+	if first || u == nil || caller != nil && caller == u.caller {
 		return s.client.Eval(ctx, l.text, keys, args)
 	}
 	select {
@@ -52,15 +66,17 @@ func (s *Store) runUncached(ctx context.Context, began uint64, l *script, keys, 
 	case <-ctx.Done():
 		return "", notSent(ctx)
 	}
-	text, err := s.client.EvalSha(ctx, l.sha, keys, args)
+	text, err := s.evalSha(ctx, l, keys, args)
 	if scriptMissing(err) { // the upload has failed, or a proxy has sent it to another server
+		s.uploads.missed(key)
 		return s.client.Eval(ctx, l.text, keys, args)
 	}
 	return text, err
 }
 
 // join returns the upload that is running or has ended since began. If there is none, the caller is
-// first, and must make the returned one and call finish.
+// first, and must make the returned one and call finish. u is nil if uploads have had no effect, as behind
+// some proxies, so that waiting for one would only cost time.
 func (all *uploads) join(key uploadKey, began uint64, caller any) (u *upload, first bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -68,11 +84,23 @@ func (all *uploads) join(key uploadKey, began uint64, caller any) (u *upload, fi
 		return u, false
 	}
 	if all.latest == nil {
-		all.latest = make(map[uploadKey]*upload)
+		all.latest, all.misses = make(map[uploadKey]*upload), make(map[uploadKey]int)
+	}
+	if all.hit.Swap(false) {
+		clear(all.misses)
+	}
+	if all.misses[key]++; all.misses[key] > maxMisses {
+		return nil, false
 	}
 	u = &upload{done: make(chan struct{}), caller: caller}
 	all.latest[key] = u
 	return u, true
+}
+
+func (all *uploads) missed(key uploadKey) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.misses[key]++
 }
 
 func (all *uploads) finish(u *upload) {
