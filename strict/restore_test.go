@@ -361,3 +361,15 @@ func TestFleetReportsFailover(t *testing.T) {
 		return take.OK && err == nil && losses == 1
 	})
 }
+
+// The replica has a hold, but not its settlement.
+func TestRestoreFollowsStaleHold(t *testing.T) {
+	withFleet(t, quotas(1000, 0), func(f *virtualFleet) {
+		n := f.member(0)
+		f.take(n, 500)
+		f.lose()
+		f.standalone().Hold(bg, key, f.limit, 10, time.Second)
+		time.Sleep(5 * time.Second)
+		f.checkUsed(n, 500)
+	})
+}

@@ -216,6 +216,7 @@ local function lapse(alg, q, s)
       refund(alg, q, s, h, 0, 0, h.till)
     end
     setField(q, e.field, packHold(alg, q, h))
+    s.lapsedAt = e.till
   end
   if not q.scratch then
     s.due, s.dirty = due, true

@@ -51,7 +51,7 @@ end
 -- true usage. The node must have every update up to the record's last write. After a refund, a
 -- window's record stays, and that of a bucket or log lasts for another second.
 local function mayRaise(kind, q, s, writtenAt)
-  if not q.floor or q.readOnly or q.realigned or q.swap or s.due > 0 or s.stamp > 0 or now > q.countedAt + SKEW then
+  if not q.floor or q.readOnly or q.realigned or q.swap or s.due > now or s.stamp > 0 or now > q.countedAt + SKEW then
     return false
   elseif not writtenAt then
     return kind == 2 or kind == 3 or q.lag < 3 * SKEW
@@ -167,7 +167,7 @@ for i = 1, #ARGV do
     s.due, s.dirty = due, s.dirty or s.converted
     s.foreign = verb == SETTLE and raw and not known -- the hold predates a change of algorithm
     s.writtenAt = writtenAt
-    q.raises = (known or not raw) and mayRaise(kind, q, s, writtenAt) and floor > alg.used(q, s)
+    q.raises = (known or not raw) and mayRaise(kind, q, s, writtenAt) and (due > 0 or floor > alg.used(q, s))
     if (q.raises or floor and q.seenx and not known) and not declared(q) then
       needs = needs .. pack('<dd', i - 1, NEEDS_ASIDE)
     end
@@ -211,7 +211,8 @@ for _, w in ipairs(asks) do
   if q.owed then
     owe(alg, q, s, q.known or not q.seenx)
   end
-  local missing = q.raises and q.floor - alg.used(q, s) or 0
+  local holdsEnded = s.due == 0 and (s.lapsedAt or 0) < now - SKEW -- on the nodes too
+  local missing = q.raises and holdsEnded and q.floor - alg.used(q, s) or 0
   if missing > 0 then
     local x, y = amountOf(alg, q, missing)
     alg.charge(q, s, x, y, now)

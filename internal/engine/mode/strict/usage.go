@@ -29,7 +29,8 @@ func (l *Limit) readUsage(ctx context.Context, req *op.Request, res *op.Result) 
 	capacity, _ := l.handle.UsageDef(req.Hash, now).Extent()
 	switch {
 	case peek.Counted:
-		*res = op.Result{Used: peek.Used, Counted: !peek.Provisional}
+		mayIncludeLeases := peek.Provisional && peek.Used > c.x.Table.KeptUsage(l.handle, req.Hash, now)
+		*res = op.Result{Used: peek.Used, Counted: !mayIncludeLeases}
 	case peek.Banned || peek.Remaining > capacity: // Remaining says nothing about usage
 		c.x.Estimate(req, res)
 	case peek.Remaining > 0:
