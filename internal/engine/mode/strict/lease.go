@@ -266,8 +266,11 @@ func (l *Limit) finish(ctx context.Context, start int64, r *BackendRequest, res 
 }
 
 // qualify keeps a result from presenting other nodes' leases as final. They come back within leaseLife.
-func (l *Limit) qualify(res *op.Result) {
+func (l *Limit) qualify(req *op.Request, res *op.Result) {
 	res.Provisional = res.Provisional && l.Leases() && !res.Banned
+	if res.Provisional && !res.OK && req.N > 0 { // it is final if this node's own usage explains it
+		res.Provisional = l.c.x.Table.Peek(l.handle, req.Hash, l.c.x.Now(), req.N).OK
+	}
 	if res.Provisional && res.RetryAfter != bucket.Never {
 		res.RetryAfter = min(res.RetryAfter, leaseLife)
 	}
