@@ -56,7 +56,7 @@ local function mayRaise(kind, q, s, writtenAt)
   elseif not writtenAt then
     return kind == 2 or kind == 3 or q.lag < 3 * SKEW
   end
-  return writtenAt < now - q.lag - SKEW
+  return writtenAt > 0 and writtenAt < now - q.lag - SKEW -- earlier releases do not date an empty log
 end
 
 for i = 1, #ARGV do
