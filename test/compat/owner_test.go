@@ -67,7 +67,7 @@ func TestOwnerModeWithReleasedNodes(t *testing.T) {
 	owners, cluster = owners[1:], append(cluster[:1], cluster[2:]...)
 	bursts("b", 0)
 	bursts("c", 5)
-	exercise(t, cluster, 100)
+	exercise(t, cluster, 100, "owner")
 
 	if out, err := exec.Command(released, "take", "--server", owners[0].HTTP, "--limit=login", "--key=cli").CombinedOutput(); err != nil {
 		t.Errorf("the released CLI failed: %v\n%s", err, out)

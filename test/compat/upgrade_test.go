@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
@@ -68,21 +69,21 @@ func testRollingUpgrade(t *testing.T, release string) {
 				add(released, name)
 			}
 			for _, name := range names {
-				remaining = exercise(t, cluster, remaining)
+				remaining = exercise(t, cluster, remaining, mode)
 				cluster[0].stop()
 				cluster = cluster[1:]
 				add(current, name)
 			}
-			remaining = exercise(t, cluster, remaining)
+			remaining = exercise(t, cluster, remaining, mode)
 			add(released, "four")
-			exercise(t, cluster, remaining)
+			exercise(t, cluster, remaining, mode)
 		})
 	}
 }
 
 // exercise starts each operation at every node and finishes it at the next. It returns how
 // many events the key has remaining afterwards.
-func exercise(t *testing.T, cluster []*daemon, remaining int) int {
+func exercise(t *testing.T, cluster []*daemon, remaining int, mode string) int {
 	t.Helper()
 	step := func(key string, want int, do func(limit string)) {
 		t.Helper()
@@ -93,9 +94,17 @@ func exercise(t *testing.T, cluster []*daemon, remaining int) int {
 			awaitRemaining(t, cluster, limit, key, want)
 		}
 	}
+	// Redis shows a take before it is gossiped. An earlier release that refunds it then leaves it in the
+	// tables, from which new nodes restore it; see docs/upgrading.md.
+	awaitGossip := func() {
+		if mode == "strict" {
+			time.Sleep(300 * time.Millisecond)
+		}
+	}
 	for i, d := range cluster {
 		next, holds := cluster[(i+1)%len(cluster)], map[string]string{}
 		step("k", remaining-3, func(limit string) { d.post("/v1/take", `{"limit":%q,"key":"k","n":3}`, limit) })
+		awaitGossip()
 		step("k", remaining-2, func(limit string) { next.post("/v1/return", `{"limit":%q,"key":"k","n":1}`, limit) })
 		step("k", remaining-12, func(limit string) {
 			holds[limit] = d.post("/v1/hold", `{"limit":%q,"key":"k","n":10,"ttl":600}`, limit).Hold
@@ -107,6 +116,7 @@ func exercise(t *testing.T, cluster []*daemon, remaining int) int {
 		step("b", 100, func(limit string) { next.post("/v1/unban", `{"limit":%q,"key":"b"}`, limit) })
 
 		step("r", 95, func(limit string) { d.post("/v1/take", `{"limit":%q,"key":"r","n":5}`, limit) })
+		awaitGossip()
 		step("r", 100, func(limit string) { next.post("/v1/reset", `{"limit":%q,"key":"r"}`, limit) })
 	}
 	for _, d := range cluster {
