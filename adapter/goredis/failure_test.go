@@ -158,8 +158,15 @@ func TestStalledServer(t *testing.T) {
 			s.Do("PING")
 		}
 
-		if d, err := patient.Take(ctx, key, l, 1); err != nil || d.Remaining != 97 {
-			t.Errorf("got %d remaining, %v after three takes, want 97", d.Remaining, err)
+		// The take that timed out is refunded when its reply arrives.
+		for end := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+			d, err := patient.Take(ctx, key, l, 0)
+			if err == nil && d.Remaining == 99 {
+				break
+			}
+			if time.Now().After(end) {
+				t.Fatalf("got %d remaining, %v after one allowed take, want 99", d.Remaining, err)
+			}
 		}
 	})
 }
