@@ -75,8 +75,8 @@ func (s *Store) runUncached(ctx context.Context, began uint64, l *script, keys, 
 }
 
 // join returns the upload that is running or has ended since began. If there is none, the caller is
-// first, and must make the returned one and call finish. u is nil if uploads have had no effect, as behind
-// some proxies, so that waiting for one would only cost time.
+// first, and must make the returned one and call finish. u is nil if uploads have had no effect, as with a
+// Client that has no script cache, so that waiting for one would only cost time.
 func (all *uploads) join(key uploadKey, began uint64, caller any) (u *upload, first bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()

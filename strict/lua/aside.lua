@@ -59,6 +59,14 @@ local function keepHolds(q, ms)
   end
 end
 
+-- amountOf converts a number of events to an algorithm's units.
+local function amountOf(alg, q, n)
+  if alg.amount then
+    return alg.amount(q, n)
+  end
+  return math.floor(n / WORD), n % WORD
+end
+
 -- A hold has a deadline (till), a time (at), the mark of its take and an amount x, y in the units
 -- t and base. For algorithms without T, t identifies the algorithm. Expiry and reset set x, y to
 -- zero and leave what is already paid for in kx, ky. For ahead, see refund. The first release
@@ -81,11 +89,7 @@ local function unpackHold(alg, q, text)
     h.kx, h.ky = 0, 0 -- an unobserved change of algorithm reset the key
   elseif (t ~= mine or base ~= q.base) and (t > 0 or mine > 0) then
     local n = t > 0 and math.floor((h.kx + h.ky / base) / t + 0.5) or h.kx * WORD + h.ky
-    if mine > 0 then
-      h.kx, h.ky = alg.amount(q, n)
-    else
-      h.kx, h.ky = math.floor(n / WORD), n % WORD
-    end
+    h.kx, h.ky = amountOf(alg, q, n)
   end
   return h
 end
@@ -171,10 +175,7 @@ local function refund(alg, q, s, h, x, y, at)
     end
     return
   end
-  local gx, gy = math.floor(gone / WORD), gone % WORD
-  if alg.events then
-    gx, gy = alg.amount(q, gone)
-  end
+  local gx, gy = amountOf(alg, q, gone)
   if less(x, y, gx, gy) then
     x, y = gx, gy
   end
@@ -296,14 +297,6 @@ local function forget(q)
       call('HDEL', name, all[i])
     end
   end
-end
-
--- amountOf converts a number of events to an algorithm's units.
-local function amountOf(alg, q, n)
-  if alg.amount then
-    return alg.amount(q, n)
-  end
-  return math.floor(n / WORD), n % WORD
 end
 
 -- noteRestore records that the key now has gossiped usage, which includes all nodes' pending writes.
