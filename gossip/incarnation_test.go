@@ -37,8 +37,8 @@ func TestNewIncarnationFreesTheOldCursor(t *testing.T) {
 	}
 }
 
-// The news that the new one is there is no WELCOME: it may never get to speak,
-// and the old one's death be false.
+// A membership event for a new incarnation is not a WELCOME. That node may never send one, and
+// the old one may not be dead.
 func TestOldCursorStaysUntilTheNewIncarnationSpeaks(t *testing.T) {
 	w, a, b := pair(t)
 	a.spend(1)

@@ -163,9 +163,8 @@ func TestFalseDeathsDuringAJoin(t *testing.T) {
 	t.Logf("%d drains lost, all counted", lost)
 }
 
-// An origin's log is full while a newcomer joins: its hold is given up first, and
-// taken anew from where the log begins by then. What the newcomer has already of fewer
-// drains it takes over once more; nothing is lost.
+// An origin's log is full while a node joins. The origin stops retaining it for that node, and
+// starts again from the log's new beginning. The node copies its older chunks again, and loses nothing.
 func TestLogIsFullDuringAJoin(t *testing.T) {
 	for _, dead := range []bool{false, true} { // somebody is behind who is dead, too
 		w := newWorld(t)
@@ -203,9 +202,8 @@ func TestLogIsFullDuringAJoin(t *testing.T) {
 	}
 }
 
-// The chunks of a newcomer have different numbers, and it is ready; before it
-// hears anything it is cut off for a while. No drains coalesce across any of its numbers.
-// *Were they let go when the chunks are complete, batches would straddle them.*
+// A node is ready with chunks at different applied numbers, and is partitioned before its first batch.
+// No log records may coalesce across those numbers, or batches would straddle them.
 func TestNumbersStayBoundaries(t *testing.T) {
 	w := newWorld(t)
 	all := cluster(w, 2)

@@ -85,8 +85,8 @@ func meeting(nodes ...*node) {
 	}
 }
 
-// What the donor has not heard yet of an origin, or of the newcomer,
-// when it is asked is told by their logs, once; so is what comes while the newcomer joins.
+// Usage that the donor lacks at its snapshot arrives once, from the log of its origin. So does usage
+// during the join.
 func TestJoin(t *testing.T) {
 	for delay := range 40 {
 		w := newWorld(t)

@@ -162,7 +162,7 @@ func judge(t *testing.T, b *fleet.History, limit string, seen fleet.Seen) arriva
 			})
 		}
 	}
-	r := arrivals.Analyse(takes, rule, &arrivals.News{Age: seen.MaxLag + seen.MaxGap, Nodes: seen.MinNodes}, addrs)
+	r := arrivals.Analyse(takes, rule, &arrivals.Replication{Age: seen.MaxLag + seen.MaxGap, Nodes: seen.MinNodes}, addrs)
 	bound := 0.0
 	if r.Bound != nil {
 		bound = *r.Bound

@@ -65,9 +65,9 @@ type Latency struct {
 	Max float64 `json:"max"`
 }
 
-// Analyse judges the record of a run over the servers at these addresses. With nil news
+// Analyse judges the record of a run over the servers at these addresses. With nil replication
 // nothing is promised, and no bound is computed.
-func Analyse(takes []Take, rule Rule, news *News, addrs []string) Result {
+func Analyse(takes []Take, rule Rule, replication *Replication, addrs []string) Result {
 	r := Result{Servers: make([]Server, len(addrs)), Latency: latency(takes), worst: math.Inf(-1)}
 	for j, addr := range addrs {
 		r.Servers[j].Addr = addr
@@ -78,7 +78,7 @@ func Analyse(takes []Take, rule Rule, news *News, addrs []string) Result {
 	for _, key := range byKey(takes) {
 		r.Central += rule.central(key)
 		r.Missed += rule.missed(key)
-		r.judge(newTimeline(rule, key, news), news)
+		r.judge(newTimeline(rule, key, replication), replication)
 	}
 	r.Ratio = 1
 	if r.Central > 0 {
@@ -105,15 +105,15 @@ func (r *Result) count(t *Take) {
 }
 
 // judge enters the worst of one key.
-func (r *Result) judge(g *timeline, news *News) {
+func (r *Result) judge(g *timeline, replication *Replication) {
 	for i := range g.from {
 		excess := g.excess(i)
 		worst := excess > r.worst
 		r.worst = max(r.worst, excess)
-		if news == nil || (excess <= 0 && !worst) {
+		if replication == nil || (excess <= 0 && !worst) {
 			continue
 		}
-		bound := g.bound(i, *news)
+		bound := g.bound(i, *replication)
 		if worst {
 			r.Bound = &bound
 		}

@@ -29,69 +29,69 @@ func join(lots ...[]Take) (all []Take) {
 
 func TestAnalyse(t *testing.T) {
 	ten := Rule{Events: 10, Per: time.Second, Burst: 10}
-	fresh := &News{Age: 10 * time.Millisecond, Nodes: 2}
+	fresh := &Replication{Age: 10 * time.Millisecond, Nodes: 2}
 	addrs := []string{"a", "b"}
 	for _, tt := range []struct {
-		name    string
-		takes   []Take
-		news    *News
-		central int64
-		excess  float64
-		bound   float64 // −1: none
-		broken  bool
+		name        string
+		takes       []Take
+		replication *Replication
+		central     int64
+		excess      float64
+		bound       float64 // −1: none
+		broken      bool
 	}{
 		{
-			name: "nothing", takes: nil, news: fresh,
+			name: "nothing", takes: nil, replication: fresh,
 			bound: -1,
 		},
 		{
-			name:    "one node, its burst",
-			takes:   takesAt(0, 0, 10, Admitted),
-			news:    fresh,
-			central: 10, excess: 0,
+			name:        "one node, its burst",
+			takes:       takesAt(0, 0, 10, Admitted),
+			replication: fresh,
+			central:     10, excess: 0,
 			bound: 0, // the other has spent nothing that could be unheard
 		},
 		{
-			name:    "refusals count as asked and not as admitted",
-			takes:   join(takesAt(0, 0, 10, Admitted), takesAt(0, 1, 5, Refused), takesAt(500*ms, 1, 5, Admitted), takesAt(500*ms, 0, 5, Refused)),
-			news:    fresh,
-			central: 15, excess: 0, bound: 0,
+			name:        "refusals count as asked and not as admitted",
+			takes:       join(takesAt(0, 0, 10, Admitted), takesAt(0, 1, 5, Refused), takesAt(500*ms, 1, 5, Admitted), takesAt(500*ms, 0, 5, Refused)),
+			replication: fresh,
+			central:     15, excess: 0, bound: 0,
 		},
 		{
-			name:    "failed and unsent takes never arrived anywhere",
-			takes:   join(takesAt(0, 0, 9, Failed), takesAt(0, 0, 9, Unsent), takesAt(0, 1, 10, Admitted)),
-			news:    fresh,
-			central: 10, excess: 0, bound: 0,
+			name:        "failed and unsent takes never arrived anywhere",
+			takes:       join(takesAt(0, 0, 9, Failed), takesAt(0, 0, 9, Unsent), takesAt(0, 1, 10, Admitted)),
+			replication: fresh,
+			central:     10, excess: 0, bound: 0,
 		},
 		{
-			name:    "both at one instant: each may not have heard of any",
-			takes:   join(takesAt(0, 0, 10, Admitted), takesAt(0, 1, 10, Admitted)),
-			news:    fresh,
-			central: 10, excess: 10,
+			name:        "both at one instant: each may not have heard of any",
+			takes:       join(takesAt(0, 0, 10, Admitted), takesAt(0, 1, 10, Admitted)),
+			replication: fresh,
+			central:     10, excess: 10,
 			bound: 10, // what the other spent now
 		},
 		{
-			name:    "two independent limiters",
-			takes:   join(takesAt(0, 0, 10, Admitted), takesAt(500*ms, 1, 10, Admitted)),
-			news:    fresh,
-			central: 15, excess: 5,
+			name:        "two independent limiters",
+			takes:       join(takesAt(0, 0, 10, Admitted), takesAt(500*ms, 1, 10, Admitted)),
+			replication: fresh,
+			central:     15, excess: 5,
 			bound:  0.225, // nothing in the last 10 ms; before it 4.9 was left, ÷ 4 less 1
 			broken: true,
 		},
 		{
-			name:    "the same, but the news was half a second old",
-			takes:   join(takesAt(0, 0, 10, Admitted), takesAt(500*ms, 1, 10, Admitted)),
-			news:    &News{Age: 501 * time.Millisecond, Nodes: 2},
-			central: 15, excess: 5, bound: 10,
+			name:        "the same, but the replication was half a second old",
+			takes:       join(takesAt(0, 0, 10, Admitted), takesAt(500*ms, 1, 10, Admitted)),
+			replication: &Replication{Age: 501 * time.Millisecond, Nodes: 2},
+			central:     15, excess: 5, bound: 10,
 		},
 		{
-			name:    "no news, no bound",
+			name:    "no replication, no bound",
 			takes:   join(takesAt(0, 0, 10, Admitted), takesAt(500*ms, 1, 10, Admitted)),
 			central: 15, excess: 5, bound: -1,
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			got := Analyse(tt.takes, ten, tt.news, addrs)
+			got := Analyse(tt.takes, ten, tt.replication, addrs)
 			if got.Central != tt.central {
 				t.Errorf("central %d, want %d", got.Central, tt.central)
 			}
@@ -133,7 +133,7 @@ func TestAnalyseByKey(t *testing.T) {
 }
 
 // The independent limiters of N nodes, each right by itself, break the bound of any
-// cluster whose news is younger than theirs is; one bucket behind N nodes never does.
+// cluster whose replication is younger than theirs is; one bucket behind N nodes never does.
 func TestIndependentLimitersBreakTheBound(t *testing.T) {
 	rule := Rule{Events: 100, Per: time.Second, Burst: 100}
 	plan := Plan{Rate: 500, For: 5 * time.Second, Servers: 3, Keys: 1}
@@ -151,7 +151,7 @@ func TestIndependentLimitersBreakTheBound(t *testing.T) {
 				takes[i].Outcome = Admitted
 			}
 		}
-		return Analyse(takes, rule, &News{Age: 5 * time.Millisecond, Nodes: 3}, []string{"a", "b", "c"})
+		return Analyse(takes, rule, &Replication{Age: 5 * time.Millisecond, Nodes: 3}, []string{"a", "b", "c"})
 	}
 	if got := run(3); !got.Broken || got.Ratio < 2.5 {
 		t.Errorf("three independent limiters: broken %v, ratio %.2f, want true and about 3", got.Broken, got.Ratio)
@@ -196,15 +196,15 @@ func TestBoundLooksBack(t *testing.T) {
 	rule := Rule{Events: 1, Per: time.Hour, Burst: 100}
 	takes := join(takesAt(0, 0, 80, Admitted), takesAt(1000*ms, 1, 20, Admitted))
 	g := newTimeline(rule, takes, nil)
-	news := News{Age: 10 * time.Millisecond, Nodes: 2}
+	replication := Replication{Age: 10 * time.Millisecond, Nodes: 2}
 	// a second later all have heard of the 80. What is left is 20, and a little for what
 	// each may hide: x = (20 + x − 1) ÷ 4 − 1 + …, which the four steps bring near 5.33 − 1.
-	got := g.bound(len(g.from)-1, news)
+	got := g.bound(len(g.from)-1, replication)
 	if want := 20.0/4 - 1; got < want || got > want+1.5 {
 		t.Errorf("bound %g, want a little above %g", got, want)
 	}
 	// In the first instant nobody has heard of anything.
-	if got, want := g.bound(0, news), 0.0; got < want {
+	if got, want := g.bound(0, replication), 0.0; got < want {
 		t.Errorf("bound %g, want at least %g", got, want)
 	}
 }
@@ -214,12 +214,12 @@ func TestBoundLooksBack(t *testing.T) {
 func TestBoundOfOverlappingDecisions(t *testing.T) {
 	rule := Rule{Events: 1, Per: time.Hour, Burst: 1}
 	takes := join(takesAt(0, 0, 1, Admitted), takesAt(1*ms, 1, 1, Admitted))
-	news := &News{Age: 0, Nodes: 2}
-	if got := Analyse(takes, rule, news, []string{"a", "b"}); !got.Broken {
-		t.Error("with news of no age the second admission breaks the bound, but was let pass")
+	replication := &Replication{Age: 0, Nodes: 2}
+	if got := Analyse(takes, rule, replication, []string{"a", "b"}); !got.Broken {
+		t.Error("with replication of no age the second admission breaks the bound, but was let pass")
 	}
 	takes[0].To = 2 * ms
-	if got := Analyse(takes, rule, news, []string{"a", "b"}); got.Broken {
+	if got := Analyse(takes, rule, replication, []string{"a", "b"}); got.Broken {
 		t.Errorf("the first admission may have been the later one, but the bound is called broken by %g", got.Beyond)
 	}
 }

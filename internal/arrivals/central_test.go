@@ -40,7 +40,7 @@ func TestCentral(t *testing.T) {
 		if got := rule.central(takes); got != tt.want {
 			t.Errorf("%s: %d admitted, want %d", tt.text, got, tt.want)
 		}
-		if r := Analyse(takes, rule, &News{Nodes: 1}, []string{"a"}); r.Bound == nil {
+		if r := Analyse(takes, rule, &Replication{Nodes: 1}, []string{"a"}); r.Bound == nil {
 			t.Errorf("%s: no bound", tt.text)
 		}
 	}

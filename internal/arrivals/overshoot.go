@@ -8,8 +8,8 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// News holds the measurements of replication from which the overshoot bound is calculated.
-type News struct {
+// Replication holds the measurements of replication from which the overshoot bound is calculated.
+type Replication struct {
 	Age   time.Duration // highest replication lag, plus the batch interval
 	Nodes int           // fewest members that any node knew of during the run
 	Skew  time.Duration // largest offset of a node's wall clock from cluster time
@@ -42,10 +42,10 @@ type timeline struct {
 type spending struct{ from, to []int64 } // to: running maximum
 
 // newTimeline records the allowed takes among the completed takes of one key, sorted by From.
-func newTimeline(r Rule, takes []Take, news *News) *timeline {
+func newTimeline(r Rule, takes []Take, replication *Replication) *timeline {
 	g := &timeline{rule: r, windows: r.windows(), clocks: clockError}
-	if news != nil {
-		g.clocks = max(g.clocks, int64(news.Skew))
+	if replication != nil {
+		g.clocks = max(g.clocks, int64(replication.Skew))
 	}
 	for _, t := range takes {
 		if t.Outcome != Admitted {
@@ -117,8 +117,8 @@ const depth = 4
 
 // bound returns the overshoot bound at take i: the usage of other nodes that the deciding node
 // may not have received.
-func (g *timeline) bound(i int, news News) float64 {
-	unreceived := g.unreplicated(g.from[i], g.to[i], news, depth)
+func (g *timeline) bound(i int, replication Replication) float64 {
+	unreceived := g.unreplicated(g.from[i], g.to[i], replication, depth)
 	sum, own := 0.0, math.Inf(1)
 	for j, u := range unreceived {
 		sum += u
@@ -144,8 +144,8 @@ func (s *spending) mayBeAt(from int64) bool {
 //
 // and slack is what remains in the node's own view: the true remainder plus the usage that it
 // has not received, up to the burst.
-func (g *timeline) unreplicated(at, end int64, news News, depth int) []float64 {
-	burst, before := float64(g.rule.Burst), at-int64(news.Age)
+func (g *timeline) unreplicated(at, end int64, replication Replication, depth int) []float64 {
+	burst, before := float64(g.rule.Burst), at-int64(replication.Age)
 	begun := g.begun(at)
 	if before <= begun { // all usage that counts is more recent
 		out := make([]float64, len(g.spent))
@@ -156,7 +156,7 @@ func (g *timeline) unreplicated(at, end int64, news News, depth int) []float64 {
 	}
 	most := make([]float64, len(g.spent)) // the most that can remain in each server's view
 	if depth > 0 {
-		hidden := g.unreplicated(before, before, news, depth-1)
+		hidden := g.unreplicated(before, before, replication, depth-1)
 		all := g.slack(before)
 		for _, h := range hidden {
 			all += h
@@ -171,7 +171,7 @@ func (g *timeline) unreplicated(at, end int64, news News, depth int) []float64 {
 	}
 	out := make([]float64, len(g.spent))
 	for j := range out {
-		held := max(1, most[j]/float64(2*news.Nodes)) - 1
+		held := max(1, most[j]/float64(2*replication.Nodes)) - 1
 		held = min(held, float64(countTo(g.spent[j].from, before)))
 		out[j] = held + g.spent[j].between(before, end)
 	}

@@ -22,7 +22,7 @@ func TestExcessOfCounts(t *testing.T) {
 		broken        bool
 	}
 	ten := func(at float64, server int32) []Take { return takesAt(int64(at*1e6), server, 10, Admitted) }
-	fresh := &News{Age: 10 * time.Millisecond, Nodes: 2}
+	fresh := &Replication{Age: 10 * time.Millisecond, Nodes: 2}
 	for _, tt := range []struct {
 		name                string
 		takes               []Take
@@ -53,7 +53,7 @@ func TestExcessOfCounts(t *testing.T) {
 }
 
 // One counter behind three nodes exceeds nothing. Three that are each right by itself exceed
-// the limit, and the bound of any cluster whose news is young.
+// the limit, and the bound of any cluster whose replication is young.
 func TestCountersAgainstACentralOne(t *testing.T) {
 	plan := Plan{Rate: 500, For: 5 * time.Second, Servers: 3, Keys: 1}
 	for name, rule := range counting {
@@ -71,7 +71,7 @@ func TestCountersAgainstACentralOne(t *testing.T) {
 					takes[i].Outcome = Admitted
 				}
 			}
-			return Analyse(takes, rule, &News{Age: 5 * time.Millisecond, Nodes: 3}, []string{"a", "b", "c"})
+			return Analyse(takes, rule, &Replication{Age: 5 * time.Millisecond, Nodes: 3}, []string{"a", "b", "c"})
 		}
 		if got := run(3); !got.Broken || got.Ratio < 2.5 || got.Excess < 150 {
 			t.Errorf("%s: three counters: broken %v, ratio %.2f, excess %g; want true, about 3 and 200", name, got.Broken, got.Ratio, got.Excess)
@@ -121,18 +121,18 @@ func TestExcessAgainstEveryCount(t *testing.T) {
 func TestWindowsOfClocksThatAreApart(t *testing.T) {
 	takes := join(takesAt(1005*ms, 0, 10, Admitted), takesAt(1009*ms, 1, 10, Admitted))
 	for skew, want := range map[time.Duration]float64{0: 10, 4 * time.Millisecond: 10, 10 * time.Millisecond: 0} {
-		news := &News{Age: 10 * time.Millisecond, Nodes: 2, Skew: skew}
-		if got := Analyse(takes, counting["fixed"], news, []string{"a", "b"}); got.Excess != want || got.Broken {
+		replication := &Replication{Age: 10 * time.Millisecond, Nodes: 2, Skew: skew}
+		if got := Analyse(takes, counting["fixed"], replication, []string{"a", "b"}); got.Excess != want || got.Broken {
 			t.Errorf("%v apart: excess %g, broken %v; want %g, not broken", skew, got.Excess, got.Broken, want)
 		}
 	}
 }
 
-// What was spent in a window that is over is news that nobody needs.
+// What was spent in a window that is over is replication that nobody needs.
 func TestBoundOfAFreshWindow(t *testing.T) {
 	takes := join(takesAt(1995*ms, 0, 10, Admitted), takesAt(2003*ms, 1, 12, Admitted))
-	news := &News{Age: 50 * time.Millisecond, Nodes: 2}
-	if got := Analyse(takes, counting["fixed"], news, []string{"a", "b"}); !got.Broken || got.Excess != 2 || *got.Bound != 0 {
+	replication := &Replication{Age: 50 * time.Millisecond, Nodes: 2}
+	if got := Analyse(takes, counting["fixed"], replication, []string{"a", "b"}); !got.Broken || got.Excess != 2 || *got.Bound != 0 {
 		t.Errorf("excess %g, bound %v; want 2 over a bound of 0", got.Excess, *got.Bound)
 	}
 }

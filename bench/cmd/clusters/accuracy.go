@@ -89,8 +89,8 @@ func (s *scenario) run(ctx context.Context, log *result.Log, r runner, key strin
 
 // news is how well informed nodes were that tell, unless some came or went: then no bound on
 // what they overspend is promised.
-func (s *scenario) news(c cluster) *arrivals.News {
-	if c, ok := c.(interface{ news() arrivals.News }); ok && s.meanwhile == nil {
+func (s *scenario) news(c cluster) *arrivals.Replication {
+	if c, ok := c.(interface{ news() arrivals.Replication }); ok && s.meanwhile == nil {
 		n := c.news()
 		return &n
 	}
@@ -99,7 +99,7 @@ func (s *scenario) news(c cluster) *arrivals.News {
 
 // judge notes what was admitted beside one bucket in the middle, once the scenario counts, and
 // the largest excess of all time.
-func (s *scenario) judge(log *result.Log, peer string, takes []arrivals.Take, news *arrivals.News) arrivals.Result {
+func (s *scenario) judge(log *result.Log, peer string, takes []arrivals.Take, news *arrivals.Replication) arrivals.Result {
 	rule, err := arrivals.RuleOf(*s.limit)
 	if err != nil {
 		panic(err) // the limits are ours

@@ -134,8 +134,8 @@ func (c *daemons) close() {
 }
 
 // news is how well informed the nodes have been in the last seconds.
-func (c *daemons) news() arrivals.News {
-	all := arrivals.News{Nodes: c.size()}
+func (c *daemons) news() arrivals.Replication {
+	all := arrivals.Replication{Nodes: c.size()}
 	ms := func(x float64) time.Duration { return time.Duration(x * float64(time.Millisecond)) }
 	for _, d := range c.all() {
 		s, err := d.stats()

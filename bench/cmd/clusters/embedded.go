@@ -89,8 +89,8 @@ func (c *embedded) close() {
 }
 
 // news is how well informed the nodes have been in the last seconds.
-func (c *embedded) news() arrivals.News {
-	var all arrivals.News
+func (c *embedded) news() arrivals.Replication {
+	var all arrivals.Replication
 	for _, n := range c.all() {
 		s := n.Stats()
 		for _, p := range s.Peers {

@@ -50,8 +50,8 @@ func (w *lagMonitor) sample(n *demoNode) {
 	}
 }
 
-func (w *lagMonitor) worst() arrivals.News {
+func (w *lagMonitor) worst() arrivals.Replication {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return arrivals.News{Age: w.lag + w.gap, Nodes: w.nodes}
+	return arrivals.Replication{Age: w.lag + w.gap, Nodes: w.nodes}
 }

@@ -70,7 +70,7 @@ func (d *demo) table(out io.Writer, since time.Duration, first bool) {
 }
 
 // compare writes the last table and says whether the nodes broke their bound.
-func (d *demo) compare(out io.Writer, n int, lasted time.Duration, news arrivals.News) (broken bool) {
+func (d *demo) compare(out io.Writer, n int, lasted time.Duration, news arrivals.Replication) (broken bool) {
 	names := make([]string, len(d.nodes))
 	shared := arrivals.Analyse(d.shared[:n], d.rule, &news, names)
 	alone := arrivals.Analyse(d.alone[:n], d.rule, nil, names)

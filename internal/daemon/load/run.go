@@ -115,10 +115,10 @@ func agreed(c daemons, cfg Config) (limit stint.Limit, err error) {
 }
 
 // replicationLag returns the replication lag for the overshoot bound, or nil if no bound applies.
-func (w *watcher) replicationLag(r *Report, mode stint.Mode) *arrivals.News {
+func (w *watcher) replicationLag(r *Report, mode stint.Mode) *arrivals.Replication {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	n := &arrivals.News{Age: w.lag + w.gap, Nodes: w.nodes, Skew: w.skew}
+	n := &arrivals.Replication{Age: w.lag + w.gap, Nodes: w.nodes, Skew: w.skew}
 	r.Nodes, r.InTouch = w.nodes, !w.apart
 	r.Age, r.Gap = n.Age.Seconds()*1e3, w.gap.Seconds()*1e3
 	switch {
