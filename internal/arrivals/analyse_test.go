@@ -79,13 +79,13 @@ func TestAnalyse(t *testing.T) {
 			broken: true,
 		},
 		{
-			name:        "the same, but the replication was half a second old",
+			name:        "the same, but the replication lag was half a second",
 			takes:       join(takesAt(0, 0, 10, Admitted), takesAt(500*ms, 1, 10, Admitted)),
 			replication: &Replication{Age: 501 * time.Millisecond, Nodes: 2},
 			central:     15, excess: 5, bound: 10,
 		},
 		{
-			name:    "no replication, no bound",
+			name:    "no measurements, no bound",
 			takes:   join(takesAt(0, 0, 10, Admitted), takesAt(500*ms, 1, 10, Admitted)),
 			central: 15, excess: 5, bound: -1,
 		},
@@ -133,7 +133,7 @@ func TestAnalyseByKey(t *testing.T) {
 }
 
 // The independent limiters of N nodes, each right by itself, break the bound of any
-// cluster whose replication is younger than theirs is; one bucket behind N nodes never does.
+// cluster whose replication lag is shorter than theirs; one bucket behind N nodes never does.
 func TestIndependentLimitersBreakTheBound(t *testing.T) {
 	rule := Rule{Events: 100, Per: time.Second, Burst: 100}
 	plan := Plan{Rate: 500, For: 5 * time.Second, Servers: 3, Keys: 1}
@@ -216,7 +216,7 @@ func TestBoundOfOverlappingDecisions(t *testing.T) {
 	takes := join(takesAt(0, 0, 1, Admitted), takesAt(1*ms, 1, 1, Admitted))
 	replication := &Replication{Age: 0, Nodes: 2}
 	if got := Analyse(takes, rule, replication, []string{"a", "b"}); !got.Broken {
-		t.Error("with replication of no age the second admission breaks the bound, but was let pass")
+		t.Error("without replication lag the second admission breaks the bound, but was let pass")
 	}
 	takes[0].To = 2 * ms
 	if got := Analyse(takes, rule, replication, []string{"a", "b"}); got.Broken {

@@ -8,7 +8,7 @@ import (
 	"github.com/stint-go/stint/window"
 )
 
-// Replication holds the measurements of replication from which the overshoot bound is calculated.
+// Replication holds the measurements from which the overshoot bound is calculated.
 type Replication struct {
 	Age   time.Duration // highest replication lag, plus the batch interval
 	Nodes int           // fewest members that any node knew of during the run

@@ -53,7 +53,7 @@ func TestExcessOfCounts(t *testing.T) {
 }
 
 // One counter behind three nodes exceeds nothing. Three that are each right by itself exceed
-// the limit, and the bound of any cluster whose replication is young.
+// the limit, and the bound of any cluster whose replication lag is short.
 func TestCountersAgainstACentralOne(t *testing.T) {
 	plan := Plan{Rate: 500, For: 5 * time.Second, Servers: 3, Keys: 1}
 	for name, rule := range counting {
@@ -128,7 +128,7 @@ func TestWindowsOfClocksThatAreApart(t *testing.T) {
 	}
 }
 
-// What was spent in a window that is over is replication that nobody needs.
+// Usage of a window that has ended need not be replicated.
 func TestBoundOfAFreshWindow(t *testing.T) {
 	takes := join(takesAt(1995*ms, 0, 10, Admitted), takesAt(2003*ms, 1, 12, Admitted))
 	replication := &Replication{Age: 50 * time.Millisecond, Nodes: 2}
