@@ -145,8 +145,17 @@ func (n *Node) manner(k *key) manner {
 		return exactly
 	case n.engine.RepairStats().Conflicts == n.coming.conflicts, slices.Equal(after, before) && !slices.Equal(after, except((*there)[k.index].vector, n.id)):
 		return ignored
+	case lowerThan(after, (*there)[k.index].vector): // a merge takes the higher numbers
+		return ignored
 	}
 	return byMaximum
+}
+
+// lowerThan reports whether vector has a lower number than other for an origin that is in both.
+func lowerThan(vector, other []gossip.Known) bool {
+	return slices.ContainsFunc(vector, func(v gossip.Known) bool {
+		return slices.ContainsFunc(other, func(o gossip.Known) bool { return o.Origin == v.Origin && v.Number < o.Number })
+	})
 }
 
 // except is a vector without a node's own number.

@@ -59,7 +59,7 @@ func (t *audited) DropCredit(l *table.Limit, hash uint64, now int64) {
 	if !limit.windows() {
 		return
 	}
-	tally, start := &n.tallies[k.index], limit.cut(n.cluster())
+	tally, start := &n.tallies[k.index], limit.cut(n.cluster()-(n.now()-now)) // a state file loads as of an earlier time
 	credit := -tally.counts[start]
 	if start >= tally.exact && credit <= 0 {
 		n.w.failf("%v drops a credit of key %d, and has counted %d events", n, k.index, -credit)
