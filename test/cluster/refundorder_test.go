@@ -79,3 +79,42 @@ func TestReturnAndResetAcrossPartitionAgree(t *testing.T) {
 		c.check("k", remaining)
 	})
 }
+
+// C gets A's reset seconds before the usage of B that it refunds. Every node has a late update of the
+// key, so doubts do not show which copy is right.
+func TestResetSurvivesLinksThatHealInTurn(t *testing.T) {
+	uses := map[string]func(c *trio){
+		"take": func(c *trio) { c.take(1, "k", 50) },
+		"hold": func(c *trio) { c.settleNew(1, "k", 60, 50) },
+		"return, then take": func(c *trio) {
+			_, err := c.nodes[1].Return(c.Context(), "k", c.limit, 10)
+			c.must(err)
+			c.take(1, "k", 60)
+		},
+	}
+	for name, use := range uses {
+		t.Run(name, func(t *testing.T) {
+			eachQuota(t, func(c *trio) {
+				c.start(0, 1, 2)
+				c.take(0, "k", 10)
+				c.Sync()
+				c.isolateC()
+				c.take(0, "k", 5)
+				time.Sleep(time.Second)
+				use(c)
+				c.take(2, "k", 1)
+				time.Sleep(time.Second)
+				c.reset(0, "k")
+				time.Sleep(2 * time.Second)
+
+				c.Net.BreakStreams(nodetest.IP(1), nodetest.IP(2))
+				c.Net.Heal()
+				c.Net.Cut(nodetest.IP(1), nodetest.IP(2))
+				c.Net.Cut(nodetest.IP(2), nodetest.IP(1))
+				time.Sleep(2500 * time.Millisecond)
+				c.heal()
+				c.check("k", c.limit.Events-1)
+			})
+		})
+	}
+}

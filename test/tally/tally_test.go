@@ -10,7 +10,7 @@ const (
 	unreplicated = 120 * time.Millisecond // the age of usage that a crash can lose: a sync interval and its delivery
 	inFlight     = 2 * time.Millisecond   // for which a dead owner's responses can still arrive
 
-	// About one divergence in twenty leaves one busy key, of 3,500, too high by part of a refund.
+	// About one conflict in eight leaves one busy key, of 3,500, too high by part of a refund.
 	maxUndone = 2
 )
 

@@ -32,6 +32,10 @@ type keyRefunds struct {
 	// excess is the part of them that found no usage in a bucket or log. It cancels remote usage that is
 	// dated up to excessAt. A window has a credit instead.
 	excess, excessAt int64
+
+	// See setOverdrawn. All of a key's windows share the mark, under a countID without a window.
+	overdrawn   bool
+	overdrawnAt int64
 }
 
 // recentRefunds remembers the keys that were refunded last.
@@ -99,6 +103,7 @@ func (e *Engine) applyRefund(now int64, l *table.Limit, c *gossip.Charge) {
 		k.excess, k.excessAt = saturate.Add(k.excess, excess), max(k.excessAt, at+e.cfg.Sync)
 		e.refunds.set(key, k)
 		e.refunds.excessAt = max(e.refunds.excessAt, k.excessAt)
+		e.setOverdrawn(now, key.keyID, true)
 		e.doubt(now, c.Origin, c.Hash, 0)
 	}
 }
@@ -136,11 +141,14 @@ func (e *Engine) cancelByExcess(c *gossip.Charge) {
 // usage that they refunded would no longer count.
 func (e *Engine) addRefunds(b *Basis, first, last uint64) {
 	for key, k := range e.refunds.between(first, last) {
-		if len(k.latest) == 0 {
+		l := e.table.Lookup(key.limit)
+		if l == nil {
 			continue
 		}
-		l, age := e.table.Lookup(key.limit), saturate.Sub(b.at, k.latest[len(k.latest)-1].at)
-		if l != nil && age < memory(l.UsageDef(key.hash, b.at)) {
+		if k.overdrawn && e.isOverdrawn(b.at, l, key.hash) {
+			b.overdrawn[key.keyID] = true
+		}
+		if n := len(k.latest); n > 0 && saturate.Sub(b.at, k.latest[n-1].at) < memory(l.UsageDef(key.hash, b.at)) {
 			b.refunds[key] = slices.Clone(k.latest)
 		}
 	}
@@ -155,6 +163,9 @@ func (e *Engine) inheritRefunds(b *Basis, first, last uint64) {
 		e.refunds.set(key, keyRefunds{latest: own})
 	}
 	e.adoptRefunds(b)
+	for id := range b.overdrawn {
+		e.setOverdrawn(b.at, id, true)
+	}
 }
 
 // adoptRefunds remembers the refunds that other nodes, or earlier incarnations, have made in b.
@@ -191,7 +202,8 @@ func (e *Engine) exchangeRefunds(now int64, c *gossip.Chunk, b *Basis) (donorLac
 			return donor
 		})
 		if k.excess > 0 { // the donor's copy may include the usage
-			e.refunds.set(key, keyRefunds{latest: k.latest})
+			k.excess = 0
+			e.refunds.set(key, k)
 		}
 	}
 	for _, key := range sortedCounts(b.refunds) {

@@ -46,7 +46,10 @@ func (e *Engine) expireCredits(now int64) {
 	}
 	for k, since := range c.keys {
 		if now-max(since, c.outdatedAt) >= creditTTL {
-			e.table.DropCredit(k.Limit, k.Hash, now)
+			if k.Limit.HasCredit(k.Hash, now) {
+				e.table.DropCredit(k.Limit, k.Hash, now)
+				e.setOverdrawn(now, keyID{k.Limit.ID(), k.Hash}, true)
+			}
 			delete(c.keys, k)
 		}
 	}

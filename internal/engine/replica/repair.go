@@ -232,6 +232,9 @@ func (x *reconciliation) resolve(l *table.Limit, o *table.Other) gossip.Resoluti
 		x.Outdate(o.Hash)
 	}
 	res, def := x.Resolve(o.Hash), l.UsageDef(o.Hash, x.now)
+	if res != gossip.KeepLocal && x.rankOverdrawn(l, o.Hash) < 0 {
+		res = gossip.TakePeer
+	}
 	theirs, defined := x.defs[l.ID()]
 	if !x.Whole && !defined { // a sample has only the definitions of its rows
 		theirs = *l.Def()
@@ -257,6 +260,15 @@ func (x *reconciliation) resolve(l *table.Limit, o *table.Other) gossip.Resoluti
 		return gossip.KeepLocal
 	}
 	return res
+}
+
+// rankOverdrawn returns 1 if only the donor's copy of a key is overdrawn, -1 if only this node's is, and
+// otherwise 0. Coverage comes first.
+func (x *reconciliation) rankOverdrawn(l *table.Limit, hash uint64) int64 {
+	if x.Lacking() || !x.Whole {
+		return 0
+	}
+	return bit(x.basis.overdrawn[keyID{l.ID(), hash}]) - bit(x.isOverdrawn(x.now, l, hash))
 }
 
 // bothPaused reports whether a key has had overrides, and is unlimited or blocked here and at the donor.
@@ -285,6 +297,12 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	d := x.table.Compare(l, x.now, o, tol)
 	if _, displaced := slices.BinarySearch(x.displaced, l.ID()); !x.Lacking() && (d.Lower && displaced || d.Higher && d.Absent && x.full) {
 		x.skip(l)
+		return
+	}
+	if x.rankOverdrawn(l, o.Hash) > 0 {
+		if d.Higher || d.Lower {
+			x.outcome.Ahead++
+		}
 		return
 	}
 	if d.Higher && d.Lower && x.changedSince(x.now, l, o.Hash, x.now-memory(o.As)) {
@@ -318,6 +336,9 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	dated := kind == table.Bucket || kind == table.Log
 	if d.Higher || d.Lower || !dated {
 		x.table.Merge(l, x.now, o)
+	}
+	if res == gossip.TakePeer {
+		x.setOverdrawn(x.now, id, x.basis.overdrawn[id])
 	}
 	if x.heldKeys[id].holds > 0 {
 		x.replaced[id] = true

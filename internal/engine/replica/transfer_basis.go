@@ -17,7 +17,8 @@ type Basis struct {
 	holds  map[holdID]holdPosition
 	reset  map[keyID]int64 // see table.Limit.LastReset; a reset ends the key's reservations
 
-	refunds map[countID][]refund // see keyRefunds
+	refunds   map[countID][]refund // see keyRefunds
+	overdrawn map[keyID]bool       // see setOverdrawn
 }
 
 type keyBasis struct {
@@ -37,6 +38,7 @@ func newBasis(now int64) *Basis {
 	return &Basis{
 		at: now, limits: make(map[uint64][]table.Change), keys: make(map[keyID]keyBasis),
 		holds: make(map[holdID]holdPosition), reset: make(map[keyID]int64), refunds: make(map[countID][]refund),
+		overdrawn: make(map[keyID]bool),
 	}
 }
 
@@ -207,5 +209,6 @@ func (e *Engine) basisOf(now int64, c *gossip.Chunk) *Basis {
 	first, last := gossip.Range(c.From, c.To)
 	maps.DeleteFunc(b.keys, func(id keyID, _ keyBasis) bool { return id.hash < first || id.hash > last })
 	maps.DeleteFunc(b.refunds, func(id countID, _ []refund) bool { return id.hash < first || id.hash > last })
+	maps.DeleteFunc(b.overdrawn, func(id keyID, _ bool) bool { return id.hash < first || id.hash > last })
 	return b
 }

@@ -45,7 +45,7 @@ func (b *Basis) Encode(wall int64) []byte {
 	for _, id := range slices.SortedFunc(maps.Keys(b.reset), keyID.compare) {
 		w.ints(int64(id.limit), int64(id.hash), b.reset[id])
 	}
-	if len(b.refunds) > 0 {
+	if len(b.refunds) > 0 || len(b.overdrawn) > 0 {
 		w.ints(0, int64(len(b.refunds))) // the first list is reserved
 	}
 	for _, id := range sortedCounts(b.refunds) {
@@ -54,6 +54,12 @@ func (b *Basis) Encode(wall int64) []byte {
 			w.ints(int64(r.origin), int64(r.seq), r.n, r.left)
 			w.time(r.at)
 		}
+	}
+	if len(b.overdrawn) > 0 {
+		w.ints(int64(len(b.overdrawn)))
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(b.overdrawn), keyID.compare) {
+		w.ints(int64(id.limit), int64(id.hash))
 	}
 	return w.data
 }
@@ -94,6 +100,9 @@ func (e *Engine) decodeBasis(now int64, data []byte, wall int64) (*Basis, error)
 		for m := r.int(); m > 0 && !r.bad; m-- {
 			b.refunds[id] = append(b.refunds[id], refund{uint64(r.int()), uint64(r.int()), max(r.int(), 1), max(r.int(), 0), r.time()})
 		}
+	}
+	for n := r.optionalLength(); n > 0 && !r.bad; n-- {
+		b.overdrawn[keyID{uint64(r.int()), uint64(r.int())}] = true
 	}
 	if r.bad {
 		return newBasis(now), errMalformedBasis
