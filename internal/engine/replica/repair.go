@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
@@ -278,6 +279,12 @@ func (x *reconciliation) bothPaused(l *table.Limit, hash uint64) bool {
 	return o != nil && !countsEvents(l.DefFor(hash, x.now)) && x.hasSameOverrides(&x.Chunk, l, hash)
 }
 
+// differentBuckets reports whether this node and the donor keep a paused key in buckets of different rates.
+func (x *reconciliation) differentBuckets(l *table.Limit, def *table.Def, o *table.Other) bool {
+	buckets := def.Kind == table.Bucket && o.As.Kind == table.Bucket
+	return buckets && !sameRate(o.As, def) && !x.Lacking() && x.bothPaused(l, o.Hash)
+}
+
 func (x *reconciliation) skip(l *table.Limit) {
 	x.skipped[peerLimit{x.Donor, l.ID()}] = x.now + skipFor
 }
@@ -307,6 +314,11 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 	}
 	if d.Higher && d.Lower && x.changedSince(x.now, l, o.Hash, x.now-memory(o.As)) {
 		d.Higher, d.Lower = d.HigherSum, !d.HigherSum // conversions can put the same events in different windows
+	}
+	if def := l.UsageDef(o.Hash, x.now); (d.Higher || d.Lower) && x.differentBuckets(l, def, &o) {
+		// A conversion caps usage, so each node could find the other's copy lower.
+		by := o.As.Bucket.Used(bucket.State{At: o.At, Rem: o.Rem}, x.now) - x.table.KeptUsage(l, o.Hash, x.now)
+		d.Higher, d.Lower, d.Exhausted = by > 0, by < 0, false
 	}
 	if d.Exhausted && res == gossip.TakeHigher && !x.Lacking() {
 		// Each node capped the debt when late usage reached it. The earliest cap holds, so that no wait grows.
