@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"net"
 	"slices"
 
 	"github.com/go-redis/redis_rate/v10"
@@ -20,16 +18,8 @@ type redisRate struct {
 }
 
 func openRedis() (cluster, error) {
-	addrs, err := process.FreeAddrs("127.0.0.1", 1)
-	if err != nil {
-		return nil, err
-	}
-	_, port, err := net.SplitHostPort(addrs[0])
-	if err != nil {
-		return nil, err
-	}
-	s, err := process.Start(nil, "redis-server", "--bind", "127.0.0.1", "--port", port, "--save", "", "--appendonly", "no")
-	return &redisRate{server: s, addr: addrs[0]}, err
+	s, addr, err := process.StartRedis()
+	return &redisRate{server: s, addr: addr}, err
 }
 
 func (c *redisRate) ask(ctx context.Context, node int, l *stint.Limit, key string, n int) (*redis_rate.Result, error) {
@@ -50,14 +40,11 @@ func (c *redisRate) left(ctx context.Context, node int, l *stint.Limit, key stri
 	return int64(r.Remaining), nil
 }
 
-func (c *redisRate) grow(ctx context.Context, size int) error {
+func (c *redisRate) grow(_ context.Context, size int) error {
 	all := slices.Clone(c.all())
 	defer func() { c.enter(all) }()
 	for len(all) < size {
 		all = append(all, redis.NewClient(&redis.Options{Addr: c.addr}))
-	}
-	if err := process.Await(ctx, func() bool { return all[0].Ping(ctx).Err() == nil }); err != nil {
-		return fmt.Errorf("%w: redis-server output: %s", err, &c.server.Said)
 	}
 	return nil
 }

@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net"
 	"regexp"
 	"strconv"
 	"time"
@@ -25,21 +23,13 @@ type fleet struct {
 // startFleet returns a fleet that the caller must close, even after an error.
 func startFleet(instances int) (*fleet, error) {
 	f := new(fleet)
-	addrs, err := process.FreeAddrs("127.0.0.1", 1)
+	server, addr, err := process.StartRedis()
 	if err != nil {
 		return f, err
 	}
-	host, port, _ := net.SplitHostPort(addrs[0])
-	if f.server, err = process.Start(nil, "redis-server", "--bind", host, "--port", port, "--save", "", "--appendonly", "no"); err != nil {
-		return f, err
-	}
-	f.admin = redis.NewClient(&redis.Options{Addr: addrs[0]})
-	ctx := context.Background()
-	if err := process.Await(ctx, func() bool { return f.admin.Ping(ctx).Err() == nil }); err != nil {
-		return f, fmt.Errorf("%w: redis-server output: %s", err, &f.server.Said)
-	}
+	f.server, f.admin = server, redis.NewClient(&redis.Options{Addr: addr})
 	for range instances {
-		s, err := strict.Open("redis://"+addrs[0], nil)
+		s, err := strict.Open("redis://"+addr, nil)
 		if err != nil {
 			return f, err
 		}
