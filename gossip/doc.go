@@ -49,7 +49,7 @@ package gossip
 //	types.go      deltas and the Output
 //	session.go    the sender's side of a session: handshake, acknowledgements, pings
 //	send_*.go     the log, its coalescing and retention, and batches to each peer
-//	recv_*.go     the receiver's side: which batch applies, and converting it to local time
+//	recv_*.go     the receiver's side: which batch applies, converting it to local time, and acknowledging it
 //	vector.go     applied numbers by chunk
 //	reset.go      what tells concurrent resets apart
 //	register*.go  last-writer-wins registers: holds, bans and overrides

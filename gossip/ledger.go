@@ -189,11 +189,11 @@ func (g *Ledger) Goodbye() {
 func (g *Ledger) Tick(now int64) (next int64) {
 	g.expire(now)
 	g.expirePins(now)
-	next = min(g.tickJoin(now), g.resumeBatches(now), g.flushAcks(now))
+	next = min(g.tickJoin(now), g.resumeBatches(now))
 	for _, l := range g.links {
 		next = min(next, g.tickLink(now, l))
 	}
-	return next
+	return min(next, g.flushAcks(now))
 }
 
 // removeLinks drops the matching links and the log records that only they needed.

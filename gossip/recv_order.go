@@ -161,6 +161,7 @@ func (g *Ledger) resumeBatches(now int64) (next int64) {
 //	[3, (origin number)…]
 func decodeFollows(body []byte) []wordPair {
 	d := newDecoder(body)
+	defer d.release()
 	d.array(1)
 	d.skip(3)
 	if d.array(1) == 0 || d.array(1) < 2 || d.uint() != groupFollows {

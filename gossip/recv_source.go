@@ -3,7 +3,6 @@ package gossip
 import (
 	"bytes"
 	"fmt"
-	"math"
 
 	"github.com/stint-go/stint/internal/rolling"
 	"github.com/stint-go/stint/internal/saturate"
@@ -409,53 +408,4 @@ func (g *Ledger) handleGoodbye(peer uint64) {
 		s.left = true
 	}
 	g.removeLinks(func(l *link) bool { return l.peer == peer })
-}
-
-// A small in-order batch is acknowledged immediately if none was in the last ackDelayIntervals
-// batch intervals. Otherwise the ACK is delayed, so a busy link carries one per four batches.
-// Anything that may lead to a retransmission is acknowledged immediately.
-const (
-	ackDelayIntervals = paceCredit + 1
-	maxAckDelay       = 50_000_000 // ns; well below Config.Resend at any cluster size
-)
-
-// pendingAck is a delayed acknowledgement.
-type pendingAck struct {
-	header           // from the latest batch; kind is 0 if no ACK is pending
-	echoOffset int64 // send time minus arrival time, so that the echo excludes the ACK delay
-}
-
-func (g *Ledger) ackDue(s *source) int64 {
-	return s.ackedAt + min(ackDelayIntervals*g.batchInterval(), maxAckDelay)
-}
-
-// scheduleAck acknowledges an applied batch, now or after a delay.
-func (g *Ledger) scheduleAck(now int64, h header, s *source, sent int64) {
-	if now >= g.ackDue(s) {
-		s.ackedAt = now
-		g.sendAck(h, s, sent, false)
-		return
-	}
-	if s.pendingAck.kind == 0 {
-		g.pendingAcks = append(g.pendingAcks, s)
-	}
-	s.pendingAck = pendingAck{h, sent - now}
-}
-
-// flushAcks sends the delayed acknowledgements that are due and returns the next deadline.
-func (g *Ledger) flushAcks(now int64) (next int64) {
-	next = math.MaxInt64
-	left := g.pendingAcks[:0]
-	for _, s := range g.pendingAcks {
-		if due := g.ackDue(s); now < due {
-			left, next = append(left, s), min(next, due)
-			continue
-		}
-		s.ackedAt = now
-		g.sendAck(s.pendingAck.header, s, now+s.pendingAck.echoOffset, false)
-		s.pendingAck = pendingAck{}
-	}
-	clear(g.pendingAcks[len(left):])
-	g.pendingAcks = left
-	return next
 }

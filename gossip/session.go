@@ -17,8 +17,9 @@ func (g *Ledger) sendHello(now int64, l *link) {
 	g.send(l.peer, encodeFrame(h, &hello{Version: Version, Oldest: Oldest, Seed: g.cfg.Seed, Sent: now, Wall: g.wall, Joining: g.join != nil, Retires: true, Notices: g.cfg.Notices, Repairs: g.cfg.Repairs}))
 }
 
-// markSent notes that a frame requiring a response was sent.
+// markSent precedes a frame that requires a response. A delayed acknowledgement travels with it.
 func (g *Ledger) markSent(now int64, l *link) {
+	g.sendPendingAck(now, g.sources[l.peer])
 	l.sentAt = now
 	if l.unanswered == 0 {
 		l.unanswered = max(now, 1)

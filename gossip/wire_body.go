@@ -103,6 +103,7 @@ type body struct {
 // decodeBody decodes a body and passes each entry to yield, in the origin's time.
 func decodeBody(data []byte, yield func(Entry)) (body, error) {
 	d := newDecoder(data)
+	defer d.release()
 	fields := d.array(1)
 	b := body{last: d.int(), first: d.int(), defs: d.definitions()}
 	for groups := d.array(1); groups > 0 && d.err == nil; groups-- {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 
 	"github.com/vmihailenco/msgpack/v5"
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
@@ -42,6 +43,7 @@ type frame struct {
 // it never panics or allocates more than a small multiple of len(data).
 func decodeFrame(data []byte) (*frame, error) {
 	d := newDecoder(data)
+	defer d.release()
 	n := d.array(1)
 	f := &frame{size: len(data), header: header{kind: uint8(min(d.uint(), 255)), origin: d.uint(), peer: d.uint(), session: d.uint(), nonce: d.uint()}}
 	own := n - headerFields
@@ -142,9 +144,23 @@ type decoder struct {
 	err  error
 }
 
+var decoders = sync.Pool{New: func() any {
+	r := new(bytes.Reader)
+	return &decoder{r: r, dec: msgpack.NewDecoder(r)}
+}}
+
 func newDecoder(data []byte) *decoder {
-	r := bytes.NewReader(data)
-	return &decoder{data: data, r: r, dec: msgpack.NewDecoder(r)}
+	d := decoders.Get().(*decoder)
+	d.data, d.err = data, nil
+	d.r.Reset(data)
+	return d
+}
+
+// release makes d available for reuse. Calling it is optional.
+func (d *decoder) release() {
+	d.data = nil
+	d.r.Reset(nil)
+	decoders.Put(d)
 }
 
 func (d *decoder) fail(what string) {

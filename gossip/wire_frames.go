@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/vmihailenco/msgpack/v5"
 )
@@ -233,21 +234,37 @@ func (e *encoder) bytes() []byte {
 
 // encodeFrame returns a complete frame. m is nil for a kind that has only a header.
 func encodeFrame(h header, m message) []byte {
-	e := newEncoder(h)
+	e := frameEncoder(h)
 	if m == nil {
 		e.fields(0)
 	} else {
 		m.encode(e)
 	}
-	return e.bytes()
+	return e.finishFrame()
 }
 
 // encodeFramePrefix returns the bytes of a frame that precede body.
 func encodeFramePrefix(h header, m message, body []byte) []byte {
-	e := newEncoder(h)
+	e := frameEncoder(h)
 	m.encode(e)
 	e.check(e.enc.EncodeBytesLen(len(body)))
-	return e.bytes()
+	return e.finishFrame()
+}
+
+var frameEncoders = sync.Pool{New: func() any { return newEncoder(header{}) }}
+
+// frameEncoder returns an encoder for one frame, which finishFrame makes available for reuse.
+func frameEncoder(h header) *encoder {
+	e := frameEncoders.Get().(*encoder)
+	e.header = h
+	return e
+}
+
+func (e *encoder) finishFrame() []byte {
+	frame := bytes.Clone(e.bytes())
+	e.buf.Reset()
+	frameEncoders.Put(e)
+	return frame
 }
 
 // State transfer messages.

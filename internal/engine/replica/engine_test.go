@@ -16,7 +16,7 @@ func TestTakesReachThePeers(t *testing.T) {
 	for i, n := range c.nodes {
 		n.table.Take(l[i], l[i].Hash("ann"), c.now, int64(10*(i+1)))
 	}
-	c.run(200 * ms)
+	c.run(210 * ms) // a sync interval for the batch, and one for its acknowledgement
 	for i, n := range c.nodes {
 		if got := c.left(n, l[i], "ann"); got != 940 {
 			t.Errorf("n%d: %d remain, want 940", n.id, got)

@@ -1,0 +1,78 @@
+package gossip
+
+import (
+	"math"
+	"slices"
+)
+
+// Most of the cost of a small frame is its write, so the acknowledgement of a small in-order batch may wait:
+//
+//   - for ackDelayIntervals batch intervals after the previous one, so that a busy link has one per four batches;
+//   - for the next frame to the same peer, if this node is sending it batches too.
+//
+// Anything that may lead to a retransmission is acknowledged immediately.
+const (
+	ackDelayIntervals = paceCredit + 1
+	maxAckSpacing     = 50_000_000  // ns; well below Config.Resend at any cluster size
+	maxAckWait        = 105_000_000 // ns for the next frame; just over the default sync interval
+)
+
+// pendingAck is a delayed acknowledgement.
+type pendingAck struct {
+	header           // from the latest batch
+	echoOffset int64 // send time minus arrival time, so that the echo excludes the delay
+	batches    int   // Invariant: the source is in Ledger.pendingAcks if this is not 0.
+	due        int64
+}
+
+// scheduleAck acknowledges an applied batch, now or after a delay.
+func (g *Ledger) scheduleAck(now int64, h header, s *source, sent int64) {
+	a := &s.pendingAck
+	spaced := s.ackedAt + min(ackDelayIntervals*g.batchInterval(), maxAckSpacing)
+	a.header, a.echoOffset = h, sent-now
+	a.batches++
+	switch a.batches {
+	case 1:
+		a.due = max(spaced, now+g.ackWait(now, h.origin))
+		g.pendingAcks = append(g.pendingAcks, s)
+	case ackDelayIntervals: // the origin's send window must stay open
+		a.due = spaced
+	}
+	if now >= a.due {
+		g.sendPendingAck(now, s)
+	}
+}
+
+// ackWait returns how long an acknowledgement may wait for the next frame to origin, without causing a
+// retransmission. It returns 0 if no frame is expected.
+func (g *Ledger) ackWait(now int64, origin uint64) int64 {
+	l := g.link(origin)
+	if l == nil || l.pace.last == 0 || now-l.pace.last > maxAckWait {
+		return 0
+	}
+	return max(min(maxAckWait, g.cfg.Resend/2-l.roundTrip.Value()), 0)
+}
+
+// sendPendingAck sends the delayed acknowledgement for s, if there is one. s may be nil.
+func (g *Ledger) sendPendingAck(now int64, s *source) {
+	if s == nil || s.pendingAck.batches == 0 {
+		return
+	}
+	g.sendAck(s.pendingAck.header, s, now+s.pendingAck.echoOffset, false)
+	s.pendingAck, s.ackedAt = pendingAck{}, now
+	i := slices.Index(g.pendingAcks, s)
+	g.pendingAcks = slices.Delete(g.pendingAcks, i, i+1)
+}
+
+// flushAcks sends the delayed acknowledgements that are due and returns the next deadline.
+func (g *Ledger) flushAcks(now int64) (next int64) {
+	next = math.MaxInt64
+	for _, s := range slices.Backward(g.pendingAcks) {
+		if due := s.pendingAck.due; now < due {
+			next = min(next, due)
+		} else {
+			g.sendPendingAck(now, s)
+		}
+	}
+	return next
+}
