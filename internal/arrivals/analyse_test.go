@@ -75,7 +75,7 @@ func TestAnalyse(t *testing.T) {
 			takes:       join(takesAt(0, 0, 10, Admitted), takesAt(500*ms, 1, 10, Admitted)),
 			replication: fresh,
 			central:     15, excess: 5,
-			bound:  0.225, // nothing in the last 10 ms; before it 4.9 was left, ÷ 4 less 1
+			bound:  1, // nothing in the last 10 ms; before it 4.9 was left, so one event was not urgent
 			broken: true,
 		},
 		{

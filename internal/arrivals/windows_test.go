@@ -38,7 +38,7 @@ func TestExcessOfCounts(t *testing.T) {
 		{"so near to it that either window may be meant", join(ten(999.5, 0), ten(1000.5, 1)),
 			want{0, 0, false}, want{0, 0, false}, want{10, 10, false}},
 		{"long enough apart", join(ten(100, 0), ten(1200, 1)),
-			want{0, 0, false}, want{8, 0, true}, want{0, 0, false}},
+			want{0, 0, false}, want{8, 1, true}, want{0, 0, false}},
 	} {
 		for name, want := range map[string]want{"fixed": tt.fixed, "sliding": tt.sliding, "log": tt.log} {
 			got := Analyse(tt.takes, counting[name], fresh, []string{"a", "b"})

@@ -79,7 +79,10 @@ func (e *Engine) Bound(now int64, l *table.Limit) float64 {
 	if burst == 0 || !l.Def().Shared {
 		return 0
 	}
-	theta := max(1, burst/float64(2*e.nodes))
+	theta := max(2, burst/float64(2*e.nodes))
+	if burst < float64(e.nodes) {
+		theta = 1 // even the first take leaves less than one event for each other node
+	}
 	sum := 0.0
 	for _, s := range e.ledger.Links(now) {
 		if !s.Alive {

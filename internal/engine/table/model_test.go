@@ -114,7 +114,12 @@ func (m *model) charge(l *Limit, hash uint64, now, n, start, debt int64) {
 }
 
 func (m *model) hurry(k *modelKey, now int64) {
-	if k.dirty && k.unsent.N >= max(1, k.def.Bucket.Remaining(k.state, now)/(2*m.nodes)) {
+	left := k.def.Bucket.Remaining(k.state, now)
+	threshold := max(2, left/(2*m.nodes))
+	if left < m.nodes-1 {
+		threshold = 1
+	}
+	if k.dirty && k.unsent.N >= threshold {
 		k.urgent = true
 	}
 }

@@ -50,9 +50,10 @@ func TestUrgency(t *testing.T) {
 		{1, 33, 0, true},  // 33 ≥ 67/2
 		{5, 8, 0, false},  // 8 < 92/10
 		{5, 9, 0, true},   // 9 ≥ 91/10
-		{5, 1, 80, true},  // 1 ≥ 19/10
-		{5, 1, 78, false}, // 1 < 21/10
-		{5, 1, 79, false}, // 1 < 20/10
+		{5, 2, 69, true},  // 2 ≥ 29/10
+		{5, 2, 68, false}, // 2 < 30/10
+		{5, 1, 95, false}, // one is left for each other node
+		{5, 1, 96, true},
 		{1000, 1, 0, true},
 		{math.MaxInt, 1, 0, true},
 		{-1, 32, 0, false},
@@ -187,12 +188,14 @@ func TestUrgencyOfOtherKinds(t *testing.T) {
 		tab.Take(l, 7, second, 1)
 		urgent("1 of 31/10", false)
 		tab.Hold(l, 7, second, 25)
-		urgent("1 of 6/10", true)
+		urgent("1, with 6 left for 4 other nodes", false)
+		tab.Hold(l, 7, second, 3)
+		urgent("1, with 3 left", true)
 		tab.Take(l, 7, second, 1)
-		urgent("1 of 5/10", true)
+		urgent("1, with 2 left", true)
 		tab.Refund(l, 7, second, 10, mark)
 		if name != "log" { // whose refunds go with the next drain of everything
-			urgent("-10 of 15/10", true)
+			urgent("-10 of 12/10", true)
 		}
 		if got := told(tab); name == "log" && len(got) != 1 || name != "log" && len(got) != 0 {
 			t.Errorf("%s: then told %v", name, got)

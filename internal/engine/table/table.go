@@ -64,7 +64,7 @@ type Table struct {
 	now      func() int64
 
 	wall  atomic.Int64 // cluster time − now
-	twoN  atomic.Int64 // 2 × nodes; see isUrgent
+	nodes atomic.Int64 // see isUrgent
 	poked atomic.Bool  // an entry has become urgent since the last Drain began
 	swept atomic.Uint32
 
@@ -127,7 +127,7 @@ func shardsFor(maxKeys int) int {
 
 // SetNodes sets the cluster size, including this node. In a larger cluster, smaller deltas
 // are urgent.
-func (t *Table) SetNodes(n int) { t.twoN.Store(2 * int64(min(max(n, 1), 1<<20))) }
+func (t *Table) SetNodes(n int) { t.nodes.Store(int64(min(max(n, 1), 1<<20))) }
 
 func (t *Table) shardIndex(hash uint64) uint64 { return hash >> 1 >> (t.shift & 63) }
 
@@ -159,7 +159,7 @@ func (t *Table) Stats() Stats {
 }
 
 // Nodes returns the cluster size set by [Table.SetNodes].
-func (t *Table) Nodes() int { return int(t.twoN.Load() / 2) }
+func (t *Table) Nodes() int { return int(t.nodes.Load()) }
 
 // shard is a small hash table with its own lock. It occupies three cache lines. An allowed
 // take writes to the first and only reads the second, so one line moves between cores.

@@ -299,12 +299,14 @@ func (t *Table) markLocked(s *shard, i int, unsent, left, now int64) bool {
 	return !t.poked.Load() && t.poked.CompareAndSwap(false, true)
 }
 
-// isUrgent reports whether |unsent| ≥ max(1, left/2N), where N is the number of nodes.
+// isUrgent reports whether |unsent| ≥ max(1, left/2N), where N is the number of nodes. A single event
+// is not urgent while one is left for each other node, or a small limit would send every take.
 func (t *Table) isUrgent(unsent, left int64) bool {
-	if unsent == 0 {
+	nodes := t.nodes.Load()
+	if unsent == 0 || unsent == 1 && left >= nodes-1 {
 		return false
 	}
-	hi, lo := bits.Mul64(abs(unsent)+1, uint64(t.twoN.Load()))
+	hi, lo := bits.Mul64(abs(unsent)+1, 2*uint64(nodes))
 	return hi != 0 || lo > uint64(left)
 }
 

@@ -37,11 +37,14 @@ func (n *Node) before(k *key, at int64) past {
 // moment; at that moment less than that was unsent, or it was on its way. Of windows and
 // logs it is taken for what it is at most: some may just have come back.
 func (n *Node) theta(k *key, p past, at int64) int64 {
-	if !k.bucket() {
-		return max(1, k.most()/int64(2*len(n.w.nodes)))
+	nodes, left := int64(len(n.w.nodes)), k.most()
+	if k.bucket() {
+		left = k.rated().Remaining(bucket.State{At: p.full}, n.clock.read(at))
 	}
-	left := k.rated().Remaining(bucket.State{At: p.full}, n.clock.read(at))
-	return max(1, left/int64(2*len(n.w.nodes)))
+	if left < nodes-1 {
+		return 1
+	}
+	return max(2, left/(2*nodes))
 }
 
 // checkBound checks the overshoot bound for reachable peers and a constant delay τ:
