@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"runtime"
 	"runtime/debug"
@@ -93,8 +94,12 @@ func (g *group) run(log *result.Log, rounds int, slice time.Duration) {
 func (g *group) round(log *result.Log, t *task, contestants []contestant, slice time.Duration) {
 	contestants = slices.DeleteFunc(slices.Clone(contestants), func(c contestant) bool { return !t.suits(c.Peer) })
 	turns := make([]turn, len(contestants))
-	for _, i := range rand.Perm(len(contestants)) {
-		turns[i] = contestants[i].turn(t, slice)
+	if g.limit.Keys <= fewKeys && len(t.feeds) == 1 {
+		turns = interleave(t, contestants, slice)
+	} else {
+		for _, i := range rand.Perm(len(contestants)) {
+			turns[i] = contestants[i].turn(t, slice)
+		}
 	}
 	times := map[string]float64{}
 	for i, got := range turns {
@@ -110,6 +115,30 @@ func (g *group) round(log *result.Log, t *task, contestants []contestant, slice 
 	}
 	gossipRatios(log, t.scenario, "gossip-ratio", times)
 	algorithmRatios(log, t.scenario, times)
+}
+
+const (
+	fewKeys = 3  // up to which a limiter has next to nothing to replicate, and needs no warm cache
+	passes  = 30 // per slice
+)
+
+// interleave divides every limiter's slice into short passes, and takes the median of their times. A
+// virtual machine's speed can halve from one slice to the next, which would decide between similar limiters.
+func interleave(t *task, contestants []contestant, slice time.Duration) []turn {
+	turns, times := make([]turn, len(contestants)), make([][]float64, len(contestants))
+	for range passes {
+		for _, i := range rand.Perm(len(contestants)) {
+			got, sum := t.do(contestants[i], slice/passes), &turns[i]
+			times[i] = append(times[i], got.time)
+			sum.takes, sum.allowed = sum.takes+got.takes, sum.allowed+got.allowed
+			sum.bytes, sum.allocs = sum.bytes+got.bytes, sum.allocs+got.allocs
+		}
+	}
+	for i := range turns {
+		turns[i].time = result.Median(times[i])
+		turns[i].bytes, turns[i].allocs = math.Floor(turns[i].bytes/passes), math.Floor(turns[i].allocs/passes)
+	}
+	return turns
 }
 
 // turn measures one slice. A gossiping limiter flushes once per sync interval, so it gets a whole

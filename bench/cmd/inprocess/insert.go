@@ -126,8 +126,8 @@ func measureHeap(p Peer, keys int) (perKey float64, gc time.Duration, err error)
 	settle(l)
 	fullHeap, fullTime := collect()
 	closeLimiter(l)
-	againHeap, _ := collect()
-	emptyHeap = min(emptyHeap, againHeap) // the first reading may include the previous limiter
+	againHeap, againTime := collect()
+	emptyHeap, emptyTime = min(emptyHeap, againHeap), min(emptyTime, againTime) // the first reading may include the previous limiter
 	return float64(fullHeap-emptyHeap) / float64(keys*max(1, p.Copies)), fullTime - emptyTime, nil
 }
 

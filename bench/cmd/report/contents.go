@@ -55,6 +55,9 @@ var (
 		{label: "p50, µs", metric: "p50"}, {label: "p99, µs", metric: "p99"}, {label: "decisions/s", metric: "rate"},
 		{label: "bytes/decision", metric: "bytes"}, {label: "CPU ms per 100,000 decisions", metric: "cpu"},
 	}
+	ordinarySizes  = each(sizes("n=", 3, 10, 30), " nodes", pick{})
+	ordinaryLimits = []pick{{label: "`1000/h`", metric: "hour"}, {label: "`100/min`", metric: "minute"}, {label: "`10/s`", metric: "second"}}
+
 	growth = []pick{
 		{label: "batches/s", peer: "simulated", metric: "batches"}, {label: "model", peer: "model", metric: "batches"},
 		{label: "kB/s", peer: "simulated", metric: "sent"}, {label: "model", peer: "model", metric: "sent"},

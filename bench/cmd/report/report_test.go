@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stint-go/stint/bench/internal/result"
 )
 
 // The report fills a page from the results and writes the charts next to them.
@@ -111,6 +113,20 @@ func TestFigure(t *testing.T) {
 	} {
 		if got := figure(tc.x, tc.unit); got != tc.want {
 			t.Errorf("%v %s: got %s, want %s", tc.x, tc.unit, got, tc.want)
+		}
+	}
+}
+
+func TestNoiseIsShown(t *testing.T) {
+	for want, r := range map[string]result.Row{
+		"160 ± 10":    {Suite: "inprocess", Metric: "time", Value: 164, Spread: 25},
+		"2,400 ± 200": {Suite: "inprocess", Metric: "cpu", Value: 2353, Spread: 410},
+		"0.06 ± 0.02": {Suite: "ordinary", Metric: "hour-ratio", Value: 0.0612, Spread: 0.04},
+		"< 1":         {Suite: "inprocess", Metric: "collection", Value: -0.355},
+		"87.2":        {Suite: "inprocess", Metric: "heap", Value: 87.2, Spread: 1},
+	} {
+		if got := withNoise(r); got != want {
+			t.Errorf("%+v: got %q, want %q", r, got, want)
 		}
 	}
 }

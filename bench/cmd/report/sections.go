@@ -2,7 +2,7 @@ package main
 
 import "slices"
 
-// sections maps each marker name to its tables. Only "headline" repeats results from other sections.
+// sections maps each marker name to its tables. Only the headlines repeat results from other sections.
 var sections = map[string][]table{
 	"headline": {{"one goroutine", "inprocess", headliners, []pick{
 		{label: "hot key, ns", scenario: "hot/one", metric: "time"},
@@ -10,7 +10,15 @@ var sections = map[string][]table{
 		{label: "1M keys, Zipf, ns", scenario: "zipf/one", metric: "time"},
 		{label: "heap, bytes/key", scenario: "insert/one", metric: "heap"},
 	}}},
+	"ordinary-headline": {{"Stint's CPU time ÷ Redis's", "ordinary", ordinarySizes, each(ordinaryLimits, "", pick{peer: "redis_rate", metric: "-ratio"})}},
 
+	"ordinary": {
+		{"÷ strict mode", "ordinary", ordinarySizes, each(ordinaryLimits, "", pick{peer: "strict", metric: "-ratio"})},
+		{"÷ redis_rate", "ordinary", ordinarySizes, each(ordinaryLimits, "", pick{peer: "redis_rate", metric: "-ratio"})},
+		{"% of one core", "ordinary", ordinarySizes, append(
+			each(ordinaryLimits, "", pick{peer: "shared"}), pick{label: "idle, per node", peer: "shared", metric: "idle"},
+		)},
+	},
 	"speed": {
 		{"ns/take, one goroutine", "inprocess", limiters, each(works, "", pick{scenario: "/one", metric: "time"})},
 		{"new keys", "inprocess", limiters, []pick{

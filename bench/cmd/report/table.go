@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -60,12 +61,35 @@ func measured(rows result.Rows, suite string, picks, others []pick) (some []pick
 // cell is the figure, or that there should have been one.
 func cell(rows result.Rows, suite string, at pick) string {
 	if r, ok := rows.Find(suite, at.scenario, at.peer, at.metric); ok {
-		return figure(r.Value, r.Unit)
+		return withNoise(r)
 	}
 	if _, ok := rows.Find(suite, at.scenario, at.peer, result.Failures); ok {
 		return "failed"
 	}
 	return ""
+}
+
+// gcResolution is the least added GC time, in ms, that can be told from the variation between collections.
+const gcResolution = 1
+
+// withNoise formats a result. The in-process times and the ratios of CPU time get half of their
+// interquartile range, because readers compare them closely.
+func withNoise(r result.Row) string {
+	inProcess := r.Suite == "inprocess"
+	switch {
+	case inProcess && r.Metric == "collection" && r.Value < gcResolution:
+		return fmt.Sprint("< ", gcResolution)
+	case r.Spread > 0 && (inProcess && (r.Metric == "time" || r.Metric == "cpu") || r.Suite == "ordinary"):
+		return roundedTo(r.Value, r.Spread/2)
+	}
+	return figure(r.Value, r.Unit)
+}
+
+// roundedTo formats x ± noise, both rounded at the first significant digit of the noise.
+func roundedTo(x, noise float64) string {
+	step := math.Pow10(int(math.Floor(math.Log10(noise))))
+	round := func(v float64) string { return figure(math.Round(v/step)*step, "") }
+	return round(x) + " ± " + round(noise)
 }
 
 // figure has three digits that count, or all before the point; shares have one behind it.
