@@ -25,7 +25,7 @@ func (g *Ledger) retainLogFor(now int64, l *link) {
 		l.retain, l.firstWantAt = true, 0
 	}
 	h := header{kind: kindHolding, origin: g.cfg.Incarnation, peer: l.peer, session: l.session, nonce: l.nonce}
-	g.send(l.peer, encodeFrame(h, &holding{From: l.cursor, Sent: now}))
+	g.send(l.peer, g.encoder.frame(h, &holding{From: l.cursor, Sent: now}))
 }
 
 // handleWant handles a request for chunks. Until every live member retains its log for the
@@ -47,7 +47,7 @@ func (g *Ledger) handleWant(now int64, l *link, h header, m *want) {
 	missing := g.notRetaining(l, m.Holders)
 	if g.join != nil || g.awaitsNewerState(now, l) || len(missing) > 0 && now-l.firstWantAt < g.cfg.HoldTimeout {
 		h.kind = kindRefused
-		g.send(l.peer, encodeFrame(h, &refused{Request: m.Request, Joining: g.join != nil, Missing: missing, Sent: now}))
+		g.send(l.peer, g.encoder.frame(h, &refused{Request: m.Request, Joining: g.join != nil, Missing: missing, Sent: now}))
 		return
 	}
 	if len(missing) > 0 {

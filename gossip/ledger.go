@@ -14,6 +14,8 @@ type Ledger struct {
 	cfg         Config
 	log         log
 	packer      packer
+	encoder     *encoder           // reused for every frame
+	decoder     *decoder           // likewise
 	links       []*link            // send state per peer. Invariant: sorted by incarnation.
 	alive       int                // Invariant: the number of links to live peers.
 	sources     map[uint64]*source // receive state per origin
@@ -55,7 +57,7 @@ type Ledger struct {
 
 // New returns a Ledger with an empty log and no peers.
 func New(cfg Config) *Ledger {
-	g := &Ledger{cfg: cfg.withDefaults(), sources: make(map[uint64]*source)}
+	g := &Ledger{cfg: cfg.withDefaults(), sources: make(map[uint64]*source), encoder: newEncoder(header{}), decoder: newDecoder(nil)}
 	g.overrides.mu = cfg.OverrideLock
 	g.register = newRegister(2 * g.cfg.PartitionMemory)
 	g.log.compose, g.log.expired, g.log.stale = cfg.Compose, cfg.Expired, cfg.Stale
@@ -179,7 +181,7 @@ func (g *Ledger) Goodbye() {
 	g.repair.left = g.cfg.Repairs
 	for _, l := range g.links {
 		if l.deadAt == 0 {
-			g.send(l.peer, encodeFrame(header{kind: kindGoodbye, origin: g.cfg.Incarnation, peer: l.peer}, nil))
+			g.send(l.peer, g.encoder.frame(header{kind: kindGoodbye, origin: g.cfg.Incarnation, peer: l.peer}, nil))
 		}
 	}
 }
@@ -326,7 +328,7 @@ func (g *Ledger) send(to uint64, frame []byte) {
 }
 
 func (g *Ledger) sendBody(to uint64, h header, m message, body []byte) {
-	g.out.Frames = append(g.out.Frames, Frame{to, encodeFramePrefix(h, m, body), body})
+	g.out.Frames = append(g.out.Frames, Frame{to, g.encoder.framePrefix(h, m, body), body})
 }
 
 func (g *Ledger) redial(l *link) {

@@ -59,7 +59,7 @@ func (g *Ledger) ReportDemand(now int64, keys []Demand) {
 	for _, l := range g.links {
 		if l.state == linkEstablished && l.load() < g.window(l) {
 			h := header{kind: kindDemand, origin: g.cfg.Incarnation, peer: l.peer, session: l.session, nonce: l.nonce}
-			g.send(l.peer, encodeFrame(h, &demand{now, keys}))
+			g.send(l.peer, g.encoder.frame(h, &demand{now, keys}))
 		}
 	}
 }

@@ -94,7 +94,7 @@ func (g *Ledger) waitFor(now int64, s *source, f *frame) *deferredBatches {
 	if !g.cfg.Repairs || g.cfg.Overdraws == nil || !s.started || f.batch.From != s.cursor || f.batch.Part != 0 {
 		return nil
 	}
-	follows := decodeFollows(f.body)
+	follows := g.decoder.from(f.body).follows()
 	if _, expected := g.lacks(now, follows); !expected {
 		return nil
 	}
@@ -115,7 +115,7 @@ func (g *Ledger) doubtOvertaking(now int64, origin uint64, body []byte, deltas [
 	if g.cfg.Overdraws == nil {
 		return
 	}
-	if missing, _ := g.lacks(now, decodeFollows(body)); !missing {
+	if missing, _ := g.lacks(now, g.decoder.from(body).follows()); !missing {
 		return
 	}
 	for i := range deltas {
@@ -155,13 +155,11 @@ func (g *Ledger) resumeBatches(now int64) (next int64) {
 	return next
 }
 
-// decodeFollows returns the predecessors in a body, without decoding its entries. They are the
+// follows returns the predecessors in a body, without decoding its entries. They are the
 // first group, if there are any.
 //
 //	[3, (origin number)…]
-func decodeFollows(body []byte) []wordPair {
-	d := newDecoder(body)
-	defer d.release()
+func (d *decoder) follows() []wordPair {
 	d.array(1)
 	d.skip(3)
 	if d.array(1) == 0 || d.array(1) < 2 || d.uint() != groupFollows {

@@ -106,7 +106,8 @@ func (p *reassembly) complete() bool { return len(p.bodies) == p.total }
 // A multi-part batch is acknowledged part by part but applied as a whole. A peer with another
 // hash seed or an incompatible protocol version is ignored and reported once in [Output.Notes].
 func (g *Ledger) Receive(now int64, from uint64, frame []byte) error {
-	f, err := decodeFrame(frame)
+	defer g.decoder.from(nil)
+	f, err := g.decoder.from(frame).frame()
 	if err != nil {
 		return err
 	}
@@ -400,7 +401,7 @@ func (g *Ledger) sendAck(h header, s *source, echo int64, gap bool) {
 }
 
 // reply sends a frame about the origin's log back to it.
-func (g *Ledger) reply(h header, m message) { g.send(h.origin, encodeFrame(h, m)) }
+func (g *Ledger) reply(h header, m message) { g.send(h.origin, g.encoder.frame(h, m)) }
 
 // handleGoodbye drops the cursor of a peer that is leaving.
 func (g *Ledger) handleGoodbye(peer uint64) {

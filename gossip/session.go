@@ -14,7 +14,7 @@ func (g *Ledger) sendHello(now int64, l *link) {
 	l.handshakeAt = now
 	g.markSent(now, l)
 	h := header{kind: kindHello, origin: g.cfg.Incarnation, peer: l.peer, session: l.session}
-	g.send(l.peer, encodeFrame(h, &hello{Version: Version, Oldest: Oldest, Seed: g.cfg.Seed, Sent: now, Wall: g.wall, Joining: g.join != nil, Retires: true, Notices: g.cfg.Notices, Repairs: g.cfg.Repairs}))
+	g.send(l.peer, g.encoder.frame(h, &hello{Version: Version, Oldest: Oldest, Seed: g.cfg.Seed, Sent: now, Wall: g.wall, Joining: g.join != nil, Retires: true, Notices: g.cfg.Notices, Repairs: g.cfg.Repairs}))
 }
 
 // markSent precedes a frame that requires a response. A delayed acknowledgement travels with it.
@@ -175,7 +175,7 @@ func (g *Ledger) retryHandshake(now int64, l *link) (next int64) {
 func (g *Ledger) sendPing(now int64, l *link) {
 	g.markSent(now, l)
 	h := header{kind: kindPing, origin: g.cfg.Incarnation, peer: l.peer, session: l.session, nonce: l.nonce}
-	g.send(l.peer, encodeFrame(h, &ping{Sent: now, Wall: g.wall}))
+	g.send(l.peer, g.encoder.frame(h, &ping{Sent: now, Wall: g.wall}))
 }
 
 // startPayload is the content of a START: all current definitions and records, split into
@@ -231,7 +231,7 @@ func (g *Ledger) sendStartParts(now int64, l *link) {
 		if g.cfg.Repairs {
 			m.IdleFrom = min(g.repair.lastUsage(g.cfg.Incarnation), g.log.head) + 1
 		}
-		g.send(l.peer, encodeFrame(h, m))
+		g.send(l.peer, g.encoder.frame(h, m))
 	}
 }
 

@@ -101,9 +101,9 @@ type body struct {
 }
 
 // decodeBody decodes a body and passes each entry to yield, in the origin's time.
-func decodeBody(data []byte, yield func(Entry)) (body, error) {
-	d := newDecoder(data)
-	defer d.release()
+func decodeBody(data []byte, yield func(Entry)) (body, error) { return newDecoder(data).body(yield) }
+
+func (d *decoder) body(yield func(Entry)) (body, error) {
 	fields := d.array(1)
 	b := body{last: d.int(), first: d.int(), defs: d.definitions()}
 	for groups := d.array(1); groups > 0 && d.err == nil; groups-- {

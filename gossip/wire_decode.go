@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 
 	"github.com/vmihailenco/msgpack/v5"
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
@@ -39,13 +38,11 @@ type frame struct {
 	order   *orderReports
 }
 
-// decodeFrame decodes untrusted input. Every count is checked against the remaining bytes, so
+// frame decodes untrusted input. Every count is checked against the remaining bytes, so
 // it never panics or allocates more than a small multiple of len(data).
-func decodeFrame(data []byte) (*frame, error) {
-	d := newDecoder(data)
-	defer d.release()
+func (d *decoder) frame() (*frame, error) {
 	n := d.array(1)
-	f := &frame{size: len(data), header: header{kind: uint8(min(d.uint(), 255)), origin: d.uint(), peer: d.uint(), session: d.uint(), nonce: d.uint()}}
+	f := &frame{size: len(d.data), header: header{kind: uint8(min(d.uint(), 255)), origin: d.uint(), peer: d.uint(), session: d.uint(), nonce: d.uint()}}
 	own := n - headerFields
 	if own < 0 {
 		d.fail("fields")
@@ -144,23 +141,16 @@ type decoder struct {
 	err  error
 }
 
-var decoders = sync.Pool{New: func() any {
-	r := new(bytes.Reader)
-	return &decoder{r: r, dec: msgpack.NewDecoder(r)}
-}}
-
 func newDecoder(data []byte) *decoder {
-	d := decoders.Get().(*decoder)
+	r := bytes.NewReader(data)
+	return &decoder{data: data, r: r, dec: msgpack.NewDecoder(r)}
+}
+
+// from makes d read data, and returns d.
+func (d *decoder) from(data []byte) *decoder {
 	d.data, d.err = data, nil
 	d.r.Reset(data)
 	return d
-}
-
-// release makes d available for reuse. Calling it is optional.
-func (d *decoder) release() {
-	d.data = nil
-	d.r.Reset(nil)
-	decoders.Put(d)
 }
 
 func (d *decoder) fail(what string) {

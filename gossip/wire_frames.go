@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/vmihailenco/msgpack/v5"
 )
@@ -232,39 +231,32 @@ func (e *encoder) bytes() []byte {
 	return e.buf.Bytes()
 }
 
-// encodeFrame returns a complete frame. m is nil for a kind that has only a header.
-func encodeFrame(h header, m message) []byte {
-	e := frameEncoder(h)
+// frame returns a complete frame. m is nil for a kind that has only a header.
+func (e *encoder) frame(h header, m message) []byte {
+	e.beginFrame(h)
 	if m == nil {
 		e.fields(0)
 	} else {
 		m.encode(e)
 	}
-	return e.finishFrame()
+	return bytes.Clone(e.bytes())
 }
 
-// encodeFramePrefix returns the bytes of a frame that precede body.
-func encodeFramePrefix(h header, m message, body []byte) []byte {
-	e := frameEncoder(h)
+// framePrefix returns the bytes of a frame that precede body.
+func (e *encoder) framePrefix(h header, m message, body []byte) []byte {
+	e.beginFrame(h)
 	m.encode(e)
 	e.check(e.enc.EncodeBytesLen(len(body)))
-	return e.finishFrame()
+	return bytes.Clone(e.bytes())
 }
 
-var frameEncoders = sync.Pool{New: func() any { return newEncoder(header{}) }}
-
-// frameEncoder returns an encoder for one frame, which finishFrame makes available for reuse.
-func frameEncoder(h header) *encoder {
-	e := frameEncoders.Get().(*encoder)
-	e.header = h
-	return e
-}
-
-func (e *encoder) finishFrame() []byte {
-	frame := bytes.Clone(e.bytes())
+// beginFrame keeps the buffer, unless that has grown for an unusually large one.
+func (e *encoder) beginFrame(h header) {
+	if e.buf.Cap() > 4096 {
+		e.buf = bytes.Buffer{}
+	}
 	e.buf.Reset()
-	frameEncoders.Put(e)
-	return frame
+	e.header = h
 }
 
 // State transfer messages.
