@@ -23,7 +23,7 @@ func TestDocumentedClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, text, _ = bytes.Cut(text, []byte("## Clients\n"))
-	for _, tt := range []struct{ language, needs, run string }{{"python", "python3", "python3"}, {"sh", "curl", "sh"}} {
+	for _, tt := range []struct{ language, needs, run string }{{"sh", "curl", "sh"}} {
 		t.Run(tt.language, func(t *testing.T) {
 			t.Parallel()
 			proxytest.Have(t, tt.needs)

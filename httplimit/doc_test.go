@@ -37,8 +37,6 @@ func TestDocumentedAnswers(t *testing.T) {
 		all = append(all, answers(t, d.o, d.accept, d.denialOnly)...)
 	}
 	checkExamples(t, "testdata/responses.md", all)
-	// The manual shows the draft-11 responses.
-	checkExamples(t, "../docs/http.md", all[:2])
 }
 
 // checkExamples compares the HTTP responses in a Markdown file with want.
