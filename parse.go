@@ -288,6 +288,8 @@ func (l *Limit) parseOption(word string, seen map[string]bool, errs *validate.Er
 	case "zone":
 		if l.Zone = value; value == "" {
 			errs.Add("zone is empty: set a value, or omit the option for UTC")
+		} else if strings.EqualFold(value, defaultZone) {
+			l.Zone = defaultZone
 		}
 	case "anchor":
 		if l.Anchor, err = strconv.Atoi(ordinal.ReplaceAllString(value, "$1")); err != nil || l.Anchor < 1 || l.Anchor > maxAnchor {

@@ -33,17 +33,28 @@ type Resolver interface {
 // CheckSeed returns an error if seed is not a valid entry for [Config.Join]. It checks
 // only the syntax.
 func CheckSeed(seed string) error {
-	if name, ok := strings.CutPrefix(seed, srvPrefix); ok {
+	prefix, name := cutSeedPrefix(seed)
+	if prefix == srvPrefix {
 		if name == "" || strings.ContainsAny(name, ":/ ") {
 			return fmt.Errorf("%q: dnssrv+ must be followed by an SRV record name without a port", seed)
 		}
 		return nil
 	}
-	host, port, err := net.SplitHostPort(strings.TrimPrefix(seed, dnsPrefix))
+	host, port, err := net.SplitHostPort(name)
 	if err != nil || host == "" || port == "" || strings.ContainsAny(host, "+/ ") {
 		return fmt.Errorf("%q: use host:port, dns+host:port or dnssrv+name", seed)
 	}
 	return nil
+}
+
+// cutSeedPrefix splits seed after its prefix, which may be in any case or missing.
+func cutSeedPrefix(seed string) (prefix, name string) {
+	for _, prefix := range []string{dnsPrefix, srvPrefix} {
+		if len(seed) >= len(prefix) && strings.EqualFold(seed[:len(prefix)], prefix) {
+			return prefix, seed[len(prefix):]
+		}
+	}
+	return "", seed
 }
 
 // lookUp resolves a seed or address and returns the addresses to try, in random order.
@@ -61,15 +72,16 @@ func (c *Cluster) lookUp(seed string) ([]string, error) {
 
 // listsAll reports whether a seed is a name whose every address is a node.
 func listsAll(seed string) bool {
-	return strings.HasPrefix(seed, srvPrefix) || strings.HasPrefix(seed, dnsPrefix)
+	prefix, _ := cutSeedPrefix(seed)
+	return prefix != ""
 }
 
 // resolveSeed returns all addresses of a seed, in random order.
 func resolveSeed(ctx context.Context, names Resolver, seed string) ([]string, error) {
-	look := services
-	name, ok := strings.CutPrefix(seed, srvPrefix)
-	if !ok {
-		look, name = hosts, strings.TrimPrefix(seed, dnsPrefix)
+	look := hosts
+	prefix, name := cutSeedPrefix(seed)
+	if prefix == srvPrefix {
+		look = services
 	}
 	found, err := look(ctx, names, name)
 	rand.Shuffle(len(found), func(i, j int) { found[i], found[j] = found[j], found[i] })

@@ -17,7 +17,7 @@ import (
 func TestCheckSeed(t *testing.T) {
 	for _, good := range []string{
 		"10.0.0.1:7946", "host:7946", "[fd00::1]:7946", "host:http", "dns+host:7946", "dns+[fd00::1]:7946",
-		"dnssrv+_gossip._tcp.stint.default.svc.cluster.local", "dnssrv+stint.",
+		"dnssrv+_gossip._tcp.stint.default.svc.cluster.local", "dnssrv+stint.", "DNS+stint:7946", "DnsSrv+stint",
 	} {
 		if err := CheckSeed(good); err != nil {
 			t.Error(err)
@@ -99,6 +99,7 @@ func TestLookUp(t *testing.T) {
 		{"dns+many:7946", "10.0.0.3:7946 10.0.0.5:7946 10.0.0.6:7946 [fd00::4]:7946"},
 		{"dnssrv+svc", "10.0.0.2:1 10.0.0.3:2 10.0.0.5:2 10.0.0.6:2 10.0.0.9:4 [fd00::4]:2"},
 		{"dnssrv+rooted", "10.0.0.7:1"},
+		{"DNSSRV+rooted", "10.0.0.7:1"},
 		{"gone:7946", "error: no such host"},
 		{"b:no-such-port", "error: unknown port"},
 		{"dnssrv+ghost", "error: no such host"},

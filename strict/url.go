@@ -85,7 +85,7 @@ func parseLocation(scheme, hostList, rest string) (o rueidis.ClientOption, err e
 	if o, err = rueidis.ParseURL(scheme + "://" + path + "?" + values.Encode()); err != nil || o.Dialer.Timeout < 0 {
 		return o, errors.New("URL: invalid dial_timeout or socket path: use a duration such as 2s, and write %25 for a percent sign")
 	}
-	cluster, err := strconv.ParseBool(values.Get("cluster"))
+	cluster, err := strconv.ParseBool(strings.ToLower(values.Get("cluster")))
 	if err != nil && values.Has("cluster") {
 		return o, &partError{"invalid cluster value", values.Get("cluster"), "use true or false"}
 	}

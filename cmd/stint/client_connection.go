@@ -6,12 +6,14 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/security"
+	"github.com/stint-go/stint/internal/setting"
 )
 
 const (
@@ -54,7 +56,7 @@ func (f *connectionFlags) endpoints(servers ...string) (all []api.Endpoint, err 
 				e.Token = api.BasicToken(u.User.Username(), password)
 			}
 		}
-		if strings.HasPrefix(server, "https://") || f.tls != (security.TLSFiles{}) && !strings.HasPrefix(server, "http://") {
+		if scheme := httpScheme(server); scheme == "https" || scheme == "" && f.tls != (security.TLSFiles{}) {
 			if err := e.UseTLS(f.tls); err != nil {
 				return nil, fmt.Errorf("%w; check --server-ca, --client-cert and --client-key", err)
 			}
@@ -87,10 +89,35 @@ func (f *connectionFlags) token() (*api.Token, error) {
 	return nil, nil
 }
 
+// httpScheme returns "http" or "https" if server starts with that scheme in any case, and otherwise "".
+func httpScheme(server string) string {
+	scheme, _, ok := strings.Cut(strings.ToLower(server), "://")
+	if ok && (scheme == "http" || scheme == "https") {
+		return scheme
+	}
+	return ""
+}
+
+// commaBeforeScheme matches the start of a list's next URL.
+var commaBeforeScheme = regexp.MustCompile(`(?i),\s*(https?://|unix:|$)`)
+
+// splitServers splits a list of servers at commas and line breaks. A password or a socket's path
+// may contain a comma, so after one of those only a scheme starts the next server.
+func splitServers(list string) (servers []string) {
+	for _, part := range setting.Split(commaBeforeScheme.ReplaceAllString(list, "\n$1"), "\n") {
+		if _, socket := api.SocketPath(part); socket || strings.Contains(part, "@") {
+			servers = append(servers, part)
+		} else {
+			servers = append(servers, setting.List(part)...)
+		}
+	}
+	return servers
+}
+
 // parseServer parses a --server, and completes its host and port. The default host is this machine.
 // A path, which is that of a status page, requires a scheme.
 func parseServer(server string) (*url.URL, error) {
-	text, hasScheme := server, strings.HasPrefix(server, "http://") || strings.HasPrefix(server, "https://")
+	text, hasScheme := server, httpScheme(server) != ""
 	if !hasScheme {
 		text = "http://" + server
 	}

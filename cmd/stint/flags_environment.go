@@ -78,6 +78,8 @@ func setFromEnvironment(cmd *cobra.Command, f *pflag.Flag) error {
 		values = setting.Split(limitSeparator.ReplaceAllString(values[0], "\n$1"), "\n")
 	case repeatable && f.Name == "header":
 		values = setting.Split(values[0], "\n")
+	case repeatable && f.Name == "server":
+		values = splitServers(values[0])
 	case repeatable:
 		values = setting.List(values[0])
 	case f.Name != "key": // spaces are part of a key

@@ -12,7 +12,7 @@ import (
 )
 
 // extendFlags makes the flags of cmd and its subcommands accept the usual spellings of
-// durations, counts and log levels.
+// durations, counts, booleans and log levels.
 func extendFlags(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		switch kind := f.Value.Type(); {
@@ -23,6 +23,8 @@ func extendFlags(cmd *cobra.Command) {
 			}
 		case kind == "int", kind == "int64":
 			f.Value = respelled{f.Value, setting.RespellCount}
+		case kind == "bool":
+			f.Value = caseless{f.Value}
 		case f.Name == "log-level":
 			f.Value = respelled{f.Value, respellLevel}
 		}
@@ -45,6 +47,12 @@ func (v respelled) Set(text string) error {
 	}
 	return v.Value.Set(text)
 }
+
+// caseless is a boolean flag that ignores case.
+type caseless struct{ pflag.Value }
+
+func (v caseless) Set(text string) error { return v.Value.Set(strings.ToLower(text)) }
+func (v caseless) IsBoolFlag() bool      { return true }
 
 func respellDuration(text string) (string, error) {
 	d, err := stint.ParseDuration(text)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -63,7 +64,7 @@ An example file (see docs/rules.md for the reference):
 	}
 	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON Schema for rules files, for editors")
 	cmd.Flags().BoolVar(&failOnWarnings, "fail-on-warnings", false, "exit with 1 if there are warnings")
-	merge, _ := strconv.ParseBool(os.Getenv("MERGE_DOMAIN_CONFIG"))
+	merge, _ := strconv.ParseBool(strings.ToLower(os.Getenv("MERGE_DOMAIN_CONFIG")))
 	cmd.Flags().BoolVar(&opts.MergeDomains, "merge-domains", merge, "let the files of a directory share a domain (also MERGE_DOMAIN_CONFIG=true)")
 	return cmd
 }

@@ -146,7 +146,7 @@ func parseNamed(text string) (stint.Limit, error) {
 
 func (f *serveFlags) logger() (*slog.Logger, error) {
 	opts := &slog.HandlerOptions{Level: f.logLevel}
-	switch f.log {
+	switch strings.ToLower(f.log) {
 	case "text":
 		return slog.New(slog.NewTextHandler(escape.Writer(os.Stderr), opts)), nil
 	case "json":

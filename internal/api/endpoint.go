@@ -18,8 +18,8 @@ const SocketHost = "localhost"
 
 // SocketPath returns the path of unix:PATH or unix://PATH, and reports whether addr has that form.
 func SocketPath(addr string) (string, bool) {
-	path, ok := strings.CutPrefix(addr, "unix:")
-	if !ok {
+	scheme, path, ok := strings.Cut(addr, ":")
+	if !ok || !strings.EqualFold(scheme, "unix") {
 		return "", false
 	}
 	return strings.TrimPrefix(path, "//"), true

@@ -126,7 +126,7 @@ type Pattern struct {
 // ParsePattern reads even, skew=SHARE or burst=N.
 func ParsePattern(s string) (Pattern, error) {
 	name, value, _ := strings.Cut(s, "=")
-	switch name {
+	switch strings.ToLower(name) {
 	case "even":
 		if value == "" {
 			return Pattern{}, nil

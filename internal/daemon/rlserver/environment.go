@@ -40,7 +40,7 @@ func (e *environment) check(ok bool, name, want string) {
 }
 
 func (e *environment) enabled(name string) bool {
-	on, err := strconv.ParseBool(e.text(name, "false"))
+	on, err := strconv.ParseBool(strings.ToLower(e.text(name, "false")))
 	e.check(err == nil, name, "true or false")
 	return on
 }
