@@ -34,9 +34,33 @@ type remote struct {
 }
 
 func (r *remote) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&r.server, "server", defaultServer, serverUsage)
+	r.server = defaultServer
+	cmd.Flags().Var(&oneServer{cmd: cmd, value: &r.server}, "server", serverUsage)
+	r.flagsExceptServer(cmd)
+}
+
+func (r *remote) flagsExceptServer(cmd *cobra.Command) {
 	r.connection.register(cmd)
 	cmd.Flags().BoolVar(&r.json, "json", false, "print the response as JSON")
+}
+
+// oneServer is the value of a --server that is not repeatable. It warns if it is repeated.
+type oneServer struct {
+	cmd   *cobra.Command
+	value *string
+	given int
+}
+
+func (s *oneServer) String() string { return *s.value }
+func (s *oneServer) Type() string   { return "string" }
+
+func (s *oneServer) Set(text string) error {
+	*s.value = text
+	s.given++
+	if s.given == 2 {
+		s.cmd.PrintErrf("warning: %s uses only the last --server\n", s.cmd.CommandPath())
+	}
+	return nil
 }
 
 func (r *remote) connect() error {

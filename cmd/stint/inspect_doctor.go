@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 
@@ -12,32 +13,72 @@ import (
 
 func doctorCommand() *cobra.Command {
 	var r remote
+	var lists []string
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "List a server's problems, with causes and remedies",
-		Long: `List what is wrong, as one server sees it: peers whose limits, modes or rules differ,
+		Short: "List the problems of servers, with causes and remedies",
+		Long: `List what is wrong, as each server sees it: peers whose limits, modes or rules differ,
 isolation, blocked UDP, replication lag, possible loss, evicted usage, a failing state file,
-Redis or reload, and certificates near expiry. Run it against each node to check a whole cluster.
+Redis or reload, and certificates near expiry.
 
-Exit codes: 0 no problems, 1 problems, 2 error.`,
-		Example: `  stint doctor --server 10.0.0.7:8080
+To check a whole cluster, give --server for each node. With --json, each server that
+responds gets one line.
+
+Exit codes: 0 no problems, 1 problems, 2 error, such as a server that could not be checked.`,
+		Example: `  stint doctor --server 10.0.0.7:8080 --server 10.0.0.8:8080
   stint doctor --server http://10.0.0.7:3000/debug/stint
   stint doctor --json | jq -r '.problems[].kind'`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var body api.ProblemsResponse
-			err := r.get(cmd, "/v1/problems", &body, func(out io.Writer) error { return printProblems(out, &body) })
-			if err == nil && len(body.Problems) > 0 {
-				return errNo
+			var servers []string
+			for _, list := range lists {
+				items := splitServers(list)
+				if len(items) == 0 {
+					return invalidServer(list)
+				}
+				servers = append(servers, items...)
 			}
-			return err
+			return checkServers(cmd, r, servers)
 		},
 	}
-	r.flags(cmd)
+	cmd.Flags().StringArrayVar(&lists, "server", []string{defaultServer}, serverUsage+" (repeatable or comma-separated)")
+	r.flagsExceptServer(cmd)
 	return cmd
 }
 
-func printProblems(out io.Writer, body *api.ProblemsResponse) error {
+// checkServers prints the problems of every server that responds. A failure outranks problems.
+func checkServers(cmd *cobra.Command, flags remote, servers []string) error {
+	var failures []error
+	var result error
+	separator := ""
+	for _, server := range servers {
+		r := flags
+		r.server = server
+		var body api.ProblemsResponse
+		err := r.get(cmd, "/v1/problems", &body, func(out io.Writer) error {
+			title := separator + escape.Line(body.Node)
+			if len(servers) > 1 {
+				title += " (" + escape.Line(r.name) + ")"
+			}
+			separator = "\n"
+			return printProblems(out, title, &body)
+		})
+		switch {
+		case err != nil && (len(servers) == 1 || cmd.Context().Err() != nil):
+			return err
+		case err != nil:
+			failures = append(failures, err)
+		case len(body.Problems) > 0:
+			result = errNo
+		}
+	}
+	if len(failures) > 0 {
+		return fmt.Errorf("%d of %d servers could not be checked:\n%w", len(failures), len(servers), errors.Join(failures...))
+	}
+	return result
+}
+
+func printProblems(out io.Writer, title string, body *api.ProblemsResponse) error {
 	count := fmt.Sprintf("%d problems", len(body.Problems))
 	switch len(body.Problems) {
 	case 0:
@@ -45,7 +86,7 @@ func printProblems(out io.Writer, body *api.ProblemsResponse) error {
 	case 1:
 		count = "1 problem"
 	}
-	text := fmt.Sprintf("%s: %s\n", escape.Line(body.Node), count)
+	text := fmt.Sprintf("%s: %s\n", title, count)
 	for _, p := range body.Problems {
 		text += fmt.Sprintf("\n%s: %s\n  %s\n", escape.Line(p.Kind), escape.Line(p.Cause), escape.Line(p.Remedy))
 	}

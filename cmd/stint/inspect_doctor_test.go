@@ -36,4 +36,13 @@ func TestDoctor(t *testing.T) {
 	})
 	check(errNo, "[2Jlate\n  Wait.\n")
 	check(errNo, `"kind":"lag","peer":"two"`, "--json")
+
+	healthy, err := stint.Open(stint.Config{Name: "healthy"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer healthy.Close(t.Context())
+	last := httptest.NewServer(daemon.New(healthy, slog.New(slog.DiscardHandler)).Handler())
+	defer last.Close()
+	check(errNo, "Wait.\n\nhealthy ("+last.URL+"): no problems\n", "--server", last.URL)
 }

@@ -87,6 +87,10 @@ func printOvershoot(out io.Writer, limits []api.Overshoot) error {
 			head = ""
 		}
 	}
+	if head == "" {
+		fmt.Fprint(w, "\nBOUND: events by which replication lag could let one key exceed the limit (an estimate)\n",
+			"EXCESS: the most events by which a key exceeded the limit in the last 10 to 20 s\n")
+	}
 	return w.Flush()
 }
 

@@ -34,6 +34,9 @@ e 10.0.0.5:7946 dead 0.0 ms 0.0 ms 0 0 0 B 0 B 0
 LIMIT BOUND EXCESS
 api 12 3
 old 0 1
+
+BOUND: events by which replication lag could let one key exceed the limit (an estimate)
+EXCESS: the most events by which a key exceeded the limit in the last 10 to 20 s
 `
 	var got strings.Builder
 	for line := range strings.Lines("\n" + out.String()) {

@@ -23,7 +23,8 @@ func banCommand() *cobra.Command {
 		Use:   "ban --limit NAME --key KEY --for TIME",
 		Short: "Deny all requests for a key for a period",
 		Long: `Deny all requests for a key on every node for a period. A new ban replaces the key's
-current ban, even if it is shorter. Stint never bans a key automatically.`,
+current ban, even if it is shorter. To ban keys automatically, give the limit the
+option ban=DURATION.`,
 		Example: `  stint ban --limit login --key 192.0.2.7 --for 1h
   stint unban --limit login --key 192.0.2.7`,
 		Args: noArgs,

@@ -15,7 +15,6 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -26,16 +25,19 @@ import (
 func usageCommand() *cobra.Command {
 	var r remote
 	var limit, file string
+	var keys keyValues
 	var overrides, csv bool
 	cmd := &cobra.Command{
-		Use:   "usage --limit NAME {--keys FILE | --overrides}",
+		Use:   "usage --limit NAME {--key KEY | --keys FILE | --overrides}",
 		Short: "List how much of their quota keys have used",
-		Long: `List each key's usage, its quota and the end of its period, fullest first.
+		Long: `List each key's usage, its quota and the end of its period, fullest first. A node
+stores keys as hashes and cannot list them, so you name the keys.
 
 The file has one key per line. Blank lines, repeated keys and spaces around a key are
 ignored; put a key in double quotes to keep its spaces. In CSV, an apostrophe precedes a
 key that a spreadsheet could read as a formula, number or date.`,
-		Example: `  stint usage --limit api --overrides
+		Example: `  stint usage --limit api --key acme --key globex
+  stint usage --limit api --overrides
   stint usage --limit api --keys customers.txt --csv > usage.csv
   echo acme | stint usage --limit api --keys - --json`,
 		Args: noArgs,
@@ -48,10 +50,15 @@ key that a spreadsheet could read as a formula, number or date.`,
 			}
 			r.json = false // the responses are merged and sorted first
 			var rows []api.KeyUsage
-			if overrides {
+			switch {
+			case overrides:
 				rows, err = usageOfOverrides(cmd, &r, limit)
-			} else {
+			case len(keys) > 0:
+				rows, err = fetchUsage(cmd, &r, limit, keys)
+			case file != "":
 				rows, err = usageOfFile(cmd, &r, limit, file)
+			default:
+				err = errors.New("no keys given: use --key KEY, --keys FILE or --overrides")
 			}
 			if err != nil {
 				return err
@@ -68,12 +75,12 @@ key that a spreadsheet could read as a formula, number or date.`,
 	}
 	r.flags(cmd)
 	cmd.Flags().StringVar(&limit, "limit", "", "`NAME` of the limit (required)")
+	cmd.Flags().Var(&keys, "key", "`KEY` to show, such as a user ID or IP address (repeatable)")
 	cmd.Flags().StringVar(&file, "keys", "", "`FILE` with one key per line, or - for standard input")
 	cmd.Flags().BoolVar(&overrides, "overrides", false, "list the keys that have a run-time override")
 	cmd.Flags().BoolVar(&csv, "csv", false, "print CSV")
 	cmd.MarkFlagRequired("limit")
-	cmd.MarkFlagsOneRequired("keys", "overrides")
-	cmd.MarkFlagsMutuallyExclusive("keys", "overrides")
+	cmd.MarkFlagsMutuallyExclusive("key", "keys", "overrides")
 	cmd.MarkFlagsMutuallyExclusive("json", "csv")
 	return cmd
 }
@@ -91,19 +98,28 @@ func usageOfFile(cmd *cobra.Command, r *remote, limit, file string) ([]api.KeyUs
 	return rows, err
 }
 
-// warnOfMisreadKeys warns of unknown keys that look like a row of several columns, or like a quoted
-// key whose backslash became an escape. Both are valid keys, so they are not errors.
+// foreignSyntax matches what suggests a row of a table, an item of a JSON, YAML or SQL list, or a
+// quoted key whose backslash became an escape.
+var foreignSyntax = regexp.MustCompile(`[,;|"\pZ\pC]|^['\x60‘“\[{(<]|^[-+=]+$`)
+
+// warnOfMisreadKeys warns if the list does not seem to have one key per line. Any text is a valid
+// key, so this is not an error.
 func warnOfMisreadKeys(cmd *cobra.Command, rows []api.KeyUsage) {
-	odd := func(r rune) bool { return r == ',' || r == ';' || unicode.IsControl(r) }
 	var suspects []string
+	anyUsed := false
 	for _, u := range rows {
-		if u.Used == 0 && u.Rate == "" && strings.ContainsFunc(u.Key, odd) {
+		anyUsed = anyUsed || u.Used != 0
+		if u.Used == 0 && u.Rate == "" && foreignSyntax.MatchString(u.Key) {
 			suspects = append(suspects, u.Key)
 		}
 	}
-	if len(suspects) > 0 {
-		cmd.PrintErrf("warning: %d of %d keys, such as %s, have no usage and contain a comma, semicolon or escape: "+
-			"use a file with one column, and write a backslash twice inside quotes\n", len(suspects), len(rows), shown(suspects[0]))
+	switch {
+	case len(suspects) > 0:
+		cmd.PrintErrf("warning: %d of %d keys, such as %s, have no usage and contain a separator, quote, bracket or escape: "+
+			"list one key per line and nothing else, and write a backslash twice inside quotes\n", len(suspects), len(rows), shown(suspects[0]))
+	case len(rows) > 0 && !anyUsed:
+		cmd.PrintErrf("warning: no listed key has any usage: check --limit and --server, and that each line, such as %s, is exactly one key\n",
+			shown(rows[0].Key))
 	}
 }
 

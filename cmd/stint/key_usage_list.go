@@ -6,12 +6,30 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
 )
+
+// keyValues holds the distinct values of a repeatable --key. It is not a pflag.SliceValue, so
+// STINT_KEY stays one key even if it has a comma.
+type keyValues []string
+
+func (k *keyValues) String() string { return strings.Join(*k, ",") }
+func (k *keyValues) Type() string   { return "string" }
+
+func (k *keyValues) Set(text string) error {
+	if err := new(keyText).Set(text); err != nil {
+		return err
+	}
+	if !slices.Contains(*k, text) {
+		*k = append(*k, text)
+	}
+	return nil
+}
 
 // readKeyList returns the distinct keys in a file, or in stdin if name is "-".
 func readKeyList(name string, stdin io.Reader) (keys []string, err error) {

@@ -134,10 +134,19 @@ func TestUsageWarnsOfMisreadLines(t *testing.T) {
 	run("", "take", "--key", "a,b")
 	run("", "override", "--key", "c;d", "--rate", "50/day")
 	for keys, want := range map[string]string{
-		"acme\na,b\nc;d\n":        "",
-		"id,plan\nacme,pro\n":     "2 of 2 keys",
-		"acme;\n":                 "acme;",
-		`"CORP\tom"` + "\nacme\n": "1 of 2 keys",
+		"acme\na,b\nc;d\n":                       "",
+		"id,plan\nacme,pro\n":                    "2 of 2 keys",
+		"acme;\n":                                "acme;",
+		`"CORP\tom"` + "\nacme\n":                "1 of 2 keys",
+		"a,b\nacme|pro\n":                        "acme|pro",
+		"a,b\nacme pro\n":                        `"acme pro"`,
+		"a,b\n- acme\n":                          `"- acme"`,
+		"a,b\n'acme'\n":                          "'acme'",
+		`["acme"]` + "\na,b\n":                   "1 of 2 keys",
+		"a,b\n\u200bacme\n":                      "1 of 2 keys",
+		"a,b\n1:acme\n::1\no'neil@example.com\n": "",
+		"acme:pro\n":                             "no listed key has any usage",
+		"c;d\n":                                  "no listed key has any usage",
 	} {
 		if _, warnings := run(keys, "usage", "--keys", "-"); !strings.Contains(warnings, want) || want == "" && warnings != "" {
 			t.Errorf("%q: got %q, want %q", keys, warnings, want)

@@ -90,13 +90,31 @@ Exit codes:
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return fmt.Errorf("%w; see %s --help", err, c.CommandPath())
 	})
-	cmd.AddCommand(serveCommand(), ratelimitCommand(), takeCommand(), peekCommand(), usageCommand(), returnCommand(), resetCommand(),
-		holdCommand(), settleCommand(), releaseCommand(), renewCommand(), banCommand(), unbanCommand(), bansCommand(),
-		overrideCommand(), overridesCommand(), chargeCommand(), limitsCommand(), reloadCommand(), healthCommand(),
-		membersCommand(), topCommand(), loadCommand(), demoCommand(), keygenCommand(), checkConfigCommand(), explainCommand(),
-		replayCommand(), doctorCommand(), versionCommand())
+	addGroup(cmd, "Run a node:", serveCommand(), ratelimitCommand(), keygenCommand())
+	addGroup(cmd, "Consume and refund events:", takeCommand(), peekCommand(), chargeCommand(), returnCommand(),
+		holdCommand(), settleCommand(), releaseCommand(), renewCommand())
+	addGroup(cmd, "Manage keys:", usageCommand(), resetCommand(), overrideCommand(), overridesCommand(),
+		banCommand(), unbanCommand(), bansCommand())
+	addGroup(cmd, "Inspect a server:", doctorCommand(), healthCommand(), membersCommand(), limitsCommand(), topCommand())
+	addGroup(cmd, "Work with rules:", checkConfigCommand(), explainCommand(), replayCommand(), reloadCommand())
+	addGroup(cmd, "Try and measure:", demoCommand(), loadCommand())
+	const other = "Other commands:"
+	addGroup(cmd, other, versionCommand())
+	cmd.SetHelpCommandGroupID(other)
+	cmd.SetCompletionCommandGroupID(other)
 	extendFlags(cmd)
 	return cmd
+}
+
+func init() { cobra.EnableCommandSorting = false } // each group starts with its main command
+
+// addGroup adds subcommands that the help lists under a title.
+func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, cmd := range commands {
+		cmd.GroupID = title
+	}
+	root.AddCommand(commands...)
 }
 
 // flagError adds the flag's name to an error about its value.

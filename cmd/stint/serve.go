@@ -59,7 +59,11 @@ Owner mode:
 Strict mode:
   With --redis URL, a limit with mode=strict is exact: Redis decides every take. While
   Redis is unavailable, the limit's on_failure policy applies: peers (default), local,
-  open or closed. With near=0.8, Redis decides only once 80% of the limit is used.
+  open or closed.
+
+  near=0.8 saves Redis calls while a key has used less than 80% of its limit. Without
+  --gossip, the node leases events from Redis, which counts them before they are used.
+  With --gossip, it decides as in shared mode, so a burst can exceed the limit.
 
   bill='1000/day mode=strict on_failure=closed'
   mail='100/h mode=strict near=0.8'
