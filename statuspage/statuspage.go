@@ -1,7 +1,7 @@
 // Package statuspage serves a node's status page from your own HTTP server. It is the page that
-// stint serve has at /ui/: live charts per limit, cluster members, the most denied keys, Redis
-// health and reload errors. The stint command accepts the page's URL as --server, and has the
-// permissions that [Options] gives its requests.
+// stint serve has at /ui/: live charts per limit, cluster members, the most denied keys, bans,
+// Redis health and reload errors. The stint command accepts the page's URL as --server, and has
+// the permissions that [Options] gives its requests.
 //
 // The handler authenticates nobody, and the page shows keys and peer addresses. Mount it behind
 // your own authentication.
@@ -26,7 +26,8 @@ type Options struct {
 	// are rejected, so it can rely on a session cookie.
 	IsAdmin func(*http.Request) bool
 	// CanLookUp reports whether a request that is not an admin's may read the state of keys, with
-	// stint peek, usage, bans and overrides. It permits no change. If it is nil, only admins may.
+	// stint peek, usage, bans and overrides, and see the page's list of bans. It permits no change.
+	// If it is nil, only admins may.
 	CanLookUp func(*http.Request) bool
 	// Rules is the node's rules file, if it has one. The page then shows its status, and
 	// finds keys as [rules.Set.Resolve] does.

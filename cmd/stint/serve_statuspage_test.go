@@ -69,8 +69,8 @@ func TestStatusPage(t *testing.T) {
 	}
 }
 
-// serveEmbeddedPage returns the URL of a read-only page. A request for /define adds a limit, and one
-// for /provoke causes the problems that the daemons cannot easily be given.
+// serveEmbeddedPage returns the URL of a read-only page. A request for /define adds a limit, /ban bans
+// secret keys, and /provoke causes the problems that the daemons cannot easily be given.
 func serveEmbeddedPage(t *testing.T) string {
 	network := memnet.New(1)
 	open := func(cfg stint.Config, ip string) *stint.Node {
@@ -84,7 +84,9 @@ func serveEmbeddedPage(t *testing.T) string {
 	}
 	node := open(stint.Config{MaxKeys: 1000, MaxLimits: 30}, "10.0.0.1")
 	peer := open(stint.Config{Name: "distant", Join: []string{"10.0.0.1:7946"}}, "10.0.0.2")
-	page, err := statuspage.Handler(node, statuspage.Options{})
+	page, err := statuspage.Handler(node, statuspage.Options{
+		CanLookUp: func(r *http.Request) bool { return len(r.CookiesNamed("support")) > 0 },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,6 +94,15 @@ func serveEmbeddedPage(t *testing.T) string {
 	mux.Handle("/debug/limits/", page)
 	mux.HandleFunc("/define", func(_ http.ResponseWriter, r *http.Request) {
 		node.Allow("key", stint.PerSecond(1).WithName(r.FormValue("name")))
+	})
+	mux.HandleFunc("/ban", func(_ http.ResponseWriter, r *http.Request) {
+		limit := stint.PerSecond(1).WithName("limit-0")
+		node.Limiter(limit).HideKeys()
+		for i := range 30 {
+			if err := node.Ban(r.Context(), fmt.Sprint("hunter2-", i), limit, time.Hour); err != nil {
+				t.Error(err)
+			}
+		}
 	})
 	mux.HandleFunc("/provoke", func(_ http.ResponseWriter, r *http.Request) {
 		switch r.FormValue("kind") {

@@ -1,9 +1,13 @@
 package daemon
 
 import (
+	"cmp"
 	"errors"
+	"math"
 	"net/http"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
@@ -69,10 +73,22 @@ func (d *Daemon) changeBans(w http.ResponseWriter, r *http.Request, op string, t
 	}
 }
 
-func (d *Daemon) bans(w http.ResponseWriter, _ *http.Request) {
+// bans lists the first n active bans, by default all. With hide_keys, secret keys appear as digests.
+func (d *Daemon) bans(w http.ResponseWriter, r *http.Request) {
+	query := r.URL.Query()
+	n, ok := readSize(w, query, math.MaxInt)
+	if !ok {
+		return
+	}
+	hide, err := strconv.ParseBool(cmp.Or(strings.ToLower(query.Get("hide_keys")), "false"))
+	if err != nil {
+		fail(w, http.StatusBadRequest, "hide_keys is %q: use true or false", query.Get("hide_keys"))
+		return
+	}
+	bans := d.node.Bans()
 	all := []api.Ban{}
-	for _, b := range d.node.Bans() {
-		all = append(all, api.Ban{Limit: b.Limit, Key: d.listedKey(b.Key, b.Limit), For: api.Seconds(b.For)})
+	for _, b := range bans[:min(n, len(bans))] {
+		all = append(all, api.Ban{Limit: b.Limit, Key: d.listedKey(b.Key, b.Limit, hide), For: api.Seconds(b.For)})
 	}
 	reply(w, http.StatusOK, api.BansResponse{Bans: all})
 }

@@ -298,6 +298,9 @@ func TestRoutes(t *testing.T) {
 	if resp, _ := call(t, h, "GET", "/v1/nix", ""); resp.StatusCode != 404 {
 		t.Errorf("GET /v1/nix: %d, want 404", resp.StatusCode)
 	}
+	if resp, body := call(t, h, "GET", "/", ""); resp.StatusCode != 404 || !strings.Contains(body["error"].(string), "/ui/") {
+		t.Errorf("GET /: %d %v, want 404 with the path of the status page", resp.StatusCode, body)
+	}
 }
 
 // A page of another site, in the browser of somebody who reaches the daemon, changes nothing.

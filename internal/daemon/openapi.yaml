@@ -313,10 +313,14 @@ paths:
       operationId: listBans
       summary: List bans
       security: [{adminToken: []}]
+      parameters:
+        - {name: "n", in: query, description: List only the first n bans., schema: {type: integer, minimum: 1}}
+        - {name: hide_keys, in: query, description: Show secret keys as digests., schema: {type: boolean, default: false}}
       responses:
         "200":
           description: The active bans.
           content: {application/json: {schema: {$ref: "#/components/schemas/Bans"}}}
+        "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
   /v1/override:

@@ -107,7 +107,7 @@ func (d *Daemon) overrides(w http.ResponseWriter, r *http.Request) {
 	}
 	body := api.OverridesResponse{Overrides: make([]api.Override, len(page)), Next: next}
 	for i, o := range page {
-		key := d.listedKey(o.Key, targets[0].Limit.Name)
+		key := d.listedKey(o.Key, targets[0].Limit.Name, false)
 		body.Overrides[i] = api.Override{Key: key, Rate: o.Limit.String(), Until: o.Until.UTC(), Temporary: o.Temporary}
 	}
 	reply(w, http.StatusOK, body)

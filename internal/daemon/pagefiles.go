@@ -27,6 +27,7 @@ var contentTypes = map[string]string{
 type pageConfig struct {
 	API      string `json:"api"`       // URL of /v1/, relative to the page
 	ReadOnly bool   `json:"read_only"` // hide the admin controls
+	ListBans bool   `json:"list_bans"` // the viewer may call /v1/bans
 }
 
 // ServeHTTP serves the file named by the last element of the path, so it works under any prefix.

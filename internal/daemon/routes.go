@@ -78,7 +78,7 @@ func (d *Daemon) Handler() http.Handler {
 		})
 	}
 	d.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		fail(w, http.StatusNotFound, "no such path: %s", r.URL.Path)
+		fail(w, http.StatusNotFound, "no such path: %s; the status page is at /ui/, and the API is described at /openapi.yaml", r.URL.Path)
 	})
 	return timed(withBodyBudget(d.mux))
 }

@@ -5,10 +5,12 @@ import (
 	"path"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/redact"
 )
 
 // statusPage is the page at /ui/. Its files hold no data, so they need no token.
-var statusPage = pageConfig{API: "../v1/"}
+var statusPage = pageConfig{API: "../v1/", ListBans: true}
 
 // A permission is what a request to an embedded page needs.
 type permission int
@@ -52,7 +54,8 @@ func (d *Daemon) EmbeddedPage(isAdmin, canLookUp func(*http.Request) bool) http.
 		case name == "healthz":
 			call.method, call.serve = "GET", d.healthz
 		case !known || !inAPI:
-			call.method, call.needs, call.serve = "GET", mayView, pageConfig{API: "v1/", ReadOnly: !admin}.ServeHTTP
+			page := pageConfig{API: "v1/", ReadOnly: !admin, ListBans: admin || name == "config.json" && canLookUp(r)}
+			call.method, call.needs, call.serve = "GET", mayView, page.ServeHTTP
 		}
 		w.Header().Set("Cache-Control", "no-store")
 		switch {
@@ -72,11 +75,15 @@ func (d *Daemon) EmbeddedPage(isAdmin, canLookUp func(*http.Request) bool) http.
 	}))
 }
 
-// listedKey returns the key of a ban or override as a list shows it. An embedded page shows no
-// secret key, even one that was stored before its limit was known to have secret keys.
-func (d *Daemon) listedKey(key, limit string) string {
-	if !d.embedded {
+// listedKey returns the key of a ban or override as a list shows it. With hide, and always on an
+// embedded page, it shows no secret key, even one stored before its limit was known to have any.
+func (d *Daemon) listedKey(key, limit string, hide bool) string {
+	if !hide && !d.embedded {
 		return key
+	}
+	// The rules know of a credential before the node's first request does.
+	if t, err := d.resolveTake(&api.Target{Limit: limit, Key: &key}); err == nil && t.Credential && !redact.IsLabel(key) {
+		return redact.Key(key)
 	}
 	return d.node.ShownKey(key, stint.Limit{Name: limit})
 }

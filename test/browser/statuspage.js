@@ -80,6 +80,22 @@ async function signIn(token) {
   await page.keyboard.press('Enter');
 }
 
+/**
+ * Checks that the page fits each width, and saves pictures if STINT_TEST_SCREENSHOTS names a directory.
+ * @param {string} name
+ */
+async function screenshots(name) {
+  const directory = process.env.STINT_TEST_SCREENSHOTS;
+  for (const width of [360, 390, 1280]) {
+    await page.setViewportSize({ width, height: 800 });
+    for (const colorScheme of /** @type {const} */ (['light', 'dark'])) {
+      await page.emulateMedia({ colorScheme });
+      if (directory) await page.screenshot({ path: `${directory}/${name}-${width}-${colorScheme}.png`, fullPage: true });
+      assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width);
+    }
+  }
+}
+
 test('only the admin token signs in', async () => {
   await page.goto(`${one.url}/ui`);
   await signIn('wrong');
@@ -134,7 +150,13 @@ test('reset, ban and override take effect on another node', async () => {
   await press('Ban');
   await shows('#decision', 'Banned');
   await eventually(async () => (await peekAtTwo()).banned);
+  await shows('#ban-list tr', /api(10|9\.\d) min/);
+  await page.locator('#ban-list').getByRole('button', { name: MARKUP }).press('Enter');
+  await shows('#result:focus', 'Banned');
+  assert.equal(await page.locator('main img').count(), 0);
+  await screenshots('healthy');
   await press('Unban');
+  await page.locator('#banned').waitFor({ state: 'hidden' });
   await eventually(async () => (await peekAtTwo()).ok);
   await shows('#outcome', 'Ban lifted');
 
@@ -160,15 +182,18 @@ test('reset, ban and override take effect on another node', async () => {
 test('problems show, and go once they are fixed', async () => {
   const healthy = () => page.locator('#problems').waitFor({ state: 'hidden' });
   await healthy();
+  await shows('#connection[data-tone=good]', /^Live$/);
   const rules = await readFile(three.rules, 'utf8');
   await writeFile(three.rules, rules.replace('5/day', '5/day mode=local'));
   await rename(one.stateDir, `${one.stateDir}.gone`);
   await shows('#problems li', /limit mismatch.*mode=local at three/);
   await shows('#problems li', /rules mismatch.*at three/);
   await shows('#problems li', /state file.*Free space/);
+  await shows('#connection[data-tone=bad]', /\d problems/);
   await writeFile(three.rules, rules);
   await rename(`${one.stateDir}.gone`, one.stateDir);
   await healthy();
+  await shows('#connection[data-tone=good]', /^Live$/);
 });
 
 test('a killed node, a Redis outage and a reload error show', async () => {
@@ -186,16 +211,14 @@ test('a killed node, a Redis outage and a reload error show', async () => {
   await shows('#problems li', /store.*Redis/);
 });
 
-test('the page fits a desktop and a phone', async () => {
-  const directory = process.env.STINT_TEST_SCREENSHOTS;
-  for (const width of [1280, 360]) {
-    await page.setViewportSize({ width, height: 800 });
-    for (const colorScheme of /** @type {const} */ (['light', 'dark'])) {
-      await page.emulateMedia({ colorScheme });
-      if (directory) await page.screenshot({ path: `${directory}/${width}-${colorScheme}.png`, fullPage: true });
-      assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width);
-    }
-  }
+test('the page fits a desktop and a phone', () => screenshots('problems'));
+
+test('on a phone, the key lookup and the members come before the charts', async () => {
+  await page.setViewportSize({ width: 390, height: 800 });
+  /** @param {string} selector */
+  const top = (selector) => page.locator(selector).evaluate((element) => element.getBoundingClientRect().top);
+  assert.ok((await top('#lookup')) < (await top('#members')));
+  assert.ok((await top('#members')) < (await top('#charts')));
 });
 
 test('an unknown limit is reported', async () => {
@@ -223,6 +246,18 @@ test('an embedded page is read-only, with no limits or many', async () => {
   await shows('#charts-note', '12 of 20');
   await page.getByLabel('Filter limits').fill('-19');
   assert.deepEqual(await page.locator('#charts h3').allTextContents(), ['limit-19']);
+});
+
+test('an embedded page lists bans only with permission, and hides secret keys', async () => {
+  await fetch(new URL('/ban', setup.embedded));
+  await shows('#bans', '30');
+  await shows('#read-only', 'Read-only');
+  assert.ok(await page.locator('#banned').isHidden());
+  await page.context().addCookies([{ name: 'support', value: 'yes', url: new URL('/', setup.embedded).href }]);
+  await page.reload();
+  await shows('#ban-note', 'first 20 of 30');
+  assert.equal(await page.locator('#ban-list .key:disabled', { hasText: /^sha256:/ }).count(), 20);
+  assert.ok(!(await page.content()).includes('hunter2'));
 });
 
 test('an embedded page shows problems too', async () => {

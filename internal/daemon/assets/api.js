@@ -1,7 +1,7 @@
 // Calls to the HTTP API. The types list the fields of package internal/api that the page reads.
 
 /**
- * @typedef {{api: string, read_only: boolean}} Config
+ * @typedef {{api: string, read_only: boolean, list_bans: boolean}} Config
  * @typedef {{limit: string, key: string}} Target
  * @typedef {{name: string, limit: string, allowed: number, denied: number}} LimitStats
  * @typedef {{name: string, addr: string, incarnation: string, state: string, joining: boolean,
@@ -15,7 +15,8 @@
  *   would_deny?: boolean, used?: number, quota?: number, period_end?: string,
  *   estimated?: boolean}} Decision
  * @typedef {{problems: {kind: string, cause: string, remedy: string}[]}} Problems
- * @typedef {{stats: Stats, problems: Problems, top: Top, peek: Decision}} Responses
+ * @typedef {{bans: (Target & {for: number})[]}} Bans
+ * @typedef {{stats: Stats, problems: Problems, top: Top, bans: Bans, peek: Decision}} Responses
  * @typedef {'reset' | 'ban' | 'unban' | 'override'} Operation
  * @typedef {{for?: number, rate?: string, remove?: boolean, temporary?: boolean}} Change
  */

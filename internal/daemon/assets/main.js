@@ -4,7 +4,7 @@ import { refreshKey } from './admin.js';
 import { get, loadConfig, setToken, token, TokenError } from './api.js';
 import { updateCharts } from './charts.js';
 import { find, formatError, input, onSubmit, renderList, setText } from './dom.js';
-import { renderHealth, renderMembers, renderProblems, renderTop } from './status.js';
+import { refreshBans, renderHealth, renderMembers, renderProblems, renderTop } from './status.js';
 
 const POLL_MS = 1000;
 
@@ -22,7 +22,8 @@ async function poll() {
 }
 
 async function refresh() {
-  const { read_only: readOnly } = await loadConfig();
+  const config = await loadConfig();
+  const readOnly = config.read_only;
   const top = await get('top');
   const problems = await get('problems');
   const stats = await get('stats');
@@ -39,7 +40,7 @@ async function refresh() {
   find('#dashboard').hidden = false;
   find('#dashboard').classList.remove('stale');
   setText(find('#disconnected'), '');
-  setText(find('#connection'), 'Live', 'good');
+  await refreshBans(stats, config);
   await refreshKey();
 }
 

@@ -1,15 +1,23 @@
-// The node's health and problems, its members and its most denied keys.
+// The node's health and problems, its members, and its most denied and banned keys.
 
 import { lookUp } from './admin.js';
-import { find, formatDuration, formatNumber, printable, renderList, setText } from './dom.js';
+import { get } from './api.js';
+import { find, formatDuration, formatError, formatNumber, printable, renderList, setText } from './dom.js';
 
 /**
- * @import {Member, Problems, Stats, Top} from './api.js'
+ * @import {Config, Member, Problems, Stats, Target, Top} from './api.js'
  * @import {Label} from './dom.js'
  */
 
 // The node truncates keys to 128 bytes, or up to three fewer at a character boundary.
 const MAX_WHOLE_KEY_BYTES = 124;
+const HIDDEN_KEY = /^sha256:[0-9a-f]{16}$/;
+const MAX_BANS = 20;
+// The node sorts all its bans for each request, so a long list is fetched less often.
+const MANY_BANS = 1000;
+const MANY_BANS_POLL_MS = 10_000;
+
+let nextBansPoll = 0;
 
 /** @param {Stats} stats */
 export function renderHealth(stats) {
@@ -33,7 +41,10 @@ export function renderHealth(stats) {
 
 /** @param {Problems} response */
 export function renderProblems({ problems }) {
-  find('#problems').hidden = problems.length === 0;
+  const count = problems.length;
+  if (count === 0) setText(find('#connection'), 'Live', 'good');
+  else setText(find('#connection'), `Live, ${count} ${count === 1 ? 'problem' : 'problems'}`, 'bad');
+  find('#problems').hidden = count === 0;
   const rows = problems.map((problem, i) => ({ ...problem, id: `${i}` }));
   renderList(find('#problems'), '#problem', rows, (p) => p.id, (row, problem) => {
     setText(find('.kind', row), printable(problem.kind.replaceAll('_', ' ')));
@@ -74,14 +85,51 @@ function memberState(member) {
 export function renderTop({ top, within }, readOnly) {
   setText(find('#top-scope'), top.length ? `Last ${formatDuration(within)}, this node only` : 'This node only');
   setText(find('#top-note'), top.length ? '' : 'Nothing was denied in the last minute.');
-  renderList(find('#top'), '#denied-key', top, (k) => `${k.limit} ${k.key}`, (row, denied) => {
-    // Looking up a key that was truncated, or was not UTF-8, would find a different key.
-    const truncated = new TextEncoder().encode(denied.key).length > MAX_WHOLE_KEY_BYTES;
+  renderKeys('#top', top, readOnly, (k) => formatNumber(k.events) + (k.error ? ` ±${formatNumber(k.error)}` : ''));
+}
+
+/**
+ * @param {Stats} stats
+ * @param {Config} config
+ */
+export async function refreshBans({ bans: total }, { list_bans: permitted, read_only: readOnly }) {
+  const section = find('#banned');
+  if (!permitted || total === 0) {
+    section.hidden = true;
+    return;
+  }
+  if (total > MANY_BANS && performance.now() < nextBansPoll) return;
+  nextBansPoll = performance.now() + MANY_BANS_POLL_MS;
+  try {
+    const { bans } = await get('bans', { n: `${MAX_BANS}`, hide_keys: 'true' });
+    renderKeys('#ban-list', bans, readOnly, (ban) => formatDuration(ban.for));
+    const more = `Showing the first ${MAX_BANS} of ${formatNumber(total)}. The command "stint bans" lists them all.`;
+    setText(find('#ban-note'), total > MAX_BANS ? more : '');
+  } catch (error) {
+    find('#ban-list').replaceChildren();
+    setText(find('#ban-note'), formatError(error), 'bad');
+  }
+  section.hidden = false;
+}
+
+/**
+ * Fills a table with keys that an admin can select to look them up.
+ * @template {Target} Item
+ * @param {string} selector
+ * @param {Item[]} items
+ * @param {boolean} readOnly
+ * @param {(item: Item) => string} formatValue
+ */
+function renderKeys(selector, items, readOnly, formatValue) {
+  renderList(find(selector), '#key-row', items, (k) => `${k.limit} ${k.key}`, (row, item) => {
+    // Looking up a key that was truncated, hidden or not UTF-8 would find a different key.
+    const truncated = new TextEncoder().encode(item.key).length > MAX_WHOLE_KEY_BYTES;
+    const altered = truncated || HIDDEN_KEY.test(item.key) || item.key.includes('\ufffd');
     const button = find('.key', row);
-    button.toggleAttribute('disabled', readOnly || truncated || denied.key.includes('\ufffd'));
-    button.onclick = () => lookUp(denied);
-    setText(button, printable(denied.key) + (truncated ? '…' : ''));
-    setText(find('.limit', row), printable(denied.limit));
-    setText(find('.events', row), formatNumber(denied.events) + (denied.error ? ` ±${formatNumber(denied.error)}` : ''));
+    button.toggleAttribute('disabled', readOnly || altered);
+    button.onclick = () => lookUp(item);
+    setText(button, printable(item.key) + (truncated ? '…' : ''));
+    setText(find('.limit', row), printable(item.limit));
+    setText(find('.value', row), formatValue(item));
   });
 }
