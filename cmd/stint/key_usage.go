@@ -98,9 +98,9 @@ func usageOfFile(cmd *cobra.Command, r *remote, limit, file string) ([]api.KeyUs
 	return rows, err
 }
 
-// foreignSyntax matches what suggests a row of a table, an item of a JSON, YAML or SQL list, or a
-// quoted key whose backslash became an escape.
-var foreignSyntax = regexp.MustCompile(`[,;|"\pZ\pC]|^['\x60‘“\[{(<]|^[-+=]+$`)
+// foreignSyntax matches what suggests a row of a table, an item of a JSON, YAML or SQL list, a
+// quoted key whose backslash became an escape, or a letter that was split from its accent.
+var foreignSyntax = regexp.MustCompile(`[,;|"\pZ\pC\x{300}-\x{36F}]|^['\x60‘“\[{(<]|^[-+=]+$`)
 
 // warnOfMisreadKeys warns if the list does not seem to have one key per line. Any text is a valid
 // key, so this is not an error.
@@ -115,7 +115,7 @@ func warnOfMisreadKeys(cmd *cobra.Command, rows []api.KeyUsage) {
 	}
 	switch {
 	case len(suspects) > 0:
-		cmd.PrintErrf("warning: %d of %d keys, such as %s, have no usage and contain a separator, quote, bracket or escape: "+
+		cmd.PrintErrf("warning: %d of %d keys, such as %s, have no usage and contain a separator, quote, bracket, escape or combining accent: "+
 			"list one key per line and nothing else, and write a backslash twice inside quotes\n", len(suspects), len(rows), shown(suspects[0]))
 	case len(rows) > 0 && !anyUsed:
 		cmd.PrintErrf("warning: no listed key has any usage: check --limit and --server, and that each line, such as %s, is exactly one key\n",

@@ -54,11 +54,11 @@ func readKeyList(name string, stdin io.Reader) (keys []string, err error) {
 			continue
 		}
 		if !utf8.ValidString(key) || strings.ContainsFunc(key, unicode.IsControl) {
-			return nil, fmt.Errorf("line %d has control characters or is not UTF-8: use a UTF-8 text file with one key per line", i+1)
+			return nil, fmt.Errorf("line %d has a tab or other control character, or is not UTF-8: use a UTF-8 text file with one key per line", i+1)
 		}
 		if key[0] == '"' {
 			if key, err = strconv.Unquote(key); err != nil || !utf8.ValidString(key) {
-				return nil, fmt.Errorf(`line %d is not one quoted key: close the quotes, and write \" and \\ inside them`, i+1)
+				return nil, fmt.Errorf(`line %d is not one quoted key: list one key per line and nothing else, close the quotes, and write \" and \\ inside them`, i+1)
 			}
 		}
 		if !seen[key] {

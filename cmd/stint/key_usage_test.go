@@ -145,6 +145,7 @@ func TestUsageWarnsOfMisreadLines(t *testing.T) {
 		`["acme"]` + "\na,b\n":                   "1 of 2 keys",
 		"a,b\n\u200bacme\n":                      "1 of 2 keys",
 		"a,b\n1:acme\n::1\no'neil@example.com\n": "",
+		"a,b\nmu\u0308ller\n":                    "1 of 2 keys",
 		"acme:pro\n":                             "no listed key has any usage",
 		"c;d\n":                                  "no listed key has any usage",
 	} {

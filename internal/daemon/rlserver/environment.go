@@ -11,7 +11,7 @@ import (
 )
 
 // environment reads variables, collects their errors and remembers which were read.
-// An empty variable counts as unset.
+// Surrounding space is ignored, and an empty variable counts as unset.
 type environment struct {
 	values map[string]string
 	read   map[string]bool
@@ -22,7 +22,7 @@ func newEnvironment(environ []string) *environment {
 	e := &environment{values: map[string]string{}, read: map[string]bool{}}
 	for _, entry := range environ {
 		name, value, _ := strings.Cut(entry, "=")
-		e.values[name] = value
+		e.values[name] = strings.TrimSpace(value)
 	}
 	return e
 }

@@ -45,6 +45,13 @@ func TestServiceOptions(t *testing.T) {
 	}
 }
 
+func TestValuesIgnoreCaseAndSurroundingSpace(t *testing.T) {
+	s, err := ParseSettings([]string{"SHADOW_MODE=tRUE\r", "LOG_FORMAT= JSON ", "PORT=80\r", "GRPC_MAX_CONNECTION_AGE=1h ", "NEAR_LIMIT_RATIO=0.5\r"})
+	if err != nil || !s.Service.ShadowMode || s.LogFormat != "json" {
+		t.Errorf("got %+v, %v", s, err)
+	}
+}
+
 func TestInvalidSettingsAreAllNamed(t *testing.T) {
 	invalid := strings.Fields(`GRPC_PORT=65536 DEBUG_PORT=x SHADOW_MODE=yes LOG_LEVEL=loud LOG_FORMAT=xml NEAR_LIMIT_RATIO=NaN
 		GRPC_MAX_CONNECTION_AGE=-1s PROMETHEUS_PATH=metrics CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS=hunter2`)
