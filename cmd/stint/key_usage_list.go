@@ -6,12 +6,30 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
 )
+
+// keyValues holds the distinct values of a repeatable --key. It is not a pflag.SliceValue, so
+// STINT_KEY stays one key even if it has a comma.
+type keyValues []string
+
+func (k *keyValues) String() string { return strings.Join(*k, ",") }
+func (k *keyValues) Type() string   { return "string" }
+
+func (k *keyValues) Set(text string) error {
+	if err := new(keyText).Set(text); err != nil {
+		return err
+	}
+	if !slices.Contains(*k, text) {
+		*k = append(*k, text)
+	}
+	return nil
+}
 
 // readKeyList returns the distinct keys in a file, or in stdin if name is "-".
 func readKeyList(name string, stdin io.Reader) (keys []string, err error) {
@@ -36,11 +54,11 @@ func readKeyList(name string, stdin io.Reader) (keys []string, err error) {
 			continue
 		}
 		if !utf8.ValidString(key) || strings.ContainsFunc(key, unicode.IsControl) {
-			return nil, fmt.Errorf("line %d has control characters or is not UTF-8: use a UTF-8 text file with one key per line", i+1)
+			return nil, fmt.Errorf("line %d has a tab or other control character, or is not UTF-8: use a UTF-8 text file with one key per line", i+1)
 		}
 		if key[0] == '"' {
 			if key, err = strconv.Unquote(key); err != nil || !utf8.ValidString(key) {
-				return nil, fmt.Errorf(`line %d is not one quoted key: close the quotes, and write \" and \\ inside them`, i+1)
+				return nil, fmt.Errorf(`line %d is not one quoted key: list one key per line and nothing else, close the quotes, and write \" and \\ inside them`, i+1)
 			}
 		}
 		if !seen[key] {
