@@ -1,17 +1,13 @@
 package replay
 
 import (
-	"bytes"
-	"cmp"
 	"errors"
 	"net"
-	"net/http"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/segmentio/encoding/json"
 )
 
 // An entry is one logged request.
@@ -19,15 +15,43 @@ type entry struct {
 	at                                 int64 // Unix nanoseconds
 	line                               int64
 	client, user, method, target, host string
-	status                             int
-	headers                            []header // only those that the rules read
+	forwarded                          string   // the addresses before client, as in X-Forwarded-For
+	status                             int      // 0 if there was no response
+	headers                            []header // only those that the rules read, and addressHeaders
+	format                             *format
+	wrappers                           wrappers
+	traits                             traits
 }
 
 type header struct{ name, value string }
 
+// traits is a set of facts about a line that the report may have to mention.
+type traits uint8
+
+const (
+	chained       traits = 1 << iota // client is the last forwarded address, not the connection's
+	cutShort                         // the line ends inside a field
+	unknownPrefix                    // text before the client was ignored
+	addressAsHost
+	wordAsHost // the host has no dot
+	withPort   // forwarded ends in a port, as a backend's address does
+	asBackend  // forwarded was dropped for that reason
+)
+
+// A format describes a kind of line for the report.
+type format struct {
+	name      string
+	server    string // formats that one log can mix share a value
+	client    string // the field of entry.client
+	forwarded string // the field of entry.forwarded
+}
+
+const forwardedFor = "X-Forwarded-For"
+
 // The reasons for skipping a line. None quotes the line, which may contain secrets.
 var (
-	errFormat  = errors.New("not in the common, combined or Caddy JSON format")
+	errFormat  = errors.New("unknown format: use the common or combined format, or a default format of Caddy, Traefik, Envoy, Istio or AWS ALB")
+	errJSON    = errors.New("unknown format: JSON lines must be whole access log entries of Caddy, Traefik or Envoy")
 	errTime    = errors.New("invalid time")
 	errRequest = errors.New("no HTTP request")
 	errCR      = errors.New("lines end in CR: convert them to LF")
@@ -38,200 +62,132 @@ var (
 type parser struct {
 	wanted map[string]bool // canonical header names
 
-	headers   http.Header // reused for each JSON line
-	lastStamp string      // consecutive lines usually share a time
+	buffers   jsonBuffers
+	lastStamp string // consecutive lines usually share a time
 	lastTime  int64
 }
 
-func (p *parser) parse(line []byte) (*entry, error) {
-	if bytes.IndexByte(line, '\r') >= 0 {
+// parse reads a line that is not empty and has no wrapper.
+func (p *parser) parse(line string) (e *entry, err error) {
+	word, rest := cutWord(line)
+	switch {
+	case strings.Contains(line, "\r"):
 		return nil, errCR
+	case line[0] == '{':
+		e, err = p.json(line)
+	case line[0] == '[' && isTimestamp(word[1:]) && strings.HasPrefix(rest, `"`):
+		e, err = p.envoy(strings.Trim(word, "[]"), rest[1:])
+	case isTimestamp(rest) && slices.Contains(albTypes, word):
+		e, err = p.alb(rest)
+	default:
+		e, err = p.common(line)
 	}
-	if line[0] == '{' {
-		return p.caddy(line)
-	}
-	return p.common(string(line))
-}
-
-// common parses: [host] client ident user [time] "request" status size ["referer" "agent" ["forwarded"]].
-func (p *parser) common(line string) (*entry, error) {
-	head, rest, ok := strings.Cut(line, `] "`) // the user can contain brackets, but no bare quote
-	open := strings.LastIndex(head, " [")
-	e := new(entry)
-	if !ok || open < 0 || !e.setOrigin(head[:open]) {
-		return nil, errFormat
-	}
-	if stamp := head[open+2:]; stamp != p.lastStamp || stamp == "" {
-		at, err := parseTime(stamp)
-		if err != nil {
-			return nil, err
-		}
-		p.lastStamp, p.lastTime = stamp, at
-	}
-	e.at = p.lastTime
-
-	request, rest, _ := cutQuoted(rest)
-	status, rest, _ := strings.Cut(strings.TrimLeft(rest, " "), " ")
-	var err error
-	if e.status, err = strconv.Atoi(status); err != nil || len(status) != 3 {
-		return nil, errFormat
-	}
-	e.method, e.target, _ = strings.Cut(unescape(request), " ")
-	if i := strings.LastIndex(e.target, " HTTP/"); i >= 0 {
-		e.target = e.target[:i]
-	}
-	if !e.isRequest() {
+	if err == nil && !e.isRequest() {
 		return nil, errRequest
 	}
-	_, rest, _ = strings.Cut(rest, " ") // the size
-	for _, name := range [...]string{"Referer", "User-Agent", "X-Forwarded-For"} {
-		if rest, ok = strings.CutPrefix(strings.TrimLeft(rest, " "), `"`); !ok {
-			break
-		}
-		var value string
-		if value, rest, ok = cutQuoted(rest); !ok {
-			return nil, errFormat
-		}
-		if p.wanted[name] && value != "-" && (name != "X-Forwarded-For" || endsInAddress(value)) {
-			e.headers = append(e.headers, header{name, unescape(value)})
-		}
-	}
-	return e, nil
-}
-
-// setOrigin reads the fields before the time, which may follow a prefix such as syslog's.
-func (e *entry) setOrigin(text string) (ok bool) {
-	before, user, ok := strings.Cut(text, " - ")
-	if !ok { // the ident field is in use
-		fields := strings.Fields(text)
-		if len(fields) != 3 {
-			return false
-		}
-		before, user = fields[0], fields[2]
-	}
-	if user != "-" && user != `""` {
-		e.user = unescape(user)
-	}
-	space := strings.LastIndexByte(before, ' ')
-	e.client = withoutGrepPrefix(before[space+1:])
-	if space > 0 && !strings.ContainsAny(before[:space], " ,|") && before[space-1] != ':' {
-		e.host = before[:space]
-	}
-	return e.client != "" && !strings.ContainsAny(e.client, "\",;\t")
-}
-
-// withoutGrepPrefix removes the FILE: that grep puts before a client's address. A line number
-// before an IPv6 address can remain, because it is also a valid first group.
-func withoutGrepPrefix(client string) string {
-	for rest, more := client, strings.Contains(client, ":"); more; _, rest, more = strings.Cut(rest, ":") {
-		if isAddress(rest) {
-			return rest
-		}
-	}
-	return client
-}
-
-// isAddress reports whether text is an IP address, with or without a port.
-func isAddress(text string) bool {
-	if _, err := netip.ParseAddr(text); err == nil {
-		return true
-	}
-	_, err := netip.ParseAddrPort(text)
-	return err == nil
+	return e, err
 }
 
 // isRequest reports whether the server could have passed e to a handler.
 func (e *entry) isRequest() bool {
 	notToken := func(c rune) bool { return c <= ' ' || c > '~' }
-	return e.method != "" && e.target != "" && !strings.ContainsFunc(e.method, notToken)
+	return e.method != "" && e.method != "-" && e.target != "" && !strings.ContainsFunc(e.method, notToken)
 }
 
-// endsInAddress tells X-Forwarded-For from other fields that custom formats append.
-func endsInAddress(list string) bool {
-	return isAddress(strings.TrimSpace(list[strings.LastIndexByte(list, ',')+1:]))
+// setRequest reads a request line, such as GET / HTTP/1.1.
+func (e *entry) setRequest(request string) {
+	e.method, e.target, _ = strings.Cut(request, " ")
+	if i := strings.LastIndex(e.target, " HTTP/"); i >= 0 {
+		e.target = e.target[:i]
+	}
 }
 
-// cutQuoted cuts text around its first unescaped quote.
-func cutQuoted(text string) (value, rest string, found bool) {
-	for i := 0; i < len(text); i++ {
-		switch text[i] {
-		case '\\':
-			i++
-		case '"':
-			return text[:i], text[i+1:], true
+// setStatus reports whether text is a status, or what servers log when they sent none.
+func (e *entry) setStatus(text string) bool {
+	if len(text) == 3 && isDigits(text) {
+		e.status, _ = strconv.Atoi(text)
+		return true
+	}
+	return text == "0" || text == "-"
+}
+
+// setChain takes the last of a list of addresses for the client, and the others as forwarded.
+func (e *entry) setChain(list string) {
+	e.forwarded, e.client = cutLastAddress(list)
+	e.traits |= chained
+}
+
+// keep adds a header to e if it has a value and the rules read it.
+func (p *parser) keep(e *entry, name, value string) {
+	if p.wanted[name] && value != "" && value != "-" && value != "REDACTED" {
+		e.headers = append(e.headers, header{name, value})
+	}
+}
+
+// remoteAddr returns the client as net/http would present it, without a varying port.
+func (e *entry) remoteAddr() string {
+	host := e.client
+	if _, err := netip.ParseAddr(host); err != nil {
+		if host, _, err = net.SplitHostPort(host); err != nil {
+			return e.client
 		}
 	}
-	return "", "", false
+	return net.JoinHostPort(host, "0")
 }
 
-// unescape decodes the backslash escapes of nginx and Apache, or returns text if one is invalid.
-func unescape(text string) string {
-	if strings.Contains(text, `\`) {
-		if plain, err := strconv.Unquote(`"` + text + `"`); err == nil {
-			return plain
-		}
+// parseAddress returns the IP address in text, which may have a port, or the zero address.
+func parseAddress(text string) netip.Addr {
+	addr, err := netip.ParseAddr(text)
+	if err != nil {
+		withPort, _ := netip.ParseAddrPort(text)
+		addr = withPort.Addr()
+	}
+	return addr.Unmap()
+}
+
+func isAddress(text string) bool { return parseAddress(text).IsValid() }
+
+// cutLastAddress splits a comma-separated list before its last element.
+func cutLastAddress(list string) (before, last string) {
+	i := strings.LastIndexByte(list, ',')
+	return list[:max(i, 0)], strings.TrimSpace(list[i+1:])
+}
+
+func endsInAddress(list string) bool {
+	_, last := cutLastAddress(list)
+	return isAddress(last)
+}
+
+// cutWord cuts text around its first run of spaces.
+func cutWord(text string) (word, rest string) {
+	word, rest, _ = strings.Cut(text, " ")
+	return word, strings.TrimLeft(rest, " ")
+}
+
+func skipWords(text string, n int) string {
+	for range n {
+		_, text = cutWord(text)
 	}
 	return text
 }
 
-// caddy parses a line of Caddy's JSON access log.
-func (p *parser) caddy(line []byte) (*entry, error) {
-	var l struct {
-		Logger   string          `json:"logger"`
-		Time     json.RawMessage `json:"ts"`
-		Duration json.RawMessage `json:"duration"`
-		User     string          `json:"user_id"`
-		Status   int             `json:"status"`
-		Request  struct {
-			IP      string      `json:"remote_ip"`
-			Addr    string      `json:"remote_addr"` // before Caddy 2.5
-			Method  string      `json:"method"`
-			Host    string      `json:"host"`
-			URI     string      `json:"uri"`
-			Headers http.Header `json:"headers"`
-		} `json:"request"`
-	}
-	r := &l.Request
-	clear(p.headers)
-	r.Headers = p.headers
-	if json.Unmarshal(line, &l) != nil {
-		return nil, errFormat
-	}
-	p.headers = r.Headers
-	e := &entry{client: cmp.Or(r.IP, r.Addr), user: l.User, method: r.Method, target: r.URI, host: r.Host, status: l.Status}
-	isAccess := l.Logger == "" || strings.HasPrefix(l.Logger, "http.log.access") // the error log repeats requests
-	if !isAccess || !e.isRequest() {
-		return nil, errRequest
-	}
-	end, err := parseTime(strings.Trim(string(l.Time), `"`))
-	if err != nil {
-		return nil, err
-	}
-	e.at = end - int64(caddyDuration(string(l.Duration)))
-	for name, values := range r.Headers {
-		if name = http.CanonicalHeaderKey(name); !p.wanted[name] {
-			continue
-		}
-		for _, value := range values {
-			if value != "REDACTED" {
-				e.headers = append(e.headers, header{name, value})
-			}
-		}
-	}
-	return e, nil
+func isDigits(text string) bool {
+	return text != "" && !strings.ContainsFunc(text, func(c rune) bool { return c < '0' || c > '9' })
 }
 
-// caddyDuration returns how long a request took, or zero for an integer, whose unit is unknown.
-func caddyDuration(text string) time.Duration {
-	d, err := time.ParseDuration(strings.Trim(text, `"`))
-	if err != nil && strings.ContainsAny(text, ".e") {
-		seconds, _ := strconv.ParseFloat(text, 64)
-		d = time.Duration(seconds * 1e9)
+// cutRequest cuts text after a quoted request line in which quotes need not be escaped.
+func cutRequest(text string) (request, rest string, found bool) {
+	protocol := max(strings.Index(text, " HTTP/"), 0)
+	end := strings.IndexByte(text[protocol:], '"')
+	if end < 0 {
+		return "", "", false
 	}
-	if d < 0 || d > 30*24*time.Hour {
-		return 0
-	}
-	return d
+	return text[:protocol+end], strings.TrimLeft(text[protocol+end+1:], " "), true
+}
+
+// isTimestamp reports whether text starts like a time of RFC 3339.
+func isTimestamp(text string) bool {
+	return len(text) >= 19 && text[4] == '-' && text[10] == 'T' && text[13] == ':' && isDigits(text[:4])
 }
 
 // timeLayouts have zones, except for Caddy's, which are in UTC by default.
@@ -256,15 +212,4 @@ func parseTime(text string) (int64, error) {
 		return 0, errTime
 	}
 	return t.UnixNano(), nil
-}
-
-// remoteAddr returns the client as net/http would present it, without a varying port.
-func (e *entry) remoteAddr() string {
-	host := e.client
-	if _, err := netip.ParseAddr(host); err != nil {
-		if host, _, err = net.SplitHostPort(host); err != nil {
-			return e.client
-		}
-	}
-	return net.JoinHostPort(host, "0")
 }

@@ -19,7 +19,7 @@ func TestClientAfterGrepPrefix(t *testing.T) {
 }
 
 func TestNotesClientsWithoutAddress(t *testing.T) {
-	for _, client := range []string{"-", "unix:", "a.example", "<134>1 2025-03-29T12:00:00Z web nginx - - - 192.0.2.1"} {
+	for _, client := range []string{"-", "unix:", "a.example", "<134>1 2025-03-29T12:00:00Z web nginx - - - a.example"} {
 		r := run(t, "routes: {default: 1/h}", hits(0)+strings.Repeat(logLine(client, noon, "/", 200), 2))
 		if len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "not an IP address: 2.") {
 			t.Errorf("%q: got notes %q", client, r.Notes)

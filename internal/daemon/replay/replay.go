@@ -32,19 +32,38 @@ type Config struct {
 	Progress func(lines int64)
 }
 
-// Run replays logs, merged by time. It returns an error if one cannot be read to its end, or if
-// they contain no request.
+// Run replays logs, merged by time. It returns an error if one cannot be read to its end, if they
+// contain no request, or if they are too far out of order for a useful result. A log that consists
+// of several concatenated ones is read twice if it is an [io.Seeker] and an [io.ReaderAt].
 func Run(ctx context.Context, cfg Config, logs ...Log) (*Report, error) {
-	m := &merger{parser: parser{wanted: map[string]bool{}}, progress: cfg.Progress}
-	for _, in := range cfg.Rules.Inputs() {
-		m.wanted[in.Header] = true
-	}
+	var sources []*source
 	for _, log := range logs {
 		s, err := openSource(log, sortBytes/len(logs))
 		if err != nil {
 			return nil, err
 		}
-		m.sources = append(m.sources, s)
+		sources = append(sources, s)
+	}
+	report, err := replaySources(ctx, cfg, sources)
+	if err != nil || report.Late == 0 {
+		return report, err
+	}
+	if runs := splitRuns(sources); runs != nil {
+		return replaySources(ctx, cfg, runs)
+	}
+	concatenated := slices.IndexFunc(sources, func(s *source) bool { return len(s.runs.starts) > 1 })
+	if concatenated >= 0 && report.Late > report.Requests/100 && report.denials() > 0 {
+		s := sources[concatenated]
+		return nil, fmt.Errorf("%s:%d: time goes back, and %d lines are too far out of order to replay: "+
+			"pass each server's log as its own file, or save them all in one uncompressed file", s.name, s.runs.starts[1].line+1, report.Late)
+	}
+	return report, nil
+}
+
+func replaySources(ctx context.Context, cfg Config, sources []*source) (*Report, error) {
+	m := &merger{parser: parser{wanted: map[string]bool{}}, sources: sources, progress: cfg.Progress}
+	for _, in := range cfg.Rules.Inputs() {
+		m.wanted[in.Header] = true
 	}
 	e, err := m.next(ctx)
 	switch {
@@ -86,6 +105,8 @@ type player struct {
 	limits  map[string]*playedLimit // by name
 	hide    bool                    // callers may be credentials
 
+	readsForwarded, seenForwarded bool // of X-Forwarded-For, which entries keep apart from headers
+
 	// The request in progress.
 	entry   *entry
 	verdict rules.Verdict
@@ -99,7 +120,8 @@ type player struct {
 	timeline timeline
 	seen     map[string]bool // the headers that occur in the log
 	seenUser bool
-	noIP     int64 // requests whose client is not an IP address
+	clients  clientAudit
+	noStatus int64
 	failed   int64
 	failure  error // the first
 }
@@ -115,6 +137,8 @@ func newPlayer(cfg Config, start int64) (_ *player, err error) {
 		seen: map[string]bool{}, header: http.Header{}, writer: discard{},
 	}
 	p.hide = slices.ContainsFunc(p.inputs, func(in rules.Input) bool { return in.Credential })
+	p.readsForwarded = slices.ContainsFunc(p.inputs, func(in rules.Input) bool { return in.Header == forwardedFor })
+	p.clients = newClientAudit(cfg.Rules)
 	if len(cfg.CountStatus) > 0 {
 		p.counted, p.outcome = cfg.CountStatus, httplimit.CountStatus(cfg.CountStatus...)
 	}
@@ -219,12 +243,14 @@ func (p *player) play(e *entry) {
 		p.report.Late++
 	}
 	p.clock.Elapsed.Store(elapsed)
-	if !isAddress(e.client) {
-		p.noIP++
+	if e.status == 0 {
+		p.noStatus++
 	}
 	p.entry, p.result = e, Counts{Requests: 1}
 	clear(p.writer)
-	p.handler.ServeHTTP(p.writer, p.request(e))
+	r := p.request(e)
+	p.clients.add(e, r)
+	p.handler.ServeHTTP(p.writer, r)
 
 	v := &p.verdict
 	if v.Outcome == rules.Blocked {
@@ -254,6 +280,12 @@ func (p *player) request(e *entry) *http.Request {
 		r.Header.Add(h.name, h.value)
 		p.seen[h.name] = true
 	}
+	if e.forwarded != "" && p.readsForwarded {
+		r.Header[forwardedFor] = []string{e.forwarded}
+	}
+	if e.forwarded != "" || e.traits&chained != 0 {
+		p.seenForwarded = true
+	}
 	readsUser := slices.ContainsFunc(p.inputs, func(in rules.Input) bool { return in.User })
 	if e.user != "" && readsUser && r.Header.Get("Authorization") == "" {
 		r.SetBasicAuth(e.user, "")
@@ -268,6 +300,7 @@ func (p *player) finish(top int) *Report {
 	r.To = r.From.Add(time.Duration(p.clock.Elapsed.Load()))
 	r.IntervalSeconds, r.Timeline = p.timeline.width, p.timeline.intervals()
 	r.Limits, r.Routes, r.Notes = []Row{}, []Row{}, []string{}
+	r.Formats, r.Warnings = p.clients.describe(), Warnings(p.set)
 	for _, l := range p.set.Limits() {
 		if played := p.limits[l.Name]; played.limiter != nil {
 			r.Limits = append(r.Limits, Row{Name: p.shownLimit(l.Name), Rate: l.String(), Counts: played.Counts})
@@ -297,39 +330,6 @@ func (p *player) shownLimit(name string) string {
 		return name
 	}
 	return base + "[" + redact.Key(strings.TrimSuffix(caller, "]")) + "]"
-}
-
-// addNotes says where the replay may differ from live traffic.
-func (p *player) addNotes() {
-	r := &p.report
-	for _, in := range slices.Compact(p.inputs) {
-		switch {
-		case p.seen[in.Header] || in.User && p.seenUser:
-		case in.User:
-			r.notef("Rule %q needs the user, which the log lacks: replayed without it.", in.Rule)
-		default:
-			r.notef("Rule %q needs the header %s, which the log lacks: replayed without it.", in.Rule, in.Header)
-		}
-	}
-	if r.Late > 0 {
-		r.notef("Lines too far out of order: %d. They were replayed late, which can add denials: pass each server's log as its own file.", r.Late)
-	}
-	if p.noIP > 0 {
-		r.notef("Requests whose client is not an IP address: %d. Each such name counts as one address: check the log format.", p.noIP)
-	}
-	if p.failed > 0 {
-		text := p.failure.Error()
-		for name := range p.limits {
-			text = strings.ReplaceAll(text, name, p.shownLimit(name))
-		}
-		r.notef("Failed checks, which allow the request: %d. The first is: %s.", p.failed, text)
-	}
-	if s := p.node.Stats(); s.Evicted+s.Overflowed > 0 {
-		r.notef("More keys were active than a node tracks by default: denials are approximate.")
-	}
-	if p.callers.pruned {
-		r.notef("The log has more than %d callers: the counts per caller are lower bounds.", maxCallers)
-	}
 }
 
 // discard is a response writer that keeps only headers.

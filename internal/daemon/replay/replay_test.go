@@ -160,7 +160,7 @@ func TestParse(t *testing.T) {
 		`web-1 | 1.2.3.4:99 - - ` + stamp + ` "GET /a b HTTP/1.0" 200 1`:                   `1.2.3.4:0|||/a b|[]`,
 		`1.2.3.4 - - ` + stamp + ` "-" 400 0`:                                              errRequest.Error(),
 		`1.2.3.4 - - ` + stamp + ` "\x16\x03 \x01" 400 0`:                                  errRequest.Error(),
-		`1.2.3.4 - - ` + stamp + ` "GET / HTTP/1.0" 200 1 "-" "cut`:                        errFormat.Error(),
+		`1.2.3.4 - - ` + stamp + ` "GET / HTTP/1.0" 200 1 "-" "cut`:                        `1.2.3.4:0|||/|[]`,
 		`1.2.3.4 - - [29/Mar/9999:13:00:00 +0100] "GET / HTTP/1.0" 200 1`:                  errTime.Error(),
 
 		`{"ts":1743249602.5,"duration":2.5,"user_id":"u",` + caddy + `,"headers":{"User-Agent":["c"],"Cookie":["REDACTED"]}}}`: `[::1]:0|u|h|/a|[{User-Agent c}]`,
@@ -169,9 +169,13 @@ func TestParse(t *testing.T) {
 		`{"ts":1743249600,"logger":"http.log.error",` + caddy + `}}`:                                                           errRequest.Error(),
 	} {
 		p := parser{wanted: map[string]bool{"User-Agent": true, "X-Forwarded-For": true, "Cookie": true}}
-		e, err := p.parse([]byte(line))
+		inner, _ := new(unwrapper).unwrap(line)
+		e, err := p.parse(inner)
 		got := fmt.Sprint(err)
 		if err == nil {
+			if e.forwarded != "" {
+				e.headers = append(e.headers, header{forwardedFor, e.forwarded})
+			}
 			got = fmt.Sprintf("%s|%s|%s|%s|%v", e.remoteAddr(), e.user, e.host, e.target, e.headers)
 		}
 		if got != want || err == nil && e.at != noon.UnixNano() {

@@ -3,6 +3,7 @@ package replay
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -40,8 +41,18 @@ type Interval struct {
 	Counts
 }
 
+// A Format is one of the formats that the logs are in.
+type Format struct {
+	Name     string   `json:"name"`
+	Wrappers []string `json:"wrappers"` // removed from its lines
+	Client   string   `json:"client"`   // the field taken for the client
+	Requests int64    `json:"requests"`
+}
+
 // A Report is the result of a replay. Rows are sorted with the most affected first.
 type Report struct {
+	Formats []Format `json:"formats"`
+
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
 	Counts
@@ -56,7 +67,8 @@ type Report struct {
 	IntervalSeconds int64      `json:"interval_seconds"`
 	Timeline        []Interval `json:"timeline"`
 
-	Notes []string `json:"notes"` // where the replay may differ from live traffic
+	Notes    []string `json:"notes"`    // where the replay may differ from live traffic
+	Warnings []string `json:"warnings"` // of the rules file
 }
 
 func (r *Report) notef(format string, args ...any) {
@@ -66,6 +78,14 @@ func (r *Report) notef(format string, args ...any) {
 // Print writes the report for a terminal.
 func (r *Report) Print(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	r.printFormats(w)
+	if doubts := slices.Concat(r.Warnings, r.Notes); len(doubts) > 0 {
+		fmt.Fprintln(w)
+		for _, doubt := range doubts {
+			fmt.Fprintln(w, escape.Line(doubt))
+		}
+		fmt.Fprintln(w)
+	}
 	fmt.Fprintf(w, "period:\t%s to %s UTC\n", r.From.Format(time.DateTime), r.To.Format(time.DateTime))
 	fmt.Fprintf(w, "requests:\t%d\ndenied:\t%s\n", r.Requests, r.share(r.Denied))
 	for _, line := range []struct {
@@ -80,13 +100,20 @@ func (r *Report) Print(out io.Writer) error {
 	r.printRows(w, "ROUTE", "", r.Routes)
 	r.printRows(w, "CALLER", "", r.Callers)
 	r.printRows(w, "TIME (UTC)", ". allowed, # denied", r.timelineRows())
-	if len(r.Notes) > 0 {
-		fmt.Fprintln(w)
-	}
-	for _, note := range r.Notes {
-		fmt.Fprintln(w, escape.Line(note))
-	}
 	return w.Flush()
+}
+
+func (r *Report) printFormats(w io.Writer) {
+	for _, f := range r.Formats {
+		name := f.Name
+		if len(f.Wrappers) > 0 {
+			name += " (removed: " + strings.Join(f.Wrappers, ", ") + ")"
+		}
+		if len(r.Formats) > 1 {
+			name += fmt.Sprintf(", %d of %d requests", f.Requests, r.Requests)
+		}
+		fmt.Fprintf(w, "format:\t%s\nclient:\t%s\n", name, f.Client)
+	}
 }
 
 // share formats n as a part of the requests.

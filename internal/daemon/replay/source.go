@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"cmp"
 	"compress/gzip"
-	"container/heap"
 	"context"
 	"errors"
 	"fmt"
@@ -28,14 +27,34 @@ type Log struct {
 // A source yields the entries of one log in order of time. It sorts within a budget of memory and
 // not of time, so one line dated in the future cannot make the others late.
 type source struct {
-	name    string
-	in      *bufio.Reader // nil at the end
-	line    int64
-	pending entryHeap
+	name string
+	in   *bufio.Reader // nil at the end
+	position
+	unwrapper
+	pending entryQueue
 	room    int // bytes
+
+	file io.ReaderAt // nil if the log cannot be read again
+	runs runFinder
+	// highPorts is how many more forwarded addresses have a client's port than a server's.
+	highPorts int64
 }
 
+// A position is the number of bytes and lines before a point in a log.
+type position struct{ offset, line int64 }
+
+// minClientPort is the lowest port that systems usually assign to outgoing connections.
+const minClientPort = 32768
+
 func openSource(log Log, room int) (*source, error) {
+	s := &source{name: log.Name, room: room}
+	if seeker, ok := log.Reader.(io.Seeker); ok {
+		if offset, err := seeker.Seek(0, io.SeekCurrent); err == nil {
+			s.file, _ = log.Reader.(io.ReaderAt)
+			s.offset = offset
+		}
+	}
+	s.runs.starts = []position{s.position}
 	in := bufio.NewReaderSize(log, maxLine)
 	start, err := in.Peek(4)
 	if format := otherCompression(string(start)); format != "" {
@@ -45,7 +64,7 @@ func openSource(log Log, room int) (*source, error) {
 	if magic == "\x1f\x8b" {
 		var unzipped *gzip.Reader
 		unzipped, err = gzip.NewReader(in)
-		in = bufio.NewReaderSize(unzipped, maxLine)
+		in, s.file = bufio.NewReaderSize(unzipped, maxLine), nil
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("reading %s: %w", log.Name, err)
@@ -53,7 +72,8 @@ func openSource(log Log, room int) (*source, error) {
 	if magic == "\xff\xfe" || magic == "\xfe\xff" {
 		return nil, fmt.Errorf("%s is in UTF-16: convert it to UTF-8", log.Name)
 	}
-	return &source{name: log.Name, in: in, room: room}, nil
+	s.in = in
+	return s, nil
 }
 
 // otherCompression returns the unsupported format that starts with the given four bytes, or "".
@@ -64,18 +84,24 @@ func otherCompression(start string) string {
 	return map[string]string{"\xfd7zX": "xz", "\x28\xb5\x2f\xfd": "zstd", "PK\x03\x04": "zip"}[start]
 }
 
-// readLine returns the next line without surrounding space. It is valid until the next call.
-func (s *source) readLine() (line []byte, tooLong bool, err error) {
-	line, err = s.in.ReadSlice('\n')
+// readLine returns the next line without its line ending.
+func (s *source) readLine() (_ string, tooLong bool, err error) {
+	line, err := s.in.ReadSlice('\n')
 	for errors.Is(err, bufio.ErrBufferFull) {
-		line, tooLong = nil, true
-		_, err = s.in.ReadSlice('\n')
+		s.offset += int64(len(line))
+		line, err = s.in.ReadSlice('\n')
+		tooLong = true
 	}
+	s.offset += int64(len(line))
 	s.line++
 	if errors.Is(err, io.EOF) {
 		s.in, err = nil, nil
 	}
-	return bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\ufeff"))), tooLong, err
+	if tooLong {
+		return "", true, err
+	}
+	line = bytes.TrimLeft(bytes.TrimPrefix(line, []byte("\ufeff")), " \t")
+	return string(bytes.TrimRight(line, "\r\n")), false, err
 }
 
 // A merger yields the entries of several logs in order of time.
@@ -95,25 +121,33 @@ func (m *merger) next(ctx context.Context) (*entry, error) {
 		if err := m.fill(ctx, s); err != nil {
 			return nil, err
 		}
-		if len(s.pending) > 0 && (earliest == nil || s.pending[0].at < earliest.pending[0].at) {
+		if first := s.pending.first(); first != nil && (earliest == nil || first.at < earliest.pending.first().at) {
 			earliest = s
 		}
 	}
 	if earliest == nil {
 		return nil, nil
 	}
-	first := heap.Pop(&earliest.pending).(pendingEntry)
+	first := earliest.pending.pop()
 	earliest.room += first.size
+	if e := first.entry; e.traits&withPort != 0 && earliest.highPorts <= 0 {
+		e.forwarded = ""
+		e.traits = e.traits&^withPort | asBackend
+	}
 	return first.entry, nil
 }
 
 func (m *merger) fill(ctx context.Context, s *source) error {
-	for s.in != nil && s.room > 0 {
-		line, tooLong, err := s.readLine()
+	for start := s.position; s.in != nil && s.room > 0; {
+		if !s.joining() {
+			start = s.position
+		}
+		raw, tooLong, err := s.readLine()
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return fmt.Errorf("reading %s, line %d: %w", s.name, s.line, err)
 		}
-		if len(line) == 0 && !tooLong {
+		line, wrappers := s.unwrap(raw)
+		if line == "" && !tooLong {
 			continue
 		}
 		if m.lines++; m.lines%progressLines == 0 && m.progress != nil {
@@ -129,36 +163,17 @@ func (m *merger) fill(ctx context.Context, s *source) error {
 			}
 			continue
 		}
-		e.line = s.line
-		size := len(line) + entryBytes + headerBytes*cap(e.headers)
+		e.line, e.wrappers = s.line, wrappers
+		s.runs.add(e.at, start)
+		if e.traits&withPort != 0 {
+			s.highPorts += int64(cmp.Compare(lastPort(e.forwarded), minClientPort))
+		}
+		size := max(len(raw), len(line)) + entryBytes + headerBytes*cap(e.headers)
 		s.room -= size
-		heap.Push(&s.pending, pendingEntry{e.at, size, e})
+		s.pending.push(pendingEntry{e.at, size, e})
 	}
 	return nil
 }
 
 // The approximate memory of a pending entry and of a header, besides their text.
 const entryBytes, headerBytes = 256, 32
-
-type pendingEntry struct {
-	at    int64 // a copy, which spares most comparisons a cache miss
-	size  int
-	entry *entry
-}
-
-// entryHeap orders entries by time and then by line.
-type entryHeap []pendingEntry
-
-func (h entryHeap) Len() int      { return len(h) }
-func (h entryHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *entryHeap) Push(x any)   { *h = append(*h, x.(pendingEntry)) }
-
-func (h entryHeap) Less(i, j int) bool {
-	return h[i].at < h[j].at || h[i].at == h[j].at && h[i].entry.line < h[j].entry.line
-}
-
-func (h *entryHeap) Pop() any {
-	last := (*h)[len(*h)-1]
-	*h = (*h)[:len(*h)-1]
-	return last
-}

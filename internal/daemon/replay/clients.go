@@ -1,0 +1,190 @@
+package replay
+
+import (
+	"fmt"
+	"math/bits"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/stint-go/stint/rules"
+)
+
+// maxProxies is the most private addresses that look like proxies rather than internal clients.
+const maxProxies = 16
+
+// A clientAudit records where the clients' addresses came from, and which may be a proxy's.
+type clientAudit struct {
+	set    *rules.Set
+	header string       // that the rules read from trusted proxies; empty if they trust none
+	probe  http.Request // for [rules.Set.Trusts]
+
+	formats []*formatUse
+	traits  [8]int64 // requests, by bit
+
+	noIP         int64
+	unused       int64 // requests with a forwarded address that was not used
+	unusedFrom   netip.Addr
+	unusedHeader string
+	private      int64 // other requests that count under a private address
+	privateAddrs []netip.Addr
+}
+
+type formatUse struct {
+	*format
+	wrappers                     wrappers
+	requests, forwarded, chained int64
+}
+
+func newClientAudit(set *rules.Set) clientAudit {
+	a := clientAudit{set: set}
+	for _, in := range set.Inputs() {
+		if in.Rule == "trusted_proxies" {
+			a.header = in.Header
+		}
+	}
+	return a
+}
+
+// add records e, which r replays.
+func (a *clientAudit) add(e *entry, r *http.Request) {
+	use := a.useOf(e.format)
+	use.requests++
+	use.wrappers |= e.wrappers
+	if e.traits&chained != 0 {
+		use.chained++
+	}
+	for t := uint8(e.traits); t != 0; t &= t - 1 {
+		a.traits[bits.TrailingZeros8(t)]++
+	}
+	client := parseAddress(e.client)
+	if !client.IsValid() {
+		a.noIP++
+		return
+	}
+	unused, behindProxy := e.forwarded, a.header != "" && a.set.Trusts(r)
+	if behindProxy {
+		if r.Header[a.header] == nil {
+			a.addIfPrivate(client)
+			return
+		}
+		if use.forwarded++; a.header != forwardedFor {
+			return
+		}
+		client, unused = a.skipTrusted(client, unused)
+	}
+	// Behind a trusted proxy, what precedes a public address is the client's own claim.
+	settled := a.header != "" && (behindProxy || e.traits&chained != 0) && !isPrivate(client)
+	name := unusedHeader(e, client, unused)
+	switch {
+	case settled:
+	case name == "":
+		a.addIfPrivate(client)
+	default:
+		// A private address is the likeliest proxy to show.
+		if a.unused++; a.unused == 1 || isPrivate(client) && !isPrivate(a.unusedFrom) {
+			a.unusedFrom, a.unusedHeader = client, name
+		}
+	}
+}
+
+func (a *clientAudit) useOf(f *format) *formatUse {
+	for _, use := range a.formats {
+		if use.format == f {
+			return use
+		}
+	}
+	a.formats = append(a.formats, &formatUse{format: f})
+	return a.formats[len(a.formats)-1]
+}
+
+// skipTrusted returns the client behind a trusted proxy, and the part of list before it.
+func (a *clientAudit) skipTrusted(client netip.Addr, list string) (netip.Addr, string) {
+	for list != "" {
+		before, last := cutLastAddress(list)
+		next := parseAddress(last)
+		if !next.IsValid() {
+			return client, ""
+		}
+		client, list, a.probe.RemoteAddr = next, before, netip.AddrPortFrom(next, 0).String()
+		if !a.set.Trusts(&a.probe) {
+			break
+		}
+	}
+	return client, list
+}
+
+// unusedHeader returns the name of a header that has another address for the client, or "".
+func unusedHeader(e *entry, client netip.Addr, forwarded string) string {
+	if forwarded != "" {
+		if first, _, _ := strings.Cut(forwarded, ","); parseAddress(strings.TrimSpace(first)) != client {
+			return forwardedFor
+		}
+		return ""
+	}
+	for _, h := range e.headers {
+		if e.forwarded == "" && slices.Contains(addressHeaders, h.name) && !strings.Contains(h.value, client.String()) {
+			return h.name
+		}
+	}
+	return ""
+}
+
+// sharedSpace is where carriers and some clouds and clusters put their proxies (RFC 6598).
+var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
+
+func isPrivate(addr netip.Addr) bool {
+	return addr.IsPrivate() || addr.IsLoopback() || addr.IsLinkLocalUnicast() || sharedSpace.Contains(addr)
+}
+
+func (a *clientAudit) addIfPrivate(client netip.Addr) {
+	if !isPrivate(client) {
+		return
+	}
+	a.private++
+	if len(a.privateAddrs) <= maxProxies && !slices.Contains(a.privateAddrs, client) {
+		a.privateAddrs = append(a.privateAddrs, client)
+	}
+}
+
+// count returns the number of requests with a trait.
+func (a *clientAudit) count(trait traits) int64 { return a.traits[bits.TrailingZeros8(uint8(trait))] }
+
+func (a *clientAudit) describe() (all []Format) {
+	for _, use := range a.formats {
+		client, field := use.client, use.format.forwarded
+		if use.chained > 0 && use.client == commonClient {
+			client, field = "the last address of the chain before the user and time", "the address chain"
+		}
+		if a.header != forwardedFor {
+			field = a.header
+		}
+		if use.forwarded > 0 {
+			client = fmt.Sprintf("%s behind trusted proxies (%d of %d requests), otherwise %s", field, use.forwarded, use.requests, client)
+		}
+		all = append(all, Format{Name: use.name, Wrappers: use.wrappers.names(), Client: client, Requests: use.requests})
+	}
+	return all
+}
+
+func (a *clientAudit) addNotes(r *Report) {
+	if a.unused > 0 {
+		fix := "add it to trusted_proxies or --trusted-proxies"
+		if a.unusedHeader != forwardedFor {
+			fix += ", and name " + a.unusedHeader + " in forwarded_header or --forwarded-header"
+		}
+		r.notef("Requests with forwarded addresses that were not used: %d. They count under the address that sent them, such as %s. If that is your proxy, %s.",
+			a.unused, a.unusedFrom, fix)
+	}
+	if a.private > r.Requests/2 && len(a.privateAddrs) <= maxProxies && r.denials() > 0 {
+		r.notef("Requests that count under a few private addresses, such as %s: %d. If those are proxies, their clients count as one: log X-Forwarded-For.",
+			a.privateAddrs[0], a.private)
+	}
+	if a.noIP > 0 {
+		r.notef("Requests whose client is not an IP address: %d. Each such name counts as one address: check the log format.", a.noIP)
+	}
+	if slices.ContainsFunc(a.formats, func(use *formatUse) bool { return use.server != a.formats[0].server }) {
+		r.notef("The logs come from different kinds of server. A request that passed through two of them counts twice.")
+	}
+}

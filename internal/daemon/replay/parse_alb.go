@@ -1,0 +1,41 @@
+package replay
+
+import "strings"
+
+// albTypes are the values of the first field.
+var albTypes = []string{"http", "https", "h2", "grpcs", "ws", "wss"}
+
+var albFormat = &format{name: "AWS ALB", server: "AWS ALB", client: "client:port"}
+
+// alb parses a line of an Application Load Balancer, from after its first field:
+//
+//	time balancer client:port target:port three-durations status target-status received sent
+//	"request" "agent" … creation-time …
+func (p *parser) alb(text string) (e *entry, err error) {
+	head, text, _ := strings.Cut(text, ` "`)
+	words := strings.Fields(head)
+	request, text, found := cutRequest(text)
+	e = &entry{format: albFormat}
+	if !found || len(words) != 11 || !e.setStatus(words[7]) {
+		return nil, errFormat
+	}
+	port := max(strings.LastIndexByte(words[2], ':'), 0) // also after IPv6 addresses without brackets
+	if e.client = strings.Trim(words[2][:port], "[]"); !isAddress(e.client) {
+		return nil, errFormat
+	}
+	e.setRequest(request)
+	agent, text, found := cutQuoted(strings.TrimPrefix(text, `"`))
+	if !found {
+		e.traits |= cutShort
+	}
+	p.keep(e, "User-Agent", unescape(agent))
+	stamp := words[0] // of the response
+	for word := range strings.FieldsSeq(text) {
+		if isTimestamp(word) {
+			stamp = word
+			break
+		}
+	}
+	e.at, err = parseTime(stamp)
+	return e, err
+}

@@ -1,0 +1,196 @@
+package replay
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/segmentio/encoding/json"
+)
+
+var (
+	caddyFormat       = &format{name: "Caddy JSON", server: "Caddy", client: "remote_ip", forwarded: "X-Forwarded-For or client_ip"}
+	traefikJSONFormat = &format{name: "Traefik JSON", server: "Traefik", client: "ClientAddr", forwarded: "ClientHost"}
+	traefikHostFormat = &format{name: "Traefik JSON", server: "Traefik", client: "the last address of ClientHost", forwarded: "ClientHost"}
+	envoyJSONFormat   = &format{name: "Envoy JSON", server: "Envoy", client: "downstream_remote_address", forwarded: "x_forwarded_for"}
+	envoyChainFormat  = &format{name: "Envoy JSON", server: "Envoy", client: "the last address of x_forwarded_for", forwarded: "x_forwarded_for"}
+)
+
+// addressHeaders are the usual alternatives to X-Forwarded-For.
+var addressHeaders = []string{"X-Real-Ip", "Forwarded", "Cf-Connecting-Ip", "True-Client-Ip"}
+
+// jsonBuffers are reused for each JSON line.
+type jsonBuffers struct {
+	line    []byte
+	headers http.Header
+}
+
+// json parses a JSON line, whose keys show its format.
+func (p *parser) json(line string) (*entry, error) {
+	p.buffers.line = append(p.buffers.line[:0], line...)
+	if e, err := p.caddy(p.buffers.line); e != nil || err != nil {
+		return e, err
+	}
+	var raw map[string]json.RawMessage
+	if json.Unmarshal(p.buffers.line, &raw) != nil {
+		return nil, errJSON
+	}
+	f := make(fields, len(raw))
+	for key, value := range raw {
+		f[fieldKey(key)] = value
+	}
+	switch {
+	case f.has("requestmethod") && f.has("requestpath"):
+		return p.traefikJSON(f)
+	case f.has("response-code") && f.has("method") && f.has("start-time", "response-flags", "downstream-remote-address"):
+		return p.envoyJSON(f)
+	}
+	return nil, errJSON
+}
+
+// caddy parses a line of Caddy's access log. It returns nil, nil for other JSON.
+func (p *parser) caddy(line []byte) (*entry, error) {
+	var l struct {
+		Logger   string          `json:"logger"`
+		Time     json.RawMessage `json:"ts"`
+		Duration json.RawMessage `json:"duration"`
+		User     string          `json:"user_id"`
+		Status   json.RawMessage `json:"status"`
+		Request  struct {
+			IP       string      `json:"remote_ip"`
+			Addr     string      `json:"remote_addr"` // before Caddy 2.5
+			ClientIP string      `json:"client_ip"`
+			Method   string      `json:"method"`
+			Host     string      `json:"host"`
+			URI      string      `json:"uri"`
+			Headers  http.Header `json:"headers"`
+		} `json:"request"`
+	}
+	r := &l.Request
+	clear(p.buffers.headers)
+	r.Headers = p.buffers.headers
+	rest, err := json.Parse(line, &l, json.DontCopyRawMessage)
+	if err != nil || len(rest) > 0 || r.Method == "" || r.URI == "" {
+		return nil, nil
+	}
+	p.buffers.headers = r.Headers
+	if l.Logger != "" && !strings.HasPrefix(l.Logger, "http.log.access") { // the error log repeats requests
+		return nil, errRequest
+	}
+	end, err := parseTime(strings.Trim(string(l.Time), `"`))
+	if err != nil {
+		return nil, err
+	}
+	e := &entry{format: caddyFormat, client: cmp.Or(r.IP, r.Addr, r.ClientIP), user: l.User, method: r.Method, target: r.URI, host: r.Host}
+	e.at = end - int64(caddyDuration(string(l.Duration)))
+	e.setStatus(strings.Trim(string(l.Status), `"`))
+	for name, values := range r.Headers {
+		if name = http.CanonicalHeaderKey(name); name == forwardedFor {
+			e.forwarded = strings.Join(values, ", ")
+			continue
+		}
+		for _, value := range values {
+			p.keepJSON(e, name, value)
+		}
+	}
+	if r.ClientIP != e.client && !endsInAddress(e.forwarded) {
+		e.forwarded = r.ClientIP
+	}
+	return e, nil
+}
+
+// keepJSON is keep for formats that log any header. It also keeps addressHeaders.
+func (p *parser) keepJSON(e *entry, name, value string) {
+	if !slices.Contains(addressHeaders, name) {
+		p.keep(e, name, value)
+	} else if value != "" && value != "REDACTED" {
+		e.headers = append(e.headers, header{name, value})
+	}
+}
+
+// caddyDuration returns how long a request took, or zero for an integer, whose unit is unknown.
+func caddyDuration(text string) time.Duration {
+	d, err := time.ParseDuration(strings.Trim(text, `"`))
+	if err != nil && strings.ContainsAny(text, ".e") {
+		seconds, _ := strconv.ParseFloat(text, 64)
+		d = time.Duration(seconds * 1e9)
+	}
+	if d < 0 || d > 30*24*time.Hour {
+		return 0
+	}
+	return d
+}
+
+func (p *parser) traefikJSON(f fields) (e *entry, err error) {
+	e = &entry{
+		format: traefikJSONFormat, client: f.text("clientaddr"), forwarded: f.text("clienthost"), user: f.text("clientusername"),
+		method: f.text("requestmethod"), target: f.text("requestpath"), host: f.text("requestaddr", "requesthost"),
+	}
+	if e.client == "" {
+		e.format = traefikHostFormat
+		e.setChain(e.forwarded)
+	}
+	e.setStatus(f.text("downstreamstatus"))
+	p.keepFields(e, f, "request-")
+	e.at, err = parseTime(f.text("startutc", "startlocal", "time"))
+	return e, err
+}
+
+// envoyJSON reads the keys of Istio, Envoy Gateway and Contour. Envoy itself has no default keys.
+func (p *parser) envoyJSON(f fields) (e *entry, err error) {
+	e = &entry{
+		format: envoyJSONFormat, client: f.text("downstream-remote-address", "downstream-remote-address-without-port"),
+		forwarded: f.text("x-forwarded-for"), method: f.text("method"), host: f.text("authority"),
+		target: f.text("path", "x-envoy-origin-path", "x-envoy-original-path"),
+	}
+	if e.client == "" {
+		e.format = envoyChainFormat
+		e.setChain(cmp.Or(e.forwarded, "-"))
+	}
+	e.setStatus(f.text("response-code"))
+	p.keepFields(e, f, "")
+	e.at, err = parseTime(f.text("start-time", "@timestamp", "timestamp", "time"))
+	return e, err
+}
+
+// keepFields keeps the headers that f has under their own names, after prefix.
+func (p *parser) keepFields(e *entry, f fields, prefix string) {
+	for name := range p.wanted {
+		if name != forwardedFor && name != "Host" && !slices.Contains(addressHeaders, name) {
+			p.keep(e, name, f.text(prefix+fieldKey(name)))
+		}
+	}
+	for _, name := range addressHeaders {
+		p.keepJSON(e, name, f.text(prefix+fieldKey(name)))
+	}
+}
+
+// fields is a flat JSON object, by [fieldKey].
+type fields map[string]json.RawMessage
+
+// fieldKey unifies the spellings of a key, such as user_agent and User-Agent, or :authority and authority.
+func fieldKey(key string) string {
+	return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(key, ":")), "_", "-")
+}
+
+// has reports whether f has any of the keys.
+func (f fields) has(keys ...string) bool {
+	return slices.ContainsFunc(keys, func(key string) bool { return f[key] != nil })
+}
+
+// text returns the first value among keys that is not missing, null or "-".
+func (f fields) text(keys ...string) string {
+	for _, key := range keys {
+		var value string
+		if raw := f[key]; raw != nil && json.Unmarshal(raw, &value) != nil {
+			value = string(raw) // a number
+		}
+		if value != "" && value != "-" {
+			return value
+		}
+	}
+	return ""
+}
