@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint/internal/daemon"
+	"github.com/stint-go/stint/internal/daemon/replay"
 	"github.com/stint-go/stint/internal/escape"
 	"github.com/stint-go/stint/rules"
 )
@@ -27,7 +28,10 @@ func explainCommand() *cobra.Command {
 		Short: "Show the route, keys and limits that a request meets",
 		Long: `Match a request against a rules file, as the middleware and /v1/auth do. URL is a path
 or a full URL, and METHOD defaults to GET. No daemon is contacted: to see usage and bans,
-pass a printed limit and key to stint peek.`,
+pass a printed limit and key to stint peek.
+
+The outcome is allowed, blocked or counted ("limited" in JSON). A counted request is denied
+only if one of the listed limits is used up.`,
 		Example: `  stint explain --config rules.yaml POST /api/search -H 'X-Api-Key: acme'
   stint explain --config rules.yaml https://example.com/login --from 2001:db8::7 --user ann
   stint explain --config rules.yaml / --from 10.0.0.1 -H 'X-Forwarded-For: 203.0.113.9'`,
@@ -99,6 +103,8 @@ type explanation struct {
 	Tier    string           `json:"tier,omitempty"`
 	Routes  []string         `json:"routes"`
 	Limits  []explainedLimit `json:"limits"`
+
+	Warnings []string `json:"warnings"` // of the rules file
 }
 
 type explainedLimit struct {
@@ -113,6 +119,7 @@ func explainRequest(set *rules.Set, r *http.Request) *explanation {
 	v := set.Decide(r, rules.Caller{})
 	e := &explanation{
 		Outcome: "allowed", Caller: v.Caller, Trusted: set.Trusts(r), Tier: v.Tier, Routes: []string{}, Limits: []explainedLimit{},
+		Warnings: replay.Warnings(set),
 	}
 	if v.Route != "" {
 		e.Routes = append(e.Routes, v.Route)
@@ -149,7 +156,14 @@ func (e *explanation) print(out io.Writer) error {
 		}
 	}
 	yesNo := map[bool]string{true: "yes", false: "no"}
-	line("outcome", e.Outcome)
+	for _, warning := range e.Warnings {
+		fmt.Fprintf(w, "%s\n\n", escape.Line(warning))
+	}
+	outcome := e.Outcome
+	if outcome == "limited" { // which would read as a denial
+		outcome = "counted"
+	}
+	line("outcome", outcome)
 	line("reason", e.Reason)
 	line("caller", e.Caller)
 	line("trusted proxy", yesNo[e.Trusted])

@@ -19,7 +19,7 @@ import (
 func replayCommand() *cobra.Command {
 	var cfg replay.Config
 	var file string
-	var limits []string
+	var flags limitFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "replay (--config FILE | --limit RATE) [LOG...]",
@@ -27,20 +27,23 @@ func replayCommand() *cobra.Command {
 		Long: `Run access logs through a rules file, or through limits per client address, on the logs'
 own clock. No daemon is contacted, and every mode is one exact count.
 
-Logs are in the common, combined or Caddy JSON format, plain or gzipped, and are merged by
-time. With no LOG, or with -, standard input is read. The report ends with what could not
-be replayed, such as concurrency limits and headers that the log lacks.`,
+Logs are in the common or combined format, or a default format of Caddy, Traefik, Envoy,
+Istio or AWS ALB. They may be gzipped, or wrapped by Compose, kubectl, Docker, CRI or syslog,
+and are merged by time. With no LOG, or with -, standard input is read.
+
+The report starts with the format, the field taken for the client, and any doubts about the
+totals. Behind a load balancer, name it in --trusted-proxies or in the rules file.`,
 		Example: `  stint replay --config rules.yaml access.log access.log.1.gz
-  stint replay --limit '60/min burst=20' --json access.log
+  kubectl logs deploy/web | stint replay --limit '60/min burst=20' --trusted-proxies 10.0.0.0/8
   grep 'POST /login' access.log | stint replay --limit 5/10min --count-status 401`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if err := checkReplayFlags(&cfg, file, limits); err != nil {
+			if err := checkReplayFlags(&cfg, file, &flags); err != nil {
 				return err
 			}
 			if file != "" {
 				cfg.Rules, err = rules.Load(file)
 			} else {
-				cfg.Rules, err = rulesOfLimits(limits)
+				cfg.Rules, err = flags.rules()
 			}
 			if err != nil {
 				return err
@@ -56,7 +59,9 @@ be replayed, such as concurrency limits and headers that the log lacks.`,
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", "", "rules `FILE`")
-	cmd.Flags().StringArrayVar(&limits, "limit", nil, "`RATE` or NAME=RATE for each client address, in place of --config (repeatable)")
+	cmd.Flags().StringArrayVar(&flags.limits, "limit", nil, "`RATE` or NAME=RATE for each client address, in place of --config (repeatable)")
+	cmd.Flags().StringArrayVar(&flags.proxies, "trusted-proxies", nil, "with --limit, the `NETWORKS` of proxies whose forwarded addresses are used, such as 10.0.0.0/8")
+	cmd.Flags().StringVar(&flags.header, "forwarded-header", "", "`HEADER` in which the trusted proxies name the client (default X-Forwarded-For)")
 	cmd.Flags().IntSliceVar(&cfg.CountStatus, "count-status", nil, "with --limit, count only responses with these `STATUSES`, such as 401,403")
 	cmd.Flags().IntVar(&cfg.Top, "top", 10, "`NUMBER` of callers to list")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the report as JSON")
@@ -64,12 +69,22 @@ be replayed, such as concurrency limits and headers that the log lacks.`,
 	return cmd
 }
 
-func checkReplayFlags(cfg *replay.Config, file string, limits []string) error {
+// limitFlags are the flags of stint replay that take the place of a rules file.
+type limitFlags struct {
+	limits, proxies []string
+	header          string
+}
+
+func checkReplayFlags(cfg *replay.Config, file string, flags *limitFlags) error {
 	switch {
-	case (file == "") == (len(limits) == 0):
+	case (file == "") == (len(flags.limits) == 0):
 		return errors.New("specify either --config FILE or --limit RATE")
 	case file != "" && len(cfg.CountStatus) > 0:
 		return flagError("count-status", errors.New("a rules file counts every status: use --limit"))
+	case file != "" && (len(flags.proxies) > 0 || flags.header != ""):
+		return errors.New("--trusted-proxies and --forwarded-header are for --limit: set trusted_proxies and forwarded_header in the rules file")
+	case flags.header != "" && len(flags.proxies) == 0:
+		return flagError("forwarded-header", errors.New("only trusted proxies can name a client: add --trusted-proxies"))
 	case cfg.Top < 0:
 		return flagError("top", fmt.Errorf("%d is negative: use 0 or more", cfg.Top))
 	}
@@ -81,10 +96,10 @@ func checkReplayFlags(cfg *replay.Config, file string, limits []string) error {
 	return nil
 }
 
-// rulesOfLimits returns rules that apply the values of --limit to every request.
-func rulesOfLimits(texts []string) (*rules.Set, error) {
+// rules returns rules that apply the values of --limit to every request.
+func (f *limitFlags) rules() (*rules.Set, error) {
 	var rates []string
-	for _, text := range texts {
+	for _, text := range f.limits {
 		if name, _, ok := strings.Cut(text, "="); ok && !strings.ContainsAny(strings.TrimSpace(name), " /") {
 			l, err := parseNamed(text)
 			if err != nil {
@@ -97,11 +112,27 @@ func rulesOfLimits(texts []string) (*rules.Set, error) {
 		}
 		rates = append(rates, text)
 	}
-	list, err := json.Marshal(rates)
+	fields := map[string]any{
+		"routes":          map[string]any{"default": rates},
+		"trusted_proxies": append([]string{}, strings.Fields(strings.ReplaceAll(strings.Join(f.proxies, " "), ",", " "))...),
+	}
+	if f.header != "" {
+		fields["forwarded_header"] = f.header
+	}
+	text, err := json.Marshal(fields)
 	if err != nil {
 		return nil, err
 	}
-	return rules.Parse("--limit", fmt.Appendf(nil, "routes: {default: %s}", list))
+	set, err := rules.Parse("--limit", text)
+	var faults rules.Faults
+	if errors.As(err, &faults) {
+		for _, field := range []string{"trusted_proxies", "forwarded_header"} {
+			if strings.HasPrefix(faults[0].Field, field) {
+				return nil, flagError(strings.ReplaceAll(field, "_", "-"), errors.New(faults[0].Text))
+			}
+		}
+	}
+	return set, err
 }
 
 // sameLog reports whether two arguments name one file, as a link and its target do.

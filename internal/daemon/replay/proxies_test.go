@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -28,6 +29,25 @@ routes:
   default: api
 `
 
+// readinessProbe matches the lines of the requests with which proxytest waits for Traefik.
+var readinessProbe = regexp.MustCompile(`.*/proxytest-ready.*\n`)
+
+func startTraefik(format string) func(t *testing.T, log, upstream string) string {
+	return func(t *testing.T, log, upstream string) string {
+		return proxytest.Traefik(t, fmt.Sprintf(`http:
+  routers: {all: {rule: 'PathPrefix("/")', service: app}}
+  services: {app: {loadBalancer: {servers: [{url: %q}]}}}`, upstream),
+			"--entryPoints.web.forwardedHeaders.trustedIPs=127.0.0.0/8", "--entryPoints.web.http.sanitizePath=false",
+			"--accessLog.filePath="+log, "--accessLog.format="+format, "--accessLog.fields.headers.defaultMode=keep")
+	}
+}
+
+// balancer starts a proxy that appends its client's address to X-Forwarded-For, and returns its URL.
+func balancer(t *testing.T, upstream string) string {
+	return proxytest.Nginx(t, fmt.Sprintf(`server { listen ADDR; location / {
+		proxy_pass %s; proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for; } }`, upstream))
+}
+
 func TestLogsOfRealProxies(t *testing.T) {
 	for name, start := range map[string]func(t *testing.T, log, upstream string) string{
 		"nginx": func(t *testing.T, log, upstream string) string {
@@ -45,16 +65,22 @@ func TestLogsOfRealProxies(t *testing.T) {
 				}
 			}`, log, upstream))
 		},
+		"traefik":      startTraefik("common"),
+		"traefik JSON": startTraefik("json"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := proxiedRules
-			if name == "caddy" { // which logs only users that it has authenticated itself
+			callers := 5
+			switch name { // Caddy and Traefik log only users that they have authenticated themselves
+			case "caddy", "traefik JSON":
 				file = strings.Replace(file, "[user,", "[header X-User,", 1)
+			case "traefik":
+				file, callers = strings.Replace(file, "[user, ", "[", 1), 4
 			}
 			upstream := httptest.NewServer(live(t, file))
 			defer upstream.Close()
 			log := filepath.Join(t.TempDir(), "access.log")
-			url := start(t, log, upstream.URL)
+			url := balancer(t, start(t, log, upstream.URL))
 
 			const requests = 120
 			want := map[string]int64{}
@@ -68,7 +94,7 @@ func TestLogsOfRealProxies(t *testing.T) {
 				caller := fmt.Sprint("203.0.113.", i%4)
 				r.Header.Set("X-Forwarded-For", "198.51.100.1, "+caller)
 				r.Header.Set("User-Agent", fmt.Sprintf(`"agent" \ é %d`, i%3))
-				if i%7 == 0 {
+				if i%7 == 0 && callers == 5 {
 					caller = "ann"
 					r.SetBasicAuth(caller, "password")
 					r.Header.Set("X-User", caller)
@@ -84,15 +110,18 @@ func TestLogsOfRealProxies(t *testing.T) {
 			for deadline := time.Now().Add(15 * time.Second); strings.Count(string(text), "\n") < requests && time.Now().Before(deadline); {
 				time.Sleep(10 * time.Millisecond) // a proxy logs after it responds
 				text, _ = os.ReadFile(log)
+				text = readinessProbe.ReplaceAll(text, nil)
 			}
 
-			r := run(t, file, string(text))
-			got := map[string]int64{}
-			for _, row := range r.Callers {
-				got[row.Name] = row.Denied
-			}
-			if r.Requests != requests || len(want) != 5 || !maps.Equal(got, want) || len(r.Notes) > 0 {
-				t.Errorf("got denials %v of %d requests and notes %q, want %v", got, r.Requests, r.Notes, want)
+			for wrapper, wrap := range wrappings {
+				r := run(t, file, wrapLines(string(text), wrap))
+				got := map[string]int64{}
+				for _, row := range r.Callers {
+					got[row.Name] = row.Denied
+				}
+				if r.Requests != requests || len(want) != callers || !maps.Equal(got, want) || len(r.Notes) > 0 {
+					t.Errorf("%s: got denials %v of %d requests and notes %q, want %v", wrapper, got, r.Requests, r.Notes, want)
+				}
 			}
 		})
 	}
