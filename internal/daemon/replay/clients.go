@@ -107,8 +107,8 @@ func (a *clientAudit) skipTrusted(client netip.Addr, list string) (netip.Addr, s
 		if !next.IsValid() {
 			return client, ""
 		}
-		client, list, a.probe.RemoteAddr = next, before, netip.AddrPortFrom(next, 0).String()
-		if !a.set.Trusts(&a.probe) {
+		client, list, a.probe.RemoteAddr = next, before, last
+		if list == "" || !a.set.Trusts(&a.probe) {
 			break
 		}
 	}

@@ -3,6 +3,7 @@ package replay
 import (
 	"errors"
 	"net"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -62,9 +63,19 @@ var (
 type parser struct {
 	wanted map[string]bool // canonical header names
 
-	buffers   jsonBuffers
-	lastStamp string // consecutive lines usually share a time
+	spare     *entry      // has been replayed, and can be reused
+	headers   http.Header // reused for each line of Caddy
+	lastStamp string      // consecutive lines usually share a time
 	lastTime  int64
+}
+
+func (p *parser) newEntry(f *format) *entry {
+	e := p.spare
+	if e == nil {
+		return &entry{format: f}
+	}
+	*e, p.spare = entry{format: f}, nil
+	return e
 }
 
 // parse reads a line that is not empty and has no wrapper.

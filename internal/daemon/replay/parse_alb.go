@@ -15,7 +15,7 @@ func (p *parser) alb(text string) (e *entry, err error) {
 	head, text, _ := strings.Cut(text, ` "`)
 	words := strings.Fields(head)
 	request, text, found := cutRequest(text)
-	e = &entry{format: albFormat}
+	e = p.newEntry(albFormat)
 	if !found || len(words) != 11 || !e.setStatus(words[7]) {
 		return nil, errFormat
 	}

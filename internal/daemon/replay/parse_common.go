@@ -18,7 +18,7 @@ var (
 func (p *parser) common(line string) (*entry, error) {
 	head, tail, ok := strings.Cut(line, `] "`) // the user can contain brackets, but no bare quote
 	open := strings.LastIndex(head, " [")
-	e := &entry{format: commonFormat}
+	e := p.newEntry(commonFormat)
 	if !ok || open < 0 || !e.setOrigin(head[:open]) {
 		return nil, errFormat
 	}

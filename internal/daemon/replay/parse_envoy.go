@@ -17,7 +17,7 @@ var (
 //
 // The parts in brackets are Istio's. Envoy does not escape quotes.
 func (p *parser) envoy(stamp, text string) (e *entry, err error) {
-	e = &entry{format: envoyFormat}
+	e = p.newEntry(envoyFormat)
 	request, text, _ := cutRequest(text)
 	status, text := cutWord(text)
 	text, found := cutEnvoyNumbers(text)

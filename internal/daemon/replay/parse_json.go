@@ -22,20 +22,14 @@ var (
 // addressHeaders are the usual alternatives to X-Forwarded-For.
 var addressHeaders = []string{"X-Real-Ip", "Forwarded", "Cf-Connecting-Ip", "True-Client-Ip"}
 
-// jsonBuffers are reused for each JSON line.
-type jsonBuffers struct {
-	line    []byte
-	headers http.Header
-}
-
 // json parses a JSON line, whose keys show its format.
 func (p *parser) json(line string) (*entry, error) {
-	p.buffers.line = append(p.buffers.line[:0], line...)
-	if e, err := p.caddy(p.buffers.line); e != nil || err != nil {
+	text := []byte(line)
+	if e, err := p.caddy(text); e != nil || err != nil {
 		return e, err
 	}
 	var raw map[string]json.RawMessage
-	if json.Unmarshal(p.buffers.line, &raw) != nil {
+	if json.Unmarshal(text, &raw) != nil {
 		return nil, errJSON
 	}
 	f := make(fields, len(raw))
@@ -51,7 +45,8 @@ func (p *parser) json(line string) (*entry, error) {
 	return nil, errJSON
 }
 
-// caddy parses a line of Caddy's access log. It returns nil, nil for other JSON.
+// caddy parses a line of Caddy's access log. The entry refers to line. It returns nil, nil for
+// other JSON.
 func (p *parser) caddy(line []byte) (*entry, error) {
 	var l struct {
 		Logger   string          `json:"logger"`
@@ -70,13 +65,13 @@ func (p *parser) caddy(line []byte) (*entry, error) {
 		} `json:"request"`
 	}
 	r := &l.Request
-	clear(p.buffers.headers)
-	r.Headers = p.buffers.headers
-	rest, err := json.Parse(line, &l, json.DontCopyRawMessage)
+	clear(p.headers)
+	r.Headers = p.headers
+	rest, err := json.Parse(line, &l, json.ZeroCopy)
 	if err != nil || len(rest) > 0 || r.Method == "" || r.URI == "" {
 		return nil, nil
 	}
-	p.buffers.headers = r.Headers
+	p.headers = r.Headers
 	if l.Logger != "" && !strings.HasPrefix(l.Logger, "http.log.access") { // the error log repeats requests
 		return nil, errRequest
 	}
@@ -84,7 +79,9 @@ func (p *parser) caddy(line []byte) (*entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &entry{format: caddyFormat, client: cmp.Or(r.IP, r.Addr, r.ClientIP), user: l.User, method: r.Method, target: r.URI, host: r.Host}
+	e := p.newEntry(caddyFormat)
+	e.client, e.user = cmp.Or(r.IP, r.Addr, r.ClientIP), l.User
+	e.method, e.target, e.host = r.Method, r.URI, r.Host
 	e.at = end - int64(caddyDuration(string(l.Duration)))
 	e.setStatus(strings.Trim(string(l.Status), `"`))
 	for name, values := range r.Headers {

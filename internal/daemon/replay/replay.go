@@ -81,6 +81,7 @@ func replaySources(ctx context.Context, cfg Config, sources []*source) (*Report,
 	defer p.node.Close(context.WithoutCancel(ctx))
 	for e != nil {
 		p.play(e)
+		m.spare = e
 		if e, err = m.next(ctx); err != nil {
 			return nil, err
 		}
@@ -109,6 +110,7 @@ type player struct {
 
 	// The request in progress.
 	entry   *entry
+	current http.Request
 	verdict rules.Verdict
 	result  Counts
 	header  http.Header
@@ -272,7 +274,8 @@ func (p *player) play(e *entry) {
 
 func (p *player) request(e *entry) *http.Request {
 	clear(p.header)
-	r := &http.Request{Method: e.method, URL: daemon.OriginalURL(e.target), Header: p.header, RemoteAddr: e.remoteAddr()}
+	r := &p.current
+	*r = http.Request{Method: e.method, URL: daemon.OriginalURL(e.target), Header: p.header, RemoteAddr: e.remoteAddr()}
 	if r.Host = cmp.Or(r.URL.Host, e.host); r.Host != "" {
 		p.seen["Host"] = true
 	}
