@@ -125,6 +125,9 @@ func TestDirectClients(t *testing.T) {
 		`CLIENT - - [03/Mar/2026:10:00:00 +0000] "GET /a?"b HTTP/1.1" - - "-" "-" 1 "-" "-" 0ms`,
 		`CLIENT - - [03/Mar/2026:10:00:00 +0000] "GET /a HTTP/1.1" 200 5 "-" "Mozilla/5.0 (cut`,
 		`CLIENT - - ` + logged + ` "CLIENT"`,
+		`[` + iso + `] "GET /a HTTP/2" 200 - 0 5 3 2 "CLIENT" "Mozilla/5.0 (cut`,
+		`[` + iso + `] "GET /a HTTP/2" 200 - 0 5 3 2 "CLIENT" "curl/8" "`,
+		`{"ClientHost":"CLIENT","RequestMethod":"GET","RequestPath":"/a","StartUTC":"2026-03-03 10:00:00.1Z"}`,
 		`CLIENT - [CLIENT] - - ` + logged,
 		`{"ClientHost":"CLIENT","RequestMethod":"GET","RequestPath":"/a","DownstreamStatus":200,"StartUTC":"` + iso + `"}`,
 		`[` + iso + `] "GET /a HTTP/1.1" 200 - via_upstream - "-" 0 5 3 2 "-" "curl/8" "id" "api" "10.1.0.1:80" inbound|80|| 127.0.0.6:4 10.1.0.1:80 CLIENT:4711 - default`,
@@ -171,6 +174,7 @@ func TestRefusesUnknownFormats(t *testing.T) {
 		`[GIN] 2026/03/03 - 10:00:00 | 200 | 1ms | CLIENT | GET "/a"`,
 		`CLIENT:4711 [03/Mar/2026:10:00:00.123] web api/a 0/0/1/2/3 200 5 - - ---- 1/1/0/0/0 0/0 "GET /a HTTP/1.1"`,
 		`[` + iso + `] "GET /a HTTP/1.1" 200 "CLIENT" "curl/8"`,
+		`[` + iso + `] "GET /a HTTP/1.1" 200 - 0 5 3 2 "CLIENT" "curl/8"`,
 		`some other prefix - - ` + logged,
 	} {
 		for name, wrap := range wrappings {

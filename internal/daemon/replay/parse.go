@@ -202,7 +202,9 @@ func isTimestamp(text string) bool {
 }
 
 // timeLayouts have zones, except for Caddy's, which are in UTC by default.
-var timeLayouts = []string{"2/Jan/2006:15:04:05 -0700", time.RFC3339, "2006-01-02T15:04:05Z0700", "2006/01/02 15:04:05"}
+var timeLayouts = []string{
+	"2/Jan/2006:15:04:05 -0700", time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02 15:04:05Z07:00", "2006/01/02 15:04:05",
+}
 
 // parseTime returns Unix nanoseconds. The range of years keeps differences within an int64.
 func parseTime(text string) (int64, error) {

@@ -10,7 +10,7 @@ const commonClient = "the address before the user and time"
 
 var (
 	commonFormat   = &format{name: "common", client: commonClient, forwarded: "the address chain"}
-	combinedFormat = &format{name: "combined", client: commonClient, forwarded: "X-Forwarded-For"}
+	combinedFormat = &format{name: "combined", client: commonClient, forwarded: "X-Forwarded-For (the field after the user agent)"}
 	traefikFormat  = &format{name: "Traefik CLF", server: "Traefik", client: "the last address of the first field", forwarded: "the address chain"}
 )
 

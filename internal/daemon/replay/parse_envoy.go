@@ -26,7 +26,9 @@ func (p *parser) envoy(stamp, text string) (e *entry, err error) {
 	}
 	e.setRequest(request)
 	quoted, unquoted := text, ""
-	if end := strings.LastIndexByte(text, '"'); end >= 0 {
+	end := strings.LastIndexByte(text, '"')
+	cut := end < 1 || text[end-1] == ' ' // the last quote opens a field
+	if !cut {
 		quoted, unquoted = text[:end], text[end+1:]
 	}
 	values := strings.Split(quoted, `" "`)
@@ -35,7 +37,7 @@ func (p *parser) envoy(stamp, text string) (e *entry, err error) {
 		e.host = strings.TrimPrefix(values[before+i-1], "-")
 		p.keep(e, "User-Agent", strings.Join(values[1:before+i-2], `" "`))
 		p.keep(e, "X-Request-Id", values[before+i-2])
-	} else if len(values) <= before && !strings.HasSuffix(text, `"`) && endsInAddress(values[0]) {
+	} else if cut && endsInAddress(values[0]) {
 		e.traits |= cutShort
 	} else {
 		return nil, errFormat

@@ -54,8 +54,12 @@ func Run(ctx context.Context, cfg Config, logs ...Log) (*Report, error) {
 	concatenated := slices.IndexFunc(sources, func(s *source) bool { return len(s.runs.starts) > 1 })
 	if concatenated >= 0 && report.Late > report.Requests/100 && report.denials() > 0 {
 		s := sources[concatenated]
-		return nil, fmt.Errorf("%s:%d: time goes back, and %d lines are too far out of order to replay: "+
-			"pass each server's log as its own file, or save them all in one uncompressed file", s.name, s.runs.starts[1].line+1, report.Late)
+		fix := "pass each server's log as its own file, oldest line first"
+		if s.file == nil {
+			fix += ", or save this log as an uncompressed file"
+		}
+		return nil, fmt.Errorf("%s:%d: time goes back, and %d lines are too far out of order to replay: %s",
+			s.name, s.runs.starts[1].line+1, report.Late, fix)
 	}
 	return report, nil
 }
