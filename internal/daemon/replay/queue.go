@@ -1,6 +1,9 @@
 package replay
 
-import "container/heap"
+import (
+	"container/heap"
+	"slices"
+)
 
 type pendingEntry struct {
 	at    int64 // a copy, which spares most comparisons a cache miss
@@ -12,18 +15,25 @@ func (e *pendingEntry) before(other *pendingEntry) bool {
 	return e.at < other.at || e.at == other.at && e.entry.line < other.entry.line
 }
 
-// An entryQueue orders entries by time and then by line. Most arrive in order and skip the heap.
+// An entryQueue orders entries by time and then by line. Most arrive nearly in order and skip the heap.
 type entryQueue struct {
 	ordered []pendingEntry
 	others  entryHeap
 }
 
+// maxShift is the most ordered entries that push moves to insert one.
+const maxShift = 64
+
 func (q *entryQueue) push(e pendingEntry) {
-	if n := len(q.ordered); n == 0 || q.ordered[n-1].at <= e.at {
-		q.ordered = append(q.ordered, e)
-	} else {
+	i := len(q.ordered)
+	if i > maxShift && q.ordered[i-maxShift-1].at > e.at {
 		heap.Push(&q.others, e)
+		return
 	}
+	for i > 0 && q.ordered[i-1].at > e.at {
+		i--
+	}
+	q.ordered = slices.Insert(q.ordered, i, e)
 }
 
 // first returns the earliest entry, or nil. The heap is empty if ordered is, because each of its

@@ -1,6 +1,8 @@
 package replay
 
 import (
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -11,5 +13,28 @@ func TestNamesOtherCompression(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "compressed with "+format) {
 			t.Errorf("%s: got %v", format, err)
 		}
+	}
+}
+
+func TestQueueAgreesWithSorting(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	var q entryQueue
+	var model []pendingEntry
+	for line := int64(0); line < 3000 || len(model) > 0; line++ {
+		if line < 3000 {
+			e := pendingEntry{at: line/2 - random.Int64N(2*maxShift), entry: &entry{line: line}}
+			q.push(e)
+			model = append(model, e)
+		}
+		if line > 4*maxShift {
+			slices.SortStableFunc(model, func(a, b pendingEntry) int { return int(a.at - b.at) })
+			if got := q.pop(); got != model[0] {
+				t.Fatalf("got line %d, want %d", got.entry.line, model[0].entry.line)
+			}
+			model = model[1:]
+		}
+	}
+	if q.first() != nil {
+		t.Error("the queue is not empty")
 	}
 }
