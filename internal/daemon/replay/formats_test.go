@@ -227,3 +227,21 @@ func FuzzRun(f *testing.F) {
 		}
 	})
 }
+
+func TestDamagedLines(t *testing.T) {
+	p := parser{wanted: map[string]bool{"User-Agent": true}}
+	for _, c := range proxiedLines {
+		for _, wrap := range wrappings {
+			whole := wrap(strings.ReplaceAll(c.line, "CLIENT", "203.0.113.1"))
+			for i := range whole {
+				for _, damaged := range []string{whole[:i], whole[i:], whole[:i] + whole[i+1:]} {
+					if line, _ := new(unwrapper).unwrap(damaged); line != "" {
+						if e, err := p.parse(line); err == nil && !e.isRequest() || err != nil && strings.Contains(err.Error(), "203.") {
+							t.Fatalf("%q: got %+v and %v", damaged, e, err)
+						}
+					}
+				}
+			}
+		}
+	}
+}
