@@ -18,6 +18,13 @@ type audited struct {
 // under way is over and [Node.matches] or [Node.expires] has found where it came from.
 func (t *audited) Charge(l *table.Limit, hash uint64, now int64, r table.Row, debt int64) {
 	k := t.bookCharge(l, hash, r)
+	if n, key := t.n, t.n.w.keys[k]; n.limit(key).windows() {
+		// While a state file loads, a delta from far ahead lands in the window of that earlier time.
+		current, then := n.limit(key).cut(n.cluster()), n.limit(key).cut(n.cluster()-(n.now()-now))
+		if then < current && r.Start > current {
+			n.tallies[k].blur(n, key)
+		}
+	}
 	defer t.watchRefund(l, hash, now, r)()
 	t.Table.Charge(l, hash, now, r, debt)
 	t.n.remember(k)
@@ -181,6 +188,7 @@ func (n *Node) countLoss(f frame, before, after []number, lost uint64) {
 	w := n.w
 	if w.Stats.Lost += int(lost); lost > 0 {
 		w.reach(Counted)
+		w.tracef("%v counts %d log records as lost in a %v", n, lost, f)
 	}
 	if lost > 0 && n.keptFile && f.kind == start { // the origin has coalesced its log across the file's number
 		w.opts.Lossy = true

@@ -15,16 +15,17 @@ type key struct {
 	name  string
 	def   table.Def
 
-	total    int64 // counted anywhere and not given back: takes, and what holds come to
-	central  central
-	trues    map[int64]*trueWindow // by start, of windows
-	moments  moments               // of a log
-	refunded int64                 // given back, by whatever verb; holds that may be
-	cappedAt int64                 // the smallest burst to which an override may have cut its usage; 0: none
-	verbs    bool                  // there was one
-	merged   bool                  // some node has merged two copies by maximum
-	changed  bool                  // its limit is not what it was on some node
-	resets   []logPosition         // made through an engine
+	total      int64 // counted anywhere and not given back: takes, and what holds come to
+	central    central
+	trues      map[int64]*trueWindow // by start, of windows
+	moments    moments               // of a log
+	refunded   int64                 // given back, by whatever verb; holds that may be
+	cappedAt   int64                 // the smallest burst to which an override may have cut its usage; 0: none
+	verbs      bool                  // there was one
+	merged     bool                  // some node has merged two copies by maximum
+	conflicted bool                  // two copies have differed in a conflict
+	changed    bool                  // its limit is not what it was on some node
+	resets     []logPosition         // made through an engine
 
 	asked   central // a bucket that decides on all asks itself, but those for two limits
 	granted int64   // what it admits

@@ -9,9 +9,13 @@ import (
 // joiners is so many nodes of which the first was told of nobody and the others join.
 // Nothing may be lost in it.
 func joiners(seed uint64, nodes int, limits ...Limit) *World {
+	return New(joinerOptions(seed, nodes, limits...))
+}
+
+func joinerOptions(seed uint64, nodes int, limits ...Limit) Options {
 	o := Chaos(8*seed + 3) // a friendly one
 	o.Nodes, o.Joins, o.Alone, o.CutKeys, o.Limits = nodes, true, true, 1, limits
-	return New(o)
+	return o
 }
 
 func joinSeeds() uint64 {
@@ -57,7 +61,9 @@ func (w *World) checkJoined(t *testing.T) {
 func TestJoinUnderLoad(t *testing.T) {
 	for seed := uint64(1); seed <= joinSeeds(); seed++ {
 		for name, places := range map[string][]int{"one": {2}, "two at once": {1, 3}, "all but one": {0, 1, 2, 3}} {
-			w := joiners(seed, 5, rules[2*(seed%5):2*(seed%5)+7]...)
+			o := joinerOptions(seed, 5, rules[2*(seed%5):2*(seed%5)+7]...)
+			o.Ledger.JoinTimeout = 10 * Second // 64 requests on a lossy network can take five seconds
+			w := New(o)
 			w.Meet(100 * Millisecond)
 			w.untilReady(t)
 			w.Drive(Load{PerSecond: 150, Most: 3, Verbs: 0.3}, 3*Second)

@@ -35,7 +35,7 @@ func TestMutants(t *testing.T) {
 		{"a hold expires", noExpiry, tormented, "counts a hold|missing|by a settlement"},
 		{"join: own drains go on top", ownLeftOut, tormented, "overspends|has counted|has left|left of key|taken|has applied"},
 		{"join: nothing in a chunk is unsent", unsentCut, tormented, "did not log it"},
-		{"join: none is not zero", noneIsZero, forgetful, "doubled|events of key"},
+		{"join: none is not zero", noneIsZero, forgetful, "doubled|events of key|a central bucket"},
 		{"join: all hold their logs", everybodyHolds, discoveredLate, "lost"},
 		{"join: the vector is of the same step", vectorBefore, tormented, "doubled|and has"},
 		{"file: the vector is of the same step", fileBefore, tormented, "doubled|and has"},

@@ -104,6 +104,7 @@ func (n *Node) repaired(x *exchange) {
 			}
 			continue
 		}
+		k.conflicted = k.conflicted || x.conflict && v != nil && (v.Lower || v.Higher)
 		switch {
 		case v != nil && v.merged:
 			n.adopts(x, k, g, v)
@@ -145,8 +146,9 @@ func (n *Node) adopts(x *exchange, k *key, g *given, v *verdict) {
 	for _, origin := range slices.Sorted(maps.Keys(b.accounts)) {
 		n.replaces(k, origin, x.replay(origin, k, g.of[origin], rest), byMaximum)
 	}
-	// Only takes are exact, and only while nodes remember whose log records they have.
-	exact := !k.verbs && !k.changed && !g.vague && w.opts.Ledger.MaxMemory == 0
+	// Only takes are exact, and only while nodes remember whose log records they have. Two merges by
+	// maximum can lose different events, and still have the same coverage.
+	exact := !k.verbs && !k.changed && !k.conflicted && !g.vague && w.opts.Ledger.MaxMemory == 0
 	if lost := included - b.applied[k.index] + lostOwn; exact && lost > 0 && v != nil && v.exact && v.Lower {
 		w.failf("%v lowers key %d to the copy of %v, which lacks %d of its events", n, k.index, x.donor, lost)
 	}
