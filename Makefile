@@ -43,6 +43,7 @@ test-race: cc net services browser ## test with the race detector, proxies, brow
 .PHONY: test-bench
 test-bench: cc redis wrk ## lint and test the bench module, which builds the other limiters
 	@GO="$(GO)" .ci/lint bench
+	@cd bench && $(GO) tool -n stint >/dev/null # or one test could run the daemon while another is writing it
 	@cd bench && GO="$(GO)" ../.ci/race ./...
 
 .PHONY: test-install
