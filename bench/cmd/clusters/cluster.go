@@ -55,7 +55,7 @@ var (
 	small   = stint.PerSecond(3).WithName("small")
 	wide    = stint.Limit{Name: "wide", Events: 1_000_000, Per: 7 * 24 * time.Hour} // so slow that no key is soon at rest
 	plenty  = stint.PerHour(1000).WithName("plenty")
-	scarce  = stint.PerHour(3).WithName("scarce")
+	scarce  = stint.PerHour(2).WithName("scarce")
 
 	limits = []*stint.Limit{&steady, &fixed, &sliding, &struck, &small, &wide, &plenty, &scarce}
 )
