@@ -54,6 +54,9 @@ func (q *entryQueue) pop() pendingEntry {
 	}
 	e := q.ordered[0]
 	q.ordered[0], q.ordered = pendingEntry{}, q.ordered[1:]
+	if len(q.ordered) == 0 {
+		*q = entryQueue{} // or each finished log would keep its arrays
+	}
 	return e
 }
 

@@ -38,7 +38,7 @@ type Config struct {
 func Run(ctx context.Context, cfg Config, logs ...Log) (*Report, error) {
 	var sources []*source
 	for _, log := range logs {
-		s, err := openSource(log, sortBytes/len(logs))
+		s, err := openSource(log)
 		if err != nil {
 			return nil, err
 		}
@@ -65,9 +65,12 @@ func Run(ctx context.Context, cfg Config, logs ...Log) (*Report, error) {
 }
 
 func replaySources(ctx context.Context, cfg Config, sources []*source) (*Report, error) {
-	m := &merger{parser: parser{wanted: map[string]bool{}}, sources: sources, progress: cfg.Progress}
+	m := &merger{parser: parser{wanted: map[string]bool{}}, progress: cfg.Progress}
 	for _, in := range cfg.Rules.Inputs() {
 		m.wanted[in.Header] = true
+	}
+	if err := m.start(ctx, sources); err != nil {
+		return nil, err
 	}
 	e, err := m.next(ctx)
 	switch {

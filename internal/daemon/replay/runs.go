@@ -53,8 +53,5 @@ func splitRuns(sources []*source) (runs []*source) {
 	if len(runs) == len(sources) {
 		return nil
 	}
-	for _, s := range runs {
-		s.room = sortBytes / len(runs)
-	}
 	return runs
 }

@@ -1,10 +1,12 @@
 package replay
 
 import (
+	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestNamesOtherCompression(t *testing.T) {
@@ -13,6 +15,33 @@ func TestNamesOtherCompression(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "compressed with "+format) {
 			t.Errorf("%s: got %v", format, err)
 		}
+	}
+}
+
+// A load balancer writes a file every five minutes, in which slow requests are out of order.
+func TestManyShortLogs(t *testing.T) {
+	const files, lines, slow = 200, 30, 25
+	padding := strings.Repeat("0", sortBytes/files/10) + "\n"
+	var logs []Log
+	for _, file := range rand.New(rand.NewPCG(1, 2)).Perm(files) {
+		var text strings.Builder
+		for i := range lines {
+			turn := file*lines + i
+			if i == slow {
+				turn -= lines // it began in the previous file's period
+			}
+			line := logLine("192.0.2.1", noon.Add(time.Duration(turn)*10*time.Second), "/", 200)
+			text.WriteString(strings.Replace(line, "\n", padding, 1))
+		}
+		logs = append(logs, Log{"log", io.MultiReader(strings.NewReader(text.String()))})
+	}
+	logs = append(logs, Log{"empty", strings.NewReader("")})
+	r, err := Run(t.Context(), Config{Rules: parseRules(t, "routes: {default: 1/10s}")}, logs...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Counts != (Counts{Requests: files * lines}) || r.Late > 0 {
+		t.Errorf("got %+v and %d late lines", r.Counts, r.Late)
 	}
 }
 
