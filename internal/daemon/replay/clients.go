@@ -21,7 +21,7 @@ type clientAudit struct {
 	probe  http.Request // for [rules.Set.Trusts]
 
 	formats []*formatUse
-	traits  [8]int64 // requests, by bit
+	traits  [16]int64 // requests, by bit
 
 	noIP         int64
 	unused       int64 // requests with a forwarded address that was not used
@@ -29,6 +29,23 @@ type clientAudit struct {
 	unusedHeader string
 	private      int64 // other requests that count under a private address
 	privateAddrs []netip.Addr
+
+	claims     addressCount // what precedes a public address behind a trusted proxy
+	claimsFrom netip.Addr
+	unnamed    addressCount // clients from the combined format's extra field, which can have another meaning
+}
+
+// An addressCount counts addresses, and records whether they differ.
+type addressCount struct {
+	n      int64
+	last   netip.Addr
+	differ bool
+}
+
+func (c *addressCount) add(addr netip.Addr) {
+	c.differ = c.differ || c.n > 0 && addr != c.last
+	c.last = addr
+	c.n++
 }
 
 type formatUse struct {
@@ -55,8 +72,8 @@ func (a *clientAudit) add(e *entry, r *http.Request) {
 	if e.traits&chained != 0 {
 		use.chained++
 	}
-	for t := uint8(e.traits); t != 0; t &= t - 1 {
-		a.traits[bits.TrailingZeros8(t)]++
+	for t := uint16(e.traits); t != 0; t &= t - 1 {
+		a.traits[bits.TrailingZeros16(t)]++
 	}
 	client := parseAddress(e.client)
 	if !client.IsValid() {
@@ -73,12 +90,21 @@ func (a *clientAudit) add(e *entry, r *http.Request) {
 			return
 		}
 		client, unused = a.skipTrusted(client, unused)
+		if e.format == combinedFormat && e.traits&chained == 0 && unused == "" && !isPrivate(client) {
+			a.unnamed.add(client)
+		}
 	}
-	// Behind a trusted proxy, what precedes a public address is the client's own claim.
+	// Behind a trusted proxy, what precedes a public address is the client's own claim,
+	// unless that address is a CDN's. Only the whole log can show which.
 	settled := a.header != "" && (behindProxy || e.traits&chained != 0) && !isPrivate(client)
 	name := unusedHeader(e, client, unused)
 	switch {
 	case settled:
+		if name == forwardedFor {
+			_, claim := cutLastAddress(unused)
+			a.claims.add(parseAddress(claim))
+			a.claimsFrom = client
+		}
 	case name == "":
 		a.addIfPrivate(client)
 	default:
@@ -149,7 +175,7 @@ func (a *clientAudit) addIfPrivate(client netip.Addr) {
 }
 
 // count returns the number of requests with a trait.
-func (a *clientAudit) count(trait traits) int64 { return a.traits[bits.TrailingZeros8(uint8(trait))] }
+func (a *clientAudit) count(trait traits) int64 { return a.traits[bits.TrailingZeros16(uint16(trait))] }
 
 func (a *clientAudit) describe() (all []Format) {
 	for _, use := range a.formats {
@@ -176,6 +202,14 @@ func (a *clientAudit) addNotes(r *Report) {
 		}
 		r.notef("Requests with forwarded addresses that were not used: %d. They count under the address that sent them, such as %s. If that is your proxy, %s.",
 			a.unused, a.unusedFrom, fix)
+	}
+	if a.claims.n > r.Requests/2 && a.claims.differ {
+		r.notef("Requests that count under a public address that forwarded them, such as %s: %d. If that is your CDN or load balancer, add it to trusted_proxies or --trusted-proxies.",
+			a.claimsFrom, a.claims.n)
+	}
+	if a.unnamed.n > r.Requests/2 && !a.unnamed.differ && r.denials() > 0 {
+		r.notef("Requests with the same forwarded address, %s: %d. Check that the field after the user agent is X-Forwarded-For.",
+			a.unnamed.last, a.unnamed.n)
 	}
 	if a.private > r.Requests/2 && len(a.privateAddrs) <= maxProxies && r.denials() > 0 {
 		r.notef("Requests that count under a few private addresses, such as %s: %d. If those are proxies, their clients count as one: log X-Forwarded-For.",

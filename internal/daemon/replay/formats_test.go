@@ -91,6 +91,16 @@ var proxiedLines = []struct{ format, line string }{
 	{"Envoy JSON", `{":authority":"api.example.com","method":"GET","response_code":"200","start_time":"` + iso + `","user-agent":null,"x-envoy-origin-path":"/a","x-forwarded-for":"CLIENT,10.0.0.9"}`},
 }
 
+func istioLine(direction, client string) string {
+	return fmt.Sprintf(`[%s] "GET /a HTTP/1.1" 200 - via_upstream - "-" 0 5 3 2 "-" "curl/8" "id" "api" "10.1.0.1:80" %s|80|| 127.0.0.6:4 10.1.0.1:80 %s:4711 - default`,
+		iso, direction, client)
+}
+
+func istioJSON(direction, client string) string {
+	return fmt.Sprintf(`{"start_time":%q,"method":"GET","path":"/a","response_code":200,"upstream_cluster":"%s|80||","downstream_remote_address":"%s:4711"}`,
+		iso, direction, client)
+}
+
 func TestFormatsInWrappers(t *testing.T) {
 	for _, c := range proxiedLines {
 		for name, wrap := range wrappings {
@@ -129,8 +139,11 @@ func TestDirectClients(t *testing.T) {
 		`[` + iso + `] "GET /a HTTP/2" 200 - 0 5 3 2 "CLIENT" "curl/8" "`,
 		`{"ClientHost":"CLIENT","RequestMethod":"GET","RequestPath":"/a","StartUTC":"2026-03-03 10:00:00.1Z"}`,
 		`CLIENT - [CLIENT] - - ` + logged,
+		`CLIENT - - ` + logged + ` 80 0.001 [default-web-80] [] 192.0.2.80:8080 5 0.001 200 0a1b`,
+		`CLIENT - - ` + logged + ` proxy=10.0.0.9 xff="CLIENT" "Chrome/120.0.0.0" 10:00:00`,
+		istioLine("outbound", "CLIENT"), // a gateway
 		`{"ClientHost":"CLIENT","RequestMethod":"GET","RequestPath":"/a","DownstreamStatus":200,"StartUTC":"` + iso + `"}`,
-		`[` + iso + `] "GET /a HTTP/1.1" 200 - via_upstream - "-" 0 5 3 2 "-" "curl/8" "id" "api" "10.1.0.1:80" inbound|80|| 127.0.0.6:4 10.1.0.1:80 CLIENT:4711 - default`,
+		istioLine("inbound", "CLIENT"),
 	} {
 		if r := run(t, daily, threeLines(line)); !deniedOne(r) || len(r.Notes) > 0 {
 			t.Errorf("%s:\n%s", line, outputs(t, r))
@@ -151,6 +164,17 @@ func TestDoubtsStandAboveTotals(t *testing.T) {
 		{daily, `"CLIENT, 10.0.0.8" 10.0.0.9 - - ` + logged, "not used: 3.", 2},
 		{daily, `{"ts":1772532000,"request":{"remote_ip":"192.0.2.9","method":"GET","uri":"/a","headers":{"X-Real-Ip":["CLIENT"]}}}`, "X-Real-Ip", 2},
 		{daily, `10.0.0.9 - - ` + logged, "private addresses", 2},
+		{trusting + daily, `10.0.0.9 - - ` + logged + ` "CLIENT, 198.51.100.7"`, "such as 198.51.100.7", 2},
+		{trusting + daily, `CLIENT, 198.51.100.7 - - ` + logged, "such as 198.51.100.7", 2},
+		{trusting + daily, `10.0.0.9 - - ` + logged + ` "192.0.2.80"`, "same forwarded address, 192.0.2.80", 2},
+		{trusting + daily, `10.0.0.9 - - ` + logged + ` "192.0.2.80" "CLIENT"`, "another public address: 3.", 2},
+		{daily, `198.51.100.7 - - ` + logged + ` 0.003 "CLIENT"`, "another public address: 3.", 2},
+		{daily, `198.51.100.7 - - ` + logged + ` "api.example.com" "CLIENT, 10.0.0.9"`, "another public address: 3.", 2},
+		{daily, `198.51.100.7 - - ` + logged + ` xff=2001:db8::1`, "another public address: 3.", 2},
+		{daily, `198.51.100.7 - CLIENT ` + logged, "another public address: 3.", 2},
+		{daily, `198.51.100.7 - - [03/Mar/2026:10:00:00 +0000] "GET /a HTTP/1.1" 200 5 "CLIENT"`, "another public address: 3.", 2},
+		{daily, istioLine("inbound", "CLIENT") + "\n" + istioLine("outbound", "10.1.0.1"), "Outbound requests beside inbound ones: 3.", 3},
+		{daily, istioJSON("inbound", "CLIENT") + "\n" + istioJSON("outbound", "10.1.0.1"), "Outbound requests beside inbound ones: 3.", 3},
 		{daily, `CLIENT 192.0.2.9 - - ` + logged, "two addresses", 2},
 		{daily, `web-7d9 proxy CLIENT - - ` + logged, "unknown text", 1},
 		{daily, `[` + iso + `] "GET /a HTTP/2" 200 - 0 5 3 2 "-" "curl/8" "id" "api" "10.1.0.1:80"`, "not an IP address: 3.", 2},

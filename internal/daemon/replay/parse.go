@@ -27,16 +27,19 @@ type entry struct {
 type header struct{ name, value string }
 
 // traits is a set of facts about a line that the report may have to mention.
-type traits uint8
+type traits uint16
 
 const (
 	chained       traits = 1 << iota // client is the last forwarded address, not the connection's
 	cutShort                         // the line ends inside a field
 	unknownPrefix                    // text before the client was ignored
 	addressAsHost
-	wordAsHost // the host has no dot
-	withPort   // forwarded ends in a port, as a backend's address does
-	asBackend  // forwarded was dropped for that reason
+	wordAsHost   // the host has no dot
+	withPort     // forwarded ends in a port, as a backend's address does
+	asBackend    // forwarded was dropped for that reason
+	otherAddress // a field that is not read has a public address
+	inbound      // Istio passed the request to the pod's own service
+	outbound     // or to another service
 )
 
 // A format describes a kind of line for the report.

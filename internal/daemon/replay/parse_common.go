@@ -41,32 +41,59 @@ func (p *parser) common(line string) (*entry, error) {
 	}
 	e.setRequest(unescape(request))
 	if _, rest = cutWord(rest); !p.traefikFields(e, rest) { // after the size
-		p.combinedFields(e, rest)
+		e.findOtherAddress(p.combinedFields(e, rest))
+		e.findOtherAddress(e.user)
 	}
 	return e, nil
 }
 
-// combinedFields reads as much as text has of: "referer" "agent" "forwarded".
-func (p *parser) combinedFields(e *entry, text string) {
+// combinedFields reads as much as text has of: "referer" "agent" "forwarded". It returns the rest.
+func (p *parser) combinedFields(e *entry, text string) string {
 	for _, name := range [...]string{"Referer", "User-Agent", forwardedFor} {
 		quoted, ok := strings.CutPrefix(strings.TrimLeft(text, " "), `"`)
 		if !ok {
-			return
+			break
 		}
 		e.format = combinedFormat
-		var value string
-		switch value, text, ok = cutQuoted(quoted); {
+		value, rest, ok := cutQuoted(quoted)
+		switch {
 		case !ok:
 			e.traits |= cutShort
 		case name != forwardedFor:
 			if p.wanted[name] {
 				p.keep(e, name, unescape(value))
 			}
-		case e.forwarded == "" && value != "-" && endsInAddress(value): // custom formats append other fields
+			if value != "" && isDigits(value[:1]) { // unlike a referer or an agent
+				e.findOtherAddress(value)
+			}
+		case e.forwarded == "" && value != "-" && endsInAddress(value):
 			e.forwarded = value
 			if lastPort(value) != 0 {
 				e.traits |= withPort
 			}
+		default: // custom formats append other fields
+			return text
+		}
+		text = rest
+	}
+	return text
+}
+
+// findOtherAddress marks e if text has a public address that e lacks. Addresses with a port are backends.
+func (e *entry) findOtherAddress(text string) {
+	isSeparator := func(c rune) bool { return c == ' ' || c == '"' || c == ',' || c == '=' || c == '\t' }
+	for word := range strings.FieldsFuncSeq(text, isSeparator) {
+		if len(word) < len("1.1.1.1") {
+			continue
+		}
+		colons := strings.Count(word, ":")
+		if colons == 1 || colons == 0 && strings.Count(word, ".") != 3 { // a failed parse allocates
+			continue
+		}
+		word = strings.Trim(word, "[]()")
+		addr, err := netip.ParseAddr(word)
+		if err == nil && !isPrivate(addr) && word != e.client && !strings.Contains(e.forwarded, word) {
+			e.traits |= otherAddress
 		}
 	}
 }

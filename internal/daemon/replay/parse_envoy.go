@@ -44,11 +44,22 @@ func (p *parser) envoy(stamp, text string) (e *entry, err error) {
 	}
 	if words := strings.Fields(unquoted); len(words) >= 4 && isAddress(words[3]) {
 		e.format, e.client, e.forwarded = istioFormat, words[3], strings.TrimPrefix(values[0], "-")
+		e.setDirection(words[0])
 	} else {
 		e.setChain(values[0])
 	}
 	e.at, err = parseTime(stamp)
 	return e, err
+}
+
+// setDirection reads the name of an upstream cluster of Istio, such as inbound|80||.
+func (e *entry) setDirection(cluster string) {
+	switch direction, _, _ := strings.Cut(cluster, "|"); direction {
+	case "inbound":
+		e.traits |= inbound
+	case "outbound", "PassthroughCluster":
+		e.traits |= outbound
+	}
 }
 
 // cutEnvoyNumbers returns what follows the first quote that comes after four numbers.

@@ -148,6 +148,7 @@ func (p *parser) envoyJSON(f fields) (e *entry, err error) {
 		e.setChain(cmp.Or(e.forwarded, "-"))
 	}
 	e.setStatus(f.text("response-code"))
+	e.setDirection(f.text("upstream-cluster"))
 	p.keepFields(e, f, "")
 	e.at, err = parseTime(f.text("start-time", "@timestamp", "timestamp", "time"))
 	return e, err
