@@ -239,7 +239,7 @@ func (s *service) difference() string {
 				counts = append(counts, p.limiters[i].Limit().Burst-p.limiters[i].Peek(a.key).Remaining)
 			}
 			low, high := slices.Min(counts), slices.Max(counts)
-			if low == high && high > most && high <= most+s.tally.apartRefunds[a] && undone < maxUndone {
+			if low == high && high > most && high <= most+s.tally.mayUndo(a) && undone < maxUndone {
 				undone++
 			} else if low != high || low < least || high > most {
 				wrong++

@@ -11,6 +11,7 @@ const (
 	inFlight     = 2 * time.Millisecond   // for which a dead owner's responses can still arrive
 
 	// About one conflict in eight leaves one busy key, of 3,500, too high by part of a refund.
+	// So does about one in forty partitions that heal link by link.
 	maxUndone = 2
 )
 
@@ -41,7 +42,7 @@ const (
 // A tally adds up changes. It knows nothing of how Stint counts, and holds a cluster to this promise:
 //
 //   - Takes are exact, and all pods end up with the same counts.
-//   - A reset or refund is not undone. After a divergence, maxUndone accounts may lack those of that time.
+//   - A reset or refund is not undone. The exceptions are maxUndone accounts; see mayUndo.
 //   - A refund that crosses a reset may refund nothing, because both can cover the same events.
 //   - If no pod has all updates, a count may lack usage from the time when the pods were apart.
 //     Some pod then lists a possible loss.
@@ -55,9 +56,10 @@ type tally struct {
 	apart        map[account]int64 // usage that no pod may have in full
 	apartRefunds map[account]int64 // and likewise refunds and resets
 
-	resetAt map[account]time.Time
-	refunds map[account][]change
-	cuts    []time.Time // when pods lost contact
+	resetAt     map[account]time.Time
+	resetAmount map[account]int64
+	refunds     map[account][]change
+	cuts        []time.Time // when pods lost contact
 
 	diverging bool          // usage counts in apart
 	monthEnd  time.Time     // zero unless a month ends during the test
@@ -69,8 +71,8 @@ type tally struct {
 func newTally() *tally {
 	return &tally{
 		used: map[account]int64{}, under: map[account]int64{}, over: map[account]int64{}, apart: map[account]int64{},
-		apartRefunds: map[account]int64{},
-		resetAt:      map[account]time.Time{}, refunds: map[account][]change{},
+		apartRefunds: map[account]int64{}, resetAmount: map[account]int64{},
+		resetAt: map[account]time.Time{}, refunds: map[account][]change{},
 	}
 }
 
@@ -88,7 +90,7 @@ func (t *tally) add(c change) {
 	t.used[c.account] += c.amount
 	switch {
 	case c.kind == reset:
-		t.resetAt[c.account] = c.at
+		t.resetAt[c.account], t.resetAmount[c.account] = c.at, -c.amount
 	case c.kind != taken:
 		podless := c // a closed pod must not stay on the heap
 		podless.pod = nil
@@ -151,6 +153,17 @@ func (t *tally) crossesReset(c change) bool {
 		separated := near(cut) || c.kind == lateRefund && c.at.After(cut)
 		return separated && resetAt.After(cut.Add(-unreplicated))
 	})
+}
+
+// mayUndo returns how much of an account's refunds may rarely be undone: those of a divergence, or a
+// reset during a partition. That reset can overtake its usage on one pod, while a second refund keeps
+// repair from recognizing which copy is right.
+func (t *tally) mayUndo(a account) int64 {
+	sinceCut := func(at time.Time) bool { return len(t.cuts) > 0 && at.After(t.cuts[0].Add(-unreplicated)) }
+	if sinceCut(t.resetAt[a]) && slices.ContainsFunc(t.refunds[a], func(c change) bool { return sinceCut(c.at) }) {
+		return max(t.apartRefunds[a], t.resetAmount[a])
+	}
+	return t.apartRefunds[a]
 }
 
 // crashed allows for the loss of the changes that p has not replicated.
