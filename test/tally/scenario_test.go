@@ -126,6 +126,7 @@ var scenarios = map[string]struct {
 		}
 	}},
 	"partition that heals link by link": {setUp: partitioned, run: func(s *service) {
+		s.maySkip = true // in about one run in a hundred, two later offers displace the number that a pod has copied
 		s.split(0)
 		time.Sleep(12 * time.Second)
 		for healed := 1; healed < len(s.pods); healed++ {

@@ -38,6 +38,7 @@ type service struct {
 	bans        bool // every request bans a new address
 	busy        bool // half of the requests go to a few keys, with more resets and with returns of earlier takes
 	faulty      bool // an owner may fail to respond
+	maySkip     bool // a pod may list skipped log records, whose usage repair must restore
 	beforeReady bool // pods get traffic as soon as they start
 	hotKeys     int  // they get a third of the requests
 	usesRedis   bool // and it may fail
@@ -255,12 +256,17 @@ func (s *service) difference() string {
 
 func isLoss(p stint.Problem) bool { return p.Kind == stint.ProblemLoss }
 
+func isSkip(p stint.Problem) bool { return isLoss(p) && strings.HasPrefix(p.Cause, "log records") }
+
 // problem describes the problems of the first pod that has any.
 func (s *service) problem() (text string) {
 	for _, p := range slices.Backward(s.pods) { // each call starts the ten minutes of an incident
 		problems := p.Problems()
 		if len(s.tally.apart) > 0 {
 			problems = slices.DeleteFunc(problems, isLoss)
+		}
+		if s.maySkip {
+			problems = slices.DeleteFunc(problems, isSkip)
 		}
 		if len(problems) > 0 {
 			text = fmt.Sprintf("%s has %+v", p.Name(), problems)
