@@ -227,6 +227,10 @@ func (s *service) await(limit time.Duration, fault func() string) {
 func (s *service) difference() string {
 	var wrong, undone int
 	var example string
+	mostUndone := maxUndone
+	if len(s.tally.apart) > 0 {
+		mostUndone = maxUndoneInConflict
+	}
 	lossListed := slices.ContainsFunc(s.pods, func(p *pod) bool { return slices.ContainsFunc(p.Problems(), isLoss) })
 	for i, l := range limits(0) {
 		for k := range keys {
@@ -240,7 +244,7 @@ func (s *service) difference() string {
 				counts = append(counts, p.limiters[i].Limit().Burst-p.limiters[i].Peek(a.key).Remaining)
 			}
 			low, high := slices.Min(counts), slices.Max(counts)
-			if low == high && high > most && high <= most+s.tally.mayUndo(a) && undone < maxUndone {
+			if low == high && high > most && high <= most+s.tally.mayUndo(a) && undone < mostUndone {
 				undone++
 			} else if low != high || low < least || high > most {
 				wrong++

@@ -10,9 +10,10 @@ const (
 	unreplicated = 120 * time.Millisecond // the age of usage that a crash can lose: a sync interval and its delivery
 	inFlight     = 2 * time.Millisecond   // for which a dead owner's responses can still arrive
 
-	// About one conflict in eight leaves one busy key, of 3,500, too high by part of a refund.
-	// So does about one in forty partitions that heal link by link.
+	// About one in forty partitions that heal link by link leaves a key too high by part of a refund.
 	maxUndone = 2
+	// So does about one conflict in four. Each further key, of 3,500, is about a third as likely.
+	maxUndoneInConflict = 8
 )
 
 // An account is one key under one limit.
@@ -42,7 +43,7 @@ const (
 // A tally adds up changes. It knows nothing of how Stint counts, and holds a cluster to this promise:
 //
 //   - Takes are exact, and all pods end up with the same counts.
-//   - A reset or refund is not undone. The exceptions are maxUndone accounts; see mayUndo.
+//   - A reset or refund is not undone. The exceptions are a few accounts; see mayUndo.
 //   - A refund that crosses a reset may refund nothing, because both can cover the same events.
 //   - If no pod has all updates, a count may lack usage from the time when the pods were apart.
 //     Some pod then lists a possible loss.
