@@ -43,6 +43,9 @@ func TestWaitersTakeTurns(t *testing.T) {
 				}
 				r.Net.SetFaults(memnet.Faults{Delay: c.delay})
 				nodes := r.Cluster(c.nodes)
+				// If all waiters arrive just as a window starts, two takes can cross in that window.
+				start := time.Now()
+				mayCross := limit.Algorithm == stint.FixedWindow && start.Sub(start.Round(limit.Per)).Abs() <= c.delay
 				ctx, cancel := context.WithTimeout(context.Background(), 6*time.Second)
 				defer cancel()
 				var mu sync.Mutex
@@ -64,7 +67,11 @@ func TestWaitersTakeTurns(t *testing.T) {
 					r.Errorf("shares are %v, want equal shares of at least %d", shares, c.atLeast)
 				}
 				for i := 1; i < len(times); i++ {
-					if gap := times[i].Sub(times[i-1]); gap < c.spacing {
+					switch gap := times[i].Sub(times[i-1]); {
+					case gap >= c.spacing:
+					case mayCross && gap <= c.delay && times[i].Sub(start) < limit.Per/2:
+						mayCross = false
+					default:
 						r.Fatalf("waiter %d proceeded %v after the previous one, want at least %v", i, gap, c.spacing)
 					}
 				}
