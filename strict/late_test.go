@@ -3,6 +3,7 @@ package strict_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -52,6 +53,52 @@ func TestStallCountsEachTakeOnce(t *testing.T) {
 		if problems := n.Problems(); len(problems) > 0 {
 			t.Errorf("%v: got %+v, want no problem", failure, problems)
 		}
+	}
+}
+
+func reportsLostReplies(n *stint.Node) bool {
+	return slices.ContainsFunc(n.Problems(), func(p stint.Problem) bool {
+		return p.Kind == stint.ProblemLoss && strings.Contains(p.Cause, "its responses were lost")
+	})
+}
+
+// A node cannot tell a lost request from a lost reply, so it writes those events only up to its own count.
+// That count lacks a take which Redis has counted and whose reply is still on its way.
+func TestTakeCrossesLostRequest(t *testing.T) {
+	const lost = 10
+	for name, c := range map[string]struct {
+		gossip            bool
+		crossing, missing int64
+	}{
+		"no crossing":    {},
+		"small crossing": {crossing: 3, missing: 3},
+		"large crossing": {crossing: 30, missing: lost},
+		"gossip":         {crossing: 3, gossip: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, quotas(1000, 0), func(f *virtualFleet) {
+				var cfg stint.Config
+				if c.gossip {
+					f.member(0)
+					cfg = f.memberConfig(1)
+				}
+				cfg.StrictTimeout = time.Second
+				n, redis := f.openUnreliable(cfg)
+				time.Sleep(3 * time.Second)
+				f.take(n, 100)
+				redis.loseRequest.Store(int64(1100 * time.Millisecond))
+				f.take(n, lost)
+				if c.crossing > 0 {
+					redis.delayReply.Store(int64(900 * time.Millisecond))
+					f.take(n, c.crossing)
+				}
+				time.Sleep(5 * time.Second)
+				f.checkUsed(n, 100+lost+c.crossing-c.missing)
+				if reportsLostReplies(n) == c.gossip {
+					f.Errorf("got %+v, want a possible loss only without gossip", n.Problems())
+				}
+			})
+		})
 	}
 }
 

@@ -310,7 +310,8 @@ func (r *outageRig) logged() {
 	}
 }
 
-// counted checks that the store has all allowed events once pending writes are flushed.
+// counted checks that the store has all allowed events once pending writes are flushed. If the node reports
+// lost replies, it may lack one, because one take is in flight at a time: see TestTakeCrossesLostRequest.
 func (r *outageRig) counted() {
 	r.Helper()
 	await(r.T, "nothing is owed", func() bool { return r.node.Stats().Strict.Owed == 0 })
@@ -320,15 +321,18 @@ func (r *outageRig) counted() {
 		if err != nil || d.Source != stint.SourceStrict {
 			r.Fatalf("%s: got %+v, %v", l, d, err)
 		}
-		most := r.admitted[i]
+		least, most := r.admitted[i], r.admitted[i]
+		if r.lossy && reportsLostReplies(r.node) {
+			least--
+		}
 		if r.lossy { // made in the store and again in its place
 			most += s.Failures[r.cause]
 			for _, c := range r.others {
 				most += s.Failures[c]
 			}
 		}
-		if got := perDay - d.Remaining; got < r.admitted[i] || got > most {
-			r.Errorf("%s: the store counts %d, want %d to %d", l, got, r.admitted[i], most)
+		if got := perDay - d.Remaining; got < least || got > most {
+			r.Errorf("%s: the store counts %d, want %d to %d", l, got, least, most)
 		}
 		if s.Fallbacks[l.OnFailure] == 0 {
 			r.Errorf("%s: no fall-backs are counted", l)

@@ -267,16 +267,21 @@ type unreliable struct {
 	distant
 	down, loseReply atomic.Bool
 	delayReply      atomic.Int64 // of the next call
+	loseRequest     atomic.Int64 // the next call fails after this time, without reaching Redis
 }
 
 func (c *unreliable) Eval(ctx context.Context, script string, keys, args []string) (string, error) {
 	if c.down.Load() {
 		return "", syscall.ECONNREFUSED
 	}
-	text, err := c.distant.Eval(ctx, script, keys, args)
 	if !strings.Contains(keys[0], key) {
-		return text, err
+		return c.distant.Eval(ctx, script, keys, args)
 	}
+	if after := c.loseRequest.Swap(0); after > 0 {
+		time.Sleep(time.Duration(after))
+		return "", io.EOF
+	}
+	text, err := c.distant.Eval(ctx, script, keys, args)
 	if time.Sleep(time.Duration(c.delayReply.Swap(0))); c.loseReply.Swap(false) {
 		return "", io.EOF
 	}
