@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
@@ -62,7 +63,7 @@ func TestFailoverBehindOneAddress(t *testing.T) {
 			var target atomic.Pointer[redistest.Server]
 			target.Store(a)
 			l := openNode(t, stint.Config{Strict: openStore(t, relay(t, &target), "")}).Limiter(daily)
-			a.Do("REPLICAOF", "127.0.0.1", strconv.Itoa(redistest.FreePort(t)))
+			a.Do("REPLICAOF", "127.0.0.1", strconv.Itoa(testkit.FreePort(t)))
 			if d := l.Allow(key); d.Source != stint.SourceFallback {
 				t.Fatalf("got %+v from a replica", d)
 			}

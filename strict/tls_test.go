@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
 // TestTLS: over TLS, as an ACL user, in another database.
 func TestTLS(t *testing.T) {
 	roots, args := redistest.Certify(t, t.TempDir(), "127.0.0.1")
-	port := strconv.Itoa(redistest.FreePort(t))
+	port := strconv.Itoa(testkit.FreePort(t))
 	r := redistest.Start(t, append(args, "--tls-port", port, "--tls-auth-clients", "no")...)
 	r.Do("ACL", "SETUSER", "ann", "on", ">secret", "~*", "+@all")
 	url := "rediss://ann:secret@127.0.0.1:" + port + "/3"
@@ -54,7 +55,7 @@ func TestClusterTLS(t *testing.T) {
 		{"other.example", "localhost", false},
 	} {
 		roots, args := redistest.Certify(t, t.TempDir(), tt.certified)
-		port := strconv.Itoa(redistest.FreePort(t))
+		port := strconv.Itoa(testkit.FreePort(t))
 		r := redistest.Start(t, append(args, "--tls-port", port, "--tls-auth-clients", "no", "--tls-cluster", "yes",
 			"--cluster-enabled", "yes", "--cluster-announce-ip", "127.0.0.1", "--cluster-require-full-coverage", "no")...)
 		r.Do("CLUSTER", "ADDSLOTS", r.Ask("CLUSTER", "KEYSLOT", "ann")[0])

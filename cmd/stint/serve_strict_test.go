@@ -12,11 +12,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
 func TestRedisFlags(t *testing.T) {
-	dir, port := t.TempDir(), strconv.Itoa(redistest.FreePort(t))
+	dir, port := t.TempDir(), strconv.Itoa(testkit.FreePort(t))
 	_, args := redistest.Certify(t, dir, "redis.example")
 	redistest.Start(t, append(args, "--tls-port", port, "--requirepass", "secret")...) // requires a client certificate
 	t.Chdir(dir)
@@ -59,7 +60,7 @@ func TestRedisFlags(t *testing.T) {
 
 // The node starts with a client certificate that Redis rejects, and connects once it is replaced.
 func TestRedisClientCertificateReloads(t *testing.T) {
-	dir, own, port := t.TempDir(), t.TempDir(), strconv.Itoa(redistest.FreePort(t))
+	dir, own, port := t.TempDir(), t.TempDir(), strconv.Itoa(testkit.FreePort(t))
 	_, args := redistest.Certify(t, dir, "redis.example")
 	redistest.Certify(t, own, "untrusted.example")
 	redistest.Start(t, append(args, "--tls-port", port)...)

@@ -119,13 +119,11 @@ func InSync(n *stint.Node) bool {
 // Eventually polls cond and fails the test if it does not hold within limit.
 func (r *Rig) Eventually(limit time.Duration, what string, cond func() bool) {
 	r.Helper()
-	for start := time.Now(); !testkit.WhenIdle(cond); time.Sleep(5 * time.Millisecond) {
-		if time.Since(start) > limit {
-			for _, n := range r.Nodes {
-				r.Log(Summary(n))
-			}
-			r.Fatalf("not within %v: %s", limit, what)
+	if !testkit.Poll(limit, func() bool { return testkit.WhenIdle(cond) }) {
+		for _, n := range r.Nodes {
+			r.Log(Summary(n))
 		}
+		r.Fatalf("not within %v: %s", limit, what)
 	}
 }
 

@@ -28,7 +28,7 @@ const startTimeout, stopTimeout = 15 * time.Second, 5 * time.Second
 func Nginx(t testing.TB, blocks string) string {
 	t.Helper()
 	Have(t, "nginx")
-	dir, addr := t.TempDir(), freeAddr(t)
+	dir, addr := t.TempDir(), testkit.FreeAddr(t)
 	user := "" // under root, workers default to the user "nobody", which cannot access dir
 	if os.Geteuid() == 0 && runtime.GOOS == "linux" {
 		user = "user root;"
@@ -57,7 +57,7 @@ access_log off;
 func Caddy(t testing.TB, sites string) string {
 	t.Helper()
 	Have(t, "caddy")
-	dir, addr := t.TempDir(), freeAddr(t)
+	dir, addr := t.TempDir(), testkit.FreeAddr(t)
 	host, _, _ := net.SplitHostPort(addr)
 	conf := writeFile(t, dir, "Caddyfile", fmt.Sprintf(`{
 	admin off
@@ -77,7 +77,7 @@ func Caddy(t testing.TB, sites string) string {
 func Traefik(t testing.TB, dynamic string, flags ...string) string {
 	t.Helper()
 	program := testkit.CondaProgram(t, "traefik")
-	dir, addr := t.TempDir(), freeAddr(t)
+	dir, addr := t.TempDir(), testkit.FreeAddr(t)
 	writeFile(t, dir, "dynamic.yaml", dynamic)
 	// Traefik listens before it has loaded its routes, so wait for one that is loaded with them.
 	writeFile(t, dir, "ready.yaml", "http: {routers: {ready: {rule: 'Path(`/proxytest-ready`)', service: ping@internal}}}")
@@ -101,23 +101,6 @@ func Traefik(t testing.TB, dynamic string, flags ...string) string {
 func Have(t testing.TB, program string) {
 	t.Helper()
 	testkit.RequireProgram(t, program)
-}
-
-// freeAddr returns an unused loopback address. On Linux it varies the host within 127.0.0.0/8 to
-// avoid collisions with other tests.
-func freeAddr(t testing.TB) string {
-	t.Helper()
-	host := "127.0.0.1"
-	if runtime.GOOS == "linux" {
-		n := uint32(os.Getpid()*64 + int(time.Now().UnixNano()>>10&63))
-		host = fmt.Sprintf("127.%d.%d.%d", 1+n>>16&127, n>>8&255, 1+n&127)
-	}
-	ln, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().String()
 }
 
 func expandAddr(conf, addr string) string { return strings.ReplaceAll(conf, "ADDR", addr) }

@@ -4,16 +4,16 @@ package redistest
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // timeout bounds startup, commands and state changes. It allows for a heavily loaded machine.
@@ -43,48 +43,14 @@ func Start(t testing.TB, args ...string) *Server {
 // Start is like the function [Start], for this version.
 func (v Version) Start(t testing.TB, args ...string) *Server {
 	t.Helper()
-	s := &Server{t: t, program: v.program(t), args: args, dir: t.TempDir(), port: FreePort(t)}
+	s := &Server{t: t, program: v.program(t), args: args, dir: t.TempDir(), port: testkit.FreePort(t)}
 	t.Cleanup(s.Kill)
 	s.Restart()
 	return s
 }
 
-// FreePort reserves a loopback TCP port, and the cluster bus port 10,000 higher, until the test
-// ends. Both are below the ephemeral range. Holding the UDP port of the same number keeps other
-// tests and processes from choosing them, even while the server is down.
-func FreePort(t testing.TB) int {
-	t.Helper()
-	for range 1000 {
-		port := 10_000 + rand.IntN(10_000)
-		lock, err := net.ListenPacket("udp", loopback(port))
-		if err != nil {
-			continue
-		}
-		if unused(port) && unused(port+10_000) {
-			t.Cleanup(func() { lock.Close() })
-			return port
-		}
-		lock.Close()
-	}
-	t.Fatal("no free port from 10000 to 19999")
-	return 0
-}
-
-func unused(port int) bool {
-	// A process forked now would keep the listener open until its exec.
-	starting.Lock()
-	defer starting.Unlock()
-	l, err := net.Listen("tcp", loopback(port))
-	return err == nil && l.Close() == nil
-}
-
-// starting is held while a server process starts.
-var starting sync.Mutex
-
-func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
-
 // Addr returns the server's host:port.
-func (s *Server) Addr() string { return loopback(s.port) }
+func (s *Server) Addr() string { return testkit.Loopback(s.port) }
 
 // Port returns the server's port.
 func (s *Server) Port() int { return s.port }
@@ -140,8 +106,6 @@ func (s *Server) Launch() {
 	}
 	s.cmd = exec.Command(s.program, args...)
 	s.cmd.SysProcAttr = procAttr
-	starting.Lock()
-	defer starting.Unlock()
 	if err := s.cmd.Start(); err != nil {
 		s.cmd = nil
 		s.t.Fatal(err)

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // A Sentinel is a primary, its replica and three sentinels, which mark the primary down after
@@ -47,7 +49,7 @@ func StartSentinel(t testing.TB, args ...string) *Sentinel {
 func (s *Sentinel) startSentinel() *Server {
 	s.t.Helper()
 	dir := s.t.TempDir()
-	server := &Server{t: s.t, program: s.Primary.program, dir: dir, port: FreePort(s.t), config: filepath.Join(dir, "sentinel.conf")}
+	server := &Server{t: s.t, program: s.Primary.program, dir: dir, port: testkit.FreePort(s.t), config: filepath.Join(dir, "sentinel.conf")}
 	text := fmt.Sprintf(`port %d
 bind 127.0.0.1
 dir %q
