@@ -2,11 +2,11 @@ package arrivals
 
 import (
 	"math"
-	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 const ms = int64(time.Millisecond)
@@ -163,7 +163,7 @@ func TestIndependentLimitersBreakTheBound(t *testing.T) {
 
 // The excess is what the definition says, interval by interval.
 func TestExcessAgainstEveryInterval(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := testkit.Rand(t)
 	rule := Rule{Events: 100, Per: time.Second, Burst: 5}
 	for range 200 {
 		var takes []Take

@@ -1,11 +1,11 @@
 package arrivals
 
 import (
-	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // counting are the algorithms that count, with ten a second, and windows that begin at full
@@ -84,7 +84,7 @@ func TestCountersAgainstACentralOne(t *testing.T) {
 
 // The excess is that of the fullest count, admission by admission.
 func TestExcessAgainstEveryCount(t *testing.T) {
-	rng := rand.New(rand.NewPCG(3, 4))
+	rng := testkit.Rand(t)
 	const per = int64(time.Second)
 	for range 200 {
 		var takes []Take

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 const (
@@ -138,14 +140,19 @@ func randomRun(seed uint64, skip Rule) error {
 }
 
 func TestJoinsAndLeavesAreSafeOnlyWithEveryRule(t *testing.T) {
-	for _, skip := range []Rule{0, CedeAfterFlush, AwaitCedes, CedeListsMembers, RetireAfterFlush, RetireListsMembers} {
+	for seed := range testkit.Seeds(t, testkit.Size(500, 2000, 20_000)) {
+		if err := randomRun(seed, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, skip := range []Rule{CedeAfterFlush, AwaitCedes, CedeListsMembers, RetireAfterFlush, RetireListsMembers} {
 		var err error
 		seed := uint64(0)
 		for ; seed < 2000 && err == nil; seed++ {
 			err = randomRun(seed, skip)
 		}
-		if (err == nil) != (skip == 0) {
-			t.Errorf("skipping rules %05b, after seed %d: error is %v", skip, seed-1, err)
+		if err == nil {
+			t.Errorf("skipping rules %05b: none of %d seeds fails", skip, seed)
 		}
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"unsafe"
 
 	"pgregory.net/rapid"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // hashOf is splitmix64: as even as a table's hash.
@@ -137,7 +139,7 @@ func TestFloorOfEachPeriod(t *testing.T) {
 func TestManyKeys(t *testing.T) {
 	const keys, each = 200_000, 1
 	var s Sketch
-	rnd := rand.New(rand.NewPCG(1, 2))
+	rnd := testkit.Rand(t)
 	all, total := make([]int32, 0, keys*each+200_000), 0
 	truth := map[string]int64{}
 	for i := range keys {
@@ -174,7 +176,7 @@ func TestManyKeys(t *testing.T) {
 
 // However thin the sample, it is right on average, and Error holds 997 times of 1,000.
 func TestSampleIsRightOnAverage(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(3, 4))
+	rnd := rand.New(rand.NewPCG(3, 4)) // pinned: a few seeds in a hundred miss these bounds by chance
 	const runs, takes = 300, 500
 	for _, thin := range []uint8{1, 3, 6} {
 		sum, off, truth := int64(0), 0, int64(0)

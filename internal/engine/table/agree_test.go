@@ -3,6 +3,8 @@ package table
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // cluster is a few tables that tell each other what they spend, late and out of order.
@@ -56,7 +58,7 @@ func (c *cluster) deliver() {
 // TestTablesAgree checks that windows converge: whatever is taken, held, given
 // back and reset where, in whatever order the news comes, in the end all count alike.
 func TestTablesAgree(t *testing.T) {
-	for seed := range uint64(6) {
+	for seed := range testkit.Seeds(t, 6) {
 		c := &cluster{rnd: rand.New(rand.NewPCG(seed, 11)), now: 1000 * second}
 		rnd := c.rnd
 		defs := []Def{fixed(30, 10*second), sliding(40, 15*second), fixed(1000, 60*second)}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Time barely moves, so a key's usage is a plain sum, whatever definitions it passes through.
@@ -16,7 +17,7 @@ func TestOverridesPreserveUsage(t *testing.T) {
 		{Kind: Unlimited, Shared: true}, {Kind: Blocked, Shared: true},
 		def(500, per, 500), def(1000, per, 900), fixed(600, per), sliding(700, 2*per), logging(800, per),
 	}
-	for seed := range uint64(200) {
+	for seed := range testkit.Seeds(t, 200) {
 		rnd, now := rand.New(rand.NewPCG(seed, 1)), second
 		tab := New(Config{Record: true, MaxKeys: 100, Now: func() int64 { return now }})
 		l := learn(t, tab, ID("x"), Def{})
@@ -138,10 +139,7 @@ func TestBanOutranksOverride(t *testing.T) {
 }
 
 func TestManyOverridesAreFreed(t *testing.T) {
-	keys := 1_000_000
-	if testing.Short() {
-		keys = 20_000
-	}
+	keys := testkit.Size(20_000, 200_000, 1_000_000)
 	tab := New(Config{MaxKeys: keys})
 	l, rates := define(t, tab, "x", def(1, hour, 1)), keys/10
 	burst := func(i int) int64 { return int64(2 + i%rates) }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/window"
 )
 
@@ -51,6 +52,22 @@ func (m *plains) override(k *plain, to Def, now, until int64) {
 	}
 	m.convert(k, to, now, 0)
 	k.until = until
+}
+
+// trimLogs drops the expired events of l in the model and the table, as a dated change does. The
+// two drop them at different times otherwise, and a longer period would count those that remain.
+func (m *plains) trimLogs(l *Limit, now int64) {
+	for id, k := range m.keys {
+		if id.l != l || k.def.Kind != Log {
+			continue
+		}
+		k.def.Log.Take(&k.log, now, 0)
+		s := m.t.shard(id.hash)
+		if i := s.find(id.hash, l.index); i >= 0 {
+			e := &s.entries[i]
+			m.t.dropExpired(s, e, s.versionOf(l, e), now)
+		}
+	}
 }
 
 // convert is the rule for a change: what is used stays used, up to so many bursts of new debt.
@@ -226,7 +243,7 @@ func (m *plains) helped(before, after *plain, now int64) bool {
 }
 
 func TestKindsAgainstModel(t *testing.T) {
-	for seed := range uint64(16) {
+	for seed := range testkit.Seeds(t, 16) {
 		rnd := rand.New(rand.NewPCG(seed, 17))
 		tab := New(Config{Record: true, MaxKeys: 3000})
 		tab.SetWall(1_000_000 * second)
@@ -259,7 +276,7 @@ func TestKindsAgainstModel(t *testing.T) {
 				t.Fatalf("seed %d step %d, %v: %s of %d: %+v, want %+v", seed, step, k.def.Kind, what, n, got, want)
 			}
 			switch op := rnd.IntN(1000); {
-			case op < 40 && seed >= 8:
+			case op < 40 && seed%16 >= 8:
 				d, until := defs[rnd.IntN(len(defs))], now+1+rnd.Int64N(60*second)
 				tab.SetOverride(l, hash, now, d, until)
 				m.override(k, d, now, until)
@@ -316,6 +333,7 @@ func TestKindsAgainstModel(t *testing.T) {
 				m.takeAll(t, pick, rnd, now)
 			case op < 910:
 				expire()
+				m.trimLogs(l, now)
 				define(t, tab, l.name, defs[rnd.IntN(len(defs))])
 				for hash := range 12 {
 					m.key(l, mix(hash), now)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // model is a table that never forgets: a map, and the arithmetic of bucket.
@@ -147,7 +148,7 @@ func alike(a, b news) bool {
 
 // TestAgainstModel: random operations on a table that has room are those on a map.
 func TestAgainstModel(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range testkit.Seeds(t, 8) {
 		rnd := rand.New(rand.NewPCG(seed, 3))
 		tab := New(Config{Record: true, MaxKeys: 3000})
 		m := &model{nodes: 1, keys: map[modelID]*modelKey{}}
@@ -266,7 +267,7 @@ func (m *model) takeAll(t *testing.T, tab *Table, pick func() (*Limit, uint64), 
 // refused until its time.
 func TestLimitedStaysLimited(t *testing.T) {
 	evicted, overflowed := int64(0), int64(0)
-	for seed := range uint64(8) {
+	for seed := range testkit.Seeds(t, 8) {
 		rnd := rand.New(rand.NewPCG(seed, 4))
 		tab := New(Config{Record: seed%2 == 0, MaxKeys: 200})
 		limits := []*Limit{define(t, tab, "a", def(1, 10*second, 3)), define(t, tab, "b", def(5, second, 20))}

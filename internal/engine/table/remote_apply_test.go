@@ -2,10 +2,10 @@ package table
 
 import (
 	"math"
-	"math/rand/v2"
 	"testing"
 
 	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/window"
 )
 
@@ -152,7 +152,7 @@ func TestSweepSettlesTheUnknown(t *testing.T) {
 
 // TestChargeAnything: no amount of a peer harms, whatever its terms and times.
 func TestChargeAnything(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(5, 6))
+	rnd := testkit.Rand(t)
 	number := func() int64 {
 		return []int64{0, 1, -1, second, 10 * second, math.MaxInt64, math.MinInt64, rnd.Int64N(100 * second), int64(rnd.Uint64())}[rnd.IntN(9)]
 	}

@@ -4,6 +4,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestDrain(t *testing.T) {
@@ -110,7 +112,7 @@ func TestPokesOncePerDrain(t *testing.T) {
 // is emitted of a key is the sum of what was admitted, through growth, sweeps and
 // evictions, and composes to the same run.
 func TestDrainIsWhatWasTaken(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range testkit.Seeds(t, 4) {
 		rnd := rand.New(rand.NewPCG(seed, 5))
 		tab := New(Config{Record: true, MaxKeys: 3000})
 		tab.SetNodes(3)

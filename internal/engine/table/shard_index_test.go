@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // TestCellsAgainstMap runs the hash table of a shard beside a map.
@@ -13,7 +14,7 @@ func TestCellsAgainstMap(t *testing.T) {
 		hash  uint64
 		limit uint32
 	}
-	for seed := range uint64(20) {
+	for seed := range testkit.Seeds(t, 20) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		var h cells
 		h.resize(0)
@@ -72,7 +73,7 @@ func TestCellsAgainstMap(t *testing.T) {
 func TestMarksMoveWithTheirEntries(t *testing.T) {
 	var h cells
 	h.resize(0)
-	rnd := rand.New(rand.NewPCG(1, 2))
+	rnd := testkit.Rand(t)
 	for i := range 200 {
 		if h.available() == 0 {
 			h.resize(sizeFor(int(h.used) + 1))

@@ -2,11 +2,11 @@ package table
 
 import (
 	"math"
-	"math/rand/v2"
 	"reflect"
 	"slices"
 	"testing"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/window"
 )
 
@@ -26,7 +26,7 @@ func TestDumpAndRestore(t *testing.T) {
 	const now = 1005 * second
 	tab, other := New(Config{Record: true, MaxKeys: 5000}), New(Config{Record: true, MaxKeys: 5000})
 	limits := map[*Limit]*Limit{}
-	rnd := rand.New(rand.NewPCG(1, 2))
+	rnd := testkit.Rand(t)
 	for name, d := range kinds(10, 10*second) {
 		l := define(t, tab, name, d)
 		limits[l] = define(t, other, name, d)
@@ -175,7 +175,7 @@ func TestRestoreBehind(t *testing.T) {
 
 // TestRestoreAnything: a state that makes no sense harms nobody.
 func TestRestoreAnything(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(3, 4))
+	rnd := testkit.Rand(t)
 	number := func() int64 {
 		switch rnd.IntN(4) {
 		case 0:

@@ -2,11 +2,11 @@ package table
 
 import (
 	"math"
-	"math/rand/v2"
 	"slices"
 	"testing"
 
 	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // A cut and what was drained before it tell all that was taken, once; merged elsewhere
@@ -15,7 +15,7 @@ func TestCutAndMerge(t *testing.T) {
 	const now = 1005 * second
 	for _, keys := range []int{1000, 200_000} { // one shard, and many
 		tab, other := New(Config{Record: true, MaxKeys: keys}), New(Config{Record: true, MaxKeys: 3000})
-		rnd := rand.New(rand.NewPCG(1, 2))
+		rnd := testkit.Rand(t)
 		hashes := make([]uint64, 200)
 		for i := range hashes {
 			hashes[i] = rnd.Uint64()
@@ -156,7 +156,7 @@ func TestKeys(t *testing.T) {
 	for _, most := range []int{1000, 200_000} { // one shard, and many
 		tab := New(Config{Record: true, MaxKeys: most})
 		a, b := define(t, tab, "a", def(50, second, 50)), define(t, tab, "b", fixed(50, second))
-		rnd := rand.New(rand.NewPCG(3, 4))
+		rnd := testkit.Rand(t)
 		const first, last = 1 << 62, 1<<63 + 5
 		want := make(map[modelID]int)
 		for range 300 {

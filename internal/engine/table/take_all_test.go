@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // TestTakeAllRefused: of two limits on one request, the second denies; the
@@ -104,7 +105,7 @@ func TestTakeAll(t *testing.T) {
 // TestTakeAllIsTakes compares with one take after the other, on tables so full that
 // keys are evicted and sent to the overflow entry.
 func TestTakeAllIsTakes(t *testing.T) {
-	for seed := range uint64(6) {
+	for seed := range testkit.Seeds(t, 6) {
 		rnd := rand.New(rand.NewPCG(seed, 9))
 		cfg := Config{Record: true, MaxKeys: 30}
 		if seed%2 == 0 {
@@ -164,7 +165,7 @@ func TestTakeAllIsTakes(t *testing.T) {
 // several takes of one key.
 func TestTakeAllFastAgainstGeneral(t *testing.T) {
 	for name, d := range kinds(40, 40*second) {
-		rnd := rand.New(rand.NewPCG(1, 2))
+		rnd := testkit.Rand(t)
 		fast := define(t, New(Config{Record: true, MaxKeys: 4000}), "x", d)
 		general := define(t, New(Config{Record: true, MaxKeys: 4000}), "x", d)
 		now := int64(0)

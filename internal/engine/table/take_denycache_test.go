@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/window"
 )
 
@@ -257,8 +258,9 @@ func TestDenyCacheAgainstLockedPath(t *testing.T) {
 		fixed(10, day), sliding(10, day), sliding(13, day), sliding(10, day/2), def(10, day, 10),
 		{Kind: Window, Window: window.NewCalendar(10, window.Day, nil), Shared: true},
 	}
-	for seed, base := range defs {
-		rnd := rand.New(rand.NewPCG(uint64(seed), 3))
+	seed := testkit.Seed(t)
+	for i, base := range defs {
+		rnd := rand.New(rand.NewPCG(seed, uint64(i)))
 		cached := define(t, New(Config{Record: true, MaxKeys: 100}), "x", base)
 		locked := define(t, New(Config{Record: true, MaxKeys: 100}), "x", base)
 		var now, retry int64
@@ -310,15 +312,15 @@ func TestDenyCacheAgainstLockedPath(t *testing.T) {
 			}
 			locked.table.shard(hash).invalidateCache()
 			if got, want := apply(cached), apply(locked); !reflect.DeepEqual(got, want) {
-				t.Fatalf("seed %d, step %d, operation %d of %d events: got %+v, want %+v", seed, step, op, n, got, want)
+				t.Fatalf("definition %d, step %d, operation %d of %d events: got %+v, want %+v", i, step, op, n, got, want)
 			}
 		}
 		allowed, denied := cached.Counts()
 		if a, d := locked.Counts(); allowed != a || denied != d {
-			t.Errorf("seed %d: counted %d allowed and %d denied, want %d and %d", seed, allowed, denied, a, d)
+			t.Errorf("definition %d: counted %d allowed and %d denied, want %d and %d", i, allowed, denied, a, d)
 		}
 		if hits := cached.cachedDenials.Load().load(); hits < denied/4 {
-			t.Errorf("seed %d: the cache served only %d of %d denied events", seed, hits, denied)
+			t.Errorf("definition %d: the cache served only %d of %d denied events", i, hits, denied)
 		}
 		check(t, cached.table)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/cluster"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // BenchmarkCall measures calls between two nodes of this process, on loopback.
@@ -24,11 +25,7 @@ func BenchmarkCall(b *testing.B) {
 		n.Forwarder, seeds = New(Config{Dial: c.Dial, Handle: echo, Timeout: time.Minute}), []string{c.Addr()}
 		defer n.Close()
 	}
-	for start := time.Now(); nodes[1].call(b.Context(), 1, "") != nil; time.Sleep(10 * time.Millisecond) {
-		if time.Since(start) > time.Minute {
-			b.Fatal("the nodes did not connect")
-		}
-	}
+	testkit.Eventually(b, time.Minute, "the nodes connect", func() bool { return nodes[1].call(b.Context(), 1, "") == nil })
 	for _, callers := range []int{1, 64} {
 		b.Run(fmt.Sprint("callers=", callers), func(b *testing.B) {
 			b.ReportAllocs()
