@@ -13,6 +13,7 @@ import (
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
 	"github.com/stint-go/stint/internal/engine/turns"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/strict"
@@ -133,15 +134,17 @@ func (d load) start(r *nodetest.Rig, l stint.Limit, nodes ...*stint.Node) (stop 
 
 func TestEqualLoadGetsEqualShares(t *testing.T) {
 	const ms, length = time.Millisecond, 6 * time.Second
-	for _, tc := range []struct {
+	tests := []struct {
 		limit string
 		load
 		most int // that the limit can serve after its first burst
 	}{
+		{"10/s burst=1", load{callers: 4}, 60},
+		{"50/s algorithm=fixed-window near=0.8", load{callers: 2}, 300},
+
 		{"4 algorithm=concurrency", load{8, 200 * ms, 0}, 120},
 		{"4 algorithm=concurrency", load{30, 100 * ms, 300 * ms}, 240},
 		{"1 algorithm=concurrency", load{1, 50 * ms, 0}, 120},
-		{"10/s burst=1", load{callers: 4}, 60},
 		{"10/s burst=1", load{callers: 1}, 60},
 		{"100/s burst=5", load{callers: 4}, 600},
 		{"20/s burst=1 algorithm=leaky-bucket", load{callers: 4}, 120},
@@ -153,9 +156,9 @@ func TestEqualLoadGetsEqualShares(t *testing.T) {
 		{"30/s algorithm=sliding-log", load{callers: 1}, 180},
 		{"50/s near=0.8", load{callers: 2}, 300},
 		{"50/s algorithm=sliding-window near=0.8", load{callers: 2}, 290},
-		{"50/s algorithm=fixed-window near=0.8", load{callers: 2}, 300},
 		{"50/s algorithm=sliding-log near=0.8", load{callers: 2}, 300},
-	} {
+	}
+	for _, tc := range testkit.Size(tests[:2], tests, tests) {
 		acrossNodes(t, tc.limit, func(r *nodetest.Rig, nodes []*stint.Node, l stint.Limit) {
 			if l.Algorithm != stint.Concurrency { // the first burst goes to the first caller
 				if err := nodes[0].Wait(r.Context(), "k", l, nodes[0].Peek("k", l).Remaining); err != nil {
@@ -195,14 +198,16 @@ func TestDistantWaitersKeepTheRate(t *testing.T) {
 func TestLargeWaiterIsNotOvertaken(t *testing.T) {
 	const ms = time.Millisecond
 	busy, light := load{callers: 8}, load{callers: 1, work: 300 * ms} // light never has to wait by itself
-	for _, tc := range []struct {
+	tests := []struct {
 		limit string
 		n     int64
 		load
 		within time.Duration
 	}{
-		{"4 algorithm=concurrency", 4, load{callers: 8, work: 200 * ms}, 600 * ms},
 		{"4 algorithm=concurrency", 4, load{callers: 2, work: 200 * ms}, 600 * ms},
+		{"10/s algorithm=sliding-log", 10, light, 2200 * ms},
+
+		{"4 algorithm=concurrency", 4, load{callers: 8, work: 200 * ms}, 600 * ms},
 		{"10/s", 10, busy, 1500 * ms},
 		{"200/s burst=20", 20, busy, 300 * ms},
 		{"10/s burst=10 algorithm=leaky-bucket", 10, busy, 1500 * ms},
@@ -210,10 +215,10 @@ func TestLargeWaiterIsNotOvertaken(t *testing.T) {
 		{"10/s algorithm=sliding-window", 10, busy, 3100 * ms},
 		{"10/s algorithm=sliding-window", 10, light, 3100 * ms},
 		{"10/s algorithm=sliding-log", 10, busy, 2200 * ms},
-		{"10/s algorithm=sliding-log", 10, light, 2200 * ms},
 		{"50/s near=0.8", 50, busy, 1500 * ms},
 		{"50/s algorithm=sliding-window near=0.8", 50, busy, 3100 * ms},
-	} {
+	}
+	for _, tc := range testkit.Size(tests[:2], tests, tests) {
 		acrossNodes(t, tc.limit, func(r *nodetest.Rig, nodes []*stint.Node, l stint.Limit) {
 			for i, small := range nodes { // one of them is the owner
 				stop := tc.start(r, l, small)

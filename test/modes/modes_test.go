@@ -59,13 +59,10 @@ func generate(seed uint64, rate string) script {
 }
 
 func TestModesAgree(t *testing.T) {
-	scripts, seeds := slices.Clone(knownScripts), uint64(3)
-	if testing.Short() || testkit.Race() {
-		seeds = 1
-	}
-	for seed := range seeds {
+	scripts, first := slices.Clone(knownScripts), testkit.Seed(t)
+	for i := range testkit.Size[uint64](1, 3, 10) {
 		for _, rate := range rates {
-			scripts = append(scripts, generate(seed, rate))
+			scripts = append(scripts, generate(first+i, rate))
 		}
 	}
 	for _, v := range variants {

@@ -66,7 +66,7 @@ func TestDisconnectedClientsKeepThePace(t *testing.T) {
 			})))
 		}
 		var clients sync.WaitGroup
-		random := rand.New(rand.NewPCG(1, 2))
+		random := rand.New(rand.NewPCG(1, 2)) // pinned: with other clients, fewer may stay to be served
 		for range 500 {
 			handler := handlers[random.IntN(len(handlers))]
 			ctx, cancel := context.WithCancel(context.Background())

@@ -3,7 +3,6 @@ package modes_test
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
@@ -19,17 +19,19 @@ import (
 // limit's rate, and no more in any second.
 func TestCanceledWaitersKeepThePace(t *testing.T) {
 	const length, perSecond = 12 * time.Second, 5
-	for _, v := range variants {
+	for row, v := range variants {
 		if v.has(allowsAll | deniesAll) {
 			continue
 		}
-		for _, tc := range []struct {
+		tests := []struct {
 			rate string
 			most int // in one second
 		}{
 			{"300/min algorithm=leaky-bucket", perSecond}, {"5/s burst=1", perSecond}, {"5/s algorithm=sliding-log", perSecond},
 			{"5/s algorithm=fixed-window", 2 * perSecond}, {"5/s algorithm=sliding-window", 2 * perSecond},
-		} {
+		}
+		one := tests[row%len(tests):][:1] // the variants take turns with the algorithms
+		for _, tc := range testkit.Size(one, tests, tests) {
 			t.Run(v.name+"/"+tc.rate, func(t *testing.T) {
 				var e environment
 				if strings.HasPrefix(v.name, "strict") && !v.has(storeErrors) {
@@ -73,7 +75,7 @@ func waitAndCancel(r *nodetest.Rig, nodes []*stint.Node, text string, length tim
 	}
 	var mu sync.Mutex
 	var callers sync.WaitGroup
-	random := rand.New(rand.NewPCG(1, 2))
+	random := testkit.Rand(r)
 	for end := time.Now().Add(length); time.Now().Before(end); time.Sleep(time.Duration(random.Int64N(80e6))) {
 		node := nodes[random.IntN(len(nodes))]
 		ctx, cancel := context.WithCancel(context.Background())
