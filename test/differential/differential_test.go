@@ -2,7 +2,6 @@ package differential_test
 
 import (
 	"flag"
-	"math/rand/v2"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -16,21 +15,25 @@ import (
 )
 
 var (
-	firstSeed   = flag.Int("first", 1, "the first seed")
+	firstSeed   = flag.Int("first", 0, "the first seed, instead of 1")
 	seedCount   = flag.Int("seeds", 0, "the number of seeds per mode, instead of the default")
-	onlySeed    = flag.Int("seed", 0, "run only this seed, and print its script even if it passes")
 	listAll     = flag.Bool("all", false, "list all failing seeds instead of shrinking the first")
 	patience    = flag.Duration("patience", 30*time.Second, "the virtual time in which nodes must agree; less shrinks faster")
 	nodeLogs    = flag.Bool("logs", false, "print the nodes' logs for a shrunk script or a file")
 	scriptFiles = flag.String("scripts", "testdata/*.txt", "the files that TestScripts runs")
 )
 
-type modeSeeds struct {
-	mode  stint.Mode
-	seeds int
+type modeSamples struct {
+	mode stint.Mode
+	samples
 }
 
-var modes = []modeSeeds{{stint.Shared, 120}, {stint.Owner, 80}, {stint.Strict, 20}}
+// The comments give the measured errors of the quick and sweep samples.
+var modes = []modeSamples{
+	{stint.Shared, samples{sample{20, 5}, sample{120, 3}, sample{1000, 12}}},  // 3.9%, 2.3%
+	{stint.Owner, samples{sample{20, 4.2}, sample{80, 3}, sample{1000, 12}}},  // 3.3%, 2.2%
+	{stint.Strict, samples{sample{10, 1}, sample{20, 4.7}, sample{1000, 12}}}, // 0.45%, 3.7%
+}
 
 func TestMain(m *testing.M) {
 	flag.IntVar(&keyCount, "keys", keyCount, "keys per limit, at most 24; 12 finds rare failures twice as fast")
@@ -47,8 +50,7 @@ func TestMain(m *testing.M) {
 func TestSeeds(t *testing.T) {
 	for _, m := range modes {
 		t.Run(m.mode.String(), func(t *testing.T) {
-			first, count := seedRange(m.seeds)
-			sum := newEnvironment(t, m.mode).runSeeds(t, generate, first, func(done int) bool { return done < count })
+			sum := newEnvironment(t, m.mode).runSample(t, generate, m.samples)
 			if sum.runs >= 80 && sum.exactChecks < sum.checks*3/4 {
 				t.Error("too few checks required the reference's exact count")
 			}
@@ -56,33 +58,13 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// seedRange returns the seeds that the flags select.
-func seedRange(defaultCount int) (first, count int) {
-	switch {
-	case *onlySeed != 0:
-		return *onlySeed, 1
-	case *seedCount != 0:
-		return *firstSeed, *seedCount
-	case testing.Short() || testkit.Race():
-		return *firstSeed, max(defaultCount/20, 1)
-	}
-	return *firstSeed, defaultCount
-}
-
-// TestSoak runs new seeds for the duration in STINT_SOAK.
+// TestSoak runs seeds for the duration in STINT_SOAK.
 func TestSoak(t *testing.T) {
-	text := os.Getenv("STINT_SOAK")
-	if text == "" {
-		t.Skip("set STINT_SOAK to a duration, or run make soak")
-	}
-	duration, err := time.ParseDuration(text)
-	if err != nil {
-		t.Fatalf("STINT_SOAK: %v", err)
-	}
+	duration := testkit.Soak(t)
 	for _, m := range modes {
 		t.Run(m.mode.String(), func(t *testing.T) {
 			end := time.Now().Add(duration / time.Duration(len(modes)))
-			newEnvironment(t, m.mode).runSeeds(t, generate, 1+rand.IntN(1<<30), func(int) bool { return time.Now().Before(end) })
+			newEnvironment(t, m.mode).runSeeds(t, generate, startingSeed(t), func(int) bool { return time.Now().Before(end) })
 		})
 	}
 }
@@ -128,7 +110,7 @@ func (e environment) runSeeds(t *testing.T, generate func(seed int) script, firs
 		r := e.execute(t, generate(seed))
 		sum.add(r)
 		switch {
-		case r.failure == nil && *onlySeed != 0:
+		case r.failure == nil && singleSeed():
 			t.Log(r.history(nil))
 		case r.failure == nil:
 		case *listAll && r.failure.counter != nil:
@@ -141,12 +123,12 @@ func (e environment) runSeeds(t *testing.T, generate func(seed int) script, firs
 				e.verbose = true
 				r = e.execute(t, r.script)
 			}
-			t.Fatalf("seed %d:\n%s\nas a file for testdata:\n\n%v\nto repeat: go test ./test/differential -run %s -keys %d -dense=%v -seed %d -count 20 -failfast",
-				seed, r.history(nil), r.asFile(), t.Name(), keyCount, dense, seed)
+			t.Fatalf("seed %d:\n%s\nas a file for testdata:\n\n%v\nto repeat: STINT_SEED=%d go test ./test/differential -run %s -keys %d -dense=%v -count 20 -failfast",
+				seed, r.history(nil), r.asFile(), seed, t.Name(), keyCount, dense)
 		}
 	}
 	if sum.failures > 0 {
-		t.Errorf("to shrink a failure: go test ./test/differential -run %s -keys %d -dense=%v -seed SEED", t.Name(), keyCount, dense)
+		t.Errorf("to shrink a failure: STINT_SEED=SEED go test ./test/differential -run %s -keys %d -dense=%v", t.Name(), keyCount, dense)
 	}
 	return sum
 }

@@ -8,6 +8,8 @@
 //   - Nodes that reach each other come to agree, with or without repair.
 //   - Where other operations cross or may be lost, the error is at most their amounts.
 //
+// It also bounds the sum of those errors over all seeds (sample_test.go).
+//
 // Two updates cross if the later one ran on a node that may have lacked the earlier one. Which node has
 // what is derived from the script and from acknowledgments (knowledge_test.go), and the allowed error
 // from that and the reference (bound_test.go). Neither uses the counts under test.
@@ -16,7 +18,7 @@
 // strict mode one party answers for all nodes.
 //
 //	go test ./test/differential -run TestSeeds/owner -v -timeout 0 -first 1000 -seeds 20000 -all
-//	go test ./test/differential -run TestSeeds/owner -v -seed 1234
+//	STINT_SEED=1234 go test ./test/differential -run TestSeeds/owner -v
 //	go test ./test/differential -run TestScripts/shared/reset-crosses-a-take
 //
 // A seed fixes the script, the incarnations and the network. It does not fix the order of

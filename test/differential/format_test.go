@@ -120,7 +120,7 @@ func (f *scriptFile) parseLine(words []string) (err error) {
 	switch words[0] {
 	case "modes":
 		for _, name := range args {
-			i := slices.IndexFunc(modes, func(m modeSeeds) bool { return m.mode.String() == name })
+			i := slices.IndexFunc(modes, func(m modeSamples) bool { return m.mode.String() == name })
 			if i < 0 {
 				return fmt.Errorf("unknown mode %q: use shared, owner or strict", name)
 			}

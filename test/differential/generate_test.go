@@ -8,10 +8,12 @@ import (
 	"pgregory.net/rapid"
 )
 
+const defaultKeyCount = 3
+
 // A seed generates another script for each value of these.
 var (
-	keyCount = 3  // per limit
-	dense    bool // most operations are holds and overrides, whose combinations are the hardest
+	keyCount = defaultKeyCount // per limit
+	dense    bool              // most operations are holds and overrides, whose combinations are the hardest
 )
 
 func limitName(i int) string { return fmt.Sprint("l", i) }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // TestScripts runs the files in testdata, which have mixes of operations and faults that are too
@@ -119,8 +120,8 @@ func TestBoundCatchesWrongCounts(t *testing.T) {
 }
 
 func TestPrintedScriptsParse(t *testing.T) {
-	for seed := 1; seed <= 30; seed++ {
-		for _, s := range []script{generate(seed), simultaneous(seed)} {
+	for seed := range testkit.Seeds(t, 30) {
+		for _, s := range []script{generate(int(seed)), simultaneous(int(seed))} {
 			want := scriptFile{
 				script: s, modes: []stint.Mode{stint.Owner, stint.Strict},
 				maxBounds: map[counterID]bound{{"l0", "k1"}: {3, 4}},

@@ -12,10 +12,12 @@ import (
 // TestSimultaneous changes every key on several nodes at the same instant, without faults. The nodes
 // must come to agree, on counts that are off by at most the amounts of those operations.
 func TestSimultaneous(t *testing.T) {
-	first, count := seedRange(16)
-	for _, mode := range []stint.Mode{stint.Shared, stint.Owner} {
-		t.Run(mode.String(), func(t *testing.T) {
-			newEnvironment(t, mode).runSeeds(t, simultaneous, first, func(done int) bool { return done < count })
+	for _, m := range []modeSamples{ // with the measured errors of the quick and sweep samples
+		{stint.Shared, samples{sample{4, 16.5}, sample{16, 15}, sample{100, 17}}}, // 14.4%, 12.9%
+		{stint.Owner, samples{sample{4, 1.3}, sample{16, 1}, sample{100, 2.2}}},   // 0.6% to 0.9%, 0.6%
+	} {
+		t.Run(m.mode.String(), func(t *testing.T) {
+			newEnvironment(t, m.mode).runSample(t, simultaneous, m.samples)
 		})
 	}
 }

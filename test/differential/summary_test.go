@@ -25,6 +25,9 @@ type summary struct {
 	added    int64 // events
 	width    int64 // of the allowed ranges of counts
 	errors   int64 // the actual differences
+
+	worstError int64
+	worstKey   string // its seed, counts and operations
 }
 
 func (s *summary) add(r *run) {
@@ -37,8 +40,14 @@ func (s *summary) add(r *run) {
 	if !r.faulty {
 		s.faultless++
 	}
-	for _, o := range r.outcomes {
+	for i, o := range r.outcomes {
+		before := s.errors
 		s.addKey(o)
+		if off := s.errors - before; off > s.worstError {
+			c := r.counters[i]
+			s.worstError = off
+			s.worstKey = fmt.Sprintf("seed %d, where %v counts %d and the reference %d:\n%s", r.seed, c.counterID, o.got, o.want, r.history(c))
+		}
 	}
 }
 
