@@ -71,7 +71,7 @@ func (t *audited) DropCredit(l *table.Limit, hash uint64, now int64) {
 	if start >= tally.exact && credit <= 0 {
 		n.w.failf("%v drops a credit of key %d, and has counted %d events", n, k.index, -credit)
 	}
-	n.w.tracef("%v drops a credit of %d of key %d", n, credit, k.index)
+	n.recordf(k, "drops a credit of %d of key %d", credit, k.index)
 	tally.add(start, credit)
 	n.w.foreign[n.w.spotOf(k.index, start, limit.Per)] = true
 }

@@ -1,17 +1,19 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
+)
 
 // All nodes show the same balance, give or take one, after three
 // seconds at three times the limit over a network that loses, doubles, reorders and
 // breaks. No bucket was ever full meanwhile: one node had emptied it for all before.
 func TestBalancesAreAlike(t *testing.T) {
-	seeds := uint64(30)
-	if raceEnabled || testing.Short() {
-		seeds = 5
-	}
 	compared := 0
-	for seed := uint64(1); seed <= seeds; seed++ {
+	runs := 0
+	for seed := range seeds(t, testkit.Size(3, 10, 30)) {
+		runs++
 		o := Chaos(seed)
 		o.Ledger.MaxBytes, o.Ledger.PartitionMemory, o.PPM = 0, 0, 0 // nothing lost, clocks alike
 		o.Limits = []Limit{{Name: "api", Events: 100, Per: Second, Burst: 1000, Keys: 2}}
@@ -43,15 +45,15 @@ func TestBalancesAreAlike(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if compared != 2*int(seeds) {
-		t.Errorf("compared the balances of %d keys, want all %d", compared, 2*seeds)
+	if compared != 2*runs {
+		t.Errorf("compared the balances of %d keys, want all %d", compared, 2*runs)
 	}
 }
 
 // A network that loses, doubles and delays changes no total: what is left of a
 // limit that nobody reached is what a faultless run leaves.
 func TestFaultsChangeNoTotal(t *testing.T) {
-	for seed := uint64(1); seed <= 10; seed++ {
+	for seed := range seeds(t, 10) {
 		var left [2][]int64
 		for i, faulty := range []bool{false, true} {
 			o := Chaos(seed)

@@ -29,6 +29,8 @@ type key struct {
 
 	asked   central // a bucket that decides on all asks itself, but those for two limits
 	granted int64   // what it admits
+
+	history history
 }
 
 func (k *key) rated() *bucket.Limit { return &k.def.Bucket }

@@ -3,6 +3,8 @@ package sim
 import (
 	"fmt"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // inTouch is a cluster in which the overshoot bound holds: reachable peers, constant delay. It
@@ -56,27 +58,19 @@ func checkBoundSeed(t *testing.T, seed uint64) *World {
 	t.Helper()
 	w, err := boundSeed(seed)
 	if err != nil {
-		t.Errorf("%v\nreplay it by: go test ./internal/testkit/sim -run 'TestBound$' -sim.seed=%d", err, seed)
+		t.Errorf("%v\nto run only this seed: STINT_SEED=%d go test ./internal/testkit/sim -run 'TestBound$'", err, seed)
 	}
 	return w
 }
 
 func TestBound(t *testing.T) {
-	if *oneSeed != 0 {
-		checkBoundSeed(t, *oneSeed)
-		return
-	}
-	seeds := uint64(200)
-	if raceEnabled || testing.Short() {
-		seeds = 20
-	}
 	var sum Stats
-	for seed := uint64(1); seed <= seeds; seed++ {
+	for seed := range seeds(t, testkit.Size(20, 60, 200)) {
 		w := checkBoundSeed(t, seed)
 		sum.Add(&w.Stats)
 	}
-	t.Logf("%d seeds: largest excess ÷ bound %.2f", seeds, sum.Nearest)
-	if sum.Nearest < 0.9 {
+	t.Logf("largest excess ÷ bound %.2f", sum.Nearest)
+	if ranAllSeeds(t) && sum.Nearest < 0.9 {
 		t.Errorf("got at most %.2f of the bound: it says nothing", sum.Nearest)
 	}
 }

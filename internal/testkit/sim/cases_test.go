@@ -1,6 +1,10 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
+)
 
 // One per 30 s, two nodes, calls alternate: once a sync interval has passed,
 // exactly one is admitted in 30 s, whichever node is asked.
@@ -21,7 +25,7 @@ func TestOneEventPerPeriod(t *testing.T) {
 
 // Three per second, five nodes, ten per second asked for a minute.
 func TestSmallRateUnderOverload(t *testing.T) {
-	for seed := uint64(1); seed <= 10; seed++ {
+	for seed := range seeds(t, testkit.Size(2, 5, 10)) {
 		w := New(Options{Seed: seed, Limits: []Limit{{Name: "a", Events: 3, Per: Second, Burst: 3, Keys: 1}}})
 		w.Meet(Millisecond)
 		_ = w.Run(Second)

@@ -1,6 +1,10 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
+)
 
 // A limit of 100 of which 70 are used becomes one of 50 and then one of
 // 200, on half of the nodes first: what is used stays used, wherever it is asked for.
@@ -35,12 +39,10 @@ func TestChangeKeepsUsage(t *testing.T) {
 // A limit of an hour changes while it is asked for and the network fails: counts of its
 // windows are equal on all nodes once everybody has it, however nodes disagreed before.
 func TestWindowsAgreeAfterChange(t *testing.T) {
-	seeds := uint64(30)
-	if raceEnabled || testing.Short() {
-		seeds = 4
-	}
 	var sum Stats
-	for seed := uint64(1); seed <= seeds; seed++ {
+	runs := 0
+	for seed := range seeds(t, testkit.Size(3, 10, 30)) {
+		runs++
 		for _, a := range []Algorithm{FixedWindow, SlidingWindow} {
 			o := Chaos(seed)
 			o.Ledger.MaxBytes, o.Ledger.PartitionMemory, o.Lossy, o.Skews = 0, 0, false, nil
@@ -71,7 +73,7 @@ func TestWindowsAgreeAfterChange(t *testing.T) {
 			sum.Add(&w.Stats)
 		}
 	}
-	if want := 2 * int(seeds); sum.Reached[ChangedAlike] < want {
+	if want := 2 * runs; ranAllSeeds(t) && sum.Reached[ChangedAlike] < want {
 		t.Errorf("found %d windows equal after a change, want at least %d", sum.Reached[ChangedAlike], want)
 	}
 }

@@ -13,7 +13,7 @@ func (w *World) Charge(place int, a Ask) {
 	}
 	k.verbs = true
 	mark, head := n.table.Mark(n.limits[a.Limit], n.now()), n.engine.Ledger().Head()
-	w.tracef("%v charges %d of %s %s", n, a.N, k.Name, k.name)
+	n.recordf(k, "charges %d of %s %s", a.N, k.Name, k.name)
 	n.foundFull(k.index, n.peek(k))
 	n.book.charged = n.book.charged[:0]
 	n.apply(n.request(op.Charge, k, a.N))

@@ -1,8 +1,9 @@
 package sim
 
 import (
-	"os"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestConcurrentChargesAgree(t *testing.T) {
@@ -24,12 +25,8 @@ func TestConcurrentChargesAgree(t *testing.T) {
 }
 
 func TestChargesUnderFaults(t *testing.T) {
-	seeds := uint64(10)
-	if os.Getenv("STINT_SOAK") != "" {
-		seeds = 100
-	}
-	for seed := range seeds {
-		o := Chaos(seed + 1)
+	for seed := range seeds(t, testkit.Size(2, 10, 100)) {
+		o := Chaos(seed)
 		o.Ledger.KeepSettled = 1
 		o.Ledger.PartitionMemory, o.Ledger.MaxMemory, o.Severed = 0, 0, false // the oracle never forgets an open hold
 		o.Limits[0] = Limit{Name: "refilling", Events: 100, Per: Second, Burst: 50, Keys: 2, Verbs: true}

@@ -84,9 +84,10 @@
 //
 // # Replaying a failure
 //
+// A failure that names a key lists the latest operations on it.
 // This prints every frame, take, flush and fault of one seed:
 //
-//	go test ./internal/testkit/sim -run TestSeeds -sim.seed=42 -sim.trace
+//	STINT_SEED=42 go test ./internal/testkit/sim -run TestSeeds -sim.trace
 //
 // The trace ends with a line that starts with BROKEN. Search upwards for the two nodes it
 // names. n1† is a crashed incarnation, s3 a session of the frame's origin, (5, 7] the log

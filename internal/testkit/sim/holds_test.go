@@ -1,19 +1,16 @@
 package sim
 
 import (
-	"os"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Many holds under every fault, on a bucket that refills while they are open, with nodes that
 // retire settled holds as early as they can.
 func TestHoldsUnderFaults(t *testing.T) {
-	first, last := uint64(180), uint64(190)
-	if os.Getenv("STINT_SOAK") != "" {
-		first, last = 1, 600
-	}
 	var sum Stats
-	for seed := first; seed <= last; seed++ {
+	check := func(seed uint64) {
 		o := Chaos(seed)
 		o.Ledger.KeepSettled = 1
 		o.Ledger.PartitionMemory, o.Ledger.MaxMemory, o.Severed = 0, 0, false // the oracle never forgets an open hold
@@ -31,6 +28,15 @@ func TestHoldsUnderFaults(t *testing.T) {
 			t.Error(err)
 		}
 		sum.Add(&w.Stats)
+	}
+	for seed := range seeds(t, testkit.Size(2, 2, 600)) {
+		check(seed)
+	}
+	if !ranAllSeeds(t) {
+		return
+	}
+	for i := range testkit.Size[uint64](0, 11, 11) { // regression seeds
+		check(180 + i)
 	}
 	if sum.Reached[HoldsRetired] == 0 {
 		t.Error("no hold was retired")

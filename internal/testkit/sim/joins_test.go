@@ -1,9 +1,11 @@
 package sim
 
 import (
+	"iter"
 	"testing"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // joiners is so many nodes of which the first was told of nobody and the others join.
@@ -18,12 +20,7 @@ func joinerOptions(seed uint64, nodes int, limits ...Limit) Options {
 	return o
 }
 
-func joinSeeds() uint64 {
-	if raceEnabled || testing.Short() {
-		return 1
-	}
-	return 6
-}
+func joinSeeds(t *testing.T) iter.Seq[uint64] { return seeds(t, testkit.Size(1, 5, 6)) }
 
 // untilReady lets time pass until no node joins.
 func (w *World) untilReady(t *testing.T) {
@@ -59,7 +56,7 @@ func (w *World) checkJoined(t *testing.T) {
 // Newcomers under load, of all limits there are, with holds, bans and refunds: one after
 // another, two at a time, and all at once.
 func TestJoinUnderLoad(t *testing.T) {
-	for seed := uint64(1); seed <= joinSeeds(); seed++ {
+	for seed := range joinSeeds(t) {
 		for name, places := range map[string][]int{"one": {2}, "two at once": {1, 3}, "all but one": {0, 1, 2, 3}} {
 			o := joinerOptions(seed, 5, rules[2*(seed%5):2*(seed%5)+7]...)
 			o.Ledger.JoinTimeout = 10 * Second // 64 requests on a lossy network can take five seconds
@@ -89,7 +86,7 @@ func TestJoinUnderLoad(t *testing.T) {
 
 // All start at once, and take from the first moment on. Nobody was told to be first.
 func TestAllJoinAtOnce(t *testing.T) {
-	for seed := uint64(1); seed <= joinSeeds(); seed++ {
+	for seed := range joinSeeds(t) {
 		o := joiners(seed, 5, rules[:4]...).opts
 		o.Alone = false
 		w := New(o)
@@ -105,7 +102,7 @@ func TestAllJoinAtOnce(t *testing.T) {
 // The donor crashes, or leaves, when it has given some chunks; so does the newcomer, and
 // comes back; so does a third, while the newcomer joins.
 func TestJoinsCutShort(t *testing.T) {
-	for seed := uint64(1); seed <= joinSeeds(); seed++ {
+	for seed := range joinSeeds(t) {
 		for name, strike := range map[string]func(w *World, n *Node) int{
 			"donor crashes": func(w *World, n *Node) int { w.crash(n.donor.place); return n.donor.place },
 			"donor leaves": func(w *World, n *Node) int {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Two sides are cut off from each other for eight times PartitionMemory. What still counts
@@ -11,12 +12,10 @@ import (
 // slow buckets; nothing is lost or doubled. Of fast buckets, which have come back twice
 // since, what is old is told no more.
 func TestLongCut(t *testing.T) {
-	seeds := uint64(20)
-	if raceEnabled || testing.Short() {
-		seeds = 4
-	}
 	var sum Stats
-	for seed := uint64(1); seed <= seeds; seed++ {
+	runs := 0
+	for seed := range seeds(t, testkit.Size(2, 6, 20)) {
+		runs++
 		w := New(Options{
 			Seed: seed, Nodes: 5, Joins: seed%2 == 0, Alone: true,
 			Lossy: true, // what is stale may be missing; that nothing is lost is looked at below
@@ -60,7 +59,7 @@ func TestLongCut(t *testing.T) {
 		}
 		sum.Add(&w.Stats)
 	}
-	if sum.Reached[Untold] == 0 || sum.Reached[Windows] < int(2*seeds) || sum.Reached[Logs] == 0 {
+	if sum.Reached[Untold] == 0 || sum.Reached[Windows] < 2*runs || sum.Reached[Logs] == 0 {
 		t.Errorf("found %d stale amounts dropped, %d windows and %d logs equal", sum.Reached[Untold], sum.Reached[Windows], sum.Reached[Logs])
 	}
 }

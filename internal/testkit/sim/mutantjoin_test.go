@@ -132,7 +132,7 @@ func discoveredLate(seed uint64, m Mutant) error {
 }
 
 func TestJoinDiscoveredLate(t *testing.T) {
-	for seed := uint64(1); seed <= joinSeeds(); seed++ {
+	for seed := range joinSeeds(t) {
 		if err := discoveredLate(seed, Mutant{}); err != nil {
 			t.Error(err)
 		}

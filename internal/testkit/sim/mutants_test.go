@@ -8,15 +8,14 @@ import (
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // A rule switched off must break a promise in some seed: a check that cannot fail is
 // none. The rules are broken from outside, by forging frames and by standing between
 // engine and table.
 func TestMutants(t *testing.T) {
-	if testing.Short() {
-		t.Skip("searches up to 200 seeds per mutant")
-	}
+	testkit.Sweep(t)
 	for _, m := range []struct {
 		name string
 		make func() Mutant
@@ -47,8 +46,9 @@ func TestMutants(t *testing.T) {
 			const most = 200
 			for seed := uint64(1); seed <= most; seed++ {
 				if err := m.run(seed, m.make()); err != nil {
-					t.Logf("seed %d of at most %d: %v", seed, most, err)
-					if !containsAny(err.Error(), m.want) {
+					verdict, _, _ := strings.Cut(err.Error(), "\n") // without the key's operations
+					t.Logf("seed %d of at most %d: %s", seed, most, verdict)
+					if !containsAny(verdict, m.want) {
 						t.Errorf("the oracle said something else than %q", m.want)
 					}
 					return

@@ -97,7 +97,7 @@ func (w *World) someOverride() {
 			w.failf("%v cannot set an override: %v", n, err)
 		}
 		o := n.override(k)
-		w.tracef("%v overrides key %d with %q, version %d", n, k.index, o.Text(), o.Version)
+		n.recordf(k, "overrides key %d with %q, version %d", k.index, o.Text(), o.Version)
 	})
 }
 

@@ -3,43 +3,26 @@ package sim
 import (
 	"errors"
 	"io"
-	"os"
 	"strings"
 	"testing"
 
 	"github.com/stint-go/stint/internal/engine/ownership"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func checkOwnerSeed(t *testing.T, seed uint64, trace io.Writer) *ownerWorld {
 	t.Helper()
 	w := newOwnerWorld(Options{Seed: seed, Trace: trace})
 	if err := w.run(); err != nil {
-		t.Errorf("%v\nreplay it by: go test ./internal/testkit/sim -run TestOwnerSeeds -sim.seed=%d -sim.trace", err, seed)
+		t.Errorf("%v\nto trace: STINT_SEED=%d go test ./internal/testkit/sim -run TestOwnerSeeds -sim.trace", err, seed)
 	}
 	return w
 }
 
 func TestOwnerSeeds(t *testing.T) {
-	if *oneSeed != 0 {
-		var trace io.Writer
-		if *showTrace {
-			trace = os.Stdout
-		}
-		checkOwnerSeed(t, *oneSeed, trace)
-		return
-	}
-	seeds := uint64(800)
-	if *seedCount != 0 {
-		seeds = *seedCount
-	} else if raceEnabled || testing.Short() {
-		seeds = 120
-	}
-	failed, seen := 0, make(map[string]int)
-	for seed := uint64(1); seed <= seeds && failed < 20; seed++ {
-		w := checkOwnerSeed(t, seed, nil)
-		if w.err != nil {
-			failed++
-		}
+	seen := make(map[string]int)
+	for seed := range seeds(t, testkit.Size(40, 200, 800)) {
+		w := checkOwnerSeed(t, seed, traceOutput())
 		seen["allowed takes"] += w.Stats.Takes
 		seen["denied takes"] += w.Stats.Refused
 		seen["changes of owner"] += w.handovers
@@ -48,9 +31,9 @@ func TestOwnerSeeds(t *testing.T) {
 		seen["crashes"] += len(w.crashed)
 		seen["log overflows"] += w.Stats.Reached[Full]
 	}
-	t.Logf("%d seeds: %v", seeds, seen)
+	t.Log(seen)
 	for what, n := range seen {
-		if n == 0 {
+		if n == 0 && ranAllSeeds(t) {
 			t.Errorf("no seed had %s", what)
 		}
 	}
@@ -58,6 +41,7 @@ func TestOwnerSeeds(t *testing.T) {
 
 // Without any one handover rule, joins and leaves alone make a sound seed unsafe.
 func TestOwnerMutants(t *testing.T) {
+	testkit.Sweep(t)
 	for name, rule := range map[string]ownership.Rule{
 		"CedeAfterFlush":     ownership.CedeAfterFlush,
 		"AwaitCedes":         ownership.AwaitCedes,
@@ -81,7 +65,7 @@ func TestOwnerMutants(t *testing.T) {
 }
 
 func TestOwnerSeedsAreDeterministic(t *testing.T) {
-	for seed := uint64(1); seed <= 8; seed++ {
+	for seed := range seeds(t, testkit.Size(4, 8, 8)) {
 		var first, second strings.Builder
 		checkOwnerSeed(t, seed, &first)
 		checkOwnerSeed(t, seed, &second)

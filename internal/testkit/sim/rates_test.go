@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // row is one workload of the table that TestRates prints: what the cluster allows
@@ -44,7 +46,7 @@ func TestRates(t *testing.T) {
 	var table strings.Builder
 	fmt.Fprintf(&table, "\n%-32s %28s %28s\n", "", "τ = 1 ms", "τ = 20 ms")
 	for _, r := range rows {
-		if raceEnabled || testing.Short() {
+		if testkit.Size(true, false, false) {
 			r.lasts = max(r.lasts/10, min(r.lasts, Second))
 			r.give = max(r.give, 0.1)
 		}

@@ -34,7 +34,7 @@ func (w *World) Hold(place int, a Ask, ttl int64) *holding {
 		record, _ := n.engine.Ledger().Record(id)
 		h := w.begin(n, k, record, n.clock.when(now+ttl))
 		n.tallies[k.index].take(n, k, a.N)
-		w.tracef("%v holds %d of %s %s for %d ms", n, a.N, k.Name, k.name, ttl/Millisecond)
+		n.recordf(k, "holds %d of %s %s for %d ms", a.N, k.Name, k.name, ttl/Millisecond)
 		w.Stats.Holds++
 		w.admitted(n, k, a.N, h.spot)
 	})
@@ -50,7 +50,7 @@ func (w *World) Settle(place int, h *holding, actual int64) {
 	n.book.charged = n.book.charged[:0]
 	n.act(func(now int64) {
 		err := n.engine.Settle(now, h.Maker, h.ID, actual)
-		w.tracef("%v settles %d of a hold of %d of key %d: %v", n, actual, h.N, h.key.index, err)
+		n.recordf(h.key, "settles %d of a hold of %d of key %d: %v", actual, h.N, h.key.index, err)
 		if err != nil {
 			if s := n.book.holds[h.Key()]; s != nil && s.Open && s.Until > now || !errors.Is(err, replica.ErrNoHold) {
 				w.failf("%v cannot settle: %v", n, err)
@@ -77,7 +77,7 @@ func (w *World) Ban(place, limit, kth int, d int64) {
 	k.verbs = true
 	l := n.limits[limit]
 	n.act(func(int64) {
-		w.tracef("%v bans %s %s for %d ms", n, k.Name, k.name, d/Millisecond)
+		n.recordf(k, "bans %s %s for %d ms", k.Name, k.name, d/Millisecond)
 		req := n.request(op.Ban, k, 0)
 		req.TTL = d
 		n.apply(req)

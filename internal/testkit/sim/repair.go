@@ -160,7 +160,7 @@ func (n *Node) adopts(x *exchange, k *key, g *given, v *verdict) {
 		return
 	}
 	if v.Higher || v.Lower {
-		w.tracef("%v repairs key %d from %v: %+v", n, k.index, x.donor, *v)
+		n.recordf(k, "repairs key %d from %v: %+v", k.index, x.donor, *v)
 		w.reach(Repaired)
 		if x.conflict {
 			w.reach(Conflicts)

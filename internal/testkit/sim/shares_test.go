@@ -1,13 +1,12 @@
 package sim
 
 import (
-	"flag"
 	"fmt"
 	"slices"
 	"testing"
-)
 
-var allShares = flag.Bool("sim.shares", false, "TestShares includes the cases that take seconds each")
+	"github.com/stint-go/stint/internal/testkit"
+)
 
 // overload offers a limit five times its rate for 20 s. It returns the events that each node allows.
 func overload(o Options, even bool, prepare func(*World)) (*World, []int64, error) {
@@ -45,7 +44,7 @@ func TestShares(t *testing.T) {
 			for _, even := range []bool{false, true} {
 				for _, ppm := range []int64{0, 100} {
 					cheap := ppm > 0 && (nodes == 3 || nodes == 5 && rate == 100)
-					if !cheap && !*allShares {
+					if !testkit.Size(cheap && nodes == 3 && rate == 100, cheap, true) {
 						continue
 					}
 					t.Run(fmt.Sprintf("rate=%d,nodes=%d,even=%v,ppm=%d", rate, nodes, even, ppm), func(t *testing.T) {

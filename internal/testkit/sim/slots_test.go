@@ -1,12 +1,12 @@
 package sim
 
 import (
-	"os"
 	"slices"
 	"testing"
 
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // slotHold is the model of a hold on a concurrency limit. Its TTL either passes before the
@@ -39,12 +39,12 @@ func (w *slotWorld) operate(n *Node, now int64) {
 	h := w.slots[max(len(w.slots)-1-w.rand.IntN(8), 0)]
 	if w.chance(0.6) {
 		if n.engine.Renew(now, h.maker, h.id, now+longSlotTTL) == nil {
-			w.tracef("%v renews hold %d", n, h.id)
+			n.recordf(h.key, "renews hold %d", h.id)
 			h.extenders = append(h.extenders, n)
 			w.seen["renewals concurrent with a release"] += len(h.releasers)
 		}
 	} else if n.engine.Settle(now, h.maker, h.id, w.between(0, 5)) == nil {
-		w.tracef("%v releases hold %d", n, h.id)
+		n.recordf(h.key, "releases hold %d", h.id)
 		h.releasers = append(h.releasers, n)
 	}
 }
@@ -66,10 +66,10 @@ func (w *slotWorld) hold(n *Node, now int64) {
 	req.TTL = ttl
 	r := n.apply(req)
 	if r.OK != (used+h.n <= slotCapacity) || r.OK && r.Remaining != slotCapacity-used-h.n {
-		w.failf("%v: hold of %d with %d slots in its records = %+v", n, h.n, used, r)
+		w.failf("%v: hold of %d of key %d with %d slots in its records = %+v", n, h.n, h.key.index, used, r)
 	}
 	if h.id = r.Receipt.Hold; r.OK {
-		w.tracef("%v makes hold %d", n, h.id)
+		n.recordf(h.key, "makes hold %d", h.id)
 		w.slots = append(w.slots, h)
 	} else {
 		w.seen["denials"]++
@@ -120,7 +120,7 @@ func (w *slotWorld) run() error {
 	for _, n := range w.nodes {
 		for _, k := range w.keys {
 			if r := n.engine.PeekSlots(n.now(), n.limits[0], n.limits[0].Hash(k.name), slotCapacity); !r.OK {
-				w.failf("%v has %d free slots of %s after every TTL", n, r.Remaining, k.name)
+				w.failf("%v has %d free slots of key %d after every TTL", n, r.Remaining, k.index)
 			}
 		}
 	}
@@ -128,38 +128,32 @@ func (w *slotWorld) run() error {
 }
 
 func TestSlotSeeds(t *testing.T) {
-	first, last := uint64(1), uint64(24)
-	if *oneSeed != 0 {
-		first, last = *oneSeed, *oneSeed
-	} else if *seedCount != 0 {
-		last = *seedCount
-	}
 	seen := map[string]int{"denials": 0, "renewals concurrent with a release": 0, "slots that outlive their node": 0}
-	var seeds []uint64
-	for seed := first; seed <= last; seed++ {
-		seeds = append(seeds, seed)
-	}
-	if *oneSeed == 0 {
-		seeds = append(seeds, 34, 139) // a node loses the log record of a release
-	}
-	for _, seed := range seeds {
+	check := func(seed uint64) {
 		o := Chaos(seed)
 		if !o.Joins {
-			continue
+			return
 		}
 		// A release is forgotten PartitionMemory after the hold's TTL, and a renewal behind a longer
 		// partition then wins. Lossy seeds still overflow their logs.
 		o.Ledger.PartitionMemory = 0
-		if *showTrace {
-			o.Trace = os.Stdout
-		}
+		o.Trace = traceOutput()
 		o.Limits = []Limit{{Name: "slots", Events: slotCapacity, Per: 3600 * Second, Keys: 4, Algorithm: Concurrency}}
 		if err := (&slotWorld{World: New(o), seen: seen}).run(); err != nil {
-			t.Errorf("%v\nreplay it by: go test ./internal/testkit/sim -run TestSlotSeeds -sim.seed=%d -sim.trace", err, seed)
+			t.Errorf("%v\nto trace: STINT_SEED=%d go test ./internal/testkit/sim -run TestSlotSeeds -sim.trace", err, seed)
 		}
 	}
+	for seed := range seeds(t, testkit.Size(6, 24, 100)) {
+		check(seed)
+	}
+	if !ranAllSeeds(t) {
+		return
+	}
+	for _, seed := range []uint64{34, 139} { // a node loses the log record of a release
+		check(seed)
+	}
 	for what, n := range seen {
-		if n == 0 && *oneSeed == 0 {
+		if n == 0 {
 			t.Errorf("no seed had %s", what)
 		}
 	}

@@ -1,23 +1,17 @@
 package sim
 
 import (
-	"os"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
-// TestSoak is TestSeeds, TestOwnerSeeds and a little of TestBound, on fresh seeds, for as long as STINT_SOAK says: make soak.
+// TestSoak is TestSeeds, TestOwnerSeeds and a little of TestBound, for as long as STINT_SOAK says: make soak.
 func TestSoak(t *testing.T) {
-	soak := os.Getenv("STINT_SOAK")
-	if soak == "" {
-		t.Skip("runs for as long as STINT_SOAK says, a Go duration: make soak")
-	}
-	d, err := time.ParseDuration(soak)
-	if err != nil {
-		t.Fatalf("STINT_SOAK: %v", err)
-	}
+	d := testkit.Soak(t)
 	began := time.Now()
-	seed, runs := uint64(began.UnixNano()), 0
+	seed, runs := testkit.Seed(t), 0
 	var sum Stats
 	for ; time.Since(began) < d && !t.Failed(); seed++ {
 		w, err := checkSeed(seed, nil)

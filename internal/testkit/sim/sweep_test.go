@@ -4,17 +4,44 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"flag"
-	"fmt"
 	"io"
+	"iter"
 	"os"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 var (
-	oneSeed   = flag.Uint64("sim.seed", 0, "TestBound and the Test*Seeds tests run this seed only")
-	seedCount = flag.Uint64("sim.seeds", 0, "number of seeds for the Test*Seeds tests")
-	showTrace = flag.Bool("sim.trace", false, "with -sim.seed: print all that happens")
+	seedCount = flag.Int("sim.seeds", 0, "number of seeds per test, instead of the default")
+	showTrace = flag.Bool("sim.trace", false, "the Test*Seeds tests print all that happens; use it with STINT_SEED")
 )
+
+// seeds yields n seeds, or as many as -sim.seeds says, and stops at the first failure.
+func seeds(t *testing.T, n int) iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		for seed := range testkit.Seeds(t, cmp.Or(*seedCount, n)) {
+			if !yield(seed) || t.Failed() {
+				return
+			}
+		}
+	}
+}
+
+// ranAllSeeds reports whether t can check what its seeds cover together. It cannot after a
+// failure, or if STINT_SEED selects a single seed.
+func ranAllSeeds(t *testing.T) bool {
+	seed := os.Getenv("STINT_SEED")
+	return !t.Failed() && (seed == "" || seed == "random")
+}
+
+// traceOutput returns nil unless -sim.trace is set.
+func traceOutput() io.Writer {
+	if *showTrace {
+		return os.Stdout
+	}
+	return nil
+}
 
 // runSeed is one seed of the sweep, from birth to quiet.
 func runSeed(seed uint64, trace io.Writer, mutant Mutant) (*World, error) {
@@ -38,54 +65,29 @@ func checkSeed(seed uint64, trace io.Writer) (*World, error) {
 
 func complain(t *testing.T, seed uint64, err error) {
 	t.Helper()
-	t.Errorf("%v\nreplay it by: go test ./internal/testkit/sim -run TestSeeds -sim.seed=%d -sim.trace", err, seed)
-}
-
-// sweep runs so many seeds, each in a world of its own, and returns what they have seen.
-// Of those that fail it reports the first few.
-func sweep(t *testing.T, first, seeds uint64) (sum Stats) {
-	failed := 0
-	for seed := first; seed < first+seeds && failed < 3; seed++ {
-		w, err := checkSeed(seed, nil)
-		if err != nil {
-			complain(t, seed, err)
-			failed++
-		}
-		sum.Add(&w.Stats)
-	}
-	return sum
+	t.Errorf("%v\nto trace: STINT_SEED=%d go test ./internal/testkit/sim -run TestSeeds -sim.trace", err, seed)
 }
 
 // Every invariant holds under every fault, including lost, duplicated, reordered and late batches.
 func TestSeeds(t *testing.T) {
-	if *oneSeed != 0 {
-		replay(t, *oneSeed)
-		return
-	}
-	const workers = 4
-	seeds := cmp.Or(*seedCount, 700)
-	if raceEnabled || testing.Short() {
-		seeds = 80
-	}
-	var sums [workers]Stats
-	t.Run("sweep", func(t *testing.T) {
-		for i := range uint64(workers) {
-			t.Run(fmt.Sprint(i), func(t *testing.T) {
-				t.Parallel()
-				sums[i] = sweep(t, 1+i*seeds/workers, seeds/workers)
-			})
-		}
-	})
 	var sum Stats
-	for i := range sums {
-		sum.Add(&sums[i])
+	check := func(seed uint64) {
+		w, err := checkSeed(seed, traceOutput())
+		if err != nil {
+			complain(t, seed, err)
+		}
+		sum.Add(&w.Stats)
 	}
-	for _, seed := range []uint64{1359, 2435, 8580} { // they discard late usage, which one seed in 1,000 does
-		rare := sweep(t, seed, 1)
-		sum.Add(&rare)
+	for seed := range seeds(t, testkit.Size(20, 200, 2000)) {
+		check(seed)
 	}
-	t.Logf("%d seeds: %+v", seeds, sum)
-	sawEverything(t, &sum)
+	if ranAllSeeds(t) {
+		for _, seed := range []uint64{1359, 2435, 8580} { // they discard late usage, which one seed in 1,000 does
+			check(seed)
+		}
+		sawEverything(t, &sum)
+	}
+	t.Logf("%+v", sum)
 }
 
 // sawEverything shows that a sweep went where it was meant to go.
@@ -94,27 +96,15 @@ func sawEverything(t *testing.T, s *Stats) {
 		t.Errorf("%d admitted, %d refused", s.Takes, s.Refused)
 	}
 	for m, n := range s.Reached {
-		if n == 0 && !raceEnabled && !testing.Short() { // those run too few seeds
+		if n == 0 && testkit.Size(false, true, true) { // the quick size has too few seeds
 			t.Errorf("no seed came to: %v", Mark(m))
 		}
 	}
 }
 
-func replay(t *testing.T, seed uint64) {
-	var trace io.Writer
-	if *showTrace {
-		trace = os.Stdout
-	}
-	w, err := checkSeed(seed, trace)
-	if err != nil {
-		complain(t, seed, err)
-	}
-	t.Logf("%+v", w.Stats)
-}
-
 // The same seed gives the same run, to the byte of its trace.
 func TestDeterministic(t *testing.T) {
-	for seed := uint64(1); seed <= 10; seed++ {
+	for seed := range seeds(t, testkit.Size(2, 6, 10)) {
 		var sums [2][]byte
 		for i := range sums {
 			h := sha256.New()

@@ -89,9 +89,7 @@ func (n *Node) glance(k *key) table.Result {
 // refusal changes nothing, and nobody is told to wait for longer than helps.
 func (n *Node) judge(k *key, events int64, before, r table.Result) {
 	w, after := n.w, n.glance(k)
-	if w.tracing() {
-		w.tracef("%v takes %d of %s %s: %v, %d left", n, events, k.Name, k.name, r.OK, after.Remaining)
-	}
+	n.recordf(k, "takes %d of %s %s: %v, %d left", events, k.Name, k.name, r.OK, after.Remaining)
 	switch {
 	case r.OK && !n.consumes(k, events, before.Remaining-after.Remaining):
 		w.failf("%v took %d of %d of key %d: %d left", n, events, before.Remaining, k.index, after.Remaining)

@@ -41,7 +41,7 @@ func (w *World) refund(n *Node, k *key, req op.Request, mark table.Row) int64 {
 	events, before := req.N, n.peek(k)
 	want, at := n.toGive(k, events, mark)
 	given := n.apply(req).Refunded
-	w.tracef("%v gives back %d of %d of %s %s", n, given, events, k.Name, k.name)
+	n.recordf(k, "gives back %d of %d of %s %s", given, events, k.Name, k.name)
 	if want >= 0 && given != want || given < 0 || given > events {
 		w.failf("%v gave back %d of %d events of key %d, want %d", n, given, events, k.index, want)
 	}
@@ -110,7 +110,7 @@ func (w *World) Reset(place, limit, kth int) {
 	k.verbs = true
 	n.peek(k)
 	given := n.reset(k)
-	w.tracef("%v resets %s %s: %d", n, k.Name, k.name, given)
+	n.recordf(k, "resets %s %s: %d", k.Name, k.name, given)
 	l := n.limit(k)
 	if !l.windows() {
 		n.gave(k, given, w.spotOf(k.index, 0, 0), table.Row{Start: n.now()})

@@ -1,6 +1,10 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
+)
 
 // apart is by how much the cluster times of two nodes differ at most.
 func (w *World) apart() (most int64) {
@@ -16,11 +20,7 @@ func (w *World) apart() (most int64) {
 // delay: they differ by no more than that, and what two clocks part by since the fastest
 // frame between them, which is remembered for a minute.
 func TestClusterTime(t *testing.T) {
-	seeds := uint64(100)
-	if raceEnabled || testing.Short() {
-		seeds = 10
-	}
-	for seed := uint64(1); seed <= seeds; seed++ {
+	for seed := range seeds(t, testkit.Size(10, 30, 100)) {
 		o := Chaos(seed)
 		o.Limits = rules[7:8]
 		o.Ledger.PartitionMemory, o.Ledger.MaxBytes = 0, 0

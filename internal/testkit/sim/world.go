@@ -136,6 +136,7 @@ func (w *World) failf(format string, args ...any) error {
 	if w.err == nil {
 		w.err = fmt.Errorf("seed %d at %.6f s: %w", w.opts.Seed, float64(w.now)/Second, fmt.Errorf(format, args...))
 		w.tracef("BROKEN %v", w.err)
+		w.err = w.withHistory(w.err)
 	}
 	return w.err
 }
