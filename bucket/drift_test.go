@@ -3,14 +3,15 @@ package bucket
 import (
 	"math"
 	"math/bits"
-	"math/rand/v2"
 	"testing"
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
-// TestNoDrift: ten million takes allow exactly the burst plus the refill, so the long-run
+// TestNoDrift: up to ten million takes allow exactly the burst plus the refill, so the long-run
 // rate matches the limit.
 func TestNoDrift(t *testing.T) {
 	tests := []struct {
@@ -30,7 +31,7 @@ func TestNoDrift(t *testing.T) {
 			l := New(test.events, test.per, test.burst)
 			var s State
 			var now, admitted int64
-			for range 10_000_000 {
+			for range testkit.Size(1_000_000, 10_000_000, 10_000_000) {
 				var ok bool
 				if s, ok = l.Take(s, now, 1); ok {
 					admitted++
@@ -52,14 +53,14 @@ func TestNoDrift(t *testing.T) {
 	}
 }
 
-// TestNoDriftOfRuns: ten million takes told to a peer in runs of a hundred leave it
+// TestNoDriftOfRuns: up to ten million takes told to a peer in runs of a hundred leave it
 // what they left at home, within 1 ns a take of the last run.
 func TestNoDriftOfRuns(t *testing.T) {
 	l := New(700_000_000, second, 100)
 	var home, peer State
 	var r Run
 	now := int64(0)
-	for range 10_000_000 {
+	for range testkit.Size(1_000_000, 10_000_000, 10_000_000) {
 		var ok bool
 		if home, ok = l.Take(home, now, 1); !ok {
 			now += 13
@@ -82,12 +83,12 @@ func TestOracle(t *testing.T) {
 		{1, second, 1}, {10, second, 5}, {100, second, 100}, {1, 3 * second, 4}, {7, 60 * second, 20},
 		{55, 10_000 * second, 3}, {1_000_000, second, 1000}, {123_457, second, 17},
 	}
+	rnd := testkit.Rand(t)
 	start := time.Unix(1e9, 0)
 	for _, test := range tests {
 		l := New(test.events, test.per, test.burst)
 		oracle := rate.NewLimiter(rate.Limit(float64(test.events)/time.Duration(test.per).Seconds()), int(test.burst))
 		blur := 1e-6 + 1.5*float64(test.events)/float64(test.per)
-		rnd := rand.New(rand.NewPCG(uint64(test.events), uint64(test.burst)))
 		var s State
 		var now int64
 		asked, admitted := 0, 0

@@ -3,9 +3,10 @@ package window
 import (
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // at reads a local time in a zone, as nanoseconds.
@@ -98,9 +99,9 @@ func TestDailyQuota(t *testing.T) {
 // their changes, minute by minute: a day begins when clocks show its date or a later one
 // for the first time, and at no other moment.
 func TestDaysAroundEveryChange(t *testing.T) {
-	for i, z := range allZones {
+	for _, z := range allZones {
 		l := NewCalendar(1, Day, z)
-		for _, change := range changes(z, i) {
+		for _, change := range changes(z) {
 			const around = 36 * hour
 			wall := floorDiv(change-around, minute) * minute
 			f := l.Frame(wall)
@@ -126,18 +127,16 @@ func TestDaysAroundEveryChange(t *testing.T) {
 	}
 }
 
-// changes are those of a zone's clocks from 1970 on, to whole minutes, all or, in a short
-// test, some of them. (Before, few clocks had whole minutes.)
-func changes(z *time.Location, seed int) (found []int64) {
-	r := rand.New(rand.NewPCG(1, uint64(seed)))
+// changes are those of a zone's clocks from 1970 on, to whole minutes.
+// (Before, few clocks had whole minutes.)
+func changes(z *time.Location) (found []int64) {
 	for t := time.Unix(0, 0); t.Year() < 2030; {
 		_, end := t.In(z).ZoneBounds()
 		if end.IsZero() {
 			break
 		}
-		if t = end; !testing.Short() || r.IntN(10) == 0 {
-			found = append(found, t.UnixNano())
-		}
+		t = end
+		found = append(found, t.UnixNano())
 	}
 	return found
 }
@@ -166,7 +165,7 @@ func TestMidnightTwice(t *testing.T) {
 
 // TestCalendarsJoin: any moment in any zone: windows neither overlap nor leave gaps.
 func TestCalendarsJoin(t *testing.T) {
-	r := rand.New(rand.NewPCG(9, 9))
+	r := testkit.Rand(t)
 	for range 20_000 {
 		l := NewCalendar(1, Calendar(1+r.IntN(3)), allZones[r.IntN(len(allZones))])
 		checkFrame(t, &l, r.Int64N(2*far)-far)

@@ -2,12 +2,13 @@ package window
 
 import (
 	"math"
-	"math/rand/v2"
 	"testing"
 
 	"pgregory.net/rapid"
 
 	"github.com/stint-go/stint/internal/saturate"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // tick is the time between two steps.
@@ -158,7 +159,7 @@ func TestClockCutOff(t *testing.T) {
 // TestClockNoise: what is measured on the links is never exact. Nodes stay together
 // within the noise, and time goes on.
 func TestClockNoise(t *testing.T) {
-	r := rand.New(rand.NewPCG(4, 4))
+	r := testkit.Rand(t)
 	var clocks []*Clock
 	raws := []int64{epoch, epoch + 20*ms, epoch - 7*ms, epoch + hour}
 	for _, raw := range raws {

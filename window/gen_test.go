@@ -10,6 +10,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/stint-go/stint/internal/saturate"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 const (
@@ -88,12 +90,7 @@ func zone(name string) *time.Location {
 }
 
 // operations is how many a model test makes.
-func operations() int {
-	if testing.Short() || raceEnabled {
-		return 50_000
-	}
-	return 1_000_000
-}
+func operations() int { return testkit.Size(50_000, 250_000, 1_000_000) }
 
 // pick is one of several numbers.
 func pick(r *rand.Rand, of ...int64) int64 { return of[r.IntN(len(of))] }

@@ -2,11 +2,12 @@ package window
 
 import (
 	"math"
-	"math/rand/v2"
 	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // TestLog: takes of a limit of 3 in 10, one after the other.
@@ -77,7 +78,7 @@ func TestLogCharge(t *testing.T) {
 // TestLogNeverTooMany: however takes come, in no span of a period are more admitted than
 // the limit, coarse or not; and a log is not starved by being coarse.
 func TestLogNeverTooMany(t *testing.T) {
-	r := rand.New(rand.NewPCG(5, 5))
+	r := testkit.Rand(t)
 	for _, events := range []int64{1, 7, 256, 257, 5000} {
 		l := NewLog(events, minute)
 		var log Log

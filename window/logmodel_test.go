@@ -2,9 +2,10 @@ package window
 
 import (
 	"cmp"
-	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // naiveLog is a key under a sliding log, as the exact list of its events, written for
@@ -62,7 +63,7 @@ func (m *naiveLog) refund(at, n int64) {
 func TestLogModel(t *testing.T) {
 	l := NewLog(50, minute)
 	m := &naiveLog{l: &l}
-	r := rand.New(rand.NewPCG(3, 1))
+	r := testkit.Rand(t)
 	var log Log
 	now, admitted, refused := hour, 0, 0
 	for range operations() {
@@ -168,10 +169,10 @@ func checkLog(t testing.TB, l *LogLimit, log Log, now int64) {
 // records: they count at least what is in force, and at most what is or was within a
 // 128th of the period before.
 func TestCoarse(t *testing.T) {
+	r := testkit.Rand(t)
 	for _, per := range []int64{1000, minute, hour + 1} {
 		l := NewLog(3000, per)
 		m := &naiveLog{l: &l}
-		r := rand.New(rand.NewPCG(3, uint64(per)))
 		var log Log
 		now, full := day, 0
 		grain := (per-1)/grains + 1

@@ -3,9 +3,11 @@ package window
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
-// TestModel makes a million random operations on a key of each kind of limit, and on the
+// TestModel makes random operations on a key of each kind of limit, and on the
 // naive list of what happened: takes and charges of any sign, clocks that go back and
 // far ahead. Every answer must be the same.
 func TestModel(t *testing.T) {
@@ -25,7 +27,7 @@ func TestModel(t *testing.T) {
 	for i, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			w := &walk{l: &test.limit, per: test.per, r: rand.New(rand.NewPCG(3, uint64(i)))}
+			w := &walk{l: &test.limit, per: test.per, r: rand.New(rand.NewPCG(testkit.Seed(t), uint64(i)))}
 			w.m = &naive{l: w.l}
 			w.wall = 1_700_000_000 * second
 			ops := operations()
