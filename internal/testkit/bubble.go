@@ -1,6 +1,7 @@
 package testkit
 
 import (
+	"os"
 	"runtime"
 	"testing"
 	"testing/synctest"
@@ -8,7 +9,10 @@ import (
 
 // Bubble runs f in a [testing/synctest] bubble. Tests call it instead of [synctest.Test].
 //
-// Under the race detector, the bubble runs on one thread. Go 1.26 gives all timers of a bubble
+// Unless the environment sets GOMAXPROCS, the bubble runs on one thread, which takes less CPU time
+// and varies less between runs.
+//
+// Under the race detector, it always runs on one thread. Go 1.26 gives all timers of a bubble
 // one race context, and the detector crashes if two threads fire timers at once. It still finds
 // races on one thread, because it tracks synchronization and not timing.
 //
@@ -17,7 +21,7 @@ import (
 func Bubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	t.Setenv("STINT_TEST_BUBBLE", t.Name()) // only for its check against t.Parallel
-	if raceEnabled {
+	if raceEnabled || os.Getenv("GOMAXPROCS") == "" {
 		previous := runtime.GOMAXPROCS(1)
 		defer runtime.GOMAXPROCS(previous)
 	}

@@ -2,6 +2,7 @@ package testkit
 
 import (
 	"runtime"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 
 // useThreads sets GOMAXPROCS for the test, so that it also has an effect on a single core.
 func useThreads(t *testing.T, n int) {
+	t.Setenv("GOMAXPROCS", strconv.Itoa(n))
 	previous := runtime.GOMAXPROCS(n)
 	t.Cleanup(func() { runtime.GOMAXPROCS(previous) })
 }

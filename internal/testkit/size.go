@@ -1,6 +1,8 @@
 package testkit
 
 import (
+	"hash/fnv"
+	"math/rand/v2"
 	"os"
 	"testing"
 	"time"
@@ -17,6 +19,20 @@ func Size[T any](quick, sweep, soak T) T {
 		return sweep
 	}
 	return quick
+}
+
+// Sample returns some cases of a grid: quick or sweep of them, as in [Size], or all in a soak. The
+// choice depends only on the name of t, so tests that share a grid cover it between them.
+func Sample[T any](t testing.TB, quick, sweep int, cases []T) (sample []T) {
+	name := fnv.New64()
+	name.Write([]byte(t.Name()))
+	n := Size(quick, sweep, len(cases))
+	for i, rank := range rand.New(rand.NewPCG(name.Sum64(), uint64(len(cases)))).Perm(len(cases)) {
+		if rank < n {
+			sample = append(sample, cases[i])
+		}
+	}
+	return sample
 }
 
 // Sweep skips a test that has no useful small [Size], except in make test-sweep and make soak.

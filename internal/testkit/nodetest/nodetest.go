@@ -27,7 +27,7 @@ type Rig struct {
 func Run(t *testing.T, f func(r *Rig)) {
 	t.Helper()
 	testkit.Bubble(t, func(t *testing.T) {
-		r := &Rig{T: t, Net: memnet.New(7)}
+		r := &Rig{T: t, Net: memnet.New(testkit.Seed(t))}
 		r.Net.SetFaults(memnet.Faults{Delay: time.Millisecond})
 		defer func() {
 			for _, n := range r.Nodes {
