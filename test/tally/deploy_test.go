@@ -2,11 +2,11 @@ package tally_test
 
 import (
 	"fmt"
-	"math/rand/v2"
-	"os"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // A deploy replaces every pod of a service. A ready pod is running at all times.
@@ -128,23 +128,8 @@ func TestDeploys(t *testing.T) {
 		{2, 1, false, crash, 18 * time.Second, dns},
 		{3, 2, false, rollback, 8 * time.Second, dns},
 	}
-	all := grid()
-	for _, i := range rand.New(rand.NewPCG(1, 1)).Perm(len(all))[:16] {
-		sample = append(sample, all[i])
-	}
+	sample = append(testkit.Sample(t, 2, len(sample), sample), testkit.Sample(t, 1, 12, grid())...)
 	for _, d := range sample {
 		t.Run(d.String(), d.test)
 	}
-}
-
-// TestSoak runs the whole grid and a week of deploys, however long that takes.
-func TestSoak(t *testing.T) {
-	if os.Getenv("STINT_SOAK") == "" {
-		t.Skip("make soak runs it")
-	}
-	for _, d := range grid() {
-		t.Run(d.String(), d.test)
-	}
-	t.Run("strict", TestStrict)
-	t.Run("week", func(t *testing.T) { week(t, 24*time.Hour/11, 2*time.Second, 0) })
 }

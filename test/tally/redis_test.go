@@ -13,15 +13,15 @@ import (
 )
 
 // redisState is what happens to a call.
-type redisState int
+type redisState string
 
 const (
-	up           redisState = iota
-	stalled                 // it runs when the state ends, even if its caller has given up
-	lateReplies             // it runs, and its reply arrives when the state ends
-	lostReplies             // it runs, and its connection breaks when the state ends
-	lostRequests            // its connection breaks when the state ends
-	down
+	up           redisState = "up"
+	stalled      redisState = "stalled"       // it runs when the state ends, even if its caller has given up
+	lateReplies  redisState = "late replies"  // it runs, and its reply arrives when the state ends
+	lostReplies  redisState = "lost replies"  // it runs, and its connection breaks when the state ends
+	lostRequests redisState = "lost requests" // its connection breaks when the state ends
+	down         redisState = "down"
 )
 
 const redisDelay = 200 * time.Microsecond // each way
@@ -29,7 +29,8 @@ const redisDelay = 200 * time.Microsecond // each way
 // redis is a strict.Client for a real server that goes by virtual time, and fails on demand.
 type redis struct {
 	*redistest.VirtualClient
-	server *redistest.Server
+	server  *redistest.Server
+	history *history
 
 	mu    sync.Mutex
 	state redisState
@@ -46,6 +47,7 @@ func startRedis(t *testing.T) *redis {
 func (r *redis) set(state redisState, d time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.history.record(everyAccount, "Redis: %s for %v", state, d)
 	r.state, r.until = state, time.Now().Add(d)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 var (
@@ -28,14 +29,21 @@ func (s *service) split(positions ...int) {
 	for _, i := range positions {
 		side = append(side, s.pods[i].ip)
 	}
+	s.history.record(everyAccount, "partition %v", side)
 	s.net.Split(side...)
 	s.tally.cut()
 }
 
 // cut drops the traffic from the pod at one position to that at another.
 func (s *service) cut(from, to int) {
+	s.history.record(everyAccount, "break-link %s %s", s.pods[from].Name(), s.pods[to].Name())
 	s.net.Cut(s.pods[from].ip, s.pods[to].ip)
 	s.tally.cut()
+}
+
+func (s *service) heal() {
+	s.history.record(everyAccount, "heal")
+	s.net.Heal()
 }
 
 // healExcept heals the network except for the links between p and others. It resets their streams,
@@ -44,8 +52,9 @@ func (s *service) healExcept(p *pod, others []*pod) {
 	for _, other := range others {
 		s.net.BreakStreams(p.ip, other.ip)
 	}
-	s.net.Heal()
+	s.heal()
 	for _, other := range others {
+		s.history.record(everyAccount, "break-link %s %s", p.Name(), other.Name())
 		s.net.Cut(p.ip, other.ip)
 		s.net.Cut(other.ip, p.ip)
 	}
@@ -95,12 +104,12 @@ var scenarios = map[string]struct {
 	"partition": {setUp: partitioned, run: func(s *service) {
 		s.split(0, 1)
 		time.Sleep(20 * time.Second)
-		s.net.Heal()
+		s.heal()
 	}},
 	"partition, then a deploy": {setUp: partitioned, run: func(s *service) {
 		s.split(0)
 		time.Sleep(10 * time.Second)
-		s.net.Heal()
+		s.heal()
 		time.Sleep(5 * time.Second)
 		s.deploy(surging)
 	}},
@@ -108,20 +117,20 @@ var scenarios = map[string]struct {
 		for i := range 8 {
 			s.split(i % 4)
 			time.Sleep(time.Duration(1+i%3) * time.Second)
-			s.net.Heal()
+			s.heal()
 			time.Sleep(2 * time.Second)
 		}
 	}},
 	"one broken link": {setUp: partitioned, run: func(s *service) {
 		s.cut(0, 1)
 		time.Sleep(15 * time.Second)
-		s.net.Heal()
+		s.heal()
 	}},
 	"links that break for a moment": {setUp: partitioned, run: func(s *service) {
 		for i, outage := range []time.Duration{300, 900, 3000, 900, 3000, 900} {
 			s.cut(i%4, (i+1)%4)
 			time.Sleep(outage * time.Millisecond)
-			s.net.Heal()
+			s.heal()
 			time.Sleep(time.Second)
 		}
 	}},
@@ -136,11 +145,12 @@ var scenarios = map[string]struct {
 	}},
 	"partition with a pod added on each side": {setUp: partitioned, run: func(s *service) {
 		s.net.Host(ip(s.started + 1))
+		s.history.record(everyAccount, "partition the first two pods and the next")
 		s.net.Split(s.pods[0].ip, s.pods[1].ip, ip(s.started))
 		s.tally.diverge()
 		s.start(2, time.Second)
 		time.Sleep(15 * time.Second)
-		s.net.Heal()
+		s.heal()
 		time.Sleep(repairTime)
 		s.tally.converge()
 	}},
@@ -188,7 +198,7 @@ func TestScenarios(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many clusters under load")
 	}
-	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
+	for _, name := range testkit.Sample(t, 3, len(scenarios), slices.Sorted(maps.Keys(scenarios))) {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(s *service) {
 				c := scenarios[name]
@@ -238,7 +248,7 @@ func TestPartitionOutlastsADeploy(t *testing.T) {
 		s.replace(deploy{surge: true}, s.pods[2:])
 		time.Sleep(40 * time.Second)
 		s.awaitProblem(stint.ProblemIsolation, s.pods[2].ip)
-		s.net.Heal()
+		s.heal()
 		s.await(time.Minute, func() string {
 			if text := s.problem(); strings.Contains(text, string(stint.ProblemIsolation)) {
 				return text

@@ -48,6 +48,7 @@ type service struct {
 	net        *memnet.Network
 	zone       zone
 	tally      *tally
+	history    *history
 	wasReset   sync.Map // of accounts
 	returnable sync.Map // the amount of each account's latest take, until it is returned or reset
 	seed       uint64
@@ -70,9 +71,10 @@ type pod struct {
 
 // run calls f in virtual time with a service that has no pods yet.
 func run(t *testing.T, f func(s *service)) {
-	seed := rand.Uint64()
+	seed := testkit.Seed(t)
 	testkit.Bubble(t, func(t *testing.T) {
 		s := &service{T: t, discovery: dns, interval: 20 * time.Millisecond, net: memnet.New(seed), tally: newTally(), seed: seed, limits: limits}
+		s.history = newHistory(t)
 		s.net.SetFaults(memnet.Faults{Delay: 500 * time.Microsecond, Jitter: 500 * time.Microsecond})
 		defer func() {
 			for _, p := range s.pods {
@@ -142,6 +144,7 @@ func (s *service) open(p *pod, number int) {
 		panic(err)
 	}
 	p.Node = node
+	s.history.record(everyAccount, "join %s at %s", p.Name(), p.ip)
 	for _, l := range s.limits(s.version) {
 		p.limiters = append(p.limiters, node.Limiter(l))
 	}
@@ -168,6 +171,7 @@ func (s *service) remove(p *pod) {
 func (s *service) stop(pods ...*pod) {
 	for _, p := range slices.Clone(pods) {
 		s.remove(p)
+		s.history.record(everyAccount, "leave %s", p.Name())
 		s.closing.Go(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 			defer cancel()
@@ -186,6 +190,7 @@ func (s *service) stop(pods ...*pod) {
 func (s *service) kill(pods ...*pod) {
 	for _, p := range slices.Clone(pods) {
 		s.remove(p)
+		s.history.record(everyAccount, "crash %s", p.Name())
 		s.net.Host(p.ip).Crash()
 		s.tally.crashed(p)
 		s.closing.Go(func() { p.Close(nodetest.Canceled()) })
@@ -227,6 +232,7 @@ func (s *service) await(limit time.Duration, fault func() string) {
 func (s *service) difference() string {
 	var wrong, undone int
 	var example string
+	var last account
 	mostUndone := maxUndone
 	if len(s.tally.apart) > 0 {
 		mostUndone = maxUndoneInConflict
@@ -248,6 +254,7 @@ func (s *service) difference() string {
 				undone++
 			} else if low != high || low < least || high > most {
 				wrong++
+				last = a
 				example = fmt.Sprintf("%v has %v, want all equal, from %d to %d", a, counts, least, most)
 			}
 		}
@@ -255,7 +262,7 @@ func (s *service) difference() string {
 	if wrong == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%d of %d counts are wrong; %s", wrong, len(s.tally.used), example)
+	return fmt.Sprintf("%d of %d counts are wrong; %s:\n%s", wrong, len(s.tally.used), example, s.history.of(last))
 }
 
 func isLoss(p stint.Problem) bool { return p.Kind == stint.ProblemLoss }

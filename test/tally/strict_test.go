@@ -3,12 +3,12 @@ package tally_test
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/strict"
 )
 
@@ -47,6 +47,7 @@ func (s *service) replaceAll() {
 }
 
 func (s *service) flush(r *redis) {
+	s.history.record(everyAccount, "Redis loses its data")
 	if err := r.Flush(); err != nil {
 		s.Fatal(err)
 	}
@@ -98,28 +99,28 @@ func TestStrict(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs clusters under load")
 	}
-	for i, l := range layouts {
-		for j, scenario := range redisScenarios {
-			if os.Getenv("STINT_SOAK") == "" && (i+j)%2 != 0 { // each scenario once with gossip and once without
-				continue
-			}
-			t.Run(l.name+"/"+scenario.name, func(t *testing.T) {
-				r := startRedis(t)
-				run(t, func(s *service) {
-					s.useRedis(r, l)
-					s.start(3, 0)
-					time.Sleep(6 * time.Second)
-					scenario.run(s, r)
-					time.Sleep(6 * time.Second)
-					s.checkRedis(l, scenario.exact && !(l.gossip && l.near > 0)) // a restore can cross pending writes
+	for _, l := range testkit.Sample(t, 2, len(layouts), layouts) {
+		t.Run(l.name, func(t *testing.T) {
+			for _, scenario := range testkit.Sample(t, 1, 5, redisScenarios) {
+				t.Run(scenario.name, func(t *testing.T) {
+					r := startRedis(t)
+					run(t, func(s *service) {
+						s.useRedis(r, l)
+						s.start(3, 0)
+						time.Sleep(6 * time.Second)
+						scenario.run(s, r)
+						time.Sleep(6 * time.Second)
+						s.checkRedis(l, scenario.exact && !(l.gossip && l.near > 0)) // a restore can cross pending writes
+					})
 				})
-			})
-		}
+			}
+		})
 	}
 }
 
 // useRedis makes all limits strict, and sends a third of the requests to two keys, which get leases.
 func (s *service) useRedis(r *redis, l layout) {
+	r.history = s.history
 	s.interval, s.hotKeys, s.usesRedis = 25*time.Millisecond, 2, true
 	s.limits = func(version int) []stint.Limit {
 		all := limits(version)
@@ -156,6 +157,7 @@ func (s *service) checkRedis(l layout, exact bool) {
 	}
 	var total, over, under int64
 	var example string
+	var last account
 	for i, limit := range s.limits(0) {
 		for k := range keys {
 			a := account{limit.Name, keyName(k)}
@@ -169,6 +171,7 @@ func (s *service) checkRedis(l layout, exact bool) {
 			least, most := s.tally.bounds(a)
 			total, over, under = total+s.tally.used[a], over+max(u.Used-most, 0), under+max(least-u.Used, 0)
 			if u.Used < least || u.Used > most {
+				last = a
 				example = fmt.Sprintf("%v has %d, want %d to %d", a, u.Used, least, most)
 			}
 		}
@@ -185,5 +188,8 @@ func (s *service) checkRedis(l layout, exact bool) {
 		s.Errorf("want an error of at most 1 %%")
 	case !l.gossip && (over > total/100 || under > 0 && !reported):
 		s.Errorf("want at most 1 %% too many, and any loss reported")
+	}
+	if s.Failed() {
+		s.Logf("history:\n%s", s.history.of(last))
 	}
 }

@@ -22,6 +22,8 @@ type account struct {
 	key   string
 }
 
+func (a account) String() string { return a.limit + "/" + a.key }
+
 // A change is an amount that a caller was told had been consumed or, if negative, refunded.
 type change struct {
 	account

@@ -82,6 +82,9 @@ func (s *service) request(p *pod, l *stint.Limiter, key string, n int64, percent
 		}
 		s.tally.add(c)
 	}
+	record := func(operation string, amount int64, result any, err error) {
+		s.history.record(a, "%s: %s %v %d # %v, error %v", p.Name(), operation, a, amount, result, err)
+	}
 	start := time.Now()
 	allowed := func(d stint.Decision, amount int64) {
 		told(taken, amount)
@@ -93,6 +96,7 @@ func (s *service) request(p *pod, l *stint.Limiter, key string, n int64, percent
 	case (percentile < 1 || s.busy && percentile < 3) && s.mayReset(a):
 		s.returnable.Delete(a)
 		refunded, err := l.Reset(ctx, key)
+		record("reset", refunded, "refunded", err)
 		if s.mayHaveApplied(l, err) {
 			s.tally.unknownReset(a)
 			return nil
@@ -101,16 +105,20 @@ func (s *service) request(p *pod, l *stint.Limiter, key string, n int64, percent
 		return err
 	case percentile < 10:
 		h, err := l.Hold(ctx, key, n+2, time.Minute)
+		record("hold", n+2, h.Source, err)
 		if err != nil {
 			return err
 		}
 		allowed(h.Decision, n+2)
 		time.Sleep(5 * time.Millisecond)
 		told(refund, -2)
-		return h.Settle(ctx, n)
+		err = h.Settle(ctx, n)
+		record("settle", n, h.ID, err)
+		return err
 	case percentile >= 90:
 		if earlier, ok := s.returnable.LoadAndDelete(a); ok {
 			refunded, err := l.Return(ctx, key, earlier.(int64))
+			record("return", earlier.(int64), refunded, err)
 			if s.mayHaveApplied(l, err) {
 				s.tally.unknown(a, earlier.(int64))
 				return nil
@@ -120,12 +128,14 @@ func (s *service) request(p *pod, l *stint.Limiter, key string, n int64, percent
 		}
 	}
 	d, err := l.Take(ctx, key, n)
+	record("take", n, d.Source, err)
 	if err != nil || !d.OK {
 		return errors.Join(err, fmt.Errorf("take of %s: got %+v, want it allowed", key, d))
 	}
 	allowed(d, n)
 	if percentile < 15 {
 		refunded, err := l.Return(ctx, key, n)
+		record("return", n, refunded, err)
 		told(refund, -refunded)
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // week runs two pods through seven days, each with a crash and eleven deploys that are pause apart.
@@ -48,8 +49,12 @@ func liveHeap() int64 {
 
 // TestShortWeek has the events of a week, with less time between them and a shorter memory to match.
 func TestShortWeek(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs 84 replacements under load")
-	}
+	testkit.Sweep(t)
 	week(t, 10*time.Second, 50*time.Millisecond, 30*time.Second)
+}
+
+// TestWeek takes as long as it needs, whatever the duration of the soak.
+func TestWeek(t *testing.T) {
+	testkit.Soak(t)
+	week(t, 24*time.Hour/11, 2*time.Second, 0)
 }
