@@ -14,7 +14,7 @@ import (
 func TestProblemOfUnusedStore(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		var log bytes.Buffer
-		n := r.Open(stint.Config{MaxKeys: 1000, Strict: new(unreachableStore), Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		n := r.Open(stint.Config{MaxKeys: 1000, Strict: new(nodetest.Store), Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		l := stint.PerHour(5).WithName("api")
 		n.Allow("ann", l)
 		time.Sleep(time.Hour)

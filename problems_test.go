@@ -2,7 +2,6 @@ package stint_test
 
 import (
 	"bytes"
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -228,33 +227,16 @@ func TestProblemOfLinkCertificate(t *testing.T) {
 	})
 }
 
-// unreachableStore fails while down is set.
-type unreachableStore struct {
-	stint.Store
-	down atomic.Bool
-}
-
-func (s *unreachableStore) Ping(context.Context) error {
-	if s.down.Load() {
-		return errors.New("connection refused")
-	}
-	return nil
-}
-
-func (s *unreachableStore) Decide(ctx context.Context, _ []stint.StoreAsk, _ []stint.StoreAnswer) error {
-	return s.Ping(ctx)
-}
-
 func TestProblemOfStore(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
-		store := new(unreachableStore)
+		store := new(nodetest.Store)
 		n := r.Open(stint.Config{MaxKeys: 1000, Strict: store})
 		checkNoProblems(r, n)
-		store.down.Store(true)
+		store.Fail(errors.New("connection refused"))
 		l := stint.Limit{Events: 100, Per: time.Hour, Mode: stint.Strict, OnFailure: stint.FailClosed}
 		nodetest.CountAllowed(n, "key", l, 20)
 		awaitProblem(r, n, stint.ProblemStore, "", "unavailable")
-		store.down.Store(false)
+		store.Fail(nil)
 		time.Sleep(5 * time.Second)
 		n.Allow("key", l)
 		checkNoProblems(r, n)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Under random network faults and restarts, each member's events stay in order, and
@@ -14,7 +15,7 @@ import (
 func TestChaos(t *testing.T) {
 	skipIfShort(t)
 	const size, rounds = 5, 25
-	for seed := range uint64(3) {
+	for seed := range testkit.Seeds(t, testkit.Size(1, 3, 20)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			inBubble(t, func(r *rig) {
 				if seed%2 == 1 {

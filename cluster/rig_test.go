@@ -48,7 +48,7 @@ func skipIfShort(t *testing.T) {
 // inBubble runs a test on a network of its own, and closes its nodes.
 func inBubble(t *testing.T, f func(r *rig)) {
 	testkit.Bubble(t, func(t *testing.T) {
-		r := &rig{T: t, net: memnet.New(1)}
+		r := &rig{T: t, net: memnet.New(testkit.Seed(t))}
 		defer func() {
 			for _, n := range r.nodes {
 				n.stop()
@@ -103,13 +103,11 @@ func (r *rig) three() (a, b, c *node) {
 // within waits, in bubble time, until the condition holds.
 func (r *rig) within(limit time.Duration, what string, cond func() bool) {
 	r.Helper()
-	for start := time.Now(); !testkit.WhenIdle(cond); time.Sleep(5 * time.Millisecond) {
-		if time.Since(start) > limit {
-			for _, n := range r.nodes {
-				r.Logf("%s: %v\n%s", n.cfg.Name, n.told(), n.log)
-			}
-			r.Fatalf("not within %v: %s", limit, what)
+	if !testkit.Poll(limit, func() bool { return testkit.WhenIdle(cond) }) {
+		for _, n := range r.nodes {
+			r.Logf("%s: %v\n%s", n.cfg.Name, n.told(), n.log)
 		}
+		r.Fatalf("not within %v: %s", limit, what)
 	}
 }
 

@@ -161,10 +161,7 @@ func TestHandshakeCutAnywhere(t *testing.T) {
 	if said > maxHello || heard > maxHello {
 		t.Errorf("the handshake takes %d and %d bytes", said, heard)
 	}
-	step := 1
-	if testing.Short() {
-		step = 13
-	}
+	step := testkit.Size(13, 1, 1)
 	for n := 1; n <= said; n += step {
 		if _, dialled, accepted := handshake(t, keys, n, 0); dialled == nil || n < said && accepted == nil {
 			t.Fatalf("said %d bytes of %d: got %v and %v", n, said, dialled, accepted)

@@ -4,13 +4,14 @@ import (
 	"bytes"
 	"context"
 	"io"
-	"math/rand/v2"
 	"net"
 	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Random bytes on the port, in streams and packets, by one who has read the
@@ -29,7 +30,7 @@ func TestRandomBytes(t *testing.T) {
 					r.Fatal(err)
 				}
 				defer pc.Close()
-				dice := rand.New(rand.NewPCG(1, 1))
+				dice := testkit.Rand(r)
 				to := net.UDPAddrFromAddrPort(a.wire.advertise)
 				firsts := []byte{linkByte, tlsLinkByte, tlsMembershipByte, labelByte, 0, 6, 10, 22, 0xff}
 				for i := range 2000 {

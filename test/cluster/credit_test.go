@@ -3,12 +3,12 @@ package cluster_test
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"testing"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -118,7 +118,7 @@ func TestReturnedTakesKeepOtherSidesUsage(t *testing.T) {
 func TestLateCopiesKeepTakes(t *testing.T) {
 	withQuota(t, "1000/1000s", func(c *trio) {
 		c.start(0, 1, 2)
-		central, random := c.Standalone(), rand.New(rand.NewPCG(2, 0))
+		central, random := c.Standalone(), testkit.Rand(c)
 		for i := range 300 {
 			if i == 50 {
 				c.Net.Split(nodetest.IP(2))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // crossingRoles lists the ways to give three operations to three nodes.
@@ -15,7 +16,7 @@ var crossingRoles = [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 
 // withLargeTable runs f on three nodes with 50,000 keys, which routine comparisons are slow to cover.
 func withLargeTable(t *testing.T, f func(r *refundRig)) {
 	const keys = 50_000
-	for _, algorithm := range []string{"token-bucket", "sliding-log", "fixed-window"} {
+	for _, algorithm := range testkit.Sample(t, 1, 2, []string{"token-bucket", "sliding-log", "fixed-window"}) {
 		t.Run(algorithm, func(t *testing.T) {
 			withRefundRig(t, "1000/720h algorithm="+algorithm, func(r *refundRig) {
 				r.configure = func(_ int, cfg *stint.Config) { cfg.MaxKeys = 2 * keys }

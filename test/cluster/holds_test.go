@@ -2,7 +2,6 @@ package cluster_test
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"runtime"
 	"strconv"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -197,10 +197,8 @@ func liveHeap() int64 {
 
 // With STINT_SOAK set, this runs for an hour of virtual time.
 func TestHoldsUseFlatMemory(t *testing.T) {
-	period, periods := 4*time.Second, 1
-	if os.Getenv("STINT_SOAK") != "" {
-		period, periods = 5*time.Minute, 12
-	}
+	testkit.Sweep(t)
+	period, periods := testkit.Size(4*time.Second, 4*time.Second, 5*time.Minute), testkit.Size(1, 1, 12)
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes, g := r.Cluster(3), newGateway(r)
 		time.Sleep(10 * time.Second) // a new node retains its whole log
@@ -219,9 +217,7 @@ func TestHoldsUseFlatMemory(t *testing.T) {
 }
 
 func TestRetiredHoldsThroughFailures(t *testing.T) {
-	if testing.Short() {
-		t.Skip("makes 80,000 holds")
-	}
+	testkit.Sweep(t)
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes, g, file := r.Cluster(2), newGateway(r), filepath.Join(t.TempDir(), "state")
 		open := func() *stint.Node {

@@ -3,11 +3,13 @@ package cluster_test
 import (
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // The partition lasts for many times PartitionMemory, so the logs that are kept for it are pruned.
 func TestPrunedLogStillUpdatesReturningPeer(t *testing.T) {
-	for _, algorithm := range []string{"token-bucket", "fixed-window", "sliding-log"} {
+	for _, algorithm := range testkit.Sample(t, 1, 2, []string{"token-bucket", "fixed-window", "sliding-log"}) {
 		t.Run(algorithm, func(t *testing.T) {
 			withQuota(t, "1000/720h algorithm="+algorithm, func(c *trio) {
 				for i := range c.nodes {

@@ -2,12 +2,12 @@ package cluster_test
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -17,7 +17,7 @@ func TestAmountsAgreeWhateverTheNetworkDoes(t *testing.T) {
 		const burst, keys = 10_000, 20
 		nodes := r.Cluster(4)
 		r.Net.SetFaults(memnet.Faults{Loss: 0.2, Duplicate: 0.2, Reorder: 0.2, Delay: 5 * time.Millisecond, Jitter: 20 * time.Millisecond})
-		rnd := rand.New(rand.NewPCG(1, 19))
+		rnd := testkit.Rand(r)
 		taken := make(map[string]int64)
 		for step := range 3000 {
 			key := fmt.Sprint("key-", rnd.IntN(keys))

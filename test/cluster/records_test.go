@@ -9,6 +9,7 @@ import (
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
 	"github.com/stint-go/stint/internal/engine/replica"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -131,7 +132,7 @@ func TestLaterBanWins(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, mode := range []string{"shared", "owner"} {
+			for _, mode := range testkit.Sample(t, 1, 2, []string{"shared", "owner"}) {
 				withShortMemory(t, "1000/720h mode="+mode, func(c *trio, start func(...int)) {
 					if name == "state files" {
 						c.useFile(0)
@@ -159,7 +160,7 @@ func TestLaterBanWins(t *testing.T) {
 }
 
 func TestSettledCostSurvivesLongPartition(t *testing.T) {
-	for _, algorithm := range []string{"token-bucket", "fixed-window", "sliding-window", "sliding-log"} {
+	for _, algorithm := range testkit.Sample(t, 1, 2, []string{"token-bucket", "fixed-window", "sliding-window", "sliding-log"}) {
 		withShortMemory(t, "1000/720h algorithm="+algorithm, func(c *trio, start func(...int)) {
 			start(0, 1, 2)
 			c.settleNew(0, "both", 10, 10)
@@ -202,7 +203,7 @@ func TestLateSettledDebtCountsInFull(t *testing.T) {
 }
 
 func TestConflictingSettlesAgree(t *testing.T) {
-	for _, costs := range [][2]int64{{100, 400}, {400, 100}, {100, 700}, {700, 100}, {600, 700}} {
+	for _, costs := range testkit.Sample(t, 1, 3, [][2]int64{{100, 400}, {400, 100}, {100, 700}, {700, 100}, {600, 700}}) {
 		for _, algorithm := range []string{"token-bucket", "fixed-window"} {
 			withQuota(t, "1000/720h algorithm="+algorithm, func(c *trio) {
 				c.start(0, 1, 2)

@@ -13,6 +13,7 @@ import (
 	"github.com/stint-go/stint/cluster/memnet"
 	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -41,8 +42,8 @@ type refundNode struct {
 
 // eachRefundRig runs f for a monthly quota of 1000 under each algorithm and each of the modes.
 func eachRefundRig(t *testing.T, modes []string, f func(r *refundRig)) {
-	for _, algorithm := range []string{"token-bucket", "fixed-window", "sliding-window", "sliding-log"} {
-		for _, mode := range modes {
+	for _, algorithm := range testkit.Sample(t, 1, 2, []string{"token-bucket", "fixed-window", "sliding-window", "sliding-log"}) {
+		for _, mode := range testkit.Sample(t, 1, 2, modes) {
 			t.Run(algorithm+"/"+mode, func(t *testing.T) {
 				withRefundRig(t, "1000/720h algorithm="+algorithm+" mode="+mode, f)
 			})

@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // C copies the chunks in which it has missed usage. It dates those copies later by the network
 // delay, which must not postpone a key that has not been used since C denied it.
 func TestRepairKeepsRetryAfter(t *testing.T) {
-	for _, algorithm := range []string{"token-bucket", "leaky-bucket", "sliding-log", "sliding-window"} {
+	for _, algorithm := range testkit.Sample(t, 1, 2, []string{"token-bucket", "leaky-bucket", "sliding-log", "sliding-window"}) {
 		for _, delay := range []time.Duration{time.Millisecond, 40 * time.Millisecond} {
 			t.Run(fmt.Sprint(algorithm, "/", delay), func(t *testing.T) {
 				withQuota(t, "1/90s algorithm="+algorithm, func(c *trio) {

@@ -13,6 +13,7 @@ import (
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -35,8 +36,8 @@ func (t configuredTransport) ConfigureEngine(cfg *replica.Config) { t.configure(
 
 // eachQuota runs f for a monthly quota of 1000 under each algorithm and cluster-wide mode.
 func eachQuota(t *testing.T, f func(c *trio)) {
-	for _, algorithm := range []string{"token-bucket", "fixed-window", "sliding-window", "sliding-log"} {
-		for _, mode := range []string{"shared", "owner"} {
+	for _, algorithm := range testkit.Sample(t, 1, 2, []string{"token-bucket", "fixed-window", "sliding-window", "sliding-log"}) {
+		for _, mode := range testkit.Sample(t, 1, 2, []string{"shared", "owner"}) {
 			t.Run(algorithm+"/"+mode, func(t *testing.T) { withQuota(t, "1000/720h algorithm="+algorithm+" mode="+mode, f) })
 		}
 	}
@@ -319,7 +320,7 @@ func TestUpdatesPassAroundBrokenLink(t *testing.T) {
 
 // Takes, refunds and holds continue on all nodes while C is repaired.
 func TestRepairUnderLoadIsExact(t *testing.T) {
-	for _, text := range []string{"1000000/720h algorithm=fixed-window", "1000000/720h algorithm=sliding-log"} {
+	for _, text := range testkit.Sample(t, 1, 2, []string{"1000000/720h algorithm=fixed-window", "1000000/720h algorithm=sliding-log"}) {
 		withQuota(t, text, func(c *trio) {
 			c.start(0, 1, 2)
 			c.isolateC()
@@ -410,7 +411,7 @@ func TestExpectedDifferencesAreNotRepaired(t *testing.T) {
 // twice, so that some are used both before and after they move to C.
 func TestUnconfirmedJoinKeepsOwnerLimits(t *testing.T) {
 	const rounds, keys, apart = 40, 12, 6
-	for _, healAt := range []int{8, 14, 21, 24, 30} {
+	for _, healAt := range testkit.Sample(t, 1, 3, []int{8, 14, 21, 24, 30}) {
 		t.Run(fmt.Sprint(healAt), func(t *testing.T) {
 			withQuota(t, "5/day algorithm=fixed-window mode=owner on_failure=closed", func(c *trio) {
 				c.start(0, 1)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -116,9 +117,7 @@ func configWithSeeds(r *nodetest.Rig, i int, seeds ...int) stint.Config {
 // While an overloaded cluster grows from three nodes to ten, it stays within the
 // reported overshoot bound and still allows the full rate.
 func TestThreeBecomeTenDuringAFlood(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs ten nodes under load")
-	}
+	testkit.Sweep(t)
 	nodetest.Run(t, flood)
 }
 

@@ -2,11 +2,11 @@ package cluster_test
 
 import (
 	"fmt"
-	"os"
 	"testing"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -28,12 +28,10 @@ func noRefillLimits(t *testing.T, events int64) (limits []stint.Limit) {
 // Thirty nodes that use the same keys stay connected and converge on exact counts.
 // STINT_SOAK extends the run, up to 50 minutes of fake time.
 func TestThirtyNodes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs thirty nodes")
-	}
+	testkit.Sweep(t)
 	duration := time.Second
-	if long, err := time.ParseDuration(os.Getenv("STINT_SOAK")); err == nil {
-		duration = min(max(duration, long), 50*time.Minute)
+	if testkit.Size(false, false, true) {
+		duration = min(max(duration, testkit.Soak(t)), 50*time.Minute)
 	}
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		const size, events, keys = 30, 600_000, 4

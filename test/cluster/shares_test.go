@@ -1,16 +1,16 @@
 package cluster_test
 
 import (
-	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 func TestOverloadStarvesNoNode(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
+	random := testkit.Rand(t)
 	for name, nodeOf := range map[string]func(i int) int{
 		"in turn":   func(i int) int { return i % 5 },
 		"at random": func(int) int { return random.IntN(5) },

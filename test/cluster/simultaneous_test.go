@@ -9,6 +9,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -58,9 +59,9 @@ func TestSimultaneousOperations(t *testing.T) {
 
 // On a busy key with little usage, refunds keep crossing each other and the takes.
 func TestBusyKeyWithRefunds(t *testing.T) {
-	const runs = 8
+	runs := testkit.Size(2, 8, 8)
 	for _, rate := range []string{"1000/720h", "1000/day algorithm=sliding-log"} {
-		for seed := range uint64(runs) {
+		for seed := range testkit.Seeds(t, runs) {
 			withQuota(t, rate, func(c *trio) {
 				c.start(0, 1, 2)
 				random := rand.New(rand.NewPCG(seed, 0))

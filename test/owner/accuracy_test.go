@@ -8,12 +8,14 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 // TestRegionsAccuracy offers one key three times its limit, evenly over the nodes, and compares
 // what the cluster allows with what a single node does. Run it with -v for the table.
 func TestRegionsAccuracy(t *testing.T) {
+	testkit.Sweep(t)
 	const perSecond, seconds = 100, 10
 	type row struct {
 		limit     stint.Limit

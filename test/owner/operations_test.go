@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -151,7 +152,7 @@ func TestMissingSeedDelaysOnlyTheFirstTakes(t *testing.T) {
 
 func TestWaitSharesEveryAlgorithm(t *testing.T) {
 	for _, a := range nodetest.Algorithms {
-		for _, events := range []int64{2, 30} {
+		for _, events := range testkit.Sample(t, 1, 2, []int64{2, 30}) {
 			nodetest.Run(t, func(r *nodetest.Rig) {
 				nodes := r.Cluster(3)
 				l := stint.Limit{Events: events, Per: time.Second / 4, Algorithm: a, Mode: stint.Owner}

@@ -2,7 +2,6 @@ package owner_test
 
 import (
 	"context"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -20,11 +20,11 @@ func TestSteadyOverload(t *testing.T) {
 		"skewed to owner":  append(slices.Repeat([]int{0}, 16), 1, 2, 3, 4),
 		"skewed elsewhere": append(slices.Repeat([]int{1}, 16), 0, 2, 3, 4),
 	} {
-		for _, l := range []stint.Limit{stint.PerSecond(100), stint.PerSecond(300).WithBurst(5), stint.PerSecond(3000).WithBurst(30)} {
+		for _, l := range testkit.Sample(t, 1, 2, []stint.Limit{stint.PerSecond(100), stint.PerSecond(300).WithBurst(5), stint.PerSecond(3000).WithBurst(30)}) {
 			t.Run(name+" "+l.String(), func(t *testing.T) {
 				nodetest.Run(t, func(r *nodetest.Rig) {
 					nodes, central := r.Cluster(5), r.Standalone().Limiter(l)
-					key, random := ownedKeys(r, nodes[0], 1)[0], rand.New(rand.NewPCG(1, 2))
+					key, random := ownedKeys(r, nodes[0], 1)[0], testkit.Rand(r)
 					define(r, nodes, l.WithMode(stint.Owner))
 					var got, want atomic.Int64
 					var wg sync.WaitGroup

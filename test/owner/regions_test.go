@@ -13,6 +13,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -67,7 +68,7 @@ func (r *regions) open(i int) *stint.Node {
 }
 
 func inRegions(t *testing.T, roundTrips []time.Duration, configure func(*stint.Config), f func(r *regions)) {
-	for _, roundTrip := range roundTrips {
+	for _, roundTrip := range testkit.Sample(t, 1, 1, roundTrips) {
 		t.Run(roundTrip.String(), func(t *testing.T) {
 			nodetest.Run(t, func(rig *nodetest.Rig) {
 				r := &regions{Rig: rig, roundTrip: roundTrip, configure: configure}
@@ -210,6 +211,7 @@ func TestLateResponseCountsOnce(t *testing.T) {
 }
 
 func TestRegionsWithShortSettings(t *testing.T) {
+	testkit.Sweep(t)
 	for _, timeout := range []time.Duration{50 * time.Millisecond, 170 * time.Millisecond} { // the second is within the jitter
 		inRegions(t, roundTrips[1:2], func(c *stint.Config) { c.StrictTimeout = timeout }, func(r *regions) {
 			if r.checkSlowCallers(timeout.String()) == 0 {
@@ -229,6 +231,7 @@ func TestRegionsWithShortSettings(t *testing.T) {
 }
 
 func TestRegionsShareWaits(t *testing.T) {
+	testkit.Sweep(t)
 	inRegions(t, roundTrips[2:], nil, func(r *regions) {
 		for _, a := range []stint.Algorithm{stint.TokenBucket, stint.FixedWindow} {
 			l := stint.PerSecond(3).WithAlgorithm(a).WithName(a.String()).WithMode(stint.Owner)
@@ -259,10 +262,7 @@ func TestRegionsFailureDetection(t *testing.T) {
 	// Without encryption, thousands of probes need no handshake.
 	inRegions(t, roundTrips, func(c *stint.Config) { c.ClusterKeys = nil }, func(r *regions) {
 		r.setLoss(0.01)
-		duration := 10 * time.Minute
-		if testing.Short() {
-			duration = time.Minute
-		}
+		duration := testkit.Size(30*time.Second, 2*time.Minute, 10*time.Minute)
 		before := r.logged(suspected)
 		time.Sleep(duration)
 		if n := r.logged(suspected) - before; n > 10 { // each is a race against the refutation

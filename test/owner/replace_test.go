@@ -2,13 +2,13 @@ package owner_test
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -21,10 +21,7 @@ func TestRollingReplacement(t *testing.T) {
 }
 
 func replaceAll(r *nodetest.Rig, order string) {
-	size := 4
-	if os.Getenv("STINT_SOAK") != "" {
-		size = 10
-	}
+	size := testkit.Size(4, 4, 10)
 	serving, limits := r.Cluster(size), logins()
 	keys := 0
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -28,7 +29,7 @@ func benchCluster(b *testing.B, size int, change ...func(*stint.Config)) (nodes 
 		b.Cleanup(func() { n.Close(nodetest.Canceled()) })
 		nodes = append(nodes, n)
 	}
-	await(b, 20*time.Second, "the cluster has formed", func() bool {
+	testkit.Eventually(b, 20*time.Second, "the cluster has formed", func() bool {
 		for _, n := range nodes {
 			if n.Stats().Nodes != size || n.Ready(nodetest.Canceled()) != nil || !nodetest.InSync(n) {
 				return false
@@ -37,20 +38,6 @@ func benchCluster(b *testing.B, size int, change ...func(*stint.Config)) (nodes 
 		return true
 	})
 	return nodes
-}
-
-// await polls until the condition holds.
-func await(tb testing.TB, limit time.Duration, what string, cond func() bool) {
-	tb.Helper()
-	tick, late := time.NewTicker(5*time.Millisecond), time.After(limit)
-	defer tick.Stop()
-	for !cond() {
-		select {
-		case <-tick.C:
-		case <-late:
-			tb.Fatalf("not within %v: %s", limit, what)
-		}
-	}
 }
 
 // BenchmarkColdKeys measures replication traffic, per node and per entry and including
@@ -101,7 +88,7 @@ func coldKeys(b *testing.B, text string) {
 	for range 150 { // 1.5 sync intervals
 		<-tick.C
 	}
-	await(b, 10*time.Second, "all writes are acknowledged", func() bool {
+	testkit.Eventually(b, 10*time.Second, "all writes are acknowledged", func() bool {
 		return nodetest.InSync(nodes[0]) && nodetest.InSync(nodes[1]) && nodetest.InSync(nodes[2])
 	})
 	bytes := float64(out() - before)

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -124,7 +125,7 @@ func (f *fanOut) turn(b *testing.B) (sent, received time.Duration) {
 		<-tick.C
 	}
 	<-tick.C // lets the last takes be flushed
-	await(b, 10*time.Second, "all writes are acknowledged", func() bool { return nodetest.InSync(f.node) })
+	testkit.Eventually(b, 10*time.Second, "all writes are acknowledged", func() bool { return nodetest.InSync(f.node) })
 	sent, received = cpuTime(syscall.RUSAGE_SELF)-sent-taking, f.peers()-received
 	f.intervals += turn
 	f.sent, f.received, f.taking = f.sent+sent, f.received+received, f.taking+taking

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // BenchmarkNews measures replication lag among five loopback nodes, for a key with fewer
@@ -35,7 +36,7 @@ func BenchmarkNews(b *testing.B) {
 				if i := len(took); i%bc.each == 0 {
 					key, left = fmt.Sprint("user:", i), bc.limit.Burst-bc.fresh
 					nodes[0].AllowN(key, bc.limit, bc.fresh)
-					await(b, 10*time.Second, "all know the key", func() bool {
+					testkit.Eventually(b, 10*time.Second, "all know the key", func() bool {
 						return !slices.ContainsFunc(nodes, func(n *stint.Node) bool { return n.Peek(key, bc.limit).Remaining != left })
 					})
 				}

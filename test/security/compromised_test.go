@@ -18,6 +18,7 @@ import (
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -304,7 +305,7 @@ func (l *rogue) flood() {
 
 // sendMalformed sends random frames.
 func (l *rogue) sendMalformed() {
-	rnd := rand.New(rand.NewPCG(6, 6))
+	rnd := testkit.Rand(l)
 	for i := range 500 {
 		frame := make([]byte, 1+rnd.IntN(2000))
 		for j := range frame {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -121,9 +122,7 @@ func TestSameNameAtAnotherAddress(t *testing.T) {
 // Clusters with different labels, keys or hash seeds keep separate counts when a wrong seed
 // address connects them. Each logs the reason once per cause and address.
 func TestMismatchedClustersStaySeparate(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates minutes of failed handshakes")
-	}
+	testkit.Sweep(t)
 	for _, tt := range []struct {
 		name   string
 		change func(cfg *stint.Config)

@@ -3,13 +3,12 @@ package security_test
 import (
 	"bytes"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/netip"
-	"os"
 	"slices"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -54,7 +53,7 @@ func (v *replayRig) replayMutated(node, what string, sent []byte) {
 		}
 	})
 	v.group(node, what, "reordered", func(x *row) {
-		rnd := rand.New(rand.NewPCG(3, 4))
+		rnd := testkit.Rand(v)
 		for range pieces {
 			mixed := slices.Clone(pieces[1:])
 			rnd.Shuffle(len(mixed), func(i, j int) { mixed[i], mixed[j] = mixed[j], mixed[i] })
@@ -97,7 +96,7 @@ func (v *replayRig) offsets(pieces [][]byte) (all []int) {
 }
 
 // soaking reports whether STINT_SOAK requests the exhaustive tests.
-func soaking() bool { return os.Getenv("STINT_SOAK") != "" }
+func soaking() bool { return testkit.Size(false, false, true) }
 
 // replayPackets replays captured packets and mutations of them.
 func (v *replayRig) replayPackets(node string, packets []recordedPacket) {
@@ -115,7 +114,7 @@ func (v *replayRig) replayPackets(node string, packets []recordedPacket) {
 			time.Sleep(time.Millisecond) // the node's queue is short
 		}
 	}
-	rnd := rand.New(rand.NewPCG(5, 6))
+	rnd := testkit.Rand(v)
 	most := 1500
 	if soaking() {
 		most = 10_000

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -97,7 +97,7 @@ func (v *replayRig) capture() {
 		v.nodes = append(v.nodes, v.Open(v.config(i)))
 	}
 	v.AwaitCluster(v.nodes...)
-	rnd := rand.New(rand.NewPCG(1, 2))
+	rnd := testkit.Rand(v)
 	for i := range 20 {
 		v.keys = append(v.keys, fmt.Sprint("key-", i))
 	}

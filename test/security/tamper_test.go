@@ -13,6 +13,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -87,7 +88,7 @@ func TestTamperedStreams(t *testing.T) {
 
 func testTamperedStreams(t *testing.T, duringJoin bool) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
-		m := &tamperState{rnd: rand.New(rand.NewPCG(7, 7)), counts: map[string]int{}, off: !duringJoin}
+		m := &tamperState{rnd: testkit.Rand(r), counts: map[string]int{}, off: !duringJoin}
 		var nodes []*stint.Node
 		for i := range 3 {
 			cfg := r.Config(i)

@@ -13,12 +13,14 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 // floodRig is a loopback cluster whose first node receives unauthenticated traffic.
 type floodRig struct {
 	*testing.T
+	seed             uint64
 	log              logRecorder
 	nodes            []*stint.Node
 	streams, packets atomic.Int64
@@ -32,7 +34,7 @@ func TestUnauthenticatedTraffic(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs for seconds in real time")
 	}
-	s := &floodRig{T: t}
+	s := &floodRig{T: t, seed: testkit.Seed(t)}
 	for i := range 3 {
 		cfg := stint.Config{
 			Bind: "127.0.0.1:0", MaxKeys: nodetest.MaxKeys, Logger: slog.New(&s.log),
@@ -43,7 +45,7 @@ func TestUnauthenticatedTraffic(t *testing.T) {
 		}
 		s.nodes = append(s.nodes, s.open(cfg))
 	}
-	s.eventually("the cluster has formed", s.inSync)
+	testkit.Eventually(s, 30*time.Second, "the cluster has formed", s.inSync)
 	lasts := time.Second
 	if soaking() {
 		lasts = 30 * time.Second
@@ -64,7 +66,7 @@ func TestUnauthenticatedTraffic(t *testing.T) {
 	if n := s.log.count(slog.LevelWarn, ""); warned == 0 || n > 12 || n > warned+3 {
 		t.Errorf("%d warnings, %d of them in the first quarter:\n%q", n, warned, s.log.lines)
 	}
-	s.eventually("all nodes are in sync", s.inSync)
+	testkit.Eventually(s, 30*time.Second, "all nodes are in sync", s.inSync)
 	if n := s.log.count(slog.LevelInfo, "member down"); n > 0 {
 		t.Logf("members were declared dead %d times: the machine is too busy for 100 ms probes", n)
 	}
@@ -87,20 +89,6 @@ func (s *floodRig) open(cfg stint.Config) *stint.Node {
 	}
 	s.Cleanup(func() { n.Close(nodetest.Canceled()) })
 	return n
-}
-
-// eventually polls: real sockets have no event to wait for.
-func (s *floodRig) eventually(what string, cond func() bool) {
-	s.Helper()
-	tick, deadline := time.NewTicker(20*time.Millisecond), time.After(30*time.Second)
-	defer tick.Stop()
-	for !cond() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			s.Fatalf("timed out waiting until %s", what)
-		}
-	}
 }
 
 // flood sends unauthenticated traffic for the given time while checking that takes
@@ -137,7 +125,7 @@ func (s *floodRig) flood(lasts time.Duration) {
 			}
 			left--
 			other := s.nodes[(i+1)%3]
-			s.eventually("the take is replicated", func() bool { return other.Peek("k", l).Remaining == left })
+			testkit.Eventually(s, 30*time.Second, "the take is replicated", func() bool { return other.Peek("k", l).Remaining == left })
 		}
 	}
 	wg.Wait()
@@ -157,7 +145,7 @@ func junk(rnd *rand.Rand, b []byte) []byte {
 
 // dial repeatedly opens a stream and writes random bytes.
 func (s *floodRig) dial(ctx context.Context, seed uint64) {
-	rnd := rand.New(rand.NewPCG(seed, 1))
+	rnd := rand.New(rand.NewPCG(s.seed, seed))
 	for ctx.Err() == nil {
 		conn, err := net.Dial("tcp", s.nodes[0].Addr())
 		if err != nil {
@@ -219,7 +207,7 @@ func (s *floodRig) sendPackets(ctx context.Context) {
 	defer conn.Close()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	rnd := rand.New(rand.NewPCG(2, 2))
+	rnd := rand.New(rand.NewPCG(s.seed, 2))
 	b := make([]byte, 1400)
 	for ctx.Err() == nil {
 		n, _ := conn.Write(junk(rnd, b[:1+rnd.IntN(len(b)-1)]))
@@ -237,7 +225,7 @@ func (s *floodRig) sendPackets(ctx context.Context) {
 func (s *floodRig) quiet() (goroutines int, heap uint64) {
 	least := 1 << 30
 	same := 0
-	s.eventually("the goroutine count is stable", func() bool {
+	testkit.Eventually(s, 30*time.Second, "the goroutine count is stable", func() bool {
 		n := runtime.NumGoroutine()
 		if n < least {
 			least, same = n, 0
