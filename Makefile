@@ -18,7 +18,9 @@ SEQUENTIAL := bucket window gossip internal/testkit/sim
 
 # One test runs the Dockerfile's build. With its flags throughout, each package is compiled once.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
-test test-install check compat repeat soak: export CGO_ENABLED := 0
+# This saves the compiler, the linker and the analysers about a quarter of their time.
+test test-sweep test-race test-bench test-install check compat repeat: export GOGC ?= 400
+test test-sweep test-install check compat repeat soak: export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := help
 
@@ -28,12 +30,15 @@ help: ## list the targets
 	@echo 'Variables: PKG FUZZTIME BENCH COUNT BASE COMMIT BENCHTIME ROUNDS RUN SOAKTIME TARGETS, as in: make fuzz PKG=./gossip FUZZTIME=1m'
 
 .PHONY: test
-test: redis check ## run the linters and every test that needs only Go and Redis
-	@for module in examples $$(.ci/adapters); do GO="$(GO)" .ci/lint $$module || exit 1; done
+test: redis ## test every feature on fixed seeds and small samples, with only Go and Redis
 	@GO="$(GO)" .ci/test
 
 .PHONY: test-all
-test-all: test test-race test-bench test-install compat ## run test, test-race, test-bench, test-install and compat
+test-all: test check test-sweep test-race test-bench test-install compat ## run test, check, every test-* target below and compat
+
+.PHONY: test-sweep
+test-sweep: net services ## run a sample of the sweeps, grids, mutants and random seeds of make soak
+	@GO="$(GO)" STINT_SWEEP=1 .ci/sweep 30m 3 $(PKG)
 
 .PHONY: test-race
 test-race: cc net services browser ## test with the race detector, proxies, browser, Kubernetes and namespaces
@@ -41,8 +46,7 @@ test-race: cc net services browser ## test with the race detector, proxies, brow
 	@for module in examples $$(.ci/adapters); do (cd $$module && GO="$(GO)" "$(CURDIR)/.ci/race" ./...) || exit 1; done
 
 .PHONY: test-bench
-test-bench: cc redis wrk ## lint and test the bench module, which builds the other limiters
-	@GO="$(GO)" .ci/lint bench
+test-bench: cc redis wrk ## test the bench module, which builds the other limiters
 	@cd bench && $(GO) tool -n stint >/dev/null # or one test could run the daemon while another is writing it
 	@cd bench && GO="$(GO)" ../.ci/race ./...
 
@@ -63,9 +67,8 @@ repeat: redis ## run the virtual-time tests RUN of PKG for ROUNDS rounds, and li
 	@GO="$(GO)" .ci/repeat "$(ROUNDS)" '$(value RUN)' $(PKG)
 
 .PHONY: check
-check: ## run gofmt, go vet, staticcheck and the architecture tests
-	@GO="$(GO)" .ci/lint .
-	$(GO) test -count 1 ./test/arch
+check: ## run gofmt, go vet and staticcheck on every module
+	@for module in . examples $$(.ci/adapters) bench; do GO="$(GO)" .ci/lint $$module || exit 1; done
 
 .PHONY: dist
 dist: ## build an archive in dist/ for each OS/ARCH in TARGETS
@@ -105,13 +108,8 @@ bench-compare: ## compare benchmarks BENCH of PKG with revision BASE, in COUNT i
 	@GO="$(GO)" .ci/compare "$(BASE)" '$(value BENCH)' "$(COUNT)" "$(BENCHTIME)" $(PKG)
 
 .PHONY: soak
-soak: net redis ## run the simulator and the differential test on new seeds, the grid of deploys, then processes under random faults, each for SOAKTIME
-	@for dir in ./internal/testkit/sim ./test/differential ./test/tally ./cmd/stint; do \
-		$(GO) test -list '^TestSoak$$' $$dir | grep -q '^TestSoak' || { echo "$$dir has no TestSoak"; exit 1; }; done
-	STINT_SOAK=$(SOAKTIME) $(GO) test -run '^TestSoak$$' -count 1 -timeout 0 -v ./internal/testkit/sim
-	STINT_SOAK=$(SOAKTIME) $(GO) test -run '^TestSoak$$' -count 1 -timeout 0 -v ./test/differential
-	STINT_SOAK=$(SOAKTIME) $(GO) test -run '^TestSoak$$' -count 1 -timeout 0 -v ./test/tally
-	STINT_SOAK=$(SOAKTIME) $(GO) test -run '^TestSoak$$' -count 1 -timeout 0 -v ./cmd/stint
+soak: net services ## run every sweep, grid and mutant of PKG on random seeds; each open-ended test takes SOAKTIME
+	@GO="$(GO)" STINT_SOAK=$(SOAKTIME) STINT_SEED=$${STINT_SEED:-random} .ci/sweep 0 1 $(PKG)
 
 .PHONY: chaos
 chaos: net ## run the long form of the tests with real processes (5 minutes)
