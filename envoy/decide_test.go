@@ -12,6 +12,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/envoy"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/strict"
@@ -137,7 +138,7 @@ func TestOneRoundTrip(t *testing.T) {
 func TestStrictRequestsMatchModel(t *testing.T) {
 	for _, o := range []envoy.Options{{}, {ShadowMode: true}, {QuotaMode: true}, {StopWhenOverLimit: true}} {
 		withRedis(t, o, func(c *serviceCluster, _ *distantRedis) {
-			for seed := range uint64(4) {
+			for seed := range testkit.Seeds(c.T, testkit.Size(1, 4, 20)) {
 				c.compareWithModel(o, seed)
 			}
 		})

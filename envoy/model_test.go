@@ -10,6 +10,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/envoy"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -125,13 +126,13 @@ func TestRandomRequestsMatchModel(t *testing.T) {
 			t.Run(name+"/"+o.Mode.String(), func(t *testing.T) {
 				nodetest.Run(t, func(r *nodetest.Rig) {
 					c := newServiceCluster(r, o, r.Standalone())
-					for seed := range uint64(40) {
+					for seed := range testkit.Seeds(r.T, testkit.Size(8, 40, 200)) {
 						c.compareWithModel(o, seed)
 					}
 				})
 				nodetest.Run(t, func(r *nodetest.Rig) {
 					c := newServiceCluster(r, o, r.Cluster(3)...)
-					for seed := range uint64(4) {
+					for seed := range testkit.Seeds(r.T, testkit.Size(1, 4, 20)) {
 						c.compareWithModel(o, seed)
 					}
 				})

@@ -25,6 +25,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/envoy"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -317,10 +318,7 @@ func TestInvalidRequests(t *testing.T) {
 
 // TestDistinctValues fills the table ten times over. An exhausted key must stay exhausted.
 func TestDistinctValues(t *testing.T) {
-	keys := 10_000
-	if os.Getenv("STINT_SOAK") != "" {
-		keys = 1_000_000
-	}
+	keys := testkit.Size(10_000, 30_000, 1_000_000)
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		s := startService(r.T, r.Open(stint.Config{MaxKeys: keys}), envoy.Options{}, configOf(r.T, hourly("a", 5)+", detailed_metric: true"))
 		outcome(r.T, s, costing(desc("a", "x"), 5))

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/stint-go/stint/cluster"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/metrics"
 )
@@ -175,9 +176,7 @@ func checkAlerts(t *testing.T, series map[string][]string, checks ...alertCheck)
 // Below the ceiling, lag is flat and no alert is even pending. Beyond it, lag grows, memory stays
 // bounded and StintPeerLag fires. The cluster recovers when the load drops.
 func TestReplicationCeiling(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates minutes of load")
-	}
+	testkit.Sweep(t) // the alerts need minutes of load
 	const below, beyond, after, flat = 30 * time.Second, 150 * time.Second, 90 * time.Second, 200 * time.Millisecond
 	for _, tt := range []struct {
 		name string

@@ -3,44 +3,25 @@ package metrics_test
 import (
 	"context"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/metrics"
 )
 
-// broken is a store that answers once, and then says why not.
-type broken struct{ asked int }
-
-func (b *broken) Decide(_ context.Context, asks []stint.StoreAsk, into []stint.StoreAnswer) error {
-	if b.asked++; b.asked > 1 {
-		return &stint.StoreError{Cause: stint.CauseLoading, Err: context.Canceled}
-	}
-	for i := range asks {
-		into[i] = stint.StoreAnswer{OK: true, Remaining: 9}
-	}
-	return nil
-}
-
-func (b *broken) Return(context.Context, stint.Limit, string, int64, int64) (int64, error) {
-	return 0, nil
-}
-func (b *broken) Settle(context.Context, stint.HoldID, int64) error { return nil }
-func (b *broken) Ping(context.Context) error {
-	return &stint.StoreError{Cause: stint.CauseLoading, Err: context.Canceled}
-}
-func (b *broken) Ban(context.Context, stint.Limit, string, time.Duration) error { return nil }
-
 func TestStore(t *testing.T) {
-	n, err := stint.Open(stint.Config{MaxKeys: 1000, Strict: &broken{}})
+	store := new(nodetest.Store)
+	n, err := stint.Open(stint.Config{MaxKeys: 1000, Strict: store})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer n.Close(bg)
 	pay := stint.PerHour(10).WithName("pay").WithMode(stint.Strict).WithOnFailure(stint.FailClosed)
-	for range 4 {
+	n.Allow("ann", pay)
+	store.Fail(&stint.StoreError{Cause: stint.CauseLoading, Err: context.Canceled})
+	for range 3 {
 		n.Allow("ann", pay)
 	}
 	expect(t, metrics.New(n, nil), `

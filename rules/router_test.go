@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // The router accepts the same patterns as ServeMux, and chooses the same one for each request.
@@ -16,7 +18,7 @@ func TestRouterAgreesWithServeMux(t *testing.T) {
 		f()
 		return false
 	}
-	for seed := range uint64(500) {
+	for seed := range testkit.Seeds(t, testkit.Size(100, 500, 5000)) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		pick := func(words ...string) string { return words[random.IntN(len(words))] }
 		var routes router

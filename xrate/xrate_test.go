@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/xrate"
 )
@@ -62,8 +63,8 @@ type outcome struct {
 }
 
 // replay makes the same random calls on any limiter.
-func replay(l limiter) (outcomes []outcome) {
-	random, start := rand.New(rand.NewPCG(1, 2)), time.Now()
+func replay(seed uint64, l limiter) (outcomes []outcome) {
+	random, start := rand.New(rand.NewPCG(seed, 2)), time.Now()
 	for range 300 {
 		time.Sleep(time.Duration(random.Int64N(30e6)))
 		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(random.Int64N(400e6)-40e6))
@@ -83,11 +84,12 @@ func replay(l limiter) (outcomes []outcome) {
 }
 
 func TestMatchesRatePackage(t *testing.T) {
+	seed := testkit.Seed(t)
 	for _, limit := range []rate.Limit{-1, 0, math.Pi, 10, rate.Every(7 * time.Millisecond), 1e30, rate.Inf} {
 		for _, burst := range []int{0, 1, 5} {
 			nodetest.Run(t, func(r *nodetest.Rig) {
-				want := replay(rate.NewLimiter(limit, burst))
-				for i, got := range replay(xrate.NewLimiter(r.Standalone(), "api", limit, burst)) {
+				want := replay(seed, rate.NewLimiter(limit, burst))
+				for i, got := range replay(seed, xrate.NewLimiter(r.Standalone(), "api", limit, burst)) {
 					if got.ok != want[i].ok || (got.at-want[i].at).Abs() > time.Microsecond {
 						r.Fatalf("rate %v, burst %d, call %d: got %v, want %v", limit, burst, i, got, want[i])
 					}
