@@ -99,10 +99,8 @@ func testSecureCluster(t *testing.T, binary string) {
 
 	take := "stint take --limit api --key ann --server unix:api.sock --server-ca " + ca.File
 	api := node.Limiter(stint.PerDay(100).WithName("api"))
-	_, err = fleet.Await(time.Minute, func() bool { return shell(take+" --token-file api.token").Run() == nil })
-	must(t, err)
-	_, err = fleet.Await(time.Minute, func() bool { return api.Peek("ann").Remaining < 100 })
-	must(t, err)
+	testkit.Eventually(t, time.Minute, "the daemon allows a take", func() bool { return shell(take+" --token-file api.token").Run() == nil })
+	testkit.Eventually(t, time.Minute, "the daemon's take is replicated", func() bool { return api.Peek("ann").Remaining < 100 })
 	if shell(take).Run() == nil {
 		t.Error("a take without a token succeeded")
 	}

@@ -16,15 +16,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/fleet"
 )
-
-func freeAddr(t *testing.T) string {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	defer ln.Close()
-	return ln.Addr().String()
-}
 
 // The README's program runs as pasted, in the README's two replicas.
 func TestReadmeProgram(t *testing.T) {
@@ -37,8 +31,8 @@ func TestReadmeProgram(t *testing.T) {
 	if out, err := exec.Command("go", "build", "-o", binary, source).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	web := []string{freeAddr(t), freeAddr(t)}
-	commands := replace(t, readme, "127.0.0.1:8081", web[0], "127.0.0.1:8082", web[1], "127.0.0.1:7001", freeAddr(t), "127.0.0.1:7002", freeAddr(t))
+	web := []string{testkit.FreeAddr(t), testkit.FreeAddr(t)}
+	commands := replace(t, readme, "127.0.0.1:8081", web[0], "127.0.0.1:8082", web[1], "127.0.0.1:7001", testkit.FreeAddr(t), "127.0.0.1:7002", testkit.FreeAddr(t))
 	join := regexp.MustCompile(`export (STINT_JOIN=.*)`).FindStringSubmatch(commands)[1]
 	var replicas []*exec.Cmd
 	var logs [2]bytes.Buffer
@@ -47,11 +41,10 @@ func TestReadmeProgram(t *testing.T) {
 		cmd.Env, cmd.Stderr, cmd.SysProcAttr = append(strings.Fields(line[1]), join), &logs[i], fleet.DieWithUs()
 		must(t, cmd.Start())
 		replicas = append(replicas, cmd)
-		_, err := fleet.Await(time.Minute, func() bool {
+		testkit.Eventually(t, time.Minute, "the replica listens", func() bool {
 			conn, err := net.Dial("tcp", web[i])
 			return err == nil && conn.Close() == nil
 		})
-		must(t, err)
 	}
 
 	start, allowed := time.Now(), 0
