@@ -96,6 +96,29 @@ func TestRateOutlivesUsageAndThenEnds(t *testing.T) {
 	})
 }
 
+// If the override ended between two visits, the key's usage would expire under the daily limit.
+func TestRateWithLongerPeriodOutlastsAbsence(t *testing.T) {
+	withSite(t, func(s *site) {
+		plan := limit(s.T, "", "100/month calendar=month")
+		h, _ := stand(s.T, s.node, Options{Rules: []Rule{{
+			Limit: limit(s.T, "api", "5/day calendar=day"),
+			Rate:  func(*http.Request) (stint.Limit, bool) { return plan, true },
+		}}})
+		allowed := 0
+		for range 3 { // the clock starts on the first of a month
+			for range 100 {
+				if get(h).StatusCode == http.StatusOK {
+					allowed++
+				}
+			}
+			time.Sleep(7 * 24 * time.Hour)
+		}
+		if allowed != 100 {
+			s.Errorf("a weekly caller was allowed %d in one month, want 100", allowed)
+		}
+	})
+}
+
 func TestInvalidRate(t *testing.T) {
 	invalid := func(*http.Request) (stint.Limit, bool) { return stint.PerHour(-1), true }
 	withSite(t, func(s *site) {
