@@ -152,6 +152,7 @@ func BenchmarkCoalesce(b *testing.B) {
 func BenchmarkApplyBacklog(b *testing.B) {
 	const entries = 1_000_000
 	g := New(Config{Incarnation: 1})
+	g.sources[2] = &source{}
 	bodies := encodeBodies(&segment{last: 1000 * ms, entries: typical(entries, 1000*ms)}, nil, g.cfg.MaxFrame)
 	b.ReportAllocs()
 	for b.Loop() {
