@@ -3,12 +3,14 @@ package gossip
 import (
 	"math"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // walled is a pair in session both ways, whose wall clocks are ahead of the world by so
 // much.
 func walled(t *testing.T, clock, wallA, wallB int64) (w *world, a, b *node) {
-	w = newWorld(t)
+	w = newWorldOf(t, testkit.Seed(t))
 	a, b = w.born("a"), w.born("b")
 	b.clock = clock
 	b.cfg.Born += clock

@@ -85,7 +85,11 @@ func (r *run) check() {
 			if r.hostile {
 				continue
 			}
-			if want := sumOf(from.told[h.start:]); h.lost > 0 || !maps.Equal(r.counting(h.sums), r.counting(want)) {
+			lost := uint64(0)
+			if n.cfg.Joins {
+				lost = h.start // a new incarnation skips the state transfer here
+			}
+			if want := sumOf(from.told[h.start:]); h.lost != lost || !maps.Equal(r.counting(h.sums), r.counting(want)) {
 				r.t.Errorf("%s heard %v of %s from %d on, lost %d; want %v", n.name, h.sums, from.name, h.start, h.lost, want)
 			}
 			if n.id <= 2 && from.id <= 2 && h.start != 0 {

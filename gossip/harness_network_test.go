@@ -114,17 +114,23 @@ func (n *node) verify() {
 		n.w.t.Helper()
 		n.w.t.Fatalf(n.name+": "+format, args...)
 	}
+	if n.verified == nil || len(n.verified) > 2*len(n.log.segments) {
+		n.verified = make(map[*segment][]Entry)
+	}
 	at, bytes := n.log.base(), 0
 	for _, s := range n.log.segments {
 		if s.from != at || s.to <= s.from {
 			fail("segment (%d, %d] follows %d", s.from, s.to, at)
 		}
-		keys := make(map[windowKey]bool, len(s.entries))
-		for _, e := range s.entries {
-			if k := keyOf(e); keys[k] {
-				fail("segment (%d, %d] has key %v twice", s.from, s.to, k)
-			} else {
-				keys[k] = true
+		if !slices.Equal(s.entries, n.verified[s]) { // much cheaper than a map
+			n.verified[s] = slices.Clone(s.entries)
+			keys := make(map[windowKey]bool, len(s.entries))
+			for _, e := range s.entries {
+				if k := keyOf(e); keys[k] {
+					fail("segment (%d, %d] has key %v twice", s.from, s.to, k)
+				} else {
+					keys[k] = true
+				}
 			}
 		}
 		named := make(map[RecordKey]bool, len(s.records))

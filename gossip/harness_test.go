@@ -22,6 +22,8 @@ type world struct {
 	auto bool                   // a redial is obeyed at once
 	puts map[version]Record     // times in the world's
 	over func(e windowKey) bool // a window that nobody charges any more; nil: none is
+
+	skipRepair bool // ticks do not call Repair, for tests that show what it corrects
 }
 
 // packet is a frame under way.
@@ -47,6 +49,10 @@ type node struct {
 	heard map[uint64]*hearing
 	next  int64 // what Tick asked for
 
+	beforeCopy  map[uint64][Chunks]seqNum // numbers by origin, while repair copies usage that it lacks
+	lostAtStart uint64                    // the part of Lost that preceded its first number of an origin
+	verified    map[*segment][]Entry      // copies of the entries that verify found distinct
+
 	charges []Charge
 	chunks  []Chunk
 	given   map[uint64]int64 // by key, by donors: what others had spent
@@ -67,14 +73,30 @@ type hearing struct {
 	sums  map[windowKey]int64
 }
 
+func (n *node) heardOf(origin *node) *hearing {
+	if n.heard[origin.id] == nil {
+		n.heard[origin.id] = &hearing{sums: make(map[windowKey]int64)}
+	}
+	return n.heard[origin.id]
+}
+
 // born adds a node whose ledger starts now. Its identity is its place in the order of birth.
 func (w *world) born(name string, change ...func(*Config)) *node {
 	n := &node{w: w, id: uint64(len(w.live) + 1), name: name, heard: make(map[uint64]*hearing), given: make(map[uint64]int64), knows: make(map[RecordKey]Record)}
-	cfg := Config{Incarnation: n.id, Name: name, Born: w.now, Seed: 7, Rand: w.rand.Uint64, Compose: addUp}
+	cfg := Config{Incarnation: n.id, Name: name, Born: w.now, Seed: 7, Rand: w.rand.Uint64, Compose: addUp, Repairs: true}
 	for _, f := range change {
 		f(&cfg)
 	}
+	// Repairs without Joins means a node that never has peers. Unless the test asks for a join, the
+	// node therefore starts as a member whose join and grace period are over.
+	member := cfg.Repairs && !cfg.Joins
+	if member {
+		cfg.Joins, cfg.First = true, true
+	}
 	n.Ledger = New(cfg)
+	if member {
+		n.inGrace, n.logComplete, n.standalone = false, false, false
+	}
 	w.live = append(w.live, n)
 	return n
 }
@@ -160,7 +182,11 @@ func (n *node) record(entries []Entry) {
 	}
 }
 
-func (n *node) tick() { n.next = n.Tick(n.time()); n.collect() }
+// tick runs repair and then the timers, as the engine does.
+func (n *node) tick() {
+	n.next = min(n.runRepair(), n.Tick(n.time()))
+	n.collect()
+}
 
 // collect takes the ledger's output: frames go on the wire.
 func (n *node) collect() {
@@ -252,11 +278,7 @@ func (n *node) audit(from *node, before *[Chunks]seqNum, lost uint64, charges []
 		}
 		got[keyOf(c.Entry)] += c.N
 	}
-	h := n.heard[from.id]
-	if h == nil {
-		h = &hearing{sums: make(map[windowKey]int64)}
-		n.heard[from.id] = h
-	}
+	h := n.heardOf(from)
 	if n.Joining() { // its numbers are claims; it applies nothing
 		if len(charges) > 0 {
 			n.w.t.Fatalf("%s applies %v while it joins", n.name, charges)
@@ -293,6 +315,9 @@ func (n *node) audit(from *node, before *[Chunks]seqNum, lost uint64, charges []
 		h.high[c] = max(h.high[c], now.N)
 	}
 	h.lost += lost
+	if *before == [Chunks]seqNum{} {
+		n.lostAtStart += lost
+	}
 	if skipped > lost {
 		n.w.t.Fatalf("%s skipped %d drains of %s and counted %d", n.name, skipped, from.name, lost)
 	}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // wide spends on a key of every eighth chunk.
@@ -209,11 +211,7 @@ func TestDonorGivesTooMuch(t *testing.T) {
 
 // Parts of an answer get lost, come twice and out of order: each counts once.
 func TestPartsOfAnAnswer(t *testing.T) {
-	seeds := uint64(40)
-	if raceEnabled || testing.Short() {
-		seeds = 8
-	}
-	for seed := range seeds {
+	for seed := range testkit.Seeds(t, testkit.Size(8, 40, 40)) {
 		w := newWorldOf(t, seed)
 		all := cluster(w, 2, func(c *Config) { c.MaxFrame, c.Window = 100, 2 })
 		var entries []Entry
@@ -257,6 +255,7 @@ func TestPartsOfAnAnswer(t *testing.T) {
 func TestJoinDeadline(t *testing.T) {
 	for _, chunks := range []int{0, 8, 32} {
 		w := newWorld(t)
+		w.skipRepair = true
 		all := cluster(w, 3)
 		n := w.born("n", joins(false), func(c *Config) { c.JoinTimeout = 4000 * ms })
 		meeting(append(all, n)...)
@@ -282,6 +281,10 @@ func TestJoinDeadline(t *testing.T) {
 		w.pass(2000 * ms)
 		if got := n.sum() - before; got != 4*8*100 {
 			t.Errorf("heard %d since, want %d", got, 4*8*100)
+		}
+		w.resumeRepair()
+		if got, want := n.sum(), int64(8*6+4*8*100); got != want {
+			t.Errorf("has %d after repair, want %d", got, want)
 		}
 	}
 }

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // All start at once: the one with the lowest name is ready when membership has
 // stood still, and the others take over what it has, each its own on top.
 func TestAllStartAtOnce(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range testkit.Seeds(t, testkit.Size(5, 20, 20)) {
 		w := newWorldOf(t, seed)
 		w.auto = true
 		var all []*node
@@ -104,11 +106,8 @@ func TestRestartWhileAnotherJoins(t *testing.T) {
 // While a newcomer joins, nodes take each other for dead, the donor and an origin among
 // them, and streams break: nothing is doubled, and what is missing is counted.
 func TestFalseDeathsDuringAJoin(t *testing.T) {
-	seeds, lost := uint64(200), uint64(0)
-	if raceEnabled || testing.Short() {
-		seeds = 20
-	}
-	for seed := range seeds {
+	lost := uint64(0)
+	for seed := range testkit.Seeds(t, testkit.Size(10, 80, 200)) {
 		w := newWorldOf(t, seed)
 		all := cluster(w, 4)
 		n := w.born("n", joins(false))

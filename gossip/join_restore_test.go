@@ -11,6 +11,7 @@ import (
 func (w *world) reborn(name string, change func(*Config), written, count int64, vector ...Known) *node {
 	n := w.born(name, change)
 	n.Know(n.time(), written, 0, Chunks, vector)
+	n.RestoreHistory(n.time(), written, 0, Chunks, nil)
 	n.given[0] = count
 	return n
 }
@@ -25,6 +26,7 @@ func (n *node) stated(of *node) seqNum { return n.sources[of.id].applied.at(0) }
 func TestPeersContinueFromAStateFile(t *testing.T) {
 	for _, late := range []bool{false, true} {
 		w := newWorld(t)
+		w.skipRepair = late
 		a, b, absent := w.born("a"), w.born("b"), w.born("c")
 		b.up(absent) // for whom everything is kept
 		meeting(a, b)
@@ -87,6 +89,7 @@ func TestPeersNoLongerHaveWhatAStateFileLacks(t *testing.T) {
 // An old log begins past all that it ever told, for a peer in doubt: that is a loss, too.
 func TestDoubtfulNumberOfAnOldLog(t *testing.T) {
 	w := newWorld(t)
+	w.skipRepair = true
 	b := w.born("b", func(c *Config) { c.PartitionMemory = 1000 * ms })
 	for range 5 {
 		b.spend(1)
@@ -99,6 +102,10 @@ func TestDoubtfulNumberOfAnOldLog(t *testing.T) {
 	w.pass(3000 * ms)
 	if got := heir.count(); got != 2 || heir.Lost() != 3 {
 		t.Errorf("got %d, %d drains lost; want 2 and 3", got, heir.Lost())
+	}
+	w.resumeRepair()
+	if got := heir.count(); got != 5 {
+		t.Errorf("got %d after repair, want 5", got)
 	}
 }
 
@@ -146,6 +153,7 @@ func TestClaimsRoundTrip(t *testing.T) {
 // has: on top of what the file names and the others never heard, by maximum.
 func TestFileAndSnapshotByMaximum(t *testing.T) {
 	w := newWorld(t)
+	w.skipRepair = true
 	const old, gone = 90, 91 // incarnations of before
 	o, d := w.born("o", joins(true)), w.born("d", joins(false))
 	o.spend(5)
@@ -182,6 +190,10 @@ func TestFileAndSnapshotByMaximum(t *testing.T) {
 	w.pass(3000 * ms)
 	if got := heir.count(); got != 1120 {
 		t.Errorf("got %d, want 1120", got)
+	}
+	w.resumeRepair()
+	if got := o.count(); got != 1120 {
+		t.Errorf("o has %d after repair, want 1120", got)
 	}
 }
 

@@ -13,28 +13,36 @@ func (n *node) serve(w Want) {
 	if n.most > 0 {
 		to = min(to, w.Chunk+n.most)
 	}
-	first, last := Range(w.Chunk, to)
-	var rows []Row
+	n.Serve(n.time(), 0, w, to, nil, n.rows(w.Chunk, to), nil)
+}
+
+// rows returns the node's counts in the chunks [from, to).
+func (n *node) rows(from, to int) (rows []Row) {
+	first, last := Range(from, to)
 	for hash, v := range n.counts() {
 		if hash >= first && hash <= last {
 			rows = append(rows, Row{Limit: 1, Hash: hash, Shape: RowWindow, Counts: [3]int64{v}})
 		}
 	}
 	slices.SortFunc(rows, func(a, b Row) int { return order(a.Hash, b.Hash) })
-	n.Serve(n.time(), 0, w, to, nil, rows, nil)
+	return rows
 }
 
 // counts is what the node has of each key: what it told, what it was given and what it
-// heard.
+// heard. It leaves out windows, which may expire before they reach every node.
 func (n *node) counts() map[uint64]int64 {
 	counts := maps.Clone(n.given)
 	for _, d := range n.told {
 		for k, v := range d {
-			counts[k.hash] += v
+			if k.per == 0 {
+				counts[k.hash] += v
+			}
 		}
 	}
 	for _, c := range n.charges {
-		counts[c.Hash] += c.N
+		if c.Per == 0 {
+			counts[c.Hash] += c.N
+		}
 	}
 	return counts
 }
@@ -54,19 +62,26 @@ func (n *node) sum() (sum int64) {
 // has with this node's own on top.
 func (n *node) take(c Chunk) {
 	n.chunks = append(n.chunks, c)
-	theirs := make(map[uint64]int64)
-	for _, r := range c.Rows {
-		theirs[r.Hash] += r.Counts[0]
-	}
-	for _, e := range c.Own {
-		theirs[e.Hash] += e.N
-	}
 	mine := n.counts()
-	for hash, v := range theirs {
+	for hash, v := range countsOf(c) {
 		if c.Exact || v > mine[hash] {
 			n.given[hash] += v - mine[hash]
 		}
 	}
+}
+
+// countsOf returns the counts of a snapshot, plus the deltas that it lacks.
+func countsOf(c Chunk) map[uint64]int64 {
+	counts := make(map[uint64]int64)
+	for _, r := range c.Rows {
+		counts[r.Hash] += r.Counts[0]
+	}
+	for _, e := range c.Own {
+		if e.Per == 0 {
+			counts[e.Hash] += e.N
+		}
+	}
+	return counts
 }
 
 func joins(first bool) func(*Config) {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"hash/fnv"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // weather is what may happen in a random run.
@@ -17,6 +19,7 @@ type weather struct {
 var weathers = []weather{
 	{"fair", 0, false, func(*Config) {}},
 	{"stormy", 20, false, func(*Config) {}},
+	{"stormy without repair", 20, false, func(c *Config) { c.Repairs = false }},
 	{"small frames", 10, false, func(c *Config) { c.MaxFrame, c.Window = 150, 4 }},
 	{"forgetful", 10, true, func(c *Config) { c.PartitionMemory, c.Timeout = 2000*ms, 500*ms }},
 	{"cramped", 10, true, func(c *Config) { c.MaxBytes, c.MaxFrame, c.PartitionMemory, c.MaxRecords = 6000, 150, 5000*ms, 12 }},
@@ -27,39 +30,58 @@ var weathers = []weather{
 // is applied once or counted as lost; and where nothing was forgotten nor fell off a log
 // nothing is lost. The oracle in world checks each receipt; here the end is checked.
 func TestRandomRuns(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs 600 seeds to reach the rare cases that lose log records")
-	}
+	seeds := testkit.Size(5, 100, 120)
 	for _, kind := range weathers {
 		t.Run(kind.name, func(t *testing.T) {
-			lost := uint64(0)
-			for seed := range uint64(120) {
-				t.Run(fmt.Sprint(seed), func(t *testing.T) {
-					r := newRun(t, seed, kind)
-					for range 150 {
-						r.step()
-					}
-					r.calm()
-					r.check()
-					r.agree()
-					for _, n := range r.nodes() {
-						lost += n.Lost()
-					}
-				})
-			}
-			if !t.Failed() && kind.hostile != (lost > 0) {
-				t.Errorf("got %d drains lost in all runs, hostile: %v", lost, kind.hostile)
+			for seed := range testkit.Seeds(t, seeds) {
+				if lost := newRun(t, seed, kind).play(); lost > 0 && !kind.hostile {
+					t.Errorf("got %d log records lost, want none", lost)
+				}
 			}
 		})
 	}
 }
 
+// Hostile runs reach the loss of log records. As few as one in a hundred does, so the search starts
+// at a seed that is known to.
+func TestHostileRunsLoseRecords(t *testing.T) {
+	const first, tries = 55, 120
+	for _, kind := range weathers {
+		if !kind.hostile {
+			continue
+		}
+		t.Run(kind.name, func(t *testing.T) {
+			for i := range uint64(tries) {
+				t.Log("seed", first+i)
+				if newRun(t, first+i, kind).play() > 0 {
+					return
+				}
+			}
+			t.Errorf("got no log records lost in %d runs", tries)
+		})
+	}
+}
+
+// play makes random steps, checks the result, and returns how many log records were lost.
+func (r *run) play() (lost uint64) {
+	for range 150 {
+		r.step()
+	}
+	r.calm()
+	r.check()
+	r.agree()
+	for _, n := range r.nodes() {
+		lost += n.Lost() - n.lostAtStart
+	}
+	return lost
+}
+
 // A seed gives the same run, to the byte.
 func TestRunsRepeat(t *testing.T) {
-	for seed := range uint64(5) {
+	for seed := range testkit.Seeds(t, len(weathers)) {
 		var sums []uint64
 		for range 2 {
-			r := newRun(t, seed, weathers[int(seed)%len(weathers)])
+			r := newRun(t, seed, weathers[seed%uint64(len(weathers))])
 			sum := fnv.New64a()
 			for range 150 {
 				r.step()

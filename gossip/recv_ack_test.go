@@ -10,7 +10,7 @@ import (
 func TestAcknowledgementTravelsWithNextBatch(t *testing.T) {
 	w, a, b := pair(t)
 	b.open(a)
-	w.pass(200 * ms)
+	w.pass(compareInterval + 200*ms) // the rounds fit between two routine comparisons
 	for round := range 20 {
 		from, to := a, b
 		if round%2 == 1 {

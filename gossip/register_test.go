@@ -4,6 +4,8 @@ import (
 	"math"
 	"slices"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // A record is remembered for 2·PartitionMemory after its life, to the nanosecond, and taken
@@ -219,7 +221,7 @@ func TestRecordBound(t *testing.T) {
 
 // Registers of any history hand out what they keep in order, and forget in any.
 func TestRegisterOrder(t *testing.T) {
-	w := newWorld(t)
+	w := newWorldOf(t, testkit.Seed(t))
 	a := w.born("a")
 	for range 500 {
 		r := a.holding(w.rand.Uint64N(50), w.rand.Int64N(1000)*ms)

@@ -3,6 +3,8 @@ package gossip
 import (
 	"strings"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Memory is bounded: an absent peer costs one entry a key, whatever number of drains it
@@ -82,7 +84,7 @@ func TestLoneNodeKeepsNothing(t *testing.T) {
 // slowest of the living; each counts its loss itself, and nothing is doubled.
 func TestByteBoundGivesUpInOrder(t *testing.T) {
 	const room = 20_000
-	w := newWorld(t)
+	w := newWorldOf(t, testkit.Seed(t))
 	names := []string{"a", "b", "c", "d", "e", "f"}
 	for _, name := range names {
 		w.born(name, func(c *Config) { c.MaxBytes = room })

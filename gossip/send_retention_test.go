@@ -140,10 +140,15 @@ func TestLongDeadPeersAreBounded(t *testing.T) {
 }
 
 // Numbers of the silent are bounded, and go no earlier than is safe; those of nodes that
-// left are not kept for long.
+// left are not kept for long, unless repair needs them.
 func TestSilentNumbersAreBounded(t *testing.T) {
+	t.Run("with repair", func(t *testing.T) { checkSilentNumbers(t, true, 1100) })
+	t.Run("without repair", func(t *testing.T) { checkSilentNumbers(t, false, 1099) })
+}
+
+func checkSilentNumbers(t *testing.T, repairs bool, oldestKept uint64) {
 	w := newWorld(t)
-	a := w.born("a", lasting(24*hour))
+	a := w.born("a", lasting(24*hour), func(c *Config) { c.Repairs = repairs })
 	for i := range maxSilent + 100 {
 		s := &source{receivedAt: w.now + int64(i)}
 		s.applied.all = seqNum{seqKnown, 9}
@@ -158,8 +163,8 @@ func TestSilentNumbersAreBounded(t *testing.T) {
 	}
 	w.skip(1000 * ms)
 	a.tick()
-	if got := len(a.sources); got != maxSilent || a.sources[1098] != nil || a.sources[1099] == nil || a.sources[1000+maxSilent] != nil {
-		t.Errorf("got %d numbers, want %d without the longest silent and who left", got, maxSilent)
+	if got := len(a.sources); got != maxSilent || a.sources[oldestKept-1] != nil || a.sources[oldestKept] == nil || (a.sources[1000+maxSilent] != nil) != repairs {
+		t.Errorf("got %d numbers, want %d without the longest silent, and the node that left only with repair", got, maxSilent)
 	}
 	w.skip(a.sourceTTL())
 	a.tick()
@@ -174,7 +179,7 @@ func TestSilentNumbersAreBounded(t *testing.T) {
 func TestLossOfAnUnknownLogIsCounted(t *testing.T) {
 	for _, joins := range []bool{true, false} {
 		w := newWorld(t)
-		a, b := w.born("a"), w.born("b", func(c *Config) { c.Joins, c.First = joins, true })
+		a, b := w.born("a"), w.born("b", func(c *Config) { c.Joins, c.Repairs, c.First = joins, joins, true })
 		b.standalone = false // it has told others of its own, and joins nobody
 		for range 3 {
 			a.spend(1) // kept for nobody

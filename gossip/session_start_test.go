@@ -1,6 +1,10 @@
 package gossip
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
+)
 
 // laden is a node with so many bans, and a peer that has yet to hear of them.
 func laden(t *testing.T, n int, change ...func(*Config)) (w *world, a, b *node) {
@@ -18,6 +22,7 @@ func laden(t *testing.T, n int, change ...func(*Config)) (w *world, a, b *node) 
 // A START of any size passes through a queue that is bounded, also where frames get lost:
 // the peer says how many parts it has, and more follow. Nobody dials again meanwhile.
 func TestStartLargerThanTheLinksQueue(t *testing.T) {
+	random := testkit.Rand(t)
 	const queue = 5
 	for loss, records := range map[int]int{0: 2000, 10: 100} {
 		w, a, b := laden(t, records, small, func(c *Config) { c.Window = 4 })
@@ -26,7 +31,7 @@ func TestStartLargerThanTheLinksQueue(t *testing.T) {
 			sent := w.take(func(p packet) bool { return p.from == a })
 			w.now += ms
 			for _, p := range sent[:min(len(sent), queue)] {
-				if w.rand.IntN(100) >= loss {
+				if random.IntN(100) >= loss {
 					w.hand(p)
 				}
 			}

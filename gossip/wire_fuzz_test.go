@@ -258,7 +258,8 @@ type repairingNode struct {
 
 // repairingPair returns two nodes whose first comparison is due, and whose tables differ.
 func repairingPair(t testing.TB) (a, b *repairingNode) {
-	w, first, second := pair(t, func(c *Config) { c.Rand, c.Repairs = func() uint64 { return 1 << 63 }, true })
+	w, first, second := pair(t, func(c *Config) { c.Rand = func() uint64 { return 1 << 63 } })
+	w.skipRepair = true // step repairs another table
 	second.open(first)
 	w.settle()
 	w.now += compareInterval

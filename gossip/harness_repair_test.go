@@ -1,0 +1,78 @@
+package gossip
+
+import "math"
+
+// runRepair calls [Ledger.Repair]. The oracle counts the log records in a copy as received, so their
+// origin must not deliver them again.
+func (n *node) runRepair() (next int64) {
+	if n.w.skipRepair {
+		return math.MaxInt64
+	}
+	next = n.Repair(n.time(), n)
+	for id, before := range n.beforeCopy {
+		origin := n.w.node(id)
+		h := n.heardOf(origin)
+		for c, now := range n.vectorOf(origin) {
+			if now.N <= before[c].N {
+				continue
+			}
+			h.high[c] = max(h.high[c], now.N)
+			for k, v := range sumOf(origin.told[before[c].N:now.N]) {
+				if ChunkOf(k.hash) == c {
+					h.sums[k] += v
+				}
+			}
+		}
+	}
+	n.beforeCopy = nil
+	return next
+}
+
+// resumeRepair ends skipRepair, and waits long enough for a merge of last resort.
+func (w *world) resumeRepair() {
+	w.t.Helper()
+	w.skipRepair = false
+	w.pass(2 * lastResortDelay)
+}
+
+// Summarize implements [Replica]. The summary is empty, so every snapshot has all keys.
+func (n *node) Summarize(_ int64, _ uint64, from, most int, _ bool) (to int, summary []byte) {
+	return from + most, nil
+}
+
+// Snapshot implements [Replica].
+func (n *node) Snapshot(_ int64, from, most int, _ []byte) (Chunk, []byte, error) {
+	return Chunk{From: from, To: from + most, Rows: n.rows(from, from+most)}, nil, nil
+}
+
+// Reconcile implements [Replica]. Copies that the ledger expects to be equal must be, so that
+// repair cannot hide a fault in delivery.
+func (n *node) Reconcile(_ int64, c *Comparison) (outcome Outcome, err error) {
+	n.collect()
+	if c.Whole && c.Lacking() {
+		n.beforeCopy = make(map[uint64][Chunks]seqNum)
+		for _, origin := range n.w.nodes() {
+			n.beforeCopy[origin.id] = n.vectorOf(origin)
+		}
+	}
+	lacking := countsOf(c.Chunk)
+	for _, r := range n.rows(c.From, c.To) {
+		lacking[r.Hash] -= r.Counts[0]
+	}
+	for hash, v := range lacking {
+		switch r := c.Resolve(hash); {
+		case v == 0:
+		case r == ExpectEqual && c.Whole: // a sample may differ if an origin stopped delivering meanwhile
+			n.w.t.Fatalf("%s differs from node %d by %d in key %d, with the same updates", n.name, c.Donor, -v, hash)
+		case r == KeepLocal, r != TakePeer && v < 0:
+			outcome.Ahead++
+		default:
+			outcome.Behind++
+			if c.Whole {
+				n.given[hash] += v
+				c.Corrected(hash, r)
+			}
+		}
+	}
+	return outcome, nil
+}
