@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/fleet"
 )
 
@@ -17,7 +18,7 @@ func TestChaosPause(t *testing.T) {
 	const size, mostGrowth = 1_000_000, 64 << 20
 	a := startFleet(t, nil, 3, "--limit", "hour=1000000/"+window(20*time.Minute)+" algorithm=fixed-window")
 	b := fleet.NewHistory(keys("hour", 50)...)
-	spend := &fleet.Load{History: b, Keys: indices(50), Rate: 200, Clients: 4}
+	spend := &fleet.Load{History: b, Keys: indices(50), Rate: testkit.Size(40.0, 200, 200), Clients: 4, Seed: testkit.Seed(t)}
 	nodes := a.Nodes()
 	defer spend.Stop()
 	defer nodes[2].Resume() // or else there is no end to a request
@@ -27,7 +28,7 @@ func TestChaosPause(t *testing.T) {
 	time.Sleep(time.Second)
 	before, paused := memory(t, nodes[:2]), time.Now()
 	nodes[2].Pause()
-	time.Sleep(long(30*time.Second, 3*time.Second))
+	time.Sleep(testkit.Size(3*time.Second, 5*time.Second, 30*time.Second))
 	after, resumed := memory(t, nodes[:2]), time.Now()
 	nodes[2].Resume()
 	time.Sleep(time.Second)
@@ -91,13 +92,13 @@ func TestChaosKill(t *testing.T) {
 	for _, n := range a.Nodes() {
 		once.Take(n, 20, 100)
 	}
-	spend := &fleet.Load{History: b, Keys: indices(20), Rate: 100, Clients: 2}
+	spend := &fleet.Load{History: b, Keys: indices(20), Rate: 100, Clients: 2, Seed: testkit.Seed(t)}
 	defer spend.Stop()
 	watch := a.Watch()
 	defer watch.Stop()
 	spend.Attach(a.Nodes()...)
 
-	for range int(long(10, 2)) {
+	for range testkit.Size(2, 3, 10) {
 		time.Sleep(1500 * time.Millisecond) // under load; longer than what is not safe yet
 		victim := a.Nodes()[2]
 		a.Kill(victim)
@@ -105,9 +106,7 @@ func TestChaosKill(t *testing.T) {
 		spend.Detach(victim)
 
 		again := a.start(3)
-		if _, err := fleet.Await(20*time.Second, again.Ready); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Eventually(t, 20*time.Second, again.Name+" is ready", again.Ready)
 		if left, err := again.Remaining("hour", "before"); err != nil || left != size-300 {
 			t.Errorf("%s is ready and has %d left of what 300 are gone of %d (%v)", again.Name, left, size, err)
 		}

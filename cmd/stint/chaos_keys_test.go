@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/fleet"
 )
 
@@ -17,10 +18,7 @@ import (
 // form. Its memory stops growing once the table is full, and an exhausted key stays denied.
 func TestChaosKeys(t *testing.T) {
 	t.Parallel()
-	total, room := 100_000, "10000"
-	if soaking() {
-		total, room = 10_000_000, "100000"
-	}
+	total, room := testkit.Size(100_000, 100_000, 10_000_000), testkit.Size("10000", "10000", "100000")
 	const lot, mostGrowth = 1000, 8 << 20
 	f := fleet.New(fleet.Config{
 		Command: []string{"stint"}, Alone: true, Log: func(line string) { t.Log(line) },

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/fleet"
 )
 
@@ -17,10 +18,7 @@ import (
 func TestChaosCut(t *testing.T) {
 	t.Parallel()
 	const rate = 10
-	cut, burst := long(time.Minute, 3*time.Second), 20
-	if soaking() {
-		burst = 100
-	}
+	cut, burst := testkit.Size(3*time.Second, 3*time.Second, time.Minute), testkit.Size(20, 20, 100)
 	limit := fmt.Sprintf("%d/s burst=%d", rate, burst)
 	net := needNet(t, 3)
 	a := startFleet(t, net, 3,
@@ -29,9 +27,9 @@ func TestChaosCut(t *testing.T) {
 
 	sums := fleet.NewHistory(fleet.Key{Limit: "hour", Key: "a"}, fleet.Key{Limit: "hour", Key: "b"})
 	perNode := 500 / (cut.Seconds() + 10) // at three nodes, to stay below 1000 a key
-	spend := &fleet.Load{History: sums, Keys: []int{0, 1}, Rate: perNode}
+	spend := &fleet.Load{History: sums, Keys: []int{0, 1}, Rate: perNode, Seed: testkit.Seed(t)}
 	floods := fleet.NewHistory(fleet.Key{Limit: "bucket", Key: "a"}, fleet.Key{Limit: "bucket", Key: "b"})
-	flood := &fleet.Load{History: floods, Keys: []int{0, 1}, Rate: 60}
+	flood := &fleet.Load{History: floods, Keys: []int{0, 1}, Rate: 60, Seed: testkit.Seed(t)}
 	defer spend.Stop()
 	defer flood.Stop()
 
@@ -52,7 +50,7 @@ func TestChaosCut(t *testing.T) {
 
 	// What is older than 5 s makes a debt of one burst at most; what is younger is repaid.
 	owed := burst
-	if !soaking() {
+	if cut < 5*time.Second {
 		owed = max(owed, int(math.Ceil(judge(t, floods, limit, fleet.Seen{MinNodes: 3}).Excess)))
 	}
 	lock := time.Second * time.Duration(owed+1) / rate
@@ -97,12 +95,12 @@ func TestChaosLoss(t *testing.T) {
 	net := needNet(t, 3)
 	a := startFleet(t, net, 3, "--limit", "hour=100000/"+window(20*time.Minute)+" algorithm=fixed-window")
 	b := fleet.NewHistory(keys("hour", 20)...)
-	spend := &fleet.Load{History: b, Keys: indices(20), Rate: 100}
+	spend := &fleet.Load{History: b, Keys: indices(20), Rate: 100, Seed: testkit.Seed(t)}
 	defer spend.Stop()
 	spread := func(fault string, within time.Duration) {
 		t.Helper()
 		spend.Attach(a.Nodes()...)
-		time.Sleep(long(20*time.Second, 2*time.Second))
+		time.Sleep(testkit.Size(2*time.Second, 2*time.Second, 20*time.Second))
 		spend.Stop()
 		if fault == "cut" {
 			a.must(net.Unblock(1, 3))

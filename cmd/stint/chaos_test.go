@@ -5,7 +5,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
 	"testing"
 	"time"
 
@@ -16,19 +15,8 @@ import (
 )
 
 // The tests of chaos run daemons as a fleet, break things while clients take, and hold what
-// the daemons have counted in the end against what the clients were told. With STINT_SOAK
-// set they take the time that the promise is made for, and otherwise a few seconds.
-
-// soaking says whether the long forms are to run.
-func soaking() bool { return os.Getenv("STINT_SOAK") != "" }
-
-// long is a time for the long form, or else the short one.
-func long(long, short time.Duration) time.Duration {
-	if soaking() {
-		return long
-	}
-	return short
-}
+// the daemons have counted in the end against what the clients were told. In a soak
+// they take the time that the promise is made for, and otherwise a few seconds.
 
 // needNet makes a net, or skips the test where there can be none.
 func needNet(t *testing.T, slots int) *fleet.Net {
@@ -90,12 +78,12 @@ func (a *ally) start(slot int) *fleet.Node {
 // settle waits until all have told each other all.
 func (a *ally) settle(within time.Duration) {
 	a.t.Helper()
-	if _, err := fleet.Await(within, a.Settled); err != nil {
+	if !testkit.Poll(within, a.Settled) {
 		for _, n := range a.Nodes() {
 			s, err := n.Stats()
 			a.t.Logf("%s: ready %v, %+v %v", n.Name, n.Ready(), s, err)
 		}
-		a.t.Fatalf("all in touch and settled: %v", err)
+		a.t.Fatalf("not within %v: every update is replicated", within)
 	}
 }
 

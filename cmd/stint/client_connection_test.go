@@ -12,6 +12,7 @@ import (
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/client"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/tlstest"
 )
 
@@ -145,9 +146,9 @@ func TestReloadFiles(t *testing.T) {
 	t.Setenv("STINT_SERVER", p.http)
 
 	writeFile(t, "keys", keyFileText("12", "a"))
-	eventually(t, 20*time.Second, "the change is noticed", func() bool { return p.said("key file reloaded", `"keys":2`) > 0 })
+	testkit.Eventually(t, 20*time.Second, "the change is noticed", func() bool { return p.said("key file reloaded", `"keys":2`) > 0 })
 	p.cmd.Process.Signal(syscall.SIGHUP)
-	eventually(t, 20*time.Second, "SIGHUP reloads", func() bool { return p.said("key file reloaded", `"changed":false`) > 0 })
+	testkit.Eventually(t, 20*time.Second, "SIGHUP reloads", func() bool { return p.said("key file reloaded", `"changed":false`) > 0 })
 
 	writeFile(t, "rules.yaml", "limits: {api: 1/s, web: 2/s}")
 	expectOutput(t, "reload", "limits 2")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stint-go/stint/internal/arrivals"
 	"github.com/stint-go/stint/internal/daemon/load"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Three processes hold one limit, one of them dies and comes back, and all leave in order.
@@ -47,7 +48,7 @@ func TestCluster(t *testing.T) {
 			all[2] = serveProcess(top, "three", append(limits, "--gossip", "127.0.0.1:0", "--join", all[0].gossip)...)
 		})
 		before := all[2].alive()
-		eventually(t, 10*time.Second, "the new three a member everywhere", func() bool {
+		testkit.Eventually(t, 10*time.Second, "the new three a member everywhere", func() bool {
 			for _, p := range all {
 				if a := p.alive(); len(a) != 3 || a["three"] != before["three"] {
 					return false
@@ -101,7 +102,7 @@ func killUnderLoad(t *testing.T, all []*process, again func()) {
 	done := make(chan result, 1)
 	go func() {
 		r, err := load.Run(ctx, load.Config{
-			Plan:  arrivals.Plan{Rate: 600, For: time.Minute},
+			Plan:  arrivals.Plan{Rate: testkit.Size(100.0, 600, 600), For: time.Minute},
 			Addrs: []string{all[0].http, all[1].http, all[2].http}, Limit: "fast", KeyName: "k", Progress: progress,
 		})
 		done <- result{r, err}

@@ -20,6 +20,7 @@ func TestDeployWithDNSSeed(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs a cluster of processes")
 	}
+	t.Parallel()
 	const (
 		seedName   = "peers.stint.test."
 		quota      = 1_000_000
@@ -29,9 +30,9 @@ func TestDeployWithDNSSeed(t *testing.T) {
 	for _, ip := range ips {
 		testkit.RequireLoopback(t, ip)
 	}
-	_, port, _ := net.SplitHostPort(reserveGossipPort(t))
+	port := fmt.Sprint(testkit.FreePort(t))
 	dns := startDNSServer(t, seedName)
-	t.Setenv(dnsServerVariable, dns.addr)
+	command := []string{"env", dnsServerVariable + "=" + dns.addr, "stint"}
 	limit := fmt.Sprintf("--limit=api=%d/%s algorithm=fixed-window", quota, window(5*time.Minute))
 	history := fleet.NewHistory(keys("api", 200)...)
 	load := &fleet.Load{History: history, Keys: indices(len(history.Keys)), Rate: 200, Clients: 2, Seed: testkit.Seed(t)}
@@ -39,21 +40,21 @@ func TestDeployWithDNSSeed(t *testing.T) {
 	// A fleet passes the addresses of its nodes to the next one as seeds, so each daemon has its own.
 	start := func(slot int) *fleet.Node {
 		t.Helper()
-		own := fleet.New(fleet.Config{Command: []string{"stint"}, Log: func(line string) { t.Log(line) }})
+		own := fleet.New(fleet.Config{Command: command, Log: func(line string) { t.Log(line) }})
 		t.Cleanup(own.Close)
 		dns.add(ips[slot])
 		n, err := own.Start(slot, limit, "--gossip", net.JoinHostPort(ips[slot], port), "--join", "dns+"+seedName+":"+port)
 		if err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, 30*time.Second, n.Name+" is ready", n.Ready)
+		testkit.Eventually(t, 30*time.Second, n.Name+" is ready", n.Ready)
 		load.Attach(n)
 		return n
 	}
 	defer load.Stop()
 
 	nodes := []*fleet.Node{start(0), start(1)}
-	eventually(t, 10*time.Second, "both daemons have served takes as one cluster", func() bool {
+	testkit.Eventually(t, 10*time.Second, "both daemons have served takes as one cluster", func() bool {
 		return history.Totals()[fleet.Admitted] >= 500 && !slices.ContainsFunc(nodes, func(n *fleet.Node) bool {
 			s, err := n.Stats()
 			return err != nil || !s.Settled(1)
@@ -65,7 +66,9 @@ func TestDeployWithDNSSeed(t *testing.T) {
 		if err := old.Terminate(); err != nil {
 			t.Fatalf("%s: %v, want exit code 0", old.Name, err)
 		}
-		time.Sleep(startDelay)
+		if i < testkit.Size(1, 2, 2) {
+			time.Sleep(startDelay)
+		}
 		nodes[i] = start(len(nodes) + i)
 	}
 	time.Sleep(time.Second) // for traffic on the last replacement
@@ -83,7 +86,7 @@ func TestDeployWithDNSSeed(t *testing.T) {
 	}
 	for _, n := range nodes {
 		var mismatch error
-		fleet.Await(3*time.Second, func() bool {
+		testkit.Poll(3*time.Second, func() bool {
 			mismatch = compareWithTally(n, tally, quota)
 			return mismatch == nil
 		})
@@ -94,18 +97,6 @@ func TestDeployWithDNSSeed(t *testing.T) {
 			t.Errorf("stint doctor: %v\n%s", err, out)
 		}
 	}
-}
-
-// reserveGossipPort returns an address on 127.0.0.1 that stays bound until the test ends. No other
-// test gets its port, and daemons can bind it on the other loopback addresses.
-func reserveGossipPort(t *testing.T) string {
-	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { listener.Close() })
-	return listener.Addr().String()
 }
 
 // compareWithTally returns an error unless n has counted exactly the events in tally.

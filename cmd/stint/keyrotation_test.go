@@ -12,6 +12,7 @@ import (
 
 	"github.com/stint-go/stint/internal/arrivals"
 	"github.com/stint-go/stint/internal/daemon/load"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func writeFile(t *testing.T, name, text string) {
@@ -51,7 +52,7 @@ func TestRotationUnderLoad(t *testing.T) {
 	}
 	one := start("one")
 	all := []*process{one, start("two", "--join", one.gossip), start("three", "--join", one.gossip)}
-	eventually(t, 10*time.Second, "three in session", func() bool { return inSession(all, 3) })
+	testkit.Eventually(t, 10*time.Second, "three in session", func() bool { return inSession(all, 3) })
 
 	progress, second := newSeconds()
 	reports := make(chan *load.Report, 1)
@@ -60,7 +61,7 @@ func TestRotationUnderLoad(t *testing.T) {
 	go func() {
 		defer close(reports)
 		r, err := load.Run(ctx, load.Config{
-			Plan:  arrivals.Plan{Rate: 600, For: 5 * time.Minute},
+			Plan:  arrivals.Plan{Rate: testkit.Size(100.0, 600, 600), For: 5 * time.Minute},
 			Addrs: []string{all[0].http, all[1].http, all[2].http}, Limit: "quota", KeyName: "k", Progress: progress,
 		})
 		if err != nil {
@@ -73,7 +74,7 @@ func TestRotationUnderLoad(t *testing.T) {
 		t.Helper()
 		before := p.said(words...)
 		writeFile(t, file(p.name), text)
-		eventually(t, 10*time.Second, p.name+" has read its file", func() bool { return p.said(words...) == before+1 })
+		testkit.Eventually(t, 10*time.Second, p.name+" has read its file", func() bool { return p.said(words...) == before+1 })
 	}
 	for _, keys := range []string{"12", "21", "2"} {
 		<-second
@@ -82,7 +83,7 @@ func TestRotationUnderLoad(t *testing.T) {
 		}
 		edit(one, keyFileText(keys, "b"), `"level":"ERROR"`, "line", "the seed cannot change")
 		edit(one, keyFileText(keys, "a")+"key", `"level":"ERROR"`, "one.keys: line", "expected key HEX")
-		eventually(t, 10*time.Second, "all in session", func() bool { return inSession(all, 3) })
+		testkit.Eventually(t, 10*time.Second, "all in session", func() bool { return inSession(all, 3) })
 	}
 	<-second
 	stop()
@@ -101,7 +102,7 @@ func TestRotationUnderLoad(t *testing.T) {
 	}
 
 	late := start("late", "--join", one.gossip)
-	eventually(t, 20*time.Second, "the old key is refused, and both sides say so", func() bool {
+	testkit.Eventually(t, 20*time.Second, "the old key is refused, and both sides say so", func() bool {
 		return late.said(`"level":"WARN"`, "unknown cluster key") == 1 && one.said(`"level":"WARN"`, "rejected this node's cluster key") == 1
 	})
 	if !inSession(all, 3) || len(late.alive()) != 1 {

@@ -18,6 +18,7 @@ import (
 	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/arrivals"
 	"github.com/stint-go/stint/internal/daemon/load"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // BenchmarkNews is how long it takes from a take at one of five processes until another
@@ -50,7 +51,7 @@ func BenchmarkNews(b *testing.B) {
 				if i := len(took); i%bc.each == 0 {
 					key, left = fmt.Sprint(bc.name, " ", i), bc.burst-bc.first
 					take(b, all[0], bc.limit, key, bc.first)
-					eventually(b, 10*time.Second, "all know the key", func() bool {
+					testkit.Eventually(b, 10*time.Second, "all know the key", func() bool {
 						return !slices.ContainsFunc(all, func(addr string) bool { return take(b, addr, bc.limit, key, 0).remaining != left })
 					})
 				}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/internal/daemon/server"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Two processes of one name and a third hold one limit; each says what is wrong, once for
@@ -20,7 +21,7 @@ func TestTwoProcessesOfOneName(t *testing.T) {
 	one := serveProcess(t, "twin", flags...)
 	flags = append(flags, "--join", one.gossip)
 	all := []*process{one, serveProcess(t, "twin", flags...), serveProcess(t, "other", flags...)}
-	eventually(t, 20*time.Second, "the name is complained of", func() bool {
+	testkit.Eventually(t, 20*time.Second, "the name is complained of", func() bool {
 		return one.said(`"level":"ERROR"`, "duplicate node name") == 1 && all[1].said(`"level":"ERROR"`, "duplicate node name") == 1 && all[2].said(`"level":"ERROR"`, "duplicate node name") == 2
 	})
 	for i, p := range all {

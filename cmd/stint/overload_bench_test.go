@@ -10,6 +10,7 @@ import (
 
 	"github.com/stint-go/stint/internal/arrivals"
 	"github.com/stint-go/stint/internal/daemon/load"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // BenchmarkSteadyOverload drives one key at 2 and 5 times its limit of 1000/s, evenly and
@@ -114,7 +115,7 @@ func startNodes(b *testing.B, size int, limits ...string) (addrs []string) {
 		}
 		all, addrs = append(all, p), append(addrs, p.http)
 	}
-	eventually(b, 20*time.Second, "all have met", func() bool {
+	testkit.Eventually(b, 20*time.Second, "all have met", func() bool {
 		return !slices.ContainsFunc(all, func(p *process) bool { return len(p.alive()) != size || !p.hears() })
 	})
 	return addrs

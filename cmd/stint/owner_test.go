@@ -11,6 +11,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/fleet"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
@@ -31,7 +32,7 @@ func startOwnerFleet(t *testing.T, flags ...string) *ownerFleet {
 		flags = append(flags, fmt.Sprintf("--limit=%s=5/%s algorithm=%[1]s mode=owner", a, period))
 	}
 	f := &ownerFleet{
-		ally: startFleet(t, nil, 10, append(flags, "--max-keys=100000")...),
+		ally: startFleet(t, nil, testkit.Size(6, 10, 10), append(flags, "--max-keys=100000")...),
 		http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 32}},
 	}
 	t.Cleanup(f.http.CloseIdleConnections)
@@ -74,16 +75,16 @@ func (f *ownerFleet) exhaustNext(nodes []*fleet.Node, perNode int) {
 func TestOwnerRollingReplacement(t *testing.T) {
 	// The long timeouts keep a busy machine from looking like a failed node.
 	f := startOwnerFleet(t, "--strict-timeout=5s", "--probe-interval=1s")
-	for range 25 {
+	for range testkit.Size(10, 25, 25) {
 		f.exhaustNext(f.Nodes(), 5)
 	}
-	for i, old := range f.Nodes() {
+	for i, old := range f.Nodes()[:testkit.Size(2, 10, 10)] {
 		serving, replaced := f.Nodes()[1:], make(chan error, 1)
 		f.http.CloseIdleConnections() // a connection that was never used delays shutdown
 		go func() {
 			added, err := f.Start(11 + i)
-			if err == nil {
-				_, err = fleet.Await(20*time.Second, added.Ready)
+			if err == nil && !testkit.Poll(20*time.Second, added.Ready) {
+				err = fmt.Errorf("%s is not ready after 20 s", added.Name)
 			}
 			if err == nil {
 				err = f.Terminate(old)

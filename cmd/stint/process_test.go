@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // process is a stint serve of its own.
@@ -182,20 +183,6 @@ func (p *process) remaining(limit, key string) (int64, error) {
 	return body.Remaining, err
 }
 
-// eventually waits until ok, for the time that the promise gives.
-func eventually(t testing.TB, within time.Duration, what string, ok func() bool) {
-	t.Helper()
-	tick, deadline := time.NewTicker(20*time.Millisecond), time.After(within)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("not within %v: %s", within, what)
-		}
-	}
-}
-
 // startCluster starts three processes that know of each other.
 func startCluster(t *testing.T, flags ...string) []*process {
 	t.Helper()
@@ -206,7 +193,7 @@ func startCluster(t *testing.T, flags ...string) []*process {
 	all := []*process{serveProcess(t, "one", flags...)}
 	flags = append(flags, "--join", all[0].gossip)
 	all = append(all, serveProcess(t, "two", flags...), serveProcess(t, "three", flags...))
-	eventually(t, 10*time.Second, "three members at each, in session", func() bool { return inSession(all, 3) })
+	testkit.Eventually(t, 10*time.Second, "three members at each, in session", func() bool { return inSession(all, 3) })
 	return all
 }
 
@@ -221,7 +208,7 @@ func agree(t *testing.T, all []*process, limit, key string, least, most, slack i
 		}
 	}()
 	what := fmt.Sprintf("the same remaining of %s/%s everywhere, %d to %d", limit, key, least, most)
-	eventually(t, 5*time.Second, what, func() bool {
+	testkit.Eventually(t, 5*time.Second, what, func() bool {
 		last = last[:0]
 		for _, p := range all {
 			n, err := p.remaining(limit, key)

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -45,24 +44,24 @@ func TestPrometheus(t *testing.T) {
 			continue
 		}
 		asked++
-		eventually(t, 30*time.Second, q, func() bool { return len(p.ask(t, q)) > 0 })
+		testkit.Eventually(t, 30*time.Second, q, func() bool { return len(p.ask(t, q)) > 0 })
 	}
 	if asked < 20 {
 		t.Errorf("only %d questions", asked)
 	}
-	eventually(t, 30*time.Second, "three nodes see each other", func() bool {
+	testkit.Eventually(t, 30*time.Second, "three nodes see each other", func() bool {
 		got := p.ask(t, `min(stint_nodes) + min(stint_peers{state="in_step"}) + count(up == 1)`)
 		return len(got) == 1 && got[0] == "8"
 	})
 	for _, n := range a.Nodes() { // what is scraped is what the node says itself
 		q := fmt.Sprintf(`sum(stint_takes_total{limit="shut", result="denied", instance=%q})`, n.HTTP)
-		eventually(t, 30*time.Second, q, func() bool {
+		testkit.Eventually(t, 30*time.Second, q, func() bool {
 			got := p.ask(t, q)
 			return len(got) == 1 && got[0] == "30"
 		})
 	}
 	want := strings.Count(readFile(t, deployed+"prometheus/alerts.yaml"), "- alert:")
-	eventually(t, 30*time.Second, "all alerts evaluated", func() bool { return p.rulesAre(t, "ok", want) })
+	testkit.Eventually(t, 30*time.Second, "all alerts evaluated", func() bool { return p.rulesAre(t, "ok", want) })
 }
 
 // postTake takes one event.
@@ -136,7 +135,7 @@ func startPrometheus(t *testing.T, nodes []*fleet.Node) prometheus {
 			t.Fatal(err)
 		}
 	}
-	addr := freePort(t)
+	addr := testkit.FreeAddr(t)
 	var log bytes.Buffer // the process's alone until it has been waited for
 	cmd := exec.Command("prometheus", "--config.file", filepath.Join(dir, "prometheus.yaml"),
 		"--storage.tsdb.path", filepath.Join(dir, "data"), "--web.listen-address", addr)
@@ -152,7 +151,7 @@ func startPrometheus(t *testing.T, nodes []*fleet.Node) prometheus {
 		}
 	})
 	p := prometheus(addr)
-	eventually(t, 30*time.Second, "prometheus is ready", func() bool {
+	testkit.Eventually(t, 30*time.Second, "prometheus is ready", func() bool {
 		resp, err := http.Get("http://" + addr + "/-/ready")
 		if err != nil {
 			return false
@@ -161,18 +160,6 @@ func startPrometheus(t *testing.T, nodes []*fleet.Node) prometheus {
 		return resp.StatusCode == http.StatusOK
 	})
 	return p
-}
-
-// freePort is an address that nobody listened at a moment ago: Prometheus does not say which
-// port it was given.
-func freePort(t *testing.T) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().String()
 }
 
 func (p prometheus) get(t *testing.T, path string, into any) {

@@ -3,12 +3,13 @@ package main
 import (
 	"context"
 	"errors"
+	"flag"
 	"log/slog"
-	"net"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -17,12 +18,15 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/daemon"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // TestMain lets this test binary run as the command stint, in scripts and as the daemons
 // of TestCluster.
 func TestMain(m *testing.M) {
 	os.Setenv("GORACE", raceExit)
+	// The parallel tests mostly wait for real processes. The command line can override this.
+	flag.Set("test.parallel", strconv.Itoa(max(4, runtime.GOMAXPROCS(0))))
 	testscript.Main(m, map[string]func(){"stint": main, "ratelimit": main})
 }
 
@@ -32,7 +36,7 @@ const raceExit = "atexit_sleep_ms=50"
 
 // TestScripts runs the verbs as a shell would: testdata/script has one file for each.
 func TestScripts(t *testing.T) {
-	closed := closedPort(t)
+	closed := strconv.Itoa(testkit.FreePort(t))
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,
@@ -48,20 +52,6 @@ func TestScripts(t *testing.T) {
 			"daemon": startDaemon,
 		},
 	})
-}
-
-// closedPort returns a loopback port that refuses connections. It is the client end of an
-// open connection, so it is not assigned to another server during the test.
-func closedPort(t *testing.T) string {
-	server := httptest.NewServer(nil)
-	t.Cleanup(server.Close)
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
-	conn, err := dialer.Dial("tcp", server.Listener.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	return strconv.Itoa(conn.LocalAddr().(*net.TCPAddr).Port)
 }
 
 // exits CODE PROGRAM ARG…: run a program, which must end with that code.

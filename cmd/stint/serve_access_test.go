@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestTokensRotate(t *testing.T) {
@@ -47,7 +49,7 @@ func TestTokensRotate(t *testing.T) {
 		old  int
 	}{{"s3cret-new\ns3cret-old", 200}, {"s3cret invalid", 200}, {"s3cret-new", 401}, {"", 401}} {
 		write(step.text)
-		eventually(t, time.Minute, "a reload", func() bool { return p.said("token file reload") > i })
+		testkit.Eventually(t, time.Minute, "a reload", func() bool { return p.said("token file reload") > i })
 		expect("/v1/stats", map[string]int{"old": step.old, "new": 200})
 	}
 	expect("/metrics", map[string]int{"wrong": 200})

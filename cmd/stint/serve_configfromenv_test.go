@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // daemonConfig returns the configuration that serve gives its node in this environment.
@@ -88,5 +89,5 @@ func TestConfigFromEnvJoinsDaemon(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 20*time.Second, "the daemon's usage arrives", func() bool { return !node.PeekN("k", limit, 1).OK })
+	testkit.Eventually(t, 20*time.Second, "the daemon's usage arrives", func() bool { return !node.PeekN("k", limit, 1).OK })
 }

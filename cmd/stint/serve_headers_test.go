@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestLargeHeadersShareABudget(t *testing.T) {
@@ -34,13 +36,13 @@ func TestLargeHeadersShareABudget(t *testing.T) {
 				closed.Add(1)
 			}()
 		}
-		eventually(t, rlsWait/3, "the server closes what exceeds its budget", func() bool { return closed.Load() >= 100 })
+		testkit.Eventually(t, rlsWait/3, "the server closes what exceeds its budget", func() bool { return closed.Load() >= 100 })
 		if !responds("small") {
 			t.Errorf("%s: an ordinary request failed", addr)
 		}
 		for _, conn := range stalled {
 			conn.Close()
 		}
-		eventually(t, rlsWait, "the budget is free again", func() bool { return responds(large) })
+		testkit.Eventually(t, rlsWait, "the budget is free again", func() bool { return responds(large) })
 	}
 }

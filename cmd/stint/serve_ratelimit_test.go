@@ -38,6 +38,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/stint-go/stint/internal/security"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/tlstest"
 )
 
@@ -166,7 +167,7 @@ func (p *rlsProcess) peek(t *testing.T, user string) int64 {
 // awaitHealth waits until the HTTP check and both gRPC checks report want.
 func (p *rlsProcess) awaitHealth(t *testing.T, want bool) {
 	t.Helper()
-	eventually(t, rlsWait, fmt.Sprint("health is ", want), func() bool {
+	testkit.Eventually(t, rlsWait, fmt.Sprint("health is ", want), func() bool {
 		for _, service := range []string{"", "ratelimit"} {
 			response, err := healthv1.NewHealthClient(p.conn).Check(t.Context(), &healthv1.HealthCheckRequest{Service: service})
 			noError(t, err)
@@ -181,7 +182,7 @@ func (p *rlsProcess) awaitHealth(t *testing.T, want bool) {
 
 func (p *rlsProcess) awaitStat(t *testing.T, line string) {
 	t.Helper()
-	eventually(t, rlsWait, line, func() bool {
+	testkit.Eventually(t, rlsWait, line, func() bool {
 		_, body := fetchText(t, p.addr.Debug+"/stats", "")
 		return strings.Contains(body, "ratelimit.service."+line+"\n")
 	})
@@ -293,16 +294,16 @@ func TestRatelimitReload(t *testing.T) {
 	}
 
 	rules.swap(t, shopRules(-1))
-	eventually(t, rlsWait, "/v1/stats shows the error", statsShowError)
+	testkit.Eventually(t, rlsWait, "/v1/stats shows the error", statsShowError)
 	p.awaitStat(t, "config_load_error: 1")
-	eventually(t, rlsWait, "the log names file and line", func() bool { return p.said("shop.yaml:4:") == 1 })
+	testkit.Eventually(t, rlsWait, "the log names file and line", func() bool { return p.said("shop.yaml:4:") == 1 })
 	p.awaitHealth(t, true)
 	p.wantRemaining(t, 3, "a")
 
 	rules.swap(t, shopRules(50))
 	p.awaitStat(t, "config_load_success: 2")
 	p.wantRemaining(t, 47, "a")
-	eventually(t, rlsWait, "/v1/stats drops the error", func() bool { return !statsShowError() })
+	testkit.Eventually(t, rlsWait, "/v1/stats drops the error", func() bool { return !statsShowError() })
 }
 
 func TestRatelimitPrometheus(t *testing.T) {
@@ -474,7 +475,7 @@ func testRatelimitKill(t *testing.T, mode string) {
 	victim := rules.start(t, flags...)
 	flags = append(flags, "--join="+victim.gossip)
 	a, b := rules.start(t, flags...), rules.start(t, flags...)
-	eventually(t, rlsWait, "three members", func() bool { return inSession([]*process{victim.process, a.process, b.process}, 3) })
+	testkit.Eventually(t, rlsWait, "three members", func() bool { return inSession([]*process{victim.process, a.process, b.process}, 3) })
 	a.awaitHealth(t, true)
 	b.awaitHealth(t, true)
 
@@ -486,7 +487,7 @@ func testRatelimitKill(t *testing.T, mode string) {
 			noError(t, err)
 		}
 		remaining--
-		eventually(t, rlsWait, "both survivors have every count", func() bool {
+		testkit.Eventually(t, rlsWait, "both survivors have every count", func() bool {
 			for user := range users {
 				if max(a.peek(t, fmt.Sprint(user)), b.peek(t, fmt.Sprint(user))) > remaining {
 					return false
@@ -507,7 +508,7 @@ func testRatelimitKill(t *testing.T, mode string) {
 	var calls atomic.Int64
 	for _, p := range []*rlsProcess{victim, a, a, b, b} {
 		callers.Go(func() {
-			for tick := time.Tick(5 * time.Millisecond); ctx.Err() == nil; <-tick {
+			for tick := time.Tick(testkit.Size[time.Duration](25, 5, 5) * time.Millisecond); ctx.Err() == nil; <-tick {
 				if left, err := p.hit(fmt.Sprint("load", calls.Add(1)%users)); p != victim && (err != nil || left == 0) {
 					t.Errorf("a survivor returned %d remaining, %v", left, err)
 					return
@@ -515,9 +516,9 @@ func testRatelimitKill(t *testing.T, mode string) {
 			}
 		})
 	}
-	eventually(t, rlsWait, "load before the kill", func() bool { return calls.Load() > 1000 })
+	testkit.Eventually(t, rlsWait, "load before the kill", func() bool { return calls.Load() > testkit.Size[int64](100, 1000, 1000) })
 	victim.kill()
-	eventually(t, rlsWait, "the death is detected", func() bool { return len(a.alive()) == 2 && len(b.alive()) == 2 })
+	testkit.Eventually(t, rlsWait, "the death is detected", func() bool { return len(a.alive()) == 2 && len(b.alive()) == 2 })
 	countAll(a)
 	countAll(b)
 }

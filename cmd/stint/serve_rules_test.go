@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // rulesStats is how the reloads of a process went.
@@ -48,14 +50,14 @@ func TestRulesOfAProcess(t *testing.T) {
 	left(p, 30)
 
 	replace("limits: {api: 200/h algorithm=fixed-window}") // raised
-	eventually(t, 20*time.Second, "the file is noticed", func() bool { return p.rulesStats(t).Reloads == 1 })
+	testkit.Eventually(t, 20*time.Second, "the file is noticed", func() bool { return p.rulesStats(t).Reloads == 1 })
 	left(p, 130)
 
 	replace("limits: {api: -1/h}") // invalid
-	eventually(t, 20*time.Second, "a bad file is noticed", func() bool { return p.rulesStats(t).Failed == 1 })
+	testkit.Eventually(t, 20*time.Second, "a bad file is noticed", func() bool { return p.rulesStats(t).Failed == 1 })
 	left(p, 130)
 	p.cmd.Process.Signal(syscall.SIGHUP)
-	eventually(t, 20*time.Second, "a bad file at SIGHUP", func() bool { return p.rulesStats(t).Failed == 2 })
+	testkit.Eventually(t, 20*time.Second, "a bad file at SIGHUP", func() bool { return p.rulesStats(t).Failed == 2 })
 	resp, err := http.Post("http://"+p.http+"/v1/reload", "", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -66,10 +68,10 @@ func TestRulesOfAProcess(t *testing.T) {
 	}
 
 	replace("limits: {api: 50/h algorithm=fixed-window}") // lowered
-	eventually(t, 20*time.Second, "a good file again", func() bool { s := p.rulesStats(t); return s.Reloads == 2 && s.LastError == "" })
+	testkit.Eventually(t, 20*time.Second, "a good file again", func() bool { s := p.rulesStats(t); return s.Reloads == 2 && s.LastError == "" })
 	left(p, 0)
 	p.cmd.Process.Signal(syscall.SIGHUP)
-	eventually(t, 20*time.Second, "the same at SIGHUP", func() bool { return p.rulesStats(t).Reloads == 3 })
+	testkit.Eventually(t, 20*time.Second, "the same at SIGHUP", func() bool { return p.rulesStats(t).Reloads == 3 })
 	var reloaded struct{ Changed bool }
 	p.post(t, "/v1/reload", nil, &reloaded)
 	if s := p.rulesStats(t); reloaded.Changed || s.Reloads != 4 || s.Failed != 3 {

@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // status is that of an answer; 0: nobody listens.
@@ -30,7 +32,7 @@ const takeOfU = `{"limit":"daily","key":"u"}`
 // to stop closed its listener at once, and whoever watched readyz never read its 503.
 func (p *process) unready(t *testing.T) {
 	t.Helper()
-	eventually(t, 10*time.Second, p.name+" says that it is not ready", func() bool {
+	testkit.Eventually(t, 10*time.Second, p.name+" says that it is not ready", func() bool {
 		switch got := p.status("GET", "/readyz", ""); got {
 		case 200:
 			return false
@@ -70,7 +72,7 @@ func TestStoppingProcessAnswers(t *testing.T) {
 	p.cmd.Process.Signal(syscall.SIGTERM)
 	p.unready(t)
 	told := false
-	eventually(t, 20*time.Second, p.name+" listens no more", func() bool {
+	testkit.Eventually(t, 20*time.Second, p.name+" listens no more", func() bool {
 		got := p.status("POST", "/v1/take", takeOfU)
 		told = told || got == 503
 		return got == 0

@@ -12,12 +12,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestHangupWithNothingToReload(t *testing.T) {
 	p := serveProcess(t, "one", "--limit", daily())
 	p.cmd.Process.Signal(syscall.SIGHUP)
-	eventually(t, 10*time.Second, "the signal is logged", func() bool { return p.said("nothing to reload") == 1 })
+	testkit.Eventually(t, 10*time.Second, "the signal is logged", func() bool { return p.said("nothing to reload") == 1 })
 	p.terminate(t)
 }
 
@@ -28,7 +30,7 @@ func TestHangupReloadsTokens(t *testing.T) {
 	}
 	p := serveProcess(t, "one", "--api-token-file", file)
 	p.cmd.Process.Signal(syscall.SIGHUP)
-	eventually(t, time.Minute, "the signal is logged", func() bool { return p.said("token file reloaded")+p.said("SIGHUP ignored") > 0 })
+	testkit.Eventually(t, time.Minute, "the signal is logged", func() bool { return p.said("token file reloaded")+p.said("SIGHUP ignored") > 0 })
 	p.terminate(t)
 	if p.said("SIGHUP ignored") > 0 {
 		t.Error("SIGHUP was ignored")
@@ -39,7 +41,7 @@ func TestRatelimitHangup(t *testing.T) {
 	t.Parallel()
 	p := newConfigMap(t, shopRules(5)).start(t)
 	p.cmd.Process.Signal(syscall.SIGHUP)
-	eventually(t, rlsWait, "the signal is logged", func() bool { return p.said("SIGHUP ignored") == 1 })
+	testkit.Eventually(t, rlsWait, "the signal is logged", func() bool { return p.said("SIGHUP ignored") == 1 })
 	if p.said("Envoy rules reload automatically") != 1 {
 		t.Error("the log does not say how Envoy rules reload")
 	}

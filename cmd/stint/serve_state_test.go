@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // daily is a quota whose day does not end within the test.
@@ -50,7 +52,7 @@ func TestStateFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	take(p, 20)
-	eventually(t, 20*time.Second, "the state file written again", func() bool {
+	testkit.Eventually(t, 20*time.Second, "the state file written again", func() bool {
 		after, err := os.Stat(file)
 		return err == nil && !os.SameFile(before, after)
 	})
@@ -88,7 +90,7 @@ func TestStateFilesOfACluster(t *testing.T) {
 	}
 	met := func() {
 		t.Helper()
-		eventually(t, 15*time.Second, "three members at each, in session", func() bool {
+		testkit.Eventually(t, 15*time.Second, "three members at each, in session", func() bool {
 			for _, p := range all {
 				if len(p.alive()) != 3 || !p.hears() {
 					return false
@@ -113,7 +115,7 @@ func TestStateFilesOfACluster(t *testing.T) {
 		for _, name := range names {
 			file := filepath.Join(dir, name)
 			before, _ := os.Stat(file)
-			eventually(t, 20*time.Second, "the state file of "+name+" written again", func() bool {
+			testkit.Eventually(t, 20*time.Second, "the state file of "+name+" written again", func() bool {
 				after, err := os.Stat(file)
 				return err == nil && (before == nil || !os.SameFile(before, after))
 			})

@@ -52,7 +52,7 @@ func TestRedisFlags(t *testing.T) {
 		if !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") || strings.Contains(got, "secret") {
 			t.Errorf("%s: got error %q, want %q and no password", tt.flags, got, tt.want)
 		} else if got == "" {
-			eventually(t, 20*time.Second, "Redis responds", func() bool { return f.store.Ping(t.Context()) == nil })
+			testkit.Eventually(t, 20*time.Second, "Redis responds", func() bool { return f.store.Ping(t.Context()) == nil })
 		}
 		f.close()
 	}
@@ -80,5 +80,5 @@ func TestRedisClientCertificateReloads(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, 20*time.Second, "Redis responds", func() bool { return f.store.Ping(t.Context()) == nil })
+	testkit.Eventually(t, 20*time.Second, "Redis responds", func() bool { return f.store.Ping(t.Context()) == nil })
 }

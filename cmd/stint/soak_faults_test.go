@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/fleet"
 )
 
@@ -94,8 +95,8 @@ func (s *soak) kill(n *fleet.Node) {
 // its last words: those that it is out of touch with do not.
 func (s *soak) terminate(n *fleet.Node, alone bool) error {
 	if alone {
-		if _, err := fleet.Await(settleLimit, s.Settled); err != nil {
-			return fmt.Errorf("before %s is replaced: %w", n.Name, err)
+		if !testkit.Poll(settleLimit, s.Settled) {
+			return fmt.Errorf("before %s is replaced: updates are not replicated after %v", n.Name, settleLimit)
 		}
 	}
 	safe := s.watch.Seen(n).Safe
@@ -115,11 +116,11 @@ func (s *soak) again(slot int, within time.Duration) error {
 		return err
 	}
 	s.sum.restarts.Add(1)
-	took, err := fleet.Await(within, n.Ready)
-	if err != nil {
-		return fmt.Errorf("%s started again: ready: %w", n.Name, err)
+	began := time.Now()
+	if !testkit.Poll(within, n.Ready) {
+		return fmt.Errorf("%s started again: not ready after %v", n.Name, within)
 	}
-	s.sum.ready(took)
+	s.sum.ready(time.Since(began))
 	s.attach(n)
 	return nil
 }

@@ -6,14 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/fleet"
 )
 
@@ -60,19 +59,7 @@ type soak struct {
 // and in the end, all counts must be what the clients were told. STINT_SEED repeats the
 // faults of a run: make soak.
 func TestSoak(t *testing.T) {
-	if !soaking() {
-		t.Skip("runs for as long as STINT_SOAK says, a Go duration: make soak")
-	}
-	lasts, err := time.ParseDuration(os.Getenv("STINT_SOAK"))
-	if err != nil {
-		t.Fatalf("STINT_SOAK: %v", err)
-	}
-	seed := uint64(time.Now().UnixNano())
-	if text := os.Getenv("STINT_SEED"); text != "" {
-		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
-			t.Fatalf("STINT_SEED: %v", err)
-		}
-	}
+	lasts, seed := testkit.Soak(t), testkit.Seed(t)
 	net, err := fleet.NewNet(soakNodes)
 	if err != nil && !errors.Is(err, fleet.ErrImpossible) {
 		t.Fatal(err)
@@ -177,12 +164,12 @@ func (s *soak) run(lasts time.Duration, p *planner) {
 func (s *soak) compare(when string) {
 	s.t.Helper()
 	s.detach(s.Nodes()...)
-	took, err := fleet.Await(settleLimit, s.Settled)
-	if err != nil {
+	began := time.Now()
+	if !testkit.Poll(settleLimit, s.Settled) {
 		s.complain()
-		s.t.Fatalf("%s: all in touch and settled: %v", when, err)
+		s.t.Fatalf("%s: updates are not replicated after %v", when, settleLimit)
 	}
-	s.sum.settled(took)
+	s.sum.settled(time.Since(began))
 	counts, _, err := s.history.Converge(s.t.Context(), s.Nodes(), fleet.HoldTTL+5*time.Second, func(_ fleet.Key, left int64) int64 { return soakSize - left })
 	if err != nil {
 		s.complain()

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
@@ -78,8 +79,8 @@ func (s *strictTally) load(all []*process, limit string) (stop func()) {
 	return func() { close(done); clients.Wait() }
 }
 
-// budget is the default time that a take waits for Redis.
-const budget = 50 * time.Millisecond
+// budget is how long a take waits for Redis. The default, 50 ms, is too short for a busy machine.
+var budget = testkit.Size(2*time.Second, 50*time.Millisecond, 50*time.Millisecond)
 
 // startStrict starts three processes that share a Redis and its limits, and wait so long for
 // it: the default, or for a test that is about Redis alone, however busy the machine is.
@@ -96,7 +97,7 @@ func startStrict(t *testing.T, patience time.Duration, urls [3]string, limits ..
 		}
 		all = append(all, serveProcess(t, fmt.Sprintf("s%d", i), flags...))
 	}
-	eventually(t, 20*time.Second, "all hear each other", func() bool {
+	testkit.Eventually(t, 20*time.Second, "all hear each other", func() bool {
 		for _, p := range all {
 			if len(p.alive()) != 3 || !p.hears() {
 				return false
@@ -107,7 +108,7 @@ func startStrict(t *testing.T, patience time.Duration, urls [3]string, limits ..
 	return all
 }
 
-// Three processes and one Redis: 100 of 1,000 takes pass, however fast they come, whatever
+// Three processes and one Redis: exactly 100 takes pass, however fast they come, whatever
 // the algorithm. (The period is long, so that no event comes back in the test.)
 func TestStrictProcesses(t *testing.T) {
 	r := redistest.Start(t)
@@ -117,18 +118,19 @@ func TestStrictProcesses(t *testing.T) {
 		limits = append(limits, a+"=100/10000h mode=strict algorithm="+a)
 	}
 	all := startStrict(t, time.Minute, [3]string{r.URL(), r.URL(), r.URL()}, limits...)
+	takes := testkit.Size(200, 1000, 1000)
 	for _, a := range algorithms {
 		var s strictTally
 		var clients sync.WaitGroup
 		for i := range 10 {
 			clients.Go(func() {
-				for range 100 {
+				for range takes / 10 {
 					s.take(all[i%3], a)
 				}
 			})
 		}
 		clients.Wait()
-		if s.admitted != 100 || len(s.failed) > 0 || s.by["strict"] != 1000 {
+		if s.admitted != 100 || len(s.failed) > 0 || s.by["strict"] != takes {
 			t.Errorf("%s: %d admitted, %v, failed: %v", a, s.admitted, s.by, s.failed)
 		}
 	}
@@ -142,11 +144,11 @@ func TestStrictRedisKilled(t *testing.T) {
 	all := startStrict(t, budget, [3]string{r.URL(), r.URL(), r.URL()}, "api=100/10000h mode=strict")
 	var s strictTally
 	stop := s.load(all, "api")
-	eventually(t, 20*time.Second, "half of the limit is used", func() bool { n, _ := s.get(); return n >= 50 })
+	testkit.Eventually(t, 20*time.Second, "half of the limit is used", func() bool { n, _ := s.get(); return n >= 50 })
 	r.Kill()
-	eventually(t, 20*time.Second, "the limit is used up without Redis", func() bool { n, _ := s.get(); return n >= 100 })
+	testkit.Eventually(t, 20*time.Second, "the limit is used up without Redis", func() bool { n, _ := s.get(); return n >= 100 })
 	died := time.Now()
-	eventually(t, 10*time.Second, "all have given it up", func() bool {
+	testkit.Eventually(t, 10*time.Second, "all have given it up", func() bool {
 		for _, p := range all {
 			if p.said("strict store unavailable") == 0 {
 				return false
@@ -157,9 +159,9 @@ func TestStrictRedisKilled(t *testing.T) {
 	_, last := s.get()
 	r.Restart()
 	start := time.Now()
-	eventually(t, 20*time.Second, "Redis is asked again", func() bool { _, at := s.get(); return at.After(last) && at.After(start) })
+	testkit.Eventually(t, 20*time.Second, "Redis is asked again", func() bool { _, at := s.get(); return at.After(last) && at.After(start) })
 	took := time.Since(start)
-	eventually(t, 10*time.Second, "all ask it again", func() bool {
+	testkit.Eventually(t, 10*time.Second, "all ask it again", func() bool {
 		for _, p := range all {
 			if p.said("strict store recovered") == 0 {
 				return false
@@ -254,8 +256,8 @@ func TestStrictProcessCutOff(t *testing.T) {
 	var s, alone strictTally
 	stop := s.load(all[:2], "api")
 	stopAlone := alone.load(all[2:], "api")
-	eventually(t, 20*time.Second, "it is used up", func() bool { n, _ := s.get(); m, _ := alone.get(); return n+m >= 100 })
-	eventually(t, 10*time.Second, "and refused for a while", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return s.by["strict"] > 200 })
+	testkit.Eventually(t, 20*time.Second, "it is used up", func() bool { n, _ := s.get(); m, _ := alone.get(); return n+m >= 100 })
+	testkit.Eventually(t, 10*time.Second, "and refused for a while", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return s.by["strict"] > 200 })
 	stop()
 	stopAlone()
 	if len(s.failed)+len(alone.failed) > 0 || alone.by["fallback"] == 0 || s.by["fallback"] > 0 {
@@ -270,6 +272,6 @@ func TestStrictProcessCutOff(t *testing.T) {
 		one.take(all[2], "other")
 	}
 	way.set(false)
-	eventually(t, 10*time.Second, "it asks Redis again", func() bool { return all[2].said("strict store recovered") > 0 })
+	testkit.Eventually(t, 10*time.Second, "it asks Redis again", func() bool { return all[2].said("strict store recovered") > 0 })
 	agree(t, all, "other", "ann", 93, 93, 0)
 }
