@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Converge waits until every node has the expected count for every key. It returns the counts, by
@@ -18,7 +20,8 @@ func (h *History) Converge(ctx context.Context, nodes []*Node, within time.Durat
 		within += 30 * time.Second // only repair spreads what a crashed node sent to some of its peers
 	}
 	var wrong error
-	took, err = Await(within, func() bool {
+	began := time.Now()
+	testkit.Poll(within, func() bool {
 		counts, wrong = h.counts(nodes, used)
 		for i := 0; i < len(want) && len(counts) > 0; i++ {
 			if err := want[i].Check(counts[i]); err != nil {
@@ -27,10 +30,11 @@ func (h *History) Converge(ctx context.Context, nodes []*Node, within time.Durat
 		}
 		return wrong == nil || ctx.Err() != nil
 	})
+	took = time.Since(began)
 	if wrong != nil {
-		return counts, took, fmt.Errorf("%w: %w", errors.Join(err, ctx.Err()), wrong)
+		return counts, took, fmt.Errorf("not within %v: %w", within, errors.Join(ctx.Err(), wrong))
 	}
-	return counts, took, err
+	return counts, took, nil
 }
 
 func (h *History) counts(nodes []*Node, used func(Key, int64) int64) (counts [][]int64, err error) {

@@ -4,11 +4,9 @@ package fleet
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 )
 
 // Config describes the nodes of a Fleet.
@@ -105,22 +103,6 @@ func (f *Fleet) Close() {
 	for _, n := range f.Nodes() {
 		f.Kill(n)
 	}
-}
-
-// ErrLate means that a condition did not hold in time.
-var ErrLate = errors.New("too late")
-
-// Await polls until ok, and returns how long that took, or ErrLate.
-func Await(within time.Duration, ok func() bool) (time.Duration, error) {
-	tick, began := time.NewTicker(20*time.Millisecond), time.Now()
-	defer tick.Stop()
-	for !ok() {
-		if time.Since(began) > within {
-			return within, fmt.Errorf("%w: not within %v", ErrLate, within)
-		}
-		<-tick.C
-	}
-	return time.Since(began), nil
 }
 
 // Settled reports whether all nodes are ready, reach each other and have replicated every update.

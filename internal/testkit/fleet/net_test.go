@@ -141,8 +141,8 @@ func TestFaults(t *testing.T) {
 	const most = said * 9 / 10 // the first wait for an answer to ARP, not all of them
 	awaits := func(what string, e *ear, from int) {
 		t.Helper()
-		if _, err := Await(10*time.Second, func() bool { return e.hears(t, from, 1) > 0 }); err != nil {
-			t.Errorf("%s: %v", what, err)
+		if !testkit.Poll(10*time.Second, func() bool { return e.hears(t, from, 1) > 0 }) {
+			t.Errorf("%s: no packet within 10 s", what)
 		}
 	}
 	awaits("at first", two, 1)

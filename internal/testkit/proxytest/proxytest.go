@@ -4,7 +4,6 @@ package proxytest
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"net"
 	"net/http"
@@ -86,15 +85,15 @@ func Traefik(t testing.TB, dynamic string, flags ...string) string {
 		"--entryPoints.web.address=" + addr, "--providers.file.directory=" + dir, "--providers.file.watch=false",
 	}, flags...)...))
 	client := http.Client{Timeout: startTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
-	for deadline := time.Now().Add(startTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
-		if resp, err := client.Get("http://" + addr + "/proxytest-ready"); err == nil {
-			if resp.Body.Close(); resp.StatusCode == http.StatusOK {
-				return "http://" + addr
-			}
+	testkit.Eventually(t, startTimeout, "Traefik has loaded its routes", func() bool {
+		resp, err := client.Get("http://" + addr + "/proxytest-ready")
+		if err != nil {
+			return false
 		}
-	}
-	t.Fatalf("Traefik has not loaded its routes after %v", startTimeout)
-	return ""
+		resp.Body.Close()
+		return resp.StatusCode == http.StatusOK
+	})
+	return "http://" + addr
 }
 
 // Have calls [testkit.RequireProgram], which skips or fails the test if program is unavailable.
@@ -132,27 +131,14 @@ func start(t testing.TB, addr string, cmd *exec.Cmd) {
 			t.Logf("%s: %v\n%s", cmd.Path, err, &out)
 		}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
-	defer cancel()
-	if listening = waitForListener(ctx, addr); !listening {
-		t.Fatalf("%s is not listening on %s after %v", cmd.Path, addr, startTimeout)
-	}
-}
-
-// waitForListener reports whether addr accepts a connection before ctx ends.
-func waitForListener(ctx context.Context, addr string) bool {
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		var d net.Dialer
-		if c, err := d.DialContext(ctx, "tcp", addr); err == nil {
+	listening = testkit.Poll(startTimeout, func() bool {
+		c, err := net.DialTimeout("tcp", addr, startTimeout)
+		if err == nil {
 			c.Close()
-			return true
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return false
-		}
+		return err == nil
+	})
+	if !listening {
+		t.Fatalf("%s is not listening on %s after %v", cmd.Path, addr, startTimeout)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // slots is the number of hash slots in a Redis Cluster.
@@ -45,7 +47,7 @@ func StartCluster(t testing.TB, replicas bool, args ...string) *Cluster {
 	})
 	for i, s := range c.Replicas {
 		id := c.Primaries[i].ID()
-		s.waitUntil(timeout, "the replica knows its primary", func() bool {
+		testkit.Eventually(c.t, timeout, "the replica knows its primary", func() bool {
 			_, err := Ask(s.Addr(), "CLUSTER", "REPLICATE", id)
 			return err == nil
 		})
@@ -54,7 +56,7 @@ func StartCluster(t testing.TB, replicas bool, args ...string) *Cluster {
 		return s.Info("cluster_state", "CLUSTER", "INFO") == "ok" && s.Info("cluster_slots_ok", "CLUSTER", "INFO") == strconv.Itoa(slots)
 	})
 	for _, s := range c.Replicas {
-		s.waitUntil(timeout, "the replica is in sync", func() bool { return s.Info("master_link_status", "INFO", "replication") == "up" })
+		testkit.Eventually(c.t, timeout, "the replica is in sync", func() bool { return s.Info("master_link_status", "INFO", "replication") == "up" })
 	}
 	return c
 }
@@ -71,7 +73,7 @@ func (c *Cluster) servers() []*Server { return append(c.Primaries[:3:3], c.Repli
 func (c *Cluster) await(what string, cond func(*Server) bool) {
 	c.t.Helper()
 	for _, s := range c.servers() {
-		s.waitUntil(timeout, what, func() bool { return cond(s) })
+		testkit.Eventually(c.t, timeout, what, func() bool { return cond(s) })
 	}
 }
 
@@ -154,13 +156,13 @@ func (c *Cluster) Failover(i int) {
 func (c *Cluster) Promoted(i int) {
 	c.t.Helper()
 	s := c.Replicas[i]
-	s.waitUntil(timeout, fmt.Sprintf("replica %d is promoted", i), func() bool {
+	testkit.Eventually(c.t, timeout, fmt.Sprintf("replica %d is promoted", i), func() bool {
 		return s.Info("role", "INFO", "replication") == "master" && s.Info("cluster_state", "CLUSTER", "INFO") == "ok"
 	})
 	id := s.ID()
 	for _, other := range c.servers() {
 		if other.Pid() != 0 {
-			other.waitUntil(timeout, fmt.Sprintf("every server sees replica %d as a primary", i), func() bool { return other.seesAsPrimary(id) })
+			testkit.Eventually(c.t, timeout, fmt.Sprintf("every server sees replica %d as a primary", i), func() bool { return other.seesAsPrimary(id) })
 		}
 	}
 }

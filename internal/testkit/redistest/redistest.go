@@ -115,12 +115,8 @@ func (s *Server) Launch() {
 // await waits until the server responds.
 func (s *Server) await() {
 	s.t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(timeout); time.Now().Before(end); <-tick.C {
-		if responds(s.Addr()) {
-			return
-		}
+	if testkit.Poll(timeout, func() bool { return responds(s.Addr()) }) {
+		return
 	}
 	log, _ := os.ReadFile(filepath.Join(s.dir, "redis.log"))
 	s.t.Fatalf("redis-server %v did not respond:\n%s", s.args, log)

@@ -95,15 +95,3 @@ func (s *Server) Info(field string, args ...string) string {
 	}
 	return ""
 }
-
-// waitUntil polls until cond is true, and fails the test after limit.
-func (s *Server) waitUntil(limit time.Duration, what string, cond func() bool) {
-	s.t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(limit); !cond(); <-tick.C {
-		if time.Now().After(end) {
-			s.t.Fatalf("timed out after %v waiting until %s", limit, what)
-		}
-	}
-}

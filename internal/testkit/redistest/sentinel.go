@@ -30,14 +30,14 @@ func StartSentinel(t testing.TB, args ...string) *Sentinel {
 	args = append([]string{"--repl-diskless-sync-delay", "0"}, args...)
 	s := &Sentinel{t: t, Primary: Start(t, args...)}
 	s.Replica = Start(t, append(args, "--replicaof", "127.0.0.1", strconv.Itoa(s.Primary.Port()))...)
-	s.Replica.waitUntil(timeout, "the replica is in sync", func() bool {
+	testkit.Eventually(s.t, timeout, "the replica is in sync", func() bool {
 		return s.Replica.Info("master_link_status", "INFO", "replication") == "up"
 	})
 	for range 3 {
 		s.Sentinels = append(s.Sentinels, s.startSentinel())
 	}
 	for _, server := range s.Sentinels {
-		server.waitUntil(timeout, "the sentinels know each other and the replica", func() bool {
+		testkit.Eventually(s.t, timeout, "the sentinels know each other and the replica", func() bool {
 			got, err := Ask(server.Addr(), "SENTINEL", "MASTER", SentinelName)
 			return err == nil && fieldValue(got, "num-slaves") == "1" && fieldValue(got, "num-other-sentinels") == "2" && fieldValue(got, "flags") == "master"
 		})
@@ -88,9 +88,9 @@ func (s *Sentinel) URL() string {
 // Promoted waits until the replica and all sentinels report that it is the primary.
 func (s *Sentinel) Promoted() {
 	s.t.Helper()
-	s.Replica.waitUntil(timeout, "the replica is promoted", func() bool { return s.Replica.Info("role", "INFO", "replication") == "master" })
+	testkit.Eventually(s.t, timeout, "the replica is promoted", func() bool { return s.Replica.Info("role", "INFO", "replication") == "master" })
 	for _, server := range s.Sentinels {
-		server.waitUntil(timeout, "the sentinels report the new primary", func() bool {
+		testkit.Eventually(s.t, timeout, "the sentinels report the new primary", func() bool {
 			got, err := Ask(server.Addr(), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", SentinelName)
 			return err == nil && len(got) == 2 && got[1] == strconv.Itoa(s.Replica.Port())
 		})

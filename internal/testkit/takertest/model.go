@@ -18,26 +18,20 @@ func matchesModel(r *Rig, l stint.Limit) {
 	for untilWindowEnd(time.Now(), l.Per) < time.Hour {
 		l.Per += time.Hour
 	}
-	runs := cmp.Or(r.Runs, 12)
-	base := testkit.Seed(r.T)
-	for run := range runs {
-		seed := uint64(run)
-		if run >= runs/2 { // half the runs use random seeds
-			seed += base
-		}
+	for seed := range testkit.Seeds(r.T, cmp.Or(r.Runs, 12)) {
 		m := &model{Rig: r, rand: rand.New(rand.NewPCG(seed, 0))}
 		for i := range 2 {
 			for j := range 2 {
 				limit := l.WithName(fmt.Sprint("l", i))
 				limit.Events = []int64{100, 7}[i]
-				m.budgets = append(m.budgets, &budget{limit: limit, key: fmt.Sprint(r.key(), run, "-", j)})
+				m.budgets = append(m.budgets, &budget{limit: limit, key: fmt.Sprint(r.key(), seed, "-", j)})
 			}
 		}
 		for range 30 {
 			m.step()
 		}
 		if r.Failed() {
-			r.Fatalf("run %d: %s", run, strings.Join(m.history, "; "))
+			r.Fatalf("seed %d: %s", seed, strings.Join(m.history, "; "))
 		}
 	}
 }
