@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
@@ -18,7 +19,8 @@ func TestBrokenConnection(t *testing.T) {
 	r, log := redistest.Start(t), &syncLog{}
 	n := openNode(t, stint.Config{Strict: openStore(t, r.URL(), ""), Logger: slog.New(slog.NewTextHandler(log, nil))})
 	l := n.Limiter(stint.PerDay(1_000_000_000).WithMode(stint.Strict))
-	const callers, kills = 256, 10
+	const callers = 256
+	kills := testkit.Size[int64](3, 10, 10)
 	var asked, fell atomic.Int64
 	stop := busily(callers, func(int) {
 		if l.Allow("ann").Source == stint.SourceStrict {
@@ -29,7 +31,7 @@ func TestBrokenConnection(t *testing.T) {
 	})
 	for range kills {
 		before := asked.Load()
-		await(t, "the load goes on", func() bool { return asked.Load() > before+1000 })
+		testkit.Eventually(t, patience, "the load goes on", func() bool { return asked.Load() > before+1000 })
 		r.Do("CLIENT", "KILL", "TYPE", "normal")
 	}
 	stop()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
@@ -32,15 +33,14 @@ func failing(t *testing.T, s *Store, budget time.Duration) *stint.StoreError {
 // comesBack waits until takes are answered.
 func comesBack(t *testing.T, s *Store) {
 	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
 	var err error
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); <-tick.C {
-		if _, err = s.Take(ctx, "ann", anyLimit, 1); err == nil {
-			return
-		}
+	answers := func() bool {
+		_, err = s.Take(ctx, "ann", anyLimit, 1)
+		return err == nil
 	}
-	t.Fatalf("still %v", err)
+	if !testkit.Poll(20*time.Second, answers) {
+		t.Fatalf("still %v", err)
+	}
 }
 
 func wantCause(t *testing.T, e *stint.StoreError, want stint.Cause, unknown bool) {
@@ -109,13 +109,10 @@ func TestCauseLoading(t *testing.T) {
 	r.Kill()
 	r.Launch()
 	var e *stint.StoreError
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); <-tick.C {
-		if e = failing(t, s, time.Second); e.Cause != stint.CauseRefused {
-			break
-		}
-	}
+	testkit.Eventually(t, 20*time.Second, "the server accepts connections", func() bool {
+		e = failing(t, s, time.Second)
+		return e.Cause != stint.CauseRefused
+	})
 	wantCause(t, e, stint.CauseLoading, false)
 }
 
@@ -215,23 +212,17 @@ func TestCauseScript(t *testing.T) {
 	s := open(t, r, nil)
 	comesBack(t, s)
 	go func() { _, _ = redistest.Do(r.Addr(), "EVAL", "while true do end", "0") }()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for range 2000 {
+	var err error
+	testkit.Eventually(t, 20*time.Second, "the server is busy", func() bool {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
-		_, err := s.Take(ctx, "ann", anyLimit, 1)
-		cancel()
-		if err != nil {
-			var e *stint.StoreError
-			errors.As(err, &e)
-			wantCause(t, e, stint.CauseScript, false)
-			r.Do("SCRIPT", "KILL")
-			comesBack(t, s)
-			return
-		}
-		<-tick.C
-	}
-	t.Fatal("the server was never busy")
+		defer cancel()
+		_, err = s.Take(ctx, "ann", anyLimit, 1)
+		return err != nil
+	})
+	e, _ := errors.AsType[*stint.StoreError](err)
+	wantCause(t, e, stint.CauseScript, false)
+	r.Do("SCRIPT", "KILL")
+	comesBack(t, s)
 }
 
 // TestCauseKey: the Redis key holds another application's data.

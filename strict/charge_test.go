@@ -1,7 +1,6 @@
 package strict_test
 
 import (
-	"context"
 	"errors"
 	"sync/atomic"
 	"testing"
@@ -9,26 +8,10 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/testkit"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/internal/testkit/takertest"
 )
-
-// lossyStore loses the requests or the responses of Decide.
-type lossyStore struct {
-	stint.Store
-	loses atomic.Value // "requests", "responses" or ""
-}
-
-func (s *lossyStore) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.StoreAnswer) (err error) {
-	loses := s.loses.Load()
-	if loses != "requests" {
-		err = s.Store.Decide(ctx, asks, into)
-	}
-	if loses != "" {
-		return errors.New("connection lost")
-	}
-	return err
-}
 
 func TestChargeDuringOutageCountsOnce(t *testing.T) {
 	if testing.Short() {
@@ -40,15 +23,24 @@ func TestChargeDuringOutageCountsOnce(t *testing.T) {
 		l := stint.PerDay(10).WithName("api").WithAlgorithm(algorithm).WithMode(stint.Strict).WithOnFailure(policy)
 		for _, loses := range []string{"requests", "responses"} {
 			testkit.Bubble(t, func(t *testing.T) {
-				store := &lossyStore{Store: client.store(t, algorithm.String()+loses)}
-				store.loses.Store(loses)
+				var recovered atomic.Bool
+				store := &nodetest.Store{Next: client.store(t, algorithm.String()+loses)}
+				store.Intercept = func(c nodetest.Call, next func() error) error {
+					if c.Method != "Decide" || recovered.Load() {
+						return next()
+					}
+					if loses == "responses" {
+						_ = next()
+					}
+					return errors.New("connection lost")
+				}
 				node := openNode(t, stint.Config{Strict: store})
 				for _, n := range []int64{500, 3, 70} {
 					if d, err := node.Charge(bg, key, l, n); err != nil || d.Source != stint.SourceFallback || d.OK != (policy == stint.FailOpen) {
 						t.Errorf("%v: Charge(%d) = %+v, %v", l, n, d, err)
 					}
 				}
-				store.loses.Store("")
+				recovered.Store(true)
 				time.Sleep(5 * time.Second)
 				if used, err := node.Reset(bg, key, l); used != 573 || err != nil {
 					t.Errorf("%v, lost %s: Redis counted %d, %v, want 573", l, loses, used, err)

@@ -9,18 +9,20 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/internal/testkit/takertest"
 	"github.com/stint-go/stint/strict"
 )
 
-// Ten thousand keys on a Redis Cluster, under every algorithm and two limits at once: each
+// Many keys on a Redis Cluster, under every algorithm and two limits at once: each
 // take is in one slot, all primaries have their share, and nothing stays for ever.
 func TestClusterKeys(t *testing.T) {
 	t.Parallel()
 	c := redistest.StartCluster(t, false)
 	store := openStore(t, c.URL(), "")
-	const keys, callers = 10_000, 16
+	const callers = 16
+	keys := testkit.Size(300, 3000, 10_000)
 	var failed atomic.Pointer[error]
 	var all sync.WaitGroup
 	for w := range callers {
@@ -106,7 +108,7 @@ func (r *loadRig) take(node int, l stint.Limit, had *atomic.Int64) {
 }
 
 func (r *loadRig) load(node int) {
-	tick := time.NewTicker(2 * time.Millisecond)
+	tick := time.NewTicker(testkit.Size[time.Duration](20, 2, 2) * time.Millisecond)
 	defer tick.Stop()
 	for i := 0; ; i++ {
 		select {
@@ -126,7 +128,7 @@ func (r *loadRig) strictAgain(after string) {
 	r.Helper()
 	start := time.Now()
 	for i, n := range r.nodes {
-		await(r.T, fmt.Sprintf("node %d is strict after %s", i, after), func() bool {
+		testkit.Eventually(r.T, patience, fmt.Sprintf("node %d is strict after %s", i, after), func() bool {
 			d, err := n.Take(bg, key, r.wide, 0)
 			return err == nil && d.Source == stint.SourceStrict
 		})
@@ -215,5 +217,5 @@ func TestSentinelUnderLoad(t *testing.T) {
 // pause lets the load go on for a while.
 func (r *loadRig) pause() {
 	before := r.wideHas.Load()
-	await(r.T, "the load goes on", func() bool { return r.wideHas.Load() > before+50 })
+	testkit.Eventually(r.T, patience, "the load goes on", func() bool { return r.wideHas.Load() > before+50 })
 }

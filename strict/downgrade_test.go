@@ -21,7 +21,9 @@ func onPlan(t *testing.T, server *redistest.Server, name string, f func(planRig)
 		server.Ask("FLUSHALL")
 		t.Run(name+"/"+mode.String(), func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {
-				node := virtualClient{server.Addr(), true}.node(t, "")
+				store := virtualClient{server.Addr(), true}.store(t, "")
+				// Ticks at the default interval are most of the cost of an idle hour.
+				node := openNode(t, stint.Config{Strict: store, SyncInterval: testkit.Size(time.Second, 0, 0)})
 				f(planRig{t, node, node.Limiter(stint.PerDay(100).WithName("api").WithMode(mode))})
 			})
 		})

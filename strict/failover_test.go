@@ -68,7 +68,7 @@ func TestFailoverBehindOneAddress(t *testing.T) {
 				t.Fatalf("got %+v from a replica", d)
 			}
 			target.Store(b)
-			await(t, "takes reach the new primary", func() bool { return l.Allow(key).Source == stint.SourceStrict })
+			testkit.Eventually(t, patience, "takes reach the new primary", func() bool { return l.Allow(key).Source == stint.SourceStrict })
 		}
 	})
 }
@@ -107,7 +107,7 @@ func TestFailedShard(t *testing.T) {
 				t.Errorf("got %v, want a failure without waiting for the shard", err)
 			}
 			tt.restore(c.Primaries[2])
-			await(t, "pending writes are delivered", func() bool { return n.Stats().Strict.Owed == 0 })
+			testkit.Eventually(t, patience, "pending writes are delivered", func() bool { return n.Stats().Strict.Owed == 0 })
 			if d := l.Allow(affected); d.Source != stint.SourceStrict || d.Remaining > daily.Events-21 {
 				t.Errorf("got %+v after 21 takes", d)
 			}
@@ -138,7 +138,7 @@ func TestPingIgnoresReplicas(t *testing.T) {
 	// A replica is listed only once it has replicated something.
 	c.Primaries[0].Do("SET", "b", "1")
 	for _, p := range c.Primaries {
-		await(t, "the replica is listed", func() bool { return strings.Contains(strings.Join(p.Ask("CLUSTER", "SLOTS"), " "), c.Replicas[0].ID()) })
+		testkit.Eventually(t, patience, "the replica is listed", func() bool { return strings.Contains(strings.Join(p.Ask("CLUSTER", "SLOTS"), " "), c.Replicas[0].ID()) })
 	}
 	s := openStore(t, c.URL(), "")
 	c.Replicas[0].Kill()

@@ -8,15 +8,18 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/internal/testkit/takertest"
 )
 
-// 200 standalone nodes, each with its own connections to a Redis Cluster, enforce exact limits
+// Standalone nodes, each with its own connections to a Redis Cluster, enforce exact limits
 // under simultaneous bursts.
 func TestFleetOnRedisCluster(t *testing.T) {
 	t.Parallel()
-	const size, keys, events = 200, 20, 75
+	const keys = 20
+	size := testkit.Size(8, 40, 200)
+	events := int64(size * 3 / 8)
 	c := redistest.StartCluster(t, false)
 	nodes := make([]*stint.Node, size)
 	for i := range nodes {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
@@ -55,7 +56,7 @@ func startFunction(t *testing.T, url string) *function {
 		cmd.Wait()
 	})
 	f := &function{cmd.Process, in, bufio.NewReader(out)}
-	await(t, "the function uses Redis", func() bool { return f.invoke() == byRedis })
+	testkit.Eventually(t, patience, "the function uses Redis", func() bool { return f.invoke() == byRedis })
 	return f
 }
 
@@ -91,7 +92,7 @@ func invokeAll(t *testing.T, url string, functions, times int, pause func()) {
 func TestFreezeOutlastsIdleTimeout(t *testing.T) {
 	t.Parallel()
 	r := redistest.Start(t, "--timeout", "1")
-	invokeAll(t, r.URL(), 10, 5, func() { time.Sleep(2600 * time.Millisecond) })
+	invokeAll(t, r.URL(), testkit.Size(2, 10, 10), testkit.Size(1, 3, 5), func() { time.Sleep(2600 * time.Millisecond) })
 }
 
 // A NAT gateway forgets an idle connection without telling either end.
@@ -136,7 +137,7 @@ func TestFreezeOutlastsGateway(t *testing.T) {
 			relays.Go(func() { relay(client, server, born) })
 		}
 	})
-	invokeAll(t, "redis://"+listener.Addr().String(), 1, 3, func() {
+	invokeAll(t, "redis://"+listener.Addr().String(), 1, testkit.Size(2, 3, 3), func() {
 		time.Sleep(1500 * time.Millisecond)
 		generation.Add(1)
 	})
@@ -146,9 +147,9 @@ func TestFreezeWithOpenCircuit(t *testing.T) {
 	t.Parallel()
 	r := redistest.Start(t)
 	f := startFunction(t, r.URL())
-	for range 3 {
+	for range testkit.Size(1, 3, 3) {
 		r.Kill()
-		await(t, "the circuit opens", func() bool { return f.invoke() == "fallback true" })
+		testkit.Eventually(t, patience, "the circuit opens", func() bool { return f.invoke() == "fallback true" })
 		r.Restart()
 		time.Sleep(2200 * time.Millisecond)
 		if got := f.invoke(); got != byRedis {

@@ -33,7 +33,7 @@ func TestStallCountsEachTakeOnce(t *testing.T) {
 			}
 			return d.Source
 		}
-		await(t, "the node uses Redis", func() bool { return take(bg) == stint.SourceStrict })
+		testkit.Eventually(t, patience, "the node uses Redis", func() bool { return take(bg) == stint.SourceStrict })
 
 		r.Pause()
 		var callers sync.WaitGroup
@@ -46,7 +46,7 @@ func TestStallCountsEachTakeOnce(t *testing.T) {
 		callers.Wait()
 		r.Resume()
 
-		await(t, "Redis counts exactly the allowed takes", func() bool {
+		testkit.Eventually(t, patience, "Redis counts exactly the allowed takes", func() bool {
 			u, err := patient.Usage(bg, key, l)
 			return err == nil && n.Stats().Strict.Owed == 0 && u.Used == 1000+allowed.Load()
 		})

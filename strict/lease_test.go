@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/strict"
 )
@@ -23,21 +24,22 @@ func nearLimit(t *testing.T, name, text string) stint.Limit {
 	return l.WithName(name)
 }
 
-// Forty instances that do not gossip allow exactly the limit. The period is ten years, so that nothing
+// Instances that do not gossip allow exactly the limit. The period is ten years, so that nothing
 // refills and no window ends on a slow machine.
 func TestNearWithoutGossipIsExact(t *testing.T) {
 	t.Parallel()
 	store := openStore(t, redistest.Start(t).URL(), "")
-	nodes := make([]*stint.Node, 40)
+	most := testkit.Size(200, 1000, 1000)
+	nodes := make([]*stint.Node, testkit.Size(8, 40, 40))
 	for i := range nodes {
 		nodes[i] = openNode(t, stint.Config{Strict: store})
 	}
 	for _, a := range []stint.Algorithm{stint.TokenBucket, stint.FixedWindow} {
-		for _, events := range []int{1000, 10} {
+		for _, events := range []int{most, 10} {
 			l := nearLimit(t, fmt.Sprint(a, "-", events), fmt.Sprintf("%d/87648h burst=%[1]d", events)).WithAlgorithm(a)
 			allowed := 0
 			// An expired lease is unavailable until it has gone back, which a slow machine can delay.
-			for i, start := 0, time.Now(); i < 3000 || allowed < events && time.Since(start) < time.Minute; i++ {
+			for i, start := 0, time.Now(); i < 3*most || allowed < events && time.Since(start) < time.Minute; i++ {
 				d, err := nodes[i%len(nodes)].Take(t.Context(), "ann", l, 1)
 				if err != nil {
 					t.Fatal(err)
@@ -68,13 +70,14 @@ func (s *mortalStore) Return(ctx context.Context, l stint.Limit, key string, n, 
 	return s.Store.Return(ctx, l, key, n, mark)
 }
 
-// 1,000 instances overload fixed windows on three shards, and every fifth is killed with its leases.
+// Many instances overload fixed windows on three shards, and every fifth is killed with its leases.
 // The test is not parallel, because its goroutines would starve the others.
 func TestLeasesOnRedisClusterExceedNoWindow(t *testing.T) {
-	const size, pools, keys, takes = 1000, 25, 6, 25
+	const keys, takes = 6, 25
+	size, pools := testkit.Size(60, 1000, 1000), testkit.Size(3, 25, 25)
 	c := redistest.StartCluster(t, false)
 	limits := []stint.Limit{
-		nearLimit(t, "long", "2000/87648h algorithm=fixed-window"), nearLimit(t, "short", "200/s algorithm=fixed-window"),
+		nearLimit(t, "long", fmt.Sprint(2*size, "/87648h algorithm=fixed-window")), nearLimit(t, "short", "200/s algorithm=fixed-window"),
 	}
 	type window struct {
 		limit, key int

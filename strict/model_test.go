@@ -11,6 +11,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/window"
 )
@@ -135,9 +136,11 @@ var modelled = []stint.Limit{
 func TestModel(t *testing.T) {
 	r := redistest.Start(t)
 	s, c := underClock(t, r, nil)
-	rnd := rand.New(rand.NewPCG(5, 55))
-	for _, a := range algorithms {
-		for _, l := range modelled {
+	rnd := testkit.Rand(t)
+	stride := testkit.Size(4, 1, 1) // every algorithm and every limit, but not every pair
+	for i, a := range algorithms {
+		for j := i % stride; j < len(modelled); j += stride {
+			l := modelled[j]
 			if l.Algorithm = a; l.Burst != 0 && a != stint.TokenBucket && a != stint.LeakyBucket {
 				l.Burst = 0
 			}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
@@ -38,20 +39,33 @@ func TestMoveWithWhatIsBeside(t *testing.T) {
 	})
 	slot := c.Slot(key)
 	from, to := c.Primaries[slot*3/16384], c.Primaries[(slot*3/16384+1)%3]
-	for range 4 {
+	// A key that first reaches Redis after a failure is restored from gossip, which is not exact under load.
+	testkit.Eventually(t, patience, "Redis has the key", func() bool {
+		d, err := store.Take(bg, key, l, 0)
+		return err == nil && most-d.Remaining > 50
+	})
+	for range testkit.Size(2, 4, 4) {
 		c.Move(slot, from, to, func(int) {
 			before := admitted.Load()
-			await(t, "the load goes on", func() bool { return admitted.Load() > before+100 })
+			testkit.Eventually(t, patience, "the load goes on", func() bool { return admitted.Load() > before+testkit.Size[int64](30, 100, 100) })
 		})
 		from, to = to, from
 	}
 	stop()
 	for _, n := range nodes {
-		await(t, "nothing is owed", func() bool { return n.Stats().Strict.Owed == 0 })
+		testkit.Eventually(t, patience, "nothing is owed", func() bool { return n.Stats().Strict.Owed == 0 })
 	}
-	await(t, "the store counts what was admitted, once", func() bool { // also how the last holds ended
-		d, err := store.Take(bg, key, l, 0)
+	var d stint.Decision
+	var err error
+	exact := func() bool { // also how the last holds ended
+		d, err = store.Take(bg, key, l, 0)
 		return err == nil && most-d.Remaining == admitted.Load()
-	})
+	}
+	if !testkit.Poll(patience, exact) {
+		t.Errorf("the store counts %d, %v, want %d", most-d.Remaining, err, admitted.Load())
+		for _, n := range nodes {
+			t.Logf("%s: %+v, problems %+v", n.Name(), n.Stats().Strict, n.Problems())
+		}
+	}
 	c.NoKeyWithoutTTL()
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
@@ -58,11 +59,11 @@ func loading(t *testing.T) *outage {
 		cause: stint.CauseLoading, others: []stint.Cause{stint.CauseRefused}, server: s, lossy: true,
 		begin: func() {
 			s.Do("BGSAVE") // SAVE could block the node's pings
-			await(t, "it has saved", func() bool { return s.Info("rdb_bgsave_in_progress", "INFO", "persistence") == "0" })
+			testkit.Eventually(t, patience, "it has saved", func() bool { return s.Info("rdb_bgsave_in_progress", "INFO", "persistence") == "0" })
 			s.Restart() // returns while it loads
 		},
 		end: func() {
-			await(t, "it has loaded", func() bool { return s.Info("loading", "INFO", "persistence") == "0" })
+			testkit.Eventually(t, patience, "it has loaded", func() bool { return s.Info("loading", "INFO", "persistence") == "0" })
 		},
 	}
 }
@@ -95,7 +96,7 @@ func down(t *testing.T) *outage {
 	}
 	state := func(want string) {
 		for _, s := range c.Primaries {
-			await(t, "the cluster is "+want, func() bool { return s.Pid() == 0 || s.Info("cluster_state", "CLUSTER", "INFO") == want })
+			testkit.Eventually(t, patience, "the cluster is "+want, func() bool { return s.Pid() == 0 || s.Info("cluster_state", "CLUSTER", "INFO") == want })
 		}
 	}
 	return &outage{
@@ -146,7 +147,7 @@ func busy(t *testing.T) *outage {
 				defer close(ended)
 				_, _ = redistest.Ask(s.Addr(), "EVAL", "while true do end", "0")
 			}()
-			await(t, "the script runs", func() bool {
+			testkit.Eventually(t, patience, "the script runs", func() bool {
 				_, err := redistest.Ask(s.Addr(), "PING")
 				return err != nil && strings.HasPrefix(err.Error(), "BUSY")
 			})
@@ -173,17 +174,8 @@ func broken(t *testing.T) *outage {
 	}
 }
 
-// await waits for something of a server to be so.
-func await(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(30 * time.Second); !cond(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("not within 30 s: %s", what)
-		}
-	}
-}
+// patience bounds a wait for a real server. It allows for a heavily loaded machine.
+const patience = 30 * time.Second
 
 // key is the one that is asked about: its hash tag.
 const key = "ann"
@@ -251,7 +243,7 @@ func (r *outageRig) run() {
 	}
 	r.log.take()
 	r.begin()
-	await(r.T, "the store is given up", func() bool {
+	testkit.Eventually(r.T, patience, "the store is given up", func() bool {
 		r.takes()
 		s := r.node.Stats().Strict
 		return s.Away == r.givenUp() && s.Failures[r.cause] > 0
@@ -290,7 +282,7 @@ func (r *outageRig) logged() {
 	changes := 0
 	if r.givenUp() {
 		changes = 1
-		await(r.T, "the return is logged", func() bool { return strings.Contains(r.log.text(), "circuit breaker closed") })
+		testkit.Eventually(r.T, patience, "the return is logged", func() bool { return strings.Contains(r.log.text(), "circuit breaker closed") })
 	}
 	text := r.log.take()
 	for c := stint.CauseOther; c <= stint.CauseKey; c++ {
@@ -314,7 +306,7 @@ func (r *outageRig) logged() {
 // lost replies, it may lack one, because one take is in flight at a time: see TestTakeCrossesLostRequest.
 func (r *outageRig) counted() {
 	r.Helper()
-	await(r.T, "nothing is owed", func() bool { return r.node.Stats().Strict.Owed == 0 })
+	testkit.Eventually(r.T, patience, "nothing is owed", func() bool { return r.node.Stats().Strict.Owed == 0 })
 	s := r.node.Stats().Strict
 	for i, l := range r.limits {
 		d, err := r.node.Take(bg, key, l, 0)

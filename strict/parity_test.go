@@ -260,11 +260,12 @@ func (c aheadClient) Eval(ctx context.Context, script string, keys, args []strin
 func TestCancelAfterChangeWithClockSkew(t *testing.T) {
 	c := aheadClient{virtualClient{redistest.Start(t).Addr(), true}}
 	testkit.Bubble(t, func(t *testing.T) {
+		time.Sleep(58 * time.Minute) // costs nothing before the node starts
 		store, err := strict.New(c, nil)
 		noError(t, err)
 		node := openNode(t, stint.Config{Strict: store})
 		r := planRig{t, node, node.Limiter(stint.PerHour(100).WithAlgorithm(stint.SlidingWindow).WithName("api").WithMode(stint.Strict))}
-		time.Sleep(time.Hour - 10*time.Second)
+		time.Sleep(2*time.Minute - 10*time.Second)
 		reservation, err := r.l.Reserve(bg, key, 20)
 		noError(t, err)
 		time.Sleep(time.Second)

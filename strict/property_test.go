@@ -3,7 +3,6 @@ package strict_test
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -17,20 +16,16 @@ import (
 )
 
 // TestAgreement runs random operations on a naive model and on nodes that count in memory and in
-// Redis, with single takes and with TakeAll. Repeat a seed with -run 'TestAgreement/^17$'.
+// Redis, with single takes and with TakeAll.
 func TestAgreement(t *testing.T) {
 	var server *redistest.Server
 	if !testing.Short() {
 		server = redistest.Start(t)
 	}
-	seeds := 30
-	if os.Getenv("STINT_SOAK") != "" {
-		seeds = 400
-	}
-	for seed := range seeds {
+	for seed := range testkit.Seeds(t, testkit.Size(5, 30, 400)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {
-				a := &agreement{T: t, rand: rand.New(rand.NewPCG(uint64(seed), 0))}
+				a := &agreement{T: t, rand: rand.New(rand.NewPCG(seed, 0))}
 				for _, all := range []bool{false, true} {
 					a.subjects = append(a.subjects, &subject{node: openNode(t, stint.Config{}), mode: stint.Shared, all: all})
 					if server != nil {
@@ -39,7 +34,7 @@ func TestAgreement(t *testing.T) {
 					}
 				}
 				a.model.now = time.Now().UnixMilli()
-				a.change(takertest.Algorithms[seed%len(takertest.Algorithms)])
+				a.change(takertest.Algorithms[seed%uint64(len(takertest.Algorithms))])
 				for range 80 {
 					a.step()
 				}

@@ -151,7 +151,7 @@ func TestRestoreKeepsUnknownRefunds(t *testing.T) {
 }
 
 func TestLeasesOfOthersAreProvisional(t *testing.T) {
-	withFleet(t, quotas(1000, 0.8), func(f *virtualFleet) {
+	withFleet(t, testkit.Sample(t, 1, 4, quotas(1000, 0.8)), func(f *virtualFleet) {
 		var workers []*stint.Node
 		for range 20 {
 			workers = append(workers, f.standalone())
@@ -222,7 +222,7 @@ func TestRestoreKeepsRefundOfUnreplicatedUsage(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFleet(t, quotas(1000, 0), func(f *virtualFleet) {
+			withFleet(t, testkit.Sample(t, 1, 4, quotas(1000, 0)), func(f *virtualFleet) {
 				a, b := f.member(0), f.member(1)
 				f.take(a, 50)
 				time.Sleep(3 * time.Second)
@@ -361,7 +361,7 @@ func TestFleetReportsFailover(t *testing.T) {
 	take, _ := s.Take(bg, key, daily, 1)
 	r.Kill()
 	r.Restart()
-	await(t, "the loss is counted", func() bool {
+	testkit.Eventually(t, patience, "the loss is counted", func() bool {
 		losses, err := s.DataLosses(bg)
 		return take.OK && err == nil && losses == 1
 	})

@@ -2,6 +2,8 @@ package strict
 
 import (
 	"context"
+	"flag"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -11,6 +13,12 @@ import (
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
+
+func TestMain(m *testing.M) {
+	// The parallel tests mostly wait for real processes. The command line can override this.
+	flag.Set("test.parallel", strconv.Itoa(max(4, runtime.GOMAXPROCS(0))))
+	m.Run()
+}
 
 // open is a Store on a server, closed with the test.
 func open(t testing.TB, r *redistest.Server, opts *Options) *Store {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
@@ -80,7 +81,7 @@ func TestURLFormsConnect(t *testing.T) {
 	r.Kill()
 	early := openStore(t, "redis://secret@"+r.Addr(), "")
 	r.Restart()
-	await(t, "a store opened before the server connects", func() bool { return early.Ping(bg) == nil })
+	testkit.Eventually(t, patience, "a store opened before the server connects", func() bool { return early.Ping(bg) == nil })
 }
 
 // Redis repeats the arguments of a command that it does not know.
@@ -110,7 +111,7 @@ func TestEvictionWarning(t *testing.T) {
 	r.Kill() // the policy is read once Redis is reachable
 	openNode(t, stint.Config{Strict: openStore(t, r.URL(), ""), Logger: slog.New(slog.NewTextHandler(log, nil))})
 	r.Restart()
-	await(t, "the policy is logged", func() bool { return strings.Contains(log.text(), "policy=volatile-lru") })
+	testkit.Eventually(t, patience, "the policy is logged", func() bool { return strings.Contains(log.text(), "policy=volatile-lru") })
 }
 
 // A cluster user needs no access to the keys that probes name.
@@ -133,12 +134,12 @@ func TestEvictionIsAProblem(t *testing.T) {
 	t.Parallel()
 	r := redistest.Start(t, "--maxmemory", "50mb", "--maxmemory-policy", "volatile-lru")
 	n := openNode(t, stint.Config{Strict: openStore(t, r.URL(), "")})
-	await(t, "the policy is listed", func() bool {
+	testkit.Eventually(t, patience, "the policy is listed", func() bool {
 		problems := n.Problems()
 		return len(problems) == 1 && problems[0].Kind == stint.ProblemEviction && strings.Contains(problems[0].Cause, "volatile-lru")
 	})
 	r.Do("CONFIG", "SET", "maxmemory-policy", "noeviction")
-	await(t, "the problem ends", func() bool { return len(n.Problems()) == 0 })
+	testkit.Eventually(t, patience, "the problem ends", func() bool { return len(n.Problems()) == 0 })
 }
 
 // The test uses the ACL of the manual itself.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
@@ -98,11 +99,7 @@ func TestSlotsAcrossAnOutage(t *testing.T) {
 		}
 	}
 	server.Launch() // without its data
-	for start := time.Now(); l.Peek("other").Source != stint.SourceStrict; time.Sleep(10 * time.Millisecond) {
-		if time.Since(start) > time.Minute {
-			t.Fatal("the store did not recover")
-		}
-	}
+	testkit.Eventually(t, time.Minute, "the store recovers", func() bool { return l.Peek("other").Source == stint.SourceStrict })
 	wantSlotError(t, node.Renew(t.Context(), during, time.Hour), nil)
 	for _, id := range []stint.HoldID{before, during} {
 		wantSlot(t, l, false, stint.SourceShared)

@@ -2,8 +2,9 @@ package strict
 
 import (
 	"math/big"
-	"math/rand/v2"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // micros is a span of a rate, exactly.
@@ -20,7 +21,7 @@ func (r rate) one() *big.Rat {
 // TestSpans: n·T is exact and agrees with package bucket. A rate change preserves usage,
 // rounding up by less than one unit.
 func TestSpans(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(3, 33))
+	rnd := testkit.Rand(t)
 	some := func() rate { return newRate(1+rnd.Int64N(1<<rnd.IntN(62)), 1+rnd.Int64N(1<<(20+rnd.IntN(30)))) }
 	for range 2000 {
 		from, to := some(), some()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/internal/testkit/takertest"
 	"github.com/stint-go/stint/strict"
@@ -29,12 +30,13 @@ func openStore(t testing.TB, url, prefix string) *strict.Store {
 // The Taker suite gives the same results on Redis as in memory: with a store alone, one node
 // and three nodes. Every key that it leaves has a TTL.
 func TestTakers(t *testing.T) {
+	t.Parallel()
 	server := redistest.Start(t)
 	// Redis's clock has microsecond resolution
 	inRedis := func(prefix string, open func(t *testing.T, s *strict.Store, r *takertest.Rig)) takertest.Factory {
 		return func(t *testing.T, body func(*takertest.Rig)) {
 			t.Parallel()
-			r := &takertest.Rig{T: t, Mode: stint.Strict, Sync: func() {}, Grain: time.Microsecond}
+			r := &takertest.Rig{T: t, Mode: stint.Strict, Sync: func() {}, Grain: time.Microsecond, Runs: testkit.Size(2, 12, 12)}
 			open(t, openStore(t, server.URL(), prefix), r)
 			body(r)
 		}
@@ -42,7 +44,7 @@ func TestTakers(t *testing.T) {
 	t.Run("store", func(t *testing.T) {
 		takertest.Run(t, inRedis("store", func(_ *testing.T, s *strict.Store, r *takertest.Rig) {
 			r.Bare, r.Takers = true, []takertest.Taker{takertest.OfStore(s)}
-		}))
+		}), testkit.Sample(t, 1, 5, takertest.Algorithms)...)
 	})
 	t.Run("node", func(t *testing.T) {
 		takertest.Run(t, inRedis("node", func(t *testing.T, s *strict.Store, r *takertest.Rig) {
@@ -52,13 +54,13 @@ func TestTakers(t *testing.T) {
 	t.Run("three", func(t *testing.T) { // the same three for all cases: to meet takes them a second
 		nodes := openThree(t, openStore(t, server.URL(), "three"))
 		takertest.Run(t, func(t *testing.T, body func(*takertest.Rig)) {
-			r := &takertest.Rig{T: t, Mode: stint.Strict, Sync: func() {}, Grain: time.Microsecond, Runs: 4}
+			r := &takertest.Rig{T: t, Mode: stint.Strict, Sync: func() {}, Grain: time.Microsecond, Runs: testkit.Size(1, 4, 4)}
 			for _, n := range nodes {
 				r.Takers = append(r.Takers, takertest.OfNode(n))
 			}
 			r.Spread = func() { inStep(t, nodes) }
 			body(r)
-		}, stint.TokenBucket, stint.SlidingWindow)
+		}, testkit.Sample(t, 1, 2, []stint.Algorithm{stint.TokenBucket, stint.SlidingWindow})...)
 	})
 	if n := server.NoKeyWithoutTTL(); n < 100 {
 		t.Errorf("the suite left %d keys: they are not on this server", n)
@@ -105,14 +107,10 @@ func openThree(t testing.TB, s stint.Store) (nodes []*stint.Node) {
 // inStep waits until every node has received all updates from the others.
 func inStep(t testing.TB, nodes []*stint.Node) {
 	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
 	// What was just taken is in no log yet for as long as a sync interval, so one must
 	// have passed.
-	<-tick.C
-	<-tick.C
-	<-tick.C
-	for end := time.Now().Add(30 * time.Second); ; <-tick.C {
+	time.Sleep(15 * time.Millisecond)
+	testkit.Eventually(t, patience, "every update is replicated", func() bool {
 		met := true
 		for _, n := range nodes {
 			met = met && n.Stats().Nodes == len(nodes)
@@ -120,11 +118,6 @@ func inStep(t testing.TB, nodes []*stint.Node) {
 				met = met && (m.Self || m.State == "alive" && m.InSession && m.Backlog == 0 && m.Unacked == 0)
 			}
 		}
-		if met {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatal("the nodes are not in step after 30 s")
-		}
-	}
+		return met
+	})
 }

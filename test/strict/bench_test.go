@@ -1,7 +1,6 @@
 package strict_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,13 +12,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// deadStore is an unreachable store.
-type deadStore struct{ stint.Store }
-
 var errDead = &stint.StoreError{Cause: stint.CauseRefused, Err: errors.New("connection refused")}
-
-func (deadStore) Decide(context.Context, []stint.StoreAsk, []stint.StoreAnswer) error { return errDead }
-func (deadStore) Ping(context.Context) error                                          { return errDead }
 
 // BenchmarkStrictAway compares a strict take with a shared one while the circuit is open.
 // It reports the median ratio of their times for each failure policy.
@@ -27,7 +20,7 @@ func BenchmarkStrictAway(b *testing.B) {
 	for _, policy := range []stint.Failure{stint.FailPeers, stint.FailLocal, stint.FailOpen, stint.FailClosed} {
 		b.Run(policy.String(), func(b *testing.B) {
 			net := memnet.New(1)
-			n, err := stint.Open(stint.Config{Bind: ":7946", Transport: net.Host(nodetest.IP(0)), Strict: deadStore{}})
+			n, err := stint.Open(stint.Config{Bind: ":7946", Transport: net.Host(nodetest.IP(0)), Strict: nodetest.FailingStore(errDead)})
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -193,25 +193,19 @@ func TestStrictLatency(t *testing.T) {
 	})
 }
 
-// wrongTypeStore fails with CauseKey for the key "bad" and for every settlement.
-type wrongTypeStore struct{ *storeConn }
-
-var errWrongType = &stint.StoreError{Cause: stint.CauseKey, Err: errors.New("WRONGTYPE")}
-
-func (s wrongTypeStore) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.StoreAnswer) error {
-	if slices.ContainsFunc(asks, func(a stint.StoreAsk) bool { return a.Key == "bad" }) {
-		return errWrongType
+// wrongType fails with CauseKey for the key "bad" and for every settlement.
+func wrongType(c nodetest.Call, next func() error) error {
+	if c.Method == "Settle" || slices.ContainsFunc(c.Asks, func(a stint.StoreAsk) bool { return a.Key == "bad" }) {
+		return &stint.StoreError{Cause: stint.CauseKey, Err: errors.New("WRONGTYPE")}
 	}
-	return s.storeConn.Decide(ctx, asks, into)
+	return next()
 }
-
-func (s wrongTypeStore) Settle(context.Context, stint.HoldID, int64) error { return errWrongType }
 
 // A key or hold that always fails neither opens the circuit nor blocks other pending writes.
 func TestStrictWrongTypeKey(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		store := newFakeStore()
-		n := r.Open(stint.Config{MaxKeys: nodetest.MaxKeys, Strict: wrongTypeStore{&storeConn{fakeStore: store}}})
+		n := r.Open(stint.Config{MaxKeys: nodetest.MaxKeys, Strict: &nodetest.Store{Next: &storeConn{fakeStore: store}, Intercept: wrongType}})
 		l := stint.PerDay(10_000).WithName("api").WithMode(stint.Strict).WithAlgorithm(stint.FixedWindow)
 		if d := n.Allow("bad", l); !d.OK || d.Source != stint.SourceFallback {
 			t.Errorf("got %+v", d)

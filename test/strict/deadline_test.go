@@ -64,20 +64,7 @@ func TestHopelessDeadlineKeepsCircuitClosed(t *testing.T) {
 	})
 }
 
-// cancelingStore cancels the caller's context once the store has applied a request.
-type cancelingStore struct {
-	stint.Store
-	cancel context.CancelFunc
-}
-
-func (s cancelingStore) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.StoreAnswer) error {
-	if err := s.Store.Decide(ctx, asks, into); err != nil {
-		return err
-	}
-	s.cancel()
-	return ctx.Err()
-}
-
+// The caller's context is canceled once the store has applied the hold.
 func TestCanceledHoldCanBeReleased(t *testing.T) {
 	var ctx context.Context
 	withStore(t, 1, func(r *strictRig) {
@@ -89,8 +76,14 @@ func TestCanceledHoldCanBeReleased(t *testing.T) {
 			t.Errorf("%d events are still held", got)
 		}
 	}, func(cfg *stint.Config) {
-		s := cancelingStore{Store: cfg.Strict}
-		ctx, s.cancel = context.WithCancel(context.Background())
-		cfg.Strict = s
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(context.Background())
+		cfg.Strict = &nodetest.Store{Next: cfg.Strict, Intercept: func(c nodetest.Call, next func() error) error {
+			if err := next(); err != nil || c.Method != "Decide" {
+				return err
+			}
+			cancel()
+			return c.Context.Err()
+		}}
 	})
 }

@@ -9,23 +9,19 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/deadline"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// shardedStore is a flakyStore whose pings succeed.
-type shardedStore struct{ flakyStore }
-
-func (*shardedStore) Ping(context.Context) error { return nil }
-
-func withShards(t *testing.T, f func(r *strictRig, n *stint.Node, s *flakyStore)) {
+func withShards(t *testing.T, f func(r *strictRig, n *stint.Node, s *shardFaults)) {
 	withStore(t, 1, func(r *strictRig) {
-		s := &shardedStore{flakyStore{Store: r.conns[0]}}
-		f(r, r.Open(stint.Config{Strict: s, MaxKeys: 1000}), &s.flakyStore)
+		s := new(shardFaults)
+		f(r, r.Open(stint.Config{Strict: s.wrap(r.conns[0]), MaxKeys: 1000}), s)
 	})
 }
 
 // A shard that is down must not make the keys of other shards lose their unused leases.
 func TestLeasesGoBackWhileAnotherShardIsDown(t *testing.T) {
-	withShards(t, func(r *strictRig, n *stint.Node, s *flakyStore) {
+	withShards(t, func(r *strictRig, n *stint.Node, s *shardFaults) {
 		l := leased(t, "10000/day algorithm=fixed-window on_failure=closed")
 		used := r.warm(n, l)
 		s.down.Store(true)
@@ -39,7 +35,7 @@ func TestLeasesGoBackWhileAnotherShardIsDown(t *testing.T) {
 
 // A shard that has failed may have lost a lease, and would then refund other nodes' events.
 func TestLeaseOfAFailedShardIsNotRefunded(t *testing.T) {
-	withShards(t, func(r *strictRig, n *stint.Node, s *flakyStore) {
+	withShards(t, func(r *strictRig, n *stint.Node, s *shardFaults) {
 		l := leased(t, "10000/day algorithm=fixed-window on_failure=closed")
 		for used := int64(0); r.store.used(l, "lost") < used+20; used++ {
 			n.Allow("lost", l)
@@ -79,7 +75,12 @@ func TestShortDeadlineDoesNotFailOtherTakes(t *testing.T) {
 // A call that was in flight during a refund must not bring back the denial that the refund has ended.
 func TestRefundOutlastsAnEarlierDenial(t *testing.T) {
 	withStore(t, 1, func(r *strictRig) {
-		s := &slowReplies{r.conns[0]}
+		s := &nodetest.Store{Next: r.conns[0], Intercept: func(c nodetest.Call, next func() error) error {
+			if c.Method == "Decide" {
+				defer time.Sleep(5 * time.Millisecond) // delays the response
+			}
+			return next()
+		}}
 		n, l := r.Open(stint.Config{Strict: s, MaxKeys: 1000}), leased(t, "10/day")
 		n.AllowN("ann", l, 10)
 		var denied sync.WaitGroup
@@ -93,12 +94,4 @@ func TestRefundOutlastsAnEarlierDenial(t *testing.T) {
 			t.Errorf("got %+v after this node's own refund", d)
 		}
 	})
-}
-
-// slowReplies delays the response to a decision.
-type slowReplies struct{ stint.Store }
-
-func (s *slowReplies) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.StoreAnswer) error {
-	defer time.Sleep(5 * time.Millisecond)
-	return s.Store.Decide(ctx, asks, into)
 }

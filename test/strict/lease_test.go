@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -109,7 +110,7 @@ func TestLeasesSpareTheStore(t *testing.T) {
 	} {
 		t.Run(tc.limit, func(t *testing.T) {
 			withFleet(t, size, func(r *strictRig) {
-				random := rand.New(rand.NewPCG(1, 2))
+				random := testkit.Rand(t)
 				allowed := sum(r.offer(leased(t, tc.limit), perSecond, seconds, func() int { return random.IntN(size) }))
 				if share := float64(r.calls()) / (perSecond * seconds); share > tc.mostCalls {
 					t.Errorf("%.3f calls per take, want at most %v", share, tc.mostCalls)
@@ -124,11 +125,12 @@ func TestLeasesSpareTheStore(t *testing.T) {
 
 func TestLeasesUnderOverload(t *testing.T) {
 	const size, perSecond, seconds = 20, 3000, 5
-	for _, a := range nodetest.Algorithms {
-		for _, skewed := range []bool{false, true} {
+	both := []bool{false, true}
+	for i, a := range nodetest.Algorithms {
+		for _, skewed := range testkit.Size([]bool{i%2 == 0}, both, both) {
 			t.Run(fmt.Sprint(a, "/skewed=", skewed), func(t *testing.T) {
 				withFleet(t, size, func(r *strictRig) {
-					random := rand.New(rand.NewPCG(1, 2))
+					random := testkit.Rand(t)
 					zipf := rand.NewZipf(random, 1.1, 1, size-1)
 					pick := func() int { return random.IntN(size) }
 					if skewed {
@@ -303,7 +305,7 @@ func TestChangesByAnotherInstanceApplyWithinASecond(t *testing.T) {
 func TestRememberedRetryAfterIsEnough(t *testing.T) {
 	for _, a := range nodetest.Algorithms {
 		withFleet(t, 1, func(r *strictRig) {
-			n, l, random := r.nodes[0], leased(t, fmt.Sprint("50/s algorithm=", a)), rand.New(rand.NewPCG(1, 2))
+			n, l, random := r.nodes[0], leased(t, fmt.Sprint("50/s algorithm=", a)), testkit.Rand(t)
 			for range 300 {
 				n.AllowN("ann", l, 1+random.Int64N(5))
 				cost := 1 + random.Int64N(9)

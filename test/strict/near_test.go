@@ -3,12 +3,12 @@ package strict_test
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -85,15 +85,16 @@ func TestNearSparesTheStore(t *testing.T) {
 	if testing.Short() {
 		t.Skip("simulates minutes of load")
 	}
-	for _, a := range []stint.Algorithm{stint.FixedWindow, stint.SlidingLog} {
-		for _, near := range []float64{0.5, 0.8} {
+	nears := []float64{0.5, 0.8}
+	for i, a := range []stint.Algorithm{stint.FixedWindow, stint.SlidingLog} {
+		for _, near := range testkit.Size(nears[i:i+1], nears, nears) {
 			t.Run(fmt.Sprint(a, near), func(t *testing.T) {
 				withStore(t, 3, func(r *strictRig) {
 					const limit = 3000
 					l := stint.PerMinute(limit).WithName("api").WithMode(stint.Strict).WithAlgorithm(a).WithNear(near)
 					time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute)))
 					var allowed, asked int64
-					rnd := rand.New(rand.NewPCG(1, 2))
+					rnd := testkit.Rand(t)
 					for range 2 * limit {
 						d := r.nodes[rnd.IntN(3)].Allow("ann", l)
 						if d.OK {

@@ -8,44 +8,36 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// flakyStore fails every second ping and, while down is set, every call for the key "lost".
-type flakyStore struct {
-	stint.Store
+// shardFaults fails settlements and decisions on the key "lost" while down is set.
+type shardFaults struct {
+	losesPings      bool // every second one
 	down            atomic.Bool
 	pings, rejected atomic.Int64
 }
 
 var errShard = &stint.StoreError{Cause: stint.CauseRefused, Partial: true, Err: errors.New("shard is down")}
 
-func (s *flakyStore) Ping(context.Context) error {
-	if s.pings.Add(1)%2 == 0 {
-		return errors.New("ping lost")
-	}
-	return nil
+func (s *shardFaults) wrap(store stint.Store) stint.Store {
+	return &nodetest.Store{Next: store, Intercept: func(c nodetest.Call, next func() error) error {
+		onShard := c.Method == "Settle" || c.Method == "Decide" && c.Asks[0].Key == "lost"
+		switch {
+		case c.Method == "Ping" && s.losesPings && s.pings.Add(1)%2 == 0:
+			return errors.New("ping lost")
+		case onShard && s.down.Load():
+			s.rejected.Add(1)
+			return errShard
+		}
+		return next()
+	}}
 }
 
-func (s *flakyStore) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.StoreAnswer) error {
-	if s.down.Load() && asks[0].Key == "lost" {
-		s.rejected.Add(1)
-		return errShard
-	}
-	return s.Store.Decide(ctx, asks, into)
-}
-
-func (s *flakyStore) Settle(ctx context.Context, id stint.HoldID, actual int64) error {
-	if s.down.Load() {
-		s.rejected.Add(1)
-		return errShard
-	}
-	return s.Store.Settle(ctx, id, actual)
-}
-
-func withFlakyStore(t *testing.T, f func(r *strictRig, n *stint.Node, s *flakyStore)) {
+func withFlakyStore(t *testing.T, f func(r *strictRig, n *stint.Node, s *shardFaults)) {
 	withStore(t, 1, func(r *strictRig) {
-		s := &flakyStore{Store: r.conns[0]}
-		n, err := stint.Open(stint.Config{Strict: s, MaxKeys: 10_000})
+		s := &shardFaults{losesPings: true}
+		n, err := stint.Open(stint.Config{Strict: s.wrap(r.conns[0]), MaxKeys: 10_000})
 		if err != nil {
 			r.Fatal(err)
 		}
@@ -55,7 +47,7 @@ func withFlakyStore(t *testing.T, f func(r *strictRig, n *stint.Node, s *flakySt
 }
 
 func TestOccasionalPingFailures(t *testing.T) {
-	withFlakyStore(t, func(r *strictRig, n *stint.Node, _ *flakyStore) {
+	withFlakyStore(t, func(r *strictRig, n *stint.Node, _ *shardFaults) {
 		for range 100 {
 			if time.Sleep(100 * time.Millisecond); n.Stats().Strict.Away {
 				r.Fatal("failures that were not consecutive opened the circuit breaker")
@@ -66,7 +58,7 @@ func TestOccasionalPingFailures(t *testing.T) {
 
 // Writes to a failed shard are retried slowly, block no others and are not lost.
 func TestPartialFailure(t *testing.T) {
-	withFlakyStore(t, func(r *strictRig, n *stint.Node, s *flakyStore) {
+	withFlakyStore(t, func(r *strictRig, n *stint.Node, s *shardFaults) {
 		ctx := context.Background()
 		limit := stint.PerDay(100).WithMode(stint.Strict)
 		l := n.Limiter(limit)
