@@ -8,7 +8,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
-	"net"
 	"net/http"
 	"os/exec"
 	"path/filepath"
@@ -64,7 +63,7 @@ func TestAPIServer(t *testing.T) {
 func startAPIServer(t *testing.T) string {
 	etcd, apiserver := testkit.CondaProgram(t, "etcd"), testkit.CondaProgram(t, "kubernetes-server:kube-apiserver")
 	dir, ca, token := t.TempDir(), tlstest.NewCA(t), rand.Text()
-	store := "http://127.0.0.1:" + freePort(t)
+	store := "http://" + testkit.FreeAddr(t)
 	start(t, isolated(t, etcd, "--data-dir="+filepath.Join(dir, "etcd"), "--unsafe-no-fsync", "--log-level=error",
 		"--listen-client-urls="+store, "--advertise-client-urls="+store, "--listen-peer-urls=http://127.0.0.1:0"))
 
@@ -75,7 +74,7 @@ func startAPIServer(t *testing.T) string {
 	block := &pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(signer)}
 	signerFile := write(t, filepath.Join(dir, "signer.key"), string(pem.EncodeToMemory(block)))
 	cert, key := ca.Issue(t, "127.0.0.1")
-	port := freePort(t)
+	port := fmt.Sprint(testkit.FreePort(t))
 	url := "https://127.0.0.1:" + port
 	start(t, isolated(t, apiserver, "--etcd-servers="+store, "--bind-address=127.0.0.1", "--secure-port="+port,
 		"--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", // an endpoint cannot be on loopback
@@ -84,7 +83,7 @@ func startAPIServer(t *testing.T) string {
 		"--service-account-issuer="+url, "--service-account-key-file="+signerFile, "--service-account-signing-key-file="+signerFile,
 		"--service-cluster-ip-range=10.96.0.0/24,fd00::/112"))
 	admin := newCaller(t, ca, false, token)
-	eventually(t, 3*time.Minute, "kube-apiserver", func() bool {
+	testkit.Eventually(t, 3*time.Minute, "kube-apiserver is ready", func() bool {
 		status, _ := admin.call(t, url+"/readyz", "")
 		return status == http.StatusOK
 	})
@@ -95,14 +94,4 @@ users: [{name: test, user: {token: %q}}]
 contexts: [{name: test, context: {cluster: test, user: test}}]
 current-context: test
 `, url, ca.File, token))
-}
-
-func freePort(t *testing.T) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return fmt.Sprint(ln.Addr().(*net.TCPAddr).Port)
 }

@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stint-go/stint/internal/testkit"
 )
@@ -129,15 +128,6 @@ func start(t *testing.T, cmd *exec.Cmd) string {
 		}
 	})
 	return log.Name()
-}
-
-func eventually(t *testing.T, timeout time.Duration, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(timeout); !ok(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
 }
 
 func write(t *testing.T, file, text string) string {

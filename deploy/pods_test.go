@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/internal/testkit/tlstest"
 )
@@ -210,7 +211,7 @@ func startPod(t *testing.T, bin string, set object, files map[string]map[string]
 	}
 	log := start(t, cmd)
 	var p pod
-	eventually(t, podTimeout, "the pod to serve", func() bool {
+	testkit.Eventually(t, podTimeout, "the pod serves", func() bool {
 		for line := range strings.Lines(read(t, log)) {
 			if strings.Contains(line, `"msg":"serving"`) {
 				return json.Unmarshal([]byte(line), &p) == nil
@@ -267,13 +268,13 @@ func (c *caller) call(t *testing.T, url, body string) (status int, text string) 
 // await repeats a call until the response has the status and contains want.
 func (c *caller) await(t *testing.T, url, body string, status int, want string) {
 	t.Helper()
-	for deadline := time.Now().Add(podTimeout); ; time.Sleep(100 * time.Millisecond) {
-		got, text := c.call(t, url, body)
-		if got == status && strings.Contains(text, want) {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: got %d %.300s, want %d with %q", url, got, text, status, want)
-		}
+	var got int
+	var text string
+	matches := func() bool {
+		got, text = c.call(t, url, body)
+		return got == status && strings.Contains(text, want)
+	}
+	if !testkit.Poll(podTimeout, matches) {
+		t.Fatalf("%s: got %d %.300s, want %d with %q", url, got, text, status, want)
 	}
 }

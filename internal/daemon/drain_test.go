@@ -8,27 +8,15 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
-
-// generous is a strict store that admits everything.
-type generous struct{ stint.Store }
-
-func (generous) Ping(ctx context.Context) error { return ctx.Err() }
-
-func (generous) Decide(ctx context.Context, _ []stint.StoreAsk, into []stint.StoreAnswer) error {
-	for i := range into {
-		into[i] = stint.StoreAnswer{OK: true, Remaining: 7}
-	}
-	return ctx.Err()
-}
 
 // A daemon that is going away goes on asking the strict store. It used to end the contexts of all
 // requests, so that each such take was an error.
 func TestStrictWhileDraining(t *testing.T) {
-	node, err := stint.Open(stint.Config{Strict: generous{}})
+	node, err := stint.Open(stint.Config{Strict: new(nodetest.Store)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,22 +40,12 @@ func TestStrictWhileDraining(t *testing.T) {
 	}
 }
 
-// away is a strict store that does not answer.
-type away struct{ stint.Store }
-
 var errAway = &stint.StoreError{Cause: stint.CauseRefused, Err: errors.New("nobody listens")}
-
-func (away) Ping(context.Context) error                                          { return errAway }
-func (away) Decide(context.Context, []stint.StoreAsk, []stint.StoreAnswer) error { return errAway }
-func (away) Ban(context.Context, stint.Limit, string, time.Duration) error       { return errAway }
-func (away) Return(context.Context, stint.Limit, string, int64, int64) (int64, error) {
-	return 0, errAway
-}
 
 // While the strict store is unavailable, operations that need it return 503, whether or not
 // the circuit breaker is open.
 func TestVerbsWithoutTheStore(t *testing.T) {
-	node, err := stint.Open(stint.Config{Strict: away{}})
+	node, err := stint.Open(stint.Config{Strict: nodetest.FailingStore(errAway)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,22 +8,14 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
-
-// loading is a strict store that never gets to an answer.
-type loading struct{ stint.Store }
 
 var errLoading = &stint.StoreError{Cause: stint.CauseLoading, Err: errors.New("reads its data")}
 
-func (loading) Ping(context.Context) error { return errLoading }
-
-func (loading) Decide(context.Context, []stint.StoreAsk, []stint.StoreAnswer) error {
-	return errLoading
-}
-
 // What the store failed, and what was decided without it, is in the stats.
 func TestStatsOfTheStrictStore(t *testing.T) {
-	node, err := stint.Open(stint.Config{Strict: loading{}})
+	node, err := stint.Open(stint.Config{Strict: nodetest.FailingStore(errLoading)})
 	if err != nil {
 		t.Fatal(err)
 	}

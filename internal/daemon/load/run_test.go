@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/arrivals"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // fleet is servers that speak as daemons do, with one bucket between them.
@@ -284,11 +284,7 @@ func TestRunNotes(t *testing.T) {
 }
 
 func TestRunRefuses(t *testing.T) {
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	closed.Close()
+	closed := testkit.FreeAddr(t)
 	for _, tt := range []struct {
 		name  string
 		setup func(*fleet, *Config)
@@ -297,7 +293,7 @@ func TestRunRefuses(t *testing.T) {
 		{"no such limit", func(f *fleet, _ *Config) { f.limits[1] = "" }, "--limit api=100/s"},
 		{"limits differ", func(f *fleet, _ *Config) { f.limits[1] = "200/s" }, "use the same limit on all servers"},
 		{"nothing to judge", func(f *fleet, _ *Config) { f.limits[0], f.limits[1] = "unlimited", "unlimited" }, "with a rate"},
-		{"no server", func(_ *fleet, c *Config) { c.Addrs = []string{closed.Addr().String()} }, "connection refused"},
+		{"no server", func(_ *fleet, c *Config) { c.Addrs = []string{closed} }, "connection refused"},
 		{"no rate", func(_ *fleet, c *Config) { c.Rate = 0 }, "rate"},
 		{"nothing but errors", func(f *fleet, _ *Config) {
 			f.take = func(_ int, w http.ResponseWriter) bool { w.WriteHeader(500); return true }

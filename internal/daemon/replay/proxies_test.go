@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/proxytest"
 )
 
@@ -107,11 +108,11 @@ func TestLogsOfRealProxies(t *testing.T) {
 					want[caller]++
 				}
 			}
-			for deadline := time.Now().Add(15 * time.Second); strings.Count(string(text), "\n") < requests && time.Now().Before(deadline); {
-				time.Sleep(10 * time.Millisecond) // a proxy logs after it responds
+			testkit.Eventually(t, 15*time.Second, "the proxy has logged every request", func() bool {
 				text, _ = os.ReadFile(log)
 				text = readinessProbe.ReplaceAll(text, nil)
-			}
+				return strings.Count(string(text), "\n") >= requests
+			})
 
 			for wrapper, wrap := range wrappings {
 				r := run(t, file, wrapLines(string(text), wrap))

@@ -5,7 +5,6 @@ import (
 	"compress/gzip"
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -82,7 +81,7 @@ func TestAgreesWithLiveMiddleware(t *testing.T) {
 			var log strings.Builder
 			var want int64
 			testkit.Bubble(t, func(t *testing.T) {
-				handler, random := live(t, file("")), rand.New(rand.NewPCG(1, 2))
+				handler, random := live(t, file("")), testkit.Rand(t)
 				for range 600 {
 					time.Sleep(time.Duration(random.IntN(400)) * time.Second)
 					client, path := fmt.Sprint("192.0.2.", random.IntN(4)), fmt.Sprint("/", random.IntN(4))

@@ -2,11 +2,12 @@ package replay
 
 import (
 	"io"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestNamesOtherCompression(t *testing.T) {
@@ -23,7 +24,7 @@ func TestManyShortLogs(t *testing.T) {
 	const files, lines, slow = 200, 30, 25
 	padding := strings.Repeat("0", sortBytes/files/10) + "\n"
 	var logs []Log
-	for _, file := range rand.New(rand.NewPCG(1, 2)).Perm(files) {
+	for _, file := range testkit.Rand(t).Perm(files) {
 		var text strings.Builder
 		for i := range lines {
 			turn := file*lines + i
@@ -46,7 +47,7 @@ func TestManyShortLogs(t *testing.T) {
 }
 
 func TestQueueAgreesWithSorting(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
+	random := testkit.Rand(t)
 	var q entryQueue
 	var model []pendingEntry
 	for line := int64(0); line < 3000 || len(model) > 0; line++ {
