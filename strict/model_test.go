@@ -164,7 +164,8 @@ func runModel(t *testing.T, s *Store, c *clock, rnd *rand.Rand, l stint.Limit, s
 	m, now := newModel(l), int64(1_700_000_000_000_000)
 	burst := cmp.Or(l.Burst, l.Events)
 	passed, refused := 0, 0
-	for i := range 150 {
+	tooFew := func() bool { return passed < 4 || refused < 2 }
+	for i := 0; i < 150 || tooFew() && i < 1500; i++ { // some seeds need more steps to reach a denial
 		now += step(rnd, l)
 		c.set(now)
 		n := 1 + rnd.Int64N(max(burst/3, 1))
@@ -201,7 +202,7 @@ func runModel(t *testing.T, s *Store, c *clock, rnd *rand.Rand, l stint.Limit, s
 			}
 		}
 	}
-	if passed < 4 || refused < 2 {
+	if tooFew() {
 		t.Errorf("%v: %d passed and %d were refused: too few to compare", l, passed, refused)
 	}
 }
