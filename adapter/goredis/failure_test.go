@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/strict"
 )
@@ -85,6 +86,7 @@ func eachClient(t *testing.T, dial dialer, test func(t *testing.T, c redis.Unive
 }
 
 func TestLostReply(t *testing.T) {
+	t.Parallel()
 	var network lossyNetwork
 	eachClient(t, network.dial, func(t *testing.T, c redis.UniversalClient, _ []*redistest.Server) {
 		ctx, key, l := t.Context(), t.Name(), stint.PerDay(100)
@@ -110,6 +112,7 @@ func TestLostReply(t *testing.T) {
 }
 
 func TestStalledServer(t *testing.T) {
+	t.Parallel()
 	const timeout, margin = 100 * time.Millisecond, 900 * time.Millisecond // go-redis alone waits 5 s or more
 	eachClient(t, nil, func(t *testing.T, c redis.UniversalClient, primaries []*redistest.Server) {
 		ctx, key := t.Context(), t.Name()
@@ -159,14 +162,13 @@ func TestStalledServer(t *testing.T) {
 		}
 
 		// The take that timed out is refunded when its reply arrives.
-		for end := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
-			d, err := patient.Take(ctx, key, l, 0)
-			if err == nil && d.Remaining == 99 {
-				break
-			}
-			if time.Now().After(end) {
-				t.Fatalf("got %d remaining, %v after one allowed take, want 99", d.Remaining, err)
-			}
+		var d stint.Decision
+		refunded := testkit.Poll(10*time.Second, func() bool {
+			d, err = patient.Take(ctx, key, l, 0)
+			return err == nil && d.Remaining == 99
+		})
+		if !refunded {
+			t.Fatalf("got %d remaining, %v after one allowed take, want 99", d.Remaining, err)
 		}
 	})
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/stint-go/stint/adapter/fiberlimit"
 	"github.com/stint-go/stint/adapter/ginlimit"
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/rules"
 )
 
@@ -90,7 +91,7 @@ func TestErrorWithoutStatusCountsEstimate(t *testing.T) {
 			t.Parallel()
 			r := serving(t, build)
 			r.expect(200, item)
-			await(t, "the hold to end", patience, func() bool { return r.node.Held(proxyIP, hourly(5)) == 0 })
+			testkit.Eventually(t, patience, "the hold ends", func() bool { return r.node.Held(proxyIP, hourly(5)) == 0 })
 			r.settled(hourly(5), 4)
 		})
 	}

@@ -222,7 +222,7 @@ func (d *deployment) converge(remaining int) {
 	d.Helper()
 	want := "2" + strings.Repeat(fmt.Sprint(" ", remaining), users)
 	for _, r := range d.replicas {
-		await(d.T, fmt.Sprintf("%s to have the state %s", r.gossip, want), patience, func() bool {
+		testkit.Eventually(d.T, patience, fmt.Sprintf("%s has the state %s", r.gossip, want), func() bool {
 			resp, err := clientAt(proxyIP).Get("http://" + r.http + statePath)
 			if err != nil {
 				d.Fatal(err)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // patience bounds every wait for something that must happen.
@@ -135,18 +136,9 @@ func (r *rig) expect(status int, path string, headers ...string) (http.Header, s
 // than an adapter does for a status.
 func (r *rig) settled(l stint.Limit, remaining int64) {
 	r.Helper()
-	await(r.T, fmt.Sprintf("%s to settle at %d remaining", l.Name, remaining), 4*time.Second, func() bool {
+	testkit.Eventually(r.T, 4*time.Second, fmt.Sprintf("%s settles at %d remaining", l.Name, remaining), func() bool {
 		return r.node.Held(proxyIP, l) == 0 && r.node.Limiter(l).Peek(proxyIP).Remaining == remaining
 	})
-}
-
-func await(t *testing.T, what string, wait time.Duration, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(wait); !done(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("waited %v for %s", wait, what)
-		}
-	}
 }
 
 // mistakes returns the causes of the node's problems, which must all be mistakes.
