@@ -14,7 +14,20 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
+
+const patience = 30 * time.Second // for a daemon to start, or to receive an update
+
+// inParallelFrom is forReleasesFrom for tests of daemons, which mostly wait.
+func inParallelFrom(t *testing.T, oldest string, test func(t *testing.T, release string)) {
+	t.Parallel()
+	forReleasesFrom(t, oldest, func(t *testing.T, release string) {
+		t.Parallel()
+		test(t, release)
+	})
+}
 
 // binaries returns the paths of the released and the current command, which .ci/compat builds.
 func binaries(t *testing.T, release string) (released, current string) {
@@ -27,7 +40,7 @@ func binaries(t *testing.T, release string) (released, current string) {
 }
 
 // avoidWindowEnd waits until no window that these tests use is about to end. Daemons run on the
-// real clock, so their counts would otherwise reset during a test.
+// real clock, so their counts would otherwise reset during a test. Call it after t.Parallel.
 func avoidWindowEnd() {
 	now := time.Now().UTC()
 	waits := []time.Duration{nextAnchor(now).Sub(now)}
@@ -63,7 +76,7 @@ func serve(t *testing.T, binary string, args ...string) *daemon {
 			t.Logf("%s:\n%s", binary, text)
 		}
 	})
-	eventually(t, "the daemon is ready", func() bool {
+	testkit.Eventually(t, patience, "the daemon is ready", func() bool {
 		text, _ := os.ReadFile(log.Name())
 		for line := range bytes.Lines(text) {
 			if json.Unmarshal(line, d) == nil && d.Msg == "serving" {
@@ -130,17 +143,8 @@ func (d *daemon) post(path, format string, args ...any) (r reply) {
 func awaitRemaining(t *testing.T, daemons []*daemon, limit, key string, want int) {
 	t.Helper()
 	for _, d := range daemons {
-		eventually(t, fmt.Sprintf("%s has %d remaining for %s under %s", d.Name, want, key, limit), func() bool {
+		testkit.Eventually(t, patience, fmt.Sprintf("%s has %d remaining for %s under %s", d.Name, want, key, limit), func() bool {
 			return d.get("/v1/peek?limit="+limit+"&key="+key).Remaining == want
 		})
-	}
-}
-
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); !done(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", what)
-		}
 	}
 }

@@ -20,11 +20,12 @@ import (
 // The released commits, which .ci/compat also lists.
 const (
 	firstRelease  = "2cc1e8b"
-	quotaRelease  = "08415dd" // adds overrides, slots, charges and owner mode
-	repairRelease = "88b7d37" // adds repair, temporary overrides, automatic bans and usage reports
+	quotaRelease  = "08415dd"  // adds overrides, slots, charges and owner mode
+	repairRelease = "88b7d37"  // adds repair, temporary overrides, automatic bans and usage reports
+	claimRelease  = "6da65507" // adds claims of waiting nodes, remembered refunds, and stamps and markers in Redis
 )
 
-var releases = []string{firstRelease, quotaRelease, repairRelease} // oldest first
+var releases = []string{firstRelease, quotaRelease, repairRelease, claimRelease} // oldest first
 
 // atLeast reports whether release is oldest or a later one.
 func atLeast(release, oldest string) bool {

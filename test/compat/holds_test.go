@@ -8,11 +8,10 @@ import (
 
 // Released nodes count each settled hold once, although current ones forget settled holds.
 func TestSettledHoldsWithReleasedNodes(t *testing.T) {
-	forEachRelease(t, testSettledHoldsWithReleasedNodes)
+	inParallelFrom(t, firstRelease, testSettledHoldsWithReleasedNodes)
 }
 
 func testSettledHoldsWithReleasedNodes(t *testing.T, release string) {
-	t.Parallel()
 	released, current := binaries(t, release)
 	const limit = "--limit=tokens=10000/8760h algorithm=fixed-window"
 	remaining, state := 10000, filepath.Join(t.TempDir(), "state")

@@ -8,6 +8,11 @@ import (
 // The first release reads every row under the base limit, so its donor must convert the rows of
 // overridden keys. The only possible donor here is a current node.
 func TestReleasedNodeJoinsClusterWithOverrides(t *testing.T) {
+	t.Parallel()
+	t.Run(firstRelease, testReleasedNodeJoinsClusterWithOverrides)
+}
+
+func testReleasedNodeJoinsClusterWithOverrides(t *testing.T) {
 	released, current := binaries(t, firstRelease)
 	algorithms := []string{"token-bucket", "fixed-window", "sliding-window", "sliding-log"}
 	keys := []struct {

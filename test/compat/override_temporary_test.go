@@ -16,7 +16,7 @@ func remainingUnderTemporary(release string) int {
 
 // A released node passes a temporary override on, whether or not it enforces it.
 func TestReleasedNodeKeepsPlanUnderTemporaryOverride(t *testing.T) {
-	forReleasesFrom(t, quotaRelease, testReleasedNodeKeepsPlanUnderTemporaryOverride)
+	inParallelFrom(t, quotaRelease, testReleasedNodeKeepsPlanUnderTemporaryOverride)
 }
 
 func testReleasedNodeKeepsPlanUnderTemporaryOverride(t *testing.T, release string) {
@@ -40,7 +40,7 @@ func testReleasedNodeKeepsPlanUnderTemporaryOverride(t *testing.T, release strin
 }
 
 func TestTemporaryOverrideSurvivesRollback(t *testing.T) {
-	forReleasesFrom(t, quotaRelease, testTemporaryOverrideSurvivesRollback)
+	inParallelFrom(t, quotaRelease, testTemporaryOverrideSurvivesRollback)
 }
 
 func testTemporaryOverrideSurvivesRollback(t *testing.T, release string) {

@@ -8,11 +8,18 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Nodes of the first release own no keys and keep sharing the other limits, while current nodes
 // join through them, hand keys over and leave.
 func TestOwnerModeWithReleasedNodes(t *testing.T) {
+	t.Parallel()
+	t.Run(firstRelease, testOwnerModeWithReleasedNodes)
+}
+
+func testOwnerModeWithReleasedNodes(t *testing.T) {
 	released, current := binaries(t, firstRelease)
 	var cluster, owners []*daemon
 	add := func(binary string, args ...string) *daemon {
@@ -24,7 +31,7 @@ func TestOwnerModeWithReleasedNodes(t *testing.T) {
 		}
 		cluster = append(cluster, serve(t, binary, args...))
 		for _, d := range cluster {
-			eventually(t, d.Name+" sees all members", func() bool { return d.get("/v1/stats").Nodes == len(cluster) })
+			testkit.Eventually(t, patience, d.Name+" sees all members", func() bool { return d.get("/v1/stats").Nodes == len(cluster) })
 		}
 		return cluster[len(cluster)-1]
 	}

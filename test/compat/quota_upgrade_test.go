@@ -7,13 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
 // TestQuotasSurviveUpgradeAndRollback passes the state from a released daemon to a current one
 // and back. At most two run at once, so a node's donor and peer is always of the other version.
 func TestQuotasSurviveUpgradeAndRollback(t *testing.T) {
-	forReleasesFrom(t, quotaRelease, testQuotasSurviveUpgradeAndRollback)
+	inParallelFrom(t, quotaRelease, testQuotasSurviveUpgradeAndRollback)
 }
 
 func testQuotasSurviveUpgradeAndRollback(t *testing.T, release string) {
@@ -21,6 +22,7 @@ func testQuotasSurviveUpgradeAndRollback(t *testing.T, release string) {
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
+			avoidWindowEnd()
 			args := []string{
 				"--strict-timeout=10s",
 				"--limit=bill=100/month calendar=month mode=" + mode,
@@ -50,7 +52,7 @@ func testQuotasSurviveUpgradeAndRollback(t *testing.T, release string) {
 				}
 				donor.checkHealthy()
 				donor.stop()
-				eventually(t, donor.Name+" has left", func() bool { return joiner.get("/v1/stats").Nodes == 1 })
+				testkit.Eventually(t, patience, donor.Name+" has left", func() bool { return joiner.get("/v1/stats").Nodes == 1 })
 				for _, q := range stored {
 					q.await(joiner)
 				}
@@ -101,7 +103,7 @@ func writeQuotas(d *daemon, prefix string, forward bool) quotas {
 func (q quotas) await(d *daemon) {
 	expect := func(limit, purpose string, matches func(reply) bool) {
 		d.t.Helper()
-		eventually(d.t, fmt.Sprintf("%s has the state of %s under %s", d.Name, q.keys[purpose], limit), func() bool {
+		testkit.Eventually(d.t, patience, fmt.Sprintf("%s has the state of %s under %s", d.Name, q.keys[purpose], limit), func() bool {
 			return matches(d.get("/v1/peek?limit=" + limit + "&key=" + q.keys[purpose]))
 		})
 	}
@@ -167,7 +169,7 @@ func (d *daemon) stats() (s stats) {
 func (d *daemon) forwardedKey(prefix string) (key string) {
 	d.t.Helper()
 	n := 0
-	eventually(d.t, d.Name+" forwards a request", func() bool {
+	testkit.Eventually(d.t, patience, d.Name+" forwards a request", func() bool {
 		n++
 		key = fmt.Sprint(prefix, n)
 		before := d.stats().Owner.Forwarded

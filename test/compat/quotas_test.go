@@ -5,10 +5,17 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // This checks the table of rolling upgrades in docs/upgrading.md.
 func TestQuotasWithReleasedNodes(t *testing.T) {
+	t.Parallel()
+	t.Run(firstRelease, testQuotasWithReleasedNodes)
+}
+
+func testQuotasWithReleasedNodes(t *testing.T) {
 	released, current := binaries(t, firstRelease)
 	const api, jobs = "--limit=api=10/8760h", "--limit=jobs=2 algorithm=concurrency"
 	const bill = "--limit=bill=1000/month calendar=month anchor=17"
@@ -22,7 +29,7 @@ func TestQuotasWithReleasedNodes(t *testing.T) {
 	join := func(binary string, args ...string) *daemon {
 		cluster = append(cluster, serve(t, binary, append(args, api, "--join", old.Gossip)...))
 		for _, d := range cluster {
-			eventually(t, d.Name+" sees all members", func() bool { return d.get("/v1/stats").Nodes == len(cluster) })
+			testkit.Eventually(t, patience, d.Name+" sees all members", func() bool { return d.get("/v1/stats").Nodes == len(cluster) })
 		}
 		return cluster[len(cluster)-1]
 	}
@@ -71,7 +78,7 @@ func TestQuotasWithReleasedNodes(t *testing.T) {
 	// A released node can end the hold of a slot.
 	slot = news[0].post("/v1/hold", `{"limit":"jobs","key":"acme","n":2,"ttl":600}`).Hold
 	awaitRemaining(t, news, "jobs", "acme", 0)
-	eventually(t, "the released node ends the hold", func() bool {
+	testkit.Eventually(t, patience, "the released node ends the hold", func() bool {
 		status, _ := old.request("POST", "/v1/release", `{"hold":"`+slot+`"}`)
 		return status == http.StatusOK
 	})

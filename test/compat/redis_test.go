@@ -44,6 +44,9 @@ func (c fakeTimeClient) Ping(context.Context) error {
 	return err
 }
 
+// redisEpoch is when the Redis fixtures begin.
+var redisEpoch = time.Unix(1_700_000_000, 0)
+
 type redisFixture struct {
 	Records []redisRecord
 	Holds   map[string]stint.HoldID
@@ -64,45 +67,21 @@ func testReleasedRedisRecords(t *testing.T, release string) {
 }
 
 func checkRedisRecords(t *testing.T, release string, server *redistest.Server) {
-	time.Sleep(time.Until(time.Unix(1_700_000_000, 0)))
-	open := func() *stint.Node {
-		store, err := strict.New(fakeTimeClient(server.Addr()), nil)
-		check(t, err)
-		node, err := stint.Open(stint.Config{Strict: store, StrictTimeout: time.Minute, MaxKeys: 1000})
-		check(t, err)
-		t.Cleanup(func() { node.Close(context.Background()) })
-		return node
-	}
+	time.Sleep(time.Until(redisEpoch))
 	saved := fixture(t, release, "redis.json", func() (f redisFixture) {
-		node := open()
+		node := openStrict(t, server, stint.Config{})
 		f.Holds = populate(t, node, "strict")
 		populateQuotas(t, node, "strict", f.Holds)
 		if atLeast(release, repairRelease) {
 			populateLayers(t, node, "strict", f.Holds)
 		}
 		check(t, node.Close(t.Context()))
-		for _, key := range slices.Sorted(slices.Values(server.Ask("KEYS", "*"))) {
-			r, read := redisRecord{Key: key, Command: "SET", TTL: server.Ask("PTTL", key)[0]}, "GET"
-			if server.Ask("TYPE", key)[0] == "hash" {
-				r.Command, read = "HSET", "HGETALL"
-			}
-			for _, arg := range server.Ask(read, key) {
-				r.Args = append(r.Args, []byte(arg))
-			}
-			f.Records = append(f.Records, r)
-		}
+		f.Records = dumpRedis(server)
 		server.Ask("FLUSHALL")
 		return f
 	})
-	for _, r := range saved.Records {
-		command := []string{r.Command, r.Key}
-		for _, arg := range r.Args {
-			command = append(command, string(arg))
-		}
-		server.Ask(command...)
-		server.Ask("PEXPIRE", r.Key, r.TTL)
-	}
-	node := open()
+	loadRedis(server, saved.Records)
+	node := openStrict(t, server, stint.Config{})
 	checkPopulated(t, node, "strict", saved.Holds)
 	// Redis has no overrides. A state file would supply them, but the node could then
 	// replace records that it failed to find.
@@ -113,5 +92,41 @@ func checkRedisRecords(t *testing.T, release string, server *redistest.Server) {
 	if release != firstRelease {
 		setOverrides(t, node, "strict")
 		checkQuotas(t, node, "strict", saved.Holds)
+	}
+}
+
+// openStrict opens a node whose store is server, on the synctest clock.
+func openStrict(t *testing.T, server *redistest.Server, cfg stint.Config) *stint.Node {
+	store, err := strict.New(fakeTimeClient(server.Addr()), nil)
+	check(t, err)
+	cfg.Strict, cfg.StrictTimeout, cfg.MaxKeys = store, time.Minute, 1000
+	node, err := stint.Open(cfg)
+	check(t, err)
+	t.Cleanup(func() { node.Close(context.Background()) })
+	return node
+}
+
+func dumpRedis(server *redistest.Server) (records []redisRecord) {
+	for _, key := range slices.Sorted(slices.Values(server.Ask("KEYS", "*"))) {
+		r, read := redisRecord{Key: key, Command: "SET", TTL: server.Ask("PTTL", key)[0]}, "GET"
+		if server.Ask("TYPE", key)[0] == "hash" {
+			r.Command, read = "HSET", "HGETALL"
+		}
+		for _, arg := range server.Ask(read, key) {
+			r.Args = append(r.Args, []byte(arg))
+		}
+		records = append(records, r)
+	}
+	return records
+}
+
+func loadRedis(server *redistest.Server, records []redisRecord) {
+	for _, r := range records {
+		command := []string{r.Command, r.Key}
+		for _, arg := range r.Args {
+			command = append(command, string(arg))
+		}
+		server.Ask(command...)
+		server.Ask("PEXPIRE", r.Key, r.TTL)
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 // Usage from a state file is in no log, so only repair can bring it to a node that is already ready.
 func TestRepairWithReleasedNodes(t *testing.T) {
-	forReleasesFrom(t, repairRelease, testRepairWithReleasedNodes)
+	inParallelFrom(t, repairRelease, testRepairWithReleasedNodes)
 }
 
 func testRepairWithReleasedNodes(t *testing.T, release string) {
@@ -23,6 +23,7 @@ func testRepairWithReleasedNodes(t *testing.T, release string) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
+			avoidWindowEnd()
 			args := append([]string{"--name=restored", "--state", filepath.Join(t.TempDir(), "state")}, limits...)
 			restored := serve(t, tc.restored, args...)
 			running := serve(t, tc.running, append([]string{"--name=running"}, limits...)...)

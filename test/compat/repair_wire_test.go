@@ -55,6 +55,28 @@ func sendRepairExtensions(now int64, donor *gossip.Ledger) {
 	donor.ReportOrder(now, []gossip.OrderReport{sentOrder})
 }
 
+// A waiting node's claim is a hold of slots with a position. The doubt puts a late key in the
+// provenance of the donor's chunks.
+func TestReleasedClaimFrames(t *testing.T) {
+	forReleasesFrom(t, claimRelease, func(t *testing.T, release string) {
+		const hash = ^uint64(1)
+		send := func(now int64, donor *gossip.Ledger) {
+			donor.Doubt(now, joinerID, 5, 0, false)
+			if now == updateAt {
+				donor.Put(now, gossip.Record{
+					Kind: gossip.RecordHold, Limit: 9, Hash: hash, Maker: donorID, ID: 2 << 24, Open: true,
+					Start: now, Until: hour, Label: gossip.SlotsLabel(4), Position: 8,
+				})
+			}
+		}
+		got := script{repairs: true, donor: send}.replay(t, release, "wire-claims.json")
+		isClaim := func(r gossip.Record) bool { return r.Hash == hash && r.Slots() == 4 && r.Position == 8 }
+		if !slices.ContainsFunc(got.Records, isClaim) {
+			t.Errorf("no claim in %s", toJSON(t, got.Records))
+		}
+	})
+}
+
 // A replica is a [gossip.Replica] without keys, which records the summary that it receives.
 type replica struct {
 	summary, received string

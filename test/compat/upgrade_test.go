@@ -10,12 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
 // TestRollingUpgrade replaces three released daemons one by one, then adds a released one
 // again. At every stage each operation must reach all nodes, and no count may be lost.
-func TestRollingUpgrade(t *testing.T) { forEachRelease(t, testRollingUpgrade) }
+func TestRollingUpgrade(t *testing.T) { inParallelFrom(t, firstRelease, testRollingUpgrade) }
 
 func testRollingUpgrade(t *testing.T, release string) {
 	released, current := binaries(t, release)
@@ -26,6 +27,7 @@ func testRollingUpgrade(t *testing.T, release string) {
 	for _, setup := range setups {
 		t.Run(setup, func(t *testing.T) {
 			t.Parallel()
+			avoidWindowEnd()
 			dir, mode := t.TempDir(), "shared"
 			var args []string
 			switch setup {
@@ -50,10 +52,10 @@ func testRollingUpgrade(t *testing.T, release string) {
 				}
 				cluster = append(cluster, serve(t, binary, append(own, args...)...))
 				for _, d := range cluster {
-					eventually(t, d.Name+" sees all members", func() bool { return d.get("/v1/stats").Nodes == len(cluster) })
+					testkit.Eventually(t, patience, d.Name+" sees all members", func() bool { return d.get("/v1/stats").Nodes == len(cluster) })
 				}
 				for _, d := range cluster {
-					eventually(t, d.Name+" has no problems", func() bool {
+					testkit.Eventually(t, patience, d.Name+" has no problems", func() bool {
 						status, body := d.request("GET", "/v1/problems", "")
 						healthy := status == 404 || strings.Contains(string(body), `"problems":[]`) // 404: a release without the route
 						if !healthy {
@@ -128,7 +130,7 @@ func exercise(t *testing.T, cluster []*daemon, remaining int, mode string) int {
 }
 
 // TestReleasedNames checks that the release's flags, JSON fields and metrics still exist.
-func TestReleasedNames(t *testing.T) { forEachRelease(t, testReleasedNames) }
+func TestReleasedNames(t *testing.T) { inParallelFrom(t, firstRelease, testReleasedNames) }
 
 func testReleasedNames(t *testing.T, release string) {
 	released, current := binaries(t, release)
