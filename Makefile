@@ -13,14 +13,18 @@ COMMIT     ?= HEAD
 BENCHTIME  ?= 200ms
 TARGETS    ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 
-# These packages start no goroutines, so the race detector would only slow their tests down.
-SEQUENTIAL := bucket window gossip internal/testkit/sim
-
 # One test runs the Dockerfile's build. With its flags throughout, each package is compiled once.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
-# This saves the compiler, the linker and the analysers about a quarter of their time.
-test test-sweep test-race test-bench test-install check compat repeat: export GOGC ?= 400
-test test-sweep test-install check compat repeat soak: export CGO_ENABLED := 0
+
+# A first run is mostly compilation. Tests need no debug information and not Gin's large MessagePack
+# codec. The large dependencies compile faster without inlining, and the tools run faster with more memory.
+TESTING     := test test-sweep test-race test-bench test-install check compat repeat soak
+NOT_INLINED := github.com/envoyproxy github.com/cncf google.golang.org go.opentelemetry.io github.com/prometheus github.com/redis \
+	github.com/gin-gonic github.com/quic-go github.com/goccy github.com/go-playground go.mongodb.org github.com/klauspost github.com/miekg
+$(TESTING): export GOFLAGS := $(GOFLAGS) -tags=nomsgpack -ldflags=-w -gcflags=all=-dwarf=false \
+	$(foreach path,$(NOT_INLINED),'-gcflags=$(path)/...=-dwarf=false -l')
+$(TESTING): export GOGC ?= 400
+test test-sweep test-bench test-install check compat repeat soak: export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := help
 
@@ -34,7 +38,7 @@ test: redis ## test every feature on fixed seeds and small samples, with only Go
 	@GO="$(GO)" .ci/test
 
 .PHONY: test-all
-test-all: test check test-sweep test-race test-bench test-install compat ## run test, check, every test-* target below and compat
+test-all: test check test-sweep test-race test-bench test-install compat ## run test, check, test-sweep, test-race, test-bench, test-install and compat
 
 .PHONY: test-sweep
 test-sweep: net services ## run a sample of the sweeps, grids, mutants and random seeds of make soak
@@ -42,13 +46,12 @@ test-sweep: net services ## run a sample of the sweeps, grids, mutants and rando
 
 .PHONY: test-race
 test-race: cc net services browser ## test with the race detector, proxies, browser, Kubernetes and namespaces
-	@GO="$(GO)" .ci/race $$($(GO) list ./... | grep -v $(patsubst %,-e '/stint/%$$',$(SEQUENTIAL)))
-	@for module in examples $$(.ci/adapters); do (cd $$module && GO="$(GO)" "$(CURDIR)/.ci/race" ./...) || exit 1; done
+	@GO="$(GO)" .ci/race
 
 .PHONY: test-bench
-test-bench: cc redis wrk ## test the bench module, which builds the other limiters
+test-bench: redis wrk ## test the bench module, which builds the other limiters
 	@cd bench && $(GO) tool -n stint >/dev/null # or one test could run the daemon while another is writing it
-	@cd bench && GO="$(GO)" ../.ci/race ./...
+	@cd bench && $(GO) test -vet=off -count 1 -timeout 30m ./...
 
 .PHONY: test-install
 test-install: redis ## install each adapter from HEAD into a new module, and run its example
@@ -68,7 +71,7 @@ repeat: redis ## run the virtual-time tests RUN of PKG for ROUNDS rounds, and li
 
 .PHONY: check
 check: ## run gofmt, go vet and staticcheck on every module
-	@for module in . examples $$(.ci/adapters) bench; do GO="$(GO)" .ci/lint $$module || exit 1; done
+	@GO="$(GO)" .ci/lint
 
 .PHONY: dist
 dist: ## build an archive in dist/ for each OS/ARCH in TARGETS

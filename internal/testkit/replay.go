@@ -55,6 +55,9 @@ func Seeds(t testing.TB, n int) iter.Seq[uint64] {
 	}
 }
 
+// randomSeed is drawn once, so that one number replays all the generators of a test.
+var randomSeed = 2 + rand.Uint64N(1<<30)
+
 // firstSeed reads STINT_SEED, and reports whether it is a number.
 func firstSeed(t testing.TB) (seed uint64, given bool) {
 	t.Helper()
@@ -63,7 +66,7 @@ func firstSeed(t testing.TB) (seed uint64, given bool) {
 	case "":
 		return 1, false
 	case "random":
-		return 1 + rand.Uint64N(1<<30), false
+		return randomSeed, false
 	}
 	seed, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {

@@ -49,7 +49,7 @@ func TestSeedsLogsTheFirstSeedThatFails(t *testing.T) {
 
 func TestRandomSeeds(t *testing.T) {
 	t.Setenv("STINT_SEED", "random")
-	if first := Seed(t); first == Seed(t) && first == Seed(t) {
-		t.Errorf("got seed %d three times", first)
+	if first, second := Seed(t), Seed(t); first == 1 || second != first {
+		t.Errorf("got seeds %d and %d, want the same random one", first, second)
 	}
 }
