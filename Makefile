@@ -7,6 +7,7 @@ BENCH      ?= .
 COUNT      ?= 8
 ROUNDS     ?= 10
 RUN        ?= .
+RACE_EVERY ?= 6
 SOAKTIME   ?= 10m
 BASE       ?= HEAD
 COMMIT     ?= HEAD
@@ -31,7 +32,7 @@ test test-sweep test-bench test-install check compat repeat soak: export CGO_ENA
 .PHONY: help
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 15
-	@echo 'Variables: PKG FUZZTIME BENCH COUNT BASE COMMIT BENCHTIME ROUNDS RUN SOAKTIME TARGETS, as in: make fuzz PKG=./gossip FUZZTIME=1m'
+	@echo 'Variables: PKG FUZZTIME BENCH COUNT BASE COMMIT BENCHTIME ROUNDS RUN RACE_EVERY SOAKTIME TARGETS, as in: make fuzz PKG=./gossip FUZZTIME=1m'
 
 .PHONY: test
 test: redis ## test every feature on fixed seeds and small samples, with only Go and Redis
@@ -46,7 +47,7 @@ test-sweep: net services ## run a sample of the sweeps, grids, mutants and rando
 
 .PHONY: test-race
 test-race: cc net services browser ## test with the race detector, proxies, browser, Kubernetes and namespaces
-	@GO="$(GO)" .ci/race
+	@GO="$(GO)" .ci/race $(RACE_EVERY)
 
 .PHONY: test-bench
 test-bench: redis wrk ## test the bench module, which builds the other limiters

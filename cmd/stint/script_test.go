@@ -25,6 +25,7 @@ import (
 // of TestCluster.
 func TestMain(m *testing.M) {
 	os.Setenv("GORACE", raceExit)
+	os.Unsetenv("GOGC") // make raises it, but the bounds on the daemons' memory are for the default
 	// The parallel tests mostly wait for real processes. The command line can override this.
 	flag.Set("test.parallel", strconv.Itoa(max(4, runtime.GOMAXPROCS(0))))
 	testscript.Main(m, map[string]func(){"stint": main, "ratelimit": main})
