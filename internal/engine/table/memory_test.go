@@ -4,12 +4,15 @@ import (
 	"math"
 	"runtime"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // TestBytesPerKey: at most 96 bytes of heap per live key, whatever the table holds
 // between half of what it may and all, with everything unsent; and again when it has
 // shrunk to that.
 func TestBytesPerKey(t *testing.T) {
+	testkit.Sweep(t)
 	before := heap()
 	tab := New(Config{Record: true})
 	l := define(t, tab, "x", def(1000, hour, 1000))
