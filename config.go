@@ -45,7 +45,11 @@ type Config struct {
 	// JoinTimeout bounds each of the two waits in [Node.Ready]: for the first peer, if
 	// Join is set, and then for the state transfer from a ready peer. After a timeout
 	// the node becomes ready with the counts it has, logs the fact and reports it in
-	// [Stats.Alone] or [Stats.Missing]. Default: 10s, or PartitionMemory if shorter.
+	// [Stats.Alone] or [Stats.Missing].
+	//
+	// By default, the node waits 10s for a peer, or up to 45s while a dns+ or dnssrv+ seed
+	// lists only other, silent addresses, as a stale DNS cache does. The state transfer
+	// continues until it has made no progress for 10s. Neither wait exceeds PartitionMemory.
 	JoinTimeout time.Duration
 	// ProbeInterval is the time between failure-detection probes. A peer has half of it
 	// to respond, so use at least twice the slowest round trip. Detecting a failure takes
@@ -215,7 +219,7 @@ func (c *Config) checkCluster(errs *validate.Errors) {
 
 func (c *Config) checkBounds(errs *validate.Errors) {
 	if c.JoinTimeout < 0 {
-		errs.AddField("JoinTimeout", "is %v: use a positive duration, or 0 for 10s", c.JoinTimeout)
+		errs.AddField("JoinTimeout", "is %v: use a positive duration, or 0 for the default", c.JoinTimeout)
 	}
 	if c.ProbeInterval != 0 && (c.ProbeInterval < 10*time.Millisecond || c.ProbeInterval > 10*time.Second) {
 		errs.AddField("ProbeInterval", "is %v: use 10ms to 10s, or 0 for 200ms", c.ProbeInterval)

@@ -1,6 +1,7 @@
 package stint
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -86,6 +87,7 @@ type Node struct {
 // that lists every invalid field of cfg, or the reason it could not listen.
 func Open(cfg Config) (*Node, error) {
 	adaptive, givenLogger := cfg.StrictTimeout == 0, cfg.Logger
+	extendJoin := cfg.JoinTimeout == 0
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
@@ -110,7 +112,7 @@ func Open(cfg Config) (*Node, error) {
 		Wall: n.wall, Standalone: cfg.Bind == "",
 		Ledger: gossip.Config{
 			Incarnation: n.incarnation, Name: cfg.Name, Seed: fingerprint(cfg.HashSeed), Rand: randomID,
-			Joins: cfg.Bind != "", First: len(cfg.Join) == 0, JoinTimeout: int64(cfg.JoinTimeout),
+			Joins: cfg.Bind != "", First: len(cfg.Join) == 0, JoinTimeout: int64(cfg.JoinTimeout), ExtendJoin: extendJoin,
 			PartitionMemory: int64(cfg.PartitionMemory), MaxBytes: cfg.MaxLogBytes,
 			MaxOverrides: cfg.MaxOverrides, ParseRate: parseOverrideRate, OverrideLock: new(sync.RWMutex),
 		},
@@ -187,7 +189,7 @@ func (n *Node) openCluster() (err error) {
 		Name: n.cfg.Name, Incarnation: n.incarnation, Label: n.cfg.Label,
 		Bind: n.cfg.Bind, Advertise: n.cfg.Advertise, Join: n.cfg.Join, Keys: n.cfg.ClusterKeys, TLS: n.cfg.TLS,
 		ProbeInterval: n.cfg.ProbeInterval, RoundTrip: roundTrip, Transport: n.cfg.Transport, Logger: n.cfg.Logger,
-		Frame: n.receive, ReuseFrames: true, Stream: n.forwarder.Serve, Change: n.memberChanged, SelfSeeded: n.selfSeeded,
+		Frame: n.receive, ReuseFrames: true, Stream: n.forwarder.Serve, Change: n.memberChanged, SelfSeeded: n.selfSeeded, StaleSeed: n.staleSeed,
 	})
 	return err
 }
@@ -210,7 +212,7 @@ func (n *Node) Addr() string {
 // node stays ready until it is closed.
 //
 // A node that finds no peer, or receives only some of the counts, becomes ready with what it
-// has, at the latest twice [Config.JoinTimeout] after [Open]; [Node.Problems] then says why.
+// has after the waits that [Config.JoinTimeout] describes; [Node.Problems] then says why.
 // Only a node whose peers all use another hash seed or protocol version does not become ready.
 //
 // Ready returns the context's error if ctx ends first, and [ErrClosed] once [Node.Close]
@@ -238,8 +240,12 @@ func (n *Node) Ready(ctx context.Context) error {
 
 // Close sends the remaining usage to peers and to the strict store, leaves the cluster,
 // saves the state file and stops all goroutines. It waits for live peers, including those
-// still joining, but not for dead ones. If they need its counts after a partition, that can
-// take up to 15 seconds. Stopping membership can take up to a second more.
+// still joining, but not for dead ones. A peer that lacks counts can copy them for as long
+// as ctx allows, unless the copy stalls for 15 seconds. Stopping membership can take up to a
+// second more.
+//
+// Without a state file, Close logs a warning if usage of limits longer than ten minutes ends with
+// this node. If it has peers, and none has finished copying that usage, it also returns an error.
 //
 // If ctx ends first, Close stops waiting and returns an error that says what was not
 // delivered. The node shuts down in either case. Later calls return the same result.
@@ -258,8 +264,9 @@ func (n *Node) shutdown(ctx context.Context) (err error) {
 	if n.strict != nil {
 		go func() { flushed <- n.strict.Close(ctx) }()
 	}
+	handedOver := false
 	if n.cluster != nil {
-		n.awaitRepair(ctx)
+		handedOver = n.handOver(ctx)
 		err = n.leave(ctx)
 		n.forwarder.Close()
 		if cerr := n.cluster.Close(ctx); err == nil {
@@ -278,29 +285,62 @@ func (n *Node) shutdown(ctx context.Context) (err error) {
 			err = serr
 		}
 	}
-	return err
+	return cmp.Or(err, n.reportLostUsage(handedOver))
 }
 
-// awaitRepair gives peers time to copy what only this node may have. It leaves at least half of
-// ctx's time for the rest of the shutdown.
-func (n *Node) awaitRepair(ctx context.Context) {
-	wait := 15 * time.Second
+const (
+	handOverStall = 15 * time.Second // without progress, after which a handover ends
+	leaveTime     = 3 * time.Second  // of Close's context, or half of it, is kept for the rest of the shutdown
+)
+
+// handOver gives peers time to copy what only this node may have. It reports false if it stopped
+// waiting before any of them had all of it.
+func (n *Node) handOver(ctx context.Context) bool {
 	if deadline, ok := ctx.Deadline(); ok {
-		wait = min(wait, (deadline.Sub(n.base)-time.Duration(n.now()))/2)
+		var cancel context.CancelFunc
+		left := deadline.Sub(n.base) - time.Duration(n.now())
+		ctx, cancel = context.WithTimeout(ctx, left-min(left/2, leaveTime))
+		defer cancel()
 	}
-	ctx, cancel := context.WithTimeout(ctx, wait)
-	defer cancel()
-	for ctx.Err() == nil {
-		var done bool
-		n.withEngine(func(now int64) { done = n.engine.HandOver(now) })
-		if done {
-			return
+	for {
+		now := n.lockEngine()
+		done := n.engine.HandOver(now)
+		_, complete, progressAt := n.engine.HandOverStatus()
+		n.unlockEngine()
+		if done || ctx.Err() != nil || now-progressAt >= int64(handOverStall) {
+			return done || complete > 0
 		}
 		select {
 		case <-ctx.Done():
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
+}
+
+// reportLostUsage warns if long-lived usage may end with this node. It runs after the node has left,
+// so that it also notices peers that left at the same time.
+func (n *Node) reportLostUsage(handedOver bool) error {
+	if n.saver != nil {
+		return nil
+	}
+	var keys int
+	n.mu.Lock()
+	peers, _, _ := n.engine.HandOverStatus()
+	if peers == 0 || !handedOver {
+		keys = n.engine.LongLivedKeys(n.now())
+	}
+	n.mu.Unlock()
+	if keys == 0 {
+		return nil
+	}
+	if peers == 0 {
+		n.cfg.Logger.Warn("usage lost: the last node is stopping without a state file", "keys", keys,
+			"fix", "start a replacement first, or set StateFile (--state, STINT_STATE)")
+		return nil
+	}
+	const fix = "allow more time for the shutdown, or set StateFile (--state, STINT_STATE)"
+	n.cfg.Logger.Warn("possible loss of usage: stopping before any peer has confirmed a full copy", "keys", keys, "fix", fix)
+	return fmt.Errorf("closing: no peer has confirmed a full copy of %d keys: %s", keys, fix)
 }
 
 // leave hands over its keys and last deltas, waits for live peers to acknowledge them and signs off.

@@ -98,10 +98,11 @@ func (n *Node) peerProblem(s *Stats, m Member, d cluster.PeerDiagnosis) Problem 
 	case !alive:
 		p.Cause = fmt.Sprintf("%s at %s is unreachable: if it is running, the two nodes do not count each other's usage", m.Name, m.Addr)
 		p.Remedy = "Restart it, or check the network and the cluster key. If it is gone for good, make sure that the seeds do not list it."
+	case s.Joining || m.Joining:
 	case !m.InSession && m.Lag > lagThreshold+n.cfg.JoinTimeout:
 		p.Cause = fmt.Sprintf("%s is a member, but has replicated nothing for %v", m.Name, lag)
 		p.Remedy = "Check that TCP connections work in both directions, and that both nodes have the same hash seed. The log has details."
-	case !s.Joining && !m.Joining && m.Lag > lagThreshold:
+	case m.Lag > lagThreshold:
 		p.Kind, p.Cause = ProblemLag, fmt.Sprintf("usage from %s arrives %v late, so keys can exceed their limits", m.Name, lag)
 		p.Remedy = "Check the CPU load of both nodes and the network between them."
 	}

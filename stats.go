@@ -57,7 +57,7 @@ type Stats struct {
 	Name       string
 	Nodes      int  // live nodes, including this one
 	Joining    bool // the node is still copying the counts from a peer
-	Missing    int  // key ranges, out of 64, not received within JoinTimeout
+	Missing    int  // key ranges, out of 64, not received before the join timed out
 	Keys       int  // keys in the table
 	MaxKeys    int
 	Overrides  int           // active overrides; see [Limiter.SetOverride]

@@ -87,7 +87,7 @@ func (n *Node) stepLocked() {
 // checkReadyLocked makes the node ready once it has caught up, or has waited for as long as it may.
 func (n *Node) checkReadyLocked(now int64) {
 	caughtUp := !n.engine.Joining() && n.engine.Heard(now)
-	deadline := 2 * int64(min(n.cfg.JoinTimeout, n.cfg.PartitionMemory))
+	deadline := n.engine.JoinExtendedAt() + 2*int64(min(n.cfg.JoinTimeout, n.cfg.PartitionMemory))
 	if !caughtUp && now < deadline {
 		n.wakeAt = min(n.wakeAt, deadline)
 		return
@@ -213,6 +213,17 @@ func (n *Node) selfSeeded() {
 		n.expectsPeers, n.alone = false, false
 		n.engine.Bootstrap(now)
 	})
+}
+
+// dnsCacheTime is how long a DNS answer may be stale: the 30 s of CoreDNS's usual configuration,
+// and the time in which an attempt on its addresses fails.
+const dnsCacheTime = 35 * time.Second
+
+// staleSeed prolongs the wait for a peer, because DNS seems to list only nodes that have stopped.
+func (n *Node) staleSeed() {
+	if n.now() < int64(dnsCacheTime) {
+		n.withEngine(n.engine.ExpectPeer)
+	}
 }
 
 // send queues a frame. The engine calls it, and redial, with n.mu held. If the link's queue

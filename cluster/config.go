@@ -101,6 +101,11 @@ type Config struct {
 	// there is no peer to wait for. The rules for Change apply.
 	SelfSeeded func()
 
+	// StaleSeed is called after each attempt in which a dns+ or dnssrv+ seed listed only other
+	// addresses, none could be joined and some were silent. Such an answer probably comes from a
+	// cache, and hides running nodes. The rules for Change apply.
+	StaleSeed func()
+
 	// ProbeInterval is the time between failure-detection probes. Each probes one
 	// member, which has half the interval to respond, so use at least twice the
 	// slowest round trip. Detecting a failure takes three to nine intervals. Default:

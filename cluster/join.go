@@ -294,6 +294,7 @@ func (c *Cluster) try(addr string, alive map[string]bool) {
 	viaSeed := slices.Contains(c.seeker.seeds, addr)
 	errs := c.joinAll(targets, viaSeed, func(t string) bool { return c.isSelf(t) || t != addr && alive[t] })
 	c.seeker.trackFailures(addr, targets, errs, time.Now())
+	c.checkStale(addr, errs)
 	var self, peer bool
 	var remoteErr error
 	for i, t := range targets {

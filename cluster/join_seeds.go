@@ -142,3 +142,14 @@ func resolve(ctx context.Context, names Resolver, host string) ([]netip.Addr, er
 	}
 	return ips, nil
 }
+
+// checkStale calls [Config.StaleSeed] if an attempt suggests it. errs has an element for each target,
+// which is nil for this node and for its peers.
+func (c *Cluster) checkStale(seed string, errs []error) {
+	if c.cfg.StaleSeed == nil || !listsAll(seed) || slices.Contains(errs, nil) {
+		return
+	}
+	if slices.ContainsFunc(errs, func(err error) bool { return joinHint(err) == "" }) {
+		c.post(c.cfg.StaleSeed)
+	}
+}

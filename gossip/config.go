@@ -45,10 +45,15 @@ type Config struct {
 	HoldTimeout  int64 // how long a donor waits for all members to retain their logs; default 3 s
 	Grace        int64 // how long after Born the whole log is retained; default 10 s
 
+	// ExtendJoin restarts JoinTimeout whenever the state transfer advances, and at each call of
+	// [Ledger.ExpectPeer]. The transfer still ends after PartitionMemory.
+	ExtendJoin bool
+
 	// Notices announces that the caller handles [Output.Notices] and [Output.Handshakes].
 	Notices bool
 
 	// Repairs announces that the caller calls [Ledger.Repair], and makes the ledger track what that needs.
+	// A node with peers must then set Joins too.
 	Repairs bool
 
 	// Overdraws reports whether applying a refund, or a run that begins with one, would now discard

@@ -39,6 +39,10 @@ func (g *Ledger) handleChunk(now int64, h header, s *source, f *frame) error {
 		g.failDonor(now)
 		return err
 	}
+	if position := [2]int{m.From, len(v.bodies)}; slices.Compare(position[:], j.furthest[:]) > 0 {
+		j.furthest = position
+		g.extendJoin(now)
+	}
 	if !v.complete() {
 		g.sendWant(now, false)
 		return nil
@@ -78,7 +82,7 @@ func (v *incomingTransfer) seqOf(origin uint64) uint64 {
 // Using it would leave a gap, so the donor must catch up first. After half of JoinTimeout it
 // returns false, because a gap is better than no snapshot.
 func (g *Ledger) lagsRetainedLog(now int64, has func(origin uint64) uint64) bool {
-	if now >= g.join.deadline(g.cfg.JoinTimeout)-g.cfg.JoinTimeout/2 {
+	if now >= g.join.begin()+g.cfg.JoinTimeout/2 {
 		return false
 	}
 	for origin := range g.sources {

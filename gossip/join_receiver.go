@@ -3,6 +3,7 @@ package gossip
 import (
 	"cmp"
 	"math"
+	"math/bits"
 	"slices"
 )
 
@@ -30,6 +31,9 @@ type join struct {
 	progressAt   int64 // when the donor last responded
 	donorWaiting bool  // the donor is waiting for other members
 	transfer     incomingTransfer
+
+	furthest [2]int // the latest chunk and part that have arrived; a repeat is no progress
+	timeouts int    // of donors so far; each doubles the time that a donor has to respond
 }
 
 // incomingTransfer is a partly received response from the donor.
@@ -55,12 +59,40 @@ func (j *join) sawPeer(now int64) {
 	}
 }
 
-// deadline returns when the node becomes ready even if chunks are missing.
-func (j *join) deadline(timeout int64) int64 {
-	if j.firstPeerAt != 0 {
-		return j.firstPeerAt + timeout
+// begin returns when the wait for a first peer began or, if there is one, the state transfer.
+func (j *join) begin() int64 { return cmp.Or(j.firstPeerAt, j.startedAt) }
+
+// joinDeadline returns when the node becomes ready even if chunks are missing.
+func (g *Ledger) joinDeadline() int64 {
+	begin := g.join.begin()
+	return min(max(begin, g.joinExtendedAt)+g.cfg.JoinTimeout, begin+g.cfg.PartitionMemory)
+}
+
+func (g *Ledger) extendJoin(now int64) {
+	if g.cfg.ExtendJoin {
+		g.joinExtendedAt = now
 	}
-	return j.startedAt + timeout
+}
+
+// ExpectPeer reports evidence of a peer that has not been found yet. With [Config.ExtendJoin], a
+// joining node without live peers then waits for another [Config.JoinTimeout].
+func (g *Ledger) ExpectPeer(now int64) {
+	if g.join != nil && g.alive == 0 {
+		g.extendJoin(now)
+	}
+}
+
+// JoinExtendedAt returns when [Config.ExtendJoin] last restarted the timeout, or 0 if it never has.
+func (g *Ledger) JoinExtendedAt() int64 { return g.joinExtendedAt }
+
+// donorDeadline returns when a silent donor is replaced. A fixed time would discard every response
+// of donors that are short of CPU.
+func (g *Ledger) donorDeadline() int64 {
+	j := g.join
+	if !g.cfg.ExtendJoin {
+		return j.progressAt + g.cfg.Timeout
+	}
+	return j.progressAt + g.cfg.Timeout<<min(j.timeouts, 2)
 }
 
 // next returns the first missing chunk, or -1 if all are loaded.
@@ -122,7 +154,7 @@ func (g *Ledger) tickJoin(now int64) (next int64) {
 	if j == nil {
 		return math.MaxInt64
 	}
-	deadline := j.deadline(g.cfg.JoinTimeout)
+	deadline := g.joinDeadline()
 	if now >= deadline {
 		g.finishJoin(now)
 		return math.MaxInt64
@@ -141,7 +173,7 @@ func (g *Ledger) tickJoin(now int64) (next int64) {
 	if now >= j.retryAt {
 		g.sendWant(now, true)
 	}
-	return min(deadline, j.retryAt, j.progressAt+g.cfg.Timeout)
+	return min(deadline, j.retryAt, g.donorDeadline())
 }
 
 // checkDonor drops a donor that is gone, unresponsive or in a new session. It also drops one
@@ -152,7 +184,10 @@ func (g *Ledger) checkDonor(now int64) {
 	switch {
 	case l == nil || l.deadAt != 0 || s == nil || s.session != j.session || !l.ready:
 		j.dropDonor()
-	case now-j.progressAt >= g.cfg.Timeout, j.donorWaiting && now >= j.retryAt:
+	case now >= g.donorDeadline():
+		j.timeouts++
+		g.failDonor(now)
+	case j.donorWaiting && now >= j.retryAt:
 		g.failDonor(now)
 	}
 }
@@ -241,12 +276,12 @@ func (g *Ledger) sendWant(now int64, again bool) {
 
 // finishJoin makes this node ready and reports its sequence numbers to every origin.
 func (g *Ledger) finishJoin(now int64) {
-	j := g.join
+	j, timedOut := g.join, now >= g.joinDeadline()
 	g.join = nil
-	missing := 0
+	var absent chunkSet
 	for c := range j.loaded {
 		if !j.loaded[c] {
-			missing++
+			absent |= 1 << c
 		}
 		if j.vectors[c] == nil {
 			continue // neither restored nor transferred
@@ -262,11 +297,15 @@ func (g *Ledger) finishJoin(now int64) {
 			g.ensureSource(now, n).applied.set(c, n.seqNum)
 		}
 	}
+	missing := bits.OnesCount64(uint64(absent))
 	g.copied = g.copied || missing < Chunks
 	switch {
 	case missing == 0:
-	case j.firstPeerAt != 0 && now >= j.deadline(g.cfg.JoinTimeout):
+	case j.firstPeerAt != 0 && timedOut:
 		g.missing = missing
+		for _, s := range g.sources { // repair continues the copy
+			s.repair.due, s.repair.passed = s.repair.due|absent, ^absent
+		}
 		g.note(0, "state transfer timed out: joined without %d of %d key ranges", missing, Chunks)
 	case j.lostPeer && g.written == 0:
 		g.missing = missing

@@ -30,7 +30,8 @@ type Ledger struct {
 	sweptAt     int64 // when expireOrigins last ran
 
 	// join is nil once this node is ready. Invariant: until then, no batch is applied and no repair runs.
-	join *join
+	join           *join
+	joinExtendedAt int64 // when JoinTimeout last restarted; 0 if never
 
 	inGrace     bool // Config.Grace has not elapsed
 	logComplete bool // retention of the whole log has not been abandoned

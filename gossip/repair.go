@@ -90,9 +90,10 @@ type repairer struct {
 
 	healingUntil int64 // see repairer.uniform
 
-	leaving   bool    // HandOver has been called
-	left      bool    // GOODBYE has been sent
-	postponed []Entry // usage since then
+	leaving    bool    // HandOver has been called
+	handOverAt int64   // when it began or last made progress
+	left       bool    // GOODBYE has been sent
+	postponed  []Entry // usage since then
 
 	stats, reported RepairStats
 	reportAt        int64
@@ -104,6 +105,7 @@ type peerRepair struct {
 	due      chunkSet // to compare
 	whole    chunkSet // to copy, because a sample differed
 	invite   chunkSet // that the peer should compare with ours
+	passed   chunkSet // compared in this pass over due; they wait for the next, so that no chunk starves
 	retryAt  int64
 	repeated bool // the last snapshot waited too long to be used
 
@@ -266,8 +268,11 @@ func (p *repairer) scheduleRoutine(now int64) {
 // nextRange returns the chunks to compare with a peer, and whether to request all their keys.
 func (p *repairer) nextRange(peer *peerRepair) (from, most int, whole bool) {
 	from, to := p.nextChunk, Chunks
-	if peer.due != 0 {
-		from, to = bits.TrailingZeros64(uint64(peer.due)), bits.Len64(uint64(peer.due))
+	if peer.due&^peer.passed == 0 {
+		peer.passed = 0
+	}
+	if due := peer.due &^ peer.passed; due != 0 {
+		from, to = bits.TrailingZeros64(uint64(due)), bits.Len64(uint64(due))
 	} else if p.leaving {
 		return from, 1, false // only the coverage matters
 	}

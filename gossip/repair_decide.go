@@ -169,6 +169,7 @@ func (p *repairer) finishExchange(now int64, r Replica, s *source) error {
 		return nil
 	case c.relation == relationEqual:
 	case c.relation == relationAhead:
+		s.repair.passed |= chunks
 		if !deliverable {
 			s.repair.invite |= affected
 		}
@@ -183,7 +184,7 @@ func (p *repairer) finishExchange(now int64, r Replica, s *source) error {
 		return nil
 	case !c.Whole:
 		s.repair.due |= affected
-		s.repair.whole |= s.repair.due
+		s.repair.whole |= s.repair.due&^s.repair.passed | chunks
 		return nil
 	default:
 		s.repair.due |= affected &^ chunks
@@ -203,6 +204,7 @@ func (p *repairer) finishExchange(now int64, r Replica, s *source) error {
 		s.repair.whole |= chunks
 		return nil
 	}
+	s.repair.passed |= chunks
 	if !theirs.abridged {
 		p.extendCoverage(now, c.From, c.To, ours, theirs.coverage, ours.after(c.relation, theirs.lineage))
 	}

@@ -266,6 +266,7 @@ func (p *repairer) serveCompare(now int64, r Replica, l *link) {
 		p.ledger.log.sent, p.ledger.standalone = p.ledger.log.head, false
 		c.Holds = p.ledger.withRetired(c.Holds, c.From, c.To)
 		p.announceBypass(l.peer, m, c.To)
+		p.noteCopy(now, l, chunksBetween(c.From, c.To))
 	}
 	l.endBatchAt(p.ledger.log.head) // so that the journal can be split there
 	response := chunk{Request: m.Request, From: c.From, To: c.To, SnapshotAt: now, Wall: now + c.Wall, Numbers: h.numbers()}

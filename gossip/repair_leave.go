@@ -13,7 +13,7 @@ const (
 	healingTime     = 60_000_000_000 // ns after an interruption for which late keys delay a leaving peer
 )
 
-// HandOver reports whether every reachable peer has been found, in its current session, to need no
+// HandOver reports whether every live peer has been found, in its current session, to need no
 // repair from this node. If not, [Ledger.Repair] compares with those peers without the usual
 // delay. Poll it before [Ledger.Goodbye]. The first call ends the routine repair of this node's keys.
 func (g *Ledger) HandOver(now int64) (done bool) {
@@ -21,16 +21,19 @@ func (g *Ledger) HandOver(now int64) (done bool) {
 		return true
 	}
 	if !g.repair.leaving {
-		g.repair.beginHandOver()
+		g.repair.beginHandOver(now)
 	}
 	done = true
 	for _, l := range g.links {
-		s := g.repair.partner(now, l)
-		if s == nil || s.repair.confirmed {
+		if !g.mayNeedUs(l) {
 			continue
 		}
 		done = false
-		if g.repair.exchange == nil && now >= s.repair.confirmAt {
+		if l.state == linkPeerJoining { // its own timeout ends a join that makes no progress
+			g.repair.handOverAt = now
+		}
+		s := g.repair.partner(now, l)
+		if s != nil && g.repair.exchange == nil && now >= s.repair.confirmAt {
 			s.repair.probe, s.repair.retryAt = true, now
 			g.repair.resumeAt, g.repair.wakeAt = now, now
 		}
@@ -38,10 +41,45 @@ func (g *Ledger) HandOver(now int64) (done bool) {
 	return done
 }
 
+// mayNeedUs reports whether l's peer is alive and could lack something that it can copy from this
+// node. That includes a peer between two sessions, which is common if it is short of CPU.
+func (g *Ledger) mayNeedUs(l *link) bool {
+	if l.deadAt != 0 || g.incompatible(l) {
+		return false
+	}
+	s := g.sources[l.peer]
+	greeted := s != nil && s.session != 0
+	return !greeted || s.repairs && !s.repair.confirmed
+}
+
+// HandOverStatus returns the number of live peers that can replicate with this node, how many of
+// them need nothing from it, and when one last advanced its copy during [Ledger.HandOver].
+func (g *Ledger) HandOverStatus() (peers, complete int, progressAt int64) {
+	for _, l := range g.links {
+		if l.deadAt != 0 || g.incompatible(l) {
+			continue
+		}
+		peers++
+		if !g.mayNeedUs(l) {
+			complete++
+		}
+	}
+	return peers, complete, g.repair.handOverAt
+}
+
+// noteCopy records that l's peer is copying chunks. Only its first copy of each is progress, so that
+// a handover ends.
+func (p *repairer) noteCopy(now int64, l *link, chunks chunkSet) {
+	if p.leaving && chunks&^l.handedOver != 0 {
+		l.handedOver |= chunks
+		p.handOverAt = now
+	}
+}
+
 // beginHandOver stops repairing this node's own keys, because one copy over a slow link can take
 // longer than the handover may. From now on, only a difference in coverage starts a copy.
-func (p *repairer) beginHandOver() {
-	p.leaving, p.exchange = true, nil
+func (p *repairer) beginHandOver(now int64) {
+	p.leaving, p.exchange, p.handOverAt = true, nil, now
 	for _, s := range p.ledger.sources {
 		s.repair.whole = 0
 	}
@@ -50,7 +88,7 @@ func (p *repairer) beginHandOver() {
 // noteInterruption records a late batch from s whose oldest update was logged at the given time,
 // unless that update only waited for one of the two nodes to join.
 func (p *repairer) noteInterruption(now int64, s *source, logged int64) {
-	if logged > s.firstStartAt || now-logged > p.ledger.cfg.JoinTimeout {
+	if logged > s.firstStartAt || now-max(logged, p.ledger.joinExtendedAt) > p.ledger.cfg.JoinTimeout {
 		p.healingUntil = now + healingTime
 	}
 }

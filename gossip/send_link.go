@@ -36,6 +36,7 @@ type link struct {
 	compare         *compare // a running peer's request that has not been served
 	repairWindow    int      // parts of the response in flight; see adaptRepairWindow
 	repairSlowUntil int64    // repairWindow does not grow before this
+	handedOver      chunkSet // copied by the peer since this node began to leave
 
 	failedAt int64 // when the peer last failed as our donor; 0 if never
 

@@ -112,7 +112,7 @@ func (g *Ledger) Heard(now int64) bool {
 		case l.deadAt != 0:
 		case s != nil && s.started:
 			established++
-		case g.incompatible(l) || now-l.upAt > g.cfg.JoinTimeout:
+		case g.incompatible(l) || now-max(l.upAt, g.joinExtendedAt) > g.cfg.JoinTimeout:
 			skipped++
 		default:
 			return false

@@ -30,6 +30,7 @@ const (
 var discoveries = []discovery{
 	{name: "static", static: true},
 	dns,
+	cachedDNS,
 	{name: "dns-reused", reuse: true, linger: 5 * time.Second},
 	{name: "dns-early", early: 30 * time.Second},
 	{name: "dns-late", late: 5 * time.Second},

@@ -4,16 +4,21 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/stint-go/stint/cluster/memnet"
 )
 
-// zone answers every name with the addresses that are listed at the moment.
+// zone answers every name with the addresses that are listed at the moment, or that were when its
+// cache was filled. All pods share the cache, which also keeps an empty answer.
 type zone struct {
 	mu       sync.Mutex
 	listings []*listing
+
+	cached   []netip.Addr
+	cachedAt time.Time
 }
 
 type listing struct {
@@ -35,17 +40,24 @@ func (z *zone) remove(l *listing, at time.Time) {
 	l.until = at
 }
 
-func (z *zone) LookupNetIP(_ context.Context, _, host string) (ips []netip.Addr, err error) {
+func (z *zone) lookUp(ttl time.Duration) []netip.Addr {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	now := time.Now()
-	for _, l := range z.listings {
-		if !now.Before(l.from) && (l.until.IsZero() || now.Before(l.until)) {
-			ips = append(ips, l.ip)
+	if now := time.Now(); now.Sub(z.cachedAt) >= ttl {
+		z.cached, z.cachedAt = nil, now
+		for _, l := range z.listings {
+			if !now.Before(l.from) && (l.until.IsZero() || now.Before(l.until)) {
+				z.cached = append(z.cached, l.ip)
+			}
 		}
 	}
+	return slices.Clone(z.cached)
+}
+
+func (h host) LookupNetIP(_ context.Context, _, name string) ([]netip.Addr, error) {
+	ips := h.lookUp(h.ttl)
 	if len(ips) == 0 {
-		return nil, &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
+		return nil, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
 	}
 	return ips, nil
 }
@@ -58,4 +70,5 @@ func (z *zone) LookupSRV(_ context.Context, _, _, name string) (string, []*net.S
 type host struct {
 	*memnet.Host
 	*zone
+	ttl time.Duration
 }

@@ -25,9 +25,13 @@ type discovery struct {
 	early  time.Duration // DNS lists a pod this long before it starts
 	late   time.Duration // or this long after
 	linger time.Duration // and this long after it has stopped
+	cache  time.Duration // for which all pods get the same answer
 }
 
-var dns = discovery{name: "dns"}
+var (
+	dns       = discovery{name: "dns"}
+	cachedDNS = discovery{name: "dns-cached", cache: 30 * time.Second}
+)
 
 // A service is a set of pods under traffic. Only the test's goroutine may start and stop them.
 type service struct {
@@ -35,13 +39,14 @@ type service struct {
 	discovery
 	addresses   int // in the static list
 	interval    time.Duration
-	bans        bool // every request bans a new address
-	busy        bool // half of the requests go to a few keys, with more resets and with returns of earlier takes
-	faulty      bool // an owner may fail to respond
-	maySkip     bool // a pod may list skipped log records, whose usage repair must restore
-	beforeReady bool // pods get traffic as soon as they start
-	hotKeys     int  // they get a third of the requests
-	usesRedis   bool // and it may fail
+	copyTime    time.Duration // by which a slow state transfer may delay readiness
+	bans        bool          // every request bans a new address
+	busy        bool          // half of the requests go to a few keys, with more resets and with returns of earlier takes
+	faulty      bool          // an owner may fail to respond
+	maySkip     bool          // a pod may list skipped log records, whose usage repair must restore
+	beforeReady bool          // pods get traffic as soon as they start
+	hotKeys     int           // they get a third of the requests
+	usesRedis   bool          // and it may fail
 	limits      func(version int) []stint.Limit
 	configure   func(*pod, *stint.Config)
 
@@ -116,7 +121,7 @@ func (s *service) start(n int, delay time.Duration) []*pod {
 		s.open(p, s.started-n+i)
 	}
 	for _, p := range added {
-		ctx, cancel := context.WithTimeout(context.Background(), 21*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), 21*time.Second+s.cache+s.copyTime)
 		if err := p.Ready(ctx); err != nil {
 			s.Errorf("%s: %v", p.Name(), err)
 		}
@@ -128,7 +133,7 @@ func (s *service) start(n int, delay time.Duration) []*pod {
 func (s *service) open(p *pod, number int) {
 	cfg := stint.Config{
 		Name: fmt.Sprint("pod-", number), Bind: ":7946", Join: []string{"dns+pods:7946"},
-		Transport: host{s.net.Host(p.ip), &s.zone}, MaxKeys: 20_000,
+		Transport: host{s.net.Host(p.ip), &s.zone, s.cache}, MaxKeys: 20_000,
 	}
 	if s.static {
 		cfg.Join = nil

@@ -18,9 +18,6 @@ func (e *Engine) Retire(now int64) {
 	e.Drain(now)
 }
 
-// HandOver is [gossip.Ledger.HandOver].
-func (e *Engine) HandOver(now int64) bool { return e.cfg.SkipRepair || e.ledger.HandOver(now) }
-
 // Delivered is like [Engine.Quiet], but does not wait for a handover.
 func (e *Engine) Delivered() bool { return e.ledger.Delivered() }
 

@@ -366,3 +366,9 @@ func (e *Engine) Bootstrap(now int64) {
 	e.ledger.Bootstrap(now)
 	e.processOutput(now)
 }
+
+// ExpectPeer is [gossip.Ledger.ExpectPeer].
+func (e *Engine) ExpectPeer(now int64) { e.ledger.ExpectPeer(now) }
+
+// JoinExtendedAt is [gossip.Ledger.JoinExtendedAt].
+func (e *Engine) JoinExtendedAt() int64 { return e.ledger.JoinExtendedAt() }

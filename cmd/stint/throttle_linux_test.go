@@ -1,0 +1,104 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
+	"github.com/stint-go/stint/internal/testkit/fleet"
+)
+
+// Two daemons with 500,000 keys and a tenth of a CPU each are replaced with surge, under traffic.
+func TestDeployOnATenthOfACPU(t *testing.T) {
+	testkit.Soak(t)
+	const idleKeys, lot, quota = 500_000, 1000, 1_000_000
+	f := fleet.New(fleet.Config{
+		Command: []string{"stint"}, Log: func(line string) { t.Log(line) },
+		Flags: []string{"--limit=day=5/24h", fmt.Sprintf("--limit=api=%d/%s algorithm=fixed-window", quota, window(15*time.Minute))},
+	})
+	var throttles sync.WaitGroup
+	defer throttles.Wait()
+	defer f.Close()
+	start := func(slot int) *fleet.Node {
+		n, err := f.Start(slot)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+	old := []*fleet.Node{start(1), start(2)}
+	testkit.Eventually(t, time.Minute, "the cluster has formed", f.Settled)
+	for i := 0; i < idleKeys; i += lot {
+		takeLot(t, old[0], i, lot)
+	}
+	testkit.Eventually(t, time.Minute, "the keys are replicated", f.Settled)
+	for _, n := range old {
+		throttles.Go(func() { throttle(n) })
+	}
+
+	history := fleet.NewHistory(keys("api", 100)...)
+	load := &fleet.Load{History: history, Keys: indices(len(history.Keys)), Rate: 10, Clients: 1, Seed: testkit.Seed(t)}
+	defer load.Stop()
+	load.Attach(old...)
+	for i, n := range old {
+		added := start(len(old) + 1 + i)
+		throttles.Go(func() { throttle(added) })
+		testkit.Eventually(t, 5*time.Minute, added.Name+" is ready", func() bool {
+			time.Sleep(time.Second) // frequent probes would use up its CPU
+			return added.Ready()
+		})
+		load.Attach(added)
+		load.Detach(n)
+		if err := f.Terminate(n); err != nil {
+			t.Errorf("%s: %v, want exit code 0", n.Name, err)
+		}
+	}
+	load.Stop()
+
+	if err := history.Fault(); err != nil {
+		t.Fatalf("a take got no decision: %v", err)
+	}
+	tally := map[fleet.Key]int64{}
+	for _, s := range history.Spends() {
+		tally[history.Keys[s.Key]] += s.N
+	}
+	for _, n := range f.Nodes() {
+		if !testkit.Poll(30*time.Second, func() bool { return compareWithTally(n, tally, quota) == nil }) {
+			t.Errorf("%s: %v", n.Name, compareWithTally(n, tally, quota))
+		}
+		if s, err := n.Stats(); err != nil || s.Keys != idleKeys+len(tally) {
+			t.Errorf("%s has %d keys (%v), want %d", n.Name, s.Keys, err, idleKeys+len(tally))
+		}
+	}
+}
+
+// throttle gives n 10 ms of CPU time in every 100 ms until it exits, as a cgroup's quota does.
+func throttle(n *fleet.Node) {
+	const period, quota = 100 * time.Millisecond, 10 * time.Millisecond
+	for allowed := cpuTime(n); n.Running(); {
+		end := time.Now().Add(period)
+		allowed = min(allowed, cpuTime(n)) + quota
+		for cpuTime(n) < allowed && time.Now().Before(end) {
+			n.Resume()
+			time.Sleep(5 * time.Millisecond)
+		}
+		n.Pause()
+		time.Sleep(time.Until(end))
+	}
+}
+
+// cpuTime returns the time for which the threads of n have run.
+func cpuTime(n *fleet.Node) (total time.Duration) {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", n.Pid()))
+	for _, file := range threads {
+		var ran time.Duration
+		text, _ := os.ReadFile(file) // the thread may have ended
+		fmt.Sscan(string(text), &ran)
+		total += ran
+	}
+	return total
+}

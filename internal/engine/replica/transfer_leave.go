@@ -1,0 +1,29 @@
+package replica
+
+import (
+	"math"
+
+	"github.com/stint-go/stint/internal/engine/table"
+)
+
+// longLived is how long a limit must remember usage for its loss to be worth a warning.
+const longLived = 10 * 60 * second
+
+// HandOver is [gossip.Ledger.HandOver].
+func (e *Engine) HandOver(now int64) bool { return e.cfg.SkipRepair || e.ledger.HandOver(now) }
+
+// HandOverStatus is [gossip.Ledger.HandOverStatus].
+func (e *Engine) HandOverStatus() (peers, complete int, progressAt int64) {
+	return e.ledger.HandOverStatus()
+}
+
+// LongLivedKeys returns the number of keys with long-lived usage that only nodes keep, and no store.
+// It leaves out local limits and unflushed usage, and scans the whole table.
+func (e *Engine) LongLivedKeys(now int64) (keys int) {
+	e.table.Measure(now, 0, math.MaxUint64, table.Tolerance{Delay: second}, func(l *table.Limit, d *table.Def, _ uint64, usage uint32) {
+		if _, lasts := d.Extent(); usage != 0 && lasts > longLived && !l.Def().Strict {
+			keys++
+		}
+	})
+	return keys
+}
