@@ -244,8 +244,8 @@ func (n *Node) Ready(ctx context.Context) error {
 // as ctx allows, unless the copy stalls for 15 seconds. Stopping membership can take up to a
 // second more.
 //
-// Without a state file, Close logs a warning if usage of limits longer than ten minutes ends with
-// this node. If it has peers, and none has finished copying that usage, it also returns an error.
+// Without a state file, Close logs a warning if usage of limits longer than ten minutes may end
+// with this node. If that is because a peer's copy is unfinished, it also returns an error.
 //
 // If ctx ends first, Close stops waiting and returns an error that says what was not
 // delivered. The node shuts down in either case. Later calls return the same result.
@@ -305,10 +305,10 @@ func (n *Node) handOver(ctx context.Context) bool {
 	for {
 		now := n.lockEngine()
 		done := n.engine.HandOver(now)
-		_, complete, progressAt := n.engine.HandOverStatus()
+		status := n.engine.HandOverStatus()
 		n.unlockEngine()
-		if done || ctx.Err() != nil || now-progressAt >= int64(handOverStall) {
-			return done || complete > 0
+		if done || ctx.Err() != nil || now-status.ProgressAt >= int64(handOverStall) {
+			return done || status.Complete > 0
 		}
 		select {
 		case <-ctx.Done():
@@ -325,22 +325,25 @@ func (n *Node) reportLostUsage(handedOver bool) error {
 	}
 	var keys int
 	n.mu.Lock()
-	peers, _, _ := n.engine.HandOverStatus()
-	if peers == 0 || !handedOver {
+	status := n.engine.HandOverStatus()
+	if status.Peers == 0 || !handedOver {
 		keys = n.engine.LongLivedKeys(n.now())
 	}
 	n.mu.Unlock()
 	if keys == 0 {
 		return nil
 	}
-	if peers == 0 {
+	if status.Peers == 0 {
 		n.cfg.Logger.Warn("usage lost: the last node is stopping without a state file", "keys", keys,
 			"fix", "start a replacement first, or set StateFile (--state, STINT_STATE)")
 		return nil
 	}
 	const fix = "allow more time for the shutdown, or set StateFile (--state, STINT_STATE)"
 	n.cfg.Logger.Warn("possible loss of usage: stopping before any peer has confirmed a full copy", "keys", keys, "fix", fix)
-	return fmt.Errorf("closing: no peer has confirmed a full copy of %d keys: %s", keys, fix)
+	if status.Lacking == 0 {
+		return nil
+	}
+	return fmt.Errorf("closing: no peer has a full copy of %d keys: %s", keys, fix)
 }
 
 // leave hands over its keys and last deltas, waits for live peers to acknowledge them and signs off.

@@ -52,19 +52,30 @@ func (g *Ledger) mayNeedUs(l *link) bool {
 	return !greeted || s.repairs && !s.repair.confirmed
 }
 
-// HandOverStatus returns the number of live peers that can replicate with this node, how many of
-// them need nothing from it, and when one last advanced its copy during [Ledger.HandOver].
-func (g *Ledger) HandOverStatus() (peers, complete int, progressAt int64) {
+// HandOverStatus describes how far [Ledger.HandOver] has come.
+type HandOverStatus struct {
+	Peers      int   // that are alive and can replicate with this node
+	Complete   int   // of those, the peers that need nothing from it
+	Lacking    int   // those that are joining, or needed something at the last comparison
+	ProgressAt int64 // when the handover began or a peer last advanced its copy
+}
+
+// HandOverStatus returns the current status.
+func (g *Ledger) HandOverStatus() HandOverStatus {
+	status := HandOverStatus{ProgressAt: g.repair.handOverAt}
 	for _, l := range g.links {
 		if l.deadAt != 0 || g.incompatible(l) {
 			continue
 		}
-		peers++
-		if !g.mayNeedUs(l) {
-			complete++
+		status.Peers++
+		switch s := g.sources[l.peer]; {
+		case !g.mayNeedUs(l):
+			status.Complete++
+		case l.retain, s != nil && s.repair.lacking:
+			status.Lacking++
 		}
 	}
-	return peers, complete, g.repair.handOverAt
+	return status
 }
 
 // noteCopy records that l's peer is copying chunks. Only its first copy of each is progress, so that

@@ -79,13 +79,16 @@ func TestStalledHandoverEnds(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		cfg := r.Config(1)
 		cfg.Transport = configuredTransport{cfg.Transport, func(e *replica.Config) { e.SkipRepair = true }}
-		leaving := r.Open(r.Config(0))
+		var log bytes.Buffer
+		logged := r.Config(0)
+		logged.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		leaving := r.Open(logged)
 		r.AwaitCluster(leaving, r.Open(cfg))
 		leaving.Allow("k", stint.PerDay(1))
 		start := time.Now()
 		err := leaving.Close(context.Background())
-		if took := time.Since(start); err == nil || took > 17*time.Second {
-			r.Errorf("got %v after %v, want an error after 15s", err, took)
+		if took := time.Since(start); err != nil || took > 17*time.Second || !strings.Contains(log.String(), "possible loss") {
+			r.Errorf("got %v after %v, want only a warning after 15s\n%s", err, took, &log)
 		}
 	})
 }
