@@ -21,7 +21,8 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 # codec. The large dependencies compile faster without inlining, and the tools run faster with more memory.
 TESTING     := test test-sweep test-race test-bench test-install check compat repeat soak
 NOT_INLINED := github.com/envoyproxy github.com/cncf google.golang.org go.opentelemetry.io github.com/prometheus github.com/redis \
-	github.com/gin-gonic github.com/quic-go github.com/goccy github.com/go-playground go.mongodb.org github.com/klauspost github.com/miekg
+	github.com/gin-gonic github.com/quic-go github.com/goccy github.com/go-playground go.mongodb.org github.com/klauspost github.com/miekg \
+	k8s.io go.etcd.io github.com/google/gnostic-models github.com/gogo
 $(TESTING): export GOFLAGS := $(GOFLAGS) -tags=nomsgpack -ldflags=-w -gcflags=all=-dwarf=false \
 	$(foreach path,$(NOT_INLINED),'-gcflags=$(path)/...=-dwarf=false -l')
 $(TESTING): export GOGC ?= 400
