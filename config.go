@@ -13,6 +13,7 @@ import (
 
 	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/internal/engine/persist/statefile"
+	"github.com/stint-go/stint/internal/keyfile"
 	"github.com/stint-go/stint/internal/validate"
 )
 
@@ -70,8 +71,8 @@ type Config struct {
 	// ClusterKeys encrypt and authenticate all traffic between nodes. Each key is 32
 	// random bytes, and all nodes need the same keys. The first key is used to send;
 	// any of them is accepted. A host without a key cannot join the cluster, or read,
-	// forge or replay usage. See [Node.SetClusterKeys] for rotation. Default: traffic
-	// is plaintext, and the node logs a warning.
+	// forge or replay usage. See [Config.ReadKeyFile] and [Node.SetClusterKeys] for
+	// rotation. Default: traffic is plaintext, and the node logs a warning.
 	ClusterKeys [][]byte
 	// TLS secures replication with your own certificates. Membership traffic still
 	// uses ClusterKeys. The node is both client and server, so set a certificate,
@@ -138,6 +139,8 @@ type Config struct {
 	// attention. Individual decisions are never logged. Default: only mistakes in the
 	// program's limits and keys are logged, to [slog.Default].
 	Logger *slog.Logger
+
+	keyFile *keyfile.File // set by ReadKeyFile
 }
 
 // withDefaults validates c and returns a copy with the defaults filled in.

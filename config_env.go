@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/stint-go/stint/internal/keyfile"
 	"github.com/stint-go/stint/internal/setting"
 	"github.com/stint-go/stint/internal/validate"
 )
@@ -40,7 +39,7 @@ var unappliedFlags = []struct{ flag, fix string }{
 //	STINT_MAX_OVERRIDES   MaxOverrides
 //
 // A blank variable counts as unset, except that a blank STINT_KEY_FILE is an error. The key file is
-// read once; rotate keys with [Node.SetClusterKeys] or by restarting.
+// reloaded when it changes; see [Config.ReadKeyFile].
 //
 // The program must apply STINT_REDIS, STINT_REDIS_FILE, STINT_LIMIT and STINT_CONFIG itself, with
 // package strict, [Node.SetLimit] and package rules. ConfigFromEnv logs a warning to [slog.Default]
@@ -68,7 +67,7 @@ func ConfigFromEnv() (Config, error) {
 		MaxKeys:       envCount(&errs, "max-keys"),
 		MaxOverrides:  envCount(&errs, "max-overrides"),
 	}
-	cfg.ClusterKeys, cfg.HashSeed = envKeys(&errs)
+	envKeyFile(&errs, &cfg)
 	if text("config") != "" {
 		cfg.MaxLimits = maxLimitsWithRules
 	}
@@ -111,20 +110,15 @@ func envCount(errs *validate.Errors, flag string) int {
 	return int(n)
 }
 
-func envKeys(errs *validate.Errors) (keys [][]byte, seed []byte) {
+func envKeyFile(errs *validate.Errors, cfg *Config) {
 	const flag = "key-file"
 	name, set := setting.Lookup(flag)
 	if !set {
-		return nil, nil
+		return
 	}
 	if err := setting.CheckFile(flag, name); err != nil {
 		errs.Add("%w; create one with stint keygen", err)
-		return nil, nil
-	}
-	file, err := keyfile.Read(name)
-	if err != nil {
+	} else if err := cfg.ReadKeyFile(name); err != nil {
 		errs.Add("%s: %w", setting.Variable(flag), err)
-		return nil, nil
 	}
-	return file.Keys, file.Seed
 }

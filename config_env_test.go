@@ -57,6 +57,12 @@ func TestConfigFromEnv(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			setEnvironment(t, tt.environ...)
+			if keys, seed := tt.want.ClusterKeys, tt.want.HashSeed; keys != nil {
+				if err := tt.want.ReadKeyFile("keys"); err != nil { // a Config also remembers its file
+					t.Fatal(err)
+				}
+				tt.want.ClusterKeys, tt.want.HashSeed = keys, seed
+			}
 			if got, err := stint.ConfigFromEnv(); err != nil || !reflect.DeepEqual(got, tt.want) {
 				t.Errorf("got %+v, %v, want %+v", got, err, tt.want)
 			}

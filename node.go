@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -26,6 +25,7 @@ import (
 	"github.com/stint-go/stint/internal/engine/sample"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/engine/waitq"
+	"github.com/stint-go/stint/internal/keyfile"
 	"github.com/stint-go/stint/internal/validate"
 )
 
@@ -53,6 +53,9 @@ type Node struct {
 	forwarder *forward.Forwarder
 	ownHolds  fallback.Holds
 	fallbacks [op.Store + 1][fallback.NumPolicies]outcomes // by the route that failed
+
+	keys        *keyfile.Reloader // nil without a key file
+	keysStopped chan struct{}     // closed when it is no longer watched; nil if it never was
 
 	incarnation uint64 // identifies this run of the node
 
@@ -139,6 +142,7 @@ func Open(cfg Config) (*Node, error) {
 		}
 		return nil, err
 	}
+	n.watchKeyFile()
 	go n.syncLoop()
 	if n.strict != nil {
 		go n.strict.Run()
@@ -279,6 +283,7 @@ func (n *Node) shutdown(ctx context.Context) (err error) {
 		}
 	}
 	close(n.stop)
+	defer n.awaitKeyWatcher(ctx)
 	<-n.stopped
 	if n.saver != nil {
 		if serr := n.saver.Close(); err == nil {
@@ -399,19 +404,4 @@ func (n *Node) wall() int64 {
 	}
 	t := time.Now() // one reading: a stall between two would look like a clock step
 	return t.UnixNano() - int64(t.Sub(n.base))
-}
-
-// SetClusterKeys replaces [Config.ClusterKeys]. Links to peers reconnect, but no member is
-// reported down and no usage is lost.
-//
-// To rotate a key, complete each step on every node before starting the next: append the
-// new key, move it to the front, remove the old key.
-//
-// It returns an error if a key is invalid, if the node is standalone, or if the call would
-// turn encryption on or off.
-func (n *Node) SetClusterKeys(keys [][]byte) error {
-	if n.cluster == nil {
-		return errors.New("cannot set cluster keys on a standalone node: set Config.Bind")
-	}
-	return n.cluster.SetKeys(keys)
 }

@@ -34,7 +34,7 @@ const (
 	ProblemEviction    ProblemKind = "eviction"       // a full table has dropped or merged usage, or Redis may evict keys
 	ProblemStateFile   ProblemKind = "state_file"     // the last write of the state file failed
 	ProblemStore       ProblemKind = "store"          // the strict store is unavailable
-	ProblemReload      ProblemKind = "reload"         // the last reload of the rules failed
+	ProblemReload      ProblemKind = "reload"         // the last reload of the rules or the key file failed
 	ProblemCertificate ProblemKind = "certificate"    // a certificate has expired, or soon will
 	ProblemNetwork     ProblemKind = "network"        // peers are reachable over TCP, but not over UDP
 	ProblemMistake     ProblemKind = "mistake"        // the program's limits, keys or middleware cannot work as meant

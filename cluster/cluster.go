@@ -126,7 +126,10 @@ func assemble(cfg Config, w *wire, now time.Time) *Cluster {
 
 // setUpEncryption configures encryption, and warns if any traffic stays plaintext.
 func (c *Cluster) setUpEncryption(keys *ring) {
-	remedy := []any{"remedy", "generate a 32-byte cluster key with stint keygen and give it to every node"}
+	remedy := []any{
+		"remedy", "generate a 32-byte cluster key with stint keygen and give it to every node",
+		"cost", "the deploy that adds the key resets all counts, bans and overrides, because new nodes cannot copy them from nodes without it; to keep them, see SECURITY.md",
+	}
 	if keys != nil {
 		c.ring.Store(keys)
 		c.keyring = new(memberlist.Keyring)

@@ -109,7 +109,7 @@ func TestSetKeysFaults(t *testing.T) {
 		if _, ok := b.admit(9, late); ok {
 			r.Error("a stream is admitted whose key was dropped since its handshake")
 		}
-		if a.log.warnings() != 0 || a.log.count("level=WARN", "no cluster key", "stint keygen") != 1 || b.log.count("level=WARN") != 0 {
+		if a.log.warnings() != 0 || a.log.count("level=WARN", "no cluster key", "stint keygen", "resets all counts") != 1 || b.log.count("level=WARN") != 0 {
 			r.Errorf("got the logs\n%s\n%s", a.log, b.log)
 		}
 	})

@@ -26,11 +26,14 @@ stint.ConfigFromEnv. Use the same file on every node. It contains two secrets:
              choose keys that collide. Never change it.
 
 To rotate the key, complete each step on every node before starting the next, and
-wait for the daemon to log "key file reloaded" after each edit:
+wait for the node to log "key file reloaded" after each edit:
 
   1. Add the new key after the old one.
   2. Move the new key to the top.
-  3. Delete the old key.`,
+  3. Delete the old key.
+
+Giving a running cluster its first key file resets its counts. To keep them, see
+"Turning encryption on" in SECURITY.md.`,
 		Example: `  stint keygen --out stint.keys
   stint keygen | ssh node1 'umask 077; cat > stint.keys'`,
 		Args: noArgs,

@@ -127,8 +127,6 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front server.Fr
 	reload := make(chan os.Signal, 1)
 	signal.Notify(reload, syscall.SIGHUP)
 	defer signal.Stop(reload)
-	keys := server.WatchKeyFile(f.keyFile, log)
-	defer keys.Stop()
 	defer f.strict.close()
 
 	node, limits, err := f.config(log)
@@ -145,7 +143,7 @@ func serve(ctx context.Context, f *serveFlags, log *slog.Logger, front server.Fr
 		TLS:       f.tls,
 		Access:    access,
 		Frontend:  front,
-		Keys:      keys,
+		KeyFile:   f.keyFile != "",
 		Reload:    reload,
 		Linger:    f.linger,
 		Version:   version(),

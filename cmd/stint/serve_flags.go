@@ -12,7 +12,6 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/escape"
-	"github.com/stint-go/stint/internal/keyfile"
 	"github.com/stint-go/stint/internal/security"
 	"github.com/stint-go/stint/internal/setting"
 	"github.com/stint-go/stint/rules"
@@ -100,11 +99,8 @@ func (f *serveFlags) config(log *slog.Logger) (cfg stint.Config, limits []stint.
 		bad("max-keys", "%d: use a positive number", f.maxKeys)
 	}
 	if f.keyFile != "" {
-		keys, err := keyfile.Read(f.keyFile)
-		if err != nil {
+		if err := cfg.ReadKeyFile(f.keyFile); err != nil {
 			bad("key-file", "%w", err)
-		} else {
-			cfg.HashSeed, cfg.ClusterKeys = keys.Seed, keys.Keys
 		}
 	}
 	cfg.Logger = log

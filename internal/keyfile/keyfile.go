@@ -1,4 +1,4 @@
-// Package keyfile generates and reads the file that holds a cluster's keys and hash seed.
+// Package keyfile generates, reads and reloads the file that holds a cluster's keys and hash seed.
 package keyfile
 
 import (
@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/stint-go/stint/internal/security"
@@ -32,6 +33,10 @@ type File struct {
 
 	KeyLines []int // line of each key
 	SeedLine int
+
+	path    string // absolute, because the program may change its directory
+	text    string
+	special bool // see isSpecial
 }
 
 // Generate returns the text of a key file with a random key and seed.
@@ -44,23 +49,35 @@ func Generate() string {
 
 // Read reads and validates a key file. Its errors never quote a secret.
 func Read(name string) (*File, error) {
+	text, err := readText(name)
+	if err != nil {
+		return nil, err
+	}
+	f, err := parse(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	f.path, f.text, f.special = name, text, isSpecial(name)
+	if path, err := filepath.Abs(name); err == nil {
+		f.path = path
+	}
+	return f, nil
+}
+
+func readText(name string) (string, error) {
 	f, err := os.Open(name)
 	if err != nil {
-		return nil, fmt.Errorf("%w: create a key file with stint keygen", err)
+		return "", fmt.Errorf("%w: create a key file with stint keygen", err)
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, MaxSize+1))
 	if err != nil {
-		return nil, fmt.Errorf("%w: create a key file with stint keygen", err)
+		return "", fmt.Errorf("%w: create a key file with stint keygen", err)
 	}
 	if len(text) > MaxSize {
-		return nil, fmt.Errorf("%s: over %d bytes: use a file created by stint keygen", name, MaxSize)
+		return "", fmt.Errorf("%s: over %d bytes: use a file created by stint keygen", name, MaxSize)
 	}
-	keys, err := parse(string(text))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
-	}
-	return keys, nil
+	return string(text), nil
 }
 
 // parse reports every invalid line by number only, because its contents are secret.

@@ -100,6 +100,7 @@ var stint = architecture{
 		"internal/daemon/rlserver", "internal/daemon/server", "internal/daemon/demo",
 	},
 	locks: []string{
+		"internal/keyfile",
 		"internal/engine/mode/owner/forward", "internal/engine/latency", "internal/engine/mode/owner", "internal/engine/mode/fallback", "internal/keyrate", "internal/mistake", "internal/daemon", "httplimit",
 		"internal/engine/mode/strict", "internal/engine/persist", "internal/engine/sample", "internal/engine/waitq", "internal/testkit/redistest", "internal/testkit/nodetest", "internal/engine/ownership",
 		".", "client", "envoy", "cluster", "cluster/memnet", "internal/engine/table", "rules", "strict", "cmd/stint", "internal/daemon/load", "internal/testkit/fleet",

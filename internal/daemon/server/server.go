@@ -21,7 +21,7 @@ import (
 	"github.com/stint-go/stint/internal/validate"
 )
 
-// Config describes a server. Keys and Logger are required.
+// Config describes a server. Logger is required.
 type Config struct {
 	Node      stint.Config
 	NodeFlags map[string]string // the flag to name in errors for each field of Node
@@ -33,7 +33,7 @@ type Config struct {
 	Access   Access
 	Frontend Frontend // nil for none
 
-	Keys    *KeyWatcher      // watches the file that Node's keys and seed were read from
+	KeyFile bool             // Node was configured from a key file
 	Reload  <-chan os.Signal // each signal reloads the token, key and rules files
 	Linger  time.Duration    // how long to keep serving after /readyz starts to fail
 	Version string           // for the log
@@ -72,7 +72,6 @@ type instance struct {
 func Run(ctx context.Context, cfg Config) (err error) {
 	log := cfg.Logger
 	s := &instance{Config: cfg, tokens: newTokenStore(cfg.Access), failed: make(chan error, 1)}
-	s.Keys.keys, s.Keys.seed = cfg.Node.ClusterKeys, cfg.Node.HashSeed
 
 	var listener net.Listener
 	if cfg.Frontend == nil || cfg.HTTP != "" {
@@ -167,8 +166,6 @@ func (s *instance) wait(ctx context.Context) error {
 			return err
 		case <-ctx.Done():
 			return nil
-		case <-s.Keys.changed:
-			s.Keys.reload(s.node.SetClusterKeys, s.Logger)
 		case <-s.Reload:
 			s.reloadAll()
 		}
@@ -182,8 +179,8 @@ func (s *instance) reloadAll() {
 	}
 	noOtherFiles := s.RulesFile == "" && len(tokenFiles) == 0
 	switch {
-	case s.Keys.file != "":
-		s.Keys.reload(s.node.SetClusterKeys, s.Logger)
+	case s.KeyFile:
+		_ = s.node.ReloadKeyFile() // the node logs the result
 	case noOtherFiles && s.Frontend != nil:
 		s.Logger.Info("SIGHUP ignored: Envoy rules reload automatically when they change")
 	case noOtherFiles:

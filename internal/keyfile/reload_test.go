@@ -1,4 +1,4 @@
-package server
+package keyfile
 
 import (
 	"bytes"
@@ -9,8 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
-	"github.com/stint-go/stint/internal/keyfile"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func writeFile(t *testing.T, name, text string) {
@@ -58,20 +59,20 @@ func TestKeyReload(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			name := filepath.Join(t.TempDir(), "keys")
 			writeFile(t, name, tt.before)
-			f, err := keyfile.Read(name)
+			f, err := Read(name)
 			if err != nil {
 				t.Fatal(err)
 			}
-			k := &KeyWatcher{file: name, keys: f.Keys, seed: f.Seed}
 			set := tt.set
 			if set == nil {
 				set = func([][]byte) error { return nil }
 			}
 			var log bytes.Buffer
 			writeFile(t, name, tt.after)
-			k.reload(set, slog.New(slog.NewTextHandler(&log, nil)))
+			k := NewReloader(f, f.Keys, set, slog.New(slog.NewTextHandler(&log, nil)))
+			k.Reload()
 			var got string
-			for _, key := range k.keys {
+			for _, key := range k.active {
 				got += fmt.Sprintf("%x", key)[:1]
 			}
 			if got != tt.keys || strings.Count(log.String(), "level=ERROR") > 1 {
@@ -93,11 +94,37 @@ func TestKeyReload(t *testing.T) {
 		dir := t.TempDir()
 		for name, word := range map[string]string{filepath.Join(dir, "gone"): "stint keygen", dir: "not a regular file"} {
 			var log bytes.Buffer
-			k := &KeyWatcher{file: name}
-			k.reload(rejects, slog.New(slog.NewTextHandler(&log, nil)))
+			NewReloader(&File{path: name}, nil, rejects, slog.New(slog.NewTextHandler(&log, nil))).Reload()
 			if !strings.Contains(log.String(), "level=ERROR") || !strings.Contains(log.String(), word) {
 				t.Errorf("%s: got the log\n%s", name, &log)
 			}
+		}
+	})
+}
+
+// Every whole line of a slowly written file leaves it valid, but only the complete file applies.
+func TestRunWaitsForWriter(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		name := filepath.Join(t.TempDir(), "keys")
+		writeFile(t, name, keyFileText("1", ""))
+		f, err := Read(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		stop := make(chan struct{})
+		go func() {
+			defer close(stop)
+			const keys = "987654321"
+			for i := range len(keys) + 1 {
+				writeFile(t, name, keyFileText(keys[:i], ""))
+				time.Sleep(settleTime * 9 / 10)
+			}
+			time.Sleep(time.Second)
+		}()
+		var log strings.Builder
+		NewReloader(f, f.Keys, func([][]byte) error { return nil }, slog.New(slog.NewTextHandler(&log, nil))).Run(stop)
+		if strings.Count(log.String(), "\n") != 1 || !strings.Contains(log.String(), "keys=9") {
+			t.Errorf("got the log\n%s", &log)
 		}
 	})
 }
