@@ -140,7 +140,7 @@ func (s *spending) mayBeAt(from int64) bool {
 // what it consumed during the preceding replication lag, plus what was unsent before that.
 // A node sends once θ events are unsent, so at most θ − 1 are, where
 //
-//	θ = max(2, slack ÷ 2N), or 1 if slack < N − 1
+//	θ = max(1, slack ÷ 2N), but at least 2 if the limit defers single events and slack ≥ N − 1
 //
 // and slack is what remains in the node's own view: the true remainder plus the usage that it
 // has not received, up to the burst.
@@ -171,9 +171,9 @@ func (g *timeline) unreplicated(at, end int64, replication Replication, depth in
 	}
 	out := make([]float64, len(g.spent))
 	for j := range out {
-		held := max(2, most[j]/float64(2*replication.Nodes)) - 1
-		if most[j] < float64(replication.Nodes-1) {
-			held = 0
+		held := max(1, most[j]/float64(2*replication.Nodes)) - 1
+		if g.rule.defersSingles() && most[j] >= float64(replication.Nodes-1) {
+			held = max(held, 1)
 		}
 		held = min(held, float64(countTo(g.spent[j].from, before)))
 		out[j] = held + g.spent[j].between(before, end)

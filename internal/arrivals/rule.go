@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/engine/table"
 )
 
 // Rule is the limit that takes are judged by: Events in each Per, with a Burst, which of
@@ -28,6 +29,18 @@ func (r Rule) Bucket() bool {
 
 // perNano is the rate in events a nanosecond.
 func (r Rule) perNano() float64 { return float64(r.Events) / float64(r.Per) }
+
+// defersSingles is [table.DefersSingles] for r.
+func (r Rule) defersSingles() bool {
+	refill := int64(r.Per)
+	switch {
+	case r.Calendar != stint.NoCalendar:
+		refill = int64(24 * time.Hour) // or longer
+	case r.Bucket():
+		refill /= r.Events
+	}
+	return table.DefersSingles(r.Burst, refill)
+}
 
 // byKey sorts the answered takes by key and time and returns them cut by key.
 func byKey(takes []Take) [][]Take {

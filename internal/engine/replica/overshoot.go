@@ -79,9 +79,11 @@ func (e *Engine) Bound(now int64, l *table.Limit) float64 {
 	if burst == 0 || !l.Def().Shared {
 		return 0
 	}
-	theta := max(2, burst/float64(2*e.nodes))
-	if burst < float64(e.nodes) {
-		theta = 1 // even the first take leaves less than one event for each other node
+	theta := 1.0
+	if share := burst / float64(2*e.nodes); share >= 2 {
+		theta = share
+	} else if l.DefersSingles() && burst >= float64(e.nodes) { // the first take leaves one for each other node
+		theta = 2
 	}
 	sum := 0.0
 	for _, s := range e.ledger.Links(now) {

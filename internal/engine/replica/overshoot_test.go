@@ -106,3 +106,16 @@ func TestSpendingCoversEveryStretch(t *testing.T) {
 		t.Errorf("one each: got %d in a stretch of %d, want as many to twice that", got, length)
 	}
 }
+
+func TestBoundCountsDeferredSingleEvents(t *testing.T) {
+	c := crowdOf(t, 3)
+	fast := table.Def{Kind: table.Bucket, Bucket: bucket.New(10, second, 10), Shared: true}
+	l := c.define(c.nodes[0], "api", perHour(10), "")
+	if got := c.nodes[0].Bound(c.now, l); got != 0 {
+		t.Errorf("10/h: got %v, want 0", got)
+	}
+	c.nodes[0].table.SetOverride(l, l.Hash("ann"), c.now, fast, c.now+second)
+	if got := c.nodes[0].Bound(c.now, l); got != 2 {
+		t.Errorf("with an override of 10/s: got %v, want one for each peer", got)
+	}
+}

@@ -59,6 +59,23 @@ func (d *Def) Extent() (events, nanos int64) {
 	return 0, 0
 }
 
+// DefersSingles reports whether a single event near a limit may wait for the next sync. That saves a
+// batch per take, but the cluster can then allow one extra event. So the event must be at most 1 % of
+// the capacity, or come back within a second. refill is the time of one event for a bucket, and
+// otherwise the period, in nanoseconds.
+func DefersSingles(capacity, refill int64) bool { return capacity >= 100 || refill <= 1e9 }
+
+// DefersSingles is [DefersSingles] for d. It is false if d counts no events.
+func (d *Def) DefersSingles() bool {
+	capacity, refill := d.Extent()
+	if d.Kind == Bucket {
+		refill = d.Bucket.Interval(1)
+	} else if per, sliding := d.Window.Period(); d.Kind == Window && sliding {
+		refill = per
+	}
+	return capacity > 0 && DefersSingles(capacity, refill)
+}
+
 // Limit is a handle to a limit. It stays valid for the life of the table, across
 // redefinitions.
 type Limit struct {
@@ -79,6 +96,7 @@ type Limit struct {
 	beforePause atomic.Pointer[version]    // see usageBase
 
 	peakBurst, peakRate float64 // see MaxCapacity; guarded by versionPool.mu
+	overrideDefers      bool    // see DefersSingles; likewise
 
 	name string // set by Define; guarded by registry.mu
 
@@ -93,10 +111,11 @@ type Limit struct {
 
 // version is one definition of a limit, past or present.
 type version struct {
-	fastHeader header // of entries eligible for Take's fast path; matches none unless Kind is Bucket
-	gen        uint16
-	record     bool
-	limit      uint32 // index of the limit
+	fastHeader    header // of entries eligible for Take's fast path; matches none unless Kind is Bucket
+	gen           uint16
+	record        bool
+	defersSingles bool
+	limit         uint32 // index of the limit
 	Def
 	capacity int64 // the largest take that can be allowed
 	fixed    bool  // a Window that does not slide
@@ -106,7 +125,7 @@ type version struct {
 }
 
 func newVersion(d Def, gen int, record bool) *version {
-	v := &version{gen: uint16(gen), record: record, fastHeader: header{flags: bodyMask}, Def: d}
+	v := &version{gen: uint16(gen), record: record, defersSingles: d.DefersSingles(), fastHeader: header{flags: bodyMask}, Def: d}
 	switch d.Kind {
 	case Bucket:
 		v.capacity = v.Bucket.Burst()

@@ -153,6 +153,14 @@ func (l *Limit) MaxCapacity(now int64) (burst, rate float64) {
 	return max(burst, l.peakBurst), max(rate, l.peakRate)
 }
 
+// DefersSingles reports whether [DefersSingles] may hold for some key. Like [Limit.MaxCapacity], it
+// covers past overrides too.
+func (l *Limit) DefersSingles() bool {
+	l.table.pool.mu.Lock()
+	defer l.table.pool.mu.Unlock()
+	return l.current.Load().defersSingles || l.HasOverrides() && l.overrideDefers
+}
+
 // capacity returns v's burst and rate per second, or zeros if it does not count events.
 func (t *Table) capacity(v *version, now int64) (burst, rate float64) {
 	switch burst = float64(v.capacity); v.Kind {

@@ -115,6 +115,7 @@ func (p *versionPool) acquire(l *Limit, d Def, now int64, hint *version) *versio
 		v.limit = l.index
 		burst, rate := l.table.capacity(v, now)
 		l.peakBurst, l.peakRate = max(l.peakBurst, burst), max(l.peakRate, rate)
+		l.overrideDefers = l.overrideDefers || v.defersSingles
 		if p.byHash == nil {
 			p.byHash = make(map[uint64]*version)
 		}

@@ -116,9 +116,10 @@ func (m *model) charge(l *Limit, hash uint64, now, n, start, debt int64) {
 
 func (m *model) hurry(k *modelKey, now int64) {
 	left := k.def.Bucket.Remaining(k.state, now)
-	threshold := max(2, left/(2*m.nodes))
-	if left < m.nodes-1 {
-		threshold = 1
+	threshold := max(1, left/(2*m.nodes))
+	largeOrFast := k.def.Bucket.Burst() >= 100 || k.def.Bucket.PerSecond() >= 1
+	if largeOrFast && left >= m.nodes-1 {
+		threshold = max(threshold, 2)
 	}
 	if k.dirty && k.unsent.N >= threshold {
 		k.urgent = true

@@ -49,7 +49,7 @@ func (t *Table) refundWith(l *Limit, hash uint64, now int64, r Row, f func(*Tabl
 	refunded, poke := int64(0), false
 	if i >= 0 {
 		if refunded = f(t, s, i, l, v, now, r); refunded > 0 {
-			poke = t.markChangedLocked(s, i, t.remainingLocked(s, &s.entries[i], v, now), now)
+			poke = t.markChangedLocked(s, i, v, t.remainingLocked(s, &s.entries[i], v, now), now)
 		}
 	}
 	s.mu.Unlock()
@@ -248,7 +248,7 @@ func (t *Table) borrowLocked(s *shard, i int, v *version, now, n int64) (wait in
 	if v.record {
 		e.unsent = v.Bucket.Extend(e.unsent, now, n)
 	}
-	return wait, v.record && t.markChangedLocked(s, i, v.Bucket.Remaining(e.state, now), now), true
+	return wait, v.record && t.markChangedLocked(s, i, v, v.Bucket.Remaining(e.state, now), now), true
 }
 
 // maxDatingError is how much later than its origin a node can have dated an event, in nanoseconds.

@@ -111,7 +111,7 @@ func (t *Table) finishChargeLocked(s *shard, l *Limit, v *version, i int, now in
 	if s.groups[i/groupCells].dirty&cellBit(i) == 0 {
 		return false
 	}
-	return t.markChangedLocked(s, i, t.remainingLocked(s, e, v, now), now)
+	return t.markChangedLocked(s, i, v, t.remainingLocked(s, e, v, now), now)
 }
 
 // chargeEntry charges an entry that is up to date with v.

@@ -235,7 +235,7 @@ func (t *Table) Expedite(l *Limit, hash uint64, now int64) {
 	poke := false
 	if v := t.versionLocked(s, l, hash, now); v.record {
 		i := t.lookupLocked(s, l, v, hash, now)
-		poke = i >= 0 && t.markChangedLocked(s, i, 0, now)
+		poke = i >= 0 && t.markChangedLocked(s, i, v, 0, now)
 	}
 	s.mu.Unlock()
 	if poke {

@@ -53,7 +53,7 @@ func (t *Table) restore(l *Limit, hash uint64, now int64, saved *Saved) {
 	default:
 		t.restoreLog(s, e, v, now, saved)
 	}
-	poke := t.markChangedLocked(s, i, t.remainingLocked(s, e, v, now), now)
+	poke := t.markChangedLocked(s, i, v, t.remainingLocked(s, e, v, now), now)
 	s.mu.Unlock()
 	if poke {
 		t.poke()
@@ -218,7 +218,7 @@ func (t *Table) mergeLocked(s *shard, l *Limit, v *version, i int, now int64, o 
 	e := &s.entries[i]
 	t.refreshLocked(s, i, l, v, now)
 	t.mergeEntry(s, e, v, now, o, s.withUnsent(o.More, l, v, e))
-	return v.Kind != Unknown && t.markChangedLocked(s, i, t.remainingLocked(s, e, v, now), now)
+	return v.Kind != Unknown && t.markChangedLocked(s, i, v, t.remainingLocked(s, e, v, now), now)
 }
 
 // withUnsent returns a copy of deltas with the unsent ones of e added.

@@ -53,7 +53,7 @@ func (t *Table) Take(l *Limit, hash uint64, now, n int64) Result {
 	left := v.Bucket.Left(reset)
 	s.addAllowed(1)
 	if v.record && t.needsMark(g, 1<<(cell&(groupCells-1)), e.unsent.N, left) {
-		return t.finishTake(s, at*groupCells+cell, now, left)
+		return t.finishTake(s, v, at*groupCells+cell, now, left)
 	}
 	s.mu.Unlock()
 	return Result{true, left, 0, reset}
@@ -70,10 +70,10 @@ func (g *group) likelyCell(hash uint64) int {
 }
 
 // finishTake marks cell i after an allowed take, unlocks the shard and returns the result.
-func (t *Table) finishTake(s *shard, i int, now, left int64) Result {
+func (t *Table) finishTake(s *shard, v *version, i int, now, left int64) Result {
 	e := &s.entries[i]
 	reset := untilFull(e.state, now)
-	poke := t.markLocked(s, i, e.unsent.N, left, now)
+	poke := t.markLocked(s, i, v, e.unsent.N, left, now)
 	s.mu.Unlock()
 	if poke {
 		t.poke()
@@ -138,7 +138,7 @@ func (t *Table) takeSlow(s *shard, l *Limit, v *version, hash uint64, now, n int
 	s.mu.invalidate()
 	s.countsFor(l).addAllowed(n)
 	if v.record {
-		return t.finishTake(s, i, now, left)
+		return t.finishTake(s, v, i, now, left)
 	}
 	reset := untilFull(e.state, now)
 	s.mu.Unlock()
@@ -152,7 +152,7 @@ func (t *Table) takeWindow(s *shard, l *Limit, v *version, i int, now, n int64) 
 	if r.OK {
 		s.mu.invalidate()
 		s.countsFor(l).addAllowed(n)
-		poke = v.record && t.markChangedLocked(s, i, r.Remaining, now)
+		poke = v.record && t.markChangedLocked(s, i, v, r.Remaining, now)
 	} else {
 		s.countsFor(l).addDenied(n)
 		if v.gen != overrideGen {

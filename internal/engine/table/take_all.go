@@ -285,8 +285,9 @@ const maxFastTakes = 4
 // fastOp is the working state of one Ask in takeAllFast.
 type fastOp struct {
 	s    *shard
+	v    *version
 	cell int
-	mark bool       // the cell lacks a dirty or urgent bit
+	mark bool       // the cell may lack a dirty or urgent bit
 	prev bucketBody // the entry's previous body (of any type), for rollback
 }
 
@@ -321,7 +322,7 @@ func (t *Table) takeAllFast(asks []Ask, now int64, into []Result) bool {
 			continue
 		}
 		q.s.countsFor(asks[i].Limit).addAllowed(asks[i].N)
-		if q.mark && t.markChangedLocked(q.s, q.cell, into[i].Remaining, q.s.latest) {
+		if q.mark && t.markChangedLocked(q.s, q.cell, q.v, into[i].Remaining, q.s.latest) {
 			poke = true
 		}
 	}
@@ -349,7 +350,7 @@ func (t *Table) consumeFast(q *fastOp, a *Ask, now int64, r *Result) bool {
 		return t.consumeGeneral(q, a, now, r)
 	}
 	now = s.advance(now)
-	q.cell, q.prev = i, e.bucketBody
+	q.v, q.cell, q.prev = v, i, e.bucketBody
 	var unrecorded bucket.Run
 	reset := v.Bucket.SpendOne(&e.state, e.run(v, &unrecorded), now)
 	if reset < 0 {
@@ -375,7 +376,7 @@ func (t *Table) consumeGeneral(q *fastOp, a *Ask, now int64, r *Result) bool {
 	if e.gen != v.gen || e.flags&banned != 0 || v.Kind != Bucket && v.Kind != Window || q.s.downgraded(e, v, now) {
 		return false
 	}
-	q.mark, q.prev = v.record, e.bucketBody
+	q.v, q.mark, q.prev = v, v.record, e.bucketBody
 	if v.Kind == Window {
 		*r = t.consumeWindow(e.window(), v, now, a.N, v.record)
 	} else {

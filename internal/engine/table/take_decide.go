@@ -42,18 +42,18 @@ func (t *Table) consumeLocked(s *shard, i int, v *version, now, n int64, replica
 	if r.OK = r.RetryAfter == 0; !r.OK {
 		return r, false
 	}
-	return r, v.record && t.markChangedLocked(s, i, r.Remaining, now)
+	return r, v.record && t.markChangedLocked(s, i, v, r.Remaining, now)
 }
 
 // markChangedLocked updates the dirty and urgent bits of cell i after a change that leaves
 // left events in its budget. It reports whether to call poke.
-func (t *Table) markChangedLocked(s *shard, i int, left, now int64) bool {
+func (t *Table) markChangedLocked(s *shard, i int, v *version, left, now int64) bool {
 	g, bit := &s.groups[i/groupCells], cellBit(i)
 	unsent := s.entries[i].pending()
 	if unsent == 0 && g.dirty&bit == 0 {
 		return false
 	}
-	return t.needsMark(g, bit, unsent, left) && t.markLocked(s, i, unsent, left, now)
+	return t.needsMark(g, bit, unsent, left) && t.markLocked(s, i, v, unsent, left, now)
 }
 
 func (t *Table) consumeWindow(w *windowBody, v *version, now, n int64, replicate bool) (r Result) {
@@ -273,14 +273,14 @@ func (e *entry) run(v *version, scratch *bucket.Run) *bucket.Run {
 	return scratch
 }
 
-// needsMark reports whether a cell lacks a dirty or urgent bit that it should have.
+// needsMark reports whether a cell may lack a dirty or urgent bit that it should have.
 func (t *Table) needsMark(g *group, bit uint8, unsent, left int64) bool {
-	return g.dirty&bit == 0 || g.urgent&bit == 0 && t.isUrgent(unsent, left)
+	return g.dirty&bit == 0 || g.urgent&bit == 0 && t.reachesThreshold(unsent, left)
 }
 
 // markLocked marks cell i dirty, and urgent if it qualifies. It reports whether to call
 // poke.
-func (t *Table) markLocked(s *shard, i int, unsent, left, now int64) bool {
+func (t *Table) markLocked(s *shard, i int, v *version, unsent, left, now int64) bool {
 	g, bit := &s.groups[i/groupCells], cellBit(i)
 	if g.dirty&bit == 0 {
 		g.dirty |= bit
@@ -288,7 +288,7 @@ func (t *Table) markLocked(s *shard, i int, unsent, left, now int64) bool {
 			t.dirty.set(s.index)
 		}
 	}
-	if g.urgent&bit != 0 || !t.isUrgent(unsent, left) {
+	if g.urgent&bit != 0 || !t.isUrgent(v, unsent, left) {
 		return false
 	}
 	g.urgent |= bit
@@ -299,14 +299,18 @@ func (t *Table) markLocked(s *shard, i int, unsent, left, now int64) bool {
 	return !t.poked.Load() && t.poked.CompareAndSwap(false, true)
 }
 
-// isUrgent reports whether |unsent| ≥ max(1, left/2N), where N is the number of nodes. A single event
-// is not urgent while one is left for each other node, or a small limit would send every take.
-func (t *Table) isUrgent(unsent, left int64) bool {
-	nodes := t.nodes.Load()
-	if unsent == 0 || unsent == 1 && left >= nodes-1 {
+// isUrgent reports whether a delta must be sent before the next sync. If v defers single events, one
+// is not urgent while one is left for each other node.
+func (t *Table) isUrgent(v *version, unsent, left int64) bool {
+	if unsent == 0 || unsent == 1 && v.defersSingles && left >= t.nodes.Load()-1 {
 		return false
 	}
-	hi, lo := bits.Mul64(abs(unsent)+1, 2*uint64(nodes))
+	return t.reachesThreshold(unsent, left)
+}
+
+// reachesThreshold reports whether |unsent| ≥ left/2N, rounded down, where N is the number of nodes.
+func (t *Table) reachesThreshold(unsent, left int64) bool {
+	hi, lo := bits.Mul64(abs(unsent)+1, 2*uint64(t.nodes.Load()))
 	return hi != 0 || lo > uint64(left)
 }
 

@@ -73,7 +73,7 @@ func (t *Table) forceLocked(s *shard, l *Limit, i int, v *version, now, n int64,
 	l.recordOvershoot(t.overshootLocked(s, e, v, now))
 	r = t.peekLocked(s, i, v, now, 0)
 	r.OK, r.RetryAfter = true, 0
-	return r, v.record && t.markChangedLocked(s, i, r.Remaining, now)
+	return r, v.record && t.markChangedLocked(s, i, v, r.Remaining, now)
 }
 
 // TakeBelow takes n ≥ 1 events as [Table.Take] does, provided that the key's usage would

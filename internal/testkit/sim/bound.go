@@ -41,8 +41,8 @@ func (n *Node) theta(k *key, p past, at int64) int64 {
 	if k.bucket() {
 		left = k.rated().Remaining(bucket.State{At: p.full}, n.clock.read(at))
 	}
-	if left < nodes-1 {
-		return 1
+	if left < nodes-1 || !k.def.DefersSingles() {
+		return max(1, left/(2*nodes))
 	}
 	return max(2, left/(2*nodes))
 }
