@@ -127,8 +127,9 @@ type Config struct {
 	// [ErrNoStore].
 	Strict Store
 	// StrictTimeout is how long a take waits for the store or the key's owner before
-	// [Limit.OnFailure] decides it. Range: 1ms to 1m. Default: 50ms, or for a distant
-	// owner six of its measured round trips.
+	// [Limit.OnFailure] decides it. Range: 1ms to 1m. Default: 50ms for the store. For an
+	// owner it is 500ms, which outlasts CPU throttling, or six round trips if that is longer;
+	// a context's deadline shortens the 500ms to three quarters of its time, but not below 50ms.
 	StrictTimeout time.Duration
 
 	// Transport carries traffic between nodes, and resolves seeds if it is also a
@@ -234,7 +235,7 @@ func (c *Config) checkBounds(errs *validate.Errors) {
 		errs.AddField("PartitionMemory", "is %v: use 1s to 30 days, or 0 for 10m", c.PartitionMemory)
 	}
 	if c.StrictTimeout != 0 && (c.StrictTimeout < time.Millisecond || c.StrictTimeout > time.Minute) {
-		errs.AddField("StrictTimeout", "is %v: use 1ms to 1m, or 0 for 50ms", c.StrictTimeout)
+		errs.AddField("StrictTimeout", "is %v: use 1ms to 1m, or 0 for the default", c.StrictTimeout)
 	}
 	bounds := []struct {
 		name   string

@@ -136,7 +136,7 @@ func (h *Hold) Release(ctx context.Context) error { return h.Settle(ctx, 0) }
 //
 // If the hold has not been replicated to this node yet, Settle waits for up to 1.5 seconds, or
 // until ctx ends. If the node that created it is unreachable, Settle returns nil and applies the
-// cost when the hold arrives.
+// cost when the hold arrives. A cost of 0 applies then even if Settle has returned the error of ctx.
 func (n *Node) Settle(ctx context.Context, id HoldID, actual int64) error {
 	if actual < 0 {
 		return fmt.Errorf("cannot settle a hold with %d events: use 0 or more", actual)
@@ -145,7 +145,11 @@ func (n *Node) Settle(ctx context.Context, id HoldID, actual int64) error {
 	if done {
 		n.wakeWaiterFor(id)
 	} else {
+		unanswered := err != nil
 		err = n.settleHere(ctx, id, actual)
+		if unanswered && errors.Is(err, ErrNoHold) { // the owner's log has overtaken its response
+			err = nil
+		}
 	}
 	if err == nil {
 		n.ownHolds.Settled(id.internal(), actual)
@@ -209,6 +213,10 @@ func (n *Node) awaitAndSettle(ctx context.Context, id HoldID, actual, since int6
 			return held, err
 		}
 		if err := sleep(ctx, pause); err != nil {
+			if actual == 0 { // callers do not repeat a release, so the hold would count until it expires
+				n.withEngine(func(now int64) { _ = n.engine.SettleOnArrival(now, id.maker, id.number, 0) })
+				n.ownHolds.Settled(id.internal(), 0)
+			}
 			return held, err
 		}
 	}

@@ -162,11 +162,14 @@ func (n *Node) loadState() (*persist.Saver, error) {
 }
 
 // openOwnerMode runs on every node, because a node can own keys of limits that only its peers
-// define. If adaptive is set, the wait for an owner follows its round trip.
+// define. If adaptive is set, the wait for an owner allows for its round trip and for CPU throttling.
 func (n *Node) openOwnerMode(adaptive bool) {
 	check := &distanceCheck{node: n, fixedTimeout: !adaptive}
 	n.forwarder = forward.New(forward.Config{
-		Timeout: n.cfg.StrictTimeout, Logger: n.cfg.Logger, Late: owner.UndoLate,
+		Timeout: n.cfg.StrictTimeout, Logger: n.cfg.Logger, Name: n.peerName, TripOnSilence: adaptive,
+		Late: func(ctx context.Context, from uint64, req, resp []byte, age time.Duration) {
+			n.owner.UndoLate(ctx, from, req, resp, age)
+		},
 		TimeoutFor: func(to uint64) time.Duration { return n.owner.Timeout(to) },
 		Dial:       func(ctx context.Context, to uint64) (*cluster.Stream, error) { return n.cluster.Dial(ctx, to) },
 		Handle:     func(from uint64, req, resp []byte) ([]byte, error) { return n.owner.Handle(from, req, resp) },

@@ -241,15 +241,16 @@ func (l *Limiter) overrideChanged(ctx context.Context, y replica.Layer, key stri
 	}
 }
 
-// settleAtOwner forwards a settlement, unless the hold is known to be of another mode.
+// settleAtOwner forwards a settlement, unless the hold is known to be settled or of another mode. Its
+// results are those of [owner.Coordinator.Settle].
 func (n *Node) settleAtOwner(ctx context.Context, id op.HoldID, actual int64) (done bool, err error) {
 	if !n.owner.Active() {
 		return false, nil
 	}
 	n.mu.Lock()
-	limit := n.engine.HeldBy(id.Maker, id.Number)
+	limit, settled := n.engine.HeldBy(id.Maker, id.Number), n.engine.Settled(id.Maker, id.Number)
 	n.mu.Unlock()
-	if s := n.limits.withHandle(n.table.Lookup(limit)); s != nil && s.route() != op.Owner {
+	if s := n.limits.withHandle(n.table.Lookup(limit)); settled || s != nil && s.route() != op.Owner {
 		return false, nil
 	}
 	return n.owner.Settle(ctx, id, actual)

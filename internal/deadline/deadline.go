@@ -42,3 +42,12 @@ func Budget(ctx context.Context, timeout time.Duration) time.Duration {
 func WithBudget(ctx context.Context, timeout time.Duration) context.Context {
 	return context.WithValue(ctx, cutoffKey{}, time.Now().Add(Budget(ctx, timeout)))
 }
+
+// Left returns the time until the deadline of ctx, and whether it has one.
+func Left(ctx context.Context) (time.Duration, bool) {
+	at, ok := ctx.Deadline()
+	if !ok {
+		return 0, false
+	}
+	return time.Until(at), true
+}

@@ -51,7 +51,7 @@ func TestOwnerCrash(t *testing.T) {
 func TestFrozenPeer(t *testing.T) {
 	const timeout, roundTrip = 50 * time.Millisecond, 2 * time.Millisecond
 	nodetest.Run(t, func(r *nodetest.Rig) {
-		nodes := r.Cluster(3)
+		nodes, _ := openWithTimeout(r, 3, timeout)
 		healthy, frozen := ownedKeys(r, nodes[1], 20), ownedKeys(r, nodes[2], 20)
 		define(r, nodes, login)
 		r.Net.Split(nodetest.IP(2))

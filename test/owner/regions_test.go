@@ -25,19 +25,23 @@ type regions struct {
 	nodes     []*stint.Node
 	roundTrip time.Duration
 	configure func(*stint.Config)
-
-	mu  sync.Mutex
-	log bytes.Buffer // of all nodes
+	sharedLog
 }
 
-func (r *regions) Write(b []byte) (int, error) {
+// sharedLog collects the logs of all nodes.
+type sharedLog struct {
+	mu  sync.Mutex
+	log bytes.Buffer
+}
+
+func (r *sharedLog) Write(b []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.log.Write(b)
 }
 
 // logged counts the occurrences of text in the log.
-func (r *regions) logged(text string) int {
+func (r *sharedLog) logged(text string) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return strings.Count(r.log.String(), text)
@@ -192,7 +196,7 @@ func TestLateResponseCountsOnce(t *testing.T) {
 	for name, consume := range consumers {
 		t.Run(name, func(t *testing.T) {
 			nodetest.Run(t, func(r *nodetest.Rig) {
-				nodes := r.Cluster(2)
+				nodes, _ := openWithTimeout(r, 2, 50*time.Millisecond)
 				key := ownedKeys(r, nodes[1], 1)[0]
 				for _, l := range logins() {
 					define(r, nodes, l)

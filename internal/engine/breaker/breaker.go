@@ -46,8 +46,15 @@ func (b *Breaker) Fail(epoch uint64, started, now int64) bool {
 	if b.failures, b.lastFailure = b.failures+1, now; b.failures < failureThreshold && !b.halfOpen {
 		return false
 	}
-	*b = Breaker{open: true, epoch: b.epoch + 1, at: now + int64(ProbeInterval)}
+	b.Trip(now)
 	return true
+}
+
+// Trip opens the breaker, unless it is open.
+func (b *Breaker) Trip(now int64) {
+	if !b.open {
+		*b = Breaker{open: true, epoch: b.epoch + 1, at: now + int64(ProbeInterval)}
+	}
 }
 
 // Succeed records a successful call and reports whether it closed a half-open breaker.

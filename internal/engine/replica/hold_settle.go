@@ -82,6 +82,15 @@ func (e *Engine) Charged(maker, id uint64) (n int64, known bool) {
 	return 0, false
 }
 
+// Settled reports whether this node knows that a hold is settled, or will settle it on arrival.
+func (e *Engine) Settled(maker, id uint64) bool {
+	if h := e.holds[holdID{maker, id}]; h != nil {
+		return !h.record.Open
+	}
+	_, deferred := e.deferred[holdID{maker, id}]
+	return deferred || e.ledger.Retired(maker, id)
+}
+
 // Arrival says whether the record of a hold may still reach this node.
 type Arrival int
 

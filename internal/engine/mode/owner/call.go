@@ -16,7 +16,7 @@ type call struct {
 	code  opcode
 	req   op.Request // N and TTL are sent as the opcode defines them
 	res   op.Result
-	limit *Limit // nil at the receiver
+	limit *Limit // nil at the receiver, for a settlement and for the refund of a late response
 	index int    // among the items of a TakeAll
 
 	limitID  uint64
@@ -59,7 +59,7 @@ func (l *Limit) Do(ctx context.Context, req *op.Request, res *op.Result) error {
 		return nil
 	}
 	if req.Kind == op.Hold {
-		ctx = context.WithoutCancel(ctx) // nobody could release the hold of an abandoned call
+		ctx = context.WithoutCancel(c.withinDeadline(ctx)) // nobody could release the hold of an abandoned call
 	}
 	batch := [1]call{l.newCall(opcodes[req.Kind], req)}
 	switch req.Kind {
@@ -162,7 +162,7 @@ func (c *Coordinator) TakeAll(ctx context.Context, items []op.Item, limitOf func
 		calls = calls[n:]
 		switch {
 		case err == nil:
-			ok = !slices.ContainsFunc(batch, func(k call) bool { return !k.res.OK })
+			ok = allAllowed(batch)
 			for i := range batch {
 				item := &items[batch[i].index]
 				item.Res, item.Taken = batch[i].complete(now), ok
@@ -176,13 +176,18 @@ func (c *Coordinator) TakeAll(ctx context.Context, items []op.Item, limitOf func
 	return ok, nil
 }
 
+func allAllowed(calls []call) bool {
+	return !slices.ContainsFunc(calls, func(k call) bool { return !k.res.OK })
+}
+
 // Settle settles a hold on the peer that made it, so that the owner's next decision includes the
-// cost. If done is false, the caller must settle it through the log; it counts once either way.
+// cost. If done is false, the caller must settle it through the log; it counts once either way. An
+// error then means that the peer may have settled it without responding.
 func (c *Coordinator) Settle(ctx context.Context, id op.HoldID, actual int64) (done bool, err error) {
 	if id.Maker == c.x.Self || !slices.Contains(c.gate.View().Owners(), id.Maker) {
 		return false, nil
 	}
-	ctx = context.WithoutCancel(ctx) // the log may not have delivered the hold yet, so nothing else could settle it
+	ctx = context.WithoutCancel(c.withinDeadline(ctx)) // the log may not have delivered the hold yet, so nothing else could settle it
 	batch := [1]call{{code: opSettle, req: op.Request{N: actual}, receipt: op.Receipt{Node: id.Maker, Hold: id.Number}}}
 	switch err := c.send(ctx, id.Maker, batch[:], c.x.Now()); err {
 	case nil:
@@ -190,6 +195,8 @@ func (c *Coordinator) Settle(ctx context.Context, id op.HoldID, actual int64) (d
 		return true, nil
 	case replica.ErrNoHold:
 		return true, err
+	case errUnknown:
+		return false, err
 	}
 	return false, nil
 }

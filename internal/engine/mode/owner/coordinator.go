@@ -23,7 +23,7 @@ type Config struct {
 	Holds        *fallback.Holds // learns of the holds that this node settles for its peers
 	Transport    Transport
 	Timeout      time.Duration // for reaching an owner, including retries
-	Adaptive     bool          // extend Timeout for distant owners
+	Adaptive     bool          // extend Timeout for distant or throttled owners
 	SyncInterval time.Duration
 
 	// Measured is called periodically with the farthest live peer. The engine is locked.

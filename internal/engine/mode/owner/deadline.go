@@ -1,6 +1,11 @@
 package owner
 
-import "time"
+import (
+	"context"
+	"time"
+
+	"github.com/stint-go/stint/internal/engine/op"
+)
 
 // A partition or a pause can hold a request back until long after its sender has fallen back.
 // Executing it then would count its events twice, or let a reset refund later usage. A request
@@ -38,31 +43,63 @@ func (c *Coordinator) expired(peer uint64, deadline int64) bool {
 	return known && c.x.Now()-offset > deadline
 }
 
-// UndoLate returns the requests that refund what an owner consumed for a request whose response
-// came too late. The failure policy has decided that request, and counted it if it was allowed.
-func UndoLate(request, response []byte) (undo [][]byte) {
+// UndoLate refunds what peer consumed for a request, sent age ago, whose response came too late. The
+// failure policy has decided that request, and counted it if it was allowed.
+func (c *Coordinator) UndoLate(ctx context.Context, peer uint64, request, response []byte, age time.Duration) {
 	calls, err := decodeRequest(request, nil)
 	if err != nil {
-		return nil
+		return
 	}
 	if s, err := decodeResponse(response, calls); err != nil || s != statusOK {
-		return nil
+		return
 	}
+	if calls[0].code != opCharge && !allAllowed(calls) { // a batch consumes all or nothing
+		return
+	}
+	sent := c.x.Now() - int64(age)
 	for _, k := range calls {
 		switch {
-		case k.code == opCharge:
-			k.code = opReturn
-		case !k.res.OK: // a batch consumes all or nothing
-			return nil
+		case k.req.N == 0:
 		case k.code == opHold:
-			k.code, k.req.N = opSettle, 0
-		case k.req.N > 0 && (k.code == opTake || k.code == opReserve || k.code == opWait):
-			k.code = opUndo
-		default:
-			continue
+			c.releaseLate(ctx, k.res.Receipt.HoldID())
+		case k.code == opCharge:
+			c.refundLate(ctx, peer, opReturn, k, sent)
+		case k.code == opTake, k.code == opReserve, k.code == opWait:
+			c.refundLate(ctx, peer, opUndo, k, sent)
 		}
-		k.receipt, k.req.TTL, k.deadline = k.res.Receipt, 0, 0
-		undo = append(undo, appendRequest(nil, []call{k}))
 	}
-	return undo
+}
+
+// releaseLate releases a hold at its maker, or else through the log, which outlasts any stall.
+func (c *Coordinator) releaseLate(ctx context.Context, id op.HoldID) {
+	if done, _ := c.Settle(ctx, id, 0); !done {
+		defer c.x.UnlockEngine()
+		_ = c.x.Engine.SettleOnArrival(c.x.LockEngine(), id.Maker, id.Number, 0) // at worst it expires
+	}
+}
+
+// After a stall, a refund must wait until the circuit has closed and the owner has its keys back.
+const (
+	lateRefundPause    = 250 * time.Millisecond
+	lateRefundAttempts = 60
+)
+
+// refundLate sends a refund of k until it may have been executed. It gives up once k's events no longer
+// count, because it would then refund later usage.
+func (c *Coordinator) refundLate(ctx context.Context, peer uint64, code opcode, k call, sent int64) {
+	k.code, k.receipt, k.req.TTL = code, k.res.Receipt, 0
+	for range lateRefundAttempts {
+		now := c.x.Now()
+		if now-sent > k.res.ResetAfter {
+			return
+		}
+		if err := c.send(ctx, peer, []call{k}, now); err != errRetry && err != errUnavailable {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(lateRefundPause):
+		}
+	}
 }

@@ -1,6 +1,11 @@
 package owner
 
-import "time"
+import (
+	"context"
+	"time"
+
+	"github.com/stint-go/stint/internal/deadline"
+)
 
 const (
 	// How often measurements are copied from the engine, and how often while one is missing.
@@ -12,6 +17,10 @@ const (
 	requestRoundTrips = 6
 	// During a handover, a call can visit the old owner, wait for the cedes and dial the new one.
 	handoverRoundTrips = 10
+
+	// A CPU limit stops a container for most of every 100 ms. A request can lose one such period
+	// before it is sent, one at the owner and one on its return, and more behind other work.
+	throttledTimeout = 500 * time.Millisecond
 )
 
 // peerLinks is a snapshot of what the engine has measured about peers. It is immutable.
@@ -63,13 +72,34 @@ func (c *Coordinator) Timeout(peer uint64) time.Duration {
 	if !c.cfg.Adaptive {
 		return c.cfg.Timeout
 	}
-	return max(c.cfg.Timeout, requestRoundTrips*c.RoundTrip(peer))
+	return max(throttledTimeout, requestRoundTrips*c.RoundTrip(peer))
 }
 
 // retryTimeout bounds a call with all its retries. A handover involves every member.
 func (c *Coordinator) retryTimeout() time.Duration {
-	if !c.cfg.Adaptive {
+	switch {
+	case !c.cfg.Adaptive:
 		return c.cfg.Timeout
+	case c.x.Table.Nodes() == 1: // no peer can be throttled
+		return c.promptTimeout()
 	}
+	return max(throttledTimeout, c.promptTimeout())
+}
+
+// promptTimeout is the adaptive time for a call with all its retries if no node is throttled.
+func (c *Coordinator) promptTimeout() time.Duration {
 	return max(c.cfg.Timeout, handoverRoundTrips*time.Duration(c.links.Load().farthest))
+}
+
+// withinDeadline keeps the wait for a throttled owner to three quarters of the caller's time, so that
+// the caller gets a fallback decision instead of its context's error.
+func (c *Coordinator) withinDeadline(ctx context.Context) context.Context {
+	left, ok := deadline.Left(ctx)
+	if !ok || !c.cfg.Adaptive {
+		return ctx
+	}
+	if budget := max(left/4*3, c.promptTimeout()); budget < throttledTimeout {
+		return deadline.WithBudget(ctx, budget)
+	}
+	return ctx
 }

@@ -56,6 +56,7 @@ const stallTimeouts = 4
 // moves the batch to the front and returns its size. Only a request that was certainly not
 // executed is repeated.
 func (c *Coordinator) dispatch(ctx context.Context, calls []call) (int, error) {
+	ctx = c.withinDeadline(ctx)
 	start, view := c.x.Now(), c.gate.View()
 	n, err := c.attempt(ctx, view, calls, start)
 	if err == errRetry {
@@ -144,7 +145,7 @@ func (c *Coordinator) send(ctx context.Context, peer uint64, calls []call, now i
 		c.malformed.Add(1)
 		return errUnknown
 	}
-	if s == statusUnknownLimit && calls[0].code != opSettle {
+	if s == statusUnknownLimit && calls[0].limit != nil {
 		for i := range calls {
 			calls[i].text = calls[i].limit.text
 		}

@@ -43,13 +43,18 @@ type Config struct {
 	// had no effect. While it runs, the peer's later requests wait.
 	Handle func(from uint64, request, response []byte) ([]byte, error)
 
-	// Late is called with a response that arrived after its call had timed out. The requests that
-	// it returns are sent to the same peer, and their responses are ignored.
-	Late func(request, response []byte) [][]byte
+	// Late is called, on a goroutine of its own, with a response that arrived after its call had
+	// timed out. age is the time since that call began. Close cancels ctx and waits for it.
+	Late func(ctx context.Context, from uint64, request, response []byte, age time.Duration)
+
+	// TripOnSilence opens a breaker after two successive timeouts without any reply. It suits long
+	// timeouts. One is not enough, because the caller may have stalled.
+	TripOnSilence bool
 
 	Timeout    time.Duration                 // for each call, including any dial
 	TimeoutFor func(to uint64) time.Duration // replaces Timeout for calls; it must not block
 	Logger     *slog.Logger
+	Name       func(peer uint64) string // for the log
 }
 
 // Forwarder sends and serves one node's requests. It is safe for concurrent use.
@@ -73,6 +78,9 @@ type Forwarder struct {
 func New(cfg Config) *Forwarder {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	if cfg.Name == nil {
+		cfg.Name = func(peer uint64) string { return fmt.Sprintf("%016x", peer) }
 	}
 	if cfg.TimeoutFor == nil {
 		cfg.TimeoutFor = func(uint64) time.Duration { return cfg.Timeout }
@@ -112,13 +120,6 @@ func (f *Forwarder) Call(ctx context.Context, to uint64, request, into []byte) (
 	c.data = reuse(c.data)
 	f.calls.Put(c)
 	return into, err
-}
-
-// followUp sends the requests that Config.Late returns for a late response.
-func (f *Forwarder) followUp(to uint64, request, response []byte) {
-	for _, next := range f.cfg.Late(request, response) {
-		f.wg.Go(func() { _, _ = f.Call(f.ctx, to, next, nil) })
-	}
 }
 
 // Connect dials a peer in the background, so that the first call does not have to.

@@ -2,7 +2,10 @@ package forward
 
 import (
 	"context"
+	"errors"
+	"io"
 	"net"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -59,8 +62,11 @@ type peer struct {
 
 	conn     net.Conn // nil between streams
 	draining bool     // conn takes no more requests
+	stalled  bool     // conn is to be replaced, without waiting for its replies
 	writing  bool     // a goroutine is writing out, without mu
 	out      []byte
+
+	retired map[io.Reader][]pendingCall // the unanswered requests of replaced streams
 
 	// Calls expire in order, so one timer serves them all. Healthy calls do not touch it.
 	timer *time.Timer
@@ -68,7 +74,7 @@ type peer struct {
 }
 
 func newPeer(f *Forwarder, id uint64) *peer {
-	p := &peer{f: f, id: id, wakeup: make(chan struct{}, 1)}
+	p := &peer{f: f, id: id, wakeup: make(chan struct{}, 1), retired: make(map[io.Reader][]pendingCall)}
 	p.ctx, p.cancel = context.WithCancel(f.ctx)
 	p.timer = time.AfterFunc(time.Hour, p.expire)
 	p.timer.Stop()
@@ -148,7 +154,7 @@ func (p *peer) writeLocked() {
 	p.writing = true
 	p.mu.Unlock()
 	_, err := conn.Write(out)
-	if err != nil {
+	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		conn.Close() // the reader reports it
 	}
 	p.mu.Lock()
@@ -158,12 +164,21 @@ func (p *peer) writeLocked() {
 	}
 }
 
-// deliver gives a reply to the oldest request. It returns false if none is waiting for one.
-func (p *peer) deliver(response []byte, err error) bool {
+// deliver gives a reply to the oldest request on conn. It returns errMalformed if none is waiting for
+// one, and io.EOF if conn has no further use.
+func (p *peer) deliver(conn io.Reader, response []byte, err error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if unanswered := p.retired[conn]; len(unanswered) > 0 {
+		p.reportLate(&unanswered[0], response, err)
+		p.retired[conn] = unanswered[1:]
+		if len(unanswered) == 1 {
+			return io.EOF
+		}
+		return nil
+	}
 	if p.written == 0 {
-		return false
+		return errMalformed
 	}
 	s := &p.pending[0]
 	if !s.expired {
@@ -172,15 +187,12 @@ func (p *peer) deliver(response []byte, err error) bool {
 	if s.call != nil {
 		s.call.data = append(s.call.data[:0], response...)
 	}
-	if request := s.request; request != nil && err == nil {
-		response := slices.Clone(response)
-		p.f.wg.Go(func() { p.f.followUp(p.id, request, response) })
-	}
+	p.reportLate(s, response, err)
 	p.removeLocked(0, 1, err)
 	if p.draining && p.written == 0 {
 		p.wake()
 	}
-	return true
+	return nil
 }
 
 // removeLocked ends pending[from:to] with the outcome err.
@@ -210,11 +222,10 @@ func (p *peer) abandon(c *call, cause error, timedOut, blame bool) {
 	case i >= 0:
 		p.pending[i].finish(unknown(cause))
 	}
-	conn, open := p.conn, p.breaker.State().Open()
-	p.mu.Unlock()
-	if blame && open && conn != nil {
-		conn.Close()
+	if blame && p.breaker.State().Open() {
+		p.markStalledLocked()
 	}
+	p.mu.Unlock()
 }
 
 // expire ends the calls that have timed out, and sets the timer for the next one.
@@ -233,6 +244,9 @@ func (p *peer) expire() {
 		if !s.expired {
 			s.expired = true
 			p.failLocked(s.started)
+			if p.f.cfg.TripOnSilence && s.started-p.pending[0].started >= timeout {
+				p.breaker.Trip(now)
+			}
 			if due < p.written {
 				p.timeOutLocked(s)
 			}
@@ -243,10 +257,18 @@ func (p *peer) expire() {
 	if due > p.written {
 		p.removeLocked(p.written, due, notSent(context.DeadlineExceeded))
 	}
-	conn, open := p.conn, p.breaker.State().Open()
+	if stuck || p.breaker.State().Open() {
+		p.markStalledLocked()
+	}
 	p.mu.Unlock()
-	if conn != nil && (open || stuck) {
-		conn.Close()
+}
+
+// markStalledLocked makes run replace the stream, if there is one.
+func (p *peer) markStalledLocked() {
+	if p.conn != nil {
+		p.stalled, p.draining = true, true
+		p.conn.SetWriteDeadline(time.Now()) // ends a blocked write
+		p.wake()
 	}
 }
 
@@ -258,7 +280,7 @@ func (p *peer) timeOutLocked(s *pendingCall) {
 	s.finish(unknown(context.DeadlineExceeded))
 }
 
-// failLocked records a failure. Opening the breaker ends the stream and all its calls, so
+// failLocked records a failure. Opening the breaker retires the stream and ends its calls, so
 // none outlives its epoch.
 func (p *peer) failLocked(started int64) {
 	now := p.f.now()

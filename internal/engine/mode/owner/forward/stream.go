@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"runtime"
@@ -20,16 +19,14 @@ var errPeerClosing = errors.New("peer is shutting down")
 // probe of an open breaker: only a running process completes the handshake.
 func (p *peer) run() {
 	defer p.stop()
-	log := p.f.cfg.Logger.With("peer", fmt.Sprintf("%016x", p.id))
+	log := outageLog{f: p.f, peer: p.id}
 	for open := false; ; {
 		started := p.f.now()
 		ctx, cancel := context.WithTimeout(p.ctx, max(breaker.ProbeTimeout, p.timeout()))
 		stream, err := p.f.cfg.Dial(ctx, p.id)
 		cancel()
 		if err == nil {
-			if open {
-				log.Info("owner reachable again: resuming forwarding")
-			}
+			log.connected()
 			open, err = false, p.use(stream)
 			started = p.f.now()
 		}
@@ -39,10 +36,9 @@ func (p *peer) run() {
 		if err == nil {
 			continue
 		}
-		if p.failQueued(started, err) && !open {
-			open = true
-			log.Warn("owner unreachable: circuit breaker open, applying on_failure policies", "err", err)
-		}
+		wasOpen := open
+		open = p.failQueued(started, err)
+		log.failed(err, wasOpen, open)
 		if !p.awaitDial(open) {
 			return
 		}
@@ -94,11 +90,11 @@ func (p *peer) stop() {
 	p.removeLocked(0, len(p.pending), notSent(net.ErrClosed))
 }
 
-// use sends requests on a stream and closes it. It returns why the stream broke, or nil if it
-// was drained on purpose. No written request is pending afterwards.
+// use sends requests on a stream and closes or retires it. It returns why the stream broke, or nil
+// if it was drained on purpose. No written request is pending afterwards.
 func (p *peer) use(stream *cluster.Stream) error {
 	p.mu.Lock()
-	p.conn, p.draining = stream, false
+	p.conn, p.draining, p.stalled = stream, false, false
 	if p.breaker.State().Open() {
 		p.breaker.FinishProbe(p.f.now(), true)
 	}
@@ -114,11 +110,17 @@ func (p *peer) use(stream *cluster.Stream) error {
 			p.f.malformed.Add(1)
 		}
 		p.mu.Lock()
-		p.conn = nil
+		if p.conn == stream {
+			p.conn = nil
+		}
+		delete(p.retired, stream)
 		p.mu.Unlock()
 		stream.Close()
 	}()
 	drained := p.writeRequests(stream, broken) && p.drain(broken)
+	if p.retire(stream, broken) {
+		return context.DeadlineExceeded
+	}
 	stream.Close()
 	<-broken
 
@@ -131,22 +133,26 @@ func (p *peer) use(stream *cluster.Stream) error {
 	}
 	switch {
 	case p.breaker.State().Open():
-		return context.DeadlineExceeded // expire closed the stream
+		return context.DeadlineExceeded // the stream has stalled
 	case drained:
 		return nil
 	}
 	return err
 }
 
-// writeRequests writes what callers have queued. It returns false when the stream breaks, and
-// true when it is no longer wanted.
+// writeRequests writes what callers have queued. It returns false when the stream breaks or
+// stalls, and true when it is no longer wanted.
 func (p *peer) writeRequests(stream *cluster.Stream, broken <-chan struct{}) bool {
 	for {
 		p.mu.Lock()
 		if p.writableLocked() {
 			p.writeLocked()
 		}
+		stalled := p.stalled
 		p.mu.Unlock()
+		if stalled {
+			return false
+		}
 		select {
 		case <-p.wakeup:
 			runtime.Gosched() // let runnable callers add to this write
@@ -197,8 +203,8 @@ func (p *peer) readReplies(conn io.Reader) error {
 		case kind != kindResponse:
 			return errMalformed
 		}
-		if !p.deliver(payload, err) {
-			return errMalformed
+		if err := p.deliver(conn, payload, err); err != nil {
+			return err
 		}
 	}
 }
