@@ -25,6 +25,7 @@ import (
 	"github.com/stint-go/stint/internal/engine/sample"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/engine/waitq"
+	"github.com/stint-go/stint/internal/keepalive"
 	"github.com/stint-go/stint/internal/keyfile"
 	"github.com/stint-go/stint/internal/validate"
 )
@@ -56,6 +57,8 @@ type Node struct {
 
 	keys        *keyfile.Reloader // nil without a key file
 	keysStopped chan struct{}     // closed when it is no longer watched; nil if it never was
+
+	requestSlots keepalive.Set // the holds that middleware is renewing
 
 	incarnation uint64 // identifies this run of the node
 
@@ -257,6 +260,10 @@ func (n *Node) Ready(ctx context.Context) error {
 // If ctx ends first, Close stops waiting and returns an error that says what was not
 // delivered. The node shuts down in either case. Later calls return the same result.
 //
+// Close first releases the [Concurrency] slots of requests that are still in the node's
+// middleware, such as WebSockets, and denies those that wait for a slot. Holds from
+// [Limiter.Hold] stay open.
+//
 // A closed node still makes decisions, so that a draining server stays limited, but it no
 // longer exchanges usage with peers.
 func (n *Node) Close(ctx context.Context) error {
@@ -267,6 +274,7 @@ func (n *Node) Close(ctx context.Context) error {
 
 func (n *Node) shutdown(ctx context.Context) (err error) {
 	close(n.leaving)
+	n.requestSlots.ReleaseAll(ctx)
 	flushed := make(chan error, 1)
 	if n.strict != nil {
 		go func() { flushed <- n.strict.Close(ctx) }()
@@ -274,6 +282,7 @@ func (n *Node) shutdown(ctx context.Context) (err error) {
 	handedOver := false
 	if n.cluster != nil {
 		handedOver = n.handOver(ctx)
+		n.requestSlots.ReleaseAll(ctx) // of requests that began meanwhile
 		err = n.leave(ctx)
 		n.forwarder.Close()
 		if cerr := n.cluster.Close(ctx); err == nil {

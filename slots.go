@@ -12,6 +12,7 @@ import (
 	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/turns"
 	"github.com/stint-go/stint/internal/engine/waitq"
+	"github.com/stint-go/stint/internal/keepalive"
 	"github.com/stint-go/stint/internal/saturate"
 )
 
@@ -186,5 +187,28 @@ func (n *Node) renewInMemory(ctx context.Context, id HoldID, ttl time.Duration) 
 		if err := sleep(ctx, pause); err != nil {
 			return 0, err
 		}
+	}
+}
+
+// A slotKeeper is a node, a taker that embeds one, or a hold.
+type slotKeeper interface {
+	keptSlots() *keepalive.Set
+}
+
+func (n *Node) keptSlots() *keepalive.Set {
+	if n == nil { // embedded in a taker that does not use it
+		return nil
+	}
+	return &n.requestSlots
+}
+
+func (h *Hold) keptSlots() *keepalive.Set { return keepalive.Of(h.node) }
+
+func init() {
+	keepalive.Of = func(v any) *keepalive.Set {
+		if k, ok := v.(slotKeeper); ok {
+			return k.keptSlots()
+		}
+		return nil
 	}
 }

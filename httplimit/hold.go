@@ -29,8 +29,13 @@ type lease struct {
 
 	estimate estimate // zero for slots
 
-	slots        bool   // the limit is a concurrency limit
-	stopRenewing func() // nil unless slots are held
+	slots        bool                        // the limit is a concurrency limit
+	releaseSlots func(context.Context) error // nil unless slots are held
+}
+
+// expired reports whether err, from settling the hold, is explained by its TTL.
+func (l *lease) expired(err error) bool {
+	return errors.Is(err, stint.ErrNoHold) && !time.Now().Before(l.expires)
 }
 
 // held reports whether r uses a hold instead of a take.
@@ -104,7 +109,7 @@ func (m *limiter) acquire(ctx context.Context, r *Ruling) (h *stint.Hold, err er
 	}
 	r.lease.hold, held = h, r.N
 	if r.lease.slots && h.ID() != (stint.HoldID{}) { // a client that fails open holds nothing
-		r.lease.stopRenewing = m.keepSlots(ctx, h)
+		r.lease.releaseSlots = m.keepSlots(ctx, h)
 	}
 	return h, nil
 }
@@ -172,11 +177,14 @@ func (m *limiter) endLeases(ctx context.Context, rulings []Ruling) {
 
 // settle ends r's hold. It charges the cost if the check had failed or the hold is long expired.
 func (m *limiter) settle(ctx context.Context, r *Ruling) (err error) {
-	if stop := r.lease.stopRenewing; stop != nil {
-		stop()
+	if release := r.lease.releaseSlots; release != nil {
 		if m.SlotWait > 0 && m.node == nil {
 			defer m.queues.Wake(queueKey(called(r.base), r.Key))
 		}
+		if err := release(ctx); !r.lease.expired(err) {
+			return err
+		}
+		return nil
 	}
 	var cost int64
 	if res := r.lease.result; res != nil && !r.lease.slots {
@@ -184,7 +192,7 @@ func (m *limiter) settle(ctx context.Context, r *Ruling) (err error) {
 	}
 	defer r.lease.estimate.end(cost)
 	if h := r.lease.hold; h != nil {
-		if err := h.Settle(ctx, cost); !errors.Is(err, stint.ErrNoHold) || time.Now().Before(r.lease.expires) {
+		if err := h.Settle(ctx, cost); !r.lease.expired(err) {
 			return err
 		}
 	}

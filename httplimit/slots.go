@@ -1,6 +1,7 @@
 package httplimit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"hash/maphash"
@@ -10,39 +11,21 @@ import (
 	"github.com/stint-go/stint/internal/autoban"
 	"github.com/stint-go/stint/internal/engine/turns"
 	"github.com/stint-go/stint/internal/engine/waitq"
+	"github.com/stint-go/stint/internal/keepalive"
 )
 
-const (
-	// slotTTL is how long a request's slots stay occupied if its process dies.
-	slotTTL = 30 * time.Second
-	// renewInterval leaves time for a few renewals to fail.
-	renewInterval = slotTTL / 4
-)
+// slotTTL is how long a request's slots stay occupied if its process dies.
+const slotTTL = 30 * time.Second
 
 // concurrent reports whether l is a concurrency limit.
 func concurrent(l *stint.Limit) bool { return l.Algorithm == stint.Concurrency }
 
-// keepSlots renews h until stop returns. A handler can outlast its request's context, so the end
-// of ctx does not stop it. A short request starts no goroutine.
-func (m *limiter) keepSlots(ctx context.Context, h *stint.Hold) (stop func()) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	done := make(chan struct{})
-	timer := time.AfterFunc(renewInterval, func() {
-		defer close(done)
-		for ctx.Err() == nil {
-			attempt, end := context.WithTimeout(ctx, renewInterval)
-			if err := h.Renew(attempt, slotTTL); err != nil && ctx.Err() == nil {
-				m.warn(ctx, "renewing a request's concurrency slot failed", &Verdict{OK: true, Err: err})
-			}
-			<-attempt.Done()
-			end()
-		}
+// keepSlots renews h until release is called or its node closes. A handler can outlast its request's
+// context, so the end of ctx does not stop it.
+func (m *limiter) keepSlots(ctx context.Context, h *stint.Hold) (release func(context.Context) error) {
+	return cmp.Or(keepalive.Of(h), &m.remoteSlots).Keep(ctx, h, slotTTL, func(err error) {
+		m.warn(context.WithoutCancel(ctx), "renewing a request's concurrency slot failed", &Verdict{OK: true, Err: err})
 	})
-	return func() {
-		if cancel(); !timer.Stop() {
-			<-done
-		}
-	}
 }
 
 // A peeker reads a key without consuming, as the client of a daemon does.
@@ -50,11 +33,14 @@ type peeker interface {
 	Peek(ctx context.Context, key string, l stint.Limit) (stint.Decision, error)
 }
 
-// awaitSlots waits for n slots for at most SlotWait. If they stay occupied or the queue is full, it
-// returns a denial. l may be nil.
+// awaitSlots waits for n slots for at most SlotWait. If they stay occupied, the queue is full or the
+// node closes, it returns a denial. l may be nil.
 func (m *limiter) awaitSlots(ctx context.Context, l *stint.Limiter, policy stint.Limit, key string, n int64) (h *stint.Hold, err error) {
 	wait, cancel := context.WithTimeout(waitq.WithCapacity(ctx, m.SlotQueue), m.SlotWait)
 	defer cancel()
+	if slots := keepalive.Of(m.taker); slots != nil {
+		defer slots.AddWaiter(cancel)()
+	}
 	switch {
 	case l != nil:
 		h, err = l.WaitHold(wait, key, n, slotTTL)

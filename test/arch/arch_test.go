@@ -27,7 +27,7 @@ var stint = architecture{
 		"internal/engine/breaker": 1, "internal/engine/latency": 1, "internal/keyrate": 1, "internal/autoban": 1, "internal/filewatch": 1, "internal/yamlfile": 1, "internal/totals": 1,
 		"internal/deadline": 1, "internal/redact": 1, "internal/keyform": 2, "internal/mistake": 2,
 
-		"internal/keyfile": 2, "internal/setting": 2,
+		"internal/keepalive": 1, "internal/keyfile": 2, "internal/setting": 2,
 
 		"internal/engine/op": 2, "internal/engine/fairness": 2, "internal/engine/turns": 2, "internal/engine/mode/owner/forward": 2, "cluster/memnet": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
 
@@ -95,12 +95,13 @@ var stint = architecture{
 		"After", "AfterFunc", "LoadLocation", "Local", "NewTicker", "NewTimer", "Now", "Since", "Sleep", "Tick", "Until",
 	},
 	goroutines: []string{
+		"internal/keepalive",
 		"internal/engine/mode/owner/forward", "internal/engine/mode/strict",
 		".", "client", "envoy", "httplimit", "cluster", "cluster/memnet", "internal/testkit/takertest", "strict", "cmd/stint", "internal/daemon", "internal/daemon/load", "internal/testkit/fleet",
 		"internal/daemon/rlserver", "internal/daemon/server", "internal/daemon/demo",
 	},
 	locks: []string{
-		"internal/keyfile",
+		"internal/keepalive", "internal/keyfile",
 		"internal/engine/mode/owner/forward", "internal/engine/latency", "internal/engine/mode/owner", "internal/engine/mode/fallback", "internal/keyrate", "internal/mistake", "internal/daemon", "httplimit",
 		"internal/engine/mode/strict", "internal/engine/persist", "internal/engine/sample", "internal/engine/waitq", "internal/testkit/redistest", "internal/testkit/nodetest", "internal/engine/ownership",
 		".", "client", "envoy", "cluster", "cluster/memnet", "internal/engine/table", "rules", "strict", "cmd/stint", "internal/daemon/load", "internal/testkit/fleet",

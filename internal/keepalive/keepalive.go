@@ -1,0 +1,118 @@
+// Package keepalive renews the concurrency slots of requests, and releases them when their node closes.
+package keepalive
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+// parallelReleases overlaps round trips without flooding an owner or the store.
+const parallelReleases = 32
+
+// A Hold occupies slots, as *stint.Hold does.
+type Hold interface {
+	Renew(ctx context.Context, ttl time.Duration) error
+	Release(ctx context.Context) error
+}
+
+// A Set tracks the holds that are being renewed. The zero value is ready to use, and is safe for
+// concurrent use.
+type Set struct {
+	mu       sync.Mutex
+	renewals map[*renewal]struct{} // until their release has returned, so that ReleaseAll waits for it
+	waits    map[*context.CancelFunc]struct{}
+}
+
+// Of returns the Set of the node behind a taker or a *stint.Hold, or nil if it has none in this
+// process. Package stint sets it.
+var Of func(takerOrHold any) *Set
+
+type renewal struct {
+	set      *Set
+	hold     Hold
+	timer    *time.Timer
+	cancel   context.CancelFunc
+	done     chan struct{} // closed when the timer's function returns
+	released sync.Once
+}
+
+// Keep renews h for ttl at a time, and passes errors to failed. The renewals
+// have ctx's values, but do not end with it. release ends them and releases h, unless the set
+// already has. A hold that is released before its first renewal starts no goroutine.
+func (s *Set) Keep(ctx context.Context, h Hold, ttl time.Duration, failed func(error)) (release func(context.Context) error) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	interval := ttl / 4 // leaves time for a few renewals to fail
+	r := &renewal{set: s, hold: h, cancel: cancel, done: make(chan struct{})}
+	r.timer = time.AfterFunc(interval, func() {
+		defer close(r.done)
+		for ctx.Err() == nil {
+			attempt, end := context.WithTimeout(ctx, interval)
+			if err := h.Renew(attempt, ttl); err != nil && ctx.Err() == nil {
+				failed(err)
+			}
+			<-attempt.Done()
+			end()
+		}
+	})
+	s.mu.Lock()
+	if s.renewals == nil {
+		s.renewals = make(map[*renewal]struct{})
+	}
+	s.renewals[r] = struct{}{}
+	s.mu.Unlock()
+	return r.release
+}
+
+func (r *renewal) release(ctx context.Context) (err error) {
+	r.released.Do(func() {
+		if r.cancel(); !r.timer.Stop() {
+			<-r.done
+		}
+		err = r.hold.Release(ctx)
+		r.set.mu.Lock()
+		defer r.set.mu.Unlock()
+		delete(r.set.renewals, r)
+	})
+	return err
+}
+
+// AddWaiter makes [Set.ReleaseAll] call cancel, which ends a wait for slots, until remove is called.
+// The waiter would otherwise take a released slot just before its process exits.
+func (s *Set) AddWaiter(cancel context.CancelFunc) (remove func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.waits == nil {
+		s.waits = make(map[*context.CancelFunc]struct{})
+	}
+	s.waits[&cancel] = struct{}{}
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.waits, &cancel)
+	}
+}
+
+// ReleaseAll ends the current waits and releases the current holds, until ctx ends. A hold whose
+// release fails expires.
+func (s *Set) ReleaseAll(ctx context.Context) {
+	s.mu.Lock()
+	waits, all := maps.Clone(s.waits), slices.Collect(maps.Keys(s.renewals))
+	s.mu.Unlock()
+	for cancel := range waits {
+		(*cancel)()
+	}
+	var workers sync.WaitGroup
+	for share := range slices.Chunk(all, len(all)/parallelReleases+1) {
+		workers.Go(func() {
+			for _, r := range share {
+				if ctx.Err() == nil {
+					_ = r.release(ctx)
+				}
+			}
+		})
+	}
+	workers.Wait()
+}
