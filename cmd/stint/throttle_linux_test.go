@@ -12,9 +12,16 @@ import (
 	"github.com/stint-go/stint/internal/testkit/fleet"
 )
 
-// Two daemons with 500,000 keys and a tenth of a CPU each are replaced with surge, under traffic.
-func TestDeployOnATenthOfACPU(t *testing.T) {
+// A fast processor needs the smaller share for the copy to take more than ten seconds.
+func TestDeployOnLittleCPU(t *testing.T) {
 	testkit.Soak(t)
+	for _, percent := range []int{10, 4} {
+		t.Run(fmt.Sprint(percent, " percent"), func(t *testing.T) { deployThrottled(t, percent) })
+	}
+}
+
+// deployThrottled replaces two daemons that have 500,000 keys, with surge and under traffic.
+func deployThrottled(t *testing.T, percent int) {
 	const idleKeys, lot, quota = 500_000, 1000, 1_000_000
 	f := fleet.New(fleet.Config{
 		Command: []string{"stint"}, Log: func(line string) { t.Log(line) },
@@ -37,7 +44,7 @@ func TestDeployOnATenthOfACPU(t *testing.T) {
 	}
 	testkit.Eventually(t, time.Minute, "the keys are replicated", f.Settled)
 	for _, n := range old {
-		throttles.Go(func() { throttle(n) })
+		throttles.Go(func() { throttle(n, percent) })
 	}
 
 	history := fleet.NewHistory(keys("api", 100)...)
@@ -46,7 +53,7 @@ func TestDeployOnATenthOfACPU(t *testing.T) {
 	load.Attach(old...)
 	for i, n := range old {
 		added := start(len(old) + 1 + i)
-		throttles.Go(func() { throttle(added) })
+		throttles.Go(func() { throttle(added, percent) })
 		testkit.Eventually(t, 5*time.Minute, added.Name+" is ready", func() bool {
 			time.Sleep(time.Second) // frequent probes would use up its CPU
 			return added.Ready()
@@ -76,9 +83,10 @@ func TestDeployOnATenthOfACPU(t *testing.T) {
 	}
 }
 
-// throttle gives n 10 ms of CPU time in every 100 ms until it exits, as a cgroup's quota does.
-func throttle(n *fleet.Node) {
-	const period, quota = 100 * time.Millisecond, 10 * time.Millisecond
+// throttle gives n a share of one CPU in every 100 ms until it exits, as a cgroup's quota does.
+func throttle(n *fleet.Node, percent int) {
+	const period = 100 * time.Millisecond
+	quota := period * time.Duration(percent) / 100
 	for allowed := cpuTime(n); n.Running(); {
 		end := time.Now().Add(period)
 		allowed = min(allowed, cpuTime(n)) + quota

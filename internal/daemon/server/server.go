@@ -91,11 +91,11 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	defer stopWatchingTokens()
 	s.rules, err = watchRules(s.node, s.daemon, cfg.RulesFile, cfg.Limits, log)
 	if err != nil {
-		return errors.Join(err, leaveCluster(s.node))
+		return errors.Join(err, leaveCluster(s.node, LeaveTimeout))
 	}
 	if err := s.start(listener); err != nil {
 		s.rules.stop()
-		return errors.Join(err, leaveCluster(s.node))
+		return errors.Join(err, leaveCluster(s.node, LeaveTimeout))
 	}
 
 	linger := cfg.Linger
@@ -116,7 +116,7 @@ func (c *Config) openNode() (*stint.Node, error) {
 	}
 	for _, l := range c.Limits {
 		if err := node.SetLimit(l); err != nil {
-			return nil, errors.Join(flagError("limit", err), leaveCluster(node))
+			return nil, errors.Join(flagError("limit", err), leaveCluster(node, LeaveTimeout))
 		}
 	}
 	return node, nil

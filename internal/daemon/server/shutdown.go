@@ -13,7 +13,8 @@ import (
 const (
 	// DrainTimeout is how long shutdown waits for requests in flight.
 	DrainTimeout = 10 * time.Second
-	// LeaveTimeout is how long shutdown waits for the node to leave the cluster gracefully.
+	// LeaveTimeout is how long shutdown waits for the node to leave the cluster gracefully, in
+	// addition to what remains of DrainTimeout.
 	LeaveTimeout = 5 * time.Second
 
 	// flushTimeout is how long clients get to read their responses once every decision is made.
@@ -34,10 +35,11 @@ func (s *instance) shutdown(linger time.Duration) (err error) {
 		defer cancel()
 		s.Frontend.Stop(ctx)
 	}
+	deadline := time.Now().Add(DrainTimeout + LeaveTimeout)
 	if !s.gate.close(DrainTimeout) {
 		err = fmt.Errorf("requests still in flight after %v", DrainTimeout)
 	}
-	return errors.Join(err, leaveCluster(s.node), closeHTTP(s.http))
+	return errors.Join(err, leaveCluster(s.node, time.Until(deadline)), closeHTTP(s.http))
 }
 
 // closeHTTP closes the server. Connections that are still busy after flushTimeout belong to stalled
@@ -52,8 +54,8 @@ func closeHTTP(server *http.Server) error {
 	return server.Close()
 }
 
-func leaveCluster(node *stint.Node) error {
-	ctx, cancel := context.WithTimeout(context.Background(), LeaveTimeout)
+func leaveCluster(node *stint.Node, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if err := node.Close(ctx); err != nil {
 		return fmt.Errorf("leaving the cluster: %w", err)
