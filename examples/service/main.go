@@ -4,9 +4,13 @@
 //	go run ./service -http :8081 -gossip 127.0.0.1:7001
 //	go run ./service -http :8082 -gossip 127.0.0.1:7002 -join 127.0.0.1:7001
 //	for i in $(seq 30); do curl -s -o /dev/null -w '%{http_code} ' localhost:808$((1 + i % 2))/; done
+//
+// Without -gossip and -join, the STINT_ variables configure the node. The files in deploy/embedded
+// run it that way on Kubernetes and Nomad.
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -26,10 +30,13 @@ import (
 	"github.com/stint-go/stint/metrics"
 )
 
+// shutdownTimeout leaves Close time to hand the counts to a new replica, and fits in a grace period of 60 s.
+const shutdownTimeout = 50 * time.Second
+
 func main() {
 	addr := flag.String("http", ":8080", "HTTP listen address")
-	gossip := flag.String("gossip", "", "listen address for cluster traffic; empty for a standalone node")
-	join := flag.String("join", "", "address of another node")
+	gossip := flag.String("gossip", "", "listen address for cluster traffic (default $STINT_GOSSIP, or a standalone node)")
+	join := flag.String("join", "", "address of another node (default $STINT_JOIN)")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -41,7 +48,12 @@ func main() {
 
 // run serves until ctx ends, then shuts down gracefully.
 func run(ctx context.Context, addr, gossip, join string) error {
-	cfg := stint.Config{Bind: gossip, Logger: slog.Default()}
+	cfg, err := stint.ConfigFromEnv()
+	if err != nil {
+		return err
+	}
+	cfg.Logger = slog.Default()
+	cfg.Bind = cmp.Or(gossip, cfg.Bind)
 	if join != "" {
 		cfg.Join = []string{join}
 	}
@@ -54,25 +66,32 @@ func run(ctx context.Context, addr, gossip, join string) error {
 		return errors.Join(err, node.Close(context.Background()))
 	}
 	server := &http.Server{Addr: addr, Handler: handler, ReadHeaderTimeout: 5 * time.Second}
-	slog.Info("serving", "http", addr)
+	slog.Info("serving", "http", addr, "gossip", node.Addr())
 	serveErr := make(chan error, 1)
 	go func() { serveErr <- server.ListenAndServe() }()
 	select {
 	case err = <-serveErr:
 	case <-ctx.Done():
 	}
-	shutdown, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	shutdown, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
 	// Stop the server first, so that the node replicates the usage of the last requests.
 	return errors.Join(err, server.Shutdown(shutdown), node.Close(shutdown))
 }
 
 // service returns the routes: a greeting limited to ten requests per minute for each client,
-// metrics, and a readiness probe.
+// a report with a daily quota for each customer, metrics, and probes.
 func service(node *stint.Node) (http.Handler, error) {
 	limit, err := httplimit.New(node, httplimit.Options{
 		Rules: []httplimit.Rule{{Limit: stint.PerMinute(10).WithName("greetings")}}, // by address
 	})
+	if err != nil {
+		return nil, err
+	}
+	quota, err := httplimit.New(node, httplimit.Options{Rules: []httplimit.Rule{{
+		Limit: stint.Limit{Name: "reports", Events: 100, Per: 24 * time.Hour, Algorithm: stint.SlidingLog},
+		Key:   httplimit.Header("X-Customer"), // set by a gateway that authenticates the caller
+	}}})
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +103,11 @@ func service(node *stint.Node) (http.Handler, error) {
 	mux.Handle("GET /{$}", limit(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintln(w, "hello")
 	})))
+	mux.Handle("GET /report", quota(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintln(w, "your report")
+	})))
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+	mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), 10*time.Millisecond)
 		defer cancel()

@@ -34,8 +34,10 @@ func TestService(t *testing.T) {
 			t.Errorf("request %d: %d, want %d", i, got, want)
 		}
 	}
-	if got := get("/readyz").Code; got != http.StatusOK {
-		t.Errorf("readyz: %d", got)
+	for _, path := range []string{"/report", "/healthz", "/readyz"} {
+		if got := get(path).Code; got != http.StatusOK {
+			t.Errorf("%s: %d", path, got)
+		}
 	}
 	const want = `stint_takes_total{limit="greetings",result="denied",source="shared"} 2`
 	if got := get("/metrics").Body.String(); !strings.Contains(got, want) {
