@@ -19,14 +19,14 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 # A first run is mostly compilation. Tests need no debug information and not Gin's large MessagePack
 # codec. The large dependencies compile faster without inlining, and the tools run faster with more memory.
-TESTING     := test test-sweep test-race test-bench test-install check compat repeat soak
+TESTING     := test test-sweep test-race test-bench test-install test-platforms check compat repeat soak
 NOT_INLINED := github.com/envoyproxy github.com/cncf google.golang.org go.opentelemetry.io github.com/prometheus github.com/redis \
 	github.com/gin-gonic github.com/quic-go github.com/goccy github.com/go-playground go.mongodb.org github.com/klauspost github.com/miekg \
 	k8s.io go.etcd.io github.com/google/gnostic-models github.com/gogo
 $(TESTING): export GOFLAGS := $(GOFLAGS) -tags=nomsgpack -ldflags=-w -gcflags=all=-dwarf=false \
 	$(foreach path,$(NOT_INLINED),'-gcflags=$(path)/...=-dwarf=false -l')
 $(TESTING): export GOGC ?= 400
-test test-sweep test-bench test-install check compat repeat soak: export CGO_ENABLED := 0
+test test-sweep test-bench test-install test-platforms check compat repeat soak: export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := help
 
@@ -58,6 +58,13 @@ test-bench: redis wrk ## test the bench module, which builds the other limiters
 .PHONY: test-install
 test-install: redis ## install each adapter from HEAD into a new module, and run its example
 	@GO="$(GO)" .ci/install-adapters
+
+.PHONY: test-platforms
+test-platforms: export CI := true
+test-platforms: ## deploy an embedded service under Nomad and Kubernetes' DNS, as root on Linux (3 minutes)
+	@.ci/packages ip=iproute2 unshare=util-linux nsenter=util-linux setpriv=util-linux
+	@.ci/conda nomad=1.6.3 consul=1.7.3 coredns=1.8.4 etcd kubernetes-client:kubectl kubernetes-server:kube-apiserver
+	STINT_TEST_SUITE=platforms $(GO) test -vet=off -count 1 -parallel 8 -timeout 15m -v -run '^TestPlatforms$$/$(value RUN)' ./deploy
 
 .PHONY: pin-adapters
 pin-adapters: ## make the adapters require the root module at COMMIT

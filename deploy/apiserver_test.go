@@ -23,7 +23,8 @@ import (
 func TestAPIServer(t *testing.T) {
 	program := testkit.CondaProgram(t, "kubernetes-client:kubectl")
 	output(t, helm(t, "lint", "--strict", chart))
-	kubeconfig := "--kubeconfig=" + startAPIServer(t)
+	file, _ := startAPIServer(t, testkit.FreeAddr(t), testkit.FreeAddr(t), testkit.FreeAddr(t))
+	kubeconfig := "--kubeconfig=" + file
 	kubectl := func(args ...string) *exec.Cmd {
 		return isolated(t, program, append(args, kubeconfig, "--namespace=stint", "--warnings-as-errors")...)
 	}
@@ -38,6 +39,7 @@ func TestAPIServer(t *testing.T) {
 		t.Errorf("want the six released objects to be updated:\n%s", out)
 	}
 
+	output(t, apply("-f", "embedded/kubernetes.yaml"))
 	output(t, kubectl("wait", "--for=condition=Established", "crd/servicemonitors.monitoring.coreos.com"))
 	for name, args := range variants {
 		output(t, apply("-f", render(t, name, args...)))
@@ -59,13 +61,15 @@ func TestAPIServer(t *testing.T) {
 	}
 }
 
-// startAPIServer runs etcd and a dual-stack kube-apiserver on loopback, and returns a kubeconfig file.
-func startAPIServer(t *testing.T) string {
+// startAPIServer runs etcd and a dual-stack kube-apiserver at the given addresses, and returns a
+// kubeconfig file and a client.
+func startAPIServer(t *testing.T, addr, etcdAddr, etcdPeerAddr string) (string, *caller) {
 	etcd, apiserver := testkit.CondaProgram(t, "etcd"), testkit.CondaProgram(t, "kubernetes-server:kube-apiserver")
 	dir, ca, token := t.TempDir(), tlstest.NewCA(t), rand.Text()
-	store := "http://" + testkit.FreeAddr(t)
+	store, peer := "http://"+etcdAddr, "http://"+etcdPeerAddr
 	start(t, isolated(t, etcd, "--data-dir="+filepath.Join(dir, "etcd"), "--unsafe-no-fsync", "--log-level=error",
-		"--listen-client-urls="+store, "--advertise-client-urls="+store, "--listen-peer-urls=http://127.0.0.1:0"))
+		"--listen-client-urls="+store, "--advertise-client-urls="+store,
+		"--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=default="+peer))
 
 	signer, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -73,15 +77,15 @@ func startAPIServer(t *testing.T) string {
 	}
 	block := &pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(signer)}
 	signerFile := write(t, filepath.Join(dir, "signer.key"), string(pem.EncodeToMemory(block)))
-	cert, key := ca.Issue(t, "127.0.0.1")
-	port := fmt.Sprint(testkit.FreePort(t))
-	url := "https://127.0.0.1:" + port
-	start(t, isolated(t, apiserver, "--etcd-servers="+store, "--bind-address=127.0.0.1", "--secure-port="+port,
-		"--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", // an endpoint cannot be on loopback
+	ip, port, _ := strings.Cut(addr, ":")
+	cert, key := ca.Issue(t, ip)
+	url := "https://" + addr
+	start(t, isolated(t, apiserver, "--etcd-servers="+store, "--bind-address="+ip, "--secure-port="+port,
+		"--advertise-address="+ip, "--endpoint-reconciler-type=none", // an endpoint cannot be on loopback
 		"--tls-cert-file="+cert, "--tls-private-key-file="+key, "--authorization-mode=AlwaysAllow", "--anonymous-auth=false",
 		"--token-auth-file="+write(t, filepath.Join(dir, "tokens"), token+",test,test,system:masters\n"),
 		"--service-account-issuer="+url, "--service-account-key-file="+signerFile, "--service-account-signing-key-file="+signerFile,
-		"--service-cluster-ip-range=10.96.0.0/24,fd00::/112"))
+		"--service-cluster-ip-range=10.96.0.0/24,fd96::/112"))
 	admin := newCaller(t, ca, false, token)
 	testkit.Eventually(t, 3*time.Minute, "kube-apiserver is ready", func() bool {
 		status, _ := admin.call(t, url+"/readyz", "")
@@ -93,5 +97,5 @@ clusters: [{name: test, cluster: {server: %q, certificate-authority: %q}}]
 users: [{name: test, user: {token: %q}}]
 contexts: [{name: test, context: {cluster: test, user: test}}]
 current-context: test
-`, url, ca.File, token))
+`, url, ca.File, token)), admin
 }

@@ -34,16 +34,32 @@ type object struct {
 		Replicas    int
 		ServiceName string
 		Endpoints   []endpoint
-		Template    struct{ Spec podSpec }
+		Selector    map[string]any
+		Strategy    struct {
+			RollingUpdate struct{ MaxSurge, MaxUnavailable int }
+		}
+		Template struct {
+			Metadata struct{ Labels map[string]string }
+			Spec     podSpec
+		}
+		PublishNotReadyAddresses bool
 	}
 }
 
 type endpoint struct{ Scheme, Port, Path string }
 
+type probe struct {
+	HTTPGet                                         endpoint
+	PeriodSeconds, TimeoutSeconds, FailureThreshold int
+}
+
 type podSpec struct {
+	TerminationGracePeriodSeconds int
+
 	Containers []struct {
-		Args []string
-		Env  []struct {
+		Image string
+		Args  []string
+		Env   []struct {
 			Name, Value string
 			ValueFrom   struct {
 				FieldRef         struct{ FieldPath string }
@@ -54,8 +70,12 @@ type podSpec struct {
 			Name          string
 			ContainerPort int
 		}
-		VolumeMounts                  []struct{ Name, MountPath string }
-		LivenessProbe, ReadinessProbe struct{ HTTPGet endpoint }
+		VolumeMounts []struct{ Name, MountPath string }
+		Lifecycle    struct {
+			PreStop struct{ Sleep struct{ Seconds int } }
+		}
+
+		StartupProbe, LivenessProbe, ReadinessProbe probe
 	}
 	Volumes []struct {
 		Name      string
@@ -155,22 +175,8 @@ func objects(t *testing.T, file string) (all []object) {
 // of Secrets and ConfigMaps.
 func startPod(t *testing.T, bin string, set object, files map[string]map[string]string, ip string, peers []pod) pod {
 	t.Helper()
-	root, spec := t.TempDir(), set.Spec.Template.Spec
-	c := spec.Containers[0]
-	volumes := map[string]map[string]string{}
-	for _, v := range spec.Volumes {
-		volumes[v.Name] = files[v.Secret.SecretName+v.ConfigMap.Name]
-	}
-	for _, m := range c.VolumeMounts {
-		if err := os.MkdirAll(root+m.MountPath, 0o700); err != nil {
-			t.Fatal(err)
-		}
-		for name, text := range volumes[m.Name] {
-			if err := os.WriteFile(filepath.Join(root, m.MountPath, name), []byte(text), 0o440); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
+	spec := set.Spec.Template.Spec
+	root, c := mountVolumes(t, spec, files), spec.Containers[0]
 	values := map[string]string{"::": ip}
 	for _, p := range c.Ports {
 		values[fmt.Sprint(":", p.ContainerPort)] = net.JoinHostPort(ip, "0")
@@ -220,6 +226,27 @@ func startPod(t *testing.T, bin string, set object, files map[string]map[string]
 		return false
 	})
 	return p
+}
+
+// mountVolumes writes a pod's Secrets and ConfigMaps under a new directory, and returns it.
+func mountVolumes(t *testing.T, spec podSpec, files map[string]map[string]string) string {
+	t.Helper()
+	root, c := t.TempDir(), spec.Containers[0]
+	volumes := map[string]map[string]string{}
+	for _, v := range spec.Volumes {
+		volumes[v.Name] = files[v.Secret.SecretName+v.ConfigMap.Name]
+	}
+	for _, m := range c.VolumeMounts {
+		if err := os.MkdirAll(root+m.MountPath, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		for name, text := range volumes[m.Name] {
+			if err := os.WriteFile(filepath.Join(root, m.MountPath, name), []byte(text), 0o440); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	return root
 }
 
 // caller is an HTTP client with an optional bearer token and Host header.

@@ -64,7 +64,7 @@ spec:
             - {name: http, containerPort: 8080}
             - {name: gossip, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
-          # Liveness checks only the process. Readiness also waits for state transfer.
+          # Liveness checks only the process. Readiness also waits for state transfer, for up to 10 minutes.
           livenessProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 10

@@ -146,7 +146,7 @@ spec:
             - {name: grpc, containerPort: 8081}
             - {name: metrics, containerPort: 9090}
             {{- end }}
-          # Liveness checks only the process. Readiness also waits for state transfer.
+          # Liveness checks only the process. Readiness also waits for state transfer, for up to 10 minutes.
           livenessProbe:
             httpGet: {path: /healthz, port: http{{ if $secrets.tls }}, scheme: HTTPS{{ end }}}
             periodSeconds: 10

@@ -1,0 +1,106 @@
+# A Go service with an embedded Stint node, such as examples/service. Set your image, then:
+#   stint keygen --out stint.keys
+#   kubectl create secret generic api-stint-keys --from-file=stint.keys
+#   kubectl apply -f kubernetes.yaml
+# A NetworkPolicy or service mesh must let the pods reach each other on TCP and UDP port 7946.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: api
+spec:
+  replicas: 3
+  # An old pod stops only when a new one has copied the counts. One replica is then enough.
+  strategy:
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  progressDeadlineSeconds: 720 # longer than the startup probe
+  selector:
+    matchLabels: {app.kubernetes.io/name: api}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: api}
+    spec:
+      # Must cover preStop, and the 50 s that the service gives Server.Shutdown and Node.Close.
+      terminationGracePeriodSeconds: 60
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65534
+        fsGroup: 65534
+        seccompProfile: {type: RuntimeDefault}
+      # The counts are in memory, so keep them on more than one machine.
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: api}
+      containers:
+        - name: api
+          image: registry.example/api:v1
+          env:
+            - {name: STINT_GOSSIP, value: ":7946"}
+            - {name: STINT_ADVERTISE, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: STINT_JOIN, value: "dns+api-peers:7946"}
+            - {name: STINT_KEY_FILE, value: /etc/stint/stint.keys}
+            - {name: GOMEMLIMIT, value: 200MiB} # about 80% of the memory limit
+          ports:
+            - {name: http, containerPort: 8080}
+            - {name: gossip, containerPort: 7946}
+            - {name: gossip-udp, containerPort: 7946, protocol: UDP}
+          # Node.Ready normally takes a second, but up to 45 s with stale DNS and up to 10 minutes
+          # for a slow copy. This probe lets a service wait for it before listening.
+          startupProbe:
+            httpGet: {path: /healthz, port: http}
+            periodSeconds: 1
+            failureThreshold: 660
+          livenessProbe:
+            httpGet: {path: /healthz, port: http}
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: http}
+            periodSeconds: 1
+          # Keep serving until traffic has moved away. This needs Kubernetes 1.30.
+          lifecycle:
+            preStop: {sleep: {seconds: 5}}
+          resources:
+            requests: {cpu: 100m, memory: 256Mi}
+            limits: {memory: 256Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            # Mount the directory: a file mounted with subPath is never updated.
+            - {name: stint-keys, mountPath: /etc/stint, readOnly: true}
+      volumes:
+        - name: stint-keys
+          secret: {secretName: api-stint-keys, defaultMode: 0440}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: api
+spec:
+  selector: {app.kubernetes.io/name: api}
+  ports:
+    - {name: http, port: 80, targetPort: http}
+---
+# Discovery. It lists pods that are not ready, so that pods that start together find each other.
+apiVersion: v1
+kind: Service
+metadata:
+  name: api-peers
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: api}
+  ports:
+    - {name: gossip, port: 7946}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: api
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: api}
