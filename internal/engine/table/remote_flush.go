@@ -114,6 +114,21 @@ func (s *shard) prefetchLocked(urgentOnly bool) (sum uint64) {
 	return sum
 }
 
+// markClean clears the dirty and urgent bits of cell i, and reports whether it was dirty.
+func (s *shard) markClean(i int) bool {
+	g, bit := &s.groups[i/groupCells], cellBit(i)
+	if g.dirty&bit == 0 {
+		return false
+	}
+	s.dirtyCount--
+	if g.urgent&bit != 0 {
+		s.urgentCount--
+	}
+	g.dirty &^= bit
+	g.urgent &^= bit
+	return true
+}
+
 func (g *group) marked(urgentOnly bool) uint8 {
 	if urgentOnly {
 		return g.urgent

@@ -41,6 +41,11 @@ const (
 
 	// bodyMask selects the body type. If no bit is set, it is a bucketBody.
 	bodyMask = unknown | windowed | logged
+
+	// The high byte is the Table.epoch in which a window or log was inserted. It is 0 in a bucket,
+	// because the fast path compares whole headers.
+	epochShift       = 8
+	epochMask  flags = 0xff << epochShift
 )
 
 // bucketBody is the entry body for a token bucket.
@@ -103,7 +108,7 @@ func bodyFlags(k Kind) flags {
 // reset sets the body to the state of an absent key under v.
 func (e *entry) reset(v *version) {
 	e.bucketBody = bucketBody{}
-	e.flags = e.flags&^bodyMask | bodyFlags(v.Kind)
+	e.flags = e.flags&^(bodyMask|epochMask) | bodyFlags(v.Kind)
 	e.gen = v.gen
 	switch v.Kind {
 	case Bucket:

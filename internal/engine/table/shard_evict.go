@@ -5,19 +5,17 @@ import (
 	"math/bits"
 
 	"github.com/stint-go/stint/bucket"
-	"github.com/stint-go/stint/internal/saturate"
 	"github.com/stint-go/stint/window"
 )
-
-// evictionSample is the minimum number of candidates that an eviction compares. Groups are
-// always scanned whole.
-const evictionSample = 8
 
 // insertLocked creates an entry for an absent key and returns its cell, or -1 if the table
 // is full and nothing can be evicted. Inserting an overflow entry always succeeds.
 func (t *Table) insertLocked(s *shard, l *Limit, v *version, hash uint64, now int64) int {
 	e := entry{hash: hash, header: header{limit: l.index}}
 	e.reset(v)
+	if v.Kind == Window || v.Kind == Log {
+		e.flags |= flags(t.epoch()) << epochShift
+	}
 	if s.side != nil {
 		if _, known := s.side.bans[banID{hash, l.index}]; known {
 			e.flags |= banned
@@ -47,7 +45,7 @@ func (t *Table) insertLocked(s *shard, l *Limit, v *version, hash uint64, now in
 	return i
 }
 
-// reserveLocked reserves capacity for an entry of l, evicting from the shard if necessary. It
+// reserveLocked reserves capacity for an entry of l, evicting another if necessary. It
 // reports whether it succeeded.
 func (t *Table) reserveLocked(s *shard, l *Limit, now int64) bool {
 	if int(s.used) < t.maxShard && t.keys.Load() < t.maxKeys {
@@ -56,26 +54,25 @@ func (t *Table) reserveLocked(s *shard, l *Limit, now int64) bool {
 		}
 		t.keys.Add(-1)
 	}
-	i := -1
-	if other, excessive := t.yieldingLimitLocked(s, l, now); other != 0 {
-		i = t.victimLocked(s, other, excessive, now)
+	v, yielded := t.chooseVictimLocked(s, l, now)
+	if t.rebalanceLocked(s, l, v, now) {
+		return true
 	}
-	if i < 0 {
-		i = t.victimLocked(s, l.index, false, now)
-	}
-	if i < 0 {
+	if !yielded && !v.idle() {
 		t.noteDisplacedLocked(s, l, now)
-		return false
 	}
-	if !t.idleAt(s, &s.entries[i], now) {
-		if s.entries[i].limit == l.index {
-			t.noteDisplacedLocked(s, l, now)
-		}
-		t.evicted.Add(1)
-		t.limit(s.entries[i].limit).displacedAt.Store(max(now, 1))
+	if v.found() {
+		t.evictLocked(s, v, now)
 	}
-	s.drop(i)
-	return true
+	return v.found()
+}
+
+// shrinkLocked releases the memory of a sparse shard.
+func (t *Table) shrinkLocked(s *shard) {
+	s.compactLogs()
+	if n := sizeFor(int(s.used + s.used/8)); n < len(s.groups) {
+		t.resizeLocked(s, n)
+	}
 }
 
 // growLocked frees cells by removing idle entries, and resizes the shard to fit the rest
@@ -88,72 +85,6 @@ func (t *Table) growLocked(s *shard, now int64, more int) {
 	}
 }
 
-// victimLocked returns the cell of an idle entry or of one of the given limit, or -1 if none is
-// evictable. If force is set, an exhausted key is the last resort. As in the CLOCK algorithm,
-// each scan resumes where the previous one stopped.
-func (t *Table) victimLocked(s *shard, limit uint32, force bool, now int64) int {
-	if s.used == 0 {
-		return -1
-	}
-	best, least, seen := -1, int64(math.MaxInt64), 0
-	exhausted, leastExhausted := -1, int64(math.MaxInt64)
-	for range s.groups {
-		if s.hand++; int(s.hand) >= len(s.groups) {
-			s.hand = 0
-		}
-		g := &s.groups[s.hand]
-		for m := g.occupied() &^ g.dirty; m != 0; m &= m - 1 {
-			i := int(s.hand)*groupCells + bits.TrailingZeros8(m)
-			e := &s.entries[i]
-			if e.flags&overflow != 0 {
-				continue
-			}
-			t.applyChangesLocked(s, i, now)
-			if t.idleAt(s, e, now) {
-				return i
-			}
-			if e.limit != limit {
-				continue
-			}
-			seen++
-			if e.flags&pinned != 0 || e.flags&bodyMask == 0 && e.state.At-now >= least {
-				continue
-			}
-			switch cost, limited := t.evictionCost(s, i, now); {
-			case !limited && cost < least:
-				best, least = i, cost
-			case limited && force && cost < leastExhausted:
-				exhausted, leastExhausted = i, cost
-			}
-		}
-		if best >= 0 && seen >= evictionSample {
-			break
-		}
-	}
-	if best < 0 {
-		return exhausted
-	}
-	return best
-}
-
-// evictionCost returns the usage that evicting cell i would lose, expressed as the time
-// that the limit takes to refill it, and whether the key is at its limit.
-func (t *Table) evictionCost(s *shard, i int, now int64) (span int64, limited bool) {
-	e := &s.entries[i]
-	l := t.limit(e.limit)
-	v := t.usageVersionLocked(s, l, e.hash, now)
-	if !v.Kind.stateful() {
-		return 0, false
-	}
-	t.refreshLocked(s, i, l, v, now)
-	if v.Kind == Bucket {
-		_, ok := v.Bucket.Take(e.state, now, 1)
-		return saturate.Sub(e.state.At, now), !ok
-	}
-	used := t.usedLocked(s, e, v, now)
-	return prorate(used, v.capacity, t.period(v, now)), used >= v.capacity
-}
-
 // period returns the length of the current window, or the period of a log.
 func (t *Table) period(v *version, now int64) int64 {
 	if v.Kind == Window {
@@ -161,16 +92,6 @@ func (t *Table) period(v *version, now int64) int64 {
 		return f.To - f.From
 	}
 	return v.Log.ResetAfter(window.Log{{At: now, N: 1}}, now)
-}
-
-// prorate returns length × used/capacity, clamped to [0, length].
-func prorate(used, capacity, length int64) int64 {
-	if used >= capacity {
-		return length
-	}
-	hi, lo := bits.Mul64(uint64(max(used, 0)), uint64(length))
-	q, _ := bits.Div64(hi, lo, uint64(capacity)) // used < capacity
-	return int64(q)
 }
 
 // grace is how long an entry must be idle before it is removed, in nanoseconds. A late
@@ -198,10 +119,7 @@ func (t *Table) Sweep(now int64, shards int, held func(limit, hash uint64) bool)
 		t.sweepBansLocked(s, now)
 		if s.capacity > 0 {
 			t.cleanLocked(s, now)
-			s.compactLogs()
-			if n := sizeFor(int(s.used + s.used/8)); n < len(s.groups) {
-				t.resizeLocked(s, n)
-			}
+			t.shrinkLocked(s)
 		}
 		t.sweepOverridesLocked(s, now, held)
 		if s.side != nil && t.keys.Load() < t.maxKeys/2 {

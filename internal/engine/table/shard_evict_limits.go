@@ -17,7 +17,7 @@ type share struct {
 	limit uint32
 	keys  int32 // entries, excluding overflow entries
 
-	displaced int64 // new keys that evicted one of the same limit or got no entry
+	displaced int64 // new keys to which no other limit had to yield an entry
 	until     int64 // when the usage of the last such key expires, and the count with it
 }
 
@@ -34,6 +34,23 @@ func (p shares) find(limit uint32) int {
 		}
 	}
 	return -1
+}
+
+// of returns a limit's share, which may be empty.
+func (p shares) of(limit uint32) share {
+	if i := p.find(limit); i >= 0 {
+		return p[i]
+	}
+	return share{limit: limit}
+}
+
+func (p shares) largest() (largest share) {
+	for i := range p {
+		if p[i].keys > largest.keys {
+			largest = p[i]
+		}
+	}
+	return largest
 }
 
 // countEntry adds n to the share of e's limit, if the shard tracks shares.
@@ -100,17 +117,11 @@ func (t *Table) memory(l *Limit, now int64) int64 {
 // exhausted key may go: otherwise a flood under 1/h would keep the whole table.
 func (t *Table) yieldingLimitLocked(s *shard, l *Limit, now int64) (limit uint32, excessive bool) {
 	all := s.sharesAt(now)
-	own := &share{limit: l.index}
-	if i := all.find(l.index); i >= 0 {
-		own = &all[i]
-	}
-	var largest, largestExcessive share
+	own, largest := all.of(l.index), all.largest()
+	var largestExcessive share
 	for i := range all {
 		other := &all[i]
-		if other.keys > largest.keys {
-			largest = *other
-		}
-		if other != own && other.keys > largestExcessive.keys && t.exceedsShare(other, own, s.used, now) {
+		if other.limit != l.index && other.keys > largestExcessive.keys && t.exceedsShare(other, &own, s.used, now) {
 			largestExcessive = *other
 		}
 	}
@@ -121,6 +132,16 @@ func (t *Table) yieldingLimitLocked(s *shard, l *Limit, now int64) (limit uint32
 		return largest.limit, false
 	}
 	return 0, false
+}
+
+// scannedLimitLocked returns the index of another limit whose one-off keys go before l's keys with
+// more usage, or 0. That is the largest limit, if it is losing keys anyway and l is not the flood.
+func (t *Table) scannedLimitLocked(s *shard, l *Limit) uint32 {
+	own, largest := s.side.shares.of(l.index), s.side.shares.largest()
+	if largest.keys <= own.keys || own.floods(&largest) || t.limit(largest.limit).Displaced() == 0 {
+		return 0
+	}
+	return largest.limit
 }
 
 // exceedsShare reports whether a must yield to b in a shard of the given size. Size alone does not

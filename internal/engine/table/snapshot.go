@@ -228,14 +228,8 @@ func (c *snapshot) entryLocked(s *shard, i int, l *Limit) {
 
 // drainEntryLocked flushes the unsent deltas of cell i, including spilled ones.
 func (c *snapshot) drainEntryLocked(s *shard, i int, l *Limit) {
-	e, g, bit := &s.entries[i], &s.groups[i/groupCells], cellBit(i)
-	if g.dirty&bit != 0 {
-		s.dirtyCount--
-		if g.urgent&bit != 0 {
-			s.urgentCount--
-		}
-		g.dirty &^= bit
-		g.urgent &^= bit
+	e := &s.entries[i]
+	if s.markClean(i) {
 		for _, r := range e.rows(s.versionOf(l, e)) {
 			if r.N != 0 {
 				c.flushed = append(c.flushed, row{l, e.hash, r})

@@ -81,6 +81,8 @@ type Table struct {
 	pool   versionPool
 
 	manualBans, automaticBans atomic.Int64 // the parts of bans
+
+	surplus atomic.Uint32 // the shard at which rebalanceLocked resumes
 }
 
 // New returns an empty table.

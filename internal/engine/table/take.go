@@ -18,9 +18,9 @@ type Result struct {
 // take consumes nothing and creates no entry. Take allocates only to grow a shard or a
 // sliding log, once per window of a limit, and when a limit first enters a deny cache.
 //
-// In a full table, a new key evicts an entry of its shard: an idle one, or else the least
-// used of a small sample. Entries that are dirty, at their limit or in debt are never
-// evicted. If nothing can be evicted, the take uses the limit's overflow entry, whose
+// In a full table, a new key evicts an idle entry, or else the one of a sample that has
+// used the fewest events. It never evicts a key of its own limit that is exhausted or in
+// debt. If nothing can be evicted, the take uses the limit's overflow entry, whose
 // budget all such keys share. Peers apply that usage to their own overflow entry, not to
 // the key. A key with an override gets an entry beyond Config.MaxKeys instead.
 func (t *Table) Take(l *Limit, hash uint64, now, n int64) Result {

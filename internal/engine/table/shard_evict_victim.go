@@ -1,0 +1,211 @@
+package table
+
+import (
+	"math"
+	"math/bits"
+)
+
+// A search for a victim ends once it has compared oneOffSample one-off keys, or maxSample keys of
+// any usage. Groups are always scanned whole.
+const (
+	oneOffSample = 8
+	maxSample    = 128
+)
+
+// A victim is an entry that could be evicted, with what that would lose. Usage is in events rather
+// than a share of the quota, so that a large plan does not make a customer look like a stranger.
+type victim struct {
+	cell       int
+	used       int64
+	overridden bool
+	recency    int64 // lower for an older key, or a bucket that is closer to full
+}
+
+var noVictim = victim{cell: -1, used: math.MaxInt64, overridden: true, recency: math.MaxInt64}
+
+const idleUsage = math.MinInt64
+
+func (a victim) found() bool { return a.cell >= 0 }
+
+func (a victim) idle() bool { return a.used == idleUsage }
+
+// oneOff reports whether the key looks like one of a scan.
+func (a victim) oneOff() bool { return a.used <= 1 && !a.overridden }
+
+// lighter reports whether a has less usage than b. An override breaks a tie: it marks a known caller.
+func (a victim) lighter(b victim) bool {
+	return a.used < b.used || a.used == b.used && !a.overridden && b.overridden
+}
+
+// consider replaces a with b if b should go first.
+func (a *victim) consider(b victim) {
+	if b.lighter(*a) || !a.lighter(b) && b.recency < a.recency {
+		*a = b
+	}
+}
+
+// epoch is a clock that advances 16 times while evictions replace the whole table, and wraps around.
+func (t *Table) epoch() uint8 { return uint8(t.evicted.Load() * 16 / t.maxKeys) }
+
+// chooseVictimLocked returns the entry that should make room for a new key of l. It reports whether
+// another limit owes l that entry.
+func (t *Table) chooseVictimLocked(s *shard, l *Limit, now int64) (v victim, yielded bool) {
+	if other, excessive := t.yieldingLimitLocked(s, l, now); other != 0 {
+		if v = t.victimLocked(s, other, excessive, now); v.found() {
+			return v, other != l.index
+		}
+	}
+	v = t.victimLocked(s, l.index, false, now)
+	if !v.found() || v.oneOff() {
+		return v, false
+	}
+	if other := t.scannedLimitLocked(s, l); other != 0 {
+		if spare := t.victimLocked(s, other, false, now); spare.oneOff() {
+			return spare, false
+		}
+	}
+	return v, false
+}
+
+// victimLocked returns an idle entry, or else the least used of a sample of the given limit's. An
+// exhausted key can go only if force is set. No key goes in place of a less used one that must stay.
+// As in the CLOCK algorithm, each scan resumes where the previous one stopped.
+func (t *Table) victimLocked(s *shard, limit uint32, force bool, now int64) victim {
+	best, unsent, exhausted := noVictim, noVictim, noVictim
+	seen, oneOffs, epoch := 0, 0, t.epoch()
+	for range s.groups {
+		if s.hand++; int(s.hand) >= len(s.groups) {
+			s.hand = 0
+		}
+		g := &s.groups[s.hand]
+		for m := g.occupied(); m != 0; m &= m - 1 {
+			i := int(s.hand)*groupCells + bits.TrailingZeros8(m)
+			e, dirty := &s.entries[i], g.dirty&cellBit(i) != 0
+			if e.flags&(overflow|pinned) != 0 {
+				continue
+			}
+			t.applyChangesLocked(s, i, now)
+			if !dirty && t.idleAt(s, e, now) {
+				return victim{cell: i, used: idleUsage}
+			}
+			if e.limit != limit {
+				continue
+			}
+			seen++
+			switch v, limited := t.weighLocked(s, i, epoch, now); {
+			case limited:
+				if force || !v.overridden { // one small plan must not stop all evictions
+					exhausted.consider(v)
+				}
+			case dirty:
+				unsent.consider(v)
+			default:
+				best.consider(v)
+				if v.oneOff() {
+					oneOffs++
+				}
+			}
+		}
+		if oneOffs >= oneOffSample || seen >= maxSample && (best.found() || unsent.found()) {
+			break
+		}
+	}
+	if unsent.lighter(best) {
+		best = unsent
+	}
+	if exhausted.lighter(best) {
+		if !force {
+			return noVictim
+		}
+		best = exhausted
+	}
+	if best.found() && s.isDirty(best.cell) && !s.canSpill() {
+		return noVictim
+	}
+	return best
+}
+
+// weighLocked returns cell i as a victim, and whether the key is at its limit.
+func (t *Table) weighLocked(s *shard, i int, epoch uint8, now int64) (c victim, limited bool) {
+	e := &s.entries[i]
+	l := t.limit(e.limit)
+	v := t.usageVersionLocked(s, l, e.hash, now)
+	if !v.Kind.stateful() {
+		return victim{cell: i}, false
+	}
+	t.refreshLocked(s, i, l, v, now)
+	c = victim{cell: i, used: t.usedLocked(s, e, v, now), overridden: e.gen == overrideGen, recency: e.state.At}
+	if v.Kind != Bucket {
+		c.recency = -int64(epoch - uint8(e.flags>>epochShift))
+	}
+	return c, c.used >= v.capacity
+}
+
+func (s *shard) isDirty(i int) bool { return s.groups[i/groupCells].dirty&cellBit(i) != 0 }
+
+// canSpill reports whether a dirty entry may be evicted. That leaves its delta in memory, so it ends
+// when the shard has as many unsent deltas as entries.
+func (s *shard) canSpill() bool { return int(s.dirtyCount)+s.spilledLocked() < int(s.used) }
+
+// evictLocked removes a victim. Peers still receive its unsent usage.
+func (t *Table) evictLocked(s *shard, v victim, now int64) {
+	e := &s.entries[v.cell]
+	l := t.limit(e.limit)
+	if s.markClean(v.cell) {
+		for _, r := range e.rows(s.versionOf(l, e)) {
+			if r.N != 0 {
+				t.spillLocked(s, row{l, e.hash, r})
+			}
+		}
+	}
+	if !v.idle() {
+		t.evicted.Add(1)
+		l.displacedAt.Store(max(now, 1))
+	}
+	s.drop(v.cell)
+}
+
+// rebalanceLocked makes room for a key of l in s, if s has far fewer entries than the average shard,
+// by evicting a key from a larger one that has used no more than own. It reports whether it did.
+//
+// Snapshots arrive in hash order, so one from a larger table fills the first shards and would leave
+// nothing for the last. Other shards are only tried, so the lock order does not matter.
+func (t *Table) rebalanceLocked(s *shard, l *Limit, own victim, now int64) bool {
+	average := int32(t.maxKeys / int64(len(t.shards)))
+	if own.idle() || s.used >= average-average/8 {
+		return false
+	}
+	for range t.shards {
+		other := &t.shards[t.surplus.Load()%uint32(len(t.shards))]
+		larger, evicted := false, false
+		if other.mu.Mutex.TryLock() {
+			larger = other.used > average
+			evicted = larger && t.evictSurplusLocked(other, l, own, now)
+			if evicted && other.used == average {
+				t.shrinkLocked(other)
+			}
+			other.mu.Unlock()
+		}
+		if !evicted {
+			t.surplus.Add(1)
+		}
+		if larger {
+			return evicted
+		}
+	}
+	return false
+}
+
+func (t *Table) evictSurplusLocked(s *shard, l *Limit, own victim, now int64) bool {
+	s.mu.invalidate()
+	now = s.advance(now)
+	v := t.victimLocked(s, s.sharesAt(now).largest().limit, false, now)
+	if !v.oneOff() {
+		v, _ = t.chooseVictimLocked(s, l, now)
+	}
+	if !v.found() || own.lighter(v) {
+		return false
+	}
+	t.evictLocked(s, v, now)
+	return true
+}

@@ -1,0 +1,146 @@
+package table
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stint-go/stint/bucket"
+)
+
+// scanned is a table that serves takes, and a peer that receives its deltas.
+type scanned struct {
+	tables [2]*Table
+	now    int64
+	sent   int64
+}
+
+func newScanned(t *testing.T, defs map[string]Def) *scanned {
+	s := &scanned{}
+	for i := range s.tables {
+		s.tables[i] = New(Config{MaxKeys: 500, Record: true})
+		for name, d := range defs {
+			define(t, s.tables[i], name, d)
+		}
+	}
+	return s
+}
+
+// take takes n events of the keys [from, to) under each limit, and flushes after every 50.
+func (s *scanned) take(from, to int, n int64, limits ...string) {
+	tab, peer := s.tables[0], s.tables[1]
+	for key := from; key < to; key++ {
+		s.now += 1000
+		for _, name := range limits {
+			tab.Take(tab.Lookup(ID(name)), mix(key), s.now, n)
+		}
+		if key%50 == 49 || key == to-1 {
+			tab.Drain(false, func(l *Limit, hash uint64, r Row) {
+				s.sent += r.N
+				peer.Charge(peer.Lookup(l.ID()), hash, s.now, r, bucket.Never)
+			})
+		}
+	}
+}
+
+func (s *scanned) expect(t *testing.T, from, to int, want int64, limit string) {
+	t.Helper()
+	for i, tab := range s.tables {
+		if lost := countLost(tab, tab.Lookup(ID(limit)), from, to, s.now, want); lost > 0 {
+			t.Errorf("table %d lost the usage of %d of %d customers under %s", i, lost, to-from, limit)
+		}
+		check(t, tab)
+	}
+}
+
+func countLost(tab *Table, l *Limit, from, to int, now, want int64) (lost int) {
+	for key := from; key < to; key++ {
+		if used, _ := tab.Used(l, mix(key), now); used != want {
+			lost++
+		}
+	}
+	return lost
+}
+
+func TestScanKeepsCustomers(t *testing.T) {
+	for name, c := range map[string]struct {
+		base, plan, used, cost int64
+		customers              int
+	}{
+		"a large plan":           {1000, 100_000, 5, 1, 100},
+		"one paid request":       {1000, 100_000, 1, 1, 100},
+		"mostly customers":       {1000, 0, 2, 1, 400},
+		"costly strangers":       {1000, 100_000, 4, 3, 100},
+		"strangers at the limit": {1, 1000, 5, 1, 100},
+	} {
+		for kind, d := range kinds(c.base, 24*hour) {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				s := newScanned(t, map[string]Def{"quota": d})
+				plan := kinds(max(c.plan, 1), 24*hour)[kind]
+				for key := 0; key < c.customers && c.plan > 0; key++ {
+					for _, tab := range s.tables {
+						tab.SetOverride(tab.Lookup(ID("quota")), mix(key), 0, plan, bucket.Never)
+					}
+				}
+				s.take(0, c.customers, c.used, "quota")
+				s.take(1000, 2000, c.cost, "quota")
+				s.expect(t, 0, c.customers, c.used, "quota")
+			})
+		}
+	}
+}
+
+// The shorter limit has a small part of the table, which strangers fill between two flushes.
+func TestScanOfSeveralLimitsKeepsCustomers(t *testing.T) {
+	for kind, d := range kinds(100, hour) {
+		t.Run(kind, func(t *testing.T) {
+			s := newScanned(t, map[string]Def{"user": d, "quota": fixed(1000, 24*hour)})
+			s.take(1000, 2000, 1, "user", "quota")
+			s.take(0, 40, 5, "user", "quota")
+			s.take(2000, 3000, 1, "user", "quota")
+			s.expect(t, 0, 40, 5, "user")
+			s.expect(t, 0, 40, 5, "quota")
+			if got := s.tables[0].Stats().Overflowed; got != 0 || s.sent != 4400 {
+				t.Errorf("%d takes overflowed and %d events were sent, want 0 and 4400", got, s.sent)
+			}
+		})
+	}
+}
+
+// A customer's first request looks like a stranger's, and must last until the second.
+func TestScanEvictsOlderKeysFirst(t *testing.T) {
+	for kind, d := range kinds(1000, 24*hour) {
+		t.Run(kind, func(t *testing.T) {
+			s := newScanned(t, map[string]Def{"quota": d})
+			s.take(1000, 2000, 1, "quota")
+			s.take(0, 40, 1, "quota")
+			s.take(2000, 2060, 1, "quota")
+			s.expect(t, 0, 40, 1, "quota")
+		})
+	}
+}
+
+func TestSnapshotOfLargerTableKeepsCustomers(t *testing.T) {
+	const maxKeys, customers = 2100, 400
+	for _, strangers := range []string{"quota", "other"} {
+		tab := New(Config{MaxKeys: maxKeys})
+		quota, other := define(t, tab, "quota", fixed(1000, hour)), define(t, tab, strangers, fixed(1000, hour))
+		var hashes []uint64
+		isCustomer := map[uint64]bool{}
+		for key := range 3 * maxKeys {
+			hashes = append(hashes, mix(key))
+			isCustomer[mix(key)] = key < customers
+		}
+		slices.Sort(hashes)
+		for _, hash := range hashes {
+			if isCustomer[hash] {
+				tab.Restore(quota, 0, &Saved{Hash: hash, Counts: [3]int64{5}})
+			} else {
+				tab.Restore(other, 0, &Saved{Hash: hash, Counts: [3]int64{1}})
+			}
+		}
+		if lost, got := countLost(tab, quota, 0, customers, 0, 5), tab.Stats(); lost > 0 || got.Overflowed > 0 {
+			t.Errorf("strangers under %s: lost %d of %d customers: %+v", strangers, lost, customers, got)
+		}
+		check(t, tab)
+	}
+}
