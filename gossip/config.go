@@ -58,6 +58,9 @@ type Config struct {
 	// MaxOverrides is the number of active overrides at which [Ledger.PutOverride] refuses new
 	// ones. Zero disables overrides.
 	MaxOverrides int
+	// MaxMergedOverrides is the number at which those from peers and state files are dropped. The
+	// default is twice MaxOverrides, so that two sides of a partition converge even if both are full.
+	MaxMergedOverrides int
 	// ParseRate computes [Rate.Parsed]. Optional.
 	ParseRate func(text string) any
 	// OverrideLock lets other goroutines call [Ledger.Override] and [Ledger.Overrides]. Optional.

@@ -142,8 +142,7 @@ func (g *Ledger) overrideFits(old, o *Override, most int) bool {
 	return o.Rate == nil || old != nil && old.Rate != nil || g.overrides.active < most
 }
 
-// mergeOverride stores o if it is newer than ours. It admits twice MaxOverrides, so that two
-// sides of a partition converge even if both are full.
+// mergeOverride stores o if it is newer than ours.
 func (g *Ledger) mergeOverride(origin uint64, o *Override) (stored bool) {
 	old := g.overrides.get(o.Limit, o.Hash)
 	if g.cfg.MaxOverrides == 0 || old != nil && !o.newerThan(old) {
@@ -152,7 +151,7 @@ func (g *Ledger) mergeOverride(origin uint64, o *Override) (stored bool) {
 	if old != nil && old.Version == o.Version && old.Writer == o.Writer && o.Until <= g.overrides.wall+lateAfter {
 		return false // it has expired here, and is about to at the sender
 	}
-	if !g.overrideFits(old, o, 2*g.cfg.MaxOverrides) {
+	if !g.overrideFits(old, o, cmp.Or(g.cfg.MaxMergedOverrides, 2*g.cfg.MaxOverrides)) {
 		if g.register.dropped++; !g.overridesFullLogged {
 			g.overridesFullLogged = true
 			g.note(origin, "too many overrides (%d): dropping new ones; raise MaxOverrides to the same value on all nodes", g.overrides.active)

@@ -69,7 +69,12 @@ func Load(cfg Config) (*Saver, error) {
 	}
 	now := cfg.Now()
 	r := &reader{cfg: cfg, loaded: s.loaded, now: now, savedAt: now, limits: make(map[uint64]savedLimit)}
-	switch err := statefile.Read(cfg.Path, cfg.Seed, r); {
+	raised := cfg.Table.Load(func() { err = statefile.Read(cfg.Path, cfg.Seed, r) })
+	if raised {
+		cfg.Logger.Warn("state file has more keys than the memory limit allows for: keeping them all; raise the limit or set MaxKeys",
+			"file", cfg.Path, "max_keys", cfg.Table.Stats().MaxKeys)
+	}
+	switch {
 	case err == nil:
 		r.restorer.Finish()
 		cfg.Logger.Info("state file loaded", "file", cfg.Path, "keys", r.keys)

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"cmp"
+
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/internal/saturate"
@@ -85,7 +87,7 @@ func (e *Engine) chargeLate(now int64, l *table.Limit, def *table.Def, hash uint
 	h, key := &e.lateBuckets, keyID{l.ID(), hash}
 	periods, known := h.keys[key]
 	h.current, h.usedAt = append(h.current[:0], periods...), now
-	room := h.bytes < maxBusyBytes
+	room := h.bytes < cmp.Or(e.cfg.BusyBytes, maxBusyBytes)
 	if !known && room {
 		e.ledger.Backlog(l.ID(), hash, func(own gossip.Entry) {
 			h.current.Add(&def.Bucket, table.Row{N: own.N, Start: own.Start})

@@ -64,6 +64,9 @@ type Config struct {
 	// replication but not its takes. The default is 16,384.
 	CutKeys int
 
+	// BusyBytes bounds the memory for the busy periods of late buckets. The default is 16 MiB.
+	BusyBytes int
+
 	// Wall returns the wall clock in Unix nanoseconds minus the monotonic time. It is this
 	// node's input to cluster time, which aligns windows. If nil, the offset is 0.
 	Wall func() int64

@@ -302,7 +302,8 @@ func (x *reconciliation) reconcileKey(l *table.Limit, o table.Other) {
 		tol = table.Tolerance{Delay: tol.Delay + second, Age: x.request.age}
 	}
 	d := x.table.Compare(l, x.now, o, tol)
-	if _, displaced := slices.BinarySearch(x.displaced, l.ID()); !x.Lacking() && (d.Lower && displaced || d.Higher && d.Absent && x.full) {
+	full := x.full || l.Outweighed(o.Hash)
+	if _, displaced := slices.BinarySearch(x.displaced, l.ID()); !x.Lacking() && (d.Lower && displaced || d.Higher && d.Absent && full) {
 		x.skip(l)
 		return
 	}

@@ -79,7 +79,7 @@ func (l *Limit) applyBan(hash uint64, now, until int64, automatic bool) error {
 func (t *Table) banLocked(s *shard, id banID, until int64, automatic bool) error {
 	a := s.ensureSide()
 	if old, known := a.bans[id]; !known || old.automatic != automatic {
-		if count := t.banCount(automatic); count.Add(1) > max(t.maxKeys/4, 1) {
+		if count := t.banCount(automatic); count.Add(1) > max(t.maxLoaded/4, 1) {
 			count.Add(-1)
 			return ErrTooManyBans
 		}

@@ -48,14 +48,46 @@ func (t *Table) insertLocked(s *shard, l *Limit, v *version, hash uint64, now in
 // reserveLocked reserves capacity for an entry of l, evicting another if necessary. It
 // reports whether it succeeded.
 func (t *Table) reserveLocked(s *shard, l *Limit, now int64) bool {
+	if t.outweighedLocked(s, 0) && t.makeRoomLocked(s, l, false, now) { // a log has replaced a lighter entry
+		t.keys.Add(-1)
+	}
+	if t.outweighedLocked(s, 1) {
+		return t.makeRoomLocked(s, l, false, now)
+	}
 	if int(s.used) < t.maxShard && t.keys.Load() < t.maxKeys {
 		if t.keys.Add(1) <= t.maxKeys {
 			return true
 		}
 		t.keys.Add(-1)
 	}
+	return t.makeRoomLocked(s, l, true, now)
+}
+
+// outweighedLocked reports whether s would exceed its part of Config.MaxWeight with more entries.
+// A few logs do not matter.
+func (t *Table) outweighedLocked(s *shard, more int) bool {
+	if t.maxWeight == 0 || s.side == nil {
+		return false
+	}
+	used, logs := int(s.used), len(s.side.logs.logs)-len(s.side.logs.free)
+	return logs > used/8 && used+logs+more > t.maxWeight
+}
+
+// Outweighed reports whether Config.MaxWeight leaves no room for a new key with this hash.
+func (l *Limit) Outweighed(hash uint64) bool {
+	if l.table.maxWeight == 0 {
+		return false
+	}
+	s := l.table.shard(hash)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return l.table.outweighedLocked(s, 2)
+}
+
+// makeRoomLocked evicts one entry for a key of l, from s unless anyShard is set. It reports whether it did.
+func (t *Table) makeRoomLocked(s *shard, l *Limit, anyShard bool, now int64) bool {
 	v, yielded := t.chooseVictimLocked(s, l, now)
-	if t.rebalanceLocked(s, l, v, now) {
+	if anyShard && t.rebalanceLocked(s, l, v, now) {
 		return true
 	}
 	if !yielded && !v.idle() {

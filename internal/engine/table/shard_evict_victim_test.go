@@ -144,3 +144,25 @@ func TestSnapshotOfLargerTableKeepsCustomers(t *testing.T) {
 		check(t, tab)
 	}
 }
+
+// Logs count twice, also if they replace lighter entries. Those of a state file all stay.
+func TestMaxWeight(t *testing.T) {
+	for loaded, want := range map[int]int{0: 200, 200: 200, 290: 300} {
+		tab := New(Config{MaxKeys: 400, MaxWeight: 400})
+		logs, buckets := define(t, tab, "logs", logging(10, hour)), define(t, tab, "buckets", def(10, second, 10))
+		take := func(l *Limit, from, to int, now int64) {
+			for key := from; key < to; key++ {
+				tab.Take(l, mix(key), now, 1)
+			}
+		}
+		if raised := tab.Load(func() { take(logs, 0, loaded, 0) }); tab.Stats().Keys != loaded || raised != (loaded > 200) {
+			t.Errorf("loaded %d: %+v, raised %v", loaded, tab.Stats(), raised)
+		}
+		take(buckets, 0, 400, 0)
+		take(logs, 1000, 2000, second)
+		if got := tab.Stats(); got.Keys != want || got.Overflowed != 0 {
+			t.Errorf("loaded %d: %+v, want %d keys", loaded, got, want)
+		}
+		check(t, tab)
+	}
+}

@@ -26,6 +26,13 @@ type Config struct {
 	// Zero means DefaultMaxKeys.
 	MaxKeys int
 
+	// MaxLoadedKeys, if higher, replaces MaxKeys during [Table.Load] and in the bound on bans.
+	MaxLoadedKeys int
+
+	// MaxWeight, if positive, also bounds the entries, with each sliding log counted twice: a
+	// short log takes as much memory as its entry.
+	MaxWeight int
+
 	// MaxLimits is the maximum number of limits, defined or learned. Zero means
 	// DefaultMaxLimits.
 	MaxLimits int
@@ -82,7 +89,9 @@ type Table struct {
 
 	manualBans, automaticBans atomic.Int64 // the parts of bans
 
-	surplus atomic.Uint32 // the shard at which rebalanceLocked resumes
+	surplus   atomic.Uint32 // the shard at which rebalanceLocked resumes
+	maxLoaded int64         // Invariant: ≥ maxKeys.
+	maxWeight int           // per shard, or 0
 }
 
 // New returns an empty table.
@@ -100,12 +109,13 @@ func New(cfg Config) *Table {
 		shift:    uint(63 - bits.TrailingZeros(uint(n))),
 		dirty:    newBitmap(n),
 		urgent:   newBitmap(n),
-		maxKeys:  int64(cfg.MaxKeys),
-		maxShard: max(2*keysPerShard, 2*(cfg.MaxKeys/n)),
 		record:   cfg.Record,
 		pokeFunc: cfg.Poke,
 		now:      cfg.Now,
 	}
+	t.setMaxKeys(int64(cfg.MaxKeys))
+	t.maxLoaded = int64(max(cfg.MaxKeys, cfg.MaxLoadedKeys))
+	t.maxWeight = cfg.MaxWeight / n
 	if cfg.Record {
 		t.contended = make(chan Key, contendedQueue)
 	}
@@ -115,6 +125,33 @@ func New(cfg Config) *Table {
 	}
 	t.SetNodes(1)
 	return t
+}
+
+func (t *Table) setMaxKeys(n int64) {
+	t.maxKeys = n
+	t.maxShard = 2 * max(keysPerShard, int(n)/len(t.shards))
+}
+
+// Load calls restore with room for Config.MaxLoadedKeys, and then raises the bounds until the entries
+// fit. It reports whether that was necessary. No other goroutine may use the table yet.
+func (t *Table) Load(restore func()) (raised bool) {
+	configured, weight := t.maxKeys, t.maxWeight
+	t.maxWeight = 0
+	t.setMaxKeys(t.maxLoaded)
+	restore()
+	// Fixed steps leave room for new keys, but do not grow a full table at every restart.
+	n := configured
+	for n < t.keys.Load() {
+		n += max(configured/4, 1)
+	}
+	t.setMaxKeys(min(n, t.maxLoaded))
+	t.maxWeight = weight
+	for i := range t.shards {
+		for t.outweighedLocked(&t.shards[i], -1) { // a full shard can be over by one
+			t.maxWeight += max(weight/4, 1)
+		}
+	}
+	return t.maxKeys > configured || t.maxWeight > weight
 }
 
 // shardsFor returns the smallest power of two that gives at most keysPerShard keys per

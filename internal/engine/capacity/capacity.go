@@ -1,0 +1,63 @@
+// Package capacity fits a node's default capacities to the memory that its process may use. It
+// reads the garbage collector's settings, and never changes them.
+package capacity
+
+import "cmp"
+
+// Sizes are the capacities that account for most of a node's memory.
+type Sizes struct {
+	Keys, Overrides int
+	LogBytes        int // the replication log
+	PendingBytes    int // the pending writes of strict limits
+	BusyBytes       int // the busy periods of buckets with late deltas
+	Weight          int // keys, with sliding logs counted twice; 0 if Keys is the only bound
+}
+
+// Heap bytes per item, including indexes and spare capacity. docs/performance.md has measurements.
+const (
+	keyBytes      = 88
+	overrideBytes = 160
+)
+
+// Below these sizes, a smaller capacity saves next to nothing.
+const (
+	minItems = 10_000
+	minBytes = 1 << 20
+)
+
+// WithDefaults fills the zero fields of s as for unlimited memory.
+func (s Sizes) WithDefaults() Sizes {
+	s.Keys = cmp.Or(s.Keys, 1_000_000)
+	s.Overrides = cmp.Or(s.Overrides, 1_000_000)
+	s.LogBytes = cmp.Or(s.LogBytes, 128*min(max(s.Keys, 1<<19), 1<<23))
+	s.PendingBytes = cmp.Or(s.PendingBytes, 64<<20)
+	s.BusyBytes = cmp.Or(s.BusyBytes, 16<<20)
+	return s
+}
+
+// Fit is like [Sizes.WithDefaults], but lowers the defaults that do not fit in m.
+//
+// Keys shrink last, because evicted usage is lost, while repair replaces a dropped log. They get up
+// to half of the heap. Overrides and the log share what the keys leave of seven eighths.
+func (s Sizes) Fit(m Memory) Sizes {
+	full, heap := s.WithDefaults(), m.heap()
+	// A capacity that is set may never fill, so it takes no more than its share from the others.
+	keys := min(int64(full.Keys), heap/2/keyBytes)
+	rest := heap/8*7 - keys*keyBytes
+	log := min(int64(full.LogBytes), rest/3)
+	overrides := min(int64(full.Overrides), (rest-log)/overrideBytes)
+	log = min(int64(full.LogBytes), rest-overrides*overrideBytes)
+	pending := min(int64(full.PendingBytes), heap/4) // fills only while the store is down
+	busy := min(int64(full.BusyBytes), heap/24)
+	if weight := heap / 2 / keyBytes; s.Keys == 0 && weight < 2*int64(full.Keys) {
+		s.Weight = max(int(weight), minItems)
+	}
+	return Sizes{
+		Keys:         cmp.Or(s.Keys, max(int(keys), minItems)/1000*1000),
+		Overrides:    cmp.Or(s.Overrides, max(int(overrides), minItems)/1000*1000),
+		LogBytes:     cmp.Or(s.LogBytes, max(int(log), minBytes)),
+		PendingBytes: cmp.Or(s.PendingBytes, max(int(pending), minBytes)),
+		BusyBytes:    cmp.Or(s.BusyBytes, max(int(busy), minBytes)),
+		Weight:       s.Weight,
+	}
+}

@@ -1,0 +1,128 @@
+package capacity
+
+import (
+	"io/fs"
+	"log/slog"
+	"math"
+	"os"
+	"path"
+	"runtime/metrics"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Unlimited is the value of a limit that is not set.
+const Unlimited = math.MaxInt64
+
+const (
+	runtimeBytes = 8 << 20  // stacks, the collector's own data and an idle node
+	programBytes = 16 << 20 // the executable and socket buffers, which only a cgroup counts
+	burstBytes   = 8 << 20  // a backlog or snapshot in transit, which raises the next heap goal
+)
+
+// Memory describes what bounds the memory of a process.
+type Memory struct {
+	GoLimit     int64 // GOMEMLIMIT, in bytes
+	CgroupLimit int64 // in bytes
+	GCPercent   int64 // GOGC; negative if off
+}
+
+// Read returns the current limits of this process.
+func Read() Memory {
+	samples := []metrics.Sample{{Name: "/gc/gomemlimit:bytes"}, {Name: "/gc/gogc:percent"}}
+	metrics.Read(samples)
+	return Memory{
+		GoLimit:     int64(samples[0].Value.Uint64()),
+		CgroupLimit: cgroupLimit(os.DirFS("/")),
+		GCPercent:   int64(samples[1].Value.Uint64()),
+	}
+}
+
+// LogValue lists the limits that are set.
+func (m Memory) LogValue() slog.Value {
+	var attrs []slog.Attr
+	if m.GoLimit != Unlimited {
+		attrs = append(attrs, slog.Int64("GOMEMLIMIT", m.GoLimit))
+	}
+	if m.CgroupLimit != Unlimited {
+		attrs = append(attrs, slog.Int64("cgroup", m.CgroupLimit))
+	}
+	return slog.GroupValue(attrs...)
+}
+
+// heap returns how many bytes of live objects fit in m.
+func (m Memory) heap() int64 {
+	limit := min(m.GoLimit, m.CgroupLimit-programBytes)
+	if m.GoLimit > m.CgroupLimit && m.GCPercent > 0 { // the collector ignores the cgroup, so garbage must fit too
+		limit = limit/(100+m.GCPercent)*100 - burstBytes
+	}
+	return max(limit-runtimeBytes, 0)
+}
+
+// cgroupLimit returns the lowest memory limit of this process's cgroup and its ancestors, in cgroup
+// v1 or v2. It ignores files that it cannot read, so other systems than Linux have no limit.
+func cgroupLimit(root fs.FS) int64 {
+	v1, v2 := ownCgroups(root)
+	limit := int64(Unlimited)
+	for line := range strings.Lines(readText(root, "/proc/self/mountinfo")) {
+		before, after, _ := strings.Cut(line, " - ")
+		mount, system := strings.Fields(before), strings.Fields(after)
+		if len(mount) < 5 || len(system) < 3 {
+			continue
+		}
+		top, dir := mountEscapes.Replace(mount[3]), mountEscapes.Replace(mount[4])
+		switch {
+		case system[0] == "cgroup2":
+			for group := below(top, v2); ; group = path.Dir(group) {
+				limit = min(limit, parseLimit(readText(root, dir, group, "memory.max")))
+				if group == "/" {
+					break
+				}
+			}
+		case system[0] == "cgroup" && listsMemory(system[2]):
+			group := below(top, v1)
+			_, inherited, _ := strings.Cut(readText(root, dir, group, "memory.stat"), "hierarchical_memory_limit ")
+			limit = min(limit, parseLimit(inherited), parseLimit(readText(root, dir, group, "memory.limit_in_bytes")))
+		}
+	}
+	return limit
+}
+
+var mountEscapes = strings.NewReplacer(`\040`, " ", `\134`, `\`)
+
+// ownCgroups returns the paths of this process in the v1 memory hierarchy and in the v2 hierarchy.
+func ownCgroups(root fs.FS) (v1, v2 string) {
+	for line := range strings.Lines(readText(root, "/proc/self/cgroup")) {
+		switch fields := strings.SplitN(strings.TrimSpace(line), ":", 3); {
+		case len(fields) < 3:
+		case fields[1] == "":
+			v2 = fields[2]
+		case listsMemory(fields[1]):
+			v1 = fields[2]
+		}
+	}
+	return v1, v2
+}
+
+func listsMemory(controllers string) bool {
+	return slices.Contains(strings.Split(controllers, ","), "memory")
+}
+
+// below returns the path of a group in a mount that shows the hierarchy from top down.
+func below(top, group string) string { return path.Join("/", strings.TrimPrefix(group, top)) }
+
+func readText(root fs.FS, elements ...string) string {
+	text, _ := fs.ReadFile(root, strings.TrimPrefix(path.Join(elements...), "/"))
+	return string(text)
+}
+
+// parseLimit reads the first line of text. For no limit, v2 has "max" and v1 a number near 2⁶³.
+func parseLimit(text string) int64 {
+	line, _, _ := strings.Cut(text, "\n")
+	n, err := strconv.ParseInt(line, 10, 64)
+	if err != nil || n <= 0 || n > Unlimited/2 {
+		return Unlimited
+	}
+	return n
+}
