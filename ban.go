@@ -15,7 +15,8 @@ import (
 )
 
 // ErrTooManyBans is returned when the number of bans would exceed a quarter of
-// [Config.MaxKeys]. Expired bans count for up to half a minute more. Shared limits also allow
+// [Config.MaxKeys], or 250,000 if that is not set.
+// Expired bans count for up to half a minute more. Shared limits also allow
 // at most 100,000 bans, including those that ended within 2 × [Config.PartitionMemory].
 // Bans made by [Limit.Ban] do not count.
 var ErrTooManyBans = table.ErrTooManyBans

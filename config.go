@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/cluster"
+	"github.com/stint-go/stint/internal/engine/capacity"
 	"github.com/stint-go/stint/internal/engine/persist/statefile"
 	"github.com/stint-go/stint/internal/validate"
 )
@@ -88,9 +89,13 @@ type Config struct {
 
 	// MaxKeys is the maximum number of keys tracked at once. Each has a 64-byte entry
 	// plus table overhead; docs/performance.md has measurements. When the table is
-	// full, a new key evicts a partly used key of its own limit, or any key of a limit
+	// full, a new key evicts a little-used key of its own limit, or any key of a limit
 	// that has more than its share. Keys that still do not fit share
 	// one overflow bucket per limit. Default: 1,000,000.
+	//
+	// [Open] lowers the defaults of MaxKeys, MaxOverrides and MaxLogBytes if they do not
+	// fit in GOMEMLIMIT or the cgroup's memory limit, and logs the result. A lowered
+	// default discards nothing from the state file, and no override or ban of a peer.
 	MaxKeys int
 	// MaxLimits is the maximum number of limits, including those learned from peers.
 	// A [FailLocal] limit counts as two. Limits are never removed. Default: 10,000.
@@ -136,7 +141,7 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// withDefaults validates c and returns a copy with the defaults filled in.
+// withDefaults validates c and returns a copy with the defaults filled in, except those of capacities.
 func (c Config) withDefaults() (Config, error) {
 	var errs validate.Errors
 	c.checkCluster(&errs)
@@ -160,10 +165,7 @@ func (c Config) withDefaults() (Config, error) {
 	fill(&c.SyncInterval, 100*time.Millisecond)
 	fill(&c.PartitionMemory, 10*time.Minute)
 	fill(&c.StrictTimeout, 50*time.Millisecond)
-	fill(&c.MaxKeys, 1_000_000)
-	fill(&c.MaxOverrides, 1_000_000)
 	fill(&c.MaxLimits, 10_000)
-	fill(&c.MaxLogBytes, 128*min(max(c.MaxKeys, 1<<19), 1<<23))
 	if c.HashSeed == nil {
 		sum := sha256.Sum256([]byte("stint: no hash seed, label " + c.Label))
 		c.HashSeed = sum[:16]
@@ -174,6 +176,23 @@ func (c Config) withDefaults() (Config, error) {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	return c, nil
+}
+
+// capacities returns the node's capacities, and what they would be without a memory limit. The
+// latter bound the state file and the overrides of peers, so that a lower default discards neither.
+func (c *Config) capacities() (fitted, full capacity.Sizes) {
+	set, memory := capacity.Sizes{Keys: c.MaxKeys, Overrides: c.MaxOverrides, LogBytes: c.MaxLogBytes}, capacity.Read()
+	fitted, full = set.Fit(memory), set.WithDefaults()
+	attrs := []any{"limit", memory, "max_keys", fitted.Keys, "max_overrides", fitted.Overrides, "max_log_bytes", fitted.LogBytes}
+	if c.Strict == nil {
+		fitted.PendingBytes = full.PendingBytes
+	} else {
+		attrs = append(attrs, "max_pending_bytes", fitted.PendingBytes)
+	}
+	if fitted != full {
+		c.Logger.Info("default capacities lowered to fit the memory limit", attrs...)
+	}
+	return fitted, full
 }
 
 func fill[T int | time.Duration](field *T, value T) {

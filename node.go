@@ -90,6 +90,7 @@ func Open(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	sizes, full := cfg.capacities()
 	n := &Node{
 		cfg:    cfg,
 		base:   time.Now(),
@@ -100,19 +101,21 @@ func Open(cfg Config) (*Node, error) {
 	n.incarnation, n.diagnosis.mistakes.Logger = randomID(), givenLogger
 	n.expectsPeers = len(cfg.Join) > 0
 	n.table = table.New(table.Config{
-		MaxKeys: cfg.MaxKeys, MaxLimits: cfg.MaxLimits, Seed: [16]byte(cfg.HashSeed),
+		MaxKeys: sizes.Keys, MaxLoadedKeys: full.Keys, MaxWeight: sizes.Weight,
+		MaxLimits: cfg.MaxLimits, Seed: [16]byte(cfg.HashSeed),
 		Record: cfg.Bind != "", Poke: n.poke, Now: n.now,
 	})
 	n.limits.init(n)
 	n.sampler.Init()
 	engineCfg := replica.Config{
 		Table: n.table, Sync: int64(cfg.SyncInterval), Parse: parseDefinition,
-		Wall: n.wall, Standalone: cfg.Bind == "",
+		Wall: n.wall, Standalone: cfg.Bind == "", BusyBytes: sizes.BusyBytes,
 		Ledger: gossip.Config{
 			Incarnation: n.incarnation, Name: cfg.Name, Seed: fingerprint(cfg.HashSeed), Rand: randomID,
 			Joins: cfg.Bind != "", First: len(cfg.Join) == 0, JoinTimeout: int64(cfg.JoinTimeout),
-			PartitionMemory: int64(cfg.PartitionMemory), MaxBytes: cfg.MaxLogBytes,
-			MaxOverrides: cfg.MaxOverrides, ParseRate: parseOverrideRate, OverrideLock: new(sync.RWMutex),
+			PartitionMemory: int64(cfg.PartitionMemory), MaxBytes: sizes.LogBytes,
+			MaxOverrides: sizes.Overrides, MaxMergedOverrides: 2 * full.Overrides,
+			ParseRate: parseOverrideRate, OverrideLock: new(sync.RWMutex),
 		},
 		Send: n.send, Redial: n.redial, Note: n.note, Settled: n.settledByPeer,
 		Wake: func(limit, hash uint64) { n.queues.Wake(waitq.Key{Limit: limit, Hash: hash}) },
@@ -124,7 +127,7 @@ func Open(cfg Config) (*Node, error) {
 	n.local = local.Executor{Host: engineHost{n}, Table: n.table, Engine: n.engine, Self: n.incarnation}
 	n.openOwnerMode(adaptive)
 	if cfg.Strict != nil {
-		n.openStore()
+		n.openStore(sizes.PendingBytes)
 	}
 	if cfg.StateFile != "" {
 		if n.saver, err = n.loadState(); err != nil {

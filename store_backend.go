@@ -13,7 +13,7 @@ import (
 )
 
 // openStore connects the node to Config.Strict.
-func (n *Node) openStore() {
+func (n *Node) openStore(pendingBytes int) {
 	store := n.cfg.Strict
 	if s, ok := store.(attacher); ok {
 		s.Attach(n.cfg.StrictTimeout, n.cfg.Logger)
@@ -27,7 +27,7 @@ func (n *Node) openStore() {
 	n.store.lossCounter, _ = store.(lossCounter)
 	n.strict = strict.New(strict.Config{
 		Backend: n.store, Executor: &n.local, Timeout: n.cfg.StrictTimeout, FlushInterval: n.cfg.SyncInterval,
-		Leases: n.cfg.Bind == "", DetectsLoss: n.store.lossCounter != nil,
+		Leases: n.cfg.Bind == "", DetectsLoss: n.store.lossCounter != nil, PendingBytes: int64(pendingBytes),
 		Logger: n.cfg.Logger, CauseName: func(c strict.Cause) string { return Cause(c).String() },
 	})
 }

@@ -31,7 +31,7 @@ var stint = architecture{
 
 		"internal/engine/op": 2, "internal/engine/fairness": 2, "internal/engine/turns": 2, "internal/engine/mode/owner/forward": 2, "cluster/memnet": 2, "internal/testkit/redistest": 2, "internal/testkit/proxytest": 2,
 
-		"internal/engine/manualclock": 2,
+		"internal/engine/manualclock": 2, "internal/engine/capacity": 2,
 
 		"internal/engine/replica": 3,
 

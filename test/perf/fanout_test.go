@@ -44,6 +44,10 @@ func TestMain(m *testing.M) {
 		runJoiner(addr)
 		return
 	}
+	if settings := os.Getenv(replicaEnv); settings != "" {
+		runReplica(strings.Split(settings, ";"))
+		return
+	}
 	os.Exit(m.Run())
 }
 

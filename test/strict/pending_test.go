@@ -2,6 +2,7 @@ package strict_test
 
 import (
 	"context"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -220,6 +221,22 @@ func TestStrictPendingWritesAreBounded(t *testing.T) {
 		}
 		if d := n.Allow("bob", near); d.Source != stint.SourceShared {
 			t.Errorf("got %+v, want near again", d)
+		}
+	})
+}
+
+func TestStrictPendingWritesFitTheMemoryLimit(t *testing.T) {
+	previous := debug.SetMemoryLimit(24 << 20)
+	defer debug.SetMemoryLimit(previous)
+	withMember(t, func(r *strictRig) {
+		debug.SetMemoryLimit(previous) // Open has read it
+		n, l := r.nodes[0], stint.PerHour(1).WithName("api").WithMode(stint.Strict)
+		r.failStore(stint.CauseRefused)
+		for i := range 6 {
+			n.Allow(strings.Repeat("k", 1<<20+i), l)
+		}
+		if s := n.Stats().Strict; s.Owed != 3 || s.Unpaid != 3 {
+			t.Errorf("%d events pending and %d dropped, want a bound of 4 MiB", s.Owed, s.Unpaid)
 		}
 	})
 }

@@ -35,6 +35,7 @@ type Config struct {
 	Executor      *local.Executor
 	Timeout       time.Duration // for one backend call
 	FlushInterval time.Duration // for pending writes that are not urgent
+	PendingBytes  int64         // bounds the estimated memory of all pending writes
 	Leases        bool          // the table lacks other nodes' usage, so Near must lease events
 	DetectsLoss   bool          // Backend.DataLosses works
 	Logger        *slog.Logger
@@ -58,7 +59,7 @@ type Coordinator struct {
 	failedPings    int              // consecutive; used only by Run
 	sequence       atomic.Uint64    // the last number given to a pending write
 	pendingBytes   atomic.Int64     // estimated
-	dropped        saturate.Counter // events that exceeded maxPendingBytes
+	dropped        saturate.Counter // events that exceeded Config.PendingBytes
 	unsure         saturate.Counter // see Losses
 	dataLosses     atomic.Int64
 	checkedFailure atomic.Int64 // lastFailure when the backend last said whether it has lost data

@@ -239,7 +239,7 @@ func (c *Coordinator) Close(ctx context.Context) error {
 	c.sweepCaches(ctx, true)
 	c.flush(ctx, true)
 	events, keys := c.pendingTotal()
-	c.pendingBytes.Add(maxPendingBytes)
+	c.pendingBytes.Add(c.cfg.PendingBytes)
 	c.mu.Lock()
 	keys += len(c.retries) + len(c.postponed)
 	c.mu.Unlock()

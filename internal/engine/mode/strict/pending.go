@@ -12,8 +12,6 @@ import (
 )
 
 const (
-	// maxPendingBytes bounds the estimated memory of all pending writes.
-	maxPendingBytes = 64 << 20
 	// pendingKeyBytes is the size of a key with one write, excluding the key's text.
 	pendingKeyBytes = 256
 	// maxWritesPerKey bounds a key's queue. Further events merge into the last write.
@@ -59,7 +57,7 @@ func (l *Limit) queueWrite(key string, hash uint64, now, n, charged, urgentAt in
 	defer set.mu.Unlock()
 	k := set.keys[hash]
 	if k == nil {
-		if l.c.pendingBytes.Add(pendingKeyBytes+int64(len(key))) > maxPendingBytes {
+		if l.c.pendingBytes.Add(pendingKeyBytes+int64(len(key))) > l.c.cfg.PendingBytes {
 			l.c.pendingBytes.Add(-pendingKeyBytes - int64(len(key)))
 			l.c.dropped.Add(n)
 			return 0, false

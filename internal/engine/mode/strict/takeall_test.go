@@ -29,7 +29,7 @@ func TestNearWithConcurrentTake(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tab := table.New(table.Config{MaxKeys: 10_000, MaxLimits: 2})
-			c := New(Config{Backend: struct{ Backend }{}, Executor: &local.Executor{Host: stoppedClock{}, Table: tab}})
+			c := New(Config{Backend: struct{ Backend }{}, Executor: &local.Executor{Host: stoppedClock{}, Table: tab}, PendingBytes: 1 << 20})
 			define := func(name string, p Policy) *Limit {
 				def := table.Def{Kind: table.Bucket, Bucket: bucket.New(100, int64(time.Hour), 100), Shared: true, Strict: p.Strict}
 				handle, err := tab.Define(name, def)
