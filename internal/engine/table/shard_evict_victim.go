@@ -84,6 +84,9 @@ func (t *Table) victimLocked(s *shard, limit uint32, force bool, now int64) vict
 			if e.flags&(overflow|pinned) != 0 {
 				continue
 			}
+			if e.limit != limit && e.flags&bodyMask != 0 && (best.oneOff() || unsent.oneOff()) {
+				continue // testing every window and log for idleness costs more than that key is worth
+			}
 			t.applyChangesLocked(s, i, now)
 			if !dirty && t.idleAt(s, e, now) {
 				return victim{cell: i, used: idleUsage}
