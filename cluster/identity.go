@@ -37,6 +37,7 @@ func fingerprint(set ...string) uint64 {
 //	byte     1 if the address is one of the sender's seeds
 //	byte, …  count and fingerprints of some other addresses of the sender's seeds
 //	…        the sender's ancestry
+//	4 bytes  endOfHeaders, which is ignored as too short for an ancestor
 type identityCheck struct {
 	incarnation, name, seeds uint64
 
@@ -47,6 +48,9 @@ type identityCheck struct {
 }
 
 const identityCheckFixed = 4*8 + 1 + 1
+
+// endOfHeaders makes an HTTP server respond instead of waiting for more; see wrongPort.
+const endOfHeaders = "\r\n\r\n"
 
 func (q identityCheck) encode(own *ancestry) string {
 	var b []byte
@@ -61,7 +65,7 @@ func (q identityCheck) encode(own *ancestry) string {
 	for _, addr := range q.otherSeeds {
 		b = binary.BigEndian.AppendUint64(b, addr)
 	}
-	return string(append(b, own.encode()...))
+	return string(append(b, own.encode()...)) + endOfHeaders
 }
 
 // decodeIdentityCheck requires at least identityCheckFixed bytes.
@@ -167,13 +171,14 @@ func (c *Cluster) answerIdentityCheck(p preamble, conn net.Conn) {
 	conn.Write([]byte{byte(a)})
 }
 
-// checkIdentity returns nil if this node may join through addr.
-func (c *Cluster) checkIdentity(addr string, viaSeed bool) error {
+// checkIdentity reports whether this node may try to join through addr. It returns the check's
+// error in either case.
+func (c *Cluster) checkIdentity(addr string, viaSeed bool) (mayJoin bool, err error) {
 	c.mu.RLock()
 	former, known := c.roster.latestAt(addr)
 	c.mu.RUnlock()
 	if !known && !viaSeed {
-		return ErrNotMember
+		return false, ErrNotMember
 	}
 	q := identityCheck{
 		incarnation: former.Incarnation, name: fingerprint(former.Name), seeds: former.seeds,
@@ -186,7 +191,7 @@ func (c *Cluster) checkIdentity(addr string, viaSeed bool) error {
 	defer cancel()
 	conn, err := c.cfg.Transport.Dial(ctx, addr)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
@@ -195,14 +200,17 @@ func (c *Cluster) checkIdentity(addr string, viaSeed bool) error {
 		identity: q.encode(&c.delegate.ancestry),
 	}
 	_, err = greet(conn, c.wire.links, hello.encode())
+	if wrong := wrongPort(addr, err); wrong != nil {
+		return false, wrong
+	}
 	switch {
 	case errors.Is(err, refused{answerOtherCluster}), ctx.Err() != nil:
 	case !known: // the join reports a wrong label or key, and does not depend on Config.TLS
-		return nil
+		return true, err
 	case errors.Is(err, refused{answerWrongIncarnation}) && (viaSeed || former.seeds == 0): // predates the check
-		return nil
+		return true, err
 	}
-	return err
+	return err == nil, err
 }
 
 // sampleSeeds returns the fingerprints of some addresses of this node's seeds, other than except.

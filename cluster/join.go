@@ -1,17 +1,13 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"io"
 	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
-	"syscall"
 	"time"
 )
 
@@ -44,7 +40,8 @@ type seeker struct {
 	others   []string            // seeds not known to be this node
 	failures map[string]string   // by seed: why the last attempt failed
 
-	failing map[string]map[string]time.Time // by seed and address; see trackFailures
+	failing      map[string]map[string]time.Time // by seed and address; see trackFailures
+	failingSince map[string]time.Time            // by seed: the first of its consecutive failures
 }
 
 func newSeeker(seeds []string, now time.Time) *seeker {
@@ -66,6 +63,8 @@ func newSeeker(seeds []string, now time.Time) *seeker {
 		others:   slices.Clone(seeds),
 		failures: make(map[string]string),
 		failing:  make(map[string]map[string]time.Time),
+
+		failingSince: make(map[string]time.Time),
 	}
 }
 
@@ -113,6 +112,7 @@ func (s *seeker) choose(now time.Time, alive map[string]bool, lost []string) []s
 			delete(s.tried, addr)
 		}
 	}
+	maps.DeleteFunc(s.failingSince, func(seed string, _ time.Time) bool { return alive[seed] })
 	return chosen
 }
 
@@ -168,22 +168,6 @@ func (s *seeker) unresolved() []string {
 		_, done := s.resolved[seed]
 		return done
 	})
-}
-
-// failed records why a seed could not be joined.
-func (s *seeker) failed(seed, cause string, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.failures[seed] = seed + ": " + strings.TrimSuffix(cause, "; will retry") + " (" + err.Error() + ")"
-}
-
-// SeedFailure describes the latest failure to join each seed, for at most three seeds. It returns
-// "" if there is none.
-func (c *Cluster) SeedFailure() string {
-	c.seeker.mu.Lock()
-	defer c.seeker.mu.Unlock()
-	all := slices.Sorted(maps.Values(c.seeker.failures))
-	return strings.Join(all[:min(len(all), 3)], "; ")
 }
 
 // memberDown ends every cooldown. The member may be a seed without seeds of its own, which
@@ -314,8 +298,11 @@ func (c *Cluster) try(addr string, alive map[string]bool) {
 	case self && remoteErr == nil:
 		c.seedIsSelf(addr)
 	default:
-		err = cmp.Or(errs...)
+		err = clearestError(errs...)
 		c.tryFailed(addr, "cannot join seed"+joinHint(err)+"; will retry", err)
+	}
+	if err == nil {
+		c.seeker.succeeded(addr)
 	}
 	// A node without peers may have the only copy of the counts, so it keeps looking. The response
 	// may also have been its own, through a load balancer.
@@ -353,10 +340,12 @@ func (c *Cluster) joinAll(targets []string, viaSeed bool, skip func(string) bool
 }
 
 // join joins the cluster through the node at addr. memberlist flattens errors to
-// text, so a failed handshake is taken from the wire instead.
+// text, so a failed handshake is taken from the wire instead. It rejects another label by just
+// closing the stream, so that reason is taken from the identity check.
 func (c *Cluster) join(addr string, viaSeed bool) error {
-	if err := c.checkIdentity(addr, viaSeed); err != nil {
-		return err
+	mayJoin, checkErr := c.checkIdentity(addr, viaSeed)
+	if !mayJoin {
+		return checkErr
 	}
 	stop := c.wire.watchHandshakes(addr)
 	_, err := c.list.Join([]string{addr})
@@ -364,41 +353,5 @@ func (c *Cluster) join(addr string, viaSeed bool) error {
 	if err == nil {
 		return nil
 	}
-	return cmp.Or(handshakeErr, errors.Unwrap(err), err) // err is a multi-line list of one error
-}
-
-// joinHint returns a suffix for the log message if err has a cause that an
-// operator must fix. Errors after the handshake come from the peer, crypto/tls or
-// the network, and memberlist preserves only their text.
-func joinHint(err error) string {
-	if cause := encryptionError(err); cause != nil {
-		return ": " + cause.Error()
-	}
-	if errors.Is(err, refused{answerOtherCluster}) {
-		return ": " + answerOtherCluster.String()
-	}
-	text := err.Error()
-	switch {
-	case strings.Contains(text, keyNeeded):
-		return ": peer requires a cluster key, but this node has none"
-	case strings.Contains(text, "remote error: tls:"):
-		return ": " + errRefusedKey.Error()
-	}
-	for _, e := range []error{io.EOF, syscall.ECONNRESET, syscall.EPIPE} {
-		if strings.Contains(text, e.Error()) {
-			return ": peer closed the connection: check that the label and cluster key match"
-		}
-	}
-	return ""
-}
-
-func (c *Cluster) tryFailed(addr, cause string, err error) {
-	switch {
-	case c.ctx.Err() != nil:
-	case slices.Contains(c.seeker.seeds, addr):
-		c.peerLog.log(addr, cause, "err", err)
-		c.seeker.failed(addr, cause, err)
-	default:
-		c.cfg.Logger.Debug("dead member is still unreachable", "addr", addr, "err", err)
-	}
+	return clearestError(handshakeErr, errors.Unwrap(err), err, checkErr) // err is a multi-line list of one error
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"io"
 	"maps"
 	"net"
 	"time"
@@ -24,6 +25,9 @@ func (c *Cluster) receive(conn net.Conn) {
 		var r refused
 		if errors.As(err, &r) {
 			conn.Write([]byte{byte(r.answer)})
+		} else if !isTimeout(err) && !errors.Is(err, io.ErrUnexpectedEOF) { // one of the two nodes is stopping
+			c.cfg.Logger.Debug("incoming link closed", "peer", host, "err", err)
+			return
 		}
 		c.peerLog.log(host, "rejected a link with a malformed preamble", "err", err)
 		return

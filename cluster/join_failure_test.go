@@ -1,0 +1,152 @@
+package cluster
+
+import (
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
+)
+
+func withAndWithoutKey(t *testing.T, f func(r *rig)) {
+	for name, keys := range map[string][][]byte{"plaintext": nil, "encrypted": {key(1)}} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(r *rig) {
+				r.keys = keys
+				f(r)
+			})
+		})
+	}
+}
+
+// listen occupies the gossip port of ip until the test ends.
+func (r *rig) listen(ip string) net.Listener {
+	ln, err := r.net.Host(ip).Listen(":7946")
+	if err != nil {
+		r.Fatal(err)
+	}
+	r.Cleanup(func() { ln.Close() })
+	return ln
+}
+
+// replyAndClose answers the start of every stream with reply.
+func replyAndClose(ln net.Listener, reply string) {
+	for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
+		time.Sleep(time.Millisecond)
+		conn.Read(make([]byte, 4096))
+		conn.Write([]byte(reply))
+		conn.Close()
+	}
+}
+
+// startBehind opens node 1, whose seed is the name "pods" in z.
+func (r *rig) startBehind(z *zone) *node {
+	n := &node{host: r.net.Host("10.0.0.1"), ip: "10.0.0.1", log: &lines{}}
+	return r.open(n, Config{
+		Name: "a", Incarnation: 1, Label: "test", Join: []string{"dns+pods:7946"}, Resolver: z, Keys: r.keys,
+		Transport: n.host, Logger: n.log.logger(), Change: n.change,
+	})
+}
+
+func (r *rig) checkWarnings(n *node, want int, words ...string) {
+	r.Helper()
+	if n.log.warnings() != want || n.log.warnings(words...) != want {
+		r.Errorf("want %d warnings with %q, got:\n%s", want, words, n.log)
+	}
+}
+
+func TestSeedOnAnotherPort(t *testing.T) {
+	for want, serve := range map[string]func(net.Listener){
+		"an HTTP port":     func(ln net.Listener) { http.Serve(ln, http.NotFoundHandler()) },
+		"another protocol": func(ln net.Listener) { replyAndClose(ln, "\x00\x00\x00\x04\x00\x00\x00\x00\x00") }, // as gRPC does
+	} {
+		withAndWithoutKey(t, func(r *rig) {
+			go serve(r.listen("10.0.0.2"))
+			z := &zone{}
+			z.set("pods", "10.0.0.2", "10.0.0.3", "10.0.0.4") // silent addresses must not hide the cause
+			a := r.startBehind(z)
+			time.Sleep(dialTimeout + time.Second)
+			r.checkWarnings(a, 1, "wrong port", want, "10.0.0.2:7946")
+			if got := a.SeedFailure(); !strings.Contains(got, want) || strings.Contains(got, "TLS") {
+				r.Errorf("got the failure %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+func TestStoppingSeedIsNoRejection(t *testing.T) {
+	withAndWithoutKey(t, func(r *rig) {
+		go replyAndClose(r.listen("10.0.0.2"), "")
+		a := r.start("a", "10.0.0.1", 1, "10.0.0.2")
+		time.Sleep(5 * time.Second)
+		r.checkWarnings(a, 0)
+		if got := a.Diagnose().Rejection; got != "" || strings.Contains(a.SeedFailure(), "label") {
+			r.Errorf("got the rejection %q and the failure %q", got, a.SeedFailure())
+		}
+	})
+}
+
+func TestPeerStopsBeforeItsPreamble(t *testing.T) {
+	inBubble(t, func(r *rig) {
+		r.keys = [][]byte{key(1)}
+		a, b := r.start("a", "10.0.0.1", 1), r.start("b", "10.0.0.2", 2)
+		conn, err := b.host.Dial(r.Context(), a.Addr())
+		if err != nil {
+			r.Fatal(err)
+		}
+		if _, err := b.wire.links.dial(conn, tlsLinkByte); err != nil {
+			r.Fatal(err)
+		}
+		conn.Close()
+		time.Sleep(time.Second)
+		r.checkWarnings(a, 0)
+	})
+}
+
+func TestSilentSeedIsAWarningOnlyIfItLasts(t *testing.T) {
+	for name, tt := range map[string]struct {
+		listed []string
+		member bool
+		quiet  time.Duration
+	}{
+		"no such name":           {nil, false, 46 * time.Second},
+		"no such name, a member": {nil, true, 46 * time.Second},
+		"stale answer":           {[]string{"10.0.0.9"}, false, 46 * time.Second},
+		"stale answer, a member": {[]string{"10.0.0.9"}, true, 295 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if tt.quiet > time.Minute {
+				testkit.Sweep(t)
+			}
+			inBubble(t, func(r *rig) {
+				z := &zone{}
+				z.set("pods", tt.listed...)
+				a := r.startBehind(z)
+				if tt.member {
+					r.start("b", "10.0.0.2", 2, a.ip)
+				}
+				time.Sleep(tt.quiet)
+				r.checkWarnings(a, 0)
+				time.Sleep(15 * time.Second)
+				r.checkWarnings(a, 1, "dns+pods")
+			})
+		})
+	}
+}
+
+// The seed joins this node, so no attempt on it ever succeeds.
+func TestSeedOutagesDoNotAddUp(t *testing.T) {
+	testkit.Sweep(t)
+	inBubble(t, func(r *rig) {
+		r.net.Host("10.0.0.2")
+		a := r.start("a", "10.0.0.1", 1, "10.0.0.2")
+		time.Sleep(5 * time.Second)
+		b := r.start("b", "10.0.0.2", 2, a.ip)
+		time.Sleep(5 * time.Minute)
+		b.Close(r.Context())
+		time.Sleep(90 * time.Second)
+		r.checkWarnings(a, 0)
+	})
+}
