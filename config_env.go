@@ -26,18 +26,22 @@ var unappliedFlags = []struct{ flag, fix string }{
 // environment, so that daemons and programs with the same variables join one cluster. With no
 // variables it returns the zero Config, which opens a standalone node.
 //
-//	STINT_NAME            Name
-//	STINT_GOSSIP          Bind
-//	STINT_ADVERTISE       Advertise
-//	STINT_JOIN            Join, separated by commas or line breaks
-//	STINT_LABEL           Label
-//	STINT_KEY_FILE        ClusterKeys and HashSeed, from a file written by stint keygen
-//	STINT_STATE           StateFile
-//	STINT_SYNC_INTERVAL   SyncInterval, as for ParseDuration
-//	STINT_PROBE_INTERVAL  ProbeInterval
-//	STINT_STRICT_TIMEOUT  StrictTimeout
-//	STINT_MAX_KEYS        MaxKeys, such as 500000 or 2M
-//	STINT_MAX_OVERRIDES   MaxOverrides
+//	STINT_NAME              Name
+//	STINT_GOSSIP            Bind
+//	STINT_ADVERTISE         Advertise
+//	STINT_JOIN              Join, separated by commas or line breaks
+//	STINT_LABEL             Label
+//	STINT_KEY_FILE          ClusterKeys and HashSeed, from a file written by stint keygen
+//	STINT_STATE             StateFile
+//	STINT_SYNC_INTERVAL     SyncInterval, as for ParseDuration
+//	STINT_PROBE_INTERVAL    ProbeInterval
+//	STINT_STRICT_TIMEOUT    StrictTimeout
+//	STINT_MAX_KEYS          MaxKeys, such as 500000 or 2M
+//	STINT_MAX_OVERRIDES     MaxOverrides
+//	STINT_MAX_LIMITS        MaxLimits
+//	STINT_MAX_LOG_BYTES     MaxLogBytes, such as 64MiB
+//	STINT_JOIN_TIMEOUT      JoinTimeout
+//	STINT_PARTITION_MEMORY  PartitionMemory
 //
 // A blank variable counts as unset, except that a blank STINT_KEY_FILE is an error. The key file is
 // read once; rotate keys with [Node.SetClusterKeys] or by restarting.
@@ -45,7 +49,7 @@ var unappliedFlags = []struct{ flag, fix string }{
 // The program must apply STINT_REDIS, STINT_REDIS_FILE, STINT_LIMIT and STINT_CONFIG itself, with
 // package strict, [Node.SetLimit] and package rules. ConfigFromEnv logs a warning to [slog.Default]
 // for each that is set; to avoid it, read the variable and unset it first. STINT_CONFIG only raises
-// MaxLimits, as in the daemon. Other variables are ignored, including those of the daemon's log and
+// an unset MaxLimits, as in the daemon. Other variables are ignored, including those of the daemon's log and
 // HTTP API and those that Kubernetes sets for a Service named stint. Set [Config.Logger] to get a log.
 //
 // The error names every invalid variable, and never contains a key or seed.
@@ -56,20 +60,24 @@ func ConfigFromEnv() (Config, error) {
 		return value
 	}
 	cfg := Config{
-		Name:          text("name"),
-		Bind:          text("gossip"),
-		Advertise:     text("advertise"),
-		Join:          setting.List(text("join")),
-		Label:         text("label"),
-		StateFile:     text("state"),
-		SyncInterval:  envDuration(&errs, "sync-interval"),
-		ProbeInterval: envDuration(&errs, "probe-interval"),
-		StrictTimeout: envDuration(&errs, "strict-timeout"),
-		MaxKeys:       envCount(&errs, "max-keys"),
-		MaxOverrides:  envCount(&errs, "max-overrides"),
+		Name:            text("name"),
+		Bind:            text("gossip"),
+		Advertise:       text("advertise"),
+		Join:            setting.List(text("join")),
+		Label:           text("label"),
+		StateFile:       text("state"),
+		SyncInterval:    envDuration(&errs, "sync-interval"),
+		ProbeInterval:   envDuration(&errs, "probe-interval"),
+		StrictTimeout:   envDuration(&errs, "strict-timeout"),
+		MaxKeys:         envCount(&errs, "max-keys"),
+		MaxOverrides:    envCount(&errs, "max-overrides"),
+		MaxLimits:       envCount(&errs, "max-limits"),
+		MaxLogBytes:     envCount(&errs, "max-log-bytes"),
+		JoinTimeout:     envDuration(&errs, "join-timeout"),
+		PartitionMemory: envDuration(&errs, "partition-memory"),
 	}
 	cfg.ClusterKeys, cfg.HashSeed = envKeys(&errs)
-	if text("config") != "" {
+	if text("config") != "" && cfg.MaxLimits == 0 {
 		cfg.MaxLimits = maxLimitsWithRules
 	}
 	_, invalid := cfg.withDefaults()
@@ -105,7 +113,7 @@ func envCount(errs *validate.Errors, flag string) int {
 	text, spellingErr := setting.RespellCount(text)
 	n, err := strconv.ParseInt(text, 0, strconv.IntSize)
 	if spellingErr != nil || err != nil {
-		errs.Add("%s is not a valid count: use a whole number, such as 500000 or 2M", setting.Variable(flag))
+		errs.Add("%s is not a valid count: use a whole number, such as 500000, 2M or 64MiB", setting.Variable(flag))
 		return 0
 	}
 	return int(n)

@@ -46,14 +46,17 @@ func TestConfigFromEnv(t *testing.T) {
 				"STINT_NAME=a", "STINT_GOSSIP=:7946\n", "STINT_ADVERTISE=10.0.0.1", "STINT_JOIN=b:1, dns+c:2\nd:3,", "STINT_LABEL=prod",
 				"STINT_KEY_FILE=keys", "STINT_STATE=state", "STINT_SYNC_INTERVAL=50ms", "STINT_PROBE_INTERVAL=2 seconds",
 				"STINT_STRICT_TIMEOUT=1min", "STINT_MAX_KEYS=2M", "STINT_MAX_OVERRIDES=1,000",
+				"STINT_JOIN_TIMEOUT=45s", "STINT_PARTITION_MEMORY=2d", "STINT_MAX_LIMITS=50k", "STINT_MAX_LOG_BYTES=64MiB",
 			},
 			stint.Config{
 				Name: "a", Bind: ":7946", Advertise: "10.0.0.1", Join: []string{"b:1", "dns+c:2", "d:3"}, Label: "prod",
 				ClusterKeys: [][]byte{bytes.Repeat([]byte{0xab}, 32)}, HashSeed: bytes.Repeat([]byte{0xcd}, 16), StateFile: "state",
 				SyncInterval: 50 * time.Millisecond, ProbeInterval: 2 * time.Second, StrictTimeout: time.Minute,
 				MaxKeys: 2_000_000, MaxOverrides: 1000,
+				JoinTimeout: 45 * time.Second, PartitionMemory: 48 * time.Hour, MaxLimits: 50_000, MaxLogBytes: 64 << 20,
 			},
 		},
+		"MaxLimits with rules": {[]string{"STINT_CONFIG=rules.yaml", "STINT_MAX_LIMITS=500"}, stint.Config{MaxLimits: 500}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			setEnvironment(t, tt.environ...)
@@ -76,11 +79,13 @@ func TestConfigFromEnvErrors(t *testing.T) {
 		"short":         "STINT_KEY_FILE: short: line 1: key must be 64",
 	} {
 		setEnvironment(t, "STINT_KEY_FILE="+keyFile, "STINT_JOIN=a:1", "STINT_SYNC_INTERVAL="+secret, "STINT_PROBE_INTERVAL=1h",
-			"STINT_MAX_KEYS=1.5", "STINT_MAX_OVERRIDES=-1", "STINT_STATE=missing/state")
+			"STINT_MAX_KEYS=1.5", "STINT_MAX_OVERRIDES=-1", "STINT_STATE=missing/state",
+			"STINT_JOIN_TIMEOUT=45", "STINT_PARTITION_MEMORY=1ms", "STINT_MAX_LIMITS=-1", "STINT_MAX_LOG_BYTES=2GiB")
 		_, err := stint.ConfigFromEnv()
 		for _, want := range []string{
 			keyError, "STINT_GOSSIP is required", "STINT_SYNC_INTERVAL is not a valid duration: use", "STINT_PROBE_INTERVAL is 1h0m0s: use",
 			"STINT_MAX_KEYS is not a valid count: use", "STINT_MAX_OVERRIDES is -1: use", "STINT_STATE missing/state",
+			"STINT_JOIN_TIMEOUT is not a valid duration", "STINT_PARTITION_MEMORY is 1ms: use", "STINT_MAX_LIMITS is -1: use", "STINT_MAX_LOG_BYTES is ",
 		} {
 			if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), secret[:16]) {
 				t.Errorf("got %v, want %q and no secret", err, want)

@@ -102,6 +102,7 @@ func (n *Node) SetCheck(name string, check func() []Problem) {
 // incidents returns a problem for each counter of lost data that has grown recently.
 func (n *Node) incidents(s *Stats) (problems []Problem) {
 	const moreKeys = "Raise MaxKeys (--max-keys), or look for a flood of distinct keys."
+	const moreLog = "If it recurs, raise PartitionMemory (--partition-memory) or MaxLogBytes (--max-log-bytes)."
 	var unpaid, dataLosses, unsure int64
 	if s.Strict != nil {
 		unpaid = s.Strict.Unpaid
@@ -119,20 +120,20 @@ func (n *Node) incidents(s *Stats) (problems []Problem) {
 		cause, remedy string
 	}{
 		{ProblemLoss, s.Lost, "log records of peers that this node may have missed",
-			"Repair restores usage that a peer still has. If it recurs, raise PartitionMemory or MaxLogBytes."},
+			"Repair restores usage that a peer still has. " + moreLog},
 		{ProblemLoss, int64(s.Missing), "key ranges, of 64, that did not arrive while joining",
-			"Repair restores usage that a peer still has. If it recurs, raise JoinTimeout."},
+			"Repair restores usage that a peer still has. If it recurs, raise JoinTimeout (--join-timeout, STINT_JOIN_TIMEOUT), or unset it to wait for as long as the copy makes progress."},
 		{ProblemLoss, s.Repair.Conflicts, "keys that may have lost usage, because no node had all updates",
-			"Check important quotas against your own records. If it recurs, raise PartitionMemory or MaxLogBytes."},
-		{ProblemLoss, s.Dropped, "events of peers that were dropped because there are too many limits", "Raise MaxLimits."},
+			"Check important quotas against your own records. " + moreLog},
+		{ProblemLoss, s.Dropped, "events of peers that were dropped because there are too many limits", "Raise MaxLimits (--max-limits)."},
 		{ProblemLoss, s.Unheld, "holds, bans and overrides of peers that were dropped for lack of capacity",
-			"Give all nodes the same MaxKeys and MaxOverrides, or raise them."},
+			"Give all nodes the same MaxKeys (--max-keys) and MaxOverrides (--max-overrides), or raise them."},
 		{ProblemLoss, unpaid, "events that were allowed without the strict store and never written to it",
 			"Restore the store, and check important quotas against your own records."},
 		{ProblemLoss, dataLosses, "times that the strict store restarted, failed over or lost data, which nodes without gossip cannot restore",
 			"Check important quotas against your own records, and run Redis with appendonly yes."},
 		{ProblemLoss, unsure, "allowed events that the strict store may lack, because its responses were lost",
-			"Check important quotas against your own records. Nodes that gossip (Bind) restore such usage."},
+			"Check important quotas against your own records. Nodes that gossip (Bind, --gossip) restore such usage."},
 		{ProblemEviction, s.Evicted, "keys whose usage was evicted from the full table", moreKeys},
 		{ProblemEviction, s.Overflowed, "takes that shared one count per limit because the table was full", moreKeys},
 	} {

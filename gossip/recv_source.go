@@ -268,7 +268,7 @@ func (g *Ledger) incompatibility(m *hello) string {
 	case m.Oldest > Version || m.Version < Oldest:
 		return fmt.Sprintf("peer supports protocol %d to %d, this node %d to %d: upgrade the older node", m.Oldest, m.Version, Oldest, Version)
 	case m.Seed != g.cfg.Seed:
-		return "peer hashes keys with another seed: give all nodes the same HashSeed and Label"
+		return "peer hashes keys with another seed: give all nodes the same HashSeed and Label (--key-file, --label)"
 	}
 	return ""
 }

@@ -155,7 +155,7 @@ func (g *Ledger) mergeOverride(origin uint64, o *Override) (stored bool) {
 	if !g.overrideFits(old, o, 2*g.cfg.MaxOverrides) {
 		if g.register.dropped++; !g.overridesFullLogged {
 			g.overridesFullLogged = true
-			g.note(origin, "too many overrides (%d): dropping new ones; raise MaxOverrides to the same value on all nodes", g.overrides.active)
+			g.note(origin, "too many overrides (%d): dropping new ones; raise MaxOverrides (--max-overrides) to the same value on all nodes", g.overrides.active)
 		}
 		return false
 	}

@@ -41,6 +41,8 @@ func TestConfigFromEnvMatchesServe(t *testing.T) {
 		"join": {"a:1", "a:1, dns+b:2\r\nc:3,", ",", ""}, "key-file": {"keys", " keys\n", "", "missing", "."},
 		"state": {"state", ""}, "config": {"rules.yaml", ""}, "max-keys": counts, "max-overrides": counts,
 		"sync-interval": durations, "probe-interval": durations, "strict-timeout": durations,
+		"join-timeout": durations, "partition-memory": durations[1:], "max-limits": counts,
+		"max-log-bytes": {"64MiB", "64Mi", "0.5 GiB", "100MB", "1048576", "", "64m", "large"},
 	}
 	exceptions := strings.Fields(`http tls-cert tls-key tls-client-ca api-token-file admin-token-file allowed-hosts linger
 		log log-level limit redis redis-file redis-ca redis-server-name redis-cert redis-key`)

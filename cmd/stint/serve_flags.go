@@ -27,6 +27,9 @@ type serveFlags struct {
 	state                   string
 	sync, probe             time.Duration
 	maxKeys, maxOverrides   int
+	maxLimits, maxLogBytes  int
+	joinTimeout             time.Duration
+	partitionMemory         time.Duration
 	linger                  time.Duration
 	log                     string
 	access                  accessFlags
@@ -55,6 +58,10 @@ func (f *serveFlags) register(cmd *cobra.Command, defaultHTTP string) {
 	fs.DurationVar(&f.probe, "probe-interval", 0, "time between failure-detection probes; use at least twice the slowest round trip (default 200ms, with more time for distant peers)")
 	fs.IntVar(&f.maxKeys, "max-keys", 0, "maximum number of keys in memory (default 1000000)")
 	fs.IntVar(&f.maxOverrides, "max-overrides", 0, "maximum number of run-time overrides; the same on every node (default 1000000)")
+	fs.IntVar(&f.maxLimits, "max-limits", 0, "maximum number of limits, including those of peers (default 10000, or 20000 with --config)")
+	fs.IntVar(&f.maxLogBytes, "max-log-bytes", 0, "maximum `SIZE` of the replication log, such as 64MiB (default: follows --max-keys)")
+	fs.DurationVar(&f.joinTimeout, "join-timeout", 0, "fixed bound on the wait for a peer at startup, and again for its counts (default 10s, and longer while a copy makes progress or DNS looks stale)")
+	fs.DurationVar(&f.partitionMemory, "partition-memory", 0, "how long to keep all updates for an unreachable peer; the same on every node (default 10m)")
 	fs.DurationVar(&f.linger, "linger", 0, "how long to keep serving after SIGTERM while /readyz returns 503 (default 0s)")
 	f.access.register(cmd)
 	f.strict.register(cmd)
@@ -67,9 +74,10 @@ func (f *serveFlags) config(log *slog.Logger) (cfg stint.Config, limits []stint.
 	cfg = stint.Config{
 		Name: f.name, Bind: f.gossip, Advertise: f.advertise, Join: setting.Split(strings.Join(f.join, ","), ","),
 		Label: f.label, StateFile: f.state, SyncInterval: f.sync, ProbeInterval: f.probe, MaxKeys: f.maxKeys,
-		MaxOverrides: f.maxOverrides,
+		MaxOverrides: f.maxOverrides, MaxLimits: f.maxLimits, MaxLogBytes: f.maxLogBytes,
+		JoinTimeout: f.joinTimeout, PartitionMemory: f.partitionMemory,
 	}
-	if f.rules != "" {
+	if f.rules != "" && cfg.MaxLimits == 0 {
 		cfg.MaxLimits = 2 * rules.MaxLimits // limits of earlier files count as well
 	}
 	var errs []error

@@ -25,7 +25,8 @@ var (
 var NodeFlags = map[string]string{
 	"Name": "name", "Bind": "gossip", "Advertise": "advertise", "Join": "join", "Label": "label", "StateFile": "state",
 	"ProbeInterval": "probe-interval", "SyncInterval": "sync-interval", "StrictTimeout": "strict-timeout",
-	"MaxKeys": "max-keys", "MaxOverrides": "max-overrides",
+	"MaxKeys": "max-keys", "MaxOverrides": "max-overrides", "MaxLimits": "max-limits", "MaxLogBytes": "max-log-bytes",
+	"JoinTimeout": "join-timeout", "PartitionMemory": "partition-memory",
 }
 
 // FieldNames returns [NodeFlags] with each flag replaced by name(flag).

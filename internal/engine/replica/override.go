@@ -11,7 +11,7 @@ import (
 )
 
 // ErrTooManyOverrides means that gossip.Config.MaxOverrides is reached.
-var ErrTooManyOverrides = errors.New("too many overrides: remove some, or raise MaxOverrides")
+var ErrTooManyOverrides = errors.New("too many overrides: remove some, or raise MaxOverrides (--max-overrides)")
 
 var errUnsupportedRate = errors.New("its rate is not supported: upgrade this node")
 

@@ -9,7 +9,7 @@ import (
 
 var (
 	// ErrTooManyBans means that the number of bans has reached Config.MaxKeys/4.
-	ErrTooManyBans = errors.New("too many bans: remove some bans or raise MaxKeys")
+	ErrTooManyBans = errors.New("too many bans: remove some bans or raise MaxKeys (--max-keys)")
 	// ErrNoKeys means that the limit keeps no per-key state.
 	ErrNoKeys = errors.New("an unlimited or blocked limit has no keys to ban")
 )

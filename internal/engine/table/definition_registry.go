@@ -14,7 +14,7 @@ const maxGeneration = overrideGen - 1
 
 var (
 	// ErrTooManyLimits means that Config.MaxLimits is reached.
-	ErrTooManyLimits = errors.New("too many limits (unused names count too): use one limit with an override for each key, raise MaxLimits, or restart to drop unused names")
+	ErrTooManyLimits = errors.New("too many limits (unused names count too): use one limit with an override for each key, raise MaxLimits (--max-limits), or restart to drop unused names")
 	// ErrTooManyChanges means that a limit's definition has changed 65,534 times.
 	ErrTooManyChanges = errors.New("redefined too many times: restart the node or rename the limit")
 	// ErrNameTaken means that two limit names have the same ID.
