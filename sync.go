@@ -127,18 +127,22 @@ func (n *Node) unlock() {
 		if note.Peer != 0 {
 			attrs = []any{"peer", n.peerName(note.Peer)}
 		}
-		n.cfg.Logger.Warn(escape.Line(note.Text), attrs...) // it may quote a peer
+		level := slog.LevelWarn
+		if note.Info {
+			level = slog.LevelInfo
+		}
+		n.cfg.Logger.Log(context.Background(), level, escape.Line(note.Text), attrs...) // it may quote a peer
 	}
 	if !ready {
 		return
 	}
 	if alone {
-		n.cfg.Logger.Warn("no peer found: running alone and allowing the full limits until a seed responds", "seeds", n.cfg.Join)
+		n.cfg.Logger.Warn("no peer found: running alone and allowing the full limits until a seed responds", "seeds", n.cfg.Join, "cause", n.cluster.SeedFailure())
 	}
 	n.cfg.Logger.Info("node ready", "nodes", nodes, "after", time.Duration(n.now()).Round(time.Millisecond).String())
 }
 
-// note queues a warning from the engine, which calls it with n.mu held.
+// note queues a message from the engine, which calls it with n.mu held.
 func (n *Node) note(note gossip.Note) { n.notes = append(n.notes, note) }
 
 // withEngine runs f between lockEngine and unlockEngine.

@@ -338,7 +338,7 @@ func (g *Ledger) redial(l *link) {
 }
 
 func (g *Ledger) note(peer uint64, format string, args ...any) {
-	g.out.Notes = append(g.out.Notes, Note{peer, fmt.Sprintf(format, args...)})
+	g.out.Notes = append(g.out.Notes, Note{Peer: peer, Text: fmt.Sprintf(format, args...)})
 }
 
 // Output returns and clears the pending output. The slices are valid until the next call; the

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"fmt"
 	"math"
 	"math/bits"
 	"slices"
@@ -315,7 +316,8 @@ func (p *repairer) reportRepairs(now int64) {
 	}
 	recovered, unexplained := p.stats.Recovered-p.reported.Recovered, p.stats.Unexplained-p.reported.Unexplained
 	if recovered+unexplained > 0 {
-		p.ledger.note(0, "repaired keys from peers: %d after missed, late or crossing updates, %d found by routine comparisons", recovered, unexplained)
+		text := fmt.Sprintf("repaired keys from peers: %d after missed, late or crossing updates, %d found by routine comparisons", recovered, unexplained)
+		p.ledger.out.Notes = append(p.ledger.out.Notes, Note{Text: text, Info: true}) // changing a limit causes some
 	}
 	if n := p.stats.Conflicts - p.reported.Conflicts; n > 0 {
 		p.ledger.note(0, "possible loss of usage: kept the higher count of %d keys, because no reachable node has all updates", n)

@@ -92,4 +92,5 @@ func (f Frame) Bytes() []byte {
 type Note struct {
 	Peer uint64 // incarnation concerned; 0 if none in particular
 	Text string
+	Info bool // it needs no attention; other notes are warnings
 }
