@@ -1,7 +1,9 @@
 package stint
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -21,6 +23,7 @@ const (
 	listedLimits      = 5  // differences that one problem spells out
 	loggedDifferences = 10 // per comparison
 	compareInterval   = 5 * time.Second
+	rolloutPause      = 5 * time.Minute // the longest expected between two steps of a deploy
 )
 
 // SetRulesDigest tells peers which request rules of one kind this node applies, so that [Node.Problems]
@@ -151,12 +154,15 @@ func (n *Node) rulesDifferences(peer Member) []string {
 
 // differenceLog is the state of logDifferences. Only the sync loop uses it.
 type differenceLog struct {
-	next          int64  // node time of the next comparison
-	redefinitions uint64 // the engine's, at the last one
-	logged        []Problem
+	next          int64     // node time of the next comparison
+	redefinitions uint64    // the engine's, at the last one
+	found         []Problem // at the last one
+	changedAt     int64     // when found last changed
+	warned        []Problem // of those found
 }
 
-// logDifferences logs each difference from a peer once, when it has appeared.
+// logDifferences logs each difference from a peer when it appears. A deploy causes differences too,
+// so the warning follows only when they have stopped changing.
 func (n *Node) logDifferences() {
 	d, now := &n.differenceLog, n.now()
 	if n.cfg.Bind == "" || now < d.next {
@@ -166,16 +172,29 @@ func (n *Node) logDifferences() {
 	n.mu.Lock()
 	redefinitions := n.engine.Redefinitions()
 	n.mu.Unlock()
-	if redefinitions == d.redefinitions {
+	if redefinitions == d.redefinitions && slices.Equal(d.found, d.warned) {
 		return
 	}
-	found, room := n.differences(n.Members()), loggedDifferences
+	found := n.differences(n.Members())
+	switch {
+	case !slices.Equal(found, d.found):
+		n.logNewDifferences(slog.LevelInfo, found, d.found)
+		d.found, d.changedAt = found, now
+		d.warned = slices.DeleteFunc(d.warned, func(p Problem) bool { return !slices.Contains(found, p) })
+	case now-d.changedAt >= int64(rolloutPause):
+		n.logNewDifferences(slog.LevelWarn, found, d.warned)
+		d.warned = found
+	}
+	d.redefinitions = redefinitions
+}
+
+func (n *Node) logNewDifferences(level slog.Level, found, logged []Problem) {
+	room := loggedDifferences
 	for _, p := range found {
-		if room > 0 && !slices.Contains(d.logged, p) {
+		if room > 0 && !slices.Contains(logged, p) {
 			room--
-			n.cfg.Logger.Warn("peer is configured differently: each node enforces its own definition",
+			n.cfg.Logger.Log(context.Background(), level, "peer is configured differently: each node enforces its own definition",
 				"peer", escape.Line(p.Peer), "difference", escape.Line(p.Cause))
 		}
 	}
-	d.redefinitions, d.logged = redefinitions, found
 }
