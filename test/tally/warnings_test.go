@@ -53,7 +53,7 @@ func changingLimits(version int) []stint.Limit {
 func (d deploy) testWarnings(t *testing.T, encrypted bool) {
 	run(t, func(s *service) {
 		s.discovery, s.addresses, s.limits, s.hotKeys = d.discovery, d.replicas, changingLimits, 100
-		s.interval = 10 * time.Millisecond
+		s.interval = testkit.Size[time.Duration](40, 10, 10) * time.Millisecond
 		if d.surge {
 			s.addresses += d.batch
 		}
