@@ -298,6 +298,7 @@ func (g *Ledger) shedLog() bool {
 		return true
 	}
 	worst.skipTo(g.log.head)
+	g.repair.unconfirm()
 	g.redial(worst)
 	return true
 }

@@ -298,6 +298,9 @@ func (p *repairer) updateDoubts(now int64, s *source, c *Comparison) {
 // finishCopy follows the reconciliation of whole chunks.
 func (p *repairer) finishCopy(now int64, c *Comparison, retired serialSet, outcome Outcome) {
 	p.ledger.standalone = false
+	if c.Lacking() {
+		p.unconfirm()
+	}
 	p.ledger.extendRetired(now, &c.Chunk, retired)
 	for _, key := range c.Retired {
 		if r := p.ledger.register.known[key]; r != nil && r.Open { // a settled one may still be due to a third node

@@ -78,6 +78,14 @@ func (g *Ledger) HandOverStatus() HandOverStatus {
 	return status
 }
 
+// unconfirm makes a handover compare with every peer again, because this node has usage that no log
+// will deliver.
+func (p *repairer) unconfirm() {
+	for _, s := range p.ledger.sources {
+		s.repair.confirmed = false
+	}
+}
+
 // noteCopy records that l's peer is copying chunks. Only its first copy of each is progress, so that
 // a handover ends.
 func (p *repairer) noteCopy(now int64, l *link, chunks chunkSet) {

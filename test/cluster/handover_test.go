@@ -145,3 +145,25 @@ func TestLastCopyIsReported(t *testing.T) {
 		})
 	}
 }
+
+// The peer needed nothing at the last comparison, but has missed log records since.
+func TestCloseAfterLogOverflow(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		const keys = 2000
+		cfg, limit := r.Config(0), quota(r, "1000/720h")
+		cfg.MaxLogBytes = 4096
+		leaving, peer := r.Open(cfg), r.Open(r.Config(1))
+		r.AwaitCluster(leaving, peer)
+		time.Sleep(15 * time.Second)
+		for k := range keys {
+			leaving.Allow(fmt.Sprint(k), limit)
+		}
+		r.Sync()
+		if peer.Stats().Keys == keys {
+			r.Fatal("the log did not overflow")
+		}
+		if err := leaving.Close(r.Context()); err != nil || peer.Stats().Keys != keys {
+			r.Errorf("the peer has %d of %d keys, error %v", peer.Stats().Keys, keys, err)
+		}
+	})
+}

@@ -87,6 +87,7 @@ func TestHealthyDeploysLogNoWarning(t *testing.T) {
 	sample := []deploy{
 		{2, 1, false, graceful, 3 * time.Second, discovery{name: "static", static: true}},
 		{3, 1, true, graceful, 8 * time.Second, stale},
+		{1, 1, true, rollback, 3 * time.Second, cachedDNS},
 	}
 	healthy := slices.DeleteFunc(grid(), func(d deploy) bool {
 		startsApart := d.late > 10*time.Second
