@@ -78,6 +78,7 @@ func (n *Node) handOver(ctx context.Context) bool {
 		ctx, cancel = context.WithTimeout(ctx, left-min(left/2, leaveTime))
 		defer cancel()
 	}
+	n.withEngine(n.engine.Drain) // if that overflows the log, peers can still copy the usage
 	for {
 		now := n.lockEngine()
 		done := n.engine.HandOver(now)

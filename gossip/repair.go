@@ -112,7 +112,7 @@ type peerRepair struct {
 
 	lateAt    int64 // when its last late batch arrived; 0 once it has caught up
 	confirmed bool  // the last comparison in this session found that it needs nothing from us
-	lacking   bool  // the last comparison in any session found the opposite
+	lacking   bool  // since it was last confirmed, a comparison has found that it lacks usage
 	confirmAt int64 // when a leaving node may check that again
 }
 

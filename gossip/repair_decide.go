@@ -159,8 +159,7 @@ func (p *repairer) finishExchange(now int64, r Replica, s *source) error {
 	if !theirs.abridged {
 		c.relation, deliverable = p.relate(x, ours, theirs.coverage)
 	}
-	s.repair.lacking = p.needsUs(ours, theirs)
-	s.repair.confirmed, s.repair.confirmAt = !s.repair.lacking, now+confirmInterval
+	p.noteNeeds(now, &s.repair, ours, theirs)
 	affected := chunks
 	if x.probe { // a difference in coverage is rarely confined to one chunk
 		affected = allChunks

@@ -56,7 +56,7 @@ func (g *Ledger) mayNeedUs(l *link) bool {
 type HandOverStatus struct {
 	Peers      int   // that are alive and can replicate with this node
 	Complete   int   // of those, the peers that need nothing from it
-	Lacking    int   // those that are joining, or needed something at the last comparison
+	Lacking    int   // those that are joining, or were found to lack usage
 	ProgressAt int64 // when the handover began or a peer last advanced its copy
 }
 
@@ -120,10 +120,17 @@ func (p *repairer) uniform(now int64) bool {
 	return p.ledger.sameVectorRun(0) == Chunks && !healing
 }
 
-// needsUs reports whether a peer may lack something that no live origin can send it.
-func (p *repairer) needsUs(ours coverage, theirs *provenance) bool {
-	if !theirs.uniform || theirs.abridged {
-		return !theirs.uniform
+// noteNeeds records whether a comparison shows that a peer needs something from this node.
+func (p *repairer) noteNeeds(now int64, peer *peerRepair, ours coverage, theirs *provenance) {
+	lacks := p.lacksUsage(ours, theirs)
+	peer.confirmed, peer.confirmAt = theirs.uniform && !lacks, now+confirmInterval
+	peer.lacking = lacks || peer.lacking && !peer.confirmed
+}
+
+// lacksUsage reports whether a peer's chunk lacks something that no live origin can send it.
+func (p *repairer) lacksUsage(ours coverage, theirs *provenance) bool {
+	if theirs.abridged {
+		return false
 	}
 	ours.claims = maps.Clone(ours.claims)
 	maps.DeleteFunc(ours.claims, func(origin uint64, k claim) bool { return k.live && len(theirs.claims[origin].missing) == 0 })

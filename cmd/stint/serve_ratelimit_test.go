@@ -359,7 +359,10 @@ func TestRatelimitWarnings(t *testing.T) {
 			t.Errorf("want one warning about %s", name)
 		}
 	}
-	if p.said(`"WARN"`) != len(ignored) || p.said("hunter2") > 0 {
+	if p.said(`"WARN"`, "usage lost") != 1 {
+		t.Error("want one warning about stopping without a peer or state file")
+	}
+	if p.said(`"WARN"`) != len(ignored)+1 || p.said("hunter2") > 0 {
 		t.Error("the log has another warning, or a secret")
 	}
 }

@@ -158,12 +158,11 @@ func TestCloseAfterLogOverflow(t *testing.T) {
 		for k := range keys {
 			leaving.Allow(fmt.Sprint(k), limit)
 		}
-		r.Sync()
-		if peer.Stats().Keys == keys {
-			r.Fatal("the log did not overflow")
-		}
 		if err := leaving.Close(r.Context()); err != nil || peer.Stats().Keys != keys {
 			r.Errorf("the peer has %d of %d keys, error %v", peer.Stats().Keys, keys, err)
+		}
+		if peer.Stats().Lost == 0 {
+			r.Error("the log did not overflow")
 		}
 	})
 }
