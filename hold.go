@@ -147,8 +147,12 @@ func (n *Node) Settle(ctx context.Context, id HoldID, actual int64) error {
 	} else {
 		unanswered := err != nil
 		err = n.settleHere(ctx, id, actual)
-		if unanswered && errors.Is(err, ErrNoHold) { // the owner's log has overtaken its response
-			err = nil
+		if unanswered && errors.Is(err, ErrNoHold) {
+			n.withEngine(func(int64) {
+				if n.engine.Settled(id.maker, id.number) { // the owner's log has overtaken its response
+					err = nil
+				}
+			})
 		}
 	}
 	if err == nil {

@@ -188,3 +188,26 @@ func TestWarningsAboutOwners(t *testing.T) {
 		})
 	}
 }
+
+// The response is late, and then so is the refund.
+func TestLateRefundOutlastsSecondStall(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes, l := r.Cluster(2), nodetest.NoRefill(5).WithMode(stint.Owner)
+		key := ownedKeys(r, nodes[0], 1)[0]
+		define(r, nodes, l)
+		nodes[1].Allow(key, l)
+		delay := func(from, to int, d time.Duration) {
+			r.Net.SetFaultsBetween(nodetest.IP(from), nodetest.IP(to), memnet.Faults{Delay: d})
+		}
+		delay(0, 1, 700*time.Millisecond)
+		if d := nodes[1].Allow(key, l); !d.OK || d.Source != stint.SourceFallback {
+			r.Fatalf("got %+v, want it allowed by the fallback", d)
+		}
+		delay(0, 1, time.Millisecond)
+		delay(1, 0, 700*time.Millisecond)
+		time.Sleep(300 * time.Millisecond)
+		delay(1, 0, time.Millisecond)
+		time.Sleep(10 * time.Second)
+		r.CheckRemaining(3, key, l, nodes...)
+	})
+}

@@ -19,6 +19,8 @@ type call struct {
 	limit *Limit // nil at the receiver, for a settlement and for the refund of a late response
 	index int    // among the items of a TakeAll
 
+	validUntil int64 // if later than the deadline, the owner executes the request until then
+
 	limitID  uint64
 	keyHash  uint64 // selects the owner
 	text     string // the limit's definition, if the owner has asked for it

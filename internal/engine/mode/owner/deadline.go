@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/internal/engine/op"
+	"github.com/stint-go/stint/internal/saturate"
 )
 
 // A partition or a pause can hold a request back until long after its sender has fallen back.
@@ -88,9 +89,10 @@ const (
 // count, because it would then refund later usage.
 func (c *Coordinator) refundLate(ctx context.Context, peer uint64, code opcode, k call, sent int64) {
 	k.code, k.receipt, k.req.TTL = code, k.res.Receipt, 0
+	k.validUntil = saturate.Add(sent, k.res.ResetAfter)
 	for range lateRefundAttempts {
 		now := c.x.Now()
-		if now-sent > k.res.ResetAfter {
+		if now > k.validUntil {
 			return
 		}
 		if err := c.send(ctx, peer, []call{k}, now); err != errRetry && err != errUnavailable {

@@ -128,6 +128,9 @@ func (c *Coordinator) send(ctx context.Context, peer uint64, calls []call, now i
 	if calls[0].code == opTemporary && calls[0].deadline == 0 {
 		return nil // a peer without deadlines has no temporary overrides either
 	}
+	if calls[0].deadline != 0 {
+		calls[0].deadline = max(calls[0].deadline, calls[0].validUntil)
+	}
 	if !inTime {
 		c.trust.failingEntry(peer).Store(peer)
 		return errUnavailable
