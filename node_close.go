@@ -13,8 +13,8 @@ import (
 // as ctx allows, unless the copy stalls for 15 seconds. Stopping membership can take up to a
 // second more.
 //
-// Without a state file, Close logs a warning if usage of limits longer than ten minutes may end
-// with this node. If that is because a peer's copy is unfinished, it also returns an error.
+// Without a state file, Close warns [Config.Logger] if usage of limits longer than ten minutes may
+// end with this node. If that is because a peer's copy is unfinished, it also returns an error.
 //
 // If ctx ends first, Close stops waiting and returns an error that says what was not
 // delivered. The node shuts down in either case. Later calls return the same result.
@@ -103,7 +103,8 @@ func (n *Node) reportLostUsage(handedOver bool) error {
 	var keys int
 	n.mu.Lock()
 	status := n.engine.HandOverStatus()
-	if status.Peers == 0 || !handedOver {
+	unfinished := status.Complete == 0 && status.Lacking > 0
+	if status.Peers == 0 || unfinished || !handedOver {
 		keys = n.engine.LongLivedKeys(n.now())
 	}
 	n.mu.Unlock()
@@ -115,9 +116,9 @@ func (n *Node) reportLostUsage(handedOver bool) error {
 			"fix", "start a replacement first, or set StateFile (--state, STINT_STATE)")
 		return nil
 	}
-	const fix = "allow more time for the shutdown, or set StateFile (--state, STINT_STATE)"
+	const fix = "stop a node only when its replacement has the counts, or set StateFile (--state, STINT_STATE)"
 	n.cfg.Logger.Warn("possible loss of usage: stopping before any peer has confirmed a full copy", "keys", keys, "fix", fix)
-	if status.Lacking == 0 {
+	if !unfinished {
 		return nil
 	}
 	return fmt.Errorf("closing: no peer has a full copy of %d keys: %s", keys, fix)

@@ -40,7 +40,7 @@ type Config struct {
 	// First marks a node with no configured peers. It is ready immediately, but may still start
 	// a state transfer when it discovers a ready peer.
 	Joins, First bool
-	JoinTimeout  int64 // maximum time to join, from when the first peer is seen; default 10 s
+	JoinTimeout  int64 // maximum time to join, from when the first peer is seen (see ExtendJoin); default 10 s
 	Settle       int64 // how long membership must be stable to start without a ready peer; default 500 ms
 	HoldTimeout  int64 // how long a donor waits for all members to retain their logs; default 3 s
 	Grace        int64 // how long after Born the whole log is retained; default 10 s

@@ -16,6 +16,7 @@ type outgoingTransfer struct {
 	sentParts int
 	reported  int     // parts that a running peer has confirmed
 	sentAt    []int64 // by part
+	handsOver bool    // its parts are progress of a handover
 }
 
 // retainLogFor retains all remaining log records for a joining node and sends it HOLDING.

@@ -154,7 +154,7 @@ func (p *repairer) advanceExchange(now int64, r Replica) {
 		if s.repair.repeated {
 			p.wakeAt = now
 		} else if err := p.finishExchange(now, r, s); err != nil {
-			s.repair = peerRepair{confirmed: true} // routine comparisons try again
+			s.repair = peerRepair{confirmed: !s.repair.lacking, lacking: s.repair.lacking, confirmAt: now + confirmInterval} // routine comparisons try again
 		}
 		p.exchange = nil
 	case now < x.retryAt:
@@ -182,6 +182,9 @@ func (p *repairer) handleCompare(now int64, l *link, h header, m *compare) {
 	case t != nil && t.Request == m.Request && m.Have >= t.Parts:
 		l.transfer = nil
 	case t != nil && t.Request == m.Request:
+		if t.handsOver && !m.Again && m.Have > t.reported {
+			p.handOverAt = now
+		}
 		if l.adaptRepairWindow(now, m) && (!m.Again || !p.ledger.backlogged(now, l)) {
 			p.ledger.sendChunkParts(now, l, m.Have, m.Again)
 		}
@@ -266,11 +269,13 @@ func (p *repairer) serveCompare(now int64, r Replica, l *link) {
 		p.ledger.log.sent, p.ledger.standalone = p.ledger.log.head, false
 		c.Holds = p.ledger.withRetired(c.Holds, c.From, c.To)
 		p.announceBypass(l.peer, m, c.To)
-		p.noteCopy(now, l, chunksBetween(c.From, c.To))
 	}
 	l.endBatchAt(p.ledger.log.head) // so that the journal can be split there
 	response := chunk{Request: m.Request, From: c.From, To: c.To, SnapshotAt: now, Wall: now + c.Wall, Numbers: h.numbers()}
 	p.ledger.sendChunk(now, l, response, &c, h.encode())
+	if m.Whole {
+		p.noteCopy(now, l, chunksBetween(c.From, c.To))
+	}
 	if l.transfer.Parts == 1 {
 		l.transfer = nil // a repeated request gets a new snapshot
 	}

@@ -91,6 +91,7 @@ func (p *repairer) unconfirm() {
 func (p *repairer) noteCopy(now int64, l *link, chunks chunkSet) {
 	if p.leaving && chunks&^l.handedOver != 0 {
 		l.handedOver |= chunks
+		l.transfer.handsOver = true
 		p.handOverAt = now
 	}
 }
@@ -99,6 +100,7 @@ func (p *repairer) noteCopy(now int64, l *link, chunks chunkSet) {
 // longer than the handover may. From now on, only a difference in coverage starts a copy.
 func (p *repairer) beginHandOver(now int64) {
 	p.leaving, p.exchange, p.handOverAt = true, nil, now
+	p.nextChunk = Chunks - 1 // which an unfinished copy lacks
 	for _, s := range p.ledger.sources {
 		s.repair.whole = 0
 	}

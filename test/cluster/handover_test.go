@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -25,11 +26,13 @@ func TestCloseHandsOverSlowCopy(t *testing.T) {
 		name      string
 		timeout   time.Duration
 		interrupt bool
+		together  bool // another node with all counts leaves at the same time
 		lost      bool
 	}{
 		{name: "longer than a stall", timeout: 5 * time.Minute},
 		{name: "between two sessions", timeout: 5 * time.Minute, interrupt: true},
 		{name: "out of time", timeout: 10 * time.Second, lost: true},
+		{name: "out of time together", timeout: 10 * time.Second, together: true, lost: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			nodetest.Run(t, func(r *nodetest.Rig) {
@@ -50,6 +53,13 @@ func TestCloseHandsOverSlowCopy(t *testing.T) {
 				leaving := open(cfg)
 				r.AwaitCluster(first, leaving)
 				first.Close(r.Context()) // no log has the usage any more
+				var others []*stint.Node
+				if tt.together {
+					other := r.Config(3)
+					other.Logger = cfg.Logger
+					others = append(others, open(other))
+					r.AwaitCluster(leaving, others[0])
+				}
 
 				r.Net.SetFaults(memnet.Faults{Delay: 150 * time.Millisecond})
 				added := open(r.Config(1))
@@ -63,7 +73,14 @@ func TestCloseHandsOverSlowCopy(t *testing.T) {
 				}
 				ctx, cancel := context.WithTimeout(r.Context(), tt.timeout)
 				defer cancel()
+				closed := make(chan error)
+				for _, n := range others {
+					go func() { closed <- n.Close(ctx) }()
+				}
 				err := leaving.Close(ctx)
+				for range others {
+					err = errors.Join(err, <-closed)
+				}
 				copied := added.Stats().Keys
 				warned := strings.Contains(log.String(), "possible loss of usage")
 				if (copied < keys) != tt.lost || (err != nil) != tt.lost || warned != tt.lost {
