@@ -75,8 +75,10 @@ func run(ctx context.Context, addr, gossip, join string) error {
 	}
 	shutdown, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
+	drain, endDrain := context.WithTimeout(shutdown, 10*time.Second) // a stream must not use up the time of Close
+	defer endDrain()
 	// Stop the server first, so that the node replicates the usage of the last requests.
-	return errors.Join(err, server.Shutdown(shutdown), node.Close(shutdown))
+	return errors.Join(err, server.Shutdown(drain), node.Close(shutdown))
 }
 
 // service returns the routes: a greeting limited to ten requests per minute for each client,

@@ -8,7 +8,7 @@ import (
 )
 
 var (
-	// ErrTooManyBans means that the number of bans has reached Config.MaxKeys/4.
+	// ErrTooManyBans means that the number of bans has reached Config.MaxLoadedKeys/4.
 	ErrTooManyBans = errors.New("too many bans: remove some bans or raise MaxKeys (--max-keys)")
 	// ErrNoKeys means that the limit keeps no per-key state.
 	ErrNoKeys = errors.New("an unlimited or blocked limit has no keys to ban")
@@ -37,7 +37,7 @@ func (t *Table) banCount(automatic bool) *atomic.Int64 {
 // the ban. A ban does not change the key's usage, and charges still apply.
 //
 // Bans need no entry, so they work in a full table. Ban returns [ErrTooManyBans] beyond
-// Config.MaxKeys/4 bans, counting expired ones that have not been swept. It returns
+// Config.MaxLoadedKeys/4 bans, counting expired ones that have not been swept. It returns
 // [ErrNoKeys] for an Unlimited or Blocked limit, unless the key has an override.
 // Keys of an Unknown limit can be banned.
 func (t *Table) Ban(l *Limit, hash uint64, now, until int64) error {
