@@ -6,7 +6,7 @@ replace github.com/stint-go/stint => ../..
 
 require (
 	github.com/gin-gonic/gin v1.12.0
-	github.com/stint-go/stint v0.0.0-20261226214738-4da5aec2c6b8
+	github.com/stint-go/stint v0.0.0-20261228103851-35718bfbc425
 )
 
 require (
