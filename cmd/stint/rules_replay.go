@@ -27,7 +27,7 @@ func replayCommand() *cobra.Command {
 		Long: `Run access logs through a rules file, or through limits per client address, on the logs'
 own clock. No daemon is contacted, and every mode is one exact count.
 
-Logs are in the common or combined format, or a default format of Caddy, Traefik, Envoy,
+Logs are in the common or combined format, Caddy's JSON, or a default format of Traefik, Envoy,
 Istio or AWS ALB. They may be gzipped, or wrapped by Compose, kubectl, Docker, CRI or syslog,
 and are merged by time. With no LOG, or with -, standard input is read.
 

@@ -210,6 +210,19 @@ func TestRefusesUnknownFormats(t *testing.T) {
 	}
 }
 
+func TestRefusalOfCaddysConsoleLogNamesTheCure(t *testing.T) {
+	const fields = `{"request": {"remote_ip": "CLIENT", "method": "GET", "host": "a.example.com", "uri": "/a", "headers": {"Accept": ["*/*"]}}, "status": 200}`
+	for _, start := range []string{"2026/03/03 10:00:00.123\tINFO", "2026/03/03 10:00:00.123\t\x1b[34mINFO\x1b[0m", "1.772532e+09\tinfo", iso + "\tinfo"} {
+		for name, wrap := range wrappings {
+			log := wrapLines(threeLines(start+"\thttp.log.access.log0\thandled request\t"+fields), wrap)
+			_, err := Run(t.Context(), Config{Rules: parseRules(t, daily)}, Log{"log", strings.NewReader(log)})
+			if err == nil || !strings.Contains(err.Error(), `Caddy's JSON (set "format json"`) {
+				t.Errorf("%q in %s: got %v", start, name, err)
+			}
+		}
+	}
+}
+
 func TestJoinsLongDockerLines(t *testing.T) {
 	log := wrapLines(threeLines(`10.0.0.9 - - `+logged+strings.Repeat(" ", dockerPart)+`"CLIENT"`), func(line string) string {
 		return dockerLine(line[:dockerPart]) + "\n" + dockerLine(line[dockerPart:]+"\n")
