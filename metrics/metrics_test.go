@@ -60,7 +60,7 @@ func TestLimits(t *testing.T) {
 	n.Allow("ann", stint.Blocked().WithName("shut"))
 	n.Allow("ann", stint.Unlimited().WithName("free"))
 	expect(t, metrics.New(n, full()), `
-		# HELP stint_takes_total Events requested, by limit, result and decision source.
+		# HELP stint_takes_total Events requested, by limit, result and decision source. A hold counts as its estimate, not as the cost that it is settled at.
 		# TYPE stint_takes_total counter
 		stint_takes_total{limit="api",result="allowed",source="shared"} 9
 		stint_takes_total{limit="api",result="denied",source="shared"} 3
@@ -122,7 +122,7 @@ func TestLimitsPastTheBound(t *testing.T) {
 		n.Allow("ann", stint.PerHour(10).WithName(fmt.Sprint("user", i)))
 	}
 	expect(t, c, `
-		# HELP stint_takes_total Events requested, by limit, result and decision source.
+		# HELP stint_takes_total Events requested, by limit, result and decision source. A hold counts as its estimate, not as the cost that it is settled at.
 		# TYPE stint_takes_total counter
 		stint_takes_total{limit="m",result="allowed",source="shared"} 6
 		stint_takes_total{limit="m",result="denied",source="shared"} 0
