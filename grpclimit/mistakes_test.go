@@ -14,6 +14,20 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
+func TestSometimesMissingMetadataIsReported(t *testing.T) {
+	node, options := open(t), rules(Rule{Limit: stint.PerHour(1), Key: Metadata("user")})
+	options.Logger = slog.New(slog.DiscardHandler)
+	c := serve(t, node, options)
+	c.call(allowed, "", "user", "ann")
+	c.call(allowed, "")
+	for i := range 10 {
+		c.call(denied, "", "x-forwarded-for", fmt.Sprint("192.0.2.", i))
+	}
+	if got := node.Problems(); len(got) != 1 || !strings.Contains(got[0].Cause, "missing from some requests") {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestMistakes(t *testing.T) {
 	for want, key := range map[string]Key{"counts a proxy": Peer(), "always empty": Metadata("absent")} {
 		node, options := open(t), rules(Rule{Limit: stint.PerHour(1), Key: key})

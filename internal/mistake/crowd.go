@@ -32,9 +32,11 @@ const fewCallers, patience = 3, 100
 
 // Add records a request of caller under key. A period follows only its first key: for others, Add
 // returns the zero Census.
-func Add[C comparable](c *Crowd, key string, caller C) (n Census) {
+func Add[C comparable](c *Crowd, key string, caller C) Census { return add(c, Memory, key, caller) }
+
+func add[C comparable](c *Crowd, period time.Duration, key string, caller C) (n Census) {
 	keyHash, now := maphash.String(seed, key), time.Now().UnixNano()
-	if since := c.since.Load(); now-since > int64(Memory) && c.since.CompareAndSwap(since, now) {
+	if since := c.since.Load(); now-since > int64(period) && c.since.CompareAndSwap(since, now) {
 		c.key.Store(keyHash)
 		c.requests.Store(0)
 		for i := range c.callers {
