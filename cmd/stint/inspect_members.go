@@ -30,7 +30,8 @@ A second table lists the limits that can currently overshoot.
 
   BOUND       events by which one key can exceed the limit because of replication lag,
               estimated from the last 10 to 20 s. A burst that reaches all nodes at once
-              can exceed this estimate until it has been replicated.
+              can exceed this estimate until it has been replicated. It is for the largest
+              plan or override that the limit has had: other keys overshoot less.
   EXCESS      overshoot that was actually observed, in events`,
 		Example: `  stint members
   stint members --server 10.0.0.7:8080 --json | jq '.members[].name'`,
@@ -92,7 +93,7 @@ func printOvershoot(out io.Writer, limits []api.Overshoot) error {
 		}
 	}
 	if head == "" {
-		fmt.Fprint(w, "\nBOUND: events by which replication lag could let one key exceed the limit (an estimate)\n",
+		fmt.Fprint(w, "\nBOUND: events by which replication lag could let one key exceed the limit (an estimate, for the largest plan or override)\n",
 			"EXCESS: the most events by which a key exceeded the limit in the last 10 to 20 s\n")
 	}
 	return w.Flush()

@@ -35,7 +35,7 @@ LIMIT BOUND EXCESS
 api 12 3
 old 0 1
 
-BOUND: events by which replication lag could let one key exceed the limit (an estimate)
+BOUND: events by which replication lag could let one key exceed the limit (an estimate, for the largest plan or override)
 EXCESS: the most events by which a key exceeded the limit in the last 10 to 20 s
 `
 	var got strings.Builder
