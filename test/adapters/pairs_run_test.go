@@ -37,6 +37,7 @@ type flight struct {
 	end     context.CancelFunc
 	result  chan error // from the client
 	charges []*charge  // in the model
+	checked []*budget  // which are charged only if the request fails
 }
 
 // work is the body of every handler. It returns failure if the request is to fail.
@@ -97,7 +98,7 @@ func (r *pairRun) overlap() {
 
 // exhaust sends requests that count until one is denied, and repeats that one after its Retry-After.
 func (r *pairRun) exhaust() {
-	req := pairRequest{user: "ann", cost: min(2, r.size()), reported: 2, fails: r.has(withFailures), streams: r.has(withStream)}
+	req := pairRequest{user: "ann", cost: min(2, r.size()), reported: 2, fails: r.has(withFailures) || r.has(withoutHold), streams: r.has(withStream)}
 	for range r.size() + 2 {
 		if wait := r.begin(req); wait > 0 {
 			r.retry(req, wait)
@@ -185,6 +186,10 @@ func (r *pairRun) admit(f *flight) {
 		if b.retryAfter(n) > 0 { // a dry run does not count what it would have denied
 			continue
 		}
+		if b.rule.has(withoutHold) {
+			f.checked = append(f.checked, b)
+			continue
+		}
 		c := b.charge(n, slices.ContainsFunc(b.rule.features, feature.holds))
 		f.charges = append(f.charges, c)
 
@@ -251,6 +256,9 @@ func (r *pairRun) finish(f *flight) {
 	var want error
 	if f.fails {
 		want = errPassword
+		for _, b := range f.checked {
+			b.charge(b.rule.estimate(f.pairRequest), false)
+		}
 	}
 	if err := r.response(f); !errors.Is(err, want) {
 		r.fatalf("the response is %v, want %v", err, want)

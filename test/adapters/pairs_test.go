@@ -85,6 +85,7 @@ type feature string
 const (
 	withFailures     feature = "failures"  // an outcome that counts failed requests
 	withSuccesses    feature = "successes" // an outcome that counts the others
+	withoutHold      feature = "nohold"    // an outcome that counts failed requests once they have failed
 	withReportedCost feature = "reported"
 	withCost         feature = "cost"
 	withPlan         feature = "plan"
@@ -94,10 +95,13 @@ const (
 	withStream       feature = "stream" // changes the requests, not the rule
 )
 
-// holds reports whether f consumes something until a request ends. A rule has at most one such feature.
+// holds reports whether f consumes something until a request ends.
 func (f feature) holds() bool {
 	return f == withFailures || f == withSuccesses || f == withReportedCost || f == withSlot
 }
+
+// settles reports whether f acts when a request ends. A rule has at most one such feature.
+func (f feature) settles() bool { return f.holds() || f == withoutHold }
 
 // A pair is two features, on one rule or on two.
 type pair struct {
@@ -106,11 +110,11 @@ type pair struct {
 }
 
 func allPairs() (all []pair) {
-	features := []feature{withFailures, withSuccesses, withReportedCost, withCost, withPlan, withSlot, withBan, withDryRun, withStream}
+	features := []feature{withFailures, withSuccesses, withoutHold, withReportedCost, withCost, withPlan, withSlot, withBan, withDryRun, withStream}
 	for i, a := range features {
 		for j, b := range features {
 			all = append(all, pair{string(a + "," + b), [][]feature{{a}, {b}}})
-			if i < j && !(a.holds() && b.holds()) {
+			if i < j && !(a.settles() && b.settles()) {
 				all = append(all, pair{string(a + "+" + b), [][]feature{{a, b}}})
 			}
 		}
@@ -169,6 +173,8 @@ func (r pairRule) outcome(failures, successes *httplimit.Outcome) *httplimit.Out
 	switch {
 	case r.has(withFailures):
 		return failures
+	case r.has(withoutHold):
+		return failures.WithoutHold()
 	case r.has(withSuccesses):
 		return successes
 	case r.has(withReportedCost):
