@@ -10,7 +10,7 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
-// The limits of docs/go-service.md.
+// The kinds of limit in docs/go-service.md, at rates that a test can reach.
 var (
 	proxies     = netip.MustParsePrefix("10.0.0.0/8")
 	clientLimit = stint.PerMinute(600).WithName("client")
