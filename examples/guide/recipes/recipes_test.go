@@ -1,4 +1,4 @@
-package guide
+package recipes
 
 import (
 	"context"
@@ -7,8 +7,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -25,30 +23,6 @@ import (
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
 )
-
-func words(t *testing.T, files ...string) (text string) {
-	for _, file := range files {
-		b, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		text += strings.Join(strings.Fields(string(b)), " ")
-	}
-	return text
-}
-
-func TestGuideHasThisCode(t *testing.T) {
-	source := words(t, "guide.go", "gin.go", "otel.go")
-	blocks := regexp.MustCompile("```go (.*?) ```").FindAllStringSubmatch(words(t, "../../docs/go-service.md", "../../docs/deploying.md"), -1)
-	if len(blocks) == 0 {
-		t.Fatal("the guide has no Go code")
-	}
-	for _, block := range blocks {
-		if !strings.Contains(source, block[1]) {
-			t.Errorf("not in this package: %s", block[1])
-		}
-	}
-}
 
 // open returns a node that must have no problems when the test ends.
 func open(t *testing.T) *stint.Node {
@@ -94,55 +68,34 @@ func expect(t *testing.T, want, n int, request func() *httptest.ResponseRecorder
 	}
 }
 
-func TestService(t *testing.T) {
+func routes(t *testing.T) http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /items/{id}", func(http.ResponseWriter, *http.Request) {})
+	mux.HandleFunc("GET /orders", func(http.ResponseWriter, *http.Request) {})
+	mux.HandleFunc("POST /search", func(_ http.ResponseWriter, r *http.Request) { io.Copy(io.Discard, r.Body) })
+	return LimitRoutes(open(t), mux, httplimit.Header("X-User"))
+}
+
+func TestLimitRoutes(t *testing.T) {
 	var log strings.Builder
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
-	plans := map[string]string{"ann": "pro", "bob": "free"}
-	h, err := Service(open(t), func(r *http.Request) string { return plans[r.Header.Get("X-User")] })
-	if err != nil {
-		t.Fatal(err)
-	}
-	for client := range 20 {
-		expect(t, 20, 25, func() *httptest.ResponseRecorder { return send(h, client, "", "/orders", "") })
-	}
-	for _, path := range []string{"/orders", "/items/1"} {
-		expect(t, 20, 25, func() *httptest.ResponseRecorder { return send(h, 1, "ann", path, "") })
+	h := routes(t)
+	for _, user := range []string{"ann", "bob"} {
+		for _, path := range []string{"/orders", "/items/1"} {
+			expect(t, 20, 25, func() *httptest.ResponseRecorder { return send(h, 1, user, path, "") })
+		}
 	}
 	if !strings.Contains(log.String(), "would be denied") {
 		t.Error("the dry run logged nothing")
 	}
-	for user, want := range map[string]string{"ann": `"quota";q=100000;`, "bob": `"quota";q=1000;`} {
-		if got := send(h, 1, user, "/orders", "").Header().Get("RateLimit-Policy"); !strings.Contains(got, want) {
-			t.Errorf("%s: got %s, want %s", user, got, want)
-		}
-	}
-	const right, wrong = `{"email":"ann","password":"secret"}`, `{"email":"ann","password":"wrong"}`
-	expect(t, 12, 200, func() *httptest.ResponseRecorder { return send(h, 1, "eve", "/exports", "{}") })
-	expect(t, 10, 10, func() *httptest.ResponseRecorder { return send(h, 1, "eve", "/orders", "") })
-	expect(t, 4, 4, func() *httptest.ResponseRecorder { return send(h, 30, "", "/login", wrong) })
-	expect(t, 8, 8, func() *httptest.ResponseRecorder { return send(h, 30, "", "/login", right) })
-	expect(t, 5, 8, func() *httptest.ResponseRecorder { return send(h, 30, "", "/login", wrong) })
-	expect(t, 1, 1, func() *httptest.ResponseRecorder { return send(h, 31, "", "/login", right) })
 	if got := send(h, 1, "", "/readyz", "").Code; got != http.StatusOK {
 		t.Errorf("/readyz: got %d", got)
 	}
 }
 
-func TestLimitClients(t *testing.T) {
-	h := LimitClients(open(t), http.NotFoundHandler())
-	for client := range 3 {
-		if got := send(h, client, "", "/", "").Header().Get("RateLimit"); !strings.Contains(got, "r=599") {
-			t.Errorf("client %d: got %s, want a budget of its own", client, got)
-		}
-	}
-}
-
 func TestParallelSearches(t *testing.T) {
-	h, err := Service(open(t), func(*http.Request) string { return "free" })
-	if err != nil {
-		t.Fatal(err)
-	}
+	h := routes(t)
 	var searches sync.WaitGroup
 	var bodies []io.Closer
 	for range 2 {
@@ -165,16 +118,6 @@ func TestParallelSearches(t *testing.T) {
 	}
 	searches.Wait()
 	expect(t, 3, 3, func() *httptest.ResponseRecorder { return send(h, 1, "ann", "/search", "query") })
-}
-
-func TestVerifyCode(t *testing.T) {
-	h, err := VerifyCode(open(t), func(_, code string) int { return map[string]int{"1": 200, "2": 401}[code] })
-	if err != nil {
-		t.Fatal(err)
-	}
-	expect(t, 5, 5, func() *httptest.ResponseRecorder { return send(h, 1, "", "/?account=ann&code=1", "") })
-	expect(t, 3, 5, func() *httptest.ResponseRecorder { return send(h, 1, "", "/?account=ann&code=2", "") })
-	expect(t, 3, 5, func() *httptest.ResponseRecorder { return send(h, 1, "", "/?account=bob&code=2", "") })
 }
 
 func TestGin(t *testing.T) {
