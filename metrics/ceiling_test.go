@@ -1,14 +1,10 @@
 package metrics_test
 
 import (
-	"encoding/json"
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -145,39 +141,20 @@ type alertCheck struct {
 
 // checkAlerts has promtool evaluate the shipped alerts on the scraped series.
 func checkAlerts(t *testing.T, series map[string][]string, checks ...alertCheck) {
-	type object = map[string]any
-	var input, tests []object
-	for name, values := range series {
-		input = append(input, object{"series": name, "values": strings.Join(values, " ")})
-	}
+	var tests []object
 	for _, c := range checks {
 		tests = append(tests, object{
 			"expr": "group(" + c.expr + ")", "eval_time": (c.end - scrapeInterval).String(), "exp_samples": []object{{"labels": "{}", "value": 1}},
 		})
 	}
-	rules, err := filepath.Abs(deploy + "prometheus/alerts.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := json.Marshal(object{ // JSON is valid YAML
-		"rule_files": []string{rules}, "evaluation_interval": scrapeInterval.String(),
-		"tests": []object{{"interval": scrapeInterval.String(), "input_series": input, "promql_expr_test": tests}},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(t.TempDir(), "ceiling.test.yaml")
-	if err := os.WriteFile(file, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	promtool(t, "test", "rules", file)
+	testRules(t, series, scrapeInterval, scrapeInterval, tests)
 }
 
 // Below the ceiling, lag is flat and no alert is even pending. Beyond it, lag grows, memory stays
 // bounded and StintPeerLag fires. The cluster recovers when the load drops.
 func TestReplicationCeiling(t *testing.T) {
 	testkit.Sweep(t) // the alerts need minutes of load
-	const below, beyond, after, flat = 30 * time.Second, 150 * time.Second, 90 * time.Second, 200 * time.Millisecond
+	const below, beyond, after, flat = 30 * time.Second, 210 * time.Second, 90 * time.Second, 200 * time.Millisecond
 	for _, tt := range []struct {
 		name string
 		keys int

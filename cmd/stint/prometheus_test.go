@@ -129,6 +129,12 @@ func startPrometheus(t *testing.T, nodes []*fleet.Node) prometheus {
 	}
 	config := strings.NewReplacer("15s", "250ms", `"127.0.0.1:8080"`, strings.Join(targets, ", ")).
 		Replace(readFile(t, deployed+"prometheus/prometheus.yaml"))
+	return runPrometheus(t, config)
+}
+
+// runPrometheus starts one with the given configuration, which can name the shipped alerts.yaml.
+func runPrometheus(t *testing.T, config string) prometheus {
+	t.Helper()
 	dir := t.TempDir()
 	for name, text := range map[string]string{"prometheus.yaml": config, "alerts.yaml": readFile(t, deployed+"prometheus/alerts.yaml")} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
@@ -197,25 +203,32 @@ func (p prometheus) ask(t *testing.T, question string) (numbers []string) {
 	return numbers
 }
 
+// An alertRule is the state of one rule.
+type alertRule struct{ Name, State, Health, LastError string }
+
+func (p prometheus) rules(t *testing.T) (all []alertRule) {
+	t.Helper()
+	var data struct {
+		Groups []struct{ Rules []alertRule }
+	}
+	p.get(t, "/api/v1/rules", &data)
+	for _, g := range data.Groups {
+		all = append(all, g.Rules...)
+	}
+	return all
+}
+
 // rulesAre reports whether so many alerts were evaluated and are well, and fails if one
 // fires.
 func (p prometheus) rulesAre(t *testing.T, health string, want int) bool {
 	t.Helper()
-	var data struct {
-		Groups []struct {
-			Rules []struct{ Name, State, Health, LastError string }
-		}
-	}
-	p.get(t, "/api/v1/rules", &data)
 	well := 0
-	for _, g := range data.Groups {
-		for _, r := range g.Rules {
-			if r.LastError != "" || r.State == "firing" {
-				t.Fatalf("alert %+v", r)
-			}
-			if r.Health == health {
-				well++
-			}
+	for _, r := range p.rules(t) {
+		if r.LastError != "" || r.State == "firing" {
+			t.Fatalf("alert %+v", r)
+		}
+		if r.Health == health {
+			well++
 		}
 	}
 	return well == want
