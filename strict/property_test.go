@@ -324,13 +324,13 @@ func (m *naive) change(l stint.Limit) {
 	case old.isBucket() && m.isBucket():
 		debt := max(old.level-old.limit.Events*parts, 0)
 		inSameTime := ceilDiv(debt*old.per()*l.Events, parts*old.limit.Events*m.per())
-		m.level = min(m.level, (l.Events+max(min(ceilDiv(debt, parts), inSameTime), l.Events))*parts)
+		m.level = min(m.level, (l.Events+min(ceilDiv(debt, parts), inSameTime))*parts)
 	case old.is(stint.SlidingLog) && m.is(stint.SlidingLog):
 	case sameWindows:
 	default:
 		m.level, m.events = 0, nil
 		m.consume(old.used())
-		m.level = min(m.level, 2*l.Events*parts)
+		m.level = min(m.level, l.Events*parts)
 		for _, h := range m.holds {
 			h.at = m.now // its events have moved
 		}

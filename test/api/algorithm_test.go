@@ -124,6 +124,7 @@ func TestSetLimitWhileInUse(t *testing.T) {
 			}
 		}
 		set(more, nodes...)
+		r.Eventually(15*time.Second, "repair restores what a smaller bucket forgot", func() bool { return left(nodes[0]) == 125 })
 		for i, n := range nodes {
 			if got := left(n); got != 125 {
 				r.Errorf("on 200/h node %d has %d left, want 125", i, got)

@@ -88,11 +88,11 @@ func TestChange(t *testing.T) {
 	}{
 		{def(10, 20*second, 10), 0, Result{true, 4, 0, 12 * second}}, // slower
 		{def(10, 10*second, 20), 0, Result{true, 14, 0, 6 * second}}, // more
-		{def(10, 10*second, 5), 1, Result{false, 0, 2 * second, 6 * second}},
-		{def(10, 10*second, 5), 0, Result{false, 0, second, 6 * second}}, // in debt by 1
+		{def(10, 10*second, 5), 1, Result{false, 0, second, 5 * second}},
+		{def(10, 10*second, 5), 0, Result{true, 0, 0, 5 * second}}, // empty, without debt
 		{Def{Kind: Blocked}, 1, Result{false, 0, 1<<63 - 1, 0}},
 		{Def{Kind: Unlimited}, 5, Result{true, 1<<63 - 1, 0, 0}},
-		{def(10, 10*second, 10), 1, Result{true, 3, 0, 7 * second}},
+		{def(10, 10*second, 10), 1, Result{true, 4, 0, 6 * second}},
 	} {
 		define(t, tab, "x", c.def)
 		if got := tab.Take(l, 7, 0, c.n); got != c.want {

@@ -19,17 +19,21 @@ func (r *Rig) setLimit(l stint.Limit) {
 	r.Sync()
 }
 
-// redefined checks that usage survives lowering a limit below it and raising the limit again.
+// redefined checks that usage survives lowering a limit until nothing remains, and raising the limit again.
 func redefined(r *Rig, l stint.Limit) {
 	r.take(r.key(), l, 70)
 	less, more := l, l
 	less.Events, more.Events = 50, 200
+	isBucket := l.Algorithm == stint.TokenBucket || l.Algorithm == stint.LeakyBucket
+	if isBucket { // it keeps no more than its burst
+		less.Events = 70
+	}
 	r.setLimit(less)
 	if d := r.take(r.key(), less, 1); d.OK || d.Remaining != 0 {
 		r.Errorf("got %+v under %s, with 70 used", d, less)
 	}
-	if d := r.take(r.key(), less, 0); d.OK || d.Remaining != 0 {
-		r.Errorf("got %+v for a peek under %s, in debt with 70 used", d, less)
+	if d := r.take(r.key(), less, 0); d.OK != isBucket || d.Remaining != 0 {
+		r.Errorf("got %+v for a peek under %s, with 70 used", d, less)
 	}
 	r.checkRemaining(0, r.key(), less)
 	r.setLimit(more)
