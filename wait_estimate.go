@@ -48,12 +48,6 @@ func mulDuration(a, b int64) int64 {
 	return int64(min(lo, uint64(Never)-1))
 }
 
-// endsWithin reports whether ctx's deadline is less than d away.
-func endsWithin(ctx context.Context, d time.Duration) bool {
-	deadline, ok := ctx.Deadline()
-	return ok && time.Until(deadline) < d
-}
-
 // sleep waits for d or until ctx ends.
 func sleep(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
