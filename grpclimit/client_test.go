@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 
@@ -26,6 +27,7 @@ func TestClientRetries(t *testing.T) {
 		wait    time.Duration
 	}{
 		"RetryInfo":           {Client{}, stint.PerMinute(6), "a", allowed, 2, 10 * time.Second},
+		"named like a cap":    {Client{}, stint.PerDay(8640).WithName("callsPerDay"), "a", allowed, 2, 10 * time.Second},
 		"last attempt":        {Client{Tries: 1}, stint.PerMinute(6), "a", denied, 1, 0},
 		"beyond MaxWait":      {Client{MaxWait: time.Second}, stint.PerMinute(6), "a", denied, 1, 0},
 		"beyond the deadline": {Client{}, stint.PerMinute(1), "a", denied, 1, 0},
@@ -77,6 +79,38 @@ func TestClientSharesRetryInfo(t *testing.T) {
 			}
 			r.Sync()
 			conns[1].call(allowed, "") // its only attempt waits for the ban
+		})
+	}
+}
+
+func TestClientSparesOthersAHopelessCall(t *testing.T) {
+	violated := func(subject, id string) error {
+		quota := &errdetails.QuotaFailure{Violations: []*errdetails.QuotaFailure_Violation{{Subject: subject, QuotaId: id}}}
+		return statusError(denied, "quota", 30*time.Second, quota)
+	}
+	for _, tt := range []struct {
+		name   string
+		err    error
+		calls  int
+		paused bool
+	}{
+		{"no stated wait", statusError(denied, "too large", stint.Never), 1, false},
+		{"forbidden", statusError(codes.PermissionDenied, "not yours", time.Second), 1, false},
+		{"daily cap", violated("", "RequestsPerDayPerProject"), 1, false},
+		{"monthly cap", violated("project:1", "RequestsPerMonth"), 1, false},
+		{"rate limit", violated("", "RequestsPerMinute"), 5, true},
+	} {
+		nodetest.Run(t, func(r *nodetest.Rig) {
+			limiter, calls := r.Standalone().Limiter(stint.PerSecond(50)), 0
+			client := &Client{Limit: limiter, ShareRetryAfter: true, Key: func(context.Context, Call) string { return "api" }}
+			invoke := func(context.Context, string, any, any, *grpc.ClientConn, ...grpc.CallOption) error {
+				calls++
+				return tt.err
+			}
+			err := client.Unary(r.Context(), "/a.B/C", nil, nil, nil, invoke)
+			if paused := limiter.PeekN("api", 0).Banned; !errors.Is(err, tt.err) || calls != tt.calls || paused != tt.paused {
+				r.Errorf("%s: got %v after %d calls, paused: %v", tt.name, err, calls, paused)
+			}
 		})
 	}
 }

@@ -4,10 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/backoff"
 )
 
 // An errorBody holds the fields with which APIs explain a 429 or 403.
@@ -18,11 +17,12 @@ type errorBody struct {
 	Error           struct {
 		retryAfterField                           // Dropbox
 		Type, Code      string                    // OpenAI
-		Errors          []struct{ Reason string } // Google, as is Details
-		Details         []struct {
-			RetryDelay string
+		Errors          []struct{ Reason string } // Google
+		Details         oneOrMany[struct {
+			RetryDelay string // Google, as is Violations
 			Violations []struct{ QuotaID string }
-		}
+			ErrorCode  string `json:"error_code"` // Anthropic
+		}]
 	}
 }
 
@@ -30,16 +30,26 @@ type retryAfterField struct {
 	Seconds float64 `json:"retry_after"`
 }
 
-// parseErrorBody returns the fields that data has. Vendors give one name different types, so it
+// oneOrMany is a JSON list, or a single value in its place.
+type oneOrMany[T any] []T
+
+// UnmarshalJSON decodes the fields that data has. Vendors give one name different types, so it
 // ignores errors, which leave the other fields intact.
-func parseErrorBody(data []byte) (body errorBody) {
-	if bytes.HasPrefix(bytes.TrimSpace(data), []byte("[")) { // from Google's streaming methods
-		var list [1]errorBody
-		_ = json.Unmarshal(data, &list)
-		return list[0]
+func (list *oneOrMany[T]) UnmarshalJSON(data []byte) error {
+	if !bytes.HasPrefix(data, []byte("[")) {
+		data = slices.Concat([]byte("["), data, []byte("]"))
 	}
-	_ = json.Unmarshal(data, &body)
-	return body
+	_ = json.Unmarshal(data, (*[]T)(list))
+	return nil
+}
+
+// parseErrorBody returns the fields that data has. Google's streaming methods send a list.
+func parseErrorBody(data []byte) errorBody {
+	var list oneOrMany[errorBody]
+	if json.Unmarshal(data, &list) != nil || len(list) == 0 {
+		return errorBody{}
+	}
+	return list[0]
 }
 
 // namesRateLimit reports whether b has a reason that makes Google's 403 a rate limit denial.
@@ -49,21 +59,25 @@ func (b *errorBody) namesRateLimit() bool {
 	})
 }
 
-// wait returns the wait that b states, or else [stint.Never] if credit or a daily quota is used up,
-// or else zero.
+// usedUp reports whether b says that credit, or a daily or monthly cap, is used up.
+func (b *errorBody) usedUp() bool {
+	usedUp := b.Error.Type == "insufficient_quota" || b.Error.Code == "insufficient_quota"
+	for _, detail := range b.Error.Details {
+		usedUp = usedUp || detail.ErrorCode == "enforced_spend_limit_reached"
+		for _, v := range detail.Violations {
+			usedUp = usedUp || backoff.IsCap(v.QuotaID)
+		}
+	}
+	return usedUp
+}
+
+// wait returns the wait that b states, or zero.
 func (b *errorBody) wait() time.Duration {
 	seconds := max(b.Seconds, b.Parameters.Seconds, b.Error.Seconds, b.RetryAfterMs/1000, 0)
 	wait := scaled(seconds, time.Second)
-	usedUp := b.Error.Type == "insufficient_quota" || b.Error.Code == "insufficient_quota"
 	for _, detail := range b.Error.Details {
 		delay, _ := parseWait(detail.RetryDelay, nil)
 		wait = max(wait, delay)
-		for _, v := range detail.Violations {
-			usedUp = usedUp || strings.Contains(v.QuotaID, "PerDay")
-		}
-	}
-	if wait == 0 && usedUp {
-		return stint.Never
 	}
 	return wait
 }

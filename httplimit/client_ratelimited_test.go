@@ -20,6 +20,9 @@ import (
 
 const exhaustedUntil = "X-RateLimit-Remaining: 0|X-RateLimit-Reset: "
 
+// github403 starts a 403 from GitHub, the only one for which an exhausted budget means a denial.
+const github403 = "403 X-GitHub-Request-Id: 1|"
+
 func TestTransportRateLimited(t *testing.T) {
 	const date = "|Date: Tue, 01 Dec 2026 12:00:00 GMT" // Unix time 1796126400; the bubble starts at 946684800
 	const none, fallback = -1, 4 * time.Second
@@ -27,29 +30,31 @@ func TestTransportRateLimited(t *testing.T) {
 		"403 Retry-After: 30":                                        30 * time.Second,
 		"403 Retry-After: 30|X-RateLimit-Remaining: 4000":            30 * time.Second,
 		"403 Retry-After: 7|" + exhaustedUntil + "30":                7 * time.Second,
-		`403 RateLimit: "a";r=0;t=7`:                                 7 * time.Second,
-		"403 " + exhaustedUntil + "1796126430" + date:                30 * time.Second,
+		`429 RateLimit: "a";r=0;t=7`:                                 7 * time.Second,
+		github403 + exhaustedUntil + "1796126430" + date:             30 * time.Second,
 		"429 " + exhaustedUntil + "1796126430" + date:                30 * time.Second,
 		"429 " + exhaustedUntil + "1796126430.5" + date:              30500 * time.Millisecond,
 		"429 " + exhaustedUntil + "1796126430250" + date:             30250 * time.Millisecond,
 		"429 " + exhaustedUntil + "2026-12-01T13:00:30+01:00" + date: 30 * time.Second,
 		"429 " + exhaustedUntil + "30" + date:                        30 * time.Second,
-		"403 " + exhaustedUntil + "946684830":                        30 * time.Second,
+		github403 + exhaustedUntil + "946684830":                     30 * time.Second,
 		"429 X-RateLimit-Remaining: 0.0|X-RateLimit-Reset: 1.5":      1500 * time.Millisecond,
 		"503 Retry-After: 2":                                         2 * time.Second,
 		"503":                                                        0,
 
 		"429": fallback,
 		"429 X-RateLimit-Remaining: 9|X-RateLimit-Reset: 30": fallback,
-		"403 " + exhaustedUntil + "1796126399" + date:        fallback,
+		github403 + exhaustedUntil + "1796126399" + date:     fallback,
 		"429 " + exhaustedUntil + "NaN":                      fallback,
 		"429 " + exhaustedUntil + "-5":                       fallback,
 
-		"403": none,
+		"403":                          none,
+		`403 RateLimit: "a";r=0;t=7`:   none,
+		"403 " + exhaustedUntil + "30": none,
 		"403 X-RateLimit-Remaining: 9|X-RateLimit-Reset: 30": none,
 		"403 X-RateLimit-Reset: 30":                          none,
 		"403 Retry-After: soon|" + exhaustedUntil + "soon":   none,
-		"403 " + exhaustedUntil + "1796126461" + date:        none, // above MaxWait
+		github403 + exhaustedUntil + "1796126461" + date:     none, // above MaxWait
 		"429 " + exhaustedUntil + strings.Repeat("9", 30):    none,
 		"404 " + exhaustedUntil + "30":                       none,
 		"200 " + exhaustedUntil + "30":                       none,
@@ -129,7 +134,7 @@ func TestTransportSharesRateLimited(t *testing.T) {
 	}{
 		{"429", 15}, // one per node and pause
 		{"403 Retry-After: 20", 3},
-		{"403 " + exhaustedUntil + "20", 3},
+		{github403 + exhaustedUntil + "20", 3},
 	} {
 		for _, mode := range []stint.Mode{stint.Shared, stint.Owner} {
 			nodetest.Run(t, func(r *nodetest.Rig) {
