@@ -222,8 +222,7 @@ func (r *run) operate(s step) {
 	changed := s.action != peek && (got.ok || want.ok || took > 0 && (s.action == takeAll || s.action == wait))
 	repeats := r.mayRepeat(n, s, took, got)
 	changed = changed || repeats
-	fellBack := s.action == reserve && got.err == nil && got.decisions[0].Source == stint.SourceFallback
-	cannotBorrow := r.faulty && fellBack && want.ok && !got.ok // as in shared mode
+	cannotBorrow := s.action == reserve && got.err == nil && want.ok && !got.ok && r.mayActAsShared(got.decisions[0].Source)
 	onBoundary := slices.ContainsFunc(counters, func(c *counter) bool { return r.nearBoundary(c, began, 0) })
 	otherRules := slices.ContainsFunc(counters, (*counter).rulesUncertain)
 	comparable := informed && !repeats && !cannotBorrow && !onBoundary && !otherRules && (got.ok == want.ok || !marginal)
@@ -251,6 +250,15 @@ func (r *run) operate(s step) {
 	case s.action == reserve && got.ok && want.err == nil:
 		c.reservations = append(c.reservations, &reservedPair{updates[0], n, [2]*stint.Reservation{got.reservation, want.reservation}})
 	}
+}
+
+// mayActAsShared reports whether the scenario explains that a decision from source was made as in shared
+// mode: its owner or store has failed, or the peers' changed definitions have not yet arrived.
+func (r *run) mayActAsShared(source stint.Source) bool {
+	if r.mode == stint.Owner && source == stint.SourceShared {
+		return !r.limitSetAt.IsZero() && (r.faulty || time.Since(r.limitSetAt) < time.Second)
+	}
+	return r.faulty && source == stint.SourceFallback
 }
 
 // inform waits for the counters' updates that are on their way to nodes, unless hurried.
@@ -344,7 +352,7 @@ func (r *run) setLimit(s step) {
 		conversions = append(conversions, r.newUpdate(c, s, nil))
 	}
 	l := r.parse(s.rate).WithName(name)
-	r.current[name] = l
+	r.current[name], r.limitSetAt = l, time.Now()
 	if !paused(l) {
 		r.unpaused[name] = s.rate
 	}
