@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -124,4 +125,36 @@ func waitFor(ctx context.Context, node *stint.Node, takes []stint.Take) error {
 		return node.Wait(ctx, takes[0].Key, takes[0].Limit, takes[0].N)
 	}
 	return node.WaitAll(ctx, takes)
+}
+
+// A waiter with a place in the bucket gives up, and the next one on its node needs another amount.
+func TestRefundedPlaceIsNotGivenTwice(t *testing.T) {
+	for _, mode := range []string{"shared", "owner", "strict"} {
+		for node := range 3 {
+			t.Run(mode, func(t *testing.T) {
+				onThreeNodes(t, mode, 0, func(r *nodetest.Rig, nodes []*stint.Node, redis *countingClient) {
+					redis.delay.Store(int64(time.Millisecond))
+					l := nodes[node].Limiter(takeOf(r, "pace", "10/s algorithm=leaky-bucket mode="+mode, 1).Limit)
+					l.AllowN("k", 3)
+					start := time.Now()
+					canceled, cancel := context.WithCancel(r.Context())
+					time.AfterFunc(100*time.Millisecond, cancel)
+					var wg sync.WaitGroup
+					wg.Go(func() { _ = l.Wait(canceled, "k", 2) })
+					left := make([]time.Duration, 4)
+					for i := range left {
+						time.Sleep(10 * time.Millisecond)
+						wg.Go(func() { _ = l.Wait(r.Context(), "k", 1); left[i] = time.Since(start) })
+					}
+					wg.Wait()
+					slices.Sort(left)
+					for i := range left[1:] {
+						if left[i+1]-left[i] < 90*time.Millisecond {
+							t.Errorf("node %d: callers left after %v, want 100 ms apart", node, left)
+						}
+					}
+				})
+			})
+		}
+	}
 }
