@@ -1,0 +1,35 @@
+package gossip
+
+import "testing"
+
+func TestNextStep(t *testing.T) {
+	for _, c := range []struct {
+		facts exchangeFacts
+		want  nextStep
+	}{
+		{exchangeFacts{relation: relationEqual}, stepReconcile},
+		{exchangeFacts{relation: relationEqual, leaving: true}, stepSkip},
+		{exchangeFacts{relation: relationEqual, leaving: true, whole: true}, stepReconcile},
+		{exchangeFacts{relation: relationAhead}, stepInvite},
+		{exchangeFacts{relation: relationAhead, leaving: true, whole: true}, stepInvite},
+		{exchangeFacts{relation: relationAhead, deliverable: true}, stepLeaveToOrigin},
+		{exchangeFacts{relation: relationBehind}, stepRequestWhole},
+		{exchangeFacts{relation: relationBehind, leaving: true}, stepRequestWhole},
+		{exchangeFacts{relation: relationBehind, whole: true}, stepReconcile},
+		{exchangeFacts{relation: relationBehind, deliverable: true}, stepWait},
+		{exchangeFacts{relation: relationBehind, deliverable: true, whole: true}, stepWait},
+		{exchangeFacts{relation: relationBehind, deliverable: true, waited: true}, stepRequestWhole},
+		{exchangeFacts{relation: relationBehind, deliverable: true, waited: true, whole: true}, stepReconcile},
+		{exchangeFacts{relation: relationUnknown}, stepRequestWhole},
+		{exchangeFacts{relation: relationUnknown, deliverable: true}, stepWait},
+		{exchangeFacts{relation: relationConflict}, stepWait},
+		{exchangeFacts{relation: relationConflict, waited: true}, stepRequestWhole},
+		{exchangeFacts{relation: relationConflict, waited: true, whole: true}, stepReconcile},
+		{exchangeFacts{relation: relationConflict, deliverable: true}, stepLeaveToPeer},
+		{exchangeFacts{relation: relationConflict, deliverable: true, waited: true, whole: true}, stepLeaveToPeer},
+	} {
+		if got := c.facts.nextStep(); got != c.want {
+			t.Errorf("%+v: step %d, want %d", c.facts, got, c.want)
+		}
+	}
+}
