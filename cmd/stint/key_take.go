@@ -73,7 +73,7 @@ func printDecision(out io.Writer, d *api.Decision, yes, no string) (err error) {
 	return err
 }
 
-// when is a time of seconds for people, rounded up, after its words; nothing if it is 0.
+// when returns words followed by seconds as a duration, rounded up. It returns "" unless seconds is positive.
 func when(words string, seconds float64) string {
 	const years30 = 1e9
 	switch {

@@ -21,7 +21,7 @@ func versionCommand() *cobra.Command {
 	}
 }
 
-// version is what the build says of itself.
+// version returns the version and commit from the binary's build information.
 func version() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

@@ -12,7 +12,7 @@ import (
 	"github.com/stint-go/stint/internal/arrivals"
 )
 
-// counts are what one node was asked and said so far.
+// counts are one node's takes and decisions so far.
 type counts struct{ admitted, refused atomic.Int64 }
 
 func (c *counts) add(admitted bool) {
@@ -23,8 +23,8 @@ func (c *counts) add(admitted bool) {
 	}
 }
 
-// show writes the counts until the context ends: on a terminal a table that stays in its
-// place, elsewhere a line a second.
+// show writes the counts until the context ends: as a table that is redrawn on a
+// terminal, and otherwise as one line per second.
 func (d *demo) show(ctx context.Context, out io.Writer, terminal bool) {
 	every, write := time.Second, d.line
 	if terminal {
@@ -69,7 +69,7 @@ func (d *demo) table(out io.Writer, since time.Duration, first bool) {
 	row("total", admitted+refused, admitted, refused)
 }
 
-// compare writes the last table and says whether the nodes broke their bound.
+// compare writes the last table and reports whether the nodes exceeded their overshoot bound.
 func (d *demo) compare(out io.Writer, n int, lasted time.Duration, news arrivals.Replication) (broken bool) {
 	names := make([]string, len(d.nodes))
 	shared := arrivals.Analyse(d.shared[:n], d.rule, &news, names)
