@@ -22,16 +22,17 @@ type Sampler struct {
 
 	missed saturate.Counter // denied events that were selected while mu was busy
 
-	mu          sync.Mutex // a leaf lock; takes only try it
-	topDenied   *Sketch
-	allowedPace Pace
-	deniedPace  Pace
+	mu              sync.Mutex // a leaf lock; takes only try it
+	topDenied       *Sketch
+	allowedThrottle Throttle
+	deniedThrottle  Throttle
 }
 
-// rate selects one in 2^exponent. It stores 63 - exponent, the shift that Draws needs.
+// rate selects one in 2^exponent. It stores 63 - exponent, the shift that Selects needs.
 type rate struct{ shift atomic.Uint32 }
 
 func (r *rate) set(exponent uint8) {
+	// Every sample sets the rate, but few change it. A store would take the cache line from all other cores.
 	if shift := 63 - uint32(exponent); r.shift.Load() != shift {
 		r.shift.Store(shift)
 	}
@@ -46,25 +47,31 @@ func (s *Sampler) Init() {
 	s.denied.set(0)
 }
 
-// Draws reports whether a decision on n events is in the sample. A denial has weight n,
-// an allowed take 1 and a peek 0. The clock supplies the randomness, so Draws writes
-// nothing; the hash separates takes within one tick of a coarse clock.
+// Selects reports whether a decision on n events is in the sample. At a rate of one in z, it selects
+// a denial with probability n/z, an allowed take with 1/z, and a peek (n = 0) never.
 //
-// Draws runs on every take and must stay small enough to inline.
-func (s *Sampler) Draws(hash uint64, now, n int64, ok bool) bool {
+// The clock supplies the randomness, because a generator's state would be written by every core. The
+// hash separates the takes of different keys within one tick of a coarse clock.
+//
+// Selects runs on every take and must stay small enough to inline.
+func (s *Sampler) Selects(hash uint64, now, n int64, ok bool) bool {
 	r := &s.denied
 	if ok {
+		// The statistics count allowed takes, not their events. Without the cap, takes of 20 events would
+		// be selected up to 20 times too often (TestStatsLeftOfASample in test/cluster).
 		r, n = &s.allowed, min(n, 1)
 	}
-	mixed := (hash ^ uint64(now)) * 0x9e3779b97f4a7c15 // squared below, or a steady loop would resonate with it
+	// The product alone advances in regular steps when takes come at regular intervals. Some intervals
+	// would then be selected far too often or too rarely. Squaring it breaks that pattern.
+	mixed := (hash ^ uint64(now)) * 0x9e3779b97f4a7c15
 	return int64((mixed*mixed)>>1>>(r.shift.Load()&63)) < n
 }
 
 // Allowed records a selected allowed take and returns how many takes it represents.
 func (s *Sampler) Allowed(now int64) (weight int64) {
 	weight = 1 << s.allowed.exponent()
-	if s.mu.TryLock() {
-		s.allowed.set(s.allowedPace.Draw(now))
+	if s.mu.TryLock() { // an uncounted sample only delays the throttle; its weight is still right
+		s.allowed.set(s.allowedThrottle.Count(now))
 		s.mu.Unlock()
 	}
 	return weight
@@ -75,11 +82,13 @@ func (s *Sampler) Allowed(now int64) (weight int64) {
 func (s *Sampler) Denied(now int64, limit uint32, hash uint64, key, name string, n int64) {
 	exponent := s.denied.exponent()
 	if !s.tryLock() {
+		// The take must not wait, so its key is not counted. Keeping the events in missed widens every
+		// key's error instead, so that the reported bounds still hold.
 		s.missed.Add(max(n, 1<<exponent))
 		return
 	}
 	s.topDenied.Add(now, limit, hash, key, name, n, exponent)
-	s.denied.set(s.deniedPace.Draw(now))
+	s.denied.set(s.deniedThrottle.Count(now))
 	s.mu.Unlock()
 }
 
@@ -93,11 +102,12 @@ func (s *Sampler) tryLock() bool {
 	return false
 }
 
-// Top returns up to n of the most denied keys and the period that their counts cover.
+// Top returns up to n of the most denied keys and the time that their counts cover: the current
+// [Period] so far and the previous one, but no more than the time since the clock started.
 func (s *Sampler) Top(now int64, n int) ([]Item, time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.restLocked(now)
+	s.recoverLocked(now)
 	return s.topDenied.Top(now, min(n, maxTop)), time.Duration(min(now, now%Period+Period))
 }
 
@@ -108,18 +118,23 @@ func (s *Sampler) Keys(limit uint32) []string {
 	return s.topDenied.Keys(limit)
 }
 
-// Rest raises the sampling rates again after traffic drops. Call it periodically.
-func (s *Sampler) Rest(now int64) {
+// Recover raises the sampling rates again after traffic drops. Call it periodically.
+//
+// Otherwise only a sample adjusts a rate. After a flood has lowered it to one in a million, light traffic
+// would yield no sample, and the statistics would stay empty.
+func (s *Sampler) Recover(now int64) {
 	if s.allowed.exponent() == 0 && s.denied.exponent() == 0 && s.missed.Load() == 0 {
-		return // locking could make a concurrent take drop its sample
+		// There is nothing to recover. Holding the lock could make a concurrent denial miss the sketch,
+		// whose counts are otherwise exact at this rate.
+		return
 	}
 	s.mu.Lock()
-	s.restLocked(now)
+	s.recoverLocked(now)
 	s.mu.Unlock()
 }
 
-func (s *Sampler) restLocked(now int64) {
-	s.allowed.set(s.allowedPace.Rest(now))
-	s.denied.set(s.deniedPace.Rest(now))
+func (s *Sampler) recoverLocked(now int64) {
+	s.allowed.set(s.allowedThrottle.Recover(now))
+	s.denied.set(s.deniedThrottle.Recover(now))
 	s.topDenied.Miss(now, s.missed.Swap(0))
 }
