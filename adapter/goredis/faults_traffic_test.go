@@ -14,6 +14,7 @@ import (
 	"github.com/stint-go/stint/cluster/memnet"
 	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
+	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
 const (
@@ -32,11 +33,12 @@ var trafficKeys = [...]string{"b", "c", "a", "f", "g", "d"}
 
 // A service is three nodes with one kind of client, and the tally of what they have allowed.
 type service struct {
-	t      *testing.T
-	limit  stint.Limit
-	gossip bool
-	nodes  []*stint.Node
-	tally  [len(trafficKeys)]atomic.Int64
+	t       *testing.T
+	witness *witness
+	limit   stint.Limit
+	gossip  bool
+	nodes   []*stint.Node
+	tally   [len(trafficKeys)]atomic.Int64
 
 	// onlyFirstFails says that requests must not fall back without waiting for the other primaries.
 	onlyFirstFails atomic.Bool
@@ -48,11 +50,12 @@ type traffic struct {
 	stop     func()
 }
 
-func startTraffic(t *testing.T, e endpoint) *traffic {
-	tr := new(traffic)
+// startTraffic starts the services. The test must not stop or pause the healthy servers.
+func startTraffic(t *testing.T, e endpoint, healthy ...*redistest.Server) *traffic {
+	tr, w := new(traffic), startWitness(t, healthy)
 	for client, open := range bothClients {
 		for layout, gossip := range map[string]bool{"gossip": true, "standalone": false} {
-			s := &service{t: t, gossip: gossip, limit: stint.Limit{
+			s := &service{t: t, witness: w, gossip: gossip, limit: stint.Limit{
 				Name: client + "-" + layout, Events: 1e6, Per: 3652 * 24 * time.Hour, Algorithm: stint.FixedWindow, Mode: stint.Strict,
 			}}
 			rig := nodetest.Rig{Net: memnet.New(testkit.Seed(t))}
@@ -102,7 +105,7 @@ func (s *service) await(limit time.Duration, what string, cond func(*service, *s
 	var all sync.WaitGroup
 	for _, n := range s.nodes {
 		all.Go(func() {
-			if !pollSlowly(limit, func() bool { return cond(s, n) }) {
+			if !s.witness.poll(limit, func() bool { return cond(s, n) }) {
 				s.t.Errorf("%s: not within %v: %s; problems: %+v", s.limit.Name, limit, what, n.Problems())
 			}
 		})
@@ -162,7 +165,8 @@ func (s *service) record(n *stint.Node, key int, d stint.Decision, start time.Ti
 	}
 	s.tally[key].Add(requestCost)
 	healthy, took := s.onlyFirstFails.Load() && key%3 != 0, time.Since(start)
-	if healthy && d.Source != stint.SourceStrict && took < faultTimeout {
+	gaveUp := d.Source != stint.SourceStrict && took < faultTimeout
+	if healthy && gaveUp && !s.witness.excusesFallback() {
 		stats := n.Stats().Strict
 		s.t.Errorf("%s: a healthy shard's key fell back after %v; circuit open: %v, failures: %v", s.limit.Name, took, stats.Away, stats.Failures)
 	}
