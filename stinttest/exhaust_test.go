@@ -87,6 +87,18 @@ func TestExhaustLeavesNoDebt(t *testing.T) {
 	})
 }
 
+// A banned caller has nothing remaining, but still has a budget for when the ban ends.
+func TestExhaustOutlastsABan(t *testing.T) {
+	everywhere(t, "bucket", func(t *testing.T, nodes []*stint.Node, mode stint.Mode) {
+		rule := byUser(stint.PerDay(5).WithMode(mode))
+		replicas := serveAll(nodes, rule)
+		must(t, nodes[0].Limiter(rule.Limit).Ban(t.Context(), rule.Key.For("acme"), time.Minute))
+		stinttest.Exhaust(t, nodes[0], rule, "acme")
+		time.Sleep(2 * time.Minute)
+		wantStatus(t, replicas, "acme", http.StatusTooManyRequests)
+	})
+}
+
 func TestExhaustFollowsTheCallersRate(t *testing.T) {
 	everywhere(t, "override", func(t *testing.T, nodes []*stint.Node, mode stint.Mode) {
 		rule := byUser(stint.PerDay(10).WithMode(mode))
