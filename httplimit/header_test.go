@@ -20,7 +20,7 @@ import (
 var noon = time.Date(2026, 12, 1, 12, 0, 0, 250_000_000, time.UTC)
 
 func ruled(l stint.Limit, ok bool, remaining int64, retry, reset time.Duration) Ruling {
-	return Ruling{Policy: l, asked: true, N: 1, Decision: stint.Decision{
+	return Ruling{Policy: l, decided: true, N: 1, Decision: stint.Decision{
 		OK: ok, Limit: l.Name, Remaining: remaining, RetryAfter: retry, ResetAfter: reset,
 	}}
 }

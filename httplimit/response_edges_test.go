@@ -91,7 +91,7 @@ func TestReasonAtItsBoundaries(t *testing.T) {
 			{"2/day calendar=day", stint.Decision{RetryAfter: time.Minute, ResetAfter: 62 * time.Second}, "try again in 60 s."},
 			{"2/day calendar=day", stint.Decision{RetryAfter: time.Minute, Source: stint.SourceFallback}, "try again in 60 s."},
 		} {
-			r := Ruling{Decision: c.decision, Policy: limit(t, "a", c.limit), asked: true}
+			r := Ruling{Decision: c.decision, Policy: limit(t, "a", c.limit), decided: true}
 			if got := r.Reason(); !strings.HasSuffix(got, c.want) {
 				t.Errorf("%s, %+v: got %q, want … %s", c.limit, c.decision, got, c.want)
 			}
@@ -131,7 +131,7 @@ func TestInnerHeadersReplaceOnlyLooserOnes(t *testing.T) {
 		{"5", "100", true, false}, {"5", "21", true, false}, {"5", "20", true, true}, {"5", "19", true, true}, {"5", "9", true, true},
 	} {
 		header := http.Header{"Ratelimit-Limit": {"outer"}, "Ratelimit-Remaining": {c.remaining}, "Ratelimit-Reset": {c.reset}}
-		r := Ruling{Decision: stint.Decision{OK: c.ok, Remaining: 5, ResetAfter: 20 * time.Second}, Policy: stint.PerHour(9), asked: true}
+		r := Ruling{Decision: stint.Decision{OK: c.ok, Remaining: 5, ResetAfter: 20 * time.Second}, Policy: stint.PerHour(9), decided: true}
 		Headers{Dialects: []Dialect{Draft06}}.Set(header, &Verdict{OK: c.ok, Rulings: []Ruling{r}})
 		if (header.Get("Ratelimit-Limit") == "9") != c.replaced {
 			t.Errorf("%+v: got %v", c, header)
