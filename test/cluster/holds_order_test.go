@@ -46,7 +46,7 @@ func TestRefundDependsOnTheOrderOfHolds(t *testing.T) {
 				nodetest.Run(t, func(r *nodetest.Rig) {
 					nodes := r.Cluster(2)
 					open := begin(r, nodes[0])
-					time.Sleep(80 * time.Second) // refills 40
+					time.Sleep(80 * time.Second)  // refills 40
 					nodes[0].AllowN("ann", l, 50) // keeps the refund from stopping at zero
 					r.Sync()
 					r.CheckRemaining(30, "ann", l, nodes...)
