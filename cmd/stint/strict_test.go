@@ -251,7 +251,9 @@ func (r *relay) set(cut bool) {
 func TestStrictProcessCutOff(t *testing.T) {
 	r := redistest.Start(t)
 	way := newRelay(t, r.Addr())
-	all := startStrict(t, budget, [3]string{r.URL(), r.URL(), "redis://" + way.Addr().String()}, "api=100/10000h mode=strict", "other=100/10000h mode=strict")
+	// The relay closes connections, so nothing needs a timeout. A short one would also make the connected
+	// processes fall back whenever a busy machine delays Redis.
+	all := startStrict(t, time.Minute, [3]string{r.URL(), r.URL(), "redis://" + way.Addr().String()}, "api=100/10000h mode=strict", "other=100/10000h mode=strict")
 	way.set(true)
 	var s, alone strictTally
 	stop := s.load(all[:2], "api")
