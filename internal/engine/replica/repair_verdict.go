@@ -9,7 +9,7 @@ import "github.com/stint-go/stint/gossip"
 // keyFacts is what repair knows about this node's copy of a key and the donor's.
 type keyFacts struct {
 	ranking gossip.Resolution // by coverage, then by doubt
-	lacking bool              // the donor's chunk has updates that this node's lacks; otherwise coverages are equal
+	lacking bool              // the donor's chunk has updates that this node's lacks, or the same ones after fewer merges
 
 	// At most one is set, and only for whole chunks of equal coverage. See refund_overdrawn.go.
 	oursOverdrawn, theirsOverdrawn bool

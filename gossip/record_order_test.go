@@ -1,0 +1,22 @@
+package gossip
+
+import "testing"
+
+// NewerThan is a strict order. In particular, a duplicate of a cleared hold is no news.
+func TestRecordNewerThanIsStrict(t *testing.T) {
+	var ascending []Record
+	for version := range uint64(2) {
+		for writer := range uint64(2) {
+			for _, label := range []string{"", ClearedLabel} {
+				ascending = append(ascending, Record{Kind: RecordHold, Version: version, Writer: writer, Label: label})
+			}
+		}
+	}
+	for i, a := range ascending {
+		for j, b := range ascending {
+			if got := a.NewerThan(&b); got != (i > j) {
+				t.Errorf("(%d, %d, %q).NewerThan(%d, %d, %q) = %v", a.Version, a.Writer, a.Label, b.Version, b.Writer, b.Label, got)
+			}
+		}
+	}
+}
