@@ -2,7 +2,7 @@ package gossip
 
 import "testing"
 
-// NewerThan is a strict order. In particular, a duplicate of a cleared hold is no news.
+// NewerThan is a strict order. In particular, a duplicate of a cleared hold changes nothing.
 func TestRecordNewerThanIsStrict(t *testing.T) {
 	var ascending []Record
 	for version := range uint64(2) {
