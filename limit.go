@@ -61,7 +61,7 @@ type Limit struct {
 	// memory. With 0.8, only the last fifth waits for the store, and denials are remembered
 	// for up to 250 ms. A standalone node spends events that it has leased from the store.
 	// Nodes in a cluster decide as in [Shared] mode, which permits some overshoot; see
-	// docs/strict.md. Zero sends every take to the store. Near requires [Strict] mode.
+	// docs/reference/strict.md. Zero sends every take to the store. Near requires [Strict] mode.
 	Near float64
 	// Ban is how long a key is banned, on every node, once a take, reservation or hold of it is
 	// denied for exceeding the limit. Peeks, charges, waiters, dry runs and [FailClosed] never ban.

@@ -247,9 +247,9 @@ func TestNamesThatResembleLimits(t *testing.T) {
 	}
 }
 
-// Every limit shown in docs/limits.md must parse.
+// Every limit shown in docs/reference/limits.md must parse.
 func TestDocumentedLimits(t *testing.T) {
-	page, err := os.ReadFile("docs/limits.md")
+	page, err := os.ReadFile("docs/reference/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,5 +3,5 @@
 //
 // Read rules with [Load], pass them to [Service.SetConfig], and register the [Service] with a gRPC
 // server. [Watch] and [WatchXDS] keep the rules current. The command "stint ratelimit" does all of
-// this; see docs/envoy.md.
+// this; see docs/reference/envoy.md.
 package envoy

@@ -16,9 +16,9 @@ import (
 	"github.com/stint-go/stint/internal/testkit/proxytest"
 )
 
-// The clients in docs/http.md that are not written in Go wait after a 429 and retry.
+// The clients in docs/reference/http.md that are not written in Go wait after a 429 and retry.
 func TestDocumentedClients(t *testing.T) {
-	text, err := os.ReadFile("../docs/http.md")
+	text, err := os.ReadFile("../docs/reference/http.md")
 	if err != nil {
 		t.Fatal(err)
 	}

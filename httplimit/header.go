@@ -13,7 +13,7 @@ import (
 // A Dialect names a format of rate limit response headers.
 type Dialect string
 
-// The header formats. docs/http.md describes them.
+// The header formats. docs/reference/http.md describes them.
 const (
 	// Draft11, the default, is draft-ietf-httpapi-ratelimit-headers, revisions 08 to 11.
 	// RateLimit-Policy lists every limit, and RateLimit describes the most restrictive one (see

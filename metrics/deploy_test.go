@@ -58,7 +58,7 @@ func named(text string) (all []string) {
 // of all of them.
 func TestNamesAreThose(t *testing.T) {
 	all := names(t)
-	for _, file := range []string{deploy + "prometheus/alerts.yaml", deploy + "prometheus/alerts.test.yaml", deploy + "grafana/stint.json", "../docs/operations.md"} {
+	for _, file := range []string{deploy + "prometheus/alerts.yaml", deploy + "prometheus/alerts.test.yaml", deploy + "grafana/stint.json", "../docs/reference/operations.md"} {
 		spoken := named(read(t, file))
 		if len(spoken) < 10 {
 			t.Errorf("%s: speaks only of %q", file, spoken)
@@ -69,10 +69,10 @@ func TestNamesAreThose(t *testing.T) {
 			}
 		}
 	}
-	doc := named(read(t, "../docs/operations.md"))
+	doc := named(read(t, "../docs/reference/operations.md"))
 	for _, name := range all {
 		if !slices.Contains(doc, name) {
-			t.Errorf("docs/operations.md: nothing on %s", name)
+			t.Errorf("docs/reference/operations.md: nothing on %s", name)
 		}
 	}
 }
@@ -137,7 +137,7 @@ func TestAlerts(t *testing.T) {
 	promtool(t, "check", "config", "prometheus.yaml")
 	promtool(t, "test", "rules", "alerts.test.yaml")
 	tests := read(t, deploy+"prometheus/alerts.test.yaml")
-	doc := read(t, "../docs/operations.md")
+	doc := read(t, "../docs/reference/operations.md")
 	alerts := regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(read(t, deploy+"prometheus/alerts.yaml"), -1)
 	for _, a := range alerts {
 		if fires := "alertname: " + a[1] + "\n        exp_alerts:"; !strings.Contains(tests, fires) {
@@ -147,7 +147,7 @@ func TestAlerts(t *testing.T) {
 			t.Errorf("%s: no test in which it keeps quiet", a[1])
 		}
 		if !strings.Contains(doc, "`"+a[1]+"`") {
-			t.Errorf("%s: not in docs/operations.md", a[1])
+			t.Errorf("%s: not in docs/reference/operations.md", a[1])
 		}
 	}
 	if len(alerts) < 8 {

@@ -12,7 +12,7 @@
 //	}
 //	http.ListenAndServe(addr, limit(mux))
 //
-// docs/rules.md describes the file format, and [Schema] returns its JSON Schema.
+// docs/reference/rules.md describes the file format, and [Schema] returns its JSON Schema.
 //
 // A [Set] is an immutable parsed file. A [Live] applies a file to a node and reloads it when it
 // changes. [Middleware] enforces either one, and [Set.Decide] returns a request's limits without

@@ -193,7 +193,7 @@ func (a *agreement) settle(actual int64) {
 	})
 }
 
-// naive is one key under a limit, as docs/limits.md describes it. Times are milliseconds.
+// naive is one key under a limit, as docs/reference/limits.md describes it. Times are milliseconds.
 type naive struct {
 	limit  stint.Limit
 	now    int64

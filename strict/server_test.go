@@ -145,7 +145,7 @@ func TestEvictionIsAProblem(t *testing.T) {
 // The test uses the ACL of the manual itself.
 func TestSentinelACL(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../docs/strict.md")
+	page, err := os.ReadFile("../docs/reference/strict.md")
 	if err != nil {
 		t.Fatal(err)
 	}

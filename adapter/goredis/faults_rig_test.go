@@ -34,14 +34,14 @@ const (
 // documentedACL returns the arguments of redis-server that define aclUser.
 func documentedACL(t testing.TB, kind topology) []string {
 	t.Helper()
-	manual, err := os.ReadFile("../../docs/strict.md")
+	manual, err := os.ReadFile("../../docs/reference/strict.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	rules := func(pattern string) []string {
 		found := regexp.MustCompile(`(?m)^\| ACL \|.*` + pattern).FindSubmatch(manual)
 		if found == nil {
-			t.Fatalf("the ACL in docs/strict.md does not match %s", pattern)
+			t.Fatalf("the ACL in docs/reference/strict.md does not match %s", pattern)
 		}
 		return strings.Fields(strings.ReplaceAll(string(found[1]), `\|`, "|"))
 	}

@@ -21,7 +21,7 @@ import (
 )
 
 // A real Prometheus, configured as deploy/prometheus says, scrapes three daemons: each
-// question of docs/operations.md and of the dashboard has an answer, and every alert can be
+// question of docs/reference/operations.md and of the dashboard has an answer, and every alert can be
 // evaluated, with none of them firing.
 func TestPrometheus(t *testing.T) {
 	testkit.RequireProgram(t, "prometheus")
@@ -79,7 +79,7 @@ const deployed = "../../deploy/"
 
 // docQuestions are those of the documentation.
 func docQuestions(t *testing.T) (all []string) {
-	const file = "docs/operations.md"
+	const file = "docs/reference/operations.md"
 	found := regexp.MustCompile("(?s)```promql\n(.*?)```").FindAllStringSubmatch(readFile(t, "../../"+file), -1)
 	if len(found) < 2 {
 		t.Fatalf("%s has only the questions %q", file, found)

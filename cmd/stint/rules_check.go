@@ -25,11 +25,11 @@ func checkConfigCommand() *cobra.Command {
 as FILE:LINE:COLUMN: FIELD: message. Rules that are valid but probably do not match what you
 meant, such as /users/:id, get a warning that says what to write instead.
 
-A directory is checked as the configuration of stint ratelimit (see docs/envoy.md).
+A directory is checked as the configuration of stint ratelimit (see docs/reference/envoy.md).
 
 Exit codes: 0 valid, 1 invalid, 2 a file cannot be read.
 
-An example file (see docs/rules.md for the reference):
+An example file (see docs/reference/rules.md for the reference):
 
   limits:
     api: 600/min burst=100

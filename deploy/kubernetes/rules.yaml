@@ -1,5 +1,5 @@
 # Generated from deploy/helm/stint by make manifests. DO NOT EDIT.
-# Every node reloads these rules when they change. See docs/rules.md.
+# Every node reloads these rules when they change. See docs/reference/rules.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:

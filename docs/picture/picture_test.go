@@ -41,7 +41,7 @@ func TestPictureIsWellFormed(t *testing.T) {
 	}
 }
 
-// The totals shown in the picture in docs/limits.md.
+// The totals shown in the picture in docs/reference/limits.md.
 func TestLanes(t *testing.T) {
 	tests := []struct {
 		name           string

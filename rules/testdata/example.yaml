@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 #
-# An example Stint rules file. Validate a file with `stint check-config FILE`. docs/rules.md
+# An example Stint rules file. Validate a file with `stint check-config FILE`. docs/reference/rules.md
 # describes every field.
 
 # Named limits. Each is one string, EVENTS/PERIOD followed by options:

@@ -9,7 +9,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// This checks the table of rolling upgrades in docs/upgrading.md.
+// This checks the table of rolling upgrades in docs/reference/upgrading.md.
 func TestQuotasWithReleasedNodes(t *testing.T) {
 	t.Parallel()
 	t.Run(firstRelease, testQuotasWithReleasedNodes)

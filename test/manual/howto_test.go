@@ -31,14 +31,14 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// blocks returns the code blocks of a language in docs/how-to.md.
+// blocks returns the code blocks of a language in docs/reference/how-to.md.
 func blocks(t *testing.T, language string) (code []string) {
 	t.Helper()
-	for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(read(t, "../../docs/how-to.md"), -1) {
+	for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(read(t, "../../docs/reference/how-to.md"), -1) {
 		code = append(code, m[1])
 	}
 	if len(code) == 0 {
-		t.Fatalf("no %s in docs/how-to.md", language)
+		t.Fatalf("no %s in docs/reference/how-to.md", language)
 	}
 	return code
 }

@@ -25,7 +25,7 @@ func hasAnchor(page, anchor string) bool {
 }
 
 func TestLinks(t *testing.T) {
-	for _, pattern := range []string{"*.md", "bench/*.md", "docs/*.md", "docs/internals/*.md", "examples/*.md"} {
+	for _, pattern := range []string{"*.md", "bench/*.md", "docs/*.md", "docs/reference/*.md", "docs/internals/*.md", "examples/*.md"} {
 		pages, _ := filepath.Glob("../../" + pattern)
 		if len(pages) == 0 {
 			t.Errorf("no page matches %s", pattern)
@@ -46,7 +46,7 @@ func TestLinks(t *testing.T) {
 }
 
 func TestIndexesAreComplete(t *testing.T) {
-	for dir, patterns := range map[string][]string{"../../docs/": {"*.md", "internals/*.md"}, "../../examples/": {"*/*_test.go"}} {
+	for dir, patterns := range map[string][]string{"../../docs/": {"*.md", "reference/*.md", "internals/*.md"}, "../../examples/": {"*/*_test.go"}} {
 		index := read(t, dir+"README.md")
 		for _, pattern := range patterns {
 			files, _ := filepath.Glob(dir + pattern)

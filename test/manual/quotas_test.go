@@ -9,9 +9,9 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// The table under "Existing usage" in docs/quotas.md.
+// The table under "Existing usage" in docs/reference/quotas.md.
 func TestExistingUsage(t *testing.T) {
-	for _, row := range testkit.Table(t, "../../docs/quotas.md", "| Used | Change | Left |")[1:] {
+	for _, row := range testkit.Table(t, "../../docs/reference/quotas.md", "| Used | Change | Left |")[1:] {
 		used, change, left := row[0], row[1], row[2]
 		limitIn := func(cell string) stint.Limit {
 			limit, err := stint.ParseLimit(strings.Split(cell, "`")[1])

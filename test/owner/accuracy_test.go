@@ -15,10 +15,10 @@ import (
 )
 
 // TestRegionsAccuracy offers one key three times its limit, evenly over the nodes, and compares
-// what the cluster allows with what a single node does, and with the table in docs/layouts.md.
+// what the cluster allows with what a single node does, and with the table in docs/reference/layouts.md.
 func TestRegionsAccuracy(t *testing.T) {
 	testkit.Sweep(t)
-	table := testkit.Table(t, "../../docs/layouts.md", "| Round trip | 70 ms |")
+	table := testkit.Table(t, "../../docs/reference/layouts.md", "| Round trip | 70 ms |")
 	for column := 1; column < len(table[0]); column++ {
 		documented := map[string]float64{}
 		for _, row := range table[1:] {

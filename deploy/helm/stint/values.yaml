@@ -14,7 +14,7 @@ image:
   pullPolicy: ""
 imagePullSecrets: []
 
-# The rules file of the HTTP API, as text. See docs/rules.md.
+# The rules file of the HTTP API, as text. See docs/reference/rules.md.
 rules: |
   limits:
     api: 100/s burst=200
@@ -25,11 +25,11 @@ rules: |
     default: [api]
 
 ratelimit:
-  # Envoy rules, as text. Each entry NAME becomes the file NAME.yaml. See docs/envoy.md.
+  # Envoy rules, as text. Each entry NAME becomes the file NAME.yaml. See docs/reference/envoy.md.
   rules: {}
   defaultMode: shared
 
-# Names of existing Secrets. docs/install.md lists their keys.
+# Names of existing Secrets. docs/reference/install.md lists their keys.
 secrets:
   clusterKey: "" # required; default: NAME-keys
   tokens: ""
@@ -48,7 +48,7 @@ state:
 
 resources:
   requests: {cpu: 100m, memory: 128Mi}
-  limits: {memory: 512Mi} # see docs/performance.md for the memory per key
+  limits: {memory: 512Mi} # see docs/reference/performance.md for the memory per key
 # GOMEMLIMIT, such as 450MiB. Default: about 95% of the container's memory limit.
 goMemLimit: ""
 

@@ -13,7 +13,7 @@ type Sizes struct {
 	Weight          int // keys, with sliding logs counted twice; 0 if Keys is the only bound
 }
 
-// Heap bytes per item, including indexes and spare capacity. docs/performance.md has measurements.
+// Heap bytes per item, including indexes and spare capacity. docs/reference/performance.md has measurements.
 const (
 	keyBytes      = 88
 	overrideBytes = 160

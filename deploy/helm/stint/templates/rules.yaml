@@ -1,4 +1,4 @@
-# Every node reloads these rules when they change. See docs/rules.md.
+# Every node reloads these rules when they change. See docs/reference/rules.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:
