@@ -1,6 +1,7 @@
 package stint
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
@@ -175,20 +176,18 @@ func (c Config) withDefaults() (Config, error) {
 		}
 		c.Name = fmt.Sprintf("%.100s-%06d", host, rand.IntN(1_000_000))
 	}
-	fill(&c.JoinTimeout, 10*time.Second)
-	fill(&c.SyncInterval, 100*time.Millisecond)
-	fill(&c.PartitionMemory, 10*time.Minute)
-	fill(&c.StrictTimeout, 50*time.Millisecond)
-	fill(&c.MaxLimits, 10_000)
+	c.JoinTimeout = cmp.Or(c.JoinTimeout, 10*time.Second)
+	c.SyncInterval = cmp.Or(c.SyncInterval, 100*time.Millisecond)
+	c.PartitionMemory = cmp.Or(c.PartitionMemory, 10*time.Minute)
+	c.StrictTimeout = cmp.Or(c.StrictTimeout, 50*time.Millisecond)
+	c.MaxLimits = cmp.Or(c.MaxLimits, 10_000)
 	if c.HashSeed == nil {
 		sum := sha256.Sum256([]byte("stint: no hash seed, label " + c.Label))
 		c.HashSeed = sum[:16]
 	}
 	c.HashSeed = slices.Clone(c.HashSeed)
 	c.Join = slices.Clone(c.Join)
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return c, nil
 }
 
@@ -216,12 +215,6 @@ func (c *Config) capacities() (fitted, full capacity.Sizes) {
 		c.Logger.Info("default capacities lowered to fit the memory limit", attrs...)
 	}
 	return fitted, full
-}
-
-func fill[T int | time.Duration](field *T, value T) {
-	if *field == 0 {
-		*field = value
-	}
 }
 
 func (c *Config) checkCluster(errs *validate.Errors) {
