@@ -213,12 +213,8 @@ func (l *Limiter) describeOverride(o *gossip.Override, rate *overrideRate) Overr
 // Override returns the limit that key's override gives it under l's name, and reports whether
 // it has one. It does not define l.
 func (n *Node) Override(key string, l Limit) (Limit, bool) {
-	name := l.Name
-	if name == "" {
-		name = l.String()
-	}
 	n.markUsed()
-	return n.override(n.limits.named(name), key)
+	return n.override(n.limits.named(l.displayName()), key)
 }
 
 // override takes no lock.

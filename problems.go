@@ -114,9 +114,6 @@ func (n *Node) incidents(s *Stats) (problems []Problem) {
 	d, now := &n.diagnosis, n.now()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.incidents == nil {
-		d.incidents = make(map[string]incident)
-	}
 	for _, c := range []struct {
 		kind          ProblemKind
 		count         int64
