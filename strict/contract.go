@@ -12,6 +12,8 @@ var _ interface {
 	stint.StoreLimitObserver
 	stint.StoreLossCounter
 	stint.StoreOverrideSettler
+	stint.StoreProber
 	stint.StoreRefresher
 	stint.StoreRenewer
+	stint.Taker
 } = (*Store)(nil)

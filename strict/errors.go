@@ -42,10 +42,8 @@ var codes = []struct {
 // code returns the uppercase prefix of a Redis error, or "".
 func code(err error) string {
 	word, _, _ := strings.Cut(err.Error(), " ")
-	for i := range len(word) {
-		if word[i] < 'A' || word[i] > 'Z' {
-			return ""
-		}
+	if strings.ContainsFunc(word, func(r rune) bool { return r < 'A' || r > 'Z' }) {
+		return ""
 	}
 	return word
 }

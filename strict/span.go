@@ -32,7 +32,8 @@ func newRate(events, perNanos int64) rate {
 	g := new(big.Int).GCD(nil, nil, num, den)
 	num.Quo(num, g)
 	den.Quo(den, g)
-	r := rate{den: uint64(events) / gcd(uint64(events), uint64(perNanos))}
+	common := new(big.Int).GCD(nil, nil, big.NewInt(events), big.NewInt(perNanos))
+	r := rate{den: uint64(events) / common.Uint64()}
 	if den.IsUint64() && den.Uint64() <= maxBase {
 		r.num, r.base = num.Uint64(), den.Uint64()
 		return r
@@ -44,13 +45,6 @@ func newRate(events, perNanos int64) rate {
 	}
 	r.num, r.base = up.Uint64(), maxBase
 	return r
-}
-
-func gcd(a, b uint64) uint64 {
-	for b != 0 {
-		a, b = b, a%b
-	}
-	return a
 }
 
 // span returns n·T, capped at maxWhole.

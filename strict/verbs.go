@@ -55,10 +55,9 @@ func (s *Store) convertMark(p *plan, mark int64, date storeapi.RefundDate) int64
 func (p *plan) given(r *reply, n int64, reset bool) int64 {
 	switch {
 	case p.kind == kindBucket:
-		return min(n, p.bucket.Used(p.rate.state(r.used), 0))
+		return min(n, p.used(r))
 	case p.kind == kindSliding && reset:
-		f := p.window.Frame(r.now * 1000)
-		return p.window.Used(windowState(f.From, r), f, r.now*1000)
+		return p.used(r)
 	}
 	return r.given
 }
