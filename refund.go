@@ -71,7 +71,7 @@ func (r *Reservation) Cancel() {
 	}
 	req := r.req
 	now := r.limiter.node.now()
-	req.N -= req.Limit.RegainedFor(req.Hash, r.actAt, now, 0)
+	req.N -= req.Limit.Trace(req.Hash, r.actAt, now, 0).Regained
 	if req.N > 0 && !req.Limit.Forgot(req.Hash, now, r.receipt.Mark) && !req.Limit.ResetSince(req.Hash, r.resets) {
 		r.limiter.undo(context.Background(), req, r.receipt)
 	}

@@ -131,14 +131,9 @@ type version struct {
 
 func newVersion(d Def, gen int, record bool) *version {
 	v := &version{gen: uint16(gen), record: record, defersSingles: d.DefersSingles(), fastHeader: header{flags: bodyMask}, Def: d}
-	switch d.Kind {
-	case Bucket:
-		v.capacity = v.Bucket.Burst()
-	case Window:
-		v.capacity = v.Window.Events()
+	v.capacity, _ = d.Extent()
+	if d.Kind == Window {
 		v.fixed = v.Window.AtRest(window.State{From: v.Window.Frame(0).Before, Counts: [3]int64{1}}, 0)
-	case Log:
-		v.capacity = v.Log.Events()
 	}
 	return v
 }

@@ -69,7 +69,7 @@ func (l *Limit) Inherit(changes []Change, force bool) {
 	}
 }
 
-// detachedVersion returns a version of d that is neither a generation of l nor pooled.
+// detachedVersion returns a version of d that is not a generation of l, and not yet in the pool.
 func (l *Limit) detachedVersion(d Def) *version {
 	v := newVersion(d, overrideGen, d.Shared && l.table.record)
 	v.limit = l.index
@@ -88,10 +88,9 @@ func (l *Limit) LastChange(hash uint64, now int64) Change {
 // SetLastChange adopts the result of [Limit.LastChange] on a node with the same override. kept says
 // that the key's usage is still under c.Def.
 func (l *Limit) SetLastChange(hash uint64, now int64, c Change, kept bool) {
-	t, s := l.table, l.table.shard(hash)
-	s.mu.Lock()
+	t := l.table
+	s, now := t.lock(hash, now)
 	defer s.mu.Unlock()
-	now = s.advance(now)
 	v := t.versionLocked(s, l, hash, now)
 	i := s.find(hash, l.index)
 	if usage := t.usageVersionLocked(s, l, hash, now); i >= 0 && usage.Kind.stateful() {

@@ -89,7 +89,7 @@ func TestOverrideExpiresOnTime(t *testing.T) {
 		if used, _ := tab.Used(l, 1, hour); used != 40 {
 			t.Errorf("sweep %v: %d used, want the 40 that had not refilled at expiry", sweep, used)
 		}
-		if got := l.RegainedFor(1, 0, 2*hour+10*second, 3); got != 9 {
+		if got := l.Trace(1, 0, 2*hour+10*second, 3).Regained; got != 9 {
 			t.Errorf("sweep %v: regained %d, want 10 + 2 - 3", sweep, got)
 		}
 	}

@@ -113,11 +113,6 @@ func (l *Limit) Trace(hash uint64, from, to, ahead int64) Trace {
 	return Trace{max(refilled-ahead, 0), at}
 }
 
-// RegainedFor returns [Trace.Regained].
-func (l *Limit) RegainedFor(hash uint64, from, to, ahead int64) int64 {
-	return l.Trace(hash, from, to, ahead).Regained
-}
-
 // Forgot reports whether the window of a take has ended, and belongs to a definition that the key has
 // had too long ago to trace it.
 func (l *Limit) Forgot(hash uint64, now int64, mark Row) bool {

@@ -105,10 +105,9 @@ func (t *Table) NextContended() (k Key, ok bool) {
 // decide runs with the shard locked. The bucket is watched until decide returns false or the key is
 // no longer a shared bucket; Watch reports whether it still is.
 func (t *Table) Watch(k Key, now int64, decide func(Contention) (yield int64, keep bool)) bool {
-	s, id := t.shard(k.Hash), banID{k.Hash, k.Limit.index}
-	s.mu.Lock()
+	id := banID{k.Hash, k.Limit.index}
+	s, now := t.lock(k.Hash, now)
 	defer s.mu.Unlock()
-	now = s.advance(now)
 	v, i, side := t.versionLocked(s, k.Limit, k.Hash, now), -1, s.ensureSide()
 	if v.contendable() {
 		i = t.lookupLocked(s, k.Limit, v, k.Hash, now)

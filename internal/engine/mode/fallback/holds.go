@@ -37,7 +37,7 @@ func (h *Hold) Refundable(now, actual int64) int64 {
 	if h.limit.ResetSince(h.Hash, h.resets) {
 		return 0
 	}
-	actual = max(actual, h.limit.RegainedFor(h.Hash, h.at, now, 0))
+	actual = max(actual, h.limit.Trace(h.Hash, h.at, now, 0).Regained)
 	return max(h.N-actual, 0)
 }
 
