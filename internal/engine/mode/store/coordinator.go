@@ -115,9 +115,9 @@ func New(cfg Config) *Coordinator {
 	return c
 }
 
-// call runs one backend call under the timeout and the circuit breaker. It returns nil,
+// Call runs one backend call under the timeout and the circuit breaker. It returns nil,
 // replica.ErrNoHold, the context's error or an *Error.
-func (c *Coordinator) call(ctx context.Context, f func(ctx context.Context) error) error {
+func (c *Coordinator) Call(ctx context.Context, f func(ctx context.Context) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}

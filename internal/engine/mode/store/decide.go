@@ -72,9 +72,6 @@ func (l *Limit) tryDecide(ctx context.Context, now int64, req *op.Request, res *
 			return err
 		}
 	}
-	if !c.available() {
-		return ErrCircuitOpen
-	}
 	if err := l.decideInBackend(ctx, now, &p, req, res); err != nil || !res.OK || req.Consumes() == 0 {
 		return err
 	}
@@ -214,7 +211,7 @@ func (c *Coordinator) sendOne(ctx context.Context, req BackendRequest) error {
 // send calls Backend.Decide and records the outcome of the attached pending writes.
 func (c *Coordinator) send(ctx context.Context, requests []BackendRequest, into []op.Result) error {
 	start := c.x.Now()
-	err := c.call(ctx, func(ctx context.Context) error {
+	err := c.Call(ctx, func(ctx context.Context) error {
 		for i := range requests {
 			if r := &requests[i]; r.recount != nil {
 				r.Seen = r.recount()

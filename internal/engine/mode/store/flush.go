@@ -77,11 +77,9 @@ func (c *Coordinator) resume() {
 
 // pause waits for minFlushGap.
 func (c *Coordinator) pause() {
-	timer := time.NewTimer(minFlushGap)
-	defer timer.Stop()
 	select {
 	case <-c.ctx.Done():
-	case <-timer.C:
+	case <-time.After(minFlushGap):
 	}
 }
 

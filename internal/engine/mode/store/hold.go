@@ -126,7 +126,7 @@ func (h *pendingHold) settle(actual int64) (written int64) {
 }
 
 func (c *Coordinator) settleInBackend(ctx context.Context, id op.HoldID, hash uint64, actual int64) error {
-	return c.call(ctx, func(ctx context.Context) error { return c.cfg.Backend.Settle(ctx, id, hash, actual) })
+	return c.Call(ctx, func(ctx context.Context) error { return c.cfg.Backend.Settle(ctx, id, hash, actual) })
 }
 
 func (c *Coordinator) settleOrRetry(ctx context.Context, id op.HoldID, hash uint64, actual int64) error {

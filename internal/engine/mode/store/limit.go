@@ -109,7 +109,7 @@ func (l *Limit) banInBackend(ctx context.Context, req *op.Request, automatic boo
 	defer l.forgetDenial(req.Hash)
 	l.restoreAfterChange(ctx, req.Key, req.Hash)
 	spec := l.specFor(l.policy.Load(), req.Hash)
-	return l.c.call(ctx, func(ctx context.Context) error {
+	return l.c.Call(ctx, func(ctx context.Context) error {
 		return l.c.cfg.Backend.Ban(ctx, spec, req.Key, time.Duration(req.TTL), automatic)
 	})
 }

@@ -95,7 +95,7 @@ func (l *Limit) refund(ctx context.Context, req *op.Request, res *op.Result) err
 
 func (l *Limit) refundInBackend(ctx context.Context, key string, n, mark int64, about storeapi.Refund) (refunded int64, err error) {
 	spec := l.specFor(l.policy.Load(), l.handle.Hash(key))
-	err = l.c.call(ctx, func(ctx context.Context) (err error) {
+	err = l.c.Call(ctx, func(ctx context.Context) (err error) {
 		refunded, err = l.c.cfg.Backend.Return(ctx, spec, key, n, mark, about)
 		return err
 	})

@@ -69,14 +69,9 @@ func (l *Limit) confirmSlots(req *op.Request, res *op.Result) (err error) {
 // Renew calls renew, which renews a hold in the backend, through the circuit breaker. If the
 // engine has renewed the hold, the outcome does not matter; see decideSlots.
 func (c *Coordinator) Renew(ctx context.Context, renew func(context.Context) error) error {
-	err := c.call(ctx, renew)
+	err := c.Call(ctx, renew)
 	if errors.Is(err, ErrCircuitOpen) {
 		return replica.ErrNoHold
 	}
 	return err
-}
-
-// Call calls f, which uses the backend, through the circuit breaker.
-func (c *Coordinator) Call(ctx context.Context, f func(context.Context) error) error {
-	return c.call(ctx, f)
 }
