@@ -13,24 +13,24 @@ type Bucket struct {
 	Count int64
 }
 
-// bounds are the histogram's upper bounds. A final bucket is unbounded.
+// bounds are the histogram's upper bounds. The last one fits every call.
 var bounds = [...]time.Duration{
 	100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
 	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond,
 	10 * time.Millisecond, 25 * time.Millisecond, 50 * time.Millisecond,
-	100 * time.Millisecond, 250 * time.Millisecond, time.Second,
+	100 * time.Millisecond, 250 * time.Millisecond, time.Second, math.MaxInt64,
 }
 
 // Histogram records call latencies. It is safe for concurrent use.
 type Histogram struct {
-	counts [len(bounds) + 1]atomic.Int64
+	counts [len(bounds)]atomic.Int64
 	sum    atomic.Int64
 }
 
 // Add records one call.
 func (h *Histogram) Add(d time.Duration) {
 	i := 0
-	for i < len(bounds) && d > bounds[i] {
+	for d > bounds[i] {
 		i++
 	}
 	h.counts[i].Add(1)
@@ -43,10 +43,7 @@ func (h *Histogram) Buckets() []Bucket {
 	count := int64(0)
 	for i := range h.counts {
 		count += h.counts[i].Load()
-		buckets[i] = Bucket{math.MaxInt64, count}
-		if i < len(bounds) {
-			buckets[i].UpTo = bounds[i]
-		}
+		buckets[i] = Bucket{bounds[i], count}
 	}
 	return buckets
 }
