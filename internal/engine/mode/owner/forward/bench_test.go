@@ -22,7 +22,7 @@ func BenchmarkCall(b *testing.B) {
 			b.Fatal(err)
 		}
 		defer c.Close(b.Context())
-		n.Forwarder, seeds = New(Config{Dial: c.Dial, Handle: echo, Timeout: time.Minute}), []string{c.Addr()}
+		n.Forwarder, seeds = newForwarder(Config{Dial: c.Dial, Handle: echo, Timeout: time.Minute}), []string{c.Addr()}
 		defer n.Close()
 	}
 	testkit.Eventually(b, time.Minute, "the nodes connect", func() bool { return nodes[1].call(b.Context(), 1, "") == nil })

@@ -34,7 +34,7 @@ var (
 func notSent(cause error) error { return fmt.Errorf("%w: %w", ErrNotSent, cause) }
 func unknown(cause error) error { return fmt.Errorf("%w: %w", ErrUnknown, cause) }
 
-// Config configures a [Forwarder]. Dial, Handle and Timeout are required.
+// Config configures a [Forwarder]. Only Late and TripOnSilence are optional.
 type Config struct {
 	Dial func(ctx context.Context, to uint64) (*cluster.Stream, error)
 
@@ -51,8 +51,8 @@ type Config struct {
 	// timeouts. One is not enough, because the caller may have stalled.
 	TripOnSilence bool
 
-	Timeout    time.Duration                 // for each call, including any dial
-	TimeoutFor func(to uint64) time.Duration // replaces Timeout for calls; it must not block
+	Timeout    time.Duration                 // bounds how long Close waits for a peer
+	TimeoutFor func(to uint64) time.Duration // for each call, including any dial; it must not block
 	Logger     *slog.Logger
 	Name       func(peer uint64) string // for the log
 }
@@ -76,15 +76,6 @@ type Forwarder struct {
 
 // New returns a Forwarder. It has no goroutine or stream until it is used.
 func New(cfg Config) *Forwarder {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
-	if cfg.Name == nil {
-		cfg.Name = func(peer uint64) string { return fmt.Sprintf("%016x", peer) }
-	}
-	if cfg.TimeoutFor == nil {
-		cfg.TimeoutFor = func(uint64) time.Duration { return cfg.Timeout }
-	}
 	f := &Forwarder{cfg: cfg, start: time.Now(), peers: make(map[uint64]*peer)}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	f.calls.New = func() any { return &call{done: make(chan error, 1)} }

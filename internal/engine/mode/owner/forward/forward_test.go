@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"strings"
 	"sync"
@@ -20,6 +21,14 @@ import (
 )
 
 const timeout = 50 * time.Millisecond
+
+// newForwarder returns a Forwarder that logs nothing, and gives every peer cfg.Timeout.
+func newForwarder(cfg Config) *Forwarder {
+	cfg.Logger = slog.New(slog.DiscardHandler)
+	cfg.Name = func(peer uint64) string { return fmt.Sprint(peer) }
+	cfg.TimeoutFor = func(uint64) time.Duration { return cfg.Timeout }
+	return New(cfg)
+}
 
 // node echoes requests. Its links are blocked throughout, like those of a busy engine.
 type node struct {
@@ -75,7 +84,7 @@ func withNodes(t *testing.T, f func(t *testing.T, network *memnet.Network, a, b,
 			if err != nil {
 				t.Fatal(err)
 			}
-			n.Forwarder = New(Config{Dial: n.cluster.Dial, Handle: echo, Timeout: timeout})
+			n.Forwarder = newForwarder(Config{Dial: n.cluster.Dial, Handle: echo, Timeout: timeout})
 			t.Cleanup(func() { n.Close(); n.cluster.Close(t.Context()) })
 		}
 		time.Sleep(3 * time.Second)
@@ -263,7 +272,7 @@ func FuzzFrames(f *testing.F) {
 		f.Add([]byte{kind, 0x01, 0, 0, 'x'})
 	}
 	f.Fuzz(func(t *testing.T, input []byte) {
-		server := New(Config{Handle: func(_ uint64, in, out []byte) ([]byte, error) { return append(out, in...), nil }})
+		server := newForwarder(Config{Handle: func(_ uint64, in, out []byte) ([]byte, error) { return append(out, in...), nil }})
 		var replies bytes.Buffer
 		if !server.answer(1, struct {
 			io.Reader
@@ -272,7 +281,7 @@ func FuzzFrames(f *testing.F) {
 			t.Error("an executed request was not answered")
 		}
 		read := func(b []byte, waiting int) (int64, error) {
-			p := newPeer(New(Config{}), 1)
+			p := newPeer(newForwarder(Config{}), 1)
 			p.pending, p.written = make([]pendingCall, waiting), waiting
 			err := p.readReplies(bytes.NewReader(b))
 			return int64(waiting - p.written), err
