@@ -20,6 +20,8 @@ rules: |
     api: 100/s burst=200
   # The proxies that may call /v1/auth. Narrow this to their network: a client within these
   # ranges can choose the address that it is limited by.
+  # With Istio's sidecar, every call comes from 127.0.0.6, or from ::6 in IPv6. Add those
+  # addresses, and restrict the callers with an AuthorizationPolicy.
   trusted_proxies: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10, "fc00::/7"]
   routes:
     default: [api]
@@ -49,7 +51,8 @@ state:
 resources:
   requests: {cpu: 100m, memory: 128Mi}
   limits: {memory: 512Mi} # see docs/reference/performance.md for the memory per key
-# GOMEMLIMIT, such as 450MiB. Default: about 95% of the container's memory limit.
+# GOMEMLIMIT, such as 450MiB. Set it here, not in extraEnv. Default: about 95% of the container's
+# memory limit. That limit is read at startup, so restart a pod after you resize it in place.
 goMemLimit: ""
 
 # Pods listen on IPv4 and IPv6. The Service uses the cluster's primary family by default.
