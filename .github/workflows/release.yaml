@@ -22,8 +22,28 @@ jobs:
           cache-dependency-path: "**/go.sum"
       - run: sudo make redis && make test
 
+  # The archives and the image are built with the version of Go that this job has checked.
+  vulncheck:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    permissions:
+      contents: read
+    outputs:
+      go-version: ${{ steps.go.outputs.go-version }}
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - id: go
+        uses: actions/setup-go@v7
+        with:
+          go-version: "1.26" # go.mod would select the oldest patch release
+          check-latest: true
+          cache: false
+      - run: make vulncheck
+
   archives:
-    needs: test
+    needs: [test, vulncheck]
     runs-on: ubuntu-latest
     timeout-minutes: 30
     permissions:
@@ -34,7 +54,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v7
         with:
-          go-version-file: go.mod
+          go-version: ${{ needs.vulncheck.outputs.go-version }}
           cache: false # published binaries use nothing that another run has built
       - run: make dist
       - env:
@@ -44,7 +64,7 @@ jobs:
             --notes "See the [changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."
 
   image:
-    needs: test
+    needs: [test, vulncheck]
     runs-on: ubuntu-latest
     timeout-minutes: 30
     permissions:
@@ -55,9 +75,11 @@ jobs:
         with:
           persist-credentials: false
       - name: Build the image and check that it starts
+        env:
+          GO_VERSION: ${{ needs.vulncheck.outputs.go-version }}
         run: |
           image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
-          docker build -f deploy/docker/Dockerfile -t "$image" \
+          docker build -f deploy/docker/Dockerfile -t "$image" --build-arg "GO_VERSION=$GO_VERSION" \
             --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" \
             --label "org.opencontainers.image.version=${GITHUB_REF_NAME#v}" \
             --label "org.opencontainers.image.revision=$GITHUB_SHA" .

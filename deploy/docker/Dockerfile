@@ -1,6 +1,7 @@
 # A static binary with embedded time zone data. The image has no shell or libc.
 #   docker build -f deploy/docker/Dockerfile -t stint:local .
-FROM golang:1.26 AS build
+ARG GO_VERSION=1.26
+FROM golang:${GO_VERSION} AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
