@@ -46,7 +46,7 @@ type process struct {
 	promotion string // the replication ID that it had as a replica
 	uptime    int64  // seconds
 	cluster   bool
-	imported  bool // it has received keys from a slot migration
+	imported  bool // it has received keys from a slot migration, or taken part in an atomic one
 }
 
 // markers are those that a Store has seen last.

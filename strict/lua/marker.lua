@@ -16,6 +16,8 @@ local server = info('server')
 local id = server:match('run_id:(%w+)')
 local promotion = id and info('replication'):match('master_replid2:0*([1-9a-f]%x*)')
 local cluster = server:find('_mode:cluster', 1, true) ~= nil
-local imported = cluster and info('commandstats'):find('cmdstat_restore-asking:', 1, true) ~= nil
+-- A slot migrates key by key with RESTORE-ASKING, or atomically with CLUSTER SYNCSLOTS.
+local stats = cluster and info('commandstats') or ''
+local imported = (stats:find('cmdstat_restore-asking:', 1, true) or stats:find('cmdstat_cluster|syncslots:', 1, true)) ~= nil
 local uptime = server:match('uptime_in_seconds:(%d+)') or '0'
 return table.concat({ marker, id or '-', promotion or '-', uptime, tostring(cluster), tostring(imported) }, ' ')
