@@ -1,11 +1,12 @@
 package memnet
 
 import (
-	"container/heap"
 	"errors"
 	"net"
 	"net/netip"
 	"os"
+	"slices"
+	"sort"
 	"time"
 )
 
@@ -16,29 +17,8 @@ const (
 
 type packet struct {
 	due  time.Time
-	seq  uint64
 	from netip.AddrPort
 	data []byte
-}
-
-// flight is a heap of packets by time of arrival, and by order of sending
-// among those that arrive together.
-type flight []packet
-
-func (f flight) Len() int      { return len(f) }
-func (f flight) Swap(i, j int) { f[i], f[j] = f[j], f[i] }
-func (f flight) Less(i, j int) bool {
-	if f[i].due.Equal(f[j].due) {
-		return f[i].seq < f[j].seq
-	}
-	return f[i].due.Before(f[j].due)
-}
-func (f *flight) Push(x any) { *f = append(*f, x.(packet)) }
-func (f *flight) Pop() any {
-	old := *f
-	p := old[len(old)-1]
-	*f = old[:len(old)-1]
-	return p
 }
 
 type packetConn struct {
@@ -46,8 +26,7 @@ type packetConn struct {
 	port uint16
 
 	// Guarded by host.net.mu.
-	queue    flight
-	seq      uint64
+	queue    []packet // by time of arrival, and by order of sending among those that arrive together
 	closed   bool
 	deadline time.Time // of reads; writes never wait
 	wake     chan struct{}
@@ -68,7 +47,8 @@ func (c *packetConn) ReadFrom(b []byte) (int, net.Addr, error) {
 		if len(c.queue) > 0 {
 			due = c.queue[0].due
 			if !time.Now().Before(due) {
-				p := heap.Pop(&c.queue).(packet)
+				p := c.queue[0]
+				c.queue = c.queue[1:]
 				return copy(b, p.data), net.UDPAddrFromAddrPort(p.from), nil
 			}
 		}
@@ -128,9 +108,8 @@ func (c *packetConn) arriveLocked(p packet) {
 	if len(c.queue) >= maxUnread {
 		return
 	}
-	c.seq++
-	p.seq = c.seq
-	heap.Push(&c.queue, p)
+	i := sort.Search(len(c.queue), func(i int) bool { return c.queue[i].due.After(p.due) })
+	c.queue = slices.Insert(c.queue, i, p)
 	c.wakeLocked()
 }
 
