@@ -47,7 +47,7 @@ func (h *half) takeLocked(b []byte) (int, error) {
 	if first.size -= n; first.size == 0 {
 		h.chunks = h.chunks[1:]
 	}
-	h.wakeLocked()
+	broadcastLocked(&h.wake)
 	return n, nil
 }
 
@@ -59,7 +59,7 @@ func (h *half) putLocked(n *Network, c chunk) {
 		}
 	}
 	h.chunks = append(h.chunks, c)
-	h.wakeLocked()
+	broadcastLocked(&h.wake)
 }
 
 // endLocked adds the end of the stream, once.
@@ -72,9 +72,4 @@ func (h *half) endLocked(n *Network, end error) {
 		return
 	}
 	h.putLocked(n, chunk{end: end})
-}
-
-func (h *half) wakeLocked() {
-	close(h.wake)
-	h.wake = make(chan struct{})
 }

@@ -40,7 +40,7 @@ func (n *Network) Host(ip string) *Host {
 		last:      39999,
 	}
 	n.hosts[addr] = h
-	n.moveLocked()
+	broadcastLocked(&n.moved)
 	return h
 }
 
@@ -182,7 +182,7 @@ func (h *Host) connectLocked(far *Host, to netip.AddrPort) (*conn, error) {
 	}
 	near, other := newConnsLocked(h, far, netip.AddrPortFrom(h.ip, h.portLocked()), to)
 	l.backlog = append(l.backlog, other)
-	l.wakeLocked()
+	broadcastLocked(&l.wake)
 	return near, nil
 }
 

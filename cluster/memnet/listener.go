@@ -32,10 +32,7 @@ func (l *listener) Accept() (net.Conn, error) {
 			l.backlog = l.backlog[1:]
 			return c, nil
 		}
-		wake := l.wake
-		n.mu.Unlock()
-		pause(wake, nil, time.Time{})
-		n.mu.Lock()
+		n.waitLocked(l.wake, nil, time.Time{})
 	}
 }
 
@@ -60,10 +57,5 @@ func (l *listener) closeLocked() {
 		c.closeLocked()
 	}
 	l.backlog = nil
-	l.wakeLocked()
-}
-
-func (l *listener) wakeLocked() {
-	close(l.wake)
-	l.wake = make(chan struct{})
+	broadcastLocked(&l.wake)
 }

@@ -73,7 +73,7 @@ func (n *Network) Cut(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cutLocked(p)
-	n.moveLocked()
+	broadcastLocked(&n.moved)
 }
 
 // Split partitions the given hosts from all other existing hosts, in both directions.
@@ -95,7 +95,7 @@ func (n *Network) Split(side ...string) {
 			n.cutLocked(pair{ip, in})
 		}
 	}
-	n.moveLocked()
+	broadcastLocked(&n.moved)
 }
 
 // Heal removes all partitions. It does not change the configured [Faults].
@@ -103,7 +103,7 @@ func (n *Network) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.cuts)
-	n.moveLocked()
+	broadcastLocked(&n.moved)
 }
 
 // BreakStreams resets every stream between two hosts; both ends see an error
@@ -130,9 +130,17 @@ func (n *Network) cutLocked(p pair) {
 	}
 }
 
-func (n *Network) moveLocked() {
-	close(n.moved)
-	n.moved = make(chan struct{})
+// broadcastLocked wakes every goroutine that waits on *ch, and replaces the channel.
+func broadcastLocked(ch *chan struct{}) {
+	close(*ch)
+	*ch = make(chan struct{})
+}
+
+// waitLocked is like pause, but releases mu while it waits.
+func (n *Network) waitLocked(a, b <-chan struct{}, until time.Time) {
+	n.mu.Unlock()
+	pause(a, b, until)
+	n.mu.Lock()
 }
 
 // cutSinceLocked returns when streams between the pair stalled, and whether they did.
@@ -198,19 +206,14 @@ func mustIP(s string) netip.Addr {
 // pause waits until one of the channels is closed or the time has come; a
 // zero time never comes.
 func pause(a, b <-chan struct{}, until time.Time) {
-	if until.IsZero() {
-		select {
-		case <-a:
-		case <-b:
-		}
-		return
+	var timeout <-chan time.Time
+	if !until.IsZero() {
+		timeout = time.After(time.Until(until))
 	}
-	t := time.NewTimer(time.Until(until))
-	defer t.Stop()
 	select {
 	case <-a:
 	case <-b:
-	case <-t.C:
+	case <-timeout:
 	}
 }
 

@@ -52,11 +52,7 @@ func (c *packetConn) ReadFrom(b []byte) (int, net.Addr, error) {
 				return copy(b, p.data), net.UDPAddrFromAddrPort(p.from), nil
 			}
 		}
-		wake := c.wake
-		until := sooner(due, c.deadline)
-		n.mu.Unlock()
-		pause(wake, nil, until)
-		n.mu.Lock()
+		n.waitLocked(c.wake, nil, sooner(due, c.deadline))
 	}
 }
 
@@ -110,7 +106,7 @@ func (c *packetConn) arriveLocked(p packet) {
 	}
 	i := sort.Search(len(c.queue), func(i int) bool { return c.queue[i].due.After(p.due) })
 	c.queue = slices.Insert(c.queue, i, p)
-	c.wakeLocked()
+	broadcastLocked(&c.wake)
 }
 
 func (c *packetConn) Close() error {
@@ -133,7 +129,7 @@ func (c *packetConn) SetReadDeadline(t time.Time) error {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
 	c.deadline = t
-	c.wakeLocked()
+	broadcastLocked(&c.wake)
 	return nil
 }
 
@@ -143,12 +139,7 @@ func (c *packetConn) closeLocked() {
 	c.closed = true
 	c.queue = nil
 	delete(c.host.packets, c.port)
-	c.wakeLocked()
-}
-
-func (c *packetConn) wakeLocked() {
-	close(c.wake)
-	c.wake = make(chan struct{})
+	broadcastLocked(&c.wake)
 }
 
 func (c *packetConn) fail(op string, err error) error {

@@ -53,7 +53,7 @@ func (c *conn) Read(b []byte) (int, error) {
 			}
 			return n, err
 		}
-		c.waitLocked(c.in, sooner(due, c.readBy))
+		c.net.waitLocked(c.in.wake, c.net.moved, sooner(due, c.readBy))
 	}
 }
 
@@ -82,7 +82,7 @@ func (c *conn) Write(b []byte) (int, error) {
 			}
 			continue
 		}
-		c.waitLocked(c.out, c.writeBy)
+		c.net.waitLocked(c.out.wake, c.net.moved, c.writeBy)
 	}
 }
 
@@ -112,31 +112,24 @@ func (c *conn) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(c.local) }
 func (c *conn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
 
 func (c *conn) SetDeadline(t time.Time) error {
-	c.setDeadlines(&t, &t)
-	return nil
+	c.SetReadDeadline(t)
+	return c.SetWriteDeadline(t)
 }
 
 func (c *conn) SetReadDeadline(t time.Time) error {
-	c.setDeadlines(&t, nil)
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	c.readBy = t
+	broadcastLocked(&c.in.wake)
 	return nil
 }
 
 func (c *conn) SetWriteDeadline(t time.Time) error {
-	c.setDeadlines(nil, &t)
-	return nil
-}
-
-func (c *conn) setDeadlines(read, write *time.Time) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	if read != nil {
-		c.readBy = *read
-		c.in.wakeLocked()
-	}
-	if write != nil {
-		c.writeBy = *write
-		c.out.wakeLocked()
-	}
+	c.writeBy = t
+	broadcastLocked(&c.out.wake)
+	return nil
 }
 
 func (c *conn) stateLocked(deadline time.Time) error {
@@ -151,28 +144,21 @@ func (c *conn) stateLocked(deadline time.Time) error {
 	return nil
 }
 
-func (c *conn) waitLocked(h *half, until time.Time) {
-	wake, moved := h.wake, c.net.moved
-	c.net.mu.Unlock()
-	pause(wake, moved, until)
-	c.net.mu.Lock()
-}
-
 func (c *conn) closeLocked() {
 	c.closed = true
 	delete(c.host.conns, c)
 	c.out.endLocked(c.net, io.EOF)
 	c.in.gone = true
 	c.in.chunks, c.in.data = nil, bytes.Buffer{}
-	c.in.wakeLocked()
+	broadcastLocked(&c.in.wake)
 }
 
 func (c *conn) breakLocked() {
 	c.broken = true
 	delete(c.host.conns, c)
 	c.in.gone = true
-	c.in.wakeLocked()
-	c.out.wakeLocked()
+	broadcastLocked(&c.in.wake)
+	broadcastLocked(&c.out.wake)
 }
 
 func (c *conn) fail(op string, err error) error {
