@@ -190,7 +190,7 @@ func (c *Cluster) handleEvent(e Event) {
 		c.cfg.Change(e)
 		c.seeker.memberDown(time.Now())
 		if m.State == Dead {
-			c.seeker.hurry()
+			signal(c.seeker.kick)
 		}
 		return
 	}

@@ -26,7 +26,7 @@ const (
 type seeker struct {
 	seeds []string
 	start time.Time
-	kick  chan struct{} // look again soon
+	kick  chan struct{} // wakes the discovery loop
 
 	mu     sync.Mutex
 	tried  map[string]time.Time // last attempt, for addresses that may be retried
@@ -68,14 +68,6 @@ func newSeeker(seeds []string, now time.Time) *seeker {
 	}
 }
 
-// hurry wakes the discovery loop.
-func (s *seeker) hurry() {
-	select {
-	case s.kick <- struct{}{}:
-	default:
-	}
-}
-
 // hint schedules an immediate attempt on addr.
 func (s *seeker) hint(addr string) {
 	s.mu.Lock()
@@ -83,7 +75,7 @@ func (s *seeker) hint(addr string) {
 		s.hinted = append(s.hinted, addr)
 	}
 	s.mu.Unlock()
-	s.hurry()
+	signal(s.kick)
 }
 
 // choose returns the addresses to try now and marks them busy until done: all hints,
@@ -222,17 +214,14 @@ func (c *Cluster) seek() {
 		for _, addr := range c.seeker.choose(time.Now(), alive, lost) {
 			c.wg.Go(func() { c.try(addr, alive) })
 		}
-		t := time.NewTimer(c.seeker.pause(time.Now(), c.delegate.met.Load()))
 		select {
-		case <-t.C:
+		case <-time.After(c.seeker.pause(time.Now(), c.delegate.met.Load())):
 		case <-c.seeker.kick:
-			t.Stop()
 			// Jitter spreads out bursts of hints, and nodes that lost the same member.
 			if !sleep(c.ctx, 100*time.Millisecond+rand.N(400*time.Millisecond)) {
 				return
 			}
 		case <-c.ctx.Done():
-			t.Stop()
 			return
 		}
 	}

@@ -65,7 +65,7 @@ func (l *link) send(f frame) bool {
 	}
 	l.mu.Unlock()
 	if ok {
-		l.rouse()
+		signal(l.wake)
 	}
 	return ok
 }
@@ -92,7 +92,7 @@ func (l *link) refresh() {
 	l.mu.Lock()
 	l.renew = l.open && l.conn != nil && stale(l.conn, l.encrypter.ring.Load())
 	l.mu.Unlock()
-	l.rouse()
+	signal(l.wake)
 }
 
 // leave sends what is queued and a leave message, after which run returns. Without
@@ -106,7 +106,7 @@ func (l *link) leave() {
 		l.stop()
 		return
 	}
-	l.rouse()
+	signal(l.wake)
 }
 
 // stop makes run return soon, whatever it does.
@@ -235,13 +235,6 @@ func (l *link) release(conn net.Conn) {
 	l.conn = nil
 	l.mu.Unlock()
 	conn.Close()
-}
-
-func (l *link) rouse() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
 }
 
 // backoff returns an exponential delay with jitter, so that the peers of a recovering

@@ -70,9 +70,7 @@ func (l *link) pumpUntil(conn net.Conn, ended <-chan error) (err error, over boo
 func (l *link) part(last uint32, ended <-chan error) (err error, over bool) {
 	var late <-chan time.Time
 	if last == handover {
-		t := time.NewTimer(writeTimeout)
-		defer t.Stop()
-		late = t.C
+		late = time.After(writeTimeout)
 	}
 	select {
 	case err = <-ended:

@@ -101,13 +101,11 @@ func (c *Cluster) enterAsNonMember(from uint64, stream net.Conn) (leave func(), 
 // turn waits until the peer's previous stream has delivered its last frame, which
 // keeps frames in order. It gives up if a newer stream arrives or the dial times out.
 func (c *Cluster) turn(p *peer, in *inbound) bool {
-	t := time.NewTimer(dialTimeout)
-	defer t.Stop()
 	select {
 	case p.turn <- struct{}{}:
 		return true
 	case <-in.drop:
-	case <-t.C:
+	case <-time.After(dialTimeout):
 	case <-c.ctx.Done():
 	}
 	return false

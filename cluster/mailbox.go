@@ -20,8 +20,13 @@ func (m *mailbox) post(f func()) {
 	m.mu.Lock()
 	m.queue = append(m.queue, f)
 	m.mu.Unlock()
+	signal(m.wake)
+}
+
+// signal wakes the goroutine that receives from wake, which must have a buffer. It never blocks.
+func signal(wake chan<- struct{}) {
 	select {
-	case m.wake <- struct{}{}:
+	case wake <- struct{}{}:
 	default:
 	}
 }

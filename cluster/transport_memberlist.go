@@ -130,12 +130,10 @@ func (w *wire) rest() bool { return sleep(w.ctx, 50*time.Millisecond) }
 
 // sleep is false if the context ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
 	select {
 	case <-ctx.Done():
 		return false
-	case <-t.C:
+	case <-time.After(d):
 		return true
 	}
 }
