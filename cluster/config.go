@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/tls"
 	"encoding/binary"
@@ -125,26 +126,18 @@ type Config struct {
 
 // withDefaults returns a copy with defaults filled in, and all validation errors.
 func (c Config) withDefaults() (Config, error) {
-	if c.Bind == "" {
-		c.Bind = ":7946"
-	}
+	c.Bind = cmp.Or(c.Bind, ":7946")
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	c.ProbeInterval = cmp.Or(c.ProbeInterval, 200*time.Millisecond)
+	c.Forget = cmp.Or(c.Forget, 24*time.Hour)
 	if c.Transport == nil {
 		c.Transport = sockets{}
-	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	if c.Frame == nil {
 		c.Frame = func(uint64, []byte) {}
 	}
 	if c.Change == nil {
 		c.Change = func(Event) {}
-	}
-	if c.ProbeInterval == 0 {
-		c.ProbeInterval = 200 * time.Millisecond
-	}
-	if c.Forget == 0 {
-		c.Forget = 24 * time.Hour
 	}
 	for c.Incarnation == 0 {
 		var b [8]byte

@@ -240,9 +240,6 @@ func (l *link) release(conn net.Conn) {
 // backoff returns an exponential delay with jitter, so that the peers of a recovering
 // node do not all dial at once.
 func backoff(tries int) time.Duration {
-	d := maxBackoff
-	if tries < 6 {
-		d = min(firstBackoff<<tries, maxBackoff)
-	}
+	d := min(firstBackoff<<min(tries, 6), maxBackoff) // six doublings exceed maxBackoff; many more would overflow
 	return d/2 + rand.N(d/2)
 }

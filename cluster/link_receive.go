@@ -22,8 +22,7 @@ func (c *Cluster) receive(conn net.Conn) {
 	conn.SetDeadline(time.Now().Add(firstTimeout))
 	p, err := readPreamble(conn)
 	if err != nil {
-		var r refused
-		if errors.As(err, &r) {
+		if r, ok := errors.AsType[refused](err); ok {
 			conn.Write([]byte{byte(r.answer)})
 		} else if !isTimeout(err) && !errors.Is(err, io.ErrUnexpectedEOF) { // one of the two nodes is stopping
 			c.cfg.Logger.Debug("incoming link closed", "peer", host, "err", err)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -113,7 +114,7 @@ func (r *roster) leave(incarnation uint64, now time.Time) []Event {
 // first, then MemberUp events, each sorted by name.
 func (r *roster) settle(now time.Time) []Event {
 	owners := r.owners()
-	var down, up []Member
+	var down, up []Event
 	for _, rec := range r.records {
 		state := Dead
 		switch {
@@ -128,21 +129,15 @@ func (r *roster) settle(now time.Time) []Event {
 		was := rec.State
 		rec.State, rec.since, rec.clash = state, now, false
 		if state == Alive {
-			up = append(up, rec.Member)
+			up = append(up, Event{MemberUp, rec.Member})
 		} else if was == Alive {
-			down = append(down, rec.Member)
+			down = append(down, Event{MemberDown, rec.Member})
 		}
 	}
-	sortMembers(down)
-	sortMembers(up)
-	var events []Event
-	for _, m := range down {
-		events = append(events, Event{MemberDown, m})
-	}
-	for _, m := range up {
-		events = append(events, Event{MemberUp, m})
-	}
-	return events
+	byMember := func(a, b Event) int { return byNameThenIncarnation(a.Member, b.Member) }
+	slices.SortFunc(down, byMember)
+	slices.SortFunc(up, byMember)
+	return append(down, up...)
 }
 
 // owners returns, for each address, the live incarnation that started last.
@@ -171,10 +166,7 @@ func (r *roster) latestAt(addr string) (latest record, ok bool) {
 }
 
 func (a *record) younger(b *record) bool {
-	if a.start != b.start {
-		return a.start > b.start
-	}
-	return a.Incarnation > b.Incarnation
+	return cmp.Or(cmp.Compare(a.start, b.start), cmp.Compare(a.Incarnation, b.Incarnation)) > 0
 }
 
 // sweep removes members that left, whose address or name has a new owner, or that have

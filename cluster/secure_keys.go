@@ -34,10 +34,8 @@ func CheckKeys(keys [][]byte) error {
 		if len(k) != KeySize {
 			return fmt.Errorf("cluster key %d has %d bytes: use %d random bytes", i+1, len(k), KeySize)
 		}
-		for j := range i {
-			if bytes.Equal(keys[j], k) {
-				return fmt.Errorf("cluster keys %d and %d are the same: use each once", j+1, i+1)
-			}
+		if j := slices.IndexFunc(keys[:i], func(earlier []byte) bool { return bytes.Equal(earlier, k) }); j >= 0 {
+			return fmt.Errorf("cluster keys %d and %d are the same: use each once", j+1, i+1)
 		}
 	}
 	return nil
@@ -144,18 +142,14 @@ func (c *Cluster) SetKeys(keys [][]byte) error {
 	c.mu.Lock()
 	c.ring.Store(r)
 	install(c.keyring, r.membership)
-	var links []*link
 	var revoked []*inbound
 	for _, p := range c.peers {
-		if p.link != nil {
-			links = append(links, p.link)
-		}
 		if p.in != nil && usesRevokedKey(p.in.conn, r) {
 			revoked = append(revoked, p.in)
 		}
 	}
 	c.mu.Unlock()
-	for _, l := range links {
+	for _, l := range c.links() {
 		l.refresh()
 	}
 	for _, in := range revoked {

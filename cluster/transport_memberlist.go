@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -96,10 +97,7 @@ func (w *wire) shut() {
 	w.ln.Close()
 	w.pc.Close()
 	w.mu.Lock()
-	conns := make([]*wireConn, 0, len(w.conns))
-	for c := range w.conns {
-		conns = append(conns, c)
-	}
+	conns := slices.Collect(maps.Keys(w.conns))
 	w.mu.Unlock()
 	for _, c := range conns {
 		c.Close()
