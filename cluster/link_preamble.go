@@ -93,22 +93,17 @@ type refused struct{ answer answer }
 func (r refused) Error() string { return "link refused: " + r.answer.String() }
 
 func (p preamble) encode() []byte {
-	rest := 8 + 8 + 1 + len(p.label) + 1 + len(p.name)
 	var tail []byte
 	if p.duplex {
 		tail, p.to = append(binary.BigEndian.AppendUint64(nil, p.to), p.identity...), 0
-		rest += len(tail)
 	}
-	b := make([]byte, 0, 4+rest)
-	b = append(b, linkByte, protocol)
-	b = binary.BigEndian.AppendUint16(b, uint16(rest))
-	b = binary.BigEndian.AppendUint64(b, p.from)
-	b = binary.BigEndian.AppendUint64(b, p.to)
-	b = append(b, byte(len(p.label)))
-	b = append(b, p.label...)
-	b = append(b, byte(len(p.name)))
-	b = append(b, p.name...)
-	return append(b, tail...)
+	rest := binary.BigEndian.AppendUint64(nil, p.from)
+	rest = binary.BigEndian.AppendUint64(rest, p.to)
+	rest = appendString(rest, p.label)
+	rest = appendString(rest, p.name)
+	rest = append(rest, tail...)
+	head := binary.BigEndian.AppendUint16([]byte{linkByte, protocol}, uint16(len(rest)))
+	return append(head, rest...)
 }
 
 // readPreamble reads what follows linkByte. It returns a refused error for invalid
@@ -147,6 +142,11 @@ func decodePreamble(b []byte) (preamble, error) {
 		}
 	}
 	return p, nil
+}
+
+// appendString appends the length of s, which must fit in a byte, and then s.
+func appendString(b []byte, s string) []byte {
+	return append(append(b, byte(len(s))), s...)
 }
 
 func cutString(b []byte) (s string, rest []byte, ok bool) {

@@ -35,12 +35,10 @@ var errMeta = errors.New("invalid member metadata")
 
 // encode gives at most 154 bytes; memberlist allows 512.
 func (m meta) encode() []byte {
-	b := make([]byte, 0, metaFixed+len(m.name))
-	b = append(b, protocol)
+	b := []byte{protocol}
 	b = binary.BigEndian.AppendUint64(b, m.incarnation)
 	b = binary.BigEndian.AppendUint64(b, m.start)
-	b = append(b, byte(len(m.name)))
-	b = append(b, m.name...)
+	b = appendString(b, m.name)
 	if m.seeds != 0 {
 		b = binary.BigEndian.AppendUint64(b, m.seeds)
 	}
