@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine/persist/statefile"
 	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
@@ -69,7 +70,7 @@ func Load(cfg Config) (*Saver, error) {
 		loaded: make(map[*table.Limit]statefile.Limit),
 	}
 	now := cfg.Now()
-	r := &reader{cfg: cfg, loaded: s.loaded, now: now, savedAt: now, limits: make(map[uint64]savedLimit)}
+	r := &reader{cfg: cfg, loaded: s.loaded, now: now, savedAt: now, limits: make(map[uint64]savedLimit), overrides: make(map[keyID]*gossip.Override)}
 	raised := cfg.Table.Load(func() { err = statefile.Read(cfg.Path, cfg.Seed, r) })
 	if raised {
 		cfg.Logger.Warn("state file has more keys than the memory limit allows for: keeping them all; raise the limit or set MaxKeys",

@@ -124,9 +124,6 @@ func (r *reader) override(g *statefile.Register) error {
 	if g.ID > uint64(min(len(g.Label), gossip.MaxLabel)) {
 		return errors.New("an override has an invalid key length")
 	}
-	if r.overrides == nil {
-		r.overrides = make(map[keyID]*gossip.Override)
-	}
 	o := gossip.Override{Limit: g.Limit, Hash: g.Hash, Version: g.Version, Writer: g.Writer, Until: g.Start, Key: strings.Clone(g.Label[:g.ID])}
 	r.overrides[keyID{g.Limit, g.Hash}] = r.cfg.Engine.RecallOverride(r.restorer.At(), o, g.Label[g.ID:])
 	return nil

@@ -66,9 +66,7 @@ func (w *Writer) Limit(l Limit) {
 	}
 	w.index[l.ID] = len(w.limits)
 	w.limits = append(w.limits, writtenLimit{Limit: l})
-	start := len(w.buf)
-	w.buf = appendLimit(w.buf, l)
-	w.endItem(start, "limit")
+	w.endItem(appendLimit(w.buf, l), "limit")
 }
 
 // Row adds the state of one key. Its limit must have been added already.
@@ -81,20 +79,13 @@ func (w *Writer) Row(r *Row) {
 		w.err = fmt.Errorf("%w: %#x", errNoLimit, r.Limit)
 		return
 	}
-	start := len(w.buf)
-	w.buf = appendRow(w.buf, r, i, w.lastLimit, w.limits[i].at)
+	w.endItem(appendRow(w.buf, r, i, w.lastLimit, w.limits[i].at), "row")
 	w.lastLimit, w.limits[i].at = i, r.At
-	w.endItem(start, "row")
 }
 
 // Register adds a hold or a ban.
 func (w *Writer) Register(r *Register) {
-	if w.err != nil {
-		return
-	}
-	start := len(w.buf)
-	w.buf = appendRegister(w.buf, r)
-	w.endItem(start, "register")
+	w.endItem(appendRegister(w.buf, r), "register")
 }
 
 // MaxVector is the maximum length of a Part's Vector.
@@ -102,12 +93,7 @@ const MaxVector = 4096
 
 // Part starts a part, to which the following rows and holds belong.
 func (w *Writer) Part(p *Part) {
-	if w.err != nil {
-		return
-	}
-	start := len(w.buf)
-	w.buf = appendPart(w.buf, p)
-	w.endItem(start, "part")
+	w.endItem(appendPart(w.buf, p), "part")
 }
 
 // finish writes the last chunk, the end marker and the checksum.
@@ -118,13 +104,17 @@ func (w *Writer) finish() error {
 	return w.err
 }
 
-// endItem checks the size of the item that begins at start, and flushes a full chunk. No chunk can
-// therefore exceed maxChunk.
-func (w *Writer) endItem(start int, what string) {
-	if size := len(w.buf) - start; size > maxItem {
+// endItem keeps extended, which is w.buf with one more item. It checks the size of the item, and flushes
+// a full chunk. No chunk can therefore exceed maxChunk.
+func (w *Writer) endItem(extended []byte, what string) {
+	if w.err != nil {
+		return
+	}
+	if size := len(extended) - len(w.buf); size > maxItem {
 		w.err = fmt.Errorf("%s of %d bytes: %w", what, size, errTooLong)
 		return
 	}
+	w.buf = extended
 	w.flush(chunkSize)
 }
 
