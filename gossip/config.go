@@ -87,42 +87,32 @@ type Config struct {
 
 func (c Config) withDefaults() Config {
 	const ms = 1_000_000
-	set := func(p *int64, d int64) {
-		if *p <= 0 {
-			*p = d
-		}
-	}
-	set(&c.Gap, 2*ms)
-	set(&c.Resend, 300*ms)
-	set(&c.Timeout, 1500*ms)
-	set(&c.Keepalive, 1000*ms)
-	set(&c.PartitionMemory, 600_000*ms)
-	set(&c.MaxMemory, 32*24*3600*1000*ms)
+	setDefault(&c.Gap, 2*ms)
+	setDefault(&c.Resend, 300*ms)
+	setDefault(&c.Timeout, 1500*ms)
+	setDefault(&c.Keepalive, 1000*ms)
+	setDefault(&c.PartitionMemory, 600_000*ms)
+	setDefault(&c.MaxMemory, 32*24*3600*1000*ms)
 	if c.MaxMemory = max(c.MaxMemory, c.PartitionMemory); c.Memory == nil {
 		c.MaxMemory = c.PartitionMemory
 	}
-	set(&c.JoinTimeout, 10_000*ms)
-	set(&c.Settle, 500*ms)
-	set(&c.HoldTimeout, 3_000*ms)
-	set(&c.Grace, 10_000*ms)
+	setDefault(&c.JoinTimeout, 10_000*ms)
+	setDefault(&c.Settle, 500*ms)
+	setDefault(&c.HoldTimeout, 3_000*ms)
+	setDefault(&c.Grace, 10_000*ms)
 	c.JoinTimeout = min(c.JoinTimeout, c.PartitionMemory) // so a joining node is never mistaken for one whose state expired
-	if c.Window <= 0 {
-		c.Window = 16
-	}
-	if c.MaxBytes <= 0 {
-		c.MaxBytes = 64 << 20
-	}
-	if c.MaxRecords <= 0 {
-		c.MaxRecords = 100_000
-	}
-	if c.KeepSettled <= 0 {
-		c.KeepSettled = 256
-	}
-	if c.MaxGathered <= 0 {
-		c.MaxGathered = 256 << 20
-	}
-	if c.MaxFrame <= 0 {
-		c.MaxFrame = 512 << 10
-	}
+	setDefault(&c.Window, 16)
+	setDefault(&c.MaxBytes, 64<<20)
+	setDefault(&c.MaxRecords, 100_000)
+	setDefault(&c.KeepSettled, 256)
+	setDefault(&c.MaxGathered, 256<<20)
+	setDefault(&c.MaxFrame, 512<<10)
 	return c
+}
+
+// setDefault sets *p to value unless it is positive.
+func setDefault[T int | int64](p *T, value T) {
+	if *p <= 0 {
+		*p = value
+	}
 }
