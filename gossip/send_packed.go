@@ -72,9 +72,6 @@ func (lg *log) hasRecent(e *Entry) bool {
 
 // encode returns a new body with the times of s and the given entries.
 func (p *packer) encode(s *segment, entries []Entry) []byte {
-	if p.encoder == nil {
-		p.encoder = newEncoder(header{})
-	}
 	p.encoder.buf.Reset()
 	p.encoder.body(s, sortByGroup(entries, s.last, &p.sorted), nil, nil, nil)
 	return bytes.Clone(p.encoder.bytes())
