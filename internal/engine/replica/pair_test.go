@@ -21,7 +21,8 @@ type crowd struct {
 	now   int64
 	delay int64
 	sync  int64
-	cut   bool // no frame gets through
+	table table.Config // of the nodes that meet adds
+	cut   bool         // no frame gets through
 	nodes []*node
 	wire  []parcel // in order of arrival: the delay is constant
 	notes []string
@@ -54,7 +55,7 @@ func crowdOf(t testing.TB, size int) *crowd {
 func (c *crowd) meet(size int) {
 	c.Helper()
 	for range size {
-		c.add(table.Config{})
+		c.add(c.table)
 	}
 	for _, n := range c.nodes {
 		for _, m := range c.nodes {
