@@ -1,8 +1,6 @@
 package metrics
 
 import (
-	"math"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/stint-go/stint"
@@ -29,7 +27,7 @@ func (c *collector) limits(ch chan<- prometheus.Metric, all []stint.LimitStats) 
 			continue
 		}
 		if other == nil {
-			other = &series{}
+			other = &series{takes: map[decided]int64{}, left: make([]int64, len(l.Left))}
 		}
 		other.add(seriesOf(l))
 	}
@@ -64,9 +62,6 @@ func expected(m stint.Mode, s stint.Source) bool {
 }
 
 func (s *series) add(t *series) {
-	if s.takes == nil {
-		s.takes, s.left = map[decided]int64{}, make([]int64, len(t.left))
-	}
 	for d, n := range t.takes {
 		s.takes[d] += n
 	}
@@ -78,11 +73,11 @@ func (s *series) add(t *series) {
 
 func (s *series) send(ch chan<- prometheus.Metric, limit string) {
 	for d, n := range s.takes {
-		ch <- prometheus.MustNewConstMetric(takes, prometheus.CounterValue, float64(n), limit, d.result, d.source)
+		ch <- counter(takes, n, limit, d.result, d.source)
 	}
 	ch <- s.remaining(limit)
-	ch <- prometheus.MustNewConstMetric(bound, prometheus.GaugeValue, s.bound, limit)
-	ch <- prometheus.MustNewConstMetric(excess, prometheus.GaugeValue, s.excess, limit)
+	ch <- gauge(bound, s.bound, limit)
+	ch <- gauge(excess, s.excess, limit)
 }
 
 // remaining returns the histogram. Its sum is an estimate that counts each take at the upper
@@ -93,9 +88,6 @@ func (s *series) remaining(limit string) prometheus.Metric {
 		total += uint64(s.left[i])
 		sum += float64(s.left[i]) * bound
 		buckets[bound] = total
-	}
-	if math.IsInf(sum, 0) {
-		sum = math.MaxFloat64
 	}
 	return prometheus.MustNewConstHistogram(remaining, total, sum, buckets, limit)
 }

@@ -15,7 +15,7 @@ func owner(ch chan<- prometheus.Metric, s *stint.OwnerStats) {
 	for policy, n := range s.Fallbacks {
 		ch <- counter(ownerFallbacks, n, policy.String())
 	}
-	ch <- prometheus.MustNewConstMetric(ownerPending, prometheus.GaugeValue, float64(s.Pending))
-	ch <- prometheus.MustNewConstMetric(ownerOpenCircuits, prometheus.GaugeValue, float64(s.OpenCircuits))
+	ch <- gauge(ownerPending, float64(s.Pending))
+	ch <- gauge(ownerOpenCircuits, float64(s.OpenCircuits))
 	ch <- latency(ownerTime, s.Latency, s.LatencySum)
 }

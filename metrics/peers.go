@@ -1,7 +1,7 @@
 package metrics
 
 import (
-	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -31,15 +31,13 @@ func (c *collector) peers(ch chan<- prometheus.Metric, all []stint.Member) {
 		living[m.Name] = worse(living[m.Name], m)
 	}
 	for _, state := range states {
-		ch <- prometheus.MustNewConstMetric(peers, prometheus.GaugeValue, float64(number[state]), state)
+		ch <- gauge(peers, float64(number[state]), state)
 	}
-	ch <- prometheus.MustNewConstMetric(peers, prometheus.GaugeValue, float64(inStep), "in_step") // overlaps alive; kept for compatibility
-	ch <- prometheus.MustNewConstMetric(inSession, prometheus.GaugeValue, float64(inStep))
-	for i, m := range byName(living) {
-		if i == c.opts.MaxPeers {
-			break
-		}
-		sendPeer(ch, m)
+	ch <- gauge(peers, float64(inStep), "in_step") // overlaps alive; kept for compatibility
+	ch <- gauge(inSession, float64(inStep))
+	names := slices.Sorted(maps.Keys(living))
+	for _, name := range names[:min(len(names), c.opts.MaxPeers)] {
+		sendPeer(ch, living[name])
 	}
 }
 
@@ -51,26 +49,11 @@ func worse(a, b stint.Member) stint.Member {
 	return b
 }
 
-func byName(m map[string]stint.Member) []stint.Member {
-	all := make([]stint.Member, 0, len(m))
-	for _, p := range m {
-		all = append(all, p)
-	}
-	slices.SortFunc(all, func(a, b stint.Member) int { return cmp.Compare(a.Name, b.Name) })
-	return all
-}
-
 func sendPeer(ch chan<- prometheus.Metric, m stint.Member) {
-	gauge := func(d *prometheus.Desc, v float64) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, m.Name)
-	}
-	count := func(d *prometheus.Desc, n int64) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(n), m.Name)
-	}
-	gauge(peerLag, seconds(m.Lag))
-	gauge(peerWorst, seconds(m.LagMax))
-	gauge(peerLog, float64(m.Backlog))
-	count(peerOut, m.BytesOut)
-	count(peerIn, m.BytesIn)
-	count(peerRedial, m.Reconnects)
+	ch <- gauge(peerLag, m.Lag.Seconds(), m.Name)
+	ch <- gauge(peerWorst, m.LagMax.Seconds(), m.Name)
+	ch <- gauge(peerLog, float64(m.Backlog), m.Name)
+	ch <- counter(peerOut, m.BytesOut, m.Name)
+	ch <- counter(peerIn, m.BytesIn, m.Name)
+	ch <- counter(peerRedial, m.Reconnects, m.Name)
 }

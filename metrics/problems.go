@@ -19,9 +19,9 @@ func (c *collector) problems(ch chan<- prometheus.Metric) {
 		}
 	}
 	for kind, n := range byKind {
-		ch <- prometheus.MustNewConstMetric(problems, prometheus.GaugeValue, float64(n), kind)
+		ch <- gauge(problems, float64(n), kind)
 	}
 	for peer := range differing {
-		ch <- prometheus.MustNewConstMetric(peerDiffers, prometheus.GaugeValue, 1, peer)
+		ch <- gauge(peerDiffers, 1, peer)
 	}
 }

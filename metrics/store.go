@@ -10,9 +10,6 @@ import (
 
 // store collects the strict store's metrics.
 func store(ch chan<- prometheus.Metric, s *stint.StrictStats) {
-	gauge := func(d *prometheus.Desc, v float64) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v)
-	}
 	for cause, n := range s.Failures {
 		ch <- counter(storeErrors, n, cause.String())
 	}
@@ -20,10 +17,14 @@ func store(ch chan<- prometheus.Metric, s *stint.StrictStats) {
 		ch <- counter(storeFell, n, choice.String())
 	}
 	ch <- counter(storeUnpaid, s.Unpaid)
-	gauge(storeAway, number(s.Away))
-	gauge(storeOwed, float64(s.Owed))
-	gauge(storeOwedKeys, float64(s.OwedKeys))
+	ch <- gauge(storeAway, number(s.Away))
+	ch <- gauge(storeOwed, float64(s.Owed))
+	ch <- gauge(storeOwedKeys, float64(s.OwedKeys))
 	ch <- latency(storeTime, s.Latency, s.LatencySum)
+}
+
+func gauge(d *prometheus.Desc, v float64, labels ...string) prometheus.Metric {
+	return prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 }
 
 func counter(d *prometheus.Desc, n int64, labels ...string) prometheus.Metric {
@@ -34,8 +35,8 @@ func latency(d *prometheus.Desc, cumulative []stint.LatencyBucket, sum time.Dura
 	buckets, total := map[float64]uint64{}, uint64(0)
 	for _, b := range cumulative {
 		if total = uint64(b.Count); b.UpTo != stint.Never {
-			buckets[seconds(b.UpTo)] = total
+			buckets[b.UpTo.Seconds()] = total
 		}
 	}
-	return prometheus.MustNewConstHistogram(d, total, seconds(sum), buckets)
+	return prometheus.MustNewConstHistogram(d, total, sum.Seconds(), buckets)
 }

@@ -32,11 +32,8 @@ func (t *Tally) Add(limit string, n int64) {
 			limit = ""
 			continue
 		}
-		more := maps.Clone(counts)
-		if more == nil {
-			more = map[string]*atomic.Int64{}
-		}
-		more[limit] = new(atomic.Int64)
+		more := map[string]*atomic.Int64{limit: new(atomic.Int64)}
+		maps.Copy(more, counts)
 		t.counts.CompareAndSwap(old, &more)
 	}
 }
