@@ -27,7 +27,7 @@ func TestAddressFormsOfOtherProxies(t *testing.T) {
 		r := httptest.NewRequest("GET", "/", nil)
 		r.RemoteAddr = "127.0.0.1:1"
 		r.Header.Set(tc.header, tc.value)
-		if got, _ := (&Key{of: a.key}).in(r, nil); got != tc.want {
+		if got, _ := (&Key{of: a.key}).in(r); got != tc.want {
 			t.Errorf("%s: %s: got key %s, want %s", tc.header, tc.value, got, tc.want)
 		}
 	}

@@ -164,7 +164,7 @@ func (a *addressed) key(request *Admission, check *keyCheck) (string, bool) {
 	}
 	if a.trusts(client) {
 		client, text = a.behind(client, src.Header(a.header))
-		if a.forgeable && check != nil {
+		if a.forgeable {
 			check.reportForgeable("the key", a.header, "List only the networks of your proxies in Trusted.")
 		}
 	} else if host != "" {

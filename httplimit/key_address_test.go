@@ -29,7 +29,7 @@ func keyOf(t *testing.T, o AddressOptions, peer string, lines ...string) string 
 		}
 		r.Header.Add(name, line)
 	}
-	key, _ := k.in(r, nil)
+	key, _ := k.in(r)
 	return key
 }
 

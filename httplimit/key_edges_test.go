@@ -19,7 +19,7 @@ func TestJSONFieldAtTheSizeLimit(t *testing.T) {
 			r := httptest.NewRequest("POST", "/", source)
 			r.ContentLength = int64(length)
 			key := JSONField("user")
-			got, _ := key.in(r, nil)
+			got, _ := key.in(r)
 			unread := source.Len() == size
 			if rest, _ := io.ReadAll(r.Body); got != want || string(rest) != body || unread != (length > maxJSONBody) {
 				t.Errorf("%d bytes, Content-Length %d: got the key %q and %d bytes; unread: %t", size, length, got, len(rest), unread)

@@ -37,7 +37,7 @@ func FuzzCutIPv4(f *testing.F) {
 			ipKey(func(*Admission, *keyCheck) string { return text }),
 			ipKey(func(*Admission, *keyCheck) string { return "unknown" }),
 		} {
-			if got, found := key.of(a, nil); got != wantHost || !found {
+			if got, found := key.of(a, quietCheck()); got != wantHost || !found {
 				t.Errorf("%q: got key %q, want %q", text, got, wantHost)
 			}
 		}
@@ -72,8 +72,8 @@ func TestRemoteIPOnlySparesFormatting(t *testing.T) {
 
 func TestFrameworkThatPassedIsRarelyProbed(t *testing.T) {
 	src, check, probes := &httpSource{r: &http.Request{RemoteAddr: "10.0.0.1:80"}}, new(keyCheck), 0
-	if !check.trustCheckDue(src, "203.0.113.9") || (*keyCheck)(nil).trustCheckDue(src, "203.0.113.9") {
-		t.Error("want a probe of the first forwarded request, but none without a check")
+	if !check.trustCheckDue(src, "203.0.113.9") {
+		t.Error("want a probe of the first forwarded request")
 	}
 	check.checkTrust(forgedPeer, "")
 	for range 100 * trustCheckOneIn {

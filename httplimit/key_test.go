@@ -54,7 +54,7 @@ func TestKeys(t *testing.T) {
 		{"or, the first", Header("X-Key").Or(Key{}), r, "1:abc", true, true},
 		{"or, the second", Header("X-Key").Or(Key{}), bare, "2:192.0.2.1", true, true},
 	} {
-		got, found := tt.k.in(tt.r, nil)
+		got, found := tt.k.in(tt.r)
 		if got != tt.want || found != tt.found || tt.k.secret != tt.secret {
 			t.Errorf("%s: got %q, %v, secret %v, want %q, %v, %v", tt.name, got, found, tt.k.secret, tt.want, tt.found, tt.secret)
 		}
@@ -72,7 +72,7 @@ func TestJoinIsUnambiguous(t *testing.T) {
 			keys[i] = part(p)
 		}
 		k := Join(keys...)
-		joined, _ := k.in(nil, nil)
+		joined, _ := k.in(nil)
 		return joined
 	}
 	if join([]string{"a", "b:c"}) == join([]string{"a:b", "c"}) || join([]string{"1:a", ""}) == join([]string{"", "1:a"}) {

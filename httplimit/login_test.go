@@ -40,14 +40,14 @@ func TestJSONField(t *testing.T) {
 	} {
 		r := httptest.NewRequest("POST", "/?"+c.query, io.MultiReader(strings.NewReader(c.body))) // of unknown length
 		r.Header.Set("Content-Type", c.media)
-		got, found := c.key.in(r, nil)
+		got, found := c.key.in(r)
 		if body, err := io.ReadAll(r.Body); got != c.want || found != (got != "") || string(body) != c.body || err != nil {
 			t.Errorf("%.50q: key %q, want %q; the handler reads %d bytes, %v", c.body, got, c.want, len(body), err)
 		}
 	}
 	r := httptest.NewRequest("POST", "/", strings.NewReader(`{"name":"ann"}`))
 	r.Body = http.MaxBytesReader(nil, r.Body, 4)
-	name.in(r, nil)
+	name.in(r)
 	if _, err := io.ReadAll(r.Body); !errors.As(err, new(*http.MaxBytesError)) {
 		t.Errorf("the handler gets %v, want the body's error", err)
 	}

@@ -51,7 +51,7 @@ func TestOrFallsBackOnAnEmptyValue(t *testing.T) {
 		"after an empty": {user.Hashed().Or(shop).Or(Key{}), visit{id: "", headers: []string{"X-Shop", "a"}}, "1:2:a"},
 		"without Or":     {user.Hashed(), visit{id: ""}, user.Hashed().For("")},
 	} {
-		if got, _ := c.key.in(c.from.request(), nil); got != c.want {
+		if got, _ := c.key.in(c.from.request()); got != c.want {
 			t.Errorf("%s: got %q, want %q", label, got, c.want)
 		}
 	}

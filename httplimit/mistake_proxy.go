@@ -6,9 +6,9 @@ import (
 	"github.com/stint-go/stint/internal/mistake"
 )
 
-// attributed checks the address that a request was attributed to. c may be nil.
+// attributed checks the address that a request was attributed to.
 func (c *keyCheck) attributed(src Source, client netip.Addr) {
-	if c == nil || !c.proxy.Due() || !c.proxy.Untrusted(src, client, peer(src.RemoteAddr())) {
+	if !c.proxy.Due() || !c.proxy.Untrusted(src, client, peer(src.RemoteAddr())) {
 		return
 	}
 	c.m.reportMistake("untrusted proxy", c.limit, func() mistake.Mistake {

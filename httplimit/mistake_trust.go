@@ -22,9 +22,9 @@ var forgedHeaders = map[string]string{forgedClient: forwardedFor, forgedRealIP: 
 // trustCheckOneIn is how often a framework that has passed the check is checked again.
 const trustCheckOneIn = 1024
 
-// trustCheckDue reports whether to probe a framework that has found client. c may be nil.
+// trustCheckDue reports whether to probe a framework that has found client.
 func (c *keyCheck) trustCheckDue(src Source, client string) bool {
-	if c == nil || c.trustChecked.Load() && rand.Uint32()%trustCheckOneIn != 0 {
+	if c.trustChecked.Load() && rand.Uint32()%trustCheckOneIn != 0 {
 		return false
 	}
 	return !isRemote(src, client)

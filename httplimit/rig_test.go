@@ -3,11 +3,13 @@ package httplimit
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"testing"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/mistake"
 )
 
 // alone is a node without peers.
@@ -72,6 +74,11 @@ func (f takerFunc) Take(ctx context.Context, key string, l stint.Limit, n int64)
 }
 
 // in finds the key in a request.
-func (k *Key) in(r *http.Request, check *keyCheck) (key string, found bool) {
-	return k.find(new(limiter).newHTTPAdmission(httptest.NewRecorder(), cmp.Or(r, new(http.Request))), check)
+func (k *Key) in(r *http.Request) (key string, found bool) {
+	return k.find(new(limiter).newHTTPAdmission(httptest.NewRecorder(), cmp.Or(r, new(http.Request))), quietCheck())
+}
+
+// quietCheck returns a check whose reports nobody reads.
+func quietCheck() *keyCheck {
+	return &keyCheck{m: &limiter{mistakes: &mistake.Set{Logger: slog.New(slog.DiscardHandler)}}}
 }
