@@ -1,6 +1,7 @@
 package httplimit
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -60,8 +61,7 @@ func IP(f func(r *http.Request) string) Key {
 }
 
 func ipKey(f func(*Admission, *keyCheck) string) Key {
-	by := &addressed{header: forwardedFor, bits: 64}
-	return Key{form: by.form(), of: func(a *Admission, check *keyCheck) (string, bool) {
+	return Key{form: direct.form(), of: func(a *Admission, check *keyCheck) (string, bool) {
 		text := f(a, check)
 		if client, host := cutIPv4(text); host != "" {
 			check.attributed(a.src, client)
@@ -72,7 +72,7 @@ func ipKey(f func(*Admission, *keyCheck) string) Key {
 			text = a.src.RemoteAddr()
 			client = peer(text)
 		}
-		return by.keyOf(a.src, client, text, check)
+		return direct.keyOf(a.src, client, text, check)
 	}}
 }
 
@@ -94,7 +94,7 @@ func ClientAddress(o AddressOptions) (func(r *http.Request) netip.Addr, error) {
 }
 
 func (o AddressOptions) compile() (*addressed, error) {
-	a := addressed{trusted: slices.Clone(o.Trusted), local: o.TrustLocal, bits: o.IPv6Bits}
+	a := addressed{trusted: slices.Clone(o.Trusted), local: o.TrustLocal, bits: cmp.Or(o.IPv6Bits, 64)}
 	var errs validate.Errors
 	for i, p := range a.trusted {
 		switch {
@@ -104,15 +104,10 @@ func (o AddressOptions) compile() (*addressed, error) {
 			a.trusted[i] = netip.PrefixFrom(p.Addr().Unmap(), p.Bits()-96)
 		}
 	}
-	if a.bits == 0 {
-		a.bits = 64
-	}
 	if a.bits < 1 || a.bits > 128 {
 		errs.Add("IPv6Bits is %d: use 1 to 128, or 0 for 64", o.IPv6Bits)
 	}
-	if a.header = http.CanonicalHeaderKey(o.Header); a.header == "" {
-		a.header = forwardedFor
-	}
+	a.header = cmp.Or(http.CanonicalHeaderKey(o.Header), forwardedFor)
 	if strings.ContainsAny(o.Header, " \t\r\n:,") {
 		errs.Add("Header is %q: use the name of a header, such as %s", o.Header, forwardedFor)
 	}
@@ -137,14 +132,6 @@ func parseNetworks(lists []string) (networks []netip.Prefix, err error) {
 	return networks, err
 }
 
-func mustAddress(o AddressOptions) Key {
-	k, err := Address(o)
-	if err != nil {
-		panic(err) // only called with constant options
-	}
-	return k
-}
-
 // addressed is the validated form of AddressOptions.
 type addressed struct {
 	trusted []netip.Prefix
@@ -154,6 +141,9 @@ type addressed struct {
 
 	forgeable bool // every address is trusted
 }
+
+// direct is the zero AddressOptions, which trust no proxy.
+var direct = &addressed{header: forwardedFor, bits: 64}
 
 func (a *addressed) key(request *Admission, check *keyCheck) (string, bool) {
 	src := request.src
@@ -263,12 +253,7 @@ func (a *addressed) trusts(addr netip.Addr) bool {
 	if !addr.IsValid() {
 		return a.local
 	}
-	for _, p := range a.trusted {
-		if p.Contains(addr) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(a.trusted, func(p netip.Prefix) bool { return p.Contains(addr) })
 }
 
 // peer parses http.Request.RemoteAddr.

@@ -82,3 +82,11 @@ func (k *Key) in(r *http.Request) (key string, found bool) {
 func quietCheck() *keyCheck {
 	return &keyCheck{m: &limiter{mistakes: &mistake.Set{Logger: slog.New(slog.DiscardHandler)}}}
 }
+
+func mustAddress(o AddressOptions) Key {
+	k, err := Address(o)
+	if err != nil {
+		panic(err)
+	}
+	return k
+}
