@@ -63,9 +63,12 @@ func (w *watcher) start() {
 
 // stop ends the reading ahead. It does not wait for a pending read, which a client could drag out.
 func (w *watcher) stop() {
-	if w != nil && w.body != nil {
-		w.body.stop()
+	if w == nil || w.body == nil {
+		return
 	}
+	w.body.mu.Lock()
+	defer w.body.mu.Unlock()
+	w.body.stopped = true
 }
 
 // release ends the request.
@@ -137,12 +140,6 @@ func (b *bufferedBody) add(data []byte, continues bool, err error) bool {
 	}
 	b.err = err
 	return err == nil && !b.stopped
-}
-
-func (b *bufferedBody) stop() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.stopped = true
 }
 
 // Read implements [io.Reader].
