@@ -32,7 +32,7 @@ func (s *Set) onlyInDryRoutes() map[int]bool {
 		soFar, seen := dry[i]
 		dry[i] = isDry && (soFar || !seen)
 	}
-	for _, r := range append(s.allRoutes(), cmp.Or(s.fallback, &unrouted)) {
+	for _, r := range append(slices.Clone(s.allRoutes), cmp.Or(s.fallback, &unrouted)) {
 		for _, i := range r.limits {
 			add(i, r.dry)
 		}

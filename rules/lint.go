@@ -118,10 +118,8 @@ func (l *linter) routes() {
 // bans warns of each ban that one lower limit hides in every list that has it.
 func (l *linter) bans() {
 	lists := slices.Collect(maps.Values(l.set.tiers))
-	for _, r := range append(slices.Collect(maps.Values(l.set.routes)), l.set.fallback) {
-		if r != nil {
-			lists = append(lists, r.limits)
-		}
+	for _, r := range l.set.allRoutes {
+		lists = append(lists, r.limits)
 	}
 	for i := range l.set.limits {
 		high := &l.set.limits[i]
