@@ -48,15 +48,6 @@ func (f Faults) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// err returns the sorted errors, or nil if there are none.
-func (f Faults) err() error {
-	if len(f) == 0 {
-		return nil
-	}
-	f.sort()
-	return f
-}
-
 func (f Faults) sort() {
 	slices.SortStableFunc(f, func(a, b Fault) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Col, b.Col))

@@ -72,31 +72,23 @@ func (p *parser) listing(e entry, allowed bool) {
 			if before, twice := l.keys[text]; twice && before != allowed {
 				p.fault(n, field, "%s is in both allow and block: remove one", quote(text))
 			}
-			set(&l.keys, text, allowed)
+			l.keys[text] = allowed
 		default:
 			if before, twice := l.networks[network]; twice && before != allowed {
 				p.fault(n, field, "%s is in both allow and block: remove one", network)
 			}
-			set(&l.networks, network, allowed)
+			l.networks[network] = allowed
 			l.note(network)
 		}
 	}
 }
 
-func set[K comparable](m *map[K]bool, key K, v bool) {
-	if *m == nil {
-		*m = map[K]bool{}
-	}
-	(*m)[key] = v
-}
-
 // note records the network's prefix length, longest first.
 func (l *lists) note(network netip.Prefix) {
 	b := prefixBits{network.Addr().Is6(), network.Bits()}
-	if i := slices.IndexFunc(l.bits, func(other prefixBits) bool { return other.bits <= b.bits }); i < 0 {
+	if !slices.Contains(l.bits, b) {
 		l.bits = append(l.bits, b)
-	} else if !slices.Contains(l.bits, b) {
-		l.bits = slices.Insert(l.bits, i, b)
+		slices.SortFunc(l.bits, func(x, y prefixBits) int { return y.bits - x.bits })
 	}
 }
 

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -65,13 +66,11 @@ type Stats struct {
 // Open reads the file at path and defines its limits on node. It returns an I/O error, or
 // [Faults] if the file is invalid. Call [Live.Watch] to reload it automatically.
 func Open(node *stint.Node, path string, opts *Options) (*Live, error) {
-	l := &Live{node: node, path: path, log: slog.New(slog.DiscardHandler), bound: map[string]*stint.Limiter{}}
+	l := &Live{node: node, path: path, bound: map[string]*stint.Limiter{}}
 	if opts != nil {
 		l.opts = *opts
 	}
-	if l.opts.Logger != nil {
-		l.log = l.opts.Logger
-	}
+	l.log = cmp.Or(l.opts.Logger, slog.New(slog.DiscardHandler))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.stats.Store(&Stats{})
