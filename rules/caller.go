@@ -33,7 +33,7 @@ func (s *Set) query(r *http.Request, who Caller) query {
 		return q
 	}
 	for _, part := range s.caller {
-		if value, ok := part.value(r); ok && value != "" {
+		if value := part.value(r); value != "" {
 			q.name, q.key = part.identify(value)
 			return q
 		}
@@ -67,10 +67,9 @@ func (s *Set) tierOf(r *http.Request, q *query) string {
 		return q.tier
 	}
 	if s.tierHeader != "" && s.Trusts(r) {
-		if tier := r.Header.Get(s.tierHeader); tier != "" {
-			if _, ok := s.tiers[tier]; ok {
-				return tier
-			}
+		tier := r.Header.Get(s.tierHeader)
+		if _, ok := s.tiers[tier]; ok {
+			return tier
 		}
 	}
 	return s.defaultTier

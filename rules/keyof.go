@@ -7,23 +7,21 @@ import (
 	routing "github.com/stint-go/stint/internal/route"
 )
 
-// value returns the user or header value that p selects, and whether the request has it.
-func (p keyPart) value(r *http.Request) (string, bool) {
+// value returns the user or header value that p selects. It is empty if the request lacks it.
+func (p keyPart) value(r *http.Request) string {
 	switch p.kind {
 	case byUser:
-		user, _, ok := r.BasicAuth()
-		return user, ok
+		user, _, _ := r.BasicAuth()
+		return user
 	case byHeader, bySecret:
 		if p.header == "Host" { // net/http removes Host from the header map
-			return r.Host, true
+			return r.Host
 		}
-		values := r.Header[p.header]
-		if len(values) == 0 {
-			return "", false
+		if values := r.Header[p.header]; len(values) > 0 {
+			return values[0]
 		}
-		return values[0], true
 	}
-	return "", false
+	return ""
 }
 
 // fromClient reports whether p's value is text that a client chooses.
@@ -76,8 +74,7 @@ func (s *Set) part(r *http.Request, q *query, route *route, part keyPart) (name,
 		key = escapeKey(routing.Host(r.Host))
 	case byEveryone:
 	default:
-		value, _ := part.value(r)
-		return part.identify(value)
+		return part.identify(part.value(r))
 	}
 	return key, key
 }
