@@ -74,7 +74,7 @@ func ginRoutes(options ...gin.OptionFunc) routedApp {
 		app, page := gin.New(options...), gin.WrapF(emptyPage)
 		app.Use(ginlimit.Wrap(limit))
 		app.Group("/orders").GET("/", page).GET("/:id", page)
-		for _, route := range []string{"/login", "/Login", "/:lang/login", "/files/*path", "/both", "/both/"} {
+		for _, route := range []string{"/login", "/Login", "/:lang/login", "/files/*path", "/both", "/both/", "/u/:id", "/u/:id/"} {
 			app.GET(route, page)
 		}
 		return app
@@ -139,6 +139,7 @@ func TestRulesMatchWhatTheRouterServes(t *testing.T) {
 		{"Gin exempt group", ginRoutes(), "/", "/login", "/orders/", "GET /orders: []"},
 		{"Gin both", ginRoutes(), "/both", "/both", "/both/", "GET /both/{$}: []"},
 		{"Gin both, as a subtree", ginRoutes(), "/both", "/both", "/both/", "GET /both/: []"},
+		{"Gin both, with other names", ginRoutes(), "/u/{id}", "/u/7", "/u/7/", "GET /u/{name}/: []"},
 		{"Gin raw", ginRoutes(), "/{lang}/login", "/./login /../login /%2e/login /.%2Flogin", "/login", ""},
 		{"Gin separate", ginRoutes(), "/login", "/login /login/", "/./login /Login", ""},
 		{"Gin subtree", ginRoutes(), "/files/", "/files/ /files/../login", "/login", ""},
