@@ -28,7 +28,6 @@ Exit codes: 0 no problems, 1 problems, 2 error, such as a server that could not 
 		Example: `  stint doctor --server 10.0.0.7:8080 --server 10.0.0.8:8080
   stint doctor --server http://10.0.0.7:3000/debug/stint
   stint doctor --json | jq -r '.problems[].kind'`,
-		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var servers []string
 			for _, list := range lists {

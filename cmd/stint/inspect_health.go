@@ -17,7 +17,6 @@ func healthCommand() *cobra.Command {
 		Long: `Request /healthz, for containers that have no other HTTP client. It needs no token or
 client certificate.`,
 		Example: `  stint health --server unix:/run/stint/api.sock`,
-		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return r.get(cmd, "/healthz", new(api.OKResponse), func(out io.Writer) error {
 				_, err := fmt.Fprintln(out, "ok")

@@ -20,7 +20,6 @@ func limitsCommand() *cobra.Command {
 		Short: "List a server's limits",
 		Example: `  stint limits
   stint limits --json | jq -r '.limits[].name'`,
-		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var body api.LimitsResponse
 			return r.get(cmd, "/v1/limits", &body, func(out io.Writer) error {
@@ -52,7 +51,6 @@ the server keeps its previous rules.
 
 Exit codes: 0 success, 1 invalid rules, 2 error.`,
 		Example: `  stint reload --server 10.0.0.7:8080`,
-		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var body api.ReloadResponse
 			err := r.post(cmd, "/v1/reload", nil, &body, func(out io.Writer) error {

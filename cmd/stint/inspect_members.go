@@ -35,7 +35,6 @@ A second table lists the limits that can currently overshoot.
   EXCESS      overshoot that was actually observed, in events`,
 		Example: `  stint members
   stint members --server 10.0.0.7:8080 --json | jq '.members[].name'`,
-		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var body api.MembersResponse
 			return r.get(cmd, "/v1/members", &body, func(out io.Writer) error {

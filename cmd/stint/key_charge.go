@@ -19,7 +19,6 @@ func chargeCommand() *cobra.Command {
 		Long: `Record usage that already happened, and show whether the next take of one event would
 be allowed. A charge is never denied, so the exit code is 0 even past the limit.`,
 		Example: `  stint charge --limit tokens --key acme --n 1250`,
-		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if n < 0 {
 				return flagError("n", fmt.Errorf("%d: must not be negative; use stint return to refund", n))

@@ -28,7 +28,6 @@ If the hold is denied, the reason goes to standard error and standard output is 
 Exit codes: 0 held, 1 denied, 2 error.`,
 		Example: `  id=$(stint hold --limit tokens --key user1 --n 4000 --ttl 2m) || exit
   stint settle --hold "$id" --n 2713`,
-		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case n < 1:
@@ -66,7 +65,6 @@ func settleCommand() *cobra.Command {
 Usage above the held amount is also counted. Ending a hold twice is an error.`,
 		Example: `  stint settle --hold "$id" --n 2713
   stint settle --server 10.0.0.7:8080 --hold "$id" --n 2713`,
-		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if n < 0 {
 				return flagError("n", fmt.Errorf("%d: must not be negative", n))
@@ -89,7 +87,6 @@ func releaseCommand() *cobra.Command {
 		Use:     "release --hold ID",
 		Short:   "End a hold and refund all of it",
 		Example: `  stint release --hold "$id"`,
-		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return r.execute(cmd, "/v1/release", api.ReleaseRequest{Hold: hold}, "released")
 		},
@@ -107,7 +104,6 @@ func renewCommand() *cobra.Command {
 		Use:     "renew --hold ID --ttl TIME",
 		Short:   "Extend a hold of a concurrency limit",
 		Example: `  stint renew --hold "$id" --ttl 30s`,
-		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			body := api.RenewRequest{ReleaseRequest: api.ReleaseRequest{Hold: hold}, TTL: api.NewTimeout(ttl)}
 			return r.execute(cmd, "/v1/renew", body, "renewed")

@@ -29,7 +29,6 @@ Exit codes: 0 allowed, 1 denied, 2 error.`,
   stint take --limit api --key user1 --n 10 --json
   stint take --limit api --key user1 --wait 2s
   if stint take --limit mail --key "$USER"; then send; fi`,
-		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			body := api.TakeRequest{Take: k.take(n)}
 			switch {

@@ -41,7 +41,6 @@ key that a spreadsheet could read as a formula, number or date.`,
   stint usage --limit api --overrides
   stint usage --limit api --keys customers.txt --csv > usage.csv
   echo acme | stint usage --limit api --keys - --json`,
-		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			write := writeUsageTable
 			if csv {

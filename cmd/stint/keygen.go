@@ -36,7 +36,6 @@ Giving a running cluster its first key file resets its counts. To keep them, see
 "Turning encryption on" in SECURITY.md.`,
 		Example: `  stint keygen --out stint.keys
   stint keygen | ssh node1 'umask 077; cat > stint.keys'`,
-		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			text := keyfile.Generate()
 			if out == "" {

@@ -46,7 +46,6 @@ Exit codes: 0 success, 1 bound exceeded, 2 error.`,
 		Example: `  stint load --server :8080 --server :8081 --limit api --rate 500 --for 10s
   stint load --server :8080 --server :8081 --limit api --keys 1000 --rate 3000 --pattern skew=0.9
   stint load --server :8080 --limit api --json | jq .excess`,
-		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if cfg.Pattern, err = arrivals.ParsePattern(pattern); err != nil {
 				return flagError("pattern", err)

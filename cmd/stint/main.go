@@ -107,11 +107,15 @@ Exit codes:
 
 func init() { cobra.EnableCommandSorting = false } // each group starts with its main command
 
-// addGroup adds subcommands that the help lists under a title.
+// addGroup adds subcommands that the help lists under a title. One that does not set Args
+// takes no positional arguments.
 func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
 	root.AddGroup(&cobra.Group{ID: title, Title: title})
 	for _, cmd := range commands {
 		cmd.GroupID = title
+		if cmd.Args == nil {
+			cmd.Args = noArgs
+		}
 	}
 	root.AddCommand(commands...)
 }

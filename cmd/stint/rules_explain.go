@@ -35,6 +35,7 @@ only if one of the listed limits is used up.`,
 		Example: `  stint explain --config rules.yaml POST /api/search -H 'X-Api-Key: acme'
   stint explain --config rules.yaml https://example.com/login --from 2001:db8::7 --user ann
   stint explain --config rules.yaml / --from 10.0.0.1 -H 'X-Forwarded-For: 203.0.113.9'`,
+		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := describedRequest(args, from, headers)
 			if err != nil {

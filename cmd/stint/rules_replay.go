@@ -36,6 +36,7 @@ totals. Behind a load balancer, name it in --trusted-proxies or in the rules fil
 		Example: `  stint replay --config rules.yaml access.log access.log.1.gz
   kubectl logs deploy/web | stint replay --limit '60/min burst=20' --trusted-proxies 10.0.0.0/8
   grep 'POST /login' access.log | stint replay --limit 5/10min --count-status 401`,
+		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if err := checkReplayFlags(&cfg, file, &flags); err != nil {
 				return err

@@ -103,7 +103,6 @@ Endpoints:
   stint serve --gossip :7946 --join 10.0.0.1:7946 --join 10.0.0.2:7946 --limit api=100/s
   stint serve --redis redis://10.0.0.9:6379 --limit 'bill=1000/day mode=strict'
   stint serve --gossip 10.0.0.1:7946 --key-file stint.keys --join dns+stint:7946 --limit api=100/s`,
-		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			log, err := f.logger()
 			if err != nil {

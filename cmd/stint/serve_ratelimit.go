@@ -35,7 +35,6 @@ STINT_JOIN; see stint serve --help.
 Stint's own HTTP API is served only with --http. --limit and --config apply to that API.`,
 		Example: `  RUNTIME_ROOT=/data RUNTIME_SUBDIRECTORY=ratelimit stint ratelimit
   stint ratelimit --gossip :7946 --join dns+ratelimit-gossip:7946 --default-mode owner`,
-		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			settings, err := rlserver.ParseSettings(os.Environ())
 			if err != nil {
