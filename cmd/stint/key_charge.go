@@ -10,7 +10,6 @@ import (
 )
 
 func chargeCommand() *cobra.Command {
-	var r remote
 	var k keyed
 	var n int64
 	cmd := &cobra.Command{
@@ -24,12 +23,11 @@ be allowed. A charge is never denied, so the exit code is 0 even past the limit.
 				return flagError("n", fmt.Errorf("%d: must not be negative; use stint return to refund", n))
 			}
 			var d api.Decision
-			return r.post(cmd, "/v1/charge", k.take(n), &d, func(out io.Writer) error {
+			return k.post(cmd, "/v1/charge", k.take(n), &d, func(out io.Writer) error {
 				return printDecision(out, &d, "charged; the next take would be allowed", "charged; the next take would be denied")
 			})
 		},
 	}
-	r.flags(cmd)
 	k.flags(cmd)
 	cmd.Flags().Int64Var(&n, "n", 1, "number of events")
 	return cmd

@@ -12,7 +12,6 @@ import (
 )
 
 func holdCommand() *cobra.Command {
-	var r remote
 	var k keyed
 	var n int64
 	var ttl time.Duration
@@ -37,7 +36,7 @@ Exit codes: 0 held, 1 denied, 2 error.`,
 			}
 			var h api.HoldResponse
 			body := api.HoldRequest{Take: k.take(n), TTL: api.NewTimeout(ttl)}
-			return r.post(cmd, "/v1/hold", body, &h, func(out io.Writer) error {
+			return k.post(cmd, "/v1/hold", body, &h, func(out io.Writer) error {
 				if !h.OK {
 					return printDecision(cmd.ErrOrStderr(), &h.Decision, "", "denied")
 				}
@@ -46,7 +45,6 @@ Exit codes: 0 held, 1 denied, 2 error.`,
 			})
 		},
 	}
-	r.flags(cmd)
 	k.flags(cmd)
 	cmd.Flags().Int64Var(&n, "n", 1, "estimated number of events")
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time until the hold expires, such as 2m (required)")

@@ -17,13 +17,15 @@ const keyHelp = `
 KEY is a user's ID, an address, an API key, or a key or digest that stint top shows. If the
 limit's key has several parts, repeat --key for each.`
 
-// named are the flags with which a person names a key.
+// named holds the flags of a subcommand with which a person names a key to a daemon.
 type named struct {
+	remote
 	limit  string
 	values keyValues
 }
 
 func (k *named) flags(cmd *cobra.Command) {
+	k.remote.flags(cmd)
 	cmd.Long = cmp.Or(cmd.Long, cmd.Short+".") + keyHelp
 	cmd.Flags().StringVar(&k.limit, "limit", "", "`NAME` of the limit (required)")
 	cmd.Flags().Var(&k.values, "key", "`KEY`, such as a user ID or IP address (required; may be empty; repeat it for each part)")

@@ -12,7 +12,6 @@ import (
 )
 
 func takeCommand() *cobra.Command {
-	var r remote
 	var k keyed
 	var n int64
 	cmd := &cobra.Command{
@@ -34,23 +33,22 @@ Exit codes: 0 allowed, 1 denied, 2 error.`,
 			switch {
 			case n < 0:
 				return flagError("n", fmt.Errorf("%d: must not be negative", n))
-			case r.wait < 0 || r.wait > api.MaxWait:
-				return flagError("wait", fmt.Errorf("%v: use 0 (no wait) to %v", r.wait, api.MaxWait))
-			case r.wait > 0 && n == 0:
-				return flagError("wait", fmt.Errorf("%v: cannot be combined with --n 0", r.wait))
-			case r.wait > 0:
-				body.Wait = api.NewTimeout(r.wait)
+			case k.wait < 0 || k.wait > api.MaxWait:
+				return flagError("wait", fmt.Errorf("%v: use 0 (no wait) to %v", k.wait, api.MaxWait))
+			case k.wait > 0 && n == 0:
+				return flagError("wait", fmt.Errorf("%v: cannot be combined with --n 0", k.wait))
+			case k.wait > 0:
+				body.Wait = api.NewTimeout(k.wait)
 			}
 			var d api.Decision
-			return r.post(cmd, "/v1/take", body, &d, func(out io.Writer) error {
+			return k.post(cmd, "/v1/take", body, &d, func(out io.Writer) error {
 				return printDecision(out, &d, "allowed", "denied")
 			})
 		},
 	}
-	r.flags(cmd)
 	k.flags(cmd)
 	cmd.Flags().Int64Var(&n, "n", 1, "number of events; 0 consumes nothing")
-	cmd.Flags().DurationVar(&r.wait, "wait", 0, "maximum time to wait for the events, up to 1h")
+	cmd.Flags().DurationVar(&k.wait, "wait", 0, "maximum time to wait for the events, up to 1h")
 	return cmd
 }
 
