@@ -4,7 +4,7 @@
 //
 // # Files
 //
-//	main              the root command and the exit codes
+//	main              the root command, the exit codes and helpers for output
 //	flags_*           environment variables, and value syntax that all flags share
 //	serve, serve_*    running a node: serve and ratelimit
 //	client, client_*  the connection to a server, for key_* and inspect_*

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -93,9 +94,7 @@ func setFromEnvironment(cmd *cobra.Command, f *pflag.Flag) error {
 		}
 		if cmd.Flags().Set(f.Name, value) != nil {
 			kind, _ := pflag.UnquoteUsage(f)
-			if kind == "" {
-				kind = "boolean"
-			}
+			kind = cmp.Or(kind, "boolean")
 			return fmt.Errorf("%s is not a valid %s; see --%s in %s --help", name, strings.ToLower(kind), f.Name, cmd.CommandPath())
 		}
 	}

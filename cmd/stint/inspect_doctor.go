@@ -89,8 +89,7 @@ func printProblems(out io.Writer, title string, body *api.ProblemsResponse) erro
 	for _, p := range body.Problems {
 		text += fmt.Sprintf("\n%s: %s\n  %s\n", escape.Line(p.Kind), escape.Line(p.Cause), escape.Line(p.Remedy))
 	}
-	_, err := io.WriteString(out, text)
-	return err
+	return printf(out, "%s", text)
 }
 
 // warnOfDifferences prints the differences from peers that accompany a list.

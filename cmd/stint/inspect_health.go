@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -19,8 +18,7 @@ client certificate.`,
 		Example: `  stint health --server unix:/run/stint/api.sock`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return r.get(cmd, "/healthz", new(api.OKResponse), func(out io.Writer) error {
-				_, err := fmt.Fprintln(out, "ok")
-				return err
+				return printf(out, "ok\n")
 			})
 		},
 	}

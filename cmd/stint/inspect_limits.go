@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -25,11 +24,9 @@ func limitsCommand() *cobra.Command {
 			return r.get(cmd, "/v1/limits", &body, func(out io.Writer) error {
 				defer warnOfDifferences(cmd, body.Differences)
 				if len(body.Limits) == 0 {
-					_, err := fmt.Fprintln(out, "no limits")
-					return err
+					return printf(out, "no limits\n")
 				}
-				w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-				fmt.Fprintln(w, "NAME\tLIMIT")
+				w := newTable(out, "NAME\tLIMIT")
 				for _, l := range body.Limits {
 					fmt.Fprintf(w, "%s\t%s\n", escape.Line(l.Name), escape.Line(l.Limit))
 				}
@@ -58,8 +55,7 @@ Exit codes: 0 success, 1 invalid rules, 2 error.`,
 				if body.Changed {
 					result = "reloaded"
 				}
-				_, err := fmt.Fprintf(out, "rules %s: limits %d, tiers %d, routes %d\n", result, body.Limits, body.Tiers, body.Routes)
-				return err
+				return printf(out, "rules %s: limits %d, tiers %d, routes %d\n", result, body.Limits, body.Tiers, body.Routes)
 			})
 			var failure *serverError
 			if !errors.As(err, &failure) || failure.reported.Status != http.StatusUnprocessableEntity {

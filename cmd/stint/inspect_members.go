@@ -51,8 +51,7 @@ A second table lists the limits that can currently overshoot.
 }
 
 func printMembers(out io.Writer, all []api.Member) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tADDRESS\tSTATE\tLAG\tMAX LAG\tBACKLOG\tUNACKED\tOUT\tIN\tRECONNECTS")
+	w := newTable(out, "NAME\tADDRESS\tSTATE\tLAG\tMAX LAG\tBACKLOG\tUNACKED\tOUT\tIN\tRECONNECTS")
 	for _, m := range all {
 		m.Name, m.Addr, m.State = escape.Line(m.Name), escape.Line(m.Addr), escape.Line(m.State)
 		if m.Self {

@@ -40,8 +40,7 @@ Exit codes: 0 held, 1 denied, 2 error.`,
 				if !h.OK {
 					return printDecision(cmd.ErrOrStderr(), &h.Decision, "", "denied")
 				}
-				_, err := fmt.Fprintln(out, escape.Line(h.Hold))
-				return err
+				return printf(out, "%s\n", escape.Line(h.Hold))
 			})
 		},
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -47,8 +46,7 @@ func (k *named) report(cmd *cobra.Command, out io.Writer, s api.Subject, done, u
 	if s.Unchanged {
 		done = unchanged
 	}
-	_, err := fmt.Fprintf(out, "%s\nkey: %s\n", done, shown(cmp.Or(s.CountedAs, k.key())))
-	return err
+	return printf(out, "%s\nkey: %s\n", done, shown(cmp.Or(s.CountedAs, k.key())))
 }
 
 func warn(cmd *cobra.Command, text string) {

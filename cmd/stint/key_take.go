@@ -52,22 +52,20 @@ Exit codes: 0 allowed, 1 denied, 2 error.`,
 	return cmd
 }
 
-func printDecision(out io.Writer, d *api.Decision, yes, no string) (err error) {
+func printDecision(out io.Writer, d *api.Decision, yes, no string) error {
 	switch {
 	case d.Banned:
-		_, err = fmt.Fprintf(out, "%s: key is banned%s\n", no, when(", try again in ", d.RetryAfter))
+		return printf(out, "%s: key is banned%s\n", no, when(", try again in ", d.RetryAfter))
 	case d.WouldDeny:
-		_, err = fmt.Fprintf(out, "%s: %d left; only a dry run prevents a denial\n", yes, d.Remaining)
+		return printf(out, "%s: %d left; only a dry run prevents a denial\n", yes, d.Remaining)
 	case d.OK && d.Remaining == math.MaxInt64:
-		_, err = fmt.Fprintf(out, "%s: unlimited\n", yes)
+		return printf(out, "%s: unlimited\n", yes)
 	case d.OK:
-		_, err = fmt.Fprintf(out, "%s%s: %d left%s\n", yes, when(" in ", d.Delay), d.Remaining, when(", resets in ", d.ResetAfter))
+		return printf(out, "%s%s: %d left%s\n", yes, when(" in ", d.Delay), d.Remaining, when(", resets in ", d.ResetAfter))
 	case d.RetryAfter < 0:
-		_, err = fmt.Fprintf(out, "%s: request exceeds the limit's capacity; %d left\n", no, d.Remaining)
-	default:
-		_, err = fmt.Fprintf(out, "%s: %d left%s\n", no, d.Remaining, when(", try again in ", d.RetryAfter))
+		return printf(out, "%s: request exceeds the limit's capacity; %d left\n", no, d.Remaining)
 	}
-	return err
+	return printf(out, "%s: %d left%s\n", no, d.Remaining, when(", try again in ", d.RetryAfter))
 }
 
 // when returns words followed by seconds as a duration, rounded up. It returns "" unless seconds is positive.

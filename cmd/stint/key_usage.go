@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -242,13 +241,12 @@ func usageCells(u api.Usage, none string) (quota, percent, end string) {
 }
 
 func writeUsageTable(out io.Writer, rows []api.KeyUsage) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	heading := "KEY\tUSED\tQUOTA\tFULL\tPERIOD ENDS"
 	translated := slices.ContainsFunc(rows, func(u api.KeyUsage) bool { return u.CountedAs != "" })
 	if translated {
 		heading += "\tCOUNTED AS"
 	}
-	fmt.Fprintln(w, heading)
+	w := newTable(out, heading)
 	for _, u := range rows {
 		used := strconv.FormatInt(u.Used, 10)
 		if u.Estimated {

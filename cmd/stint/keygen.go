@@ -39,8 +39,7 @@ Giving a running cluster its first key file resets its counts. To keep them, see
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			text := keyfile.Generate()
 			if out == "" {
-				_, err := io.WriteString(cmd.OutOrStdout(), text)
-				return err
+				return printf(cmd.OutOrStdout(), "%s", text)
 			}
 			return writeSecret(out, text)
 		},

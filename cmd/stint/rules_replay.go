@@ -125,8 +125,7 @@ func (f *limitFlags) rules() (*rules.Set, error) {
 		return nil, err
 	}
 	set, err := rules.Parse("--limit", text)
-	var faults rules.Faults
-	if errors.As(err, &faults) {
+	if faults, ok := errors.AsType[rules.Faults](err); ok {
 		for _, field := range []string{"trusted_proxies", "forwarded_header"} {
 			if strings.HasPrefix(faults[0].Field, field) {
 				return nil, flagError(strings.ReplaceAll(field, "_", "-"), errors.New(faults[0].Text))

@@ -52,8 +52,7 @@ func addSuggestions(root *cobra.Command) {
 
 // explainFlagError adds the flag that was probably meant to err, or else where to find help.
 func explainFlagError(cmd *cobra.Command, err error) error {
-	var unknown *pflag.NotExistError
-	if errors.As(err, &unknown) {
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		var names []string
 		cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 		word := unknown.GetSpecifiedName()

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -14,8 +15,7 @@ func versionCommand() *cobra.Command {
 		Short:   "Print the version",
 		Example: `  stint version`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := fmt.Fprintln(cmd.OutOrStdout(), "stint", version())
-			return err
+			return printf(cmd.OutOrStdout(), "stint %s\n", version())
 		},
 	}
 }
@@ -26,10 +26,7 @@ func version() string {
 	if !ok {
 		return "(unknown) " + runtime.Version()
 	}
-	text := info.Main.Version
-	if text == "" {
-		text = "(devel)"
-	}
+	text := cmp.Or(info.Main.Version, "(devel)")
 	for _, s := range info.Settings {
 		switch {
 		case s.Key == "vcs.revision":
