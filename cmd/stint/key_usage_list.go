@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -9,8 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/stint-go/stint/internal/security"
 )
 
 // keyValues holds the values of a repeatable --key. It is not a pflag.SliceValue, so
@@ -39,9 +39,9 @@ func readKeyList(name string, stdin io.Reader) (keys []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := decodeUTF16(data)
-	if err != nil {
-		return nil, err
+	text, truncated := security.DecodeUTF16(string(data)) // as Windows PowerShell writes it
+	if truncated {
+		return nil, errors.New("the UTF-16 text is truncated: export the keys again")
 	}
 	seen := map[string]bool{}
 	for i, line := range strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n") {
@@ -63,26 +63,4 @@ func readKeyList(name string, stdin io.Reader) (keys []string, err error) {
 		}
 	}
 	return keys, nil
-}
-
-// decodeUTF16 converts text that has a UTF-16 byte order mark, as Windows PowerShell writes it. It
-// returns other text unchanged.
-func decodeUTF16(data []byte) (string, error) {
-	var order binary.ByteOrder
-	switch string(data[:min(len(data), 2)]) {
-	case "\xff\xfe":
-		order = binary.LittleEndian
-	case "\xfe\xff":
-		order = binary.BigEndian
-	default:
-		return string(data), nil
-	}
-	if len(data)%2 != 0 {
-		return "", errors.New("the UTF-16 text is truncated: export the keys again")
-	}
-	units := make([]uint16, len(data)/2)
-	for i := range units {
-		units[i] = order.Uint16(data[2*i:])
-	}
-	return string(utf16.Decode(units)), nil
 }

@@ -8,14 +8,21 @@ import (
 // PlainText removes a byte order mark, converts line endings, and decodes UTF-16, which
 // Windows PowerShell writes for "stint keygen > FILE".
 func PlainText(text string) string {
+	text, _ = DecodeUTF16(text)
+	return strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)
+}
+
+// DecodeUTF16 converts text that has a UTF-16 byte order mark, and reports whether it ends with half
+// a code unit, which is dropped. It returns other text unchanged.
+func DecodeUTF16(text string) (_ string, truncated bool) {
 	for high, mark := range []string{"\xfe\xff", "\xff\xfe"} { // high is the index of the high byte
 		if strings.HasPrefix(text, mark) {
 			units := make([]uint16, len(text)/2)
 			for i := range units {
 				units[i] = uint16(text[2*i+high])<<8 | uint16(text[2*i+1-high])
 			}
-			text = string(utf16.Decode(units))
+			return string(utf16.Decode(units)), len(text)%2 != 0
 		}
 	}
-	return strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)
+	return text, false
 }
