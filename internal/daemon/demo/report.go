@@ -72,10 +72,10 @@ func (d *demo) table(out io.Writer, since time.Duration, first bool) {
 // compare writes the last table and reports whether the nodes exceeded their overshoot bound.
 func (d *demo) compare(out io.Writer, n int, lasted time.Duration, news arrivals.Replication) (broken bool) {
 	names := make([]string, len(d.nodes))
-	shared := arrivals.Analyse(d.shared[:n], d.rule, &news, names)
-	alone := arrivals.Analyse(d.alone[:n], d.rule, nil, names)
+	shared := arrivals.Analyse(d.shared[:n], d.Rule, &news, names)
+	alone := arrivals.Analyse(d.alone[:n], d.Rule, nil, names)
 
-	fmt.Fprintf(out, "\n%d requests in %.1f s against a limit of %s:\n\n", n, lasted.Seconds(), d.limit)
+	fmt.Fprintf(out, "\n%d requests in %.1f s against a limit of %s:\n\n", n, lasted.Seconds(), d.Limit)
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', tabwriter.AlignRight)
 	row := func(name string, admitted int64, excess float64) {
 		times := 1.0

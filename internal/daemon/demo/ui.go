@@ -18,7 +18,7 @@ import (
 // RunUI serves every node's status page and keeps the cluster under load until ctx ends, or
 // for duration if that is positive.
 func RunUI(ctx context.Context, cfg Config, out io.Writer, duration time.Duration) error {
-	d := newDemo(cfg)
+	d := &demo{Config: cfg}
 	defer d.stop()
 	if err := d.start(ctx); err != nil {
 		return err
@@ -57,7 +57,7 @@ type demoWave struct {
 // sendWaves sends requests to random nodes until ctx ends.
 func (d *demo) sendWaves(ctx context.Context) {
 	waves := []*demoWave{
-		{limit: d.limit, keys: []string{demoKey}, peak: d.plan.Rate, period: 40 * time.Second},
+		{limit: d.Limit, keys: []string{demoKey}, peak: d.Plan.Rate, period: 40 * time.Second},
 		{
 			limit: stint.PerSecond(200).WithName("search"), peak: 900, period: 25 * time.Second,
 			keys: []string{"tenant-17", "tenant-4", "tenant-52", "tenant-9"},
