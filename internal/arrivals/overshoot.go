@@ -2,6 +2,7 @@ package arrivals
 
 import (
 	"math"
+	"slices"
 	"sort"
 	"time"
 
@@ -147,14 +148,14 @@ func (s *serverTakes) mayBeAt(from int64) bool {
 func (g *timeline) unreplicated(at, end int64, replication Replication, depth int) []float64 {
 	burst, before := float64(g.rule.Burst), at-int64(replication.Age)
 	start := g.earliestStart(at)
+	out := make([]float64, len(g.servers))
 	if before <= start { // all usage that counts is more recent
-		out := make([]float64, len(g.servers))
 		for j := range out {
 			out[j] = g.servers[j].between(start, end)
 		}
 		return out
 	}
-	most := make([]float64, len(g.servers)) // the most that can remain in each server's view
+	most := slices.Repeat([]float64{burst}, len(g.servers)) // the most that can remain in each server's view
 	if depth > 0 {
 		hidden := g.unreplicated(before, before, replication, depth-1)
 		all := g.slack(before)
@@ -164,12 +165,7 @@ func (g *timeline) unreplicated(at, end int64, replication Replication, depth in
 		for j, h := range hidden {
 			most[j] = min(burst, all-h)
 		}
-	} else {
-		for j := range most {
-			most[j] = burst
-		}
 	}
-	out := make([]float64, len(g.servers))
 	for j := range out {
 		held := max(1, most[j]/float64(2*replication.Nodes)) - 1
 		if g.rule.defersSingles() && most[j] >= float64(replication.Nodes-1) {

@@ -71,9 +71,6 @@ func (p Plan) Server(i int) int {
 
 // Key returns the index of the key for take i. Keys are uniformly distributed.
 func (p Plan) Key(i int) int {
-	if p.Keys < 2 {
-		return 0
-	}
 	hi, _ := bits.Mul64(scatter(uint64(i)), uint64(p.Keys))
 	return int(hi)
 }

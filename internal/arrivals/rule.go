@@ -72,12 +72,8 @@ func RuleOf(l stint.Limit) (Rule, error) {
 		return Rule{}, fmt.Errorf("limit %s: only a limit with a rate can be measured", l)
 	}
 	r := Rule{Events: l.Events, Per: l.Per, Burst: l.Burst, Algorithm: l.Algorithm, Calendar: l.Calendar, Anchor: l.Anchor}
-	if r.Per == 0 {
-		r.Per = time.Second
-	}
-	if r.Burst == 0 {
-		r.Burst = r.Events
-	}
+	r.Per = cmp.Or(r.Per, time.Second)
+	r.Burst = cmp.Or(r.Burst, r.Events)
 	if r.Calendar != stint.NoCalendar {
 		zone, err := time.LoadLocation(l.Zone)
 		if err != nil {

@@ -54,9 +54,9 @@ func (w *watcher) sample() {
 func (w *watcher) ask(addr string) {
 	var members api.MembersResponse
 	var stats api.Stats
-	err := getJSON(w.client, addr, "/v1/members", &members)
+	err := w.client.get(addr, "/v1/members", &members)
 	if err == nil {
-		err = getJSON(w.client, addr, "/v1/stats", &stats)
+		err = w.client.get(addr, "/v1/stats", &stats)
 	}
 
 	w.mu.Lock()
@@ -79,27 +79,8 @@ func (w *watcher) ask(addr string) {
 	}
 }
 
-// limits returns the limits that a server has, name to text.
-func limits(c daemons, addr string) (map[string]string, error) {
-	var body api.LimitsResponse
-	if err := getJSON(c, addr, "/v1/limits", &body); err != nil {
-		return nil, err
-	}
-	all := make(map[string]string)
-	for _, l := range body.Limits {
-		all[l.Name] = l.Limit
-	}
-	return all, nil
-}
-
-// used reports whether a key has any usage on a server.
-func used(c daemons, addr, limit, key string) (bool, error) {
-	var peek api.Decision
-	err := getJSON(c, addr, api.PeekPath(limit, key), &peek)
-	return peek.ResetAfter > 0, err
-}
-
-func getJSON(c daemons, addr, path string, into any) error {
+// get decodes the response of the daemon at addr into the value that into points to.
+func (c daemons) get(addr, path string, into any) error {
 	_, err := c[addr].Get(context.Background(), path, into)
 	return err
 }
