@@ -92,12 +92,10 @@ func (g *gate) close(timeout time.Duration) bool {
 		close(drained)
 	}
 	g.mu.Unlock()
-	timer := time.NewTimer(timeout)
-	defer timer.Stop()
 	select {
 	case <-drained:
 		return true
-	case <-timer.C:
+	case <-time.After(timeout):
 		return false
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/stint-go/stint/internal/daemon/socket"
 	"github.com/stint-go/stint/internal/security"
 	"github.com/stint-go/stint/internal/validate"
+	"github.com/stint-go/stint/rules"
 )
 
 // Config describes a server. Logger is required.
@@ -63,8 +64,8 @@ type instance struct {
 	tls    *tls.Config // of the HTTP API; nil for plaintext
 	gate   *gate
 	tokens *tokenStore
-	rules  *rulesWatcher
-	failed chan error // holds the first listener error
+	rules  *rules.Live // nil without a rules file
+	failed chan error  // holds the first listener error
 }
 
 // Run opens a node and serves it until ctx ends or a listener fails, and then shuts it down.
@@ -89,12 +90,12 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	s.daemon.UseAccess(daemon.Access{API: s.tokens.api.accepted, Admin: s.tokens.admin.accepted, Hosts: cfg.Access.Hosts})
 	stopWatchingTokens := s.tokens.watch(log)
 	defer stopWatchingTokens()
-	s.rules, err = watchRules(s.node, s.daemon, cfg.RulesFile, cfg.Limits, log)
+	stopWatchingRules, err := s.watchRules()
 	if err != nil {
 		return errors.Join(err, leaveCluster(s.node, LeaveTimeout))
 	}
 	if err := s.start(listener); err != nil {
-		s.rules.stop()
+		stopWatchingRules()
 		return errors.Join(err, leaveCluster(s.node, LeaveTimeout))
 	}
 
@@ -103,7 +104,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		linger = 0
 	}
 	log.Info("stopping", "name", s.node.Name())
-	s.rules.stop()
+	stopWatchingRules()
 	err = errors.Join(err, s.shutdown(linger))
 	log.Info("stopped", "name", s.node.Name())
 	return err
@@ -186,7 +187,9 @@ func (s *instance) reloadAll() {
 	case noOtherFiles:
 		s.Logger.Info("SIGHUP ignored: nothing to reload without --config, --key-file or a token file")
 	}
-	s.rules.reload()
+	if s.rules != nil {
+		_, _ = s.rules.Reload() // it logs the result
+	}
 }
 
 // flagError attributes err to the flag that the operator must correct.
