@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"embed"
 	"encoding/json"
 	"net/http"
@@ -33,9 +34,7 @@ type pageConfig struct {
 // ServeHTTP serves the file named by the last element of the path, so it works under any prefix.
 func (p pageConfig) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, name := path.Split(r.URL.Path)
-	if name == "" {
-		name = "index.html"
-	}
+	name = cmp.Or(name, "index.html")
 	content, err := p.file(name)
 	if err != nil {
 		http.NotFound(w, r)

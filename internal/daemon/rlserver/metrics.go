@@ -138,18 +138,11 @@ var dottedQuad = regexp.MustCompile(`\d{1,3}(\.\d{1,3}){3}`)
 // statName returns printable UTF-8 in which, as existing dashboards expect, underscores replace
 // statsd's separators and the dots of IPv4 addresses.
 func statName(path string) string {
-	name := []byte(strings.Map(func(r rune) rune {
+	name := strings.Map(func(r rune) rune {
 		if r == ':' || r == '|' || !unicode.IsPrint(r) {
 			return '_'
 		}
 		return r
-	}, path))
-	for _, span := range dottedQuad.FindAllIndex(name, -1) {
-		for i := span[0]; i < span[1]; i++ {
-			if name[i] == '.' {
-				name[i] = '_'
-			}
-		}
-	}
-	return string(name)
+	}, path)
+	return dottedQuad.ReplaceAllStringFunc(name, func(addr string) string { return strings.ReplaceAll(addr, ".", "_") })
 }
