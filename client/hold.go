@@ -126,7 +126,7 @@ func (c *Client) updateHold(ctx context.Context, path string, id stint.HoldID, r
 		return stint.ErrNoHold
 	}
 	err := c.attempt(ctx, max(c.cfg.Timeout+holdArrival, c.cfg.Timeout), func(ctx context.Context) error {
-		return c.exchange(ctx, http.MethodPost, path, req, new(api.OKResponse))
+		return c.exchange(ctx, c.daemon, http.MethodPost, path, req, new(api.OKResponse))
 	})
 	if errors.Is(err, stint.ErrUnknownLimit) { // status 404, and this request names no limit
 		return &daemonError{err.Error(), stint.ErrNoHold}

@@ -46,7 +46,7 @@ func (c *Client) Usage(ctx context.Context, key string, l stint.Limit) (stint.Us
 	if len(resp.Usage) != 1 {
 		return stint.Usage{}, fmt.Errorf("%w: %d usage results for one key", ErrUnavailable, len(resp.Usage))
 	}
-	return resp.Usage[0].Decode(), nil
+	return stint.Usage(resp.Usage[0].Usage), nil
 }
 
 // Return refunds up to n events and returns how many it refunded; see [stint.Limiter.Return].

@@ -97,7 +97,7 @@ func (c *Client) waitOnce(ctx context.Context, req api.TakeRequest, most time.Du
 	req.Wait = api.NewTimeout(most)
 	var resp api.Decision
 	err := c.attempt(ctx, max(most+c.cfg.Timeout, c.cfg.Timeout), func(ctx context.Context) error {
-		return c.exchangeWith(ctx, c.waits, http.MethodPost, "/v1/take", req, &resp)
+		return c.exchange(ctx, c.waits, http.MethodPost, "/v1/take", req, &resp)
 	})
 	return resp.Decode(), err
 }

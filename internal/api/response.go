@@ -2,6 +2,7 @@ package api
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/stint-go/stint"
@@ -108,12 +109,8 @@ type BatchResponse struct {
 }
 
 func (r *BatchResponse) complete() bool {
-	for _, result := range r.Results {
-		if result.Decision == nil && !result.Failed() {
-			return false
-		}
-	}
-	return true
+	empty := func(result Result) bool { return result.Decision == nil && !result.Failed() }
+	return !slices.ContainsFunc(r.Results, empty)
 }
 
 // A Result holds either a decision or an error.
