@@ -51,10 +51,8 @@ func (c *counter) remote() bool { return c.mode == stint.Strict || c.mode == sti
 // counters defines limits on a node. Names depend on rates and rules, never on their order, so
 // that nodes agree.
 type counters struct {
-	node           *stint.Node
-	mode           stint.Mode
-	calendarMonths bool
-	shadowMode     bool
+	node *stint.Node
+	opts *Options // of the Service
 
 	mu      sync.RWMutex
 	windows map[windowRate]*stint.Limiter
@@ -63,13 +61,6 @@ type counters struct {
 type windowRate struct {
 	events int64
 	unit   rlsv3.RateLimitResponse_RateLimit_Unit
-}
-
-func newCounters(node *stint.Node, o Options) *counters {
-	return &counters{
-		node: node, mode: o.Mode, calendarMonths: o.CalendarMonths, shadowMode: o.ShadowMode,
-		windows: make(map[windowRate]*stint.Limiter),
-	}
 }
 
 // bind returns the counters of a Config's rules. On error, no existing limit has changed.
@@ -121,9 +112,9 @@ func (c *counter) hideCredential(entryKey string) {
 func (cs *counters) customLimit(r *rule, own bool) stint.Limit {
 	l := r.policy.limit
 	if !r.policy.hasMode {
-		l.Mode = cs.mode
+		l.Mode = cs.opts.Mode
 	}
-	if r.shadowMode || cs.shadowMode { // a dry run bans nobody
+	if r.shadowMode || cs.opts.ShadowMode { // a dry run bans nobody
 		l.Ban = 0
 	}
 	label, identity := l.String(), []byte(l.String())
@@ -163,7 +154,7 @@ func (cs *counters) forRequest(requests uint32, unit rlsv3.RateLimitResponse_Rat
 }
 
 func (cs *counters) withGate(capacity int64, gate windowRate) (c counter, err error) {
-	c = counter{capacity: capacity, rounding: gate.events - capacity, mode: cs.mode}
+	c = counter{capacity: capacity, rounding: gate.events - capacity, mode: cs.opts.Mode}
 	c.total, err = cs.window(windowRate{totalCapacity, gate.unit})
 	if err == nil && capacity > 0 {
 		c.gate, _ = cs.window(gate) // if the node is out of names, the total enforces the rate alone
@@ -189,7 +180,7 @@ func (cs *counters) window(rate windowRate) (*stint.Limiter, error) {
 	}
 	l := stint.Limit{
 		Name:   "envoy:" + strings.ToLower(rate.unit.String()),
-		Events: rate.events, Per: unitPeriods[rate.unit], Algorithm: stint.FixedWindow, Mode: cs.mode,
+		Events: rate.events, Per: unitPeriods[rate.unit], Algorithm: stint.FixedWindow, Mode: cs.opts.Mode,
 	}
 	if cs.isCalendarMonth(rate.unit) {
 		l.Name, l.Calendar = "envoy:calendar-month", stint.CalendarMonth
@@ -208,7 +199,7 @@ func (cs *counters) window(rate windowRate) (*stint.Limiter, error) {
 }
 
 func (cs *counters) isCalendarMonth(unit rlsv3.RateLimitResponse_RateLimit_Unit) bool {
-	return cs.calendarMonths && unit == rlsv3.RateLimitResponse_RateLimit_MONTH
+	return cs.opts.CalendarMonths && unit == rlsv3.RateLimitResponse_RateLimit_MONTH
 }
 
 // untilWindowEnds returns the rest of a unit's current window by this machine's clock.

@@ -103,7 +103,8 @@ func NewService(node *stint.Node, o Options) (*Service, error) {
 	if err := errs.Err("rate limit service"); err != nil {
 		return nil, err
 	}
-	s := &Service{node: node, opts: o, counters: newCounters(node, o)}
+	s := &Service{node: node, opts: o}
+	s.counters = &counters{node: node, opts: &s.opts, windows: make(map[windowRate]*stint.Limiter)}
 	// Defining one limit shows whether the node supports the mode.
 	if _, err := s.counters.forRequest(0, rlsv3.RateLimitResponse_RateLimit_SECOND); err != nil {
 		return nil, fmt.Errorf("rate limit service: %w", err)
