@@ -29,8 +29,10 @@ type Cause struct {
 // second document, if any. extra is a mistake that is typical of the caller's format.
 // sizeAdvice ends the message for a file with too many entries.
 func Decode(text string, extra Cause, sizeAdvice string) (top, second *yaml.Node, problem *Problem) {
-	if !utf8.ValidString(text) {
-		return nil, nil, &Problem{broken(text), "invalid UTF-8: save the file as UTF-8"}
+	for i, c := range text {
+		if c == utf8.RuneError && !strings.HasPrefix(text[i:], "\ufffd") { // unless the file has that character
+			return nil, nil, &Problem{positionAfter(text[:i]), "invalid UTF-8: save the file as UTF-8"}
+		}
 	}
 	text = strings.TrimPrefix(text, "\ufeff")
 	if i := ExcessNode(text, MaxNodes); i >= 0 {
@@ -52,22 +54,6 @@ func Decode(text string, extra Cause, sizeAdvice string) (top, second *yaml.Node
 		problem = syntaxProblem(text, err, extra)
 	}
 	return doc.Content[0], second, problem
-}
-
-// broken returns the position of the first invalid UTF-8 byte.
-func broken(text string) *yaml.Node {
-	at := &yaml.Node{Line: 1}
-	for len(text) > 0 {
-		c, size := utf8.DecodeRuneInString(text)
-		if at.Column++; c == utf8.RuneError && size == 1 {
-			break
-		}
-		if c == '\n' {
-			at.Line, at.Column = at.Line+1, 0
-		}
-		text = text[size:]
-	}
-	return at
 }
 
 // positionAfter returns the position of the character that follows text.
