@@ -133,21 +133,16 @@ func warnOfMisreadKeys(cmd *cobra.Command, rows []api.KeyUsage) {
 }
 
 func usageOfOverrides(cmd *cobra.Command, r *remote, limit string) ([]api.KeyUsage, error) {
+	all, err := fetchOverrides(cmd, r, limit)
+	if err != nil {
+		return nil, err
+	}
 	var keys []string
-	var previous api.Override
-	for cursor, more := "", true; more; more = cursor != "" {
-		var page api.OverridesResponse
-		if err := r.get(cmd, api.OverridesPath(limit, cursor, api.MaxPage), &page, printNothing); err != nil {
-			return nil, err
+	for i, o := range all {
+		// A key's regular and temporary overrides are adjacent.
+		if i == 0 || o.Key != all[i-1].Key || o.Temporary == all[i-1].Temporary {
+			keys = append(keys, o.Key)
 		}
-		for _, o := range page.Overrides {
-			// A key's regular and temporary overrides are adjacent.
-			if len(keys) == 0 || o.Key != previous.Key || o.Temporary == previous.Temporary {
-				keys = append(keys, o.Key)
-			}
-			previous = o
-		}
-		cursor = page.Next
 	}
 	listed := len(keys)
 	slices.Sort(keys)
