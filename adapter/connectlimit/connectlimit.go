@@ -59,11 +59,7 @@ func New(taker stint.Taker, options httplimit.Options) (connect.Interceptor, err
 
 // Must is like [New], but panics if the options are invalid.
 func Must(taker stint.Taker, options httplimit.Options) connect.Interceptor {
-	limit, err := New(taker, options)
-	if err != nil {
-		panic(err)
-	}
-	return limit
+	return Wrap(httplimit.Must(taker, options))
 }
 
 // Wrap returns a handler interceptor that runs middleware, such as the result of

@@ -34,11 +34,7 @@ func New(taker stint.Taker, options httplimit.Options) (gin.HandlerFunc, error) 
 
 // Must is like [New], but panics if the options are invalid.
 func Must(taker stint.Taker, options httplimit.Options) gin.HandlerFunc {
-	limit, err := New(taker, options)
-	if err != nil {
-		panic(err)
-	}
-	return limit
+	return Wrap(httplimit.Must(taker, options))
 }
 
 // Wrap adapts the result of rules.Middleware or [httplimit.New] to Gin. For other middleware, see
