@@ -5,11 +5,7 @@ import "github.com/stint-go/stint/internal/saturate"
 // Used returns the number of consumed events that have not refilled by now, rounded up. It
 // exceeds the burst if the bucket is in debt.
 func (l *Limit) Used(s State, now int64) int64 {
-	n, rest := l.divide(l.used(s, now))
-	if rest > 0 {
-		n = saturate.Add(n, 1)
-	}
-	return n
+	return l.eventsUp(l.used(s, now))
 }
 
 // Beyond returns the bucket's debt at now: the number of events by which usage exceeds the
@@ -19,7 +15,12 @@ func (l *Limit) Beyond(s State, now int64) int64 {
 	if !used.after(l.all) {
 		return 0
 	}
-	n, rest := l.divide(l.sub(used, l.all))
+	return l.eventsUp(l.sub(used, l.all))
+}
+
+// eventsUp returns the number of events in s, rounded up.
+func (l *Limit) eventsUp(s span) int64 {
+	n, rest := l.divide(s)
 	if rest > 0 {
 		n = saturate.Add(n, 1)
 	}
