@@ -69,8 +69,7 @@ func Rename(err error, names map[string]string) error {
 		}
 		return errors.Join(renamed...)
 	}
-	var field *FieldError
-	if errors.As(err, &field) && names[field.Field] != "" {
+	if field, ok := errors.AsType[*FieldError](err); ok && names[field.Field] != "" {
 		return &FieldError{Field: names[field.Field], Err: field.Err}
 	}
 	return err
