@@ -129,6 +129,14 @@ func refundsOf(groups []group) (refunds []group) {
 	return refunds
 }
 
+// sendRefunds sends the result of refundsOf, and waits for at most refundTimeout.
+func (s *Store) sendRefunds(ctx context.Context, refunds []group) error {
+	ctx, cancel := context.WithTimeout(ctx, refundTimeout)
+	defer cancel()
+	s.callAll(ctx, refunds)
+	return failureOf(refunds)
+}
+
 // refund returns what the charged groups consumed. At the cutoff of callopt.WithFallback it returns
 // nil and finishes in the background.
 func (s *Store) refund(ctx context.Context, groups []group) error {
@@ -137,12 +145,7 @@ func (s *Store) refund(ctx context.Context, groups []group) error {
 		return nil
 	}
 	done := make(chan error, 1)
-	send := func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), refundTimeout)
-		defer cancel()
-		s.callAll(ctx, refunds)
-		done <- failureOf(refunds)
-	}
+	send := func() { done <- s.sendRefunds(context.WithoutCancel(ctx), refunds) }
 	budget := callopt.Budget(ctx, refundTimeout)
 	if budget == refundTimeout {
 		send()

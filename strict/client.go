@@ -132,7 +132,7 @@ func (l *link) Ping(ctx context.Context) error {
 		return err
 	}
 	if t := l.topology.Load(); t != nil {
-		_, err = l.doInCluster(ctx, c, t, t.pick().probeCommand(c))
+		_, err = l.doInCluster(ctx, c, t, t.prefer((*shard).isUp).probeCommand(c))
 		if err != nil && code(classify(ctx, err).Err) == "NOPERM" {
 			return nil
 		}

@@ -117,7 +117,7 @@ func (l *link) responds(c rueidis.Client) bool {
 	if t := l.topology.Load(); t != nil {
 		commands = nil
 		for _, s := range t.shards {
-			if s.down.Load() == nil {
+			if s.isUp() {
 				commands = append(commands, s.probeCommand(c))
 			}
 		}

@@ -22,11 +22,7 @@ func (s *Store) askOrUndo(ctx context.Context, groups []group, refused bool) err
 		if err != nil {
 			return !classify(ctx, err).Unknown
 		}
-		ctx, cancel := context.WithTimeout(ctx, refundTimeout)
-		defer cancel()
-		refunds := refundsOf(groups)
-		s.callAll(ctx, refunds)
-		return failureOf(refunds) == nil
+		return s.sendRefunds(ctx, refundsOf(groups)) == nil
 	})
 }
 

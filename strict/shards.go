@@ -56,6 +56,9 @@ type shard struct {
 // responsive reports whether s has replied to its latest probe, if only with an error.
 func (s *shard) responsive() bool { return !s.silent.Load() }
 
+// isUp reports whether calls may be sent to s.
+func (s *shard) isUp() bool { return s.down.Load() == nil }
+
 func newShard() *shard { return &shard{async: make(chan struct{}, maxAsync)} }
 
 // A topology groups a cluster's slots by primary, so that they can fail separately. It is
@@ -63,11 +66,6 @@ func newShard() *shard { return &shard{async: make(chan struct{}, maxAsync)} }
 type topology struct {
 	shards []*shard             // not empty
 	bySlot [clusterSlots]*shard // nil if unassigned
-}
-
-// pick returns a random shard, one that is up if there is any.
-func (t *topology) pick() *shard {
-	return t.prefer(func(s *shard) bool { return s.down.Load() == nil })
 }
 
 // prefer returns a random shard, a good one if there is any.
@@ -128,7 +126,7 @@ func (l *link) doInCluster(ctx context.Context, c rueidis.Client, t *topology, c
 }
 
 func (t *topology) otherIsUp(s *shard) bool {
-	return slices.ContainsFunc(t.shards, func(other *shard) bool { return other != s && other.down.Load() == nil })
+	return slices.ContainsFunc(t.shards, func(other *shard) bool { return other != s && other.isUp() })
 }
 
 // probeCommand replaces PING in a cluster, where PING may go to a replica and succeeds while the
@@ -164,7 +162,7 @@ func (t *topology) probe(ctx context.Context, c rueidis.Client, f *freezes) bool
 		})
 	}
 	probes.Wait()
-	return !slices.ContainsFunc(t.shards, func(s *shard) bool { return s.down.Load() != nil || !s.responsive() })
+	return !slices.ContainsFunc(t.shards, func(s *shard) bool { return !s.isUp() || !s.responsive() })
 }
 
 // checkCluster probes the shards and reports whether all are up. It keeps reading the slots while a

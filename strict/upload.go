@@ -83,9 +83,6 @@ func (all *uploads) join(key uploadKey, began uint64, caller any) (u *upload, fi
 	if u = all.latest[key]; u != nil && (u.endedAt == 0 || u.endedAt > began) {
 		return u, false
 	}
-	if all.latest == nil {
-		all.latest, all.misses = make(map[uploadKey]*upload), make(map[uploadKey]int)
-	}
 	if all.hit.Swap(false) {
 		clear(all.misses)
 	}
