@@ -82,7 +82,7 @@ func Open(cfg Config) (*Cluster, error) {
 	c.setUpEncryption(keys)
 	c.list, err = memberlist.Create(memberlistConfig(&c.cfg, c.wire, c.delegate, c.keyring))
 	if err != nil {
-		c.wire.shut()
+		c.wire.Shutdown()
 		return nil, fmt.Errorf("cluster: starting memberlist: %w", err)
 	}
 	c.wire.serve()

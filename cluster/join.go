@@ -99,11 +99,9 @@ func (s *seeker) choose(now time.Time, alive map[string]bool, lost []string) []s
 		take(s.stalestLocked(now, s.seeds, alive))
 	}
 	take(s.stalestLocked(now, lost, alive))
-	for addr := range s.tried {
-		if !s.busy[addr] && !slices.Contains(s.seeds, addr) && !slices.Contains(lost, addr) {
-			delete(s.tried, addr)
-		}
-	}
+	maps.DeleteFunc(s.tried, func(addr string, _ time.Time) bool {
+		return !s.busy[addr] && !slices.Contains(s.seeds, addr) && !slices.Contains(lost, addr)
+	})
 	maps.DeleteFunc(s.failingSince, func(seed string, _ time.Time) bool { return alive[seed] })
 	return chosen
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -63,28 +64,20 @@ const (
 // answerTaken acknowledges a handover: the receiver has read every frame before it.
 const answerTaken answer = 0x80
 
+var answerTexts = map[answer]string{
+	answerWelcome:          "welcome",
+	answerLabel:            "peer has a different cluster label",
+	answerVersion:          "unsupported protocol version",
+	answerWrongIncarnation: "a different process now uses this address",
+	answerMalformed:        "malformed preamble",
+	answerBusy:             "peer is shutting down or has too many links",
+	answerNeedsTLS:         "peer requires encryption",
+	answerOtherCluster:     "a node of another cluster now uses this address",
+	answerTaken:            "handover acknowledged",
+}
+
 func (a answer) String() string {
-	switch a {
-	case answerWelcome:
-		return "welcome"
-	case answerLabel:
-		return "peer has a different cluster label"
-	case answerVersion:
-		return "unsupported protocol version"
-	case answerWrongIncarnation:
-		return "a different process now uses this address"
-	case answerMalformed:
-		return "malformed preamble"
-	case answerBusy:
-		return "peer is shutting down or has too many links"
-	case answerNeedsTLS:
-		return "peer requires encryption"
-	case answerOtherCluster:
-		return "a node of another cluster now uses this address"
-	case answerTaken:
-		return "handover acknowledged"
-	}
-	return fmt.Sprintf("answer %d", byte(a))
+	return cmp.Or(answerTexts[a], fmt.Sprintf("answer %d", byte(a)))
 }
 
 // refused is the error for a preamble that either side rejected.

@@ -17,13 +17,37 @@ var (
 // watches for the end of the stream and exits before pump returns.
 func (l *link) pump(conn net.Conn) error {
 	ended := make(chan error, 1)
-	go func() { ended <- awaitEnd(conn) }()
-	err, over := l.pumpUntil(conn, ended)
-	conn.Close()
-	if !over {
+	go func() {
+		ended <- awaitEnd(conn)
+		close(ended) // the loop may already have received the result
+	}()
+	defer func() {
+		conn.Close()
 		<-ended
+	}()
+	w := newFrameWriter(conn, writeTimeout)
+	for {
+		frames, last := l.take()
+		if len(frames) > 0 || len(last) > 0 {
+			if err := w.write(frames, last...); err != nil {
+				return err
+			}
+			l.tally(frames)
+		}
+		if len(last) > 0 {
+			return l.part(last[0], ended)
+		}
+		if len(frames) > 0 {
+			continue
+		}
+		select {
+		case <-l.wake:
+		case err := <-ended:
+			return err
+		case <-l.ctx.Done():
+			return l.ctx.Err()
+		}
 	}
-	return err
 }
 
 func awaitEnd(conn net.Conn) error {
@@ -38,43 +62,15 @@ func awaitEnd(conn net.Conn) error {
 	return err
 }
 
-// pumpUntil also reports whether it has read from ended.
-func (l *link) pumpUntil(conn net.Conn, ended <-chan error) (err error, over bool) {
-	w := newFrameWriter(conn, writeTimeout)
-	for {
-		frames, last := l.take()
-		if len(frames) > 0 || len(last) > 0 {
-			if err := w.write(frames, last...); err != nil {
-				return err, false
-			}
-			l.tally(frames)
-		}
-		if len(last) > 0 {
-			return l.part(last[0], ended)
-		}
-		if len(frames) > 0 {
-			continue
-		}
-		select {
-		case <-l.wake:
-		case err := <-ended:
-			return err, true
-		case <-l.ctx.Done():
-			return l.ctx.Err(), false
-		}
-	}
-}
-
 // part waits until the peer has read everything. The peer closes the stream after a
 // leave message, and must acknowledge a handover within the write timeout.
-func (l *link) part(last uint32, ended <-chan error) (err error, over bool) {
+func (l *link) part(last uint32, ended <-chan error) (err error) {
 	var late <-chan time.Time
 	if last == handover {
 		late = time.After(writeTimeout)
 	}
 	select {
 	case err = <-ended:
-		over = true
 	case <-l.ctx.Done():
 		err = l.ctx.Err()
 	case <-late:
@@ -86,7 +82,7 @@ func (l *link) part(last uint32, ended <-chan error) (err error, over bool) {
 	case errors.Is(err, errTaken):
 		err = errHandedOver
 	}
-	return err, over
+	return err
 }
 
 // take dequeues the frames for one write. If the stream ends after them, last holds

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/ed25519"
 	"crypto/hkdf"
 	"crypto/rand"
@@ -10,6 +11,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"maps"
 	"math/big"
 	"slices"
 	"time"
@@ -54,11 +56,9 @@ type ring struct {
 func newRing(keys [][]byte) (*ring, error) {
 	r := &ring{}
 	for i, k := range keys {
-		m, err := hkdf.Key(sha256.New, k, nil, "stint cluster membership 1", KeySize)
-		if err != nil {
-			return nil, fmt.Errorf("deriving a key: %w", err)
-		}
-		seed, err := hkdf.Key(sha256.New, k, nil, "stint cluster streams 1", ed25519.SeedSize)
+		m, membershipErr := hkdf.Key(sha256.New, k, nil, "stint cluster membership 1", KeySize)
+		seed, seedErr := hkdf.Key(sha256.New, k, nil, "stint cluster streams 1", ed25519.SeedSize)
+		err := cmp.Or(membershipErr, seedErr)
 		if err != nil {
 			return nil, fmt.Errorf("deriving a key: %w", err)
 		}
@@ -148,6 +148,7 @@ func (c *Cluster) SetKeys(keys [][]byte) error {
 			revoked = append(revoked, p.in)
 		}
 	}
+	streams := slices.Collect(maps.Keys(c.streams)) // later ones are checked by track
 	c.mu.Unlock()
 	for _, l := range c.links() {
 		l.refresh()
@@ -155,7 +156,9 @@ func (c *Cluster) SetKeys(keys [][]byte) error {
 	for _, in := range revoked {
 		in.conn.Close()
 	}
-	c.checkStreamKeys()
+	for _, s := range streams {
+		s.checkKey()
+	}
 	return nil
 }
 

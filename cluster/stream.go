@@ -3,9 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
-	"maps"
 	"net"
-	"slices"
 	"sync"
 	"time"
 )
@@ -79,15 +77,6 @@ func (c *Cluster) track(s *Stream) {
 	c.streams[s] = struct{}{}
 	c.mu.Unlock()
 	s.checkKey() // the keys may have changed since the handshake
-}
-
-func (c *Cluster) checkStreamKeys() {
-	c.mu.RLock()
-	streams := slices.Collect(maps.Keys(c.streams))
-	c.mu.RUnlock()
-	for _, s := range streams {
-		s.checkKey()
-	}
 }
 
 // checkKey marks a dialled stream whose key is outdated, and closes an accepted one whose key

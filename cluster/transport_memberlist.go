@@ -27,7 +27,7 @@ var errClosed = errors.New("cluster: closed")
 
 // wire serves one port and implements memberlist.Transport. It routes each accepted
 // stream to memberlist or to onLink according to its first byte, after any TLS
-// handshake. serve starts its goroutines, and shut waits for them.
+// handshake. serve starts its goroutines, and Shutdown waits for them.
 type wire struct {
 	transport Transport
 	ln        net.Listener
@@ -46,7 +46,7 @@ type wire struct {
 
 	packets chan *memberlist.Packet
 	streams chan net.Conn
-	ctx     context.Context // ends when shut begins
+	ctx     context.Context // ends when Shutdown begins
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 
@@ -64,7 +64,7 @@ type handshakeWatch struct {
 	err  error
 }
 
-// wireConn is a stream that shut closes, with bytes to be read first.
+// wireConn is a stream that Shutdown closes, with bytes to be read first.
 type wireConn struct {
 	net.Conn
 	wire     *wire
@@ -90,9 +90,9 @@ func (w *wire) serve() {
 	w.wg.Go(w.readPackets)
 }
 
-// shut closes the port and every stream, and waits for its goroutines. Calls
+// Shutdown closes the port and every stream, and waits for its goroutines. Calls
 // after the first only wait.
-func (w *wire) shut() {
+func (w *wire) Shutdown() error {
 	w.cancel()
 	w.ln.Close()
 	w.pc.Close()
@@ -103,15 +103,14 @@ func (w *wire) shut() {
 		c.Close()
 	}
 	w.wg.Wait()
+	return nil
 }
 
 func (w *wire) acceptAll() {
-	for {
+	for w.ctx.Err() == nil {
 		conn, err := w.ln.Accept()
 		if err != nil {
-			if !w.rest() {
-				return
-			}
+			sleep(w.ctx, errorPause)
 			continue
 		}
 		c := &wireConn{Conn: conn, wire: w, accepted: true, fresh: hostOf(conn)}
@@ -123,8 +122,8 @@ func (w *wire) acceptAll() {
 	}
 }
 
-// rest keeps a failing socket from spinning. It returns false after shutdown.
-func (w *wire) rest() bool { return sleep(w.ctx, 50*time.Millisecond) }
+// errorPause keeps a failing socket from spinning.
+const errorPause = 50 * time.Millisecond
 
 // sleep is false if the context ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
@@ -138,13 +137,11 @@ func sleep(ctx context.Context, d time.Duration) bool {
 
 func (w *wire) readPackets() {
 	buf := make([]byte, maxDatagram)
-	for {
+	for w.ctx.Err() == nil {
 		n, from, err := w.pc.ReadFrom(buf)
 		now := time.Now()
 		if err != nil {
-			if !w.rest() {
-				return
-			}
+			sleep(w.ctx, errorPause)
 			continue
 		}
 		packet := buf[:n]
@@ -171,7 +168,7 @@ func (w *wire) readPackets() {
 	}
 }
 
-// track registers a stream for shut to close. It returns false after shutdown, or if
+// track registers a stream for Shutdown to close. It returns false after shutdown, or if
 // there are too many streams.
 func (w *wire) track(c *wireConn) bool {
 	w.mu.Lock()
@@ -316,8 +313,3 @@ func (w *wire) dial(addr string, header []byte, timeout time.Duration) (net.Conn
 }
 
 func (w *wire) StreamCh() <-chan net.Conn { return w.streams }
-
-func (w *wire) Shutdown() error {
-	w.shut()
-	return nil
-}
