@@ -74,14 +74,6 @@ func resultMemory(def *table.Def, r *gossip.Record, unchecked int64) int64 {
 	return retention(def)
 }
 
-// Charged returns how many of a known hold's events have been charged and not refunded.
-func (e *Engine) Charged(maker, id uint64) (n int64, known bool) {
-	if h := e.holds[holdID{maker, id}]; h != nil {
-		return h.charged, true
-	}
-	return 0, false
-}
-
 // Settled reports whether this node knows that a hold is settled, or will settle it on arrival.
 func (e *Engine) Settled(maker, id uint64) bool {
 	if h := e.holds[holdID{maker, id}]; h != nil {

@@ -154,7 +154,7 @@ func (n *Node) countsLikeDonor(own, donor *localHold) bool {
 	if n.incoming != nil {
 		return !own.NewerThan(&donor.Record)
 	}
-	charged, known := n.engine.Charged(donor.Maker, donor.ID)
+	charged, known := n.chargedFor(donor.Maker, donor.ID)
 	return known && charged == donor.counts
 }
 

@@ -51,15 +51,9 @@ func (l *Limit) holdID(req *op.Request) op.HoldID {
 	return op.HoldID{Maker: l.c.x.Self, Number: req.HoldNumber}
 }
 
-// A HeldKey is the limit ID and key hash of a hold. It is zero if the engine does not know the hold.
-type HeldKey struct {
-	Limit, Hash uint64
-	Charged     int64 // events that the hold counted before it was settled
-}
-
 // Settle settles a hold in the backend and returns the overall outcome. The caller has
-// already tried the engine, which returned engineErr.
-func (c *Coordinator) Settle(ctx context.Context, id op.HoldID, actual int64, key HeldKey, engineErr error) error {
+// already tried the engine, which returned engineErr; key is from before that attempt.
+func (c *Coordinator) Settle(ctx context.Context, id op.HoldID, actual int64, key replica.HeldKey, engineErr error) error {
 	l := c.x.Table.Lookup(key.Limit)
 	if l != nil && l.Exempt(key.Hash, c.x.Now()) {
 		actual = min(actual, key.Charged)
