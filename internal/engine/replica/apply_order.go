@@ -120,7 +120,7 @@ func (e *Engine) changedSince(now int64, l *table.Limit, hash uint64, since int6
 	if at, changed := l.ChangedFor(hash, now); changed && at >= since {
 		return true
 	}
-	if at, changed := l.Changed(); changed && at >= since && !countsEvents(l.DefFor(hash, now)) {
+	if at, changed := l.Changed(); changed && at >= since && !l.DefFor(hash, now).Kind.Stateful() {
 		return true // a blocked key's first usage is kept under the limit's definition
 	}
 	if active, removed := e.ledger.OverrideCount(); active+removed == 0 {

@@ -27,8 +27,8 @@ const (
 	Blocked
 )
 
-// stateful reports whether limits of this kind decide from per-key state.
-func (k Kind) stateful() bool { return k == Bucket || k == Window || k == Log }
+// Stateful reports whether limits of this kind decide from per-key state.
+func (k Kind) Stateful() bool { return k == Bucket || k == Window || k == Log }
 
 // constant reports whether limits of this kind give every take the same decision.
 func (k Kind) constant() bool { return k == Unlimited || k == Blocked }
@@ -172,7 +172,7 @@ func (l *Limit) setLocked(d Def) error {
 		return ErrTooManyChanges
 	case old.Kind != Unknown:
 		history = *l.history.Load()
-		if old.Kind.stateful() && d.Kind.constant() {
+		if old.Kind.Stateful() && d.Kind.constant() {
 			l.beforePause.Store(old)
 		}
 	}

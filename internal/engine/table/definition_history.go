@@ -58,7 +58,7 @@ func (l *Limit) Inherit(changes []Change, force bool) {
 		v := l.detachedVersion(c.Def)
 		v.since = c.At
 		history = append(history, v)
-		if v.Kind.stateful() {
+		if v.Kind.Stateful() {
 			counting = v
 		}
 	}
@@ -93,15 +93,15 @@ func (l *Limit) SetLastChange(hash uint64, now int64, c Change, kept bool) {
 	defer s.mu.Unlock()
 	v := t.versionLocked(s, l, hash, now)
 	i := s.find(hash, l.index)
-	if usage := t.usageVersionLocked(s, l, hash, now); i >= 0 && usage.Kind.stateful() {
+	if usage := t.usageVersionLocked(s, l, hash, now); i >= 0 && usage.Kind.Stateful() {
 		t.refreshLocked(s, i, l, usage, now)
 	}
 	var prev *version
-	if c.Def.Kind.stateful() {
+	if c.Def.Kind.Stateful() {
 		prev = l.detachedVersion(c.Def)
 	}
 	switch {
-	case v.Kind.stateful():
+	case v.Kind.Stateful():
 	case kept && prev != nil && v.Kind.constant():
 		if i >= 0 {
 			t.switchLocked(s, l, hash, prev, now)
@@ -112,7 +112,7 @@ func (l *Limit) SetLastChange(hash uint64, now int64, c Change, kept bool) {
 	case v.gen == overrideGen && prev != nil: // the other node's entry is idle
 		t.switchLocked(s, l, hash, prev, now)
 		s.entries[i].gen = overrideGen
-	case v.gen != overrideGen && l.usageBase().Kind.stateful():
+	case v.gen != overrideGen && l.usageBase().Kind.Stateful():
 		t.switchLocked(s, l, hash, l.usageBase(), now)
 	default:
 		return // the entry depends on override.prev

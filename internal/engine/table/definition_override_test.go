@@ -37,7 +37,7 @@ func TestOverridesPreserveUsage(t *testing.T) {
 				tab.SetOverride(l, k, now, d, until[k])
 			case op < 12:
 				r, ok := tab.Take(l, k, now, 1), active.Kind == Unlimited
-				if active.Kind.stateful() {
+				if active.Kind.Stateful() {
 					if used[k]++; l.Def().Shared {
 						unsent[k]++
 					}
@@ -49,12 +49,12 @@ func TestOverridesPreserveUsage(t *testing.T) {
 					t.Fatalf("seed %d step %d: %+v under kind %d", seed, step, r, active.Kind)
 				}
 			case op < 16:
-				if base := l.Def().Kind; active.Kind.stateful() || base != Unlimited && base != Blocked {
+				if base := l.Def().Kind; active.Kind.Stateful() || base != Unlimited && base != Blocked {
 					tab.Charge(l, k, now, Row{N: 2, Start: now}, bucket.Never)
 					used[k] += 2
 				}
 			case op == 16:
-				if l.Defined() || d.Kind.stateful() { // otherwise the waiting deltas are dropped
+				if l.Defined() || d.Kind.Stateful() { // otherwise the waiting deltas are dropped
 					define(t, tab, "x", d)
 				}
 			case op == 17:
@@ -65,7 +65,7 @@ func TestOverridesPreserveUsage(t *testing.T) {
 				tab.Cut(now, 0, math.MaxUint64, flush, func(_ *Limit, s *Saved) {
 					other.Merge(m, now, Other{Saved: s, As: cmp.Or(s.Def, l.Def())})
 				})
-				if got, _ := other.Used(m, k, now); got != used[k] && (active.Kind.stateful() || l.Def().Kind.stateful()) {
+				if got, _ := other.Used(m, k, now); got != used[k] && (active.Kind.Stateful() || l.Def().Kind.Stateful()) {
 					t.Fatalf("seed %d step %d: the snapshot has %d used, want %d", seed, step, got, used[k])
 				}
 			}

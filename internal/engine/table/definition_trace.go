@@ -34,7 +34,7 @@ func (l *Limit) periods(buf []period, hash uint64, now int64) []period {
 	history := *l.history.Load()
 	first := 0
 	for i, v := range history {
-		if v.since <= since && v.Kind.stateful() {
+		if v.since <= since && v.Kind.Stateful() {
 			first = i
 		}
 	}
@@ -49,7 +49,7 @@ func (l *Limit) periods(buf []period, hash uint64, now int64) []period {
 
 // appendPeriod skips a definition that leaves the usage as it is.
 func appendPeriod(periods []period, d *Def, since int64) []period {
-	if !d.Kind.stateful() {
+	if !d.Kind.Stateful() {
 		return periods
 	}
 	if n := len(periods); n > 0 {

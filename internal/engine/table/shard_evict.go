@@ -22,7 +22,7 @@ func (t *Table) insertLocked(s *shard, l *Limit, v *version, hash uint64, now in
 		}
 	}
 	if o := s.override(l, hash); o != nil && o.active != nil {
-		if e.gen = overrideGen; !o.active.Kind.stateful() {
+		if e.gen = overrideGen; !o.active.Kind.Stateful() {
 			o.prev = v
 		}
 	}
@@ -234,9 +234,9 @@ func (t *Table) resolveIfDefined(s *shard, i int, now int64) {
 	l := t.limit(e.limit)
 	switch v := t.usageVersionLocked(s, l, e.hash, now); {
 	case v.Kind == Unknown:
-	case v.Kind.stateful():
+	case v.Kind.Stateful():
 		t.refreshLocked(s, i, l, v, now)
-	case l.at(1).Kind.stateful(): // the first definition counted the deltas, so they are kept
+	case l.at(1).Kind.Stateful(): // the first definition counted the deltas, so they are kept
 		if e.gen != overrideGen {
 			t.refreshLocked(s, i, l, l.at(1), now)
 		}

@@ -134,7 +134,7 @@ func (t *Table) weighLocked(s *shard, i int, epoch uint8, now int64) (c victim, 
 	e := &s.entries[i]
 	l := t.limit(e.limit)
 	v := t.usageVersionLocked(s, l, e.hash, now)
-	if !v.Kind.stateful() {
+	if !v.Kind.Stateful() {
 		return victim{cell: i}, false
 	}
 	t.refreshLocked(s, i, l, v, now)

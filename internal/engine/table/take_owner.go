@@ -24,7 +24,7 @@ func (t *Table) PeekCached(l *Limit, hash uint64, now, n int64) Result {
 	}
 	s.mu.Lock()
 	v, i := l.current.Load(), s.find(hash, l.index)
-	if i < 0 || s.entries[i].gen != v.gen || s.entries[i].flags&banned != 0 || !v.Kind.stateful() {
+	if i < 0 || s.entries[i].gen != v.gen || s.entries[i].flags&banned != 0 || !v.Kind.Stateful() {
 		s.mu.Unlock()
 		return t.Peek(l, hash, now, n)
 	}
