@@ -62,7 +62,7 @@ func TestTooManyLimits(t *testing.T) {
 		t.Errorf("a limit of a peer too many: %v", err)
 	}
 	define(t, tab, "1", def(2, second, 1)) // changes are no new limits
-	if got := tab.Stats().Limits; got != 3 {
+	if got := len(*tab.limits.Load()); got != 3 {
 		t.Errorf("%d limits, want 3", got)
 	}
 }

@@ -12,7 +12,6 @@ import (
 
 // A Policy is the part of a limit's definition that strict mode uses.
 type Policy struct {
-	Name   string
 	Burst  int64
 	Near   float64
 	Strict bool
