@@ -25,7 +25,7 @@ var stint = architecture{
 		"internal/config/quantity": 1, "internal/engine/ownership": 1, "docs/picture": 1, "internal/testkit": 1,
 		"internal/security": 1, "internal/daemon/socket": 1, "internal/testkit/tlstest": 1,
 		"internal/engine/breaker": 1, "internal/engine/latency": 1, "internal/callopt": 1, "internal/config/filewatch": 1, "internal/config/yamlfile": 1, "internal/engine/totals": 1,
-		"internal/engine/storeapi": 1, "internal/text/redact": 1, "internal/mistake": 2, "internal/keyform": 2,
+		"internal/engine/storeapi": 1, "internal/engine/wakeup": 1, "internal/text/redact": 1, "internal/mistake": 2, "internal/keyform": 2,
 
 		"internal/route": 1, "internal/engine/keepalive": 1, "internal/config/keyfile": 2, "internal/config/setting": 2,
 

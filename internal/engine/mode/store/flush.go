@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/internal/engine/breaker"
+	"github.com/stint-go/stint/internal/engine/wakeup"
 )
 
 const (
@@ -217,12 +218,7 @@ func (l *Limit) flushKey(ctx context.Context, hash uint64) {
 	}
 }
 
-func (c *Coordinator) wake() {
-	select {
-	case c.wakeup <- struct{}{}:
-	default:
-	}
-}
+func (c *Coordinator) wake() { wakeup.Signal(c.wakeup) }
 
 // Close stops Run, returns the leases and flushes until ctx ends. It returns an error if anything remains
 // unsent. Requests still work afterwards, but new pending writes are dropped.

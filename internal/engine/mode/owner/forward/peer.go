@@ -12,6 +12,7 @@ import (
 
 	"github.com/stint-go/stint/internal/callopt"
 	"github.com/stint-go/stint/internal/engine/breaker"
+	"github.com/stint-go/stint/internal/engine/wakeup"
 )
 
 const (
@@ -83,12 +84,7 @@ func newPeer(f *Forwarder, id uint64) *peer {
 
 func (p *peer) timeout() time.Duration { return p.f.cfg.TimeoutFor(p.id) }
 
-func (p *peer) wake() {
-	select {
-	case p.wakeup <- struct{}{}:
-	default:
-	}
-}
+func (p *peer) wake() { wakeup.Signal(p.wakeup) }
 
 func (p *peer) roundTrip(ctx context.Context, c *call, started int64) error {
 	if err := p.enqueue(c, started); err != nil {
