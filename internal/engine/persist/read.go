@@ -62,7 +62,7 @@ func (r *reader) Limit(l statefile.Limit) error {
 		r.loaded[limit] = l
 	}
 	if def.Shared {
-		r.cfg.Engine.Remember(gossip.Definition(l))
+		r.cfg.Engine.Remember(l)
 	}
 	return nil
 }
@@ -70,11 +70,8 @@ func (r *reader) Limit(l statefile.Limit) error {
 // Part restores the version vector that the following rows reflect.
 func (r *reader) Part(p *statefile.Part) error {
 	clear(r.overrides)
-	part := replica.Part{From: int(p.From), To: int(p.To), Provenance: r.provenance}
+	part := replica.Part{From: int(p.From), To: int(p.To), Vector: slices.Clone(p.Vector), Provenance: r.provenance}
 	r.provenance = nil
-	for _, n := range p.Vector {
-		part.Vector = append(part.Vector, gossip.Known(n))
-	}
 	if part.Provenance == nil {
 		markStandaloneUsage(part.Vector)
 	}

@@ -156,7 +156,7 @@ func (s *Saver) describeLocked(limits []*table.Limit) []statefile.Limit {
 		if name, text, ok := s.cfg.Describe(l); ok {
 			described[i] = statefile.Limit{Name: name, Text: text}
 		} else if d, ok := s.cfg.Engine.Definition(l.ID()); ok {
-			described[i] = statefile.Limit(d)
+			described[i] = d
 		} else {
 			described[i] = s.loaded[l]
 		}
@@ -213,10 +213,7 @@ func (snap *snapshot) addBanLimit(l *table.Limit) {
 // partOf converts a part to the file format. If the version vector is too long, it drops
 // the origins that have been silent longest.
 func partOf(p *replica.Part) statefile.Part {
-	part := statefile.Part{From: uint8(p.From), To: uint8(p.To)}
-	for _, known := range p.Vector {
-		part.Vector = append(part.Vector, statefile.Number(known))
-	}
+	part := statefile.Part{From: uint8(p.From), To: uint8(p.To), Vector: slices.Clone(p.Vector)}
 	if len(part.Vector) > statefile.MaxVector {
 		slices.SortFunc(part.Vector, func(a, b statefile.Number) int { return cmp.Compare(a.Silent, b.Silent) })
 		part.Vector = part.Vector[:statefile.MaxVector]

@@ -37,7 +37,7 @@ func rowsOf(kind string, n int) []Row {
 func fillWith(rows []Row) func(*Writer) error {
 	return func(w *Writer) error {
 		for id := range uint64(4) {
-			w.Limit(Limit{id, "api", "100/min burst=50"})
+			w.Limit(Limit{ID: id, Name: "api", Text: "100/min burst=50"})
 		}
 		for i := range rows {
 			w.Row(&rows[i])

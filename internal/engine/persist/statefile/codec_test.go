@@ -45,7 +45,7 @@ func drawItems(t *rapid.T) []any {
 	items := []any{Header{seed, i64.Draw(t, "wall")}}
 	limits := rapid.IntRange(1, 5).Draw(t, "limits")
 	for id := range limits {
-		items = append(items, Limit{uint64(id), rapid.String().Draw(t, "name"), rapid.String().Draw(t, "text")})
+		items = append(items, Limit{ID: uint64(id), Name: rapid.String().Draw(t, "name"), Text: rapid.String().Draw(t, "text")})
 	}
 	for range rapid.IntRange(0, 40).Draw(t, "rows") {
 		r := Row{Limit: uint64(rapid.IntRange(0, limits-1).Draw(t, "limit")), Hash: u64.Draw(t, "hash")}
@@ -80,7 +80,7 @@ func drawPart(t *rapid.T) Part {
 	p := Part{From: uint8(rapid.IntRange(0, 254).Draw(t, "from"))}
 	p.To = uint8(rapid.IntRange(int(p.From)+1, 255).Draw(t, "to"))
 	for range rapid.IntRange(0, 3).Draw(t, "numbers") {
-		n := Number{rapid.Uint64().Draw(t, "origin"), rapid.Uint64().Draw(t, "number"), rapid.Bool().Draw(t, "doubtful"), rapid.Int64Range(0, 1<<63-1).Draw(t, "silent")}
+		n := Number{Origin: rapid.Uint64().Draw(t, "origin"), Number: rapid.Uint64().Draw(t, "number"), Doubtful: rapid.Bool().Draw(t, "doubtful"), Silent: rapid.Int64Range(0, 1<<63-1).Draw(t, "silent")}
 		p.Vector = append(p.Vector, n)
 	}
 	return p
@@ -99,7 +99,7 @@ func encodeRapid(t *rapid.T, items []any) []byte {
 func TestLargestVector(t *testing.T) {
 	p := Part{0, 64, make([]Number, MaxVector)}
 	for i := range p.Vector {
-		p.Vector[i] = Number{1<<64 - 1, 1<<64 - 1, true, 1<<63 - 1}
+		p.Vector[i] = Number{Origin: 1<<64 - 1, Number: 1<<64 - 1, Doubtful: true, Silent: 1<<63 - 1}
 	}
 	var v recorder
 	if err := decode(encode(t, []any{Header{Seed: seed}, p}), &v); err != nil {
@@ -112,11 +112,11 @@ func TestLargestVector(t *testing.T) {
 func TestExtremes(t *testing.T) {
 	const most, least = 1<<63 - 1, -1 << 63
 	items := []any{
-		Header{seed, least}, Limit{1<<64 - 1, "", ""}, Limit{0, "a", "b"},
+		Header{seed, least}, Limit{ID: 1<<64 - 1, Name: "", Text: ""}, Limit{ID: 0, Name: "a", Text: "b"},
 		Row{Limit: 0, Hash: 1, At: most, Rem: 1<<64 - 1}, Row{Limit: 0, At: least, Counts: [3]int64{least, most, 0}}, Row{Limit: 0, At: most},
 		Row{Limit: 1<<64 - 1, At: 3, Log: []Event{{least, most}, {most, least}, {0, 0}}}, Row{Limit: 1<<64 - 1, At: 3}, Row{Limit: 1<<64 - 1},
 		Register{}, Register{255, 1, 2, 3, 4, 5, 6, true, least, most, least, most, "\x00\xff", least, least},
-		Part{From: 254, To: 255}, Part{0, 1, []Number{{1<<64 - 1, 1<<64 - 1, true, most}, {}}},
+		Part{From: 254, To: 255}, Part{0, 1, []Number{{Origin: 1<<64 - 1, Number: 1<<64 - 1, Doubtful: true, Silent: most}, {}}},
 	}
 	var v recorder
 	if err := decode(encode(t, items), &v); err != nil {
@@ -127,7 +127,7 @@ func TestExtremes(t *testing.T) {
 
 // A repeated definition is written once. Every change is written, including a change back.
 func TestRepeatedLimitIsWrittenOnce(t *testing.T) {
-	a, b, c := Limit{1, "a", "1/s"}, Limit{2, "b", "1/s"}, Limit{1, "a", "2/s"}
+	a, b, c := Limit{ID: 1, Name: "a", Text: "1/s"}, Limit{ID: 2, Name: "b", Text: "1/s"}, Limit{ID: 1, Name: "a", Text: "2/s"}
 	row := Row{Limit: 1, Hash: 5, At: 9}
 	var v recorder
 	if err := decode(encode(t, []any{Header{Seed: seed}, a, b, a, row, c, row, c, a, row}), &v); err != nil {
@@ -142,7 +142,7 @@ func TestChunks(t *testing.T) {
 	items := []any{Header{Seed: seed}}
 	for i := range 40_000 {
 		if i%10_000 == 0 {
-			items = append(items, Limit{uint64(i), long, ""}, Limit{uint64(i + 1), "", long})
+			items = append(items, Limit{ID: uint64(i), Name: long, Text: ""}, Limit{ID: uint64(i + 1), Name: "", Text: long})
 		}
 		items = append(items, Row{Limit: uint64(i / 10_000 * 10_000), Hash: uint64(i), At: int64(i) << 30})
 	}

@@ -131,7 +131,7 @@ func limitThen(item ...byte) []byte {
 func TestRawChunks(t *testing.T) {
 	row := limitThen(itemRow|hasRem|hasLimit, 1, 0, 0, 0, 0, 0, 0, 0, 0, 5)
 	part := []byte{itemPart, 3, 5, 1, 9, 0, 0, 0, 0, 0, 0, 0, 7, 5}
-	want := []any{Header{Seed: seed}, Limit{}, Row{Hash: 1, Rem: 5}, Part{3, 5, []Number{{9, 7, true, 2}}}}
+	want := []any{Header{Seed: seed}, Limit{}, Row{Hash: 1, Rem: 5}, Part{3, 5, []Number{{Origin: 9, Number: 7, Doubtful: true, Silent: 2}}}}
 	var v recorder
 	if err := decode(chunks(row, part), &v); err != nil {
 		t.Fatal(err)

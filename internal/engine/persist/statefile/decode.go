@@ -54,7 +54,7 @@ func (d *decoder) item() error {
 }
 
 func (d *decoder) visitLimit() error {
-	l := Limit{d.fixed(), d.text(), d.text()}
+	l := Limit{ID: d.fixed(), Name: d.text(), Text: d.text()}
 	if d.bad {
 		return nil
 	}

@@ -33,7 +33,7 @@ func FuzzBody(f *testing.F) {
 func FuzzItems(f *testing.F) {
 	all := encode(f, sample())
 	f.Add(all[len(magic)+21 : len(all)-36])
-	f.Add(appendPart(nil, &Part{0, 64, []Number{{1, 2, true, 3}, {4, 5, false, 6}}}))
+	f.Add(appendPart(nil, &Part{0, 64, []Number{{Origin: 1, Number: 2, Doubtful: true, Silent: 3}, {Origin: 4, Number: 5, Doubtful: false, Silent: 6}}}))
 	for i := 3; i <= len(sample()); i += 3 {
 		data := encode(f, sample()[:i])
 		f.Add(data[len(magic)+21 : len(data)-36])

@@ -99,19 +99,19 @@ func withChecksum(data []byte) []byte {
 func sample() []any {
 	return []any{
 		Header{seed, 1_700_000_000_000_000_000},
-		Limit{1, "api", "100/min"},
-		Part{0, 32, []Number{{1 << 63, 700, false, 12}, {9, 0, true, 1<<63 - 1}}},
+		Limit{ID: 1, Name: "api", Text: "100/min"},
+		Part{0, 32, []Number{{Origin: 1 << 63, Number: 700, Doubtful: false, Silent: 12}, {Origin: 9, Number: 0, Doubtful: true, Silent: 1<<63 - 1}}},
 		Row{Limit: 1, Hash: 1 << 63, At: 30_000_000_000, Rem: 2},
 		Row{Limit: 1, Hash: 7, At: -5},
 		Register{Kind: 2, Limit: 1, Hash: 9, Version: 3, Writer: 1 << 62, Open: true, Until: 3_600_000_000_000, Label: "mallory"},
-		Limit{2, "day", "1000/day calendar=day zone=Europe/Paris"},
+		Limit{ID: 2, Name: "day", Text: "1000/day calendar=day zone=Europe/Paris"},
 		Row{Limit: 2, Hash: 7, At: 1_699_999_000_000_000_000, Counts: [3]int64{500, 0, -1}},
-		Limit{3, "log", "10/s algorithm=sliding-log"},
+		Limit{ID: 3, Name: "log", Text: "10/s algorithm=sliding-log"},
 		Row{Limit: 3, Hash: 1, Log: []Event{{-900, 2}, {-30, 1}}},
 		Part{From: 32, To: 64},
 		Row{Limit: 1, Hash: 3, At: 17},
 		Register{Kind: 1, Limit: 1, Hash: 7, Maker: 5, ID: 6, Version: 1, Writer: 5, Open: true, N: 100, Start: -20, Until: 9, Charged: 60, Life: 12},
-		Limit{1, "api", "50/min"},
+		Limit{ID: 1, Name: "api", Text: "50/min"},
 		Row{Limit: 1, Hash: 4, At: 18},
 	}
 }

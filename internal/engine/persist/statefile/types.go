@@ -1,6 +1,10 @@
 package statefile
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/stint-go/stint/gossip"
+)
 
 // [Read] wraps these errors when it rejects an existing file, before it calls the visitor. [Write]
 // can also return ErrForeign.
@@ -21,12 +25,9 @@ type Header struct {
 	Wall int64  // the base of all relative times, in ns since the Unix epoch
 }
 
-// Limit is the definition under which the following rows with its ID were counted.
-type Limit struct {
-	ID   uint64
-	Name string
-	Text string // canonical text form
-}
+// Limit is the definition under which the following rows with its ID were counted. Its Text
+// is in canonical form.
+type Limit = gossip.Definition
 
 // Row is the state of one key. The package does not interpret its values. By convention, At is
 // relative to [Header.Wall] for buckets and log events, and may be negative. For a window, it is the
@@ -47,13 +48,9 @@ type Part struct {
 	Vector   []Number
 }
 
-// Number is the sequence number up to which a Part includes an origin's log.
-type Number struct {
-	Origin   uint64
-	Number   uint64
-	Doubtful bool  // the part may include later records
-	Silent   int64 // ns since the last frame from the origin, ≥ 0
-}
+// Number is the sequence number up to which a Part includes an origin's log. Its Silent is
+// never negative.
+type Number = gossip.Known
 
 // Event is N events of a log at one time.
 type Event struct{ At, N int64 }
