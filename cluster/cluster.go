@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/stint-go/stint/internal/wakeup"
 )
 
 // Cluster is a node's view of the membership and its links to other members. Create
@@ -190,7 +192,7 @@ func (c *Cluster) handleEvent(e Event) {
 		c.cfg.Change(e)
 		c.seeker.memberDown(time.Now())
 		if m.State == Dead {
-			signal(c.seeker.kick)
+			wakeup.Signal(c.seeker.kick)
 		}
 		return
 	}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/stint-go/stint/internal/wakeup"
 )
 
 const (
@@ -75,7 +77,7 @@ func (s *seeker) hint(addr string) {
 		s.hinted = append(s.hinted, addr)
 	}
 	s.mu.Unlock()
-	signal(s.kick)
+	wakeup.Signal(s.kick)
 }
 
 // choose returns the addresses to try now and marks them busy until done: all hints,

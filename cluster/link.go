@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/stint-go/stint/internal/wakeup"
 )
 
 const (
@@ -65,7 +67,7 @@ func (l *link) send(f frame) bool {
 	}
 	l.mu.Unlock()
 	if ok {
-		signal(l.wake)
+		wakeup.Signal(l.wake)
 	}
 	return ok
 }
@@ -92,7 +94,7 @@ func (l *link) refresh() {
 	l.mu.Lock()
 	l.renew = l.open && l.conn != nil && stale(l.conn, l.encrypter.ring.Load())
 	l.mu.Unlock()
-	signal(l.wake)
+	wakeup.Signal(l.wake)
 }
 
 // leave sends what is queued and a leave message, after which run returns. Without
@@ -106,7 +108,7 @@ func (l *link) leave() {
 		l.stop()
 		return
 	}
-	signal(l.wake)
+	wakeup.Signal(l.wake)
 }
 
 // stop makes run return soon, whatever it does.

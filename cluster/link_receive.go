@@ -114,7 +114,6 @@ func (c *Cluster) readFrames(p preamble, peer *peer, conn net.Conn) {
 	r := newFrameReader(conn)
 	for {
 		frame, err := r.next()
-		var size errFrameSize
 		switch {
 		case c.ctx.Err() != nil:
 			return
@@ -125,7 +124,7 @@ func (c *Cluster) readFrames(p preamble, peer *peer, conn net.Conn) {
 			conn.SetWriteDeadline(time.Now().Add(writeTimeout))
 			conn.Write([]byte{byte(answerTaken)})
 			return
-		case errors.As(err, &size):
+		case errors.As(err, new(errFrameSize)):
 			c.peerLog.log(hostOf(conn), "closed a link that sent an oversized frame", "name", p.name, "err", err)
 			return
 		case err != nil:

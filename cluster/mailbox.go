@@ -3,6 +3,8 @@ package cluster
 import (
 	"context"
 	"sync"
+
+	"github.com/stint-go/stint/internal/wakeup"
 )
 
 // mailbox hands functions to one goroutine, in order. Posting never blocks, so
@@ -20,15 +22,7 @@ func (m *mailbox) post(f func()) {
 	m.mu.Lock()
 	m.queue = append(m.queue, f)
 	m.mu.Unlock()
-	signal(m.wake)
-}
-
-// signal wakes the goroutine that receives from wake, which must have a buffer. It never blocks.
-func signal(wake chan<- struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
+	wakeup.Signal(m.wake)
 }
 
 // run calls what is posted until the context ends; what is posted later is

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bufio"
+	"cmp"
 	"crypto/ed25519"
 	"crypto/tls"
 	"errors"
@@ -65,9 +66,7 @@ func (s *encrypter) handshake(conn net.Conn, dialled bool) (*tlsStream, error) {
 	}
 	cfg = harden(cfg, s.proto)
 	if dialled {
-		if cfg.ServerName == "" {
-			cfg.ServerName = hostOf(conn)
-		}
+		cfg.ServerName = cmp.Or(cfg.ServerName, hostOf(conn))
 		out.Conn = tls.Client(under, cfg)
 	} else {
 		out.Conn = tls.Server(under, cfg)
@@ -136,13 +135,12 @@ func CheckTLS(c *tls.Config) error {
 // explain wraps a TLS alert or verification error in the matching one of encryptionErrors.
 func explain(err error) error {
 	var op *net.OpError
-	var verify *tls.CertificateVerificationError
 	switch {
 	case encryptionError(err) != nil:
 		return err
 	case errors.As(err, &op) && op.Op == "remote error": // an alert
 		return fmt.Errorf("%w: %w", errRefusedKey, err)
-	case errors.As(err, &verify):
+	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return fmt.Errorf("%w: %w", errBadCertificate, err)
 	}
 	return err

@@ -106,8 +106,7 @@ func peekResponse(resp *http.Response) []byte {
 
 // peekDocument reads source until it has a whole JSON value, or a bound on denials is reached.
 func peekDocument(source io.ReadCloser) *peekedBody {
-	timeout := time.NewTimer(denialBodyWait)
-	defer timeout.Stop()
+	timeout := time.After(denialBodyWait)
 	buffer := make([]byte, maxDenialBody)
 	body := &peekedBody{ReadCloser: source}
 	for body.err == nil && len(body.data) < len(buffer) && !json.Valid(body.data) {
@@ -115,7 +114,7 @@ func peekDocument(source io.ReadCloser) *peekedBody {
 		select {
 		case <-read.done:
 			body.data, body.err = buffer[:len(body.data)+len(read.data)], read.err
-		case <-timeout.C:
+		case <-timeout:
 			body.ReadCloser = read
 			return body
 		}

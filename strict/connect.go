@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/redis/rueidis"
+
+	"github.com/stint-go/stint/internal/wakeup"
 )
 
 const (
@@ -90,10 +92,7 @@ func (l *link) raiseTimeout(d time.Duration) {
 
 // wake makes monitor check the connection.
 func (l *link) wake() {
-	select {
-	case l.wakeup <- struct{}{}:
-	default:
-	}
+	wakeup.Signal(l.wakeup)
 }
 
 // monitor checks the connection after each failure until it works again.

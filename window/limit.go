@@ -26,6 +26,7 @@
 package window
 
 import (
+	"cmp"
 	"math"
 	"time"
 )
@@ -82,9 +83,7 @@ func NewSliding(events, per int64) Limit {
 // month in a time zone. A nil zone means UTC, and any unit other than [Week] or [Month]
 // means [Day]. Limits compare equal only if they have the same zone pointer.
 func NewCalendar(events int64, unit Calendar, zone *time.Location) Limit {
-	if zone == nil {
-		zone = time.UTC
-	}
+	zone = cmp.Or(zone, time.UTC)
 	if unit != Week && unit != Month {
 		unit = Day
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/internal/engine/breaker"
-	"github.com/stint-go/stint/internal/engine/wakeup"
+	"github.com/stint-go/stint/internal/wakeup"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stint-go/stint/internal/callopt"
 	"github.com/stint-go/stint/internal/engine/breaker"
-	"github.com/stint-go/stint/internal/engine/wakeup"
+	"github.com/stint-go/stint/internal/wakeup"
 )
 
 const (
