@@ -3,6 +3,7 @@
 package main
 
 import (
+	_ "embed"
 	"fmt"
 	"io"
 	"log"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/bench/internal/result"
+	"github.com/stint-go/stint/bench/internal/wrk"
 )
 
 // A plan is the number and length of the rounds. wrk runs for whole seconds.
@@ -32,6 +34,9 @@ var forms = []form{
 	{"wait", 1, `{"limit":"api","key":"KEY","wait":1}`},
 	{"two", 2, `{"takes":[{"limit":"api","key":"KEY"},{"limit":"web","key":"KEY"}]}`},
 }
+
+//go:embed take.lua
+var script string
 
 func main() {
 	serveBaselineIfChild()
@@ -75,9 +80,9 @@ func (p plan) compare(f form, results *result.Log) error {
 		if err != nil {
 			return err
 		}
-		var runs [2]run
+		var runs [2]wrk.Result
 		for _, i := range []int{round % 2, 1 - round%2} {
-			if runs[i], err = wrk(urls[i], f.body, p.length); err != nil {
+			if runs[i], err = wrk.Run(urls[i]+"/v1/take", p.length, script, f.body); err != nil {
 				return err
 			}
 		}
@@ -85,12 +90,12 @@ func (p plan) compare(f form, results *result.Log) error {
 		if err != nil {
 			return err
 		}
-		if got, want := allowed(after)-allowed(before), runs[0].responses*f.takes; got < want || !gossiping(after) {
+		if got, want := allowed(after)-allowed(before), runs[0].Responses*f.takes; got < want || !gossiping(after) {
 			return fmt.Errorf("the daemon allowed %d of %d takes; gossiping: %v", got, want, gossiping(after))
 		}
-		results.Note(f.name, "stint", "rate", "req/s", runs[0].rate)
-		results.Note(f.name, "fixed", "rate", "req/s", runs[1].rate)
-		results.Note(f.name, "stint", "ratio", "x", runs[0].rate/runs[1].rate)
+		results.Note(f.name, "stint", "rate", "req/s", runs[0].Rate)
+		results.Note(f.name, "fixed", "rate", "req/s", runs[1].Rate)
+		results.Note(f.name, "stint", "ratio", "x", runs[0].Rate/runs[1].Rate)
 	}
 	return nil
 }
