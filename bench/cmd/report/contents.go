@@ -57,13 +57,22 @@ var (
 		{label: "`1000/h`", metric: "hour"}, {label: "`100/min`, exhausted", metric: "exhausted"},
 		{label: "`10/s`", metric: "second"}, {label: "`6000/min`, busy", metric: "busy"},
 	}
-	modelledSizes = sizes("n=", 60, 100)
-	replicaSizes  = append(each(ordinarySizes, "", pick{}), each(modelledSizes, " nodes", pick{})...)
-	replicaLoads  = slices.Concat(
-		each(append([]pick{{label: "idle", metric: "idle"}}, ordinaryLimits[:2]...), "", pick{peer: "shared"}),
-		each(ordinaryLimits[:2], ", 900 ms interval", pick{peer: "shared-long"}),
-	)
-	replicaBursts = []pick{{label: "in 20 ms", metric: "burst-20"}, {label: "in 100 ms", metric: "burst-100"}, {label: "in 500 ms", metric: "burst-500"}}
+	ordinaryColumns = []pick{
+		{label: "shared, % of a core", peer: "shared"}, {label: "redis_rate, % of a core", peer: "redis_rate"},
+		{label: "shared ÷ redis_rate", peer: "shared", metric: "-ratio"},
+		{label: "900 ms interval ÷ redis_rate", peer: "shared-long", metric: "-ratio"}, {label: "strict ÷ redis_rate", peer: "strict", metric: "-ratio"},
+	}
+	modelledSizes     = sizes("n=", 60, 100)
+	replicaSizes      = append(each(ordinarySizes, "", pick{}), each(modelledSizes, " nodes", pick{})...)
+	replicaCPU        = slices.Concat(each(ordinarySizes, "", pick{metric: "-cpu"}), each(modelledSizes, " nodes, modelled", pick{metric: "-model"}))
+	replicaLoads      = each(append([]pick{{label: "idle", metric: "idle"}}, ordinaryLimits[:2]...), "", pick{peer: "shared"})
+	longIntervalLoads = each(ordinaryLimits[:2], ", 900 ms interval", pick{peer: "shared-long"})
+	replicaBursts     = []pick{{label: "in 20 ms", metric: "burst-20"}, {label: "in 100 ms", metric: "burst-100"}, {label: "in 500 ms", metric: "burst-500"}}
+
+	socketServices = each([]pick{
+		{label: "no limiter", peer: "none"}, {label: "two constant headers", peer: "headers"},
+		{label: "httprate", peer: "httprate"}, {label: "Stint", peer: "stint"},
+	}, "", pick{scenario: "request"})
 
 	timeAndCPU      = []pick{{label: "time", metric: "time"}, {label: "CPU time", metric: "cpu"}}
 	serviceRequests = []pick{
@@ -80,10 +89,10 @@ var (
 	}
 )
 
-// ordinaryLoads returns each cluster size under each load.
-func ordinaryLoads() (all []pick) {
+// ordinaryLoads returns each of the cluster sizes under each load.
+func ordinaryLoads(clusterSizes []pick) (all []pick) {
 	for _, limit := range ordinaryLimits {
-		all = append(all, each(ordinarySizes, ", "+limit.label, limit)...)
+		all = append(all, each(clusterSizes, ", "+limit.label, limit)...)
 	}
 	return all
 }

@@ -2,7 +2,7 @@
 // a directory, writes the charts there, and writes the tables into Markdown files between the
 // markers <!-- bench:NAME --> and <!-- /bench -->. Run it in the bench directory. The default is:
 //
-//	go run ./cmd/report -results results README.md ../README.md ../docs/reference/performance.md ../docs/reference/layouts.md ../docs/guarantees.md
+//	go run ./cmd/report -results results README.md ../README.md ../docs/reference/performance.md ../docs/guarantees.md
 //
 // A chart or section with no results is left unchanged.
 package main
@@ -21,7 +21,7 @@ import (
 )
 
 // pages are the Markdown files that contain generated tables.
-var pages = []string{"README.md", "../README.md", "../docs/reference/performance.md", "../docs/reference/layouts.md", "../docs/guarantees.md"}
+var pages = []string{"README.md", "../README.md", "../docs/reference/performance.md", "../docs/guarantees.md"}
 
 func main() {
 	results := flag.String("results", "results", "directory to read CSV files from and write charts to")

@@ -94,7 +94,7 @@ func comparedClosely(r result.Row) bool {
 	case "service":
 		return r.Scenario != "modes" // its table has the highest round instead
 	}
-	return r.Suite == "ordinary" || r.Suite == "adapters"
+	return r.Suite == "ordinary" || r.Suite == "adapters" || r.Suite == "socket"
 }
 
 // roundedTo formats x ± noise, both rounded at the first significant digit of the noise.

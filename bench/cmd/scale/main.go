@@ -1,7 +1,7 @@
 // Command scale measures how Stint scales with node count, key count and sync interval, and how
 // many updates a node can apply. It writes scale.csv and scale.txt, with results from a simulation
 // over the real replication log, nodes on an in-memory network, processes on loopback, and the
-// model in docs/reference/performance.md. It takes about three minutes, or seconds with -quick.
+// model in bench/README.md. It takes about three minutes, or seconds with -quick.
 package main
 
 import (
