@@ -195,10 +195,10 @@ func TestProxyMistakes(t *testing.T) {
 	}
 }
 
-// advisedHeaders returns the header that the provider table of docs/go-service.md gives for each
+// advisedHeaders returns the header that the provider table of docs/proxies.md gives for each
 // provider, or "" for the default.
 func advisedHeaders(t *testing.T) map[string]string {
-	guide, err := os.ReadFile("../docs/go-service.md")
+	guide, err := os.ReadFile("../docs/proxies.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -215,7 +215,7 @@ func advisedHeaders(t *testing.T) map[string]string {
 	return headers
 }
 
-// Each case mocks a row of the table in docs/go-service.md. 198.51.100.0/24 stands for a CDN's
+// Each case mocks a row of the table in docs/proxies.md. 198.51.100.0/24 stands for a CDN's
 // networks, and 192.0.2.7 for the service's public address.
 func TestProviders(t *testing.T) {
 	const (
@@ -243,6 +243,7 @@ func TestProviders(t *testing.T) {
 		"Google's Application Load Balancer, IPv6": {google, "2600:2d00:1:1::5", outside, []string{xff, "SENT CLIENT,192.0.2.7"}},
 		"Cloudflare, before Fly.io":                {"172.16.0.0/12", "172.16.0.2", worker, []string{xff, "SENT CLIENT, EDGE, 192.0.2.7", "Fly-Client-IP", "EDGE", "CF-Connecting-IP", "CLIENT"}},
 		"Kubernetes gateway or ingress":            {vpc, balancer, outside, []string{xff, "SENT CLIENT"}},
+		"Kubernetes gateway or ingress, sidecar":   {vpc + " 127.0.0.6/32 ::6/128", "::6", outside, []string{xff, "SENT CLIENT, 10.0.0.4"}},
 		"Kubernetes gateway or ingress, replacing": {vpc, balancer, outside, []string{xff, "CLIENT", "X-Real-IP", "CLIENT"}},
 	}
 	advised := advisedHeaders(t)

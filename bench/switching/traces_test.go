@@ -156,7 +156,7 @@ func stated(t *testing.T, page, prefix string, column int) float64 {
 }
 
 func TestTotals(t *testing.T) {
-	page, err := os.ReadFile("../../docs/switching.md")
+	page, err := os.ReadFile("../../docs/reference/other-limiters.md")
 	must(t, err)
 	var traces []*trace
 	wants := map[string][]int{}

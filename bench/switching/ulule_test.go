@@ -15,7 +15,7 @@ import (
 
 // The page's counterparts of ulule's methods give ulule's answers.
 func TestUluleMethods(t *testing.T) {
-	page, err := os.ReadFile("../../docs/switching.md")
+	page, err := os.ReadFile("../../docs/reference/other-limiters.md")
 	must(t, err)
 	advice := regexp.MustCompile("`Increment` becomes? `(?:Limiter.)?(Take|Charge)`").FindSubmatch(page)
 	if advice == nil {

@@ -52,7 +52,7 @@ func run() error {
 		return err
 	}
 	servers := []*http.Server{
-		{Addr: cmp.Or(os.Getenv("ADDR"), ":8080"), Handler: public, ReadHeaderTimeout: 10 * time.Second},
+		{Addr: cmp.Or(os.Getenv("ADDR"), ":8080"), Handler: withProbes(public), ReadHeaderTimeout: 10 * time.Second},
 		{Addr: cmp.Or(os.Getenv("INTERNAL_ADDR"), ":9090"), Handler: internal, ReadHeaderTimeout: 10 * time.Second},
 	}
 	failed := make(chan error, len(servers))
@@ -70,6 +70,16 @@ func run() error {
 		server.Shutdown(drain) // finishes the open requests; Stop then sends their usage to the peers
 	}
 	return err
+}
+
+// withProbes answers the platform's probes, and passes other requests to next. The service listens
+// only after its node has copied the counts, so it is ready whenever it answers.
+func withProbes(next http.Handler) http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
+	mux.HandleFunc("GET /readyz", func(http.ResponseWriter, *http.Request) {})
+	mux.Handle("/", next)
+	return mux
 }
 
 // publicHandler returns the routes that the load balancer reaches.

@@ -32,7 +32,7 @@ func serve(t *testing.T, node *stint.Node, rule httplimit.Rule) func(when string
 	}
 }
 
-// "Switching a limit off" in docs/go-service.md.
+// "Switching a limit off" in docs/reference/how-to.md.
 func TestSwitchingOff(t *testing.T) {
 	withNode(t, func(node *stint.Node) {
 		limit, cost := stint.PerHour(5).WithName("user"), int64(1)
@@ -52,9 +52,9 @@ func TestSwitchingOff(t *testing.T) {
 	})
 }
 
-// "CORS" in docs/go-service.md must name every header that a script needs from a denial.
+// "CORS" in docs/reference/how-to.md must name every header that a script needs from a denial.
 func TestCORS(t *testing.T) {
-	_, section, _ := strings.Cut(read(t, "../../docs/go-service.md"), "\n## CORS\n")
+	_, section, _ := strings.Cut(read(t, "../../docs/reference/how-to.md"), "\n## CORS\n")
 	section, _, _ = strings.Cut(strings.ToLower(section), "\n## ")
 	withNode(t, func(node *stint.Node) {
 		limited, err := httplimit.New(node, httplimit.Options{Rules: []httplimit.Rule{{Limit: stint.PerHour(1).WithName("api")}}})

@@ -46,7 +46,7 @@ func testClient(t *testing.T, binary, language, program, file string) {
 	defer daemons.Close()
 	daemon, err := daemons.Start(1)
 	must(t, err)
-	code := replace(t, blocks(t, language)[0], "127.0.0.1:8080", daemon.HTTP)
+	code := replace(t, blocks(t, "reference/how-to.md", language)[0], "127.0.0.1:8080", daemon.HTTP)
 	code = strings.NewReplacer("timeout=1", "timeout=60", "timeout(1000)", "timeout(60000)").Replace(code)
 	file = filepath.Join(t.TempDir(), file)
 	run := func(code string) ([]byte, error) {
@@ -71,7 +71,7 @@ func testSecureCluster(t *testing.T, binary string) {
 		cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(binary)+":"+os.Getenv("PATH"))
 		return cmd
 	}
-	steps := blocks(t, "sh")
+	steps := blocks(t, "reference/how-to.md", "sh")
 	if out, err := shell(replace(t, steps[0], "openssl rand -hex 32", "od -An -N16 -tx1 /dev/urandom | tr -d ' '")).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -31,14 +31,14 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// blocks returns the code blocks of a language in docs/reference/how-to.md.
-func blocks(t *testing.T, language string) (code []string) {
+// blocks returns the code blocks of a language in a page of docs.
+func blocks(t *testing.T, page, language string) (code []string) {
 	t.Helper()
-	for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(read(t, "../../docs/reference/how-to.md"), -1) {
+	for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(read(t, "../../docs/"+page), -1) {
 		code = append(code, m[1])
 	}
 	if len(code) == 0 {
-		t.Fatalf("no %s in docs/reference/how-to.md", language)
+		t.Fatalf("no %s in docs/%s", language, page)
 	}
 	return code
 }
@@ -56,7 +56,7 @@ func words(s string) string { return strings.Join(strings.Fields(s), " ") }
 
 func TestGoBlocksAreInThisFile(t *testing.T) {
 	source := words(strings.ReplaceAll(read(t, "howto_test.go"), "testkit.Bubble(", "synctest.Test("))
-	for _, code := range blocks(t, "go") {
+	for _, code := range blocks(t, "testing.md", "go") {
 		if !strings.Contains(source, words(code)) {
 			t.Errorf("no test runs this block:\n%s", code)
 		}
@@ -66,8 +66,8 @@ func TestGoBlocksAreInThisFile(t *testing.T) {
 // The code runs in the modules that have the other libraries.
 func TestSwitchingBlocksAreTested(t *testing.T) {
 	source := words(read(t, "../../bench/switching/recipes_test.go") + read(t, "../adapters/stores_test.go"))
-	for _, rest := range strings.Split(read(t, "../../docs/switching.md"), "```go\n")[1:] {
-		if code, _, _ := strings.Cut(rest, "```"); !strings.Contains(source, words(code)) {
+	for _, code := range append(blocks(t, "switching.md", "go"), blocks(t, "reference/other-limiters.md", "go")...) {
+		if !strings.Contains(source, words(code)) {
 			t.Errorf("no test runs this block:\n%s", code)
 		}
 	}

@@ -1,4 +1,4 @@
-// Package recipes holds the code of docs/go-service.md and docs/deploying.md that the guide's service does not use.
+// Package recipes holds the code of docs/proxies.md and docs/reference/how-to.md that the guide's service does not use.
 package recipes
 
 import (
