@@ -205,7 +205,7 @@ func advisedHeaders(t *testing.T) map[string]string {
 	_, table, _ := strings.Cut(string(guide), "\n| Provider |")
 	table, _, _ = strings.Cut(table, "\n\n")
 	headers := make(map[string]string)
-	for _, row := range strings.Split(table, "\n")[2:] {
+	for _, row := range strings.Split(strings.TrimSpace(table), "\n")[2:] {
 		cells := strings.Split(row[len("| "):], " | ")
 		headers[cells[0]] = ""
 		if quoted, ok := strings.CutPrefix(cells[2], "`"); ok {

@@ -24,16 +24,16 @@ func TestBehindCDN(t *testing.T) {
 		return w
 	}
 
-	i := 0
-	expect(t, 100, 150, func() *httptest.ResponseRecorder {
-		i++
-		return send(service, "192.0.2.1", fmt.Sprint("203.0.113.", i, ", "), "secret")
-	})
 	for client := range 200 {
 		expect(t, 10, 10, func() *httptest.ResponseRecorder {
 			return send(service, fmt.Sprint("203.0.113.", client), "", "secret")
 		})
 	}
+	i := 0
+	expect(t, 100, 150, func() *httptest.ResponseRecorder {
+		i++
+		return send(service, "192.0.2.1", fmt.Sprint("203.0.113.", i, ", "), "secret")
+	})
 	for _, secret := range []string{"", "wrong"} {
 		if got := send(service, "192.0.2.2", "", secret).Code; got != http.StatusForbidden {
 			t.Errorf("a request with the secret %q got %d, want 403", secret, got)
