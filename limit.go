@@ -38,7 +38,7 @@ type Limit struct {
 	// Burst is the most events that a key can consume at once. Zero means Events. It
 	// applies only to [TokenBucket] and [LeakyBucket], and must refill within about 73
 	// years. In [Shared] mode, a burst that refills faster than usage replicates
-	// allows less than the rate; see docs/guarantees.md.
+	// allows less than the rate; see docs/reference/accuracy.md.
 	Burst int64
 	// Algorithm selects how events are counted. The zero value means [TokenBucket], or
 	// [FixedWindow] if Calendar is set.
