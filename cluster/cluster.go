@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
-
-	"github.com/stint-go/stint/internal/wakeup"
 )
 
 // Cluster is a node's view of the membership and its links to other members. Create
@@ -192,7 +190,7 @@ func (c *Cluster) handleEvent(e Event) {
 		c.cfg.Change(e)
 		c.seeker.memberDown(time.Now())
 		if m.State == Dead {
-			wakeup.Signal(c.seeker.kick)
+			signal(c.seeker.kick)
 		}
 		return
 	}

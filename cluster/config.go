@@ -130,9 +130,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	c.ProbeInterval = cmp.Or(c.ProbeInterval, 200*time.Millisecond)
 	c.Forget = cmp.Or(c.Forget, 24*time.Hour)
-	if c.Transport == nil {
-		c.Transport = sockets{}
-	}
+	c.Transport = cmp.Or[Transport](c.Transport, sockets{})
 	if c.Frame == nil {
 		c.Frame = func(uint64, []byte) {}
 	}
@@ -147,9 +145,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Resolver == nil {
 		c.Resolver, _ = c.Transport.(Resolver)
 	}
-	if c.Resolver == nil {
-		c.Resolver = net.DefaultResolver
-	}
+	c.Resolver = cmp.Or[Resolver](c.Resolver, net.DefaultResolver)
 	c.Join = slices.Clone(c.Join)
 	return c, c.validate()
 }

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/stint-go/stint/internal/wakeup"
 )
 
 const (
@@ -77,7 +75,7 @@ func (s *seeker) hint(addr string) {
 		s.hinted = append(s.hinted, addr)
 	}
 	s.mu.Unlock()
-	wakeup.Signal(s.kick)
+	signal(s.kick)
 }
 
 // choose returns the addresses to try now and marks them busy until done: all hints,

@@ -7,8 +7,6 @@ import (
 	"net"
 	"sync"
 	"time"
-
-	"github.com/stint-go/stint/internal/wakeup"
 )
 
 const (
@@ -67,7 +65,7 @@ func (l *link) send(f frame) bool {
 	}
 	l.mu.Unlock()
 	if ok {
-		wakeup.Signal(l.wake)
+		signal(l.wake)
 	}
 	return ok
 }
@@ -94,7 +92,7 @@ func (l *link) refresh() {
 	l.mu.Lock()
 	l.renew = l.open && l.conn != nil && stale(l.conn, l.encrypter.ring.Load())
 	l.mu.Unlock()
-	wakeup.Signal(l.wake)
+	signal(l.wake)
 }
 
 // leave sends what is queued and a leave message, after which run returns. Without
@@ -108,7 +106,7 @@ func (l *link) leave() {
 		l.stop()
 		return
 	}
-	wakeup.Signal(l.wake)
+	signal(l.wake)
 }
 
 // stop makes run return soon, whatever it does.

@@ -3,8 +3,6 @@ package cluster
 import (
 	"context"
 	"sync"
-
-	"github.com/stint-go/stint/internal/wakeup"
 )
 
 // mailbox hands functions to one goroutine, in order. Posting never blocks, so
@@ -22,7 +20,15 @@ func (m *mailbox) post(f func()) {
 	m.mu.Lock()
 	m.queue = append(m.queue, f)
 	m.mu.Unlock()
-	wakeup.Signal(m.wake)
+	signal(m.wake)
+}
+
+// signal wakes the goroutine that receives from wake, which must have a buffer. It never blocks.
+func signal(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
 }
 
 // run calls what is posted until the context ends; what is posted later is

@@ -17,7 +17,7 @@ var grpcUsers = []string{"grpclimit", "envoy", "cmd/stint", "internal/daemon/rls
 var stint = architecture{
 	module: "github.com/stint-go/stint",
 	layers: map[string]int{
-		"internal/saturate": -1, "internal/engine/lockfree": -1, "internal/validate": -1, "internal/engine/expiry": -1, "internal/engine/rolling": -1, "internal/text/escape": -1, "internal/wakeup": -1,
+		"internal/saturate": -1, "internal/engine/lockfree": -1, "internal/validate": -1, "internal/engine/expiry": -1, "internal/engine/rolling": -1, "internal/text/escape": -1,
 
 		"bucket": 0, "window": 0, "gossip": 0,
 
@@ -25,7 +25,7 @@ var stint = architecture{
 		"internal/config/quantity": 1, "internal/engine/ownership": 1, "docs/picture": 1, "internal/testkit": 1,
 		"internal/security": 1, "internal/daemon/socket": 1, "internal/testkit/tlstest": 1,
 		"internal/engine/breaker": 1, "internal/engine/latency": 1, "internal/callopt": 1, "internal/config/filewatch": 1, "internal/config/yamlfile": 1, "internal/engine/totals": 1,
-		"internal/engine/storeapi": 1, "internal/text/redact": 1, "internal/mistake": 2, "internal/keyform": 2,
+		"internal/engine/storeapi": 1, "internal/wakeup": 1, "internal/text/redact": 1, "internal/mistake": 2, "internal/keyform": 2,
 
 		"internal/route": 1, "internal/engine/keepalive": 1, "internal/config/keyfile": 2, "internal/config/setting": 2,
 

@@ -47,7 +47,7 @@ func TestBan(t *testing.T) {
 			if got := tab.Take(l, 7, 5*second, 1); !got.OK || d.Kind != Bucket && got.Remaining != left-1 {
 				t.Errorf("%s: when it is over: %+v, want %d left", name, got, left-1)
 			}
-			if got := tab.bans.Load(); got != 0 {
+			if got := tab.Stats().Bans; got != 0 {
 				t.Errorf("%s: %d bans, want none", name, got)
 			}
 			if i := tab.shards[0].find(7, l.index); tab.shards[0].entries[i].flags&banned != 0 {
@@ -72,8 +72,8 @@ func TestUnban(t *testing.T) {
 	tab.Ban(other, 7, 0, 0) // was not banned
 	tab.Ban(l, 8, 0, 0)
 	tab.Ban(l, 7, hour, hour)
-	if got := tab.Take(l, 7, hour, 1); !got.OK || tab.bans.Load() != 0 {
-		t.Errorf("lifted: %+v, %d bans", got, tab.bans.Load())
+	if got := tab.Take(l, 7, hour, 1); !got.OK || tab.Stats().Bans != 0 {
+		t.Errorf("lifted: %+v, %d bans", got, tab.Stats().Bans)
 	}
 	check(t, tab)
 }
@@ -94,8 +94,8 @@ func TestBansAreBounded(t *testing.T) {
 			t.Errorf("a longer ban: %v", err)
 		}
 		tab.Sweep(3*hour, 1, nil)
-		if err := tab.Ban(l, mix(want), 3*hour, 4*hour); err != nil || tab.bans.Load() != 1 {
-			t.Errorf("after a sweep: %v, %d bans", err, tab.bans.Load())
+		if err := tab.Ban(l, mix(want), 3*hour, 4*hour); err != nil || tab.Stats().Bans != 1 {
+			t.Errorf("after a sweep: %v, %d bans", err, tab.Stats().Bans)
 		}
 		check(t, tab)
 	}
@@ -116,8 +116,8 @@ func TestBanOutlivesAll(t *testing.T) {
 	tab.Take(l, 1001, 0, 1)
 	tab.Ban(l, 1001, 0, hour)
 	tab.Sweep(minutes, 1, nil)
-	if got := tab.Stats(); got.Keys != 0 || tab.bans.Load() != 2 {
-		t.Errorf("%+v and %d bans, want no keys and two bans", got, tab.bans.Load())
+	if got := tab.Stats(); got.Keys != 0 || got.Bans != 2 {
+		t.Errorf("%+v, want no keys and two bans", got)
 	}
 	for hash := range uint64(14) { // full of keys at their limits
 		tab.Take(l, hash, minutes, 10)

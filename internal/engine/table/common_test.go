@@ -162,8 +162,8 @@ func check(t testing.TB, tab *Table) {
 			}
 		}
 	}
-	if bans != int(tab.bans.Load()) {
-		t.Fatalf("counted %d bans, the table says %d", bans, int(tab.bans.Load()))
+	if bans != tab.Stats().Bans {
+		t.Fatalf("counted %d bans, Stats says %d", bans, tab.Stats().Bans)
 	}
 	if keys != tab.Stats().Keys {
 		t.Fatalf("counted %d keys, Stats says %d", keys, tab.Stats().Keys)
