@@ -1,4 +1,4 @@
-# A Go service with an embedded Stint node, such as examples/service:
+# A Go service with an embedded Stint node, such as examples/guide or examples/service:
 #   stint keygen --out stint.keys
 #   nomad var put nomad/jobs/api stint_keys=@stint.keys
 #   nomad job run -var command=/opt/api/v1/service api.nomad.hcl
@@ -36,6 +36,7 @@ job "api" {
 
     network {
       port "http" {}
+      port "internal" {}
       port "gossip" {}
     }
 
@@ -66,10 +67,14 @@ job "api" {
 
       config {
         command = var.command
-        args    = ["-http", ":${NOMAD_PORT_http}"]
+        args    = ["-http", ":${NOMAD_PORT_http}"] # for examples/service
       }
 
       env {
+        # For examples/guide
+        ADDR          = ":${NOMAD_PORT_http}"
+        INTERNAL_ADDR = ":${NOMAD_PORT_internal}"
+
         STINT_GOSSIP    = ":${NOMAD_PORT_gossip}"
         STINT_ADVERTISE = "${NOMAD_ADDR_gossip}"
         STINT_JOIN      = "dnssrv+api-peers.service.consul"
@@ -89,7 +94,7 @@ job "api" {
         memory = 256
       }
 
-      # Must cover the 50 s that the service gives Server.Shutdown and Node.Close. Raise the
+      # Must cover the service's shutdown, which takes up to 50 s in examples/service. Raise the
       # clients' max_kill_timeout too: by default, it caps this at 30 s.
       kill_timeout = "60s"
     }

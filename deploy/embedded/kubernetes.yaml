@@ -1,4 +1,4 @@
-# A Go service with an embedded Stint node, such as examples/service. Set your image, then:
+# A Go service with an embedded Stint node, such as examples/guide or examples/service. Set your image, then:
 #   stint keygen --out stint.keys
 #   kubectl create secret generic api-stint-keys --from-file=stint.keys
 #   kubectl apply -f kubernetes.yaml
@@ -19,7 +19,7 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: api}
     spec:
-      # Must cover preStop, and the 50 s that the service gives Server.Shutdown and Node.Close.
+      # Must cover preStop, and the service's shutdown, which takes up to 50 s in examples/service.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -44,6 +44,7 @@ spec:
             - {name: GOMEMLIMIT, value: 200MiB} # about 80% of the memory limit
           ports:
             - {name: http, containerPort: 8080}
+            - {name: internal, containerPort: 9090} # the guide's status page and metrics
             - {name: gossip, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
           # Node.Ready normally takes a second, but up to 45 s with stale DNS and up to 10 minutes

@@ -72,8 +72,8 @@ func run() error {
 	return err
 }
 
-// withProbes answers the platform's probes, and passes other requests to next. The service listens
-// only after its node has copied the counts, so it is ready whenever it answers.
+// withProbes responds to the platform's probes, and passes other requests to next. The service listens
+// only after its node has copied the counts, so it is ready whenever it responds.
 func withProbes(next http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
