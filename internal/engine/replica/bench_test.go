@@ -51,6 +51,7 @@ func BenchmarkSync(b *testing.B) {
 		}
 		sending += cpuTime() - start
 	}
+	c.run(4 * interval) // receivers delay their last acknowledgement
 	if got := sender.Quiet(); !got {
 		b.Fatal("not all acknowledged")
 	}
