@@ -30,8 +30,8 @@ type modeSamples struct {
 
 // The comments give the measured errors of the quick and sweep samples.
 var modes = []modeSamples{
-	{stint.Shared, samples{sample{20, 5}, sample{120, 3}, sample{1000, 12}}},  // 3.9%, 2.3%
-	{stint.Owner, samples{sample{20, 4.2}, sample{80, 3}, sample{1000, 12}}},  // 3.3%, 2.2%
+	{stint.Shared, samples{sample{20, 5}, sample{120, 3}, sample{1000, 12}}},  // 3.9%, 2.4%
+	{stint.Owner, samples{sample{20, 4.2}, sample{80, 3}, sample{1000, 12}}},  // 3.5% to 3.8%, 2.2% to 2.4%
 	{stint.Strict, samples{sample{10, 1}, sample{20, 4.7}, sample{1000, 12}}}, // 0.45%, 3.7%
 }
 

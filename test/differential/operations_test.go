@@ -218,11 +218,18 @@ func (r *run) operate(s step) {
 		r.log(s, " -> ", got)
 	}
 
+	cannotBorrow := s.action == reserve && got.err == nil && want.ok && !got.ok && r.mayActAsShared(got.decisions[0].Source)
+	if cannotBorrow && want.decisions[0].Delay >= took { // Cancel still refunds all of it
+		// Shared mode denies a reservation that an owner would grant with a delay. If the reference kept
+		// those events, it would count what the caller never got, and the key could not be compared exactly.
+		want.reservation.Cancel()
+		want.ok = false
+	}
+
 	// Across owners, a denied TakeAll takes and refunds. So does a Wait that runs out of time.
 	changed := s.action != peek && (got.ok || want.ok || took > 0 && (s.action == takeAll || s.action == wait))
 	repeats := r.mayRepeat(n, s, took, got)
 	changed = changed || repeats
-	cannotBorrow := s.action == reserve && got.err == nil && want.ok && !got.ok && r.mayActAsShared(got.decisions[0].Source)
 	onBoundary := slices.ContainsFunc(counters, func(c *counter) bool { return r.nearBoundary(c, began, 0) })
 	otherRules := slices.ContainsFunc(counters, (*counter).rulesUncertain)
 	comparable := informed && !repeats && !cannotBorrow && !onBoundary && !otherRules && (got.ok == want.ok || !marginal)

@@ -13,8 +13,8 @@ import (
 // must come to agree, on counts that are off by at most the amounts of those operations.
 func TestSimultaneous(t *testing.T) {
 	for _, m := range []modeSamples{ // with the measured errors of the quick and sweep samples
-		{stint.Shared, samples{sample{4, 16.5}, sample{16, 15}, sample{100, 17}}}, // 14.4%, 12.9%
-		{stint.Owner, samples{sample{4, 1.3}, sample{16, 1}, sample{100, 2.2}}},   // 0.6% to 0.9%, 0.6%
+		{stint.Shared, samples{sample{4, 16.5}, sample{16, 15}, sample{100, 17}}}, // 13.1%, 12.2%
+		{stint.Owner, samples{sample{4, 1.3}, sample{16, 1}, sample{100, 2.2}}},   // 0.6% to 0.9% in both
 	} {
 		t.Run(m.mode.String(), func(t *testing.T) {
 			newEnvironment(t, m.mode).runSample(t, simultaneous, m.samples)
