@@ -3,6 +3,7 @@ package recipes
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net/http"
 	"time"
@@ -38,4 +39,50 @@ func LimitRoutes(node *stint.Node, mux *http.ServeMux, user httplimit.Key) http.
 		}
 	}
 	return httplimit.Must(node, options)(mux)
+}
+
+// LimitUploads returns a handler that passes each body to store, within a daily quota of bytes for each user.
+func LimitUploads(node *stint.Node, user httplimit.Key, store func(io.Reader) (int64, error)) http.Handler {
+	const maxUpload = 10_000_000
+	quota := httplimit.Rule{
+		Limit: stint.PerDay(1_000_000_000).WithName("upload-bytes").WithMode(stint.Owner),
+		Key:   user,
+		Cost: func(r *http.Request) int64 {
+			if r.ContentLength < 0 || r.ContentLength > maxUpload {
+				return maxUpload
+			}
+			return max(r.ContentLength, 1)
+		},
+		Outcome: httplimit.ReportedCost(),
+	}
+	upload := func(w http.ResponseWriter, r *http.Request) {
+		n, err := store(http.MaxBytesReader(w, r.Body, maxUpload)) // n is the number of bytes read
+		httplimit.SetCost(r.Context(), n)
+		if err != nil {
+			http.Error(w, "upload failed", http.StatusBadRequest)
+		}
+	}
+	return httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{quota}})(http.HandlerFunc(upload))
+}
+
+// LimitFormLogin limits the failures of a login handler that responds to a wrong password with 401.
+func LimitFormLogin(node *stint.Node, clientIP httplimit.Key, login http.Handler) http.Handler {
+	email := httplimit.KeyFunc(true, func(r *http.Request) (string, bool) {
+		value := r.PostFormValue("email")
+		return value, value != ""
+	})
+	limited := httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{{
+		Limit:   stint.PerHour(5).WithName("login").WithMode(stint.Owner),
+		Routes:  []string{"POST /login"},
+		Key:     httplimit.Join(clientIP, email.Folded()),
+		Outcome: httplimit.CountStatus(http.StatusUnauthorized).ResetOn(http.StatusOK),
+	}}})
+	return http.NewCrossOriginProtection().Handler(limited(login))
+}
+
+// DenyInPlainText gives denials the body that ulule's middleware sends.
+func DenyInPlainText(options *httplimit.Options) {
+	options.Denied = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "Limit exceeded", http.StatusTooManyRequests)
+	})
 }

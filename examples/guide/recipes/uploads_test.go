@@ -1,0 +1,91 @@
+package recipes
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"testing/iotest"
+	"testing/synctest"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/httplimit"
+)
+
+const (
+	chunked       = -1
+	largestUpload = 10_000_000
+	uploadQuota   = 100 * largestUpload
+)
+
+// endless is a body that never ends, and whose content does not matter.
+type endless struct{}
+
+func (endless) Read(p []byte) (int, error) { return len(p), nil }
+
+// slowUploads returns a function that uploads a body, which takes 1 ms to store.
+func slowUploads(node *stint.Node) func(user string, length int64, body io.Reader) *httptest.ResponseRecorder {
+	h := LimitUploads(node, httplimit.Header("X-User"), func(body io.Reader) (int64, error) {
+		time.Sleep(time.Millisecond)
+		return io.Copy(io.Discard, body)
+	})
+	return func(user string, length int64, body io.Reader) *httptest.ResponseRecorder {
+		w, r := httptest.NewRecorder(), httptest.NewRequest("PUT", "/", body)
+		r.ContentLength = length
+		r.Header.Set("X-User", user)
+		h.ServeHTTP(w, r)
+		return w
+	}
+}
+
+// expectParallel is expect for requests that run at once.
+func expectParallel(t *testing.T, want, n int, request func() *httptest.ResponseRecorder) {
+	t.Helper()
+	var requests sync.WaitGroup
+	responses := make(chan *httptest.ResponseRecorder, n)
+	for range n {
+		requests.Go(func() { responses <- request() })
+	}
+	requests.Wait()
+	expect(t, want, n, func() *httptest.ResponseRecorder { return <-responses })
+}
+
+func TestChunkedUploadsStayWithinQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		upload := slowUploads(open(t))
+		expectParallel(t, 100, 300, func() *httptest.ResponseRecorder { return upload("mallory", chunked, endless{}) })
+		for _, length := range []int64{chunked, largestUpload} {
+			expect(t, 0, 5, func() *httptest.ResponseRecorder { return upload("mallory", length, endless{}) })
+		}
+	})
+}
+
+func TestBanStopsUploadsOfAnyLength(t *testing.T) {
+	node := open(t)
+	upload := slowUploads(node)
+	limit := stint.PerDay(uploadQuota).WithName("upload-bytes").WithMode(stint.Owner)
+	if err := node.Ban(t.Context(), "mallory", limit, time.Hour); err != nil {
+		t.Fatal(err)
+	}
+	for _, length := range []int64{chunked, 0, 1} {
+		expect(t, 0, 1, func() *httptest.ResponseRecorder { return upload("mallory", length, http.NoBody) })
+	}
+}
+
+func TestSmallAndBrokenUploadsCostWhatWasRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		upload := slowUploads(open(t))
+		for range 5 {
+			expectParallel(t, 50, 50, func() *httptest.ResponseRecorder { return upload("ann", chunked, strings.NewReader("small")) })
+		}
+		expect(t, 200, 200, func() *httptest.ResponseRecorder {
+			return upload("ann", largestUpload, io.MultiReader(strings.NewReader("start"), iotest.ErrReader(io.ErrUnexpectedEOF)))
+		})
+		if got := upload("ann", 2*uploadQuota, endless{}).Code; got != http.StatusBadRequest {
+			t.Errorf("an oversized upload got %d, want 400", got)
+		}
+	})
+}
