@@ -3,7 +3,7 @@
 // Redis health and reload errors. The stint command accepts the page's URL as --server, and has
 // the permissions that [Options] gives its requests.
 //
-// The handler authenticates nobody, and the page shows keys and peer addresses. Mount it behind
+// The page shows keys and peer addresses. Use [HandlerWithPassword], or mount [Handler] behind
 // your own authentication.
 package statuspage
 
@@ -19,7 +19,7 @@ import (
 	"github.com/stint-go/stint/rules"
 )
 
-// Options configures [Handler]. The zero value gives a read-only page.
+// Options configures [Handler] and [HandlerWithPassword]. With the zero value, Handler's page is read-only.
 type Options struct {
 	// IsAdmin reports whether a request may look up, list, reset, ban and override keys. It is
 	// called for every request. If it is nil, nobody is an admin. Cross-origin changes from browsers
@@ -37,7 +37,7 @@ type Options struct {
 }
 
 // Handler returns the status page of node. Mount it at any path that ends in a slash, with or
-// without [http.StripPrefix].
+// without [http.StripPrefix]. It checks no credentials; see [HandlerWithPassword].
 func Handler(node *stint.Node, opts Options) (http.Handler, error) {
 	if node == nil {
 		return nil, errors.New("statuspage: node is nil: pass the result of stint.Open")
@@ -49,6 +49,26 @@ func Handler(node *stint.Node, opts Options) (http.Handler, error) {
 		}
 	}
 	return d.EmbeddedPage(orNobody(opts.IsAdmin), orNobody(opts.CanLookUp)), nil
+}
+
+// HandlerWithPassword is like [Handler], but responds with 401 to every request that lacks the
+// password. It accepts HTTP basic authentication under any user name, which browsers prompt for, or the
+// password as a bearer token. If password is empty, it logs a warning and denies everyone.
+//
+// Whoever has the password is an admin, unless opts sets IsAdmin or CanLookUp, which then decide as
+// usual. Guesses are not limited, so use a long, random password.
+func HandlerWithPassword(node *stint.Node, password string, opts Options) (http.Handler, error) {
+	if opts.IsAdmin == nil && opts.CanLookUp == nil {
+		opts.IsAdmin = func(*http.Request) bool { return true }
+	}
+	page, err := Handler(node, opts)
+	if err != nil {
+		return nil, err
+	}
+	if password == "" {
+		cmp.Or(opts.Logger, slog.Default()).Warn("status page has an empty password: denying every request")
+	}
+	return daemon.RequirePassword(password, page), nil
 }
 
 func orNobody(permits func(*http.Request) bool) func(*http.Request) bool {

@@ -1,6 +1,7 @@
 package statuspage_test
 
 import (
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -106,5 +107,71 @@ func TestContentSecurityPolicy(t *testing.T) {
 func TestNilNode(t *testing.T) {
 	if _, err := statuspage.Handler(nil, statuspage.Options{}); err == nil {
 		t.Error("got no error")
+	}
+}
+
+func TestPassword(t *testing.T) {
+	basic := func(user, password string) string {
+		r := httptest.NewRequest("GET", "/", nil)
+		r.SetBasicAuth(user, password)
+		return r.Header.Get("Authorization")
+	}
+	everyone, nobody := func(*http.Request) bool { return true }, func(*http.Request) bool { return false }
+	const secret = "sé:cret"
+	for _, tt := range []struct {
+		password, authorization string
+		opts                    statuspage.Options
+		view, lookUp, change    int
+	}{
+		{secret, basic("admin", secret), statuspage.Options{}, 200, 200, 200},
+		{secret, basic("", secret), statuspage.Options{}, 200, 200, 200},
+		{secret, "bearer " + secret, statuspage.Options{}, 200, 200, 200},
+		{secret, basic("ann", secret), statuspage.Options{CanLookUp: everyone}, 200, 200, 403},
+		{secret, basic("ann", secret), statuspage.Options{IsAdmin: nobody}, 200, 403, 403},
+		{secret, "", statuspage.Options{IsAdmin: everyone}, 401, 401, 401},
+		{secret, secret, statuspage.Options{}, 401, 401, 401},
+		{secret, basic("admin", ""), statuspage.Options{}, 401, 401, 401},
+		{secret, basic("admin", secret+"x"), statuspage.Options{}, 401, 401, 401},
+		{"", "", statuspage.Options{}, 401, 401, 401},
+		{"", basic("", ""), statuspage.Options{}, 401, 401, 401},
+		{"", "Bearer ", statuspage.Options{IsAdmin: everyone}, 401, 401, 401},
+	} {
+		node, err := stint.Open(stint.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer node.Close(t.Context())
+		limit := node.Limiter(stint.PerDay(1).WithName("api"))
+		limit.Allow("k")
+		var logged strings.Builder
+		tt.opts.Logger = slog.New(slog.NewTextHandler(&logged, nil))
+		page, err := statuspage.HandlerWithPassword(node, tt.password, tt.opts)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if warned := strings.Contains(logged.String(), "empty password"); warned != (tt.password == "") {
+			t.Errorf("password %q: logged %q", tt.password, &logged)
+		}
+
+		header := http.Header{"Authorization": {tt.authorization}, "Content-Type": {"application/json"}}
+		for _, path := range []string{"/", "/main.js", "/config.json", "/healthz", "/v1/stats"} {
+			w := expect(t, page, tt.view, "GET", path, "", header)
+			if prompts := strings.HasPrefix(w.Header().Get("WWW-Authenticate"), "Basic "); prompts != (tt.view == 401) {
+				t.Errorf("%s with %q: got the headers %v", path, tt.authorization, w.Header())
+			}
+		}
+		expect(t, page, tt.lookUp, "GET", "/v1/bans", "", header)
+
+		// A browser sends a stored password with another site's requests too.
+		const reset = `{"limit":"api","key":"k"}`
+		crossSite := header.Clone()
+		crossSite.Set("Sec-Fetch-Site", "cross-site")
+		if tt.change == 200 {
+			expect(t, page, 403, "POST", "/v1/reset", reset, crossSite)
+		}
+		expect(t, page, tt.change, "POST", "/v1/reset", reset, header)
+		if allowed := limit.Allow("k").OK; allowed != (tt.change == 200) {
+			t.Errorf("%q: after the reset, allowed = %v", tt.authorization, allowed)
+		}
 	}
 }

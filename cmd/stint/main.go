@@ -71,6 +71,7 @@ http://HOST/debug/stint. The page's statuspage.Options decide which commands wor
   CanLookUp or IsAdmin  peek, usage, bans, overrides
   IsAdmin               ban, unban, reset, override
 
+The password of statuspage.HandlerWithPassword permits them all, by default.
 For a page behind a login, use --token-file or http://USER:PASSWORD@HOST/debug/stint.
 Set the latter in STINT_SERVER, to keep the password out of the process list.
 

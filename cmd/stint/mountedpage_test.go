@@ -150,3 +150,33 @@ func TestMountedPageCredentials(t *testing.T) {
 		}
 	}
 }
+
+func TestPageWithPassword(t *testing.T) {
+	node, _ := embeddedNode(t, statuspage.Options{})
+	page, err := statuspage.HandlerWithPassword(node, "hunter2/+", statuspage.Options{Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	url := mount(t, page)
+	for _, tt := range []struct {
+		server, token string
+		permitted     bool
+	}{
+		{strings.Replace(url, "://", "://admin:hunter2%2F%2B@", 1), "", true},
+		{url, "hunter2/+", true},
+		{strings.Replace(url, "://", "://admin:hunter2@", 1), "", false},
+		{url, "", false},
+	} {
+		t.Setenv("STINT_SERVER", tt.server)
+		t.Setenv("STINT_ADMIN_TOKEN", tt.token)
+		node.AllowN("heavy", pageLimit, node.Peek("heavy", pageLimit).Remaining)
+		want := "check the credentials"
+		if tt.permitted {
+			want = "heavy"
+		}
+		expectOutput(t, "reset --limit api --key heavy", want)
+		if allowed := node.Allow("heavy", pageLimit).OK; allowed != tt.permitted {
+			t.Errorf("%s with the token %q: after the reset, allowed = %v", tt.server, tt.token, allowed)
+		}
+	}
+}

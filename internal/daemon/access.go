@@ -112,6 +112,25 @@ func (d *Daemon) guardProxy(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
+// RequirePassword passes on the requests that have password, as a bearer token or in basic
+// authentication. An empty password matches no request.
+func RequirePassword(password string, next http.Handler) http.Handler {
+	var accepted Tokens
+	accepted.Set(password)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, given, _ := r.BasicAuth()
+		if token, bearer := cutBearer(r.Header.Get("Authorization")); bearer {
+			given = token
+		}
+		if !accepted.Contains(given) {
+			w.Header().Set("WWW-Authenticate", `Basic realm="Stint status page", charset="UTF-8"`)
+			http.Error(w, "the status page's password is missing or wrong", http.StatusUnauthorized)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
 // cutBearer returns value without the Bearer scheme, and reports whether it had that scheme.
 func cutBearer(value string) (token string, found bool) {
 	if scheme, token, ok := strings.Cut(value, " "); ok && strings.EqualFold(scheme, "Bearer") {
