@@ -4,16 +4,17 @@
 //	curl -i -H 'X-Api-Key: acme-key' 127.0.0.1:8080/api/orders
 //	curl -i -d 'email=ann@example.com&password=wrong' 127.0.0.1:8080/login
 //
-// The status page is at http://127.0.0.1:9090/debug/stint/.
+// The login form is at http://127.0.0.1:8080/login, and the status page at http://127.0.0.1:9090/debug/stint/.
 package main
 
 import (
 	"cmp"
 	"context"
-	"crypto/subtle"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"log"
+	"math"
 	"net/http"
 	"net/netip"
 	"os"
@@ -90,8 +91,19 @@ func publicHandler(node *stint.Node, db accounts) (http.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
-	perClient, perUser := limitClients(node, clientIP), limitUsers(node)
-	login, err := newLogin(node, clientIP, db)
+	perClient := httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{
+		{Limit: stint.PerMinute(20_000).WithName("client"), Key: clientIP},
+	}})
+	perUser := limitUsers(node)
+	keys, err := newAPIKeys(node, clientIP, db)
+	if err != nil {
+		return nil, err
+	}
+	formLogin, err := newLogin(node, clientIP, db, http.HandlerFunc(lockedOut))
+	if err != nil {
+		return nil, err
+	}
+	jsonLogin, err := newLogin(node, clientIP, db, nil) // shares the form's counts
 	if err != nil {
 		return nil, err
 	}
@@ -101,23 +113,68 @@ func publicHandler(node *stint.Node, db accounts) (http.Handler, error) {
 	api.HandleFunc("POST /api/exports", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusAccepted) })
 
 	mux := http.NewServeMux()
-	mux.Handle("/api/", authenticate(db, perUser(api)))
-	mux.HandleFunc("POST /login", login.serveForm)
-	mux.HandleFunc("POST /sessions", login.serveJSON)
+	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "Welcome.") })
+	mux.HandleFunc("GET /login", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, loginPage, "Log in.") })
+	sameOrigin := http.NewCrossOriginProtection()
+	mux.Handle("POST /login", sameOrigin.Handler(http.HandlerFunc(formLogin.serveForm)))
+	mux.Handle("POST /sessions", sameOrigin.Handler(http.HandlerFunc(jsonLogin.serveJSON)))
+	mux.Handle("/api/", keys.authenticate(perUser(api)))
 	return perClient(mux), nil
 }
 
-// limitClients returns the middleware that goes outside authentication.
-func limitClients(node *stint.Node, clientIP httplimit.Key) func(http.Handler) http.Handler {
-	return httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{
-		{Limit: stint.PerMinute(20_000).WithName("client"), Key: clientIP},
-		{
-			Limit:   stint.PerMinute(20).WithName("wrong-keys"),
+// apiKeys checks API keys, and locks out an address that guesses them.
+type apiKeys struct {
+	guesses  *httplimit.Checker
+	newWrong *stint.Limiter // allows each wrong key once a minute
+	db       accounts
+}
+
+func newAPIKeys(node *stint.Node, clientIP httplimit.Key, db accounts) (*apiKeys, error) {
+	guesses, err := httplimit.NewChecker(node, httplimit.Options{
+		Rules: []httplimit.Rule{{
+			Limit:   stint.PerMinute(20).WithName("wrong-keys").WithAlgorithm(stint.SlidingLog),
 			Key:     clientIP,
-			Routes:  []string{"/api/"},
 			Outcome: httplimit.CountStatus(http.StatusUnauthorized).WithoutHold(),
-		},
-	}})
+		}},
+		Headers: httplimit.Headers{Dialects: []httplimit.Dialect{httplimit.NoHeaders}}, // or valid callers read "20 left"
+	})
+	newWrong := node.Limiter(stint.PerMinute(1).WithName("new-wrong-key").WithMode(stint.Owner))
+	return &apiKeys{guesses, newWrong, db}, err
+}
+
+// authenticate passes on the requests that have a customer's API key.
+func (k *apiKeys) authenticate(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		key := r.Header.Get("X-Api-Key")
+		if key == "" {
+			http.Error(w, "send an API key", http.StatusUnauthorized)
+			return
+		}
+		attempt, ok := k.guesses.Admit(w, r, "")
+		if !ok {
+			return
+		}
+		c, found, err := k.db.customerWithKey(r.Context(), key)
+		if err == nil && !found && k.isNew(key) {
+			attempt.Finish(http.StatusUnauthorized)
+		}
+		attempt.Finish(http.StatusOK) // only the first Finish counts
+		switch {
+		case err != nil:
+			unavailable(w, err)
+		case !found:
+			http.Error(w, "unknown API key", http.StatusUnauthorized)
+		default:
+			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), customerKey{}, c)))
+		}
+	})
+}
+
+// isNew reports true once a minute for each wrong key, across all replicas.
+func (k *apiKeys) isNew(key string) bool {
+	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(key))) // a wrong key can be a mistyped secret
+	// Allow alone would count each repetition as a denial, so a forgotten job would fire an alert.
+	return k.newWrong.Peek(digest).OK && k.newWrong.Allow(digest).OK
 }
 
 // limitUsers returns the middleware that goes inside authentication.
@@ -143,31 +200,59 @@ type login struct {
 	db       accounts
 }
 
-func newLogin(node *stint.Node, clientIP httplimit.Key, db accounts) (*login, error) {
-	failures := httplimit.CountStatus(http.StatusUnauthorized)
-	attempts, err := httplimit.NewChecker(node, httplimit.Options{Rules: []httplimit.Rule{
-		{
-			Limit:   stint.PerHour(5).WithName("login").WithMode(stint.Owner),
-			Key:     httplimit.Join(clientIP, httplimit.Argument().Folded()),
-			Outcome: failures.ResetOn(http.StatusOK),
-		},
+// newLogin returns a login that responds to a caller who is locked out with denied, or with JSON if that is nil.
+func newLogin(node *stint.Node, clientIP httplimit.Key, db accounts, denied http.Handler) (*login, error) {
+	name, failures := httplimit.Argument().Folded(), httplimit.CountStatus(http.StatusUnauthorized)
+	attempts, err := httplimit.NewChecker(node, httplimit.Options{Denied: denied, Rules: []httplimit.Rule{
+		{Limit: stint.PerHour(5).WithName("login").WithMode(stint.Owner), Key: httplimit.Join(clientIP, name), Outcome: failures.ResetOn(http.StatusOK)},
 		{Limit: stint.PerHour(100).WithName("login-address").WithMode(stint.Owner), Key: clientIP, Outcome: failures},
+		{Limit: stint.PerHour(100).WithName("login-account").WithMode(stint.Owner), Key: name, Outcome: failures},
 	}})
 	return &login{attempts, db}, err
 }
 
-// check reports whether the password is right. If the caller is locked out, check responds with 429.
+// check reports whether the password is right. It responds itself with 429 if the caller is locked out,
+// and with 503 if the database fails.
 func (l *login) check(w http.ResponseWriter, r *http.Request, email, password string) (right, responded bool) {
+	if strings.TrimSpace(email) == "" || password == "" {
+		return false, false
+	}
 	attempt, ok := l.attempts.Admit(w, r, email)
 	if !ok {
 		return false, true
 	}
-	defer attempt.Finish(http.StatusUnauthorized) // only the first Finish counts
-	if right = l.db.passwordMatches(email, password); right {
+	defer attempt.Finish(http.StatusServiceUnavailable) // counts nothing, if the password is never checked
+	right, err := l.db.passwordMatches(r.Context(), email, password)
+	switch {
+	case err != nil:
+		unavailable(w, err)
+		return false, true
+	case right:
 		attempt.Finish(http.StatusOK)
+	default:
+		attempt.Finish(http.StatusUnauthorized)
 	}
 	return right, false
 }
+
+// lockedOut tells a person how long to wait.
+func lockedOut(w http.ResponseWriter, r *http.Request) {
+	message := "This login is blocked."
+	if wait := httplimit.From(r.Context()).Refused().RetryAfter; wait != stint.Never {
+		message = fmt.Sprintf("Too many login attempts. Try again in %.0f min.", math.Ceil(wait.Minutes()))
+	}
+	http.Error(w, message, http.StatusTooManyRequests)
+}
+
+const loginPage = `<!doctype html>
+<title>Log in</title>
+<p>%s</p>
+<form method="post" action="/login">
+<label>E-mail address <input name="email" type="email" required></label>
+<label>Password <input name="password" type="password" required></label>
+<button>Log in</button>
+</form>
+`
 
 func (l *login) serveForm(w http.ResponseWriter, r *http.Request) {
 	right, responded := l.check(w, r, r.PostFormValue("email"), r.PostFormValue("password"))
@@ -176,7 +261,7 @@ func (l *login) serveForm(w http.ResponseWriter, r *http.Request) {
 	case right:
 		http.Redirect(w, r, "/", http.StatusSeeOther) // with your session cookie
 	default:
-		fmt.Fprintln(w, "Wrong e-mail address or password.") // your form again, with status 200
+		fmt.Fprintf(w, loginPage, "Wrong e-mail address or password.") // with status 200
 	}
 }
 
@@ -198,29 +283,14 @@ func (l *login) serveJSON(w http.ResponseWriter, r *http.Request) {
 
 // internalHandler returns the routes for operators and Prometheus.
 func internalHandler(node *stint.Node, password string) (http.Handler, error) {
-	page, err := statuspage.Handler(node, statuspage.Options{
-		IsAdmin: func(*http.Request) bool { return true }, // requirePassword has checked the request
-	})
+	page, err := statuspage.HandlerWithPassword(node, password, statuspage.Options{})
 	if err != nil {
 		return nil, err
 	}
 	mux := http.NewServeMux()
-	mux.Handle("/debug/stint/", requirePassword(password, page))
+	mux.Handle("/debug/stint/", page)
 	mux.Handle("GET /metrics", metrics.Handler(node, nil))
 	return mux, nil
-}
-
-// requirePassword checks HTTP basic authentication, under any user name. If password is empty, it denies everyone.
-func requirePassword(password string, next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, given, _ := r.BasicAuth()
-		if password == "" || subtle.ConstantTimeCompare([]byte(given), []byte(password)) != 1 {
-			w.Header().Set("WWW-Authenticate", `Basic realm="operators"`)
-			http.Error(w, "log in with the service's ADMIN_PASSWORD", http.StatusUnauthorized)
-			return
-		}
-		next.ServeHTTP(w, r)
-	})
 }
 
 type customer struct{ id, plan string }
@@ -232,32 +302,27 @@ func customerOf(r *http.Request) customer {
 	return c
 }
 
-// authenticate responds with 401 unless the request has a customer's API key.
-func authenticate(db accounts, next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c, found := db.customerWithKey(r.Header.Get("X-Api-Key"))
-		if !found {
-			http.Error(w, "unknown API key", http.StatusUnauthorized)
-			return
-		}
-		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), customerKey{}, c)))
-	})
+// unavailable responds to a request for which the database has failed.
+func unavailable(w http.ResponseWriter, err error) {
+	log.Printf("database query failed: %q", err)
+	http.Error(w, "The service is unavailable. Try again in a moment.", http.StatusServiceUnavailable)
 }
 
-// accounts is your database.
+// accounts is your database. An error means that nothing was checked. An unknown key, an unknown
+// name and a wrong password are not errors, or guesses would not count.
 type accounts interface {
-	customerWithKey(apiKey string) (c customer, found bool)
-	passwordMatches(email, password string) bool
+	customerWithKey(ctx context.Context, apiKey string) (c customer, found bool, err error)
+	passwordMatches(ctx context.Context, email, password string) (bool, error)
 }
 
 // demoAccounts has two customers and one login. A real database stores hashes of keys and passwords.
 type demoAccounts struct{}
 
-func (demoAccounts) customerWithKey(apiKey string) (customer, bool) {
+func (demoAccounts) customerWithKey(_ context.Context, apiKey string) (customer, bool, error) {
 	c, found := map[string]customer{"acme-key": {"acme", "free"}, "globex-key": {"globex", "pro"}}[apiKey]
-	return c, found
+	return c, found, nil
 }
 
-func (demoAccounts) passwordMatches(email, password string) bool {
-	return strings.EqualFold(email, "ann@example.com") && password == "right"
+func (demoAccounts) passwordMatches(_ context.Context, email, password string) (bool, error) {
+	return strings.EqualFold(email, "ann@example.com") && password == "right", nil
 }

@@ -8,19 +8,19 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/gin-gonic/gin"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // The lockouts that "Count only failures" states.
 func TestLockoutAfterParallelFailures(t *testing.T) {
 	for algorithm, wantMinutes := range map[stint.Algorithm]int{stint.SlidingLog: 1, stint.TokenBucket: 24} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			h := httplimit.Must(open(t), httplimit.Options{Rules: []httplimit.Rule{{
 				Limit:   stint.PerMinute(20).WithAlgorithm(algorithm).WithName("failures"),
 				Key:     httplimit.Header("X-User"),

@@ -8,11 +8,11 @@ import (
 	"sync"
 	"testing"
 	"testing/iotest"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 const (
@@ -54,7 +54,7 @@ func expectParallel(t *testing.T, want, n int, request func() *httptest.Response
 }
 
 func TestChunkedUploadsStayWithinQuota(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		upload := slowUploads(open(t))
 		expectParallel(t, 100, 300, func() *httptest.ResponseRecorder { return upload("mallory", chunked, endless{}) })
 		for _, length := range []int64{chunked, largestUpload} {
@@ -76,7 +76,7 @@ func TestBanStopsUploadsOfAnyLength(t *testing.T) {
 }
 
 func TestSmallAndBrokenUploadsCostWhatWasRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		upload := slowUploads(open(t))
 		for range 5 {
 			expectParallel(t, 50, 50, func() *httptest.ResponseRecorder { return upload("ann", chunked, strings.NewReader("small")) })
