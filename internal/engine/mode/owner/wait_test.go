@@ -30,7 +30,7 @@ type waitingNode struct {
 	calls     int // 0 means no limit
 }
 
-// simulateWaits exhausts a key, queues the nodes in order, and returns how many calls each
+// simulateWaits exhausts a key, starts the nodes one after another, and returns how many calls each
 // completes in the given number of periods.
 func simulateWaits(def table.Def, periods int64, nodes []waitingNode) []int {
 	c := standalone(nil)
@@ -58,7 +58,7 @@ func simulateWaits(def table.Def, periods int64, nodes []waitingNode) []int {
 	return counts
 }
 
-// A node's share depends neither on its round trip nor on its first position in the queue.
+// A node's share depends neither on its round trip nor on its first position in the order.
 func TestWaitersGetEqualShares(t *testing.T) {
 	for _, roundTrips := range [][]time.Duration{
 		{0, 2}, {2, 0},
