@@ -287,28 +287,34 @@ func TestWaitAllPausesAfterAnUnexpectedDelay(t *testing.T) {
 	})
 }
 
-func TestCanceledWaitAllPassesOnItsPlace(t *testing.T) {
+// Wait books a place in a leaky bucket, and passes it on. WaitAll books none, so a take gets that place.
+func TestCanceledWaiterLosesNoPlace(t *testing.T) {
 	for _, mode := range []string{"shared", "owner", "strict"} {
-		t.Run(mode, func(t *testing.T) {
-			onThreeNodes(t, mode, 0, func(r *nodetest.Rig, nodes []*stint.Node, _ *countingClient) {
-				takes := []stint.Take{takeOf(r, "pace", "1/s algorithm=leaky-bucket burst=10 mode="+mode, 1), takeOf(r, "day", "100/day mode="+mode, 1)}
-				start := time.Now()
-				nodes[0].Allow("k", takes[0].Limit)
-				ctx, cancel := context.WithCancel(r.Context())
-				var first sync.WaitGroup
-				defer first.Wait()
-				first.Go(func() { _ = nodes[0].WaitAll(ctx, takes) })
-				time.Sleep(100 * time.Millisecond)
-				nodes[0].Allow("k", takes[0].Limit) // the place cannot be refunded now
-				time.AfterFunc(100*time.Millisecond, cancel)
-				if err := nodes[0].WaitAll(r.Context(), takes); err != nil || time.Since(start).Round(100*time.Millisecond) != time.Second {
-					t.Errorf("got %v after %v, want the first caller's place after 1s", err, time.Since(start))
-				}
-				if usage, err := nodes[0].Usage(r.Context(), "k", takes[1].Limit); err != nil || usage.Used != 1 {
-					t.Errorf("the quota has usage %d, %v, want 1", usage.Used, err)
-				}
+		for limits, want := range map[int]time.Duration{1: time.Second, 2: 2 * time.Second} {
+			t.Run(fmt.Sprint(mode, "/", limits, " limits"), func(t *testing.T) {
+				onThreeNodes(t, mode, 0, func(r *nodetest.Rig, nodes []*stint.Node, _ *countingClient) {
+					takes := []stint.Take{takeOf(r, "pace", "1/s algorithm=leaky-bucket burst=10 mode="+mode, 1), takeOf(r, "day", "100/day mode="+mode, 1)}
+					start := time.Now()
+					nodes[0].Allow("k", takes[0].Limit)
+					ctx, cancel := context.WithCancel(r.Context())
+					var first sync.WaitGroup
+					defer first.Wait()
+					first.Go(func() { _ = nodes[0].WaitAll(ctx, takes[:limits]) })
+					time.Sleep(100 * time.Millisecond)
+					delay := nodes[0].Allow("k", takes[0].Limit).Delay // a booked place cannot be refunded now
+					if taken := (time.Since(start) + delay).Round(100 * time.Millisecond); taken != 3*time.Second-want {
+						t.Errorf("the take's place is at %v, want %v", taken, 3*time.Second-want)
+					}
+					time.AfterFunc(100*time.Millisecond, cancel)
+					if err := nodes[0].WaitAll(r.Context(), takes[:limits]); err != nil || time.Since(start).Round(100*time.Millisecond) != want {
+						t.Errorf("got %v after %v, want the other place after %v", err, time.Since(start), want)
+					}
+					if usage, err := nodes[0].Usage(r.Context(), "k", takes[1].Limit); err != nil || usage.Used != int64(limits-1) {
+						t.Errorf("the quota has usage %d, %v, want %d", usage.Used, err, limits-1)
+					}
+				})
 			})
-		})
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -12,13 +13,17 @@ import (
 type StoreCall func(ctx context.Context, node, claim string, ttl time.Duration) (lines []string, err error)
 
 // A StoreBoard keeps the claims on one key in a store. It has no claims while the store fails.
+// A claim's text is its ticket, its N and its limit, separated by spaces.
 type StoreBoard struct {
-	ctx  context.Context
-	call StoreCall
+	ctx   context.Context
+	limit fmt.Stringer
+	call  StoreCall
 }
 
-// NewStoreBoard returns a board for the waiter whose context is ctx.
-func NewStoreBoard(ctx context.Context, call StoreCall) *StoreBoard { return &StoreBoard{ctx, call} }
+// NewStoreBoard returns a board for the waiter whose context is ctx. limit is this node's definition.
+func NewStoreBoard(ctx context.Context, limit fmt.Stringer, call StoreCall) *StoreBoard {
+	return &StoreBoard{ctx, limit, call}
+}
 
 // Read implements [Board].
 func (b *StoreBoard) Read() []Claim { return b.exchange(b.ctx, "", "", 0) }
@@ -29,7 +34,7 @@ func (b *StoreBoard) Post(own Claim, ttl time.Duration) []Claim {
 	if ttl < ClaimTTL { // a waiter that gives up must still withdraw the claim
 		ctx = context.WithoutCancel(ctx)
 	}
-	return b.exchange(ctx, strconv.FormatUint(own.Node, 10), fmt.Sprint(own.Ticket, own.N), ttl)
+	return b.exchange(ctx, strconv.FormatUint(own.Node, 10), fmt.Sprintf("%d %d %s", own.Ticket, own.N, b.limit), ttl)
 }
 
 func (b *StoreBoard) exchange(ctx context.Context, node, claim string, ttl time.Duration) (claims []Claim) {
@@ -40,6 +45,9 @@ func (b *StoreBoard) exchange(ctx context.Context, node, claim string, ttl time.
 	for _, line := range lines {
 		var c Claim
 		if _, err := fmt.Sscan(line, &c.Node, &c.Ticket, &c.N); err == nil && c.Ticket >= 0 && c.N > 0 {
+			if fields := strings.SplitN(line, " ", 4); len(fields) == 4 {
+				c.Limit = fields[3]
+			}
 			claims = append(claims, c)
 		}
 	}
