@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"log"
@@ -24,7 +23,7 @@ func TestAccidents(t *testing.T) {
 		accident  func(*service)
 		wrongKeys int64 // the most that it may cost
 	}{
-		"an old key polls": {wrongKeys: 1, accident: func(s *service) {
+		"an old key polls for over a minute": { accident: func(s *service) {
 			repeat(1400, 10, func(int) {
 				s.want(http.StatusUnauthorized, s.get(customerAddress, "old-key"))
 				time.Sleep(500 * time.Millisecond)
@@ -45,13 +44,11 @@ func TestAccidents(t *testing.T) {
 				s.want(http.StatusServiceUnavailable, s.jsonLogin(customerAddress, "ann@example.com", "right"))
 			})
 		}},
-		"an impatient user submits again": {accident: func(s *service) {
-			repeat(120, 1, func(int) {
-				ctx, cancel := context.WithTimeout(s.Context(), 50*time.Millisecond)
-				defer cancel()
-				r := httptest.NewRequestWithContext(ctx, "POST", "/sessions", strings.NewReader(`{"email":"ann@example.com","password":"right"}`))
-				s.want(http.StatusServiceUnavailable, s.send(customerAddress, r))
-			})
+		"the database stalls, and an impatient user submits again": {accident: func(s *service) {
+			repeat(10, 1, func(int) { s.want(http.StatusCreated, s.leavingLogin(customerAddress, "right")) })
+			s.db.stalled.Store(true)
+			defer s.db.stalled.Store(false)
+			repeat(8, 4, func(int) { s.want(http.StatusServiceUnavailable, s.leavingLogin(customerAddress, "right")) })
 		}},
 		"empty forms": {accident: func(s *service) {
 			repeat(300, 10, func(i int) {
@@ -107,6 +104,20 @@ func (s *service) wantUsed(name, key string, most int64) {
 	}
 }
 
+// The keys of a fleet are revoked together. They lock their address out once, and not for as long as they poll.
+func TestManyOldKeys(t *testing.T) {
+	withService(t, func(s *service) {
+		const office = "192.0.2.5"
+		for round := range 7 {
+			repeat(22, 1, func(i int) { s.get(office, fmt.Sprint("old-key", i)) })
+			if got := s.get(office, "acme-key"); round >= 3 { // a minute has passed
+				s.want(http.StatusOK, got)
+			}
+			time.Sleep(20 * time.Second)
+		}
+	})
+}
+
 // Repetitions of an old key must not look like denied traffic, which fires an alert.
 func TestOldKeyCausesNoDenials(t *testing.T) {
 	withService(t, func(s *service) {
@@ -114,13 +125,13 @@ func TestOldKeyCausesNoDenials(t *testing.T) {
 		var allowed, denied int64
 		for _, node := range s.nodes {
 			for _, limit := range node.Stats().Limits {
-				if limit.Name == "new-wrong-key" {
+				if limit.Name == "key-repeats" {
 					allowed, denied = allowed+limit.Allowed, denied+limit.Denied
 				}
 			}
 		}
-		if allowed != 1 || denied != 0 {
-			s.Errorf("new-wrong-key allowed %d events and denied %d, want 1 and 0", allowed, denied)
+		if allowed != 100 || denied != 0 {
+			s.Errorf("key-repeats allowed %d events and denied %d, want 100 and 0", allowed, denied)
 		}
 	})
 }

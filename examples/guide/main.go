@@ -124,9 +124,9 @@ func publicHandler(node *stint.Node, db accounts) (http.Handler, error) {
 
 // apiKeys checks API keys, and locks out an address that guesses them.
 type apiKeys struct {
-	guesses  *httplimit.Checker
-	newWrong *stint.Limiter // allows each wrong key once a minute
-	db       accounts
+	guesses *httplimit.Checker
+	repeats *stint.Limiter // counts the uses of each wrong key, for longer than a lock-out lasts
+	db      accounts
 }
 
 func newAPIKeys(node *stint.Node, clientIP httplimit.Key, db accounts) (*apiKeys, error) {
@@ -138,8 +138,8 @@ func newAPIKeys(node *stint.Node, clientIP httplimit.Key, db accounts) (*apiKeys
 		}},
 		Headers: httplimit.Headers{Dialects: []httplimit.Dialect{httplimit.NoHeaders}}, // or valid callers read "20 left"
 	})
-	newWrong := node.Limiter(stint.PerMinute(1).WithName("new-wrong-key").WithMode(stint.Owner))
-	return &apiKeys{guesses, newWrong, db}, err
+	repeats := node.Limiter(stint.Limit{Name: "key-repeats", Events: 2, Per: 5 * time.Minute, Algorithm: stint.SlidingLog, Mode: stint.Owner})
+	return &apiKeys{guesses, repeats, db}, err
 }
 
 // authenticate passes on the requests that have a customer's API key.
@@ -150,12 +150,14 @@ func (k *apiKeys) authenticate(next http.Handler) http.Handler {
 			http.Error(w, "send an API key", http.StatusUnauthorized)
 			return
 		}
+		ctx, cancel := queryContext(r)
+		defer cancel()
 		attempt, ok := k.guesses.Admit(w, r, "")
 		if !ok {
 			return
 		}
-		c, found, err := k.db.customerWithKey(r.Context(), key)
-		if err == nil && !found && k.isNew(key) {
+		c, found, err := k.db.customerWithKey(ctx, key)
+		if err == nil && !found && k.isNew(ctx, key) {
 			attempt.Finish(http.StatusUnauthorized)
 		}
 		attempt.Finish(http.StatusOK) // only the first Finish counts
@@ -170,11 +172,13 @@ func (k *apiKeys) authenticate(next http.Handler) http.Handler {
 	})
 }
 
-// isNew reports true once a minute for each wrong key, across all replicas.
-func (k *apiKeys) isNew(key string) bool {
+// isNew records a wrong key, and reports whether no replica has seen it in the last five minutes.
+func (k *apiKeys) isNew(ctx context.Context, key string) bool {
 	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(key))) // a wrong key can be a mistyped secret
-	// Allow alone would count each repetition as a denial, so a forgotten job would fire an alert.
-	return k.newWrong.Peek(digest).OK && k.newWrong.Allow(digest).OK
+	// Unlike Allow, Charge records every use, so a key that polls never becomes new again. It also
+	// counts no denials, which would fire an alert.
+	d, err := k.repeats.Charge(ctx, digest, 1)
+	return err != nil || d.OK // one of the two events is left only after the first use
 }
 
 // limitUsers returns the middleware that goes inside authentication.
@@ -217,12 +221,14 @@ func (l *login) check(w http.ResponseWriter, r *http.Request, email, password st
 	if strings.TrimSpace(email) == "" || password == "" {
 		return false, false
 	}
+	ctx, cancel := queryContext(r)
+	defer cancel()
 	attempt, ok := l.attempts.Admit(w, r, email)
 	if !ok {
 		return false, true
 	}
 	defer attempt.Finish(http.StatusServiceUnavailable) // counts nothing, if the password is never checked
-	right, err := l.db.passwordMatches(r.Context(), email, password)
+	right, err := l.db.passwordMatches(ctx, email, password)
 	switch {
 	case err != nil:
 		unavailable(w, err)
@@ -300,6 +306,13 @@ type customerKey struct{}
 func customerOf(r *http.Request) customer {
 	c, _ := r.Context().Value(customerKey{}).(customer)
 	return c
+}
+
+// queryContext returns the context for checking a credential. An error counts as no failure, so a
+// guesser must not be able to cause one by closing its connection. The timeout ends a stalled query
+// before the Checker gives up on its result, and counts it.
+func queryContext(r *http.Request) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(r.Context()), 4*time.Second)
 }
 
 // unavailable responds to a request for which the database has failed.
