@@ -23,7 +23,7 @@ func TestAccidents(t *testing.T) {
 		accident  func(*service)
 		wrongKeys int64 // the most that it may cost
 	}{
-		"an old key polls for over a minute": { accident: func(s *service) {
+		"an old key polls for over a minute": {accident: func(s *service) {
 			repeat(1400, 10, func(int) {
 				s.want(http.StatusUnauthorized, s.get(customerAddress, "old-key"))
 				time.Sleep(500 * time.Millisecond)

@@ -475,3 +475,19 @@ func TestLineWithoutCreditStarvesNobody(t *testing.T) {
 		})
 	}
 }
+
+func TestClaimsAhead(t *testing.T) {
+	early, late := claim(9, 1, 2), claim(1, 7, 3)
+	nd := newNode(early)
+	nd.ahead(1)
+	nd.Join(nd.board, 1)
+	nd.board.Post(late, turns.ClaimTTL)
+	nd.ahead(1)
+	if got := nd.ClaimsAhead(); !slices.Equal(got, []turns.Claim{early}) {
+		t.Errorf("in line: got %v, want %v", got, early)
+	}
+	nd.Leave(nd.board)
+	if got := nd.ClaimsAhead(); !slices.Equal(got, []turns.Claim{early, late}) {
+		t.Errorf("outside the line: got %v, want both", got)
+	}
+}

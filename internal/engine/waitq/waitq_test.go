@@ -279,3 +279,17 @@ func TestQueuesMatchModel(t *testing.T) {
 		})
 	}
 }
+
+func TestAheadLeavesOutATakeInProgress(t *testing.T) {
+	var q waitq.Queues
+	first := join(t, &q, 3, 1)
+	join(t, &q, 5, 2)
+	first.SetTaking(true)
+	check(t, "ahead of the first", q.Ahead(key, 1), 0)
+	check(t, "during the take", q.Ahead(key, latest), 5)
+	q.Book(first, &waitq.Booking{})
+	check(t, "once it is booked", q.Ahead(key, latest), 5)
+	q.Book(first, nil)
+	first.SetTaking(false)
+	check(t, "after a denial", q.Ahead(key, latest), 8)
+}
