@@ -3,6 +3,7 @@ package modes_test
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
@@ -52,21 +53,72 @@ func TestTwoKindsOfCallsShareAKey(t *testing.T) {
 	}
 }
 
-// Callers of each key alone keep a leaky bucket and a log exhausted on ten nodes.
+// Callers of each key alone keep a leaky bucket and a token bucket exhausted on ten nodes. Whether a call for both
+// can starve depends on when the callers arrive, so each pair of keys has its own arrival times.
 func TestWaitAllIsServedBesideALeakyBucket(t *testing.T) {
+	const length, most = 36 * time.Second, 20 * time.Second
+	const leaky, other, both = "a", "b", "ab"
+	callers := []struct {
+		node int
+		keys string
+	}{
+		{9, both}, {1, both}, {0, leaky}, {8, other}, {5, other}, {9, both}, {8, leaky},
+		{2, other}, {6, both}, {5, other}, {8, leaky}, {9, both}, {7, leaky}, {7, both},
+	}
+	// The pairs seed the arrival times. Few of those can starve a call, and these are the likeliest to.
+	pairs := []uint64{0, 1, 9, 13, 19}
+	for i := range testkit.Size[uint64](0, 5, 19) {
+		pairs = append(pairs, 20+i)
+	}
 	for _, mode := range []string{"shared", "owner"} {
-		for pair := range testkit.Size(2, 8, 24) {
-			t.Run(fmt.Sprint(mode, "/", pair), func(t *testing.T) {
-				nodetest.Run(t, func(r *nodetest.Rig) {
-					nodes := r.Cluster(10)
-					a, b := takeOf(r, "a", "4/s algorithm=leaky-bucket mode="+mode, 1), takeOf(r, "b", "4/s algorithm=sliding-log mode="+mode, 1)
+		t.Run(mode, func(t *testing.T) {
+			nodetest.Run(t, func(r *nodetest.Rig) {
+				nodes := r.Cluster(10)
+				a, b := takeOf(r, "a", "4/s algorithm=leaky-bucket mode="+mode, 1), takeOf(r, "b", "4/s mode="+mode, 1)
+				var runs sync.WaitGroup
+				for _, pair := range pairs {
+					a, b := a, b
 					a.Key, b.Key = fmt.Sprint("a", pair), fmt.Sprint("b", pair)
-					longest, _ := longestWaits(r, 14, 30*time.Second, func(ctx context.Context, i int) error {
-						return waitFor(ctx, nodes[i%10], [][]stint.Take{{a, b}, {a}, {b}}[i%3])
+					takes := map[string][]stint.Take{leaky: {a}, other: {b}, both: {a, b}}
+					runs.Go(func() {
+						arrived := make([]bool, len(callers))
+						longest, _ := longestWaits(r, len(callers), length, func(ctx context.Context, i int) error {
+							if !arrived[i] {
+								arrived[i] = true
+								random := rand.New(rand.NewPCG(uint64(i), pair))
+								time.Sleep(time.Duration(random.Int64N(int64(time.Second))))
+							}
+							return waitFor(ctx, nodes[callers[i].node], takes[callers[i].keys])
+						})
+						r.Logf("pair %d: longest wait %v", pair, slices.Max(longest))
+						if slices.Max(longest) > most {
+							r.Errorf("pair %d: the callers' longest waits are %v, want at most %v", pair, longest, most)
+						}
 					})
-					t.Logf("longest wait %v", slices.Max(longest))
-					if slices.Max(longest) > 20*time.Second {
-						t.Errorf("the workers' longest waits are %v, want at most 20s", longest)
+				}
+				runs.Wait()
+			})
+		})
+	}
+}
+
+// A window or log gives each node the same number of events, and not of calls.
+func TestNodesWithSmallAndLargeCallsGetEqualShares(t *testing.T) {
+	sizes := []int64{1, 9} // by node
+	for _, mode := range []string{"shared", "owner", "strict"} {
+		for _, algorithm := range []string{"fixed-window", "sliding-window", "sliding-log"} {
+			t.Run(mode+"/"+algorithm, func(t *testing.T) {
+				onThreeNodes(t, mode, 0, func(r *nodetest.Rig, nodes []*stint.Node, redis *countingClient) {
+					redis.delay.Store(int64(time.Millisecond))
+					take := takeOf(r, "tokens", "40/s algorithm="+algorithm+" mode="+mode, 1)
+					nodes[2].AllowN(take.Key, take.Limit, 40) // or the first worker would take a whole period's events
+					_, served := work(r, len(sizes), 8*time.Second, func(ctx context.Context, i int) error {
+						return nodes[i].Wait(ctx, take.Key, take.Limit, sizes[i])
+					})
+					small, large := int64(served[0])*sizes[0], int64(served[1])*sizes[1]
+					t.Logf("small calls got %d events, and large calls %d", small, large)
+					if min(small, large) <= (small+large)*40/100 {
+						t.Error("want over 40% for each node")
 					}
 				})
 			})
