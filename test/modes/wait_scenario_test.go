@@ -289,7 +289,7 @@ func (s *waitScenario) expectedBounds() waitBounds {
 
 	// A model's call keeps its turn at the requests in the same way, and the second kind of call waits behind it.
 	// A token bucket saves the idle time as burst, but a leaky bucket or a log loses it.
-	// Measured: 38% of the requests under a leaky bucket, and 82% under a log.
+	// Measured: 38% of the requests under a leaky bucket, and 68% under a log, which misses its bound.
 	if s.shape == twoModels {
 		switch s.keys[0].limit.Algorithm {
 		case stint.LeakyBucket:
