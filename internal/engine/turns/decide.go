@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/internal/engine/table"
-	"github.com/stint-go/stint/internal/saturate"
 )
 
 // Facts are what the first waiter of a queue knows when it checks its turn.
@@ -114,11 +113,12 @@ func (f *Facts) tooFastForTurns() bool {
 	if f.Def.Kind != table.Bucket || f.Lag > 0 || f.Disputed {
 		return false
 	}
+	wait, _ := f.Delay(f.Peek)
 	missing := f.Ahead
 	if f.Peek.OK && !f.Leaky() {
 		missing -= f.Peek.Remaining - f.N
 	}
-	lendsToAll := saturate.Add(int64(f.Peek.RetryAfter), f.Def.Bucket.Interval(missing)) <= int64(Lead)
+	lendsToAll := add(wait, time.Duration(f.Def.Bucket.Interval(missing))) <= Lead
 	overflows := f.Peek.ResetAfter == 0 && f.Interval() <= f.Handover
 	return lendsToAll || overflows
 }

@@ -14,9 +14,9 @@ func tokenBucket(perSecond, n int64) turns.Need {
 	return turns.Need{N: n, Def: &table.Def{Kind: table.Bucket, Bucket: bucket.New(perSecond, int64(time.Second), perSecond)}}
 }
 
-func leakyBucket(perSecond int64, alone bool) turns.Need {
+func leakyBucket(perSecond int64, booksAhead bool) turns.Need {
 	need := tokenBucket(perSecond, 1)
-	need.Def.Queue, need.Alone = true, alone
+	need.Def.Queue, need.BooksAhead = true, booksAhead
 	return need
 }
 
@@ -37,14 +37,14 @@ func TestNeed(t *testing.T) {
 		peek              turns.Peek
 		lead, wait, pause time.Duration
 	}{
-		"a window lends nothing":           {fixedWindow(1), denied(15 * ms), 0, 15 * ms, 15 * ms},
-		"a bucket has the events":          {tokenBucket(10, 1), left(1), turns.Lead, 0, 0},
-		"a bucket lends":                   {tokenBucket(10, 1), denied(turns.Lead), turns.Lead, turns.Lead, 0},
-		"wake within the lead":             {tokenBucket(10, 1), denied(100 * ms), turns.Lead, 100 * ms, 90 * ms},
-		"a banned key lends nothing":       {tokenBucket(10, 1), banned, turns.Lead, 15 * ms, 15 * ms},
-		"alone, book a distant place":      {leakyBucket(10, true), left(3), turns.Never, 500 * ms, 0},
-		"alone, wait for room":             {leakyBucket(10, true), turns.Peek{RetryAfter: 100 * ms, ResetAfter: time.Second}, turns.Never, time.Second, 90 * ms},
-		"with other keys, wait until idle": {leakyBucket(10, false), left(3), turns.Lead, 500 * ms, 490 * ms},
+		"a window lends nothing":     {fixedWindow(1), denied(15 * ms), 0, 15 * ms, 15 * ms},
+		"a bucket has the events":    {tokenBucket(10, 1), left(1), turns.Lead, 0, 0},
+		"a bucket lends":             {tokenBucket(10, 1), denied(turns.Lead), turns.Lead, turns.Lead, 0},
+		"wake within the lead":       {tokenBucket(10, 1), denied(100 * ms), turns.Lead, 100 * ms, 90 * ms},
+		"a banned key lends nothing": {tokenBucket(10, 1), banned, turns.Lead, 15 * ms, 15 * ms},
+		"book a distant place":       {leakyBucket(10, true), left(3), turns.Never, 500 * ms, 0},
+		"wait for room":              {leakyBucket(10, true), turns.Peek{RetryAfter: 100 * ms, ResetAfter: time.Second}, turns.Never, time.Second, 90 * ms},
+		"wait until it is empty":     {leakyBucket(10, false), left(3), turns.Lead, 500 * ms, 490 * ms},
 	} {
 		wait, pause := tc.need.Delay(tc.peek)
 		if lead := tc.need.Lead(); lead != tc.lead || wait != tc.wait || pause != tc.pause {
@@ -87,6 +87,8 @@ func TestDecide(t *testing.T) {
 		"a fast bucket lends to all but one event":     {facts{Need: fast, Peek: denied(5 * ms), Ahead: 16}, decision{Outcome: turns.Yield, Wait: 5 * ms, Pause: poll, Claim: true}},
 		"what remains reduces the loan":                {facts{Need: fast, Peek: left(11), Ahead: 30}, proceed},
 		"but not in a leaky bucket":                    {facts{Need: leakyBucket(1000, true), Peek: turns.Peek{OK: true, Remaining: 99, ResetAfter: ms}, Ahead: 30}, decision{Outcome: turns.Yield, Wait: ms, Pause: poll, Claim: true}},
+		"a fast leaky bucket lends to all":             {facts{Need: leakyBucket(1000, true), Peek: turns.Peek{OK: true, ResetAfter: 15 * ms}, Ahead: 5}, decision{Outcome: turns.Proceed, Wait: 15 * ms}},
+		"unless its delay is too long":                 {facts{Need: leakyBucket(1000, true), Peek: turns.Peek{OK: true, ResetAfter: 16 * ms}, Ahead: 5}, decision{Outcome: turns.Yield, Wait: 16 * ms, Pause: poll, Claim: true}},
 		"a full bucket would overflow in the handover": {facts{Need: slow, Peek: full, Ahead: 1, Handover: 200 * ms}, proceed},
 		"the handover is quicker than a refill":        {facts{Need: slow, Peek: full, Ahead: 1, Handover: 199 * ms}, yield},
 		"nodes that can race take turns":               {facts{Need: fast, Peek: left(1), Ahead: 1, Lag: lag}, yield},

@@ -20,9 +20,10 @@ const (
 
 // A Need is the events that a waiter needs of one key.
 type Need struct {
-	N     int64
-	Def   *table.Def // of the key, which may have an override
-	Alone bool       // the waiter needs no other key
+	N   int64
+	Def *table.Def // of the key, which may have an override
+	// BooksAhead lets the waiter take a distant place in a leaky bucket. Otherwise it waits until the bucket is empty.
+	BooksAhead bool
 }
 
 // A Peek is what a key has said about a [Need], in a peek or a denial.
@@ -48,10 +49,7 @@ func (n Need) Interval() time.Duration {
 // Lead returns how long before their use the events may be taken. [Never] means any time.
 func (n Need) Lead() time.Duration {
 	switch {
-	// A place in a leaky bucket cannot be refunded once another node has booked behind it. A waiter that
-	// also needs another key would lose its place whenever that key denies, so it waits until the bucket
-	// is empty instead. See TestWaitAllWastesNoPlaceInALeakyBucket.
-	case n.Leaky() && n.Alone:
+	case n.Leaky() && n.BooksAhead:
 		return Never
 	case n.Interval() > 0:
 		return Lead

@@ -1,6 +1,10 @@
 package turns
 
-import "time"
+import (
+	"time"
+
+	"github.com/stint-go/stint/internal/saturate"
+)
 
 // A State is where a waiter stands at one of its keys.
 type State uint8
@@ -66,6 +70,9 @@ type Part struct {
 	state     State
 	misses    int  // how often released events were gone
 	plentiful bool // see [Decision.Plentiful]
+
+	dueAt     int64 // when its events were expected at the last check, if no node was ahead; otherwise 0
+	overtaken bool  // see [Part.Overtaken]
 }
 
 // State returns the part's state.
@@ -83,8 +90,21 @@ func (p *Part) Apply(e Event) {
 	}
 }
 
-// Observe records what the last check of its turn has shown of the key.
-func (p *Part) Observe(d Decision) { p.plentiful = d.Plentiful }
+// Observe records what a check of its turn has shown of the key. now is in nanoseconds, and positive.
+func (p *Part) Observe(d Decision, now int64) {
+	p.plentiful = d.Plentiful
+	expected := p.dueAt
+	p.dueAt = 0
+	if d.Outcome == Refill {
+		p.dueAt = saturate.Add(now, int64(d.Wait))
+	}
+	if expected != 0 && p.dueAt-expected > int64(time.Millisecond) {
+		p.overtaken = true
+	}
+}
+
+// Overtaken reports whether its wait has grown while it was first in line, because callers that do not queue use the key too.
+func (p *Part) Overtaken() bool { return p.overtaken }
 
 // NeedsPlace reports whether a part that has its turn must stay in the queue to find its events later. joined
 // says whether its node is in the key's line, whose place it would lose. If every part stayed, the users of a

@@ -9,7 +9,7 @@ const ms = time.Millisecond
 
 func partAfter(plentiful bool, events ...Event) *Part {
 	p := new(Part)
-	p.Observe(Decision{Plentiful: plentiful})
+	p.Observe(Decision{Plentiful: plentiful}, 1)
 	for _, e := range events {
 		p.Apply(e)
 	}
@@ -86,6 +86,27 @@ func TestKeepingAPlace(t *testing.T) {
 	} {
 		if needs, patience := tc.part.NeedsPlace(tc.joined), tc.part.Patience(tc.rate); needs != tc.needsPlace || patience != tc.patience {
 			t.Errorf("%s: got %v and %v, want %v and %v", name, needs, patience, tc.needsPlace, tc.patience)
+		}
+	}
+}
+
+func TestOvertaken(t *testing.T) {
+	refill := func(wait time.Duration) Decision { return Decision{Outcome: Refill, Wait: wait} }
+	for name, tc := range map[string]struct {
+		checks []Decision // 10 ms apart
+		want   bool
+	}{
+		"the wait passes":         {[]Decision{refill(50 * ms), refill(40 * ms), refill(30 * ms)}, false},
+		"a millisecond of jitter": {[]Decision{refill(50 * ms), refill(41 * ms)}, false},
+		"the wait grows":          {[]Decision{refill(50 * ms), refill(50 * ms), {Outcome: Proceed}}, true},
+		"a node ahead was served": {[]Decision{refill(50 * ms), {Outcome: Yield, Wait: 40 * ms}, refill(130 * ms)}, false},
+	} {
+		var p Part
+		for i, d := range tc.checks {
+			p.Observe(d, int64(time.Duration(i+1)*10*ms))
+		}
+		if p.Overtaken() != tc.want {
+			t.Errorf("%s: got %v", name, p.Overtaken())
 		}
 	}
 }
