@@ -45,7 +45,7 @@ type Decision struct {
 	Pause   time.Duration // how long to sleep before checking again
 	Claim   bool          // this node must be in line
 
-	// Plentiful reports that the key also has events for such a call on every other node, or for one more.
+	// Plentiful reports that the key has events to spare for one such call per other node, and for at least one.
 	Plentiful bool
 	// Spare is the events left when this waiter passes nodes that are ahead; see [Line.Spare].
 	Spare int64

@@ -13,7 +13,7 @@ type State uint8
 const (
 	New            State = iota // it has not joined the key's queue
 	Queued                      // it is in the queue, and has not had its turn
-	HasTurn                     // it has had its turn, and keeps its place at the front of the queue
+	HasTurn                     // it has had its turn since it joined, and keeps its place at the front
 	Booked                      // it is at the front, and its events are taken
 	Released                    // it has had its turn and left the queue, and will take without another
 	ReleasedBooked              // it was Released, and its events are taken
@@ -30,7 +30,7 @@ const (
 	GetTurn               // [Decide] has returned Proceed
 	Book                  // it has taken its events, or inherited those of the waiter before it
 	Cancel                // it gives its events back
-	Release               // it leaves its events to others, while another key holds the waiter up
+	Release               // it keeps its turn, but leaves its place and events to others until the waiter takes
 	Miss                  // others have taken the events that it released
 	Withdraw              // the waiter has no turn at an earlier key, so it may keep nothing at this one
 	Serve                 // the caller uses the events
@@ -63,7 +63,7 @@ func (s State) IsReleased() bool { return s == Released || s == ReleasedBooked }
 // keeps that key's events from everyone behind it. If it never kept a place, callers of each key alone would
 // starve it; if it always did, a slow key would idle a fast one. So:
 //
-//  1. It releases a place at once if the key is plentiful ([Part.NeedsPlace]).
+//  1. It releases a place at once if it can expect the events without one ([Part.NeedsPlace]).
 //  2. Otherwise it keeps the place for a wait that wastes little of that key ([Part.Patience]).
 //  3. Each time that released events are gone when it needs them, it queues again, with twice the patience.
 type Part struct {
@@ -106,22 +106,25 @@ func (p *Part) Observe(d Decision, now int64) {
 // Overtaken reports whether its wait has grown while it was first in line, because callers that do not queue use the key too.
 func (p *Part) Overtaken() bool { return p.overtaken }
 
-// NeedsPlace reports whether a part that has its turn must stay in the queue to find its events later. joined
-// says whether its node is in the key's line, whose place it would lose. If every part stayed, the users of a
-// common quota with events to spare would queue behind each other's slower keys. See TestWaitAllDoesNotHoldUpOtherKeys.
+// NeedsPlace reports whether a part that has its turn must stay in the queue. It need not at a plentiful key, or
+// the users of a common quota would queue behind each other's slower keys. See TestWaitAllDoesNotHoldUpOtherKeys.
+//
+// Even there it stays if it would lose a booking, if the key has disappointed it before, or if its node has
+// joined the key's line, which means that the key was scarce a moment ago.
 func (p *Part) NeedsPlace(joined bool) bool {
 	return p.state == Booked || !p.plentiful || p.misses > 0 || joined
 }
 
 // Patience returns the longest wait at another key for which the part keeps its place or its events. That is
-// about as long as its own key, which has the rate r, needs for an event.
+// about as long as its own key, which has the rate r, needs for an event. Each attempt compares it with the
+// wait that remains, so time already spent does not count.
 func (p *Part) Patience(r Rate) time.Duration {
 	patience := r.Recovery()
 	// A key with events to spare could serve others meanwhile, and a daily quota would hold them up for
 	// hours. See TestWaitAllDoesNotHoldUpARenewedQuota.
 	switch {
 	case p.plentiful && r.IsQuota():
-		patience = 0
+		patience = Lead
 	case p.plentiful:
 		patience = min(patience, Recheck)
 	}
