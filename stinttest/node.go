@@ -30,7 +30,8 @@ var clusters sync.Map
 // the environment and has no store, so [stint.Strict] limits are unavailable.
 //
 // The test fails if the node listed a [stint.ProblemMistake] at any time, unless the mistake has proved
-// harmless or been corrected. An example is a rule whose key no request has.
+// harmless or been corrected. An example is a rule whose key no request has. A key that only some requests
+// lack is just logged, because those callers may be meant to share a budget.
 func Node(t testing.TB) *stint.Node {
 	t.Helper()
 	return open(t, stint.Config{Name: "node"})
@@ -114,6 +115,10 @@ func open(t testing.TB, cfg stint.Config) *stint.Node {
 	t.Cleanup(func() {
 		t.Helper()
 		for _, m := range mistakes(node) {
+			if m.MayBeMeant {
+				cfg.Logger.Warn("rate limiting may be misconfigured", "cause", m.Cause, "remedy", m.Remedy)
+				continue
+			}
 			t.Errorf("stinttest: rate limiting is misconfigured on %s: %s\n%s", cfg.Name, escape.Line(m.Cause), m.Remedy)
 		}
 		// The counts end with the test, so neither wait to hand them over nor warn of their loss.

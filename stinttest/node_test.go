@@ -7,6 +7,8 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -16,6 +18,7 @@ import (
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
 	"github.com/stint-go/stint/internal/testkit"
+	"github.com/stint-go/stint/rules"
 	"github.com/stint-go/stint/stinttest"
 )
 
@@ -135,6 +138,45 @@ func TestMistakeFailsTheTest(t *testing.T) {
 			time.Sleep(11 * time.Minute)
 		}).want("on node2")
 	})
+}
+
+// Anonymous callers may be meant to share a budget.
+func TestSometimesMissingKeyIsOnlyLogged(t *testing.T) {
+	for name, limit := range map[string]func(*stint.Node) func(http.Handler) http.Handler{
+		"rule": func(node *stint.Node) func(http.Handler) http.Handler {
+			return httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{byUser(stint.PerDay(1))}})
+		},
+		"rules file": func(node *stint.Node) func(http.Handler) http.Handler {
+			file := filepath.Join(t.TempDir(), "rules.yaml")
+			if err := os.WriteFile(file, []byte("limits: {api: 1/day}\nroutes:\n  /: {limits: [api], key: header X-User}\n"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			live, err := rules.Open(node, file, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			limited, err := rules.Middleware(node, live, nil, httplimit.Options{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return limited
+		},
+	} {
+		r := record(t, func(t testing.TB) {
+			service := limit(stinttest.Node(t))(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+			for i := range 20 {
+				req := httptest.NewRequest("GET", "/", nil)
+				req.RemoteAddr = fmt.Sprintf("192.0.2.%d:1", i)
+				if i == 0 {
+					req.Header.Set("X-User", "acme")
+				}
+				service.ServeHTTP(httptest.NewRecorder(), req)
+			}
+		})
+		if r.want(""); !strings.Contains(r.log.String(), "missing from some requests") {
+			t.Errorf("%s: got the log %q, want the mistake in it", name, &r.log)
+		}
+	}
 }
 
 func TestNodeLogsToTheTestAndCloses(t *testing.T) {

@@ -27,6 +27,7 @@ type ID struct {
 type Mistake struct {
 	Cause, Remedy string
 	Over          func() bool // reports that the mistake has ended early; optional
+	MayBeMeant    bool        // a correct program can cause it, so it fails no test
 }
 
 // A Set holds the mistakes of one node or middleware. The zero value is ready to use, and is safe
