@@ -12,6 +12,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -61,13 +62,28 @@ func run(ctx context.Context, out io.Writer, spec string, n int) error {
 		return err
 	}
 	go server.Serve(listener)
-	defer server.Stop()
+	defer stop(server, node, 5*time.Second)
 
 	addr, retry := listener.Addr().String(), new(grpclimit.Client)
 	return errors.Join(
 		call(ctx, out, addr, "plain", n),
 		call(ctx, out, addr, "retrying", n, grpc.WithChainUnaryInterceptor(retry.Unary)),
 	)
+}
+
+// stop lets open calls finish for at most grace, and then cuts them off.
+func stop(server *grpc.Server, node *stint.Node, grace time.Duration) {
+	drained := make(chan struct{})
+	go func() {
+		server.GracefulStop()
+		close(drained)
+	}()
+	select {
+	case <-drained:
+	case <-time.After(grace):
+	}
+	node.Stop()   // settles the calls that are still open
+	server.Stop() // cancels them
 }
 
 // service stands in for your own.
