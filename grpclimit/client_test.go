@@ -11,6 +11,7 @@ import (
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/testkit"
@@ -88,6 +89,9 @@ func TestClientSparesOthersAHopelessCall(t *testing.T) {
 		quota := &errdetails.QuotaFailure{Violations: []*errdetails.QuotaFailure_Violation{{Subject: subject, QuotaId: id}}}
 		return statusError(denied, "quota", 30*time.Second, quota)
 	}
+	named := func(limit string) error {
+		return statusError(denied, "quota", 30*time.Second, &errdetails.ErrorInfo{Metadata: map[string]string{"quota_limit": limit}})
+	}
 	for _, tt := range []struct {
 		name   string
 		err    error
@@ -99,6 +103,10 @@ func TestClientSparesOthersAHopelessCall(t *testing.T) {
 		{"daily cap", violated("", "RequestsPerDayPerProject"), 1, false},
 		{"monthly cap", violated("project:1", "RequestsPerMonth"), 1, false},
 		{"rate limit", violated("", "RequestsPerMinute"), 5, true},
+		{"cap named Daily", violated("", "DailyRequests"), 1, false},
+		{"cap in ErrorInfo", named("defaultPerDayPerProject"), 1, false},
+		{"rate limit in ErrorInfo", named("UnitsPerMinutePerUser"), 5, true},
+		{"zero before a wait", statusError(denied, "", 30*time.Second, &errdetails.RetryInfo{RetryDelay: durationpb.New(0)}), 5, true},
 	} {
 		nodetest.Run(t, func(r *nodetest.Rig) {
 			limiter, calls := r.Standalone().Limiter(stint.PerSecond(50)), 0

@@ -19,15 +19,19 @@ import (
 )
 
 // RetryAfter returns the delay in the RetryInfo of a gRPC error, and whether it has a valid one.
+// If there are several, it returns the first delay that is not zero.
 func RetryAfter(err error) (time.Duration, bool) {
+	said := false
 	for _, detail := range status.Convert(err).Details() {
 		if info, ok := detail.(*errdetails.RetryInfo); ok && info.GetRetryDelay().IsValid() {
-			if wait := info.GetRetryDelay().AsDuration(); wait >= 0 {
+			wait := info.GetRetryDelay().AsDuration()
+			if wait > 0 {
 				return wait, true
 			}
+			said = said || wait == 0
 		}
 	}
-	return 0, false
+	return 0, said
 }
 
 // exhausted returns the error for a denial.
