@@ -57,7 +57,7 @@ func graphQLDenial(resp *http.Response) (wait time.Duration, limited bool) {
 			wait, limited = max(wait, body.refillTime()), true
 		}
 	}
-	if stated, said := statedWait(resp); limited && said {
+	if stated, _ := statedWait(resp); limited && stated > 0 {
 		wait = stated
 	}
 	return wait, limited
@@ -81,14 +81,12 @@ func isGraphQL(resp *http.Response) bool {
 }
 
 // peekResponse returns the start of resp's body and leaves all of it readable. It returns nil for
-// a body that is known to be long, or has neither a length nor the type of a JSON document.
+// a body that is known to be long, or may be a stream.
 func peekResponse(resp *http.Response) []byte {
 	if resp.Body == nil || resp.Body == http.NoBody || resp.ContentLength > maxDenialBody {
 		return nil
 	}
-	media, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
-	mayBeJSON := media == "" || media == "application/json" || media == "application/graphql-response+json"
-	if resp.ContentLength <= 0 && !mayBeJSON {
+	if resp.ContentLength <= 0 && !isDocument(resp) {
 		return nil
 	}
 	body := peekDocument(resp.Body)
@@ -102,6 +100,18 @@ func peekResponse(resp *http.Response) []byte {
 	}
 	data, _ := io.ReadAll(io.LimitReader(unzipped, maxDenialBody)) // only the start was read
 	return data
+}
+
+// isDocument reports whether the type of resp's body is one in which servers explain a denial.
+func isDocument(resp *http.Response) bool {
+	media, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
+	switch media {
+	case "", "application/json", "application/graphql-response+json", "application/problem+json":
+		return true
+	case "text/plain", "text/html":
+		return resp.StatusCode == http.StatusForbidden // no other status depends on its text
+	}
+	return false
 }
 
 // peekDocument reads source until it has a whole JSON value, or a bound on denials is reached.

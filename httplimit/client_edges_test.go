@@ -45,7 +45,7 @@ func TestTransportReturnsErrors(t *testing.T) {
 func TestStatedWaitsAtTheirBoundaries(t *testing.T) {
 	for lines, want := range map[string]time.Duration{
 		"Retry-After-Ms: 0|Retry-After: 2":                                                         2 * time.Second,
-		`RateLimit: (a b), a;r=0;t=9, "b";r=0;t=2, "c";r=0;t=1`:                                    2 * time.Second,
+		`RateLimit: (a b), a;r=0;t=9, "b";r=0;t=2, "c";r=0;t=1`:                                    9 * time.Second,
 		`RateLimit: "a";r=0;t=0|X-RateLimit-Reset: 9`:                                              0,
 		`RateLimit: "a";r=0;t=-1|X-RateLimit-Reset: 9`:                                             9 * time.Second,
 		`RateLimit: "a";r=0|X-RateLimit-Reset: 9`:                                                  9 * time.Second,

@@ -19,9 +19,12 @@ type errorBody struct {
 		Type, Code      string                    // OpenAI
 		Errors          []struct{ Reason string } // Google
 		Details         oneOrMany[struct {
-			RetryDelay string // Google, as is Violations
+			RetryDelay string // Google, as are Violations and Metadata
 			Violations []struct{ QuotaID string }
-			ErrorCode  string `json:"error_code"` // Anthropic
+			Metadata   struct {
+				QuotaLimit string `json:"quota_limit"`
+			}
+			ErrorCode string `json:"error_code"` // Anthropic
 		}]
 	}
 }
@@ -63,7 +66,7 @@ func (b *errorBody) namesRateLimit() bool {
 func (b *errorBody) usedUp() bool {
 	usedUp := b.Error.Type == "insufficient_quota" || b.Error.Code == "insufficient_quota"
 	for _, detail := range b.Error.Details {
-		usedUp = usedUp || detail.ErrorCode == "enforced_spend_limit_reached"
+		usedUp = usedUp || detail.ErrorCode == "enforced_spend_limit_reached" || backoff.IsCap(detail.Metadata.QuotaLimit)
 		for _, v := range detail.Violations {
 			usedUp = usedUp || backoff.IsCap(v.QuotaID)
 		}

@@ -20,7 +20,7 @@ import (
 
 const exhaustedUntil = "X-RateLimit-Remaining: 0|X-RateLimit-Reset: "
 
-// github403 starts a 403 from GitHub, the only one for which an exhausted budget means a denial.
+// github403 starts a 403 from GitHub, for which an exhausted budget means a denial whatever the method.
 const github403 = "403 X-GitHub-Request-Id: 1|"
 
 func TestTransportRateLimited(t *testing.T) {
@@ -39,6 +39,8 @@ func TestTransportRateLimited(t *testing.T) {
 		"429 " + exhaustedUntil + "30" + date:                        30 * time.Second,
 		github403 + exhaustedUntil + "946684830":                     30 * time.Second,
 		"429 X-RateLimit-Remaining: 0.0|X-RateLimit-Reset: 1.5":      1500 * time.Millisecond,
+		`403 RateLimit: "a";r=0;t=7`:                                 7 * time.Second,
+		"403 " + exhaustedUntil + "30":                               30 * time.Second,
 		"503 Retry-After: 2":                                         2 * time.Second,
 		"503":                                                        0,
 
@@ -48,9 +50,7 @@ func TestTransportRateLimited(t *testing.T) {
 		"429 " + exhaustedUntil + "NaN":                      fallback,
 		"429 " + exhaustedUntil + "-5":                       fallback,
 
-		"403":                          none,
-		`403 RateLimit: "a";r=0;t=7`:   none,
-		"403 " + exhaustedUntil + "30": none,
+		"403": none,
 		"403 X-RateLimit-Remaining: 9|X-RateLimit-Reset: 30": none,
 		"403 X-RateLimit-Reset: 30":                          none,
 		"403 Retry-After: soon|" + exhaustedUntil + "soon":   none,
