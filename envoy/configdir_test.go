@@ -119,3 +119,12 @@ func TestLoadDirectoryBounds(t *testing.T) {
 		t.Errorf("oversized file: %v", err)
 	}
 }
+
+func TestLoadNamesAManifest(t *testing.T) {
+	dir := t.TempDir()
+	putFile(t, dir, "a.yaml", "apiVersion: v1\nkind: ConfigMap\ndata:\n  config.yaml: |\n    domain: d\n---\napiVersion: v1\nkind: Service\n")
+	_, err := Load(dir, LoadOptions{})
+	if err == nil || !strings.Contains(err.Error(), "Kubernetes manifest") || strings.Contains(err.Error(), "unknown field") {
+		t.Errorf("got %v, want only that the file is a manifest", err)
+	}
+}

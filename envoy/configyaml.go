@@ -55,6 +55,10 @@ func (p *yamlParser) parseFile(name, text string) {
 	case top.Kind != yaml.MappingNode: // not quoted, because it may be a secret
 		p.fail(p.at(top), "", "expected a mapping with domain and descriptors: keep other files out of this directory")
 		return
+	case yamlfile.IsManifest(top):
+		p.fail(p.at(top), "", "found a Kubernetes manifest, not a rules file: if the rules are in a ConfigMap, "+
+			"save each entry under data to a file, and keep the manifest out of this directory")
+		return
 	case err != nil:
 		p.warn(p.at(err.At), "document", "ignored after the first: %s", err.Text)
 	case second != nil && len(second.Content) > 0 && !yamlfile.IsNull(second.Content[0]):

@@ -11,6 +11,16 @@ import (
 // IsNull reports whether n is null or has no value.
 func IsNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Tag == "!!null" }
 
+// IsManifest reports whether doc has the field that every Kubernetes object has.
+func IsManifest(doc *yaml.Node) bool {
+	for i := 0; doc.Kind == yaml.MappingNode && i < len(doc.Content); i += 2 {
+		if doc.Content[i].Value == "apiVersion" {
+			return true
+		}
+	}
+	return false
+}
+
 // Describe describes an unexpected node for an error message.
 func Describe(n *yaml.Node) string {
 	switch {
