@@ -77,13 +77,14 @@ func TestNamesAreThose(t *testing.T) {
 	}
 }
 
-// Every dashboard panel has a query and a unique ID, and no panels overlap.
+// Every dashboard panel has a query and a unique ID, and no panels overlap. Every query can be
+// narrowed to one cluster.
 func TestDashboard(t *testing.T) {
 	var board struct {
 		Title, UID    string
 		SchemaVersion int
 		Templating    struct {
-			List []struct{ Name, Type string }
+			List []struct{ Name, Type, AllValue string }
 		}
 		Panels []struct {
 			ID      int
@@ -102,6 +103,9 @@ func TestDashboard(t *testing.T) {
 	variables := map[string]bool{"__rate_interval": true}
 	for _, v := range board.Templating.List {
 		variables[v.Name] = true
+		if v.Name == "namespace" && v.AllValue != ".*" {
+			t.Errorf("all namespaces are %q, want .* to match series without the label too", v.AllValue)
+		}
 	}
 	taken, ids := map[[2]int]string{}, map[int]bool{}
 	for _, p := range board.Panels {
@@ -125,6 +129,12 @@ func TestDashboard(t *testing.T) {
 			}
 			if target.RefID == "" || target.LegendFormat == "" || !strings.Contains(target.Expr, `job=~"$job"`) {
 				t.Errorf("panel %q: %+v", p.Title, target)
+			}
+			if strings.Count(target.Expr, `{job=~"$job", namespace=~"$namespace"`) != strings.Count(target.Expr, "{") {
+				t.Errorf("panel %q: a selector ignores the job or the namespace: %s", p.Title, target.Expr)
+			}
+			if strings.Count(target.Expr, "namespace, instance") != strings.Count(target.Expr, "instance") {
+				t.Errorf("panel %q: merges equal instance labels of different namespaces: %s", p.Title, target.Expr)
 			}
 		}
 	}

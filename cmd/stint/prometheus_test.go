@@ -98,7 +98,7 @@ func dashboardQuestions(t *testing.T) (all []string) {
 	if err := json.Unmarshal([]byte(readFile(t, deployed+"grafana/stint.json")), &board); err != nil {
 		t.Fatal(err)
 	}
-	fill := strings.NewReplacer("$__rate_interval", "1m", "$job", "stint", "$limit", "(api|shut)")
+	fill := strings.NewReplacer("$__rate_interval", "1m", "$job", "stint", "$namespace", ".*", "$limit", "(api|shut)")
 	for _, p := range board.Panels {
 		for _, target := range p.Targets {
 			all = append(all, fill.Replace(target.Expr))
