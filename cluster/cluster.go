@@ -186,7 +186,7 @@ func (c *Cluster) handleEvent(e Event) {
 	args := []any{"name", m.Name, "addr", m.Addr, "incarnation", fmt.Sprintf("%016x", m.Incarnation)}
 	c.dropLink(m)
 	if e.Kind == MemberDown {
-		c.cfg.Logger.Info(e.Kind.String(), append(args, "state", m.State.String())...)
+		c.cfg.Logger.Info(e.Kind.String(), append(args, "state", c.loggedState(m))...)
 		c.cfg.Change(e)
 		c.seeker.memberDown(time.Now())
 		if m.State == Dead {
@@ -197,4 +197,15 @@ func (c *Cluster) handleEvent(e Event) {
 	c.cfg.Logger.Info(e.Kind.String(), args...)
 	c.cfg.Change(e)
 	c.startLink(m)
+}
+
+// loggedState returns the state of a member that is down. A closing node accepts no new links, so it can
+// miss the leave message of a peer that stops at the same time, and cannot tell that peer from a dead one.
+func (c *Cluster) loggedState(m Member) string {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if c.closing && m.State == Dead {
+		return "unknown"
+	}
+	return m.State.String()
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -323,4 +324,19 @@ func inOrder(got, want []string) bool {
 		}
 	}
 	return len(want) == 0
+}
+
+func TestMembersThatStopTogetherAreNotLoggedAsDead(t *testing.T) {
+	inBubble(t, func(r *rig) {
+		a, b, c := r.three()
+		var wg sync.WaitGroup
+		wg.Go(func() { a.Close(r.Context()) })
+		wg.Go(func() { b.Close(r.Context()) })
+		wg.Go(func() { c.Close(r.Context()) })
+		wg.Wait()
+		const event, dead = "member down", "state=dead"
+		if n := a.log.count(event, dead) + b.log.count(event, dead) + c.log.count(event, dead); n > 0 {
+			r.Errorf("got %d lines with %s", n, dead)
+		}
+	})
 }
