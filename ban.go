@@ -7,11 +7,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stint-go/stint/cluster"
 	"github.com/stint-go/stint/internal/callopt"
 	"github.com/stint-go/stint/internal/engine/mode/fallback"
 	"github.com/stint-go/stint/internal/engine/mode/local"
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/keyform"
 )
 
 // ErrTooManyBans is returned when the number of bans would exceed a quarter of
@@ -124,4 +126,49 @@ func (n *Node) Bans() []Ban {
 	}
 	slices.SortFunc(bans, func(a, b Ban) int { return cmp.Or(cmp.Compare(a.Limit, b.Limit), cmp.Compare(a.Key, b.Key)) })
 	return bans
+}
+
+func (h keyHost) Bans() []keyform.Ban {
+	n := h.node
+	n.mu.Lock()
+	now := n.now()
+	records := n.engine.Bans(now)
+	n.mu.Unlock()
+	names, members, peerNames := h.limitNames(), n.Members(), make(map[uint64]string)
+	bans := make([]keyform.Ban, len(records))
+	for i, r := range records {
+		if _, asked := peerNames[r.Limit]; !asked && names[r.Limit] == "" {
+			peerNames[r.Limit] = h.peerLimitName(members, r.Limit)
+		}
+		bans[i] = keyform.Ban{Limit: names[r.Limit], PeerLimit: peerNames[r.Limit], Key: r.Label, For: time.Duration(r.Until - now)}
+	}
+	slices.SortFunc(bans, func(a, b keyform.Ban) int {
+		return cmp.Or(cmp.Compare(a.Limit, b.Limit), cmp.Compare(a.PeerLimit, b.PeerLimit), cmp.Compare(a.Key, b.Key))
+	})
+	return bans
+}
+
+// limitNames returns, by ID, the limits that the node has defined or that a rule will define at its first request.
+func (h keyHost) limitNames() map[uint64]string {
+	names := make(map[uint64]string)
+	for _, name := range h.node.keyForms.AllLimits() {
+		names[table.ID(name)] = name
+	}
+	for _, s := range h.node.limits.all() {
+		names[s.table.ID()] = s.name
+	}
+	return names
+}
+
+// peerLimitName returns the name of a limit that a live peer has announced, or "".
+func (h keyHost) peerLimitName(members []Member, id uint64) string {
+	n := h.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, m := range members {
+		if _, announced := n.engine.Announced(m.Incarnation, id); announced && m.State == cluster.Alive.String() {
+			return n.engine.LimitName(id)
+		}
+	}
+	return ""
 }

@@ -268,6 +268,21 @@ func (l *Limiter) Overrides(cursor string, n int) (page []Override, next string,
 	return page, "", nil
 }
 
+func (h keyHost) ForeignOverrides(limit string) (all, ofLimit int) {
+	names, id := h.limitNames(), table.ID(limit)
+	for o := range h.node.engine.Overrides(0, math.MaxUint64) {
+		ifTemporary := replica.Temporary.ID(o.Limit)
+		if names[o.Limit] != "" || names[ifTemporary] != "" || h.node.activeRate(o) == nil {
+			continue
+		}
+		all++
+		if o.Limit == id || ifTemporary == id {
+			ofLimit++
+		}
+	}
+	return all, ofLimit
+}
+
 // SetOverride is [Limiter.SetOverride] for the limit l.
 func (n *Node) SetOverride(ctx context.Context, key string, l, rate Limit, until time.Time) error {
 	return n.limits.limiter(l).SetOverride(ctx, key, rate, until)

@@ -13,8 +13,8 @@ import (
 
 const keyHelp = `
 
-KEY is a user's ID, an address, an API key, or a key or digest that stint top shows. If the
-limit's key has several parts, repeat --key for each.`
+KEY is what the limit counts by, such as a user's ID or an address, or a key or digest that
+stint top shows. If the limit's key has several parts, repeat --key for each.`
 
 // named holds the flags of a subcommand with which a person names a key to a daemon.
 type named struct {
@@ -52,5 +52,11 @@ func (k *named) report(cmd *cobra.Command, out io.Writer, s api.Subject, done, u
 func warn(cmd *cobra.Command, text string) {
 	if text != "" {
 		cmd.PrintErrln("warning:", escape.Line(text))
+	}
+}
+
+func printNotes(cmd *cobra.Command, notes []string) {
+	for _, note := range notes {
+		cmd.PrintErrln("note:", escape.Line(note))
 	}
 }

@@ -148,7 +148,20 @@ type Ban struct {
 	Limit string  `json:"limit"`
 	Key   string  `json:"key"`
 	For   float64 `json:"for"` // seconds remaining
+
+	LimitStatus LimitStatus `json:"limit_status,omitempty"`
+	PeerLimit   string      `json:"peer_limit,omitempty"` // the limit's name, with LimitOnPeers
 }
+
+// A LimitStatus says why a node may not apply a limit. It is empty for the node's own limits.
+type LimitStatus string
+
+// The values of a [LimitStatus].
+const (
+	LimitOnPeers    LimitStatus = "peers_only"   // only other live nodes have the limit
+	LimitUnknown    LimitStatus = "unknown"      // no live node has it
+	LimitNotInRules LimitStatus = "not_in_rules" // a reload has removed it from the rules file
+)
 
 // TopResponse is the response of GET /v1/top.
 type TopResponse struct {

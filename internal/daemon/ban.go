@@ -25,7 +25,7 @@ func (d *Daemon) ban(w http.ResponseWriter, r *http.Request, req *api.BanRequest
 	if note := d.listNote(c.name); note != "" {
 		c.Warn(note)
 	} else {
-		c.warnIfUnused()
+		d.warnIfUnused(c)
 	}
 	return d.changeBans(w, r, "ban", c, c.targets(), func(key string, l stint.Limit) error {
 		return d.node.Ban(c.ctx, key, l, req.For.Duration())
@@ -84,10 +84,19 @@ func (d *Daemon) bans(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return refuse(http.StatusBadRequest, "hide_keys is %q: use true or false", query.Get("hide_keys"))
 	}
-	bans := d.node.Bans()
+	bans, removed := d.forms.Bans(), d.removedFromRules()
 	all := []api.Ban{}
 	for _, b := range bans[:min(n, len(bans))] {
-		all = append(all, api.Ban{Limit: b.Limit, Key: d.listedKey(b.Key, b.Limit, hide), For: api.Seconds(b.For)})
+		ban := api.Ban{Limit: b.Limit, PeerLimit: b.PeerLimit, Key: d.listedKey(b.Key, b.Limit, hide), For: api.Seconds(b.For)}
+		switch {
+		case b.PeerLimit != "":
+			ban.LimitStatus = api.LimitOnPeers
+		case b.Limit == "":
+			ban.LimitStatus = api.LimitUnknown
+		case removed[b.Limit]:
+			ban.LimitStatus = api.LimitNotInRules
+		}
+		all = append(all, ban)
 	}
 	return succeed(w, api.BansResponse{Bans: all})
 }

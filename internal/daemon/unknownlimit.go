@@ -6,6 +6,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/config/yamlfile"
+	"github.com/stint-go/stint/internal/keyform"
 )
 
 // unknownLimitError is [stint.ErrUnknownLimit] with a hint in place of its general advice.
@@ -27,4 +28,20 @@ func (d *Daemon) unknownLimit(name string) error {
 	}
 	slices.Sort(names)
 	return fmt.Errorf("limit %q: %w", name, unknownLimitError{yamlfile.OneOf(name, names)})
+}
+
+// removedFromRules returns the limits that only an earlier version of the rules file had. The node keeps them defined.
+func (d *Daemon) removedFromRules() map[string]bool {
+	if d.rules == nil {
+		return nil
+	}
+	inCode := func(use keyform.Use) bool { return use.Base == "" }
+	removed := map[string]bool{}
+	for _, name := range d.forms.AllLimits() {
+		removed[name] = !slices.ContainsFunc(d.forms.Uses(name), inCode)
+	}
+	for _, l := range d.rules.Set().Limits() {
+		delete(removed, l.Name)
+	}
+	return removed
 }

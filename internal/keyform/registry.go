@@ -2,6 +2,7 @@ package keyform
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -28,6 +29,19 @@ type Node interface {
 	// Override returns the end of a key's temporary or regular override, and reports whether it has one.
 	// The end is zero if the override is permanent.
 	Override(limit, key string, temporary bool) (until time.Time, found bool)
+	// Bans returns the active bans, sorted by limit and key.
+	Bans() []Ban
+	// ForeignOverrides returns how many active overrides belong to limits that the node has neither defined
+	// nor a use for, and how many of those belong to the given one. It reads every override.
+	ForeignOverrides(limit string) (all, ofLimit int)
+}
+
+// A Ban is a stint.Ban that also names a limit which the node has not defined.
+type Ban struct {
+	Limit     string // empty if the node has neither a definition nor a use of the limit
+	PeerLimit string // if Limit is empty, the name under which a live peer defines it, if any does
+	Key       string
+	For       time.Duration
 }
 
 // A Registry holds the uses of one node's limits. The zero value is ready to use, and is safe for
@@ -64,6 +78,13 @@ func (r *Registry) Limits() (names []string) {
 		}
 	}
 	return names
+}
+
+// AllLimits is [Registry.Limits] with callers' own.
+func (r *Registry) AllLimits() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Keys(r.uses))
 }
 
 // Uses returns the uses of a limit. The caller must not modify them.

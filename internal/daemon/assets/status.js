@@ -5,7 +5,7 @@ import { find, formatDuration, formatError, formatNumber, printable, renderList,
 import { lookUp } from './lookup.js';
 
 /**
- * @import {Config, Member, Problems, Stats, Target, Top} from './api.js'
+ * @import {Ban, Config, Member, Problems, Stats, Target, Top} from './api.js'
  * @import {Label} from './dom.js'
  */
 
@@ -101,14 +101,26 @@ export async function refreshBans({ bans: total }, { list_bans: permitted, read_
   nextBansPoll = performance.now() + MANY_BANS_POLL_MS;
   try {
     const { bans } = await get('bans', { n: `${MAX_BANS}`, hide_keys: 'true' });
-    renderKeys('#ban-list', bans, readOnly, (ban) => formatDuration(ban.for));
+    renderKeys('#ban-list', bans, readOnly, (ban) => formatDuration(ban.for), describeLimitOf);
     const more = `Showing the first ${MAX_BANS} of ${formatNumber(total)}. The command "stint bans" lists them all.`;
-    setText(find('#ban-note'), total > MAX_BANS ? more : '');
+    const marked = 'A marked limit was renamed or removed, so its ban denies nothing here, unless this node has yet to use that limit.';
+    const notes = [bans.some((ban) => ban.limit_status) ? marked : '', total > MAX_BANS ? more : ''];
+    setText(find('#ban-note'), notes.join(' ').trim());
   } catch (error) {
     find('#ban-list').replaceChildren();
     setText(find('#ban-note'), formatError(error), 'bad');
   }
   section.hidden = false;
+}
+
+/**
+ * @param {Ban} ban
+ * @returns {Label}
+ */
+function describeLimitOf({ limit, limit_status: status, peer_limit: peerLimit = '' }) {
+  if (status === 'peers_only') return [`${printable(peerLimit)} (only on other nodes)`, 'warn'];
+  if (status === 'not_in_rules') return [`${printable(limit)} (not in the rules file)`, 'warn'];
+  return status ? ['(unknown limit)', 'warn'] : [printable(limit)];
 }
 
 /**
@@ -118,15 +130,16 @@ export async function refreshBans({ bans: total }, { list_bans: permitted, read_
  * @param {Item[]} items
  * @param {boolean} readOnly
  * @param {(item: Item) => string} formatValue
+ * @param {(item: Item) => Label} [describeLimit]
  */
-function renderKeys(selector, items, readOnly, formatValue) {
-  renderList(find(selector), '#key-row', items, (k) => `${k.limit} ${k.key}`, (row, item) => {
+function renderKeys(selector, items, readOnly, formatValue, describeLimit = (item) => [printable(item.limit)]) {
+  renderList(find(selector), '#key-row', items, (k) => `${describeLimit(k)[0]} ${k.key}`, (row, item) => {
     const truncated = new TextEncoder().encode(item.key).length > MAX_WHOLE_KEY_BYTES;
     const button = find('.key', row);
     button.toggleAttribute('disabled', readOnly);
     button.onclick = () => lookUp(item);
     setText(button, printable(item.key) + (truncated ? '…' : ''));
-    setText(find('.limit', row), printable(item.limit));
+    setText(find('.limit', row), ...describeLimit(item));
     setText(find('.value', row), formatValue(item));
   });
 }
