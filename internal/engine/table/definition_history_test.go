@@ -1,0 +1,109 @@
+package table
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestInherit(t *testing.T) {
+	at := func(d Def, seconds int64) Change { return Change{d, seconds * second} }
+	ours := []Change{at(slowRate, 0), at(fastRate, 10)}
+	for name, c := range map[string]struct {
+		theirs []Change
+		force  bool
+		want   []Change
+	}{
+		"empty":            {nil, true, ours},
+		"shorter":          {[]Change{at(fastRate, 1)}, false, ours},
+		"shorter, forced":  {[]Change{at(fastRate, 1)}, true, []Change{at(fastRate, 1)}},
+		"as long, earlier": {[]Change{at(planRate, 0), at(fastRate, 9)}, false, []Change{at(planRate, 0), at(fastRate, 9)}},
+		"as long, equal":   {[]Change{at(planRate, 0), at(fastRate, 10)}, false, ours},
+		"one behind":       {[]Change{at(planRate, 0), at(slowRate, 5)}, false, []Change{at(planRate, 0), at(slowRate, 5), at(fastRate, 10)}},
+		"behind and later": {[]Change{at(planRate, 0), at(slowRate, 15)}, false, []Change{at(planRate, 0), at(slowRate, 15), at(fastRate, 15)}},
+	} {
+		k := newOneKey(t, slowRate)
+		k.at(10).setBase(fastRate)
+		k.l.Inherit(c.theirs, c.force)
+		if got := k.l.History(); !slices.Equal(got, c.want) || *k.l.Def() != fastRate {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+func TestInheritWhilePaused(t *testing.T) {
+	quota := def(10, hour, 10)
+	k := newOneKey(t, blocking)
+	for range 2 { // the second time adds no generations
+		k.at(9).l.Inherit([]Change{{fastRate, 0}, {quota, second}, {blocking, 2 * second}}, true)
+	}
+	k.charge(5)
+	k.wantUsage(5, quota)
+	if v := k.l.current.Load(); v.Def != blocking || v.since != 2*second || int(v.gen) != len(*k.l.versions.Load())-1 {
+		t.Errorf("the active definition is %+v", v)
+	}
+	if got := k.l.at(k.l.usageBase().gen - 1).Def; got != blocking || k.l.usageBase().gen > 2 {
+		t.Errorf("the usage base is generation %d, after %+v", k.l.usageBase().gen, got)
+	}
+}
+
+func TestChangeStep(t *testing.T) {
+	for _, c := range []struct {
+		facts incomingChange
+		want  changeStep
+	}{
+		{incomingChange{decides: Bucket, state: overrideCounting, hasEntry: true, marked: true, prevCounts: true, kept: true}, recordOnly},
+		{incomingChange{decides: Blocked, hasEntry: true, prevCounts: true, kept: true}, convertToPrev},
+		{incomingChange{decides: Unlimited, prevCounts: true, kept: true}, insertUnderPrev},
+		{incomingChange{decides: Unknown, prevCounts: true, kept: true}, recordOnly},
+		{incomingChange{decides: Blocked, kept: true}, recordOnly},
+		{incomingChange{decides: Blocked, state: overridePaused, prevCounts: true}, recordOnly},
+		{incomingChange{decides: Blocked, state: overridePaused, hasEntry: true, marked: true, prevCounts: true}, convertToPrev},
+		{incomingChange{decides: Blocked, state: overridePaused, hasEntry: true, marked: true, baseCounts: true}, ignoreChange},
+		{incomingChange{decides: Blocked, state: overrideDetached, hasEntry: true, marked: true, baseCounts: true}, convertToBase},
+		{incomingChange{decides: Blocked, state: overrideDetached, hasEntry: true, marked: true, prevCounts: true}, ignoreChange},
+	} {
+		if got := c.facts.step(); got != c.want {
+			t.Errorf("%+v: got %d, want %d", c.facts, got, c.want)
+		}
+	}
+}
+
+func TestSetLastChange(t *testing.T) {
+	counting := func(k *oneKey) { k.take(10) }
+	blockedUnused := func(k *oneKey) { k.override(blocking) }
+	blocked := func(k *oneKey) { k.take(10); k.override(blocking) }
+	limitBlocked := func(k *oneKey) { k.take(10); k.setBase(blocking) }
+	ended := func(k *oneKey) { k.override(fastRate); k.take(10); k.remove() }
+	detached := func(k *oneKey) { k.override(fastRate); k.take(10); k.setBase(blocking); k.remove() }
+	plan := Change{planRate, -second}
+	for name, c := range map[string]struct {
+		setup  func(*oneKey)
+		change Change
+		kept   bool
+		used   int64
+		under  Def
+		last   Change
+	}{
+		"counting":               {counting, plan, true, 10, slowRate, plan},
+		"ended, forgotten there": {ended, Change{}, false, 10, slowRate, Change{}},
+		"kept, no entry":         {blockedUnused, plan, true, 0, planRate, plan},
+		"kept, limit blocked":    {limitBlocked, plan, true, 10, planRate, plan},
+		"blocked, idle there":    {blocked, plan, false, 10, planRate, plan},
+		"blocked, no prev there": {blocked, Change{}, false, 10, slowRate, Change{slowRate, 0}},
+		"detached":               {detached, plan, false, 10, slowRate, plan},
+	} {
+		t.Run(name, func(t *testing.T) {
+			k := newOneKey(t, slowRate)
+			c.setup(k)
+			k.l.SetLastChange(1, k.now, c.change, c.kept)
+			k.wantUsage(c.used, c.under)
+			if got := k.l.LastChange(1, k.now); got != c.last || k.l.HasOverrides() != (c.last != Change{}) {
+				t.Errorf("got %+v, want %+v; HasOverrides is %v", got, c.last, k.l.HasOverrides())
+			}
+			if got := k.tab.Stats().Keys; got != 1 {
+				t.Errorf("%d entries, want 1", got)
+			}
+			check(t, k.tab)
+		})
+	}
+}
