@@ -91,7 +91,7 @@ func (t *Table) makeRoomLocked(s *shard, l *Limit, anyShard bool, now int64) boo
 		return true
 	}
 	if !yielded && !v.idle() {
-		t.noteDisplacedLocked(s, l, now)
+		t.countMisfitLocked(s, l, now)
 	}
 	if v.found() {
 		t.evictLocked(s, v, now)

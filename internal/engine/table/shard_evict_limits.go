@@ -8,7 +8,7 @@ import (
 
 const (
 	minShareDivisor = 32 // any limit can claim this fraction of a full shard
-	floodMargin     = 8  // displacements that may be chance rather than a flood
+	floodMargin     = 8  // misfits that may be chance rather than a flood
 )
 
 // share is a limit's part of a full shard. Hashing spreads each limit evenly, so one shard is a
@@ -17,12 +17,14 @@ type share struct {
 	limit uint32
 	keys  int32 // entries, excluding overflow entries
 
-	displaced int64 // new keys to which no other limit had to yield an entry
-	until     int64 // when the usage of the last such key expires, and the count with it
+	// misfits counts the limit's new keys that found neither an idle entry nor one that another limit owed
+	// them. Each evicted a key with usage or went to the overflow entry.
+	misfits      int64
+	misfitsUntil int64 // when the usage of the last such key expires, and the count with it
 }
 
 // floods reports whether a has had many more keys that did not fit than b.
-func (a *share) floods(b *share) bool { return a.displaced > 2*b.displaced+floodMargin }
+func (a *share) floods(b *share) bool { return a.misfits > 2*b.misfits+floodMargin }
 
 // shares lists the limits that have entries in a shard. It is nil until the table is full.
 type shares []share
@@ -84,25 +86,26 @@ func (s *shard) sharesAt(now int64) shares {
 		}
 	}
 	for i := range side.shares {
-		if p := &side.shares[i]; p.until < now {
-			p.displaced = 0
+		if p := &side.shares[i]; p.misfitsUntil < now {
+			p.misfits = 0
 		}
 	}
 	return side.shares
 }
 
-// noteDisplacedLocked records that a new key of l did not fit into l's share.
-func (t *Table) noteDisplacedLocked(s *shard, l *Limit, now int64) {
+// countMisfitLocked records that a new key of l did not fit into l's share.
+func (t *Table) countMisfitLocked(s *shard, l *Limit, now int64) {
 	if i := s.side.shares.find(l.index); i >= 0 {
-		const minMemory = 60e9 // ns
+		const minLifetime = 60e9 // ns
 		p := &s.side.shares[i]
-		p.displaced++
-		p.until = saturate.Add(now, max(t.memory(l, now), minMemory))
+		p.misfits++
+		p.misfitsUntil = saturate.Add(now, max(t.usageLifetime(l, now), minLifetime))
 	}
 }
 
-// memory returns how long l remembers a key that has used all of it, or 0 if l has no rate.
-func (t *Table) memory(l *Limit, now int64) int64 {
+// usageLifetime returns for how many nanoseconds the usage of an exhausted key of l counts, or 0 if l has
+// no rate.
+func (t *Table) usageLifetime(l *Limit, now int64) int64 {
 	switch v := l.current.Load(); v.Kind {
 	case Bucket:
 		return v.Bucket.DebtStale()
@@ -129,6 +132,7 @@ func (t *Table) yieldingLimitLocked(s *shard, l *Limit, now int64) (limit uint32
 	case largestExcessive.keys > 0:
 		return largestExcessive.limit, true
 	case own.keys == 0, own.keys < min(s.used/minShareDivisor, largest.keys-1):
+		// l claims its minimum share. Either condition means that l is not the largest limit itself.
 		return largest.limit, false
 	}
 	return 0, false
@@ -144,18 +148,50 @@ func (t *Table) scannedLimitLocked(s *shard, l *Limit) uint32 {
 	return largest.limit
 }
 
-// exceedsShare reports whether a must yield to b in a shard of the given size. Size alone does not
-// distinguish a flood from a quota with many customers, so it counts only against the limit that
-// forgets sooner. The relation is asymmetric, so two limits never evict each other in turn.
-func (t *Table) exceedsShare(a, b *share, size int32, now int64) bool {
-	if a.keys <= max(2*size/minShareDivisor, floodMargin) || b.floods(a) {
+// exceedsShare reports whether holder must yield an entry to claimant in a shard of the given size. The
+// relation is asymmetric, so two limits never evict each other in turn.
+func (t *Table) exceedsShare(holder, claimant *share, size int32, now int64) bool {
+	small := holder.keys <= max(2*size/minShareDivisor, floodMargin)
+	if small || claimant.floods(holder) {
 		return false
 	}
-	larger := a.keys > b.keys+1
-	memoryA, memoryB := t.memory(t.limit(a.limit), now), t.memory(t.limit(b.limit), now)
-	if memoryA > memoryB || memoryA == 0 { // a paused or undefined limit may be a quota
-		return larger && a.floods(b) && int64(a.keys)+a.displaced > int64(size)
+	holderLimit := t.limit(holder.limit)
+	return shareContest{
+		holderLifetime:   t.usageLifetime(holderLimit, now),
+		claimantLifetime: t.usageLifetime(t.limit(claimant.limit), now),
+		larger:           holder.keys > claimant.keys+1,
+		floods:           holder.floods(claimant),
+		outgrowsShard:    int64(holder.keys)+holder.misfits > int64(size),
+		overflowing:      holderLimit.overflowing.Load(),
+	}.holderYields()
+}
+
+// shareContest holds the facts about a limit that has entries, the holder, and one that needs an entry, the
+// claimant. The booleans describe the holder.
+type shareContest struct {
+	holderLifetime, claimantLifetime int64 // see usageLifetime
+
+	larger        bool // it would have no fewer keys than the claimant even after yielding one
+	floods        bool // it has had many more misfits than the claimant
+	outgrowsShard bool // its keys and misfits would not fit even if it had the whole shard
+	overflowing   bool // it has an overflow entry
+}
+
+// holderYields reports whether the holder has more than its share. Size alone does not distinguish a flood
+// from a quota with many customers, so the longer the holder's usage lasts, the more evidence is needed.
+// TestFloodKeepsOtherLimitsUsage in test/cluster shows the effect.
+func (c shareContest) holderYields() bool {
+	switch {
+	case c.holderLifetime > c.claimantLifetime, c.holderLifetime == 0:
+		// A monthly quota with 900 of 1,000 entries keeps them against a limit per minute, because an eviction
+		// would reset a customer's month. It yields only if it is plainly the flood. A paused or undefined
+		// limit may be such a quota.
+		return c.larger && c.floods && c.outgrowsShard
+	case c.holderLifetime == c.claimantLifetime:
+		// Either limit would lose as much, so size is no reason.
+		return c.floods
 	}
-	crowds := larger || t.limit(a.limit).overflowing.Load() // peers send nothing for the keys that they deny
-	return a.floods(b) || crowds && memoryA < memoryB
+	// A limit per minute with 900 entries yields to a monthly quota with 100. An overflow entry counts like
+	// size: peers send nothing for the keys that they deny, so their flood may cause few misfits here.
+	return c.floods || c.larger || c.overflowing
 }

@@ -17,18 +17,27 @@ const (
 // one-off caller.
 type victim struct {
 	cell       int
-	used       int64
+	used       int64 // events, or one of the two ranks below
 	overridden bool
-	recency    int64 // lower for an older key, or a bucket that is closer to full
+
+	// recency breaks ties, and the lower one goes first. For a bucket it is the time at which it is full, and
+	// for a window or log minus its age in epochs. The units meet only if an override changes the algorithm.
+	recency int64
 }
 
-var noVictim = victim{cell: -1, used: math.MaxInt64, overridden: true, recency: math.MaxInt64}
+// Two ranks lie outside all real usage, so that comparisons need no special cases.
+const (
+	idleRank   = math.MinInt64 // an idle entry is lighter than any other, and counts as one-off
+	absentRank = math.MaxInt64 // any entry is lighter than none
+)
 
-const idleUsage = math.MinInt64
+var noVictim = victim{cell: -1, used: absentRank, overridden: true, recency: math.MaxInt64}
+
+func idleVictim(cell int) victim { return victim{cell: cell, used: idleRank} }
 
 func (a victim) found() bool { return a.cell >= 0 }
 
-func (a victim) idle() bool { return a.used == idleUsage }
+func (a victim) idle() bool { return a.used == idleRank }
 
 // oneOff reports whether the key looks like one of a scan.
 func (a victim) oneOff() bool { return a.used <= 1 && !a.overridden }
@@ -52,30 +61,70 @@ func (t *Table) epoch() uint8 { return uint8(t.evicted.Load() * 16 / t.maxKeys) 
 // another limit owes l that entry.
 func (t *Table) chooseVictimLocked(s *shard, l *Limit, now int64) (v victim, yielded bool) {
 	if other, excessive := t.yieldingLimitLocked(s, l, now); other != 0 {
-		if v = t.victimLocked(s, other, excessive, now); v.found() {
-			return v, other != l.index
+		policy := keepExhausted
+		if excessive {
+			policy = evictExhausted
+		}
+		v = t.victimLocked(s, other, policy, now)
+		if v.found() {
+			return v, true
 		}
 	}
-	v = t.victimLocked(s, l.index, false, now)
+	v = t.victimLocked(s, l.index, keepExhausted, now)
 	if !v.found() || v.oneOff() {
 		return v, false
 	}
+	// l would lose a customer. A one-off key of a limit that is being scanned is worth less.
 	if other := t.scannedLimitLocked(s, l); other != 0 {
-		if spare := t.victimLocked(s, other, false, now); spare.oneOff() {
+		if spare := t.victimLocked(s, other, keepExhausted, now); spare.oneOff() {
 			return spare, false
 		}
 	}
 	return v, false
 }
 
-// victimLocked returns an idle entry, or else the least used of a sample of the given limit's. An
-// exhausted key can go only if force is set. No key goes in place of a less used one that must stay.
-// As in the CLOCK algorithm, each scan resumes where the previous one stopped.
-func (t *Table) victimLocked(s *shard, limit uint32, force bool, now int64) victim {
-	best, unsent, exhausted := noVictim, noVictim, noVictim
+// exhaustedPolicy says whether a key that is at its limit can be evicted, which gives it a new budget.
+type exhaustedPolicy uint8
+
+const (
+	keepExhausted  exhaustedPolicy = iota
+	evictExhausted                 // for a limit that has more than its share
+)
+
+// candidates holds the lightest key of each class in a sample, or noVictim.
+type candidates struct {
+	clean     victim // below its limit, with nothing unsent
+	unsent    victim // below its limit, but evicting it spills a delta
+	exhausted victim // at its limit
+}
+
+// choose returns the lightest candidate. In a tie, clean goes before unsent, and unsent before exhausted.
+//
+// No key goes in place of a lighter one that must stay. If a scan exhausts each of its keys with 1 event, the
+// lightest other key is a customer with 5. Then nothing is evicted, and the new key uses the overflow entry
+// (TestScanKeepsCustomers).
+func (c *candidates) choose(policy exhaustedPolicy) victim {
+	lightest := c.clean
+	if c.unsent.lighter(lightest) {
+		lightest = c.unsent
+	}
+	switch {
+	case !c.exhausted.lighter(lightest):
+		return lightest
+	case policy == evictExhausted:
+		return c.exhausted
+	}
+	return noVictim
+}
+
+// victimLocked returns an idle entry of any limit, or else the choice from a sample of the given limit's keys,
+// or noVictim. As in the CLOCK algorithm, each scan resumes where the previous one stopped.
+func (t *Table) victimLocked(s *shard, limit uint32, policy exhaustedPolicy, now int64) victim {
+	c := candidates{noVictim, noVictim, noVictim}
 	seen, oneOffs, epoch := 0, 0, t.epoch()
 	for range s.groups {
-		if s.hand++; int(s.hand) >= len(s.groups) {
+		s.hand++
+		if int(s.hand) >= len(s.groups) {
 			s.hand = 0
 		}
 		g := &s.groups[s.hand]
@@ -85,52 +134,45 @@ func (t *Table) victimLocked(s *shard, limit uint32, force bool, now int64) vict
 			if e.flags&(overflow|pinned) != 0 {
 				continue
 			}
-			if e.limit != limit && e.flags&bodyMask != 0 && (best.oneOff() || unsent.oneOff()) {
+			if e.limit != limit && e.flags&bodyMask != 0 && (c.clean.oneOff() || c.unsent.oneOff()) {
 				continue // testing every window and log for idleness costs more than that key is worth
 			}
 			t.applyChangesLocked(s, i, now)
 			if !dirty && t.idleAt(s, e, now) {
-				return victim{cell: i, used: idleUsage}
+				return idleVictim(i)
 			}
 			if e.limit != limit {
 				continue
 			}
 			seen++
-			switch v, limited := t.weighLocked(s, i, epoch, now); {
-			case limited:
-				if force || !v.overridden { // one small plan must not stop all evictions
-					exhausted.consider(v)
-				}
+			v, exhausted := t.weighLocked(s, i, epoch, now)
+			switch {
+			case exhausted && v.overridden && policy == keepExhausted:
+				// It is no candidate. Otherwise one exhausted plan of 1 event would stop all evictions in choose.
+			case exhausted:
+				c.exhausted.consider(v)
 			case dirty:
-				unsent.consider(v)
+				c.unsent.consider(v)
 			default:
-				best.consider(v)
+				c.clean.consider(v)
 				if v.oneOff() {
 					oneOffs++
 				}
 			}
 		}
-		if oneOffs >= oneOffSample || seen >= maxSample && (best.found() || unsent.found()) {
+		if oneOffs >= oneOffSample || seen >= maxSample && (c.clean.found() || c.unsent.found()) {
 			break
 		}
 	}
-	if unsent.lighter(best) {
-		best = unsent
+	chosen := c.choose(policy)
+	if chosen.found() && s.isDirty(chosen.cell) && !s.canSpill() {
+		return noVictim // a heavier key must not go in its place either
 	}
-	if exhausted.lighter(best) {
-		if !force {
-			return noVictim
-		}
-		best = exhausted
-	}
-	if best.found() && s.isDirty(best.cell) && !s.canSpill() {
-		return noVictim
-	}
-	return best
+	return chosen
 }
 
 // weighLocked returns cell i as a victim, and whether the key is at its limit.
-func (t *Table) weighLocked(s *shard, i int, epoch uint8, now int64) (c victim, limited bool) {
+func (t *Table) weighLocked(s *shard, i int, epoch uint8, now int64) (c victim, exhausted bool) {
 	e := &s.entries[i]
 	l := t.limit(e.limit)
 	v := t.usageVersionLocked(s, l, e.hash, now)
@@ -140,7 +182,8 @@ func (t *Table) weighLocked(s *shard, i int, epoch uint8, now int64) (c victim, 
 	t.refreshLocked(s, i, l, v, now)
 	c = victim{cell: i, used: t.usedLocked(s, e, v, now), overridden: e.gen == overrideGen, recency: e.state.At}
 	if v.Kind != Bucket {
-		c.recency = -int64(epoch - uint8(e.flags>>epochShift))
+		age := epoch - uint8(e.flags>>epochShift) // epochs since the entry was inserted
+		c.recency = -int64(age)
 	}
 	return c, c.used >= v.capacity
 }
@@ -200,10 +243,12 @@ func (t *Table) rebalanceLocked(s *shard, l *Limit, own victim, now int64) bool 
 	return false
 }
 
+// evictSurplusLocked evicts a key from s that is no heavier than own, and reports whether it did. It prefers
+// a one-off key of the largest limit.
 func (t *Table) evictSurplusLocked(s *shard, l *Limit, own victim, now int64) bool {
 	s.mu.invalidate()
 	now = s.advance(now)
-	v := t.victimLocked(s, s.sharesAt(now).largest().limit, false, now)
+	v := t.victimLocked(s, s.sharesAt(now).largest().limit, keepExhausted, now)
 	if !v.oneOff() {
 		v, _ = t.chooseVictimLocked(s, l, now)
 	}

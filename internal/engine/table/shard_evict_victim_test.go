@@ -166,3 +166,40 @@ func TestMaxWeight(t *testing.T) {
 		check(t, tab)
 	}
 }
+
+func TestChooseCandidate(t *testing.T) {
+	const none, clean, unsent, exhausted = -1, 0, 1, 2
+	for _, c := range []struct {
+		used        [3]int64 // by class; 0 if it has no candidate
+		keep, evict int      // the choice under each policy
+	}{
+		{[3]int64{0, 0, 0}, none, none},
+		{[3]int64{5, 5, 5}, clean, clean},
+		{[3]int64{5, 4, 4}, unsent, unsent},
+		{[3]int64{0, 9, 0}, unsent, unsent},
+		{[3]int64{5, 5, 4}, none, exhausted},
+		{[3]int64{0, 0, 9}, none, exhausted},
+	} {
+		of := func(class int) victim {
+			if c.used[class] == 0 {
+				return noVictim
+			}
+			return victim{cell: class, used: c.used[class]}
+		}
+		sample := candidates{of(clean), of(unsent), of(exhausted)}
+		if keep, evict := sample.choose(keepExhausted).cell, sample.choose(evictExhausted).cell; keep != c.keep || evict != c.evict {
+			t.Errorf("%v: got %d and %d, want %d and %d", c.used, keep, evict, c.keep, c.evict)
+		}
+	}
+}
+
+func TestExhaustedPlanDoesNotStopEvictions(t *testing.T) {
+	tab, l := fullTable(t, 7, false, 5, def(1, hour, 10))
+	tab.Reset(l, 1, 0)
+	tab.SetOverride(l, 1, 0, def(1, hour, 1), bucket.Never)
+	tab.Take(l, 1, 0, 1)
+	tab.Take(l, 100, 0, 1)
+	if tab.Stats().Overflowed != 0 || tab.Peek(l, 1, 0, 1).OK {
+		t.Errorf("the new key overflowed, or the plan was evicted: %+v", tab.Stats())
+	}
+}
