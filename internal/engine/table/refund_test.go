@@ -299,3 +299,30 @@ func TestLogsGoWithTheirEntries(t *testing.T) {
 		t.Error("a log does not fit one step of a dump")
 	}
 }
+
+func TestCountIndex(t *testing.T) {
+	d := sliding(10, hour)
+	f := d.Window.Frame(10 * hour)
+	for from, want := range map[int64]int{11 * hour: -1, 10 * hour: 0, 9 * hour: 1, 8 * hour: 2, 7 * hour: -1} {
+		state := window.State{From: f.From}
+		if i, ok := countIndex(&d.Window, state, f, from, hour); ok != (want >= 0) || ok && i != want {
+			t.Errorf("hour %d: got %d, %v, want %d", from/hour, i, ok, want)
+		}
+	}
+}
+
+func TestDropCredit(t *testing.T) {
+	for n, credit := range map[int64]bool{-1: true, 1: false} {
+		k := newOneKey(t, fixed(10, hour))
+		k.charge(n)
+		if got := k.l.HasCredit(1, 0); got != credit {
+			t.Errorf("count of %d: HasCredit is %v", n, got)
+		}
+		k.tab.DropCredit(k.l, 1, 0)
+		if k.l.HasCredit(1, 0) {
+			t.Errorf("count of %d: the credit stayed", n)
+		}
+		k.charge(3)
+		k.wantUsage(3+max(n, 0), fixed(10, hour))
+	}
+}

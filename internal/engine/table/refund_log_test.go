@@ -1,0 +1,77 @@
+package table
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/stint-go/stint/window"
+)
+
+func TestRefundOfALogIsSentByAge(t *testing.T) {
+	const old, recent, now = 10 * second, 100 * second, 101 * second
+	for name, c := range map[string]struct {
+		per     int64
+		flushed bool // the recent take
+		want    map[Row]int64
+	}{
+		"flushed": {hour, true, map[Row]int64{{Start: recent}: -2, {Start: old}: -2}},
+		"unsent":  {hour, false, map[Row]int64{{Start: old}: -2}},
+		"expired": {50 * second, true, map[Row]int64{{Start: recent}: -2}},
+	} {
+		tab := New(Config{Record: true})
+		l := define(t, tab, "x", logging(10, c.per))
+		tab.Take(l, 1, old, 3)
+		drain(tab, false)
+		tab.Take(l, 1, recent, 2)
+		if c.flushed {
+			drain(tab, false)
+		}
+		tab.Refund(l, 1, now, 4, Row{Start: recent + second/10})
+		if got := told(tab)[modelID{l, 1}]; !maps.Equal(got, c.want) {
+			t.Errorf("%s: sent %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestRefundTime(t *testing.T) {
+	log := logOf(1000, 1, 5000, 1, 5400, 1)
+	for _, c := range []struct{ perSeconds, at, want int64 }{
+		{50, 900, 900},
+		{50, 4499, 1000},
+		{50, 4500, 5000},
+		{49, 4500, 1000},
+		{50, 5200, 5000},
+		{50, 5201, 5400},
+		{50, 9000, 5400},
+		{9, 2000, 2000}, // the earlier event has expired
+	} {
+		v := newVersion(logging(10, c.perSeconds*second), 0, false)
+		if got := v.refundTime(log, 10*second, c.at*1e6); got != c.want*1e6 {
+			t.Errorf("%+v: got %d ns", c, got)
+		}
+	}
+}
+
+func TestOrderOfRefundedLogEvents(t *testing.T) {
+	v := newVersion(logging(10, hour), 0, false)
+	order := []int64{100_000, 99_800, 99_500, 100_200, 100_500, 99_499, 100_501} // ms
+	for n := range len(order) + 1 {
+		log := logOf(99_499, 1, 99_500, 1, 99_800, 1, 100_000, 1, 100_200, 1, 100_500, 1, 100_501, 1)
+		want := slices.DeleteFunc(slices.Clone(log), func(e window.Event) bool { return slices.Contains(order[:n], e.At/1e6) })
+		v.chargeLog(&log, 200*second, 100*second, -int64(n))
+		if !slices.Equal(log, want) {
+			t.Errorf("refund of %d: got %v, want %v", n, log, want)
+		}
+	}
+}
+
+// The log has 5 events, of which 2 are unsent since time 10.
+func TestCancelUnsent(t *testing.T) {
+	for _, c := range []struct{ n, takenAt, want int64 }{{1, 10, 1}, {4, 10, 2}, {2, 9, 0}, {4, 9, 1}} {
+		b := logBody{unsent: 2, first: 10}
+		if got := b.cancel(c.n, c.takenAt, 5); got != c.want || b.unsent != 2-got {
+			t.Errorf("%+v: got %d, and %d unsent", c, got, b.unsent)
+		}
+	}
+}
