@@ -48,23 +48,39 @@ const MinStep = 250_000_000
 const minStepsPerWindow = 1000
 
 // carry moves an entry from one cluster time to another without lowering its usage.
+//
+// For example, a key has used 6 of 10 a day, of which 2 are unsent, and cluster time jumps from Monday 23:00
+// to Tuesday 01:00. Rolling alone would give it 10 new events (TestCarry).
+//
+//	step                    Monday       Tuesday
+//	before                  6, 2 unsent
+//	roll to Tuesday         6            0
+//	move the unsent delta   6            0, 2 unsent
+//	add what was lost       6            6, 2 unsent
 func (w *windowBody) carry(v *version, from, to int64) {
 	before, after := v.frameAt(from), v.frameAt(to)
-	if to > from && saturate.Sub(to, from) < (before.To-before.From)/minStepsPerWindow {
+	tinyForwardJump := to > from && saturate.Sub(to, from) < (before.To-before.From)/minStepsPerWindow
+	if tinyForwardJump {
 		return
 	}
 	w.roll(v, before)
-	used, i := v.Window.Used(w.state, before, from), w.currentIndex(before)
-	unsent := w.unsent[i]
-	w.unsent[i] = 0
-	if w.state.From >= after.After { // Roll would also count windows that have ended
+	used := v.Window.Used(w.state, before, from)
+	oldCurrent := w.currentIndex(before)
+	unsent := w.unsent[oldCurrent]
+	w.unsent[oldCurrent] = 0
+
+	// After a jump back by two windows or more, Roll would fold old counts into the current window, even those
+	// of windows that had ended. The last step restores just what was in use.
+	if w.state.From >= after.After {
 		w.state.Counts = [3]int64{}
 	}
 	w.roll(v, after)
-	i = w.currentIndex(after)
-	w.add(i, unsent)
-	if lost := used - v.Window.Used(w.state, after, to); lost > 0 {
-		w.state.Counts[i] = saturate.Add(max(w.state.Counts[i], 0), lost)
+	current := w.currentIndex(after)
+	w.add(current, unsent)
+
+	lost := used - v.Window.Used(w.state, after, to)
+	if lost > 0 {
+		w.state.Counts[current] = saturate.Add(max(w.state.Counts[current], 0), lost)
 	}
 }
 

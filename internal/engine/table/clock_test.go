@@ -59,3 +59,49 @@ func TestStepWall(t *testing.T) {
 		}
 	}
 }
+
+// The key has used 9 of 10 on the day before, and 6 today. It is 23:30.
+func TestCarry(t *testing.T) {
+	const day, start = 24 * hour, 2424*hour - hour/2
+	for name, c := range map[string]struct{ now, by, left int64 }{
+		"into the next day":       {0, 2 * hour, 4},
+		"back by three days":      {0, -3 * day, 4},
+		"tiny, over midnight":     {hour/2 - second, day/minStepsPerWindow - 1, 10},
+		"not tiny, over midnight": {hour/2 - second, day / minStepsPerWindow, 4},
+	} {
+		tab := New(Config{MaxKeys: 10})
+		l := define(t, tab, "x", fixed(10, day))
+		tab.SetWall(start - day)
+		tab.Take(l, 7, 0, 9)
+		tab.SetWall(start)
+		tab.Take(l, 7, 0, 6)
+		tab.StepWall(c.now, start+c.by)
+		if got := tab.Peek(l, 7, c.now, 0).Remaining; got != c.left {
+			t.Errorf("%s: %d left, want %d", name, got, c.left)
+		}
+	}
+}
+
+func TestRealign(t *testing.T) {
+	const from, to = 100 * second, 110 * second
+	tab := New(Config{})
+	for _, c := range []struct {
+		n, at int64
+		moved bool
+	}{
+		{1, to + MinStep, false},
+		{1, to + MinStep + 1, true},
+		{-1, to + MinStep + 1, false},
+		{1, from - MinStep, false},
+		{-1, from - MinStep - 1, true},
+	} {
+		r := Row{c.n, from, to - from}
+		want := r
+		if c.moved {
+			want = Row{N: c.n, Start: c.at}
+		}
+		if got := tab.Realign(r, c.at, c.at); got != want {
+			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
+}

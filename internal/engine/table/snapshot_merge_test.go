@@ -188,3 +188,14 @@ func TestMergeOfAnImpossibleRem(t *testing.T) {
 		}
 	}
 }
+
+func TestMergeOrder(t *testing.T) {
+	sorted := []Row{{N: 9, Start: 1}, {N: 1, Start: 2}, {N: 5, Start: 3}, {N: -1, Start: 1}, {N: -1, Start: 2}, {N: -2}}
+	for i, a := range sorted {
+		for _, b := range sorted[i+1:] {
+			if mergeOrder(a, b) >= 0 || mergeOrder(b, a) <= 0 {
+				t.Errorf("%+v does not precede %+v", a, b)
+			}
+		}
+	}
+}
