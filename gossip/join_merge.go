@@ -1,0 +1,229 @@
+package gossip
+
+import "maps"
+
+// A joining node may have rows of its own, from a state file or from running standalone. For each
+// chunk, planMerge decides which rows to keep, and recordMerge notes which log records they include.
+
+// mergeMode is how a donor's chunk is combined with the local one.
+type mergeMode uint8
+
+const (
+	mergeMax     mergeMode = iota // keep the higher usage for each key
+	mergeReplace                  // take the donor's rows, and add this node's own usage from its log
+	mergeSkip                     // keep the local rows
+)
+
+// mergeFacts is what decides the mergeMode of one chunk. Usage is irreplaceable if the other copy
+// lacks it and its origin cannot replay it.
+type mergeFacts struct {
+	localIrreplaceable bool // the local copy has irreplaceable usage
+	donorIrreplaceable bool // the donor's copy has
+	ownUsageInLog      bool // this node's log still has all of its own usage that the donor lacks
+
+	// The rest is set only if the donor sent a provenance.
+	donorHasMore bool // the donor has usage that the local copy lacks, irreplaceable or not
+	donorCutOff  bool // see Ledger.cutOff
+	donorLate    bool // the donor applied some keys late
+	restored     bool // the local copy comes from a state file
+	wasReady     bool // this node has been ready on its own
+}
+
+// mode returns how to merge the chunk. For example, a state file has A's log up to 5 and B's up to 1:
+//
+//	donor has  A is                    mode
+//	A 7, B 4   alive or gone           mergeReplace: the donor has everything
+//	A 3, B 4   alive, retains (3, 5]   mergeReplace: A replays the difference
+//	A 3, B 1   gone                    mergeSkip: the file has everything
+//	A 3, B 4   gone, and so is B       mergeMax: neither copy is complete
+func (f mergeFacts) mode() mergeMode {
+	needsDonor := f.donorHasMore
+	if f.wasReady {
+		// The node is already deciding with its own rows. What origins can replay reaches it as deltas.
+		needsDonor = f.donorIrreplaceable
+	}
+	switch {
+	case f.donorCutOff && !f.donorHasMore:
+		// The origin may have coalesced its log across the donor's number, and could then not replay it
+		// from there. Replacing our rows would lose those log records, refunds included, for no gain.
+		return mergeSkip
+	case f.restored && f.donorLate && !needsDonor:
+		// The donor's rows could replace right counts from our state file with wrong ones. Repair
+		// compares the copies key by key instead.
+		return mergeSkip
+	case f.localIrreplaceable && !f.donorIrreplaceable:
+		// Only our copy can become complete: whatever the donor adds, its origins replay.
+		return mergeSkip
+	case !f.localIrreplaceable && f.ownUsageInLog:
+		return mergeReplace // the ordinary join
+	}
+	// The last resort, because it loses one side's extra usage of each key.
+	return mergeMax
+}
+
+// planMerge returns how to merge one chunk of the transfer, whose provenance is theirs.
+func (g *Ledger) planMerge(now int64, chunk int, theirs *provenance, ownUsageInLog bool) mergeMode {
+	if !g.cfg.Repairs || theirs.imported {
+		return g.factsFromNumbers(chunk, g.join.transfer.Numbers, ownUsageInLog).mode()
+	}
+	return g.factsFromProvenance(now, chunk, theirs, ownUsageInLog).mode()
+}
+
+// factsFromProvenance compares the coverage of the two copies of a chunk.
+func (g *Ledger) factsFromProvenance(now int64, chunk int, theirs *provenance, ownUsageInLog bool) mergeFacts {
+	ours := g.repair.coverage(now, chunk)
+	donorHasMore, _ := theirs.surplus(ours, g.cfg.MaxMemory)
+	return mergeFacts{
+		localIrreplaceable: g.irreplaceable(ours, theirs.coverage),
+		donorIrreplaceable: g.irreplaceable(theirs.coverage, ours),
+		ownUsageInLog:      ownUsageInLog,
+		donorHasMore:       donorHasMore,
+		donorCutOff:        g.cutOff(theirs.coverage, ours),
+		donorLate:          theirs.doubts[chunk-g.join.transfer.From].anyLate(),
+		restored:           g.written > 0,
+		wasReady:           g.join.wasReady,
+	}
+}
+
+// factsFromNumbers compares only the applied numbers of the two copies of a chunk, for when one side
+// does not repair. Every log record then counts as usage, and all that the donor adds as irreplaceable.
+func (g *Ledger) factsFromNumbers(chunk int, donor []originSeq, ownUsageInLog bool) mergeFacts {
+	f := mergeFacts{ownUsageInLog: ownUsageInLog}
+	ours, self := g.join.vectors[chunk], g.cfg.Incarnation
+	theirs := make(map[uint64]seqNum, len(donor))
+	for _, n := range donor {
+		if n.origin == self {
+			continue
+		}
+		theirs[n.origin] = n.seqNum
+		if n.N > 0 && !ours[n.origin].covers(n.seqNum) {
+			f.donorIrreplaceable = true
+		}
+	}
+	for origin, n := range ours {
+		nothingApplied := n.N == 0 && n.known()
+		if origin == self || nothingApplied {
+			continue
+		}
+		if !theirs[origin].covers(n.seqNum) && !g.canReplay(origin, theirs[origin]) {
+			f.localIrreplaceable = true
+		}
+	}
+	return f
+}
+
+// cutOff reports whether donor lacks usage in ours from an origin that does not reach it.
+func (g *Ledger) cutOff(donor, ours coverage) bool {
+	for origin, k := range ours.origins {
+		if o := donor.origins[origin]; origin != g.cfg.Incarnation && !o.live && k.silent <= g.cfg.MaxMemory && k.exceeds(o) {
+			return true
+		}
+	}
+	return false
+}
+
+// irreplaceable reports whether c includes usage that other lacks and that no origin can replay.
+func (g *Ledger) irreplaceable(c, other coverage) bool {
+	for origin, k := range c.origins {
+		o := other.origins[origin]
+		if g.canReplay(origin, seqNum{seqKnown, o.applied}) {
+			o.applied = max(o.applied, k.applied)
+		}
+		if origin != g.cfg.Incarnation && k.silent <= g.cfg.MaxMemory && k.exceeds(o) {
+			return true
+		}
+	}
+	return false
+}
+
+// canReplay reports whether origin is alive and retains every log record that the donor lacks.
+func (g *Ledger) canReplay(origin uint64, donor seqNum) bool {
+	from, ok := g.retainedFrom(origin)
+	return ok && donor.Kind != seqUncertain && from <= donor.N
+}
+
+// covers reports whether n is known to include everything that m does.
+func (n seqNum) covers(m seqNum) bool { return n.known() && m.known() && n.N >= m.N }
+
+// recordMerge updates the applied numbers and the provenance of a chunk that is merged in the given mode.
+func (g *Ledger) recordMerge(now int64, chunk int, theirs *provenance, mode mergeMode) {
+	j := g.join
+	if !g.cfg.Repairs {
+		j.mergeVector(chunk, j.transfer.Numbers, mode)
+		return
+	}
+	ours := g.repair.coverage(now, chunk) // reads the numbers that mergeVector changes
+	j.mergeVector(chunk, j.transfer.Numbers, mode)
+	if mode == mergeReplace {
+		g.repair.setCoverage(chunk, theirs.coverage)
+		g.repair.doubts[chunk] = theirs.doubts[chunk-j.transfer.From]
+		return
+	}
+	ours.absorb(theirs.coverage, mode)
+	g.repair.setCoverage(chunk, ours)
+	// mergeVector had only numbers to go by, and made an origin that one side lacks uncertain. That
+	// stands if a side descends from a release that forgets origins. Otherwise the coverage is exact.
+	if !theirs.imported && ours.importedAt == 0 {
+		j.setNumbers(chunk, ours.numbers())
+	}
+}
+
+// absorb extends c, the local coverage, by what a mergeMax or a mergeSkip takes from the donor's.
+func (c *coverage) absorb(donor coverage, mode mergeMode) {
+	for origin, theirs := range donor.origins {
+		ours, known := c.origins[origin]
+		if mode == mergeSkip && theirs.exceeds(ours) {
+			continue // our rows lack that usage, so our number must stay for the origin to replay it
+		}
+		if !known || theirs.silent < ours.silent {
+			ours.silent = theirs.silent
+		}
+		c.origins[origin] = ours.union(theirs)
+	}
+	if mode == mergeMax {
+		c.lineage = c.after(relationConflict, donor.lineage)
+	}
+}
+
+// setNumbers overwrites the applied numbers of some origins in a chunk.
+func (j *join) setNumbers(chunk int, numbers []originSeq) {
+	j.vectors[chunk] = maps.Clone(j.vectors[chunk]) // restored chunks share theirs
+	for _, n := range numbers {
+		j.vectors[chunk][n.origin] = n
+	}
+}
+
+// mergeVector updates the sequence numbers of chunk c after a merge. With mergeMax, the higher
+// number wins, and the difference counts as lost because each key keeps only one side's count.
+//
+// An origin that only one side knew becomes uncertain. The other side may have applied more of its
+// log and forgotten it, so resuming at the known number could count usage twice
+// (TestMergeModeAndNumbers).
+func (j *join) mergeVector(c int, seqs []originSeq, mode mergeMode) {
+	before := j.vectors[c]
+	if mode == mergeSkip {
+		return
+	}
+	j.vectors[c] = make(map[uint64]originSeq, len(seqs))
+	for _, n := range seqs {
+		if before != nil && mode == mergeMax {
+			old, ok := before[n.origin]
+			if !ok {
+				n.Kind = seqUncertain
+			} else {
+				j.addMissed(n.origin, min(old.N, n.N), max(old.N, n.N))
+				n.seqNum = seqNum{max(old.Kind, n.Kind), max(old.N, n.N)}
+			}
+		}
+		j.vectors[c][n.origin] = n
+	}
+	if mode == mergeReplace {
+		return
+	}
+	for origin, old := range before {
+		if _, ok := j.vectors[c][origin]; !ok {
+			old.Kind = seqUncertain
+			j.vectors[c][origin] = old
+		}
+	}
+}
