@@ -11,8 +11,12 @@ func (n *node) notify(m *node, text string) {
 
 func TestNoticeFollowsTheLogAndArrivesOnce(t *testing.T) {
 	for name, fault := range map[string]func(w *world, a, b *node){
-		"none":          func(*world, *node, *node) {},
-		"notice lost":   func(w *world, a, b *node) { a.notify(b, "second"); w.takeAll(); b.sources[a.id].notice = notice{} },
+		"none": func(*world, *node, *node) {},
+		"notice lost": func(w *world, a, b *node) {
+			a.notify(b, "second")
+			w.takeAll()
+			b.sources[a.id].pendingNotice = notice{}
+		},
 		"ack lost":      func(w *world, a, b *node) { a.tick(); w.handAll(w.takeAll()); w.takeAll() },
 		"stream broken": func(w *world, a, b *node) { a.closed(b); a.open(b) },
 		"log overflow":  func(w *world, a, b *node) { a.cfg.MaxBytes = 1; a.spend(1); a.open(b) },

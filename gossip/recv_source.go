@@ -19,24 +19,28 @@ type source struct {
 	// cursor is where the next batch must start. Invariant: while started, it is the lowest of applied.
 	cursor uint64
 
-	retaining    bool // while joining: the origin retains its log after retainedFrom
+	// A session begins with HELLO. It then awaits START, and meanwhile, if this node is joining, HOLDING
+	// makes it retaining. START makes it started. The next session clears both; see close.
+	session      uint64 // latest session that the origin opened
+	nonce        uint64 // our nonce for that session
+	retaining    bool   // the origin retains its log after retainedFrom
 	retainedFrom uint64
+	started      bool // batches are accepted
 
-	session    uint64     // latest session that the origin opened
-	nonce      uint64     // our nonce for that session
-	started    bool       // START has been received
-	rejected   bool       // the origin is incompatible, and that has been logged
+	// These two are final. They outlast the session, and can be set at any point in it.
+	incompatible bool // a HELLO had another hash seed or protocol version, and that has been logged
+	left         bool // GOODBYE has been received
+
 	keepsHolds bool       // the origin does not retire settled holds
-	left       bool       // GOODBYE has been received
 	parts      reassembly // incomplete START or BATCH
 	pendingAck pendingAck
 	ackedAt    int64 // when a batch was last acknowledged
 
 	sentOverrides bool // some overrides came from the origin and have not been relayed
 
-	notices bool   // the origin exchanges notices
-	notice  notice // waits for the log records before it
-	noticed uint64 // serial number of the last notice output
+	exchangesNotices bool   // the origin has set Config.Notices
+	pendingNotice    notice // waits for the log records before it
+	deliveredSerial  uint64 // of the last notice output
 
 	repairs  bool // the origin compares chunks
 	repair   peerRepair
@@ -46,11 +50,14 @@ type source struct {
 
 	firstStartAt int64 // when the first START arrived; 0 if none has
 
+	// caughtUpAt is when we last had everything the origin had sent, or 0. Every START counts.
+	caughtUpAt int64
+	// progressAt is the same for measuring lag, where only the first START in a row counts; see markStarted.
+	progressAt       int64
+	progressWasStart bool
+
 	receivedAt int64       // when the last frame arrived
 	lastSent   int64       // when the origin sent it, in local time
-	caughtUpAt int64       // when we last had everything the origin had sent; 0 if never
-	currentAt  int64       // like caughtUpAt, but ignores repeated STARTs; see markStarted
-	restarted  bool        // currentAt is the time of a START
 	wall       wallOffset  // as last reported by the origin
 	delay      rolling.Min // receive time minus send time, including the clock offset
 	delayFell  bool        // by more than minPause since the last ACK
@@ -148,46 +155,54 @@ func (g *Ledger) Receive(now int64, from uint64, frame []byte) error {
 // handleOriginFrame handles a frame about the sender's log or table.
 func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 	h := f.header
-	s := g.sources[h.origin]
-	if h.kind == kindHello {
+	switch h.kind { // these two need no session
+	case kindHello:
 		g.handleHello(now, h, f.hello)
 		g.reportHandshake(h.origin)
 		return nil
-	}
-	if h.kind == kindGoodbye {
+	case kindGoodbye:
 		g.handleGoodbye(h.origin)
 		return nil
 	}
-	if s == nil || s.rejected || h.session != s.session || h.nonce != s.nonce {
+	s := g.sources[h.origin]
+	if s == nil || !s.accepts(h) {
 		return nil
 	}
+	g.observeArrival(now, s, f)
+	err := g.handleSessionFrame(now, s, f)
+	g.deliverNotice(h, s) // the frame may be a notice, or bring the log records that one waits for
+	return err
+}
+
+// accepts reports whether a frame belongs to the current session with a compatible origin.
+func (s *source) accepts(h header) bool {
+	return !s.incompatible && h.session == s.session && h.nonce == s.nonce
+}
+
+// observeArrival updates what is known about the origin's clock and the delay of its frames.
+func (g *Ledger) observeArrival(now int64, s *source, f *frame) {
 	s.keepDelay(now)
 	s.receivedAt = now
-	if h.kind == kindPing {
-		g.setPeerWall(now, h.origin, f.ping.Wall)
+	if f.header.kind == kindPing {
+		g.setPeerWall(now, f.header.origin, f.ping.Wall)
 	}
 	s.observeDelay(now, f.sent)
-	s.lastSent = max(s.lastSent, min(saturate.Add(f.sent, s.delay.Value()), now))
-	defer g.deliverNotice(h, s)
+	sentLocal := min(saturate.Add(f.sent, s.delay.Value()), now)
+	s.lastSent = max(s.lastSent, sentLocal)
+}
+
+// handleSessionFrame passes a frame of the current session to its handler.
+func (g *Ledger) handleSessionFrame(now int64, s *source, f *frame) error {
+	h := f.header
 	switch h.kind {
 	case kindNotice:
-		if g.cfg.Notices && g.link(h.origin) != nil && f.notice.Serial > s.notice.Serial {
-			s.notice = *f.notice
-		}
+		g.handleNotice(h, s, f.notice)
 	case kindStart:
 		g.handleStart(now, h, s, f)
 	case kindBatch:
 		return g.orderBatch(now, s, f)
 	case kindPing:
-		if s.started {
-			if len(s.parts.bodies) == 0 { // no batch is in flight
-				s.markCaughtUp(now)
-				if late := now - f.sent - s.delay.Value(); late <= lateAfter/4 {
-					s.repair.lateAt, s.lag = 0, max(late, 0)
-				}
-			}
-			g.sendAck(h, s, f.sent, false)
-		}
+		g.handlePing(now, h, s, f.sent)
 	case kindHolding:
 		g.handleHolding(now, s, f.holding)
 	case kindChunk:
@@ -207,6 +222,24 @@ func (g *Ledger) handleOriginFrame(now int64, f *frame) error {
 	return nil
 }
 
+// handlePing acknowledges a PING that the origin sent at its time sent.
+func (g *Ledger) handlePing(now int64, h header, s *source, sent int64) {
+	if !s.started {
+		return
+	}
+	batchInFlight := len(s.parts.bodies) > 0
+	if !batchInFlight {
+		s.markCaughtUp(now)
+		// A prompt PING shows that the backlog is over. Without this, an idle origin would keep the lag
+		// of its last batch until its next take. A PING that was itself queued shows no such thing.
+		late := now - sent - s.delay.Value()
+		if late <= lateAfter/4 {
+			s.repair.lateAt, s.lag = 0, max(late, 0)
+		}
+	}
+	g.sendAck(h, s, sent, false)
+}
+
 // handleHello replies to HELLO with WELCOME, using a new nonce for each session. It ignores a
 // late HELLO from an earlier session.
 func (g *Ledger) handleHello(now int64, h header, m *hello) {
@@ -223,16 +256,16 @@ func (g *Ledger) handleHello(now int64, h header, m *hello) {
 		g.sources[h.origin] = s
 	}
 	if reason := g.incompatibility(m); reason != "" {
-		if !s.rejected {
+		if !s.incompatible {
 			g.note(h.origin, "%s", reason)
 		}
-		s.rejected, s.receivedAt = true, now
+		s.incompatible, s.receivedAt = true, now
 		return
 	}
 	if h.session < s.session || h.session == s.session && s.started {
 		return
 	}
-	s.keepsHolds, s.notices, s.repairs = !m.Retires, m.Notices, m.Repairs
+	s.keepsHolds, s.exchangesNotices, s.repairs = !m.Retires, m.Notices, m.Repairs
 	if !m.Joining {
 		g.maybeRejoin(now)
 	}
@@ -318,8 +351,8 @@ func (g *Ledger) skipLost(now int64, origin uint64, s *source, to uint64) {
 func (g *Ledger) countLost(now int64, origin uint64, s *source, n uint64) {
 	if n > 0 {
 		s.lost, g.lost = s.lost+n, g.lost+n
-		if s.currentAt != 0 { // no batch will report how long these records waited
-			s.maxLag.Observe(now, now-s.currentAt)
+		if s.progressAt != 0 { // no batch will report how long these records waited
+			s.maxLag.Observe(now, now-s.progressAt)
 		}
 		g.note(origin, "%d log records lost: no longer available in the peer's replication log", n)
 		g.recheckSlots(now, origin)

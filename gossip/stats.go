@@ -33,14 +33,16 @@ type LinkStats struct {
 }
 
 // markCaughtUp records that this node has everything that the origin has sent.
-func (s *source) markCaughtUp(now int64) { s.caughtUpAt, s.currentAt, s.restarted = now, now, false }
+func (s *source) markCaughtUp(now int64) {
+	s.caughtUpAt, s.progressAt, s.progressWasStart = now, now, false
+}
 
 // markStarted records a START. Only the first in a row counts as progress for [LinkStats.Overdue].
 // Otherwise a link whose sessions all end before a batch completes would show no lag.
 func (s *source) markStarted(now int64) {
 	s.caughtUpAt = now
-	if !s.restarted {
-		s.currentAt, s.restarted = now, true
+	if !s.progressWasStart {
+		s.progressAt, s.progressWasStart = now, true
 	}
 }
 
@@ -64,8 +66,8 @@ func (g *Ledger) Links(now int64) []LinkStats {
 			s.SourceSeen, s.HeardAt, s.Lost = src.started, src.receivedAt, src.lost
 			s.Wall, s.WallKnown = g.wallSkew(l, src)
 			s.Lag, s.LagMax = src.lag, src.maxLag.Value(now)
-			if src.currentAt != 0 {
-				current = src.currentAt
+			if src.progressAt != 0 {
+				current = src.progressAt
 			}
 		}
 		s.Overdue = max(now-current-g.cfg.Keepalive, 0)
@@ -98,7 +100,7 @@ func (g *Ledger) incompatible(l *link) bool {
 		return false
 	}
 	s := g.sources[l.peer]
-	return s != nil && s.rejected
+	return s != nil && s.incompatible
 }
 
 // Heard reports whether every live peer has established a session to this node. It ignores
