@@ -33,8 +33,8 @@ type overrideStore struct {
 	keepUntil int64
 	wall      int64 // cluster time of the last expiry
 
-	written  *Override // the last one by this node
-	replaced *Override // by the last one that was output
+	written      *Override // the last one by this node
+	lastReplaced *Override // the version before the last one that was output; see outputOverride
 }
 
 type overrideRange struct {

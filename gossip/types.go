@@ -51,7 +51,7 @@ type Definition struct {
 type Output struct {
 	Definitions []Definition            // limits announced by peers
 	Overrides   []*Override             // new versions, including this node's
-	Replaced    map[*Override]*Override // the previous versions of those that have their neighbor's hash
+	Replaced    map[*Override]*Override // for adjacent Overrides with the same Hash, the version that each replaced, or nil
 	Chunks      []Chunk                 // donor state to merge
 	Resets      []*Reset                // describe refunds in Charges
 	Charges     []Charge

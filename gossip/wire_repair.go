@@ -161,16 +161,17 @@ func (d *decoder) seqSet(origins map[uint64]seqSet) {
 	origins[origin] = k
 }
 
-// appendProvenanceBodies adds a provenance and a [Chunk.Basis] to the bodies of a CHUNK, with at most most
-// bytes of the basis in each. Older nodes skip the fields.
-func appendProvenanceBodies(bodies [][]byte, empty, provenance, basis []byte, most int) [][]byte {
+// appendProvenanceBodies adds a provenance and a [Chunk.Basis] to the bodies of a CHUNK, splitting the
+// basis so that each body has about maxBytes at most. Older nodes skip the fields. empty is a body without rows.
+func appendProvenanceBodies(bodies [][]byte, empty, provenance, basis []byte, maxBytes int) [][]byte {
 	body := empty
 	if len(bodies) == 1 && len(bodies[0])+len(provenance)+len(basis) < 1<<16 { // one frame for a routine comparison
 		bodies, body = nil, bodies[0]
 	}
 	for len(provenance) > 0 || len(basis) > 0 {
-		n := min(len(basis), max(most-len(body)-len(provenance), 1))
+		n := min(len(basis), max(maxBytes-len(body)-len(provenance), 1))
 		e := newEncoder(header{})
+		// body is an array of four fields, whose header takes one byte. They become the first four of seven.
 		e.array(7)
 		e.buf.Write(body[1:])
 		e.bin([]byte{}) // overrides
