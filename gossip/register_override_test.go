@@ -91,3 +91,38 @@ func TestUnacknowledgedOverridesTakeLittleLogSpace(t *testing.T) {
 		}
 	}
 }
+
+func TestReplacedListsBothOverridesOfAKey(t *testing.T) {
+	g := New(Config{Incarnation: 1, MaxOverrides: 10})
+	put := func(limit, hash uint64) *Override {
+		g.PutOverride(0, 1, Override{Limit: limit, Hash: hash, Rate: g.Rate("1/s"), Until: Permanent})
+		return g.Override(limit, hash)
+	}
+	oldFirst, oldSecond := put(1, 5), put(2, 5)
+	g.Output()
+	put(1, 6)
+	first, second := put(1, 5), put(2, 5)
+	if got := g.Output().Replaced; len(got) != 2 || got[first] != oldFirst || got[second] != oldSecond {
+		t.Errorf("got %v, want the previous versions of the two with one hash", got)
+	}
+}
+
+func TestOverrideWithoutPeersHasASequenceNumber(t *testing.T) {
+	g := New(Config{Incarnation: 1, MaxOverrides: 10, Joins: true, First: true, Repairs: true})
+	g.PutOverride(0, 1, Override{Rate: g.Rate("1/s"), Until: Permanent})
+	if got := g.repair.lastUsage(1); got != 1 {
+		t.Errorf("the last usage is in log record %d, want 1", got)
+	}
+}
+
+func TestOldRemovalOutlastsARestartByADay(t *testing.T) {
+	const day, start = 24 * 3600_000 * ms, 100 * 24 * 3600_000 * ms
+	g := New(Config{Incarnation: 1, MaxOverrides: 10, Repairs: true, Memory: func() int64 { return 0 }})
+	g.RestoreOverride(Override{Version: 1, Until: 1})
+	for _, wall := range []int64{start, start + day - 1, start + day} {
+		g.ExpireOverrides(wall)
+		if kept := g.Override(0, 0) != nil; kept != (wall < start+day) {
+			t.Errorf("%d ns after the start: kept %t", wall-start, kept)
+		}
+	}
+}

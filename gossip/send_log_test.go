@@ -110,3 +110,17 @@ func TestSilentMemberDelaysCoalescingWithinBounds(t *testing.T) {
 		}
 	}
 }
+
+func TestCompactMarks(t *testing.T) {
+	type marks struct{ base, acked, aged uint64 }
+	for keep, want := range map[retention]marks{retainNone: {1, 1, 2}, retainAll: {0, 1, 0}, retainUnmerged: {0, 1, 0}} {
+		lg := &New(Config{}).log
+		for range 3 {
+			lg.append(0, &segment{})
+		}
+		lg.compact([]*link{{cursor: 1, longDead: true}, {cursor: 2}}, keep)
+		if got := (marks{lg.base(), lg.acked, lg.aged}); got != want {
+			t.Errorf("retention %d: got %+v, want %+v", keep, got, want)
+		}
+	}
+}

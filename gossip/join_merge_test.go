@@ -1,0 +1,108 @@
+package gossip
+
+import (
+	"reflect"
+	"testing"
+)
+
+func TestMergeFactsMode(t *testing.T) {
+	for _, c := range []struct {
+		facts mergeFacts
+		want  mergeMode
+	}{
+		{mergeFacts{ownUsageInLog: true}, mergeReplace},
+		{mergeFacts{ownUsageInLog: true, donorIrreplaceable: true}, mergeReplace},
+		{mergeFacts{}, mergeMax},
+		{mergeFacts{localIrreplaceable: true}, mergeSkip},
+		{mergeFacts{localIrreplaceable: true, ownUsageInLog: true, donorHasMore: true}, mergeSkip},
+		{mergeFacts{localIrreplaceable: true, ownUsageInLog: true, donorIrreplaceable: true}, mergeMax},
+		{mergeFacts{ownUsageInLog: true, donorCutOff: true}, mergeSkip},
+		{mergeFacts{ownUsageInLog: true, donorCutOff: true, donorHasMore: true}, mergeReplace},
+		{mergeFacts{ownUsageInLog: true, donorCutOff: true, donorHasMore: true, wasReady: true}, mergeReplace},
+		{mergeFacts{ownUsageInLog: true, donorLate: true}, mergeReplace},
+		{mergeFacts{ownUsageInLog: true, restored: true}, mergeReplace},
+		{mergeFacts{ownUsageInLog: true, restored: true, donorLate: true}, mergeSkip},
+		{mergeFacts{ownUsageInLog: true, restored: true, donorLate: true, donorHasMore: true}, mergeReplace},
+		{mergeFacts{ownUsageInLog: true, restored: true, donorLate: true, donorHasMore: true, wasReady: true}, mergeSkip},
+		{mergeFacts{ownUsageInLog: true, restored: true, donorLate: true, donorHasMore: true, donorIrreplaceable: true, wasReady: true}, mergeReplace},
+	} {
+		if got := c.facts.mode(); got != c.want {
+			t.Errorf("%+v: mode %d, want %d", c.facts, got, c.want)
+		}
+	}
+}
+
+// joiningWithFile returns node 1, whose state file has the log of origin 2 up to 5.
+func joiningWithFile() *Ledger {
+	g := New(Config{Incarnation: 1, Joins: true, Repairs: true})
+	g.Know(0, 1, 0, Chunks, []Known{{Origin: 2, Number: 5}})
+	g.repair.noteUsage(2, 5)
+	return g
+}
+
+func donorWith(g *Ledger, origins map[uint64]seqSet) *provenance {
+	h := &provenance{coverage: coverage{origins: origins}, doubts: make([]doubt, 1)}
+	g.join.transfer.Numbers = h.numbers()
+	return h
+}
+
+func TestFactsFromProvenance(t *testing.T) {
+	for name, c := range map[string]struct {
+		donor   seqSet
+		replays bool
+		want    mergeFacts
+	}{
+		"equal":           {seqSet{applied: 5, lastUsage: 5}, false, mergeFacts{}},
+		"ahead":           {seqSet{applied: 6, lastUsage: 6}, false, mergeFacts{donorHasMore: true, donorIrreplaceable: true}},
+		"ahead, replayed": {seqSet{applied: 6, lastUsage: 6}, true, mergeFacts{donorHasMore: true}},
+		"ahead, too old":  {seqSet{applied: 6, lastUsage: 6, silent: 1 << 60}, false, mergeFacts{}},
+		"behind":          {seqSet{applied: 4, lastUsage: 4, live: true}, false, mergeFacts{localIrreplaceable: true}},
+		"cut off":         {seqSet{applied: 4, lastUsage: 4}, true, mergeFacts{donorCutOff: true}},
+	} {
+		g := joiningWithFile()
+		if c.replays {
+			g.sources[2] = &source{retaining: true}
+			g.Up(0, 2, "")
+		}
+		theirs := donorWith(g, map[uint64]seqSet{2: c.donor})
+		c.want.restored = true
+		if got := g.factsFromProvenance(0, 0, theirs, false); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+		theirs.doubts[0].add(1)
+		g.join.wasReady = true
+		c.want.donorLate, c.want.wasReady, c.want.ownUsageInLog = true, true, true
+		if got := g.factsFromProvenance(0, 0, theirs, true); got != c.want {
+			t.Errorf("%s, late: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+func TestRecordMerge(t *testing.T) {
+	for name, c := range map[string]struct {
+		mode     mergeMode
+		imported bool
+		want     []Known // without this node
+		merges   uint64
+	}{
+		"replace":       {mergeReplace, false, []Known{{3, 4, false, 7}}, 0},
+		"skip":          {mergeSkip, false, []Known{{2, 5, false, 0}}, 0},
+		"max":           {mergeMax, false, []Known{{2, 5, false, 0}, {3, 4, false, 7}}, 1},
+		"max, imported": {mergeMax, true, []Known{{2, 5, true, 0}, {3, 4, true, 7}}, 1},
+	} {
+		g := joiningWithFile()
+		theirs := donorWith(g, map[uint64]seqSet{3: {applied: 4, lastUsage: 4, silent: 7}})
+		theirs.imported = c.imported
+		theirs.doubts[0].add(1)
+		g.recordMerge(0, 0, theirs, c.mode)
+		if got := g.Vector(0, 0)[1:]; !reflect.DeepEqual(got, c.want) || g.repair.chunks[0].merges != c.merges {
+			t.Errorf("%s: got %+v and %d merges, want %+v and %d", name, got, g.repair.chunks[0].merges, c.want, c.merges)
+		}
+		if late := g.repair.doubts[0].anyLate(); late != (c.mode == mergeReplace) {
+			t.Errorf("%s: has the donor's doubts: %t", name, late)
+		}
+		if got := g.Vector(0, 1); len(got) != 2 {
+			t.Errorf("%s: another chunk has %+v", name, got)
+		}
+	}
+}

@@ -1,0 +1,107 @@
+package gossip
+
+import "testing"
+
+func TestBanFactsStep(t *testing.T) {
+	for _, c := range []struct {
+		facts banFacts
+		want  banStep
+	}{
+		{banFacts{}, banMerge},
+		{banFacts{archivedNewer: true}, banMerge},
+		{banFacts{registered: true, registeredTimed: true}, banMerge},
+		{banFacts{outlived: true}, banIgnore},
+		{banFacts{timed: true}, banMerge},
+		{banFacts{timed: true, registered: true}, banMergeLives},
+		{banFacts{timed: true, registered: true, outlived: true}, banIgnore},
+		{banFacts{timed: true, registered: true, registeredTimed: true, outlived: true}, banMergeLives},
+		{banFacts{timed: true, outlived: true}, banRemember},
+		{banFacts{timed: true, outlived: true, archivedNewer: true}, banRemember},
+		{banFacts{timed: true, archivedNewer: true}, banCorrect},
+	} {
+		if got := c.facts.step(); got != c.want {
+			t.Errorf("%+v: step %d, want %d", c.facts, got, c.want)
+		}
+	}
+}
+
+const (
+	banWall = 1 << 60        // a cluster time
+	banNow  = 3_600_000 * ms // a ban that ended at 0 is outlived by then
+)
+
+func TestMergeBan(t *testing.T) {
+	removal := Record{Kind: RecordBan, Version: banWall + 1}
+	long := Record{Kind: RecordBan, Version: banWall, Open: true, Until: 2 * banNow}
+	other := long
+	other.Hash = 1
+	type result struct {
+		registered, archived uint64 // versions
+		logged, dropped      uint64
+	}
+	for name, c := range map[string]struct {
+		first  []Record // received at 0
+		second Record   // received at banNow
+		want   result
+	}{
+		"an old removal is remembered": {nil, removal, result{archived: removal.Version}},
+		"an old removal lifts a ban":   {[]Record{long}, removal, result{registered: removal.Version}},
+		"a lifted ban is corrected":    {[]Record{removal}, long, result{registered: removal.Version, logged: 1}},
+		"the register is full":         {[]Record{removal, other}, long, result{archived: removal.Version, dropped: 1}},
+	} {
+		g := New(Config{Incarnation: 1, MaxRecords: 2, Memory: func() int64 { return 0 }})
+		for _, r := range c.first {
+			g.Restore(0, r)
+		}
+		g.cfg.MaxRecords = 1
+		g.Restore(banNow, c.second)
+		got := result{logged: g.log.head, dropped: g.RecordsDropped()}
+		if r := g.register.get(long.Key()); r != nil {
+			got.registered = r.Version
+			if r.Life() != long.Until {
+				t.Errorf("%s: life %d, want that of the long ban", name, r.Life())
+			}
+		}
+		if r := g.register.archive.bans[long.Key()]; r != nil {
+			got.archived = r.Version
+		}
+		if got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+func TestRemovalOfUnknownBanIsOnlyArchived(t *testing.T) {
+	g := New(Config{Incarnation: 1, MaxRecords: 10})
+	first, second := Record{Kind: RecordBan, Hash: 1}, Record{Kind: RecordBan, Hash: 2}
+	if !g.PutBan(0, banWall, first) || !g.PutBan(0, banWall, second) || g.log.head != 1 || g.register.archive.bans[second.Key()] == nil {
+		t.Fatalf("logged %d removals, want the first logged and the second archived", g.log.head)
+	}
+	second.Open = true
+	g.PutBan(0, banWall-5, second)
+	if r, _ := g.Record(second.Key()); r.Version != banWall+1 || g.log.head != 2 {
+		t.Errorf("got %+v, want it logged with a version above the archived one", r)
+	}
+}
+
+func TestAutomaticBans(t *testing.T) {
+	g := New(Config{Incarnation: 1, MaxRecords: 4})
+	ban := func(hash uint64) Record { return Record{Kind: RecordBan, Hash: hash, Open: true, Until: banNow} }
+	g.PutBan(0, banWall, ban(2))
+	for _, c := range []struct {
+		hash, version uint64 // version is 0 if the ban is refused
+		onlyAutomatic bool
+	}{
+		{1, MinTimedVersion + banWall>>16, true},
+		{2, banWall + 1, false},
+		{3, 0, false},
+		{1, MinTimedVersion + banWall>>16 + 1, true},
+	} {
+		r := ban(c.hash)
+		accepted := g.PutAutomaticBan(0, banWall, r)
+		r, _ = g.Record(r.Key())
+		if accepted != (c.version != 0) || r.Version != c.version || r.onlyAutomatic() != c.onlyAutomatic {
+			t.Errorf("%+v: accepted %t, stored %+v", c, accepted, r)
+		}
+	}
+}
