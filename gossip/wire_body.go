@@ -5,15 +5,15 @@ package gossip
 //
 //	[last, first, [definition…], [group…], [record…]]
 
-// encodeBodies encodes s and the records it refers to as bodies of at most max bytes each.
-func encodeBodies(s *segment, records []*Record, max int) (bodies [][]byte) {
+// encodeBodies encodes s and the records it refers to as bodies of at most maxBytes bytes each.
+func encodeBodies(s *segment, records []*Record, maxBytes int) (bodies [][]byte) {
 	resets := s.resets.all
 	for rest, defs := sortByGroup(s.flattened(), s.last, new([]Entry)), s.defs; ; {
-		d, room := fitDefinitions(defs, max)
+		d, room := fitDefinitions(defs, maxBytes)
 		k, room := fitResets(resets, room)
 		r, room := fitRecords(records, room)
 		n := fitEntries(rest, s.last, room)
-		if d == 0 && k == 0 && r == 0 && n == 0 { // make progress even if max is too small
+		if d == 0 && k == 0 && r == 0 && n == 0 { // make progress even if maxBytes is too small
 			r = min(1, len(records))
 			n = min(1-r, len(rest))
 		}

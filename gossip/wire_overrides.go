@@ -26,11 +26,11 @@ func (o *Override) Text() string {
 
 func (o *Override) size() int { return overrideHeader + len(o.Key) + len(o.Text()) }
 
-// splitOverrides divides overrides into parts of at most max bytes, or of a single override.
-func splitOverrides(overrides []*Override, max int) (parts [][]*Override) {
+// splitOverrides divides overrides into parts of at most maxBytes bytes, or of a single override.
+func splitOverrides(overrides []*Override, maxBytes int) (parts [][]*Override) {
 	for len(overrides) > 0 {
 		n, size := 1, overrides[0].size()
-		for ; n < len(overrides) && size+overrides[n].size() <= max; n++ {
+		for ; n < len(overrides) && size+overrides[n].size() <= maxBytes; n++ {
 			size += overrides[n].size()
 		}
 		parts, overrides = append(parts, overrides[:n]), overrides[n:]
@@ -62,8 +62,8 @@ func appendOverrides(data []byte, overrides []*Override) []byte {
 
 // appendOverrideBodies appends bodies that carry only overrides. empty is an encoded body with
 // no content: a short array, whose first byte includes its length.
-func appendOverrideBodies(bodies [][]byte, empty []byte, overrides []*Override, max int) [][]byte {
-	for _, part := range splitOverrides(overrides, max) {
+func appendOverrideBodies(bodies [][]byte, empty []byte, overrides []*Override, maxBytes int) [][]byte {
+	for _, part := range splitOverrides(overrides, maxBytes) {
 		e := newEncoder(header{})
 		e.array(int(empty[0]&msgpcode.FixedArrayMask) + 1)
 		e.buf.Write(empty[1:])
