@@ -186,7 +186,7 @@ func (l *Limit) backendRequest(p *Policy, req *op.Request, used int64) BackendRe
 	l.conversions.schedule(req.Key, req.Hash, p.until)
 	w := l.beginWrite(req.Hash, now, p.Burst)
 	var recount func() int64
-	if l.c.idle.Load() != nil {
+	if l.c.polling.idle.Load() != nil {
 		p, hash, w := *p, req.Hash, w // only the copies escape
 		recount = func() int64 { return l.seen(&p, hash, used, now, &w) }
 	}

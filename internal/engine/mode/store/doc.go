@@ -9,7 +9,8 @@
 //
 // # Files
 //
-//	coordinator, limit, stats           the Coordinator, its circuit breaker and its limits
+//	coordinator, limit, stats           the Coordinator and its limits
+//	call                                one backend call: the circuit breaker, and who is to blame for a failure
 //	backend                             the interface to the store, and its errors
 //	decide, takeall                     the path of a take; start here
 //	near, lease, cache                  decisions in memory, from gossiped usage or a lease
@@ -17,7 +18,7 @@
 //	write, pending, retry, flush        pending writes, queued retries and the background flusher
 //	timeout                             a timeout that outlasts CPU throttling
 //	late                                calls whose response is late or lost
-//	knowledge, restore                  usage that the backend has lost
+//	loss, knowledge, restore            detecting that the backend has lost usage, and restoring it
 //	idle, support                       when polling stops, and what the backend forbids
 //	override                            a key whose definition changes
 package store

@@ -27,7 +27,7 @@ func (c *Coordinator) Run() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	nextFlush := c.x.Now()
-	c.activeAt.Store(nextFlush)
+	c.polling.activeAt.Store(nextFlush)
 	nextResume, nextSweep, informedAt := nextFlush, nextFlush, nextFlush
 	for {
 		select {
@@ -39,7 +39,8 @@ func (c *Coordinator) Run() {
 		c.probe(c.ctx)
 		c.pingIfQuiet(c.ctx)
 		now := c.x.Now()
-		c.watch(c.ctx, now)
+		c.refreshPeerProgress(now)
+		c.pollLoss(c.ctx, now)
 		c.checkSupport(c.ctx, now)
 		c.beginIdle(c.ctx, now)
 		if now >= nextResume {
@@ -69,7 +70,7 @@ func (c *Coordinator) Run() {
 // resume makes postponed retries and pending writes due again.
 func (c *Coordinator) resume() {
 	c.mu.Lock()
-	c.retries, c.postponed = append(c.retries, c.postponed...), nil
+	c.retries.due, c.retries.postponed = append(c.retries.due, c.retries.postponed...), nil
 	c.mu.Unlock()
 	for _, l := range c.strictLimits() {
 		l.pending.resume()
@@ -88,19 +89,19 @@ func (c *Coordinator) pause() {
 func (c *Coordinator) next(nextFlush int64) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.breaker.State().Open() {
-		return c.breaker.Next()
+	if c.circuit.breaker.State().Open() {
+		return c.circuit.breaker.Next()
 	}
-	if c.idle.Load() != nil {
-		return min(nextFlush, c.breaker.Next(), c.x.Now()+int64(breaker.ProbeInterval))
+	if c.polling.idle.Load() != nil {
+		return min(nextFlush, c.circuit.breaker.Next(), c.x.Now()+int64(breaker.ProbeInterval))
 	}
-	return min(nextFlush, c.breaker.Next(), max(c.lastSuccess.Load(), c.lastPing)+int64(breaker.ProbeInterval))
+	return min(nextFlush, c.circuit.breaker.Next(), max(c.polling.lastSuccess.Load(), c.polling.lastPing)+int64(breaker.ProbeInterval))
 }
 
 // probe pings the backend if the open breaker is due for it, and closes an idle half-open one.
 func (c *Coordinator) probe(ctx context.Context) {
 	c.mu.Lock()
-	due, recovered := c.breaker.StartProbe(c.x.Now()), c.breaker.CloseIfIdle(c.x.Now())
+	due, recovered := c.circuit.breaker.StartProbe(c.x.Now()), c.circuit.breaker.CloseIfIdle(c.x.Now())
 	c.publishLocked()
 	c.mu.Unlock()
 	if recovered {
@@ -118,7 +119,7 @@ func (c *Coordinator) probe(ctx context.Context) {
 		failure = classify(err)
 		shouldLog = c.countFailureLocked(failure.Cause, now)
 	}
-	c.breaker.FinishProbe(now, err == nil || frozen)
+	c.circuit.breaker.FinishProbe(now, err == nil || frozen)
 	c.publishLocked()
 	c.mu.Unlock()
 	if shouldLog {
@@ -151,22 +152,22 @@ func (c *Coordinator) pingOnce(ctx context.Context) (err error) {
 // lost data. A successful ping cancels only the failures of pings: decisions may still fail.
 func (c *Coordinator) pingIfQuiet(ctx context.Context) {
 	state, now := c.state(), c.x.Now()
-	if state.Open() || c.idle.Load() != nil || now-max(c.lastSuccess.Load(), c.lastPing) < int64(breaker.ProbeInterval) {
+	if state.Open() || c.polling.idle.Load() != nil || now-max(c.polling.lastSuccess.Load(), c.polling.lastPing) < int64(breaker.ProbeInterval) {
 		return
 	}
 	frozen, err := c.ping(ctx, c.cfg.Timeout)
-	c.lastPing = c.x.Now()
+	c.polling.lastPing = c.x.Now()
 	switch {
 	case frozen:
 	case err != nil && ctx.Err() == nil:
-		c.failedPings++
-		c.recordFailure(state.Epoch(), now, c.lastPing, classify(err))
-	case err == nil && c.failedPings > 0:
+		c.polling.failedPings++
+		c.recordFailure(state.Epoch(), now, c.polling.lastPing, classify(err))
+	case err == nil && c.polling.failedPings > 0:
 		c.mu.Lock()
-		c.breaker.Discount(c.failedPings)
+		c.circuit.breaker.Discount(c.polling.failedPings)
 		c.publishLocked()
 		c.mu.Unlock()
-		c.failedPings = 0
+		c.polling.failedPings = 0
 	}
 }
 
@@ -225,15 +226,12 @@ func (c *Coordinator) wake() { wakeup.Signal(c.wakeup) }
 func (c *Coordinator) Close(ctx context.Context) error {
 	c.cancel()
 	<-c.done
-	c.spawning.Lock()
-	c.closed.Store(true)
-	c.spawning.Unlock()
-	c.renewals.Wait()
+	c.tasks.closeAndWait()
 	c.endLateCalls(ctx)
 	defer c.endLateCalls(ctx)
 	if c.state().Open() && c.pingOnce(ctx) == nil {
 		c.mu.Lock()
-		c.breaker.FinishProbe(c.x.Now(), true)
+		c.circuit.breaker.FinishProbe(c.x.Now(), true)
 		c.publishLocked()
 		c.mu.Unlock()
 	}
@@ -244,9 +242,9 @@ func (c *Coordinator) Close(ctx context.Context) error {
 	c.sweepCaches(ctx, true)
 	c.flush(ctx, true)
 	events, keys := c.pendingTotal()
-	c.pendingBytes.Add(c.cfg.PendingBytes)
+	c.writes.bytes.Add(c.cfg.PendingBytes)
 	c.mu.Lock()
-	keys += len(c.retries) + len(c.postponed)
+	keys += c.retries.len()
 	c.mu.Unlock()
 	if keys == 0 {
 		return nil

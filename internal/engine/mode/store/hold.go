@@ -20,6 +20,12 @@ type pendingHold struct {
 	at        int64
 }
 
+// A holdTracker is guarded by Coordinator.mu.
+type holdTracker struct {
+	byID    map[op.HoldID]pendingHold
+	sweptAt int64 // when expired holds were last removed
+}
+
 // hold chooses the hold's number first, because the backend and the engine must agree on it.
 func (l *Limit) hold(ctx context.Context, req *op.Request, res *op.Result) error {
 	if err := ctx.Err(); err != nil {
@@ -140,12 +146,12 @@ func (c *Coordinator) track(id op.HoldID, h pendingHold) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.holds) >= capacity && now-c.holdsSweptAt >= int64(time.Second) {
-		c.holdsSweptAt = now
-		maps.DeleteFunc(c.holds, func(_ op.HoldID, h pendingHold) bool { return h.Until <= now })
+	if len(c.holds.byID) >= capacity && now-c.holds.sweptAt >= int64(time.Second) {
+		c.holds.sweptAt = now
+		maps.DeleteFunc(c.holds.byID, func(_ op.HoldID, h pendingHold) bool { return h.Until <= now })
 	}
-	if len(c.holds) < capacity {
-		c.holds[id] = h
+	if len(c.holds.byID) < capacity {
+		c.holds.byID[id] = h
 	}
 }
 
@@ -153,7 +159,7 @@ func (c *Coordinator) track(id op.HoldID, h pendingHold) {
 func (c *Coordinator) untrack(id op.HoldID) (h pendingHold, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	h, ok = c.holds[id]
-	delete(c.holds, id)
+	h, ok = c.holds.byID[id]
+	delete(c.holds.byID, id)
 	return h, ok
 }

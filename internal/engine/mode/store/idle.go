@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stint-go/stint/internal/callopt"
@@ -10,6 +11,17 @@ import (
 
 // idleAfter is how long after its last call a node stops polling. Some providers bill each command.
 const idleAfter = int64(3 * time.Second)
+
+// A pollState decides when Run pings the backend, and when it stops doing so.
+type pollState struct {
+	lastSuccess atomic.Int64               // when a call last got a response
+	activeAt    atomic.Int64               // polling continues for idleAfter from this time
+	idle        atomic.Pointer[idlePeriod] // nil while the node polls
+
+	// Used only by Run.
+	lastPing    int64
+	failedPings int // consecutive
+}
 
 // An idlePeriod is a time without polling. It begins and ends with a check for lost data, in place of the
 // pings that would have noticed an outage. Until it has ended, Run makes no such check.
@@ -20,31 +32,31 @@ type idlePeriod struct {
 
 // beginIdle stops the polling if the backend has been neither used nor failing for idleAfter.
 func (c *Coordinator) beginIdle(ctx context.Context, now int64) {
-	if !c.cfg.DetectsLoss || c.idle.Load() != nil || c.state().Open() || now-c.lastActive() < idleAfter {
+	if !c.cfg.DetectsLoss || c.polling.idle.Load() != nil || c.state().Open() || now-c.lastActive() < idleAfter {
 		return
 	}
 	if err := c.checkLoss(ctx); err != nil && !refusal(err) {
-		c.activeAt.Store(now) // try again later
+		c.polling.activeAt.Store(now) // try again later
 	}
 	if now-c.lastActive() >= idleAfter {
-		c.idle.Store(&idlePeriod{ended: make(chan struct{})})
+		c.polling.idle.Store(&idlePeriod{ended: make(chan struct{})})
 	}
 }
 
 func (c *Coordinator) lastActive() int64 {
-	return max(c.lastSuccess.Load(), c.lastFailure.Load(), c.activeAt.Load())
+	return max(c.polling.lastSuccess.Load(), c.loss.suspectedAt.Load(), c.polling.activeAt.Load())
 }
 
 // endIdle resumes the polling. It waits briefly for the check, so that the caller's request can restore
 // what the backend has lost.
 func (c *Coordinator) endIdle(ctx context.Context, p *idlePeriod) {
 	p.ending.Do(func() {
-		c.spawn(func() {
+		c.tasks.spawn(func() {
 			if err := c.checkLoss(c.ctx); err != nil && !refusal(err) {
-				c.lastFailure.Store(c.x.Now())
+				c.loss.suspectedAt.Store(c.x.Now())
 			}
-			c.activeAt.Store(c.x.Now())
-			c.idle.Store(nil)
+			c.polling.activeAt.Store(c.x.Now())
+			c.polling.idle.Store(nil)
 			close(p.ended)
 			c.wake()
 		})

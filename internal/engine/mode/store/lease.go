@@ -91,7 +91,7 @@ func (l *Limit) lookup(now int64, p *Policy, req *op.Request, total int64, res *
 		}
 		if left-n < k.renewBelow {
 			k.renewBelow = 0
-			l.c.spawn(func() { l.renew(k.key, k.hash) })
+			l.c.tasks.spawn(func() { l.renew(k.key, k.hash) })
 		}
 		return true, nil
 	}
@@ -148,7 +148,7 @@ type cachedCall struct {
 
 // prepare makes r update the cache, and adds a lease to it if the key's demand warrants one.
 func (l *Limit) prepare(now int64, p *Policy, r *BackendRequest, renewal bool) {
-	if p.Near == 0 || p.def.Slots || l.c.closed.Load() {
+	if p.Near == 0 || p.def.Slots || l.c.tasks.closed.Load() {
 		return
 	}
 	mark := l.handle.MarkFor(r.Hash, now)
@@ -342,7 +342,7 @@ func (l *Limit) giveBack(ctx context.Context, u *unusedLease) {
 	if def := u.receipt.StoreDef; def.Kind == table.Bucket {
 		n = min(n, def.Bucket.Used(bucket.State{At: u.resetAt}, now))
 	}
-	if n == 0 || now >= u.resetAt || l.c.leasesLost.Load() >= u.receipt.At {
+	if n == 0 || now >= u.resetAt || l.c.loss.leasesForfeitedAt.Load() >= u.receipt.At {
 		return
 	}
 	err := ErrCircuitOpen
@@ -353,7 +353,7 @@ func (l *Limit) giveBack(ctx context.Context, u *unusedLease) {
 	switch {
 	case !isBackendFault(ctx, err):
 	case !l.c.cfg.DetectsLoss:
-		l.c.leasesLost.Store(l.c.x.Now())
+		l.c.loss.leasesForfeitedAt.Store(l.c.x.Now())
 	case !outcomeUnknown(err) && !keyUnusable(err):
 		s := l.cache.shard(u.hash)
 		s.mu.Lock()
@@ -376,13 +376,4 @@ func (c *Coordinator) sweepCaches(ctx context.Context, all bool) {
 		}
 	}
 	workers.Wait()
-}
-
-// spawn runs f in a goroutine that Close waits for, unless Close has been called.
-func (c *Coordinator) spawn(f func()) {
-	c.spawning.RLock()
-	defer c.spawning.RUnlock()
-	if !c.closed.Load() {
-		c.renewals.Go(f)
-	}
 }

@@ -10,7 +10,7 @@ import (
 // nearEnabled reports whether the table may decide requests below p's threshold. The last
 // quarter of Config.PendingBytes is reserved for fallback decisions, which have no alternative.
 func (c *Coordinator) nearEnabled(p *Policy) bool {
-	return p.Near > 0 && !c.cfg.Leases && c.pendingBytes.Load() < c.cfg.PendingBytes/4*3
+	return p.Near > 0 && !c.cfg.Leases && c.writes.bytes.Load() < c.cfg.PendingBytes/4*3
 }
 
 // nearThreshold returns the highest usage that a key may reach without the backend.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/engine/table"
@@ -19,6 +20,14 @@ const (
 	// neverUrgent is the urgentAt of writes that can wait for the periodic flush.
 	neverUrgent = math.MaxInt64
 )
+
+// pendingTotals is what the pending writes of all limits share.
+type pendingTotals struct {
+	lastSequence atomic.Uint64    // the last number given to a write
+	bytes        atomic.Int64     // estimated
+	dropped      saturate.Counter // events that exceeded Config.PendingBytes
+	unsure       saturate.Counter // see Coordinator.Losses
+}
 
 // pendingSet holds the pending writes of one limit. Its lock is a leaf.
 type pendingSet struct {
@@ -78,9 +87,9 @@ func (l *Limit) appendLocked(def *table.Def, row table.Row, key string, hash uin
 	set := &l.pending
 	k := set.keys[hash]
 	if k == nil {
-		if l.c.pendingBytes.Add(pendingKeyBytes+int64(len(key))) > l.c.cfg.PendingBytes {
-			l.c.pendingBytes.Add(-pendingKeyBytes - int64(len(key)))
-			l.c.dropped.Add(n)
+		if l.c.writes.bytes.Add(pendingKeyBytes+int64(len(key))) > l.c.cfg.PendingBytes {
+			l.c.writes.bytes.Add(-pendingKeyBytes - int64(len(key)))
+			l.c.writes.dropped.Add(n)
 			return nil
 		}
 		k = &pendingKey{key: strings.Clone(key)}
@@ -142,7 +151,7 @@ func (k *pendingKey) dropExpired(def *table.Def, now, wall int64) {
 // beginWrite marks a key's oldest write as in flight and returns it, unless it must wait. The caller reports the
 // outcome with ackWrite or failWrite.
 func (l *Limit) beginWrite(hash uint64, now, burst int64) (a attachment) {
-	if l.c.pendingBytes.Load() == 0 {
+	if l.c.writes.bytes.Load() == 0 {
 		return a // no limit has pending writes
 	}
 	def, row := l.handle.UsageDef(hash, now), l.handle.MarkFor(hash, now)
@@ -172,7 +181,7 @@ func (l *Limit) beginWrite(hash uint64, now, burst int64) (a attachment) {
 		return a
 	}
 	if w.sequence == 0 {
-		w.sequence = l.c.sequence.Add(1)
+		w.sequence = l.c.writes.lastSequence.Add(1)
 	}
 	w.inFlight++
 	a.sequence, a.charge = w.sequence, w.charged > 0
@@ -212,7 +221,7 @@ func (l *Limit) ackWrite(hash, sequence uint64) (more bool) {
 	}
 	if w := &k.writes[0]; w.sequence == sequence {
 		if l.c.cfg.Leases { // with gossip, the backend is raised to the true count
-			l.c.unsure.Add(min(w.unsure, w.n))
+			l.c.writes.unsure.Add(min(w.unsure, w.n))
 		}
 		k.writes = append(k.writes[:0], k.writes[1:]...)
 	}
@@ -266,7 +275,7 @@ func (l *Limit) discardPending(hash uint64) {
 
 func (l *Limit) removeLocked(hash uint64, k *pendingKey) {
 	delete(l.pending.keys, hash)
-	l.c.pendingBytes.Add(-pendingKeyBytes - int64(len(k.key)))
+	l.c.writes.bytes.Add(-pendingKeyBytes - int64(len(k.key)))
 }
 
 // due returns the keys to flush, all or only the urgent ones, and clears the urgent list.

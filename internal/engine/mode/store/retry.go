@@ -23,6 +23,14 @@ type retry struct {
 	mark  int64
 }
 
+// A retryQueue is guarded by Coordinator.mu.
+type retryQueue struct {
+	due       []retry // oldest first
+	postponed []retry // those that met a partial failure
+}
+
+func (q *retryQueue) len() int { return len(q.due) + len(q.postponed) }
+
 // errRetryQueueFull means that the backend will refund the whole hold when it expires.
 var errRetryQueueFull = fmt.Errorf("cannot queue the settlement for the strict store: %w", replica.ErrTooManyHolds)
 
@@ -30,10 +38,10 @@ var errRetryQueueFull = fmt.Errorf("cannot queue the settlement for the strict s
 func (c *Coordinator) queueRetry(r retry) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.retries)+len(c.postponed) >= maxRetries {
+	if c.retries.len() >= maxRetries {
 		return errRetryQueueFull
 	}
-	c.retries = append(c.retries, r)
+	c.retries.due = append(c.retries.due, r)
 	return nil
 }
 
@@ -42,21 +50,21 @@ func (c *Coordinator) queueRetry(r retry) error {
 func (c *Coordinator) flushRetries(ctx context.Context) error {
 	for {
 		c.mu.Lock()
-		if len(c.retries) == 0 {
-			c.retries = nil
+		if len(c.retries.due) == 0 {
+			c.retries.due = nil
 			c.mu.Unlock()
 			return nil
 		}
-		r := c.retries[0]
+		r := c.retries.due[0]
 		c.mu.Unlock()
 		err := c.sendRetry(ctx, &r)
 		if err != nil && !partial(err) {
 			return err
 		}
 		c.mu.Lock()
-		c.retries = c.retries[1:]
+		c.retries.due = c.retries.due[1:]
 		if err != nil {
-			c.postponed = append(c.postponed, r)
+			c.retries.postponed = append(c.retries.postponed, r)
 		}
 		c.mu.Unlock()
 	}

@@ -51,8 +51,8 @@ func (l *Limit) confirmSlots(req *op.Request, res *op.Result) (err error) {
 	x := l.c.x
 	now := x.LockEngine()
 	defer x.UnlockEngine()
-	failedAt := l.c.lastFailure.Load()
-	if failedAt != neverFailed && x.Engine.SlotsHeldSince(now, l.handle, req.Hash, failedAt+recoveryMargin) {
+	failedAt := l.c.loss.suspectedAt.Load()
+	if failedAt != never && x.Engine.SlotsHeldSince(now, l.handle, req.Hash, failedAt+recoveryMargin) {
 		r := x.Peek(now, req, req.N)
 		if !r.OK {
 			x.Deny(now, req, r, res)

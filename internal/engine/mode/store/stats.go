@@ -21,12 +21,12 @@ type Stats struct {
 // Stats returns the current counters.
 func (c *Coordinator) Stats() Stats {
 	s := Stats{
-		CircuitOpen: c.state().Open(), Dropped: c.dropped.Load(),
+		CircuitOpen: c.state().Open(), Dropped: c.writes.dropped.Load(),
 		Latency: c.latency.Buckets(), LatencySum: c.latency.Sum(),
 	}
 	s.Pending, s.PendingKeys = c.pendingTotal()
-	for i := range c.failures {
-		s.Failures[i] = c.failures[i].Load()
+	for i := range c.circuit.failures {
+		s.Failures[i] = c.circuit.failures[i].Load()
 	}
 	return s
 }
@@ -41,4 +41,6 @@ func (c *Coordinator) pendingTotal() (events int64, keys int) {
 
 // Losses returns what a node without gossip cannot restore: how often the backend has lost data, and the
 // events that it may lack because a response was lost.
-func (c *Coordinator) Losses() (data, events int64) { return c.dataLosses.Load(), c.unsure.Load() }
+func (c *Coordinator) Losses() (data, events int64) {
+	return c.loss.reported.Load(), c.writes.unsure.Load()
+}

@@ -3,11 +3,20 @@ package store
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/stint-go/stint/internal/engine/breaker"
 	"github.com/stint-go/stint/internal/engine/storeapi"
 )
+
+// A supportState is the result of checkSupport, and when to repeat it.
+type supportState struct {
+	missing         atomic.Pointer[storeapi.Unsupported] // nil if the backend supports everything
+	checking        atomic.Bool
+	checkedRefusals atomic.Int64 // refused calls at the last check, or notChecked
+	nextCheck       int64        // used only by Run
+}
 
 // refusal reports whether the backend works, but does not allow the call.
 func refusal(err error) bool {
@@ -21,24 +30,24 @@ const supportInterval = int64(2 * time.Second)
 // checkSupport asks whether the backend supports all that limits need: at the start, after it has refused a
 // call, and for as long as it does not.
 func (c *Coordinator) checkSupport(ctx context.Context, now int64) {
-	refusals := c.failures[causeForbidden].Load() + c.failures[causeScript].Load()
-	due := refusals != c.checkedRefusals.Load() || c.unsupported.Load() != nil
-	unreachable := c.state().Open() && refusals <= max(c.checkedRefusals.Load(), 0)
-	if !c.cfg.Probes || !due || unreachable || now < c.nextSupportCheck {
+	refusals := c.circuit.failures[causeForbidden].Load() + c.circuit.failures[causeScript].Load()
+	due := refusals != c.support.checkedRefusals.Load() || c.support.missing.Load() != nil
+	unreachable := c.state().Open() && refusals <= max(c.support.checkedRefusals.Load(), 0)
+	if !c.cfg.Probes || !due || unreachable || now < c.support.nextCheck {
 		return
 	}
-	if !c.checkingSupport.CompareAndSwap(false, true) {
+	if !c.support.checking.CompareAndSwap(false, true) {
 		return
 	}
-	c.nextSupportCheck = now + supportInterval
-	c.spawn(func() { // a hung shard must not delay the flushes
-		defer c.checkingSupport.Store(false)
+	c.support.nextCheck = now + supportInterval
+	c.tasks.spawn(func() { // a hung shard must not delay the flushes
+		defer c.support.checking.Store(false)
 		ctx, cancel := context.WithTimeout(ctx, max(c.cfg.Timeout, breaker.ProbeTimeout))
 		defer cancel()
 		err := c.cfg.Backend.Ping(ctx)
 		c.trackLateCall(err)
 		if c.noteSupport(err) == nil {
-			c.checkedRefusals.Store(refusals)
+			c.support.checkedRefusals.Store(refusals)
 		}
 	})
 }
@@ -50,11 +59,11 @@ func (c *Coordinator) noteSupport(err error) error {
 	if err != nil && !ok {
 		return err
 	}
-	if c.unsupported.Swap(missing) == nil && ok {
+	if c.support.missing.Swap(missing) == nil && ok {
 		c.cfg.Logger.Error("strict store lacks a required feature", "err", missing)
 	}
 	return nil
 }
 
 // Unsupported returns what the backend's server forbids or lacks, or nil.
-func (c *Coordinator) Unsupported() *storeapi.Unsupported { return c.unsupported.Load() }
+func (c *Coordinator) Unsupported() *storeapi.Unsupported { return c.support.missing.Load() }

@@ -39,7 +39,7 @@ func (l *Limit) readUsage(ctx context.Context, req *op.Request, res *op.Result) 
 		c.x.Estimate(req, res)
 		res.Used = max(res.Used, capacity)
 	}
-	if failedAt := c.lastFailure.Load(); req.Slots && failedAt != neverFailed {
+	if failedAt := c.loss.suspectedAt.Load(); req.Slots && failedAt != never {
 		now := c.x.LockEngine()
 		defer c.x.UnlockEngine()
 		if c.x.Engine.SlotsHeldSince(now, l.handle, req.Hash, failedAt+recoveryMargin) { // see decideSlots

@@ -1,0 +1,250 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/stint-go/stint/internal/callopt"
+	"github.com/stint-go/stint/internal/engine/breaker"
+	"github.com/stint-go/stint/internal/engine/replica"
+)
+
+// logInterval limits the logging of intermittent failures, per cause.
+const logInterval = time.Minute
+
+// A circuit is the circuit breaker, with the counts and logs of the failures that feed it.
+type circuit struct {
+	published atomic.Uint64 // breaker.State(), readable without the lock
+	overdueAt atomic.Int64  // breaker.OverdueAt(), likewise
+	// missedBudget is the budget of the last failed call if that was a missedCutoff, and 0 after a backendFailed.
+	missedBudget atomic.Int64
+	failures     [NumCauses]atomic.Int64
+
+	// Guarded by Coordinator.mu.
+	breaker      breaker.Breaker
+	outageLogged bool
+	logs         [NumCauses]*rate.Limiter // nil if not logged since the last recovery
+}
+
+// Call runs one backend call under the timeout and the circuit breaker. It returns nil,
+// replica.ErrNoHold, the context's error or an *Error.
+func (c *Coordinator) Call(ctx context.Context, f func(ctx context.Context) error) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if !c.available() {
+		return ErrCircuitOpen
+	}
+	c.refresh(ctx)
+	if p := c.polling.idle.Load(); p != nil {
+		c.endIdle(ctx, p)
+	}
+	epoch := c.state().Epoch()
+	budget := callopt.Budget(ctx, c.cfg.Timeout)
+	if budget == 0 {
+		return errNoTime
+	}
+
+	start := c.x.Now()
+	callCtx, cancel := c.withTimeout(ctx, c.cfg.Timeout)
+	err := f(callCtx)
+	cutOff := budget < c.cfg.Timeout && callCtx.Err() != nil
+	cancel()
+	if err != nil {
+		c.trackLateCall(err)
+	}
+	now := c.x.Now()
+	if err == nil || errors.Is(err, replica.ErrNoHold) { // the latter is a response too
+		c.polling.lastSuccess.Store(now)
+		c.recordSuccess(epoch, now-start)
+		return err
+	}
+
+	failure := *classify(err)
+	switch blame(failedCall{budget: budget, took: time.Duration(now - start), callerGone: ctx.Err() != nil, cutOff: cutOff}) {
+	case callerGaveUp:
+		return ctx.Err()
+	case hopelessCutoff:
+		failure.Partial = true
+	case missedCutoff:
+		c.circuit.missedBudget.Store(int64(budget))
+	case backendFailed:
+		c.circuit.missedBudget.Store(0)
+	}
+	c.recordFailure(epoch, start, now, &failure)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return &failure
+}
+
+// A failedCall is what Call knows about a call that has returned an error.
+type failedCall struct {
+	budget     time.Duration // Config.Timeout, or less if the caller has a cutoff; see callopt.WithFallback
+	took       time.Duration
+	callerGone bool // the caller's context has ended
+	cutOff     bool // the budget was below Config.Timeout, and the call's context has ended
+}
+
+// A failureKind says who is to blame for a failed call.
+type failureKind int
+
+const (
+	callerGaveUp   failureKind = iota // not counted at all
+	hopelessCutoff                    // counted and logged, but cannot open the breaker
+	missedCutoff                      // counts towards opening the breaker, and slower successes do not cancel it
+	backendFailed                     // counts towards opening the breaker, unless the error is partial or about one key
+)
+
+// blame returns the kind of a failure. For example, with a Config.Timeout of 100 ms:
+//
+//	budget   what ended the call                 kind
+//	100 ms   the caller's context, after 49 ms   callerGaveUp
+//	100 ms   the caller's context, after 50 ms   backendFailed
+//	  1 ms   the cutoff                          hopelessCutoff
+//	 15 ms   the cutoff                          missedCutoff
+//	 15 ms   a refused connection                backendFailed
+func blame(f failedCall) failureKind {
+	switch {
+	case f.callerGone && f.took < f.budget/2:
+		// A few impatient callers must not open the breaker for everyone. Later cancellations do count,
+		// or callers whose deadline is just below the timeout would never notice a hung backend.
+		return callerGaveUp
+	case !f.cutOff:
+		return backendFailed
+	case f.budget < callopt.FairBudget:
+		// A healthy backend may need longer, and work for every other caller. See
+		// TestHopelessDeadlineKeepsCircuitClosed.
+		return hopelessCutoff
+	}
+	return missedCutoff
+}
+
+// classify converts any error of the backend to an *Error.
+func classify(err error) *Error {
+	if failure := asFailure(err); failure != nil {
+		return failure
+	}
+	return &Error{Unknown: true, Detail: err, Err: err}
+}
+
+func (c *Coordinator) state() breaker.State { return breaker.State(c.circuit.published.Load()) }
+
+// available reports whether to try the backend. If the breaker's probe is overdue, as in a process that
+// runs only while it serves a request, the caller's call takes its place.
+func (c *Coordinator) available() bool {
+	if !c.state().Open() {
+		return true
+	}
+	now := c.x.Now()
+	if now <= c.circuit.overdueAt.Load() {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.circuit.breaker.HalfOpenIfOverdue(now)
+	c.publishLocked()
+	return !c.state().Open()
+}
+
+// refresh lets the backend reconnect after a freeze, but leaves half of the caller's time for the call.
+func (c *Coordinator) refresh(ctx context.Context) {
+	if left := callopt.Budget(ctx, time.Hour); left < time.Hour {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, left/2)
+		defer cancel()
+	}
+	c.cfg.Backend.Refresh(ctx)
+}
+
+// publishLocked must follow every change to the breaker.
+func (c *Coordinator) publishLocked() {
+	c.circuit.overdueAt.Store(c.circuit.breaker.OverdueAt())
+	c.circuit.published.Store(uint64(c.circuit.breaker.State()))
+}
+
+func (c *Coordinator) recordSuccess(epoch uint64, took int64) {
+	if !c.state().Degraded() {
+		return // the common case avoids a lock that all takes share
+	}
+	missed := c.circuit.missedBudget.Load()
+	if missed > 0 && took > missed {
+		// Takes have 15 ms and fail, while the flusher has 100 ms and succeeds after 50. If that reset the
+		// count of failures, the breaker would never open. See TestSlowSuccessKeepsFailures.
+		return
+	}
+	c.mu.Lock()
+	recovered := c.circuit.breaker.Succeed(epoch)
+	c.publishLocked()
+	c.mu.Unlock()
+	if recovered {
+		c.logRecovery()
+	}
+}
+
+func (c *Coordinator) logRecovery() {
+	c.mu.Lock()
+	logged := c.circuit.outageLogged
+	c.circuit.outageLogged, c.circuit.logs = false, [NumCauses]*rate.Limiter{}
+	c.mu.Unlock()
+	if logged {
+		c.cfg.Logger.Info("strict store recovered: circuit breaker closed")
+	}
+}
+
+func (c *Coordinator) recordFailure(epoch uint64, started, now int64, failure *Error) {
+	c.mu.Lock()
+	shouldLog := c.countFailureLocked(failure.Cause, now)
+	affectsAll := failure.Cause != CauseKey && !failure.Partial
+	if affectsAll && !c.cfg.DetectsLoss { // no check will ever say that the backend still has the leases
+		c.loss.leasesForfeitedAt.Store(now)
+	}
+	opened := affectsAll && c.circuit.breaker.Fail(epoch, started, now)
+	newOutage := opened && !c.circuit.outageLogged
+	c.circuit.outageLogged = c.circuit.outageLogged || opened
+	c.publishLocked()
+	c.mu.Unlock()
+	switch {
+	case newOutage:
+		c.logFailure(slog.LevelError, "strict store unavailable: circuit breaker open, applying on_failure policies", failure)
+	case shouldLog:
+		c.logFailure(slog.LevelWarn, "strict store call failed", failure)
+	}
+	if opened {
+		c.wake()
+	}
+}
+
+// countFailureLocked counts a failure, notes that data may be lost, and reports whether to log it. Each
+// cause is logged once per outage, and once per logInterval between outages.
+func (c *Coordinator) countFailureLocked(cause Cause, now int64) (shouldLog bool) {
+	c.circuit.failures[cause].Add(1)
+	c.loss.suspectedAt.Store(now)
+	if c.circuit.logs[cause] == nil {
+		c.circuit.logs[cause] = rate.NewLimiter(rate.Every(logInterval), 1)
+	} else if c.circuit.outageLogged {
+		return false
+	}
+	return c.circuit.logs[cause].AllowN(time.Unix(0, now), 1)
+}
+
+func (c *Coordinator) logFailure(level slog.Level, msg string, failure *Error) {
+	c.cfg.Logger.Log(context.Background(), level, msg, "cause", c.cfg.CauseName(failure.Cause), "err", failure.Detail)
+}
+
+// retryAfter returns the nanoseconds until the backend could be usable again.
+func (c *Coordinator) retryAfter() int64 { return c.retryAfterAt(c.x.Now()) }
+
+func (c *Coordinator) retryAfterAt(now int64) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.circuit.breaker.State().Open() {
+		return int64(c.cfg.Timeout)
+	}
+	return max(c.circuit.breaker.ProbeAt()-now, int64(c.cfg.Timeout))
+}
