@@ -109,7 +109,7 @@ func (l *Limit) decideInBackend(ctx context.Context, now int64, p *Policy, req *
 	if req.Kind == op.Reserve && !req.Borrows && l.Paused() { // a paused limit does not lend in any mode
 		call.requests[0].Kind = op.Take
 	}
-	l.prepare(now, p, &call.requests[0], false)
+	l.prepare(now, p, &call.requests[0], forCaller)
 	if err := l.c.sendCached(ctx, call.requests[:], call.results[:]); err != nil {
 		return err
 	}

@@ -13,7 +13,9 @@
 //	call                                one backend call: the circuit breaker, and who is to blame for a failure
 //	backend                             the interface to the store, and its errors
 //	decide, takeall                     the path of a take; start here
-//	near, lease, cache                  decisions in memory, from gossiped usage or a lease
+//	near, cache_decide                  decisions in memory, from gossiped usage or from the cache
+//	cache, cache_call, cache_denial     the cache's entries, the calls that fill them, and remembered denials
+//	lease, lease_return                 sizing and spending leases, and refunding unused ones
 //	charge, refund, hold, slots, usage  the other operations
 //	write, pending, retry, flush        pending writes, queued retries and the background flusher
 //	timeout                             a timeout that outlasts CPU throttling

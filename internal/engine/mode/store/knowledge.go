@@ -14,8 +14,8 @@ const floorMargin = int64(time.Second)
 // Known returns what the node knows about r. The backend may write a lease's stamp to r through it.
 func (r *BackendRequest) Known() storeapi.Knowledge {
 	k := r.knowledge
-	if r.cached.size > 0 {
-		k.Lease, k.Granted = true, &r.cached.stamp
+	if r.cached.lease.left > 0 {
+		k.Lease, k.Granted = true, &r.cached.lease.stamp
 	}
 	return k
 }

@@ -104,7 +104,7 @@ func (l *Limit) BanAutomatically(ctx context.Context, req *op.Request) (banned, 
 }
 
 func (l *Limit) banInBackend(ctx context.Context, req *op.Request, automatic bool) error {
-	l.returnLeases(ctx, req.Hash, true)
+	l.returnLeases(ctx, req.Hash, evictEntry)
 	defer l.forgetDenial(req.Hash)
 	l.restoreAfterChange(ctx, req.Key, req.Hash)
 	spec := l.specFor(l.policy.Load(), req.Hash)

@@ -84,5 +84,9 @@ func (l *Limit) HasRoom(hash uint64, n int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k := l.cachedLocked(s, &p, hash)
-	return k != nil && k.leased(s, now) >= n
+	if k == nil {
+		return false
+	}
+	k.expireLeases(s, now)
+	return k.leases.left() >= n
 }

@@ -46,7 +46,7 @@ func (l *Limit) specFor(p *Policy, hash uint64) any {
 // backend converts a record only when it is used, so an idle one would keep its old rate and TTL.
 // If the backend fails, the flusher tries again.
 func (l *Limit) OverrideChanged(ctx context.Context, key string, hash uint64) {
-	l.returnLeases(ctx, hash, true)
+	l.returnLeases(ctx, hash, evictEntry)
 	now := l.c.x.Now()
 	p := l.policyFor(hash, now)
 	if !p.Strict || p.def.Slots {

@@ -62,13 +62,14 @@ const resetAll = math.MaxInt64
 // fails. req is then changed to the return that has been made.
 func (l *Limit) refund(ctx context.Context, req *op.Request, res *op.Result) error {
 	x, n := l.c.x, min(req.N, resetAll-1)
+	fate := keepEntry
 	if req.Kind == op.Reset {
-		n = resetAll
+		n, fate = resetAll, evictEntry
 	}
 	if err := ctx.Err(); err != nil || n == 0 {
 		return err
 	}
-	l.returnLeases(ctx, req.Hash, req.Kind == op.Reset) // or they would be refunded as usage
+	l.returnLeases(ctx, req.Hash, fate) // or they would be refunded as usage
 	defer l.forgetDenial(req.Hash)
 	l.restoreAfterChange(ctx, req.Key, req.Hash)
 	if req.Kind == op.Return && l.handle.Exempt(req.Hash, x.Now()) {

@@ -182,7 +182,7 @@ func (m *multiTake) decideInBackend(ctx context.Context) (ok bool, err error) {
 		used, _ := t.limit.usage(t.Req.Hash, now)
 		requests[i] = t.limit.backendRequest(&t.policy, &t.Req, used)
 		requests[i].total = t.Total
-		t.limit.prepare(now, &t.policy, &requests[i], false)
+		t.limit.prepare(now, &t.policy, &requests[i], forCaller)
 	}
 	if err := m.c.sendCached(ctx, requests, results); err != nil {
 		return false, err

@@ -16,7 +16,7 @@ func (l *Limit) readUsage(ctx context.Context, req *op.Request, res *op.Result) 
 	if !c.available() {
 		return ErrCircuitOpen
 	}
-	l.returnLeases(ctx, req.Hash, false)
+	l.returnLeases(ctx, req.Hash, keepEntry)
 	l.flushKey(ctx, req.Hash)
 	now := c.x.Now()
 	p := l.policyFor(req.Hash, now)
