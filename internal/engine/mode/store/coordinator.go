@@ -69,7 +69,7 @@ type Coordinator struct {
 func New(cfg Config) *Coordinator {
 	c := &Coordinator{cfg: cfg, x: cfg.Executor, wakeup: make(chan struct{}, 1), done: make(chan struct{})}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.holds.byID = make(map[op.HoldID]pendingHold)
+	c.holds.byID = make(map[op.HoldID]trackedHold)
 	c.loss.suspectedAt.Store(never)
 	c.loss.checkedSuspicion.Store(never)
 	c.loss.leasesForfeitedAt.Store(never)
