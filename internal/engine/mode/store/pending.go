@@ -46,14 +46,24 @@ type pendingKey struct {
 	urgent bool       // listed in pendingSet.urgent
 }
 
-// attachment is the pending write that a request carries, or zero if there is none.
+// An attachment is the pending write that a request carries, and what the request must know about the key's
+// other writes. Its sequence is 0 if it carries none.
+//
+// For example, the fallback has allowed 10 events in one window, of which 3 were first sent in a call whose
+// response was lost. A refund has then removed 2. In the next window it has allowed 5, of which 1 was sent in
+// a call that is still running. The attachment has
+//
+//	n 8, unsure 3, canceled 2 (0 without gossip), remaining 5, awaited 1
 type attachment struct {
-	n, age                  int64
-	sequence                uint64
-	remaining               int64 // events in the key's later writes
-	awaited                 int64 // of those, the events that the backend counts until their late calls end
-	charge                  bool
-	unsure, canceled, since int64 // see pendingWrite
+	sequence uint64
+	n, age   int64 // see pendingWrite.amount
+	charge   bool  // n includes a charge
+	unsure   int64 // of n, the events that the backend may have counted already
+	canceled int64 // not in n: refunded events that a peer's restore may have counted
+	since    int64 // time of the first event
+
+	remaining int64 // events in the writes that stay behind, which the table counts and the backend does not
+	awaited   int64 // events of later writes that the backend does count, until their late calls end
 }
 
 // queueWrite queues n events for the backend, of which charged come from charges, or counts them as
@@ -71,7 +81,7 @@ func (l *Limit) queueWrite(key string, hash uint64, now, n, charged, urgentAt in
 	w := &k.writes[len(k.writes)-1]
 	w.charged = saturate.Add(w.charged, charged)
 	if unanswered.call != nil {
-		w.ready() // so that the list stays short
+		w.removeEndedCalls() // so that the list stays short
 		w.unanswered = append(w.unanswered, unanswered)
 	}
 	if k.urgent || w.n < urgentAt {
@@ -87,8 +97,10 @@ func (l *Limit) appendLocked(def *table.Def, row table.Row, key string, hash uin
 	set := &l.pending
 	k := set.keys[hash]
 	if k == nil {
-		if l.c.writes.bytes.Add(pendingKeyBytes+int64(len(key))) > l.c.cfg.PendingBytes {
-			l.c.writes.bytes.Add(-pendingKeyBytes - int64(len(key)))
+		size := pendingKeyBytes + int64(len(key))
+		total := l.c.writes.bytes.Add(size)
+		if total > l.c.cfg.PendingBytes {
+			l.c.writes.bytes.Add(-size)
 			l.c.writes.dropped.Add(n)
 			return nil
 		}
@@ -125,7 +137,8 @@ func (l *Limit) queueCanceled(key string, hash uint64, now, n, since int64) {
 // rate, so another rate would misread it.
 func (k *pendingKey) convert(def *table.Def, row table.Row, now int64) {
 	old := k.def
-	if k.def = def; old == nil || old == def {
+	k.def = def
+	if old == nil || old == def {
 		return
 	}
 	for i := range k.writes {
@@ -163,31 +176,37 @@ func (l *Limit) beginWrite(hash uint64, now, burst int64) (a attachment) {
 		return a
 	}
 	k.convert(def, row, now)
-	if k.dropExpired(def, now, l.c.x.Table.Wall(now)); len(k.writes) == 0 {
+	k.dropExpired(def, now, l.c.x.Table.Wall(now))
+	if len(k.writes) == 0 {
 		l.removeLocked(hash, k)
 		return a
 	}
-	for i := range k.writes[1:] {
-		later := &k.writes[1+i]
-		a.remaining = saturate.Add(a.remaining, later.n)
-		later.ready()
-		for _, t := range later.unanswered {
-			a.awaited = saturate.Add(a.awaited, t.n)
-		}
+	for i := range k.writes {
+		k.writes[i].removeEndedCalls()
 	}
+	a.remaining, a.awaited = k.laterEvents()
 	w := &k.writes[0]
-	if !w.ready() {
+	if len(w.unanswered) > 0 { // only the end of those calls says whether the backend counts their events
 		a.remaining = saturate.Add(a.remaining, w.n)
 		return a
 	}
-	if w.sequence == 0 {
-		w.sequence = l.c.writes.lastSequence.Add(1)
-	}
-	w.inFlight++
-	a.sequence, a.charge = w.sequence, w.charged > 0
+	w.delivery.begin(&l.c.writes.lastSequence)
+	a.sequence, a.charge = w.delivery.sequence, w.charged > 0
 	a.n, a.age = w.amount(def, burst, now)
 	a.unsure, a.canceled, a.since = min(w.unsure, a.n), w.canceled, w.since
 	return a
+}
+
+// laterEvents returns the events in all writes but the oldest, and how many of them await a late call.
+func (k *pendingKey) laterEvents() (events, awaited int64) {
+	for i := 1; i < len(k.writes); i++ {
+		w := &k.writes[i]
+		events = saturate.Add(events, w.n)
+		for _, t := range w.unanswered {
+			awaited = saturate.Add(awaited, t.n)
+		}
+	}
+	return events, awaited
 }
 
 // failWrite records a failed call. A write that was certainly not applied can change again.
@@ -196,14 +215,10 @@ func (l *Limit) failWrite(hash, sequence uint64, maybeApplied bool) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	k := set.keys[hash]
-	if k == nil || sequence == 0 || k.writes[0].sequence != sequence {
+	if k == nil || sequence == 0 || k.writes[0].delivery.sequence != sequence {
 		return
 	}
-	w := &k.writes[0]
-	w.inFlight--
-	if w.maybeApplied = w.maybeApplied || maybeApplied; w.inFlight == 0 && !w.maybeApplied {
-		w.sequence = 0
-	}
+	k.writes[0].delivery.fail(maybeApplied)
 }
 
 // ackWrite removes a write that the backend has applied. It reports whether the key has
@@ -219,7 +234,7 @@ func (l *Limit) ackWrite(hash, sequence uint64) (more bool) {
 	if k == nil {
 		return false
 	}
-	if w := &k.writes[0]; w.sequence == sequence {
+	if w := &k.writes[0]; w.delivery.sequence == sequence {
 		if l.c.cfg.Leases { // with gossip, the backend is raised to the true count
 			l.c.writes.unsure.Add(min(w.unsure, w.n))
 		}
@@ -254,6 +269,9 @@ func (l *Limit) cancelPending(hash uint64, n int64) (canceled int64) {
 			w.canceled = saturate.Add(w.canceled, removed)
 		}
 		if w.n == 0 && w.canceled == 0 {
+			// The loop has emptied the writes after w, so they go too. For writes of 4, 3 and 2 events, a refund
+			// of 6 removes the last two and leaves 3 in the first. If the backend restores usage, an emptied
+			// write stays instead, to deliver its canceled events.
 			k.writes = k.writes[:i]
 		}
 	}
@@ -328,7 +346,7 @@ func (set *pendingSet) unanswered(hash uint64) bool {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	k := set.keys[hash]
-	return k != nil && k.writes[0].sequence != 0
+	return k != nil && !k.writes[0].delivery.unsent()
 }
 
 // sum returns the number of pending events and of keys that have any.

@@ -2,6 +2,7 @@ package store
 
 import (
 	"slices"
+	"sync/atomic"
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/engine/table"
@@ -12,22 +13,55 @@ import (
 // sequence number it is immutable, and is resent under that number until the backend
 // acknowledges it or is known not to have received it.
 type pendingWrite struct {
-	n            int64
-	charged      int64 // of n, the events that no limit was checked for
-	since, at    int64 // times of the first and the last event
-	from         int64 // bucket: Run.M; window: its start in cluster time; log: time of the first event
-	per          int64 // window length; 0 for other algorithms
-	sequence     uint64
-	inFlight     int  // calls that carry this write
-	maybeApplied bool // a failed call may have reached the backend
+	n         int64
+	charged   int64 // of n, the events that no limit was checked for
+	since, at int64 // times of the first and the last event
+	from      int64 // bucket: Run.M; window: its start in cluster time; log: time of the first event
+	per       int64 // window length; 0 for other algorithms
+	delivery  delivery
 
 	unanswered []unansweredTake // the write waits for these calls
 	canceled   int64            // events that refunds have removed from n, if a peer may have restored them
 	unsure     int64            // of n, the events whose calls have ended without a response
 }
 
-// ready reports whether all calls that the write's takes were first sent in have ended.
-func (w *pendingWrite) ready() bool {
+// A delivery is how far a write has got:
+//
+//	state      sequence  inFlight  maybeApplied  the write
+//	unsent     0         0         false         can gain and lose events
+//	in flight  set       > 0       either        is immutable; concurrent requests carry it too
+//	in doubt   set       0         true          is immutable, and waits to be resent
+//
+// The backend applies a sequence number once, so events added after it may have seen the number would be lost.
+// An acknowledged write is removed.
+type delivery struct {
+	sequence     uint64
+	inFlight     int  // calls that carry the write
+	maybeApplied bool // a failed call may have reached the backend
+}
+
+func (d *delivery) unsent() bool { return d.sequence == 0 }
+
+// begin notes one more call that carries the write. An unsent write gets the number after lastSequence.
+func (d *delivery) begin(lastSequence *atomic.Uint64) {
+	if d.unsent() {
+		d.sequence = lastSequence.Add(1)
+	}
+	d.inFlight++
+}
+
+// fail notes the failure of one call. The write is unsent again if no call can have reached the backend.
+func (d *delivery) fail(maybeApplied bool) {
+	d.inFlight--
+	d.maybeApplied = d.maybeApplied || maybeApplied
+	if d.inFlight == 0 && !d.maybeApplied {
+		d.sequence = 0
+	}
+}
+
+// removeEndedCalls removes the takes from w.unanswered whose calls have ended. Their events become unsure,
+// unless the backend certainly does not count them.
+func (w *pendingWrite) removeEndedCalls() {
 	w.unanswered = slices.DeleteFunc(w.unanswered, func(t unansweredTake) bool {
 		finished := t.call.Finished()
 		if finished && !t.call.Undone() {
@@ -35,7 +69,6 @@ func (w *pendingWrite) ready() bool {
 		}
 		return finished
 	})
-	return len(w.unanswered) == 0
 }
 
 func newPendingWrite(def *table.Def, row table.Row, now, n int64) pendingWrite {
@@ -49,7 +82,7 @@ func newPendingWrite(def *table.Def, row table.Row, now, n int64) pendingWrite {
 // canMerge reports whether events counted at row can be added to w.
 func (w *pendingWrite) canMerge(def *table.Def, row table.Row) bool {
 	switch {
-	case w.sequence != 0 || w.per != row.Per:
+	case !w.delivery.unsent() || w.per != row.Per:
 		return false
 	case def.Kind == table.Window:
 		return w.from == row.Start
@@ -68,7 +101,8 @@ func (w *pendingWrite) add(def *table.Def, now, n int64) {
 
 // sub removes up to n refunded events and returns how many it removed.
 func (w *pendingWrite) sub(def *table.Def, n int64) int64 {
-	if n = min(n, w.n); w.sequence != 0 || n <= 0 {
+	n = min(n, w.n)
+	if !w.delivery.unsent() || n <= 0 {
 		return 0
 	}
 	if def.Kind == table.Bucket {
