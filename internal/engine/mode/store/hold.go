@@ -84,8 +84,8 @@ func routeSettlement(f settleFacts) settleRoute {
 	case f.unconfirmed:
 		return toPendingWrite
 	case !f.engineKnows:
-		// Another node has made the hold, and does not gossip or has yet to replicate it. Only the backend can
-		// say whether it exists, so a queued retry could not report ErrNoHold.
+		// Another node may have made the hold without replicating it. Only the backend can say whether it
+		// exists, so a failure is returned and not retried.
 		return toBackendOnce
 	case f.engineSettled && f.strict:
 		return toBackendRetry
