@@ -89,6 +89,9 @@ func (l *Limiter) undo(ctx context.Context, req op.Request, receipt op.Receipt) 
 // Takes that overflowed a full table (see [Stats.Overflowed]) cannot be refunded. To refund
 // one specific take, use [Limiter.Reserve].
 //
+// Every call refunds, so return each event on one node only. Return does not reduce what open
+// holds and reservations refund.
+//
 // It returns the errors of [Limiter.Take], or a [*StoreError] if a strict store fails. If a key's
 // [Owner] is unreachable, the refund is made as in [Shared] mode. If it may have received the
 // request, Return returns an error rather than refund twice.
@@ -101,7 +104,8 @@ func (l *Limiter) Return(ctx context.Context, key string, n int64) (int64, error
 
 // Reset refunds all of key's known usage on every node, and returns the amount. Usage that
 // has not yet reached this node stays consumed. Events that several nodes reset
-// concurrently are refunded once. Errors are as for [Limiter.Return].
+// concurrently are refunded once. Usage that had reached only some of those nodes can stay;
+// reset again to clear it. Errors are as for [Limiter.Return].
 func (l *Limiter) Reset(ctx context.Context, key string) (int64, error) {
 	if l.err != nil {
 		return 0, l.err
