@@ -20,13 +20,15 @@ const (
 func (p *peer) retire(conn net.Conn, broken <-chan struct{}) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.conn != conn || p.written == 0 || p.f.cfg.Late == nil || len(p.retired) == maxRetired {
+	expectsReplies := p.conn == conn && p.written > 0
+	if !expectsReplies || p.f.cfg.Late == nil || len(p.retired) == maxRetired {
 		return false
 	}
 	for i := range p.written {
 		p.timeOutLocked(&p.pending[i])
 	}
-	p.conn, p.retired[conn] = nil, slices.Clone(p.pending[:p.written])
+	p.disconnectLocked()
+	p.retired[conn] = slices.Clone(p.pending[:p.written])
 	p.removeLocked(0, p.written, unknown(context.DeadlineExceeded))
 	p.f.wg.Go(func() {
 		select {
@@ -42,9 +44,9 @@ func (p *peer) retire(conn net.Conn, broken <-chan struct{}) bool {
 
 // reportLate passes a reply to Config.Late if its call has timed out.
 func (p *peer) reportLate(s *pendingCall, response []byte, err error) {
-	if s.request == nil || err != nil {
+	if s.lateRequest == nil || err != nil {
 		return
 	}
-	request, kept, age := s.request, slices.Clone(response), time.Duration(p.f.now()-s.started)
+	request, kept, age := s.lateRequest, slices.Clone(response), time.Duration(p.f.now()-s.started)
 	p.f.wg.Go(func() { p.f.cfg.Late(p.f.ctx, p.id, request, kept, age) })
 }

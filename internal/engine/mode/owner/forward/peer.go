@@ -31,22 +31,54 @@ type call struct {
 
 // pendingCall is a request's position in the pipeline. Once written, it stays until its reply
 // arrives, even if the caller has left, because replies are matched by position.
+//
+// Three fields say independently what that reply does:
+//
+//	the caller               caller  blamed  lateRequest  the reply
+//	is waiting               set     no      nil          goes to it, and is a success for the breaker
+//	was canceled             nil     no      nil          is only a success for the breaker
+//	had too short a budget   nil     no      set          goes to Config.Late, and is a success
+//	timed out                nil     yes     set          goes to Config.Late
+//
+// The request of a caller that has left is still blamed when the peer's timeout passes.
 type pendingCall struct {
-	call    *call // nil once the caller has its outcome
-	size    int
+	size    int // of the request's frame
 	started int64
-	expired bool
-	request []byte // kept for Config.Late once the call has timed out
+
+	caller      *call  // nil once it has its outcome
+	blamed      bool   // the breaker has been told that the request failed
+	lateRequest []byte // a copy of the payload, if there is a Config.Late to pass it to
 }
 
+// finish gives the caller its outcome, unless it has one.
 func (s *pendingCall) finish(err error) {
-	if s.call != nil {
-		s.call.done <- err
-		s.call = nil
+	if s.caller != nil {
+		s.caller.done <- err
+		s.caller = nil
 	}
 }
 
-// peer holds the requests to one member.
+// A peerState says what a peer does with its stream.
+//
+//	from              to            when
+//	disconnected      active        a dial succeeds (use)
+//	active            draining      the stream is outdated, or the peer is dropped (drain)
+//	active, draining  stalled       the breaker opens, or the pipeline is clogged (markStalledLocked)
+//	any of the three  disconnected  the stream's reader returns (use), or the stream is retired (retire)
+//	disconnected      stopped       run returns (stop)
+//
+// Callers can queue requests in every state but the last. Those that are not written wait for the next stream.
+type peerState int
+
+const (
+	disconnected peerState = iota // there is no stream
+	active                        // requests are written
+	draining                      // nothing more is written, and run waits for the replies
+	stalled                       // nothing more is written, and run does not begin to wait for replies
+	stopped                       // calls fail at once
+)
+
+// peer holds the requests to one member. Its goroutine is in stream.go, and its timeouts in timeout.go.
 type peer struct {
 	f      *Forwarder
 	id     uint64
@@ -59,15 +91,14 @@ type peer struct {
 	written int           // pending[:written] may have reached the peer
 	bytes   int           // in pending
 	breaker breaker.Breaker
-	stopped bool // run has returned
 
-	conn     net.Conn // nil between streams
-	draining bool     // conn takes no more requests
-	stalled  bool     // conn is to be replaced, without waiting for its replies
-	writing  bool     // a goroutine is writing out, without mu
-	out      []byte
+	state   peerState
+	conn    net.Conn                    // set while the state is active, draining or stalled
+	retired map[io.Reader][]pendingCall // the unanswered requests of replaced streams; see late.go
 
-	retired map[io.Reader][]pendingCall // the unanswered requests of replaced streams
+	// One goroutine at a time writes, without mu. That is not a state, because a write can outlast its stream.
+	writing bool
+	out     []byte // its buffer
 
 	// Calls expire in order, so one timer serves them all. Healthy calls do not touch it.
 	timer *time.Timer
@@ -86,6 +117,8 @@ func (p *peer) timeout() time.Duration { return p.f.cfg.TimeoutFor(p.id) }
 
 func (p *peer) wake() { wakeup.Signal(p.wakeup) }
 
+// roundTrip queues c and returns its outcome. The peer's timer enforces the usual timeout, so a call needs
+// its own only for a shorter budget.
 func (p *peer) roundTrip(ctx context.Context, c *call, started int64) error {
 	if err := p.enqueue(c, started); err != nil {
 		return err
@@ -101,12 +134,12 @@ func (p *peer) roundTrip(ctx context.Context, c *call, started int64) error {
 		case err := <-c.done:
 			return err
 		case <-canceled:
-			p.abandon(c, ctx.Err(), false, false)
+			p.abandon(c, callerCanceled, ctx.Err())
 		case <-cutoff:
-			p.abandon(c, context.DeadlineExceeded, true, budget >= callopt.FairBudget)
+			p.abandon(c, reasonForBudget(budget), context.DeadlineExceeded)
 		}
 	}
-	return <-c.done
+	return <-c.done // from abandon, unless a reply came first
 }
 
 // enqueue adds a request to the pipeline. On an idle stream the write cannot block, so the
@@ -115,14 +148,14 @@ func (p *peer) enqueue(c *call, started int64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.stopped:
+	case p.state == stopped:
 		return notSent(net.ErrClosed)
 	case p.breaker.State().Open():
 		return ErrCircuitOpen
 	case len(p.pending) == maxPending || p.bytes+len(c.data) > maxPendingBytes:
 		return ErrOverloaded
 	}
-	p.pending = append(p.pending, pendingCall{call: c, size: len(c.data), started: started})
+	p.pending = append(p.pending, pendingCall{caller: c, size: len(c.data), started: started})
 	p.bytes += len(c.data)
 	if !p.armed {
 		p.armed = true
@@ -137,19 +170,20 @@ func (p *peer) enqueue(c *call, started int64) error {
 }
 
 func (p *peer) writableLocked() bool {
-	return p.conn != nil && !p.draining && !p.writing && p.written < len(p.pending)
+	return p.state == active && !p.writing && p.written < len(p.pending)
 }
 
 // writeLocked sends queued requests in one write, during which it releases p.mu.
 func (p *peer) writeLocked() {
 	conn, out, first := p.conn, p.out, p.written
 	for ; p.written < len(p.pending) && len(out) < bufferSize; p.written++ {
-		out = append(out, p.pending[p.written].call.data...)
+		out = append(out, p.pending[p.written].caller.data...)
 	}
 	p.f.sent.Add(int64(p.written - first))
 	p.writing = true
 	p.mu.Unlock()
 	_, err := conn.Write(out)
+	// A deadline is no reason to close: markStalledLocked sets one, and the stream may still bring late replies.
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		conn.Close() // the reader reports it
 	}
@@ -177,16 +211,16 @@ func (p *peer) deliver(conn io.Reader, response []byte, err error) error {
 		return errMalformed
 	}
 	s := &p.pending[0]
-	if !s.expired {
+	if !s.blamed {
 		p.breaker.Succeed(p.breaker.State().Epoch())
 	}
-	if s.call != nil {
-		s.call.data = append(s.call.data[:0], response...)
+	if s.caller != nil {
+		s.caller.data = append(s.caller.data[:0], response...)
 	}
 	p.reportLate(s, response, err)
 	p.removeLocked(0, 1, err)
-	if p.draining && p.written == 0 {
-		p.wake()
+	if p.written == 0 && (p.state == draining || p.state == stalled) {
+		p.wake() // drain may be waiting for this reply
 	}
 	return nil
 }
@@ -197,83 +231,22 @@ func (p *peer) removeLocked(from, to int, err error) {
 		p.bytes -= p.pending[i].size
 		p.pending[i].finish(err)
 	}
-	p.written -= max(min(to, p.written)-from, 0)
+	removedWritten := max(min(to, p.written)-from, 0)
+	p.written -= removedWritten
 	p.pending = slices.Delete(p.pending, from, to)
 }
 
-// abandon ends a call whose caller has stopped waiting, unless it already has an outcome. If
-// blame is set, the call counts as a failure of the peer.
-func (p *peer) abandon(c *call, cause error, timedOut, blame bool) {
-	p.mu.Lock()
-	i := slices.IndexFunc(p.pending, func(s pendingCall) bool { return s.call == c })
-	if blame && i >= 0 {
-		p.pending[i].expired = true
-		p.failLocked(p.pending[i].started)
-	}
-	switch {
-	case i >= p.written:
-		p.removeLocked(i, i+1, notSent(cause))
-	case i >= 0 && timedOut:
-		p.timeOutLocked(&p.pending[i])
-	case i >= 0:
-		p.pending[i].finish(unknown(cause))
-	}
-	if blame && p.breaker.State().Open() {
-		p.markStalledLocked()
-	}
-	p.mu.Unlock()
-}
-
-// expire ends the calls that have timed out, and sets the timer for the next one.
-func (p *peer) expire() {
-	p.mu.Lock()
-	now, timeout := p.f.now(), int64(p.timeout())
-	p.armed = false
-	due := 0
-	for ; due < len(p.pending); due++ {
-		s := &p.pending[due]
-		if left := timeout - (now - s.started); left > 0 {
-			p.armed = true
-			p.timer.Reset(time.Duration(left))
-			break
-		}
-		if !s.expired {
-			s.expired = true
-			p.failLocked(s.started)
-			if p.f.cfg.TripOnSilence && s.started-p.pending[0].started >= timeout {
-				p.breaker.Trip(now)
-			}
-			if due < p.written {
-				p.timeOutLocked(s)
-			}
-		}
-	}
-	// If expired requests fill the pipeline, no later call can fail and open the breaker.
-	stuck := due > 0 && due == len(p.pending) && (due == maxPending || p.bytes > maxPendingBytes/2 || p.writing)
-	if due > p.written {
-		p.removeLocked(p.written, due, notSent(context.DeadlineExceeded))
-	}
-	if stuck || p.breaker.State().Open() {
-		p.markStalledLocked()
-	}
-	p.mu.Unlock()
-}
+// disconnectLocked gives up the stream. It does not close it.
+func (p *peer) disconnectLocked() { p.state, p.conn = disconnected, nil }
 
 // markStalledLocked makes run replace the stream, if there is one.
 func (p *peer) markStalledLocked() {
-	if p.conn != nil {
-		p.stalled, p.draining = true, true
-		p.conn.SetWriteDeadline(time.Now()) // ends a blocked write
-		p.wake()
+	if p.conn == nil {
+		return
 	}
-}
-
-// timeOutLocked ends the call of a written request, whose response may still arrive.
-func (p *peer) timeOutLocked(s *pendingCall) {
-	if s.call != nil && p.f.cfg.Late != nil {
-		s.request = slices.Clone(s.call.data[headerSize:])
-	}
-	s.finish(unknown(context.DeadlineExceeded))
+	p.state = stalled
+	p.conn.SetWriteDeadline(time.Now()) // ends a blocked write
+	p.wake()
 }
 
 // failLocked records a failure. Opening the breaker retires the stream and ends its calls, so

@@ -20,21 +20,23 @@ var errPeerClosing = errors.New("peer is shutting down")
 func (p *peer) run() {
 	defer p.stop()
 	log := outageLog{f: p.f, peer: p.id}
-	for open := false; ; {
+	open := false // the breaker
+	for {
 		started := p.f.now()
 		ctx, cancel := context.WithTimeout(p.ctx, max(breaker.ProbeTimeout, p.timeout()))
 		stream, err := p.f.cfg.Dial(ctx, p.id)
 		cancel()
 		if err == nil {
 			log.connected()
-			open, err = false, p.use(stream)
+			open = false
+			err = p.use(stream)
 			started = p.f.now()
 		}
 		if p.ctx.Err() != nil || errors.Is(err, cluster.ErrNotMember) {
 			return
 		}
 		if err == nil {
-			continue
+			continue // the stream was outdated, and has been drained
 		}
 		wasOpen := open
 		open = p.failQueued(started, err)
@@ -85,7 +87,7 @@ func (p *peer) stop() {
 	p.f.mu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.stopped = true
+	p.state = stopped
 	p.timer.Stop()
 	p.removeLocked(0, len(p.pending), notSent(net.ErrClosed))
 }
@@ -94,7 +96,7 @@ func (p *peer) stop() {
 // if it was drained on purpose. No written request is pending afterwards.
 func (p *peer) use(stream *cluster.Stream) error {
 	p.mu.Lock()
-	p.conn, p.draining, p.stalled = stream, false, false
+	p.state, p.conn = active, stream
 	if p.breaker.State().Open() {
 		p.breaker.FinishProbe(p.f.now(), true)
 	}
@@ -102,22 +104,16 @@ func (p *peer) use(stream *cluster.Stream) error {
 	// Close must not wait for a frozen peer.
 	defer context.AfterFunc(p.f.ctx, func() { stream.SetDeadline(time.Now().Add(p.f.linger())) })()
 
-	var err error
+	var err error // why the reader has returned; valid once broken is closed
 	broken := make(chan struct{})
 	go func() {
 		defer close(broken)
-		if err = p.readReplies(stream); err == errMalformed {
-			p.f.malformed.Add(1)
-		}
-		p.mu.Lock()
-		if p.conn == stream {
-			p.conn = nil
-		}
-		delete(p.retired, stream)
-		p.mu.Unlock()
-		stream.Close()
+		err = p.readAndClose(stream)
 	}()
-	drained := p.writeRequests(stream, broken) && p.drain(broken)
+	drained := false
+	if unwanted := p.writeRequests(stream, broken); unwanted {
+		drained = p.drain(broken)
+	}
 	if p.retire(stream, broken) {
 		return context.DeadlineExceeded
 	}
@@ -126,7 +122,7 @@ func (p *peer) use(stream *cluster.Stream) error {
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err == errPeerClosing {
+	if err == errPeerClosing { // the peer has promised not to execute the unanswered requests
 		p.removeLocked(0, p.written, notSent(err))
 	} else {
 		p.removeLocked(0, p.written, unknown(err))
@@ -140,17 +136,33 @@ func (p *peer) use(stream *cluster.Stream) error {
 	return err
 }
 
+// readAndClose delivers a stream's replies until it ends, closes it, and returns why it ended.
+func (p *peer) readAndClose(stream *cluster.Stream) error {
+	err := p.readReplies(stream)
+	if err == errMalformed {
+		p.f.malformed.Add(1)
+	}
+	p.mu.Lock()
+	if p.conn == stream { // otherwise it was retired, and the state is that of a later stream
+		p.disconnectLocked()
+	}
+	delete(p.retired, stream)
+	p.mu.Unlock()
+	stream.Close()
+	return err
+}
+
 // writeRequests writes what callers have queued. It returns false when the stream breaks or
 // stalls, and true when it is no longer wanted.
-func (p *peer) writeRequests(stream *cluster.Stream, broken <-chan struct{}) bool {
+func (p *peer) writeRequests(stream *cluster.Stream, broken <-chan struct{}) (unwanted bool) {
 	for {
 		p.mu.Lock()
 		if p.writableLocked() {
 			p.writeLocked()
 		}
-		stalled := p.stalled
+		state := p.state
 		p.mu.Unlock()
-		if stalled {
+		if state != active {
 			return false
 		}
 		select {
@@ -171,7 +183,9 @@ func (p *peer) drain(broken <-chan struct{}) bool {
 	timeout := time.After(p.timeout())
 	for {
 		p.mu.Lock()
-		p.draining = true
+		if p.state == active {
+			p.state = draining
+		}
 		done := p.written == 0
 		p.mu.Unlock()
 		if done {

@@ -1,0 +1,138 @@
+package forward
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/stint-go/stint/internal/callopt"
+)
+
+// A call ends without a reply in one of two ways: its caller stops waiting (abandon), or the peer's
+// timeout passes (expire). Either way, an unwritten request leaves the pipeline with ErrNotSent, and a
+// written one keeps its position while its caller gets ErrUnknown.
+
+// An abandonReason says why a caller has stopped waiting before the peer's timeout.
+type abandonReason int
+
+const (
+	callerCanceled   abandonReason = iota // its context has ended; the reply is discarded
+	shortBudgetSpent                      // it has timed out, but a healthy peer may need that long
+	fairBudgetSpent                       // it has timed out, which counts as a failure of the peer
+)
+
+// reasonForBudget returns the reason of a caller that has waited for all of budget. If every budget counted,
+// five callers with 100 µs left would open the breaker of a healthy peer for everyone.
+func reasonForBudget(budget time.Duration) abandonReason {
+	if budget < callopt.FairBudget {
+		return shortBudgetSpent
+	}
+	return fairBudgetSpent
+}
+
+// abandon ends a call whose caller has stopped waiting, unless it already has an outcome.
+func (p *peer) abandon(c *call, reason abandonReason, cause error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i := slices.IndexFunc(p.pending, func(s pendingCall) bool { return s.caller == c })
+	if i >= 0 {
+		if reason == fairBudgetSpent {
+			p.blameLocked(&p.pending[i])
+		}
+		switch {
+		case i >= p.written:
+			p.removeLocked(i, i+1, notSent(cause))
+		case reason == callerCanceled:
+			p.pending[i].finish(unknown(cause))
+		default:
+			p.timeOutLocked(&p.pending[i])
+		}
+	}
+	if reason == fairBudgetSpent && p.breaker.State().Open() {
+		p.markStalledLocked()
+	}
+}
+
+// expire is the timer's function. It ends the calls that have timed out, sets the timer for the next
+// one, and has the stream replaced if it is of no more use.
+func (p *peer) expire() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now, timeout := p.f.now(), int64(p.timeout())
+
+	expired := 0 // the length of the prefix of p.pending that has timed out
+	for expired < len(p.pending) && now-p.pending[expired].started >= timeout {
+		p.expireCallLocked(expired, now, timeout)
+		expired++
+	}
+
+	p.armed = expired < len(p.pending)
+	if p.armed {
+		waited := now - p.pending[expired].started
+		p.timer.Reset(time.Duration(timeout - waited))
+	}
+
+	// The unwritten requests count here, so this comes before their removal.
+	clogged := pipelineFacts{requests: len(p.pending), expired: expired, bytes: p.bytes, writing: p.writing}.clogged()
+	if expired > p.written {
+		p.removeLocked(p.written, expired, notSent(context.DeadlineExceeded))
+	}
+	if clogged || p.breaker.State().Open() {
+		p.markStalledLocked()
+	}
+}
+
+// expireCallLocked counts p.pending[i] as a failure, and ends its call if the request was written.
+func (p *peer) expireCallLocked(i int, now, timeout int64) {
+	s := &p.pending[i]
+	if s.blamed { // it timed out earlier, and only keeps its position
+		return
+	}
+	p.blameLocked(s)
+	// The oldest request had timed out before this one began, and is still unanswered. So the peer has
+	// been silent for two timeouts in a row: 1 s at 500 ms, where five failures would take 2.5 s.
+	silent := s.started-p.pending[0].started >= timeout
+	if silent && p.f.cfg.TripOnSilence {
+		p.breaker.Trip(now)
+	}
+	if i < p.written {
+		p.timeOutLocked(s)
+	}
+}
+
+// pipelineFacts describes a peer's pending requests when its timer fires.
+type pipelineFacts struct {
+	requests int
+	expired  int // of those
+	bytes    int
+	writing  bool // a write is in progress
+}
+
+// clogged reports whether the stream must be replaced even if the breaker is closed.
+//
+// Overlapping calls count as one failure, so 4,096 requests that time out together leave the breaker closed.
+// They keep their positions, and later calls get ErrOverloaded, which is not a failure. So the breaker
+// would never open. See TestPendingRequestsAreBounded.
+func (f pipelineFacts) clogged() bool {
+	if f.expired == 0 || f.expired < f.requests {
+		return false // a request that is still waiting will be answered, or make the timer fire again
+	}
+	// The bytes need not reach their bound of 4 MiB: at 3 MiB, the largest request no longer fits.
+	full := f.requests == maxPending || f.bytes > maxPendingBytes/2
+	// A write that outlasts all of its requests is blocked, and nothing else can be written until it ends.
+	return full || f.writing
+}
+
+// blameLocked counts a request as a failure of the peer.
+func (p *peer) blameLocked(s *pendingCall) {
+	s.blamed = true
+	p.failLocked(s.started)
+}
+
+// timeOutLocked ends the call of a written request, whose response may still arrive.
+func (p *peer) timeOutLocked(s *pendingCall) {
+	if s.caller != nil && p.f.cfg.Late != nil {
+		s.lateRequest = slices.Clone(s.caller.data[headerSize:])
+	}
+	s.finish(unknown(context.DeadlineExceeded))
+}
