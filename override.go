@@ -48,7 +48,7 @@ type Override struct {
 // SetOverride changes nothing and returns an error if rate is invalid or contradicts the
 // limit, if until has passed, or beyond [Config.MaxOverrides] ([ErrTooManyOverrides]).
 func (l *Limiter) SetOverride(ctx context.Context, key string, rate Limit, until time.Time) error {
-	return l.override(ctx, replica.Regular, key, rate, until)
+	return l.setOverride(ctx, replica.Regular, key, rate, until)
 }
 
 // SetTemporaryOverride is like [Limiter.SetOverride], but keeps the key's regular override, which
@@ -59,49 +59,51 @@ func (l *Limiter) SetOverride(ctx context.Context, key string, rate Limit, until
 // A key has one temporary override, so a second replaces the first. SetOverride and
 // [Limiter.RemoveOverride] do not affect it: they change what applies after it.
 func (l *Limiter) SetTemporaryOverride(ctx context.Context, key string, rate Limit, until time.Time) error {
-	return l.override(ctx, replica.Temporary, key, rate, until)
+	return l.setOverride(ctx, replica.Temporary, key, rate, until)
 }
 
-func (l *Limiter) override(ctx context.Context, y replica.Layer, key string, rate Limit, until time.Time) error {
+// setOverride completes rate from the limit, and writes the override unless the key already has it.
+func (l *Limiter) setOverride(ctx context.Context, layer replica.Layer, key string, rate Limit, until time.Time) error {
 	if l.err != nil {
 		return l.err
 	}
-	base, hash, end := l.state.current.Load(), l.state.table.Hash(key), int64(gossip.Permanent)
+	base, hash := l.state.current.Load(), l.state.table.Hash(key)
 	if base.Events == 0 {
 		base = new(l.pausedModel(base, hash, rate))
 	}
-	model := *base
-	if y == replica.Temporary {
-		if until.IsZero() {
-			return fmt.Errorf("%w of %s: a temporary override needs an end: set one", ErrInvalidOverride, base.title())
-		}
-		if regular := l.node.activeRate(l.node.engine.Override(l.state.table, hash)); regular != nil && regular.Calendar != NoCalendar {
-			model = regular.under(base)
-		}
-	}
-	rate, err := model.overridden(rate)
-	if rate.Calendar == base.Calendar && rate.Calendar != model.Calendar {
-		rate.Anchor = cmp.Or(rate.Anchor, base.Anchor)
-	}
-	if err == nil && y == replica.Temporary && rate.Calendar != NoCalendar && rate.Calendar < model.Calendar {
-		err = fmt.Errorf("a temporary rate per %s would forget the usage of the key's %[2]s: write it per %[2]s", rate.Calendar, model.Calendar)
+	var err error
+	switch {
+	case layer == replica.Regular:
+		rate, err = base.overridden(rate)
+	case until.IsZero():
+		return fmt.Errorf("%w of %s: a temporary override needs an end: set one", ErrInvalidOverride, base.title())
+	default:
+		regular := l.node.activeRate(l.node.engine.Override(l.state.table, hash))
+		rate, err = base.temporarilyOverridden(regular, rate)
 	}
 	if err != nil {
 		return fmt.Errorf("%w of %s: %w", ErrInvalidOverride, base.title(), err)
 	}
-	if !until.IsZero() && until.Before(time.Unix(0, end)) {
-		l.node.markUsed()
-		if end = until.UnixNano(); !until.After(time.Unix(0, l.node.table.Wall(l.node.now()))) {
-			return fmt.Errorf("%w of %s: its end, %s, has passed: use a later time, or none", ErrInvalidOverride, base.title(), until.Format(time.RFC3339))
-		}
+	end, passed := l.node.overrideEnd(until)
+	if passed {
+		return fmt.Errorf("%w of %s: its end, %s, has passed: use a later time, or none", ErrInvalidOverride, base.title(), until.Format(time.RFC3339))
 	}
-	o := l.node.engine.OverrideIn(y, l.state.table, hash)
-	// withDefaults would hide the errors of a rate without events.
-	plain := rate.Events > 0 && rate.Algorithm != Unmetered || rate == Unlimited() || rate == Blocked()
-	if old := l.node.activeRate(o); old != nil && plain && Limit(*old) == rate.withDefaults() && o.Until == end {
+	current := l.node.engine.OverrideIn(layer, l.state.table, hash)
+	if active := l.node.activeRate(current); active != nil && active.equals(rate) && current.Until == end {
 		return nil
 	}
-	return l.setOverride(ctx, y, key, hash, rate, end)
+	return l.writeOverride(ctx, layer, key, hash, rate, end)
+}
+
+// overrideEnd returns until in Unix nanoseconds, and reports whether it has passed. The zero time is
+// [gossip.Permanent], and so is a time too late for an int64, such as the year 9999.
+func (n *Node) overrideEnd(until time.Time) (end int64, passed bool) {
+	if until.IsZero() || !until.Before(time.Unix(0, gossip.Permanent)) {
+		return gossip.Permanent, false
+	}
+	n.markUsed()
+	now := time.Unix(0, n.table.Wall(n.now()))
+	return until.UnixNano(), !until.After(now)
 }
 
 // pausedModel returns the limit that completes rate while base is unlimited or blocked: the one
@@ -121,18 +123,19 @@ func (l *Limiter) pausedModel(base *Limit, hash uint64, rate Limit) Limit {
 	return model
 }
 
-func (l *Limiter) setOverride(ctx context.Context, y replica.Layer, key string, hash uint64, rate Limit, until int64) (err error) {
+// writeOverride validates a completed rate, and makes it the key's override on every node.
+func (l *Limiter) writeOverride(ctx context.Context, layer replica.Layer, key string, hash uint64, rate Limit, until int64) (err error) {
 	title := l.Limit().title()
 	if err := rate.check().Err(title); err != nil {
 		return fmt.Errorf("%w of %w", ErrInvalidOverride, err)
 	}
 	l.beforeOverride(ctx, key, hash, rate.withDefaults().Burst)
 	label, text := local.Label(key, callopt.HidesKey(ctx)), rate.String()
-	l.node.withEngine(func(now int64) { err = l.node.engine.SetOverride(now, y, l.state.table, hash, label, text, until) })
+	l.node.withEngine(func(now int64) { err = l.node.engine.SetOverride(now, layer, l.state.table, hash, label, text, until) })
 	if err != nil {
 		return fmt.Errorf("%s: %w", title, err)
 	}
-	l.overrideChanged(ctx, y, key, hash)
+	l.overrideChanged(ctx, layer, key, hash)
 	return nil
 }
 
@@ -149,7 +152,7 @@ func (l *Limiter) RemoveTemporaryOverride(ctx context.Context, key string) error
 	return l.removeOverride(ctx, replica.Temporary, key)
 }
 
-func (l *Limiter) removeOverride(ctx context.Context, y replica.Layer, key string) error {
+func (l *Limiter) removeOverride(ctx context.Context, layer replica.Layer, key string) error {
 	if l.err != nil {
 		return l.err
 	}
@@ -157,18 +160,18 @@ func (l *Limiter) removeOverride(ctx context.Context, y replica.Layer, key strin
 	hash := handle.Hash(key)
 	select {
 	case <-l.node.ready:
-		if o := l.node.engine.OverrideIn(y, handle, hash); o == nil || o.Rate == nil {
+		if o := l.node.engine.OverrideIn(layer, handle, hash); o == nil || o.Rate == nil {
 			return nil
 		}
-	default:
+	default: // a node that is still joining may not know of the override yet
 	}
 	burst := l.Limit().Burst
-	if next, _ := handle.Successor(hash); y == replica.Temporary && next.Kind == table.Bucket {
+	if next, _ := handle.Successor(hash); layer == replica.Temporary && next.Kind == table.Bucket {
 		burst = next.Bucket.Burst()
 	}
 	l.beforeOverride(ctx, key, hash, burst)
-	l.node.withEngine(func(now int64) { l.node.engine.RemoveOverride(now, y, handle, hash) })
-	l.overrideChanged(ctx, y, key, hash)
+	l.node.withEngine(func(now int64) { l.node.engine.RemoveOverride(now, layer, handle, hash) })
+	l.overrideChanged(ctx, layer, key, hash)
 	return nil
 }
 
@@ -177,7 +180,7 @@ func (l *Limiter) removeOverride(ctx context.Context, y replica.Layer, key strin
 // redefine the limit for all keys.
 func (l *Limiter) LimitFor(key string) Limit {
 	l.node.markUsed()
-	if own, ok := l.node.override(l.state, key); ok {
+	if own, ok := l.node.overriddenLimit(l.state, key); ok {
 		return own
 	}
 	return l.Limit()
@@ -214,11 +217,12 @@ func (l *Limiter) describeOverride(o *gossip.Override, rate *overrideRate) Overr
 // it has one. It does not define l.
 func (n *Node) Override(key string, l Limit) (Limit, bool) {
 	n.markUsed()
-	return n.override(n.limits.named(l.displayName()), key)
+	return n.overriddenLimit(n.limits.named(l.displayName()), key)
 }
 
-// override takes no lock.
-func (n *Node) override(s *limitState, key string) (Limit, bool) {
+// overriddenLimit returns the limit that key's override gives it under s, which may be nil, and reports
+// whether it has one. It takes no lock.
+func (n *Node) overriddenLimit(s *limitState, key string) (Limit, bool) {
 	if s != nil && s.table.HasOverrides() {
 		if rate := n.keyRate(s.table, s.table.Hash(key)); rate != nil {
 			return rate.under(s.current.Load()), true
@@ -321,7 +325,7 @@ func (l *Limit) overridden(rate Limit) (Limit, error) {
 	}
 	rate.Name, rate.Mode, rate.OnFailure, rate.Near, rate.Ban = "", 0, 0, 0, 0
 	if rate.Events == 0 || rate.Algorithm == Unmetered || l.Events == 0 && rate.Algorithm != Concurrency {
-		return rate, nil
+		return rate, nil // one of the two is blocked or unlimited, so there is nothing to copy
 	}
 	if a := rate.algorithm(); a != TokenBucket && a != l.Algorithm {
 		return rate, fmt.Errorf("the rate has algorithm %s, but the limit has %s: use the same, or another limit", a, l.Algorithm)
@@ -337,6 +341,30 @@ func (l *Limit) overridden(rate Limit) (Limit, error) {
 	rate.Calendar, rate.Zone = cmp.Or(rate.Calendar, l.Calendar), cmp.Or(rate.Zone, l.Zone)
 	if rate.Calendar == l.Calendar {
 		rate.Anchor = cmp.Or(rate.Anchor, l.Anchor)
+	}
+	return rate, nil
+}
+
+// temporarilyOverridden is [Limit.overridden] for a temporary rate. regular is the key's regular override, or nil.
+func (l *Limit) temporarilyOverridden(regular *overrideRate, rate Limit) (Limit, error) {
+	// A customer whose plan renews on the 15th keeps that day, even if the limit renews on the 5th. See
+	// TestTemporaryOverrideKeepsBillingDay in internal/daemon.
+	model := *l
+	if regular != nil && regular.Calendar != NoCalendar {
+		model = regular.under(l)
+	}
+	rate, err := model.overridden(rate)
+	if err != nil {
+		return rate, err
+	}
+	// A plan per day has no anchor to give to a rate per month, so the limit's applies.
+	if rate.Calendar != model.Calendar && rate.Calendar == l.Calendar {
+		rate.Anchor = cmp.Or(rate.Anchor, l.Anchor)
+	}
+	// Under a rate per day, the month's usage would expire at midnight, and the monthly plan would resume
+	// without it. See TestTemporaryOverrideCannotForgetUsage in internal/daemon.
+	if rate.Calendar != NoCalendar && rate.Calendar < model.Calendar {
+		return rate, fmt.Errorf("a temporary rate per %s would forget the usage of the key's %[2]s: write it per %[2]s", rate.Calendar, model.Calendar)
 	}
 	return rate, nil
 }
@@ -373,6 +401,17 @@ func parseOverrideRate(text string) any {
 
 // Def implements [replica.Rate].
 func (r *overrideRate) Def() table.Def { return definition(Limit(*r)) }
+
+// equals reports whether rate, which is completed but not validated, is the same as r.
+func (r *overrideRate) equals(rate Limit) bool {
+	// withDefaults turns any rate without events into Blocked, and any unmetered one into Unlimited. A malformed
+	// one would then pass for a repetition, and its caller would not get the validation error.
+	metered := rate.Events > 0 && rate.Algorithm != Unmetered
+	if !metered && rate != Unlimited() && rate != Blocked() {
+		return false
+	}
+	return Limit(*r) == rate.withDefaults()
+}
 
 // under returns r with the name and mode of base.
 func (r *overrideRate) under(base *Limit) Limit {
