@@ -93,11 +93,11 @@ func TestAccept(t *testing.T) {
 	}
 }
 
-func TestBrief(t *testing.T) {
+func TestDurationText(t *testing.T) {
 	for d, want := range map[time.Duration]string{
 		time.Minute: "1m", 24 * time.Hour: "24h", 90 * time.Second: "1m30s", time.Second: "1s", 90 * time.Minute: "1h30m", 100 * time.Millisecond: "100ms",
 	} {
-		if got := brief(d); got != want {
+		if got := durationText(d); got != want {
 			t.Errorf("%v: got %s, want %s", d, got, want)
 		}
 	}
