@@ -27,7 +27,7 @@ func (c *Client) Charge(ctx context.Context, key string, l stint.Limit, n int64)
 	local, ok := c.cfg.Local.(interface {
 		Charge(context.Context, string, stint.Limit, int64) (stint.Decision, error)
 	})
-	if !ok || !failed(ctx, err) {
+	if !ok || !needsFallback(ctx, err) {
 		return stint.Decision{}, err
 	}
 	d, err := local.Charge(ctx, key, l, n)

@@ -210,7 +210,7 @@ func TestOddKeys(t *testing.T) {
 		one.queue = append(one.queue, &pending{take: newTake("", hourly.WithName(long), 1), done: make(chan struct{})})
 	}
 	for left := 100; left > 0; {
-		n := len(one.next())
+		n := len(one.nextBatch())
 		if n == 0 || n > 5 {
 			t.Fatalf("%d takes of 10 kB in one request", n)
 		}

@@ -75,7 +75,7 @@ func (c *Client) requestHold(ctx context.Context, req api.HoldRequest) (*api.Hol
 // holdInstead applies the failure policy to a hold that failed with err.
 func (c *Client) holdInstead(ctx context.Context, key string, l stint.Limit, n int64, ttl time.Duration, err error) (*stint.Hold, error) {
 	if c.cfg.Failure != FailLocal {
-		d, err := c.instead(ctx, key, l, n, err)
+		d, err := c.fallback(ctx, key, l, n, err)
 		if err != nil {
 			return nil, err
 		}
@@ -84,7 +84,7 @@ func (c *Client) holdInstead(ctx context.Context, key string, l stint.Limit, n i
 	local, ok := c.cfg.Local.(interface {
 		Hold(context.Context, string, stint.Limit, int64, time.Duration) (*stint.Hold, error)
 	})
-	if !ok || !failed(ctx, err) {
+	if !ok || !needsFallback(ctx, err) {
 		return nil, err
 	}
 	h, err := local.Hold(ctx, key, l, n, ttl)
