@@ -9,17 +9,17 @@ import (
 // Sizes are in pixels.
 const (
 	width  = 880
-	left   = 164 // where time begins
-	span   = 544 // what time takes
+	left   = 164 // x of the start of the time axis
+	span   = 544 // length of the time axis
 	right  = left + span
-	top    = 112
-	pitch  = 78 // from lane to lane
-	curve  = 40 // the height of twice the limit
-	tick   = 12
-	bottom = 58
+	top    = 112 // y of the first lane
+	pitch  = 78  // vertical distance between lanes
+	curve  = 40  // height of a lane's area at twice the limit
+	tick   = 12  // height of the mark for one event
+	bottom = 58  // margin below the last lane
 )
 
-// The picture shows time from here to end.
+// begin is the time at the start of the axis, which runs to end.
 const begin = 40 * second
 
 const style = `<style>
@@ -38,8 +38,8 @@ text { font: 13px system-ui, "Segoe UI", Helvetica, Arial, sans-serif; fill: #1f
 </style>
 `
 
-// draw makes the picture. It counts in whole numbers, so that each machine makes the
-// same.
+// draw returns the SVG document. It uses only integer arithmetic, so that every machine produces the
+// same bytes.
 func draw(lanes []lane) []byte {
 	var b bytes.Buffer
 	height := top + len(lanes)*pitch + bottom
@@ -58,6 +58,7 @@ func draw(lanes []lane) []byte {
 	return b.Bytes()
 }
 
+// drawHead draws the title, the bar of requests and the headings of the two columns.
 func drawHead(b *bytes.Buffer) {
 	text(b, 20, 30, "title", fmt.Sprintf("Limit of %d per minute, with five requests per second starting at 0:56", limit))
 	text(b, 20, 76, "name", "requests")
@@ -67,7 +68,7 @@ func drawHead(b *bytes.Buffer) {
 	text(b, right+120, 76, "soft mid", "10 s")
 }
 
-// drawTime draws where windows are cut.
+// drawTime labels the time axis at y, and draws a dashed line at each window boundary.
 func drawTime(b *bytes.Buffer, y int) {
 	for at := begin; at <= end; at += 20 * second {
 		mark := fmt.Sprintf("%d:%02d", at/minute, at%minute/second)
@@ -78,6 +79,7 @@ func drawTime(b *bytes.Buffer, y int) {
 	}
 }
 
+// drawLane draws one algorithm's lane, whose top is at y.
 func drawLane(b *bytes.Buffer, l lane, y int) {
 	base := y + curve
 	level := base - curve/2
@@ -94,9 +96,11 @@ func drawLane(b *bytes.Buffer, l lane, y int) {
 	text(b, right+120, base-4, "mid", fmt.Sprint(l.most(10*second)))
 }
 
-// area is the outline of how many events passed in the last minute, as far as that is
-// more than low and at most high, over a line at base. It is empty if that never is.
+// area returns the SVG path of a step chart of the events allowed in the preceding minute. It shows only
+// the part of that count between low and high, with low at y = base. It is empty if the count never
+// exceeds low.
 func (l lane) area(base, low, high int) string {
+	// The count changes when an event is allowed, and again a minute later.
 	times := slices.Clone(l.passed)
 	for _, at := range l.passed {
 		times = append(times, at+minute)
@@ -105,15 +109,15 @@ func (l lane) area(base, low, high int) string {
 	var d bytes.Buffer
 	height := 0
 	for _, at := range slices.Compact(times) {
-		now := (min(max(l.within(minute, at), low), high) - low) * curve / (2 * limit)
-		if at >= end || now == height {
+		next := (min(max(l.within(minute, at), low), high) - low) * curve / (2 * limit)
+		if at >= end || next == height {
 			continue
 		}
 		if d.Len() == 0 {
 			fmt.Fprintf(&d, "M%s %d", px(x(at)), base)
 		}
-		fmt.Fprintf(&d, "H%sV%d", px(x(at)), base-now)
-		height = now
+		fmt.Fprintf(&d, "H%sV%d", px(x(at)), base-next)
+		height = next
 	}
 	if d.Len() > 0 {
 		fmt.Fprintf(&d, "H%dV%dZ", right, base)
@@ -121,6 +125,7 @@ func (l lane) area(base, low, high int) string {
 	return d.String()
 }
 
+// strokes returns the SVG path of one tick for each allowed event, from y downwards.
 func (l lane) strokes(y int) string {
 	var d bytes.Buffer
 	for _, at := range l.passed {
@@ -129,10 +134,10 @@ func (l lane) strokes(y int) string {
 	return d.String()
 }
 
-// x is where a time is, in tenths of a pixel.
+// x returns the horizontal position of a time, in tenths of a pixel.
 func x(at int64) int64 { return 10*left + (at-begin)*10*span/(end-begin) }
 
-// px writes tenths of a pixel.
+// px formats tenths of a pixel as pixels: 1645 is "164.5".
 func px(tenths int64) string {
 	if tenths%10 == 0 {
 		return fmt.Sprint(tenths / 10)
