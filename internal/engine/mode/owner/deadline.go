@@ -60,7 +60,7 @@ func (c *Coordinator) UndoLate(ctx context.Context, peer uint64, request, respon
 	sent := c.x.Now() - int64(age)
 	for _, k := range calls {
 		switch {
-		case k.req.N == 0:
+		case k.req.N == 0: // it consumed nothing
 		case k.code == opHold:
 			c.releaseLate(ctx, k.res.Receipt.HoldID())
 		case k.code == opCharge:
@@ -74,8 +74,9 @@ func (c *Coordinator) UndoLate(ctx context.Context, peer uint64, request, respon
 // releaseLate releases a hold at its maker, or else through the log, which outlasts any stall.
 func (c *Coordinator) releaseLate(ctx context.Context, id op.HoldID) {
 	if done, _ := c.Settle(ctx, id, 0); !done {
+		now := c.x.LockEngine()
 		defer c.x.UnlockEngine()
-		_ = c.x.Engine.SettleOnArrival(c.x.LockEngine(), id.Maker, id.Number, 0) // at worst it expires
+		_ = c.x.Engine.SettleOnArrival(now, id.Maker, id.Number, 0) // at worst it expires
 	}
 }
 

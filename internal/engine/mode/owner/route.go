@@ -46,11 +46,19 @@ const (
 // seeds are down. Like an open circuit, it keeps later calls from waiting too.
 type stall struct {
 	view *ownership.View
-	from int64
+	from int64 // when calls stop waiting
 }
 
 // stallTimeouts is how many timeouts pass between the first one and the start of a stall.
 const stallTimeouts = 4
+
+// stallIn returns the stall that was recorded in view, or nil.
+func (c *Coordinator) stallIn(view *ownership.View) *stall {
+	if s := c.stalled.Load(); s != nil && s.view == view {
+		return s
+	}
+	return nil
+}
 
 // dispatch executes calls[0] at its owner, in one batch with the other calls for that owner. It
 // moves the batch to the front and returns its size. Only a request that was certainly not
@@ -68,6 +76,8 @@ func (c *Coordinator) dispatch(ctx context.Context, calls []call) (int, error) {
 	return n, err
 }
 
+// retry repeats an attempt that has returned errRetry, until the call that began at start times out. n is the
+// size of that attempt's batch.
 func (c *Coordinator) retry(caller context.Context, view *ownership.View, calls []call, n int, start int64) (_ int, err error) {
 	// A budget, unlike a context's timeout, reaches the owner as the request's deadline.
 	timeout := c.retryTimeout()
@@ -81,8 +91,8 @@ func (c *Coordinator) retry(caller context.Context, view *ownership.View, calls 
 			return n, errUnavailable
 		case <-expired:
 			route, _ := view.Route(calls[0].keyHash)
-			if s := c.stalled.Load(); route == ownership.Wait && caller.Err() == nil && (s == nil || s.view != view) {
-				c.stalled.Store(&stall{view, c.x.Now() + stallTimeouts*int64(timeout)})
+			if route == ownership.Wait && caller.Err() == nil && c.stallIn(view) == nil {
+				c.stalled.Store(&stall{view: view, from: c.x.Now() + stallTimeouts*int64(timeout)})
 			}
 			return n, errUnavailable
 		}
@@ -93,6 +103,7 @@ func (c *Coordinator) retry(caller context.Context, view *ownership.View, calls 
 	}
 }
 
+// attempt is one try of [Coordinator.dispatch], with the owners in view.
 func (c *Coordinator) attempt(ctx context.Context, view *ownership.View, calls []call, now int64) (n int, err error) {
 	route, peer := view.Route(calls[0].keyHash)
 	n = 1
@@ -110,7 +121,7 @@ func (c *Coordinator) attempt(ctx context.Context, view *ownership.View, calls [
 	case ownership.Remote:
 		return n, c.send(ctx, peer, calls[:n], now)
 	case ownership.Wait:
-		if s := c.stalled.Load(); s == nil || s.view != view || now < s.from {
+		if s := c.stallIn(view); s == nil || now < s.from {
 			return n, errRetry
 		}
 	}
