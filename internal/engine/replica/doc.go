@@ -20,7 +20,7 @@
 //	override*.go    per-key rates, and temporary ones above them
 //	ban.go          bans
 //	definition_*.go what peers announce, and how long a limit's usage matters
-//	transfer_*.go   snapshots for a joining node or a state file, and their basis
+//	transfer_*.go   taking snapshots and their basis, and adopting them in a join or from a state file
 //	repair*.go      summaries and snapshots for gossip's repair, and which copy of a key wins
 //	owners.go       carries ownership notices
 //	clock.go        cluster time

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/stint-go/stint/gossip"
@@ -36,22 +35,56 @@ func (e *Engine) OverrideIn(y Layer, l *table.Limit, hash uint64) *gossip.Overri
 // Its Version is when it began to apply. resumed reports that this was at the end of a temporary
 // override. It is safe for concurrent use.
 func (e *Engine) OverrideAt(now int64, l *table.Limit, hash uint64) (o *gossip.Override, resumed bool) {
-	o, temporary := e.Override(l, hash), e.OverrideIn(Temporary, l, hash)
+	regular, temporary := e.Override(l, hash), e.OverrideIn(Temporary, l, hash)
 	if temporary == nil {
-		return o, false
+		return regular, false
 	}
-	switch wall := e.table.Wall(now); {
-	case o == nil, temporary.Rate != nil && temporary.Until > wall, o.Until <= temporary.Until:
+	switch latestLayer(regular, temporary, e.table.Wall(now)) {
+	case temporaryLayer:
 		return temporary, false
-	case o.Rate != nil && int64(o.Version) < temporary.Until:
-		again := *o
-		again.Version = uint64(temporary.Until)
-		return &again, true
+	case resumedLayer:
+		redated := *regular // stored records are immutable
+		redated.Version = uint64(temporary.Until)
+		return &redated, true
 	}
-	return o, false
+	return regular, false
+}
+
+// A layerChoice says which of a key's two records describes its latest change of rate.
+type layerChoice int
+
+const (
+	regularLayer   layerChoice = iota // the regular record, as it was written
+	temporaryLayer                    // the temporary record, active or ended
+	resumedLayer                      // the regular record, from the end of the temporary one
+)
+
+// latestLayer chooses between a key's records at the cluster time wall. regular may be nil. Callers
+// convert usage as of the chosen record's start or end, so it must be the one that applied last.
+//
+// For example, a temporary override lasts until 13:00:
+//
+//	time   regular override             result
+//	12:30  any                          temporaryLayer
+//	14:00  none, or removed at 12:45    temporaryLayer: the key returned to its limit at 13:00
+//	14:00  set at 9:00                  resumedLayer: it has applied since 13:00
+//	14:00  set or removed at 13:30      regularLayer
+func latestLayer(regular, temporary *gossip.Override, wall int64) layerChoice {
+	switch {
+	case temporary.Rate != nil && temporary.Until > wall: // it is active
+		return temporaryLayer
+	case regular == nil || regular.Until <= temporary.Until:
+		// Nothing was left to resume. The end of a hidden override did not change the key's rate.
+		return temporaryLayer
+	case regular.Rate != nil && int64(regular.Version) < temporary.Until:
+		// Its own Version would date the change at 9:00, before usage that counted under the temporary rate.
+		return resumedLayer
+	}
+	return regularLayer
 }
 
 // layerOf returns the limit and layer of a record. The limit is nil if there is nothing to apply it to.
+// It registers an unknown limit for an active record, and sets e.hasTemporary for a temporary one.
 func (e *Engine) layerOf(o *gossip.Override) (*table.Limit, Layer) {
 	switch {
 	case strings.HasPrefix(o.Text(), TemporaryPrefix):
@@ -68,19 +101,21 @@ func (e *Engine) layerOf(o *gossip.Override) (*table.Limit, Layer) {
 
 // layers returns both records of o's key, with o in its layer y. temporary is nil unless it is active.
 func (e *Engine) layers(now int64, l *table.Limit, y Layer, o *gossip.Override) (regular, temporary *gossip.Override) {
-	regular, temporary = o, o
 	if y == Temporary {
-		regular = e.appliedVersion(e.Override(l, o.Hash))
+		regular, temporary = e.appliedVersion(e.Override(l, o.Hash)), o
 	} else {
-		temporary = e.appliedVersion(e.OverrideIn(Temporary, l, o.Hash))
+		regular, temporary = o, e.appliedVersion(e.OverrideIn(Temporary, l, o.Hash))
 	}
-	if _, ok := overrideDef(temporary); !ok || e.deadline(now, temporary) <= now {
+	_, hasRate := overrideDef(temporary)
+	if !hasRate || e.deadline(now, temporary) <= now {
 		return regular, nil
 	}
 	return regular, temporary
 }
 
-// appliedVersion returns the version of the newest record o that the table follows, or nil.
+// appliedVersion returns the version of the newest record o that the table follows, or nil. When
+// both layers of a key change in one batch, the ledger already has the second change while the table
+// applies the first. Using it then would skip a conversion that the writer has made.
 func (e *Engine) appliedVersion(o *gossip.Override) *gossip.Override {
 	if old, ok := e.unapplied[o]; ok {
 		return old
@@ -89,7 +124,8 @@ func (e *Engine) appliedVersion(o *gossip.Override) *gossip.Override {
 }
 
 // stackOverrides returns the record that decides o's key, or nil. If that is temporary, it makes the
-// regular one its successor.
+// regular one its successor, so that the table converts the usage directly when the temporary one ends.
+// By way of the limit's own rate, a lower burst would cap it. See TestTemporaryOverrideKeepsPlanAndUsage.
 func (e *Engine) stackOverrides(now int64, l *table.Limit, y Layer, o *gossip.Override) *gossip.Override {
 	regular, temporary := e.layers(now, l, y, o)
 	if temporary == nil {
@@ -99,31 +135,9 @@ func (e *Engine) stackOverrides(now int64, l *table.Limit, y Layer, o *gossip.Ov
 	def, ok := overrideDef(regular)
 	var until int64
 	if ok {
-		until, e.maxRetention = e.deadline(now, regular), max(e.maxRetention, retention(&def))
+		until = e.deadline(now, regular)
+		e.maxRetention = max(e.maxRetention, retention(&def))
 	}
 	l.SetSuccessor(o.Hash, now, def, until)
 	return temporary
-}
-
-// addKey is [Basis.addKey] for a key that may have a temporary override. Its usage then goes into
-// the basis, because all versions read a row under the regular override.
-func (e *Engine) addKey(b *Basis, l *table.Limit, s *table.Saved) bool {
-	if !e.hasTemporary || s.Def == nil {
-		return b.addKey(l, s)
-	}
-	if o := e.OverrideIn(Temporary, l, s.Hash); o == nil || o.Rate == nil {
-		return b.addKey(l, s)
-	}
-	usage := *s
-	usage.Log = slices.Clone(s.Log)
-	b.addKey(l, s)
-	b.keys[keyID{l.ID(), s.Hash}] = keyBasis{change: l.LastChange(s.Hash, b.at), usage: &usage}
-	*s = usage
-	def, ok := RowDef(e.Override(l, s.Hash))
-	if !ok {
-		return l.ToBase(b.at, s)
-	}
-	ok = e.toBase(b.at, &def, s)
-	s.Def = &def
-	return ok
 }

@@ -1,0 +1,156 @@
+package replica
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/gossip"
+	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/window"
+)
+
+// size returns the number of keys or of overrides, whichever is higher.
+func (e *Engine) size() int {
+	active, removed := e.ledger.OverrideCount()
+	return max(e.table.Stats().Keys, active+removed)
+}
+
+// chunksPerStep returns how many chunks, from 1 to most, have about Config.CutKeys keys.
+func (e *Engine) chunksPerStep(most int) int {
+	return min(max(e.cfg.CutKeys*gossip.Chunks/max(e.size(), 1), 1), most)
+}
+
+// snapshot emits the chunks [from, to) and flushes their unsent usage to the log. The rows include that
+// usage. If it were logged after the snapshot, the receiver would also apply it as a delta, and count it
+// twice.
+func (e *Engine) snapshot(now int64, from, to int, emit func(l *table.Limit, s *table.Saved)) (first, last uint64) {
+	active, _ := e.ledger.OverrideCount()
+	first, last = gossip.Range(from, to)
+	var entries []gossip.Entry
+	e.table.Cut(now, first, last, func(l *table.Limit, hash uint64, r table.Row) {
+		entries = append(entries, entryOf(now, l, hash, r))
+	}, func(l *table.Limit, s *table.Saved) {
+		if (s.Def == nil || s.Paused) && active > 0 {
+			e.endLapsed(now, l, s.Hash)
+		}
+		emit(l, s)
+	})
+	if len(entries) > 0 {
+		e.appendLog(now, now, entries)
+	}
+	return first, last
+}
+
+// serve responds to a joining node's request with a snapshot.
+func (e *Engine) serve(now int64, w gossip.Want) {
+	b := newBasis(now)
+	keepsOverrides := e.ledger.KeepsOverrides(w.Peer)
+	to := w.Chunk + e.chunksPerStep(w.Most)
+	expected := e.table.Stats().Keys / gossip.Chunks * (to - w.Chunk)
+	rows := make([]gossip.Row, 0, expected+expected/16)
+	first, last := e.snapshot(now, w.Chunk, to, func(l *table.Limit, s *table.Saved) {
+		if !replicated(l, s.Def) {
+			return
+		}
+		hasRow := e.splitIntoBasisAndRow(b, l, s)
+		if hasRow && s.Def != nil && !keepsOverrides { // the peer reads every row under its limit
+			hasRow = e.convertUsage(now, l.Def(), s)
+		}
+		if hasRow {
+			rows = append(rows, rowOf(l, s))
+		}
+	})
+	c := gossip.Chunk{To: to, Rows: rows, Holds: e.holdsIn(first, last, false)}
+	e.completeBasis(b, c.Holds, first, last)
+	c.Definitions, c.Basis = e.definitionsOf(rows, b.Limits()...), b.Encode(e.table.Wall(0))
+	e.ledger.ServeChunk(now, e.table.Wall(now), w, c)
+}
+
+// replicated reports whether peers share the usage that l keeps under d, or under its own definition
+// if d is nil. A local limit stays local while it is paused.
+func replicated(l *table.Limit, d *table.Def) bool {
+	if d == nil || !l.Paused() {
+		d = l.Def()
+	}
+	return d.Shared || d.Kind == table.Unknown
+}
+
+// definitionsOf returns the known definitions of the rows' limits and of the given shared ones,
+// sorted by ID.
+func (e *Engine) definitionsOf(rows []gossip.Row, limits ...uint64) (defs []gossip.Definition) {
+	named := make(map[uint64]bool)
+	for i := range rows {
+		if i == 0 || rows[i].Limit != rows[i-1].Limit {
+			named[rows[i].Limit] = true
+		}
+	}
+	for _, id := range limits {
+		if l := e.table.Lookup(id); l != nil && l.Def().Shared {
+			named[id] = true
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(named)) {
+		if d, ok := e.definitions[id]; ok {
+			defs = append(defs, d)
+		}
+	}
+	return defs
+}
+
+// convertUsage converts the state of an overridden key from s.Def to target, for a reader that does not
+// support the override. It leaves s.Def as it is, and reports false if the kinds differ.
+func (e *Engine) convertUsage(now int64, target *table.Def, s *table.Saved) bool {
+	switch own, wall := s.Def, e.table.Wall(now); {
+	case own.Kind != target.Kind:
+		return false
+	case own.Kind == table.Bucket:
+		used := own.Bucket.Used(bucket.State{At: s.At, Rem: s.Rem}, now)
+		s.At, s.Rem = saturate.Add(now, min(target.Bucket.Interval(used), 2*target.Bucket.DebtStale())), 0
+	case own.Kind == table.Window && own.Window.Frame(wall) != target.Window.Frame(wall):
+		used := own.Window.Used(window.State{From: s.At, Counts: s.Counts}, own.Window.Frame(wall), wall)
+		s.At, s.Counts = target.Window.Frame(wall).From, [3]int64{used}
+	}
+	return true
+}
+
+// holdsIn returns the holds on the hashes [first, last], including ended ones, sorted by ID. It
+// omits those on unshared limits unless all is set.
+func (e *Engine) holdsIn(first, last uint64, all bool) (holds []gossip.Held) {
+	for _, h := range e.holds {
+		if (all || h.shared) && h.record.Hash >= first && h.record.Hash <= last {
+			holds = append(holds, gossip.Held{Record: h.record, Charged: h.charged})
+		}
+	}
+	slices.SortFunc(holds, func(a, b gossip.Held) int {
+		return cmp.Or(cmp.Compare(a.Record.Maker, b.Record.Maker), cmp.Compare(a.Record.ID, b.Record.ID))
+	})
+	return holds
+}
+
+func entryOf(now int64, l *table.Limit, hash uint64, r table.Row) gossip.Entry {
+	if r.Per == 0 {
+		r.Start = min(r.Start, now)
+	}
+	return gossip.Entry{Limit: l.ID(), Hash: hash, N: r.N, Start: r.Start, Per: r.Per}
+}
+
+func rowOf(l *table.Limit, s *table.Saved) gossip.Row {
+	r := gossip.Row{Limit: l.ID(), Hash: s.Hash, At: s.At, Rem: s.Rem, Counts: s.Counts}
+	switch cmp.Or(s.Def, l.Def()).Kind {
+	case table.Bucket:
+		r.Shape = gossip.RowBucket
+	case table.Window:
+		r.Shape = gossip.RowWindow
+	case table.Log:
+		r.Shape = gossip.RowLog
+		for _, m := range s.Log {
+			r.Moments = append(r.Moments, gossip.Moment(m))
+		}
+	default:
+		r.Shape = gossip.RowUnknown
+	}
+	return r
+}
