@@ -16,8 +16,8 @@ func (e *Engine) flushNow(now int64) {
 	e.pace = pace
 }
 
-// beforeOverride makes peers apply a key's usage so far before the change of its override.
-func (e *Engine) beforeOverride(now int64, l *table.Limit, hash uint64) {
+// sendUsageFirst makes peers apply a key's usage so far before the change of its override.
+func (e *Engine) sendUsageFirst(now int64, l *table.Limit, hash uint64) {
 	exists, unsent := l.Entry(hash)
 	if unsent != 0 || l.Spilled(hash) {
 		e.flushNow(now)
@@ -27,32 +27,38 @@ func (e *Engine) beforeOverride(now int64, l *table.Limit, hash uint64) {
 	}
 }
 
-// beforeHold logs a sliding log's refunds, which would otherwise remove the events of a later hold.
-func (e *Engine) beforeHold(now int64, l *table.Limit, hash uint64) {
+// flushLogRefunds flushes a sliding log's unsent refunds ahead of a hold's record. A peer would otherwise
+// apply them afterwards, and remove the hold's events. See TestPeerAppliesHoldsAndRefundsInOrder.
+func (e *Engine) flushLogRefunds(now int64, l *table.Limit, hash uint64) {
 	if l.UsageDef(hash, now).Kind == table.Log && l.Spilled(hash) {
 		e.flushNow(now)
 	}
 }
 
-// beforeSettle is beforeHold for a settlement that refunds n events. It reports whether a peer may
-// have less usage than that, in which case the order of the key's takes decides how much is refunded.
-func (e *Engine) beforeSettle(now int64, l *table.Limit, hash uint64, n int64) (ordered bool) {
-	e.beforeHold(now, l, hash)
-	if n <= 0 {
+// flushForSettlement flushes what peers must apply before a settlement with the given refund. It reports
+// whether the caller must also end the batch after the settlement's record.
+//
+// Both are needed if a peer may have less usage than the refund, because counts stop at zero. A key has a
+// hold of 10 and is reset, so the hold's release finds nothing to refund here. A peer that applied the next
+// hold of the same batch first would refund that one's events.
+func (e *Engine) flushForSettlement(now int64, l *table.Limit, hash uint64, refund int64) (mustEndBatch bool) {
+	e.flushLogRefunds(now, l, hash)
+	if refund <= 0 {
 		return false
 	}
 	used, _ := e.table.Used(l, hash, now)
 	_, unsent := l.Entry(hash)
-	ordered = used-max(unsent, 0) < n
+	usedAtPeers := used - max(unsent, 0)
+	mayOverdraw := usedAtPeers < refund
 	isLog := l.UsageDef(hash, now).Kind == table.Log // the refund may remove a slightly later take
-	if (ordered || isLog) && unsent != 0 {
+	if (mayOverdraw || isLog) && unsent != 0 {
 		e.flushNow(now)
 	}
-	return ordered
+	return mayOverdraw
 }
 
-// beforeRefund makes peers apply a key's holds before a refund that may include their events.
-func (e *Engine) beforeRefund(l *table.Limit, hash uint64) {
+// sendHoldsFirst makes peers apply a key's holds before a refund that may include their events.
+func (e *Engine) sendHoldsFirst(l *table.Limit, hash uint64) {
 	if e.hasHolds(l.ID(), hash) {
 		e.ledger.EndBatch()
 	}
@@ -61,37 +67,83 @@ func (e *Engine) beforeRefund(l *table.Limit, hash uint64) {
 // normalDelay is how long after the batch interval a batch still counts as prompt, in nanoseconds.
 const normalDelay = 10_000_000
 
-// heldUp returns by how much an update's delay exceeds that of a prompt one.
-func (e *Engine) heldUp(delay int64) int64 { return delay - e.ledger.Gap() - normalDelay }
+// excessDelay returns by how many nanoseconds an update's delay exceeds that of a prompt one.
+func (e *Engine) excessDelay(delay int64) int64 { return delay - e.ledger.Gap() - normalDelay }
+
+// isPrompt reports whether an update with the given delay has come without being held up.
+func (e *Engine) isPrompt(delay int64) bool { return e.excessDelay(delay) <= 0 }
 
 // doubt has a key compared with origin, whose update of it arrived after the given delay.
 func (e *Engine) doubt(now int64, origin, hash uint64, delay int64) {
-	e.ledger.Doubt(now, origin, hash, e.heldUp(delay), e.size() > keysPerSummary)
+	e.ledger.Doubt(now, origin, hash, e.excessDelay(delay), e.size() > keysPerSummary)
 }
 
-// checkCrossed has the keys of a batch compared if their result may depend on when it arrived: it was held
-// up, or has crossed a change of their definition. The ledger does so for all keys of a batch that is
-// over a second late.
-func (e *Engine) checkCrossed(now int64, out *gossip.Output) {
-	// The origin cannot have known of a change that was made here since then.
-	delay, since := now-out.Logged, out.Logged-e.cfg.Sync-e.roundTrip
-	prompt := e.heldUp(delay) <= 0
-	if out.Origin == 0 || prompt && max(e.redefinedAt, e.overriddenAt) < since {
-		return
+// batchTiming says when a batch has arrived. Durations are in nanoseconds.
+type batchTiming struct {
+	delay  int64 // since the origin logged its oldest update
+	sync   int64 // the sync interval
+	prompt bool  // see [Engine.isPrompt]
+
+	unseenSince int64 // the origin may not have known of changes made here from this time on
+}
+
+// updateFacts is what decides whether a remote update may have had another effect here than at its origin.
+type updateFacts struct {
+	crossedChange bool // see [Engine.crossedChange]
+	slidingLog    bool // the key counts in one; needed only if the delay exceeds the sync interval
+	orderMatters  bool // it does not commute with other nodes' updates, as a plain take does
+}
+
+// A doubtCause is why a key must be compared after an update.
+type doubtCause int
+
+const (
+	noDoubt doubtCause = iota
+	// A returns 50 events while B lowers the key's burst. One node refunds and then caps the usage, and the
+	// other caps it first. See TestOverrideAndReturnCrossInLargeTable.
+	doubtCrossedChange
+	// Takes that have waited for more than a sync interval may have been coalesced. A log then dates them,
+	// and lets them expire, at other times than the origin does.
+	doubtRedated
+	// A reset is held up for 80 ms, and this node takes 10 events meanwhile. The origin applies them after
+	// the reset, and this node before it. Counts stop at zero, so the results can differ.
+	doubtOvertaken
+)
+
+// causeOfDoubt returns why an update's key must be compared, or noDoubt.
+func causeOfDoubt(t batchTiming, f updateFacts) doubtCause {
+	switch {
+	case f.crossedChange:
+		return doubtCrossedChange
+	case f.slidingLog && t.delay > t.sync:
+		return doubtRedated
+	case f.orderMatters && !t.prompt && t.delay > t.sync/2:
+		return doubtOvertaken
 	}
-	check := func(limit, hash uint64, unordered bool) {
+	return noDoubt
+}
+
+// doubtUnordered has the keys of an applied batch compared if their result may depend on when it arrived.
+// The ledger does so for all keys of a batch that is over a second late.
+func (e *Engine) doubtUnordered(now int64, out *gossip.Output) {
+	if out.Origin == 0 {
+		return // the output has no batch
+	}
+	t := batchTiming{delay: now - out.Logged, sync: e.cfg.Sync, unseenSince: out.Logged - e.cfg.Sync - e.roundTrip}
+	t.prompt = e.isPrompt(t.delay)
+	if t.prompt && max(e.redefinedAt, e.overriddenAt) < t.unseenSince {
+		return // the ordinary case, which must not cost a lookup per key
+	}
+	check := func(limit, hash uint64, orderMatters bool) {
 		l := e.limitOf(limit)
 		if l == nil {
 			return
 		}
-		crossed := e.changedSince(now, l, hash, since)
-		if crossed && prompt && e.redefinedAt < since {
-			o, _ := e.OverrideAt(now, l, hash)
-			crossed = o != nil && o.Writer != out.Origin // a writer sends its updates in order
-		}
-		redated := delay > e.cfg.Sync && l.UsageDef(hash, now).Kind == table.Log // by coalescing
-		if crossed || redated || unordered && delay > e.cfg.Sync/2 && !prompt {
-			e.doubt(now, out.Origin, hash, delay)
+		f := updateFacts{orderMatters: orderMatters}
+		f.crossedChange = e.crossedChange(now, l, hash, out.Origin, t)
+		f.slidingLog = t.delay > t.sync && l.UsageDef(hash, now).Kind == table.Log
+		if causeOfDoubt(t, f) != noDoubt {
+			e.doubt(now, out.Origin, hash, t.delay)
 		}
 	}
 	for _, o := range out.Overrides {
@@ -109,10 +161,25 @@ func (e *Engine) checkCrossed(now int64, out *gossip.Output) {
 	}
 	for i := range out.Records {
 		if r := &out.Records[i].New; r.Kind == gossip.RecordHold && r.Slots() == 0 {
+			ended := !r.Open || r.Until <= now
 			others := e.heldKeyOf(keyID{r.Limit, r.Hash}).holds > 1 // one of them may have expired in the meantime
-			check(r.Limit, r.Hash, !r.Open || r.Until <= now || others)
+			check(r.Limit, r.Hash, ended || others)
 		}
 	}
+}
+
+// crossedChange reports whether origin may have updated a key without knowing of a change to its definition.
+func (e *Engine) crossedChange(now int64, l *table.Limit, hash, origin uint64, t batchTiming) bool {
+	if !e.changedSince(now, l, hash, t.unseenSince) {
+		return false
+	}
+	if !t.prompt || e.redefinedAt >= t.unseenSince {
+		return true
+	}
+	// This node has redefined no limit, so the change is an override's. Its writer sends its own updates in
+	// order with it.
+	o, _ := e.OverrideAt(now, l, hash)
+	return o != nil && o.Writer != origin
 }
 
 // changedSince reports whether a key's definition has changed since the given time.
@@ -127,6 +194,12 @@ func (e *Engine) changedSince(now int64, l *table.Limit, hash uint64, since int6
 		return false
 	}
 	o, _ := e.OverrideAt(now, l, hash)
-	wall := e.table.Wall(since) // the table notes no change for a key without usage
-	return o != nil && (int64(o.Version) >= wall || wall <= o.Until && o.Until <= e.table.Wall(now))
+	if o == nil {
+		return false
+	}
+	// The table notes no change for a key without usage, so only the record shows it.
+	wall := e.table.Wall(since)
+	began := int64(o.Version) >= wall
+	ended := wall <= o.Until && o.Until <= e.table.Wall(now)
+	return began || ended
 }

@@ -80,20 +80,20 @@ func TestPeerAppliesHoldsAndRefundsInOrder(t *testing.T) {
 		def    table.Def
 		script func(*orderPair)
 	}{
-		"hold after a refund": {orderedLog, func(p *orderPair) { // see beforeHold
+		"hold after a refund": {orderedLog, func(p *orderPair) { // see flushLogRefunds
 			p.take(5)
 			p.run(second)
 			p.hold(5)
 			p.refund(10)
 			p.hold(5)
 		}},
-		"hold after a settlement that finds no usage": {perHour(100), func(p *orderPair) { // see beforeSettle
+		"hold after a settlement that finds no usage": {perHour(100), func(p *orderPair) { // see flushForSettlement
 			p.hold(10)
 			p.refund(10)
 			p.settle(0)
 			p.hold(10)
 		}},
-		"refund after a hold": {orderedLog, func(p *orderPair) { // see beforeRefund
+		"refund after a hold": {orderedLog, func(p *orderPair) { // see sendHoldsFirst
 			p.take(5)
 			p.run(second)
 			p.hold(10)

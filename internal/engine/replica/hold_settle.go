@@ -48,12 +48,12 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 		return nil
 	}
 	r.Until = e.ledger.SettledUntil(now, &r, resultMemory(l.UsageDef(r.Hash, now), &r, excess.N))
-	ordered := e.beforeSettle(now, l, r.Hash, h.charged-r.N)
+	mustEndBatch := e.flushForSettlement(now, l, r.Hash, h.charged-r.N)
 	written := e.ledger.Settle(now, r, entryOf(now, l, r.Hash, excess))
 	if len(written) == 0 {
 		return ErrNoHold
 	}
-	if ordered {
+	if mustEndBatch {
 		e.ledger.EndBatch()
 	}
 	for _, r := range written {

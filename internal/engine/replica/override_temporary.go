@@ -107,7 +107,7 @@ func (e *Engine) layers(now int64, l *table.Limit, y Layer, o *gossip.Override) 
 		regular, temporary = o, e.appliedVersion(e.OverrideIn(Temporary, l, o.Hash))
 	}
 	_, hasRate := overrideDef(temporary)
-	if !hasRate || e.deadline(now, temporary) <= now {
+	if !hasRate || e.syncDeadline(now, temporary) <= now {
 		return regular, nil
 	}
 	return regular, temporary
@@ -135,7 +135,7 @@ func (e *Engine) stackOverrides(now int64, l *table.Limit, y Layer, o *gossip.Ov
 	def, ok := overrideDef(regular)
 	var until int64
 	if ok {
-		until = e.deadline(now, regular)
+		until = e.syncDeadline(now, regular)
 		e.maxRetention = max(e.maxRetention, retention(&def))
 	}
 	l.SetSuccessor(o.Hash, now, def, until)
