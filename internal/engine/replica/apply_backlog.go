@@ -45,7 +45,7 @@ func (e *Engine) separate(a, b gossip.Entry, coarseness int) bool {
 		return false
 	}
 	def := l.UsageDef(a.Hash, e.clockAt)
-	span := memory(def)
+	span := usageLifetime(def)
 	horizon := e.clockAt - span
 	switch {
 	case def.Kind == table.Log && a.N < 0 && b.N > 0 && coarseness == 0: // the sum would keep the old events

@@ -12,11 +12,12 @@ func retention(d *table.Def) int64 {
 	if !d.Shared {
 		return 0
 	}
-	return memory(d)
+	return usageLifetime(d)
 }
 
-// memory is retention for a definition that need not be shared.
-func memory(d *table.Def) int64 {
+// usageLifetime returns for how many nanoseconds usage under d matters. Unlike retention, it does not
+// depend on whether d is shared.
+func usageLifetime(d *table.Def) int64 {
 	switch d.Kind {
 	case table.Bucket:
 		return 2 * d.Bucket.DebtStale() // cannot overflow: DebtStale is at most 2^61 ns

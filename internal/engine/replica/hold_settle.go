@@ -47,7 +47,7 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 		e.forgetHold(holdID{r.Maker, r.ID})
 		return nil
 	}
-	r.Until = e.ledger.SettledUntil(now, &r, resultMemory(l.UsageDef(r.Hash, now), &r, excess.N))
+	r.Until = e.ledger.SettledUntil(now, &r, resultRetention(l.UsageDef(r.Hash, now), &r, excess.N))
 	mustEndBatch := e.flushForSettlement(now, l, r.Hash, h.charged-r.N)
 	written := e.ledger.Settle(now, r, entryOf(now, l, r.Hash, excess))
 	if len(written) == 0 {
@@ -62,9 +62,9 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 	return nil
 }
 
-// resultMemory returns how long the settled hold r matters to a peer that has not received it.
+// resultRetention returns how long the settled hold r matters to a peer that has not received it.
 // unchecked is the part of its cost that no limit was checked for.
-func resultMemory(def *table.Def, r *gossip.Record, unchecked int64) int64 {
+func resultRetention(def *table.Def, r *gossip.Record, unchecked int64) int64 {
 	switch {
 	case r.Slots() > 0:
 		return math.MaxInt64 // the peer may keep renewing it

@@ -21,5 +21,5 @@ func (e *Engine) setOverdrawn(now int64, id keyID, overdrawn bool) {
 // isOverdrawn reports whether this node's copy of a key is marked, and the refunded usage could still count.
 func (e *Engine) isOverdrawn(now int64, l *table.Limit, hash uint64) bool {
 	k := e.refunds.get(countID{keyID: keyID{l.ID(), hash}})
-	return k.overdrawn && saturate.Sub(now, k.overdrawnAt) < memory(l.UsageDef(hash, now))
+	return k.overdrawn && saturate.Sub(now, k.overdrawnAt) < usageLifetime(l.UsageDef(hash, now))
 }
