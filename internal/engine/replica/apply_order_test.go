@@ -3,6 +3,7 @@ package replica
 import (
 	"testing"
 
+	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine/table"
 	"github.com/stint-go/stint/window"
 )
@@ -105,5 +106,61 @@ func TestPeerAppliesHoldsAndRefundsInOrder(t *testing.T) {
 			test.script(p)
 			p.checkSameUsage()
 		})
+	}
+}
+
+func TestCauseOfDoubt(t *testing.T) {
+	for name, c := range map[string]struct {
+		delay  int64
+		prompt bool
+		facts  updateFacts
+		want   doubtCause
+	}{
+		"late take":           {500, false, updateFacts{}, noDoubt},
+		"crossed":             {0, true, updateFacts{crossedChange: true}, doubtCrossedChange},
+		"log within a sync":   {100, false, updateFacts{slidingLog: true}, noDoubt},
+		"log after a sync":    {101, true, updateFacts{slidingLog: true}, doubtRedated},
+		"refund within half":  {50, false, updateFacts{orderMatters: true}, noDoubt},
+		"refund after half":   {51, false, updateFacts{orderMatters: true}, doubtOvertaken},
+		"long batch interval": {51, true, updateFacts{orderMatters: true}, noDoubt},
+	} {
+		if got := causeOfDoubt(batchTiming{delay: c.delay, sync: 100, prompt: c.prompt}, c.facts); got != c.want {
+			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestBatchCausesDoubt(t *testing.T) {
+	nothing := func(*lone) {}
+	override := func(x *lone) { x.override(Regular, "50/h", gossip.Permanent) }
+	redefine := func(x *lone) { x.everywhere("api", 50) }
+	for name, c := range map[string]struct {
+		before        func(*lone)
+		origin        uint64
+		events, delay int64
+		want          bool
+	}{
+		"late take":           {nothing, 2, 1, 200 * ms, false},
+		"late refund":         {nothing, 2, -1, 200 * ms, true},
+		"prompt refund":       {nothing, 2, -1, ms, false},
+		"no batch":            {nothing, 0, -1, 200 * ms, false},
+		"late take, held":     {func(x *lone) { x.hold(1) }, 2, 1, 200 * ms, true},
+		"late take of a log":  {func(x *lone) { x.l = x.define(x.n, "log", orderedLog, "log") }, 2, 1, 200 * ms, true},
+		"redefined":           {redefine, 2, 1, ms, true},
+		"overridden":          {override, 2, 1, ms, true},
+		"overridden recently": {func(x *lone) { override(x); x.now += 101 * ms }, 2, 1, ms, true},
+		"overridden earlier":  {func(x *lone) { override(x); x.now += 102 * ms }, 2, 1, ms, false},
+		"by the origin":       {override, 1, 1, ms, false},
+		"by the origin, late": {override, 1, 1, 200 * ms, true},
+	} {
+		x := newLone(t)
+		x.now += second
+		c.before(x)
+		delta := gossip.Charge{Entry: gossip.Entry{Limit: x.l.ID(), Hash: testKey, N: c.events}}
+		x.n.doubtUnordered(x.now, &gossip.Output{Origin: c.origin, Logged: x.now - c.delay, Charges: []gossip.Charge{delta}})
+		//lint:ignore SA1019 nothing else shows a doubt without a comparison
+		if got, _ := x.n.ledger.Doubted(testKey); got != c.want {
+			t.Errorf("%s: doubted: %v", name, got)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stint-go/stint/bucket"
@@ -81,7 +82,7 @@ func (c *crowd) add(cfg table.Config) *node {
 	nonce := n.id << 32
 	n.Engine = New(c.now, Config{
 		Table: n.table, Parse: parse, Sync: c.sync,
-		Ledger: gossip.Config{Incarnation: n.id, Rand: func() uint64 { nonce++; return nonce }},
+		Ledger: gossip.Config{Incarnation: n.id, Rand: func() uint64 { nonce++; return nonce }, ParseRate: parseRate, MaxOverrides: 10},
 		Send: func(f gossip.Frame) {
 			n.sent++
 			if !c.cut {
@@ -149,6 +150,20 @@ func parse(text string) table.Def {
 		return table.Def{}
 	}
 	return perHour(events)
+}
+
+// testRate is the [Rate] of an override in tests.
+type testRate table.Def
+
+func (r testRate) Def() table.Def { return table.Def(r) }
+
+// parseRate is parse for overrides. It also reads "blocked".
+func parseRate(text string) any {
+	text = strings.TrimPrefix(text, TemporaryPrefix)
+	if text == "blocked" {
+		return testRate{Kind: table.Blocked, Shared: true}
+	}
+	return testRate(parse(text))
 }
 
 func perHour(events int64) table.Def {

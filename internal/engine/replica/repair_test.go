@@ -72,3 +72,62 @@ func TestChangeDuringComparisonOutdatesKey(t *testing.T) {
 		})
 	}
 }
+
+func TestRoundingExplains(t *testing.T) {
+	for name, c := range map[string]struct {
+		facts           roundingFacts
+		rounding, fault float64 // the two sides of the bound
+	}{
+		"converted":      {roundingFacts{converted: true}, 1.5, 1.6},
+		"converted, lag": {roundingFacts{converted: true, lagEvents: 1}, 2.5, 2.6},
+		"held bucket":    {roundingFacts{bucket: true, held: true}, 1.5, 1.6},
+		"bucket":         {roundingFacts{bucket: true}, 0.99, 1},
+		"bucket, lag":    {roundingFacts{bucket: true, lagEvents: 5}, 0.49, 0.5},
+	} {
+		if !roundingExplains(c.facts, c.rounding) || roundingExplains(c.facts, c.fault) {
+			t.Errorf("%s: the bound is not between %v and %v", name, c.rounding, c.fault)
+		}
+	}
+	for _, f := range []roundingFacts{{}, {held: true}, {lacking: true, converted: true, bucket: true}} {
+		if roundingExplains(f, 0.1) {
+			t.Errorf("%+v: explained by rounding", f)
+		}
+	}
+}
+
+func TestReplacesLocalCopy(t *testing.T) {
+	for _, c := range []struct {
+		action      keyAction
+		lower, want bool
+	}{{takeTheirs, true, true}, {takeTheirs, false, true}, {mergeHigher, false, true}, {mergeHigher, true, false}} {
+		if got := replacesLocalCopy(c.action, &keyFacts{lower: c.lower}); got != c.want {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}
+
+// One node has 30 events that it never logged. They spread, unless that node doubts its count.
+func TestRepairEvensOutCounts(t *testing.T) {
+	for doubted, want := range map[bool]int64{false: 50, true: 20} {
+		p := &orderPair{crowd: crowdOf(t, 2)}
+		p.limits = p.everywhere("api", 100)
+		p.run(10 * second) // comparisons pause after a session starts
+		p.hold(20)
+		p.run(second)
+		p.nodes[0].table.Charge(p.limits[0], orderedKey, p.now, table.Row{N: 30, Start: p.now}, 0)
+		if doubted {
+			p.nodes[0].doubt(p.now, 2, orderedKey, 0)
+		}
+		var corrected int64
+		p.run(30 * second)
+		for i, n := range p.nodes {
+			if used, _ := n.table.Used(p.limits[i], orderedKey, p.now); used != want {
+				t.Errorf("doubted: %v: n%d has %d used, want %d", doubted, n.id, used, want)
+			}
+			corrected += n.RepairStats().Recovered + n.RepairStats().Unexplained
+		}
+		if corrected != 1 {
+			t.Errorf("doubted: %v: %d keys corrected, want 1", doubted, corrected)
+		}
+	}
+}
