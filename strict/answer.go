@@ -41,7 +41,8 @@ type reply struct {
 
 	given int64 // events refunded by verbGive; not set for buckets
 	stamp int64 // of the record, for a lease
-	swap  swap  // for statusChanged; newAt and newF are not set
+
+	bucket storedBucket // for statusChanged
 }
 
 var errReply = errors.New("truncated script reply: check whether another version of Stint uses the same prefix")
@@ -66,9 +67,11 @@ func (r *reader) count() int64 { return int64(r.word()) }
 
 func (r *reader) whole() int64 { return int64(math.Float64frombits(r.word())) }
 
+func (r *reader) unsigned() uint64 { return uint64(r.whole()) }
+
 // decode parses this request's part of a reply and returns the rest. The part is empty, and
 // looked is false, if the script skipped the request because of another.
-func (a *ask) decode(text string) (r reply, looked bool, rest string, err error) {
+func (req *request) decode(text string) (r reply, looked bool, rest string, err error) {
 	if text == "" || len(text) <= int(text[0]) {
 		return r, false, "", errReply
 	}
@@ -85,16 +88,13 @@ func (a *ask) decode(text string) (r reply, looked bool, rest string, err error)
 		r.now = in.whole()
 	case statusChanged:
 		r.now = in.whole()
-		w := &r.swap
-		w.at, w.was, w.f, w.w, w.tf, w.base = uint64(in.whole()), uint64(in.whole()), uint64(in.whole()), uint64(in.whole()), uint64(in.whole()), uint64(in.whole())
-		w.written = in.whole()
-		w.burst = span{uint64(in.whole()), uint64(in.whole())}
+		r.bucket = readStoredBucket(in)
 	default:
-		a.state(&r, in)
-		if a.verb == verbGive {
+		req.state(&r, in)
+		if req.verb == verbGive {
 			r.given = in.count()
 		}
-		if a.node.Lease {
+		if req.node.Lease {
 			r.stamp = in.whole()
 		}
 		if status(text[0])&statusBanned != 0 {
@@ -107,8 +107,8 @@ func (a *ask) decode(text string) (r reply, looked bool, rest string, err error)
 	return r, true, rest, nil
 }
 
-func (a *ask) state(r *reply, in *reader) {
-	p := a.plan
+func (req *request) state(r *reply, in *reader) {
+	p := req.plan
 	if p.kind == kindBucket {
 		r.used.w = uint64(in.whole())
 		if p.rate.base > 1 {

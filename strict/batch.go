@@ -13,9 +13,9 @@ import (
 	"github.com/stint-go/stint/internal/callopt"
 )
 
-// ask decides the groups together. If one is denied or fails, it refunds the others. If refused is
+// decideGroups decides the groups together. If one is denied or fails, it refunds the others. If refused is
 // set, it only peeks.
-func (s *Store) ask(ctx context.Context, groups []group, refused bool) error {
+func (s *Store) decideGroups(ctx context.Context, groups []group, refused bool) error {
 	for i := 0; refused && i < len(groups); i++ {
 		groups[i].peek()
 	}
@@ -48,7 +48,7 @@ func failureOf(groups []group) error {
 	for i := range groups {
 		g := &groups[i]
 		if g.err == nil {
-			unknown = unknown || slices.ContainsFunc(g.asks, func(a ask) bool { return a.owed != nil })
+			unknown = unknown || slices.ContainsFunc(g.requests, func(req request) bool { return req.pending != nil })
 			continue
 		}
 		e := *classify(context.Background(), g.err)
@@ -105,7 +105,7 @@ func (s *Store) pipeline(ctx context.Context, groups []group) {
 	for i := range groups {
 		g := &groups[i]
 		s.encode(g)
-		commands[i] = evalSha(c, s.scriptOf(g.asks).sha, g.keys, g.args)
+		commands[i] = evalSha(c, s.scriptOf(g.requests).sha, g.keys, g.args)
 	}
 	for i, r := range c.DoMulti(ctx, commands...) {
 		text, err := l.observe(c, l.server, r)
@@ -121,7 +121,7 @@ func refundsOf(groups []group) (refunds []group) {
 	for i := range groups {
 		if g := &groups[i]; g.charged {
 			g.charged = false
-			if back := g.refund(); len(back.asks) > 0 {
+			if back := g.refund(); len(back.requests) > 0 {
 				refunds = append(refunds, back)
 			}
 		}

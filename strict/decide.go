@@ -36,7 +36,7 @@ func (s *Store) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.
 		}
 		f.places = append(f.places, at)
 	}
-	if err := s.askOrUndo(ctx, f.groups, refused); err != nil {
+	if err := s.decideOrUndo(ctx, f.groups, refused); err != nil {
 		return err
 	}
 	for i := range f.places {
@@ -53,14 +53,14 @@ func (s *Store) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.
 			continue
 		}
 		g := &f.groups[at.group]
-		at.q.total = g.asks[at.ask].n
-		into[i] = at.plan.answer(&g.replies[at.ask], at.q, g.charged && at.q.verb != verbPeek)
-		into[i].Provisional = g.replies[at.ask].provisional && asks[i].Limit.Near > 0
-		if granted := g.asks[at.ask].node.Granted; granted != nil {
-			*granted = g.replies[at.ask].stamp
+		at.q.total = g.requests[at.request].n
+		into[i] = at.plan.answer(&g.replies[at.request], at.q, g.charged && at.q.verb != verbPeek)
+		into[i].Provisional = g.replies[at.request].provisional && asks[i].Limit.Near > 0
+		if granted := g.requests[at.request].node.Granted; granted != nil {
+			*granted = g.replies[at.request].stamp
 		}
 		if asks[i].WantUsed {
-			into[i].Used, into[i].HasUsed = at.plan.used(&g.replies[at.ask]), true
+			into[i].Used, into[i].HasUsed = at.plan.used(&g.replies[at.request]), true
 		}
 	}
 	s.refineLogWaits(ctx, f, into)
@@ -79,11 +79,11 @@ func (s *Store) refineLogWaits(ctx context.Context, f *frame, into []stint.Store
 		if !merged || into[i].OK || into[i].RetryAfter == stint.Never || f.groups[at.group].charged {
 			continue
 		}
-		sent := &f.groups[at.group].asks[at.ask]
-		peek := ask{plan: sent.plan, key: sent.key, verb: verbPeek, n: at.q.sum, known: sent.known}
-		peeks, indexes = append(peeks, group{asks: []ask{peek}}), append(indexes, i)
+		sent := &f.groups[at.group].requests[at.request]
+		peek := request{plan: sent.plan, key: sent.key, verb: verbPeek, n: at.q.sum, nodeHistory: sent.nodeHistory}
+		peeks, indexes = append(peeks, group{requests: []request{peek}}), append(indexes, i)
 	}
-	if s.askOrUndo(ctx, peeks, true) != nil {
+	if s.decideOrUndo(ctx, peeks, true) != nil {
 		return
 	}
 	for j, i := range indexes {
@@ -112,60 +112,60 @@ var errTogether = errors.New("cannot combine a hold, reservation or different li
 func (s *Store) arrange(ctx context.Context, f *frame, a *stint.StoreAsk, at *place) error {
 	at.group = f.group(a.Key)
 	g := &f.groups[at.group]
-	for i := range g.asks {
-		if same := &g.asks[i]; same.plan.limit.Name == at.plan.limit.Name {
-			at.ask = i
+	for i := range g.requests {
+		if same := &g.requests[i]; same.plan.limit.Name == at.plan.limit.Name {
+			at.request = i
 			return same.join(a, at)
 		}
 	}
-	at.ask = len(g.asks)
-	request := storeapi.From(ctx)
-	g.asks = append(g.asks, ask{
+	at.request = len(g.requests)
+	node := storeapi.From(ctx)
+	g.requests = append(g.requests, request{
 		plan: at.plan, key: s.key(at.plan, a.Key), verb: verb(a.Verb), n: a.N,
-		hold: a.Hold, ttl: a.TTL, seen: max(a.Seen, 0), known: request.History(a.Limit.Name, a.Key),
-		node: request.Knowledge(a.Limit.Name, a.Key),
+		hold: a.Hold, ttl: a.TTL, restore: max(a.Seen, 0), nodeHistory: node.History(a.Limit.Name, a.Key),
+		node: node.Knowledge(a.Limit.Name, a.Key),
 	})
-	if g.asks[at.ask].carriesWrite(a) {
-		g.asks[at.ask].owed = a
+	if g.requests[at.request].carriesWrite(a) {
+		g.requests[at.request].pending = a
 	}
 	return nil
 }
 
-// carriesWrite reports whether req has a pending write. Refunds may have canceled all of its events.
-func (a *ask) carriesWrite(req *stint.StoreAsk) bool {
-	return req.Owed > 0 || req.Sequence != 0 && a.node.Canceled > 0
+// carriesWrite reports whether from has a pending write. Refunds may have canceled all of its events.
+func (req *request) carriesWrite(from *stint.StoreAsk) bool {
+	return from.Owed > 0 || from.Sequence != 0 && req.node.Canceled > 0
 }
 
 // join merges another request for the same limit and key. Only the first pending write is sent.
-func (a *ask) join(other *stint.StoreAsk, at *place) error {
-	if a.verb > verbPeek || verb(other.Verb) > verbPeek || a.plan.limit != at.plan.limit {
+func (req *request) join(other *stint.StoreAsk, at *place) error {
+	if req.verb > verbPeek || verb(other.Verb) > verbPeek || req.plan.limit != at.plan.limit {
 		return errTogether
 	}
-	if a.carriesWrite(other) && a.owed == nil {
-		a.owed = other
+	if req.carriesWrite(other) && req.pending == nil {
+		req.pending = other
 	}
-	a.seen = max(a.seen, other.Seen)
+	req.restore = max(req.restore, other.Seen)
 	switch {
 	case verb(other.Verb) == verbPeek:
-	case a.verb == verbPeek:
-		a.verb, a.n = verbTake, other.N
+	case req.verb == verbPeek:
+		req.verb, req.n = verbTake, other.N
 	default:
-		a.n = saturate.Add(a.n, other.N)
-		at.q.sum = a.n
+		req.n = saturate.Add(req.n, other.N)
+		at.q.sum = req.n
 	}
 	return nil
 }
 
 func (g *group) peek() {
-	for i := range g.asks {
-		g.asks[i].verb = verbPeek
+	for i := range g.requests {
+		g.requests[i].verb = verbPeek
 	}
 }
 
 // passed reports whether every request in the group was allowed.
 func (g *group) passed() bool {
-	for i := range g.asks {
-		if r := &g.replies[i]; g.asks[i].verb != verbPeek && (r.status != statusPassed || r.banned > 0) {
+	for i := range g.requests {
+		if r := &g.replies[i]; g.requests[i].verb != verbPeek && (r.status != statusPassed || r.banned > 0) {
 			return false
 		}
 	}
@@ -174,20 +174,21 @@ func (g *group) passed() bool {
 
 // refund returns the requests that refund exactly what a group consumed.
 func (g *group) refund() (back group) {
-	for i := range g.asks {
-		a := g.asks[i]
-		switch a.verb {
+	for i := range g.requests {
+		req := g.requests[i]
+		switch req.verb {
 		case verbPeek:
 			continue
 		case verbHold:
-			a.verb, a.n = verbSettle, 0
+			req.verb, req.n = verbSettle, 0
 		default:
-			mark := a.plan.answer(&g.replies[i], question{n: a.n, sum: a.n, total: a.n}, true).Mark
-			a.verb, a.mark = verbGive, mark
+			mark := req.plan.answer(&g.replies[i], question{n: req.n, sum: req.n, total: req.n}, true).Mark
+			req.verb, req.mark = verbGive, mark
 		}
-		a.owed, a.seen, a.swap, a.converted, a.replayed = nil, 0, nil, nil, nil
-		a.node = storeapi.Knowledge{Lease: a.node.Lease, Stamp: g.replies[i].stamp, Replicated: math.MaxInt64}
-		back.asks = append(back.asks, a)
+		req.pending, req.restore = nil, 0 // the take has applied both
+		req.retry.dropConversions()
+		req.node = storeapi.Knowledge{Lease: req.node.Lease, Stamp: g.replies[i].stamp, Replicated: math.MaxInt64}
+		back.requests = append(back.requests, req)
 	}
 	return back
 }

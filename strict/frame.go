@@ -4,10 +4,10 @@ import "sync"
 
 // place locates the reply to one request passed to Decide.
 type place struct {
-	plan  *plan
-	group int // -1 if no Redis call is needed
-	ask   int // index in the group
-	q     question
+	plan    *plan
+	group   int // -1 if no Redis call is needed
+	request int // index in the group
+	q       question
 }
 
 // frame is the scratch space of Decide. It is reused only after a successful call, because a
@@ -23,10 +23,10 @@ var frames = sync.Pool{New: func() any { return new(frame) }}
 func (f *frame) free() {
 	for i := range f.groups {
 		g := &f.groups[i]
-		clear(g.asks)
+		clear(g.requests)
 		clear(g.keys)
 		clear(g.args)
-		*g = group{asks: g.asks[:0], replies: g.replies[:0], keys: g.keys, args: g.args, text: g.text}
+		*g = group{requests: g.requests[:0], replies: g.replies[:0], keys: g.keys, args: g.args, text: g.text}
 	}
 	clear(f.places)
 	f.places, f.groups = f.places[:0], f.groups[:0]

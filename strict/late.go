@@ -11,13 +11,13 @@ import (
 // Redis runs a script even if its caller has stopped waiting, and only the reply says what it has
 // counted. A take therefore runs in its own goroutine, which outlives the caller if it has to.
 
-// askOrUndo is ask, but returns when ctx ends. The groups are then refunded once their replies arrive.
-func (s *Store) askOrUndo(ctx context.Context, groups []group, refused bool) error {
+// decideOrUndo is decideGroups, but returns when ctx ends. The groups are then refunded once their replies arrive.
+func (s *Store) decideOrUndo(ctx context.Context, groups []group, refused bool) error {
 	if len(groups) == 0 {
 		return nil
 	}
-	key := groups[0].asks[0].key
-	work := func(ctx context.Context) error { return s.ask(ctx, groups, refused) }
+	key := groups[0].requests[0].key
+	work := func(ctx context.Context) error { return s.decideGroups(ctx, groups, refused) }
 	return s.outlive(ctx, key, work, func(ctx context.Context, err error) (undone bool) {
 		if err != nil {
 			return !classify(ctx, err).Unknown

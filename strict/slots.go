@@ -14,14 +14,14 @@ import (
 func (p *plan) slots() bool { return p.limit.Algorithm == stint.Concurrency && p.limit.Events > 0 }
 
 // callSlots performs one operation of lua/slots.lua.
-func (s *Store) callSlots(ctx context.Context, op string, a *ask) (answer stint.StoreAnswer, err error) {
-	capacity := a.plan.limit.Events
-	keys := []string{a.key + " slots"}
+func (s *Store) callSlots(ctx context.Context, op string, req *request) (answer stint.StoreAnswer, err error) {
+	capacity := req.plan.limit.Events
+	keys := []string{req.key + " slots"}
 	if op == "hold" && storeapi.From(ctx).YieldToClaims {
-		keys = append(keys, a.key+claimsSuffix)
+		keys = append(keys, req.key+claimsSuffix)
 	}
 	text, err := s.run(ctx, s.scripts.slots, keys, []string{
-		op, a.hold.String(), strconv.FormatInt(a.n, 10), strconv.FormatInt(capacity, 10), strconv.FormatInt(micros(a.ttl), 10),
+		op, req.hold.String(), strconv.FormatInt(req.n, 10), strconv.FormatInt(capacity, 10), strconv.FormatInt(micros(req.ttl), 10),
 	})
 	if err != nil {
 		return answer, err
@@ -30,7 +30,7 @@ func (s *Store) callSlots(ctx context.Context, op string, a *ask) (answer stint.
 	if _, err := fmt.Sscan(text, &answer.OK, &used, &ban); err != nil {
 		return stint.StoreAnswer{}, failed(fmt.Errorf("malformed reply %q: %w", text, err), true)
 	}
-	if a.wantUsed {
+	if req.wantUsed {
 		answer.Used, answer.HasUsed = used, true
 	}
 	if answer.Banned = ban > 0; !answer.Banned {
@@ -38,7 +38,7 @@ func (s *Store) callSlots(ctx context.Context, op string, a *ask) (answer stint.
 	}
 	switch {
 	case answer.OK:
-	case a.n > capacity:
+	case req.n > capacity:
 		answer.RetryAfter = stint.Never
 	case answer.Banned:
 		answer.RetryAfter = time.Duration(ban) * time.Microsecond
@@ -57,39 +57,39 @@ func checkSlots(a *stint.StoreAsk, count int) error {
 }
 
 // decideSlots performs a hold or a peek. If ctx ends first, the hold is released when its reply arrives.
-func (s *Store) decideSlots(ctx context.Context, p *plan, req *stint.StoreAsk) (stint.StoreAnswer, error) {
-	a := ask{plan: p, key: s.key(p, req.Key), n: req.N, wantUsed: req.WantUsed}
-	if req.Verb != stint.StorePeek && req.N > 0 {
-		a.verb, a.hold, a.ttl = verbHold, req.Hold, req.TTL
+func (s *Store) decideSlots(ctx context.Context, p *plan, from *stint.StoreAsk) (stint.StoreAnswer, error) {
+	req := request{plan: p, key: s.key(p, from.Key), n: from.N, wantUsed: from.WantUsed}
+	if from.Verb != stint.StorePeek && from.N > 0 {
+		req.verb, req.hold, req.ttl = verbHold, from.Hold, from.TTL
 	}
 	var answer stint.StoreAnswer // after a failure, the work may still write to it
 	work := func(ctx context.Context) (err error) {
-		answer, err = s.holdOrPeek(ctx, &a)
+		answer, err = s.holdOrPeek(ctx, &req)
 		return err
 	}
 	release := func(ctx context.Context, err error) bool {
-		if err == nil && a.verb == verbHold && answer.OK {
-			_, err = s.callSlots(ctx, "release", &a)
+		if err == nil && req.verb == verbHold && answer.OK {
+			_, err = s.callSlots(ctx, "release", &req)
 		}
 		return err == nil
 	}
-	if err := s.outlive(ctx, a.key, work, release); err != nil {
+	if err := s.outlive(ctx, req.key, work, release); err != nil {
 		return stint.StoreAnswer{}, err
 	}
 	return answer, nil
 }
 
-func (s *Store) holdOrPeek(ctx context.Context, a *ask) (stint.StoreAnswer, error) {
-	if a.verb != verbHold {
-		return s.callSlots(ctx, "peek", a)
+func (s *Store) holdOrPeek(ctx context.Context, req *request) (stint.StoreAnswer, error) {
+	if req.verb != verbHold {
+		return s.callSlots(ctx, "peek", req)
 	}
 	// The index entry comes first, so that the hold can be released even if its reply is lost.
-	if err := s.point(ctx, &group{asks: []ask{*a}}); err != nil {
+	if err := s.point(ctx, &group{requests: []request{*req}}); err != nil {
 		return stint.StoreAnswer{}, err
 	}
-	answer, err := s.callSlots(ctx, "hold", a)
+	answer, err := s.callSlots(ctx, "hold", req)
 	if err == nil && !answer.OK {
-		s.dropIndex(ctx, a.hold)
+		s.dropIndex(ctx, req.hold)
 	}
 	return answer, err
 }

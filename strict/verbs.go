@@ -22,20 +22,20 @@ func (s *Store) Return(ctx context.Context, l stint.Limit, key string, n, mark i
 	if p.kind == 0 || n == 0 {
 		return 0, nil
 	}
-	a := ask{plan: p, key: s.key(p, key), verb: verbGive, n: n, mark: mark, reset: n == math.MaxInt64 && mark == 0}
-	request := storeapi.From(ctx)
-	a.known = request.History(l.Name, key)
-	if refund := request.Refund; refund != nil {
-		a.node = refund.Knowledge
+	req := request{plan: p, key: s.key(p, key), verb: verbGive, n: n, mark: mark, reset: n == math.MaxInt64 && mark == 0}
+	node := storeapi.From(ctx)
+	req.nodeHistory = node.History(l.Name, key)
+	if refund := node.Refund; refund != nil {
+		req.node = refund.Knowledge
 		if refund.Date != nil {
-			a.mark = s.convertMark(p, mark, *refund.Date)
+			req.mark = s.convertMark(p, mark, *refund.Date)
 		}
 	}
-	g := group{asks: []ask{a}}
+	g := group{requests: []request{req}}
 	if err := s.call(ctx, &g); err != nil {
 		return 0, err
 	}
-	return p.given(&g.replies[0], n, a.reset), nil
+	return p.given(&g.replies[0], n, req.reset), nil
 }
 
 // convertMark returns the mark that a take under an earlier definition would have under p. As in
@@ -74,13 +74,13 @@ func (s *Store) Ban(ctx context.Context, l stint.Limit, key string, d time.Durat
 	case err != nil:
 		return failed(err, false)
 	case p.slots():
-		_, err = s.callSlots(ctx, slotsOp, &ask{plan: p, key: s.key(p, key), ttl: max(d, 0)})
+		_, err = s.callSlots(ctx, slotsOp, &request{plan: p, key: s.key(p, key), ttl: max(d, 0)})
 		return err
 	case p.kind == 0:
 		return failed(errors.New("an unlimited or blocked limit has no keys to ban"), false)
 	}
-	a := ask{plan: p, key: s.key(p, key), verb: verbBan, ban: max(d, 0), keepsBan: automatic, known: storeapi.From(ctx).History(l.Name, key)}
-	return s.call(ctx, &group{asks: []ask{a}})
+	req := request{plan: p, key: s.key(p, key), verb: verbBan, ban: max(d, 0), keepsBan: automatic, nodeHistory: storeapi.From(ctx).History(l.Name, key)}
+	return s.call(ctx, &group{requests: []request{req}})
 }
 
 // Settle implements [stint.Store].
@@ -106,22 +106,22 @@ func (s *Store) SettleUnder(ctx context.Context, id stint.HoldID, actual int64, 
 	if err != nil {
 		return err
 	}
-	a, ok := s.pointed(text)
+	req, ok := s.pointed(text)
 	if !ok {
 		return stint.ErrNoHold
 	}
-	a.verb, a.n, a.hold = verbSettle, actual, id
-	if a.plan.slots() {
-		if _, err = s.callSlots(ctx, "release", &a); err == nil {
+	req.verb, req.n, req.hold = verbSettle, actual, id
+	if req.plan.slots() {
+		if _, err = s.callSlots(ctx, "release", &req); err == nil {
 			s.dropIndex(ctx, id)
 		}
 		return err
 	}
-	if a.plan, err = s.currentPlan(a.plan, current); err != nil {
+	if req.plan, err = s.currentPlan(req.plan, current); err != nil {
 		return failed(err, false)
 	}
-	a.known = storeapi.From(ctx).History(a.plan.limit.Name, "") // the node knows the hold's key
-	g := group{asks: []ask{a}}
+	req.nodeHistory = storeapi.From(ctx).History(req.plan.limit.Name, "") // the node knows the hold's key
+	g := group{requests: []request{req}}
 	if err := s.call(ctx, &g); err != nil {
 		return err
 	}
@@ -155,15 +155,15 @@ const grace = 20 * time.Minute
 
 // point writes an index entry for each hold in a group, so that it can be settled by ID.
 func (s *Store) point(ctx context.Context, g *group) error {
-	for i := range g.asks {
-		a := &g.asks[i]
-		if a.verb != verbHold || a.n == 0 {
+	for i := range g.requests {
+		req := &g.requests[i]
+		if req.verb != verbHold || req.n == 0 {
 			continue
 		}
-		l := a.plan.limit
-		ms := strconv.FormatInt((micros(a.ttl+grace)+999)/1000, 10)
-		args := []string{"set", l.WithBan(0).String() + "\n" + l.Name + "\n" + a.key, ms}
-		if _, err := s.run(ctx, s.scripts.index, []string{s.holdKey(a.hold.String())}, args); err != nil {
+		l := req.plan.limit
+		ms := strconv.FormatInt((micros(req.ttl+grace)+999)/1000, 10)
+		args := []string{"set", l.WithBan(0).String() + "\n" + l.Name + "\n" + req.key, ms}
+		if _, err := s.run(ctx, s.scripts.index, []string{s.holdKey(req.hold.String())}, args); err != nil {
 			return err
 		}
 	}
@@ -171,16 +171,16 @@ func (s *Store) point(ctx context.Context, g *group) error {
 }
 
 // pointed parses an index entry into a request for the hold's limit and key.
-func (s *Store) pointed(text string) (ask, bool) {
+func (s *Store) pointed(text string) (request, bool) {
 	limit, rest, _ := strings.Cut(text, "\n")
 	name, key, ok := strings.Cut(rest, "\n")
 	l, err := stint.ParseLimit(limit)
 	if !ok || err != nil {
-		return ask{}, false
+		return request{}, false
 	}
 	p, err := s.plan(l.WithName(name))
 	if err != nil {
-		return ask{}, false
+		return request{}, false
 	}
-	return ask{plan: p, key: key}, true
+	return request{plan: p, key: key}, true
 }

@@ -1,0 +1,194 @@
+package strict
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+	"math"
+	"time"
+
+	"github.com/stint-go/stint"
+)
+
+// Flags for the optional parts of a request.
+const (
+	flagOwed     = 1 << iota // request.pending
+	flagSeen                 // request.restore
+	flagFine                 // a bucket whose T is not a whole number of microseconds
+	flagMany                 // a bucket request with n != 1
+	flagSwap                 // retryState.swap
+	flagCalendar             // request.window takes the place of a period
+	flagReset                // request.reset
+	flagPast                 // limitChange.past
+)
+
+// encode appends the request in the scripts' format: little-endian doubles and 64-bit counts.
+// lua/main.lua reads the parts in the same order, except that it cuts the trailers off the end first.
+func (req *request) encode(b []byte) []byte {
+	b = append(b, byte(req.plan.kind), byte(req.verbWithOptions()), req.flags())
+	b = req.appendLimit(b)
+	b = req.appendVerbArguments(b)
+	if req.pending != nil {
+		b = req.appendPendingWrite(b)
+	}
+	if req.restore > 0 {
+		b = req.appendAmount(b, req.restore)
+		b = doubles(b, uint64(req.restoreAge().Microseconds()))
+	}
+	if swap := req.retry.swap; swap != nil {
+		b = swap.encode(b)
+	}
+	b = append(b, req.change.past...)
+	if req.change.happened() { // has no flag: the script finds bytes left over
+		b = doubles(b, uint64(req.change.age))
+		b = req.retry.conversion.encode(b)
+	}
+	return req.appendTrailers(b)
+}
+
+func (req *request) verbWithOptions() verb {
+	v := req.verb + verb(req.retry.choice)
+	if req.nodeHistory.Next > 0 {
+		v += verbWithNext
+	}
+	if req.node.Gossiped {
+		v += verbGossiped
+	}
+	if req.node.Lease {
+		v += verbLease
+	}
+	return v
+}
+
+func (req *request) flags() (flags byte) {
+	set := func(on bool, flag byte) {
+		if on {
+			flags |= flag
+		}
+	}
+	p := req.plan
+	set(req.pending != nil, flagOwed)
+	set(req.restore > 0, flagSeen)
+	set(p.kind == kindBucket && p.rate.base > 1, flagFine)
+	set(p.kind == kindBucket && req.n != 1, flagMany)
+	set(req.retry.swap != nil, flagSwap)
+	set(p.calendar, flagCalendar)
+	set(req.reset, flagReset)
+	set(req.change.past != nil, flagPast)
+	return flags
+}
+
+// appendLimit appends the limit and n, for the algorithm's read function.
+func (req *request) appendLimit(b []byte) []byte {
+	p := req.plan
+	if p.kind != kindBucket {
+		b = binary.LittleEndian.AppendUint64(b, uint64(req.n))
+		b = binary.LittleEndian.AppendUint64(b, uint64(p.limit.Events))
+		if p.calendar {
+			return doubles(b, uint64(req.window.from), uint64(req.window.to))
+		}
+		return doubles(b, uint64(p.per))
+	}
+	t := p.rate.span(1)
+	b = doubles(b, t.w, p.all.w)
+	if p.rate.base > 1 {
+		b = doubles(b, t.f, p.rate.base, p.all.f)
+	}
+	if req.n != 1 {
+		n := p.rate.span(req.n)
+		b = doubles(b, n.w, n.f)
+	}
+	return b
+}
+
+func (req *request) appendVerbArguments(b []byte) []byte {
+	switch req.verb {
+	case verbHold:
+		b = appendHold(b, req.hold)
+		b = doubles(b, uint64(micros(req.ttl)))
+	case verbSettle:
+		b = appendHold(b, req.hold)
+	case verbGive:
+		b = doubles(b, uint64(max(req.mark, 0)), uint64(req.node.Stamp), uint64(req.node.Replicated))
+	case verbBan:
+		b = doubleWithFlag(b, micros(req.ban), req.keepsBan)
+	}
+	return b
+}
+
+func (req *request) appendPendingWrite(b []byte) []byte {
+	write, node := req.pending, &req.node
+	b = binary.LittleEndian.AppendUint64(b, write.Incarnation)
+	b = binary.LittleEndian.AppendUint64(b, write.Sequence)
+	b = doubles(b, uint64(micros(max(write.OwedAge, 0))))
+	b = req.appendAmount(b, write.Owed)
+	b = append(b, byte(oneIf(write.Charge)))
+	return doubles(b, uint64(write.Owed), uint64(node.Unsure), uint64(node.Canceled), uint64(node.Used), uint64(micros(node.PendingSince)))
+}
+
+// appendTrailers appends the parts that the verb and its options announce.
+func (req *request) appendTrailers(b []byte) []byte {
+	if req.verb == verbExpire {
+		b = doubles(b, uint64(req.asOf))
+	}
+	if h := &req.nodeHistory; h.Next > 0 {
+		b = doubles(b, uint64(micros(h.Ends)), uint64(micros(h.Next)))
+	}
+	if node := &req.node; node.Gossiped {
+		b = doubles(b, uint64(node.Floor), uint64(max(node.At, 0)/1000))
+		lag, near := micros(node.Lag), req.plan.limit.Near > 0
+		if near {
+			lag = max(lag, 1) // the script cannot tell -0 from 0
+		}
+		b = doubleWithFlag(b, lag, near)
+	}
+	return b
+}
+
+// restoreAge returns the age at which to restore a lost record's usage. Only a log needs it.
+func (req *request) restoreAge() time.Duration {
+	if req.plan.kind != kindLog || req.nodeHistory.Idle == nil {
+		return 0
+	}
+	return req.nodeHistory.Idle()
+}
+
+// appendAmount appends n events as a pair of doubles.
+func (req *request) appendAmount(b []byte, n int64) []byte {
+	if req.plan.kind == kindBucket {
+		s := req.plan.rate.span(n)
+		return doubles(b, s.w, s.f)
+	}
+	return doubles(b, uint64(n)>>32, uint64(n)&math.MaxUint32)
+}
+
+// doubles appends whole numbers below 2^53.
+func doubles(b []byte, v ...uint64) []byte {
+	for _, n := range v {
+		b = binary.LittleEndian.AppendUint64(b, math.Float64bits(float64(n)))
+	}
+	return b
+}
+
+// doubleWithFlag appends a whole number, negated if flag is set. The sign carries options for
+// which the verb and the flags have no bit left.
+func doubleWithFlag(b []byte, n int64, flag bool) []byte {
+	v := float64(n)
+	if flag {
+		v = -v
+	}
+	return binary.LittleEndian.AppendUint64(b, math.Float64bits(v))
+}
+
+// oneIf returns a boolean as the scripts read it.
+func oneIf(on bool) uint64 {
+	if on {
+		return 1
+	}
+	return 0
+}
+
+// appendHold appends the 16 bytes of a hold's ID.
+func appendHold(b []byte, id stint.HoldID) []byte {
+	b, _ = hex.AppendDecode(b, []byte(id.String())) // which is hexadecimal
+	return b
+}
