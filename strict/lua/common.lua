@@ -1,6 +1,9 @@
--- Definitions shared by all algorithms.
+-- Definitions shared by all algorithms. Throughout, q is a request, s the state of its key, and alg
+-- its algorithm. T is a bucket's time to refill one event. Redis creates each function anew on every
+-- call, so the general path avoids small helpers.
 local algs = {}
 
+local BUCKET, FIXED, SLIDING, LOG = 1, 2, 3, 4 -- kinds, which index algs
 local TAKE, PEEK, RESERVE, HOLD, GIVE, SETTLE, BAN, EXPIRE = 0, 1, 2, 3, 4, 5, 6, 7
 local OWED, SEEN, FINE, MANY, SWAP, CALENDAR, RESET, PAST = 1, 2, 4, 8, 16, 32, 64, 128
 local WITH_NEXT, KEEP, REALIGN, GOSSIPED, LEASE = 128, 64, 32, 16, 8
@@ -39,4 +42,12 @@ local function sub(ax, ay, bx, by, base)
     return x - 1, y + base
   end
   return x, y
+end
+
+-- amountOf converts a number of events to an algorithm's units.
+local function amountOf(alg, q, n)
+  if alg.amount then
+    return alg.amount(q, n)
+  end
+  return math.floor(n / WORD), n % WORD
 end

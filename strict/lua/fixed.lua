@@ -77,4 +77,4 @@ function fixed.answer(q, s)
   return pack('<dI4I4', now, s.cy, s.cx)
 end
 
-algs[2] = fixed
+algs[FIXED] = fixed

@@ -236,4 +236,4 @@ function log.answer(q, s)
   return pack('<dI4I4dd', now, y, x, lasts(q, s), wait(q, s))
 end
 
-algs[4] = log
+algs[LOG] = log

@@ -141,4 +141,4 @@ function sliding.answer(q, s)
   return pack('<dI4I4I4I4', now, s.cy, s.cx, s.by, s.bx)
 end
 
-algs[3] = sliding
+algs[SLIDING] = sliding
