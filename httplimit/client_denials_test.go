@@ -49,6 +49,8 @@ func TestForbiddenWithExhaustedBudget(t *testing.T) {
 		{"PATCH", exhausted + "|Content-Type: text/html", "<h1>Too Many Requests</h1>", true},
 		{"POST", exhausted, "not yours", false},
 		{"POST", exhausted, "above the corporate limit", false},
+		{"POST", exhausted, `{"error":"forbidden","rate_limit":{"remaining":0}}`, false},
+		{"POST", exhausted + "|Content-Type: text/html", `Forbidden. <a href="/docs/rate-limits">Docs</a>`, false},
 		{"PATCH", exhausted, "", false},
 		{"GET", "403", "you may not read rate limits", false},
 		{"GET", "403 X-RateLimit-Remaining: 1|X-RateLimit-Reset: 30", "", false},
@@ -107,6 +109,9 @@ func TestZeroDoesNotHideAWait(t *testing.T) {
 		{"429 X-GitHub-Request-Id: 1|" + exhaustedUntil + "0", "", firstPause},
 		{zero + exhaustedUntil + "3600", "", firstPause},
 		{zero + `RateLimit: "a";r=0;t=3600`, "", firstPause},
+		{`429 RateLimit: "a";r=0;t=0|` + exhaustedUntil + "3600", "", firstPause},
+		{`429 RateLimit: "a";r=0;t=0|RateLimit-Remaining: 0|RateLimit-Reset: 3600`, "", firstPause},
+		{"429 X-RateLimit-Reset-After: 0|" + exhaustedUntil + "3600", "", firstPause},
 	} {
 		t.Run("", func(t *testing.T) { checkRetry(t, Transport{CheckSuccesses: true}, tt.answer, tt.body, tt.want) })
 	}
@@ -143,7 +148,7 @@ func TestRateLimitItemNames(t *testing.T) {
 func TestCapInErrorInfo(t *testing.T) {
 	for name, want := range map[string]time.Duration{
 		"defaultPerDayPerProject": stint.Never, "DailyRequests": stint.Never, "MonthlyRequests": stint.Never,
-		"UnitsPerMinutePerUser": 7 * time.Second,
+		"UnitsPerMinutePerUser": 7 * time.Second, "DailyReportRequestsPerMinute": 7 * time.Second,
 	} {
 		body := `{"error":{"code":429,"details":[{"metadata":{"service":"DailyNews","quota_limit":"` + name + `"}},{"retryDelay":"7s"}]}}`
 		if wait, _ := RateLimited(scripted("POST", "429", body)); wait != want {
@@ -155,7 +160,7 @@ func TestCapInErrorInfo(t *testing.T) {
 func TestIdempotentMethodsAreRetried(t *testing.T) {
 	for method, want := range map[string]int{
 		"QUERY": 2, "PROPFIND": 2, "REPORT": 2, "SEARCH": 2, "MKCOL": 2,
-		"POST": 1, "PATCH": 1, "LOCK": 1, "CONNECT": 1, "CHARGE": 1,
+		"POST": 1, "PATCH": 1, "LOCK": 1, "CONNECT": 1, "CHARGE": 1, "MERGE": 1,
 	} {
 		if n := attempts(t, Transport{}, &http.Request{Method: method}, "503", ""); n != want {
 			t.Errorf("%s: %d attempts, want %d", method, n, want)
