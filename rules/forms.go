@@ -13,14 +13,14 @@ import (
 )
 
 // declareKeys tells the node behind taker, if any, how the keys of each limit are built. dryRun is that of
-// the middleware's options. The declaration replaces an earlier one with the same id.
-func (s *Set) declareKeys(taker stint.Taker, id string, dryRun bool) {
+// the middleware's options. The declaration replaces an earlier one with the same id. file is the path of a [Live].
+func (s *Set) declareKeys(taker stint.Taker, id, file string, dryRun bool) {
 	forms, dry := keyform.OfNode(taker), s.onlyInDryRoutes()
 	for i := range s.limits {
 		base := s.index.base[i]
 		forms.Add(s.limits[i].limit.Name, keyform.Use{
 			ID: id, Limit: &s.limits[i].limit, Form: s.formOf(i), DryRun: dryRun || s.dry || s.limits[i].dry, DryRoutes: dry[base],
-			Base: s.limits[base].limit.Name, Credential: s.countsCredentials(i),
+			File: file, Base: s.limits[base].limit.Name, Credential: s.countsCredentials(i),
 		})
 	}
 }

@@ -208,7 +208,7 @@ func (l *Live) applyLocked(set *Set) ([]*stint.Limiter, error) {
 		}
 		limiters[i] = lim
 	}
-	set.declareKeys(l.node, "rules file", l.inDryRun && !l.enforced)
+	set.declareKeys(l.node, "rules file", l.Path(), l.inDryRun && !l.enforced)
 	return limiters, nil
 }
 
@@ -217,7 +217,7 @@ func (l *Live) noteMiddleware(dryRun bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.inDryRun, l.enforced = l.inDryRun || dryRun, l.enforced || !dryRun
-	l.Set().declareKeys(l.node, "rules file", l.inDryRun && !l.enforced)
+	l.Set().declareKeys(l.node, "rules file", l.Path(), l.inDryRun && !l.enforced)
 }
 
 func (r *rule) fault(file string, err error) error {

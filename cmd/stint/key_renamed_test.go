@@ -96,3 +96,21 @@ func TestListsMarkALimitThatAReloadRemoved(t *testing.T) {
 	o.quietly("bans", "api acme")
 	o.quietly("overrides --limit api", "globex")
 }
+
+// A page takes one rules file, but its service can have two.
+func TestListsDoNotMarkALimitOfAnotherRulesFile(t *testing.T) {
+	node := stinttest.Node(t)
+	open := func(limit string) *rules.Live {
+		path := filepath.Join(t.TempDir(), "rules.yaml")
+		writeFile(t, path, "caller: user\nlimits: {"+limit+": 9/h}\nroutes: {default: "+limit+"}")
+		live, err := rules.Open(node, path, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return live
+	}
+	o := onCallAt(t, node, open("api"), rulesMiddleware(t, node, open("admin"), httplimit.Options{}))
+	o.run(true, "ban --limit admin --key acme --for 1h")
+	o.expect("acme", http.StatusTooManyRequests)
+	o.quietly("bans", "admin acme")
+}

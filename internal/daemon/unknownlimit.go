@@ -35,10 +35,10 @@ func (d *Daemon) removedFromRules() map[string]bool {
 	if d.rules == nil {
 		return nil
 	}
-	inCode := func(use keyform.Use) bool { return use.Base == "" }
+	elsewhere := func(use keyform.Use) bool { return use.File != d.rules.Path() } // in code, or in another file
 	removed := map[string]bool{}
 	for _, name := range d.forms.AllLimits() {
-		removed[name] = !slices.ContainsFunc(d.forms.Uses(name), inCode)
+		removed[name] = !slices.ContainsFunc(d.forms.Uses(name), elsewhere)
 	}
 	for _, l := range d.rules.Set().Limits() {
 		delete(removed, l.Name)
