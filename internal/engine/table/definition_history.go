@@ -36,8 +36,8 @@ func (l *Limit) History() (changes []Change) {
 }
 
 // Inherit adopts the result of [Limit.History] on another node or before a restart. Unless force is
-// set, it does so only if that history has more definitions than its own, or as many and an earlier
-// last change. The active definition stays.
+// set, it does so only if that history, extended to end with the active definition, has more definitions
+// than its own, or as many and an earlier last change. The active definition stays.
 func (l *Limit) Inherit(changes []Change, force bool) {
 	l.table.mu.Lock()
 	defer l.table.mu.Unlock()

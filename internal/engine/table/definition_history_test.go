@@ -75,6 +75,7 @@ func TestSetLastChange(t *testing.T) {
 	limitBlocked := func(k *oneKey) { k.take(10); k.setBase(blocking) }
 	ended := func(k *oneKey) { k.override(fastRate); k.take(10); k.remove() }
 	detached := func(k *oneKey) { k.override(fastRate); k.take(10); k.setBase(blocking); k.remove() }
+	redefined := func(k *oneKey) { k.take(10); k.setBase(fastRate); k.at(4).setBase(blocking) }
 	plan := Change{planRate, -second}
 	for name, c := range map[string]struct {
 		setup  func(*oneKey)
@@ -88,6 +89,7 @@ func TestSetLastChange(t *testing.T) {
 		"ended, forgotten there": {ended, Change{}, false, 10, slowRate, Change{}},
 		"kept, no entry":         {blockedUnused, plan, true, 0, planRate, plan},
 		"kept, limit blocked":    {limitBlocked, plan, true, 10, planRate, plan},
+		"kept, limit redefined":  {redefined, plan, true, 6, planRate, plan},
 		"blocked, idle there":    {blocked, plan, false, 10, planRate, plan},
 		"blocked, no prev there": {blocked, Change{}, false, 10, slowRate, Change{slowRate, 0}},
 		"detached":               {detached, plan, false, 10, slowRate, plan},
