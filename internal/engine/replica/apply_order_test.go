@@ -164,3 +164,16 @@ func TestBatchCausesDoubt(t *testing.T) {
 		}
 	}
 }
+
+func TestLateHoldIsDoubtedBesideAnother(t *testing.T) {
+	x := newLone(t)
+	x.now += second
+	for _, want := range []bool{false, true} {
+		news := []gossip.RecordNews{{New: x.hold(1).record}}
+		x.n.doubtUnordered(x.now, &gossip.Output{Origin: 2, Logged: x.now - 200*ms, Records: news})
+		//lint:ignore SA1019 nothing else shows a doubt without a comparison
+		if got, _ := x.n.ledger.Doubted(testKey); got != want {
+			t.Errorf("with %d holds: doubted: %v", len(x.n.holds), got)
+		}
+	}
+}

@@ -129,3 +129,14 @@ func TestOrderLayersByVersion(t *testing.T) {
 		}
 	}
 }
+
+// The table resumes a plan without the engine, so the retention must cover it while it is still hidden.
+func TestHiddenPlanExtendsRetention(t *testing.T) {
+	x := newLone(t)
+	x.override(Temporary, "blocked", x.n.table.Wall(x.now+second))
+	x.n.maxRetention = 0 // all rates in these tests have the same retention
+	x.override(Regular, "500/h", gossip.Permanent)
+	if plan := perHour(500); x.n.maxRetention != retention(&plan) {
+		t.Errorf("got a retention of %d, want %d", x.n.maxRetention, retention(&plan))
+	}
+}
