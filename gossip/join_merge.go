@@ -161,7 +161,7 @@ func (g *Ledger) recordMerge(now int64, chunk int, theirs *provenance, mode merg
 	}
 	ours.absorb(theirs.coverage, mode)
 	g.repair.setCoverage(chunk, ours)
-	// mergeVector had only numbers to go by, and made an origin that one side lacks uncertain. That
+	// mergeVector had only numbers to go by, so a mergeMax made an origin that one side lacks uncertain. That
 	// stands if a side descends from a release that forgets origins. Otherwise the coverage is exact.
 	if !theirs.imported && ours.importedAt == 0 {
 		j.setNumbers(chunk, ours.numbers())

@@ -106,3 +106,12 @@ func TestRecordMerge(t *testing.T) {
 		}
 	}
 }
+
+// Chunks from a state file share their numbers, but a merge advances only those of its own chunk.
+func TestSkippedChunkAdvancesAlone(t *testing.T) {
+	g := joiningWithFile()
+	g.recordMerge(0, 0, donorWith(g, map[uint64]seqSet{2: {applied: 7, lastUsage: 5}}), mergeSkip)
+	if merged, other := g.Vector(0, 0)[1].Number, g.Vector(0, 1)[1].Number; merged != 7 || other != 5 {
+		t.Errorf("the merged chunk is at %d and another at %d, want 7 and 5", merged, other)
+	}
+}
