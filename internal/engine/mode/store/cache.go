@@ -24,7 +24,7 @@ type cache [cacheShards]cacheShard
 type cacheShard struct {
 	mu     sync.Mutex
 	keys   map[uint64]*cachedKey
-	unused []unusedLease // expired, and not yet returned
+	unused []unusedLease // retired, and not yet returned
 }
 
 func (c *cache) shard(hash uint64) *cacheShard { return &c[hash%cacheShards] }
@@ -87,7 +87,7 @@ func (l *Limit) ensureCachedLocked(s *cacheShard, p *Policy, key string, hash ui
 	return k
 }
 
-// sweep removes idle keys, or all keys, and returns the leases that are no longer usable.
+// sweep removes idle keys and those of an earlier policy, or all keys. It returns the retired leases.
 func (l *Limit) sweep(now int64, all bool) (unused []unusedLease) {
 	if !l.cached.Load() {
 		return nil

@@ -82,3 +82,21 @@ func TestOneSharedCallAtATime(t *testing.T) {
 	expect(t, "refunds after a failure", f.refunds, "[]")
 	expect(t, "cache bytes", f.c.cacheBytes.Load(), 0)
 }
+
+func TestFailureForfeitsTheRenewalsRefundToo(t *testing.T) {
+	f := newLeasedFixture(t, false)
+	f.l.renew("ann", f.hash)
+	expect(t, "has two leases", f.entry().leases.full(), true)
+	failed := BackendRequest{Request: *f.request(op.Take, 1), cached: cachedCall{k: f.entry()}}
+	f.l.finish(t.Context(), f.now, &failed, new(op.Result), false, errDown)
+	f.l.returnLeases(t.Context(), f.hash, keepEntry)
+	expect(t, "refunds", f.refunds, "[]")
+}
+
+func TestKeyThatDoesNotFitTakesNoCacheBytes(t *testing.T) {
+	f := newFixture(t, bucketDef, Config{Leases: true})
+	f.c.cacheBytes.Store(maxCacheBytes)
+	f.take(t, 1)
+	expect(t, "cached", f.entry() != nil, false)
+	expect(t, "cache bytes", f.c.cacheBytes.Load(), maxCacheBytes)
+}
