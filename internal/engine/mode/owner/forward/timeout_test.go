@@ -232,3 +232,15 @@ func TestEndOfRetiredStreamLeavesItsSuccessor(t *testing.T) {
 		a.expect(t, 2, "still on that stream", nil)
 	})
 }
+
+func TestLateRequestOutlastsTheCallsBuffer(t *testing.T) {
+	withManualPeer(t, active, func(t *testing.T, p manualPeer) {
+		c := &call{data: appendFrame(nil, kindRequest, []byte("q")), done: make(chan error, 1)}
+		_ = p.roundTrip(t.Context(), c, p.f.now()) // times out
+		clear(c.data)                              // Call returns c to its pool
+		err := p.deliver(p.stream, []byte("a"), nil)
+		if got := p.lateReplies(); err != nil || !slices.Equal(got, []string{"qa"}) {
+			t.Errorf("got %v, and Config.Late got %q", err, got)
+		}
+	})
+}
