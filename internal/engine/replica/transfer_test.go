@@ -180,3 +180,16 @@ func TestRowDefinition(t *testing.T) {
 		}
 	}
 }
+
+func TestDonorsHoldCountsOnceWithMissedRefund(t *testing.T) {
+	donor, x := newLone(t), newLone(t)
+	donor.hold(20)
+	x.take(30)
+	x.n.Drain(x.now) // unsent usage would be added to the donor's row
+	c, b := donor.chunk(false)
+	m := chunkMerge{engine: x.n.Engine, now: x.now, chunk: c, basis: b, localLacks: make(rows)}
+	m.adoptHolds()
+	m.applyMissedRefunds(rows{{x.l.ID(), testKey}: {{N: -5, Start: x.now}}})
+	m.mergeRows()
+	x.wantUsed(45)
+}
