@@ -105,3 +105,13 @@ func TestAutomaticBans(t *testing.T) {
 		}
 	}
 }
+
+func TestNextStartCarriesArchivedRemoval(t *testing.T) {
+	g := New(Config{Incarnation: 1, MaxRecords: 10, MaxFrame: 1 << 16})
+	for hash := range uint64(2) { // the second is only archived
+		g.PutBan(0, banWall, Record{Kind: RecordBan, Hash: hash})
+		if got := len(g.currentStart(0).parts[0].records); got != int(hash)+1 {
+			t.Errorf("START has %d removals, want %d", got, hash+1)
+		}
+	}
+}
