@@ -1,9 +1,12 @@
 package store
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/callopt"
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/table"
 )
@@ -99,4 +102,141 @@ func TestKeyThatDoesNotFitTakesNoCacheBytes(t *testing.T) {
 	f.take(t, 1)
 	expect(t, "cached", f.entry() != nil, false)
 	expect(t, "cache bytes", f.c.cacheBytes.Load(), maxCacheBytes)
+}
+
+func TestWhenATakeLeasesNothing(t *testing.T) {
+	for name, setup := range map[string]func(f *fixture){
+		"without Near": func(f *fixture) { f.l.SetPolicy(Policy{Strict: true, Burst: 1000}) },
+		"with bans":    func(f *fixture) { f.l.SetPolicy(Policy{Strict: true, Burst: 1000, Near: 0.9, Bans: true}) },
+		"closed":       func(f *fixture) { f.c.tasks.closeAndWait() },
+		"with gossip": func(f *fixture) {
+			f.c.cfg.Leases = false
+			f.l.SetPolicy(Policy{Strict: true, Burst: 1000, Near: 0.001})
+		},
+	} {
+		f := newFixture(t, bucketDef, Config{Leases: true})
+		setup(f)
+		f.take(t, 25)
+		f.take(t, 20)
+		expect(t, name, f.sentSizes(), "[25 20]")
+	}
+}
+
+func TestTakeOfNoEventsLeasesNothing(t *testing.T) {
+	f := newFixture(t, bucketDef, Config{Leases: true})
+	f.take(t, 20)
+	f.take(t, 0)
+	f.take(t, 0)
+	expect(t, "requests", f.sentSizes(), "[20 0 0]")
+}
+
+func TestRenewalOfABannedKeyIsSkipped(t *testing.T) {
+	f := newLeasedFixture(t, false)
+	expect(t, "ban", f.l.handle.ApplyBan(f.hash, f.now, f.now+second), nil)
+	f.l.renew("ann", f.hash)
+	expect(t, "requests", f.sentSizes(), "[]")
+}
+
+func TestDeniedTakeIsSentAgain(t *testing.T) {
+	for _, tc := range []struct {
+		name            string
+		kind            op.Kind
+		hasLease        bool
+		sizes, refunded string
+	}{
+		{"without its new lease", op.Take, false, "[70 30]", "[20]"},
+		{"after the old lease is returned", op.Hold, true, "[30 30]", "[20]"},
+		{"not if no lease is in the way", op.Hold, false, "[30]", "[20]"},
+	} {
+		f := newLeasedFixture(t, false)
+		if !tc.hasLease {
+			f.l.returnLeases(t.Context(), f.hash, keepEntry)
+		}
+		f.c.loss.suspectedAt.Store(f.now)
+		f.queue(3, unansweredTake{})
+		f.deny()
+		expect(t, tc.name+": allowed", f.do(t, f.request(tc.kind, 30)).OK, false)
+		expect(t, tc.name+": requests", f.sentSizes(), tc.sizes)
+		expect(t, tc.name+": refunds", f.refunds, tc.refunded)
+		for i, r := range f.sent {
+			expect(t, tc.name+": restores usage", []bool{r.Seen > 0, r.Known().Used > 0}, []bool{i == 0, i == 0})
+		}
+	}
+}
+
+func TestFailedCallBringsNoLease(t *testing.T) {
+	f := newLeasedFixture(t, true)
+	f.err = errDown
+	f.deny()
+	f.take(t, 30)
+	expect(t, "requests", f.sentSizes(), "[70]")
+	expect(t, "remaining from the old lease", f.take(t, 1).Remaining, 919)
+	f.err = nil
+	_ = f.c.checkLoss(t.Context())
+	f.c.sweepCaches(t.Context(), true)
+	expect(t, "refunds", f.refunds, "[19]")
+}
+
+func TestResponseShowsLeasedEventsAsAvailable(t *testing.T) {
+	f := newFixture(t, bucketDef, Config{Leases: true})
+	f.take(t, 25)
+	expect(t, "with a lease", f.take(t, 20).Result, table.Result{OK: true, Remaining: 920, ResetAfter: 8 * second})
+	f.decide = func(*BackendRequest) table.Result {
+		f.now += leaseLife
+		return table.Result{OK: true, Remaining: 900}
+	}
+	expect(t, "if the lease expires during the call", f.do(t, f.request(op.Hold, 1)).Remaining, 900)
+}
+
+func TestCallAfterADenialIsShared(t *testing.T) {
+	f := newFixture(t, bucketDef, Config{Leases: true})
+	p := f.l.policyFor(f.hash, f.now)
+	shared := func() bool {
+		return f.l.prepare(f.now, &p, &BackendRequest{Request: *f.request(op.Hold, 1)}, forCaller)
+	}
+	expect(t, "before", shared(), false)
+	f.deny()
+	f.take(t, 2)
+	f.decide = nil
+	f.do(t, f.request(op.Peek, 1)) // consumes nothing, so the denial stays
+	expect(t, "after", shared(), true)
+	expect(t, "while that call is in flight", shared(), false)
+}
+
+func TestIsBackendFault(t *testing.T) {
+	expect(t, "failure", isBackendFault(t.Context(), errDown), true)
+	expect(t, "success", isBackendFault(t.Context(), nil), false)
+	expect(t, "canceled", isBackendFault(t.Context(), context.Canceled), false)
+	expect(t, "out of time", isBackendFault(callopt.WithBudget(t.Context(), 0), errDown), false)
+}
+
+func TestProvisionalResult(t *testing.T) {
+	const long = 9 * second
+	for _, tc := range []struct {
+		name               string
+		gossip, banned, ok bool
+		final              bool // by the backend
+		kind               op.Kind
+		used, retryAfter   int64
+		want               bool
+	}{
+		{name: "other nodes' leases", kind: op.Take, retryAfter: long, want: true},
+		{name: "final", final: true, kind: op.Take, retryAfter: long},
+		{name: "with gossip", gossip: true, kind: op.Take, retryAfter: long},
+		{name: "banned", banned: true, kind: op.Take, retryAfter: long},
+		{name: "own usage", kind: op.Take, used: 1000, retryAfter: long},
+		{name: "allowed", ok: true, kind: op.Take, used: 1000, want: true},
+		{name: "usage request", kind: op.Usage, used: 1000, retryAfter: long, want: true},
+		{name: "never fits", kind: op.Take, retryAfter: bucket.Never, want: true},
+	} {
+		f := newFixture(t, bucketDef, Config{Leases: !tc.gossip})
+		f.c.x.Table.Spend(f.l.handle, f.hash, f.now, tc.used, false)
+		res := op.Result{Result: table.Result{OK: tc.ok, RetryAfter: tc.retryAfter}, Banned: tc.banned, Provisional: !tc.final}
+		f.l.qualify(&BackendRequest{Request: *f.request(tc.kind, 1)}, &res)
+		wantRetryAfter := tc.retryAfter
+		if tc.want && tc.retryAfter == long {
+			wantRetryAfter = leaseLife
+		}
+		expect(t, tc.name, []any{res.Provisional, res.RetryAfter}, []any{tc.want, wantRetryAfter})
+	}
 }

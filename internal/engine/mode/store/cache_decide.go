@@ -11,7 +11,9 @@ import (
 
 // This file decides requests from the cache.
 
-// TryTake is the fast path of a take of n ≥ 1 events that a lease covers.
+// TryTake is the fast path of a take of n ≥ 1 events that a lease covers. It leaves a take to lookup if
+// that would start a renewal. It also declines under [fallback.Local], because only the slow path adds a
+// take to that policy's own count.
 func (l *Limit) TryTake(hash uint64, now, n int64) (r table.Result, ok bool) {
 	s := l.cache.shard(hash)
 	s.mu.Lock()
@@ -83,7 +85,7 @@ func (l *Limit) lookup(now int64, p *Policy, req *op.Request, total int64, res *
 			res.Receipt = k.spend(n).receipt
 		}
 		if left-n < k.leases.renewBelow {
-			k.leases.renewBelow = 0
+			k.leases.renewBelow = 0 // so that later takes do not start it again
 			l.c.tasks.spawn(func() { l.renew(k.key, k.hash) })
 		}
 		return true, nil
@@ -108,7 +110,8 @@ func (l *Limit) commitCached(req *op.Request, res *op.Result) {
 	}
 }
 
-// putBack undoes an allowed decision of lookup.
+// putBack undoes an allowed decision of lookup. If the key has no entry any more, the backend keeps
+// counting the events.
 func (l *Limit) putBack(req *op.Request, res *op.Result) {
 	s := l.cache.shard(req.Hash)
 	s.mu.Lock()

@@ -118,3 +118,28 @@ func TestDenialSparesTheBackend(t *testing.T) {
 	f.take(t, 1)
 	expect(t, "denial after a success", f.entry().denials.last.until, 0)
 }
+
+func TestRetryAfterOfARememberedDenial(t *testing.T) {
+	for _, tc := range []struct {
+		name    string
+		last    denial
+		n, want int64
+	}{
+		{"same cost", denial{n: 2, retryAt: t0 + 9, until: t0 + 5}, 2, 9},
+		{"larger cost, provisional", denial{n: 2, retryAt: t0 + 9, until: t0 + 5, provisional: true}, 3, 9},
+		{"during a backoff", denial{n: 2, retryAt: t0 + 1, until: t0 + 5}, 2, 5},
+	} {
+		k := cachedKey{def: &logDef, denials: denialState{last: tc.last}}
+		r, _ := k.denied(t0, tc.n)
+		expect(t, tc.name, r.RetryAfter, tc.want)
+	}
+}
+
+func TestBackoffUnderASlidingWindow(t *testing.T) {
+	k := cachedKey{def: &slidingDef}
+	k.rememberDenial(t0, 1, math.MaxInt64, denialOf(second))
+	until, _ := k.rememberDenial(t0+second-1, 1, math.MaxInt64, denialOf(1))
+	expect(t, "until, if denied before RetryAfter", until, t0+second)
+	until, _ = k.rememberDenial(t0+second, 1, math.MaxInt64, denialOf(1))
+	expect(t, "backs off, if denied after it", until >= t0+second+minBackoff/2, true)
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stint-go/stint/internal/callopt"
 	"github.com/stint-go/stint/internal/engine/replica"
+	"github.com/stint-go/stint/internal/engine/storeapi"
 	"github.com/stint-go/stint/internal/testkit"
 )
 
@@ -82,4 +83,99 @@ func TestOnlyATimelySuccessCancelsFailures(t *testing.T) {
 		expect(t, "degraded", f.c.state().Degraded(), degraded)
 		expect(t, "last success", f.c.polling.lastSuccess.Load(), f.now)
 	}
+}
+
+func TestOutageAndRecovery(t *testing.T) {
+	f := newFixture(t, bucketDef, Config{DetectsLoss: true})
+	succeed := func() error { return f.c.Call(t.Context(), func(context.Context) error { return nil }) }
+	logs := func() []int { return []int{f.logged("call failed"), f.logged("breaker open"), f.logged("recovered")} }
+	expect(t, "retryAfter while closed", f.c.retryAfter(), 100*ms)
+	f.fail(t, 5)
+	expect(t, "logs", logs(), "[1 1 0]")
+	expect(t, "flusher is woken", len(f.c.wakeup), 1)
+	expect(t, "loss suspected", f.c.mayHaveLostData(), true)
+	expect(t, "leases forfeited", f.c.loss.leasesForfeitedAt.Load() != never, false)
+	expect(t, "call while open", succeed(), ErrCircuitOpen)
+	expect(t, "retryAfter while open", f.c.retryAfter(), 250*ms)
+
+	f.now += int64(2 * logInterval) // the probe is overdue, so a call takes its place
+	f.fail(t, 1)
+	expect(t, "call after a failed trial", succeed(), ErrCircuitOpen)
+	expect(t, "logs in the same outage", logs(), "[1 1 0]")
+	f.now += second
+	expect(t, "trial", succeed(), nil)
+	expect(t, "logs after the recovery", logs(), "[1 1 1]")
+	f.fail(t, 5)
+	expect(t, "logs of the next outage", logs(), "[2 2 1]")
+}
+
+func TestCallThatIsNotMade(t *testing.T) {
+	f := newFixture(t, bucketDef, Config{})
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	for ctx, want := range map[context.Context]error{canceled: context.Canceled, callopt.WithBudget(t.Context(), 0): errNoTime} {
+		err := f.c.Call(ctx, func(context.Context) error {
+			t.Error("the backend was called")
+			return nil
+		})
+		expect(t, "error", err, want)
+	}
+}
+
+func TestLateCancellationCountsAsAFailure(t *testing.T) {
+	f := newFixture(t, bucketDef, Config{})
+	ctx, cancel := context.WithCancel(t.Context())
+	err := f.c.Call(ctx, func(context.Context) error {
+		f.now += 60 * ms
+		cancel()
+		return errDown
+	})
+	expect(t, "error", err, context.Canceled)
+	expect(t, "failures", f.c.Stats().Failures[0], 1)
+}
+
+func TestLateCallsAreCanceledAtTheEnd(t *testing.T) {
+	f := newFixture(t, bucketDef, Config{DetectsLoss: true})
+	newLateCall := func() (call *storeapi.LateCall) {
+		call = storeapi.NewLateCall(context.DeadlineExceeded, func() { call.Finish(true) })
+		return call
+	}
+	call, check := newLateCall(), newLateCall()
+	err := f.c.Call(t.Context(), func(context.Context) error { return call })
+	expect(t, "outcome unknown", outcomeUnknown(err), true)
+	f.err = check
+	_ = f.c.checkLoss(t.Context())
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	f.c.endLateCalls(ctx)
+	expect(t, "finished", []bool{call.Finished(), check.Finished()}, "[true true]")
+}
+
+// A refreshingBackend runs a function as its Refresh.
+type refreshingBackend struct {
+	Backend
+	refresh func(context.Context)
+}
+
+func (b refreshingBackend) Refresh(ctx context.Context) { b.refresh(ctx) }
+
+func TestRefreshGetsHalfOfTheCallersTime(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		f, start := newFixture(t, bucketDef, Config{}), time.Now()
+		f.c.cfg.Backend = refreshingBackend{f, func(ctx context.Context) { <-ctx.Done() }}
+		err := f.c.Call(callopt.WithBudget(t.Context(), 80*time.Millisecond), func(context.Context) error { return nil })
+		expect(t, "error, time", []any{err, time.Since(start)}, "[<nil> 40ms]")
+	})
+}
+
+func TestCallEndsAnIdlePeriod(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		f := newFixture(t, bucketDef, Config{DetectsLoss: true})
+		f.c.polling.idle.Store(&idlePeriod{ended: make(chan struct{})})
+		_ = f.c.Call(t.Context(), func(context.Context) error {
+			expect(t, "checks for lost data before the call", f.lossChecks, 1)
+			return nil
+		})
+		f.c.tasks.closeAndWait()
+	})
 }

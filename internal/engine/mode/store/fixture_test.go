@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,6 +36,7 @@ var (
 	logDef     = table.Def{Kind: table.Log, Log: window.NewLog(1000, 60*second), Strict: true}
 
 	errDown = &Error{Err: errors.New("down")}
+	errKey  = &Error{Err: errors.New("wrong type"), Cause: CauseKey}
 	errLost = &Error{Err: errors.New("response lost"), Unknown: true}
 )
 
@@ -52,15 +56,21 @@ type fixture struct {
 	sent             []BackendRequest
 	refunds, settled []int64
 	lossChecks       int
+	lastRefund       string // its mark and stamp
+	placed           uint64 // the last result of PlaceHold
+	log              strings.Builder
+
+	refunding   sync.Mutex   // a sweep refunds concurrently
+	engineLocks atomic.Int64 // calls of LockEngine minus those of UnlockEngine
 }
 
 func newFixture(t *testing.T, def table.Def, cfg Config) *fixture {
 	f := &fixture{now: t0}
-	tab := table.New(table.Config{MaxKeys: 64})
+	tab := table.New(table.Config{MaxKeys: 64, Now: f.Now})
 	engine := replica.New(t0, replica.Config{Table: tab, Ledger: gossip.Config{Incarnation: 1, Rand: rand.Uint64}})
 	cfg.Backend, cfg.Executor = f, &local.Executor{Host: f, Table: tab, Engine: engine, Self: 1}
 	cfg.Timeout, cfg.PendingBytes = 100*time.Millisecond, 1<<20
-	cfg.Logger, cfg.CauseName = slog.New(slog.DiscardHandler), func(Cause) string { return "" }
+	cfg.Logger, cfg.CauseName = slog.New(slog.NewTextHandler(&f.log, nil)), func(Cause) string { return "" }
 	handle, err := tab.Define("api", def)
 	if err != nil {
 		t.Fatal(err)
@@ -68,14 +78,19 @@ func newFixture(t *testing.T, def table.Def, cfg Config) *fixture {
 	f.c = New(cfg)
 	f.l, f.hash = f.c.Bind(handle, fallback.NewLimit(cfg.Executor, new(fallback.Holds), handle)), handle.Hash("ann")
 	f.l.SetPolicy(Policy{Strict: true, Burst: 1000, Near: 0.9})
+	t.Cleanup(func() { expect(t, "engine locks", f.engineLocks.Load(), 0) })
 	return f
 }
 
-func (f *fixture) Now() int64                               { return f.now }
-func (f *fixture) LockEngine() int64                        { return f.now }
-func (f *fixture) UnlockEngine()                            {}
-func (f *fixture) Refresh(context.Context)                  {}
-func (f *fixture) PlaceHold(_ string, number uint64) uint64 { return number }
+func (f *fixture) Now() int64              { return f.now }
+func (f *fixture) LockEngine() int64       { f.engineLocks.Add(1); return f.now }
+func (f *fixture) UnlockEngine()           { f.engineLocks.Add(-1) }
+func (f *fixture) Refresh(context.Context) {}
+
+func (f *fixture) PlaceHold(_ string, number uint64) uint64 {
+	f.placed = number ^ 1
+	return f.placed
+}
 
 func (f *fixture) Decide(_ context.Context, requests []BackendRequest, into []op.Result) error {
 	for i := range requests {
@@ -84,6 +99,7 @@ func (f *fixture) Decide(_ context.Context, requests []BackendRequest, into []op
 			*known.Granted = 77
 		}
 		into[i] = op.Result{Result: table.Result{OK: true, Remaining: 900, ResetAfter: 10 * second}}
+		into[i].Receipt.StoreMark = 55
 		if f.decide != nil {
 			into[i].Result = f.decide(&requests[i])
 		}
@@ -91,7 +107,10 @@ func (f *fixture) Decide(_ context.Context, requests []BackendRequest, into []op
 	return f.err
 }
 
-func (f *fixture) Return(_ context.Context, _ any, _ string, n, _ int64, _ storeapi.Refund) (int64, error) {
+func (f *fixture) Return(_ context.Context, _ any, _ string, n, mark int64, about storeapi.Refund) (int64, error) {
+	f.refunding.Lock()
+	defer f.refunding.Unlock()
+	f.lastRefund = fmt.Sprintf("mark %d, stamp %d", mark, about.Knowledge.Stamp)
 	f.refunds = append(f.refunds, n)
 	return n, f.err
 }
@@ -121,6 +140,28 @@ func (f *fixture) do(t *testing.T, req *op.Request) (res op.Result) {
 func (f *fixture) take(t *testing.T, n int64) op.Result { return f.do(t, f.request(op.Take, n)) }
 
 func (f *fixture) entry() *cachedKey { return f.l.cache.shard(f.hash).keys[f.hash] }
+
+// redefine changes the limit's definition.
+func (f *fixture) redefine(t *testing.T, def table.Def) {
+	t.Helper()
+	if _, err := f.c.x.Table.Define("api", def); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// deny makes the backend deny all requests for a second.
+func (f *fixture) deny() {
+	f.decide = func(*BackendRequest) table.Result { return table.Result{RetryAfter: second} }
+}
+
+// fail makes n calls fail. Five open the breaker.
+func (f *fixture) fail(t *testing.T, n int) {
+	for range n {
+		_ = f.c.Call(t.Context(), func(context.Context) error { return errDown })
+	}
+}
+
+func (f *fixture) logged(text string) int { return strings.Count(f.log.String(), text) }
 
 // sentSizes returns the N of each request that the backend has received.
 func (f *fixture) sentSizes() (sizes []int64) {

@@ -91,3 +91,39 @@ func TestSweepRefundsLeases(t *testing.T) {
 		expect(t, tc.name+": evicted", f.entry() == nil, tc.after > leaseLife)
 	}
 }
+
+func TestRenewalReplacesASpentLease(t *testing.T) {
+	k, s := new(cachedKey), new(cacheShard)
+	k.addLease(s, t0, lease{left: 3, expiresAt: t0 + 1})
+	k.addLease(s, t0, lease{left: 4, expiresAt: t0 + 1})
+	k.spend(3)
+	k.addLease(s, t0, lease{left: 5, expiresAt: t0 + 1})
+	expect(t, "left", k.leases.left(), 9)
+}
+
+func TestLeaseIsNotRefundedAfterItsWindow(t *testing.T) {
+	l := lease{left: 20, resetAt: t0, receipt: op.Receipt{StoreDef: &fixedDef}}
+	expect(t, "before the end", l.refundable(t0-1), 20)
+	expect(t, "at the end", l.refundable(t0), 0)
+}
+
+func TestFailedRefundIsNotRepeated(t *testing.T) {
+	for _, tc := range []struct {
+		name        string
+		detectsLoss bool
+		err         error
+		refunds     string
+	}{
+		{"the other lease is forfeited too", false, &Error{Partial: true, Err: errDown}, "[20]"},
+		{"unusable key", true, errKey, "[20 40]"},
+	} {
+		f := newLeasedFixture(t, tc.detectsLoss)
+		f.l.renew("ann", f.hash)
+		f.err = tc.err
+		f.l.returnLeases(t.Context(), f.hash, keepEntry)
+		f.err = nil
+		_ = f.c.checkLoss(t.Context())
+		f.c.sweepCaches(t.Context(), true)
+		expect(t, tc.name, f.refunds, tc.refunds)
+	}
+}

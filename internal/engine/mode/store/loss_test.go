@@ -43,3 +43,29 @@ func TestPollLoss(t *testing.T) {
 	f = newFixture(t, bucketDef, Config{DetectsLoss: true}) // with gossip
 	poll(0, 0, 0)
 }
+
+func TestLossIsLogged(t *testing.T) {
+	f := newFixture(t, bucketDef, Config{Leases: true, DetectsLoss: true})
+	for f.losses = range 2 {
+		_ = f.c.checkLoss(t.Context())
+	}
+	expect(t, "logs", f.logged("may have lost data"), 1)
+}
+
+func TestPollLossSparesTheBackend(t *testing.T) {
+	f := newFixture(t, bucketDef, Config{Leases: true, DetectsLoss: true})
+	f.err = &Error{Cause: causeForbidden, Err: errDown}
+	f.c.pollLoss(t.Context(), f.now)
+	f.c.pollLoss(t.Context(), f.now+second)
+	expect(t, "checks, if they are forbidden", f.lossChecks, 1)
+	f.fail(t, 5)
+	f.c.pollLoss(t.Context(), f.now+lossCheckInterval)
+	expect(t, "checks, if the breaker is open", f.lossChecks, 1)
+}
+
+func TestLeaseIsRefundedAfterAnotherKeysFailure(t *testing.T) {
+	f := newLeasedFixture(t, false)
+	_ = f.c.Call(t.Context(), func(context.Context) error { return errKey })
+	f.c.sweepCaches(t.Context(), true)
+	expect(t, "refunds", f.refunds, "[20]")
+}

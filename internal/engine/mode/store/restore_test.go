@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stint-go/stint/bucket"
+	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
@@ -59,4 +61,37 @@ func TestSeen(t *testing.T) {
 	expect(t, "above the burst", seen(1500, attachment{}), 1000)
 	expect(t, "with a charge", seen(1500, attachment{n: 200, charge: true}), 1200)
 	expect(t, "only a charge", seen(210, attachment{n: 200, remaining: 10, charge: true}), 0)
+}
+
+func TestUsageToRestoreAfterAChange(t *testing.T) {
+	f := newFixture(t, bucketDef, Config{})
+	restored := func(used int64) int64 { return f.l.usageToRestore(f.l.policy.Load(), f.hash, used, f.now) }
+	f.do(t, f.request(op.Hold, 30))
+	f.sent = nil
+	f.c.loss.suspectedAt.Store(f.now)
+	f.l.restoreAfterChange(t.Context(), "ann", f.hash)
+	expect(t, "requests without a change", len(f.sent), 0)
+
+	f.now++
+	f.redefine(t, table.Def{Kind: table.Bucket, Bucket: bucket.New(5, second, 1000), Strict: true})
+	f.l.restoreAfterChange(t.Context(), "ann", f.hash)
+	f.l.restoreAfterChange(t.Context(), "unused", f.hash+1)
+	if len(f.sent) != 1 {
+		t.Fatalf("got %d requests after the change, want 1", len(f.sent))
+	}
+	expect(t, "Seen", f.sent[0].Seen, 30)
+	expect(t, "above the burst", restored(1500), 1500)
+	expect(t, "negative usage", restored(-5), 0)
+
+	f.now++
+	f.c.loss.suspectedAt.Store(f.now)
+	expect(t, "above the burst, after a later failure", restored(1500), 1000)
+	f.now += 200 * second
+	expect(t, "after a refill", restored(1500), 0)
+}
+
+func TestSeenCapsUsageWithoutACharge(t *testing.T) {
+	f := newFixture(t, bucketDef, Config{})
+	f.c.loss.suspectedAt.Store(t0)
+	expect(t, "seen", f.l.seen(f.l.policy.Load(), f.hash, 1500, t0, &attachment{n: 200}), 1000)
 }
