@@ -85,14 +85,15 @@ func TestSetLastChange(t *testing.T) {
 		under  Def
 		last   Change
 	}{
-		"counting":               {counting, plan, true, 10, slowRate, plan},
-		"ended, forgotten there": {ended, Change{}, false, 10, slowRate, Change{}},
-		"kept, no entry":         {blockedUnused, plan, true, 0, planRate, plan},
-		"kept, limit blocked":    {limitBlocked, plan, true, 10, planRate, plan},
-		"kept, limit redefined":  {redefined, plan, true, 6, planRate, plan},
-		"blocked, idle there":    {blocked, plan, false, 10, planRate, plan},
-		"blocked, no prev there": {blocked, Change{}, false, 10, slowRate, Change{slowRate, 0}},
-		"detached":               {detached, plan, false, 10, slowRate, plan},
+		"counting":                  {counting, plan, true, 10, slowRate, plan},
+		"ended, forgotten there":    {ended, Change{}, false, 10, slowRate, Change{}},
+		"kept, no entry":            {blockedUnused, plan, true, 0, planRate, plan},
+		"kept, limit blocked":       {limitBlocked, plan, true, 10, planRate, plan},
+		"kept, limit redefined":     {redefined, plan, true, 6, planRate, plan},
+		"limit blocked, idle there": {limitBlocked, plan, false, 10, slowRate, plan},
+		"blocked, idle there":       {blocked, plan, false, 10, planRate, plan},
+		"blocked, no prev there":    {blocked, Change{}, false, 10, slowRate, Change{slowRate, 0}},
+		"detached":                  {detached, plan, false, 10, slowRate, plan},
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := newOneKey(t, slowRate)
@@ -107,5 +108,57 @@ func TestSetLastChange(t *testing.T) {
 			}
 			check(t, k.tab)
 		})
+	}
+}
+
+func TestInheritWithoutARate(t *testing.T) {
+	unlimited := Def{Kind: Unlimited, Shared: true}
+	k := newOneKey(t, Def{})
+	k.l.Inherit([]Change{{slowRate, 0}, {fastRate, second}}, true)
+	if got := k.l.History(); len(got) != 1 {
+		t.Errorf("an undefined limit inherited %+v", got)
+	}
+	k.setBase(blocking)
+	theirs := []Change{{unlimited, 0}, {blocking, second}}
+	k.l.Inherit(theirs, true)
+	if got := k.l.History(); !slices.Equal(got, theirs) || *k.l.UsageBase() != blocking {
+		t.Errorf("got %+v, with usage under %+v", got, *k.l.UsageBase())
+	}
+}
+
+// Inheriting a usage base takes two generations, and only one is left.
+func TestInheritAfterTooManyChanges(t *testing.T) {
+	k := newOneKey(t, blocking)
+	pauses := [...]Def{{Kind: Unlimited}, blocking}
+	for i := range maxGeneration - 1 {
+		if _, err := k.tab.Define("x", pauses[i%2]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	k.l.Inherit([]Change{{slowRate, 0}, {blocking, second}}, true)
+	if got := *k.l.UsageBase(); got != *k.l.Def() {
+		t.Errorf("usage is kept under %+v", got)
+	}
+}
+
+func TestSetLastChangeKeepsDeltasOfAnUndefinedLimit(t *testing.T) {
+	k := newOneKey(t, Def{})
+	k.charge(10)
+	k.setBase(blocking)
+	k.l.SetLastChange(1, k.now, Change{planRate, 0}, true)
+	k.wantUsage(10, planRate)
+}
+
+func TestAdoptedPlanIsReplicatedOnlyIfShared(t *testing.T) {
+	for shared, want := range map[bool]int{true: 1, false: 0} {
+		tab := New(Config{Record: true})
+		plan, pause := planRate, blocking
+		plan.Shared, pause.Shared = shared, shared
+		l := define(t, tab, "x", pause)
+		l.SetLastChange(1, 0, Change{plan, 0}, true)
+		charge(tab, l, 1, 0, 5, 0, 0)
+		if n, sent := tab.Reset(l, 1, 0), told(tab); n != 5 || len(sent) != want {
+			t.Errorf("shared %v: reset %d events and sent %v", shared, n, sent)
+		}
 	}
 }

@@ -75,3 +75,27 @@ func TestCancelUnsent(t *testing.T) {
 		}
 	}
 }
+
+// A refund of 4 covers a take of 2 at 100 s, and 2 events of a take of 3 at 90 s.
+func TestRefundOfTwoTakes(t *testing.T) {
+	for name, c := range map[string]struct {
+		per     int64
+		flushed bool
+		want    map[Row]int64
+	}{
+		"both unsent": {hour, false, map[Row]int64{{Start: 100 * second}: 1}},
+		"short log":   {20 * second, true, map[Row]int64{{Start: 100 * second}: -4}},
+	} {
+		tab := New(Config{Record: true})
+		l := define(t, tab, "x", logging(10, c.per))
+		tab.Take(l, 1, 90*second, 3)
+		tab.Take(l, 1, 100*second, 2)
+		if c.flushed {
+			drain(tab, false)
+		}
+		tab.Refund(l, 1, 101*second, 4, Row{Start: 100 * second})
+		if got := told(tab)[modelID{l, 1}]; !maps.Equal(got, c.want) {
+			t.Errorf("%s: sent %v, want %v", name, got, c.want)
+		}
+	}
+}

@@ -326,3 +326,81 @@ func TestDropCredit(t *testing.T) {
 		k.wantUsage(3+max(n, 0), fixed(10, hour))
 	}
 }
+
+func TestExpiredTakeRefundsNoLaterEvents(t *testing.T) {
+	for _, d := range []Def{fixed(10, 10*second), sliding(10, 10*second), logging(10, 10*second)} {
+		k := newOneKey(t, d)
+		mark := k.l.MarkFor(1, 0)
+		k.take(4)
+		k.at(100).take(3)
+		if got := k.tab.Refund(k.l, 1, k.now, 4, mark); got != 0 {
+			t.Errorf("%+v: refunded %d", d, got)
+		}
+		k.wantUsage(3, d)
+	}
+}
+
+// The takes of an exempt key are not counted, so a refund would remove its earlier usage.
+func TestExemptKeyGetsNoRefund(t *testing.T) {
+	k := newOneKey(t, slowRate)
+	k.take(10)
+	k.override(Def{Kind: Unlimited})
+	if got := k.tab.Refund(k.l, 1, 0, 4, Row{}); got != 0 {
+		t.Errorf("refunded %d", got)
+	}
+	k.wantUsage(10, slowRate)
+}
+
+func TestResetIsRemembered(t *testing.T) {
+	k := newOneKey(t, slowRate)
+	k.take(10)
+	k.tab.SetWall(hour)
+	before := k.l.Resets()
+	k.tab.Reset(k.l, 1, second)
+	if got := k.l.LastReset(1); got != hour+second || !k.l.ResetSince(1, before) {
+		t.Errorf("LastReset = %d, ResetSince = %v", got, k.l.ResetSince(1, before))
+	}
+}
+
+func TestRefundOfAVeryLargeDebt(t *testing.T) {
+	small := def(1, hour, 2)
+	t.Run("left by a larger plan", func(t *testing.T) {
+		k := newOneKey(t, small)
+		k.override(def(1, hour, 1000))
+		k.charge(4000)
+		k.remove()
+		k.tab.Refund(k.l, 1, 0, 1, Row{})
+		k.wantUsage(3001, small)
+	})
+	t.Run("left by a clock that went backwards", func(t *testing.T) {
+		k := newOneKey(t, small)
+		k.tab.Restore(k.l, 0, &Saved{Hash: 1, At: 4000 * hour})
+		k.tab.Refund(k.l, 1, 0, 1, Row{})
+		k.wantUsage(1, small)
+	})
+}
+
+func TestRefundKeepsCredit(t *testing.T) {
+	k := newOneKey(t, fixed(10, hour))
+	if k.l.HasCredit(1, 0) {
+		t.Error("an absent key has credit")
+	}
+	k.charge(-3)
+	if got := k.tab.Refund(k.l, 1, 0, 1, k.l.MarkFor(1, 0)); got != 0 {
+		t.Errorf("refunded %d", got)
+	}
+	k.charge(5)
+	k.wantUsage(2, fixed(10, hour))
+}
+
+func TestRefundOfALocalLimitIsNotSent(t *testing.T) {
+	for name, d := range kinds(10, hour) {
+		d.Shared = false
+		tab := New(Config{Record: true})
+		l := define(t, tab, name, d)
+		tab.Take(l, 1, 0, 5)
+		if n, sent := tab.Refund(l, 1, 0, 2, tab.Mark(l, 0)), told(tab); n != 2 || len(sent) > 0 {
+			t.Errorf("%s: refunded %d and sent %v", name, n, sent)
+		}
+	}
+}

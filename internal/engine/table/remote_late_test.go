@@ -86,3 +86,71 @@ func TestRunShrinksTheYield(t *testing.T) {
 		}
 	}
 }
+
+// At 1,000 s, the key takes 20 events or is restored with them. A late delta of 5 arrives at 1,010 s.
+func TestChargeLateFindsTheLatestPeriod(t *testing.T) {
+	const taken, now = 1000 * second, 1010 * second
+	for name, c := range map[string]struct {
+		restored    bool // the bucket is then assumed to be busy for a burst, from 920 s
+		start, used int64
+	}{
+		"before an unsent take":     {false, 980, 10},
+		"after an unsent take":      {false, 1002, 15},
+		"within the assumed period": {true, 980, 15},
+		"before the assumed period": {true, 850, 10},
+	} {
+		tab := New(Config{MaxKeys: 100, Record: true})
+		l := define(t, tab, "x", fastRate)
+		if c.restored {
+			tab.Restore(l, taken, &Saved{Hash: 1, At: taken + 20*second})
+		} else {
+			tab.Take(l, 1, taken, 20)
+		}
+		tab.ChargeLate(l, 1, now, Row{N: 5, Start: c.start * second}, bucket.Never, 0, new(BusyPeriods))
+		if got := tab.KeptUsage(l, 1, now); got != c.used {
+			t.Errorf("%s: %d used, want %d", name, got, c.used)
+		}
+	}
+}
+
+func TestChargeLateReportsOvershoot(t *testing.T) {
+	k := newOneKey(t, fastRate).at(60)
+	k.tab.ChargeLate(k.l, 1, k.now, Row{N: 117, Start: 50 * second}, bucket.Never, 0, new(BusyPeriods))
+	if got := k.l.Exceeded(); got != 7 {
+		t.Errorf("exceeded by %d, want 7", got)
+	}
+}
+
+// Busy periods apply only to a bucket's delta for a bucket.
+func TestChargeLateOfOtherAlgorithms(t *testing.T) {
+	for name, c := range map[string]struct {
+		def Def
+		row Row
+	}{
+		"window":                    {fixed(10, hour), Row{N: 5, Start: 10 * second}},
+		"log":                       {logging(10, hour), Row{N: 5, Start: 10 * second}},
+		"window delta for a bucket": {fastRate, Row{N: 5, Per: hour}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			k := newOneKey(t, c.def).at(60)
+			k.tab.ChargeLate(k.l, 1, k.now, c.row, bucket.Never, 30*second, new(BusyPeriods))
+			k.wantUsage(5, c.def)
+		})
+	}
+}
+
+func TestChargeLateInAFullTable(t *testing.T) {
+	tab, l := fullTable(t, 7, false, 100, fastRate)
+	for hash := range uint64(7) {
+		charge(tab, l, hash+1, 0, 100, 0, bucket.Never)
+	}
+	charge(tab, l, 100, 20*second, 25, 20*second, 0) // the overflow entry is busy from 20 to 45 s
+	var h BusyPeriods
+	tab.ChargeLate(l, 101, 60*second, Row{N: 20, Start: 50 * second}, bucket.Never, 0, &h)
+	if got := tab.KeptUsage(l, l.overflow, 60*second); got != 10 {
+		t.Errorf("the overflow entry has %d used, want 10", got)
+	}
+	if slices.Contains(h, periods(20, 45)[0]) {
+		t.Errorf("the key's busy periods %v include the overflow entry's", h)
+	}
+}

@@ -93,7 +93,8 @@ func (s *shard) sharesAt(now int64) shares {
 	return side.shares
 }
 
-// countMisfitLocked records that a new key of l did not fit into l's share.
+// countMisfitLocked records that a new key of l did not fit into l's share. The shard must already track
+// shares; see sharesAt.
 func (t *Table) countMisfitLocked(s *shard, l *Limit, now int64) {
 	if i := s.side.shares.find(l.index); i >= 0 {
 		const minLifetime = 60e9 // ns

@@ -1,6 +1,9 @@
 package table
 
-import "testing"
+import (
+	"math"
+	"testing"
+)
 
 func TestHolderYields(t *testing.T) {
 	for _, c := range []struct {
@@ -73,6 +76,112 @@ func TestExhaustedKeysYieldOnlyAnExcess(t *testing.T) {
 		tab.Take(define(t, tab, "claimant", def(1, per, 1)), 100, 0, 1)
 		if got := l.Displaced() != 0; got != evicted {
 			t.Errorf("claimant per %d ns: evicted is %v", per, got)
+		}
+	}
+}
+
+// takeKeys takes n events at time 0 of each key in [from, to).
+func takeKeys(tab *Table, l *Limit, from, to int, n int64) {
+	for key := from; key < to; key++ {
+		tab.Take(l, mix(key), 0, n)
+	}
+}
+
+// keysOf returns the number of l's entries, excluding its overflow entry.
+func keysOf(l *Limit) (n int) {
+	l.table.Keys(0, math.MaxUint64, func(other *Limit, hash uint64) {
+		if other == l && !l.IsOverflow(hash) {
+			n++
+		}
+	})
+	return n
+}
+
+func TestNewLimitClaimsItsMinimumShare(t *testing.T) {
+	for size, want := range map[int]int{20: 1, 5 * minShareDivisor: 5} {
+		tab := New(Config{MaxKeys: size})
+		quota, l := define(t, tab, "quota", slowRate), define(t, tab, "new", fastRate)
+		takeKeys(tab, quota, 0, size, 5)
+		takeKeys(tab, l, 0, 8, 1)
+		if got := keysOf(l); got != want || tab.Stats().Overflowed != 0 {
+			t.Errorf("table of %d: the new limit has %d keys, want %d: %+v", size, got, want, tab.Stats())
+		}
+	}
+}
+
+func TestLargestExcessYieldsFirst(t *testing.T) {
+	for _, sizes := range [][3]int{{50, 30, 20}, {20, 50, 30}, {30, 20, 50}} {
+		tab := New(Config{MaxKeys: 100})
+		var holders [3]*Limit
+		for i, name := range []string{"a", "b", "c"} {
+			holders[i] = define(t, tab, name, fastRate)
+			takeKeys(tab, holders[i], 0, sizes[i], 5)
+		}
+		takeKeys(tab, define(t, tab, "quota", slowRate), 0, 10, 1)
+		for i, l := range holders {
+			if got := keysOf(l); got != min(sizes[i], 40) {
+				t.Errorf("%v: the limit with %d keys has %d left", sizes, sizes[i], got)
+			}
+		}
+	}
+}
+
+func TestSharesFollowTheEntries(t *testing.T) {
+	tab, l := fullTable(t, 7, false, 10, def(1, second, 10))
+	tab.Take(l, 100, 0, 1) // creates the overflow entry
+	s := tab.shard(100)
+	if got := s.sharesAt(0).of(l.index).keys; got != 7 {
+		t.Errorf("the share has %d keys, want 7", got)
+	}
+	quota := define(t, tab, "quota", slowRate)
+	for key := range 8 { // the first 7 replace idle entries
+		tab.Take(quota, mix(key), 20*second, 1)
+	}
+	if got := s.sharesAt(20 * second); len(got) != 1 || got[0].keys != 7 || got[0].misfits != 1 {
+		t.Errorf("got %+v, want only the quota, with 7 keys and 1 misfit", got)
+	}
+}
+
+// A small limit needs an entry. It evicts either one of its own keys or one of a large limit.
+func TestScannedLimitGivesUpOneOffKeys(t *testing.T) {
+	for name, c := range map[string]struct {
+		largeUsed, smallUsed int64
+		scanned              bool
+		newKeys, gained      int
+	}{
+		"customers against a scan": {1, 5, true, 1, 1},
+		"no scan":                  {1, 5, false, 1, 0},
+		"customers on both sides":  {2, 5, true, 1, 0},
+		"one-off keys on both":     {1, 1, true, 1, 0},
+		"until it is the flood":    {1, 5, true, 20, 2 + floodMargin + 1},
+	} {
+		tab := New(Config{MaxKeys: 100})
+		large, small := define(t, tab, "large", slowRate), define(t, tab, "small", fastRate)
+		takeKeys(tab, large, 0, 95, c.largeUsed)
+		takeKeys(tab, small, 0, 5, c.smallUsed)
+		if c.scanned {
+			takeKeys(tab, large, 95, 96, c.largeUsed)
+		}
+		takeKeys(tab, small, 5, 5+c.newKeys, c.smallUsed)
+		if got := keysOf(small) - 5; got != c.gained {
+			t.Errorf("%s: the small limit gained %d entries, want %d", name, got, c.gained)
+		}
+	}
+}
+
+func TestEqualLimitKeepsItsOneOffKeys(t *testing.T) {
+	for first := range 2 { // either limit can win the tie for the largest
+		tab := New(Config{MaxKeys: 14})
+		limits := [...]*Limit{define(t, tab, "a", slowRate), define(t, tab, "b", slowRate)}
+		scanned, l := limits[first], limits[1-first]
+		for _, each := range limits {
+			takeKeys(tab, each, 0, 7, 1)
+		}
+		takeKeys(tab, l, 0, 7, 4)
+		takeKeys(tab, scanned, 7, 8, 1)
+		takeKeys(tab, l, 7, 8, 5)
+		if got := keysOf(scanned); got != 7 {
+			t.Errorf("%d keys are left, want 7", got)
 		}
 	}
 }

@@ -207,7 +207,7 @@ func (t *Table) evictLocked(s *shard, v victim, now int64) {
 	}
 	if !v.idle() {
 		t.evicted.Add(1)
-		l.displacedAt.Store(max(now, 1))
+		l.displacedAt.Store(max(now, 1)) // 0 means never
 	}
 	s.drop(v.cell)
 }
@@ -246,7 +246,7 @@ func (t *Table) rebalanceLocked(s *shard, l *Limit, own victim, now int64) bool 
 // evictSurplusLocked evicts a key from s that is no heavier than own, and reports whether it did. It prefers
 // a one-off key of the largest limit.
 func (t *Table) evictSurplusLocked(s *shard, l *Limit, own victim, now int64) bool {
-	s.mu.invalidate()
+	s.mu.invalidate() // the caller's TryLock has left the deny cache valid, and it may hold the victim
 	now = s.advance(now)
 	v := t.victimLocked(s, s.sharesAt(now).largest().limit, keepExhausted, now)
 	if !v.oneOff() {

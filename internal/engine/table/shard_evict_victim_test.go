@@ -203,3 +203,284 @@ func TestExhaustedPlanDoesNotStopEvictions(t *testing.T) {
 		t.Errorf("the new key overflowed, or the plan was evicted: %+v", tab.Stats())
 	}
 }
+
+func TestOrderOfVictims(t *testing.T) {
+	order := []victim{
+		idleVictim(0),
+		{used: 1, recency: 5},
+		{used: 1, recency: 6},
+		{used: 1, overridden: true, recency: 1},
+		{used: 1, overridden: true, recency: 2},
+		{used: 2},
+		noVictim,
+	}
+	for i, a := range order {
+		if a.oneOff() != (i < 3) {
+			t.Errorf("%+v: oneOff is %v", a, a.oneOff())
+		}
+		for j, b := range order {
+			got := a
+			if got.consider(b); got != order[min(i, j)] {
+				t.Errorf("%+v or %+v: got %+v", a, b, got)
+			}
+		}
+	}
+}
+
+// A new key takes another limit's idle entry, which loses nothing, before one of its own limit.
+func TestIdleEntryOfAnyLimitGoesFirst(t *testing.T) {
+	for kind, d := range kinds(10, second) {
+		tab := New(Config{MaxKeys: 7})
+		l, other := define(t, tab, "x", slowRate), define(t, tab, "other", d)
+		ownUsage := int64(5)
+		if d.Kind == Bucket { // only buckets are tested for idleness once a one-off key is at hand
+			ownUsage = 1
+		}
+		takeKeys(tab, l, 0, 6, ownUsage)
+		takeKeys(tab, other, 6, 7, 1)
+		tab.Take(l, 100, 10*second, 1)
+		if keysOf(l) != 7 || tab.Stats().Evicted != 0 || other.Displaced() != 0 {
+			t.Errorf("%s: %d keys, displaced at %d: %+v", kind, keysOf(l), other.Displaced(), tab.Stats())
+		}
+		check(t, tab)
+	}
+}
+
+// The keys would be idle under the old rate, but are exhausted under the new one.
+func TestEvictionFollowsARedefinition(t *testing.T) {
+	for name, c := range map[string]struct {
+		clock func() int64
+		now   int64
+	}{
+		"dated":   {func() int64 { return 0 }, 100 * second},
+		"undated": {nil, 0},
+	} {
+		tab := New(Config{MaxKeys: 7, Now: c.clock})
+		l := define(t, tab, "x", def(1, second, 10))
+		takeKeys(tab, l, 0, 7, 10)
+		define(t, tab, "x", def(1, hour, 10))
+		tab.Take(l, 100, c.now, 1)
+		if lost := countLost(tab, l, 0, 7, c.now, 10); lost > 0 || tab.Stats().Overflowed != 1 {
+			t.Errorf("%s: lost %d keys: %+v", name, lost, tab.Stats())
+		}
+	}
+}
+
+func TestUndefinedLimitYieldsAnEntry(t *testing.T) {
+	tab := New(Config{MaxKeys: 7})
+	undefined := learn(t, tab, 5, Def{})
+	for key := range 7 {
+		charge(tab, undefined, mix(key), 0, 5, 0, 0)
+	}
+	tab.Take(define(t, tab, "x", slowRate), 100, 0, 1)
+	if got := keysOf(undefined); got != 6 {
+		t.Errorf("%d keys are left, want 6", got)
+	}
+}
+
+// The lightest key has an unsent event. Peers receive it once, also if the key has since become idle.
+func TestEvictedKeyIsStillReplicated(t *testing.T) {
+	for kind, d := range kinds(10, hour) {
+		for _, now := range []int64{second, 3 * hour} {
+			tab := New(Config{MaxKeys: 7, Record: true})
+			l := define(t, tab, kind, d)
+			tab.Take(l, 100, 0, 1)
+			mark := tab.Mark(l, now)
+			mark.N = 5
+			for key := range 6 {
+				tab.Charge(l, mix(key), now, mark, 0)
+			}
+			tab.Charge(l, 200, now, mark, 0)
+			sent, _, _ := drain(tab, false)
+			if !slices.Equal(sent, []news{{l, 100, 1, 0}}) || tab.Stats().Evicted != 1 || l.Displaced() != now {
+				t.Errorf("%s at %d: sent %v, displaced at %d: %+v", kind, now, sent, l.Displaced(), tab.Stats())
+			}
+			if lost := countLost(tab, l, 0, 6, now, 5); lost > 0 {
+				t.Errorf("%s at %d: lost %d heavier keys", kind, now, lost)
+			}
+			check(t, tab)
+		}
+	}
+}
+
+// Evicted deltas wait in memory for the next flush, so only a bounded number of unsent keys can go.
+func TestEvictionsStopWhenDeltasPileUp(t *testing.T) {
+	tab := New(Config{MaxKeys: 7, Record: true})
+	l := define(t, tab, "x", slowRate)
+	takeKeys(tab, l, 0, 3, 5)
+	drain(tab, false)
+	takeKeys(tab, l, 10, 30, 1)
+	if got := tab.Stats(); got.Evicted > 4 || got.Evicted == 0 || countLost(tab, l, 0, 3, 0, 5) > 0 {
+		t.Errorf("got %+v, want a few evictions, and none of a customer", got)
+	}
+	evicted := tab.Stats().Evicted
+	tab.Charge(l, mix(0), 0, Row{N: -4}, 0) // now as light as the unsent keys
+	takeKeys(tab, l, 30, 31, 1)
+	if got := tab.Stats().Evicted - evicted; got != 1 {
+		t.Errorf("evicted %d keys, want the one that has nothing unsent", got)
+	}
+}
+
+func TestSearchForAVictimPassesExhaustedKeys(t *testing.T) {
+	const size = 4 * maxSample
+	for light := range 8 {
+		tab := New(Config{MaxKeys: size})
+		l := define(t, tab, "x", def(1, hour, 10))
+		takeKeys(tab, l, light, light+1, 5)
+		takeKeys(tab, l, 10, 9+size, 10)
+		takeKeys(tab, l, 9, 10, 1)
+		if used, _ := tab.Used(l, mix(light), 0); used != 0 || tab.Stats().Overflowed != 0 {
+			t.Errorf("key %d has %d used: %+v", light, used, tab.Stats())
+		}
+	}
+}
+
+func TestSearchForAVictimIsBounded(t *testing.T) {
+	for name, c := range map[string]struct {
+		record bool
+		used   int64
+		most   int // groups
+	}{
+		"one-off keys": {false, 1, oneOffSample},
+		"customers":    {false, 5, maxSample / 3},
+		"unsent keys":  {true, 5, maxSample / 3},
+	} {
+		tab := New(Config{MaxKeys: 1000, Record: c.record})
+		l, s := define(t, tab, "x", slowRate), tab.shard(0)
+		takeKeys(tab, l, 0, 1001, c.used)
+		if got := int(s.hand); got == 0 || got > c.most {
+			t.Errorf("%s: searched %d of %d groups", name, got, len(s.groups))
+		}
+	}
+}
+
+func TestOverflowEntryIsNoVictim(t *testing.T) {
+	tab, l := fullTable(t, 7, false, 10, def(1, hour, 10))
+	takeKeys(tab, l, 100, 103, 1)
+	if got := tab.Stats(); got.Evicted != 0 || got.Overflowed != 3 {
+		t.Errorf("got %+v, want 3 overflowed", got)
+	}
+}
+
+func TestExcessYieldsExhaustedPlans(t *testing.T) {
+	tab := New(Config{MaxKeys: 20})
+	l := define(t, tab, "x", fastRate)
+	for key := range 20 {
+		tab.SetOverride(l, mix(key), 0, def(1, second, 1), bucket.Never)
+	}
+	takeKeys(tab, l, 0, 20, 1)
+	takeKeys(tab, define(t, tab, "quota", slowRate), 0, 1, 1)
+	if got := keysOf(l); got != 19 {
+		t.Errorf("%d keys are left, want 19", got)
+	}
+}
+
+// The limit is below its minimum share, but the largest limit has only exhausted keys.
+func TestOwnKeyGoesIfNoLimitCanYield(t *testing.T) {
+	tab := New(Config{MaxKeys: 100})
+	quota, l := define(t, tab, "quota", slowRate), define(t, tab, "x", fastRate)
+	takeKeys(tab, quota, 0, 99, 100)
+	takeKeys(tab, l, 0, 2, 1)
+	if got := tab.Stats(); got.Evicted != 1 || got.Overflowed != 0 || keysOf(quota) != 99 {
+		t.Errorf("got %+v, and %d keys of the quota", got, keysOf(quota))
+	}
+}
+
+// skewed is a table of four shards, in which a test chooses the shard of each key.
+type skewed struct {
+	*Table
+	l *Limit
+}
+
+func newSkewed(t *testing.T) skewed {
+	tab := New(Config{MaxKeys: 4 * keysPerShard})
+	return skewed{tab, define(t, tab, "x", def(1, second, 10))}
+}
+
+func inShard(shard, key int) uint64 { return uint64(shard)<<62 | mix(key)>>2 }
+
+// fill takes n events at time 0 of the keys [from, to) of a shard.
+func (s skewed) fill(l *Limit, shard, from, to int, n int64) {
+	for key := from; key < to; key++ {
+		s.Take(l, inShard(shard, key), 0, n)
+	}
+}
+
+func (s skewed) sizes() (sizes [4]int32) {
+	for i := range sizes {
+		sizes[i] = s.shards[i].used
+	}
+	return sizes
+}
+
+func TestRebalanceDrainsLargeShardsInTurn(t *testing.T) {
+	s := newSkewed(t)
+	s.fill(s.l, 0, 0, 996, 1)
+	s.fill(s.l, 1, 0, 1800, 1)
+	s.fill(s.l, 2, 0, 1300, 1)
+	groups := len(s.shards[1].groups)
+	s.fill(s.l, 3, 0, 1000, 1) // it stops gaining entries at 7/8 of the average
+	if got, want := s.sizes(), [4]int32{996, 1024, 1180, 896}; got != want {
+		t.Errorf("the shards have %v entries, want %v", got, want)
+	}
+	if len(s.shards[1].groups) >= groups {
+		t.Error("the drained shard has kept its memory")
+	}
+	check(t, s.Table)
+}
+
+// Shard 3 has one key and needs another entry. Shards 0 and 1 have all others.
+func TestRebalanceEvictsTheLighterKey(t *testing.T) {
+	for name, c := range map[string]struct {
+		own, others   int64 // events
+		now, nowThere int64
+		gains         bool
+		evicted       int64
+	}{
+		"lighter there":   {own: 5, others: 3, gains: true, evicted: 1},
+		"lighter here":    {own: 2, others: 3, evicted: 1},
+		"exhausted there": {own: 5, others: 10, evicted: 1},
+		"all exhausted":   {own: 10, others: 10},
+		"all idle":        {own: 1, others: 1, now: 20 * second},
+		"idle there":      {own: 2, others: 3, nowThere: 20 * second, gains: true},
+	} {
+		s := newSkewed(t)
+		s.fill(s.l, 0, 0, 2048, c.others)
+		s.fill(s.l, 1, 0, 2047, c.others)
+		s.fill(s.l, 3, 0, 1, c.own)
+		s.Peek(s.l, inShard(0, 0), c.nowThere, 0)
+		s.Take(s.l, inShard(3, 1), c.now, 1)
+		if gains := s.sizes()[0] < 2048; gains != c.gains || s.Stats().Evicted != c.evicted {
+			t.Errorf("%s: the shards have %v entries: %+v", name, s.sizes(), s.Stats())
+		}
+		check(t, s.Table)
+	}
+}
+
+func TestRebalanceSparesCustomersOfOtherLimits(t *testing.T) {
+	for otherUsed, want := range map[int64]int{1: 3947, 2: 3948} {
+		s := newSkewed(t)
+		other := define(t, s.Table, "other", def(1, second, 10))
+		s.fill(other, 0, 0, 1900, otherUsed)
+		s.fill(s.l, 0, 0, 147, 3)
+		s.fill(other, 1, 0, 2048, otherUsed)
+		s.fill(s.l, 3, 0, 2, 4)
+		if got := keysOf(other); got != want || s.sizes()[3] != 2 {
+			t.Errorf("%d used: the other limit has %d keys, want %d; shards %v", otherUsed, got, want, s.sizes())
+		}
+	}
+}
+
+func TestRebalanceDropsTheVictimsCachedDenial(t *testing.T) {
+	s := newSkewed(t)
+	s.fill(s.l, 0, 0, 1, 1)
+	s.fill(s.l, 0, 1, 2048, 10)
+	s.fill(s.l, 1, 0, 2048, 10)
+	for range 2 * denyStreak {
+		s.fill(s.l, 0, 0, 1, 10)
+	}
+	s.fill(s.l, 3, 0, 1, 1)
+	if got := s.Take(s.l, inShard(0, 0), 0, 10); !got.OK {
+		t.Errorf("the evicted key is still denied: %+v", got)
+	}
+}

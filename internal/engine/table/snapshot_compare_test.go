@@ -2,6 +2,7 @@ package table
 
 import (
 	"math"
+	"slices"
 	"testing"
 
 	"github.com/stint-go/stint/window"
@@ -110,6 +111,8 @@ func TestCompareLogs(t *testing.T) {
 		"compacted, strict":        {logOf(20_000, 1000), true, strict, true, false},
 		"beyond compaction":        {logOf(30_000, 1000), true, lenient, true, false},
 		"compacted, but one fewer": {logOf(0, 999), true, lenient, false, true},
+		"compacted, but one more":  {logOf(0, 1001), true, lenient, true, false},
+		"later but fewer, strict":  {logOf(1000, 1), false, strict, false, true},
 	} {
 		if got := compareLogs(v, c.theirs, ours, 100*second, c.compacted, c.tol); got.Higher != c.higher || got.Lower != c.lower {
 			t.Errorf("%s: got %+v", name, got)
@@ -155,5 +158,105 @@ func TestMeasure(t *testing.T) {
 		if len(got) != 1 || got[0] != want {
 			t.Errorf("%s: got %d, want %d", name, got, want)
 		}
+	}
+}
+
+// measured returns the numbers that Measure emits, in steps of a second.
+func measured(tab *Table, now int64) (values []uint32) {
+	tab.Measure(now, 0, math.MaxUint64, Tolerance{Delay: MeasureSteps * second}, func(_ *Limit, _ *Def, _ uint64, value uint32) {
+		values = append(values, value)
+	})
+	return values
+}
+
+func TestMeasureLeavesOutIncomparableKeys(t *testing.T) {
+	local := fastRate
+	local.Shared = false
+	tab := New(Config{MaxKeys: 100})
+	tab.Take(define(t, tab, "local", local), 1, 0, 5)
+	charge(tab, learn(t, tab, 5, Def{Shared: true}), 1, 0, 5, 0, 0)
+	shared := define(t, tab, "shared", fastRate)
+	charge(tab, shared, shared.overflow, 0, 5, 0, 0)
+	tab.Take(shared, 1, 0, 7)
+	if got := measured(tab, 0); !slices.Equal(got, []uint32{7}) {
+		t.Errorf("got %v, want only the shared key's 7", got)
+	}
+}
+
+func TestMeasureAndCompareFollowARedefinition(t *testing.T) {
+	redefined := func() *oneKey {
+		k := newOneKey(t, slowRate)
+		k.take(50)
+		k.setBase(fastRate)
+		k.tab.Peek(k.l, 2, 10*second, 0) // another caller has read a later clock
+		return k
+	}
+	if got := measured(redefined().tab, 0); !slices.Equal(got, []uint32{40}) {
+		t.Errorf("Measure emitted %v, want 40", got)
+	}
+	k := redefined()
+	if got := k.tab.Compare(k.l, 0, Other{Saved: &Saved{Hash: 1, At: 50 * second}, As: &fastRate}, Tolerance{}); got != (Difference{}) {
+		t.Errorf("Compare = %+v, want no difference", got)
+	}
+}
+
+func TestCompareIgnoresExpiredUsage(t *testing.T) {
+	for name, d := range kinds(10, 10*second) {
+		k := newOneKey(t, d)
+		k.take(4)
+		var want Difference
+		if name == "sliding" { // its previous window still counts
+			want = Difference{Lower: true, Events: 4}
+		}
+		if got := k.tab.Compare(k.l, 15*second, k.tab.Nothing(k.l, 1, 15*second), Tolerance{}); got != want {
+			t.Errorf("%s: got %+v, want %+v", name, got, want)
+		}
+	}
+}
+
+func TestCompareWithoutARateOnOneSide(t *testing.T) {
+	for name, c := range map[string]struct{ ours, theirs Def }{
+		"undefined here":  {Def{}, slowRate},
+		"blocked on both": {blocking, blocking},
+	} {
+		k := newOneKey(t, c.ours)
+		other := Other{Saved: &Saved{Hash: 1, At: hour, Log: logOf(1000, 1)}, As: &c.theirs}
+		if got := k.tab.Compare(k.l, 0, other, Tolerance{}); got != (Difference{}) {
+			t.Errorf("%s: got %+v, want no difference", name, got)
+		}
+	}
+}
+
+// Both nodes have 200 events, which the other node dates 20 s later.
+func TestCompareAllowsForCompaction(t *testing.T) {
+	for name, c := range map[string]struct {
+		capacity     int64
+		ours, theirs window.Log
+		higher       bool
+	}{
+		"several records here":  {window.MaxEvents, logOf(0, 100, 1000, 100), logOf(20_000, 200), false},
+		"several records there": {window.MaxEvents, logOf(0, 200), logOf(19_000, 100, 20_000, 100), false},
+		"one record each":       {window.MaxEvents, logOf(0, 200), logOf(20_000, 200), true},
+		"too small to compact":  {window.MaxEvents - 1, logOf(0, 100, 1000, 100), logOf(20_000, 200), true},
+	} {
+		d := logging(c.capacity, hour)
+		k := newOneKey(t, d).at(100)
+		k.tab.Restore(k.l, k.now, &Saved{Hash: 1, Log: c.ours})
+		got := k.tab.Compare(k.l, k.now, Other{Saved: &Saved{Hash: 1, Log: c.theirs}, As: &d}, Tolerance{Age: 1})
+		if got.Higher != c.higher || got.Lower {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
+func TestPeakRate(t *testing.T) {
+	k := newOneKey(t, fixed(5, second))
+	k.setBase(fastRate)
+	if got := k.l.PeakRate(0); got != 5 {
+		t.Errorf("got %v, want the earlier definition's 5", got)
+	}
+	k.override(fixed(8, second))
+	if got := k.l.PeakRate(0); got != 8 {
+		t.Errorf("got %v, want the override's 8", got)
 	}
 }
