@@ -115,3 +115,78 @@ func TestSkippedChunkAdvancesAlone(t *testing.T) {
 		t.Errorf("the merged chunk is at %d and another at %d, want 7 and 5", merged, other)
 	}
 }
+
+// The donor is ahead only by log records without usage, which numbers alone do not show.
+func TestPlanMergeNeedsTwoProvenances(t *testing.T) {
+	for name, c := range map[string]struct {
+		repairs, imported bool
+		want              mergeMode
+	}{
+		"both repair":        {true, false, mergeSkip},
+		"the donor does not": {true, true, mergeMax},
+		"this node does not": {false, false, mergeMax},
+	} {
+		g := joiningWithFile()
+		g.cfg.Repairs = c.repairs
+		theirs := donorWith(g, map[uint64]seqSet{3: {applied: 4}})
+		theirs.imported = c.imported
+		if got := g.planMerge(0, 0, theirs, true); got != c.want {
+			t.Errorf("%s: mode %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestFactsFromNumbers(t *testing.T) {
+	number := func(origin uint64, kind uint8, n uint64) originSeq { return originSeq{origin, seqNum{kind, n}, 0} }
+	for name, c := range map[string]struct {
+		ours, donor originSeq
+		want        mergeFacts
+	}{
+		"own log":               {number(1, seqKnown, 5), number(1, seqKnown, 7), mergeFacts{}},
+		"nothing applied":       {number(3, seqKnown, 0), originSeq{}, mergeFacts{}},
+		"maybe something":       {number(3, seqUncertain, 0), originSeq{}, mergeFacts{localIrreplaceable: true}},
+		"replayed":              {number(2, seqKnown, 5), number(2, seqKnown, 3), mergeFacts{}},
+		"no number to start at": {number(2, seqKnown, 5), number(2, seqUncertain, 0), mergeFacts{localIrreplaceable: true}},
+	} {
+		g := joiningWithFile()
+		g.sources[2] = &source{retaining: true}
+		g.Up(0, 2, "")
+		g.join.vectors[0] = map[uint64]originSeq{c.ours.origin: c.ours}
+		if got := g.factsFromNumbers(0, []originSeq{c.donor}, false); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+func TestCutOffIgnoresOwnAndAncientUsage(t *testing.T) {
+	g := joiningWithFile()
+	ours := coverage{origins: map[uint64]seqSet{1: {applied: 5, lastUsage: 5}, 2: {applied: 5, lastUsage: 5, silent: g.cfg.MaxMemory + 1}}}
+	if g.cutOff(coverage{}, ours) {
+		t.Error("the donor counts as cut off")
+	}
+}
+
+func TestReplacedChunkHasTheDonorsGaps(t *testing.T) {
+	g, gaps := joiningWithFile(), []span{{1, 3}}
+	g.recordMerge(0, 0, donorWith(g, map[uint64]seqSet{2: {applied: 7, lastUsage: 7, missing: gaps}}), mergeReplace)
+	if got := g.repair.coverage(0, 0).origins[2]; !reflect.DeepEqual(got.missing, gaps) || got.lastUsage != 7 {
+		t.Errorf("got %+v, want the donor's coverage", got)
+	}
+}
+
+func TestMergeKeepsTheShorterSilence(t *testing.T) {
+	ours := coverage{origins: map[uint64]seqSet{2: {silent: 5}, 3: {silent: 5}}}
+	ours.absorb(coverage{origins: map[uint64]seqSet{2: {silent: 1}, 3: {silent: 9}}}, mergeMax)
+	if ours.origins[2].silent != 1 || ours.origins[3].silent != 5 {
+		t.Errorf("got %+v, want silences of 1 and 5", ours.origins)
+	}
+}
+
+func TestMergeWithoutRepairGoesByNumbers(t *testing.T) {
+	g := joiningWithFile()
+	g.cfg.Repairs = false
+	g.recordMerge(0, 0, donorWith(g, map[uint64]seqSet{3: {applied: 4, lastUsage: 4}}), mergeMax)
+	if got, want := g.Vector(0, 0)[1:], []Known{{2, 5, true, 0}, {3, 4, true, 0}}; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}

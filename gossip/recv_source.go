@@ -332,7 +332,9 @@ func (g *Ledger) handleStart(now int64, h header, s *source, f *frame) {
 		g.reply(h, &held{Parts: len(s.parts.bodies), Echo: f.sent})
 		return
 	}
-	g.repair.noteSkipped(now, h.origin, s, 0, m.IdleFrom-1, m.Numbers...) // 0 wraps around
+	// IdleFrom is 0 if the origin omits it. The subtraction then wraps around, so that every skipped
+	// log record counts as usage.
+	g.repair.noteSkipped(now, h.origin, s, 0, m.IdleFrom-1, m.Numbers...)
 	g.countLost(now, h.origin, s, s.applied.begin(m.Numbers, g.cfg.Joins))
 	s.cursor, s.started, s.parts = s.applied.lowest(), true, reassembly{}
 	s.markStarted(now)

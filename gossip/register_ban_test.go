@@ -1,6 +1,9 @@
 package gossip
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 func TestBanFactsStep(t *testing.T) {
 	for _, c := range []struct {
@@ -113,5 +116,105 @@ func TestNextStartCarriesArchivedRemoval(t *testing.T) {
 		if got := len(g.currentStart(0).parts[0].records); got != int(hash)+1 {
 			t.Errorf("START has %d removals, want %d", got, hash+1)
 		}
+	}
+}
+
+// withBanArchive returns a node that remembers three ended bans.
+func withBanArchive() *Ledger {
+	return New(Config{Incarnation: 1, MaxRecords: 30, MaxMemory: 2 * banNow, Memory: func() int64 { return 0 }})
+}
+
+func banHashes(g *Ledger) (hashes []uint64) {
+	for _, r := range g.Records(RecordBan) {
+		hashes = append(hashes, r.Hash)
+	}
+	return hashes
+}
+
+func TestArchiveForgetsTheBansThatEndedFirst(t *testing.T) {
+	g := withBanArchive()
+	g.PutBan(banNow, banWall, Record{Kind: RecordBan, Hash: 9, Open: true, Until: 9 * banNow})
+	for _, step := range []struct {
+		name          string
+		hash, version uint64
+		ended         int64
+		want          []uint64
+	}{
+		{"first", 1, banWall, 1, []uint64{1, 9}},
+		{"second", 2, banWall, 2, []uint64{1, 2, 9}},
+		{"newer version of the first", 1, banWall + 1, 5, []uint64{1, 2, 9}},
+		{"older version of the first", 1, banWall - 1, 0, []uint64{1, 2, 9}},
+		{"third", 3, banWall, 3, []uint64{1, 2, 3, 9}},
+		{"one too many", 4, banWall, 4, []uint64{1, 3, 4, 9}},
+	} {
+		g.Restore(banNow, Record{Kind: RecordBan, Hash: step.hash, Version: step.version, Until: step.ended, Label: "key"})
+		if got := banHashes(g); !slices.Equal(got, step.want) {
+			t.Fatalf("%s: got %v, want %v", step.name, got, step.want)
+		}
+	}
+	if first := g.Records(RecordBan)[0]; first.Version != banWall+1 || first.Label != "" {
+		t.Errorf("got %+v, want the newest version without its label", first)
+	}
+	if !g.Restore(banNow, Record{Kind: RecordBan, Hash: 3, Version: banWall + 1, Open: true, Until: 9 * banNow}) {
+		t.Error("a ban that is newer than the archived one was refused")
+	}
+	g.expireRecords(2*banNow + 5)
+	if got := banHashes(g); !slices.Equal(got, []uint64{1, 3, 9}) {
+		t.Errorf("got %v after MaxMemory, want 1, 3 and 9", got)
+	}
+}
+
+func TestOldRemovalIsKeptAfterARestart(t *testing.T) {
+	g := withBanArchive()
+	g.Recall(0, Record{Kind: RecordBan, Version: banWall, Until: -3 * banNow}, -3*banNow)
+	g.expireRecords(g.cfg.PartitionMemory)
+	kept := len(banHashes(g))
+	g.expireRecords(g.cfg.PartitionMemory + 1)
+	if left := len(banHashes(g)); kept != 1 || left != 0 {
+		t.Errorf("%d bans until PartitionMemory and %d afterwards, want 1 and 0", kept, left)
+	}
+}
+
+func TestOnlyOperatorsBansAreArchived(t *testing.T) {
+	g := withBanArchive()
+	g.PutAutomaticBan(0, banWall, Record{Kind: RecordBan, Open: true})
+	g.Restore(0, Record{Kind: RecordHold, Version: maxVersion})
+	g.expireRecords(banNow)
+	if got := g.Records(RecordBan); len(got) != 0 {
+		t.Errorf("archived %+v", got)
+	}
+	if g.PutBan(banNow, banWall, numberedHold(1)) {
+		t.Error("PutBan accepted a hold")
+	}
+}
+
+func TestRemovalLiftsABanInACrowdedRegister(t *testing.T) {
+	g, ban := New(Config{Incarnation: 1, MaxRecords: 10}), Record{Kind: RecordBan, Open: true, Until: banNow}
+	g.PutBan(0, banWall, ban)
+	g.PutBan(0, banWall, Record{Kind: RecordBan})
+	if r, _ := g.Record(ban.Key()); r.Open || g.Head() != 2 {
+		t.Errorf("got %+v and %d log records, want the removal stored and logged", r, g.Head())
+	}
+}
+
+func TestOldRemovalDoesNotLiftACounterBan(t *testing.T) {
+	g, ban := withBanArchive(), Record{Kind: RecordBan, Open: true, Until: 2 * banNow}
+	g.Put(banNow, ban)
+	g.Restore(banNow, Record{Kind: RecordBan, Version: banWall})
+	if r, _ := g.Record(ban.Key()); !r.Open {
+		t.Errorf("got %+v, want the ban", r)
+	}
+}
+
+func TestAutomaticBansAtTheirBound(t *testing.T) {
+	g := New(Config{Incarnation: 1, MaxRecords: 2})
+	manual := Record{Kind: RecordBan, Hash: 1, Open: true, Until: 2 * banNow}
+	g.PutBan(0, banWall, manual)
+	g.PutAutomaticBan(0, banWall, Record{Kind: RecordBan, Open: true})
+	if g.PutAutomaticBan(0, banWall, manual) {
+		t.Error("replacing an operator's ban exceeded the bound")
+	}
+	if !g.PutAutomaticBan(banNow, banWall, manual) {
+		t.Error("an expired ban still counts towards the bound")
 	}
 }

@@ -1,6 +1,9 @@
 package gossip
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 const settledAt = 10_000 * ms
 
@@ -135,5 +138,200 @@ func TestAdoptedHoldsAreRetiredPerChunk(t *testing.T) {
 	}
 	if g.Restore(0, inOther) {
 		t.Error("a retired hold was accepted")
+	}
+}
+
+func TestWhatPausesRetirement(t *testing.T) {
+	comparing := func(whole bool) func(*Ledger) {
+		return func(g *Ledger) {
+			g.repair.exchange = &exchange{}
+			g.repair.exchange.request.Whole = whole
+		}
+	}
+	const now = 2 * settledAt
+	for name, c := range map[string]struct {
+		change func(*Ledger)
+		paused bool
+	}{
+		"joining":           {func(g *Ledger) { g.join = newJoin(0) }, true},
+		"copying chunks":    {comparing(true), true},
+		"comparing samples": {comparing(false), false},
+		"current peer":      {func(g *Ledger) { g.sources[2] = &source{} }, false},
+		"old peer, dead":    {func(g *Ledger) { g.sources[2], g.links[0].longDead = &source{keepsHolds: true}, true }, false},
+		"just ran":          {func(g *Ledger) { g.Retire(now - 1) }, true},
+		"just ran, crowded": {func(g *Ledger) { g.Retire(now - 1); g.cfg.MaxRecords = 1 }, false},
+	} {
+		g := withSettledHolds(0)
+		c.change(g)
+		for serial := range uint64(2) {
+			g.Restore(settledAt, numberedHold(serial))
+		}
+		if keys := g.Retire(now); (len(keys) == 0) != c.paused {
+			t.Errorf("%s: retired %d holds", name, len(keys))
+		}
+	}
+}
+
+// A relayed hold needs no acknowledgement until this node logs it, so it does not wait for others.
+func TestDeliveredHoldOvertakesUndelivered(t *testing.T) {
+	g := withSettledHolds(1)
+	delivered := numberedHold(1)
+	g.Restore(settledAt, delivered)
+	g.Put(settledAt, numberedHold(2))
+	if keys := g.Retire(2 * settledAt); !slices.Equal(keys, []RecordKey{delivered.Key()}) {
+		t.Errorf("retired %+v, want the second hold", keys)
+	}
+}
+
+func TestHoldDeliveredInTheQueueIsNotFolded(t *testing.T) {
+	g := withSettledHolds(foldAfter + 1)
+	g.Retire(2 * settledAt)
+	second := numberedHold(1)
+	second.Version, second.Writer = 1000, 1
+	g.Restore(2*settledAt, second) // a newer version, which the log does not refer to
+	g.Put(settledAt, numberedHold(100))
+	g.Put(settledAt, numberedHold(101))
+	keys := g.Retire(3 * settledAt)
+	if own, _ := g.ownSince(0, 0, 5); len(keys) != 2 || len(own) != 1 || own[0].N != 7 {
+		t.Errorf("retired %d holds and logged %+v, want 2 and the cost of the first", len(keys), own)
+	}
+}
+
+func TestPeerThatAcknowledgedDoesNotPinAHold(t *testing.T) {
+	g, hold := withSettledHolds(1), numberedHold(0)
+	g.links[0].sent, g.links[0].cursor = 1, 1
+	if g.laggingPeerMayKnow(g.register.known[hold.Key()]) {
+		t.Error("the peer counts as lagging")
+	}
+}
+
+func TestFoldChangesWhatIsSent(t *testing.T) {
+	for _, cost := range []int64{0, 7} {
+		g, hold := withSettledHolds(0), numberedHold(1)
+		hold.N = cost
+		g.Put(settledAt, hold)
+		s := g.log.segments[0]
+		g.encoded(s)
+		g.fold(g.register.known[hold.Key()])
+		if g.log.bytes != s.size() {
+			t.Errorf("cost %d: the log counts %d bytes and has %d", cost, g.log.bytes, s.size())
+		}
+		var sent []Entry
+		_, err := decodeBody(g.encoded(s)[0], func(e Entry) { sent = append(sent, e) })
+		if err != nil || len(sent) != int(min(cost, 1)) || s.len() != len(sent) || cost > 0 && sent[0].N != cost {
+			t.Errorf("cost %d: sends %+v of %d deltas, error %v", cost, sent, s.len(), err)
+		}
+	}
+}
+
+func TestOpenHoldIsNotAnotherHoldsHalf(t *testing.T) {
+	g, open := New(Config{Incarnation: 1, KeepSettled: 1}), numberedHold(1)
+	open.ID, open.Open = open.ExcessKey().ID, true
+	for _, r := range []Record{open, numberedHold(1), numberedHold(2)} {
+		g.Put(settledAt, r)
+	}
+	g.Retire(settledAt)
+	if _, ok := g.Record(open.Key()); !ok {
+		t.Error("the open hold was retired")
+	}
+}
+
+func TestSettledUntil(t *testing.T) {
+	g, hold := withSettledHolds(0), Record{Until: 5}
+	if got := g.SettledUntil(10, &hold, 20); got != 30 {
+		t.Errorf("got %d, want 30", got)
+	}
+	g.sources[2] = &source{keepsHolds: true}
+	if got := g.SettledUntil(10, &hold, 20); got != 5 {
+		t.Errorf("got %d with a peer that keeps holds, want 5", got)
+	}
+}
+
+func TestAdoptRetired(t *testing.T) {
+	const now = 2 * settledAt
+	holdIn := func(chunk int, serial uint64) Record {
+		r := numberedHold(serial)
+		r.Hash, _ = Range(chunk, chunk+1)
+		return r
+	}
+	forgotten, given, ours := holdIn(1, 1), holdIn(1, 2), holdIn(1, 9)
+	ban := Record{Kind: RecordBan, Hash: ours.Hash, Open: true}
+	for _, exact := range []bool{true, false} {
+		g := New(Config{Incarnation: 1})
+		g.addRetired(now, serialSet{ours.serials()})
+		for _, r := range []Record{forgotten, given, holdIn(0, 3), holdIn(2, 4), holdIn(1, 6), ban} {
+			g.Put(now, r)
+		}
+		c := &Chunk{From: 1, To: 2, Exact: exact, Holds: []Held{{Record: given}}}
+		g.adoptRetired(now, c, serialSet{{0, 0, 0, now}, {1, 1, 4, now}})
+		if _, kept := g.Record(forgotten.Key()); kept || !slices.Equal(c.Retired, []RecordKey{forgotten.Key()}) {
+			t.Errorf("exact %t: retired %+v, kept %t; want only the hold that the donor has retired in this chunk", exact, c.Retired, kept)
+		}
+		g.Retire(now + g.cfg.PartitionMemory)
+		if !g.Retired(1, forgotten.ID) || !g.alreadyCounted(&forgotten) || g.alreadyCounted(&ban) {
+			t.Errorf("exact %t: the donor's holds, and no ban, must count as retired", exact)
+		}
+		if counted := g.alreadyCounted(&ours); counted == exact {
+			t.Errorf("exact %t: the hold that only this node retired is in the rows: %t", exact, counted)
+		}
+	}
+}
+
+func TestRetiredRangesSurviveARestart(t *testing.T) {
+	g, next := New(Config{Incarnation: 1}), New(Config{Incarnation: 2})
+	g.addRetired(0, serialSet{{1, 2, 4, 7}})
+	for _, r := range g.RetiredRanges() {
+		next.Restore(0, r)
+	}
+	for serial := range uint64(6) {
+		id := serial << SerialShift
+		if got := next.Retired(1, id); got != (serial >= 2 && serial <= 4) || next.Retired(2, id) {
+			t.Errorf("serial %d: retired %t, and for another maker %t", serial, got, next.Retired(2, id))
+		}
+	}
+	next.Retire(7 + next.register.ttl)
+	kept := len(next.RetiredRanges())
+	next.Retire(7 + next.register.ttl + retireInterval)
+	if left := len(next.RetiredRanges()); kept != 1 || left != 0 {
+		t.Errorf("%d ranges while their holds are accepted and %d afterwards, want 1 and 0", kept, left)
+	}
+}
+
+func TestExpiredHoldsKeepJoiningTheirRange(t *testing.T) {
+	g := New(Config{Incarnation: 1, MaxRecords: 1})
+	g.addRetired(0, serialSet{{1, 0, 0, 0}})
+	for serial := uint64(1); serial <= 3; serial++ {
+		hold := numberedHold(serial)
+		g.retireExpired(&hold)
+		g.Retire(int64(serial) * retireInterval)
+	}
+	if got := g.retiredIn(0, Chunks); !slices.Equal(got, serialSet{{1, 0, 3, 0}}) {
+		t.Errorf("got %v, want one range up to 3", got)
+	}
+}
+
+func TestOnlyTheNewestOfTooManyRangesAreAdopted(t *testing.T) {
+	g := New(Config{Incarnation: 1, MaxRecords: 1})
+	donor := serialSet{{1, 1, 1, 5}, {1, 3, 3, 9}, {1, 5, 5, 7}}
+	given := slices.Clone(donor)
+	g.extendRetired(0, &Chunk{To: 1}, given)
+	if got := g.retiredIn(0, 1); !slices.Equal(got, donor[1:2]) || !slices.Equal(given, donor) {
+		t.Errorf("adopted %v and left %v, want %v and the donor's set unchanged", got, given, donor[1:2])
+	}
+}
+
+func TestSerialSetUnion(t *testing.T) {
+	for name, c := range map[string]struct{ set, more, want serialSet }{
+		"fills a gap":   {serialSet{{1, 1, 2, 5}, {1, 4, 6, 3}}, serialSet{{1, 3, 3, 9}}, serialSet{{1, 1, 6, 9}}},
+		"inside":        {serialSet{{1, 1, 6, 9}}, serialSet{{1, 3, 3, 5}}, serialSet{{1, 1, 6, 9}}},
+		"another maker": {serialSet{{1, 1, 2, 0}}, serialSet{{2, 3, 3, 0}}, serialSet{{1, 1, 2, 0}, {2, 3, 3, 0}}},
+		"interleaved": {
+			serialSet{{1, 3, 3, 0}, {1, 7, 7, 0}}, serialSet{{1, 5, 5, 0}, {1, 1, 1, 0}},
+			serialSet{{1, 1, 1, 0}, {1, 3, 3, 0}, {1, 5, 5, 0}, {1, 7, 7, 0}},
+		},
+	} {
+		if got := c.set.union(c.more); !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
 	}
 }

@@ -1,0 +1,346 @@
+package gossip
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+)
+
+// receiver is node 1. The test plays origin 2 frame by frame, and its clock agrees with the node's.
+type receiver struct {
+	*Ledger
+	t   *testing.T
+	now int64
+}
+
+// newReceiver returns a ready node that knows origin 2 as a member.
+func newReceiver(t *testing.T, change ...func(*Config)) *receiver {
+	cfg := Config{Incarnation: 1, Joins: true, First: true, Repairs: true, Compose: addUp, Rand: func() uint64 { return 9 }}
+	for _, f := range change {
+		f(&cfg)
+	}
+	r := &receiver{New(cfg), t, 1000 * ms}
+	r.standalone = false
+	r.Up(r.now, 2, "")
+	return r
+}
+
+// startedReceiver returns a receiver whose session has started at the given numbers.
+func startedReceiver(t *testing.T, numbers ...uint64) *receiver {
+	r := newReceiver(t)
+	r.hello(hello{})
+	r.start(numbers...)
+	return r
+}
+
+func fromOrigin(kind uint8) header { return header{kind, 2, 1, 1, 9} }
+
+func (r *receiver) receive(frame []byte) Output {
+	r.t.Helper()
+	if err := r.Receive(r.now, 2, frame); err != nil {
+		r.t.Fatal(err)
+	}
+	return r.Output()
+}
+
+func (r *receiver) message(kind uint8, m message) Output {
+	return r.receive(encodeFrame(fromOrigin(kind), m))
+}
+
+func (r *receiver) hello(m hello) Output {
+	m.Version, m.Oldest, m.Repairs, m.Sent = Version, Oldest, true, r.now
+	return r.message(kindHello, &m)
+}
+
+func (r *receiver) start(numbers ...uint64) Output {
+	return r.message(kindStart, &start{Numbers: numbers, Parts: 1, Sent: r.now})
+}
+
+// batch delivers one part of the log records (from, to], with one event in the first chunk.
+func (r *receiver) batch(from, to uint64, part, parts int) Output {
+	body := encodeBody(&segment{first: r.now, last: r.now}, []Entry{{Limit: 1, Hash: uint64(part), N: 1, Start: r.now}}, nil, nil)
+	return r.receive(encodeBatch(fromOrigin(kindBatch), &batch{from, to, part, parts, r.now}, body))
+}
+
+// missing returns the origin's log records that repair knows a chunk to lack.
+func (r *receiver) missing(chunk int) []span {
+	return r.repair.coverage(r.now, chunk).origins[2].missing
+}
+
+// replies returns the kinds of the frames in out, and its last ACK without the times.
+func replies(out Output) (kinds []uint8, last ack) {
+	for _, sent := range out.Frames {
+		f := packet{data: sent.Bytes()}.frame()
+		kinds = append(kinds, f.header.kind)
+		if f.ack != nil {
+			last = ack{Number: f.ack.Number, Parts: f.ack.Parts, Gap: f.ack.Gap}
+		}
+	}
+	return kinds, last
+}
+
+func TestBatchesOutOfTurn(t *testing.T) {
+	r := startedReceiver(t, 0)
+	for _, step := range []struct {
+		name        string
+		from, to    uint64
+		part, parts int
+		want        ack
+		deltas      int
+		lost        uint64
+		caughtUp    bool
+	}{
+		{"first part", 0, 2, 0, 3, ack{Parts: 1}, 0, 0, false},
+		{"repeated part", 0, 2, 0, 3, ack{Parts: 1}, 0, 0, false},
+		{"early part", 0, 2, 2, 3, ack{Parts: 1, Gap: true}, 0, 0, false},
+		{"part of a longer batch", 0, 3, 1, 3, ack{Gap: true}, 0, 0, false},
+		{"first of two parts", 0, 3, 0, 2, ack{Parts: 1}, 0, 0, false},
+		{"last part", 0, 3, 1, 2, ack{Number: 3}, 2, 0, true},
+		{"latest batch again", 0, 3, 0, 2, ack{Number: 3}, 0, 0, true},
+		{"older batch", 0, 2, 0, 1, ack{Number: 3}, 0, 0, false},
+		{"early batch", 4, 5, 0, 1, ack{Number: 3, Gap: true}, 0, 0, false},
+		{"overlapping batch", 2, 5, 0, 1, ack{Number: 5}, 0, 2, false},
+	} {
+		r.now += ms
+		out := r.batch(step.from, step.to, step.part, step.parts)
+		kinds, got := replies(out)
+		at, _ := r.CaughtUp(2)
+		if len(kinds) != 1 || got != step.want || len(out.Charges) != step.deltas || r.Lost() != step.lost || (at == r.now) != step.caughtUp {
+			t.Fatalf("%+v: got frames %v, %+v, %d deltas, %d lost, caught up at %d", step, kinds, got, len(out.Charges), r.Lost(), at)
+		}
+	}
+	if got := r.missing(0); !slices.Equal(got, []span{{3, 5}}) {
+		t.Errorf("repair looks for %v, want the skipped log records", got)
+	}
+}
+
+func TestBatchBeforeStartIsIgnored(t *testing.T) {
+	r := newReceiver(t)
+	r.hello(hello{})
+	if out := r.batch(0, 1, 0, 1); len(out.Charges)+len(out.Frames) != 0 {
+		t.Errorf("got %+v, want no output", out)
+	}
+}
+
+func TestChunkInsideABatchLosesTheRest(t *testing.T) {
+	numbers := make([]uint64, Chunks)
+	numbers[0] = 1
+	r := newReceiver(t)
+	r.Know(r.now, 1, 0, 1, []Known{{Origin: 2, Number: 1}})
+	r.hello(hello{})
+	r.start(numbers...)
+	out := r.batch(0, 3, 0, 1)
+	if len(out.Charges) != 0 || r.Lost() != 2 || !slices.Equal(r.missing(0), []span{{1, 3}}) || r.missing(1) != nil {
+		t.Errorf("got %d deltas, %d lost, gaps %v and %v; want (1, 3] lost in the first chunk only", len(out.Charges), r.Lost(), r.missing(0), r.missing(1))
+	}
+}
+
+func TestOnlySmallBatchesWaitForTheirAck(t *testing.T) {
+	r := startedReceiver(t, 0)
+	r.batch(0, 1, 0, 1)
+	if out := r.batch(1, 2, 0, 1); len(out.Frames) != 0 {
+		t.Error("a small batch was acknowledged right after the previous one")
+	}
+	r.batch(2, 3, 0, 2)
+	if _, got := replies(r.batch(2, 3, 1, 2)); got.Number != 3 {
+		t.Errorf("got %+v for a batch in parts, want number 3", got)
+	}
+	entries := make([]Entry, 1<<14)
+	for i := range entries {
+		entries[i] = Entry{Limit: 1, Hash: mix(1, uint64(i)), N: 1}
+	}
+	large := encodeBatch(fromOrigin(kindBatch), &batch{3, 4, 0, 1, r.now}, encodeBody(&segment{}, entries, nil, nil))
+	if _, got := replies(r.receive(large)); got.Number != 4 {
+		t.Errorf("got %+v for a large batch, want number 4", got)
+	}
+}
+
+func TestBufferedPartsOfTwoOrigins(t *testing.T) {
+	for name, c := range map[string]struct {
+		other, parts int // bytes buffered for another origin, and parts of this one's batch
+		accepted     bool
+	}{
+		"within the bound":      {500, 2, true},
+		"over the bound":        {1000, 2, false},
+		"nothing to buffer":     {1000, 1, true},
+		"the other has nothing": {0, 2, true},
+	} {
+		r := startedReceiver(t, 0)
+		r.cfg.MaxGathered = 1000
+		r.sources[3] = &source{started: true, parts: reassembly{bytes: c.other}}
+		if accepted := len(r.batch(0, 1, 0, c.parts).Frames) > 0; accepted != c.accepted {
+			t.Errorf("%s: accepted %t", name, accepted)
+		}
+	}
+}
+
+func TestOversizedBatchIsAnError(t *testing.T) {
+	r := startedReceiver(t, 0)
+	r.batch(0, 1, 0, 3)
+	r.sources[2].parts.bytes = maxReassemblyBytes
+	if r.Receive(r.now, 2, encodeBatch(fromOrigin(kindBatch), &batch{0, 1, 1, 3, r.now}, []byte{0})) == nil {
+		t.Error("a part beyond the reassembly limit was buffered")
+	}
+}
+
+func TestMalformedBatchIsNotRetained(t *testing.T) {
+	r := startedReceiver(t, 0)
+	if r.Receive(r.now, 2, encodeBatch(fromOrigin(kindBatch), &batch{0, 1, 0, 1, r.now}, []byte{0})) == nil {
+		t.Fatal("got no error")
+	}
+	if slices.ContainsFunc(r.sources[2].parts.bodies, func(body []byte) bool { return body != nil }) {
+		t.Error("the caller's frame is still referenced")
+	}
+}
+
+func TestStartBeyondOurNumber(t *testing.T) {
+	r := startedReceiver(t, 0)
+	s := r.sources[2]
+	if at, _ := r.CaughtUp(2); at != r.now || !s.repair.probe {
+		t.Errorf("caught up at %d, comparison scheduled: %t; want both from the START", at, s.repair.probe)
+	}
+	r.Put(r.now, Record{Kind: RecordHold, Maker: 1, Open: true, Label: SlotsLabel(1), Until: 2 * banNow})
+	r.link(2).state = linkEstablished
+	r.now += 700 * ms
+	s.close()
+	out := r.start(4)
+	if r.Lost() != 4 || !slices.Equal(r.missing(0), []span{{0, 4}}) {
+		t.Errorf("lost %d, and repair looks for %v; want (0, 4]", r.Lost(), r.missing(0))
+	}
+	if !slices.Equal(out.Redial, []uint64{2}) {
+		t.Errorf("redials %v, want the origin: it may have released the slots", out.Redial)
+	}
+	if lag := r.Links(r.now)[0].LagMax; lag < 700*ms {
+		t.Errorf("lag %d, want the time since the last progress", lag)
+	}
+}
+
+func TestRepeatedStartIsOnlyAcknowledged(t *testing.T) {
+	r := startedReceiver(t, 0)
+	r.batch(0, 1, 0, 1)
+	if _, got := replies(r.start(0)); got != (ack{Number: 1}) {
+		t.Errorf("got %+v, want number 1", got)
+	}
+}
+
+func TestHelloFromReadyPeerStartsAJoin(t *testing.T) {
+	for _, peerJoins := range []bool{true, false} {
+		r := newReceiver(t)
+		r.standalone = true
+		r.hello(hello{Joining: peerJoins})
+		joining := r.Joining()
+		if started := len(r.start(0).Frames) > 0; joining == peerJoins || started == joining {
+			t.Errorf("peer is joining: %t; this node joins: %t, accepts START: %t", peerJoins, joining, started)
+		}
+	}
+}
+
+func TestHandshakesAreReported(t *testing.T) {
+	r := newReceiver(t, func(c *Config) { c.Notices = true })
+	if got := r.hello(hello{Notices: true}).Handshakes; len(got) != 1 || !got[0].Supported {
+		t.Errorf("got %+v after HELLO", got)
+	}
+	r.Open(r.now, 2)
+	reply := encodeFrame(header{kindWelcome, 1, 2, r.link(2).session, 5}, &welcome{Joining: true, Numbers: make([]seqNum, 1), Echo: r.now})
+	if got := r.receive(reply).Handshakes; len(got) != 1 || !got[0].Joining {
+		t.Errorf("got %+v after WELCOME", got)
+	}
+}
+
+func TestSessionEndsForIncompatibleOrigin(t *testing.T) {
+	r := startedReceiver(t, 0)
+	r.hello(hello{Seed: 8})
+	if out := r.batch(0, 1, 0, 1); len(out.Charges) != 0 {
+		t.Errorf("applied %+v", out.Charges)
+	}
+}
+
+func TestFramesFromNoPeerAreIgnored(t *testing.T) {
+	r := newReceiver(t)
+	greeting := &hello{Version: Version, Oldest: Oldest}
+	for from, frame := range map[uint64][]byte{
+		0: encodeFrame(header{kindHello, 0, 1, 1, 0}, greeting),
+		1: encodeFrame(header{kindHello, 1, 1, 1, 0}, greeting),
+		3: encodeFrame(header{kindAck, 1, 3, 1, 0}, &ack{}),
+	} {
+		if err := r.Receive(r.now, from, frame); err != nil || len(r.Output().Frames) != 0 || len(r.sources) != 0 {
+			t.Errorf("from %d: error %v, %d origins; want no effect", from, err, len(r.sources))
+		}
+	}
+}
+
+func TestOriginDeliversNothingAfterGoodbye(t *testing.T) {
+	r := startedReceiver(t, 0)
+	r.message(kindGoodbye, nil)
+	r.Up(r.now, 2, "") // membership lags behind
+	if r.delivering(r.now, 2) {
+		t.Error("the origin still counts as delivering its log")
+	}
+}
+
+func TestSessionMessagesReachTheirHandlers(t *testing.T) {
+	r := startedReceiver(t, 0)
+	demands := []Demand{{Origin: 2, Hash: 5, Denied: 3}}
+	if got := r.message(kindDemand, &demand{r.now, demands}).Demands; !reflect.DeepEqual(got, demands) {
+		t.Errorf("got demands %+v", got)
+	}
+	if got := r.message(kindOrder, &orderReports{r.now, []OrderReport{{Hash: 5, Definition: []byte{1}}}}).OrderReports; len(got) != 1 {
+		t.Errorf("got order reports %+v", got)
+	}
+	r.message(kindInvite, &invite{Chunks: 6, Sent: r.now})
+	if due := r.sources[2].repair.due; due != 6 {
+		t.Errorf("chunks %b are due, want those of the invitation", due)
+	}
+	r.join = newJoin(r.now)
+	r.join.donor, r.join.request = 2, 1
+	r.message(kindRefused, &refused{Request: 1, Joining: true, Sent: r.now})
+	if r.join.donor != 0 {
+		t.Error("a donor that is joining itself was kept")
+	}
+}
+
+func TestBypassPrecedesRepliesInANewSession(t *testing.T) {
+	r := startedReceiver(t, 0)
+	r.repair.announceBypass(3, &compare{}, 1)
+	r.Open(r.now, 2)
+	r.Output()
+	if got, _ := replies(r.batch(0, 1, 0, 1)); !slices.Equal(got, []uint8{kindBypass, kindAck}) {
+		t.Errorf("got kinds %v in our new session, want BYPASS and ACK", got)
+	}
+	again := encodeFrame(header{kindHello, 2, 1, 2, 0}, &hello{Version: Version, Oldest: Oldest, Sent: r.now})
+	if got, _ := replies(r.receive(again)); !slices.Equal(got, []uint8{kindBypass, kindWelcome}) {
+		t.Errorf("got kinds %v in the origin's new session, want BYPASS and WELCOME", got)
+	}
+}
+
+func TestClockOffsetFollowsTheOrigin(t *testing.T) {
+	const pause = 4096 * ms
+	wall, suspended := wallOffset{0, true}, wallOffset{pause, true}
+	for name, c := range map[string]struct {
+		started     bool
+		after, late int64 // when the frame arrives, and how far its send time is behind
+		wall        wallOffset
+		want        int64
+		pings       bool
+	}{
+		"slow frame":                  {true, pause, pause, wall, 0, false},
+		"suspended":                   {true, pause, pause, suspended, pause, false},
+		"stopped during a handshake":  {false, pause, 2 * pause, wall, 2 * pause, false},
+		"this node was stopped":       {true, ms, -pause, wall, -pause, true},
+		"held back by a long silence": {true, 20 * pause, pause, wall, 20 * ms, false},
+	} {
+		r := newReceiver(t)
+		r.hello(hello{Wall: wall})
+		if offset, ok := r.ClockOffset(2); offset != 0 || !ok || r.sources[2].receivedAt != r.now {
+			t.Errorf("%s: offset %d, %t after HELLO", name, offset, ok)
+		}
+		if c.started {
+			r.start(0)
+		}
+		r.now += c.after
+		r.message(kindPing, &ping{r.now - c.late, c.wall})
+		if got, _ := r.ClockOffset(2); got != c.want || r.link(2).pingDue != c.pings {
+			t.Errorf("%s: offset %d, want %d; pings: %t", name, got, c.want, r.link(2).pingDue)
+		}
+	}
+}
