@@ -189,7 +189,7 @@ func (p *peer) writeLocked() {
 	}
 	p.mu.Lock()
 	p.writing, p.out = false, reuse(out)
-	if p.written < len(p.pending) {
+	if p.written < len(p.pending) { // requests that did not fit in this write, or were queued during it
 		p.wake()
 	}
 }
@@ -249,8 +249,8 @@ func (p *peer) markStalledLocked() {
 	p.wake()
 }
 
-// failLocked records a failure. Opening the breaker retires the stream and ends its calls, so
-// none outlives its epoch.
+// failLocked records a failure. If that opens the breaker, the caller must mark the stream, if any, as stalled.
+// Replacing the stream ends its calls, so none outlives its epoch.
 func (p *peer) failLocked(started int64) {
 	now := p.f.now()
 	p.breaker.CloseIfIdle(now)
