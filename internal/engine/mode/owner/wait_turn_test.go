@@ -8,6 +8,8 @@ import (
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/engine/turns"
+	"github.com/stint-go/stint/window"
 )
 
 const milli = int64(time.Millisecond)
@@ -60,6 +62,10 @@ func TestReserved(t *testing.T) {
 			}
 		}
 	}
+	large := order{{n: 5, served: 2}, {n: 1, served: 1}}
+	if events, _ := large.reserved(1, now, func(uint64) bool { return false }); events != 0 {
+		t.Errorf("behind a node that has had more: got %d events, want none", events)
+	}
 	three := order{{n: 2, due: 9}, {n: 3, due: 5}, {n: 1}}
 	if events, due := three.reserved(2, now, func(uint64) bool { return false }); events != 5 || due != 9 {
 		t.Errorf("behind two nodes: got %d events due at %d, want 5 at 9", events, due)
@@ -110,5 +116,109 @@ func TestDeniedWaiterKeepsItsPlaceUntilOverdue(t *testing.T) {
 	c.orders.storeLocked(otherKey, order{{due: later}}, later)
 	if len(c.orders.byKey) != 1 || c.orders.byKey[otherKey] == nil {
 		t.Errorf("after a sweep: got %+v, want only the key that has a waiter", c.orders.byKey)
+	}
+}
+
+func TestEndRound(t *testing.T) {
+	o := order{{node: 1, served: 3}, {node: 3, served: 2}, {node: 2, served: 2}}
+	o.endRound()
+	if want := (order{{node: 3}, {node: 2}, {node: 1}}); !slices.Equal(o, want) {
+		t.Errorf("got %+v, want %+v", o, want)
+	}
+}
+
+// waitKey is the hash of the key for which waitOnce waits.
+const waitKey = 3
+
+// waitOnce makes one request for one event on behalf of a node.
+func waitOnce(c *Coordinator, from uint64, limit *table.Limit) op.Result {
+	calls := []call{{code: opWait, req: op.Request{Kind: op.Wait, Limit: limit, Hash: waitKey, N: 1}}}
+	c.execute(from, calls)
+	return calls[0].res
+}
+
+func TestEmptyBucketLendsWithinTheLead(t *testing.T) {
+	c := standalone(nil)
+	limit, _ := c.x.Table.Define("api", table.Def{Shared: true, Kind: table.Bucket, Bucket: bucket.New(1, 8*milli, 1)})
+	for _, want := range []int64{0, 8 * milli, 16 * milli} {
+		if res := waitOnce(c, 2, limit); !res.OK || res.Delay != want {
+			t.Errorf("got %+v, want to be served with a delay of %d", res, want)
+		}
+	}
+	if res := waitOnce(c, 2, limit); res.OK || res.RetryAfter != 4*milli || res.Source != op.SourceShared {
+		t.Errorf("got %+v, want to ask again 20 ms before the event is due", res)
+	}
+	var res op.Result
+	c.takeInTurn(2, &op.Request{Kind: op.Wait, Limit: limit, Hash: waitKey, N: 1}, &res, testNow+4*milli)
+	if !res.OK || len(c.orders.byKey) != 0 {
+		t.Errorf("got %+v and the orders %+v, want the last waiter served and its order forgotten", res, c.orders.byKey)
+	}
+}
+
+func TestBannedWaiterGetsTheWholeWaitAndNoPlace(t *testing.T) {
+	c := standalone(nil)
+	limit, _ := c.x.Table.Define("api", definitions["bucket"])
+	if err := c.x.Table.Ban(limit, waitKey, testNow, testNow+int64(time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+	res := waitOnce(c, 2, limit)
+	if res.OK || !res.Banned || res.RetryAfter != int64(time.Hour) || len(c.orders.byKey) != 0 {
+		t.Errorf("got %+v and the orders %+v", res, c.orders.byKey)
+	}
+}
+
+// countingHost counts the uses of the engine's lock.
+type countingHost struct {
+	stoppedClock
+	locks, unlocks int
+}
+
+func (h *countingHost) LockEngine() int64 { h.locks++; return testNow }
+func (h *countingHost) UnlockEngine()     { h.unlocks++ }
+
+// The owner's own waiter is ahead, and the key has one event.
+func TestNodeThatPostsClaimsLeavesNothingForTheOwner(t *testing.T) {
+	const self, peer, departed = 9, 1, 7
+	c, host := standalone(nil), new(countingHost)
+	c.x.Self, c.x.Host = self, host // the engine, which is node 1, posts the peer's claim
+	limit, _ := c.x.Table.Define("api", table.Def{Shared: true, Kind: table.Window, Window: window.NewFixed(1, waitPeriod)})
+	c.orders.storeLocked(orderKey{limit.ID(), waitKey}, order{{node: self, n: 1, due: testNow}}, testNow)
+	c.orders.claimants.Store(uint64(departed), nil)
+
+	if res := waitOnce(c, peer, limit); res.OK || host.locks != 0 {
+		t.Errorf("without a claim: got %+v after %d locks of the engine, want a denial and none", res, host.locks)
+	}
+	c.x.Engine.PostClaim(testNow, limit, waitKey, turns.Claim{Ticket: 1, N: 1}, waitPeriod)
+	if res := waitOnce(c, peer, limit); !res.OK || host.unlocks != host.locks {
+		t.Errorf("with a claim: got %+v after %d locks and %d unlocks", res, host.locks, host.unlocks)
+	}
+	if c.postsClaims(departed) {
+		t.Error("a node that has left the cluster is still remembered")
+	}
+}
+
+func TestOrdersAreBounded(t *testing.T) {
+	var orders waitOrders
+	first, next := order{{node: 1}}, order{{node: 2}}
+	for hash := range uint64(maxOrders + 1) {
+		orders.storeLocked(orderKey{hash: hash}, first, 0)
+	}
+	orders.storeLocked(orderKey{}, next, 0)
+	if got := orders.byKey[orderKey{}]; len(orders.byKey) != maxOrders || !slices.Equal(got, next) {
+		t.Errorf("got %d orders, and %+v for a known key", len(orders.byKey), got)
+	}
+}
+
+// A sweep visits every key, so most requests must not cause one.
+func TestOverdueOrderStaysUntilTheNextSweep(t *testing.T) {
+	var orders waitOrders
+	const start = 2 * sweepInterval
+	store := func(hash uint64, now int64) int {
+		orders.storeLocked(orderKey{hash: hash}, order{{due: now}}, now)
+		return len(orders.byKey)
+	}
+	store(1, start)
+	if before, after := store(2, start+sweepInterval), store(2, start+sweepInterval+1); before != 2 || after != 1 {
+		t.Errorf("got %d and then %d orders, want 2 and 1", before, after)
 	}
 }
