@@ -177,3 +177,127 @@ func TestLateHoldIsDoubtedBesideAnother(t *testing.T) {
 		}
 	}
 }
+
+func TestPeerAppliesUsageBeforeOverride(t *testing.T) {
+	for name, usage := range map[string]func(*orderPair){
+		"unsent take":  func(p *orderPair) { p.take(80) },
+		"flushed take": func(p *orderPair) { p.take(80); p.nodes[0].Drain(p.now) },
+		"refund":       func(p *orderPair) { p.take(80); p.run(second); p.refund(75) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newOrderPair(t, perHour(100))
+			usage(p)
+			writer := &lone{p.crowd, p.nodes[0], p.limits[0]}
+			writer.override(Regular, "10/h", gossip.Permanent)
+			p.checkSameUsage()
+		})
+	}
+}
+
+func TestOverrideFlushesRefundOfLog(t *testing.T) {
+	p := newOrderPair(t, orderedLog)
+	p.take(5)
+	p.run(second)
+	p.refund(5)
+	pace := p.nodes[0].pace
+	p.nodes[0].sendUsageFirst(p.now, p.limits[0], orderedKey)
+	if _, unsent := p.limits[0].Entry(orderedKey); unsent != 0 || p.limits[0].Spilled(orderedKey) {
+		t.Error("the refund is still unsent")
+	}
+	if p.nodes[0].pace != pace {
+		t.Error("the flush has postponed urgent ones")
+	}
+}
+
+func TestFlushForSettlement(t *testing.T) {
+	for name, c := range map[string]struct {
+		def                  table.Def
+		sent, unsent, refund int64
+		flushes, endsBatch   bool
+	}{
+		"no refund":            {orderedLog, 10, 5, 0, false, false},
+		"peers have the usage": {perHour(100), 10, 5, 10, false, false},
+		"peers have less":      {perHour(100), 10, 5, 11, true, true},
+		"nothing to flush":     {perHour(100), 10, 0, 11, false, true},
+		"log":                  {orderedLog, 10, 5, 10, true, false},
+		"refund of a log":      {orderedLog, 10, -5, 0, true, false},
+	} {
+		p := newOrderPair(t, c.def)
+		n, l := p.nodes[0], p.limits[0]
+		p.take(c.sent)
+		p.run(second)
+		if c.unsent < 0 {
+			p.refund(-c.unsent)
+		} else {
+			p.take(c.unsent)
+		}
+		n.table.Take(l, orderedKey+1, p.now, 1) // shows any flush
+		endsBatch := n.flushForSettlement(p.now, l, orderedKey, c.refund)
+		if _, unsent := l.Entry(orderedKey + 1); (unsent == 0) != c.flushes || endsBatch != c.endsBatch {
+			t.Errorf("%s: flushed: %v, ends the batch: %v", name, unsent == 0, endsBatch)
+		}
+	}
+}
+
+func TestLateUpdatesThatDoNotCommuteAreDoubted(t *testing.T) {
+	hold := func(change func(*lone, *gossip.Record)) func(*lone, *gossip.Output) {
+		return func(x *lone, out *gossip.Output) {
+			r := gossip.Record{Kind: gossip.RecordHold, Limit: x.l.ID(), Hash: testKey, Until: x.now + hour}
+			change(x, &r)
+			out.Records = []gossip.RecordNews{{New: r}}
+		}
+	}
+	for name, c := range map[string]struct {
+		fill func(*lone, *gossip.Output)
+		want bool
+	}{
+		"override": {func(x *lone, out *gossip.Output) {
+			out.Overrides = []*gossip.Override{{Limit: x.l.ID(), Hash: testKey}}
+		}, true},
+		"reset":          {func(x *lone, out *gossip.Output) { out.Resets = []*gossip.Reset{{Limit: x.l.ID(), Hash: testKey}} }, true},
+		"settlement":     {hold(func(*lone, *gossip.Record) {}), true},
+		"expired hold":   {hold(func(x *lone, r *gossip.Record) { r.Open, r.Until = true, x.now }), true},
+		"released slots": {hold(func(_ *lone, r *gossip.Record) { r.Label = gossip.SlotsLabel(1) }), false},
+		"lifted ban":     {hold(func(_ *lone, r *gossip.Record) { r.Kind = gossip.RecordBan }), false},
+	} {
+		x := newLone(t)
+		x.now += second
+		out := gossip.Output{Origin: 2, Logged: x.now - 200*ms}
+		c.fill(x, &out)
+		x.n.doubtUnordered(x.now, &out)
+		//lint:ignore SA1019 nothing else shows a doubt without a comparison
+		if got, _ := x.n.ledger.Doubted(testKey); got != c.want {
+			t.Errorf("%s: doubted: %v", name, got)
+		}
+	}
+}
+
+func TestChangedSince(t *testing.T) {
+	plan := func(x *lone, lasts int64) { x.override(Regular, "50/h", x.n.table.Wall(x.now+lasts)) }
+	nothing := func(*lone) {}
+	for name, c := range map[string]struct {
+		before, after func(*lone)
+		want          bool
+	}{
+		"redefined before":        {func(x *lone) { x.everywhere("api", 50) }, nothing, false},
+		"override goes on":        {func(x *lone) { plan(x, hour) }, nothing, false},
+		"override ended before":   {func(x *lone) { plan(x, second/2) }, nothing, false},
+		"override ended since":    {func(x *lone) { plan(x, 3*second/2) }, nothing, true},
+		"overridden, redefined":   {func(x *lone) { plan(x, hour) }, func(x *lone) { x.everywhere("api", 70) }, false},
+		"blocked, then redefined": {func(x *lone) { x.override(Regular, "blocked", gossip.Permanent) }, func(x *lone) { x.everywhere("api", 70) }, true},
+		"redefined, then blocked": {func(x *lone) { x.everywhere("api", 70); x.override(Regular, "blocked", gossip.Permanent) }, nothing, false},
+	} {
+		x := newLone(t)
+		c.before(x)
+		x.now += second
+		since := x.now
+		c.after(x)
+		x.now += second
+		if got := x.n.changedSince(x.now, x.l, testKey, since); got != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+		if x.n.changedSince(x.now, x.l, testKey+1, x.now) {
+			t.Errorf("%s: another key has changed just now", name)
+		}
+	}
+}

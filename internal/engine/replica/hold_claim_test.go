@@ -59,3 +59,71 @@ func TestClaimsReachPeersAndWakeThem(t *testing.T) {
 		t.Errorf("woke %v, want only the peer, three times", woken)
 	}
 }
+
+func TestClaimIsReplicatedOnlyWhenItChanges(t *testing.T) {
+	p := newOrderPair(t, perHour(100))
+	n, l := p.nodes[0], p.limits[0]
+	post := func(hash uint64) gossip.Record {
+		n.PostClaim(p.now, l, hash, turns.Claim{N: 5}, 3*second)
+		return n.holds[n.ownClaims[keyID{l.ID(), ^hash}]].record
+	}
+	first, other := post(testKey), post(testKey+1)
+	if again := post(testKey); again != first || other.ID == first.ID {
+		t.Errorf("got the records %+v, %+v and %+v", first, again, other)
+	}
+	if err := n.Settle(p.now, first.Maker, first.ID, 0); err != nil {
+		t.Fatal(err)
+	}
+	if renewed := post(testKey); renewed.ID == first.ID || !renewed.Open {
+		t.Errorf("got %+v after the claim was settled, want a new one", renewed)
+	}
+	p.run(2 * second)
+	if len(n.Claims(p.now, l, testKey)) != 1 {
+		t.Error("the claim was withdrawn early")
+	}
+	p.run(2 * second)
+	if len(n.ownClaims) != 0 || !p.nodes[1].Settled(other.Maker, other.ID) {
+		t.Errorf("%d expired claims are left, or the peer still has one", len(n.ownClaims))
+	}
+}
+
+func TestUrgentTakeIsFlushedBeforeChangedClaim(t *testing.T) {
+	p := newOrderPair(t, perHour(100))
+	n, l := p.nodes[0], p.limits[0]
+	n.PostClaim(p.now, l, orderedKey, turns.Claim{N: 5}, 3*second)
+	p.take(90)
+	for ticket, want := range []int64{90, 0} {
+		n.PostClaim(p.now, l, orderedKey, turns.Claim{N: 5, Ticket: int64(ticket)}, 3*second)
+		if _, unsent := l.Entry(orderedKey); unsent != want {
+			t.Errorf("ticket %d: %d events are unsent, want %d", ticket, unsent, want)
+		}
+	}
+}
+
+func TestReleasedSlotsWakeWaiters(t *testing.T) {
+	const self, peer = 1, 2
+	slots := gossip.SlotsLabel(1)
+	for name, c := range map[string]struct {
+		record       gossip.Record
+		strict, want bool
+	}{
+		"released here":         {gossip.Record{Label: slots, Writer: self}, false, true},
+		"released by a peer":    {gossip.Record{Label: slots, Writer: peer}, false, true},
+		"strict, here":          {gossip.Record{Label: slots, Writer: self}, true, false},
+		"strict, by a peer":     {gossip.Record{Label: slots, Writer: peer}, true, true},
+		"acquired":              {gossip.Record{Label: slots, Writer: peer, Open: true}, false, false},
+		"settled hold of usage": {gossip.Record{Writer: peer, N: 1, Position: 1}, false, false},
+	} {
+		x, def := newLone(t), perHour(100)
+		def.Strict = c.strict
+		x.use(def)
+		c.record.Kind, c.record.Hash = gossip.RecordHold, testKey
+		x.n.notifyWaiters(x.l, &c.record) // Wake is optional
+		woken := false
+		x.n.cfg.Wake = func(_, hash uint64) { woken = hash == testKey }
+		x.n.notifyWaiters(x.l, &c.record)
+		if woken != c.want || isClaim(&c.record) {
+			t.Errorf("%s: woken: %v, is a claim: %v", name, woken, isClaim(&c.record))
+		}
+	}
+}

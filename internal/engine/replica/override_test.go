@@ -7,55 +7,6 @@ import (
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
-const testKey = 1
-
-// lone is one node with a limit of 100/h. Its methods act on testKey.
-type lone struct {
-	*crowd
-	n *node
-	l *table.Limit
-}
-
-func newLone(t *testing.T) *lone {
-	c := &crowd{TB: t, now: hour}
-	n := c.add(table.Config{Now: func() int64 { return c.now }})
-	n.Bootstrap(c.now)
-	return &lone{c, n, c.everywhere("api", 100)[0]}
-}
-
-func (x *lone) override(y Layer, rate string, until int64) {
-	x.Helper()
-	if err := x.n.SetOverride(x.now, y, x.l, testKey, "ann", rate, until); err != nil {
-		x.Fatal(err)
-	}
-}
-
-func (x *lone) take(events int64) { x.n.table.Take(x.l, testKey, x.now, events) }
-
-func (x *lone) hold(events int64) *holdState {
-	x.Helper()
-	x.n.table.Hold(x.l, testKey, x.now, events)
-	id := x.n.NewHoldID(x.l)
-	if err := x.n.RecordHold(x.now, x.l, testKey, id, events, x.l.MarkFor(testKey, x.now), x.now+hour); err != nil {
-		x.Fatal(err)
-	}
-	return x.n.holds[holdID{x.n.id, id}]
-}
-
-func (x *lone) wantUsed(want int64) {
-	x.Helper()
-	if got := x.n.table.KeptUsage(x.l, testKey, x.now); got != want {
-		x.Errorf("%d used, want %d", got, want)
-	}
-}
-
-func (x *lone) wantBurst(want int64) {
-	x.Helper()
-	if got := x.l.DefFor(testKey, x.now).Bucket.Burst(); got != want {
-		x.Errorf("the burst is %d, want %d", got, want)
-	}
-}
-
 func TestLatestLayer(t *testing.T) {
 	rate := new(gossip.Rate)
 	set := func(at uint64, until int64) *gossip.Override {
@@ -138,5 +89,75 @@ func TestHiddenPlanExtendsRetention(t *testing.T) {
 	x.override(Regular, "500/h", gossip.Permanent)
 	if plan := perHour(500); x.n.maxRetention != retention(&plan) {
 		t.Errorf("got a retention of %d, want %d", x.n.maxRetention, retention(&plan))
+	}
+}
+
+func TestLayersEndIndependently(t *testing.T) {
+	for name, c := range map[string]struct {
+		script func(x *lone, end int64)
+		burst  int64
+	}{
+		"plan set after the temporary override has ended": {func(x *lone, end int64) {
+			x.override(Temporary, "1000/h", end)
+			x.now += 2 * second
+			x.override(Regular, "500/h", gossip.Permanent)
+		}, 500},
+		"plan ends after the temporary override was removed": {func(x *lone, end int64) {
+			x.override(Regular, "500/h", gossip.Permanent)
+			x.override(Temporary, "1000/h", end)
+			x.n.RemoveOverride(x.now, Temporary, x.l, testKey)
+			x.override(Regular, "300/h", end)
+		}, 100},
+		"temporary override removed by a faster clock": {func(x *lone, end int64) {
+			x.override(Regular, "500/h", gossip.Permanent)
+			x.override(Temporary, "1000/h", gossip.Permanent)
+			x.n.ledger.PutOverride(x.now, end+hour, gossip.Override{Limit: Temporary.ID(x.l.ID()), Hash: testKey, Until: end + hour})
+			x.n.processOutput(x.now)
+		}, 500},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newLone(t)
+			c.script(x, x.n.table.Wall(x.now+second))
+			x.now += 2 * second
+			x.wantBurst(c.burst)
+		})
+	}
+}
+
+func TestOverrideArrivesBeforeItsLimit(t *testing.T) {
+	x := newLone(t)
+	x.n.RecallOverride(x.now, gossip.Override{Limit: table.ID("second"), Hash: testKey, Version: 1, Until: gossip.Permanent}, "500/h")
+	x.use(perHour(100))
+	x.wantBurst(500)
+}
+
+// The writer lowers the plan, which caps the usage, and then hides it. Its peer gets both in one batch.
+func TestPeerConvertsUsageForBothLayers(t *testing.T) {
+	for _, rates := range [][2]string{{"10/h", "1000/h"}, {"1000/h", "10/h"}} {
+		for _, layers := range [][2]Layer{{Regular, Temporary}, {Temporary, Regular}} {
+			p := newOrderPair(t, perHour(100))
+			writer := &lone{p.crowd, p.nodes[0], p.limits[0]}
+			writer.take(80)
+			// Another key's override makes both nodes look at the temporary layer.
+			if err := writer.n.SetOverride(p.now, Temporary, writer.l, testKey+1, "bob", "5/h", gossip.Permanent); err != nil {
+				t.Fatal(err)
+			}
+			p.run(second)
+			var batch []*gossip.Override
+			replaced := make(map[*gossip.Override]*gossip.Override)
+			p.cut = true
+			for i, y := range layers {
+				writer.override(y, rates[i], gossip.Permanent)
+				o := *writer.n.OverrideIn(y, writer.l, testKey)
+				o.Rate = p.nodes[1].ledger.Rate(o.Text())
+				p.nodes[1].ledger.RestoreOverride(o)
+				stored := p.nodes[1].OverrideIn(y, p.limits[1], testKey)
+				batch, replaced[stored] = append(batch, stored), nil
+				p.now++
+			}
+			p.nodes[1].applyOverrides(p.now, batch, replaced)
+			peer := &lone{p.crowd, p.nodes[1], p.limits[1]}
+			peer.wantUsed(writer.n.table.KeptUsage(writer.l, testKey, p.now))
+		}
 	}
 }

@@ -27,6 +27,7 @@ type crowd struct {
 	nodes []*node
 	wire  []parcel // in order of arrival: the delay is constant
 	notes []string
+	joins bool // nodes that are added use state transfer
 }
 
 type node struct {
@@ -58,6 +59,9 @@ func (c *crowd) meet(size int) {
 	for range size {
 		c.add(c.table)
 	}
+	if c.joins {
+		c.nodes[0].Bootstrap(c.now)
+	}
 	for _, n := range c.nodes {
 		for _, m := range c.nodes {
 			if n != m {
@@ -82,7 +86,7 @@ func (c *crowd) add(cfg table.Config) *node {
 	nonce := n.id << 32
 	n.Engine = New(c.now, Config{
 		Table: n.table, Parse: parse, Sync: c.sync,
-		Ledger: gossip.Config{Incarnation: n.id, Rand: func() uint64 { nonce++; return nonce }, ParseRate: parseRate, MaxOverrides: 10},
+		Ledger: gossip.Config{Incarnation: n.id, Rand: func() uint64 { nonce++; return nonce }, ParseRate: parseRate, MaxOverrides: 10, Joins: c.joins},
 		Send: func(f gossip.Frame) {
 			n.sent++
 			if !c.cut {
