@@ -213,10 +213,13 @@ func withCanary(t *testing.T, layout, stableText, canaryText string, f func(r *n
 	})
 }
 
-var canaryLayouts = []string{"shared", "owner", "strict", "redis"}
+// canaryLayouts returns the layouts of withCanary. Only the sweep has Redis together with gossip.
+func canaryLayouts() []string {
+	return []string{"shared", "owner", "redis", "strict"}[:testkit.Size(3, 4, 4)]
+}
 
 func TestWaitersTakeTurnsWithACanary(t *testing.T) {
-	for _, layout := range canaryLayouts {
+	for _, layout := range canaryLayouts() {
 		for _, tc := range []struct {
 			stable, canary string
 			pause          time.Duration // after each call
@@ -259,7 +262,7 @@ func TestWaitersTakeTurnsWithACanary(t *testing.T) {
 
 // The canary's quota is used up, and its waiter has a place in line for over a minute.
 func TestLowerCanaryDoesNotHoldUpAQuota(t *testing.T) {
-	for _, layout := range canaryLayouts {
+	for _, layout := range canaryLayouts() {
 		t.Run(layout, func(t *testing.T) {
 			withCanary(t, layout, "10000/day", "1000/day", func(r *nodetest.Rig, replicas []*stint.Limiter) {
 				replicas[3].AllowN("k", 1000)
