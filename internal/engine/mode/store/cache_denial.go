@@ -158,7 +158,8 @@ func (d *denialState) end() {
 	}
 }
 
-// forgetDenial lets a key's next request reach the backend, after this node has refunded events.
+// forgetDenial lets a key's next request reach the backend, after this node has made the remembered wait
+// wrong: by a refund, reset, charge, settlement or ban.
 func (l *Limit) forgetDenial(hash uint64) {
 	if !l.cached.Load() {
 		return
