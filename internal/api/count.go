@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"errors"
 	"math/big"
 	"strconv"
 	"strings"
@@ -11,7 +12,7 @@ import (
 // 2.0 or 1e3, because many encoders write computed numbers that way.
 type Count int64
 
-// UnmarshalJSON decodes an integer exactly.
+// UnmarshalJSON decodes an integer exactly. Its error names the field n, the only one of this type.
 func (c *Count) UnmarshalJSON(data []byte) error {
 	text := string(data)
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
@@ -25,5 +26,9 @@ func (c *Count) UnmarshalJSON(data []byte) error {
 			return nil
 		}
 	}
-	return json.Unmarshal(data, (*int64)(c)) // for its error
+	err := json.Unmarshal(data, (*int64)(c)) // for its error
+	if mistyped, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		mistyped.Field = "n" // since Go 1.27, package json adds no field to an unmarshaler's error
+	}
+	return err
 }

@@ -232,6 +232,24 @@ func TestReplacedStatusHasNoBody(t *testing.T) {
 	}
 }
 
+func TestTypeErrorsNameTheField(t *testing.T) {
+	_, h := alone(t)
+	const take, badN = `{"limit":"day","key":"u"}`, `{"limit":"day","key":"u","n":"3"}`
+	for _, tt := range []struct{ op, body, want string }{
+		{"take", badN, "n: expected an integer, got string"},
+		{"charge", badN, "n: expected an integer, got string"},
+		{"settle", `{"hold":"h","n":1.5}`, "n: expected an integer, got number 1.5"},
+		{"take", `{"takes":[` + take + `,` + badN + `]}`, "n: expected an integer, got string"},
+		{"batch", `{"takes":[` + take + `,` + badN + `]}`, "n: expected an integer, got string"},
+		{"batch", `{"takes":[` + take + `,{"key":7}]}`, "key: expected a string, got number"},
+		{"batch", `{"takes":[` + take + `,7]}`, "takes: expected an object, got number"},
+		{"batch", `{"takes":7}`, "takes: expected an array, got number"},
+		{"hold", `{"limit":"day","key":"u","ttl":true}`, "ttl: expected a number, got bool"},
+	} {
+		expectPost(t, h, tt.op, tt.body, "status:400", "error:"+tt.want)
+	}
+}
+
 func TestJSONSpellings(t *testing.T) {
 	_, h := alone(t)
 	for _, n := range []string{"20.0", "2e1", "2.0E+1", "200e-1", "0.2e2"} {
