@@ -356,11 +356,11 @@ func TestLineClaimExpiresUnlessRenewed(t *testing.T) {
 		time.Sleep(turns.ClaimTTL - 1)
 		alive.ahead(2)
 		check(t, "Ahead before expiry", nd.ahead(1), 6)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		check(t, "Ahead at expiry", nd.ahead(1), 2)
 		time.Sleep(turns.ClaimTTL - 2)
 		check(t, "Ahead before the renewal expires", nd.ahead(1), 2)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		check(t, "Ahead when the renewal expires", nd.ahead(1), 0)
 	})
 }
