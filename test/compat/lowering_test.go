@@ -7,7 +7,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// A released node keeps a burst of debt when its bucket is lowered, and a current one keeps none.
+// A node of 0.6.0 or earlier keeps a burst of debt when its bucket is lowered, and a later one keeps none.
 func TestLoweringWithReleasedNodes(t *testing.T) {
 	inParallelFrom(t, repairRelease, testLoweringWithReleasedNodes)
 }
@@ -31,10 +31,12 @@ func testLoweringWithReleasedNodes(t *testing.T, release string) {
 		t.Errorf("the current node waits for %v s, want one event", got)
 	}
 
-	// Its deltas leave the released node in debt, whichever node it has copied.
+	// Its deltas leave an older node in debt, whichever node it has copied.
 	other := serve(t, released, "--name=other", low, "--join", old.Gossip)
 	old.post("/v1/take", `{"limit":"api","key":"ann","n":50}`)
 	old.stop()
-	testkit.Eventually(t, patience, "the released node is in debt", func() bool { return wait(other) > interval })
+	if !atLeast(release, guideRelease) {
+		testkit.Eventually(t, patience, "the released node is in debt", func() bool { return wait(other) > interval })
+	}
 	testkit.Eventually(t, 4*patience, "both nodes agree", func() bool { return math.Abs(wait(next)-wait(other)) < 60 })
 }
