@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"reflect"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,10 +16,14 @@ import (
 )
 
 // trackedBy returns how many requests, slots and waits node would end if it closed now. It must be
-// called in a bubble, because it reads the set without its lock.
+// called in a bubble, because it waits for the other goroutines.
 func trackedBy(node *stint.Node) (n int) {
 	synctest.Wait()
-	for _, field := range reflect.ValueOf(keepalive.Of(node)).Elem().Fields() {
+	set := reflect.ValueOf(keepalive.Of(node)).Elem()
+	mu := (*sync.Mutex)(set.FieldByName("mu").Addr().UnsafePointer())
+	mu.Lock()
+	defer mu.Unlock()
+	for _, field := range set.Fields() {
 		if field.Kind() == reflect.Map {
 			n += field.Len()
 		}
