@@ -74,6 +74,17 @@ var (
 		{label: "httprate", peer: "httprate"}, {label: "Stint", peer: "stint"},
 	}, "", pick{scenario: "request"})
 
+	adoptionPrograms = each([]pick{
+		{label: "README's program without a limiter", peer: "none"}, {label: "README's program", peer: "readme"},
+		{label: "guide's service", peer: "guide"},
+	}, "", pick{scenario: "program"})
+	wellKnownModules = []pick{
+		{label: "Go", peer: "go"}, {label: "gRPC", peer: "google.golang.org/grpc"},
+		{label: "Prometheus's client", peer: "github.com/prometheus/client_golang"}, {label: "protobuf", peer: "google.golang.org/protobuf"},
+		{label: "x/net", peer: "golang.org/x/net"}, {label: "Cobra", peer: "github.com/spf13/cobra"},
+		{label: "Envoy's API", peer: "github.com/envoyproxy/go-control-plane/envoy"},
+	}
+
 	timeAndCPU      = []pick{{label: "time", metric: "time"}, {label: "CPU time", metric: "cpu"}}
 	serviceRequests = []pick{
 		{label: "client, user and plan rules", scenario: "three-rules"}, {label: "with a login rule on another route", scenario: "four-rules"},

@@ -92,6 +92,19 @@ func TestColumnAddsASuffixToItsRowsMetric(t *testing.T) {
 	}
 }
 
+func TestMarginIsRoundedUp(t *testing.T) {
+	rows := result.Rows{
+		{Metric: "ratio", Value: 1.299, Unit: "x"}, {Metric: "ratio" + result.Margin, Value: 0.0501},
+		{Metric: "cpu", Value: 47.06, Unit: "µs"}, {Metric: "cpu" + result.Margin, Value: 1.21},
+		{Metric: "baseline", Value: 1, Unit: "x"}, {Metric: "baseline" + result.Margin},
+	}
+	for metric, want := range map[string]string{"ratio": "1.30 ± 0.06", "cpu": "47.1 ± 1.3", "baseline": "1"} {
+		if got := cell(rows, "", pick{metric: metric}); got != want {
+			t.Errorf("%s: got %q, want %q", metric, got, want)
+		}
+	}
+}
+
 func read(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)

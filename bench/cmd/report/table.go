@@ -65,6 +65,9 @@ func (t *table) measured(rows result.Rows) (down, across []pick) {
 // cell is the figure, or that there should have been one.
 func cell(rows result.Rows, suite string, at pick) string {
 	if r, ok := rows.Find(suite, at.scenario, at.peer, at.metric); ok {
+		if margin, _ := rows.Find(suite, at.scenario, at.peer, at.metric+result.Margin); margin.Value > 0 {
+			return withMargin(r, margin.Value)
+		}
 		return withNoise(r)
 	}
 	if _, ok := rows.Find(suite, at.scenario, at.peer, result.Failures); ok {
@@ -73,12 +76,24 @@ func cell(rows result.Rows, suite string, at pick) string {
 	return ""
 }
 
+// withMargin formats a result and its margin of error, which is rounded up. Ratios have two decimals.
+func withMargin(r result.Row, margin float64) string {
+	decimals := 1
+	if r.Unit == "x" {
+		decimals = 2
+	}
+	scale := math.Pow10(decimals)
+	return fmt.Sprintf("%.*f ± %.*f", decimals, r.Value, decimals, math.Ceil(margin*scale)/scale)
+}
+
 // gcResolution is the least added GC time, in ms, that can be told from the variation between collections.
 const gcResolution = 1
 
 // withNoise formats a result. Those that readers compare closely get half of their interquartile range.
 func withNoise(r result.Row) string {
 	switch {
+	case r.Metric == result.Version:
+		return r.Unit
 	case r.Suite == "inprocess" && r.Metric == "collection" && r.Value < gcResolution:
 		return fmt.Sprint("< ", gcResolution)
 	case r.Spread > 0 && comparedClosely(r):
@@ -94,7 +109,7 @@ func comparedClosely(r result.Row) bool {
 	case "service":
 		return r.Scenario != "modes" // its table has the highest round instead
 	}
-	return r.Suite == "ordinary" || r.Suite == "adapters" || r.Suite == "socket"
+	return r.Suite == "ordinary" || r.Suite == "adapters"
 }
 
 // roundedTo formats x ± noise, both rounded at the first significant digit of the noise.

@@ -74,7 +74,8 @@ type deployment struct {
 	replicas  []*replica
 	gossips   bool
 	started   time.Time
-	responses int64 // in all turns so far
+	ready     time.Time // when all replicas had joined
+	responses int64     // in all turns so far
 }
 
 // start starts the replicas. The caller must kill them, even after an error.
@@ -88,7 +89,9 @@ func (d *deployment) start(service string) error {
 		}
 		d.replicas, seed = append(d.replicas, r), r.gossip
 	}
-	return d.awaitReplication()
+	_, err := d.awaitReplication()
+	d.ready = time.Now()
+	return err
 }
 
 func (d *deployment) kill() {
@@ -105,10 +108,11 @@ func (d *deployment) turn(length time.Duration) (float64, error) {
 		return 0, err
 	}
 	d.responses += run.Responses
-	if err := d.awaitReplication(); err != nil {
+	after, err := d.awaitReplication()
+	if err != nil {
 		return 0, err
 	}
-	return 1e6 * (d.cpuTime() - before).Seconds() / float64(run.Responses), nil
+	return 1e6 * (after - before).Seconds() / float64(run.Responses), nil
 }
 
 func (d *deployment) cpuTime() (sum time.Duration) {
@@ -118,21 +122,23 @@ func (d *deployment) cpuTime() (sum time.Duration) {
 	return sum
 }
 
-// awaitReplication returns once every replica of a gossiping service counts every request so far.
-func (d *deployment) awaitReplication() error {
+// awaitReplication waits until every replica of a gossiping service counts every request so far.
+// It returns the CPU time from before the check that passed, which is no part of serving requests.
+func (d *deployment) awaitReplication() (cpu time.Duration, err error) {
 	if !d.gossips {
-		return nil
+		return d.cpuTime(), nil
 	}
-	time.Sleep(flushTime) // so that polling adds little to the CPU time
+	time.Sleep(flushTime) // so that the first check usually passes
 	var last error
-	err := process.Await(context.Background(), func() bool {
+	err = process.Await(context.Background(), func() bool {
+		cpu = d.cpuTime()
 		last = d.checkReplication()
 		return last == nil
 	})
 	if err != nil {
-		return fmt.Errorf("waiting for replication: %w: %w", err, last)
+		return 0, fmt.Errorf("waiting for replication: %w: %w", err, last)
 	}
-	return nil
+	return cpu, nil
 }
 
 // checkReplication returns an error if a replica lacks a peer or some of the usage.
@@ -149,4 +155,24 @@ func (d *deployment) checkReplication() error {
 		}
 	}
 	return nil
+}
+
+// A lineup has one deployment for each of the services.
+type lineup []deployment
+
+// start starts the deployments. The caller must kill them, even after an error.
+func (l *lineup) start() error {
+	*l = make(lineup, len(services))
+	for i, name := range services {
+		if err := (*l)[i].start(name); err != nil {
+			return fmt.Errorf("starting %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (l *lineup) kill() {
+	for _, d := range *l {
+		d.kill()
+	}
 }

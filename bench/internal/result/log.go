@@ -11,6 +11,12 @@ import (
 // Failures is the metric of a [Row] that says how often a peer failed in a scenario.
 const Failures = "failures"
 
+// Version is the metric of a [Row] whose Unit is a module's version, which no number can hold.
+const Version = "version"
+
+// Margin is the suffix of a metric that holds the 95 % margin of error of the metric without it.
+const Margin = "-margin"
+
 // A Log collects what each round of a suite showed. The zero Log is empty and ready.
 type Log struct {
 	Suite string
@@ -33,6 +39,11 @@ func (l *Log) Note(scenario, peer, metric, unit string, value float64) {
 		l.order = append(l.order, s)
 	}
 	l.values[s] = append(l.values[s], value)
+}
+
+// NoteVersion records the version of a module.
+func (l *Log) NoteVersion(scenario, module, version string) {
+	l.Note(scenario, module, Version, version, 1)
 }
 
 // Fail notes that a peer could not do a scenario, and why; the others go on.

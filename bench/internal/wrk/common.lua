@@ -2,6 +2,8 @@
 -- and there is no response hook, because time spent in wrk would hide differences between servers.
 local requests, last = {}, 0
 
+io.stdout:setvbuf("line") -- runFor waits for wrk's first line
+
 function request()
   last = last % #requests + 1
   return requests[last]

@@ -2,9 +2,11 @@
 package wrk
 
 import (
+	"bufio"
 	_ "embed"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"runtime"
@@ -12,7 +14,10 @@ import (
 	"time"
 )
 
-const connections = 64
+const (
+	connections = 64
+	tick        = 100 * time.Millisecond // how often wrk's threads check whether to stop
+)
 
 //go:embed common.lua
 var common string
@@ -23,7 +28,7 @@ type Result struct {
 	Rate      float64 // responses per second
 }
 
-// Run loads url for a whole number of seconds, from one thread per two cores. script is a Lua
+// Run loads url for length, a multiple of 100 ms, from one thread per two cores. script is a Lua
 // function init, which receives args and fills the array requests. Run returns an error if any
 // request fails or is denied.
 func Run(url string, length time.Duration, script string, args ...string) (Result, error) {
@@ -40,16 +45,38 @@ func Run(url string, length time.Duration, script string, args ...string) (Resul
 	for connections%threads != 0 { // wrk would drop the remainder
 		threads--
 	}
-	flags := []string{fmt.Sprint("-t", threads), fmt.Sprint("-c", connections), fmt.Sprint("-d", length.Seconds()),
+	flags := []string{fmt.Sprint("-t", threads), fmt.Sprint("-c", connections), fmt.Sprint("-d", math.Ceil(length.Seconds())),
 		"--timeout", "1m", "-s", file.Name(), url, "--"}
-	out, err := exec.Command("wrk", append(flags, args...)...).CombinedOutput()
+	out, err := runFor(length, exec.Command("wrk", append(flags, args...)...))
 	if err != nil {
 		return Result{}, fmt.Errorf("wrk: %w: %s", err, out)
 	}
 	var responses, microseconds, failures int64
-	_, summary, _ := strings.Cut(string(out), "summary:")
+	_, summary, _ := strings.Cut(out, "summary:")
 	if _, err := fmt.Sscan(summary, &responses, &microseconds, &failures); err != nil || failures > 0 || responses == 0 {
 		return Result{}, fmt.Errorf("not every request succeeded: %s", out)
 	}
 	return Result{responses, float64(responses) * 1e6 / float64(microseconds)}, nil
+}
+
+// runFor returns wrk's output. wrk accepts only whole seconds, so runFor interrupts it for any other length.
+func runFor(length time.Duration, cmd *exec.Cmd) (string, error) {
+	pipe, err := cmd.StdoutPipe()
+	if err != nil {
+		return "", err
+	}
+	cmd.Stderr = cmd.Stdout
+	if err := cmd.Start(); err != nil {
+		return "", err
+	}
+	var out strings.Builder
+	for lines := bufio.NewScanner(pipe); lines.Scan(); {
+		fmt.Fprintln(&out, lines.Text())
+		started := strings.HasPrefix(lines.Text(), "Running ") // wrk now handles SIGINT
+		if started && length%time.Second != 0 {
+			interrupt := time.AfterFunc(length-tick/2, func() { cmd.Process.Signal(os.Interrupt) })
+			defer interrupt.Stop()
+		}
+	}
+	return out.String(), cmd.Wait()
 }
