@@ -444,18 +444,22 @@ func TestWaitAllDoesNotHoldUpARenewedQuota(t *testing.T) {
 	}
 }
 
-// The fast tenant could empty each window while the slow one waits for its next event.
+// The fast tenant could empty each window while the slow one waits for its next event. That wait is longest if the
+// slow tenant's workers, which the window wakes together, all take its one event before they hear of each other.
 func TestWaitAllSharesARenewedWindow(t *testing.T) {
-	onThreeNodes(t, "shared", 0, func(r *nodetest.Rig, nodes []*stint.Node, _ *countingClient) {
-		window := takeOf(r, "window", "40/20s algorithm=fixed-window", 1)
-		tenants := []stint.Take{takeOf(r, "slow", "2/s burst=1", 1), takeOf(r, "fast", "100/s", 1)}
-		_, served := work(r, 6, 75*time.Second, func(ctx context.Context, i int) error {
-			return nodes[i%3].WaitAll(ctx, []stint.Take{window, tenants[i/3]})
+	for _, delay := range []time.Duration{time.Millisecond, 2 * time.Millisecond} {
+		onThreeNodes(t, "shared", 0, func(r *nodetest.Rig, nodes []*stint.Node, _ *countingClient) {
+			r.Net.SetFaults(memnet.Faults{Delay: delay})
+			window := takeOf(r, "window", "40/20s algorithm=fixed-window", 1)
+			tenants := []stint.Take{takeOf(r, "slow", "2/s burst=1", 1), takeOf(r, "fast", "100/s", 1)}
+			_, served := work(r, 6, 75*time.Second, func(ctx context.Context, i int) error {
+				return nodes[i%3].WaitAll(ctx, []stint.Take{window, tenants[i/3]})
+			})
+			if slow := served[0] + served[1] + served[2]; slow < 30 {
+				r.Errorf("with a delay of %v, served %v, want about 60 for the slow tenant's three workers", delay, served)
+			}
 		})
-		if slow := served[0] + served[1] + served[2]; slow < 30 {
-			r.Errorf("served %v, want about 60 for the slow tenant's three workers", served)
-		}
-	})
+	}
 }
 
 // Tenants' workers are sent back again and again, by the limits of their tenant and a common pace.

@@ -38,13 +38,16 @@ const (
 )
 
 // transitions is the whole state machine. An event that a state does not list leaves it unchanged.
+//
+// Withdraw also ends a released turn. Otherwise the waiters of all nodes, woken together at an earlier key,
+// would take the same events of this one. See TestWaitAllSharesARenewedWindow.
 var transitions = [Done + 1][GiveUp + 1]State{
 	New:            {Join: Queued, GiveUp: Done},
 	Queued:         {GetTurn: HasTurn, Book: Booked, Withdraw: SentBack, GiveUp: Done},
 	HasTurn:        {Book: Booked, Release: Released, Withdraw: SentBack, GiveUp: Done},
 	Booked:         {Serve: Done, Cancel: HasTurn, Release: Released, Withdraw: SentBack, GiveUp: Done},
-	Released:       {Book: ReleasedBooked, Miss: SentBack, GiveUp: Done},
-	ReleasedBooked: {Serve: Done, Cancel: Released, Release: Released, Withdraw: Released, GiveUp: Done},
+	Released:       {Book: ReleasedBooked, Miss: SentBack, Withdraw: SentBack, GiveUp: Done},
+	ReleasedBooked: {Serve: Done, Cancel: Released, Release: Released, Withdraw: SentBack, GiveUp: Done},
 	SentBack:       {Join: Queued, GiveUp: Done},
 }
 
