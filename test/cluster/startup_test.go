@@ -12,6 +12,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -111,4 +112,22 @@ func TestProbeIntervalOnSlowNetwork(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A peer's HELLO can arrive before the stream that carries the answer is open.
+func TestJoinNeedsNoRetransmission(t *testing.T) {
+	for range testkit.Size(1, 5, 50) { // of nine joins each
+		nodetest.Run(t, func(r *nodetest.Rig) {
+			for i := range 10 {
+				from := time.Now()
+				if err := r.Open(r.Config(i)).Ready(r.Context()); err != nil {
+					r.Fatal(err)
+				}
+				if took := time.Since(from); took >= 300*time.Millisecond {
+					r.Errorf("node %d was ready after %v, want less than the 300ms of a retransmission", i, took)
+				}
+				time.Sleep(time.Second)
+			}
+		})
+	}
 }
