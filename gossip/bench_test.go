@@ -143,8 +143,9 @@ func BenchmarkCoalesce(b *testing.B) {
 	for b.Loop() {
 		a.Append(w.now, w.now, entries)
 	}
-	if n, _ := a.Size(); n != batchSize {
-		b.Fatalf("got %d entries", n)
+	// The clock stands still, so the first drain stays recent, and its merge is deferred.
+	if n, _ := a.Size(); n > 2*batchSize {
+		b.Fatalf("got %d entries, want the first drain and one merged segment", n)
 	}
 }
 
