@@ -118,13 +118,21 @@ func TestTopDeniedOfAMillionKeys(t *testing.T) {
 	if all != want {
 		t.Errorf("%d denied, want %d", all, want)
 	}
+	// The clock chooses the sample, and Error is three standard deviations. So a count is outside it in
+	// up to 3 of 1,000 cases, but practically never two of ten, or one by twice as much.
+	outside := 0
 	for i, k := range n.TopDenied(worst) {
 		var h int
 		if _, err := fmt.Sscanf(k.Key, "worst:%d", &h); err != nil {
 			t.Errorf("number %d is %q: %d ± %d", i+1, k.Key, k.Events, k.Error)
 			continue
 		}
-		if truth := int64(workers * heavy(h)); k.Events-k.Error > truth || k.Events+k.Error < truth {
+		truth := int64(workers * heavy(h))
+		off := max(k.Events-truth, truth-k.Events)
+		if off > k.Error {
+			outside++
+		}
+		if off > 2*k.Error || off > k.Error && outside > 1 {
 			t.Errorf("%s: got %d ± %d, want %d", k.Key, k.Events, k.Error, truth)
 		}
 		if k.Limit != "shut" {
