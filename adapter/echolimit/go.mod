@@ -6,7 +6,7 @@ replace github.com/stint-go/stint => ../..
 
 require (
 	github.com/labstack/echo/v5 v5.4.7
-	github.com/stint-go/stint v0.0.0-20261230041526-136e120c985a
+	github.com/stint-go/stint v0.0.0-20261230060041-55a919d3510d
 )
 
 require (
