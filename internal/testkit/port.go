@@ -1,6 +1,8 @@
 package testkit
 
 import (
+	"errors"
+	"io"
 	"math/rand/v2"
 	"net"
 	"runtime"
@@ -9,11 +11,10 @@ import (
 	"testing"
 )
 
-// FreePort reserves a loopback port until the test ends, and the TCP port 10,000 higher, which
-// Redis Cluster uses. Both are below the ephemeral range. Holding the higher UDP port keeps other
-// tests and processes from choosing them, so the port refuses connections until the test uses it.
-func FreePort(t testing.TB) int {
-	t.Helper()
+// ReservePort reserves a loopback port until lock is closed, and the TCP port 10,000 higher, which
+// Redis Cluster uses. Both are below the ephemeral range. The lock is the higher UDP port. It keeps
+// other tests and processes from choosing them, so the port refuses connections until it is used.
+func ReservePort() (port int, lock io.Closer, err error) {
 	for range 1000 {
 		port := 10_000 + rand.IntN(10_000)
 		lock, err := net.ListenPacket("udp", Loopback(port+10_000))
@@ -21,13 +22,22 @@ func FreePort(t testing.TB) int {
 			continue
 		}
 		if unused(port) && unused(port+10_000) {
-			t.Cleanup(func() { lock.Close() })
-			return port
+			return port, lock, nil
 		}
 		lock.Close()
 	}
-	t.Fatal("no free port from 10000 to 19999")
-	return 0
+	return 0, nil, errors.New("no free port from 10000 to 19999")
+}
+
+// FreePort returns a port from [ReservePort], which stays reserved until the test ends.
+func FreePort(t testing.TB) int {
+	t.Helper()
+	port, lock, err := ReservePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { lock.Close() })
+	return port
 }
 
 // FreeAddr returns the address of a [FreePort].

@@ -5,13 +5,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"strings"
 	"sync"
-	"sync/atomic"
 )
 
 // A Server is a process that answers on loopback.
@@ -62,33 +59,6 @@ func (t *Tail) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return string(bytes.TrimSpace(t.end))
-}
-
-// Ports that systems do not give to outgoing connections: one of those could be taken before
-// its server listens.
-const firstPort, lastPort = 15_000, 32_000
-
-// port is where FreeAddrs begins to look. It goes round, so that no two servers get the same.
-var port atomic.Int32
-
-func init() { port.Store(rand.Int32N(lastPort - firstPort)) }
-
-// FreeAddrs are addresses of a host, this one, that nobody listens on.
-func FreeAddrs(host string, n int) (addrs []string, err error) {
-	for range lastPort - firstPort {
-		if len(addrs) == n {
-			return addrs, nil
-		}
-		addr := fmt.Sprintf("%s:%d", host, firstPort+port.Add(1)%(lastPort-firstPort))
-		l, e := net.Listen("tcp", addr)
-		if e != nil {
-			err = e
-			continue
-		}
-		l.Close()
-		addrs = append(addrs, addr)
-	}
-	return nil, fmt.Errorf("finding a free port: %w", err)
 }
 
 // Tool is the path of a program that go.mod names as a tool, built if it was not.
