@@ -6,7 +6,7 @@ replace github.com/stint-go/stint => ../..
 
 require (
 	github.com/gin-gonic/gin v1.12.0
-	github.com/stint-go/stint v0.0.0-20261230060041-55a919d3510d
+	github.com/stint-go/stint v0.0.0-20261230092709-a7d8f653022e
 )
 
 require (

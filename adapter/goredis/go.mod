@@ -6,7 +6,7 @@ replace github.com/stint-go/stint => ../..
 
 require (
 	github.com/redis/go-redis/v9 v9.23.0
-	github.com/stint-go/stint v0.0.0-20261230060041-55a919d3510d
+	github.com/stint-go/stint v0.0.0-20261230092709-a7d8f653022e
 )
 
 require (
