@@ -38,6 +38,11 @@ func redefined(r *Rig, l stint.Limit) {
 	r.checkRemaining(0, r.key(), less)
 	r.setLimit(more)
 	r.checkRemaining(130, r.key(), more)
+	if isBucket && r.Mode == stint.Strict {
+		// Redis dates a change by its age, so a delayed call dates it late. Without the pause, that
+		// call can place the lower burst after the next take, and cap the usage at 70 again.
+		r.pause(time.Second)
+	}
 	if d := r.take(r.key(), more, 130); !d.OK || d.Remaining != 0 {
 		r.Errorf("got %+v taking the remainder under %s", d, more)
 	}
