@@ -202,7 +202,8 @@ func (tr *traffic) checkCounts() {
 			reported := slices.ContainsFunc(s.nodes, func(n *stint.Node) bool { return lists(n, stint.ProblemLoss) })
 			result = fmt.Sprintf("%s: tally %d, excess %d, missing %d, loss reported: %v, error: %v", s.limit.Name, tally, excess, missing, reported, err)
 			if s.gossip {
-				ok = float64(excess+missing) <= tolerance*float64(tally)
+				// A request that crosses a failover can be miscounted. A short run's tolerance is less than that.
+				ok = float64(excess+missing) <= max(tolerance*float64(tally), requestCost)
 			} else {
 				ok = float64(excess) <= tolerance*float64(tally) && (missing == 0 || reported)
 			}
