@@ -16,6 +16,10 @@ type Use struct {
 	DryRun bool
 	Plans  bool // requests set the regular overrides of their keys
 
+	// Only package authlimit sets these.
+	Memory bool   // the limit only remembers digests, and denies nothing
+	Note   string // a sentence for the operator about whom the limit denies
+
 	// Only a rules file sets these.
 	File       string // its path, if it can be reloaded
 	Base       string // the limit of which this one is a caller's own
