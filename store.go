@@ -198,7 +198,8 @@ type StoreAnswer struct {
 	HasUsed bool
 
 	// Provisional reports that the key's usage may include leases which will be returned, or lack events
-	// that a node which gossips can restore; see [Limit.Near].
+	// that a node which gossips can restore; see [Limit.Near]. For a denied peek or hold of a limit without
+	// Near, it reports that the key has open holds, for which package authlimit then waits.
 	Provisional bool
 }
 

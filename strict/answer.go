@@ -24,6 +24,7 @@ const (
 	// Flags, combined with another status.
 	statusBanned      status = 16
 	statusProvisional status = 32 // leases may come back, or a restore may be incomplete
+	statusOpenHolds   status = 64 // a peek or hold is denied, but the key has holds that may be refunded
 )
 
 // reply is a script's response to one request: the key's state before the operation, after
@@ -32,6 +33,7 @@ type reply struct {
 	status      status
 	banned      int64 // µs until the ban ends
 	provisional bool
+	openHolds   bool
 
 	now       int64 // µs on Redis's clock; not set for buckets
 	used      span  // of buckets
@@ -81,7 +83,8 @@ func (req *request) decode(text string) (r reply, looked bool, rest string, err 
 		return r, false, rest, nil
 	}
 	in := &reader{text: text[1:]}
-	r.status = status(text[0]) &^ (statusBanned | statusProvisional)
+	r.status = status(text[0]) &^ (statusBanned | statusProvisional | statusOpenHolds)
+	r.openHolds = status(text[0])&statusOpenHolds != 0
 	r.provisional = status(text[0])&statusProvisional != 0
 	switch r.status {
 	case statusMoved:

@@ -55,7 +55,10 @@ func (s *Store) Decide(ctx context.Context, asks []stint.StoreAsk, into []stint.
 		g := &f.groups[at.group]
 		at.q.total = g.requests[at.request].n
 		into[i] = at.plan.answer(&g.replies[at.request], at.q, g.charged && at.q.verb != verbPeek)
-		into[i].Provisional = g.replies[at.request].provisional && asks[i].Limit.Near > 0
+		into[i].Provisional = g.replies[at.request].openHolds
+		if asks[i].Limit.Near > 0 {
+			into[i].Provisional = g.replies[at.request].provisional
+		}
 		if granted := g.requests[at.request].node.Granted; granted != nil {
 			*granted = g.replies[at.request].stamp
 		}

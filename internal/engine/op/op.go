@@ -76,6 +76,7 @@ type Result struct {
 	Counted     bool  // for Usage: Used is the count that decides the key's takes, not an estimate of it
 	Banned      bool
 	Provisional bool // a store counts leases that may still come back
+	OpenHolds   bool // a store has denied a peek or hold while the key has open holds
 	Source      Source
 	Receipt     Receipt // of an allowed request that consumed events
 }
