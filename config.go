@@ -182,13 +182,17 @@ func (c Config) withDefaults() (Config, error) {
 	c.StrictTimeout = cmp.Or(c.StrictTimeout, 50*time.Millisecond)
 	c.MaxLimits = cmp.Or(c.MaxLimits, 10_000)
 	if c.HashSeed == nil {
-		sum := sha256.Sum256([]byte("stint: no hash seed, label " + c.Label))
-		c.HashSeed = sum[:16]
+		c.HashSeed = defaultHashSeed(c.Label)
 	}
 	c.HashSeed = slices.Clone(c.HashSeed)
 	c.Join = slices.Clone(c.Join)
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return c, nil
+}
+
+func defaultHashSeed(label string) []byte {
+	sum := sha256.Sum256([]byte("stint: no hash seed, label " + label))
+	return sum[:16]
 }
 
 // warnOfMissingKey stands in for the warning of package cluster, which a node without a Logger

@@ -18,7 +18,7 @@ var update = flag.Bool("update", false, "rewrite the lists of exported names in 
 // TestExports pins the exported names of the public packages that Stint's other packages
 // build on, where it is easy to export a name that was never meant for users.
 func TestExports(t *testing.T) {
-	for _, dir := range []string{".", "bucket", "window", "gossip", "cluster", "httplimit", "stinttest"} {
+	for _, dir := range []string{".", "bucket", "window", "gossip", "cluster", "httplimit", "authlimit", "stinttest"} {
 		pkg := dir
 		if dir == "." {
 			pkg = "stint"

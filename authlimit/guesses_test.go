@@ -1,0 +1,143 @@
+package authlimit_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/authlimit"
+)
+
+// These tests are about guessers.
+
+func TestLockoutTreatsEverySecretAlike(t *testing.T) {
+	run(t, authlimit.NewPasswords, remembering, func(f *fleet) {
+		f.hashTime = 0 // faster than replication
+		f.wantLogin(home, "ann")
+		f.inTurn(6, home, "ann", "old", 5, authlimit.ErrWrong)
+		f.inTurn(4, home, " ANN", "guess#", 4, authlimit.ErrWrong)
+		for _, password := range []string{"old", "right", "new"} {
+			for range f.layout.size {
+				f.wantDenied("login", home, "ann", password)
+			}
+		}
+	}, layouts...)
+}
+
+func TestGuessesStop(t *testing.T) {
+	for name, test := range map[string]func(*fleet){
+		"in parallel": func(f *fleet) {
+			f.atOnce(60, home, "ann", "guess#", 5, authlimit.ErrWrong)
+			f.wantDenials(55)
+		},
+		"at many names": func(f *fleet) { f.atOnce(150, home, "user#", "guess", 100, authlimit.ErrWrong) },
+		"from known addresses": func(f *fleet) {
+			f.atOnce(220, "203.0.113.#", "ann", "right", 220, nil)
+			f.Sync()
+			f.atOnce(220, "203.0.113.#", "ann", "guess#", 200, authlimit.ErrWrong)
+			f.wantDenied("login-reserve", "203.0.113.1", "ann", "right")
+		},
+		"between right logins": func(f *fleet) {
+			f.hashTime = 0
+			for round := range 25 {
+				f.wantLogin(home, "ann")
+				f.atOnce(4, home, "ann", fmt.Sprint("guess#-", round), 4, authlimit.ErrWrong)
+			}
+			f.Sync()
+			f.inTurn(4, home, "ann", "more#", 0, authlimit.ErrWrong)
+		},
+		"if verify panics": func(f *fleet) { f.atOnce(20, home, "ann", "panic", 5, authlimit.ErrWrong) },
+		"under every spelling of an address": func(f *fleet) {
+			for _, address := range []string{home + ":#", "2001:db8::#", "[2001:db8:1::1%z#]:1", "#, 192.0.2.9"} {
+				f.atOnce(10, address, "ann", "guess#", 5, authlimit.ErrWrong)
+			}
+			for _, address := range []string{"::ffff:" + home, " " + home, "[2001:db8::ff]", ""} {
+				f.wantDenied("login", address, "ann", "right")
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) { run(t, authlimit.NewPasswords, remembering, test, sampledLayouts()...) })
+	}
+}
+
+// A guess arrives each second while the database stalls for 40 s.
+func TestStallBuysNoGuesses(t *testing.T) {
+	for _, create := range []constructor{authlimit.NewPasswords, authlimit.NewCodes} {
+		run(t, create, authlimit.Options{}, func(f *fleet) {
+			recovered := time.Now().Add(40 * time.Second)
+			answered := inParallel(50, authlimit.ErrWrong, func(i int) error {
+				time.Sleep(time.Duration(i) * time.Second)
+				return f.checkAt(f.next(), time.Until(recovered), authlimit.Attempt{Address: home, Name: "ann", Secret: fmt.Sprint(i)})
+			})
+			if answered != 5 {
+				f.Errorf("%d guesses got an answer, want 5", answered)
+			}
+		}, sampledLayouts()...)
+	}
+}
+
+func TestFullTable(t *testing.T) {
+	small := owner
+	small.configure = func(c *stint.Config) { c.MaxKeys = 1024 }
+	run(t, authlimit.NewPasswords, remembering, func(f *fleet) {
+		flood := func(round int) {
+			inParallel(400, nil, func(i int) error { return f.numbered(round*1000+i, "2001:db8:#::", "user#", "guess") })
+		}
+		flood(0)
+		flood(1)
+		f.atOnce(20, home, "ann", "guess#", 5, authlimit.ErrWrong)
+		f.atOnce(150, "203.0.113.#", "bob", "guess#", 100, authlimit.ErrWrong)
+		flood(2)
+		if f.Nodes[0].Stats().Evicted == 0 {
+			f.Error("the table has evicted nothing")
+		}
+		f.wantDenied("login", home, "ann", "guess1")
+		f.wantDenied("login-account", "198.51.100.1", "bob", "right")
+		f.wantLogin(home, "cy")
+	}, small)
+}
+
+func TestCodes(t *testing.T) {
+	run(t, authlimit.NewCodes, authlimit.Options{CaseSensitive: true}, func(f *fleet) {
+		f.atOnce(10, home, "ann", "error", 10, errDown)
+		f.inTurn(1, home, "ann", "panic", 1, authlimit.ErrWrong)
+		f.atOnce(10, home, "ann", "right", 10, nil)
+		f.atOnce(200, "203.0.113.#", "ann", "123456", 4, authlimit.ErrWrong)
+		f.wantDenials(196)
+		f.wantDenied("code", home, "ann", "right")
+		f.wantLogin("", "Ann")
+	}, layouts...)
+}
+
+func TestKeys(t *testing.T) {
+	withoutKeyFile := layout{name: "without a key file", size: 3, gossip: true, configure: func(c *stint.Config) { c.HashSeed = nil }}
+	run(t, authlimit.NewKeys, authlimit.Options{}, func(f *fleet) {
+		f.atOnce(100, home, "", "old", 100, authlimit.ErrWrong)
+		f.atOnce(100, home, "", "right", 100, nil)
+		f.atOnce(30, home, "", "error", 30, errDown)
+		f.atOnce(30, home, "", "", 30, authlimit.ErrWrong)
+		f.inTurn(1, home, "", "panic", 1, authlimit.ErrWrong)
+		f.atOnce(17, home, "", "guess#", 17, authlimit.ErrWrong)
+		f.Sync()
+		f.inTurn(1, home, "", "the twentieth", 1, authlimit.ErrWrong)
+		f.Sync()
+		for _, key := range []string{"right", "old", "new"} {
+			f.wantDenied("wrong-keys", home, "", key)
+		}
+		f.wantDenials(3)
+		f.wantLogin("192.0.2.2", "")
+		time.Sleep(time.Minute)
+		f.wantLogin(home, "")
+	}, append(layouts, withoutKeyFile)...)
+}
+
+func TestPollingKeyCountsOnce(t *testing.T) {
+	run(t, authlimit.NewKeys, authlimit.Options{Limit: stint.PerDay(2)}, func(f *fleet) {
+		for range 30 {
+			f.inTurn(1, home, "", "old", 1, authlimit.ErrWrong)
+			time.Sleep(time.Minute)
+		}
+		f.wantLogin(home, "")
+	}, oneNode)
+}

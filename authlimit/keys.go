@@ -1,0 +1,67 @@
+package authlimit
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/budget"
+)
+
+const wrongKeyTTL = 5 * time.Minute
+
+// NewKeys returns a Guard for API keys and other long, random tokens. It ignores [Attempt.Name].
+//
+// Its limit, wrong-keys, allows an address 20 different wrong keys in any minute. A key that the address
+// repeats counts once, so limit the address's requests too. wrong-keys-seen remembers such keys for up to five
+// minutes after their last use, and denies nothing.
+//
+// Do not use it for a secret that a person has chosen. Attempts never wait for each other, so parallel guesses
+// can exceed the limit, and a short secret could be recovered from the digest of a wrong key.
+//
+// It returns an error that lists every invalid option.
+func NewKeys(node *stint.Node, o Options) (*Guard, error) {
+	s := newSetup(node, o, stint.PerMinute(20).WithName("wrong-keys").WithAlgorithm(stint.SlidingLog))
+	s.rejectPasswordOptions(o)
+	k := &keys{wrong: s.limit(s.main, byAddress, ""), seen: s.memory("-seen", wrongKeyTTL), node: node}
+	return s.finish(&Guard{checker: k, usesAddress: true})
+}
+
+type keys struct {
+	wrong *limit
+	seen  *memory
+	node  *stint.Node
+}
+
+func (k *keys) check(ctx context.Context, a Attempt, verify func() error) error {
+	wrong := k.wrong.counter(a.Address)
+	if err := wrong.peek(ctx); err != nil {
+		return err
+	}
+	if wrong.State != budget.Available {
+		return wrong.deny()
+	}
+	err := ErrWrong // if verify panics
+	defer func() {
+		if errors.Is(err, ErrWrong) && !k.isRepeat(context.WithoutCancel(ctx), wrong.key, a.Secret) {
+			wrong.charge(ctx)
+		}
+	}()
+	err = verify()
+	return err
+}
+
+// isRepeat remembers a wrong key, and reports whether the address has sent it before. A forgotten job polls
+// with a revoked key. If each poll counted, it would lock out the valid keys at its address.
+func (k *keys) isRepeat(ctx context.Context, address, secret string) bool {
+	// A public digest key will do, because a random token cannot be found by trial. The digest is not shortened
+	// as a password's is: a repeat is free here, and so would be every guess that collided with one.
+	key, _ := budget.Of(k.node).DigestKey()
+	id := digest(key, address, secret)
+	left := k.seen.estimate(ctx, id)
+	if !renewalDue(left, wrongKeyTTL) {
+		return true
+	}
+	return k.seen.add(ctx, id) || left > 0
+}

@@ -1,0 +1,146 @@
+package authlimit
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/budget"
+	"github.com/stint-go/stint/internal/keyform"
+	"github.com/stint-go/stint/internal/mistake"
+	"github.com/stint-go/stint/internal/validate"
+)
+
+// Options configure a [Guard]. The zero value is valid. Give every replica the same options.
+type Options struct {
+	// Limit replaces the guard's main limit. Without a name or a rate, it has the default one. Its name is
+	// the prefix of the other limits' names, so guards with one name share their counts. Its Mode and
+	// OnFailure apply to all of them. Passwords and codes use [stint.Owner] in place of [stint.Shared].
+	// Ban, Near and concurrency limits are not supported.
+	Limit stint.Limit
+	// PerAddress and PerAccount replace the rates of those limits of [NewPasswords].
+	PerAddress, PerAccount stint.Limit
+	// RememberFor is the longest time for which [NewPasswords] remembers an address after a login from it.
+	// The account's owner can then log in from there while others guess. An address is remembered for at
+	// least three quarters of this time, as a digest that takes the memory of two keys. Zero remembers none.
+	RememberFor time.Duration
+	// CaseSensitive must be set if Ann and ann are different accounts, or a login to one would clear the
+	// failures of the other. By default, names count without regard to case and surrounding spaces.
+	CaseSensitive bool
+}
+
+const maxRememberFor = 3650 * 24 * time.Hour
+
+// byAddress and setup.byName are the keys of httplimit, so a guard shares counts and bans with rules that use them.
+var byAddress httplimit.Key
+
+// A setup checks the options of one guard, and then defines its limits. After an error it defines nothing.
+type setup struct {
+	node   *stint.Node
+	main   stint.Limit
+	byName httplimit.Key
+	errs   validate.Errors
+}
+
+func newSetup(node *stint.Node, o Options, main stint.Limit) *setup {
+	s := &setup{node: node, byName: httplimit.Argument()}
+	if node == nil {
+		s.errs.Add("node is nil: pass the result of stint.Start")
+	}
+	if !o.CaseSensitive {
+		s.byName = s.byName.Folded()
+	}
+	s.main = stint.Limit{Name: cmp.Or(o.Limit.Name, main.Name), Mode: cmp.Or(o.Limit.Mode, main.Mode), OnFailure: o.Limit.OnFailure}
+	s.main = s.option("Limit", "", o.Limit, main)
+	return s
+}
+
+// derive returns the guard's limit with the given rate, whose name ends in suffix.
+func (s *setup) derive(suffix string, rate stint.Limit) stint.Limit {
+	return rate.WithName(s.main.Name + suffix).WithMode(s.main.Mode).WithOnFailure(s.main.OnFailure)
+}
+
+// option returns the limit that a field of Options asks for.
+func (s *setup) option(field, suffix string, given, defaultRate stint.Limit) stint.Limit {
+	rate := given.WithName("").WithMode(0).WithOnFailure(0)
+	l := s.derive(suffix, cmp.Or(rate, defaultRate))
+	switch err := l.Validate(); {
+	case conflicts(given.Name, l.Name), conflicts(given.Mode, l.Mode), conflicts(given.OnFailure, l.OnFailure):
+		s.errs.Add("%s has its own Name, Mode or OnFailure: set those in Limit, for all of the guard's limits", field)
+	case l.Ban != 0, l.Near != 0, l.Algorithm == stint.Concurrency:
+		s.errs.Add("%s has a Ban or Near, or limits concurrency: use a plain rate, such as stint.PerHour(5)", field)
+	case err != nil:
+		s.errs.Add("%s: %w", field, err)
+	}
+	return l
+}
+
+func conflicts[T comparable](given, used T) bool { return cmp.Or(given, used) != used }
+
+func (s *setup) checkRememberFor(d time.Duration) {
+	if d != 0 && (d < time.Second || d > maxRememberFor) {
+		s.errs.Add("RememberFor is %v: use one second to ten years, such as 30 * 24 * time.Hour, or 0 to remember no address", d)
+	}
+}
+
+// rejectPasswordOptions keeps a program from relying on a limit that its guard does not have.
+func (s *setup) rejectPasswordOptions(o Options) {
+	if o != (Options{Limit: o.Limit, CaseSensitive: o.CaseSensitive}) {
+		s.errs.Add("PerAddress, PerAccount and RememberFor apply only to NewPasswords: remove them, and set this guard's rate in Limit")
+	}
+}
+
+// define returns a limiter for l, or nil after any error.
+func (s *setup) define(l stint.Limit) *stint.Limiter {
+	if len(s.errs) > 0 {
+		return nil
+	}
+	s.node.LimitFor("", l) // defines it as a take does, which reports a name with two rates
+	limiter := s.node.Limiter(l)
+	if err := limiter.Err(); err != nil {
+		s.errs.Add("%w", err)
+		return nil
+	}
+	return limiter
+}
+
+// limit defines a limit of failures. note, which may be empty, tells an operator whom it denies.
+func (s *setup) limit(l stint.Limit, key httplimit.Key, note string) *limit {
+	limiter := s.define(l)
+	if limiter == nil {
+		return nil
+	}
+	// A Checker hides the names in keys, and tells the node how keys are built, so that an operator can name one.
+	if _, err := httplimit.NewChecker(s.node, httplimit.Options{Rules: []httplimit.Rule{{Limit: l, Key: key}}}); err != nil {
+		s.errs.Add("%w", err)
+	}
+	forms := keyform.OfNode(s.node)
+	for _, use := range forms.Uses(l.Name) {
+		use.Note = note
+		forms.Add(l.Name, use)
+	}
+	return &limit{Limit: budget.Of(s.node).Limit(l.Name), limiter: limiter, name: l.Name, key: key}
+}
+
+// memory defines a set whose digests last for ttl. It does not take the guard's OnFailure, because a denial
+// by that policy would look like a remembered digest.
+func (s *setup) memory(suffix string, ttl time.Duration) *memory {
+	l := stint.Limit{Name: s.main.Name + suffix, Events: memoryEvents, Per: ttl, Algorithm: stint.SlidingLog, Mode: cmp.Or(s.main.Mode, stint.Owner)}
+	limiter := s.define(l)
+	if limiter == nil {
+		return nil
+	}
+	limiter.HideKeys()
+	keyform.OfNode(s.node).Add(l.Name, keyform.Use{Limit: l, Memory: true})
+	return &memory{log: budget.Of(s.node).Limit(l.Name), limiter: limiter}
+}
+
+// finish completes g, or returns all the errors.
+func (s *setup) finish(g *Guard) (*Guard, error) {
+	if err := s.errs.Err("authlimit"); err != nil {
+		return nil, err
+	}
+	g.misuse.mistakes, g.misuse.limit = mistake.OfNode(s.node), s.main.Name
+	return g, nil
+}
