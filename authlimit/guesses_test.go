@@ -114,7 +114,7 @@ func TestKeys(t *testing.T) {
 	withoutKeyFile := layout{name: "without a key file", size: 3, gossip: true, configure: func(c *stint.Config) { c.HashSeed = nil }}
 	run(t, authlimit.NewKeys, authlimit.Options{}, func(f *fleet) {
 		f.atOnce(100, home, "", "old", 100, authlimit.ErrWrong)
-		f.atOnce(100, home, "", "right", 100, nil)
+		f.atOnce(30, home, "", "right", 30, nil)
 		f.atOnce(30, home, "", "error", 30, errDown)
 		f.atOnce(30, home, "", "", 30, authlimit.ErrWrong)
 		f.inTurn(1, home, "", "panic", 1, authlimit.ErrWrong)

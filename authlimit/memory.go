@@ -43,10 +43,13 @@ func timeLeft(s budget.Status, err error) time.Duration {
 // add remembers id from now on, and reports whether it is certain that id was remembered already. Of parallel
 // calls for a new id, one reports false.
 func (m *memory) add(ctx context.Context, id string) (present bool) {
-	d, err := m.limiter.Charge(ctx, id, 1)
-	// If the owner's response is lost, one addition can count twice. The guess would then pass for a repeat.
-	exact := err == nil && d.Source != stint.SourceFallback && d.RetryAfter != stint.Never
-	return exact && d.Remaining < memoryEvents-1
+	// Not Charge, since a store receives parallel charges as one write, and none of them would seem to be the first.
+	d, err := m.limiter.Take(ctx, id, 1)
+	if err != nil || d.Source == stint.SourceFallback { // after a lost response, one addition can count twice
+		return false
+	}
+	// A full table counts new keys in one shared entry, where each would seem present. A peek ignores that entry.
+	return d.Remaining < memoryEvents-1 && m.timeLeft(ctx, id) > 0
 }
 
 // digest returns an HMAC of parts, in hexadecimal digits.
