@@ -18,7 +18,7 @@ func (e unknownLimitError) Unwrap() error { return stint.ErrUnknownLimit }
 // unknownLimit returns the error for a name that no limit has. It suggests or lists the node's limits.
 func (d *Daemon) unknownLimit(name string) error {
 	var names []string
-	for _, l := range d.node.Limits() {
+	for _, l := range d.listedLimits() {
 		if l.Name != "" {
 			names = append(names, l.Name)
 		}

@@ -92,6 +92,12 @@ func (r *Registry) AllLimits() []string {
 	return slices.Collect(maps.Keys(r.uses))
 }
 
+// IsMemory reports whether a limit only remembers digests. Lists, lookups and metrics omit such a limit.
+func (r *Registry) IsMemory(limit string) bool {
+	uses := r.Uses(limit)
+	return len(uses) > 0 && !slices.ContainsFunc(uses, func(u Use) bool { return !u.Memory })
+}
+
 // Uses returns the uses of a limit. The caller must not modify them.
 func (r *Registry) Uses(limit string) []Use {
 	r.mu.Lock()

@@ -1,0 +1,80 @@
+package daemon
+
+import (
+	"context"
+	"strings"
+
+	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/keyform"
+)
+
+// A login is a name that a limit has read as an address and an account. The limits per address and per
+// account can deny that caller too, so a lookup also reads each value by itself.
+type login struct {
+	limits []string          // those that count by both values
+	values map[string]string // by the form of the limits that count it; nil if the name is no login
+}
+
+// loginOf returns the login that the readings of one name stand for.
+func loginOf(named []*naming) (l login) {
+	for _, n := range named {
+		// The form is that of package authlimit, or of a Checker with the same keys.
+		if n == nil || n.forms() != "address + argument" || !n.fits() || n.best[0].values != 2 {
+			continue
+		}
+		if n.key().Secret { // another limit could send the argument to its store unhashed
+			return login{}
+		}
+		address, account := keyform.CutPair(n.name)
+		l.limits = append(l.limits, nameOf(n.key().Base))
+		l.values = map[string]string{"address": address, "argument": account}
+	}
+	return l
+}
+
+// owns reports whether limit is named after one of l's, as login-account is after login.
+func (l login) owns(limit string) bool {
+	for _, own := range l.limits {
+		if strings.HasPrefix(limit, own+"-") {
+			return true
+		}
+	}
+	return false
+}
+
+// addLoginValue adds to found what its limit, which counts by form, knows of one value of l.
+func (d *Daemon) addLoginValue(ctx context.Context, found *lookup, form string, l login) {
+	value, counted := l.values[form]
+	if !counted {
+		return
+	}
+	n, err := d.readName(ctx, found.limit, value, anyState)
+	if err != nil {
+		return
+	}
+	part := d.lookUpIn(ctx, found.limit, n, 1)
+	found.gap = part.gap
+	for _, row := range part.rows {
+		if row.Name == "" {
+			row.Name = value // a change never splits a name, so it needs this value alone
+		}
+		if !row.Idle() || l.owns(found.limit) {
+			found.rows = append(found.rows, row)
+		}
+	}
+}
+
+// qualifyDenial adds the limit's note on whom it denies to a denial. It reports whether the limit has one, and
+// usage is the cause. A ban, a blocked key or a failed store can also deny those whom the note exempts.
+func (d *Daemon) qualifyDenial(limit string, peek *api.PeekResponse) (conditional bool) {
+	if peek.OK {
+		return false
+	}
+	for _, use := range d.forms.Uses(limit) {
+		if use.Note != "" {
+			peek.Warn(strings.TrimSuffix(use.Note, ".")) // the page ends the sentence
+			return !peek.Banned && peek.RetryAfter >= 0 && peek.Usage != nil && peek.Used > 0
+		}
+	}
+	return false
+}
