@@ -14,6 +14,8 @@ import (
 
 // Router serves /items/:id and /login behind proxies in 10.0.0.0/8. Each client may make ten requests
 // per minute to each route, and fail five logins per hour. valid checks a password.
+//
+// The login shows how to count by status. For real passwords, use package authlimit; see docs/logins.md.
 func Router(taker stint.Taker, valid func(user, password string) bool) (http.Handler, error) {
 	requests, err := echolimit.New(taker, httplimit.Options{Rules: []httplimit.Rule{{
 		Limit: stint.PerMinute(10).WithName("requests"),

@@ -13,6 +13,8 @@ import (
 
 // App serves /items/:id and /login behind proxies in 10.0.0.0/8. Each client may make ten requests
 // per minute to each route, and fail five logins per hour. valid checks a password.
+//
+// The login shows how to count by status. For real passwords, use package authlimit; see docs/logins.md.
 func App(taker stint.Taker, valid func(user, password string) bool) (*fiber.App, error) {
 	requests, err := fiberlimit.New(taker, httplimit.Options{Rules: []httplimit.Rule{{
 		Limit: stint.PerMinute(10).WithName("requests"),

@@ -12,10 +12,11 @@ import (
 // LimitBehindCDN limits each client of a service behind Cloudflare and a load balancer.
 // Cloudflare must add secret to every request, in the header X-Origin-Secret.
 func LimitBehindCDN(node *stint.Node, secret string, mux http.Handler) (http.Handler, error) {
-	clientIP, err := httplimit.Address(httplimit.AddressOptions{
+	proxies := httplimit.AddressOptions{
 		Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, // your load balancer's networks
 		Header:  "CF-Connecting-IP",                                  // Cloudflare's header
-	})
+	}
+	clientIP, err := httplimit.Address(proxies)
 	if err != nil {
 		return nil, err
 	}

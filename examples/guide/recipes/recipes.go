@@ -1,4 +1,5 @@
-// Package recipes holds the code of docs/proxies.md and docs/reference/how-to.md that the guide's service does not use.
+// Package recipes holds the code of the guide, docs/logins.md, docs/proxies.md and docs/reference/how-to.md
+// that the guide's service does not use.
 package recipes
 
 import (
