@@ -51,6 +51,9 @@ func Example_proxies() {
 }
 
 // Each address gets two failed logins per hour for an account. A successful login clears them.
+//
+// This is for a handler that you cannot change. Otherwise use package authlimit, which also lets parallel
+// right passwords pass, and does not lock out a user whose device repeats an old one.
 func Example_logins() {
 	node := startNode()
 	defer node.Stop()

@@ -133,3 +133,28 @@ func TestCostInHandler(t *testing.T) {
 		t.Error("the cost was not counted")
 	}
 }
+
+// The advice of Admit's documentation, for work that goes on long after its client has left.
+func TestAdmitWithoutCancelAwaitsFinish(t *testing.T) {
+	for _, withoutCancel := range []bool{false, true} {
+		withSite(t, func(s *site) {
+			l := limit(t, "failures", "1/h")
+			c, err := NewChecker(s.node, Options{Rules: []Rule{{Limit: l, Outcome: CountStatus(401)}}})
+			if err != nil {
+				s.Fatal(err)
+			}
+			ctx, leave := context.WithCancel(s.Context())
+			r := httptest.NewRequestWithContext(ctx, "POST", "/", nil)
+			if withoutCancel {
+				r = r.WithContext(context.WithoutCancel(r.Context()))
+			}
+			a, _ := c.Admit(httptest.NewRecorder(), r, "")
+			leave()
+			time.Sleep(14 * time.Second)
+			a.Finish(200)
+			if refunded := s.node.Peek("192.0.2.1", l).OK; refunded != withoutCancel {
+				s.Errorf("WithoutCancel is %v, but refunded is %v", withoutCancel, refunded)
+			}
+		})
+	}
+}
