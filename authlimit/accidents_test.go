@@ -93,6 +93,29 @@ func TestOldPasswordForHours(t *testing.T) {
 	}, oneNode)
 }
 
+func TestOldPasswordUnderASlowLimit(t *testing.T) {
+	run(t, authlimit.NewPasswords, authlimit.Options{Limit: stint.PerDay(3)}, func(f *fleet) {
+		for range 48 {
+			f.check(home, "ann", "old")
+			time.Sleep(15 * time.Minute)
+		}
+		f.wantLogin(home, "ann")
+	}, oneNode)
+}
+
+func TestRepeatIsDeniedForAnHourAtMost(t *testing.T) {
+	run(t, authlimit.NewPasswords, authlimit.Options{Limit: stint.PerMinute(20)}, func(f *fleet) {
+		f.atOnce(20, home, "ann", "new", 20, authlimit.ErrWrong)
+		f.right = "new"
+		denied, ok := errors.AsType[*authlimit.DeniedError](f.check(home, "ann", "new"))
+		if !ok || denied.RetryAfter > time.Hour {
+			f.Fatalf("got %#v, want a wait of at most an hour", denied)
+		}
+		time.Sleep(denied.RetryAfter)
+		f.wantLogin(home, "ann")
+	}, oneNode)
+}
+
 func TestWrongPasswordBecomesRight(t *testing.T) {
 	run(t, authlimit.NewPasswords, authlimit.Options{}, func(f *fleet) {
 		f.inTurn(4, home, "ann", "new", 4, authlimit.ErrWrong)

@@ -27,7 +27,7 @@
 //     and needs no slow hash.
 //  3. Lost state grants no exemption. A forgotten secret is a new guess, and a forgotten address is unknown.
 //  4. Nothing that depends on a password is stored unless it was reported wrong, and then only 16 bits of a
-//     keyed digest, for an hour.
+//     keyed digest, for at most an hour after that report.
 package authlimit
 
 // Files:

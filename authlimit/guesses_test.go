@@ -1,7 +1,9 @@
 package authlimit_test
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -139,5 +141,41 @@ func TestPollingKeyCountsOnce(t *testing.T) {
 			time.Sleep(time.Minute)
 		}
 		f.wantLogin(home, "")
+	}, oneNode)
+}
+
+// A gRPC client chooses its own deadline. If that could end an attempt once the password has been looked up, the
+// client could search for a neighbor's old password for free.
+func TestShortDeadlineBuysNoLookups(t *testing.T) {
+	run(t, authlimit.NewPasswords, authlimit.Options{}, func(f *fleet) {
+		f.inTurn(6, home, "ann", "old", 5, authlimit.ErrWrong)
+		for i := range 12 {
+			ctx, cancel := context.WithTimeout(f.Context(), time.Millisecond)
+			attempt := authlimit.Attempt{Address: home, Name: "ann", Secret: fmt.Sprint(i)}
+			f.next().Check(ctx, attempt, func(context.Context) (bool, error) { return false, nil })
+			cancel()
+		}
+		f.wantDenied("login", home, "ann", "old")
+	}, owner)
+}
+
+// An address adds names for as long as it can, and keeps repeating one password at each.
+func TestRepeatsCannotAccumulate(t *testing.T) {
+	run(t, authlimit.NewPasswords, authlimit.Options{PerAddress: stint.PerHour(4)}, func(f *fleet) {
+		f.hashTime = 0
+		var hashes [8]int
+		for hour := range hashes {
+			for range 5 {
+				for name := range 40 {
+					if f.numbered(name, home, "user#", "old") == authlimit.ErrWrong {
+						hashes[hour]++
+					}
+				}
+				time.Sleep(12 * time.Minute)
+			}
+		}
+		if slices.Max(hashes[:]) > 4*10 {
+			f.Errorf("got %v hashes per hour, want at most ten for each failure that the address may have", hashes)
+		}
 	}, oneNode)
 }

@@ -17,7 +17,8 @@ type Options struct {
 	// Limit replaces the guard's main limit. Without a name or a rate, it has the default one. Its name is
 	// the prefix of the other limits' names, so guards with one name share their counts. Its Mode and
 	// OnFailure apply to all of them. Passwords and codes use [stint.Owner] in place of [stint.Shared].
-	// Ban, Near and concurrency limits are not supported.
+	// Ban, Near and concurrency limits are not supported. With a burst of 1, one old password is a lockout, and
+	// busy connections to several replicas can time out waiting for each other.
 	Limit stint.Limit
 	// PerAddress and PerAccount replace the rates of those limits of [NewPasswords].
 	PerAddress, PerAccount stint.Limit
@@ -120,7 +121,7 @@ func (s *setup) limit(l stint.Limit, key httplimit.Key, note string) *limit {
 		use.Note = note
 		forms.Add(l.Name, use)
 	}
-	return &limit{Limit: budget.Of(s.node).Limit(l.Name), limiter: limiter, name: l.Name, key: key}
+	return &limit{Limit: budget.Of(s.node).Bind(l.Name), limiter: limiter, name: l.Name, key: key}
 }
 
 // memory defines a set whose digests last for ttl. It does not take the guard's OnFailure, because a denial
@@ -133,7 +134,7 @@ func (s *setup) memory(suffix string, ttl time.Duration) *memory {
 	}
 	limiter.HideKeys()
 	keyform.OfNode(s.node).Add(l.Name, keyform.Use{Limit: l, Memory: true})
-	return &memory{log: budget.Of(s.node).Limit(l.Name), limiter: limiter}
+	return &memory{log: budget.Of(s.node).Bind(l.Name), limiter: limiter}
 }
 
 // finish completes g, or returns all the errors.
