@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -277,5 +278,31 @@ func TestLowerCanaryDoesNotHoldUpAQuota(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// All replicas are in line when the quota renews. Once the canary has used up its lower one, pausing cannot help it.
+func TestExhaustedCanaryDoesNotStopTheLine(t *testing.T) {
+	for _, layout := range canaryLayouts() {
+		for _, algorithm := range []string{"fixed-window", "sliding-log"} {
+			t.Run(layout+"/"+algorithm, func(t *testing.T) {
+				withCanary(t, layout, "80/75s algorithm="+algorithm, "20/75s algorithm="+algorithm, func(r *nodetest.Rig, replicas []*stint.Limiter) {
+					replicas[0].AllowN("k", 80)
+					time.Sleep(70 * time.Second)
+					var served atomic.Int64
+					work(r, 40*len(replicas), 12*time.Second, func(ctx context.Context, i int) error {
+						err := replicas[i%len(replicas)].Wait(ctx, "k", 1)
+						if err == nil {
+							served.Add(1)
+						}
+						return err
+					})
+					t.Logf("served %d", served.Load())
+					if served.Load() < 60 {
+						t.Errorf("the replicas made %d calls, want at least the stable ones' share of 60", served.Load())
+					}
+				})
+			})
+		}
 	}
 }
