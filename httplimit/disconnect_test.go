@@ -80,3 +80,32 @@ func TestOpenHoldsShortenRetryAfter(t *testing.T) {
 		})
 	}
 }
+
+// obeysContext settles nothing under a context that has ended, like the client of a daemon.
+type obeysContext struct{ *stint.Node }
+
+func (o obeysContext) Hold(ctx context.Context, key string, l stint.Limit, n int64, ttl time.Duration) (*stint.Hold, error) {
+	h, err := o.Node.Hold(ctx, key, l, n, ttl)
+	if err != nil {
+		return nil, err
+	}
+	return stint.NewHold(h.Decision, h.ID(), o), nil
+}
+
+func (o obeysContext) Settle(ctx context.Context, id stint.HoldID, actual int64) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return o.Node.Settle(ctx, id, actual)
+}
+
+func TestDisconnectDoesNotAvoidTheCost(t *testing.T) {
+	node, l := alone(t), stint.PerDay(10)
+	ctx, disconnect := context.WithCancel(t.Context())
+	defer disconnect()
+	byOutcome(t, obeysContext{node}, l, ReportedCost(), func(_ http.ResponseWriter, r *http.Request) {
+		SetCost(r.Context(), 7)
+		disconnect()
+	}).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, "GET", "/", nil))
+	checkCharged(t, node, l, 7)
+}

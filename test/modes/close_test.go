@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/cluster/memnet"
 	"github.com/stint-go/stint/httplimit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
@@ -347,5 +348,25 @@ func TestCloseWaitsForSettlingHandler(t *testing.T) {
 		nodes[0].Stop()
 		r.Sync()
 		r.CheckRemaining(70, "ann", l, nodes[1])
+	})
+}
+
+// A server can still accept a request while its node hands over its counts to a distant peer.
+func TestCloseReleasesSlotsTakenDuringTheHandover(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes, l := r.Cluster(2), stint.Concurrent(1).WithName("sockets")
+		nodes[0].Allow("ann", stint.PerDay(10))
+		handler := httplimit.Must(nodes[0], httplimit.Options{Rules: []httplimit.Rule{{Limit: l, Key: httplimit.Header("Host")}}})(
+			http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(5 * time.Second) }))
+		r.Sync()
+		r.Net.SetFaults(memnet.Faults{Delay: 20 * time.Millisecond})
+		var request sync.WaitGroup
+		defer request.Wait()
+		request.Go(func() {
+			time.Sleep(time.Millisecond)
+			handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "http://ann", nil))
+		})
+		nodes[0].Stop()
+		r.CheckRemaining(1, "ann", l, nodes[1])
 	})
 }
