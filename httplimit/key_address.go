@@ -64,7 +64,7 @@ func ipKey(f func(*Admission, *keyCheck) string) Key {
 	return Key{form: direct.form(), of: func(a *Admission, check *keyCheck) (string, bool) {
 		text := f(a, check)
 		if client, host := cutIPv4(text); host != "" {
-			check.attributed(a.src, client)
+			check.attributed(direct, a.src, client)
 			return host, true
 		}
 		client := hostAddress(text)
@@ -155,10 +155,10 @@ func (a *addressed) key(request *Admission, check *keyCheck) (string, bool) {
 	if a.trusts(client) {
 		client, text = a.behind(client, src.Header(a.header))
 		if a.forgeable {
-			check.reportForgeable("the key", a.header, "List only the networks of your proxies in Trusted.")
+			check.reportForgeable("the key", a.header, "List only the networks of your proxies in Trusted.", false)
 		}
 	} else if host != "" {
-		check.attributed(src, client)
+		check.attributed(a, src, client)
 		return host, true
 	}
 	return a.keyOf(src, client, text, check)
@@ -166,7 +166,7 @@ func (a *addressed) key(request *Admission, check *keyCheck) (string, bool) {
 
 // keyOf returns the key of client, which was parsed from text unless that is empty.
 func (a *addressed) keyOf(src Source, client netip.Addr, text string, check *keyCheck) (string, bool) {
-	check.attributed(src, client)
+	check.attributed(a, src, client)
 	if !client.IsValid() {
 		remote := src.RemoteAddr()
 		return remote, remote != ""

@@ -2,17 +2,56 @@ package httplimit
 
 import (
 	"net/netip"
+	"strings"
 
 	"github.com/stint-go/stint/internal/mistake"
+	"github.com/stint-go/stint/internal/text/redact"
 )
 
-// attributed checks the address that a request was attributed to.
-func (c *keyCheck) attributed(src Source, client netip.Addr) {
-	if !c.proxy.Due() || !c.proxy.Untrusted(src, client, peer(src.RemoteAddr())) {
+// attributed checks the address that reader has attributed a request to.
+func (c *keyCheck) attributed(reader *addressed, src Source, client netip.Addr) {
+	due, byChance := c.proxy.Due()
+	if !due {
 		return
 	}
-	c.m.reportMistake("untrusted proxy", c.limit, func() mistake.Mistake {
+	from := peer(src.RemoteAddr())
+	if c.reader.Load() == nil {
+		c.reader.Store(reader)
+	}
+	c.m.mistakes.Attributed(client, from)
+	if !c.proxy.Untrusted(src, client, from) {
+		return
+	}
+	c.m.mistakes.ReportSampled(mistake.ID{Kind: "untrusted proxy", Limit: c.limit}, byChance, c.m.givenLog, func() mistake.Mistake {
 		return mistake.UntrustedProxy("limit "+c.limit, client, "Set the rule's Key to httplimit.Address, with the proxy's network in Trusted "+
 			"and the Header that it writes, or to an adapter's ClientIP, with the proxy trusted by the framework.")
 	})
+}
+
+// checkUnnamed examines a denial under key for a proxy that names no client. It finds the address again,
+// so that allowed requests need not keep it.
+func (c *keyCheck) checkUnnamed(src Source, key string) {
+	reader := c.reader.Load()
+	if reader == nil {
+		return
+	}
+	counted := src.RemoteAddr()
+	from := peer(counted)
+	d := mistake.AddressDenial{Request: src, Client: from, Peer: from, Header: reader.header}
+	if reader.trusts(from) {
+		d.Client, _ = reader.behind(from, src.Header(reader.header))
+		d.Trusted = reader.trusts(d.Client)
+	}
+	if !d.MayBeProxy() {
+		return
+	}
+	if d.Client.IsValid() {
+		counted = reader.format(d.Client)
+	}
+	if !strings.Contains(key, counted) && !strings.Contains(key, redact.Digest(counted)) {
+		return
+	}
+	if _, _, u := src.Target(); u != nil {
+		c.m.mistakes.CheckUnnamed(d, key, u.Path, c.m.givenLog)
+	}
 }

@@ -63,13 +63,15 @@ func (c *keyCheck) checkTrust(found, remedy string) {
 	header, believed := forgedHeaders[found]
 	c.trustChecked.Store(!believed)
 	if believed {
-		c.reportForgeable("the framework", header, remedy)
+		c.reportForgeable("the framework", header, remedy, c.trustSampled.Load())
+	} else {
+		c.trustSampled.Store(true)
 	}
 }
 
 // reportForgeable reports that subject believes header from any address.
-func (c *keyCheck) reportForgeable(subject, header, remedy string) {
-	c.m.reportMistake("forged client", c.limit, func() mistake.Mistake {
+func (c *keyCheck) reportForgeable(subject, header, remedy string, byChance bool) {
+	c.m.mistakes.ReportSampled(mistake.ID{Kind: "forged client", Limit: c.limit}, byChance, c.m.givenLog, func() mistake.Mistake {
 		return mistake.Mistake{
 			Cause:  fmt.Sprintf("%s trusts %s from everyone, so a client can choose its key under limit %s and get a new budget with each request", subject, header, c.limit),
 			Remedy: remedy,

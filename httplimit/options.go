@@ -95,6 +95,7 @@ type Rule struct {
 	// Routes, if set, restricts the rule to requests that match one of these [http.ServeMux] patterns,
 	// such as "POST /login", "/items/{id}" or "/admin/". They share the rule's budget. Under a
 	// framework's adapter, a pattern also matches the other spellings that its router serves alike.
+	// Patterns match the path that the middleware receives, so inside [http.StripPrefix], omit the prefix.
 	Routes []string
 	// Rate, if set, returns the caller's own rate, such as that of a plan in your database. Return
 	// Limit for a caller on the default rate, or false to keep the caller's last rate, as when the

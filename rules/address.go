@@ -20,7 +20,8 @@ func (p *parser) addresses(top node) {
 }
 
 // Trusts reports whether r comes directly from one of the file's trusted_proxies.
-func (s *Set) Trusts(r *http.Request) bool {
-	peer := s.peer(r)
-	return slices.ContainsFunc(s.trusted, func(network netip.Prefix) bool { return network.Contains(peer) })
+func (s *Set) Trusts(r *http.Request) bool { return s.trusts(s.peer(r)) }
+
+func (s *Set) trusts(addr netip.Addr) bool {
+	return slices.ContainsFunc(s.trusted, func(network netip.Prefix) bool { return network.Contains(addr) })
 }

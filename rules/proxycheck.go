@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strings"
@@ -14,7 +15,8 @@ type reloadable interface{ Set() *Set }
 
 // checkProxy reports a request that is counted or allowed by the address of a proxy.
 func (c *mistakeCheck) checkProxy(r *http.Request, v *Verdict) {
-	if !c.proxy.Due() {
+	due, byChance := c.proxy.Due()
+	if !due {
 		return
 	}
 	s := setOf(c.rules)
@@ -22,10 +24,11 @@ func (c *mistakeCheck) checkProxy(r *http.Request, v *Verdict) {
 		return
 	}
 	headers, client, peer := mistake.Headers(r.Header), s.client(r), s.peer(r)
+	c.mistakes.Attributed(client, peer)
 	countsAddress := func(a httplimit.Ask) bool { return strings.Contains(a.Key, s.addressOf(r, client)) }
 	if slices.ContainsFunc(v.Asks, countsAddress) {
 		if c.proxy.Untrusted(headers, client, peer) {
-			c.mistakes.Report(mistake.ID{Kind: "untrusted proxy"}, c.logger, func() mistake.Mistake {
+			c.mistakes.ReportSampled(mistake.ID{Kind: "untrusted proxy"}, byChance, c.logger, func() mistake.Mistake {
 				return mistake.UntrustedProxy("the rules file", client, trustProxy)
 			})
 		}
@@ -37,9 +40,22 @@ func (c *mistakeCheck) checkProxy(r *http.Request, v *Verdict) {
 	}
 	// Callers with other keys vote too, against an allowed service that passes its callers' headers on.
 	if c.proxy.ForwardsForMost(headers, client, peer) && allowed {
-		c.mistakes.Report(mistake.ID{Kind: "allowed proxy"}, c.logger, func() mistake.Mistake {
+		c.mistakes.ReportSampled(mistake.ID{Kind: "allowed proxy"}, byChance, c.logger, func() mistake.Mistake {
 			return mistake.AllowedProxy(client, trustProxy)
 		})
+	}
+}
+
+// checkUnnamed examines a denial under key for a proxy that names no client.
+func (c *mistakeCheck) checkUnnamed(r *http.Request, key string) {
+	s := setOf(c.rules)
+	if s == nil {
+		return
+	}
+	d := mistake.AddressDenial{Request: mistake.Headers(r.Header), Client: s.client(r), Peer: s.peer(r)}
+	d.Trusted, d.Header = s.trusts(d.Client), cmp.Or(s.forwarded, "X-Forwarded-For")
+	if d.MayBeProxy() && strings.Contains(key, s.addressOf(r, d.Client)) {
+		c.mistakes.CheckUnnamed(d, key, r.URL.Path, c.logger)
 	}
 }
 

@@ -4,6 +4,7 @@ package mistake
 
 import (
 	"cmp"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -28,6 +29,7 @@ type Mistake struct {
 	Cause, Remedy string
 	Over          func() bool // reports that the mistake has ended early; optional
 	MayBeMeant    bool        // a correct program can cause it, so it fails no test
+	ByChance      bool        // only a random sample has shown it, so it fails no test; a Set fills this in
 }
 
 // A Set holds the mistakes of one node or middleware. The zero value is ready to use, and is safe
@@ -36,12 +38,15 @@ type Set struct {
 	// Logger is for reports that bring none. Default: [slog.Default].
 	Logger *slog.Logger
 
-	mu      sync.Mutex
-	reports map[ID]*report
-	mounts  map[string]*atomic.Int32 // by limit
+	mu        sync.Mutex
+	reports   map[ID]*report
+	mounts    map[string]*atomic.Int32 // by limit
+	presences map[ID]*Presence
 
 	throttled      []ID // logged in the current period
 	throttledUntil time.Time
+
+	unnamed unnamedCheck
 }
 
 type report struct {
@@ -56,6 +61,12 @@ var OfNode func(taker any) *Set
 // Report records an occurrence. It calls describe only if the mistake is not listed, and logs it
 // the first time. logger may be nil.
 func (s *Set) Report(id ID, logger *slog.Logger, describe func() Mistake) {
+	s.ReportSampled(id, false, logger, describe)
+}
+
+// ReportSampled is [Set.Report] for a check that samples requests. byChance is whether another run with
+// the same requests might not have made this report.
+func (s *Set) ReportSampled(id ID, byChance bool, logger *slog.Logger, describe func() Mistake) {
 	now := time.Now()
 	s.mu.Lock()
 	r, logged := s.reports[id]
@@ -66,14 +77,41 @@ func (s *Set) Report(id ID, logger *slog.Logger, describe func() Mistake) {
 		r = new(report)
 		s.reports[id] = r
 	}
+	byChance = byChance && (!logged || r.ByChance)
 	if !now.Before(r.until) {
 		r.Mistake = describe()
 	}
-	r.until = now.Add(Memory)
+	r.until, r.ByChance = now.Add(Memory), byChance
 	m := r.Mistake
 	s.mu.Unlock()
 	if !logged {
 		cmp.Or(logger, s.Log()).Warn("rate limiting is misconfigured", "cause", escape.Line(m.Cause), "remedy", m.Remedy)
+	}
+}
+
+// Warn logs a likely mistake once per ID, and does not list it. logger may be nil.
+func (s *Set) Warn(id ID, logger *slog.Logger, m Mistake) {
+	if !s.Presence(id).seen.Swap(true) {
+		cmp.Or(logger, s.Log()).Warn("rate limiting may be misconfigured", "cause", escape.Line(m.Cause), "remedy", m.Remedy)
+	}
+}
+
+// Presence returns the one Presence that s keeps for id.
+func (s *Set) Presence(id ID) *Presence {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.presences == nil {
+		s.presences = make(map[ID]*Presence)
+	}
+	s.presences[id] = cmp.Or(s.presences[id], new(Presence))
+	return s.presences[id]
+}
+
+// StrippedRoute describes a route of owner that contains a prefix which the limiter never sees.
+func StrippedRoute(owner, pattern, prefix string) Mistake {
+	return Mistake{
+		Cause:  fmt.Sprintf("route %s of %s does not apply, because %.100s is removed from the path before the limiter sees it", pattern, owner, prefix),
+		Remedy: "Write the route without that prefix, or mount the limiter outside http.StripPrefix or whatever else rewrites the path.",
 	}
 }
 

@@ -42,6 +42,7 @@ const (
 //
 // The zero value is ready to use, and is safe for concurrent use.
 type ProxyCheck struct {
+	opening atomic.Int32 // requests so far, until there are checksPerMinute
 	minute  atomic.Int64
 	checked atomic.Int32 // in that minute
 	extra   atomic.Int32 // follow-ups that are due
@@ -69,8 +70,16 @@ type majority struct {
 	clients  []netip.Addr // distinct, at most minClients
 }
 
-// Due reports whether to examine a request. It takes no lock.
-func (c *ProxyCheck) Due() bool {
+// Due reports whether to examine a request. It takes no lock. The first requests are always examined.
+// After them byChance is true, since the evidence then depends on random draws and on the clock.
+func (c *ProxyCheck) Due() (due, byChance bool) {
+	if !c.sample() {
+		return false, false
+	}
+	return true, c.opening.Load() >= checksPerMinute || c.opening.Add(1) > checksPerMinute
+}
+
+func (c *ProxyCheck) sample() bool {
 	draw := rand.Uint32()
 	if draw%clockOneIn == 0 {
 		if minute := time.Now().Unix() / 60; c.minute.Load() != minute {
@@ -118,6 +127,11 @@ func (c *ProxyCheck) ForwardsForMost(r Request, client, peer netip.Addr) bool {
 	defer c.mu.Unlock()
 	isNew := c.voteLocked(v)
 	if !v.forwards {
+		// Internal callers can use up the minute's first checks. The sample alone may then have so few
+		// of hundreds of ordinary clients that one forger outvotes them.
+		if isNew && len(c.voters) < safeLead {
+			c.extra.Store(followUps)
+		}
 		return false
 	}
 	forwarders, ordinary := c.tallyLocked(v)
@@ -213,14 +227,17 @@ func AllowedProxy(proxy netip.Addr, remedy string) Mistake {
 }
 
 func proxyMistake(subject string, proxy netip.Addr, effect, remedy string) Mistake {
-	at := "a local socket"
-	if proxy.IsValid() {
-		at = proxy.String()
-	}
 	if !isInternal(proxy) {
 		remedy = "First check that the address is your load balancer's or in your CDN's published networks. " +
 			"If it is not, change nothing: any client can pose as a proxy, and a trusted one evades its limits. " + remedy +
 			" A CDN's customers share its networks, so read its own client address header, and accept requests only from your account."
 	}
-	return Mistake{Cause: fmt.Sprintf("%s a proxy at %s%s", subject, at, effect), Remedy: remedy}
+	return Mistake{Cause: fmt.Sprintf("%s a proxy at %s%s", subject, proxyName(proxy), effect), Remedy: remedy}
+}
+
+func proxyName(proxy netip.Addr) string {
+	if !proxy.IsValid() {
+		return "a local socket"
+	}
+	return proxy.String()
 }

@@ -9,7 +9,10 @@ import (
 )
 
 // A Matcher tests whether a request matches any of some patterns. It is safe for concurrent use.
-type Matcher struct{ table Table }
+type Matcher struct {
+	table    Table
+	patterns []string
+}
 
 // NewMatcher returns a matcher for ServeMux patterns, which may overlap. It also accepts :name for a
 // segment, and a final * or *name for a subtree. It returns an error for each pattern that is invalid
@@ -24,6 +27,7 @@ func NewMatcher(patterns []string) (*Matcher, error) {
 			continue
 		}
 		m.table.tree.insert(standard)
+		m.patterns = append(m.patterns, standard)
 	}
 	if len(errs) > 0 {
 		return nil, errors.Join(errs...)
@@ -32,10 +36,25 @@ func NewMatcher(patterns []string) (*Matcher, error) {
 }
 
 // Match reports whether any reading of r matches a pattern.
-func (m *Matcher) Match(r Request) bool {
+func (m *Matcher) Match(r Request) bool { return m.Index(r) >= 0 }
+
+// Index returns the index of the likeliest pattern that matches a reading of r, or -1.
+func (m *Matcher) Index(r Request) int {
 	var few [2]string
-	found := m.table.Match(r, few[:0])
-	return len(found) > 1 || found[0] != ""
+	for _, pattern := range m.table.Match(r, few[:0]) {
+		if pattern != "" {
+			return slices.Index(m.patterns, pattern)
+		}
+	}
+	return -1
+}
+
+// Patterns returns the patterns in ServeMux syntax. The caller must not change them.
+func (m *Matcher) Patterns() []string { return m.patterns }
+
+// PrefixCheck is [NewPrefixCheck] for m, given all of [Matcher.Patterns].
+func (m *Matcher) PrefixCheck(patterns map[string]Presence) *PrefixCheck {
+	return NewPrefixCheck(&m.table, patterns)
 }
 
 // Methods lists the common HTTP methods, then those of WebDAV and caches.

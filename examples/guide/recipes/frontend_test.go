@@ -29,9 +29,14 @@ func TestFrontEnd(t *testing.T) {
 	}
 
 	t.Run("load balancer", func(t *testing.T) {
-		service := httplimit.Must(open(t), httplimit.PerClient(stint.PerHour(100).WithName("client"), "10.0.0.0/8"))(nothing)
+		options := httplimit.PerClient(stint.PerHour(100).WithName("client"), "10.0.0.0/8")
+		service := httplimit.Must(open(t), options)(nothing)
 		// Visitors share a budget, and the node reports no problem.
 		expect(t, 100, 600, func() *httptest.ResponseRecorder { return call(service) })
+
+		// A rule examines its first requests for proxies, and then a random sample. Only a new service is
+		// sure to have seen the visitors that outvote the forger below.
+		service = httplimit.Must(open(t), options)(nothing)
 		expect(t, 600, 600, func() *httptest.ResponseRecorder {
 			return call(service, "X-Forwarded-For", newAddress()+", 10.0.0.9")
 		})
