@@ -18,6 +18,7 @@ import (
 	"github.com/stint-go/stint/internal/engine/mode/store"
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Node time is monotonic, so changing the wall clock does not affect it. The wall
@@ -88,6 +89,7 @@ func TestSavedHoldsAreOfTheirRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Close(t.Context())
+	testkit.AwaitWindow(day, 10*time.Second)
 	l := n.Limiter(PerDay(1_000_000_000).WithAlgorithm(FixedWindow))
 	var holders sync.WaitGroup
 	var left atomic.Int32

@@ -17,6 +17,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/envoy"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/strict"
@@ -86,14 +87,8 @@ func profileServices(t *testing.T, profile string, mode stint.Mode, nodes ...*st
 	return all
 }
 
-// awaitWindow sleeps into the next window unless the current one lasts for need.
-func awaitWindow(unit string, need time.Duration) {
-	if period := unitSeconds[unit] * int64(time.Second); period > 0 {
-		if left := time.Duration(period - time.Now().UnixNano()%period); left <= need {
-			time.Sleep(left + 30*time.Millisecond)
-		}
-	}
-}
+// period returns the length of the vector's window, or zero if it has none.
+func (v vector) period() time.Duration { return time.Duration(unitSeconds[v.Window]) * time.Second }
 
 func TestVectors(t *testing.T) {
 	for profile := range profiles {
@@ -106,7 +101,7 @@ func TestVectors(t *testing.T) {
 						for _, seq := range all {
 							for i, v := range seq {
 								if i == 0 || v.Roll {
-									awaitWindow(v.Window, 3*time.Second)
+									testkit.AwaitWindow(v.period(), 3*time.Second)
 								}
 								v.replay(r.T, services[i%size], i)
 								time.Sleep(120 * time.Millisecond)
@@ -138,7 +133,7 @@ func TestVectorsStrict(t *testing.T) {
 			if seq[0].Window == "SECOND" { // too short for real time
 				continue
 			}
-			awaitWindow(seq[0].Window, 5*time.Second)
+			testkit.AwaitWindow(seq[0].period(), 5*time.Second)
 			for i, v := range seq {
 				v.replay(t, services[i%len(services)], i)
 			}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
@@ -19,11 +20,12 @@ func TestClocksApart(t *testing.T) {
 		s := open(t, r, &Options{now: func() time.Time { return time.Now().Add(off) }})
 		stores = append(stores, s)
 	}
-	limits := []stint.Limit{stint.PerDay(100).WithCalendar(stint.CalendarDay, "Europe/Paris")}
+	limits := []stint.Limit{stint.PerDay(100).WithCalendar(stint.CalendarDay, testkit.StableZone())}
 	for _, a := range algorithms {
 		limits = append(limits, stint.PerDay(100).WithAlgorithm(a))
 	}
 	for _, l := range limits {
+		testkit.AwaitWindow(24*time.Hour, 10*time.Second)
 		passed := 0
 		for i := range 120 {
 			if take(t, stores[i%len(stores)], "ann", l, 1).OK {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
@@ -15,6 +16,7 @@ func TestExactly(t *testing.T) {
 	r := redistest.Start(t)
 	s := open(t, r, nil)
 	for _, a := range algorithms {
+		testkit.AwaitWindow(24*time.Hour, 10*time.Second)
 		l := stint.PerDay(100).WithAlgorithm(a).WithName(a.String())
 		passed := 0
 		for range 150 {

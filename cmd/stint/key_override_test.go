@@ -8,6 +8,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/stinttest"
 )
 
@@ -57,7 +58,7 @@ func TestLastingOverrideUnderPlans(t *testing.T) {
 // A temporary override cannot have a shorter calendar period than the key, but a regular one can.
 func TestOverrideThatCannotBeTemporary(t *testing.T) {
 	const override = "override --limit quota --key acme --rate 3/day --for 1h"
-	o, _ := onCallWithPlans(t, stint.Limit{Events: 1}.WithCalendar(stint.CalendarMonth, "UTC"))
+	o, _ := onCallWithPlans(t, stint.Limit{Events: 1}.WithCalendar(stint.CalendarMonth, testkit.StableZone()))
 	o.expect("acme", 200, 429)
 	o.run(false, override+" --temporary", "write it per month")
 	o.run(false, "override --limit quota --key acme --rate plenty --for 1h", "plenty")
@@ -105,7 +106,7 @@ func TestOverrideBelowARulesFileWarns(t *testing.T) {
 }
 
 func TestPeekShowsThePlanBehindARaise(t *testing.T) {
-	o, plans := onCallWithPlans(t, stint.PerDay(1).WithCalendar(stint.CalendarDay, "UTC"))
+	o, plans := onCallWithPlans(t, stint.PerDay(1).WithCalendar(stint.CalendarDay, testkit.StableZone()))
 	commands := []string{"peek --key acme", "peek --limit quota --key acme"}
 	o.expect("acme", 200)
 	o.quietly("override --limit quota --key acme --rate 2/day --for 3d")

@@ -44,6 +44,7 @@ func TestScripts(t *testing.T) {
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("GORACE", raceExit)
 			env.Setenv("CLOSED", closed)
+			env.Setenv("ZONE", testkit.StableZone())
 			env.Setenv("LATIN1", "caf\xe9")
 			env.Setenv("LONG", strings.Repeat("x", 200))
 			return nil

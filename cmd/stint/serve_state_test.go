@@ -10,11 +10,7 @@ import (
 
 // daily is a quota whose day does not end within the test.
 func daily() string {
-	zone := "UTC"
-	if now := time.Now().UTC(); now.Day() != now.Add(time.Hour).Day() {
-		zone = "Asia/Tokyo"
-	}
-	return "daily=100/day calendar=day zone=" + zone
+	return "daily=100/day calendar=day zone=" + testkit.StableZone()
 }
 
 // awaitSaved waits until the state files have all earlier changes. The files themselves do not show

@@ -15,12 +15,13 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // limitsOfAlone are the limits of a daemon for tests.
 var limitsOfAlone = map[string]string{
 	"api": "100/h", "web": "5/h", "free": "unlimited", "shut": "blocked",
-	"day":  "100/day algorithm=fixed-window calendar=day zone=Europe/Paris",
+	"day":  "100/day algorithm=fixed-window calendar=day zone=" + testkit.StableZone(),
 	"send": "1/10s burst=3 algorithm=leaky-bucket",
 	"log":  "5/h algorithm=sliding-log mode=local",
 }

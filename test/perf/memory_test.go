@@ -37,10 +37,7 @@ func TestScanFitsInMemory(t *testing.T) {
 	if testkit.Race() {
 		t.Skip("the race detector multiplies memory use")
 	}
-	daily := "1000/day calendar=day"
-	if time.Now().UTC().Hour() == 23 {
-		daily += " zone=Asia/Tokyo" // the day must not end during the test
-	}
+	daily := "1000/day calendar=day zone=" + testkit.StableZone()
 	type scenario struct {
 		name, quota, goLimit string
 		mib, callers, paid   int
