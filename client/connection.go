@@ -18,7 +18,7 @@ func (c Config) connection(errs *validate.Errors) api.Client {
 	customTLS := files != security.TLSFiles{}
 	var base string
 	if e.Socket, _ = api.SocketPath(c.URL); e.Socket == "" {
-		u, err := url.Parse(c.URL)
+		u, err := url.Parse(security.TrimSecret(c.URL))
 		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.RawQuery != "" || u.Fragment != "" {
 			errs.Add("URL is %q: use the daemon's base URL, such as http://127.0.0.1:8080, or unix:PATH", api.RedactURL(c.URL))
 			return api.Client{}

@@ -25,3 +25,17 @@ func TestInvalidConnection(t *testing.T) {
 		}
 	}
 }
+
+func TestSecretsAsStored(t *testing.T) {
+	for _, around := range []string{"\n", "\r\n", " ", "\ufeff"} {
+		const url = "http://ann:secret@127.0.0.1:1"
+		c, err := client.New(client.Config{URL: around + url + around, Token: around + "secret" + around})
+		if err != nil {
+			t.Fatalf("%q: %v", around, err)
+		}
+		c.Close()
+		if _, err := client.New(client.Config{URL: url, Token: around}); err == nil {
+			t.Errorf("the token %q was accepted", around)
+		}
+	}
+}

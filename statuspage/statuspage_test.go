@@ -132,6 +132,15 @@ func TestPassword(t *testing.T) {
 		{secret, secret, statuspage.Options{}, 401, 401, 401},
 		{secret, basic("admin", ""), statuspage.Options{}, 401, 401, 401},
 		{secret, basic("admin", secret+"x"), statuspage.Options{}, 401, 401, 401},
+		{secret + "\n", basic("admin", secret), statuspage.Options{}, 200, 200, 200},
+		{secret + "\n", basic("admin", secret+"\n"), statuspage.Options{}, 200, 200, 200},
+		{"\ufeff " + secret + " \r\n", "Bearer " + secret, statuspage.Options{}, 200, 200, 200},
+		{"\xff\xfea\x00\r\x00\n\x00", "Bearer a", statuspage.Options{}, 200, 200, 200},
+		{" a b ", basic("admin", " a b "), statuspage.Options{}, 200, 200, 200},
+		{" a b ", basic("admin", "ab"), statuspage.Options{}, 401, 401, 401},
+		{"\n", basic("", "\n"), statuspage.Options{}, 401, 401, 401},
+		{"\n", "", statuspage.Options{}, 401, 401, 401},
+		{"\ufeff \r\n", basic("", "\ufeff \r\n"), statuspage.Options{}, 401, 401, 401},
 		{"", "", statuspage.Options{}, 401, 401, 401},
 		{"", basic("", ""), statuspage.Options{}, 401, 401, 401},
 		{"", "Bearer ", statuspage.Options{IsAdmin: everyone}, 401, 401, 401},
@@ -149,7 +158,7 @@ func TestPassword(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if warned := strings.Contains(logged.String(), "empty password"); warned != (tt.password == "") {
+		if warned := strings.Contains(logged.String(), "empty password"); warned != (strings.Trim(tt.password, "\ufeff \r\n") == "") {
 			t.Errorf("password %q: logged %q", tt.password, &logged)
 		}
 

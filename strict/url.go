@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/redis/rueidis"
+
+	"github.com/stint-go/stint/internal/security"
 )
 
 // Connection defaults.
@@ -35,7 +37,7 @@ func (e *partError) Error() string { return "URL: " + e.problem + ": " + e.fix }
 
 // parseURL converts a URL to client options. Errors never include a password.
 func parseURL(text string) (o rueidis.ClientOption, err error) {
-	scheme, rest, ok := strings.Cut(text, "://")
+	scheme, rest, ok := strings.Cut(trimURL(text), "://")
 	if !ok || strings.ContainsAny(scheme, ":@=") {
 		return o, errors.New("URL has no scheme: " + useURL)
 	}
@@ -57,6 +59,16 @@ func parseURL(text string) (o rueidis.ClientOption, err error) {
 		return o, fmt.Errorf("URL: %s %.80q: %s", e.problem, e.text, e.fix)
 	}
 	return o, err
+}
+
+// trimURL removes what surrounds a URL that was stored in a file. It never changes a password, even one
+// at the URL's end, because the server may have been given the same secret with its line break.
+func trimURL(text string) string {
+	last := strings.LastIndexAny(text, "?&") + 1
+	if strings.HasPrefix(text[last:], "sentinel_password=") {
+		return security.TrimSecret(text[:last]) + text[last:]
+	}
+	return security.TrimSecret(text)
 }
 
 // parseLocation parses a URL without its credentials. It adds host lists and the cluster and

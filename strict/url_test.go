@@ -15,6 +15,12 @@ func TestURL(t *testing.T) {
 		{"redis://:p%40ss%2F@h", "[h:6379] 0 single /p@ss/"},
 		{"redis://ann:a@b@h", "[h:6379] 0 single ann/a@b"},
 		{"redis://a,b:7,[::1]:8?cluster=true", "[a:6379 b:7 [::1]:8] 0 cluster"},
+		{"redis://:p@h\n", "[h:6379] 0 single /p"},
+		{"\ufeff redis://:p@h:7/3 \r\n", "[h:7] 3 single /p"},
+		{"redis://a?sentinel=main\n", "[a:26379] 0 sentinel main /"},
+		{"redis://:p\n@h", "[h:6379] 0 single /p\n"}, // Redis may have been given the same bytes
+		{"redis://a?sentinel=main&sentinel_password=p ", "[a:26379] 0 sentinel main /p "},
+		{"redis://a?sentinel=main&sentinel_password=p\n", "[a:26379] 0 sentinel main /p\n"},
 		{"valkey://h/", "[h:6379] 0 single"},
 		{"valkeys://h?db=4&protocol=2", "[h:6379] 4 single tls"},
 		{"unix://u:p@/run/redis.sock?db=2", "[/run/redis.sock] 2 single u/p"},

@@ -46,6 +46,7 @@ func (f *connectionFlags) endpoints(servers ...string) (all []api.Endpoint, err 
 	for _, server := range servers {
 		e := api.Endpoint{Host: api.SocketHost, Token: token}
 		if e.Socket, _ = api.SocketPath(server); e.Socket == "" {
+			server = trimServer(server)
 			u, err := parseServer(server)
 			if err != nil {
 				return nil, err
@@ -98,13 +99,21 @@ func httpScheme(server string) string {
 	return ""
 }
 
+// trimServer removes what a secret from a file adds to a URL. In http://admin:$(PASSWORD)@host, the
+// password's final line break would split a list of servers, and the error would show the first half.
+func trimServer(server string) string {
+	return strings.TrimSpace(breakAfterPassword.ReplaceAllString(security.PlainText(server), "@"))
+}
+
+var breakAfterPassword = regexp.MustCompile(`\s*\n\s*@`)
+
 // commaBeforeScheme matches the start of a list's next URL.
 var commaBeforeScheme = regexp.MustCompile(`(?i),\s*(https?://|unix:|$)`)
 
 // splitServers splits a list of servers at commas and line breaks. A password or a socket's path
 // may contain a comma, so after one of those only a scheme starts the next server.
 func splitServers(list string) (servers []string) {
-	for _, part := range setting.Split(commaBeforeScheme.ReplaceAllString(list, "\n$1"), "\n") {
+	for _, part := range setting.Split(commaBeforeScheme.ReplaceAllString(trimServer(list), "\n$1"), "\n") {
 		if _, socket := api.SocketPath(part); socket || strings.Contains(part, "@") {
 			servers = append(servers, part)
 		} else {

@@ -133,7 +133,10 @@ func TestMountedPageCredentials(t *testing.T) {
 		{"doctor", valid, "", "no problems"},
 		{"doctor", valid, "other", "no problems"},
 		{"doctor", url, "", "redirects are not followed"},
-		{"doctor", url, "hunter2x", "status 401 with an unexpected body; check the credentials"},
+		{"doctor", url, "hunter2x", "the password or token is missing or wrong (status 401); check the credentials"},
+		{"doctor", "\ufeff" + valid + "\r\n", "", "no problems"},
+		{"doctor", as("ann:hunter2%2F%40\n"), "", "no problems"},
+		{"bans", as("ann:\ufeffhunter2%2F%40\r\n"), "", "CanLookUp"},
 		{"doctor", as("ann:hunter2"), "", "check the credentials"},
 		{"doctor", valid + "x", "", "at which the status page is mounted"},
 		{"doctor", as("ann:hunter2/x"), "", "percent-encode"},
@@ -151,9 +154,20 @@ func TestMountedPageCredentials(t *testing.T) {
 	}
 }
 
+// A proxy's 401 is about credentials too, although the URL has no path.
+func TestUnauthorizedAtTheRoot(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusUnauthorized)
+	}))
+	defer server.Close()
+	for _, command := range []string{"bans", "doctor", "load --limit api"} {
+		expectOutput(t, command+" --server "+server.URL, "check the credentials")
+	}
+}
+
 func TestPageWithPassword(t *testing.T) {
 	node, _ := embeddedNode(t, statuspage.Options{})
-	page, err := statuspage.HandlerWithPassword(node, "hunter2/+", statuspage.Options{Logger: slog.New(slog.DiscardHandler)})
+	page, err := statuspage.HandlerWithPassword(node, "hunter2/+\n", statuspage.Options{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,6 +178,7 @@ func TestPageWithPassword(t *testing.T) {
 	}{
 		{strings.Replace(url, "://", "://admin:hunter2%2F%2B@", 1), "", true},
 		{url, "hunter2/+", true},
+		{url, "\ufeffhunter2/+\r\n", true},
 		{strings.Replace(url, "://", "://admin:hunter2@", 1), "", false},
 		{url, "", false},
 	} {

@@ -22,12 +22,13 @@ func TestRedisFlags(t *testing.T) {
 	redistest.Start(t, append(args, "--tls-port", port, "--requirepass", "secret")...) // requires a client certificate
 	t.Chdir(dir)
 	url := "rediss://:secret@127.0.0.1:" + port
-	if err := os.WriteFile("url", []byte(url+"\r\n"), 0o600); err != nil {
+	if err := os.WriteFile("url", []byte("\ufeff"+url+"\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	const tls = " --redis-ca cert.pem --redis-server-name redis.example --redis-cert cert.pem --redis-key key.pem"
 	for _, tt := range []struct{ env, flags, want string }{
 		{url, tls, ""},
+		{"\ufeff" + url + " \n", tls, ""},
 		{"unused", "--redis-file url" + tls, ""},
 		{"unused", "--redis " + url + tls, ""},
 		{"redis://:secret", "", "STINT_REDIS"},

@@ -2,6 +2,7 @@ package security
 
 import (
 	"strings"
+	"unicode"
 	"unicode/utf16"
 )
 
@@ -10,6 +11,13 @@ import (
 func PlainText(text string) string {
 	text, _ = DecodeUTF16(text)
 	return strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)
+}
+
+// TrimSecret removes what editors and shells put around a password or URL that they save: white space,
+// line breaks and a byte order mark. It also decodes UTF-16.
+func TrimSecret(text string) string {
+	text, _ = DecodeUTF16(text)
+	return strings.TrimFunc(text, func(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' })
 }
 
 // DecodeUTF16 converts text that has a UTF-16 byte order mark, and reports whether it ends with half

@@ -4,6 +4,7 @@ import (
 	"crypto/subtle"
 	"net/http"
 	"net/netip"
+	"strings"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
@@ -23,7 +24,7 @@ func LimitBehindCDN(node *stint.Node, secret string, mux http.Handler) (http.Han
 	perClient := httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{
 		{Limit: stint.PerHour(100).WithName("client"), Key: clientIP},
 	}})
-	return requireCDN(secret, perClient(mux)), nil
+	return requireCDN(strings.TrimSpace(secret), perClient(mux)), nil
 }
 
 // requireCDN responds with 403 unless a request carries secret. If secret is empty, it denies everyone.

@@ -9,7 +9,7 @@ import (
 
 func TestBehindCDN(t *testing.T) {
 	nothing := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
-	service, err := LimitBehindCDN(open(t), "secret", nothing)
+	service, err := LimitBehindCDN(open(t), "secret\n", nothing)
 	if err != nil {
 		t.Fatal(err)
 	}
