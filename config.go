@@ -151,6 +151,9 @@ type Config struct {
 	// attention. Individual decisions are never logged. Default: only mistakes in the
 	// program's limits and keys are logged, to [slog.Default], and so is the lack of
 	// ClusterKeys unless Transport is set.
+	//
+	// Its handler must not block. While it does, the node still decides, but joining
+	// peers are delayed and [Node.Stop] can hang.
 	Logger *slog.Logger
 
 	keyFile *keyfile.File // set by ReadKeyFile

@@ -71,7 +71,8 @@ func run(ctx context.Context, out io.Writer, spec string, n int) error {
 	)
 }
 
-// stop lets open calls finish for at most grace, and then cuts them off.
+// stop lets open calls finish for at most grace, and then cancels them. It can still block on a
+// handler that ignores its context.
 func stop(server *grpc.Server, node *stint.Node, grace time.Duration) {
 	drained := make(chan struct{})
 	go func() {
