@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"strings"
+	"time"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
@@ -206,9 +207,14 @@ func ExampleTransport() {
 	}))
 	defer server.Close()
 
-	partner := &http.Client{Transport: &httplimit.Transport{
-		Limit: node.Limiter(stint.PerSecond(10).WithName("partner")),
-	}}
+	partner := &http.Client{
+		Timeout: 10 * time.Second, // for the whole call, including its waits
+		Transport: &httplimit.Transport{
+			Limit:           node.Limiter(stint.PerSecond(10).WithName("partner")),
+			ShareRetryAfter: true,
+			MaxWait:         6 * time.Hour, // the longest pause
+		},
+	}
 	resp, err := partner.Get(server.URL)
 	if err != nil {
 		log.Fatal(err)

@@ -64,11 +64,15 @@ func run(ctx context.Context, cfg stint.Config, text, url string, n int) error {
 // caller returns a client that applies limit to each host, and pauses every node if the server
 // still denies a request.
 func caller(node *stint.Node, limit stint.Limit) *http.Client {
-	return &http.Client{Transport: &httplimit.Transport{
-		Limit:           node.Limiter(limit.WithName("outbound")),
-		ShareRetryAfter: true,
-		RateLimited:     httplimit.RateLimited,
-	}}
+	return &http.Client{
+		Timeout: 2 * time.Minute, // for the whole call, including its waits
+		Transport: &httplimit.Transport{
+			Limit:           node.Limiter(limit.WithName("outbound")),
+			ShareRetryAfter: true,
+			RateLimited:     httplimit.RateLimited,
+			MaxWait:         6 * time.Hour, // the longest pause
+		},
+	}
 }
 
 func call(ctx context.Context, client *http.Client, url string) error {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/stinttest"
 )
 
 // A server that allows 50 requests per second with a burst of 20 never has to deny one.
@@ -61,5 +62,22 @@ func TestOutboundWaitsAfter403(t *testing.T) {
 	defer server.Close()
 	if err := run(t.Context(), stint.Config{}, defaultLimit, server.URL, 1); err != nil || requests.Load() != 2 {
 		t.Errorf("got %v after %d requests, want success after 2", err, requests.Load())
+	}
+}
+
+// During a long penalty, calls fail at once and do not reach the server.
+func TestOutboundDuringPenalty(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Retry-After", "2400")
+		w.WriteHeader(http.StatusTooManyRequests)
+	}))
+	defer server.Close()
+	client := caller(stinttest.Node(t), stint.PerSecond(5))
+	if err := call(t.Context(), client, server.URL); err == nil {
+		t.Fatal("the denied call succeeded")
+	}
+	err := call(t.Context(), client, server.URL)
+	if _, paused := errors.AsType[*stint.WaitError](err); !paused {
+		t.Errorf("got %v, want a WaitError", err)
 	}
 }

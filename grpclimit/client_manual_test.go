@@ -1,0 +1,168 @@
+package grpclimit_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/grpclimit"
+	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/testkit"
+	"github.com/stint-go/stint/stinttest"
+)
+
+// The manual's HTTP client is tested here too, because both clients make the same promise.
+func TestClientBlocksAreInThisFile(t *testing.T) {
+	read := func(name string) string {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Join(strings.Fields(string(text)), " ")
+	}
+	for _, page := range []string{"http.md", "grpc.md"} {
+		_, section, _ := strings.Cut(read("../docs/reference/"+page), " ## Clients ")
+		_, code, _ := strings.Cut(section, "```go")
+		code, _, found := strings.Cut(code, "```")
+		if !found || !strings.Contains(read("client_manual_test.go"), code) {
+			t.Errorf("no test runs the client of %s: %s", page, code)
+		}
+	}
+}
+
+// A penalty is a server that denies every call until its end, and states the time that is left.
+type penalty struct {
+	end    time.Time
+	denied atomic.Int32
+}
+
+func (p *penalty) RoundTrip(*http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	if left := time.Until(p.end); left > 0 {
+		p.denied.Add(1)
+		w.Header().Set("Retry-After", fmt.Sprint(math.Ceil(left.Seconds())))
+		w.WriteHeader(http.StatusTooManyRequests)
+	}
+	return w.Result(), nil
+}
+
+func (p *penalty) serveGRPC(_ any, stream grpc.ServerStream) error {
+	left := time.Until(p.end)
+	if left <= 0 {
+		return stream.SendMsg(new(emptypb.Empty))
+	}
+	p.denied.Add(1)
+	denial, err := status.New(codes.ResourceExhausted, "penalty").WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(left)})
+	if err != nil {
+		return err
+	}
+	return denial.Err()
+}
+
+func httpRecipe(_ *testing.T, node *stint.Node, p *penalty) (call func() error) {
+	pace := stint.PerSecond(50).WithAlgorithm(stint.LeakyBucket).WithName("partner")
+	httpClient := &http.Client{
+		Timeout: 10 * time.Second, // for the whole call, including its waits
+		Transport: &httplimit.Transport{
+			Limit: node.Limiter(pace), ShareRetryAfter: true, RateLimited: httplimit.RateLimited,
+			MaxWait: 6 * time.Hour, // the longest pause
+		},
+	}
+
+	httpClient.Transport.(*httplimit.Transport).Base = p
+	return func() error {
+		resp, err := httpClient.Get("http://partner.test/")
+		if err != nil {
+			return err
+		}
+		if resp.StatusCode != http.StatusOK {
+			err = errors.New(resp.Status)
+		}
+		return errors.Join(err, resp.Body.Close())
+	}
+}
+
+func grpcRecipe(t *testing.T, node *stint.Node, p *penalty) (call func() error) {
+	listener := bufconn.Listen(1 << 16)
+	server := grpc.NewServer(grpc.UnknownServiceHandler(p.serveGRPC))
+	go server.Serve(listener)
+	t.Cleanup(server.Stop)
+	creds := grpc.WithTransportCredentials(insecure.NewCredentials())
+	dialer := grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) })
+
+	limit := &grpclimit.Client{
+		Limit: node.Limiter(stint.PerSecond(20).WithName("upstream")), ShareRetryAfter: true,
+		MaxWait: 6 * time.Hour, // the longest pause
+	}
+	unary := func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+		ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // for the whole call, including its waits
+		defer cancel()
+		return limit.Unary(ctx, method, req, reply, cc, invoke, opts...)
+	}
+	options := []grpc.DialOption{creds, grpc.WithChainUnaryInterceptor(unary), grpc.WithChainStreamInterceptor(limit.Stream)}
+
+	conn, err := grpc.NewClient("passthrough:///upstream", append(options, dialer)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	return func() error {
+		return conn.Invoke(t.Context(), "/test.Upstream/Call", new(emptypb.Empty), new(emptypb.Empty))
+	}
+}
+
+// During a penalty of 41 minutes, one call reaches the server and none hangs. Calls succeed once it ends.
+func TestClientsSurviveALongPenalty(t *testing.T) {
+	for name, recipe := range map[string]func(*testing.T, *stint.Node, *penalty) func() error{"HTTP": httpRecipe, "gRPC": grpcRecipe} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
+				nodes := stinttest.Cluster(t, testkit.Size(1, 3, 3))
+				p := &penalty{end: time.Now().Add(41 * time.Minute)}
+				var calls []func() error
+				for _, node := range nodes {
+					calls = append(calls, recipe(t, node, p))
+				}
+				var callers sync.WaitGroup
+				var hung, failedLate atomic.Int32
+				for i := 0; time.Since(p.end) < time.Minute; i++ {
+					callers.Go(func() {
+						start := time.Now()
+						err := calls[i%len(calls)]()
+						if time.Since(start) > 10*time.Second {
+							hung.Add(1)
+						}
+						if err != nil && p.end.Sub(start) < 5*time.Second {
+							failedLate.Add(1)
+						}
+					})
+					time.Sleep(4 * time.Second)
+				}
+				callers.Wait()
+				if p.denied.Load() != 1 || hung.Load() != 0 || failedLate.Load() != 0 {
+					t.Errorf("the server denied %d calls, %d took over 10 s, and %d failed although they could outlast the penalty; want 1, 0 and 0",
+						p.denied.Load(), hung.Load(), failedLate.Load())
+				}
+			})
+		})
+	}
+}
