@@ -11,6 +11,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/authlimit"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // These tests are about valid callers.
@@ -20,7 +21,7 @@ func TestParallelRightPasswords(t *testing.T) {
 		n        int
 		limit    int64
 		hashTime time.Duration
-	}{{200, 5, 100 * time.Millisecond}, {25, 5, 2 * time.Second}, {20, 1, 250 * time.Millisecond}, {60, 5, 0}} {
+	}{{testkit.Size(40, 200, 200), 5, 100 * time.Millisecond}, {25, 5, 2 * time.Second}, {20, 1, 250 * time.Millisecond}, {60, 5, 0}} {
 		t.Run(fmt.Sprintf("%d under %d per hour with a hash of %v", tt.n, tt.limit, tt.hashTime), func(t *testing.T) {
 			run(t, authlimit.NewPasswords, authlimit.Options{Limit: stint.PerHour(tt.limit)}, func(f *fleet) {
 				f.hashTime = tt.hashTime
@@ -47,7 +48,7 @@ func TestBusyConnections(t *testing.T) {
 			connections, end := int(6*limit), time.Now().Add(12*time.Second)
 			passed := inParallel(connections, nil, func(int) (err error) {
 				for guard := f.next(); err == nil && time.Now().Before(end); {
-					err = f.checkAt(guard, 500*time.Millisecond, authlimit.Attempt{Address: home, Name: "ann", Secret: "right"})
+					err = f.checkAt(guard, time.Duration(limit)*400*time.Millisecond, authlimit.Attempt{Address: home, Name: "ann", Secret: "right"})
 				}
 				return err
 			})
@@ -74,7 +75,7 @@ func TestOldPassword(t *testing.T) {
 		}
 		f.inTurn(3, home, "bob", "typo#", 3, authlimit.ErrWrong)
 		f.wantLogin(home, "bob")
-	}, append(layouts, tenNodes)...)
+	}, append(sampledLayouts(), testkit.Size(redisAlone, tenNodes, tenNodes))...)
 }
 
 func TestOldPasswordForHours(t *testing.T) {

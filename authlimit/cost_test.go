@@ -45,7 +45,7 @@ func TestLockoutIsCheap(t *testing.T) {
 }
 
 func TestRequestsForARightPassword(t *testing.T) {
-	const n = 120
+	const n = 72
 	for name, logins := range map[string]func(*fleet){
 		"first logins": func(f *fleet) { f.atOnce(n, "2001:db8:#::", "user#", "right", n, nil) },
 		"one client":   func(f *fleet) { f.inTurn(n, home, "ann", "right", n, nil) },

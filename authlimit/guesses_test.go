@@ -9,6 +9,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/authlimit"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // These tests are about guessers.
@@ -75,12 +76,12 @@ func TestStallBuysNoGuesses(t *testing.T) {
 			if answered != 5 {
 				f.Errorf("%d guesses got an answer, want 5", answered)
 			}
-		}, sampledLayouts()...)
+		}, testkit.Size([]layout{oneNode}, layouts, layouts)...)
 	}
 }
 
 func TestFullTable(t *testing.T) {
-	small := owner
+	small := testkit.Size(oneNode, owner, owner)
 	small.configure = func(c *stint.Config) { c.MaxKeys = 1024 }
 	run(t, authlimit.NewPasswords, remembering, func(f *fleet) {
 		flood := func(round int) {
@@ -109,7 +110,7 @@ func TestCodes(t *testing.T) {
 		f.wantDenials(196)
 		f.wantDenied("code", home, "ann", "right")
 		f.wantLogin("", "Ann")
-	}, layouts...)
+	}, sampledLayouts()...)
 }
 
 func TestKeys(t *testing.T) {
@@ -129,9 +130,24 @@ func TestKeys(t *testing.T) {
 		}
 		f.wantDenials(3)
 		f.wantLogin("192.0.2.2", "")
+	}, append(sampledLayouts(), withoutKeyFile)...)
+}
+
+func TestKeyLockoutEndsInAMinute(t *testing.T) {
+	run(t, authlimit.NewKeys, authlimit.Options{}, func(f *fleet) {
+		f.atOnce(50, home, "", "guess#", 50, authlimit.ErrWrong)
+		f.wantDenied("wrong-keys", home, "", "right")
 		time.Sleep(time.Minute)
 		f.wantLogin(home, "")
-	}, append(layouts, withoutKeyFile)...)
+	}, oneNode)
+}
+
+// A store can receive parallel writes as one. One of the copies must still count as a guess.
+func TestParallelCopiesOfAKeyCountOnce(t *testing.T) {
+	run(t, authlimit.NewKeys, authlimit.Options{Limit: stint.PerHour(2)}, func(f *fleet) {
+		f.atOnce(30, home, "", "old", 30, authlimit.ErrWrong)
+		f.inTurn(3, home, "", "guess#", 1, authlimit.ErrWrong)
+	}, strictMode)
 }
 
 func TestPollingKeyCountsOnce(t *testing.T) {

@@ -136,7 +136,7 @@ func TestClientsSurviveALongPenalty(t *testing.T) {
 	for name, recipe := range map[string]func(*testing.T, *stint.Node, *penalty) func() error{"HTTP": httpRecipe, "gRPC": grpcRecipe} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {
-				nodes := stinttest.Cluster(t, testkit.Size(1, 3, 3))
+				nodes := stinttest.Cluster(t, testkit.Size(1, 1, 3))
 				p := &penalty{end: time.Now().Add(41 * time.Minute)}
 				var calls []func() error
 				for _, node := range nodes {
