@@ -16,6 +16,26 @@ func (e *Engine) Settle(now int64, maker, id uint64, actual int64) error {
 	return err
 }
 
+// splitCost divides a hold's actual cost. kept stays counted at the time of the hold, and excess is charged at the
+// time of the settlement. The hold counts charged events, of which refundable can still come back.
+//
+// For a hold of 100 events (see TestSplitCost):
+//
+//	actual  charged  refundable  kept  excess
+//	40      100      100         40    0       60 are refunded
+//	40      100      30          70    0       a bucket has refilled 70, which must not come back twice
+//	40      100      0           100   0       a reset has refunded all of it
+//	130     100      100         100   30      the estimate was too low
+//	40      0        0           0     40      it has expired, so the whole cost is new
+func splitCost(actual, charged, refundable int64) (kept, excess int64) {
+	if actual > charged {
+		return charged, actual - charged
+	}
+	unused := charged - actual
+	return charged - min(unused, refundable), 0
+}
+
+// settle closes h, which may be nil, with the cost that [splitCost] assigns to it.
 func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 	if h == nil || !h.record.Open {
 		return ErrNoHold
@@ -28,25 +48,35 @@ func (e *Engine) settle(now int64, h *holdState, actual int64) error {
 	if r.N == 0 {
 		actual = 0 // slots, and holds made while the key was unlimited, have no cost
 	}
-	e.reconcileHold(now, h) // it may have expired since the last sync
-	r.Open, r.N = false, max(min(actual, h.charged), h.charged-e.refundable(now, l, h))
-	if r.Cleared() {
-		r.N = h.charged
+	// The hold may have expired since the last sync. Its cost would then count in its own window, which may have
+	// ended, and not in the current one.
+	e.reconcileHold(now, h)
+
+	var refundable int64
+	if !r.Cleared() { // by a reset
+		refundable = e.refundable(now, l, h)
 	}
-	if actual > h.charged {
+	kept, over := splitCost(actual, h.charged, refundable)
+	r.Open, r.N = false, kept
+	if over > 0 {
 		l.ChargeDef(r.Hash, now)
 	}
 	excess := l.MarkFor(r.Hash, now)
 	if !l.Exempt(r.Hash, now) {
-		excess.N = max(actual-h.charged, 0)
+		excess.N = over
 	}
-	if !h.shared {
-		h.record = r
-		e.reconcileHold(now, h)
-		e.table.Charge(l, r.Hash, now, excess, l.UsageDef(r.Hash, now).Bucket.MaxDebt())
-		e.forgetHold(holdID{r.Maker, r.ID})
-		return nil
+	if h.shared {
+		return e.settleShared(now, l, h, r, excess)
 	}
+	h.record = r
+	e.reconcileHold(now, h) // refunds what is not kept
+	e.table.Charge(l, r.Hash, now, excess, l.UsageDef(r.Hash, now).Bucket.MaxDebt())
+	e.forgetHold(holdID{r.Maker, r.ID})
+	return nil
+}
+
+// settleShared writes h's settled record r and its excess to the replication log, and applies them as a peer will.
+func (e *Engine) settleShared(now int64, l *table.Limit, h *holdState, r gossip.Record, excess table.Row) error {
 	r.Until = e.ledger.SettledUntil(now, &r, resultRetention(l.UsageDef(r.Hash, now), &r, excess.N))
 	mustEndBatch := e.flushForSettlement(now, l, r.Hash, h.charged-r.N)
 	written := e.ledger.Settle(now, r, entryOf(now, l, r.Hash, excess))
