@@ -10,8 +10,8 @@ end
 -- record also calls saveRestores, so only a request that has declared the hash may call it.
 --
 --   at           the time of the last restore
---   advance      restored events that may still arrive in pending writes from before then, since
---                gossiped usage includes those; see reconcile
+--   advance      restored events that may still arrive in pending writes and settlements from before then,
+--                since gossiped usage includes those; see reconcile and unrestored
 --   refundedBy   the record has had no later refund, as long as it has this fingerprint
 --
 -- Earlier releases store only at.

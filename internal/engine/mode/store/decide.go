@@ -19,7 +19,7 @@ func (l *Limit) Do(ctx context.Context, req *op.Request, res *op.Result) error {
 	case op.Charge:
 		return l.charge(ctx, req, res)
 	case op.Return, op.Reset:
-		return l.refund(ctx, req, res)
+		return l.returnOrReset(ctx, req, res)
 	case op.Undo:
 		return l.undo(ctx, req, res)
 	case op.Ban:
@@ -47,6 +47,11 @@ func (l *Limit) decide(ctx context.Context, req *op.Request, res *op.Result) err
 		now = l.c.x.Now() // a call has taken its time
 	}
 	unanswered := unansweredOf(req, err)
+	if req.Kind == op.Hold && unanswered.call != nil && l.restoresHolds() {
+		// The backend may have the hold, whose events now go into a pending write too. Under the same ID, a peer
+		// would settle both. Under another, the backend's copy expires. The low bits are free; see PlaceHold.
+		req.HoldNumber ^= 1
+	}
 	var retryAfter int64
 	if l.fallback.Policy() == fallback.Closed {
 		retryAfter = l.c.retryAfterAt(now)
@@ -139,7 +144,7 @@ func (l *Limit) mirror(ctx context.Context, p *Policy, req *op.Request, res *op.
 		_ = l.c.x.Do(&refund, new(op.Result)) // cannot fail
 	}
 	if err != nil {
-		_ = l.c.settleOrRetry(ctx, l.holdID(req), req.Hash, 0) // on failure the hold expires in the backend
+		_ = l.c.settleOrRetry(ctx, retry{id: l.holdID(req), hash: req.Hash}) // on failure the hold expires in the backend
 	}
 	return err
 }

@@ -45,6 +45,7 @@ func (c *Coordinator) Run() {
 		c.beginIdle(c.ctx, now)
 		if now >= nextResume {
 			c.resume()
+			c.expireHolds(now)
 			c.checkPart(c.ctx)
 			informedAt = c.convertDue(c.ctx, informedAt)
 			nextResume = now + int64(resumeInterval)

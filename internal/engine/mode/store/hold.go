@@ -19,6 +19,7 @@ type trackedHold struct {
 	// loses it; see restoresHolds. Otherwise the backend knows no hold, and gets its events as a pending write.
 	confirmed bool
 	at        int64 // when it was allowed
+	expired   bool  // expireHolds has seen it
 }
 
 // A holdTracker is guarded by Coordinator.mu.
@@ -124,16 +125,11 @@ func (c *Coordinator) Settle(ctx context.Context, id op.HoldID, actual int64, ke
 		}
 		return err
 	case toBackendRetry:
-		err := c.settleOrRetry(ctx, id, key.Hash, actual)
-		if !errors.Is(err, replica.ErrNoHold) {
-			return err
-		}
-		// The backend has lost the hold, or another node has made it without the backend. The engine has
-		// settled it, so neither is an error.
+		r := retry{id: id, hash: key.Hash, n: actual}
 		if tracked {
-			h.settleLost(actual)
+			r.tracked = new(h)
 		}
-		return nil
+		return c.settleOrRetry(ctx, r)
 	default: // engineOnly
 		return engineErr
 	}
@@ -144,29 +140,97 @@ func (h *trackedHold) refundWritten(ctx context.Context, n int64) {
 	if n <= 0 {
 		return
 	}
-	l := h.of
-	if l.pending.unanswered(h.Hash) { // the backend may not have the events yet; see sendRetry
-		_ = l.c.queueRetry(retry{limit: l, key: h.Key, hash: h.Hash, n: n}) // if full, the events stay consumed
+	if h.of.pending.unanswered(h.Hash) { // the backend may not have the events yet; see sendRetry
+		h.queueRefund(n)
 		return
 	}
-	l.refundOrRetry(ctx, h.Key, n, 0, nil)
+	h.of.returnOrRetry(ctx, h.Key, n, noStoreMark, nil)
 }
 
-// settleLost settles a hold that the backend has lost. A restore may have counted all its events.
+// queueRefund leaves refundWritten to the flusher.
+func (h *trackedHold) queueRefund(n int64) {
+	if n > 0 {
+		_ = h.of.c.queueRetry(retry{limit: h.of, key: h.Key, hash: h.Hash, n: n}) // if full, the events stay consumed
+	}
+}
+
+// settleLost settles a hold that the backend may have lost. A restore may have counted its estimate, its actual
+// cost or neither, so the difference only moves the backend's count towards this node's.
 func (h *trackedHold) settleLost(actual int64) {
 	l, now := h.of, h.of.c.x.Now()
-	if n := h.Refundable(now, actual); n > 0 && l.isCurrent(h.Hash, h.Mark) {
+	if excess := actual - h.N; excess > 0 {
+		l.queueExcess(h.Key, h.Hash, now, excess, excess, h.at)
+	} else if n := h.refundable(now, actual); n > 0 {
 		l.queueCanceled(h.Key, h.Hash, now, n, h.at)
 	}
 }
 
 // SettledByPeer ends the tracking of a hold that another node has settled. It does not call the
-// backend, so the engine may be locked, and what has been written stays consumed.
+// backend, so the engine may be locked.
 func (c *Coordinator) SettledByPeer(id op.HoldID, actual int64) {
 	h, tracked := c.untrack(id)
-	if tracked && !h.confirmed {
-		h.adjustWrite(actual)
+	if !tracked {
+		return
 	}
+	// Only the peer learns whether the backend still had the hold. Assuming a loss without any sign of one would
+	// add a write to every such settlement.
+	mayBeLost := c.loss.suspectedAt.Load() >= h.at
+	if !h.confirmed || mayBeLost {
+		h.settleInBackground(actual)
+	}
+}
+
+// settleInBackground queues the correction for a hold that the backend may count as plain usage.
+func (h *trackedHold) settleInBackground(actual int64) {
+	if h.confirmed {
+		h.settleLost(actual)
+	} else {
+		h.queueRefund(h.adjustWrite(actual))
+	}
+}
+
+// expireHolds refunds the tracked holds that have expired. The backend cannot do that for events that a pending
+// write or a restore has brought. The holds stay tracked, because they can still be settled.
+func (c *Coordinator) expireHolds(now int64) {
+	for id, h := range c.newlyExpired(now) {
+		if n := h.refundable(now, 0); n > 0 && c.lowerTracked(id, n) {
+			h.settleInBackground(0)
+		}
+	}
+}
+
+// newlyExpired returns the tracked holds that have expired since its last call.
+func (c *Coordinator) newlyExpired(now int64) map[op.HoldID]trackedHold {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	due := make(map[op.HoldID]trackedHold)
+	for id, h := range c.holds.byID {
+		if !h.expired && h.Until <= now {
+			h.expired = true
+			c.holds.byID[id], due[id] = h, h
+		}
+	}
+	return due
+}
+
+// lowerTracked removes n events from a tracked hold. It reports false if the hold has been settled meanwhile.
+func (c *Coordinator) lowerTracked(id op.HoldID, n int64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h, ok := c.holds.byID[id]
+	if ok {
+		h.N -= n
+		c.holds.byID[id] = h
+	}
+	return ok
+}
+
+// refundable is Refundable, but 0 once the hold's window has ended: the refund would remove newer events.
+func (h *trackedHold) refundable(now, actual int64) int64 {
+	if !h.of.isCurrent(h.Hash, h.Mark) {
+		return 0
+	}
+	return h.Refundable(now, actual)
 }
 
 // adjustWrite adjusts the hold's pending write to actual events. It returns how many of the events to
@@ -174,22 +238,37 @@ func (c *Coordinator) SettledByPeer(id op.HoldID, actual int64) {
 func (h *trackedHold) adjustWrite(actual int64) (written int64) {
 	l, now := h.of, h.of.c.x.Now()
 	if excess := actual - h.N; excess > 0 {
-		l.queueWrite(h.Key, h.Hash, now, excess, excess, neverUrgent, unansweredTake{})
+		l.queueExcess(h.Key, h.Hash, now, excess, 0, h.at)
 		return 0
 	}
-	return l.refundPending(h.Hash, h.Refundable(now, actual), h.Mark)
+	// The key's writes may include a take whose response was lost. If the backend has counted that take, canceling
+	// it in place of the hold's events would refund nothing.
+	n := h.refundable(now, actual)
+	return n - l.cancelPending(h.Hash, min(n, l.pending.neverSent(h.Hash)))
 }
 
 func (c *Coordinator) settleInBackend(ctx context.Context, id op.HoldID, hash uint64, actual int64) error {
 	return c.Call(ctx, func(ctx context.Context) error { return c.cfg.Backend.Settle(ctx, id, hash, actual) })
 }
 
-func (c *Coordinator) settleOrRetry(ctx context.Context, id op.HoldID, hash uint64, actual int64) error {
-	err := c.settleInBackend(ctx, id, hash, actual)
-	if err != nil && !errors.Is(err, replica.ErrNoHold) {
-		return c.queueRetry(retry{id: id, hash: hash, n: actual})
+// sendSettlement repeats a settlement of the engine in the backend. It is no error if the backend has lost the
+// hold, or if another node has made it without the backend.
+func (c *Coordinator) sendSettlement(ctx context.Context, r *retry) error {
+	err := c.settleInBackend(ctx, r.id, r.hash, r.n)
+	if !errors.Is(err, replica.ErrNoHold) {
+		return err
 	}
-	return err
+	if r.tracked != nil {
+		r.tracked.settleLost(r.n)
+	}
+	return nil
+}
+
+func (c *Coordinator) settleOrRetry(ctx context.Context, r retry) error {
+	if c.sendSettlement(ctx, &r) != nil {
+		return c.queueRetry(r)
+	}
+	return nil
 }
 
 // track remembers h until it is settled, if there is capacity. Expired holds make room, at most once

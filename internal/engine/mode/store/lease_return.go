@@ -68,8 +68,8 @@ func (l *Limit) giveBack(ctx context.Context, u *unusedLease) {
 	}
 	err := ErrCircuitOpen
 	if !l.c.mayHaveLostData() {
-		about := storeapi.Refund{Knowledge: storeapi.Knowledge{Lease: true, Stamp: u.stamp}, Date: l.refundDate(u.hash, &u.receipt)}
-		_, err = l.refundInBackend(ctx, u.key, n, u.receipt.StoreMark, about)
+		about := storeapi.Refund{Knowledge: storeapi.Knowledge{Lease: true, Stamp: u.stamp}, Date: l.dateAfterChange(u.hash, &u.receipt)}
+		_, err = l.returnToBackend(ctx, u.key, n, u.receipt.StoreMark, about)
 	}
 	switch {
 	case !isBackendFault(ctx, err): // refunded, or the caller has given up

@@ -133,6 +133,21 @@ func (l *Limit) queueCanceled(key string, hash uint64, now, n, since int64) {
 	}
 }
 
+// queueExcess queues the n events by which a hold's cost exceeds its estimate, of which the backend may have
+// counted unsure already. since is when the hold was made: a peer that settles it can restore the excess before
+// this node learns of it, and a write with a later date would add it again.
+func (l *Limit) queueExcess(key string, hash uint64, now, n, unsure, since int64) {
+	def, row := l.handle.UsageDef(hash, now), l.handle.MarkFor(hash, now)
+	l.pending.mu.Lock()
+	defer l.pending.mu.Unlock()
+	if k := l.appendLocked(def, row, key, hash, now, n); k != nil {
+		w := &k.writes[len(k.writes)-1]
+		w.charged = saturate.Add(w.charged, n)
+		w.unsure = saturate.Add(w.unsure, unsure)
+		w.since = min(w.since, since)
+	}
+}
+
 // convert moves the writes to def, whose current mark is row. A bucket's run is a time at its
 // rate, so another rate would misread it.
 func (k *pendingKey) convert(def *table.Def, row table.Row, now int64) {
@@ -347,6 +362,18 @@ func (set *pendingSet) unanswered(hash uint64) bool {
 	defer set.mu.Unlock()
 	k := set.keys[hash]
 	return k != nil && !k.writes[0].delivery.unsent()
+}
+
+// neverSent returns how many of a key's pending events no call can have brought to the backend.
+func (set *pendingSet) neverSent(hash uint64) (events int64) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if k := set.keys[hash]; k != nil {
+		for i := range k.writes {
+			events = saturate.Add(events, k.writes[i].neverSent())
+		}
+	}
+	return events
 }
 
 // sum returns the number of pending events and of keys that have any.

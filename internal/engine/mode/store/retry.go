@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/stint-go/stint/internal/engine/op"
@@ -18,9 +17,11 @@ type retry struct {
 	hash uint64
 	n    int64
 
-	limit *Limit
-	key   string
-	mark  int64
+	tracked *trackedHold // nil unless this node tracks the hold
+
+	limit     *Limit
+	key       string
+	storeMark int64
 }
 
 // A retryQueue is guarded by Coordinator.mu.
@@ -74,7 +75,7 @@ func (c *Coordinator) flushRetries(ctx context.Context) error {
 // been applied, and on a retry that can never succeed and would block the queue.
 func (c *Coordinator) sendRetry(ctx context.Context, r *retry) error {
 	if r.limit == nil {
-		if err := c.settleInBackend(ctx, r.id, r.hash, r.n); !errors.Is(err, replica.ErrNoHold) && !keyUnusable(err) {
+		if err := c.sendSettlement(ctx, r); !keyUnusable(err) {
 			return err
 		}
 		return nil
@@ -90,7 +91,7 @@ func (c *Coordinator) sendRetry(ctx context.Context, r *retry) error {
 			}
 		}
 	}
-	_, err := r.limit.refundInBackend(context.WithoutCancel(ctx), r.key, r.n, r.mark, ownRefund(nil)) // canceling would hide the outcome
+	_, err := r.limit.returnToBackend(context.WithoutCancel(ctx), r.key, r.n, r.storeMark, ownRefund(nil)) // canceling would hide the outcome
 	if outcomeUnknown(err) || keyUnusable(err) {
 		return nil
 	}

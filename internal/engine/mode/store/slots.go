@@ -41,7 +41,7 @@ func (l *Limit) decideSlots(ctx context.Context, req *op.Request, res *op.Result
 	case failure != nil:
 		_ = c.queueRetry(retry{id: l.holdID(req)})
 	default:
-		_ = c.settleOrRetry(ctx, l.holdID(req), req.Hash, 0)
+		_ = c.settleOrRetry(ctx, retry{id: l.holdID(req), hash: req.Hash})
 	}
 	return err
 }

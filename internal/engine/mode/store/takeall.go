@@ -204,7 +204,7 @@ func (m *multiTake) decideInBackend(ctx context.Context) (ok bool, err error) {
 		if ok {
 			_ = t.limit.mirror(ctx, &t.policy, &t.Req, &t.Res) // only a hold can fail
 		} else {
-			t.limit.refundOrRetry(context.WithoutCancel(ctx), t.Req.Key, t.Req.N, t.Res.Receipt.StoreMark, nil)
+			t.limit.returnOrRetry(context.WithoutCancel(ctx), t.Req.Key, t.Req.N, t.Res.Receipt.StoreMark, nil)
 		}
 	}
 	return ok, nil

@@ -71,6 +71,18 @@ func (w *pendingWrite) removeEndedCalls() {
 	})
 }
 
+// neverSent returns how many of w's events no call can have brought to the backend.
+func (w *pendingWrite) neverSent() int64 {
+	if !w.delivery.unsent() {
+		return 0
+	}
+	inDoubt := w.unsure
+	for _, t := range w.unanswered {
+		inDoubt = saturate.Add(inDoubt, t.n)
+	}
+	return max(w.n-inDoubt, 0)
+}
+
 func newPendingWrite(def *table.Def, row table.Row, now, n int64) pendingWrite {
 	w := pendingWrite{n: n, since: now, at: now, from: row.Start, per: row.Per}
 	if def.Kind == table.Bucket {
