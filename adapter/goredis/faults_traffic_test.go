@@ -25,7 +25,7 @@ const (
 	heldCost      = 6 // until the hold is settled at requestCost
 	holdTime      = 100 * time.Millisecond
 	holdTTL       = 3 * time.Second
-	tolerance     = 0.006
+	maxMissing    = 0.006 // of the tally, with gossip
 )
 
 // Key i is on primary i%3 of a cluster. The first three keys also get holds.
@@ -202,12 +202,11 @@ func (tr *traffic) checkCounts() {
 			reported := slices.ContainsFunc(s.nodes, func(n *stint.Node) bool { return lists(n, stint.ProblemLoss) })
 			result = fmt.Sprintf("%s: tally %d, excess %d, missing %d, loss reported: %v, error: %v", s.limit.Name, tally, excess, missing, reported, err)
 			if s.gossip {
-				// A request that crosses a failover can be miscounted. A short run's tolerance is less than that.
-				ok = float64(excess+missing) <= max(tolerance*float64(tally), requestCost)
+				ok = float64(missing) <= maxMissing*float64(tally)
 			} else {
-				ok = float64(excess) <= tolerance*float64(tally) && (missing == 0 || reported)
+				ok = missing == 0 || reported
 			}
-			ok = ok && err == nil
+			ok = ok && excess == 0 && err == nil
 			return ok
 		})
 		s.t.Log(result)
