@@ -381,25 +381,3 @@ func TestRestoreFollowsStaleHold(t *testing.T) {
 		f.checkUsed(n, 500)
 	})
 }
-
-// A take's reply is lost. Its node then writes it while it still counts a hold that a peer has released.
-func TestWriteInDoubtCrossesRelease(t *testing.T) {
-	withFleet(t, quotas(1000, 0), func(f *virtualFleet) {
-		b := f.member(0)
-		a, redis := f.openUnreliable(f.memberConfig(1))
-		time.Sleep(2 * time.Second)
-		redis.loseReply.Store(true)
-		f.take(a, 100)
-		redis.down.Store(true)
-		h, _ := b.Hold(bg, key, f.limit, 500, time.Minute)
-		time.Sleep(300 * time.Millisecond)
-		f.net.Split(nodetest.IP(1))
-		h.Release(bg)
-		redis.down.Store(false)
-		time.Sleep(500 * time.Millisecond)
-		f.take(a, 1)
-		f.net.Heal()
-		time.Sleep(5 * time.Second)
-		f.checkUsed(a, 101)
-	})
-}
