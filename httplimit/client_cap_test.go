@@ -20,8 +20,9 @@ func TestTransportCapInHeaders(t *testing.T) {
 		user + "Remaining: 0|X-User-Limit-24hour-Reset: 30":                   2,
 		user + "Remaining: 0|X-User-Limit-24hour-Reset: 10800|Retry-After: 5": 2,
 		user + "Remaining: 1|X-User-Limit-24hour-Reset: 10800":                2,
-		user + "Reset: 10800":                           2,
-		"429 X-Trial-Remaining: 0|X-Trial-Reset: 10800": 2,
+		user + "Reset: 10800": 2,
+		"429 X-Monthly-Free-Remaining: 0|X-Monthly-Free-Reset: 10800": 2,
+		"429 X-Trial-Remaining: 0|X-Trial-Reset: 10800":               2,
 	} {
 		nodetest.Run(t, func(r *nodetest.Rig) {
 			s := &script{answers: []string{answer}, start: time.Now()}

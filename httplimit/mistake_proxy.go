@@ -51,7 +51,7 @@ func (c *keyCheck) checkUnnamed(src Source, key string) {
 	if !strings.Contains(key, counted) && !strings.Contains(key, redact.Digest(counted)) {
 		return
 	}
-	if _, _, u := src.Target(); u != nil {
-		c.m.mistakes.CheckUnnamed(d, key, u.Path, c.m.givenLog)
+	if method, _, u := src.Target(); u != nil {
+		c.m.mistakes.CheckUnnamed(d, key, method, u.Path, c.m.givenLog)
 	}
 }

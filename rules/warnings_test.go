@@ -141,22 +141,26 @@ func TestUnnamedClientsWarning(t *testing.T) {
 	}
 	const all, trusting = "file Or Join framework", "file Or Join"
 	for name, c := range map[string]struct {
-		path    string
-		headers []string // # is the request's number
-		beside  bool     // one user is forwarded properly, after the first denials
-		warned  string
+		method, path string
+		headers      []string // # is the request's number
+		beside       bool     // one user is forwarded properly, after the first denials
+		warned       string
 	}{
-		"no headers":            {warned: trusting},
-		"browsers":              {headers: []string{agent, browsers}, warned: all},
-		"API clients":           {headers: []string{agent, "sdk", "X-Api-Key", "#"}, warned: trusting},
-		"one of two proxies":    {headers: []string{agent, browsers}, beside: true, warned: all},
-		"proxy names a proxy":   {headers: []string{agent, browsers, xff, "10.0.0.7"}, warned: trusting},
-		"office":                {headers: []string{agent, browsers, xff, visitor(0)}},
-		"health check by agent": {headers: []string{agent, "kube-probe/1.#"}},
-		"health check by path":  {path: "/readyz"},
-		"lone internal caller":  {headers: []string{agent, "Go-http-client/1.1"}},
-		"internal caller":       {beside: true},
-		"internal callers":      {headers: []string{agent, "job-#"}, beside: true},
+		"no headers":             {warned: trusting},
+		"browsers":               {headers: []string{agent, browsers}, warned: all},
+		"API clients":            {headers: []string{agent, "sdk", "X-Api-Key", "#"}, warned: trusting},
+		"one of two proxies":     {headers: []string{agent, browsers}, beside: true, warned: all},
+		"proxy names a proxy":    {headers: []string{agent, browsers, xff, "10.0.0.7"}, warned: trusting},
+		"office":                 {headers: []string{agent, browsers, xff, visitor(0)}},
+		"health check by agent":  {headers: []string{agent, "kube-probe/1.#"}},
+		"health check by path":   {path: "/readyz"},
+		"health check by method": {method: "OPTIONS"},
+		"no health check":        {path: "/api/statuses", warned: trusting},
+		"changing token":         {headers: []string{agent, "Go-http-client/1.1", "Authorization", "Bearer #"}},
+		"VPN gateway":            {headers: []string{agent, browsers, xff, "10.8.0.1"}, beside: true, warned: "Or"}, // which reads no user's address
+		"lone internal caller":   {headers: []string{agent, "Go-http-client/1.1"}},
+		"internal caller":        {beside: true},
+		"internal callers":       {headers: []string{agent, "job-#"}, beside: true},
 	} {
 		for kind, key := range keys {
 			want := ""
@@ -173,7 +177,7 @@ func TestUnnamedClientsWarning(t *testing.T) {
 					if c.beside && i == 3 {
 						headers = []string{xff, visitor(0), "X-User", "ann"}
 					}
-					r := &http.Request{Method: "GET", Host: "a", URL: &url.URL{Path: cmp.Or(c.path, "/")}, Header: http.Header{}, RemoteAddr: balancer + ":1"}
+					r := &http.Request{Method: cmp.Or(c.method, "GET"), Host: "a", URL: &url.URL{Path: cmp.Or(c.path, "/")}, Header: http.Header{}, RemoteAddr: balancer + ":1"}
 					for j := 0; j < len(headers); j += 2 {
 						r.Header.Set(headers[j], strings.ReplaceAll(headers[j+1], "#", fmt.Sprint(i)))
 					}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"slices"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -20,6 +20,7 @@ const lastingDenials, lastingTime = 20, 30 * time.Second
 // It covers a whole node, because one rule may see only internal callers while another sees the proxy.
 type unnamedCheck struct {
 	named   Presence               // of a client's address in any request
+	public  Presence               // of such an address that is not internal
 	awaited atomic.Pointer[string] // the header that would clear a suspect; usually nil
 	warned  atomic.Bool
 	callers Crowd
@@ -49,6 +50,9 @@ func (d AddressDenial) MayBeProxy() bool {
 func (s *Set) Attributed(client, peer netip.Addr) {
 	if client != peer {
 		s.unnamed.named.Found()
+		if !isInternal(client) {
+			s.unnamed.public.Found()
+		}
 	}
 }
 
@@ -67,9 +71,9 @@ func (s *Set) FindHeader(r Request) {
 
 // CheckUnnamed records a denial that [AddressDenial.MayBeProxy], under a key that contains the address. It
 // warns once if visitors seem to share that key. logger may be nil.
-func (s *Set) CheckUnnamed(d AddressDenial, key, path string, logger *slog.Logger) {
+func (s *Set) CheckUnnamed(d AddressDenial, key, method, path string, logger *slog.Logger) {
 	c := &s.unnamed
-	if c.warned.Load() || isProbe(d.Request) || isProbePath(path) || !c.showsVisitors(d, key) {
+	if c.warned.Load() || isProbe(d.Request) || isProbeTarget(method, path) || !c.showsVisitors(d, key) {
 		return
 	}
 	c.warned.Store(true)
@@ -86,14 +90,16 @@ func (s *Set) CheckUnnamed(d AddressDenial, key, path string, logger *slog.Logge
 //	any request has named a client   the address is trusted   evidence
 //	yes                              either                   several browsers
 //	no                               no                       several user agents
-//	no                               yes                      several user agents or credentials, or lasting
+//	no                               yes                      several user agents or API keys, or lasting
 //	                                                          denials of requests that name no program
 func (c *unnamedCheck) showsVisitors(d AddressDenial, key string) bool {
-	var caller struct{ agent, authorization, apiKey string }
+	var caller struct{ agent, apiKey string }
 	caller.agent = first(d.Request, "User-Agent")
 	browser := strings.HasPrefix(caller.agent, "Mozilla/")
 	named := c.named.Seen()
-	if named && !browser {
+	// A proxy that names public clients works. An internal address that it names is a VPN gateway or the like.
+	rightlyNamed := d.Client != d.Peer && c.public.Seen()
+	if rightlyNamed || named && !browser {
 		return false
 	}
 	if !named && d.Trusted {
@@ -103,7 +109,7 @@ func (c *unnamedCheck) showsVisitors(d AddressDenial, key string) bool {
 		if (browser || caller.agent == "") && c.lasts() {
 			return true
 		}
-		caller.authorization, caller.apiKey = first(d.Request, "Authorization"), first(d.Request, "X-Api-Key")
+		caller.apiKey = first(d.Request, "X-Api-Key") // not Authorization: one caller's token can keep changing
 	}
 	return Add(&c.callers, key, caller).Callers >= manyDenied
 }
@@ -118,11 +124,11 @@ func (c *unnamedCheck) lasts() bool {
 	return c.denials.Add(1) >= lastingDenials && now-c.since.Load() >= int64(lastingTime)
 }
 
-// isProbePath reports whether path looks like a health check's. Some load balancers' checks have no User-Agent.
-func isProbePath(path string) bool {
-	path = strings.ToLower(path)
-	words := []string{"health", "heartbeat", "/ready", "/readiness", "/live", "/alive", "/ping", "/status", "/metrics"}
-	return path == "/up" || slices.ContainsFunc(words, func(word string) bool { return strings.Contains(path, word) })
+var probePath = regexp.MustCompile(`(?i)health|heartbeat|/_*(readyz?|readiness|livez?|liveness|alive|ping|status|metrics|up)\b`)
+
+// isProbeTarget reports whether a request looks like a health check. Some load balancers' checks have no User-Agent.
+func isProbeTarget(method, path string) bool {
+	return method == "OPTIONS" || method == "HEAD" || probePath.MatchString(path)
 }
 
 // first returns the first line of a header, or "".
