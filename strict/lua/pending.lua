@@ -41,14 +41,18 @@ end
 --   3       0         -        60         7      -10      7      other nodes' usage hides which
 --   0       0         6        50         4      0        4      the restore brought 6 of the 10
 --   0       2         12       52         -2     -2       -2     it brought all, and 2 since refunded
+--   3       0         10       53         -3     -3       -3     it brought all, and then the lost calls ran
 local function reconcile(alg, q, s, crossed)
   local o, before = q.owed, alg.used(q, s)
   local least = o.n - o.unsure -- the events that the record cannot have yet
   local lacking = o.nodeUsed - before
   if crossed then
     local r = loadRestores(q)
-    local neverSent = math.max(unexpired(alg, q) - o.unsure, 0)
-    local restored = math.min(r.advance, neverSent + o.canceled) -- this write's part of the advance
+    local events = unexpired(alg, q)
+    local neverSent = math.max(events - o.unsure, 0)
+    -- A lost call can run after the restore that has brought its events. Unless they are in restored
+    -- too, they count twice for good. See TestLostTakeAfterARestore.
+    local restored = math.min(r.advance, events + o.canceled) -- this write's part of the advance
     least = neverSent - restored
     r.advance, r.dirty = r.advance - restored, true
     if q.near and o.since < SKEW and o.unsure == 0 then
