@@ -32,13 +32,13 @@ func TestUnreplicatedUsageFailsTheCheck(t *testing.T) {
 	if err := d.start("stint"); err != nil {
 		t.Fatal(err)
 	}
-	d.responses++ // of a request that no replica has counted
+	d.allowed++ // of a request that no replica has counted
 	if err := d.checkReplication(); err == nil || !strings.Contains(err.Error(), "counts 0 of 1 requests") {
 		t.Errorf("got %v, want a missing request", err)
 	}
 }
 
-// The timed requests are all allowed, so they would not reveal an httprate that counts nothing.
+// Allowed requests would not reveal an httprate that counts nothing.
 func TestHTTPRateCountsEachClient(t *testing.T) {
 	service, err := newService("httprate")
 	if err != nil {

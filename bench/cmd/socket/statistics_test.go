@@ -7,6 +7,11 @@ import (
 
 func TestOrderIsBalanced(t *testing.T) {
 	n := len(services)
+	for _, p := range []plan{usual, full} {
+		if rounds := p.series * p.rounds; rounds%n != 0 {
+			t.Errorf("a plan has %d rounds, want a multiple of %d", rounds, n)
+		}
+	}
 	positions, neighbors := map[[2]int]bool{}, map[[2]int]bool{}
 	for round := range n {
 		row := order(round, n)

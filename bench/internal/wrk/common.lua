@@ -11,5 +11,5 @@ end
 
 function done(summary)
   local e = summary.errors
-  print("summary:", summary.requests, summary.duration, e.connect + e.read + e.write + e.status + e.timeout)
+  print("summary:", summary.requests, summary.duration, e.connect + e.read + e.write + e.timeout, e.status)
 end

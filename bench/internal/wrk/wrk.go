@@ -32,6 +32,15 @@ type Result struct {
 // function init, which receives args and fills the array requests. Run returns an error if any
 // request fails or is denied.
 func Run(url string, length time.Duration, script string, args ...string) (Result, error) {
+	return load(url, length, false, script, args)
+}
+
+// RunDenied is like [Run], but every response must have a status of 400 or more. wrk does not tell those apart.
+func RunDenied(url string, length time.Duration, script string, args ...string) (Result, error) {
+	return load(url, length, true, script, args)
+}
+
+func load(url string, length time.Duration, wantDenied bool, script string, args []string) (Result, error) {
 	file, err := os.CreateTemp("", "wrk-*.lua")
 	if err != nil {
 		return Result{}, err
@@ -51,10 +60,14 @@ func Run(url string, length time.Duration, script string, args ...string) (Resul
 	if err != nil {
 		return Result{}, fmt.Errorf("wrk: %w: %s", err, out)
 	}
-	var responses, microseconds, failures int64
+	var responses, microseconds, failures, denied int64
 	_, summary, _ := strings.Cut(out, "summary:")
-	if _, err := fmt.Sscan(summary, &responses, &microseconds, &failures); err != nil || failures > 0 || responses == 0 {
+	_, err = fmt.Sscan(summary, &responses, &microseconds, &failures, &denied)
+	switch {
+	case err != nil, failures > 0, responses == 0, !wantDenied && denied > 0:
 		return Result{}, fmt.Errorf("not every request succeeded: %s", out)
+	case wantDenied && denied != responses:
+		return Result{}, fmt.Errorf("not every request was denied: %s", out)
 	}
 	return Result{responses, float64(responses) * 1e6 / float64(microseconds)}, nil
 }

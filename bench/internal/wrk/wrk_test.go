@@ -26,6 +26,16 @@ func TestOneDenialFailsTheRun(t *testing.T) {
 	}
 }
 
+func TestAllowedRequestsFailADeniedRun(t *testing.T) {
+	testkit.RequireProgram(t, "wrk")
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer server.Close()
+	_, err := RunDenied(server.URL, time.Second, "function init() requests[1] = wrk.format() end")
+	if err == nil || !strings.Contains(err.Error(), "not every request was denied") {
+		t.Errorf("got %v, want an allowed request", err)
+	}
+}
+
 func TestRunShorterThanASecond(t *testing.T) {
 	testkit.RequireProgram(t, "wrk")
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
