@@ -53,14 +53,14 @@ func (d *deployment) startStint(size int, service func(*stint.Node) (http.Handle
 	return d.awaitReplication()
 }
 
-func (d *deployment) startHTTPRate(loginRule bool) error {
+func (d *deployment) startHTTPRate() error {
 	for range clusterSize {
-		d.handlers = append(d.handlers, httprateService(loginRule))
+		d.handlers = append(d.handlers, httprateService())
 	}
 	return nil
 }
 
-func (d *deployment) startRedisRate(loginRule bool) error {
+func (d *deployment) startRedisRate() error {
 	server, addr, err := process.StartRedis()
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func (d *deployment) startRedisRate(loginRule bool) error {
 	for range clusterSize {
 		client := redis.NewClient(&redis.Options{Addr: addr})
 		d.clients = append(d.clients, client)
-		d.handlers = append(d.handlers, redisService(redis_rate.NewLimiter(client), loginRule))
+		d.handlers = append(d.handlers, redisService(redis_rate.NewLimiter(client)))
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 
 // A plan sets the size of a run.
 type plan struct {
-	rounds     int           // at most 30, or the users reach the guide's limits
+	rounds     int           // at most 30, or the users reach their limits
 	longRounds int           // of memory and state transfer
 	users      int           // who send the timed requests
 	roundTrips int           // requests per turn, if each goes to Redis or a daemon
@@ -44,9 +44,8 @@ type scenario struct {
 }
 
 var scenarios = []scenario{
-	{"three-rules", "stint", true, threeRules.measure},
-	{"four-rules", "stint", true, fourRules.measure},
-	{"login", "stint", true, logins.measure},
+	{"api", "stint", true, apiRequests.measure},
+	{"password", "stint", true, logins.measure},
 	{"outcome-standalone", "outcome", false, outcomes(1, failures).measure},
 	{"outcome-cluster", "outcome", false, outcomes(clusterSize, failures).measure},
 	{"no-hold-standalone", "outcome", false, outcomes(1, failures.WithoutHold()).measure},

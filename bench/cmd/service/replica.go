@@ -39,11 +39,11 @@ func serveReplica(addr string) error {
 	if err != nil {
 		return err
 	}
-	service, err := guideService(node, true)
+	service, err := guideService(node)
 	if err != nil {
 		return err
 	}
-	quota, err := limited(node, httplimit.Rule{Limit: freeLimit, Key: httplimit.Value(userKey{}), Rate: planOf})
+	quota, err := limited(node, httplimit.Rule{Limit: freeLimit, Key: byUser, Rate: planOf})
 	if err != nil {
 		return err
 	}

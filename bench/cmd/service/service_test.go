@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"net/http"
 	"runtime"
 	"slices"
@@ -48,7 +49,10 @@ func TestSmoke(t *testing.T) {
 // The timed requests are all allowed, so they would not reveal a service that counts nothing.
 func TestEverySystemEnforcesTheLimits(t *testing.T) {
 	testkit.RequireProgram(t, "redis-server")
-	for _, system := range guideSystems(true) {
+	client, user := clientLimit, userLimit
+	t.Cleanup(func() { clientLimit, userLimit = client, user })
+	clientLimit.Events, userLimit.Events = 600, 100 // rates that a test can reach
+	for _, system := range guideSystems {
 		t.Run(system.name, func(t *testing.T) {
 			t.Parallel()
 			var d deployment
@@ -68,7 +72,7 @@ func TestEverySystemEnforcesTheLimits(t *testing.T) {
 					t.Errorf("%s: allowed %d, want %d and at most %d refilled", rule, allowed, events, refilled)
 				}
 			}
-			check("login", loginLimit.Events, loginLimit.Per, func(int) int { return s.login(h, newCaller(0, "free"), "wrong") })
+			check("login", loginLimit.Events, loginLimit.Per, func(i int) int { return s.login(h, newCaller(0, "free"), fmt.Sprint("wrong-", i)) })
 			check("user", userLimit.Events, userLimit.Per, func(int) int { return s.get(h, newCaller(1, "pro")) })
 			check("client", clientLimit.Events, clientLimit.Per, func(i int) int {
 				c := newCaller(2+i, "free")

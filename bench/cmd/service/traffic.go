@@ -12,39 +12,39 @@ import (
 
 // A caller is an authenticated user with an address of its own.
 type caller struct {
-	id, address string
-	ctx         context.Context
+	id, address, apiKey string
+	ctx                 context.Context // has the customer, for rules that are measured without authentication
 }
 
 func newCaller(i int, planName string) caller {
 	id := fmt.Sprintf("user-%011d", i)
-	ctx := context.WithValue(context.Background(), planKey{}, planName)
+	ctx := withCustomer(context.Background(), customer{id, planName})
 	address := netip.AddrFrom4([4]byte{198, byte(18 + i>>16), byte(i >> 8), byte(i)})
-	return caller{id, address.String(), context.WithValue(ctx, userKey{}, id)}
+	return caller{id, address.String(), id + ":" + planName, ctx}
 }
 
 // A sender passes requests to handlers in memory, as if from a load balancer. It reuses its
 // request, so that little but the handler is timed.
 type sender struct {
 	template, request http.Request
-	forwarded         []string
+	forwarded, apiKey []string
 	response          statusWriter
 }
 
-var itemURL, loginURL = &url.URL{Path: "/items/7"}, &url.URL{Path: "/login"}
+var ordersURL, loginURL = &url.URL{Path: "/api/orders"}, &url.URL{Path: "/sessions"}
 
 func newSender() *sender {
-	s := &sender{forwarded: make([]string, 1)}
+	s := &sender{forwarded: make([]string, 1), apiKey: make([]string, 1)}
 	s.template = http.Request{
-		Method: http.MethodGet, URL: itemURL, Host: "example.com", RemoteAddr: "10.0.0.9:40000", Body: http.NoBody,
-		Header: http.Header{"X-Forwarded-For": s.forwarded, "Content-Type": {"application/json"}, "Accept": {"*/*"}},
+		Method: http.MethodGet, URL: ordersURL, Host: "example.com", RemoteAddr: "10.0.0.9:40000", Body: http.NoBody,
+		Header: http.Header{"X-Forwarded-For": s.forwarded, "X-Api-Key": s.apiKey, "Content-Type": {"application/json"}, "Accept": {"*/*"}},
 	}
 	return s
 }
 
 // get returns the status of an authenticated request.
 func (s *sender) get(h http.Handler, c caller) int {
-	s.request = *s.template.WithContext(c.ctx)
+	s.request = s.template
 	return s.send(h, c)
 }
 
@@ -58,7 +58,10 @@ func (s *sender) login(h http.Handler, c caller, password string) int {
 }
 
 func (s *sender) send(h http.Handler, c caller) int {
-	s.forwarded[0] = c.address
+	ctx, cancel := context.WithCancel(c.ctx)
+	defer cancel() // as a server does; a context that never ends would hide the cost of watching it
+	s.request = *s.request.WithContext(ctx)
+	s.forwarded[0], s.apiKey[0] = c.address, c.apiKey
 	s.response = statusWriter{header: http.Header{}}
 	h.ServeHTTP(&s.response, &s.request)
 	return s.response.status
