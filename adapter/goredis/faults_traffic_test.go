@@ -2,6 +2,7 @@ package goredis
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
+	"github.com/stint-go/stint/strict"
 )
 
 const (
@@ -42,6 +44,23 @@ type service struct {
 
 	// onlyFirstFails says that requests must not fall back without waiting for the other primaries.
 	onlyFirstFails atomic.Bool
+	// unanswered counts the events of refunds that got no reply. A node never repeats those, so Redis may keep them.
+	unanswered [len(trafficKeys)]atomic.Int64
+}
+
+// A watchedStore counts its service's unanswered refunds.
+type watchedStore struct {
+	*strict.Store
+	of *service
+}
+
+func (w watchedStore) Return(ctx context.Context, l stint.Limit, key string, n, mark int64) (int64, error) {
+	refunded, err := w.Store.Return(ctx, l, key, n, mark)
+	if failure, ok := errors.AsType[*stint.StoreError](err); ok && failure.Unknown {
+		w.of.unanswered[slices.Index(trafficKeys[:], key)].Add(n)
+		w.of.t.Logf("%s: no reply to a refund of %d for key %s: %v", l.Name, n, key, err)
+	}
+	return refunded, err
 }
 
 // traffic is a service for each client, with and without gossip, under steady load.
@@ -64,7 +83,7 @@ func startTraffic(t *testing.T, e endpoint, healthy ...*redistest.Server) *traff
 				if gossip {
 					cfg = rig.Config(i)
 				}
-				cfg.Strict, cfg.StrictTimeout = open(t, e), faultTimeout
+				cfg.Strict, cfg.StrictTimeout = watchedStore{open(t, e), s}, faultTimeout
 				s.nodes = append(s.nodes, openNode(t, cfg))
 			}
 			tr.services = append(tr.services, s)
@@ -216,7 +235,8 @@ func (tr *traffic) checkCounts() {
 	})
 }
 
-// compare sums the differences key by key, so that they cannot cancel out.
+// compare sums the differences key by key, so that they cannot cancel out. The excess leaves out what a key's
+// unanswered refunds explain.
 func (s *service) compare() (tally, excess, missing int64, err error) {
 	for i, key := range trafficKeys {
 		u, err := s.nodes[0].Usage(s.t.Context(), key, s.limit)
@@ -225,7 +245,7 @@ func (s *service) compare() (tally, excess, missing int64, err error) {
 		}
 		want := s.tally[i].Load()
 		tally += want
-		excess += max(u.Used-want, 0)
+		excess += max(u.Used-want-s.unanswered[i].Load(), 0)
 		missing += max(want-u.Used, 0)
 	}
 	return tally, excess, missing, nil
