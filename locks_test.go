@@ -112,8 +112,8 @@ func TestAllowedRequestsNeedNoNodeWideLock(t *testing.T) {
 	<-done
 }
 
-// BenchmarkGuideParallel shows contention when it runs with -mutexprofile.
-func BenchmarkGuideParallel(b *testing.B) {
+// BenchmarkHTTPThreeRulesParallel shows contention when it runs with -mutexprofile.
+func BenchmarkHTTPThreeRulesParallel(b *testing.B) {
 	s := newGuideService(b)
 	var workers atomic.Int64
 	b.SetParallelism(4)

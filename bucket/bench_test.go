@@ -21,7 +21,7 @@ var (
 func BenchmarkTake(b *testing.B) {
 	for _, bench := range benchLimits {
 		l := bench.limit
-		b.Run("admitted/"+bench.name, func(b *testing.B) {
+		b.Run("allowed/"+bench.name, func(b *testing.B) {
 			b.ReportAllocs()
 			var s State
 			now := int64(0)
@@ -31,7 +31,7 @@ func BenchmarkTake(b *testing.B) {
 			}
 			sinkState = s
 		})
-		b.Run("refused/"+bench.name, func(b *testing.B) {
+		b.Run("denied/"+bench.name, func(b *testing.B) {
 			b.ReportAllocs()
 			s := State{At: l.all.ns + 1}
 			for b.Loop() {

@@ -8,27 +8,27 @@ import (
 	"time"
 )
 
-// BenchmarkSeal sends what 10,000 entries take, a frame of 120,000 bytes, over the
+// BenchmarkEncryption sends what 10,000 entries take, a frame of 120,000 bytes, over the
 // loopback with and without TLS, in turn, every 5 ms. The metrics are CPU time of the thread
 // that sends and of the one that receives, kernel included, and the ratios.
-func BenchmarkSeal(b *testing.B) {
-	clear, sealed := newCourse(b, nil), newCourse(b, linkEncrypter(mustRing(b, key(1))))
+func BenchmarkEncryption(b *testing.B) {
+	plaintext, encrypted := newCourse(b, nil), newCourse(b, linkEncrypter(mustRing(b, key(1))))
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	frame := make([]byte, 120_000)
 	pause := time.NewTicker(5 * time.Millisecond)
 	defer pause.Stop()
 	for b.Loop() {
-		clear.run(b, frame)
+		plaintext.run(b, frame)
 		<-pause.C
-		sealed.run(b, frame)
+		encrypted.run(b, frame)
 		<-pause.C
 	}
 	micros := func(d time.Duration) float64 { return float64(d.Microseconds()) / float64(b.N) }
-	b.ReportMetric(micros(clear.sending), "µs-send-clear")
-	b.ReportMetric(micros(clear.receiving), "µs-recv-clear")
-	b.ReportMetric(float64(sealed.sending)/float64(clear.sending), "sealed/clear-send")
-	b.ReportMetric(float64(sealed.receiving)/float64(clear.receiving), "sealed/clear-recv")
+	b.ReportMetric(micros(plaintext.sending), "µs-send-plaintext")
+	b.ReportMetric(micros(plaintext.receiving), "µs-recv-plaintext")
+	b.ReportMetric(float64(encrypted.sending)/float64(plaintext.sending), "encrypted/plaintext-send")
+	b.ReportMetric(float64(encrypted.receiving)/float64(plaintext.receiving), "encrypted/plaintext-recv")
 }
 
 // course is a stream with a reader on a thread of its own.

@@ -16,7 +16,7 @@ import (
 // turns; what counts is the median ratio.
 func BenchmarkTakeWithMetrics(b *testing.B) {
 	for name, l := range map[string]stint.Limit{
-		"admitted": {Name: "plenty", Events: 1e9, Per: time.Second, Burst: 1e9}, "refused": stint.Blocked().WithName("shut"),
+		"allowed": {Name: "plenty", Events: 1e9, Per: time.Second, Burst: 1e9}, "denied": stint.Blocked().WithName("shut"),
 	} {
 		b.Run(name, func(b *testing.B) {
 			with, without := alone(b), alone(b)

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -31,8 +32,10 @@ func tenThousand(rate int) string {
 // node. It reports the reload time and the slowest concurrent take. As a baseline for a busy
 // machine, it also reports the slowest take without a reload.
 func BenchmarkReload10k(b *testing.B) {
-	b.Run("alone", func(b *testing.B) { reload10k(b, stint.Config{MaxLimits: 2 * MaxLimits}) })
-	b.Run("cluster", func(b *testing.B) { reload10k(b, stint.Config{MaxLimits: 2 * MaxLimits, Bind: "127.0.0.1:0"}) })
+	b.Run("standalone", func(b *testing.B) { reload10k(b, stint.Config{MaxLimits: 2 * MaxLimits}) })
+	b.Run("cluster", func(b *testing.B) {
+		reload10k(b, stint.Config{MaxLimits: 2 * MaxLimits, Bind: "127.0.0.1:0", Logger: slog.New(slog.DiscardHandler)})
+	})
 }
 
 func reload10k(b *testing.B, cfg stint.Config) {
@@ -64,7 +67,7 @@ func reload10k(b *testing.B, cfg stint.Config) {
 		b.StartTimer()
 	}
 	b.ReportMetric(float64(reloading.Microseconds()), "µs-slowest-take")
-	b.ReportMetric(float64(spinning.Microseconds()), "µs-slowest-beside-nothing")
+	b.ReportMetric(float64(spinning.Microseconds()), "µs-slowest-without-reload")
 }
 
 // slowest is the longest that a request was decided on while f ran.

@@ -23,7 +23,7 @@ func BenchmarkTake(b *testing.B) {
 		for _, what := range []struct {
 			name string
 			used int64
-		}{{"admitted", 0}, {"refused", 1000}} {
+		}{{"allowed", 0}, {"denied", 1000}} {
 			b.Run(what.name+"/"+bench.name, func(b *testing.B) {
 				b.ReportAllocs()
 				wall := int64(20_000*day + 5*second)
@@ -43,7 +43,7 @@ func BenchmarkTake(b *testing.B) {
 	}
 	for _, records := range []int64{1, 16, MaxEvents} {
 		name := map[int64]string{1: "1", 16: "16", MaxEvents: "256"}[records]
-		b.Run("admitted/log/"+name, func(b *testing.B) {
+		b.Run("allowed/log/"+name, func(b *testing.B) {
 			b.ReportAllocs()
 			l := NewLog(records, minute)
 			var log Log
@@ -51,7 +51,7 @@ func BenchmarkTake(b *testing.B) {
 				_, sinkInt = l.Take(&log, now, 1)
 			}
 		})
-		b.Run("refused/log/"+name, func(b *testing.B) {
+		b.Run("denied/log/"+name, func(b *testing.B) {
 			b.ReportAllocs()
 			l := NewLog(records, minute)
 			var log Log

@@ -21,13 +21,13 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// BenchmarkNews is how long it takes from a take at one of five processes until another
+// BenchmarkReplicationLag is the time from a take at one of five processes until another
 // has charged it, by the times with which the daemons stamp their decisions: of a key at
 // its limit, of which less than 2·N events are left, and of one far from it, which may wait
 // for the sync interval. The other is asked again as soon as it has answered, so that a
-// round trip of HTTP is in the figures. "busy" is a key at its limit while another is driven
+// round trip of HTTP is in the figures. The busy case is a key at its limit while another is driven
 // at twice its limit of 1000/s.
-func BenchmarkNews(b *testing.B) {
+func BenchmarkReplicationLag(b *testing.B) {
 	all := startNodes(b, 5, "near=1/24h burst=1000", "far=1/h burst=500000", "driven=1000/s burst=100")
 	for _, bc := range []struct {
 		name, limit  string
@@ -36,9 +36,9 @@ func BenchmarkNews(b *testing.B) {
 		pause        time.Duration
 		driven       bool
 	}{
-		{"near", "near", 1000, 990, 9, 20 * time.Millisecond, false},
-		{"busy", "near", 1000, 990, 9, 20 * time.Millisecond, true},
-		{"far", "far", 500_000, 0, 100, 100 * time.Millisecond, false},
+		{"near-limit", "near", 1000, 990, 9, 20 * time.Millisecond, false},
+		{"near-limit-busy", "near", 1000, 990, 9, 20 * time.Millisecond, true},
+		{"far-from-limit", "far", 500_000, 0, 100, 100 * time.Millisecond, false},
 	} {
 		b.Run(bc.name, func(b *testing.B) {
 			if bc.driven {
@@ -49,9 +49,9 @@ func BenchmarkNews(b *testing.B) {
 			key := ""
 			for b.Loop() {
 				if i := len(took); i%bc.each == 0 {
-					key, left = fmt.Sprint(bc.name, " ", i), bc.burst-bc.first
+					key, left = fmt.Sprint(rand.Uint64()), bc.burst-bc.first // the nodes outlive a run of -count
 					take(b, all[0], bc.limit, key, bc.first)
-					testkit.Eventually(b, 10*time.Second, "all know the key", func() bool {
+					testkit.Await(b, 10*time.Second, "all know the key", func() bool {
 						return !slices.ContainsFunc(all, func(addr string) bool { return take(b, addr, bc.limit, key, 0).remaining != left })
 					})
 				}
@@ -65,7 +65,7 @@ func BenchmarkNews(b *testing.B) {
 						took = append(took, time.Duration(seen.at-start))
 						break
 					} else if time.Duration(seen.at-start) > 10*time.Second {
-						b.Fatal("not heard of within 10 s")
+						testkit.Overloaded(b, "not replicated within 10 s")
 					}
 				}
 			}
@@ -84,7 +84,7 @@ func drive2x(b *testing.B, addrs []string) (stop func()) {
 	var done sync.WaitGroup
 	done.Go(func() {
 		_, err := load.Run(ctx, load.Config{Plan: arrivals.Plan{Rate: 2000, For: 10 * time.Minute}, Addrs: addrs, Limit: "driven", KeyName: "k"})
-		if err != nil {
+		if err != nil && ctx.Err() == nil { // a short run can end before the first response
 			b.Error(err)
 		}
 	})

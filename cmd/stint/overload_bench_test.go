@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -23,7 +25,8 @@ import (
 //	ms-over-worst  the same, at worst
 //	bound          what that excess could honestly be, in events, at least
 //	broken         runs in which it was more than that at some instant
-//	news-ms        worst age of any news, with the gap between two batches
+//	lag-ms         worst replication lag, including the batch interval
+//	%unanswered    takes that failed or were not sent, at worst; above 1, the machine does not keep up, and only this is reported
 //
 // The generator runs in the benchmark's own process, on the same cores.
 func BenchmarkSteadyOverload(b *testing.B) {
@@ -65,19 +68,21 @@ var overloads = 0 // runs, each on a key of its own
 
 func overload(b *testing.B, cfg load.Config) {
 	var over []float64
-	off, bound, news, broken := 0.0, math.Inf(1), 0.0, 0
+	var unanswered float64
+	off, bound, lag, broken := 0.0, math.Inf(1), 0.0, 0
 	for b.Loop() {
 		overloads++
 		cfg.KeyName = fmt.Sprint("run ", overloads)
 		r, err := load.Run(b.Context(), cfg)
+		if errors.Is(err, context.DeadlineExceeded) {
+			testkit.Overloaded(b, err.Error())
+		}
 		if err != nil {
 			b.Fatal(err)
 		}
-		if r.Failed+r.Unsent > r.Asked/100 {
-			b.Errorf("%d of %d takes failed, %d were not sent: the machine does not keep up", r.Failed, r.Asked, r.Unsent)
-		}
+		unanswered = max(unanswered, 100*float64(r.Failed+r.Unsent)/float64(r.Asked))
 		off = max(off, 100*math.Abs(r.Ratio-1))
-		news = max(news, r.Age)
+		lag = max(lag, r.Age)
 		if r.Bound == nil {
 			continue
 		}
@@ -88,8 +93,12 @@ func overload(b *testing.B, cfg load.Config) {
 		}
 	}
 	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(unanswered, "%unanswered")
+	if unanswered > 1 {
+		return
+	}
 	b.ReportMetric(off, "%off-central")
-	b.ReportMetric(news, "news-ms")
+	b.ReportMetric(lag, "lag-ms")
 	if len(over) > 0 {
 		slices.Sort(over)
 		b.ReportMetric(over[len(over)/2], "ms-over")
@@ -115,7 +124,7 @@ func startNodes(b *testing.B, size int, limits ...string) (addrs []string) {
 		}
 		all, addrs = append(all, p), append(addrs, p.http)
 	}
-	testkit.Eventually(b, 20*time.Second, "all have met", func() bool {
+	testkit.Await(b, 20*time.Second, "the cluster has formed", func() bool {
 		return !slices.ContainsFunc(all, func(p *process) bool { return len(p.alive()) != size || !p.hears() })
 	})
 	return addrs

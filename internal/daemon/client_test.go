@@ -106,7 +106,7 @@ func BenchmarkClient(b *testing.B) {
 			}
 			server := httptest.NewServer(New(node, slog.New(slog.DiscardHandler)).Handler())
 			defer server.Close()
-			c, err := client.New(client.Config{URL: server.URL, Batch: batch})
+			c, err := client.New(client.Config{URL: server.URL, Batch: batch, Timeout: time.Minute})
 			if err != nil {
 				b.Fatal(err)
 			}

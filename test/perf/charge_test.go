@@ -8,7 +8,7 @@ import (
 
 // BenchmarkCharge compares charges with takes on a node that replicates.
 func BenchmarkCharge(b *testing.B) {
-	node, err := stint.Open(stint.Config{Bind: "127.0.0.1:0"})
+	node, err := stint.Open(stint.Config{Bind: "127.0.0.1:0", Logger: quiet})
 	if err != nil {
 		b.Fatal(err)
 	}

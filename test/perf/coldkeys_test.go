@@ -2,6 +2,7 @@ package perf_test
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -11,11 +12,14 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
+// quiet keeps the warning about a missing cluster key out of the results.
+var quiet = slog.New(slog.DiscardHandler)
+
 // benchCluster opens size nodes on loopback and waits until they are connected.
 func benchCluster(b *testing.B, size int, change ...func(*stint.Config)) (nodes []*stint.Node) {
 	b.Helper()
 	for i := range size {
-		cfg := stint.Config{Name: fmt.Sprint("n", i), Bind: "127.0.0.1:0"}
+		cfg := stint.Config{Name: fmt.Sprint("n", i), Bind: "127.0.0.1:0", Logger: quiet}
 		if i > 0 {
 			cfg.Join = []string{nodes[0].Addr()}
 		}
@@ -29,7 +33,7 @@ func benchCluster(b *testing.B, size int, change ...func(*stint.Config)) (nodes 
 		b.Cleanup(func() { n.Close(nodetest.Canceled()) })
 		nodes = append(nodes, n)
 	}
-	testkit.Eventually(b, 20*time.Second, "the cluster has formed", func() bool {
+	testkit.Await(b, 20*time.Second, "the cluster has formed", func() bool {
 		for _, n := range nodes {
 			if n.Stats().Nodes != size || n.Ready(nodetest.Canceled()) != nil || !nodetest.InSync(n) {
 				return false
@@ -88,7 +92,7 @@ func coldKeys(b *testing.B, text string) {
 	for range 150 { // 1.5 sync intervals
 		<-tick.C
 	}
-	testkit.Eventually(b, 10*time.Second, "all writes are acknowledged", func() bool {
+	testkit.Await(b, 10*time.Second, "all writes are acknowledged", func() bool {
 		return nodetest.InSync(nodes[0]) && nodetest.InSync(nodes[1]) && nodetest.InSync(nodes[2])
 	})
 	bytes := float64(out() - before)

@@ -129,7 +129,7 @@ func (f *fanOut) turn(b *testing.B) (sent, received time.Duration) {
 		<-tick.C
 	}
 	<-tick.C // lets the last takes be flushed
-	testkit.Eventually(b, 10*time.Second, "all writes are acknowledged", func() bool { return nodetest.InSync(f.node) })
+	testkit.Await(b, 10*time.Second, "all writes are acknowledged", func() bool { return nodetest.InSync(f.node) })
 	sent, received = cpuTime(syscall.RUSAGE_SELF)-sent-taking, f.peers()-received
 	f.intervals += turn
 	f.sent, f.received, f.taking = f.sent+sent, f.received+received, f.taking+taking
@@ -151,7 +151,7 @@ func (f *fanOut) report(b *testing.B, kind string) {
 }
 
 func fanOutConfig(name string, encrypted bool) stint.Config {
-	cfg := stint.Config{Name: name, Bind: "127.0.0.1:0", SyncInterval: intervalOfFanOut}
+	cfg := stint.Config{Name: name, Bind: "127.0.0.1:0", Logger: quiet, SyncInterval: intervalOfFanOut}
 	if encrypted {
 		cfg.ClusterKeys = [][]byte{bytes.Repeat([]byte{7}, 32)}
 	}

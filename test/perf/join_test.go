@@ -19,14 +19,14 @@ import (
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// joinerEnv makes the test binary join the node at the given address for BenchmarkNewcomer.
-const joinerEnv = "STINT_NEWCOMER_OF"
+// joinerEnv makes the test binary join the node at the given address for BenchmarkJoin.
+const joinerEnv = "STINT_JOINER_OF"
 
-// BenchmarkNewcomer measures how long a process takes to join a loopback node with a million
+// BenchmarkJoin measures how long a process takes to join a loopback node with a million
 // keys, and the donor's latency at 20,000 random takes per second. The baseline is the
 // preceding two seconds. One operation is one join. Timing starts after the grace period, as
 // in BenchmarkFanOut.
-func BenchmarkNewcomer(b *testing.B) {
+func BenchmarkJoin(b *testing.B) {
 	opened := time.Now()
 	n, err := stint.Open(joinConfig("donor"))
 	if err != nil {
@@ -88,7 +88,7 @@ func micros(sorted []time.Duration, share float64) float64 {
 }
 
 func joinConfig(name string) stint.Config {
-	return stint.Config{Name: name, Bind: "127.0.0.1:0", MaxKeys: 2 * nodetest.LiveKeys, JoinTimeout: time.Minute}
+	return stint.Config{Name: name, Bind: "127.0.0.1:0", Logger: quiet, MaxKeys: 2 * nodetest.LiveKeys, JoinTimeout: time.Minute}
 }
 
 // timeJoin runs a joining process and returns its time from Open to Ready.
@@ -120,7 +120,7 @@ func timeJoin(b *testing.B, addr string) (took time.Duration) {
 
 // runJoiner is the child process. It leaves the cluster when its input closes.
 func runJoiner(addr string) {
-	cfg := joinConfig("newcomer")
+	cfg := joinConfig("joiner")
 	cfg.Join = []string{addr}
 	start := time.Now()
 	n, err := stint.Open(cfg)

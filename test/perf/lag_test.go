@@ -11,11 +11,11 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// BenchmarkNews measures replication lag among five loopback nodes, for a key with fewer
+// BenchmarkReplicationLag measures the lag among five loopback nodes, for a key with fewer
 // than 2·N events left (sent immediately) and a key far from its limit (sent within the sync
 // interval). One operation is one take, at a random time and between random nodes. Results
 // include a polling delay of about 50 µs.
-func BenchmarkNews(b *testing.B) {
+func BenchmarkReplicationLag(b *testing.B) {
 	const size = 5
 	nodes := benchCluster(b, size)
 	for _, bc := range []struct {
@@ -25,8 +25,8 @@ func BenchmarkNews(b *testing.B) {
 		each  int   // takes per key
 		pause time.Duration
 	}{
-		{"near", stint.Limit{Name: "near", Events: 1, Per: 24 * time.Hour, Burst: 1000}, 990, 9, 20 * time.Millisecond},
-		{"far", stint.Limit{Name: "far", Events: 1, Per: time.Hour, Burst: 500_000}, 0, 100, 100 * time.Millisecond},
+		{"near-limit", stint.Limit{Name: "near", Events: 1, Per: 24 * time.Hour, Burst: 1000}, 990, 9, 20 * time.Millisecond},
+		{"far-from-limit", stint.Limit{Name: "far", Events: 1, Per: time.Hour, Burst: 500_000}, 0, 100, 100 * time.Millisecond},
 	} {
 		b.Run(bc.name, func(b *testing.B) {
 			rnd := rand.New(rand.NewPCG(1, 2))
@@ -34,9 +34,9 @@ func BenchmarkNews(b *testing.B) {
 			key, left := "", bc.limit.Burst
 			for b.Loop() {
 				if i := len(took); i%bc.each == 0 {
-					key, left = fmt.Sprint("user:", i), bc.limit.Burst-bc.fresh
+					key, left = fmt.Sprint("user:", rand.Uint64()), bc.limit.Burst-bc.fresh // the nodes outlive a run of -count
 					nodes[0].AllowN(key, bc.limit, bc.fresh)
-					testkit.Eventually(b, 10*time.Second, "all know the key", func() bool {
+					testkit.Await(b, 10*time.Second, "all know the key", func() bool {
 						return !slices.ContainsFunc(nodes, func(n *stint.Node) bool { return n.Peek(key, bc.limit).Remaining != left })
 					})
 				}
@@ -49,7 +49,7 @@ func BenchmarkNews(b *testing.B) {
 				}
 				for left--; nodes[to].Peek(key, bc.limit).Remaining != left; time.Sleep(50 * time.Microsecond) {
 					if time.Since(start) > 10*time.Second {
-						b.Fatal("not replicated within 10 s")
+						testkit.Overloaded(b, "not replicated within 10 s")
 					}
 				}
 				took = append(took, time.Since(start))

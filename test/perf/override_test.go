@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -30,7 +31,7 @@ func BenchmarkOverrides(b *testing.B) {
 	}
 	time.Sleep(time.Until(opened.Add(gracePeriod)))
 	all := slices.Concat(plain, overridden)
-	before := heapWhenIdle(all)
+	before := heapWhenIdle(b, all)
 	for _, rates := range []int{100, 100_000} {
 		b.Run(fmt.Sprint("rates=", rates), func(b *testing.B) {
 			l := overridden[0].Limiter(limit)
@@ -39,7 +40,7 @@ func BenchmarkOverrides(b *testing.B) {
 					b.Fatal(err)
 				}
 			}
-			bytes := (heapWhenIdle(all) - before) / 3 / nodetest.LiveKeys
+			bytes := (heapWhenIdle(b, all) - before) / 3 / nodetest.LiveKeys
 			for _, n := range overridden {
 				if got := n.Stats().Overrides; got != nodetest.LiveKeys {
 					b.Fatalf("%s has %d overrides", n.Name(), got)
@@ -99,11 +100,11 @@ func openThree(b *testing.B) (nodes []*stint.Node) {
 }
 
 // heapWhenIdle returns the live heap in bytes once the nodes have replicated everything.
-func heapWhenIdle(nodes []*stint.Node) float64 {
-	for busy := true; busy; {
+func heapWhenIdle(b *testing.B, nodes []*stint.Node) float64 {
+	testkit.Await(b, 5*time.Minute, "everything is replicated", func() bool {
 		time.Sleep(500 * time.Millisecond)
-		busy = slices.ContainsFunc(nodes, func(n *stint.Node) bool { return n.Stats().LogBytes > 0 })
-	}
+		return !slices.ContainsFunc(nodes, func(n *stint.Node) bool { return n.Stats().LogBytes > 0 })
+	})
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

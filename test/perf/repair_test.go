@@ -17,6 +17,7 @@ import (
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -117,6 +118,9 @@ func BenchmarkRepairAfterPartition(b *testing.B) {
 	took := secondsUntil(b, "all keys are repaired", func() bool { return nodes[2].node.Stats().Repair.Recovered >= nodetest.LiveKeys })
 	stop()
 	time.Sleep(time.Second)
+	testkit.Await(b, time.Minute, "all writes are acknowledged", func() bool {
+		return nodetest.InSync(nodes[0].node) && nodetest.InSync(nodes[2].node)
+	})
 	for i := range nodetest.LiveKeys {
 		key := strconv.Itoa(i)
 		if got, want := nodes[2].limiter.Peek(key).Remaining, nodes[0].limiter.Peek(key).Remaining; got != want || want > 500 {
@@ -155,5 +159,5 @@ func BenchmarkRepairCheck(b *testing.B) {
 		return s.Recovered+s.Unexplained > corrupted && n.limiter.Peek("customer").Remaining == 5000
 	})
 	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(took, "s-to-notice")
+	b.ReportMetric(took, "s-to-repair")
 }

@@ -14,9 +14,9 @@ import (
 
 var errDead = &stint.StoreError{Cause: stint.CauseRefused, Err: errors.New("connection refused")}
 
-// BenchmarkStrictAway compares a strict take with a shared one while the circuit is open.
+// BenchmarkCircuitOpen compares a strict take with a shared one while the circuit is open.
 // It reports the median ratio of their times for each failure policy.
-func BenchmarkStrictAway(b *testing.B) {
+func BenchmarkCircuitOpen(b *testing.B) {
 	for _, policy := range []stint.Failure{stint.FailPeers, stint.FailLocal, stint.FailOpen, stint.FailClosed} {
 		b.Run(policy.String(), func(b *testing.B) {
 			net := memnet.New(1)

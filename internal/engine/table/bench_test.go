@@ -15,9 +15,9 @@ import (
 )
 
 // The benchmarks time a take as a node makes it, with the hash of its key and one
-// reading of the clock, against the bare Allow of one limiter of x/time/rate. Both run
+// reading of the clock, against Allow of as many limiters of x/time/rate. Both run
 // by turns, a few milliseconds each, and the figure that counts is the median of the
-// ratios of neighbouring turns: ×rate.
+// ratios of neighbouring turns: ×xtimerate.
 
 // turn is how many operations are timed together.
 const turn = 20_000
@@ -25,7 +25,13 @@ const turn = 20_000
 // versus times ours against theirs; each does n operations.
 func versus(b *testing.B, ours, theirs func(n int)) {
 	b.Helper()
-	against(b, "×rate", ours, theirs)
+	against(b, "×xtimerate", ours, theirs)
+}
+
+// versusHotKey times work on many keys against takes of one key.
+func versusHotKey(b *testing.B, ours func(n int)) {
+	b.Helper()
+	against(b, "×hot-key", ours, hot(b, def(1e9, second, 1e6)))
 }
 
 func against(b *testing.B, unit string, ours, theirs func(n int)) {
@@ -96,12 +102,12 @@ func BenchmarkHotKeyParallel(b *testing.B) {
 	versus(b, twice(hot(b, def(1e9, second, 1e6))), twice(allow(plenty)))
 }
 
-func BenchmarkRefused(b *testing.B) {
+func BenchmarkDenied(b *testing.B) {
 	nothing.Allow()
 	versus(b, hot(b, def(1, 1000*hour, 1)), allow(nothing))
 }
 
-func BenchmarkRefusedParallel(b *testing.B) {
+func BenchmarkDeniedParallel(b *testing.B) {
 	nothing.Allow()
 	versus(b, twice(hot(b, def(1, 1000*hour, 1))), twice(allow(nothing)))
 }
@@ -109,11 +115,11 @@ func BenchmarkRefusedParallel(b *testing.B) {
 // BenchmarkMillionKeys takes from a million live keys, chosen at random, and drains
 // what is to be told as often as a node does.
 func BenchmarkMillionKeys(b *testing.B) {
-	versus(b, million(b, def(1000, hour, 1000)), allow(plenty))
+	versusHotKey(b, million(b, def(1000, hour, 1000)))
 }
 
-// BenchmarkMillionKeysOf does that with other kinds of limits, against the token bucket.
-func BenchmarkMillionKeysOf(b *testing.B) {
+// BenchmarkMillionKeysByAlgorithm does that with other kinds of limits, against the token bucket.
+func BenchmarkMillionKeysByAlgorithm(b *testing.B) {
 	for _, c := range []struct {
 		name string
 		def  Def
@@ -208,7 +214,7 @@ func BenchmarkFlood(b *testing.B) {
 		}
 	}
 	flood(DefaultMaxKeys)
-	versus(b, flood, allow(plenty))
+	versusHotKey(b, flood)
 }
 
 // BenchmarkTakeAll takes from two limits at once.
@@ -221,7 +227,7 @@ func BenchmarkTakeAll(b *testing.B) {
 			asks := [...]Ask{{user, user.Hash("user:12345"), 1}, {route, route.Hash("GET /"), 1}}
 			tab.TakeAll(asks[:], int64(time.Since(epoch)), into)
 		}
-	}, allow(plenty))
+	}, func(n int) { allow(plenty)(2 * n) })
 }
 
 // BenchmarkTakeAllOfThree takes of one key under three limits at once, such as 20/s,
@@ -260,11 +266,11 @@ func BenchmarkCharge(b *testing.B) {
 	l := define(b, tab, "api", def(1000, second, 1000))
 	debt := l.Def().Bucket.Debt(10)
 	i := uint64(0)
-	versus(b, func(n int) {
+	versusHotKey(b, func(n int) {
 		now := int64(time.Since(epoch))
 		for range n {
 			i++
 			charge(tab, l, i%10_000*0x9e3779b97f4a7c15, now, 3, now-second/1000, debt)
 		}
-	}, allow(plenty))
+	})
 }
