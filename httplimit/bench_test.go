@@ -40,7 +40,7 @@ func BenchmarkMiddleware(b *testing.B) {
 		{"one", Options{Rules: []Rule{wide("one")}}},
 		{"one, no headers", Options{Rules: []Rule{wide("one")}, Headers: Headers{Dialects: []Dialect{NoHeaders}}}},
 		{"two", Options{Rules: []Rule{wide("one"), wide("two")}}},
-		{"refused", Options{Rules: []Rule{{Limit: limit(b, "few", "1/h")}}}},
+		{"denied", Options{Rules: []Rule{{Limit: limit(b, "few", "1/h")}}}},
 	} {
 		mw, err := New(alone(b), tt.o)
 		if err != nil {
