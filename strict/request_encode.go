@@ -106,7 +106,7 @@ func (req *request) appendVerbArguments(b []byte) []byte {
 		b = appendHold(b, req.hold)
 		b = doubles(b, uint64(micros(req.ttl)))
 	case verbSettle:
-		b = appendHold(b, req.hold)
+		b = doubles(appendHold(b, req.hold), uint64(micros(req.age)))
 	case verbGive:
 		b = doubles(b, uint64(max(req.mark, 0)), uint64(req.node.Stamp), uint64(req.node.Replicated))
 	case verbBan:

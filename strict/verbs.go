@@ -121,6 +121,9 @@ func (s *Store) SettleUnder(ctx context.Context, id stint.HoldID, actual int64, 
 		return failed(err, false)
 	}
 	req.nodeHistory = storeapi.From(ctx).History(req.plan.limit.Name, "") // the node knows the hold's key
+	if at := storeapi.From(ctx).SettledAt; !at.IsZero() {
+		req.age = time.Since(at)
+	}
 	g := group{requests: []request{req}}
 	if err := s.call(ctx, &g); err != nil {
 		return err

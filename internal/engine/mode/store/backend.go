@@ -17,7 +17,7 @@ type Backend interface {
 	Decide(ctx context.Context, requests []BackendRequest, into []op.Result) error
 	Return(ctx context.Context, spec any, key string, n, mark int64, about storeapi.Refund) (refunded int64, err error)
 	// Settle receives the hash of the hold's key, or 0 if it is unknown.
-	Settle(ctx context.Context, id op.HoldID, hash uint64, actual int64) error
+	Settle(ctx context.Context, id op.HoldID, hash uint64, actual int64, settledAt time.Time) error
 	Ping(ctx context.Context) error
 	// Probe is a cheaper Ping that checks only for a response. It requires Config.Probes.
 	Probe(ctx context.Context) error

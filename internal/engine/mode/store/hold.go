@@ -113,19 +113,19 @@ func (c *Coordinator) Settle(ctx context.Context, id op.HoldID, actual int64, ke
 		engineSettled: engineErr == nil,
 		strict:        l != nil && l.UsageBase().Strict,
 	}
+	r := retry{id: id, hash: key.Hash, n: actual, settledAt: time.Now()}
 	switch routeSettlement(facts) {
 	case toPendingWrite:
 		written := h.adjustWrite(actual)
 		h.refundWritten(ctx, written)
 		return engineErr
 	case toBackendOnce:
-		err := c.settleInBackend(ctx, id, key.Hash, actual)
+		err := c.settleInBackend(ctx, &r)
 		if err == ErrCircuitOpen {
 			return engineErr
 		}
 		return err
 	case toBackendRetry:
-		r := retry{id: id, hash: key.Hash, n: actual}
 		if tracked {
 			r.tracked = new(h)
 		}
@@ -144,13 +144,13 @@ func (h *trackedHold) refundWritten(ctx context.Context, n int64) {
 		h.queueRefund(n)
 		return
 	}
-	h.of.returnOrRetry(ctx, h.Key, n, noStoreMark, nil)
+	h.of.returnOrRetry(ctx, h.Key, n, noStoreMark, h.of.dateInLog(h.Hash, h.Mark))
 }
 
 // queueRefund leaves refundWritten to the flusher.
 func (h *trackedHold) queueRefund(n int64) {
 	if n > 0 {
-		_ = h.of.c.queueRetry(retry{limit: h.of, key: h.Key, hash: h.Hash, n: n}) // if full, the events stay consumed
+		_ = h.of.c.queueRetry(retry{limit: h.of, key: h.Key, hash: h.Hash, n: n, tracked: new(*h)}) // if full, the events stay consumed
 	}
 }
 
@@ -247,14 +247,14 @@ func (h *trackedHold) adjustWrite(actual int64) (written int64) {
 	return n - l.cancelPending(h.Hash, min(n, l.pending.neverSent(h.Hash)))
 }
 
-func (c *Coordinator) settleInBackend(ctx context.Context, id op.HoldID, hash uint64, actual int64) error {
-	return c.Call(ctx, func(ctx context.Context) error { return c.cfg.Backend.Settle(ctx, id, hash, actual) })
+func (c *Coordinator) settleInBackend(ctx context.Context, r *retry) error {
+	return c.Call(ctx, func(ctx context.Context) error { return c.cfg.Backend.Settle(ctx, r.id, r.hash, r.n, r.settledAt) })
 }
 
 // sendSettlement repeats a settlement of the engine in the backend. It is no error if the backend has lost the
 // hold, or if another node has made it without the backend.
 func (c *Coordinator) sendSettlement(ctx context.Context, r *retry) error {
-	err := c.settleInBackend(ctx, r.id, r.hash, r.n)
+	err := c.settleInBackend(ctx, r)
 	if !errors.Is(err, replica.ErrNoHold) {
 		return err
 	}

@@ -3,9 +3,11 @@ package store
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/replica"
+	"github.com/stint-go/stint/internal/engine/storeapi"
 )
 
 // maxRetries bounds the retry queue.
@@ -17,7 +19,8 @@ type retry struct {
 	hash uint64
 	n    int64
 
-	tracked *trackedHold // nil unless this node tracks the hold
+	settledAt time.Time    // in the engine
+	tracked   *trackedHold // nil unless this node tracks the hold
 
 	limit     *Limit
 	key       string
@@ -91,7 +94,14 @@ func (c *Coordinator) sendRetry(ctx context.Context, r *retry) error {
 			}
 		}
 	}
-	_, err := r.limit.returnToBackend(context.WithoutCancel(ctx), r.key, r.n, r.storeMark, ownRefund(nil)) // canceling would hide the outcome
+	var date *storeapi.RefundDate
+	if h := r.tracked; h != nil {
+		if !r.limit.isCurrent(h.Hash, h.Mark) { // the refund would remove newer events
+			return nil
+		}
+		date = r.limit.dateInLog(h.Hash, h.Mark)
+	}
+	_, err := r.limit.returnToBackend(context.WithoutCancel(ctx), r.key, r.n, r.storeMark, ownRefund(date)) // canceling would hide the outcome
 	if outcomeUnknown(err) || keyUnusable(err) {
 		return nil
 	}
