@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -65,7 +66,9 @@ const settleTime = 2 * time.Second
 
 func startShared(interval time.Duration) func(nodes int) (*deployment, error) {
 	return func(nodes int) (*deployment, error) {
-		return startCluster(nodes, func(int) stint.Config { return stint.Config{Bind: "127.0.0.1:0", SyncInterval: interval} })
+		return startCluster(nodes, func(int) stint.Config {
+			return stint.Config{Bind: "127.0.0.1:0", SyncInterval: interval, Logger: slog.New(slog.DiscardHandler)}
+		})
 	}
 }
 
