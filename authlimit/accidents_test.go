@@ -21,7 +21,7 @@ func TestParallelRightPasswords(t *testing.T) {
 		n        int
 		limit    int64
 		hashTime time.Duration
-	}{{testkit.Size(40, 200, 200), 5, 100 * time.Millisecond}, {25, 5, 2 * time.Second}, {20, 1, 250 * time.Millisecond}, {60, 5, 0}} {
+	}{{testkit.Size(40, 200, 200), 5, 100 * time.Millisecond}, {testkit.Size(40, 60, 60), 5, 2 * time.Second}, {20, 1, 250 * time.Millisecond}, {60, 5, 0}} {
 		t.Run(fmt.Sprintf("%d under %d per hour with a hash of %v", tt.n, tt.limit, tt.hashTime), func(t *testing.T) {
 			run(t, authlimit.NewPasswords, authlimit.Options{Limit: stint.PerHour(tt.limit)}, func(f *fleet) {
 				f.hashTime = tt.hashTime
@@ -43,17 +43,17 @@ func TestWaitsForAnotherReplica(t *testing.T) {
 // Each connection stays with one replica, and sends its next request at once. The replica that owns the key sees
 // a free event first, and must not starve the others.
 func TestBusyConnections(t *testing.T) {
-	for _, limit := range []int64{1, 5} {
-		run(t, authlimit.NewPasswords, authlimit.Options{Limit: stint.PerHour(limit)}, func(f *fleet) {
-			connections, end := int(6*limit), time.Now().Add(12*time.Second)
+	for _, hashTime := range []time.Duration{2 * time.Second, 500 * time.Millisecond}[:testkit.Size(1, 2, 2)] {
+		run(t, authlimit.NewPasswords, authlimit.Options{}, func(f *fleet) {
+			connections, end := 30, time.Now().Add(12*time.Second)
 			passed := inParallel(connections, nil, func(int) (err error) {
 				for guard := f.next(); err == nil && time.Now().Before(end); {
-					err = f.checkAt(guard, time.Duration(limit)*400*time.Millisecond, authlimit.Attempt{Address: home, Name: "ann", Secret: "right"})
+					err = f.checkAt(guard, hashTime, authlimit.Attempt{Address: home, Name: "ann", Secret: "right"})
 				}
 				return err
 			})
 			if passed != connections {
-				f.Errorf("under %d per hour, %d of %d connections had no error", limit, passed, connections)
+				f.Errorf("with a hash of %v, %d of %d connections had no error", hashTime, passed, connections)
 			}
 			f.wantDenials(0)
 		}, sampledLayouts()...)
