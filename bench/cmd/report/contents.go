@@ -69,9 +69,14 @@ var (
 	longIntervalLoads = each(ordinaryLimits[:2], ", 900 ms interval", pick{peer: "shared-long"})
 	replicaBursts     = []pick{{label: "in 20 ms", metric: "burst-20"}, {label: "in 100 ms", metric: "burst-100"}, {label: "in 500 ms", metric: "burst-500"}}
 
-	socketServices = each([]pick{
+	socketBaselines = each([]pick{
 		{label: "no limiter", peer: "none"}, {label: "two constant headers", peer: "headers"},
-		{label: "httprate", peer: "httprate"}, {label: "Stint", peer: "stint"},
+		{label: "two constant headers and a bare round trip", peer: "round-trip"},
+	}, "", pick{scenario: "request"})
+	socketLimiters = each([]pick{
+		{label: "allowed by httprate", peer: "httprate"}, {label: "allowed by Stint, shared mode", peer: "stint"},
+		{label: "allowed by Stint, owner mode", peer: "stint-owner"},
+		{label: "denied by httprate", peer: "httprate-denied"}, {label: "denied by Stint, owner mode", peer: "stint-owner-denied"},
 	}, "", pick{scenario: "request"})
 
 	adoptionPrograms = each([]pick{
@@ -87,8 +92,7 @@ var (
 
 	timeAndCPU      = []pick{{label: "time", metric: "time"}, {label: "CPU time", metric: "cpu"}}
 	serviceRequests = []pick{
-		{label: "client, user and plan rules", scenario: "three-rules"}, {label: "with a login rule on another route", scenario: "four-rules"},
-		{label: "a login, under all four rules", scenario: "login"},
+		{label: "API request, shared mode", scenario: "api"}, {label: "login, owner mode", scenario: "password"},
 	}
 
 	growth = []pick{
