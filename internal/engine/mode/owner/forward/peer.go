@@ -99,6 +99,7 @@ type peer struct {
 	// One goroutine at a time writes, without mu. That is not a state, because a write can outlast its stream.
 	writing bool
 	out     []byte // its buffer
+	batched bool   // the last write had several requests
 
 	// Calls expire in order, so one timer serves them all. Healthy calls do not touch it.
 	timer *time.Timer
@@ -143,7 +144,8 @@ func (p *peer) roundTrip(ctx context.Context, c *call, started int64) error {
 }
 
 // enqueue adds a request to the pipeline. On an idle stream the write cannot block, so the
-// caller does it and saves a goroutine switch.
+// caller does it and saves a goroutine switch. Under load, more requests are about to follow, and a write
+// for the first alone would cost both nodes their system calls twice.
 func (p *peer) enqueue(c *call, started int64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -161,7 +163,8 @@ func (p *peer) enqueue(c *call, started int64) error {
 		p.armed = true
 		p.timer.Reset(p.timeout())
 	}
-	if len(p.pending) == 1 && p.bytes <= maxDirect && p.writableLocked() {
+	alone := len(p.pending) == 1 && !p.batched
+	if alone && p.bytes <= maxDirect && p.writableLocked() {
 		p.writeLocked()
 	} else {
 		p.wake()
@@ -180,7 +183,7 @@ func (p *peer) writeLocked() {
 		out = append(out, p.pending[p.written].caller.data...)
 	}
 	p.f.sent.Add(int64(p.written - first))
-	p.writing = true
+	p.writing, p.batched = true, p.written-first > 1
 	p.mu.Unlock()
 	_, err := conn.Write(out)
 	// A deadline is no reason to close: markStalledLocked sets one, and the stream may still bring late replies.
