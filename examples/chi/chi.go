@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"net/netip"
 
 	"github.com/go-chi/chi/v5"
 
@@ -15,9 +16,15 @@ import (
 // Router serves /api/items/{id} and /api/orders/{id}, limited to ten requests per minute for each
 // client and route.
 func Router(taker stint.Taker) (http.Handler, error) {
+	clientIP, err := httplimit.Address(httplimit.AddressOptions{
+		Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, // your load balancer's networks
+	})
+	if err != nil {
+		return nil, err
+	}
 	limit, err := httplimit.New(taker, httplimit.Options{Rules: []httplimit.Rule{{
 		Limit: stint.PerMinute(10).WithName("requests"),
-		Key:   httplimit.Join(httplimit.Key{}, httplimit.KeyFunc(false, route)), // the zero Key is the address
+		Key:   httplimit.Join(clientIP, httplimit.KeyFunc(false, route)),
 	}}})
 	if err != nil {
 		return nil, err

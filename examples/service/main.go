@@ -85,6 +85,7 @@ func run(ctx context.Context, addr, gossip, join string) error {
 // service returns the routes: a greeting limited to ten requests per minute for each client,
 // a report with a daily quota for each customer, metrics, and probes.
 func service(node *stint.Node) (http.Handler, error) {
+	// This trusts no proxy. Behind a load balancer, pass its networks to PerClient too.
 	limit := httplimit.Must(node, httplimit.PerClient(stint.PerMinute(10).WithName("greetings")))
 	quota := httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{{
 		Limit: stint.PerDay(100).WithName("reports").WithAlgorithm(stint.SlidingLog),

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"time"
 
 	"github.com/stint-go/stint"
@@ -79,6 +80,17 @@ func LimitFormLogin(node *stint.Node, clientIP httplimit.Key, login http.Handler
 		Outcome: httplimit.CountStatus(http.StatusUnauthorized).ResetOn(http.StatusOK),
 	}}})
 	return http.NewCrossOriginProtection().Handler(limited(login))
+}
+
+// ExemptOffice lets the clients in one network pass uncounted.
+func ExemptOffice(options *httplimit.Options, proxies httplimit.AddressOptions) error {
+	addressOf, err := httplimit.ClientAddress(proxies)
+	if err != nil {
+		return err
+	}
+	office := netip.MustParsePrefix("198.51.100.0/24")
+	options.Skip = func(r *http.Request) bool { return office.Contains(addressOf(r)) }
+	return nil
 }
 
 // DenyInPlainText gives denials the body that ulule's middleware sends.

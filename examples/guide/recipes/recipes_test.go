@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -74,6 +75,34 @@ func routes(t *testing.T) http.Handler {
 	mux.HandleFunc("GET /orders", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("POST /search", func(_ http.ResponseWriter, r *http.Request) { io.Copy(io.Discard, r.Body) })
 	return LimitRoutes(open(t), mux, httplimit.Header("X-User"))
+}
+
+func TestExemptOffice(t *testing.T) {
+	proxies := httplimit.AddressOptions{Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}
+	for _, c := range []struct {
+		name, peer, forwarded string
+		want                  int
+	}{
+		{"office", "10.0.0.9:1", "198.51.100.7", 3},
+		{"other client", "10.0.0.9:1", "203.0.113.1", 1},
+		{"forged through the proxy", "10.0.0.9:1", "198.51.100.7, 203.0.113.1", 1},
+		{"forged directly", "203.0.113.1:1", "198.51.100.7", 1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			options := httplimit.PerClient(stint.PerHour(1).WithName("client"), "10.0.0.0/8")
+			if err := ExemptOffice(&options, proxies); err != nil {
+				t.Fatal(err)
+			}
+			h := httplimit.Must(open(t), options)(http.NotFoundHandler())
+			expect(t, c.want, 3, func() *httptest.ResponseRecorder {
+				w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil)
+				r.RemoteAddr = c.peer
+				r.Header.Set("X-Forwarded-For", c.forwarded)
+				h.ServeHTTP(w, r)
+				return w
+			})
+		})
+	}
 }
 
 func TestLimitRoutes(t *testing.T) {
