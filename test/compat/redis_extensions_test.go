@@ -18,9 +18,9 @@ import (
 )
 
 // withRedisFixture runs test on the records that generate returned in each release from
-// claimRelease on. The clock of both starts at redisEpoch.
-func withRedisFixture(t *testing.T, name string, generate func(*testing.T, *redistest.Server) []redisRecord, test func(*testing.T, *redistest.Server)) {
-	forReleasesFrom(t, claimRelease, func(t *testing.T, release string) {
+// oldest on. The clock of both starts at redisEpoch.
+func withRedisFixture(t *testing.T, oldest, name string, generate func(*testing.T, *redistest.Server) []redisRecord, test func(*testing.T, *redistest.Server)) {
+	forReleasesFrom(t, oldest, func(t *testing.T, release string) {
 		server := redistest.Start(t)
 		saved := fixture(t, release, name, func() (records []redisRecord) {
 			testkit.Bubble(t, func(t *testing.T) {
@@ -43,7 +43,7 @@ func withRedisFixture(t *testing.T, name string, generate func(*testing.T, *redi
 
 // A waiter leaves the free slots to a released node that is ahead in line, until its claim expires.
 func TestReleasedRedisClaims(t *testing.T) {
-	withRedisFixture(t, "redis-claims.json", func(t *testing.T, server *redistest.Server) []redisRecord {
+	withRedisFixture(t, claimRelease, "redis-claims.json", func(t *testing.T, server *redistest.Server) []redisRecord {
 		_, jobs := quotaLimiters(t, openStrict(t, server, stint.Config{}), "strict")
 		_, err := jobs.Hold(t.Context(), "busy", 3, time.Hour)
 		check(t, err)
@@ -62,6 +62,27 @@ func TestReleasedRedisClaims(t *testing.T) {
 	})
 }
 
+// A claim names its node's limit. A waiter with a higher rate soon has events for both, but must still wait
+// for its turn, or it would keep the released node's bucket empty.
+func TestReleasedRedisClaimsNameTheirLimit(t *testing.T) {
+	withRedisFixture(t, canaryRelease, "redis-claims-limit.json", func(t *testing.T, server *redistest.Server) []redisRecord {
+		api := openStrict(t, server, stint.Config{}).Limiter(parseLimit(t, "10/min name=api mode=strict"))
+		_, err := api.Take(t.Context(), "busy", 10)
+		check(t, err)
+		go api.Wait(t.Context(), "busy", 1)
+		time.Sleep(50 * time.Millisecond)
+		return dumpRedis(server)
+	}, func(t *testing.T, server *redistest.Server) {
+		api := openStrict(t, server, stint.Config{}).Limiter(parseLimit(t, "10/2s name=api mode=strict"))
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		check(t, api.Wait(ctx, "busy", 1))
+		if waited := time.Since(redisEpoch); waited < 3*time.Second {
+			t.Errorf("waited %v, want the claim's 3s", waited)
+		}
+	})
+}
+
 // Released nodes would report a loss of data if a current one replaced their marker.
 func TestReleasedRedisMarker(t *testing.T) {
 	advance := func(t *testing.T, server *redistest.Server) []redisRecord {
@@ -71,7 +92,7 @@ func TestReleasedRedisMarker(t *testing.T) {
 		check(t, err)
 		return dumpRedis(server)
 	}
-	withRedisFixture(t, "redis-marker.json", advance, func(t *testing.T, server *redistest.Server) {
+	withRedisFixture(t, claimRelease, "redis-marker.json", advance, func(t *testing.T, server *redistest.Server) {
 		time.Sleep(time.Minute)
 		want := fmt.Sprint(redisEpoch.UnixMicro(), " 2")
 		if got := advance(t, server); len(got) != 1 || string(got[0].Args[0]) != want {
@@ -82,7 +103,7 @@ func TestReleasedRedisMarker(t *testing.T) {
 
 // A lease stamps its key's record, in the field that otherwise holds a ban.
 func TestReleasedRedisStamps(t *testing.T) {
-	withRedisFixture(t, "redis-stamps.json", func(t *testing.T, server *redistest.Server) []redisRecord {
+	withRedisFixture(t, claimRelease, "redis-stamps.json", func(t *testing.T, server *redistest.Server) []redisRecord {
 		node := openStrict(t, server, stint.Config{})
 		for _, algorithm := range leasingAlgorithms {
 			l := node.Limiter(strictLimit(t, algorithm).WithNear(0.8))
@@ -127,7 +148,7 @@ func strictLimit(t *testing.T, algorithm string) stint.Limit {
 // A node that restores lost usage notes the time in the hash that has the key's holds.
 func TestReleasedRedisRestores(t *testing.T) {
 	const restoredAfter = 10 * time.Second
-	withRedisFixture(t, "redis-restores.json", func(t *testing.T, server *redistest.Server) []redisRecord {
+	withRedisFixture(t, claimRelease, "redis-restores.json", func(t *testing.T, server *redistest.Server) []redisRecord {
 		node := openStrict(t, server, stint.Config{Bind: ":7946", Transport: memnet.New(1).Host("10.0.0.1")})
 		for _, l := range limiters(t, node, "strict") {
 			_, err := l.Take(t.Context(), "restored", 29)
