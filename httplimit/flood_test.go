@@ -96,6 +96,19 @@ func TestDeniedLoginCreatesNoKey(t *testing.T) {
 	}
 }
 
+// The table may lack a denial by an earlier rule, so a later one must not get ahead of it and start its ban.
+func TestLimitWithABanKeepsItsTurn(t *testing.T) {
+	node, account := alone(t), stint.PerHour(1).WithName("account").WithBan(time.Hour)
+	m := &limiter{node: node}
+	rulings := []Ruling{{Policy: stint.PerHour(1), N: 1, hold: new(requestHold)}, {Policy: account, Key: "ann", N: 1, hold: new(requestHold)}}
+	for want, state := range []string{"exhausted", "banned"} {
+		node.Allow("ann", account)
+		if got := m.likelyDenial(rulings); got != want {
+			t.Errorf("if the account is %s, rule %d goes first, want %d", state, got, want)
+		}
+	}
+}
+
 // The middleware reuses the memory of a denial, but not if the program may have kept its verdict.
 func TestKeptVerdictOutlastsLaterDenials(t *testing.T) {
 	var kept []*Verdict
