@@ -101,7 +101,7 @@ func (s *Store) SettleUnder(ctx context.Context, id stint.HoldID, actual int64, 
 	if actual < 0 {
 		return failed(fmt.Errorf("cannot settle a hold with %d events: use 0 or more", actual), false)
 	}
-	where := s.holdKey(id.String())
+	where, began := s.holdKey(id.String()), time.Now()
 	text, err := s.run(ctx, s.scripts.index, []string{where}, []string{"get"})
 	if err != nil {
 		return err
@@ -121,9 +121,7 @@ func (s *Store) SettleUnder(ctx context.Context, id stint.HoldID, actual int64, 
 		return failed(err, false)
 	}
 	req.nodeHistory = storeapi.From(ctx).History(req.plan.limit.Name, "") // the node knows the hold's key
-	if at := storeapi.From(ctx).SettledAt; !at.IsZero() {
-		req.age = time.Since(at)
-	}
+	req.age = storeapi.From(ctx).SettledFor + time.Since(began)
 	g := group{requests: []request{req}}
 	if err := s.call(ctx, &g); err != nil {
 		return err

@@ -16,8 +16,8 @@ type Backend interface {
 	// even after a failure.
 	Decide(ctx context.Context, requests []BackendRequest, into []op.Result) error
 	Return(ctx context.Context, spec any, key string, n, mark int64, about storeapi.Refund) (refunded int64, err error)
-	// Settle receives the hash of the hold's key, or 0 if it is unknown.
-	Settle(ctx context.Context, id op.HoldID, hash uint64, actual int64, settledAt time.Time) error
+	// Settle receives the hash of the hold's key, or 0 if it is unknown, and the time since the engine settled it.
+	Settle(ctx context.Context, id op.HoldID, hash uint64, actual int64, age time.Duration) error
 	Ping(ctx context.Context) error
 	// Probe is a cheaper Ping that checks only for a response. It requires Config.Probes.
 	Probe(ctx context.Context) error

@@ -115,7 +115,7 @@ func (f *fixture) Return(_ context.Context, _ any, _ string, n, mark int64, abou
 	return n, f.err
 }
 
-func (f *fixture) Settle(_ context.Context, _ op.HoldID, _ uint64, actual int64, _ time.Time) error {
+func (f *fixture) Settle(_ context.Context, _ op.HoldID, _ uint64, actual int64, _ time.Duration) error {
 	f.settled = append(f.settled, actual)
 	return f.err
 }

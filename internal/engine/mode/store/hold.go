@@ -113,7 +113,7 @@ func (c *Coordinator) Settle(ctx context.Context, id op.HoldID, actual int64, ke
 		engineSettled: engineErr == nil,
 		strict:        l != nil && l.UsageBase().Strict,
 	}
-	r := retry{id: id, hash: key.Hash, n: actual, settledAt: time.Now()}
+	r := retry{id: id, hash: key.Hash, n: actual, settledAt: c.x.Now()}
 	switch routeSettlement(facts) {
 	case toPendingWrite:
 		written := h.adjustWrite(actual)
@@ -248,7 +248,9 @@ func (h *trackedHold) adjustWrite(actual int64) (written int64) {
 }
 
 func (c *Coordinator) settleInBackend(ctx context.Context, r *retry) error {
-	return c.Call(ctx, func(ctx context.Context) error { return c.cfg.Backend.Settle(ctx, r.id, r.hash, r.n, r.settledAt) })
+	return c.Call(ctx, func(ctx context.Context) error {
+		return c.cfg.Backend.Settle(ctx, r.id, r.hash, r.n, time.Duration(c.x.Now()-r.settledAt))
+	})
 }
 
 // sendSettlement repeats a settlement of the engine in the backend. It is no error if the backend has lost the

@@ -3,7 +3,6 @@ package store
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/replica"
@@ -19,7 +18,7 @@ type retry struct {
 	hash uint64
 	n    int64
 
-	settledAt time.Time    // in the engine
+	settledAt int64        // in the engine; it matters only for a cost above 0
 	tracked   *trackedHold // nil unless this node tracks the hold
 
 	limit     *Limit
