@@ -17,11 +17,11 @@ require (
 	github.com/gofiber/fiber/v3 v3.7.0
 	github.com/labstack/echo/v4 v4.16.6
 	github.com/labstack/echo/v5 v5.4.7
-	github.com/stint-go/stint v0.0.0-20261231004236-37c4639b719b
-	github.com/stint-go/stint/adapter/echo4limit v0.0.0-20261231004236-37c4639b719b
-	github.com/stint-go/stint/adapter/echolimit v0.0.0-20261231004236-37c4639b719b
-	github.com/stint-go/stint/adapter/fiberlimit v0.0.0-20261231004236-37c4639b719b
-	github.com/stint-go/stint/adapter/ginlimit v0.0.0-20261231004236-37c4639b719b
+	github.com/stint-go/stint v0.0.0-20261231005838-6ebf8d0491fb
+	github.com/stint-go/stint/adapter/echo4limit v0.0.0-20261231005838-6ebf8d0491fb
+	github.com/stint-go/stint/adapter/echolimit v0.0.0-20261231005838-6ebf8d0491fb
+	github.com/stint-go/stint/adapter/fiberlimit v0.0.0-20261231005838-6ebf8d0491fb
+	github.com/stint-go/stint/adapter/ginlimit v0.0.0-20261231005838-6ebf8d0491fb
 	github.com/ulule/limiter/v3 v3.11.2
 	github.com/valyala/fasthttp v1.78.0
 	golang.org/x/time v0.16.0
@@ -85,7 +85,7 @@ require (
 	github.com/quic-go/qpack v0.6.0 // indirect
 	github.com/quic-go/quic-go v0.59.1 // indirect
 	github.com/sean-/seed v0.0.0-20170313163322-e2103e2c3529 // indirect
-	github.com/stint-go/stint/adapter/connectlimit v0.0.0-20261231004236-37c4639b719b
+	github.com/stint-go/stint/adapter/connectlimit v0.0.0-20261231005838-6ebf8d0491fb
 	github.com/tinylib/msgp v1.6.5 // indirect
 	github.com/twitchyliquid64/golang-asm v0.15.1 // indirect
 	github.com/ugorji/go/codec v1.3.1 // indirect
