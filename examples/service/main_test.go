@@ -16,6 +16,9 @@ func TestService(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer node.Close(context.Background())
+	if err := node.Ready(t.Context()); err != nil { // even a standalone node needs a moment
+		t.Fatal(err)
+	}
 	h, err := service(node)
 	if err != nil {
 		t.Fatal(err)
