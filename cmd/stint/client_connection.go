@@ -18,7 +18,7 @@ import (
 
 const (
 	daemonUsage = "`ADDRESS` of the daemon: host:port, https://host:port or unix:PATH"
-	serverUsage = "`ADDRESS` of a daemon (host:port, https://host:port or unix:PATH), or URL of a mounted status page (http://host/debug/stint)"
+	serverUsage = "`ADDRESS` of a daemon (host:port, https://host:port or unix:PATH), or URL of a Go service's status page (http://host/debug/stint)"
 )
 
 // connectionFlags hold a subcommand's credentials. Their names differ from the daemon's flags,

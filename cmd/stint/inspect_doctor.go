@@ -17,9 +17,14 @@ func doctorCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "List the problems of servers, with causes and remedies",
-		Long: `List what is wrong, as each server sees it: peers whose limits, modes or rules differ,
-isolation, blocked UDP, replication lag, possible loss, evicted usage, a failing state file,
-Redis or reload, and certificates near expiry.
+		Long: `List what is wrong, as each server sees it:
+
+  - mistakes in your service's limits or keys
+  - peers that are unreachable, lag behind, or have different limits, modes or rules
+  - a network that blocks UDP
+  - usage that may have been lost, or was dropped to make room for other keys
+  - failures to use Redis, write the state file, or reload the rules or the key file
+  - certificates that expire soon
 
 To check a whole cluster, give --server for each node. With --json, each server that
 responds gets one line.

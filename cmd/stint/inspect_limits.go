@@ -69,6 +69,6 @@ Exit codes: 0 success, 1 invalid rules, 2 error.`,
 			return errNo
 		},
 	}
-	r.flags(cmd)
+	r.daemonFlags(cmd)
 	return cmd
 }

@@ -26,13 +26,13 @@ func membersCommand() *cobra.Command {
   OUT, IN     bytes sent and received
   RECONNECTS  how often the connection to the member was reopened
 
-A second table lists the limits that can currently overshoot.
+A second table lists the limits that a key can currently exceed.
 
   BOUND       events by which one key can exceed the limit because of replication lag,
               estimated from the last 10 to 20 s. A burst that reaches all nodes at once
-              can exceed this estimate until it has been replicated. It is for the largest
-              plan or override that the limit has had: other keys overshoot less.
-  EXCESS      overshoot that was actually observed, in events`,
+              can exceed this estimate until it has been replicated. It assumes the highest
+              rate that a plan or override has given any key; lower rates overshoot less.
+  EXCESS      the most events by which a key did exceed the limit in that time`,
 		Example: `  stint members
   stint members --server 10.0.0.7:8080 --json | jq '.members[].name'`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

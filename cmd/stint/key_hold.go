@@ -18,9 +18,9 @@ func holdCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "hold --limit NAME --key KEY --n N --ttl TIME",
 		Short: "Reserve events for work whose cost is known later",
-		Long: `Reserve an estimated number of events and print the hold's ID. End the hold with
-stint settle or stint release, on any node (with mode=local, on the same one). A hold that
-is still open after --ttl is released.
+		Long: `Reserve an estimated number of events, and print the ID of this reservation, or hold.
+End it with stint settle or stint release, on any node (with mode=local, on the same one).
+A hold that is still open after --ttl is released, which refunds its events.
 
 If the hold is denied, the reason goes to standard error and standard output is empty.
 
@@ -70,7 +70,7 @@ Usage above the held amount is also counted. Ending a hold twice is an error.`,
 			return r.execute(cmd, "/v1/settle", body, fmt.Sprintf("settled: %d", n))
 		},
 	}
-	r.flags(cmd)
+	r.daemonFlags(cmd)
 	holdFlag(cmd, &hold)
 	cmd.Flags().Int64Var(&n, "n", 0, "number of events used (required)")
 	cmd.MarkFlagRequired("n")
@@ -88,7 +88,7 @@ func releaseCommand() *cobra.Command {
 			return r.execute(cmd, "/v1/release", api.ReleaseRequest{Hold: hold}, "released")
 		},
 	}
-	r.flags(cmd)
+	r.daemonFlags(cmd)
 	holdFlag(cmd, &hold)
 	return cmd
 }
@@ -106,7 +106,7 @@ func renewCommand() *cobra.Command {
 			return r.execute(cmd, "/v1/renew", body, "renewed")
 		},
 	}
-	r.flags(cmd)
+	r.daemonFlags(cmd)
 	holdFlag(cmd, &hold)
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time from now until the hold expires (required)")
 	cmd.MarkFlagRequired("ttl")

@@ -13,8 +13,9 @@ import (
 
 const keyHelp = `
 
-KEY is what the limit counts by, such as a user's ID or an address, or a key or digest that
-stint top shows. If the limit's key has several parts, repeat --key for each.`
+KEY is what the limit counts by, such as a user's ID or an address. You can also copy it
+from stint top, which shows secret keys as sha256:… digests. If the limit counts by several
+values, such as an address and a login name, repeat --key for each part.`
 
 // named holds the flags of a subcommand with which a person names a key to a daemon.
 type named struct {

@@ -29,9 +29,9 @@ func usageCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "usage --limit NAME {--key KEY | --keys FILE | --overrides}",
 		Short: "List how much of their quota keys have used",
-		Long: `List each key's usage, its quota and the end of its period, fullest first. A node
-stores keys as hashes and cannot list them, so you name the keys. If the limit's key
-has several parts, separate their values by spaces: --key '192.0.2.7 ann@example.com'.
+		Long: `List each key's usage, its quota and the end of its period. Keys nearest their quota come
+first. A node stores keys as hashes and cannot list them, so you name the keys. If a key
+has several parts, separate them by spaces: --key '192.0.2.7 ann@example.com'.
 
 The file has one key per line. Blank lines, repeated keys and spaces around a key are
 ignored; put a key in double quotes to keep its spaces. In CSV, an apostrophe precedes a
@@ -77,7 +77,7 @@ key that a spreadsheet could read as a formula, number or date.`,
 	cmd.Flags().StringVar(&limit, "limit", "", "`NAME` of the limit (required)")
 	cmd.Flags().Var(&keys, "key", "`KEY` to show, such as a user ID or IP address (repeatable)")
 	cmd.Flags().StringVar(&file, "keys", "", "`FILE` with one key per line, or - for standard input")
-	cmd.Flags().BoolVar(&overrides, "overrides", false, "list the keys that have a run-time override")
+	cmd.Flags().BoolVar(&overrides, "overrides", false, "show the keys that stint overrides lists")
 	cmd.Flags().BoolVar(&csv, "csv", false, "print CSV")
 	cmd.MarkFlagRequired("limit")
 	cmd.MarkFlagsMutuallyExclusive("key", "keys", "overrides")

@@ -29,9 +29,8 @@ func loadCommand() *cobra.Command {
 limiter given the same requests. Also check the overshoot bound: a cluster may exceed
 its limit only by usage that has not yet been replicated.
 
-The load is open-loop: a slow response does not delay the next request. Latency counts
-from when a request was due. A request that cannot be sent is reported as unsent and is
-not retried.
+A slow response does not delay the next request. Latency counts from when a request was
+due. A request that cannot be sent is reported as unsent and is not retried.
 
 For accurate results, use keys that are idle, because the central limiter starts with no
 usage. Run the command on the servers' machine, because it compares their timestamps.

@@ -59,26 +59,19 @@ func root() *cobra.Command {
 decides in memory and replicates its usage to the others.
 
 A limit, such as 100/s, counts events per key: a user, an IP address or any other
-string. A take consumes events if the limit allows them.
+string. An event is usually one request. A take, like Allow in Go, consumes events
+if the limit allows them.
 
 Flags can also be set in the environment, such as STINT_KEY_FILE for --key-file.
 Separate repeated values with commas. The command line takes precedence.
 
---server names a daemon, or the status page that a Go service has mounted, such as
-http://HOST/debug/stint. The page's statuspage.Options decide which commands work:
-
-  always                doctor, top, members, limits, health
-  CanLookUp or IsAdmin  peek, usage, bans, overrides
-  IsAdmin               ban, unban, reset, override
-
-The password of statuspage.HandlerWithPassword permits them all, by default.
-For a page behind a login, use --token-file or http://USER:PASSWORD@HOST/debug/stint.
-Set the latter in STINT_SERVER, to keep the password out of the process list.
+Most commands call the --server that you name: a daemon (stint serve), or the status
+page of your Go service (see stint help status-page).
 
 Exit codes:
   0  success
-  1  denied (take, hold), overshoot bound exceeded (load, demo), invalid rules
-     (check-config, reload), or problems found (doctor)
+  1  denied (take, hold), more allowed than replication lag explains (load, demo),
+     invalid rules (check-config, reload), or problems found (doctor)
   2  error`,
 		Example: `  stint demo
   stint serve --limit api=100/s
@@ -102,9 +95,36 @@ Exit codes:
 	addGroup(cmd, other, versionCommand())
 	cmd.SetHelpCommandGroupID(other)
 	cmd.SetCompletionCommandGroupID(other)
+	cmd.AddCommand(statusPageTopic())
 	extendFlags(cmd)
 	addSuggestions(cmd)
 	return cmd
+}
+
+// statusPageTopic has no Run function, so cobra lists it as a help topic.
+func statusPageTopic() *cobra.Command {
+	return &cobra.Command{
+		Use:   "status-page",
+		Short: "How to use these commands with a Go service",
+		Long: `If your Go service serves Stint's status page, give the page's URL as --server or
+STINT_SERVER. The variable keeps a password out of the process list:
+
+  export STINT_SERVER=http://admin:PASSWORD@10.0.0.7:9091/debug/stint
+  stint peek --key acme
+
+To send the password or another credential as a bearer token, use --token-file.
+
+With statuspage.HandlerWithPassword, the password permits all the commands below.
+If the service uses statuspage.Handler, or sets CanLookUp or IsAdmin in
+statuspage.Options, those two functions decide:
+
+  COMMANDS                              PERMITTED
+  doctor, top, members, limits, health  always
+  peek, usage, bans, overrides          if CanLookUp or IsAdmin returns true
+  ban, unban, reset, override           if IsAdmin returns true
+
+Other commands that call a server, such as take, need a daemon (stint serve).`,
+	}
 }
 
 func init() { cobra.EnableCommandSorting = false } // each group starts with its main command

@@ -25,7 +25,7 @@ func explainCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "explain --config FILE [METHOD] URL",
-		Short: "Show the route, keys and limits that a request meets",
+		Short: "Show the route, keys and limits that apply to a request",
 		Long: `Match a request against a rules file, as the middleware and /v1/auth do. URL is a path
 or a full URL, and METHOD defaults to GET. No daemon is contacted: to see usage and bans,
 pass a printed limit and key to stint peek.

@@ -24,15 +24,16 @@ func replayCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replay (--config FILE | --limit RATE) [LOG...]",
 		Short: "Show what limits would have denied in an access log",
-		Long: `Run access logs through a rules file, or through limits per client address, on the logs'
-own clock. No daemon is contacted, and every mode is one exact count.
+		Long: `Run access logs through a rules file, or through limits per client address, using the logs'
+timestamps. No daemon is contacted. Limits count as on a single node, whatever their mode.
 
 Logs are in the common or combined format, Caddy's JSON, or a default format of Traefik, Envoy,
 Istio or AWS ALB. They may be gzipped, or wrapped by Compose, kubectl, Docker, CRI or syslog,
 and are merged by time. With no LOG, or with -, standard input is read.
 
-The report starts with the format, the field taken for the client, and any doubts about the
-totals. Behind a load balancer, name it in --trusted-proxies or in the rules file.`,
+The report starts with the log's format, the field used as the client's address, and
+warnings if the totals may be wrong. Behind a load balancer, list its networks in
+--trusted-proxies or in the rules file.`,
 		Example: `  stint replay --config rules.yaml access.log access.log.1.gz
   kubectl logs deploy/web | stint replay --limit '60/min burst=20' --trusted-proxies 10.0.0.0/8
   grep 'POST /login' access.log | stint replay --limit 5/10min --count-status 401`,

@@ -43,7 +43,7 @@ Limits:
   sliding-log     pay='5/10m algorithm=sliding-log'
                   an exact rolling period, from the time of each event
   concurrency     jobs='2 algorithm=concurrency'
-                  open holds at a time; see stint hold
+                  jobs running at once; start each with stint hold
 
 Clustering:
   Without --gossip the node is standalone. With it, the node joins a cluster through any
@@ -52,17 +52,21 @@ Clustering:
 
 Owner mode:
   A limit with mode=owner is exact without Redis: one node decides for each key. While
-  that node is unreachable, on_failure applies as in strict mode.
+  that node is unreachable, the limit's on_failure option applies; see below.
 
   login='5/15m mode=owner'
 
 Strict mode:
   With --redis URL, a limit with mode=strict is exact: Redis decides every take. While
-  Redis is unavailable, the limit's on_failure policy applies: peers (default), local,
-  open or closed.
+  Redis is unavailable, the limit's on_failure option applies:
+
+  peers   decide as in shared mode (default)
+  local   give each node the whole limit
+  open    allow
+  closed  deny
 
   near=0.8 saves Redis calls while a key has used less than 80% of its limit. Without
-  --gossip, the node leases events from Redis, which counts them before they are used.
+  --gossip, the node reserves batches of events in Redis before it uses them.
   With --gossip, it decides as in shared mode, so a burst can exceed the limit.
 
   bill='1000/day mode=strict on_failure=closed'
@@ -75,8 +79,9 @@ Files:
   is reloaded when it changes, on SIGHUP and on POST /v1/reload. A reload is atomic and
   keeps current usage. See stint check-config --help.
 
-  --key-file FILE is reloaded when it changes and on SIGHUP. Its seed must not change.
-  New keys reopen peer connections without losing updates. See stint keygen --help.
+  --key-file FILE is reloaded when it changes and on SIGHUP. Its "seed" line must not
+  change. With new encryption keys, the node reconnects to its peers and loses no usage.
+  See stint keygen --help.
 
   If a reload fails, the node logs the reason and keeps the previous rules or keys.
 

@@ -26,7 +26,7 @@ type tokenFlag struct {
 
 func (f *accessFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.StringVar(&f.api.file, "api-token-file", "", "`FILE` of tokens that permit takes, holds and forward auth; reloaded when it changes (default: $STINT_API_TOKEN)")
+	fs.StringVar(&f.api.file, "api-token-file", "", "`FILE` of tokens that permit takes, holds and /v1/auth; reloaded when it changes (default: $STINT_API_TOKEN)")
 	fs.StringVar(&f.admin.file, "admin-token-file", "", "`FILE` of tokens that permit every request; reloaded when it changes (default: $STINT_ADMIN_TOKEN)")
 	f.api.flag, f.admin.flag = fs.Lookup("api-token-file"), fs.Lookup("admin-token-file")
 	fs.StringSliceVar(&f.hosts, "allowed-hosts", nil, "host `NAMES` that browsers may use without a token, besides localhost and IP addresses")
