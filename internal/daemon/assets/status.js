@@ -33,7 +33,7 @@ export function renderHealth(stats) {
   else if (strict.away) setText(find('#redis'), 'Unavailable', 'bad');
   else setText(find('#redis'), 'Available', 'good');
 
-  if (rules.length === 0) setText(find('#rules'), 'None', 'muted');
+  if (rules.length === 0) setText(find('#rules'), 'No rules file', 'muted');
   else if (reloadErrors.length > 0) setText(find('#rules'), 'Reload failed', 'bad');
   else setText(find('#rules'), 'Loaded', 'good');
 }
@@ -103,7 +103,8 @@ export async function refreshBans({ bans: total }, { list_bans: permitted, read_
     const { bans } = await get('bans', { n: `${MAX_BANS}`, hide_keys: 'true' });
     renderKeys('#ban-list', bans, readOnly, (ban) => formatDuration(ban.for), describeLimitOf);
     const more = `Showing the first ${MAX_BANS} of ${formatNumber(total)}. The command "stint bans" lists them all.`;
-    const marked = 'A marked limit was renamed or removed, so its ban denies nothing here, unless this node has yet to use that limit.';
+    const marked = 'A remark in parentheses usually means that the limit was renamed or removed, so the ban denies nothing on this node. ' +
+      'If your code has just not used the limit yet, the ban still applies.';
     const notes = [bans.some((ban) => ban.limit_status) ? marked : '', total > MAX_BANS ? more : ''];
     setText(find('#ban-note'), notes.join(' ').trim());
   } catch (error) {
