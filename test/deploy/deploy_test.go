@@ -24,16 +24,19 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
+// deploy is the directory of the deployment files.
+const deploy = "../../deploy/"
+
 // build makes the command as the Dockerfile does, in a directory with nothing else.
 func build(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	line := regexp.MustCompile(`RUN (CGO_ENABLED=0 go build .*) -o /stint (\S+)`).FindStringSubmatch(read(t, "docker/Dockerfile"))
+	line := regexp.MustCompile(`RUN (CGO_ENABLED=0 go build .*) -o /stint (\S+)`).FindStringSubmatch(read(t, deploy+"docker/Dockerfile"))
 	if line == nil {
 		t.Fatal("the Dockerfile builds nothing")
 	}
 	cmd := exec.Command("sh", "-c", line[1]+` -o "$0" `+line[2], filepath.Join(dir, "stint"))
-	cmd.Dir = ".."
+	cmd.Dir = "../.."
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", line[0], err, out)
 	}
@@ -129,7 +132,7 @@ func takesFlags(t *testing.T, bin string) {
 		}
 	}
 	rules := filepath.Join(t.TempDir(), "rules.yaml")
-	data := get[map[string]any](t, documents(t, "kubernetes/rules.yaml")[0], "data")
+	data := get[map[string]any](t, documents(t, deploy+"kubernetes/rules.yaml")[0], "data")
 	if err := os.WriteFile(rules, []byte(get[string](t, data, "rules.yaml")), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -141,20 +144,20 @@ func takesFlags(t *testing.T, bin string) {
 // commands are the arguments of stint in all files, by where they stand.
 func commands(t *testing.T) map[string][]string {
 	all := map[string][]string{}
-	for _, m := range regexp.MustCompile(`(?m)^(?:HEALTHCHECK )?CMD (\[.*\])$`).FindAllStringSubmatch(read(t, "docker/Dockerfile"), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^(?:HEALTHCHECK )?CMD (\[.*\])$`).FindAllStringSubmatch(read(t, deploy+"docker/Dockerfile"), -1) {
 		var args []string
 		if err := json.Unmarshal([]byte(m[1]), &args); err != nil {
 			t.Fatalf("docker/Dockerfile: %s: %v", m[1], err)
 		}
 		all["docker/Dockerfile: "+m[1]] = slices.DeleteFunc(args, func(arg string) bool { return arg == "/stint" })
 	}
-	exe := regexp.MustCompile(`(?m)^ExecStart=/usr/bin/stint (.*)$`).FindStringSubmatch(read(t, "systemd/stint.service"))
+	exe := regexp.MustCompile(`(?m)^ExecStart=/usr/bin/stint (.*)$`).FindStringSubmatch(read(t, deploy+"systemd/stint.service"))
 	if exe == nil {
 		t.Fatal("systemd/stint.service starts nothing")
 	}
 	all["systemd/stint.service"] = strings.Fields(exe[1])
 	all["kubernetes/statefulset.yaml"] = get[[]string](t, container(t), "args")
-	for name, service := range get[map[string]any](t, documents(t, "compose.yaml")[0], "services") {
+	for name, service := range get[map[string]any](t, documents(t, deploy+"compose.yaml")[0], "services") {
 		if s := service.(map[string]any); s["build"] != nil {
 			all["compose.yaml: "+name] = get[[]string](t, s, "command")
 		}
@@ -167,7 +170,7 @@ func commands(t *testing.T) map[string][]string {
 
 func container(t *testing.T) map[string]any {
 	t.Helper()
-	pod := documents(t, "kubernetes/statefulset.yaml")[0]
+	pod := documents(t, deploy+"kubernetes/statefulset.yaml")[0]
 	for _, field := range []string{"spec", "template", "spec"} {
 		pod = get[map[string]any](t, pod, field)
 	}

@@ -110,7 +110,7 @@ func (c *controller) install() {
 	t := c.t
 	output(t, c.kubectl("create", "namespace", c.namespace))
 	output(t, c.kubectl("label", "namespace", c.namespace, "pod-security.kubernetes.io/warn=restricted"))
-	output(t, c.kubectl("apply", "--validate=strict", "-f", "embedded/kubernetes.yaml"))
+	output(t, c.kubectl("apply", "--validate=strict", "-f", deploy+"embedded/kubernetes.yaml"))
 	c.secrets = map[string]map[string]string{"api-stint-keys": {"stint.keys": keyfile.Generate()}}
 	c.load(&c.peers, "get", "service/api-peers")
 }

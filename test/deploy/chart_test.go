@@ -16,7 +16,7 @@ import (
 
 var update = flag.Bool("update", false, "regenerate the plain manifests from the chart")
 
-const chart = "helm/stint"
+const chart = deploy + "helm/stint"
 
 // variants are Helm arguments by release name.
 var variants = map[string][]string{
@@ -31,13 +31,13 @@ func TestManifests(t *testing.T) {
 	dir := t.TempDir()
 	output(t, helm(t, "template", "stint", chart, "--output-dir", dir))
 	files, _ := filepath.Glob(filepath.Join(dir, "stint/templates/*"))
-	if listed := get[[]string](t, documents(t, "kubernetes/kustomization.yaml")[0], "resources"); len(listed) != len(files) {
+	if listed := get[[]string](t, documents(t, deploy+"kubernetes/kustomization.yaml")[0], "resources"); len(listed) != len(files) {
 		t.Errorf("kustomization.yaml lists %q, but the chart has %q", listed, files)
 	}
 	noise := regexp.MustCompile(`\A---\n|(?m)^(# Source: .*)?\n`) // varies with Helm's version
 	for _, file := range files {
 		want := "# Generated from deploy/helm/stint by make manifests. DO NOT EDIT.\n" + noise.ReplaceAllString(read(t, file), "")
-		plain := filepath.Join("kubernetes", filepath.Base(file))
+		plain := filepath.Join(deploy, "kubernetes", filepath.Base(file))
 		if *update {
 			write(t, plain, want)
 		} else if read(t, plain) != want {

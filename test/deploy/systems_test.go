@@ -17,8 +17,8 @@ import (
 // each other do.
 func TestKubernetes(t *testing.T) {
 	kinds := map[string]map[string]any{}
-	for _, file := range get[[]string](t, documents(t, "kubernetes/kustomization.yaml")[0], "resources") {
-		for _, doc := range documents(t, "kubernetes/"+file) {
+	for _, file := range get[[]string](t, documents(t, deploy+"kubernetes/kustomization.yaml")[0], "resources") {
+		for _, doc := range documents(t, deploy+"kubernetes/"+file) {
 			meta := get[map[string]any](t, doc, "metadata")
 			kinds[get[string](t, doc, "kind")+" "+get[string](t, meta, "name")] = doc
 			if get[string](t, doc, "apiVersion") == "" {
@@ -29,7 +29,7 @@ func TestKubernetes(t *testing.T) {
 			}
 		}
 	}
-	files, err := filepath.Glob("kubernetes/*.yaml")
+	files, err := filepath.Glob(deploy + "kubernetes/*.yaml")
 	if err != nil || len(files) != 6 {
 		t.Errorf("files %q, %v, want kustomization.yaml and the five that it names", files, err)
 	}
@@ -65,10 +65,10 @@ func TestKubernetes(t *testing.T) {
 	if strings.Contains(args, "$(POD_IP):") {
 		t.Error("a port after $(POD_IP) becomes part of an IPv6 address")
 	}
-	if image := get[string](t, c, "image"); !strings.Contains(image, ":") || !strings.Contains(read(t, "docker/Dockerfile"), "-t "+image) {
+	if image := get[string](t, c, "image"); !strings.Contains(image, ":") || !strings.Contains(read(t, deploy+"docker/Dockerfile"), "-t "+image) {
 		t.Errorf("image %s needs the Dockerfile's tag, or Kubernetes ignores a local build", image)
 	}
-	if !strings.Contains(read(t, "kubernetes/rules.yaml"), "trusted_proxies:") {
+	if !strings.Contains(read(t, deploy+"kubernetes/rules.yaml"), "trusted_proxies:") {
 		t.Error("without trusted_proxies, /v1/auth rejects every proxy")
 	}
 	for _, m := range get[[]map[string]any](t, c, "volumeMounts") {
@@ -85,7 +85,7 @@ func TestKubernetes(t *testing.T) {
 }
 
 func TestCompose(t *testing.T) {
-	for name, service := range get[map[string]map[string]any](t, documents(t, "compose.yaml")[0], "services") {
+	for name, service := range get[map[string]map[string]any](t, documents(t, deploy+"compose.yaml")[0], "services") {
 		if service["build"] == nil {
 			continue
 		}
@@ -108,7 +108,7 @@ func TestSystems(t *testing.T) {
 			t.Fatal(err)
 		}
 		unit := filepath.Join(t.TempDir(), "stint.service")
-		text := strings.Replace(read(t, "systemd/stint.service"), "/usr/bin/stint", self, 1)
+		text := strings.Replace(read(t, deploy+"systemd/stint.service"), "/usr/bin/stint", self, 1)
 		if err := os.WriteFile(unit, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -13,12 +13,12 @@ import (
 
 // The committed picture is the one that this code makes.
 func TestPicture(t *testing.T) {
-	want, err := os.ReadFile("../algorithms.svg")
+	want, err := os.ReadFile("../../docs/diagrams/algorithms.svg")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := draw(lanes()); !bytes.Equal(got, want) {
-		t.Errorf("docs/algorithms.svg is not what it should be: go run ./docs/picture > docs/algorithms.svg")
+		t.Errorf("docs/diagrams/algorithms.svg is not what it should be: go run ./internal/picture > docs/diagrams/algorithms.svg")
 	}
 }
 

@@ -1,7 +1,7 @@
 // Command picture draws the events that each algorithm allows, as SVG on
 // standard output. From the root of the repository:
 //
-//	go run ./docs/picture > docs/algorithms.svg
+//	go run ./internal/picture > docs/diagrams/algorithms.svg
 package main
 
 import (

@@ -44,7 +44,7 @@ func draw(lanes []lane) []byte {
 	var b bytes.Buffer
 	height := top + len(lanes)*pitch + bottom
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %d %d">`+"\n", width, height, width, height)
-	fmt.Fprintln(&b, "<!-- made by: go run ./docs/picture > docs/algorithms.svg -->")
+	fmt.Fprintln(&b, "<!-- made by: go run ./internal/picture > docs/diagrams/algorithms.svg -->")
 	fmt.Fprintln(&b, "<title>Events allowed by each algorithm for the same requests</title>")
 	b.WriteString(style)
 	fmt.Fprintf(&b, `<rect width="%d" height="%d" rx="8" fill="#fff"/>`+"\n", width, height)

@@ -27,7 +27,7 @@ func (s *sandbox) testNomad(t *testing.T) {
 	s.startConsul(t)
 	nomad := s.startNomad(t)
 	output(t, nomad("var", "put", "nomad/jobs/api", "stint_keys=@"+s.publish(t, "stint.keys", keyfile.Generate())))
-	job := s.publish(t, "api.nomad.hcl", read(t, "embedded/api.nomad.hcl"))
+	job := s.publish(t, "api.nomad.hcl", read(t, deploy+"embedded/api.nomad.hcl"))
 	for _, release := range []string{"v1", "v2", "v3"} {
 		s.publish(t, release, read(t, s.service))
 	}

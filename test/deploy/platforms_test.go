@@ -25,7 +25,7 @@ const (
 	outerVariable = "STINT_TEST_OUTER_NAMESPACES"
 )
 
-// TestPlatforms deploys examples/service with the files in embedded, under traffic. The platforms'
+// TestPlatforms deploys examples/service with the files in deploy/embedded, under traffic. The platforms'
 // programs would contact cloud metadata and update servers by default, so the test runs itself
 // again in namespaces with no route out.
 func TestPlatforms(t *testing.T) {
@@ -52,7 +52,7 @@ func rerunInSandbox(t *testing.T) {
 	must(t, err)
 	defer os.RemoveAll(dir)
 	must(t, os.Chmod(dir, 0o755))
-	output(t, exec.Command("go", "-C", "../examples", "build", "-o", dir, "./service"))
+	output(t, exec.Command("go", "-C", "../../examples", "build", "-o", dir, "./service"))
 	cache, err := os.UserCacheDir()
 	must(t, err)
 

@@ -35,11 +35,11 @@ func TestAPIServer(t *testing.T) {
 
 	// An upgrade changes the released objects in place.
 	output(t, apply("-f", "testdata/released.yaml"))
-	if out := output(t, apply("-k", "kubernetes")); strings.Contains(out, "created") || strings.Count(out, "\n") != 6 {
+	if out := output(t, apply("-k", deploy+"kubernetes")); strings.Contains(out, "created") || strings.Count(out, "\n") != 6 {
 		t.Errorf("want the six released objects to be updated:\n%s", out)
 	}
 
-	output(t, apply("-f", "embedded/kubernetes.yaml"))
+	output(t, apply("-f", deploy+"embedded/kubernetes.yaml"))
 	output(t, kubectl("wait", "--for=condition=Established", "crd/servicemonitors.monitoring.coreos.com"))
 	for name, args := range variants {
 		output(t, apply("-f", render(t, name, args...)))
@@ -54,7 +54,7 @@ func TestAPIServer(t *testing.T) {
 		{"runAsNonRoot: true", "runAsNonRoot: false", "PodSecurity"},
 	} {
 		cmd := apply("--dry-run=server", "-f", "-")
-		cmd.Stdin = strings.NewReader(strings.ReplaceAll(read(t, "kubernetes/statefulset.yaml"), tt.old, tt.new))
+		cmd.Stdin = strings.NewReader(strings.ReplaceAll(read(t, deploy+"kubernetes/statefulset.yaml"), tt.old, tt.new))
 		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), tt.want) {
 			t.Errorf("%s: got %v, want an error with %q\n%s", tt.new, err, tt.want, out)
 		}
