@@ -7,7 +7,7 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w" -o /stint ./cmd/stint
-RUN mkdir /links && ln -s /stint /links/ratelimit
+RUN mkdir -p /links /state/stint && ln -s /stint /links/ratelimit
 
 FROM scratch
 # CA certificates, for Redis over TLS.
@@ -15,6 +15,9 @@ COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /stint /stint
 # Manifests for envoyproxy/ratelimit run /bin/ratelimit, which acts as "stint ratelimit".
 COPY --from=build /links/ /bin/
+# A directory for --state. A new Docker volume gets the owner of the directory that it is mounted on,
+# and would otherwise belong to root.
+COPY --from=build --chown=65534:65534 /state/ /var/lib/
 USER 65534:65534
 EXPOSE 8080/tcp 8081/tcp 7946/tcp 7946/udp
 # With TLS or another --http address, set STINT_SERVER, and STINT_SERVER_CA and STINT_SERVER_NAME as needed.

@@ -25,7 +25,7 @@ func hasAnchor(page, anchor string) bool {
 }
 
 func TestLinks(t *testing.T) {
-	for _, pattern := range []string{"*.md", "bench/*.md", "docs/*.md", "docs/reference/*.md", "docs/internals/*.md", "examples/*.md"} {
+	for _, pattern := range []string{"*.md", "bench/*.md", "deploy/*.md", "docs/*.md", "docs/reference/*.md", "docs/internals/*.md", "examples/*.md"} {
 		pages, _ := filepath.Glob("../../" + pattern)
 		if len(pages) == 0 {
 			t.Errorf("no page matches %s", pattern)
