@@ -69,8 +69,11 @@ func report(results string, files []string, progress io.Writer) error {
 
 // section is the text of one, "" if nothing was measured for it.
 func section(name, results string, rows result.Rows) (string, error) {
-	if name == "machine" {
+	switch name {
+	case "machine":
 		return machines(results), nil
+	case "adoption-headline":
+		return adoptionHeadline(rows), nil
 	}
 	tables, ok := sections[name]
 	if !ok {

@@ -75,6 +75,9 @@ func TestEveryTableHasResults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if adoptionHeadline(rows) == "" {
+		t.Error("adoption-headline: no results: run the suite adoption")
+	}
 	for name, tables := range sections {
 		for _, table := range tables {
 			if table.markdown(rows) == "" {
