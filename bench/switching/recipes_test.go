@@ -3,6 +3,7 @@ package switching_test
 import (
 	"context"
 	"net/http"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -18,6 +19,9 @@ import (
 // A recipe returns a limiter of n requests per minute. test/manual checks that the page has the same code.
 type recipe func(t testing.TB, node *stint.Node, name string, n int) allow
 
+// clientIP is the key of docs/proxies.md.
+var clientIP, _ = httplimit.Address(httplimit.AddressOptions{Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}})
+
 func httprateStore(_ testing.TB, node *stint.Node, name string, n int) allow {
 	limited := httprate.LimitBy(n, time.Minute, keyFunc,
 		httprate.WithLimitCounter(stores.NewHTTPRate(node, name)), // the new line
@@ -28,7 +32,7 @@ func httprateStore(_ testing.TB, node *stint.Node, name string, n int) allow {
 func httprateMiddleware(t testing.TB, node *stint.Node, name string, n int) allow {
 	limit := stint.PerMinute(int64(n)).WithAlgorithm(stint.SlidingWindow).WithName(name)
 	limited, err := httplimit.New(node, httplimit.Options{
-		Rules:   []httplimit.Rule{{Limit: limit}}, // per client address
+		Rules:   []httplimit.Rule{{Limit: limit, Key: clientIP}},
 		Headers: httplimit.Headers{Dialects: []httplimit.Dialect{httplimit.XRateLimit}, Reset: httplimit.ResetUnix},
 	})
 	must(t, err)
@@ -63,7 +67,7 @@ func ululeMiddleware(t testing.TB, node *stint.Node, name string, n int) allow {
 	// was limiter.Rate{Limit: n, Period: time.Minute}
 	limit := stint.PerMinute(int64(n)).WithAlgorithm(stint.SlidingLog).WithName(name)
 	limited, err := httplimit.New(node, httplimit.Options{
-		Rules:   []httplimit.Rule{{Limit: limit}}, // per client address
+		Rules:   []httplimit.Rule{{Limit: limit, Key: clientIP}},
 		Headers: httplimit.Headers{Dialects: []httplimit.Dialect{httplimit.XRateLimit}, Reset: httplimit.ResetUnix},
 	})
 	must(t, err)
@@ -74,10 +78,9 @@ func tollboothMiddleware(t testing.TB, node *stint.Node, name string, n int) all
 	perSecond := float64(n) / 60
 	// was tollbooth.NewLimiter(perSecond, nil)
 	limit := xrate.Limit(rate.Limit(perSecond), max(1, int(perSecond))).WithName(name)
-	var address httplimit.Key // the client's address, with no trusted proxies
 	path := httplimit.KeyFunc(false, func(r *http.Request) (string, bool) { return r.URL.Path, true })
 	limited, err := httplimit.New(node, httplimit.Options{
-		Rules:   []httplimit.Rule{{Limit: limit, Key: httplimit.Join(address, path)}},
+		Rules:   []httplimit.Rule{{Limit: limit, Key: httplimit.Join(clientIP, path)}},
 		Headers: httplimit.Headers{Dialects: []httplimit.Dialect{httplimit.Draft06}},
 	})
 	must(t, err)
