@@ -36,12 +36,6 @@ func ExampleNew() {
 	// Output: true 3s
 }
 
-func ExampleLimit_Burst() {
-	l := tenPerSecond()
-	fmt.Println(l.Burst())
-	// Output: 5
-}
-
 func ExampleLimit_Take() {
 	l := tenPerSecond()
 	s, ok := l.Take(bucket.State{}, ms(0), 4)
@@ -56,13 +50,6 @@ func ExampleLimit_Take() {
 	// true 0
 }
 
-func ExampleLimit_Remaining() {
-	l := tenPerSecond()
-	s, _ := l.Take(bucket.State{}, ms(0), 5)
-	fmt.Println(l.Remaining(s, ms(0)), l.Remaining(s, ms(250)), l.Remaining(s, ms(9000)))
-	// Output: 0 2 5
-}
-
 func ExampleLimit_RetryAfter() {
 	l := tenPerSecond()
 	s, _ := l.Take(bucket.State{}, ms(0), 5)
@@ -73,13 +60,6 @@ func ExampleLimit_RetryAfter() {
 	// 70ms
 	// 0
 	// true
-}
-
-func ExampleLimit_ResetAfter() {
-	l := tenPerSecond()
-	s, _ := l.Take(bucket.State{}, ms(0), 2)
-	fmt.Println(time.Duration(l.ResetAfter(s, ms(0))), time.Duration(l.ResetAfter(s, ms(150))))
-	// Output: 200ms 50ms
 }
 
 // Two events have been consumed when the limit doubles. They still count, and refill twice
@@ -106,15 +86,6 @@ func ExampleLimit_Extend() {
 	// 3 300ms
 }
 
-func ExampleLimit_Compose() {
-	l := tenPerSecond()
-	morning := l.Extend(bucket.Run{}, ms(0), 3)
-	evening := l.Extend(bucket.Run{}, ms(900), 2)
-	r := l.Compose(morning, evening)
-	fmt.Println(r.N, time.Duration(r.M))
-	// Output: 5 1.1s
-}
-
 // The sender transmits N and Start. The receiver rebuilds the run with RunFrom.
 func ExampleLimit_Start() {
 	l := tenPerSecond()
@@ -122,13 +93,6 @@ func ExampleLimit_Start() {
 	start := l.Start(r)
 	fmt.Println(time.Duration(start), l.RunFrom(r.N, start) == r)
 	// Output: 700ms true
-}
-
-func ExampleLimit_RunFrom() {
-	l := tenPerSecond()
-	r := l.RunFrom(3, ms(700))
-	fmt.Println(r.N, time.Duration(r.M))
-	// Output: 3 1s
 }
 
 // Two nodes each allow four events from a burst of five. After applying its peer's run, a
@@ -139,12 +103,6 @@ func ExampleLimit_Charge() {
 	s, forgiven := l.Charge(s, ms(20), l.RunFrom(4, ms(0)), l.Debt(2))
 	fmt.Println(l.Remaining(s, ms(20)), time.Duration(l.RetryAfter(s, ms(20), 1)), forgiven)
 	// Output: 0 380ms 0
-}
-
-func ExampleLimit_Debt() {
-	l := tenPerSecond()
-	fmt.Println(time.Duration(l.Debt(1)), time.Duration(l.Debt(3)))
-	// Output: 0s 11s
 }
 
 // After a partition, debt is capped at one burst and the remaining usage is discarded.

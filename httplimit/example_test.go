@@ -25,8 +25,21 @@ func startNode() *stint.Node {
 
 func hello(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "hello") }
 
+type userIDKey struct{}
+
+// userID returns the ID that authentication has stored, or "" for an anonymous caller.
+func userID(r *http.Request) string {
+	id, _ := r.Context().Value(userIDKey{}).(string)
+	return id
+}
+
+// requestBy returns a request as authentication would pass it on.
+func requestBy(id, method, path string) *http.Request {
+	return httptest.NewRequestWithContext(context.WithValue(context.Background(), userIDKey{}, id), method, path, nil)
+}
+
 // Behind a load balancer, each client has its own budget. Only a trusted proxy can name the client.
-func Example_proxies() {
+func ExamplePerClient() {
 	node := startNode()
 	defer node.Stop()
 
@@ -51,11 +64,120 @@ func Example_proxies() {
 	// 429
 }
 
+// Behind a CDN, read the CDN's own header. You must also reject requests that bypass the CDN, because
+// they can forge it; see docs/proxies.md.
+func ExampleAddress() {
+	node := startNode()
+	defer node.Stop()
+
+	clientIP, err := httplimit.Address(httplimit.AddressOptions{
+		Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, // your load balancer's networks
+		Header:  "CF-Connecting-IP",                                  // Cloudflare's header
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	limited := httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{
+		{Limit: stint.PerHour(1).WithName("client"), Key: clientIP},
+	}})
+	h := limited(http.HandlerFunc(hello))
+
+	for _, client := range []string{"203.0.113.7", "203.0.113.7", "203.0.113.8"} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil)
+		r.RemoteAddr = "10.0.0.1:4000"
+		r.Header.Set("CF-Connecting-IP", client)
+		h.ServeHTTP(w, r)
+		fmt.Println(client, w.Code)
+	}
+	// Output:
+	// 203.0.113.7 200
+	// 203.0.113.7 429
+	// 203.0.113.8 200
+}
+
+// The client has sent a false address, and the load balancer has appended the real one.
+func ExampleClientAddress() {
+	address, err := httplimit.ClientAddress(httplimit.AddressOptions{
+		Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, // your load balancer's networks
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	r := httptest.NewRequest("POST", "/login", nil)
+	r.RemoteAddr = "10.0.0.1:4000"
+	r.Header.Set("X-Forwarded-For", "192.0.2.1, 203.0.113.7")
+	fmt.Println(address(r))
+	// Output: 203.0.113.7
+}
+
+// Each user may start one export per hour. userID stands for your own function that returns the
+// authenticated user's ID, so mount this middleware inside authentication.
+func ExampleValueFunc() {
+	node := startNode()
+	defer node.Stop()
+
+	user := httplimit.ValueFunc(func(r *http.Request) any { return userID(r) })
+	limited := httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{
+		{Limit: stint.PerHour(1).WithName("exports"), Key: user, Routes: []string{"POST /api/exports"}},
+	}})
+	h := limited(http.HandlerFunc(hello))
+
+	post := func(id, path string) {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, requestBy(id, "POST", path))
+		fmt.Println(id, path, w.Code)
+	}
+	post("ann", "/api/exports")
+	post("ann", "/api/exports")
+	post("ann", "/api/orders")
+	post("bob", "/api/exports")
+	// Output:
+	// ann /api/exports 200
+	// ann /api/exports 429
+	// ann /api/orders 200
+	// bob /api/exports 200
+}
+
+// Users are counted by their ID. Anonymous callers have an empty ID, and are counted by address.
+func ExampleKey_Or() {
+	node := startNode()
+	defer node.Stop()
+
+	clientIP, err := httplimit.Address(httplimit.AddressOptions{
+		Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, // your load balancer's networks
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	user := httplimit.ValueFunc(func(r *http.Request) any { return userID(r) })
+	limited := httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{
+		{Limit: stint.PerHour(1).WithName("api"), Key: user.Or(clientIP)},
+	}})
+	h := limited(http.HandlerFunc(hello))
+
+	get := func(id, connection string) {
+		w, r := httptest.NewRecorder(), requestBy(id, "GET", "/")
+		r.RemoteAddr = connection
+		h.ServeHTTP(w, r)
+		fmt.Println(w.Code)
+	}
+	get("ann", "203.0.113.7:4000")
+	get("ann", "203.0.113.8:4000") // the same user at another address
+	get("", "203.0.113.7:4000")
+	get("", "203.0.113.8:4000") // another anonymous caller
+	// Output:
+	// 200
+	// 429
+	// 200
+	// 200
+}
+
 // Each address gets two failed logins per hour for an account. A successful login clears them.
 //
 // This is for a handler that you cannot change. Otherwise use package authlimit, which also lets parallel
 // right passwords pass, and does not lock out a user whose device repeats an old one.
-func Example_logins() {
+func ExampleCountStatus() {
 	node := startNode()
 	defer node.Stop()
 
@@ -92,28 +214,25 @@ func Example_logins() {
 }
 
 // Each customer gets the rate of its plan. An upgrade applies at once, and keeps the usage so far.
-func Example_plans() {
+func ExampleRule_plans() {
 	node := startNode()
 	defer node.Stop()
 
-	type customerKey struct{}
 	free, pro := stint.PerDay(2).WithName("quota"), stint.PerDay(1000)
 	plans := map[string]stint.Limit{"acme": free} // stands in for a cache of your database
 	limited := httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{{
 		Limit: free,
-		Key:   httplimit.Value(customerKey{}),
+		Key:   httplimit.ValueFunc(func(r *http.Request) any { return userID(r) }),
 		Rate: func(r *http.Request) (stint.Limit, bool) {
-			customer, _ := r.Context().Value(customerKey{}).(string)
-			rate, ok := plans[customer]
+			rate, ok := plans[userID(r)]
 			return rate, ok
 		},
 	}}})
 	h := limited(http.HandlerFunc(hello))
 
 	get := func(customer string) {
-		ctx := context.WithValue(context.Background(), customerKey{}, customer) // as authentication would
 		w := httptest.NewRecorder()
-		h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", "/", nil))
+		h.ServeHTTP(w, requestBy(customer, "GET", "/"))
 		fmt.Println(w.Code, w.Header().Get("RateLimit-Policy"))
 	}
 	get("acme")
@@ -128,17 +247,15 @@ func Example_plans() {
 	// 200 "quota";q=1000;w=86400
 }
 
-func ExampleNew() {
+// This example allows each client two requests per minute.
+func ExampleMust() {
 	node := startNode()
 	defer node.Stop()
 
-	limit, err := httplimit.New(node, httplimit.Options{Rules: []httplimit.Rule{
-		{Limit: stint.PerMinute(2).WithName("api")},
-	}})
-	if err != nil {
-		log.Fatal(err)
-	}
-	h := limit(http.HandlerFunc(hello))
+	api := stint.PerMinute(2).WithName("api").WithMode(stint.Owner)
+	limited := httplimit.Must(node, httplimit.PerClient(api, "10.0.0.0/8")) // your load balancer's network
+	h := limited(http.HandlerFunc(hello))
+
 	for range 3 {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
@@ -156,14 +273,17 @@ func ExampleOptions() {
 	node := startNode()
 	defer node.Stop()
 
-	client, err := httplimit.Address(httplimit.AddressOptions{Trusted: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}})
+	clientIP, err := httplimit.Address(httplimit.AddressOptions{
+		Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, // your load balancer's networks
+	})
 	if err != nil {
 		log.Fatal(err)
 	}
-	limit, err := httplimit.New(node, httplimit.Options{
+	user := httplimit.ValueFunc(func(r *http.Request) any { return userID(r) })
+	limited := httplimit.Must(node, httplimit.Options{
 		Rules: []httplimit.Rule{
-			{Limit: stint.PerMinute(100).WithName("client"), Key: client},
-			{Limit: stint.PerDay(10).WithName("searches"), Key: httplimit.BasicUser(), Cost: func(r *http.Request) int64 {
+			{Limit: stint.PerMinute(100).WithName("client"), Key: clientIP},
+			{Limit: stint.PerDay(10).WithName("searches"), Key: user, Cost: func(r *http.Request) int64 {
 				if r.Method == "POST" {
 					return 5
 				}
@@ -175,15 +295,10 @@ func ExampleOptions() {
 			http.Error(w, "too many "+denied.Limit, http.StatusTooManyRequests)
 		}),
 	})
-	if err != nil {
-		log.Fatal(err)
-	}
-	h := limit(http.HandlerFunc(hello))
+	h := limited(http.HandlerFunc(hello))
 	for range 3 {
-		w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "/search", nil)
-		r.SetBasicAuth("ann", "…")
-		r.Header.Set("X-Forwarded-For", "198.51.100.7")
-		h.ServeHTTP(w, r)
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, requestBy("ann", "POST", "/search"))
 		fmt.Print(w.Code, " ", w.Body)
 	}
 	// Output:

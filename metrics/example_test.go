@@ -17,23 +17,19 @@ import (
 
 // This example exports a node's metrics and counts what a dry-run limit would have denied.
 func Example() {
-	node, err := stint.Open(stint.Config{})
+	node, err := stint.Start(context.Background())
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
-	defer node.Close(context.Background())
-	limit, err := httplimit.New(node, httplimit.Options{
-		Rules: []httplimit.Rule{{Limit: stint.PerHour(1).WithName("api"), DryRun: true}},
-	})
-	if err != nil {
-		fmt.Println(err)
-		return
-	}
+	defer node.Stop()
+	options := httplimit.PerClient(stint.PerHour(1).WithName("api"), "10.0.0.0/8") // your load balancer's network
+	options.Rules[0].DryRun = true
+	limited := httplimit.Must(node, options)
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(metrics.New(node, nil))
 
-	service := limit(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	service := limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	for range 3 {
 		service.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil))
 	}

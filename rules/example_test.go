@@ -13,12 +13,12 @@ import (
 
 // This example enforces a rules file and reloads it when it changes.
 func Example() {
-	node, err := stint.Open(stint.Config{})
+	node, err := stint.Start(context.Background())
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
-	defer node.Close(context.Background())
+	defer node.Stop()
 	live, err := rules.Open(node, "testdata/example.yaml", nil)
 	if err != nil {
 		fmt.Println(err) // one line per error, with its position

@@ -19,7 +19,7 @@ func ExampleOpen() {
 	defer store.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
-	logins := stint.Limit{Name: "logins", Events: 5, Per: 10 * time.Minute, Algorithm: stint.SlidingLog}
+	logins := stint.PerHour(5).WithName("logins")
 	switch d, err := store.Take(ctx, "ann", logins, 1); {
 	case err != nil:
 		fmt.Println("Redis is unavailable:", err)

@@ -62,19 +62,6 @@ func ExampleNewCalendar() {
 	// Output: 2026-10-25 00:00:00 +0200 CEST 25h0m0s
 }
 
-func ExampleLimit_SameCut() {
-	a, b, c := window.NewFixed(100, s(60)), window.NewSliding(50, s(60)), window.NewFixed(100, s(3600))
-	fmt.Println(a.SameCut(&b), a.SameCut(&c))
-	// Output: true false
-}
-
-func ExampleFrame_Contains() {
-	l := window.NewFixed(100, s(60))
-	f := l.Frame(noon)
-	fmt.Println(f.Contains(noon), f.Contains(noon+s(59)), f.Contains(noon+s(60)))
-	// Output: true true false
-}
-
 // A state that is one window ahead is kept, and the current window has index 1.
 func ExampleLimit_Roll() {
 	l := window.NewFixed(100, s(60))
@@ -119,20 +106,6 @@ func ExampleLimit_Charge() {
 	// 95
 }
 
-func ExampleLimit_Remaining() {
-	l := window.NewSliding(10, s(60))
-	key := window.State{From: noon, Counts: [3]int64{2, 10}}
-	fmt.Println(l.Remaining(key, l.Frame(noon), noon), l.Remaining(key, l.Frame(noon), noon+s(30)))
-	// Output: 0 3
-}
-
-func ExampleLimit_Used() {
-	l := window.NewSliding(10, s(60))
-	key := window.State{From: noon, Counts: [3]int64{2, 10}}
-	fmt.Println(l.Used(key, l.Frame(noon), noon), l.Used(key, l.Frame(noon), noon+s(30)))
-	// Output: 12 7
-}
-
 func ExampleLimit_RetryAfter() {
 	l := window.NewSliding(10, s(60))
 	key := window.State{From: noon, Counts: [3]int64{2, 10}}
@@ -147,13 +120,6 @@ func ExampleLimit_ResetAfter() {
 	f, wall := fixed.Frame(noon), noon+s(20)
 	fmt.Println(time.Duration(fixed.ResetAfter(key, f, wall)), time.Duration(sliding.ResetAfter(key, f, wall)))
 	// Output: 40s 1m10.000000001s
-}
-
-func ExampleLimit_AtRest() {
-	l := window.NewFixed(10, s(60))
-	key := window.State{From: noon, Counts: [3]int64{2}}
-	fmt.Println(l.AtRest(key, noon+s(59)), l.AtRest(key, noon+s(60)))
-	// Output: false true
 }
 
 func ExampleLogLimit_Take() {

@@ -15,7 +15,8 @@ import (
 	"github.com/stint-go/stint/httplimit"
 )
 
-// This example allows each address two failed logins per hour.
+// This example allows each address two failed logins per hour. It trusts no proxy: behind one, set the
+// rule's Key to the result of httplimit.Address.
 func Example() {
 	node, err := stint.Start(context.Background())
 	if err != nil {

@@ -23,6 +23,7 @@ func Example() {
 	defer node.Stop()
 
 	e := echo.New()
+	e.IPExtractor = echo.ExtractIPDirect() // trusts no proxy; behind one, see ClientIP
 	e.Use(echo4limit.Must(node, httplimit.Options{Rules: []httplimit.Rule{{
 		Limit: stint.PerMinute(100).WithName("api"),
 		Key:   httplimit.Join(echo4limit.ClientIP(), echo4limit.Route()),

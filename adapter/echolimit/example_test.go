@@ -23,6 +23,7 @@ func Example() {
 	defer node.Stop()
 
 	e := echo.New()
+	e.IPExtractor = echo.ExtractIPDirect() // trusts no proxy; behind one, see ClientIP
 	e.Use(echolimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{{
 		Limit: stint.PerMinute(100).WithName("api"),
 		Key:   httplimit.Join(echolimit.ClientIP(), echolimit.Route()),

@@ -22,7 +22,7 @@ func Example() {
 	}
 	defer node.Stop()
 
-	app := fiber.New()
+	app := fiber.New() // trusts no proxy; behind one, see ClientIP
 	app.Use(fiberlimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{{
 		Limit: stint.PerMinute(100).WithName("api"),
 		Key:   httplimit.Join(fiberlimit.ClientIP(), fiberlimit.Route()),
