@@ -1,9 +1,15 @@
 // Package authlimit limits guesses at passwords, API keys and one-time codes, across all replicas and under
-// any protocol. Create a [Guard] with [NewPasswords], [NewKeys] or [NewCodes], and verify every secret
-// inside [Guard.Check]:
+// any protocol.
 //
-//	attempt := authlimit.Attempt{Address: address, Name: email, Secret: password}
-//	err := logins.Check(ctx, attempt, func(ctx context.Context) (bool, error) {
+//   - [NewPasswords], [NewKeys] and [NewCodes] each return a [Guard] for one kind of secret. Create it once.
+//   - [Guard.Check] calls your function to verify an [Attempt], unless the caller is locked out. It returns
+//     [ErrWrong] for a wrong secret, and a [*DeniedError] for a lockout.
+//   - [github.com/stint-go/stint/httplimit.ClientAddress] finds the client's address behind your proxies.
+//
+// Verify every secret inside Check:
+//
+//	attempt := authlimit.Attempt{Address: address(r).String(), Name: email, Secret: password}
+//	err := passwords.Check(ctx, attempt, func(ctx context.Context) (bool, error) {
 //		var hash []byte
 //		err := db.QueryRowContext(ctx, "SELECT hash FROM users WHERE email = $1", email).Scan(&hash)
 //		if errors.Is(err, sql.ErrNoRows) {
@@ -19,15 +25,19 @@
 //
 // # Safety rules
 //
-// A guard spares valid callers a lockout in two cases: when a device repeats an old secret, and when an
-// account's owner returns during an attack. Four rules keep those exemptions from helping a guesser:
+// A guard makes two exemptions, so that it does not lock out valid callers. A device that keeps sending
+// an old password or API key does not count as guessing anew each time. With [Options.RememberFor], an
+// account's owner can log in from an address used before, while others guess at the account. Four rules
+// keep those exemptions from helping a guesser:
 //
-//  1. A lockout denies every secret alike. Any difference would let a guesser test secrets without limit.
-//  2. Every exemption for a password has a budget. A repeated API key is free, because it is no new guess
-//     and needs no slow hash.
-//  3. Lost state grants no exemption. A forgotten secret is a new guess, and a forgotten address is unknown.
-//  4. Nothing that depends on a password is stored unless it was reported wrong, and then only 16 bits of a
-//     keyed digest, for at most an hour after that report.
+//  1. A lockout denies right and wrong secrets alike. Any difference would let a guesser test secrets
+//     without limit.
+//  2. For passwords, each exemption has a limit of its own. Repeats of a wrong API key have none, because
+//     they reveal nothing new and need no slow hash.
+//  3. Losing data, as in a restart, never grants an exemption. A repeated secret then counts as a new guess,
+//     and the owner's address is treated like any other.
+//  4. Nothing derived from a password is stored unless your function has reported it wrong. The guard then
+//     keeps only 16 bits of a keyed digest, for at most an hour after that report.
 package authlimit
 
 // Files:

@@ -9,9 +9,9 @@
 // # Membership
 //
 // A [Cluster] joins through seed addresses and discovers the other members by
-// gossip, using hashicorp/memberlist. It detects a failed member within a second
-// or two, and reports changes in order through [Config.Change]. A member whose
-// probes fail stays alive while its links carry frames.
+// gossip, using hashicorp/memberlist. It detects a failed member within a second or
+// two, and reports changes in order through [Config.Change]. A member that does not
+// respond to probes still counts as alive while frames pass over its connections.
 //
 // A member is identified by its incarnation, a random number chosen at startup.
 // A process that restarts with the same name and address is a new member.

@@ -11,15 +11,17 @@
 //		grpc.ChainStreamInterceptor(limit.Stream),
 //	)
 //
-// This allows 100 calls per minute for each IPv4 address or IPv6 /64. A denied call fails with
-// RESOURCE_EXHAUSTED. Its status has a QuotaFailure with one violation for each limit that denied
-// it and, unless the call can never be allowed, a RetryInfo. The trailer
-// grpc-retry-pushback-ms has the same delay, or -1 if that is too long to sleep for; see
+// This allows 100 calls per minute for each IPv4 address or IPv6 /64. It trusts no proxy: behind
+// one, set the rule's Key to the result of [Address], or all clients share one budget.
+//
+// A denied call fails with RESOURCE_EXHAUSTED. Its status has a QuotaFailure with one violation
+// for each limit that denied it and, unless the call can never be allowed, a RetryInfo. The
+// trailer grpc-retry-pushback-ms has the same delay, or -1 if that is too long to sleep for; see
 // [Options.MaxPushback]. Keys are never sent to the client.
 //
-// Decisions are those of package httplimit: a call consumes from all its limits or none, per-key
-// overrides apply, a leaky bucket delays the call, and a concurrency limit holds its slots until
-// the handler returns.
+// Rules work as in package httplimit. A call that one limit denies consumes nothing from the
+// others, and a key that has been given its own rate gets that rate. A leaky bucket delays the
+// call, and a concurrency limit counts it until the handler returns.
 //
 // [Client] limits outgoing calls and honors RetryInfo.
 package grpclimit

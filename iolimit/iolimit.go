@@ -1,12 +1,13 @@
-// Package iolimit limits bandwidth. Its readers and writers consume one event of a key per byte, so
-// all streams with that key share a limit such as 1MB/s across the cluster.
+// Package iolimit limits bandwidth. Its readers and writers count each byte against a limit, so all
+// streams with the same key share a limit such as 1MB/s across the cluster.
 //
 // They wait with [stint.Limiter.Wait] and return its errors: the context's, a [*stint.WaitError] if the
 // next bytes are due after its deadline, and [stint.ErrNever] if the key is blocked. The context
 // cannot interrupt a call of the underlying stream.
 //
-// Only bytes that have moved stay consumed. A stream that keeps making small calls pays up to 20 ms
-// of the rate in advance. It refunds the rest within 100 ms, so it need not be closed.
+// In the end, only bytes that were read or written count. A stream that keeps making small calls
+// reserves up to 20 ms of the rate in advance. It refunds what it has not used within 100 ms, so it
+// need not be closed.
 package iolimit
 
 import (

@@ -3,6 +3,9 @@
 // [stint.Config.Strict] to serve every limit in mode [stint.Strict], or use it without a node as
 // a [stint.Taker].
 //
+// A take is one call that asks a limit to allow something. A hold is a take of an estimated cost,
+// which the caller corrects later. Package [stint] defines the other terms.
+//
 // The package is tested with Redis 6.2, Redis 7.0 and Valkey.
 //
 // # Scripts
@@ -10,11 +13,12 @@
 // Each take runs one atomic Lua script, which reads Redis's clock, decides, and writes the new
 // state together with its TTL. The next take restores a TTL that was removed. A take may need a
 // second round trip after Redis restarts, at the start of a calendar window, after its limit
-// changes, when a hold of its key reaches its deadline, or when a node restores its usage.
+// changes, when a hold of its key reaches its deadline, or when a node writes back usage that
+// Redis has lost.
 //
-// A denial consumes nothing. It writes only to apply usage that Redis lacks, release an
-// expired hold, record a changed limit, or adjust to a server clock that moved back. An expired
-// hold refunds nothing once its bucket is full or its window has ended.
+// A denial consumes nothing. It writes only to add usage that a node has counted and Redis has
+// not, release an expired hold, record a changed limit, or adjust to a server clock that moved
+// back. An expired hold refunds nothing once its bucket is full or its window has ended.
 //
 // Changing a limit's rate, burst or period preserves usage. So does changing its algorithm, if
 // [Store.ObserveLimit] was called for both definitions. Otherwise that resets usage: bans remain,
@@ -29,9 +33,12 @@
 // A record is 26 bytes for a bucket (50 if the time per event is not a whole number of
 // microseconds), 34 for a fixed window and 42 for a sliding window. With its key, that uses 104
 // to 120 bytes of Redis memory. A sliding log is 14 bytes plus 16 per timestamp, and uses up to
-// 4.5 kB; beyond 256 timestamps, entries are merged. A hold, ban or lease adds 16 bytes, as does a refund
-// by a client that lacks the usage. A record expires one second after it stops affecting decisions, or
-// would have without such a refund.
+// 4.5 kB; beyond 256 timestamps, entries are merged. A hold or a ban adds 16 bytes. So does a
+// lease, which is budget that a node reserves under [stint.Limit.Near].
+//
+// A record expires one second after it stops affecting decisions. If a node refunds more usage
+// than it knew of, the record notes that in 16 bytes, and expires when it would have without the
+// refund.
 //
 // # Precision
 //

@@ -3,9 +3,10 @@
 //
 //	mux.Handle(greetv1connect.NewGreetServiceHandler(service, connect.WithInterceptors(connectlimit.Must(node, options))))
 //
-// A stream counts as one call, and holds its slots until its handler returns. Connect decodes a
-// unary message before any interceptor runs, so a call with an invalid message is not counted. Over
-// HTTP/1, a stream that waits for a slot or a delay stays queued if its client disconnects.
+// A stream counts as one call. Under a concurrency limit, it occupies a slot until its handler returns.
+// Connect decodes a unary message before any interceptor runs, so a call with an invalid message is not
+// counted. Over HTTP/1, a stream that waits for a slot or a delay stays queued if its client
+// disconnects.
 //
 // # Requests
 //
@@ -28,12 +29,14 @@
 //
 // # Outcomes
 //
-// [httplimit.CountStatus] and [httplimit.CountIf] see the HTTP status that the Connect protocol
-// assigns to the handler's error, whichever protocol the client uses: 401 for unauthenticated, 403
-// for permission_denied, and 200 for no error. They do not see errors from earlier interceptors, so
-// list a limit on failed logins before the interceptor that authenticates. [httplimit.SetCost] and
-// [httplimit.From] accept the handler's context. Unless 200 counts, a stream holds its estimate only
-// until it first sends a message.
+// [httplimit.CountStatus] and [httplimit.CountIf] see the HTTP status that the Connect protocol assigns
+// to the handler's error, whichever protocol the client uses: 401 for unauthenticated, 403 for
+// permission_denied, and 200 for no error. They do not see errors from earlier interceptors, so list a
+// limit on failed logins before the interceptor that authenticates. [httplimit.SetCost] and
+// [httplimit.From] accept the handler's context.
+//
+// A rule that counts by status reserves its Cost while a call runs. If the rule does not count status
+// 200, a stream gets that reservation back when it sends its first message.
 package connectlimit
 
 import (

@@ -5,10 +5,12 @@
 // Echo's route as their Pattern, and its parameters as their path values, except under
 // [echo.Echo.Pre], which runs before the router.
 //
-// The middleware returns a handler's error unchanged. An [httplimit.Outcome] counts the status that
-// outer middleware or the error handler sends for it. If none does within five seconds, the estimate
-// counts. A denial is a response or, with [httplimit.Options.DenyWithError], an [echo.HTTPError] that
-// wraps a [*httplimit.Denial].
+// The middleware returns a handler's error unchanged. A rule that counts by status, as with
+// [httplimit.CountStatus], uses the status that outer middleware or the error handler sends for that
+// error. If no status follows within five seconds, the request is counted at the rule's Cost.
+//
+// The middleware responds to a denied request itself. With [httplimit.Options.DenyWithError], it
+// instead returns an [echo.HTTPError] that wraps a [*httplimit.Denial].
 package echo4limit
 
 import (

@@ -11,15 +11,21 @@
 // Its Pattern is Fiber's route. It has path values only if the middleware is mounted on the route or
 // on a prefix with those parameters.
 //
-// The middleware returns a handler's error unchanged. An [httplimit.Outcome] counts the status that
-// outer middleware or the error handler sends for it. A denial is a response or, with
-// [httplimit.Options.DenyWithError], a [*fiber.Error].
+// The middleware returns a handler's error unchanged. A rule that counts by status, as with
+// [httplimit.CountStatus], uses the status that outer middleware or the error handler sends for that
+// error.
 //
-// Slots and the estimates of reported costs are held until a streamed body has been sent or its client
-// has left, or until the handler of a hijacked connection has returned. A cost that the writer reports
-// later still counts. This needs Fiber's own server: behind its net/http adaptor, an error counts as the
-// estimate, and holds end when the handler returns. The estimate also counts if a context that
-// earlier middleware set has ended.
+// The middleware responds to a denied request itself. With [httplimit.Options.DenyWithError], it
+// instead returns a [*fiber.Error].
+//
+// A request in progress occupies a slot of each concurrency limit, and reserves the Cost of each rule
+// with [httplimit.ReportedCost]. It keeps both until a streamed body has been sent or its client has
+// left, or until the handler of a hijacked connection has returned. A cost that the writer reports
+// later still counts.
+//
+// This needs Fiber's own server. Behind its net/http adaptor, slots and reservations end when the
+// handler returns, and a request that returns an error is counted at the rule's Cost. That Cost also
+// counts if a context that earlier middleware set has ended.
 //
 // Fiber does not report that a client has disconnected, so a request that waits for a slot or a delay
 // stays queued. To bound the wait, set a context with a deadline in earlier middleware.

@@ -5,9 +5,9 @@
 // request's context. Requests have Gin's route as their Pattern, and its parameters as their path
 // values.
 //
-// If a handler only records an error with [gin.Context.Error], or aborts without a status, an
-// [httplimit.Outcome] counts the status that outer middleware sets for it. If none does within five
-// seconds, the estimate counts.
+// If a handler only records an error with [gin.Context.Error], or aborts without a status, a rule that
+// counts by status, as with [httplimit.CountStatus], uses the status that outer middleware sets for it.
+// If no status follows within five seconds, the request is counted at the rule's Cost.
 //
 // With [httplimit.Options.DenyWithError], a denial sets the status and is recorded in the context's
 // Errors as a [*httplimit.Denial], for outer middleware to write the body.

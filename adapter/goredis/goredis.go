@@ -1,22 +1,24 @@
 // Package goredis runs Stint's strict mode on a service's existing go-redis client, whatever its
-// options. It uses the client's connections and hooks, adds its own, and changes none of its settings.
+// options. It uses the client's connections and hooks, adds a hook of its own, and changes none of its
+// settings.
 //
-// go-redis resends a command whose reply is lost, which would count a take twice. This package
-// marks its commands so that go-redis never does. Cluster redirections are still followed. A hook
-// that retries commands must respect [redis.Cmder.NoRetry].
+// A take is one call that asks a limit to allow something. go-redis resends a command whose reply is
+// lost, which would count a take twice. This package marks its commands so that go-redis never does.
+// Cluster redirections are still followed. A hook that retries commands must respect
+// [redis.Cmder.NoRetry].
 //
-// A call returns by its context's deadline. That costs a goroutine for each call with a ring, a ReadOnly
-// cluster client, a client-side cache, disabled socket deadlines, or a hook that is added after [New].
-// A command that timed out then keeps its connection until Redis replies, ReadTimeout passes or the
-// client is closed.
+// A call returns by its context's deadline. With some clients, that costs a goroutine for each call: a
+// [redis.Ring], a ReadOnly cluster client, and any client with a client-side cache, disabled socket
+// deadlines, or a hook that is added after [New]. A command that timed out then keeps its connection
+// until Redis replies, ReadTimeout passes or the client is closed.
 //
 // # Idle connections
 //
-// Redis or a gateway may drop an idle connection, and a take that is sent on it fails. The hook makes
-// go-redis discard closed connections, also over TLS. A connection that has been idle for about a second
-// must first reply to PING. Before a take, a node replaces dropped connections, which can add up to five
-// times its StrictTimeout. Connections from before the call of [New] are replaced once. Nothing is sent
-// between calls.
+// Redis or a gateway may drop an idle connection, and a take that is sent on it fails. This package's
+// hook makes go-redis discard closed connections, also over TLS. A connection that has been idle for
+// about a second must first reply to PING. Before a take, a node replaces dropped connections, which
+// can add up to five times its StrictTimeout. Connections from before the call of [New] are replaced
+// once. Nothing is sent between calls.
 //
 // These checks do not cover Windows, a client with a client-side cache, a client inside a wrapper, or the
 // result of [redis.Client.WithTimeout]. There, set ConnMaxIdleTime below the idle timeouts of Redis and
