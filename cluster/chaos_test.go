@@ -13,6 +13,7 @@ import (
 // Under random network faults and restarts, each member's events stay in order, and
 // all links recover once the faults stop.
 func TestChaos(t *testing.T) {
+	testkit.Long(t)
 	skipIfShort(t)
 	const size, rounds = 5, 25
 	for seed := range testkit.Seeds(t, testkit.Size(1, 3, 20)) {

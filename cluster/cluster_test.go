@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestThreeNodesMeet(t *testing.T) {
@@ -249,6 +250,7 @@ func TestSameNameTwice(t *testing.T) {
 }
 
 func TestAnotherLabelIsRefused(t *testing.T) {
+	testkit.Long(t)
 	skipIfShort(t)
 	for name, keys := range map[string][][]byte{"plaintext": nil, "sealed": {key(1)}} {
 		t.Run(name, func(t *testing.T) {

@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestReusedAddressMergesNothing(t *testing.T) {
+	testkit.Long(t)
 	for _, keys := range [][][]byte{nil, {key(1)}} {
 		for _, tt := range []struct {
 			what, name, ip string

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestCheckSeed(t *testing.T) {
@@ -155,6 +157,7 @@ func TestJoinByNames(t *testing.T) {
 // All addresses of a name are asked, so that clusters that it lists become one;
 // names that are this node's own do not count as an answer.
 func TestAllAddressesAreAsked(t *testing.T) {
+	testkit.Long(t)
 	skipIfShort(t)
 	inBubble(t, func(r *rig) {
 		z := &zone{}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestCheckKeys(t *testing.T) {
@@ -207,6 +209,7 @@ func TestRotation(t *testing.T) {
 // A node that lags behind is shut out, streams that live included, and let in
 // again when it follows.
 func TestRotationThatLeavesOneBehind(t *testing.T) {
+	testkit.Long(t)
 	inBubble(t, func(r *rig) {
 		r.keys = [][]byte{key(1)}
 		a, b, c := r.three()

@@ -10,9 +10,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 func TestOversizedStreamsCostBoundedMemory(t *testing.T) {
+	testkit.Long(t)
 	const label = "\xf4\x04test"
 	pushPull := func(nodes, state string) string {
 		return label + "\x06\x83\xa4Join\xc3\xa5Nodes" + nodes + "\xacUserStateLen" + state

@@ -12,12 +12,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Nodes that share no key, in pairs: the second knows the first. Neither learns
 // anything of the other, each has one line about it for each cause, and the
 // cluster of the first is as before.
 func TestStrangersStayOut(t *testing.T) {
+	testkit.Long(t)
 	for _, tt := range []struct {
 		name         string
 		ours, theirs [][]byte

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // told records the events and frames of a cluster on real sockets.
@@ -105,6 +107,7 @@ func talk(t *testing.T, nodes []*Cluster, heard []*told) {
 
 // Over IPv6, on real sockets.
 func TestIPv6Sockets(t *testing.T) {
+	testkit.Long(t)
 	skipIfShort(t)
 	probe, err := net.Listen("tcp", "[::1]:0")
 	if err != nil {
@@ -127,6 +130,7 @@ func TestIPv6Sockets(t *testing.T) {
 // A node that listens everywhere is reached at the address it advertises; one behind a
 // proxy at the proxy's, with another port than its own.
 func TestAdvertise(t *testing.T) {
+	testkit.Long(t)
 	skipIfShort(t)
 	p := newForwarder(t)
 	a, ha := openSocket(t, Config{Name: "a", Incarnation: 1, Bind: "0.0.0.0:0", Advertise: "127.0.0.1"})

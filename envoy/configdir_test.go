@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // watchInBackground runs watch, which must end with t.Context, and returns the outcome of each
@@ -80,6 +82,7 @@ func TestWatchConfigMap(t *testing.T) {
 }
 
 func TestWatchRootSymlink(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	root := t.TempDir()
 	outcomes := watchInBackground(t, func(o WatchOptions) { Watch(t.Context(), root+"/current/config", nil, o) })

@@ -118,6 +118,7 @@ func randomRequest(random *rand.Rand) *rlsv3.RateLimitRequest {
 }
 
 func TestRandomRequestsMatchModel(t *testing.T) {
+	testkit.Long(t)
 	profiles := map[string]envoy.Options{
 		"default": {}, "shadow": {ShadowMode: true}, "quota": {QuotaMode: true}, "stop": {StopWhenOverLimit: true},
 	}

@@ -220,6 +220,7 @@ func TestConcurrentRequestsAreExact(t *testing.T) {
 }
 
 func TestNamesAndStatisticsAreBounded(t *testing.T) {
+	testkit.Long(t)
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		node := r.Standalone()
 		s := startService(r.T, node, envoy.Options{}, configOf(r.T, hourly("a", 5)+", detailed_metric: true"))
@@ -318,6 +319,7 @@ func TestInvalidRequests(t *testing.T) {
 
 // TestDistinctValues fills the table ten times over. An exhausted key must stay exhausted.
 func TestDistinctValues(t *testing.T) {
+	testkit.Long(t)
 	keys := testkit.Size(10_000, 30_000, 1_000_000)
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		s := startService(r.T, r.Open(stint.Config{MaxKeys: keys}), envoy.Options{}, configOf(r.T, hourly("a", 5)+", detailed_metric: true"))

@@ -115,9 +115,7 @@ func TestVectors(t *testing.T) {
 }
 
 func TestVectorsStrict(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs Redis")
-	}
+	testkit.Long(t)
 	store, err := strict.Open("redis://"+redistest.Start(t).Addr(), nil)
 	noError(t, err)
 	defer store.Close()

@@ -54,6 +54,7 @@ func (w *world) noisy(d, base int64, some map[*node]int64) {
 // their monotonic ones, however far those are apart, and however unlike the noise of the two
 // ways is.
 func TestWallOffset(t *testing.T) {
+	testkit.Long(t)
 	const hour = 3600_000 * ms
 	for _, clock := range []int64{0, 5e15} {
 		for _, walls := range [][2]int64{{0, 0}, {5 * hour, 0}, {-8 * hour, 11_000 * ms}, {1e18, 1e18 - 5000*ms}} {

@@ -91,6 +91,7 @@ func (n *node) all() (numbers []originSeq) {
 // The donor dies at any point of the transfer. The joining node is told so or detects it, and another
 // donor sends the rest. All nodes keep taking, so each chunk continues from its own sequence numbers.
 func TestDonorDiesHalfWay(t *testing.T) {
+	testkit.Long(t)
 	for _, told := range []bool{true, false} {
 		for at := 8; at < Chunks; at += 8 {
 			w := newWorld(t)

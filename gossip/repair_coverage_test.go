@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // seqSetOf returns the set of the log records whose bits are set, the lowest being record 1.
@@ -21,6 +23,7 @@ func seqSetOf(set uint8, lastUsage uint64) seqSet {
 }
 
 func TestSeqSetOperations(t *testing.T) {
+	testkit.Long(t)
 	for a := range 256 {
 		for b := range 256 {
 			for _, last := range []uint64{0, 3, 8} {

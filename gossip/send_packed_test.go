@@ -4,6 +4,8 @@ import (
 	"runtime"
 	"slices"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // The harness checks after every frame that the receiver applied exactly what was appended.
@@ -48,6 +50,7 @@ func TestPackedSegmentsMergeForAbsentPeer(t *testing.T) {
 // A peer that is discovered during the grace period receives what the others have acknowledged,
 // even if all those flushes together exceed MaxBytes.
 func TestLatePeerReceivesPackedLog(t *testing.T) {
+	testkit.Long(t)
 	const keys, sets, flushes = 2000, 6, 60
 	w, a, _ := pair(t, func(c *Config) { c.MaxBytes = 1200 << 10 })
 	a.inGrace, a.logComplete = true, true

@@ -1,6 +1,10 @@
 package gossip
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
+)
 
 const minute = hour / 60
 
@@ -22,6 +26,7 @@ func crashedPeer() (g *Ledger, now *int64) {
 // Each kind of update is made once a second for hours, and ends within a minute. A further peer
 // crashes every hour.
 func TestLogOfCrashedPeersStaysFlat(t *testing.T) {
+	testkit.Long(t)
 	reset := func(g *Ledger, now int64, e Entry) {
 		g.Append(now, now, []Entry{e})
 		r := &Reset{Limit: e.Limit, Hash: e.Hash, N: e.N, At: now}

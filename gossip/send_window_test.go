@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stint-go/stint/internal/engine/rolling"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // At most Window frames are in flight on a link; what is spent meanwhile coalesces.
@@ -62,6 +63,7 @@ func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
 
 // A large frame counts as several: what is in flight has a bound in bytes, too.
 func TestLargeFramesCountAsSeveral(t *testing.T) {
+	testkit.Long(t)
 	for _, test := range []struct{ entries, want int }{{1000, 8}, {20_000, 4}, {40_000, 2}} {
 		w, a, _ := pair(t, func(c *Config) { c.Window, c.MaxFrame = 8, 2<<20 })
 		for range 10 {

@@ -22,6 +22,7 @@ func laden(t *testing.T, n int, change ...func(*Config)) (w *world, a, b *node) 
 // A START of any size passes through a queue that is bounded, also where frames get lost:
 // the peer says how many parts it has, and more follow. Nobody dials again meanwhile.
 func TestStartLargerThanTheLinksQueue(t *testing.T) {
+	testkit.Long(t)
 	random := testkit.Rand(t)
 	const queue = 5
 	for loss, records := range map[int]int{0: 2000, 10: 100} {

@@ -4,6 +4,8 @@ import (
 	"math"
 	"slices"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // alone is a node whose only peer is away, with what it has in its log.
@@ -215,6 +217,7 @@ func TestExpiredWindowsAreNotSent(t *testing.T) {
 
 // Before a cursor is given up for want of room, what has expired goes.
 func TestExpiredWindowsGoBeforeCursors(t *testing.T) {
+	testkit.Long(t)
 	now := int64(0)
 	w, a := alone(t, rollingWindows(&now), func(c *Config) { c.MaxBytes = 120_000 })
 	fill := func(from, to uint64) {

@@ -133,6 +133,7 @@ func grpcRecipe(t *testing.T, node *stint.Node, p *penalty) (call func() error) 
 
 // During a penalty of 41 minutes, one call reaches the server and none hangs. Calls succeed once it ends.
 func TestClientsSurviveALongPenalty(t *testing.T) {
+	testkit.Long(t)
 	for name, recipe := range map[string]func(*testing.T, *stint.Node, *penalty) func() error{"HTTP": httpRecipe, "gRPC": grpcRecipe} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {

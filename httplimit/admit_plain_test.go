@@ -12,6 +12,7 @@ import (
 
 // An observer makes a request take the general path.
 func TestPlainRequestsGetTheSameResponses(t *testing.T) {
+	testkit.Long(t)
 	const client = "192.0.2.1"
 	responses := func(t *testing.T, l stint.Limit, o Options, nested bool) (all []string) {
 		node := alone(t)

@@ -69,6 +69,7 @@ func eachPlanService(t *testing.T, f func(s *planService, options string)) {
 }
 
 func TestFlappingPlansRefillNothing(t *testing.T) {
+	testkit.Long(t)
 	for _, stale := range []string{"4/day", "1/min", "10/day 4/day 1/day", "blocked 4/day"} {
 		t.Run(stale, func(t *testing.T) {
 			eachPlanService(t, func(s *planService, options string) {
@@ -252,6 +253,7 @@ func TestResetAfterADowngradeLasts(t *testing.T) {
 
 // A temporary override is no return to the larger plan.
 func TestTemporaryOverrideAfterADowngradeLasts(t *testing.T) {
+	testkit.Long(t)
 	eachPlanService(t, func(s *planService, options string) {
 		s.deploy("2/day"+options, s.Nodes...)
 		s.call("30/day", 24)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/plan"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -142,6 +143,7 @@ func TestInvalidRate(t *testing.T) {
 
 // During a deploy that raises a plan, the replicas must not keep undoing each other's override.
 func TestReplicasDisagreeAboutARate(t *testing.T) {
+	testkit.Long(t)
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		var handlers []http.Handler
 		for i, n := range r.Cluster(2) {

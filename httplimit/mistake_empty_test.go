@@ -70,6 +70,7 @@ type uuid [16]byte
 func (u uuid) String() string { return fmt.Sprintf("%x", u[:]) }
 
 func TestSharedBudgetsAreReported(t *testing.T) {
+	testkit.Long(t)
 	const zero, unfound = "zero ID", "carry credentials"
 	user := Value(userKey{})
 	guide := user.Or(Key{})

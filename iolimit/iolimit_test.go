@@ -119,6 +119,7 @@ func (d direction) checkRate(r *nodetest.Rig, nodes []*stint.Node, l stint.Limit
 }
 
 func TestNodesShareTheRate(t *testing.T) {
+	testkit.Long(t)
 	limits := []string{"1MB/s", "1MB/s burst=20000", "1MB/s algorithm=leaky-bucket", "1/s", "1000/s"}
 	for _, text := range testkit.Size(limits[:1], limits[:1], limits) {
 		for _, mode := range []string{" mode=shared", " mode=owner"} {

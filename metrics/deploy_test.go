@@ -168,9 +168,7 @@ func TestAlerts(t *testing.T) {
 // promtool runs promtool in the directory of the Prometheus configuration.
 func promtool(t *testing.T, args ...string) {
 	t.Helper()
-	if _, err := exec.LookPath("promtool"); err != nil || testing.Short() { // make test uses it if it is there
-		testkit.RequireProgram(t, "promtool")
-	}
+	testkit.RequireProgram(t, "promtool")
 	cmd := exec.Command("promtool", args...)
 	cmd.Dir = deploy + "prometheus"
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/stinttest"
@@ -47,6 +48,7 @@ func everywhere(t *testing.T, name string, f func(t *testing.T, nodes []*stint.N
 }
 
 func TestExhaustDeniesOnlyTheCaller(t *testing.T) {
+	testkit.Long(t)
 	texts := []string{"1/day calendar=day", "1000/month calendar=month zone=Europe/Paris", "5/min ban=1h", "10/s burst=500",
 		"1 algorithm=concurrency", "20 algorithm=concurrency"}
 	for _, algorithm := range []string{"token-bucket", "leaky-bucket", "fixed-window", "sliding-window", "sliding-log"} {
@@ -89,6 +91,7 @@ func TestExhaustLeavesNoDebt(t *testing.T) {
 
 // A banned caller has nothing remaining, but still has a budget for when the ban ends.
 func TestExhaustOutlastsABan(t *testing.T) {
+	testkit.Long(t)
 	everywhere(t, "bucket", func(t *testing.T, nodes []*stint.Node, mode stint.Mode) {
 		rule := byUser(stint.PerDay(5).WithMode(mode))
 		replicas := serveAll(nodes, rule)
@@ -100,6 +103,7 @@ func TestExhaustOutlastsABan(t *testing.T) {
 }
 
 func TestExhaustFollowsTheCallersRate(t *testing.T) {
+	testkit.Long(t)
 	everywhere(t, "override", func(t *testing.T, nodes []*stint.Node, mode stint.Mode) {
 		rule := byUser(stint.PerDay(10).WithMode(mode))
 		replicas := serveAll(nodes, rule)
@@ -191,6 +195,7 @@ func TestExhaustAfterANodeHasStopped(t *testing.T) {
 }
 
 func TestExhaustInRealTime(t *testing.T) {
+	testkit.Long(t)
 	nodes := nodesOf(t, 3)
 	for _, mode := range []stint.Mode{stint.Shared, stint.Owner} {
 		rule := byUser(stint.PerDay(1000).WithMode(mode))

@@ -218,6 +218,7 @@ func TestClusterNeedsANode(t *testing.T) {
 }
 
 func TestClusterCountsExactly(t *testing.T) {
+	testkit.Long(t)
 	count := func(n int, mode stint.Mode, pause time.Duration) func(*testing.T) {
 		return func(t *testing.T) {
 			replicas, allowed := serveAll(stinttest.Cluster(t, n), byUser(stint.PerDay(5).WithMode(mode))), 0

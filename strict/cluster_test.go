@@ -178,6 +178,7 @@ func (r *loadRig) end() {
 // Under load, a slot migrates, a replica is promoted and a primary is killed. No caller gets an
 // error, and only fallback decisions exceed the limit.
 func TestClusterUnderLoad(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	c := redistest.StartCluster(t, true)
 	r := newLoadRig(t, c.URL())
@@ -202,6 +203,7 @@ func TestClusterUnderLoad(t *testing.T) {
 
 // Sentinels put a replica in the place of its primary, asked to and because it is dead.
 func TestSentinelUnderLoad(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	s := redistest.StartSentinel(t)
 	r := newLoadRig(t, s.URL())

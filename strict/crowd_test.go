@@ -6,12 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
 // TestCrowdAtAHungServer: callers that overflow the rueidis queue return at their deadline,
 // without waiting for the connection to be dropped.
 func TestCrowdAtAHungServer(t *testing.T) {
+	testkit.Long(t)
 	r := redistest.Start(t)
 	s := open(t, r, nil)
 	s.Close()

@@ -74,6 +74,7 @@ func TestFailoverBehindOneAddress(t *testing.T) {
 }
 
 func TestFailedShard(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	type server = redistest.Server
 	maxmemory := func(n string) func(*server) { return func(s *server) { s.Do("CONFIG", "SET", "maxmemory", n) } }
@@ -133,6 +134,7 @@ func holdAndRelease(t *testing.T, l *stint.Limiter, key string) {
 }
 
 func TestPingIgnoresReplicas(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	c := redistest.StartCluster(t, true, "--cluster-node-timeout", "15000")
 	// A replica is listed only once it has replicated something.

@@ -16,6 +16,7 @@ import (
 // Standalone nodes, each with its own connections to a Redis Cluster, enforce exact limits
 // under simultaneous bursts.
 func TestFleetOnRedisCluster(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const keys = 20
 	size := testkit.Size(8, 40, 200)

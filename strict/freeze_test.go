@@ -90,6 +90,7 @@ func invokeAll(t *testing.T, url string, functions, times int, pause func()) {
 }
 
 func TestFreezeOutlastsIdleTimeout(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	r := redistest.Start(t, "--timeout", "1")
 	invokeAll(t, r.URL(), testkit.Size(2, 10, 10), testkit.Size(1, 3, 5), func() { time.Sleep(2600 * time.Millisecond) })
@@ -97,6 +98,7 @@ func TestFreezeOutlastsIdleTimeout(t *testing.T) {
 
 // A NAT gateway forgets an idle connection without telling either end.
 func TestFreezeOutlastsGateway(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	r := redistest.Start(t)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -144,6 +146,7 @@ func TestFreezeOutlastsGateway(t *testing.T) {
 }
 
 func TestFreezeWithOpenCircuit(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	r := redistest.Start(t)
 	f := startFunction(t, r.URL())

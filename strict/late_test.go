@@ -18,6 +18,7 @@ import (
 
 // Redis runs the scripts of a stall after their callers have fallen back, or given up.
 func TestStallCountsEachTakeOnce(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, failure := range []stint.Failure{stint.FailPeers, stint.FailClosed} {
 		r := redistest.Start(t)

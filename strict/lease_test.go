@@ -73,6 +73,7 @@ func (s *mortalStore) Return(ctx context.Context, l stint.Limit, key string, n, 
 // Many instances overload fixed windows on three shards, and every fifth is killed with its leases.
 // The test is not parallel, because its goroutines would starve the others.
 func TestLeasesOnRedisClusterExceedNoWindow(t *testing.T) {
+	testkit.Long(t)
 	const keys, takes = 6, 25
 	size, pools := testkit.Size(60, 1000, 1000), testkit.Size(3, 25, 25)
 	c := redistest.StartCluster(t, false)

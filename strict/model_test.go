@@ -134,6 +134,7 @@ var modelled = []stint.Limit{
 // TestModel compares random operations on every algorithm with packages bucket and window, to
 // the event and the microsecond. It covers each script's fast path and general path.
 func TestModel(t *testing.T) {
+	testkit.Long(t)
 	r := redistest.Start(t)
 	s, c := underClock(t, r, nil)
 	rnd := testkit.Rand(t)

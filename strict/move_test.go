@@ -14,6 +14,7 @@ import (
 // A slot migrates back and forth during pending writes and holds. A key and its "aside" hash
 // move separately; neither may be lost, or recreated in a way that blocks the migration.
 func TestMoveWithWhatIsBeside(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	c := redistest.StartCluster(t, false)
 	t.Run("stored key", func(t *testing.T) { moveUnderLoad(t, c, key, true) })

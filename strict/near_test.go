@@ -54,6 +54,7 @@ func (f *virtualFleet) flow(nodes []*stint.Node, events int64, pause time.Durati
 }
 
 func TestNearRestoresAfterPause(t *testing.T) {
+	testkit.Long(t)
 	for _, replaced := range []bool{true, false} {
 		for _, after := range testkit.Size([]int64{65}, []int64{0, 1, 3, 65}, []int64{0, 1, 2, 3, 10, 65, 500}) {
 			t.Run(fmt.Sprintf("replaced=%v,takes=%d", replaced, after), func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 // TestAgreement runs random operations on a naive model and on nodes that count in memory and in
 // Redis, with single takes and with TakeAll.
 func TestAgreement(t *testing.T) {
+	testkit.Long(t)
 	var server *redistest.Server
 	if !testing.Short() {
 		server = redistest.Start(t)

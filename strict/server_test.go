@@ -96,6 +96,7 @@ func TestReplyOmitsPassword(t *testing.T) {
 }
 
 func TestLongStrictTimeout(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	r := redistest.Start(t)
 	n := openNode(t, stint.Config{Strict: openStore(t, r.URL(), ""), StrictTimeout: 30 * time.Second})
@@ -116,6 +117,7 @@ func TestEvictionWarning(t *testing.T) {
 
 // A cluster user needs no access to the keys that probes name.
 func TestClusterACL(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	c := redistest.StartCluster(t, false)
 	for _, p := range c.Primaries {
@@ -131,6 +133,7 @@ func TestClusterACL(t *testing.T) {
 }
 
 func TestEvictionIsAProblem(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	r := redistest.Start(t, "--maxmemory", "50mb", "--maxmemory-policy", "volatile-lru")
 	n := openNode(t, stint.Config{Strict: openStore(t, r.URL(), "")})

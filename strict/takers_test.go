@@ -42,6 +42,7 @@ func TestTakers(t *testing.T) {
 		}
 	}
 	t.Run("store", func(t *testing.T) {
+		testkit.Long(t)
 		takertest.Run(t, inRedis("store", func(_ *testing.T, s *strict.Store, r *takertest.Rig) {
 			r.Bare, r.Takers = true, []takertest.Taker{takertest.OfStore(s)}
 		}), testkit.Sample(t, 1, 5, takertest.Algorithms)...)
@@ -52,6 +53,7 @@ func TestTakers(t *testing.T) {
 		}))
 	})
 	t.Run("three", func(t *testing.T) { // the same three for all cases: to meet takes them a second
+		testkit.Long(t)
 		nodes := openThree(t, openStore(t, server.URL(), "three"))
 		takertest.Run(t, func(t *testing.T, body func(*takertest.Rig)) {
 			r := &takertest.Rig{T: t, Mode: stint.Strict, Sync: func() {}, Grain: time.Microsecond, Runs: testkit.Size(1, 4, 4)}

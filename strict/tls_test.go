@@ -45,6 +45,7 @@ func TestTLS(t *testing.T) {
 
 // A cluster announces IP addresses. Its certificate may name those or the URL's host.
 func TestClusterTLS(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, tt := range []struct {
 		certified, host string

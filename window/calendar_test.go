@@ -99,6 +99,7 @@ func TestDailyQuota(t *testing.T) {
 // their changes, minute by minute: a day begins when clocks show its date or a later one
 // for the first time, and at no other moment.
 func TestDaysAroundEveryChange(t *testing.T) {
+	testkit.Long(t)
 	for _, z := range allZones {
 		l := NewCalendar(1, Day, z)
 		for _, change := range changes(z) {

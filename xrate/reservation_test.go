@@ -94,6 +94,7 @@ func TestDeniedReservationNeverActs(t *testing.T) {
 }
 
 func TestRejectedReservationsLeaveTheRate(t *testing.T) {
+	testkit.Long(t)
 	for _, mode := range []stint.Mode{stint.Shared, stint.Owner} {
 		for _, burst := range []int{1, 5} {
 			nodetest.Run(t, func(r *nodetest.Rig) {

@@ -19,7 +19,7 @@ jobs:
           go-version: stable # a dependency may need a newer Go than Stint does
           cache: false
       # GitHub sets CI, which makes a version that cannot be downloaded a failure.
-      - run: sudo make redis promtool && make test-latest
+      - run: sudo make redis && make test-latest
 
   # The same check as in release.yaml, so that a release is not the first to find an advisory.
   vulncheck:

@@ -20,7 +20,7 @@ jobs:
         with:
           go-version-file: go.mod
           cache-dependency-path: "**/go.sum"
-      - run: sudo make redis && make test
+      - run: sudo make redis && make test-long
 
   # The archives and the image are built with the version of Go that this job has checked.
   vulncheck:

@@ -86,6 +86,7 @@ func eachClient(t *testing.T, dial dialer, test func(t *testing.T, c redis.Unive
 }
 
 func TestLostReply(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	var network lossyNetwork
 	eachClient(t, network.dial, func(t *testing.T, c redis.UniversalClient, _ []*redistest.Server) {
@@ -112,6 +113,7 @@ func TestLostReply(t *testing.T) {
 }
 
 func TestStalledServer(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const timeout, margin = 100 * time.Millisecond, 900 * time.Millisecond // go-redis alone waits 5 s or more
 	eachClient(t, nil, func(t *testing.T, c redis.UniversalClient, primaries []*redistest.Server) {

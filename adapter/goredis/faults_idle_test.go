@@ -91,6 +91,7 @@ func certificateIn(t *testing.T, dir string) tls.Certificate {
 }
 
 func TestIdleConnections(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	cases := []idleCase{
 		{"go-redis", oneServer, true, "timeout", "trickle"},

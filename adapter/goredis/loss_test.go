@@ -13,6 +13,7 @@ import (
 )
 
 func TestLossOfEachShard(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	c := redistest.StartCluster(t, false, "--cluster-node-timeout", "15000")
 	own, err := strict.Open(c.URL(), &strict.Options{Timeout: 20 * time.Second})

@@ -94,6 +94,7 @@ func TestUndetectableLossIsListed(t *testing.T) {
 }
 
 func TestIdleNodeSendsNothing(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	single, c := redistest.Start(t), redistest.StartCluster(t, false, "--cluster-node-timeout", "15000")
 	servers := append([]*redistest.Server{single}, c.Primaries...)

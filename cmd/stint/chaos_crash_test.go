@@ -14,6 +14,7 @@ import (
 // A process that is stopped where it stands, under load, holds up nobody else and costs the
 // others no memory to speak of; when it goes on, all count what clients were told.
 func TestChaosPause(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const size, mostGrowth = 1_000_000, 64 << 20
 	a := startFleet(t, nil, 3, "--limit", "hour=1000000/"+window(20*time.Minute)+" algorithm=fixed-window")
@@ -84,6 +85,7 @@ func waits(b *fleet.History, nodes []*fleet.Node, from, to time.Time) (out [3]ti
 // A process is killed under load and started again under its name. It knows the counts before
 // it is ready; and in the end all know them, give or take what it had told nobody.
 func TestChaosKill(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const size = 100_000
 	a := startFleet(t, nil, 3, "--limit", "hour=100000/"+window(20*time.Minute)+" algorithm=fixed-window")

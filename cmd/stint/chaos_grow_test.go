@@ -14,6 +14,7 @@ import (
 // All nodes are replaced one by one under load, with keys near their limit of 1,000 an hour.
 // They allow at most 1,000, plus the refill and the overshoot bound.
 func TestChaosReplace(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const bucket = "1000/h"
 	nodes := testkit.Size(3, 5, 5)
@@ -65,6 +66,7 @@ func TestChaosReplace(t *testing.T) {
 // A cluster of three grows while each node receives several times the limit. The allowed rate
 // stays at the limit.
 func TestChaosGrow(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	limit := fmt.Sprintf("%d/s burst=100", testkit.Size(10, 100, 100))
 	slots := testkit.Size(5, 10, 10)

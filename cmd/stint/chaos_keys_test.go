@@ -17,6 +17,7 @@ import (
 // A daemon with a small table receives ten million different keys, or 100,000 in the short
 // form. Its memory stops growing once the table is full, and an exhausted key stays denied.
 func TestChaosKeys(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	total, room := testkit.Size(100_000, 100_000, 10_000_000), testkit.Size("10000", "10000", "100000")
 	const lot, mostGrowth = 1000, 8 << 20

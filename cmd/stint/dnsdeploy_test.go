@@ -17,9 +17,7 @@ import (
 // TestDeployWithDNSSeed replaces both daemons of a cluster in turn, under traffic and without
 // surge. Each replacement has a new name and address, and can find its peer only through DNS.
 func TestDeployWithDNSSeed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a cluster of processes")
-	}
+	testkit.Long(t)
 	t.Parallel()
 	const (
 		seedName   = "peers.stint.test."

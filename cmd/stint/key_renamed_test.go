@@ -30,6 +30,7 @@ func (o *onCall) await(args, want string) {
 }
 
 func TestListsMarkARenamedLimit(t *testing.T) {
+	testkit.Long(t)
 	nodes := stinttest.Cluster(t, 2)
 	old, renamed := replicaWith(t, nodes[0], "user", "quota"), replicaWith(t, nodes[1], "customer", "quota")
 	old.run(true, "override --limit user --key globex --rate 99/h")

@@ -37,9 +37,7 @@ func keyFileText(keys, seed string) string {
 // Three processes rotate their key under load, in the documented steps. Each ends up counting
 // every allowed event. Invalid files change nothing, and the old key is rejected afterwards.
 func TestRotationUnderLoad(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a cluster of processes")
-	}
+	testkit.Long(t)
 	t.Parallel() // it waits most of the time
 	const quota = 1_000_000
 	dir := t.TempDir()

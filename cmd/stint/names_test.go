@@ -12,9 +12,7 @@ import (
 // Two processes with the same name share a limit with a third. Each process reports the conflict
 // once per duplicate, and all shut down promptly.
 func TestTwoProcessesOfOneName(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a cluster of processes")
-	}
+	testkit.Long(t)
 	t.Parallel() // it waits most of the time
 	flags := []string{"--gossip", "127.0.0.1:0", "--limit", "hourly=100/h"}
 	one := serveProcess(t, "twin", flags...)

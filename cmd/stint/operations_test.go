@@ -8,6 +8,7 @@ import (
 
 	"github.com/stint-go/stint/internal/arrivals"
 	"github.com/stint-go/stint/internal/daemon/load"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // algorithms have a limit of 100 each.
@@ -32,6 +33,7 @@ func period() time.Duration {
 // Three processes hold a limit of each algorithm, and do on any of them what was begun on
 // another.
 func TestVerbs(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	var flags []string
 	for _, a := range algorithms {

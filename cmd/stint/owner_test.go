@@ -73,6 +73,7 @@ func (f *ownerFleet) exhaustNext(nodes []*fleet.Node, perNode int) {
 }
 
 func TestOwnerRollingReplacement(t *testing.T) {
+	testkit.Long(t)
 	// The long timeouts keep a busy machine from looking like a failed node.
 	f := startOwnerFleet(t, "--strict-timeout=5s", "--probe-interval=1s")
 	for range testkit.Size(10, 25, 25) {
@@ -123,6 +124,7 @@ func (f *ownerFleet) ownedKeys(node *fleet.Node, count int) (keys []int) {
 
 // The recovery time depends on the machine's load, so test/owner asserts it in fake time.
 func TestOwnerKilled(t *testing.T) {
+	testkit.Long(t)
 	f := startOwnerFleet(t, "--strict-timeout=5s")
 	owner := f.Nodes()[0]
 	keys := f.ownedKeys(owner, 21)

@@ -14,6 +14,7 @@ import (
 )
 
 func TestLargeHeadersShareABudget(t *testing.T) {
+	testkit.Long(t)
 	p := newConfigMap(t, shopRules(5)).start(t, "--http=127.0.0.1:0", "USE_PROMETHEUS=true")
 	large := strings.Repeat("x", 60_000)
 	for _, addr := range []string{p.http, p.addr.JSON, p.addr.Debug, p.addr.Prometheus} {

@@ -462,9 +462,7 @@ func TestRatelimitXDS(t *testing.T) {
 }
 
 func TestRatelimitSurvivesKill(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a cluster of processes")
-	}
+	testkit.Long(t)
 	t.Parallel()
 	for _, mode := range []string{"shared", "owner"} {
 		t.Run(mode, func(t *testing.T) { testRatelimitKill(t, mode) })

@@ -61,6 +61,7 @@ func TestLinger(t *testing.T) {
 // Its goodbye takes time, since a peer does not answer: readyz says no for so long, what
 // would be a take too late is told so, and what was decided before is known to the others.
 func TestStoppingProcessAnswers(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel() // it waits most of the time
 	all := startCluster(t, "--limit", daily(), "--linger", "10ms")
 	p, stalled := all[0], all[2]

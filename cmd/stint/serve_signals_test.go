@@ -49,6 +49,7 @@ func TestRatelimitHangup(t *testing.T) {
 }
 
 func TestShutdownWithStalledClients(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	p := serveProcess(t, "one", "--limit", daily())
 	send := func(text string) net.Conn {

@@ -32,6 +32,7 @@ func awaitSaved(t *testing.T, all ...*process) {
 // A process that stands alone has a daily quota, half used. It is so still after a stop, and
 // after a kill that left no time to write.
 func TestStateFile(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel() // it waits most of the time
 	file := filepath.Join(t.TempDir(), "stint.state")
 	limits := []string{daily(), "hourly=100/h"}
@@ -71,9 +72,7 @@ func TestStateFile(t *testing.T) {
 // than what the others know; then all are, and come back. Whatever they had told each other,
 // or had on disk, is counted once everywhere.
 func TestStateFilesOfACluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a cluster of processes")
-	}
+	testkit.Long(t)
 	t.Parallel() // it waits most of the time
 	dir, limit := t.TempDir(), daily()
 	names := []string{"one", "two", "three"}

@@ -140,6 +140,7 @@ func TestStrictProcesses(t *testing.T) {
 // the limit is exceeded only by usage that was not yet replicated, and every node uses Redis
 // again within two seconds.
 func TestStrictRedisKilled(t *testing.T) {
+	testkit.Long(t)
 	r := redistest.Start(t)
 	all := startStrict(t, budget, [3]string{r.URL(), r.URL(), r.URL()}, "api=100/10000h mode=strict")
 	var s strictTally
@@ -249,6 +250,7 @@ func (r *relay) set(cut bool) {
 // One process alone is cut off from Redis, and hears from the others what they take there:
 // all admit the limit and at most what was under way. Back, it tells Redis what it took.
 func TestStrictProcessCutOff(t *testing.T) {
+	testkit.Long(t)
 	r := redistest.Start(t)
 	way := newRelay(t, r.Addr())
 	// The relay closes connections, so nothing needs a timeout. A short one would also make the connected

@@ -91,6 +91,7 @@ func deployThrottled(t *testing.T, percent int) {
 
 // The daemon is paused for longer than the default timeout, with calls to Redis in flight.
 func TestStrictIsExactWhileThrottled(t *testing.T) {
+	testkit.Long(t)
 	for _, limit := range []string{"1000000/day", "1000000 algorithm=concurrency"} {
 		t.Run(limit, func(t *testing.T) {
 			redis := redistest.Start(t)

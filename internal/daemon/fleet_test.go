@@ -12,6 +12,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/client"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -97,6 +98,7 @@ func (r *tier) balancedRound(when string, daemons ...int) (allowed int64) {
 
 // 300 clients share one limit through three daemons, while one of those crashes and restarts.
 func TestFleetBehindThreeDaemons(t *testing.T) {
+	testkit.Long(t)
 	const clients, burst = 300, 1600
 	// In shared mode, the other daemons can each allow a take while the last ones replicate.
 	for mode, overshoot := range map[stint.Mode]int64{stint.Shared: 2, stint.Owner: 0} {

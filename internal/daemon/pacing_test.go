@@ -13,6 +13,7 @@ import (
 	"github.com/stint-go/stint/client"
 	"github.com/stint-go/stint/httplimit"
 	"github.com/stint-go/stint/internal/callopt"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/strict"
@@ -29,6 +30,7 @@ func (d distantRedis) Eval(ctx context.Context, script string, keys, args []stri
 
 // A browser sends six requests at once, every two seconds, through three proxies.
 func TestParallelAuthDenialsConsumeNothing(t *testing.T) {
+	testkit.Long(t)
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		t.Run(mode, func(t *testing.T) {
 			var redis distantRedis

@@ -66,6 +66,7 @@ func TestTakesAreCountedBeforeDecoding(t *testing.T) {
 }
 
 func TestLargeBodiesShareABudget(t *testing.T) {
+	testkit.Long(t)
 	testkit.Bubble(t, func(t *testing.T) {
 		_, h := alone(t)
 		large := `{"limit":"api","key":"a"` + strings.Repeat(" ", maxBody-100)

@@ -3,9 +3,11 @@
 package testkit
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -13,15 +15,52 @@ import (
 // A recorder notes how a helper ends a test.
 type recorder struct {
 	testing.TB
-	outcome string
+	outcome, message string
 }
 
-func (r *recorder) Skipf(string, ...any)  { r.end("skip") }
-func (r *recorder) Fatalf(string, ...any) { r.end("fail") }
+func (r *recorder) Skipf(format string, args ...any)  { r.end("skip", fmt.Sprintf(format, args...)) }
+func (r *recorder) Fatalf(format string, args ...any) { r.end("fail", fmt.Sprintf(format, args...)) }
 
-func (r *recorder) end(outcome string) {
-	r.outcome = outcome
+func (r *recorder) end(outcome, message string) {
+	r.outcome, r.message = outcome, message
 	runtime.Goexit()
+}
+
+func record(t *testing.T, helper func(testing.TB)) *recorder {
+	r := &recorder{TB: t, outcome: "run"}
+	var wg sync.WaitGroup
+	wg.Go(func() { helper(r) })
+	wg.Wait()
+	return r
+}
+
+func TestLong(t *testing.T) {
+	for suite, want := range map[string]string{"quick": "skip", "core": "run", "": "run"} {
+		t.Setenv("STINT_TEST_SUITE", suite)
+		if testing.Short() {
+			want = "skip"
+		}
+		if got := record(t, Long).outcome; got != want {
+			t.Errorf("suite %q: got %s, want %s", suite, got, want)
+		}
+	}
+}
+
+func TestSkipNamesOnePackage(t *testing.T) {
+	skipIfShort(t, "the search for programs")
+	for _, name := range []string{"PATH", "HOME", "XDG_CACHE_HOME"} {
+		t.Setenv(name, t.TempDir())
+	}
+	t.Setenv("STINT_TEST_SUITE", "")
+	for want, helper := range map[string]func(testing.TB){
+		"apt-get install redis-server":   func(t testing.TB) { RequireProgram(t, "redis-server") },
+		"apt-get install prometheus":     func(t testing.TB) { RequireProgram(t, "promtool") },
+		".ci/conda kubernetes-helm:helm": func(t testing.TB) { CondaProgram(t, "kubernetes-helm:helm") },
+	} {
+		if got := record(t, helper).message; !strings.HasSuffix(got, want) {
+			t.Errorf("got %q, want it to end with %q", got, want)
+		}
+	}
 }
 
 func TestProgramRequirements(t *testing.T) {
@@ -39,6 +78,8 @@ func TestProgramRequirements(t *testing.T) {
 		{program: "nginx", ci: "true", want: "fail"},
 		{program: "nginx", suite: "core", installed: true, want: "skip"},
 		{program: "nginx", suite: "core", ci: "true", want: "skip"},
+		{program: "promtool", suite: "quick", installed: true, want: "skip"},
+		{program: "redis-server", suite: "quick", installed: true, want: "run"},
 		{program: "redis-server", suite: "core", installed: true, want: "run"},
 		{program: "redis-server", suite: "core", want: "skip"},
 		{program: "redis-server", suite: "core", ci: "true", want: "fail"},
@@ -61,10 +102,7 @@ func TestProgramRequirements(t *testing.T) {
 			tt.want = "skip"
 		}
 		for name, require := range helpers {
-			r := &recorder{TB: t, outcome: "run"}
-			var wg sync.WaitGroup
-			wg.Go(func() { require(r, tt.program) })
-			wg.Wait()
+			r := record(t, func(t testing.TB) { require(t, tt.program) })
 			if r.outcome != tt.want {
 				t.Errorf("%s: got %s for %+v", name, r.outcome, tt)
 			}

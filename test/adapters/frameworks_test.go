@@ -69,6 +69,7 @@ func TestKeysWithoutAdapter(t *testing.T) {
 }
 
 func TestErrorWithoutStatusCountsEstimate(t *testing.T) {
+	testkit.Long(t)
 	for name, build := range map[string]func(r *rig) http.Handler{
 		"gin": func(r *rig) http.Handler {
 			router := gin.New()

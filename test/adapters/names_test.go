@@ -371,6 +371,7 @@ func checkNames(t *testing.T, nodes []*stint.Node, l stint.Limit, c namedCase, r
 }
 
 func TestOperatorsNameCallers(t *testing.T) {
+	testkit.Long(t)
 	limit := func(i int, mode stint.Mode) stint.Limit {
 		return stint.PerDay(3).WithName(fmt.Sprint("api", i)).WithMode(mode)
 	}

@@ -26,6 +26,7 @@ import (
 //
 // The subtest "a+b" has both features on one rule, and "a,b" has a rule for each.
 func TestPairs(t *testing.T) {
+	testkit.Long(t)
 	// fasthttp's first response starts a goroutine that never ends, which must not be in a bubble.
 	new(fasthttp.ResponseHeader).Header()
 	shapes := []pairShape{{stint.TokenBucket, 1}, {stint.TokenBucket, 3}, {stint.SlidingLog, 1}, {stint.SlidingLog, 3}}

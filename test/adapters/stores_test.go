@@ -37,6 +37,7 @@ func echo4WithStore(store middleware4.RateLimiterStore) http.Handler {
 // Three nodes give the responses of one Echo server with its own store. They have no routes, so an
 // allowed request gets a 404.
 func TestEchoStores(t *testing.T) {
+	testkit.Long(t)
 	respond := func(h http.Handler) string {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest("GET", "/", nil))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/takertest"
 )
@@ -292,9 +293,7 @@ func TestTakers(t *testing.T) {
 	t.Run("local", func(t *testing.T) { takertest.Run(t, inMemory(stint.Local, 1)) })
 	for _, mode := range []stint.Mode{stint.Shared, stint.Owner} {
 		t.Run("three "+mode.String(), func(t *testing.T) {
-			if testing.Short() {
-				t.Skip("starts a cluster for every case")
-			}
+			testkit.Long(t)
 			takertest.Run(t, inMemory(mode, 3))
 		})
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/engine/replica"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -24,6 +25,7 @@ func backlogCluster(r *nodetest.Rig, l stint.Limit) (nodes []*stint.Node) {
 }
 
 func TestBacklogDoesNotDenyKeyUnderItsLimit(t *testing.T) {
+	testkit.Long(t)
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		name, limit      string
@@ -65,6 +67,7 @@ func TestBacklogDoesNotDenyKeyUnderItsLimit(t *testing.T) {
 }
 
 func TestBacklogsAddUp(t *testing.T) {
+	testkit.Long(t)
 	type take struct {
 		node  int
 		n     int64

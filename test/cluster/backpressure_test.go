@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -98,9 +99,7 @@ func (c *slowConn) Read(b []byte) (int, error) {
 // A peer that reads slowly and then stops reading does not delay other peers. Its backlog is
 // one entry per key plus those in flight, and its counts are exact once it resumes.
 func TestPeerThatDoesNotRead(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs for seconds in real time")
-	}
+	testkit.Long(t)
 	const keys = 3000
 	transport := &slowTransport{}
 	open := func(cfg stint.Config) *stint.Node {

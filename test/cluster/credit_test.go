@@ -87,6 +87,7 @@ func TestResetOfEvictedKeyLeavesNoCredit(t *testing.T) {
 
 // No node has all updates, and one side has only taken and returned.
 func TestReturnedTakesKeepOtherSidesUsage(t *testing.T) {
+	testkit.Long(t)
 	for _, algorithm := range []string{"token-bucket", "fixed-window", "sliding-log"} {
 		withQuota(t, "1000/720h algorithm="+algorithm, func(c *trio) {
 			c.useFile(2)

@@ -67,6 +67,7 @@ func (r *refundRig) cross(least, most int64, f func(key string, nodes [3]int)) {
 
 // The reset stands. The return refunds nothing more, or up to 300 events of the take.
 func TestReturnResetAndTakeCrossInLargeTable(t *testing.T) {
+	testkit.Long(t)
 	withLargeTable(t, func(r *refundRig) {
 		r.cross(100, 400, func(key string, nodes [3]int) {
 			r.returnEvents(nodes[0], 300, key)
@@ -78,6 +79,7 @@ func TestReturnResetAndTakeCrossInLargeTable(t *testing.T) {
 
 // The return applies before or after the usage is capped at the lower burst.
 func TestOverrideAndReturnCrossInLargeTable(t *testing.T) {
+	testkit.Long(t)
 	withLargeTable(t, func(r *refundRig) {
 		lower := stint.Limit{Events: 400, Per: r.limit.Per}
 		r.cross(100, 300, func(key string, nodes [3]int) {

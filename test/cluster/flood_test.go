@@ -7,11 +7,13 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/engine/replica"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 // One node takes and its peer applies the deltas. Both must keep every customer's usage.
 func TestFloodKeepsOtherLimitsUsage(t *testing.T) {
+	testkit.Long(t)
 	const maxKeys = 2000
 	for _, flood := range []string{"1/h", "100/day", "5/month calendar=month"} {
 		for name, c := range map[string]struct{ before, after int }{

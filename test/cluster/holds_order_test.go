@@ -5,12 +5,14 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 // A bucket refills its oldest usage first, and a release refunds only what has not been refilled. A hold's
 // refund therefore depends on the usage ahead of it, which the refunds of other holds change.
 func TestRefundDependsOnTheOrderOfHolds(t *testing.T) {
+	testkit.Long(t)
 	l := stint.Limit{Name: "tokens", Events: 100, Per: 200 * time.Second}
 	// Each case ends with a take of 30 ahead of an open hold of 30. A refill of 40 leaves 20 of that hold.
 	for name, begin := range map[string]func(r *nodetest.Rig, n *stint.Node) (open stint.HoldID){

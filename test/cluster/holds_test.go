@@ -253,9 +253,7 @@ func TestRetiredHoldsThroughFailures(t *testing.T) {
 }
 
 func TestHoldsDoNotCrowdOutBans(t *testing.T) {
-	if testing.Short() {
-		t.Skip("makes 200,000 holds")
-	}
+	testkit.Long(t)
 	for _, mode := range []stint.Mode{stint.Shared, stint.Local} {
 		nodetest.Run(t, func(r *nodetest.Rig) {
 			n, l := r.Standalone(), nodetest.HighLimit.WithMode(mode)

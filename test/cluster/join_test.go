@@ -9,6 +9,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -191,6 +192,7 @@ func TestJoinTimeout(t *testing.T) {
 // TestJoinOfMany checks and times a large state transfer. STINT_JOIN sets the number of
 // keys.
 func TestJoinOfMany(t *testing.T) {
+	testkit.Long(t)
 	keys := 20_000
 	if s := os.Getenv("STINT_JOIN"); s != "" {
 		fmt.Sscan(s, &keys)

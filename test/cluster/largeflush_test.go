@@ -6,12 +6,14 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 // Flushes of several log records each arrive exactly once: at a healthy peer, at one whose stream
 // breaks during a flush, at one that is partitioned, and at one that joins meanwhile.
 func TestLargeFlushArrivesOnce(t *testing.T) {
+	testkit.Long(t)
 	const keys, rounds = 12_000, 3 // 24,000 entries per flush
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		var nodes []*stint.Node

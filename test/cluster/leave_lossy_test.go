@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -15,6 +16,7 @@ import (
 // Random loss gives a handover's time a long tail: at 1%, about one Close in 500 takes over three seconds.
 // The bound is therefore on the mean, which one wait for the handover's 15-second timeout exceeds.
 func TestCloseOnLossyLinkIsPrompt(t *testing.T) {
+	testkit.Long(t)
 	for _, test := range []struct {
 		loss      float64
 		algorithm string

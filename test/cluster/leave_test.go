@@ -9,6 +9,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -77,6 +78,7 @@ func TestLeaveWhileJoining(t *testing.T) {
 // A joining node gets every count, including the donors' last takes, when donors leave
 // before or during state transfer.
 func TestDonorsLeave(t *testing.T) {
+	testkit.Long(t)
 	joining := 0
 	for after := range 12 {
 		t.Run(fmt.Sprint(after), func(t *testing.T) {

@@ -43,6 +43,7 @@ func openWithin(r *nodetest.Rig, limit int64, cfg stint.Config) (*stint.Node, st
 
 // A node with little memory follows one that had more keys and overrides than its own defaults allow.
 func TestSuccessorWithLessMemory(t *testing.T) {
+	testkit.Long(t)
 	const customers = 100
 	// Every size exceeds what the lowered capacities would accept from a peer.
 	const overrides, bans = 2*tinyCapacity + 500, tinyCapacity/4 + 1

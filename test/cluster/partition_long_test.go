@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -34,9 +35,7 @@ func longLimits(t *testing.T) (limits []stint.Limit) {
 // After a partition that outlasts PartitionMemory and memberlist's record of dead nodes, the
 // sides reconnect and agree exactly on all usage that has not expired.
 func TestLongPartitionKeepsUsage(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates a five-minute partition")
-	}
+	testkit.Long(t)
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		var nodes []*stint.Node
 		for i := range 4 {

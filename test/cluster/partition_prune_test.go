@@ -9,6 +9,7 @@ import (
 
 // The partition lasts for many times PartitionMemory, so the logs that are kept for it are pruned.
 func TestPrunedLogStillUpdatesReturningPeer(t *testing.T) {
+	testkit.Long(t)
 	for _, algorithm := range testkit.Sample(t, 1, 2, []string{"token-bucket", "fixed-window", "sliding-log"}) {
 		t.Run(algorithm, func(t *testing.T) {
 			withQuota(t, "1000/720h algorithm="+algorithm, func(c *trio) {

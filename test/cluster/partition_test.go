@@ -14,6 +14,7 @@ import (
 
 // Lost, duplicated, reordered or late updates do not change the totals.
 func TestAmountsAgreeWhateverTheNetworkDoes(t *testing.T) {
+	testkit.Long(t)
 	const burst = 10_000
 	limit := nodetest.NoRefill(burst)
 	check := func(r *nodetest.Rig, taken map[string]int64, skipping *stint.Node) {

@@ -111,6 +111,7 @@ func (c *trio) checkBannedKeys(want ...string) {
 }
 
 func TestLaterBanWins(t *testing.T) {
+	testkit.Long(t)
 	for name, before := range map[string]func(c *trio, start func(...int)){
 		"short partition": func(*trio, func(...int)) {},
 		"long partition":  func(*trio, func(...int)) { time.Sleep(time.Minute) },
@@ -160,6 +161,7 @@ func TestLaterBanWins(t *testing.T) {
 }
 
 func TestSettledCostSurvivesLongPartition(t *testing.T) {
+	testkit.Long(t)
 	for _, algorithm := range testkit.Sample(t, 1, 2, []string{"token-bucket", "fixed-window", "sliding-window", "sliding-log"}) {
 		withShortMemory(t, "1000/720h algorithm="+algorithm, func(c *trio, start func(...int)) {
 			start(0, 1, 2)
@@ -231,6 +233,7 @@ func TestConflictingSettlesAgree(t *testing.T) {
 }
 
 func TestReleaseOutlastsRenewalsInLongPartition(t *testing.T) {
+	testkit.Long(t)
 	for _, others := range []int{0, 300} {
 		withShortMemory(t, stint.Concurrent(1).String(), func(c *trio, start func(...int)) {
 			start(0, 1, 2)

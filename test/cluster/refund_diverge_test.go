@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -83,6 +84,7 @@ func eachDivergence(t *testing.T, modes []string, f func(r *refundRig, diverge f
 
 // A key that only one side touched is exact. One that both used may lose usage, which is reported.
 func TestRefundSurvivesDivergence(t *testing.T) {
+	testkit.Long(t)
 	const onLeft, onRight, usedOnRight refundGroup = "left", "right", "refunded left, used right"
 	eachDivergence(t, sharedAndOwner, func(r *refundRig, diverge func(before, left, right func(int))) {
 		diverge(func(node int) {
@@ -112,6 +114,7 @@ func TestRefundSurvivesDivergence(t *testing.T) {
 
 // One take of another key is all that sets the sides apart.
 func TestRefundSurvivesUnrelatedTake(t *testing.T) {
+	testkit.Long(t)
 	const refunded refundGroup = "refunded"
 	eachDivergence(t, sharedOnly, func(r *refundRig, diverge func(before, left, right func(int))) {
 		diverge(func(node int) {
@@ -168,6 +171,7 @@ func TestResetOfHoldSurvivesDivergence(t *testing.T) {
 
 // The other side's refund was made before its copy had the usage that the reset refunds.
 func TestResetSurvivesSmallRefundOnOtherSide(t *testing.T) {
+	testkit.Long(t)
 	eachDivergence(t, sharedOnly, func(r *refundRig, diverge func(before, left, right func(int))) {
 		side := func(reset, returned string) func(int) {
 			return func(node int) {

@@ -5,12 +5,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 // Each node caps a bucket's debt when late usage reaches it. A's links heal first, so its wait ends
 // first, and repair must not replace that with the wait of a node that healed later.
 func TestStaggeredHealKeepsRetryAfter(t *testing.T) {
+	testkit.Long(t)
 	const transit = 50 * time.Millisecond // a copy dates its events later by the network delay
 	for _, pause := range []time.Duration{time.Second, 3 * time.Second, 15 * time.Second} {
 		t.Run(pause.String(), func(t *testing.T) {

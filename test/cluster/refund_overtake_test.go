@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -42,6 +43,7 @@ func eachBacklogOrder(t *testing.T, f func(r *refundRig, first, second int)) {
 
 // The longer pauses let repair run while C has only one backlog.
 func TestRefundSurvivesBacklogsInAnyOrder(t *testing.T) {
+	testkit.Long(t)
 	for _, pause := range []time.Duration{0, 3 * time.Second, 15 * time.Second} {
 		t.Run(pause.String(), func(t *testing.T) {
 			eachBacklogOrder(t, func(r *refundRig, first, second int) {

@@ -187,6 +187,7 @@ func TestLastCompleteCopyLeavesAfterHealing(t *testing.T) {
 }
 
 func TestStaleStateFileKeepsReset(t *testing.T) {
+	testkit.Long(t)
 	withQuota(t, "1000/720h", func(c *trio) {
 		c.useFile(2)
 		c.start(0, 1, 2)
@@ -376,6 +377,7 @@ func TestCorruptionIsRepaired(t *testing.T) {
 }
 
 func TestExpectedDifferencesAreNotRepaired(t *testing.T) {
+	testkit.Long(t)
 	for name, differ := range map[string]func(c *trio){
 		"another rate":   func(c *trio) { c.must(c.nodes[2].SetLimit(quota(c.Rig, "1000/h"))) },
 		"a local limit":  func(c *trio) { c.must(c.nodes[2].SetLimit(c.limit.WithMode(stint.Local))) },

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -68,6 +69,7 @@ func TestStateFileHasLimitsOfPeers(t *testing.T) {
 // Holds and bans from a stale state file catch up, through either a peer's snapshot or its
 // log.
 func TestHoldsOverARestartWithAFile(t *testing.T) {
+	testkit.Long(t)
 	for _, served := range []bool{false, true} {
 		withStateFiles(t, func(r *restartRig) {
 			nodes := r.start()

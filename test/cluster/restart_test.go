@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -271,6 +272,7 @@ func allRestart(r *restartRig, seedless bool) {
 
 // A graceful rolling restart with state files loses nothing under load.
 func TestRollingRestartWithFiles(t *testing.T) {
+	testkit.Long(t)
 	withStateFiles(t, func(r *restartRig) {
 		nodes := r.start()
 		want := int64(0)

@@ -10,6 +10,7 @@ import (
 )
 
 func TestOverloadStarvesNoNode(t *testing.T) {
+	testkit.Long(t)
 	random := testkit.Rand(t)
 	for name, nodeOf := range map[string]func(i int) int{
 		"in turn":   func(i int) int { return i % 5 },

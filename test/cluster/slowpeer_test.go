@@ -6,12 +6,14 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 // A peer that stalls, disconnects or flaps does not delay other peers. Its backlog is one
 // entry per key plus those in flight.
 func TestBadPeersDelayNobody(t *testing.T) {
+	testkit.Long(t)
 	const keys = 200
 	for name, fault := range map[string]func(r *nodetest.Rig, step int){
 		"stalls": func(r *nodetest.Rig, step int) { // indirect probes through n3 keep it alive

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -54,6 +55,7 @@ func openSaving(r *nodetest.Rig, size int) (nodes []*stint.Node, files []string)
 
 // Peeks, heartbeats, repair and usage that expires are not changes.
 func TestIdleNodeKeepsItsStateFile(t *testing.T) {
+	testkit.Long(t)
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			nodetest.Run(t, func(r *nodetest.Rig) {
@@ -111,6 +113,7 @@ func restoreCopy(r *nodetest.Rig, file string) *stint.Node {
 }
 
 func TestEveryChangeIsSavedAfterIdleness(t *testing.T) {
+	testkit.Long(t)
 	for name, c := range map[string]struct {
 		size int
 		mode stint.Mode

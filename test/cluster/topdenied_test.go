@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -87,6 +88,7 @@ func TestTopDeniedKeepsNoKey(t *testing.T) {
 // Among a million concurrently denied keys, TopDenied finds the top ten within the reported
 // error.
 func TestTopDeniedOfAMillionKeys(t *testing.T) {
+	testkit.Long(t)
 	n, err := stint.Open(stint.Config{MaxKeys: nodetest.MaxKeys})
 	if err != nil {
 		t.Fatal(err)

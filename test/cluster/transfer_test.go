@@ -6,6 +6,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/engine/replica"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -178,6 +179,7 @@ var transferCases = map[string]func(w *twins){
 }
 
 func TestMovedStateGivesSameAnswers(t *testing.T) {
+	testkit.Long(t)
 	for path, setUp := range transferPaths {
 		for name, run := range transferCases {
 			t.Run(path+"/"+name, func(t *testing.T) {

@@ -103,6 +103,7 @@ func TestReleasedRedisMarker(t *testing.T) {
 
 // A lease stamps its key's record, in the field that otherwise holds a ban.
 func TestReleasedRedisStamps(t *testing.T) {
+	testkit.Long(t)
 	withRedisFixture(t, claimRelease, "redis-stamps.json", func(t *testing.T, server *redistest.Server) []redisRecord {
 		node := openStrict(t, server, stint.Config{})
 		for _, algorithm := range leasingAlgorithms {

@@ -22,6 +22,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // deploy is the directory of the deployment files.
@@ -55,9 +57,7 @@ func read(t *testing.T, file string) string {
 // TestCommand: what goes into an image of nothing else runs there, and takes the flags that
 // it is given.
 func TestCommand(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds a static binary")
-	}
+	testkit.Long(t)
 	dir := build(t)
 	t.Run("static", func(t *testing.T) { static(t, dir) })
 	t.Run("flags", func(t *testing.T) { takesFlags(t, filepath.Join(dir, "stint")) })

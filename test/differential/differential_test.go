@@ -48,6 +48,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestSeeds(t *testing.T) {
+	testkit.Long(t)
 	for _, m := range modes {
 		t.Run(m.mode.String(), func(t *testing.T) {
 			sum := newEnvironment(t, m.mode).runSample(t, generate, m.samples)
@@ -70,6 +71,7 @@ func TestSoak(t *testing.T) {
 }
 
 func TestFailsWithoutRepair(t *testing.T) {
+	testkit.Long(t)
 	for _, m := range modes {
 		t.Run(m.mode.String(), func(t *testing.T) {
 			with := newEnvironment(t, m.mode)

@@ -15,6 +15,7 @@ import (
 // TestScripts runs the files in testdata, which have mixes of operations and faults that are too
 // rare for TestSeeds.
 func TestScripts(t *testing.T) {
+	testkit.Long(t)
 	paths, err := filepath.Glob(*scriptFiles)
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("no scripts match %s: %v", *scriptFiles, err)
@@ -75,6 +76,7 @@ func mustParse(t *testing.T, name, text string) scriptFile {
 // TestBoundCatchesWrongCounts changes a count on all nodes after operations have crossed. The nodes
 // still agree, so only the bound can notice.
 func TestBoundCatchesWrongCounts(t *testing.T) {
+	testkit.Long(t)
 	const (
 		takes      = "A: take api/k 30\nB: take api/k 20"
 		refunds    = "A: return api/k 30\nB: return api/k 20"

@@ -133,6 +133,7 @@ func (d load) start(r *nodetest.Rig, l stint.Limit, nodes ...*stint.Node) (stop 
 }
 
 func TestEqualLoadGetsEqualShares(t *testing.T) {
+	testkit.Long(t)
 	const ms, length = time.Millisecond, 6 * time.Second
 	tests := []struct {
 		limit string
@@ -240,6 +241,7 @@ func TestLargeWaiterIsNotOvertaken(t *testing.T) {
 
 // One slot stays occupied, so a waiter for all of them can only hold up the others.
 func TestWaiterThatLeftHoldsUpNobody(t *testing.T) {
+	testkit.Long(t)
 	const ms = time.Millisecond
 	acrossNodes(t, "4 algorithm=concurrency", func(r *nodetest.Rig, nodes []*stint.Node, l stint.Limit) {
 		if h, err := nodes[0].Hold(r.Context(), "k", l, 1, time.Hour); err != nil || !h.OK {

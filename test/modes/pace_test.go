@@ -13,6 +13,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
@@ -49,6 +50,7 @@ func inWorkingModes(t *testing.T, rate string, test func(r *nodetest.Rig, nodes 
 
 // Clients arrive five times as fast as a leaky bucket serves them, and many leave while they are delayed.
 func TestDisconnectedClientsKeepThePace(t *testing.T) {
+	testkit.Long(t)
 	const perSecond = 5
 	inWorkingModes(t, "300/min algorithm=leaky-bucket", func(r *nodetest.Rig, nodes []*stint.Node, l stint.Limit) {
 		var mu sync.Mutex
@@ -94,6 +96,7 @@ func TestDisconnectedClientsKeepThePace(t *testing.T) {
 }
 
 func TestLeakyBucketWaitersNoticeChanges(t *testing.T) {
+	testkit.Long(t)
 	faster := stint.PerSecond(10).WithAlgorithm(stint.LeakyBucket)
 	for name, change := range map[string]func(context.Context, *stint.Node, stint.Limit) error{
 		"reset": func(ctx context.Context, n *stint.Node, l stint.Limit) error {

@@ -18,6 +18,7 @@ import (
 // Evenly spaced requests go to three nodes in turn. Under the limit all are allowed, and above it
 // the limit is.
 func TestSmallLimitsAreSustained(t *testing.T) {
+	testkit.Long(t)
 	periods := testkit.Size(3, 8, 100)
 	for _, mode := range []struct {
 		name, options string

@@ -10,12 +10,14 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/strict"
 )
 
 func TestEveryNodeReportsUsage(t *testing.T) {
+	testkit.Long(t)
 	apart := func(e *environment) []*stint.Node { return append(aloneWithStore(e), aloneWithStore(e)...) }
 	gossiping := func(e *environment) []*stint.Node {
 		nodes := withStore(e)

@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 // A provider limits requests and tokens. Small calls on every node keep the tokens exhausted.
 func TestLargeWaitAllIsServedAmongSmallOnes(t *testing.T) {
+	testkit.Long(t)
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		t.Run(mode, func(t *testing.T) {
 			onThreeNodes(t, mode, 0, func(r *nodetest.Rig, nodes []*stint.Node, _ *countingClient) {
@@ -34,6 +36,7 @@ func TestLargeWaitAllIsServedAmongSmallOnes(t *testing.T) {
 
 // Callers of Wait on another node keep both keys exhausted, and out of phase.
 func TestWaitAllIsServedBesideWaitOnAnotherNode(t *testing.T) {
+	testkit.Long(t)
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		t.Run(mode, func(t *testing.T) {
 			onThreeNodes(t, mode, 0, func(r *nodetest.Rig, nodes []*stint.Node, _ *countingClient) {
@@ -58,6 +61,7 @@ func TestWaitAllIsServedBesideWaitOnAnotherNode(t *testing.T) {
 
 // All tenants wait for the common quota until midnight. After that, only their own limits hold them up.
 func TestTenantsGetTheirRatesFromARenewedQuota(t *testing.T) {
+	testkit.Long(t)
 	const tenants, workers, want = 10, 6, 10 * (1 + 2*20)
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		t.Run(mode, func(t *testing.T) {
@@ -78,10 +82,12 @@ func TestTenantsGetTheirRatesFromARenewedQuota(t *testing.T) {
 }
 
 func TestImpatientCallersGetTheRateOfTwoLeakyBuckets(t *testing.T) {
+	testkit.Long(t)
 	checkImpatientCallers(t, "4/s algorithm=leaky-bucket", "5/s algorithm=leaky-bucket")
 }
 
 func TestImpatientCallersGetTheRateOfABucketOfOne(t *testing.T) {
+	testkit.Long(t)
 	t.Run("Wait", func(t *testing.T) { checkImpatientCallers(t, "4/s burst=1") })
 	t.Run("WaitAll", func(t *testing.T) { checkImpatientCallers(t, "4/s burst=1", "1000/day") })
 }

@@ -30,6 +30,7 @@ func longestWaits(r *nodetest.Rig, workers int, length time.Duration, wait func(
 // Two models share an account's requests, and each has its own tokens. The large model's twelve workers
 // need 48 s for a call each.
 func TestTwoKindsOfCallsShareAKey(t *testing.T) {
+	testkit.Long(t)
 	const round = 48 * time.Second
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		for _, second := range []string{"WaitAll", "Wait"} {
@@ -57,6 +58,7 @@ func TestTwoKindsOfCallsShareAKey(t *testing.T) {
 // Callers of each key alone keep a leaky bucket and a token bucket exhausted on ten nodes. Whether a call for both
 // can starve depends on when the callers arrive, so each pair of keys has its own arrival times.
 func TestWaitAllIsServedBesideALeakyBucket(t *testing.T) {
+	testkit.Long(t)
 	const length, most = 36 * time.Second, 20 * time.Second
 	const leaky, other, both = "a", "b", "ab"
 	callers := []struct {
@@ -105,6 +107,7 @@ func TestWaitAllIsServedBesideALeakyBucket(t *testing.T) {
 
 // A window or log gives each node the same number of events, and not of calls.
 func TestNodesWithSmallAndLargeCallsGetEqualShares(t *testing.T) {
+	testkit.Long(t)
 	sizes := []int64{1, 9} // by node
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		for _, algorithm := range []string{"fixed-window", "sliding-window", "sliding-log"} {
@@ -155,6 +158,7 @@ func TestFanOutGetsTheLastEvents(t *testing.T) {
 
 // A sync and a user have a lane each, and need seven of a partner's ten places a second.
 func TestWaitAllWastesNoPlaceInALeakyBucket(t *testing.T) {
+	testkit.Long(t)
 	const length, workers = 30 * time.Second, 90
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		t.Run(mode, func(t *testing.T) {
@@ -220,6 +224,7 @@ func canaryLayouts() []string {
 }
 
 func TestWaitersTakeTurnsWithACanary(t *testing.T) {
+	testkit.Long(t)
 	for _, layout := range canaryLayouts() {
 		for _, tc := range []struct {
 			stable, canary string
@@ -283,6 +288,7 @@ func TestLowerCanaryDoesNotHoldUpAQuota(t *testing.T) {
 
 // All replicas are in line when the quota renews. Once the canary has used up its lower one, pausing cannot help it.
 func TestExhaustedCanaryDoesNotStopTheLine(t *testing.T) {
+	testkit.Long(t)
 	for _, layout := range canaryLayouts() {
 		for _, algorithm := range []string{"fixed-window", "sliding-log"} {
 			t.Run(layout+"/"+algorithm, func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 // Callers arrive five times as fast as the limit serves them, and most cancel. The others must get the
 // limit's rate, and no more in any second.
 func TestCanceledWaitersKeepThePace(t *testing.T) {
+	testkit.Long(t)
 	const length, perSecond = 12 * time.Second, 5
 	for row, v := range variants {
 		if v.has(allowsAll | deniesAll) {

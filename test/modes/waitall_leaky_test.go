@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -36,6 +37,7 @@ func TestWaitAllIsServedBesideAllow(t *testing.T) {
 
 // The bucket's places are too close for the nodes to hand over each turn.
 func TestWaitAllSharesAFastLeakyBucket(t *testing.T) {
+	testkit.Long(t)
 	for _, mode := range []string{"shared", "owner"} {
 		for _, others := range []int{1, 2} { // the limits that the other two nodes wait for
 			t.Run(fmt.Sprint(mode, "/", others), func(t *testing.T) {

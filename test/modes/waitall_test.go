@@ -14,6 +14,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/strict"
@@ -110,6 +111,7 @@ func mostWithin(times []time.Time, span time.Duration) (most int) {
 
 // The day's quota runs out before midnight, and then all workers wait for it.
 func TestWaitAllAcrossMidnight(t *testing.T) {
+	testkit.Long(t)
 	const transit = 10 * time.Millisecond // from a take to the worker
 	for _, modes := range [][2]string{{"shared", "shared"}, {"owner", "owner"}, {"strict", "strict"}, {"owner", "strict"}} {
 		t.Run(modes[0]+" and "+modes[1], func(t *testing.T) {
@@ -149,6 +151,7 @@ func TestWaitAllAcrossMidnight(t *testing.T) {
 }
 
 func TestWaitAllKeepsThePace(t *testing.T) {
+	testkit.Long(t)
 	const length = 10 * time.Second
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		for _, tc := range []struct {
@@ -207,6 +210,7 @@ func TestWaitAllForThreeLimits(t *testing.T) {
 
 // Each tenant has a worker on every node, and all tenants share a second limit.
 func TestWaitAllForTenantAndCommonLimits(t *testing.T) {
+	testkit.Long(t)
 	const length = 10 * time.Second
 	for _, modes := range [][2]string{{"shared", "shared"}, {"owner", "owner"}, {"owner", "shared"}, {"strict", "strict"}} {
 		for _, tc := range []struct {
@@ -242,6 +246,7 @@ func TestWaitAllForTenantAndCommonLimits(t *testing.T) {
 
 // The common limit has room, but the two tenants' events come due close together.
 func TestWaitAllSharesATenantAmongNodes(t *testing.T) {
+	testkit.Long(t)
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		for _, rates := range [][2]string{{"1/s", "5/s burst=1"}, {"1/s algorithm=sliding-log", "3/s algorithm=sliding-log"}} {
 			t.Run(fmt.Sprint(mode, rates), func(t *testing.T) {
@@ -320,6 +325,7 @@ func TestCanceledWaiterLosesNoPlace(t *testing.T) {
 
 // Both limits have the same period, and a caller must not wait for the user's at the front of the common queue.
 func TestWaitAllLeavesABusyKeyToOthers(t *testing.T) {
+	testkit.Long(t)
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		for _, names := range [][2]string{{"a", "b"}, {"b", "a"}} {
 			t.Run(fmt.Sprint(mode, names), func(t *testing.T) {
@@ -354,6 +360,7 @@ func TestWaitAllAndWaitShareLimits(t *testing.T) {
 }
 
 func TestWaitAllSharesWithWaitOnOtherNodes(t *testing.T) {
+	testkit.Long(t)
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		for _, rate := range []string{"2/s burst=1", "2/s algorithm=sliding-log"} {
 			t.Run(mode+"/"+rate, func(t *testing.T) {
@@ -447,6 +454,7 @@ func TestWaitAllDoesNotHoldUpARenewedQuota(t *testing.T) {
 // The fast tenant could empty each window while the slow one waits for its next event. That wait is longest if the
 // slow tenant's workers, which the window wakes together, all take its one event before they hear of each other.
 func TestWaitAllSharesARenewedWindow(t *testing.T) {
+	testkit.Long(t)
 	for _, delay := range []time.Duration{time.Millisecond, 2 * time.Millisecond} {
 		onThreeNodes(t, "shared", 0, func(r *nodetest.Rig, nodes []*stint.Node, _ *countingClient) {
 			r.Net.SetFaults(memnet.Faults{Delay: delay})
@@ -464,6 +472,7 @@ func TestWaitAllSharesARenewedWindow(t *testing.T) {
 
 // Tenants' workers are sent back again and again, by the limits of their tenant and a common pace.
 func TestRestartedWaitAllDoesNotHoldUpAQuota(t *testing.T) {
+	testkit.Long(t)
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		t.Run(mode, func(t *testing.T) {
 			onThreeNodes(t, mode, 0, func(r *nodetest.Rig, nodes []*stint.Node, _ *countingClient) {

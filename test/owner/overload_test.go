@@ -15,6 +15,7 @@ import (
 
 // Requests arrive at random, at five times the limit. Node 0 owns the key.
 func TestSteadyOverload(t *testing.T) {
+	testkit.Long(t)
 	for name, targets := range map[string][]int{
 		"even":             {0, 1, 2, 3, 4},
 		"skewed to owner":  append(slices.Repeat([]int{0}, 16), 1, 2, 3, 4),

@@ -126,6 +126,7 @@ func (r *regions) checkSlowCallers(when string) (fallbacks int64) {
 }
 
 func TestRegionsAreExact(t *testing.T) {
+	testkit.Long(t)
 	inRegions(t, roundTrips, nil, func(r *regions) {
 		r.checkBursts("cold", r.nodes, 10)
 
@@ -180,6 +181,7 @@ var consumers = map[string]func(ctx context.Context, l *stint.Limiter, n *stint.
 }
 
 func TestRegionsOperations(t *testing.T) {
+	testkit.Long(t)
 	inRegions(t, roundTrips[2:], nil, func(r *regions) {
 		for name, consume := range consumers {
 			for _, n := range r.nodes[:3] {
@@ -262,6 +264,7 @@ func TestRegionsShareWaits(t *testing.T) {
 }
 
 func TestRegionsFailureDetection(t *testing.T) {
+	testkit.Long(t)
 	const suspected = "has failed, no acks received" // memberlist's message
 	// Without encryption, thousands of probes need no handshake.
 	inRegions(t, roundTrips, func(c *stint.Config) { c.ClusterKeys = nil }, func(r *regions) {

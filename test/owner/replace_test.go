@@ -13,6 +13,7 @@ import (
 )
 
 func TestRollingReplacement(t *testing.T) {
+	testkit.Long(t)
 	for _, order := range []string{"join first", "restart", "together"} {
 		t.Run(order, func(t *testing.T) {
 			nodetest.Run(t, func(r *nodetest.Rig) { replaceAll(r, order) })

@@ -69,6 +69,7 @@ func TestThrottledNodesAreExact(t *testing.T) {
 // Each user logs in once, and takes one event of another limit. Node 1 owns some of the keys and
 // forwards others.
 func TestStallChargesNothingExtra(t *testing.T) {
+	testkit.Long(t)
 	stalls := map[string]func(r *nodetest.Rig, d time.Duration){
 		"frozen": func(r *nodetest.Rig, d time.Duration) {
 			r.Net.Split(nodetest.IP(1))

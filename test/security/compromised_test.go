@@ -172,6 +172,7 @@ func (l *rogue) retryAfter(limit stint.Limit, key string) (longest time.Duration
 // memory and logging stay bounded, and the cluster works after it leaves. With STINT_SOAK it
 // sends more holds than a node keeps.
 func TestCompromisedMember(t *testing.T) {
+	testkit.Long(t)
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		l := newRogue(r)
 		r.Eventually(20*time.Second, "the compromised node has joined", func() bool { return l.honest[0].Stats().Nodes == 3 && l.honest[1].Stats().Nodes == 3 })

@@ -22,9 +22,7 @@ import (
 // With -v the test prints its attempts. With STINT_SOAK it mutates every byte of the
 // handshake and the first records.
 func TestReplayedCapture(t *testing.T) {
-	if testing.Short() {
-		t.Skip("replays thousands of streams and packets")
-	}
+	testkit.Long(t)
 	for _, mode := range []string{"encrypted", "plaintext"} {
 		t.Run(mode, func(t *testing.T) {
 			nodetest.Run(t, func(r *nodetest.Rig) {

@@ -82,6 +82,7 @@ func (c *tamperConn) Write(b []byte) (int, error) {
 // Tampering with encrypted streams breaks connections but never overcounts, and counts are
 // exact once it stops.
 func TestTamperedStreams(t *testing.T) {
+	testkit.Long(t)
 	t.Run("members", func(t *testing.T) { testTamperedStreams(t, false) })
 	t.Run("joining nodes", func(t *testing.T) { testTamperedStreams(t, true) })
 }

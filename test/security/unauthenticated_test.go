@@ -31,9 +31,7 @@ type floodRig struct {
 // missing key. Memory and goroutines stay flat, each cause is logged once, and replication
 // continues. With STINT_SOAK the test runs for 30 s.
 func TestUnauthenticatedTraffic(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs for seconds in real time")
-	}
+	testkit.Long(t)
 	s := &floodRig{T: t, seed: testkit.Seed(t)}
 	for i := range 3 {
 		cfg := stint.Config{

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Under FailLocal, a settled hold counts as its settled amount.
@@ -128,6 +129,7 @@ func TestStrictLateReleaseLocally(t *testing.T) {
 
 // A hold rejected with ErrTooManyHolds consumes nothing from the local fallback.
 func TestStrictTooManyHolds(t *testing.T) {
+	testkit.Long(t)
 	withStore(t, 1, func(r *strictRig) {
 		n := r.nodes[0]
 		l := stint.PerHour(1_000_000).WithName("api").WithMode(stint.Strict).WithOnFailure(stint.FailLocal)

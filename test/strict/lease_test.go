@@ -97,6 +97,7 @@ func TestFleetWithNearIsExact(t *testing.T) {
 }
 
 func TestLeasesSpareTheStore(t *testing.T) {
+	testkit.Long(t)
 	const size, perSecond, seconds = 20, 10_000, 4
 	for _, tc := range []struct {
 		limit     string
@@ -124,6 +125,7 @@ func TestLeasesSpareTheStore(t *testing.T) {
 }
 
 func TestLeasesUnderOverload(t *testing.T) {
+	testkit.Long(t)
 	const size, perSecond, seconds = 20, 3000, 5
 	both := []bool{false, true}
 	for i, a := range nodetest.Algorithms {

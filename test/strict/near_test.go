@@ -82,9 +82,7 @@ func TestNearIsFlushed(t *testing.T) {
 // With demand at twice the limit on three nodes, store traffic and overshoot stay within the
 // documented bounds.
 func TestNearSparesTheStore(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates minutes of load")
-	}
+	testkit.Long(t)
 	nears := []float64{0.5, 0.8}
 	for i, a := range []stint.Algorithm{stint.FixedWindow, stint.SlidingLog} {
 		for _, near := range testkit.Size(nears[i:i+1], nears, nears) {

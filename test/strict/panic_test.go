@@ -11,6 +11,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/strict"
@@ -21,6 +22,7 @@ type faultyCaller struct{}
 // A wrapper around the store panics in one caller's nth call, and perhaps in its later ones too. The caller recovers,
 // as net/http does, and the key's next caller must be served.
 func TestPanicInStoreBlocksNoKey(t *testing.T) {
+	testkit.Long(t)
 	rate := func(name string) stint.Limit { return stint.PerSecond(1).WithName(name).WithMode(stint.Strict) }
 	operations := map[string]func(ctx context.Context, node *stint.Node, key string) error{
 		"Wait": func(ctx context.Context, node *stint.Node, key string) error {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // Every node flushes its fallback usage exactly once when the store recovers.
@@ -199,6 +200,7 @@ func TestStrictSeenIsForgotten(t *testing.T) {
 
 // Pending writes have a memory bound, and dropped writes are counted.
 func TestStrictPendingWritesAreBounded(t *testing.T) {
+	testkit.Long(t)
 	withMember(t, func(r *strictRig) {
 		n, l := r.nodes[0], stint.PerHour(1).WithName("api").WithMode(stint.Strict)
 		near := l.WithName("near").WithNear(0.9).WithBurst(100)

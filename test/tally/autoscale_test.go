@@ -10,9 +10,7 @@ import (
 // All new pods start at once, and all surplus pods stop at once. Half of the first pods remain, so
 // the totals are checked both on pods that saw every update and on pods that copied the state.
 func TestAutoscaling(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a large cluster under load")
-	}
+	testkit.Long(t)
 	base, peak := testkit.Size(4, 10, 10), testkit.Size(12, 60, 60)
 	run(t, func(s *service) {
 		s.interval = 40 * time.Millisecond

@@ -119,9 +119,7 @@ func (d deploy) test(t *testing.T) {
 }
 
 func TestDeploys(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs many clusters under load")
-	}
+	testkit.Long(t)
 	// The last old pod must accept a replacement that DNS lists at its first lookup.
 	sample := []deploy{
 		{2, 1, false, graceful, 8 * time.Second, dns},

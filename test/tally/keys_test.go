@@ -37,6 +37,7 @@ func (s *service) useKeyFile(cfg *stint.Config, name, text string) {
 
 // Each pod has its own copy of the file, and edits reach the copies at different times.
 func TestKeyRotationThenDeploy(t *testing.T) {
+	testkit.Long(t)
 	run(t, func(s *service) {
 		dir, text := s.TempDir(), oldKey+seedLine
 		s.configure = func(p *pod, cfg *stint.Config) { s.useKeyFile(cfg, filepath.Join(dir, p.ip), text) }

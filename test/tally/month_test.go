@@ -6,6 +6,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/engine/replica"
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // skewedHost is a host whose wall clock is ahead.
@@ -28,9 +29,7 @@ func (s *service) skewClocks(ahead ...time.Duration) {
 
 // By their own clocks, the new pods start in the next month. It must not begin with this one's usage.
 func TestFastClocksJoinAsMonthEnds(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs clusters under load")
-	}
+	testkit.Long(t)
 	const ahead = 3 * time.Second
 	for name, clocks := range map[string][]time.Duration{
 		"the median stays":           {0, 0, 0},

@@ -195,9 +195,7 @@ func keepState(s *service) func(*pod, *stint.Config) {
 }
 
 func TestScenarios(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs many clusters under load")
-	}
+	testkit.Long(t)
 	for _, name := range testkit.Sample(t, 3, len(scenarios), slices.Sorted(maps.Keys(scenarios))) {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(s *service) {

@@ -96,9 +96,7 @@ var redisScenarios = []redisScenario{
 }
 
 func TestStrict(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs clusters under load")
-	}
+	testkit.Long(t)
 	for _, l := range testkit.Sample(t, 2, len(layouts), layouts) {
 		t.Run(l.name, func(t *testing.T) {
 			for _, scenario := range testkit.Sample(t, 1, 5, redisScenarios) {

@@ -80,9 +80,7 @@ func (d deploy) testWarnings(t *testing.T, encrypted bool) {
 }
 
 func TestHealthyDeploysLogNoWarning(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs many clusters under load")
-	}
+	testkit.Long(t)
 	stale := discovery{name: "dns-stale", late: 5 * time.Second, linger: 30 * time.Second}
 	sample := []deploy{
 		{2, 1, false, graceful, 3 * time.Second, discovery{name: "static", static: true}},

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 const (
@@ -233,6 +235,7 @@ func TestJoinsLongDockerLines(t *testing.T) {
 }
 
 func TestConcatenatedLogs(t *testing.T) {
+	testkit.Long(t)
 	const lines = 400
 	padding := strings.Repeat("0", sortBytes/lines) + "\n"
 	var replica strings.Builder
@@ -266,6 +269,7 @@ func FuzzRun(f *testing.F) {
 }
 
 func TestDamagedLines(t *testing.T) {
+	testkit.Long(t)
 	p := parser{wanted: map[string]bool{"User-Agent": true}}
 	for _, c := range proxiedLines {
 		for _, wrap := range wrappings {

@@ -69,6 +69,7 @@ func live(t *testing.T, rulesText string) http.Handler {
 }
 
 func TestAgreesWithLiveMiddleware(t *testing.T) {
+	testkit.Long(t)
 	for _, rate := range []string{
 		"2/h burst=4", "3/h algorithm=fixed-window", "3/h algorithm=sliding-window", "3/h algorithm=sliding-log",
 		"30/day calendar=day zone=Asia/Kolkata",

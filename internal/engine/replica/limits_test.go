@@ -7,6 +7,7 @@ import (
 
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/validate"
 )
 
@@ -32,6 +33,7 @@ func TestLocalBansAreForgotten(t *testing.T) {
 
 // A donor's holds are taken over up to a bound.
 func TestHoldsOfADonorAreBounded(t *testing.T) {
+	testkit.Long(t)
 	c := &crowd{TB: t, now: second}
 	n := c.add(table.Config{})
 	chunk := gossip.Chunk{To: gossip.Chunks, Holds: make([]gossip.Held, maxHolds+1)}
@@ -86,6 +88,7 @@ func TestLongTextsAreNotRead(t *testing.T) {
 
 // Holds on limits that are not shared have their own capacity, which the holds of peers cannot use up.
 func TestLocalHoldsHaveTheirRoom(t *testing.T) {
+	testkit.Long(t)
 	c := &crowd{TB: t, now: second}
 	n := c.add(table.Config{})
 	chunk := gossip.Chunk{To: gossip.Chunks, Holds: make([]gossip.Held, maxLocal)}

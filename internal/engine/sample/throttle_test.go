@@ -1,6 +1,10 @@
 package sample
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
+)
 
 // feed offers each decisions per interval, and counts those that p selects. It returns the samples of
 // the last interval and the final exponent.
@@ -20,6 +24,7 @@ func feed(p *Throttle, from *int64, intervals, each int) (drawn int, exponent ui
 }
 
 func TestThrottle(t *testing.T) {
+	testkit.Long(t)
 	var p Throttle
 	var now int64
 	for _, tt := range []struct {

@@ -6,11 +6,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // TestExactTotals has many takers on few keys of one moment, with drains, sweeps,
 // charges and changes going on: exactly each burst is admitted, told once, and counted.
 func TestExactTotals(t *testing.T) {
+	testkit.Long(t)
 	for name, d := range kinds(500, hour) {
 		t.Run(name, func(t *testing.T) { exactTotals(t, d) })
 	}
@@ -128,6 +131,7 @@ func exactTotals(t *testing.T, d Def) {
 
 // TestFullTableUnderTakers: the bound holds, and what is counted is there.
 func TestFullTableUnderTakers(t *testing.T) {
+	testkit.Long(t)
 	tab := New(Config{MaxKeys: 1000, Record: true})
 	l := define(t, tab, "x", def(10, second, 10))
 	var wg sync.WaitGroup

@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/window"
 )
 
@@ -180,6 +181,7 @@ func TestIdleKeysLeave(t *testing.T) {
 // TestFlood: far more keys than the table holds leave memory flat and a
 // limited key limited; a key with some events used stays while others carry less.
 func TestFlood(t *testing.T) {
+	testkit.Long(t)
 	for name, d := range kinds(10, hour) {
 		for _, record := range []bool{false, true} {
 			if !record && d.Kind != Bucket {

@@ -105,6 +105,7 @@ func TestTakeAll(t *testing.T) {
 // TestTakeAllIsTakes compares with one take after the other, on tables so full that
 // keys are evicted and sent to the overflow entry.
 func TestTakeAllIsTakes(t *testing.T) {
+	testkit.Long(t)
 	for seed := range testkit.Seeds(t, 6) {
 		rnd := rand.New(rand.NewPCG(seed, 9))
 		cfg := Config{Record: true, MaxKeys: 30}

@@ -62,14 +62,14 @@ var possible = sync.OnceValue(func() error {
 	case os.Geteuid() != 0:
 		return fmt.Errorf("%w but for root", ErrImpossible)
 	}
-	for _, tool := range []string{"ip", "tc", "nft"} {
+	for tool, pkg := range map[string]string{"ip": "iproute2", "tc": "iproute2", "nft": "nftables"} {
 		_, err := exec.LookPath(tool)
 		switch {
 		case err == nil:
 		case os.Getenv("CI") != "":
 			return fmt.Errorf("no %s although this is CI: .ci/packages was to install it", tool)
 		default:
-			return fmt.Errorf("%w without %s: install iproute2 and nftables", ErrImpossible, tool)
+			return fmt.Errorf("%w without %s: install %s", ErrImpossible, tool, pkg)
 		}
 	}
 	// In a container, root may not have the right to, nor the kernel the modules.

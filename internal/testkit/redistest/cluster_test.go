@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/stint-go/stint/internal/testkit"
 )
 
 // TestCluster checks live slot migration and failover.
 func TestCluster(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	c := StartCluster(t, true)
 	if got, err := Do(c.Primaries[0].Addr(), "SET", "{x}1", "one"); err != nil || !strings.HasPrefix(got, "-MOVED") {
@@ -39,6 +42,7 @@ func TestCluster(t *testing.T) {
 
 // TestSentinel checks that the replica is promoted when the primary is killed.
 func TestSentinel(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	s := StartSentinel(t)
 	s.Primary.Do("SET", "a", "1")

@@ -53,6 +53,7 @@ func TestBalancesAreAlike(t *testing.T) {
 // Dropped, duplicated and delayed frames change no total: a limit that is never reached ends with the same
 // balance as in a run without faults.
 func TestFaultsChangeNoTotal(t *testing.T) {
+	testkit.Long(t)
 	for seed := range seeds(t, 10) {
 		var left [2][]int64
 		for i, faulty := range []bool{false, true} {

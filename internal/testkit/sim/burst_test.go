@@ -11,6 +11,7 @@ import (
 // TestBurstTable checks the table of simultaneous bursts in docs/reference/accuracy.md. Larger sizes check
 // more rows.
 func TestBurstTable(t *testing.T) {
+	testkit.Long(t)
 	table := testkit.Table(t, "../../../docs/reference/accuracy.md", "| Nodes | Same instant |")
 	header, rows := table[0], table[1:]
 	for _, row := range rows[:testkit.Size(1, 3, len(rows))] {

@@ -61,6 +61,7 @@ func (w *World) checkJoined(t *testing.T) {
 // Nodes join under load on every kind of limit, with holds, bans and refunds: one after another, two at a
 // time, and all at once.
 func TestJoinUnderLoad(t *testing.T) {
+	testkit.Long(t)
 	for seed := range joinSeeds(t) {
 		for name, hosts := range map[string][]int{"one": {2}, "two at once": {1, 3}, "all but one": {0, 1, 2, 3}} {
 			o := joinerOptions(seed, 5, rules[2*(seed%5):2*(seed%5)+7]...)

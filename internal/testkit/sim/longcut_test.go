@@ -11,6 +11,7 @@ import (
 // counts in windows, logs and slow buckets. Old usage of fast buckets, which have since refilled twice, is
 // not sent.
 func TestLongCut(t *testing.T) {
+	testkit.Long(t)
 	var sum Stats
 	runs := 0
 	for seed := range seeds(t, testkit.Size(2, 6, 20)) {

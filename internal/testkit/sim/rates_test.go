@@ -42,6 +42,7 @@ var rows = []row{
 // The long-run rate is that of one central bucket under any traffic pattern, and the overshoot bound holds
 // at every take. A simultaneous burst on all nodes stays within its bound, which is then large.
 func TestRates(t *testing.T) {
+	testkit.Long(t)
 	var table strings.Builder
 	fmt.Fprintf(&table, "\n%-32s %28s %28s\n", "", "τ = 1 ms", "τ = 20 ms")
 	for _, r := range rows {

@@ -128,6 +128,7 @@ func (w *slotWorld) run() error {
 }
 
 func TestSlotSeeds(t *testing.T) {
+	testkit.Long(t)
 	seen := map[string]int{"denials": 0, "renewals concurrent with a release": 0, "slots that outlive their node": 0}
 	check := func(seed uint64) {
 		o := Chaos(seed)

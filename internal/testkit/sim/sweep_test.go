@@ -70,6 +70,7 @@ func complain(t *testing.T, seed uint64, err error) {
 
 // Every invariant holds under every fault, including lost, duplicated, reordered and late batches.
 func TestSeeds(t *testing.T) {
+	testkit.Long(t)
 	var sum Stats
 	check := func(seed uint64) {
 		w, err := checkSeed(seed, traceOutput())
@@ -104,6 +105,7 @@ func sawEverything(t *testing.T, s *Stats) {
 
 // The same seed gives the same run, to the byte of its trace.
 func TestDeterministic(t *testing.T) {
+	testkit.Long(t)
 	for seed := range seeds(t, testkit.Size(2, 6, 10)) {
 		var sums [2][]byte
 		for i := range sums {

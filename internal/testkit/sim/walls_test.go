@@ -19,6 +19,7 @@ func (w *World) apart() (most int64) {
 // Connected nodes agree on cluster time, whatever their wall clocks show. They differ by at most the
 // network delay, plus the drift of their clocks since the fastest frame of the last minute.
 func TestClusterTime(t *testing.T) {
+	testkit.Long(t)
 	for seed := range seeds(t, testkit.Size(10, 30, 100)) {
 		o := Chaos(seed)
 		o.Limits = rules[7:8]
@@ -60,6 +61,7 @@ func TestWallClockJumps(t *testing.T) {
 // A standalone node follows its wall clock. After a jump forward, it slews. After a jump back, its usage
 // counts in the window that is now current, and expires when that window ends.
 func TestWallClockJumpsAlone(t *testing.T) {
+	testkit.Long(t)
 	for _, by := range []int64{11 * Second, -8 * 3600 * Second} {
 		for _, l := range kinds(50) {
 			if l.bucket() || l.log() {

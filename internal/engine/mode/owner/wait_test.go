@@ -8,6 +8,7 @@ import (
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/table"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/window"
 )
 
@@ -60,6 +61,7 @@ func simulateWaits(def table.Def, periods int64, nodes []waitingNode) []int {
 
 // A node's share depends neither on its round trip nor on its first position in the order.
 func TestWaitersGetEqualShares(t *testing.T) {
+	testkit.Long(t)
 	for _, roundTrips := range [][]time.Duration{
 		{0, 2}, {2, 0},
 		{0, 2, 2}, {2, 0, 2}, {2, 2, 0}, {0, 1, 5}, {5, 1, 0}, {1, 5, 0},
