@@ -70,6 +70,7 @@ func TestCauseRefused(t *testing.T) {
 // TestCauseTimeout: a hung server blocks no caller past its deadline, and is used again when it
 // resumes.
 func TestCauseTimeout(t *testing.T) {
+	testkit.Long(t)
 	r := redistest.Start(t)
 	s := open(t, r, nil)
 	comesBack(t, s)

@@ -20,6 +20,7 @@ func noError(t *testing.T, err error) {
 // TestPeriodChange covers what the property test does not: records that expire, stores without a
 // node, and nodes that disagree.
 func TestPeriodChange(t *testing.T) {
+	testkit.Long(t)
 	server := redistest.Start(t)
 	c := virtualClient{server.Addr(), true}
 	run := func(name string, f func(t *testing.T, short, long stint.Limit)) {

@@ -121,6 +121,7 @@ func TestExhaustedKeySurvivesLoss(t *testing.T) {
 }
 
 func TestRestoreKeepsUnknownRefunds(t *testing.T) {
+	testkit.Long(t)
 	t.Run("reset outside the cluster", func(t *testing.T) {
 		withFleet(t, quotas(100, 0), func(f *virtualFleet) {
 			n := f.member(0)
@@ -208,6 +209,7 @@ func TestReturnedLeaseKeepsOtherUsage(t *testing.T) {
 
 // The refunding node lacks the usage, so the other tables keep it.
 func TestRestoreKeepsRefundOfUnreplicatedUsage(t *testing.T) {
+	testkit.Long(t)
 	for name, refund := range map[string]func(f *virtualFleet, n *stint.Node){
 		"reset":  (*virtualFleet).reset,
 		"return": func(f *virtualFleet, n *stint.Node) { n.Return(bg, key, f.limit, 90) },

@@ -16,11 +16,13 @@ import (
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
 	"github.com/stint-go/stint/internal/engine/replica"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 // The new node's JoinTimeout ends its state transfer early, so that it needs the leaving node's copy.
 func TestCloseHandsOverSlowCopy(t *testing.T) {
+	testkit.Long(t)
 	const keys = 500
 	for _, tt := range []struct {
 		name      string

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/cluster/memnet"
+	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
@@ -83,6 +84,7 @@ func TestReturnAndResetAcrossPartitionAgree(t *testing.T) {
 // C gets A's reset seconds before the usage of B that it refunds. Every node has a late update of the
 // key, so doubts do not show which copy is right.
 func TestResetSurvivesLinksThatHealInTurn(t *testing.T) {
+	testkit.Long(t)
 	uses := map[string]func(c *trio){
 		"take": func(c *trio) { c.take(1, "k", 50) },
 		"hold": func(c *trio) { c.settleNew(1, "k", 60, 50) },

@@ -12,6 +12,7 @@ import (
 // C copies the chunks in which it has missed usage. It dates those copies later by the network
 // delay, which must not postpone a key that has not been used since C denied it.
 func TestRepairKeepsRetryAfter(t *testing.T) {
+	testkit.Long(t)
 	for _, algorithm := range testkit.Sample(t, 1, 2, []string{"token-bucket", "leaky-bucket", "sliding-log", "sliding-window"}) {
 		for _, delay := range []time.Duration{time.Millisecond, 40 * time.Millisecond} {
 			t.Run(fmt.Sprint(algorithm, "/", delay), func(t *testing.T) {

@@ -68,6 +68,7 @@ func TestSeedRestartsWithAnOlderFile(t *testing.T) {
 // Usage that was saved but not replicated before a crash reaches every node, and
 // nothing counts twice. Usage after the restart counts everywhere.
 func TestRestartWithAFileThatKnowsMore(t *testing.T) {
+	testkit.Long(t)
 	withStateFiles(t, func(r *restartRig) {
 		nodes := r.start()
 		r.consume(nodes[1], 30)

@@ -135,6 +135,7 @@ func waitFor(ctx context.Context, node *stint.Node, takes []stint.Take) error {
 
 // A waiter with a place in the bucket gives up, and the next one on its node needs another amount.
 func TestRefundedPlaceIsNotGivenTwice(t *testing.T) {
+	testkit.Long(t)
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		for node := range 3 {
 			t.Run(mode, func(t *testing.T) {

@@ -132,6 +132,7 @@ func TestNodesWithSmallAndLargeCallsGetEqualShares(t *testing.T) {
 
 // A waiter that is served while the last one estimates its wait must not count twice.
 func TestFanOutGetsTheLastEvents(t *testing.T) {
+	testkit.Long(t)
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		t.Run(mode, func(t *testing.T) {
 			onThreeNodes(t, mode, 0, func(r *nodetest.Rig, nodes []*stint.Node, redis *countingClient) {

@@ -14,6 +14,7 @@ import (
 
 // Callers of Allow ask for more than the rate of a leaky bucket, which is therefore never empty.
 func TestWaitAllIsServedBesideAllow(t *testing.T) {
+	testkit.Long(t)
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		t.Run(mode, func(t *testing.T) {
 			onThreeNodes(t, mode, 0, func(r *nodetest.Rig, nodes []*stint.Node, _ *countingClient) {

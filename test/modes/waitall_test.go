@@ -294,6 +294,7 @@ func TestWaitAllPausesAfterAnUnexpectedDelay(t *testing.T) {
 
 // Wait books a place in a leaky bucket, and passes it on. WaitAll books none, so a take gets that place.
 func TestCanceledWaiterLosesNoPlace(t *testing.T) {
+	testkit.Long(t)
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		for limits, want := range map[int]time.Duration{1: time.Second, 2: 2 * time.Second} {
 			t.Run(fmt.Sprint(mode, "/", limits, " limits"), func(t *testing.T) {
@@ -432,6 +433,7 @@ func TestWaitAllDoesNotHoldUpOtherKeys(t *testing.T) {
 
 // Both tenants have waited for the common quota until midnight, when it became plentiful.
 func TestWaitAllDoesNotHoldUpARenewedQuota(t *testing.T) {
+	testkit.Long(t)
 	for _, mode := range []string{"shared", "owner", "strict"} {
 		t.Run(mode, func(t *testing.T) {
 			onThreeNodes(t, mode, -2*time.Second, func(r *nodetest.Rig, nodes []*stint.Node, _ *countingClient) {

@@ -238,6 +238,7 @@ func TestDeployThatChangesTheLabelIsReported(t *testing.T) {
 
 // No pod remembers a member of the other side, but DNS lists them all.
 func TestPartitionOutlastsADeploy(t *testing.T) {
+	testkit.Long(t)
 	run(t, func(s *service) {
 		partitioned(s)
 		s.interval = time.Second

@@ -94,6 +94,7 @@ func TestBoundIsReached(t *testing.T) {
 
 // An urgent update waits for at most one batch interval, even if flushes and batches are out of phase.
 func TestUrgentNewsWaitsOneGap(t *testing.T) {
+	testkit.Long(t)
 	for name, load := range map[string]Load{
 		"even":         {PerSecond: 2000},
 		"90 % on one":  {PerSecond: 2000, Nodes: []float64{36, 1, 1, 1, 1}},

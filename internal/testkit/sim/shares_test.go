@@ -39,6 +39,7 @@ func checkShares(t *testing.T, w *World, allowed []int64, err error) {
 }
 
 func TestShares(t *testing.T) {
+	testkit.Long(t)
 	for _, rate := range []int64{100, 1000} {
 		for _, nodes := range []int{3, 5, 10} {
 			for _, even := range []bool{false, true} {
