@@ -15,7 +15,7 @@ func mailer(node *stint.Node, send func() error) func(ctx context.Context, userI
 		if d := mails.Allow(userID); !d.OK {
 			return fmt.Errorf("too many mails: try again in %v", d.RetryAfter)
 		}
-		if err := vendor.Wait(ctx, "all", 1); err != nil {
+		if err := vendor.Wait(ctx, "all", 1); err != nil { // one call, under one key for everyone
 			return err
 		}
 		return send()
