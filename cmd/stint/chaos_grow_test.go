@@ -66,7 +66,6 @@ func TestChaosReplace(t *testing.T) {
 // A cluster of three grows while each node receives several times the limit. The allowed rate
 // stays at the limit.
 func TestChaosGrow(t *testing.T) {
-	testkit.Long(t)
 	t.Parallel()
 	limit := fmt.Sprintf("%d/s burst=100", testkit.Size(10, 100, 100))
 	slots := testkit.Size(5, 10, 10)

@@ -9,7 +9,6 @@ import (
 
 // Overrides are set, replaced, removed and left to expire under every network and node fault.
 func TestOverrideSeeds(t *testing.T) {
-	testkit.Long(t)
 	for seed := range seeds(t, testkit.Size(8, 24, 140)) {
 		o := Chaos(seed)
 		o.Overrides, o.Ledger.MaxMemory = 40, 0 // removals must outlast the run

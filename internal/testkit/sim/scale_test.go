@@ -4,13 +4,10 @@ import (
 	"os"
 	"strconv"
 	"testing"
-
-	"github.com/stint-go/stint/internal/testkit"
 )
 
 // The simulation behind the table of cluster sizes in bench/README.md keeps to its limit.
 func TestScale(t *testing.T) {
-	testkit.Long(t)
 	for _, nodes := range []int{2, 7} {
 		g, err := Scale(Crowd{Nodes: nodes, Keys: 20, Rate: 100, Demand: 2, Delay: Millisecond, Lasts: 3 * Second, Seed: 1})
 		if err != nil {
