@@ -228,7 +228,6 @@ func TestClusterWithoutSlots(t *testing.T) {
 }
 
 func TestPingOfASilentCluster(t *testing.T) {
-	testkit.Long(t)
 	r := redis.NewClusterClient(&redis.ClusterOptions{
 		Protocol: 2, Dialer: pipeDialer(func(string) string { return "" }),
 		ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
