@@ -26,7 +26,7 @@
 // # Safety rules
 //
 // A guard makes two exemptions, so that it does not lock out valid callers. A device that keeps sending
-// an old password or API key does not count as guessing anew each time. With [Options.RememberFor], an
+// an old password or API key does not count as a new guess each time. With [Options.RememberFor], an
 // account's owner can log in from an address used before, while others guess at the account. Four rules
 // keep those exemptions from helping a guesser:
 //
