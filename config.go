@@ -56,7 +56,8 @@ type Config struct {
 	//
 	// By default, the node waits 10s for a peer, or up to 45s while a dns+ or dnssrv+ seed
 	// lists only other, silent addresses, as a stale DNS cache does. The state transfer
-	// continues until it has made no progress for 10s. Neither wait exceeds PartitionMemory.
+	// continues until it has made no progress for 10s, or for 45s while a peer that may have
+	// counts has neither left nor refused a connection. Neither wait exceeds PartitionMemory.
 	JoinTimeout time.Duration
 	// ProbeInterval is the time between failure-detection probes. A peer has half of it
 	// to respond, so use at least twice the slowest round trip. Detecting a failure takes

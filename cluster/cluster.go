@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/stint-go/stint/internal/peerstate"
 )
 
 // Cluster is a node's view of the membership and its links to other members. Create
@@ -28,6 +30,8 @@ type Cluster struct {
 	peerLog  *peerLog
 	ring     *atomic.Pointer[ring] // holds nil if there are no cluster keys
 	keyring  *memberlist.Keyring   // the same keys for memberlist, or nil
+
+	peerStates // for package stint
 
 	ctx    context.Context // canceled at shutdown
 	cancel context.CancelFunc
@@ -48,6 +52,9 @@ type Cluster struct {
 	rejection string          // see Diagnosis.Rejection
 	conflict  addressConflict // the latest one
 }
+
+// peerStates gives the embedded field an unexported name.
+type peerStates = peerstate.Source
 
 // Open starts listening and joins the seeds in the background. It returns an error if
 // cfg is invalid or the port cannot be bound.
@@ -108,6 +115,7 @@ func assemble(cfg Config, w *wire, now time.Time) *Cluster {
 		nonMembers: make(map[net.Conn]uint64),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.peerStates = peerstate.NewSource(c.hasStopped)
 	w.onLink, w.peerLog = c.receive, c.peerLog
 	c.delegate = &delegate{id: me.id(), meta: me.encode(), post: c.post, known: make(map[string]bool)}
 	c.delegate.ancestry.add(ancestor{me.start, me.incarnation})

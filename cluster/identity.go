@@ -189,7 +189,7 @@ func (c *Cluster) checkIdentity(addr string, viaSeed bool) (mayJoin bool, err er
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, dialTimeout)
 	defer cancel()
-	conn, err := c.cfg.Transport.Dial(ctx, addr)
+	conn, err := c.connect(ctx, addr, former.Incarnation)
 	if err != nil {
 		return false, err
 	}

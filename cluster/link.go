@@ -33,7 +33,7 @@ var (
 type link struct {
 	peer      Member
 	preamble  []byte
-	transport Transport
+	connect   func(context.Context) (net.Conn, error)
 	encrypter *encrypter // nil for plaintext
 	count     *counters
 	changed   func(up bool)   // a stream opened or broke
@@ -180,7 +180,7 @@ func (l *link) stream() error {
 func (l *link) dial() (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(l.ctx, dialTimeout)
 	defer cancel()
-	conn, err := l.transport.Dial(ctx, l.peer.Addr)
+	conn, err := l.connect(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"net"
 	"sync/atomic"
 )
 
@@ -24,6 +25,7 @@ type peer struct {
 	link    *link    // nil unless the member is up
 	in      *inbound // the newest accepted stream
 	reading int      // accepted streams not yet dismissed
+	refuses bool     // its address has refused a connection, and accepted none since
 }
 
 // LinkStats describes the links to and from one peer. Counters cover all streams since
@@ -118,7 +120,7 @@ func (c *Cluster) startLink(m Member) {
 	l := &link{
 		peer:      m,
 		preamble:  preamble{from: c.self.Incarnation, to: m.Incarnation, label: c.cfg.Label, name: c.self.Name}.encode(),
-		transport: c.cfg.Transport,
+		connect:   func(ctx context.Context) (net.Conn, error) { return c.connect(ctx, m.Addr, m.Incarnation) },
 		encrypter: c.wire.links,
 		done:      make(chan struct{}),
 		wake:      make(chan struct{}, 1),

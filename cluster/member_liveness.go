@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"context"
 	"math"
+	"net"
 	"sync/atomic"
 	"time"
 )
@@ -48,6 +50,30 @@ func (c *Cluster) linksWorkLocked(incarnation uint64) bool {
 	}
 	_, _, open := p.link.queued()
 	return open && p.lastFrame.age() < maxSilence
+}
+
+// connect dials addr, and records whether the member that is expected there refuses connections. The
+// kernel accepts connections for a slow process, so any error except a timeout means that none is there.
+func (c *Cluster) connect(ctx context.Context, addr string, incarnation uint64) (net.Conn, error) {
+	conn, err := c.cfg.Transport.Dial(ctx, addr)
+	if err != nil && (ctx.Err() != nil || isTimeout(err)) {
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p := c.peers[incarnation]; p != nil {
+		p.refuses = err != nil
+	}
+	return conn, err
+}
+
+// hasStopped implements [peerstate.Stopped].
+func (c *Cluster) hasStopped(incarnation uint64) bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	rec, p := c.roster.records[incarnation], c.peers[incarnation]
+	replaced := rec == nil // see roster.sweep
+	return replaced || rec.left || p != nil && p.refuses
 }
 
 // An instant is the time of the latest occurrence of something. It is safe for concurrent use.

@@ -45,7 +45,7 @@ type Config struct {
 	HoldTimeout  int64 // how long a donor waits for all members to retain their logs; default 3 s
 	Grace        int64 // how long after Born the whole log is retained; default 10 s
 
-	// ExtendJoin restarts JoinTimeout whenever the state transfer advances, and at each call of
+	// ExtendJoin restarts JoinTimeout whenever the state transfer advances, and as described at
 	// [Ledger.ExpectPeer]. The transfer still ends after PartitionMemory.
 	ExtendJoin bool
 

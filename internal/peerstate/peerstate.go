@@ -1,0 +1,19 @@
+// Package peerstate gives a node one fact that package cluster does not export: whether a member's
+// process has stopped. The state "dead" does not say that, because a peer that is short of CPU also fails its probes.
+package peerstate
+
+// A Source is embedded in cluster.Cluster. It adds no exported name there.
+type Source struct {
+	stopped func(incarnation uint64) bool
+}
+
+// NewSource returns a Source for which [Stopped] calls stopped.
+func NewSource(stopped func(incarnation uint64) bool) Source { return Source{stopped} }
+
+func (s *Source) source() *Source { return s }
+
+// Stopped reports whether a member of a *cluster.Cluster has left, has been replaced or refuses
+// connections. It returns false for one that is only silent.
+func Stopped(cluster interface{ source() *Source }, incarnation uint64) bool {
+	return cluster.source().stopped(incarnation)
+}
