@@ -1,0 +1,74 @@
+package cluster_test
+
+import (
+	"context"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
+)
+
+// Peers that are short of CPU are declared dead, before Close or while it waits for them.
+func TestCloseWaitsForSlowPeers(t *testing.T) {
+	for _, closeAfter := range []time.Duration{0, 5 * time.Second} {
+		nodetest.Run(t, func(r *nodetest.Rig) {
+			nodes, l := r.Cluster(3), nodetest.NoRefill(10)
+			r.Net.Split(nodetest.IP(0))
+			for _, peer := range []int{1, 2} { // or an open stream would deliver the take after Close
+				r.Net.BreakStreams(nodetest.IP(0), nodetest.IP(peer))
+			}
+			time.AfterFunc(10*time.Second, r.Net.Heal)
+			nodes[0].Allow("ann", l)
+			time.Sleep(closeAfter)
+			nodes[0].Stop()
+			time.Sleep(10 * time.Second)
+			r.CheckRemaining(9, "ann", l, nodes[1:]...)
+		})
+	}
+}
+
+func TestCloseGivesUpOnDeadPeers(t *testing.T) {
+	const prompt = 2 * time.Second
+	split := func(r *nodetest.Rig) { r.Net.Split(nodetest.IP(0)) }
+	for _, tt := range []struct {
+		name            string
+		fault           func(*nodetest.Rig)
+		idle, stateFile bool
+		timeout, most   time.Duration
+	}{
+		{name: "silent", fault: split, most: 10*time.Second + prompt},
+		{name: "short context", fault: split, timeout: 4 * time.Second, most: 4 * time.Second},
+		{name: "nothing to send", fault: split, idle: true, most: prompt},
+		{name: "state file", fault: split, stateFile: true, most: prompt},
+		{name: "silent for long", fault: func(r *nodetest.Rig) { split(r); time.Sleep(10 * time.Second) }, most: prompt},
+		{name: "crashed", fault: func(r *nodetest.Rig) { r.Kill(1, r.Nodes[1]) }, most: prompt},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			nodetest.Run(t, func(r *nodetest.Rig) {
+				cfg := r.Config(0)
+				if tt.stateFile {
+					cfg.StateFile = filepath.Join(r.TempDir(), "state")
+				}
+				n := r.Open(cfg)
+				r.AwaitCluster(n, r.Open(r.Config(1)))
+				tt.fault(r)
+				if !tt.idle {
+					n.Allow("ann", stint.PerDay(10).WithName("api"))
+				}
+				time.Sleep(5 * time.Second)
+				ctx := context.Background()
+				if tt.timeout > 0 {
+					var cancel context.CancelFunc
+					ctx, cancel = context.WithTimeout(ctx, tt.timeout)
+					defer cancel()
+				}
+				start := time.Now()
+				if err := n.Close(ctx); err != nil || time.Since(start) > tt.most {
+					r.Errorf("Close returned %v after %v, want nil within %v", err, time.Since(start), tt.most)
+				}
+			})
+		})
+	}
+}
