@@ -398,7 +398,7 @@ func envKeyFile(errs *validate.Errors, cfg *Config) {
 		return
 	}
 	if err := setting.CheckFile(flag, name); err != nil {
-		errs.Add("%w; create one with stint keygen", err)
+		errs.Add("%w", err)
 	} else if err := cfg.ReadKeyFile(name); err != nil {
 		errs.Add("%s: %w", setting.Variable(flag), err)
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/stint-go/stint/internal/config/filewatch"
+	"github.com/stint-go/stint/internal/fileerr"
 	"github.com/stint-go/stint/rules"
 )
 
@@ -59,7 +60,7 @@ func (o WatchOptions) apply(c *Config, err error) error {
 }
 
 func (o WatchOptions) report(err error) {
-	o.logger().Error("rules reload failed: keeping previous rules", "err", err)
+	o.logger().Error("rules reload failed: keeping previous rules", "err", fileerr.Read.Explain(err))
 	if o.OnError != nil {
 		o.OnError(err)
 	}
@@ -157,7 +158,7 @@ func (d *configDir) digest() string {
 
 func (d *configDir) parse(opts LoadOptions) (*Config, error) {
 	if d.err != nil {
-		return nil, d.err
+		return nil, d.err // without a remedy: callers may use os.IsNotExist, which does not unwrap
 	}
 	p := yamlParser{configBuilder: configBuilder{LoadOptions: opts, config: Config{digest: d.digest()}}}
 	for _, f := range d.files {

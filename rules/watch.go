@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/stint-go/stint/internal/config/filewatch"
+	"github.com/stint-go/stint/internal/fileerr"
 )
 
 // Watch reloads the file whenever it is written or replaced, or a symlink in its path changes,
@@ -17,7 +18,7 @@ import (
 func (l *Live) Watch(ctx context.Context) error {
 	info, err := os.Stat(l.path)
 	if err != nil {
-		return fmt.Errorf("rules: watching %s: %w", l.path, err)
+		return fmt.Errorf("rules: watching %s: %w", l.path, fileerr.Read.Explain(err))
 	}
 	if !info.Mode().IsRegular() { // reading a pipe again could block forever
 		return fmt.Errorf("rules: watching %s: not a regular file", l.path)

@@ -2,6 +2,8 @@ package strict
 
 import (
 	"cmp"
+	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/redis/rueidis"
 
+	"github.com/stint-go/stint/internal/fileerr"
 	"github.com/stint-go/stint/internal/security"
 )
 
@@ -111,6 +114,11 @@ func parseLocation(scheme, hostList, rest string) (o rueidis.ClientOption, err e
 	if scheme == "unix" {
 		if hostList != "" || path == "" || cluster || o.Sentinel.MasterSet != "" {
 			return o, errors.New("URL: a socket needs an absolute path and no host, cluster or sentinel: use unix:///path/to/redis.sock")
+		}
+		dial := o.DialCtxFn
+		o.DialCtxFn = func(ctx context.Context, addr string, d *net.Dialer, config *tls.Config) (net.Conn, error) {
+			conn, err := dial(ctx, addr, d, config)
+			return conn, fileerr.Connect.Explain(err)
 		}
 	} else if o.InitAddress, err = hosts(append(strings.Split(hostList, ","), values["addr"]...), port); err != nil {
 		return o, err

@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/stint-go/stint/internal/fileerr"
 	"github.com/stint-go/stint/internal/security"
 )
 
@@ -37,7 +38,7 @@ func readKeyList(name string, stdin io.Reader) (keys []string, err error) {
 		data, err = os.ReadFile(name)
 	}
 	if err != nil {
-		return nil, err
+		return nil, fileerr.Read.Explain(err)
 	}
 	text, truncated := security.DecodeUTF16(string(data)) // as Windows PowerShell writes it
 	if truncated {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint/internal/config/keyfile"
+	"github.com/stint-go/stint/internal/fileerr"
 )
 
 func keygenCommand() *cobra.Command {
@@ -55,8 +56,12 @@ func writeSecret(name, text string) error {
 		return flagError("out", fmt.Errorf("%s already exists: choose another name or remove it", name))
 	}
 	if err != nil {
-		return flagError("out", err)
+		return flagError("out", fileerr.Create.Explain(err))
 	}
 	_, err = io.WriteString(f, text)
-	return errors.Join(err, f.Close())
+	if err := errors.Join(err, f.Close()); err != nil {
+		os.Remove(name) // or the next attempt would fail because it exists
+		return flagError("out", fileerr.Create.Explain(err))
+	}
+	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-go/stint/envoy"
+	"github.com/stint-go/stint/internal/fileerr"
 	"github.com/stint-go/stint/internal/text/escape"
 	"github.com/stint-go/stint/rules"
 )
@@ -103,7 +104,7 @@ func checkPath(path string, opts envoy.LoadOptions) (summary string, warnings ru
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		config, err := envoy.Load(path, opts)
 		if err != nil {
-			return "", nil, err
+			return "", nil, fileerr.Read.Explain(err)
 		}
 		return fmt.Sprintf("%d domains, %d limits", len(config.Domains()), config.Limits()), config.Warnings(), nil
 	}

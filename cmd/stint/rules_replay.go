@@ -12,6 +12,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/daemon/replay"
+	"github.com/stint-go/stint/internal/fileerr"
 	"github.com/stint-go/stint/internal/text/escape"
 	"github.com/stint-go/stint/rules"
 )
@@ -164,7 +165,7 @@ func replayFiles(cmd *cobra.Command, cfg replay.Config, paths []string) (*replay
 		}
 		f, err := os.Open(path)
 		if err != nil {
-			return nil, err
+			return nil, fileerr.Read.Explain(err)
 		}
 		defer f.Close()
 		logs = append(logs, replay.Log{Name: path, Reader: f})

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/stint-go/stint/internal/fileerr"
 	"github.com/stint-go/stint/internal/security"
 )
 
@@ -69,7 +70,8 @@ func (e Endpoint) Client(transport *http.Transport) Client {
 	}
 	if e.Socket != "" {
 		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", e.Socket)
+			conn, err := new(net.Dialer).DialContext(ctx, "unix", e.Socket)
+			return conn, fileerr.Connect.Explain(err)
 		}
 	}
 	c := Client{BaseURL: scheme + e.Host, HTTP: &http.Client{Transport: transport}, Token: e.Token}

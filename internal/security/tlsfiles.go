@@ -12,6 +12,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/stint-go/stint/internal/fileerr"
 )
 
 // TLSFiles describes one end of a TLS connection by PEM files that may be replaced at run time.
@@ -187,7 +189,7 @@ func readAll(files []string) (contents []string, err error) {
 	for _, file := range files {
 		data, err := os.ReadFile(file)
 		if err != nil {
-			return nil, err
+			return nil, fileerr.Read.Explain(err)
 		}
 		contents = append(contents, string(data))
 	}

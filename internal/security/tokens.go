@@ -7,6 +7,8 @@ import (
 	"os"
 	"regexp"
 	"strings"
+
+	"github.com/stint-go/stint/internal/fileerr"
 )
 
 const maxTokenFileSize = 64 << 10
@@ -20,12 +22,12 @@ var (
 func ReadTokens(name string) ([]string, error) {
 	f, err := os.Open(name)
 	if err != nil { // the name is left out, because it may be a token given by mistake
-		return nil, fmt.Errorf("%w: use the path of a file with one token per line", errors.Unwrap(err))
+		return nil, fileerr.Read.IfMissing("use the path of a file with one token per line").Explain(errors.Unwrap(err))
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, maxTokenFileSize+1))
 	if err != nil {
-		return nil, err
+		return nil, fileerr.Read.Explain(err)
 	}
 	if len(text) > maxTokenFileSize {
 		return nil, fmt.Errorf("%s: over %d bytes: use a file with one token per line", name, maxTokenFileSize)

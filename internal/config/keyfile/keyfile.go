@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/stint-go/stint/internal/fileerr"
 	"github.com/stint-go/stint/internal/security"
 )
 
@@ -51,7 +52,7 @@ func Generate() string {
 func Read(name string) (*File, error) {
 	text, err := readText(name)
 	if err != nil {
-		return nil, err
+		return nil, fileerr.ReadKeyFile.Explain(err)
 	}
 	f, err := parse(text)
 	if err != nil {
@@ -67,12 +68,12 @@ func Read(name string) (*File, error) {
 func readText(name string) (string, error) {
 	f, err := os.Open(name)
 	if err != nil {
-		return "", fmt.Errorf("%w: create a key file with stint keygen", err)
+		return "", err
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, MaxSize+1))
 	if err != nil {
-		return "", fmt.Errorf("%w: create a key file with stint keygen", err)
+		return "", err
 	}
 	if len(text) > MaxSize {
 		return "", fmt.Errorf("%s: over %d bytes: use a file created by stint keygen", name, MaxSize)

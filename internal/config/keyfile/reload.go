@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/stint-go/stint/internal/fileerr"
 )
 
 const (
@@ -59,14 +61,17 @@ type reading struct {
 	err  error
 }
 
-func (a reading) same(b reading) bool { return a.text == b.text && (a.err == nil) == (b.err == nil) }
+// same compares the errors too, so that Err does not keep the remedy for an earlier cause.
+func (a reading) same(b reading) bool {
+	return a.text == b.text && fmt.Sprint(a.err) == fmt.Sprint(b.err)
+}
 
 func (r *Reloader) read() reading {
 	if isSpecial(r.first.path) {
 		return reading{err: fmt.Errorf("%s is not a regular file and cannot be reloaded: use a regular key file", r.first.path)}
 	}
 	text, err := readText(r.first.path)
-	return reading{text, err}
+	return reading{text, fileerr.Read.IfMissing("restore the file").Explain(err)} // a new file would have another seed
 }
 
 // isSpecial reports whether name is something like a pipe, which can be read only once.

@@ -92,7 +92,7 @@ func TestKeyReload(t *testing.T) {
 	}
 	t.Run("gone, or no file", func(t *testing.T) {
 		dir := t.TempDir()
-		for name, word := range map[string]string{filepath.Join(dir, "gone"): "stint keygen", dir: "not a regular file"} {
+		for name, word := range map[string]string{filepath.Join(dir, "gone"): "restore the file", dir: "not a regular file"} {
 			var log bytes.Buffer
 			NewReloader(&File{path: name}, nil, rejects, slog.New(slog.NewTextHandler(&log, nil))).Reload()
 			if !strings.Contains(log.String(), "level=ERROR") || !strings.Contains(log.String(), word) {

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/stint-go/stint/internal/config/quantity"
+	"github.com/stint-go/stint/internal/fileerr"
 )
 
 var (
@@ -62,10 +63,18 @@ func IsDockerLink(name, value string) bool {
 // CheckFile returns an error unless value, from the variable of flag, names a file. The error
 // omits the value, which may be the secret that belongs in the file.
 func CheckFile(flag, value string) error {
-	if _, err := os.Stat(value); err != nil {
-		return fmt.Errorf("%s must be the name of a file: %w", Variable(flag), errors.Unwrap(err))
+	_, err := os.Stat(value)
+	if err == nil {
+		return nil
 	}
-	return nil
+	remedies := fileerr.Read
+	if flag == "key-file" {
+		remedies = fileerr.ReadKeyFile
+	}
+	if errors.Is(err, os.ErrPermission) { // the name may be right
+		return fmt.Errorf("%s: %w", Variable(flag), remedies.Explain(errors.Unwrap(err)))
+	}
+	return fmt.Errorf("%s must be the name of a file: %w", Variable(flag), remedies.Explain(errors.Unwrap(err)))
 }
 
 // List returns the items of a repeatable flag's variable.

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/stint-go/stint/internal/fileerr"
 )
 
 const maxLine = 256 << 10
@@ -62,7 +64,7 @@ func openSource(log Log) (*source, error) {
 		in, s.file = bufio.NewReaderSize(unzipped, maxLine), nil
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("reading %s: %w", log.Name, err)
+		return nil, fmt.Errorf("reading %s: %w", log.Name, fileerr.Read.Explain(err))
 	}
 	if magic == "\xff\xfe" || magic == "\xfe\xff" {
 		return nil, fmt.Errorf("%s is in UTF-16: convert it to UTF-8", log.Name)

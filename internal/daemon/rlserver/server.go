@@ -5,13 +5,11 @@ package rlserver
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"net"
 	"net/http"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -27,6 +25,7 @@ import (
 	"github.com/stint-go/stint/envoy"
 	"github.com/stint-go/stint/internal/api"
 	"github.com/stint-go/stint/internal/daemon/socket"
+	"github.com/stint-go/stint/internal/fileerr"
 )
 
 // streamWorkers is the number of goroutines that gRPC reuses, so that a call need not grow a new stack.
@@ -96,10 +95,8 @@ func (s *Server) TLS() *tls.Config { return s.tls }
 
 func loadFiles(settings *Settings, log *slog.Logger) (*envoy.Config, error) {
 	config, err := envoy.Load(settings.dir, settings.load)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("%w: check RUNTIME_ROOT, RUNTIME_SUBDIRECTORY and RUNTIME_APPDIRECTORY", err)
-	} else if err != nil {
-		return nil, err
+	if err != nil {
+		return nil, fileerr.Read.IfMissing("check RUNTIME_ROOT, RUNTIME_SUBDIRECTORY and RUNTIME_APPDIRECTORY").Explain(err)
 	}
 	for _, warning := range config.Warnings() {
 		log.Warn("rules warning", "warning", warning.Error())

@@ -32,16 +32,19 @@ func (s *instance) listen() (_ net.Listener, err error) {
 			return verify(state)
 		}
 	}
-	network, addr, advice := "tcp", c.HTTP, "use a free local HOST:PORT, such as :8080, or port 0 to pick one"
+	network, addr := "tcp", c.HTTP
 	if path, ok := api.SocketPath(c.HTTP); ok {
-		network, addr, advice = "unix", path, "use unix:PATH with an unused path, under 100 bytes, in a writable directory"
+		network, addr = "unix", path
 		if path == "" {
-			return nil, flagError("http", errors.New(advice))
+			return nil, flagError("http", errors.New("use unix:PATH with the path of the socket"))
 		}
 	}
 	listener, err := socket.Listen(network, addr)
+	if err != nil && network == "tcp" {
+		err = fmt.Errorf("%w: use a free local HOST:PORT, such as :8080, or port 0 to pick one", err)
+	}
 	if err != nil {
-		return nil, flagError("http", fmt.Errorf("%w: %s", err, advice))
+		return nil, flagError("http", err)
 	}
 	listener = socket.BoundHeaders(listener)
 	if config != nil {

@@ -6,15 +6,22 @@ import (
 	"net"
 	"os"
 	"syscall"
+
+	"github.com/stint-go/stint/internal/fileerr"
 )
 
 // Listen is like [net.Listen], but replaces a Unix socket that a killed process has left behind.
 func Listen(network, addr string) (net.Listener, error) {
 	listener, err := net.Listen(network, addr)
-	if err != nil && network == "unix" && stale(addr) && os.Remove(addr) == nil {
-		return net.Listen(network, addr)
+	if err == nil || network != "unix" {
+		return listener, err
 	}
-	return listener, err
+	if stale(addr) && os.Remove(addr) == nil {
+		listener, err = net.Listen(network, addr)
+	}
+	remedies := fileerr.Create
+	remedies.Other = "choose an unused path of under 100 bytes"
+	return listener, remedies.Explain(err)
 }
 
 func stale(path string) bool {

@@ -7,6 +7,8 @@ import (
 	"os"
 
 	"github.com/gofrs/flock"
+
+	"github.com/stint-go/stint/internal/fileerr"
 )
 
 // Acquire reserves the state file at path until release is called or the process ends. It
@@ -22,7 +24,7 @@ func Acquire(path string, warn func(error)) (release func(), err error) {
 	}
 	lock := flock.New(target + ".lock")
 	if locked, err := lock.TryLock(); err != nil {
-		warn(err)
+		warn(fileerr.Read.Explain(err))
 	} else if !locked {
 		return nil, errShared
 	}
@@ -45,7 +47,11 @@ func checkRename(path string) error {
 		return err
 	})
 	if rename, ok := errors.AsType[*os.LinkError](err); ok {
-		return fmt.Errorf("cannot replace the file: %w: if it is a mount point, mount its directory instead", rename.Err)
+		remedies := fileerr.Remedies{
+			Denied: "make that user its owner", // as a directory like /tmp requires
+			Other:  "if it is a mount point, mount its directory instead",
+		}
+		return fmt.Errorf("cannot replace the file: %w", remedies.Explain(rename.Err))
 	}
 	return nil
 }

@@ -10,9 +10,17 @@ import (
 	"runtime"
 	"strings"
 	"syscall"
+
+	"github.com/stint-go/stint/internal/fileerr"
 )
 
 var errShared = errors.New("another node is using this state file: give each node its own file")
+
+// resolving explains the errors of resolve, which reads the file if there is one.
+var resolving = fileerr.Remedies{
+	Denied: fileerr.Read.Denied, Missing: fileerr.Create.Missing,
+	Directory: "name a file in that directory", // mounting the file itself would not help; see checkRename
+}
 
 // Write atomically replaces the file at path with the items that fill adds. Only the file's owner
 // can read it. If Write returns nil, the file has been synced to disk. If fill returns an error,
@@ -25,33 +33,34 @@ var errShared = errors.New("another node is using this state file: give each nod
 // state file. Calls for the same path must not overlap. fill may block.
 func Write(path string, h Header, fill func(*Writer) error) error {
 	target, err := resolve(path)
-	if err == nil {
-		err = replace(target, func(f *os.File) error {
-			w := newWriter(f, h)
-			if err := fill(w); err != nil {
-				return err
-			}
-			return w.finish()
-		})
-	}
 	if err != nil {
-		return fmt.Errorf("write state file %s: %w", path, err)
+		return fmt.Errorf("write state file %s: %w", path, resolving.Explain(err))
+	}
+	err = replace(target, func(f *os.File) error {
+		w := newWriter(f, h)
+		if err := fill(w); err != nil {
+			return err
+		}
+		return w.finish()
+	})
+	if err != nil {
+		return fmt.Errorf("write state file %s: %w", path, fileerr.Create.Explain(err))
 	}
 	return nil
 }
 
 // Writable returns an error if [Write] could not replace the file at path. It does not change the file.
 func Writable(path string) error {
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		return resolving.Explain(syscall.EISDIR)
+	}
 	target, err := resolve(path)
-	if errors.Is(err, ErrForeign) {
-		return err
-	}
-	var f *os.File
-	if err == nil {
-		f, err = os.CreateTemp(filepath.Dir(target), ".stint-*") // not path + ".tmp", which another process may be writing
-	}
 	if err != nil {
-		return fmt.Errorf("%w: choose a path in an existing, writable directory", err)
+		return resolving.Explain(err)
+	}
+	f, err := os.CreateTemp(filepath.Dir(target), ".stint-*") // not path + ".tmp", which another process may be writing
+	if err != nil {
+		return fileerr.Create.Explain(err)
 	}
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
