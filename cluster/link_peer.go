@@ -25,7 +25,7 @@ type peer struct {
 	link    *link    // nil unless the member is up
 	in      *inbound // the newest accepted stream
 	reading int      // accepted streams not yet dismissed
-	refuses bool     // its address has refused a connection, and accepted none since
+	refuses bool     // a connection or handshake was refused, and no link has opened since
 }
 
 // LinkStats describes the links to and from one peer. Counters cover all streams since
@@ -168,6 +168,7 @@ func (c *Cluster) linkChanged(l *link, up bool) {
 	kind := LinkDown
 	if up {
 		kind = LinkUp
+		c.setRefuses(l.peer.Incarnation, false)
 	}
 	c.cfg.Logger.Debug(kind.String(), "name", l.peer.Name, "addr", l.peer.Addr)
 	c.cfg.Change(Event{kind, l.peer})
@@ -184,6 +185,7 @@ func (c *Cluster) linkFailed(m Member, err error) {
 		c.peerLog.log(m.Name, "outgoing link rejected: "+r.answer.String(), "addr", m.Addr)
 		return
 	case cause != nil:
+		c.setRefuses(m.Incarnation, true)
 		c.peerLog.log(m.Name, "TLS handshake with member failed: "+cause.Error(), "addr", m.Addr, "err", err)
 		return
 	case isTimeout(err):

@@ -52,19 +52,22 @@ func (c *Cluster) linksWorkLocked(incarnation uint64) bool {
 	return open && p.lastFrame.age() < maxSilence
 }
 
-// connect dials addr, and records whether the member that is expected there refuses connections. The
-// kernel accepts connections for a slow process, so any error except a timeout means that none is there.
+// connect dials addr, where it expects the given member. The kernel accepts connections for a slow
+// process, so any error except a timeout means that none is there.
 func (c *Cluster) connect(ctx context.Context, addr string, incarnation uint64) (net.Conn, error) {
 	conn, err := c.cfg.Transport.Dial(ctx, addr)
-	if err != nil && (ctx.Err() != nil || isTimeout(err)) {
-		return nil, err
+	if err != nil && ctx.Err() == nil && !isTimeout(err) {
+		c.setRefuses(incarnation, true)
 	}
+	return conn, err
+}
+
+func (c *Cluster) setRefuses(incarnation uint64, refuses bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p := c.peers[incarnation]; p != nil {
-		p.refuses = err != nil
+		p.refuses = refuses
 	}
-	return conn, err
 }
 
 // hasStopped implements [peerstate.Stopped].

@@ -12,8 +12,8 @@ func NewSource(stopped func(incarnation uint64) bool) Source { return Source{sto
 
 func (s *Source) source() *Source { return s }
 
-// Stopped reports whether a member of a *cluster.Cluster has left, has been replaced or refuses
-// connections. It returns false for one that is only silent.
+// Stopped reports whether a member of a *cluster.Cluster has left, has been replaced, or refuses
+// connections or their TLS handshakes. It returns false for one that is only silent.
 func Stopped(cluster interface{ source() *Source }, incarnation uint64) bool {
 	return cluster.source().stopped(incarnation)
 }

@@ -2,6 +2,8 @@ package cluster_test
 
 import (
 	"bytes"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -12,6 +14,7 @@ import (
 	"github.com/stint-go/stint/cluster/memnet"
 	"github.com/stint-go/stint/internal/engine/replica"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
+	"github.com/stint-go/stint/internal/testkit/tlstest"
 )
 
 // slowJoin has two peers with counts, n0 and n1, and the nodes that are joining them.
@@ -120,6 +123,24 @@ func TestJoinWaitsForSlowPeers(t *testing.T) {
 	}
 }
 
+// Nodes with unrelated certificates are members, but reject each other's links.
+func TestJoinDoesNotWaitForPeerThatRejectsIt(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		for i := range 2 {
+			cert, err := tls.LoadX509KeyPair(tlstest.NewCA(r.T).Issue(r.T, "node"))
+			if err != nil {
+				r.Fatal(err)
+			}
+			cfg, none := r.Config(i), x509.NewCertPool()
+			cfg.TLS = &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: none, ClientCAs: none, ClientAuth: tls.RequireAndVerifyClientCert}
+			r.Open(cfg)
+		}
+		if got := readyAfter(r, r.Nodes[1]); got > 20*time.Second || r.Nodes[1].Stats().Nodes != 2 {
+			r.Errorf("ready after %v, want two timeouts at most: %s", got, nodetest.Summary(r.Nodes[1]))
+		}
+	})
+}
+
 func TestJoinGivesUp(t *testing.T) {
 	const slow, stopped = "peers were too slow or unreachable: n0, n1", "no peer that has the counts is running"
 	for _, tt := range []struct {
@@ -145,6 +166,15 @@ func TestJoinGivesUp(t *testing.T) {
 			}
 			s.Net.Heal()
 		}, 0, 6 * time.Second, stopped},
+		{"peers restart with another label", 1, defaults, func(s *slowJoin) {
+			s.crash()
+			time.Sleep(500 * time.Millisecond)
+			for i := range 2 {
+				cfg := s.Config(i)
+				cfg.Label = "other"
+				s.Open(cfg)
+			}
+		}, 9 * time.Second, 10 * time.Second, stopped},
 		{"peers crash after they were declared dead", 1, defaults, func(s *slowJoin) {
 			s.freeze()
 			time.Sleep(15 * time.Second)
