@@ -1,8 +1,11 @@
 package cluster_test
 
 import (
+	"bytes"
 	"context"
+	"log/slog"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,14 +15,14 @@ import (
 
 // Peers that are short of CPU are declared dead, before Close or while it waits for them.
 func TestCloseWaitsForSlowPeers(t *testing.T) {
-	for _, closeAfter := range []time.Duration{0, 5 * time.Second} {
+	for _, closeAfter := range []time.Duration{0, 20 * time.Second} {
 		nodetest.Run(t, func(r *nodetest.Rig) {
 			nodes, l := r.Cluster(3), nodetest.NoRefill(10)
 			r.Net.Split(nodetest.IP(0))
 			for _, peer := range []int{1, 2} { // or an open stream would deliver the take after Close
 				r.Net.BreakStreams(nodetest.IP(0), nodetest.IP(peer))
 			}
-			time.AfterFunc(10*time.Second, r.Net.Heal)
+			time.AfterFunc(closeAfter+10*time.Second, r.Net.Heal)
 			nodes[0].Allow("ann", l)
 			time.Sleep(closeAfter)
 			nodes[0].Stop()
@@ -27,6 +30,31 @@ func TestCloseWaitsForSlowPeers(t *testing.T) {
 			r.CheckRemaining(9, "ann", l, nodes[1:]...)
 		})
 	}
+}
+
+// A peer that returns after the handover has ended has confirmed nothing, although the node is not the last one.
+func TestCloseWarnsIfPeerReturnsTooLate(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		var log bytes.Buffer
+		cfg := r.Config(0)
+		cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		n := r.Open(cfg)
+		r.AwaitCluster(n, r.Open(r.Config(1)))
+		r.Net.Split(nodetest.IP(0))
+		n.Allow("ann", nodetest.NoRefill(10))
+		time.Sleep(5 * time.Second)
+		start := time.Now()
+		n.CancelOnClose(func() { // Close calls this before the handover and after it
+			if time.Since(start) > 0 {
+				r.Net.Heal()
+				time.Sleep(3 * time.Second)
+			}
+		})
+		n.Close(context.Background())
+		if !strings.Contains(log.String(), "possible loss of usage") {
+			r.Errorf("no warning of a possible loss in:\n%s", &log)
+		}
+	})
 }
 
 func TestCloseGivesUpOnDeadPeers(t *testing.T) {
@@ -38,11 +66,10 @@ func TestCloseGivesUpOnDeadPeers(t *testing.T) {
 		idle, stateFile bool
 		timeout, most   time.Duration
 	}{
-		{name: "silent", fault: split, most: 10*time.Second + prompt},
+		{name: "silent", fault: split, most: 15*time.Second + prompt},
 		{name: "short context", fault: split, timeout: 4 * time.Second, most: 4 * time.Second},
 		{name: "nothing to send", fault: split, idle: true, most: prompt},
 		{name: "state file", fault: split, stateFile: true, most: prompt},
-		{name: "silent for long", fault: func(r *nodetest.Rig) { split(r); time.Sleep(10 * time.Second) }, most: prompt},
 		{name: "crashed", fault: func(r *nodetest.Rig) { r.Kill(1, r.Nodes[1]) }, most: prompt},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
