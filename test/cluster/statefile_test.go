@@ -176,8 +176,8 @@ func TestStateFileInvalidPath(t *testing.T) {
 		t.Fatal(err)
 	}
 	for file, want := range map[string]string{
-		filepath.Join(dir, "no such folder", "state"): "writable",
-		dir:     "choose another path",
+		filepath.Join(dir, "no such folder", "state"): "create the directory",
+		dir:     "name a file in that directory",
 		foreign: "choose another path",
 	} {
 		n, err := stint.Open(stint.Config{StateFile: file, MaxKeys: -1})
