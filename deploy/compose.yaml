@@ -2,6 +2,7 @@
 #   docker compose -f deploy/compose.yaml up
 #   curl -d '{"limit":"api","key":"u1"}' localhost:8081/v1/take
 # The nodes listen on ports 8081 to 8083, and Prometheus on 9090.
+# Each node keeps the counts in a volume of its own, until you run "down --volumes".
 name: stint
 
 x-node: &node
@@ -9,6 +10,16 @@ x-node: &node
   build:
     context: ..
     dockerfile: deploy/docker/Dockerfile
+  command:
+    - serve
+    - --http=0.0.0.0:8080
+    - --gossip=0.0.0.0:7946
+    - --join=n1:7946,n2:7946,n3:7946
+    - --limit=api=100/s
+    - --limit=daily=100/day algorithm=sliding-log
+    - --state=/var/lib/stint/stint.state # Compose replaces all nodes at once
+    - --linger=2s
+    - --log=json
   restart: unless-stopped
   stop_grace_period: 30s
   read_only: true
@@ -18,15 +29,18 @@ x-node: &node
 services:
   n1:
     <<: *node
-    command: [serve, --name, n1, --http, "0.0.0.0:8080", --gossip, "0.0.0.0:7946", --join, "n1:7946", --join, "n2:7946", --join, "n3:7946", --limit, api=100/s, --linger, 2s, --log, json]
+    environment: {STINT_NAME: n1}
+    volumes: ["n1:/var/lib/stint"]
     ports: ["127.0.0.1:8081:8080"]
   n2:
     <<: *node
-    command: [serve, --name, n2, --http, "0.0.0.0:8080", --gossip, "0.0.0.0:7946", --join, "n1:7946", --join, "n2:7946", --join, "n3:7946", --limit, api=100/s, --linger, 2s, --log, json]
+    environment: {STINT_NAME: n2}
+    volumes: ["n2:/var/lib/stint"]
     ports: ["127.0.0.1:8082:8080"]
   n3:
     <<: *node
-    command: [serve, --name, n3, --http, "0.0.0.0:8080", --gossip, "0.0.0.0:7946", --join, "n1:7946", --join, "n2:7946", --join, "n3:7946", --limit, api=100/s, --linger, 2s, --log, json]
+    environment: {STINT_NAME: n3}
+    volumes: ["n3:/var/lib/stint"]
     ports: ["127.0.0.1:8083:8080"]
 
   prometheus:
@@ -46,3 +60,5 @@ configs:
       scrape_configs:
         - job_name: stint
           static_configs: [{targets: ["n1:8080", "n2:8080", "n3:8080"]}]
+
+volumes: {n1: {}, n2: {}, n3: {}}

@@ -16,6 +16,9 @@ var buildInfo = prometheus.MustNewConstMetric(
 		[]string{"version", "revision", "goversion"}, nil),
 	prometheus.GaugeValue, 1, buildLabels(debug.ReadBuildInfo())...)
 
+// imageVersion is set by the linker in deploy/docker/Dockerfile, which builds without the Git history.
+var imageVersion string
+
 // buildLabels describes this module, not the program that embeds it.
 func buildLabels(info *debug.BuildInfo, ok bool) []string {
 	if !ok {
@@ -33,5 +36,5 @@ func buildLabels(info *debug.BuildInfo, ok bool) []string {
 			revision = s.Value
 		}
 	}
-	return []string{cmp.Or(version, "(devel)"), cmp.Or(revision, "unknown"), runtime.Version()}
+	return []string{cmp.Or(imageVersion, version, "(devel)"), cmp.Or(revision, "unknown"), runtime.Version()}
 }

@@ -20,13 +20,16 @@ func versionCommand() *cobra.Command {
 	}
 }
 
+// imageVersion is set by the linker in deploy/docker/Dockerfile, which builds without the Git history.
+var imageVersion string
+
 // version returns the version and commit from the binary's build information.
 func version() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return "(unknown) " + runtime.Version()
 	}
-	text := cmp.Or(info.Main.Version, "(devel)")
+	text := cmp.Or(imageVersion, info.Main.Version, "(devel)")
 	for _, s := range info.Settings {
 		switch {
 		case s.Key == "vcs.revision":

@@ -1,12 +1,18 @@
 # A static binary with embedded time zone data. The image has no shell or libc.
-#   docker build -f deploy/docker/Dockerfile -t stint:local .
+#   docker build -f deploy/docker/Dockerfile -t stint:local --build-arg VERSION="$(git describe --tags --always --dirty)" .
 ARG GO_VERSION=1.26
-FROM golang:${GO_VERSION} AS build
+# Go cross-compiles, so "docker build --platform linux/arm64" needs no emulator.
+# The default is for Docker's legacy builder, which does not set BUILDPLATFORM.
+FROM --platform=${BUILDPLATFORM:-linux} golang:${GO_VERSION} AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w" -o /stint ./cmd/stint
+ARG TARGETARCH
+# The build context has no Git history, from which Go would take the version.
+ARG VERSION
+RUN CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -o /stint \
+    -ldflags "-s -w -X main.imageVersion=$VERSION -X github.com/stint-go/stint/metrics.imageVersion=$VERSION" ./cmd/stint
 RUN mkdir -p /links /state/stint && ln -s /stint /links/ratelimit
 
 FROM scratch
@@ -21,6 +27,7 @@ COPY --from=build --chown=65534:65534 /state/ /var/lib/
 USER 65534:65534
 EXPOSE 8080/tcp 8081/tcp 7946/tcp 7946/udp
 # With TLS or another --http address, set STINT_SERVER, and STINT_SERVER_CA and STINT_SERVER_NAME as needed.
-HEALTHCHECK CMD ["/stint", "health", "--json"]
+# Without --start-interval, which needs Docker 25, the first check can take 30 s to come.
+HEALTHCHECK --start-period=1m --start-interval=1s CMD ["/stint", "health", "--json"]
 ENTRYPOINT ["/stint"]
 CMD ["serve", "--http", "0.0.0.0:8080", "--log", "json"]

@@ -1,6 +1,6 @@
 //go:build unix
 
-// Package deploy_test checks the deployment files without a container runtime.
+// Package deploy_test checks the deployment files without a container runtime. .ci/containers uses one.
 package deploy_test
 
 import (
@@ -9,7 +9,9 @@ import (
 	"debug/elf"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,16 +31,20 @@ import (
 // deploy is the directory of the deployment files.
 const deploy = "../../deploy/"
 
+// imageVersion is the Dockerfile's argument VERSION in [build].
+const imageVersion = "v0.0.0-test"
+
 // build makes the command as the Dockerfile does, in a directory with nothing else.
 func build(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	line := regexp.MustCompile(`RUN (CGO_ENABLED=0 go build .*) -o /stint (\S+)`).FindStringSubmatch(read(t, deploy+"docker/Dockerfile"))
+	line := regexp.MustCompile(`RUN (CGO_ENABLED=0 .*go build .*) -o /stint (\\\n.*)`).FindStringSubmatch(read(t, deploy+"docker/Dockerfile"))
 	if line == nil {
 		t.Fatal("the Dockerfile builds nothing")
 	}
 	cmd := exec.Command("sh", "-c", line[1]+` -o "$0" `+line[2], filepath.Join(dir, "stint"))
 	cmd.Dir = "../.."
+	cmd.Env = append(os.Environ(), "TARGETARCH="+runtime.GOARCH, "VERSION="+imageVersion)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", line[0], err, out)
 	}
@@ -60,6 +66,7 @@ func TestCommand(t *testing.T) {
 	testkit.Long(t)
 	dir := build(t)
 	t.Run("static", func(t *testing.T) { static(t, dir) })
+	t.Run("version", func(t *testing.T) { reportsVersion(t, filepath.Join(dir, "stint")) })
 	t.Run("flags", func(t *testing.T) { takesFlags(t, filepath.Join(dir, "stint")) })
 	t.Run("chart", func(t *testing.T) { runsChart(t, filepath.Join(dir, "stint")) })
 }
@@ -104,6 +111,22 @@ func static(t *testing.T, dir string) {
 	}
 }
 
+// reportsVersion checks the Dockerfile's linker flags. The linker ignores one that names no variable.
+func reportsVersion(t *testing.T, bin string) {
+	if out, err := exec.Command(bin, "version").Output(); err != nil || !strings.HasPrefix(string(out), "stint "+imageVersion+" ") {
+		t.Errorf("stint version: %q, %v, want %s", out, err, imageVersion)
+	}
+	addr := fmt.Sprintf("127.0.0.1:%d", testkit.FreePort(t))
+	daemon := exec.Command(bin, "serve", "--http", addr, "--limit", "api=1/s")
+	if err := daemon.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer daemon.Wait()
+	defer daemon.Process.Kill()
+	c := caller{client: http.Client{Timeout: podTimeout}}
+	c.await(t, "http://"+addr+"/metrics", "", http.StatusOK, `,version="`+imageVersion+`"} 1`) // stint_build_info
+}
+
 // takesFlags checks that the deployment files use only existing flags, and that their rules file
 // is valid.
 func takesFlags(t *testing.T, bin string) {
@@ -144,14 +167,14 @@ func takesFlags(t *testing.T, bin string) {
 // commands are the arguments of stint in all files, by where they stand.
 func commands(t *testing.T) map[string][]string {
 	all := map[string][]string{}
-	for _, m := range regexp.MustCompile(`(?m)^(?:HEALTHCHECK )?CMD (\[.*\])$`).FindAllStringSubmatch(read(t, deploy+"docker/Dockerfile"), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^(?:HEALTHCHECK .*)?CMD (\[.*\])$`).FindAllStringSubmatch(read(t, deploy+"docker/Dockerfile"), -1) {
 		var args []string
 		if err := json.Unmarshal([]byte(m[1]), &args); err != nil {
 			t.Fatalf("docker/Dockerfile: %s: %v", m[1], err)
 		}
 		all["docker/Dockerfile: "+m[1]] = slices.DeleteFunc(args, func(arg string) bool { return arg == "/stint" })
 	}
-	exe := regexp.MustCompile(`(?m)^ExecStart=/usr/bin/stint (.*)$`).FindStringSubmatch(read(t, deploy+"systemd/stint.service"))
+	exe := regexp.MustCompile(`(?m)^ExecStart=stint (.*)$`).FindStringSubmatch(read(t, deploy+"systemd/stint.service"))
 	if exe == nil {
 		t.Fatal("systemd/stint.service starts nothing")
 	}

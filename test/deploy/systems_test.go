@@ -92,9 +92,28 @@ func TestCompose(t *testing.T) {
 		if service["image"] != nil {
 			t.Errorf("%s names its image: concurrent builds of one name can fail", name)
 		}
-		if args := strings.Join(get[[]string](t, service, "command"), " "); !strings.Contains(args, "--join n1:7946 --join n2:7946 --join n3:7946") {
+		if args := strings.Join(get[[]string](t, service, "command"), " "); !strings.Contains(args, "--join=n1:7946,n2:7946,n3:7946") {
 			t.Errorf("%s does not list every seed: %s", name, args)
 		}
+	}
+}
+
+// Compose stops all replicas at once, so each needs a state file, on a volume that no other replica has.
+func TestComposeKeepsState(t *testing.T) {
+	const dir = "/var/lib/stint" // the images' user owns it
+	for name, service := range get[map[string]map[string]any](t, documents(t, deploy+"compose.yaml")[0], "services") {
+		if service["build"] == nil {
+			continue
+		}
+		args, volumes := get[[]string](t, service, "command"), get[[]string](t, service, "volumes")
+		if !slices.Contains(args, "--state="+dir+"/stint.state") || !slices.Contains(volumes, name+":"+dir) {
+			t.Errorf("%s: arguments %q and volumes %q, want a state file on the volume %[1]s", name, args, volumes)
+		}
+	}
+	api := get[map[string]map[string]any](t, documents(t, deploy+"embedded/compose.yaml")[0], "services")["api"]
+	file, volumes := get[map[string]string](t, api, "environment")["STINT_STATE"], get[[]string](t, api, "volumes")
+	if file != dir+"/stint.state" || !slices.Contains(volumes, dir) {
+		t.Errorf("api: state file %q and volumes %q, want the file on an anonymous volume", file, volumes)
 	}
 }
 
@@ -108,7 +127,7 @@ func TestSystems(t *testing.T) {
 			t.Fatal(err)
 		}
 		unit := filepath.Join(t.TempDir(), "stint.service")
-		text := strings.Replace(read(t, deploy+"systemd/stint.service"), "/usr/bin/stint", self, 1)
+		text := strings.Replace(read(t, deploy+"systemd/stint.service"), "ExecStart=stint", "ExecStart="+self, 1)
 		if err := os.WriteFile(unit, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -1,0 +1,22 @@
+# The image of a Go service with an embedded Stint node. It has no shell or libc.
+# Copy Dockerfile.dockerignore with it, or add stint.keys to your own .dockerignore.
+FROM golang:1.26 AS build
+WORKDIR /src
+COPY go.mod go.sum ./
+RUN go mod download
+COPY . .
+# The directory of your main package.
+ARG MAIN=.
+RUN CGO_ENABLED=0 go build -C "$MAIN" -trimpath -o /service
+RUN mkdir -p /state/stint
+
+FROM scratch
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=build /service /service
+# The directory of the state file. A new volume gets the owner of the directory that it is mounted on.
+# Without this line, the volume belongs to root and the service cannot write to it.
+COPY --from=build --chown=65534:65534 /state/ /var/lib/
+USER 65534:65534
+EXPOSE 8080/tcp 7946/tcp 7946/udp
+# In this form, no shell stands between the service and SIGTERM.
+ENTRYPOINT ["/service"]
