@@ -74,20 +74,21 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - name: Build the image and check that it starts
+      - name: Build the image, check that it starts, and push it
         env:
           GO_VERSION: ${{ needs.vulncheck.outputs.go-version }}
-        run: |
-          image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
-          docker build -f deploy/docker/Dockerfile -t "$image" --build-arg "GO_VERSION=$GO_VERSION" \
-            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" \
-            --label "org.opencontainers.image.version=${GITHUB_REF_NAME#v}" \
-            --label "org.opencontainers.image.revision=$GITHUB_SHA" .
-          docker run --rm "$image" version
-          echo "IMAGE=$image" >>"$GITHUB_ENV"
-      - name: Push the image
-        env:
           TOKEN: ${{ github.token }}
         run: |
+          image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
+          build() {
+            docker buildx build -f deploy/docker/Dockerfile -t "$image" \
+              --build-arg "GO_VERSION=$GO_VERSION" --build-arg "VERSION=$GITHUB_REF_NAME" \
+              --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" \
+              --label "org.opencontainers.image.version=${GITHUB_REF_NAME#v}" \
+              --label "org.opencontainers.image.revision=$GITHUB_SHA" "$@" .
+          }
+          docker buildx create --use # the default builder may be limited to one platform per image
+          build --load
+          docker run --rm "$image" version | grep -F "stint $GITHUB_REF_NAME "
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
-          docker push "$IMAGE"
+          build --platform linux/amd64,linux/arm64 --push
