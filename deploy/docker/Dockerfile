@@ -27,7 +27,8 @@ COPY --from=build --chown=65534:65534 /state/ /var/lib/
 USER 65534:65534
 EXPOSE 8080/tcp 8081/tcp 7946/tcp 7946/udp
 # With TLS or another --http address, set STINT_SERVER, and STINT_SERVER_CA and STINT_SERVER_NAME as needed.
-# Without --start-interval, which needs Docker 25, the first check can take 30 s to come.
-HEALTHCHECK --start-period=1m --start-interval=1s CMD ["/stint", "health", "--json"]
+# In the start period, Docker 27 and later check every 5 s instead of every 30 s. With --start-interval,
+# versions before 25 could not build this file.
+HEALTHCHECK --start-period=1m CMD ["/stint", "health", "--json"]
 ENTRYPOINT ["/stint"]
 CMD ["serve", "--http", "0.0.0.0:8080", "--log", "json"]
