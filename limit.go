@@ -122,6 +122,16 @@ func (l Limit) WithNear(fraction float64) Limit { l.Near = fraction; return l }
 // WithBan returns a copy of l with the given Ban.
 func (l Limit) WithBan(d time.Duration) Limit { l.Ban = d; return l }
 
+// withPolicyOf returns l with the policy of other: the fields that an override cannot change. Every
+// other field except Name belongs to the rate. TestLimitFields fails for a field that is neither.
+func (l Limit) withPolicyOf(other *Limit) Limit {
+	l.Mode, l.OnFailure, l.Near, l.Ban = other.Mode, other.OnFailure, other.Near, other.Ban
+	return l
+}
+
+// rate returns l without its name and policy.
+func (l Limit) rate() Limit { return l.withPolicyOf(new(Limit)).WithName("") }
+
 // withDefaults fills in the defaults of a valid limit, so that equivalent limits
 // compare equal. It clears fields that have no effect on an unlimited or blocked
 // limit.

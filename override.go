@@ -323,7 +323,7 @@ func (l *Limit) overridden(rate Limit) (Limit, error) {
 	if cmp.Or(rate.Ban, l.Ban) != l.Ban {
 		return rate, errOverrideBan
 	}
-	rate.Name, rate.Mode, rate.OnFailure, rate.Near, rate.Ban = "", 0, 0, 0, 0
+	rate = rate.rate()
 	if rate.Events == 0 || rate.Algorithm == Unmetered || l.Events == 0 && rate.Algorithm != Concurrency {
 		return rate, nil // one of the two is blocked or unlimited, so there is nothing to copy
 	}
@@ -417,7 +417,7 @@ func (r *overrideRate) equals(rate Limit) bool {
 func (r *overrideRate) under(base *Limit) Limit {
 	l := Limit(*r).WithName(base.Name)
 	if l.Events > 0 {
-		l.Mode, l.OnFailure, l.Near, l.Ban = base.Mode, base.OnFailure, base.Near, base.Ban
+		return l.withPolicyOf(base)
 	}
 	return l
 }

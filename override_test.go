@@ -9,6 +9,15 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+func TestLimitFields(t *testing.T) {
+	base := PerHour(5)
+	for _, policy := range testkit.CheckRateOf(t, Limit.rate) {
+		if _, err := base.overridden(PerHour(9).withPolicyOf(&policy)); err == nil {
+			t.Errorf("an override may differ from its limit by %#v: refuse it in Limit.overridden", policy)
+		}
+	}
+}
+
 func TestTemporaryRateIsCompleted(t *testing.T) {
 	parse := func(text string) Limit {
 		l, err := ParseLimit(text)

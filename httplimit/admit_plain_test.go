@@ -46,10 +46,20 @@ func TestPlainRequestsGetTheSameResponses(t *testing.T) {
 		}
 		return all
 	}
+	formats := []Headers{{}, {Dialects: []Dialect{NoHeaders}}}
+	for _, d := range allDialects {
+		var reset Reset
+		if d == XRateLimit {
+			reset = ResetDelta
+		}
+		if d != Draft11 && d != NoHeaders {
+			formats = append(formats, Headers{Dialects: []Dialect{d}, Reset: reset}, Headers{Dialects: []Dialect{Draft11, d}, Reset: reset})
+		}
+	}
 	for _, text := range []string{
 		"1/h", "3/min burst=2 ban=1m", "3/1500ms algorithm=sliding-log", "3/day calendar=day", "3/h mode=owner", "unlimited", "blocked",
 	} {
-		for _, headers := range []Headers{{}, {Dialects: []Dialect{Draft11, Draft06}}, {Dialects: []Dialect{XRateLimit}, Reset: ResetDelta}} {
+		for _, headers := range formats {
 			for _, nested := range []bool{false, true} {
 				testkit.Bubble(t, func(t *testing.T) {
 					l := limit(t, "api", text)

@@ -30,6 +30,9 @@ const (
 	NoHeaders Dialect = "none"
 )
 
+// allDialects lists the valid values of [Dialect].
+var allDialects = []Dialect{Draft11, Draft06, XRateLimit, NoHeaders}
+
 // Reset is the time format of X-RateLimit-Reset, which has no standard.
 type Reset string
 
@@ -58,7 +61,7 @@ type Headers struct {
 
 func (h *Headers) check(errs *validate.Errors) {
 	for _, d := range h.Dialects {
-		oneOf(errs, "Headers.Dialects", d, Draft11, Draft06, XRateLimit, NoHeaders)
+		oneOf(errs, "Headers.Dialects", d, allDialects...)
 		if d == "" {
 			errs.Add("Headers.Dialects has an empty name: remove it")
 		}
@@ -91,6 +94,7 @@ func (h Headers) Set(header http.Header, v *Verdict) {
 // dialects is the precomputed form of Headers.
 type dialects struct {
 	draft11, draft06, x, backoff bool
+	onlyDraft11, none            bool // for takePlain, which must not name the other formats
 	reset                        Reset
 }
 
@@ -98,6 +102,7 @@ func (h *Headers) compile() *dialects {
 	has := func(d Dialect) bool { return slices.Contains(h.Dialects, d) }
 	return &dialects{
 		draft11: len(h.Dialects) == 0 || has(Draft11), draft06: has(Draft06), x: has(XRateLimit),
+		onlyDraft11: !slices.ContainsFunc(h.Dialects, func(d Dialect) bool { return d != Draft11 }), none: has(NoHeaders),
 		reset: h.Reset, backoff: h.Backoff,
 	}
 }

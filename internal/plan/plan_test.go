@@ -6,7 +6,10 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit"
 )
+
+func TestRateOf(t *testing.T) { testkit.CheckRateOf(t, rateOf) }
 
 func TestDecide(t *testing.T) {
 	const (

@@ -57,7 +57,8 @@ func IsBucket(l *stint.Limit) bool {
 	return l.Calendar == stint.NoCalendar && (l.Algorithm == stint.TokenBucket || l.Algorithm == stint.LeakyBucket)
 }
 
-// rateOf returns l without the fields that an override takes from its limit.
+// rateOf returns l without the fields that an override takes from its limit. It repeats the root
+// package's unexported Limit.rate; testkit.CheckRateOf keeps the two alike.
 func rateOf(l stint.Limit) stint.Limit {
 	l.Name, l.Mode, l.OnFailure, l.Near, l.Ban = "", 0, 0, 0, 0
 	return l
