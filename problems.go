@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/internal/engine/table"
-	"github.com/stint-go/stint/internal/keyform"
 	"github.com/stint-go/stint/internal/mistake"
 	"github.com/stint-go/stint/internal/security"
 )
@@ -231,35 +230,6 @@ func (n *Node) certificateProblems() (problems []Problem) {
 		}
 	}
 	return problems
-}
-
-func init() {
-	mistake.OfNode = func(taker any) *mistake.Set {
-		if n := nodeOf(taker); n != nil {
-			return &n.diagnosis.mistakes
-		}
-		return new(mistake.Set)
-	}
-	keyform.OfNode = func(taker any) *keyform.Registry {
-		if n := nodeOf(taker); n != nil {
-			return &n.keyForms
-		}
-		return new(keyform.Registry)
-	}
-}
-
-// A nodeEmbedder is a node, or a [Taker] that embeds one.
-type nodeEmbedder interface{ self() *Node }
-
-func (n *Node) self() *Node { return n }
-
-// nodeOf returns the node that a [Taker] is, embeds or unwraps to, or nil.
-func nodeOf(taker any) *Node {
-	outer, _ := taker.(Taker)
-	if embedder, ok := unwrapTo[nodeEmbedder](outer); ok {
-		return embedder.self()
-	}
-	return nil
 }
 
 // mistakeProblems returns the mistakes of the program and its middleware.

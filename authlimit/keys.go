@@ -7,6 +7,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/budget"
+	"github.com/stint-go/stint/internal/inside"
 )
 
 const wrongKeyTTL = 5 * time.Minute
@@ -57,7 +58,7 @@ func (k *keys) check(ctx context.Context, a Attempt, verify func() error) error 
 func (k *keys) isRepeat(ctx context.Context, address, secret string) bool {
 	// A public digest key will do, because a random token cannot be found by trial. The digest is not shortened
 	// as a password's is: a repeat is free here, and so would be every guess that collided with one.
-	key, _ := budget.Of(k.node).DigestKey()
+	key, _ := inside.Of(k.node).Budgets.DigestKey()
 	id := digest(key, address, secret)
 	left := k.seen.estimate(ctx, id)
 	if !renewalDue(left, wrongKeyTTL) {

@@ -6,9 +6,8 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
-	"github.com/stint-go/stint/internal/budget"
+	"github.com/stint-go/stint/internal/inside"
 	"github.com/stint-go/stint/internal/keyform"
-	"github.com/stint-go/stint/internal/mistake"
 	"github.com/stint-go/stint/internal/validate"
 )
 
@@ -116,12 +115,12 @@ func (s *setup) limit(l stint.Limit, key httplimit.Key, note string) *limit {
 	if _, err := httplimit.NewChecker(s.node, httplimit.Options{Rules: []httplimit.Rule{{Limit: l, Key: key}}}); err != nil {
 		s.errs.Add("%w", err)
 	}
-	forms := keyform.OfNode(s.node)
+	forms := inside.Of(s.node).KeyForms
 	for _, use := range forms.Uses(l.Name) {
 		use.Note = note
 		forms.Add(l.Name, use)
 	}
-	return &limit{Limit: budget.Of(s.node).Bind(l.Name), limiter: limiter, name: l.Name, key: key}
+	return &limit{Limit: inside.Of(s.node).Budgets.Bind(l.Name), limiter: limiter, name: l.Name, key: key}
 }
 
 // memory defines a set whose digests last for ttl. It does not take the guard's OnFailure, because a denial
@@ -133,8 +132,8 @@ func (s *setup) memory(suffix string, ttl time.Duration) *memory {
 		return nil
 	}
 	limiter.HideKeys()
-	keyform.OfNode(s.node).Add(l.Name, keyform.Use{Limit: l, Memory: true})
-	return &memory{log: budget.Of(s.node).Bind(l.Name), limiter: limiter}
+	inside.Of(s.node).KeyForms.Add(l.Name, keyform.Use{Limit: l, Memory: true})
+	return &memory{log: inside.Of(s.node).Budgets.Bind(l.Name), limiter: limiter}
 }
 
 // finish completes g, or returns all the errors.
@@ -142,6 +141,6 @@ func (s *setup) finish(g *Guard) (*Guard, error) {
 	if err := s.errs.Err("authlimit"); err != nil {
 		return nil, err
 	}
-	g.misuse.mistakes, g.misuse.limit = mistake.OfNode(s.node), s.main.Name
+	g.misuse.mistakes, g.misuse.limit = inside.Of(s.node).Mistakes, s.main.Name
 	return g, nil
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/engine/keepalive"
+	"github.com/stint-go/stint/internal/inside"
 	"github.com/stint-go/stint/internal/testkit"
 )
 
@@ -19,7 +19,7 @@ import (
 // called in a bubble, because it waits for the other goroutines.
 func trackedBy(node *stint.Node) (n int) {
 	synctest.Wait()
-	set := reflect.ValueOf(keepalive.Of(node)).Elem()
+	set := reflect.ValueOf(inside.Of(node).InProgress).Elem()
 	mu := (*sync.Mutex)(set.FieldByName("mu").Addr().UnsafePointer())
 	mu.Lock()
 	defer mu.Unlock()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/inside"
 	"github.com/stint-go/stint/internal/keyform"
 )
 
@@ -143,7 +144,7 @@ func TestDeclaredFormsFindTheKeyOfARequest(t *testing.T) {
 		node := alone(t, stint.Config{})
 		l, _ := live(t, node, keyedBy(c.caller, c.key))
 		want := l.Decide(ask("GET /", "[2001:db8::1]:1", "K: ann", "Ip: 192.0.2.1"), Caller{}).Asks[0]
-		form := keyform.OfNode(node).Uses("a")[0].Form
+		form := inside.Of(node).KeyForms.Uses("a")[0].Form
 		if got, ok := form.Best(c.values); !ok || got != want.Key {
 			t.Errorf("%v: got %s, %t, want %s", c, got, ok, want.Key)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/config/setting"
+	"github.com/stint-go/stint/internal/inside"
 	"github.com/stint-go/stint/internal/keyform"
 	"github.com/stint-go/stint/internal/text/redact"
 )
@@ -15,7 +16,7 @@ import (
 // declareKeys tells the node behind taker, if any, how the keys of each limit are built. dryRun is that of
 // the middleware's options. The declaration replaces an earlier one with the same id. file is the path of a [Live].
 func (s *Set) declareKeys(taker stint.Taker, id, file string, dryRun bool) {
-	forms, dry := keyform.OfNode(taker), s.onlyInDryRoutes()
+	forms, dry := inside.Of(taker).KeyForms, s.onlyInDryRoutes()
 	for i := range s.limits {
 		base := s.index.base[i]
 		forms.Add(s.limits[i].limit.Name, keyform.Use{

@@ -23,6 +23,7 @@ import (
 	"regexp"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/inside"
 	"github.com/stint-go/stint/internal/mistake"
 	"github.com/stint-go/stint/internal/validate"
 )
@@ -57,7 +58,7 @@ func define(node *stint.Node, name string, limit stint.Limit) (*stint.Limiter, e
 // it is not enough, because the libraries' middleware turns errors into responses and logs nothing.
 func misconfigured(node *stint.Node, name string, cause error) error {
 	err := fmt.Errorf("rate limit store %q: %w", name, cause)
-	mistake.OfNode(node).Report(mistake.ID{Kind: "misconfigured store", Limit: name}, nil, func() mistake.Mistake {
+	inside.Of(node).Mistakes.Report(mistake.ID{Kind: "misconfigured store", Limit: name}, nil, func() mistake.Mistake {
 		return mistake.Mistake{Cause: err.Error(), Remedy: "Correct the configuration. Until then, the store's requests fail."}
 	})
 	return err

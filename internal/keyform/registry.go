@@ -58,10 +58,6 @@ type Registry struct {
 	uses map[string][]Use // by limit; the slices are never modified
 }
 
-// OfNode returns the Registry of the *stint.Node that a stint.Taker is, embeds or unwraps to. For any
-// other taker it returns a new Registry. Package stint sets it.
-var OfNode func(taker any) *Registry
-
 // Add records a use of a limit.
 func (r *Registry) Add(limit string, use Use) {
 	r.mu.Lock()

@@ -54,10 +54,6 @@ type report struct {
 	until time.Time // zero once resolved
 }
 
-// OfNode returns the Set of the *stint.Node that a stint.Taker is, embeds or unwraps to, which lists it
-// in its problems. For any other taker it returns a new Set. Package stint sets it.
-var OfNode func(taker any) *Set
-
 // Report records an occurrence. It calls describe only if the mistake is not listed, and logs it
 // the first time. logger may be nil.
 func (s *Set) Report(id ID, logger *slog.Logger, describe func() Mistake) {

@@ -24,7 +24,7 @@ var contextKeyOwners = []string{
 }
 
 // setInInit lists all that init functions may do: assign to these variables.
-var setInInit = []string{"mistake.OfNode", "keyform.OfNode", "cobra.EnableCommandSorting"}
+var setInInit = []string{"cobra.EnableCommandSorting"}
 
 func TestNoNewContextKeysOrInitHooks(t *testing.T) {
 	for _, violation := range implicitInputs(t, os.DirFS(moduleRoot)) {
@@ -61,7 +61,7 @@ func TestContextKeysAndInitHooksAreFound(t *testing.T) {
 		{"a.go", `func (c ctx) Value(interface{}) interface{} { return c }`, 1},
 		{"a.go", `func (m peak) Value(now int64) int64 { return 0 }`, 0},
 		{"rules/a.go", `func init() { other.Register(f) }`, 1},
-		{"a.go", `func init() { mistake.OfNode = f; other.Hook = f }`, 1},
+		{"a.go", `func init() { cobra.EnableCommandSorting = false; other.Hook = f }`, 1},
 	} {
 		got := implicitInputs(t, fstest.MapFS{tt.file: {Data: []byte("package p; " + tt.code)}})
 		if len(got) != tt.want {
