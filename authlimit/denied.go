@@ -38,7 +38,7 @@ func (e *DeniedError) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 		Status     int    `json:"status"`
 		Detail     string `json:"detail"`
 		RetryAfter int64  `json:"retry_after_seconds,omitempty"`
-	}{Title: "Too many requests", Status: http.StatusTooManyRequests, Detail: e.Error()}
+	}{Title: "Too Many Requests", Status: http.StatusTooManyRequests, Detail: e.Error()}
 	if e.RetryAfter != stint.Never {
 		body.RetryAfter = e.seconds()
 		w.Header().Set("Retry-After", strconv.FormatInt(body.RetryAfter, 10))

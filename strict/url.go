@@ -184,7 +184,7 @@ func check(o rueidis.ClientOption) error {
 	case cluster && o.Sentinel.MasterSet != "":
 		return errors.New("URL: cluster and sentinel are both set: remove sentinel, since Redis Cluster has its own failover")
 	case cluster && o.SelectDB != 0:
-		return fmt.Errorf("URL: database %d is not available in Redis Cluster: remove the database number", o.SelectDB)
+		return fmt.Errorf("URL: database %d is not supported in a cluster: remove the database number", o.SelectDB)
 	case o.Sentinel.MasterSet == "" && (o.Sentinel.Username != "" || o.Sentinel.Password != ""):
 		return errors.New("URL: sentinel_user and sentinel_password require sentinel: add sentinel=NAME with the primary's name")
 	case !cluster && o.Sentinel.MasterSet == "" && len(o.InitAddress) > 1:

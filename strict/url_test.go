@@ -79,7 +79,7 @@ func TestURLErrors(t *testing.T) {
 		{"redis://u:secret@h?master=x", `parameter "master": use one of cluster`},
 		{"redis://u:secret@h?cluster=perhaps", "cluster value \"perhaps\": use true"},
 		{"redis://u:secret@h?cluster=true&sentinel=x", "cluster and sentinel are both set"},
-		{"redis://u:secret@h/2?cluster=true", "database 2 is not available in Redis Cluster"},
+		{"redis://u:secret@h/2?cluster=true", "database 2 is not supported in a cluster"},
 		{"redis://u:secret@h,k", "several hosts"},
 		{"redis://u:secret@h?sentinel_password=secret", "require sentinel"},
 		{"redis://u:secret@h?a=%zz", "invalid query"},
