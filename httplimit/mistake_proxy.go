@@ -51,7 +51,5 @@ func (c *keyCheck) checkUnnamed(src Source, key string) {
 	if !strings.Contains(key, counted) && !strings.Contains(key, redact.Digest(counted)) {
 		return
 	}
-	if method, _, u := src.Target(); u != nil {
-		c.m.mistakes.CheckUnnamed(d, key, method, u.Path, c.m.givenLog)
-	}
+	c.m.mistakes.CheckUnnamed(d, key, c.m.givenLog)
 }

@@ -55,7 +55,7 @@ func (c *mistakeCheck) checkUnnamed(r *http.Request, key string) {
 	d := mistake.AddressDenial{Request: mistake.Headers(r.Header), Client: s.client(r), Peer: s.peer(r)}
 	d.Trusted, d.Header = s.trusts(d.Client), cmp.Or(s.forwarded, "X-Forwarded-For")
 	if d.MayBeProxy() && strings.Contains(key, s.addressOf(r, d.Client)) {
-		c.mistakes.CheckUnnamed(d, key, r.Method, r.URL.Path, c.logger)
+		c.mistakes.CheckUnnamed(d, key, c.logger)
 	}
 }
 

@@ -146,21 +146,20 @@ func TestUnnamedClientsWarning(t *testing.T) {
 		beside       bool     // one user is forwarded properly, after the first denials
 		warned       string
 	}{
-		"no headers":             {warned: trusting},
+		"no headers":             {},
 		"browsers":               {headers: []string{agent, browsers}, warned: all},
-		"API clients":            {headers: []string{agent, "sdk", "X-Api-Key", "#"}, warned: trusting},
+		"API clients":            {headers: []string{agent, "sdk", "X-Api-Key", "#"}},
 		"one of two proxies":     {headers: []string{agent, browsers}, beside: true, warned: all},
 		"proxy names a proxy":    {headers: []string{agent, browsers, xff, "10.0.0.7"}, warned: trusting},
 		"office":                 {headers: []string{agent, browsers, xff, visitor(0)}},
 		"health check by agent":  {headers: []string{agent, "kube-probe/1.#"}},
 		"health check by path":   {path: "/readyz"},
 		"health check by method": {method: "OPTIONS"},
-		"no health check":        {path: "/api/statuses", warned: trusting},
 		"changing token":         {headers: []string{agent, "Go-http-client/1.1", "Authorization", "Bearer #"}},
 		"VPN gateway":            {headers: []string{agent, browsers, xff, "10.8.0.1"}, beside: true, warned: "Or"}, // which reads no user's address
 		"lone internal caller":   {headers: []string{agent, "Go-http-client/1.1"}},
 		"internal caller":        {beside: true},
-		"internal callers":       {headers: []string{agent, "job-#"}, beside: true},
+		"internal callers":       {headers: []string{agent, "job-#"}, beside: true, warned: "Or"},
 	} {
 		for kind, key := range keys {
 			want := ""

@@ -17,6 +17,27 @@ type Headers map[string][]string
 // Header returns the lines of a header.
 func (h Headers) Header(canonicalName string) []string { return h[canonicalName] }
 
+// A diagnosis ignores a header with more lines or a longer line than these. A caller can send a megabyte with each
+// denied request, and must not make the node read it.
+const maxLines, maxLine = 16, 1024
+
+// lines returns the lines of a header, or nil if it is too large to examine.
+func lines(r Request, name string) []string {
+	all := r.Header(name)
+	if len(all) > maxLines || slices.ContainsFunc(all, func(line string) bool { return len(line) > maxLine }) {
+		return nil
+	}
+	return all
+}
+
+// FirstLine returns the first line of a header, or "" if the header is missing or too large to examine.
+func FirstLine(r Request, name string) string {
+	if all := lines(r, name); len(all) > 0 {
+		return all[0]
+	}
+	return ""
+}
+
 // maxHops is the most entries that are read from one header.
 const maxHops = 16
 
@@ -55,7 +76,7 @@ func claimedClient(r Request, counted netip.Addr, relayed bool) netip.Addr {
 // addresses returns the addresses in a header. It is lenient, because they never become keys.
 func addresses(r Request, name string) (all []netip.Addr) {
 	hops := 0
-	for _, line := range r.Header(name) {
+	for _, line := range lines(r, name) {
 		for entry := range strings.SplitSeq(line, ",") {
 			if hops++; hops > maxHops {
 				return all
@@ -94,7 +115,7 @@ func unwrap(addr netip.Addr) netip.Addr {
 
 // isProbe reports whether r calls itself a health check. Those often bypass the proxy, from many addresses.
 func isProbe(r Request) bool {
-	agent := strings.ToLower(strings.Join(r.Header("User-Agent"), " "))
+	agent := strings.ToLower(FirstLine(r, "User-Agent"))
 	return slices.ContainsFunc([]string{"health", "probe", "googlehc", "uptime", "pingdom"}, func(word string) bool {
 		return strings.Contains(agent, word)
 	})
@@ -111,7 +132,7 @@ func isInternal(addr netip.Addr) bool {
 // forwardsForAnother reports whether r names anyone but proxy, even in an obfuscated form.
 func forwardsForAnother(r Request, proxy netip.Addr) bool {
 	for _, name := range [...]string{"X-Forwarded-For", "Forwarded", "X-Real-Ip"} {
-		for _, line := range r.Header(name) {
+		for _, line := range lines(r, name) {
 			for entry := range strings.SplitSeq(line, ",") {
 				if entry = strings.TrimSpace(entry); entry != "" && !names(entry, proxy.String()) {
 					return true

@@ -4,28 +4,19 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"regexp"
 	"strings"
 	"sync/atomic"
-	"time"
 )
-
-// Denials that do not tell callers apart must be this many, and last this long. On a replica that has just
-// started, an internal caller can exhaust its budget before the first forwarded request arrives.
-const lastingDenials, lastingTime = 20, 30 * time.Second
 
 // An unnamedCheck detects a proxy that names no client. Health checks and internal callers name none either,
 // so it examines only denied requests, and looks for signs that they are visitors'.
 //
 // It covers a whole node, because one rule may see only internal callers while another sees the proxy.
 type unnamedCheck struct {
-	named   Presence               // of a client's address in any request
-	public  Presence               // of such an address that is not internal
-	awaited atomic.Pointer[string] // the header that would clear a suspect; usually nil
+	named   Presence // of a client's address in any request
+	public  Presence // of such an address that is not internal
 	warned  atomic.Bool
 	callers Crowd
-	since   atomic.Int64 // the start of denials, in Unix nanoseconds
-	denials atomic.Int64
 }
 
 // An AddressDenial describes a request that a limit has denied, or would have outside a dry run, and the
@@ -56,28 +47,14 @@ func (s *Set) Attributed(client, peer netip.Addr) {
 	}
 }
 
-// AwaitsHeader reports whether every request must be passed to [Set.FindHeader].
-func (s *Set) AwaitsHeader() bool { return s.unnamed.awaited.Load() != nil }
-
-// FindHeader records whether r names a client. The sample of [Set.Attributed] would miss the few forwarded
-// requests beside a busy internal caller, and those that are not counted by address.
-func (s *Set) FindHeader(r Request) {
-	c := &s.unnamed
-	if name := c.awaited.Load(); name != nil && first(r, *name) != "" {
-		c.named.Found()
-		c.awaited.Store(nil)
-	}
-}
-
 // CheckUnnamed records a denial that [AddressDenial.MayBeProxy], under a key that contains the address. It
 // warns once if visitors seem to share that key. logger may be nil.
-func (s *Set) CheckUnnamed(d AddressDenial, key, method, path string, logger *slog.Logger) {
+func (s *Set) CheckUnnamed(d AddressDenial, key string, logger *slog.Logger) {
 	c := &s.unnamed
-	if c.warned.Load() || isProbe(d.Request) || isProbeTarget(method, path) || !c.showsVisitors(d, key) {
+	if c.warned.Load() || !c.showsVisitors(d, key) || isProbe(d.Request) {
 		return
 	}
 	c.warned.Store(true)
-	c.awaited.Store(nil)
 	s.Warn(ID{Kind: "unnamed clients"}, logger, Mistake{
 		Cause: fmt.Sprintf("requests from %s name no client in %s, so they share one budget and have exhausted it", proxyName(d.Client), d.Header),
 		Remedy: "If that is a proxy or a front end, have it send the client's address in that header, and trust its network. " +
@@ -85,56 +62,15 @@ func (s *Set) CheckUnnamed(d AddressDenial, key, method, path string, logger *sl
 	})
 }
 
-// showsVisitors records a denial, and reports whether there is enough evidence:
-//
-//	any request has named a client   the address is trusted   evidence
-//	yes                              either                   several browsers
-//	no                               no                       several user agents
-//	no                               yes                      several user agents or API keys, or lasting
-//	                                                          denials of requests that name no program
+// showsVisitors records a denial, and reports whether several user agents have been denied under key. Once any
+// request has named a client, only browsers count. A health check or a single caller has one user agent. So do the
+// users of one SDK, whose proxy is therefore not found.
 func (c *unnamedCheck) showsVisitors(d AddressDenial, key string) bool {
-	var caller struct{ agent, apiKey string }
-	caller.agent = first(d.Request, "User-Agent")
-	browser := strings.HasPrefix(caller.agent, "Mozilla/")
-	named := c.named.Seen()
+	agent := FirstLine(d.Request, "User-Agent")
 	// A proxy that names public clients works. An internal address that it names is a VPN gateway or the like.
 	rightlyNamed := d.Client != d.Peer && c.public.Seen()
-	if rightlyNamed || named && !browser {
+	if rightlyNamed || c.named.Seen() && !strings.HasPrefix(agent, "Mozilla/") {
 		return false
 	}
-	if !named && d.Trusted {
-		if c.awaited.Load() == nil {
-			c.awaited.Store(new(d.Header))
-		}
-		if (browser || caller.agent == "") && c.lasts() {
-			return true
-		}
-		caller.apiKey = first(d.Request, "X-Api-Key") // not Authorization: one caller's token can keep changing
-	}
-	return Add(&c.callers, key, caller).Callers >= manyDenied
-}
-
-// lasts records a denial, and reports whether those in a period of [Memory] are more than a short burst.
-func (c *unnamedCheck) lasts() bool {
-	now := time.Now().UnixNano()
-	if now-c.since.Load() > int64(Memory) {
-		c.since.Store(now)
-		c.denials.Store(0)
-	}
-	return c.denials.Add(1) >= lastingDenials && now-c.since.Load() >= int64(lastingTime)
-}
-
-var probePath = regexp.MustCompile(`(?i)health|heartbeat|/_*(readyz?|readiness|livez?|liveness|alive|ping|status|metrics|up)\b`)
-
-// isProbeTarget reports whether a request looks like a health check. Some load balancers' checks have no User-Agent.
-func isProbeTarget(method, path string) bool {
-	return method == "OPTIONS" || method == "HEAD" || probePath.MatchString(path)
-}
-
-// first returns the first line of a header, or "".
-func first(r Request, name string) string {
-	if lines := r.Header(name); len(lines) > 0 {
-		return lines[0]
-	}
-	return ""
+	return Add(&c.callers, key, agent).Callers >= manyDenied
 }

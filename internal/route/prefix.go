@@ -67,11 +67,14 @@ func (s shape) hasShorterSpelling(all map[shape]bool) bool {
 	return false
 }
 
+// maxCheckedURI bounds the work that a caller can cause. Requests of ordinary length show the same mistake.
+const maxCheckedURI = 2048
+
 // Missed returns a pattern that has never matched, but would match r if prefix had not been removed.
 // It does so once, and otherwise returns empty strings.
 func (c *PrefixCheck) Missed(r *http.Request) (pattern, prefix string) {
 	unchanged := len(r.URL.Path) + len(r.URL.RawQuery) + min(len(r.URL.RawQuery), len("?"))
-	if len(r.RequestURI) <= unchanged || c.done.Load() {
+	if len(r.RequestURI) <= unchanged || len(r.RequestURI) > maxCheckedURI || c.done.Load() {
 		return "", ""
 	}
 	sent := sentPath(r.RequestURI)
