@@ -204,12 +204,3 @@ func TestHoldOfSlotsIsNotRestored(t *testing.T) {
 	def.Slots = true
 	expect(t, "restored", newFixture(t, def, Config{DetectsLoss: true}).l.restoresHolds(), false)
 }
-
-func TestWriteInDoubtLeavesOutOpenHolds(t *testing.T) {
-	f := newFixture(t, fixedDef, Config{DetectsLoss: true})
-	f.hold(t)
-	f.fail(t, 5)
-	f.take(t, 3)
-	p := f.l.policyFor(f.hash, f.now)
-	expect(t, "the node's count", f.l.syncRequest(&p, "key", f.hash).knowledge.Used, 3)
-}

@@ -23,8 +23,7 @@ func (r *BackendRequest) Known() storeapi.Knowledge {
 // knowledge returns the knowledge about a request with the write w. used is the key's usage in the table.
 func (l *Limit) knowledge(p *Policy, hash uint64, now, used int64, w *attachment) (k storeapi.Knowledge) {
 	if w.sequence != 0 {
-		k.Used = max(l.settledUsage(hash, used)-w.remaining+w.awaited, 0)
-		k.Unsure, k.Canceled = w.unsure, w.canceled
+		k.Used, k.Unsure, k.Canceled = max(used-w.remaining+w.awaited, 0), w.unsure, w.canceled
 		k.PendingSince = time.Duration(max(now-w.since, 1))
 	}
 	if l.c.cfg.Leases || p.def.Slots || used <= 0 && w.sequence == 0 {
@@ -35,22 +34,6 @@ func (l *Limit) knowledge(p *Policy, hash uint64, now, used int64, w *attachment
 	k.Lag = time.Duration(max(now-l.c.peers.informedAt.Load(), 0))
 	k.At = t.Wall(now)
 	return k
-}
-
-// settledUsage returns used without the key's open holds. The backend adds a write that is in doubt up to that
-// count. If a peer has just settled a hold of 6 at 4, this node still counts 6, and would add 2 events too many
-// for good. Too few are restored by a later floor.
-//
-// That needs the engine's lock, so a node whose backend has never failed leaves it out.
-func (l *Limit) settledUsage(hash uint64, used int64) int64 {
-	if !l.restoresHolds() || l.c.loss.suspectedAt.Load() == never {
-		return used
-	}
-	x := l.c.x
-	now := x.LockEngine()
-	defer x.UnlockEngine()
-	used = min(used, x.Table.KeptUsage(l.handle, hash, now)) // a hold may have been settled since the caller read it
-	return used - x.Engine.Held(l.handle, hash)
 }
 
 // uninformed is peerProgress.informedAt while the node is joining.
