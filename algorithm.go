@@ -238,7 +238,8 @@ const (
 	// FailOpen allows and counts every take, unless it exceeds the limit's capacity or
 	// the key is banned.
 	FailOpen
-	// FailClosed denies every take.
+	// FailClosed denies every take. Without gossip, [Concurrency] slots still expire in a strict store that is
+	// unreachable, so work that outlasts a long outage no longer counts towards the cap.
 	FailClosed
 )
 

@@ -1,12 +1,9 @@
 package store
 
 import (
-	"context"
 	"sync/atomic"
-	"time"
 
 	"github.com/stint-go/stint/internal/engine/mode/fallback"
-	"github.com/stint-go/stint/internal/engine/op"
 	"github.com/stint-go/stint/internal/engine/table"
 )
 
@@ -42,6 +39,7 @@ type Limit struct {
 	recheckUntil atomic.Int64
 	cache        cache
 	cached       atomic.Bool // the cache has been used
+	banCopies    banCopies
 }
 
 // Bind returns new state for a limit of the table. Call SetPolicy before using it.
@@ -73,44 +71,6 @@ func (c *Coordinator) strictLimits() []*Limit {
 func (l *Limit) Exact() bool {
 	p := l.policy.Load()
 	return p.Strict && (p.Near == 0 || l.c.cfg.Leases) && l.c.available()
-}
-
-// ban records a ban in memory and then in the backend. A failure to ban there is not an error,
-// because the nodes enforce the replicated ban themselves.
-func (l *Limit) ban(ctx context.Context, req *op.Request, res *op.Result) error {
-	if err := l.c.x.Do(req, res); err != nil {
-		return err
-	}
-	if err := l.banInBackend(ctx, req, false); req.TTL == 0 {
-		return err
-	}
-	return nil
-}
-
-// BanAutomatically bans req's key in the backend alone, unless it is banned already or req.N ≥ 1 events
-// fit. It reports whether the key is banned, and whether this call did that.
-func (l *Limit) BanAutomatically(ctx context.Context, req *op.Request) (banned, made bool, err error) {
-	now, peek := l.c.x.Now(), req.Peek(max(req.N, 1))
-	p := l.policyFor(req.Hash, now)
-	var res op.Result
-	if err := l.decideInBackend(ctx, now, &p, &peek, &res); err != nil {
-		return false, false, err
-	}
-	if res.Banned || res.OK && req.N > 0 {
-		return res.Banned, false, nil
-	}
-	err = l.banInBackend(ctx, req, true)
-	return err == nil, err == nil, err
-}
-
-func (l *Limit) banInBackend(ctx context.Context, req *op.Request, automatic bool) error {
-	l.returnLeases(ctx, req.Hash, evictEntry)
-	defer l.forgetDenial(req.Hash)
-	l.restoreAfterChange(ctx, req.Key, req.Hash)
-	spec := l.specFor(l.policy.Load(), req.Hash)
-	return l.c.Call(ctx, func(ctx context.Context) error {
-		return l.c.cfg.Backend.Ban(ctx, spec, req.Key, time.Duration(req.TTL), automatic)
-	})
 }
 
 // usage returns a key's usage as this node knows it, and whether the key is banned.

@@ -1,0 +1,138 @@
+package store
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/stint-go/stint/internal/engine/op"
+)
+
+// ban records a ban in memory and then in the backend. A failure to ban there is not an error,
+// because the nodes enforce the replicated ban themselves.
+func (l *Limit) ban(ctx context.Context, req *op.Request, res *op.Result) error {
+	l.banCopies.remove(req.Hash)
+	if err := l.c.x.Do(req, res); err != nil {
+		return err
+	}
+	err := l.banInBackend(ctx, req, false)
+	if req.TTL == 0 {
+		return err
+	}
+	if err == nil && l.c.cfg.Leases {
+		if losses, known := l.c.dataLosses(ctx); known {
+			now := l.c.x.Now()
+			l.banCopies.add(req.Hash, banCopy{storedAt: now, until: now + req.TTL, losses: losses})
+		}
+	}
+	return nil
+}
+
+// BanAutomatically bans req's key in the backend alone, unless it is banned already or req.N ≥ 1 events
+// fit. It reports whether the key is banned, and whether this call did that.
+func (l *Limit) BanAutomatically(ctx context.Context, req *op.Request) (banned, made bool, err error) {
+	now, peek := l.c.x.Now(), req.Peek(max(req.N, 1))
+	p := l.policyFor(req.Hash, now)
+	var res op.Result
+	if err := l.decideInBackend(ctx, now, &p, &peek, &res); err != nil {
+		return false, false, err
+	}
+	if res.Banned || res.OK && req.N > 0 {
+		return res.Banned, false, nil
+	}
+	err = l.banInBackend(ctx, req, true)
+	return err == nil, err == nil, err
+}
+
+func (l *Limit) banInBackend(ctx context.Context, req *op.Request, automatic bool) error {
+	l.returnLeases(ctx, req.Hash, evictEntry)
+	defer l.forgetDenial(req.Hash)
+	l.restoreAfterChange(ctx, req.Key, req.Hash)
+	spec := l.specFor(l.policy.Load(), req.Hash)
+	return l.c.Call(ctx, func(ctx context.Context) error {
+		return l.c.cfg.Backend.Ban(ctx, spec, req.Key, time.Duration(req.TTL), automatic)
+	})
+}
+
+// banCopies are the bans in the table of a node without gossip that the backend has too. Other nodes can lift or
+// shorten such a ban only in the backend, so the backend overrules the copy. The node keeps the copy to list the
+// ban, and to enforce it while the backend fails.
+//
+// A ban is no copy if the backend never got it or may have lost it, or if it comes from the state file. Only this
+// node can lift such a ban, because the backend cannot say whether another node has.
+type banCopies struct {
+	mu     sync.Mutex // acquired before the engine's lock
+	byHash map[uint64]banCopy
+	active int // their number when expired ones were last removed
+}
+
+type banCopy struct {
+	storedAt, until int64
+	losses          int64 // of the backend, at storedAt
+}
+
+func (b *banCopies) add(hash uint64, c banCopy) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.byHash == nil {
+		b.byHash = make(map[uint64]banCopy)
+	}
+	if len(b.byHash) > 2*b.active {
+		maps.DeleteFunc(b.byHash, func(_ uint64, old banCopy) bool { return old.until <= c.storedAt })
+		b.active = len(b.byHash)
+	}
+	b.byHash[hash] = c
+}
+
+func (b *banCopies) remove(hash uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.byHash, hash)
+}
+
+// find returns the copy that a request which began at now finds in the backend, unless it has been lifted.
+func (b *banCopies) find(hash uint64, now int64) (c banCopy, found bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	c, found = b.byHash[hash]
+	return c, found && c.storedAt <= now && now < c.until
+}
+
+// banIsFinal reports whether the table's ban of a key denies a request without the backend.
+func (l *Limit) banIsFinal(hash uint64, now int64) bool {
+	_, isCopy := l.banCopies.find(hash, now)
+	return !isCopy || !l.c.available()
+}
+
+// resolveMissingBan follows a response without the ban that the table has. req began at now. If another node has
+// lifted the ban, it removes the copy. If the backend may have lost it, it makes res a denial, although the backend
+// has counted req. A quick restart fails no call, so only asking tells the two apart.
+func (l *Limit) resolveMissingBan(ctx context.Context, now int64, req *op.Request, res *op.Result) {
+	b := &l.banCopies
+	c, isCopy := b.find(req.Hash, now)
+	if !isCopy {
+		return
+	}
+	losses, known := l.c.dataLosses(ctx)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if known && b.byHash[req.Hash] == c {
+		delete(b.byHash, req.Hash)
+		if losses == c.losses {
+			_ = l.c.x.Do(&op.Request{Kind: op.Ban, Limit: l.handle, Key: req.Key, Hash: req.Hash}, new(op.Result)) // cannot fail
+		}
+	}
+	if l.c.x.Table.Banned(l.handle, req.Hash, now) {
+		peek := req.Peek(req.N)
+		_ = l.c.x.Do(&peek, res) // cannot fail
+	}
+}
+
+// dataLosses asks how often the backend has lost data. One that refuses to say counts as never losing any.
+func (c *Coordinator) dataLosses(ctx context.Context) (losses int64, known bool) {
+	ctx, cancel := c.withTimeout(context.WithoutCancel(ctx), c.cfg.Timeout)
+	defer cancel()
+	losses, err := c.cfg.Backend.DataLosses(ctx)
+	return losses, err == nil || refusal(err)
+}
