@@ -131,6 +131,17 @@ func TestFailurePolicy(t *testing.T) {
 	})
 }
 
+func TestClientThatLeavesIsCanceled(t *testing.T) {
+	s, err := New(brokenTaker{}, Options{Rules: []Rule{{Limit: stint.PerHour(1)}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, hangUp := context.WithCancel(t.Context())
+	hangUp()
+	_, err = s.Unary(ctx, nil, &grpc.UnaryServerInfo{FullMethod: unaryMethod}, func(context.Context, any) (any, error) { return nil, nil })
+	equal(t, "code", status.Code(err), codes.Canceled)
+}
+
 func TestConcurrencyLimit(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		c := serve(t, open(t), rules(Rule{Limit: stint.Concurrent(1)}))

@@ -13,9 +13,11 @@ import (
 func TestTransportCapInHeaders(t *testing.T) {
 	const user = "429 X-Rate-Limit-Remaining: 9|X-Rate-Limit-Reset: 900|X-User-Limit-24hour-"
 	for answer, attempts := range map[string]int{
-		user + "Remaining: 0|X-User-Limit-24hour-Reset: 946695600":            1, // in three hours
-		"429 X-App-Limit-24hour-Remaining: 0|X-App-Limit-24hour-Reset: 10800": 1,
-		"429 X-Quota-Remaining-Month: 0|X-Quota-Reset-Month: 10800":           1,
+		user + "Remaining: 0|X-User-Limit-24hour-Reset: 946695600":                                                             1, // in three hours
+		"429 X-App-Limit-24hour-Remaining: 0|X-App-Limit-24hour-Reset: 10800":                                                  1,
+		"429 X-Quota-Remaining-Month: 0|X-Quota-Reset-Month: 10800":                                                            1,
+		"429 X-RateLimit-Remaining: 0|X-RateLimit-Reset: 20|X-User-Limit-24hour-Remaining: 0|X-User-Limit-24hour-Reset: 10800": 1,
+		"429 RateLimit-Remaining: 0|RateLimit-Reset: 20|X-Quota-Remaining-Month: 0|X-Quota-Reset-Month: 10800":                 1,
 
 		user + "Remaining: 0|X-User-Limit-24hour-Reset: 30":                   2,
 		user + "Remaining: 0|X-User-Limit-24hour-Reset: 10800|Retry-After: 5": 2,
@@ -37,5 +39,15 @@ func TestTransportCapInHeaders(t *testing.T) {
 				r.T.Errorf("%s: attempts at %v, paused: %t; want %d within a minute, and no pause", answer, s.at, paused, attempts)
 			}
 		})
+	}
+}
+
+// A cap that is itself the exhausted budget states its wait, which a batch job may sit out.
+func TestCapThatStatesItsWait(t *testing.T) {
+	resp := &http.Response{StatusCode: http.StatusTooManyRequests, Body: http.NoBody, Header: http.Header{
+		"X-Ratelimit-Remaining-Requests-Day": {"0"}, "X-Ratelimit-Reset-Requests-Day": {"10800"},
+	}}
+	if wait, limited := RateLimited(resp); wait != 3*time.Hour || !limited {
+		t.Errorf("got %v, %t, want three hours", wait, limited)
 	}
 }

@@ -207,8 +207,48 @@ func TestGoneBeforeTheDecision(t *testing.T) {
 	hangUp()
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "POST", "/x", nil))
-	if s.n != 0 || w.Code != http.StatusServiceUnavailable {
-		t.Errorf("%d came through, status %d, want none and 503", s.n, w.Code)
+	if s.n != 0 || w.Code != 499 || w.Header().Get("Retry-After") != "" {
+		t.Errorf("%d came through, status %d, %v, want none and 499", s.n, w.Code, w.Header())
+	}
+
+	// These clients are still there.
+	stopping, stop := context.WithCancelCause(t.Context())
+	stop(errors.New("terminated"))
+	late, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	for _, ctx := range []context.Context{stopping, late} {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "POST", "/x", nil))
+		if s.n != 0 || w.Code != http.StatusServiceUnavailable {
+			t.Errorf("%v: %d came through, status %d, want none and 503", context.Cause(ctx), s.n, w.Code)
+		}
+	}
+}
+
+func TestClientThatLeavesIsNoServerError(t *testing.T) {
+	for _, http2 := range []bool{false, true} {
+		ctx, hangUp := context.WithCancel(t.Context())
+		h, _ := stand(t, takerFunc(func(ctx context.Context, _ string, _ stint.Limit, _ int64) (stint.Decision, error) {
+			hangUp()
+			<-ctx.Done()
+			return stint.Decision{}, ctx.Err()
+		}), Options{Rules: []Rule{{Limit: limit(t, "api", "3/min")}}})
+		recorded := make(chan int, 1)
+		server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			w := httptest.NewRecorder()
+			h.ServeHTTP(w, r)
+			recorded <- w.Code
+		}))
+		server.EnableHTTP2 = http2
+		server.StartTLS()
+		r, _ := http.NewRequestWithContext(ctx, "GET", server.URL, nil)
+		if resp, err := server.Client().Do(r); err == nil {
+			resp.Body.Close()
+		}
+		if status := <-recorded; status != 499 {
+			t.Errorf("HTTP/2: %t: got status %d, want 499", http2, status)
+		}
+		server.Close()
 	}
 }
 

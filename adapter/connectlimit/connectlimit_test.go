@@ -89,6 +89,27 @@ func TestFailedCheck(t *testing.T) {
 	})
 }
 
+type slowTaker struct {
+	stint.Taker
+	hangUp func()
+}
+
+func (s slowTaker) Take(ctx context.Context, _ string, _ stint.Limit, _ int64) (stint.Decision, error) {
+	s.hangUp()
+	return stint.Decision{}, ctx.Err()
+}
+
+func TestClientThatLeavesIsCanceled(t *testing.T) {
+	ctx, hangUp := context.WithCancel(t.Context())
+	limit := connectlimit.Must(slowTaker{hangUp: hangUp}, httplimit.Options{Rules: []httplimit.Rule{{Limit: perHour(1)}}})
+	call := limit.WrapUnary(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) {
+		return nil, errors.New("served")
+	})
+	if _, err := call(ctx, connect.NewRequest(wrapperspb.String(""))); connect.CodeOf(err) != connect.CodeCanceled {
+		t.Errorf("got %v, want the code canceled", err)
+	}
+}
+
 func TestFailedLogins(t *testing.T) {
 	logins := httplimit.Rule{Limit: perHour(2), Outcome: httplimit.CountStatus(401)}
 	each(t, func(r *rig) {

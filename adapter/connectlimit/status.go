@@ -46,6 +46,8 @@ func (w *recorder) denial(responseHeader http.Header, trailers bool) error {
 		code = connect.CodeUnauthenticated
 	case w.status == http.StatusForbidden:
 		code = connect.CodePermissionDenied
+	case w.status == statuses[connect.CodeCanceled]:
+		code = connect.CodeCanceled
 	case w.status >= http.StatusInternalServerError:
 		code = connect.CodeUnavailable
 	}
