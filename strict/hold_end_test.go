@@ -105,7 +105,6 @@ type holdSetup struct {
 
 // A hold counts once, however it ends. Each way has its own key, which also gets takes throughout.
 func TestHoldEnds(t *testing.T) {
-	testkit.Long(t)
 	redis := redistest.Start(t).VirtualClient()
 	for _, setup := range []holdSetup{
 		{name: "local", mode: stint.Local},

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/internal/testkit/takertest"
@@ -14,7 +13,6 @@ import (
 
 // Events that a reset or an earlier definition has given back must not be refunded again.
 func TestNoSecondRefund(t *testing.T) {
-	testkit.Long(t)
 	modes, addr := []stint.Mode{stint.Shared}, ""
 	if !testing.Short() {
 		modes, addr = append(modes, stint.Strict), redistest.Start(t).Addr()

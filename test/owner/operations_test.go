@@ -71,6 +71,23 @@ func TestReplicaDoesNotOutlastOwner(t *testing.T) {
 	})
 }
 
+// A delta dates all its events at the time of the last, so a replica's log frees them up to a batch late.
+func TestReplicaOfALogAllowsItsFullRate(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		nodes := r.Cluster(2)
+		key := ownedKeys(r, nodes[1], 1)[0]
+		l := nodes[0].Limiter(stint.PerSecond(100).WithAlgorithm(stint.SlidingLog).WithMode(stint.Owner))
+		r.Sync()
+		for i := range 300 {
+			next := time.After(10 * time.Millisecond)
+			if d := l.Allow(key); !d.OK {
+				r.Fatalf("take %d: got %+v at exactly the limit's rate", i, d)
+			}
+			<-next
+		}
+	})
+}
+
 func TestTakeAllRefundsAcrossOwnersAndModes(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes := r.Cluster(3)
