@@ -21,6 +21,7 @@ import (
 	"github.com/stint-go/stint/internal/engine/capacity"
 	"github.com/stint-go/stint/internal/engine/persist/statefile"
 	"github.com/stint-go/stint/internal/validate"
+	"github.com/stint-go/stint/internal/warnlog"
 )
 
 // Config configures a [Node]. Every field is optional. The zero Config opens a
@@ -149,9 +150,8 @@ type Config struct {
 	// tests. Default: TCP and UDP sockets.
 	Transport cluster.Transport
 	// Logger receives membership changes and problems that need an operator's
-	// attention. Individual decisions are never logged. Default: only mistakes in the
-	// program's limits and keys are logged, to [slog.Default], and so is the lack of
-	// ClusterKeys unless Transport is set.
+	// attention. Individual decisions are never logged. Default: only warnings and
+	// errors are logged, to [slog.Default].
 	//
 	// Its handler must not block. While it does, the node still decides, but joining
 	// peers are delayed and [Node.Stop] can hang.
@@ -190,22 +190,13 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	c.HashSeed = slices.Clone(c.HashSeed)
 	c.Join = slices.Clone(c.Join)
-	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	c.Logger = cmp.Or(c.Logger, warnlog.To(nil))
 	return c, nil
 }
 
 func defaultHashSeed(label string) []byte {
 	sum := sha256.Sum256([]byte("stint: no hash seed, label " + label))
 	return sum[:16]
-}
-
-// warnOfMissingKey stands in for the warning of package cluster, which a node without a Logger
-// discards. It is silent on other transports, which are usually the in-memory networks of tests.
-func (c *Config) warnOfMissingKey() {
-	if c.Bind != "" && len(c.ClusterKeys) == 0 && c.Transport == nil {
-		slog.Warn("no cluster key: anyone who can reach the gossip port can join the cluster",
-			"remedy", "give every node a key from stint keygen; read SECURITY.md first, because adding a key resets all counts, bans and overrides")
-	}
 }
 
 // capacities returns the node's capacities, and what they would be without a memory limit. The
@@ -322,7 +313,7 @@ var unappliedFlags = []struct{ flag, fix string }{
 // package strict, [Node.SetLimit] and package rules. ConfigFromEnv logs a warning to [slog.Default]
 // for each that is set; to avoid it, read the variable and unset it first. STINT_CONFIG only raises
 // an unset MaxLimits, as in the daemon. Other variables are ignored, including those of the daemon's log and
-// HTTP API and those that Kubernetes sets for a Service named stint. Set [Config.Logger] to get a log.
+// HTTP API and those that Kubernetes sets for a Service named stint. Set [Config.Logger] to log more than failures.
 //
 // The error names every invalid variable, and never contains a key or seed.
 func ConfigFromEnv() (Config, error) {

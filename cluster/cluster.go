@@ -59,6 +59,8 @@ type peerStates = peerstate.Source
 // Open starts listening and joins the seeds in the background. It returns an error if
 // cfg is invalid or the port cannot be bound.
 func Open(cfg Config) (*Cluster, error) {
+	// Another transport is usually the in-memory network of a test, which needs no key.
+	wantsKey := cfg.Transport == nil || cfg.Logger != nil
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
@@ -87,6 +89,9 @@ func Open(cfg Config) (*Cluster, error) {
 	c.wire.roundTrip = cfg.RoundTrip
 	c.checkAdvertise()
 	c.setUpEncryption(keys)
+	if wantsKey {
+		c.warnOfMissingKey(keys)
+	}
 	c.list, err = memberlist.Create(memberlistConfig(&c.cfg, c.wire, c.delegate, c.keyring))
 	if err != nil {
 		c.wire.Shutdown()
@@ -132,12 +137,7 @@ func assemble(cfg Config, w *wire, now time.Time) *Cluster {
 	return c
 }
 
-// setUpEncryption configures encryption, and warns if any traffic stays plaintext.
 func (c *Cluster) setUpEncryption(keys *ring) {
-	remedy := []any{
-		"remedy", "generate a 32-byte cluster key with stint keygen and give it to every node",
-		"cost", "the deploy that adds the key resets all counts, bans and overrides, because new nodes cannot copy them from nodes without it; to keep them, see SECURITY.md",
-	}
 	if keys != nil {
 		c.ring.Store(keys)
 		c.keyring = new(memberlist.Keyring)
@@ -147,6 +147,14 @@ func (c *Cluster) setUpEncryption(keys *ring) {
 	}
 	if c.cfg.TLS != nil {
 		c.wire.links = &encrypter{proto: linkProto, own: c.cfg.TLS.Clone()}
+	}
+}
+
+// warnOfMissingKey warns if any traffic stays plaintext.
+func (c *Cluster) warnOfMissingKey(keys *ring) {
+	remedy := []any{
+		"remedy", "generate a 32-byte cluster key with stint keygen and give it to every node",
+		"cost", "the deploy that adds the key resets all counts, bans and overrides, because new nodes cannot copy them from nodes without it; to keep them, see SECURITY.md",
 	}
 	switch {
 	case c.wire.links == nil:

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/internal/validate"
+	"github.com/stint-go/stint/internal/warnlog"
 )
 
 const (
@@ -78,7 +79,7 @@ type Config struct {
 
 	// Logger receives membership changes at info level and memberlist's output at
 	// debug level. A problem with a peer is logged as a warning the first time and at
-	// debug level after that. Default: no logging.
+	// debug level after that. Default: only warnings and errors, to [slog.Default].
 	Logger *slog.Logger
 
 	// Frame is called with each incoming frame and its sender's incarnation. Calls for
@@ -127,7 +128,7 @@ type Config struct {
 // withDefaults returns a copy with defaults filled in, and all validation errors.
 func (c Config) withDefaults() (Config, error) {
 	c.Bind = cmp.Or(c.Bind, ":7946")
-	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	c.Logger = cmp.Or(c.Logger, warnlog.To(nil))
 	c.ProbeInterval = cmp.Or(c.ProbeInterval, 200*time.Millisecond)
 	c.Forget = cmp.Or(c.Forget, 24*time.Hour)
 	c.Transport = cmp.Or[Transport](c.Transport, sockets{})

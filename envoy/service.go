@@ -16,7 +16,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/inside"
 	"github.com/stint-go/stint/internal/validate"
+	"github.com/stint-go/stint/internal/warnlog"
 )
 
 // MaxRequestBytes is the size of the largest request. Pass it to grpc.MaxRecvMsgSize and use
@@ -52,7 +54,8 @@ type Options struct {
 	// NearLimitRatio is the fraction of a limit above which hits count in [RuleStats.NearLimit].
 	// Default: 0.8.
 	NearLimitRatio float64
-	// Logger receives at most one warning a minute about unknown domains. Default: no logging.
+	// Logger receives at most one warning a minute about unknown domains. Default: the node's
+	// [stint.Config.Logger], or else [slog.Default].
 	Logger *slog.Logger
 }
 
@@ -87,7 +90,7 @@ func NewService(node *stint.Node, o Options) (*Service, error) {
 	o.RemainingHeader = cmp.Or(o.RemainingHeader, "RateLimit-Remaining")
 	o.ResetHeader = cmp.Or(o.ResetHeader, "RateLimit-Reset")
 	o.NearLimitRatio = cmp.Or(o.NearLimitRatio, 0.8)
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Logger = cmp.Or(o.Logger, inside.Of(node).Mistakes.Logger, warnlog.To(nil))
 	var errs validate.Errors
 	if node == nil {
 		errs.Add("the node is nil: use stint.Open")

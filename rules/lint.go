@@ -3,6 +3,7 @@ package rules
 import (
 	"cmp"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -17,6 +18,17 @@ import (
 // order of position. Each says what to write instead. Warnings never quote a caller's name, which
 // may be a secret.
 func (s *Set) Warnings() Faults { return slices.Clone(s.warnings) }
+
+// logWarnings logs the first warnings, and counts the rest.
+func (s *Set) logWarnings(log *slog.Logger) {
+	for i, warning := range s.warnings {
+		if i == maxFaults {
+			log.Warn("rules file has more warnings: run stint check-config", "file", warning.File, "count", len(s.warnings)-i)
+			break
+		}
+		log.Warn("rule may not work as intended", "warning", warning.Error())
+	}
+}
 
 // linter collects the warnings for a valid file.
 type linter struct {

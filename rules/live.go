@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/inside"
+	"github.com/stint-go/stint/internal/warnlog"
 )
 
 // Options configure [Open]. A nil *Options selects the defaults.
@@ -21,7 +23,7 @@ type Options struct {
 	// one is rejected.
 	Reserved []string
 	// Logger receives the result of every reload, and the file's [Set.Warnings]. By default
-	// nothing is logged.
+	// only warnings and errors are logged, to the node's [stint.Config.Logger] or [slog.Default].
 	Logger *slog.Logger
 }
 
@@ -70,7 +72,7 @@ func Open(node *stint.Node, path string, opts *Options) (*Live, error) {
 	if opts != nil {
 		l.opts = *opts
 	}
-	l.log = cmp.Or(l.opts.Logger, slog.New(slog.DiscardHandler))
+	l.log = cmp.Or(l.opts.Logger, warnlog.To(inside.Of(node).Mistakes.Logger))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.stats.Store(&Stats{})
@@ -148,13 +150,7 @@ func (l *Live) loadLocked() (changed bool, err error) {
 
 // logWarnings logs the probable mistakes in a set that is about to become active.
 func (l *Live) logWarnings(set *Set) {
-	for i, warning := range set.warnings {
-		if i == maxFaults {
-			l.log.Warn("rules file has more warnings: run stint check-config", "file", l.path, "count", len(set.warnings)-i)
-			break
-		}
-		l.log.Warn("rule may not work as intended", "warning", warning.Error())
-	}
+	set.logWarnings(l.log)
 	if old := l.current.Load(); old != nil {
 		_, _, before := old.set.Size()
 		if _, _, after := set.Size(); before > 0 && after == 0 {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/stint-go/stint/internal/fileerr"
 	"github.com/stint-go/stint/internal/security"
+	"github.com/stint-go/stint/internal/warnlog"
 )
 
 // SocketHost is the host name of requests over a Unix socket.
@@ -38,7 +38,7 @@ type Endpoint struct {
 // UseTLS sets e.TLS. By default, the daemon's certificate must name e.Host.
 func (e *Endpoint) UseTLS(files security.TLSFiles) (err error) {
 	files.PeerName = cmp.Or(files.PeerName, (&url.URL{Host: e.Host}).Hostname())
-	e.TLS, err = files.Client(slog.New(slog.DiscardHandler))
+	e.TLS, err = files.Client(warnlog.To(nil))
 	return err
 }
 
