@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 	"time"
+	"sync"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/testkit/redistest"
@@ -100,10 +101,21 @@ func TestBanOutlastsAnEmptyRestartWithoutGossip(t *testing.T) {
 	}
 	time.Sleep(300 * time.Millisecond) // for the first check for lost data
 	redis.Restart()
-	for i := range 30 {
-		if d := n.Allow(key, l); d.OK {
-			t.Fatalf("got %+v for request %d after the restart", d, i)
-		}
-		time.Sleep(50 * time.Millisecond)
+	var callers sync.WaitGroup
+	for range 16 {
+		callers.Go(func() {
+			for range 3 {
+				if d := n.Allow(key, l); d.OK {
+					t.Errorf("got %+v after the restart", d)
+				}
+			}
+		})
+	}
+	callers.Wait()
+	if err := n.Unban(bg, key, l); err != nil {
+		t.Fatal(err)
+	}
+	if d := n.Allow(key, l); d.Remaining != 99 {
+		t.Errorf("got %+v, want no usage from the denied requests", d)
 	}
 }

@@ -128,11 +128,7 @@ func (b sharedBudget) check(r *nodetest.Rig, first, second loginReplica) {
 	limit, _ := first.node.Limit(b.limit)
 	replicate(first.node.Ban(r.Context(), b.key, limit, time.Hour))
 	expect(false, "banned", second, b.second, rightSecret)
-	lifter := second.node
-	if lifter.Addr() == "" { // without gossip, the node that has set a ban keeps a copy, which only it can lift
-		lifter = first.node
-	}
-	replicate(lifter.Unban(r.Context(), b.key, limit))
+	replicate(second.node.Unban(r.Context(), b.key, limit))
 
 	for range b.guesses - 2 {
 		expect(true, "a guess", first, b.first, "guess#")

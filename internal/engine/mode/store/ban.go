@@ -23,7 +23,7 @@ func (l *Limit) ban(ctx context.Context, req *op.Request, res *op.Result) error 
 	if err == nil && l.c.cfg.Leases {
 		if losses, known := l.c.dataLosses(ctx); known {
 			now := l.c.x.Now()
-			l.banCopies.add(req.Hash, banCopy{storedAt: now, until: now + req.TTL, losses: losses})
+			l.banCopies.add(req.Hash, banCopy{storedAt: now, until: now + req.TTL, losses: losses, hidden: req.Hidden})
 		}
 	}
 	return nil
@@ -56,7 +56,7 @@ func (l *Limit) banInBackend(ctx context.Context, req *op.Request, automatic boo
 }
 
 // banCopies are the bans in the table of a node without gossip that the backend has too. Other nodes can lift or
-// shorten such a ban only in the backend, so the backend overrules the copy. The node keeps the copy to list the
+// shorten such a ban only in the backend, so each request first compares the copy with it. The node keeps the copy to list the
 // ban, and to enforce it while the backend fails.
 //
 // A ban is no copy if the backend never got it or may have lost it, or if it comes from the state file. Only this
@@ -70,6 +70,7 @@ type banCopies struct {
 type banCopy struct {
 	storedAt, until int64
 	losses          int64 // of the backend, at storedAt
+	hidden          bool  // see op.Request
 }
 
 func (b *banCopies) add(hash uint64, c banCopy) {
@@ -91,41 +92,44 @@ func (b *banCopies) remove(hash uint64) {
 	delete(b.byHash, hash)
 }
 
-// find returns the copy that a request which began at now finds in the backend, unless it has been lifted.
-func (b *banCopies) find(hash uint64, now int64) (c banCopy, found bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	c, found = b.byHash[hash]
-	return c, found && c.storedAt <= now && now < c.until
-}
-
-// banIsFinal reports whether the table's ban of a key denies a request without the backend.
-func (l *Limit) banIsFinal(hash uint64, now int64) bool {
-	_, isCopy := l.banCopies.find(hash, now)
-	return !isCopy || !l.c.available()
-}
-
-// resolveMissingBan follows a response without the ban that the table has. req began at now. If another node has
-// lifted the ban, it removes the copy. If the backend may have lost it, it makes res a denial, although the backend
-// has counted req. A quick restart fails no call, so only asking tells the two apart.
-func (l *Limit) resolveMissingBan(ctx context.Context, now int64, req *op.Request, res *op.Result) {
-	b := &l.banCopies
-	c, isCopy := b.find(req.Hash, now)
-	if !isCopy {
+// RefreshBan lifts or shortens the copy of a key's ban if another node has done that in the backend. The table
+// then decides req, as it does if the backend fails. An eviction of the backend's key looks like a lifted ban.
+func (l *Limit) RefreshBan(ctx context.Context, req *op.Request) {
+	x, b := l.c.x, &l.banCopies
+	if !l.c.cfg.Leases || !x.Table.HasBans() {
 		return
 	}
+	b.mu.Lock()
+	c, isCopy := b.byHash[req.Hash]
+	b.mu.Unlock()
+	now := x.Now()
+	p := l.policyFor(req.Hash, now)
+	if !isCopy || c.until <= now || p.constant {
+		return
+	}
+	var res [1]op.Result
+	if l.c.send(ctx, []BackendRequest{l.syncRequest(&p, req.Key, req.Hash)}, res[:]) != nil {
+		return
+	}
+	ban := op.Request{Kind: op.Ban, Limit: l.handle, Key: req.Key, Hash: req.Hash, Hidden: c.hidden}
+	if res[0].Banned {
+		ban.TTL = res[0].RetryAfter
+	}
+	if ban.TTL > max(c.until-now-int64(time.Second), 0) { // unchanged, apart from the time that the calls took
+		return
+	}
+	// A backend that restarts quickly fails no call, so only asking tells a lost ban from a lifted one.
 	losses, known := l.c.dataLosses(ctx)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if known && b.byHash[req.Hash] == c {
+	switch {
+	case !known || b.byHash[req.Hash] != c: // another call has changed it
+	case losses != c.losses:
 		delete(b.byHash, req.Hash)
-		if losses == c.losses {
-			_ = l.c.x.Do(&op.Request{Kind: op.Ban, Limit: l.handle, Key: req.Key, Hash: req.Hash}, new(op.Result)) // cannot fail
-		}
-	}
-	if l.c.x.Table.Banned(l.handle, req.Hash, now) {
-		peek := req.Peek(req.N)
-		_ = l.c.x.Do(&peek, res) // cannot fail
+	default:
+		c.until = now + ban.TTL
+		b.byHash[req.Hash] = c
+		_ = x.Do(&ban, new(op.Result)) // cannot fail
 	}
 }
 

@@ -35,6 +35,7 @@ func (l *Limit) decide(ctx context.Context, req *op.Request, res *op.Result) err
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	l.RefreshBan(ctx, req)
 	if l.handle.Def().Slots {
 		return l.decideSlots(ctx, req, res)
 	}
@@ -97,7 +98,7 @@ func (l *Limit) decideInBackend(ctx context.Context, now int64, p *Policy, req *
 		return ErrCircuitOpen
 	}
 	used, banned := l.usage(req.Hash, now)
-	if banned && l.banIsFinal(req.Hash, now) {
+	if banned {
 		peek := req.Peek(req.N)
 		_ = l.c.x.Do(&peek, res) // cannot fail
 		if !res.OK {
@@ -119,16 +120,13 @@ func (l *Limit) decideInBackend(ctx context.Context, now int64, p *Policy, req *
 		return err
 	}
 	*res = call.results[0]
-	l.completeFromBackend(ctx, now, req, res)
+	l.completeFromBackend(now, req, res)
 	return nil
 }
 
 // completeFromBackend completes the backend's decision on req, and counts a denial.
-func (l *Limit) completeFromBackend(ctx context.Context, now int64, req *op.Request, res *op.Result) {
+func (l *Limit) completeFromBackend(now int64, req *op.Request, res *op.Result) {
 	res.At, res.Source = now, op.SourceStrict
-	if l.c.cfg.Leases && !res.Banned && l.c.x.Table.Banned(l.handle, req.Hash, now) {
-		l.resolveMissingBan(ctx, now, req, res)
-	}
 	if !res.OK {
 		res.Banned = res.Banned || l.c.x.Table.Banned(l.handle, req.Hash, now)
 		l.handle.CountDenial(req.Denies())

@@ -13,7 +13,7 @@ import (
 // Denies reports whether peek, a result from this node's table, is a final denial of req. If so, it
 // counts the denial.
 func (l *Limit) Denies(now int64, req *op.Request, peek table.Result) bool {
-	final := !peek.OK && (l.policyFor(req.Hash, now).constant || l.c.x.Table.Banned(l.handle, req.Hash, now) && l.banIsFinal(req.Hash, now))
+	final := !peek.OK && (l.policyFor(req.Hash, now).constant || l.c.x.Table.Banned(l.handle, req.Hash, now))
 	if final {
 		l.handle.CountDenial(req.Denies())
 	}
@@ -191,7 +191,7 @@ func (m *multiTake) decideInBackend(ctx context.Context) (ok bool, err error) {
 	for i := range m.stored {
 		t := &m.stored[i]
 		t.Res = results[i]
-		t.limit.completeFromBackend(ctx, now, &t.Req, &t.Res)
+		t.limit.completeFromBackend(now, &t.Req, &t.Res)
 		ok = ok && t.Res.OK
 	}
 	if !ok {
