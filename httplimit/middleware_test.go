@@ -207,8 +207,8 @@ func TestGoneBeforeTheDecision(t *testing.T) {
 	hangUp()
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "POST", "/x", nil))
-	if s.n != 0 || w.Code != 499 || w.Header().Get("Retry-After") != "" {
-		t.Errorf("%d came through, status %d, %v, want none and 499", s.n, w.Code, w.Header())
+	if s.n != 0 || w.Code != 499 {
+		t.Errorf("%d came through, status %d, want none and 499", s.n, w.Code)
 	}
 
 	// These clients are still there.

@@ -32,7 +32,7 @@ func (c *keyCheck) attributed(reader *addressed, src Source, client netip.Addr) 
 // so that allowed requests need not keep it.
 func (c *keyCheck) checkUnnamed(src Source, key string) {
 	reader := c.reader.Load()
-	if reader == nil {
+	if reader == nil || mistake.TooLarge(src.Header(reader.header)) {
 		return
 	}
 	counted := src.RemoteAddr()

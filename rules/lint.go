@@ -19,11 +19,15 @@ import (
 // may be a secret.
 func (s *Set) Warnings() Faults { return slices.Clone(s.warnings) }
 
-// logWarnings logs the first warnings, and counts the rest.
-func (s *Set) logWarnings(log *slog.Logger) {
-	for i, warning := range s.warnings {
+// noProxies begins the one warning that concerns only a daemon.
+const noProxies = "trusted_proxies is missing, so /v1/auth returns 403 to every proxy: "
+
+// logWarnings logs the first warnings, and counts the rest. It omits [noProxies] unless all is set, because a healthy Go service causes that.
+func (s *Set) logWarnings(log *slog.Logger, all bool) {
+	warnings := slices.DeleteFunc(slices.Clone(s.warnings), func(f Fault) bool { return !all && strings.HasPrefix(f.Text, noProxies) })
+	for i, warning := range warnings {
 		if i == maxFaults {
-			log.Warn("rules file has more warnings: run stint check-config", "file", warning.File, "count", len(s.warnings)-i)
+			log.Warn("rules file has more warnings: run stint check-config", "file", warning.File, "count", len(warnings)-i)
 			break
 		}
 		log.Warn("rule may not work as intended", "warning", warning.Error())
@@ -181,7 +185,7 @@ var addressHeaders = []string{"X-Forwarded-For", "Forwarded", "X-Real-Ip", "Cf-C
 func (l *linter) proxies() {
 	trusted := l.top["trusted_proxies"]
 	if e := cmp.Or(l.top["routes"], l.top["tiers"], l.top["block"], l.top["allow"]); e.at != nil && trusted.at == nil {
-		l.warn(e.at, e.field, "trusted_proxies is missing, so /v1/auth returns 403 to every proxy: "+
+		l.warn(e.at, e.field, noProxies+
 			"add your proxies, as in trusted_proxies: [127.0.0.1], or trusted_proxies: [] if there are none")
 	}
 	for _, n := range l.elements(trusted) {

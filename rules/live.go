@@ -150,7 +150,7 @@ func (l *Live) loadLocked() (changed bool, err error) {
 
 // logWarnings logs the probable mistakes in a set that is about to become active.
 func (l *Live) logWarnings(set *Set) {
-	set.logWarnings(l.log)
+	set.logged.Do(func() { set.logWarnings(l.log, l.opts.Logger != nil) })
 	if old := l.current.Load(); old != nil {
 		_, _, before := old.set.Size()
 		if _, _, after := set.Size(); before > 0 && after == 0 {

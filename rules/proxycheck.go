@@ -49,9 +49,6 @@ func (c *mistakeCheck) checkProxy(r *http.Request, v *Verdict) {
 // checkUnnamed examines a denial under key for a proxy that names no client.
 func (c *mistakeCheck) checkUnnamed(r *http.Request, key string) {
 	s := setOf(c.rules)
-	if s == nil {
-		return
-	}
 	d := mistake.AddressDenial{Request: mistake.Headers(r.Header), Client: s.client(r), Peer: s.peer(r)}
 	d.Trusted, d.Header = s.trusts(d.Client), cmp.Or(s.forwarded, "X-Forwarded-For")
 	if d.MayBeProxy() && strings.Contains(key, s.addressOf(r, d.Client)) {

@@ -21,13 +21,17 @@ func (h Headers) Header(canonicalName string) []string { return h[canonicalName]
 // denied request, and must not make the node read it.
 const maxLines, maxLine = 16, 1024
 
+// TooLarge reports whether the lines of a header are too many or too long to examine.
+func TooLarge(lines []string) bool {
+	return len(lines) > maxLines || slices.ContainsFunc(lines, func(line string) bool { return len(line) > maxLine })
+}
+
 // lines returns the lines of a header, or nil if it is too large to examine.
 func lines(r Request, name string) []string {
-	all := r.Header(name)
-	if len(all) > maxLines || slices.ContainsFunc(all, func(line string) bool { return len(line) > maxLine }) {
-		return nil
+	if all := r.Header(name); !TooLarge(all) {
+		return all
 	}
-	return all
+	return nil
 }
 
 // FirstLine returns the first line of a header, or "" if the header is missing or too large to examine.

@@ -83,7 +83,7 @@ func TestFailuresAreLoggedByDefault(t *testing.T) {
 			cfg := r.Config(1)
 			cfg.Logger = log
 			r.AwaitCluster(r.Open(quiet(r.Config(0))), r.Open(cfg))
-			r.Kill(0, r.Nodes[0])
+			r.Net.Split(nodetest.IP(0))
 			time.Sleep(10 * time.Second)
 			r.Nodes[1].Allow("key", stint.PerDay(10))
 			r.Nodes[1].Stop()
@@ -145,7 +145,7 @@ func quiet(cfg stint.Config) stint.Config {
 
 func TestHealthyServiceLogsNothingByDefault(t *testing.T) {
 	log := watchDefaultLog(t)
-	path := writeTemp(t, "trusted_proxies: []\nroutes: {default: 5/h}")
+	path := writeTemp(t, "routes: {default: 5/h}")
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		open := func(i int) *stint.Node {
 			cfg := r.Config(i)
@@ -164,10 +164,14 @@ func TestHealthyServiceLogsNothingByDefault(t *testing.T) {
 				nodetest.CountAllowed(n, "key", stint.PerDay(5).WithName(mode.String()).WithMode(mode), 10)
 			}
 		}
+		time.Sleep(time.Second)
+		r.Nodes[0].Stop()
+		time.Sleep(time.Second)
+		var rest sync.WaitGroup
 		for _, n := range r.Nodes {
-			time.Sleep(time.Second)
-			n.Stop()
+			rest.Go(n.Stop)
 		}
+		rest.Wait()
 	})
 	if got := log.String(); got != "" {
 		t.Errorf("got %s", got)
