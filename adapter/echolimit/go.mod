@@ -6,7 +6,7 @@ replace github.com/stint-go/stint => ../..
 
 require (
 	github.com/labstack/echo/v5 v5.4.7
-	github.com/stint-go/stint v0.0.0-20261231110945-266067113471
+	github.com/stint-go/stint v0.0.0-20261231131242-082c759dcef9
 )
 
 require (
