@@ -2,9 +2,9 @@ package strict_test
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"time"
-	"sync"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/testkit/redistest"

@@ -125,7 +125,7 @@ func (s *Store) arrange(ctx context.Context, f *frame, a *stint.StoreAsk, at *pl
 	node := storeapi.From(ctx)
 	g.requests = append(g.requests, request{
 		plan: at.plan, key: s.key(at.plan, a.Key), verb: verb(a.Verb), n: a.N,
-		hold: a.Hold, ttl: a.TTL, restore: max(a.Seen, 0), nodeHistory: node.History(a.Limit.Name, a.Key),
+		hold: a.Hold, ttl: a.TTL, private: node.PrivateHold, restore: max(a.Seen, 0), nodeHistory: node.History(a.Limit.Name, a.Key),
 		node: node.Knowledge(a.Limit.Name, a.Key),
 	})
 	if g.requests[at.request].carriesWrite(a) {

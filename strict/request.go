@@ -39,6 +39,7 @@ type request struct {
 	// Arguments of particular verbs.
 	hold     stint.HoldID  // verbHold and verbSettle
 	ttl      time.Duration // verbHold
+	private  bool          // verbHold: its index entry stays in this process
 	age      time.Duration // verbSettle: for how long the nodes have counted the cost
 	mark     int64         // verbGive: when the events were counted; see stint.StoreAnswer.Mark
 	reset    bool          // verbGive: refund everything

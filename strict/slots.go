@@ -94,11 +94,6 @@ func (s *Store) holdOrPeek(ctx context.Context, req *request) (stint.StoreAnswer
 	return answer, err
 }
 
-// dropIndex deletes a hold's index entry. A failure is harmless, because the entry has a TTL.
-func (s *Store) dropIndex(ctx context.Context, id stint.HoldID) {
-	_, _ = s.run(ctx, s.scripts.index, []string{s.holdKey(id.String())}, []string{"del"})
-}
-
 // Renew keeps an open hold of a concurrency limit for at least ttl from now. It returns
 // [stint.ErrNoHold] if there is no such hold. [stint.Node.Renew] calls it.
 func (s *Store) Renew(ctx context.Context, id stint.HoldID, ttl time.Duration) error {

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/stint-go/stint"
@@ -101,8 +99,8 @@ func (s *Store) SettleUnder(ctx context.Context, id stint.HoldID, actual int64, 
 	if actual < 0 {
 		return failed(fmt.Errorf("cannot settle a hold with %d events: use 0 or more", actual), false)
 	}
-	where, began := s.holdKey(id.String()), time.Now()
-	text, err := s.run(ctx, s.scripts.index, []string{where}, []string{"get"})
+	began := time.Now()
+	text, err := s.readIndex(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -148,40 +146,4 @@ func (s *Store) currentPlan(held *plan, current func(stint.Limit) (stint.Limit, 
 		return h.active().plan, nil
 	}
 	return held, nil
-}
-
-// grace is how long a hold can still be settled after it expires, as on a node with the
-// default PartitionMemory.
-const grace = 20 * time.Minute
-
-// point writes an index entry for each hold in a group, so that it can be settled by ID.
-func (s *Store) point(ctx context.Context, g *group) error {
-	for i := range g.requests {
-		req := &g.requests[i]
-		if req.verb != verbHold || req.n == 0 {
-			continue
-		}
-		l := req.plan.limit
-		ms := strconv.FormatInt((micros(req.ttl+grace)+999)/1000, 10)
-		args := []string{"set", l.WithBan(0).String() + "\n" + l.Name + "\n" + req.key, ms}
-		if _, err := s.run(ctx, s.scripts.index, []string{s.holdKey(req.hold.String())}, args); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// pointed parses an index entry into a request for the hold's limit and key.
-func (s *Store) pointed(text string) (request, bool) {
-	limit, rest, _ := strings.Cut(text, "\n")
-	name, key, ok := strings.Cut(rest, "\n")
-	l, err := stint.ParseLimit(limit)
-	if !ok || err != nil {
-		return request{}, false
-	}
-	p, err := s.plan(l.WithName(name))
-	if err != nil {
-		return request{}, false
-	}
-	return request{plan: p, key: key}, true
 }
