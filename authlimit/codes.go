@@ -39,6 +39,11 @@ func (c *codes) check(ctx context.Context, a Attempt, verify func() error) error
 	return err
 }
 
+func (c *codes) unlock(ctx context.Context, a Attempt) error {
+	wrong := c.wrong.counter(a.Name)
+	return wrong.reset(ctx)
+}
+
 // A codeAttempt is the [admission] of a code.
 type codeAttempt struct{ wrong *counter }
 

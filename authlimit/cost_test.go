@@ -66,3 +66,18 @@ func TestRequestsForARightPassword(t *testing.T) {
 		})
 	}
 }
+
+func TestRedisCallsForARightPassword(t *testing.T) {
+	for o, want := range map[authlimit.Options]int64{{}: 10, remembering: 11} {
+		run(t, authlimit.NewPasswords, o, func(f *fleet) {
+			f.hashTime = 0 // so that no background call falls into the count
+			f.inTurn(3, home, "ann", "right", 3, nil)
+			time.Sleep(time.Second)
+			before := f.redis.calls.Load()
+			f.wantLogin(home, "ann")
+			if got := f.redis.calls.Load() - before; got != want {
+				f.Errorf("a login makes %d calls to Redis, want %d", got, want)
+			}
+		}, redisAlone, strictMode)
+	}
+}

@@ -4,10 +4,12 @@
 //   - [NewPasswords], [NewKeys] and [NewCodes] each return a [Guard] for one kind of secret. Create it once.
 //   - [Guard.Check] calls your function to verify an [Attempt], unless the caller is locked out. It returns
 //     [ErrWrong] for a wrong secret, and a [*DeniedError] for a lockout.
+//   - [Guard.Unlock] ends a lockout after a password reset.
 //   - [github.com/stint-go/stint/httplimit.ClientAddress] finds the client's address behind your proxies.
 //
 // Verify every secret inside Check:
 //
+//	email = strings.ToLower(strings.TrimSpace(email)) // as at sign-up; the guard has Options.CaseSensitive
 //	attempt := authlimit.Attempt{Address: address(r).String(), Name: email, Secret: password}
 //	err := passwords.Check(ctx, attempt, func(ctx context.Context) (bool, error) {
 //		var hash []byte

@@ -69,10 +69,12 @@ type fleet struct {
 
 type flakyRedis struct {
 	*redistest.VirtualClient
-	down atomic.Bool
+	down  atomic.Bool
+	calls atomic.Int64
 }
 
 func (r *flakyRedis) Eval(ctx context.Context, script string, keys, args []string) (string, error) {
+	r.calls.Add(1)
 	if r.down.Load() {
 		return "", errDown
 	}
@@ -231,6 +233,11 @@ func (f *fleet) wantLogin(address, name string) {
 	if err := f.check(address, name, f.right); err != nil {
 		f.Errorf("%s, %s: the right secret got %#v", address, name, err)
 	}
+}
+
+func (f *fleet) unlock(address, name string) {
+	f.Helper()
+	f.must(f.next().Unlock(f.Context(), authlimit.Attempt{Address: address, Name: name}))
 }
 
 func (f *fleet) wantDenied(limit, address, name, secret string) {

@@ -142,6 +142,25 @@ func TestKeyLockoutEndsInAMinute(t *testing.T) {
 	}, oneNode)
 }
 
+func TestBurstOfWrongKeysEndsInAPeriod(t *testing.T) {
+	rate := stint.PerMinute(20)
+	limits := []stint.Limit{rate, stint.PerMinute(1), rate.WithBurst(100), rate.WithAlgorithm(stint.FixedWindow), rate.WithAlgorithm(stint.SlidingLog)}
+	for _, l := range testkit.Size(limits[:1], limits, limits) {
+		run(t, authlimit.NewKeys, authlimit.Options{Limit: l}, func(f *fleet) {
+			f.atOnce(200, home, "", "expired#", 200, authlimit.ErrWrong)
+			f.wantDenials(0)
+			f.Sync()
+			f.wantDenied("wrong-keys", home, "", "right")
+			time.Sleep(time.Minute)
+			before := f.totals().forwarded
+			f.inTurn(3, home, "", "right", 3, nil)
+			if got := f.totals().forwarded - before; got > 0 {
+				f.Errorf("%v: valid keys made %d requests to owners", l, got)
+			}
+		}, oneNode, owner, strictMode, redisAlone)
+	}
+}
+
 // A store can receive parallel writes as one. One of the copies must still count as a guess.
 func TestParallelCopiesOfAKeyCountOnce(t *testing.T) {
 	run(t, authlimit.NewKeys, authlimit.Options{Limit: stint.PerHour(2)}, func(f *fleet) {

@@ -1,6 +1,7 @@
 package authlimit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -18,15 +19,22 @@ const wrongKeyTTL = 5 * time.Minute
 // repeats counts once, so limit the address's requests too. wrong-keys-seen remembers such keys for up to five
 // minutes after their last use, and denies nothing.
 //
+// A rate in [Options.Limit] keeps its own algorithm, by default a token bucket. Wrong keys beyond that rate add no
+// debt, so they do not prolong a lockout. Unless it is a sliding log, it uses [stint.Owner] in place of [stint.Shared].
+//
 // Do not use it for a secret that a person has chosen. Attempts never wait for each other, so parallel guesses
 // can exceed the limit, and a short secret could be recovered from the digest of a wrong key.
 //
 // It returns an error that lists every invalid option.
 func NewKeys(node *stint.Node, o Options) (*Guard, error) {
-	s := newSetup(node, o, stint.PerMinute(20).WithName("wrong-keys").WithAlgorithm(stint.SlidingLog))
+	main := stint.PerMinute(20).WithName("wrong-keys").WithAlgorithm(stint.SlidingLog)
+	if cmp.Or(rateOf(o.Limit), main).Algorithm != stint.SlidingLog {
+		main.Mode = stint.Owner // see countFailure; peers see no difference from Shared
+	}
+	s := newSetup(node, o, main)
 	s.rejectPasswordOptions(o)
 	k := &keys{wrong: s.limit(s.main, byAddress, ""), seen: s.memory("-seen", wrongKeyTTL), node: node}
-	return s.finish(&Guard{checker: k, usesAddress: true})
+	return s.finish(&Guard{checker: k, perAddress: k.wrong})
 }
 
 type keys struct {
@@ -37,7 +45,7 @@ type keys struct {
 
 func (k *keys) check(ctx context.Context, a Attempt, verify func() error) error {
 	wrong := k.wrong.counter(a.Address)
-	if err := wrong.peek(ctx); err != nil {
+	if err := estimate(ctx, &wrong); err != nil {
 		return err
 	}
 	if wrong.State != budget.Available {
@@ -46,12 +54,26 @@ func (k *keys) check(ctx context.Context, a Attempt, verify func() error) error 
 	err := ErrWrong // if verify panics
 	defer func() {
 		if errors.Is(err, ErrWrong) && !k.isRepeat(context.WithoutCancel(ctx), wrong.key, a.Secret) {
-			wrong.charge(ctx)
+			countFailure(context.WithoutCancel(ctx), &wrong)
 		}
 	}()
 	err = verify()
 	return err
 }
+
+// countFailure counts a wrong key. A job may send 500 expired keys at once, and all pass the check before the first
+// has failed. A log forgets them all after one period. A bucket of 20 a minute would lock the address out for
+// 24 minutes, so it counts only those that fit. Their owner decides that, or each replica would add a whole burst.
+func countFailure(ctx context.Context, wrong *counter) {
+	if wrong.limit.limiter.Limit().Algorithm == stint.SlidingLog {
+		wrong.charge(ctx)
+	} else if wrong.hold(ctx) == nil {
+		settle(ctx, 1, wrong)
+	}
+}
+
+// unlock does nothing, because keys count only by address.
+func (*keys) unlock(context.Context, Attempt) error { return nil }
 
 // isRepeat remembers a wrong key, and reports whether the address has sent it before. A forgotten job polls
 // with a revoked key. If each poll counted, it would lock out the valid keys at its address.

@@ -64,6 +64,12 @@ func (c *counter) charge(ctx context.Context) {
 	_, _ = c.limit.limiter.Charge(ctx, c.key, 1) // fails only for an invalid limit
 }
 
+// reset clears the counter's failures. A ban stays.
+func (c *counter) reset(ctx context.Context) error {
+	_, err := c.limit.limiter.Reset(ctx, c.key)
+	return err
+}
+
 // deny counts a denial by c, and returns its error.
 func (c *counter) deny() error {
 	c.limit.CountDenial(c.key, c.Status)

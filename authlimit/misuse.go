@@ -7,7 +7,9 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/mistake"
+	"github.com/stint-go/stint/internal/text/escape"
 )
 
 const (
@@ -15,14 +17,16 @@ const (
 	errorsToWarn  = 10
 )
 
-// misuse logs each way in which a program defeats its guard, once. It logs neither an attempt's fields nor
-// an error's text, since a mistake can put the password in any of them.
+// misuse logs each way in which a program defeats its guard, once. It logs neither an attempt's texts nor
+// an error's, since a mistake can put the password in any of them.
 type misuse struct {
 	mistakes *mistake.Set // has the logger
 	limit    string
 
-	sawBadAddress, sawWrong atomic.Bool
-	errors                  atomic.Int64 // before the first wrong secret
+	sawBadAddress, sawErrors, sawProxy atomic.Bool // has been logged
+
+	publicClient mistake.Presence
+	errors       atomic.Int64 // how far they are ahead of wrong secrets
 }
 
 func (m *misuse) warn(cause, remedy string) {
@@ -32,10 +36,15 @@ func (m *misuse) warn(cause, remedy string) {
 // checkAddress returns the IP address in text. Any other text may be a forged header, so it gets no budget of its own.
 func (m *misuse) checkAddress(text string) string {
 	text = strings.TrimSpace(text)
-	if address, err := netip.ParseAddrPort(text); err == nil {
-		return address.Addr().String()
+	withPort, err := netip.ParseAddrPort(text)
+	address := withPort.Addr()
+	if err != nil {
+		address, err = netip.ParseAddr(strings.Trim(text, "[]"))
 	}
-	if address, err := netip.ParseAddr(strings.Trim(text, "[]")); err == nil {
+	if err == nil {
+		if !mistake.IsInternal(address.Unmap()) {
+			m.publicClient.Found()
+		}
 		return address.String()
 	}
 	if !m.sawBadAddress.Swap(true) {
@@ -45,14 +54,39 @@ func (m *misuse) checkAddress(text string) string {
 	return sharedAddress
 }
 
-// checkResult warns if verify seems to return wrong secrets as errors.
+// checkResult warns if verify seems to return wrong secrets as errors. A database outage looks the same.
 func (m *misuse) checkResult(err error) {
 	switch {
-	case err == nil, m.sawWrong.Load(), errors.Is(err, context.DeadlineExceeded):
-	case errors.Is(err, ErrWrong):
-		m.sawWrong.Store(true)
-	case m.errors.Add(1) == errorsToWarn:
-		m.warn("verify keeps returning errors, and has never reported a wrong secret. Errors do not count as guesses",
+	case err == nil, errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, ErrWrong): // it may be only an unknown name, while a mismatch is an error
+		if m.errors.Add(-1) < 0 {
+			m.errors.Store(0)
+		}
+	case m.errors.Add(1) >= errorsToWarn && !m.sawErrors.Swap(true):
+		m.warn("verify returns more errors than wrong secrets. Errors do not count as guesses",
 			"Return false and nil for a wrong secret or an unknown name, such as bcrypt's mismatch or sql.ErrNoRows. If your database is down, ignore this warning.")
+	}
+}
+
+// checkLockout warns if everyone at an internal address is denied, and no attempt has come from a public one.
+func (m *misuse) checkLockout(address string) {
+	if m.publicClient.Seen() || !mistake.IsInternal(netip.MustParseAddr(address).Unmap()) || m.sawProxy.Swap(true) {
+		return
+	}
+	m.warn("everyone at the internal address "+escape.Line(address)+" is locked out, and no attempt has come from a public address. "+
+		"If that is a proxy that names no client, all users share one budget",
+		"Have the proxy send the client's address, and trust its network in httplimit.ClientAddress. "+
+			"A TCP load balancer must preserve the client's address, or use the PROXY protocol. If it is a single caller, change nothing.")
+}
+
+// checkRedisAlone warns of two settings that a guard needs on a node with a store and no peers.
+func (m *misuse) checkRedisAlone(mode stint.Mode, lacksSeed bool) {
+	if mode != stint.Strict && mode != stint.Local {
+		m.warn("the node has Redis and no peers, but this guard does not use Redis, so each replica allows the whole limit",
+			"Pass authlimit.Options{Limit: stint.Limit{Mode: stint.Strict}} to every guard. If there is only one replica, change nothing.")
+	}
+	if lacksSeed && mode != stint.Local {
+		m.warn("the node has Redis but no key file, so a device's old password counts as a guess on each replica, and can lock its owner out",
+			"Give all replicas the same key file, from stint keygen.")
 	}
 }

@@ -25,8 +25,9 @@ type Options struct {
 	// The account's owner can then log in from there while others guess. An address is remembered for at
 	// least three quarters of this time, as a digest that takes the memory of two keys. Zero remembers none.
 	RememberFor time.Duration
-	// CaseSensitive must be set if Ann and ann are different accounts, or a login to one would clear the
-	// failures of the other. By default, names count without regard to case and surrounding spaces.
+	// CaseSensitive makes names count exactly as given. Set it, and pass the normalized name that you look up.
+	// By default, names count without regard to Unicode case and surrounding spaces. If your accounts tell two
+	// such names apart, as ſam and sam, a login to one then clears the failures of the other.
 	CaseSensitive bool
 }
 
@@ -63,8 +64,7 @@ func (s *setup) derive(suffix string, rate stint.Limit) stint.Limit {
 
 // option returns the limit that a field of Options asks for.
 func (s *setup) option(field, suffix string, given, defaultRate stint.Limit) stint.Limit {
-	rate := given.WithName("").WithMode(0).WithOnFailure(0)
-	l := s.derive(suffix, cmp.Or(rate, defaultRate))
+	l := s.derive(suffix, cmp.Or(rateOf(given), defaultRate))
 	switch err := l.Validate(); {
 	case conflicts(given.Name, l.Name), conflicts(given.Mode, l.Mode), conflicts(given.OnFailure, l.OnFailure):
 		s.errs.Add("%s has its own Name, Mode or OnFailure: set those in Limit, for all of the guard's limits", field)
@@ -75,6 +75,9 @@ func (s *setup) option(field, suffix string, given, defaultRate stint.Limit) sti
 	}
 	return l
 }
+
+// rateOf returns l without the fields that all of a guard's limits share. It is zero if l asks for the default rate.
+func rateOf(l stint.Limit) stint.Limit { return l.WithName("").WithMode(0).WithOnFailure(0) }
 
 func conflicts[T comparable](given, used T) bool { return cmp.Or(given, used) != used }
 
@@ -141,6 +144,12 @@ func (s *setup) finish(g *Guard) (*Guard, error) {
 	if err := s.errs.Err("authlimit"); err != nil {
 		return nil, err
 	}
-	g.misuse.mistakes, g.misuse.limit = inside.Of(s.node).Mistakes, s.main.Name
+	parts := inside.Of(s.node)
+	g.node, g.results = parts.Budgets, parts.Attempts.Of(s.main.Name)
+	g.misuse.mistakes, g.misuse.limit = parts.Mistakes, s.main.Name
+	if s.node.Addr() == "" && s.node.Stats().Strict != nil {
+		_, secretSeed := parts.Budgets.DigestKey()
+		g.misuse.checkRedisAlone(s.main.Mode, g.comparesSecrets && !secretSeed)
+	}
 	return g, nil
 }

@@ -21,13 +21,15 @@ type step struct {
 	authlimit.Attempt
 	at, hashTime time.Duration
 	err          error
+	unlock       bool // a call of Unlock in place of Check
 }
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 
-// randomHistory mixes guesses, repeats, right passwords, errors and stalls. It is too short for any limit to refill.
+// randomHistory mixes guesses, repeats, right passwords, errors, stalls and unlocks. It is too short for any limit to refill.
 func randomHistory(r *rand.Rand) (h history) {
 	addresses, names, rightShare := 1+r.IntN(12), 1+r.IntN(3), pick(r, 0, 5, 30)
+	unlockShare := pick(r, 0, 3, 3, 15)
 	var at time.Duration
 	for i := range testkit.Size(60, 150, 150) {
 		at += pick(r, 0, 0, 0, time.Millisecond, 30*time.Millisecond, 600*time.Millisecond)
@@ -40,13 +42,16 @@ func randomHistory(r *rand.Rand) (h history) {
 		if r.IntN(40) == 0 {
 			s.hashTime = pick(r, 14*time.Second, 15500*time.Millisecond, 20*time.Second)
 		}
+		if r.IntN(100) < unlockShare { // it may give its address and name what a login does, and nobody else anything
+			s.unlock, s.Secret, s.hashTime = true, "right", 0
+		}
 		h = append(h, s)
 	}
 	return h
 }
 
 // A tally is what an address, an account or a pair of them has learned.
-type tally struct{ guesses, repeats, logins, unknownGuesses int64 }
+type tally struct{ guesses, repeats, logins, unlocks, unknownGuesses int64 }
 
 func (h history) tallies(keyOf func(authlimit.Attempt) string) map[string]tally {
 	all, answered, known := map[string]tally{}, map[authlimit.Attempt]bool{}, map[string]bool{}
@@ -56,6 +61,8 @@ func (h history) tallies(keyOf func(authlimit.Attempt) string) map[string]tally 
 	for _, s := range h {
 		t := all[keyOf(s.Attempt)]
 		switch {
+		case s.unlock:
+			t.unlocks++
 		case s.err == nil:
 			t.logins++
 		case s.err != authlimit.ErrWrong:
@@ -76,7 +83,7 @@ func (h history) tallies(keyOf func(authlimit.Attempt) string) map[string]tally 
 func pairOf(a authlimit.Attempt) string { return a.Address + " " + a.Name }
 
 func TestRandomHistories(t *testing.T) {
-	for seed := range testkit.Seeds(t, testkit.Size(1, 12, 400)) {
+	for seed := range testkit.Seeds(t, testkit.Size(2, 12, 400)) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		algorithm := pick(r, stint.TokenBucket, stint.TokenBucket, stint.SlidingLog, stint.FixedWindow, stint.SlidingWindow)
 		perDay := func(choices ...int64) stint.Limit { return stint.PerDay(pick(r, choices...)).WithAlgorithm(algorithm) }
@@ -88,7 +95,11 @@ func TestRandomHistories(t *testing.T) {
 				s, guard := &h[i], f.guards[r.IntN(len(f.guards))]
 				all.Go(func() {
 					time.Sleep(s.at)
-					s.err = f.checkAt(guard, s.hashTime, s.Attempt)
+					if s.unlock {
+						f.must(guard.Unlock(f.Context(), s.Attempt))
+					} else {
+						s.err = f.checkAt(guard, s.hashTime, s.Attempt)
+					}
 				})
 			}
 			all.Wait()
@@ -103,10 +114,11 @@ func (h history) check(f *fleet) {
 	addresses := h.tallies(func(a authlimit.Attempt) string { return a.Address })
 	accounts := h.tallies(func(a authlimit.Attempt) string { return a.Name })
 	for key, t := range pairs {
-		// Each login clears the failures. A repeat can exceed its budget of four only if it began before the
+		// Each login or unlock clears the failures, and an unlock the repeats too.
+		// A repeat can exceed its budget of four only if it began before the
 		// password was known as one, which needs a hold for a guess.
-		perLogin := o.Limit.Events * (1 + t.logins)
-		if t.guesses > perLogin || t.repeats > 4+min(t.guesses, 2)*(perLogin-1) {
+		perLogin := o.Limit.Events * (1 + t.logins + t.unlocks)
+		if t.guesses > perLogin || t.repeats > 4*(1+t.unlocks)+min(t.guesses, 2)*(perLogin-1) {
 			f.Errorf("%s got %+v under %v", key, t, o.Limit)
 		}
 	}

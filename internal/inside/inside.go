@@ -15,6 +15,7 @@ type Node struct {
 	KeyForms   *keyform.Registry // how the keys of its limits are built
 	InProgress *keepalive.Set    // what it ends when it closes; nil without a node
 	Budgets    budget.Node       // nil without a node
+	Attempts   *budget.Attempts  // of its guards; nil without a node
 }
 
 // maxWrappers ends a chain of Unwrap methods that forms a cycle.

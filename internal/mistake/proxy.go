@@ -101,7 +101,7 @@ func (c *ProxyCheck) sample() bool {
 // Untrusted is like [ProxyCheck.ForwardsForMost], but needs no vote for a connection from an
 // internal address, which clients on the internet cannot make.
 func (c *ProxyCheck) Untrusted(r Request, client, peer netip.Addr) bool {
-	if client == peer && isInternal(client) && forwardsForAnother(r, client) {
+	if client == peer && IsInternal(client) && forwardsForAnother(r, client) {
 		c.extra.Store(1) // keeps the mistake listed if traffic drops
 		return true
 	}
@@ -114,9 +114,9 @@ func (c *ProxyCheck) Untrusted(r Request, client, peer netip.Addr) bool {
 func (c *ProxyCheck) ForwardsForMost(r Request, client, peer netip.Addr) bool {
 	v := voter{addr: subscriber(client), relayed: client != peer, seen: time.Now()}
 	claimed := claimedClient(r, client, v.relayed)
-	internal := isInternal(client)
+	internal := IsInternal(client)
 	// A public address that forwards for private ones is an office's proxy, and rightly counted.
-	v.forwards = claimed.IsValid() && (internal || !isInternal(claimed))
+	v.forwards = claimed.IsValid() && (internal || !IsInternal(claimed))
 	if !v.forwards && (internal && !v.relayed || isProbe(r)) {
 		return false
 	}
@@ -140,7 +140,7 @@ func (c *ProxyCheck) ForwardsForMost(r Request, client, peer netip.Addr) bool {
 		c.majority = majority{}
 	} else {
 		c.majority.add(subscriber(claimed), v.seen)
-		found = c.majority.confirmed(ordinary > 0, internal && !isInternal(claimed), v.seen)
+		found = c.majority.confirmed(ordinary > 0, internal && !IsInternal(claimed), v.seen)
 	}
 	// A random sample would miss the ordinary clients beside a busy forger.
 	inDoubt := ordinary < forwarders+safeLead && c.majority.requests < confirmOpposed
@@ -227,7 +227,7 @@ func AllowedProxy(proxy netip.Addr, remedy string) Mistake {
 }
 
 func proxyMistake(subject string, proxy netip.Addr, effect, remedy string) Mistake {
-	if !isInternal(proxy) {
+	if !IsInternal(proxy) {
 		remedy = "First check that the address is your load balancer's or in your CDN's published networks. " +
 			"If it is not, change nothing: any client can pose as a proxy, and a trusted one evades its limits. " + remedy +
 			" A CDN's customers share its networks, so read its own client address header, and accept requests only from your account."

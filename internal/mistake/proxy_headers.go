@@ -58,7 +58,7 @@ func claimedClient(r Request, counted netip.Addr, relayed bool) netip.Addr {
 			continue // an inner proxy may have overwritten this header
 		}
 		if len(chain) > 0 {
-			firstPublic := slices.IndexFunc(chain, func(a netip.Addr) bool { return !isInternal(a) })
+			firstPublic := slices.IndexFunc(chain, func(a netip.Addr) bool { return !IsInternal(a) })
 			return chain[max(firstPublic, 0)]
 		}
 	}
@@ -128,8 +128,8 @@ func isProbe(r Request) bool {
 // sharedSpace is used for pods and load balancers by several clouds (RFC 6598).
 var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
 
-// isInternal reports whether addr cannot be a client on the internet. The zero Addr is a local socket.
-func isInternal(addr netip.Addr) bool {
+// IsInternal reports whether addr cannot be a client on the internet. The zero Addr is a local socket.
+func IsInternal(addr netip.Addr) bool {
 	return !addr.IsValid() || addr.IsPrivate() || addr.IsLoopback() || addr.IsLinkLocalUnicast() || sharedSpace.Contains(addr)
 }
 

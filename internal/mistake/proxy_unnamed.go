@@ -30,18 +30,18 @@ type AddressDenial struct {
 
 // MayBeProxy reports whether the client may be a proxy that [ProxyCheck] cannot see, since it forwards for nobody.
 func (d AddressDenial) MayBeProxy() bool {
-	if d.Client == d.Peer && isInternal(d.Client) {
+	if d.Client == d.Peer && IsInternal(d.Client) {
 		return len(d.Request.Header("X-Forwarded-For")) == 0 && !forwardsForAnother(d.Request, d.Client)
 	}
 	// Where every network is trusted, so is an office's public address that the proxy has rightly named.
-	return d.Trusted && (d.Client == d.Peer || isInternal(d.Client))
+	return d.Trusted && (d.Client == d.Peer || IsInternal(d.Client))
 }
 
 // Attributed records that a request from peer was attributed to client. A sample of requests is enough.
 func (s *Set) Attributed(client, peer netip.Addr) {
 	if client != peer {
 		s.unnamed.named.Found()
-		if !isInternal(client) {
+		if !IsInternal(client) {
 			s.unnamed.public.Found()
 		}
 	}

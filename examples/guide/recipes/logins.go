@@ -7,6 +7,7 @@ import (
 	"log"
 	"net/http"
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/gin-gonic/gin"
@@ -24,7 +25,7 @@ type loginFunc func(w http.ResponseWriter, r *http.Request, email, password stri
 
 // newLogin returns a function that checks passwords against db, and locks out whoever guesses them.
 func newLogin(node *stint.Node, proxies httplimit.AddressOptions, db *sql.DB) (loginFunc, error) {
-	passwords, err := authlimit.NewPasswords(node, authlimit.Options{RememberFor: 30 * 24 * time.Hour})
+	passwords, err := authlimit.NewPasswords(node, authlimit.Options{CaseSensitive: true, RememberFor: 30 * 24 * time.Hour})
 	if err != nil {
 		return nil, err
 	}
@@ -34,6 +35,7 @@ func newLogin(node *stint.Node, proxies httplimit.AddressOptions, db *sql.DB) (l
 	}
 	// login reports whether the password is right. If it reports false, it has responded.
 	login := func(w http.ResponseWriter, r *http.Request, email, password string) bool {
+		email = normalize(email)
 		attempt := authlimit.Attempt{Address: address(r).String(), Name: email, Secret: password}
 		err := passwords.Check(r.Context(), attempt, func(ctx context.Context) (bool, error) {
 			return passwordMatches(ctx, db, email, password)
@@ -50,6 +52,16 @@ func newLogin(node *stint.Node, proxies httplimit.AddressOptions, db *sql.DB) (l
 		return err == nil
 	}
 	return login, nil
+}
+
+func normalize(email string) string { return strings.ToLower(strings.TrimSpace(email)) }
+
+// unlockAfterReset ends the lockout of a user whose reset token was valid.
+func unlockAfterReset(passwords *authlimit.Guard, address func(*http.Request) netip.Addr, r *http.Request, email string) {
+	attempt := authlimit.Attempt{Address: address(r).String(), Name: normalize(email)}
+	if err := passwords.Unlock(r.Context(), attempt); err != nil {
+		log.Printf("unlock failed: %q", err) // the new password is stored, so go on
+	}
 }
 
 func passwordMatches(ctx context.Context, db *sql.DB, email, password string) (bool, error) {

@@ -27,7 +27,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// users is a database driver with one user, ann, whose password is "right".
+// users is a database driver with two users, ann and ſam, whose password is "right".
 type users struct {
 	driver.Conn // nil, for the methods that a query does not need
 	db          *sql.DB
@@ -53,7 +53,7 @@ func (*users) Close() error                                   { return nil }
 
 func (u *users) QueryContext(_ context.Context, _ string, args []driver.NamedValue) (driver.Rows, error) {
 	time.Sleep(u.delay)
-	if args[0].Value != "ann" {
+	if args[0].Value != "ann" && args[0].Value != "ſam" {
 		return &hashRow{}, u.err
 	}
 	return &hashRow{u.hash}, u.err
@@ -213,6 +213,24 @@ func TestLoginRoutesShareOneCount(t *testing.T) {
 	expect(t, 1, 5, func() *httptest.ResponseRecorder {
 		return serve(jsonLogin, httptest.NewRequest("POST", "/sessions", strings.NewReader(`{"email": "Ann"}`)))
 	})
+}
+
+func TestLoginAfterAReset(t *testing.T) {
+	node := open(t)
+	h := basicLogin(t, node, openUsers(t).db)
+	passwords, _ := authlimit.NewPasswords(node, authlimit.Options{CaseSensitive: true, RememberFor: 30 * 24 * time.Hour})
+	address, _ := httplimit.ClientAddress(httplimit.AddressOptions{})
+	expect(t, 5, 6, guess(h, "same-origin", "ann", "wrong"))
+	unlockAfterReset(passwords, address, httptest.NewRequest("POST", "/reset", nil), "Ann ")
+	wantLogin(t, h, "ANN", "right", http.StatusOK)
+}
+
+// Unicode folds the long s to s, but the database keeps the two accounts apart.
+func TestTwinNameClearsNoFailures(t *testing.T) {
+	h := basicLogin(t, open(t), openUsers(t).db)
+	expect(t, 4, 4, guess(h, "same-origin", "sam", "first"))
+	wantLogin(t, h, "ſam", "right", http.StatusOK)
+	expect(t, 1, 5, guess(h, "same-origin", "sam", "later"))
 }
 
 func TestCodes(t *testing.T) {

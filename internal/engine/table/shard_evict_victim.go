@@ -70,7 +70,13 @@ func (t *Table) chooseVictimLocked(s *shard, l *Limit, now int64) (v victim, yie
 			return v, true
 		}
 	}
-	v = t.victimLocked(s, l.index, keepExhausted, now)
+	// A guard's limit must not overflow: every right password would use up the overflow entry, which has no refunds.
+	// Keeping its exhausted keys would not hinder a guesser, who can stop one guess short.
+	policy := keepExhausted
+	if l.ExpectsRetriedHolds() {
+		policy = evictExhausted
+	}
+	v = t.victimLocked(s, l.index, policy, now)
 	if !v.found() || v.oneOff() {
 		return v, false
 	}
@@ -88,7 +94,7 @@ type exhaustedPolicy uint8
 
 const (
 	keepExhausted  exhaustedPolicy = iota
-	evictExhausted                 // for a limit that has more than its share
+	evictExhausted                 // for a guard's limit, or one that has more than its share
 )
 
 // candidates holds the lightest key of each class in a sample, or noVictim.
