@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 	"time"
+	"sync"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/authlimit"
@@ -25,6 +26,29 @@ func TestLockoutTreatsEverySecretAlike(t *testing.T) {
 				f.wantDenied("login", home, "ann", password)
 			}
 		}
+	}, layouts...)
+}
+
+// An attempt that has queued must read the address again. Otherwise the copies of a neighbor's old password
+// would stand out, because login-repeats denies them before any hold does.
+func TestQueuedAttemptsAreLockedOutAlike(t *testing.T) {
+	run(t, authlimit.NewPasswords, authlimit.Options{PerAddress: stint.PerDay(2)}, func(f *fleet) {
+		f.hashTime, f.guards = 0, f.guards[:1]
+		f.inTurn(6, home, "ann", "old", 5, authlimit.ErrWrong)
+		f.Sync()
+		f.hashTime = 50 * time.Millisecond
+		var all sync.WaitGroup
+		for i, password := range []string{"first", "second", "third", "old", "old"} {
+			all.Go(func() {
+				time.Sleep(time.Duration(i) * time.Microsecond)
+				if password == "old" {
+					f.wantDenied("login-address", home, "ann", password)
+				} else {
+					f.check(home, "ann", password)
+				}
+			})
+		}
+		all.Wait()
 	}, layouts...)
 }
 
@@ -150,6 +174,9 @@ func TestBurstOfWrongKeysEndsInAPeriod(t *testing.T) {
 			f.atOnce(200, home, "", "expired#", 200, authlimit.ErrWrong)
 			f.wantDenials(0)
 			f.Sync()
+			if got, _ := f.Nodes[0].Limit("wrong-keys"); got.Mode != f.options.Limit.Mode {
+				f.Errorf("got %v, which peers of an earlier release would report as a mismatch", got)
+			}
 			f.wantDenied("wrong-keys", home, "", "right")
 			time.Sleep(time.Minute)
 			before := f.totals().forwarded

@@ -1,7 +1,6 @@
 package authlimit
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -20,18 +19,15 @@ const wrongKeyTTL = 5 * time.Minute
 // minutes after their last use, and denies nothing.
 //
 // A rate in [Options.Limit] keeps its own algorithm, by default a token bucket. Wrong keys beyond that rate add no
-// debt, so they do not prolong a lockout. Unless it is a sliding log, it uses [stint.Owner] in place of [stint.Shared].
+// debt, so they do not prolong a lockout. Each event that a bucket regains then admits another burst of parallel
+// guesses, so choose [stint.SlidingLog] to allow one such burst per period.
 //
 // Do not use it for a secret that a person has chosen. Attempts never wait for each other, so parallel guesses
 // can exceed the limit, and a short secret could be recovered from the digest of a wrong key.
 //
 // It returns an error that lists every invalid option.
 func NewKeys(node *stint.Node, o Options) (*Guard, error) {
-	main := stint.PerMinute(20).WithName("wrong-keys").WithAlgorithm(stint.SlidingLog)
-	if cmp.Or(rateOf(o.Limit), main).Algorithm != stint.SlidingLog {
-		main.Mode = stint.Owner // see countFailure; peers see no difference from Shared
-	}
-	s := newSetup(node, o, main)
+	s := newSetup(node, o, stint.PerMinute(20).WithName("wrong-keys").WithAlgorithm(stint.SlidingLog))
 	s.rejectPasswordOptions(o)
 	k := &keys{wrong: s.limit(s.main, byAddress, ""), seen: s.memory("-seen", wrongKeyTTL), node: node}
 	return s.finish(&Guard{checker: k, perAddress: k.wrong})
@@ -45,7 +41,7 @@ type keys struct {
 
 func (k *keys) check(ctx context.Context, a Attempt, verify func() error) error {
 	wrong := k.wrong.counter(a.Address)
-	if err := estimate(ctx, &wrong); err != nil {
+	if err := wrong.peek(ctx); err != nil {
 		return err
 	}
 	if wrong.State != budget.Available {
@@ -67,9 +63,10 @@ func (k *keys) check(ctx context.Context, a Attempt, verify func() error) error 
 func countFailure(ctx context.Context, wrong *counter) {
 	if wrong.limit.limiter.Limit().Algorithm == stint.SlidingLog {
 		wrong.charge(ctx)
-	} else if wrong.hold(ctx) == nil {
-		settle(ctx, 1, wrong)
+		return
 	}
+	wrong.Status, _ = wrong.limit.HoldAtOwner(ctx, wrong.key, holdTTL) // after an error, nothing is held
+	settle(ctx, 1, wrong)
 }
 
 // unlock does nothing, because keys count only by address.

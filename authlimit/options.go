@@ -64,7 +64,8 @@ func (s *setup) derive(suffix string, rate stint.Limit) stint.Limit {
 
 // option returns the limit that a field of Options asks for.
 func (s *setup) option(field, suffix string, given, defaultRate stint.Limit) stint.Limit {
-	l := s.derive(suffix, cmp.Or(rateOf(given), defaultRate))
+	rate := given.WithName("").WithMode(0).WithOnFailure(0)
+	l := s.derive(suffix, cmp.Or(rate, defaultRate))
 	switch err := l.Validate(); {
 	case conflicts(given.Name, l.Name), conflicts(given.Mode, l.Mode), conflicts(given.OnFailure, l.OnFailure):
 		s.errs.Add("%s has its own Name, Mode or OnFailure: set those in Limit, for all of the guard's limits", field)
@@ -75,9 +76,6 @@ func (s *setup) option(field, suffix string, given, defaultRate stint.Limit) sti
 	}
 	return l
 }
-
-// rateOf returns l without the fields that all of a guard's limits share. It is zero if l asks for the default rate.
-func rateOf(l stint.Limit) stint.Limit { return l.WithName("").WithMode(0).WithOnFailure(0) }
 
 func conflicts[T comparable](given, used T) bool { return cmp.Or(given, used) != used }
 

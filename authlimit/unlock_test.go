@@ -48,6 +48,13 @@ func TestUnlockDuringAnAttack(t *testing.T) {
 		f.unlock(home, "ann")
 		f.loginEverywhere(home, "ann")
 		f.wantDenied("login-account", elsewhere, "ann", "right")
+
+		for i := range 11 {
+			f.unlock(fmt.Sprint("198.51.100.", i), "ann")
+		}
+		f.inTurn(11, "198.51.100.#", "ann", "guess", 10, authlimit.ErrWrong)
+		f.unlock(home, "ann")
+		f.wantDenied("login-reserve", "198.51.100.10", "ann", "right")
 	}, allLayouts...)
 }
 
