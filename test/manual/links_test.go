@@ -1,15 +1,19 @@
 package manual_test
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
 var (
 	codeBlock   = regexp.MustCompile("(?s)```.*?```")
+	goBlock     = regexp.MustCompile("(?s)```go\n(.*?)```")
+	goComment   = regexp.MustCompile(`(?m)^[ \t]*//.*`) // an example in a comment is not compiled
 	link        = regexp.MustCompile(`\]\(([^):]+)\)`)
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	punctuation = regexp.MustCompile(`[^\pL\pN_ -]`)
@@ -24,22 +28,70 @@ func hasAnchor(page, anchor string) bool {
 	return false
 }
 
-func TestLinks(t *testing.T) {
-	for _, pattern := range []string{"*.md", "bench/*.md", "deploy/*.md", "docs/*.md", "docs/reference/*.md", "docs/internals/*.md", "examples/*.md"} {
-		pages, _ := filepath.Glob("../../" + pattern)
-		if len(pages) == 0 {
-			t.Errorf("no page matches %s", pattern)
+const root = "../.."
+
+// filesEndingIn returns the files of the repository that have one of the suffixes, except test data.
+func filesEndingIn(t *testing.T, suffixes ...string) (files []string) {
+	must(t, filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && slices.Contains([]string{".git", "bin", "dist", "node_modules", "testdata"}, d.Name()):
+			return fs.SkipDir
+		case !d.IsDir() && slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(path, s) }):
+			files = append(files, path)
 		}
-		for _, page := range pages {
-			for _, m := range link.FindAllStringSubmatch(codeBlock.ReplaceAllString(read(t, page), ""), -1) {
-				name, anchor, _ := strings.Cut(m[1], "#")
-				target := page
-				if name != "" {
-					target = filepath.Join(filepath.Dir(page), name)
-				}
-				if _, err := os.Stat(target); err != nil || anchor != "" && !hasAnchor(read(t, target), anchor) {
-					t.Errorf("%s: broken link to %s", page, m[1])
-				}
+		return nil
+	}))
+	if len(files) == 0 {
+		t.Fatalf("no file ends in %q", suffixes)
+	}
+	return files
+}
+
+func resolves(t *testing.T, file, anchor string) bool {
+	_, err := os.Stat(file)
+	return err == nil && (anchor == "" || hasAnchor(read(t, file), anchor))
+}
+
+func TestLinks(t *testing.T) {
+	for _, page := range filesEndingIn(t, ".md") {
+		for _, m := range link.FindAllStringSubmatch(codeBlock.ReplaceAllString(read(t, page), ""), -1) {
+			name, anchor, _ := strings.Cut(m[1], "#")
+			target := page
+			if name != "" {
+				target = filepath.Join(filepath.Dir(page), name)
+			}
+			if !resolves(t, target, anchor) {
+				t.Errorf("%s: broken link to %s", page, m[1])
+			}
+		}
+	}
+}
+
+// Messages, comments and deployment files name a page by its path from the root.
+func TestPagesThatTheCodeNames(t *testing.T) {
+	page := regexp.MustCompile(`\b((?:docs|bench|gossip|strict|internal|deploy)/[\w/-]+\.md)(?:#([\w-]+))?`)
+	for _, file := range filesEndingIn(t, ".go", ".yaml", ".json", ".txt", ".html", ".js", ".service", "Dockerfile") {
+		for _, m := range page.FindAllStringSubmatch(read(t, file), -1) {
+			if !resolves(t, filepath.Join(root, m[1]), m[2]) {
+				t.Errorf("%s names %s, which does not exist", file, m[0])
+			}
+		}
+	}
+}
+
+// TestReadme compiles the README's program itself. make test or make test-bench compiles each Go file.
+func TestEveryGoBlockIsCompiled(t *testing.T) {
+	var source strings.Builder
+	for _, file := range filesEndingIn(t, ".go") {
+		source.WriteString(strings.ReplaceAll(read(t, file), "testkit.Bubble(", "synctest.Test("))
+	}
+	compiled := words(goComment.ReplaceAllString(source.String(), ""))
+	for _, page := range filesEndingIn(t, ".md") {
+		for _, m := range goBlock.FindAllStringSubmatch(read(t, page), -1) {
+			if page != filepath.Join(root, "README.md") && !strings.Contains(compiled, words(goComment.ReplaceAllString(m[1], ""))) {
+				t.Errorf("%s: no Go file has this block:\n%s", page, m[1])
 			}
 		}
 	}
