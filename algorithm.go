@@ -21,9 +21,15 @@ const (
 	// TokenBucket holds up to Burst events and refills evenly at Events per period. It
 	// is implemented as the generic cell rate algorithm (GCRA; ITU-T I.371, annex A),
 	// which needs only one number per key.
+	//
+	// In any one period, a key can get its Burst plus Events. Unlike a fixed window, a bucket has no
+	// boundary at which all denied clients return together.
 	TokenBucket Algorithm = iota
 	// LeakyBucket is a queue of up to Burst events that drains at the limit's rate.
 	// After an allowed take, the caller should wait for [Decision.Delay].
+	//
+	// The n events of one take are released together, so a period can contain n − 1 more than Events.
+	// In [Shared] mode, two nodes can give out the same time if each takes before the other's update arrives.
 	LeakyBucket
 	// FixedWindow allows Events in each window. Windows have equal length or follow a
 	// [Calendar]. Up to twice Events can pass around a window boundary.
@@ -32,6 +38,11 @@ const (
 	// the current and previous windows. An event is allowed while the estimate is below
 	// Events. The worst case is twice Events: a burst at the end of one window, then
 	// steady demand throughout the next. For a cooldown, use [SlidingLog] or a bucket.
+	//
+	// The estimate assumes that the previous window's events were evenly spaced: 15 seconds into a minute,
+	// three quarters of them still count. So even traffic under the limit is never denied, but a burst at
+	// the end of the previous window counts too little, and one at its start too much. Under overload in
+	// [Shared] mode, the node whose cluster time is ahead sees capacity first, and gets more of the events.
 	SlidingWindow
 	// SlidingLog allows at most Events in any period, for any traffic pattern, by
 	// recording when events happened.
@@ -84,6 +95,14 @@ const (
 	// Shared enforces one limit across the cluster. Each node decides immediately from
 	// its own usage and that replicated by its peers, so the cluster can exceed the
 	// limit by usage that has not been replicated yet.
+	//
+	// Single events that are further apart than the replication lag are counted exactly if the limit is
+	// slow or small, such as 100/day or 5/min. A fast limit, such as 100/min, lets a single event wait for
+	// up to [Config.SyncInterval] before it is replicated, so the cluster can allow one extra event.
+	//
+	// Any node can consume a key's whole budget. If a bucket of at least 1/s stays overloaded, the nodes
+	// gradually share it in proportion to their requests. An overload of only a second can leave a node
+	// nothing; see "Cluster accuracy" in bench/README.md.
 	Shared Mode = iota
 	// Local gives each node the whole limit. The node does not replicate its usage and
 	// ignores that of its peers, even if they define the limit as Shared.
@@ -94,6 +113,8 @@ const (
 	// for each key. The others forward takes to it, unless their replica of its count
 	// already denies them. A standalone node owns every key. If the owner does not respond
 	// within [Config.StrictTimeout], [Limit.OnFailure] decides.
+	//
+	// It works with every algorithm and operation. Define the limit on every node that takes from it.
 	Owner
 )
 
@@ -233,7 +254,8 @@ const (
 	// peers, so usage from before the outage still counts.
 	FailPeers Failure = iota
 	// FailLocal gives each node the whole limit. Everything that the node itself
-	// allowed counts, including before the outage; its peers' usage does not.
+	// allowed counts, including before the outage; its peers' usage does not. A hold
+	// counts on the node that decided it, until the hold expires.
 	FailLocal
 	// FailOpen allows and counts every take, unless it exceeds the limit's capacity or
 	// the key is banned.

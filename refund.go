@@ -102,8 +102,8 @@ func (l *Limiter) Return(ctx context.Context, key string, n int64) (int64, error
 	return l.refund(ctx, l.request(op.Return, key, n))
 }
 
-// Reset refunds all of key's known usage on every node, and returns the amount. Usage that
-// has not yet reached this node stays consumed. Events that several nodes reset
+// Reset refunds all of key's known usage on every node, including debt, and returns the amount.
+// Usage that has not yet reached this node stays consumed. Events that several nodes reset
 // concurrently are refunded once. Usage that had reached only some of those nodes can stay;
 // reset again to clear it. Errors are as for [Limiter.Return].
 func (l *Limiter) Reset(ctx context.Context, key string) (int64, error) {
@@ -116,6 +116,13 @@ func (l *Limiter) Reset(ctx context.Context, key string) (int64, error) {
 	return l.refund(ctx, l.request(op.Reset, key, 0))
 }
 
+// refund performs a Return or a Reset.
+//
+// If two nodes change a key before either knows of the other's change, the count can be wrong by up to the
+// amounts involved. For example, a Return of 300 and a Reset can refund those 300 twice, if they are simultaneous
+// or on different sides of a partition. A window can then allow 300 more events, until two seconds after the
+// nodes have each other's updates. In rare cases, the repair after a partition instead undoes part of a refund
+// on a key that both sides were using.
 func (l *Limiter) refund(ctx context.Context, req op.Request) (int64, error) {
 	var res op.Result
 	err := l.do(ctx, &req, &res)

@@ -8,11 +8,11 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// TestBurstTable checks the table of simultaneous bursts in docs/reference/accuracy.md. Larger sizes check
+// TestBurstTable checks the table of simultaneous bursts in docs/modes.md. Larger sizes check
 // more rows.
 func TestBurstTable(t *testing.T) {
 	testkit.Long(t)
-	table := testkit.Table(t, "../../../docs/reference/accuracy.md", "| Nodes | Same instant |")
+	table := testkit.Table(t, "../../../docs/modes.md", "| Replicas | Same instant |")
 	header, rows := table[0], table[1:]
 	for _, row := range rows[:testkit.Size(1, 3, len(rows))] {
 		for column := 1; column < len(header); column++ {
