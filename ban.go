@@ -91,6 +91,10 @@ func (l *Limiter) exceeded(hash uint64, d *Decision) bool {
 
 // banAutomatically performs req unless its key is banned already, and reports whether the key is
 // banned afterwards.
+//
+// A node has at most MaxKeys/8 automatic bans at a time. Except in local mode, it also has at most 50,000,
+// including those that ended within 2 × PartitionMemory. Further keys are denied but not banned. The same
+// bounds apply when stint replay runs a log.
 func (l *Limiter) banAutomatically(ctx context.Context, req *op.Request) bool {
 	n, s := l.node, l.state
 	stored, needsCopy := l.banInStore(context.WithoutCancel(ctx), req) // disconnecting must not avoid the ban
@@ -110,7 +114,8 @@ func (l *Limiter) banAutomatically(ctx context.Context, req *op.Request) bool {
 	return stored
 }
 
-// Bans returns the active bans, sorted by limit and key.
+// Bans returns the active bans, sorted by limit and key. Without gossip, it lists only those bans of a
+// [Strict] limit that [Limiter.Ban] made on this node. The others, including automatic bans, are only in the store.
 func (n *Node) Bans() []Ban {
 	n.mu.Lock()
 	now := n.now()

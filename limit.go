@@ -28,6 +28,9 @@ type Limit struct {
 	// Name identifies the limit and labels its metrics. It is at most 128 bytes, must
 	// not contain white space, quotes, backslashes, '=' or unprintable characters, and
 	// must not look like a rate, such as 10/s.
+	//
+	// A new name starts without counts, bans or overrides. The bans and overrides of the old name
+	// stay until they end, and apply again if that name returns, as in a rollback.
 	Name string
 	// Events is the number of events allowed per period. Zero denies everything.
 	Events int64
@@ -38,7 +41,7 @@ type Limit struct {
 	// Burst is the most events that a key can consume at once. Zero means Events. It
 	// applies only to [TokenBucket] and [LeakyBucket], and must refill within about 73
 	// years. In [Shared] mode, a burst that refills faster than usage replicates
-	// allows less than the rate; see docs/reference/accuracy.md.
+	// allows less than the rate; see docs/modes.md.
 	Burst int64
 	// Algorithm selects how events are counted. The zero value means [TokenBucket], or
 	// [FixedWindow] if Calendar is set.
@@ -46,7 +49,8 @@ type Limit struct {
 	// Calendar aligns the windows of a [FixedWindow] limit to midnight in Zone.
 	Calendar Calendar
 	// Zone is an IANA time zone name, such as Europe/Paris. Empty means UTC, or in an
-	// override the base limit's zone. It requires a Calendar.
+	// override the base limit's zone. It requires a Calendar. A process keeps the zones that it
+	// has loaded, so restart it after you update the system's time zone database.
 	Zone string
 	// Anchor is the day of the month, from 1 to 31, on which a [CalendarMonth] limit
 	// renews. A shorter month renews on its last day. Zero means the first, or in an
@@ -66,6 +70,10 @@ type Limit struct {
 	// Ban is how long a key is banned, on every node, once a take, reservation or hold of it is
 	// denied for exceeding the limit. Peeks, charges, waiters, dry runs and [FailClosed] never ban.
 	// Denials during a ban do not extend it. Zero means no ban, and the maximum is ten years.
+	//
+	// A denied hold bans the key even if the key is full only of holds that would have been refunded.
+	// So if you hold an event for each login in progress, many valid logins at once can ban a user. The
+	// middleware and httplimit.Checker start no ban in that case. Use one of them, or omit Ban.
 	Ban time.Duration
 }
 
@@ -84,6 +92,9 @@ func PerDay(n int64) Limit { return Limit{Events: n, Per: day} }
 // Concurrent returns a limit of n slots per key. [Limiter.Hold] occupies slots until the hold
 // is released, is settled at any cost or expires. Operations that could never release a slot
 // return [ErrHoldRequired], and [Limiter.Allow] logs that error and denies.
+//
+// Its text is "n algorithm=concurrency". [Limiter.Reset] releases all of a key's slots. The holds that
+// occupy slots count toward the maximum of [ErrTooManyHolds].
 func Concurrent(n int64) Limit { return Limit{Events: n, Per: time.Second, Algorithm: Concurrency} }
 
 // Unlimited returns a limit that allows everything.

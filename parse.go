@@ -66,6 +66,9 @@ var optionNames = strings.Split(options, ", ")
 //	10000/month calendar=month zone=Europe/Paris
 //	1000/day mode=strict name=reports
 //
+// MB is 10⁶ events and MiB is 2²⁰. The fractional rate 2.5/s means "5/2s burst=3". The daemon's duration
+// flags accept the same periods, such as 7d.
+//
 // The error has one line for each problem found, with a suggested fix.
 func ParseLimit(text string) (Limit, error) { return parseLimit(text, Limit{}) }
 

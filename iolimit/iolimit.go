@@ -1,5 +1,6 @@
 // Package iolimit limits bandwidth. Its readers and writers count each byte against a limit, so all
-// streams with the same key share a limit such as 1MB/s across the cluster.
+// streams with the same key share a limit such as 1MB/s across the cluster. Large reads and writes are
+// split to fit the key's limit or override. A key that has been idle can transfer its whole burst at once.
 //
 // They wait with [stint.Limiter.Wait] and return its errors: the context's, a [*stint.WaitError] if the
 // next bytes are due after its deadline, and [stint.ErrNever] if the key is blocked. The context
