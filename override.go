@@ -63,6 +63,17 @@ func (l *Limiter) SetTemporaryOverride(ctx context.Context, key string, rate Lim
 }
 
 // setOverride completes rate from the limit, and writes the override unless the key already has it.
+//
+// The rate gets the limit's algorithm, mode and calendar. It gets the limit's zone and anchor as they are
+// now, so a later change of those does not reach the override. Under a calendar limit, a rate is per day,
+// week or month. Under a concurrency limit, it is a number of slots.
+//
+// A key's regular and temporary overrides each count toward [Config.MaxOverrides].
+//
+// While an override makes a key unlimited, its takes, holds and reservations are not counted, except that
+// holds still occupy the slots of a concurrency limit. Return and Cancel then refund nothing, and settling
+// a hold can only lower its cost. While a key is unlimited or blocked, its earlier usage refills at the rate
+// that it had before.
 func (l *Limiter) setOverride(ctx context.Context, layer replica.Layer, key string, rate Limit, until time.Time) error {
 	if l.err != nil {
 		return l.err
@@ -124,6 +135,11 @@ func (l *Limiter) pausedModel(base *Limit, hash uint64, rate Limit) Limit {
 }
 
 // writeOverride validates a completed rate, and makes it the key's override on every node.
+//
+// In owner mode, it sends the change to the key's owner, so that the override applies to this node's next
+// take. That costs one round trip. A bucket costs two, because the node first asks the owner for the key's
+// usage. If the new burst is below that usage, the node also waits up to two sync intervals for the owner's
+// updates. Otherwise they would arrive after the change, and the smaller bucket would not forget them.
 func (l *Limiter) writeOverride(ctx context.Context, layer replica.Layer, key string, hash uint64, rate Limit, until int64) (err error) {
 	title := l.Limit().title()
 	if err := rate.check().Err(title); err != nil {

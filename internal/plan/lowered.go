@@ -13,6 +13,9 @@ import (
 // loweredRates remembers what keys had used when this replica lowered their rate. A smaller bucket
 // or a shorter window forgets usage, which must count again if the key returns to its plan. Only the
 // replica that lowered the rate restores the usage, so that the others do not charge it too.
+//
+// It does so when it next serves the key, even if the key has been reset in between. The amounts are only
+// in memory, so a replica that has restarted restores nothing.
 type loweredRates struct {
 	keys  sync.Map     // of *formerUsage
 	swept atomic.Int64 // Unix time; 0 until a key is remembered

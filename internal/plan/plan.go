@@ -54,6 +54,17 @@ const (
 
 // decide returns the action for c. It calls usage at most once, and only if the result depends on it.
 //
+// The higher of two plans is the one that allows more events at once. The first case that fits applies:
+//
+//   - If the key's plans have alternated that day (UTC), any downgrade waits until no request has named
+//     the higher plan for LowerInterval. That includes a downgrade to blocked.
+//   - A move from blocked to a plan that is smaller than the key's usage waits until the block is
+//     LowerInterval old. Otherwise a brief block would be a way around the wait for a downgrade.
+//   - An upgrade applies at once, and a downgrade to blocked does too.
+//   - A downgrade that forgets at most 5% of the old plan's capacity applies at once.
+//   - Any other downgrade applies LowerInterval after its first request, or after the last request that
+//     named the higher plan if that is later.
+//
 // For example, a key has used 800 of a bucket of 1,000 a day, and a deploy moves it to 100 a day:
 //
 //	time  wanted  action

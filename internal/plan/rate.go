@@ -74,6 +74,9 @@ func capacity(l *stint.Limit) int64 {
 
 // overrideEnd returns when the override of a caller who does not return may end. That is after the
 // key's usage has expired. The result changes at most daily, and at the same time on every node.
+//
+// The override is all that Stint knows of a plan. So stint override, stint peek and the status page cannot warn
+// of a temporary rate below the plan if the caller has not called for days, or not since changing plans.
 func overrideEnd(now time.Time, rate, limit *stint.Limit) time.Time {
 	memory := max(Period(rate), Period(limit)).Seconds()
 	if rate.Burst > rate.Events && rate.Events > 0 {

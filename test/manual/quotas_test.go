@@ -1,15 +1,19 @@
 package manual_test
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/httplimit"
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// The table under "Existing usage" in docs/reference/quotas.md.
+// The table under "What happens to usage when a plan changes?" in docs/reference/quotas.md.
 func TestExistingUsage(t *testing.T) {
 	for _, row := range testkit.Table(t, "../../docs/reference/quotas.md", "| Used | Change | Left |")[1:] {
 		used, change, left := row[0], row[1], row[2]
@@ -23,7 +27,7 @@ func TestExistingUsage(t *testing.T) {
 			l.AllowN("acme", int64(testkit.Figure(t, used)))
 			must(t, l.SetOverride(t.Context(), "acme", limitIn(change), time.Time{}))
 			if _, then, ok := strings.Cut(change, ", "); ok {
-				if strings.HasSuffix(then, "after a minute") {
+				if strings.HasSuffix(then, "after a minute.") {
 					time.Sleep(time.Minute)
 				} else {
 					for range int(testkit.Figure(t, then)) {
@@ -42,4 +46,50 @@ func TestExistingUsage(t *testing.T) {
 			}
 		})
 	}
+}
+
+// "Give a customer its own rate" in docs/reference/quotas.md.
+func TestCustomersOwnRate(t *testing.T) {
+	withNode(t, func(node *stint.Node) {
+		ctx := t.Context()
+		api := node.Limiter(stint.PerDay(10).WithName("api"))
+		err := api.SetOverride(ctx, "acme", stint.PerDay(100), time.Time{}) // the zero time means that it never ends
+		must(t, err)
+		if own, other := api.Peek("acme").Remaining, api.Peek("globex").Remaining; own != 100 || other != 10 {
+			t.Errorf("acme has %d and another key %d, want 100 and 10", own, other)
+		}
+		must(t, api.SetOverride(ctx, "acme", stint.Unlimited(), time.Time{}))
+		must(t, api.Ban(ctx, "acme", time.Hour))
+		if api.Allow("acme").OK {
+			t.Error("an override lifted a ban")
+		}
+	})
+}
+
+// "Switch all limits off in an emergency" in docs/reference/quotas.md.
+func TestEmergencySwitch(t *testing.T) {
+	withNode(t, func(node *stint.Node) {
+		limit := stint.PerDay(2).WithName("api")
+		options := httplimit.PerClient(limit)
+		var limitsOff atomic.Bool // set it on every replica, from your feature flags or an admin route
+		options.Skip = func(*http.Request) bool { return limitsOff.Load() }
+		service := httplimit.Must(node, options)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		expect := func(when string, statuses ...int) {
+			for _, want := range statuses {
+				w := httptest.NewRecorder()
+				service.ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+				if w.Code != want {
+					t.Errorf("%s: got status %d, want %d", when, w.Code, want)
+				}
+			}
+		}
+		expect("before the switch", 200)
+		must(t, node.Ban(t.Context(), "192.0.2.1", limit, time.Minute))
+		expect("banned", 429)
+		limitsOff.Store(true)
+		expect("switched off", 200, 200, 200)
+		limitsOff.Store(false)
+		time.Sleep(2 * time.Minute)
+		expect("switched on again", 200, 429)
+	})
 }
