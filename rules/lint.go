@@ -23,6 +23,7 @@ func (s *Set) Warnings() Faults { return slices.Clone(s.warnings) }
 const noProxies = "trusted_proxies is missing, so /v1/auth returns 403 to every proxy: "
 
 // logWarnings logs the first warnings, and counts the rest. It omits [noProxies] unless all is set, because a healthy Go service causes that.
+// A Go service therefore logs that warning only if it sets [Options.Logger].
 func (s *Set) logWarnings(log *slog.Logger, all bool) {
 	warnings := slices.DeleteFunc(slices.Clone(s.warnings), func(f Fault) bool { return !all && strings.HasPrefix(f.Text, noProxies) })
 	for i, warning := range warnings {

@@ -14,6 +14,10 @@ type node = *yaml.Node
 // lists holds the allow and block lists. A blocked key takes precedence, then the longest
 // matching network, then an allowed key. Allowed keys come last because a client can claim any
 // key.
+//
+// Networks are compared with the client's full address, not with the IPv6 prefix under which it is counted.
+// A NAT64 address (64:ff9b::/96 or 64:ff9b:1::/96) counts as the IPv4 address in it, so allow, block and
+// trusted_proxies must list the IPv4 form.
 type lists struct {
 	keys     map[string]bool       // true if allowed, false if blocked
 	networks map[netip.Prefix]bool // the same, masked

@@ -148,7 +148,8 @@ func (l *Live) loadLocked() (changed bool, err error) {
 	return true, nil
 }
 
-// logWarnings logs the probable mistakes in a set that is about to become active.
+// logWarnings logs the probable mistakes in a set that is about to become active. One of them is a reload
+// that removes every route.
 func (l *Live) logWarnings(set *Set) {
 	set.logged.Do(func() { set.logWarnings(l.log, l.opts.Logger != nil) })
 	if old := l.current.Load(); old != nil {
@@ -162,6 +163,9 @@ func (l *Live) logWarnings(set *Set) {
 // applyLocked defines the limits that differ from the previous file. They change one at a time,
 // so that no take waits for more than one. If one fails partway, earlier changes are rolled
 // back.
+//
+// A limit that the new file lacks stays defined, and the daemon's /v1/take still accepts it. Its name keeps
+// counting toward [stint.Config.MaxLimits] until the whole cluster restarts, because nodes learn names from peers.
 func (l *Live) applyLocked(set *Set) ([]*stint.Limiter, error) {
 	before := map[string]stint.Limit{}
 	if now := l.current.Load(); now != nil {

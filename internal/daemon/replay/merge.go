@@ -19,6 +19,10 @@ const (
 
 // A merger yields the entries of several logs in order of time. Only the logs of the current period
 // share sortBytes, because a load balancer writes hundreds of files a day.
+//
+// sortBytes holds about 75,000 short lines. A pipe or a gzip file cannot be read twice, so it is sorted only
+// within that distance, and [Run] refuses it if it is far out of order. Logs that are concatenated in one
+// uncompressed file are merged like separate files.
 type merger struct {
 	parser
 	active   []*source
