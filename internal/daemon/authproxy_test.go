@@ -16,21 +16,21 @@ import (
 	"github.com/stint-go/stint/internal/testkit/proxytest"
 )
 
-// snippet is the code of a language in docs/reference/http.md, with addresses of this test.
+// snippet is the code of a language in docs/reference/forward-auth.md, with addresses of this test.
 func snippet(t *testing.T, language string, places ...string) string {
 	t.Helper()
-	doc, err := os.ReadFile("../../docs/reference/http.md")
+	doc, err := os.ReadFile("../../docs/reference/forward-auth.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, code, ok := strings.Cut(string(doc), "```"+language+"\n")
 	code, _, closed := strings.Cut(code, "```\n")
 	if !ok || !closed {
-		t.Fatalf("no %s in docs/reference/http.md", language)
+		t.Fatalf("no %s in docs/reference/forward-auth.md", language)
 	}
 	for i := 0; i < len(places); i += 2 {
 		if !strings.Contains(code, places[i]) {
-			t.Fatalf("no %q in the %s of docs/reference/http.md", places[i], language)
+			t.Fatalf("no %q in the %s of docs/reference/forward-auth.md", places[i], language)
 		}
 	}
 	return strings.NewReplacer(places...).Replace(code)
