@@ -40,12 +40,12 @@ func TestClientBlocksAreInThisFile(t *testing.T) {
 		}
 		return strings.Join(strings.Fields(string(text)), " ")
 	}
-	for _, page := range []string{"http.md", "grpc.md"} {
-		_, section, _ := strings.Cut(read("../docs/reference/"+page), " ## Clients ")
+	for _, heading := range []string{"Call an HTTP API", "Call a gRPC API"} {
+		_, section, _ := strings.Cut(read("../docs/reference/outgoing.md"), " ## "+heading+" ")
 		_, code, _ := strings.Cut(section, "```go")
 		code, _, found := strings.Cut(code, "```")
 		if !found || !strings.Contains(read("client_manual_test.go"), code) {
-			t.Errorf("no test runs the client of %s: %s", page, code)
+			t.Errorf("no test runs the client under %q: %s", heading, code)
 		}
 	}
 }

@@ -16,13 +16,13 @@ import (
 	"github.com/stint-go/stint/internal/testkit/proxytest"
 )
 
-// The clients in docs/reference/http.md that are not written in Go wait after a 429 and retry.
+// The clients in docs/reference/outgoing.md that are not written in Go wait after a 429 and retry.
 func TestDocumentedClients(t *testing.T) {
-	text, err := os.ReadFile("../docs/reference/http.md")
+	text, err := os.ReadFile("../docs/reference/outgoing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, text, _ = bytes.Cut(text, []byte("## Clients\n"))
+	_, text, _ = bytes.Cut(text, []byte("## Retry from a shell script\n"))
 	for _, tt := range []struct{ language, needs, run string }{{"sh", "curl", "sh"}} {
 		t.Run(tt.language, func(t *testing.T) {
 			t.Parallel()
