@@ -10,6 +10,11 @@ import (
 
 // On HTTP/1, net/http notices that a client has left only once the request's body has been read. A
 // request that has to wait therefore reads its body into memory, within these bounds.
+// It may be waiting for a slot, or in a leaky bucket. If its client has asked for 100 Continue, the
+// read sends that.
+//
+// A disconnect still goes unnoticed in four cases: the body exceeds these bounds, the body is chunked and
+// outer middleware has wrapped it, the request is a Connect stream over HTTP/1, or the server is Fiber.
 const (
 	maxReadAhead      = 1 << 20  // bytes of one body
 	maxReadAheadTotal = 32 << 20 // of all bodies, not counting the first block of each

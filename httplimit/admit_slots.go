@@ -27,6 +27,9 @@ func (m *limiter) keepSlots(ctx context.Context, h *stint.Hold) (release func(co
 
 // awaitSlots waits for r's slots for at most SlotWait. If they stay occupied, the queue is full or the
 // node closes, it returns a denial.
+//
+// A node's metrics count one denial when the request gives up. A daemon's count one when the request
+// first finds no free slot, even if it gets one later.
 func (m *limiter) awaitSlots(ctx context.Context, r *Ruling) (*stint.Hold, error) {
 	wait, cancel := context.WithTimeout(callopt.WithQueueCapacity(ctx, m.SlotQueue), m.SlotWait)
 	defer cancel()

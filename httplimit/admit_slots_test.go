@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -47,6 +48,53 @@ func TestSlotLastsAsLongAsTheHandler(t *testing.T) {
 			t.Errorf("afterwards: %s, %v", resp.Status, resp.Header)
 		}
 	})
+}
+
+// "How are WebSockets and streams counted?" in docs/reference/http.md.
+func TestHijackedConnectionKeepsItsSlotOnlyWhileTheHandlerRuns(t *testing.T) {
+	hijacked, mayReturn, returned := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	h := oneSlot(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/socket" {
+			return
+		}
+		conn, _, err := http.NewResponseController(w).Hijack()
+		close(hijacked)
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		go func() {
+			defer conn.Close()
+			io.Copy(conn, conn)
+		}()
+		<-mayReturn
+	})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer close(returned)
+		r.RemoteAddr = "192.0.2.1:1234" // the address that get uses
+		h.ServeHTTP(w, r)
+	}))
+	defer server.Close()
+	conn, err := net.Dial("tcp", server.Listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	fmt.Fprint(conn, "GET /socket HTTP/1.1\r\nHost: test\r\n\r\n")
+
+	<-hijacked
+	if resp := get(h); resp.StatusCode != 429 {
+		t.Errorf("while the handler runs: got %s, want 429", resp.Status)
+	}
+	close(mayReturn)
+	<-returned
+	if resp := get(h); resp.StatusCode != 200 {
+		t.Errorf("after the handler has returned: got %s, want 200", resp.Status)
+	}
+	fmt.Fprint(conn, "ping")
+	if _, err := io.ReadFull(conn, make([]byte, len("ping"))); err != nil {
+		t.Errorf("the connection did not outlast its handler: %v", err)
+	}
 }
 
 func TestSlotReturnsOnPanicAndDenial(t *testing.T) {

@@ -13,15 +13,25 @@ import (
 // A Dialect names a format of rate limit response headers.
 type Dialect string
 
-// The header formats. docs/reference/http.md describes them.
+// The header formats. docs/reference/http.md introduces them.
 const (
 	// Draft11, the default, is draft-ietf-httpapi-ratelimit-headers, revisions 08 to 11.
 	// RateLimit-Policy lists every limit, and RateLimit describes the most restrictive one (see
 	// [Verdict.Binding]).
+	//
+	// A policy has q events per w seconds. A custom burst adds the parameter stint-burst. A period with a
+	// fraction of a second is rounded up and q is scaled with it, so 3/1500ms becomes q=4;w=2. A calendar
+	// month is reported as 30 days. A concurrency limit has qu="concurrent-requests" and no w.
+	//
+	// Revision 12 renames the parameters r and t of RateLimit to a and w. The middleware does not send
+	// those, but [RetryAfter] reads both forms.
 	Draft11 Dialect = "draft-11"
 	// Draft06 is revisions 04 to 06: RateLimit-Limit, RateLimit-Remaining, RateLimit-Reset
 	// (seconds from now) and RateLimit-Policy. When combined with Draft11, RateLimit-Policy has
 	// the Draft11 format.
+	//
+	// RateLimit-Reset equals the parameter t of Draft11. RateLimit-Limit is the larger of the burst and
+	// the events per period.
 	Draft06 Dialect = "draft-06"
 	// XRateLimit sends X-RateLimit-Limit, X-RateLimit-Remaining and X-RateLimit-Reset. It
 	// requires [Headers.Reset].
@@ -48,6 +58,14 @@ const (
 //
 // A denial also has Retry-After, unless the request can never be allowed. Its value is in whole
 // seconds, at least 1, and never less than the delay in the other headers.
+// If the limit is blocked, or the request costs more than the limit can ever allow, no header has a time.
+//
+// A client may wait for the time in these headers before it follows a redirect, so leave routes that
+// only redirect unlimited.
+//
+// If the middleware is mounted around an [net/http/httputil.ReverseProxy], a 1xx response that the proxy
+// forwards, such as 100 Continue, removes these headers. The upstream's own rate limit headers appear
+// beside them, unless the proxy's ModifyResponse deletes those.
 type Headers struct {
 	// Dialects lists the formats to send together. The default is [Draft11].
 	Dialects []Dialect

@@ -11,7 +11,7 @@ import (
 	"github.com/stint-go/stint/stinttest"
 )
 
-// "Keys" in docs/reference/http.md.
+// "Ban a caller or change its rate from Go" in docs/reference/http.md.
 func TestKeys(t *testing.T) {
 	ctx, node := t.Context(), stinttest.Node(t)
 	api, leaked := stint.PerDay(10).WithName("api"), "secret"
@@ -29,7 +29,7 @@ func TestKeys(t *testing.T) {
 	if d := node.Limiter(api).Allow("1:acme"); d.Remaining != 99 {
 		t.Errorf("acme has %d left, want 99", d.Remaining)
 	}
-	if code := blocks(t, "reference/http.md", "go")[1]; !strings.Contains(words(read(t, "keys_test.go")), words(code)) {
+	if code := blocks(t, "reference/http.md", "go")[0]; !strings.Contains(words(read(t, "keys_test.go")), words(code)) {
 		t.Errorf("no test runs this block:\n%s", code)
 	}
 }
