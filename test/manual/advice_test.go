@@ -32,7 +32,7 @@ func serve(t *testing.T, node *stint.Node, rule httplimit.Rule) func(when string
 	}
 }
 
-// "Switching a limit off" in docs/reference/how-to.md.
+// "Switch a limit off" in docs/reference/how-to.md.
 func TestSwitchingOff(t *testing.T) {
 	withNode(t, func(node *stint.Node) {
 		limit, cost := stint.PerHour(5).WithName("user"), int64(1)

@@ -68,6 +68,33 @@ func LimitUploads(node *stint.Node, user httplimit.Key, store func(io.Reader) (i
 }
 
 // LimitFormLogin limits the failures of a login handler that responds to a wrong password with 401.
+//
+// Prefer package authlimit if you can change the handler. A middleware sees only statuses, which has three
+// drawbacks. It denies a sixth login in parallel, even with the right password. It locks out a user whose other
+// device retries an old password. If a replica crashes, its attempts in progress count for ten minutes.
+//
+// Complete the rule below as follows:
+//
+//   - Add two rules of 100 an hour, one by clientIP alone and one by email.Folded() alone. Give both the same
+//     Outcome, but without ResetOn.
+//   - For a JSON body, make email httplimit.JSONField("email").
+//   - Omit Folded if Ann and ann are different accounts, or a login to one clears the failures of the other.
+//   - Mount the cross-site check outside the limiter, as in http.NewCrossOriginProtection().Handler(limited(login)).
+//     Otherwise another site's page can lock its visitors out by sending wrong passwords from their browsers.
+//
+// The handler must meet these conditions:
+//
+//   - It reads the name with PostFormValue, as the key does. A FormValue method may prefer the query, which lets a
+//     guesser name one account to the limiter and another to the handler.
+//   - Every wrong password gets a status that the rules count. If a form shows its error with 200 or a redirect,
+//     count that status.
+//   - A database error gets a status that the rules neither count nor reset on, such as 503. Otherwise an outage
+//     locks out the users who retry.
+//   - Nothing but a right password gets a status in ResetOn. If a session cookie or an empty form can, omit ResetOn.
+//   - The status is written inside the limiter. So mount the limiter outside error handlers, panic recovery and
+//     http.TimeoutHandler.
+//
+// The limit is named login, so it shares its count with the limit of that name in an authlimit guard on another route.
 func LimitFormLogin(node *stint.Node, clientIP httplimit.Key, login http.Handler) http.Handler {
 	email := httplimit.KeyFunc(true, func(r *http.Request) (string, bool) {
 		value := r.PostFormValue("email")
