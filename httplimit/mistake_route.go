@@ -19,6 +19,9 @@ func (m *limiter) watchRoutes(r *rule) {
 }
 
 // onRoute reports whether the request matches one of r's routes, and warns if only a removed prefix prevents that.
+//
+// A route gets no warning if it is also listed without the prefix, or if it has only wildcards in the prefix's
+// place, as /{version}/exports does. A prefix that a proxy removes leaves no trace in the request.
 func (a *Admission) onRoute(r *rule) bool {
 	if i := r.routes.Index(a.route()); i >= 0 {
 		r.matched[i].Found()

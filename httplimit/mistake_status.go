@@ -17,6 +17,8 @@ const silentRequests = 20
 // A statusCheck detects a wrapper that hides statuses from the middleware. A handler that writes
 // nothing is no proof, since that is a valid 200. But a framework's generic wrapper also applies the
 // middleware again for each request, because its handler needs that request's context.
+//
+// The remedy is the framework's adapter. For logins, package authlimit avoids the problem, since it needs no status.
 type statusCheck struct {
 	serving atomic.Bool // a request with a status outcome has ended
 	seen    atomic.Bool // one has had a status

@@ -18,6 +18,9 @@ var (
 )
 
 // reportMissing reports that a request has needed a method which the taker lacks.
+//
+// The mistake is always logged. The node lists it for stint doctor only if the middleware can find the node,
+// as it can if the taker has the method Unwrap() stint.Taker.
 func (m *limiter) reportMissing(method takerMethod) {
 	m.reportMistake(method.name, "", func() mistake.Mistake {
 		return mistake.Mistake{

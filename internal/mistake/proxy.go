@@ -27,6 +27,8 @@ const (
 
 	// A vote expires after voteRounds minutes that had forwarded requests, so that a short burst
 	// on a quiet service does not outlast its ordinary clients, or else after voteLifetime.
+	// After a CDN is added to a running service, the votes of its former direct clients must expire
+	// first, so the report can take about seven minutes.
 	voteRounds   = 5
 	voteLifetime = 30 * time.Minute
 

@@ -10,6 +10,8 @@ import (
 
 // An unnamedCheck detects a proxy that names no client. Health checks and internal callers name none either,
 // so it examines only denied requests, and looks for signs that they are visitors'.
+// The request must come from a private or trusted address. The check warns once five different user agents
+// have been denied under one address.
 //
 // It covers a whole node, because one rule may see only internal callers while another sees the proxy.
 type unnamedCheck struct {
