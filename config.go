@@ -125,7 +125,9 @@ type Config struct {
 	// needs its own. [Open] reads it; the node writes it within a few seconds of a change
 	// and in [Node.Close]. In a cluster, the saved counts apply until a peer's counts arrive.
 	// Downtime is measured by the wall clock, so a wrong clock refills buckets early
-	// or late.
+	// or late. If a limit changes while all nodes are stopped, the downtime counts under
+	// the old definition, which is in the file of the first node to start. The new
+	// definition applies from that node's start.
 	//
 	// If the file is corrupt, the node renames it, logs the fact and starts empty.
 	// Open fails if the file cannot be replaced, is some other kind of file, or is in

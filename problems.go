@@ -38,7 +38,7 @@ const (
 	ProblemStore       ProblemKind = "store"          // the strict store or a shard is unavailable, or forbids a command
 	ProblemReload      ProblemKind = "reload"         // the last reload of the rules or the key file failed
 	ProblemCertificate ProblemKind = "certificate"    // a certificate has expired, or soon will
-	ProblemNetwork     ProblemKind = "network"        // peers are reachable over TCP, but not over UDP
+	ProblemNetwork     ProblemKind = "network"        // peers are reachable over TCP, but not over UDP; usage still replicates
 	ProblemMistake     ProblemKind = "mistake"        // the program's limits, keys or middleware cannot work as meant
 )
 

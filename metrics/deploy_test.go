@@ -2,14 +2,17 @@ package metrics_test
 
 import (
 	"encoding/json"
+	"maps"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/metrics"
@@ -17,20 +20,27 @@ import (
 
 const deploy = "../deploy/"
 
-// names are those of all metrics that a collector may send.
-func names(t *testing.T) (all []string) {
+// helpTexts returns the help text of every metric that a collector may send, by name.
+func helpTexts(t *testing.T) map[string]string {
 	t.Helper()
 	ch := make(chan *prometheus.Desc, 1000)
 	metrics.New(alone(t), nil).Describe(ch)
 	close(ch)
+	all := map[string]string{}
 	for d := range ch {
-		m := regexp.MustCompile(`fqName: "(\w+)"`).FindStringSubmatch(d.String())
+		m := regexp.MustCompile(`fqName: "(\w+)", help: "(.*?)", \w+: `).FindStringSubmatch(d.String())
 		if m == nil {
-			t.Fatalf("no name in %s", d)
+			t.Fatalf("no name and help in %s", d)
 		}
-		all = append(all, m[1])
+		all[m[1]] = m[2]
 	}
 	return all
+}
+
+// names are those of all metrics that a collector may send.
+func names(t *testing.T) []string {
+	t.Helper()
+	return slices.Sorted(maps.Keys(helpTexts(t)))
 }
 
 func read(t *testing.T, file string) string {
@@ -54,8 +64,7 @@ func named(text string) (all []string) {
 	return slices.Compact(all)
 }
 
-// Alerts, dashboard and documentation speak of metrics that there are, and the documentation
-// of all of them.
+// Alerts, dashboard and documentation name only metrics that exist.
 func TestNamesAreThose(t *testing.T) {
 	all := names(t)
 	for _, file := range []string{deploy + "prometheus/alerts.yaml", deploy + "prometheus/alerts.test.yaml", deploy + "grafana/stint.json", "../docs/reference/operations.md"} {
@@ -69,11 +78,69 @@ func TestNamesAreThose(t *testing.T) {
 			}
 		}
 	}
-	doc := named(read(t, "../docs/reference/operations.md"))
-	for _, name := range all {
-		if !slices.Contains(doc, name) {
-			t.Errorf("docs/reference/operations.md: nothing on %s", name)
+	for _, page := range manualPages(t) {
+		text := strings.ReplaceAll(read(t, page), "$stint_", "") // variables of nginx
+		for _, name := range named(text) {
+			if !slices.Contains(all, name) {
+				t.Errorf("%s: there is no metric %s", page, name)
+			}
 		}
+	}
+}
+
+// manualPages returns the pages of the guide and the reference.
+func manualPages(t *testing.T) []string {
+	t.Helper()
+	guide, _ := filepath.Glob("../docs/*.md")
+	reference, _ := filepath.Glob("../docs/reference/*.md")
+	if len(guide) == 0 || len(reference) == 0 {
+		t.Fatalf("found only the pages %q and %q", guide, reference)
+	}
+	return append(guide, reference...)
+}
+
+// The manual leaves most metrics to their help text, so each needs a sentence there.
+func TestEveryMetricHasHelp(t *testing.T) {
+	for name, help := range helpTexts(t) {
+		if !strings.Contains(help, " ") || !strings.HasSuffix(help, ".") {
+			t.Errorf("%s: the help text is %q, want a sentence", name, help)
+		}
+	}
+}
+
+// The manual leaves the alerts to their annotations, so each needs both. It names only alerts that exist.
+func TestAlertsExplainThemselves(t *testing.T) {
+	var file struct {
+		Groups []struct {
+			Rules []struct {
+				Alert       string
+				Annotations struct{ Summary, Description string }
+			}
+		}
+	}
+	if err := yaml.Unmarshal([]byte(read(t, deploy+"prometheus/alerts.yaml")), &file); err != nil {
+		t.Fatal(err)
+	}
+	exists := map[string]bool{}
+	for _, group := range file.Groups {
+		for _, rule := range group.Rules {
+			exists[rule.Alert] = true
+			if rule.Annotations.Summary == "" || rule.Annotations.Description == "" {
+				t.Errorf("%s: the annotations are %+v, want a summary and a description", rule.Alert, rule.Annotations)
+			}
+		}
+	}
+	mentions := 0
+	for _, page := range manualPages(t) {
+		for _, m := range regexp.MustCompile("`(Stint[A-Z]\\w+)`").FindAllStringSubmatch(read(t, page), -1) {
+			mentions++
+			if !exists[m[1]] {
+				t.Errorf("%s: there is no alert %s", page, m[1])
+			}
+		}
+	}
+	if mentions == 0 {
+		t.Error("the manual names no alert")
 	}
 }
 
@@ -147,7 +214,6 @@ func TestAlerts(t *testing.T) {
 	promtool(t, "check", "config", "prometheus.yaml")
 	promtool(t, "test", "rules", "alerts.test.yaml")
 	tests := read(t, deploy+"prometheus/alerts.test.yaml")
-	doc := read(t, "../docs/reference/operations.md")
 	alerts := regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(read(t, deploy+"prometheus/alerts.yaml"), -1)
 	for _, a := range alerts {
 		if fires := "alertname: " + a[1] + "\n        exp_alerts:"; !strings.Contains(tests, fires) {
@@ -155,9 +221,6 @@ func TestAlerts(t *testing.T) {
 		}
 		if quiet := "{eval_time: 30m, alertname: " + a[1] + "}"; !strings.Contains(tests, quiet) {
 			t.Errorf("%s: no test in which it keeps quiet", a[1])
-		}
-		if !strings.Contains(doc, "`"+a[1]+"`") {
-			t.Errorf("%s: not in docs/reference/operations.md", a[1])
 		}
 	}
 	if len(alerts) < 8 {
