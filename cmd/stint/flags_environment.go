@@ -30,6 +30,7 @@ func variable(flag string) string { return setting.Variable(flag) }
 
 // applyEnvironment sets the flags that the command line omits from their variables. It runs
 // after --help is handled, and its errors omit the values, so neither shows a secret.
+// A value from a fixed set, such as the json of STINT_LOG, may be in any case.
 func applyEnvironment(cmd *cobra.Command, _ []string) error {
 	// Select first: setting a flag marks it as given.
 	var selected []*pflag.Flag
@@ -54,7 +55,8 @@ func overridden(flags *pflag.FlagSet, f *pflag.Flag) bool {
 	return f.Changed || slices.ContainsFunc(alternatives, flags.Changed)
 }
 
-// appliesTo reports whether the flag's variable is set and meant for cmd.
+// appliesTo reports whether the flag's variable is set and meant for cmd. Other subcommands ignore
+// the daemon's variables, except STINT_CONFIG, so that they can share its environment.
 func appliesTo(cmd *cobra.Command, flag string) bool {
 	value, set := setting.Lookup(flag)
 	serve, _, _ := cmd.Root().Find([]string{"serve"})

@@ -31,18 +31,27 @@ ratelimit:
   rules: {}
   defaultMode: shared
 
-# Names of existing Secrets. docs/reference/install.md lists their keys.
+# Names of Secrets that you create.
 secrets:
-  clusterKey: "" # required; default: NAME-keys
+  # Key stint.keys, from stint keygen. It encrypts gossip, and is required. Default: NAME-keys.
+  clusterKey: ""
+  # Keys api and admin: bearer tokens for the HTTP API. Without them, any client can reset and ban keys.
   tokens: ""
+  # Keys tls.crt and tls.key: TLS for the HTTP API and the Envoy service.
   tls: ""
-  clientCA: "" # requires tls
+  # Key ca.crt. The HTTP API and the Envoy service then require client certificates. It requires tls.
+  clientCA: ""
+  # Key url: the Redis for limits in strict mode. A pod reads it only when it starts.
   redis: ""
 
 # Host names that browsers may use without a token, such as that of an Ingress.
 allowedHosts: []
 
 # A volume per pod, which keeps usage when all pods stop at once.
+# Kubernetes does not let you change the volumes of a StatefulSet. To change these values after installing:
+#   1. Run "kubectl -n NAMESPACE delete statefulset NAME --cascade=orphan", which leaves the pods running.
+#   2. Upgrade the chart.
+#   3. Delete the pods one at a time.
 state:
   enabled: false
   size: 1Gi
