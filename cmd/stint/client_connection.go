@@ -38,6 +38,9 @@ func (f *connectionFlags) register(cmd *cobra.Command) {
 }
 
 // endpoints parses values of --server. Without an http or https scheme, any TLS flag selects TLS.
+//
+// If there is both a token and a password in the URL, the password is sent. The exception is a URL without
+// a path, as of a page mounted at "/": it looks like a daemon's, so it gets the token.
 func (f *connectionFlags) endpoints(servers ...string) (all []api.Endpoint, err error) {
 	token, err := f.token()
 	if err != nil {

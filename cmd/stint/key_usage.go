@@ -150,7 +150,8 @@ func usageOfOverrides(cmd *cobra.Command, r *remote, limit string) ([]api.KeyUsa
 	if err != nil {
 		return nil, err
 	}
-	// A truncated key is another key, whose usage would be wrong.
+	// A truncated key is another key, whose usage would be wrong. So is the digest that a mounted status
+	// page lists in place of a secret key. The user can name such keys with --key or --keys.
 	rows = slices.DeleteFunc(rows, func(u api.KeyUsage) bool { return u.Rate == "" })
 	if len(rows) < listed {
 		cmd.PrintErrf("warning: omitted %d of %d overrides, which have just ended or whose keys are not listed in full: pass those with --keys\n",

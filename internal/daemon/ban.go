@@ -74,6 +74,10 @@ func (d *Daemon) changeBans(w http.ResponseWriter, r *http.Request, op string, c
 }
 
 // bans lists the first n active bans, by default all. With hide_keys, secret keys appear as digests.
+//
+// It marks the bans of limits that this node does not have. A node has the limits of its middleware, rules
+// file and Limiters from their creation. It learns of a limit that is only passed to a method such as
+// Node.Allow at the first call. Until then that limit's bans are marked, although they apply to that call.
 func (d *Daemon) bans(w http.ResponseWriter, r *http.Request) error {
 	query := r.URL.Query()
 	n, err := readSize(query, math.MaxInt)

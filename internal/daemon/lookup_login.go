@@ -43,6 +43,9 @@ func (l login) owns(limit string) bool {
 }
 
 // addLoginValue adds to found what its limit, which counts by form, knows of one value of l.
+//
+// It omits a limit under which the value is idle, unless that limit is named after the login's, as
+// login-account is. Each row repeats the value in Name, in plain text. A client passes that to change the key.
 func (d *Daemon) addLoginValue(ctx context.Context, found *lookup, form string, l login) {
 	value, counted := l.values[form]
 	if !counted {
