@@ -15,10 +15,14 @@ import (
 )
 
 // TestRegionsAccuracy offers one key three times its limit, evenly over the nodes, and compares
-// what the cluster allows with what a single node does, and with the table in docs/reference/layouts.md.
+// what the cluster allows with what a single node does, and with the table in docs/reference/sizing.md.
+//
+// Six nodes in three regions enforce 100/s for 10 s of virtual time. With STINT_SWEEP=1 and -v, the test prints
+// the accuracy and latency of shared and owner mode. The figures vary by a point or two between runs. Owner
+// mode allows 100 to 103 %; the excess is the takes that are still in flight at the end.
 func TestRegionsAccuracy(t *testing.T) {
 	testkit.Sweep(t)
-	table := testkit.Table(t, "../../docs/reference/layouts.md", "| Round trip | 70 ms |")
+	table := testkit.Table(t, "../../docs/reference/sizing.md", "| Round trip | 70 ms |")
 	for column := 1; column < len(table[0]); column++ {
 		documented := map[string]float64{}
 		for _, row := range table[1:] {

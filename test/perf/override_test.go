@@ -18,6 +18,10 @@ import (
 // BenchmarkOverrides measures a million overrides with 16-byte keys on three loopback nodes: the
 // heap per override and node, and the time for a process to join. One operation is two joins,
 // to this cluster and to one with the same usage but no overrides.
+//
+// With -benchtime 3x on two AMD EPYC cores, an override took 163 bytes if there were 100 distinct rates,
+// and 207 if there were 100,000. The join took 7.3 and 7.6 times as long as without overrides. A longer
+// key adds its extra length, up to 128 bytes.
 func BenchmarkOverrides(b *testing.B) {
 	limit := stint.PerDay(1_000_000).WithName("user")
 	key := func(i int) string { return fmt.Sprintf("customer%08d", i) }

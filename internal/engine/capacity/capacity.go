@@ -1,5 +1,14 @@
 // Package capacity fits a node's default capacities to the memory that its process may use. It
 // reads the garbage collector's settings, and never changes them.
+//
+// A node reads GOMEMLIMIT and, on Linux, the machine's memory and the limits of its cgroup, including
+// memory.high. Without GOMEMLIMIT, it leaves half of the memory for garbage, because Go by default lets
+// the heap double between collections. A capacity that the user has set is never changed.
+//
+// A lowered default does not bound everything. The node still loads its whole state file, and accepts
+// all overrides and bans of its peers, even if they exceed its memory. From a peer that has more keys
+// than fit, it keeps the most used. A smaller replication log overflows sooner when a peer falls behind.
+// The peer then gets the missed usage only through repair, in which nodes compare their counts.
 package capacity
 
 import "cmp"
@@ -13,7 +22,11 @@ type Sizes struct {
 	Weight          int // keys, with sliding logs counted twice; 0 if Keys is the only bound
 }
 
-// Heap bytes per item, including indexes and spare capacity. docs/reference/performance.md has measurements.
+// Heap bytes per item, including indexes and spare capacity. bench/README.md has the measurement of a key,
+// and BenchmarkOverrides in test/perf measures an override.
+//
+// A sliding log takes about as much as two keys, which Sizes.Weight allows for. It needs another 16 to 32
+// bytes for each request after the fourth, which no capacity allows for.
 const (
 	keyBytes      = 88
 	overrideBytes = 160

@@ -40,7 +40,7 @@ func TestFit(t *testing.T) {
 }
 
 func TestMemoryTable(t *testing.T) {
-	for _, row := range testkit.Table(t, "../../../docs/reference/memory.md", "| Container | `GOMEMLIMIT` | Keys | Overrides | Replication log |")[1:] {
+	for _, row := range testkit.Table(t, "../../../docs/reference/sizing.md", "| Container | `GOMEMLIMIT` | Keys | Overrides | Replication log |")[1:] {
 		figure := func(column int) int { return int(testkit.Figure(t, row[column])) }
 		memory := Memory{GoLimit: Unlimited, CgroupLimit: int64(figure(0)) * mib, GCPercent: 100}
 		if row[1] != "not set" {
@@ -56,7 +56,7 @@ func TestMemoryTable(t *testing.T) {
 func TestDefaultsTable(t *testing.T) {
 	defaults := Sizes{}.WithDefaults()
 	want := map[string]int{"`MaxKeys`": defaults.Keys, "`MaxOverrides`": defaults.Overrides, "`MaxLogBytes`": defaults.LogBytes / mib}
-	for _, row := range testkit.Table(t, "../../../docs/reference/memory.md", "| Resource | Default capacity |") {
+	for _, row := range testkit.Table(t, "../../../docs/reference/sizing.md", "| Resource | Default capacity |") {
 		field, value, _ := strings.Cut(row[1], ":")
 		if n, ok := want[field]; ok && int(testkit.Figure(t, value)) == n {
 			delete(want, field)
