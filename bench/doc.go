@@ -6,4 +6,40 @@
 // Each benchmark runs the limiters in turn for the number of rounds set by -benchtime (such as 8x).
 // It reports each limiter's median and the median of the per-round ratios, so changes in machine
 // speed affect all limiters alike.
+//
+// These compare strict mode with redis_rate and plain Redis calls, and the HTTP middleware with others:
+//
+//	go test -run '^$' -bench Redis -benchtime 8x .
+//	go test -run '^$' -bench HTTPMiddleware -benchtime 8x .
+//
+// # Profiling and comparing
+//
+// In this directory, go test -bench . ./... also prints the suites inprocess, ordinary and service in
+// benchstat's format, in about eleven minutes. It needs only Go, and skips the Redis benchmarks if
+// redis-server is missing. In-process names have the form InProcess/WORKLOAD/VARIANT/peer=NAME:
+//
+//	go test -run '^$' -bench '/hot//peer=(stint-gossip|sethvargo)$' -count 6 ./cmd/inprocess > hot.txt
+//	go tool -C .. -modfile=.ci/tools/go.mod benchstat -col /peer bench/hot.txt
+//	go test -run '^$' -bench '/uniform/paced/peer=stint-gossip' -cpuprofile cpu.out ./cmd/inprocess
+//
+// An iteration is one round, so -benchtime 8x reports the median of eight. An op is one take, and B/op
+// includes the replication of both nodes. Unlike make bench, this runs the limiters one after another and
+// leaves garbage collection on. It can also include a node's first 10 s, in which a heavy load allocates
+// more, because the node keeps its whole replication log.
+//
+// An iteration of Service/SCENARIO runs all the interleaved rounds of that scenario, as make bench does. A
+// metric such as httprate-time-ratio-x is Stint's time divided by httprate's. The adapters' benchmarks are in
+// their own module:
+//
+//	go test -run '^$' -bench 'Service/(api|outcome)' -cpuprofile cpu.out ./cmd/service
+//	go -C ../test/adapters test -run '^$' -bench /static
+//
+// # Saved results
+//
+// Each suite writes two files to the directory results. The CSV file has the median of each result, its
+// number of rounds, and its interquartile range as "spread". The text file has every round, for benchstat
+// -col /peer. If a limiter did not complete a scenario, the tables say "failed" and the text file has the
+// reason.
+//
+// The chart library, gonum/plot, is also a dependency of this module only.
 package bench

@@ -1,6 +1,14 @@
 // Command adapters compares each framework adapter with the framework's usual limiter, and the net/http
 // middleware with a hand-written handler. It runs the benchmarks of the module test/adapters in interleaved
 // rounds, on one core.
+//
+// The requests are allowed, and served in memory. The usual limiter is ulule/limiter for Gin, and the
+// built-in one for Echo and Fiber. Both sides count by the framework's client IP. The adapters send three
+// X-RateLimit-* headers, while Echo v5's limiter sends two and Echo v4's none. In the "noheaders" scenarios,
+// neither side sends any.
+//
+// The net/http middleware has its default key and headers. Its hand-written baseline calls Limiter.Take and
+// sends the same two headers, but does not validate the address or check for mistakes.
 package main
 
 import (

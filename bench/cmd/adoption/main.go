@@ -1,6 +1,13 @@
 // Command adoption measures what Stint adds to a service: the modules to download, the size of the binary,
 // the memory of an idle replica, and the minimum versions of well-known modules. It needs Linux and a module
-// proxy, and takes about a minute with a warm build cache. bench/README.md has the method.
+// proxy, and takes about a minute with a warm build cache.
+//
+// Each program is built in an empty module that takes Stint from the checkout. A MB is a million bytes.
+//
+//   - The download is the sum of the zips that the module's go.sum names once its imports are resolved.
+//   - Memory is the mean resident size of three replicas, after 15 s without requests. It includes the
+//     binary's loaded pages. The command ordinary measures the CPU time of an idle replica.
+//   - Minimum versions are those that go list -m selects for the README's program, which requires only Stint.
 package main
 
 import (

@@ -22,7 +22,18 @@
 //	unshare -n sh -c 'ip link set lo up; go run ./cmd/clusters'
 //
 // The lag-far-from-limit and lag-near-limit scenarios measure the time for a take to reach all
-// other nodes.
+// other nodes. Near the limit, that take is the first one under 2/h.
+//
+// The central bucket is computed from all takes in response order. bench/README.md describes the main
+// scenarios, and scenario.go defines them all.
+//
+// For the latency and throughput of owner mode, all callers use one embedded node, and the other two nodes
+// are separate processes. Two thirds of the 1,000 keys belong to those, or all of them for the peer
+// stint-forwarded. A fallback fails the measurement. Accuracy, replication lag and heap use nodes in one
+// process.
+//
+// Owner takes that need no request are compared with shared takes on the same node and keys. The scenario
+// memory measures the heap of 100,000 keys in both modes, once the replication log has drained.
 package main
 
 import (

@@ -1,5 +1,16 @@
 // Command daemon compares the throughput of POST /v1/take on stint serve, gossiping with one
 // peer, with that of a net/http server that sends a fixed response. It needs wrk.
+//
+// wrk posts over 64 loopback connections, with one thread per two cores, and cycles through 1,000 keys. It
+// alternates between the two servers for seven rounds of one second each. wrk and the peer share the server's
+// cores.
+//
+//   - The daemon has no tokens or TLS. Its limits allow every take, so a request with "wait" never blocks.
+//   - The other server has no routing or timeouts. It ignores the request, and returns a copy of the daemon's
+//     first response body.
+//
+// A socket error, an error status or fewer allowed takes than responses fails the scenario. Most of the
+// daemon's cost is HTTP, which /v1/batch shares among many takes.
 package main
 
 import (

@@ -1,5 +1,18 @@
 // Command fleet measures strict limits with near on 200 instances that share one Redis and do not
 // gossip. It needs redis-server, and takes about 75 seconds, or a few with -quick.
+//
+// The nodes run in one process, each with its own connection to Redis on loopback. Limits are token buckets
+// with mode=strict near=0.8, unless the scenario or peer names something else. StrictTimeout is 10 s, because
+// the nodes share their cores. A fallback decision fails the scenario.
+//
+//   - Redis calls are Redis's own count of script calls and pings, from cold nodes until they have closed.
+//     They include renewals and returned leases.
+//   - The paced scenarios run once, for five seconds. Each take goes to a random instance, and skewed load
+//     sends 90 % to one. The central limiter is computed from the same takes in response order.
+//   - The unpaced scenarios, hot and zipf, have one caller per instance, which yields every 64 takes. A round
+//     lasts a second, after half a second of warm-up. The Zipf exponent is 1.1.
+//   - The scenario take has one caller on one instance. Its allocations are those of the whole process,
+//     including renewals.
 package main
 
 import (

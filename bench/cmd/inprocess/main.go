@@ -4,6 +4,26 @@
 //
 // Each [Peer] is configured as its documentation recommends. Its file describes the setup and any
 // bias. See bench/README.md for the caveats that apply to every scenario.
+//
+// The workloads are one key (hot), one key at its limit (refused), a million keys (uniform and zipf), three
+// keys at once (three) and new keys (insert). The scenarios named algorithms compare Stint's algorithms on
+// one key, on a standalone node unless the name has "gossip". The variants are:
+//
+//   - one: a single goroutine. A virtual machine's speed can halve within 100 ms, so on a few keys it
+//     alternates between the limiters every millisecond. Other workloads need longer turns, and are noisier.
+//   - fenced: a single goroutine with a CPU fence after each take, so that takes cannot overlap.
+//   - all: one goroutine per core. The elapsed time is divided by the total number of takes.
+//   - paced: 200,000 takes per second for three seconds. Its bytes and CPU time cover the sender, the
+//     receiver and the pacing loop, until every update is acknowledged.
+//
+// Garbage collection is off while takes are timed, except for new keys and the paced variant. For new keys,
+// "time" is the elapsed time of the takes. "cpu" is the CPU time of all cores, including garbage collection
+// and the work of Stint's peer. A metric named gossip-ratio is gossiping Stint's time divided by the other
+// limiter's.
+//
+// Gossiping Stint shares its process and cores with its peer. Its heap is measured in the first 10 s, while
+// the node retains its whole replication log, whose memory is freed afterwards. That figure is the mean of
+// both nodes, and only one of them has a log. The report therefore shows the standalone node's heap.
 package main
 
 import (

@@ -1,9 +1,39 @@
 // Command ordinary compares the CPU time of a gossiping cluster with that of Redis and its clients, at
 // the traffic of an ordinary service, and reports the cost per replica of clusters of up to 100 nodes.
-// It needs Linux and redis-server, and takes about eight minutes, or seconds with -quick.
+// It needs Linux and redis-server, and takes about nine minutes, or seconds with -quick.
 //
 // The load comes from 10,000 users with Zipf frequencies, each take on a random node. The nodes share
 // this process. CPU time is measured on loopback sockets, and everything else in virtual time.
+//
+// # On loopback
+//
+// One goroutine makes 2,000 takes per second. The Zipf parameters are s = 1.1 and v = 20, so the busiest user
+// makes about 20 takes per second. The load "busy" is 6,000 takes per second, under a limit that no user
+// reaches. For "exhausted", every user who sends more than the limit first takes the whole burst. Each of
+// three rounds lasts 1.8 s, with new keys.
+//
+//   - In strict mode and with redis_rate, each node has its own client for one Redis, whose CPU time is
+//     included. These nodes do not gossip.
+//   - Strict mode and a SyncInterval of 900 ms (shared-long) are measured only on the largest cluster.
+//   - Strict mode uses strict.Open. Most of its extra cost over redis_rate is the handover between
+//     goroutines, which lets a node refund a take whose reply comes too late.
+//   - The load generator's own CPU time is measured separately and subtracted.
+//   - On two cores, 200 % means that the cluster could not keep up, and that its real cost is higher.
+//
+// # In virtual time
+//
+// The same loads run once on whole nodes, over an in-memory network with a one-way delay of 0.3 ms. Virtual
+// time stands still while a node computes, so no node is ever short of CPU time.
+//
+//   - A message is one packet or one write to a socket, including probes and membership gossip.
+//   - Sockets are open connections. A node also listens on one TCP and one UDP port.
+//   - Memory is the live heap and stacks after both loads. It includes the in-memory network's buffers, but
+//     no garbage or kernel memory.
+//   - Modelled CPU time is a replica's messages times the CPU time per message of 30 nodes on loopback, under
+//     the same load.
+//   - In a burst, a new key under 100/h gets 300 takes on random nodes, within 20, 100 or 500 ms. The result
+//     is the median of 15 bursts. That load is lighter than the whole burst per node in docs/modes.md, so it
+//     overshoots less.
 package main
 
 import (

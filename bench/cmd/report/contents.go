@@ -15,19 +15,14 @@ var (
 		{label: "Gubernator", peer: "gubernator"},
 		{label: "x/time/rate, bare", peer: "xtime"}, {label: "uber/ratelimit, bare", peer: "uber"},
 	}
-	algorithms = []pick{
-		{label: "token bucket", peer: "token-bucket"}, {label: "leaky bucket", peer: "leaky-bucket"},
-		{label: "fixed window", peer: "fixed-window"}, {label: "sliding window", peer: "sliding-window"},
-		{label: "sliding log", peer: "sliding-log"},
-	}
-	clusters = []pick{
+	sharing = []pick{
 		{label: "Stint, embedded", peer: "stint"}, {label: "Stint, daemons", peer: "stint-daemon"},
 		{label: "Stint, owner", peer: "stint-owner"}, {label: "Stint, owner, forwarded only", peer: "stint-forwarded"},
 		{label: "Gubernator, GLOBAL", peer: "gubernator-global"}, {label: "Gubernator", peer: "gubernator"},
 		{label: "redis_rate", peer: "redis_rate"},
-		{label: "independent, split limit", peer: "local-R/N"}, {label: "independent, full limit", peer: "local-R"},
 	}
-	growing = []pick{
+	clusters = slices.Concat(sharing, []pick{{label: "independent, split limit", peer: "local-R/N"}, {label: "independent, full limit", peer: "local-R"}})
+	growing  = []pick{
 		{label: "simulated", peer: "simulated"}, {label: "in-process nodes", peer: "memnet"}, {label: "processes", peer: "processes"},
 		{label: "model", peer: "model"}, {label: "one node", peer: "embedded"},
 	}
@@ -44,13 +39,7 @@ var (
 		{label: "3× load, uniform", scenario: "steady-even"}, {label: "3× load, skewed", scenario: "steady-skew"},
 		{label: "simultaneous burst", scenario: "burst"}, {label: "on/off load", scenario: "on-off"},
 		{label: "moving hot spot", scenario: "hot-node-moves"}, {label: "low limit (3/s)", scenario: "small-limit"},
-		{label: "node crash", scenario: "node-killed"}, {label: "two nodes join", scenario: "scale-out"},
-		{label: "fixed window, uniform", scenario: "steady-even-fixed"}, {label: "fixed window, skewed", scenario: "steady-skew-fixed"},
-		{label: "sliding window, uniform", scenario: "steady-even-sliding"}, {label: "sliding window, skewed", scenario: "steady-skew-sliding"},
-	}
-	costs = []pick{
-		{label: "p50, µs", metric: "p50"}, {label: "p99, µs", metric: "p99"}, {label: "decisions/s", metric: "rate"},
-		{label: "bytes/decision", metric: "bytes"}, {label: "CPU ms per 100,000 decisions", metric: "cpu"},
+		{label: "node crash", scenario: "node-killed"},
 	}
 	ordinarySizes  = each(sizes("n=", 3, 10, 30), " nodes", pick{})
 	ordinaryLimits = []pick{
@@ -62,12 +51,9 @@ var (
 		{label: "shared ÷ redis_rate", peer: "shared", metric: "-ratio"},
 		{label: "900 ms interval ÷ redis_rate", peer: "shared-long", metric: "-ratio"}, {label: "strict ÷ redis_rate", peer: "strict", metric: "-ratio"},
 	}
-	modelledSizes     = sizes("n=", 60, 100)
-	replicaSizes      = append(each(ordinarySizes, "", pick{}), each(modelledSizes, " nodes", pick{})...)
-	replicaCPU        = slices.Concat(each(ordinarySizes, "", pick{metric: "-cpu"}), each(modelledSizes, " nodes, modelled", pick{metric: "-model"}))
-	replicaLoads      = each(append([]pick{{label: "idle", metric: "idle"}}, ordinaryLimits[:2]...), "", pick{peer: "shared"})
-	longIntervalLoads = each(ordinaryLimits[:2], ", 900 ms interval", pick{peer: "shared-long"})
-	replicaBursts     = []pick{{label: "in 20 ms", metric: "burst-20"}, {label: "in 100 ms", metric: "burst-100"}, {label: "in 500 ms", metric: "burst-500"}}
+	modelledSizes = sizes("n=", 60, 100)
+	replicaCPU    = slices.Concat(each(ordinarySizes, "", pick{metric: "-cpu"}), each(modelledSizes, " nodes, modelled", pick{metric: "-model"}))
+	replicaLoads  = each(append([]pick{{label: "idle", metric: "idle"}}, ordinaryLimits[:2]...), "", pick{peer: "shared"})
 
 	socketBaselines = each([]pick{
 		{label: "no limiter", peer: "none"}, {label: "two constant headers", peer: "headers"},
@@ -90,17 +76,8 @@ var (
 		{label: "Envoy's API", peer: "github.com/envoyproxy/go-control-plane/envoy"},
 	}
 
-	timeAndCPU      = []pick{{label: "time", metric: "time"}, {label: "CPU time", metric: "cpu"}}
 	serviceRequests = []pick{
 		{label: "API request, shared mode", scenario: "api"}, {label: "login, owner mode", scenario: "password"},
-	}
-
-	growth = []pick{
-		{label: "batches/s", peer: "simulated", metric: "batches"}, {label: "model", peer: "model", metric: "batches"},
-		{label: "kB/s", peer: "simulated", metric: "sent"}, {label: "model", peer: "model", metric: "sent"},
-		{label: "heap, kB", peer: "simulated", metric: "heap"}, {label: "replication lag, ms", peer: "simulated", metric: "lag"},
-		{label: "overshoot", peer: "simulated", metric: "excess"}, {label: "model", peer: "model", metric: "excess"},
-		{label: "allowed, %", peer: "simulated", metric: "admitted"},
 	}
 )
 
@@ -110,17 +87,6 @@ func ordinaryLoads(clusterSizes []pick) (all []pick) {
 		all = append(all, each(clusterSizes, ", "+limit.label, limit)...)
 	}
 	return all
-}
-
-// serviceColumns returns a metric of each implementation of the guide's service, and its ratios.
-func serviceColumns(metric string) []pick {
-	return []pick{
-		{label: "Stint, µs", peer: "stint", metric: metric},
-		{label: "httprate, µs", peer: "httprate", metric: metric},
-		{label: "redis_rate, µs", peer: "redis_rate", metric: metric},
-		{label: "Stint ÷ httprate", peer: "httprate", metric: metric + "-ratio"},
-		{label: "Stint ÷ redis_rate", peer: "redis_rate", metric: metric + "-ratio"},
-	}
 }
 
 // each returns the picks with label and more appended to every one.

@@ -2,7 +2,7 @@
 // a directory, writes the charts there, and writes the tables into Markdown files between the
 // markers <!-- bench:NAME --> and <!-- /bench -->. Run it in the bench directory. The default is:
 //
-//	go run ./cmd/report -results results README.md ../README.md ../docs/reference/performance.md ../docs/guarantees.md
+//	go run ./cmd/report -results results README.md ../README.md ../docs/reference/sizing.md ../docs/modes.md
 //
 // A chart or section with no results is left unchanged.
 package main
@@ -15,13 +15,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/stint-go/stint/bench/internal/result"
 )
 
 // pages are the Markdown files that contain generated tables.
-var pages = []string{"README.md", "../README.md", "../docs/reference/performance.md", "../docs/guarantees.md"}
+var pages = []string{"README.md", "../README.md", "../docs/reference/sizing.md", "../docs/modes.md"}
 
 func main() {
 	results := flag.String("results", "results", "directory to read CSV files from and write charts to")
@@ -75,15 +74,9 @@ func section(name, results string, rows result.Rows) (string, error) {
 	case "adoption-headline":
 		return adoptionHeadline(rows), nil
 	}
-	tables, ok := sections[name]
+	t, ok := sections[name]
 	if !ok {
 		return "", fmt.Errorf("unknown section %q", name)
 	}
-	var texts []string
-	for _, t := range tables {
-		if text := t.markdown(rows); text != "" {
-			texts = append(texts, text)
-		}
-	}
-	return strings.Join(texts, "\n"), nil
+	return t.markdown(rows), nil
 }

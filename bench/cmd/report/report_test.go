@@ -78,11 +78,22 @@ func TestEveryTableHasResults(t *testing.T) {
 	if adoptionHeadline(rows) == "" {
 		t.Error("adoption-headline: no results: run the suite adoption")
 	}
-	for name, tables := range sections {
-		for _, table := range tables {
-			if table.markdown(rows) == "" {
-				t.Errorf("%s: no results for %q: run the suite %s", name, table.caption, table.suite)
-			}
+	for name, table := range sections {
+		if table.markdown(rows) == "" {
+			t.Errorf("%s: no results for %q: run the suite %s", name, table.caption, table.suite)
+		}
+	}
+}
+
+// A table that no page shows is dead code, and one that two pages show repeats its figures.
+func TestEveryTableIsShownOnce(t *testing.T) {
+	all := ""
+	for _, page := range pages {
+		all += read(t, filepath.Join("../..", page))
+	}
+	for name := range sections {
+		if n := strings.Count(all, "<!-- bench:"+name+" -->"); n != 1 {
+			t.Errorf("%s is shown %d times, want once", name, n)
 		}
 	}
 }

@@ -109,7 +109,7 @@ func comparedClosely(r result.Row) bool {
 	case "service":
 		return r.Scenario != "modes" // its table has the highest round instead
 	}
-	return r.Suite == "ordinary" || r.Suite == "adapters"
+	return r.Suite == "ordinary"
 }
 
 // roundedTo formats x ± noise, both rounded at the first significant digit of the noise.
@@ -123,10 +123,6 @@ func roundedTo(x, noise float64) string {
 func figure(x float64, unit string) string {
 	size, digits := math.Abs(x), 0
 	switch {
-	case unit == "bool" && x == 0:
-		return "no"
-	case unit == "bool":
-		return "yes"
 	case unit == "count": // exact
 	case unit == "%":
 		digits = 1

@@ -1,7 +1,51 @@
 // Command scale measures how Stint scales with node count, key count and sync interval, and how
 // many updates a node can apply. It writes scale.csv and scale.txt, with results from a simulation
 // over the real replication log, nodes on an in-memory network, processes on loopback, and the
-// model in bench/README.md. It takes about three minutes, or seconds with -quick.
+// model below. It takes about three minutes, or seconds with -quick.
+//
+// # Cluster size
+//
+// The simulation has N nodes, a network delay τ of 1 ms, and K = 100 keys. Each key is limited to R = 100/s,
+// and is requested at twice that rate on random nodes. The scenarios limit/r=R have five nodes and other
+// rates. Traffic and heap are per node. results/nodes.svg shows the results.
+//
+// The batch interval g is max(2 ms, 0.5 ms × N), so replication lag and overshoot grow with the cluster. In
+// return, a node's traffic stops growing at about ten nodes, even with every key at its limit. The model uses
+// these estimates:
+//
+//   - A node sends (N−1) × min(1/g, KR/N) batches per second. The long-run average is below 2,000. Short runs
+//     can exceed it, because idle links save up to three batches.
+//   - An entry takes 12 bytes, and a batch about 80 more for all overhead.
+//   - The overshoot is R(τ + g)(N−1)/N on average. The measured value is the worst over all keys and
+//     intervals.
+//
+// # Key count
+//
+// The scenarios keys/k=K measure a standalone node, and results/keys.svg shows them. The heap includes the
+// index and spare capacity. Fixed costs dominate at 1,000 keys.
+//
+// # Sync interval
+//
+// The interval applies only to keys far from their limit. In the scenarios interval/ms=T, three real nodes
+// also receive 10,000 new keys per second. Each new key is sent once at any interval, so traffic is flat. A
+// longer interval can save traffic only when keys repeat within it.
+//
+// # Replication ceiling
+//
+// An embedded node sends updates over plaintext loopback to a daemon with GOMAXPROCS=1. It cycles through a
+// million token bucket keys, far from their limit, so each take is one update. MaxKeys is 1.25 million, which
+// caps the log at 160 MB. The ceiling per core is the updates applied in 10 s, divided by all of the daemon's
+// CPU time. Updates are applied under one lock, so more cores would not raise it.
+//
+// SIGSTOP and SIGCONT then hold the daemon to a fraction of a core, which needs Linux. This adds up to about
+// 100 ms of lag, and probes are slowed so that the daemon stays a member. Each load lasts 4 to 21 s, or until
+// the current batch is applied. The metric "alert" reports the condition of StintPeerLag; the alert itself
+// fires only after three minutes.
+//
+// Beyond the ceiling, lag grows until the load drops well below it, because a backlog is applied whole, more
+// slowly and with extra memory. Waiting updates for the same key merge, so with a fixed set of keys the lag
+// levels off. For a small set, it stays below the alert's 2 s. A backlog that outgrows MaxLogBytes is
+// dropped.
 package main
 
 import (

@@ -1,7 +1,51 @@
 // Command service measures the service of docs/go-service.md: its requests beside the same service on
 // httprate and on redis_rate, its memory, a state transfer, package client, and the accuracy of two
 // modes. It needs Linux and redis-server, and takes about four minutes, or seconds with -quick.
-// bench/README.md has the method.
+//
+// # Requests
+//
+// One goroutine calls the handlers of three replicas in turn, with the limits of examples/guide. Each request
+// has a context that ends when its handler returns. None is an export, so that rule only checks the route.
+// Requests come through a trusted proxy from 10,000 returning users, of whom a tenth have the paid plan.
+// Logins come from 1,000 users, and one in ten has a wrong password. An unexpected status or a fallback
+// decision fails the scenario.
+//
+//   - Stint has two middlewares with their default headers, and authlimit.NewKeys between them. Logins use
+//     authlimit.NewPasswords, which remembers addresses.
+//   - httprate has three nested middlewares with their default headers. A login is checked before the
+//     handler, and a failure is counted afterwards. A success resets nothing.
+//   - redis_rate makes three calls to Redis, one after another, and sends one header. It counts every login,
+//     and a success resets the key.
+//
+// The replicas share one process, and Stint's gossip is encrypted. Redis is on loopback, without TLS. Nothing
+// is subtracted for the context, routing or the handler. Stint's idle nodes add about 2 % of a core to the
+// other limiters' CPU time.
+//
+// In a turn, each user sends one request to each replica, but redis_rate's turns have fewer requests. Stint's
+// CPU time runs until every update is acknowledged. Requests are not paced, so batches are larger and cheaper
+// per request than at ordinary traffic.
+//
+// # Outcome rules
+//
+// A rule with an Outcome holds its events until the response's status is known, which costs many times as
+// much as a plain rule. With WithoutHold, it only checks the budget. In the scenarios outcome-* and
+// no-hold-*, it is the only rule, in shared mode, and the status does not count.
+//
+// A hold, and so a login, needs a lock that a plain take does not. With many keys, it can wait for that lock
+// while the node saves its state file, serves a joining node or repairs counts. No scenario measures that
+// wait.
+//
+// # Memory and state transfer
+//
+// Each replica is a process of its own, with GOGC=100 and no GOMEMLIMIT. Measurement starts after its first
+// 10 s, in which a node keeps its whole replication log. The memory per caller includes garbage and that log.
+// For the state transfer, MaxKeys is 1.25 million. These scenarios fail if they run across midnight UTC, when
+// the quotas expire. bench/README.md describes their loads, and that of the scenario modes.
+//
+// # Package client
+//
+// One caller takes through package client, or posts to the same standalone daemon with net/http. CPU time
+// includes the daemon.
 package main
 
 import (
