@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
-	"sync"
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/authlimit"
