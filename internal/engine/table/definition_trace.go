@@ -8,6 +8,10 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
+// A refund must not return events that have already refilled or expired. This file finds out how many have, by
+// following a take through the definitions that its key has had since. "Refunds after a change" in README.md has
+// an example, and definition_override_state.go lists the states of an override.
+
 // A period is a Change that is cheap to copy.
 type period struct {
 	*Def
@@ -16,21 +20,38 @@ type period struct {
 
 // periods appends the definitions under which a key's usage has been kept to buf, oldest first. The
 // first one reaches back indefinitely. Of the key's overrides, only the last change is known.
+//
+// That change happened at o.since. o.prev kept the key's usage before it, and o.usage keeps it now. o.active is
+// the key's override, or nil if it has none any more. For example, a limit changes from L1 to L2 at 0:30:
+//
+//	the key's overrides                 periods
+//	none                                L1, L2 from 0:30
+//	plan P, set at 0:10                 L1, P from 0:10
+//	plan P, removed at 0:20             P, L1 from 0:20, L2 from 0:30
+//	plan P, and then blocked at 0:20    P
 func (l *Limit) periods(buf []period, hash uint64, now int64) []period {
 	o := l.overrideAt(hash, now)
 	since := int64(math.MinInt64)
+	// The key has an override, or had one. Without either, the whole history of the limit applies to it.
 	if o.active != nil || o.prev != nil {
 		since = o.since
 	}
+	// The override has ended. If the limit was paused then, it had no rate to take over with, so the usage
+	// stayed under o.prev until the limit resumed.
 	if o.active == nil && o.prev != nil {
 		since = l.resumedAt(since, now)
 	}
+	// If the last change moved the usage to another definition, o.prev is the period before that change. If o.prev
+	// is o.usage, as when the change only blocked the key, nothing moved, and the code below adds that one period.
 	if o.prev != nil && o.prev != o.usage {
 		buf = appendPeriod(buf, &o.prev.Def, math.MinInt64)
 	}
+	// One definition has kept the usage ever since in three cases: the key has an override, its usage is still
+	// under an ended override because the limit is paused, or the table does not date the limit's changes.
 	if o.active != nil || o.usage.gen == overrideGen || l.table.now == nil {
 		return appendPeriod(buf, &o.usage.Def, since)
 	}
+	// Otherwise the key follows its limit, from the last definition with a rate that had begun by then.
 	history := *l.history.Load()
 	first := 0
 	for i, v := range history {

@@ -13,7 +13,7 @@ import (
 const shortKey = 63
 
 // hashKey is a limit's secret hash key: multipliers for short keys and a SipHash key for
-// long ones. docs/internals/design.md explains the choice of functions.
+// long ones. "Hashing" in README.md explains the choice of functions.
 type hashKey struct {
 	add  uint128
 	mul  [(shortKey + 1) / 8]uint128

@@ -56,6 +56,9 @@ func (c *Cleared) resetLocked(t *Table, s *shard, i int, l *Limit, v *version, n
 	return used
 }
 
+// resetsPerGeneration is the least number of reset keys that a node remembers. A reservation has no record that a
+// reset could mark as cleared, so canceling it looks here instead. One that is older than all of these resets
+// refunds nothing.
 const resetsPerGeneration = 1 << 15
 
 // recentResets numbers resets and remembers each key's latest, in two generations.

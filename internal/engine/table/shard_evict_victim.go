@@ -218,7 +218,7 @@ func (t *Table) evictLocked(s *shard, v victim, now int64) {
 	s.drop(v.cell)
 }
 
-// rebalanceLocked makes room for a key of l in s, if s has far fewer entries than the average shard,
+// rebalanceLocked makes room for a key of l in s, if s has under 7/8 of the average shard's entries,
 // by evicting a key from a larger one that has used no more than own. It reports whether it did.
 //
 // Snapshots arrive in hash order, so one from a larger table fills the first shards and would leave
