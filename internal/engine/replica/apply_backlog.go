@@ -39,6 +39,11 @@ func (e *Engine) compose(a, b gossip.Entry) gossip.Entry {
 }
 
 // separate implements [gossip.Config.Separate].
+//
+// It keeps a backlog's usage in time slices. A slice lasts 1/64 of the time in which a bucket refills its burst, or
+// 1/128 of a sliding log's period, and at least 10 ms. Whenever the slices take over a quarter of MaxLogBytes, the
+// ledger raises coarseness, which doubles their length. Until the first doubling, the slices of a sliding log
+// are at most one sync interval long.
 func (e *Engine) separate(a, b gossip.Entry, coarseness int) bool {
 	l := e.table.Lookup(a.Limit)
 	if l == nil {
@@ -83,6 +88,10 @@ func (h *lateBuckets) expire(now int64) {
 }
 
 // chargeLate applies a bucket's late delta; see [table.Table.ChargeLate].
+//
+// The count after a partition is not always exact. It can be too low if both sides used a bucket that was full in
+// the meantime, because a node does not know all of the bucket's past. It can be too high for holds, and for the
+// backlog of a nearly full log.
 func (e *Engine) chargeLate(now int64, l *table.Limit, def *table.Def, hash uint64, r table.Row, debt, horizon int64) {
 	h, key := &e.lateBuckets, keyID{l.ID(), hash}
 	periods, known := h.keys[key]

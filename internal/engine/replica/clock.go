@@ -36,6 +36,10 @@ func (e *Engine) updateClock(now int64) {
 }
 
 // setWall sets the table's cluster time. A change beyond the clock's slew of 5 % is a jump.
+//
+// After a jump, a key's current window ends when the new time says so. A suspend of the machine counts as a jump, so
+// usage is carried over even if a window ended meanwhile. Linux also stops the monotonic clock during a suspend,
+// so buckets do not refill in that time.
 func (e *Engine) setWall(now, offset int64) {
 	by, most := saturate.Sub(offset, e.table.Wall(0)), max(table.MinStep, (now-e.clockAt)/20)
 	if by > most || by < -most {
@@ -47,6 +51,9 @@ func (e *Engine) setWall(now, offset int64) {
 
 // alignedRow returns a remote delta, redated if the peer's windows are not aligned with ours.
 // Usage can precede its flush by one sync interval.
+//
+// Holds are not redated. While the windows of two nodes disagree, a hold or its settled cost may therefore not
+// count on the other node.
 func (e *Engine) alignedRow(c *gossip.Charge) table.Row {
 	r := table.Row{N: c.N, Start: c.Start, Per: c.Per}
 	if r.Per == 0 {

@@ -11,7 +11,8 @@
 // # Files
 //
 // Start with [Engine.Step] and [Engine.Receive]. docs/internals/design.md has a glossary, and follows
-// a delta, a join and a repair through the code.
+// a delta and a join through the code. README.md explains late usage, holds, refunds, changed limits,
+// cluster time and repair.
 //
 //	engine.go       the Engine, its timers and flushes, and the handling of the ledger's output
 //	apply*.go       remote deltas: the ordinary path, backlogs, and updates whose order matters

@@ -4,7 +4,32 @@ import "github.com/stint-go/stint/gossip"
 
 // Repair decides about a key in two steps. [screen] says whether its two copies can be compared, and
 // [verdict] says which one wins. [reconciliation.reconcileKey] gathers their facts and acts on the
-// results. "Which copy wins" in docs/internals/design.md has the rules as a table.
+// results. "Which copy wins" in README.md has the rules as a table.
+//
+// These are the exceptions to that table:
+//
+//   - A key that changed during the comparison, in a way that the journal cannot repeat, is never lowered. It is
+//     compared again instead.
+//   - The higher usage wins if the two chunks descend from different copies made by a release without repair. Such
+//     a release forgets origins that have left, so the coverages cannot be trusted.
+//   - A node keeps its own bucket or sliding log if the winning copy differs only in its dates, by at most two round
+//     trips and two sync intervals. Copying dates events later, which would lengthen a caller's wait.
+//   - A difference of about one event, from rounding after a conversion or a refund, is evened out but not counted
+//     in Stats.Repair.
+//   - Only the 2,048 most recent origins can start a repair, and none that has been silent for over 32 days.
+//
+// The routine comparison overlooks some differences on purpose:
+//
+//   - It leaves out limits that remember usage for under a minute, because their differences end by themselves.
+//   - It leaves out a limit that the two nodes define differently, or whose keys are being evicted.
+//   - It lets buckets and sliding logs differ by about a second plus clock drift.
+//
+// It always notices missed usage of an origin that has left, because that makes the coverages differ.
+//
+// If the links of a partition heal at different times, the nodes cap a bucket's debt at different times, and the
+// lower debt wins. A node can then also skip log records and list the problem possible_loss, although repair
+// restores their usage. That is because an origin bounds its log: it keeps only the last two positions that donors
+// have offered to that node, and the node may have copied an earlier one.
 
 // keyFacts is what repair knows about this node's copy of a key and the donor's.
 type keyFacts struct {
