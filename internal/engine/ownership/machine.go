@@ -2,7 +2,7 @@
 //
 // [Machine] is a pure state machine: membership events and peers' notices go in, and a [View]
 // and notices for peers come out. [Gate] publishes views to concurrent takes. The rules are
-// explained in docs/internals/design.md.
+// explained in "Key ownership" in internal/engine/mode/owner/README.md.
 package ownership
 
 import (

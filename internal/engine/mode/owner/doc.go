@@ -3,7 +3,8 @@
 // An operation takes one of four paths. The owner executes it in its table. Another node denies
 // it if its replica does, and otherwise forwards it. If the owner does not respond, the limit's
 // failure policy decides. Package ownership assigns the keys, package forward carries the
-// requests, and package fallback implements the failure policies.
+// requests, and package fallback implements the failure policies. README.md follows a take and a
+// handover, and lists the timeouts.
 //
 // # Files
 //
