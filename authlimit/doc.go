@@ -42,6 +42,20 @@
 //     keeps only 16 bits of a keyed digest, for at most an hour after that report.
 package authlimit
 
+// An attempt with a password goes through four steps. The guard reaches its node through internal/inside.
+//
+//  1. It reads its limits in the node's own table, or in the store. If finished failures alone use up one of
+//     them, the attempt is denied at once.
+//  2. It queues behind the node's other attempts for the same address and name.
+//  3. It holds one failure under each limit, so that parallel guesses cannot all pass. If the holds of unfinished
+//     attempts are in the way, it releases its own and polls. In owner mode, the replicated holds show whether a
+//     key has unfinished attempts. In strict mode, Redis does.
+//  4. It verifies the password, and settles its holds: as one failure if the password is wrong, and otherwise as
+//     none. Only this node settles them, so Redis needs no index of their IDs.
+//
+// A hold that is denied in step 3 is usually tried again, so the guard counts only its final denials in the statistics.
+// An owner that has the same guard therefore counts none of the holds that it denies to its peers under those limits.
+//
 // Files:
 //
 //	guard, denied            the API

@@ -1,9 +1,20 @@
 // Package fairness shares an overloaded bucket among the nodes.
 //
-// Copies of a bucket differ by network delay and clock drift until it is full again. Under overload
-// it never is, and the earliest copy would get every event. Nodes therefore report their demand for
-// such a bucket, and each yields a little more while it gets more than its share. The least yield
-// is steered to zero, so the total rate is unchanged.
+// Each node has its own copy of a bucket. Network delay and clock drift set the copies a few milliseconds
+// apart, until the bucket is full again. Under overload it never is, so the node whose copy refills first
+// would get every event. The nodes prevent that in rounds of 100 ms, or 20 batch intervals if that is longer:
+//
+//  1. A node that denies takes while its peers allow some reports how many events it allowed and denied.
+//  2. A node that got more than its share of the requests yields a little more: it treats its copy as if it
+//     refilled later, by at most 50 ms beyond the latest copy. Its peers then get the next events first.
+//  3. If all nodes yielded, the cluster would allow less than the rate. So all reduce their yields until
+//     the smallest is zero.
+//
+// For example, A and B receive equal traffic, and A's copy refills 3 ms before B's. A gets every event at
+// first. It yields more in each round, until at about 3 ms the two get equal shares.
+//
+// A node takes back only what it has yielded, so the overshoot bound still holds. Snapshots and repair leave
+// the yield out.
 package fairness
 
 import (
@@ -37,6 +48,9 @@ type Table interface {
 }
 
 // A Balancer steers a node's shares of the contended buckets. It is not safe for concurrent use.
+//
+// It balances at most 1,024 keys ([gossip.MaxDemands]). A yield ends 20 rounds after the node's last denial, and
+// until then the nodes can report different values of Remaining. That is 2 s on up to ten nodes, and longer on more.
 type Balancer struct {
 	table   Table
 	ledger  *gossip.Ledger
