@@ -51,7 +51,7 @@
 // [MemberUp] event or after its [MemberDown] event.
 package cluster
 
-// Files:
+// gossip/README.md specifies what the streams carry. Files:
 //
 //	cluster, config, close  the Cluster type, from Open to Close
 //	join, join_*            resolving seeds, and contacting them and dead members

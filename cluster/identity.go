@@ -87,6 +87,17 @@ func decodeIdentityCheck(b []byte) identityCheck {
 
 // sameCluster reports whether the sender of q may join this node's cluster. Refusing a replacement
 // can lose every count, so a node that the same seed list leads to is always accepted.
+//
+// This node is the listener. It also accepts if it has been in the sender's cluster, or if it looks like the
+// replacement of the member that the sender remembers at this address:
+//   - At one of the sender's seeds, it does if it has no seeds, or the same seeds as the member or the sender. It also
+//     does if it has the member's name, unless its seeds lead elsewhere; see seedsLeadElsewhere.
+//   - At any other address, it does if it has the member's seeds and all of them are IP addresses, or if it has the
+//     member's name and no seeds.
+//
+// A sender that remembers no member at a seed is accepted, because that cannot be told from a deliberate join. The
+// exception is a sender whose seed list this node has refused before. That refusal lasts until a node with that list
+// becomes a member through another seed.
 func (c *Cluster) sameCluster(q identityCheck) bool {
 	if q.incarnation == c.self.Incarnation || c.delegate.ancestry.overlaps(q.ancestors) {
 		return true

@@ -6,6 +6,17 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
+// A peer converts an origin's times by the minimum of (receive time - send time) over the last 30 to 60 s; see "Clocks"
+// in README.md. Three things can make that minimum wrong:
+//   - The clocks drift. That can make converted times early, by up to 6 ms at 100 ppm.
+//   - A session is silent for over 20 s. The peer then keeps the minimum, and adds 244 ppm of the silence for drift, so
+//     that a delayed frame keeps its age; see keepDelay.
+//   - A suspend stops a monotonic clock. When the origin's wall clock offset grows by over 100 ms, it sends a PING
+//     before its next batch, and the peer raises the minimum by as much; see setPeerWall. The peer also discards a
+//     minimum that would date a frame over 100 ms before one that the origin had already answered; see observeDelay. To
+//     trigger that check after both clocks have stopped, a node whose own minimum falls by over 100 ms follows its next
+//     ACK with a PING; see revealPause.
+
 // wallOffset is a node's wall clock minus its monotonic clock, as sent to peers. Two nodes'
 // offsets are compared through the difference between their monotonic clocks.
 type wallOffset struct {

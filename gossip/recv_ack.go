@@ -45,6 +45,9 @@ func (g *Ledger) scheduleAck(now int64, h header, s *source, sent int64) {
 
 // ackWait returns how long an acknowledgement may wait for the next frame to origin, without causing a
 // retransmission. It returns 0 if no frame is expected.
+//
+// By default that is 105 ms, or 150 ms less the round trip if that is shorter. At most four batches share one
+// acknowledgement.
 func (g *Ledger) ackWait(now int64, origin uint64) int64 {
 	l := g.link(origin)
 	if l == nil || l.pace.last == 0 || now-l.pace.last > maxAckWait {

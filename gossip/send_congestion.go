@@ -9,6 +9,11 @@ import "slices"
 // only what is known to be lost. It is also congested once a retransmitted frame turns out to have
 // been queued: the copies would keep the queue long enough to cause more copies.
 
+// With the default settings, a link becomes congested when two sessions have timed out after WELCOME, with no prompt
+// acknowledgement in between. Each further failure doubles its timeout, up to 12 s. At that timeout it also cuts its
+// frames to 16 KiB. The congestion ends when a batch is acknowledged within 300 ms plus a round trip per part, or when
+// a PING on an idle link is answered promptly.
+
 // Values of link.stalls.
 const (
 	congestedStalls = 2 // any partition causes the first timeout
