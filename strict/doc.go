@@ -6,7 +6,8 @@
 // A take is one call that asks a limit to allow something. A hold is a take of an estimated cost,
 // which the caller corrects later. Package [stint] defines the other terms.
 //
-// The package is tested with Redis 6.2, Redis 7.0 and Valkey.
+// The package is tested with Redis 6.2, Redis 7.0 and Valkey. For maintainers, README.md in this
+// directory explains how a node uses the store, and what it does when Redis fails.
 //
 // # Scripts
 //

@@ -92,6 +92,10 @@ func (l *link) watched(o rueidis.ClientOption) rueidis.ClientOption {
 
 // keepAlive runs every awakeEvery. It drops hung connections, pings quiet ones and decides whether the link
 // is idle.
+//
+// An idle link keeps its connections, and still pings its sentinel. If a cluster closes an idle connection, the client
+// may reconnect and reload the slots. A client that the caller supplies keeps its own background traffic, such as the
+// heartbeats of a go-redis Ring.
 func (l *link) keepAlive() {
 	a := &l.activity
 	a.unused += awakeEvery

@@ -14,7 +14,16 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// This file finds out whether Redis has lost the counts.
+// This file finds out whether Redis has lost the counts; see "Detecting loss" in README.md.
+//
+// A marker on a server with another run_id is no loss if resharding has moved it there. That is assumed if the server
+// was already a primary, or is neither a promoted replica nor a restarted server. These losses go unnoticed:
+//   - those before the first check, which a node makes as it starts;
+//   - those in an idle time longer than markerTTL;
+//   - those of a primary that has no marker yet, which can last for about ten seconds of traffic after resharding;
+//   - those of a primary that the Store does not know. A caller's own Client gets a marker per primary only if it is a
+//     KeyLocator, as the go-redis adapter is. The primaries are then found from locatedKeys keys, which can miss one
+//     with under 1% of the slots. Behind a sharding proxy there is only one marker.
 
 const (
 	markerTTL = 32 * 24 * time.Hour

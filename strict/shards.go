@@ -17,6 +17,12 @@ import (
 	"github.com/stint-go/stint"
 )
 
+// In a Redis Cluster with cluster-require-full-coverage no, a failed shard affects only its own keys. Their takes stop
+// waiting once a probe of the shard has failed, and the node's circuit stays closed while another primary responds.
+// While a probe fails or is unanswered, the client reads the slots every 200 ms to find a promoted replica. A hold's ID
+// is chosen so that its index entry is on its key's shard; see Colocated. All this applies to Open and to
+// adapter/goredis. Any other client must implement ShardedClient.
+
 const clusterSlots = 16384
 
 // A ShardedClient is a [Client] for a Redis Cluster. With these methods, a shard that fails does not

@@ -14,6 +14,8 @@ import (
 
 // This file has the backend calls that fill the cache: prepare, then sendCached, which ends in finish.
 
+// A take that waits for the renewal of a lease, or is retried without its lease, can last a few times Config.Timeout.
+
 // A cachedCall is what a BackendRequest needs to update the cache.
 type cachedCall struct {
 	k         *cachedKey  // nil if the key is not cached

@@ -109,6 +109,10 @@ const (
 //	  1 ms   the cutoff                          hopelessCutoff
 //	 15 ms   the cutoff                          missedCutoff
 //	 15 ms   a refused connection                backendFailed
+//
+// The cutoff is the time at which the Envoy service must fall back to answer Envoy in time. Missing it counts as a
+// failure only if the call had at least 2 ms. Foreign data under one key is that key's fault, and does not count
+// towards the breaker.
 func blame(f failedCall) failureKind {
 	switch {
 	case f.callerGone && f.took < f.budget/2:

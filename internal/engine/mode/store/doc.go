@@ -7,6 +7,8 @@
 // so that a fallback starts from current usage. Events allowed without the backend become
 // pending writes, which the key's next request or the background flusher delivers.
 //
+// strict/README.md, at the root of the repository, follows each mechanism step by step.
+//
 // # Files
 //
 //	coordinator, limit, stats           the Coordinator and its limits
@@ -17,6 +19,7 @@
 //	cache, cache_call, cache_denial     the cache's entries, the calls that fill them, and remembered denials
 //	lease, lease_return                 sizing and spending leases, and refunding unused ones
 //	charge, refund, hold, slots, usage  the other operations
+//	ban                                 bans, and the copies that a node without gossip keeps of them
 //	write, pending, retry, flush        pending writes, queued retries and the background flusher
 //	timeout                             a timeout that outlasts CPU throttling
 //	late                                calls whose response is late or lost

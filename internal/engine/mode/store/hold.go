@@ -12,6 +12,15 @@ import (
 )
 
 // A trackedHold is one of this node's holds whose settlement may need more than Backend.Settle.
+//
+// The backend counts a hold's estimate as plain usage if a pending write or a restore has brought it, so this node must
+// send the refund. It tracks up to 100,000 holds, of which up to 10,000 are confirmed. The estimate stays counted if:
+//   - this node has stopped;
+//   - the hold ends in a later period of a sliding window;
+//   - the backend has lost the hold, and a node without gossip has restored it;
+//   - the backend has lost the hold without a failure that this node noticed, and another node settles it;
+//   - the refund times out or loses its connection before the backend has run it, or a failover loses it. A refund has
+//     no sequence number, so it is never sent twice.
 type trackedHold struct {
 	of *Limit
 	fallback.Hold

@@ -31,6 +31,9 @@ type idlePeriod struct {
 }
 
 // beginIdle stops the polling if the backend has been neither used nor failing for idleAfter.
+//
+// A node never becomes idle if its store is not a stint.StoreLossCounter, because only its pings can then notice an
+// outage.
 func (c *Coordinator) beginIdle(ctx context.Context, now int64) {
 	if !c.cfg.DetectsLoss || c.polling.idle.Load() != nil || c.state().Open() || now-c.lastActive() < idleAfter {
 		return

@@ -8,6 +8,28 @@ import (
 	"github.com/stint-go/stint/internal/engine/storeapi"
 )
 
+// This file tells the backend what the node's table knows of a key, so that the backend can restore lost usage and
+// count a doubtful write once. "Restoring usage" and "Late and lost replies" in strict/README.md explain the ordinary
+// cases, and strict/lua/restore.lua and pending.lua act on these values. The rare cases of a restore are:
+//   - An unreachable peer delays a restore by up to PartitionMemory, because that peer may have made a refund. A window
+//     whose record is missing is restored anyway, since a refund would have left the record in place.
+//   - Under Near, pending writes without a refund do not count as the record's last write, so a busy key below the
+//     threshold is restored too. Peers' writes are always on their way to such a key, so a flush raises its count only
+//     if over 1% of the floor is missing.
+//   - A write from before a restore skips the events that the restore has brought, including those that were refunded
+//     meanwhile. A settlement from before it skips its charge in the same way. If the backend had lost nothing, the
+//     count is then exact. A take whose response was lost may have run after the restore, so its write also removes its
+//     events, within the total that the restore added.
+//   - After a loss of data or a lost response, a write could skip or remove too many events. It therefore adds them as
+//     far as the count stays at or below its node's own. A floor adds what is still missing once the key is idle and
+//     has no open hold.
+//   - Under Near, a write that is less than a second old adds nothing in that way, and leaves it to the floor. Its node
+//     sends the floor again about two seconds later, even if the key has no more traffic. While a recent write or
+//     refund prevents the restore, the node repeats that, for up to ten seconds once it is idle; see recheck.
+//   - A reset renews a record's stamp. The stamp is a time, stored negated in the place of a ban, where older releases
+//     ignore it. Takes of a key with a stamp use the general script, which is slower.
+//   - Restored events count as new in a sliding window or log. A refund that the backend has lost is not restored.
+
 // floorMargin covers the time by which nodes date an event later than the backend, and their clocks.
 const floorMargin = int64(time.Second)
 
@@ -23,9 +45,17 @@ func (r *BackendRequest) Known() storeapi.Knowledge {
 // knowledge returns the knowledge about a request with the write w. used is the key's usage in the table.
 func (l *Limit) knowledge(p *Policy, hash uint64, now, used int64, w *attachment) (k storeapi.Knowledge) {
 	if w.sequence != 0 {
+		// Used is a ceiling: the backend adds doubtful events of w only while its count stays at or below it. So it must be
+		// what the backend should count once it has w. The table also counts the key's later writes (remaining), which the
+		// backend does not have yet, so they are subtracted. Some of those events were first sent in calls that are still
+		// running (awaited). The backend may count those already, so they are added back.
+		//
+		// For example, the table has 50, and later writes have 5, of which 1 is awaited. Used is 46. It could be negative if
+		// the table has refilled since those writes, hence the max.
 		k.Used, k.Unsure, k.Canceled = max(used-w.remaining+w.awaited, 0), w.unsure, w.canceled
 		k.PendingSince = time.Duration(max(now-w.since, 1))
 	}
+	// There is no floor without gossip, for a concurrency limit, or for a key with no usage and no write.
 	if l.c.cfg.Leases || p.def.Slots || used <= 0 && w.sequence == 0 {
 		return k
 	}

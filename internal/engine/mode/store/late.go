@@ -10,6 +10,16 @@ import (
 	"github.com/stint-go/stint/internal/engine/storeapi"
 )
 
+// "Late and lost replies" in strict/README.md has the ordinary case. The refund of a late response includes any lease
+// that it granted. If the response is lost, the count can be wrong in these cases:
+//   - Without gossip, the pending write can miss events. On a single node, it misses at most the amount of the key's
+//     takes in flight, which only the backend has counted yet. Among several nodes, the backend's count is above this
+//     node's, so the write adds no doubtful events. The node reports both as a possible loss.
+//   - A take that the failure policy denied stays counted if the backend ran it.
+//   - A hold counts twice until its TTL ends.
+//   - A take that reaches the backend only after its pending write, over two seconds late, can count twice, because
+//     takes have no ID.
+
 // trackLateCall lets Close wait for the call that has failed with err, if it continues.
 func (c *Coordinator) trackLateCall(err error) {
 	call, ok := errors.AsType[*storeapi.LateCall](err)

@@ -23,6 +23,11 @@ const (
 )
 
 // A lease is events that the backend has counted and this node has not used yet.
+//
+// Other nodes see a lease as used, so the backend marks a denial as provisional within two seconds of the key's last
+// write. A frozen process keeps its lease until it runs again. A crash wastes the lease, and so does a loss of the
+// backend's data. The backend refunds a lease only if the key's stamp is unchanged, so it refunds nothing after a reset
+// or an eviction.
 type lease struct {
 	left      int64
 	expiresAt int64      // when the node must stop spending it; 0 only in the zero lease

@@ -29,6 +29,9 @@ func (l *Limit) policyFor(hash uint64, now int64) Policy {
 }
 
 // Paused reports whether a strict rate limit has become unlimited or blocked.
+//
+// Settlements, resets and keys with their own rate then still use the backend. A node that starts during that time does
+// not know the limit's failure policy, and applies the default one to those keys.
 func (l *Limit) Paused() bool {
 	def := l.handle.UsageBase()
 	return l.handle.Paused() && def.Strict && !def.Slots
@@ -45,6 +48,9 @@ func (l *Limit) specFor(p *Policy, hash uint64) any {
 // OverrideChanged brings a key's record up to date with its definition, as after a change of override. A
 // backend converts a record only when it is used, so an idle one would keep its old rate and TTL.
 // If the backend fails, the flusher tries again.
+//
+// Other nodes change the rate of the key's count for on_failure=local at the key's next use. The state file omits that
+// count for keys with an override.
 func (l *Limit) OverrideChanged(ctx context.Context, key string, hash uint64) {
 	l.returnLeases(ctx, hash, evictEntry)
 	now := l.c.x.Now()
@@ -68,6 +74,9 @@ const (
 
 // A conversionSet lists the keys of a limit that need OverrideChanged later: when their override
 // expires, after a failure, or for a recheck. Its lock is a leaf.
+//
+// It holds about 100,000 keys. Any others are converted at their next use. Until then, a record's TTL already covers
+// the rate that follows its expiring override.
 type conversionSet struct {
 	mu    sync.Mutex
 	keys  map[uint64]conversion

@@ -7,6 +7,9 @@ import (
 
 // A partialOutage is a key on a part of the backend that has failed while the rest works, so that the
 // breaker stays closed. It is immutable.
+//
+// The node checks that one key every second, and lists a store problem until it works. Pending writes to the failed
+// part are also retried every second.
 type partialOutage struct {
 	limit *Limit
 	key   string

@@ -20,6 +20,10 @@ const (
 
 // withTimeout is [context.WithTimeout] for a wait for the backend. It ends by the cutoff of
 // callopt.WithFallback. With Config.SkipsPauses, it leaves out the time in which the process did not run.
+//
+// The default timeout of 50 ms passes in steps of 10 ms. A step that takes over 20 ms is repeated, five times at most.
+// The context still reports the original deadline, so only a backend that waits for Done gets the extra time. A pause
+// can still time out a refund, settlement, renewal or ban.
 func (c *Coordinator) withTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	if budget := callopt.Budget(ctx, timeout); budget < timeout || !c.cfg.SkipsPauses {
 		return context.WithTimeout(ctx, budget)
