@@ -37,6 +37,14 @@ const (
 //     total's hits, so it denies nothing that the total would allow, and may be rounded up.
 //     The exception is a refund, which reaches only the gate of its request; see staleMark.
 //
+// In shared mode, only a gate that is nearly used up makes usage replicate within milliseconds. Usage
+// near the limit can therefore take a whole sync interval (100 ms by default) in two cases:
+//
+//   - A reload has raised the rate. The new gate lacks the earlier hits until the window ends.
+//   - A limit sent in a request has more than one significant digit. For 150, the gate allows 200.
+//
+// If the other replicas get 50 requests a second, that delay allows about 5 too many.
+//
 // A rule in Stint's syntax has only a gate. The zero counter counts nothing.
 type counter struct {
 	total, gate *stint.Limiter

@@ -71,6 +71,13 @@ func (s *Service) resolve(active *activeConfig, req *rlsv3.RateLimitRequest, che
 
 // counterKey identifies a descriptor's count. r is the rule that the entries matched, or nil.
 // Peers, state files and stores rely on the format.
+//
+// The key is the domain and each entry's key and value, each followed by "|", as in
+// "edge|remote_address|192.0.2.1|". There are three special cases:
+//
+//   - In those parts, "|" and "\" are written as "\|" and "\\".
+//   - If a rule has share_threshold, its pattern takes the place of the entry's value.
+//   - A key of more than 256 bytes is replaced by its SHA-256 in hex.
 func counterKey(domain string, entries []*commonv3.RateLimitDescriptor_Entry, r *rule) string {
 	var buf [maxKeyBytes]byte
 	key := appendField(buf[:0], domain)
