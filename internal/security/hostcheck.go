@@ -14,7 +14,8 @@ import (
 // allowed, because no page controls what they resolve to.
 //
 // The list protects an unauthenticated HTTP server from DNS rebinding, in which a web page points
-// its own host name at a private address.
+// its own host name at a private address. It covers /metrics and the HTTP ports of stint ratelimit,
+// but not health checks or static files.
 type HostList []string
 
 var validPattern = regexp.MustCompile(`^(\*|[a-z0-9_-]+)(\.[a-z0-9_-]+)*$`)
@@ -51,7 +52,8 @@ func (l HostList) Allows(r *http.Request) bool {
 
 // fromBrowser reports whether a browser sent h. Every write by a page has an Origin. A read over
 // plain HTTP has neither that nor Sec-Fetch-Site, which leaves User-Agent, and Priority for
-// browsers that let a page replace User-Agent.
+// browsers that let a page replace User-Agent. If such a browser sends no Priority, it is not
+// recognized, so a page in it can read from a daemon without tokens. The page still cannot write.
 //
 // Sec-Fetch-Mode and "Mozilla" prove nothing: Node.js sends the first and PowerShell the second.
 func fromBrowser(h http.Header) bool {

@@ -15,6 +15,10 @@ func PlainText(text string) string {
 
 // TrimSecret removes what editors and shells put around a password or URL that they save: white space,
 // line breaks and a byte order mark. It also decodes UTF-16.
+//
+// Stint ignores those characters around a token, the status page's password, a Redis URL and the lines
+// of a key file. A password inside a Redis URL is sent unchanged. Config.ClusterKeys and Config.HashSeed
+// are not trimmed either, because they are raw bytes of an exact length.
 func TrimSecret(text string) string {
 	text, _ = DecodeUTF16(text)
 	return strings.TrimFunc(text, func(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' })
