@@ -25,6 +25,8 @@ var (
 // no denials, and bans and overrides of the original key have no effect.
 //
 // A log's memory grows with its requests, whereas httprate's own counter has a fixed size per key.
+// If the node's table is full of keys that it cannot evict, the requests of new keys go to httprate's
+// error handler.
 type HTTPRate struct {
 	node   *stint.Node
 	name   string
@@ -45,7 +47,8 @@ func NewHTTPRate(node *stint.Node, name string) *HTTPRate {
 }
 
 // Config sets the window's length, from a millisecond to five years. Counts can exceed limit, and
-// replicate sooner as they approach it.
+// replicate sooner as they approach it. If httprate.WithRequestLimit gives a request a far lower
+// limit, its usage can therefore take a whole sync interval (100 ms by default) to reach other nodes.
 func (c *HTTPRate) Config(limit int, window time.Duration) {
 	var counts windowCounts
 	log := stint.Limit{Events: int64(max(limit, 1)), Per: 2 * window, Algorithm: stint.SlidingLog}

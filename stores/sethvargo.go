@@ -95,8 +95,9 @@ func (s *Sethvargo) rate(key string) (rate stint.Limit, own bool) {
 }
 
 // Get returns key's tokens per interval and how many remain. Both are zero for an unknown key: one
-// that was never [Sethvargo.Set], and has no take or burst in this interval. Errors are [ErrStopped]
-// and those of [stint.Limiter.Usage].
+// that was never [Sethvargo.Set], and has no take or burst in this interval. A key is therefore
+// unknown again after one idle interval, whereas memorystore remembers it for 12 hours. Errors are
+// [ErrStopped] and those of [stint.Limiter.Usage].
 func (s *Sethvargo) Get(ctx context.Context, key string) (tokens, remaining uint64, err error) {
 	if s.stopped.Load() {
 		return 0, 0, ErrStopped
@@ -136,9 +137,12 @@ func (s *Sethvargo) Set(ctx context.Context, key string, tokens uint64, interval
 	return err
 }
 
-// Burst gives key more tokens by refunding its takes. It grants the rest by a temporary override,
-// until the next token returns; of two that nodes make at the same moment, only one applies. Errors
-// are those of [Sethvargo.Get], [stint.Limiter.Return] and [stint.Limiter.SetTemporaryOverride].
+// Burst gives key more tokens. It first refunds the tokens that the key has used, and grants the rest
+// by a temporary override. Those extra tokens expire when the key's next token returns or, for an idle
+// key, one interval after its last Burst. In memorystore, an unknown key keeps them until it is swept.
+// If two nodes call Burst for one key at the same moment, the extra tokens of one call can be lost.
+//
+// Errors are those of [Sethvargo.Get], [stint.Limiter.Return] and [stint.Limiter.SetTemporaryOverride].
 func (s *Sethvargo) Burst(ctx context.Context, key string, tokens uint64) error {
 	if s.stopped.Load() {
 		return ErrStopped

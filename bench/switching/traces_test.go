@@ -24,7 +24,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// replacements are named as in the page's table of differences.
+// replacements are named as in the table of differences in README.md.
 var replacements = []struct {
 	library, name string
 	open          recipe
@@ -156,7 +156,7 @@ func stated(t *testing.T, page, prefix string, column int) float64 {
 }
 
 func TestTotals(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/other-limiters.md")
+	page, err := os.ReadFile("README.md")
 	must(t, err)
 	var traces []*trace
 	wants := map[string][]int{}

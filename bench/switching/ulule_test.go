@@ -13,9 +13,11 @@ import (
 	"github.com/stint-go/stint"
 )
 
-// The page's counterparts of ulule's methods give ulule's answers.
+// The page's counterparts of ulule's methods give ulule's answers. One more counterpart is not on the page:
+// the Reached of ulule's Peek means that the count is already above the limit. In Stint, Charge can
+// take a count above the limit, and !PeekN(key, 0).OK then reports it.
 func TestUluleMethods(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/other-limiters.md")
+	page, err := os.ReadFile("../../docs/switching.md")
 	must(t, err)
 	advice := regexp.MustCompile("`Increment` becomes? `(?:Limiter.)?(Take|Charge)`").FindSubmatch(page)
 	if advice == nil {
