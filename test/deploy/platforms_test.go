@@ -28,6 +28,19 @@ const (
 // TestPlatforms deploys examples/service with the files in deploy/embedded, under traffic. The platforms'
 // programs would contact cloud metadata and update servers by default, so the test runs itself
 // again in namespaces with no route out.
+//
+// The test creates network, mount and process namespaces, and checks that there is no route out before
+// it starts any server. Nomad runs unprivileged and without its cloud fingerprinters, and all update
+// checks are off.
+//
+// A client sends up to 20 requests a second for 80 customers, one of whom has no quota left. From the end
+// of the cold start, every response must have the status and the remaining quota that the client's tally
+// predicts. After a deploy, the client asks every replica about every customer.
+//
+// Nomad runs the job itself. For Kubernetes, the test plays the kubelet and the controllers: it follows
+// the Deployment's strategy, environment, probes and grace period, gives each pod a network namespace,
+// and publishes EndpointSlices. A rollout starts just after CoreDNS has cached the old pods. The rollback
+// and the deploy without surge fail unless a pod gets a stale answer, so an overloaded machine can fail them.
 func TestPlatforms(t *testing.T) {
 	if os.Getenv("STINT_TEST_SUITE") != "platforms" {
 		t.Skip("this test needs Nomad, Consul, CoreDNS and Kubernetes: run make test-platforms")

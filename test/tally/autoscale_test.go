@@ -7,6 +7,9 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
+// TestAutoscaling grows a cluster, from 10 nodes to 60 in the sweep, and shrinks it again. Every count
+// must stay exact.
+//
 // All new pods start at once, and all surplus pods stop at once. Half of the first pods remain, so
 // the totals are checked both on pods that saw every update and on pods that copied the state.
 func TestAutoscaling(t *testing.T) {

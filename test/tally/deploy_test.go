@@ -118,6 +118,12 @@ func (d deploy) test(t *testing.T) {
 	})
 }
 
+// TestDeploys runs a grid of deploys: 1 to 4 replicas, every batch size, with and without surge, with
+// crashes and rollbacks, and with start delays of up to 90 s. The seeds are static, or come from a DNS
+// that lists a node early, late or for too long, or that caches its answers for 30 s. Only a soak runs
+// the whole grid. To select a part of it:
+//
+//	STINT_SOAK=1m go test ./test/tally -run 'TestDeploys/1-of-2,surge=false' -timeout 0
 func TestDeploys(t *testing.T) {
 	testkit.Long(t)
 	// The last old pod must accept a replacement that DNS lists at its first lookup.

@@ -95,6 +95,9 @@ var redisScenarios = []redisScenario{
 	}},
 }
 
+// TestStrict runs the tally on a real Redis that goes by virtual time, with and without gossip and the
+// option near, through stalls, lost replies, failovers, empty restarts and deploys. With gossip, Redis
+// must end within 1% of the tally. Without gossip, the nodes must report any loss.
 func TestStrict(t *testing.T) {
 	testkit.Long(t)
 	for _, l := range testkit.Sample(t, 2, len(layouts), layouts) {

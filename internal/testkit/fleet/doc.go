@@ -10,5 +10,5 @@
 //
 // A Load sends takes and writes a History. [History.Want] returns the count that every node must
 // reach for each key, within a margin for requests without a response and for usage that a killed
-// node had not replicated.
+// node had not replicated. The tests use limits that are too slow to refill while they run.
 package fleet

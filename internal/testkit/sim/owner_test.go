@@ -19,6 +19,8 @@ func checkOwnerSeed(t *testing.T, seed uint64, trace io.Writer) *ownerWorld {
 	return w
 }
 
+// TestOwnerSeeds checks owner mode under joins, leaves, crashes, false failure reports, partitions and
+// log overflow. It covers ownership and counts, but not the forwarding of requests.
 func TestOwnerSeeds(t *testing.T) {
 	seen := make(map[string]int)
 	for seed := range seeds(t, testkit.Size(40, 200, 800)) {

@@ -127,6 +127,8 @@ func (w *slotWorld) run() error {
 	return w.err
 }
 
+// TestSlotSeeds holds, renews and releases the slots of a concurrency limit under faults, and checks
+// that none leaks or is lost.
 func TestSlotSeeds(t *testing.T) {
 	testkit.Long(t)
 	seen := map[string]int{"denials": 0, "renewals concurrent with a release": 0, "slots that outlive their node": 0}
