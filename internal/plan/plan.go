@@ -20,7 +20,7 @@ const (
 	confirmInterval = 30 * time.Second
 
 	// A disputed override ends this long after a whole second. A rewrite alternates between the two,
-	// because an identical override is not written. They are a stored format: see docs/internals/protocol.md.
+	// because an identical override is not written. They are a stored format: see gossip/README.md.
 	firstMark, secondMark = 1 * time.Nanosecond, 2 * time.Nanosecond
 
 	// A downgrade may forget one part in this many of the old plan's capacity without waiting.

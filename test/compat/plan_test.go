@@ -40,7 +40,7 @@ func requestOnPlan(t *testing.T, node *stint.Node, name string, plan, cost int64
 }
 
 // A downgrade that a released node has delayed applies five minutes after that node's last write.
-// The nanoseconds of the override's end mark the dispute; see docs/internals/protocol.md.
+// The nanoseconds of the override's end mark the dispute; see gossip/README.md.
 func TestReleasedPlanMarks(t *testing.T) {
 	forReleasesFrom(t, planRelease, func(t *testing.T, release string) {
 		testkit.Bubble(t, func(t *testing.T) { checkPlanMarks(t, release) })

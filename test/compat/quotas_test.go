@@ -9,7 +9,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// This checks the row for 0.1.0 under "Mixed releases" in docs/reference/operations.md.
+// This checks the row for 0.1.0 under "Mixed releases" in gossip/README.md.
 func TestQuotasWithReleasedNodes(t *testing.T) {
 	t.Parallel()
 	t.Run(firstRelease, testQuotasWithReleasedNodes)

@@ -97,7 +97,7 @@ func exercise(t *testing.T, cluster []*daemon, remaining int, mode string) int {
 		}
 	}
 	// Redis shows a take before it is gossiped. An earlier release that refunds it then leaves it in the
-	// tables, from which new nodes restore it; see "Mixed releases" in docs/reference/operations.md.
+	// tables, from which new nodes restore it; see "Mixed releases" in gossip/README.md.
 	awaitGossip := func() {
 		if mode == "strict" {
 			time.Sleep(300 * time.Millisecond)

@@ -81,7 +81,7 @@ func TestPagesThatTheCodeNames(t *testing.T) {
 	}
 }
 
-// TestReadme compiles the README's program itself. make test or make test-bench compiles each Go file.
+// TestReadmeProgram compiles the README's program itself. make test or make test-bench compiles each Go file.
 func TestEveryGoBlockIsCompiled(t *testing.T) {
 	var source strings.Builder
 	for _, file := range filesEndingIn(t, ".go") {

@@ -15,7 +15,7 @@ import (
 
 var errMalformedBasis = errors.New("malformed history of limits, keys and holds")
 
-// Encode returns b as docs/internals/protocol.md defines it. wall is the cluster time minus the
+// Encode returns b as gossip/README.md defines it. wall is the cluster time minus the
 // monotonic time.
 func (b *Basis) Encode(wall int64) []byte {
 	w := basisWriter{wall: wall, defs: make(map[table.Def]int)}

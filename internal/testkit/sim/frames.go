@@ -8,7 +8,7 @@ import (
 	"github.com/stint-go/stint/internal/engine/ownership"
 )
 
-// Kinds of frames, as in docs/internals/protocol.md.
+// Kinds of frames, as in gossip/README.md.
 const (
 	hello        = 1
 	welcome      = 2

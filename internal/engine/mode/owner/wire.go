@@ -68,7 +68,7 @@ var errMalformed = errors.New("malformed owner request or response")
 // flagDeadline is set in a request's first byte if a deadline follows. Earlier releases reject that.
 const flagDeadline = 0x80
 
-// appendRequest encodes calls, which share one opcode. docs/internals/protocol.md has the format.
+// appendRequest encodes calls, which share one opcode. gossip/README.md has the format.
 func appendRequest(b []byte, calls []call) []byte {
 	if deadline := calls[0].deadline; deadline != 0 {
 		b = appendInts(append(b, byte(calls[0].code)|flagDeadline), deadline)

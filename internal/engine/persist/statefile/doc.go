@@ -35,7 +35,7 @@
 // it. Its start is its end in cluster time, and its label is id bytes of key, then the rate.
 //
 // Closed registers of kind 17 precede a part. Their labels, joined, are the part's provenance, as
-// docs/internals/protocol.md defines it. A file need not have them, and older versions ignore them.
+// gossip/README.md defines it. A file need not have them, and older versions ignore them.
 //
 // Closed registers of kind 18 lie between a part's overrides and its rows. Their labels, joined up to
 // an empty one, are the part's basis, which the same page defines. They are optional too.
