@@ -100,7 +100,7 @@ type Config struct {
 	PartitionMemory time.Duration
 
 	// MaxKeys is the maximum number of keys tracked at once. Each has a 64-byte entry
-	// plus table overhead; bench/README.md has measurements. When the table is
+	// plus table overhead; docs/reference/sizing.md has measurements. When the table is
 	// full, a new key evicts a little-used key of its own limit, or any key of a limit
 	// that has more than its share. Keys that still do not fit share
 	// one overflow bucket per limit. Default: 1,000,000.

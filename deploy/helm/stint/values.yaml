@@ -59,7 +59,7 @@ state:
 
 resources:
   requests: {cpu: 100m, memory: 128Mi}
-  limits: {memory: 512Mi} # see bench/README.md for the memory per key
+  limits: {memory: 512Mi} # see docs/reference/sizing.md for the memory per key
 # GOMEMLIMIT, such as 450MiB. Set it here, not in extraEnv. Default: about 95% of the container's
 # memory limit. That limit is read at startup, so restart a pod after you resize it in place.
 goMemLimit: ""
