@@ -10,6 +10,9 @@ import (
 )
 
 // Replication holds the measurements from which the overshoot bound is calculated.
+//
+// stint load and stint demo compare the overshoot with the bound after each allowed take. They leave out takes within
+// Skew of a window's boundary, and have no bound if a member was unreachable or the limit is not shared.
 type Replication struct {
 	Age   time.Duration // highest replication lag, plus the batch interval
 	Nodes int           // fewest members that any node knew of during the run
