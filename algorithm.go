@@ -15,6 +15,10 @@ import (
 // affect them. Windows use cluster time, which slowly follows the wall clocks of all
 // nodes. While cluster time is being slowed down, a window's RetryAfter can be up to
 // 5% too short.
+//
+// Small differences between the nodes' clocks therefore do no harm. Cluster time is the median of those
+// clocks, which lets fixed and sliding windows start together on all nodes. A sliding log, like a
+// bucket, measures only elapsed time.
 type Algorithm uint8
 
 const (
@@ -38,6 +42,7 @@ const (
 	// the current and previous windows. An event is allowed while the estimate is below
 	// Events. The worst case is twice Events: a burst at the end of one window, then
 	// steady demand throughout the next. For a cooldown, use [SlidingLog] or a bucket.
+	// Under 1/min, a sliding window can allow one event at 12:00:59 and the next at 12:01:01.
 	//
 	// The estimate assumes that the previous window's events were evenly spaced: 15 seconds into a minute,
 	// three quarters of them still count. So even traffic under the limit is never denied, but a burst at
@@ -103,6 +108,10 @@ const (
 	// Any node can consume a key's whole budget. If a bucket of at least 1/s stays overloaded, the nodes
 	// gradually share it in proportion to their requests. An overload of only a second can leave a node
 	// nothing; see "Cluster accuracy" in bench/README.md.
+	//
+	// A very fast limit with a very small [Limit.Burst] allows too little. The bucket is full again before
+	// gossip reports the other nodes' takes, so some of its refill is wasted. In the simulation TestRates,
+	// 10000/s with a burst of 10 and a network delay of 20 ms allowed 20% less than the rate.
 	Shared Mode = iota
 	// Local gives each node the whole limit. The node does not replicate its usage and
 	// ignores that of its peers, even if they define the limit as Shared.
@@ -115,6 +124,9 @@ const (
 	// within [Config.StrictTimeout], [Limit.OnFailure] decides.
 	//
 	// It works with every algorithm and operation. Define the limit on every node that takes from it.
+	//
+	// If the nodes span regions, leave [Config.StrictTimeout] and [Config.ProbeInterval] unset. Their
+	// defaults grow for distant peers, but a value that you set does not.
 	Owner
 )
 

@@ -41,7 +41,9 @@ type Limit struct {
 	// Burst is the most events that a key can consume at once. Zero means Events. It
 	// applies only to [TokenBucket] and [LeakyBucket], and must refill within about 73
 	// years. In [Shared] mode, a burst that refills faster than usage replicates
-	// allows less than the rate; see docs/modes.md.
+	// allows less than the rate. Use a burst of at least 4 × rate × (network delay + batch interval).
+	// The batch interval is the shortest time between two gossip messages to a peer: 2 ms on up to four
+	// nodes, and 5 ms on ten. For 10000/s on three nodes that are 1 ms apart, that is a burst of 120.
 	Burst int64
 	// Algorithm selects how events are counted. The zero value means [TokenBucket], or
 	// [FixedWindow] if Calendar is set.
@@ -66,6 +68,9 @@ type Limit struct {
 	// for up to 250 ms. A standalone node spends events that it has leased from the store.
 	// Nodes in a cluster decide as in [Shared] mode, which permits some overshoot; see
 	// docs/reference/strict.md. Zero sends every take to the store. Near requires [Strict] mode.
+	//
+	// A take that is decided in memory has [SourceShared]. Leases never let a fixed window be exceeded,
+	// because the store has counted every event first. strict/README.md lists their other effects.
 	Near float64
 	// Ban is how long a key is banned, on every node, once a take, reservation or hold of it is
 	// denied for exceeding the limit. Peeks, charges, waiters, dry runs and [FailClosed] never ban.

@@ -9,7 +9,7 @@ import (
 )
 
 // TestBurstTable checks the table of simultaneous bursts in docs/modes.md. Larger sizes check
-// more rows.
+// more rows, and STINT_SOAK=1m checks all of them.
 func TestBurstTable(t *testing.T) {
 	testkit.Long(t)
 	table := testkit.Table(t, "../../../docs/modes.md", "| Replicas | Same instant |")
