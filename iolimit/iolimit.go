@@ -9,6 +9,9 @@
 // In the end, only bytes that were read or written count. A stream that keeps making small calls
 // reserves up to 20 ms of the rate in advance. It refunds what it has not used within 100 ms, so it
 // need not be closed.
+//
+// Keep the default algorithm, the token bucket. If you need a window or log algorithm, also use
+// [stint.Owner] mode. In shared mode, streams on several nodes would exceed such a limit in every period.
 package iolimit
 
 import (
