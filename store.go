@@ -51,6 +51,12 @@ type Store interface {
 // A wrapper must pass on the context that it receives, or one derived from it, and return errors
 // unchanged or wrapped with %w. Both carry what package strict needs to count exactly across failures.
 // It should leave keys and limit names unchanged.
+//
+// Embed the store in your own type, override the methods that you want to trace, and add Unwrap:
+//
+//	type traced struct{ stint.Store }
+//
+//	func (t traced) Unwrap() stint.Store { return t.Store }
 type StoreWrapper interface {
 	// Unwrap returns the wrapped store, or nil. Only [Open] calls it.
 	Unwrap() Store
