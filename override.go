@@ -44,6 +44,8 @@ type Override struct {
 //
 // rate supplies Events, Per and Burst, and may supply a Calendar, Zone and Anchor. It may also
 // be [Unlimited] or [Blocked]. The rest is copied from the limit, and rate's Name is ignored.
+// Do not let customers change their Zone freely. A new zone applies at once, so a customer who keeps
+// moving to the zone whose midnight is next gets a new daily quota every hour.
 //
 // SetOverride changes nothing and returns an error if rate is invalid or contradicts the
 // limit, if until has passed, or beyond [Config.MaxOverrides] ([ErrTooManyOverrides]).
@@ -67,6 +69,10 @@ func (l *Limiter) SetTemporaryOverride(ctx context.Context, key string, rate Lim
 // The rate gets the limit's algorithm, mode and calendar. It gets the limit's zone and anchor as they are
 // now, so a later change of those does not reach the override. Under a calendar limit, a rate is per day,
 // week or month. Under a concurrency limit, it is a number of slots.
+//
+// Overrides work in every mode, but only gossip carries them: replicas that do not gossip must each set their own.
+// Response headers show the key's own rate, but metrics count all of a limit's keys together. A ban denies the
+// key whatever its override says, so it suspends a customer and keeps the plan.
 //
 // A key's regular and temporary overrides each count toward [Config.MaxOverrides].
 //

@@ -16,6 +16,10 @@ import (
 //
 // It does so when it next serves the key, even if the key has been reset in between. The amounts are only
 // in memory, so a replica that has restarted restores nothing.
+//
+// For example, a key has used 800 of a bucket of 1,000, and moves to a bucket of 100. If it returns to the large
+// bucket, the 700 forgotten events count again, less what would have refilled by then. Only a [Keeper] does this:
+// a program's own call of [stint.Limiter.SetOverride] never brings back forgotten usage.
 type loweredRates struct {
 	keys  sync.Map     // of *formerUsage
 	swept atomic.Int64 // Unix time; 0 until a key is remembered

@@ -61,7 +61,8 @@ const (
 //   - A move from blocked to a plan that is smaller than the key's usage waits until the block is
 //     LowerInterval old. Otherwise a brief block would be a way around the wait for a downgrade.
 //   - An upgrade applies at once, and a downgrade to blocked does too.
-//   - A downgrade that forgets at most 5% of the old plan's capacity applies at once.
+//   - A downgrade that forgets at most 5% of the old plan's capacity applies at once. A move between two
+//     daily calendar quotas forgets nothing, whereas a smaller bucket or a shorter period can forget usage.
 //   - Any other downgrade applies LowerInterval after its first request, or after the last request that
 //     named the higher plan if that is later.
 //

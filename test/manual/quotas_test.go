@@ -13,9 +13,15 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 )
 
-// The table under "What happens to usage when a plan changes?" in docs/reference/quotas.md.
+// The table under "What happens to usage when a plan changes?" in docs/reference/quotas.md, and two rarer cases.
 func TestExistingUsage(t *testing.T) {
-	for _, row := range testkit.Table(t, "../../docs/reference/quotas.md", "| Used | Change | Left |")[1:] {
+	rows := append(testkit.Table(t, "../../docs/reference/quotas.md", "| Used | Change | Left |")[1:],
+		[]string{"7 of `10/day`", "The key moves to `unlimited`, makes 500 requests and moves back.",
+			"3, because requests are not counted while the key is unlimited."},
+		[]string{"7 of `10/day`", "The key moves to `10/min`, and moves back after a minute.",
+			"10, because the faster rate has refilled the bucket in that minute."},
+	)
+	for _, row := range rows {
 		used, change, left := row[0], row[1], row[2]
 		limitIn := func(cell string) stint.Limit {
 			limit, err := stint.ParseLimit(strings.Split(cell, "`")[1])
