@@ -48,6 +48,9 @@ func (p keyPart) identify(value string) (name, key string) {
 
 // keyOf returns the key for a route's own limits and, if it has one part, its name in overrides. Different lists of parts never collide:
 // multiple parts are each quoted, and escapeKey quotes a single part that starts with a quote.
+//
+// If the key names a header or the user, all requests that lack it share one budget. [mistakeCheck.checkKey] and
+// [mistakeCheck.checkDenial] report that as a mistake.
 func (s *Set) keyOf(r *http.Request, q *query, route *route) (name, key string) {
 	if len(route.key) == 1 {
 		return s.part(r, q, route, route.key[0])

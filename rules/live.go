@@ -100,7 +100,7 @@ func (l *Live) Decide(r *http.Request, who Caller) Verdict {
 }
 
 // Reload reads the file again and reports whether it changed. On an error, which is as for
-// [Open], the previous rules stay active.
+// [Open], the previous rules stay active. Requests that are in progress finish under the previous rules.
 func (l *Live) Reload() (changed bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -14,6 +14,9 @@ import (
 type reloadable interface{ Set() *Set }
 
 // checkProxy reports a request that is counted or allowed by the address of a proxy.
+//
+// If allow covers a proxy that is missing from trusted_proxies, every client behind it is exempt. The file alone
+// does not show that, so stint check-config cannot warn of it. stint doctor reports it once traffic arrives.
 func (c *mistakeCheck) checkProxy(r *http.Request, v *Verdict) {
 	due, byChance := c.proxy.Due()
 	if !due {

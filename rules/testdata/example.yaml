@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema.json
 #
 # An example Stint rules file. Validate a file with `stint check-config FILE`. docs/reference/rules.md
-# describes every field.
+# explains the format, and `stint check-config --schema` describes every field.
 
 # Named limits. Each is one string, EVENTS/PERIOD followed by options:
 # 20/s burst=50, 5/10m algorithm=sliding-log, 1000/day calendar=day zone=Europe/Paris.

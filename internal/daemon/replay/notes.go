@@ -18,6 +18,13 @@ func Warnings(set *rules.Set) []string {
 }
 
 // addNotes says where the replay may differ from live traffic.
+//
+// Every replay also differs from live traffic in these ways, which get no note:
+//
+//   - It counts exactly, whereas replicas in shared mode can allow a few extra requests.
+//   - It starts with full budgets, and without the bans and overrides that were set by hand.
+//   - The common and combined formats record whole seconds, so results for limits per second are approximate.
+//   - Real clients slow down or retry when they are denied, but the clients in a log do not.
 func (p *player) addNotes() {
 	r := &p.report
 	p.seen[forwardedFor] = p.seenForwarded
