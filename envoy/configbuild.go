@@ -186,6 +186,9 @@ func (b *configBuilder) setUnit(at position, p *policy, unit string) {
 }
 
 // setLimit completes a policy from text in the syntax of [stint.ParseLimit].
+//
+// A limit cannot cap parallel requests. If it is a leaky bucket, which normally delays requests to space them
+// evenly, allowed requests pass without that delay.
 func (b *configBuilder) setLimit(at position, p *policy, text string) {
 	limit, err := stint.ParseLimit(text)
 	switch {

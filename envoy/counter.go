@@ -45,6 +45,10 @@ const (
 //
 // If the other replicas get 50 requests a second, that delay allows about 5 too many.
 //
+// A descriptor with a unit appears twice in the stint_* metrics, and uses two of --max-keys. Only the gate,
+// which has the rate in its name, reports an overshoot bound. stint override cannot raise a caller's rate under
+// such a rule, because the service still compares the total with the rule's capacity.
+//
 // A rule in Stint's syntax has only a gate. The zero counter counts nothing.
 type counter struct {
 	total, gate *stint.Limiter
@@ -107,6 +111,8 @@ func (cs *counters) bind(c *Config) (map[*rule]counter, error) {
 }
 
 // hideCredential keeps c's keys out of statistics and logs if they have an entry that looks secret.
+// stint top and the logs then show digests, also for other rules with the same limit. /rlconfig still shows a
+// rule's own value.
 func (c *counter) hideCredential(entryKey string) {
 	if redact.IsCredentialName(entryKey) {
 		for l := range c.limiters {
@@ -117,6 +123,9 @@ func (c *counter) hideCredential(entryKey string) {
 
 // customLimit names a limit in Stint's syntax. A name of the rule's own keeps the counts when the
 // limit is edited.
+//
+// If over 1,000 rules have a limit, editing one restarts its count. A rule with a limit shares no count with
+// limits that are sent in requests.
 func (cs *counters) customLimit(r *rule, own bool) stint.Limit {
 	l := r.policy.limit
 	if !r.policy.hasMode {

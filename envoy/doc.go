@@ -9,6 +9,16 @@
 //
 // That page lists the main differences. These matter only for unusual requests and files:
 //
+//   - A denied request counts only if Envoy states a cost: a hits_addend on the descriptor, or one above 1
+//     on the request. Such a cost may already have been incurred, as with apply_on_stream_done.
+//   - Stint subtracts the hits of a descriptor with is_negative_hits first, and then counts the request's
+//     other descriptors. In envoyproxy/ratelimit, support for that field depends on the version.
+//   - For a ConfigMap, envoyproxy/ratelimit needs RUNTIME_IGNOREDOTFILES and RUNTIME_WATCH_ROOT. Stint needs
+//     no setting or signal to reload, and always skips files whose names begin with a dot.
+//   - The rules may have 16 MiB, 100,000 rules and 32 levels. One file may have about 65,000 rules.
+//     envoyproxy/ratelimit states no bound.
+//   - With metrics for each value, as with detailed_metric, Stint reports 2,000 different descriptors. It
+//     reports further ones under their rule, without the value. In envoyproxy/ratelimit, they are unbounded.
 //   - A descriptor with a hits_addend of 0 is over its limit as soon as nothing remains. In
 //     envoyproxy/ratelimit, it is over only once the limit has been exceeded.
 //   - With [Options.QuotaMode], a request that has a descriptor without a rule is still denied if all
@@ -20,6 +30,7 @@
 //     "stint ratelimit" also requires a gRPC message to arrive within 2 s. envoyproxy/ratelimit has
 //     only gRPC's default size limit.
 //   - In both services, a rule without requests_per_unit denies everything. Stint also logs a warning.
+//   - Both services keep the old rules if a file is invalid in a reload.
 //   - Both services allow a request for an unknown domain. Stint also logs one warning a minute.
 //   - Both services ignore a misplaced field, a second YAML document, an empty rate_limit, a count
 //     beside unlimited, and a replaces that names no rule. Stint also logs a warning.

@@ -43,6 +43,7 @@ type Options struct {
 	// are over their limit. By default it is charged to all.
 	StopWhenOverLimit bool
 	// CalendarMonths makes the unit month a calendar month in UTC. By default it is 30 days.
+	// Changing it restarts monthly counts.
 	CalendarMonths bool
 	// DynamicMetadata adds the request, and the metadata of the rules that passed, to responses.
 	DynamicMetadata bool

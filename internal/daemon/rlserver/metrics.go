@@ -34,7 +34,18 @@ var ruleCounters = []struct {
 	{"shadow_mode", "Hits allowed only by shadow_mode.", func(r envoy.RuleStats) uint64 { return r.ShadowMode }},
 }
 
-// collector presents a service's statistics under the names of envoyproxy/ratelimit.
+// collector presents a service's statistics under the names of envoyproxy/ratelimit. Each name
+// begins with ratelimit_service_:
+//
+//	name                                 labels
+//	rate_limit_ and a ruleCounters name  domain, key1, key2
+//	total_requests                       grpc_method
+//	response_time_seconds                grpc_method
+//	should_rate_limit_error              err_type
+//	config_load_success                  none
+//	config_load_error                    none
+//	unknown_domain                       none
+//	global_shadow_mode                   none
 type collector struct {
 	service           *envoy.Service
 	loads, loadErrors atomic.Uint64

@@ -202,6 +202,12 @@ func (s *Server) recordLoad(err error) {
 func (s *Server) RulesStats() *api.RulesStats { return s.rules.Load() }
 
 // updateHealth publishes the status after the rules have changed or the node has just joined.
+//
+// Health checks fail in these cases, and after SIGTERM (see [Server.Drain]):
+//
+//   - The node is still copying the counts from its peers.
+//   - The rules come over xDS and none have arrived yet, unless FORCE_START_WITHOUT_INITIAL_CONFIG is set.
+//   - HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED is set, and the rules define no domain.
 func (s *Server) updateHealth(justJoined bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

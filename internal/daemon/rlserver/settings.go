@@ -50,6 +50,9 @@ const (
 )
 
 // ParseSettings reads NAME=VALUE pairs, as from [os.Environ], and reports all invalid ones.
+//
+// The server reloads the certificates and CA files that they name when those change. If it is given a CA file,
+// it trusts only the authorities in that file.
 func ParseSettings(environ []string) (*Settings, error) {
 	e := newEnvironment(environ)
 	s := &Settings{
