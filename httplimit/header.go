@@ -17,7 +17,8 @@ type Dialect string
 const (
 	// Draft11, the default, is draft-ietf-httpapi-ratelimit-headers, revisions 08 to 11.
 	// RateLimit-Policy lists every limit, and RateLimit describes the most restrictive one (see
-	// [Verdict.Binding]).
+	// [Verdict.Binding]). Unlimited limits and dry runs are left out, because they deny nothing.
+	// The parameter r counts events, so if each request costs 10, r=86 leaves 8 requests.
 	//
 	// A policy has q events per w seconds. A custom burst adds the parameter stint-burst. A period with a
 	// fraction of a second is rounded up and q is scaled with it, so 3/1500ms becomes q=4;w=2. A calendar
@@ -59,6 +60,9 @@ const (
 // A denial also has Retry-After, unless the request can never be allowed. Its value is in whole
 // seconds, at least 1, and never less than the delay in the other headers.
 // If the limit is blocked, or the request costs more than the limit can ever allow, no header has a time.
+//
+// If two middlewares are nested, each adds its own entries to the [Draft11] headers. The other formats
+// describe whichever limit has less remaining.
 //
 // A client may wait for the time in these headers before it follows a redirect, so leave routes that
 // only redirect unlimited.

@@ -96,6 +96,8 @@ type Rule struct {
 	// such as "POST /login", "/items/{id}" or "/admin/". They share the rule's budget. Under a
 	// framework's adapter, a pattern also matches the other spellings that its router serves alike.
 	// Patterns match the path that the middleware receives, so inside [http.StripPrefix], omit the prefix.
+	// chi's URLFormat middleware serves /search.json as /search, which the pattern "/search" does not match.
+	// Under it, omit Routes, and attach the limiter to the route with chi's With.
 	Routes []string
 	// Rate, if set, returns the caller's own rate, such as that of a plan in your database. Return
 	// Limit for a caller on the default rate, or false to keep the caller's last rate, as when the
@@ -163,7 +165,8 @@ type Body string
 // The values of [Options.Body].
 const (
 	// BodyProblem is application/problem+json (RFC 9457) of the type quota-exceeded, with
-	// violated-policies, limit, remaining, retry_after_seconds and reset_at. The default.
+	// violated-policies, limit, remaining, retry_after_seconds and reset_at. It has "banned": true
+	// if the caller is banned. The default.
 	BodyProblem Body = "problem"
 	// BodyJSON is application/json with error, message, limit, window,
 	// retry_after_seconds, reset_at, documentation_url and upgrade_url.

@@ -78,7 +78,7 @@ func TestCORS(t *testing.T) {
 	})
 }
 
-// "Plans with different periods" in docs/reference/quotas.md.
+// "Give all plans the same period" in docs/reference/quotas.md.
 func TestPlansWithDifferentPeriods(t *testing.T) {
 	for _, reset := range []bool{false, true} {
 		withNode(t, func(node *stint.Node) {
