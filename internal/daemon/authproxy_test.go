@@ -37,6 +37,9 @@ func snippet(t *testing.T, language string, places ...string) string {
 }
 
 // nginxRecipe starts the documented configuration, with further replacements.
+//
+// nginx runs return and auth_basic before it asks the daemon. Redirects made with return, and passwords that
+// auth_basic rejects, are therefore not counted.
 func nginxRecipe(t *testing.T, daemon, app string, changes ...string) string {
 	return proxytest.Nginx(t, snippet(t, "nginx", append(changes, "YOUR_API_TOKEN", apiToken, "listen 80", "listen ADDR", "127.0.0.1:8080", daemon, "127.0.0.1:3000", app)...))
 }
@@ -216,6 +219,8 @@ func TestRecipeHeaders(t *testing.T) {
 	}
 }
 
+// The recipe's trustForwardHeader is needed only behind a load balancer. Without one, it can be false, and the
+// middleware strip then needs to remove only X-Tier.
 func TestRecipeTraefikBehindBalancer(t *testing.T) {
 	daemon, app := tieredBackends(t)
 	url := traefikRecipe(t, daemon, app, "--entryPoints.web.forwardedHeaders.trustedIPs=127.2.2.2")
