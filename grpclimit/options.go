@@ -80,7 +80,8 @@ type Rule struct {
 	// PerMessage counts each message received on a stream instead of the stream itself. A unary
 	// call is one message. A denied message fails the stream; use a leaky bucket to slow it down
 	// instead. A stream's message waits even if the bucket's queue is full, until the deadline; a unary
-	// call is then denied. PerMessage cannot be combined with Outcome or a concurrency limit.
+	// call is then denied. The stream still ends if another limit denies a message or the caller is
+	// banned. PerMessage cannot be combined with Outcome or a concurrency limit.
 	PerMessage bool
 	// DryRun evaluates the rule without denying calls; see [httplimit.Verdict.WouldRefuse].
 	DryRun bool
@@ -112,6 +113,10 @@ func From(ctx context.Context) *Verdict { return httplimit.From(ctx) }
 // CountCodes counts a call only if it ends with one of the given codes, such as Unauthenticated
 // for a failed login. Unless OK counts, a stream holds its estimate only until it first sends a
 // message. [httplimit.Outcome.ResetOn] takes codes too, such as int(codes.OK).
+//
+// So a new stream counts as a failure until its first message, and parallel streams cannot exceed the limit.
+// After that message, it counts only if it ends with one of the codes. Validate the request before you send
+// the first message, or any number of streams can fail at once.
 func CountCodes(counted ...codes.Code) *Outcome {
 	statuses := make([]int, len(counted))
 	for i, code := range counted {

@@ -73,7 +73,10 @@ func run(ctx context.Context, out io.Writer, spec string, n int) error {
 }
 
 // stop lets open calls finish for at most grace, and then cancels them. It can still block on a
-// handler that ignores its context.
+// handler that ignores its context. No usage is lost then, because the node has already sent it to its peers.
+//
+// The node must also stop first if you call Close on an http.Server, or cancel its BaseContext. That does not
+// apply to Shutdown, which cancels no handlers.
 func stop(server *grpc.Server, node *stint.Node, grace time.Duration) {
 	drained := make(chan struct{})
 	go func() {
