@@ -18,14 +18,16 @@ import (
 	"github.com/stint-go/stint/internal/testkit/tlstest"
 )
 
+const daemonExamples = "../../examples/daemon/"
+
 func TestDaemonHowTos(t *testing.T) {
 	testkit.RequireFullSuite(t, "a build of the daemon")
 	binary := filepath.Join(t.TempDir(), "stint")
 	if out, err := exec.Command("go", "build", "-o", binary, "../../cmd/stint").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	t.Run("python", func(t *testing.T) { testClient(t, binary, "python", "python3", "take.py") })
-	t.Run("node", func(t *testing.T) { testClient(t, binary, "js", "node", "take.mjs") })
+	t.Run("python", func(t *testing.T) { testClient(t, binary, "python3", "take.py") })
+	t.Run("node", func(t *testing.T) { testClient(t, binary, "node", "take.mjs") })
 	t.Run("secure cluster", func(t *testing.T) { testSecureCluster(t, binary) })
 }
 
@@ -40,13 +42,13 @@ func replace(t *testing.T, code string, pairs ...string) string {
 	return strings.NewReplacer(pairs...).Replace(code)
 }
 
-func testClient(t *testing.T, binary, language, program, file string) {
+func testClient(t *testing.T, binary, program, file string) {
 	testkit.RequireProgram(t, program)
 	daemons := fleet.New(fleet.Config{Command: []string{binary}, Flags: []string{"--limit", "api=1/day"}, Alone: true})
 	defer daemons.Close()
 	daemon, err := daemons.Start(1)
 	must(t, err)
-	code := replace(t, blocks(t, "reference/how-to.md", language)[0], "127.0.0.1:8080", daemon.HTTP)
+	code := replace(t, read(t, daemonExamples+file), "127.0.0.1:8080", daemon.HTTP)
 	code = strings.NewReplacer("timeout=1", "timeout=60", "timeout(1000)", "timeout(60000)").Replace(code)
 	file = filepath.Join(t.TempDir(), file)
 	run := func(code string) ([]byte, error) {
@@ -71,7 +73,7 @@ func testSecureCluster(t *testing.T, binary string) {
 		cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(binary)+":"+os.Getenv("PATH"))
 		return cmd
 	}
-	steps := blocks(t, "reference/how-to.md", "sh")
+	steps := []string{read(t, daemonExamples+"secrets.sh"), read(t, daemonExamples+"serve.sh")}
 	if out, err := shell(replace(t, steps[0], "openssl rand -hex 32", "od -An -N16 -tx1 /dev/urandom | tr -d ' '")).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -90,7 +92,7 @@ func testSecureCluster(t *testing.T, binary string) {
 
 	ca := tlstest.NewCA(t)
 	cert, key := ca.Issue(t, "localhost")
-	daemon := shell("exec " + replace(t, steps[1], "--gossip :7946", "--gossip 127.0.0.1:0", ":8443", "unix:api.sock",
+	daemon := shell(replace(t, steps[1], "--gossip :7946", "--gossip 127.0.0.1:0", ":8443", "unix:api.sock",
 		"10.0.0.1:7946,10.0.0.2:7946,10.0.0.3:7946", node.Addr(), "tls.crt", cert, "tls.key", key, "api=100/min", "api=100/day"))
 	daemon.Stderr = t.Output()
 	must(t, daemon.Start())

@@ -15,6 +15,8 @@ import (
 )
 
 // Instrument makes options annotate spans, and returns the option that exports node's metrics.
+//
+// Calls to a daemon through package client appear in no request's trace, because one call can serve several requests.
 func Instrument(node *stint.Node, options *httplimit.Options) metric.ReaderOption {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(metrics.New(node, nil))

@@ -44,6 +44,7 @@ func LimitRoutes(node *stint.Node, mux *http.ServeMux, user httplimit.Key) http.
 }
 
 // LimitUploads returns a handler that passes each body to store, within a daily quota of bytes for each user.
+// An upload that breaks off costs only the bytes that were read.
 func LimitUploads(node *stint.Node, user httplimit.Key, store func(io.Reader) (int64, error)) http.Handler {
 	const maxUpload = 10_000_000
 	quota := httplimit.Rule{
