@@ -28,7 +28,8 @@ import (
 // standalone node that does not listen on any port.
 type Config struct {
 	// Name identifies the node in logs and member lists. It should be unique in the
-	// cluster, and is at most 128 bytes. Default: the host name plus random digits.
+	// cluster, and is at most 128 bytes. Keep it across restarts if you can, so that peers
+	// recognize a crashed node's replacement. Default: the host name plus random digits.
 	Name string
 
 	// Bind is the host:port on which the node listens for peers, over both TCP and
@@ -38,13 +39,15 @@ type Config struct {
 	// Advertise is the host or host:port at which peers reach the node. Default: the
 	// Bind address or, if that has no specific host, the address from which this machine
 	// reaches a seed; [Open] spends up to a second resolving seeds to find it. Failing
-	// that, a private address is preferred, and container bridges come last.
+	// that, a private address is preferred, and container bridges come last. If the address
+	// is wrong, the node seems to have stopped responding, so starts and stops take longer.
 	Advertise string
 	// Join lists seeds: addresses through which the node discovers the cluster. One
 	// reachable seed is enough, and the list may include the node itself. "host:port"
 	// tries up to three of the host's addresses, "dns+host:port" tries all its A and
 	// AAAA records (for a headless service), and "dnssrv+name" tries the targets of
-	// SRV records. Names are resolved on every attempt.
+	// SRV records. Seeds are tried in parallel, and one that does not respond is tried
+	// again about once a second. Names are resolved on every attempt.
 	//
 	// [Open] does not wait for seeds. A node that reaches none serves on its own and
 	// keeps trying. After a partition of more than 24 hours, nodes find each other

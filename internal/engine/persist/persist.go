@@ -1,5 +1,23 @@
 // Package persist restores a node's counts, holds and bans from its state file and saves
 // them when they change. Package statefile defines the format.
+//
+// Any change rewrites the whole file, atomically. An idle node writes only when a window, hold, ban or
+// override ends, its peers change, its clock jumps or something else changes the file. So do not alert on
+// the file's age. Use the metric stint_state_saved_timestamp_seconds, or Stats.StateSaved, instead.
+//
+// # Backups
+//
+// A copy of any one node's file is a backup. It has the whole cluster's counts, except the other nodes'
+// counts for limits in local mode. Also keep the cluster's label and key file, because the node that
+// restores the backup needs the same ones. If you use Redis, back it up separately.
+//
+// To recover counts that the cluster has lost, stop one node, replace its state file with the backup, and
+// start it. The nodes compare their counts in the background, so the recovered counts reach the others.
+// A key that was also used since the loss keeps at least the higher of its two counts.
+//
+// To undo everything since the backup, first stop all nodes and delete their state files. Then restore
+// one node in the same way, and start the others. A node that still had newer counts would keep them and
+// ignore the backup.
 package persist
 
 import (

@@ -38,6 +38,10 @@ type savedLimit struct {
 }
 
 // Header derives the downtime from the wall clock. If the clock went back, it is zero.
+//
+// A node should therefore start only after its machine has synchronized its clock. If the clock is an hour
+// ahead, the node discards the usage that would have expired in that hour, and only a running peer can
+// restore it. A clock that is behind loses no usage.
 func (r *reader) Header(h statefile.Header) error {
 	if downtime := r.cfg.Table.Wall(r.now) - h.Wall; downtime > 0 {
 		r.savedAt = r.now - downtime
