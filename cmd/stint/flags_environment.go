@@ -31,6 +31,9 @@ func variable(flag string) string { return setting.Variable(flag) }
 // applyEnvironment sets the flags that the command line omits from their variables. It runs
 // after --help is handled, and its errors omit the values, so neither shows a secret.
 // A value from a fixed set, such as the json of STINT_LOG, may be in any case.
+//
+// An empty variable counts as unset. However, an empty variable for a token, a token file, the key file
+// or TLS is an error, so that a missing secret cannot turn a protection off.
 func applyEnvironment(cmd *cobra.Command, _ []string) error {
 	// Select first: setting a flag marks it as given.
 	var selected []*pflag.Flag
@@ -56,7 +59,8 @@ func overridden(flags *pflag.FlagSet, f *pflag.Flag) bool {
 }
 
 // appliesTo reports whether the flag's variable is set and meant for cmd. Other subcommands ignore
-// the daemon's variables, except STINT_CONFIG, so that they can share its environment.
+// the daemon's variables, except STINT_CONFIG, so that they can share its environment. They therefore do
+// not read the daemon's address from STINT_HTTP: whoever changes that must also set STINT_SERVER.
 func appliesTo(cmd *cobra.Command, flag string) bool {
 	value, set := setting.Lookup(flag)
 	serve, _, _ := cmd.Root().Find([]string{"serve"})

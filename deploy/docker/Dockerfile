@@ -9,7 +9,8 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 ARG TARGETARCH
-# The build context has no Git history, from which Go would take the version.
+# The build context has no Git history, from which Go would take the version. VERSION appears in
+# "stint version", the log and the metrics. Without it, they say (devel).
 ARG VERSION
 RUN CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -o /stint \
     -ldflags "-s -w -X main.imageVersion=$VERSION -X github.com/stint-go/stint/metrics.imageVersion=$VERSION" ./cmd/stint
@@ -31,4 +32,5 @@ EXPOSE 8080/tcp 8081/tcp 7946/tcp 7946/udp
 # versions before 25 could not build this file.
 HEALTHCHECK --start-period=1m CMD ["/stint", "health", "--json"]
 ENTRYPOINT ["/stint"]
+# These flags win over variables. To use STINT_HTTP and STINT_LOG, run the image with the plain command "serve".
 CMD ["serve", "--http", "0.0.0.0:8080", "--log", "json"]

@@ -1,5 +1,7 @@
-# serve runs the HTTP API on port 8080. ratelimit adds Envoy's rate limit service on port 8081.
+# serve runs the HTTP API on port 8080. ratelimit adds Envoy's rate limit service on port 8081,
+# and metrics over plain HTTP on port 9090.
 command: serve
+# A new pod can take up to 11 minutes to copy the counts. If you pass --wait to Helm, raise its --timeout to cover that.
 replicas: 3
 # The name of the objects. Default: the release's name, plus "-stint" unless it contains "stint".
 fullnameOverride: ""
@@ -28,6 +30,7 @@ rules: |
 
 ratelimit:
   # Envoy rules, as text. Each entry NAME becomes the file NAME.yaml. See docs/reference/envoy.md.
+  # Pass each file as in --set-file ratelimit.rules.edge=edge.yaml.
   rules: {}
   defaultMode: shared
 

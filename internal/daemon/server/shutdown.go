@@ -23,7 +23,8 @@ const (
 
 // shutdown makes /readyz fail and keeps serving for linger, so that load balancers can route
 // requests elsewhere. It then stops deciding and leaves the cluster. The listener stays open until
-// the end, so that clients get a 503 instead of a refused connection.
+// the end, so that clients get a 503 instead of a refused connection. Takes that are queued get 503
+// as soon as shutdown begins, and consume nothing.
 func (s *instance) shutdown(linger time.Duration) (err error) {
 	s.daemon.Drain()
 	if s.Frontend != nil {

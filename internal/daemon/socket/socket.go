@@ -11,6 +11,7 @@ import (
 )
 
 // Listen is like [net.Listen], but replaces a Unix socket that a killed process has left behind.
+// The process's umask and the directory's permissions decide who can connect to it.
 func Listen(network, addr string) (net.Listener, error) {
 	listener, err := net.Listen(network, addr)
 	if err == nil || network != "unix" {
