@@ -23,6 +23,11 @@ const (
 
 // connectionFlags hold a subcommand's credentials. Their names differ from the daemon's flags,
 // so that both can share an environment.
+//
+// A bearer token comes from --token-file, STINT_ADMIN_TOKEN or STINT_API_TOKEN. It cannot contain characters such as
+// ! or a comma, so a status page's password that has them belongs in the URL. A subcommand never prints credentials,
+// and follows no redirect, such as one to a login page. If a status page does not permit it, it exits with code 2,
+// and says whether it needs CanLookUp or IsAdmin.
 type connectionFlags struct {
 	tokenFile string
 	tls       security.TLSFiles

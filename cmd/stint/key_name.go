@@ -18,6 +18,7 @@ from stint top, which shows secret keys as sha256:… digests. If the limit coun
 values, such as an address and a login name, repeat --key for each part.`
 
 // named holds the flags of a subcommand with which a person names a key to a daemon.
+// A repeated --key gives the values of one key. Only stint usage reads it as several different keys.
 type named struct {
 	remote
 	limit  string
