@@ -21,6 +21,8 @@ var scrapeIntervals = []string{"15s", "30s", "1m"}
 
 // TestShippedAlerts has a real Prometheus evaluate the unmodified alerts on daemons under traffic,
 // in real time.
+// There is one job for each scrape interval. A rollout followed by a crash with replacement must fire
+// nothing. A partition must fire StintClusterSplit, and a dead replica StintDown.
 func TestShippedAlerts(t *testing.T) {
 	if os.Getenv("STINT_TEST_SUITE") != "alerts" {
 		t.Skip("this test takes ten minutes: run make test-alerts")

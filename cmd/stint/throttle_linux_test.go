@@ -18,6 +18,7 @@ import (
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
+// TestDeployOnLittleCPU replaces two daemons that have 500,000 keys and a tenth of a CPU or less. It runs in make soak.
 // A fast processor needs the smaller share for the copy to take more than ten seconds.
 func TestDeployOnLittleCPU(t *testing.T) {
 	testkit.Soak(t)
