@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -15,20 +14,24 @@ import (
 )
 
 // TestRegionsAccuracy offers one key three times its limit, evenly over the nodes, and compares
-// what the cluster allows with what a single node does, and with the table in docs/reference/sizing.md.
+// what the cluster allows with what a single node does, and with the table below, which docs/reference/sizing.md
+// summarizes.
 //
 // Six nodes in three regions enforce 100/s for 10 s of virtual time. With STINT_SWEEP=1 and -v, the test prints
 // the accuracy and latency of shared and owner mode. The figures vary by a point or two between runs. Owner
 // mode allows 100 to 103 %; the excess is the takes that are still in flight at the end.
 func TestRegionsAccuracy(t *testing.T) {
 	testkit.Sweep(t)
-	table := testkit.Table(t, "../../docs/reference/sizing.md", "| Round trip | 70 ms |")
-	for column := 1; column < len(table[0]); column++ {
-		documented := map[string]float64{}
-		for _, row := range table[1:] {
-			documented[strings.ReplaceAll(strings.ToLower(row[0]), " ", "-")] = testkit.Figure(t, row[column])
-		}
-		checkRegionsAccuracy(t, time.Duration(testkit.Figure(t, table[0][column]))*time.Millisecond, documented)
+	// What shared mode allows, as a percentage of an exact limiter, by the round trip between regions.
+	for _, c := range []struct {
+		roundTrip time.Duration
+		percent   map[string]float64
+	}{
+		{70 * time.Millisecond, map[string]float64{"token-bucket": 100, "leaky-bucket": 100, "fixed-window": 110, "sliding-window": 104, "sliding-log": 109}},
+		{160 * time.Millisecond, map[string]float64{"token-bucket": 100, "leaky-bucket": 101, "fixed-window": 120, "sliding-window": 115, "sliding-log": 107}},
+		{280 * time.Millisecond, map[string]float64{"token-bucket": 101, "leaky-bucket": 100, "fixed-window": 132, "sliding-window": 115, "sliding-log": 114}},
+	} {
+		checkRegionsAccuracy(t, c.roundTrip, c.percent)
 	}
 }
 
@@ -80,9 +83,9 @@ func checkRegionsAccuracy(t *testing.T, roundTrip time.Duration, documented map[
 			percent, n := 100*float64(row.allowed)/float64(want[j]), len(row.latencies)
 			r.Logf("| %v | %v | %v | %.1f %% | median %v | p99 %v |", r.roundTrip, row.limit.Mode, row.limit.Algorithm, percent,
 				row.latencies[n/2].Round(time.Millisecond), row.latencies[n*99/100].Round(time.Millisecond))
-			page := documented[row.limit.Algorithm.String()]
-			if row.limit.Mode == stint.Shared && math.Abs(percent-page) > tolerance {
-				r.Errorf("%s allowed %.1f %% of what one node does, but the page says %v", row.limit, percent, page)
+			recorded := documented[row.limit.Algorithm.String()]
+			if row.limit.Mode == stint.Shared && math.Abs(percent-recorded) > tolerance {
+				r.Errorf("%s allowed %.1f %% of what one node does, but the table says %v", row.limit, percent, recorded)
 			}
 			// Takes in flight at the end reach the owner up to half a round trip later.
 			if row.limit.Mode == stint.Owner && (percent < 97 || percent > 106) {

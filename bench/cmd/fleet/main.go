@@ -13,6 +13,11 @@
 //     lasts a second, after half a second of warm-up. The Zipf exponent is 1.1.
 //   - The scenario take has one caller on one instance. Its allocations are those of the whole process,
 //     including renewals.
+//
+// Leases and remembered denials save most calls for a busy key that is well below its limit, or far above it.
+// They save few calls for a key under a mild overload, or for many keys that each node sees rarely. For more
+// capacity, add shards to a Redis Cluster. Each key lives on one shard, so a failed shard affects only its own
+// keys.
 package main
 
 import (

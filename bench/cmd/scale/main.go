@@ -46,6 +46,15 @@
 // slowly and with extra memory. Waiting updates for the same key merge, so with a fixed set of keys the lag
 // levels off. For a small set, it stays below the alert's 2 s. A backlog that outgrows MaxLogBytes is
 // dropped.
+//
+// The scenarios ceiling/quarter, half, near and beyond offer 0.25, 0.5, 0.75 and 2 times the throttled
+// ceiling. The scenario ceiling/new-keys offers only new keys to a daemon that is at MaxKeys, which applies
+// far fewer of them than the ceiling.
+//
+// Denied takes and limits in local mode send no updates. To send fewer, a service can route each caller to one
+// replica and lengthen the sync interval. A key that is far from its limit then needs only one update per
+// interval. It can also divide its callers among separate clusters, but more daemons in one cluster serve more
+// requests only up to the ceiling.
 package main
 
 import (

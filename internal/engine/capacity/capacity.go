@@ -22,8 +22,8 @@ type Sizes struct {
 	Weight          int // keys, with sliding logs counted twice; 0 if Keys is the only bound
 }
 
-// Heap bytes per item, including indexes and spare capacity. bench/README.md has the measurement of a key,
-// and BenchmarkOverrides in test/perf measures an override.
+// Heap bytes per item, including indexes and spare capacity. bench/cmd/inprocess measures a key, and
+// BenchmarkOverrides in test/perf an override. docs/reference/sizing.md has the resident memory, with garbage.
 //
 // A sliding log takes about as much as two keys, which Sizes.Weight allows for. It needs another 16 to 32
 // bytes for each request after the fourth, which no capacity allows for.
@@ -52,6 +52,10 @@ func (s Sizes) WithDefaults() Sizes {
 //
 // Keys shrink last, because evicted usage is lost, while repair replaces a dropped log. They get up
 // to half of the heap. Overrides and the log share what the keys leave of seven eighths.
+//
+// A small container may fit only half as many keys if they are sliding logs or remembered logins, which
+// count twice unless the user has set Keys. The node can then be full while the metric stint_keys is far
+// below stint_keys_max. stint doctor still reports the evictions.
 func (s Sizes) Fit(m Memory) Sizes {
 	full, heap := s.WithDefaults(), m.heap()
 	// A capacity that is set may never fill, so it takes no more than its share from the others.

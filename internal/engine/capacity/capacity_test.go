@@ -19,6 +19,8 @@ func TestFit(t *testing.T) {
 	}{
 		"no limit":             {Memory{Unlimited, Unlimited, 100, 0}, Sizes{}, 1_000_000, 1_000_000, 122},
 		"the Helm chart":       {Memory{460 * mib, 512 * mib, 100, 0}, Sizes{}, 1_000_000, 1_000_000, 122},
+		"200 MiB":              {Memory{200 * mib, 256 * mib, 100, 0}, Sizes{}, 1_000_000, 367_000, 28},
+		"450 MiB":              {Memory{450 * mib, 512 * mib, 100, 0}, Sizes{}, 1_000_000, 1_000_000, 122},
 		"100 MiB":              {Memory{100 * mib, 128 * mib, -1, 0}, Sizes{}, 548_000, 150_000, 11},
 		"50 MiB":               {Memory{50 * mib, Unlimited, 100, 0}, Sizes{}, 250_000, 68_000, 5},
 		"a small cgroup":       {Memory{Unlimited, 128 * mib, 100, 0}, Sizes{}, 238_000, 65_000, 5},
@@ -40,14 +42,14 @@ func TestFit(t *testing.T) {
 }
 
 func TestMemoryTable(t *testing.T) {
-	for _, row := range testkit.Table(t, "../../../docs/reference/sizing.md", "| Container | `GOMEMLIMIT` | Keys | Overrides | Replication log |")[1:] {
+	for _, row := range testkit.Table(t, "../../../docs/reference/sizing.md", "| Container | `GOMEMLIMIT` | Keys | Overrides |")[1:] {
 		figure := func(column int) int { return int(testkit.Figure(t, row[column])) }
 		memory := Memory{GoLimit: Unlimited, CgroupLimit: int64(figure(0)) * mib, GCPercent: 100}
 		if row[1] != "not set" {
 			memory.GoLimit = int64(figure(1)) * mib
 		}
 		got := Sizes{}.Fit(memory)
-		if got.Keys != figure(2) || got.Overrides != figure(3) || got.LogBytes/mib != figure(4) {
+		if got.Keys != figure(2) || got.Overrides != figure(3) {
 			t.Errorf("got %+v, but the page says %q", got, row)
 		}
 	}
@@ -55,7 +57,7 @@ func TestMemoryTable(t *testing.T) {
 
 func TestDefaultsTable(t *testing.T) {
 	defaults := Sizes{}.WithDefaults()
-	want := map[string]int{"`MaxKeys`": defaults.Keys, "`MaxOverrides`": defaults.Overrides, "`MaxLogBytes`": defaults.LogBytes / mib}
+	want := map[string]int{"`MaxKeys`": defaults.Keys, "`MaxOverrides`": defaults.Overrides}
 	for _, row := range testkit.Table(t, "../../../docs/reference/sizing.md", "| Resource | Default capacity |") {
 		field, value, _ := strings.Cut(row[1], ":")
 		if n, ok := want[field]; ok && int(testkit.Figure(t, value)) == n {
