@@ -34,6 +34,15 @@
 //	go test -run '^$' -bench 'Service/(api|outcome)' -cpuprofile cpu.out ./cmd/service
 //	go -C ../test/adapters test -run '^$' -bench /static
 //
+// # Measurements in the main module
+//
+// README.md lists some tests that print measurements. These two, run in the repository root, measure a
+// million overrides and the heap of the Envoy service. That heap is 83 MB after both 2 and 10 million
+// different keys.
+//
+//	go test ./test/perf -run '^$' -bench 'Overrides$' -benchtime 3x
+//	STINT_SOAK=1m go test ./envoy -run DistinctValues -v
+//
 // # Saved results
 //
 // Each suite writes two files to the directory results. The CSV file has the median of each result, its

@@ -2,9 +2,14 @@
 // the memory of an idle replica, and the minimum versions of well-known modules. It needs Linux and a module
 // proxy, and takes about a minute with a warm build cache.
 //
+// The programs are the README's, with and without a limiter, and the guide's service. The README's imports
+// httplimit, and the guide's adds authlimit, metrics and statuspage.
+//
 // Each program is built in an empty module that takes Stint from the checkout. A MB is a million bytes.
 //
-//   - The download is the sum of the zips that the module's go.sum names once its imports are resolved.
+//   - The download is the sum of the zips that the module's go.sum names once its imports are resolved. It
+//     excludes Stint's own module. go mod tidy fetches more, because it includes the dependencies' tests.
+//   - The metric "stripped" is the size of the binary with -ldflags='-s -w'.
 //   - Memory is the mean resident size of three replicas, after 15 s without requests. It includes the
 //     binary's loaded pages. The command ordinary measures the CPU time of an idle replica.
 //   - Minimum versions are those that go list -m selects for the README's program, which requires only Stint.

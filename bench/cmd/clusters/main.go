@@ -21,11 +21,27 @@
 //
 //	unshare -n sh -c 'ip link set lo up; go run ./cmd/clusters'
 //
+// The scenario one/n=3 has the median and p99 time of one caller's take on three nodes, and many/n=3 the takes
+// per second of 64 callers. Embedded Stint makes a function call, and the other figures include round trips on
+// loopback. The protocols differ: stint serve uses JSON over HTTP, Gubernator uses gRPC, and redis_rate uses
+// the Redis protocol, each through its own client.
+//
 // The lag-far-from-limit and lag-near-limit scenarios measure the time for a take to reach all
 // other nodes. Near the limit, that take is the first one under 2/h.
 //
 // The central bucket is computed from all takes in response order. bench/README.md describes the main
 // scenarios, and scenario.go defines them all.
+//
+// Each node decides the takes of the scenario burst as fast as it can, so faster nodes allow more before the
+// first gossip arrives.
+//
+// A cluster can allow the right total and still divide it very unevenly. In the scenario steady-even, every
+// node gets the same load, and together they get three times the limit. A share of 0 means that one node
+// denied all of its takes, which has happened in shared mode on ten nodes. Each of the two rounds lasts only
+// one second, after 0.6 s of warm-up, so the shares vary widely. They do not show how the shares settle in a
+// longer overload.
+//
+// Each limiter's file has its setup and caveats.
 //
 // For the latency and throughput of owner mode, all callers use one embedded node, and the other two nodes
 // are separate processes. Two thirds of the 1,000 keys belong to those, or all of them for the peer

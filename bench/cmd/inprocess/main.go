@@ -23,7 +23,28 @@
 //
 // Gossiping Stint shares its process and cores with its peer. Its heap is measured in the first 10 s, while
 // the node retains its whole replication log, whose memory is freed afterwards. That figure is the mean of
-// both nodes, and only one of them has a log. The report therefore shows the standalone node's heap.
+// both nodes, and only one of them has a log. Compare the standalone node's heap instead.
+//
+// # Heap per key
+//
+// The metric "heap" of insert/one is the live heap per key of a limiter that stores a million keys, including
+// its index and spare capacity. The metric "collection" is the time that those keys add to each garbage
+// collection. Only httprate needs less of either than Stint. To size a container, use the resident memory in
+// docs/reference/sizing.md instead, which includes garbage and gossip.
+//
+// Stint's table of keys grows by doubling until it holds about half of MaxKeys. With fewer keys than that,
+// each can therefore cost about twice as much.
+//
+// # Biases
+//
+//   - Some limiters skip work, which favors them. For httprate and tollbooth, only the counting is measured,
+//     without their handling of requests. The map around x/time/rate never removes keys, and ulule/limiter's
+//     cleanup does not run.
+//   - Turning off garbage collection favors limiters that allocate.
+//   - Stint's peer keeps up. With a slow or absent peer, Stint allocates more.
+//   - The results of the variant "all" for a few keys vary most, and can halve or double within a run. They
+//     depend on how fast the machine moves memory between cores. Stint's lead is smallest, or lost, while that
+//     is fast.
 package main
 
 import (

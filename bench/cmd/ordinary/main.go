@@ -17,7 +17,11 @@
 //   - Strict mode and a SyncInterval of 900 ms (shared-long) are measured only on the largest cluster.
 //   - Strict mode uses strict.Open. Most of its extra cost over redis_rate is the handover between
 //     goroutines, which lets a node refund a take whose reply comes too late.
-//   - The load generator's own CPU time is measured separately and subtracted.
+//   - The load generator's own CPU time is measured separately and subtracted, which makes the smallest
+//     figures noisy.
+//   - Separate processes would wake up more often than these nodes, with Stint as with Redis.
+//   - The longer interval saves CPU time mostly on keys far from their limit, because usage near a limit is
+//     still sent within milliseconds.
 //   - On two cores, 200 % means that the cluster could not keep up, and that its real cost is higher.
 //
 // # In virtual time
@@ -30,7 +34,8 @@
 //   - Memory is the live heap and stacks after both loads. It includes the in-memory network's buffers, but
 //     no garbage or kernel memory.
 //   - Modelled CPU time is a replica's messages times the CPU time per message of 30 nodes on loopback, under
-//     the same load.
+//     the same load. That also multiplies a replica's fixed costs, so the figures for an idle replica are
+//     probably too high.
 //   - In a burst, a new key under 100/h gets 300 takes on random nodes, within 20, 100 or 500 ms. The result
 //     is the median of 15 bursts. That load is lighter than the whole burst per node in docs/modes.md, so it
 //     overshoots less.

@@ -65,10 +65,6 @@ var (
 		{label: "denied by httprate", peer: "httprate-denied"}, {label: "denied by Stint, owner mode", peer: "stint-owner-denied"},
 	}, "", pick{scenario: "request"})
 
-	adoptionPrograms = each([]pick{
-		{label: "README's program without a limiter", peer: "none"}, {label: "README's program", peer: "readme"},
-		{label: "guide's service", peer: "guide"},
-	}, "", pick{scenario: "program"})
 	wellKnownModules = []pick{
 		{label: "Go", peer: "go"}, {label: "gRPC", peer: "google.golang.org/grpc"},
 		{label: "Prometheus's client", peer: "github.com/prometheus/client_golang"}, {label: "protobuf", peer: "google.golang.org/protobuf"},

@@ -17,6 +17,11 @@
 //   - redis_rate makes three calls to Redis, one after another, and sends one header. It counts every login,
 //     and a success resets the key.
 //
+// An API request passes the limit per client, the guard for API keys, and the limits per user and plan. A
+// login passes the limit per client and the guard for passwords, and computes no password hash. No request is
+// denied. TestLockoutIsCheap in authlimit counts the round trips of denied logins: an attempt during a lockout
+// needs none, and a denied repeat of a wrong password needs fewer than one on average.
+//
 // The replicas share one process, and Stint's gossip is encrypted. Redis is on loopback, without TLS. Nothing
 // is subtracted for the context, routing or the handler. Stint's idle nodes add about 2 % of a core to the
 // other limiters' CPU time.
@@ -40,7 +45,19 @@
 // Each replica is a process of its own, with GOGC=100 and no GOMEMLIMIT. Measurement starts after its first
 // 10 s, in which a node keeps its whole replication log. The memory per caller includes garbage and that log.
 // For the state transfer, MaxKeys is 1.25 million. These scenarios fail if they run across midnight UTC, when
-// the quotas expire. bench/README.md describes their loads, and that of the scenario modes.
+// the quotas expire.
+//
+//   - For memory, a new cluster of three gets 150,000 new callers at 25,000 per second. They are all on the
+//     paid plan, which gives each an override, or all on the free one. The result is the mean growth of a
+//     replica's peak resident memory, divided by the callers.
+//   - For the state transfer, a new process joins an idle replica that stores a million daily quotas. It is
+//     measured from its start until it is ready, and must then have every key.
+//
+// # Modes
+//
+// One caller has 50 open HTTP connections, spread over three replica processes. All connections start
+// together, and each sends requests until one is denied. The limits are token buckets, and each of the 33
+// rounds has a new key.
 //
 // # Package client
 //
