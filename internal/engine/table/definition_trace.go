@@ -96,6 +96,9 @@ type Trace struct {
 
 // Trace follows a take from its time to a later one. ahead is older usage, which refills first if
 // the key had a bucket throughout.
+//
+// A change of algorithm moves a key's usage to the time of the change. If the new algorithm is a window, a hold's
+// events count in the window that contains that time, and nothing is refunded once that window has ended.
 func (l *Limit) Trace(hash uint64, from, to, ahead int64) Trace {
 	var buf [4]period
 	periods := l.periods(buf[:0], hash, to)

@@ -10,6 +10,10 @@ import (
 
 // insertLocked creates an entry for an absent key and returns its cell, or -1 if the table
 // is full and nothing can be evicted. Inserting an overflow entry always succeeds.
+//
+// After -1, the key uses its limit's overflow entry. Peers count that usage against their own overflow entry, not
+// against the key. A key with an override never uses the overflow entry, which has the limit's own rate. It gets an
+// entry beyond MaxKeys instead.
 func (t *Table) insertLocked(s *shard, l *Limit, v *version, hash uint64, now int64) int {
 	e := entry{hash: hash, header: header{limit: l.index}}
 	e.reset(v)

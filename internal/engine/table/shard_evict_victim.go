@@ -59,6 +59,13 @@ func (t *Table) epoch() uint8 { return uint8(t.evicted.Load() * 16 / t.maxKeys) 
 
 // chooseVictimLocked returns the entry that should make room for a new key of l. It reports whether
 // another limit owes l that entry.
+//
+// It samples keys of l, unless another limit has flooded the table, or has both more keys and a shorter period. That
+// limit then loses even keys that have used up their budget. If l has under 1/32 of the table, it can claim that much
+// from the largest limit. If the largest limit is already losing keys, its one-off keys go before the busier keys of l.
+//
+// A one-off key has at most one event and no override, as the keys of an address scan do. In a tie, a key without an
+// override goes first, and then the older key.
 func (t *Table) chooseVictimLocked(s *shard, l *Limit, now int64) (v victim, yielded bool) {
 	if other, excessive := t.yieldingLimitLocked(s, l, now); other != 0 {
 		policy := keepExhausted

@@ -43,6 +43,8 @@ func (h *cells) available() int { return int(h.capacity - h.used) }
 
 // homeGroup returns the first group to probe. The high bits of a hash select the shard,
 // the low 32 the home group and the next three the home cell. Bits 40 to 46 are the tag.
+//
+// The shard uses at most 16 bits. These ranges of bits must not overlap.
 func homeGroup(hash uint64, groups int) int { return int(uint64(uint32(hash)) * uint64(groups) >> 32) }
 
 // homeCell returns the preferred cell within the home group.

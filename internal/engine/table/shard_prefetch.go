@@ -31,6 +31,9 @@ func (t *Table) resizeLocked(s *shard, groups int) {
 
 // Prefetch starts loading a key's likely cells into the CPU cache, and has no other effect. Called
 // before reading the clock for [Table.Take], it overlaps the two slowest steps of a take.
+//
+// In a large table, a take mostly waits for memory. Prefetching needs a few lines of assembly, which exist only for
+// amd64, and which the build tag purego leaves out.
 func (t *Table) Prefetch(hash uint64) {
 	if canPrefetch && t.large.Load() { // inlined, so that a small table costs no call
 		t.prefetchCells(hash)

@@ -38,7 +38,8 @@ const (
 
 // lockContended locks m after a failed TryLock, without invalidating the deny cache. Its pauses
 // touch no memory. Moving a shard's cache lines to another core can cost more than a take, and
-// a hot key is then served faster if each core makes many takes in a row.
+// a hot key is then served faster if each core makes many takes in a row. The take that pauses is
+// slower, but the key's throughput rises.
 //
 //go:noinline
 func (m *shardMutex) lockContended() {
