@@ -121,6 +121,9 @@ func (m *Machine) Up(now int64, id uint64) {
 }
 
 // Down marks a member as dead, which counts as retired. If it returns, both sides cede again.
+//
+// That also happens when the network splits or a node is wrongly declared dead. Each side then divides all keys among
+// its own nodes.
 func (m *Machine) Down(now int64, id uint64) { m.remove(now, m.update(now, id), dead) }
 
 // remove stops waiting for p, and updates the peers that may still be waiting for it.
@@ -138,6 +141,9 @@ func (m *Machine) remove(now int64, p *member, as liveness) {
 func (m *Machine) SetSession(now int64, id uint64, s Session) { m.update(now, id).session = s }
 
 // Receive processes a peer's notice. The caller must have applied the log that precedes it.
+//
+// If the sender's log has overflowed, so that records before the notice are lost, the notice still takes effect. The
+// new owner lacks that usage until repair restores it.
 func (m *Machine) Receive(now int64, from uint64, n Notice) {
 	if m.admitted {
 		n.Members, n.Dead = nil, nil
@@ -179,6 +185,9 @@ func (m *Machine) Close() {
 
 // Expire gives up on listed members that never came up, and forgets dead ones. Call it
 // periodically.
+//
+// A candidate waits for a listed member until a peer reports it dead, or no notice lists it any more. It waits at most
+// 10 s, or 2 s if keys have no owner meanwhile.
 func (m *Machine) Expire(now int64) {
 	timeout := int64(listedFor)
 	if m.phase == Candidate || !slices.ContainsFunc(m.members, (*member).isCandidate) {
@@ -261,6 +270,9 @@ func (m *Machine) everyone(ok func(*member) bool) bool {
 }
 
 // participates reports whether p may own keys, now or later.
+//
+// A member that runs a release without owner mode, or has another hash seed, never owns keys. Nobody waits for it once
+// its HELLO has arrived.
 func (m *Machine) participates(p *member) bool {
 	if p.gone() || p.session.Unsupported {
 		return false
@@ -271,6 +283,10 @@ func (m *Machine) participates(p *member) bool {
 
 // list returns the members that a new candidate must wait for. An admitted node omits those on
 // standby: they still need its cede, which will name that candidate.
+//
+// Two nodes that join together may not know of each other yet. Each cede therefore lists the other members that may be
+// deciding, and the candidate waits for those too. At least one of the two then waits for the other. A retirement has
+// the same list, because the node that leaves may be the only member that a candidate knows.
 func (m *Machine) list() (ids []uint64) {
 	for _, p := range m.members {
 		omit := m.admitted && m.phase == Candidate && p.received.Phase == Standby

@@ -68,6 +68,13 @@ func (c *Coordinator) RoundTrip(peer uint64) time.Duration {
 }
 
 // Timeout returns how long one request waits for a peer. It does not block.
+//
+// A node has no measurements of round trips until it is ready. A Config.StrictTimeout that the user has set is never
+// extended, here or in retryTimeout.
+//
+// Package cluster lengthens its probes in a similar way, unless the user has set Config.ProbeInterval. It repeats a
+// probe that takes over 100 ms on a new TCP connection, and waits 200 ms in all, or 100 ms plus 5 round trips if that
+// is longer. The round trips add at most 3 s.
 func (c *Coordinator) Timeout(peer uint64) time.Duration {
 	if !c.cfg.Adaptive {
 		return c.cfg.Timeout
@@ -76,6 +83,9 @@ func (c *Coordinator) Timeout(peer uint64) time.Duration {
 }
 
 // retryTimeout bounds a call with all its retries. A handover involves every member.
+//
+// By default, that is 500 ms, or 10 round trips to the farthest peer if that is longer. A node without peers waits 50
+// ms.
 func (c *Coordinator) retryTimeout() time.Duration {
 	switch {
 	case !c.cfg.Adaptive:
@@ -93,6 +103,8 @@ func (c *Coordinator) promptTimeout() time.Duration {
 
 // withinDeadline keeps the wait for a throttled owner to three quarters of the caller's time, so that
 // the caller gets a fallback decision instead of its context's error.
+//
+// The wait does not shrink below 50 ms or 10 round trips.
 func (c *Coordinator) withinDeadline(ctx context.Context) context.Context {
 	left, ok := callopt.TimeLeft(ctx)
 	if !ok || !c.cfg.Adaptive {

@@ -62,6 +62,12 @@ func (l *Limit) MayDeny(req *op.Request, now int64) bool {
 
 // denialStands reports whether the replica's denial is final. Replication dates events late, so
 // a denial that is about to end is left to the owner.
+//
+// About to end means within two round trips, plus a sync interval for a sliding log. The node also asks the owner if it
+// has refunded the key within the last two sync intervals and a round trip, because its replica may still lack the
+// refund. Other nodes know nothing of that refund, and keep denying the key until the owner's update arrives.
+//
+// The denial does not stand either if the owner is failing and the policy is Open or Local, which may allow the take.
 func (l *Limit) denialStands(route ownership.Route, peer, hash uint64, now, retryAfter int64) bool {
 	t := &l.c.trust
 	margin := minMargin + 2*max(t.roundTrip.Load(), l.c.links.Load().farthest)
