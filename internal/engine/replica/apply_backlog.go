@@ -74,6 +74,9 @@ func (e *Engine) separate(a, b gossip.Entry, coarseness int) bool {
 }
 
 // lateBuckets holds the busy periods of the buckets that have recently received late deltas.
+//
+// For 30 s, a node remembers the periods in which its own backlog and the received ones kept each bucket below full.
+// The backlogs of several peers then give the same result in any order.
 type lateBuckets struct {
 	keys    map[keyID]table.BusyPeriods
 	bytes   int

@@ -8,6 +8,11 @@ import "github.com/stint-go/stint/gossip"
 //
 // These are the exceptions to that table:
 //
+//   - A donor that may have forgotten usage never lowers a count. If it has evicted keys of the limit, or its
+//     definition keeps less usage, the higher count wins.
+//   - If both copies are empty buckets with late updates, and differ by at most a burst, the lower debt wins, so that
+//     no caller must wait longer than it was told. Between other copies with late updates the higher usage wins. Such
+//     a copy can be too low, because a node does not know all of a bucket's past.
 //   - A key that changed during the comparison, in a way that the journal cannot repeat, is never lowered. It is
 //     compared again instead.
 //   - The higher usage wins if the two chunks descend from different copies made by a release without repair. Such
