@@ -143,7 +143,7 @@ func (c *checker) outside(spec *ast.ImportSpec, pkg, name string, test bool) {
 	owners, ok := c.ownerOf(name)
 	switch {
 	case !ok:
-		c.violation(spec.Pos(), "%s imports %s, which has no owner: give it one in arch_test.go, and a row in docs/internals/design.md", pkg, name)
+		c.violation(spec.Pos(), "%s imports %s, which has no owner: give it one in arch_test.go, and a row in test/arch/dependencies.md", pkg, name)
 	case !slices.Contains(owners, pkg):
 		c.violation(spec.Pos(), "%s imports %s: only %s may", pkg, name, strings.Join(owners, ", "))
 	}
