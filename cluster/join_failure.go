@@ -12,6 +12,10 @@ import (
 )
 
 // Seeds are silent for a while in every deploy, so silence is a warning only if it lasts.
+//
+// A seed that does not resolve or respond is a warning when the node becomes ready without a peer, and after staleTime.
+// If the node has had a peer and the seed has resolved before, it is one only after replaceTime. A seed that has another
+// label or key, or is not a gossip port, is a warning at once.
 const (
 	staleTime   = 50 * time.Second // outlasts a DNS cache, and a new node's wait for it
 	replaceTime = 5 * time.Minute  // in which a platform replaces a stopped node

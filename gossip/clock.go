@@ -7,7 +7,8 @@ import (
 )
 
 // A peer converts an origin's times by the minimum of (receive time - send time) over the last 30 to 60 s; see "Clocks"
-// in README.md. Three things can make that minimum wrong:
+// in README.md. A converted time is therefore late by the smallest network delay, but a frame that waited in a queue
+// keeps its true age. Three things can make that minimum wrong:
 //   - The clocks drift. That can make converted times early, by up to 6 ms at 100 ppm.
 //   - A session is silent for over 20 s. The peer then keeps the minimum, and adds 244 ppm of the silence for drift, so
 //     that a delayed frame keeps its age; see keepDelay.

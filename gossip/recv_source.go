@@ -362,6 +362,12 @@ func (g *Ledger) countLost(now int64, origin uint64, s *source, n uint64) {
 }
 
 // handleBatch applies a batch if it starts exactly at the applied sequence number.
+//
+// For example, if that number is 7:
+//   - (7, 9] is applied.
+//   - (5, 7] is a duplicate, and is acknowledged again.
+//   - (8, 9], or a part of a batch out of order, is reported as a gap. The origin then resends everything in flight.
+//   - (6, 9] is dropped and counted in the statistics, because record 7 cannot be separated from the rest.
 func (g *Ledger) handleBatch(now int64, h header, s *source, f *frame) error {
 	b := f.batch
 	switch {

@@ -17,6 +17,9 @@ const (
 	// flush, because healthy peers acknowledge it by then. Smaller segments are cheap to merge,
 	// and would fill a slow link's send window with little data. A segment that repeats recent keys
 	// is not deferred either, because merging it saves a slow peer work.
+	//
+	// Such a segment also stays packed while a new node retains its log for peers that it has not discovered yet. Each
+	// of these two reasons may use a quarter of MaxLogBytes. Neither applies if a full log would otherwise drop a cursor.
 	minDeferred = 1024
 	mergeDelay  = 150_000_000 // ns
 

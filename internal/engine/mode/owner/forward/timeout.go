@@ -83,6 +83,9 @@ func (p *peer) expire() {
 }
 
 // expireCallLocked counts p.pending[i] as a failure, and ends its call if the request was written.
+//
+// Five failures in a row open the breaker. A node with the default timeout also sets Config.TripOnSilence, so two
+// successive timeouts without any reply are enough.
 func (p *peer) expireCallLocked(i int, now, timeout int64) {
 	s := &p.pending[i]
 	if s.blamed { // it timed out earlier, and only keeps its position
