@@ -1,4 +1,4 @@
--- Restores of usage that Redis has lost; see "Restoring usage" in docs/internals/strict.md. A node that
+-- Restores of usage that Redis has lost; see "Restoring usage" in strict/README.md. A node that
 -- gossips sends q.floor, the usage that it knew at q.countedAt. It has every update up to q.informedAt.
 
 -- fingerprint returns the parts of a record's body that any refund changes.
