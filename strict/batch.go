@@ -86,6 +86,9 @@ func (s *Store) callAll(ctx context.Context, groups []group) {
 // pipeline sends the groups' commands in one write if there is a single, healthy server. Redis then
 // runs them back to back, so that two callers do not each take what the other needs. One script for
 // all keys would break behind a sharding proxy.
+//
+// In a Redis Cluster, or with a client that the user supplies, the scripts of two callers can interleave. If they
+// compete for the last events of the same keys, both can be denied.
 func (s *Store) pipeline(ctx context.Context, groups []group) {
 	l, ok := s.client.(*link)
 	if !ok || len(groups) == 0 {

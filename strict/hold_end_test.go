@@ -104,6 +104,9 @@ type holdSetup struct {
 }
 
 // A hold counts once, however it ends. Each way has its own key, which also gets takes throughout.
+//
+// The holds end in every mode, while Redis is up, down, emptied or losing replies, and the counts must be
+// exact. The quick size takes one algorithm for each mode and state of Redis, and the sweep takes four.
 func TestHoldEnds(t *testing.T) {
 	redis := redistest.Start(t).VirtualClient()
 	for _, setup := range []holdSetup{

@@ -11,6 +11,7 @@ import (
 
 // The index maps a hold's ID to its limit and key, so that any node can settle it. Writing, reading and deleting an
 // entry takes three calls. A guard settles its own holds, three for each login, so their entries stay in memory.
+// They cost no calls, and the holds themselves are still in Redis.
 
 // A privateEntry is the index entry of a hold that only this process settles.
 type privateEntry struct {

@@ -11,7 +11,8 @@ import (
 // denial and, if the node does not gossip, leases. This file has the entries and their lifetime.
 
 const (
-	// maxCacheBytes bounds the estimated memory of all caches. Further keys always use the backend.
+	// maxCacheBytes bounds the estimated memory of all caches, and is enough for about 80,000 active keys.
+	// Further keys always use the backend.
 	maxCacheBytes = 32 << 20
 	// cachedKeyBytes is the size of a cachedKey in its map, excluding the key's text.
 	cachedKeyBytes = 400

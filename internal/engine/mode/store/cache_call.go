@@ -83,7 +83,8 @@ func (l *Limit) prepare(now int64, p *Policy, r *BackendRequest, purpose callPur
 }
 
 // leasable reports whether a request of the given kind may lease events under p. A leaky bucket's events
-// each have their own time, so they cannot be leased. For bans, see Policy.Bans.
+// each have their own time, so they cannot be leased. Neither can those of a limit with bans,
+// because unused leases could get a key banned below its limit; see Policy.Bans.
 func leasable(p *Policy, kind op.Kind) bool {
 	return (kind == op.Take || kind == op.Wait) && !p.def.Queue && !p.Bans
 }

@@ -24,6 +24,7 @@ const (
 // A denial is remembered for its RetryAfter. If other nodes keep taking the events first, a growing random backoff
 // extends that. Both are capped at maxDenial. Under a sliding window or log, a larger cost goes to the backend unless
 // its own wait is remembered, and a key remembers the waits of five costs.
+// A take of fewer events than the denied one still goes to the backend, as does every Wait.
 type denialState struct {
 	last    denial // zero after a success
 	backoff int64  // grows while other nodes take the events first

@@ -157,6 +157,9 @@ func (c *Coordinator) available() bool {
 }
 
 // refresh lets the backend reconnect after a freeze, but leaves half of the caller's time for the call.
+//
+// For a process that was frozen, such as a serverless function between requests, this can add up to five times
+// Config.Timeout to the call.
 func (c *Coordinator) refresh(ctx context.Context) {
 	if left := callopt.Budget(ctx, time.Hour); left < time.Hour {
 		var cancel context.CancelFunc

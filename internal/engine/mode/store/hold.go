@@ -21,6 +21,11 @@ import (
 //   - the backend has lost the hold without a failure that this node noticed, and another node settles it;
 //   - the refund times out or loses its connection before the backend has run it, or a failover loses it. A refund has
 //     no sequence number, so it is never sent twice.
+//
+// This node sends the correction when the hold expires, or when it is settled on any node that it gossips with. For
+// example, the failure policy allows a hold of 100, which is later written to the backend. When the caller settles it at
+// 60, this node refunds 40 there. If the settling node can reach neither the backend nor this node, the settlement
+// reaches only the tables.
 type trackedHold struct {
 	of *Limit
 	fallback.Hold

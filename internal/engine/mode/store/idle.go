@@ -9,6 +9,17 @@ import (
 	"github.com/stint-go/stint/internal/callopt"
 )
 
+// With package strict as the backend, a node sends these commands in the background. The client that strict.Open creates
+// becomes idle two seconds after the node.
+//   - PING, or a short script in a Redis Cluster: after 250 ms without a call, until the node is idle.
+//   - The marker's script, on each primary: when the node becomes idle, and when it stops being idle. A busy node without
+//     gossip also sends it every 5 s, and after a failure.
+//   - The script of Store.Ping, which tests the commands that Stint needs, on each primary: at the start, after Redis
+//     refuses a call, and every 2 s while a needed command is unavailable.
+//   - INFO memory, to read the eviction policy: every 10 s until the client is idle, and once more if Redis may evict keys.
+//   - CLUSTER SLOTS, and a probe of each primary: every 5 s until the client is idle, and while a primary is down.
+//   - PING on a quiet connection: after 750 ms, until the client is idle.
+
 // idleAfter is how long after its last call a node stops polling. Some providers bill each command.
 const idleAfter = int64(3 * time.Second)
 

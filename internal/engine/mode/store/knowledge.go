@@ -11,6 +11,11 @@ import (
 // This file tells the backend what the node's table knows of a key, so that the backend can restore lost usage and
 // count a doubtful write once. "Restoring usage" and "Late and lost replies" in strict/README.md explain the ordinary
 // cases, and strict/lua/restore.lua and pending.lua act on these values. The rare cases of a restore are:
+//   - A record with a stamp is not restored. A stamp marks a record whose count may rightly be below the tables' counts.
+//     A refund leaves one if it exceeds the usage that its node knew of, because the other tables then keep the rest. A
+//     lease leaves one too.
+//   - A key is not restored while it has an open hold in the backend, or if the backend's clock is a second or more ahead
+//     of the node's.
 //   - An unreachable peer delays a restore by up to PartitionMemory, because that peer may have made a refund. A window
 //     whose record is missing is restored anyway, since a refund would have left the record in place.
 //   - Under Near, pending writes without a refund do not count as the record's last write, so a busy key below the

@@ -10,6 +10,13 @@ import (
 )
 
 // This file has a key's leases: their size, their use and their end. It makes no calls.
+//
+// A lease is an ordinary take of more events, and its return is an ordinary refund, so any Store supports leases. If the
+// store denies a take that includes a lease, the node gives back the leases that it has, and asks again without one.
+//
+// An event can be used up to a second after the store counted it. In any interval, a bucket or sliding limit can
+// therefore allow what it would allow in an interval one second longer. Another node's ban, charge or reset applies up
+// to a second late. A reset does not cancel other nodes' leases, so their events come on top of the limit.
 
 const (
 	// leaseLife is how long a lease can be used, and how long an idle key stays cached.

@@ -7,6 +7,15 @@ import (
 	"github.com/stint-go/stint/internal/saturate"
 )
 
+// With gossip, near exceeds a limit L by the usage that the store has not yet received. Let u be the events that one
+// node has allowed in memory and not yet written. The store stops allowing takes at L, so at its last allowed take the
+// cluster has allowed at most L plus the sum of all nodes' u. After that, a node still allows takes in memory only if
+// it has missed at least (1 - near) × L events.
+//
+// A node writes once per sync interval. It writes every 2 ms once u reaches max(1, slack ÷ 2N), where N is the number of
+// nodes and slack is what remains below near × L. So u stays under that threshold plus the usage during one write, and
+// never exceeds near × L.
+
 // nearEnabled reports whether the table may decide requests below p's threshold. The last
 // quarter of Config.PendingBytes is reserved for fallback decisions, which have no alternative.
 func (c *Coordinator) nearEnabled(p *Policy) bool {

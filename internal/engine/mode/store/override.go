@@ -8,6 +8,9 @@ import (
 )
 
 // policyFor returns the policy with the key's own definition and burst.
+//
+// A key whose rate is unlimited or blocked is decided in memory. A node that lacks a key's override applies the limit's
+// own rate to the same record, so usage can expire by the shorter of the two periods.
 func (l *Limit) policyFor(hash uint64, now int64) Policy {
 	source := l.policy.Load()
 	p := *source

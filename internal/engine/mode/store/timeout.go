@@ -24,6 +24,8 @@ const (
 // The default timeout of 50 ms passes in steps of 10 ms. A step that takes over 20 ms is repeated, five times at most.
 // The context still reports the original deadline, so only a backend that waits for Done gets the extra time. A pause
 // can still time out a refund, settlement, renewal or ban.
+//
+// A StrictTimeout that the user sets is never extended, nor is a context's deadline.
 func (c *Coordinator) withTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	if budget := callopt.Budget(ctx, timeout); budget < timeout || !c.cfg.SkipsPauses {
 		return context.WithTimeout(ctx, budget)
