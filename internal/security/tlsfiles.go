@@ -22,6 +22,9 @@ import (
 // to stop. Invalid files are logged once, and the last valid ones stay in use. That includes
 // truncated files, certificates that have expired or are not yet valid, and a server's certificate
 // that is only for clients. Open connections are not affected.
+//
+// Connections use TLS 1.2 or later, and the key must have no passphrase. A server that starts with an expired
+// certificate, or with one that lacks the usage serverAuth, logs an error.
 type TLSFiles struct {
 	// Cert and Key are the files of this end's certificate chain and private key.
 	// A client may omit both.

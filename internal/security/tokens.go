@@ -41,6 +41,9 @@ func ReadTokens(name string) ([]string, error) {
 
 // ParseTokens returns at least one token from text, where commas or line breaks separate tokens
 // and # starts a comment. Errors never quote the text.
+//
+// A daemon does not start if its token file or variable is empty or invalid. If the file becomes missing,
+// empty or invalid later, the daemon logs that and keeps its previous tokens.
 func ParseTokens(text string) (tokens []string, err error) {
 	for i, line := range strings.Split(PlainText(text), "\n") {
 		for token := range strings.SplitSeq(tokenComment.ReplaceAllString(line, ""), ",") {

@@ -23,4 +23,46 @@
 //
 // A node logs each kind of error from a peer once per address, up to 1,024 times in ten minutes. It logs
 // further ones at debug level.
+//
+// # Limits on other input
+//
+//   - An HTTP request to the daemon may have a body of 1 MiB and 64 KiB of headers, and ask for 1,000
+//     decisions. The headers may take 2 minutes to arrive, and the request 15 s.
+//   - On one port, all bodies above 16 KiB share 32 MiB, beyond which the daemon responds with 503. All
+//     headers above 8 KiB share 8 MiB, beyond which it closes the connection.
+//   - An HTTP request may wait for budget for an hour, and 1,000 may wait for one key.
+//   - The Envoy service receives 32 gRPC messages at once, and at most 8 on one connection. Each may take
+//     2 s, and 1,024 more can wait for their turn.
+//   - A response that the stint command or package client reads may have 16 MiB.
+//   - A key file may have 64 KiB and 16 keys, a token file 64 KiB, and one item in a state file 128 KiB.
+//     The limits on rules files are in rules/parse.go.
+//
+// # Gaps in the daemon's checks of browsers
+//
+// Two gaps remain if the daemon has no tokens:
+//
+//   - /v1/auth is exempt from the checks of origin and host name, because proxies pass on a browser's
+//     headers. A page can use up budgets through that route if the daemon trusts the browser's own
+//     address as a proxy, under trusted_proxies in its rules file.
+//   - The daemon recognizes a browser by the headers Origin, Sec-Fetch-Site or Priority, or by Gecko in
+//     User-Agent. If a browser lets a page replace User-Agent and sends no Priority, the page can read
+//     from the daemon, but cannot write.
+//
+// # Where else a caller's key can be
+//
+// SECURITY.md lists the places that store or show a key's text. These cases are rarer:
+//
+//   - A node keeps up to 1,024 recently denied keys in memory, each whole if it has at most 2 KiB, so that
+//     an admin can reset or ban a caller by its digest. No response reveals a secret key.
+//   - A whole key is in memory while its usage waits to be written to Redis, or to be converted to a
+//     customer's new rate.
+//   - If an admin selects a secret key by its digest, or by the values that it is joined from, the ban or
+//     override has only the digest.
+//   - stint peek --key TEXT tries the text under every limit that may count by it. If the text is an API
+//     key, Redis therefore sees it, without storing it, whenever a strict limit counts by plain text or by
+//     a Join of several values, even as one alternative of Or. To avoid that, give the key's digest, or
+//     add --limit with a limit that counts only by the hashed API key.
+//
+// A key is also secret if it comes from the Key option of a client that limits outgoing calls, or from an
+// Envoy descriptor with a name such as api_key.
 package security_test

@@ -54,7 +54,8 @@ func TestKeyRotationThenDeploy(t *testing.T) {
 	})
 }
 
-// The steps of "Turning encryption on" in SECURITY.md.
+// The steps of "Turning encryption on" in SECURITY.md. A rolling deploy that removes the last key
+// resets the counts, just as one that adds the first key does.
 func TestFirstKeyWithStateFiles(t *testing.T) {
 	run(t, func(s *service) {
 		dir, encrypted := s.TempDir(), false
