@@ -15,7 +15,8 @@ import (
 )
 
 // EchoConfig replaces Echo's RateLimiterMemoryStoreConfig. It has no ExpiresIn: a visitor is
-// remembered until its bucket has refilled.
+// remembered until its bucket has refilled. Echo's own store gives a new burst to a visitor that was
+// idle for about three minutes, whereas this one refills only at Rate.
 type EchoConfig struct {
 	// Name identifies the limiter across the cluster. It is required.
 	Name string

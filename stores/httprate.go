@@ -24,7 +24,11 @@ var (
 // therefore a key of its own, under a sliding log that keeps events for two windows. The node sees
 // no denials, and bans and overrides of the original key have no effect.
 //
+// As with any custom counter, httprate aligns its windows to the clock, instead of starting them when
+// the limiter is created.
+//
 // A log's memory grows with its requests, whereas httprate's own counter has a fixed size per key.
+// A node's default capacities do not allow for that memory.
 // If the node's table is full of keys that it cannot evict, the requests of new keys go to httprate's
 // error handler.
 type HTTPRate struct {

@@ -115,7 +115,8 @@ func (s *Sethvargo) Get(ctx context.Context, key string) (tokens, remaining uint
 
 // Set gives key its own rate on every node, as a permanent override, and refills it. Zero tokens
 // deny everything, and an interval of zero or less means the store's. Errors are [ErrStopped] and
-// those of [stint.Limiter.SetOverride] and [stint.Limiter.Reset].
+// those of [stint.Limiter.SetOverride] and [stint.Limiter.Reset]. A node has room for
+// [stint.Config.MaxOverrides] overrides.
 func (s *Sethvargo) Set(ctx context.Context, key string, tokens uint64, interval time.Duration) error {
 	if s.stopped.Load() {
 		return ErrStopped

@@ -1,4 +1,7 @@
 // Package switching_test compares other limiters with their replacements in docs/switching.md.
+//
+// One difference is not on that page. Unlike in x/time/rate, a call of xrate's Allow or Reserve can go
+// ahead of a goroutine that is already blocked in Wait.
 package switching_test
 
 import (

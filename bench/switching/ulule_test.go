@@ -15,7 +15,8 @@ import (
 
 // The page's counterparts of ulule's methods give ulule's answers. One more counterpart is not on the page:
 // the Reached of ulule's Peek means that the count is already above the limit. In Stint, Charge can
-// take a count above the limit, and !PeekN(key, 0).OK then reports it.
+// take a count above the limit, and !PeekN(key, 0).OK then reports it. The OK of Charge's own result
+// says whether one more request would be allowed.
 func TestUluleMethods(t *testing.T) {
 	page, err := os.ReadFile("../../docs/switching.md")
 	must(t, err)
