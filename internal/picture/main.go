@@ -2,6 +2,8 @@
 // standard output. From the root of the repository:
 //
 //	go run ./internal/picture > docs/diagrams/algorithms.svg
+//
+// Edit the other SVG files in that directory directly, and check them in a light and a dark theme.
 package main
 
 import (
