@@ -1,4 +1,15 @@
 // Package manual_test runs the examples of the manual and checks its links.
+//
+// More of the manual's code is in examples/guide and bench/switching. make bench generates the tables between
+// bench comments. These tests compare other tables and figures with the product:
+//
+//   - TestBurstTable, in internal/testkit/sim, checks the simultaneous bursts in docs/modes.md. It checks up to
+//     10 nodes with STINT_SWEEP=1, and all rows with STINT_SOAK=1m.
+//   - TestRegionsAccuracy, in test/owner, checks the regions in docs/reference/sizing.md, with STINT_SWEEP=1.
+//   - TestMemoryTable and TestDefaultsTable, in internal/engine/capacity, check that page's capacities.
+//   - TestHeapOfARememberedLogin, in test/perf, checks that page's heap of a remembered login, with STINT_SWEEP=1.
+//   - TestExistingUsage checks the usage after a change of plan in docs/reference/quotas.md.
+//   - TestTotals, in bench/switching, checks the differences from other limiters in bench/switching/README.md.
 package manual_test
 
 import (

@@ -1,3 +1,33 @@
 // Package perf_test benchmarks replication traffic, lag, CPU cost and state transfer over
 // loopback sockets. It also tests the memory use of real processes.
+//
+// # Benchmarks here and in other packages
+//
+// Run a benchmark on an idle machine, with go test -run '^$' -bench NAME PACKAGE.
+//
+//   - HotKey, Denied and MillionKeys, in the root package, compare one decision with x/time/rate. For a
+//     million keys, x/time/rate uses a map of a million limiters.
+//   - Breakdown, in the root package, compares one decision with its unavoidable parts: reading the clock,
+//     hashing, locking and loading a cache line.
+//   - ReplicationLag, here and in cmd/stint, measures the time until usage reaches a peer.
+//   - FanOut measures the CPU cost of sending usage to peers, with and without encryption.
+//   - Join measures the time that a new node needs to copy a million keys.
+//   - Repair measures the time until nodes agree on a million keys after a partition. Use -benchtime 1x.
+//   - ColdKeys measures the gossip traffic that new keys cause.
+//   - SteadyOverload, in cmd/stint, measures the accuracy of real processes under overload, for the duration
+//     in STINT_OVERLOAD.
+//   - Encode, in gossip, measures the bytes that one key's update takes in a message.
+//   - Reload10k, in rules, measures the time to reload 10,000 rules.
+//   - AddCrossedWildcards, in internal/route, measures the time to load routes with wildcards.
+//
+// A benchmark prints NOT MEASURED if it times out waiting for its nodes. On an idle machine, that indicates
+// a bug. Every benchmark must pass with -benchtime 1x -count 2, and log nothing.
+//
+// These tests print measurements too. The first measures accuracy under several workloads, including small
+// bursts. The second simulates a large cluster, in which 1,000 nodes need about 4 GB. The third measures peak
+// memory through two million one-off callers, a crash and a deploy.
+//
+//	go test -run TestRates -v ./internal/testkit/sim
+//	STINT_NODES=50 go test ./internal/testkit/sim -run TestManyNodes -v -timeout 0
+//	STINT_SOAK=1m go test ./test/perf -run ScanFitsInMemory -v
 package perf_test

@@ -9,6 +9,8 @@ import (
 )
 
 var (
+	// Very rarely, a soak fails with errTwoOwners. That is a known limitation of clusters that mix old and
+	// new releases; see "Mixed releases" in gossip/README.md.
 	errTwoOwners  = errors.New("two owners")
 	errWrongCount = errors.New("wrong count")
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The simulation behind the table of cluster sizes in bench/README.md keeps to its limit.
+// The simulation behind the cluster sizes of bench/cmd/scale keeps to its limit.
 func TestScale(t *testing.T) {
 	for _, nodes := range []int{2, 7} {
 		g, err := Scale(Crowd{Nodes: nodes, Keys: 20, Rate: 100, Demand: 2, Delay: Millisecond, Lasts: 3 * Second, Seed: 1})
