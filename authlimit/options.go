@@ -28,6 +28,8 @@ type Options struct {
 	// CaseSensitive makes names count exactly as given. Set it, and pass the normalized name that you look up.
 	// By default, names count without regard to Unicode case and surrounding spaces. If your accounts tell two
 	// such names apart, as ſam and sam, a login to one then clears the failures of the other.
+	// A guard keeps its counts if you start to set it and to lowercase names yourself, except for names with one of
+	// the few letters that have two lowercase forms, such as ſ and s.
 	CaseSensitive bool
 }
 

@@ -8,6 +8,8 @@ import (
 	"path"
 )
 
+// The status page is plain JavaScript that calls the daemon's HTTP API. Package statuspage exports it.
+//
 //go:embed assets
 var assets embed.FS
 
