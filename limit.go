@@ -70,7 +70,7 @@ type Limit struct {
 	// docs/reference/strict.md. Zero sends every take to the store. Near requires [Strict] mode.
 	//
 	// A take that is decided in memory has [SourceShared]. Leases never let a fixed window be exceeded,
-	// because the store has counted every event first. strict/README.md lists their other effects.
+	// because the store has counted every event first. "Leases" in strict/README.md explains how they work.
 	Near float64
 	// Ban is how long a key is banned, on every node, once a take, reservation or hold of it is
 	// denied for exceeding the limit. Peeks, charges, waiters, dry runs and [FailClosed] never ban.

@@ -13,7 +13,8 @@ import (
 // A Dialect names a format of rate limit response headers.
 type Dialect string
 
-// The header formats. docs/reference/http.md introduces them.
+// The header formats. docs/reference/http.md explains the default, and testdata/responses.md
+// shows a response in each.
 const (
 	// Draft11, the default, is draft-ietf-httpapi-ratelimit-headers, revisions 08 to 11.
 	// RateLimit-Policy lists every limit, and RateLimit describes the most restrictive one (see

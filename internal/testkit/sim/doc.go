@@ -12,7 +12,8 @@
 // # Invariants
 //
 // Takes are exact, and all nodes end up agreeing. Where other operations cross, the error is at most
-// their amounts. In detail, the oracle checks the guarantees derived in docs/internals/design.md:
+// their amounts. In detail, the oracle checks these guarantees, of which docs/internals/design.md
+// explains the first four:
 //
 //   - Exactly-once delivery. A receiver applies exactly what the origin flushed in the log
 //     records that a frame covers, each delta in its window (audit.go). Once the cluster is
