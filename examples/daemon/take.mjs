@@ -1,9 +1,14 @@
 // Counts one request for the key in the first argument, and prints the headers for your own response.
 // Start the daemon first, with: stint serve --limit api=100/min
 //
-// The daemon answers a denial with status 429. On any other failure, take raises an error, and your code
+// The daemon answers a denial with status 429. On any other failure, take throws an error, and your code
 // must decide whether to allow the request.
 
+/**
+ * @param {string} limit
+ * @param {string} key
+ * @returns {Promise<{ok: boolean, remaining: number, retry_after: number}>}
+ */
 async function take(limit, key) {
   const response = await fetch("http://127.0.0.1:8080/v1/take", {
     method: "POST",
@@ -15,6 +20,6 @@ async function take(limit, key) {
   return response.json();
 }
 
-const d = await take("api", process.argv[2]);
+const d = await take("api", process.argv[2] ?? "");
 console.log(`X-RateLimit-Remaining: ${d.remaining}`);
 if (!d.ok && d.retry_after > 0) console.log(`Retry-After: ${Math.ceil(d.retry_after)}`);

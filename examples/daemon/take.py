@@ -5,8 +5,9 @@
 # must decide whether to allow the request.
 
 import json, math, os, sys, urllib.error, urllib.request
+from typing import Any
 
-def take(limit, key):
+def take(limit: str, key: str) -> dict[str, Any]:
     body = json.dumps({"limit": limit, "key": key}).encode()
     auth = {"Authorization": "Bearer " + os.environ.get("STINT_API_TOKEN", "")}
     request = urllib.request.Request("http://127.0.0.1:8080/v1/take", body, auth)
