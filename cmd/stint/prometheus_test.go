@@ -38,8 +38,8 @@ func TestPrometheus(t *testing.T) {
 	questions := append(docQuestions(t), dashboardQuestions(t)...)
 	asked := 0
 	for _, q := range questions {
-		// There is no store here, and no rules; and takes may be over by now.
-		if strings.Contains(q, "stint_strict") || strings.Contains(q, "stint_reload") || strings.Contains(q, "would_deny") {
+		// There is no store here, no rules and, in a daemon, no guard; and takes may be over by now.
+		if strings.Contains(q, "stint_guard") || strings.Contains(q, "stint_strict") || strings.Contains(q, "stint_reload") || strings.Contains(q, "would_deny") {
 			p.ask(t, q)
 			continue
 		}
