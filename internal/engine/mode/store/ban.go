@@ -104,9 +104,12 @@ func (l *Limit) RefreshBan(ctx context.Context, req *op.Request) {
 	b.mu.Lock()
 	c, isCopy := b.byHash[req.Hash]
 	b.mu.Unlock()
+	if !isCopy {
+		return
+	}
 	now := x.Now()
 	p := l.policyFor(req.Hash, now)
-	if !isCopy || c.until <= now || p.constant {
+	if c.until <= now || p.constant {
 		return
 	}
 	var res [1]op.Result
