@@ -85,7 +85,8 @@ func httpRecipe(_ *testing.T, node *stint.Node, p *penalty) (call func() error) 
 		Timeout: 10 * time.Second, // for the whole call, including its waits
 		Transport: &httplimit.Transport{
 			Limit: node.Limiter(pace), ShareRetryAfter: true, RateLimited: httplimit.RateLimited,
-			MaxWait: 6 * time.Hour, // the longest pause
+			QueueTimeout: 5 * time.Second, // the longest that one call waits
+			MaxWait:      6 * time.Hour,   // the longest pause
 		},
 	}
 
@@ -112,7 +113,8 @@ func grpcRecipe(t *testing.T, node *stint.Node, p *penalty) (call func() error) 
 
 	limit := &grpclimit.Client{
 		Limit: node.Limiter(stint.PerSecond(20).WithName("upstream")), ShareRetryAfter: true,
-		MaxWait: 6 * time.Hour, // the longest pause
+		QueueTimeout: 5 * time.Second, // the longest that one call waits
+		MaxWait:      6 * time.Hour,   // the longest pause
 	}
 	unary := func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // for the whole call, including its waits

@@ -327,7 +327,8 @@ func ExampleTransport() {
 		Transport: &httplimit.Transport{
 			Limit:           node.Limiter(stint.PerSecond(10).WithName("partner")),
 			ShareRetryAfter: true,
-			MaxWait:         6 * time.Hour, // the longest pause
+			QueueTimeout:    5 * time.Second, // the longest that one call waits
+			MaxWait:         6 * time.Hour,   // the longest pause
 		},
 	}
 	resp, err := partner.Get(server.URL)

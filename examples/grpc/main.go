@@ -65,7 +65,7 @@ func run(ctx context.Context, out io.Writer, spec string, n int) error {
 	go server.Serve(listener)
 	defer stop(server, node, 5*time.Second)
 
-	addr, retry := listener.Addr().String(), new(grpclimit.Client)
+	addr, retry := listener.Addr().String(), &grpclimit.Client{QueueTimeout: time.Minute}
 	return errors.Join(
 		call(ctx, out, addr, "plain", n),
 		call(ctx, out, addr, "retrying", n, grpc.WithChainUnaryInterceptor(retry.Unary)),

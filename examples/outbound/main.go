@@ -70,7 +70,8 @@ func caller(node *stint.Node, limit stint.Limit) *http.Client {
 			Limit:           node.Limiter(limit.WithName("outbound")),
 			ShareRetryAfter: true,
 			RateLimited:     httplimit.RateLimited,
-			MaxWait:         6 * time.Hour, // the longest pause
+			QueueTimeout:    90 * time.Second, // the longest that one call waits
+			MaxWait:         6 * time.Hour,    // the longest pause
 		},
 	}
 }
