@@ -12,8 +12,9 @@ import (
 func TestCloseSettlesCall(t *testing.T) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
 		nodes, l := r.Cluster(2), nodetest.NoRefill(100)
+		cost := ReportedCost()
 		limit, err := New(nodes[0], Options{Choose: func(context.Context, Call, []Ask) []Ask {
-			return []Ask{{Limit: l, Key: "k", N: 80, Outcome: ReportedCost()}}
+			return []Ask{{Limit: l, Key: "k", N: 80, Outcome: cost}}
 		}})
 		if err != nil {
 			r.Fatal(err)
@@ -23,7 +24,7 @@ func TestCloseSettlesCall(t *testing.T) {
 			nodes[0].Stop()
 			r.Sync()
 			r.CheckRemaining(90, "k", l, nodes...)
-			SetCost(ctx, 15)
+			cost.SetCost(ctx, 15)
 			return nil, nil
 		})
 		if err != nil {

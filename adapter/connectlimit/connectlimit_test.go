@@ -184,6 +184,19 @@ func TestSetCost(t *testing.T) {
 	})
 }
 
+func TestOutcomeSetCost(t *testing.T) {
+	each(t, func(r *rig) {
+		money := httplimit.ReportedCost()
+		r.handle = func(ctx context.Context, _ string) error {
+			money.SetCost(ctx, 10)
+			return nil
+		}
+		r.serve(r.limit(httplimit.Rule{Limit: perHour(10), Outcome: money}))
+		r.expect(ok, "")
+		r.expect(exhausted, "")
+	})
+}
+
 func TestSlots(t *testing.T) {
 	each(t, func(r *rig) {
 		entered, release, done := make(chan struct{}), make(chan struct{}), make(chan struct{})

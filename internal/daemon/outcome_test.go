@@ -76,3 +76,29 @@ func TestClientBansForExceedingSlots(t *testing.T) {
 		}
 	}
 }
+
+func TestClientRetryAfterBesideEstimate(t *testing.T) {
+	d, c := asking(t, client.Config{})
+	for _, tt := range []struct {
+		limit   stint.Limit
+		outcome *httplimit.Outcome
+		short   bool
+	}{
+		{stint.PerMinute(1).WithName("tokens"), httplimit.ReportedCost(), false},
+		{stint.PerHour(1).WithName("budget"), httplimit.ReportedCost(), true},
+		{stint.PerMinute(1).WithName("login"), httplimit.CountStatus(401), true},
+	} {
+		d.node.Limiter(tt.limit)
+		limited := httplimit.Must(c, httplimit.Options{Rules: []httplimit.Rule{{Limit: tt.limit, Outcome: tt.outcome}}})
+		w := httptest.NewRecorder()
+		limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+			limited(http.NotFoundHandler()).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+			if u, err := c.Usage(t.Context(), "192.0.2.1", tt.limit); err != nil || u.Held != 1 {
+				t.Errorf("%s: got %+v, %v, want 1 held", tt.limit.Name, u, err)
+			}
+		})).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil))
+		if wait := w.Header().Get("Retry-After"); w.Code != 429 || (wait == "1") != tt.short {
+			t.Errorf("%s: got %d with Retry-After %q", tt.limit.Name, w.Code, wait)
+		}
+	}
+}

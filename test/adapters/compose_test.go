@@ -3,6 +3,7 @@ package adapters
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"log/slog"
@@ -133,19 +134,25 @@ func TestGinStreamsBehindMiddleware(t *testing.T) {
 }
 
 func TestFiberCostAfterClientHasLeft(t *testing.T) {
+	outcome := httplimit.ReportedCost()
+	checkFiberLateCost(t, outcome, httplimit.SetCost)
+	checkFiberLateCost(t, outcome, outcome.SetCost)
+}
+
+func checkFiberLateCost(t *testing.T, outcome *httplimit.Outcome, setCost func(context.Context, int64)) {
 	for _, cost := range []int64{500, 3} {
 		report := make(chan struct{})
 		r := newRig(t, stack{build: func(s *service) server {
 			estimate := func(*http.Request) int64 { return 10 }
 			app := fiber.New()
-			app.Use(fiberlimit.Must(s.node, only(httplimit.Rule{Limit: dailyLog, Cost: estimate, Outcome: httplimit.ReportedCost()})))
+			app.Use(fiberlimit.Must(s.node, only(httplimit.Rule{Limit: dailyLog, Cost: estimate, Outcome: outcome})))
 			app.Get(item, func(c fiber.Ctx) error {
 				ctx := c.Context()
 				return c.SendStreamWriter(func(w *bufio.Writer) {
 					for w.WriteByte('\n') == nil && w.Flush() == nil {
 					}
 					<-report
-					httplimit.SetCost(ctx, cost)
+					setCost(ctx, cost)
 				})
 			})
 			return fiberServer{app}

@@ -326,6 +326,22 @@ func TestReportedCost(t *testing.T) {
 	})
 }
 
+func TestCostsInTwoUnits(t *testing.T) {
+	onEveryStack(t, func(r *rig) {
+		tokens := httplimit.Rule{Limit: stint.PerDay(100).WithName("tokens"), Outcome: httplimit.ReportedCost()}
+		money := httplimit.Rule{Limit: stint.PerDay(100).WithName("money"), Outcome: httplimit.ReportedCost()}
+		r.handle = func(c call) {
+			tokens.Outcome.SetCost(c.ctx, 10)
+			money.Outcome.SetCost(c.native, 75)
+			byQuery(c)
+		}
+		r.start(only(tokens), only(money))
+		r.expect(200, item)
+		r.settled(tokens.Limit, 90)
+		r.settled(money.Limit, 25)
+	})
+}
+
 func TestFrom(t *testing.T) {
 	onEveryStack(t, func(r *rig) {
 		r.handle = func(c call) {

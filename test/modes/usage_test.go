@@ -18,19 +18,6 @@ import (
 
 func TestEveryNodeReportsUsage(t *testing.T) {
 	testkit.Long(t)
-	apart := func(e *environment) []*stint.Node { return append(aloneWithStore(e), aloneWithStore(e)...) }
-	gossiping := func(e *environment) []*stint.Node {
-		nodes := withStore(e)
-		store, err := strict.New(e.redis, nil)
-		if err != nil {
-			e.Fatal(err)
-		}
-		cfg := e.Config(1)
-		cfg.Strict = store
-		nodes = append(nodes, e.Open(cfg))
-		e.AwaitCluster(nodes...)
-		return nodes
-	}
 	for _, v := range []variant{
 		{name: "shared", options: "mode=shared", setUp: cluster},
 		{name: "owner", options: "mode=owner", setUp: cluster},

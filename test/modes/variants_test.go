@@ -97,6 +97,23 @@ func aloneWithStore(e *environment) []*stint.Node {
 	return []*stint.Node{e.Open(stint.Config{Strict: store, MaxKeys: nodetest.MaxKeys})}
 }
 
+// apart returns two nodes that share a store, and do not gossip.
+func apart(e *environment) []*stint.Node { return append(aloneWithStore(e), aloneWithStore(e)...) }
+
+// gossiping returns two nodes that share a store.
+func gossiping(e *environment) []*stint.Node {
+	nodes := withStore(e)
+	store, err := strict.New(e.redis, nil)
+	if err != nil {
+		e.Fatal(err)
+	}
+	cfg := e.Config(1)
+	cfg.Strict = store
+	nodes = append(nodes, e.Open(cfg))
+	e.AwaitCluster(nodes...)
+	return nodes
+}
+
 func withFailingStore(e *environment) []*stint.Node { return openWith(e, failingClient{}) }
 
 func openWith(e *environment, client strict.Client) []*stint.Node {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stint-go/stint/bucket"
 	"github.com/stint-go/stint/internal/saturate"
+	"github.com/stint-go/stint/window"
 )
 
 // A refund must not return events that have already refilled or expired. This file finds out how many have, by
@@ -135,6 +136,24 @@ func (l *Limit) Trace(hash uint64, from, to, ahead int64) Trace {
 		from = end
 	}
 	return Trace{max(refilled-ahead, 0), at}
+}
+
+// Unexpired returns how many of r's events still count in a key's window or log. For a bucket it returns all of
+// them; see [Limit.Trace].
+func (l *Limit) Unexpired(hash uint64, now int64, r Row) int64 {
+	t, v := l.table, l.overrideAt(hash, now).usage
+	switch v.Kind {
+	case Window:
+		wall := t.Wall(now)
+		f := v.frameAt(wall)
+		from, per := t.windowOf(v, f, wall, r)
+		alone := window.State{From: f.From}
+		v.Window.Charge(&alone, f, from, per, r.N)
+		return v.Window.Used(alone, f, wall)
+	case Log:
+		return v.Log.Used(window.Log{{At: t.startOf(r, now), N: r.N}}, now)
+	}
+	return r.N
 }
 
 // Forgot reports whether the window of a take has ended, and belongs to a definition that the key has
