@@ -16,34 +16,34 @@ import (
 // declareKeys tells the node behind taker, if any, how the keys of each limit are built. dryRun is that of
 // the middleware's options. The declaration replaces an earlier one with the same id. file is the path of a [Live].
 func (s *Set) declareKeys(taker stint.Taker, id, file string, dryRun bool) {
-	forms, dry := inside.Of(taker).KeyForms, s.onlyInDryRoutes()
+	forms := inside.Of(taker).KeyForms
+	dry := s.limitsOfRoutes(func(r *route) bool { return r.dry })
+	enforced := s.limitsOfRoutes(func(r *route) bool { return !r.dry })
+	costs := s.limitsOfRoutes(func(r *route) bool { return !r.dry && r.cost > 1 })
 	for i := range s.limits {
 		base := s.index.base[i]
 		forms.Add(s.limits[i].limit.Name, keyform.Use{
-			ID: id, Limit: &s.limits[i].limit, Form: s.formOf(i), DryRun: dryRun || s.dry || s.limits[i].dry, DryRoutes: dry[base],
+			ID: id, Limit: &s.limits[i].limit, Form: s.formOf(i), DryRun: dryRun || s.dry || s.limits[i].dry,
+			DryRoutes: dry[base] && !enforced[base], Costs: costs[base],
 			File: file, Base: s.limits[base].limit.Name, Credential: s.countsCredentials(i),
 		})
 	}
 }
 
-// onlyInDryRoutes reports, for each limit that a route applies, whether all such routes are dry runs.
-func (s *Set) onlyInDryRoutes() map[int]bool {
-	dry := map[int]bool{}
-	add := func(i int, isDry bool) {
-		soFar, seen := dry[i]
-		dry[i] = isDry && (soFar || !seen)
-	}
+// limitsOfRoutes returns the limits that the matching routes apply, directly or through a tier.
+func (s *Set) limitsOfRoutes(matches func(*route) bool) map[int]bool {
+	applied := map[int]bool{}
 	for _, r := range append(slices.Clone(s.allRoutes), cmp.Or(s.fallback, &unrouted)) {
 		for _, i := range r.limits {
-			add(i, r.dry)
+			applied[i] = applied[i] || matches(r)
 		}
 	}
 	for _, limits := range s.tiers {
 		for _, i := range limits {
-			add(i, dry[ofTier])
+			applied[i] = applied[i] || applied[ofTier]
 		}
 	}
-	return dry
+	return applied
 }
 
 // formOf returns the form of the keys of limit i. [Set.Resolve] reads those that have one part.

@@ -72,6 +72,8 @@ func TestOnlyAdminsReachKeys(t *testing.T) {
 		{"GET", "/v1/overrides?limit=api", ""},
 		{"POST", "/v1/usage", `{"limit":"api","keys":["k"]}`},
 		{"POST", "/v1/reset", `{"limit":"api","key":"k"}`},
+		{"POST", "/v1/return", `{"limit":"api","key":"k","n":2}`},
+		{"POST", "/v1/charge", `{"limit":"api","key":"k","n":2}`},
 		{"POST", "/v1/ban", `{"limit":"api","key":"k","for":60}`},
 		{"POST", "/v1/unban", `{"limit":"api","key":"k"}`},
 		{"POST", "/v1/override", `{"limit":"api","key":"k","rate":"9/day"}`},
@@ -87,6 +89,13 @@ func TestOnlyAdminsReachKeys(t *testing.T) {
 	for _, path := range []string{"/v1/take", "/v1/reload", "/v1/auth", "/metrics", "/.."} {
 		expect(t, page, 404, "GET", path, "", admin)
 		expect(t, page, 405, "POST", path, "", admin)
+	}
+}
+
+func TestChargeRejectsInvalidAmounts(t *testing.T) {
+	page := open(t, func(*http.Request) bool { return true })
+	for _, n := range []string{"null", "-1", "0.5"} {
+		expect(t, page, 400, "POST", "/debug/stint/v1/charge", `{"limit":"api","key":"k","n":`+n+`}`, nil)
 	}
 }
 
@@ -181,6 +190,14 @@ func TestPassword(t *testing.T) {
 		expect(t, page, tt.change, "POST", "/v1/reset", reset, header)
 		if allowed := limit.Allow("k").OK; allowed != (tt.change == 200) {
 			t.Errorf("%q: after the reset, allowed = %v", tt.authorization, allowed)
+		}
+		expect(t, page, tt.change, "POST", "/v1/return", `{"limit":"api","key":"k"}`, header)
+		expect(t, page, tt.change, "POST", "/v1/charge", `{"limit":"api","key":"other"}`, header)
+		for operation, applied := range map[string]bool{"return": limit.Allow("k").OK, "charge": !limit.Allow("other").OK} {
+			audited := strings.Contains(logged.String(), "operation="+operation)
+			if applied != (tt.change == 200) || audited != applied {
+				t.Errorf("%q: %s: applied = %v, logged = %v", tt.authorization, operation, applied, audited)
+			}
 		}
 	}
 }

@@ -10,8 +10,7 @@ import (
 )
 
 func chargeCommand() *cobra.Command {
-	var k keyed
-	var n int64
+	var k amount
 	cmd := &cobra.Command{
 		Use:   "charge --limit NAME --key KEY",
 		Short: "Record usage that already happened, even past the limit",
@@ -19,16 +18,19 @@ func chargeCommand() *cobra.Command {
 be allowed. A charge is never denied, so the exit code is 0 even past the limit.`,
 		Example: `  stint charge --limit tokens --key acme --n 1250`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if n < 0 {
-				return flagError("n", fmt.Errorf("%d: must not be negative; use stint return to refund", n))
+			if k.n < 0 {
+				return flagError("n", fmt.Errorf("%d: must not be negative; use stint return to refund", k.n))
 			}
-			var d api.Decision
-			return k.post(cmd, "/v1/charge", k.take(n), &d, func(out io.Writer) error {
-				return printDecision(out, &d, "charged; the next take would be allowed", "charged; the next take would be denied")
+			var got api.PeekResponse
+			return k.send(cmd, "/v1/charge", &got, func(out io.Writer) error {
+				const next = "charged; the next take would be "
+				if err := printDecision(out, &got.Decision, next+allowedUpTo(got.MaxCost), next+"denied"); err != nil {
+					return err
+				}
+				return printSubject(cmd, out, got.Subject)
 			})
 		},
 	}
 	k.flags(cmd)
-	cmd.Flags().Int64Var(&n, "n", 1, "number of events")
 	return cmd
 }

@@ -37,13 +37,21 @@ func TestCommandsSendNoSecretToRedis(t *testing.T) {
 	o := onCallWithRedis(t, redis, httplimit.BasicUser().Hashed())
 	o.expect(secret, 200, 200, 429)
 	o.run(true, "peek --key "+secret, "denied")
-	for _, command := range []string{"peek", "usage", "reset", "ban --for 1h", "unban", "override --rate 5/h", "override --remove"} {
+	for _, command := range []string{"peek", "usage", "return", "charge", "reset", "ban --for 1h", "unban", "override --rate 5/h", "override --remove"} {
 		o.run(true, command+" --limit api --key "+secret)
 	}
 	o.expect(secret, 200)
 	if log := strings.Join(redis.Ask("SLOWLOG", "GET", "10000"), " "); strings.Contains(log, secret) || !strings.Contains(log, ":api") {
 		t.Errorf("want only the digest among Redis's commands: %.2000s", log)
 	}
+}
+
+func TestCorrectAnAmountInRedis(t *testing.T) {
+	o := onCallWithRedis(t, redistest.Start(t), httplimit.BasicUser().Or(httplimit.Key{}))
+	o.run(true, "charge --limit api --key acme --n 2")
+	o.expect("acme", 429)
+	o.run(true, "return --limit api --key acme")
+	o.expect("acme", 200, 429)
 }
 
 func TestBanFindsItsKeyDuringAnOutage(t *testing.T) {

@@ -71,9 +71,9 @@ func TestCommandsOnMountedPage(t *testing.T) {
 		{change, "unban --limit api --key abuser", "unbanned"},
 		{change, "reset --limit api --key heavy", ""},
 		{change, "override --limit api --key other --rate 9/h", "override set"},
+		{change, "return --limit api --key overcharged", "returned: 1"},
+		{change, "charge --limit api --key undercharged --n 5", "charged"},
 		{never, "take --limit api --key k", ""},
-		{never, "return --limit api --key k", ""},
-		{never, "charge --limit api --key k --n 1", ""},
 		{never, "hold --limit api --key k --ttl 1m", ""},
 		{never, "reload", ""},
 		{never, "load --limit api", ""},
@@ -82,6 +82,7 @@ func TestCommandsOnMountedPage(t *testing.T) {
 		for _, stripped := range []string{"", "/debug/stint", "/debug/stint/"} {
 			for _, slash := range []string{"", "/"} {
 				node, page := embeddedNode(t, opts)
+				node.AllowN("overcharged", pageLimit, 5)
 				url := mount(t, http.StripPrefix(stripped, page)) + slash
 				for _, c := range commands {
 					permitted, want := c.needs <= granted, c.want
@@ -95,6 +96,7 @@ func TestCommandsOnMountedPage(t *testing.T) {
 				_, overridden := node.Override("other", pageLimit)
 				for i, changed := range []bool{
 					node.Banned("other", pageLimit), !node.Banned("abuser", pageLimit), node.PeekN("heavy", pageLimit, 1).OK, overridden,
+					node.Allow("overcharged", pageLimit).OK, !node.Allow("undercharged", pageLimit).OK,
 				} {
 					if changed != (granted == change) {
 						t.Errorf("change %d with permission %d: applied = %v", i, granted, changed)

@@ -22,9 +22,10 @@ import (
 	"github.com/stint-go/stint/internal/testkit"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/statuspage"
+	"github.com/stint-go/stint/stinttest"
 )
 
-// TestStatusPage starts three daemons, Redis and two embedding services for the browser test.
+// TestStatusPage starts three daemons, Redis and three embedding services for the browser test.
 func TestStatusPage(t *testing.T) {
 	const nodejs, script = "../../test/browser/node_modules/.bin/node", "../../test/browser/statuspage.js"
 	const apiToken, adminToken = "api-token-for-the-test", "admin-token-for-the-test"
@@ -52,7 +53,7 @@ func TestStatusPage(t *testing.T) {
 	}
 	setup := map[string]any{
 		"browser": exec.Command(browser).Path, "apiToken": apiToken, "adminToken": adminToken,
-		"redisPid": redis.Pid(), "embedded": serveEmbeddedPage(t), "service": serveGuideService(t),
+		"redisPid": redis.Pid(), "embedded": serveEmbeddedPage(t), "service": serveGuideService(t), "gateway": serveGateway(t),
 	}
 	for _, name := range []string{"one", "two", "three"} {
 		rules, stateDir := file(rulesText), t.TempDir()
@@ -129,6 +130,20 @@ func serveEmbeddedPage(t *testing.T) string {
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
 	return server.URL + "/debug/limits"
+}
+
+// serveGateway returns the URL of a page in a cluster of two, where acme cannot afford another request.
+func serveGateway(t *testing.T) string {
+	node := stinttest.Cluster(t, 2)[0]
+	budget, tokens := budgetRule(new(int64(14e9))), budgetRule(new(int64(8000)))
+	monthly, err := stint.ParseLimit("20000000000/month calendar=month mode=owner name=budget")
+	if err != nil {
+		t.Fatal(err)
+	}
+	budget.Limit, tokens.Limit = monthly, stint.PerDay(200_000).WithName("tokens")
+	o := onCallAt(t, node, nil, httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{budget, tokens}}))
+	o.expect("acme", 200, 429)
+	return o.server
 }
 
 // serveGuideService returns the URL of a service with the rules of docs/go-service.md, and a page for admins.

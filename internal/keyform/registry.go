@@ -15,6 +15,7 @@ type Use struct {
 	Form   Form
 	DryRun bool
 	Plans  bool // requests set the regular overrides of their keys
+	Costs  bool // a request can need more than one event
 
 	// Only package authlimit sets these.
 	Memory bool   // the limit only remembers digests, and denies nothing

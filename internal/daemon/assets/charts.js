@@ -1,7 +1,7 @@
 // Each limit's card: a chart of allowed and denied events, and how near callers come to the limit.
 // The node reports totals; the page keeps the history.
 
-import { find, formatNumber, input, printable, renderList, setText } from './dom.js';
+import { find, formatNumber, formatRate, input, printable, renderList, setText } from './dom.js';
 
 /**
  * @import {LimitStats, Stats} from './api.js'
@@ -16,11 +16,13 @@ const MAX_CHARTS = 12;
 /** @type {Map<string, Series>} */
 let byLimit = new Map();
 let nodeName = '';
+let hasPeers = false;
 
 /** @param {Stats} stats */
 export function updateCharts(stats) {
   if (stats.name !== nodeName) byLimit.clear(); // a load balancer picked another node
   nodeName = stats.name;
+  hasPeers = stats.nodes > 1;
   const now = performance.now();
   byLimit = new Map(stats.limits.map((totals) => [totals.name, extend(byLimit.get(totals.name), totals, now)]));
   render();
@@ -68,7 +70,8 @@ function draw(card, { totals, at, samples, peak }) {
   const scale = Math.max(1, Math.ceil(peak / step) * step);
   const latest = samples.find((s) => s.to === at);
   setText(find('h3', card), printable(totals.name));
-  setText(find('code', card), printable(totals.limit.replace(` name=${totals.name}`, '')));
+  setText(find('code', card), formatRate(totals.limit.replace(` name=${totals.name}`, '')));
+  find('.owner-note', card).hidden = !hasPeers || !totals.limit.split(' ').includes('mode=owner');
   setText(find('.scale', card), `${formatNumber(scale)}/s`);
   for (const outcome of /** @type {const} */ (['allowed', 'denied'])) {
     const points = samples.map((s, i) => {

@@ -79,6 +79,14 @@ export function formatNumber(n) {
   return n.toLocaleString('en', { maximumFractionDigits: n < 10 ? 1 : 0 });
 }
 
+/**
+ * Groups the digits of a limit's events and burst. They can exceed what a number holds exactly.
+ * @param {string} limit such as "20000/min burst=50000"
+ */
+export function formatRate(limit) {
+  return printable(limit).replace(/(^| burst=)(\d{5,})/g, (_, before, digits) => before + BigInt(digits).toLocaleString('en'));
+}
+
 /** @param {number} seconds */
 export function formatDuration(seconds) {
   if (seconds < 1) return `${formatNumber(seconds * 1000)} ms`;
