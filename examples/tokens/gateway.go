@@ -2,98 +2,66 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io"
+	"encoding/json"
 	"log/slog"
 	"net/http"
 	"strings"
-	"time"
 
 	"github.com/stint-go/stint"
-	"github.com/stint-go/stint/httplimit"
 )
 
-// A plan is what a customer pays for.
-type plan struct {
-	tokens   int64 // per billing period
-	parallel int64 // requests in progress
+// gateway returns the routes for customers.
+func gateway(node *stint.Node, db accounts, api provider) http.Handler {
+	limited, budget := limitCalls(node, api)
+	mux := http.NewServeMux()
+	mux.Handle("POST /v1/chat/completions", withCall(func(w http.ResponseWriter, r *http.Request) {
+		limited.ServeHTTP(w, r)
+		id := customerOf(r).id
+		u, err := budget.Usage(context.WithoutCancel(r.Context()), id)
+		if err == nil && u.Used-u.Held >= u.Quota/5*4 {
+			db.warnOnce(id, u.PeriodEnd)
+		}
+	}))
+	mux.HandleFunc("GET /v1/usage", func(w http.ResponseWriter, r *http.Request) {
+		u, err := usageOf(r.Context(), budget, customerOf(r))
+		if err != nil {
+			slog.Error("usage not read", "err", err)
+			writeError(w, http.StatusServiceUnavailable, "server_error", "Usage is unavailable. Try again.")
+			return
+		}
+		writeJSON(w, http.StatusOK, map[string]any{"spent": u.Used - u.Held, "held": u.Held, "budget": u.Quota, "renews": u.PeriodEnd})
+	})
+	return authenticate(db, mux)
 }
-
-var (
-	free = plan{tokens: 1000, parallel: 1}
-	pro  = plan{tokens: 100_000, parallel: 2}
-)
-
-// A customer is a row in the service's database.
-type customer struct {
-	id         string // the key for Stint; unlike the API key, it is safe to list and save
-	plan       plan
-	billingDay int
-}
-
-// A model answers a prompt and returns the number of tokens that it used, even if it fails.
-type model func(ctx context.Context, prompt string) (answer string, used int64, err error)
-
-const (
-	estimate  = 400 // tokens held while the model runs
-	maxPrompt = 64 << 10
-)
 
 type customerKey struct{}
 
-// monthly returns a limit per calendar month. No constructor has that period.
-func monthly(tokens int64) stint.Limit {
-	return stint.Limit{Events: tokens, Calendar: stint.CalendarMonth}
-}
+func customerOf(r *http.Request) customer { return r.Context().Value(customerKey{}).(customer) }
 
-// gateway serves m to the customers that find knows, within their plans.
-func gateway(node *stint.Node, find func(apiKey string) (customer, bool), m model) (http.Handler, error) {
-	// In owner mode, spreading requests over several gateways gains a customer nothing.
-	tokens := node.Limiter(monthly(free.tokens).WithName("tokens").WithMode(stint.Owner))
-	slots := node.Limiter(stint.Concurrent(free.parallel).WithName("parallel").WithMode(stint.Owner))
-	key := httplimit.Value(customerKey{})
-	limit, err := httplimit.New(node, httplimit.Options{Logger: slog.Default(), Rules: []httplimit.Rule{
-		{Limit: slots.Limit(), Key: key},
-		{Limit: tokens.Limit(), Key: key, Cost: func(*http.Request) int64 { return estimate }, Outcome: httplimit.ReportedCost()},
-	}})
-	if err != nil {
-		return nil, err
-	}
-	limited := limit(m)
+// authenticate finds the request's customer. docs/logins.md shows how to limit guesses at API keys.
+func authenticate(db accounts, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c, ok := find(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
+		c, ok := db.find(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
 		if !ok {
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			http.Error(w, "unknown API key", http.StatusUnauthorized)
+			writeError(w, http.StatusUnauthorized, "invalid_api_key", "The API key is unknown.")
 			return
 		}
-		// An unchanged override sends nothing, so the plan can be applied on every request.
-		ctx := r.Context()
-		if err := errors.Join(
-			tokens.SetOverride(ctx, c.id, monthly(c.plan.tokens).WithAnchor(c.billingDay), time.Time{}),
-			slots.SetOverride(ctx, c.id, stint.Concurrent(c.plan.parallel), time.Time{}),
-		); err != nil {
-			slog.Error("plan not applied: keeping the previous limits", "customer", c.id, "err", err)
-		}
-		limited.ServeHTTP(w, r.WithContext(context.WithValue(ctx, customerKey{}, c.id)))
-	}), nil
+		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), customerKey{}, c)))
+	})
 }
 
-// ServeHTTP answers the prompt in the request body and reports its cost to the middleware.
-func (m model) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	prompt, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxPrompt))
-	if err != nil {
-		httplimit.SetCost(r.Context(), 0)
-		http.Error(w, "cannot read the prompt: "+err.Error(), http.StatusBadRequest)
-		return
-	}
-	answer, used, err := m(r.Context(), string(prompt))
-	httplimit.SetCost(r.Context(), used)
-	if err != nil {
-		http.Error(w, "the model failed", http.StatusBadGateway)
-		return
-	}
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	fmt.Fprintln(w, answer)
+// apiError returns an error in OpenAI's format.
+func apiError(code, message string) map[string]any {
+	return map[string]any{"error": map[string]string{"type": code, "code": code, "message": message}}
+}
+
+func writeError(w http.ResponseWriter, status int, code, message string) {
+	writeJSON(w, status, apiError(code, message))
+}
+
+func writeJSON(w http.ResponseWriter, status int, body map[string]any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	json.NewEncoder(w).Encode(body)
 }

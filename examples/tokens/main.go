@@ -1,74 +1,92 @@
-// Command tokens is a gateway to a language model. Each customer's plan sets a monthly token
-// budget and a cap on parallel requests, which all gateways enforce together.
+// Command tokens is a streaming gateway to an OpenAI-compatible API. Each customer's plan sets
+// requests and tokens per minute, a monthly budget and a cap on streams, which all replicas enforce
+// together. docs/costs.md explains it, and limits.go has the limits.
 //
-//	go run ./tokens -http 127.0.0.1:8081 -gossip 127.0.0.1:7001 &
-//	go run ./tokens -http 127.0.0.1:8082 -gossip 127.0.0.1:7002 -join 127.0.0.1:7001 &
-//	curl -i 127.0.0.1:8082 -H 'Authorization: Bearer free-key' -d 'say it again'
+//	go run ./tokens &
+//	curl -N 127.0.0.1:8080/v1/chat/completions -H 'Authorization: Bearer free-key' \
+//	  -d '{"model":"large","stream":true,"messages":[{"role":"user","content":"Hello"}]}'
+//	curl 127.0.0.1:8080/v1/usage -H 'Authorization: Bearer free-key'
+//
+// It reads the STINT_ variables, and these:
+//
+//	ADDR            the address for customers (default 127.0.0.1:8080)
+//	PROVIDER_URL    the API's base URL, which usually ends in /v1 (default: a built-in stand-in)
+//	PROVIDER_KEY    your key for that API
+//	INTERNAL_ADDR   the address of the status page (default: none)
+//	ADMIN_PASSWORD  the password of that page
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"flag"
-	"log/slog"
+	"log"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/statuspage"
 )
 
+// drainTime is how long open calls may go on after SIGTERM. The platform's grace period must also
+// leave time for [stint.Node.Stop].
+const drainTime = 10 * time.Second
+
 func main() {
-	var cfg stint.Config
-	addr := flag.String("http", "127.0.0.1:8080", "HTTP listen address")
-	flag.StringVar(&cfg.Bind, "gossip", "", "listen address for other gateways (default: standalone)")
-	flag.StringVar(&cfg.StateFile, "state", "", "file that keeps usage across restarts")
-	flag.Func("join", "gossip address of another gateway (repeatable)", func(seed string) error {
-		cfg.Join = append(cfg.Join, seed)
-		return nil
-	})
-	flag.Parse()
-	if err := run(*addr, cfg); err != nil {
-		slog.Error("tokens", "err", err)
-		os.Exit(1)
+	if err := run(); err != nil {
+		log.Fatal(err)
 	}
 }
 
-func run(addr string, cfg stint.Config) error {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+func run() error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	node, err := stint.Open(cfg)
+	api := provider{url: os.Getenv("PROVIDER_URL"), key: os.Getenv("PROVIDER_KEY")}
+	if api.url == "" {
+		local := httptest.NewServer(http.HandlerFunc(standIn))
+		defer local.Close()
+		api.url = local.URL
+	}
+	node, err := stint.Start(ctx) // joins its peers if STINT_GOSSIP and STINT_JOIN are set
 	if err != nil {
 		return err
 	}
 	defer node.Stop()
-	handler, err := gateway(node, findCustomer, parrot)
-	if err != nil {
-		return err
+	api.transport = providerTransport(node)
+
+	failed := make(chan error, 2)
+	if addr := os.Getenv("INTERNAL_ADDR"); addr != "" {
+		page, err := statuspage.HandlerWithPassword(node, os.Getenv("ADMIN_PASSWORD"), statuspage.Options{})
+		if err != nil {
+			return err
+		}
+		mux := http.NewServeMux()
+		mux.Handle("/debug/stint/", page)
+		internal := &http.Server{Addr: addr, Handler: mux, ReadHeaderTimeout: 10 * time.Second}
+		defer internal.Close()
+		go func() { failed <- internal.ListenAndServe() }()
 	}
-	if err := node.Ready(ctx); err != nil {
-		return err
+	server := &http.Server{
+		Addr:              cmp.Or(os.Getenv("ADDR"), "127.0.0.1:8080"),
+		Handler:           gateway(node, &demoAccounts{}, api),
+		ReadHeaderTimeout: 10 * time.Second,
 	}
-	server := &http.Server{Addr: addr, Handler: handler, ReadTimeout: 10 * time.Second}
-	context.AfterFunc(ctx, func() { server.Close() })
-	slog.Info("serving", "http", addr)
-	if err := server.ListenAndServe(); !errors.Is(err, http.ErrServerClosed) {
-		return err
+	go func() { failed <- server.ListenAndServe() }()
+	select {
+	case err = <-failed:
+	case <-ctx.Done():
 	}
-	return nil
+	shutDown(server)
+	return err
 }
 
-// findCustomer stands in for a database query.
-func findCustomer(apiKey string) (customer, bool) {
-	c, ok := map[string]customer{
-		"free-key": {id: "hobby", plan: free, billingDay: 1},
-		"pro-key":  {id: "acme", plan: pro, billingDay: 17},
-	}[apiKey]
-	return c, ok
-}
-
-// parrot stands in for a model. It uses one token per byte.
-func parrot(_ context.Context, prompt string) (string, int64, error) {
-	return prompt, int64(len(prompt)), nil
+// shutDown ends all streams. Call it before the node stops.
+func shutDown(server *http.Server) {
+	drain, cancel := context.WithTimeout(context.Background(), drainTime)
+	defer cancel()
+	server.Shutdown(drain) // waits for open streams, but does not end them
+	server.Close()         // ends the rest, or they would run on uncounted while the node stops
 }

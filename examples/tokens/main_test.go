@@ -2,7 +2,10 @@ package main
 
 import (
 	"context"
-	"errors"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -11,88 +14,269 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
-// start runs three gateways and returns a function that sends a prompt to one of them.
-func start(r *nodetest.Rig, find func(string) (customer, bool), m model) func(i int, apiKey, prompt string) *httptest.ResponseRecorder {
-	var gateways []http.Handler
-	for _, node := range r.Cluster(3) {
-		h, err := gateway(node, find, m)
-		if err != nil {
-			r.Fatal(err)
-		}
-		gateways = append(gateways, h)
+const (
+	streamed = `{"model":"large","stream":true}`
+	whole    = `{"model":"large"}`
+
+	answerPrice = 10*15 + 20*75 // of the stand-in's answer
+	promptPrice = 25 * 15       // as guessed from the 100 bytes that the gateway sends for streamed
+)
+
+// A pipeListener accepts connections in memory, so that servers run in virtual time.
+type pipeListener chan net.Conn
+
+func (l pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
+func (l pipeListener) Close() error   { close(l); return nil }
+func (l pipeListener) Accept() (net.Conn, error) {
+	if conn, ok := <-l; ok {
+		return conn, nil
 	}
-	r.Sync()
-	return func(i int, apiKey, prompt string) *httptest.ResponseRecorder {
-		w, req := httptest.NewRecorder(), httptest.NewRequest("POST", "/", strings.NewReader(prompt))
-		req.Header.Set("Authorization", "Bearer "+apiKey)
-		gateways[i%3].ServeHTTP(w, req)
-		r.Sync()
-		return w
-	}
+	return nil, net.ErrClosed
 }
 
-func TestTokenBudget(t *testing.T) {
+func serve(r *nodetest.Rig, h http.Handler) (*http.Server, *http.Transport) {
+	server, listener := &http.Server{Handler: h}, make(pipeListener)
+	go server.Serve(listener)
+	r.Cleanup(func() { server.Close() })
+	return server, &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
+		near, far := net.Pipe()
+		listener <- far
+		return near, nil
+	}}
+}
+
+// A service is three gateways and their database, which has one customer.
+type service struct {
+	*nodetest.Rig
+	customer        customer
+	gateways        []http.Handler
+	calls, warnings atomic.Int64
+}
+
+func (s *service) find(key string) (customer, bool) { return s.customer, key == "key" }
+func (s *service) warnOnce(string, time.Time)       { s.warnings.Add(1) }
+
+func withService(t *testing.T, upstream http.HandlerFunc, test func(*service)) {
 	nodetest.Run(t, func(r *nodetest.Rig) {
-		c := customer{id: "acme", billingDay: 17}
-		ask := start(r, func(string) (customer, bool) { return c, true }, func(ctx context.Context, prompt string) (string, int64, error) {
-			if prompt == "" {
-				return "", 0, errors.New("empty prompt")
-			}
-			return parrot(ctx, prompt)
-		})
-		tokens, _ := r.Nodes[0].Limit("tokens")
-		for i, step := range []struct {
-			name         string
-			plan         plan
-			size, status int
-			left         int64
-			policy       string
-		}{
-			{"below the estimate", free, 100, 200, 900, "q=1000;"},
-			{"the model fails", free, 0, 502, 900, "q=1000;"},
-			{"oversized prompt", free, maxPrompt + 1, 400, 900, "q=1000;"},
-			{"above the estimate", free, 600, 200, 300, "q=1000;"},
-			{"too little left", free, 1, 429, 300, "q=1000;"},
-			{"an upgrade keeps usage", pro, 300, 200, 99_000, "q=100000;"},
-			{"so does a downgrade", free, 1, 429, 0, "q=1000;"},
-		} {
-			c.plan = step.plan
-			w := ask(i, "key", strings.Repeat("x", step.size))
-			if w.Code != step.status || !strings.Contains(w.Header().Get("RateLimit-Policy"), step.policy) {
-				r.Errorf("%s: got %d %v, want %d with %s", step.name, w.Code, w.Header(), step.status, step.policy)
-			}
-			r.CheckRemaining(step.left, c.id, tokens, r.Nodes...)
+		s := &service{Rig: r, customer: customer{id: "acme", plan: free, billingDay: 17}}
+		_, base := serve(r, upstream)
+		for _, node := range r.Cluster(3) {
+			transport := providerTransport(node)
+			transport.Base = base
+			s.gateways = append(s.gateways, gateway(node, s, provider{url: "http://provider.test", transport: transport}))
 		}
-		if renews := time.Now().Add(r.Nodes[1].Peek(c.id, tokens).RetryAfter).Round(time.Hour).UTC(); renews.Day() != 17 {
-			r.Errorf("the budget renews on %v, want the 17th", renews)
-		}
+		r.Sync()
+		test(s)
 	})
 }
 
-func TestConcurrencyCap(t *testing.T) {
-	nodetest.Run(t, func(r *nodetest.Rig) {
-		ask := start(r, findCustomer, func(ctx context.Context, prompt string) (string, int64, error) {
-			time.Sleep(time.Second)
-			return parrot(ctx, prompt)
-		})
-		for apiKey, want := range map[string]int64{"free-key": 1, "pro-key": 2, "wrong-key": 0} {
-			for round := range 2 { // the second needs the slots back
-				var served atomic.Int64
-				var wg sync.WaitGroup
-				for i := range 9 {
-					wg.Go(func() {
-						if ask(i, apiKey, "hello").Code == http.StatusOK {
-							served.Add(1)
-						}
-					})
-				}
-				if wg.Wait(); served.Load() != want {
-					r.Errorf("%s, round %d: served %d of 9 parallel requests, want %d", apiKey, round, served.Load(), want)
-				}
+func request(ctx context.Context, method, path, body string) *http.Request {
+	req := httptest.NewRequestWithContext(ctx, method, "http://gateway.test/v1/"+path, strings.NewReader(body))
+	req.Header.Set("Authorization", "Bearer key")
+	return req
+}
+
+// send passes req to the next gateway.
+func (s *service) send(req *http.Request) *httptest.ResponseRecorder {
+	w := httptest.NewRecorder()
+	s.gateways[int(s.calls.Add(1))%len(s.gateways)].ServeHTTP(w, req)
+	return w
+}
+
+func (s *service) expect(body string, status int, text string) http.Header {
+	s.Helper()
+	w := s.send(request(s.Context(), "POST", "chat/completions", body))
+	if w.Code != status || !strings.Contains(w.Body.String(), text) {
+		s.Errorf("%.80s: got %d %s, want %d with %q", body, w.Code, w.Body, status, text)
+	}
+	return w.Header()
+}
+
+// checkSpent reads the usage route of every gateway.
+func (s *service) checkSpent(want int64) {
+	s.Helper()
+	s.Sync()
+	for range s.gateways {
+		var got struct {
+			Spent, Budget int64
+			Renews        time.Time
+		}
+		w := s.send(request(s.Context(), "GET", "usage", ""))
+		err := json.Unmarshal(w.Body.Bytes(), &got)
+		if err != nil || got.Spent != want || got.Budget != s.customer.plan.budget || got.Renews.Day() != s.customer.billingDay {
+			s.Errorf("got %s, want %d spent by %+v", w.Body, want, s.customer)
+		}
+	}
+}
+
+func (s *service) limiter(name string) *stint.Limiter {
+	limit, _ := s.Nodes[0].Limit(name)
+	return s.Nodes[0].Limiter(limit)
+}
+
+func (s *service) must(_ any, err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+// chunks returns a provider that streams a token every 700 ms, and breaks after n of them.
+func chunks(n int) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		io.Copy(io.Discard, r.Body)
+		w.Header().Set("Content-Type", "text/event-stream")
+		for range n {
+			writeEvent(w, map[string]any{"choices": choices("delta", "la", false)})
+			select {
+			case <-time.After(700 * time.Millisecond):
+			case <-r.Context().Done():
+				return
 			}
 		}
+		panic(http.ErrAbortHandler)
+	}
+}
+
+func TestWhatACallCosts(t *testing.T) {
+	for _, tt := range []struct {
+		name, body string
+		upstream   http.HandlerFunc
+		patience   time.Duration
+		text       string
+		spent      int64
+	}{
+		{"a stream", streamed, standIn, time.Hour, "[DONE]", answerPrice},
+		{"a whole answer", whole, standIn, time.Hour, "la la", answerPrice},
+		{"a fraction of a unit", `{"model":"small","max_tokens":1}`, standIn, time.Hour, "la", 3},
+		{"the client leaves a stream", streamed, chunks(9), time.Second, "la", promptPrice + 2*75},
+		{"the client leaves before the answer", whole, standIn, time.Second, "la", answerPrice},
+		{"the stream breaks", streamed, chunks(3), time.Hour, "cut off", promptPrice + 3*75},
+		{"the provider fails", streamed, http.NotFound, time.Hour, "server_error", 0},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			withService(t, tt.upstream, func(s *service) {
+				ctx, cancel := context.WithTimeout(s.Context(), tt.patience)
+				defer cancel()
+				if w := s.send(request(ctx, "POST", "chat/completions", tt.body)); !strings.Contains(w.Body.String(), tt.text) {
+					s.Errorf("got %s, want %q", w.Body, tt.text)
+				}
+				s.checkSpent(tt.spent)
+				s.CheckRemaining(free.streams, "acme", s.limiter("streams").Limit(), s.Nodes...)
+			})
+		})
+	}
+}
+
+func TestInvalidCallsCostNothing(t *testing.T) {
+	withService(t, standIn, func(s *service) {
+		for _, body := range []string{
+			"", "null", `{"model":"other","MODEL":"small"}`, `{"model":"small","n":2}`, `{"model":"small","stream":1}`,
+			`{"model":"small","max_tokens":-1}`, `{"model":"large","max_completion_tokens":9000000000000000000}`, whole + strings.Repeat(" ", maxBody),
+		} {
+			s.expect(body, 400, "invalid_request_error")
+		}
+		if w := s.send(httptest.NewRequest("POST", "/v1/chat/completions", strings.NewReader(whole))); w.Code != 401 {
+			s.Errorf("without a key: got %d", w.Code)
+		}
+		s.checkSpent(0)
+	})
+}
+
+func TestDenialsBesideAnOpenStream(t *testing.T) {
+	for limit, p := range map[string]plan{
+		"requests": {requests: 1, tokens: 1000, streams: 2, budget: dollar},
+		"tokens":   {requests: 9, tokens: 300, streams: 2, budget: dollar},
+		"streams":  {requests: 9, tokens: 1000, streams: 1, budget: dollar},
+		"budget":   {requests: 9, tokens: 1000, streams: 2, budget: 0.16 * dollar},
+	} {
+		t.Run(limit, func(t *testing.T) {
+			withService(t, standIn, func(s *service) {
+				s.customer.plan = p
+				var open sync.WaitGroup
+				open.Go(func() { s.expect(streamed, 200, "[DONE]") })
+				time.Sleep(time.Second)
+				h := s.expect(streamed, 429, "rate_limit_exceeded")
+				wait, err := time.ParseDuration(h.Get("Retry-After") + "s")
+				if err != nil || h.Get("X-Should-Retry") != "" || !strings.Contains(h.Get("RateLimit"), limit) {
+					s.Errorf("got %v, want %s to ask for a retry", h, limit)
+				}
+				s.checkSpent(0)
+				time.Sleep(wait)
+				open.Wait()
+				s.expect(streamed, 200, "[DONE]")
+				s.checkSpent(2 * answerPrice)
+				if s.warnings.Load() != 0 {
+					s.Error("an estimate caused a warning")
+				}
+			})
+		})
+	}
+}
+
+// This follows the steps of docs/costs.md for restoring a budget, a top-up and a payment.
+func TestBillingMonth(t *testing.T) {
+	withService(t, standIn, func(s *service) {
+		const billed = 0.849 * dollar
+		ctx, budget := s.Context(), s.limiter("budget")
+		s.must(usageOf(ctx, budget, s.customer))
+		s.must(budget.Charge(ctx, "acme", billed))
+		s.expect(whole, 200, "la")
+		if s.warnings.Load() != 1 {
+			s.Error("no warning above 80%")
+		}
+		if h := s.expect(whole, 429, "insufficient_quota"); h.Get("X-Should-Retry") != "false" {
+			s.Errorf("a spent budget invites a retry: %v", h)
+		}
+
+		s.customer.plan.budget += dollar
+		s.expect(whole, 200, "la")
+		s.checkSpent(billed + 2*answerPrice)
+
+		s.customer.plan, s.customer.billingDay = pro, time.Now().UTC().Day()
+		s.checkSpent(billed + 2*answerPrice)
+		s.must(budget.Reset(ctx, "acme"))
+		s.expect(whole, 200, "la")
+		s.checkSpent(answerPrice)
+	})
+}
+
+func TestProviderPausesAllGateways(t *testing.T) {
+	var reached atomic.Int64
+	withService(t, func(w http.ResponseWriter, _ *http.Request) {
+		reached.Add(1)
+		w.Header().Set("Retry-After", "30")
+		w.WriteHeader(http.StatusTooManyRequests)
+	}, func(s *service) {
+		for range s.gateways {
+			var wait int
+			fmt.Sscan(s.expect(whole, 503, "busy").Get("Retry-After"), &wait)
+			if wait < 25 || wait > 30 || reached.Load() != 1 {
+				s.Errorf("Retry-After is %d after %d calls to the provider, want about 30 after 1", wait, reached.Load())
+			}
+		}
+		s.checkSpent(0)
+	})
+}
+
+func TestShutdownCountsEveryChunk(t *testing.T) {
+	withService(t, chunks(100), func(s *service) {
+		server, client := serve(s.Rig, s.gateways[0])
+		resp, err := client.RoundTrip(request(s.Context(), "POST", "chat/completions", streamed))
+		s.must(resp, err)
+		defer resp.Body.Close()
+		var stopping sync.WaitGroup
+		stopping.Go(func() {
+			shutDown(server)
+			s.Nodes[0].Stop()
+		})
+		received, _ := io.ReadAll(resp.Body) // the shutdown cuts it off
+		stopping.Wait()
+		s.gateways = s.gateways[1:]
+		s.checkSpent(promptPrice + 75*int64(strings.Count(string(received), "delta")))
 	})
 }

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/httplimit"
+)
+
+func requestRate(c customer) stint.Limit { return stint.PerMinute(c.plan.requests) }
+func tokenRate(c customer) stint.Limit   { return stint.PerMinute(c.plan.tokens) }
+func streamCap(c customer) stint.Limit   { return stint.Concurrent(c.plan.streams) }
+func monthlyBudget(c customer) stint.Limit {
+	return stint.Limit{Events: c.plan.budget, Calendar: stint.CalendarMonth, Anchor: c.billingDay}
+}
+
+// perCustomer returns a rule that gives each customer the rate of its plan.
+func perCustomer(name string, rate func(customer) stint.Limit) httplimit.Rule {
+	return httplimit.Rule{
+		Limit: rate(customer{plan: free}).WithName(name).WithMode(stint.Owner),
+		Key:   httplimit.ValueFunc(func(r *http.Request) any { return customerOf(r).id }),
+		Rate:  func(r *http.Request) (stint.Limit, bool) { return rate(customerOf(r)), true },
+	}
+}
+
+// limitCalls returns a handler that forwards calls to api within all limits, and the budget's limiter.
+func limitCalls(node *stint.Node, api provider) (http.Handler, *stint.Limiter) {
+	tokens := perCustomer("tokens", tokenRate)
+	tokens.Cost, tokens.Outcome = likelyTokens, httplimit.ReportedCost()
+	money := perCustomer("budget", monthlyBudget)
+	money.Cost, money.Outcome = highestPrice, httplimit.ReportedCost()
+	providerTokens := httplimit.Rule{
+		Limit:   stint.PerMinute(2_000_000).WithName("provider-tokens").WithMode(stint.Owner),
+		Key:     httplimit.ValueFunc(func(*http.Request) any { return "all" }),
+		Cost:    likelyTokens,
+		Outcome: tokens.Outcome,
+	}
+	limited := httplimit.Must(node, httplimit.Options{
+		Rules:  []httplimit.Rule{perCustomer("requests", requestRate), perCustomer("streams", streamCap), tokens, money, providerTokens},
+		Denied: http.HandlerFunc(denied),
+	})
+	forward := func(w http.ResponseWriter, r *http.Request) {
+		httplimit.SetCost(r.Context(), 0) // or a call that the provider rejects would cost its estimates
+		api.forward(w, r, func(total tokenCount) {
+			tokens.Outcome.SetCost(r.Context(), total.Input+total.Output)
+			money.Outcome.SetCost(r.Context(), callOf(r).price.of(total))
+		})
+	}
+	return limited(http.HandlerFunc(forward)), node.Limiter(money.Limit)
+}
+
+// denied writes a denial that OpenAI's SDKs understand.
+func denied(w http.ResponseWriter, r *http.Request) {
+	ruling, code := httplimit.From(r.Context()).Refused(), "rate_limit_exceeded"
+	if ruling.RetryAfter > 2*time.Minute {
+		w.Header().Set("X-Should-Retry", "false")
+		if ruling.Limit == "budget" {
+			code = "insufficient_quota"
+		}
+	}
+	writeError(w, http.StatusTooManyRequests, code, ruling.Reason())
+}
+
+// usageOf returns the state of c's budget, even if c has made no call on its current plan.
+func usageOf(ctx context.Context, budget *stint.Limiter, c customer) (stint.Usage, error) {
+	if err := budget.SetOverride(ctx, c.id, monthlyBudget(c), time.Time{}); err != nil {
+		return stint.Usage{}, err
+	}
+	return budget.Usage(ctx, c.id)
+}
+
+// providerTransport keeps all replicas within the provider's limit on requests.
+func providerTransport(node *stint.Node) *httplimit.Transport {
+	return &httplimit.Transport{
+		Limit:           node.Limiter(stint.PerSecond(50).WithName("provider-requests").WithMode(stint.Owner)),
+		QueueTimeout:    5 * time.Second,
+		ShareRetryAfter: true,
+		Tries:           1, // the customers' SDKs retry
+	}
+}

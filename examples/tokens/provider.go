@@ -1,0 +1,133 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"math"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/stint-go/stint"
+)
+
+const maxCallTime = time.Hour
+
+// A provider is an OpenAI-compatible API.
+type provider struct {
+	url, key  string
+	transport http.RoundTripper
+}
+
+// forward relays r's call to the provider, and passes the running total of its tokens to report.
+func (p provider) forward(w http.ResponseWriter, r *http.Request, report func(total tokenCount)) {
+	// The provider bills a call whose client has left, so wait for its response to learn the cost.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), maxCallTime)
+	defer cancel()
+	c := callOf(r)
+	resp, err := p.send(ctx, c.body)
+	if err != nil {
+		providerFailed(w, err)
+		return
+	}
+	defer resp.Body.Close()
+	contentType := resp.Header.Get("Content-Type")
+	w.Header().Set("Content-Type", contentType)
+	switch {
+	case resp.StatusCode == http.StatusBadRequest:
+		w.WriteHeader(resp.StatusCode)
+		io.Copy(w, resp.Body)
+	case resp.StatusCode == http.StatusTooManyRequests:
+		providerBusy(w, resp.Header.Get("Retry-After"))
+	case resp.StatusCode != http.StatusOK: // the body may describe our own account
+		providerFailed(w, errors.New(resp.Status))
+	case strings.HasPrefix(contentType, "text/event-stream"):
+		defer context.AfterFunc(r.Context(), cancel)() // a stream has a running total, so it can end early
+		relayStream(w, resp.Body, c, report)
+	default:
+		relayAnswer(w, resp.Body, c, report)
+	}
+}
+
+func (p provider) send(ctx context.Context, body []byte) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.url+"/chat/completions", bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Authorization", "Bearer "+p.key)
+	req.Header.Set("Content-Type", "application/json")
+	return p.transport.RoundTrip(req)
+}
+
+func providerFailed(w http.ResponseWriter, err error) {
+	if queued, ok := errors.AsType[*stint.WaitError](err); ok {
+		providerBusy(w, fmt.Sprint(math.Ceil(queued.Wait.Seconds())))
+		return
+	}
+	slog.Error("provider failed", "err", err)
+	writeError(w, http.StatusBadGateway, "server_error", "The model failed.")
+}
+
+func providerBusy(w http.ResponseWriter, retryAfter string) {
+	if retryAfter != "" {
+		w.Header().Set("Retry-After", retryAfter)
+	}
+	writeError(w, http.StatusServiceUnavailable, "server_error", "The model is busy.")
+}
+
+// relayAnswer copies a response that is not streamed.
+func relayAnswer(w http.ResponseWriter, body io.Reader, c call, report func(tokenCount)) {
+	text, err := io.ReadAll(body)
+	// The provider's own count replaces this guess, if it sends one.
+	answer := struct{ Usage tokenCount }{tokenCount{Input: c.likelyInput(), Output: int64(len(text)) / bytesPerToken}}
+	if err := errors.Join(err, json.Unmarshal(text, &answer)); err != nil {
+		providerFailed(w, err)
+		return
+	}
+	report(answer.Usage)
+	w.Write(text)
+}
+
+// relayStream copies server-sent events. The provider's own count comes last, so until then each
+// chunk counts as one token. That misses tokens that are not streamed, such as hidden reasoning.
+func relayStream(w http.ResponseWriter, body io.Reader, c call, report func(tokenCount)) {
+	total := tokenCount{Input: c.likelyInput()}
+	report(total)
+	for lines := bufio.NewReader(body); ; {
+		line, err := lines.ReadBytes('\n')
+		if err == io.EOF {
+			w.Write(line)
+			return
+		}
+		if err != nil {
+			writeEvent(w, apiError("server_error", "The model's answer was cut off."))
+			return
+		}
+		var chunk struct {
+			Choices []struct{}
+			Usage   *tokenCount
+		}
+		if data, ok := bytes.CutPrefix(line, []byte("data:")); ok && json.Unmarshal(data, &chunk) == nil {
+			total.Output += int64(len(chunk.Choices))
+			if chunk.Usage != nil {
+				total = *chunk.Usage
+			}
+			report(total)
+		}
+		w.Write(line)
+		http.NewResponseController(w).Flush()
+	}
+}
+
+func writeEvent(w http.ResponseWriter, event map[string]any) {
+	io.WriteString(w, "data: ")
+	json.NewEncoder(w).Encode(event)
+	io.WriteString(w, "\n")
+	http.NewResponseController(w).Flush()
+}
