@@ -71,9 +71,10 @@ type Result struct {
 	table.Result
 	Delay       int64
 	Refunded    int64
-	Used        int64 // for Usage; can exceed the limit
-	At          int64 // when it was decided; saves the caller a clock read
-	Counted     bool  // for Usage: Used is the count that decides the key's takes, not an estimate of it
+	Used        int64  // for Usage; can exceed the limit
+	BanVersion  uint64 // for Ban: the version of the record that it wrote, or 0 if it wrote none
+	At          int64  // when it was decided; saves the caller a clock read
+	Counted     bool   // for Usage: Used is the count that decides the key's takes, not an estimate of it
 	Banned      bool
 	Provisional bool // a store counts leases that may still come back
 	OpenHolds   bool // a store has denied a peek or hold while the key has open holds
@@ -110,7 +111,7 @@ type Receipt struct {
 	At        int64     // when the request was made
 	Node      uint64    // incarnation of the node whose table counted them
 	Mark      table.Row // their time or window in that table
-	Hold      uint64    // the number of a hold, or the version of a ban's new record
+	Hold      uint64    // the number of a hold
 
 	StoreMark int64      // their mark in the store
 	StoreDef  *table.Def // the definition under which the store counted them
