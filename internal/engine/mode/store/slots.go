@@ -14,6 +14,30 @@ import (
 // holds without the backend.
 const recoveryMargin = int64(2 * time.Second)
 
+// A slotsOutcome is what the backend did with a request for slots.
+type slotsOutcome int
+
+const (
+	slotsNotAsked slotsOutcome = iota // the request does not need the backend
+	slotsAllowed
+	slotsDenied
+	slotsFailed  // the backend has not applied the request
+	slotsUnknown // the call failed, but the backend may have applied the request
+)
+
+// slotsOutcomeOf names the result of [Limit.decideInBackend].
+func slotsOutcomeOf(allowed bool, failure error) slotsOutcome {
+	switch {
+	case outcomeUnknown(failure):
+		return slotsUnknown
+	case failure != nil:
+		return slotsFailed
+	case allowed:
+		return slotsAllowed
+	}
+	return slotsDenied
+}
+
 // decideSlots performs a hold or a peek of a concurrency limit.
 //
 // Slots have no pending writes, which could outlive their holds. Instead, while a key has a hold
@@ -23,27 +47,36 @@ func (l *Limit) decideSlots(ctx context.Context, req *op.Request, res *op.Result
 	p, holds := l.policyFor(req.Hash, now), req.Consumes() > 0
 	ctx = context.WithoutCancel(ctx) // every error below must be a failure of the backend
 	*res = op.Result{}
-	failure := ErrCircuitOpen
-	if !p.constant || p.def.Kind == table.Unlimited && holds { // the override may end before the hold
-		failure = l.decideInBackend(ctx, now, &p, req, res)
+	outcome := slotsNotAsked
+	exemptHold := holds && p.def.Kind == table.Unlimited // the override may end before the hold
+	if !p.constant || exemptHold {
+		failure := l.decideInBackend(ctx, now, &p, req, res)
+		outcome = slotsOutcomeOf(res.OK, failure)
 	}
-	stored := holds && (failure == nil && res.OK || outcomeUnknown(failure))
 	switch {
 	case p.constant:
 		err = c.x.Do(req, res)
-	case failure != nil:
+	case outcome == slotsFailed, outcome == slotsUnknown:
 		err = l.fallback.Decide(c.retryAfter(), req, res)
-	case res.OK:
+	case outcome == slotsAllowed:
 		err = l.confirmSlots(req, res)
 	}
-	switch { // if these fail, the hold expires in the backend
-	case !stored || res.OK && err == nil:
-	case failure != nil:
-		_ = c.queueRetry(retry{id: l.holdID(req)})
-	default:
-		_ = c.settleOrRetry(ctx, retry{id: l.holdID(req), hash: req.Hash})
+	granted := res.OK && err == nil
+	if holds && !granted {
+		l.releaseUngranted(ctx, req, outcome)
 	}
 	return err
+}
+
+// releaseUngranted releases a hold that the caller did not get, if the backend may have it. If that fails,
+// the hold expires in the backend.
+func (l *Limit) releaseUngranted(ctx context.Context, req *op.Request, outcome slotsOutcome) {
+	switch outcome {
+	case slotsAllowed:
+		_ = l.c.settleOrRetry(ctx, retry{id: l.holdID(req), hash: req.Hash})
+	case slotsUnknown: // the backend has just failed, so the caller must not wait for it again
+		_ = l.c.queueRetry(retry{id: l.holdID(req)})
+	}
 }
 
 // confirmSlots records what the backend has allowed, unless holds that it may lack leave no room.
