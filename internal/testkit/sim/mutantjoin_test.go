@@ -17,7 +17,7 @@ func (t forgetting) Merge(l *table.Limit, now int64, o table.Other) {
 	t.Table.Merge(l, now, o)
 }
 
-func ownLeftOut() Mutant {
+func ownUsageDropped() Mutant {
 	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return forgetting{t} }}
 }
 
@@ -28,7 +28,7 @@ func (t silent) Cut(now int64, first, last uint64, _ func(*table.Limit, uint64, 
 	t.Table.Cut(now, first, last, func(*table.Limit, uint64, table.Row) {}, emit)
 }
 
-func unsentCut() Mutant {
+func unflushedChunk() Mutant {
 	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return silent{t} }}
 }
 
@@ -50,8 +50,8 @@ func noneIsZero() Mutant {
 	})
 }
 
-// everybodyHolds makes a joining node report that all members retain their logs for it.
-func everybodyHolds() Mutant {
+// allLogsAssumedKept makes a joining node report that all members retain their logs for it.
+func allLogsAssumedKept() Mutant {
 	return delivered(wantFrame, func(w *World, f frame, _ []byte) []byte {
 		f.count = 3 // the ask, the chunk, the parts that it has
 		f.rest = []byte{0xc2, 0x90 | byte(len(w.nodes))}
@@ -65,8 +65,8 @@ func everybodyHolds() Mutant {
 // firstRepairRequest is above the IDs of a join's requests.
 const firstRepairRequest = 1 << 32
 
-// vectorBefore lowers the sequence numbers in a state transfer by one.
-func vectorBefore() Mutant {
+// staleChunkNumbers lowers the sequence numbers in a state transfer by one.
+func staleChunkNumbers() Mutant {
 	return delivered(chunkFrame, func(_ *World, f frame, data []byte) []byte {
 		at := bytes.Index(data, f.rest)
 		if at < 0 || f.fields[0] >= firstRepairRequest || len(f.rest) == 0 || f.rest[0] < 0x90 || f.rest[0] > 0x9f {
@@ -87,8 +87,8 @@ func vectorBefore() Mutant {
 	})
 }
 
-// fileBefore lowers the sequence numbers in a state file by one.
-func fileBefore() Mutant {
+// staleFileNumbers lowers the sequence numbers in a state file by one.
+func staleFileNumbers() Mutant {
 	return Mutant{File: func(f *file) {
 		for _, p := range f.parts {
 			for i := range p.Vector {

@@ -16,29 +16,29 @@ import (
 func TestMutants(t *testing.T) {
 	testkit.Sweep(t)
 	for _, m := range []struct {
-		name string
+		name string // the rule that the mutant breaks, in the terms of the glossary in docs/internals/design.md
 		make func() Mutant
 		run  func(uint64, Mutant) error
 		want string // what the oracle says
 	}{
-		{"cursor rule", noCursor, tormented, "missing"},
-		{"deduplication", noDeduplication, tormented, "doubled|which has flushed|missing"},
-		{"acknowledgement", noAcknowledgement, tormented, "lacks log records|lost"},
-		{"(n, m): entries add up", naiveSum, buckets, "a central bucket"},
-		{"(n, m): starts ignored", noStarts, buckets, "overspends|a central bucket"},
+		{"batches apply in order", noCursor, tormented, "missing"},
+		{"a batch applies only once", noDeduplication, tormented, "doubled|which has flushed|missing"},
+		{"only the peer acknowledges a batch", noAcknowledgement, tormented, "lacks log records|lost"},
+		{"bucket: merging deltas respects their times", naiveSum, buckets, "a central bucket"},
+		{"bucket: a delta applies from its start time", noStarts, buckets, "overspends|a central bucket"},
 		{"debt: the overshoot bound", noDebt, saturated, "overspends"},
 		{"debt: the long-run rate", noDebt, saturatedForLong, "events since"},
-		{"windows of their own", oneWindow, tormented, "missing"},
-		{"a hold is no amount", heldAndTold, tormented, "flushed"},
+		{"each window has its own delta", oneWindow, tormented, "missing"},
+		{"a hold is not also sent as a delta", holdAlsoAsDelta, tormented, "flushed"},
 		{"a hold expires", noExpiry, tormented, "counts a hold|missing|by a settlement"},
-		{"join: own drains go on top", ownLeftOut, tormented, "overspends|has counted|has left|left of key|taken|has applied"},
-		{"join: nothing in a chunk is unsent", unsentCut, tormented, "did not log it"},
-		{"join: none is not zero", noneIsZero, forgetful, "doubled|events of key|a central bucket"},
-		{"join: all hold their logs", everybodyHolds, discoveredLate, "lost"},
-		{"join: the vector is of the same step", vectorBefore, tormented, "doubled|and has"},
-		{"file: the vector is of the same step", fileBefore, tormented, "doubled|and has"},
-		{"file: its rows count what is held", fileWithoutHolds, tormented, "counts a hold|charged|has left|has counted|left of key"},
-		{"the last word stands", lastToCome, tormented, "disagree|wrote|should ban|bans key"},
+		{"join: the node's usage adds to the donor's", ownUsageDropped, tormented, "overspends|has counted|has left|left of key|taken|has applied"},
+		{"join: the donor flushes a chunk's deltas", unflushedChunk, tormented, "did not log it"},
+		{"join: a missing applied number is not zero", noneIsZero, forgetful, "doubled|events of key|a central bucket"},
+		{"join: peers keep their logs for the node", allLogsAssumedKept, discoveredLate, "lost"},
+		{"join: applied numbers match the chunk", staleChunkNumbers, tormented, "doubled|and has"},
+		{"state file: applied numbers match the usage", staleFileNumbers, tormented, "doubled|and has"},
+		{"state file: usage includes open holds", fileWithoutHolds, tormented, "counts a hold|charged|has left|has counted|left of key"},
+		{"the newest version of a ban wins", lastArrivalWins, tormented, "disagree|wrote|should ban|bans key"},
 	} {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel()
@@ -87,7 +87,7 @@ func buckets(seed uint64, m Mutant) error {
 	for range 12 {
 		w.randomFault(w.between(0, 2*Second))
 	}
-	for to := 1; to < o.Nodes; to++ { // what n0 tells is merged for a while
+	for to := 1; to < o.Nodes; to++ { // n0's deltas are merged for a while
 		w.At(300*Millisecond, func() { w.partition(0, to, false) })
 		w.At(1600*Millisecond, func() { w.healPartition(0, to) })
 	}
@@ -185,7 +185,7 @@ func altered(alter func(start, debt int64) (int64, int64)) Mutant {
 	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return charging{t, alter} }}
 }
 
-// noStarts forgets when a run began, and with it m.
+// noStarts applies a delta without the time at which its usage began.
 func noStarts() Mutant {
 	return altered(func(_, debt int64) (int64, int64) { return math.MinInt64, debt })
 }

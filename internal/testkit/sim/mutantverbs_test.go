@@ -38,8 +38,8 @@ func oneWindow() Mutant {
 	return Mutant{Table: func(_ *Node, t replica.Table) replica.Table { return summing{t} }}
 }
 
-// heldAndTold replicates a hold's events twice: in its record, and as a delta.
-func heldAndTold() Mutant { return Mutant{Told: true} }
+// holdAlsoAsDelta replicates a hold's events twice: in its record, and as a delta.
+func holdAlsoAsDelta() Mutant { return Mutant{Told: true} }
 
 // lasting ignores the refunds of expired holds.
 type lasting struct {
@@ -57,8 +57,8 @@ func noExpiry() Mutant {
 	return Mutant{Table: func(n *Node, t replica.Table) replica.Table { return lasting{t, n} }}
 }
 
-// lastToCome makes the last version of a ban to arrive win, by raising its version above all earlier ones.
-func lastToCome() Mutant {
+// lastArrivalWins makes the last version of a ban to arrive win, by raising its version above all earlier ones.
+func lastArrivalWins() Mutant {
 	var version uint64
 	return Mutant{Deliver: func(_ *World, _, _ *Node, data []byte) []byte {
 		for i := range data {
