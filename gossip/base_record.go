@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"strconv"
 	"strings"
+
+	"github.com/stint-go/stint/gossip/internal/codec"
 )
 
 // RecordKind distinguishes holds from bans.
@@ -191,46 +193,46 @@ const (
 	maxRecordBytes = 117 // without the label
 )
 
-// records encodes records with times relative to base. The subtractions wrap, so every value
+// writeRecords encodes records with times relative to base. The subtractions wrap, so every value
 // round-trips.
-func (e *encoder) records(base int64, records []*Record) {
-	e.array(len(records))
+func writeRecords(e *codec.Encoder, base int64, records []*Record) {
+	e.Array(len(records))
 	for _, r := range records {
 		start := r.Start
 		if r.Per == 0 {
 			start -= base
 		}
-		e.array(recordFields + int(min(max(r.Position, 0), 1)))
-		e.uint(uint64(r.Kind), r.Limit, r.Hash, r.Maker, r.ID, r.Version, r.Writer)
-		e.bool(r.Open)
-		e.int(r.N)
-		e.int(start)
-		e.int(r.Per)
-		e.int(r.Until - base)
-		e.int(r.life - r.Until)
-		e.string(r.Label)
+		e.Array(recordFields + int(min(max(r.Position, 0), 1)))
+		e.Uint(uint64(r.Kind), r.Limit, r.Hash, r.Maker, r.ID, r.Version, r.Writer)
+		e.Bool(r.Open)
+		e.Int(r.N)
+		e.Int(start)
+		e.Int(r.Per)
+		e.Int(r.Until - base)
+		e.Int(r.life - r.Until)
+		e.Text(r.Label)
 		if r.Position > 0 {
-			e.int(r.Position)
+			e.Int(r.Position)
 		}
 	}
 }
 
-// records decodes records in the origin's time, omitting invalid ones and unknown kinds.
-func (d *decoder) records(base int64) (records []*Record) {
-	for n := d.array(1 + recordFields); n > 0 && d.err == nil; n-- {
-		fields := d.array(1)
-		kind := d.uint()
+// readRecords decodes records in the origin's time, omitting invalid ones and unknown kinds.
+func readRecords(d *codec.Decoder, base int64) (records []*Record) {
+	for n := d.Array(1 + recordFields); n > 0 && d.Err() == nil; n-- {
+		fields := d.Array(1)
+		kind := d.Uint()
 		r := &Record{
-			Kind: RecordKind(min(kind, 255)), Limit: d.uint(), Hash: d.uint(), Maker: d.uint(), ID: d.uint(), Version: d.uint(), Writer: d.uint(),
-			Open: d.bool(), N: d.int(), Start: d.int(), Per: d.int(), Until: d.int() + base,
+			Kind: RecordKind(min(kind, 255)), Limit: d.Uint(), Hash: d.Uint(), Maker: d.Uint(), ID: d.Uint(), Version: d.Uint(), Writer: d.Uint(),
+			Open: d.Bool(), N: d.Int(), Start: d.Int(), Per: d.Int(), Until: d.Int() + base,
 		}
-		r.life = r.Until + d.int()
-		if r.Label = d.string(); r.Per == 0 {
+		r.life = r.Until + d.Int()
+		if r.Label = d.Text(); r.Per == 0 {
 			r.Start += base
 		}
-		r.Position, fields = d.addedCount(fields - recordFields)
-		d.skip(fields)
-		if d.err == nil && r.valid() {
+		r.Position, fields = d.AddedCount(fields - recordFields)
+		d.Skip(fields)
+		if d.Err() == nil && r.valid() {
 			records = append(records, r)
 		}
 	}
