@@ -29,16 +29,16 @@ func TestCoalescingKeepsTheOrder(t *testing.T) {
 		about(1, 1): {1, 1, 4, 1245, 0}, about(1, 2): {1, 2, 3, 234, 0}, about(2, 1): {2, 1, 2, 25, 0},
 		about(1, 3): {1, 3, 1, 4, 0}, about(1, 4): {1, 4, 1, 4, 0}, about(1, 5): {1, 5, 1, 4, 0},
 	}
-	if len(s.entries) != len(want) || s.from != 0 || s.to != 5 {
-		t.Fatalf("got %d entries in (%d, %d], want %d in (0, 5]", len(s.entries), s.from, s.to, len(want))
+	if len(s.entries) != len(want) || s.From != 0 || s.To != 5 {
+		t.Fatalf("got %d entries in (%d, %d], want %d in (0, 5]", len(s.entries), s.From, s.To, len(want))
 	}
 	for _, e := range s.entries {
 		if e != want[keyOf(e)] {
 			t.Errorf("got %v, want %v", e, want[keyOf(e)])
 		}
 	}
-	if s.first != w.now-2 || s.last != w.now+4 {
-		t.Errorf("got first %d, last %d; want −2, 4", s.first-w.now, s.last-w.now)
+	if s.First != w.now-2 || s.last != w.now+4 {
+		t.Errorf("got first %d, last %d; want −2, 4", s.First-w.now, s.last-w.now)
 	}
 }
 
@@ -114,12 +114,12 @@ func TestSilentMemberDelaysCoalescingWithinBounds(t *testing.T) {
 func TestCompactMarks(t *testing.T) {
 	type marks struct{ base, acked, aged uint64 }
 	for keep, want := range map[retention]marks{retainNone: {1, 1, 2}, retainAll: {0, 1, 0}, retainUnmerged: {0, 1, 0}} {
-		lg := &New(Config{}).log
+		lg := New(Config{}).log
 		for range 3 {
 			lg.append(0, &segment{})
 		}
-		lg.compact([]*link{{cursor: 1, longDead: true}, {cursor: 2}}, keep)
-		if got := (marks{lg.base(), lg.acked, lg.aged}); got != want {
+		lg.Compact(&links{{cursor: 1, longDead: true}, {cursor: 2}}, keep)
+		if got := (marks{lg.Base(), lg.acked, lg.aged}); got != want {
 			t.Errorf("retention %d: got %+v, want %+v", keep, got, want)
 		}
 	}

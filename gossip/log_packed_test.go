@@ -79,9 +79,9 @@ func TestPackedEntriesCanBeRead(t *testing.T) {
 		t.Fatal("the segment is not packed")
 	}
 	for _, e := range entries {
-		own, _ := a.ownSince(0, e.Hash, e.Hash)
+		own, _ := a.log.Since(0, e.Hash, e.Hash)
 		if len(own) != 1 || own[0].N != e.N || own[0].Start < e.Start || own[0].Start >= e.Start+1000 {
-			t.Errorf("ownSince = %v, want %v less than 1 µs later", own, e)
+			t.Errorf("Since = %v, want %v less than 1 µs later", own, e)
 		}
 		usage := a.log.usageBefore(&Reset{Limit: e.Limit, Hash: e.Hash})
 		if want := []wordPair{{0, uint64(e.N)}}; !slices.Equal(usage, want) {

@@ -20,7 +20,7 @@ func TestResetsRoundTripAcrossBodies(t *testing.T) {
 		if err != nil || len(data) > 500 {
 			t.Fatalf("body of %d bytes: %v", len(data), err)
 		}
-		got = append(got, b.resets...)
+		got = append(got, b.Resets...)
 	}
 	if entries != 1 || !reflect.DeepEqual(got, s.resets.all) {
 		t.Errorf("decoded %d entries and resets %v, want 1 and %v", entries, got, s.resets.all)
