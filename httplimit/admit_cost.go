@@ -34,21 +34,19 @@ const (
 
 // countCost makes cost the total of r.
 //
-// A call that fails may have been counted, so it is not repeated. A node has its own fallbacks, but a daemon's
-// client loses the part of a cost that it sends while the daemon is unreachable.
+// A call that fails may have been counted, so it is not repeated. A daemon's client therefore loses the part of a
+// cost that it sends during an outage. A node has its own fallbacks, except for a refund after a total has fallen.
 func (m *limiter) countCost(ctx context.Context, r *Ruling, cost int64, kind costKind) error {
 	c := &r.hold.cost
 	c.calls.Add(1)
 	defer c.calls.Add(-1)
-	if stillEstimated := kind == interimCost && cost == r.N; !stillEstimated {
-		defer r.hold.estimate.end(cost)
-	}
-	difference, first := c.set(&r.Policy, cost, kind)
+	defer r.hold.estimate.end(cost)
+	difference, first := c.set(r, cost, kind)
 	if h := r.hold.granted; first && h != nil {
 		// A hold that is long expired cannot be settled, so its cost is charged below.
-		if err := h.Settle(ctx, cost); !r.hold.expired(err) {
+		if err := r.hold.current().settle(ctx, cost); !r.hold.expired(err) {
 			heldAt := r.hold.expires.Add(-estimateTTL)
-			c.add(charge{cost, countsUntil(&r.Policy, heldAt, r.N, h.ResetAfter)})
+			c.add(charge{cost, countsUntil(&r.Policy, heldAt, h.ResetAfter), r.hold.resets})
 			return err
 		}
 	}
@@ -56,7 +54,7 @@ func (m *limiter) countCost(ctx context.Context, r *Ruling, cost int64, kind cos
 	case r.decided && !r.OK: // a dry run does not count what it would have denied
 	case difference > 0:
 		return m.charge(ctx, r, difference)
-	case difference < 0 && !m.wasReset(r):
+	case difference < 0:
 		m.refund(ctx, r, -difference)
 	}
 	return nil
@@ -64,25 +62,19 @@ func (m *limiter) countCost(ctx context.Context, r *Ruling, cost int64, kind cos
 
 // charge consumes n events of r's key without a check.
 func (m *limiter) charge(ctx context.Context, r *Ruling, n int64) error {
-	now := time.Now()
+	now, resets := time.Now(), m.resets(r)
 	d, err := r.backend().Charge(ctx, r.Key, n)
 	if err == nil {
-		r.hold.cost.add(charge{n, countsUntil(&r.Policy, now, n, d.ResetAfter)})
+		r.hold.cost.add(charge{n, countsUntil(&r.Policy, now, d.ResetAfter), resets})
 	}
 	return err
 }
 
-// noteResets records the point from which wasReset looks for a reset.
-func (m *limiter) noteResets(r *Ruling) {
-	if m.budgets != nil {
-		r.hold.resets = m.budgets.Resets(r.Limit)
+func (m *limiter) resets(r *Ruling) uint64 {
+	if m.budgets == nil {
+		return 0
 	}
-}
-
-// wasReset reports whether r's key has been reset during the request. A refund would then come out of its new
-// usage. A daemon's client cannot know that, and a node without gossip knows only its own resets.
-func (m *limiter) wasReset(r *Ruling) bool {
-	return m.budgets != nil && m.budgets.ResetSince(r.Limit, r.Key, r.hold.resets)
+	return m.budgets.Resets(r.Limit)
 }
 
 // set changes the total, and returns how many events to charge, or to refund if negative. first reports that the
@@ -90,7 +82,7 @@ func (m *limiter) wasReset(r *Ruling) bool {
 //
 // It refunds only events that still count. For example, a stream has been charged 900 in January, and ends in
 // February at a cost of 400. A refund of 500 would come out of February's usage, so the total stays 900.
-func (c *runningCost) set(l *stint.Limit, cost int64, kind costKind) (difference int64, first bool) {
+func (c *runningCost) set(r *Ruling, cost int64, kind costKind) (difference int64, first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.final && kind == interimCost {
@@ -100,7 +92,7 @@ func (c *runningCost) set(l *stint.Limit, cost int64, kind costKind) (difference
 	c.started, c.final = true, kind == finalCost
 	c.total = max(c.total, cost)
 	for i := len(c.charges) - 1; i >= 0 && c.total > cost; i-- {
-		refund := min(c.total-cost, c.charges[i].refundable(l, time.Now()))
+		refund := min(c.total-cost, c.charges[i].refundable(r))
 		c.charges[i].events -= refund
 		c.total -= refund
 	}
@@ -121,6 +113,10 @@ const maxCharges = 1000
 func (c *runningCost) add(added charge) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// While a store fails, a policy's ResetAfter is not the window's. But no charge ends before an earlier one.
+	if last := len(c.charges) - 1; last >= 0 && added.until.Before(c.charges[last].until) {
+		added.until = c.charges[last].until
+	}
 	c.charges = append(c.charges, added)
 	if len(c.charges) > maxCharges {
 		c.charges = c.charges[1:]
@@ -131,31 +127,34 @@ func (c *runningCost) add(added charge) {
 type charge struct {
 	events int64
 	until  time.Time // see countsUntil
+	resets uint64    // the node's count of resets before the charge
 }
 
-// refundable returns how many of the events still count.
-func (c charge) refundable(l *stint.Limit, now time.Time) int64 {
-	if now.Before(c.until) {
+// refundable returns how many of the events are sure to still count against r's key. As in
+// [stint.Reservation.Cancel], a bucket's whole refill counts against them, even if it had older usage.
+//
+// A daemon's client cannot know of a reset, and a node without gossip knows only its own.
+func (c charge) refundable(r *Ruling) int64 {
+	if node := r.m.budgets; node != nil && node.ResetSince(r.Limit, r.Key, c.resets) {
+		return 0
+	}
+	l, late := &r.Policy, time.Since(c.until)
+	if late < 0 {
 		return c.events
 	}
-	refilled := float64(l.Events) * float64(now.Sub(c.until)) / float64(plan.Period(l))
+	refilled := float64(l.Events) * float64(late) / float64(plan.Period(l))
 	if plan.IsBucket(l) && refilled < float64(c.events) {
 		return c.events - int64(refilled)
 	}
 	return 0
 }
 
-// countsUntil returns until when n events can be refunded in full: until their window ends, or a bucket begins to
-// refill them. They were counted at the given time, by a decision with the given ResetAfter.
-//
-// It uses only what every taker reports. So it does not notice that a bucket refills them sooner after a change of
-// rate, or after a refund of older usage.
-func countsUntil(l *stint.Limit, at time.Time, n int64, resetAfter time.Duration) time.Time {
-	period := plan.Period(l)
-	switch {
-	case plan.IsBucket(l): // it refills its oldest usage first
-		own := float64(period) * float64(n) / float64(max(l.Events, 1))
-		return at.Add(time.Duration(max(float64(resetAfter)-own, 0)))
+// countsUntil returns until when events can be refunded in full. They were counted at the given time, by a decision
+// with the given ResetAfter. It uses only what every taker reports, so it misses a later change of rate.
+func countsUntil(l *stint.Limit, at time.Time, resetAfter time.Duration) time.Time {
+	switch period := plan.Period(l); {
+	case plan.IsBucket(l):
+		return at
 	case l.Algorithm == stint.SlidingWindow: // ResetAfter includes the next window, which cannot refund them
 		return at.Add(period - time.Duration(at.UnixNano())%period)
 	}

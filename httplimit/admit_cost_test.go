@@ -19,8 +19,8 @@ func expectUsed(t *testing.T, node *stint.Node, l stint.Limit, want int64) {
 }
 
 // admitted returns a running request and its handler's context.
-func admitted(t *testing.T, node *stint.Node, rules ...Rule) (*Admission, context.Context) {
-	c, err := NewChecker(node, Options{Rules: rules})
+func admitted(t *testing.T, taker stint.Taker, rules ...Rule) (*Admission, context.Context) {
+	c, err := NewChecker(taker, Options{Rules: rules})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestLowerCostRefundsOnlyWhatStillCounts(t *testing.T) {
 		want      int64
 	}{
 		{"token-bucket", 0, 40 * time.Second, 200},
-		{"token-bucket", 500, 40 * time.Second, 300}, // the older usage refills first
+		{"token-bucket", 500, 40 * time.Second, 600}, // any of the refill may have been the stream's
 		{"token-bucket", 0, 90 * time.Second, 200},
 		{"fixed-window", 0, 40 * time.Second, 200},
 		{"fixed-window", 0, 59500 * time.Millisecond, 800}, // too late to be sure of this window
@@ -97,5 +97,54 @@ func TestShortRequestIsCountedOnlyAtItsEnd(t *testing.T) {
 		a.SetCost(70)
 		time.Sleep(time.Minute)
 		expectUsed(t, node, l, 50)
+	})
+}
+
+// hiddenNode hides its node, as a daemon's client does. While failing is set, charges get a policy's decision.
+type hiddenNode struct {
+	stint.Taker
+	holder
+	refunder
+	failing bool
+}
+
+func (n hiddenNode) Charge(ctx context.Context, key string, l stint.Limit, events int64) (stint.Decision, error) {
+	d, err := n.holder.Charge(ctx, key, l, events)
+	if n.failing {
+		d.ResetAfter = time.Second
+	}
+	return d, err
+}
+
+func TestEstimateLastsForHours(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		own, remote := alone(t), alone(t)
+		for node, taker := range map[*stint.Node]stint.Taker{own: own, remote: hiddenNode{remote, remote, remote, false}} {
+			l := limit(t, "cost", "1/day calendar=day ban=1h")
+			a, _ := admitted(t, taker, Rule{Limit: l, Outcome: ReportedCost()})
+			for range 8 {
+				time.Sleep(601 * time.Second)
+				expectUsed(t, node, l, 1)
+			}
+			node.Charge(t.Context(), "192.0.2.1", l, 5) // so that an ordinary hold is denied
+			time.Sleep(10 * time.Minute)
+			a.Finish(http.StatusOK)
+			expectUsed(t, node, l, 6)
+			if node.Banned("192.0.2.1", l) {
+				t.Error("a renewal has banned the key")
+			}
+		}
+	})
+}
+
+func TestChargeDuringOutageIsRefunded(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		node, l := alone(t), limit(t, "cost", "100/day calendar=day")
+		a, _ := admitted(t, hiddenNode{node, node, node, true}, Rule{Limit: l, Outcome: ReportedCost()})
+		a.SetCost(60)
+		time.Sleep(time.Minute)
+		a.SetCost(15)
+		a.Finish(http.StatusOK)
+		expectUsed(t, node, l, 15)
 	})
 }

@@ -191,29 +191,58 @@ func TestCostsOfRunningStream(t *testing.T) {
 func TestCostsOfLongStream(t *testing.T) {
 	eachGateway(t, func(g *gateway) {
 		money := estimated(g.limit("money", midMonth), 900)
+		small := estimated(g.limit("small", midMonth), 450)
 		renewed := estimated(g.limit("renewed", "1000/month calendar=month"), 900)
 		refilled := estimated(g.limit("refilled", "1000/5min"), 900)
 		reset := estimated(g.limit("reset", midMonth), 900)
 		g.stream("k", func(ctx context.Context) {
 			httplimit.SetCost(ctx, 400)
-			for i := range 65 {
-				time.Sleep(10 * time.Second)
-				if here, there := g.request(g.first, "k", free, money), g.request(g.second, "k", free, money); here != 1 || there == 0 {
-					g.Fatalf("after %d0 s, further requests got Retry-After %d and %d", i+1, here, there)
+			time.Sleep(569 * time.Second)
+			// Requests keep coming while the hold is replaced, and after it would have expired.
+			for _, pause := range []time.Duration{25 * time.Millisecond, time.Second} {
+				for range 60 {
+					time.Sleep(pause)
+					here, there := g.request(g.first, "k", free, money), g.request(g.second, "k", free, money)
+					if here != 1 || there == 0 || there > 1 && g.name != "strict without gossip" {
+						g.Fatalf("at %v, further requests got Retry-After %d and %d", time.Now(), here, there)
+					}
 				}
 			}
-			if _, err := g.first.Reset(ctx, "k", reset.Limit); err != nil {
-				g.Error(err)
-			}
-			g.Sync()
+			g.expect("k", money.Limit, 900, 900)
+			g.expect("k", small.Limit, 450, 450)
+			g.reset("k", reset.Limit)
 			for _, rule := range []httplimit.Rule{renewed, refilled, reset} {
 				g.charge("k", rule.Limit, 600)
 			}
-		}, money, renewed, refilled, reset)
+		}, money, small, renewed, refilled, reset)
 		g.expect("k", refilled.Limit, 600, 0)
 		g.expect("k", money.Limit, 400, 0)
-		g.expect("k", renewed.Limit, 600, 0)
+		g.expect("k", small.Limit, 400, 0)
+		g.expect("k", renewed.Limit, 1000, 0) // the estimate was renewed in the new month
 		g.expect("k", reset.Limit, 600, 0)
+	})
+}
+
+func (g *gateway) reset(key string, l stint.Limit) {
+	if _, err := g.first.Reset(g.Context(), key, l); err != nil {
+		g.Error(err)
+	}
+	g.Sync()
+}
+
+func TestCostsAcrossReset(t *testing.T) {
+	eachGateway(t, func(g *gateway) {
+		l := g.limit("money", midMonth)
+		g.stream("k", func(ctx context.Context) {
+			httplimit.SetCost(ctx, 300)
+			time.Sleep(11 * time.Second)
+			g.reset("k", l)
+			g.charge("k", l, 600)
+			httplimit.SetCost(ctx, 350)
+			time.Sleep(10 * time.Second)
+			free(ctx) // refunds only the 50 since the reset
+		}, estimated(l, 100))
+		g.expect("k", l, 600, 0)
 	})
 }
 
