@@ -8,10 +8,49 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 )
+
+// A node that closes waits for no stopped peer, so that peer would miss its last usage.
+func TestPeerThatAcceptsAgainHasNotStopped(t *testing.T) {
+	inBubble(t, func(r *rig) {
+		b := r.start("b", "10.0.0.2", 2)
+		a := &node{host: r.net.Host("10.0.0.1"), log: &lines{}}
+		transport := &refusedDials{Transport: a.host}
+		r.open(a, Config{
+			Name: "a", Incarnation: 1, Label: "test", Bind: ":7946", Join: []string{b.Addr()},
+			Transport: transport, Logger: a.log.logger(), Frame: a.frame, Change: a.change,
+		})
+		r.within(5*time.Second, "the link is open", func() bool { return a.linked(2) })
+
+		transport.on.Store(true)
+		a.Redial(2)
+		r.within(time.Second, "b counts as stopped", func() bool { return a.hasStopped(2) })
+
+		transport.on.Store(false)
+		r.within(5*time.Second, "the link is open again", func() bool { return a.linked(2) })
+		if a.hasStopped(2) {
+			r.Error("b still counts as stopped")
+		}
+	})
+}
+
+// refusedDials is a Transport whose new connections are refused while on is set.
+type refusedDials struct {
+	Transport
+	on atomic.Bool
+}
+
+func (t *refusedDials) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if t.on.Load() {
+		return nil, syscall.ECONNREFUSED
+	}
+	return t.Transport.Dial(ctx, addr)
+}
 
 func TestRedial(t *testing.T) {
 	inBubble(t, func(r *rig) {

@@ -2,11 +2,13 @@ package strict_test
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/callopt"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 	"github.com/stint-go/stint/strict"
 )
@@ -66,6 +68,20 @@ func TestAnotherNodeEndsABanWithoutGossip(t *testing.T) {
 				maker.Close(bg)
 				other.Close(bg)
 			}
+		}
+	})
+}
+
+func TestShortenedBanKeepsItsKeyHidden(t *testing.T) {
+	withFleet(t, []stint.Limit{stint.PerHour(100)}, func(f *virtualFleet) {
+		maker, other := f.standalone(), f.standalone()
+		if err := maker.Ban(callopt.HideKey(bg), key, f.limit, 24*time.Hour); err != nil {
+			f.Fatal(err)
+		}
+		f.ban(other, time.Minute)
+		maker.Allow(key, f.limit) // finds the shorter ban
+		if bans := maker.Bans(); len(bans) != 1 || bans[0].For > time.Minute || !strings.HasPrefix(bans[0].Key, "sha256:") {
+			f.Errorf("got %+v, want a digest that is banned for at most a minute", bans)
 		}
 	})
 }

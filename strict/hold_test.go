@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/engine/storeapi"
 	"github.com/stint-go/stint/internal/testkit/redistest"
 )
 
@@ -32,6 +33,30 @@ func TestLateSettleOfABucket(t *testing.T) {
 		if used, err := s.Return(ctx, l, key, math.MaxInt64, 0); used != tt.used || err != nil {
 			t.Errorf("%+v: got %d used, %v", tt, used, err)
 		}
+	}
+}
+
+// A timer that outlived its hold would cost memory for 20 minutes after each login.
+func TestSettledPrivateHoldLeavesNothingInMemory(t *testing.T) {
+	s := open(t, redistest.Start(t), nil)
+	private := storeapi.With(ctx, storeapi.Request{PrivateHold: true})
+	id := holdID(t, "1")
+	ask := stint.StoreAsk{Limit: stint.PerDay(10), Key: "ann", N: 1, Verb: stint.StoreHold, Hold: id, TTL: time.Hour}
+	if err := s.Decide(private, []stint.StoreAsk{ask}, make([]stint.StoreAnswer, 1)); err != nil {
+		t.Fatal(err)
+	}
+	entry, found := s.privateHolds.Load(id)
+	if !found {
+		t.Fatal("the hold has no index entry in memory")
+	}
+	if err := s.Settle(ctx, id, 1); err != nil {
+		t.Fatal(err)
+	}
+	if _, found := s.privateHolds.Load(id); found {
+		t.Error("the index entry remains")
+	}
+	if entry.(privateEntry).expiry.Stop() {
+		t.Error("the entry's timer was still running")
 	}
 }
 
