@@ -40,9 +40,13 @@ type idleService struct {
 	Addr, CertDir string
 }
 
-// idleTimeout is the service's StrictTimeout. The default would fail on a busy machine, so only a soak uses it.
-func idleTimeout() time.Duration {
-	return time.Duration(testkit.Size(2000, 2000, 50)) * time.Millisecond
+// timeout returns the service's StrictTimeout. The default would fail on a busy machine, so only a soak uses it.
+func (c idleCase) timeout() time.Duration {
+	patient := 30 * time.Second // go-redis still gives each reply only its default of five
+	if c.Drop == "silence" {
+		patient = 5 * time.Second // only the timeout reveals such a drop, so the test has to wait for it
+	}
+	return testkit.Size(patient, patient, 50*time.Millisecond)
 }
 
 const burstKeys = 10
@@ -55,7 +59,10 @@ func burst(n *stint.Node, keys int) int {
 	var takes sync.WaitGroup
 	for i := range keys {
 		takes.Go(func() {
-			if d := n.Allow(strconv.Itoa(i), oncePerDay); !d.OK && d.Source == stint.SourceStrict {
+			switch d := n.Allow(strconv.Itoa(i), oncePerDay); {
+			case d.Source != stint.SourceStrict:
+				fmt.Fprintf(os.Stderr, "Redis did not decide key %d: %+v\n", i, d)
+			case !d.OK:
 				denied.Add(1)
 			}
 		})
@@ -75,7 +82,7 @@ func TestIdleProcess(t *testing.T) {
 		e.tls = &tls.Config{RootCAs: x509.NewCertPool()}
 		e.tls.RootCAs.AddCert(certificateIn(t, s.CertDir).Leaf)
 	}
-	n := openNode(t, stint.Config{Strict: bothClients[s.Client](t, e), StrictTimeout: idleTimeout()})
+	n := openNode(t, stint.Config{Strict: bothClients[s.Client](t, e), StrictTimeout: s.timeout()})
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		keys, _ := strconv.Atoi(lines.Text())
 		fmt.Println(burst(n, keys))
@@ -119,23 +126,29 @@ func TestIdleConnections(t *testing.T) {
 		primary, gate := s.startRedis(t)
 		process, burst := s.start(t)
 		testkit.Eventually(t, time.Minute, "the keys are exhausted", func() bool { return burst(burstKeys) == burstKeys })
-		primary.Do("CONFIG", "SET", "hz", "500")                                   // or a pause lasts up to 100 ms longer
-		primary.Do("CLIENT", "PAUSE", fmt.Sprint(idleTimeout().Milliseconds()/10)) // each take needs a connection of its own
-		burst(burstKeys)
-		primary.Do("PING") // waits for the end of the pause
-
-		if c.Pause == "freeze" {
-			process.Signal(syscall.SIGSTOP)
-		}
-		// After five seconds, go-redis would notice a closed connection by itself.
-		for end := time.Now().Add(3300 * time.Millisecond); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
-			if c.Pause == "trickle" && burst(1) != 1 {
-				t.Error("Redis did not deny a take of the trickle")
+		primary.Do("CONFIG", "SET", "hz", "500") // or CLIENT PAUSE lasts up to 100 ms longer
+		pause := func(d time.Duration) {
+			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+				if c.Pause == "trickle" && burst(1) != 1 {
+					t.Error("Redis did not deny a take of the trickle")
+				}
 			}
 		}
-		if gate != nil && gate.dropIdle() == 0 {
-			t.Error("no connection was idle: this shows nothing")
-		}
+		// A stall can leave nothing to drop: a late burst needs no spare connections, and a late reply to a
+		// ping makes the adapter replace them all.
+		testkit.Eventually(t, time.Minute, "an idle connection is dropped", func() bool {
+			primary.Do("CLIENT", "PAUSE", testkit.Size("200", "200", "5")) // each take needs a connection of its own
+			burst(burstKeys)
+			primary.Do("PING") // waits for the end of CLIENT PAUSE
+			if c.Pause == "freeze" {
+				process.Signal(syscall.SIGSTOP)
+			}
+			// After five seconds in all, go-redis would notice a closed connection by itself.
+			pause(2200 * time.Millisecond)
+			betweenTakes := time.Now() // the service has read their replies, however late
+			pause(time.Second)
+			return gate == nil || gate.dropUnusedSince(betweenTakes) > 0
+		})
 		if denied := burst(burstKeys); denied != burstKeys {
 			t.Errorf("Redis denied %d of %d exhausted keys", denied, burstKeys)
 		}
@@ -147,6 +160,7 @@ func (s *idleService) start(t *testing.T) (*os.Process, func(keys int) int) {
 	config, _ := json.Marshal(s)
 	cmd := exec.Command(os.Args[0], "-test.run=^TestIdleProcess$")
 	cmd.Env = append(os.Environ(), "STINT_TEST_IDLE="+string(config))
+	cmd.Stderr = t.Output()
 	in, _ := cmd.StdinPipe()
 	out, _ := cmd.StdoutPipe()
 	if err := cmd.Start(); err != nil {
@@ -214,8 +228,13 @@ type flow struct {
 	net.Conn
 	in      *bufio.Reader
 	drop    string
-	usedAt  atomic.Int64
+	usedAt  atomic.Int64 // Unix ns of the last traffic in either direction
 	dropped atomic.Bool
+}
+
+func (f *flow) Write(b []byte) (int, error) {
+	f.usedAt.Store(time.Now().UnixNano())
+	return f.Conn.Write(b)
 }
 
 func (f *flow) Read(b []byte) (int, error) {
@@ -251,6 +270,7 @@ func (g *gateway) forward(t *testing.T, from, to string) {
 
 func (g *gateway) relay(f *flow, to string) {
 	defer f.Close()
+	f.usedAt.Store(time.Now().UnixNano())
 	g.flows.Store(f, nil)
 	defer g.flows.Delete(f)
 	const tlsHandshake = 22
@@ -269,10 +289,10 @@ func (g *gateway) relay(f *flow, to string) {
 	io.Copy(client, server)
 }
 
-// dropIdle drops the connections whose client has been silent for a second, and returns their number.
-func (g *gateway) dropIdle() (dropped int) {
+// dropUnusedSince drops the connections that have had no traffic since at, and returns their number.
+func (g *gateway) dropUnusedSince(at time.Time) (dropped int) {
 	for key := range g.flows.Range {
-		if f := key.(*flow); time.Since(time.Unix(0, f.usedAt.Load())) > time.Second {
+		if f := key.(*flow); f.usedAt.Load() < at.UnixNano() {
 			dropped++
 			f.dropped.Store(true)
 			if g.drop == "close" {
