@@ -12,6 +12,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/httplimit"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 	"github.com/stint-go/stint/stores"
 	"github.com/stint-go/stint/xrate"
 )
@@ -49,18 +50,26 @@ func xrateAllow(_ testing.TB, node *stint.Node, name string, n int) allow {
 	return func(key string) bool { return newXRate(node, name+key, n).Allow() }
 }
 
-func xrateReserve(_ testing.TB, node *stint.Node, name string, burst int) allow {
+func xrateForKey(_ testing.TB, node *stint.Node, name string, burst int) allow {
 	perSecond := rate.Limit(burst) / 60
 	visitors := node.Limiter(xrate.Limit(perSecond, burst).WithName(name))
 	allow := func(key string) bool {
-		reservation := xrate.ForKey(visitors, key).Reserve()
-		if reservation.Delay() > 0 {
-			reservation.Cancel()
-			return false
-		}
-		return true
+		return xrate.ForKey(visitors, key).Allow()
 	}
 	return allow
+}
+
+func TestXRateRecipeReportsDenials(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		node := r.Standalone()
+		allow := xrateForKey(r, node, "visitors", 5)
+		for range 300 {
+			allow("ann")
+		}
+		if got := node.Stats().Limits[0]; got.Allowed != 5 || got.Denied != 295 {
+			r.Errorf("%d allowed and %d denied, want 5 and 295", got.Allowed, got.Denied)
+		}
+	})
 }
 
 func ululeMiddleware(t testing.TB, node *stint.Node, name string, n int) allow {

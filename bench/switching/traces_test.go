@@ -35,7 +35,7 @@ var replacements = []struct {
 	{"httprate", "store", httprateStore},
 	{"httprate", "`httplimit`", httprateMiddleware},
 	{"x/time/rate", "`Allow`", xrateAllow},
-	{"x/time/rate", "`Reserve`", xrateReserve},
+	{"x/time/rate", "`ForKey`", xrateForKey},
 	{"ulule", "`httplimit`", ululeMiddleware},
 	{"tollbooth", "`httplimit`", tollboothMiddleware},
 	{"sethvargo", "store", sethvargoStore},
