@@ -2,6 +2,7 @@ package api
 
 import (
 	"errors"
+	"net/http"
 
 	"github.com/stint-go/stint"
 )
@@ -13,7 +14,20 @@ type Error struct {
 	Code    string `json:"code,omitempty"`   // set for errors that the status does not identify
 }
 
-// sentinels maps each value of [Error.Code] to its error.
+const codeShuttingDown = "shutting_down"
+
+// ShuttingDown returns the error for a request that a stopping daemon has not performed.
+func ShuttingDown() *Error {
+	return &Error{Message: "shutting down: retry on another node", Status: http.StatusServiceUnavailable, Code: codeShuttingDown}
+}
+
+// IsShuttingDown reports whether err is from [ShuttingDown], so that the request may be sent again.
+func IsShuttingDown(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Code == codeShuttingDown
+}
+
+// sentinels maps values of [Error.Code] to the errors of package stint.
 var sentinels = map[string]error{
 	"hold_required":      stint.ErrHoldRequired,
 	"invalid_override":   stint.ErrInvalidOverride,

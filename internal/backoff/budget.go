@@ -29,9 +29,6 @@ func (b *Budget) Reserve(delay time.Duration) bool {
 
 // Wait waits until limit allows one event of key, and bans, which may be nil, has no ban of it.
 // It returns a [*stint.WaitError] if the budget does not suffice.
-//
-// If limit wraps a daemon's client, a turn that the daemon grants within one round trip of the timeout is
-// consumed but arrives too late. Under overload, that share of turns is the round trip divided by the time between calls.
 func (b *Budget) Wait(ctx context.Context, limit Waiter, bans Banner, key string) error {
 	if b.Timeout <= 0 {
 		return awaitTurn(ctx, limit, bans, key, stint.Never)
@@ -39,7 +36,7 @@ func (b *Budget) Wait(ctx context.Context, limit Waiter, bans Banner, key string
 	start, left := time.Now(), b.Timeout-b.waited
 	bounded, cancel := context.WithTimeout(ctx, left)
 	defer cancel()
-	err := awaitTurn(bounded, limit, bans, key, left)
+	err := awaitTurn(callopt.LeaveTimeForResponse(bounded), limit, bans, key, left)
 	b.waited += time.Since(start)
 
 	// A limit cannot foresee every wait, such as one behind the waiters of other nodes.

@@ -50,3 +50,25 @@ func TimeLeft(ctx context.Context) (time.Duration, bool) {
 	}
 	return time.Until(at), true
 }
+
+// maxResponseTime bounds the time that [LeaveTimeForResponse] sets aside.
+const maxResponseTime = 100 * time.Millisecond
+
+type responseTimeKey struct{}
+
+// LeaveTimeForResponse returns a context under which a daemon must grant a turn somewhat before the deadline.
+// Under overload, every turn is at the end of the time allowed, so it would be consumed but arrive too late.
+//
+// The option travels in the context because a program's own wrapper stands between the caller and package client.
+func LeaveTimeForResponse(ctx context.Context) context.Context {
+	return context.WithValue(ctx, responseTimeKey{}, true)
+}
+
+// RemoteWait returns how much of the time left a daemon may use for waiting. That is all of it, except that
+// [LeaveTimeForResponse] sets aside a quarter, at most 100 ms. A longer round trip still loses turns.
+func RemoteWait(ctx context.Context, left time.Duration) time.Duration {
+	if ctx.Value(responseTimeKey{}) == nil {
+		return left
+	}
+	return left - min(left/4, maxResponseTime)
+}

@@ -160,7 +160,7 @@ func TestWaitOfOneWhoLeaves(t *testing.T) {
 }
 
 // A daemon that goes away lets nobody wait.
-func TestWaitEndsWithDrain(t *testing.T) {
+func TestEndWaits(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		d, server, client := served(t)
 		post(t, client, `{"limit":"web","key":"u","n":5}`)
@@ -175,7 +175,7 @@ func TestWaitEndsWithDrain(t *testing.T) {
 			answered <- result{status, body, after}
 		}()
 		synctest.Wait()
-		d.Drain()
+		d.EndWaits()
 		if got := <-answered; got.status != 503 || got.after != 0 {
 			t.Errorf("a take that waited: %+v, want 503 at once", got)
 		}

@@ -52,14 +52,12 @@ func TestOutgoingCallsAreAnsweredUnderOverload(t *testing.T) {
 	for name, tt := range map[string]struct {
 		mode  stint.Mode
 		setUp func(*environment) []*stint.Node
-		least int64 // answers per second
 	}{
-		"local":  {stint.Local, standalone, 49},
-		"shared": {stint.Shared, cluster, 49},
-		"owner":  {stint.Owner, cluster, 49},
-		"strict": {stint.Strict, withStore, 49},
-		// Calls are 10 ms apart, so every tenth turn is granted within the daemon's 1 ms of the timeout, and is lost.
-		"daemon": {stint.Shared, standalone, 44},
+		"local":  {stint.Local, standalone},
+		"shared": {stint.Shared, cluster},
+		"owner":  {stint.Owner, cluster},
+		"strict": {stint.Strict, withStore},
+		"daemon": {stint.Shared, standalone},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var e environment
@@ -74,7 +72,7 @@ func TestOutgoingCallsAreAnsweredUnderOverload(t *testing.T) {
 					limits = append(limits, node.Limiter(pace))
 				}
 				if name == "daemon" {
-					server := distantServer{daemon.New(r.Nodes[0], slog.New(slog.DiscardHandler)).Handler().ServeHTTP, time.Millisecond}
+					server := distantServer{daemon.New(r.Nodes[0], slog.New(slog.DiscardHandler)).Handler().ServeHTTP, 10 * time.Millisecond}
 					c, err := client.New(client.Config{URL: "http://localhost", HTTP: &http.Client{Transport: server}})
 					if err != nil {
 						r.Fatal(err)
@@ -82,14 +80,15 @@ func TestOutgoingCallsAreAnsweredUnderOverload(t *testing.T) {
 					defer c.Close()
 					limits[0] = daemonLimit{c, pace}
 				}
-				overloadPartner(r, limits, tt.least)
+				overloadPartner(r, limits)
 			})
 		})
 	}
 }
 
 // overloadPartner offers about 100 calls a second, and checks those that start once the queue is full.
-func overloadPartner(r *nodetest.Rig, limits []httplimit.Waiter, least int64) {
+func overloadPartner(r *nodetest.Rig, limits []httplimit.Waiter) {
+	const least = 49 // answers per second
 	const warmUp, seconds = 20 * time.Second, 10
 	type counts struct{ sent, answered, otherErrors atomic.Int64 }
 	var early, late counts

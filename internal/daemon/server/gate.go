@@ -1,10 +1,14 @@
 package server
 
 import (
+	"encoding/json"
 	"io"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/stint-go/stint/internal/api"
 )
 
 // A gate wraps a handler. Once closed, it rejects requests that may change a count, so that a
@@ -13,12 +17,19 @@ type gate struct {
 	next     http.Handler
 	readOnly func(*http.Request) bool // reports whether a request changes no count
 
+	// leaving makes each response close its connection, because a TCP balancer can move only new ones.
+	// Server.SetKeepAlivesEnabled would also close idle connections, and lose the requests on their way there.
+	leaving atomic.Bool
+
 	mu       sync.Mutex
 	inFlight int
 	drained  chan struct{} // nil while the gate is open; closed when the last request finishes
 }
 
 func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if g.leaving.Load() {
+		w.Header().Set("Connection", "close")
+	}
 	if g.readOnly(r) {
 		g.next.ServeHTTP(w, r)
 		return
@@ -26,8 +37,9 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !g.enter() {
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Connection", "close")
-		w.WriteHeader(http.StatusServiceUnavailable)
-		w.Write([]byte(`{"error":"shutting down: retry on another node"}` + "\n")) // fails only if the client has gone
+		e := api.ShuttingDown()
+		w.WriteHeader(e.Status)
+		json.NewEncoder(w).Encode(api.Error{Message: e.Message, Code: e.Code}) // fails only if the client has gone
 		return
 	}
 	body := &gatedBody{ReadCloser: r.Body, gate: g, inside: true}

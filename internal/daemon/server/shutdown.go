@@ -23,10 +23,11 @@ const (
 
 // shutdown makes /readyz fail and keeps serving for linger, so that load balancers can route
 // requests elsewhere. It then stops deciding and leaves the cluster. The listener stays open until
-// the end, so that clients get a 503 instead of a refused connection. Takes that are queued get 503
-// as soon as shutdown begins, and consume nothing.
+// the end, so that clients get a 503 instead of a refused connection. Waiting takes are also served
+// during linger, because a balancer could still send their retries back here.
 func (s *instance) shutdown(linger time.Duration) (err error) {
 	s.daemon.Drain()
+	s.gate.leaving.Store(true)
 	if s.Frontend != nil {
 		s.Frontend.Drain()
 	}
@@ -36,6 +37,7 @@ func (s *instance) shutdown(linger time.Duration) (err error) {
 		defer cancel()
 		s.Frontend.Stop(ctx)
 	}
+	s.daemon.EndWaits()
 	deadline := time.Now().Add(DrainTimeout + LeaveTimeout)
 	if !s.gate.close(DrainTimeout) {
 		err = fmt.Errorf("requests still in flight after %v", DrainTimeout)

@@ -1,0 +1,103 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stint-go/stint/internal/api"
+	"github.com/stint-go/stint/internal/testkit"
+)
+
+// scripted is a transport that responds as its function says.
+type scripted func(*http.Request) (*http.Response, error)
+
+func (s scripted) RoundTrip(r *http.Request) (*http.Response, error) { return s(r) }
+
+func scriptedClient(t *testing.T, s scripted) *Client {
+	c, err := New(Config{URL: "http://daemon", HTTP: &http.Client{Transport: s}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
+}
+
+var shuttingDown = fixedResponse{503, `{"error":"any text","code":"shutting_down"}`}
+
+func TestOnlyUncountedRequestsAreRetried(t *testing.T) {
+	for name, tt := range map[string]struct {
+		respond scripted
+		want    int
+	}{
+		"shutting down":   {shuttingDown.RoundTrip, 5},
+		"earlier release": {fixedResponse{503, `{"error":"shutting down: retry on another node"}`}.RoundTrip, 1},
+		"proxy":           {fixedResponse{503, "no backend"}.RoundTrip, 1},
+		"no response":     {func(*http.Request) (*http.Response, error) { return nil, errors.New("connection reset") }, 1},
+	} {
+		sent := 0
+		c := scriptedClient(t, func(r *http.Request) (*http.Response, error) {
+			sent++
+			return tt.respond(r)
+		})
+		if _, err := c.Take(t.Context(), "u", hourly, 1); !errors.Is(err, ErrUnavailable) || sent != tt.want {
+			t.Errorf("%s: got %v after %d requests, want ErrUnavailable after %d", name, err, sent, tt.want)
+		}
+	}
+}
+
+func TestEachDaemonGetsAllOfTheRemainingWait(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		var waits []time.Duration
+		c := scriptedClient(t, func(r *http.Request) (*http.Response, error) {
+			var req api.TakeRequest
+			if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
+				return nil, err
+			}
+			waits = append(waits, req.Wait.Duration())
+			if len(waits) > 1 {
+				return fixedResponse{200, `{"ok":true,"limit":"api","source":"shared"}`}.RoundTrip(r)
+			}
+			time.Sleep(3 * time.Second)
+			return shuttingDown.RoundTrip(r)
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if err := c.Wait(ctx, "u", hourly, 1); err != nil || !slices.Equal(waits, []time.Duration{10 * time.Second, 7 * time.Second}) {
+			t.Errorf("got %v with the waits %v, want 10s and 7s", err, waits)
+		}
+	})
+}
+
+func TestLostRequestFailsNoOtherTake(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		f := daemon(t)
+		var sent, failed atomic.Int64
+		c := scriptedClient(t, func(r *http.Request) (*http.Response, error) {
+			if sent.Add(1)%70 == 0 {
+				<-r.Context().Done()
+				return nil, r.Context().Err()
+			}
+			return f.RoundTrip(r)
+		})
+		var takes sync.WaitGroup
+		for range 300 {
+			takes.Go(func() {
+				if _, err := c.Take(t.Context(), "u", hourly, 1); err != nil {
+					failed.Add(1)
+				}
+			})
+			time.Sleep(10 * time.Millisecond)
+		}
+		takes.Wait()
+		if failed.Load() != 4 {
+			t.Errorf("%d takes failed, want the 4 that were lost", failed.Load())
+		}
+	})
+}
