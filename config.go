@@ -111,6 +111,10 @@ type Config struct {
 	// [Open] lowers the defaults of MaxKeys, MaxOverrides and MaxLogBytes if they do not
 	// fit in GOMEMLIMIT, the cgroup or the machine, and logs the result. A lowered
 	// default discards nothing from the state file, and no override or ban of a peer.
+	//
+	// If MaxKeys is zero, the table also grows only into the memory that the rest of the
+	// process leaves, and [Stats.MaxKeys] reports its current capacity. A MaxKeys that is
+	// set applies however little memory is left.
 	MaxKeys int
 	// MaxLimits is the maximum number of limits, including those learned from peers.
 	// A [FailLocal] limit counts as two. Limits are never removed. Default: 10,000.
@@ -206,8 +210,8 @@ func defaultHashSeed(label string) []byte {
 
 // capacities returns the node's capacities, and what they would be without a memory limit. The
 // latter bound the state file and the overrides of peers, so that a lower default discards neither.
-func (c *Config) capacities() (fitted, full capacity.Sizes) {
-	set, memory := capacity.Sizes{Keys: c.MaxKeys, Overrides: c.MaxOverrides, LogBytes: c.MaxLogBytes}, capacity.Read()
+func (c *Config) capacities(memory capacity.Memory) (fitted, full capacity.Sizes) {
+	set := capacity.Sizes{Keys: c.MaxKeys, Overrides: c.MaxOverrides, LogBytes: c.MaxLogBytes}
 	fitted, full = set.Fit(memory), set.WithDefaults()
 	attrs := []any{"limit", memory, "max_keys", fitted.Keys, "max_overrides", fitted.Overrides, "max_log_bytes", fitted.LogBytes}
 	if c.Strict == nil {

@@ -103,7 +103,7 @@ func (n *Node) SetCheck(name string, check func() []Problem) {
 
 // incidents returns a problem for each counter of lost data that has grown recently.
 func (n *Node) incidents(s *Stats) (problems []Problem) {
-	const moreKeys = "Raise MaxKeys (--max-keys) and the memory limit with it, or look for a flood of distinct keys."
+	moreKeys := n.fullTableRemedy()
 	const moreLog = "If it recurs, raise PartitionMemory (--partition-memory) or MaxLogBytes (--max-log-bytes)."
 	var unpaid, dataLosses, unsure int64
 	if s.Strict != nil {

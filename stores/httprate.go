@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	errTableFull     = errors.New("the node has no capacity for another key: raise Config.MaxKeys")
+	errTableFull     = errors.New("the node has no capacity for another key: add memory, or raise Config.MaxKeys if it is set")
 	errNotConfigured = errors.New("the counter has no limit: pass it to httprate.WithLimitCounter, or call Config")
 )
 

@@ -5,6 +5,9 @@
 // memory.high. Without GOMEMLIMIT, it leaves half of the memory for garbage, because Go by default lets
 // the heap double between collections. A capacity that the user has set is never changed.
 //
+// [Sizes.Fit] chooses the capacities when the node starts. From then on, [Growth] lowers that of the keys
+// while the service needs the memory.
+//
 // A lowered default does not bound everything. The node still loads its whole state file, and accepts
 // all overrides and bans of its peers, even if they exceed its memory. From a peer that has more keys
 // than fit, it keeps the most used. A smaller replication log overflows sooner when a peer falls behind.

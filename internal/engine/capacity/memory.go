@@ -22,6 +22,11 @@ const (
 	burstBytes   = 8 << 20  // a backlog or snapshot in transit, which raises the next heap goal
 )
 
+const (
+	goLimitMetric   = "/gc/gomemlimit:bytes"
+	gcPercentMetric = "/gc/gogc:percent"
+)
+
 // Memory describes what bounds the memory of a process.
 type Memory struct {
 	GoLimit     int64 // GOMEMLIMIT, in bytes
@@ -32,7 +37,7 @@ type Memory struct {
 
 // Read returns the current limits of this process.
 func Read() Memory {
-	samples := []metrics.Sample{{Name: "/gc/gomemlimit:bytes"}, {Name: "/gc/gogc:percent"}}
+	samples := []metrics.Sample{{Name: goLimitMetric}, {Name: gcPercentMetric}}
 	metrics.Read(samples)
 	return Memory{
 		GoLimit:     int64(samples[0].Value.Uint64()),

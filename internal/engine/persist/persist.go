@@ -91,7 +91,7 @@ func Load(cfg Config) (*Saver, error) {
 	r := &reader{cfg: cfg, loaded: s.loaded, now: now, savedAt: now, limits: make(map[uint64]savedLimit), overrides: make(map[keyID]*gossip.Override)}
 	raised := cfg.Table.Load(func() { err = statefile.Read(cfg.Path, cfg.Seed, r) })
 	if raised {
-		cfg.Logger.Warn("state file has more keys than the memory limit allows for: keeping them all; raise the limit or set MaxKeys",
+		cfg.Logger.Warn("state file has more keys than the memory limit allows for: keeping them all; raise the limit",
 			"file", cfg.Path, "max_keys", cfg.Table.Stats().MaxKeys)
 	}
 	switch {

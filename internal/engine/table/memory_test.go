@@ -81,3 +81,18 @@ func TestBytes(t *testing.T) {
 		runtime.KeepAlive(tab)
 	}
 }
+
+// A lowered capacity bounds the memory too, even just above the size at which the shards double.
+func TestBytesAtALoweredCapacity(t *testing.T) {
+	tab := New(Config{MaxKeys: 16 * keysPerShard})
+	l := define(t, tab, "x", def(1000, hour, 1000))
+	const capacity = 16 * 310
+	tab.SetCapacity(capacity)
+	for i := range 2 * capacity {
+		tab.Take(l, mix(i), 0, 1)
+	}
+	if keys, each := tab.Stats().Keys, tab.Bytes()/capacity; keys != capacity || each > 96 {
+		t.Errorf("%d keys of %d bytes each, want %d of at most 96", keys, each, capacity)
+	}
+	check(t, tab)
+}

@@ -58,8 +58,9 @@ func (t *Table) reserveLocked(s *shard, l *Limit, now int64) bool {
 	if t.outweighedLocked(s, 1) {
 		return t.makeRoomLocked(s, l, false, now)
 	}
-	if int(s.used) < t.maxShard && t.keys.Load() < t.maxKeys {
-		if t.keys.Add(1) <= t.maxKeys {
+	capacity := t.room.Load()
+	if int(s.used) < t.maxShard && t.keys.Load() < capacity {
+		if t.keys.Add(1) <= capacity {
 			return true
 		}
 		t.keys.Add(-1)
@@ -91,6 +92,9 @@ func (l *Limit) Outweighed(hash uint64) bool {
 // makeRoomLocked evicts one entry for a key of l, from s unless anyShard is set. It reports whether it did.
 func (t *Table) makeRoomLocked(s *shard, l *Limit, anyShard bool, now int64) bool {
 	v, yielded := t.chooseVictimLocked(s, l, now)
+	if !v.idle() {
+		t.lastFullAt.Store(t.keys.Load())
+	}
 	if anyShard && t.rebalanceLocked(s, l, v, now) {
 		return true
 	}
@@ -115,8 +119,14 @@ func (t *Table) shrinkLocked(s *shard) {
 // and more new ones.
 func (t *Table) growLocked(s *shard, now int64, more int) {
 	t.cleanLocked(s, now)
-	used := int(s.used)
-	if n := sizeFor(used + used/16 + more); n*groupLoad != int(s.capacity) {
+	needed := int(s.used+s.used/16) + more
+	n := sizeFor(needed)
+	if capacity := t.room.Load(); capacity < t.maxKeys {
+		// All shards double at about the same time, which would take up to twice the memory that is left.
+		most := max(needed, int(capacity)/len(t.shards))
+		n = min(n, (most+most/8)/groupLoad+1)
+	}
+	if n*groupLoad != int(s.capacity) {
 		t.resizeLocked(s, n)
 	}
 }
@@ -158,7 +168,7 @@ func (t *Table) Sweep(now int64, shards int, held func(limit, hash uint64) bool)
 			t.shrinkLocked(s)
 		}
 		t.sweepOverridesLocked(s, now, held)
-		if s.side != nil && t.keys.Load() < t.maxKeys/2 {
+		if s.side != nil && t.keys.Load() < t.room.Load()/2 {
 			s.side.shares = nil
 		}
 		s.mu.Unlock()

@@ -55,6 +55,7 @@ func (a *victim) consider(b victim) {
 }
 
 // epoch is a clock that advances 16 times while evictions replace the whole table, and wraps around.
+// It ignores [Table.SetCapacity], which would make it jump.
 func (t *Table) epoch() uint8 { return uint8(t.evicted.Load() * 16 / t.maxKeys) }
 
 // chooseVictimLocked returns the entry that should make room for a new key of l. It reports whether
@@ -231,7 +232,7 @@ func (t *Table) evictLocked(s *shard, v victim, now int64) {
 // Snapshots arrive in hash order, so one from a larger table fills the first shards and would leave
 // nothing for the last. Other shards are only tried, so the lock order does not matter.
 func (t *Table) rebalanceLocked(s *shard, l *Limit, own victim, now int64) bool {
-	average := int32(t.maxKeys / int64(len(t.shards)))
+	average := int32(t.room.Load() / int64(len(t.shards)))
 	if own.idle() || s.used >= average-average/8 {
 		return false
 	}
