@@ -100,6 +100,12 @@ func TestPeerAppliesHoldsAndRefundsInOrder(t *testing.T) {
 			p.hold(10)
 			p.refund(5)
 		}},
+		"reset between a settled hold and a take": {perHour(100), func(p *orderPair) { // see sendHoldsFirst
+			p.hold(10)
+			p.settle(10)
+			p.nodes[0].Reset(p.now, p.limits[0], orderedKey)
+			p.take(20)
+		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newOrderPair(t, test.def)
