@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint/cluster"
+	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/callopt"
 	"github.com/stint-go/stint/internal/engine/mode/fallback"
 	"github.com/stint-go/stint/internal/engine/mode/local"
@@ -133,24 +134,48 @@ func (n *Node) Bans() []Ban {
 	return bans
 }
 
-func (h keyHost) Bans() []keyform.Ban {
+func (h keyHost) Bans(most int) []keyform.Ban {
 	n := h.node
 	n.mu.Lock()
 	now := n.now()
 	records := n.engine.Bans(now)
 	n.mu.Unlock()
 	names, members, peerNames := h.limitNames(), n.Members(), make(map[uint64]string)
-	bans := make([]keyform.Ban, len(records))
-	for i, r := range records {
+	for _, r := range records {
 		if _, asked := peerNames[r.Limit]; !asked && names[r.Limit] == "" {
 			peerNames[r.Limit] = h.peerLimitName(members, r.Limit)
 		}
+	}
+	records = firstSorted(records, most, func(a, b *gossip.Record) int {
+		byKey := cmp.Compare(a.Label, b.Label)
+		if a.Limit == b.Limit {
+			return byKey
+		}
+		return cmp.Or(cmp.Compare(names[a.Limit], names[b.Limit]), cmp.Compare(peerNames[a.Limit], peerNames[b.Limit]), byKey)
+	})
+	bans := make([]keyform.Ban, len(records))
+	for i, r := range records {
 		bans[i] = keyform.Ban{Limit: names[r.Limit], PeerLimit: peerNames[r.Limit], Key: r.Label, For: time.Duration(r.Until - now)}
 	}
-	slices.SortFunc(bans, func(a, b keyform.Ban) int {
-		return cmp.Or(cmp.Compare(a.Limit, b.Limit), cmp.Compare(a.PeerLimit, b.PeerLimit), cmp.Compare(a.Key, b.Key))
-	})
 	return bans
+}
+
+// firstSorted returns the n least records in order, and overwrites records. The status page polls for 20 of
+// up to 50,000 bans, and nearly all the others cost only one comparison.
+func firstSorted(records []*gossip.Record, n int, compare func(a, b *gossip.Record) int) []*gossip.Record {
+	kept := records[:0]
+	var cutoff *gossip.Record // the least that has been dropped
+	for _, r := range records {
+		if cutoff == nil || compare(r, cutoff) < 0 {
+			kept = append(kept, r)
+		}
+		if len(kept)/2 > n {
+			slices.SortFunc(kept, compare)
+			kept, cutoff = kept[:n], kept[n]
+		}
+	}
+	slices.SortFunc(kept, compare)
+	return kept[:min(n, len(kept))]
 }
 
 // limitNames returns, by ID, the limits that the node has defined or that a rule will define at its first request.

@@ -113,7 +113,7 @@ func TestSilentMemberDelaysCoalescingWithinBounds(t *testing.T) {
 
 func TestCompactMarks(t *testing.T) {
 	type marks struct{ base, acked, aged uint64 }
-	for keep, want := range map[retention]marks{retainNone: {1, 1, 2}, retainAll: {0, 1, 0}, retainUnmerged: {0, 1, 0}} {
+	for keep, want := range map[retention]marks{retainNone: {1, 1, 2}, retainRelevant: {0, 1, 2}, retainAll: {0, 1, 0}, retainUnmerged: {0, 1, 0}} {
 		lg := New(Config{}).log
 		for range 3 {
 			lg.append(0, &segment{})

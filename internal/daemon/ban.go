@@ -88,9 +88,9 @@ func (d *Daemon) bans(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return refuse(http.StatusBadRequest, "hide_keys is %q: use true or false", query.Get("hide_keys"))
 	}
-	bans, removed := d.forms.Bans(), d.removedFromRules()
+	bans, removed := d.forms.Bans(n), d.removedFromRules()
 	all := []api.Ban{}
-	for _, b := range bans[:min(n, len(bans))] {
+	for _, b := range bans {
 		ban := api.Ban{Limit: b.Limit, PeerLimit: b.PeerLimit, Key: d.listedKey(b.Key, b.Limit, hide), For: api.Seconds(b.For)}
 		switch {
 		case b.PeerLimit != "":

@@ -35,8 +35,8 @@ type Node interface {
 	// Override returns the end of a key's temporary or regular override, and reports whether it has one.
 	// The end is zero if the override is permanent.
 	Override(limit, key string, temporary bool) (until time.Time, found bool)
-	// Bans returns the active bans, sorted by limit and key.
-	Bans() []Ban
+	// Bans returns the first n active bans in the order of limit and key.
+	Bans(n int) []Ban
 	// ForeignOverrides returns how many active overrides belong to limits that the node has neither defined
 	// nor a use for, and how many of those belong to the given one. It reads every override.
 	ForeignOverrides(limit string) (all, ofLimit int)

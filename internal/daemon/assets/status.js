@@ -12,7 +12,7 @@ import { lookUp } from './lookup.js';
 // The node truncates keys to 128 bytes, or up to three fewer at a character boundary.
 const MAX_WHOLE_KEY_BYTES = 124;
 const MAX_BANS = 20;
-// The node sorts all its bans for each request, so a long list is fetched less often.
+// The node scans all its bans for each request, so a long list is fetched less often.
 const MANY_BANS = 1000;
 const MANY_BANS_POLL_MS = 10_000;
 

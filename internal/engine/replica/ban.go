@@ -2,7 +2,7 @@ package replica
 
 import (
 	"maps"
-	"math"
+	"slices"
 
 	"github.com/stint-go/stint/gossip"
 	"github.com/stint-go/stint/internal/engine/table"
@@ -100,29 +100,34 @@ func (e *Engine) AdoptBan(now int64, l *table.Limit, hash uint64, label string, 
 // whenever the map has doubled.
 func (e *Engine) storeLocalBan(now int64, r gossip.Record) {
 	if len(e.localBans) >= 2*max(e.activeBans, 16) {
-		maps.DeleteFunc(e.localBans, func(_ gossip.RecordKey, r gossip.Record) bool { return r.Until <= now })
-		e.activeBans = len(e.localBans)
+		e.expireLocalBans(now)
 	}
 	if delete(e.localBans, r.Key()); r.Open {
-		e.localBans[r.Key()] = r
+		e.localBans[r.Key()] = &r
 	}
 }
 
-// Bans returns the active bans in no particular order.
-func (e *Engine) Bans(now int64) (bans []gossip.Record) {
-	for _, r := range e.ledger.Bans(0, math.MaxUint64) {
-		if r.Open && r.Until > now {
-			bans = append(bans, r)
-		}
+func (e *Engine) expireLocalBans(now int64) {
+	maps.DeleteFunc(e.localBans, func(_ gossip.RecordKey, r *gossip.Record) bool { return r.Until <= now })
+	e.activeBans = len(e.localBans)
+}
+
+// BanCount returns the number of active bans.
+func (e *Engine) BanCount(now int64) int {
+	e.expireLocalBans(now)
+	count := len(e.localBans)
+	for range e.ledger.ActiveBans(now) {
+		count++
 	}
-	for key, r := range e.localBans {
-		if r.Until <= now {
-			delete(e.localBans, key)
-			continue
-		}
-		bans = append(bans, r)
-	}
-	return bans
+	return count
+}
+
+// Bans returns the active bans in no particular order. The records are immutable, so the caller can
+// read and sort them after it has unlocked the engine.
+func (e *Engine) Bans(now int64) []*gossip.Record {
+	bans := make([]*gossip.Record, 0, e.BanCount(now)) // which also removes the expired local bans
+	bans = slices.AppendSeq(bans, maps.Values(e.localBans))
+	return slices.AppendSeq(bans, e.ledger.ActiveBans(now))
 }
 
 // applyRecord applies a hold or ban from a peer.

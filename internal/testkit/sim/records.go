@@ -122,10 +122,10 @@ func (n *Node) checkOpen() {
 			bans++
 		}
 	}
-	if got := len(slices.DeleteFunc(n.engine.Holds(n.now()), func(r gossip.Record) bool { return r.Slots() > 0 })); got != open {
+	if got, _ := n.engine.HoldCount(n.now()); got != open {
 		n.w.failf("%v shows %d open holds, want %d", n, got, open)
 	}
-	if got := len(n.engine.Bans(n.now())); got != bans {
+	if got := n.engine.BanCount(n.now()); got != bans {
 		n.w.failf("%v shows %d bans, want %d", n, got, bans)
 	}
 }
