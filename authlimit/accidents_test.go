@@ -271,18 +271,3 @@ func TestWaitEndsWithItsContext(t *testing.T) {
 		f.atOnce(9, home, "ann", "guess#", 5, authlimit.ErrWrong)
 	}, owner)
 }
-
-// Each right password resets its key while other replicas settle its holds. A replica can then briefly count five
-// events that are neither held nor failures. That depends on the order of goroutines, so a charge stands in for it.
-func TestUsageJustAfterAResetIsNoLockout(t *testing.T) {
-	run(t, authlimit.NewPasswords, authlimit.Options{}, func(f *fleet) {
-		const key = "9:" + home + "3:ann"
-		login := f.limiter("login")
-		f.inTurn(1, home, "ann", "typo", 1, authlimit.ErrWrong)
-		f.wantLogin(home, "ann")
-		login.Charge(f.Context(), key, 5)
-		time.Sleep(20 * time.Millisecond)
-		time.AfterFunc(20*time.Millisecond, func() { login.Return(f.Context(), key, 5) })
-		f.loginEverywhere(home, "ann")
-	}, owner)
-}

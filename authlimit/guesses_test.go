@@ -10,6 +10,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/authlimit"
+	"github.com/stint-go/stint/cluster/memnet"
 	"github.com/stint-go/stint/internal/testkit"
 )
 
@@ -186,6 +187,47 @@ func TestBurstOfWrongKeysEndsInAPeriod(t *testing.T) {
 			}
 		}, oneNode, owner, strictMode, redisAlone)
 	}
+}
+
+// Without debt, each event that a limit regains would admit a whole burst of parallel guesses.
+func TestOneBurstOfWrongKeysPerPeriod(t *testing.T) {
+	rate := stint.PerMinute(20)
+	limits := []stint.Limit{
+		rate, rate.WithBurst(1), rate.WithBurst(50), stint.PerMinute(1), rate.WithMode(stint.Owner),
+		rate.WithAlgorithm(stint.LeakyBucket).WithBurst(50), rate.WithAlgorithm(stint.SlidingWindow),
+	}
+	for _, l := range testkit.Size(limits[:1], limits, limits) {
+		run(t, authlimit.NewKeys, authlimit.Options{Limit: l}, func(f *fleet) {
+			const burst = 90
+			checked := 0
+			for start := time.Now(); time.Since(start) < 115*time.Second; time.Sleep(2 * time.Second) {
+				if f.check(home, "", "right") == nil {
+					checked += inParallel(burst, authlimit.ErrWrong, func(i int) error { return f.numbered(checked+i, home, "", "guess#") })
+				}
+			}
+			if checked != 2*burst {
+				f.Errorf("%v: %d guesses were checked in two periods, want %d", l, checked, 2*burst)
+			}
+		}, sampledLayouts()...)
+	}
+}
+
+// On a slow network, peers receive the excess debt before its refund. One that capped the debt would refund too much.
+func TestBurstAtOneReplicaLocksOutAtAll(t *testing.T) {
+	run(t, authlimit.NewKeys, authlimit.Options{Limit: stint.PerMinute(20)}, func(f *fleet) {
+		f.Net.SetFaults(memnet.Faults{Delay: 15 * time.Millisecond})
+		for _, guard := range f.guards[:2] { // at least one is not the owner
+			inParallel(200, authlimit.ErrWrong, func(i int) error {
+				return f.checkAt(guard, f.hashTime, authlimit.Attempt{Address: home, Secret: fmt.Sprint(i, time.Now())})
+			})
+			for _, pause := range []time.Duration{200 * time.Millisecond, 55 * time.Second} {
+				time.Sleep(pause)
+				f.inTurn(3, home, "", "right", 0, nil)
+			}
+			time.Sleep(5 * time.Second)
+			f.inTurn(3, home, "", "right", 3, nil)
+		}
+	}, owner)
 }
 
 // A store can receive parallel writes as one. One of the copies must still count as a guess.

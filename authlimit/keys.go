@@ -18,9 +18,9 @@ const wrongKeyTTL = 5 * time.Minute
 // repeats counts once, so limit the address's requests too. wrong-keys-seen remembers such keys for up to five
 // minutes after their last use, and denies nothing.
 //
-// A rate in [Options.Limit] keeps its own algorithm, by default a token bucket. Wrong keys beyond that rate add no
-// debt, so they do not prolong a lockout. Each event that a bucket regains then admits another burst of parallel
-// guesses, so choose [stint.SlidingLog] to allow one such burst per period.
+// A rate in [Options.Limit] keeps its own algorithm, by default a token bucket. Parallel wrong keys beyond that rate
+// prolong the lockout up to the rate's period, so a guesser gets about one large burst per period. Under
+// [stint.SlidingWindow], the lockout can last for two periods.
 //
 // Do not use it for a secret that a person has chosen. Attempts never wait for each other, so parallel guesses
 // can exceed the limit, and a short secret could be recovered from the digest of a wrong key.
@@ -30,6 +30,9 @@ func NewKeys(node *stint.Node, o Options) (*Guard, error) {
 	s := newSetup(node, o, stint.PerMinute(20).WithName("wrong-keys").WithAlgorithm(stint.SlidingLog))
 	s.rejectPasswordOptions(o)
 	k := &keys{wrong: s.limit(s.main, byAddress, ""), seen: s.memory("-seen", wrongKeyTTL), node: node}
+	if k.wrong != nil {
+		k.wrong.limiter = k.wrong.limiter.WithBorrowing() // for ChargeCapped
+	}
 	return s.finish(&Guard{checker: k, perAddress: k.wrong})
 }
 
@@ -58,15 +61,15 @@ func (k *keys) check(ctx context.Context, a Attempt, verify func() error) error 
 }
 
 // countFailure counts a wrong key. A job may send 500 expired keys at once, and all pass the check before the first
-// has failed. A log forgets them all after one period. A bucket of 20 a minute would lock the address out for
-// 24 minutes, so it counts only those that fit. Their owner decides that, or each replica would add a whole burst.
+// has failed. A window or log forgets them all together. A bucket of 20 a minute would lock the address out for
+// 24 minutes, so its debt is capped. With no debt at all, each event that it regained would admit another 500 guesses.
 func countFailure(ctx context.Context, wrong *counter) {
-	if wrong.limit.limiter.Limit().Algorithm == stint.SlidingLog {
+	switch wrong.limit.limiter.Limit().Algorithm {
+	case stint.TokenBucket, stint.LeakyBucket:
+		wrong.limit.ChargeCapped(ctx, wrong.key)
+	default:
 		wrong.charge(ctx)
-		return
 	}
-	wrong.Status, _ = wrong.limit.HoldAtOwner(ctx, wrong.key, holdTTL) // after an error, nothing is held
-	settle(ctx, 1, wrong)
 }
 
 // unlock does nothing, because keys count only by address.
