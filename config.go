@@ -39,7 +39,8 @@ type Config struct {
 	// Advertise is the host or host:port at which peers reach the node. Default: the
 	// Bind address or, if that has no specific host, the address from which this machine
 	// reaches a seed; [Open] spends up to a second resolving seeds to find it. Failing
-	// that, a private address is preferred, and container bridges come last. If the address
+	// that, a private address is preferred, and container bridges come last. Among equal addresses,
+	// that of the host's name is preferred, which can take another second to resolve. If the address
 	// is wrong, the node seems to have stopped responding, so starts and stops take longer.
 	Advertise string
 	// Join lists seeds: addresses through which the node discovers the cluster. One

@@ -57,6 +57,7 @@ type Config struct {
 	// resolved once, in [Open]. Default: the bound address or, if that is unspecified,
 	// the address from which this machine reaches a seed. Failing that, it is another
 	// address of this machine, preferably a private one that is not a container bridge's.
+	// Among equal addresses, that of the host's name is preferred.
 	Advertise string
 
 	// Join lists the seeds. One reachable seed is enough. Seeds are retried

@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"time"
 )
 
-// routeLookupLimit bounds how long Open resolves seeds to choose an address.
+// routeLookupLimit bounds how long Open resolves seeds, and then the host's name, to choose an address.
 const routeLookupLimit = time.Second
 
 // bridgePrefixes start the names of the interfaces that container runtimes and hypervisors
@@ -19,6 +20,7 @@ var bridgePrefixes = []string{"docker", "br-", "podman", "cni", "virbr", "lxcbr"
 
 // machine is the network configuration of the host.
 type machine struct {
+	name   string                         // the host name, or ""
 	addrs  []interfaceAddr                // of the interfaces that are up
 	source func(target string) netip.Addr // of the route to ip:port; zero if there is none
 }
@@ -31,6 +33,7 @@ type interfaceAddr struct {
 // thisMachine reads the host's interfaces. It skips those that it cannot read.
 func thisMachine() machine {
 	m := machine{source: routeSource}
+	m.name, _ = os.Hostname()
 	interfaces, _ := net.Interfaces()
 	for _, in := range interfaces {
 		if in.Flags&net.FlagUp == 0 {
@@ -80,6 +83,26 @@ func (m machine) defaultAddress(names Resolver, seeds []string) netip.Addr {
 	for _, a := range m.addrs {
 		if a.rank() > best.rank() {
 			best = a
+		}
+	}
+	return m.preferNamed(names, best)
+}
+
+// preferNamed returns the address of the host's name if it ranks as high as best, and otherwise best.
+//
+// Docker Swarm lists a task in DNS only once it is healthy, so no seed resolves at a first start. The task's first
+// interface is often the ingress network, which drops gossip. Docker gives the host's name the right address.
+func (m machine) preferNamed(names Resolver, best interfaceAddr) netip.Addr {
+	tied := slices.DeleteFunc(slices.Clone(m.addrs), func(a interfaceAddr) bool { return a.rank() != best.rank() })
+	if best.rank() == 0 || len(tied) < 2 {
+		return best.ip
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), routeLookupLimit) // the seeds may have used up theirs
+	defer cancel()
+	named, _ := names.LookupNetIP(ctx, "ip", m.name)
+	for _, a := range tied {
+		if slices.ContainsFunc(named, func(ip netip.Addr) bool { return ip.Unmap() == a.ip }) {
+			return a.ip
 		}
 	}
 	return best.ip

@@ -39,6 +39,30 @@ func TestDefaultAddress(t *testing.T) {
 	}
 }
 
+func TestDefaultAddressPrefersHostName(t *testing.T) {
+	const swarm = "lo=127.0.0.1 eth0=10.0.0.5 eth1=172.18.0.5 eth2=10.0.1.5 docker0=172.17.0.1"
+	for _, tt := range []struct {
+		interfaces, seeds, named, want string
+		lookups                        int
+	}{
+		{swarm, "", "10.0.1.5", "10.0.1.5", 1},
+		{swarm, "", "::ffff:10.0.1.5", "10.0.1.5", 1},
+		{swarm, "", "127.0.0.1", "10.0.0.5", 1},
+		{swarm, "", "10.0.1.6", "10.0.0.5", 1},
+		{swarm, "", "172.17.0.1", "10.0.0.5", 1},
+		{swarm, "192.0.2.9:1", "10.0.1.5", "192.0.2.1", 0},
+		{"eth0=10.0.0.5 eth0=fd00::1", "", "fd00::1", "10.0.0.5", 0},
+		{"lo=127.0.0.1 eth0=fe80::1", "", "fe80::1", "127.0.0.1", 0},
+	} {
+		m, z := fakeMachine(tt.interfaces), &zone{}
+		m.name = "task"
+		z.set(m.name, tt.named)
+		if got := m.defaultAddress(z, strings.Fields(tt.seeds)); got.String() != tt.want || z.asked != tt.lookups {
+			t.Errorf("%+v: got %v after %d lookups", tt, got, z.asked)
+		}
+	}
+}
+
 func TestIsSelf(t *testing.T) {
 	for _, tt := range []struct {
 		bound, target string
