@@ -59,6 +59,23 @@ func TestNullCount(t *testing.T) {
 	expectPost(t, h, "charge", `{"limit":"api","key":"\"n\":null"}`, "remaining:99")
 }
 
+func TestFormIsToldToSendJSON(t *testing.T) {
+	_, h := alone(t)
+	// Some field names start like JSON's null, true and false.
+	for op, form := range map[string]string{
+		"take": "limit=api&key=u", "charge": "n=1&limit=api", "hold": "ttl=5", "ban": "for=5", "settle": "--boundary\r\n",
+	} {
+		expectPost(t, h, op, form, "status:400", "send a JSON object")
+	}
+}
+
+func TestEmptyListBesideOneTake(t *testing.T) {
+	_, h := alone(t)
+	expectPost(t, h, "take", acme(`"n":2,"takes":[]`), "status:200", "remaining:98")
+	expectPost(t, h, "take", acme(`"wait":1,"takes":[]`), "status:200", "remaining:97")
+	expectPost(t, h, "take", `{"limit":"api","takes":[]}`, "status:400", "key is missing")
+}
+
 func TestTakesAreCountedBeforeDecoding(t *testing.T) {
 	_, h := alone(t)
 	expectPost(t, h, "batch", `{"takes":[`+strings.Repeat("{},", 100_000)+`{}]}`, "status:400", "too many values")
