@@ -101,3 +101,33 @@ func TestLostRequestFailsNoOtherTake(t *testing.T) {
 		}
 	})
 }
+
+// Behind a balancer, one of two daemons hangs.
+func TestPartialOutageBuildsNoBacklog(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		f := daemon(t)
+		var sent, slow atomic.Int64
+		c := scriptedClient(t, func(r *http.Request) (*http.Response, error) {
+			if sent.Add(1)%2 == 0 {
+				<-r.Context().Done()
+				return nil, r.Context().Err()
+			}
+			return f.RoundTrip(r)
+		})
+		var takes sync.WaitGroup
+		for range 7000 {
+			takes.Go(func() {
+				start := time.Now()
+				c.Take(t.Context(), "u", hourly, 1)
+				if time.Since(start) > 3*c.cfg.Timeout { // its own request, and at most two before it
+					slow.Add(1)
+				}
+			})
+			time.Sleep(time.Millisecond)
+		}
+		takes.Wait()
+		if slow.Load() > 0 {
+			t.Errorf("%d takes waited for over three timeouts", slow.Load())
+		}
+	})
+}
