@@ -64,7 +64,7 @@ func (k *keys) check(ctx context.Context, a Attempt, verify func() error) error 
 // has failed. A window or log forgets them all together. A bucket of 20 a minute would lock the address out for
 // 24 minutes, so its debt is capped. With no debt at all, each event that it regained would admit another 500 guesses.
 func countFailure(ctx context.Context, wrong *counter) {
-	switch wrong.limit.limiter.Limit().Algorithm {
+	switch wrong.limit.limiter.LimitFor(wrong.key).Algorithm {
 	case stint.TokenBucket, stint.LeakyBucket:
 		wrong.limit.ChargeCapped(ctx, wrong.key)
 	default:
