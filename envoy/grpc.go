@@ -13,9 +13,19 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
+// Field numbers of a request, a descriptor and an entry.
+const (
+	domainField, descriptorsField = 1, 2
+	entriesField                  = 1
+	keyField, valueField          = 1, 2
+)
+
 // Register adds the service to a gRPC server. Unlike RegisterRateLimitServiceServer, it counts a
 // request's descriptors before decoding them, and fails large requests with the code Unavailable
 // while others use 32 MiB. For a request that is not decoded, interceptors see an empty one.
+//
+// It also accepts text that is not UTF-8, and reads the invalid bytes as Latin-1. With
+// RegisterRateLimitServiceServer, one such byte in a header fails the call, and Envoy allows the request.
 func (s *Service) Register(server grpc.ServiceRegistrar) {
 	desc := rlsv3.RateLimitService_ServiceDesc
 	desc.Methods = []grpc.MethodDesc{{MethodName: "ShouldRateLimit", Handler: s.serveGRPC}}
@@ -25,6 +35,7 @@ func (s *Service) Register(server grpc.ServiceRegistrar) {
 func (s *Service) serveGRPC(_ any, ctx context.Context, receive func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
 	raw := new(emptypb.Empty) // keeps every field undecoded
 	if err := receive(raw); err != nil {
+		s.reportFailure(err)
 		return nil, err
 	}
 	memory := reservation{total: &s.reserved}
@@ -32,7 +43,7 @@ func (s *Service) serveGRPC(_ any, ctx context.Context, receive func(any) error,
 	req, invalid := decodeRequest(raw.ProtoReflect().GetUnknown(), &memory)
 	handle := func(ctx context.Context, req any) (any, error) {
 		if invalid != nil {
-			s.errors.Add(1)
+			s.reportFailure(invalid)
 			return nil, invalid
 		}
 		return s.ShouldRateLimit(ctx, req.(*rlsv3.RateLimitRequest))
@@ -45,7 +56,6 @@ func (s *Service) serveGRPC(_ any, ctx context.Context, receive func(any) error,
 
 // decodeRequest returns a request, which is not nil even on error.
 func decodeRequest(data []byte, memory *reservation) (*rlsv3.RateLimitRequest, error) {
-	const descriptorsField, entriesField = 2, 1
 	req := new(rlsv3.RateLimitRequest)
 	descriptors, allEntries := 0, 0
 	for descriptor := range messagesIn(data, descriptorsField) {
@@ -64,10 +74,26 @@ func decodeRequest(data []byte, memory *reservation) (*rlsv3.RateLimitRequest, e
 	if err := memory.grow(2*len(data) + bytesPerMessage*(descriptors+allEntries)); err != nil {
 		return req, err
 	}
-	if err := proto.Unmarshal(data, req); err != nil {
+	if proto.Unmarshal(data, req) == nil {
+		return req, nil
+	}
+	// Envoy sends the bytes of a header as they came, but protobuf rejects text that is not UTF-8.
+	// An error would let the request escape all of its limits.
+	if err := memory.grow(3 * len(data)); err != nil { // for the copy, and for strings of twice the length
+		return req, err
+	}
+	repaired := requestText.appendRepaired(make([]byte, 0, 2*len(data)), data)
+	if err := proto.Unmarshal(repaired, req); err != nil {
 		return req, status.Errorf(codes.Internal, "decoding the request: %v", err) // grpc-go's code
 	}
 	return req, nil
+}
+
+// bytesValue returns the value of the well-formed, length-prefixed field with which data begins.
+func bytesValue(data []byte) []byte {
+	_, _, tag := protowire.ConsumeTag(data)
+	value, _ := protowire.ConsumeBytes(data[tag:])
+	return value
 }
 
 // messagesIn yields the values of a repeated message field, up to the first malformed field.
@@ -78,11 +104,8 @@ func messagesIn(data []byte, field protowire.Number) iter.Seq[[]byte] {
 			if n < 0 {
 				return
 			}
-			if number == field && kind == protowire.BytesType {
-				_, _, tag := protowire.ConsumeTag(data)
-				if value, _ := protowire.ConsumeBytes(data[tag:]); !yield(value) {
-					return
-				}
+			if number == field && kind == protowire.BytesType && !yield(bytesValue(data)) {
+				return
 			}
 			data = data[n:]
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"unicode/utf8"
 
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/grpc/codes"
@@ -16,13 +17,18 @@ import (
 
 // ServeHTTP is [Service.ShouldRateLimit] in proto3 JSON, for any method and path. It responds with
 // 200 or 429 for a decision, 400 for an invalid request, 413 for a body above [MaxRequestBytes],
-// and 503 if it cannot decide or other large requests use 32 MiB.
+// and 503 if it cannot decide or other large requests use 32 MiB. It reads bytes that are not UTF-8 as Latin-1.
 func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	memory := reservation{total: &s.reserved}
 	defer memory.release()
 	body, err := io.ReadAll(&meteredJSON{body: http.MaxBytesReader(w, r.Body, MaxRequestBytes), memory: &memory})
+	if err == nil && !utf8.Valid(body) {
+		if err = memory.grow(3 * len(body)); err == nil { // as in decodeRequest
+			body = appendUTF8(make([]byte, 0, 2*len(body)), body)
+		}
+	}
 	if errors.Is(err, errBusy) {
-		s.errors.Add(1)
+		s.reportFailure(err)
 		http.Error(w, status.Convert(err).Message(), http.StatusServiceUnavailable)
 		return
 	}

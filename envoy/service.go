@@ -55,8 +55,8 @@ type Options struct {
 	// NearLimitRatio is the fraction of a limit above which hits count in [RuleStats.NearLimit].
 	// Default: 0.8.
 	NearLimitRatio float64
-	// Logger receives at most one warning a minute about unknown domains. Default: the node's
-	// [stint.Config.Logger], or else [slog.Default].
+	// Logger receives at most one warning a minute about unknown domains, and one about failed calls.
+	// Default: the node's [stint.Config.Logger], or else [slog.Default].
 	Logger *slog.Logger
 }
 
@@ -71,7 +71,7 @@ type Service struct {
 	active atomic.Pointer[activeConfig]
 
 	errors, unknownDomain, shadowed atomic.Uint64
-	warnedMinute                    atomic.Int64
+	domainWarning, failureWarning   oncePerMinute
 	reserved                        atomic.Int64 // bytes; see reservation
 }
 
@@ -149,7 +149,7 @@ func (s *Service) Config() *Config {
 
 // ShouldRateLimit decides a request. A denial is not an error. It consumes nothing, except a
 // descriptor's hits_addend, or the request's if that is above 1: Envoy reports such costs after the
-// response and ignores the result.
+// response and ignores the result. Under a rule with count_denied: false, it consumes nothing at all.
 //
 // If a store or an owner is slow, on_failure decides shortly before the deadline of ctx. The request
 // is decided and counted even if ctx has ended.
@@ -160,7 +160,7 @@ func (s *Service) Config() *Config {
 func (s *Service) ShouldRateLimit(ctx context.Context, req *rlsv3.RateLimitRequest) (res *rlsv3.RateLimitResponse, err error) {
 	defer func() {
 		if err != nil {
-			s.errors.Add(1)
+			s.reportFailure(err)
 		}
 	}()
 	if err := validateRequest(req); err != nil {
@@ -213,9 +213,26 @@ func validateRequest(req *rlsv3.RateLimitRequest) error {
 	return nil
 }
 
+// oncePerMinute spaces the repetitions of a warning. The zero value is due.
+type oncePerMinute struct{ last atomic.Pointer[time.Time] }
+
+// due reports whether the caller should warn now.
+func (o *oncePerMinute) due() bool {
+	last := o.last.Load()
+	return (last == nil || time.Since(*last) >= time.Minute) && o.last.CompareAndSwap(last, new(time.Now()))
+}
+
+func (s *Service) reportFailure(err error) {
+	failures := s.errors.Add(1)
+	if s.failureWarning.due() {
+		s.opts.Logger.Warn("rate limit call failed: Envoy allows its request unless failure_mode_deny is set",
+			"error", err, "failed_calls", failures)
+	}
+}
+
 func (s *Service) reportUnknownDomain(domain string) {
 	s.unknownDomain.Add(1)
-	if minute := time.Now().Unix() / 60; s.warnedMinute.Swap(minute) != minute {
+	if s.domainWarning.due() {
 		s.opts.Logger.Warn("request for a domain without rules: allowing it", "domain", truncate(domain))
 	}
 }

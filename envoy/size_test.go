@@ -2,6 +2,7 @@ package envoy
 
 import (
 	"bytes"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -29,7 +30,7 @@ func TestOversizedRequestsAreNotDecoded(t *testing.T) {
 }
 
 func TestLargeRequestsShareABudget(t *testing.T) {
-	s := new(Service)
+	s := &Service{opts: Options{Logger: slog.New(slog.DiscardHandler)}}
 	post := func(domain string) int {
 		w := httptest.NewRecorder()
 		s.ServeHTTP(w, httptest.NewRequest("POST", "/json", strings.NewReader(`{"domain":"`+domain+`"}`)))
