@@ -48,6 +48,8 @@ type policy struct {
 	name      string
 	replaces  []string
 	unlimited bool
+	// waiveDenied is count_denied: false. Costs are known before the request, so a denial incurs none.
+	waiveDenied bool
 
 	// requests and unit are reported to Envoy. unit is UNKNOWN if the period is not one unit.
 	requests uint32
@@ -88,6 +90,9 @@ func (c *Config) Dump() string {
 			escape.Line(r.path), r.policy.unit, r.policy.requests, r.shadowMode, r.quotaMode)
 		if r.policy.custom {
 			fmt.Fprintf(&b, ", limit: %s", r.policy.limit)
+		}
+		if r.policy.waiveDenied {
+			b.WriteString(", count_denied: false")
 		}
 		b.WriteByte('\n')
 	}

@@ -23,7 +23,7 @@ var (
 	domainFields = []string{"domain", "descriptors", "name"}
 	ruleFields   = []string{"key", "value", "rate_limit", "descriptors", "metadata",
 		"shadow_mode", "quota_mode", "share_threshold", "detailed_metric", "value_to_metric"}
-	policyFields = []string{"unit", "requests_per_unit", "unlimited", "limit", "name", "replaces"}
+	policyFields = []string{"unit", "requests_per_unit", "unlimited", "limit", "name", "replaces", "count_denied"}
 	allFields    = slices.Concat(domainFields, ruleFields, policyFields)
 
 	unquotedWildcard = yamlfile.Cause{
@@ -125,6 +125,7 @@ func (p *yamlParser) parseRules(parent *rule, in yamlMapping) {
 func (p *yamlParser) parsePolicy(n *yaml.Node) *policy {
 	m := p.mapping(n, "rate_limit", policyFields)
 	pol := &policy{name: m.text("name"), unlimited: m.flag("unlimited"), requests: m.count("requests_per_unit")}
+	pol.waiveDenied = m.text("count_denied") != "" && !m.flag("count_denied")
 	for _, item := range m.list("replaces") {
 		if item.Kind == yaml.ScalarNode {
 			pol.replaces = append(pol.replaces, item.Value)
@@ -235,7 +236,7 @@ func (p *yamlParser) mapping(n *yaml.Node, field string, known []string) yamlMap
 		switch name := key.Value; {
 		case slices.Contains(known, name):
 			m.values[name] = value
-		case name == "limit":
+		case name == "limit" || name == "count_denied": // envoyproxy/ratelimit has neither
 			p.fail(p.at(key), name, "not valid on this level: move it into a rate_limit")
 		case slices.Contains(allFields, name):
 			p.warn(p.at(key), name, "ignored on this level: check the indentation")

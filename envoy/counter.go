@@ -17,8 +17,14 @@ import (
 
 const (
 	totalCapacity = totals.Capacity
-	// maxExactGates is the number of limits beyond which the gates of rules are rounded too.
-	maxExactGates = 1000
+	// maxRuleGates and maxRequestGates are the numbers of gates that rules, and limits sent in requests,
+	// may add before their further gates are rounded.
+	//
+	// They apply to one process, and a node also keeps the names that it learns from peers. If requests
+	// never stop bringing new rates, each restart of a replica therefore adds names, up to the node's
+	// MaxLimits. The totals then enforce new rates alone, and a new rule in Stint's syntax cannot load.
+	maxRuleGates    = 1000
+	maxRequestGates = 250
 	// maxOwnLimits is the number of rules in Stint's syntax that a Config may have before those
 	// with equal limits share a name.
 	maxOwnLimits = 1000
@@ -40,8 +46,8 @@ const (
 // In shared mode, only a gate that is nearly used up makes usage replicate within milliseconds. Usage
 // near the limit can therefore take a whole sync interval (100 ms by default) in two cases:
 //
-//   - A reload has raised the rate. The new gate lacks the earlier hits until the window ends.
-//   - A limit sent in a request has more than one significant digit. For 150, the gate allows 200.
+//   - The rate or its rounding has changed. The new gate lacks the earlier hits until the window ends.
+//   - There are so many rates that the gate is rounded. For 150, it then allows 200.
 //
 // If the other replicas get 50 requests a second, that delay allows about 5 too many.
 //
@@ -66,8 +72,9 @@ type counters struct {
 	node *stint.Node
 	opts *Options // of the Service
 
-	mu      sync.RWMutex
-	windows map[windowRate]*stint.Limiter
+	mu                      sync.RWMutex
+	windows                 map[windowRate]*stint.Limiter // nil for a gate that is only reserved
+	ruleGates, requestGates int                           // how many each source has reserved
 }
 
 type windowRate struct {
@@ -151,23 +158,41 @@ func (cs *counters) customLimit(r *rule, own bool) stint.Limit {
 }
 
 func (cs *counters) forRule(p *policy) (counter, error) {
-	rate := windowRate{int64(p.requests), p.unit}
-	cs.mu.RLock()
-	exact := cs.windows[rate] != nil || len(cs.windows) < maxExactGates
-	cs.mu.RUnlock()
-	if !exact {
-		return cs.forRequest(p.requests, p.unit)
-	}
-	return cs.withGate(rate.events, rate)
+	return cs.forRate(windowRate{int64(p.requests), p.unit}, &cs.ruleGates, maxRuleGates)
 }
 
-// forRequest rounds the gate up to one significant digit, which leaves 86 gates per unit.
 func (cs *counters) forRequest(requests uint32, unit rlsv3.RateLimitResponse_RateLimit_Unit) (counter, error) {
-	n, step := int64(requests), int64(1)
-	for n > 10*step {
-		step *= 10
+	return cs.forRate(windowRate{int64(requests), unit}, &cs.requestGates, maxRequestGates)
+}
+
+// forRate gives a rate its own gate, unless maxAdded gates have been added. It then rounds the gate up
+// to one significant digit, which leaves 86 gates per unit.
+func (cs *counters) forRate(rate windowRate, added *int, maxAdded int) (counter, error) {
+	n, step := rate.events, int64(1)
+	if n > 10 && !cs.reserveGate(rate, added, maxAdded) {
+		for n > 10*step {
+			step *= 10
+		}
 	}
-	return cs.withGate(n, windowRate{(n + step - 1) / step * step, unit})
+	return cs.withGate(n, windowRate{(n + step - 1) / step * step, rate.unit})
+}
+
+// reserveGate reports whether rate has or may get its own gate. Concurrent calls count a rate once.
+func (cs *counters) reserveGate(rate windowRate, added *int, maxAdded int) bool {
+	cs.mu.RLock()
+	_, reserved := cs.windows[rate]
+	full := *added >= maxAdded
+	cs.mu.RUnlock()
+	if reserved || full {
+		return reserved
+	}
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if _, reserved = cs.windows[rate]; !reserved && *added < maxAdded {
+		cs.windows[rate], reserved = nil, true
+		*added++
+	}
+	return reserved
 }
 
 func (cs *counters) withGate(capacity int64, gate windowRate) (c counter, err error) {

@@ -248,6 +248,7 @@ func TestDifferingRulesAreAProblem(t *testing.T) {
 			{[]string{b, a}, ""},
 			{[]string{a, hourly("b", 7)}, "domain/d"},
 			{[]string{a, b + ", shadow_mode: true"}, "domain/d"},
+			{[]string{a, notCountingDenied(b)}, "domain/d"},
 			{[]string{a, b, "key: a, value: exempt"}, "domain/d"},
 			{[]string{a, b}, ""},
 		} {

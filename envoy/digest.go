@@ -37,6 +37,9 @@ func (r *rule) digest() string {
 		if p.custom {
 			text = append(text, p.limit.String()...)
 		}
+		if p.waiveDenied {
+			text = append(text, " count_denied=false"...)
+		}
 	}
 	return fmt.Sprintf("%.8x", sha256.Sum256(text))
 }

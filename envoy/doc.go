@@ -9,8 +9,8 @@
 //
 // That page lists the main differences. These matter only for unusual requests and files:
 //
-//   - A denied request counts only if Envoy states a cost: a hits_addend on the descriptor, or one above 1
-//     on the request. Such a cost may already have been incurred, as with apply_on_stream_done.
+//   - If the cost of a denied request uses up a limit that was not over, the statuses that are over
+//     report a wait that also covers that limit. In envoyproxy/ratelimit, each reports only its own window.
 //   - Stint subtracts the hits of a descriptor with is_negative_hits first, and then counts the request's
 //     other descriptors. In envoyproxy/ratelimit, support for that field depends on the version.
 //   - For a ConfigMap, envoyproxy/ratelimit needs RUNTIME_IGNOREDOTFILES and RUNTIME_WATCH_ROOT. Stint needs
@@ -19,8 +19,6 @@
 //     envoyproxy/ratelimit states no bound.
 //   - With metrics for each value, as with detailed_metric, Stint reports 2,000 different descriptors. It
 //     reports further ones under their rule, without the value. In envoyproxy/ratelimit, they are unbounded.
-//   - A descriptor with a hits_addend of 0 is over its limit as soon as nothing remains. In
-//     envoyproxy/ratelimit, it is over only once the limit has been exceeded.
 //   - With [Options.QuotaMode], a request that has a descriptor without a rule is still denied if all
 //     the limits that it matches are over. envoyproxy/ratelimit never denies such a request.
 //   - A limit that is sent in a request without a unit fails with the code InvalidArgument. It crashes
@@ -28,7 +26,7 @@
 //   - A request may have 1 MiB and 1,024 descriptors of 64 entries each, which is checked before it is
 //     decoded. Large requests share 32 MiB, beyond which they get the code Unavailable or status 503.
 //     "stint ratelimit" also requires a gRPC message to arrive within 2 s. envoyproxy/ratelimit has
-//     only gRPC's default size limit.
+//     only gRPC's default size limit. In Stint, a byte that is not UTF-8 counts as two.
 //   - In both services, a rule without requests_per_unit denies everything. Stint also logs a warning.
 //   - Both services keep the old rules if a file is invalid in a reload.
 //   - Both services allow a request for an unknown domain. Stint also logs one warning a minute.

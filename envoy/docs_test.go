@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/stint-go/stint/envoy"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 // docSnippet returns the YAML block of docs/reference/envoy.md that begins with start.
@@ -105,4 +106,18 @@ func TestDocsRules(t *testing.T) {
 	if config.Limits() != 2 || len(config.Warnings()) > 0 {
 		t.Errorf("got %d limits and the warnings %v", config.Limits(), config.Warnings())
 	}
+}
+
+func TestDocsCosts(t *testing.T) {
+	dir := t.TempDir()
+	rules := "domain: d\n" + docSnippet(t, "descriptors:")
+	noError(t, os.WriteFile(filepath.Join(dir, "d.yaml"), []byte(rules), 0o600))
+	config, err := envoy.Load(dir, envoy.LoadOptions{})
+	noError(t, err)
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		c := newServiceCluster(r, envoy.Options{}, r.Standalone())
+		noError(r.T, c.services[0].SetConfig(config))
+		c.expect("over", costing(desc("account", "x"), 1_000_000))
+		c.expect("0", costing(desc("account", "x"), 1000))
+	})
 }

@@ -60,6 +60,10 @@ func (s *Service) resolve(active *activeConfig, req *rlsv3.RateLimitRequest, che
 		if d.HitsAddend != nil {
 			c.cost, c.reported = int64(min(d.HitsAddend.Value, maxCost)), true
 		}
+		// A limit in the request replaces the rule's rate, but does not change when the cost is known.
+		if r != nil && r.policy != nil && r.policy.waiveDenied {
+			c.reported = false
+		}
 	}
 	for i := range checks {
 		if c := &checks[i]; c.limited() && replaced[c.policy.name] {

@@ -230,8 +230,8 @@ func TestNamesAndStatisticsAreBounded(t *testing.T) {
 				r.Fatalf("got %q, want %q", got, want)
 			}
 		}
-		if names, paths := len(node.Limits()), len(s.Stats().Rules); names > 90 || paths != 2002 {
-			r.Errorf("%d limits and %d paths, want at most 90, and 2002", names, paths)
+		if names, paths := len(node.Limits()), len(s.Stats().Rules); names > 340 || paths != 2002 {
+			r.Errorf("%d limits and %d paths, want at most 340, and 2002", names, paths)
 		}
 		for reload := range 3 {
 			var rules []string
@@ -244,8 +244,8 @@ func TestNamesAndStatisticsAreBounded(t *testing.T) {
 				r.Errorf("got %q, want %q", got, want)
 			}
 		}
-		if names, paths := len(node.Limits()), len(s.Stats().Rules); names > 1100 || paths != 3 {
-			r.Errorf("after reloads: %d limits and %d paths, want at most 1100, and 3", names, paths)
+		if names, paths := len(node.Limits()), len(s.Stats().Rules); names > 1350 || paths != 3 {
+			r.Errorf("after reloads: %d limits and %d paths, want at most 1350, and 3", names, paths)
 		}
 	})
 }
