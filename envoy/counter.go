@@ -11,6 +11,7 @@ import (
 
 	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/internal/engine/totals"
+	"github.com/stint-go/stint/internal/inside"
 	"github.com/stint-go/stint/internal/text/redact"
 	"github.com/stint-go/stint/rules"
 )
@@ -19,10 +20,6 @@ const (
 	totalCapacity = totals.Capacity
 	// maxRuleGates and maxRequestGates are the numbers of gates that rules, and limits sent in requests,
 	// may add before their further gates are rounded.
-	//
-	// They apply to one process, and a node also keeps the names that it learns from peers. If requests
-	// never stop bringing new rates, each restart of a replica therefore adds names, up to the node's
-	// MaxLimits. The totals then enforce new rates alone, and a new rule in Stint's syntax cannot load.
 	maxRuleGates    = 1000
 	maxRequestGates = 250
 	// maxOwnLimits is the number of rules in Stint's syntax that a Config may have before those
@@ -158,23 +155,44 @@ func (cs *counters) customLimit(r *rule, own bool) stint.Limit {
 }
 
 func (cs *counters) forRule(p *policy) (counter, error) {
-	return cs.forRate(windowRate{int64(p.requests), p.unit}, &cs.ruleGates, maxRuleGates)
-}
-
-func (cs *counters) forRequest(requests uint32, unit rlsv3.RateLimitResponse_RateLimit_Unit) (counter, error) {
-	return cs.forRate(windowRate{int64(requests), unit}, &cs.requestGates, maxRequestGates)
-}
-
-// forRate gives a rate its own gate, unless maxAdded gates have been added. It then rounds the gate up
-// to one significant digit, which leaves 86 gates per unit.
-func (cs *counters) forRate(rate windowRate, added *int, maxAdded int) (counter, error) {
-	n, step := rate.events, int64(1)
-	if n > 10 && !cs.reserveGate(rate, added, maxAdded) {
-		for n > 10*step {
-			step *= 10
-		}
+	rate := windowRate{int64(p.requests), p.unit}
+	if cs.reserveGate(rate, &cs.ruleGates, maxRuleGates) {
+		return cs.withGate(rate.events, rate)
 	}
-	return cs.withGate(n, windowRate{(n + step - 1) / step * step, rate.unit})
+	return cs.withGate(rate.events, rate.rounded())
+}
+
+// forRequest returns the counter for a rate that is sent in a request for key.
+func (cs *counters) forRequest(rate windowRate, key string) (counter, error) {
+	rounded, err := cs.withGate(rate.events, rate.rounded())
+	if err != nil || rounded.gate == nil || rounded.rounding == 0 {
+		return rounded, err
+	}
+	// Releases up to 0.10.0 always rounded, so their bans and overrides have the rounded name. A ban that
+	// only a store knows is missed.
+	l := rounded.gate.Limit()
+	if _, overridden := cs.node.Override(key, l); overridden || cs.node.Banned(key, l) {
+		return rounded, nil
+	}
+	maxAdded := maxRequestGates
+	// A node keeps the names that it learns from peers. If requests never stop bringing new rates, each
+	// deploy would add more, until a new rule could not load.
+	if inside.Embedded(cs.node).Budgets.LimitsHalfFull() {
+		maxAdded = 0
+	}
+	if !cs.reserveGate(rate, &cs.requestGates, maxAdded) {
+		return rounded, nil
+	}
+	return cs.withGate(rate.events, rate)
+}
+
+// rounded rounds r up to one significant digit, which leaves 86 gates per unit.
+func (r windowRate) rounded() windowRate {
+	step := int64(1)
+	for r.events > 10*step {
+		step *= 10
+	}
+	return windowRate{(r.events + step - 1) / step * step, r.unit}
 }
 
 // reserveGate reports whether rate has or may get its own gate. Concurrent calls count a rate once.
@@ -210,6 +228,13 @@ func (cs *counters) withGate(capacity int64, gate windowRate) (c counter, err er
 func (cs *counters) staleMark(c *check) (l *stint.Limiter, key string, err error) {
 	l, err = cs.window(windowRate{1, c.policy.unit})
 	return l, c.key + "stale", err
+}
+
+// resetMissedGate reports whether this window has seen a reset of c's total, but none of its gate. A script for
+// release 0.10.0 or earlier resets the rounded gate instead, and would leave its caller denied.
+func (cs *counters) resetMissedGate(c *check) bool {
+	node := inside.Embedded(cs.node).Budgets
+	return node.ResetInWindow(c.total.Limit().Name, c.key) && !node.ResetInWindow(c.gate.Limit().Name, c.key)
 }
 
 // window returns the fixed window with the given rate. Peers and state files rely on its name.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-go/stint"
 	"github.com/stint-go/stint/envoy"
 	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
@@ -81,5 +82,62 @@ func TestFurtherRatesInRequestsAreRounded(t *testing.T) {
 			}
 		}
 		c.compareWithModel(envoy.Options{}, 1) // with rounded gates for its rates of 13 and 17
+	})
+}
+
+func TestRatesInRequestsLeaveNamesAfterManyDeploys(t *testing.T) {
+	nodetest.Run(t, func(r *nodetest.Rig) {
+		var node *stint.Node
+		for deploy := range 4 {
+			old, cfg := node, r.Config(deploy)
+			cfg.MaxLimits, cfg.Join = 60, []string{nodetest.Addr(max(deploy-1, 0))}
+			node = r.Open(cfg)
+			if old != nil {
+				r.AwaitCluster(old, node)
+				old.Stop()
+			}
+			c := newServiceCluster(r, envoy.Options{}, node)
+			c.load(hourly("k", 5))
+			for i := range 20 {
+				outcome(r.T, c.services[0], limitedTo(desc("a", "x"), 1001+20*deploy+i))
+			}
+		}
+		if err := node.Limiter(stint.PerHour(1).WithName("new")).Err(); err != nil {
+			r.Error(err)
+		}
+	})
+}
+
+// Up to 0.10.0, a rate of 25 was counted under envoy:hour:30. Stored bans and operators' scripts have that name.
+func TestRoundedNameOfRateKeepsWorking(t *testing.T) {
+	inEveryMode(t, func(c *serviceCluster) {
+		c.load(hourly("a", 5))
+		outcome(c.T, c.services[0], limitedTo(desc("a", "other"), 30))
+		l, _ := c.Nodes[0].Limit("envoy:hour:30")
+		rounded := c.Nodes[0].Limiter(l)
+		noError(c.T, rounded.Ban(c.Context(), "d|a|banned|", time.Hour))
+		noError(c.T, rounded.SetOverride(c.Context(), "d|a|blocked|", stint.PerHour(0), time.Time{}))
+		c.Sync()
+		c.expect("over", limitedTo(desc("a", "banned"), 25))
+		c.expect("over", limitedTo(desc("a", "blocked"), 25))
+
+		c.expect("0", costing(limitedTo(desc("a", "reset"), 25), 25))
+		c.reset("d|a|reset|", 30)
+		c.expect("24", limitedTo(desc("a", "reset"), 25))
+		c.expect("0", costing(limitedTo(desc("a", "reset"), 25), 24))
+		c.expect("over", limitedTo(desc("a", "reset"), 25))
+	})
+}
+
+func TestShadowRuleWaivesWhatItWouldDeny(t *testing.T) {
+	inEveryMode(t, func(c *serviceCluster) {
+		for i, rule := range []string{hourly("a", 10), inSyntax("a", "10/day")} {
+			c.load(notCountingDenied(rule) + ", shadow_mode: true")
+			if !c.passes(1000, desc("a", fmt.Sprint(i))) {
+				c.Errorf("%s: a shadow rule denied a request", rule)
+			}
+			c.Sync()
+			c.expect("9", desc("a", fmt.Sprint(i)))
+		}
 	})
 }

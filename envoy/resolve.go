@@ -36,8 +36,9 @@ func (s *Service) resolve(active *activeConfig, req *rlsv3.RateLimitRequest, che
 			if unitPeriods[c.policy.unit] == 0 {
 				return nil, status.Errorf(codes.InvalidArgument, "the limit of descriptor %d has the unit %s: use one such as MINUTE", i, d.Limit.Unit)
 			}
+			c.key = counterKey(req.Domain, d.Entries, nil)
 			var err error
-			if c.counter, err = s.counters.forRequest(c.policy.requests, c.policy.unit); err != nil {
+			if c.counter, err = s.counters.forRequest(windowRate{int64(c.policy.requests), c.policy.unit}, c.key); err != nil {
 				return nil, status.Error(codes.Unavailable, err.Error())
 			}
 			for _, e := range d.Entries {
@@ -45,6 +46,7 @@ func (s *Service) resolve(active *activeConfig, req *rlsv3.RateLimitRequest, che
 			}
 		case r != nil && r.policy != nil:
 			c.counter, c.policy, c.rule = active.counters[r], r.policy, r
+			c.key = counterKey(req.Domain, d.Entries, r)
 			c.shadow, c.quota = r.shadowMode, r.quotaMode
 			for _, name := range r.policy.replaces {
 				replaced[name] = true
@@ -53,7 +55,6 @@ func (s *Service) resolve(active *activeConfig, req *rlsv3.RateLimitRequest, che
 			continue
 		}
 		c.quota = c.quota || s.opts.QuotaMode
-		c.key = counterKey(req.Domain, d.Entries, c.rule)
 		c.stats = active.stats.lookup(req.Domain, d.Entries, r)
 		c.cost, c.refund = int64(max(req.HitsAddend, 1)), d.IsNegativeHits
 		c.reported = req.HitsAddend > 1
@@ -62,7 +63,7 @@ func (s *Service) resolve(active *activeConfig, req *rlsv3.RateLimitRequest, che
 		}
 		// A limit in the request replaces the rule's rate, but does not change when the cost is known.
 		if r != nil && r.policy != nil && r.policy.waiveDenied {
-			c.reported = false
+			c.reported, c.waiveDenied = false, true
 		}
 	}
 	for i := range checks {
