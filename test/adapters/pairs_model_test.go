@@ -87,6 +87,9 @@ func (b *budget) retryAfter(n int64) time.Duration {
 	if b.banned() || b.exceeded(n) {
 		return max(wait, time.Until(b.bannedUntil))
 	}
+	if b.rule.has(withReportedCost) && wait <= 2*time.Minute {
+		return wait
+	}
 	return min(wait, inProgressHint)
 }
 
