@@ -6,7 +6,7 @@ replace github.com/stint-go/stint => ../..
 
 require (
 	github.com/gofiber/fiber/v3 v3.7.0
-	github.com/stint-go/stint v0.0.0-20261231230035-c68d8a84c458
+	github.com/stint-go/stint v0.0.0-20261231230657-fb5ce92e75fe
 	github.com/valyala/fasthttp v1.78.0
 )
 

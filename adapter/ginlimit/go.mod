@@ -6,7 +6,7 @@ replace github.com/stint-go/stint => ../..
 
 require (
 	github.com/gin-gonic/gin v1.12.0
-	github.com/stint-go/stint v0.0.0-20261231230035-c68d8a84c458
+	github.com/stint-go/stint v0.0.0-20261231230657-fb5ce92e75fe
 )
 
 require (
