@@ -135,13 +135,13 @@ func serveEmbeddedPage(t *testing.T) string {
 // serveGateway returns the URL of a page in a cluster of two, where acme cannot afford another request.
 func serveGateway(t *testing.T) string {
 	node := stinttest.Cluster(t, 2)[0]
-	budget, tokens := budgetRule(new(int64(14e9))), budgetRule(new(int64(8000)))
+	money, tokens := budgetRule(new(int64(14e9))), budgetRule(new(int64(8000)))
 	monthly, err := stint.ParseLimit("20000000000/month calendar=month mode=owner name=budget")
 	if err != nil {
 		t.Fatal(err)
 	}
-	budget.Limit, tokens.Limit = monthly, stint.PerDay(200_000).WithName("tokens")
-	o := onCallAt(t, node, nil, httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{budget, tokens}}))
+	money.Limit, tokens.Limit = monthly, stint.PerDay(200_000).WithName("tokens")
+	o := onCallAt(t, node, nil, httplimit.Must(node, httplimit.Options{Rules: []httplimit.Rule{money, tokens}}))
 	o.expect("acme", 200, 429)
 	return o.server
 }
