@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-go/stint"
+	"github.com/stint-go/stint/internal/testkit/nodetest"
 )
 
 // A key that always has open holds is never idle, so no later floor makes up for what a restore has skipped.
@@ -42,4 +43,41 @@ func TestBusyKeyWithHoldsSurvivesLoss(t *testing.T) {
 			f.Errorf("got %d used, %v, want %d or at most one estimate less", u.Used, err, calls*cost)
 		}
 	})
+}
+
+// A pending write that follows a restore raises Redis to its node's count, which may still include a refund that Redis has
+// applied. Neither can tell that from lost usage, so the refunded events can count again, but no others.
+func TestRefundThatCrossesAPendingWrite(t *testing.T) {
+	const pending, cost = 1000, 400
+	for name, excess := range map[string]int64{"replicated first": 0, "crossing": estimate - cost} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, []stint.Limit{stint.PerDay(10_000).WithAlgorithm(stint.FixedWindow)}, func(f *virtualFleet) {
+				settler := f.member(0)
+				writer, redis := f.openUnreliable(f.memberConfig(1))
+				time.Sleep(3 * time.Second)
+				redis.down.Store(true)
+				f.take(writer, pending)
+				time.Sleep(time.Second)
+				h, err := settler.Hold(bg, key, f.limit, estimate, time.Minute) // restores the writer's events
+				if err != nil {
+					f.Fatal(err)
+				}
+				time.Sleep(time.Second)
+
+				if excess > 0 {
+					f.net.Split(nodetest.IP(0))
+				}
+				time.Sleep(time.Millisecond) // what is sent at the instant of a partition still arrives
+				if err := h.Settle(bg, cost); err != nil {
+					f.Fatal(err)
+				}
+				time.Sleep(300 * time.Millisecond)
+				redis.down.Store(false)
+				time.Sleep(time.Second)
+				f.net.Heal()
+				time.Sleep(10 * time.Second)
+				f.checkUsed(writer, pending+cost+excess)
+			})
+		})
+	}
 }

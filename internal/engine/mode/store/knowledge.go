@@ -28,7 +28,10 @@ import (
 //   - After a loss of data or a lost response, a write could skip or remove too many events. It therefore adds them as
 //     far as the count stays at or below its node's own. A floor adds what is still missing once the key is idle and
 //     has no open hold.
-//   - Under Near, a write that is less than a second old adds nothing in that way, and leaves it to the floor. Its node
+//   - That node's count may lack a refund that has reached the backend before the write. The write then adds the refunded
+//     events again, up to its own amount, and they count until they expire. For example, it can undo the refund of a hold
+//     that is settled just as an outage ends; see TestRefundThatCrossesAPendingWrite.
+//   - Under Near, a write that is less than a second old adds no doubtful events, and leaves them to the floor. Its node
 //     sends the floor again about two seconds later, even if the key has no more traffic. While a recent write or
 //     refund prevents the restore, the node repeats that, for up to ten seconds once it is idle; see recheck.
 //   - A reset renews a record's stamp. The stamp is a time, stored negated in the place of a ban, where older releases
